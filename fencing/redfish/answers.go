@@ -11,25 +11,26 @@ import (
 	"github.com/picket-ha/picket/fencing"
 )
 
-// What a BMC says, read as leniently as is safe: of a ComputerSystem with hundreds of properties four count, and one of
-// another type than the schema's elsewhere in it must not stop a fence.
+// This file parses the responses of a BMC as leniently as is safe. A ComputerSystem has hundreds of properties,
+// of which only a few matter, and an unrelated property with the wrong type must not prevent fencing.
 
-// link is a reference to another document.
+// link is a reference to another Redfish resource.
 type link struct {
 	ID string `json:"@odata.id"`
 }
 
-// computerSystem is a ComputerSystem (DSP0268).
+// computerSystem holds the parts of a ComputerSystem resource (DSP0268) that matter for fencing.
 type computerSystem struct {
-	UUID  string // canonical, or "" where it is none
+	UUID  string // in canonical form, or "" if invalid or a filler
 	State string
-	// Reset is where power commands go, Resets the types that are taken there, and Info the document that has them
-	// where they are not given here; nil and "": not said.
+	// Reset is the path to which power commands are sent. Resets lists the supported reset types. Info is the
+	// path of an ActionInfo resource that lists them instead. Each field is empty if the BMC does not provide
+	// it.
 	Reset  string
 	Resets []string
 	Info   string
-	// Early says that the state tells what was ordered, and not whether the power is gone: only the chassis tells that.
-	// Chassis is where that is, "" if the system does not say.
+	// Early is true if State reflects the last command instead of the real power state, which only the chassis
+	// then reports. Chassis is the path of the chassis, or "" if the system does not link to one.
 	Early   bool
 	Chassis string
 }
@@ -54,17 +55,20 @@ func parseSystem(body []byte) (computerSystem, error) {
 	s := computerSystem{State: stringOrEmpty(d.PowerState), Reset: d.Actions.Reset.Target, Info: stringOrEmpty(d.Actions.Reset.Info)}
 	_ = json.Unmarshal(d.Actions.Reset.Types, &s.Resets)
 	s.Early, s.Chassis = detectOpenBMC(d.Links, d.SerialConsole)
-	// A filler tells nothing, and is no other machine's.
+	// A filler identifies no machine, so it must not cause a mismatch.
 	if id, err := fencing.CanonicalUUID(stringOrEmpty(d.UUID)); err == nil && !fencing.IsFillerUUID(id) {
 		s.UUID = id
 	}
 	return s, nil
 }
 
-// detectOpenBMC reports whether a system is one of OpenBMC's, by the name of its manager or the text of its console (bmcweb,
-// redfish-core/lib/systems.hpp), and where its chassis is. There PowerState is the state of the host, and with
-// x86-power-control that is Off from the moment when the power button is pressed, for up to 15 s before the power is
-// gone (getHostState and ForceOffPulseMs in src/power_control.cpp).
+// detectOpenBMC reports whether a system is managed by OpenBMC, judging by the name of its manager or the
+// description of its console (see redfish-core/lib/systems.hpp in bmcweb). It also returns the path of the
+// system's chassis.
+//
+// On OpenBMC, PowerState is the state of the host. With x86-power-control, that state is Off as soon as the
+// power button is pressed, up to 15 s before the power is cut (see getHostState and ForceOffPulseMs in
+// src/power_control.cpp).
 func detectOpenBMC(links, console json.RawMessage) (isOpenBMC bool, chassis string) {
 	var l struct{ Chassis, ManagedBy []link }
 	var c struct {
@@ -79,14 +83,14 @@ func detectOpenBMC(links, console json.RawMessage) (isOpenBMC bool, chassis stri
 	return isOpenBMC, chassis
 }
 
-// stringOrEmpty is a string, or "" for everything else.
+// stringOrEmpty decodes a JSON string. It returns "" for any other value.
 func stringOrEmpty(raw json.RawMessage) (s string) {
 	_ = json.Unmarshal(raw, &s)
 	return s
 }
 
-// isOn judges a PowerState (DSP0268, Resource.PowerState): only Off is off. A machine that is on its way there still
-// runs, and one that is paused could run on.
+// isOn interprets the PowerState (DSP0268, Resource.PowerState). Only Off counts as off, because a machine that
+// is powering off is still running and a paused one could resume. A missing or undefined state is an error.
 func (s computerSystem) isOn() (bool, error) {
 	switch s.State {
 	case "Off":
@@ -99,12 +103,13 @@ func (s computerSystem) isOn() (bool, error) {
 	return false, errors.New("reports a power state that Redfish does not define: check its firmware")
 }
 
-// resetTypes are the ones that do what an operation means however often they arrive, the best first. A pushed button
-// does the opposite the second time, and a restart proves nothing.
+// resetTypes lists the idempotent reset types for each operation, in order of preference. It omits the others,
+// because a second press of the power button undoes the first and a restart proves nothing.
 var resetTypes = map[fencing.Op][]string{fencing.OpOff: {"ForceOff"}, fencing.OpOn: {"On", "ForceOn"}}
 
-// chooseResetType chooses the type of reset. A machine that is off is sent the command even if its BMC offers no "off" now:
-// some list only what makes sense in the state that they believe in.
+// chooseResetType returns the reset type to send for op. If the machine is reported as off, it returns ForceOff
+// even if the BMC does not list that type, because some BMCs list only the types that apply to the state that
+// they assume.
 func (s computerSystem) chooseResetType(op fencing.Op) (string, error) {
 	want := resetTypes[op]
 	for _, t := range want {
@@ -119,8 +124,8 @@ func (s computerSystem) chooseResetType(op fencing.Op) (string, error) {
 		strings.Join(want, " or "))
 }
 
-// parseMembers reads one page of a collection, and where the next one is: "" behind the last (DSP0266, partial
-// results).
+// parseMembers parses one page of a collection (DSP0266, partial results). next is the path of the following
+// page, or "" on the last page.
 func parseMembers(body []byte) (paths []string, next string) {
 	var d struct {
 		Members []link
@@ -135,7 +140,7 @@ func parseMembers(body []byte) (paths []string, next string) {
 	return paths, stringOrEmpty(d.Next)
 }
 
-// parseResetActionInfo reads the types of reset from an ActionInfo.
+// parseResetActionInfo returns the reset types that an ActionInfo resource lists.
 func parseResetActionInfo(body []byte) []string {
 	var d struct {
 		Parameters []struct {
@@ -152,9 +157,10 @@ func parseResetActionInfo(body []byte) []string {
 	return nil
 }
 
-// isAlreadyInState reports whether a refusal says only that the machine is in the wanted state: iDRACs answer 409 with PSU501,
-// which they have for both states, and iLOs 400 with an id that they also have for one that is not ready yet. The words
-// of others may mean anything: ResourceInUse, NoOperation, GeneralError.
+// isAlreadyInState reports whether an error response states unambiguously that the machine is already in the
+// state that op requests. An iDRAC returns 409 with PSU501, which it uses for both states, so the message text
+// decides. An iLO returns 400 with an ID that it also uses when it is not ready yet, so the argument decides.
+// Other BMCs use ambiguous IDs, such as "ResourceInUse", "NoOperation" and "GeneralError", which do not count.
 func isAlreadyInState(op fencing.Op, body []byte) bool {
 	var d struct {
 		Error struct {

@@ -6,7 +6,7 @@ import (
 	"github.com/picket-ha/picket/fencing"
 )
 
-// TestIsAlreadyInState: refusals as BMCs have sent them.
+// TestIsAlreadyInState checks isAlreadyInState with error responses that real BMCs have sent.
 func TestIsAlreadyInState(t *testing.T) {
 	info := func(s string) string { return `{"error":{"@Message.ExtendedInfo":[` + s + `]}}` }
 	for body, want := range map[string]string{
@@ -28,7 +28,7 @@ func TestIsAlreadyInState(t *testing.T) {
 	}
 }
 
-// TestOnlyOffIsOff: every power state of the schema, and some that are none.
+// TestOnlyOffIsOff checks isOn for every power state in the schema and for several invalid values.
 func TestOnlyOffIsOff(t *testing.T) {
 	for state, want := range map[string]string{`"Off"`: "off", `"On"`: "on", `"PoweringOn"`: "on",
 		`"PoweringOff"`: "on", `"Paused"`: "on", `"off"`: "error",

@@ -10,7 +10,7 @@ import (
 	"github.com/picket-ha/picket/integration/redfishsim"
 )
 
-// BenchmarkVerify is one of the checks that every node makes of every other node's BMC while nothing happens.
+// BenchmarkVerify measures one of the periodic checks that every node makes of every other node's BMC.
 func BenchmarkVerify(b *testing.B) {
 	r := newFixture(b)
 	for b.Loop() {
@@ -24,8 +24,8 @@ func BenchmarkVerify(b *testing.B) {
 	b.ReportMetric(float64(bytes)/float64(b.N), "wire-B/op")
 }
 
-// BenchmarkOff is one whole fence, from the call to the report, against a BMC and a machine that take no time of their
-// own. ConfirmGap (25 ms) is in it, on purpose.
+// BenchmarkOff measures a complete power-off, from the call to the report, with a BMC and a machine that add no
+// delay. It deliberately includes ConfirmGap (25 ms).
 func BenchmarkOff(b *testing.B) {
 	r := newFixture(b)
 	var took []time.Duration

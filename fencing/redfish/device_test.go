@@ -32,8 +32,8 @@ const (
 	otherUUID = "11d7a6de-7a3a-4c64-8d0a-5cf4a70c2f5e"
 )
 
-// fixture is a BMC and a device that talks to it. Tests connect them in memory and run in virtual time; benchmarks use
-// loopback.
+// fixture holds a simulated BMC and a device that talks to it. Tests connect them in memory and run in virtual
+// time, whereas benchmarks use the loopback interface.
 type fixture struct {
 	t      testing.TB
 	b      *redfishsim.BMC
@@ -83,7 +83,7 @@ func newFixture(t testing.TB, change ...func(*fixture, *redfishsim.Options)) *fi
 	return r
 }
 
-// resetDevice makes a new device, as each call of the daemon does.
+// resetDevice creates a new device from the current options, as the daemon does for each call.
 func (r *fixture) resetDevice() {
 	d := New(r.o, r.trust, r.params)
 	d.PollMin, d.PollMax, d.Settle = 10*time.Millisecond, 30*time.Millisecond, 200*time.Millisecond
@@ -100,15 +100,16 @@ func (r *fixture) waitIdle() {
 	}
 }
 
-// TestMain fails where a goroutine is left.
+// TestMain fails the run if a test leaks a goroutine.
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func openGate(context.Context) error { return nil }
 
-// checkNoPassword checks that nothing shows the password, in whatever form it was sent.
+// checkNoPassword checks that neither the given text nor the log contains the password, in any form in which it
+// was sent.
 func (r *fixture) checkNoPassword(what string) {
 	r.t.Helper()
-	for _, s := range []string{testPass, "cGlja2V0OnMzY3JldC1vZi10aGUtYm1j"} { // as basic authentication has it
+	for _, s := range []string{testPass, "cGlja2V0OnMzY3JldC1vZi10aGUtYm1j"} { // the encoding for basic authentication
 		if strings.Contains(what, s) || strings.Contains(r.logs.String(), s) {
 			r.t.Errorf("the password is shown: %s\n%s", what, r.logs)
 		}
@@ -142,7 +143,7 @@ func (r *fixture) expect(rep fencing.Report, o fencing.Outcome, id fencing.Ident
 
 const (
 	forceOffCommand = "ForceOff of 1"
-	longTimeout     = 20 * time.Second // never reached
+	longTimeout     = 20 * time.Second // a timeout that is never reached
 )
 
 func TestOffAndOn(t *testing.T) {
@@ -167,7 +168,7 @@ func TestOffAndOn(t *testing.T) {
 	})
 }
 
-// TestPower: what a BMC does, and what the report says of it.
+// TestPower checks the report and the commands sent for various behaviors of a BMC.
 func TestPower(t *testing.T) {
 	sys := func(f func(*redfishsim.System)) func(*fixture, *redfishsim.Options) {
 		return func(_ *fixture, o *redfishsim.Options) { f(o.Systems[0]) }
@@ -327,7 +328,7 @@ func TestPower(t *testing.T) {
 				if rep.Outcome == fencing.OutcomeOff && r.b.Running(0) {
 					t.Error("the machine runs, and counts as off")
 				}
-				if name == "may not" { // it left, and the simulated refusal is in front of the BMC's record
+				if name == "may not" { // the command was sent, but the injected fault rejected it before the BMC recorded it
 					rep.Sent--
 				}
 				r.expect(rep, c.outcome, c.identity, c.detail, c.commands...)
@@ -336,7 +337,8 @@ func TestPower(t *testing.T) {
 	}
 }
 
-// TestVerify: what a check says.
+// TestVerify checks the result of Verify for various behaviors of a BMC, and that Verify sends no power command
+// and leaves no session open.
 func TestVerify(t *testing.T) {
 	otherServer := "https://127.0.0.1:1/" + testPass
 	for name, c := range map[string]struct {
@@ -454,7 +456,8 @@ func TestVerify(t *testing.T) {
 	}
 }
 
-// TestSystemSelection: with several machines the node's UUID tells, and the others are left alone.
+// TestSystemSelection checks that if a BMC has several systems, the node's UUID selects one and the others
+// receive no command.
 func TestSystemSelection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		blade := func(_ *fixture, o *redfishsim.Options) {
@@ -478,7 +481,8 @@ func TestSystemSelection(t *testing.T) {
 	})
 }
 
-// TestPagedSystemList: a list that comes in pages is read whole, and no longer than it may be.
+// TestPagedSystemList checks that a paginated list is read completely, up to the limit, and that a bad link to
+// the next page is tolerated.
 func TestPagedSystemList(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		many := func(n int) func(*fixture, *redfishsim.Options) {
@@ -512,7 +516,8 @@ func TestPagedSystemList(t *testing.T) {
 	})
 }
 
-// TestFillerUUIDAfterPowerOff: a UUID that the BMC does not know while the machine is off makes no other machine of it.
+// TestFillerUUIDAfterPowerOff checks that a BMC that reports an all-zero UUID while the machine is off does not
+// cause an identity mismatch.
 func TestFillerUUIDAfterPowerOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newFixture(t)
@@ -523,7 +528,8 @@ func TestFillerUUIDAfterPowerOff(t *testing.T) {
 	})
 }
 
-// TestNoCommandAfterCallEnds: a command that waits for its connection or its gate when the call ends is never sent.
+// TestNoCommandAfterCallEnds checks that no command is sent if the call ends while the gate is blocked, or if
+// the gate refuses.
 func TestNoCommandAfterCallEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newFixture(t)
@@ -537,7 +543,8 @@ func TestNoCommandAfterCallEnds(t *testing.T) {
 	})
 }
 
-// TestUntrustedCertificate: the message of a certificate that is not known has what makes it known.
+// TestUntrustedCertificate checks that the error for an untrusted certificate includes a fingerprint that, once
+// configured, makes the certificate trusted.
 func TestUntrustedCertificate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for name, c := range map[string]httpsim.Certificate{

@@ -6,7 +6,7 @@ import (
 	"github.com/picket-ha/picket/fencing"
 )
 
-// FuzzAnswers: whatever a BMC sends, nothing panics, and what it calls itself is a UUID or nothing.
+// FuzzAnswers checks that no response causes a panic, and that the parsed UUID is either canonical or empty.
 func FuzzAnswers(f *testing.F) {
 	for _, s := range []string{
 		`{"UUID":"8F3A5C1E-0D2B-4E6F-9A7C-1B2D3E4F5A6B","PowerState":"Off","Actions":` +

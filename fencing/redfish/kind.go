@@ -1,4 +1,5 @@
-// Package redfish switches a node's power through its BMC's HTTPS interface, as DSP0266 and DSP0268 describe it.
+// Package redfish controls a node's power through the Redfish HTTPS API of its BMC, as specified in DSP0266 and
+// DSP0268.
 package redfish
 
 import (
@@ -13,19 +14,23 @@ import (
 	"github.com/picket-ha/picket/fencing/https"
 )
 
-// Options are an entry of the cluster file.
+// Options is the configuration of a Redfish device, as stored in the Raft log.
 type Options struct {
 	https.Address
-	// System is the id of the ComputerSystem; "" where there is one, or the node's UUID tells.
-	System       string      `json:"system,omitempty"`
-	User         string      `json:"user"`
-	PasswordFile string      `json:"password_file"`
-	Trust        https.Trust `json:"trust"`
+	// System is the ID of the ComputerSystem. It may be empty if the BMC has only one system or the node's UUID
+	// identifies it.
+	System string `json:"system,omitempty"`
+	// User is the name of the BMC account.
+	User string `json:"user"`
+	// PasswordFile is the path of the file that holds the account's password.
+	PasswordFile string `json:"password_file"`
+	// Trust specifies how the BMC's certificate is verified.
+	Trust https.Trust `json:"trust"`
 }
 
 const kindName = "redfish"
 
-// Kind is a BMC.
+// Kind is the kind of fence device that controls a BMC through Redfish.
 var Kind = device.Kind{
 	Name: kindName,
 	ID:   kindName,
@@ -47,7 +52,8 @@ var Kind = device.Kind{
 	},
 }
 
-// decodeOptions gives an entry back. One that cannot be read, of a newer version, has no address: nothing is sent.
+// decodeOptions returns the options stored in d. If they cannot be decoded, for example because a newer version
+// wrote them, the result has no address and the device sends nothing.
 func decodeOptions(d state.FenceDevice) (o Options) {
 	if d.Other == nil || d.Other.DecodeOptions(&o) != nil {
 		return Options{}
@@ -55,7 +61,7 @@ func decodeOptions(d state.FenceDevice) (o Options) {
 	return o
 }
 
-// readEntry reads the keys of a BMC.
+// readEntry parses a redfish entry of the cluster configuration into d. It implements Kind.Read.
 func readEntry(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) (none device.InlineSecret) {
 	var o Options
 	hasKind, trusted, timeout := false, false, time.Duration(0)
@@ -70,7 +76,7 @@ func readEntry(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) (none 
 			}
 		case "user":
 			o.User, _ = e.Text(f, "user", "the name of an account that may control power")
-			if strings.Contains(o.User, ":") { // it ends a name in basic authentication
+			if strings.Contains(o.User, ":") { // in basic authentication, a colon ends the user name
 				e.Fail(f.Where(), "use an account whose name has no colon", "user has a colon in its name")
 			}
 		case "password_file":
@@ -103,13 +109,13 @@ func readEntry(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) (none 
 	return none
 }
 
-// Device is a call.Device with a password.
+// Device controls one machine through its BMC, using a user name and a password.
 type Device struct {
 	*call.Device
 	o Options
 }
 
-// New makes a device; it opens nothing.
+// New returns the device for a node. It does not contact the BMC.
 func New(o Options, trusted bool, params device.Params) Device {
 	b := &bmc{o: o, params: params}
 	b.server = call.Server{
@@ -125,7 +131,8 @@ func New(o Options, trusted bool, params device.Params) Device {
 	return Device{d, o}
 }
 
-// CheckPassword says why the password, or the file of authorities, could not be used now. It sends nothing.
+// CheckPassword returns an error if the password or the CA file cannot be used at the moment. It does not
+// contact the BMC.
 func (d Device) CheckPassword() error {
 	if _, err := readPassword(d.o); err != nil {
 		return err

@@ -9,7 +9,7 @@ import (
 	"github.com/picket-ha/picket/fencing/devices"
 )
 
-// clusterFile is a cluster file whose node1 has a fence device.
+// clusterFile returns a cluster configuration in which node1 has the given fence entry.
 func clusterFile(entry string) []byte {
 	return []byte("cluster: c\nnodes:\n  node1:\n    fence:\n      - " + strings.ReplaceAll(entry, "\n", "\n        ") +
 
@@ -19,7 +19,7 @@ func clusterFile(entry string) []byte {
 
 const validEntry = "redfish: https://10.20.30.101\nuser: picket\npassword_file: /etc/picket/node1.bmc\n"
 
-// TestClusterFile: what can be written, and what is said of what cannot.
+// TestClusterFile checks that valid entries are accepted and that invalid ones give a helpful error.
 func TestClusterFile(t *testing.T) {
 	pin := "fingerprint: sha256:" + strings.Repeat("ab", 32)
 	for entry, want := range map[string]string{
@@ -71,7 +71,7 @@ func TestClusterFile(t *testing.T) {
 	}
 }
 
-// TestTimeout: a slow BMC is given more time for a power operation, and for each question.
+// TestTimeout checks that the 'timeout' key extends the time limits of both a power operation and each request.
 func TestTimeout(t *testing.T) {
 	for entry, want := range map[string][2]time.Duration{
 		validEntry:                  {0, 5 * time.Second},

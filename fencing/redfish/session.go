@@ -25,33 +25,33 @@ const (
 	systemsPath  = rootPath + "/Systems"
 	sessionsPath = rootPath + "/SessionService/Sessions"
 	jsonType     = "application/json"
-	// maxSystems bounds the search for a machine by its UUID: a request each.
+	// maxSystems is the maximum number of systems to search for a UUID. Each system costs one request.
 	maxSystems = 32
-	// logoutTimeout bounds the logout, which happens after the answer has been given.
+	// logoutTimeout is the time limit for the logout, which happens after the call has returned.
 	logoutTimeout = time.Second
 )
 
-// bmc is a BMC, and for whom it is asked.
+// bmc holds the configuration of a BMC and the parameters of the caller.
 type bmc struct {
 	o      Options
 	params device.Params
 	server call.Server
 }
 
-// session is one call.
+// session holds the state of one call. It implements [call.Session].
 type session struct {
 	*bmc
 	c            *https.Client
 	password     string
-	systemPath   string         // of the system
-	system       computerSystem // the newest answer
-	systemUnused bool           // it has not been used yet
+	systemPath   string
+	system       computerSystem // the most recently read system
+	systemUnused bool           // On has not yet consumed system
 	uuid         string
-	hasToken     bool   // a session had to be opened
-	sessionPath  string // its path
+	hasToken     bool   // a Redfish session had to be created
+	sessionPath  string // path of that session, for the logout
 }
 
-// readPassword reads it at the moment of use.
+// readPassword reads the password from its file. It is called on every use.
 func readPassword(o Options) (string, error) {
 	p, err := call.ReadSecret(o.PasswordFile)
 	if err == nil && p == "" {
@@ -60,7 +60,8 @@ func readPassword(o Options) (string, error) {
 	return p, err
 }
 
-// login finds the machine. It needs no session with most BMCs: see DESIGN.md.
+// login finds the machine's system. With most BMCs, it uses basic authentication and creates no Redfish
+// session; see DESIGN.md.
 func (b *bmc) login(ctx context.Context, register func(call.Conn) bool) (call.Session, error) {
 	if b.o.Host == "" {
 		return nil, b.server.Errorf(call.FaultProtocol, nil, "cannot be queried: this version of picket cannot parse its address")
@@ -88,8 +89,9 @@ func (b *bmc) login(ctx context.Context, register func(call.Conn) bool) (call.Se
 	return s, nil
 }
 
-// getWithLogin asks for a document. If basic authentication is switched off, a session is opened: such a BMC does not offer it
-// in its refusal (RFC 9110 section 11.6.1), and has not looked at the password yet.
+// getWithLogin sends a GET request. If the BMC has basic authentication disabled, getWithLogin creates a
+// session and retries. Such a BMC does not offer the Basic scheme in its 401 response (RFC 9110 section
+// 11.6.1), and has not checked the password yet.
 func (s *session) getWithLogin(ctx context.Context, path string) (https.Response, error) {
 	a, err := s.c.Get(ctx, path)
 	if err == nil && a.Status == http.StatusUnauthorized && !s.hasToken && !offersBasic(a.Header) {
@@ -101,7 +103,7 @@ func (s *session) getWithLogin(ctx context.Context, path string) (https.Response
 	return a, err
 }
 
-// getBody is the content of a document.
+// getBody returns the body of a successful response. what describes the resource for error messages.
 func (s *session) getBody(ctx context.Context, path, what string) ([]byte, error) {
 	a, err := s.getWithLogin(ctx, path)
 	switch {
@@ -122,7 +124,7 @@ func offersBasic(h http.Header) bool {
 	return false
 }
 
-// createSession opens a session (DSP0266, session login).
+// createSession creates a Redfish session (DSP0266, session login) and uses its token for all later requests.
 func (s *session) createSession(ctx context.Context) error {
 	body, err := json.Marshal(map[string]string{"UserName": s.o.User, "Password": s.password})
 	if err != nil {
@@ -138,7 +140,7 @@ func (s *session) createSession(ctx context.Context) error {
 		return s.c.StatusError(a, "a session")
 	}
 	s.hasToken = true
-	// Only a session is ended, whatever the BMC names.
+	// Close sends DELETE to this path, so accept only the path of a session.
 	if at, err := url.Parse(a.Header.Get("Location")); err == nil && strings.Contains(at.Path, "/Sessions/") {
 		s.sessionPath = at.Path
 	}
@@ -146,7 +148,8 @@ func (s *session) createSession(ctx context.Context) error {
 	return nil
 }
 
-// findSystem finds the system: the one that is named, the only one, or the one with the UUID that the node declared.
+// findSystem selects and reads the configured system, or else the only system, or else the one with the UUID
+// that the node declared.
 func (s *session) findSystem(ctx context.Context) error {
 	if s.o.System != "" {
 		s.systemPath = systemsPath + "/" + url.PathEscape(s.o.System)
@@ -172,8 +175,8 @@ func (s *session) findSystem(ctx context.Context) error {
 			if fencing.MatchUUID(s.system.UUID, declared) {
 				return nil
 			}
-		case call.FaultProtocol: // a blade that is missing, or a part that is no machine, is nobody's business here
-		case call.FaultBusy: // so is one that cannot be asked now, unless it is the one
+		case call.FaultProtocol: // skip an absent blade or a member that is not a machine
+		case call.FaultBusy: // skip a busy system too, but report it if no other system matches
 			busy = err
 		default:
 			return err
@@ -189,8 +192,8 @@ func (s *session) findSystem(ctx context.Context) error {
 		s.params.Node)
 }
 
-// listSystems is the list of the BMC's systems, which may come in pages, up to one more than are asked. A page that is
-// refused, or has nothing new, is the end.
+// listSystems returns the paths of the BMC's systems. It follows pagination until it has more than maxSystems
+// paths. A later page that the BMC refuses, or a page without new entries, ends the list.
 func (s *session) listSystems(ctx context.Context) (all []string, err error) {
 	for next := systemsPath; next != "" && len(all) <= maxSystems; {
 		body, err := s.getBody(ctx, next, "the list of systems")
@@ -217,7 +220,7 @@ func (s *session) listSystems(ctx context.Context) (all []string, err error) {
 	return all, nil
 }
 
-// readSystem reads the system.
+// readSystem fetches the system at s.systemPath and stores it in s.system.
 func (s *session) readSystem(ctx context.Context) error {
 	a, err := s.getWithLogin(ctx, s.systemPath)
 	switch {
@@ -237,10 +240,11 @@ func (s *session) readSystem(ctx context.Context) error {
 	return nil
 }
 
-// printableIDPattern is an id that can be shown.
+// printableIDPattern matches system IDs that are safe to show in a message.
 var printableIDPattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,39}$`)
 
-// formatSystemIDs are those of the systems that there are. A server may send back what it was sent: a password is not shown.
+// formatSystemIDs returns the IDs of the BMC's systems for an error message. It omits IDs that contain the
+// password, because a server can echo what it receives.
 func (s *session) formatSystemIDs(ctx context.Context) string {
 	list, _ := s.listSystems(ctx)
 	var ids []string
@@ -255,13 +259,13 @@ func (s *session) formatSystemIDs(ctx context.Context) string {
 	return strings.Join(ids, ", ")
 }
 
-// UUID is that of the answer that [session.On] judges first.
+// UUID returns the UUID from the same response that the first call to [session.On] evaluates.
 func (s *session) UUID(context.Context) (string, error) {
 	s.uuid = s.system.UUID
 	return s.uuid, nil
 }
 
-// On reads the power status.
+// On reads the power status. It returns an error if the system's UUID has changed during the session.
 func (s *session) On(ctx context.Context) (bool, error) {
 	if !s.systemUnused {
 		if err := s.readSystem(ctx); err != nil {
@@ -285,7 +289,7 @@ func (s *session) On(ctx context.Context) (bool, error) {
 			return false, err
 		}
 	}
-	if !s.params.Takeover { // a check: it says today what a fence would find out at night
+	if !s.params.Takeover { // a routine check should find problems before a fence does
 		s.loadResetTypes(ctx)
 		if _, err := s.system.chooseResetType(fencing.OpOff); err != nil {
 			return false, s.server.Errorf(call.FaultProtocol, nil, "%v", err)
@@ -294,13 +298,13 @@ func (s *session) On(ctx context.Context) (bool, error) {
 	return on, nil
 }
 
-// chassisHasPower reports whether the chassis has power.
+// chassisHasPower reports whether the system's chassis has power.
 func (s *session) chassisHasPower(ctx context.Context) (bool, error) {
 	body, err := s.getBody(ctx, s.system.Chassis, "the chassis resource")
 	if err != nil {
 		return false, err
 	}
-	c, err := parseSystem(body) // it has the same property
+	c, err := parseSystem(body) // a chassis has the same PowerState property
 	on := false
 	if err == nil {
 		on, err = c.isOn()
@@ -311,7 +315,8 @@ func (s *session) chassisHasPower(ctx context.Context) (bool, error) {
 	return on, nil
 }
 
-// loadResetTypes reads which types of reset there are, where they stand in a document of their own.
+// loadResetTypes fetches the supported reset types if the system lists them in a separate ActionInfo resource.
+// It ignores errors.
 func (s *session) loadResetTypes(ctx context.Context) {
 	if len(s.system.Resets) > 0 || s.system.Info == "" {
 		return
@@ -321,9 +326,9 @@ func (s *session) loadResetTypes(ctx context.Context) {
 	}
 }
 
-// Switch sends one power command.
+// Switch sends one power command to the system's reset action.
 func (s *session) Switch(ctx context.Context, op fencing.Op) (bool, error) {
-	if op == fencing.OpOn { // nobody waits for it, and there are two words for it
+	if op == fencing.OpOn { // powering on is not urgent, and BMCs use two reset types for it
 		s.loadResetTypes(ctx)
 	}
 	resetType, err := s.system.chooseResetType(op)
@@ -340,18 +345,19 @@ func (s *session) Switch(ctx context.Context, op fencing.Op) (bool, error) {
 	case a.Status >= 400 && a.Status < 500 && isAlreadyInState(op, a.Body):
 		return sent, s.server.Errorf(call.FaultState, nil, "reports that the machine is already %s", op)
 	case a.Status == http.StatusConflict, a.Status == http.StatusBadRequest && s.system.State == "Off":
-		// It may have meant that. The status is read again, and says what this is worth.
+		// This may mean that the machine is already in that state, but it is not certain. The caller reads the
+		// status again to find out.
 		return sent, s.server.Errorf(call.FaultBusy, nil, "cannot accept the power command now (HTTP %d)", a.Status)
 	}
 	return sent, s.c.StatusError(a, "power control")
 }
 
-// Close logs out where there was a login.
+// Close deletes the Redfish session, if one was created, and closes the connections.
 func (s *session) Close() {
 	if s.sessionPath != "" {
 		ctx, cancel := context.WithTimeout(context.Background(), logoutTimeout)
 		defer cancel()
-		_, _ = s.c.Delete(ctx, s.sessionPath) // a session that stays ends by itself, after minutes
+		_, _ = s.c.Delete(ctx, s.sessionPath) // a leftover session expires after some minutes
 	}
 	s.c.Close()
 }

@@ -58,9 +58,9 @@ func TestSameResources(t *testing.T) {
 	}
 }
 
-// TestSameSlice checks that a list which an entry does not change is shared with the previous state, as
+// TestUntouched checks that a list which an entry does not change is shared with the previous state, as
 // Untouched reports.
-func TestSameSlice(t *testing.T) {
+func TestUntouched(t *testing.T) {
 	s := sampleState(t)
 	next, r := state.Apply(s, s.Index+1, state.Entry{Cmd: state.NodeMode{Node: "n1", Standby: true, Operator: "ann"}})
 	if !r.OK() || state.Untouched(s.Nodes, next.Nodes) || !state.Untouched(s.Groups, next.Groups) {

@@ -13,7 +13,7 @@ import (
 
 // A daemon that starts again judges its peers by the timing that it kept, not by the default's, until it has read the log: else it
 // closes the connections to nodes that are well, on every machine for which the cluster file says slow.
-func TestKeptTimingUntilTheLogIsRead(t *testing.T) {
+func TestSavedTimingAppliesUntilLogIsRead(t *testing.T) {
 	kept, err := state.Profile("cautious")
 	if err != nil {
 		t.Fatal(err)
@@ -27,7 +27,7 @@ func TestKeptTimingUntilTheLogIsRead(t *testing.T) {
 		c.Step(100*secs, Paths{[]heartbeat.Path{{Peer: "n2", Interface: "eth0"}}})
 		c.Step(100*secs, Beat{Interface: "eth0", Beat: heartbeat.Beat{From: ids.Node("n2"), Session: 5, Seq: 1, Echo: session}})
 		c.Step(100*secs+silence, Tick{})
-		return c.peers.det.Links(100*secs + silence)[0].State
+		return c.peers.detector.Links(100*secs + silence)[0].State
 	}
 	silence := (def.Dead + kept.Dead) / 2
 	if got := links(state.Timing{}, silence); got != heartbeat.LinkDead {
@@ -38,15 +38,15 @@ func TestKeptTimingUntilTheLogIsRead(t *testing.T) {
 	}
 }
 
-// TestKeptLeaseUntilTheLogIsRead: what the process before left running keeps the lease of the cluster file, also where that is longer than
+// TestSavedLeaseAppliesUntilLogIsRead: what the process before left running keeps the lease of the cluster file, also where that is longer than
 // the default's, and not a moment more.
-func TestKeptLeaseUntilTheLogIsRead(t *testing.T) {
+func TestSavedLeaseAppliesUntilLogIsRead(t *testing.T) {
 	kept, err := state.Profile("cautious")
 	if err != nil {
 		t.Fatal(err)
 	}
 	grace := kept.Lease - kept.StopBudget
-	s := cluster(t)
+	s := clusterState(t)
 	c := New(Options{Self: "n1", Boot: "a", Session: session, Now: 100 * secs, Timing: kept, HasRecord: true,
 		Record: []RunEntry{{Group: "web", Epoch: 9, Held: s.Config.Group("web").Resources, Start: secs, Stop: secs, Grace: grace}}})
 	var stopped time.Duration
@@ -62,21 +62,21 @@ func TestKeptLeaseUntilTheLogIsRead(t *testing.T) {
 	}
 }
 
-// TestAnnouncedOnce: a node that repeats what it announces, because it has not read its entry yet, adds nothing to the log.
-func TestAnnouncedOnce(t *testing.T) {
-	b := newBench(t, "n1", cluster(t, "up n2 boot=b", "up n3 boot=c"), Options{HasRecord: true})
-	b.wait(secs, "n2", "n3")
-	b.lead()
-	b.wait(secs, "n2", "n3")
+// TestRepeatedAnnouncementIsNotProposed: a node that repeats what it announces, because it has not read its entry yet, adds nothing to the log.
+func TestRepeatedAnnouncementIsNotProposed(t *testing.T) {
+	b := newTestNode(t, "n1", clusterState(t, "up n2 boot=b", "up n3 boot=c"), Options{HasRecord: true})
+	b.advance(secs, "n2", "n3")
+	b.becomeLeader()
+	b.advance(secs, "n2", "n3")
 	proposed := func(cmd state.Command) (n int) {
 		t.Helper()
 		e, err := state.Encode(state.Entry{Cmd: cmd})
 		if err != nil {
 			t.Fatal(err)
 		}
-		b.take()
+		b.takeActions()
 		b.step(Received{From: "n2", Msg: Message{Report: &Report{e}}})
-		for _, a := range b.take() {
+		for _, a := range b.takeActions() {
 			if p, ok := a.(Propose); ok && reflect.TypeOf(p.Cmd) == reflect.TypeOf(cmd) {
 				n++
 			}
@@ -85,13 +85,13 @@ func TestAnnouncedOnce(t *testing.T) {
 	}
 	for _, cmd := range []func() state.Command{
 		func() state.Command { return state.NodeUp{Node: "n2", Boot: "b", Session: 99, Start: 9} },
-		func() state.Command { return state.NodeWatchdog{Inc: b.s.Node("n2").Up, Watchdog: facts()} },
+		func() state.Command { return state.NodeWatchdog{Inc: b.s.Node("n2").Up, Watchdog: testWatchdog()} },
 		func() state.Command { return state.NodeWatchdog{Inc: b.s.Node("n2").Up} },
 	} {
-		want(t, "what is new is proposed", proposed(cmd()), 1)
+		wantCount(t, "what is new is proposed", proposed(cmd()), 1)
 		if r := b.commitCmd(cmd()); !r.OK() {
 			t.Fatal(r.Refused.Text())
 		}
-		want(t, "what the log has is proposed", proposed(cmd()), 0)
+		wantCount(t, "what the log has is proposed", proposed(cmd()), 0)
 	}
 }

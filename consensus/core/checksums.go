@@ -10,12 +10,12 @@ import (
 )
 
 const (
-	// checksumAfter is how long the state must be unchanged before its checksum is compared.
-	checksumAfter = time.Second
-	// checksumEvery makes the nodes of a cluster that never comes to rest compute checksums at the same indexes.
-	checksumEvery = 256
-	// keptChecksums is the number of recent checksums that a node can compare.
-	keptChecksums = 8
+	// checksumQuietPeriod is how long the state must be unchanged before its checksum is compared.
+	checksumQuietPeriod = time.Second
+	// checksumIndexInterval makes the nodes of a cluster that never comes to rest compute checksums at the same indexes.
+	checksumIndexInterval = 256
+	// maxRecentChecksums is the number of recent checksums that a node can compare.
+	maxRecentChecksums = 8
 )
 
 // Checksum is a node's state.Checksum after it applied the entry at Index. A node that has its own checksum for that index
@@ -55,10 +55,10 @@ type divergence struct {
 	admitted uint64
 }
 
-// applied notes that the state has advanced from the given index.
-func (c *checksums) applied(before uint64) {
+// onApplied notes that the state has advanced from the given index.
+func (c *checksums) onApplied(before uint64) {
 	c.changedAt = c.now
-	if c.stage != lifeCatchUp && before/checksumEvery != c.st.Index/checksumEvery {
+	if c.stage != lifeCatchUp && before/checksumIndexInterval != c.st.Index/checksumIndexInterval {
 		c.current()
 	}
 }
@@ -66,7 +66,7 @@ func (c *checksums) applied(before uint64) {
 // current returns the checksum of the current state.
 func (c *checksums) current() Checksum {
 	if n := len(c.recent); n == 0 || c.recent[n-1].Index != c.st.Index {
-		c.recent = append(c.recent[max(0, n+1-keptChecksums):], Checksum{Version: state.ChecksumVersion, Index: c.st.Index, Sum: c.st.Checksum()})
+		c.recent = append(c.recent[max(0, n+1-maxRecentChecksums):], Checksum{Version: state.ChecksumVersion, Index: c.st.Index, Sum: c.st.Checksum()})
 	}
 	return c.recent[len(c.recent)-1]
 }
@@ -77,27 +77,27 @@ func (c *checksums) step() {
 	if c.stage == lifeCatchUp || len(c.st.Nodes) < 2 {
 		return
 	}
-	if n := len(c.recent); n == 0 || c.recent[n-1].Index != c.st.Index && c.passed(c.changedAt, checksumAfter) {
+	if n := len(c.recent); n == 0 || c.recent[n-1].Index != c.st.Index && c.hasElapsed(c.changedAt, checksumQuietPeriod) {
 		c.current()
 	}
 	newest := c.recent[len(c.recent)-1]
 	for i := range c.st.Nodes {
 		n := &c.st.Nodes[i]
-		if n.Name == c.opt.Self || !c.peers.hears(n.Name) {
+		if n.Name == c.opt.Self || !c.peers.isReachable(n.Name) {
 			continue
 		}
-		x := c.with(n.Name)
-		if x.index < newest.Index && n.SupportsFormat(9) && (x.sent != newest || c.passed(x.sentAt, c.timing.Dead)) {
+		x := c.comparisonWith(n.Name)
+		if x.index < newest.Index && n.SupportsFormat(9) && (x.sent != newest || c.hasElapsed(x.sentAt, c.timing.Dead)) {
 			x.sent, x.sentAt = newest, c.now
-			c.awaits(c.now + c.timing.Dead)
-			c.do(Send{n.Name, Message{Checksum: &newest}})
+			c.wakeAt(c.now + c.timing.Dead)
+			c.emit(Send{n.Name, Message{Checksum: &newest}})
 		}
 	}
 }
 
-// with returns the comparison with the current process of a node.
-func (c *checksums) with(n ids.Node) *comparison {
-	x, session := c.comparisons[n], c.peers.of(n).Beat.Session
+// comparisonWith returns the comparison with the current process of a node.
+func (c *checksums) comparisonWith(n ids.Node) *comparison {
+	x, session := c.comparisons[n], c.peers.view(n).Beat.Session
 	if x == nil {
 		x = &comparison{session: session}
 		c.comparisons[n] = x
@@ -107,8 +107,8 @@ func (c *checksums) with(n ids.Node) *comparison {
 	return x
 }
 
-func (c *checksums) hear(from ids.Node, theirs Checksum) {
-	x := c.with(from)
+func (c *checksums) handleChecksum(from ids.Node, theirs Checksum) {
+	x := c.comparisonWith(from)
 	if theirs.Version != state.ChecksumVersion {
 		x.index = max(x.index, theirs.Index) // They cannot be compared, so there is no point in sending ours again.
 		return
@@ -122,7 +122,7 @@ func (c *checksums) hear(from ids.Node, theirs Checksum) {
 	}
 	own := c.recent[i]
 	if own.Reply = true; !theirs.Reply {
-		c.do(Send{from, Message{Checksum: &own}})
+		c.emit(Send{from, Message{Checksum: &own}})
 	}
 	if theirs.Index < x.index {
 		return
@@ -130,19 +130,19 @@ func (c *checksums) hear(from ids.Node, theirs Checksum) {
 	known := x.divergence != nil
 	x.index, x.divergence = theirs.Index, nil
 	if own.Sum != theirs.Sum {
-		x.divergence = &divergence{theirs.Index, c.peers.of(from).Beat.Boot, x.session, c.st.Node(from).Admitted}
+		x.divergence = &divergence{theirs.Index, c.peers.view(from).Beat.Boot, x.session, c.st.Node(from).Admitted}
 	}
 	if known != (x.divergence != nil) {
-		c.changed()
+		c.requestReplan()
 	}
 	if !known && x.divergence != nil {
-		c.tellOfSelf(0, plan.Divergence{Node: from, Index: theirs.Index}.Reason(c.opt.Self))
+		c.journalSelf(0, plan.Divergence{Node: from, Index: theirs.Index}.Reason(c.opt.Self))
 	}
 }
 
-// diverged lists the nodes whose state differs from this one's, except those that are known not to act on it: a node that
+// divergedNodes lists the nodes whose state differs from this one's, except those that are known not to act on it: a node that
 // has shut down cleanly, was fenced or was removed.
-func (c *checksums) diverged() (out []plan.Divergence) {
+func (c *checksums) divergedNodes() (out []plan.Divergence) {
 	for i := range c.st.Nodes {
 		n := &c.st.Nodes[i]
 		x := c.comparisons[n.Name]

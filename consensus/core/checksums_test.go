@@ -9,8 +9,8 @@ import (
 )
 
 // checksumsSent returns the checksums that were sent to a node since the last take.
-func (b *bench) checksumsSent(to ids.Node) (out []Checksum) {
-	for _, a := range b.take() {
+func (b *testNode) checksumsSent(to ids.Node) (out []Checksum) {
+	for _, a := range b.takeActions() {
 		if s, ok := a.(Send); ok && s.To == to && s.Msg.Checksum != nil {
 			out = append(out, *s.Msg.Checksum)
 		}
@@ -18,20 +18,20 @@ func (b *bench) checksumsSent(to ids.Node) (out []Checksum) {
 	return out
 }
 
-// checksumBench is the leader n1 after it has heard n2 and n3 for a while.
-func checksumBench(t *testing.T, s state.State) *bench {
-	b := newBench(t, "n1", s, Options{HasRecord: true, Version: state.VersionWithFormat("test")})
-	b.lead()
-	b.wait(3*time.Second, "n2", "n3")
+// newChecksumLeader is the leader n1 after it has heard n2 and n3 for a while.
+func newChecksumLeader(t *testing.T, s state.State) *testNode {
+	b := newTestNode(t, "n1", s, Options{HasRecord: true, Version: state.VersionWithFormat("test")})
+	b.becomeLeader()
+	b.advance(3*time.Second, "n2", "n3")
 	return b
 }
 
-func upgraded(t *testing.T) state.State {
-	return cluster(t, "up n2 boot=b newest", "up n3 boot=c newest")
+func upgradedState(t *testing.T) state.State {
+	return clusterState(t, "up n2 boot=b newest", "up n3 boot=c newest")
 }
 
-func TestChecksumsCostNothingAtRest(t *testing.T) {
-	b := checksumBench(t, upgraded(t))
+func TestChecksumsCostNothingWhenIdle(t *testing.T) {
+	b := newChecksumLeader(t, upgradedState(t))
 	sent := b.checksumsSent("n2")
 	if len(sent) == 0 || sent[len(sent)-1].Index != b.s.Index {
 		t.Fatalf("n2 was sent %+v, want the checksum of entry %d", sent, b.s.Index)
@@ -40,7 +40,7 @@ func TestChecksumsCostNothingAtRest(t *testing.T) {
 	reply.Reply = true
 	b.step(Received{From: "n2", Msg: Message{Checksum: &reply}})
 	computed := &b.c.checksums.recent[0]
-	b.wait(20*time.Second, "n2", "n3")
+	b.advance(20*time.Second, "n2", "n3")
 	if sent := b.checksumsSent("n2"); len(sent) > 0 || computed != &b.c.checksums.recent[0] {
 		t.Errorf("at rest, checksums were computed or sent: %+v", sent)
 	}
@@ -48,7 +48,7 @@ func TestChecksumsCostNothingAtRest(t *testing.T) {
 
 func TestChecksumsAreNotSentToOlderVersions(t *testing.T) {
 	for to, want := range map[ids.Node]bool{"n2": true, "n3": false} {
-		b := checksumBench(t, older(t, "up n2 boot=b newest", "up n3 boot=c"))
+		b := newChecksumLeader(t, format1State(t, "up n2 boot=b newest", "up n3 boot=c"))
 		if sent := b.checksumsSent(to); (len(sent) > 0) != want {
 			t.Errorf("%s was sent %+v", to, sent)
 		}
@@ -66,11 +66,11 @@ func TestChecksumComparison(t *testing.T) {
 		"of an entry not seen": {func(c *Checksum) { c.Sum, c.Index = "x", c.Index+1 }, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			b := checksumBench(t, upgraded(t))
+			b := newChecksumLeader(t, upgradedState(t))
 			theirs := Checksum{Version: state.ChecksumVersion, Index: b.s.Index, Sum: b.s.Checksum()}
 			test.change(&theirs)
 			b.step(Received{From: "n2", Msg: Message{Checksum: &theirs}})
-			if got := b.c.checksums.diverged(); (len(got) > 0) != test.diverged {
+			if got := b.c.checksums.divergedNodes(); (len(got) > 0) != test.diverged {
 				t.Errorf("diverged() = %+v", got)
 			}
 		})

@@ -48,18 +48,18 @@ type Options struct {
 // Core is one node. It is not safe for concurrent use.
 type Core struct {
 	*shared
-	peers     *peers
-	reports   *reports
-	life      *life
-	owner     *owner
-	exec      *executor
-	lead      *leader
-	reach     *reach
-	voter     *voter
-	replicas  *replicaRequests
-	checksums *checksums
+	peers        *peers
+	reports      *reportQueue
+	lifecycle    *lifecycle
+	owner        *owner
+	exec         *executor
+	lead         *leader
+	connectivity *connectivityTracker
+	witness      *witnessVoter
+	replicas     *replicaRequests
+	checksums    *checksums
 
-	lost time.Duration // up to here the own lateness is taken into account
+	delayAccountedUntil time.Duration // up to here the own lateness is taken into account
 }
 
 // New returns the core of a process that has just started.
@@ -69,236 +69,236 @@ func New(o Options) *Core {
 	if o.Inspects {
 		sh.inspection = &plan.Inspection{}
 	}
-	c := &Core{shared: sh, peers: newPeers(sh), reports: newReports(sh), lost: o.Now}
+	c := &Core{shared: sh, peers: newPeers(sh), reports: newReportQueue(sh), delayAccountedUntil: o.Now}
 	c.replicas = &replicaRequests{shared: sh, reports: c.reports}
-	c.reach = newReach(sh, c.peers)
+	c.connectivity = newConnectivityTracker(sh, c.peers)
 	c.owner = newOwner(sh, c.reports)
 	c.exec = newExecutor(sh, c.peers, c.reports)
-	c.voter = newVoter(sh, c.peers, c.reach, c.owner)
+	c.witness = newWitnessVoter(sh, c.peers, c.connectivity, c.owner)
 	c.checksums = &checksums{shared: sh, peers: c.peers, comparisons: map[ids.Node]*comparison{}}
-	c.lead = newLeader(sh, c.peers, c.exec, c.reach, c.voter, c.checksums)
-	c.life = &life{
-		shared:    sh,
-		peers:     c.peers,
-		reports:   c.reports,
-		owner:     c.owner,
-		exec:      c.exec,
-		lead:      c.lead,
-		voter:     c.voter,
-		links:     o.Links,
-		configure: c.configure,
+	c.lead = newLeader(sh, c.peers, c.exec, c.connectivity, c.witness, c.checksums)
+	c.lifecycle = &lifecycle{
+		shared:      sh,
+		peers:       c.peers,
+		reports:     c.reports,
+		owner:       c.owner,
+		exec:        c.exec,
+		lead:        c.lead,
+		witness:     c.witness,
+		links:       o.Links,
+		applyTiming: c.applyTiming,
 	}
 	c.inc = ids.Incarnation{Node: o.Self, Boot: o.Boot}
-	c.configure()
+	c.applyTiming()
 	return c
 }
 
 // SetStart sets Options.Start and Options.Stored, which are known only once the store is open.
 func (c *Core) SetStart(n, stored uint64) { c.opt.Start, c.opt.Stored = n, stored }
 
-// configure takes over the timing of the state's configuration. While the log is being read, which has older ones, that
+// applyTiming takes over the timing of the state's configuration. While the log is being read, which has older ones, that
 // is the one which was in force when the last process ended.
-func (c *Core) configure() {
+func (c *Core) applyTiming() {
 	switch {
 	case c.stage == lifeCatchUp && c.opt.Timing.Interval != 0:
 		c.timing = c.opt.Timing
 	case c.st.Revision != 0:
 		c.timing = c.st.Config.Timing
 	}
-	c.peers.configure()
-	c.owner.configure()
+	c.peers.applyTiming()
+	c.owner.applyTiming()
 }
 
-// SetRaw gives the reading of CLOCK_MONOTONIC_RAW that belongs to the next Step. What waits for a proof of death
+// SetRawClock gives the reading of CLOCK_MONOTONIC_RAW that belongs to the next Step. What waits for a proof of death
 // goes by the slower of the two clocks. Without it the raw clock is taken to run like the other one.
-func (c *Core) SetRaw(raw time.Duration) { c.raw, c.rawSet = max(c.raw, raw), true }
+func (c *Core) SetRawClock(raw time.Duration) { c.raw, c.hasRaw = max(c.raw, raw), true }
 
 // Step takes one event at the given time and returns what is to be done about it. Time never runs
 // backwards: an older reading counts as the newest one.
 func (c *Core) Step(now time.Duration, ev Event) []Action {
 	c.now = max(c.now, now)
-	if !c.rawSet {
+	if !c.hasRaw {
 		c.raw = c.now
 	}
-	c.out = nil
-	c.owner.begin(c.overslept())
-	c.sleep()
-	if c.reset {
-		return c.dead(ev)
+	c.actions = nil
+	c.owner.beginStep(c.wakeDelay())
+	c.resetWake()
+	if c.resetting {
+		return c.denyAfterReset(ev)
 	}
-	if c.life.sleptOver() || c.life.asleep(c.now) {
-		return append(c.out, c.dead(ev)...)
+	if c.lifecycle.resetIfLeaseEndedInSuspend() || c.lifecycle.resetIfWatchdogMissed(c.now) {
+		return append(c.actions, c.denyAfterReset(ev)...)
 	}
-	_, c.beat = ev.(Beat)
+	_, c.inHeartbeatStep = ev.(Beat)
 	switch e := ev.(type) {
 	case Applied:
-		c.applied(e)
+		c.handleApplied(e)
 	case Restored:
-		c.restored(e.State)
+		c.handleRestored(e.State)
 	case Received:
-		c.received(e)
+		c.handleMessage(e)
 	case Beat:
-		if c.peers.beat(e) {
-			c.lead.heardBoot(e.Beat.From, e.Beat.Boot)
+		if c.peers.handleBeat(e) {
+			c.lead.recordHeardBoot(e.Beat.From, e.Beat.Boot)
 		}
-	case Ran:
-		c.owner.ran(e)
+	case RunDone:
+		c.owner.handleRunDone(e)
 	case Proposed:
-		c.lead.queue.proposed(e)
+		c.lead.queue.handleProposed(e)
 	case Leadership:
-		c.leadership(e)
+		c.handleLeadership(e)
 	default:
-		c.stepOther(ev)
+		c.handleOtherEvent(ev)
 	}
-	c.drive()
-	c.owner.writeRecord()
-	out := c.out
-	c.out = nil
+	c.stepComponents()
+	c.owner.fillRecord()
+	out := c.actions
+	c.actions = nil
 	return out
 }
 
-// dead answers the one question that must not stay open on a boot that is about to be reset, with no.
-func (c *Core) dead(ev Event) []Action {
+// denyAfterReset answers the one question that must not stay open on a boot that is about to be reset, with no.
+func (c *Core) denyAfterReset(ev Event) []Action {
 	if g, ok := ev.(GateAsked); ok {
 		return []Action{GateAnswer{Token: g.Token}}
 	}
 	return nil
 }
 
-func (c *Core) stepOther(ev Event) {
+func (c *Core) handleOtherEvent(ev Event) {
 	switch e := ev.(type) {
 	case Carrier:
-		c.peers.carrier(e)
+		c.peers.handleCarrier(e)
 		if !e.Up {
-			c.owner.checkSoon()
+			c.owner.scheduleHealthChecks()
 		}
-	case Late:
-		c.late(e.By)
-	case Refused:
-		c.peers.refusal(e)
+	case ProcessDelayed:
+		c.handleDelay(e.By)
+	case ConnectionRefused:
+		c.peers.handleRefusal(e)
 	case Servers:
 		c.servers, c.vote = e.List, e.Vote
-		c.lead.served()
+		c.lead.pruneStaleServers()
 	case Consulted:
-		if j, ok := c.voter.consulted(e); ok {
-			c.lead.consulted(j, e)
+		if j, ok := c.witness.handleConsulted(e); ok {
+			c.lead.handleConsulted(j, e)
 		}
 	case VoteChanged:
-		c.lead.voteChanged()
-	case Word:
-		c.voter.word(e)
-	case Mute:
-		c.peers.setMute(e.Nodes)
-	case Answering:
-		c.peers.setAnswering(e.Nodes)
+		c.lead.handleVoteChanged()
+	case Overrule:
+		c.witness.handleOverrule(e)
+	case RaftUnresponsive:
+		c.peers.setUnresponsive(e.Nodes)
+	case RaftResponsive:
+		c.peers.setResponsive(e.Nodes)
 	case MembershipDone:
-		c.lead.memberDone(e.Name)
+		c.lead.handleMembershipDone(e.Name)
 	case Paths:
 		c.peers.setPaths(e.Paths)
 	case OffPath:
-		c.peers.offPath(e)
+		c.peers.handleOffPath(e)
 	case BarrierDone:
-		c.lead.barrierDone(e)
+		c.lead.handleBarrierDone(e)
 	case Verified:
-		c.lead.verified(e)
+		c.lead.handleVerified(e)
 	case GateAsked:
-		c.exec.gateAsked(e)
+		c.exec.handleGateAsked(e)
 	case PowerDone:
-		c.exec.powerDone(e)
+		c.exec.handlePowerDone(e)
 	case DeviceChecked:
-		c.exec.deviceChecked(e.Fact)
+		c.exec.handleDeviceChecked(e.Fact)
 	case WatchdogFacts:
-		c.owner.dog.learn(e)
+		c.owner.watchdog.handleFacts(e)
 	case WatchdogReady:
-		c.owner.dog.answer(e)
+		c.owner.watchdog.handleReady(e)
 	case SetLinks:
-		c.life.setLinks(e.Links)
-	case Reach:
-		c.reach.see(e)
-	case Disk:
-		c.roomChanged(e)
-	case Examined:
-		c.examined = e
-		c.changed()
+		c.lifecycle.setLinks(e.Links)
+	case Connectivity:
+		c.connectivity.setLocal(e)
+	case DiskSpace:
+		c.handleDiskSpace(e)
+	case StartBlockers:
+		c.startBlockers = e
+		c.requestReplan()
 	case Inspected:
 		c.inspection = (*plan.Inspection)(&e)
-		c.changed()
+		c.requestReplan()
 	case DiskFound:
-		c.owner.disks.found(e)
-	case DisksSeen:
-		c.owner.disks.seen(e)
+		c.owner.disks.handleDiskFound(e)
+	case DisksIdentified:
+		c.owner.disks.handleDisksIdentified(e)
 	case ReplicaRequest:
 		c.replicas.add(e)
 	case ReplicaAbandoned:
 		c.replicas.abandon(e.Token)
 	case Shutdown:
-		c.life.shutdown()
+		c.lifecycle.beginShutdown()
 	case Tick:
 	}
 }
 
-// drive runs every loop once, in a fixed order.
-func (c *Core) drive() {
+// stepComponents runs every loop once, in a fixed order.
+func (c *Core) stepComponents() {
 	c.peers.step()
-	c.life.condemned()
-	if c.reset {
+	c.lifecycle.resetIfFenced()
+	if c.resetting {
 		return // nothing more is done on a boot that must die
 	}
-	c.life.step()
+	c.lifecycle.step()
 	c.checksums.step()
 	c.owner.step()
-	if c.reset {
+	if c.resetting {
 		return
 	}
 	c.exec.step()
-	c.reach.step()
-	c.voter.step()
+	c.connectivity.step()
+	c.witness.step()
 	c.lead.step()
 	c.replicas.step()
-	c.life.report(c.replicas.delays)
+	c.lifecycle.sendReports(c.replicas.delaysReport)
 }
 
-func (c *Core) applied(e Applied) {
+func (c *Core) handleApplied(e Applied) {
 	before := c.st
 	c.st = e.State
-	c.lead.mark(e)
-	c.lead.resumeLeases(before, e)
+	c.lead.recordEntry(e)
+	c.lead.restartLeaseAges(before, e)
 	if e.Result.OK() {
-		c.owner.prepareAhead(e.Entry.Cmd, func() plan.Plan { return plan.Decide(c.st, c.lead.facts()) })
+		c.owner.prepareFailover(e.Entry.Cmd, func() plan.Plan { return plan.Decide(c.st, c.lead.facts()) })
 	}
 	if _, ok := e.Entry.Cmd.(state.ConfigSet); ok && e.Result.OK() {
-		c.configure()
+		c.applyTiming()
 	}
 	if n := c.st.Node(c.opt.Self); n != nil && n.Up.Boot == c.opt.Boot && n.Session == c.opt.Session {
 		c.inc = n.Up
 	}
-	c.lead.removed(e)
-	c.owner.touched(e.Entry.Cmd)
-	c.replicas.applied(e)
-	c.checksums.applied(before.Index)
-	c.life.linksRefused(e)
-	c.life.watchdogRefused(e)
-	if prunes(e.Entry.Cmd) {
+	c.lead.markRemovedServer(e)
+	c.owner.markDirty(e.Entry.Cmd)
+	c.replicas.onApplied(e)
+	c.checksums.onApplied(before.Index)
+	c.lifecycle.checkLinksRefused(e)
+	c.lifecycle.checkWatchdogRefused(e)
+	if needsPrune(e.Entry.Cmd) {
 		c.prune()
 	}
-	c.explain(e)
-	c.changed()
+	c.journalEntry(e)
+	c.requestReplan()
 }
 
-func (c *Core) restored(s state.State) {
+func (c *Core) handleRestored(s state.State) {
 	c.st = s
-	c.checksums.applied(s.Index)
-	c.owner.lookAtAll()
-	c.configure()
+	c.checksums.onApplied(s.Index)
+	c.owner.markAllDirty()
+	c.applyTiming()
 	if n := c.st.Node(c.opt.Self); n != nil && n.Up.Boot == c.opt.Boot && n.Session == c.opt.Session {
 		c.inc = n.Up
 	}
 	c.prune()
-	c.changed()
+	c.requestReplan()
 }
 
-// Report is what the next heartbeats carry, whoever they go to. Seq and Echo are the caller's.
-func (c *Core) Report(now time.Duration) heartbeat.Beat {
+// Heartbeat is what the next heartbeats carry, whoever they go to. Seq and Echo are the caller's.
+func (c *Core) Heartbeat(now time.Duration) heartbeat.Beat {
 	now = max(now, c.now)
 	b := heartbeat.Beat{
 		From:      c.opt.Self,
@@ -313,72 +313,72 @@ func (c *Core) Report(now time.Duration) heartbeat.Beat {
 	if c.st.FormatEnabled(8) {
 		b.DiskShort, b.DiskFull = c.disk.Short, c.disk.Full
 	}
-	c.peers.report(now, &b)
+	c.peers.fillHeartbeat(now, &b)
 	return b
 }
 
-// leadership takes in who leads. Whoever it is begins anew with each term.
-func (c *Core) leadership(e Leadership) {
-	led := c.leads()
-	c.lead.noteLeader(c.leader, e.Leader)
+// handleLeadership takes in who leads. Whoever it is begins anew with each term.
+func (c *Core) handleLeadership(e Leadership) {
+	wasLeader := c.isLeader()
+	c.lead.trackLeaderless(c.leader, e.Leader)
 	c.leader = e.Leader
-	if led && c.leads() && e.Term == c.term {
+	if wasLeader && c.isLeader() && e.Term == c.term {
 		return
 	}
 	c.term = e.Term
-	c.lead.begin()
-	c.reports.anew()
-	c.life.newLeader()
+	c.lead.resetTerm()
+	c.reports.resendAll()
+	c.lifecycle.onLeaderChange()
 }
 
-// received takes in a message. Only admitted nodes are listened to.
-func (c *Core) received(e Received) {
+// handleMessage takes in a message. Only admitted nodes are listened to.
+func (c *Core) handleMessage(e Received) {
 	if c.st.Node(e.From) == nil {
 		return
 	}
 	switch m := e.Msg; {
 	case m.Report != nil:
-		c.lead.takeReport(e.From, m.Report.Entry)
+		c.lead.handleReport(e.From, m.Report.Entry)
 	case m.Renew != nil:
-		c.lead.takeRenewal(e.From, *m.Renew)
+		c.lead.handleRenewal(e.From, *m.Renew)
 	case m.Renewed != nil:
-		c.owner.renewed(*m.Renewed)
+		c.owner.handleRenewed(*m.Renewed)
 	case m.Ask != nil:
-		c.lead.takeAsk(e.From, *m.Ask)
+		c.lead.handlePermissionRequest(e.From, *m.Ask)
 	case m.Stand != nil:
-		c.exec.takeStand(e.From, *m.Stand)
+		c.exec.handlePermissionReply(e.From, *m.Stand)
 	case m.Reach != nil:
-		c.reach.hear(e.From, *m.Reach)
+		c.connectivity.handleReport(e.From, *m.Reach)
 	case m.Ready != nil:
-		c.owner.makeReady(*m.Ready)
+		c.owner.prepareSwitchover(*m.Ready)
 	case m.Vote != nil:
-		c.voter.hear(e.From, *m.Vote)
+		c.witness.handleReport(e.From, *m.Vote)
 	case m.Checksum != nil:
-		c.checksums.hear(e.From, *m.Checksum)
+		c.checksums.handleChecksum(e.From, *m.Checksum)
 	case len(m.Cleans) > 0:
-		c.lead.takeCleans(e.From, m.Cleans)
+		c.lead.handleCleanupReport(e.From, m.Cleans)
 	case m.Cleanup != nil:
-		c.lead.takeBlockedCleanup(e.From, m.Cleanup)
+		c.lead.handleBlockedCleanup(e.From, m.Cleanup)
 	case len(m.Devices) > 0:
-		c.exec.hearDevices(e.From, m.Devices)
+		c.exec.handleDeviceReport(e.From, m.Devices)
 	}
 }
 
-// late takes in that this process did not run for a while (rule 20): what it did not hear, apply or read
+// handleDelay takes in that this process did not run for a while (rule 20): what it did not hear, apply or read
 // in that time counts against nobody. That time is taken out of every age that counts against somebody,
 // and no more: to begin all of them anew would make a leader blind that is a little late time and again.
 // Waits that protect, such as the drain or the life of a BMC session, go on by the clock.
-func (c *Core) late(by time.Duration) {
-	lost := c.now - max(c.now-by, c.lost)
-	move := func(at time.Duration) time.Duration { return max(at, min(at+lost, c.now)) }
-	c.peers.late(by, move)
-	if by > 0 && lost > 0 {
-		c.lost = c.now
-		c.lead.late(lost, move)
-		c.reach.late(move)
+func (c *Core) handleDelay(by time.Duration) {
+	missed := c.now - max(c.now-by, c.delayAccountedUntil)
+	shift := func(at time.Duration) time.Duration { return max(at, min(at+missed, c.now)) }
+	c.peers.discountDelay(by, shift)
+	if by > 0 && missed > 0 {
+		c.delayAccountedUntil = c.now
+		c.lead.discountDelay(missed, shift)
+		c.connectivity.discountDelay(shift)
 	}
 	// Taken into account is every lateness; told is one that a heartbeat could be missed by.
 	if limit := max(c.timing.Interval/2, 50*time.Millisecond); by > limit {
-		c.tellOfSelf(0, reason.New(reason.LoopLate, "late", ms(by), "limit", ms(limit)))
+		c.journalSelf(0, reason.New(reason.LoopLate, "late", formatMillis(by), "limit", formatMillis(limit)))
 	}
 }

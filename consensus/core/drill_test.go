@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// TestDrilledWaits: a machine whose fence device is tried out does not reset itself, or a device that does nothing
+// TestDrillTargetWaitsForFenceDevice: a machine whose fence device is tried out does not reset itself, or a device that does nothing
 // would pass; it does once the device has failed, or had all the time it needs.
-func TestDrilledWaits(t *testing.T) {
+func TestDrillTargetWaitsForFenceDevice(t *testing.T) {
 	for name, c := range map[string]struct {
 		lines  []string
 		wait   time.Duration
@@ -21,19 +21,19 @@ func TestDrilledWaits(t *testing.T) {
 		"it was proven, and is wrong": {[]string{"end n1 1 off guid=1", "confirm n1 off=1"}, 100 * time.Millisecond, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			b := newBench(t, "n1", cluster(t, "up n3 boot=c", "up n2 boot=b"), Options{HasRecord: true})
-			b.follow()
+			b := newTestNode(t, "n1", clusterState(t, "up n3 boot=c", "up n2 boot=b"), Options{HasRecord: true})
+			b.becomeFollower()
 			b.commitReports()
 			b.commit("standby n1")
-			b.take()
+			b.takeActions()
 			b.commit("intent n1 op=ann drill=ipmi-1")
 			b.commit("begin n1 exec=n2 dev=ipmi-1")
-			want(t, "resets at once", count(b.did(), "SelfReset"), 0)
+			wantCount(t, "resets at once", countLines(b.takeTrace(), "SelfReset"), 0)
 			for _, l := range c.lines {
 				b.commit(l)
 			}
-			b.wait(c.wait, "n2", "n3")
-			if got := min(1, count(b.did(), "SelfReset")); got != c.resets {
+			b.advance(c.wait, "n2", "n3")
+			if got := min(1, countLines(b.takeTrace(), "SelfReset")); got != c.resets {
 				t.Errorf("%d resets, want %d", got, c.resets)
 			}
 		})

@@ -65,11 +65,11 @@ type Carrier struct {
 	Up        bool
 }
 
-// Late says that this process did not run for that long, up to now: nobody is blamed for that time.
-type Late struct{ By time.Duration }
+// ProcessDelayed says that this process did not run for that long, up to now: nobody is blamed for that time.
+type ProcessDelayed struct{ By time.Duration }
 
-// Refused says whether a peer's kernel refuses connections on every link that answers.
-type Refused struct {
+// ConnectionRefused says whether a peer's kernel refuses connections on every link that answers.
+type ConnectionRefused struct {
 	Peer ids.Node
 	Is   bool
 }
@@ -86,12 +86,12 @@ type Server struct {
 	Voter bool
 }
 
-// Mute lists the servers that have not answered raft for Timing.Dead while this node leads; it comes when that changes.
-type Mute struct{ Nodes []ids.Node }
+// RaftUnresponsive lists the servers that have not answered raft for Timing.Dead while this node leads; it comes when that changes.
+type RaftUnresponsive struct{ Nodes []ids.Node }
 
-// Answering lists the servers that have answered raft within half of Timing.Dead while this node leads, or else the
+// RaftResponsive lists the servers that have answered raft within half of Timing.Dead while this node leads, or else the
 // leader that has spoken within that time; it comes when that changes.
-type Answering struct{ Nodes []ids.Node }
+type RaftResponsive struct{ Nodes []ids.Node }
 
 // MembershipDone answers a Membership action.
 type MembershipDone struct{ Name ids.Node }
@@ -121,8 +121,8 @@ type Verified struct {
 	Commit uint64
 }
 
-// Ran is the result of one resource operation. Serial is the Run's.
-type Ran struct {
+// RunDone is the result of one resource operation. Serial is the Run's.
+type RunDone struct {
 	Serial uint64
 	Result resources.Result
 }
@@ -171,33 +171,33 @@ type Shutdown struct{}
 // Tick lets time pass; it comes at the latest when core wants to be woken (Core.Wake).
 type Tick struct{}
 
-func (Applied) event()        {}
-func (Restored) event()       {}
-func (Leadership) event()     {}
-func (BarrierDone) event()    {}
-func (Proposed) event()       {}
-func (Beat) event()           {}
-func (Carrier) event()        {}
-func (Late) event()           {}
-func (Refused) event()        {}
-func (Servers) event()        {}
-func (Mute) event()           {}
-func (Answering) event()      {}
-func (MembershipDone) event() {}
-func (Paths) event()          {}
-func (OffPath) event()        {}
-func (Received) event()       {}
-func (Verified) event()       {}
-func (Ran) event()            {}
-func (GateAsked) event()      {}
-func (PowerDone) event()      {}
-func (DeviceChecked) event()  {}
-func (SetLinks) event()       {}
-func (Reach) event()          {}
-func (WatchdogFacts) event()  {}
-func (WatchdogReady) event()  {}
-func (Shutdown) event()       {}
-func (Tick) event()           {}
+func (Applied) event()           {}
+func (Restored) event()          {}
+func (Leadership) event()        {}
+func (BarrierDone) event()       {}
+func (Proposed) event()          {}
+func (Beat) event()              {}
+func (Carrier) event()           {}
+func (ProcessDelayed) event()    {}
+func (ConnectionRefused) event() {}
+func (Servers) event()           {}
+func (RaftUnresponsive) event()  {}
+func (RaftResponsive) event()    {}
+func (MembershipDone) event()    {}
+func (Paths) event()             {}
+func (OffPath) event()           {}
+func (Received) event()          {}
+func (Verified) event()          {}
+func (RunDone) event()           {}
+func (GateAsked) event()         {}
+func (PowerDone) event()         {}
+func (DeviceChecked) event()     {}
+func (SetLinks) event()          {}
+func (Connectivity) event()      {}
+func (WatchdogFacts) event()     {}
+func (WatchdogReady) event()     {}
+func (Shutdown) event()          {}
+func (Tick) event()              {}
 
 // Propose asks for an entry to be committed. Exactly one Proposed answers it.
 type Propose struct {
@@ -285,8 +285,8 @@ type GateAnswer struct {
 	Until time.Duration
 }
 
-// Push asks raft to tell the followers now what is committed. Losing it costs some ten milliseconds.
-type Push struct{}
+// NotifyCommit asks raft to tell the followers now what is committed. Losing it costs some ten milliseconds.
+type NotifyCommit struct{}
 
 // StepDown asks raft to hand the leadership to a node, or, where To is empty, to the first of Heirs among
 // the voters that are heard and caught up.
@@ -304,9 +304,9 @@ type WatchdogHold struct{ Adopt bool }
 // fed once unless something has fed it since Sent (lease.Feeder). Nothing answers it.
 type WatchdogFeed struct{ Sent time.Duration }
 
-// Extend says that a renewal was granted: the addresses of these groups which expire may be set and extended up to
+// ExtendAddresses says that a renewal was granted: the addresses of these groups which expire may be set and extended up to
 // Until, a reading of this node's clock. Nothing answers it.
-type Extend struct {
+type ExtendAddresses struct {
 	Until  time.Duration
 	Groups []ids.Group
 }
@@ -315,8 +315,8 @@ type Extend struct {
 // allows it, and fed freely where not. Nothing answers it.
 type WatchdogRelax struct{}
 
-// Kick asks for a heartbeat to be sent at once: what it carries has changed.
-type Kick struct{}
+// SendHeartbeat asks for a heartbeat to be sent at once: what it carries has changed.
+type SendHeartbeat struct{}
 
 // SelfReset asks the machine to be reset at once, without any orderly stop.
 type SelfReset struct{ Why reason.Reason }
@@ -353,40 +353,40 @@ type LinkChanged struct {
 	Told Journal
 }
 
-func (Propose) action()       {}
-func (Barrier) action()       {}
-func (Verify) action()        {}
-func (Send) action()          {}
-func (Membership) action()    {}
-func (Record) action()        {}
-func (Run) action()           {}
-func (Prepare) action()       {}
-func (Power) action()         {}
-func (GateAnswer) action()    {}
-func (Push) action()          {}
-func (StepDown) action()      {}
-func (WatchdogHold) action()  {}
-func (WatchdogFeed) action()  {}
-func (WatchdogRelax) action() {}
-func (Extend) action()        {}
-func (Kick) action()          {}
-func (SelfReset) action()     {}
-func (Exit) action()          {}
-func (Journal) action()       {}
-func (LinkChanged) action()   {}
+func (Propose) action()         {}
+func (Barrier) action()         {}
+func (Verify) action()          {}
+func (Send) action()            {}
+func (Membership) action()      {}
+func (Record) action()          {}
+func (Run) action()             {}
+func (Prepare) action()         {}
+func (Power) action()           {}
+func (GateAnswer) action()      {}
+func (NotifyCommit) action()    {}
+func (StepDown) action()        {}
+func (WatchdogHold) action()    {}
+func (WatchdogFeed) action()    {}
+func (WatchdogRelax) action()   {}
+func (ExtendAddresses) action() {}
+func (SendHeartbeat) action()   {}
+func (SelfReset) action()       {}
+func (Exit) action()            {}
+func (Journal) action()         {}
+func (LinkChanged) action()     {}
 
 // Message travels between nodes over mutual TLS. Exactly one field is set.
 type Message struct {
-	Report   *Report           `json:"report,omitempty"`
-	Renew    *Renew            `json:"renew,omitempty"`
-	Renewed  *Renewed          `json:"renewed,omitempty"`
-	Ask      *Ask              `json:"ask,omitempty"`
-	Stand    *Stand            `json:"stand,omitempty"`
-	Devices  []plan.DeviceFact `json:"devices,omitempty"`
-	Reach    *ReachReport      `json:"reach,omitempty"`
-	Ready    *Ready            `json:"ready,omitempty"`
-	Vote     *VoteReport       `json:"vote,omitempty"`
-	Checksum *Checksum         `json:"checksum,omitempty"`
+	Report   *Report              `json:"report,omitempty"`
+	Renew    *Renew               `json:"renew,omitempty"`
+	Renewed  *Renewed             `json:"renewed,omitempty"`
+	Ask      *PermissionRequest   `json:"ask,omitempty"`
+	Stand    *PermissionReply     `json:"stand,omitempty"`
+	Devices  []plan.DeviceFact    `json:"devices,omitempty"`
+	Reach    *ConnectivityMessage `json:"reach,omitempty"`
+	Ready    *Ready               `json:"ready,omitempty"`
+	Vote     *VoteReport          `json:"vote,omitempty"`
+	Checksum *Checksum            `json:"checksum,omitempty"`
 	// Cleans are the groups that a node which has just started is still stopping. It is repeated while there are any.
 	Cleans []ids.Group `json:"cleans,omitempty"`
 	// Cleanup is a stop that has kept such a node from announcing itself for long. It is repeated while that lasts.
@@ -403,7 +403,7 @@ type Renew struct {
 	Renewal lease.Renewal   `json:"renewal"`
 	Applied uint64          `json:"applied"`
 	// Advances are the stops that were given more time; an older leader does not know them.
-	Advances []Advance `json:"advances,omitempty"`
+	Advances []StopProgress `json:"advances,omitempty"`
 	// Doings are the groups that are not as the log has them, likewise.
 	Doings []plan.GroupActivity `json:"doings,omitempty"`
 }
@@ -416,15 +416,15 @@ type Renewed struct {
 	Index uint64          `json:"index"`
 }
 
-// Ask is an executor's question, immediately before a power command, whether its attempt stands.
-type Ask struct {
+// PermissionRequest is an executor's question, immediately before a power command, whether its attempt stands.
+type PermissionRequest struct {
 	Fence uint64 `json:"fence"`
 	N     int    `json:"n"`
 	Nonce uint64 `json:"nonce"`
 }
 
-// Stand is the leader's answer.
-type Stand struct {
+// PermissionReply is the leader's answer.
+type PermissionReply struct {
 	Nonce uint64 `json:"nonce"`
 	OK    bool   `json:"ok"`
 }

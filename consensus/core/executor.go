@@ -18,11 +18,11 @@ type attemptKey struct {
 
 // attempt is one power attempt that this process executes.
 type attempt struct {
-	deadline time.Duration
-	until    time.Duration // the deadline on this node's clock, from the first question; 0 before that
-	done     bool
-	target   targetState
-	age      time.Duration // the age of the node's newest heartbeat when the attempt began
+	deadline     time.Duration
+	expiresAt    time.Duration // the deadline on this node's clock, from the first question; 0 before that
+	done         bool
+	target       targetState
+	heartbeatAge time.Duration // the age of the node's newest heartbeat when the attempt began
 }
 
 // targetState is what the heartbeats showed about the boot to be fenced when an attempt began. It is determined once
@@ -41,58 +41,58 @@ const (
 	targetAlive
 )
 
-// imageLeast is less than a machine takes from its last heartbeat until it is off with its memory on its disk.
-const imageLeast = 3 * time.Second
+// minHibernateTime is less than a machine takes from its last heartbeat until it is off with its memory on its disk.
+const minHibernateTime = 3 * time.Second
 
-// loginLeast is what a login takes that is no news.
-const loginLeast = 500 * time.Millisecond
+// assumedLoginTime is what a login takes that is no news.
+const assumedLoginTime = 500 * time.Millisecond
 
-// resets reports whether a machine that read off before any command was only resetting itself, as a condemned one does:
+// wasResetting reports whether a machine that read off before any command was only resetting itself, as a condemned one does:
 // many boards take the power away for that, and the command then keeps it off. It ran a moment before, so it does not
 // hibernate.
-func (a *attempt) resets(r fencing.Report) bool {
-	return a.target == targetAlive && r.Sent > 0 && a.ran(r.Login)
+func (a *attempt) wasResetting(r fencing.Report) bool {
+	return a.target == targetAlive && r.Sent > 0 && a.ranRecently(r.Login)
 }
 
-// ran reports whether the target was heard less than imageLeast before its fence device was logged in to.
-func (a *attempt) ran(login time.Duration) bool {
-	return a.target != targetUnknown && a.age+login < imageLeast
+// ranRecently reports whether the target was heard less than minHibernateTime before its fence device was logged in to.
+func (a *attempt) ranRecently(login time.Duration) bool {
+	return a.target != targetUnknown && a.heartbeatAge+login < minHibernateTime
 }
 
 // gate is one power command that waits for the leader's word.
 type gate struct {
-	token uint64
-	to    ids.Node // the leader that was asked: only its word counts
-	key   attemptKey
-	asked time.Duration // before the question was sent: the attempt's deadline counts from here
+	token   uint64
+	leader  ids.Node // the leader that was asked: only its word counts
+	key     attemptKey
+	askedAt time.Duration // before the question was sent: the attempt's deadline counts from here
 }
 
 // executor carries out the power attempts that name this node, and knows the fence devices.
 type executor struct {
 	*shared
-	peers   *peers
-	reports *reports
-	attempt map[attemptKey]*attempt
-	gates   map[uint64]gate // nonce -> gate waiting for the leader's word
-	devices map[string]plan.DeviceFact
-	give    giving
-	devSent time.Duration
-	devTo   ids.Node // the leader that was told
+	peers         *peers
+	reports       *reportQueue
+	attempts      map[attemptKey]*attempt
+	gates         map[uint64]gate // nonce -> gate waiting for the leader's word
+	devices       map[string]plan.DeviceFact
+	restore       powerRestoreState
+	devicesSentAt time.Duration
+	devicesSentTo ids.Node // the leader that was told
 }
 
-func newExecutor(s *shared, p *peers, r *reports) *executor {
+func newExecutor(s *shared, p *peers, r *reportQueue) *executor {
 	return &executor{
-		shared:  s,
-		peers:   p,
-		reports: r,
-		attempt: map[attemptKey]*attempt{},
-		gates:   map[uint64]gate{},
-		devices: map[string]plan.DeviceFact{},
+		shared:   s,
+		peers:    p,
+		reports:  r,
+		attempts: map[attemptKey]*attempt{},
+		gates:    map[uint64]gate{},
+		devices:  map[string]plan.DeviceFact{},
 	}
 }
 
-// gateWait bounds the wait for the leader's word.
-const gateWait = 2 * time.Second
+// gateTimeout bounds the wait for the leader's word.
+const gateTimeout = 2 * time.Second
 
 // step begins every attempt that names this node and that it has not begun, and gives up on
 // questions that nobody answers.
@@ -101,7 +101,7 @@ func (x *executor) step() {
 		f := &x.st.Fences[i]
 		for _, a := range f.Attempts {
 			k := attemptKey{f.ID, a.N}
-			if a.Executor != x.opt.Self || a.End != 0 || x.attempt[k] != nil || x.leader == "" || x.inc.Gen == 0 {
+			if a.Executor != x.opt.Self || a.End != 0 || x.attempts[k] != nil || x.leader == "" || x.inc.Gen == 0 {
 				continue
 			}
 			dev := f.DeviceOf(&a)
@@ -111,8 +111,8 @@ func (x *executor) step() {
 			if a.Begin < x.inc.Gen {
 				// An earlier process of this node may have sent the command: only the end of the BMC's
 				// session says that it will not strike any more.
-				x.attempt[k] = &attempt{done: true}
-				x.tellEnd(k, fencing.Report{
+				x.attempts[k] = &attempt{done: true}
+				x.reportEnd(k, fencing.Report{
 					Op:       a.Op,
 					Outcome:  fencing.OutcomeExpired,
 					Identity: fencing.IdentityUnproven,
@@ -121,21 +121,21 @@ func (x *executor) step() {
 				})
 				continue
 			}
-			peer := x.peers.of(f.Target.Node)
+			peer := x.peers.view(f.Target.Node)
 			target := targetAlive
 			if !peer.Ever || peer.Beat.Boot != f.Target.Boot {
 				target = targetUnknown
 			} else if peer.Silent {
 				target = targetSilent
 			}
-			x.attempt[k] = &attempt{deadline: a.Deadline, target: target, age: peer.Age}
+			x.attempts[k] = &attempt{deadline: a.Deadline, target: target, heartbeatAge: peer.Age}
 			if dev == nil {
 				r := fencing.Report{Op: a.Op, Outcome: fencing.OutcomeFailed, Identity: fencing.IdentityUnproven}
 				r.Detail = "the fence device was reconfigured before it was used"
-				x.powerDone(PowerDone{Fence: f.ID, N: a.N, Report: r})
+				x.handlePowerDone(PowerDone{Fence: f.ID, N: a.N, Report: r})
 				continue
 			}
-			x.do(Power{
+			x.emit(Power{
 				Fence:    f.ID,
 				N:        a.N,
 				Node:     f.Target.Node,
@@ -143,18 +143,18 @@ func (x *executor) step() {
 				Op:       a.Op,
 				UUID:     f.UUID,
 				Deadline: a.Deadline,
-				Ran:      x.attempt[k].ran(loginLeast),
+				Ran:      x.attempts[k].ranRecently(assumedLoginTime),
 			})
 		}
 	}
 	for _, n := range x.gateNonces() {
-		if g := x.gates[n]; x.passed(g.asked, gateWait) {
+		if g := x.gates[n]; x.hasElapsed(g.askedAt, gateTimeout) {
 			delete(x.gates, n)
-			x.do(GateAnswer{Token: g.token})
+			x.emit(GateAnswer{Token: g.token})
 		}
 	}
 	x.sendDevices()
-	x.giveBack()
+	x.restorePower()
 }
 
 func (x *executor) gateNonces() []uint64 {
@@ -166,56 +166,56 @@ func (x *executor) gateNonces() []uint64 {
 	return out
 }
 
-// gateAsked asks the leader, with a nonce, whether the attempt stands. No leader means no.
-func (x *executor) gateAsked(e GateAsked) {
+// handleGateAsked asks the leader, with a nonce, whether the attempt stands. No leader means no.
+func (x *executor) handleGateAsked(e GateAsked) {
 	k := attemptKey{e.Fence, e.N}
-	if k == x.give.under {
-		x.do(GateAnswer{Token: e.Token, OK: x.leader == "", Until: x.now + plan.AttemptDeadline})
+	if k == x.restore.inProgress {
+		x.emit(GateAnswer{Token: e.Token, OK: x.leader == "", Until: x.now + plan.AttemptDeadline})
 		return
 	}
-	if x.leader == "" || x.attempt[k] == nil || x.attempt[k].done || x.reset {
-		x.do(GateAnswer{Token: e.Token})
+	if x.leader == "" || x.attempts[k] == nil || x.attempts[k].done || x.resetting {
+		x.emit(GateAnswer{Token: e.Token})
 		return
 	}
-	n := x.id()
-	x.gates[n] = gate{token: e.Token, to: x.leader, key: k, asked: x.now}
-	x.do(Send{x.leader, Message{Ask: &Ask{Fence: e.Fence, N: e.N, Nonce: n}}})
+	n := x.nextID()
+	x.gates[n] = gate{token: e.Token, leader: x.leader, key: k, askedAt: x.now}
+	x.emit(Send{x.leader, Message{Ask: &PermissionRequest{Fence: e.Fence, N: e.N, Nonce: n}}})
 }
 
-func (x *executor) takeStand(from ids.Node, s Stand) {
+func (x *executor) handlePermissionReply(from ids.Node, s PermissionReply) {
 	g, ok := x.gates[s.Nonce]
-	if !ok || g.to != from {
+	if !ok || g.leader != from {
 		return
 	}
 	delete(x.gates, s.Nonce)
-	a := x.attempt[g.key]
+	a := x.attempts[g.key]
 	if a == nil {
-		x.do(GateAnswer{Token: g.token, Until: g.asked})
+		x.emit(GateAnswer{Token: g.token, Until: g.askedAt})
 		return
 	}
-	if a.until == 0 {
+	if a.expiresAt == 0 {
 		// A command that is sent again asks again, and has what is left: an attempt has one deadline, and
 		// a fence device that says OK and does nothing must not hold the ladder for longer.
-		a.until = g.asked + a.deadline
+		a.expiresAt = g.askedAt + a.deadline
 	}
-	x.do(GateAnswer{Token: g.token, OK: s.OK && !a.done && x.now < a.until, Until: a.until})
+	x.emit(GateAnswer{Token: g.token, OK: s.OK && !a.done && x.now < a.expiresAt, Until: a.expiresAt})
 }
 
-// end is the key of the report that an attempt has ended.
-func (k attemptKey) end() string { return fmt.Sprintf("end/%d/%d", k.fence, k.n) }
+// endReportKey is the key of the report that an attempt has ended.
+func (k attemptKey) endReportKey() string { return fmt.Sprintf("end/%d/%d", k.fence, k.n) }
 
-func (x *executor) tellEnd(k attemptKey, r fencing.Report) {
-	x.reports.say(k.end(), state.FenceEnd{Fence: k.fence, N: k.n, Report: r})
+func (x *executor) reportEnd(k attemptKey, r fencing.Report) {
+	x.reports.enqueue(k.endReportKey(), state.FenceEnd{Fence: k.fence, N: k.n, Report: r})
 }
 
-func (x *executor) powerDone(e PowerDone) {
+func (x *executor) handlePowerDone(e PowerDone) {
 	k := attemptKey{e.Fence, e.N}
-	if k == x.give.under {
-		x.give.under = attemptKey{}
+	if k == x.restore.inProgress {
+		x.restore.inProgress = attemptKey{}
 		x.reportFailedPowerOn(e)
 		return
 	}
-	a := x.attempt[k]
+	a := x.attempts[k]
 	if a == nil || a.done {
 		return
 	}
@@ -228,28 +228,28 @@ func (x *executor) powerDone(e PowerDone) {
 			Detail:   "the fence device returned an invalid report",
 		}
 	}
-	if a.resets(e.Report) {
+	if a.wasResetting(e.Report) {
 		e.Report.AlreadyOff = false
 	}
-	x.tellEnd(k, e.Report)
+	x.reportEnd(k, e.Report)
 }
 
 // maxDevices bounds the facts kept of fence devices.
 const maxDevices = state.MaxNodes * state.MaxNodes * 4
 
-// devicesEvery is how often the own facts are repeated to the leader, which is told at once of a change, and after an
+// deviceReportInterval is how often the own facts are repeated to the leader, which is told at once of a change, and after an
 // election.
-const devicesEvery = 20 * time.Second
+const deviceReportInterval = 20 * time.Second
 
-func (x *executor) deviceChecked(d plan.DeviceFact) {
+func (x *executor) handleDeviceChecked(d plan.DeviceFact) {
 	d.Executor = x.opt.Self
 	x.putDevice(d)
-	x.devSent = x.now - devicesEvery
-	x.changed()
+	x.devicesSentAt = x.now - deviceReportInterval
+	x.requestReplan()
 }
 
-// hearDevices takes in what another node knows of the fence devices.
-func (x *executor) hearDevices(from ids.Node, list []plan.DeviceFact) {
+// handleDeviceReport takes in what another node knows of the fence devices.
+func (x *executor) handleDeviceReport(from ids.Node, list []plan.DeviceFact) {
 	for _, d := range list {
 		if d.Executor == from && len(x.devices) < maxDevices {
 			x.putDevice(d)
@@ -261,15 +261,15 @@ func (x *executor) hearDevices(from ids.Node, list []plan.DeviceFact) {
 func (x *executor) putDevice(d plan.DeviceFact) {
 	d.Age = x.now - d.Age
 	x.devices[string(d.Executor)+"/"+string(d.Node)+"/"+d.Device] = d
-	x.changed()
+	x.requestReplan()
 }
 
 // sendDevices tells the leader what this node knows of the fence devices.
 func (x *executor) sendDevices() {
-	if x.leader == "" || x.leader == x.opt.Self || x.leader == x.devTo && !x.passed(x.devSent, devicesEvery) {
+	if x.leader == "" || x.leader == x.opt.Self || x.leader == x.devicesSentTo && !x.hasElapsed(x.devicesSentAt, deviceReportInterval) {
 		return
 	}
-	x.devSent, x.devTo = x.now, x.leader
+	x.devicesSentAt, x.devicesSentTo = x.now, x.leader
 	var m Message
 	for _, d := range x.deviceFacts() {
 		if d.Executor == x.opt.Self {
@@ -277,7 +277,7 @@ func (x *executor) sendDevices() {
 		}
 	}
 	if len(m.Devices) > 0 {
-		x.do(Send{x.leader, m})
+		x.emit(Send{x.leader, m})
 	}
 }
 
@@ -296,10 +296,10 @@ func (x *executor) deviceFacts() []plan.DeviceFact {
 	return out
 }
 
-// busy reports whether this node executes a power command, or has not told the log yet how one ended.
-func (x *executor) busy() bool {
-	for k, a := range x.attempt {
-		if !a.done && x.st.Fence(k.fence) != nil || x.reports.open(k.end()) != nil {
+// isBusy reports whether this node executes a power command, or has not told the log yet how one ended.
+func (x *executor) isBusy() bool {
+	for k, a := range x.attempts {
+		if !a.done && x.st.Fence(k.fence) != nil || x.reports.pendingCmd(k.endReportKey()) != nil {
 			return true
 		}
 	}

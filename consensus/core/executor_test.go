@@ -7,26 +7,26 @@ import (
 	"github.com/picket-ha/picket/consensus/plan"
 )
 
-// TestOneDeadline: a command that is sent again within an attempt asks again, and has what is left of the
+// TestAttemptHasOneDeadline: a command that is sent again within an attempt asks again, and has what is left of the
 // one deadline: a fence device that says OK and does nothing does not hold the ladder for longer.
-func TestOneDeadline(t *testing.T) {
-	s := cluster(t, "up n3 boot=c uuid=3", "up n1 boot=a session=77", "up n2 boot=b uuid=2", "standby n1", "grant web n2", "intent n2 why=LOST_SILENT", "begin n2 exec=n1 dev=ipmi-1")
-	b := newBench(t, "n1", s, Options{HasRecord: true})
-	b.hold = true
-	b.lead()
+func TestAttemptHasOneDeadline(t *testing.T) {
+	s := clusterState(t, "up n3 boot=c uuid=3", "up n1 boot=a session=77", "up n2 boot=b uuid=2", "standby n1", "grant web n2", "intent n2 why=LOST_SILENT", "begin n2 exec=n1 dev=ipmi-1")
+	b := newTestNode(t, "n1", s, Options{HasRecord: true})
+	b.holdProposals = true
+	b.becomeLeader()
 	b.commit("end n2 1 failed")
 	b.commit("begin n2 exec=n1 dev=ipmi-1")
 	f := b.s.Fences[0]
 	ask := func() GateAnswer {
 		t.Helper()
-		b.take()
+		b.takeActions()
 		b.step(GateAsked{Fence: f.ID, N: 2, Token: uint64(b.now)})
-		for _, a := range b.take() {
+		for _, a := range b.takeActions() {
 			if v, ok := a.(Verify); ok {
 				b.step(Verified{Nonce: v.Nonce, OK: true})
 			}
 		}
-		for _, a := range b.take() {
+		for _, a := range b.takeActions() {
 			if g, ok := a.(GateAnswer); ok {
 				return g
 			}
@@ -38,11 +38,11 @@ func TestOneDeadline(t *testing.T) {
 	if !first.OK || first.Until != b.now+plan.AttemptDeadline {
 		t.Fatalf("the first question at %v: %+v", b.now, first)
 	}
-	b.wait(6*time.Second, "n3")
+	b.advance(6*time.Second, "n3")
 	if again := ask(); !again.OK || again.Until != first.Until {
 		t.Errorf("the second question at %v: %+v; the deadline was %v", b.now, again, first.Until)
 	}
-	b.wait(10*time.Second, "n3")
+	b.advance(10*time.Second, "n3")
 	if late := ask(); late.OK {
 		t.Errorf("after the deadline %v, at %v: %+v", first.Until, b.now, late)
 	}

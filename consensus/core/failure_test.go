@@ -11,52 +11,52 @@ import (
 // TestRestartInPlace: the log's order is carried out once, under the same epoch; a process that comes later does not
 // carry it out again.
 func TestRestartInPlace(t *testing.T) {
-	b := newBench(t, "n1", cluster(t, "up n3 boot=c"), Options{HasRecord: true})
-	b.own()
+	b := newTestNode(t, "n1", clusterState(t, "up n3 boot=c"), Options{HasRecord: true})
+	b.becomeOwner()
 	epoch := b.s.Group("web").Epoch
-	b.take()
+	b.takeActions()
 	b.commit("monitor web ip1 n=1 cause=gone")
-	b.wait(100*time.Millisecond, "n3")
-	d := b.did()
-	want(t, "stops", count(d, "stop ip:10.9.0.1 epoch "+fmt.Sprint(epoch)), 1)
-	want(t, "starts", count(d, "start ip:10.9.0.1 epoch "+fmt.Sprint(epoch)), 1)
-	want(t, "releases", count(d, "report Released"), 0)
-	b.wait(time.Second, "n3")
-	want(t, "later starts", count(b.did(), "start ip"), 0)
+	b.advance(100*time.Millisecond, "n3")
+	d := b.takeTrace()
+	wantCount(t, "stops", countLines(d, "stop ip:10.9.0.1 epoch "+fmt.Sprint(epoch)), 1)
+	wantCount(t, "starts", countLines(d, "start ip:10.9.0.1 epoch "+fmt.Sprint(epoch)), 1)
+	wantCount(t, "releases", countLines(d, "report Released"), 0)
+	b.advance(time.Second, "n3")
+	wantCount(t, "later starts", countLines(b.takeTrace(), "start ip"), 0)
 }
 
 // TestRestartNeedsLease: without the lease nothing is started, whatever the log orders (rule 6).
 func TestRestartNeedsLease(t *testing.T) {
-	b := newBench(t, "n1", cluster(t, "up n3 boot=c"), Options{HasRecord: true})
-	b.own()
-	b.take()
-	b.wait(b.c.timing.Lease-b.c.timing.StopBudget+100*time.Millisecond, "n3") // no renewal is answered
-	want(t, "stops at the end of the lease", count(b.did(), "stop ip"), 1)
+	b := newTestNode(t, "n1", clusterState(t, "up n3 boot=c"), Options{HasRecord: true})
+	b.becomeOwner()
+	b.takeActions()
+	b.advance(b.c.timing.Lease-b.c.timing.StopBudget+100*time.Millisecond, "n3") // no renewal is answered
+	wantCount(t, "stops at the end of the lease", countLines(b.takeTrace(), "stop ip"), 1)
 	b.commit("monitor web ip1 n=1 cause=gone")
-	b.wait(time.Second, "n3")
-	want(t, "starts without a lease", count(b.did(), "start ip"), 0)
+	b.advance(time.Second, "n3")
+	wantCount(t, "starts without a lease", countLines(b.takeTrace(), "start ip"), 0)
 }
 
 // TestFailuresAreNumbered: every failed monitor is one report, repeated until it is counted, and counted once; the next one
 // follows after it. One whose on_fail is ignore is told, and not reported.
 func TestFailuresAreNumbered(t *testing.T) {
-	b := newBench(t, "n1", cluster(t, "up n3 boot=c"), Options{HasRecord: true})
-	b.own()
-	b.take()
-	b.fail = "it is gone"
-	for !b.reported() {
-		b.wait(50*time.Millisecond, "n3")
-		b.grantKeeping()
+	b := newTestNode(t, "n1", clusterState(t, "up n3 boot=c"), Options{HasRecord: true})
+	b.becomeOwner()
+	b.takeActions()
+	b.runErr = "it is gone"
+	for !b.hasReportedFailure() {
+		b.advance(50*time.Millisecond, "n3")
+		b.grantRenewalsKeepingActions()
 	}
-	b.fail = ""
+	b.runErr = ""
 	if n := len(b.s.Group("web").Failures); n != 0 {
 		t.Fatalf("%d failures before the report is committed", n)
 	}
 	b.commit("monitor web ip1 n=1 cause=gone")
-	b.log = nil
-	b.wait(b.c.timing.Retry*3, "n3")
-	b.grantKeeping()
-	for _, a := range b.take() {
+	b.actions = nil
+	b.advance(b.c.timing.Retry*3, "n3")
+	b.grantRenewalsKeepingActions()
+	for _, a := range b.takeActions() {
 		if s, ok := a.(Send); ok && s.Msg.Report != nil {
 			if e, _ := state.Decode(s.Msg.Report.Entry); e.Cmd != nil {
 				if _, ok := e.Cmd.(state.MonitorFailed); ok {
@@ -70,9 +70,9 @@ func TestFailuresAreNumbered(t *testing.T) {
 	}
 }
 
-// reported says whether a failed monitor was sent to the leader since the last take.
-func (b *bench) reported() bool {
-	for _, a := range b.log {
+// hasReportedFailure says whether a failed monitor was sent to the leader since the last take.
+func (b *testNode) hasReportedFailure() bool {
+	for _, a := range b.actions {
 		s, ok := a.(Send)
 		if !ok || s.Msg.Report == nil {
 			continue
@@ -86,23 +86,23 @@ func (b *bench) reported() bool {
 	return false
 }
 
-// grantKeeping answers the renewals and keeps what else was done.
-func (b *bench) grantKeeping() {
-	log := b.log
-	b.grantAll()
-	b.log = append(log, b.log...)
+// grantRenewalsKeepingActions answers the renewals and keeps what else was done.
+func (b *testNode) grantRenewalsKeepingActions() {
+	log := b.actions
+	b.grantRenewals()
+	b.actions = append(log, b.actions...)
 }
 
-// TestWindowEnds: what a group failed for on a node is over by the leader's clock, by one entry, though nothing else
+// TestFailureWindowExpires: what a group failed for on a node is over by the leader's clock, by one entry, though nothing else
 // happens; a process that was started since counts from its own start.
-func TestWindowEnds(t *testing.T) {
+func TestFailureWindowExpires(t *testing.T) {
 	failed := []string{"up n2 boot=b", "up n3 boot=c", "grant web n2", "started web", "monitor web ip1 cause=gone",
 		"monitor web ip1 cause=gone", "monitor web ip1 cause=gone", "monitor web ip1 cause=gone", "released web"}
 	window := state.DefaultRestarts.Window
-	b := newBench(t, "n1", cluster(t, failed...), Options{HasRecord: true})
-	b.lead()
-	b.hold = true // nobody is given it
-	b.wait(window-2*secs, "n2", "n3")
+	b := newTestNode(t, "n1", clusterState(t, failed...), Options{HasRecord: true})
+	b.becomeLeader()
+	b.holdProposals = true // nobody is given it
+	b.advance(window-2*secs, "n2", "n3")
 	ends := func() (n int) {
 		for _, p := range b.proposals {
 			if _, ok := p.Cmd.(state.Expire); ok {
@@ -111,7 +111,7 @@ func TestWindowEnds(t *testing.T) {
 		}
 		return n
 	}
-	want(t, "ends of a window that is not over", ends(), 0)
-	b.wait(3*secs, "n2", "n3")
-	want(t, "ends of a window that is over", ends(), 1)
+	wantCount(t, "ends of a window that is not over", ends(), 0)
+	b.advance(3*secs, "n2", "n3")
+	wantCount(t, "ends of a window that is over", ends(), 1)
 }

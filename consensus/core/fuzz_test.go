@@ -17,8 +17,8 @@ func FuzzMessage(f *testing.F) {
 	}
 	inc := ids.Incarnation{Node: "n2", Boot: "b", Gen: 8}
 	for _, m := range []Message{
-		{Report: &Report{Entry: entry}}, {Renew: &Renew{Inc: inc}}, {Renewed: &Renewed{Inc: inc, K: 1}}, {Ask: &Ask{}}, {Stand: &Stand{}}, {},
-		{Reach: &ReachReport{Boot: "b", N: 7, Reach: Reach{Reached: []string{"gw"}, Missing: []string{"dns"}, Up: []string{"eth0"}, Down: []string{"eth1"}, Err: "no"}}},
+		{Report: &Report{Entry: entry}}, {Renew: &Renew{Inc: inc}}, {Renewed: &Renewed{Inc: inc, K: 1}}, {Ask: &PermissionRequest{}}, {Stand: &PermissionReply{}}, {},
+		{Reach: &ConnectivityMessage{Boot: "b", N: 7, Reach: Connectivity{Reached: []string{"gw"}, Missing: []string{"dns"}, Up: []string{"eth0"}, Down: []string{"eth1"}, Err: "no"}}},
 	} {
 		b, err := json.Marshal(m)
 		if err != nil {
@@ -32,15 +32,15 @@ func FuzzMessage(f *testing.F) {
 		if json.Unmarshal(raw, &m) != nil {
 			return
 		}
-		b := newBench(t, "n1", cluster(t, "up n1 boot=a uuid=1 session=77", "up n2 boot=b uuid=2"), Options{})
+		b := newTestNode(t, "n1", clusterState(t, "up n1 boot=a uuid=1 session=77", "up n2 boot=b uuid=2"), Options{})
 		if leads {
-			b.lead()
+			b.becomeLeader()
 		} else {
-			b.follow()
+			b.becomeFollower()
 		}
 		b.step(Received{From: "n2", Msg: m})
 		b.step(Tick{})
-		if b.c.reset {
+		if b.c.resetting {
 			t.Fatalf("a message resets its receiver: %s", raw)
 		}
 		for _, v := range state.Check(b.s) {

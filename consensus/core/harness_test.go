@@ -13,24 +13,24 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// bench is one core with everything around it played by the test: a log that commits at once (or holds),
+// testNode is one core with everything around it played by the test: a log that commits at once (or holds),
 // resources that succeed at once (or wait), peers that are only heartbeats.
-type bench struct {
+type testNode struct {
 	t   *testing.T
 	c   *Core
 	now time.Duration
 	s   state.State
 	seq uint64
-	// hold keeps proposals, and runs keeps operations, unanswered.
-	hold, holdRuns bool
+	// holdProposals keeps proposals, and runs keeps operations, unanswered.
+	holdProposals, holdRuns bool
 	// holdRounds leaves the rounds for leases to the test.
 	holdRounds bool
-	older      uint64 // by how many terms the entries are older than the leader's
+	termLag    uint64 // by how many terms the entries are older than the leader's
 	proposals  []Propose
 	runs       []Run
-	fail       string // what every operation answers
-	// log holds every action since the last take, and events at hand.
-	log []Action
+	runErr     string // what every operation answers
+	// actions holds every action since the last take, and events at hand.
+	actions []Action
 }
 
 const (
@@ -38,10 +38,10 @@ const (
 	secs    = time.Second
 )
 
-// newBench starts the core of a node on boot a at 100 s.
-func newBench(t *testing.T, self ids.Node, s state.State, o Options) *bench {
+// newTestNode starts the core of a node on boot a at 100 s.
+func newTestNode(t *testing.T, self ids.Node, s state.State, o Options) *testNode {
 	o.Self, o.Boot, o.Session, o.UUID, o.Now = self, "a", session, scenario.UUID("1"), 100*secs
-	b := &bench{t: t, c: New(o), now: o.Now, s: s}
+	b := &testNode{t: t, c: New(o), now: o.Now, s: s}
 	b.step(Restored{s})
 	var paths []heartbeat.Path
 	var servers []Server
@@ -56,20 +56,20 @@ func newBench(t *testing.T, self ids.Node, s state.State, o Options) *bench {
 	return b
 }
 
-// cluster is the state of three admitted nodes with one group on n1 and n2, and what the lines add to it, with the
+// clusterState is the state of three admitted nodes with one group on n1 and n2, and what the lines add to it, with the
 // newest format in force.
-func cluster(t *testing.T, lines ...string) state.State {
+func clusterState(t *testing.T, lines ...string) state.State {
 	t.Helper()
-	return founded(t, state.Format, lines)
+	return buildState(t, state.Format, lines)
 }
 
-// older is such a cluster with format 1.
-func older(t *testing.T, lines ...string) state.State {
+// format1State is such a cluster with format 1.
+func format1State(t *testing.T, lines ...string) state.State {
 	t.Helper()
-	return founded(t, 0, lines)
+	return buildState(t, 0, lines)
 }
 
-func founded(t *testing.T, format int, lines []string) state.State {
+func buildState(t *testing.T, format int, lines []string) state.State {
 	t.Helper()
 	s := state.State{Format: format}
 	conf, err := scenario.Config("node n1 ipmi-1\nnode n2 ipmi-1\ngroup web n1,n2 ip1\n")
@@ -92,12 +92,12 @@ func founded(t *testing.T, format int, lines []string) state.State {
 }
 
 // step gives one event, and plays the world to what comes of it.
-func (b *bench) step(ev Event) {
+func (b *testNode) step(ev Event) {
 	for _, a := range b.c.Step(b.now, ev) {
-		b.log = append(b.log, a)
+		b.actions = append(b.actions, a)
 		switch a := a.(type) {
 		case Propose:
-			if b.hold {
+			if b.holdProposals {
 				b.proposals = append(b.proposals, a)
 				continue
 			}
@@ -112,7 +112,7 @@ func (b *bench) step(ev Event) {
 				b.runs = append(b.runs, a)
 				continue
 			}
-			b.done(a, b.fail)
+			b.finishRun(a, b.runErr)
 		case Send:
 			if a.To == b.c.opt.Self {
 				b.step(Received{From: a.To, Msg: a.Msg})
@@ -121,23 +121,23 @@ func (b *bench) step(ev Event) {
 	}
 }
 
-func (b *bench) done(r Run, err string) {
-	b.step(Ran{Serial: r.Serial, Result: resources.Result{Seq: r.Request.Seq, Group: r.Request.Group, Resource: r.Request.Resource, Op: r.Request.Op, Err: err}})
+func (b *testNode) finishRun(r Run, err string) {
+	b.step(RunDone{Serial: r.Serial, Result: resources.Result{Seq: r.Request.Seq, Group: r.Request.Group, Resource: r.Request.Resource, Op: r.Request.Op, Err: err}})
 }
 
-func (b *bench) commitCmd(cmd state.Command) state.Result {
+func (b *testNode) commitCmd(cmd state.Command) state.Result {
 	e := state.Entry{At: b.now.Milliseconds(), Cmd: cmd}
 	s, r := state.Apply(b.s, b.s.Index+1, e)
 	for _, v := range append(state.Check(s), state.CheckStep(b.s, s, cmd)...) {
 		b.t.Errorf("%s: %s", v.Rule, v.Text)
 	}
 	b.s = s
-	b.step(Applied{Index: s.Index, Term: b.c.term - b.older, Entry: e, Result: r, State: s})
+	b.step(Applied{Index: s.Index, Term: b.c.term - b.termLag, Entry: e, Result: r, State: s})
 	return r
 }
 
 // commit puts a line into the log, as another leader would.
-func (b *bench) commit(line string) {
+func (b *testNode) commit(line string) {
 	b.t.Helper()
 	cmd, err := scenario.Command(b.s, line)
 	if err != nil {
@@ -149,8 +149,8 @@ func (b *bench) commit(line string) {
 }
 
 // commitReports puts what the core has sent to the leader into the log.
-func (b *bench) commitReports() {
-	for _, a := range b.take() {
+func (b *testNode) commitReports() {
+	for _, a := range b.takeActions() {
 		if s, ok := a.(Send); ok && s.Msg.Report != nil {
 			e, err := state.Decode(s.Msg.Report.Entry)
 			if err != nil {
@@ -161,8 +161,8 @@ func (b *bench) commitReports() {
 	}
 }
 
-// beat lets a peer be heard; what it says of others is in silent.
-func (b *bench) beat(from ids.Node, boot ids.Boot, silent ...ids.Node) {
+// sendBeat lets a peer be heard; what it says of others is in silent.
+func (b *testNode) sendBeat(from ids.Node, boot ids.Boot, silent ...ids.Node) {
 	b.seq++
 	gen := uint64(1) // it has announced itself; where the log has that, as it says
 	if n := b.s.Node(from); n != nil && n.Up.Gen != 0 {
@@ -171,8 +171,8 @@ func (b *bench) beat(from ids.Node, boot ids.Boot, silent ...ids.Node) {
 	b.step(Beat{Interface: "eth0", Beat: heartbeat.Beat{From: from, Boot: boot, Start: 1, Gen: gen, Seq: b.seq + uint64(b.now), Session: 5, Echo: session, Applied: b.s.Index, Silent: silent}})
 }
 
-// wait lets time pass in ticks of 50 ms; each of the nodes is heard all along.
-func (b *bench) wait(d time.Duration, heard ...ids.Node) {
+// advance lets time pass in ticks of 50 ms; each of the nodes is heard all along.
+func (b *testNode) advance(d time.Duration, heard ...ids.Node) {
 	for end := b.now + d; b.now < end; {
 		b.now += 50 * time.Millisecond
 		for _, n := range heard {
@@ -180,29 +180,29 @@ func (b *bench) wait(d time.Duration, heard ...ids.Node) {
 			if x := b.s.Node(n); x != nil && x.Up.Boot != "" {
 				boot = x.Up.Boot
 			}
-			b.beat(n, boot)
+			b.sendBeat(n, boot)
 		}
 		b.step(Tick{})
 	}
 }
 
-// take returns the actions since the last take.
-func (b *bench) take() []Action {
-	out := b.log
-	b.log = nil
+// takeActions returns the actions since the last take.
+func (b *testNode) takeActions() []Action {
+	out := b.actions
+	b.actions = nil
 	return out
 }
 
-// did renders the actions since the last take, leaving out what does not matter here.
-func (b *bench) did() string {
+// takeTrace renders the actions since the last take, leaving out what does not matter here.
+func (b *testNode) takeTrace() string {
 	var out []string
-	for _, a := range b.take() {
+	for _, a := range b.takeActions() {
 		switch a := a.(type) {
-		case Journal, Kick, Push, Barrier, Verify, Prepare:
+		case Journal, SendHeartbeat, NotifyCommit, Barrier, Verify, Prepare:
 		case Propose:
 			out = append(out, fmt.Sprintf("propose %T", a.Cmd))
 		case Send:
-			out = append(out, "send "+string(a.To)+" "+message(b.t, a.Msg))
+			out = append(out, "send "+string(a.To)+" "+describeMessage(b.t, a.Msg))
 		case Run:
 			w := fmt.Sprintf("%s %s epoch %d", a.Request.Op, a.Request.Resource, a.Request.Epoch)
 			if a.Request.Adopt {
@@ -228,7 +228,7 @@ func (b *bench) did() string {
 	return strings.ReplaceAll(strings.Join(out, "\n"), "state.", "")
 }
 
-func message(t *testing.T, m Message) string {
+func describeMessage(t *testing.T, m Message) string {
 	switch {
 	case m.Report != nil:
 		e, err := state.Decode(m.Report.Entry)
@@ -252,10 +252,10 @@ func message(t *testing.T, m Message) string {
 	return "devices"
 }
 
-// count says how many lines of what was done hold a text.
-func count(did, what string) int {
+// countLines says how many lines of what was done hold a text.
+func countLines(trace, what string) int {
 	n := 0
-	for _, l := range strings.Split(did, "\n") {
+	for _, l := range strings.Split(trace, "\n") {
 		if strings.Contains(l, what) {
 			n++
 		}
@@ -263,44 +263,44 @@ func count(did, what string) int {
 	return n
 }
 
-func want(t *testing.T, what string, got, wanted int) {
+func wantCount(t *testing.T, what string, got, wanted int) {
 	t.Helper()
 	if got != wanted {
 		t.Errorf("%s: %d times, want %d", what, got, wanted)
 	}
 }
 
-// lead makes the core the leader, with its Barrier done.
-func (b *bench) lead() {
+// becomeLeader makes the core the leader, with its Barrier done.
+func (b *testNode) becomeLeader() {
 	b.step(Leadership{Leader: b.c.opt.Self, Term: 2})
 	b.step(BarrierDone{Term: 2, OK: true})
 }
 
-// follow makes n3 the leader, heard and as new as the log.
-func (b *bench) follow() {
+// becomeFollower makes n3 the leader, heard and as new as the log.
+func (b *testNode) becomeFollower() {
 	b.step(Leadership{Leader: "n3", Term: 2})
-	b.beat("n3", "c")
-	b.wait(100 * time.Millisecond)
+	b.sendBeat("n3", "c")
+	b.advance(100 * time.Millisecond)
 }
 
-// own brings the core, as a follower of n3, to where it runs web: announced, granted, leased, started.
-func (b *bench) own() {
+// becomeOwner brings the core, as a follower of n3, to where it runs web: announced, granted, leased, started.
+func (b *testNode) becomeOwner() {
 	b.t.Helper()
-	b.follow()
+	b.becomeFollower()
 	b.commitReports()
 	b.commit("grant web n1")
-	b.wait(50*time.Millisecond, "n3")
-	b.grantAll()
-	b.wait(50*time.Millisecond, "n3")
+	b.advance(50*time.Millisecond, "n3")
+	b.grantRenewals()
+	b.advance(50*time.Millisecond, "n3")
 	b.commitReports()
 	if g := b.s.Group("web"); g.Phase != state.PhaseStarted {
-		b.t.Fatalf("web is %s of %s\n%s", g.Phase, g.Owner, b.did())
+		b.t.Fatalf("web is %s of %s\n%s", g.Phase, g.Owner, b.takeTrace())
 	}
 }
 
-// grantAll answers every renewal that was sent since the last take, as a leader does: before format 7 after a tick.
-func (b *bench) grantAll() {
-	for _, a := range b.take() {
+// grantRenewals answers every renewal that was sent since the last take, as a leader does: before format 7 after a tick.
+func (b *testNode) grantRenewals() {
+	for _, a := range b.takeActions() {
 		s, ok := a.(Send)
 		if !ok || s.Msg.Renew == nil {
 			continue

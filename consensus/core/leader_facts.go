@@ -10,26 +10,26 @@ import (
 	"github.com/picket-ha/picket/fencing"
 )
 
-// marks are the moments, on this node's clock, at which it applied what the leader may have to wait
+// entryTimes are the moments, on this node's clock, at which it applied what the leader may have to wait
 // from. They are volatile: after a restart, or for what came in a snapshot, they begin when they are
 // first asked for, which only ever lengthens a wait.
-type marks struct {
-	intent map[uint64]time.Duration     // fence -> intent applied
-	end    map[uint64]time.Duration     // fence -> newest attempt ended
-	proof  map[uint64]time.Duration     // fence -> an attempt that read off ended
-	begin  map[attemptKey]time.Duration // attempt begun
-	over   map[attemptKey]time.Duration // attempt ended; never begins when it is asked for
-	revoke map[ids.Group]time.Duration
-	grant  map[ids.Node]time.Duration // newest grant, or adoption, of a node
-	after  map[uint64]ids.Boot        // fence -> boot of the newest beat since the intent
-	up     map[uint64]time.Duration   // generation -> first seen by the leader
-	ending map[uint64]time.Duration   // entry of what ends by itself -> applied
-	fail   map[uint64]time.Duration   // newest failure of a group on a node -> applied
-	outage map[ids.Group]outage       // of groups that nobody serves
+type entryTimes struct {
+	intent       map[uint64]time.Duration     // fence -> intent applied
+	lastEnd      map[uint64]time.Duration     // fence -> newest attempt ended
+	offReading   map[uint64]time.Duration     // fence -> an attempt that read off ended
+	attemptBegin map[attemptKey]time.Duration // attempt begun
+	attemptEnd   map[attemptKey]time.Duration // attempt ended; never begins when it is asked for
+	revoke       map[ids.Group]time.Duration
+	grant        map[ids.Node]time.Duration // newest grant, or adoption, of a node
+	heardBoot    map[uint64]ids.Boot        // fence -> boot of the newest beat since the intent
+	generation   map[uint64]time.Duration   // generation -> first seen by the leader
+	expiry       map[uint64]time.Duration   // entry of what ends by itself -> applied
+	failure      map[uint64]time.Duration   // newest failure of a group on a node -> applied
+	outage       map[ids.Group]outage       // of groups that nobody serves
 }
 
-func newMarks() marks {
-	return marks{
+func newEntryTimes() entryTimes {
+	return entryTimes{
 		map[uint64]time.Duration{},
 		map[uint64]time.Duration{},
 		map[uint64]time.Duration{},
@@ -45,88 +45,88 @@ func newMarks() marks {
 	}
 }
 
-func (m *marks) begun(k attemptKey, now time.Duration) time.Duration {
-	since(m.begin, k, now)
-	return m.begin[k]
+func (m *entryTimes) attemptBeginTime(k attemptKey, now time.Duration) time.Duration {
+	ageOrStart(m.attemptBegin, k, now)
+	return m.attemptBegin[k]
 }
 
-// heardBoot remembers the newest boot that spoke since each open intent of a node was applied here.
-func (d *leader) heardBoot(from ids.Node, b ids.Boot) {
+// recordHeardBoot remembers the newest boot that spoke since each open intent of a node was applied here.
+func (d *leader) recordHeardBoot(from ids.Node, b ids.Boot) {
 	for i := range d.st.Fences {
 		if f := &d.st.Fences[i]; f.Open() && f.Target.Node == from {
-			d.marks.after[f.ID] = b
+			d.times.heardBoot[f.ID] = b
 		}
 	}
 }
 
-// mark stamps an applied entry.
-func (d *leader) mark(e Applied) {
+// recordEntry stamps an applied entry.
+func (d *leader) recordEntry(e Applied) {
 	if !e.Result.OK() {
 		return
 	}
-	d.queue.applied(e.Entry.Cmd)
-	d.outages(e.Entry.Cmd)
-	if begins(e.Entry.Cmd) {
+	d.queue.onApplied(e.Entry.Cmd)
+	d.updateOutages(e.Entry.Cmd)
+	if mayStartExpiry(e.Entry.Cmd) {
 		for _, x := range d.st.PendingExpiries() {
-			since(d.marks.ending, x.Entry, d.now)
+			ageOrStart(d.times.expiry, x.Entry, d.now)
 		}
 	}
 	switch cmd := e.Entry.Cmd.(type) {
 	case state.LeaseTick:
 		if len(cmd.Ticks) == 0 {
-			d.do(Kick{}) // written to be answered: see try
+			d.emit(SendHeartbeat{}) // written to be answered: see try
 		}
 		for _, t := range e.Result.Accepted {
-			d.stamps.AppliedAt(d.clock(), t.Inc, t.K, e.Index)
-			if d.leads() {
-				d.do(Send{t.Inc.Node, Message{Renewed: &Renewed{Inc: t.Inc, K: t.K, Index: e.Index}}})
+			d.leaseStamps.AppliedAt(d.clock(), t.Inc, t.K, e.Index)
+			if d.isLeader() {
+				d.emit(Send{t.Inc.Node, Message{Renewed: &Renewed{Inc: t.Inc, K: t.K, Index: e.Index}}})
 			}
 		}
 	case state.FenceIntent:
-		d.marks.intent[e.Index] = d.now
+		d.times.intent[e.Index] = d.now
 		if d.st.LeasesByRounds() {
 			// An entry of its own term was made by this leader: no other one has granted anything since it began to lead.
-			d.stamps.Intent(d.clock(), cmd.Target.Node, e.Index, d.isReady() && e.Term == d.term)
+			d.leaseStamps.Intent(d.clock(), cmd.Target.Node, e.Index, d.isReady() && e.Term == d.term)
 		}
 	case state.Lapse:
-		d.stamps.Intent(d.clock(), d.st.Group(cmd.Group).Owner.Node, e.Index, d.isReady() && e.Term == d.term)
-		d.marks.revoke[cmd.Group] = d.now
+		d.leaseStamps.Intent(d.clock(), d.st.Group(cmd.Group).Owner.Node, e.Index, d.isReady() && e.Term == d.term)
+		d.times.revoke[cmd.Group] = d.now
 	case state.NodeWatchdog:
-		d.stamps.Taken(d.clock(), cmd.Inc.Node)
+		d.leaseStamps.Taken(d.clock(), cmd.Inc.Node)
 	case state.NodeUp:
-		d.marks.grant[cmd.Node] = d.now
-		d.stamps.Taken(d.clock(), cmd.Node)
-		d.peers.began(cmd)
-		delete(d.cleans, cmd.Node)
-		delete(d.blocked, cmd.Node)
+		d.times.grant[cmd.Node] = d.now
+		d.leaseStamps.Taken(d.clock(), cmd.Node)
+		d.peers.onNodeUp(cmd)
+		delete(d.cleanups, cmd.Node)
+		delete(d.blockedCleanups, cmd.Node)
 		if f := d.st.Fence(e.Index); f != nil {
-			d.marks.intent[e.Index] = d.now
+			d.times.intent[e.Index] = d.now
 		}
 	case state.FenceBegin:
-		d.marks.begin[attemptKey{cmd.Fence, cmd.N}] = d.now
+		d.times.attemptBegin[attemptKey{cmd.Fence, cmd.N}] = d.now
 		if d.isReady() && e.Term == d.term {
-			d.began[attemptKey{cmd.Fence, cmd.N}] = d.now
+			d.attemptBeganAt[attemptKey{cmd.Fence, cmd.N}] = d.now
 		}
 	case state.FenceEnd:
-		d.marks.end[cmd.Fence] = d.now
-		since(d.marks.over, attemptKey{cmd.Fence, cmd.N}, d.now)
+		d.times.lastEnd[cmd.Fence] = d.now
+		ageOrStart(d.times.attemptEnd, attemptKey{cmd.Fence, cmd.N}, d.now)
 		if cmd.Report.Outcome == fencing.OutcomeOff {
-			d.marks.proof[cmd.Fence] = d.now
+			d.times.offReading[cmd.Fence] = d.now
 		}
 	case state.Revoke:
-		d.marks.revoke[cmd.Group] = d.now
+		d.times.revoke[cmd.Group] = d.now
 	case state.MonitorFailed:
-		d.marks.revoke[cmd.Group] = d.now
-		d.marks.fail[e.Index] = d.now
+		d.times.revoke[cmd.Group] = d.now
+		d.times.failure[e.Index] = d.now
 	case state.StartFailed:
-		d.marks.fail[e.Index] = d.now
+		d.times.failure[e.Index] = d.now
 	case state.Grant:
-		d.marks.grant[cmd.To.Node] = d.now
+		d.times.grant[cmd.To.Node] = d.now
 	}
 }
 
-// begins reports whether a command may have begun something that ends by itself.
-func begins(cmd state.Command) bool {
+// mayStartExpiry reports whether a command may have begun something that ends by itself.
+func mayStartExpiry(cmd state.Command) bool {
 	switch cmd.(type) {
 	case state.NodeMode, state.NodeMaintenance, state.Move, state.GroupManage, state.GroupBan, state.MonitorFailed,
 		state.StartFailed, state.FenceIntent, state.NodeUp, state.Raise, state.Released, state.FenceConfirm, state.Lapsed:
@@ -135,9 +135,9 @@ func begins(cmd state.Command) bool {
 	return false
 }
 
-// resumeLeases begins the age of an owner's lease anew where nobody was to touch what it has and that ends: its daemon
+// restartLeaseAges begins the age of an owner's lease anew where nobody was to touch what it has and that ends: its daemon
 // may have been stopped for as long as that, and has had no time yet to renew.
-func (d *leader) resumeLeases(before state.State, e Applied) {
+func (d *leader) restartLeaseAges(before state.State, e Applied) {
 	switch e.Entry.Cmd.(type) {
 	case state.NodeMode, state.GroupManage, state.Expire:
 	default:
@@ -146,21 +146,21 @@ func (d *leader) resumeLeases(before state.State, e Applied) {
 	for i := range before.Groups {
 		g := &before.Groups[i]
 		if now := d.st.Group(g.Name); now != nil && before.IsUnmanaged(g) && !d.st.IsUnmanaged(now) {
-			d.marks.grant[g.Owner.Node] = d.now
+			d.times.grant[g.Owner.Node] = d.now
 		}
 	}
 }
 
-// late takes the time out in which this process did not run.
-func (d *leader) late(lost time.Duration, move func(time.Duration) time.Duration) {
-	d.stamps.Late(d.now, lost)
-	for k, at := range d.marks.grant {
-		d.marks.grant[k] = move(at)
+// discountDelay takes the time out in which this process did not run.
+func (d *leader) discountDelay(missed time.Duration, shift func(time.Duration) time.Duration) {
+	d.leaseStamps.Late(d.now, missed)
+	for k, at := range d.times.grant {
+		d.times.grant[k] = shift(at)
 	}
-	for k, at := range d.marks.revoke {
-		d.marks.revoke[k] = move(at)
+	for k, at := range d.times.revoke {
+		d.times.revoke[k] = shift(at)
 	}
-	d.settled, d.born = move(d.settled), move(d.born)
+	d.settledAt, d.startedAt = shift(d.settledAt), shift(d.startedAt)
 }
 
 // facts gathers what the planner needs, as values.
@@ -168,22 +168,22 @@ func (d *leader) facts() plan.Facts {
 	f := plan.Facts{
 		Self:       d.opt.Self,
 		Boot:       d.opt.Boot,
-		Settled:    d.now - d.settled,
+		Settled:    d.now - d.settledAt,
 		Leaderless: d.leaderless,
-		Uptime:     d.now - d.born,
-		SinceAlone: d.peers.sinceAlone(),
+		Uptime:     d.now - d.startedAt,
+		SinceAlone: d.peers.sinceIsolated(),
 		Devices:    d.exec.deviceFacts(),
-		Cannot:     d.cannot(),
+		Cannot:     d.currentStartBlockers(),
 		Inspection: d.inspection,
-		Vote:       d.voter.standing(),
-		Diverged:   d.checksums.diverged(),
+		Vote:       d.witness.standing(),
+		Diverged:   d.checksums.divergedNodes(),
 	}
 	for i := range d.st.Nodes {
 		f.Nodes = append(f.Nodes, d.nodeFact(&d.st.Nodes[i]))
 	}
-	f.Reach = d.reach.facts(f.Settled, func(gen uint64) time.Duration { return since(d.marks.up, gen, d.now) })
-	f.Ahead = d.reach.compare(f.Reach)
-	d.reach.well(f.Nodes, f.Reach)
+	f.Reach = d.connectivity.facts(f.Settled, func(gen uint64) time.Duration { return ageOrStart(d.times.generation, gen, d.now) })
+	f.Ahead = d.connectivity.pingLeads(f.Reach)
+	d.connectivity.fillHealthyTime(f.Nodes, f.Reach)
 	for i := range d.st.Fences {
 		fe := &d.st.Fences[i]
 		if !fe.Open() && len(fe.Attempts) == 0 {
@@ -194,13 +194,13 @@ func (d *leader) facts() plan.Facts {
 			SinceProof:  -1,
 			SinceEnd:    -1,
 			SinceTick:   -1,
-			SinceIntent: since(d.marks.intent, fe.ID, d.now),
-			Heard:       d.marks.after[fe.ID],
-			Expired:     d.expired(fe),
-			Overdue:     d.overdue(fe),
+			SinceIntent: ageOrStart(d.times.intent, fe.ID, d.now),
+			Heard:       d.times.heardBoot[fe.ID],
+			Expired:     d.expiredAttempts(fe),
+			Overdue:     d.overdueAttempts(fe),
 		}
 		if fe.Open() && fe.Bound > 0 {
-			ff.SinceTick = d.stamps.Since(d.clock(), fe.Target.Node, fe.Target.Boot, fe.TickIndex)
+			ff.SinceTick = d.leaseStamps.Since(d.clock(), fe.Target.Node, fe.Target.Boot, fe.TickIndex)
 		}
 		if fe.Target.Node == d.opt.Self && d.inc.Gen != 0 {
 			// Nobody hears itself: a new boot that leads is its own sign of life. Otherwise its groups
@@ -208,40 +208,40 @@ func (d *leader) facts() plan.Facts {
 			ff.Heard = d.opt.Boot
 		}
 		for _, a := range fe.Attempts {
-			if at, ok := d.began[attemptKey{fe.ID, a.N}]; ok && fe.Open() {
+			if at, ok := d.attemptBeganAt[attemptKey{fe.ID, a.N}]; ok && fe.Open() {
 				ff.Began = append(ff.Began, plan.AttemptFact{N: a.N, Age: d.now - at})
 			}
 			if a.End == 0 {
 				continue
 			}
-			ff.SinceEnd = since(d.marks.end, fe.ID, d.now)
+			ff.SinceEnd = ageOrStart(d.times.lastEnd, fe.ID, d.now)
 			if a.Report.Outcome == fencing.OutcomeOff {
-				ff.SinceProof = since(d.marks.proof, fe.ID, d.now)
+				ff.SinceProof = ageOrStart(d.times.offReading, fe.ID, d.now)
 			}
 		}
 		f.Fences = append(f.Fences, ff)
 	}
 	for _, x := range d.st.PendingExpiries() {
-		f.Endings = append(f.Endings, plan.ExpiryAge{Entry: x.Entry, Age: since(d.marks.ending, x.Entry, d.now)})
+		f.Endings = append(f.Endings, plan.ExpiryAge{Entry: x.Entry, Age: ageOrStart(d.times.expiry, x.Entry, d.now)})
 	}
-	f.Doings, f.Unserved = d.doingsNow(), d.unserved()
+	f.Doings, f.Unserved = d.currentActivities(), d.outageFacts()
 	for i := range d.st.Nodes {
-		if n := &d.st.Nodes[i]; d.expectsCleans(n) {
-			f.Nodes[i].Cleans = d.justReleased(f.Unserved, n.Name)
+		if n := &d.st.Nodes[i]; d.expectsCleanupReport(n) {
+			f.Nodes[i].Cleans = d.recentlyReleased(f.Unserved, n.Name)
 		}
 	}
 	for i := range d.st.Groups {
 		g := &d.st.Groups[i]
 		if g.Phase == state.PhaseRevoked {
-			f.Revokes = append(f.Revokes, plan.RevokeFact{Group: g.Name, Age: since(d.marks.revoke, g.Name, d.now)})
+			f.Revokes = append(f.Revokes, plan.RevokeFact{Group: g.Name, Age: ageOrStart(d.times.revoke, g.Name, d.now)})
 		}
 		if g.LapseAt != 0 {
 			f.Lapses = append(f.Lapses, plan.LapseFact{Group: g.Name,
-				Age: d.stamps.Since(d.clock(), g.Owner.Node, g.Owner.Boot, g.LapseAt)})
+				Age: d.leaseStamps.Since(d.clock(), g.Owner.Node, g.Owner.Boot, g.LapseAt)})
 		}
 		for _, fl := range g.Failures {
 			if fl.ExcludesNode() {
-				f.Failures = append(f.Failures, plan.FailureFact{Entry: fl.Index, Age: since(d.marks.fail, fl.Index, d.now)})
+				f.Failures = append(f.Failures, plan.FailureFact{Entry: fl.Index, Age: ageOrStart(d.times.failure, fl.Index, d.now)})
 			}
 		}
 	}
@@ -249,54 +249,54 @@ func (d *leader) facts() plan.Facts {
 }
 
 func (d *leader) nodeFact(n *state.Node) plan.NodeFact {
-	p := d.peers.of(n.Name)
+	p := d.peers.view(n.Name)
 	f := plan.NodeFact{
 		Name:    n.Name,
 		Ever:    p.Ever,
 		Silent:  p.Silent,
 		Age:     p.Quiet,
 		Boot:    p.Beat.Boot,
-		Refused: d.peers.refuses(n.Name),
+		Refused: d.peers.isRefusing(n.Name),
 		TickAge: -1,
 		Voter:   d.isVoter(n.Name),
-		Leaving: d.peers.leaves(n.Name),
-		Cleans:  d.cleansNow(n.Name),
+		Leaving: d.peers.isLeaving(n.Name),
+		Cleans:  d.groupsInCleanup(n.Name),
 		Cleanup: d.blockedCleanupOf(n.Name),
 	}
 	disk := d.peers.diskOf(n.Name)
 	f.DiskShort, f.DiskFull = disk.Short, disk.Full
-	f.Others = d.peers.hearsOffPath(n.Name)
-	quiet, deaf, words := d.peers.quiet(n.Name), 0, 0
+	f.Others = d.peers.hasRecentOffPathBeat(n.Name)
+	silentFor, abstaining, observers := d.peers.silentFor(n.Name), 0, 0
 	for _, o := range d.st.Nodes {
-		if o.Name == n.Name || o.Name == d.opt.Self || !d.isVoter(o.Name) || !d.peers.hears(o.Name) {
+		if o.Name == n.Name || o.Name == d.opt.Self || !d.isVoter(o.Name) || !d.peers.isReachable(o.Name) {
 			continue
 		}
-		q := d.peers.of(o.Name)
-		says := slices.Contains(q.Beat.Silent, n.Name)
-		word := !says || listens(q.Beat, n.Name) // no link is no word
-		if p.Silent && says && word && q.Age <= quiet {
+		q := d.peers.view(o.Name)
+		reportsSilent := slices.Contains(q.Beat.Silent, n.Name)
+		counts := !reportsSilent || hasLinkTo(q.Beat, n.Name) // no link is no word
+		if p.Silent && reportsSilent && counts && q.Age <= silentFor {
 			f.Agreed = true
 		}
-		if !says {
+		if !reportsSilent {
 			f.Others = true
 		}
-		if words++; !word {
-			deaf++
+		if observers++; !counts {
+			abstaining++
 		}
 		f.Refused = f.Refused || slices.Contains(q.Beat.Refused, n.Name)
 	}
 	// Of two nodes, the one that has the third vote has been heard by the store since the other fell silent.
-	f.Agreed = f.Agreed || p.Silent && n.Name == d.partner() && d.voter.holds(d.vote)
-	f.Alone = words > 0 && deaf == words
+	f.Agreed = f.Agreed || p.Silent && n.Name == d.partner() && d.witness.holds(d.vote)
+	f.Alone = observers > 0 && abstaining == observers
 	if p.Ever && !p.Silent {
 		f.Lag, f.Still = d.peers.lag(n.Name)
 	}
-	f.Mute, f.Unmuted, f.Answers = d.peers.unanswered(n.Name), d.peers.justUnmuted(n.Name), d.peers.answers(n.Name)
-	if age, ok := d.stamps.Age(d.now, n.Name, n.Up.Boot); ok {
+	f.Mute, f.Unmuted, f.Answers = d.peers.unresponsiveFor(n.Name), d.peers.hasRecentlyRecovered(n.Name), d.peers.isResponsive(n.Name)
+	if age, ok := d.leaseStamps.Age(d.now, n.Name, n.Up.Boot); ok {
 		f.TickAge = age
 	}
 	// An ownership begins without a tick: its own age bounds how old the newest one may seem.
-	if at, ok := d.marks.grant[n.Name]; ok && (f.TickAge < 0 || d.now-at < f.TickAge) {
+	if at, ok := d.times.grant[n.Name]; ok && (f.TickAge < 0 || d.now-at < f.TickAge) {
 		f.TickAge = d.now - at
 	}
 	return f

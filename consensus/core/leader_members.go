@@ -7,9 +7,9 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// membership brings raft's configuration to what the log says: every admitted node that speaks is a
+// reconcileMembership brings raft's configuration to what the log says: every admitted node that speaks is a
 // server; voters are added so that an even number of them never lasts (rule 23).
-func (d *leader) membership() {
+func (d *leader) reconcileMembership() {
 	if len(d.servers) == 0 {
 		return
 	}
@@ -20,69 +20,69 @@ func (d *leader) membership() {
 		if s.Voter {
 			voters++
 		}
-		if (d.st.Node(s.Name) == nil || d.gone[s.Name]) && s.Name != d.opt.Self && len(d.st.Nodes) > 0 {
-			d.member(Membership{Name: s.Name, Remove: true})
+		if (d.st.Node(s.Name) == nil || d.staleServers[s.Name]) && s.Name != d.opt.Self && len(d.st.Nodes) > 0 {
+			d.changeMembership(Membership{Name: s.Name, Remove: true})
 		}
 	}
 	var ready []ids.Node
 	for i := range d.st.Nodes {
 		n := &d.st.Nodes[i]
-		p := d.peers.of(n.Name)
-		here := p.Ever && !p.Silent
+		p := d.peers.view(n.Name)
+		reachable := p.Ever && !p.Silent
 		if p.Ever && p.Beat.Start < n.Start && p.Beat.Start != 0 &&
-			p.Age+d.timing.Interval < since(d.marks.up, n.Up.Gen, d.now) {
+			p.Age+d.timing.Interval < ageOrStart(d.times.generation, n.Up.Gen, d.now) {
 			// Its state directory went back in time: a restored backup must not vote (rule 18). A heartbeat
 			// from before the announcement says nothing: the announcement came first, over another way.
 			if known[n.Name] {
-				d.member(Membership{Name: n.Name, Remove: true})
+				d.changeMembership(Membership{Name: n.Name, Remove: true})
 			}
 			continue
 		}
-		if !known[n.Name] && here {
-			d.member(Membership{Name: n.Name})
+		if !known[n.Name] && reachable {
+			d.changeMembership(Membership{Name: n.Name})
 		}
-		if known[n.Name] && !d.gone[n.Name] && here && n.Up.Gen != 0 && !n.Left &&
-			p.Beat.Applied+catchUpLag >= d.st.Index &&
-			d.peers.replicates(n.Name) &&
+		if known[n.Name] && !d.staleServers[n.Name] && reachable && n.Up.Gen != 0 && !n.Left &&
+			p.Beat.Applied+maxPromotionLag >= d.st.Index &&
+			d.peers.isReplicating(n.Name) &&
 			!d.isVoter(n.Name) {
 			ready = append(ready, n.Name)
 		}
 	}
-	if second := d.tendVote(len(ready) == 1); second || len(ready) >= 2 || (len(ready) == 1 && voters%2 == 0) {
-		d.member(Membership{Name: ready[0], Voter: true})
+	if second := d.reconcileVote(len(ready) == 1); second || len(ready) >= 2 || (len(ready) == 1 && voters%2 == 0) {
+		d.changeMembership(Membership{Name: ready[0], Voter: true})
 	}
 }
 
-// catchUpLag is how many entries a non-voter may be behind when it becomes a voter.
-const catchUpLag = 64
+// maxPromotionLag is how many entries a non-voter may be behind when it becomes a voter.
+const maxPromotionLag = 64
 
-// member asks for one change at a time: raft allows no more.
-func (d *leader) member(m Membership) {
-	if d.changing == "" {
-		d.changing = m.Name
-		d.do(m)
+// changeMembership asks for one change at a time: raft allows no more.
+func (d *leader) changeMembership(m Membership) {
+	if d.configChange == "" {
+		d.configChange = m.Name
+		d.emit(m)
 	}
 }
 
-func (d *leader) memberDone(n ids.Node) {
-	if d.changing == n {
-		d.changing = ""
+func (d *leader) handleMembershipDone(n ids.Node) {
+	if d.configChange == n {
+		d.configChange = ""
 	}
 }
 
-// removed notes a node that was removed while raft has a server of it. Should a machine join under that name before the
+// markRemovedServer notes a node that was removed while raft has a server of it. Should a machine join under that name before the
 // server is gone, the server goes all the same: the machine has another log, and has forgotten for whom it voted.
 // Entries of earlier terms are left to inherited: after a restart they are applied again, and the server may be the successor.
-func (d *leader) removed(e Applied) {
+func (d *leader) markRemovedServer(e Applied) {
 	cmd, ok := e.Entry.Cmd.(state.NodeRemove)
-	if ok && e.Result.OK() && d.isReady() && d.serves(cmd.Name) {
-		d.forgot(cmd.Name)
+	if ok && e.Result.OK() && d.isReady() && d.isServer(cmd.Name) {
+		d.markStale(cmd.Name)
 	}
 }
 
-// inherited does the same for what an earlier leader saw: a node is made a voter only after it has announced itself, so
+// findStaleServers does the same for what an earlier leader saw: a node is made a voter only after it has announced itself, so
 // one that votes and never did, since it was admitted, votes in the place of who had its name before.
-func (d *leader) inherited() {
+func (d *leader) findStaleServers() {
 	first := uint64(0) // of the announcements that stand: before it a cluster is being founded
 	for _, n := range d.st.Nodes {
 		if g := n.Up.Gen; g != 0 && (first == 0 || g < first) {
@@ -92,19 +92,19 @@ func (d *leader) inherited() {
 	for _, s := range d.servers {
 		n := d.st.Node(s.Name)
 		if s.Voter && s.Name != d.opt.Self && n != nil && n.Up.IsZero() && first != 0 && n.Admitted > first {
-			d.forgot(s.Name)
+			d.markStale(s.Name)
 		}
 	}
 }
 
-func (d *leader) forgot(n ids.Node) {
-	if d.gone == nil {
-		d.gone = map[ids.Node]bool{}
+func (d *leader) markStale(n ids.Node) {
+	if d.staleServers == nil {
+		d.staleServers = map[ids.Node]bool{}
 	}
-	d.gone[n] = true
+	d.staleServers[n] = true
 }
 
-// served forgets them once raft has no server of them any more.
-func (d *leader) served() {
-	maps.DeleteFunc(d.gone, func(n ids.Node, _ bool) bool { return !d.serves(n) })
+// pruneStaleServers forgets them once raft has no server of them any more.
+func (d *leader) pruneStaleServers() {
+	maps.DeleteFunc(d.staleServers, func(n ids.Node, _ bool) bool { return !d.isServer(n) })
 }

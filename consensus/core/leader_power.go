@@ -9,39 +9,39 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// expired lists the attempts of a fence whose deadline, counted from the last moment at which this
+// expiredAttempts lists the attempts of a fence whose deadline, counted from the last moment at which this
 // leader or one before it can have said that they stand, and the life of a BMC session are over.
-func (d *leader) expired(f *state.Fence) []int {
+func (d *leader) expiredAttempts(f *state.Fence) []int {
 	var out []int
 	for _, a := range f.Attempts {
-		if d.st.Unsettled(a) && d.exceeded(d.lastWord(f, a), a.Deadline+plan.BMCSessionLifetime) {
+		if d.st.Unsettled(a) && d.hasExceeded(d.lastPermissionTime(f, a), a.Deadline+plan.BMCSessionLifetime) {
 			out = append(out, a.N)
 		}
 	}
 	return out
 }
 
-// overdue lists the open attempts whose deadline is over: another may be tried beside them, although
+// overdueAttempts lists the open attempts whose deadline is over: another may be tried beside them, although
 // they still bar the target's new boot from owning anything (rule 16).
-func (d *leader) overdue(f *state.Fence) []int {
+func (d *leader) overdueAttempts(f *state.Fence) []int {
 	var out []int
 	for _, a := range f.Attempts {
-		p := d.peers.of(a.Executor)
-		gone := a.Executor != d.opt.Self && p.Ever && !d.peers.replicates(a.Executor)
-		if a.End == 0 && (gone || d.exceeded(d.lastWord(f, a), a.Deadline+gateWait)) {
+		p := d.peers.view(a.Executor)
+		executorFailed := a.Executor != d.opt.Self && p.Ever && !d.peers.isReplicating(a.Executor)
+		if a.End == 0 && (executorFailed || d.hasExceeded(d.lastPermissionTime(f, a), a.Deadline+gateTimeout)) {
 			out = append(out, a.N)
 		}
 	}
 	return out
 }
 
-// lastWord is the latest moment at which an executor can have acted on a leader's word that an attempt stands. It acts on
+// lastPermissionTime is the latest moment at which an executor can have acted on a leader's word that an attempt stands. It acts on
 // none after it has reported the end, so that a new leader need not wait anew.
-func (d *leader) lastWord(f *state.Fence, a state.Attempt) time.Duration {
+func (d *leader) lastPermissionTime(f *state.Fence, a state.Attempt) time.Duration {
 	k := attemptKey{f.ID, a.N}
-	last := max(d.marks.begun(k, d.now), d.readyAt, d.stood[k])
-	if over, ok := d.marks.over[k]; ok {
-		last = min(last, over)
+	last := max(d.times.attemptBeginTime(k, d.now), d.readyAt, d.permittedAt[k])
+	if ended, ok := d.times.attemptEnd[k]; ok {
+		last = min(last, ended)
 	}
 	if now, _ := d.uptime(f.Target.Node); a.EndedBy.Boot != "" && a.EndedBy.Boot == now.Boot {
 		last = min(last, d.now-(now.Clock-a.EndedBy.Clock))
@@ -54,13 +54,13 @@ func (d *leader) uptime(n ids.Node) (state.Uptime, uint64) {
 	if n == d.opt.Self {
 		return state.Uptime{Boot: d.opt.Boot, Clock: d.now}, d.st.Index
 	}
-	b := d.peers.of(n).Beat
+	b := d.peers.view(n).Beat
 	return state.Uptime{Boot: b.Boot, Clock: time.Duration(b.Seq)}, b.Applied
 }
 
-// noteWaits has the log keep from when a machine waits for a command that may be on its way to it. This process's marks
+// proposeFenceWaits has the log keep from when a machine waits for a command that may be on its way to it. This process's marks
 // end with it, and each restart of a leader would begin that wait anew.
-func (d *leader) noteWaits() {
+func (d *leader) proposeFenceWaits() {
 	for i := range d.st.Fences {
 		f := &d.st.Fences[i]
 		for _, a := range f.Attempts {

@@ -6,31 +6,31 @@ import (
 	"github.com/picket-ha/picket/consensus/plan"
 )
 
-// TestWaitForLateCommand: a leader that is restarted goes on with the wait of its predecessor, and never cuts it short.
+// TestPowerOffWaitSurvivesLeaderRestart: a leader that is restarted goes on with the wait of its predecessor, and never cuts it short.
 // A machine that boots again has another clock, of which nothing is known.
-func TestWaitForLateCommand(t *testing.T) {
+func TestPowerOffWaitSurvivesLeaderRestart(t *testing.T) {
 	const whole, before = 15*secs + plan.BMCSessionLifetime, 50 * secs
 	for name, reboots := range map[string]bool{"its machine runs on": false, "its machine boots again": true} {
 		t.Run(name, func(t *testing.T) {
-			s := cluster(t, "up n3 boot=c", "up n2 boot=old uuid=2", "up n1 boot=a session=77", "want web stopped",
+			s := clusterState(t, "up n3 boot=c", "up n2 boot=old uuid=2", "up n1 boot=a session=77", "want web stopped",
 				"intent n2 op=ann", "begin n2 exec=n3 dev=ipmi-1", "end n2 1 failed sent=1", "up n2 boot=b uuid=2", "confirm n2 reboot=b")
-			b := newBench(t, "n1", s, Options{HasRecord: true})
-			b.lead()
-			b.hear(before, nil)
-			want(t, "entries for the wait", count(b.did(), "propose FenceWait"), 1)
+			b := newTestNode(t, "n1", s, Options{HasRecord: true})
+			b.becomeLeader()
+			b.advanceWithBeats(before, nil)
+			wantCount(t, "entries for the wait", countLines(b.takeTrace(), "propose FenceWait"), 1)
 			left := whole - before
 			if reboots {
 				b.commit("up n2 boot=again uuid=2")
 				left = whole
 			}
 
-			next := newBench(t, "n1", b.s, Options{HasRecord: true})
+			next := newTestNode(t, "n1", b.s, Options{HasRecord: true})
 			next.now = b.now
-			next.lead()
-			if next.hear(left-secs, nil); !next.s.HasPendingPowerOff("n2") {
+			next.becomeLeader()
+			if next.advanceWithBeats(left-secs, nil); !next.s.HasPendingPowerOff("n2") {
 				t.Fatal("the wait was cut short")
 			}
-			if next.hear(2*secs, nil); next.s.HasPendingPowerOff("n2") {
+			if next.advanceWithBeats(2*secs, nil); next.s.HasPendingPowerOff("n2") {
 				t.Fatal("the wait began anew")
 			}
 		})

@@ -12,11 +12,11 @@ import (
 	"github.com/picket-ha/picket/heartbeat"
 )
 
-// idle is what a test changes in the heartbeats of a node that could lead.
-type idle func(b *bench, hb *heartbeat.Beat)
+// beatModifier is what a test changes in the heartbeats of a node that could lead.
+type beatModifier func(b *testNode, hb *heartbeat.Beat)
 
-// hear lets time pass while n2 and n3 are heard as they are in the log.
-func (b *bench) hear(d time.Duration, change idle) {
+// advanceWithBeats lets time pass while n2 and n3 are heard as they are in the log.
+func (b *testNode) advanceWithBeats(d time.Duration, change beatModifier) {
 	for end := b.now + d; b.now < end; {
 		b.now += 50 * time.Millisecond
 		for _, n := range []ids.Node{"n2", "n3"} {
@@ -31,56 +31,56 @@ func (b *bench) hear(d time.Duration, change idle) {
 	}
 }
 
-// owning makes n1 a leader that has just begun to own web; n2 and the witness n3 are up and own nothing.
-func owning(t *testing.T) *bench {
+// newOwningLeader makes n1 a leader that has just begun to own web; n2 and the witness n3 are up and own nothing.
+func newOwningLeader(t *testing.T) *testNode {
 	t.Helper()
-	b := newBench(t, "n1", cluster(t, "up n2 boot=b", "up n3 boot=c"), Options{HasRecord: true})
-	b.lead()
-	b.hear(2*secs, nil)
+	b := newTestNode(t, "n1", clusterState(t, "up n2 boot=b", "up n3 boot=c"), Options{HasRecord: true})
+	b.becomeLeader()
+	b.advanceWithBeats(2*secs, nil)
 	if g := b.s.Group("web"); g.Owner.Node != "n1" || g.Phase != state.PhaseStarted {
 		t.Fatalf("web is %s of %s", g.Phase, g.Owner)
 	}
-	b.take()
+	b.takeActions()
 	return b
 }
 
-// offers returns to whom the leadership was handed since the last take.
-func (b *bench) offers() (to []ids.Node, said int) {
-	for _, a := range b.take() {
+// takeTransfers returns to whom the leadership was handed since the last take.
+func (b *testNode) takeTransfers() (to []ids.Node, idleMoves int) {
+	for _, a := range b.takeActions() {
 		switch a := a.(type) {
 		case StepDown:
 			to = append(to, a.To)
 		case Journal:
 			if a.Reason.Code == reason.LeaderMoves {
-				said++
+				idleMoves++
 			}
 		}
 	}
-	return to, said
+	return to, idleMoves
 }
 
 // TestLeadershipLeavesOwner: a leader that owns hands over to the witness, after a minute and no sooner,
 // says so, and where the transfer fails tries again once a minute.
 func TestLeadershipLeavesOwner(t *testing.T) {
-	b := owning(t)
-	b.hear(leadAtLeast-3*secs, nil)
-	if to, _ := b.offers(); len(to) > 0 {
+	b := newOwningLeader(t)
+	b.advanceWithBeats(minLeadTime-3*secs, nil)
+	if to, _ := b.takeTransfers(); len(to) > 0 {
 		t.Fatalf("a leader of less than a minute hands over to %v", to)
 	}
-	b.hear(2*secs, nil)
-	if to, said := b.offers(); len(to) != 1 || to[0] != "n3" || said != 1 {
+	b.advanceWithBeats(2*secs, nil)
+	if to, said := b.takeTransfers(); len(to) != 1 || to[0] != "n3" || said != 1 {
 		t.Fatalf("after a minute it was handed to %v, said %d times", to, said)
 	}
-	b.hear(5*leadAtLeast, nil)
-	if to, _ := b.offers(); len(to) != 5 {
+	b.advanceWithBeats(5*minLeadTime, nil)
+	if to, _ := b.takeTransfers(); len(to) != 5 {
 		t.Errorf("in five minutes of failing it was handed over %d times", len(to))
 	}
 	// A leader that owns nothing keeps it.
 	b.commit("standby n1")
-	b.hear(5*secs, nil)
-	b.take()
-	b.hear(3*leadAtLeast, nil)
-	if to, _ := b.offers(); len(to) > 0 {
+	b.advanceWithBeats(5*secs, nil)
+	b.takeActions()
+	b.advanceWithBeats(3*minLeadTime, nil)
+	if to, _ := b.takeTransfers(); len(to) > 0 {
 		t.Errorf("an idle leader hands over to %v", to)
 	}
 }
@@ -88,8 +88,8 @@ func TestLeadershipLeavesOwner(t *testing.T) {
 // TestLeadershipStays: it is not handed to a node that could not lead as well, nor while a change of the
 // leader would hold something up.
 func TestLeadershipStays(t *testing.T) {
-	both := func(f func(hb *heartbeat.Beat)) idle { return func(_ *bench, hb *heartbeat.Beat) { f(hb) } }
-	for name, change := range map[string]idle{
+	both := func(f func(hb *heartbeat.Beat)) beatModifier { return func(_ *testNode, hb *heartbeat.Beat) { f(hb) } }
+	for name, change := range map[string]beatModifier{
 		"they lag behind": both(func(hb *heartbeat.Beat) { hb.Applied -= TransferLag + 1 }),
 		"they leave":      both(func(hb *heartbeat.Beat) { hb.Leaving = true }),
 		"they are deaf": both(func(hb *heartbeat.Beat) {
@@ -100,30 +100,30 @@ func TestLeadershipStays(t *testing.T) {
 		}),
 		"their process is another": both(func(hb *heartbeat.Beat) { hb.Gen-- }),
 		// Every five seconds one of the two looks worse for a moment.
-		"they flap": func(b *bench, hb *heartbeat.Beat) {
+		"they flap": func(b *testNode, hb *heartbeat.Beat) {
 			if b.now/secs%5 == 0 {
 				hb.Leaving = true
 			}
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			b := owning(t)
-			b.hear(3*leadAtLeast, change)
-			if to, _ := b.offers(); len(to) > 0 {
+			b := newOwningLeader(t)
+			b.advanceWithBeats(3*minLeadTime, change)
+			if to, _ := b.takeTransfers(); len(to) > 0 {
 				t.Errorf("it was handed to %v", to)
 			}
 		})
 	}
 	t.Run("a fence is open", func(t *testing.T) {
-		b := owning(t)
+		b := newOwningLeader(t)
 		b.commit("intent n2 why=OPERATOR_FENCE op=ann")
-		b.hear(3*leadAtLeast, nil)
-		if to, _ := b.offers(); len(to) > 0 {
+		b.advanceWithBeats(3*minLeadTime, nil)
+		if to, _ := b.takeTransfers(); len(to) > 0 {
 			t.Errorf("it was handed to %v", to)
 		}
 	})
 	t.Run("all own something", func(t *testing.T) {
-		b := owning(t)
+		b := newOwningLeader(t)
 		conf, err := scenario.Config("node n1 ipmi-1\nnode n2 ipmi-1\ngroup db n2,n1 ip2\ngroup web n1,n2 ip1\n")
 		if err != nil {
 			t.Fatal(err)
@@ -132,64 +132,64 @@ func TestLeadershipStays(t *testing.T) {
 		if r := b.commitCmd(state.ConfigSet{Base: b.s.Revision, Config: conf}); !r.OK() {
 			t.Fatal(r.Refused)
 		}
-		b.hear(secs, nil)
+		b.advanceWithBeats(secs, nil)
 		b.commit("started db")
-		b.hear(3*leadAtLeast, nil)
-		if to, _ := b.offers(); len(to) > 0 || b.s.Group("db").Owner.Node != "n2" {
+		b.advanceWithBeats(3*minLeadTime, nil)
+		if to, _ := b.takeTransfers(); len(to) > 0 || b.s.Group("db").Owner.Node != "n2" {
 			t.Errorf("it was handed to %v, db is of %s", to, b.s.Group("db").Owner)
 		}
 	})
 }
 
-// TestLinksAreSaid: other addresses in the node file go into the log once, and those that the log refuses
+// TestChangedLinksAreReported: other addresses in the node file go into the log once, and those that the log refuses
 // are told and not offered again.
-func TestLinksAreSaid(t *testing.T) {
+func TestChangedLinksAreReported(t *testing.T) {
 	now := []state.LinkAddr{{Interface: "eth0", Addr: "10.0.0.1"}}
-	b := newBench(t, "n1", cluster(t, "up n3 boot=c"), Options{HasRecord: true, Links: now})
-	b.follow()
+	b := newTestNode(t, "n1", clusterState(t, "up n3 boot=c"), Options{HasRecord: true, Links: now})
+	b.becomeFollower()
 	b.commitReports()
-	b.wait(secs, "n3")
-	if d := b.did(); count(d, "NodeLinks") > 0 {
+	b.advance(secs, "n3")
+	if d := b.takeTrace(); countLines(d, "NodeLinks") > 0 {
 		t.Fatalf("nothing has changed:\n%s", d)
 	}
 	other := []state.LinkAddr{{Interface: "eth0", Addr: "10.0.0.11"}, {Interface: "eth1", Addr: "10.1.0.1"}}
 	b.step(SetLinks{Links: other})
-	b.wait(secs, "n3")
+	b.advance(secs, "n3")
 	b.commitReports()
-	b.wait(secs, "n3")
+	b.advance(secs, "n3")
 	if got := b.s.Node("n1").Links; len(got) != 2 || got[0] != other[0] || got[1] != other[1] {
 		t.Errorf("the log has %v", got)
 	}
-	if d := b.did(); count(d, "NodeLinks") > 0 {
+	if d := b.takeTrace(); countLines(d, "NodeLinks") > 0 {
 		t.Errorf("said again:\n%s", d)
 	}
 	b.step(SetLinks{Links: []state.LinkAddr{{Interface: "eth0", Addr: "10.0.0.3"}}}) // n3's
-	b.wait(50*time.Millisecond, "n3")
+	b.advance(50*time.Millisecond, "n3")
 	b.commitReports()
-	b.wait(50*time.Millisecond, "n3")
+	b.advance(50*time.Millisecond, "n3")
 	said := 0
-	for _, a := range b.take() {
+	for _, a := range b.takeActions() {
 		if j, ok := a.(Journal); ok && j.Reason.Code == reason.LinksRefused {
 			said++
 		}
 	}
-	want(t, "the refusal is told", said, 1)
-	b.wait(5*secs, "n3")
-	want(t, "offers after the refusal", count(b.did(), "NodeLinks"), 0)
+	wantCount(t, "the refusal is told", said, 1)
+	b.advance(5*secs, "n3")
+	wantCount(t, "offers after the refusal", countLines(b.takeTrace(), "NodeLinks"), 0)
 	if got := b.s.Node("n1").Links; len(got) != 2 {
 		t.Errorf("the log has %v", got)
 	}
 	b.commitCmd(state.NodeLinks{Inc: b.s.Node("n3").Up, Links: []state.LinkAddr{{Interface: "eth0", Addr: "10.0.0.33"}}})
-	b.wait(secs, "n3")
+	b.advance(secs, "n3")
 	b.commitReports()
 	if got := b.s.Node("n1").Links; len(got) != 1 || got[0].Addr != "10.0.0.3" {
 		t.Errorf("after n3 has given up the address, the log has %v", got)
 	}
 }
 
-// TestHeirs: when a leader goes, a witness comes before an idle member, and that before an owner; who is
+// TestRankSuccessors: when a leader goes, a witness comes before an idle member, and that before an owner; who is
 // condemned or has left comes last. Among equals the given order stays.
-func TestHeirs(t *testing.T) {
+func TestRankSuccessors(t *testing.T) {
 	up := []string{"up n1 boot=a", "up n2 boot=b", "up n3 boot=c"}
 	for name, c := range map[string]struct {
 		log  []string
@@ -205,7 +205,7 @@ func TestHeirs(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			of := slices.Clone(c.of)
-			if got := Heirs(cluster(t, append(slices.Clone(up), c.log...)...), of); !slices.Equal(got, c.want) {
+			if got := RankSuccessors(clusterState(t, append(slices.Clone(up), c.log...)...), of); !slices.Equal(got, c.want) {
 				t.Errorf("of %v: %v, not %v", c.of, got, c.want)
 			}
 			if !slices.Equal(of, c.of) {
@@ -216,12 +216,12 @@ func TestHeirs(t *testing.T) {
 }
 
 func TestLeaderlessTime(t *testing.T) {
-	b := newBench(t, "n1", cluster(t, "up n2 boot=b", "up n3 boot=c"), Options{HasRecord: true})
-	b.follow()
-	b.hear(5*secs, nil)
+	b := newTestNode(t, "n1", clusterState(t, "up n2 boot=b", "up n3 boot=c"), Options{HasRecord: true})
+	b.becomeFollower()
+	b.advanceWithBeats(5*secs, nil)
 	b.step(Leadership{Term: 2})
-	b.hear(3*secs, nil)
-	b.lead()
+	b.advanceWithBeats(3*secs, nil)
+	b.becomeLeader()
 	if got := b.c.lead.facts().Leaderless; got != 3*secs {
 		t.Errorf("the new leader reports %v without a leader, want 3s", got)
 	}

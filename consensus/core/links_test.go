@@ -8,8 +8,8 @@ import (
 	"github.com/picket-ha/picket/heartbeat"
 )
 
-// TestLinksAreFollowed: what a link does reaches those that follow it as an action, with the words for people in it.
-func TestLinksAreFollowed(t *testing.T) {
+// TestLinkChangesAreEmitted: what a link does reaches those that follow it as an action, with the words for people in it.
+func TestLinkChangesAreEmitted(t *testing.T) {
 	c := New(Options{Self: "n1", Boot: "a", Session: session, Now: 100 * secs})
 	var got []string
 	for _, step := range []struct {
@@ -19,8 +19,8 @@ func TestLinksAreFollowed(t *testing.T) {
 		{0, Paths{[]heartbeat.Path{{Peer: "n2", Interface: "eth0"}}}},
 		{0, Beat{Interface: "eth0", Beat: heartbeat.Beat{From: "n2", Session: 5, Seq: 1, Echo: session}}},
 		{30 * secs, Tick{}},
-		{30 * secs, Reach{Down: []string{"eth0"}}},
-		{30 * secs, Reach{Up: []string{"eth0"}}},
+		{30 * secs, Connectivity{Down: []string{"eth0"}}},
+		{30 * secs, Connectivity{Up: []string{"eth0"}}},
 	} {
 		for _, a := range c.Step(100*secs+step.after, step.ev) {
 			if l, ok := a.(LinkChanged); ok {

@@ -7,21 +7,21 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// TestMonitorUnsure: a check that has no answer in its time is told, and asked again. Nothing is restarted before the
+// TestTimedOutCheckIsRetried: a check that has no answer in its time is told, and asked again. Nothing is restarted before the
 // third in a row; one that says that the service is gone counts at once.
-func TestMonitorUnsure(t *testing.T) {
+func TestTimedOutCheckIsRetried(t *testing.T) {
 	for _, c := range []struct {
 		late, failures int
 		sure           bool
 	}{{late: 1}, {late: 2}, {late: 3, failures: 1}, {late: 1, sure: true, failures: 1}} {
-		b := owning(t)
+		b := newOwningLeader(t)
 		b.holdRuns = true
-		asked, told := 0, 0
+		asked, logged := 0, 0
 		for asked < 5 && b.s.Group("web").MonitorSeen == 0 {
-			b.hear(secs, nil)
-			for _, a := range b.take() {
+			b.advanceWithBeats(secs, nil)
+			for _, a := range b.takeActions() {
 				if j, ok := a.(Journal); ok && j.Reason.Code == reason.MonitorUnsure {
-					told++
+					logged++
 				}
 			}
 			runs := b.runs
@@ -31,11 +31,11 @@ func TestMonitorUnsure(t *testing.T) {
 				if asked++; asked <= c.late {
 					res.Err, res.Unsure = "no answer", !c.sure
 				}
-				b.step(Ran{Serial: r.Serial, Result: res})
+				b.step(RunDone{Serial: r.Serial, Result: res})
 			}
 		}
-		if got := int(b.s.Group("web").MonitorSeen); got != c.failures || (told == 1) == c.sure {
-			t.Errorf("%+v: asked %d times, told %d times, %d failures", c, asked, told, got)
+		if got := int(b.s.Group("web").MonitorSeen); got != c.failures || (logged == 1) == c.sure {
+			t.Errorf("%+v: asked %d times, told %d times, %d failures", c, asked, logged, got)
 		}
 	}
 }

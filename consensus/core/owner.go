@@ -14,153 +14,153 @@ import (
 // owner runs what this node owns, under its lease, and nothing else.
 type owner struct {
 	*shared
-	reports *reports
-	dog     *watchdog
-	lease   lease.Owner
-	groups
-	look     attention
-	tempo    tempo
-	recordAt int // the place of this step's Record among its actions, 0 for none
-	disks    disks
-	adopted  adopted
-	slow     map[ids.Group]int // how many starts of a group ran into their time here, one after the other
+	reports  *reportQueue
+	watchdog *watchdog
+	lease    lease.Owner
+	groupSet
+	dirty          dirtyGroups
+	pacing         pacing
+	recordPos      int // the place of this step's Record among its actions, 0 for none
+	disks          diskClaims
+	lastScan       grantScan
+	timedOutStarts map[ids.Group]int // how many starts of a group ran into their time here, one after the other
 }
 
-// adopted is up to where a node has looked for its grants, and as whom.
-type adopted struct {
+// grantScan is up to where a node has looked for its grants, and as whom.
+type grantScan struct {
 	index uint64
 	inc   ids.Incarnation
 }
 
-func newOwner(s *shared, r *reports) *owner {
-	o := &owner{shared: s, reports: r, groups: groups{byName: map[ids.Group]*local{}}, slow: map[ids.Group]int{}}
-	o.dog, o.disks = newWatchdog(s, o), disks{shared: s, reports: r, mounts: o.mounts}
+func newOwner(s *shared, r *reportQueue) *owner {
+	o := &owner{shared: s, reports: r, groupSet: groupSet{byName: map[ids.Group]*localGroup{}}, timedOutStarts: map[ids.Group]int{}}
+	o.watchdog, o.disks = newWatchdog(s, o), diskClaims{shared: s, reports: r, activeGroup: o.activeGroup}
 	for _, e := range s.opt.Record {
-		l := newLocal(e, s.now, true)
+		l := newLocalGroup(e, s.now, true)
 		l.grace = e.Grace
 		o.put(l)
 	}
 	return o
 }
 
-func (o *owner) configure() {
+func (o *owner) applyTiming() {
 	t := o.timing
 	o.lease.SetConfig(lease.Config{Renew: t.Renew, Retry: t.Retry, Lease: t.Lease, Budget: t.StopBudget})
 }
 
-// begin begins a step of the node. One that comes late has a node that is slow, whatever its newest renewal took.
-func (o *owner) begin(late time.Duration) {
-	o.recordAt, o.tempo.free, o.tempo.looks = 0, -1, -1
-	o.tempo.took = max(o.tempo.took, late)
+// beginStep begins a step of the node. One that comes late has a node that is slow, whatever its newest renewal took.
+func (o *owner) beginStep(late time.Duration) {
+	o.recordPos, o.pacing.startsLeft, o.pacing.monitorsLeft = 0, -1, -1
+	o.pacing.renewalLatency = max(o.pacing.renewalLatency, late)
 }
 
 // step brings what runs here to what the log says of it.
 func (o *owner) step() {
-	o.adoptGrants()
-	o.dog.step()
-	o.renew()
-	o.extend()
-	o.awaits(o.lease.Moments()...)
-	o.selfStop()
-	o.giveBack()
-	if o.outOfTime() {
+	o.syncWithLog()
+	o.watchdog.step()
+	o.renewLease()
+	o.extendAddresses()
+	o.wakeAt(o.lease.Moments()...)
+	o.stopBeforeLeaseEnds()
+	o.releaseWithoutWatchdog()
+	if o.resetIfStopOverdue() {
 		return
 	}
-	for _, l := range o.locals() {
-		if !o.concerns(l) {
-			o.awaits(l.due)
+	for _, l := range o.sortedGroups() {
+		if !o.needsVisit(l) {
+			o.wakeAt(l.runnerDue)
 			continue
 		}
-		waits := l.watches(o.now) && !o.mayWatch(l)
-		if waits && !o.ordered(l) {
+		throttled := l.isMonitorDue(o.now) && !o.admitMonitor(l)
+		if throttled && !o.hasPendingOrder(l) {
 			continue
 		}
-		was := l.stands()
-		if !waits {
-			o.run(l, l.runner.Tick(o.now))
+		before := l.progress()
+		if !throttled {
+			o.emitRuns(l, l.runner.Tick(o.now))
 		}
-		o.driveGroup(l)
-		if o.reset {
+		o.stepGroup(l)
+		if o.resetting {
 			return
 		}
-		if l.stands() != was {
-			o.again()
+		if l.progress() != before {
+			o.wakeNow()
 		}
-		if !waits {
-			o.looked(l)
+		if !throttled {
+			o.scheduleVisit(l)
 		}
 	}
-	o.look = attention{}
+	o.dirty = dirtyGroups{}
 	o.disks.step()
 }
 
-// toStop reports whether the owner of a group has to stop it: after a failed stop, too, for an earlier process may have
+// mustStop reports whether the owner of a group has to stop it: after a failed stop, too, for an earlier process may have
 // tried. Where a failed monitor costs the owner its power nobody stops anything.
-func toStop(g *state.Group) bool {
+func mustStop(g *state.Group) bool {
 	return g.Phase == state.PhaseRevoked || g.Phase == state.PhaseStopFailed && g.Why.Code == reason.StopFailed
 }
 
-// adoptGrants makes a local group of every grant of this very incarnation, and finds the local groups
+// syncWithLog makes a local group of every grant of this very incarnation, and finds the local groups
 // that are no longer its own.
-func (o *owner) adoptGrants() {
-	o.adopt()
-	for _, l := range o.locals() {
-		if !o.concerns(l) {
+func (o *owner) syncWithLog() {
+	o.adoptNewGrants()
+	for _, l := range o.sortedGroups() {
+		if !o.needsVisit(l) {
 			continue
 		}
 		name, g := l.name, o.st.Group(l.name)
 		mine := g != nil && g.Epoch == l.epoch && g.Epoch != 0 && g.Owner.SameBoot(o.inc)
 		switch {
 		case l.state == localStray:
-		case mine && toStop(g) && g.Owner == o.inc && l.state == localActive:
-			o.stop(l, g.Why)
+		case mine && mustStop(g) && g.Owner == o.inc && l.state == localActive:
+			o.beginStop(l, g.Why)
 		case mine:
-		case l.atRest():
-			o.forget(name)
-			if l.noted {
-				o.record()
+		case l.isStopped():
+			o.removeGroup(name)
+			if l.recorded {
+				o.requestRecord()
 			}
 		case o.stage >= lifeUp && l.state == localActive:
-			o.stop(l, o.about(reason.RefusedNotOwner, "group", string(name), "epoch", fmt.Sprint(l.epoch)))
+			o.beginStop(l, o.selfReason(reason.RefusedNotOwner, "group", string(name), "epoch", fmt.Sprint(l.epoch)))
 		}
 	}
 }
 
-// adopt makes a local group of every grant, where there may be a new one: after an entry, and once what was in its
+// adoptNewGrants makes a local group of every grant, where there may be a new one: after an entry, and once what was in its
 // place is gone.
-func (o *owner) adopt() {
-	at := adopted{o.st.Index, o.inc}
-	if o.adopted == at && !o.look.all {
+func (o *owner) adoptNewGrants() {
+	at := grantScan{o.st.Index, o.inc}
+	if o.lastScan == at && !o.dirty.all {
 		return
 	}
-	o.adopted = at
+	o.lastScan = at
 	for i := range o.st.Groups {
 		g := &o.st.Groups[i]
 		if g.Epoch == 0 || o.inc.Gen == 0 || g.Owner.Gen != o.inc.Gen || g.Owner != o.inc {
 			continue
 		}
 		l := o.byName[g.Name]
-		if l == nil || (l.epoch != g.Epoch && l.atRest()) {
-			e := heldBy(g)
+		if l == nil || (l.epoch != g.Epoch && l.isStopped()) {
+			e := runEntryFor(g)
 			e.Dropped = nil // of a configuration in which nothing was started here
-			o.put(newLocal(e, o.now, false))
+			o.put(newLocalGroup(e, o.now, false))
 			o.byName[g.Name].heldAt = g.HeldAt
-			o.prepare(g)
-			o.disks.look(o.byName[g.Name])
-			o.byName[g.Name].setAdded(g)
+			o.prepareGranted(g)
+			o.disks.identify(o.byName[g.Name])
+			o.byName[g.Name].syncAdded(g)
 		}
 	}
 }
 
-// forget drops a group of which nothing is left here. Whoever goes by that comes earlier in a step.
-func (o *owner) forget(g ids.Group) {
+// removeGroup drops a group of which nothing is left here. Whoever goes by that comes earlier in a step.
+func (o *owner) removeGroup(g ids.Group) {
 	o.drop(g)
-	o.adopted = adopted{}
-	o.again()
+	o.lastScan = grantScan{}
+	o.wakeNow()
 }
 
-// heldBy is what the owner of a group may have running.
-func heldBy(g *state.Group) RunEntry {
+// runEntryFor is what the owner of a group may have running.
+func runEntryFor(g *state.Group) RunEntry {
 	return RunEntry{
 		Group:    g.Name,
 		Epoch:    g.Epoch,
@@ -172,128 +172,128 @@ func heldBy(g *state.Group) RunEntry {
 	}
 }
 
-// renew keeps the lease while anything is owned or runs, and rests otherwise.
-func (o *owner) renew() {
+// renewLease keeps the lease while anything is owned or runs, and rests otherwise.
+func (o *owner) renewLease() {
 	var newest time.Duration
 	need := false
 	for _, l := range o.byName {
 		if l.state.holdsGrant() {
 			need = true
-			newest = max(newest, o.dog.since(l.since))
+			newest = max(newest, o.watchdog.earliestRenewal(l.grantedAt))
 		}
 	}
-	if !need || o.inc.Gen == 0 || (o.wantsWatchdog() && !o.dog.isArmed() && !o.mayRun()) {
+	if !need || o.inc.Gen == 0 || (o.wantsWatchdog() && !o.watchdog.isArmed() && !o.mayBeRunning()) {
 		o.lease.Rest() // the first renewal of a streak is sent once the watchdog is armed (rule 7)
 		return
 	}
-	if o.lease.Stale(o.now) && !o.mayRun() {
+	if o.lease.Stale(o.now) && !o.mayBeRunning() {
 		o.lease.Rest()
 	}
-	due := o.lease.Due(o.now) || o.beat && o.lease.Soon(o.now, o.timing.Interval/2)
-	if o.leader == "" || !(due || (o.lease.NeedsFresh(newest) && o.lease.Open() < maxFresh)) {
+	due := o.lease.Due(o.now) || o.inHeartbeatStep && o.lease.Soon(o.now, o.timing.Interval/2)
+	if o.leader == "" || !(due || (o.lease.NeedsFresh(newest) && o.lease.Open() < maxFreshRenewals)) {
 		return
 	}
-	o.do(Send{o.leader, Message{Renew: &Renew{
+	o.emit(Send{o.leader, Message{Renew: &Renew{
 		Inc:      o.inc,
 		Renewal:  o.lease.Send(o.now),
 		Applied:  o.st.Index,
-		Advances: o.advances(),
-		Doings:   o.doings(),
+		Advances: o.stopProgress(),
+		Doings:   o.activities(),
 	}}})
 }
 
-// granted is when the newest granted renewal was sent.
-func (o *owner) granted() (time.Duration, bool) { return o.lease.Sent() }
+// lastGrantedRenewal is when the newest granted renewal was sent.
+func (o *owner) lastGrantedRenewal() (time.Duration, bool) { return o.lease.Sent() }
 
-// driveGroup takes one group one step on.
-func (o *owner) driveGroup(l *local) {
+// stepGroup takes one group one step on.
+func (o *owner) stepGroup(l *localGroup) {
 	phase := l.runner.Phase()
 	g := o.st.Group(l.name)
 	switch {
 	case l.state == localStray:
 		if phase == resources.PhaseStopped {
-			o.forget(l.name)
+			o.removeGroup(l.name)
 		} else if phase == resources.PhaseStopFailed {
-			o.run(l, l.runner.Stop(o.now))
+			o.emitRuns(l, l.runner.Stop(o.now))
 		}
 	case l.state.isFinal():
 	case l.state == localStopping:
-		o.driveStop(l, phase)
-	case o.halfChanged(l):
+		o.stepStop(l, phase)
+	case o.stopIfHalfChanged(l):
 	case g == nil || g.Owner != o.inc || g.Epoch != l.epoch:
-	case o.takeOver(l, g, phase):
+	case o.applyConfigChange(l, g, phase):
 	case phase == resources.PhaseStopped:
-		if o.stage == lifeUp && !o.st.IsUnmanaged(g) && o.covered(l) && o.disksFree(l, g) && o.mayBegin() {
+		if o.stage == lifeUp && !o.st.IsUnmanaged(g) && o.leaseAllowsStart(l) && o.areDisksAvailable(l, g) && o.admitStart() {
 			o.startGroup(l)
 		}
 	case phase == resources.PhaseStartFailed: // everything that may have been running is stopped, verified
-		l.mayRun, l.state = false, localStartFailed
+		l.leftover, l.state = false, localStartFailed
 		if l.runner.Late() {
-			o.slow[l.name] = min(o.slow[l.name]+1, maxSlow)
+			o.timedOutStarts[l.name] = min(o.timedOutStarts[l.name]+1, maxStartExtensions)
 		}
 		f := state.StartFailed{Group: l.name, Inc: o.inc, Epoch: l.epoch, Why: l.runner.Failure()}
 		if o.st.FormatEnabled(7) {
 			f.Resource, f.At = l.runner.Culprit(), l.heldAt
 		}
-		o.reports.say("group/"+string(l.name), f)
+		o.reports.enqueue("group/"+string(l.name), f)
 	case phase == resources.PhaseStopFailed:
-		l.state, l.began = localStopping, o.now
-		l.why = o.about(reason.StopFailed, "group", string(l.name), "why", l.runner.Failure())
-		o.driveStop(l, phase)
+		l.state, l.stopBeganAt = localStopping, o.now
+		l.stopReason = o.selfReason(reason.StopFailed, "group", string(l.name), "why", l.runner.Failure())
+		o.stepStop(l, phase)
 	case phase == resources.PhaseRunning:
-		l.mayRun = false
-		delete(o.slow, l.name)
-		if _, lacks := l.runner.Problem(o.now); g.Phase == state.PhaseGranted {
-			o.reports.say("started/"+string(l.name), state.Started{Group: l.name, Inc: o.inc, Epoch: l.epoch})
-		} else if !lacks && g.RestartAt != 0 && g.RestartAt == l.restarted && o.st.FormatEnabled(8) {
-			o.reports.say("started/"+string(l.name),
+		l.leftover = false
+		delete(o.timedOutStarts, l.name)
+		if _, hasProblem := l.runner.Problem(o.now); g.Phase == state.PhaseGranted {
+			o.reports.enqueue("started/"+string(l.name), state.Started{Group: l.name, Inc: o.inc, Epoch: l.epoch})
+		} else if !hasProblem && g.RestartAt != 0 && g.RestartAt == l.lastRestart && o.st.FormatEnabled(8) {
+			o.reports.enqueue("started/"+string(l.name),
 				state.Started{Group: l.name, Inc: o.inc, Epoch: l.epoch, Restart: g.RestartAt})
 		}
-		o.restart(l, g)
-		o.added(l, g)
+		o.restartIfOrdered(l, g)
+		o.stepAdded(l, g)
 	}
-	o.settle(l, g)
-	o.failures(l, g)
+	o.reportSettled(l, g)
+	o.reportFailures(l, g)
 }
 
-// covered reports whether something of a group may be started, as far as the watchdog (rule 7) and the lease go: its
+// leaseAllowsStart reports whether something of a group may be started, as far as the watchdog (rule 7) and the lease go: its
 // renewal was sent after the grant, and after the watchdog was armed (rule 6).
-func (o *owner) covered(l *local) bool {
-	return o.dog.ready(l.mayRun) && o.lease.MayStart(o.now, o.dog.since(l.since), o.st.Index)
+func (o *owner) leaseAllowsStart(l *localGroup) bool {
+	return o.watchdog.allowsStart(l.leftover) && o.lease.MayStart(o.now, o.watchdog.earliestRenewal(l.grantedAt), o.st.Index)
 }
 
-// maxSlow bounds how often a start that ran into its time gets four times as much at the next try on the same node: a
+// maxStartExtensions bounds how often a start that ran into its time gets four times as much at the next try on the same node: a
 // database that recovers would else be broken off for ever. The first try has the time that was set, so that one that
 // hangs is soon tried elsewhere.
-const maxSlow = 2
+const maxStartExtensions = 2
 
 // startGroup writes down what may run from now on, and starts it.
-func (o *owner) startGroup(l *local) {
+func (o *owner) startGroup(l *localGroup) {
 	g := o.st.Group(l.name)
-	l.restarted, l.begun = g.RestartAt, o.now // a start is one, too
-	l.setAdded(g)
-	l.runner.Lengthen(1 << (2 * o.slow[l.name]))
-	reqs := l.runner.Start(o.now, l.epoch, l.mayRun)
-	o.record()
-	o.run(l, reqs)
+	l.lastRestart, l.startedAt = g.RestartAt, o.now // a start is one, too
+	l.syncAdded(g)
+	l.runner.Lengthen(1 << (2 * o.timedOutStarts[l.name]))
+	reqs := l.runner.Start(o.now, l.epoch, l.leftover)
+	o.requestRecord()
+	o.emitRuns(l, reqs)
 }
 
-// record asks for what may run to be written down: every local group that is not verified at rest. What follows in this
+// requestRecord asks for what may run to be written down: every local group that is not verified at rest. What follows in this
 // step waits for it; so one Record is enough for all that the step begins.
-func (o *owner) record() {
-	if o.recordAt == 0 {
-		o.do(Record{})
-		o.recordAt = len(o.out)
+func (o *owner) requestRecord() {
+	if o.recordPos == 0 {
+		o.emit(Record{})
+		o.recordPos = len(o.actions)
 	}
 }
 
-func (o *owner) writeRecord() {
-	if o.recordAt == 0 {
+func (o *owner) fillRecord() {
+	if o.recordPos == 0 {
 		return
 	}
 	var out []RunEntry
-	for _, l := range o.locals() {
-		if l.noted = l.state.holdsGrant() && !l.atRest(); l.noted {
+	for _, l := range o.sortedGroups() {
+		if l.recorded = l.state.holdsGrant() && !l.isStopped(); l.recorded {
 			grace := o.timing.Lease - o.timing.StopBudget
 			if l.grace > 0 && o.st.Revision == 0 {
 				grace = l.grace
@@ -304,52 +304,52 @@ func (o *owner) writeRecord() {
 				Held:     l.held,
 				Dropped:  l.dropped,
 				Parallel: l.parallel,
-				Start:    l.start,
+				Start:    l.startTimeout,
 				Stop:     l.stopTimeout,
 				Grace:    grace,
-				Armed:    o.dog.armed(),
+				Armed:    o.watchdog.armedTimeout(),
 			})
 		}
 	}
-	o.out[o.recordAt-1] = Record{out}
+	o.actions[o.recordPos-1] = Record{out}
 }
 
-// run turns the runner's requests into actions.
-func (o *owner) run(l *local, reqs []resources.Request) {
+// emitRuns turns the runner's requests into actions.
+func (o *owner) emitRuns(l *localGroup, reqs []resources.Request) {
 	for _, r := range reqs {
-		if conf, ok := l.find(r); ok {
+		if conf, ok := l.resourceFor(r); ok {
 			if l.serial == 0 {
-				l.serial = o.id()
+				l.serial = o.nextID()
 			}
 			r.Right = l.right
-			o.do(Run{Serial: l.serial, Resource: conf, Request: r})
+			o.emit(Run{Serial: l.serial, Resource: conf, Request: r})
 		}
 	}
 }
 
-func (o *owner) ran(e Ran) {
-	o.disks.forget(e)
+func (o *owner) handleRunDone(e RunDone) {
+	o.disks.dropRequests(e)
 	if l := o.byName[e.Result.Group]; l != nil && l.serial == e.Serial {
-		l.peace = false
-		if l.state.hasBegunStop() && l.firstStopped == 0 && e.Result.Op == resources.OpStop && e.Result.Err == "" {
-			l.firstStopped = o.now
+		l.steady = false
+		if l.state.hasBegunStop() && l.firstStoppedAt == 0 && e.Result.Op == resources.OpStop && e.Result.Err == "" {
+			l.firstStoppedAt = o.now
 		}
-		o.run(l, l.runner.Done(o.now, e.Result))
+		o.emitRuns(l, l.runner.Done(o.now, e.Result))
 	}
 }
 
-// checkSoon looks at everything that runs here once a cable that was pulled has been out for as long
+// scheduleHealthChecks looks at everything that runs here once a cable that was pulled has been out for as long
 // as a silent node is waited for. Without it a service would wait for its next monitor, several seconds;
 // at once, and every short flap of a link would move it.
-func (o *owner) checkSoon() {
-	for _, l := range o.locals() {
+func (o *owner) scheduleHealthChecks() {
+	for _, l := range o.sortedGroups() {
 		l.runner.Check(o.now, o.timing.Dead)
-		l.peace = false
+		l.steady = false
 	}
 }
 
-// viewLease is the own lease for status, nil for none.
-func (o *owner) viewLease() *LeaseView {
+// leaseView is the own lease for status, nil for none.
+func (o *owner) leaseView() *LeaseView {
 	end, ok := o.lease.Until()
 	if !ok {
 		return nil
@@ -358,17 +358,17 @@ func (o *owner) viewLease() *LeaseView {
 	return &LeaseView{Age: o.now - sent, Left: end - o.now, Sent: sent}
 }
 
-// view is what this node runs, for status.
-func (o *owner) view() (out []LocalGroup) {
-	for _, l := range o.locals() {
-		out = append(out, LocalGroup{l.name, l.runner.Phase(), l.state.holdsGrant() && !l.atRest(), o.expiredFor(l) > 0,
+// groupViews is what this node runs, for status.
+func (o *owner) groupViews() (out []LocalGroup) {
+	for _, l := range o.sortedGroups() {
+		out = append(out, LocalGroup{l.name, l.runner.Phase(), l.state.holdsGrant() && !l.isStopped(), o.expiredFor(l) > 0,
 			l.runner.Resources()})
 	}
 	return out
 }
 
-// mounts is a group that is still to run here, nil for one that is not.
-func (o *owner) mounts(name ids.Group, serial uint64) *local {
+// activeGroup is a group that is still to run here, nil for one that is not.
+func (o *owner) activeGroup(name ids.Group, serial uint64) *localGroup {
 	l, g := o.byName[name], o.st.Group(name)
 	if l == nil || l.serial != serial || l.state != localActive ||
 		g == nil || g.Epoch != l.epoch || l.epoch == 0 || g.Owner != o.inc {
@@ -377,16 +377,16 @@ func (o *owner) mounts(name ids.Group, serial uint64) *local {
 	return l
 }
 
-// claims reports whether the log is still to be asked for disks: the group runs here.
-func (o *owner) claims(cmd state.ClaimDisk) bool {
+// needsClaim reports whether the log is still to be asked for disks: the group runs here.
+func (o *owner) needsClaim(cmd state.ClaimDisk) bool {
 	l := o.byName[cmd.Group]
 	return l != nil && l.epoch == cmd.Epoch && l.state == localActive
 }
 
-// disksFree reports whether a group need not wait for a disk that another one has. It is not begun before that: a
+// areDisksAvailable reports whether a group need not wait for a disk that another one has. It is not begun before that: a
 // start that waits for a long stop elsewhere would fail, and count against this node. What may run already is taken
 // over all the same.
-func (o *owner) disksFree(l *local, g *state.Group) bool {
+func (o *owner) areDisksAvailable(l *localGroup, g *state.Group) bool {
 	why := o.st.DiskWaitReason(g)
-	return l.mayRun || why.IsZero()
+	return l.leftover || why.IsZero()
 }

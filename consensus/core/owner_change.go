@@ -11,43 +11,43 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// takeOver puts in place what a new configuration changed of a group that this node owns, without giving it up: what
+// applyConfigChange puts in place what a new configuration changed of a group that this node owns, without giving it up: what
 // goes is stopped, what is new is started, which needs the lease as any start does (rule 6). Before anything is
 // touched it is written down what may run of both lists.
-func (o *owner) takeOver(l *local, g *state.Group, phase resources.Phase) bool {
+func (o *owner) applyConfigChange(l *localGroup, g *state.Group, phase resources.Phase) bool {
 	if o.st.IsUnmanaged(g) || g.HeldAt <= l.heldAt || g.Phase == state.PhaseRevoked ||
 		(phase != resources.PhaseRunning && phase != resources.PhaseStopped) {
 		return false
 	}
-	if phase == resources.PhaseStopped && l.mayRun && len(g.Dropped) > 0 {
+	if phase == resources.PhaseStopped && l.leftover && len(g.Dropped) > 0 {
 		return false // what an earlier process left running is taken over as it was, first
 	}
 	if phase == resources.PhaseRunning {
-		if !o.covered(l) || !o.mayBegin() {
+		if !o.leaseAllowsStart(l) || !o.admitStart() {
 			return false
 		}
-		l.begun = o.now
+		l.startedAt = o.now
 	}
 	l.heldAt = g.HeldAt
 	l.held = g.Held
 	l.parallel = g.HeldParallel
 	l.dropped = nil
 	if phase == resources.PhaseRunning {
-		l.dropped, l.mayRun = g.Dropped, false // what an earlier process left running was taken over, or it would not be here
+		l.dropped, l.leftover = g.Dropped, false // what an earlier process left running was taken over, or it would not be here
 	}
-	o.record()
-	o.allow(l)
+	o.requestRecord()
+	o.raiseTimeouts(l)
 	l.runner.SetParallel(l.parallel)
-	l.setAdded(g)
-	l.runner.Update(o.now, specs(l.held))
-	o.run(l, l.runner.Tick(o.now))
+	l.syncAdded(g)
+	l.runner.Update(o.now, runnerSpecs(l.held))
+	o.emitRuns(l, l.runner.Tick(o.now))
 	return true
 }
 
-// settle tells the log when the resources that a new configuration took out of a group are stopped, verified: a running
+// reportSettled tells the log when the resources that a new configuration took out of a group are stopped, verified: a running
 // group has none left that it does not list (resources.Runner.Update). Only then may another owner have them.
-func (o *owner) settle(l *local, g *state.Group) {
-	if l.state != localActive || l.mayRun || g == nil || g.Owner != o.inc || g.Epoch != l.epoch ||
+func (o *owner) reportSettled(l *localGroup, g *state.Group) {
+	if l.state != localActive || l.leftover || g == nil || g.Owner != o.inc || g.Epoch != l.epoch ||
 		l.heldAt != g.HeldAt {
 		return
 	}
@@ -56,55 +56,55 @@ func (o *owner) settle(l *local, g *state.Group) {
 			return
 		}
 		l.dropped = nil
-		o.record()
+		o.requestRecord()
 	}
 	if len(g.Dropped) > 0 {
-		o.reports.say("settled/"+string(l.name), state.Settled{Group: l.name, Inc: o.inc, Epoch: l.epoch, At: g.HeldAt})
+		o.reports.enqueue("settled/"+string(l.name), state.Settled{Group: l.name, Inc: o.inc, Epoch: l.epoch, At: g.HeldAt})
 	}
 }
 
-// ordered reports whether the log wants something of a group that has not been begun here. That waits for no monitor.
-func (o *owner) ordered(l *local) bool {
+// hasPendingOrder reports whether the log wants something of a group that has not been begun here. That waits for no monitor.
+func (o *owner) hasPendingOrder(l *localGroup) bool {
 	g := o.st.Group(l.name)
-	return g != nil && g.Epoch == l.epoch && (g.RestartAt > l.restarted || g.HeldAt > l.heldAt)
+	return g != nil && g.Epoch == l.epoch && (g.RestartAt > l.lastRestart || g.HeldAt > l.heldAt)
 }
 
-// halfChanged stops a group whose last owner process ended in the middle of a change: it is known what may run of it,
+// stopIfHalfChanged stops a group whose last owner process ended in the middle of a change: it is known what may run of it,
 // not what does.
-func (o *owner) halfChanged(l *local) bool {
-	if !l.mayRun || len(l.dropped) == 0 {
+func (o *owner) stopIfHalfChanged(l *localGroup) bool {
+	if !l.leftover || len(l.dropped) == 0 {
 		return false
 	}
-	o.stop(l, reason.New(reason.ConfigChanged))
+	o.beginStop(l, reason.New(reason.ConfigChanged))
 	return true
 }
 
-// restart carries out the log's order to restart a resource, or the whole group, in place, once, under the epoch that
+// restartIfOrdered carries out the log's order to restart a resource, or the whole group, in place, once, under the epoch that
 // the group has. As a start it needs the lease (rule 6); without one it waits, and the end of the lease stops the
 // group.
-func (o *owner) restart(l *local, g *state.Group) {
-	if o.st.IsUnmanaged(g) || g.RestartAt <= l.restarted || g.Phase == state.PhaseRevoked || !o.covered(l) || !o.mayBegin() {
+func (o *owner) restartIfOrdered(l *localGroup, g *state.Group) {
+	if o.st.IsUnmanaged(g) || g.RestartAt <= l.lastRestart || g.Phase == state.PhaseRevoked || !o.leaseAllowsStart(l) || !o.admitStart() {
 		return
 	}
-	l.restarted, l.begun = g.RestartAt, o.now
-	l.failed = nil // what stands on it is restarted too; what still fails afterwards says so again
-	o.allow(l)
+	l.lastRestart, l.startedAt = g.RestartAt, o.now
+	l.pendingFailures = nil // what stands on it is restarted too; what still fails afterwards says so again
+	o.raiseTimeouts(l)
 	if l.runner.Restart(o.now, g.Restart) {
-		o.run(l, l.runner.Tick(o.now))
+		o.emitRuns(l, l.runner.Tick(o.now))
 	}
 }
 
-// failures tells of monitors that failed: one at a time, since each of them may order something, and numbered, so that
+// reportFailures tells of monitors that failed: one at a time, since each of them may order something, and numbered, so that
 // one that is said twice is counted once. What they find while nobody is to touch the group is told (RESOURCE_TROUBLE)
 // and not answered; what is still broken when that ends is.
-func (o *owner) failures(l *local, g *state.Group) {
+func (o *owner) reportFailures(l *localGroup, g *state.Group) {
 	found := l.runner.MonitorFailures()
 	if g != nil && o.st.IsUnmanaged(g) {
-		l.untouched, l.failed = true, nil
+		l.wasUnmanaged, l.pendingFailures = true, nil
 		return
 	}
-	if l.untouched {
-		l.untouched = false
+	if l.wasUnmanaged {
+		l.wasUnmanaged = false
 		works := func(r resources.ResourceState) bool { return r.State != resources.StateFailed }
 		found = slices.DeleteFunc(l.runner.Resources(), works)
 	}
@@ -120,32 +120,32 @@ func (o *owner) failures(l *local, g *state.Group) {
 				"node", string(o.opt.Self), "why", m.Err)
 			o.journal("group", 0, r, string(l.name), "")
 		default:
-			l.failed = slices.DeleteFunc(l.failed, func(old resources.ResourceState) bool { return old.ID == m.ID })
-			l.failed = append(l.failed, m)
+			l.pendingFailures = slices.DeleteFunc(l.pendingFailures, func(old resources.ResourceState) bool { return old.ID == m.ID })
+			l.pendingFailures = append(l.pendingFailures, m)
 		}
 	}
 	key := "monitor/" + string(l.name)
-	if o.reports.open(key) != nil || len(l.failed) == 0 || l.state != localActive ||
-		g == nil || g.Epoch != l.epoch || g.RestartAt > l.restarted {
+	if o.reports.pendingCmd(key) != nil || len(l.pendingFailures) == 0 || l.state != localActive ||
+		g == nil || g.Epoch != l.epoch || g.RestartAt > l.lastRestart {
 		return
 	}
-	m := l.failed[0]
-	l.failed = l.failed[1:]
+	m := l.pendingFailures[0]
+	l.pendingFailures = l.pendingFailures[1:]
 	failed := state.MonitorFailed{Group: l.name, Inc: o.inc, Epoch: l.epoch, Resource: m.ID, Why: m.Err, N: g.MonitorSeen + 1}
 	if x, ok := l.runner.Problem(o.now); ok && x.ID == m.ID && o.now-x.Since >= time.Second && o.st.FormatEnabled(8) {
 		failed.Ago = (o.now - x.Since).Round(time.Second)
 	}
-	o.reports.say(key, failed)
+	o.reports.enqueue(key, failed)
 }
 
-// try is how often an added resource was started in vain, and when it may be tried again.
-type try struct {
-	n    int
-	next time.Duration
+// startRetry is how often an added resource was started in vain, and when it may be tried again.
+type startRetry struct {
+	count int
+	next  time.Duration
 }
 
-// setAdded tells the runner without what the group runs, as the log has it.
-func (l *local) setAdded(g *state.Group) {
+// syncAdded tells the runner without what the group runs, as the log has it.
+func (l *localGroup) syncAdded(g *state.Group) {
 	var list []ids.Resource
 	for _, a := range g.Added {
 		list = append(list, a.Resource)
@@ -153,17 +153,17 @@ func (l *local) setAdded(g *state.Group) {
 	l.runner.SetAdded(list)
 }
 
-// added starts what a group was given while it ran, beside the others, one at a time, and tells the log how it went.
+// stepAdded starts what a group was given while it ran, beside the others, one at a time, and tells the log how it went.
 // One that does not start is tried again for ever, after pauses that grow. It needs the lease as any start does
 // (rule 6).
-func (o *owner) added(l *local, g *state.Group) {
+func (o *owner) stepAdded(l *localGroup, g *state.Group) {
 	if g == nil || len(g.Added)+l.runner.Added() == 0 || g.Epoch != l.epoch || g.Owner != o.inc ||
-		l.state != localActive || l.mayRun || l.runner.Phase() != resources.PhaseRunning || l.heldAt != g.HeldAt ||
+		l.state != localActive || l.leftover || l.runner.Phase() != resources.PhaseRunning || l.heldAt != g.HeldAt ||
 		o.st.IsUnmanaged(g) {
 		return
 	}
 	if len(g.Added) < l.runner.Added() { // what has run in the group is started with it from now on
-		l.setAdded(g)
+		l.syncAdded(g)
 	}
 	all := l.runner.Resources()
 	for _, a := range g.Added {
@@ -176,13 +176,13 @@ func (o *owner) added(l *local, g *state.Group) {
 		case r.State == resources.StateStarting || r.State == resources.StateStopping:
 			return
 		case r.State == resources.StateRunning:
-			delete(l.tries, a.Resource)
-			o.reports.say(key, state.Addition{Group: l.name, Inc: o.inc, Epoch: l.epoch, Resource: a.Resource})
+			delete(l.retries, a.Resource)
+			o.reports.enqueue(key, state.Addition{Group: l.name, Inc: o.inc, Epoch: l.epoch, Resource: a.Resource})
 		default:
 			if r.Err != "" {
-				o.reports.say(key, state.Addition{Group: l.name, Inc: o.inc, Epoch: l.epoch, Resource: a.Resource, Why: r.Err})
+				o.reports.enqueue(key, state.Addition{Group: l.name, Inc: o.inc, Epoch: l.epoch, Resource: a.Resource, Why: r.Err})
 			}
-			if t := l.tries[a.Resource]; o.reached(t.next) && o.covered(l) {
+			if t := l.retries[a.Resource]; o.hasReached(t.next) && o.leaseAllowsStart(l) {
 				o.startAdded(l, a.Resource, t)
 				return
 			}
@@ -190,16 +190,16 @@ func (o *owner) added(l *local, g *state.Group) {
 	}
 }
 
-func (o *owner) startAdded(l *local, id ids.Resource, t try) {
+func (o *owner) startAdded(l *localGroup, id ids.Resource, t startRetry) {
 	reqs := l.runner.Try(o.now, id)
 	if len(reqs) == 0 {
 		return
 	}
-	if l.tries == nil {
-		l.tries = map[ids.Resource]try{}
+	if l.retries == nil {
+		l.retries = map[ids.Resource]startRetry{}
 	}
-	t.n++
-	t.next = o.now + plan.StartRetryDelay(t.n)
-	l.tries[id] = t
-	o.run(l, reqs)
+	t.count++
+	t.next = o.now + plan.StartRetryDelay(t.count)
+	l.retries[id] = t
+	o.emitRuns(l, reqs)
 }

@@ -30,42 +30,44 @@ type DiskAnswer struct {
 func (DiskFound) event()   {}
 func (DiskAnswer) action() {}
 
-// Look asks what the devices of a group that was just granted are, as far as they are there already, while its lease
-// is asked for: so the log has given the disks when the start comes to them. One DisksSeen answers it, or none.
-type Look struct {
+// IdentifyDisks asks what the devices of a group that was just granted are, as far as they are there already, while its lease
+// is asked for: so the log has given the disks when the start comes to them. One DisksIdentified answers it, or none.
+type IdentifyDisks struct {
 	Serial    uint64
 	Group     ids.Group
 	Resources []state.ResourceConfig
 }
 
-// DisksSeen answers a Look. Serial and Group are the Look's.
-type DisksSeen struct {
+// DisksIdentified answers a Look. Serial and Group are the Look's.
+type DisksIdentified struct {
 	Serial uint64
 	Group  ids.Group
 	Disks  []state.Disk
 }
 
-func (DisksSeen) event() {}
-func (Look) action()     {}
+func (DisksIdentified) event() {}
+func (IdentifyDisks) action()  {}
 
-// diskAsk is a DiskFound that waits.
-type diskAsk struct {
+// mountRequest is a DiskFound that waits.
+type mountRequest struct {
 	DiskFound
-	told string // what it was told to wait for
+	lastWhy string // what it was told to wait for
 }
 
-// disks asks the log for what a group of this node is about to mount.
-type disks struct {
+// diskClaims asks the log for what a group of this node is about to mount.
+type diskClaims struct {
 	*shared
-	reports *reports
-	mounts  func(ids.Group, uint64) *local
-	asks    []*diskAsk // who is about to mount something
+	reports     *reportQueue
+	activeGroup func(ids.Group, uint64) *localGroup
+	requests    []*mountRequest // who is about to mount something
 }
 
-func (m *disks) found(e DiskFound) { m.asks = append(m.asks, &diskAsk{DiskFound: e}) }
+func (m *diskClaims) handleDiskFound(e DiskFound) {
+	m.requests = append(m.requests, &mountRequest{DiskFound: e})
+}
 
-// look has the disks of a group looked at that was granted just now.
-func (m *disks) look(l *local) {
+// identify has the disks of a group looked at that was granted just now.
+func (m *diskClaims) identify(l *localGroup) {
 	var list []state.ResourceConfig
 	for _, r := range l.held {
 		if r.Device() != "" {
@@ -76,44 +78,44 @@ func (m *disks) look(l *local) {
 		return
 	}
 	if l.serial == 0 {
-		l.serial = m.id()
+		l.serial = m.nextID()
 	}
-	m.do(Look{Serial: l.serial, Group: l.name, Resources: list})
+	m.emit(IdentifyDisks{Serial: l.serial, Group: l.name, Resources: list})
 }
 
-// seen claims all disks of a group in one entry.
-func (m *disks) seen(e DisksSeen) {
-	if l := m.mounts(e.Group, e.Serial); l != nil && len(e.Disks) > 0 {
-		m.reports.say(l.disksKey(), state.ClaimDisk{Group: e.Group, Inc: m.inc, Epoch: l.epoch, Disks: e.Disks})
+// handleDisksIdentified claims all disks of a group in one entry.
+func (m *diskClaims) handleDisksIdentified(e DisksIdentified) {
+	if l := m.activeGroup(e.Group, e.Serial); l != nil && len(e.Disks) > 0 {
+		m.reports.enqueue(l.disksKey(), state.ClaimDisk{Group: e.Group, Inc: m.inc, Epoch: l.epoch, Disks: e.Disks})
 	}
 }
 
 // disksKey is the key of the report of all disks of a group under this epoch.
-func (l *local) disksKey() string { return fmt.Sprintf("disks/%s/%d", l.name, l.epoch) }
+func (l *localGroup) disksKey() string { return fmt.Sprintf("disks/%s/%d", l.name, l.epoch) }
 
 // step answers those who are about to mount something, once the log has given them the disk (rule 4).
-func (m *disks) step() {
-	m.asks = slices.DeleteFunc(m.asks, func(a *diskAsk) bool {
-		l := m.mounts(a.Group, a.Serial)
+func (m *diskClaims) step() {
+	m.requests = slices.DeleteFunc(m.requests, func(a *mountRequest) bool {
+		l := m.activeGroup(a.Group, a.Serial)
 		switch {
 		case l == nil:
-			m.do(DiskAnswer{Token: a.Token, Final: true, Why: "the group is being stopped on this node"})
+			m.emit(DiskAnswer{Token: a.Token, Final: true, Why: "the group is being stopped on this node"})
 			return true
 		case !m.st.FormatEnabled(7):
-			m.do(DiskAnswer{Token: a.Token, OK: true})
+			m.emit(DiskAnswer{Token: a.Token, OK: true})
 			return true
 		}
 		g := m.st.Group(a.Group)
-		switch has := g.ClaimedDisk(a.Disk); {
-		case has == nil:
+		switch claimed := g.ClaimedDisk(a.Disk); {
+		case claimed == nil:
 			m.claim(l, a.Disk)
-		case has.Waits == "":
-			m.do(DiskAnswer{Token: a.Token, OK: true})
+		case claimed.Waits == "":
+			m.emit(DiskAnswer{Token: a.Token, OK: true})
 			return true
 		default:
-			if why := m.st.DiskWaitReason(g); why.Text() != a.told {
-				a.told = why.Text()
-				m.do(DiskAnswer{Token: a.Token, Why: a.told})
+			if why := m.st.DiskWaitReason(g); why.Text() != a.lastWhy {
+				a.lastWhy = why.Text()
+				m.emit(DiskAnswer{Token: a.Token, Why: a.lastWhy})
 			}
 		}
 		return false
@@ -121,19 +123,19 @@ func (m *disks) step() {
 }
 
 // claim asks the log for a disk, unless that is under way.
-func (m *disks) claim(l *local, d state.Disk) {
+func (m *diskClaims) claim(l *localGroup, d state.Disk) {
 	key := l.disksKey()
 	same := func(x state.Disk) bool { return x.Resource == d.Resource && slices.Equal(x.Claims, d.Claims) }
-	if cmd, ok := m.reports.open(key).(state.ClaimDisk); ok && slices.ContainsFunc(cmd.Disks, same) {
+	if cmd, ok := m.reports.pendingCmd(key).(state.ClaimDisk); ok && slices.ContainsFunc(cmd.Disks, same) {
 		return
 	}
 	for _, x := range d.Claims {
 		key += "/" + x.What
 	}
-	m.reports.say(key, state.ClaimDisk{Group: l.name, Inc: m.inc, Epoch: l.epoch, Disks: []state.Disk{d}})
+	m.reports.enqueue(key, state.ClaimDisk{Group: l.name, Inc: m.inc, Epoch: l.epoch, Disks: []state.Disk{d}})
 }
 
-// forget ends the wait of an operation that has answered.
-func (m *disks) forget(e Ran) {
-	m.asks = slices.DeleteFunc(m.asks, func(a *diskAsk) bool { return a.Serial == e.Serial && a.Seq == e.Result.Seq })
+// dropRequests ends the wait of an operation that has answered.
+func (m *diskClaims) dropRequests(e RunDone) {
+	m.requests = slices.DeleteFunc(m.requests, func(a *mountRequest) bool { return a.Serial == e.Serial && a.Seq == e.Result.Seq })
 }

@@ -10,239 +10,239 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// stop begins the ordered stop of a group, once.
-func (o *owner) stop(l *local, why reason.Reason) {
-	o.allow(l)
+// beginStop begins the ordered stop of a group, once.
+func (o *owner) beginStop(l *localGroup, why reason.Reason) {
+	o.raiseTimeouts(l)
 	if l.state == localActive { // A stray remains a stray while it stops.
 		l.state = localStopping
 	}
-	l.why = why
-	l.began = o.now
-	l.peace = false
-	if l.mayRun {
+	l.stopReason = why
+	l.stopBeganAt = o.now
+	l.steady = false
+	if l.leftover {
 		l.runner.MarkUnknown(o.now)
-		l.mayRun = false
+		l.leftover = false
 	}
-	o.hurry(l)
-	o.run(l, l.runner.Stop(o.now))
+	o.expediteStop(l)
+	o.emitRuns(l, l.runner.Stop(o.now))
 }
 
-// hurry has a stop be done before the machine is reset for want of a lease: to kill a service costs less than that.
-func (o *owner) hurry(l *local) {
-	if l.state == localStray || lapses(l) || !o.reached(o.stopBy(l)) {
+// expediteStop has a stop be done before the machine is reset for want of a lease: to kill a service costs less than that.
+func (o *owner) expediteStop(l *localGroup) {
+	if l.state == localStray || endsByExpiry(l) || !o.hasReached(o.stopBy(l)) {
 		return
 	}
-	if end := o.resetAt(l); end != l.hurried {
-		l.hurried = end
-		o.run(l, l.runner.Hurry(o.now, end))
+	if end := o.resetDeadline(l); end != l.expeditedTo {
+		l.expeditedTo = end
+		o.emitRuns(l, l.runner.Hurry(o.now, end))
 	}
 }
 
-// driveStop follows a stop to its end: released, or a stop that failed.
-func (o *owner) driveStop(l *local, phase resources.Phase) {
+// stepStop follows a stop to its end: released, or a stop that failed.
+func (o *owner) stepStop(l *localGroup, phase resources.Phase) {
 	switch phase {
 	case resources.PhaseStopped, resources.PhaseStartFailed:
 		l.state = localReleased
-		o.record()
-		o.reports.sayOf("group/"+string(l.name), l.began, state.Released{Group: l.name, Inc: o.inc, Epoch: l.epoch, Why: l.why})
+		o.requestRecord()
+		o.reports.enqueueSince("group/"+string(l.name), l.stopBeganAt, state.Released{Group: l.name, Inc: o.inc, Epoch: l.epoch, Why: l.stopReason})
 	case resources.PhaseStopFailed:
-		o.reports.say(
+		o.reports.enqueue(
 			"stopfailed/"+string(l.name),
 			state.StopFailed{Group: l.name, Inc: o.inc, Epoch: l.epoch, Why: l.runner.Failure()},
 		)
-		if end, ok := o.lease.Until(); (!ok || o.reached(end)) && !lapses(l) {
+		if end, ok := o.lease.Until(); (!ok || o.hasReached(end)) && !endsByExpiry(l) {
 			// It runs without a lease and cannot be stopped: this machine must not live on.
-			o.resetNow(o.about(reason.StopFailed, "group", string(l.name), "why", l.runner.Failure()))
+			o.resetMachine(o.selfReason(reason.StopFailed, "group", string(l.name), "why", l.runner.Failure()))
 			return
 		}
-		o.run(l, l.runner.Stop(o.now)) // for as long as the group is here
+		o.emitRuns(l, l.runner.Stop(o.now)) // for as long as the group is here
 	}
 }
 
 // downtime returns how long ago the stop of a group removed its first resource. It returns 0 if that has not happened,
 // or if the log format has no field for it.
 func (o *owner) downtime(name ids.Group) time.Duration {
-	if l := o.byName[name]; l != nil && l.firstStopped != 0 && o.st.FormatEnabled(9) {
-		return (o.now - l.firstStopped).Round(time.Millisecond)
+	if l := o.byName[name]; l != nil && l.firstStoppedAt != 0 && o.st.FormatEnabled(9) {
+		return (o.now - l.firstStoppedAt).Round(time.Millisecond)
 	}
 	return 0
 }
 
-// selfStop begins to stop everything when the lease is about to end (rule 6), and has the stops that are under way
+// stopBeforeLeaseEnds begins to stop everything when the lease is about to end (rule 6), and has the stops that are under way
 // hurry.
-func (o *owner) selfStop() {
-	for _, l := range o.locals() {
-		if !l.state.holdsGrant() || !o.reached(o.stopBy(l)) {
+func (o *owner) stopBeforeLeaseEnds() {
+	for _, l := range o.sortedGroups() {
+		if !l.state.holdsGrant() || !o.hasReached(o.stopBy(l)) {
 			continue
 		}
 		if l.state == localStopping {
-			o.hurry(l)
+			o.expediteStop(l)
 			continue
 		}
-		why := o.about(reason.LeaseLost)
+		why := o.selfReason(reason.LeaseLost)
 		o.journal("lease", 0, why, string(l.name), "")
-		o.stop(l, why)
+		o.beginStop(l, why)
 	}
 }
 
 // stopBy is when the ordered stop of a group must begin unless another grant comes.
-func (o *owner) stopBy(l *local) time.Duration {
-	by := o.lease.StopBy(l.since)
+func (o *owner) stopBy(l *localGroup) time.Duration {
+	by := o.lease.StopBy(l.grantedAt)
 	if l.grace > 0 && o.st.Revision == 0 {
-		by = min(by, l.since+l.grace) // the log is not replayed yet: the lease is the one recorded
+		by = min(by, l.grantedAt+l.grace) // the log is not replayed yet: the lease is the one recorded
 	}
 	return by
 }
 
-// leaseOver reports whether what runs of a group has no lease any more.
-func (o *owner) leaseOver(l *local) bool {
+// isLeaseExpired reports whether what runs of a group has no lease any more.
+func (o *owner) isLeaseExpired(l *localGroup) bool {
 	end, ok := o.lease.Until()
-	return o.passed(o.stopBy(l), o.timing.StopBudget) && (!ok || o.reached(end))
+	return o.hasElapsed(o.stopBy(l), o.timing.StopBudget) && (!ok || o.hasReached(end))
 }
 
-// outOfTime resets the machine if anything still may run at the end of its lease, and no stop that began within it
+// resetIfStopOverdue resets the machine if anything still may run at the end of its lease, and no stop that began within it
 // has a part of its budget left: what it runs by then nobody stands for. A stop that began late, because this
 // process did not run, has the whole budget; where others wait for a watchdog that is no risk, it strikes by itself.
-func (o *owner) outOfTime() bool {
-	for _, l := range o.locals() {
-		if l.state != localStopping || l.atRest() || lapses(l) {
+func (o *owner) resetIfStopOverdue() bool {
+	for _, l := range o.sortedGroups() {
+		if l.state != localStopping || l.isStopped() || endsByExpiry(l) {
 			continue
 		}
-		if o.reached(o.resetAt(l)) && o.leaseOver(l) {
-			o.resetNow(o.about(reason.StopTooLong, "group", string(l.name), "budget", ms(o.stopTime(l))))
+		if o.hasReached(o.resetDeadline(l)) && o.isLeaseExpired(l) {
+			o.resetMachine(o.selfReason(reason.StopTooLong, "group", string(l.name), "budget", formatMillis(o.stopAllowance(l))))
 			return true
 		}
 	}
 	return false
 }
 
-// resetAt is when the machine is reset for a group that it is stopping, unless a grant of the lease comes.
-func (o *owner) resetAt(l *local) time.Duration {
-	return max(o.stopBy(l), l.began, o.advanced(l)) + o.stopTime(l)
+// resetDeadline is when the machine is reset for a group that it is stopping, unless a grant of the lease comes.
+func (o *owner) resetDeadline(l *localGroup) time.Duration {
+	return max(o.stopBy(l), l.stopBeganAt, o.extendedStopStart(l)) + o.stopAllowance(l)
 }
 
-// unleased is the first group that may run here without a lease, and is not in people's hands; "" for none.
-func (o *owner) unleased() ids.Group {
-	for _, l := range o.locals() {
-		if g := o.st.Group(l.name); !l.atRest() && !lapses(l) && o.leaseOver(l) && (g == nil || !o.st.IsUnmanaged(g)) {
+// firstUnleasedGroup is the first group that may run here without a lease, and is not in people's hands; "" for none.
+func (o *owner) firstUnleasedGroup() ids.Group {
+	for _, l := range o.sortedGroups() {
+		if g := o.st.Group(l.name); !l.isStopped() && !endsByExpiry(l) && o.isLeaseExpired(l) && (g == nil || !o.st.IsUnmanaged(g)) {
 			return l.name
 		}
 	}
 	return ""
 }
 
-// stopTime is how long an ordered stop may take beyond the end of its lease. What the reset after the stop budget is
+// stopAllowance is how long an ordered stop may take beyond the end of its lease. What the reset after the stop budget is
 // for is that the others, who wait for a proof of death, get one soon; where the log says that there are none, the
 // group's own time counts. A watchdog knows nothing of that, and strikes.
-func (o *owner) stopTime(l *local) time.Duration {
-	if o.unawaited() {
+func (o *owner) stopAllowance(l *localGroup) time.Duration {
+	if o.canStopSlowly() {
 		return max(o.timing.StopBudget, l.stopTimeout)
 	}
 	return o.timing.StopBudget
 }
 
-// advanced is when the time began that the stop of a group has which nobody waits for; zero for any other.
-func (o *owner) advanced(l *local) time.Duration {
-	if o.unawaited() {
+// extendedStopStart is when the time began that the stop of a group has which nobody waits for; zero for any other.
+func (o *owner) extendedStopStart(l *localGroup) time.Duration {
+	if o.canStopSlowly() {
 		return max(l.runner.Began(), 0)
 	}
 	return 0
 }
 
-// unawaited reports whether nobody waits for a proof that this machine is dead, and no watchdog strikes.
-func (o *owner) unawaited() bool { return !o.dog.strikes() && o.deserted() }
+// canStopSlowly reports whether nobody waits for a proof that this machine is dead, and no watchdog strikes.
+func (o *owner) canStopSlowly() bool { return !o.watchdog.mayFire() && o.quorumLostToShutdown() }
 
-// deserted reports whether so many voters have left in order, by the log, that the others are no majority: until one of
+// quorumLostToShutdown reports whether so many voters have left in order, by the log, that the others are no majority: until one of
 // them is back nobody can own anything anew, and whoever is back finds in the log what this node owns.
-func (o *owner) deserted() bool {
-	voters, stay := 0, 0
+func (o *owner) quorumLostToShutdown() bool {
+	voters, remaining := 0, 0
 	for _, s := range o.servers {
 		if s.Voter {
 			voters++
 			if n := o.st.Node(s.Name); n == nil || !n.Left {
-				stay++
+				remaining++
 			}
 		}
 	}
-	return voters > 0 && 2*stay <= voters
+	return voters > 0 && 2*remaining <= voters
 }
 
-// giveBack returns what was granted and can not be started for want of a watchdog.
-func (o *owner) giveBack() {
-	if !o.dog.missing() {
+// releaseWithoutWatchdog returns what was granted and can not be started for want of a watchdog.
+func (o *owner) releaseWithoutWatchdog() {
+	if !o.watchdog.isKnownMissing() {
 		return
 	}
-	for _, l := range o.locals() {
-		if l.state == localActive && l.atRest() {
-			o.stop(l, o.dog.trouble())
+	for _, l := range o.sortedGroups() {
+		if l.state == localActive && l.isStopped() {
+			o.beginStop(l, o.watchdog.failureReason())
 		}
 	}
 }
 
 // stopRunning begins the ordered stop of everything that runs here.
 func (o *owner) stopRunning(why reason.Reason) {
-	for _, l := range o.locals() {
-		if l.state == localActive && !l.atRest() {
-			o.stop(l, why)
+	for _, l := range o.sortedGroups() {
+		if l.state == localActive && !l.isStopped() {
+			o.beginStop(l, why)
 		}
 	}
 }
 
 // stopAll begins the clean stop of every group that need not wait for another one. It reports whether anything still
 // runs.
-func (o *owner) stopAll(waits func(ids.Group) bool) bool {
+func (o *owner) stopAll(mustWait func(ids.Group) bool) bool {
 	running := false
-	for _, l := range o.locals() {
-		if l.state == localActive && !waits(l.name) {
-			o.stop(l, o.about(reason.CleanStop))
+	for _, l := range o.sortedGroups() {
+		if l.state == localActive && !mustWait(l.name) {
+			o.beginStop(l, o.selfReason(reason.CleanStop))
 		}
-		running = running || !l.atRest()
+		running = running || !l.isStopped()
 	}
 	return running
 }
 
-// stuck reports whether a stop has taken all of its group's time and more: whatever still runs then is not waited for.
-func (o *owner) stuck() bool {
+// isStopStuck reports whether a stop has taken all of its group's time and more: whatever still runs then is not waited for.
+func (o *owner) isStopStuck() bool {
 	for _, l := range o.byName {
-		if l.state.hasBegunStop() && !l.atRest() && o.passed(l.began, l.stopTimeout+o.timing.Lease) {
+		if l.state.hasBegunStop() && !l.isStopped() && o.hasElapsed(l.stopBeganAt, l.stopTimeout+o.timing.Lease) {
 			return true
 		}
 	}
 	return false
 }
 
-// allow gives a group that runs the longer times of a configuration that came after its grant. Shorter ones count from
+// raiseTimeouts gives a group that runs the longer times of a configuration that came after its grant. Shorter ones count from
 // its next grant on: what is under way was begun with the others.
-func (o *owner) allow(l *local) {
+func (o *owner) raiseTimeouts(l *localGroup) {
 	if conf := o.st.Config.Group(l.name); conf != nil {
-		l.start, l.stopTimeout = max(l.start, conf.StartTimeout), max(l.stopTimeout, conf.StopTimeout)
-		l.runner.Allow(l.start, l.stopTimeout)
+		l.startTimeout, l.stopTimeout = max(l.startTimeout, conf.StartTimeout), max(l.stopTimeout, conf.StopTimeout)
+		l.runner.Allow(l.startTimeout, l.stopTimeout)
 	}
 }
 
-// Advance says that the time for the stop of a group began so long ago: after the start that it had to wait for, or anew
+// StopProgress says that the time for the stop of a group began so long ago: after the start that it had to wait for, or anew
 // since it gets on (resources.ErrAdvancing). The leader, who fences a silent owner when it is over, counts it from there.
-type Advance struct {
+type StopProgress struct {
 	Group ids.Group     `json:"group"`
 	Ago   time.Duration `json:"ago"`
 }
 
-// advances lists the stops that go with every renewal.
-func (o *owner) advances() []Advance {
-	var out []Advance
-	for _, l := range o.locals() {
-		if at := l.runner.Began(); l.state == localStopping && at > l.began {
-			out = append(out, Advance{l.name, o.now - at})
+// stopProgress lists the stops that go with every renewal.
+func (o *owner) stopProgress() []StopProgress {
+	var out []StopProgress
+	for _, l := range o.sortedGroups() {
+		if at := l.runner.Began(); l.state == localStopping && at > l.stopBeganAt {
+			out = append(out, StopProgress{l.name, o.now - at})
 		}
 	}
 	return out
 }
 
-// cleanUp stops what may have been left running on this boot. It is done only where no record of this boot exists: a
+// stopStrays stops what may have been left running on this boot. It is done only where no record of this boot exists: a
 // record says exactly what may run (rule 5). Of a group that this boot owns by the log that is what the log says that it
 // holds, which may be something else by now, and what is configured. Of any other one nothing was started here: what
 // runs is somebody else's, unless it is shown to be the group's own.
-func (o *owner) cleanUp() {
+func (o *owner) stopStrays() {
 	if o.opt.HasRecord {
 		return
 	}
@@ -254,11 +254,11 @@ func (o *owner) cleanUp() {
 		}
 		own := o.st.Group(g.Name)
 		if own != nil && own.Epoch != 0 && own.Owner.SameBoot(o.inc) {
-			right, held, dropped = resources.RightOwner, union(own.Held, held), own.Dropped
+			right, held, dropped = resources.RightOwner, mergeResources(own.Held, held), own.Dropped
 		} else if own != nil && own.Unmanaged || o.st.Node(o.opt.Self).Maintenance {
 			continue // what runs of it is in people's hands
 		}
-		o.stray(RunEntry{
+		o.stopStray(RunEntry{
 			Group:    g.Name,
 			Held:     held,
 			Dropped:  dropped,
@@ -269,25 +269,25 @@ func (o *owner) cleanUp() {
 	}
 	for i := range o.st.Groups {
 		if g := &o.st.Groups[i]; g.Epoch != 0 && g.Owner.SameBoot(o.inc) {
-			o.stray(heldBy(g), resources.RightOwner) // dropped from the configuration while it was owned
+			o.stopStray(runEntryFor(g), resources.RightOwner) // dropped from the configuration while it was owned
 		}
 	}
 }
 
-// stray stops, verified, what a group may have left running, once for each group.
-func (o *owner) stray(e RunEntry, right resources.Right) {
+// stopStray stops, verified, what a group may have left running, once for each group.
+func (o *owner) stopStray(e RunEntry, right resources.Right) {
 	if _, ok := o.byName[e.Group]; ok {
 		return
 	}
 	e.Epoch = 0
-	l := newLocal(e, o.now, true)
+	l := newLocalGroup(e, o.now, true)
 	l.state, l.right = localStray, right
 	o.put(l)
-	o.stop(l, o.about(reason.CleanStop))
+	o.beginStop(l, o.selfReason(reason.CleanStop))
 }
 
-// union is the resources of both lists; where they share an id, as the first has it.
-func union(a, b []state.ResourceConfig) []state.ResourceConfig {
+// mergeResources is the resources of both lists; where they share an id, as the first has it.
+func mergeResources(a, b []state.ResourceConfig) []state.ResourceConfig {
 	out := slices.Clone(a)
 	for _, r := range b {
 		if !slices.ContainsFunc(a, func(x state.ResourceConfig) bool { return x.ID == r.ID }) {

@@ -9,8 +9,8 @@ import (
 
 // How long a watchdog that could not be armed is left alone, before it is declared and tried again.
 const (
-	rearmAfter = 10 * time.Second
-	rearmLimit = 10 * time.Minute
+	minRearmDelay = 10 * time.Second
+	maxRearmDelay = 10 * time.Minute
 )
 
 // dogPhase is what this process knows of the watchdog's mode. It begins as dogUnknown, or as dogArmed if the process
@@ -33,69 +33,69 @@ const (
 // watchdog is the owner's side of the device: what it may be asked for, and when.
 type watchdog struct {
 	*shared
-	over  guarded
-	phase dogPhase
-	// at is the reading after which nothing but a grant feeds it (dogArmed).
-	at time.Duration
+	groups guardedGroups
+	phase  dogPhase
+	// armedAt is the reading after which nothing but a grant feeds it (dogArmed).
+	armedAt time.Duration
 	// facts is the device package's newest word, told that there was one, err why there is no watchdog.
-	facts *state.Watchdog
-	told  bool
-	err   string
-	// left is the timeout of the timer that an earlier process of this boot left running over what it ran;
+	facts    *state.Watchdog
+	reported bool
+	err      string
+	// leftoverTimeout is the timeout of the timer that an earlier process of this boot left running over what it ran;
 	// zero where none did, and once this process has armed it itself.
-	left time.Duration
-	// fed is the sending of the newest renewal whose grant was handed on to the watchdog.
-	fed    time.Duration
-	anyFed bool
-	// retry is when it may be tried again after pause, the patience after a failure.
-	retry, pause time.Duration
-	// rested: that nothing runs here was said, and nothing was asked for since.
-	rested bool
+	leftoverTimeout time.Duration
+	// lastFed is the sending of the newest renewal whose grant was handed on to the watchdog.
+	lastFed time.Duration
+	everFed bool
+	// retryAt is when it may be tried again after pause, the patience after a failure.
+	retryAt, retryDelay time.Duration
+	// relaxSent: that nothing runs here was said, and nothing was asked for since.
+	relaxSent bool
 }
 
-// guarded is what the watchdog asks of the owner.
-type guarded interface {
-	mayRun() bool
-	owes() bool
-	granted() (time.Duration, bool)
-	record()
+// guardedGroups is what the watchdog asks of the owner.
+type guardedGroups interface {
+	mayBeRunning() bool
+	hasUnreleasedGroups() bool
+	lastGrantedRenewal() (time.Duration, bool)
+	requestRecord()
 	stopRunning(why reason.Reason)
 }
 
 // newWatchdog judges what an earlier process of this boot may have left behind.
-func newWatchdog(s *shared, over guarded) *watchdog {
-	w := &watchdog{shared: s, over: over}
+func newWatchdog(s *shared, groups guardedGroups) *watchdog {
+	w := &watchdog{shared: s, groups: groups}
 	for _, e := range s.opt.Record {
-		w.left = max(w.left, e.Armed)
+		w.leftoverTimeout = max(w.leftoverTimeout, e.Armed)
 	}
 	if s.opt.WatchdogOpen {
-		w.phase, w.at, w.left = dogArmed, s.now, 0
+		w.phase, w.armedAt, w.leftoverTimeout = dogArmed, s.now, 0
 	}
 	return w
 }
 
-// ready reports whether a group may be started, as far as the watchdog goes (rule 7). What already
+// allowsStart reports whether a group may be started, as far as the watchdog goes (rule 7). What already
 // ran before a watchdog was wanted is taken over without: it is guarded from its next own grant on.
-func (w *watchdog) ready(taken bool) bool {
+func (w *watchdog) allowsStart(leftover bool) bool {
 	switch {
 	case w.phase == dogArmed:
 		// A longer timeout is in the log before anything relies on it (rule 12), and that no duplicate counts.
-		said := w.logged()
-		return said == nil || w.facts == nil || (w.facts.Longest <= said.Longest && !said.Held)
-	case w.left > 0:
+		declared := w.declaredWatchdog()
+		return declared == nil || w.facts == nil || (w.facts.Longest <= declared.Longest && !declared.Held)
+	case w.leftoverTimeout > 0:
 		return false
-	case taken:
+	case leftover:
 		return true
 	}
 	return !w.wantsWatchdog()
 }
 
-// since is the reading that the renewal behind a start's grant must be younger than.
-func (w *watchdog) since(since time.Duration) time.Duration {
+// earliestRenewal is the reading that the renewal behind a start's grant must be younger than.
+func (w *watchdog) earliestRenewal(grantedAt time.Duration) time.Duration {
 	if w.phase == dogArmed {
-		return max(since, w.at)
+		return max(grantedAt, w.armedAt)
 	}
-	return since
+	return grantedAt
 }
 
 // step asks for what the watchdog must be now. While anything may run it is fed by grants only, and
@@ -103,11 +103,11 @@ func (w *watchdog) since(since time.Duration) time.Duration {
 func (w *watchdog) step() {
 	switch {
 	case w.phase == dogAsked:
-	case w.over.mayRun():
+	case w.groups.mayBeRunning():
 		w.guardRunning()
-	case !w.over.owes():
+	case !w.groups.hasUnreleasedGroups():
 		w.relax()
-	case w.phase != dogArmed && w.wantsWatchdog() && w.mayTry():
+	case w.phase != dogArmed && w.wantsWatchdog() && w.canTryArm():
 		w.arm(false)
 	}
 }
@@ -115,106 +115,106 @@ func (w *watchdog) step() {
 // relax says that nothing runs here. A process that has just started says it as well: the one before may have
 // ended after everything was at rest and before it could say so.
 func (w *watchdog) relax() {
-	if w.rested || (w.phase == dogUnknown && !w.wantsWatchdog() && w.st.Revision != 0) {
+	if w.relaxSent || (w.phase == dogUnknown && !w.wantsWatchdog() && w.st.Revision != 0) {
 		return
 	}
-	w.rested, w.left = true, 0
+	w.relaxSent, w.leftoverTimeout = true, 0
 	if w.phase != dogFailed {
 		w.phase = dogRelaxed
 	}
-	w.do(WatchdogRelax{})
+	w.emit(WatchdogRelax{})
 }
 
 // guardRunning arms the watchdog over what may be running already, on a grant of this process's own.
 func (w *watchdog) guardRunning() {
-	if w.phase == dogArmed || (w.left == 0 && !w.wantsWatchdog()) || w.facts == nil && w.left == 0 || !w.mayTry() {
+	if w.phase == dogArmed || (w.leftoverTimeout == 0 && !w.wantsWatchdog()) || w.facts == nil && w.leftoverTimeout == 0 || !w.canTryArm() {
 		return
 	}
-	if at, ok := w.over.granted(); ok && (!w.anyFed || at > w.fed) {
-		w.fed, w.anyFed = at, true
-		w.arm(w.left > 0)
+	if at, ok := w.groups.lastGrantedRenewal(); ok && (!w.everFed || at > w.lastFed) {
+		w.lastFed, w.everFed = at, true
+		w.arm(w.leftoverTimeout > 0)
 	}
 }
 
 func (w *watchdog) isArmed() bool { return w.phase == dogArmed }
 
-// strikes reports whether a timer may be running over what runs here.
-func (w *watchdog) strikes() bool { return w.isArmed() || w.left > 0 }
+// mayFire reports whether a timer may be running over what runs here.
+func (w *watchdog) mayFire() bool { return w.isArmed() || w.leftoverTimeout > 0 }
 
-// missing reports whether the watchdog that is wanted here could not be armed, and the log knows that there is none:
+// isKnownMissing reports whether the watchdog that is wanted here could not be armed, and the log knows that there is none:
 // before, what is given back would be granted to this node again.
-func (w *watchdog) missing() bool {
+func (w *watchdog) isKnownMissing() bool {
 	n := w.st.Node(w.opt.Self)
 	return w.phase == dogFailed && n != nil && n.Watchdog == nil && w.wantsWatchdog()
 }
 
-func (w *watchdog) trouble() reason.Reason {
-	return w.about(reason.WatchdogFailed, "why", w.err)
+func (w *watchdog) failureReason() reason.Reason {
+	return w.selfReason(reason.WatchdogFailed, "why", w.err)
 }
 
-func (w *watchdog) mayTry() bool {
-	return w.phase != dogFailed || w.reached(w.retry)
+func (w *watchdog) canTryArm() bool {
+	return w.phase != dogFailed || w.hasReached(w.retryAt)
 }
 
 func (w *watchdog) arm(adopt bool) {
-	w.phase, w.rested = dogAsked, false
-	w.do(WatchdogHold{Adopt: adopt})
+	w.phase, w.relaxSent = dogAsked, false
+	w.emit(WatchdogHold{Adopt: adopt})
 }
 
 // feed hands a new grant on to the watchdog.
 func (w *watchdog) feed() {
-	at, ok := w.over.granted()
-	if w.phase != dogArmed || !ok || (w.anyFed && at <= w.fed) {
+	at, ok := w.groups.lastGrantedRenewal()
+	if w.phase != dogArmed || !ok || (w.everFed && at <= w.lastFed) {
 		return
 	}
-	w.fed, w.anyFed = at, true
-	w.do(WatchdogFeed{Sent: at})
+	w.lastFed, w.everFed = at, true
+	w.emit(WatchdogFeed{Sent: at})
 }
 
-// learn takes in what the device's package knows. A watchdog that is lost while it guards something cannot be
+// handleFacts takes in what the device's package knows. A watchdog that is lost while it guards something cannot be
 // fed any more: what it guards is stopped in order before it strikes.
-func (w *watchdog) learn(e WatchdogFacts) {
-	w.told, w.facts = true, e.Facts
+func (w *watchdog) handleFacts(e WatchdogFacts) {
+	w.reported, w.facts = true, e.Facts
 	if e.Err != "" || w.phase != dogFailed {
 		w.err = e.Err // A device that is present but could not be armed keeps the reason for that.
 	}
 	if e.Facts == nil && e.Err != "" && w.phase == dogArmed {
-		w.lost(e.Err)
+		w.markFailed(e.Err)
 	}
 }
 
-// answer takes in the answer to that.
-func (w *watchdog) answer(e WatchdogReady) {
+// handleReady takes in the answer to that.
+func (w *watchdog) handleReady(e WatchdogReady) {
 	if w.phase != dogAsked {
 		return
 	}
-	w.told, w.err = true, e.Err
+	w.reported, w.err = true, e.Err
 	if e.OK {
 		w.phase = dogArmed
-		w.at = min(e.At, w.now)
+		w.armedAt = min(e.At, w.now)
 		w.facts = e.Facts
-		w.left = 0
-		w.pause = 0
-		if w.over.mayRun() {
-			w.over.record() // whoever comes after this process finds a timer running
+		w.leftoverTimeout = 0
+		w.retryDelay = 0
+		if w.groups.mayBeRunning() {
+			w.groups.requestRecord() // whoever comes after this process finds a timer running
 		}
 		return
 	}
-	w.lost(e.Err)
+	w.markFailed(e.Err)
 }
 
-// lost is a watchdog that could not be armed, or that is gone: it guards nothing from now on, and the node
+// markFailed is a watchdog that could not be armed, or that is gone: it guards nothing from now on, and the node
 // starts nothing until it can be armed. What it guarded, or what an earlier process left under its timer, is
 // stopped in order; what never had one runs on.
-func (w *watchdog) lost(err string) {
-	guarding := w.phase == dogArmed || w.left > 0
+func (w *watchdog) markFailed(err string) {
+	guarding := w.phase == dogArmed || w.leftoverTimeout > 0
 	w.phase, w.facts, w.err = dogFailed, nil, err
-	w.pause = min(max(rearmAfter, 2*w.pause), rearmLimit)
-	w.retry = w.now + w.pause
-	why := w.trouble()
-	w.tellOfSelf(0, why)
+	w.retryDelay = min(max(minRearmDelay, 2*w.retryDelay), maxRearmDelay)
+	w.retryAt = w.now + w.retryDelay
+	why := w.failureReason()
+	w.journalSelf(0, why)
 	if guarding {
-		w.over.stopRunning(why)
+		w.groups.stopRunning(why)
 	}
 }
 
@@ -222,7 +222,7 @@ func (w *watchdog) lost(err string) {
 // unless that watchdog is armed. So it is nil while that is not so. A process that may find something running
 // under the timer of the one before it only goes on with what was declared then (state.Guard).
 func (w *watchdog) declaration() *state.Watchdog {
-	if w.facts == nil || !w.wantsWatchdog() || (w.phase == dogFailed && !w.reached(w.retry)) {
+	if w.facts == nil || !w.wantsWatchdog() || (w.phase == dogFailed && !w.hasReached(w.retryAt)) {
 		return nil
 	}
 	facts := *w.facts
@@ -230,19 +230,19 @@ func (w *watchdog) declaration() *state.Watchdog {
 	// A duplicate that process 1 keeps spares no feed: when that becomes systemd-shutdown it closes it, and what cannot
 	// be unmounted runs on for a while.
 	facts.Held = false
-	if w.over.mayRun() && !facts.Armed && w.left == 0 {
+	if w.groups.mayBeRunning() && !facts.Armed && w.leftoverTimeout == 0 {
 		return nil
 	}
 	return &facts
 }
 
-// armed is the timeout of the timer that runs over what this node runs, zero for none.
-func (w *watchdog) armed() time.Duration {
+// armedTimeout is the timeout of the timer that runs over what this node runs, zero for none.
+func (w *watchdog) armedTimeout() time.Duration {
 	if w.isArmed() && w.facts != nil {
 		return w.facts.Timeout
 	}
-	return w.left
+	return w.leftoverTimeout
 }
 
-// knows reports whether there was a word on the device since this process began.
-func (w *watchdog) knows() bool { return w.told }
+// hasReported reports whether there was a word on the device since this process began.
+func (w *watchdog) hasReported() bool { return w.reported }

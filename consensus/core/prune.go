@@ -5,9 +5,9 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// alive is what the state still holds: it bounds its fences, attempts, nodes and groups, and with that what this
+// liveKeys is what the state still holds: it bounds its fences, attempts, nodes and groups, and with that what this
 // process remembers beside it.
-type alive struct {
+type liveKeys struct {
 	fences   map[uint64]bool
 	attempts map[attemptKey]bool
 	nodes    map[ids.Node]bool
@@ -15,7 +15,7 @@ type alive struct {
 
 // prune forgets what belongs to nothing that the state still holds.
 func (c *Core) prune() {
-	a := alive{map[uint64]bool{}, map[attemptKey]bool{}, map[ids.Node]bool{}}
+	a := liveKeys{map[uint64]bool{}, map[attemptKey]bool{}, map[ids.Node]bool{}}
 	for i := range c.st.Fences {
 		f := &c.st.Fences[i]
 		a.fences[f.ID] = true
@@ -29,11 +29,11 @@ func (c *Core) prune() {
 	c.peers.prune(a)
 	c.exec.prune(a)
 	c.lead.prune(a)
-	c.reach.prune(a)
+	c.connectivity.prune(a)
 }
 
-func (x *executor) prune(a alive) {
-	keep(x.attempt, a.attempts)
+func (x *executor) prune(a liveKeys) {
+	retainKeys(x.attempts, a.attempts)
 	for k, d := range x.devices {
 		// Before there is a configuration, any device is one.
 		conf := x.st.Config.Node(d.Node)
@@ -43,13 +43,13 @@ func (x *executor) prune(a alive) {
 	}
 }
 
-func (d *leader) prune(a alive) {
-	gens, endings, fails, groups := map[uint64]bool{}, map[uint64]bool{}, map[uint64]bool{}, map[ids.Group]bool{}
+func (d *leader) prune(a liveKeys) {
+	gens, expiries, fails, groups := map[uint64]bool{}, map[uint64]bool{}, map[uint64]bool{}, map[ids.Group]bool{}
 	for i := range d.st.Nodes {
 		gens[d.st.Nodes[i].Up.Gen] = true
 	}
 	for _, x := range d.st.PendingExpiries() {
-		endings[x.Entry] = true
+		expiries[x.Entry] = true
 	}
 	for i := range d.st.Groups {
 		groups[d.st.Groups[i].Name] = true
@@ -57,29 +57,29 @@ func (d *leader) prune(a alive) {
 			fails[f.Index] = true
 		}
 	}
-	keep(d.marks.intent, a.fences)
-	keep(d.marks.end, a.fences)
-	keep(d.marks.proof, a.fences)
-	keep(d.marks.after, a.fences)
-	keep(d.marks.begin, a.attempts)
-	keep(d.marks.over, a.attempts)
-	keep(d.marks.up, gens)
-	keep(d.marks.ending, endings)
-	keep(d.marks.fail, fails)
-	keep(d.marks.grant, a.nodes)
-	keep(d.marks.revoke, groups)
-	keep(d.marks.outage, groups)
-	keep(d.stood, a.attempts)
-	keep(d.began, a.attempts)
+	retainKeys(d.times.intent, a.fences)
+	retainKeys(d.times.lastEnd, a.fences)
+	retainKeys(d.times.offReading, a.fences)
+	retainKeys(d.times.heardBoot, a.fences)
+	retainKeys(d.times.attemptBegin, a.attempts)
+	retainKeys(d.times.attemptEnd, a.attempts)
+	retainKeys(d.times.generation, gens)
+	retainKeys(d.times.expiry, expiries)
+	retainKeys(d.times.failure, fails)
+	retainKeys(d.times.grant, a.nodes)
+	retainKeys(d.times.revoke, groups)
+	retainKeys(d.times.outage, groups)
+	retainKeys(d.permittedAt, a.attempts)
+	retainKeys(d.attemptBeganAt, a.attempts)
 }
 
-func (v *reach) prune(a alive) {
-	keep(v.words, a.nodes)
-	keep(v.runs, a.nodes)
+func (v *connectivityTracker) prune(a liveKeys) {
+	retainKeys(v.latest, a.nodes)
+	retainKeys(v.healthy, a.nodes)
 }
 
-// keep deletes what is not alive.
-func keep[K comparable, V any](m map[K]V, alive map[K]bool) {
+// retainKeys deletes what is not alive.
+func retainKeys[K comparable, V any](m map[K]V, alive map[K]bool) {
 	for k := range m {
 		if !alive[k] {
 			delete(m, k)
@@ -87,9 +87,9 @@ func keep[K comparable, V any](m map[K]V, alive map[K]bool) {
 	}
 }
 
-// prunes reports whether a command may have taken something out of the state that others stand in for, or
+// needsPrune reports whether a command may have taken something out of the state that others stand in for, or
 // has begun something that will be.
-func prunes(cmd state.Command) bool {
+func needsPrune(cmd state.Command) bool {
 	switch cmd.(type) {
 	case state.FenceIntent, state.FenceBegin, state.FenceConfirm, state.NodeUp, state.NodeRemove, state.ConfigSet,
 		state.Expire, state.StartFailed, state.MonitorFailed:

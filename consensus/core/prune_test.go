@@ -10,34 +10,34 @@ import (
 // TestMemoryIsBounded fences and mends one node for a long time: what a leader remembers beside the state
 // is bounded by what the state holds, and an attempt that is under way is not forgotten.
 func TestMemoryIsBounded(t *testing.T) {
-	b := newBench(t, "n1", cluster(t, "up n3 boot=c uuid=3", "up n1 boot=a session=77", "up n2 boot=b0 uuid=2", "standby n1"), Options{HasRecord: true})
-	b.lead()
+	b := newTestNode(t, "n1", clusterState(t, "up n3 boot=c uuid=3", "up n1 boot=a session=77", "up n2 boot=b0 uuid=2", "standby n1"), Options{HasRecord: true})
+	b.becomeLeader()
 	const rounds = 3 * state.MaxFences
 	for i := range rounds {
-		b.hold = true // the planner's own steps do not come in between
+		b.holdProposals = true // the planner's own steps do not come in between
 		b.commit("intent n2 why=OPERATOR_FENCE op=ann")
 		b.commit("begin n2 exec=n1 dev=ipmi-1")
-		if n := len(b.c.exec.attempt); n == 0 {
+		if n := len(b.c.exec.attempts); n == 0 {
 			t.Fatal("the attempt was not begun")
 		}
 		f := b.s.Fences[len(b.s.Fences)-1]
-		if b.c.exec.attempt[attemptKey{f.ID, 1}] == nil {
+		if b.c.exec.attempts[attemptKey{f.ID, 1}] == nil {
 			t.Fatalf("round %d: the attempt under way was forgotten", i)
 		}
 		b.commit("end n2 1 off guid=2")
 		b.commit("confirm n2 off=1")
 		b.commit(fmt.Sprintf("up n2 boot=b%d uuid=2", i+1))
 		b.proposals = nil
-		b.take()
+		b.takeActions()
 	}
-	m := &b.c.lead.marks
-	for what, n := range map[string]int{"intent": len(m.intent), "end": len(m.end), "proof": len(m.proof), "begin": len(m.begin), "after": len(m.after),
-		"up": len(m.up), "grant": len(m.grant), "revoke": len(m.revoke), "silent": len(b.c.peers.fell), "attempts": len(b.c.exec.attempt), "stands": len(b.c.lead.stood)} {
+	m := &b.c.lead.times
+	for what, n := range map[string]int{"intent": len(m.intent), "end": len(m.lastEnd), "proof": len(m.offReading), "begin": len(m.attemptBegin), "after": len(m.heardBoot),
+		"up": len(m.generation), "grant": len(m.grant), "revoke": len(m.revoke), "silent": len(b.c.peers.silentSince), "attempts": len(b.c.exec.attempts), "stands": len(b.c.lead.permittedAt)} {
 		if n > state.MaxFences+1 {
 			t.Errorf("%d marks of %s after %d fences", n, what, rounds)
 		}
 	}
-	if len(m.intent) == 0 || len(m.begin) == 0 {
+	if len(m.intent) == 0 || len(m.attemptBegin) == 0 {
 		t.Error("what the state holds was forgotten too")
 	}
 }

@@ -46,8 +46,8 @@ func PlanReplica(s *state.State, id ids.Resource, f ReplicaFacts) ReplicaPlan {
 	return p
 }
 
-// Owner reports whether this node owns the group that holds the resource.
-func (p ReplicaPlan) Owner() bool {
+// IsOwner reports whether this node owns the group that holds the resource.
+func (p ReplicaPlan) IsOwner() bool {
 	g, _ := holdingGroup(p.state, p.id)
 	return g != nil && g.Owner.Node == p.View.Self
 }
@@ -88,12 +88,12 @@ func (p ReplicaPlan) MustStop() bool {
 // MustDemote reports whether a check has found a primary that the cluster did not promote and will not adopt.
 func (p ReplicaPlan) MustDemote(c resources.Copy) bool {
 	v := p.View
-	return c.Primary && p.Config.Copies == state.Promoted && v.Founded && v.Owner != v.Self && !v.Passive && !p.adopts()
+	return c.Primary && p.Config.Copies == state.Promoted && v.Founded && v.Owner != v.Self && !v.Passive && !p.willAdopt()
 }
 
-// adopts reports whether this node's primary is about to be taken over as it runs, because an operator has chosen its
+// willAdopt reports whether this node's primary is about to be taken over as it runs, because an operator has chosen its
 // data or because it ran here before the group was managed.
-func (p ReplicaPlan) adopts() bool {
+func (p ReplicaPlan) willAdopt() bool {
 	v, g := p.View, p.state.Group(p.View.Group)
 	return v.Owner == "" && v.Node(v.Self).Complete && !v.Standby && (g.LastEpoch == 0 || g.MoveTo == v.Self)
 }

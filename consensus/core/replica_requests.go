@@ -46,7 +46,7 @@ func (ReportByCall) action()    {}
 // replicaRequests holds the requests of this node's replicas that have not been answered yet.
 type replicaRequests struct {
 	*shared
-	reports *reports
+	reports *reportQueue
 	pending []ReplicaRequest
 	// abandoned holds the tokens of the pending removals that nobody waits for.
 	abandoned []uint64
@@ -57,11 +57,11 @@ func replicaKey(token uint64) string { return fmt.Sprintf("replica/%020d", token
 
 func (r *replicaRequests) add(e ReplicaRequest) {
 	if state.Author(e.Cmd) != r.opt.Self {
-		r.do(ReplicaAnswer{e.Token, reason.New(reason.RefusedUnknown, "what", "replica request", "name", state.DescribeCommand(e.Cmd))})
+		r.emit(ReplicaAnswer{e.Token, reason.New(reason.RefusedUnknown, "what", "replica request", "name", state.DescribeCommand(e.Cmd))})
 		return
 	}
 	r.pending = append(r.pending, e)
-	r.reports.say(replicaKey(e.Token), e.Cmd)
+	r.reports.enqueue(replicaKey(e.Token), e.Cmd)
 }
 
 func (r *replicaRequests) abandon(token uint64) {
@@ -103,8 +103,8 @@ func (r *replicaRequests) step() {
 	})
 }
 
-// delays reports whether a report gives up a group while a removal from one of its in-sync sets is pending.
-func (r *replicaRequests) delays(report state.Command) bool {
+// delaysReport reports whether a report gives up a group while a removal from one of its in-sync sets is pending.
+func (r *replicaRequests) delaysReport(report state.Command) bool {
 	var epoch ids.Epoch
 	switch report := report.(type) {
 	case state.Released:
@@ -120,9 +120,9 @@ func (r *replicaRequests) delays(report state.Command) bool {
 	})
 }
 
-// applied answers the requests for an entry. The entry may be a duplicate of an earlier request. That serves equally
+// onApplied answers the requests for an entry. The entry may be a duplicate of an earlier request. That serves equally
 // well, because it follows everything that the caller had seen when it made the request.
-func (r *replicaRequests) applied(e Applied) {
+func (r *replicaRequests) onApplied(e Applied) {
 	if len(r.pending) == 0 || state.Author(e.Entry.Cmd) != r.opt.Self {
 		return
 	}
@@ -130,7 +130,7 @@ func (r *replicaRequests) applied(e Applied) {
 		if e.Index <= p.After || !sameEntry(p.Cmd, e.Entry.Cmd) {
 			return false
 		}
-		r.do(ReplicaAnswer{p.Token, e.Result.Refused})
+		r.emit(ReplicaAnswer{p.Token, e.Result.Refused})
 		return true
 	})
 }

@@ -11,18 +11,18 @@ import (
 
 // TestStopFailedResets: what runs without a lease and cannot be stopped takes the machine with it.
 func TestStopFailedResets(t *testing.T) {
-	b := newBench(t, "n1", cluster(t, "up n3 boot=c"), Options{HasRecord: true})
-	b.own()
-	b.fail = "busy"
+	b := newTestNode(t, "n1", clusterState(t, "up n3 boot=c"), Options{HasRecord: true})
+	b.becomeOwner()
+	b.runErr = "busy"
 	b.commit("revoke web why=NODE_STANDBY")
-	b.wait(300*time.Millisecond, "n3")
-	d := b.did()
-	if count(d, "report StopFailed")+count(d, "SelfReset") != 0 || count(d, "stop ip") != 2 {
+	b.advance(300*time.Millisecond, "n3")
+	d := b.takeTrace()
+	if countLines(d, "report StopFailed")+countLines(d, "SelfReset") != 0 || countLines(d, "stop ip") != 2 {
 		t.Errorf("with a lease:\n%s", d)
 	}
-	b.wait(b.c.timing.Lease, "n3")
-	d = b.did()
-	want(t, "resets", count(d, "SelfReset"), 1)
+	b.advance(b.c.timing.Lease, "n3")
+	d = b.takeTrace()
+	wantCount(t, "resets", countLines(d, "SelfReset"), 1)
 	if !strings.Contains(d, "SelfReset") {
 		t.Fatal(d)
 	}
@@ -31,20 +31,20 @@ func TestStopFailedResets(t *testing.T) {
 	}
 }
 
-// TestStopIsTriedAgain: a stop that fails is one that failed when all of its group's time is over; until then what was in
+// TestFailedStopIsRetried: a stop that fails is one that failed when all of its group's time is over; until then what was in
 // the way may go.
-func TestStopIsTriedAgain(t *testing.T) {
+func TestFailedStopIsRetried(t *testing.T) {
 	for _, goes := range []time.Duration{8 * secs, time.Hour} {
-		b := owning(t)
-		b.fail = "busy"
+		b := newOwningLeader(t)
+		b.runErr = "busy"
 		b.commit("revoke web why=NODE_STANDBY for=10s")
 		stops := 0
 		for at := time.Duration(0); at < 9*secs; at += secs {
 			if at == goes {
-				b.fail = ""
+				b.runErr = ""
 			}
-			b.hear(secs, nil)
-			stops += count(b.did(), "stop ip")
+			b.advanceWithBeats(secs, nil)
+			stops += countLines(b.takeTrace(), "stop ip")
 			if g := b.s.Group("web"); g.Phase == state.PhaseStopFailed {
 				t.Fatalf("%v after the order it counts as one that cannot be stopped", at)
 			}
@@ -52,7 +52,7 @@ func TestStopIsTriedAgain(t *testing.T) {
 		if stops < 4 || stops > 12 {
 			t.Errorf("%d stops in 9s", stops)
 		}
-		b.hear(3*secs, nil)
+		b.advanceWithBeats(3*secs, nil)
 		g := b.s.Group("web")
 		if failed := g.Phase == state.PhaseStopFailed; failed != (goes == time.Hour) {
 			t.Errorf("what is in the way goes after %v: web is %s of %s", goes, g.Phase, g.Owner)
@@ -60,44 +60,44 @@ func TestStopIsTriedAgain(t *testing.T) {
 	}
 }
 
-// TestStopHurries: a stop that an operator has begun may take minutes. When the lease ends in the middle of it, what it
+// TestStopIsExpeditedAtLeaseEnd: a stop that an operator has begun may take minutes. When the lease ends in the middle of it, what it
 // has begun is ended, and begun anew with the time that is left before the machine is reset.
-func TestStopHurries(t *testing.T) {
+func TestStopIsExpeditedAtLeaseEnd(t *testing.T) {
 	for _, stopping := range []bool{true, false} {
-		b := newBench(t, "n1", cluster(t, "up n3 boot=c"), Options{HasRecord: true})
-		b.own()
+		b := newTestNode(t, "n1", clusterState(t, "up n3 boot=c"), Options{HasRecord: true})
+		b.becomeOwner()
 		b.holdRuns = true
 		if stopping {
 			b.commit("revoke web why=NODE_STANDBY for=5m")
 		}
-		b.wait(b.c.timing.Lease-b.c.timing.StopBudget/2, "n3")
+		b.advance(b.c.timing.Lease-b.c.timing.StopBudget/2, "n3")
 		var last resources.Request
 		for _, r := range b.runs {
 			if r.Request.Op == resources.OpStop {
 				last = r.Request
 			}
 		}
-		if last.Timeout > b.c.timing.StopBudget || (last.Ends != 0) != stopping || count(b.did(), "SelfReset") != 0 {
+		if last.Timeout > b.c.timing.StopBudget || (last.Ends != 0) != stopping || countLines(b.takeTrace(), "SelfReset") != 0 {
 			t.Errorf("ordered before: %t: the newest stop has %v and ends %d", stopping, last.Timeout, last.Ends)
 		}
 	}
 }
 
-// TestHurriedStopIsInTime: a service that has to be killed at the end of its lease, with all the time that the stop has,
+// TestExpeditedStopAvoidsReset: a service that has to be killed at the end of its lease, with all the time that the stop has,
 // costs no reset where the word of it takes a tenth of the stop budget.
-func TestHurriedStopIsInTime(t *testing.T) {
-	b := newBench(t, "n1", cluster(t, "up n3 boot=c"), Options{HasRecord: true})
-	b.own()
+func TestExpeditedStopAvoidsReset(t *testing.T) {
+	b := newTestNode(t, "n1", clusterState(t, "up n3 boot=c"), Options{HasRecord: true})
+	b.becomeOwner()
 	b.holdRuns = true
 	for len(b.runs) == 0 || b.runs[len(b.runs)-1].Request.Op != resources.OpStop {
-		b.wait(50*time.Millisecond, "n3")
+		b.advance(50*time.Millisecond, "n3")
 	}
 	stop, began := b.runs[len(b.runs)-1], b.now
 	b.now = began + stop.Request.Timeout + b.c.timing.StopBudget/10
 	b.step(Tick{})
-	b.done(stop, "")
-	b.wait(b.c.timing.Lease, "n3")
-	d := b.did()
-	want(t, "resets", count(d, "SelfReset"), 0)
-	want(t, "releases", min(1, count(d, "report Released")), 1)
+	b.finishRun(stop, "")
+	b.advance(b.c.timing.Lease, "n3")
+	d := b.takeTrace()
+	wantCount(t, "resets", countLines(d, "SelfReset"), 0)
+	wantCount(t, "releases", min(1, countLines(d, "report Released")), 1)
 }

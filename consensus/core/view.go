@@ -12,11 +12,11 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// explain tells what an applied entry did, in the words an operator uses. Until this daemon's own announcement is read
+// journalEntry tells what an applied entry did, in the words an operator uses. Until this daemon's own announcement is read
 // back an entry may be older than the daemon, and comes with its own time: after a start of all nodes the leader says
 // that it has applied little, so that a node which has read as much counts as caught up, and reads the rest of its old
 // log after that.
-func (c *Core) explain(e Applied) {
+func (c *Core) journalEntry(e Applied) {
 	n := state.EventFor(&c.st, e.Index, e.Entry.Cmd, e.Result)
 	if n.Kind == "" {
 		return
@@ -26,19 +26,19 @@ func (c *Core) explain(e Applied) {
 	if c.inc.Gen == 0 {
 		j.History, j.At = c.stage == lifeCatchUp && !c.lead.isReady(), e.Entry.At
 	}
-	c.do(j)
+	c.emit(j)
 }
 
 // View is what a node knows at one moment, for status and why. Nothing in it is changed any more, so whatever is worked
 // out for those who ask can be worked out anywhere.
 type View struct {
-	State   state.State
-	Plan    plan.Plan
-	Facts   plan.Facts
-	aged    bool // Plan was made before Facts
-	Leader  ids.Node
-	Term    uint64
-	Leading bool // this node leads and has decided: Plan is its own
+	State     state.State
+	Plan      plan.Plan
+	Facts     plan.Facts
+	stalePlan bool // Plan was made before Facts
+	Leader    ids.Node
+	Term      uint64
+	Leading   bool // this node leads and has decided: Plan is its own
 	// CaughtUp says that State is at least as new as the leader's was when this process first heard it.
 	// Until then it is what this node's disk had.
 	CaughtUp bool
@@ -50,7 +50,7 @@ type View struct {
 	Vote  *vote.Standing
 	Local []LocalGroup
 	// Reach is what this node itself sees of its clients' network.
-	Reach Reach
+	Reach Connectivity
 	// Lease is this node's own lease, nil while it has none.
 	Lease *LeaseView
 	// Ticks is the age of the newest lease of each node's boot that this process granted, and of its own.
@@ -77,22 +77,22 @@ type LocalGroup struct {
 	Resources []resources.ResourceState
 }
 
-// Today is the view with a plan that was made from its facts, so that whoever asks reads ages of today. It decides, and
+// WithCurrentPlan is the view with a plan that was made from its facts, so that whoever asks reads ages of today. It decides, and
 // has no place where leases are kept.
-func (v View) Today() View {
-	if v.aged {
-		v.Plan, v.aged = plan.Decide(v.State, v.Facts), false
+func (v View) WithCurrentPlan() View {
+	if v.stalePlan {
+		v.Plan, v.stalePlan = plan.Decide(v.State, v.Facts), false
 	}
 	return v
 }
 
 // View returns what this node knows now.
-func (c *Core) View() View { return c.Look().Today() }
+func (c *Core) View() View { return c.ViewWithCachedPlan().WithCurrentPlan() }
 
-// Look is View without Today.
-func (c *Core) Look() View {
-	last, facts, aged := c.lead.last()
-	ticks, own := c.lead.ticks(), c.owner.viewLease()
+// ViewWithCachedPlan is View without Today.
+func (c *Core) ViewWithCachedPlan() View {
+	last, facts, stale := c.lead.planAndFacts()
+	ticks, own := c.lead.leaseAges(), c.owner.leaseView()
 	if own != nil {
 		ticks[c.opt.Self] = own.Age
 	}
@@ -100,23 +100,23 @@ func (c *Core) Look() View {
 		State:      c.st,
 		Plan:       last,
 		Facts:      facts,
-		aged:       aged,
+		stalePlan:  stale,
 		Leader:     c.leader,
 		Term:       c.term,
 		Leading:    c.lead.isReady(),
-		CaughtUp:   c.life.caughtUp(),
+		CaughtUp:   c.lifecycle.isCaughtUp(),
 		Inc:        c.inc,
 		Links:      c.peers.links(),
 		Peers:      c.peers.views(),
 		Servers:    append([]Server(nil), c.servers...),
-		Vote:       c.voter.standing(),
+		Vote:       c.witness.standing(),
 		Ticks:      ticks,
-		Reach:      c.reach.view(),
-		LeaveWaits: c.life.waitsFor(),
+		Reach:      c.connectivity.local(),
+		LeaveWaits: c.lifecycle.awaitedGroups(),
 		Lease:      own,
-		Local:      c.owner.view(),
+		Local:      c.owner.groupViews(),
 	}
 }
 
 // Decision returns the newest decision that said something new, and how many of those there were.
-func (c *Core) Decision() (uint64, Decision) { return c.lead.newest() }
+func (c *Core) Decision() (uint64, Decision) { return c.lead.latestDecision() }

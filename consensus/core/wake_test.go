@@ -9,18 +9,18 @@ import (
 	"github.com/picket-ha/picket/consensus/plan"
 )
 
-// TestStopsInTime: an owner that hears nothing any more, and is woken when it wants to be and at no other time, begins to
+// TestWakesInTimeToStop: an owner that hears nothing any more, and is woken when it wants to be and at no other time, begins to
 // stop what it runs at the very moment at which its lease ends less the stop budget.
-func TestStopsInTime(t *testing.T) {
-	b := newBench(t, "n1", cluster(t, "up n2 boot=b uuid=2", "up n3 boot=c"), Options{HasRecord: true})
-	b.own()
+func TestWakesInTimeToStop(t *testing.T) {
+	b := newTestNode(t, "n1", clusterState(t, "up n2 boot=b uuid=2", "up n3 boot=c"), Options{HasRecord: true})
+	b.becomeOwner()
 	b.holdRuns = true
 	v := b.c.View()
 	by := v.Lease.Sent + b.c.timing.Lease - b.c.timing.StopBudget
 	steps := 0
 	for ; len(b.runs) == 0 || b.runs[len(b.runs)-1].Request.Op != "stop"; steps++ {
 		at := b.c.Wake()
-		if at < b.now || at > b.now+maxNap || at > by && b.now < by || steps > 100 {
+		if at < b.now || at > b.now+maxStepInterval || at > by && b.now < by || steps > 100 {
 			t.Fatalf("%v before the stop, after %d steps, it wants to be woken in %v", by-b.now, steps, at-b.now)
 		}
 		b.now = at
@@ -31,8 +31,8 @@ func TestStopsInTime(t *testing.T) {
 	}
 }
 
-// TestLater: every age among the facts grows with the time that passes, but for those that a heartbeat, an answer or an election ends.
-func TestLater(t *testing.T) {
+// TestAgeFacts: every age among the facts grows with the time that passes, but for those that a heartbeat, an answer or an election ends.
+func TestAgeFacts(t *testing.T) {
 	stay := map[string]bool{"Lag": true, "Still": true, "Mute": true, "Wait": true, "Leaderless": true}
 	var fill, check func(v reflect.Value, name string)
 	fill = func(v reflect.Value, _ string) {
@@ -66,27 +66,27 @@ func TestLater(t *testing.T) {
 	}
 	var f plan.Facts
 	fill(reflect.ValueOf(&f).Elem(), "")
-	check(reflect.ValueOf(later(f, 2*time.Second)), "")
+	check(reflect.ValueOf(ageFacts(f, 2*time.Second)), "")
 }
 
-// TestLeaderRests: at rest a leader decides when something happens, and otherwise every few seconds; with anything under
+// TestSteadyLeaderDecidesRarely: at rest a leader decides when something happens, and otherwise every few seconds; with anything under
 // way, many times a second.
-func TestLeaderRests(t *testing.T) {
-	b := newBench(t, "n1", cluster(t, "up n2 boot=b uuid=2", "up n3 boot=c"), Options{HasRecord: true})
-	b.beat("n2", "b")
-	b.beat("n3", "c")
-	b.lead()
-	b.wait(5*time.Second, "n2", "n3")
+func TestSteadyLeaderDecidesRarely(t *testing.T) {
+	b := newTestNode(t, "n1", clusterState(t, "up n2 boot=b uuid=2", "up n3 boot=c"), Options{HasRecord: true})
+	b.sendBeat("n2", "b")
+	b.sendBeat("n3", "c")
+	b.becomeLeader()
+	b.advance(5*time.Second, "n2", "n3")
 	decisions := func(d time.Duration, heard ...ids.Node) int {
-		n, was := 0, b.c.lead.decided
+		n, was := 0, b.c.lead.decidedAt
 		for end := b.now + d; b.now < end; {
 			b.now += 10 * time.Millisecond
 			for _, h := range heard {
-				b.beat(h, b.s.Node(h).Up.Boot)
+				b.sendBeat(h, b.s.Node(h).Up.Boot)
 			}
 			b.step(Tick{})
-			if b.c.lead.decided != was {
-				n, was = n+1, b.c.lead.decided
+			if b.c.lead.decidedAt != was {
+				n, was = n+1, b.c.lead.decidedAt
 			}
 		}
 		return n

@@ -9,14 +9,14 @@ import (
 )
 
 // dogFacts is a watchdog of hardware, 3 s and at most 4 s.
-func facts() *state.Watchdog {
+func testWatchdog() *state.Watchdog {
 	return &state.Watchdog{Device: "/dev/watchdog0", Identity: "test", Timeout: 3 * secs, Longest: 4 * secs}
 }
 
 // guarded is cluster with a watchdog configured on n1, and a profile of fast.
-func guardedCluster(t *testing.T, lines ...string) state.State {
+func stateWithWatchdog(t *testing.T, lines ...string) state.State {
 	t.Helper()
-	s := cluster(t)
+	s := clusterState(t)
 	conf := s.Config
 	conf.Nodes = append([]state.NodeConfig(nil), conf.Nodes...)
 	conf.Node("n1").Watchdog = &state.WatchdogConfig{}
@@ -28,8 +28,8 @@ func guardedCluster(t *testing.T, lines ...string) state.State {
 }
 
 // holds counts the actions of one kind since the last take, without taking them.
-func (b *bench) dogActs() (holds, feeds, relaxes int, resets []SelfReset) {
-	for _, a := range b.log {
+func (b *testNode) countWatchdogActions() (holds, feeds, relaxes int, resets []SelfReset) {
+	for _, a := range b.actions {
 		switch a := a.(type) {
 		case WatchdogHold:
 			holds++
@@ -44,21 +44,21 @@ func (b *bench) dogActs() (holds, feeds, relaxes int, resets []SelfReset) {
 	return
 }
 
-func (b *bench) wantDog(what string, holds, feeds, relaxes, resets int) {
+func (b *testNode) wantWatchdogActions(what string, holds, feeds, relaxes, resets int) {
 	b.t.Helper()
-	h, f, r, x := b.dogActs()
+	h, f, r, x := b.countWatchdogActions()
 	if h != holds || f != feeds || r != relaxes || len(x) != resets {
 		b.t.Errorf("%s: %d holds, %d feeds, %d relaxes and %d resets, want %d, %d, %d and %d", what, h, f, r, len(x), holds, feeds, relaxes, resets)
 	}
 }
 
-// upGuarded brings the core to where its node is up, has declared its watchdog and owns nothing.
-func upGuarded(t *testing.T, o Options) *bench {
+// newIdleWatchdogNode brings the core to where its node is up, has declared its watchdog and owns nothing.
+func newIdleWatchdogNode(t *testing.T, o Options) *testNode {
 	t.Helper()
 	o.HasRecord = true
-	b := newBench(t, "n1", guardedCluster(t), o)
-	b.step(WatchdogFacts{Facts: facts()})
-	b.follow()
+	b := newTestNode(t, "n1", stateWithWatchdog(t), o)
+	b.step(WatchdogFacts{Facts: testWatchdog()})
+	b.becomeFollower()
 	b.commitReports()
 	if n := b.s.Node("n1"); n.Watchdog == nil || n.Watchdog.Longest != 4*secs {
 		t.Fatalf("it declares %+v", n.Watchdog)
@@ -66,16 +66,16 @@ func upGuarded(t *testing.T, o Options) *bench {
 	return b
 }
 
-// runGuarded goes on to where it runs web.
-func runGuarded(t *testing.T) *bench {
+// newWatchdogOwner goes on to where it runs web.
+func newWatchdogOwner(t *testing.T) *testNode {
 	t.Helper()
-	b := upGuarded(t, Options{})
+	b := newIdleWatchdogNode(t, Options{})
 	b.commit("grant web n1")
-	b.wait(50*time.Millisecond, "n3")
-	b.step(WatchdogReady{OK: true, At: b.now, Facts: facts()})
-	b.wait(50*time.Millisecond, "n3")
-	b.grantAll()
-	b.wait(50*time.Millisecond, "n3")
+	b.advance(50*time.Millisecond, "n3")
+	b.step(WatchdogReady{OK: true, At: b.now, Facts: testWatchdog()})
+	b.advance(50*time.Millisecond, "n3")
+	b.grantRenewals()
+	b.advance(50*time.Millisecond, "n3")
 	b.commitReports()
 	if g := b.s.Group("web"); g.Phase != state.PhaseStarted {
 		t.Fatalf("web is %s", g.Phase)
@@ -86,108 +86,108 @@ func runGuarded(t *testing.T) *bench {
 // TestArmedBeforeRenewal: a grant arms the watchdog first; the first renewal leaves after that, and a start needs
 // one that was sent later (rule 7).
 func TestArmedBeforeRenewal(t *testing.T) {
-	b := upGuarded(t, Options{})
-	b.wantDog("up, owning nothing", 0, 0, 0, 0) // taken before: it relaxed at the start
+	b := newIdleWatchdogNode(t, Options{})
+	b.wantWatchdogActions("up, owning nothing", 0, 0, 0, 0) // taken before: it relaxed at the start
 	b.commit("grant web n1")
-	b.wait(300*time.Millisecond, "n3")
-	b.wantDog("granted", 1, 0, 0, 0)
-	d := b.did()
-	want(t, "renewals before it is armed", count(d, "renew"), 0)
-	want(t, "starts before it is armed", count(d, "start"), 0)
-	b.step(WatchdogReady{OK: true, At: b.now, Facts: facts()})
-	b.wait(50*time.Millisecond, "n3")
-	if count(b.did(), "renew") == 0 {
+	b.advance(300*time.Millisecond, "n3")
+	b.wantWatchdogActions("granted", 1, 0, 0, 0)
+	d := b.takeTrace()
+	wantCount(t, "renewals before it is armed", countLines(d, "renew"), 0)
+	wantCount(t, "starts before it is armed", countLines(d, "start"), 0)
+	b.step(WatchdogReady{OK: true, At: b.now, Facts: testWatchdog()})
+	b.advance(50*time.Millisecond, "n3")
+	if countLines(b.takeTrace(), "renew") == 0 {
 		t.Error("armed, and no renewal is sent")
 	}
 }
 
-// TestRuleFive: the answer to a renewal that was sent before the loop left its free mode starts nothing.
-func TestRuleFive(t *testing.T) {
-	b := upGuarded(t, Options{})
+// TestRenewalBeforeArmingStartsNothing: the answer to a renewal that was sent before the loop left its free mode starts nothing.
+func TestRenewalBeforeArmingStartsNothing(t *testing.T) {
+	b := newIdleWatchdogNode(t, Options{})
 	b.commit("grant web n1")
-	b.wait(50*time.Millisecond, "n3")
-	b.step(WatchdogReady{OK: true, At: b.now, Facts: facts()})
-	b.wait(50*time.Millisecond, "n3")
-	b.c.owner.dog.at = b.now + 10*time.Millisecond // the loop left it later than the renewal was sent
-	b.grantAll()
-	d := b.did()
-	want(t, "starts", count(d, "start"), 0)
-	b.wait(secs, "n3")
-	b.grantAll()
-	b.wait(50*time.Millisecond, "n3")
-	want(t, "starts on the next one", count(b.did(), "start"), 1)
+	b.advance(50*time.Millisecond, "n3")
+	b.step(WatchdogReady{OK: true, At: b.now, Facts: testWatchdog()})
+	b.advance(50*time.Millisecond, "n3")
+	b.c.owner.watchdog.armedAt = b.now + 10*time.Millisecond // the loop left it later than the renewal was sent
+	b.grantRenewals()
+	d := b.takeTrace()
+	wantCount(t, "starts", countLines(d, "start"), 0)
+	b.advance(secs, "n3")
+	b.grantRenewals()
+	b.advance(50*time.Millisecond, "n3")
+	wantCount(t, "starts on the next one", countLines(b.takeTrace(), "start"), 1)
 }
 
-// TestFeedsByGrants: one feed for every newer grant and for nothing else; at rest it is relaxed, once.
-func TestFeedsByGrants(t *testing.T) {
-	b := runGuarded(t)
-	b.take()
-	b.wait(2*secs, "n3")
-	b.wantDog("no grant", 0, 0, 0, 0)
+// TestWatchdogIsFedOnlyByGrants: one feed for every newer grant and for nothing else; at rest it is relaxed, once.
+func TestWatchdogIsFedOnlyByGrants(t *testing.T) {
+	b := newWatchdogOwner(t)
+	b.takeActions()
+	b.advance(2*secs, "n3")
+	b.wantWatchdogActions("no grant", 0, 0, 0, 0)
 	var last Renew
 	renewals := 0
-	for _, a := range b.log {
+	for _, a := range b.actions {
 		if s, ok := a.(Send); ok && s.Msg.Renew != nil {
 			last = *s.Msg.Renew
 			renewals++
 		}
 	}
-	b.grantAll()
-	b.wantDog("granted", 0, renewals, 0, 0)
+	b.grantRenewals()
+	b.wantWatchdogActions("granted", 0, renewals, 0, 0)
 	b.step(Received{From: "n3", Msg: Message{Renewed: &Renewed{Inc: last.Inc, K: last.Renewal.K, Index: b.s.Index}}})
 	b.step(Received{From: "n3", Msg: Message{Renewed: &Renewed{Inc: last.Inc, K: last.Renewal.K - 1, Index: b.s.Index}}})
-	b.wantDog("the same one again, and an older one", 0, renewals, 0, 0)
-	b.take()
+	b.wantWatchdogActions("the same one again, and an older one", 0, renewals, 0, 0)
+	b.takeActions()
 	b.commit("revoke web")
-	b.wait(100*time.Millisecond, "n3")
-	b.wantDog("stopped and released", 0, 0, 1, 0)
-	b.wait(20*secs, "n3")
-	b.wantDog("idle", 0, 0, 1, 0)
+	b.advance(100*time.Millisecond, "n3")
+	b.wantWatchdogActions("stopped and released", 0, 0, 1, 0)
+	b.advance(20*secs, "n3")
+	b.wantWatchdogActions("idle", 0, 0, 1, 0)
 }
 
 // TestIdleIsRelaxedWithoutQuorum: what stopped in time relaxes its watchdog although nobody hears of the
 // release: a node that runs nothing is not reset for want of a leader.
 func TestIdleIsRelaxedWithoutQuorum(t *testing.T) {
-	b := runGuarded(t)
-	b.take()
+	b := newWatchdogOwner(t)
+	b.takeActions()
 	b.step(Leadership{Term: 3})
-	b.wait(6 * secs)
-	b.wantDog("stopped by itself", 0, 0, 1, 0)
-	want(t, "stops", count(b.did(), "stop ip"), 1)
+	b.advance(6 * secs)
+	b.wantWatchdogActions("stopped by itself", 0, 0, 1, 0)
+	wantCount(t, "stops", countLines(b.takeTrace(), "stop ip"), 1)
 }
 
 // TestAdoptsOnOwnGrant: over something that may run, the watchdog that the process before left running is opened
 // on the first own grant, not before, and in place of that feed (rule 13).
 func TestAdoptsOnOwnGrant(t *testing.T) {
-	s := guardedCluster(t)
+	s := stateWithWatchdog(t)
 	held := s.Config.Group("web").Resources
-	old := runGuarded(t)
-	b := newBench(t, "n1", old.s, Options{HasRecord: true, Record: []RunEntry{{Group: "web", Epoch: old.s.Group("web").Epoch, Held: held, Start: secs, Stop: secs, Grace: 4 * secs, Armed: 3 * secs}}})
+	old := newWatchdogOwner(t)
+	b := newTestNode(t, "n1", old.s, Options{HasRecord: true, Record: []RunEntry{{Group: "web", Epoch: old.s.Group("web").Epoch, Held: held, Start: secs, Stop: secs, Grace: 4 * secs, Armed: 3 * secs}}})
 	b.c.opt.Session++
-	b.step(WatchdogFacts{Facts: facts()})
-	b.follow()
+	b.step(WatchdogFacts{Facts: testWatchdog()})
+	b.becomeFollower()
 	b.commitReports()
-	b.wait(300*time.Millisecond, "n3")
-	b.wantDog("no grant yet", 0, 0, 0, 0)
+	b.advance(300*time.Millisecond, "n3")
+	b.wantWatchdogActions("no grant yet", 0, 0, 0, 0)
 	if w := b.s.Node("n1").Watchdog; w == nil || w.Armed || w.Held {
 		t.Errorf("it declares %+v over what the process before left", w)
 	}
-	want(t, "starts before it is opened", count(b.did(), "start"), 0)
-	b.wait(secs, "n3")
-	b.grantAll()
-	if h, f, _, _ := b.dogActs(); h != 1 || f != 0 {
+	wantCount(t, "starts before it is opened", countLines(b.takeTrace(), "start"), 0)
+	b.advance(secs, "n3")
+	b.grantRenewals()
+	if h, f, _, _ := b.countWatchdogActions(); h != 1 || f != 0 {
 		t.Errorf("on the first own grant: %d holds and %d feeds", h, f)
 	}
-	for _, a := range b.log {
+	for _, a := range b.actions {
 		if h, ok := a.(WatchdogHold); ok && !h.Adopt {
 			t.Error("it is not told that something may run")
 		}
 	}
-	b.step(WatchdogReady{OK: true, At: b.now, Facts: facts()})
-	b.wait(secs, "n3")
-	b.grantAll()
-	b.wait(50*time.Millisecond, "n3")
-	if d := b.did(); count(d, "adopt") != 1 {
+	b.step(WatchdogReady{OK: true, At: b.now, Facts: testWatchdog()})
+	b.advance(secs, "n3")
+	b.grantRenewals()
+	b.advance(50*time.Millisecond, "n3")
+	if d := b.takeTrace(); countLines(d, "adopt") != 1 {
 		t.Errorf("it is not taken over:\n%s", d)
 	}
 }
@@ -195,19 +195,19 @@ func TestAdoptsOnOwnGrant(t *testing.T) {
 // TestAdoptFails: a watchdog that cannot be opened after a restart will strike: what runs under it is stopped
 // in order at once, and the log hears why.
 func TestAdoptFails(t *testing.T) {
-	old := runGuarded(t)
-	b := newBench(t, "n1", old.s, Options{HasRecord: true, Record: []RunEntry{{Group: "web", Epoch: old.s.Group("web").Epoch,
+	old := newWatchdogOwner(t)
+	b := newTestNode(t, "n1", old.s, Options{HasRecord: true, Record: []RunEntry{{Group: "web", Epoch: old.s.Group("web").Epoch,
 		Held: old.s.Config.Group("web").Resources, Start: secs, Stop: secs, Grace: 4 * secs, Armed: 3 * secs}}})
-	b.step(WatchdogFacts{Facts: facts()})
-	b.follow()
+	b.step(WatchdogFacts{Facts: testWatchdog()})
+	b.becomeFollower()
 	b.commitReports()
-	b.wait(secs, "n3")
-	b.grantAll()
-	b.take()
+	b.advance(secs, "n3")
+	b.grantRenewals()
+	b.takeActions()
 	b.step(WatchdogReady{Err: "busy: held by pid 77"})
-	b.wait(100*time.Millisecond, "n3")
-	want(t, "stops", count(b.did(), "stop ip"), 1)
-	b.wait(secs, "n3")
+	b.advance(100*time.Millisecond, "n3")
+	wantCount(t, "stops", countLines(b.takeTrace(), "stop ip"), 1)
+	b.advance(secs, "n3")
 	b.commitReports()
 	if g := b.s.Group("web"); g.Epoch != 0 || b.s.Node("n1").Watchdog != nil {
 		t.Errorf("web is %s of %s, declared is %+v", g.Phase, g.Owner, b.s.Node("n1").Watchdog)
@@ -216,12 +216,12 @@ func TestAdoptFails(t *testing.T) {
 
 // TestArmFails: what was granted is given back, unstarted, once the log knows that there is no watchdog.
 func TestArmFails(t *testing.T) {
-	b := upGuarded(t, Options{})
+	b := newIdleWatchdogNode(t, Options{})
 	b.commit("grant web n1")
-	b.wait(50*time.Millisecond, "n3")
+	b.advance(50*time.Millisecond, "n3")
 	b.step(WatchdogReady{Err: "no such device"})
 	for range 6 {
-		b.wait(400*time.Millisecond, "n3")
+		b.advance(400*time.Millisecond, "n3")
 		b.commitReports()
 	}
 	if g := b.s.Group("web"); g.Epoch != 0 || b.s.Node("n1").Watchdog != nil {
@@ -234,23 +234,23 @@ func TestArmFails(t *testing.T) {
 
 // TestLostWatchdog: an owner whose watchdog is lost stops in order, and takes its declaration back.
 func TestLostWatchdog(t *testing.T) {
-	b := runGuarded(t)
-	b.take()
+	b := newWatchdogOwner(t)
+	b.takeActions()
 	b.step(WatchdogFacts{Err: "write /dev/watchdog0: no such device"})
-	b.wait(50*time.Millisecond, "n3")
-	if d := b.did(); count(d, "stop ip") != 1 {
+	b.advance(50*time.Millisecond, "n3")
+	if d := b.takeTrace(); countLines(d, "stop ip") != 1 {
 		t.Errorf("it does not stop:\n%s", d)
 	}
-	b.wait(secs, "n3")
+	b.advance(secs, "n3")
 	b.commitReports()
 	if b.s.Group("web").Epoch != 0 || b.s.Node("n1").Watchdog != nil {
 		t.Errorf("web is of %s, declared is %+v", b.s.Group("web").Owner, b.s.Node("n1").Watchdog)
 	}
 }
 
-// TestGapResets: an owner that did not run for its watchdog's timeout, or whose machine slept, resets; an idle
+// TestPauseOrSuspendResetsWatchdogOwner: an owner that did not run for its watchdog's timeout, or whose machine slept, resets; an idle
 // node, and a slewed clock, do not.
-func TestGapResets(t *testing.T) {
+func TestPauseOrSuspendResetsWatchdogOwner(t *testing.T) {
 	for name, c := range map[string]struct {
 		boot, raw time.Duration
 		idle      bool
@@ -262,18 +262,18 @@ func TestGapResets(t *testing.T) {
 		"slewed by a fifth":            {1200 * time.Millisecond, secs, false, 0},
 		"an idle node slept":           {60 * secs, secs, true, 0},
 	} {
-		b := upGuarded(t, Options{})
+		b := newIdleWatchdogNode(t, Options{})
 		if !c.idle {
-			b = runGuarded(t)
+			b = newWatchdogOwner(t)
 		}
 		raw := 7 * time.Hour
-		b.c.SetRaw(raw)
+		b.c.SetRawClock(raw)
 		b.step(Tick{})
-		b.take()
+		b.takeActions()
 		b.now, raw = b.now+c.boot, raw+c.raw
-		b.c.SetRaw(raw)
+		b.c.SetRawClock(raw)
 		b.step(Tick{})
-		_, _, _, resets := b.dogActs()
+		_, _, _, resets := b.countWatchdogActions()
 		if len(resets) != c.resets || (c.resets == 1 && resets[0].Why.Code != reason.WokeLate) {
 			t.Errorf("%s: resets %v", name, resets)
 		}
@@ -282,28 +282,28 @@ func TestGapResets(t *testing.T) {
 
 // TestStopTooLong: what still runs at the end of its lease, in the middle of an orderly stop, resets the machine.
 func TestStopTooLong(t *testing.T) {
-	b := runGuarded(t)
-	b.take()
+	b := newWatchdogOwner(t)
+	b.takeActions()
 	b.holdRuns = true
 	b.step(Leadership{Term: 3})
 	end, ok := b.c.owner.lease.Until()
 	if !ok {
 		t.Fatal("it has no lease")
 	}
-	b.wait(end - b.now - 60*time.Millisecond)
-	if _, _, _, resets := b.dogActs(); len(resets) != 0 || count(b.did(), "stop ip") != 1 {
+	b.advance(end - b.now - 60*time.Millisecond)
+	if _, _, _, resets := b.countWatchdogActions(); len(resets) != 0 || countLines(b.takeTrace(), "stop ip") != 1 {
 		t.Errorf("before the end of the lease: resets %v", resets)
 	}
-	b.wait(200 * time.Millisecond)
-	if _, _, _, resets := b.dogActs(); len(resets) != 1 || resets[0].Why.Code != reason.StopTooLong {
+	b.advance(200 * time.Millisecond)
+	if _, _, _, resets := b.countWatchdogActions(); len(resets) != 1 || resets[0].Why.Code != reason.StopTooLong {
 		t.Errorf("at the end of the lease: resets %v", resets)
 	}
 }
 
-// TestUnconfigured: a watchdog that the configuration wants no more is fed by grants until nothing runs, and is
+// TestWatchdogRemovedAndAddedWhileRunning: a watchdog that the configuration wants no more is fed by grants until nothing runs, and is
 // declared no more at once; one that it begins to want is armed on a grant, and counts from then on.
-func TestUnconfigured(t *testing.T) {
-	b := runGuarded(t)
+func TestWatchdogRemovedAndAddedWhileRunning(t *testing.T) {
+	b := newWatchdogOwner(t)
 	set := func(w *state.WatchdogConfig) {
 		conf := b.s.Config
 		conf.Nodes = append([]state.NodeConfig(nil), conf.Nodes...)
@@ -312,45 +312,45 @@ func TestUnconfigured(t *testing.T) {
 			t.Fatal(r.Refused)
 		}
 	}
-	b.take()
+	b.takeActions()
 	set(nil)
 	b.step(WatchdogFacts{})
-	b.wait(secs, "n3")
-	b.grantAll()
-	if _, f, r, _ := b.dogActs(); f == 0 || r != 0 {
+	b.advance(secs, "n3")
+	b.grantRenewals()
+	if _, f, r, _ := b.countWatchdogActions(); f == 0 || r != 0 {
 		t.Errorf("not wanted any more, and something runs: %d feeds, %d relaxes", f, r)
 	}
-	if b.c.owner.dog.phase != dogArmed {
+	if b.c.owner.watchdog.phase != dogArmed {
 		t.Error("it is let go while something runs")
 	}
-	b.wait(50*time.Millisecond, "n3")
+	b.advance(50*time.Millisecond, "n3")
 	b.commitReports()
 	set(&state.WatchdogConfig{})
-	b.step(WatchdogFacts{Facts: facts()})
-	b.wait(secs, "n3")
+	b.step(WatchdogFacts{Facts: testWatchdog()})
+	b.advance(secs, "n3")
 	b.commitReports()
 	if n := b.s.Node("n1"); n.Watchdog == nil || n.Guard == nil {
 		t.Errorf("wanted again: %+v counts %+v", n.Watchdog, n.Guard)
 	}
 }
 
-// TestStaleStreak: while nothing runs here, a streak of renewals that has been granted nothing for a whole lease is begun anew: the
+// TestStaleRenewalStreakRestarts: while nothing runs here, a streak of renewals that has been granted nothing for a whole lease is begun anew: the
 // leader gives no grant to an owner that it takes for deaf (rule 20). A group that was granted meanwhile would never start.
-func TestStaleStreak(t *testing.T) {
-	b := upGuarded(t, Options{})
+func TestStaleRenewalStreakRestarts(t *testing.T) {
+	b := newIdleWatchdogNode(t, Options{})
 	conf := b.s.Config
 	db := conf.Groups[0]
 	db.Name, db.Resources = "db", []state.ResourceConfig{{ID: "filesystem:/db", Monitor: secs, Filesystem: &state.FilesystemResource{Mount: "/db", Device: "/dev/sdb", Type: "ext4"}}}
 	conf.Groups = append([]state.GroupConfig{db}, conf.Groups...)
 	b.commitCmd(state.ConfigSet{Config: conf, Base: b.s.Revision, Operator: "root"})
 	b.commit("grant web n1")
-	b.wait(50*time.Millisecond, "n3")
-	b.step(WatchdogReady{OK: true, At: b.now, Facts: facts()})
-	b.wait(b.c.timing.Lease*3/4, "n3")
+	b.advance(50*time.Millisecond, "n3")
+	b.step(WatchdogReady{OK: true, At: b.now, Facts: testWatchdog()})
+	b.advance(b.c.timing.Lease*3/4, "n3")
 	b.commit("grant db n1")
-	b.wait(b.c.timing.Lease/2, "n3")
+	b.advance(b.c.timing.Lease/2, "n3")
 	begun := map[uint64]bool{}
-	for _, a := range b.log {
+	for _, a := range b.actions {
 		if s, ok := a.(Send); ok && s.Msg.Renew != nil {
 			begun[s.Msg.Renew.Renewal.StreakStart] = true
 		}

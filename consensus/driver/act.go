@@ -54,11 +54,11 @@ func (d *Driver) do(a core.Action) bool {
 			d.machine.Prepare(ctx, a.Resource, a.Former)
 			<-ctx.Done() // the preparation lives as long as its context
 		})
-	case core.Look:
+	case core.IdentifyDisks:
 		d.spawn(func() {
 			ctx, cancel := context.WithTimeout(d.ctx, sendTimeout)
 			defer cancel()
-			d.post(core.DisksSeen{Serial: a.Serial, Group: a.Group, Disks: d.machine.Look(ctx, a.Resources)})
+			d.post(core.DisksIdentified{Serial: a.Serial, Group: a.Group, Disks: d.machine.Look(ctx, a.Resources)})
 		})
 	case core.Power:
 		d.power(a)
@@ -91,9 +91,9 @@ func (d *Driver) do(a core.Action) bool {
 // pass hands an action on to who carries it out at once.
 func (d *Driver) pass(a core.Action) {
 	switch a := a.(type) {
-	case core.Push:
+	case core.NotifyCommit:
 		d.log.Nudge()
-	case core.Kick:
+	case core.SendHeartbeat:
 		d.network.Kick()
 	case core.Journal:
 		d.machine.Journal(a)
@@ -103,7 +103,7 @@ func (d *Driver) pass(a core.Action) {
 		d.machine.Reset(a.Why)
 	case core.Hold:
 		d.machine.Hold(a)
-	case core.Extend:
+	case core.ExtendAddresses:
 		d.machine.Extend(a.Until, a.Groups)
 	}
 }
@@ -194,7 +194,7 @@ func (d *Driver) run(a core.Run) {
 			r.Unsure = errors.Is(err, resources.ErrUnsure) || errors.Is(err, context.DeadlineExceeded)
 			r.Unasked = errors.Is(err, resources.ErrNotAsked)
 		}
-		d.post(core.Ran{Serial: a.Serial, Result: r})
+		d.post(core.RunDone{Serial: a.Serial, Result: r})
 		d.mu.Lock()
 		delete(d.running, key)
 		d.mu.Unlock()

@@ -42,9 +42,9 @@ type Log interface {
 	OnChange(f func())
 	Leader() (ids.Node, uint64)
 	Servers() []core.Server
-	// Mute lists the servers that do not answer this leader, sorted; see core.Mute.
+	// Mute lists the servers that do not answer this leader, sorted; see core.RaftUnresponsive.
 	Mute() []ids.Node
-	// Answering lists the servers that have answered this leader a moment ago, sorted; see core.Answering.
+	// Answering lists the servers that have answered this leader a moment ago, sorted; see core.RaftResponsive.
 	Answering() []ids.Node
 	AddNonvoter(ctx context.Context, n ids.Node) error
 	AddVoter(ctx context.Context, n ids.Node) error
@@ -52,7 +52,7 @@ type Log interface {
 	// Vote is the third one of two nodes, as the configuration of Servers has it, and ChangeVote replaces it.
 	Vote() vote.Vote
 	ChangeVote(ctx context.Context, from, to vote.Vote) error
-	// StepDown hands the leadership to a voter; "" is the first of core.Heirs that could take it now.
+	// StepDown hands the leadership to a voter; "" is the first of core.RankSuccessors that could take it now.
 	StepDown(ctx context.Context, to ids.Node) error
 }
 
@@ -287,7 +287,7 @@ func (d *Driver) read() time.Duration {
 			raw, at, best = r, before, gap
 		}
 	}
-	d.c.SetRaw(raw)
+	d.c.SetRawClock(raw)
 	return at
 }
 
@@ -304,7 +304,7 @@ func (d *Driver) carry(acts []core.Action) {
 }
 
 func hasKick(acts []core.Action) bool {
-	return slices.ContainsFunc(acts, func(a core.Action) bool { _, ok := a.(core.Kick); return ok })
+	return slices.ContainsFunc(acts, func(a core.Action) bool { _, ok := a.(core.SendHeartbeat); return ok })
 }
 
 // post queues an event and waits for room; it gives up when the driver stops.
@@ -386,8 +386,8 @@ func (d *Driver) Do(ctx context.Context, f func(*core.Core)) error {
 // View is what core sees now.
 func (d *Driver) View(ctx context.Context) (core.View, error) {
 	got := make(chan core.View, 1) // where ctx ends first, the loop comes to the question all the same
-	if err := d.Do(ctx, func(c *core.Core) { got <- c.Look() }); err != nil {
+	if err := d.Do(ctx, func(c *core.Core) { got <- c.ViewWithCachedPlan() }); err != nil {
 		return core.View{}, err
 	}
-	return (<-got).Today(), nil
+	return (<-got).WithCurrentPlan(), nil
 }

@@ -451,7 +451,7 @@ func TestRelay(t *testing.T) {
 		w.send = func(context.Context, ids.Node) error { return errLost }
 		w.servers = []core.Server{{Name: "a"}, {Name: "b"}, {Name: "c"}}
 		w.d.Start(w, w, w)
-		msg := core.Message{Ask: &core.Ask{Fence: 3, N: 1, Nonce: 2}}
+		msg := core.Message{Ask: &core.PermissionRequest{Fence: 3, N: 1, Nonce: 2}}
 		w.d.send(core.Send{To: "b", Msg: msg})
 		body, err := json.Marshal(msg)
 		if err != nil {

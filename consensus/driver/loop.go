@@ -71,7 +71,7 @@ func (d *Driver) tick() {
 
 // refresh makes what the next heartbeats carry.
 func (d *Driver) refresh(now time.Duration) {
-	d.content.Store(&content{d.c.Report(now), now})
+	d.content.Store(&content{d.c.Heartbeat(now), now})
 	d.fresh = true
 }
 
@@ -109,7 +109,7 @@ func (d *Driver) turn(f func()) {
 func (d *Driver) late(now, due time.Duration) {
 	if now-due > lateAfter {
 		d.alarm = max(d.alarm, now)
-		d.step(core.Late{By: now - due})
+		d.step(core.ProcessDelayed{By: now - due})
 	}
 }
 
@@ -123,7 +123,7 @@ func (d *Driver) look() {
 		}
 		if is := d.network.Refused(s.Name); is != d.refused[s.Name] {
 			d.refused[s.Name] = is
-			d.step(core.Refused{Peer: s.Name, Is: is})
+			d.step(core.ConnectionRefused{Peer: s.Name, Is: is})
 		}
 	}
 }
@@ -138,7 +138,7 @@ func (d *Driver) lookServers() {
 func (d *Driver) lookAnswering() {
 	if is := d.log.Answering(); !slices.Equal(is, d.answering) {
 		d.answering = is
-		d.step(core.Answering{Nodes: is})
+		d.step(core.RaftResponsive{Nodes: is})
 	}
 }
 
@@ -150,7 +150,7 @@ func (d *Driver) lookMute() {
 	both := slices.DeleteFunc(slices.Clone(is), func(n ids.Node) bool { return !slices.Contains(d.muteWas, n) })
 	if d.muteWas = is; !slices.Equal(both, d.mute) {
 		d.mute = both
-		d.step(core.Mute{Nodes: both})
+		d.step(core.RaftUnresponsive{Nodes: both})
 	}
 }
 

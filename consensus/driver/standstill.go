@@ -16,7 +16,7 @@ type turning struct {
 	mu    sync.Mutex
 	runs  bool
 	began time.Duration
-	still core.Standstill
+	still core.StallDetector
 }
 
 func (t *turning) begin(now time.Duration) {
@@ -29,7 +29,7 @@ func (t *turning) end(now time.Duration) (took time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.runs, took = false, now-t.began
-	t.still.Ended(now, took)
+	t.still.RecordTurn(now, took)
 	return took
 }
 
@@ -38,5 +38,5 @@ func (d *Driver) StandsStill(t state.Timing) bool {
 	now := d.o.Clock()
 	d.turning.mu.Lock()
 	defer d.turning.mu.Unlock()
-	return d.turning.runs && d.turning.still.Is(t, now, now-d.turning.began)
+	return d.turning.runs && d.turning.still.IsStalled(t, now, now-d.turning.began)
 }

@@ -34,7 +34,7 @@ func describe(x any) string {
 		return fmt.Sprintf("proposed id=%d ok=%t", x.ID, x.OK)
 	case core.Run:
 		return fmt.Sprintf("run %s %s", x.Request.Op, x.Request.Resource)
-	case core.Ran:
+	case core.RunDone:
 		return fmt.Sprintf("ran %s %s ok=%t", x.Result.Op, x.Result.Resource, x.Result.Err == "")
 	case core.Prepare:
 		return fmt.Sprintf("prepare %s", x.Resource.ID)
@@ -48,9 +48,9 @@ func describe(x any) string {
 		return fmt.Sprintf("powered %s n=%d took=%s", x.Report.Op, x.N, x.Report.Took)
 	case core.GateAnswer:
 		return fmt.Sprintf("gate answer ok=%t", x.OK)
-	case core.Look:
+	case core.IdentifyDisks:
 		return fmt.Sprintf("look at the disks of %s", x.Group)
-	case core.DisksSeen:
+	case core.DisksIdentified:
 		return fmt.Sprintf("%d disks seen of %s", len(x.Disks), x.Group)
 	case core.DiskFound:
 		return fmt.Sprintf("disk found %s", x.Disk.Device)
@@ -68,7 +68,7 @@ func describe(x any) string {
 		return "barrier"
 	case core.BarrierDone:
 		return fmt.Sprintf("barrier done ok=%t", x.OK)
-	case core.Push:
+	case core.NotifyCommit:
 		return "push"
 	case core.Record:
 		return "record"
@@ -78,15 +78,15 @@ func describe(x any) string {
 		return fmt.Sprintf("watchdog ready ok=%t at=%d", x.OK, int64(x.At))
 	case core.WatchdogFeed:
 		return fmt.Sprintf("watchdog feed sent=%d", int64(x.Sent))
-	case core.Extend:
+	case core.ExtendAddresses:
 		return fmt.Sprintf("extend until=%d groups=%d", int64(x.Until), len(x.Groups))
 	case core.WatchdogRelax:
 		return "watchdog relax"
 	case core.WatchdogFacts:
 		return fmt.Sprintf("watchdog facts known=%t", x.Facts != nil)
-	case core.Late:
+	case core.ProcessDelayed:
 		return fmt.Sprintf("late %s", x.By)
-	case core.Refused:
+	case core.ConnectionRefused:
 		return fmt.Sprintf("refused %s %t", x.Peer, x.Is)
 	}
 	return ""

@@ -72,7 +72,7 @@ func (w *World) raised() {
 
 // extend is what the product does with a new grant: at some moment before its time is over, and not at all afterwards,
 // since its process would be killed.
-func (p *process) extend(a core.Extend) {
+func (p *process) extend(a core.ExtendAddresses) {
 	m, w := p.m, p.m.w
 	for _, g := range a.Groups {
 		m.addrs.until[g] = a.Until

@@ -25,9 +25,9 @@ func newScene(seed uint64, pair bool) *scene {
 	w := newWorld(seed, o)
 	w.start()
 	w.run(6 * time.Second)
-	s := &scene{w: w, seed: seed, pings: w.chance(50), sees: map[ids.Node]core.Reach{}}
+	s := &scene{w: w, seed: seed, pings: w.chance(50), sees: map[ids.Node]core.Connectivity{}}
 	for _, m := range w.machines {
-		s.sees[m.name] = core.Reach{Reached: pingNodes, Up: []string{"eth0"}}
+		s.sees[m.name] = core.Connectivity{Reached: pingNodes, Up: []string{"eth0"}}
 	}
 	if s.pings || w.chance(60) {
 		w.configure(s.randomFile())
@@ -136,11 +136,11 @@ func (s *scene) disposed() {
 			p.deliver(p.shutdown)
 		}
 	case 10:
-		s.sees[m.name] = core.Reach{Reached: pingNodes[:1], Missing: pingNodes[1:], Up: []string{"eth0"}}
+		s.sees[m.name] = core.Connectivity{Reached: pingNodes[:1], Missing: pingNodes[1:], Up: []string{"eth0"}}
 	case 11:
-		s.sees[m.name] = core.Reach{Missing: pingNodes, Up: []string{"eth0"}}
+		s.sees[m.name] = core.Connectivity{Missing: pingNodes, Up: []string{"eth0"}}
 	case 12:
-		s.sees[m.name] = core.Reach{Missing: pingNodes, Down: []string{"eth0"}}
+		s.sees[m.name] = core.Connectivity{Missing: pingNodes, Down: []string{"eth0"}}
 	default: // what the group needs is not there, and shows when it is to start
 		m.faulty["start "+string(g)] = "fail"
 		w.operate(state.Move{Group: g, To: m.name, Operator: "root"})
@@ -149,9 +149,9 @@ func (s *scene) disposed() {
 
 // flaps lets a NIC come and go, and leaves it as it is by then.
 func (s *scene) flaps(m *machine) {
-	was, up := s.sees[m.name], core.Reach{Up: []string{"eth0"}, Reached: pingNodes}
+	was, up := s.sees[m.name], core.Connectivity{Up: []string{"eth0"}, Reached: pingNodes}
 	for range 1 + s.w.rng.IntN(6) {
-		s.sees[m.name] = core.Reach{Missing: pingNodes, Down: []string{"eth0"}}
+		s.sees[m.name] = core.Connectivity{Missing: pingNodes, Down: []string{"eth0"}}
 		s.look()
 		s.w.run(s.w.between(100*time.Millisecond, 20*time.Second))
 		s.sees[m.name] = up

@@ -108,7 +108,7 @@ type scene struct {
 	seen     []string
 	compared int
 	// sees is what each machine sees of its clients' network; pings says that the cluster file names ping nodes.
-	sees  map[ids.Node]core.Reach
+	sees  map[ids.Node]core.Connectivity
 	pings bool
 }
 

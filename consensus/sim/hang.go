@@ -13,7 +13,7 @@ type hang struct {
 	since time.Duration // virtual time
 	clock time.Duration // the same, own clock
 	waits []core.Event
-	still core.Standstill
+	still core.StallDetector
 }
 
 // unitBack is how long it takes at most until a daemon is back that the service manager has ended.
@@ -28,7 +28,7 @@ func (p *process) hang(d time.Duration, watched bool) {
 	w.stats.Hangs++
 	w.say("fault: the core of %s hangs for %v", p.m.name, d)
 	p.hung.on, p.hung.since, p.hung.clock = true, w.now, p.m.clock()
-	if most := core.Patience(w.timing()); watched && d > most {
+	if most := core.MaxStall(w.timing()); watched && d > most {
 		w.after(w.between(most*3/4, most), func() {
 			if p.dead || p.m.power == hibernated {
 				return
@@ -51,8 +51,8 @@ func (p *process) goOn() {
 	took := w.now - p.hung.since
 	w.say("heal: the core of %s resumes", p.m.name)
 	p.hung.on = false
-	p.hung.still.Ended(w.now, took)
-	p.step(core.Late{By: took})
+	p.hung.still.RecordTurn(w.now, took)
+	p.step(core.ProcessDelayed{By: took})
 	all := p.hung.waits
 	p.hung.waits = nil
 	for _, ev := range all {
@@ -74,15 +74,15 @@ func (p *process) holds(ev core.Event) bool {
 // mute reports whether this process must not lead: its writes hang, or its core stands still (rule 21).
 func (p *process) mute() bool {
 	w := p.m.w
-	return p.m.mute() || p.hung.on && p.hung.still.Is(w.timing(), w.now, w.now-p.hung.since)
+	return p.m.mute() || p.hung.on && p.hung.still.IsStalled(w.timing(), w.now, w.now-p.hung.since)
 }
 
 // report is what heartbeats carry: of a core that stands still the last that it made, as the driver has it.
 func (p *process) report() heartbeat.Beat {
 	if !p.hung.on {
-		return p.c.Report(p.m.clock())
+		return p.c.Heartbeat(p.m.clock())
 	}
-	b := p.c.Report(p.hung.clock)
+	b := p.c.Heartbeat(p.hung.clock)
 	if p.m.w.now-p.hung.since > time.Second {
 		b.Silent = nil
 	}

@@ -54,11 +54,11 @@ func (s *server) tellMute() {
 	}
 	if !slices.Equal(answering, s.answering) {
 		s.answering = answering
-		s.p.step(core.Answering{Nodes: answering})
+		s.p.step(core.RaftResponsive{Nodes: answering})
 	}
 	if !slices.Equal(mute, s.mute) {
 		s.mute = mute
-		s.p.step(core.Mute{Nodes: mute})
+		s.p.step(core.RaftUnresponsive{Nodes: mute})
 	}
 }
 

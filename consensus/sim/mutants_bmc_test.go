@@ -15,5 +15,5 @@ var bmcMutants = []mutant{
 	{"a BMC that is back waits for the end of the pause", []change{
 		{"plan/devices.go", "d.OK && d.Age < ff.SinceEnd", "false"}}, 1, ""},
 	{"a machine that hibernated goes on", []change{
-		{"core/life_watchdog.go", "	if slept < max(sleepNoticed, gap/4) {", "	if true {"}}, 1, ""},
+		{"core/lifecycle_watchdog.go", "\tif slept < max(minDetectedSuspend, gap/4) {", "	if true {"}}, 1, ""},
 }

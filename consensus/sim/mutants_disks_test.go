@@ -16,5 +16,5 @@ var diskMutants = []mutant{
 	{"a group that is to stop waits for a disk", []change{
 		{"core/owner.go", "	if l == nil || l.serial != serial || l.state != localActive ||", "	if l == nil || l.serial != serial ||"}}, 0, "core"},
 	{"a group is begun while another one has its disk", []change{
-		{"core/owner.go", "return l.mayRun || why.IsZero()", "return l.mayRun || why.IsZero() || true"}}, 0, "core"},
+		{"core/owner.go", "return l.leftover || why.IsZero()", "return l.leftover || why.IsZero() || true"}}, 0, "core"},
 }

@@ -14,7 +14,7 @@ var endingMutants = []mutant{
 	{"nobody serves where whoever is left was fenced too often", []change{
 		{"plan/log_replication.go", "verdict.Reason.Code == reason.NodeQuarantined && s.FormatEnabled(8)", "false"}}, 64, ""},
 	{"a new leader takes what it finds for old", []change{
-		{"core/leader_facts.go", "Age: since(d.marks.ending, x.Entry, d.now)}", "Age: d.now - d.marks.ending[x.Entry]}"}}, 0, "core"},
+		{"core/leader_facts.go", "Age: ageOrStart(d.times.expiry, x.Entry, d.now)}", "Age: d.now - d.times.expiry[x.Entry]}"}}, 0, "core"},
 	{"an outlet that was off an hour ago is off", []change{
 		{"plan/fence.go", "\tif d > state.MaxReadingGap(readings) {", "	if false {"},
 		{"state/evidence.go", "ev.Apart > 0 && ev.Apart <= MaxReadingGap(parts)", "true"}}, 0, "plan"},

@@ -17,18 +17,18 @@ var expiryMutants = []mutant{
 		"",
 	},
 	{"a group whose end is waited for is extended", []change{
-		{"core/owner_lapse.go", "g.LapseAt != 0 || ", ""}}, 256, ""},
+		{"core/owner_expiry.go", "g.LapseAt != 0 || ", ""}}, 256, ""},
 	{"a grant extends before its node has read what is committed", []change{
 		{"lease/lease.go", "o.granted.k != 0 && applied >= o.index\n", "o.granted.k != 0\n"}}, 0, "lease"},
 	{"an address is extended by the time of the answer", []change{
-		{"core/owner_lapse.go", "Extend{Until: at + reach", "Extend{Until: o.now + reach"}}, 64, ""},
+		{"core/owner_expiry.go", "ExtendAddresses{Until: at + window", "ExtendAddresses{Until: o.now + window"}}, 64, ""},
 	{
 		"whoever waits counts from the newest renewal that it ever took, leading or not",
 		[]change{
 			{
 				"core/leader_facts.go",
-				"d.stamps.Intent(d.clock(), d.st.Group(cmd.Group).Owner.Node, e.Index, d.isReady() && e.Term == d.term)",
-				"d.stamps.Intent(d.clock(), d.st.Group(cmd.Group).Owner.Node, e.Index, true)",
+				"d.leaseStamps.Intent(d.clock(), d.st.Group(cmd.Group).Owner.Node, e.Index, d.isReady() && e.Term == d.term)",
+				"d.leaseStamps.Intent(d.clock(), d.st.Group(cmd.Group).Owner.Node, e.Index, true)",
 			},
 		},
 		0,

@@ -3,7 +3,7 @@ package sim
 // What keeps a cluster going while a core stands still, or nobody takes what is logged, each taken out.
 var hangMutants = []mutant{
 	{"raft goes on for a core that stands still", []change{
-		{"core/standstill.go", "return running > bound", "return false"}}, 120, ""},
+		{"core/stall.go", "return running > bound", "return false"}}, 120, ""},
 	{"lines of the log are lost without a word", []change{
 		{"backlog/lines.go", "		l.lost++\n", ""}}, 120, ""},
 	{"a log that nobody takes grows without end", []change{

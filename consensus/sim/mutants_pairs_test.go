@@ -14,29 +14,29 @@ var pairMutants = []mutant{
 	{"of two: a log that ends before its own claim has the vote", []change{
 		{"vote/vote.go", "&& last >= n.Claim.Entry", "&& true"}}, 1, inPairs},
 	{"of two: an old offer stays", []change{
-		{"core/leader_vote.go", "if d.vote != o.from && o.from.Epoch != 0 {", "if false {"},
-		{"core/voter_record.go", "if slices.Contains(next.Retired, x) {", "if false {"}}, 1, inPairs},
+		{"core/leader_witness.go", "if d.vote != o.from && o.from.Epoch != 0 {", "if false {"},
+		{"core/witness_record.go", "if slices.Contains(next.Retired, x) {", "if false {"}}, 1, inPairs},
 	{"of two: a vote that is free is replaced in one step", []change{
-		{"core/leader_vote.go", "if d.vote.Place != vote.Nowhere && !d.voter.holds(d.vote) {", "if false {"}}, 400, inPairs},
+		{"core/leader_witness.go", "if d.vote.Place != vote.Nowhere && !d.witness.holds(d.vote) {", "if false {"}}, 400, inPairs},
 	{"of two: who had one vote has the next", []change{
-		{"core/voter_events.go", "&& slices.Contains(h.Votes, v) }", "&& (slices.Contains(h.Votes, v) || len(h.Votes) > 0) }"}}, 100, inPairs},
+		{"core/witness_events.go", "&& slices.Contains(h.Votes, v) }", "&& (slices.Contains(h.Votes, v) || len(h.Votes) > 0) }"}}, 100, inPairs},
 	{"of two: a vote that lies nowhere stays there", []change{
-		{"core/voter.go", "return !v.vote.Place.Kept() || v.holder() != \"\" ||", "return v.holder() != \"\" ||"},
-		{"core/leader_vote.go", "!d.voter.spent() && place == d.vote.Place:", "!d.voter.spent():"}}, 1, inPairs},
+		{"core/witness.go", "return !v.vote.Place.Kept() || v.holder() != \"\" ||", "return v.holder() != \"\" ||"},
+		{"core/leader_witness.go", "!d.witness.isSpent() && place == d.vote.Place:", "!d.witness.isSpent():"}}, 1, inPairs},
 	{"of two: a gift in an old log counts", []change{
-		{"core/voter.go", "return v.inc.Gen != 0 && v.st.Votes", "return v.st.Votes"}}, 1, inPairs},
+		{"core/witness.go", "return v.inc.Gen != 0 && v.st.Votes", "return v.st.Votes"}}, 1, inPairs},
 	{"of two: a gift that was overruled counts", []change{
-		{"core/voter.go", "v.inc.Gen != 0 && v.st.Votes.Overrule != v.vote.Epoch", "v.inc.Gen != 0"}}, 1, inPairs},
+		{"core/witness.go", "v.inc.Gen != 0 && v.st.Votes.Overrule != v.vote.Epoch", "v.inc.Gen != 0"}}, 1, inPairs},
 	{"of two: an overruled vote stays until the store answers", []change{
-		{"core/leader_vote.go", "case d.voter.contested():", "case false:"}}, 1, inPairs},
+		{"core/leader_witness.go", "case d.witness.isContested():", "case false:"}}, 1, inPairs},
 	{"of two: an overruled node takes the overruled vote again", []change{
-		{"core/voter.go", "case v.contested() && v.st.Votes.Overruled == v.opt.Self:", "case false:"}}, 1, inPairs},
+		{"core/witness.go", "case v.isContested() && v.st.Votes.Overruled == v.opt.Self:", "case false:"}}, 1, inPairs},
 	{"of two: the vote is taken while both live", []change{
-		{"core/voter.go", "return v.stuck != 0 && v.passed(v.stuck, v.timing.Dead/2+v.turn())", "return v.stores.obstacle(v.vote.Place) != \"\""}}, 100, inPairs},
+		{"core/witness.go", "return v.stuckSince != 0 && v.hasElapsed(v.stuckSince, v.timing.Dead/2+v.claimDelay())", "return v.stores.obstacle(v.vote.Place) != \"\""}}, 100, inPairs},
 	{"of two: who boots goes on without listening", []change{
-		{"core/voter.go", "!v.passed(v.opt.Now, v.timing.InitialDead):", "!v.passed(v.opt.Now, 0):"}}, 1, inPairs},
+		{"core/witness.go", "!v.hasElapsed(v.opt.Now, v.timing.InitialDead):", "!v.hasElapsed(v.opt.Now, 0):"}}, 1, inPairs},
 	{"of two: who serves does not go first", []change{
-		{"core/voter.go", "case v.first() != v.opt.Self:", "case v.first() == v.opt.Self:"}}, 1, inPairs},
+		{"core/witness.go", "case v.preferredHolder() != v.opt.Self:", "case v.preferredHolder() == v.opt.Self:"}}, 1, inPairs},
 	{"of two: the vote stays in the BMC of the standby", []change{
-		{"core/voter.go", "slices.Index(places, vote.InBMC(first)))]", "len(places)-1-slices.Index(places, vote.InBMC(first)))%len(places)]"}}, 1, inPairs},
+		{"core/witness.go", "slices.Index(places, vote.InBMC(first)))]", "len(places)-1-slices.Index(places, vote.InBMC(first)))%len(places)]"}}, 1, inPairs},
 }

@@ -14,7 +14,7 @@ var replicaMutants = []mutant{
 	{"overrule: both nodes go to the same term", []change{
 		{"vote/overrule.go", "	return r * termsPerRange", "	return term + termsPerRange"}}, 0, "vote"},
 	{"replicas of two: an overrule is forgotten", []change{
-		{"core/voter_record.go", "	return v.st.Votes.Overruled\n", "	return \"\"\n"}}, 1000, withReplicas},
+		{"core/witness_record.go", "	return v.st.Votes.Overruled\n", "	return \"\"\n"}}, 1000, withReplicas},
 	{"replicas: a node is promoted beside a reported primary", []change{
 		{"state/replicas_primary.go", "	if x.Version == 0 {", "	if true {"}}, 1000, withReplicas},
 	{"replicas: a group is released before a lagging standby has left the set", []change{
@@ -24,7 +24,7 @@ var replicaMutants = []mutant{
 	{"replicas: a failover waits for every report", []change{
 		{"plan/placement.go", "f.outage(p.group).Unowned >= ReplicaReportTimeout", "false"}}, 1000, withReplicas},
 	{"replicas of two: the vote is made unavailable without asking the other node", []change{
-		{"core/leader_vote.go", "		d.askPartner()\n		return\n", "		next = vote.Vote{Epoch: d.newEpoch()}\n"}}, 2000, withReplicas},
+		{"core/leader_witness.go", "\t\td.verifyPartner()\n\t\treturn\n", "\t\tnext = vote.Vote{Epoch: d.newVoteEpoch()}\n"}}, 2000, withReplicas},
 	{"replicas: status recommends the replica that is known longest", []change{
 		{"plan/replicas_loss.go", "f.compare(*best) > 0", "!f.behind.Rejoined && f.behind.Since > best.behind.Since"}}, 1000, withReplicas},
 	{"replicas: damaged data is given the cost of intact data", []change{

@@ -7,5 +7,5 @@ var serviceMutants = []mutant{
 	{"a check without an answer is a failure", []change{
 		{"../resources/monitor.go", "if c != sure && r.countUnsure(e, depth, err, c) {", "if false {"}}, 64, ""},
 	{"a stop for want of a lease has all of the datas group's time", []change{
-		{"core/owner_stop.go", "if end := o.resetAt(l); end != l.hurried {", "if end := o.resetAt(l); false && end != l.hurried {"}}, 0, "core"},
+		{"core/owner_stop.go", "if end := o.resetDeadline(l); end != l.expeditedTo {", "if end := o.resetDeadline(l); false && end != l.expeditedTo {"}}, 0, "core"},
 }

@@ -24,34 +24,34 @@ var mutantList = []mutant{
 	{"a grant whose release was lost makes a second owner", []change{
 		{"state/cmd_grant.go", "	if g.Epoch != 0 {\n		return refuse(reason.RefusedOwned", "	if false {\n		return refuse(reason.RefusedOwned"}}, 64, ""},
 	{"what is still to drain is proven with the end of the attempt", []change{
-		{"core/leader_follow.go", "x.SinceProof = 0", "x.SinceProof = 1 << 40"}}, 0, "core"},
+		{"core/leader_followup.go", "x.SinceProof = 0", "x.SinceProof = 1 << 40"}}, 0, "core"},
 	{"a command that was sent proves death", []change{
 		{"state/evidence.go", "case r.Op != fencing.OpOff || r.Outcome != fencing.OutcomeOff || r.OffReadings < 2:", "case r.Op != fencing.OpOff || (r.Sent == 0 && !r.AlreadyOff):"},
 		{"core/leader_facts.go", "if a.Report.Outcome == fencing.OutcomeOff {", "if true {"}}, 64, ""},
 	{"a condemned boot may go on", []change{
 		{"state/cmd_node_up.go", "if slices.Contains(old.Condemned, cmd.Boot) {", "if false {"},
-		{"core/life.go", "if n.st.IsMarkedForFencing(n.opt.Self, n.opt.Boot) {", "if false {"}}, 48, ""},
+		{"core/lifecycle.go", "if n.st.IsMarkedForFencing(n.opt.Self, n.opt.Boot) {", "if false {"}}, 48, ""},
 	{"a start needs no lease", []change{
 		{"lease/lease.go", "return o.granted.k != 0 && o.granted.at >= since && applied >= o.index && now < o.granted.at+o.cfg.Lease-o.cfg.Budget", "return true"}}, 8, ""},
 	{"a start takes a lease from before the grant", []change{
 		{"lease/lease.go", "o.granted.k != 0 && o.granted.at >= since &&", "o.granted.k != 0 &&"}}, 32, ""},
 	{"a lost lease stops nothing", []change{
-		{"core/owner_stop.go", "if !l.state.holdsGrant() || !o.reached(o.stopBy(l)) {", "if true {"}}, 16, ""},
+		{"core/owner_stop.go", "if !l.state.holdsGrant() || !o.hasReached(o.stopBy(l)) {", "if true {"}}, 16, ""},
 	{"a wait is slept through", []change{
-		{"core/wake.go", "	s.wake = min(s.wake, at)\n", ""}}, 0, "core"},
+		{"core/wake.go", "\ts.nextWake = min(s.nextWake, at)\n", ""}}, 0, "core"},
 	{"the leader answers an executor without asking raft", []change{
-		{"core/leader.go", "d.do(Verify{Nonce: n})", "d.verified(Verified{Nonce: n, OK: true})"}}, 32, ""},
+		{"core/leader.go", "d.emit(Verify{Nonce: n})", "d.handleVerified(Verified{Nonce: n, OK: true})"}}, 32, ""},
 	{"an attempt is begun without an entry", []change{
 		{"core/executor.go", "for _, a := range f.Attempts {\n			k := attemptKey{f.ID, a.N}", "for _, a := range append([]state.Attempt{{N: f.Begun + 1, Executor: x.opt.Self, Device: \"ipmi-1\", Op: fencing.OpOff, Deadline: time.Minute}}, f.Attempts...) {\n			k := attemptKey{f.ID, a.N}"},
-		{"core/leader.go", "	return false\n}\n\nfunc (d *leader) verified", "	return true\n}\n\nfunc (d *leader) verified"}}, 32, ""},
+		{"core/leader.go", "\treturn false\n}\n\nfunc (d *leader) handleVerified", "\treturn true\n}\n\nfunc (d *leader) handleVerified"}}, 32, ""},
 	{"nobody else must agree that a node is lost", []change{
 		{"plan/node_view.go", "case !fact.isSilenceConfirmed(t):", "case false:"}}, 64, ""},
 	{"what was released may start again", []change{
-		{"core/owner.go", "toStop(g) && g.Owner == o.inc && l.state == localActive:",
-			"toStop(g) && g.Owner == o.inc && l.began == 0 && !l.state.isFinal():"},
-		{"core/owner_stop.go", "if l.state == localActive && !waits(l.name) {",
-			"if l.began == 0 && !l.state.isFinal() && !waits(l.name) {"},
-		{"core/owner_stop.go", "		l.state = localReleased\n		o.record()\n		o.reports.sayOf(\"group/\"+string(l.name), l.began, state.Released{", "		l.state = localActive\n		o.record()\n		o.reports.sayOf(\"group/\"+string(l.name), l.began, state.Released{"}}, 32, ""},
+		{"core/owner.go", "mustStop(g) && g.Owner == o.inc && l.state == localActive:",
+			"mustStop(g) && g.Owner == o.inc && l.stopBeganAt == 0 && !l.state.isFinal():"},
+		{"core/owner_stop.go", "if l.state == localActive && !mustWait(l.name) {",
+			"if l.stopBeganAt == 0 && !l.state.isFinal() && !mustWait(l.name) {"},
+		{"core/owner_stop.go", "\t\tl.state = localReleased\n\t\to.requestRecord()\n\t\to.reports.enqueueSince(\"group/\"+string(l.name), l.stopBeganAt, state.Released{", "\t\tl.state = localActive\n\t\to.requestRecord()\n\t\to.reports.enqueueSince(\"group/\"+string(l.name), l.stopBeganAt, state.Released{"}}, 32, ""},
 	{"a new boot takes over what its old boot owned", []change{
 		{"state/cmd_node_up.go", "if o.Boot == cmd.Boot {", "if true {"}}, 32, ""},
 	{"a revoke is taken for a release", []change{
@@ -67,28 +67,28 @@ var mutantList = []mutant{
 		{"plan/placement.go", "order := slices.Clone(p.conf.Nodes)", "order := append([]ids.Node{\"node3\"}, p.conf.Nodes...)"},
 		{"plan/placement.go", "case x.node.Role != state.Member:", "case false:"}}, 16, ""},
 	{"a take-over that was cut short releases what it had got to", []change{
-		{"core/owner_stop.go", "	if l.mayRun {\n		l.runner.MarkUnknown(o.now)", "	if l.mayRun && l.runner.Phase() == resources.PhaseStopped {\n		l.runner.MarkUnknown(o.now)"},
+		{"core/owner_stop.go", "\tif l.leftover {\n\t\tl.runner.MarkUnknown(o.now)", "\tif l.leftover && l.runner.Phase() == resources.PhaseStopped {\n\t\tl.runner.MarkUnknown(o.now)"},
 		{"../resources/step.go", "if e.adopt { // it may", "if false { // it may"}}, 512, ""},
 	{"a leader waits to hear its own new boot", []change{
 		{"core/leader_facts.go", "if fe.Target.Node == d.opt.Self && d.inc.Gen != 0 {", "if false {"}}, 1, ""},
 	{"a lost lease is never begun anew", []change{
-		{"core/owner.go", "if o.lease.Stale(o.now) && !o.mayRun() {", "if false {"}}, 1, "core"},
+		{"core/owner.go", "if o.lease.Stale(o.now) && !o.mayBeRunning() {", "if false {"}}, 1, "core"},
 	{"what leaves a group is given away before it has stopped", []change{
 		{"state/reserve.go", "[][]ResourceConfig{g.Held, g.Dropped}", "[][]ResourceConfig{g.Held}"},
 		{"state/check_claims.go", "[][]ResourceConfig{g.Held, g.Dropped}", "[][]ResourceConfig{g.Held}"},
 		{"state/check.go", "hold(&g.Dropped[i], true)", "_ = i"}}, 1, ""},
 	{"the own lateness counts as the silence of others", []change{
-		{"core/core.go", "	c.peers.late(by, move)\n	if by > 0 && lost > 0 {", "	if false {"}}, 96, ""},
+		{"core/core.go", "\tc.peers.discountDelay(by, shift)\n\tif by > 0 && missed > 0 {", "	if false {"}}, 96, ""},
 	{"a node goes whose majority a fence needs", []change{
-		{"core/life_leave.go", "if n.passed(n.doneAt, finishPatience) ||", "if true ||"}}, 1, ""},
+		{"core/lifecycle_shutdown.go", "if n.hasElapsed(n.lingerSince, maxLinger) ||", "if true ||"}}, 1, ""},
 	{"a node that is about to die makes a majority", []change{
-		{"core/life_together.go", "case n.st.IsMarkedForFencing(s.Name, n.peers.of(s.Name).Beat.Boot):", "case false:"}}, 1, ""},
+		{"core/cluster_shutdown.go", "case n.st.IsMarkedForFencing(s.Name, n.peers.view(s.Name).Beat.Boot):", "case false:"}}, 1, ""},
 	{"a node that has said that it goes is not needed any more", []change{
-		{"core/life_leave.go", "(needed || n.lastToLead())", "n.lastToLead()"}}, 0, "core"},
+		{"core/lifecycle_shutdown.go", "(needed || n.mustLingerAsLeader())", "n.mustLingerAsLeader()"}}, 0, "core"},
 	{"the leadership is handed on without patience", []change{
-		{"core/leader_handover.go", "!d.passed(max(d.readyAt, d.preferred), leadAtLeast)", "false"}}, 1, ""},
+		{"core/leader_handover.go", "!d.hasElapsed(max(d.readyAt, d.transferredAt), minLeadTime)", "false"}}, 1, ""},
 	{"a daemon that is just back gets no grace", []change{
-		{"core/peers.go", "	case r != nil:\n		r.over = true\n", "	case r != nil:\n		delete(p.refused, e.Peer)\n"}}, 128, ""},
+		{"core/peers.go", "\tcase r != nil:\n\t\tr.ended = true\n", "\tcase r != nil:\n\t\tdelete(p.refusals, e.Peer)\n"}}, 128, ""},
 	{"a release is said before the stop is verified", []change{
 		{"core/owner_stop.go", "	case resources.PhaseStopped, resources.PhaseStartFailed:\n		l.state = localReleased", "	case resources.PhaseStopped, resources.PhaseStartFailed, resources.PhaseStopping:\n		l.state = localReleased"}}, 8, ""},
 	{"a group is given to a node that stores nothing", []change{

@@ -23,12 +23,12 @@ var watchdogMutants = []mutant{
 	{"another tick is timed", []change{
 		{"lease/stamps.go", "if m[i].inc.Boot == b && m[i].index == index {", "if m[i].inc.Boot == b && m[i].index != index {"}}, 0, ""},
 	{"a lease is granted without a round", []change{
-		{"core/leader_leases.go", "	d.do(Verify{Nonce: n})",
-			"	d.confirmed(Verified{Nonce: n, OK: true, Commit: d.st.Index})"}}, 0, "core"},
+		{"core/leader_leases.go", "\td.emit(Verify{Nonce: n})",
+			"\td.finishLeaseRound(Verified{Nonce: n, OK: true, Commit: d.st.Index})"}}, 0, "core"},
 	{"a round grants what came after it began", []change{
-		{"core/leader_leases.go", "			d.grantAll(r)\n", "			r.renewals = d.renewals\n			d.grantAll(r)\n"}}, 0, "core"},
+		{"core/leader_leases.go", "\t\t\td.grantRound(r)\n", "\t\t\tr.renewals = d.pendingRenewals\n\t\t\td.grantRound(r)\n"}}, 0, "core"},
 	{"a leader grants before it has read what is committed", []change{
-		{"core/leader_leases.go", "r.done && d.st.Index >= r.commit", "r.done"}}, 0, "core"},
+		{"core/leader_leases.go", "r.confirmed && d.st.Index >= r.commit", "r.confirmed"}}, 0, "core"},
 	{"a condemned boot is granted its lease", []change{
 		{"core/leader_leases.go", " && !d.st.IsMarkedForFencing(inc.Node, inc.Boot)", ""}}, 0, "core"},
 	{"a tick is a lease beside the rounds", []change{
@@ -40,13 +40,13 @@ var watchdogMutants = []mutant{
 	{"a leader counts from before it led", []change{
 		{"lease/stamps.go", "m = s.led.later(s.taken[n])", "m = s.taken[n]"}}, 0, "lease"},
 	{"a leader forgets a renewal that it took", []change{
-		{"core/leader_leases.go", "	d.stamps.Taken(d.clock(), r.Inc.Node)\n", ""}}, 0, "core"},
+		{"core/leader_leases.go", "\td.leaseStamps.Taken(d.clock(), r.Inc.Node)\n", ""}}, 0, "core"},
 	{"the declaration of a watchdog does not count", []change{
-		{"core/leader_facts.go", "	case state.NodeWatchdog:\n		d.stamps.Taken(d.clock(), cmd.Inc.Node)\n", ""}}, 0, "core"},
+		{"core/leader_facts.go", "\tcase state.NodeWatchdog:\n\t\td.leaseStamps.Taken(d.clock(), cmd.Inc.Node)\n", ""}}, 0, "core"},
 	{"a tick is accepted after the intent", []change{
 		{"state/cmd_lease_tick.go", "if !c.requireCurrent(t.Inc).OK() || t.K", "if (!c.requireCurrent(t.Inc).OK() && !c.s.IsMarkedForFencing(t.Inc.Node, t.Inc.Boot)) || t.K"}}, 0, "state"},
 	{"a grant feeds as of its answer", []change{
-		{"core/owner_watchdog.go", "	w.do(WatchdogFeed{Sent: at})", "	w.do(WatchdogFeed{Sent: w.now})"}}, 0, ""},
+		{"core/owner_watchdog.go", "\tw.emit(WatchdogFeed{Sent: at})", "\tw.emit(WatchdogFeed{Sent: w.now})"}}, 0, ""},
 	{"an old grant feeds", []change{
 		{"lease/feeder.go", "return f.mode == Granted && f.any && sent > f.last", "return f.mode == Granted && f.any"}}, 0, ""},
 	{"a ticker feeds", []change{
@@ -57,24 +57,24 @@ var watchdogMutants = []mutant{
 		{"lease/feeder.go", "return f.mode == Granted && f.any && sent > f.last", "return f.any && sent > f.last"}}, 0, "lease"},
 	{"a watchdog is relaxed once a stop has begun", []change{
 		{"core/owner_local.go", "		if l.state.holdsGrant() {\n			return true", "		if l.state == localActive {\n			return true"},
-		{"core/owner_watchdog.go", "	case w.over.mayRun():\n		w.guardRunning()", "	case w.over.mayRun() && w.over.owes():\n		w.guardRunning()"}}, 0, ""},
+		{"core/owner_watchdog.go", "\tcase w.groups.mayBeRunning():\n\t\tw.guardRunning()", "\tcase w.groups.mayBeRunning() && w.groups.hasUnreleasedGroups():\n\t\tw.guardRunning()"}}, 0, ""},
 	{"a start takes a renewal from before the watchdog was held", []change{
-		{"core/owner_watchdog.go", "		return max(since, w.at)", "		return since"}}, 0, "core"},
+		{"core/owner_watchdog.go", "\t\treturn max(grantedAt, w.armedAt)", "\t\treturn grantedAt"}}, 0, "core"},
 	{"a start does not wait for the watchdog", []change{
-		{"core/owner_watchdog.go", "	return !w.wantsWatchdog()\n}\n\n// since", "	return true\n}\n\n// since"},
-		{"core/owner.go", "(o.wantsWatchdog() && !o.dog.isArmed() && !o.mayRun())", "false"}}, 0, ""},
+		{"core/owner_watchdog.go", "	return !w.wantsWatchdog()\n}\n\n// since", "\treturn true\n}\n\n// earliestRenewal"},
+		{"core/owner.go", "(o.wantsWatchdog() && !o.watchdog.isArmed() && !o.mayBeRunning())", "false"}}, 0, ""},
 	{"a restarted daemon opens the watchdog before it has a grant", []change{
-		{"core/owner_watchdog.go", "	if at, ok := w.over.granted(); ok && (!w.anyFed || at > w.fed) {", "	if at, _ := w.over.granted(); true {"}}, 0, ""},
+		{"core/owner_watchdog.go", "\tif at, ok := w.groups.lastGrantedRenewal(); ok && (!w.everFed || at > w.lastFed) {", "\tif at, _ := w.groups.lastGrantedRenewal(); true {"}}, 0, ""},
 	{"the timeout is set in the same breath as an adoption", []change{
-		{"core/owner_watchdog.go", "w.arm(w.left > 0)", "w.arm(false)"}}, 0, "core"},
+		{"core/owner_watchdog.go", "w.arm(w.leftoverTimeout > 0)", "w.arm(false)"}}, 0, "core"},
 	{"nothing resets at the end of a lease", []change{
 		{
 			"core/owner_stop.go",
-			"		if o.reached(o.resetAt(l)) && o.leaseOver(l) {",
+			"\t\tif o.hasReached(o.resetDeadline(l)) && o.isLeaseExpired(l) {",
 			"		if false {",
 		}}, 0, ""},
 	{"a machine that slept goes on", []change{
-		{"core/life_watchdog.go", "	if first || w == nil || !n.owner.mayRun() {", "	if first || w == nil || !n.owner.mayRun() || gap >= 0 {"}}, 0, ""},
+		{"core/lifecycle_watchdog.go", "\tif first || w == nil || !n.owner.mayBeRunning() {", "\tif first || w == nil || !n.owner.mayBeRunning() || gap >= 0 {"}}, 0, ""},
 	{"a virtual watchdog counts", []change{
 		{"state/watchdog.go", "\t\tif !acceptAny || !doubtOverridable[d] {", "		if false {"}}, 0, ""},
 }

@@ -10,9 +10,9 @@ var everyMutant = slices.Concat(mutantList, replicaMutants, divergenceMutants, w
 // is open, machines that cannot read their UUID.
 var waysMutants = []mutant{
 	{"who has no path to a node is taken to hear it", []change{
-		{"core/peers_hearing.go", "p.exceeded(p.now-since(p.deaf, n, p.now), p.timing.Dead) &&", "false &&"}}, 1, ""},
+		{"core/peers_paths.go", "p.hasExceeded(p.now-ageOrStart(p.noPathSince, n, p.now), p.timing.Dead) &&", "false &&"}}, 1, ""},
 	{"what comes in where no path is known is no sign of life", []change{
-		{"core/peers_hearing.go", "if p.matters(k) && e.Seq >", "if false && e.Seq >"}}, 1, ""},
+		{"core/peers_paths.go", "if p.isRelevantBoot(k) && e.Seq >", "if false && e.Seq >"}}, 1, ""},
 	{"what a former fence device said counts for the one that has its id", []change{
 		{"state/devices.go", "	if a.Former {\n		return nil\n	}\n", ""},
 		{"state/evidence.go", "if a.Device != d.ID || a.Former || ended", "if a.Device != d.ID || ended"}}, 1, ""},

@@ -167,7 +167,7 @@ func (p *process) probe() {
 		is := o.isOn() && !o.frozen && o.proc == nil && w.stream(p.m, o)
 		if is != p.refused[o.name] {
 			p.refused[o.name] = is
-			p.step(core.Refused{Peer: o.name, Is: is})
+			p.step(core.ConnectionRefused{Peer: o.name, Is: is})
 		}
 	}
 }

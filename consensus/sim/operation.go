@@ -40,7 +40,7 @@ func (op *operation) answer(err string) {
 	op.over = true
 	r := op.run.Request
 	delete(op.p.ops, opID{op.run.Serial, r.Seq})
-	op.p.step(core.Ran{
+	op.p.step(core.RunDone{
 		Serial: op.run.Serial,
 		Result: resources.Result{
 			Seq:       r.Seq,

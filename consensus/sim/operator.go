@@ -32,7 +32,7 @@ func (p *process) status() []plan.Condition {
 		}
 		return plan.Decide(v.State, v.Facts).Conditions
 	}
-	pair := core.Pair(v.Servers)
+	pair := core.VotingPair(v.Servers)
 	i := slices.Index(pair, p.m.name)
 	if v.Leader != "" || i < 0 {
 		return nil
@@ -113,7 +113,7 @@ func (w *World) overruleNode(p *process, other *machine) {
 	w.stats.Overruled++
 	other.overruled, other.impounded = true, true
 	w.warned = true // The command itself states the hazard.
-	p.step(core.Word{Operator: "root", Why: "it is dark"})
+	p.step(core.Overrule{Operator: "root", Why: "it is dark"})
 }
 
 // maySwitchOn reports whether the manual and status allow an overruled machine to be switched on.

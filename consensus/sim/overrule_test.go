@@ -31,7 +31,7 @@ func TestPairsWithdrawOfferAfterReboot(t *testing.T) {
 	a.die(true)
 	a.bmc.dead = true
 	w.run(10 * time.Second)
-	b.proc.step(core.Word{Operator: "root", Why: "it is dark"})
+	b.proc.step(core.Overrule{Operator: "root", Why: "it is dark"})
 	w.run(20 * time.Second)
 	w.confirmOff(a)
 	b.reset("it reboots")
@@ -61,7 +61,7 @@ func TestPairsOverruleGift(t *testing.T) {
 	b.startDaemon()
 	w.run(10 * time.Second)
 	a.overruled = true
-	b.proc.step(core.Word{Operator: "root", Why: "it is dark"})
+	b.proc.step(core.Overrule{Operator: "root", Why: "it is dark"})
 	w.run(10 * time.Second)
 	gift := b.proc.raft.vote
 	a.die(false)
@@ -83,7 +83,7 @@ func overruleHolder(t *testing.T) (w *World, survivor, overruled *machine) {
 	survivor.die(false)
 	w.run(10 * time.Second)
 	overruled.overruled = true
-	survivor.proc.step(core.Word{Operator: "root", Why: "it is dark"})
+	survivor.proc.step(core.Overrule{Operator: "root", Why: "it is dark"})
 	w.run(10 * time.Second)
 	return w, survivor, overruled
 }

@@ -199,7 +199,7 @@ func (w *World) overrule() {
 	w.say("operator: %s is off, and stays off", o.name)
 	w.stats.Overruled++
 	o.kept = true
-	p.step(core.Word{Operator: "root", Why: "it is dark"})
+	p.step(core.Overrule{Operator: "root", Why: "it is dark"})
 }
 
 // regroup has a third machine join as a witness, or leave for good.

@@ -68,8 +68,8 @@ func foundDisk(r state.ResourceConfig) state.Disk {
 }
 
 // look finds the disks of a group before it starts; now and then one is not there yet.
-func (p *process) look(a core.Look) {
-	seen := core.DisksSeen{Serial: a.Serial, Group: a.Group}
+func (p *process) look(a core.IdentifyDisks) {
+	seen := core.DisksIdentified{Serial: a.Serial, Group: a.Group}
 	for _, r := range a.Resources {
 		if !p.m.w.chance(20) {
 			seen.Disks = append(seen.Disks, foundDisk(r))

@@ -18,7 +18,7 @@ var recommended = regexp.MustCompile(`picket (fence confirm|node online|node cle
 // checkAdvice checks every command that the leader recommends. The state machine must accept the command, and the
 // command must change the plan.
 func (a *statusAnswer) checkAdvice() {
-	if !a.author.c.Look().Leading {
+	if !a.author.c.ViewWithCachedPlan().Leading {
 		return
 	}
 	var actions []string

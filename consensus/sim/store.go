@@ -162,7 +162,7 @@ func (c *consulting) goOn() {
 	way := func() time.Duration { return w.between(time.Millisecond, storeTime+s.slow) }
 	there := way()
 	if c.claims && place.Host() == m.name && !w.hearsBMC(m) {
-		there += core.LocalPatience(w.timing())
+		there += core.IsolatedClaimDelay(w.timing())
 	}
 	if !w.reaches(m, place) {
 		c.p.later(time.Second, func() { c.end(core.Consulted{Outcome: vote.Outcome{Err: "no route"}}) })

@@ -18,7 +18,7 @@ func (m *machine) sees(pings ...string) {
 	if m.proc == nil || m.role != state.Member {
 		return
 	}
-	r := core.Reach{Up: []string{"eth0"}, Reached: pings}
+	r := core.Connectivity{Up: []string{"eth0"}, Reached: pings}
 	if m.nics[0].noCarrier {
 		r.Up, r.Down = nil, []string{"eth0"}
 	}
@@ -46,7 +46,7 @@ func TestNothingWanders(t *testing.T) {
 			}
 		},
 		"disk": func(m *machine, bad bool) {
-			m.proc.deliver(func() { m.proc.step(core.Disk{Short: bad, Full: bad}) })
+			m.proc.deliver(func() { m.proc.step(core.DiskSpace{Short: bad, Full: bad}) })
 		},
 		"gateway": nil, // see below
 	}

@@ -23,7 +23,7 @@ type KernelOptions struct {
 	// Within is how long one question may take: the interval between two heartbeats.
 	Within func() time.Duration
 	// Tell hears of each change, in order.
-	Tell func(core.Refused)
+	Tell func(core.ConnectionRefused)
 }
 
 // Kernels tells a dead daemon from a dead machine: the kernel of a node that is late is asked whether it lives. That a
@@ -114,7 +114,7 @@ func (k *Kernels) set(n ids.Node, is bool) {
 	k.refuses[n] = is
 	k.mu.Unlock()
 	if was != is {
-		k.o.Tell(core.Refused{Peer: n, Is: is})
+		k.o.Tell(core.ConnectionRefused{Peer: n, Is: is})
 	}
 }
 

@@ -18,28 +18,28 @@ func TestKernels(t *testing.T) {
 	const peer = ids.Node("node2")
 	took, refused, silent := mesh.Answer{Connected: true}, mesh.Answer{Refused: true}, mesh.Answer{}
 	late, back := []heartbeat.LinkState{heartbeat.LinkLate}, []heartbeat.LinkState{heartbeat.LinkLate, heartbeat.LinkUp}
-	is, over := core.Refused{Peer: peer, Is: true}, core.Refused{Peer: peer}
+	is, over := core.ConnectionRefused{Peer: peer, Is: true}, core.ConnectionRefused{Peer: peer}
 	for name, c := range map[string]struct {
 		before bool          // a connection was refused a moment ago
 		finds  []mesh.Answer // what becomes of each question
 		links  []heartbeat.LinkState
-		want   []core.Refused
+		want   []core.ConnectionRefused
 	}{
-		"daemon dead":                  {true, []mesh.Answer{refused}, late, []core.Refused{is}},
-		"daemon dead, a packet lost":   {true, []mesh.Answer{silent, refused}, late, []core.Refused{is}},
-		"daemon starting":              {true, []mesh.Answer{took}, late, []core.Refused{is}},
-		"daemon back":                  {true, []mesh.Answer{refused}, back, []core.Refused{is, over}},
+		"daemon dead":                  {true, []mesh.Answer{refused}, late, []core.ConnectionRefused{is}},
+		"daemon dead, a packet lost":   {true, []mesh.Answer{silent, refused}, late, []core.ConnectionRefused{is}},
+		"daemon starting":              {true, []mesh.Answer{took}, late, []core.ConnectionRefused{is}},
+		"daemon back":                  {true, []mesh.Answer{refused}, back, []core.ConnectionRefused{is, over}},
 		"daemon dead, then no power":   {true, []mesh.Answer{silent, silent}, late, nil},
 		"late on one link, or stopped": {false, []mesh.Answer{took}, late, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				var told []core.Refused
+				var told []core.ConnectionRefused
 				asked := 0
 				k := NewKernels(KernelOptions{
 					Refused: func(ids.Node) (bool, time.Duration) { return c.before, 0 },
 					Within:  func() time.Duration { return time.Second },
-					Tell:    func(e core.Refused) { told = append(told, e) },
+					Tell:    func(e core.ConnectionRefused) { told = append(told, e) },
 					Answers: func(ctx context.Context, n ids.Node) ([]mesh.Answer, error) {
 						a := c.finds[asked]
 						if asked++; a == silent {
@@ -72,7 +72,7 @@ func TestKernelHeardMeanwhile(t *testing.T) {
 		k := NewKernels(KernelOptions{
 			Refused: func(ids.Node) (bool, time.Duration) { return true, 0 },
 			Within:  func() time.Duration { return time.Minute },
-			Tell:    func(e core.Refused) { t.Errorf("told %+v", e) },
+			Tell:    func(e core.ConnectionRefused) { t.Errorf("told %+v", e) },
 			Answers: func(context.Context, ids.Node) ([]mesh.Answer, error) {
 				time.Sleep(time.Second)
 				return []mesh.Answer{{Connected: true}}, nil

@@ -121,7 +121,7 @@ func (l Log) Answering() []ids.Node {
 // Mute lists who has not answered this leader for as long as a silent node is waited for.
 func (l Log) Mute() []ids.Node { return l.Node.Mute(l.Dead()) }
 
-// StepDown hands the leadership to a voter; "" takes the first of core.Heirs among those that were heard
+// StepDown hands the leadership to a voter; "" takes the first of core.RankSuccessors among those that were heard
 // in the last second and are about as far in the log as any of them, and the next one where that fails.
 func (l Log) StepDown(ctx context.Context, to ids.Node) error {
 	if to != "" {
@@ -154,5 +154,5 @@ func heirs(s state.State, could []raftnode.Follower) []ids.Node {
 			list = append(list, f.Name)
 		}
 	}
-	return core.Heirs(s, list)
+	return core.RankSuccessors(s, list)
 }

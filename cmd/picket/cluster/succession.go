@@ -139,5 +139,5 @@ func heir(s state.State, servers []raftnode.Server, leader ids.Node, own heartbe
 		}
 	}
 	slices.Sort(list)
-	return core.Heirs(s, list)[0]
+	return core.RankSuccessors(s, list)[0]
 }

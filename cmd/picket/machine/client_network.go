@@ -30,13 +30,13 @@ type watcher struct {
 	absent   map[string]bool
 	made     []string // by their groups, where those run
 	off      []string // set down
-	post     func(core.Reach)
+	post     func(core.Connectivity)
 	announce func(nic string) // called when its carrier is back
 }
 
 // reach is what this node reports now. The lock is held.
-func (w *watcher) reach() core.Reach {
-	var r core.Reach
+func (w *watcher) reach() core.Connectivity {
+	var r core.Connectivity
 	for _, t := range w.pings.Targets {
 		switch {
 		case !t.Known:
@@ -178,7 +178,7 @@ func (c *ClientNetwork) Walled(nics []string) {
 }
 
 // NewClientNetwork passes what it sees to post.
-func NewClientNetwork(o LinkOptions, post func(core.Reach)) *ClientNetwork {
+func NewClientNetwork(o LinkOptions, post func(core.Connectivity)) *ClientNetwork {
 	return &ClientNetwork{
 		self:    o.Self,
 		state:   o.State,

@@ -14,7 +14,7 @@ import (
 func TestCarrierBackAnnounces(t *testing.T) {
 	var told []string
 	note := func(nic string) { told = append(told, nic) }
-	w := &watcher{nics: map[string]bool{}, absent: map[string]bool{}, post: func(core.Reach) {}, announce: note}
+	w := &watcher{nics: map[string]bool{}, absent: map[string]bool{}, post: func(core.Connectivity) {}, announce: note}
 	for _, up := range []bool{true, true, false, false, true} {
 		w.changed(linkmon.Event{Interface: "eth0", Present: true, Carrier: up})
 	}
@@ -27,8 +27,8 @@ func TestCarrierBackAnnounces(t *testing.T) {
 // A missing NIC is reported as missing, and not as one without a carrier. One that has disappeared also counts
 // as without a carrier, so that its group moves.
 func TestAbsentNIC(t *testing.T) {
-	var got core.Reach
-	w := &watcher{nics: map[string]bool{}, absent: map[string]bool{}, post: func(r core.Reach) { got = r }, announce: func(string) {}}
+	var got core.Connectivity
+	w := &watcher{nics: map[string]bool{}, absent: map[string]bool{}, post: func(r core.Connectivity) { got = r }, announce: func(string) {}}
 	is := func(what string, up, down, absent []string) {
 		t.Helper()
 		var alternatives []string // A missing NIC is reported with those that exist; a build sandbox may have none.

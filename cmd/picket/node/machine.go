@@ -107,7 +107,7 @@ func (n *Node) openMachine() {
 		Ranks:    n.ranks,
 		Log:      n.log,
 	}
-	n.clients = machine.NewClientNetwork(links, func(r core.Reach) { n.driver.Post(r) })
+	n.clients = machine.NewClientNetwork(links, func(r core.Connectivity) { n.driver.Post(r) })
 	links.Walled = n.clients.Walled
 	n.links = machine.NewLinks(links)
 
@@ -130,7 +130,7 @@ func (n *Node) openMachine() {
 		Refused: n.mesh.Refused,
 		Answers: n.mesh.Answers,
 		Within:  func() time.Duration { return n.timing(n.replica.State()).Interval },
-		Tell:    func(e core.Refused) { n.driver.Post(e) },
+		Tell:    func(e core.ConnectionRefused) { n.driver.Post(e) },
 	})
 }
 

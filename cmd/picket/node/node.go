@@ -53,7 +53,7 @@ type Options struct {
 	// of Reset; nil: the process ends.
 	Again func()
 	// Turns hears, several times within that time, that the node's loop has turned. Where it hears nothing for so long the
-	// process is better begun anew (core.Patience). It must not block. Nil: nobody watches.
+	// process is better begun anew (core.MaxStall). It must not block. Nil: nobody watches.
 	Turns func(within time.Duration)
 	// Watchdog is the machine's watchdog; nil: none is ever used, whatever the cluster file says. A test must
 	// never open its host's.
@@ -355,7 +355,7 @@ const diskEvery = 5 * time.Second
 
 // lookAtDisk tells the core how much room the log has, and keeps some for it while there is any.
 func (n *Node) lookAtDisk() {
-	d := core.Disk{}
+	d := core.DiskSpace{}
 	d.Short, d.Full = n.files.Room()
 	n.driver.Post(d)
 	if err := n.raft.Reserve(); err != nil && !d.Short {

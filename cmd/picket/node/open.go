@@ -180,7 +180,7 @@ func (n *Node) openHeartbeats() error {
 		OnStranger: func(iface string, from netip.Addr) { n.strangers.Heard(from, iface) },
 		OnOffPath:  n.offPath,
 		OnSetBack:  n.heardSetBack,
-		OnLate:     func(by time.Duration) { n.driver.Offer(core.Late{By: by}) },
+		OnLate:     func(by time.Duration) { n.driver.Offer(core.ProcessDelayed{By: by}) },
 		OnTurn:     n.meters.LoopLate(status.LoopHeartbeat),
 		OnPaths:    n.paths,
 	})

@@ -71,8 +71,8 @@ func (n *Node) openVoteStores(book *names.Cache) {
 		Fit: func() bool { return n.raft.Fit() && len(n.trust.Votes.Conditions()) == 0 },
 		Use: func() stores.Use {
 			s := n.past.State() // without a leader the log is not applied, and the BMCs are needed for one
-			u := stores.Use{Self: n.self, Witness: at, State: s, Patience: core.LocalPatience(n.timing(s)), Log: n.log}
-			u.Pair = core.Pair(n.raftLog().Servers())
+			u := stores.Use{Self: n.self, Witness: at, State: s, Patience: core.IsolatedClaimDelay(n.timing(s)), Log: n.log}
+			u.Pair = core.VotingPair(n.raftLog().Servers())
 			return u
 		},
 	}

@@ -69,7 +69,7 @@ func (n *Node) turned() func(now time.Duration) {
 		if now < next {
 			return
 		}
-		within := core.Patience(n.timing(n.replica.State()))
+		within := core.MaxStall(n.timing(n.replica.State()))
 		next = now + within/4
 		n.opt.Turns(within)
 	}

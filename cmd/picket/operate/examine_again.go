@@ -75,7 +75,7 @@ func (r *Examiner) examineAll(ctx context.Context, s state.State) (list []plan.S
 	}
 	answers := r.askAll(ctx, s, asked)
 	list = answers.cannot(s.Config)
-	r.Post(core.Examined(list))
+	r.Post(core.StartBlockers(list))
 	if _, failback := scopeOf(&s); !failback {
 		return list, len(list) == 0
 	}
@@ -95,7 +95,7 @@ func (r *Examiner) tellOthers(ctx context.Context, list []plan.StartBlocker) {
 }
 
 func (r *Examiner) told(_ context.Context, c cluster.Call) ([]byte, error) {
-	var list core.Examined
+	var list core.StartBlockers
 	if err := json.Unmarshal(c.Body, &list); err != nil {
 		return nil, fmt.Errorf("cannot decode the examination results: %w", err)
 	}

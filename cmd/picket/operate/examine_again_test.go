@@ -29,13 +29,13 @@ func TestAgain(t *testing.T) {
 		Groups: []state.Group{{Name: "web", Epoch: 9, Phase: state.PhaseStarted, Owner: ids.Incarnation{Node: "node1"}}},
 	}
 	look := func(context.Context) (core.View, error) { return core.View{}, nil }
-	known := map[ids.Node]core.Examined{}
+	known := map[ids.Node]core.StartBlockers{}
 	host := func(name ids.Node) ExaminerOptions {
 		return ExaminerOptions{
 			Cluster:   &clustertest.Cluster{Name: name},
 			Resources: without{webIP},
 			Look:      look,
-			Post:      func(e core.Event) { known[name] = e.(core.Examined) },
+			Post:      func(e core.Event) { known[name] = e.(core.StartBlockers) },
 			Log:       slog.New(slog.DiscardHandler),
 		}
 	}
@@ -77,7 +77,7 @@ func FuzzFindings(f *testing.F) {
 	f.Add([]byte(`[{"group":"g0000","resource":"r0","node":"node2","why":"no file"},{"group":"g0000","resource":"r0","node":"node1"}]`))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		v := statustest.View(2)
-		r := &Examiner{ExaminerOptions{Post: func(e core.Event) { v.Facts.Cannot = e.(core.Examined) }}}
+		r := &Examiner{ExaminerOptions{Post: func(e core.Event) { v.Facts.Cannot = e.(core.StartBlockers) }}}
 		if _, err := r.told(t.Context(), cluster.Call{Body: b}); err != nil {
 			return
 		}

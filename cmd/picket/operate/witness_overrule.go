@@ -72,7 +72,7 @@ func overrule(ctx context.Context, r *Operations, op control.Operation) (control
 	refuse := func(text, do string) (control.Answer, error) {
 		return control.Answer{}, control.Refused(string(reason.RefusedOpen), text, do)
 	}
-	other, pair := ids.Node(op.Node), core.Pair(v.Servers)
+	other, pair := ids.Node(op.Node), core.VotingPair(v.Servers)
 	switch {
 	case !v.Vote.Counts() || pair == nil:
 		return refuse("this cluster does not use a witness vote, so there is nothing to overrule", "see: picket status")
@@ -90,7 +90,7 @@ func overrule(ctx context.Context, r *Operations, op control.Operation) (control
 		why := reason.New(reason.OtherWentOn, "node", string(r.Self()), "other", op.Node, "entry", fmt.Sprint(c.Entry))
 		return control.Answer{}, cluster.Refusal(why)
 	}
-	r.Post(core.Word{Operator: op.Operator, Why: op.Reason})
+	r.Post(core.Overrule{Operator: op.Operator, Why: op.Reason})
 	var fence *state.Fence
 	led := false
 	r.await(ctx, func(v core.View) bool {

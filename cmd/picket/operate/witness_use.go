@@ -86,7 +86,7 @@ func useWitness(ctx context.Context, r *Operations, op control.Operation) (contr
 	if !v.State.FormatEnabled(8) {
 		return control.Answer{}, cluster.Refusal(v.State.TooNewReason("an external witness", 8))
 	}
-	pair := core.Pair(v.Servers)
+	pair := core.VotingPair(v.Servers)
 	if address == "" && v.Vote.Counts() && slices.ContainsFunc(v.Plan.Nodes, func(n plan.NodeView) bool { return n.State != "online" }) {
 		return control.Answer{}, control.Refused(string(reason.RefusedOpen), "the witness cannot be removed because this node needs its vote while the other node is down",
 			"choose another witness, bring the other node back first, or remove that node with: picket node remove NODE")

@@ -255,7 +255,7 @@ func (k *keeper) retire(ctx context.Context, s *state.State) time.Duration {
 	}
 	ctx, cancel := context.WithTimeout(ctx, patience(s, m.conf))
 	defer cancel()
-	if !k.plan(s, k.id).Owner() && m.last.Is != "" && !m.passive {
+	if !k.plan(s, k.id).IsOwner() && m.last.Is != "" && !m.passive {
 		if err := k.halt(ctx); err != nil {
 			k.o.Log.Warn("failed to stop a replica that was removed from the cluster configuration",
 				"code", reason.ReplicaActionFailed, "resource", k.id, "err", err)

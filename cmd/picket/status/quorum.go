@@ -70,7 +70,7 @@ func witness(v core.View) *control.Witness {
 
 // voteConditions are those of a node that does not decide.
 func voteConditions(v core.View) []plan.Condition {
-	pair := core.Pair(v.Servers)
+	pair := core.VotingPair(v.Servers)
 	if i := slices.Index(pair, v.Inc.Node); i >= 0 && !v.Leading {
 		return plan.VoteConditions(v.Vote, pair[i], pair[1-i], Heard(v, pair[1-i]))
 	}

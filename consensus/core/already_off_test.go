@@ -1,0 +1,50 @@
+package core
+
+import (
+	"testing"
+	"time"
+
+	"github.com/picket-ha/picket/fencing"
+)
+
+// TestAlreadyOffResetOrHibernation: a machine that read off before any command was switched off by it all the same where it ran a
+// moment before; one that had the time to hibernate is left off.
+func TestAlreadyOffResetOrHibernation(t *testing.T) {
+	for name, c := range map[string]struct {
+		quiet time.Duration // since its newest heartbeat
+		login time.Duration
+		dead  time.Duration
+		left  bool
+	}{
+		"heard":                            {50 * time.Millisecond, secs, secs, false},
+		"silent":                           {2 * secs, 0, secs, true},
+		"the BMC answers late":             {50 * time.Millisecond, 4 * secs, secs, true},
+		"silence is called so late":        {5 * secs, 0, 10 * secs, true},
+		"and both together take too long":  {2 * secs, 2 * secs, 10 * secs, true},
+		"or not, though nobody is so slow": {secs, secs, 10 * secs, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := clusterState(t, "up n3 boot=c", "up n2 boot=b", "grant web n2")
+			s.Config.Timing.Dead = c.dead
+			b := newTestNode(t, "n1", s, Options{HasRecord: true})
+			b.becomeFollower()
+			b.commitReports()
+			b.advance(secs, "n2", "n3")
+			b.advance(c.quiet, "n3")
+			b.commit("intent n2 why=STOP_FAILED")
+			b.commit("begin n2 exec=n1 dev=ipmi-1")
+			b.step(Tick{})
+			f := b.s.Fences[0].ID
+			r := offReport(fencing.IdentityTrusted)
+			r.AlreadyOff, r.Login = true, c.login
+			b.takeActions()
+			b.step(PowerDone{Fence: f, N: 1, Report: r})
+			b.advance(100*time.Millisecond, "n3")
+			b.commitReports()
+			got := b.s.Fences[0].Attempts[0].Report
+			if got == nil || got.AlreadyOff != c.left {
+				t.Errorf("the log says %+v: want already off %t", got, c.left)
+			}
+		})
+	}
+}

@@ -1,0 +1,310 @@
+package core
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/internal/scenario"
+	"github.com/picket-ha/picket/consensus/plan"
+	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/heartbeat"
+	"github.com/picket-ha/picket/resources"
+)
+
+const damping = 500 * time.Millisecond
+
+var (
+	gatewayReachable   = Connectivity{Reached: []string{"gw"}, Up: []string{"eth0"}}
+	gatewayUnreachable = Connectivity{Missing: []string{"gw"}, Up: []string{"eth0"}}
+	carrierDown        = Connectivity{Reached: []string{"gw"}, Down: []string{"eth0"}}
+)
+
+// newPingingLeader is a leader that owns web, in a cluster whose nodes ask the ping node gw.
+func newPingingLeader(t *testing.T) *testNode {
+	t.Helper()
+	b := newOwningLeader(t)
+	conf, err := scenario.Config("ping gw damping=500ms\nnode n1 ipmi-1\nnode n2 ipmi-1\ngroup web n1,n2 ip1\n")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if r := b.commitCmd(state.ConfigSet{Base: b.s.Revision, Config: conf}); !r.OK() {
+		t.Fatal(r.Refused)
+	}
+	b.takeActions()
+	return b
+}
+
+// timeUntilMove lets time pass while n2 says what it sees, in the way that is given; it returns how long web stayed where it was.
+func (b *testNode) timeUntilMove(d time.Duration, report func(n uint64) *ConnectivityMessage) time.Duration {
+	begin, epoch := b.now, b.s.Group("web").Epoch
+	for end, n := b.now+d, uint64(b.now); b.now < end; n++ {
+		b.advanceWithBeats(50*time.Millisecond, nil)
+		if r := report(n); r != nil {
+			b.step(Received{From: "n2", Msg: Message{Reach: r}})
+		}
+		b.step(Tick{})
+		if g := b.s.Group("web"); g.Epoch != epoch || g.Phase != state.PhaseStarted {
+			return b.now - begin
+		}
+	}
+	return -1
+}
+
+func alwaysReport(r Connectivity) func(uint64) *ConnectivityMessage {
+	return func(n uint64) *ConnectivityMessage { return &ConnectivityMessage{Boot: "b", N: n, Reach: r} }
+}
+
+// TestGroupMovesToBetterConnectivity: web leaves n1 once n2 has seen strictly more for the damping, and at once for a carrier.
+func TestGroupMovesToBetterConnectivity(t *testing.T) {
+	b := newPingingLeader(t)
+	b.step(gatewayReachable)
+	if at := b.timeUntilMove(3*secs, alwaysReport(gatewayReachable)); at >= 0 {
+		t.Fatalf("with equal views it moved after %s", at)
+	}
+	b.step(gatewayUnreachable)
+	b.takeActions()
+	at := b.timeUntilMove(3*secs, alwaysReport(gatewayReachable))
+	if at < damping || at > damping+100*time.Millisecond {
+		t.Errorf("it moved after %s, with a damping of %s", at, damping)
+	}
+	b.advanceWithBeats(secs, nil)
+	if g := b.s.Group("web"); g.Owner.Node != "n2" {
+		t.Errorf("it went to %q: %s", g.Owner.Node, g.Why)
+	}
+
+	b = newPingingLeader(t)
+	b.step(gatewayReachable)
+	b.timeUntilMove(secs, alwaysReport(gatewayReachable))
+	b.step(carrierDown)
+	if g := b.s.Group("web"); g.Owner.Node == "n1" && g.Phase == state.PhaseStarted {
+		t.Errorf("a pulled cable waits: web is %s of %s", g.Phase, g.Owner)
+	}
+}
+
+// TestPingNodeReturns: nodes do not find a ping node again at one moment. web stays with one that is a second late, and
+// leaves one that does not find it.
+func TestPingNodeReturns(t *testing.T) {
+	b := newPingingLeader(t)
+	b.step(gatewayUnreachable)
+	b.timeUntilMove(3*secs, alwaysReport(gatewayUnreachable))
+	if at := b.timeUntilMove(1400*time.Millisecond, alwaysReport(gatewayReachable)); at >= 0 {
+		t.Fatalf("it moved %s after n2 had found it", at)
+	}
+	b.step(gatewayReachable)
+	b.timeUntilMove(3*secs, alwaysReport(gatewayReachable))
+	b.step(gatewayUnreachable)
+	if at := b.timeUntilMove(3*secs, alwaysReport(gatewayReachable)); at < 0 || at > damping+100*time.Millisecond {
+		t.Errorf("a loss of its own, long after, moved it after %s", at)
+	}
+
+	b = newPingingLeader(t)
+	b.step(gatewayUnreachable)
+	b.timeUntilMove(3*secs, alwaysReport(gatewayUnreachable))
+	if at, want := b.timeUntilMove(6*secs, alwaysReport(gatewayReachable)), damping+plan.PingRecoverySkew; at < want || at > want+200*time.Millisecond {
+		t.Errorf("n1 does not find it, and it moved after %s, not %s", at, want)
+	}
+}
+
+// TestLongPingIntervalDelaysMove: where questions are seconds apart, so are the nodes in missing a ping node that has died.
+func TestLongPingIntervalDelaysMove(t *testing.T) {
+	b := newPingingLeader(t)
+	conf := b.s.Config
+	conf.Connectivity = &state.Connectivity{Targets: conf.Connectivity.Targets, Interval: 2 * secs, Timeout: 6 * secs, Damping: damping}
+	if r := b.commitCmd(state.ConfigSet{Base: b.s.Revision, Config: conf}); !r.OK() {
+		t.Fatal(r.Refused)
+	}
+	b.step(gatewayReachable)
+	b.timeUntilMove(3*secs, alwaysReport(gatewayReachable))
+	b.step(gatewayUnreachable)
+	if at := b.timeUntilMove(2*secs, alwaysReport(gatewayReachable)); at >= 0 {
+		t.Errorf("it moved after %s, before n2 had asked", at)
+	}
+	if at := b.timeUntilMove(3*secs, alwaysReport(gatewayReachable)); at < 0 {
+		t.Error("it stays, though n2 has asked twice")
+	}
+}
+
+// TestGroupStaysOnWeakConnectivityEvidence: nothing moves for what is not known, is old, lasts too short, is the same or is another boot's.
+func TestGroupStaysOnWeakConnectivityEvidence(t *testing.T) {
+	quiet := func(uint64) *ConnectivityMessage { return nil }
+	once := func() func(uint64) *ConnectivityMessage {
+		said := false
+		return func(n uint64) *ConnectivityMessage {
+			if said {
+				return nil
+			}
+			said = true
+			return &ConnectivityMessage{Boot: "b", N: n, Reach: gatewayReachable}
+		}
+	}
+	for name, s := range map[string]struct {
+		own Connectivity
+		say func(uint64) *ConnectivityMessage
+	}{
+		"n2 says nothing":              {gatewayUnreachable, quiet},
+		"n1 knows nothing":             {Connectivity{}, alwaysReport(gatewayReachable)},
+		"n1 may not ask":               {Connectivity{Err: "refused"}, alwaysReport(gatewayReachable)},
+		"both see nothing":             {gatewayUnreachable, alwaysReport(gatewayUnreachable)},
+		"n2 sees less":                 {gatewayReachable, alwaysReport(gatewayUnreachable)},
+		"n2 does not know the carrier": {Connectivity{Reached: []string{"gw"}, Down: []string{"eth0"}}, alwaysReport(Connectivity{Reached: []string{"gw"}})},
+		"another boot of n2": {gatewayUnreachable, func(n uint64) *ConnectivityMessage {
+			return &ConnectivityMessage{Boot: "old", N: n, Reach: gatewayReachable}
+		}},
+		"an older word comes later": {gatewayUnreachable, func(n uint64) *ConnectivityMessage {
+			if n%2 == 0 {
+				return &ConnectivityMessage{Boot: "b", N: n, Reach: gatewayUnreachable}
+			}
+			return &ConnectivityMessage{Boot: "b", N: n - 10, Reach: gatewayReachable}
+		}},
+		"it flaps": {gatewayUnreachable, func(n uint64) *ConnectivityMessage {
+			if n%8 == 0 {
+				return &ConnectivityMessage{Boot: "b", N: n, Reach: gatewayUnreachable}
+			}
+			return &ConnectivityMessage{Boot: "b", N: n, Reach: gatewayReachable}
+		}},
+		"too many names": {gatewayUnreachable, alwaysReport(Connectivity{Reached: slices.Repeat([]string{"gw"}, maxConnectivityNames+1)})},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := newPingingLeader(t)
+			b.step(s.own)
+			if at := b.timeUntilMove(6*secs, s.say); at >= 0 {
+				t.Errorf("it moved after %s: %s", at, b.s.Group("web").Why)
+			}
+		})
+	}
+	t.Run("its newest word is old", func(t *testing.T) {
+		b := newPingingLeader(t)
+		b.step(gatewayReachable)
+		b.timeUntilMove(secs, once())
+		b.timeUntilMove(2*connectivityMaxAge, quiet)
+		b.step(gatewayUnreachable)
+		if at := b.timeUntilMove(6*secs, quiet); at >= 0 {
+			t.Errorf("it moved after %s", at)
+		}
+	})
+	t.Run("this process did not run", func(t *testing.T) {
+		b := newPingingLeader(t)
+		b.step(gatewayUnreachable)
+		b.timeUntilMove(100*time.Millisecond, alwaysReport(gatewayReachable))
+		b.now += damping - 150*time.Millisecond
+		b.step(ProcessDelayed{By: damping - 150*time.Millisecond})
+		if g := b.s.Group("web"); g.Phase != state.PhaseStarted {
+			t.Error("the time asleep counted as damping")
+		}
+	})
+}
+
+// TestConnectivityMovesNothingWithoutQuorum: whoever does not lead, or leads and cannot commit, moves nothing, whatever it sees.
+func TestConnectivityMovesNothingWithoutQuorum(t *testing.T) {
+	b := newPingingLeader(t)
+	b.step(gatewayReachable)
+	b.timeUntilMove(secs, alwaysReport(gatewayReachable))
+	b.step(Leadership{Term: 3})
+	b.takeActions()
+	b.step(carrierDown)
+	b.timeUntilMove(3*secs, alwaysReport(gatewayReachable))
+	for _, a := range b.takeActions() {
+		if p, ok := a.(Propose); ok {
+			t.Errorf("without a leader it proposes %#v", p.Cmd)
+		}
+	}
+	b = newPingingLeader(t)
+	b.step(gatewayReachable)
+	b.timeUntilMove(secs, alwaysReport(gatewayReachable))
+	b.holdProposals = true // nothing commits any more
+	b.takeActions()
+	b.step(carrierDown)
+	b.timeUntilMove(secs, alwaysReport(gatewayReachable))
+	for _, a := range b.takeActions() {
+		if r, ok := a.(Run); ok && r.Request.Op == resources.OpStop {
+			t.Errorf("it stops before the revoke is committed: %+v", r)
+		}
+	}
+}
+
+// TestConnectivityIsReportedToLeader: a follower tells its leader at once what has changed, several times, and then now and again; a new
+// leader is told too.
+func TestConnectivityIsReportedToLeader(t *testing.T) {
+	b := newTestNode(t, "n1", clusterState(t, "up n2 boot=b"), Options{HasRecord: true})
+	b.becomeFollower()
+	sent := func() (out []ids.Node) {
+		for _, a := range b.takeActions() {
+			if s, ok := a.(Send); ok && s.Msg.Reach != nil {
+				out = append(out, s.To)
+			}
+		}
+		return out
+	}
+	if sent() != nil {
+		t.Error("it tells of nothing")
+	}
+	b.step(gatewayReachable)
+	if got := sent(); len(got) != 1 || got[0] != "n3" {
+		t.Fatalf("told at once: %v", got)
+	}
+	b.advanceWithBeats(2*secs, nil)
+	if got := len(sent()); got < 5 || got > 9 {
+		t.Errorf("told %d times in the two seconds after", got)
+	}
+	b.step(Leadership{Leader: "n2", Term: 9})
+	if got := sent(); len(got) != 1 || got[0] != "n2" {
+		t.Errorf("a new leader is told: %v", got)
+	}
+	said := func() (out []reason.Code) {
+		for _, a := range b.takeActions() {
+			if j, ok := a.(Journal); ok && j.Kind == "link" && j.Subject == "n1" {
+				out = append(out, j.Reason.Code)
+			}
+		}
+		return out
+	}
+	b.step(gatewayUnreachable)
+	b.step(gatewayReachable)
+	b.step(gatewayReachable)
+	if got := said(); !slices.Equal(got, []reason.Code{reason.PingLost, reason.PingBack}) {
+		t.Errorf("events: %v", got)
+	}
+}
+
+// TestGroupLeavesFailingNIC: web leaves a node on whose NIC no heartbeat passes, where they do for another one, and not at once; not
+// where a firewall drops them, and not where nobody can say whose fault it is.
+func TestGroupLeavesFailingNIC(t *testing.T) {
+	up, dead := heartbeat.LinkUp, heartbeat.LinkDead
+	for name, s := range map[string]struct {
+		own    Connectivity
+		n2, n3 [2]heartbeat.LinkState // how they hear n1, and each other
+		moves  bool
+	}{
+		"its port is dead":          {Connectivity{Up: []string{"eth0"}}, [2]heartbeat.LinkState{dead, up}, [2]heartbeat.LinkState{dead, up}, true},
+		"one hears it":              {Connectivity{Up: []string{"eth0"}}, [2]heartbeat.LinkState{dead, up}, [2]heartbeat.LinkState{up, up}, false},
+		"a firewall drops them":     {Connectivity{Up: []string{"eth0"}, Walled: []string{"eth0"}}, [2]heartbeat.LinkState{dead, up}, [2]heartbeat.LinkState{dead, up}, false},
+		"nobody hears anybody":      {Connectivity{Up: []string{"eth0"}}, [2]heartbeat.LinkState{dead, dead}, [2]heartbeat.LinkState{dead, dead}, false},
+		"what n1 sees is not known": {Connectivity{}, [2]heartbeat.LinkState{dead, up}, [2]heartbeat.LinkState{dead, up}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := newOwningLeader(t)
+			b.step(s.own)
+			says := func(from, other ids.Node, hears [2]heartbeat.LinkState) {
+				b.seq++
+				b.step(Beat{Interface: "eth0", Beat: heartbeat.Beat{From: from, Boot: b.s.Node(from).Up.Boot, Start: 1,
+					Gen: b.s.Node(from).Up.Gen, Seq: b.seq + uint64(b.now), Session: 5, Echo: session, Applied: b.s.Index,
+					Links: []heartbeat.LinkView{{Peer: "n1", Interface: "eth0", State: hears[0]},
+						{Peer: other, Interface: "eth0", State: hears[1]}}}})
+			}
+			begin, epoch := b.now, b.s.Group("web").Epoch
+			for b.s.Group("web").Epoch == epoch && b.now < begin+20*secs {
+				b.now += 50 * time.Millisecond
+				says("n2", "n3", s.n2)
+				says("n3", "n2", s.n3)
+				b.step(Received{From: "n2", Msg: Message{Reach: &ConnectivityMessage{Boot: "b", N: uint64(b.now), Reach: Connectivity{Up: []string{"eth0"}}}}})
+				b.step(Tick{})
+			}
+			if moved := b.s.Group("web").Epoch != epoch; moved != s.moves || b.now-begin < 5*secs {
+				t.Errorf("after %s: %+v", b.now-begin, b.s.Group("web"))
+			}
+		})
+	}
+}

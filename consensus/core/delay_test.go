@@ -1,0 +1,33 @@
+package core
+
+import (
+	"testing"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
+)
+
+// TestDelayIsLoggedAboveLimit: every lateness is taken into account, and told is one that is above the limit that the
+// line names: "ran 60ms late (> 100ms)" helps nobody.
+func TestDelayIsLoggedAboveLimit(t *testing.T) {
+	timing, err := state.Profile("default") // an interval of 200 ms: the limit is 100 ms
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, late := range []time.Duration{60 * time.Millisecond, timing.Interval / 2, timing.Interval/2 + time.Millisecond} {
+		c := New(Options{Self: "n1", Boot: "a", Session: 1})
+		logged := ""
+		for _, a := range c.Step(10*time.Second, ProcessDelayed{By: late}) {
+			if j, ok := a.(Journal); ok && j.Reason.Code == reason.LoopLate {
+				logged = j.Reason.Text()
+			}
+		}
+		if (logged != "") != (late > timing.Interval/2) {
+			t.Errorf("%v late: told %q", late, logged)
+		}
+		if c.delayAccountedUntil != 10*time.Second {
+			t.Errorf("%v late was not taken into account", late)
+		}
+	}
+}

@@ -1,0 +1,45 @@
+package core
+
+import (
+	"testing"
+
+	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/heartbeat"
+)
+
+// TestLeaderWithFullDiskHandsOver: a leader without room for its log gives the leadership to a node that has room, and what it owns
+// once another member has.
+func TestLeaderWithFullDiskHandsOver(t *testing.T) {
+	b := newOwningLeader(t)
+	short := func(_ *testNode, hb *heartbeat.Beat) { hb.DiskShort = true }
+	b.step(DiskSpace{Short: true})
+	b.step(DiskSpace{})
+	b.advanceWithBeats(minLeadTime+minCandidateTime, short)
+	if to, _ := b.takeTransfers(); len(to) > 0 {
+		t.Errorf("with little room the leadership went to %v", to)
+	}
+	b.step(DiskSpace{Short: true, Full: true})
+	b.advanceWithBeats(minCandidateTime+secs, func(_ *testNode, hb *heartbeat.Beat) { hb.DiskShort = hb.From == "n2" })
+	if to, _ := b.takeTransfers(); len(to) != 1 || to[0] != "n3" {
+		t.Errorf("without room the leadership went to %v", to)
+	}
+	if g := b.s.Group("web"); g.Owner.Node != "n1" || g.Phase != state.PhaseStarted {
+		t.Errorf("web is %s of %s: nobody else has room", g.Phase, g.Owner)
+	}
+	b.advanceWithBeats(secs, nil)
+	if g := b.s.Group("web"); g.Owner.Node != "n2" {
+		t.Errorf("web is %s of %s", g.Phase, g.Owner)
+	}
+}
+
+// TestDiskInHeartbeats: they say it once every node can read it.
+func TestDiskInHeartbeats(t *testing.T) {
+	for _, s := range []state.State{clusterState(t), format1State(t)} {
+		b := newTestNode(t, "n1", s, Options{HasRecord: true})
+		b.step(DiskSpace{Short: true, Full: true})
+		want := s.FormatEnabled(8)
+		if hb := b.c.Heartbeat(b.now); hb.DiskShort != want || hb.DiskFull != want {
+			t.Errorf("format %d: short %t, full %t", s.Format, hb.DiskShort, hb.DiskFull)
+		}
+	}
+}

@@ -1,0 +1,47 @@
+package core
+
+import (
+	"testing"
+
+	"github.com/picket-ha/picket/fencing"
+)
+
+// TestLastNodeRestoresPower: the node that switched another one off is gone before it switched that on again. The third, which is
+// left alone, gives it its power back; not before it was without a leader for a while, and not where the log says that the
+// machine is to stay off.
+func TestLastNodeRestoresPower(t *testing.T) {
+	for what, c := range map[string]struct {
+		lines []string
+		want  string // which node it switches on
+	}{
+		"its executor is gone, too":     {[]string{"begin n2 exec=n3 dev=ipmi-1"}, "n2"},
+		"it was proven off":             {[]string{"begin n2 exec=n3 dev=ipmi-1", "end n2 1 off guid=2", "confirm n2 off=1"}, "n2"},
+		"it was off before":             {[]string{"begin n2 exec=n3 dev=ipmi-1", "end n2 1 off guid=2 already", "confirm n2 off=1"}, ""},
+		"a person has vouched for it":   {[]string{"begin n2 exec=n3 dev=ipmi-1", "confirm n2 human=root reason=dead"}, ""},
+		"nothing was sent to it at all": {nil, ""},
+	} {
+		lines := append([]string{"up n3 boot=c uuid=3", "up n1 boot=a session=77", "up n2 boot=b uuid=2", "standby n1", "grant web n2",
+			"intent n2 why=LOST_SILENT"}, c.lines...)
+		b := newTestNode(t, "n1", clusterState(t, lines...), Options{HasRecord: true})
+		b.holdProposals = true
+		b.becomeLeader()
+		b.step(Leadership{Term: b.c.term})
+		poweredOn := func() (nodes string) {
+			for _, a := range b.takeActions() {
+				if p, ok := a.(Power); ok && p.Op == fencing.OpOn {
+					nodes += string(p.Node)
+				}
+			}
+			return nodes
+		}
+		b.takeActions()
+		b.advance(b.c.timing.InitialDead - secs)
+		if n := poweredOn(); n != "" {
+			t.Errorf("%s: %s is switched on at once", what, n)
+		}
+		b.advance(2 * secs)
+		if n := poweredOn(); n != c.want {
+			t.Errorf("%s: %q is switched on, want %q", what, n, c.want)
+		}
+	}
+}

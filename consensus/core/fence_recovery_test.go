@@ -1,0 +1,211 @@
+package core
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/internal/scenario"
+	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/fencing"
+)
+
+// fenceFixture is a leader n1 beside a machine n2 whose power it may switch.
+type fenceFixture struct {
+	*testNode
+	boot          ids.Boot // what runs on n2; "" while it has no power
+	bmc           func(p Power) fencing.Report
+	powerCommands []string // power commands that took effect
+}
+
+// newFenceFixture has n2 own web, in a cluster where every node is of the newest version.
+func newFenceFixture(t *testing.T, conf string, lines ...string) *fenceFixture {
+	begin := format1State(t, "up n1 boot=0 newest", "up n2 boot=b newest "+lines[0], "up n3 boot=c newest", "raise")
+	s := &fenceFixture{testNode: newTestNode(t, "n1", begin, Options{HasRecord: true}), boot: "b"}
+	s.bmc = func(p Power) fencing.Report { return offReport(fencing.IdentityUnproven) }
+	s.configure(conf)
+	s.commit("grant web n2")
+	s.commit("started web")
+	for _, l := range lines[1:] {
+		s.commit(l)
+	}
+	return s
+}
+
+func offReport(id fencing.Identity) fencing.Report {
+	return fencing.Report{Op: fencing.OpOff, Outcome: fencing.OutcomeOff, Sent: 1, OffReadings: 2, Identity: id}
+}
+
+func (s *fenceFixture) configure(text string) {
+	s.t.Helper()
+	conf, err := scenario.Config(text)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	if r := s.commitCmd(state.ConfigSet{Base: s.s.Revision, Config: conf}); !r.OK() {
+		s.t.Fatal(r.Refused)
+	}
+}
+
+// runUntilFailover lets time pass until n1 owns web, or for d; it returns who does.
+func (s *fenceFixture) runUntilFailover(d time.Duration) ids.Node {
+	for end := s.now + d; s.now < end && s.s.Group("web").Owner.Node != "n1"; {
+		s.now += 50 * time.Millisecond
+		if s.boot != "" {
+			s.sendBeat("n3", "c")
+			s.sendBeat("n2", s.boot)
+		} else {
+			s.sendBeat("n3", "c", "n2")
+		}
+		s.step(Tick{})
+		for _, a := range s.takeActions() {
+			p, ok := a.(Power)
+			if !ok {
+				continue
+			}
+			r := fencing.Report{Op: fencing.OpOn, Outcome: fencing.OutcomeOn, Sent: 1}
+			r.Identity = fencing.IdentityUnproven
+			if p.Op == fencing.OpOff {
+				r = s.bmc(p)
+			}
+			if r.Outcome == fencing.OutcomeOff {
+				s.boot = ""
+			}
+			if r.Sent > 0 {
+				s.powerCommands = append(s.powerCommands, string(p.Op))
+			}
+			s.step(PowerDone{Fence: p.Fence, N: p.N, Report: r})
+		}
+	}
+	return s.s.Group("web").Owner.Node
+}
+
+func (s *fenceFixture) status() string {
+	for _, g := range s.c.lead.plan.Groups {
+		if g.Name == "web" {
+			return g.Reason.Text() + ": " + g.Reason.Action()
+		}
+	}
+	return ""
+}
+
+// TestFixedDeviceAppliesToOpenFence carries out what status names for a fence that proves nothing: it counts at once for the fence
+// that is open.
+func TestFixedDeviceAppliesToOpenFence(t *testing.T) {
+	const head, tail = "node n1 ipmi-1\nnode n2 ", "\ngroup web n2,n1 ip1\n"
+	for name, c := range map[string]struct{ before, says, after string }{
+		"no fence device, then one is added": {"", "add a device", "ipmi-1 trusted"},
+		"identity unproven, then trusted":    {"ipmi-1", "set 'identity: trusted'", "ipmi-1 trusted"},
+		"a wrong address, then right":        {"ipmi-1 trusted bmc=nobody", "check the fence device", "ipmi-1 trusted"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newFenceFixture(t, head+c.before+tail, "uuid=2")
+			s.bmc = func(p Power) fencing.Report {
+				switch {
+				case p.Device.IPMI.Host == "nobody":
+					return fencing.Report{Op: p.Op, Outcome: fencing.OutcomeFailed, Identity: fencing.IdentityUnproven,
+						Detail: "no answer"}
+				case p.Device.IPMI.TrustIdentity:
+					return offReport(fencing.IdentityTrusted)
+				}
+				return offReport(fencing.IdentityUnproven)
+			}
+			s.becomeLeader()
+			s.advance(2*time.Second, "n2", "n3")
+			s.boot = ""
+			if owner := s.runUntilFailover(5 * time.Minute); owner != "n2" {
+				t.Fatalf("web is owned by %q without a proof", owner)
+			}
+			if says := s.status(); !strings.Contains(says, c.says) {
+				t.Errorf("status: %s", says)
+			}
+			s.configure(head + c.after + tail)
+			if owner := s.runUntilFailover(2 * time.Second); owner != "n1" {
+				t.Errorf("two seconds after the remedy web is owned by %q: %s", owner, s.status())
+			}
+		})
+	}
+}
+
+// TestDeviceCorrectedDuringAttempt: an attempt that has begun with a device which turns out to be another machine's gets no
+// word of the leader any more, and what comes of it proves nothing.
+func TestDeviceCorrectedDuringAttempt(t *testing.T) {
+	s := newFenceFixture(t, "node n1\nnode n2 ipmi-1 trusted bmc=alien\ngroup web n2,n1 ip1\n", "uuid=2")
+	s.becomeLeader()
+	s.advance(2*time.Second, "n2", "n3")
+	var p Power
+	for p.Fence == 0 {
+		s.now += 50 * time.Millisecond
+		s.sendBeat("n3", "c", "n2")
+		s.step(Tick{})
+		for _, a := range s.takeActions() {
+			if x, ok := a.(Power); ok {
+				p = x
+			}
+		}
+	}
+	ask := PermissionRequest{Fence: p.Fence, N: p.N, Nonce: 1}
+	if !s.c.lead.isAttemptValid("n1", ask) {
+		t.Fatal("the attempt does not stand")
+	}
+	s.configure("node n1\nnode n2 ipmi-1 trusted\ngroup web n2,n1 ip1\n")
+	if s.c.lead.isAttemptValid("n1", ask) {
+		t.Error("an attempt with a device that was corrected still stands")
+	}
+	s.step(PowerDone{Fence: p.Fence, N: p.N, Report: offReport(fencing.IdentityTrusted)})
+	if !s.s.Fences[0].Open() {
+		t.Error("another machine's power proves n2 dead")
+	}
+}
+
+// TestRebootWithoutUUID: n2 owned web and is back from a power cut, and its machine cannot say which one it is. Off is
+// off for every boot of it: a device that the operator vouches for proves the old one dead, and gives the machine its
+// power back.
+func TestRebootWithoutUUID(t *testing.T) {
+	const head, tail = "node n1\nnode n2 ", "\ngroup web n2,n1 ip1\n"
+	s := newFenceFixture(t, head+"ipmi-1"+tail, "", "up n2 boot=b2 newest")
+	s.boot = "b2"
+	s.becomeLeader()
+	if owner := s.runUntilFailover(3 * time.Minute); owner != "n2" || len(s.powerCommands) > 0 {
+		t.Fatalf("web is owned by %q after the power commands %q, of which none could prove anything", owner, s.powerCommands)
+	}
+	if says := s.status(); !strings.Contains(says, "identity: trusted") {
+		t.Errorf("status: %s", says)
+	}
+	s.bmc = func(Power) fencing.Report { return offReport(fencing.IdentityTrusted) }
+	s.configure(head + "ipmi-1 trusted" + tail)
+	if owner := s.runUntilFailover(5 * time.Second); owner != "n1" {
+		t.Fatalf("web is owned by %q after the power commands %q: %s", owner, s.powerCommands, s.status())
+	}
+	s.advance(3*time.Second, "n3")
+	for _, a := range s.takeActions() {
+		if p, ok := a.(Power); ok {
+			s.powerCommands = append(s.powerCommands, string(p.Op))
+		}
+	}
+	if got := strings.Join(s.powerCommands, " "); got != "off on" {
+		t.Errorf("power commands: %s", got)
+	}
+}
+
+// TestHeartbeatAfterPowerOffBlocksFence: the device switches another machine off, and the new boot of n2 talks on: nothing is proven.
+func TestHeartbeatAfterPowerOffBlocksFence(t *testing.T) {
+	s := newFenceFixture(t, "node n1\nnode n2 ipmi-1 trusted\ngroup web n2,n1 ip1\n", "", "up n2 boot=b2 newest")
+	s.boot = "b2"
+	s.bmc = func(Power) fencing.Report {
+		s.powerCommands = append(s.powerCommands, "another machine")
+		return offReport(fencing.IdentityTrusted)
+	}
+	s.becomeLeader()
+	for range 600 {
+		s.runUntilFailover(50 * time.Millisecond)
+		s.boot = "b2"
+	}
+	if owner := s.s.Group("web").Owner.Node; owner != "n2" || len(s.powerCommands) == 0 {
+		t.Errorf("web is owned by %q after %q", owner, s.powerCommands)
+	}
+	if says := s.status(); !strings.Contains(says, "still sending heartbeats") {
+		t.Errorf("status: %s", says)
+	}
+}

@@ -1,0 +1,58 @@
+package core
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/picket-ha/picket/consensus/state"
+)
+
+// TestNoteIsJournaled: what an operator did that changes no state, a drill for instance, is told on every node, with its index and
+// who it was.
+func TestNoteIsJournaled(t *testing.T) {
+	for _, lead := range []bool{true, false} {
+		b := newTestNode(t, "n1", clusterState(t, "up n2 boot=b", "up n3 boot=c"), Options{HasRecord: true})
+		b.advance(secs, "n2", "n3")
+		b.becomeFollower()
+		if lead {
+			b.becomeLeader()
+		}
+		b.advance(secs, "n2", "n3")
+		b.takeActions()
+		b.commitCmd(state.NoteCmd{Operator: "root(uid 0)", Text: "drill of the watchdog of n2"})
+		said := 0
+		for _, a := range b.takeActions() {
+			if j, ok := a.(Journal); ok && j.Index == b.s.Index && j.Text == "drill of the watchdog of n2, by root(uid 0)" {
+				said++
+			}
+		}
+		wantCount(t, "the note is told", said, 1)
+	}
+}
+
+// TestHistoryIsMarked: entries that a node reads before its own announcement carry the time at which they were
+// proposed, also where it counts as caught up already, as after a start of all nodes; what comes after does not.
+func TestHistoryIsMarked(t *testing.T) {
+	b := newTestNode(t, "n1", clusterState(t, "up n2 boot=b", "up n3 boot=c"), Options{HasRecord: true})
+	wantTimes := func(want ...int64) {
+		t.Helper()
+		b.takeActions()
+		b.commitCmd(state.NoteCmd{Operator: "root(uid 0)", Text: "drill"})
+		var at []int64
+		for _, a := range b.takeActions() {
+			if j, ok := a.(Journal); ok && j.Index == b.s.Index {
+				at = append(at, j.At)
+			}
+		}
+		if !slices.Equal(at, want) {
+			t.Errorf("told at %v, want %v", at, want)
+		}
+	}
+	wantTimes(b.now.Milliseconds())
+	b.becomeFollower()
+	b.advance(secs, "n2", "n3")
+	wantTimes(b.now.Milliseconds())
+	b.advance(secs, "n2", "n3")
+	b.commitReports()
+	wantTimes(0)
+}

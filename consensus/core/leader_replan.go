@@ -1,0 +1,135 @@
+package core
+
+import (
+	"slices"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/plan"
+	"github.com/picket-ha/picket/consensus/state"
+)
+
+const (
+	// busyReplanInterval is how often the leader decides while something is under way: ages grow by themselves.
+	busyReplanInterval = 25 * time.Millisecond
+	// maxReplanInterval is for how long a decision stands at most when nothing happens.
+	maxReplanInterval = 2 * time.Second
+)
+
+// planLifetime is for how long the newest decision holds if nothing happens. At rest that is as long as the same comes of facts
+// that are so much older: no threshold of the planner needs to be known here, and none can be forgotten.
+func (d *leader) planLifetime() time.Duration {
+	if !d.isClusterSteady() {
+		return busyReplanInterval
+	}
+	span := maxReplanInterval
+	for _, n := range d.planFacts.Nodes {
+		if n.Lag > 0 { // it has the newest entry as soon as it says so
+			span = min(span, d.timing.Dead-n.Lag)
+		}
+	}
+	if span <= busyReplanInterval || !plan.Decide(d.st, ageFacts(d.planFacts.AtSteadyState(d.st), span)).Equivalent(d.plan) {
+		return busyReplanInterval
+	}
+	return span
+}
+
+// isClusterSteady reports whether every node is up and stores the log, every group is where it belongs, and nothing waits for
+// something that makes no news.
+func (d *leader) isClusterSteady() bool {
+	if len(d.plan.Ops) > 0 || d.plan.Yield || d.configChange != "" || len(d.staleServers) > 0 || len(d.servers) != len(d.st.Nodes) {
+		return false
+	}
+	for i := range d.plan.Nodes {
+		if n := &d.plan.Nodes[i]; n.State != "online" || !d.isVoter(n.Name) || d.peers.isLeaving(n.Name) {
+			return false
+		}
+	}
+	for i := range d.planFacts.Nodes {
+		n := &d.planFacts.Nodes[i]
+		if n.Name != d.opt.Self && (d.peers.view(n.Name).Up == 0 || n.Refused || n.Mute > 0) {
+			return false // it is late at least
+		}
+	}
+	for i := range d.st.Groups {
+		g := &d.st.Groups[i]
+		if g.Epoch != 0 && g.Phase != state.PhaseStarted || g.Epoch == 0 && !g.Stopped {
+			return false
+		}
+	}
+	for i := range d.st.Fences {
+		f := &d.st.Fences[i]
+		if owed, _ := plan.PendingPowerOn(&d.st, f); owed != "" || f.Open() ||
+			slices.ContainsFunc(f.Attempts, d.st.Unsettled) {
+			return false
+		}
+	}
+	return !slices.ContainsFunc(d.planFacts.Reach, func(r plan.ReachFact) bool { return r.Pending })
+}
+
+// ageFacts are the same facts some time later, if nothing happens: only what was never or does not count has no age.
+func ageFacts(f plan.Facts, by time.Duration) plan.Facts {
+	grow := func(d *time.Duration) {
+		if *d >= 0 {
+			*d += by
+		}
+	}
+	grow(&f.Settled)
+	grow(&f.Uptime)
+	if f.SinceAlone != 0 {
+		f.SinceAlone += by
+	}
+	for i := range f.Nodes { // whose own they are: Rested has copied them
+		n := &f.Nodes[i]
+		grow(&n.TickAge)
+		grow(&n.Well)
+		if n.Silent {
+			grow(&n.Age)
+		}
+	}
+	f.Fences = slices.Clone(f.Fences)
+	for i := range f.Fences {
+		x := &f.Fences[i]
+		for _, age := range []*time.Duration{&x.SinceProof, &x.SinceEnd, &x.SinceIntent, &x.SinceTick} {
+			grow(age)
+		}
+		x.Began = slices.Clone(x.Began)
+		for j := range x.Began {
+			grow(&x.Began[j].Age)
+		}
+	}
+	f.Devices, f.Revokes, f.Reach = slices.Clone(f.Devices), slices.Clone(f.Revokes), slices.Clone(f.Reach)
+	f.Ahead, f.Failures, f.Endings = slices.Clone(f.Ahead), slices.Clone(f.Failures), slices.Clone(f.Endings)
+	for i := range f.Devices {
+		grow(&f.Devices[i].Age)
+	}
+	f.Lapses = slices.Clone(f.Lapses)
+	for i := range f.Lapses {
+		grow(&f.Lapses[i].Age)
+	}
+	for i := range f.Revokes {
+		grow(&f.Revokes[i].Age)
+	}
+	f.Doings = slices.Clone(f.Doings)
+	for i := range f.Doings {
+		grow(&f.Doings[i].For)
+	}
+	f.Unserved = slices.Clone(f.Unserved)
+	for i := range f.Unserved {
+		grow(&f.Unserved[i].Age)
+		grow(&f.Unserved[i].Unowned)
+	}
+	for i := range f.Reach {
+		grow(&f.Reach[i].Since)
+		grow(&f.Reach[i].Passing)
+	}
+	for i := range f.Ahead {
+		grow(&f.Ahead[i].For)
+	}
+	for i := range f.Failures {
+		grow(&f.Failures[i].Age)
+	}
+	for i := range f.Endings {
+		grow(&f.Endings[i].Age)
+	}
+	return f
+}

@@ -1,0 +1,94 @@
+package core
+
+import (
+	"testing"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/ids"
+)
+
+// TestSwitchoverWaitsForAddressProbe: a group that is well is asked to stop only after its next owner had the time to ask for the addresses; one
+// whose owner must go for another reason at once.
+func TestSwitchoverWaitsForAddressProbe(t *testing.T) {
+	for _, c := range []struct {
+		name  string
+		lines []string
+		waits bool
+	}{
+		{"standby", []string{"standby n1"}, true},
+		{"move", []string{"move web n2"}, true},
+		{"stopped for good", []string{"want web stopped"}, false},
+	} {
+		s := clusterState(t, "up n3 boot=a session=77", "up n1 boot=x", "up n2 boot=y", "grant web n1", "started web")
+		b := newTestNode(t, "n3", s, Options{HasRecord: true})
+		b.becomeLeader()
+		b.advance(time.Second, "n1", "n2")
+		b.takeActions()
+		for _, l := range c.lines {
+			b.commit(l)
+		}
+		b.step(Tick{})
+		trace := b.takeTrace()
+		told, asked := countLines(trace, "send n2 ready"), countLines(trace, "propose Revoke")
+		if c.waits && (told != 1 || asked != 0) || !c.waits && (told != 0 || asked != 1) {
+			t.Errorf("%s, at once:\n%s", c.name, trace)
+		}
+		if b.advance(100*time.Millisecond, "n1", "n2"); c.waits {
+			if trace = b.takeTrace(); countLines(trace, "ready") != 0 || countLines(trace, "propose Revoke") != 1 {
+				t.Errorf("%s, after the question:\n%s", c.name, trace)
+			}
+		}
+	}
+}
+
+// TestCanceledSwitchoverNoticeIsNotReused: what was told of a move that was taken back counts for no later one.
+func TestCanceledSwitchoverNoticeIsNotReused(t *testing.T) {
+	s := clusterState(t, "up n3 boot=a session=77", "up n1 boot=x", "up n2 boot=y", "grant web n1", "started web")
+	b := newTestNode(t, "n3", s, Options{HasRecord: true})
+	b.becomeLeader()
+	b.advance(time.Second, "n1", "n2")
+	b.commit("standby n1")
+	b.step(Tick{})
+	b.commit("standby n1 off")
+	b.advance(time.Second, "n1", "n2")
+	b.takeActions()
+	b.commit("standby n1")
+	b.step(Tick{})
+	if trace := b.takeTrace(); countLines(trace, "send n2 ready") != 1 || countLines(trace, "propose Revoke") != 0 {
+		t.Errorf("%s", trace)
+	}
+}
+
+// TestReadyMessageTriggersPrepare: who is told prepares what another node runs, by its name, and only that.
+func TestReadyMessageTriggersPrepare(t *testing.T) {
+	s := clusterState(t, "up n3 boot=c", "up n2 boot=b", "up n1 boot=a session=77", "grant web n2", "started web")
+	epoch := s.Group("web").Epoch
+	for _, c := range []struct {
+		name  string
+		ready Ready
+		want  int
+	}{
+		{"a group of another node", Ready{"web", epoch}, 1},
+		{"an earlier epoch", Ready{"web", epoch - 1}, 0},
+		{"no group", Ready{"db", epoch}, 0},
+	} {
+		b := newTestNode(t, "n1", s, Options{HasRecord: true})
+		b.becomeFollower()
+		b.commitReports()
+		b.advance(200*time.Millisecond, "n3")
+		b.takeActions()
+		b.step(Received{From: "n3", Msg: Message{Ready: &c.ready}})
+		n := 0
+		for _, a := range b.takeActions() {
+			switch a := a.(type) {
+			case Prepare:
+				if n++; a.Former != ids.Node("n2") {
+					t.Errorf("%s: prepared against %q", c.name, a.Former)
+				}
+			case Run, Propose:
+				t.Errorf("%s: %+v", c.name, a)
+			}
+		}
+		wantCount(t, c.name, n, c.want)
+	}
+}

@@ -1,0 +1,82 @@
+package core
+
+import (
+	"testing"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/state"
+)
+
+// TestShutdownWithoutLeader: without a leader everything is stopped all the same, and the exit is called unclean.
+func TestShutdownWithoutLeader(t *testing.T) {
+	b := newTestNode(t, "n1", clusterState(t, "up n3 boot=c"), Options{HasRecord: true})
+	b.becomeOwner()
+	b.step(Leadership{Term: 3})
+	b.step(Shutdown{})
+	b.advance(3 * b.c.timing.Lease)
+	clean, exits, stops := false, 0, 0
+	for _, a := range b.takeActions() {
+		switch a := a.(type) {
+		case Exit:
+			clean, exits = a.Clean, exits+1
+		case Run:
+			stops++
+		}
+	}
+	if exits != 1 || clean || stops != 1 {
+		t.Errorf("%d exits, clean %t, %d stops", exits, clean, stops)
+	}
+}
+
+// TestShutdownBeforeFirstAnnouncement: a node that is stopped before it has ever announced itself owns nothing that anybody could wait for. One that had
+// an earlier start may have.
+func TestShutdownBeforeFirstAnnouncement(t *testing.T) {
+	for start, clean := range map[uint64]bool{1: true, 2: false} {
+		b := newTestNode(t, "n1", clusterState(t, "up n3 boot=c"), Options{Start: start})
+		b.step(Shutdown{})
+		b.advance(secs)
+		var exits []bool
+		for _, a := range b.takeActions() {
+			if e, ok := a.(Exit); ok {
+				exits = append(exits, e.Clean)
+			}
+		}
+		if len(exits) != 1 || exits[0] != clean {
+			t.Errorf("start %d: exits, clean: %v, want one, %t", start, exits, clean)
+		}
+	}
+}
+
+// TestShutdownWaitsForOpenFence: a node that could go while there was no leader stays after all where a new one has a fence to finish
+// that needs its vote, also if the log says by then that it has left.
+func TestShutdownWaitsForOpenFence(t *testing.T) {
+	for name, left := range map[string]bool{"not told yet": false, "told": true} {
+		t.Run(name, func(t *testing.T) {
+			b := newTestNode(t, "n1", clusterState(t, "up n3 boot=c", "up n2 boot=b", "grant web n2", "started web"), Options{HasRecord: true})
+			b.becomeFollower()
+			b.commitReports()
+			b.commit("intent n2 why=LOST_SILENT")
+			b.step(Leadership{Term: 3})
+			b.step(Shutdown{})
+			b.advance(b.c.timing.Lease+secs, "n3")
+			if b.c.reports.pendingCmd("left") == nil {
+				t.Fatal("it does not want to go")
+			}
+			b.step(Leadership{Leader: "n3", Term: 4})
+			if left { // it was on its way
+				b.commitCmd(state.NodeLeave{Inc: b.c.inc, Done: true})
+			}
+			b.advance(2*secs, "n3")
+			if d := b.takeTrace(); countLines(d, "Exit") != 0 || b.c.reports.pendingCmd("left") != nil {
+				t.Fatalf("it goes, with a fence open:\n%s", d)
+			}
+			b.commit("confirm n2 human=ann reason=cord_pulled")
+			b.advance(100*time.Millisecond, "n3")
+			if !left {
+				b.commitReports()
+				b.advance(100*time.Millisecond, "n3")
+			}
+			wantCount(t, "exits", countLines(b.takeTrace(), "Exit"), 1)
+		})
+	}
+}

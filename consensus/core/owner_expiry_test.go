@@ -1,0 +1,70 @@
+package core
+
+import (
+	"testing"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/internal/scenario"
+	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
+)
+
+// TestStartOfAddressExpiryWait: the wait for the addresses of a lost owner counts from the newest renewal only for a leader
+// that took it itself, and made the entry itself.
+func TestStartOfAddressExpiryWait(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(*leaseFixture)
+		want   time.Duration
+	}{
+		"its own":             {func(*leaseFixture) {}, 3 * time.Second},
+		"a follower":          {func(l *leaseFixture) { l.step(Leadership{Leader: "n3", Term: 3}) }, 0},
+		"an earlier leader's": {func(l *leaseFixture) { l.termLag = 1 }, 0},
+	} {
+		l := newLeaseFixture(t)
+		conf, err := scenario.Config("node n1 ipmi-1\nnode n2 ipmi-1\ngroup web n1,n2 ip1^\n")
+		if err != nil {
+			t.Fatal(err)
+		}
+		l.commitCmd(state.ConfigSet{Base: l.s.Revision, Config: conf})
+		l.commit("settled web")
+		l.holdProposals = true
+		l.renew()
+		l.now += 3 * time.Second
+		c.change(l)
+		l.commit("lapse web why=LOST_SILENT")
+		g := l.s.Group("web")
+		if got := l.c.lead.leaseStamps.Since(l.c.clock(), g.Owner.Node, g.Owner.Boot, g.LapseAt); got != c.want {
+			t.Errorf("%s: %v are over already, want %v", name, got, c.want)
+		}
+	}
+}
+
+// TestAddressesExpireWithinTheLease: a node knows that its addresses are gone while its lease holds, and tells of it when
+// they are back.
+func TestAddressesExpireWithinTheLease(t *testing.T) {
+	conf, err := scenario.Config("node n1 ipmi-1\nnode n2 ipmi-1\ngroup web n1,n2 ip1^\n")
+	if err != nil {
+		t.Fatal(err)
+	}
+	conf.Timing.Lease = 30 * secs
+	b := newTestNode(t, "n1", clusterState(t, "up n3 boot=c"), Options{HasRecord: true})
+	b.commitCmd(state.ConfigSet{Base: b.s.Revision, Config: conf})
+	b.becomeOwner()
+	expired := func() bool { return b.c.View().Local[0].Expired }
+	if b.advance(2*secs, "n3"); expired() {
+		t.Error("expired within its lifetime of 3 s")
+	}
+	if b.advance(2*secs, "n3"); !expired() {
+		t.Error("not expired after 4 s")
+	}
+	b.grantRenewals()
+	told := 0
+	for _, a := range b.takeActions() {
+		if j, ok := a.(Journal); ok && j.Reason.Code == reason.AddressesExpired {
+			told++
+		}
+	}
+	if told != 1 || expired() {
+		t.Errorf("after a grant: told %d times, expired %t", told, expired())
+	}
+}

@@ -1,0 +1,163 @@
+package core
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/internal/scenario"
+	"github.com/picket-ha/picket/consensus/plan"
+	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/resources"
+)
+
+// Fewer starts the longer a renewal takes, and never none for that alone.
+func TestConcurrencyLimit(t *testing.T) {
+	last := maxStarts
+	for slow := time.Duration(0); slow < 10*secs; slow += 10 * time.Millisecond {
+		n := concurrencyLimit(800*time.Millisecond, slow)
+		if n > last || n < 1 {
+			t.Fatalf("%d starts at once where a renewal takes %v, %d where it takes less", n, slow, last)
+		}
+		last = n
+	}
+	if n := concurrencyLimit(400*time.Millisecond, 20*time.Millisecond); n != maxStarts || last != 1 {
+		t.Errorf("%d starts at once in a quick cluster, %d in a slow one", n, last)
+	}
+}
+
+// However many groups come up or move at once, what is under way at a time is bounded: entries, starts and stops.
+func TestBurstIsBounded(t *testing.T) {
+	w := newTestCluster(t)
+	c := manyGroups(256, 1)
+	w.apply(c)
+	w.commit(state.NodeMode{Node: "n2", Standby: true, Operator: "op"})
+	left := func() int {
+		n := 0
+		for _, g := range w.s.Groups {
+			if g.Owner.Node != "n3" || g.Phase != state.PhaseStarted {
+				n++
+			}
+		}
+		return n
+	}
+	for i := 0; left() > 0; i++ {
+		if i == 3000 {
+			t.Fatalf("%d groups have not moved", left())
+		}
+		w.advance(20 * time.Millisecond)
+	}
+	for what, most := range map[string]int{"entries": maxInFlight, "operations": maxStarts} {
+		if n := w.maxInFlight[what]; n > most || n < most/2 {
+			t.Errorf("%d %s were under way at once, want about %d", n, what, most)
+		}
+	}
+}
+
+// A group that is alone is started with the first renewal that is answered, however long that took.
+func TestSingleStartIsNotPaced(t *testing.T) {
+	b := newTestNode(t, "n1", clusterState(t), Options{HasRecord: true})
+	b.becomeFollower()
+	b.commitReports()
+	b.commit("grant web n1")
+	b.advance(50*time.Millisecond, "n3")
+	b.now += 3 * secs // nothing was heard for long, and then the answer comes
+	b.holdRuns = true
+	b.grantRenewals()
+	if len(b.runs) != 1 {
+		t.Errorf("%d operations were begun with the answer", len(b.runs))
+	}
+}
+
+// Monitors that wait for their turn hold up nothing else: what is ordered for one group is begun with its entry.
+func TestRestartBypassesThrottledMonitors(t *testing.T) {
+	b := newTestNode(t, "n1", clusterState(t, "up n3 boot=c"), Options{HasRecord: true})
+	b.becomeOwner()
+	conf, err := scenario.Config("node n1 ipmi-1\nnode n2 ipmi-1\ngroup db n1,n2 ip2\ngroup web n1,n2 ip1\n")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if r := b.commitCmd(state.ConfigSet{Base: b.s.Revision, Config: conf}); !r.OK() {
+		t.Fatal(r.Refused)
+	}
+	b.commit("grant db n1")
+	for range 4 {
+		b.advance(50*time.Millisecond, "n3")
+		b.grantRenewals()
+	}
+	b.commit("started db")
+	b.holdRuns = true
+	b.step(Carrier{Interface: "eth0"}) // both are looked at after a while
+	b.grantRenewals()
+	b.now += 1700 * time.Millisecond // a node that comes so late looks at them one after the other
+	b.step(Tick{})
+	if l := b.c.owner.byName["web"]; len(b.runs) != 1 || b.runs[0].Request.Group != "db" || !l.isMonitorDue(b.now) {
+		t.Fatalf("%+v, and the monitor of web is due: %t", b.runs, l.isMonitorDue(b.now))
+	}
+	b.commit("restart web")
+	if len(b.runs) != 2 || b.runs[1].Request.Group != "web" || b.runs[1].Request.Op != resources.OpStop {
+		t.Errorf("after the order: %+v", b.runs[1:])
+	}
+}
+
+// What a plan finds no room for is proposed as soon as there is some, and not after anything else has happened.
+func TestDeferredOpsAreProposedWhenPossible(t *testing.T) {
+	sh := &shared{}
+	q := newProposalQueue(sh, func(state.Command) bool { return true })
+	var ops []plan.Op
+	for i := range maxInFlight + 3 {
+		g := ids.Group(fmt.Sprintf("g%03d", i))
+		ops = append(ops, plan.Op{Key: string(g), Cmd: state.Grant{Group: g}})
+	}
+	asked := func() (out []Propose) {
+		for _, a := range sh.actions {
+			if p, ok := a.(Propose); ok {
+				out = append(out, p)
+			}
+		}
+		return out
+	}
+	if q.proposeOps(ops); len(asked()) != maxInFlight {
+		t.Fatalf("%d entries are under way", len(asked()))
+	}
+	q.handleProposed(Proposed{ID: asked()[0].ID, OK: true, Known: true})
+	if q.flush(); len(asked()) != maxInFlight+1 || asked()[maxInFlight].Cmd.(state.Grant).Group != "g032" {
+		t.Errorf("with room for one more: %v", asked()[maxInFlight:])
+	}
+	q.onApplied(state.Started{})
+	q.onApplied(state.NodeMode{Node: "n2", Standby: true})
+	q.handleProposed(Proposed{ID: asked()[1].ID, OK: true, Known: true})
+	if q.flush(); len(asked()) != maxInFlight+1 {
+		t.Errorf("a plan from before a standby goes on: %v", asked()[maxInFlight:])
+	}
+}
+
+// An owner that has said that a group is stopped has time for another one, whenever the log takes that in.
+func TestQueuedReleaseIsRemembered(t *testing.T) {
+	q := newProposalQueue(&shared{}, func(state.Command) bool { return false })
+	q.enqueueReport("k", state.Released{Group: "web", Epoch: 5}, true)
+	if !q.hasReportedRelease(&state.Group{Name: "web", Epoch: 5}) || q.hasReportedRelease(&state.Group{Name: "web", Epoch: 6}) ||
+		q.hasReportedRelease(&state.Group{Name: "web"}) || q.hasReportedRelease(&state.Group{Name: "db", Epoch: 5}) {
+		t.Error("it is heard of another group or epoch, or not at all")
+	}
+}
+
+// Where there is little room, who was stopped gets it before others are.
+func TestRevokesAreProposedLast(t *testing.T) {
+	sh := &shared{}
+	q := newProposalQueue(sh, func(state.Command) bool { return true })
+	var ops []plan.Op
+	for i := range maxInFlight {
+		g := ids.Group(fmt.Sprintf("g%03d", i))
+		ops = append(ops, plan.Op{Key: "revoke/" + string(g), Cmd: state.Revoke{Group: g}})
+	}
+	q.proposeOps(append(ops, plan.Op{Key: "grant", Cmd: state.Grant{Group: "web"}}))
+	if _, first := sh.actions[0].(Propose).Cmd.(state.Grant); !first || len(sh.actions) != maxInFlight {
+		t.Fatalf("%d entries, the first is %+v", len(sh.actions), sh.actions[0])
+	}
+	q.handleProposed(Proposed{ID: sh.actions[0].(Propose).ID, OK: true, Known: true})
+	if q.flush(); len(sh.actions) != maxInFlight {
+		t.Errorf("the last stop does not wait for the next plan: %+v", sh.actions[maxInFlight:])
+	}
+}

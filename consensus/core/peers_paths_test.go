@@ -1,0 +1,102 @@
+package core
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/internal/scenario"
+	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/fencing"
+	"github.com/picket-ha/picket/heartbeat"
+)
+
+// stateWithOwnerN2 is a cluster in which n2 runs web.
+func stateWithOwnerN2(t *testing.T) state.State {
+	return clusterState(t, "up n2 boot=b uuid=2", "up n3 boot=c", "grant web n2", "started web")
+}
+
+// beatWithoutPath is what n3 says of n2 when no path leads there from it: with what it hears off every path, if anything.
+func beatWithoutPath(t *testing.T, eachStep func(b *testNode)) heartbeat.Beat {
+	b := newTestNode(t, "n3", stateWithOwnerN2(t), Options{HasRecord: true})
+	b.step(Paths{[]heartbeat.Path{{Peer: "n1", Interface: "eth0"}}})
+	if silent := b.c.Heartbeat(b.now).Silent; len(silent) != 0 {
+		t.Errorf("a node that has just started says that %v are silent", silent)
+	}
+	for range 100 {
+		eachStep(b)
+		b.advance(50*time.Millisecond, "n1")
+	}
+	return b.c.Heartbeat(b.now)
+}
+
+// simulateOwnerFailure plays the leader n1 to the end of owner n2, whose fence device works, beside what n3 says.
+func simulateOwnerFailure(t *testing.T, beat heartbeat.Beat) *testNode {
+	b := newTestNode(t, "n1", stateWithOwnerN2(t), Options{HasRecord: true})
+	b.becomeLeader()
+	b.advance(2*time.Second, "n2", "n3")
+	for end := b.now + 30*time.Second; b.now < end; {
+		b.now += 50 * time.Millisecond
+		b.seq++
+		b.step(Beat{Interface: "eth0", Beat: heartbeat.Beat{From: "n3", Boot: "c", Start: 1, Seq: b.seq + uint64(b.now),
+			Session: 5, Echo: session, Applied: b.s.Index, Silent: beat.Silent, Links: beat.Links}})
+		b.step(Tick{})
+		for _, a := range b.takeActions() {
+			if p, ok := a.(Power); ok {
+				r := offReport(fencing.IdentityMatched)
+				r.GUID = scenario.UUID("2")
+				b.step(PowerDone{Fence: p.Fence, N: p.N, Report: r})
+			}
+		}
+	}
+	return b
+}
+
+// TestVoterWithoutPathAbstains: a voter that has no path to a node neither hears it nor confirms its silence, and holds up no
+// proof of its death.
+func TestVoterWithoutPathAbstains(t *testing.T) {
+	beat := beatWithoutPath(t, func(*testNode) {})
+	if !slices.Equal(beat.Silent, []ids.Node{"n2"}) || hasLinkTo(beat, "n2") {
+		t.Fatalf("n3 says silent %v, with links %v", beat.Silent, beat.Links)
+	}
+	b := simulateOwnerFailure(t, beat)
+	if owner := b.s.Group("web").Owner.Node; owner != "n1" {
+		t.Errorf("web is owned by %q", owner)
+	}
+	if why := b.s.Fences[0].Reason.Code; why != "LOST_LEASE" {
+		t.Errorf("n2 is fenced for %s: nobody confirmed its silence", why)
+	}
+}
+
+// TestLeaderWithoutPathHandsOver: a leader that has no path to a node, which another one hears, gives the leadership to that one, and
+// not before it has led for a minute.
+func TestLeaderWithoutPathHandsOver(t *testing.T) {
+	b := newTestNode(t, "n1", clusterState(t, "up n2 boot=b", "up n3 boot=c"), Options{HasRecord: true})
+	b.step(Paths{[]heartbeat.Path{{Peer: "n2", Interface: "eth0"}}})
+	b.becomeLeader()
+	b.advanceWithBeats(minLeadTime-2*secs, nil)
+	if to, _ := b.takeTransfers(); len(to) > 0 {
+		t.Fatalf("it is handed to %v at once", to)
+	}
+	b.advanceWithBeats(4*secs, nil)
+	if to, idle := b.takeTransfers(); !slices.Equal(to, []ids.Node{"n2"}) || idle != 0 {
+		t.Errorf("it is handed to %v, %d times because that owns nothing", to, idle)
+	}
+}
+
+// TestOffPathHeartbeatBlocksFence: what a node hears of a boot blocks the proof of its death, also where no path to it is known; a
+// recording does not.
+func TestOffPathHeartbeatBlocksFence(t *testing.T) {
+	beat := beatWithoutPath(t, func(b *testNode) { b.step(OffPath{From: "n2", Boot: "b", Seq: uint64(b.now)}) })
+	if len(beat.Silent) != 0 {
+		t.Fatalf("n3 hears n2, and says silent %v", beat.Silent)
+	}
+	b := simulateOwnerFailure(t, beat)
+	if owner := b.s.Group("web").Owner.Node; owner != "n2" || !b.s.Fences[0].Open() {
+		t.Errorf("web is owned by %q although n3 hears n2", owner)
+	}
+	if beat := beatWithoutPath(t, func(b *testNode) { b.step(OffPath{From: "n2", Boot: "b", Seq: 7}) }); len(beat.Silent) != 1 {
+		t.Errorf("n3 takes a recording for a sign of life")
+	}
+}

@@ -1,0 +1,141 @@
+package core
+
+import (
+	"testing"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/internal/scenario"
+	"github.com/picket-ha/picket/consensus/plan"
+	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/heartbeat"
+)
+
+// newLeaderPreferringN2 is a cluster led by n1 whose group prefers n2. All are up.
+func newLeaderPreferringN2(t *testing.T) *testNode {
+	t.Helper()
+	conf, err := scenario.Config("node n1 ipmi-1\nnode n2 ipmi-1\nnode n3 ipmi-1\ngroup web n2,n1 ip1 failback\n")
+	if err != nil {
+		t.Fatal(err)
+	}
+	b := newTestNode(t, "n1", clusterState(t, "up n2 boot=b uuid=2", "up n3 boot=c"), Options{HasRecord: true})
+	if r := b.commitCmd(state.ConfigSet{Base: b.s.Revision, Config: conf}); !r.OK() {
+		t.Fatal(r.Refused)
+	}
+	b.becomeLeader()
+	return b
+}
+
+// logStuckAt makes n2 say that its log ends there.
+func logStuckAt(at uint64) beatModifier {
+	return func(_ *testNode, hb *heartbeat.Beat) {
+		if hb.From == "n2" {
+			hb.Applied = at
+		}
+	}
+}
+
+func (b *testNode) owner() ids.Node { return b.s.Group("web").Owner.Node }
+
+// nodeFact is what the leader knows of a node now.
+func (b *testNode) nodeFact(n ids.Node) plan.NodeFact { return b.c.lead.nodeFact(b.s.Node(n)) }
+
+// TestNodeWithStalledLogGetsNoGroup: a node that is heard and whose log stands still gets no group, from the first
+// moment on, and is not fenced for it. Once it stores the log again it is as good as any.
+func TestNodeWithStalledLogGetsNoGroup(t *testing.T) {
+	b := newLeaderPreferringN2(t)
+	at := b.s.Index
+	b.advanceWithBeats(time.Minute, logStuckAt(at))
+	if b.owner() != "n1" || len(b.s.Fences) != 0 {
+		t.Fatalf("web is %s's, and there are %d fences", b.owner(), len(b.s.Fences))
+	}
+	for _, g := range b.c.View().Plan.Groups {
+		if v := g.Nodes[0]; v.Node != "n2" || v.Reason.Code != reason.LogStands {
+			t.Errorf("why not n2: %+v", v)
+		}
+	}
+	if b.c.peers.isReplicating("n2") || !b.c.peers.isReplicating("n3") {
+		t.Error("n2 is counted, or n3 is not")
+	}
+	b.advanceWithBeats(5*secs, nil)
+	b.commitCmd(state.Released{Group: "web", Inc: b.s.Group("web").Owner, Epoch: b.s.Group("web").Epoch})
+	b.advance(200*time.Millisecond, "n2", "n3")
+	if b.owner() != "n2" {
+		t.Errorf("n2 stores the log again, and web went to %q", b.owner())
+	}
+}
+
+// TestShortLagMovesNothing: entries of the last moment are lacked by everybody.
+func TestShortLagMovesNothing(t *testing.T) {
+	b := newLeaderPreferringN2(t)
+	var old []uint64
+	b.advanceWithBeats(20*secs, func(b *testNode, hb *heartbeat.Beat) {
+		if hb.From == "n2" {
+			old = append(old, b.s.Index)
+			hb.Applied = old[max(0, len(old)-8)] // 400 ms behind
+		}
+	})
+	if b.owner() != "n2" || !b.c.peers.isReplicating("n2") {
+		t.Errorf("web is %q's, n2 is counted: %t", b.owner(), b.c.peers.isReplicating("n2"))
+	}
+}
+
+// TestLeaderDelayDoesNotCountAsLag: the time during which this process did not run makes nobody's log stand still, and a
+// process that has just started reads its own log first.
+func TestLeaderDelayDoesNotCountAsLag(t *testing.T) {
+	b := newLeaderPreferringN2(t)
+	b.advanceWithBeats(secs, nil)
+	b.commit("standby n3") // which n2 cannot have yet
+	b.now += 30 * secs
+	b.step(ProcessDelayed{By: 30 * secs})
+	if f := b.nodeFact("n2"); f.Lag >= b.c.timing.Dead || !f.IsReplicating(b.c.timing) {
+		t.Errorf("after 30 s in which nothing was heard: %+v", f)
+	}
+	b.advanceWithBeats(secs, nil)
+	b.advanceWithBeats(b.c.timing.Dead/2, func(_ *testNode, hb *heartbeat.Beat) {
+		if hb.From == "n2" {
+			hb.Session, hb.Start, hb.Applied = 9, 2, 1
+		}
+	})
+	if f := b.nodeFact("n2"); !f.IsReplicating(b.c.timing) {
+		t.Errorf("a process that has just started: %+v", f)
+	}
+}
+
+// TestUnresponsiveNodeCannotLeadOrVote: who does not answer raft is told at once from who does, and is shown neither the leadership nor a vote.
+func TestUnresponsiveNodeCannotLeadOrVote(t *testing.T) {
+	b := newLeaderPreferringN2(t)
+	b.advanceWithBeats(secs, nil)
+	b.step(RaftUnresponsive{[]ids.Node{"n2"}})
+	if f := b.nodeFact("n2"); f.Mute < b.c.timing.Dead || b.c.peers.isReplicating("n2") || b.c.lead.isIdleCandidate(b.s.Node("n2")) {
+		t.Errorf("%+v; it may lead: %t", f, b.c.lead.isIdleCandidate(b.s.Node("n2")))
+	}
+	b.takeActions()
+	b.step(Servers{List: []Server{{"n1", true}, {"n2", false}, {"n3", false}}})
+	b.advanceWithBeats(secs, nil)
+	for _, a := range b.takeActions() {
+		if m, ok := a.(Membership); ok && m.Name == "n2" && m.Voter {
+			t.Error("n2 is to vote, and the log does not reach it")
+		}
+	}
+	b.step(RaftUnresponsive{})
+	if f := b.nodeFact("n2"); f.Mute != 0 || !b.c.peers.isReplicating("n2") {
+		t.Errorf("it answers again: %+v", f)
+	}
+}
+
+// TestStalledVoterDoesNotCountForQuorum: a voter whose log stands still does not hold the majority of those that stay.
+func TestStalledVoterDoesNotCountForQuorum(t *testing.T) {
+	b := newLeaderPreferringN2(t)
+	b.advanceWithBeats(secs, nil)
+	if b.c.lifecycle.isNeededForQuorum() {
+		t.Fatal("two of three would be left")
+	}
+	at := b.s.Index
+	b.commit("standby n3")
+	b.advanceWithBeats(5*secs, logStuckAt(at))
+	if !b.c.lifecycle.isNeededForQuorum() {
+		t.Error("n2 stores nothing: only n3 would be left")
+	}
+}

@@ -1,0 +1,283 @@
+package core
+
+import (
+	"fmt"
+	"net/netip"
+	"runtime"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/internal/scenario"
+	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/heartbeat"
+	"github.com/picket-ha/picket/resources"
+)
+
+// testCluster is a whole cluster of cores around one log, for what many groups cost: every message arrives, every
+// entry commits, every operation succeeds, all at once. n1 leads and owns nothing.
+type testCluster struct {
+	t     testing.TB
+	now   time.Duration
+	seq   uint64
+	s     state.State
+	nodes []ids.Node
+	cores map[ids.Node]*Core
+	queue []func()
+	// spent is what each part has cost so far.
+	spent map[string]time.Duration
+	count map[string]int
+	// inFlight is how many entries about groups, and how many operations, are under way; most is the largest number so far.
+	inFlight, maxInFlight map[string]int
+}
+
+// trackInFlight counts something that is under way until ends.
+func (w *testCluster) trackInFlight(what string) {
+	w.inFlight[what]++
+	w.maxInFlight[what] = max(w.maxInFlight[what], w.inFlight[what])
+}
+
+// manyGroups is a configuration of n groups of some addresses each, all of which prefer n2.
+func manyGroups(n, addresses int) state.Config {
+	c := state.Config{Cluster: "prod", Nodes: []state.NodeConfig{{Name: "n1"}, {Name: "n2"}, {Name: "n3"}}}
+	c.Timing, _ = state.Profile("default")
+	for i := range n {
+		g := state.GroupConfig{
+			Name:         ids.Group(fmt.Sprintf("g%03d", i)),
+			Nodes:        []ids.Node{"n2", "n3"},
+			StartTimeout: 20 * time.Second,
+			StopTimeout:  10 * time.Second,
+		}
+		for j := range addresses {
+			at := netip.AddrFrom4([4]byte{10, byte(j), byte(i / 250), byte(i % 250)})
+			g.Resources = append(
+				g.Resources,
+				state.ResourceConfig{ID: ids.Resource("ip:" + at.String()), Monitor: 10 * time.Second,
+					IP: &state.IPResource{Prefix: netip.PrefixFrom(at, 8), Interface: "eth0"}},
+			)
+		}
+		c.Groups = append(c.Groups, g)
+	}
+	return c
+}
+
+func newTestCluster(t testing.TB) *testCluster {
+	w := &testCluster{
+		t:           t,
+		now:         100 * secs,
+		nodes:       []ids.Node{"n1", "n2", "n3"},
+		cores:       map[ids.Node]*Core{},
+		spent:       map[string]time.Duration{},
+		count:       map[string]int{},
+		inFlight:    map[string]int{},
+		maxInFlight: map[string]int{},
+	}
+	for _, line := range []string{"admit n1 member eth0=10.0.0.1", "mint a", "mint b", "admit n2 member eth0=10.0.0.2 tok=a", "admit n3 member eth0=10.0.0.3 tok=b"} {
+		cmd, err := scenario.Command(w.s, line)
+		if err != nil {
+			t.Fatal(err)
+		}
+		w.s, _ = state.Apply(w.s, w.s.Index+1, state.Entry{Cmd: cmd})
+	}
+	var servers []Server
+	for _, n := range w.nodes {
+		servers = append(servers, Server{n, true})
+	}
+	for i, n := range w.nodes {
+		w.cores[n] = New(
+			Options{Self: n, Boot: ids.Boot("boot-" + n), Session: uint64(i) + 1, UUID: scenario.UUID(string(n)), Now: w.now},
+		)
+		var paths []heartbeat.Path
+		for _, p := range w.nodes {
+			if p != n {
+				paths = append(paths, heartbeat.Path{Peer: p, Interface: "eth0"})
+			}
+		}
+		for _, ev := range []Event{Restored{w.s}, Paths{paths}, Servers{List: servers}, Leadership{Leader: "n1", Term: 2}} {
+			w.step(n, ev)
+		}
+	}
+	w.advance(2 * secs)
+	return w
+}
+
+// threadCPUTime is the processor time that this thread has used: what else runs on the machine does not count.
+func threadCPUTime() time.Duration {
+	var t unix.Timespec
+	if err := unix.ClockGettime(unix.CLOCK_THREAD_CPUTIME_ID, &t); err != nil {
+		panic(err)
+	}
+	return time.Duration(t.Nano())
+}
+
+// step gives one event to one node.
+func (w *testCluster) step(n ids.Node, ev Event) {
+	begin := threadCPUTime()
+	acts := w.cores[n].Step(w.now, ev)
+	w.spent[string(n)] += threadCPUTime() - begin
+	w.count[string(n)]++
+	for _, a := range acts {
+		switch a := a.(type) {
+		case Barrier:
+			w.enqueue(n, BarrierDone{Term: a.Term, OK: true})
+		case Propose:
+			if state.IsPerGroup(a.Cmd) {
+				w.trackInFlight("entries")
+			}
+			w.queue = append(w.queue, func() {
+				if state.IsPerGroup(a.Cmd) {
+					w.inFlight["entries"]--
+				}
+				w.commit(a.Cmd)
+				w.step(n, Proposed{ID: a.ID, OK: true, Known: true})
+			})
+		case Send:
+			w.enqueue(a.To, Received{From: n, Msg: a.Msg})
+		case Run:
+			w.trackInFlight("operations")
+			w.queue = append(w.queue, func() {
+				w.inFlight["operations"]--
+				w.step(n, RunDone{Serial: a.Serial, Result: resources.Result{Seq: a.Request.Seq, Group: a.Request.Group, Resource: a.Request.Resource, Op: a.Request.Op}})
+			})
+		case Record:
+			w.count["recorded"] += len(a.Entries)
+			w.count["records"]++
+		case SelfReset:
+			w.t.Fatalf("%s is reset: %s", n, a.Why)
+		case Journal:
+			if a.Kind == "lease" {
+				w.t.Fatalf("%s: %s", n, a.Text)
+			}
+		}
+	}
+}
+
+func (w *testCluster) enqueue(n ids.Node, ev Event) {
+	w.queue = append(w.queue, func() { w.step(n, ev) })
+}
+
+// commit applies an entry as every node does, and hands it to all cores.
+func (w *testCluster) commit(cmd state.Command) {
+	b, err := state.Encode(state.Entry{At: w.now.Milliseconds(), Cmd: cmd})
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	begin := threadCPUTime()
+	e, err := state.Decode(b)
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	old := w.s
+	s, r := state.Apply(old, old.Index+1, e)
+	w.spent["apply"] += threadCPUTime() - begin
+	begin = threadCPUTime()
+	if _, tick := e.Cmd.(state.LeaseTick); !tick {
+		for _, v := range append(state.Check(s), state.CheckStep(old, s, cmd)...) {
+			w.t.Errorf("%s: %s", v.Rule, v.Text)
+		}
+	}
+	w.spent["check"] += threadCPUTime() - begin
+	w.count["entries"]++
+	w.s = s
+	for _, n := range w.nodes {
+		w.step(n, Applied{Index: s.Index, Entry: e, Result: r, State: s})
+	}
+}
+
+// advance lets time pass in ticks of 20 ms, with heartbeats; everything that follows happens at once.
+func (w *testCluster) advance(d time.Duration) {
+	for end := w.now + d; w.now < end; {
+		w.now += 20 * time.Millisecond
+		for _, n := range w.nodes {
+			if w.now%(200*time.Millisecond) == 0 {
+				w.seq++
+				for _, p := range w.nodes {
+					if p != n {
+						b := w.cores[n].Heartbeat(w.now)
+						b.Seq = w.seq + uint64(w.now)
+						w.enqueue(p, Beat{Interface: "eth0", Beat: b})
+					}
+				}
+			}
+			w.enqueue(n, Tick{})
+		}
+		for len(w.queue) > 0 {
+			f := w.queue[0]
+			w.queue = w.queue[1:]
+			f()
+		}
+	}
+}
+
+// countRunning counts the groups that run.
+func (w *testCluster) countRunning() int {
+	n := 0
+	for _, g := range w.s.Groups {
+		if g.Phase == state.PhaseStarted {
+			n++
+		}
+	}
+	return n
+}
+
+// apply puts a configuration in force and waits until all its groups run.
+func (w *testCluster) apply(c state.Config) {
+	w.commit(state.ConfigSet{Base: w.s.Revision, Config: c, Operator: "op"})
+	for range 3000 {
+		if w.countRunning() == len(c.Groups) {
+			return
+		}
+		w.advance(20 * time.Millisecond)
+	}
+	w.t.Fatalf("only %d of %d groups run", w.countRunning(), len(c.Groups))
+}
+
+// BenchmarkMany is what a group costs from its grant to its being started, by how many groups there are: on the leader,
+// on the owner, on a third node, and for applying and checking the entries on each.
+func BenchmarkMany(b *testing.B) {
+	for _, n := range []int{16, 64, 256} {
+		b.Run(fmt.Sprintf("%d-groups", n), func(b *testing.B) {
+			runtime.LockOSThread()
+			defer runtime.UnlockOSThread()
+			for range b.N {
+				w := newTestCluster(b)
+				clear(w.spent)
+				clear(w.count)
+				w.apply(manyGroups(n, 1))
+				for _, k := range []string{"n1", "n2", "n3", "apply", "check"} {
+					b.ReportMetric(float64(w.spent[k].Microseconds())/float64(n), k+"-µs/group")
+				}
+				b.ReportMetric(float64(w.count["n2"])/float64(n), "steps/group")
+				b.ReportMetric(float64(w.count["recorded"])/float64(n), "recorded/group")
+			}
+		})
+	}
+}
+
+// What one event costs a node must grow with what it changes, not with all there is. Allocations are counted, not time:
+// this computer may be busy.
+func TestCostOfAnEvent(t *testing.T) {
+	cost := func(groups int, ev func(*testCluster) Event) float64 {
+		w := newTestCluster(t)
+		w.apply(manyGroups(groups, 1))
+		w.advance(secs)
+		return testing.AllocsPerRun(100, func() { w.cores["n2"].Step(w.now, ev(w)) })
+	}
+	for name, ev := range map[string]func(*testCluster) Event{
+		"a tick": func(*testCluster) Event { return Tick{} },
+		"a lease tick": func(w *testCluster) Event {
+			return Applied{Index: w.s.Index, Entry: state.Entry{Cmd: state.LeaseTick{}}, State: w.s}
+		},
+		"an entry about one group": func(w *testCluster) Event {
+			return Applied{Index: w.s.Index, Entry: state.Entry{Cmd: state.Grant{Group: "g001"}}, Result: state.Result{Refused: reason.New(reason.RefusedOwned)}, State: w.s}
+		},
+	} {
+		few, many := cost(8, ev), cost(256, ev)
+		if many > few+8 {
+			t.Errorf("%s makes %.0f allocations where there are 8 groups, and %.0f where there are 256", name, few, many)
+		}
+	}
+}

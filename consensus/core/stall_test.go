@@ -1,0 +1,55 @@
+package core
+
+import (
+	"testing"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/state"
+)
+
+// TestStallDetector: the first long turn counts after disk_stall; those that end by themselves make room for others like
+// them, as far as the leases of the others allow, and for a while.
+func TestStallDetector(t *testing.T) {
+	fast, err := state.Profile("fast")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var s StallDetector
+	now := time.Hour
+	bound := func(want time.Duration) {
+		t.Helper()
+		if s.IsStalled(fast, now, want) || !s.IsStalled(fast, now, want+1) {
+			t.Errorf("at %v it is not %v", now, want)
+		}
+	}
+	bound(300 * time.Millisecond)
+	s.RecordTurn(now, 100*time.Millisecond)
+	bound(300 * time.Millisecond)
+	s.RecordTurn(now, 400*time.Millisecond)
+	s.RecordTurn(now, time.Microsecond)
+	bound(800 * time.Millisecond)
+	s.RecordTurn(now, time.Minute)
+	bound(1350 * time.Millisecond)
+	now += slowTurnMemory + 1
+	bound(300 * time.Millisecond)
+	s.RecordTurn(now, time.Microsecond)
+	bound(300 * time.Millisecond)
+}
+
+// TestMaxStall: in every profile a process that is ended for a standstill is back in time. A killed daemon takes 0.7 s:
+// 0.1 s until systemd starts it, and 0.6 s until it runs and has its lease.
+func TestMaxStall(t *testing.T) {
+	for _, name := range []string{"fastest", "fast", "default", "cautious"} {
+		p, err := state.Profile(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		back := MaxStall(p) + 700*time.Millisecond
+		if oldest := p.Renew + p.GrantLatency + back; oldest > p.LostTimeout() || oldest > p.Watchdog {
+			t.Errorf("%s: it is back %v after its newest lease, lost after %v, struck after %v", name, oldest, p.LostTimeout(), p.Watchdog)
+		}
+		if MaxStall(p)*3/4 <= p.DiskStall {
+			t.Errorf("%s: no turn may take longer than another", name)
+		}
+	}
+}

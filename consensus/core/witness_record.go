@@ -1,0 +1,70 @@
+package core
+
+import (
+	"reflect"
+	"slices"
+
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/consensus/vote"
+)
+
+// nextRecord returns what the log should remember about the witness vote, and whether that differs from what it has.
+func (v *witnessVoter) nextRecord() (state.VoteRecord, bool) {
+	old := v.st.Votes
+	next := old
+	next.Current, next.Retired = v.vote, nil
+	for _, x := range append(slices.Clip(old.Retired), old.Current) {
+		if x != v.vote && x.Place.Kept() && !v.stores.wasWithdrawn(x) {
+			next.Retired = append(next.Retired, x)
+		}
+	}
+	next.Retired = next.Retired[max(0, len(next.Retired)-state.MaxRetiredVotes):]
+	switch {
+	case v.held.Word != 0 && v.held.Word != old.Overrule:
+		next.Overrule, next.Overruled = v.held.Word, v.overruledNode()
+	case old.Current == v.vote && v.partnerHasReplaced(old.Overrule) && v.peers.view(v.partner()).Beat.Applied >= old.Index:
+		next.Overruled = ""
+	}
+	return next, !reflect.DeepEqual(next, old)
+}
+
+// partnerHasReplaced reports whether the other node is back, and stores a log in which another vote has replaced the given one.
+func (v *witnessVoter) partnerHasReplaced(e vote.Epoch) bool {
+	return v.vote.Epoch != e && v.isPartnerCaughtUp()
+}
+
+// overruledNode returns the node that an operator has overruled and that has not caught up since, if there is one. Until log
+// format 9 is in force, that is known only during the boot in which the command was given.
+func (v *witnessVoter) overruledNode() ids.Node {
+	if v.held.Word != 0 && v.held.Word != v.st.Votes.Overrule && v.resolvedOverrule != v.held.Word {
+		return v.partner()
+	}
+	return v.st.Votes.Overruled
+}
+
+// isContested reports whether an operator has given the current vote to a node, so that the other node may be able to hold it too.
+func (v *witnessVoter) isContested() bool {
+	return v.vote.Epoch != 0 && (v.vote.Epoch == v.held.Word || v.vote.Epoch == v.st.Votes.Overrule)
+}
+
+// hasUnrecordedOverrule reports whether the log should record an overrule by this node, and does not yet.
+func (v *witnessVoter) hasUnrecordedOverrule() bool {
+	return v.st.FormatEnabled(9) && v.held.Word != 0 && v.held.Word != v.st.Votes.Overrule
+}
+
+// recordVote keeps the record of the witness vote in the log up to date, and withdraws the offers that it lists.
+func (d *leader) recordVote() {
+	if !d.st.FormatEnabled(9) {
+		return
+	}
+	next, changed := d.witness.nextRecord()
+	if changed {
+		d.queue.propose("vote-record", state.VoteRecordSet{Record: next}, true)
+	}
+	for _, x := range d.st.Votes.Retired {
+		if slices.Contains(next.Retired, x) {
+			d.witness.retire(x)
+		}
+	}
+}

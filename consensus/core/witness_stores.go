@@ -1,0 +1,214 @@
+package core
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/consensus/vote"
+)
+
+const (
+	// storePollInterval is the time between two looks at a store, and bmcPollInterval at a BMC, which logs each login. storeRetryInterval
+	// counts where a store has failed, or this node waits for it.
+	storePollInterval  = 10 * time.Second
+	bmcPollInterval    = 25 * time.Second
+	storeRetryInterval = 3 * time.Second
+	// maxPlaces bounds the places that a node looks at: two BMCs, and the one of the vote in force.
+	maxPlaces = 3
+	// An offer that could not be withdrawn in quickWithdrawals attempts is tried again only every slowWithdrawInterval, because
+	// its store may be gone for good.
+	quickWithdrawals     = 20
+	slowWithdrawInterval = 5 * time.Minute
+)
+
+// storeJob is a Consult that is under way.
+type storeJob struct {
+	Consult
+	startedAt time.Duration
+}
+
+// storeStatus is what this node last saw of a place.
+type storeStatus struct {
+	place        vote.Place
+	checkedAt    time.Duration // when the newest look ended; 0: the next one is due
+	epoch        vote.Epoch    // of the note; 0 for none
+	note         vote.Note
+	usable       bool // it has answered, and has not failed twice since
+	failures     int  // jobs in a row
+	lastErr      string
+	failedOffers int // offers in a row
+}
+
+// witnessStores asks the stores of the third vote, and remembers what they said.
+type witnessStores struct {
+	*shared
+	jobs             []storeJob
+	statuses         []storeStatus
+	retired          []vote.Vote // offers to withdraw
+	lastWithdrawAt   time.Duration
+	withdrawAttempts int         // attempts since an offer was last added to retired
+	withdrawn        []vote.Vote // the newest offers that this process has withdrawn
+}
+
+// startJob begins a job, unless the same one is under way.
+func (s *witnessStores) startJob(kind vote.Job, x vote.Vote, c vote.Claim) {
+	if !slices.ContainsFunc(s.jobs, func(j storeJob) bool { return j.Job == kind && j.Vote == x }) {
+		j := storeJob{Consult{ID: s.nextID(), Job: kind, Vote: x, Claim: c}, s.now}
+		s.jobs = append(s.jobs, j)
+		s.emit(j.Consult)
+	}
+}
+
+func (s *witnessStores) isBusy(p vote.Place) bool {
+	return slices.ContainsFunc(s.jobs, func(j storeJob) bool { return j.Vote.Place == p })
+}
+
+// step looks at each place that is in use or may be.
+func (s *witnessStores) step() {
+	places := vote.Places(s.st.Witness, s.votingPair())
+	if p := s.vote.Place; p.Kept() && !slices.Contains(places, p) {
+		places = append(places, p)
+	}
+	s.statuses = slices.DeleteFunc(s.statuses, func(x storeStatus) bool { return !slices.Contains(places, x.place) })
+	for _, p := range places {
+		x := s.status(p)
+		if x == nil {
+			s.statuses = append(s.statuses, storeStatus{place: p})
+			x = s.status(p)
+		}
+		target := vote.Vote{Place: p}
+		if p == s.vote.Place {
+			target = s.vote
+		}
+		unread := target.Epoch != 0 && x.epoch != target.Epoch && x.failures == 0
+		if !s.isBusy(p) && (x.checkedAt == 0 || unread || s.hasElapsed(x.checkedAt, s.pollInterval(x))) {
+			s.startJob(vote.JobLook, target, vote.Claim{})
+		}
+	}
+}
+
+// withdraw takes back the offers of retired votes. It is urgent while an overruled node could start and find one.
+func (s *witnessStores) withdraw(urgent bool) {
+	pause := storeRetryInterval
+	if !urgent && s.withdrawAttempts >= quickWithdrawals {
+		pause = slowWithdrawInterval
+	}
+	if len(s.retired) > 0 && (s.lastWithdrawAt == 0 || s.hasElapsed(s.lastWithdrawAt, pause)) {
+		s.lastWithdrawAt = s.now
+		s.withdrawAttempts++
+		for _, x := range s.retired {
+			if !s.isBusy(x.Place) {
+				s.startJob(vote.JobWithdraw, x, vote.Claim{})
+			}
+		}
+	}
+}
+
+// pollSoon has a place looked at soon.
+func (s *witnessStores) pollSoon(p vote.Place) {
+	if x := s.status(p); x != nil && x.failures == 0 {
+		x.checkedAt = 0
+	}
+}
+
+func (s *witnessStores) pollInterval(x *storeStatus) time.Duration {
+	switch {
+	case x.failures > 0:
+		return storeRetryInterval << min(x.failedOffers, 6) // each try may leave an entry in an event log
+	case x.place.Host() != "":
+		return bmcPollInterval
+	}
+	return storePollInterval
+}
+
+func (s *witnessStores) status(p vote.Place) *storeStatus {
+	if i := slices.IndexFunc(s.statuses, func(x storeStatus) bool { return x.place == p }); i >= 0 {
+		return &s.statuses[i]
+	}
+	return nil
+}
+
+// finishJob takes in the end of a job. One answer that is missing is no news.
+func (s *witnessStores) finishJob(e Consulted) (storeJob, bool) {
+	i := slices.IndexFunc(s.jobs, func(j storeJob) bool { return j.ID == e.ID })
+	if i < 0 {
+		return storeJob{}, false
+	}
+	j := s.jobs[i]
+	s.jobs = slices.Delete(s.jobs, i, i+1)
+	if j.Job == vote.JobWithdraw {
+		if e.Err == "" {
+			s.retired = slices.DeleteFunc(s.retired, func(x vote.Vote) bool { return x == j.Vote })
+			s.withdrawn = append(s.withdrawn[max(0, len(s.withdrawn)+1-2*state.MaxRetiredVotes):], j.Vote)
+		}
+		return j, true
+	}
+	x := s.status(j.Vote.Place)
+	if x == nil || e.Yielded {
+		return j, true
+	}
+	// A look that has been under way for long must not hide a claim.
+	if e.Read && j.Vote == s.vote && (x.epoch != j.Vote.Epoch || j.startedAt >= x.checkedAt || !e.Note.Free()) {
+		x.epoch, x.note = j.Vote.Epoch, e.Note
+	}
+	if j.Job == vote.JobOffer {
+		if x.failedOffers++; e.Err == "" {
+			x.failedOffers = 0
+		}
+	}
+	switch x.checkedAt = s.now; {
+	case e.Err != "":
+		x.failures, x.lastErr = x.failures+1, strings.ToValidUTF8(e.Err[:min(len(e.Err), state.MaxReason)], "")
+		x.usable = x.usable && x.failures < 2 && !e.Read && j.Job == vote.JobLook
+	case j.Job == vote.JobLook:
+		x.failures, x.usable = 0, true
+	}
+	return j, true
+}
+
+// lastNote is what the store of a vote said of it last.
+func (s *witnessStores) lastNote(v vote.Vote) (n vote.Note, read bool) {
+	if x := s.status(v.Place); x != nil && v.Epoch != 0 && x.epoch == v.Epoch {
+		return x.note, true
+	}
+	return vote.Note{}, false
+}
+
+// usablePlaces are the places that this node can use.
+func (s *witnessStores) usablePlaces() (out []vote.Place) {
+	for _, x := range s.statuses {
+		if x.usable {
+			out = append(out, x.place)
+		}
+	}
+	return out
+}
+
+// obstacle says why it cannot use one; "" where it can, or has yet to look.
+func (s *witnessStores) obstacle(p vote.Place) string {
+	if x := s.status(p); x != nil && !x.usable && x.failures > 0 {
+		return x.lastErr
+	}
+	return ""
+}
+
+func (s *witnessStores) obstacles() (out []vote.Obstacle) {
+	for _, x := range s.statuses {
+		if why := s.obstacle(x.place); why != "" {
+			out = append(out, vote.Obstacle{Node: s.opt.Self, Place: x.place, Why: why, Offer: x.failedOffers > 0})
+		}
+	}
+	return out
+}
+
+// retire has the offer of a vote withdrawn: a node whose disk is set back to the time of that vote must not find it.
+func (s *witnessStores) retire(x vote.Vote) {
+	if x.Place.Kept() && !slices.Contains(s.retired, x) {
+		s.retired = append(s.retired[max(0, len(s.retired)+1-2*state.MaxRetiredVotes):], x)
+		s.lastWithdrawAt, s.withdrawAttempts = 0, 0
+	}
+}
+
+func (s *witnessStores) wasWithdrawn(x vote.Vote) bool { return slices.Contains(s.withdrawn, x) }

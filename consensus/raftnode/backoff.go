@@ -17,53 +17,53 @@ import (
 // out that it is back, and let them go at once.
 
 const (
-	// awayMost bounds one wait.
-	awayMost = 10 * time.Minute
-	// awayLook is how often a wait looks whether it still makes sense.
-	awayLook = 100 * time.Millisecond
+	// maxFollowerWait bounds one wait.
+	maxFollowerWait = 10 * time.Minute
+	// followerPollInterval is how often a wait looks whether it still makes sense.
+	followerPollInterval = 100 * time.Millisecond
 )
 
-var errAway = errors.New("the follower is not responding to Raft heartbeats")
+var errFollowerUnreachable = errors.New("the follower is not responding to Raft heartbeats")
 
-// note takes in how a call to a follower ended, and reports whether the follower was away until then.
-func (t *transport) note(id ids.Node, err error) (back bool) {
+// recordCallResult takes in how a call to a follower ended, and reports whether the follower was away until then.
+func (t *transport) recordCallResult(id ids.Node, err error) (recovered bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	f := t.followerLocked(id)
 	switch {
-	case err != nil && f.back == nil:
-		f.back = make(chan struct{})
-	case err == nil && f.back != nil:
-		close(f.back)
-		f.back = nil
+	case err != nil && f.reachable == nil:
+		f.reachable = make(chan struct{})
+	case err == nil && f.reachable != nil:
+		close(f.reachable)
+		f.reachable = nil
 		return true
 	}
 	return false
 }
 
-// awaitReturn returns nil when the follower answers, or was not known not to. It ends with an error when this
-// node no longer leads in that term, when the mesh knows no such node any more, with the transport, and after awayMost.
-func (t *transport) awaitReturn(id raft.ServerID, term uint64) error {
+// waitUntilReachable returns nil when the follower answers, or was not known not to. It ends with an error when this
+// node no longer leads in that term, when the mesh knows no such node any more, with the transport, and after maxFollowerWait.
+func (t *transport) waitUntilReachable(id raft.ServerID, term uint64) error {
 	t.mu.Lock()
-	back := t.followerLocked(ids.Node(id)).back
+	reachable := t.followerLocked(ids.Node(id)).reachable
 	t.mu.Unlock()
-	if back == nil {
+	if reachable == nil {
 		return nil
 	}
-	look := time.NewTicker(awayLook)
-	defer look.Stop()
-	for end := time.Now().Add(awayMost); ; {
+	ticker := time.NewTicker(followerPollInterval)
+	defer ticker.Stop()
+	for deadline := time.Now().Add(maxFollowerWait); ; {
 		select {
-		case <-back:
+		case <-reachable:
 			return nil
 		case <-t.done:
-			return errAway
-		case <-look.C:
+			return errFollowerUnreachable
+		case <-ticker.C:
 		}
-		links, _ := t.m.LinksTo(ids.Node(id))
+		links, _ := t.mesh.LinksTo(ids.Node(id))
 		r := t.raft.Load()
-		if r == nil || r.State() != raft.Leader || r.CurrentTerm() != term || len(links) == 0 || time.Now().After(end) {
-			return errAway
+		if r == nil || r.State() != raft.Leader || r.CurrentTerm() != term || len(links) == 0 || time.Now().After(deadline) {
+			return errFollowerUnreachable
 		}
 	}
 }

@@ -10,71 +10,71 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// follower is what this node, as the leader, knows of another server. transport.mu guards it.
-type follower struct {
+// followerState is what this node, as the leader, knows of another server. transport.mu guards it.
+type followerState struct {
 	contact
-	link   string // by which it answered last, and when
-	linkAt time.Time
-	open   question      // the oldest heartbeat without an answer
-	back   chan struct{} // closed when it answers again; nil while it does
-	stream *pipeline
-	next   raft.AppendEntriesRequest // the empty request that follows the newest one outside of a stream
+	lastLink   string // by which it answered last, and when
+	lastLinkAt time.Time
+	unanswered pendingHeartbeat // the oldest heartbeat without an answer
+	reachable  chan struct{}    // closed when it answers again; nil while it does
+	stream     *pipeline
+	nextEmpty  raft.AppendEntriesRequest // the empty request that follows the newest one outside of a stream
 
 	heartbeats atomic.Uint64
-	questioned atomic.Bool // a question of a round is on its way
+	probing    atomic.Bool // a question of a round is on its way
 }
 
 // contact is a server's newest answer, and the end of its log then.
 type contact struct {
-	at   time.Time
-	last uint64
+	at        time.Time
+	lastIndex uint64
 }
 
-// question is the oldest heartbeat of a term that a follower has not answered, nor any after it. The zero question is
+// pendingHeartbeat is the oldest heartbeat of a term that a follower has not answered, nor any after it. The zero question is
 // none.
-type question struct {
-	term uint64
-	at   time.Time
+type pendingHeartbeat struct {
+	term   uint64
+	sentAt time.Time
 }
 
-func (t *transport) follower(id ids.Node) *follower {
+func (t *transport) follower(id ids.Node) *followerState {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.followerLocked(id)
 }
 
-func (t *transport) followerLocked(id ids.Node) *follower {
+func (t *transport) followerLocked(id ids.Node) *followerState {
 	f := t.followers[id]
 	if f == nil {
-		f = &follower{}
+		f = &followerState{}
 		t.followers[id] = f
 	}
 	return f
 }
 
-// ask notes that a follower is sent a heartbeat.
-func (t *transport) ask(id ids.Node, term uint64) {
+// recordHeartbeatSent notes that a follower is sent a heartbeat.
+func (t *transport) recordHeartbeatSent(id ids.Node, term uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if f := t.followerLocked(id); f.open.term != term {
-		f.open = question{term, time.Now()}
+	if f := t.followerLocked(id); f.unanswered.term != term {
+		f.unanswered = pendingHeartbeat{term, time.Now()}
 	}
 }
 
-// met notes that a follower has answered, and how far it is.
-func (t *transport) met(id ids.Node, last uint64) {
+// recordContact notes that a follower has answered, and how far it is.
+func (t *transport) recordContact(id ids.Node, lastIndex uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	f := t.followerLocked(id)
-	f.contact, f.open = contact{time.Now(), last}, question{}
+	f.contact, f.unanswered = contact{time.Now(), lastIndex}, pendingHeartbeat{}
 }
 
-// answered notes the link by which a server has answered.
-func (t *transport) answered(id ids.Node, link string) {
+// recordLink notes the link by which a server has answered.
+func (t *transport) recordLink(id ids.Node, link string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	f := t.followerLocked(id)
-	f.link, f.linkAt = link, time.Now()
+	f.lastLink, f.lastLinkAt = link, time.Now()
 }
 
 // contacts are the servers that have ever answered.
@@ -97,31 +97,31 @@ func (n *Node) Followers() []Follower {
 	if err != nil {
 		return nil
 	}
-	now, heard := time.Now(), n.trans.contacts()
+	now, contacts := time.Now(), n.trans.contacts()
 	var out []Follower
 	for _, s := range servers {
-		if s.Name == n.o.Name {
+		if s.Name == n.opts.Name {
 			continue
 		}
 		f := Follower{Name: s.Name, LastContact: -1}
-		if c, ok := heard[s.Name]; ok {
-			f.LastContact, f.LastIndex = now.Sub(c.at), c.last
+		if c, ok := contacts[s.Name]; ok {
+			f.LastContact, f.LastIndex = now.Sub(c.at), c.lastIndex
 		}
 		out = append(out, f)
 	}
 	return out
 }
 
-// Answering lists the servers that have answered a heartbeat of this leader within that time, by name; nobody on a node
+// ResponsivePeers lists the servers that have answered a heartbeat of this leader within that time, by name; nobody on a node
 // that does not lead.
-func (n *Node) Answering(within time.Duration) []ids.Node {
+func (n *Node) ResponsivePeers(within time.Duration) []ids.Node {
 	if !n.IsLeader() {
 		return nil
 	}
-	return n.trans.answering(within)
+	return n.trans.responsivePeers(within)
 }
 
-func (t *transport) answering(within time.Duration) []ids.Node {
+func (t *transport) responsivePeers(within time.Duration) []ids.Node {
 	now := time.Now()
 	var out []ids.Node
 	for s, c := range t.contacts() {
@@ -133,9 +133,9 @@ func (t *transport) answering(within time.Duration) []ids.Node {
 	return out
 }
 
-// Mute lists the servers that have answered none of this leader's heartbeats for longer than that, by name; nobody on
+// UnresponsivePeers lists the servers that have answered none of this leader's heartbeats for longer than that, by name; nobody on
 // a node that does not lead. Whoever is in it cannot store an entry, however well it is heard by other means.
-func (n *Node) Mute(limit time.Duration) []ids.Node {
+func (n *Node) UnresponsivePeers(limit time.Duration) []ids.Node {
 	if !n.IsLeader() {
 		return nil
 	}
@@ -148,7 +148,7 @@ func (n *Node) Mute(limit time.Duration) []ids.Node {
 	defer n.trans.mu.Unlock()
 	var out []ids.Node
 	for _, s := range servers {
-		if f := n.trans.followers[s.Name]; f != nil && f.open.term == term && now.Sub(f.open.at) > limit {
+		if f := n.trans.followers[s.Name]; f != nil && f.unanswered.term == term && now.Sub(f.unanswered.sentAt) > limit {
 			out = append(out, s.Name)
 		}
 	}

@@ -9,43 +9,43 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// machine adapts an FSM to raft and remembers the newest command it applied: raft's own applied index
+// fsmAdapter adapts an FSM to raft and remembers the newest command it applied: raft's own applied index
 // runs ahead, it counts entries handed over and not yet applied.
-type machine struct {
+type fsmAdapter struct {
 	fsm     FSM
 	applied atomic.Uint64
 	fatal   func(error)
 }
 
-var _ raft.FSM = (*machine)(nil)
+var _ raft.FSM = (*fsmAdapter)(nil)
 
 // Apply applies one command.
-func (m *machine) Apply(l *raft.Log) any {
+func (m *fsmAdapter) Apply(l *raft.Log) any {
 	r := m.fsm.Apply(l.Index, l.Term, l.Data)
 	m.applied.Store(l.Index)
 	return r
 }
 
 // Snapshot takes the state now; writing it happens beside later entries.
-func (m *machine) Snapshot() (raft.FSMSnapshot, error) {
+func (m *fsmAdapter) Snapshot() (raft.FSMSnapshot, error) {
 	b, err := m.fsm.Snapshot()
 	if err != nil {
 		err = fmt.Errorf("take a snapshot of the state: %w", err)
 		m.fatal(err)
 		return nil, err
 	}
-	return &frozen{index: m.applied.Load(), data: b}, nil
+	return &fsmSnapshot{index: m.applied.Load(), data: b}, nil
 }
 
 // Restore replaces the state by a snapshot of at most 256 MiB.
-func (m *machine) Restore(r io.ReadCloser) error {
+func (m *fsmAdapter) Restore(r io.ReadCloser) error {
 	defer r.Close()
-	b, err := io.ReadAll(io.LimitReader(r, maxSnapshot+1))
-	if err == nil && (len(b) > maxSnapshot || len(b) < stateHead || string(b[:len(stateMagic)]) != stateMagic) {
+	b, err := io.ReadAll(io.LimitReader(r, maxSnapshotSize+1))
+	if err == nil && (len(b) > maxSnapshotSize || len(b) < stateHeaderLen || string(b[:len(stateMagic)]) != stateMagic) {
 		err = fmt.Errorf("not a snapshot of picket's state (%d bytes)", len(b))
 	}
 	if err == nil {
-		err = m.fsm.Restore(b[stateHead:])
+		err = m.fsm.Restore(b[stateHeaderLen:])
 	}
 	if err != nil {
 		err = fmt.Errorf("restore the state from a snapshot: %w", err)
@@ -56,14 +56,14 @@ func (m *machine) Restore(r io.ReadCloser) error {
 	return nil
 }
 
-// frozen is a state that waits to be written.
-type frozen struct {
+// fsmSnapshot is a state that waits to be written.
+type fsmSnapshot struct {
 	index uint64
 	data  []byte
 }
 
 // Persist writes the state.
-func (f *frozen) Persist(s raft.SnapshotSink) error {
+func (f *fsmSnapshot) Persist(s raft.SnapshotSink) error {
 	_, err := s.Write(binary.BigEndian.AppendUint64([]byte(stateMagic), f.index))
 	if err == nil {
 		_, err = s.Write(f.data)
@@ -76,4 +76,4 @@ func (f *frozen) Persist(s raft.SnapshotSink) error {
 }
 
 // Release has nothing to release.
-func (f *frozen) Release() {}
+func (f *fsmSnapshot) Release() {}

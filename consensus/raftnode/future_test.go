@@ -12,10 +12,10 @@ import (
 )
 
 // A node that is shut down while committed entries wait for a slow FSM ends, and so do those who wait for the entries.
-func TestShutdownBeforeTheFSM(t *testing.T) {
+func TestShutdownWithEntriesWaitingForFSM(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newCluster(t, 1, 1)
-		c.up()
+		c.bootstrap()
 		m := c.members[0]
 		gate := make(chan struct{})
 		m.fsm.gate.Store(&gate)

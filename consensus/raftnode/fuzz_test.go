@@ -14,15 +14,15 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// oneEntry is a store that holds whatever a damaged disk may hold.
-type oneEntry struct {
-	inner
+// fixedBackend is a store that holds whatever a damaged disk may hold.
+type fixedBackend struct {
+	storeBackend
 	log raft.Log
 	val []byte
 }
 
-func (o oneEntry) GetLog(_ uint64, l *raft.Log) error { *l = o.log; return nil }
-func (o oneEntry) Get([]byte) ([]byte, error)         { return o.val, nil }
+func (o fixedBackend) GetLog(_ uint64, l *raft.Log) error { *l = o.log; return nil }
+func (o fixedBackend) Get([]byte) ([]byte, error)         { return o.val, nil }
 
 // FuzzStoredEntry: what is read from the store is what was written, or the process ends.
 func FuzzStoredEntry(f *testing.F) {
@@ -33,7 +33,7 @@ func FuzzStoredEntry(f *testing.F) {
 	f.Add(uint64(7), uint64(0), []byte{}, []byte{}, []byte{1, 2, 3})
 	f.Fuzz(func(t *testing.T, index, term uint64, data, tail, val []byte) {
 		fatal := 0
-		s := newStore(oneEntry{log: raft.Log{Index: index, Term: term, Data: append(bytes.Clone(data), tail...)}, val: val}, "/x/raft.db", "join it again", func(error) { fatal++ })
+		s := newStore(fixedBackend{log: raft.Log{Index: index, Term: term, Data: append(bytes.Clone(data), tail...)}, val: val}, "/x/raft.db", "join it again", func(error) { fatal++ })
 		var l raft.Log
 		err := s.GetLog(7, &l)
 		if (err != nil) != (fatal == 1) {
@@ -65,19 +65,19 @@ func FuzzIdentityFile(f *testing.F) {
 	})
 }
 
-// pipes is a raft stream layer whose connections a test hands out.
-type pipes struct{ conns chan net.Conn }
+// pipeStreamLayer is a raft stream layer whose connections a test hands out.
+type pipeStreamLayer struct{ conns chan net.Conn }
 
-func (p pipes) Accept() (net.Conn, error) {
+func (p pipeStreamLayer) Accept() (net.Conn, error) {
 	c, ok := <-p.conns
 	if !ok {
 		return nil, net.ErrClosed
 	}
 	return c, nil
 }
-func (p pipes) Close() error   { return nil }
-func (p pipes) Addr() net.Addr { return nameAddr("node1") }
-func (p pipes) Dial(raft.ServerAddress, time.Duration) (net.Conn, error) {
+func (p pipeStreamLayer) Close() error   { return nil }
+func (p pipeStreamLayer) Addr() net.Addr { return nameAddr("node1") }
+func (p pipeStreamLayer) Dial(raft.ServerAddress, time.Duration) (net.Conn, error) {
 	return nil, net.ErrClosed
 }
 
@@ -87,7 +87,7 @@ func FuzzRaftStream(f *testing.F) {
 	f.Add([]byte{1, 0x80})                                                                         // a RequestVote that is an empty map
 	f.Add([]byte{2, 0x81, 0xa4, 'S', 'i', 'z', 'e', 0xcf, 255, 255, 255, 255, 255, 255, 255, 255}) // a snapshot without end
 	f.Add([]byte{9})
-	p := pipes{make(chan net.Conn)}
+	p := pipeStreamLayer{make(chan net.Conn)}
 	nt := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{Stream: p, MaxPool: 1, Timeout: time.Second, Logger: hclog.NewNullLogger()})
 	done, ended := make(chan struct{}), make(chan struct{})
 	f.Cleanup(func() { close(done); _ = nt.Close(); close(p.conns); <-ended })

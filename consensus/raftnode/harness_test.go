@@ -58,11 +58,11 @@ func inBubble(t *testing.T, test func(*testing.T)) {
 type listFSM struct {
 	mu      sync.Mutex
 	entries []string
-	seen    chan struct{}                 // closed and replaced at each Apply
+	applied chan struct{}                 // closed and replaced at each Apply
 	gate    atomic.Pointer[chan struct{}] // if set, Apply waits until it is closed
 }
 
-func newFSM() *listFSM { return &listFSM{seen: make(chan struct{})} }
+func newFSM() *listFSM { return &listFSM{applied: make(chan struct{})} }
 
 func (f *listFSM) Apply(index, _ uint64, data []byte) any {
 	if gate := f.gate.Load(); gate != nil {
@@ -71,8 +71,8 @@ func (f *listFSM) Apply(index, _ uint64, data []byte) any {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.entries = append(f.entries, string(data))
-	close(f.seen)
-	f.seen = make(chan struct{})
+	close(f.applied)
+	f.applied = make(chan struct{})
 	return fmt.Sprintf("%d:%s", index, data)
 }
 
@@ -125,13 +125,13 @@ func (m *member) fatals() []error {
 }
 
 type cluster struct {
-	t       testing.TB
-	net     *memnet.Network // nil for real sockets
-	port    uint16
-	links   int
-	timing  state.Timing
-	members []*member
-	tune    func(*Options)
+	t           testing.TB
+	net         *memnet.Network // nil for real sockets
+	port        uint16
+	links       int
+	timing      state.Timing
+	members     []*member
+	tuneOptions func(*Options)
 }
 
 func newCA(t testing.TB, name string) pki.CA {
@@ -164,17 +164,17 @@ func newID(t testing.TB, ca pki.CA, name ids.Node) *pki.Identity {
 // within inBubble.
 func newCluster(t testing.TB, n, links int) *cluster {
 	t.Helper()
-	return newPart(t, memnet.New(), newCA(t, "test"), mesh.DefaultPort, n, links, func(*member) bool { return true })
+	return newPartialCluster(t, memnet.New(), newCA(t, "test"), mesh.DefaultPort, n, links, func(*member) bool { return true })
 }
 
 // newTCPCluster is like newCluster, but uses real time and real sockets on 127.77.LINK.NODE.
 func newTCPCluster(t testing.TB, n, links int) *cluster {
 	t.Helper()
-	return newPart(t, nil, newCA(t, "test"), freeport.Find(t), n, links, func(*member) bool { return true })
+	return newPartialCluster(t, nil, newCA(t, "test"), freeport.Find(t), n, links, func(*member) bool { return true })
 }
 
-// newPart makes the members that run in this process; the others of the cluster run in others.
-func newPart(t testing.TB, network *memnet.Network, ca pki.CA, port uint16, n, links int, here func(*member) bool) *cluster {
+// newPartialCluster makes the members that run in this process; the others of the cluster run in others.
+func newPartialCluster(t testing.TB, network *memnet.Network, ca pki.CA, port uint16, n, links int, isLocal func(*member) bool) *cluster {
 	t.Helper()
 	timing, err := state.Profile("default")
 	if err != nil {
@@ -190,7 +190,7 @@ func newPart(t testing.TB, network *memnet.Network, ca pki.CA, port uint16, n, l
 		c.members = append(c.members, m)
 	}
 	for _, m := range c.members {
-		if here(m) {
+		if isLocal(m) {
 			c.startMesh(m)
 		}
 	}
@@ -271,8 +271,8 @@ func (c *cluster) open(m *member) error {
 				m.terms = append(m.terms, term)
 			}
 		}}
-	if c.tune != nil {
-		c.tune(&o)
+	if c.tuneOptions != nil {
+		c.tuneOptions(&o)
 	}
 	var err error
 	m.node, err = Open(o)
@@ -295,8 +295,8 @@ func (c *cluster) stop(m *member) {
 	}
 }
 
-// up starts all members, bootstraps the first and makes the others voters.
-func (c *cluster) up() {
+// bootstrap starts all members, bootstraps the first and makes the others voters.
+func (c *cluster) bootstrap() {
 	c.t.Helper()
 	for _, m := range c.members {
 		c.start(m)
@@ -313,7 +313,7 @@ func (c *cluster) up() {
 			c.t.Fatal(err)
 		}
 		wait.Until(c.t, 10*time.Second, string(m.name)+" has caught up", func() bool {
-			first.trans.question(m.name, newTally(first.leading(), 1, m.name)) // the next heartbeat may be seconds away
+			first.trans.probeTerm(m.name, newTermTally(first.leaderTerm(), 1, m.name)) // the next heartbeat may be seconds away
 			for _, f := range first.Followers() {
 				if f.Name == m.name && f.LastContact >= 0 && f.LastIndex >= first.LastIndex() {
 					return true
@@ -327,8 +327,8 @@ func (c *cluster) up() {
 	}
 }
 
-// leader waits for a running member that leads.
-func (c *cluster) leader() *member {
+// waitForLeader waits for a running member that leads.
+func (c *cluster) waitForLeader() *member {
 	c.t.Helper()
 	var out *member
 	wait.Until(c.t, 15*time.Second, "somebody leads", func() bool {
@@ -347,7 +347,7 @@ func (c *cluster) leader() *member {
 func (c *cluster) propose(data string) {
 	c.t.Helper()
 	wait.Until(c.t, 15*time.Second, "propose "+data, func() bool {
-		_, _, err := c.leader().node.Propose(wait.Context(c.t, 3*time.Second), []byte(data))
+		_, _, err := c.waitForLeader().node.Propose(wait.Context(c.t, 3*time.Second), []byte(data))
 		if err != nil && !errors.Is(err, ErrNotLeader) && !errors.Is(err, ErrUnknown) && !errors.Is(err, ErrBusy) {
 			c.t.Fatalf("propose: unexpected error %v", err)
 		}
@@ -355,8 +355,8 @@ func (c *cluster) propose(data string) {
 	})
 }
 
-// agree waits until all running members applied the same entries, and returns them.
-func (c *cluster) agree(atLeast int) []string {
+// waitForAgreement waits until all running members applied the same entries, and returns them.
+func (c *cluster) waitForAgreement(atLeast int) []string {
 	c.t.Helper()
 	var got []string
 	wait.Until(c.t, 15*time.Second, fmt.Sprintf("all agree on %d entries or more", atLeast), func() bool {

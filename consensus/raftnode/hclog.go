@@ -12,17 +12,17 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// hlog hands raft's log lines to slog, two levels quieter: raft reports each failed dial as an error
+// hclogAdapter hands raft's log lines to slog, two levels quieter: raft reports each failed dial as an error
 // and each election as a warning, and what matters of that the cluster says itself.
-type hlog struct {
-	to   *slog.Logger
-	name string
-	args []any
+type hclogAdapter struct {
+	logger *slog.Logger
+	name   string
+	args   []any
 }
 
-var _ hclog.Logger = (*hlog)(nil)
+var _ hclog.Logger = (*hclogAdapter)(nil)
 
-func level(l hclog.Level) slog.Level {
+func slogLevel(l hclog.Level) slog.Level {
 	switch l {
 	case hclog.Error:
 		return slog.LevelInfo
@@ -34,8 +34,8 @@ func level(l hclog.Level) slog.Level {
 }
 
 // Log writes one line.
-func (h *hlog) Log(l hclog.Level, msg string, args ...any) {
-	if !h.to.Enabled(context.Background(), level(l)) {
+func (h *hclogAdapter) Log(l hclog.Level, msg string, args ...any) {
+	if !h.logger.Enabled(context.Background(), slogLevel(l)) {
 		return
 	}
 	for i, a := range args {
@@ -43,36 +43,40 @@ func (h *hlog) Log(l hclog.Level, msg string, args ...any) {
 			args[i] = s.String()
 		}
 	}
-	h.to.With("code", reason.LibraryMessage).Log(context.Background(), level(l), "raft: "+msg, args...)
+	h.logger.With("code", reason.LibraryMessage).Log(context.Background(), slogLevel(l), "raft: "+msg, args...)
 }
 
-func (h *hlog) Trace(msg string, args ...any) { h.Log(hclog.Trace, msg, args...) }
-func (h *hlog) Debug(msg string, args ...any) { h.Log(hclog.Debug, msg, args...) }
-func (h *hlog) Info(msg string, args ...any)  { h.Log(hclog.Info, msg, args...) }
-func (h *hlog) Warn(msg string, args ...any)  { h.Log(hclog.Warn, msg, args...) }
-func (h *hlog) Error(msg string, args ...any) { h.Log(hclog.Error, msg, args...) }
+func (h *hclogAdapter) Trace(msg string, args ...any) { h.Log(hclog.Trace, msg, args...) }
+func (h *hclogAdapter) Debug(msg string, args ...any) { h.Log(hclog.Debug, msg, args...) }
+func (h *hclogAdapter) Info(msg string, args ...any)  { h.Log(hclog.Info, msg, args...) }
+func (h *hclogAdapter) Warn(msg string, args ...any)  { h.Log(hclog.Warn, msg, args...) }
+func (h *hclogAdapter) Error(msg string, args ...any) { h.Log(hclog.Error, msg, args...) }
 
-func (h *hlog) on(l hclog.Level) bool { return h.to.Enabled(context.Background(), level(l)) }
-
-func (h *hlog) IsTrace() bool { return h.on(hclog.Trace) }
-func (h *hlog) IsDebug() bool { return h.on(hclog.Debug) }
-func (h *hlog) IsInfo() bool  { return h.on(hclog.Info) }
-func (h *hlog) IsWarn() bool  { return h.on(hclog.Warn) }
-func (h *hlog) IsError() bool { return h.on(hclog.Error) }
-
-func (h *hlog) ImpliedArgs() []any { return h.args }
-func (h *hlog) With(args ...any) hclog.Logger {
-	return &hlog{to: h.to.With(args...), name: h.name, args: append(append([]any(nil), h.args...), args...)}
+func (h *hclogAdapter) isEnabled(l hclog.Level) bool {
+	return h.logger.Enabled(context.Background(), slogLevel(l))
 }
-func (h *hlog) Name() string                        { return h.name }
-func (h *hlog) Named(name string) hclog.Logger      { return h.ResetNamed(name) }
-func (h *hlog) ResetNamed(name string) hclog.Logger { return &hlog{to: h.to, name: name, args: h.args} }
-func (h *hlog) SetLevel(hclog.Level)                {}
-func (h *hlog) GetLevel() hclog.Level               { return hclog.Trace }
 
-func (h *hlog) StandardLogger(*hclog.StandardLoggerOptions) *log.Logger {
-	return slog.NewLogLogger(h.to.Handler(), slog.LevelDebug)
+func (h *hclogAdapter) IsTrace() bool { return h.isEnabled(hclog.Trace) }
+func (h *hclogAdapter) IsDebug() bool { return h.isEnabled(hclog.Debug) }
+func (h *hclogAdapter) IsInfo() bool  { return h.isEnabled(hclog.Info) }
+func (h *hclogAdapter) IsWarn() bool  { return h.isEnabled(hclog.Warn) }
+func (h *hclogAdapter) IsError() bool { return h.isEnabled(hclog.Error) }
+
+func (h *hclogAdapter) ImpliedArgs() []any { return h.args }
+func (h *hclogAdapter) With(args ...any) hclog.Logger {
+	return &hclogAdapter{logger: h.logger.With(args...), name: h.name, args: append(append([]any(nil), h.args...), args...)}
 }
-func (h *hlog) StandardWriter(o *hclog.StandardLoggerOptions) io.Writer {
+func (h *hclogAdapter) Name() string                   { return h.name }
+func (h *hclogAdapter) Named(name string) hclog.Logger { return h.ResetNamed(name) }
+func (h *hclogAdapter) ResetNamed(name string) hclog.Logger {
+	return &hclogAdapter{logger: h.logger, name: name, args: h.args}
+}
+func (h *hclogAdapter) SetLevel(hclog.Level)  {}
+func (h *hclogAdapter) GetLevel() hclog.Level { return hclog.Trace }
+
+func (h *hclogAdapter) StandardLogger(*hclog.StandardLoggerOptions) *log.Logger {
+	return slog.NewLogLogger(h.logger.Handler(), slog.LevelDebug)
+}
+func (h *hclogAdapter) StandardWriter(o *hclog.StandardLoggerOptions) io.Writer {
 	return h.StandardLogger(o).Writer()
 }

@@ -20,16 +20,16 @@ import (
 )
 
 const (
-	dbName       = "raft.db"
-	identityName = "identity.json"
-	lockName     = "lock"
-	maxIdentity  = 4096
+	dbName          = "raft.db"
+	identityName    = "identity.json"
+	lockName        = "lock"
+	maxIdentitySize = 4096
 )
 
-// identity is kept beside the store and says where it was made. A store that is copied or restored
+// storeIdentity is kept beside the store and says where it was made. A store that is copied or restored
 // from a backup forgets votes it has given and entries it has acknowledged; raft's safety rests on
 // neither ever being forgotten.
-type identity struct {
+type storeIdentity struct {
 	// Store is a random id that the store repeats inside.
 	Store string `json:"store"`
 	// Inode and Birth (ns since 1970, 0 where the file system keeps none) are of the store's file, from
@@ -44,8 +44,8 @@ type identity struct {
 	Opening bool   `json:"opening"`
 }
 
-func moved(dir, anew, what string) error {
-	return fmt.Errorf("%w: %s: %s; the node refuses to start, because a restored node could vote twice: %s", ErrMoved, dir, what, anew)
+func storeCopiedError(dir, rejoinAdvice, detail string) error {
+	return fmt.Errorf("%w: %s: %s; the node refuses to start, because a restored node could vote twice: %s", ErrStoreCopied, dir, detail, rejoinAdvice)
 }
 
 // lockWait is for how long a lock may be held by nobody: a program that an ended daemon was just starting has its files
@@ -81,8 +81,8 @@ func unlockDir(lock *os.File) error {
 	return errors.Join(unix.Flock(int(lock.Fd()), unix.LOCK_UN), lock.Close())
 }
 
-// whereabouts reads inode and birth time of a file.
-func whereabouts(path string) (inode uint64, birth int64, err error) {
+// statInodeAndBirth reads inode and birth time of a file.
+func statInodeAndBirth(path string) (inode uint64, birth int64, err error) {
 	var st unix.Statx_t
 	err = unix.Statx(unix.AT_FDCWD, path, unix.AT_SYMLINK_NOFOLLOW, unix.STATX_INO|unix.STATX_BTIME|unix.STATX_TYPE, &st)
 	if err != nil {
@@ -113,7 +113,7 @@ func machineID(given string) (string, error) {
 }
 
 // readIdentity returns nil where the file does not exist.
-func readIdentity(dir string) (*identity, error) {
+func readIdentity(dir string) (*storeIdentity, error) {
 	path := filepath.Join(dir, identityName)
 	b, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -122,15 +122,15 @@ func readIdentity(dir string) (*identity, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", path, err)
 	}
-	id := &identity{}
-	if len(b) > maxIdentity || json.Unmarshal(b, id) != nil || id.Store == "" {
+	id := &storeIdentity{}
+	if len(b) > maxIdentitySize || json.Unmarshal(b, id) != nil || id.Store == "" {
 		return nil, fmt.Errorf("%w: %s is not a valid store identity file", ErrDamaged, path)
 	}
 	return id, nil
 }
 
 // write stores the identity: whole or not at all, on disk when it returns.
-func (id *identity) write(dir string) error {
+func (id *storeIdentity) write(dir string) error {
 	path := filepath.Join(dir, identityName)
 	b, err := json.Marshal(id)
 	if err != nil {
@@ -140,19 +140,19 @@ func (id *identity) write(dir string) error {
 }
 
 // checkIdentity compares the recorded identity with what is there. The store's file exists.
-func checkIdentity(dir, anew, machine string, id *identity, log *slog.Logger) error {
-	inode, birth, err := whereabouts(filepath.Join(dir, dbName))
+func checkIdentity(dir, rejoinAdvice, machine string, id *storeIdentity, log *slog.Logger) error {
+	inode, birth, err := statInodeAndBirth(filepath.Join(dir, dbName))
 	if err != nil {
 		return err
 	}
 	switch {
 	case id.Machine != machine:
-		return moved(dir, "if this machine is a clone that should become a new node, leave the original unchanged: on this machine, stop picket, remove the node configuration and the state directory, and join under a new name; only if this machine replaces the original, "+anew,
+		return storeCopiedError(dir, "if this machine is a clone that should become a new node, leave the original unchanged: on this machine, stop picket, remove the node configuration and the state directory, and join under a new name; only if this machine replaces the original, "+rejoinAdvice,
 			"it was created on another machine (machine id "+id.Machine+", but this machine has "+machine+")")
 	case id.Inode != inode:
-		return moved(dir, anew, fmt.Sprintf("%s is not the file that was created here (inode %d, recorded %d)", dbName, inode, id.Inode))
+		return storeCopiedError(dir, rejoinAdvice, fmt.Sprintf("%s is not the file that was created here (inode %d, recorded %d)", dbName, inode, id.Inode))
 	case id.Birth != birth && id.Birth != 0 && birth != 0:
-		return moved(dir, anew, dbName+" has a different creation time than the one recorded")
+		return storeCopiedError(dir, rejoinAdvice, dbName+" has a different creation time than the one recorded")
 	}
 	if birth == 0 {
 		log.Warn("the file system does not record creation times, so a restored backup is harder to detect",
@@ -162,8 +162,8 @@ func checkIdentity(dir, anew, machine string, id *identity, log *slog.Logger) er
 }
 
 // newIdentity describes the store that was just created.
-func newIdentity(dir, machine string) (*identity, error) {
-	inode, birth, err := whereabouts(filepath.Join(dir, dbName))
+func newIdentity(dir, machine string) (*storeIdentity, error) {
+	inode, birth, err := statInodeAndBirth(filepath.Join(dir, dbName))
 	if err != nil {
 		return nil, err
 	}
@@ -171,5 +171,5 @@ func newIdentity(dir, machine string) (*identity, error) {
 	if _, err := rand.Read(raw); err != nil {
 		return nil, fmt.Errorf("generate the store's id: %w", err)
 	}
-	return &identity{Store: hex.EncodeToString(raw), Inode: inode, Birth: birth, Machine: machine}, nil
+	return &storeIdentity{Store: hex.EncodeToString(raw), Inode: inode, Birth: birth, Machine: machine}, nil
 }

@@ -11,8 +11,8 @@ import (
 // BenchmarkFollowerApply measures how long after Propose a follower has applied the entry.
 func BenchmarkFollowerApply(b *testing.B) {
 	c := newTCPCluster(b, 3, 2)
-	c.up()
-	lead, other := c.leader(), c.members[1]
+	c.bootstrap()
+	lead, other := c.waitForLeader(), c.members[1]
 	if other == lead {
 		other = c.members[2]
 	}
@@ -28,7 +28,7 @@ func BenchmarkFollowerApply(b *testing.B) {
 		commit = append(commit, time.Since(start))
 		for {
 			other.fsm.mu.Lock()
-			seen := other.fsm.seen
+			seen := other.fsm.applied
 			other.fsm.mu.Unlock()
 			if other.node.AppliedIndex() >= index {
 				break

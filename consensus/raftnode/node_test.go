@@ -17,8 +17,8 @@ import (
 func TestThreeNodes(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newCluster(t, 3, 1)
-		c.up()
-		index, result, err := c.leader().node.Propose(wait.Context(t, 5*time.Second), []byte("hello"))
+		c.bootstrap()
+		index, result, err := c.waitForLeader().node.Propose(wait.Context(t, 5*time.Second), []byte("hello"))
 		if err != nil || result != fmt.Sprintf("%d:hello", index) {
 			t.Fatalf("got %d %v %v", index, result, err)
 		}
@@ -30,11 +30,11 @@ func TestThreeNodes(t *testing.T) {
 			if _, _, err := m.node.Propose(wait.Context(t, time.Second), []byte("x")); !errors.Is(err, ErrNotLeader) {
 				t.Errorf("follower: got %v", err)
 			}
-			if err := m.node.Bootstrap(); !errors.Is(err, ErrUsed) {
+			if err := m.node.Bootstrap(); !errors.Is(err, ErrAlreadyBootstrapped) {
 				t.Errorf("second bootstrap: got %v", err)
 			}
 		}
-		lead := c.leader()
+		lead := c.waitForLeader()
 		if err := lead.node.Barrier(wait.Context(t, 5*time.Second)); err != nil {
 			t.Error(err)
 		}
@@ -46,10 +46,10 @@ func TestThreeNodes(t *testing.T) {
 		}
 		wait.Until(t, 5*time.Second, "node2 leads", func() bool { n, _ := lead.node.Leader(); return n == "node2" && c.members[1].node.IsLeader() })
 		c.propose("after")
-		if err := c.leader().node.RemoveServer(wait.Context(t, 5*time.Second), "node3"); err != nil {
+		if err := c.waitForLeader().node.RemoveServer(wait.Context(t, 5*time.Second), "node3"); err != nil {
 			t.Fatal(err)
 		}
-		if servers, _, _ := c.leader().node.Servers(); len(servers) != 2 {
+		if servers, _, _ := c.waitForLeader().node.Servers(); len(servers) != 2 {
 			t.Errorf("servers after removal: %v", servers)
 		}
 	})
@@ -58,8 +58,8 @@ func TestThreeNodes(t *testing.T) {
 func TestPipelining(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newCluster(t, 3, 1)
-		c.up()
-		lead := c.leader().node
+		c.bootstrap()
+		lead := c.waitForLeader().node
 		began := time.Now()
 		var ps []*Pending
 		for i := range 500 {
@@ -80,7 +80,7 @@ func TestPipelining(t *testing.T) {
 		if took := time.Since(began); took >= c.timing.DiskStall {
 			t.Errorf("the burst took %v to commit: raft paused between batches", took)
 		}
-		if got := c.agree(500); got[0] != "0" || got[499] != "499" {
+		if got := c.waitForAgreement(500); got[0] != "0" || got[499] != "499" {
 			t.Errorf("order lost: %v", got)
 		}
 	})
@@ -89,9 +89,9 @@ func TestPipelining(t *testing.T) {
 func TestLeaderLossAndRestartLoseNothing(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newCluster(t, 3, 2)
-		c.up()
+		c.bootstrap()
 		var want []string
-		say := func(n int) {
+		proposeMore := func(n int) {
 			for range n {
 				want = append(want, fmt.Sprintf("e%d", len(want)))
 				c.propose(want[len(want)-1])
@@ -99,16 +99,16 @@ func TestLeaderLossAndRestartLoseNothing(t *testing.T) {
 		}
 		check := func() {
 			t.Helper()
-			got := slices.Compact(c.agree(len(want))) // a proposal that was repeated may be there twice
+			got := slices.Compact(c.waitForAgreement(len(want))) // a proposal that was repeated may be there twice
 			if !slices.Equal(got, want) {
 				t.Fatalf("log holds %v, want %v", got, want)
 			}
 		}
-		say(20)
-		old := c.leader()
+		proposeMore(20)
+		old := c.waitForLeader()
 		c.stop(old)
-		say(20)
-		if c.leader() == old {
+		proposeMore(20)
+		if c.waitForLeader() == old {
 			t.Fatal("the stopped node leads")
 		}
 		c.start(old)
@@ -122,7 +122,7 @@ func TestLeaderLossAndRestartLoseNothing(t *testing.T) {
 				t.Errorf("%s: start counter %d", m.name, m.node.StartCounter())
 			}
 		}
-		say(5)
+		proposeMore(5)
 		check()
 	})
 }
@@ -130,19 +130,19 @@ func TestLeaderLossAndRestartLoseNothing(t *testing.T) {
 func TestSnapshotAndRestore(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newCluster(t, 3, 1)
-		c.tune = func(o *Options) { o.TrailingLogs = 1 }
-		c.up()
+		c.tuneOptions = func(o *Options) { o.TrailingLogs = 1 }
+		c.bootstrap()
 		for i := range 30 {
 			c.propose(fmt.Sprint(i))
 		}
-		want := c.agree(30)
-		late := c.members[2]
-		if late == c.leader() {
-			if err := late.node.Transfer(wait.Context(t, 5*time.Second), "node1"); err != nil {
+		want := c.waitForAgreement(30)
+		lagging := c.members[2]
+		if lagging == c.waitForLeader() {
+			if err := lagging.node.Transfer(wait.Context(t, 5*time.Second), "node1"); err != nil {
 				t.Fatal(err)
 			}
 		}
-		c.stop(late)
+		c.stop(lagging)
 		for i := range 30 {
 			c.propose(fmt.Sprint(100 + i))
 		}
@@ -160,26 +160,26 @@ func TestSnapshotAndRestore(t *testing.T) {
 				t.Errorf("%s: applied %d after the restart, and its snapshot has %d", m.name, m.node.AppliedIndex(), snapped[m])
 			}
 		}
-		c.leader()
-		c.start(late) // must be sent a snapshot: the log no longer reaches back
+		c.waitForLeader()
+		c.start(lagging) // must be sent a snapshot: the log no longer reaches back
 		c.propose("end")
-		got := c.agree(len(want) + 31)
+		got := c.waitForAgreement(len(want) + 31)
 		if !slices.Equal(got[:len(want)], want) {
 			t.Errorf("lost entries: %v", got)
 		}
-		c.stop(late) // the installed snapshot leaves a gap in the log, which is no damage
-		c.start(late)
-		c.agree(len(want) + 31)
+		c.stop(lagging) // the installed snapshot leaves a gap in the log, which is no damage
+		c.start(lagging)
+		c.waitForAgreement(len(want) + 31)
 	})
 }
 
 // A link is closed on the leader's side: heartbeats notice, the mesh drops the connections, and
 // neither leadership nor a proposal is lost.
-func TestDeadLinkCostsNothing(t *testing.T) {
+func TestDeadLinkKeepsLeaderAndProposals(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newCluster(t, 3, 2)
-		c.up()
-		lead := c.leader()
+		c.bootstrap()
+		lead := c.waitForLeader()
 		term := lead.node.Term()
 		for round, link := range []string{"la", "lb"} {
 			for i := range 20 {
@@ -204,14 +204,14 @@ func TestDeadLinkCostsNothing(t *testing.T) {
 		if !lead.node.IsLeader() || lead.node.Term() != term {
 			t.Errorf("leadership changed: term %d, was %d", lead.node.Term(), term)
 		}
-		c.agree(40)
+		c.waitForAgreement(40)
 	})
 }
 
 func TestSecondOpenIsRefused(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newCluster(t, 1, 1)
-		c.up()
+		c.bootstrap()
 		o := Options{Name: "node1", Dir: c.members[0].dir, Timing: c.timing, Mesh: c.members[0].mesh, FSM: newFSM(), Fatal: func(error) {}, MachineID: "x"}
 		if _, err := Open(o); !errors.Is(err, ErrLocked) || !strings.Contains(err.Error(), "stop it first") {
 			t.Errorf("got %v", err)
@@ -219,22 +219,22 @@ func TestSecondOpenIsRefused(t *testing.T) {
 	})
 }
 
-// TestLockOfAProgram: a program that a daemon was starting when it ended has the lock for a moment more.
-func TestLockOfAProgram(t *testing.T) {
+// TestLockWaitsForInheritedDescriptor: a program that a daemon was starting when it ended has the lock for a moment more.
+func TestLockWaitsForInheritedDescriptor(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		dir := t.TempDir()
 		f, err := lockDir(dir)
 		if err != nil {
 			t.Fatal(err)
 		}
-		heir, err := unix.Dup(int(f.Fd()))
+		inherited, err := unix.Dup(int(f.Fd()))
 		if err != nil {
 			t.Fatal(err)
 		}
 		f.Close()
 		go func() {
 			time.Sleep(50 * time.Millisecond)
-			unix.Close(heir)
+			unix.Close(inherited)
 		}()
 		next, err := lockDir(dir)
 		if err != nil {

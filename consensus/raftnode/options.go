@@ -54,7 +54,7 @@ type Options struct {
 	// are kept behind one (10240). 0 takes the value in brackets.
 	SnapshotThreshold, TrailingLogs uint64
 
-	wrap func(inner) inner // tests put a failing store here
+	wrapBackend func(storeBackend) storeBackend // tests put a failing store here
 }
 
 // Errors of this package; test with errors.Is.
@@ -65,12 +65,12 @@ var (
 	ErrBusy = errors.New("the Raft log is not accepting more entries at the moment")
 	// ErrUnknown means the outcome is not known: the entry may be committed, now or later, or never.
 	ErrUnknown = errors.New("the outcome of the Raft log entry is unknown")
-	// ErrUsed means Bootstrap was asked of a store that already belongs to a cluster.
-	ErrUsed = errors.New("the store already belongs to a cluster")
+	// ErrAlreadyBootstrapped means Bootstrap was asked of a store that already belongs to a cluster.
+	ErrAlreadyBootstrapped = errors.New("the store already belongs to a cluster")
 	// ErrLocked means another process has the state directory open.
 	ErrLocked = errors.New("another picket daemon is using this state directory")
-	// ErrMoved means the store was copied or restored from a backup, and must not vote.
-	ErrMoved = errors.New("the state directory was copied or restored from a backup")
+	// ErrStoreCopied means the store was copied or restored from a backup, and must not vote.
+	ErrStoreCopied = errors.New("the state directory was copied or restored from a backup")
 	// ErrDamaged means the store does not hold what was written to it.
 	ErrDamaged = errors.New("the Raft store is damaged")
 )
@@ -90,7 +90,7 @@ type Follower struct {
 	LastIndex uint64
 }
 
-func (o *Options) check() error {
+func (o *Options) validateAndSetDefaults() error {
 	if err := ids.CheckName("node name", string(o.Name)); err != nil {
 		return err
 	}

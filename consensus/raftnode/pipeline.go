@@ -17,24 +17,24 @@ const maxBatch = 64
 // would wait for the next entry or CommitTimeout (replicate in replication.go of hashicorp/raft).
 type pipeline struct {
 	raft.AppendPipeline
-	t   *transport
-	to  *follower
-	out chan raft.AppendFuture
-	end chan struct{}
+	t         *transport
+	follower  *followerState
+	responses chan raft.AppendFuture
+	done      chan struct{}
 
-	send   sync.Mutex // held while a request is written
-	wanted atomic.Bool
+	sendMu       sync.Mutex // held while a request is written
+	notifyWanted atomic.Bool
 
-	mu     sync.Mutex
-	last   raft.AppendEntriesRequest // the empty request that follows raft's newest one
-	told   uint64                    // the newest commit index that the follower was sent
-	open   int                       // requests without an answer
-	own    *raft.AppendEntriesRequest
-	closed bool
+	mu           sync.Mutex
+	nextEmpty    raft.AppendEntriesRequest // the empty request that follows raft's newest one
+	sentCommit   uint64                    // the newest commit index that the follower was sent
+	inFlight     int                       // requests without an answer
+	notification *raft.AppendEntriesRequest
+	closed       bool
 }
 
-// follows returns the empty request that raft would send after another one: it begins where that ends.
-func follows(q *raft.AppendEntriesRequest) raft.AppendEntriesRequest {
+// emptyRequestAfter returns the empty request that raft would send after another one: it begins where that ends.
+func emptyRequestAfter(q *raft.AppendEntriesRequest) raft.AppendEntriesRequest {
 	e := raft.AppendEntriesRequest{RPCHeader: q.RPCHeader, Term: q.Term,
 		PrevLogEntry: q.PrevLogEntry, PrevLogTerm: q.PrevLogTerm}
 	if n := len(q.Entries); n > 0 {
@@ -46,110 +46,110 @@ func follows(q *raft.AppendEntriesRequest) raft.AppendEntriesRequest {
 // newPipeline takes over a new stream to a follower. What it was sent before may have told it too little.
 func (t *transport) newPipeline(to ids.Node, p raft.AppendPipeline) *pipeline {
 	f := t.follower(to)
-	s := &pipeline{AppendPipeline: p, t: t, to: f, out: make(chan raft.AppendFuture), end: make(chan struct{})}
+	s := &pipeline{AppendPipeline: p, t: t, follower: f, responses: make(chan raft.AppendFuture), done: make(chan struct{})}
 	t.mu.Lock()
-	f.stream, s.last = s, f.next
+	f.stream, s.nextEmpty = s, f.nextEmpty
 	t.mu.Unlock()
-	t.spawn(s.answers)
-	s.tell()
+	t.spawn(s.forwardResponses)
+	s.notifyCommit()
 	return s
 }
 
 // AppendEntries sends entries without waiting for the answer.
 func (p *pipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
-	if p.t.stalled() {
+	if p.t.isStalled() {
 		return nil, errStalled
 	}
-	p.send.Lock()
-	defer p.send.Unlock()
+	p.sendMu.Lock()
+	defer p.sendMu.Unlock()
 	p.mu.Lock()
-	p.sent(req)
-	p.open++
+	p.recordSentLocked(req)
+	p.inFlight++
 	p.mu.Unlock()
 	if r := p.t.raft.Load(); r != nil && len(req.Entries) == maxBatch && req.Entries[maxBatch-1].Index < r.LastIndex() {
-		p.t.sendMore()
+		p.t.triggerNextBatch()
 	}
 	return p.AppendPipeline.AppendEntries(req, resp)
 }
 
-// sent takes in a request of raft's; p.mu is held.
-func (p *pipeline) sent(req *raft.AppendEntriesRequest) {
-	p.last = follows(req)
-	p.told = max(p.told, min(req.LeaderCommitIndex, p.last.PrevLogEntry))
+// recordSentLocked takes in a request of raft's; p.mu is held.
+func (p *pipeline) recordSentLocked(req *raft.AppendEntriesRequest) {
+	p.nextEmpty = emptyRequestAfter(req)
+	p.sentCommit = max(p.sentCommit, min(req.LeaderCommitIndex, p.nextEmpty.PrevLogEntry))
 }
 
-// tell sends what is committed and was not told. Where a request of raft's is on its way it leaves that to the answer,
+// notifyCommit sends what is committed and was not told. Where a request of raft's is on its way it leaves that to the answer,
 // which comes back to this. It never waits. DESIGN.md says why it tells no follower more than raft would.
-func (p *pipeline) tell() {
+func (p *pipeline) notifyCommit() {
 	// Who finds another one at it leaves him the work.
-	for p.wanted.Store(true); p.wanted.Load() && p.send.TryLock(); p.send.Unlock() {
-		p.wanted.Store(false)
-		p.tellNews()
+	for p.notifyWanted.Store(true); p.notifyWanted.Load() && p.sendMu.TryLock(); p.sendMu.Unlock() {
+		p.notifyWanted.Store(false)
+		p.sendCommitNotification()
 	}
 }
 
-// tellNews is called with p.send held.
-func (p *pipeline) tellNews() {
+// sendCommitNotification is called with p.send held.
+func (p *pipeline) sendCommitNotification() {
 	r := p.t.raft.Load()
-	if r == nil || r.State() != raft.Leader || p.t.stalled() {
+	if r == nil || r.State() != raft.Leader || p.t.isStalled() {
 		return
 	}
 	p.mu.Lock()
-	q := p.news(r.CommitIndex(), r.CurrentTerm())
+	q := p.commitNotificationLocked(r.CommitIndex(), r.CurrentTerm())
 	if q != nil {
-		p.open++
+		p.inFlight++
 	}
 	p.mu.Unlock()
 	if q == nil {
 		return
 	}
 	if _, err := p.AppendPipeline.AppendEntries(q, new(raft.AppendEntriesResponse)); err != nil {
-		p.t.wake()
+		p.t.wakeReplication()
 	}
 }
 
-// news is the request that tells the follower what is committed; nil where it has been told, or a request is on its
+// commitNotificationLocked is the request that tells the follower what is committed; nil where it has been told, or a request is on its
 // way. p.mu is held.
-func (p *pipeline) news(commit, term uint64) *raft.AppendEntriesRequest {
-	q := p.last
+func (p *pipeline) commitNotificationLocked(commit, term uint64) *raft.AppendEntriesRequest {
+	q := p.nextEmpty
 	q.LeaderCommitIndex = min(commit, q.PrevLogEntry)
-	if p.open > 0 || q.LeaderCommitIndex <= p.told || q.Term != term {
+	if p.inFlight > 0 || q.LeaderCommitIndex <= p.sentCommit || q.Term != term {
 		return nil
 	}
-	p.told, p.own = q.LeaderCommitIndex, &q
+	p.sentCommit, p.notification = q.LeaderCommitIndex, &q
 	return &q
 }
 
-// answers takes in the answers, and hands raft those to its own requests.
-func (p *pipeline) answers() {
+// forwardResponses takes in the answers, and hands raft those to its own requests.
+func (p *pipeline) forwardResponses() {
 	for in := p.AppendPipeline.Consumer(); ; {
 		select {
-		case <-p.end:
+		case <-p.done:
 			return
 		case a := <-in:
 			p.mu.Lock()
-			p.open--
-			idle, own := p.open == 0, a.Request() == p.own
+			p.inFlight--
+			idle, own := p.inFlight == 0, a.Request() == p.notification
 			p.mu.Unlock()
 			switch {
 			case own && a.Error() != nil:
-				p.t.wake() // raft has to find that the stream is broken
+				p.t.wakeReplication() // raft has to find that the stream is broken
 			case !own:
 				select {
-				case p.out <- a:
-				case <-p.end:
+				case p.responses <- a:
+				case <-p.done:
 					return
 				}
 			}
 			if idle {
-				p.tell()
+				p.notifyCommit()
 			}
 		}
 	}
 }
 
 // Consumer is raft's part of the answers.
-func (p *pipeline) Consumer() <-chan raft.AppendFuture { return p.out }
+func (p *pipeline) Consumer() <-chan raft.AppendFuture { return p.responses }
 
 // Close ends the stream. Raft does that when a request has failed, and would look at the follower again only after
 // CommitTimeout.
@@ -160,24 +160,24 @@ func (p *pipeline) Close() error {
 		return nil
 	}
 	p.closed = true
-	close(p.end)
+	close(p.done)
 	p.mu.Unlock()
 	p.t.mu.Lock()
-	if p.to.stream == p {
-		p.to.stream = nil
+	if p.follower.stream == p {
+		p.follower.stream = nil
 	}
 	p.t.mu.Unlock()
-	p.t.wake()
+	p.t.wakeReplication()
 	return p.AppendPipeline.Close()
 }
 
-// sendMore makes raft send its followers another batch by appending an entry that no FSM sees.
+// triggerNextBatch makes raft send its followers another batch by appending an entry that no FSM sees.
 //
 // Raft sends a single batch on a stream each time it is notified of new entries, and notifications that arrive while it
 // sends are merged (pipelineReplicate in replication.go of hashicorp/raft). After a burst, each remaining batch would
-// wait for CommitTimeout, and the leader would give up its office because its entries do not commit. Node.wake is too
+// wait for CommitTimeout, and the leader would give up its office because its entries do not commit. Node.wakeReplication is too
 // slow for this, because it backs off.
-func (n *Node) sendMore() {
+func (n *Node) triggerNextBatch() {
 	n.spawn(func() { n.trans.raft.Load().Barrier(enqueueTimeout) })
 }
 
@@ -193,6 +193,6 @@ func (n *Node) Nudge() {
 	}
 	n.trans.mu.Unlock()
 	for _, p := range all {
-		p.tell()
+		p.notifyCommit()
 	}
 }

@@ -13,13 +13,13 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// TestPipelineTellsNoMoreThanRaft: whatever raft sends and the commit index does, a request of ours brings no entry,
+// TestCommitNotificationNeverExceedsRaft: whatever raft sends and the commit index does, a request of ours brings no entry,
 // begins where raft's newest one on that stream ended, and names nothing as committed that is not, or lies beyond.
-func TestPipelineTellsNoMoreThanRaft(t *testing.T) {
+func TestCommitNotificationNeverExceedsRaft(t *testing.T) {
 	property.Check(t, func(t *rapid.T) {
 		const term = 5
 		f := &pipeline{}
-		var last, lastTerm, commit, knows uint64 // of raft's stream; what the follower has learnt
+		var last, lastTerm, commit, followerCommit uint64 // of raft's stream; what the follower has learnt
 		for range rapid.IntRange(1, 60).Draw(t, "steps") {
 			switch rapid.IntRange(0, 3).Draw(t, "what") {
 			case 0: // raft sends entries, or none
@@ -28,41 +28,41 @@ func TestPipelineTellsNoMoreThanRaft(t *testing.T) {
 					last, lastTerm = last+1, uint64(rapid.IntRange(max(1, int(lastTerm)), term).Draw(t, "term"))
 					q.Entries = append(q.Entries, &raft.Log{Index: last, Term: lastTerm})
 				}
-				f.sent(q)
-				f.open++
-				knows = max(knows, min(commit, last))
+				f.recordSentLocked(q)
+				f.inFlight++
+				followerCommit = max(followerCommit, min(commit, last))
 			case 1:
-				f.open = max(f.open-1, 0)
+				f.inFlight = max(f.inFlight-1, 0)
 			case 2: // by the others, perhaps beyond what this follower has
 				commit += uint64(rapid.IntRange(0, 4).Draw(t, "committed"))
 			case 3:
 				now := term + uint64(rapid.IntRange(0, 1).Draw(t, "another term"))
-				q := f.news(commit, now)
+				q := f.commitNotificationLocked(commit, now)
 				if q == nil {
-					if f.open == 0 && now == term && f.last.Term == term && min(commit, last) > knows {
+					if f.inFlight == 0 && now == term && f.nextEmpty.Term == term && min(commit, last) > followerCommit {
 						t.Fatalf("it is not told of %d", min(commit, last))
 					}
 					continue
 				}
-				if len(q.Entries) != 0 || q.Term != term || now != term || f.open != 0 || q.PrevLogEntry != last || q.PrevLogTerm != lastTerm ||
-					q.LeaderCommitIndex > commit || q.LeaderCommitIndex > last || q.LeaderCommitIndex <= knows {
-					t.Fatalf("commit %d, last %d/%d, known %d: %+v", commit, last, lastTerm, knows, q)
+				if len(q.Entries) != 0 || q.Term != term || now != term || f.inFlight != 0 || q.PrevLogEntry != last || q.PrevLogTerm != lastTerm ||
+					q.LeaderCommitIndex > commit || q.LeaderCommitIndex > last || q.LeaderCommitIndex <= followerCommit {
+					t.Fatalf("commit %d, last %d/%d, known %d: %+v", commit, last, lastTerm, followerCommit, q)
 				}
-				knows = q.LeaderCommitIndex
+				followerCommit = q.LeaderCommitIndex
 			}
 		}
 	})
 }
 
-// TestCommitsAreTold: followers apply an entry at once, and the log does not grow for it.
-func TestCommitsAreTold(t *testing.T) {
+// TestFollowersLearnCommitsPromptly: followers apply an entry at once, and the log does not grow for it.
+func TestFollowersLearnCommitsPromptly(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newCluster(t, 3, 1)
-		c.up()
-		lead := c.leader()
+		c.bootstrap()
+		lead := c.waitForLeader()
 		c.propose("zero")
-		c.agree(1)
-		time.Sleep(10 * wakePause) // what woke raft while the cluster came up is over
+		c.waitForAgreement(1)
+		time.Sleep(10 * minWakeDelay) // what woke raft while the cluster came up is over
 		var all []time.Duration
 		for range 50 {
 			last := lead.node.LastIndex()
@@ -92,20 +92,20 @@ func TestCommitsAreTold(t *testing.T) {
 	})
 }
 
-// TestReturnIsNoticed: a follower that was restarted while nothing happened knows soon what is committed.
-func TestReturnIsNoticed(t *testing.T) {
+// TestRestartedFollowerLearnsCommitIndex: a follower that was restarted while nothing happened knows soon what is committed.
+func TestRestartedFollowerLearnsCommitIndex(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newCluster(t, 3, 1)
-		c.up()
-		lead, late := c.leader(), c.members[1]
-		if late == lead {
-			late = c.members[2]
+		c.bootstrap()
+		lead, lagging := c.waitForLeader(), c.members[1]
+		if lagging == lead {
+			lagging = c.members[2]
 		}
 		c.propose("one")
-		c.agree(1)
-		c.stop(late)
-		c.start(late)
-		took := wait.Until(t, 10*time.Second, "it has applied everything", func() bool { return late.fsm.digest() == lead.fsm.digest() })
+		c.waitForAgreement(1)
+		c.stop(lagging)
+		c.start(lagging)
+		took := wait.Until(t, 10*time.Second, "it has applied everything", func() bool { return lagging.fsm.digest() == lead.fsm.digest() })
 		t.Logf("after %v", took)
 	})
 }

@@ -50,22 +50,22 @@ func (n *Node) Submit(ctx context.Context, data []byte) (*Pending, error) {
 		return nil, fmt.Errorf("%w: %w", ErrBusy, err)
 	}
 	select {
-	case n.pending <- struct{}{}:
+	case n.pendingSlots <- struct{}{}:
 	default:
 		return nil, fmt.Errorf("%w: %d entries are pending", ErrBusy, maxPending)
 	}
 	p := &Pending{done: make(chan struct{})}
-	end := n.progress.begin()
-	f := n.raft.Apply(data, enqueueFor(ctx))
+	end := n.commits.trackEntry()
+	f := n.raft.Apply(data, enqueueTimeoutFor(ctx))
 	ok := n.spawn(func() {
-		p.err = outcome(n.wait(f))
-		n.took(p.err)
+		p.err = classifyError(n.waitFuture(f))
+		n.failIfTransferStuck(p.err)
 		end()
 		if p.err == nil {
 			p.index, p.result = f.Index(), f.Response()
 			n.Nudge()
 		}
-		<-n.pending
+		<-n.pendingSlots
 		close(p.done)
 	})
 	if !ok {
@@ -84,20 +84,20 @@ func (n *Node) Propose(ctx context.Context, data []byte) (index uint64, result a
 	return p.Wait(ctx)
 }
 
-// wake appends an entry that no FSM sees, on a node that leads: raft then looks at its followers at once, and not after
+// wakeReplication appends an entry that no FSM sees, on a node that leads: raft then looks at its followers at once, and not after
 // CommitTimeout. Several in a row are one.
-func (n *Node) wake() {
+func (n *Node) wakeReplication() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	r := n.trans.raft.Load()
-	if n.closed || n.waking || r == nil || r.State() != raft.Leader {
+	if n.closed || n.wakeScheduled || r == nil || r.State() != raft.Leader {
 		return
 	}
-	n.waking = true
-	if n.pause = min(2*n.pause, wakeMost); time.Since(n.woke) > time.Second {
-		n.pause = wakePause
+	n.wakeScheduled = true
+	if n.wakeDelay = min(2*n.wakeDelay, maxWakeDelay); time.Since(n.lastWake) > time.Second {
+		n.wakeDelay = minWakeDelay
 	}
-	pause := n.pause
+	pause := n.wakeDelay
 	n.wg.Go(func() {
 		t := time.NewTimer(pause)
 		defer t.Stop()
@@ -107,21 +107,21 @@ func (n *Node) wake() {
 			return
 		}
 		n.mu.Lock()
-		n.waking, n.woke = false, time.Now()
+		n.wakeScheduled, n.lastWake = false, time.Now()
 		n.mu.Unlock()
-		end := n.progress.begin()
-		_ = n.wait(r.Barrier(enqueueTimeout))
+		end := n.commits.trackEntry()
+		_ = n.waitFuture(r.Barrier(enqueueTimeout))
 		end()
 	})
 }
 
 const (
-	wakePause = 5 * time.Millisecond
-	wakeMost  = 160 * time.Millisecond // where a follower goes on failing
+	minWakeDelay = 5 * time.Millisecond
+	maxWakeDelay = 160 * time.Millisecond // where a follower goes on failing
 )
 
-// enqueueFor is how long raft may wait for its queue.
-func enqueueFor(ctx context.Context) time.Duration {
+// enqueueTimeoutFor is how long raft may wait for its queue.
+func enqueueTimeoutFor(ctx context.Context) time.Duration {
 	d := enqueueTimeout
 	if at, ok := ctx.Deadline(); ok {
 		d = min(d, time.Until(at))
@@ -129,15 +129,15 @@ func enqueueFor(ctx context.Context) time.Duration {
 	return max(d, time.Millisecond) // 0 would mean for ever
 }
 
-// outcome sorts raft's errors by what they say about the entry. Only those that raft gives before it
+// classifyError sorts raft's errors by what they say about the entry. Only those that raft gives before it
 // appends count as "not appended"; a shutdown or a lost leadership may come after.
-func outcome(err error) error {
+func classifyError(err error) error {
 	switch {
 	case err == nil:
 		return nil
 	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipTransferInProgress):
 		return fmt.Errorf("%w: %w", ErrNotLeader, err)
-	case errors.Is(err, ErrStays):
+	case errors.Is(err, ErrTransferNotStarted):
 		return err
 	case errors.Is(err, raft.ErrEnqueueTimeout):
 		return fmt.Errorf("%w: %w", ErrBusy, err)
@@ -148,33 +148,33 @@ func outcome(err error) error {
 // Barrier returns when the FSM of this node, which must lead, has applied everything that was
 // committed before the call. Errors as for Propose.
 func (n *Node) Barrier(ctx context.Context) error {
-	err := n.leaderCall(ctx, func() raft.Future { return n.raft.Barrier(enqueueFor(ctx)) })
-	n.took(err)
+	err := n.runLeaderCall(ctx, func() raft.Future { return n.raft.Barrier(enqueueTimeoutFor(ctx)) })
+	n.failIfTransferStuck(err)
 	return err
 }
 
-// leaderCall runs a call that raft may block in, for as long as ctx lasts.
-func (n *Node) leaderCall(ctx context.Context, call func() raft.Future) error {
+// runLeaderCall runs a call that raft may block in, for as long as ctx lasts.
+func (n *Node) runLeaderCall(ctx context.Context, call func() raft.Future) error {
 	select {
-	case n.pending <- struct{}{}:
+	case n.pendingSlots <- struct{}{}:
 	default:
 		return fmt.Errorf("%w: %d entries are pending", ErrBusy, maxPending)
 	}
 	done := make(chan error, 1)
 	ok := n.spawn(func() {
-		err := n.wait(call())
+		err := n.waitFuture(call())
 		if err == nil {
 			n.Nudge()
 		}
 		done <- err
-		<-n.pending
+		<-n.pendingSlots
 	})
 	if !ok {
 		return fmt.Errorf("%w: the node is shut down", ErrNotLeader)
 	}
 	select {
 	case err := <-done:
-		return outcome(err)
+		return classifyError(err)
 	case <-ctx.Done():
 		return fmt.Errorf("%w: %w", ErrUnknown, ctx.Err())
 	}
@@ -183,34 +183,34 @@ func (n *Node) leaderCall(ctx context.Context, call func() raft.Future) error {
 // AddNonvoter adds a server that receives the log and does not vote. A server that is one already
 // stays what it is. Only the leader can; errors as for Propose.
 func (n *Node) AddNonvoter(ctx context.Context, name ids.Node) error {
-	return n.change(ctx, "add non-voter", name, func(id raft.ServerID, a raft.ServerAddress) raft.Future {
-		return n.raft.AddNonvoter(id, a, 0, enqueueFor(ctx))
+	return n.runServerOp(ctx, "add non-voter", name, func(id raft.ServerID, a raft.ServerAddress) raft.Future {
+		return n.raft.AddNonvoter(id, a, 0, enqueueTimeoutFor(ctx))
 	})
 }
 
 // AddVoter adds a voter or makes a non-voter one. Whether it has caught up the caller must know: see
 // Followers.
 func (n *Node) AddVoter(ctx context.Context, name ids.Node) error {
-	return n.change(ctx, "add voter", name, func(id raft.ServerID, a raft.ServerAddress) raft.Future {
-		return n.raft.AddVoter(id, a, 0, enqueueFor(ctx))
+	return n.runServerOp(ctx, "add voter", name, func(id raft.ServerID, a raft.ServerAddress) raft.Future {
+		return n.raft.AddVoter(id, a, 0, enqueueTimeoutFor(ctx))
 	})
 }
 
 // RemoveServer removes a server. A leader that removes itself stops leading once that is committed,
 // and its raft stops.
 func (n *Node) RemoveServer(ctx context.Context, name ids.Node) error {
-	return n.change(ctx, "remove", name, func(id raft.ServerID, _ raft.ServerAddress) raft.Future {
-		return n.raft.RemoveServer(id, 0, enqueueFor(ctx))
+	return n.runServerOp(ctx, "remove", name, func(id raft.ServerID, _ raft.ServerAddress) raft.Future {
+		return n.raft.RemoveServer(id, 0, enqueueTimeoutFor(ctx))
 	})
 }
 
-func (n *Node) change(ctx context.Context, what string, name ids.Node, f func(raft.ServerID, raft.ServerAddress) raft.Future) error {
+func (n *Node) runServerOp(ctx context.Context, op string, name ids.Node, f func(raft.ServerID, raft.ServerAddress) raft.Future) error {
 	if err := ids.CheckName("node name", string(name)); err != nil {
 		return err
 	}
-	err := n.leaderCall(ctx, func() raft.Future { return f(raft.ServerID(name), raft.ServerAddress(name)) })
+	err := n.runLeaderCall(ctx, func() raft.Future { return f(raft.ServerID(name), raft.ServerAddress(name)) })
 	if err != nil {
-		return fmt.Errorf("%s %s: %w", what, name, err)
+		return fmt.Errorf("%s %s: %w", op, name, err)
 	}
 	return nil
 }
@@ -219,7 +219,7 @@ func (n *Node) change(ctx context.Context, what string, name ids.Node, f func(ra
 // Options.SnapshotThreshold entries.
 func (n *Node) Snapshot(ctx context.Context) error {
 	done := make(chan error, 1)
-	if !n.spawn(func() { done <- n.wait(n.raft.Snapshot()) }) {
+	if !n.spawn(func() { done <- n.waitFuture(n.raft.Snapshot()) }) {
 		return errors.New("take a snapshot: the node is shut down")
 	}
 	var err error

@@ -12,7 +12,7 @@ import (
 func TestReplayed(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newCluster(t, 3, 1)
-		c.up()
+		c.bootstrap()
 		for _, m := range c.members {
 			if !m.node.Replayed() {
 				t.Errorf("%s: the store was empty, and is not replayed", m.name)
@@ -20,19 +20,19 @@ func TestReplayed(t *testing.T) {
 		}
 		c.propose("one")
 		c.propose("two")
-		c.agree(2)
+		c.waitForAgreement(2)
 		for _, m := range c.members {
 			c.stop(m)
 		}
 		a := c.members[0]
 		c.start(a)
-		if a.node.Replayed() || a.node.AppliedIndex() >= a.node.command || a.node.command == 0 || a.node.command > a.node.OpenedAt() {
-			t.Errorf("alone, it has replayed: applied %d, the newest command on its disk is %d of %d", a.node.AppliedIndex(), a.node.command, a.node.OpenedAt())
+		if a.node.Replayed() || a.node.AppliedIndex() >= a.node.lastCommandAtOpen || a.node.lastCommandAtOpen == 0 || a.node.lastCommandAtOpen > a.node.OpenedAt() {
+			t.Errorf("alone, it has replayed: applied %d, the newest command on its disk is %d of %d", a.node.AppliedIndex(), a.node.lastCommandAtOpen, a.node.OpenedAt())
 		}
 		c.start(c.members[1])
 		c.start(c.members[2])
-		c.leader()
-		c.agree(2)
+		c.waitForLeader()
+		c.waitForAgreement(2)
 		for _, m := range c.members {
 			// The state machine has an entry a moment before that is counted.
 			wait.Until(t, 10*time.Second, "the replay of "+string(m.name), m.node.Replayed)

@@ -56,7 +56,7 @@ func mountDisk(t *testing.T, dir, kind string, size int64) {
 	if err := errors.Join(os.WriteFile(img, nil, 0o600), os.Truncate(img, size), os.Mkdir(dir, 0o700)); err != nil {
 		t.Fatal(err)
 	}
-	run(t, "mkfs."+kind, "-q", img)
+	mustRun(t, "mkfs."+kind, "-q", img)
 	if out, err := exec.Command("mount", "-o", "loop", img, dir).CombinedOutput(); err != nil {
 		t.Skipf("needs a loop device: %v: %s", err, out)
 	}
@@ -67,9 +67,9 @@ func testReserve(t *testing.T, base string) {
 	c := newCluster(t, 1, 1)
 	m := c.members[0]
 	m.dir = filepath.Join(base, "raft")
-	c.up()
+	c.bootstrap()
 	c.propose("before")
-	takes := func() int64 {
+	fileSize := func() int64 {
 		st, err := os.Stat(filepath.Join(m.dir, dbName))
 		if err != nil {
 			t.Fatal(err)
@@ -77,14 +77,14 @@ func testReserve(t *testing.T, base string) {
 		return st.Size()
 	}
 	for range 2 {
-		if err := m.node.Reserve(); err != nil {
+		if err := m.node.ReserveDiskSpace(); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if got := takes(); got < reserved || got > 2*reserved {
+	if got := fileSize(); got < reservedBytes || got > 2*reservedBytes {
 		t.Errorf("the log takes %d bytes", got)
 	}
-	fill(t, base)
+	fillFileSystem(t, base)
 	for i := range 2300 {
 		c.propose(fmt.Sprintf("entry-%d %s", i, strings.Repeat("x", 1500)))
 	}
@@ -97,9 +97,9 @@ func testReserve(t *testing.T, base string) {
 	if err := os.Remove(filepath.Join(base, "filler")); err != nil {
 		t.Fatal(err)
 	}
-	before := takes()
-	if err := m.node.Reserve(); err != nil || takes() <= before {
-		t.Errorf("no room was taken again: %v, %d bytes before, %d now", err, before, takes())
+	before := fileSize()
+	if err := m.node.ReserveDiskSpace(); err != nil || fileSize() <= before {
+		t.Errorf("no room was taken again: %v, %d bytes before, %d now", err, before, fileSize())
 	}
 	c.stop(m)
 	if err := c.open(m); err != nil {

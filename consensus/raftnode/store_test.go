@@ -21,34 +21,36 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// failing makes the writes of a store fail once armed.
-type failing struct {
-	inner
+// failingBackend makes the writes of a store fail once armed.
+type failingBackend struct {
+	storeBackend
 	armed *atomic.Bool
 }
 
 var errDisk = errors.New("input/output error")
 
-func (f failing) StoreLogs(ls []*raft.Log) error {
+func (f failingBackend) StoreLogs(ls []*raft.Log) error {
 	if f.armed.Load() {
 		return errDisk
 	}
-	return f.inner.StoreLogs(ls)
+	return f.storeBackend.StoreLogs(ls)
 }
 
-func (f failing) Set(k, v []byte) error {
+func (f failingBackend) Set(k, v []byte) error {
 	if f.armed.Load() {
 		return errDisk
 	}
-	return f.inner.Set(k, v)
+	return f.storeBackend.Set(k, v)
 }
 
 func TestStoreErrorIsFatal(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		var armed atomic.Bool
 		c := newCluster(t, 1, 1)
-		c.tune = func(o *Options) { o.wrap = func(in inner) inner { return failing{in, &armed} } }
-		c.up()
+		c.tuneOptions = func(o *Options) {
+			o.wrapBackend = func(in storeBackend) storeBackend { return failingBackend{in, &armed} }
+		}
+		c.bootstrap()
 		c.propose("good")
 		armed.Store(true)
 		_, _, err := c.members[0].node.Propose(wait.Context(t, 5*time.Second), []byte("bad"))
@@ -62,18 +64,18 @@ func TestStoreErrorIsFatal(t *testing.T) {
 	})
 }
 
-// hanging lets writes wait until it is released.
-type hanging struct {
-	inner
+// hangingBackend lets writes wait until it is released.
+type hangingBackend struct {
+	storeBackend
 	armed *atomic.Bool
 	gate  chan struct{}
 }
 
-func (h hanging) StoreLogs(ls []*raft.Log) error {
+func (h hangingBackend) StoreLogs(ls []*raft.Log) error {
 	if h.armed.Load() {
 		<-h.gate
 	}
-	return h.inner.StoreLogs(ls)
+	return h.storeBackend.StoreLogs(ls)
 }
 
 // A leader whose disk hangs must fall silent, so that the others elect one that works.
@@ -82,13 +84,13 @@ func TestStalledLeaderIsReplaced(t *testing.T) {
 		var armed atomic.Bool
 		gate := make(chan struct{})
 		c := newCluster(t, 3, 1)
-		c.tune = func(o *Options) {
+		c.tuneOptions = func(o *Options) {
 			if o.Name == "node1" {
-				o.wrap = func(in inner) inner { return hanging{in, &armed, gate} }
+				o.wrapBackend = func(in storeBackend) storeBackend { return hangingBackend{in, &armed, gate} }
 			}
 		}
-		c.up()
-		old := c.leader()
+		c.bootstrap()
+		old := c.waitForLeader()
 		if old.name != "node1" {
 			t.Fatalf("%s leads", old.name)
 		}
@@ -107,15 +109,15 @@ func TestStalledLeaderIsReplaced(t *testing.T) {
 			t.Error("an entry of the deposed leader committed under it")
 		}
 		c.propose("after")
-		c.agree(1)
+		c.waitForAgreement(1)
 	})
 }
 
-// build makes a one-node store with n entries and closes it.
-func build(t *testing.T, n int) (*cluster, *member) {
+// buildStore makes a one-node store with n entries and closes it.
+func buildStore(t *testing.T, n int) (*cluster, *member) {
 	t.Helper()
 	c := newCluster(t, 1, 1)
-	c.up()
+	c.bootstrap()
 	for i := range n {
 		c.propose(strings.Repeat(fmt.Sprintf("entry-%d ", i), 4))
 	}
@@ -127,7 +129,7 @@ func build(t *testing.T, n int) (*cluster, *member) {
 // start; it never shows as other data.
 func TestFlippedBytes(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		_, m := build(t, 40)
+		_, m := buildStore(t, 40)
 		path := filepath.Join(m.dir, dbName)
 		good, err := os.ReadFile(path)
 		if err != nil {
@@ -153,7 +155,7 @@ func TestFlippedBytes(t *testing.T) {
 			if err := overwrite(path, bad); err != nil {
 				t.Fatal(err)
 			}
-			entries, err := readAll(m.dir, path)
+			entries, err := readStoreContents(m.dir, path)
 			switch {
 			case errors.Is(err, ErrDamaged):
 				refused++
@@ -176,30 +178,30 @@ func TestFlippedBytes(t *testing.T) {
 	})
 }
 
-// TestFlippedHeads flips every bit of the head of every page in use, one by one: a count that is too small
+// TestFlippedPageHeaders flips every bit of the head of every page in use, one by one: a count that is too small
 // would let the newest entries disappear without a trace.
-func TestFlippedHeads(t *testing.T) {
+func TestFlippedPageHeaders(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		_, m := build(t, 80)
+		_, m := buildStore(t, 80)
 		path := filepath.Join(m.dir, dbName)
 		good, err := os.ReadFile(path)
 		if err != nil {
 			t.Fatal(err)
 		}
 		m.mesh.Close()
-		want, err := readAll(m.dir, path)
+		want, err := readStoreContents(m.dir, path)
 		if err != nil {
 			t.Fatal(err)
 		}
 		for _, page := range livePages(t, path)[2:] { // the metas have a checksum
-			for bit := range pageHead * 8 {
+			for bit := range pageHeaderLen * 8 {
 				bad := slices.Clone(good)
 				at := page*os.Getpagesize() + bit/8
 				bad[at] ^= 1 << (bit % 8)
 				if err := overwrite(path, bad); err != nil {
 					t.Fatal(err)
 				}
-				if got, err := readAll(m.dir, path); !errors.Is(err, ErrDamaged) && (err != nil || !slices.Equal(got, want)) {
+				if got, err := readStoreContents(m.dir, path); !errors.Is(err, ErrDamaged) && (err != nil || !slices.Equal(got, want)) {
 					t.Fatalf("page %d, bit %d of its head: %v, %d of %d entries and values", page, bit, err, len(got), len(want))
 				}
 			}
@@ -224,12 +226,12 @@ func livePages(t *testing.T, path string) []int {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	d := &dbFile{f: f, used: map[uint64]bool{}, order: binary.NativeEndian}
-	if err := errors.Join(d.metas(), d.roots(), d.freelist()); err != nil {
+	d := &boltChecker{f: f, usedPages: map[uint64]bool{}, order: binary.NativeEndian}
+	if err := errors.Join(d.readMetaPages(), d.checkRoot(), d.checkFreelist()); err != nil {
 		t.Fatal(err)
 	}
 	out := []int{0, 1}
-	for p := range d.used {
+	for p := range d.usedPages {
 		out = append(out, int(p))
 	}
 	slices.Sort(out)
@@ -237,7 +239,7 @@ func livePages(t *testing.T, path string) []int {
 }
 
 // Big, compacted and emptied stores are sound too: the checker must not cry wolf.
-func TestInspectAcceptsEverySoundStore(t *testing.T) {
+func TestCheckStoreFileAcceptsValidStores(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "raft.db")
 	b, err := openBolt(path)
 	if err != nil {
@@ -249,7 +251,7 @@ func TestInspectAcceptsEverySoundStore(t *testing.T) {
 		if err := b.Close(); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := inspect(path, "join it again"); err != nil {
+		if _, err := checkStoreFile(path, "join it again"); err != nil {
 			t.Errorf("%s: %v", what, err)
 		}
 		if b, err = openBolt(path); err != nil {
@@ -294,9 +296,9 @@ func TestInspectAcceptsEverySoundStore(t *testing.T) {
 	check("emptied")
 }
 
-// readAll opens the store as Open does and returns every entry and stable value.
-func readAll(dir, path string) ([]string, error) {
-	if _, err := inspect(path, "join it again"); err != nil {
+// readStoreContents opens the store as Open does and returns every entry and stable value.
+func readStoreContents(dir, path string) ([]string, error) {
+	if _, err := checkStoreFile(path, "join it again"); err != nil {
 		return nil, err
 	}
 	o := &Options{Name: "node1", Dir: dir, MachineID: "machine-node1", Fatal: func(error) {}}
@@ -334,7 +336,7 @@ func readAll(dir, path string) ([]string, error) {
 // A byte of an entry that is flipped on disk refuses the start with a sentence that helps.
 func TestDamagedEntryRefusesToStart(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		c, m := build(t, 5)
+		c, m := buildStore(t, 5)
 		path := filepath.Join(m.dir, dbName)
 		b, err := os.ReadFile(path)
 		if err != nil {
@@ -369,13 +371,13 @@ func copyDir(t *testing.T, from, to string) {
 
 func TestCopiedOrRestoredStoreIsRefused(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		c, m := build(t, 3)
+		c, m := buildStore(t, 3)
 		orig, backup := m.dir, filepath.Join(t.TempDir(), "backup")
 		copyDir(t, orig, backup)
 		refuse := func(what string) {
 			t.Helper()
 			err := c.open(m)
-			if !errors.Is(err, ErrMoved) || !strings.Contains(err.Error(), "join it again") {
+			if !errors.Is(err, ErrStoreCopied) || !strings.Contains(err.Error(), "join it again") {
 				t.Errorf("%s: got %v", what, err)
 			}
 			if err == nil {
@@ -409,10 +411,10 @@ func TestCopiedOrRestoredStoreIsRefused(t *testing.T) {
 		c.start(m)
 		c.stop(m)
 
-		c.tune = func(o *Options) { o.MachineID = "another machine" }
+		c.tuneOptions = func(o *Options) { o.MachineID = "another machine" }
 		refuse("another machine")
 		refuse("leave the original unchanged")
-		c.tune = nil
+		c.tuneOptions = nil
 
 		if err := os.Remove(filepath.Join(orig, identityName)); err != nil {
 			t.Fatal(err)
@@ -423,7 +425,7 @@ func TestCopiedOrRestoredStoreIsRefused(t *testing.T) {
 
 func TestLostStoreIsRefused(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		c, m := build(t, 1)
+		c, m := buildStore(t, 1)
 		if err := os.Remove(filepath.Join(m.dir, dbName)); err != nil {
 			t.Fatal(err)
 		}
@@ -439,7 +441,7 @@ func TestLostStoreIsRefused(t *testing.T) {
 // A crash at any step of raising the start counter must not look like a restored backup.
 func TestCrashWhileCountingStarts(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		c, m := build(t, 1)
+		c, m := buildStore(t, 1)
 		id, err := readIdentity(m.dir)
 		if err != nil {
 			t.Fatal(err)
@@ -472,8 +474,8 @@ func TestDamagedSnapshotIsRefused(t *testing.T) {
 		t.Run(file, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
 				c := newCluster(t, 1, 1)
-				c.tune = func(o *Options) { o.TrailingLogs = 1 }
-				c.up()
+				c.tuneOptions = func(o *Options) { o.TrailingLogs = 1 }
+				c.bootstrap()
 				m := c.members[0]
 				for i := range 10 {
 					c.propose(fmt.Sprint("state", i))

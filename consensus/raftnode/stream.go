@@ -13,30 +13,30 @@ import (
 	"github.com/picket-ha/picket/consensus/raftnode/mesh"
 )
 
-// linkMark separates a node's name from the link to use, in the addresses that the transport gives
+// linkSeparator separates a node's name from the link to use, in the addresses that the transport gives
 // to its own stream layer. Raft itself only ever sees names.
-const linkMark = "%"
+const linkSeparator = "%"
 
 // streamLayer is raft's view of the mesh.
 type streamLayer struct {
 	net.Listener
-	m    *mesh.Mesh
+	mesh *mesh.Mesh
 	name ids.Node
 
 	mu     sync.Mutex
 	closed bool
-	conns  map[*stream]struct{}
+	conns  map[*trackedConn]struct{}
 }
 
 var _ raft.StreamLayer = (*streamLayer)(nil)
 
-// stream is a connection that its layer can close: raft leaves inbound ones open at shutdown.
-type stream struct {
+// trackedConn is a connection that its layer can close: raft leaves inbound ones open at shutdown.
+type trackedConn struct {
 	net.Conn
 	layer *streamLayer
 }
 
-func (s *stream) Close() error {
+func (s *trackedConn) Close() error {
 	s.layer.mu.Lock()
 	delete(s.layer.conns, s)
 	s.layer.mu.Unlock()
@@ -48,11 +48,11 @@ func newStreamLayer(m *mesh.Mesh, name ids.Node) (*streamLayer, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &streamLayer{Listener: ln, m: m, name: name, conns: map[*stream]struct{}{}}, nil
+	return &streamLayer{Listener: ln, mesh: m, name: name, conns: map[*trackedConn]struct{}{}}, nil
 }
 
 func (l *streamLayer) track(c net.Conn) (net.Conn, error) {
-	s := &stream{Conn: c, layer: l}
+	s := &trackedConn{Conn: c, layer: l}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.closed {
@@ -76,13 +76,13 @@ func (l *streamLayer) Accept() (net.Conn, error) {
 func (l *streamLayer) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	name, link, pinned := strings.Cut(string(address), linkMark)
+	name, link, pinned := strings.Cut(string(address), linkSeparator)
 	var c net.Conn
 	var err error
 	if pinned {
-		c, err = l.m.DialLink(ctx, ids.Node(name), link, mesh.ALPNRaft)
+		c, err = l.mesh.DialLink(ctx, ids.Node(name), link, mesh.ALPNRaft)
 	} else {
-		c, err = l.m.Dial(ctx, ids.Node(name), mesh.ALPNRaft)
+		c, err = l.mesh.Dial(ctx, ids.Node(name), mesh.ALPNRaft)
 	}
 	if err != nil {
 		return nil, err
@@ -97,7 +97,7 @@ func (l *streamLayer) Addr() net.Addr { return nameAddr(l.name) }
 func (l *streamLayer) Close() error {
 	l.mu.Lock()
 	l.closed = true
-	all := make([]*stream, 0, len(l.conns))
+	all := make([]*trackedConn, 0, len(l.conns))
 	for c := range l.conns {
 		all = append(all, c)
 	}

@@ -8,13 +8,13 @@ import (
 )
 
 // commitTimeout is how long a leader without new entries waits before it looks at its followers. It need not be short:
-// followers are told at once what is committed (pipeline.tell), and a stream that breaks wakes it (Node.wake).
+// followers are told at once what is committed (pipeline.notifyCommit), and a stream that breaks wakes it (Node.wakeReplication).
 const commitTimeout = time.Second
 
-// snapshotLook is the least time between two looks whether a snapshot is due, and half of the most (runSnapshots in
+// snapshotCheckInterval is the least time between two looks whether a snapshot is due, and half of the most (runSnapshots in
 // raft's snapshot.go). With raft's two minutes a daemon that is restarted more often would never take one, and each start
 // would have more to replay.
-const snapshotLook = 5 * time.Second
+const snapshotCheckInterval = 5 * time.Second
 
 // heartbeatPause is how long each heartbeat waits in the transport. Raft by itself pauses for a tenth to a fifth of the
 // heartbeat timeout between two of them (heartbeat in replication.go of hashicorp/raft), which is more often than the
@@ -27,9 +27,9 @@ func heartbeatTimeout(t state.Timing, lease time.Duration) time.Duration {
 	return min(max(t.RaftHeartbeat, lease), 2*lease)
 }
 
-// Hasty returns the leader lease with which raft was started, if the timing in force wants a longer one; else 0. Until
+// OutdatedLeaderLease returns the leader lease with which raft was started, if the timing in force wants a longer one; else 0. Until
 // the daemon starts again, this node gives its office up after shorter pauses than that timing is made for.
-func (n *Node) Hasty() time.Duration {
+func (n *Node) OutdatedLeaderLease() time.Duration {
 	if n.lease < n.trans.timing.Load().LeaderLease() {
 		return n.lease
 	}
@@ -40,10 +40,10 @@ func (n *Node) Hasty() time.Duration {
 // started (ReloadableConfig in config.go of hashicorp/raft): until the daemon starts again, the others stay within what
 // the lease allows.
 func (n *Node) Reload(t state.Timing) error {
-	n.reloads.Lock()
-	defer n.reloads.Unlock()
-	was := n.trans.timing.Swap(&t)
-	if want := t.LeaderLease(); want != n.lease && want != was.LeaderLease() {
+	n.reloadMu.Lock()
+	defer n.reloadMu.Unlock()
+	previous := n.trans.timing.Swap(&t)
+	if want := t.LeaderLease(); want != n.lease && want != previous.LeaderLease() {
 		n.log.Info("the new raft_lease takes effect after a restart or picket reload", "raft_lease", want, "until_then", n.lease)
 	}
 	c := n.raft.ReloadableConfig()

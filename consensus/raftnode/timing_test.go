@@ -8,9 +8,9 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// TestTimingsWithinTheLease: with the lease of any profile, the heartbeat timeout of any other is one that the library
+// TestHeartbeatTimeoutFitsLease: with the lease of any profile, the heartbeat timeout of any other is one that the library
 // takes, and calls the followers often enough for the lease.
-func TestTimingsWithinTheLease(t *testing.T) {
+func TestHeartbeatTimeoutFitsLease(t *testing.T) {
 	for _, started := range state.Profiles {
 		from, err := state.Profile(started)
 		if err != nil {
@@ -41,8 +41,8 @@ func TestReload(t *testing.T) {
 		if c.timing, err = state.Profile("cautious"); err != nil {
 			t.Fatal(err)
 		}
-		c.up()
-		lead := c.leader()
+		c.bootstrap()
+		lead := c.waitForLeader()
 		term := lead.node.Term()
 		for _, name := range []string{"fast", "cautious", "default", "cautious"} {
 			timing, err := state.Profile(name)

@@ -11,31 +11,31 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// TestTransferToTheDead: the leadership is not handed to a follower that has just gone, however often, and proposals go
+// TestTransferToStoppedFollower: the leadership is not handed to a follower that has just gone, however often, and proposals go
 // on.
-func TestTransferToTheDead(t *testing.T) {
+func TestTransferToStoppedFollower(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newCluster(t, 3, 1)
-		c.up()
-		lead := c.leader()
-		late := c.members[0]
-		if late == lead {
-			late = c.members[1]
+		c.bootstrap()
+		lead := c.waitForLeader()
+		lagging := c.members[0]
+		if lagging == lead {
+			lagging = c.members[1]
 		}
 		c.propose("zero")
-		c.stop(late)
+		c.stop(lagging)
 		for i := range 3 {
-			if err := lead.node.Transfer(wait.Context(t, 5*time.Second), late.name); !errors.Is(err, ErrStays) {
+			if err := lead.node.Transfer(wait.Context(t, 5*time.Second), lagging.name); !errors.Is(err, ErrTransferNotStarted) {
 				t.Errorf("hand-over %d: %v", i+1, err)
 			}
 			if _, _, err := lead.node.Propose(wait.Context(t, 5*time.Second), fmt.Append(nil, i)); err != nil {
 				t.Errorf("an entry after hand-over %d: %v", i+1, err)
 			}
 		}
-		c.start(late)
+		c.start(lagging)
 		wait.Until(t, 30*time.Second, "the leadership goes to who is back", func() bool {
-			lead := c.leader()
-			return lead == late || lead.node.Transfer(wait.Context(t, 5*time.Second), late.name) == nil
+			lead := c.waitForLeader()
+			return lead == lagging || lead.node.Transfer(wait.Context(t, 5*time.Second), lagging.name) == nil
 		})
 	})
 }
@@ -44,49 +44,49 @@ func TestTransferToTheDead(t *testing.T) {
 func TestElections(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newCluster(t, 3, 1)
-		c.tune = func(o *Options) { // they stand only when told to
+		c.tuneOptions = func(o *Options) { // they stand only when told to
 			if o.Name != "node1" {
 				setRaftTimeouts(o, time.Hour)
 			}
 		}
-		c.up()
-		heir, last := c.members[1], c.members[2]
-		if err := c.leader().node.Transfer(wait.Context(t, 30*time.Second), heir.name); err != nil {
+		c.bootstrap()
+		successor, last := c.members[1], c.members[2]
+		if err := c.waitForLeader().node.Transfer(wait.Context(t, 30*time.Second), successor.name); err != nil {
 			t.Fatal(err)
 		}
-		wait.Until(t, 30*time.Second, "the heir leads", heir.node.IsLeader)
+		wait.Until(t, 30*time.Second, "the heir leads", successor.node.IsLeader)
 		c.propose("one")
-		c.agree(1)
-		if n := heir.node.Elections(); n != 0 {
+		c.waitForAgreement(1)
+		if n := successor.node.Elections(); n != 0 {
 			t.Errorf("%d elections by a hand-over", n)
 		}
-		c.stop(heir)
+		c.stop(successor)
 		last.node.Stand(0)
 		wait.Until(t, 30*time.Second, "an election is counted", func() bool { return last.node.Elections() == 1 })
 	})
 }
 
-// TestHandover: one at a time, to who has answered since it was asked for, and, after one that failed, stored an entry
+// TestTransferState: one at a time, to who has answered since it was asked for, and, after one that failed, stored an entry
 // since.
-func TestHandover(t *testing.T) {
+func TestTransferState(t *testing.T) {
 	now := time.Unix(100, 0)
 	at := func(s int, last uint64) contact { return contact{now.Add(time.Duration(s) * time.Second), last} }
-	var h handover
+	var h transferState
 	begin := func(c contact, want error) {
 		t.Helper()
 		if err := h.begin("n2", c, now, now.Add(time.Second)); !errors.Is(err, want) {
 			t.Errorf("%v, want %v", err, want)
 		}
 	}
-	begin(at(-1, 9), errNoAnswer)
+	begin(at(-1, 9), errTargetUnresponsive)
 	begin(at(1, 9), nil)
-	begin(at(1, 9), errHanding)
-	h.done("n2", errNotTaken, 9)
-	begin(at(2, 9), errNoEntry)
+	begin(at(1, 9), errTransferInProgress)
+	h.finish("n2", errTransferTimedOut, 9)
+	begin(at(2, 9), errTargetNoProgress)
 	begin(at(3, 10), nil)
-	h.done("n2", nil, 10)
+	h.finish("n2", nil, 10)
 	begin(at(4, 10), nil)
-	h.done("n2", nil, 10)
+	h.finish("n2", nil, 10)
 
 	refused := fmt.Errorf("%w: %w", ErrNotLeader, raft.ErrLeadershipTransferInProgress)
 	for _, x := range []struct {
@@ -100,19 +100,19 @@ func TestHandover(t *testing.T) {
 		{3 * time.Second, refused, false},
 		{5 * time.Second, refused, true},
 	} {
-		if got := h.hangs(x.err, now.Add(x.after), time.Second); got != x.hangs {
+		if got := h.isStuckAfter(x.err, now.Add(x.after), time.Second); got != x.hangs {
 			t.Errorf("after %v: %t", x.after, got)
 		}
 	}
 }
 
-// TestTransferEnds: a follower that says yes and does not take over holds entries up for one election timeout, and no
+// TestFailedTransferResumesProposals: a follower that says yes and does not take over holds entries up for one election timeout, and no
 // longer.
-func TestTransferEnds(t *testing.T) {
+func TestFailedTransferResumesProposals(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newCluster(t, 3, 1)
-		c.up()
-		lead := c.leader()
+		c.bootstrap()
+		lead := c.waitForLeader()
 		c.propose("zero")
 		to := c.members[0]
 		if to == lead {
@@ -131,19 +131,19 @@ func TestTransferEnds(t *testing.T) {
 	})
 }
 
-// TestHangingHandover: a process whose raft goes on refusing entries after a hand-over ends: no election would free it.
-func TestHangingHandover(t *testing.T) {
+// TestStuckTransferIsFatal: a process whose raft goes on refusing entries after a hand-over ends: no election would free it.
+func TestStuckTransferIsFatal(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newCluster(t, 1, 1)
-		c.up()
-		m := c.leader()
+		c.bootstrap()
+		m := c.waitForLeader()
 		c.propose("zero")
 		if len(m.fatals()) != 0 {
 			t.Fatal(m.fatals())
 		}
 		wait.Until(t, 30*time.Second, "the process is told to end", func() bool {
-			m.node.took(fmt.Errorf("%w: %w", ErrNotLeader, raft.ErrLeadershipTransferInProgress))
-			return len(m.fatals()) == 1 && errors.Is(m.fatals()[0], errHandsOver)
+			m.node.failIfTransferStuck(fmt.Errorf("%w: %w", ErrNotLeader, raft.ErrLeadershipTransferInProgress))
+			return len(m.fatals()) == 1 && errors.Is(m.fatals()[0], errTransferStuck)
 		})
 	})
 }

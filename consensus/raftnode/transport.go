@@ -23,37 +23,37 @@ var errStalled = errors.New("this node cannot write or replicate entries, so ano
 // that one link does not answer at once goes over the next as well (hedge.go): a cut cable costs tens of milliseconds,
 // which the leader lease survives, instead of a TCP timeout, which it does not. Entries for a follower that is away
 // wait for its return (backoff.go), and those that arrive are told what is committed (pipeline.go). What the peers ask
-// passes requests.go before raft sees it.
+// passes incoming.go before raft sees it.
 type transport struct {
 	*raft.NetworkTransport
-	m        *mesh.Mesh
-	log      *slog.Logger
-	raft     atomic.Pointer[raft.Raft] // nil until it runs
-	wake     func()                    // has raft look at its followers now
-	sendMore func()                    // Node.sendMore
-	timing   atomic.Pointer[state.Timing]
-	pause    time.Duration // heartbeatPause
-	busy     *stall
-	progress *progress
-	hangs    func(state.Timing) bool // Options.StandsStill
-	hung     atomic.Bool             // it did when it was last asked
-	hedges   atomic.Int64
-	votes    voteGate
-	saved    *highest                  // term
-	snapshot *atomic.Pointer[position] // snapshots.end
-	memory   memory
-	handover handover
-	held     held
-	peerTerm highest // the highest term that a follower has answered with
-	forks    func(*raft.AppendEntriesRequest) bool
-	refuses  func(lastTerm uint64) bool
-	requests chan raft.RPC // what raft gets of its peers' requests
-	done     chan struct{} // closed by stop
-	once     sync.Once
-	wg       sync.WaitGroup
+	mesh             *mesh.Mesh
+	log              *slog.Logger
+	raft             atomic.Pointer[raft.Raft] // nil until it runs
+	wakeReplication  func()                    // has raft look at its followers now
+	triggerNextBatch func()                    // Node.triggerNextBatch
+	timing           atomic.Pointer[state.Timing]
+	heartbeatDelay   time.Duration // heartbeatPause
+	storeCalls       *callTimer
+	commits          *commitMonitor
+	isLoopStalled    func(state.Timing) bool // Options.StandsStill
+	loopWasStalled   atomic.Bool             // it did when it was last asked
+	hedges           atomic.Int64
+	votes            voteGate
+	storedTerm       *maxTerm                     // term
+	snapshotBoundary *atomic.Pointer[logPosition] // snapshots.boundary
+	acks             ackTracker
+	transfer         transferState
+	witness          heldWitnessVotes
+	peerTerm         maxTerm // the highest term that a follower has answered with
+	failIfDiverged   func(*raft.AppendEntriesRequest) bool
+	refusesCandidate func(lastTerm uint64) bool
+	requests         chan raft.RPC // what raft gets of its peers' requests
+	done             chan struct{} // closed by stop
+	stopOnce         sync.Once
+	wg               sync.WaitGroup
 
 	mu        sync.Mutex
-	followers map[ids.Node]*follower
+	followers map[ids.Node]*followerState
 	closed    bool
 }
 
@@ -63,68 +63,68 @@ var (
 	_ raft.WithClose   = (*transport)(nil)
 )
 
-// stalled reports whether this node must not lead now: a call of its store, or the oldest entry that it
+// isStalled reports whether this node must not lead now: a call of its store, or the oldest entry that it
 // handed over, is older than Timing.DiskStall, or what decides here stands still. The first and the last of
 // these last as long as they are so; the second ends after the time that an election takes, and does not
 // come again soon.
-func (t *transport) stalled() bool {
+func (t *transport) isStalled() bool {
 	tm := t.timing.Load()
-	if t.votes.forgot.Load() {
+	if t.votes.rolledBack.Load() {
 		return true
 	}
 	if tm.DiskStall <= 0 {
 		return false
 	}
-	if t.busy.age() > tm.DiskStall {
+	if t.storeCalls.age() > tm.DiskStall {
 		return true
 	}
-	hangs := t.hangs(*tm)
-	if t.hung.Swap(hangs) != hangs && hangs {
+	loopStalled := t.isLoopStalled(*tm)
+	if t.loopWasStalled.Swap(loopStalled) != loopStalled && loopStalled {
 		t.log.Warn("the event loop is stalled; suspending Raft traffic so that another node can become leader",
 			"code", reason.EventLoopStalled)
 	}
-	if hangs {
+	if loopStalled {
 		return true
 	}
-	was := t.progress.silences()
-	silent := t.progress.silent(tm.DiskStall, 2*(tm.RaftHeartbeat+tm.RaftElection), func() bool {
-		return len(t.answering(tm.RaftHeartbeat)) < 2
+	before := t.commits.suspensionCount()
+	suspended := t.commits.shouldSuspend(tm.DiskStall, 2*(tm.RaftHeartbeat+tm.RaftElection), func() bool {
+		return len(t.responsivePeers(tm.RaftHeartbeat)) < 2
 	})
-	if n := t.progress.silences(); n != was {
+	if n := t.commits.suspensionCount(); n != before {
 		t.log.Warn("this leader's entries are not being committed; suspending Raft traffic so that another node can become leader",
 			"code", reason.LeaderCommitStalled, "limit", tm.DiskStall, "times", n)
 	}
-	return silent
+	return suspended
 }
 
 // AppendEntries sends entries, or a heartbeat.
 func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, req *raft.AppendEntriesRequest,
 	resp *raft.AppendEntriesResponse) error {
-	if t.stalled() {
+	if t.isStalled() {
 		return errStalled
 	}
 	to := ids.Node(id)
 	// The test raft's own transport uses to know a heartbeat (net_transport.go).
 	heartbeat := req.PrevLogEntry == 0 && req.PrevLogTerm == 0 && len(req.Entries) == 0 && req.LeaderCommitIndex == 0
-	if id == voteID {
-		return t.appendToVote(req, resp, heartbeat)
+	if id == witnessVoteID {
+		return t.appendToWitness(req, resp, heartbeat)
 	}
 	var err error
 	if heartbeat {
-		time.Sleep(t.pause)
-		t.ask(to, req.Term)
-		err = t.heartbeat(to, req, resp)
+		time.Sleep(t.heartbeatDelay)
+		t.recordHeartbeatSent(to, req.Term)
+		err = t.sendHeartbeat(to, req, resp)
 	} else {
-		if err := t.awaitReturn(id, req.Term); err != nil {
+		if err := t.waitUntilReachable(id, req.Term); err != nil {
 			return err
 		}
-		if !t.remembers(to) {
-			return errSetBack
+		if !t.checkNotRolledBack(to) {
+			return errRolledBack
 		}
-		err = t.NetworkTransport.AppendEntries(id, t.connected(target), req, resp)
+		err = t.NetworkTransport.AppendEntries(id, t.connectedAddress(target), req, resp)
 	}
-	if t.note(to, err) {
-		t.wake() // the stream of entries may be to a process that is no more
+	if t.recordCallResult(to, err) {
+		t.wakeReplication() // the stream of entries may be to a process that is no more
 	}
 	if err == nil {
 		t.peerTerm.raise(resp.Term)
@@ -133,69 +133,69 @@ func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, r
 	case err != nil:
 		return err
 	case resp.Term == req.Term:
-		t.met(to, resp.LastLog)
+		t.recordContact(to, resp.LastLog)
 		if !heartbeat && resp.Success {
 			f := t.follower(to)
 			t.mu.Lock()
-			f.next = follows(req)
+			f.nextEmpty = emptyRequestAfter(req)
 			t.mu.Unlock()
 		}
 	case heartbeat && resp.Term > req.Term:
-		t.wake() // raft draws no conclusion from a heartbeat (heartbeat in its replication.go), but from an entry
+		t.wakeReplication() // raft draws no conclusion from a heartbeat (heartbeat in its replication.go), but from an entry
 	}
 	return nil
 }
 
-// heartbeat sends one over the live links by turns, so that one that swallows what is sent is found soon.
-func (t *transport) heartbeat(to ids.Node, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	turn := int(t.follower(to).heartbeats.Add(1) % (1 << 30))
-	return overLinks(t, raft.ServerAddress(to), turn, resp, func(a raft.ServerAddress, r *raft.AppendEntriesResponse) error {
+// sendHeartbeat sends one over the live links by turns, so that one that swallows what is sent is found soon.
+func (t *transport) sendHeartbeat(to ids.Node, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	rotation := int(t.follower(to).heartbeats.Add(1) % (1 << 30))
+	return callHedged(t, raft.ServerAddress(to), rotation, resp, func(a raft.ServerAddress, r *raft.AppendEntriesResponse) error {
 		return t.NetworkTransport.AppendEntries(raft.ServerID(to), a, req, r)
 	})
 }
 
-// connected returns the address by which a follower has just answered a heartbeat, or else target: entries find a
+// connectedAddress returns the address by which a follower has just answered a heartbeat, or else target: entries find a
 // connection there, where a follower that has just come back, perhaps on a busy machine, would have another handshake
 // to do before its first entry.
-func (t *transport) connected(target raft.ServerAddress) raft.ServerAddress {
+func (t *transport) connectedAddress(target raft.ServerAddress) raft.ServerAddress {
 	f := t.follower(ids.Node(target))
 	t.mu.Lock()
-	link, at := f.link, f.linkAt
+	link, at := f.lastLink, f.lastLinkAt
 	t.mu.Unlock()
 	if link == "" || time.Since(at) > t.timing.Load().RaftHeartbeat/4 {
 		return target
 	}
-	if links, alive := t.m.LinksTo(ids.Node(target)); !slices.Contains(links[:alive], link) {
+	if links, alive := t.mesh.LinksTo(ids.Node(target)); !slices.Contains(links[:alive], link) {
 		return target
 	}
-	return target + raft.ServerAddress(linkMark+link)
+	return target + raft.ServerAddress(linkSeparator+link)
 }
 
 // InstallSnapshot sends a snapshot to a follower that is too far behind for entries.
 func (t *transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest,
 	resp *raft.InstallSnapshotResponse, data io.Reader) (err error) {
-	if id == voteID {
-		resp.Term, err = t.agree(args.Term, raft.Leader, awayMost)
+	if id == witnessVoteID {
+		resp.Term, err = t.awaitWitnessVote(args.Term, raft.Leader, maxFollowerWait)
 		resp.Success = err == nil
 		return err
 	}
-	if err := t.awaitReturn(id, args.Term); err != nil {
+	if err := t.waitUntilReachable(id, args.Term); err != nil {
 		return err
 	}
 	err = t.NetworkTransport.InstallSnapshot(id, target, args, resp, data)
-	t.note(ids.Node(id), err)
+	t.recordCallResult(ids.Node(id), err)
 	return err
 }
 
 // AppendEntriesPipeline opens a stream of entries to a follower.
 func (t *transport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAddress) (raft.AppendPipeline, error) {
-	if id == voteID {
+	if id == witnessVoteID {
 		return nil, raft.ErrPipelineReplicationNotSupported
 	}
-	if t.stalled() {
+	if t.isStalled() {
 		return nil, errStalled
 	}
-	p, err := t.NetworkTransport.AppendEntriesPipeline(id, t.connected(target))
+	p, err := t.NetworkTransport.AppendEntriesPipeline(id, t.connectedAddress(target))
 	if err != nil {
 		return nil, err
 	}
@@ -204,20 +204,20 @@ func (t *transport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAd
 
 // RequestVote asks for a vote. Asking twice is harmless: a voter repeats its answer.
 func (t *transport) RequestVote(id raft.ServerID, target raft.ServerAddress, req *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) (err error) {
-	if t.stalled() {
+	if t.isStalled() {
 		return errStalled // it would win what it has just given up
 	}
-	if id == voteID {
-		resp.Term, resp.Granted, err = t.ballot(req.Term)
+	if id == witnessVoteID {
+		resp.Term, resp.Granted, err = t.requestWitnessVote(req.Term)
 		return err
 	}
-	if t.votes.shut() {
-		return errHeld
+	if t.votes.isClosed() {
+		return errVotesHeld
 	}
-	if !t.remembers(ids.Node(id)) {
-		return errSetBack
+	if !t.checkNotRolledBack(ids.Node(id)) {
+		return errRolledBack
 	}
-	return overLinks(t, target, 0, resp, func(a raft.ServerAddress, r *raft.RequestVoteResponse) error {
+	return callHedged(t, target, 0, resp, func(a raft.ServerAddress, r *raft.RequestVoteResponse) error {
 		return t.NetworkTransport.RequestVote(id, a, req, r)
 	})
 }
@@ -225,17 +225,17 @@ func (t *transport) RequestVote(id raft.ServerID, target raft.ServerAddress, req
 // RequestPreVote asks whether a vote would be given.
 func (t *transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, req *raft.RequestPreVoteRequest,
 	resp *raft.RequestPreVoteResponse) (err error) {
-	if t.stalled() {
+	if t.isStalled() {
 		return errStalled
 	}
-	if id == voteID {
-		resp.Term, resp.Granted, err = t.ballot(req.Term)
+	if id == witnessVoteID {
+		resp.Term, resp.Granted, err = t.requestWitnessVote(req.Term)
 		return err
 	}
-	if t.votes.shut() {
-		return errHeld
+	if t.votes.isClosed() {
+		return errVotesHeld
 	}
-	return overLinks(t, target, 0, resp, func(a raft.ServerAddress, r *raft.RequestPreVoteResponse) error {
+	return callHedged(t, target, 0, resp, func(a raft.ServerAddress, r *raft.RequestPreVoteResponse) error {
 		return t.NetworkTransport.RequestPreVote(id, a, req, r)
 	})
 }
@@ -252,7 +252,7 @@ func (t *transport) spawn(f func()) bool {
 }
 
 // stop ends what waits for a peer: it would hold raft's shutdown up.
-func (t *transport) stop() { t.once.Do(func() { close(t.done) }) }
+func (t *transport) stop() { t.stopOnce.Do(func() { close(t.done) }) }
 
 // Close closes the transport and its connections and waits for its goroutines.
 func (t *transport) Close() error {

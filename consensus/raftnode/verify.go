@@ -18,42 +18,42 @@ import (
 // (notifyAll in replication.go of hashicorp/raft).
 
 const (
-	// roundLook is how often a round asks again who has not answered, and looks whether this node still leads.
-	roundLook = 10 * time.Millisecond
-	// roundLimit is how many election timeouts a round may last.
-	roundLimit = 2
+	// roundPollInterval is how often a round asks again who has not answered, and looks whether this node still leads.
+	roundPollInterval = 10 * time.Millisecond
+	// roundElectionTimeouts is how many election timeouts a round may last.
+	roundElectionTimeouts = 2
 )
 
-// rounds has callers share them: who comes while one is under way waits for the next, which begins after he came.
-type rounds struct {
-	mu    sync.Mutex
-	under bool
-	next  *round
+// roundQueue has callers share them: who comes while one is under way waits for the next, which begins after he came.
+type roundQueue struct {
+	mu      sync.Mutex
+	running bool
+	next    *verifyRound
 }
 
-type round struct {
+type verifyRound struct {
 	done chan struct{}
 	err  error
 }
 
 // join returns the round that begins next, and whether the caller has to see to it that there is one.
-func (r *rounds) join() (next *round, first bool) {
+func (r *roundQueue) join() (next *verifyRound, first bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.next == nil {
-		r.next = &round{done: make(chan struct{})}
+		r.next = &verifyRound{done: make(chan struct{})}
 	}
-	first, r.under = !r.under, true
+	first, r.running = !r.running, true
 	return r.next, first
 }
 
-// begin takes the round that nobody can join any more; nil when nobody waits.
-func (r *rounds) begin() *round {
+// takeNext takes the round that nobody can join any more; nil when nobody waits.
+func (r *roundQueue) takeNext() *verifyRound {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	now := r.next
-	r.next, r.under = nil, now != nil
-	return now
+	current := r.next
+	r.next, r.running = nil, current != nil
+	return current
 }
 
 // VerifyLeader returns nil when this node has led at some moment since the call, as a majority of the voters has
@@ -75,43 +75,43 @@ func (n *Node) VerifyLeader(ctx context.Context) error {
 
 // runRounds runs one round after the other while somebody waits for one.
 func (n *Node) runRounds() {
-	for now := n.rounds.begin(); now != nil; now = n.rounds.begin() {
-		now.err = n.round()
-		close(now.done)
+	for current := n.rounds.takeNext(); current != nil; current = n.rounds.takeNext() {
+		current.err = n.runRound()
+		close(current.done)
 	}
 }
 
-// round asks the voters until a majority has confirmed that this node leads.
-func (n *Node) round() error {
-	c, err := n.tally()
+// runRound asks the voters until a majority has confirmed that this node leads.
+func (n *Node) runRound() error {
+	c, err := n.startTally()
 	if err != nil {
 		return err
 	}
-	look := time.NewTicker(roundLook)
-	defer look.Stop()
-	for end := time.Now().Add(roundLimit * n.trans.timing.Load().RaftElection); ; {
-		for _, v := range c.missing() {
-			n.trans.question(v, c)
+	ticker := time.NewTicker(roundPollInterval)
+	defer ticker.Stop()
+	for deadline := time.Now().Add(roundElectionTimeouts * n.trans.timing.Load().RaftElection); ; {
+		for _, v := range c.pendingVoters() {
+			n.trans.probeTerm(v, c)
 		}
 		select {
 		case <-c.done:
-			return n.counted(c)
+			return n.checkTally(c)
 		case <-n.quit:
 			return fmt.Errorf("%w: the node is shut down", ErrNotLeader)
-		case <-look.C:
+		case <-ticker.C:
 		}
 		switch {
-		case n.leading() != c.term:
+		case n.leaderTerm() != c.term:
 			return ErrNotLeader
-		case time.Now().After(end):
+		case time.Now().After(deadline):
 			return fmt.Errorf("%w: no quorum responded", ErrUnknown)
 		}
 	}
 }
 
-// tally begins to count who confirms that this node leads. The term is read before the configuration.
-func (n *Node) tally() (*tally, error) {
-	term := n.leading()
+// startTally begins to count who confirms that this node leads. The term is read before the configuration.
+func (n *Node) startTally() (*termTally, error) {
+	term := n.leaderTerm()
 	if term == 0 {
 		return nil, ErrNotLeader
 	}
@@ -121,112 +121,112 @@ func (n *Node) tally() (*tally, error) {
 		switch name := ids.Node(s.ID); {
 		case s.Suffrage != raft.Voter:
 			continue
-		case name == n.o.Name:
+		case name == n.opts.Name:
 			own = 1
 		default:
 			others = append(others, name)
 		}
 		voters++
 	}
-	return newTally(term, voters/2+1-own, others...), nil
+	return newTermTally(term, voters/2+1-own, others...), nil
 }
 
-// counted is the outcome of a tally that is done. Those who have confirmed it must know of nothing that this process
+// checkTally is the outcome of a tally that is done. Those who have confirmed it must know of nothing that this process
 // has forgotten. And this node's own term is read once more: its word is one of them.
-func (n *Node) counted(c *tally) error {
-	if later := c.later(); later != 0 {
-		n.wake() // raft finds out with its next entry
+func (n *Node) checkTally(c *termTally) error {
+	if later := c.higherTermSeen(); later != 0 {
+		n.wakeReplication() // raft finds out with its next entry
 		return fmt.Errorf("%w: there is a later term, %d", ErrNotLeader, later)
 	}
-	for _, v := range c.sure {
-		if !n.trans.remembers(v) {
-			return fmt.Errorf("%w: %w", ErrNotLeader, errSetBack)
+	for _, v := range c.confirmed {
+		if !n.trans.checkNotRolledBack(v) {
+			return fmt.Errorf("%w: %w", ErrNotLeader, errRolledBack)
 		}
 	}
-	if n.leading() != c.term {
+	if n.leaderTerm() != c.term {
 		return ErrNotLeader
 	}
 	return nil
 }
 
-// leading returns the term in which this node leads, 0 where it does not.
-func (n *Node) leading() uint64 {
-	term := n.trans.term()
-	if n.raft.State() != raft.Leader || n.trans.term() != term {
+// leaderTerm returns the term in which this node leads, 0 where it does not.
+func (n *Node) leaderTerm() uint64 {
+	term := n.trans.stableTerm()
+	if n.raft.State() != raft.Leader || n.trans.stableTerm() != term {
 		return 0
 	}
 	return term
 }
 
-// Word is what this node's heartbeats say of its raft: its term, and whether it leads in it. A term of 0 says nothing:
+// AdvertisedTerm is what this node's heartbeats say of its raft: its term, and whether it leads in it. A term of 0 says nothing:
 // the term is changing, or the node's votes are held back and its store may have forgotten a term.
-func (n *Node) Word() (term uint64, leads bool) {
-	if n.trans.votes.shut() {
+func (n *Node) AdvertisedTerm() (term uint64, leads bool) {
+	if n.trans.votes.isClosed() {
 		return 0, false
 	}
-	if term = n.leading(); term != 0 && !n.trans.stalled() {
+	if term = n.leaderTerm(); term != 0 && !n.trans.isStalled() {
 		return term, true
 	}
-	return n.trans.term(), false
+	return n.trans.stableTerm(), false
 }
 
-// question asks a node for its term, for a tally that runs. One question at a time is on its way to a node; a round for
+// probeTerm asks a node for its term, for a tally that runs. One question at a time is on its way to a node; a round for
 // which an earlier one came too soon asks again.
-func (t *transport) question(to ids.Node, c *tally) {
-	if t.stalled() {
+func (t *transport) probeTerm(to ids.Node, c *termTally) {
+	if t.isStalled() {
 		return
 	}
-	if raft.ServerID(to) == voteID {
-		if least, is, _ := t.holds(); is {
-			c.take(to, max(c.term, least))
+	if raft.ServerID(to) == witnessVoteID {
+		if minTerm, held, _ := t.witnessVoteStatus(); held {
+			c.record(to, max(c.term, minTerm))
 		}
 		return
 	}
 	f := t.follower(to)
-	if !f.questioned.CompareAndSwap(false, true) {
+	if !f.probing.CompareAndSwap(false, true) {
 		return
 	}
 	if !t.spawn(func() {
-		defer f.questioned.Store(false)
+		defer f.probing.Store(false)
 		var resp raft.AppendEntriesResponse
-		if t.heartbeat(to, t.emptyHeartbeat(c.term), &resp) != nil {
+		if t.sendHeartbeat(to, t.newHeartbeat(c.term), &resp) != nil {
 			return
 		}
 		if resp.Term == c.term {
-			t.met(to, resp.LastLog)
+			t.recordContact(to, resp.LastLog)
 		}
-		// A node whose votes are held back marks its answer (answerHeartbeat).
+		// A node whose votes are held back marks its answer (handleHeartbeat).
 		if resp.Term > c.term || resp.Success && !resp.NoRetryBackoff {
-			c.take(to, resp.Term)
+			c.record(to, resp.Term)
 		}
 	}) {
-		f.questioned.Store(false)
+		f.probing.Store(false)
 	}
 }
 
-// emptyHeartbeat is the request that raft sends as a leader to be heard.
-func (t *transport) emptyHeartbeat(term uint64) *raft.AppendEntriesRequest {
+// newHeartbeat is the request that raft sends as a leader to be heard.
+func (t *transport) newHeartbeat(term uint64) *raft.AppendEntriesRequest {
 	self := t.LocalAddr()
 	return &raft.AppendEntriesRequest{Term: term, RPCHeader: raft.RPCHeader{
 		ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(self), Addr: t.EncodePeer(raft.ServerID(self), self)}}
 }
 
-// tally counts who has confirmed a term since it began.
-type tally struct {
+// termTally counts who has confirmed a term since it began.
+type termTally struct {
 	term uint64
 	done chan struct{} // closed when enough have, or one knows a later term
 
-	mu    sync.Mutex
-	open  map[ids.Node]bool // who has not
-	need  int               // how many more of them
-	newer uint64            // the later term
-	sure  []ids.Node        // who has; to be read when it is done
+	mu         sync.Mutex
+	pending    map[ids.Node]bool // who has not
+	needed     int               // how many more of them
+	higherTerm uint64            // the later term
+	confirmed  []ids.Node        // who has; to be read when it is done
 }
 
-func newTally(term uint64, need int, of ...ids.Node) *tally {
-	c := &tally{term: term, done: make(chan struct{}), open: map[ids.Node]bool{}, need: need}
-	for _, n := range of {
-		c.open[n] = true
+func newTermTally(term uint64, need int, voters ...ids.Node) *termTally {
+	c := &termTally{term: term, done: make(chan struct{}), pending: map[ids.Node]bool{}, needed: need}
+	for _, n := range voters {
+		c.pending[n] = true
 	}
 	if need <= 0 {
 		close(c.done)
@@ -234,38 +234,38 @@ func newTally(term uint64, need int, of ...ids.Node) *tally {
 	return c
 }
 
-// take notes that a node's term was that at some moment since the tally began, or is a later one.
-func (c *tally) take(from ids.Node, term uint64) {
+// record notes that a node's term was that at some moment since the tally began, or is a later one.
+func (c *termTally) record(from ids.Node, term uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.open[from] || c.need <= 0 || c.newer != 0 || term < c.term {
+	if !c.pending[from] || c.needed <= 0 || c.higherTerm != 0 || term < c.term {
 		return
 	}
 	if term > c.term {
-		c.newer = term
+		c.higherTerm = term
 		close(c.done)
 		return
 	}
-	delete(c.open, from)
-	c.sure = append(c.sure, from)
-	if c.need--; c.need == 0 {
+	delete(c.pending, from)
+	c.confirmed = append(c.confirmed, from)
+	if c.needed--; c.needed == 0 {
 		close(c.done)
 	}
 }
 
-// later is the term that ended it, 0 where enough have confirmed its own.
-func (c *tally) later() uint64 {
+// higherTermSeen is the term that ended it, 0 where enough have confirmed its own.
+func (c *termTally) higherTermSeen() uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.newer
+	return c.higherTerm
 }
 
-// missing lists who has not confirmed it.
-func (c *tally) missing() []ids.Node {
+// pendingVoters lists who has not confirmed it.
+func (c *termTally) pendingVoters() []ids.Node {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	out := make([]ids.Node, 0, len(c.open))
-	for n := range c.open {
+	out := make([]ids.Node, 0, len(c.pending))
+	for n := range c.pending {
 		out = append(out, n)
 	}
 	return out

@@ -10,9 +10,9 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// TestTally: who confirms counts once; a later term ends it.
-func TestTally(t *testing.T) {
-	over := func(c *tally) bool {
+// TestTermTally: who confirms counts once; a later term ends it.
+func TestTermTally(t *testing.T) {
+	isDone := func(c *termTally) bool {
 		select {
 		case <-c.done:
 			return true
@@ -20,7 +20,7 @@ func TestTally(t *testing.T) {
 			return false
 		}
 	}
-	c := newTally(7, 2, "a", "b", "c", "d")
+	c := newTermTally(7, 2, "a", "b", "c", "d")
 	for _, x := range []struct {
 		from ids.Node
 		term uint64
@@ -33,27 +33,27 @@ func TestTally(t *testing.T) {
 		{"b", 7, true},
 		{"c", 9, true}, // too late
 	} {
-		c.take(x.from, x.term)
-		if over(c) != x.over {
+		c.record(x.from, x.term)
+		if isDone(c) != x.over {
 			t.Errorf("%+v: over %t", x, !x.over)
 		}
 	}
-	if c.later() != 0 {
+	if c.higherTermSeen() != 0 {
 		t.Error("a later term after the end counts")
 	}
-	c = newTally(7, 2, "a", "b")
-	c.take("a", 8)
-	if !over(c) || c.later() != 8 {
+	c = newTermTally(7, 2, "a", "b")
+	c.record("a", 8)
+	if !isDone(c) || c.higherTermSeen() != 8 {
 		t.Error("a later term does not end it")
 	}
-	if !over(newTally(7, 0)) {
+	if !isDone(newTermTally(7, 0)) {
 		t.Error("a node that is alone waits")
 	}
 }
 
 // TestRoundsAreShared: who comes while a round is under way gets the next, together with all who came meanwhile.
 func TestRoundsAreShared(t *testing.T) {
-	var r rounds
+	var r roundQueue
 	a, first := r.join()
 	if !first {
 		t.Fatal("nobody runs it")
@@ -61,7 +61,7 @@ func TestRoundsAreShared(t *testing.T) {
 	if b, first := r.join(); b != a || first {
 		t.Error("two that come before it begins do not share it")
 	}
-	if r.begin() != a {
+	if r.takeNext() != a {
 		t.Fatal("another round begins")
 	}
 	b, first := r.join()
@@ -71,7 +71,7 @@ func TestRoundsAreShared(t *testing.T) {
 	if c, _ := r.join(); c != b {
 		t.Error("the next is not shared")
 	}
-	if r.begin() != b || r.begin() != nil {
+	if r.takeNext() != b || r.takeNext() != nil {
 		t.Error("not one after the other")
 	}
 	if _, first := r.join(); !first {
@@ -79,30 +79,30 @@ func TestRoundsAreShared(t *testing.T) {
 	}
 }
 
-// TestVerify: alone, with heartbeats that tell whether this process was set back, and while those are lost. A node
+// TestVerifyLeader: alone, with heartbeats that tell whether this process was set back, and while those are lost. A node
 // whose votes are held back does not count.
-func TestVerify(t *testing.T) {
+func TestVerifyLeader(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newCluster(t, 3, 1)
-		c.up()
-		lead := c.leader()
-		ask := func() error { return lead.node.VerifyLeader(wait.Context(t, 5*time.Second)) }
+		c.bootstrap()
+		lead := c.waitForLeader()
+		verifyOnce := func() error { return lead.node.VerifyLeader(wait.Context(t, 5*time.Second)) }
 		verify := func(what string) {
 			t.Helper()
-			t.Logf("%s: %v", what, wait.Until(t, 10*time.Second, what, func() bool { return ask() == nil }))
+			t.Logf("%s: %v", what, wait.Until(t, 10*time.Second, what, func() bool { return verifyOnce() == nil }))
 		}
 		verify("without heartbeats")
-		e := c.speak(c.timing.Interval)
+		e := c.startHeartbeats(c.timing.Interval)
 		time.Sleep(2 * c.timing.Interval)
 		verify("with heartbeats")
 		verify("with heartbeats, again")
-		e.cut(func(ids.Node, ids.Node) bool { return true })
+		e.setDropFilter(func(ids.Node, ids.Node) bool { return true })
 		verify("while all heartbeats are lost")
-		e.cut(nil)
+		e.setDropFilter(nil)
 		var wg sync.WaitGroup
 		for range 100 {
 			wg.Go(func() {
-				if err := ask(); err != nil {
+				if err := verifyOnce(); err != nil {
 					t.Error(err)
 				}
 			})
@@ -132,16 +132,16 @@ func TestDeposedCannotVerify(t *testing.T) {
 	})
 }
 
-func testDeposedCannotVerify(t *testing.T, c *cluster, network cutter) {
+func testDeposedCannotVerify(t *testing.T, c *cluster, network packetDropper) {
 	old := c.members[0]
-	c.tune = func(o *Options) {
+	c.tuneOptions = func(o *Options) {
 		o.Timing.DiskStall = 0
 		setRaftTimeouts(o, time.Hour) // a follower stands for election only when the test tells it to
 		if o.Name == old.name {
 			setRaftTimeouts(o, 15*time.Second) // it believes that it leads for as long as the test needs
 		}
 	}
-	c.up()
+	c.bootstrap()
 	wait.Until(t, 30*time.Second, "both followers have the whole log", func() bool {
 		last := old.node.LastIndex()
 		return c.members[1].node.LastIndex() == last && c.members[2].node.LastIndex() == last
@@ -178,5 +178,5 @@ func testDeposedCannotVerify(t *testing.T, c *cluster, network cutter) {
 		}
 	}
 	t.Logf("a round from before the election ended with %v", <-before)
-	c.agree(0)
+	c.waitForAgreement(0)
 }

@@ -115,11 +115,11 @@ func (l Log) Answering() []ids.Node {
 	if leader, _ := l.Leader(); leader != "" && !l.IsLeader() && l.Vote().Epoch != 0 && l.Unheard() < l.Dead()/2 {
 		return []ids.Node{leader}
 	}
-	return l.Heirs.Answering(l.Node.Answering(l.Dead() / 2))
+	return l.Heirs.Answering(l.Node.ResponsivePeers(l.Dead() / 2))
 }
 
 // Mute lists who has not answered this leader for as long as a silent node is waited for.
-func (l Log) Mute() []ids.Node { return l.Node.Mute(l.Dead()) }
+func (l Log) Mute() []ids.Node { return l.Node.UnresponsivePeers(l.Dead()) }
 
 // StepDown hands the leadership to a voter; "" takes the first of core.RankSuccessors among those that were heard
 // in the last second and are about as far in the log as any of them, and the next one where that fails.

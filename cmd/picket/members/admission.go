@@ -199,7 +199,7 @@ func (d *Admission) Found(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("read %s: %w", path, err)
 	}
-	if err := d.Raft.Bootstrap(); err != nil && !errors.Is(err, raftnode.ErrUsed) {
+	if err := d.Raft.Bootstrap(); err != nil && !errors.Is(err, raftnode.ErrAlreadyBootstrapped) {
 		return err
 	}
 	for ctx.Err() == nil {

@@ -22,7 +22,7 @@ func (n *Node) word() (term uint64, leads bool) {
 	if s := n.replica.State(); !s.FormatEnabled(8) {
 		return 0, false
 	}
-	return n.raft.Word()
+	return n.raft.AdvertisedTerm()
 }
 
 // deliver takes in a heartbeat.
@@ -30,7 +30,7 @@ func (n *Node) deliver(now time.Duration, iface string, b heartbeat.Beat) {
 	if n.wasSetBack(b) {
 		return
 	}
-	n.raft.HeardBy(b.From, b.Heard)
+	n.raft.RecordHeartbeatAck(b.From, b.Heard)
 	s := n.replica.State()
 	n.meters.Beat(now, n.timing(s).Interval, iface, b)
 	if x := s.Node(b.From); x != nil {
@@ -50,7 +50,7 @@ func (n *Node) wasSetBack(b heartbeat.Beat) bool {
 	if ahead <= 0 {
 		return false
 	}
-	n.raft.SetBack()
+	n.raft.MarkRolledBack()
 	n.setBack.Do(func() {
 		go n.Reset(reason.New(reason.MemorySetBack, "node", string(n.self), "by", string(b.From), "ahead", ahead.String()))
 	})

@@ -358,7 +358,7 @@ func (n *Node) lookAtDisk() {
 	d := core.DiskSpace{}
 	d.Short, d.Full = n.files.Room()
 	n.driver.Post(d)
-	if err := n.raft.Reserve(); err != nil && !d.Short {
+	if err := n.raft.ReserveDiskSpace(); err != nil && !d.Short {
 		n.log.Warn("failed to reserve disk space for the Raft log", "code", reason.RaftReserveFailed, "err", err)
 	}
 }

@@ -144,7 +144,7 @@ func (n *Node) openLog() error {
 		return err
 	}
 	n.life.OnEnd("raft", n.raft.Shutdown)
-	n.raft.Hold(n.held.Votes, n.held.Term)
+	n.raft.SetWitnessVotes(n.held.Votes, n.held.Term)
 	n.peers.Open(n.raft)
 	n.driver.SetStart(n.raft.StartCounter(), n.raft.OpenedAt())
 	n.cluster.Raft = n.raft

@@ -49,7 +49,7 @@ func (k *stateFiles) Write(file, what string, v any) bool {
 	case err != nil && !k.lost[file]:
 		k.lost[file] = true
 		k.log.Error("failed to save "+what, "code", reason.StateFileNotSaved, "file", path, "err", err,
-			"action", raftnode.WayOut(err, k.dir))
+			"action", raftnode.DiskErrorAdvice(err, k.dir))
 	case err == nil && k.lost[file]:
 		delete(k.lost, file)
 		k.log.Info("saved "+what+" after an earlier failure", "file", path)
@@ -79,7 +79,7 @@ func checkWritable(dir string) error {
 	path := filepath.Join(dir, "trial")
 	err := atomicfile.Write(path, make([]byte, 4096), 0o600)
 	if err != nil {
-		return fmt.Errorf("%w: %s", err, raftnode.WayOut(err, dir))
+		return fmt.Errorf("%w: %s", err, raftnode.DiskErrorAdvice(err, dir))
 	}
 	return os.Remove(path)
 }

@@ -47,7 +47,7 @@ func (n *Node) Hold(h core.Hold) {
 		n.log.Warn("failed to save the witness vote; after a restart the daemon must request it from the witness",
 			"code", reason.StateFileNotSaved, "err", err)
 	}
-	n.raft.Hold(h.Votes, h.Term)
+	n.raft.SetWitnessVotes(h.Votes, h.Term)
 }
 
 // openVoteStores makes what asks the witness of two nodes.
@@ -68,7 +68,7 @@ func (n *Node) openVoteStores(book *names.Cache) {
 		},
 	}
 	n.votes = &machine.VoteStores{
-		Fit: func() bool { return n.raft.Fit() && len(n.trust.Votes.Conditions()) == 0 },
+		Fit: func() bool { return n.raft.CanLead() && len(n.trust.Votes.Conditions()) == 0 },
 		Use: func() stores.Use {
 			s := n.past.State() // without a leader the log is not applied, and the BMCs are needed for one
 			u := stores.Use{Self: n.self, Witness: at, State: s, Patience: core.IsolatedClaimDelay(n.timing(s)), Log: n.log}

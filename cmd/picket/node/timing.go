@@ -40,7 +40,7 @@ func (n *Node) refreshTiming() {
 
 // timingPending says that a part of a slower timing waits for the next start of this daemon.
 func (n *Node) timingPending() []plan.Condition {
-	lease := n.raft.Hasty()
+	lease := n.raft.OutdatedLeaderLease()
 	if lease == 0 {
 		return nil
 	}

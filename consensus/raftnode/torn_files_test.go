@@ -18,24 +18,24 @@ import (
 // A store that lost its end, or a page of it, refuses to start, or nothing of it is missing.
 func TestTornStore(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		_, m := build(t, 40)
+		_, m := buildStore(t, 40)
 		m.mesh.Close()
 		path := filepath.Join(m.dir, dbName)
 		good, err := os.ReadFile(path)
 		if err != nil {
 			t.Fatal(err)
 		}
-		want, err := readAll(m.dir, path)
+		want, err := readStoreContents(m.dir, path)
 		if err != nil {
 			t.Fatal(err)
 		}
-		page, refused, whole := os.Getpagesize(), 0, 0
+		page, refused, intact := os.Getpagesize(), 0, 0
 		try := func(what string, bad []byte) {
 			t.Helper()
 			if err := os.WriteFile(path, bad, 0o600); err != nil { // in place: the inode stays
 				t.Fatal(err)
 			}
-			got, err := readAll(m.dir, path)
+			got, err := readStoreContents(m.dir, path)
 			switch {
 			case errors.Is(err, ErrDamaged):
 				refused++
@@ -47,7 +47,7 @@ func TestTornStore(t *testing.T) {
 			case !slices.Equal(got, want):
 				t.Fatalf("%s: silently wrong: %v", what, got)
 			default:
-				whole++
+				intact++
 			}
 		}
 		for at := 0; at < len(good); at += page / 2 {
@@ -61,9 +61,9 @@ func TestTornStore(t *testing.T) {
 			copy(bad[at+page/2:min(at+page, len(bad))], bytes.Repeat([]byte{0xff}, page))
 			try(fmt.Sprintf("page %d is torn", at/page), bad)
 		}
-		t.Logf("%d refused, %d whole", refused, whole)
-		if refused < 10 || whole < 10 {
-			t.Errorf("%d refused, %d whole: the test sees nothing", refused, whole)
+		t.Logf("%d refused, %d whole", refused, intact)
+		if refused < 10 || intact < 10 {
+			t.Errorf("%d refused, %d whole: the test sees nothing", refused, intact)
 		}
 	})
 }
@@ -72,8 +72,8 @@ func TestTornStore(t *testing.T) {
 func TestTornSnapshot(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newCluster(t, 1, 1)
-		c.tune = func(o *Options) { o.TrailingLogs = 1 }
-		c.up()
+		c.tuneOptions = func(o *Options) { o.TrailingLogs = 1 }
+		c.bootstrap()
 		m := c.members[0]
 		for i := range 10 {
 			c.propose(fmt.Sprint("state", i))

@@ -37,25 +37,25 @@ func withFirewall(t *testing.T) bool {
 	if !testns.Apart(t, unix.CLONE_NEWNET) {
 		return false
 	}
-	run(t, "ip", "link", "set", "lo", "up")
-	run(t, "nft", "add table inet cut; add chain inet cut in { type filter hook input priority 0; }")
+	mustRun(t, "ip", "link", "set", "lo", "up")
+	mustRun(t, "nft", "add table inet cut; add chain inet cut in { type filter hook input priority 0; }")
 	return true
 }
 
 func (f firewall) Cut(addr netip.Addr) {
-	run(f.t, "nft", fmt.Sprintf("add rule inet cut in ip saddr %s drop; add rule inet cut in ip daddr %[1]s drop", addr))
+	mustRun(f.t, "nft", fmt.Sprintf("add rule inet cut in ip saddr %s drop; add rule inet cut in ip daddr %[1]s drop", addr))
 }
 
-func (f firewall) Restore() { run(f.t, "nft", "flush chain inet cut in") }
+func (f firewall) Restore() { mustRun(f.t, "nft", "flush chain inet cut in") }
 
-func run(t *testing.T, name string, args ...string) {
+func mustRun(t *testing.T, name string, args ...string) {
 	t.Helper()
 	if out, err := exec.Command(name, args...).CombinedOutput(); err != nil {
 		t.Fatalf("%s %s: %v: %s", name, strings.Join(args, " "), err, out)
 	}
 }
 
-// tolerateLoad is a cluster.tune for tests in real time. With the default profile, a process that gets no CPU for
+// tolerateLoad is a cluster.tuneOptions for tests in real time. With the default profile, a process that gets no CPU for
 // 300 ms, or a write that takes 500 ms, rightly causes an election.
 func tolerateLoad(o *Options) {
 	o.Timing.DiskStall = 0
@@ -65,20 +65,20 @@ func tolerateLoad(o *Options) {
 	}
 }
 
-// TestSilentCut drops every packet of one of the leader's two links with the kernel's firewall. Only the slow tier
-// holds it to the default profile, because that needs an idle machine; see also TestSilentCutInVirtualTime.
-func TestSilentCut(t *testing.T) {
+// TestSilentLinkFailure drops every packet of one of the leader's two links with the kernel's firewall. Only the slow tier
+// holds it to the default profile, because that needs an idle machine; see also TestSilentLinkFailureInVirtualTime.
+func TestSilentLinkFailure(t *testing.T) {
 	t.Parallel()
 	if !withFirewall(t) {
 		return
 	}
 	c := newTCPCluster(t, 3, 2)
 	if tier.Slow {
-		testSilentCut(t, c, firewall{t}, []int{0, 1, 0, 1}, 3*time.Second)
+		testSilentLinkFailure(t, c, firewall{t}, []int{0, 1, 0, 1}, 3*time.Second)
 		return
 	}
-	c.tune = tolerateLoad
-	testSilentCut(t, c, firewall{t}, []int{0, 1}, time.Minute)
+	c.tuneOptions = tolerateLoad
+	testSilentLinkFailure(t, c, firewall{t}, []int{0, 1}, time.Minute)
 }
 
 // TestDeposedCannotVerifyOverTCP is TestDeposedCannotVerify with real packet loss and retransmission.
@@ -89,52 +89,52 @@ func TestDeposedCannotVerifyOverTCP(t *testing.T) {
 	}
 }
 
-// apart is a cluster of three of which node3 is a process of its own.
-type apart struct {
+// multiProcessCluster is a cluster of three of which node3 is a process of its own.
+type multiProcessCluster struct {
 	CA   pki.CA
 	Port uint16
 }
 
-const apartEnv = "PICKET_TEST_NODE3"
+const node3Env = "PICKET_TEST_NODE3"
 
 func init() { children["node3"] = node3Child }
 
-// node3Child is node3 of TestHandoverToTheSilent, until its input ends.
+// node3Child is node3 of TestTransferToUnreachableFollower, until its input ends.
 func node3Child(t *testing.T) {
-	var a apart
-	if err := json.Unmarshal([]byte(os.Getenv(apartEnv)), &a); err != nil {
+	var a multiProcessCluster
+	if err := json.Unmarshal([]byte(os.Getenv(node3Env)), &a); err != nil {
 		t.Fatal(err)
 	}
-	c := a.part(t, func(m *member) bool { return m.name == "node3" })
+	c := a.newLocalPart(t, func(m *member) bool { return m.name == "node3" })
 	c.start(c.members[2])
 	fmt.Println("READY")
 	_, _ = io.Copy(io.Discard, os.Stdin)
 }
 
-// part makes the members that run in this process.
-func (a apart) part(t *testing.T, here func(*member) bool) *cluster {
-	c := newPart(t, nil, a.CA, a.Port, 3, 1, here)
+// newLocalPart makes the members that run in this process.
+func (a multiProcessCluster) newLocalPart(t *testing.T, isLocal func(*member) bool) *cluster {
+	c := newPartialCluster(t, nil, a.CA, a.Port, 3, 1, isLocal)
 	if !tier.Slow {
-		c.tune = tolerateLoad
+		c.tuneOptions = tolerateLoad
 	}
 	return c
 }
 
-// TestHandoverToTheSilent: a hand-over to a follower that is cut off, or whose process is stopped, in the moment after
+// TestTransferToUnreachableFollower: a hand-over to a follower that is cut off, or whose process is stopped, in the moment after
 // it answered, keeps the leader from taking entries for one election timeout and no longer, and the next ones to it do
 // not.
 //
-// Only the slow tier checks the duration in real time; see also TestHandoverToTheSilentInVirtualTime.
-func TestHandoverToTheSilent(t *testing.T) {
+// Only the slow tier checks the duration in real time; see also TestTransferToUnreachableFollowerInVirtualTime.
+func TestTransferToUnreachableFollower(t *testing.T) {
 	t.Parallel()
 	if !withFirewall(t) {
 		return
 	}
-	test := func(t *testing.T, off func(to *member, pid int)) {
-		a := apart{newCA(t, "test"), freeport.Find(t)}
-		c := a.part(t, func(m *member) bool { return m.name != "node3" })
+	test := func(t *testing.T, disconnect func(to *member, pid int)) {
+		a := multiProcessCluster{newCA(t, "test"), freeport.Find(t)}
+		c := a.newLocalPart(t, func(m *member) bool { return m.name != "node3" })
 		pid := runNode3(t, a)
-		if gap := silentHeir(t, c, func(to *member) { off(to, pid) }); tier.Slow && gap > 2*c.timing.RaftElection {
+		if gap := transferToUnreachable(t, c, func(to *member) { disconnect(to, pid) }); tier.Slow && gap > 2*c.timing.RaftElection {
 			t.Errorf("no entry was accepted for %v", gap)
 		}
 	}
@@ -150,14 +150,14 @@ func TestHandoverToTheSilent(t *testing.T) {
 	})
 }
 
-func runNode3(t *testing.T, a apart) (pid int) {
+func runNode3(t *testing.T, a multiProcessCluster) (pid int) {
 	t.Helper()
 	b, err := json.Marshal(a)
 	if err != nil {
 		t.Fatal(err)
 	}
 	cmd := exec.Command(os.Args[0])
-	cmd.Env = append(os.Environ(), childEnv+"=node3", apartEnv+"="+string(b))
+	cmd.Env = append(os.Environ(), childEnv+"=node3", node3Env+"="+string(b))
 	in, err := cmd.StdinPipe()
 	if err != nil {
 		t.Fatal(err)

@@ -8,14 +8,14 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// TestLateVoter: two voters elect a leader although one of them has not read yet that the other votes.
-func TestLateVoter(t *testing.T) {
+// TestElectionWithUnknownVoter: two voters elect a leader although one of them has not read yet that the other votes.
+func TestElectionWithUnknownVoter(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newCluster(t, 3, 1)
 		for _, m := range c.members {
 			c.start(m)
 		}
-		first, behind, new := c.members[0], c.members[1], c.members[2]
+		first, behind, promoted := c.members[0], c.members[1], c.members[2]
 		if err := first.node.Bootstrap(); err != nil {
 			t.Fatal(err)
 		}
@@ -27,24 +27,24 @@ func TestLateVoter(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		read := func(m *member) {
+		waitCaughtUp := func(m *member) {
 			t.Helper()
 			wait.Until(t, 10*time.Second, string(m.name)+" has read all", func() bool {
 				return m.node.LastIndex() >= first.node.LastIndex()
 			})
 		}
-		for _, n := range []ids.Node{behind.name, new.name} {
+		for _, n := range []ids.Node{behind.name, promoted.name} {
 			must(first.node.AddNonvoter(ctx, n))
 		}
 		must(first.node.AddVoter(ctx, behind.name))
-		read(behind)
-		read(new)
+		waitCaughtUp(behind)
+		waitCaughtUp(promoted)
 		c.stop(behind)
-		must(first.node.AddVoter(ctx, new.name))
-		read(new)
+		must(first.node.AddVoter(ctx, promoted.name))
+		waitCaughtUp(promoted)
 		c.stop(first)
 		c.start(behind)
-		if l := c.leader(); l != new {
+		if l := c.waitForLeader(); l != promoted {
 			t.Errorf("%s leads, with the shorter log", l.name)
 		}
 		c.propose("they go on")

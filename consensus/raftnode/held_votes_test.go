@@ -12,13 +12,13 @@ import (
 func TestHeldVotes(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newCluster(t, 3, 1)
-		c.up()
+		c.bootstrap()
 		c.propose("one")
-		c.agree(1)
+		c.waitForAgreement(1)
 		for _, m := range c.members {
 			c.stop(m)
 		}
-		c.tune = func(o *Options) { o.HoldVotes = o.Name != "node1" }
+		c.tuneOptions = func(o *Options) { o.HoldVotes = o.Name != "node1" }
 		a, b, d := c.members[0], c.members[1], c.members[2]
 		c.start(a)
 		c.start(b)
@@ -35,13 +35,13 @@ func TestHeldVotes(t *testing.T) {
 			t.Error("the votes are not held")
 		}
 		b.node.ReleaseVotes()
-		c.leader()
+		c.waitForLeader()
 
 		// The third holds its votes, and follows.
 		c.start(d)
 		c.propose("two")
-		c.agree(2)
-		l := c.leader()
+		c.waitForAgreement(2)
+		l := c.waitForLeader()
 		if l == d {
 			t.Fatal("a node that does not vote leads")
 		}
@@ -52,6 +52,6 @@ func TestHeldVotes(t *testing.T) {
 			t.Error("it leads")
 		}
 		c.propose("three")
-		c.agree(3)
+		c.waitForAgreement(3)
 	})
 }

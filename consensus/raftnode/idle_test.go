@@ -6,12 +6,12 @@ import (
 	"time"
 )
 
-// BenchmarkRest measures what raft costs three nodes in which nothing happens.
-func BenchmarkRest(b *testing.B) {
+// BenchmarkIdleCluster measures what raft costs three nodes in which nothing happens.
+func BenchmarkIdleCluster(b *testing.B) {
 	c := newTCPCluster(b, 3, 2)
-	c.up()
+	c.bootstrap()
 	time.Sleep(2 * time.Second) // the way up is over
-	lead := c.leader()
+	lead := c.waitForLeader()
 	used := func() time.Duration {
 		var u syscall.Rusage
 		if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {

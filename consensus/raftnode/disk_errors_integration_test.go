@@ -21,8 +21,8 @@ import (
 
 // Environment of the child that is a daemon on a disk of its own, as far as its store goes.
 const (
-	diskDir  = "PICKET_TEST_DISK_DIR"
-	diskSize = "PICKET_TEST_DISK_ENTRY" // bytes of an entry; 0 only reads
+	diskDirEnv   = "PICKET_TEST_DISK_DIR"
+	entrySizeEnv = "PICKET_TEST_DISK_ENTRY" // bytes of an entry; 0 only reads
 )
 
 func init() {
@@ -32,13 +32,13 @@ func init() {
 // diskChild is one life of a node whose store lies in a given directory. It commits entries until
 // the store fails, says which were committed, and ends as the daemon does. Its output is what a test reads.
 func diskChild(t *testing.T) {
-	dir := os.Getenv(diskDir)
+	dir := os.Getenv(diskDirEnv)
 	size := 0
-	_, _ = fmt.Sscan(os.Getenv(diskSize), &size)
+	_, _ = fmt.Sscan(os.Getenv(entrySizeEnv), &size)
 	c := newCluster(t, 1, 1)
 	m := c.members[0]
 	m.dir = dir
-	c.tune = func(o *Options) {
+	c.tuneOptions = func(o *Options) {
 		o.Fatal = func(err error) {
 			fmt.Printf("\nFATAL %v\n", err)
 			os.Exit(71)
@@ -58,7 +58,7 @@ func diskChild(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, e := range m.fsm.list() {
-		fmt.Printf("\nHAS %s\n", name(e))
+		fmt.Printf("\nHAS %s\n", entryName(e))
 	}
 	for i := len(m.fsm.list()); size > 0 && i < 4000; i++ {
 		e := fmt.Sprintf("entry-%d %s", i, strings.Repeat("x", size))
@@ -66,76 +66,76 @@ func diskChild(t *testing.T) {
 			time.Sleep(time.Second) // the store ends the process
 			t.Fatal(err)
 		}
-		fmt.Printf("\nCOMMITTED %s\n", name(e))
+		fmt.Printf("\nCOMMITTED %s\n", entryName(e))
 	}
 	fmt.Print("\nWELL\n")
 	c.stop(m)
 }
 
-// name is the first word of an entry, which the FSM of the tests keeps behind its index.
-func name(e string) string {
+// entryName is the first word of an entry, which the FSM of the tests keeps behind its index.
+func entryName(e string) string {
 	i := strings.Index(e, "entry-")
 	return strings.Fields(e[max(i, 0):])[0]
 }
 
-// life is what a child said.
-type life struct {
-	code       int
-	word       string // its last word: FATAL, REFUSED or WELL
-	text       string
-	has, ended []string
-	out        string
+// childRun is what a child said.
+type childRun struct {
+	exitCode             int
+	verdict              string // its last word: FATAL, REFUSED or WELL
+	message              string
+	recovered, committed []string
+	output               string
 }
 
-func live(t *testing.T, dir string, size int, before ...string) life {
+func runDiskChild(t *testing.T, dir string, size int, wrapper ...string) childRun {
 	t.Helper()
-	args := append(slices.Clone(before), os.Args[0], "-test.v", "-test.timeout=100s")
+	args := append(slices.Clone(wrapper), os.Args[0], "-test.v", "-test.timeout=100s")
 	cmd := exec.Command(args[0], args[1:]...)
-	cmd.Env = append(os.Environ(), childEnv+"=disk", diskDir+"="+dir, fmt.Sprintf("%s=%d", diskSize, size))
+	cmd.Env = append(os.Environ(), childEnv+"=disk", diskDirEnv+"="+dir, fmt.Sprintf("%s=%d", entrySizeEnv, size))
 	out, _ := cmd.CombinedOutput()
-	l := life{code: cmd.ProcessState.ExitCode(), out: string(out)}
-	for line := range strings.Lines(l.out) {
+	l := childRun{exitCode: cmd.ProcessState.ExitCode(), output: string(out)}
+	for line := range strings.Lines(l.output) {
 		word, rest, _ := strings.Cut(strings.TrimSpace(line), " ")
 		switch word {
 		case "HAS":
-			l.has = append(l.has, rest)
+			l.recovered = append(l.recovered, rest)
 		case "COMMITTED":
-			l.ended = append(l.ended, rest)
+			l.committed = append(l.committed, rest)
 		case "FATAL", "REFUSED", "WELL":
-			l.word, l.text = word, rest
+			l.verdict, l.message = word, rest
 		}
 	}
-	t.Logf("exit %d, %d there before, %d committed: %s %s", l.code, len(l.has), len(l.ended), l.word, l.text)
+	t.Logf("exit %d, %d there before, %d committed: %s %s", l.exitCode, len(l.recovered), len(l.committed), l.verdict, l.message)
 	return l
 }
 
-// stopped demands that the store ended the process, with a sentence that holds the words.
-func (l life) stopped(t *testing.T, words ...string) {
+// expectFatal demands that the store ended the process, with a sentence that holds the words.
+func (l childRun) expectFatal(t *testing.T, words ...string) {
 	t.Helper()
-	if l.word != "FATAL" || l.code != 71 {
-		t.Fatalf("the process did not end by its store: %d %q\n%s", l.code, l.word, l.out)
+	if l.verdict != "FATAL" || l.exitCode != 71 {
+		t.Fatalf("the process did not end by its store: %d %q\n%s", l.exitCode, l.verdict, l.output)
 	}
-	l.says(t, words...)
+	l.expectMessage(t, words...)
 }
 
-func (l life) says(t *testing.T, words ...string) {
+func (l childRun) expectMessage(t *testing.T, words ...string) {
 	t.Helper()
 	for _, w := range words {
-		if !strings.Contains(l.text, w) {
-			t.Errorf("%s %q does not say %q", l.word, l.text, w)
+		if !strings.Contains(l.message, w) {
+			t.Errorf("%s %q does not say %q", l.verdict, l.message, w)
 		}
 	}
 }
 
-// kept demands that a later life has everything that earlier ones had committed.
-func (l life) kept(t *testing.T, earlier ...life) {
+// expectEntriesKept demands that a later life has everything that earlier ones had committed.
+func (l childRun) expectEntriesKept(t *testing.T, earlier ...childRun) {
 	t.Helper()
-	if l.word != "WELL" {
-		t.Fatalf("it did not start: %s %s\n%s", l.word, l.text, l.out)
+	if l.verdict != "WELL" {
+		t.Fatalf("it did not start: %s %s\n%s", l.verdict, l.message, l.output)
 	}
 	for _, e := range earlier {
-		for _, x := range append(e.has, e.ended...) {
-			if !slices.Contains(l.has, x) {
+		for _, x := range append(e.recovered, e.committed...) {
+			if !slices.Contains(l.recovered, x) {
 				t.Fatalf("%s was committed and is lost", x)
 			}
 		}
@@ -153,8 +153,8 @@ func mountTmpfs(t *testing.T, dir, size string) {
 	t.Cleanup(func() { _ = unix.Unmount(dir, unix.MNT_DETACH) })
 }
 
-// fill leaves no byte free.
-func fill(t *testing.T, dir string) {
+// fillFileSystem leaves no byte free.
+func fillFileSystem(t *testing.T, dir string) {
 	t.Helper()
 	f, err := os.Create(filepath.Join(dir, "filler"))
 	if err != nil {
@@ -181,18 +181,18 @@ func TestFullDisk(t *testing.T) {
 	base := filepath.Join(t.TempDir(), "lib")
 	mountTmpfs(t, base, "2m")
 	dir := filepath.Join(base, "raft")
-	first := live(t, dir, 4<<10)
-	first.stopped(t, "raft.db", "is full", dir)
-	if len(first.ended) < 10 {
-		t.Errorf("only %d entries were committed before the disk was full: the test saw nothing", len(first.ended))
+	first := runDiskChild(t, dir, 4<<10)
+	first.expectFatal(t, "raft.db", "is full", dir)
+	if len(first.committed) < 10 {
+		t.Errorf("only %d entries were committed before the disk was full: the test saw nothing", len(first.committed))
 	}
-	fill(t, base)
+	fillFileSystem(t, base)
 	for range 2 {
-		again := live(t, dir, 4<<10)
-		if again.word != "REFUSED" {
-			t.Fatalf("it started on a full disk: %s", again.out)
+		again := runDiskChild(t, dir, 4<<10)
+		if again.verdict != "REFUSED" {
+			t.Fatalf("it started on a full disk: %s", again.output)
 		}
-		again.says(t, "no space left on device", "is full", dir)
+		again.expectMessage(t, "no space left on device", "is full", dir)
 	}
 	if err := os.Remove(filepath.Join(base, "filler")); err != nil {
 		t.Fatal(err)
@@ -200,26 +200,26 @@ func TestFullDisk(t *testing.T) {
 	if err := unix.Mount("tmpfs", base, "tmpfs", unix.MS_REMOUNT, "size=16m"); err != nil {
 		t.Fatal(err)
 	}
-	live(t, dir, 0).kept(t, first)
+	runDiskChild(t, dir, 0).expectEntriesKept(t, first)
 }
 
 // Who is told to free space must find that df agrees: a thin pool under a file system is full while that has room.
-func TestWayOutOfNoRoom(t *testing.T) {
+func TestDiskErrorAdviceForNoSpace(t *testing.T) {
 	t.Parallel()
 	if !testns.Apart(t, unix.CLONE_NEWNS) {
 		return
 	}
 	dir := t.TempDir()
 	mountTmpfs(t, dir, "32m")
-	if way := WayOut(unix.ENOSPC, dir); !strings.Contains(way, "thin pool") {
-		t.Errorf("with room in the file system: %s", way)
+	if advice := DiskErrorAdvice(unix.ENOSPC, dir); !strings.Contains(advice, "thin pool") {
+		t.Errorf("with room in the file system: %s", advice)
 	}
-	if way := WayOut(unix.EDQUOT, dir); strings.Contains(way, "thin pool") {
-		t.Errorf("over a quota: %s", way)
+	if advice := DiskErrorAdvice(unix.EDQUOT, dir); strings.Contains(advice, "thin pool") {
+		t.Errorf("over a quota: %s", advice)
 	}
-	fill(t, dir)
-	if way := WayOut(unix.ENOSPC, dir); !strings.Contains(way, "is full: free up space") {
-		t.Errorf("without room in the file system: %s", way)
+	fillFileSystem(t, dir)
+	if advice := DiskErrorAdvice(unix.ENOSPC, dir); !strings.Contains(advice, "is full: free up space") {
+		t.Errorf("without room in the file system: %s", advice)
 	}
 }
 
@@ -239,36 +239,36 @@ func TestFsyncError(t *testing.T) {
 		return
 	}
 	base := t.TempDir()
-	under, on := filepath.Join(base, "under"), filepath.Join(base, "on")
-	mountTmpfs(t, under, "12m")
-	img := filepath.Join(under, "img")
+	backing, mountPoint := filepath.Join(base, "under"), filepath.Join(base, "on")
+	mountTmpfs(t, backing, "12m")
+	img := filepath.Join(backing, "img")
 	if err := os.WriteFile(img, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(os.Truncate(img, 64<<20), os.Mkdir(on, 0o700)); err != nil {
+	if err := errors.Join(os.Truncate(img, 64<<20), os.Mkdir(mountPoint, 0o700)); err != nil {
 		t.Fatal(err)
 	}
-	run(t, "mkfs.ext4", "-q", "-F", "-J", "size=4", img)
-	if out, err := exec.Command("mount", "-o", "loop", img, on).CombinedOutput(); err != nil {
+	mustRun(t, "mkfs.ext4", "-q", "-F", "-J", "size=4", img)
+	if out, err := exec.Command("mount", "-o", "loop", img, mountPoint).CombinedOutput(); err != nil {
 		t.Skipf("needs a loop device: %v: %s", err, out)
 	}
-	t.Cleanup(func() { _ = exec.Command("umount", on).Run() }) // the loop device goes with the last mount
-	dir := filepath.Join(on, "raft")
-	first := live(t, dir, 32<<10)
-	first.stopped(t, "raft.db", "dmesg")
-	if len(first.ended) < 5 {
-		t.Errorf("only %d entries were committed: the test saw nothing", len(first.ended))
+	t.Cleanup(func() { _ = exec.Command("umount", mountPoint).Run() }) // the loop device goes with the last mount
+	dir := filepath.Join(mountPoint, "raft")
+	first := runDiskChild(t, dir, 32<<10)
+	first.expectFatal(t, "raft.db", "dmesg")
+	if len(first.committed) < 5 {
+		t.Errorf("only %d entries were committed: the test saw nothing", len(first.committed))
 	}
 	// At once, with the kernel's cache as the failed write left it: whatever it does, it invents nothing.
-	if again := live(t, dir, 32<<10); again.word == "WELL" || (again.word == "FATAL" && len(again.has) > 0 && len(again.has) < len(first.ended)) {
-		t.Errorf("a life on a failing disk: %s, with %d of %d entries", again.word, len(again.has), len(first.ended))
+	if again := runDiskChild(t, dir, 32<<10); again.verdict == "WELL" || (again.verdict == "FATAL" && len(again.recovered) > 0 && len(again.recovered) < len(first.committed)) {
+		t.Errorf("a life on a failing disk: %s, with %d of %d entries", again.verdict, len(again.recovered), len(first.committed))
 	}
-	if err := unix.Mount("tmpfs", under, "tmpfs", unix.MS_REMOUNT, "size=128m"); err != nil {
+	if err := unix.Mount("tmpfs", backing, "tmpfs", unix.MS_REMOUNT, "size=128m"); err != nil {
 		t.Fatal(err)
 	}
-	run(t, "umount", on)
-	run(t, "mount", "-o", "loop", img, on)
-	live(t, dir, 0).kept(t, first)
+	mustRun(t, "umount", mountPoint)
+	mustRun(t, "mount", "-o", "loop", img, mountPoint)
+	runDiskChild(t, dir, 0).expectEntriesKept(t, first)
 }
 
 // One failed fdatasync among many is enough. strace(1) injects it.
@@ -282,12 +282,12 @@ func TestInjectedFsyncError(t *testing.T) {
 	}
 	dir := filepath.Join(t.TempDir(), "raft")
 	strace := []string{"strace", "-f", "-o", "/dev/null", "-e", "trace=fdatasync,fsync", "-e", "inject=fdatasync:error=EIO:when=40"}
-	first := live(t, dir, 1<<10, strace...)
-	first.stopped(t, "raft.db", "input/output error", "the disk that holds", dir)
-	if len(first.ended) == 0 {
+	first := runDiskChild(t, dir, 1<<10, strace...)
+	first.expectFatal(t, "raft.db", "input/output error", "the disk that holds", dir)
+	if len(first.committed) == 0 {
 		t.Error("nothing was committed before: the test saw nothing")
 	}
-	live(t, dir, 0).kept(t, first)
+	runDiskChild(t, dir, 0).expectEntriesKept(t, first)
 }
 
 // A snapshot that the disk has no room for is given up without a trace, and the log it was to replace is whole.
@@ -302,11 +302,11 @@ func TestFullDiskAtSnapshot(t *testing.T) {
 		c := newCluster(t, 1, 1)
 		m := c.members[0]
 		m.dir = filepath.Join(base, "raft")
-		c.up()
+		c.bootstrap()
 		for i := range 20 {
 			c.propose(fmt.Sprintf("entry-%d", i))
 		}
-		fill(t, base)
+		fillFileSystem(t, base)
 		if err := m.node.Snapshot(wait.Context(t, 10*time.Second)); err == nil {
 			t.Error("a snapshot was taken on a full disk")
 		}
@@ -328,7 +328,7 @@ func TestFullDiskAtSnapshot(t *testing.T) {
 }
 
 // Where the file system is gone that the files were on, nothing is written: it comes back with a store of today.
-func TestAnotherDiskInThePlaceIsLeftAlone(t *testing.T) {
+func TestRecreateRefusesOtherFileSystem(t *testing.T) {
 	t.Parallel()
 	if !testns.Apart(t, unix.CLONE_NEWNS) {
 		return
@@ -342,11 +342,11 @@ func TestAnotherDiskInThePlaceIsLeftAlone(t *testing.T) {
 		if err := unix.Mount("tmpfs", m.dir, "tmpfs", 0, "size=50m"); err != nil {
 			t.Skip("needs to mount: ", err)
 		}
-		c.up()
+		c.bootstrap()
 		if err := unix.Unmount(m.dir, unix.MNT_DETACH); err != nil {
 			t.Fatal(err)
 		}
-		if err := m.node.WriteAgain(); !errors.Is(err, ErrOther) {
+		if err := m.node.WriteAgain(); !errors.Is(err, ErrFilesReplaced) {
 			t.Errorf("written to another disk: %v", err)
 		}
 		if list, err := os.ReadDir(m.dir); err != nil || len(list) > 0 {

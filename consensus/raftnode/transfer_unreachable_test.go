@@ -7,22 +7,22 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// TestHandoverToTheSilentInVirtualTime checks that a transfer to a follower that was just cut off interrupts proposals
-// only briefly. TestHandoverToTheSilent does the same with real packet loss and with a stopped process.
-func TestHandoverToTheSilentInVirtualTime(t *testing.T) {
+// TestTransferToUnreachableFollowerInVirtualTime checks that a transfer to a follower that was just cut off interrupts proposals
+// only briefly. TestTransferToUnreachableFollower does the same with real packet loss and with a stopped process.
+func TestTransferToUnreachableFollowerInVirtualTime(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newCluster(t, 3, 1)
 		c.start(c.members[2])
-		if gap := silentHeir(t, c, func(to *member) { c.net.Cut(to.addrs[0]) }); gap > 2*c.timing.RaftElection {
+		if gap := transferToUnreachable(t, c, func(to *member) { c.net.Cut(to.addrs[0]) }); gap > 2*c.timing.RaftElection {
 			t.Errorf("no entry was accepted for %v", gap)
 		}
 	})
 }
 
-// silentHeir transfers the leadership three times to node3, which must be running and which off silences. It returns
+// transferToUnreachable transfers the leadership three times to node3, which must be running and which off silences. It returns
 // the longest time in which the leader accepted no entry. The cluster cannot be used again: if node3 came back, it would
 // still read the request to take over.
-func silentHeir(t *testing.T, c *cluster, off func(to *member)) (longest time.Duration) {
+func transferToUnreachable(t *testing.T, c *cluster, disconnect func(to *member)) (longest time.Duration) {
 	lead, to := c.members[0], c.members[2]
 	c.start(lead)
 	c.start(c.members[1])
@@ -44,23 +44,23 @@ func silentHeir(t *testing.T, c *cluster, off func(to *member)) (longest time.Du
 		}
 		return false
 	})
-	has := lead.node.LastIndex()
-	off(to)
+	lastIndex := lead.node.LastIndex()
+	disconnect(to)
 	for i := range 3 {
 		lead.node.trans.mu.Lock() // it has just answered, as far as the leader can know
-		lead.node.trans.followerLocked(to.name).contact = contact{time.Now().Add(time.Minute), has}
+		lead.node.trans.followerLocked(to.name).contact = contact{time.Now().Add(time.Minute), lastIndex}
 		lead.node.trans.mu.Unlock()
 		done := make(chan error, 1)
 		go func() { done <- lead.node.Transfer(wait.Context(t, 30*time.Second), to.name) }()
-		gap := refused(t, lead, done)
+		gap := longestProposalGap(t, lead, done)
 		t.Logf("hand-over %d: no entry for %v", i+1, gap)
 		longest = max(longest, gap)
 	}
 	return longest
 }
 
-// refused proposes until a hand-over is over and an entry was taken after it, and returns the longest time without one.
-func refused(t *testing.T, lead *member, done <-chan error) (longest time.Duration) {
+// longestProposalGap proposes until a hand-over is over and an entry was taken after it, and returns the longest time without one.
+func longestProposalGap(t *testing.T, lead *member, done <-chan error) (longest time.Duration) {
 	t.Helper()
 	last, over := time.Now(), false
 	for end := last.Add(time.Minute); time.Now().Before(end); {

@@ -13,11 +13,11 @@ import (
 // installSnapshot in raft.go of hashicorp/raft). So such entries go, and requests that begin at the end of a snapshot
 // come to raft without that question.
 
-// position is a place in the log.
-type position struct{ index, term uint64 }
+// logPosition is a place in the log.
+type logPosition struct{ index, term uint64 }
 
-// stands takes in a snapshot that is complete: raft goes on from its end, and all in it is committed.
-func (sn *snapshots) stands(p position) error {
+// setBoundary takes in a snapshot that is complete: raft goes on from its end, and all in it is committed.
+func (sn *snapshotStore) setBoundary(p logPosition) error {
 	var l raft.Log
 	err := sn.log.GetLog(p.index, &l)
 	if errors.Is(err, raft.ErrLogNotFound) || err == nil && l.Term != p.term {
@@ -30,6 +30,6 @@ func (sn *snapshots) stands(p position) error {
 	if err != nil {
 		return fmt.Errorf("delete the entries that a snapshot replaces: %w", err)
 	}
-	sn.end.Store(&p)
+	sn.boundary.Store(&p)
 	return nil
 }

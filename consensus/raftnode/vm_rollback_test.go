@@ -11,58 +11,58 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// TestSetBackVotesNoMore: a process that was set back in time gives no vote, asks for none and sends no entry, not even
+// TestRolledBackNodeDoesNotVote: a process that was set back in time gives no vote, asks for none and sends no entry, not even
 // before the first beat has told it, and one that was not does all of it as ever.
-func TestSetBackVotesNoMore(t *testing.T) {
+func TestRolledBackNodeDoesNotVote(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newCluster(t, 3, 1)
-		c.up()
-		lead := c.leader()
-		e := c.speak(10 * c.timing.Interval) // what is not asked for comes late
-		var others []*end
-		for _, x := range e.ends {
+		c.bootstrap()
+		lead := c.waitForLeader()
+		e := c.startHeartbeats(10 * c.timing.Interval) // what is not asked for comes late
+		var others []*heartbeatEndpoint
+		for _, x := range e.endpoints {
 			if x.name != lead.name {
 				others = append(others, x)
 			}
 		}
-		voter, asks := others[0], others[1]
+		voter, candidate := others[0], others[1]
 		wait.Until(t, 10*time.Second, "words are heard", func() bool {
-			tells := func(x *end, by ids.Node) bool { return x.node.trans.memory.tells(by, time.Minute) }
-			return tells(voter, asks.name) && tells(asks, voter.name) && tells(voter, lead.name)
+			hasAck := func(x *heartbeatEndpoint, by ids.Node) bool { return x.node.trans.acks.hasRecentAck(by, time.Minute) }
+			return hasAck(voter, candidate.name) && hasAck(candidate, voter.name) && hasAck(voter, lead.name)
 		})
-		vote := func(from, to *end) (granted bool, err error) {
+		vote := func(from, to *heartbeatEndpoint) (granted bool, err error) {
 			var resp raft.RequestVoteResponse
 			err = from.node.trans.RequestVote(raft.ServerID(to.name), raft.ServerAddress(to.name), &raft.RequestVoteRequest{
 				RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(from.name), Addr: []byte(from.name)},
 				Term:      to.node.Term() + 1, LastLogIndex: 1 << 40, LastLogTerm: 1 << 40, LeadershipTransfer: true}, &resp)
 			return resp.Granted, err
 		}
-		if ok, err := vote(asks, voter); !ok || err != nil {
+		if ok, err := vote(candidate, voter); !ok || err != nil {
 			t.Fatalf("a vote of one that has forgotten nothing: %t, %v", ok, err)
 		}
-		back := func(x *end) {
+		rollBack := func(x *heartbeatEndpoint) {
 			x.mu.Lock()
 			defer x.mu.Unlock()
 			x.seq.Store(0)
 		}
 		for range 100 { // so that a beat more or less does not matter
-			voter.beat("", false)
-			asks.beat("", false)
+			voter.send("", false)
+			candidate.send("", false)
 		}
 		wait.Until(t, 10*time.Second, "they are heard", func() bool {
-			a, _ := asks.heard.Load(voter.name)
-			b, _ := voter.heard.Load(asks.name)
+			a, _ := candidate.heard.Load(voter.name)
+			b, _ := voter.heard.Load(candidate.name)
 			return a.(uint64) > 50 && b.(uint64) > 50
 		})
-		back(voter)
-		if ok, err := vote(asks, voter); ok {
+		rollBack(voter)
+		if ok, err := vote(candidate, voter); ok {
 			t.Errorf("it has voted: %v", err)
 		}
 		if !voter.node.VotesHeld() {
 			t.Error("it does not know that it was set back")
 		}
-		back(asks)
-		if ok, err := vote(asks, voter); ok || !errors.Is(err, errSetBack) && !errors.Is(err, errHeld) && !errors.Is(err, errStalled) {
+		rollBack(candidate)
+		if ok, err := vote(candidate, voter); ok || !errors.Is(err, errRolledBack) && !errors.Is(err, errVotesHeld) && !errors.Is(err, errStalled) {
 			t.Errorf("it has asked for a vote: %v", err)
 		}
 	})

@@ -14,37 +14,37 @@ import (
 
 // Whatever is deleted below a node that runs is written again while the log goes on, and the next start finds all that
 // it promised.
-func TestWrittenAgain(t *testing.T) {
+func TestRecreateDeletedFiles(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newCluster(t, 3, 1)
-		c.tune = func(o *Options) { o.TrailingLogs = 5 }
-		c.up()
+		c.tuneOptions = func(o *Options) { o.TrailingLogs = 5 }
+		c.bootstrap()
 		n := 0
-		more := func(k int) {
+		proposeMore := func(k int) {
 			for range k {
 				c.propose(fmt.Sprint(n))
 				n++
 			}
 		}
-		more(40)
-		for _, gone := range [][]string{{"."}, {dbName}, {identityName}, {lockName}, {snapDir}, {dbName, snapDir}} {
+		proposeMore(40)
+		for _, deleted := range [][]string{{"."}, {dbName}, {identityName}, {lockName}, {snapDir}, {dbName, snapDir}} {
 			m := c.members[n%3]
-			if len(gone) == 1 && gone[0] == "." {
-				m = c.leader()
+			if len(deleted) == 1 && deleted[0] == "." {
+				m = c.waitForLeader()
 			}
 			if err := m.node.raft.Snapshot().Error(); err != nil {
 				t.Fatal(err)
 			}
-			for _, name := range gone {
+			for _, name := range deleted {
 				if err := os.RemoveAll(filepath.Join(m.dir, name)); err != nil {
 					t.Fatal(err)
 				}
 			}
-			missed := m.node.Gone()
-			if want := gone; gone[0] != "." && !slices.Equal(missed, want) || len(missed) == 0 {
-				t.Errorf("%v was deleted, %v is missed", gone, missed)
+			missing := m.node.Gone()
+			if want := deleted; deleted[0] != "." && !slices.Equal(missing, want) || len(missing) == 0 {
+				t.Errorf("%v was deleted, %v is missed", deleted, missing)
 			}
-			busy := make(chan error, 1)
+			proposeErr := make(chan error, 1)
 			go func() {
 				var err error
 				for range 10 {
@@ -53,27 +53,27 @@ func TestWrittenAgain(t *testing.T) {
 						err = e
 					}
 				}
-				busy <- err
+				proposeErr <- err
 			}()
 			if err := m.node.WriteAgain(); err != nil {
-				t.Fatalf("%v was deleted: %v", gone, err)
+				t.Fatalf("%v was deleted: %v", deleted, err)
 			}
-			if err := <-busy; err != nil {
-				t.Errorf("%v was deleted, and the log did not go on: %v", gone, err)
+			if err := <-proposeErr; err != nil {
+				t.Errorf("%v was deleted, and the log did not go on: %v", deleted, err)
 			}
-			if missed := m.node.Gone(); len(missed) > 0 {
-				t.Errorf("%v was deleted and written again, %v is missed", gone, missed)
+			if missing := m.node.Gone(); len(missing) > 0 {
+				t.Errorf("%v was deleted and written again, %v is missed", deleted, missing)
 			}
-			more(3)
-			c.agree(n)
+			proposeMore(3)
+			c.waitForAgreement(n)
 			term, last := m.node.Term(), m.node.LastIndex()
 			c.stop(m)
 			c.start(m)
 			if m.node.Term() < term || m.node.OpenedAt() < last {
-				t.Errorf("%v was deleted: the next start knows term %d and entry %d, not %d and %d", gone, m.node.Term(), m.node.OpenedAt(), term, last)
+				t.Errorf("%v was deleted: the next start knows term %d and entry %d, not %d and %d", deleted, m.node.Term(), m.node.OpenedAt(), term, last)
 			}
-			more(3)
-			c.agree(n)
+			proposeMore(3)
+			c.waitForAgreement(n)
 		}
 		for _, m := range c.members {
 			if f := m.fatals(); len(f) > 0 {
@@ -84,10 +84,10 @@ func TestWrittenAgain(t *testing.T) {
 }
 
 // What somebody else has put there stays, and is not started from.
-func TestAnotherStoreInThePlaceIsLeftAlone(t *testing.T) {
+func TestRecreateRefusesReplacedStore(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newCluster(t, 1, 1)
-		c.up()
+		c.bootstrap()
 		m := c.members[0]
 		path := filepath.Join(m.dir, dbName)
 		b, err := os.ReadFile(path)
@@ -97,22 +97,22 @@ func TestAnotherStoreInThePlaceIsLeftAlone(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := m.node.WriteAgain(); !errors.Is(err, ErrOther) || !slices.Equal(m.node.Gone(), []string{dbName}) {
+		if err := m.node.WriteAgain(); !errors.Is(err, ErrFilesReplaced) || !slices.Equal(m.node.Gone(), []string{dbName}) {
 			t.Errorf("%v, and %v is missed", err, m.node.Gone())
 		}
 		c.stop(m)
-		if err := c.open(m); !errors.Is(err, ErrMoved) {
+		if err := c.open(m); !errors.Is(err, ErrStoreCopied) {
 			t.Errorf("started from a copy: %v", err)
 		}
 	})
 }
 
 // A daemon that does not live for minutes takes its snapshots, too.
-func TestSnapshotComesSoon(t *testing.T) {
+func TestSnapshotTakenWithinAMinute(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newCluster(t, 1, 1)
-		c.tune = func(o *Options) { o.SnapshotThreshold = 4 }
-		c.up()
+		c.tuneOptions = func(o *Options) { o.SnapshotThreshold = 4 }
+		c.bootstrap()
 		for i := range 8 {
 			c.propose(fmt.Sprint(i))
 		}

@@ -15,31 +15,31 @@ import (
 func TestEntriesAfterASnapshot(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newCluster(t, 3, 1)
-		c.tune = func(o *Options) { o.TrailingLogs = 1; o.SnapshotThreshold = 1 << 20 }
-		c.up()
+		c.tuneOptions = func(o *Options) { o.TrailingLogs = 1; o.SnapshotThreshold = 1 << 20 }
+		c.bootstrap()
 		c.propose("all know who votes")
-		c.agree(1)
-		late := c.members[2]
-		if c.leader() == late {
-			late = c.members[1]
+		c.waitForAgreement(1)
+		lagging := c.members[2]
+		if c.waitForLeader() == lagging {
+			lagging = c.members[1]
 		}
-		c.stop(late)
+		c.stop(lagging)
 		for i := range 10 {
 			c.propose(fmt.Sprint(i))
 		}
-		lead := c.leader()
+		lead := c.waitForLeader()
 		if err := lead.node.Snapshot(wait.Context(t, 5*time.Second)); err != nil {
 			t.Fatal(err)
 		}
-		end := *lead.node.trans.snapshot.Load()
-		c.start(late)
+		end := *lead.node.trans.snapshotBoundary.Load()
+		c.start(lagging)
 		c.propose("after")
-		c.agree(12)
+		c.waitForAgreement(12)
 		var l raft.Log
-		if err := late.node.store.GetLog(end.index, &l); !errors.Is(err, raft.ErrLogNotFound) {
+		if err := lagging.node.store.GetLog(end.index, &l); !errors.Is(err, raft.ErrLogNotFound) {
 			t.Fatalf("the test proves nothing: the follower holds the last entry of its snapshot, %d: %v", end.index, err)
 		}
-		q := lead.node.trans.emptyHeartbeat(lead.node.leading())
+		q := lead.node.trans.newHeartbeat(lead.node.leaderTerm())
 		q.PrevLogEntry, q.PrevLogTerm, q.LeaderCommitIndex = end.index, end.term, end.index
 		for i := end.index + 1; i <= lead.node.LastIndex(); i++ {
 			var l raft.Log
@@ -49,24 +49,24 @@ func TestEntriesAfterASnapshot(t *testing.T) {
 			q.Entries = append(q.Entries, &l)
 		}
 		var r raft.AppendEntriesResponse
-		to := raft.ServerID(late.name)
+		to := raft.ServerID(lagging.name)
 		err := lead.node.trans.NetworkTransport.AppendEntries(to, raft.ServerAddress(to), q, &r)
 		if err != nil || !r.Success {
 			t.Errorf("the same entries again: %+v, %v", r, err)
 		}
-		c.agree(12)
+		c.waitForAgreement(12)
 	})
 }
 
 // What a deposed leader wrote alone is gone when the snapshot of another stands for those places.
-func TestSnapshotOverAnotherLog(t *testing.T) {
+func TestSnapshotReplacesConflictingEntries(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newCluster(t, 3, 1)
-		c.tune = func(o *Options) { o.TrailingLogs = 1 << 20; o.SnapshotThreshold = 1 << 20 }
-		c.up()
+		c.tuneOptions = func(o *Options) { o.TrailingLogs = 1 << 20; o.SnapshotThreshold = 1 << 20 }
+		c.bootstrap()
 		c.propose("all know who votes")
-		c.agree(1)
-		old := c.leader()
+		c.waitForAgreement(1)
+		old := c.waitForLeader()
 		var others []*member
 		for _, m := range c.members {
 			if m != old {
@@ -81,22 +81,22 @@ func TestSnapshotOverAnotherLog(t *testing.T) {
 		}
 		stale := old.node.LastIndex()
 		c.stop(old)
-		c.tune = func(o *Options) { o.TrailingLogs = 1; o.SnapshotThreshold = 1 << 20 }
+		c.tuneOptions = func(o *Options) { o.TrailingLogs = 1; o.SnapshotThreshold = 1 << 20 }
 		for _, m := range others {
 			c.start(m)
 		}
 		for i := range 20 {
 			c.propose(fmt.Sprint(i))
 		}
-		lead := c.leader()
+		lead := c.waitForLeader()
 		if err := lead.node.Snapshot(wait.Context(t, 5*time.Second)); err != nil {
 			t.Fatal(err)
 		}
-		end := lead.node.trans.snapshot.Load()
-		c.tune = func(o *Options) { o.TrailingLogs = 1 << 20; o.SnapshotThreshold = 1 << 20 }
+		end := lead.node.trans.snapshotBoundary.Load()
+		c.tuneOptions = func(o *Options) { o.TrailingLogs = 1 << 20; o.SnapshotThreshold = 1 << 20 }
 		c.start(old)
 		c.propose("end")
-		c.agree(22)
+		c.waitForAgreement(22)
 		for i := uint64(1); i <= end.index; i++ {
 			var l raft.Log
 			if err := old.node.store.GetLog(i, &l); !errors.Is(err, raft.ErrLogNotFound) {

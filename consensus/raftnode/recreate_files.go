@@ -18,22 +18,22 @@ import (
 // nobody reads or writes; then the copy takes its place. A start in between finds files that do not belong together,
 // and refuses.
 
-// ErrOther means that another file, or another file system, is where this node's files were.
-var ErrOther = errors.New("it was replaced after this daemon opened it")
+// ErrFilesReplaced means that another file, or another file system, is where this node's files were.
+var ErrFilesReplaced = errors.New("it was replaced after this daemon opened it")
 
 // Gone lists the files of the log, below its directory, that have no name any more.
 func (n *Node) Gone() []string {
 	var out []string
-	inode, _, err := whereabouts(n.store.path)
+	inode, _, err := statInodeAndBirth(n.store.path)
 	if errors.Is(err, fs.ErrNotExist) || err == nil && inode != n.store.identity().Inode {
 		out = append(out, dbName)
 	}
 	for _, name := range []string{identityName, lockName} {
-		if _, err := os.Lstat(filepath.Join(n.o.Dir, name)); errors.Is(err, fs.ErrNotExist) {
+		if _, err := os.Lstat(filepath.Join(n.opts.Dir, name)); errors.Is(err, fs.ErrNotExist) {
 			out = append(out, name)
 		}
 	}
-	if !n.snaps.there() {
+	if !n.snaps.isOnDisk() {
 		out = append(out, snapDir)
 	}
 	return out
@@ -42,19 +42,19 @@ func (n *Node) Gone() []string {
 // WriteAgain writes the files again that Gone lists. Where it fails, what is on the disk is refused by a start, and it
 // may be called again.
 func (n *Node) WriteAgain() error {
-	if err := n.store.sameDisk(n.o.Dir); err != nil {
+	if err := n.store.checkSameFileSystem(n.opts.Dir); err != nil {
 		return err
 	}
-	if err := os.MkdirAll(filepath.Join(n.o.Dir, snapDir), 0o700); err != nil {
+	if err := os.MkdirAll(filepath.Join(n.opts.Dir, snapDir), 0o700); err != nil {
 		return fmt.Errorf("create the state directory: %w", err)
 	}
-	if err := n.lockAgain(); err != nil {
+	if err := n.recreateLock(); err != nil {
 		return err
 	}
-	if err := n.store.writeAgain(n.o.Dir); err != nil {
+	if err := n.store.recreateFile(n.opts.Dir); err != nil {
 		return fmt.Errorf("rewrite the Raft log: %w", err)
 	}
-	if n.snaps.there() {
+	if n.snaps.isOnDisk() {
 		return nil
 	}
 	if err := n.raft.Snapshot().Error(); err != nil {
@@ -63,12 +63,12 @@ func (n *Node) WriteAgain() error {
 	return nil
 }
 
-// lockAgain locks the directory where its lock is gone: another process could take it.
-func (n *Node) lockAgain() error {
-	if _, err := os.Lstat(filepath.Join(n.o.Dir, lockName)); !errors.Is(err, fs.ErrNotExist) {
+// recreateLock locks the directory where its lock is gone: another process could take it.
+func (n *Node) recreateLock() error {
+	if _, err := os.Lstat(filepath.Join(n.opts.Dir, lockName)); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	f, err := lockDir(n.o.Dir)
+	f, err := lockDir(n.opts.Dir)
 	if err != nil {
 		return err
 	}
@@ -82,77 +82,77 @@ func (n *Node) lockAgain() error {
 	return err
 }
 
-func (s *store) identity() identity {
-	s.swap.RLock()
-	defer s.swap.RUnlock()
+func (s *store) identity() storeIdentity {
+	s.swapMu.RLock()
+	defer s.swapMu.RUnlock()
 	return s.id
 }
 
-// writeAgain puts a copy of the open file in its place, if that is empty, and goes on with it.
-func (s *store) writeAgain(dir string) error {
-	s.busy.begin() // who leads falls silent if this takes long, as with any write
-	defer s.busy.end()
-	s.swap.Lock()
-	defer s.swap.Unlock()
-	if s.done.Load() {
+// recreateFile puts a copy of the open file in its place, if that is empty, and goes on with it.
+func (s *store) recreateFile(dir string) error {
+	s.calls.begin() // who leads falls silent if this takes long, as with any write
+	defer s.calls.end()
+	s.swapMu.Lock()
+	defer s.swapMu.Unlock()
+	if s.closed.Load() {
 		return os.ErrClosed
 	}
-	inode, _, err := whereabouts(s.path)
+	inode, _, err := statInodeAndBirth(s.path)
 	switch {
 	case err == nil && inode == s.id.Inode:
 		return s.id.write(dir)
 	case err == nil:
-		return fmt.Errorf("%s: %w", s.path, ErrOther)
+		return fmt.Errorf("%s: %w", s.path, ErrFilesReplaced)
 	case !errors.Is(err, fs.ErrNotExist):
 		return err
 	}
 	if err := s.id.write(dir); err != nil { // from here on a start finds it without its store
 		return err
 	}
-	writeInPlace(dir)
-	fresh := s.path + ".new"
-	if err := copyFile(s.file, fresh); err != nil {
-		return errors.Join(err, os.Remove(fresh))
+	disableCopyOnWrite(dir)
+	tmpPath := s.path + ".new"
+	if err := copyFile(s.file, tmpPath); err != nil {
+		return errors.Join(err, os.Remove(tmpPath))
 	}
-	if _, err := inspect(fresh, s.anew); err != nil {
-		return errors.Join(err, os.Remove(fresh))
+	if _, err := checkStoreFile(tmpPath, s.rejoinAdvice); err != nil {
+		return errors.Join(err, os.Remove(tmpPath))
 	}
-	in, file, err := s.open(fresh)
+	in, file, err := s.openFile(tmpPath)
 	if err != nil {
-		return errors.Join(err, os.Remove(fresh))
+		return errors.Join(err, os.Remove(tmpPath))
 	}
-	err = os.Rename(fresh, s.path)
+	err = os.Rename(tmpPath, s.path)
 	if err == nil {
 		err = atomicfile.SyncDir(dir)
 	}
 	id := s.id
 	if err == nil {
-		id.Inode, id.Birth, err = whereabouts(s.path)
+		id.Inode, id.Birth, err = statInodeAndBirth(s.path)
 	}
 	if err != nil {
-		return errors.Join(err, in.Close(), file.Close(), os.RemoveAll(fresh), os.RemoveAll(s.path))
+		return errors.Join(err, in.Close(), file.Close(), os.RemoveAll(tmpPath), os.RemoveAll(s.path))
 	}
-	old, was := s.in, s.file
-	s.in, s.file, s.id = in, file, id
-	return errors.Join(s.id.write(dir), old.Close(), was.Close())
+	oldBackend, oldFile := s.backend, s.file
+	s.backend, s.file, s.id = in, file, id
+	return errors.Join(s.id.write(dir), oldBackend.Close(), oldFile.Close())
 }
 
-// sameDisk refuses a directory on another file system than the store, whether it exists or is to be made: one that was
+// checkSameFileSystem refuses a directory on another file system than the store, whether it exists or is to be made: one that was
 // mounted there is gone, and comes back one day with a store of today.
-func (s *store) sameDisk(dir string) error {
-	s.swap.RLock()
-	defer s.swap.RUnlock()
-	var here, there unix.Stat_t
-	err := unix.Stat(dir, &here)
+func (s *store) checkSameFileSystem(dir string) error {
+	s.swapMu.RLock()
+	defer s.swapMu.RUnlock()
+	var dirStat, storeStat unix.Stat_t
+	err := unix.Stat(dir, &dirStat)
 	for at := dir; errors.Is(err, unix.ENOENT) && at != filepath.Dir(at); {
 		at = filepath.Dir(at)
-		err = unix.Stat(at, &here)
+		err = unix.Stat(at, &dirStat)
 	}
-	if err := errors.Join(err, unix.Fstat(int(s.file.Fd()), &there)); err != nil {
+	if err := errors.Join(err, unix.Fstat(int(s.file.Fd()), &storeStat)); err != nil {
 		return err
 	}
-	if here.Dev != there.Dev {
-		return fmt.Errorf("the file system of %s: %w", dir, ErrOther)
+	if dirStat.Dev != storeStat.Dev {
+		return fmt.Errorf("the file system of %s: %w", dir, ErrFilesReplaced)
 	}
 	return nil
 }

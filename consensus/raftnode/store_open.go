@@ -45,9 +45,9 @@ func openStore(o *Options) (*store, uint64, error) {
 	}
 	switch {
 	case id != nil && !exists:
-		return nil, 0, damaged(path, o.Anew, "the file is missing")
+		return nil, 0, storeDamagedError(path, o.Anew, "the file is missing")
 	case !exists:
-		if err := createDB(o.Dir); err != nil {
+		if err := createStoreFile(o.Dir); err != nil {
 			return nil, 0, err
 		}
 	case id != nil:
@@ -55,35 +55,35 @@ func openStore(o *Options) (*store, uint64, error) {
 			return nil, 0, err
 		}
 	}
-	if err := forget(path); err != nil {
+	if err := dropPageCache(path); err != nil {
 		return nil, 0, fmt.Errorf("open the store: %w", err)
 	}
-	empty, err := inspect(path, o.Anew)
+	empty, err := checkStoreFile(path, o.Anew)
 	if err != nil {
 		return nil, 0, err
 	}
 	if id == nil {
 		if !empty {
-			return nil, 0, moved(o.Dir, o.Anew, identityName+" is missing")
+			return nil, 0, storeCopiedError(o.Dir, o.Anew, identityName+" is missing")
 		}
 		if id, err = newIdentity(o.Dir, machine); err != nil {
 			return nil, 0, err
 		}
 	}
 	s := newStore(nil, path, o.Anew, o.Fatal)
-	s.wrap = o.wrap
-	if s.in, s.file, err = s.open(path); err != nil {
+	s.wrapBackend = o.wrapBackend
+	if s.backend, s.file, err = s.openFile(path); err != nil {
 		return nil, 0, err
 	}
-	if err := s.start(o.Dir, id, empty); err != nil {
+	if err := s.verifyAndCountStart(o.Dir, id, empty); err != nil {
 		return nil, 0, errors.Join(err, s.Close())
 	}
 	s.id = *id
 	return s, id.Starts, nil
 }
 
-// open opens the store's file, and once more to be read as a whole.
-func (s *store) open(path string) (inner, *os.File, error) {
+// openFile opens the store's file, and once more to be read as a whole.
+func (s *store) openFile(path string) (storeBackend, *os.File, error) {
 	in, err := openBolt(path)
 	if err != nil {
 		return nil, nil, fmt.Errorf("open the store %s: %w", path, err)
@@ -92,26 +92,26 @@ func (s *store) open(path string) (inner, *os.File, error) {
 	if err != nil {
 		return nil, nil, errors.Join(fmt.Errorf("open the store: %w", err), in.Close())
 	}
-	if s.wrap != nil {
-		in = s.wrap(in)
+	if s.wrapBackend != nil {
+		in = s.wrapBackend(in)
 	}
 	return in, f, nil
 }
 
-func openBolt(path string) (inner, error) {
+func openBolt(path string) (storeBackend, error) {
 	return raftboltdb.New(raftboltdb.Options{Path: path, BoltOptions: &bbolt.Options{Timeout: openTimeout}})
 }
 
-// createDB makes an empty store under another name first: a crash leaves either none or a whole one.
-func createDB(dir string) error {
+// createStoreFile makes an empty store under another name first: a crash leaves either none or a whole one.
+func createStoreFile(dir string) error {
 	path := filepath.Join(dir, dbName)
 	err := os.Remove(path + ".new")
 	if errors.Is(err, fs.ErrNotExist) {
 		err = nil
 	}
 	if err == nil {
-		writeInPlace(dir)
-		var b inner
+		disableCopyOnWrite(dir)
+		var b storeBackend
 		if b, err = openBolt(path + ".new"); err == nil {
 			err = b.Close()
 		}
@@ -128,27 +128,27 @@ func createDB(dir string) error {
 	return nil
 }
 
-// start compares the store's inside with its identity and raises the start counter in both: announced
+// verifyAndCountStart compares the store's inside with its identity and raises the start counter in both: announced
 // outside, counted inside, confirmed outside, so that a crash at any point is told from a restore.
-func (s *store) start(dir string, id *identity, empty bool) error {
+func (s *store) verifyAndCountStart(dir string, id *storeIdentity, empty bool) error {
 	fresh := empty && id.Starts == 0
 	if !fresh {
-		in, err := s.GetUint64([]byte(keyStarts))
+		storedStarts, err := s.GetUint64([]byte(keyStarts))
 		if err != nil && !errors.Is(err, raftboltdb.ErrKeyNotFound) {
 			return err
 		}
-		name, err := s.Get([]byte(keyStore))
+		storedID, err := s.Get([]byte(keyStore))
 		if err != nil && !errors.Is(err, raftboltdb.ErrKeyNotFound) {
 			return err
 		}
-		first := id.Opening && id.Starts == 1 && in == 0
-		if string(name) != id.Store && !(first && len(name) == 0) {
-			return moved(dir, s.anew, "the store does not match its identity file")
+		firstStart := id.Opening && id.Starts == 1 && storedStarts == 0
+		if string(storedID) != id.Store && !(firstStart && len(storedID) == 0) {
+			return storeCopiedError(dir, s.rejoinAdvice, "the store does not match its identity file")
 		}
-		if in != id.Starts && !(id.Opening && in+1 == id.Starts) {
-			return moved(dir, s.anew, fmt.Sprintf("the store was opened %d times, but its identity file records %d", in, id.Starts))
+		if storedStarts != id.Starts && !(id.Opening && storedStarts+1 == id.Starts) {
+			return storeCopiedError(dir, s.rejoinAdvice, fmt.Sprintf("the store was opened %d times, but its identity file records %d", storedStarts, id.Starts))
 		}
-		id.Starts = in
+		id.Starts = storedStarts
 	}
 	id.Starts, id.Opening = id.Starts+1, true
 	if err := id.write(dir); err != nil {
@@ -183,21 +183,21 @@ func (s *store) checkLog(snap uint64) error {
 			continue
 		}
 		if errors.Is(err, raft.ErrLogNotFound) {
-			return damaged(s.path, s.anew, fmt.Sprintf("entry %d is missing", i))
+			return storeDamagedError(s.path, s.rejoinAdvice, fmt.Sprintf("entry %d is missing", i))
 		}
 		if err != nil {
 			return err
 		}
 	}
 	if last > snap && first > snap+1 {
-		return damaged(s.path, s.anew, fmt.Sprintf("entries %d to %d are missing", snap+1, first-1))
+		return storeDamagedError(s.path, s.rejoinAdvice, fmt.Sprintf("entries %d to %d are missing", snap+1, first-1))
 	}
 	term, err := s.GetUint64([]byte(keyTerm))
 	if err != nil && !errors.Is(err, raftboltdb.ErrKeyNotFound) {
 		return err
 	}
 	if term < l.Term {
-		return damaged(s.path, s.anew, fmt.Sprintf("its term %d is older than its last entry's, %d", term, l.Term))
+		return storeDamagedError(s.path, s.rejoinAdvice, fmt.Sprintf("its term %d is older than its last entry's, %d", term, l.Term))
 	}
 	return nil
 }

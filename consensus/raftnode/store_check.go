@@ -12,18 +12,18 @@ import (
 // Layout of a bbolt file (bbolt internal/common: meta.go, page.go, bucket.go): pages that begin with a
 // 16-byte header (id, flags, count, overflow); the first two hold a meta each. Host byte order.
 const (
-	pageHead    = 16
-	elemLen     = 16
-	metaLen     = 56
-	metaPageAt  = pageHead + 8
-	metaRootAt  = pageHead + 16
-	metaFreeAt  = pageHead + 32
-	metaHighAt  = pageHead + 40
-	metaTxAt    = pageHead + 48
-	metaSumAt   = pageHead + metaLen
-	metaEnd     = metaSumAt + 8
-	maxPageSize = 64 << 10
-	maxDepth    = 16
+	pageHeaderLen       = 16
+	elemLen             = 16
+	metaLen             = 56
+	metaPageSizeOffset  = pageHeaderLen + 8
+	metaRootOffset      = pageHeaderLen + 16
+	metaFreelistOffset  = pageHeaderLen + 32
+	metaPageCountOffset = pageHeaderLen + 40
+	metaTxOffset        = pageHeaderLen + 48
+	metaChecksumOffset  = pageHeaderLen + metaLen
+	metaEnd             = metaChecksumOffset + 8
+	maxPageSize         = 64 << 10
+	maxDepth            = 16
 
 	flagBranch   = 0x01
 	flagLeaf     = 0x02
@@ -32,48 +32,48 @@ const (
 	noFreelist   = ^uint64(0)
 )
 
-// dbFile reads a bbolt file by itself, without mapping it. bbolt has a checker, but it runs in a
+// boltChecker reads a bbolt file by itself, without mapping it. bbolt has a checker, but it runs in a
 // goroutine of its own and follows damaged pointers out of the map, which ends the process without a
 // word; and what bbolt itself does with a damaged meta page is to fall back to the one before, that
 // is, to forget the newest transaction: a vote, or an acknowledged entry.
-type dbFile struct {
-	f                *os.File
-	size, high       uint64 // page size in bytes, number of pages in use
-	root, free       uint64
-	used             map[uint64]bool
-	empty            bool
-	buckets          int // of the root, seen so far
-	order            binary.ByteOrder
-	lastKey, lastBkt []byte
+type boltChecker struct {
+	f                      *os.File
+	pageSize, pageCount    uint64 // page size in bytes, number of pages in use
+	rootPage, freelistPage uint64
+	usedPages              map[uint64]bool
+	empty                  bool
+	buckets                int // of the root, seen so far
+	order                  binary.ByteOrder
+	lastKey, lastBucket    []byte
 }
 
-// inspect checks everything of a store's file that a CRC per value does not: meta pages, the tree, the
+// checkStoreFile checks everything of a store's file that a CRC per value does not: meta pages, the tree, the
 // names of buckets and keys (a damaged key would read as "not found") and the list of free pages (a
 // used page on it would be overwritten). empty is true for a store that never held anything.
-func inspect(path, anew string) (empty bool, err error) {
+func checkStoreFile(path, rejoinAdvice string) (empty bool, err error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return false, fmt.Errorf("open the store: %w", err)
 	}
 	defer f.Close()
-	d := &dbFile{f: f, used: map[uint64]bool{}, empty: true, order: binary.NativeEndian}
-	err = d.metas()
+	d := &boltChecker{f: f, usedPages: map[uint64]bool{}, empty: true, order: binary.NativeEndian}
+	err = d.readMetaPages()
 	if err == nil {
-		err = d.roots()
+		err = d.checkRoot()
 	}
 	if err == nil {
-		err = d.freelist()
+		err = d.checkFreelist()
 	}
 	if err != nil {
-		return false, damaged(path, anew, err.Error())
+		return false, storeDamagedError(path, rejoinAdvice, err.Error())
 	}
 	return d.empty, nil
 }
 
-// roots checks the tree from its root, which holds the two buckets: the transaction that makes the file makes
-// both (createDB never shows another one), and neither ever goes.
-func (d *dbFile) roots() error {
-	if err := d.walk(d.root, "", 0); err != nil {
+// checkRoot checks the tree from its root, which holds the two buckets: the transaction that makes the file makes
+// both (createStoreFile never shows another one), and neither ever goes.
+func (d *boltChecker) checkRoot() error {
+	if err := d.checkSubtree(d.rootPage, "", 0); err != nil {
 		return err
 	}
 	if d.buckets != 2 {
@@ -82,30 +82,30 @@ func (d *dbFile) roots() error {
 	return nil
 }
 
-// metas checks both meta pages and takes the newer one. The meta lies in one sector, so a power cut
+// readMetaPages checks both meta pages and takes the newer one. The meta lies in one sector, so a power cut
 // does not tear it: a broken one is damage.
-func (d *dbFile) metas() error {
-	d.size = uint64(os.Getpagesize())
+func (d *boltChecker) readMetaPages() error {
+	d.pageSize = uint64(os.Getpagesize())
 	var tx [2]uint64
 	for i := range tx {
 		b := make([]byte, metaEnd)
-		if _, err := d.f.ReadAt(b, int64(i)*int64(d.size)); err != nil {
+		if _, err := d.f.ReadAt(b, int64(i)*int64(d.pageSize)); err != nil {
 			return fmt.Errorf("meta page %d cannot be read: %w", i, err)
 		}
 		h := fnv.New64a()
-		h.Write(b[pageHead:metaSumAt])
-		if h.Sum64() != d.order.Uint64(b[metaSumAt:]) {
+		h.Write(b[pageHeaderLen:metaChecksumOffset])
+		if h.Sum64() != d.order.Uint64(b[metaChecksumOffset:]) {
 			return fmt.Errorf("meta page %d has a checksum mismatch", i)
 		}
 		if i == 0 {
-			d.size = uint64(d.order.Uint32(b[metaPageAt:]))
-			if d.size < 512 || d.size > maxPageSize {
-				return fmt.Errorf("it has an invalid page size of %d", d.size)
+			d.pageSize = uint64(d.order.Uint32(b[metaPageSizeOffset:]))
+			if d.pageSize < 512 || d.pageSize > maxPageSize {
+				return fmt.Errorf("it has an invalid page size of %d", d.pageSize)
 			}
 		}
-		tx[i] = d.order.Uint64(b[metaTxAt:])
+		tx[i] = d.order.Uint64(b[metaTxOffset:])
 		if i == 0 || tx[1] > tx[0] {
-			d.root, d.free, d.high = d.order.Uint64(b[metaRootAt:]), d.order.Uint64(b[metaFreeAt:]), d.order.Uint64(b[metaHighAt:])
+			d.rootPage, d.freelistPage, d.pageCount = d.order.Uint64(b[metaRootOffset:]), d.order.Uint64(b[metaFreelistOffset:]), d.order.Uint64(b[metaPageCountOffset:])
 		}
 	}
 	if tx[0]+1 != tx[1] && tx[1]+1 != tx[0] {
@@ -115,66 +115,66 @@ func (d *dbFile) metas() error {
 	if err != nil {
 		return err
 	}
-	if d.high > uint64(st.Size())/d.size {
-		return fmt.Errorf("it is truncated: %d bytes instead of %d", st.Size(), d.high*d.size)
+	if d.pageCount > uint64(st.Size())/d.pageSize {
+		return fmt.Errorf("it is truncated: %d bytes instead of %d", st.Size(), d.pageCount*d.pageSize)
 	}
 	return nil
 }
 
-// page reads a page with its overflow pages and marks them used.
-func (d *dbFile) page(id uint64) ([]byte, error) {
-	if id < 2 || id >= d.high {
-		return nil, fmt.Errorf("a pointer refers to page %d, but there are only %d", id, d.high)
+// readPage reads a page with its overflow pages and marks them used.
+func (d *boltChecker) readPage(id uint64) ([]byte, error) {
+	if id < 2 || id >= d.pageCount {
+		return nil, fmt.Errorf("a pointer refers to page %d, but there are only %d", id, d.pageCount)
 	}
-	head := make([]byte, pageHead)
-	if _, err := d.f.ReadAt(head, int64(id*d.size)); err != nil {
+	head := make([]byte, pageHeaderLen)
+	if _, err := d.f.ReadAt(head, int64(id*d.pageSize)); err != nil {
 		return nil, fmt.Errorf("page %d cannot be read: %w", id, err)
 	}
 	n := uint64(d.order.Uint32(head[12:])) + 1
-	if d.order.Uint64(head) != id || n > d.high-id {
+	if d.order.Uint64(head) != id || n > d.pageCount-id {
 		return nil, fmt.Errorf("the header of page %d is damaged", id)
 	}
 	for i := id; i < id+n; i++ {
-		if d.used[i] {
+		if d.usedPages[i] {
 			return nil, fmt.Errorf("page %d is used twice", i)
 		}
-		d.used[i] = true
+		d.usedPages[i] = true
 	}
-	b := make([]byte, n*d.size)
-	if _, err := d.f.ReadAt(b, int64(id*d.size)); err != nil {
+	b := make([]byte, n*d.pageSize)
+	if _, err := d.f.ReadAt(b, int64(id*d.pageSize)); err != nil {
 		return nil, fmt.Errorf("page %d cannot be read: %w", id, err)
 	}
 	return b, nil
 }
 
-// walk checks the tree below a page; bucket "" is the root, which holds the buckets.
-func (d *dbFile) walk(id uint64, bucket string, depth int) error {
+// checkSubtree checks the tree below a page; bucket "" is the root, which holds the buckets.
+func (d *boltChecker) checkSubtree(id uint64, bucket string, depth int) error {
 	if depth > maxDepth {
 		return errors.New("its tree is too deep")
 	}
-	b, err := d.page(id)
+	b, err := d.readPage(id)
 	if err != nil {
 		return err
 	}
-	return d.elements(b, id, bucket, depth)
+	return d.checkElements(b, id, bucket, depth)
 }
 
-// elements checks one page's elements: keys rising through the whole bucket, and each element's key and value
+// checkElements checks one page's elements: keys rising through the whole bucket, and each element's key and value
 // where bbolt puts them when it writes a page (WriteInodeToPage of internal/common/inode.go): the first one
 // right behind the last element's header, every other one right behind the one before. So a damaged count,
 // which would let the last entries disappear, shows in the first element. A bucket without elements lies in
 // its own entry (id 0), which is as long as what it holds; a page is never empty.
-func (d *dbFile) elements(b []byte, id uint64, bucket string, depth int) error {
+func (d *boltChecker) checkElements(b []byte, id uint64, bucket string, depth int) error {
 	flags, count := d.order.Uint16(b[8:]), uint64(d.order.Uint16(b[10:]))
 	if flags != flagBranch && flags != flagLeaf {
 		return fmt.Errorf("page %d has the unknown type %#x", id, flags)
 	}
-	if pageHead+count*elemLen > uint64(len(b)) || count == 0 && id != 0 {
+	if pageHeaderLen+count*elemLen > uint64(len(b)) || count == 0 && id != 0 {
 		return fmt.Errorf("page %d cannot hold %d elements", id, count)
 	}
-	next := pageHead + count*elemLen
+	next := pageHeaderLen + count*elemLen
 	for i := range count {
-		at := pageHead + i*elemLen
+		at := pageHeaderLen + i*elemLen
 		e := b[at : at+elemLen]
 		pos, ksize, vsize := uint64(d.order.Uint32(e[4:])), uint64(d.order.Uint32(e[8:])), uint64(d.order.Uint32(e[12:]))
 		if flags == flagBranch {
@@ -191,9 +191,9 @@ func (d *dbFile) elements(b []byte, id uint64, bucket string, depth int) error {
 		val := b[at+pos+ksize : at+pos+ksize+vsize]
 		var err error
 		if flags == flagBranch {
-			err = d.branch(key, d.order.Uint64(e[8:]), bucket, depth)
+			err = d.checkBranch(key, d.order.Uint64(e[8:]), bucket, depth)
 		} else {
-			err = d.leaf(d.order.Uint32(e), key, val, bucket, depth)
+			err = d.checkLeaf(d.order.Uint32(e), key, val, bucket, depth)
 		}
 		if err != nil {
 			return err
@@ -205,12 +205,12 @@ func (d *dbFile) elements(b []byte, id uint64, bucket string, depth int) error {
 	return nil
 }
 
-// branch follows one pointer; its key is not greater than the first key below, and greater than all
+// checkBranch follows one pointer; its key is not greater than the first key below, and greater than all
 // keys before.
-func (d *dbFile) branch(key []byte, to uint64, bucket string, depth int) error {
+func (d *boltChecker) checkBranch(key []byte, child uint64, bucket string, depth int) error {
 	last := &d.lastKey
 	if bucket == "" {
-		last = &d.lastBkt
+		last = &d.lastBucket
 	}
 	if *last != nil && bytes.Compare(*last, key) >= 0 {
 		return fmt.Errorf("the branch key %x in %q is out of order", key, bucket)
@@ -219,15 +219,15 @@ func (d *dbFile) branch(key []byte, to uint64, bucket string, depth int) error {
 	before := *last
 	*last = nil
 	if len(below) > 0 {
-		*last = prev(below)
+		*last = keyBefore(below)
 	} else {
 		*last = before
 	}
-	return d.walk(to, bucket, depth+1)
+	return d.checkSubtree(child, bucket, depth+1)
 }
 
-// prev returns a string just below key, so that key itself may come next.
-func prev(key []byte) []byte {
+// keyBefore returns a string just below key, so that key itself may come next.
+func keyBefore(key []byte) []byte {
 	p := append([]byte(nil), key...)
 	for i := len(p) - 1; i >= 0; i-- {
 		if p[i] > 0 {
@@ -238,11 +238,11 @@ func prev(key []byte) []byte {
 	return nil
 }
 
-// leaf checks one key, or descends into a bucket of the root.
-func (d *dbFile) leaf(flags uint32, key, val []byte, bucket string, depth int) error {
+// checkLeaf checks one key, or descends into a bucket of the root.
+func (d *boltChecker) checkLeaf(flags uint32, key, val []byte, bucket string, depth int) error {
 	last := &d.lastKey
 	if bucket == "" {
-		last = &d.lastBkt
+		last = &d.lastBucket
 	}
 	if *last != nil && bytes.Compare(*last, key) >= 0 {
 		return fmt.Errorf("key %x in %q is out of order", key, bucket)
@@ -255,31 +255,31 @@ func (d *dbFile) leaf(flags uint32, key, val []byte, bucket string, depth int) e
 		}
 		return checkKey(bucket, key)
 	}
-	if flags != elemBucket || (string(key) != "logs" && string(key) != "conf") || len(val) < pageHead {
+	if flags != elemBucket || (string(key) != "logs" && string(key) != "conf") || len(val) < pageHeaderLen {
 		return fmt.Errorf("unknown bucket %q", key)
 	}
 	d.lastKey = nil
 	d.buckets++
 	if root := d.order.Uint64(val); root != 0 {
-		return d.walk(root, string(key), depth+1)
+		return d.checkSubtree(root, string(key), depth+1)
 	}
 	inline := val[16:] // a small bucket lies in its own entry: 16 bytes of header, then a page
-	if len(inline) < pageHead {
+	if len(inline) < pageHeaderLen {
 		return fmt.Errorf("bucket %q is truncated", key)
 	}
-	return d.elements(inline, 0, string(key), depth+1)
+	return d.checkElements(inline, 0, string(key), depth+1)
 }
 
-// freelist checks that no used page is listed as free.
-func (d *dbFile) freelist() error {
-	if d.free == noFreelist {
+// checkFreelist checks that no used page is listed as free.
+func (d *boltChecker) checkFreelist() error {
+	if d.freelistPage == noFreelist {
 		return nil
 	}
-	b, err := d.page(d.free)
+	b, err := d.readPage(d.freelistPage)
 	if err != nil {
 		return fmt.Errorf("the free list: %w", err)
 	}
-	n, at := uint64(d.order.Uint16(b[10:])), uint64(pageHead)
+	n, at := uint64(d.order.Uint16(b[10:])), uint64(pageHeaderLen)
 	if n == 0xffff {
 		n, at = d.order.Uint64(b[at:]), at+8
 	}
@@ -289,7 +289,7 @@ func (d *dbFile) freelist() error {
 	seen := uint64(1)
 	for i := range n {
 		id := d.order.Uint64(b[at+8*i:])
-		if id <= seen || id >= d.high || d.used[id] {
+		if id <= seen || id >= d.pageCount || d.usedPages[id] {
 			return fmt.Errorf("the free list contains page %d, which is in use or does not exist", id)
 		}
 		seen = id

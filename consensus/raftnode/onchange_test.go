@@ -18,8 +18,8 @@ func TestOnChange(t *testing.T) {
 			term   uint64
 		}
 		c := newCluster(t, 3, 1)
-		c.up()
-		old := c.leader()
+		c.bootstrap()
+		old := c.waitForLeader()
 		newest := map[*member]*atomic.Pointer[known]{}
 		for _, m := range c.members {
 			p, n := new(atomic.Pointer[known]), m.node

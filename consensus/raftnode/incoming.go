@@ -12,98 +12,98 @@ import (
 // What the peers ask passes here before raft sees it: requests for a vote while votes are held back, requests of an old
 // term, and those that the library would judge wrongly.
 
-var errHeld = errors.New("this node cannot vote until its peers confirm that its Raft store has not been rolled back")
+var errVotesHeld = errors.New("this node cannot vote until its peers confirm that its Raft store has not been rolled back")
 
 // voteGate holds a node's votes back, asked and given, until its peers have confirmed that its store was not set
 // back: a restored one has forgotten votes and entries that others count on (consensus/DESIGN.md, rule 18).
 type voteGate struct {
-	held   atomic.Bool
-	forgot atomic.Bool // for good: see setback.go
+	held       atomic.Bool
+	rolledBack atomic.Bool // for good: see vm_rollback.go
 }
 
-// shut reports whether no vote passes.
-func (g *voteGate) shut() bool { return g.held.Load() || g.forgot.Load() }
+// isClosed reports whether no vote passes.
+func (g *voteGate) isClosed() bool { return g.held.Load() || g.rolledBack.Load() }
 
 // ReleaseVotes lets a node vote that was opened with Options.HoldVotes.
 func (n *Node) ReleaseVotes() {
 	n.trans.votes.held.Store(false)
-	n.standAlone()
+	n.recheckWitnessVote()
 }
 
 // VotesHeld reports whether the node's votes are held back.
-func (n *Node) VotesHeld() bool { return n.trans.votes.shut() }
+func (n *Node) VotesHeld() bool { return n.trans.votes.isClosed() }
 
 // Consumer is the stream of the peers' requests that raft gets. Raft takes it once.
 func (t *transport) Consumer() <-chan raft.RPC { return t.requests }
 
-// filter passes on what the peers ask, a vote only once this process is known to have forgotten nothing.
-func (t *transport) filter() {
+// filterRequests passes on what the peers ask, a vote only once this process is known to have forgotten nothing.
+func (t *transport) filterRequests() {
 	in := t.NetworkTransport.Consumer()
 	for {
 		select {
 		case <-t.done:
 			return
 		case rpc := <-in:
-			if q, ok := rpc.Command.(*raft.RequestVoteRequest); ok && !t.votes.shut() {
+			if q, ok := rpc.Command.(*raft.RequestVoteRequest); ok && !t.votes.isClosed() {
 				t.spawn(func() {
-					t.remembers(ids.Node(q.ID))
-					t.pass(rpc)
+					t.checkNotRolledBack(ids.Node(q.ID))
+					t.filterRequest(rpc)
 				})
 				continue
 			}
-			t.pass(rpc)
+			t.filterRequest(rpc)
 		}
 	}
 }
 
-// pass answers requests for a vote with no while votes are held back, and what an older term brings, and hands on
+// filterRequest answers requests for a vote with no while votes are held back, and what an older term brings, and hands on
 // everything else.
-func (t *transport) pass(rpc raft.RPC) {
-	if t.votes.shut() && deny(rpc) || t.outdated(rpc) {
+func (t *transport) filterRequest(rpc raft.RPC) {
+	if t.votes.isClosed() && denyElectionRequest(rpc) || t.rejectStaleTerm(rpc) {
 		return
 	}
 	switch q := rpc.Command.(type) {
 	case *raft.AppendEntriesRequest:
-		if t.forks(q) {
+		if t.failIfDiverged(q) {
 			rpc.Respond(&raft.AppendEntriesResponse{RPCHeader: q.RPCHeader}, ErrDamaged)
 			return
 		}
-		t.place(q)
+		t.adjustAppendRequest(q)
 	case *raft.RequestVoteRequest:
-		if t.refuses(q.LastLogTerm) && deny(rpc) {
+		if t.refusesCandidate(q.LastLogTerm) && denyElectionRequest(rpc) {
 			return
 		}
-		t.enfranchise(&q.RPCHeader)
+		t.treatCandidateAsVoter(&q.RPCHeader)
 	case *raft.RequestPreVoteRequest:
-		if t.refuses(q.LastLogTerm) && deny(rpc) {
+		if t.refusesCandidate(q.LastLogTerm) && denyElectionRequest(rpc) {
 			return
 		}
-		t.enfranchise(&q.RPCHeader)
+		t.treatCandidateAsVoter(&q.RPCHeader)
 	case *raft.TimeoutNowRequest:
 		if r := t.raft.Load(); r != nil {
-			t.handover.offered.Store(r.CurrentTerm() + 1)
+			t.transfer.offeredTerm.Store(r.CurrentTerm() + 1)
 		}
 	}
-	t.hand(rpc)
+	t.deliverToRaft(rpc)
 }
 
-// hand gives raft's main goroutine a request.
-func (t *transport) hand(rpc raft.RPC) {
+// deliverToRaft gives raft's main goroutine a request.
+func (t *transport) deliverToRaft(rpc raft.RPC) {
 	select {
 	case t.requests <- rpc:
 	case <-t.done:
 	}
 }
 
-// deny answers a request for a vote, or to stand for election, with no; false for any other request.
-func deny(rpc raft.RPC) bool {
+// denyElectionRequest answers a request for a vote, or to stand for election, with no; false for any other request.
+func denyElectionRequest(rpc raft.RPC) bool {
 	switch q := rpc.Command.(type) {
 	case *raft.RequestVoteRequest:
 		rpc.Respond(&raft.RequestVoteResponse{RPCHeader: q.RPCHeader}, nil)
 	case *raft.RequestPreVoteRequest:
 		rpc.Respond(&raft.RequestPreVoteResponse{RPCHeader: q.RPCHeader}, nil)
 	case *raft.TimeoutNowRequest:
-		rpc.Respond(&raft.TimeoutNowResponse{RPCHeader: q.RPCHeader}, errHeld)
+		rpc.Respond(&raft.TimeoutNowResponse{RPCHeader: q.RPCHeader}, errVotesHeld)
 	default:
 		return false
 	}
@@ -116,27 +116,27 @@ func deny(rpc raft.RPC) bool {
 // anything goes to the main goroutine, and whatever raft believes, the highest term that was ever handed to the disk
 // counts: what asks for a vote or brings entries in an older one is refused, as raft itself refuses it.
 
-// highest is the highest term that was ever handed to the disk.
-type highest struct{ atomic.Uint64 }
+// maxTerm is the highest term that was ever handed to the disk.
+type maxTerm struct{ atomic.Uint64 }
 
-func (h *highest) raise(term uint64) {
+func (h *maxTerm) raise(term uint64) {
 	for old := h.Load(); term > old && !h.CompareAndSwap(old, term); {
 		old = h.Load()
 	}
 }
 
-// term is this node's term; 0 while it changes.
-func (t *transport) term() uint64 {
+// stableTerm is this node's term; 0 while it changes.
+func (t *transport) stableTerm() uint64 {
 	r := t.raft.Load()
-	if saved := t.saved.Load(); r != nil && r.CurrentTerm() == saved {
+	if saved := t.storedTerm.Load(); r != nil && r.CurrentTerm() == saved {
 		return saved
 	}
 	return 0
 }
 
-// outdated answers what comes from a term before this node's with no; false for anything else.
-func (t *transport) outdated(rpc raft.RPC) bool {
-	saved := t.saved.Load()
+// rejectStaleTerm answers what comes from a term before this node's with no; false for anything else.
+func (t *transport) rejectStaleTerm(rpc raft.RPC) bool {
+	saved := t.storedTerm.Load()
 	switch q := rpc.Command.(type) {
 	case *raft.AppendEntriesRequest:
 		if q.Term < saved {
@@ -154,34 +154,34 @@ func (t *transport) outdated(rpc raft.RPC) bool {
 
 // SetHeartbeatHandler takes raft's handler of heartbeats, which may run beside its main goroutine.
 func (t *transport) SetHeartbeatHandler(f func(raft.RPC)) {
-	t.NetworkTransport.SetHeartbeatHandler(func(rpc raft.RPC) { t.answerHeartbeat(f, rpc) })
+	t.NetworkTransport.SetHeartbeatHandler(func(rpc raft.RPC) { t.handleHeartbeat(f, rpc) })
 }
 
-// answerHeartbeat answers one. That of a node whose votes are held back is marked: it does not count in a round.
-func (t *transport) answerHeartbeat(f func(raft.RPC), rpc raft.RPC) {
-	held, to, answer := t.votes.shut(), rpc.RespChan, make(chan raft.RPCResponse, 1)
+// handleHeartbeat answers one. That of a node whose votes are held back is marked: it does not count in a round.
+func (t *transport) handleHeartbeat(handler func(raft.RPC), rpc raft.RPC) {
+	held, respChan, answer := t.votes.isClosed(), rpc.RespChan, make(chan raft.RPCResponse, 1)
 	rpc.RespChan = answer
 	r := t.raft.Load()
 	switch q, is := rpc.Command.(*raft.AppendEntriesRequest); {
-	case is && t.outdated(rpc):
+	case is && t.rejectStaleTerm(rpc):
 	case is && r != nil && r.State() == raft.Follower && r.CurrentTerm() == q.Term:
-		t.here(f, rpc)
+		t.handleInline(handler, rpc)
 	default:
-		t.hand(rpc)
+		t.deliverToRaft(rpc)
 	}
 	select {
 	case a := <-answer:
 		if resp, is := a.Response.(*raft.AppendEntriesResponse); is && held {
 			resp.NoRetryBackoff = true
 		}
-		to <- a
+		respChan <- a
 	case <-t.done:
 	}
 }
 
-// here has raft take a heartbeat in this goroutine. Close waits for that: raft may write its term, and panics where the
+// handleInline has raft take a heartbeat in this goroutine. Close waits for that: raft may write its term, and panics where the
 // store is closed.
-func (t *transport) here(f func(raft.RPC), rpc raft.RPC) {
+func (t *transport) handleInline(handler func(raft.RPC), rpc raft.RPC) {
 	t.mu.Lock()
 	closed := t.closed
 	if !closed {
@@ -190,41 +190,41 @@ func (t *transport) here(f func(raft.RPC), rpc raft.RPC) {
 	t.mu.Unlock()
 	if !closed {
 		defer t.wg.Done()
-		f(rpc)
+		handler(rpc)
 	}
 }
 
-// place makes a request for entries one that raft understands: one that begins at the end of a snapshot comes without
-// the question for the entry before it (snapshots.stands). What it says is committed reaches no further than the
+// adjustAppendRequest makes a request for entries one that raft understands: one that begins at the end of a snapshot comes without
+// the question for the entry before it (snapshots.setBoundary). What it says is committed reaches no further than the
 // entries it brings: what this node holds beyond them may be another leader's.
-func (t *transport) place(q *raft.AppendEntriesRequest) {
+func (t *transport) adjustAppendRequest(q *raft.AppendEntriesRequest) {
 	q.LeaderCommitIndex = min(q.LeaderCommitIndex, q.PrevLogEntry+uint64(len(q.Entries)))
-	if end := t.snapshot.Load(); end != nil && *end == (position{q.PrevLogEntry, q.PrevLogTerm}) {
+	if end := t.snapshotBoundary.Load(); end != nil && *end == (logPosition{q.PrevLogEntry, q.PrevLogTerm}) {
 		q.PrevLogEntry, q.PrevLogTerm = 0, 0
 	}
 }
 
-// enfranchise has raft judge a candidate that its log calls a non-voter by term and log alone.
+// treatCandidateAsVoter has raft judge a candidate that its log calls a non-voter by term and log alone.
 //
 // Raft refuses it its vote (requestVote and requestPreVote in raft.go of hashicorp/raft). But this node's log may lack
 // the entry that made it a voter, which the others have committed. Should the leader die then, the one that lacks it
 // can win no election, and the one that has it gets no vote. Safety does not need that refusal: what counts is whose
 // log is newer. A node that was made a non-voter does not ask, since its log says so, or its log is too old to win.
 // Raft looks the name up only to see whether that votes, so it is given that of a voter.
-func (t *transport) enfranchise(h *raft.RPCHeader) {
+func (t *transport) treatCandidateAsVoter(h *raft.RPCHeader) {
 	r := t.raft.Load()
 	if r == nil {
 		return
 	}
-	learns, voter := false, raft.ServerID("")
+	isNonvoter, voter := false, raft.ServerID("")
 	for _, s := range r.GetConfiguration().Configuration().Servers {
-		if s.Suffrage == raft.Voter && s.ID != voteID {
+		if s.Suffrage == raft.Voter && s.ID != witnessVoteID {
 			voter = s.ID
 		} else if s.ID == raft.ServerID(h.ID) {
-			learns = true
+			isNonvoter = true
 		}
 	}
-	if learns && voter != "" {
+	if isNonvoter && voter != "" {
 		h.ID = []byte(voter)
 	}
 }

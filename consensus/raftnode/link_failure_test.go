@@ -10,28 +10,28 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// TestSilentCutInVirtualTime checks that the default profile survives the silent loss of either of the leader's links
-// without an election. TestSilentCut does the same with the kernel's TCP.
-func TestSilentCutInVirtualTime(t *testing.T) {
+// TestSilentLinkFailureInVirtualTime checks that the default profile survives the silent loss of either of the leader's links
+// without an election. TestSilentLinkFailure does the same with the kernel's TCP.
+func TestSilentLinkFailureInVirtualTime(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newCluster(t, 3, 2)
-		testSilentCut(t, c, c.net, []int{0, 1, 0, 1}, 3*time.Second)
+		testSilentLinkFailure(t, c, c.net, []int{0, 1, 0, 1}, 3*time.Second)
 	})
 }
 
 // A cutter drops packets without notice: there is no reset and no error.
-type cutter interface {
+type packetDropper interface {
 	// Cut drops every packet from or to an address.
 	Cut(netip.Addr)
 	// Restore ends all cuts.
 	Restore()
 }
 
-// testSilentCut cuts the given links of the leader in turn. The heartbeat detector reports a cut only after a second,
+// testSilentLinkFailure cuts the given links of the leader in turn. The heartbeat detector reports a cut only after a second,
 // so the transport itself must keep the leadership and commit every entry within the limit.
-func testSilentCut(t *testing.T, c *cluster, network cutter, links []int, limit time.Duration) {
-	c.up()
-	lead := c.leader()
+func testSilentLinkFailure(t *testing.T, c *cluster, network packetDropper, links []int, limit time.Duration) {
+	c.bootstrap()
+	lead := c.waitForLeader()
 	term := lead.node.Term()
 	total := 0
 	for round, link := range links {
@@ -61,5 +61,5 @@ func testSilentCut(t *testing.T, c *cluster, network cutter, links []int, limit 
 			m.setRank(linkNames[link], mesh.RankUp)
 		}
 	}
-	c.agree(total)
+	c.waitForAgreement(total)
 }

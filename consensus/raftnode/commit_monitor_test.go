@@ -1,0 +1,153 @@
+package raftnode
+
+import (
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/picket-ha/picket/integration/wait"
+)
+
+// TestCommitMonitor walks through the rule on a clock that is turned by hand.
+func TestCommitMonitor(t *testing.T) {
+	const limit, duration = 400 * time.Millisecond, 2 * time.Second
+	now := time.Unix(1000, 0)
+	p := newCommitMonitor(func() time.Time { return now })
+	alone := false
+	needed := func() bool { return alone }
+	check := func(after time.Duration, want bool, why string) {
+		t.Helper()
+		if now = now.Add(after); p.shouldSuspend(limit, duration, needed) != want {
+			t.Errorf("%v: silent is %t: %s", now.Sub(time.Unix(1000, 0)), !want, why)
+		}
+	}
+	check(time.Hour, false, "nothing was handed over")
+	end := p.trackEntry()
+	check(limit, false, "it is not older than the limit")
+	check(time.Millisecond, false, "the first look at an old entry says nothing yet")
+	check(50*time.Millisecond, false, "and neither does one so soon after")
+	end()
+	check(time.Second, false, "it came through")
+
+	// A process that stood still for long finds old entries, and their answers a moment later.
+	end = p.trackEntry()
+	check(10*time.Second, false, "first look")
+	end()
+	end = p.trackEntry()
+	check(limit/4, false, "another entry is the oldest now")
+	check(limit, false, "first look at that one")
+	alone = true
+	check(limit/4, false, "the others would elect nobody")
+	alone = false
+	check(0, true, "still there")
+	check(duration-time.Millisecond, true, "the silence lasts")
+	check(time.Millisecond, false, "and ends")
+	check(limit, false, "not again so soon, though nothing moves")
+	for pause := minSuspensionCooldown; pause <= maxSuspensionCooldown; pause *= 2 {
+		was, since := p.suspensions, p.suspendedUntil
+		for p.suspensions == was && now.Sub(since) < 2*maxSuspensionCooldown {
+			now = now.Add(limit / 4)
+			p.shouldSuspend(limit, duration, needed)
+		}
+		if d := now.Sub(since); d < pause || d > pause+limit {
+			t.Fatalf("silent again %v after the last time, not %v", d, pause)
+		}
+	}
+	now = p.suspendedUntil
+	end()
+	for range 2000 { // many that come through: the memory of them is bounded
+		p.trackEntry()()
+	}
+	if p.shouldSuspend(limit, duration, needed); len(p.pending) != 0 || p.head != p.next {
+		t.Errorf("%d entries are remembered that have come through", len(p.pending))
+	}
+}
+
+// slowBackend makes every write of a store take a while; no single one is too long.
+type slowBackend struct {
+	storeBackend
+	delay *atomic.Int64 // ns
+}
+
+func (s slowBackend) StoreLogs(ls []*raft.Log) error {
+	time.Sleep(time.Duration(s.delay.Load()))
+	return s.storeBackend.StoreLogs(ls)
+}
+
+// A leader with a slow disk, whose single writes all end in time, must hand over when its own entries
+// do not come through.
+func TestLeaderWithoutProgressIsReplaced(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		var delay atomic.Int64
+		c := newCluster(t, 3, 1)
+		c.tuneOptions = func(o *Options) {
+			if o.Name == "node1" {
+				o.wrapBackend = func(in storeBackend) storeBackend { return slowBackend{in, &delay} }
+			}
+		}
+		c.bootstrap()
+		if old := c.waitForLeader(); old.name != "node1" {
+			t.Fatalf("%s leads", old.name)
+		}
+		stall := c.timing.DiskStall
+		delay.Store(int64(stall * 8 / 10))
+		defer delay.Store(0)
+		var wg sync.WaitGroup
+		defer wg.Wait()
+		stop := make(chan struct{})
+		defer close(stop)
+		for range 4 { // while one batch is written the next one gathers: its entries wait nearly twice as long
+			wg.Go(func() {
+				for {
+					select {
+					case <-stop:
+						return
+					default:
+					}
+					_, _, err := c.members[0].node.Propose(wait.Context(t, 5*time.Second), []byte("slow"))
+					if err != nil {
+						time.Sleep(20 * time.Millisecond)
+					}
+				}
+			})
+		}
+		var worst time.Duration
+		began := time.Now()
+		wait.Until(t, 30*time.Second, "another node leads", func() bool {
+			worst = max(worst, c.members[0].node.StoreStall())
+			return c.members[1].node.IsLeader() || c.members[2].node.IsLeader()
+		})
+		t.Logf("after %v, silent %d times", time.Since(began), c.members[0].node.commits.suspensionCount())
+		if worst > stall {
+			t.Errorf("a single write took %v, more than %v, so the test does not exercise the progress rule", worst, stall)
+		}
+	})
+}
+
+// Entries that wait because the followers are slow cause one election at most, and then a pause.
+func TestSlowFollowersCauseNoElectionStorm(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		var delay atomic.Int64
+		c := newCluster(t, 3, 1)
+		c.tuneOptions = func(o *Options) {
+			if o.Name != "node1" {
+				o.wrapBackend = func(in storeBackend) storeBackend { return slowBackend{in, &delay} }
+			}
+		}
+		c.bootstrap()
+		c.propose("before")
+		term := c.waitForLeader().node.Term()
+		delay.Store(int64(c.timing.DiskStall * 8 / 10))
+		for end := time.Now().Add(4 * time.Second); time.Now().Before(end); {
+			c.propose("slow")
+		}
+		delay.Store(0)
+		if now := c.waitForLeader().node.Term(); now > term+3 {
+			t.Errorf("%d terms in 4 s", now-term)
+		}
+		c.propose("after")
+	})
+}

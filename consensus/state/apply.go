@@ -20,6 +20,7 @@ type Result struct {
 // OK reports whether the entry was applied and not refused.
 func (r Result) OK() bool { return r.Refused.IsZero() }
 
+// refuse returns a refusal with the given code. kv holds the alternating keys and values of its arguments.
 func refuse(c reason.Code, kv ...string) Result { return Result{Refused: reason.New(c, kv...)} }
 
 // Apply applies the committed entry e, which has the given log index, and returns the next state. It does not

@@ -10,11 +10,11 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// Changes says in sentences what a configuration changes against an older one; old is nil where there is none.
+// Changes describes in sentences how c differs from old, which is nil if there is no earlier configuration.
 func Changes(old, c *Config) []string { return describeChanges(old, c, &State{}) }
 
-// Changes says in sentences what a configuration changes against the one in force, and which groups go on running.
-// What starts, stops and moves is the planner's to say.
+// Changes describes in sentences how c differs from the current configuration, and which changed groups keep
+// running. Predicting starts, stops and moves is left to the planner.
 func (s *State) Changes(c *Config) []string {
 	if s.Revision == 0 {
 		return describeChanges(nil, c, s)
@@ -72,7 +72,8 @@ func describeChanges(old, c *Config, s *State) []string {
 	return out
 }
 
-// startChange tells of a group that 'start: false' begins or ceases to keep stopped. g is nil where its state is not known.
+// startChange describes how the effect of 'start: false' on a group changes, or returns "" if it does not. g is
+// nil if the state of the group is unknown.
 func startChange(old, c *Config, name ids.Group, g *Group) string {
 	switch was, is := old.StartDisabledBy(name), c.StartDisabledBy(name); {
 	case was == is:
@@ -143,7 +144,8 @@ func policyChange(key string, names []ids.Group) string {
 	return map[string]string{"with": "is colocated with ", "apart": "never shares a node with ", "after": "starts after, and stops before, "}[key] + joinGroups(names)
 }
 
-// nodeChanges tells of nodes that come and go, and of their fence devices.
+// nodeChanges describes added and removed nodes, and changes to their fence devices, group limits and
+// watchdogs.
 func nodeChanges(old, c *Config) []string {
 	var out []string
 	for _, n := range old.Nodes {
@@ -154,7 +156,7 @@ func nodeChanges(old, c *Config) []string {
 	for _, n := range c.Nodes {
 		o := old.Node(n.Name)
 		switch {
-		case o == nil && len(old.Nodes) == 0: // the first file names them all
+		case o == nil && len(old.Nodes) == 0: // Every node is new in the first configuration.
 		case o == nil:
 			out = append(out, fmt.Sprintf("node %s is new", n.Name))
 		case !slices.EqualFunc(o.Fence, n.Fence, sameDevice):
@@ -181,7 +183,7 @@ func watchdogChanges(old, n *NodeConfig) []string {
 	case !had && n.Watchdog == nil:
 		return nil
 	case !had && old == nil:
-		return nil // the node itself is the news
+		return nil // The new node is already reported.
 	case !had:
 		return []string{fmt.Sprintf("node %s now uses a watchdog, and receives no group until it has reported one", n.Name)}
 	case n.Watchdog == nil:

@@ -80,6 +80,7 @@ func (s *State) previouslyMarkedBoots(name ids.Node) []ids.Boot {
 	return out
 }
 
+// checkLinks validates the links of the named node and refuses addresses that another node has.
 func checkLinks(s *State, name ids.Node, links []LinkAddr) Result {
 	if len(links) == 0 || len(links) > MaxLinks {
 		return refuse(reason.RefusedConfig, "why", "a node needs 1 to 8 links")

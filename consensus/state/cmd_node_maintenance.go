@@ -7,14 +7,14 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// NodeMaintenance takes picket's hands off a node, for a while or until NodeMode clears it.
+// NodeMaintenance puts a node into maintenance mode, for the duration For or until NodeMode ends it.
 type NodeMaintenance struct {
 	Node     ids.Node      `json:"node"`
 	For      time.Duration `json:"for,omitempty"`
 	Operator string        `json:"operator"`
 }
 
-// apply is refused while a boot of the node is condemned and not proven dead: what has begun is finished first.
+// apply is refused while the node has an open fence, because fencing that has begun must finish first.
 func (cmd NodeMaintenance) apply(c applyContext) Result {
 	if r := checkOverrideDuration(cmd.For); !r.OK() {
 		return r

@@ -10,7 +10,7 @@ import (
 // TokenMint stores the hash of a new join token.
 type TokenMint struct {
 	Hash    string `json:"hash"`
-	Expires int64  `json:"expires"` // ms since 1970
+	Expires int64  `json:"expires"` // Unix ms
 	By      string `json:"by"`
 }
 

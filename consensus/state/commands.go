@@ -102,6 +102,7 @@ type commandKind struct {
 	decode func([]byte) (Command, error)
 }
 
+// kindOf returns the table element for command type T, which the given format introduced.
 func kindOf[T Command](format int) commandKind {
 	return commandKind{reflect.TypeFor[T](), format, decodeCommand[T]}
 }

@@ -124,4 +124,5 @@ func checkStepDevices(old, new State, cmd Command) []Violation {
 	return v
 }
 
+// sameDevice reports whether a and b are equal, including their IDs and levels.
 func sameDevice(a, b FenceDevice) bool { return reflect.DeepEqual(a, b) }

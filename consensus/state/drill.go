@@ -7,7 +7,8 @@ import (
 	"github.com/picket-ha/picket/fencing"
 )
 
-// checkDrill refuses a drill of a node on which anything depends: it cuts the power for no need.
+// checkDrill refuses a drill unless an operator requested it and nothing depends on the node, because a drill
+// cuts the power of a healthy machine.
 func (c applyContext) checkDrill(n *Node, cmd FenceIntent) Result {
 	if cmd.Drill == "" {
 		return Result{}
@@ -33,8 +34,9 @@ func (c applyContext) checkDrill(n *Node, cmd FenceIntent) Result {
 	return Result{}
 }
 
-// selectDevices are those of a node's fence devices that a fence uses: all, or the level that is drilled. Where that has left
-// the configuration, the others have to prove the death.
+// selectDevices returns the devices in all that the fence uses. A drill uses only the level of the tested
+// device, and any other fence uses all devices. If the tested device is no longer configured, the remaining
+// devices must confirm the fence, so all are returned.
 func (f *Fence) selectDevices(all []FenceDevice) []FenceDevice {
 	d := (&NodeConfig{Fence: all}).Device(f.Drill)
 	if f.Drill == "" || d == nil {
@@ -43,7 +45,7 @@ func (f *Fence) selectDevices(all []FenceDevice) []FenceDevice {
 	return slices.DeleteFunc(slices.Clone(all), func(o FenceDevice) bool { return o.Level != d.Level })
 }
 
-// recordDrillReturn notes when a drilled machine was back.
+// recordDrillReturn records when the target of a drill announced its new boot.
 func (c applyContext) recordDrillReturn(up NodeUp) {
 	for i := range c.s.Fences {
 		f := &c.s.Fences[i]
@@ -53,7 +55,7 @@ func (c applyContext) recordDrillReturn(up NodeUp) {
 	}
 }
 
-// DrillFailed reports whether an attempt of a drill has ended without switching off what it should.
+// DrillFailed reports whether a power-off attempt of the fence ended without the device reporting off.
 func (f *Fence) DrillFailed() bool {
 	return slices.ContainsFunc(f.Attempts, func(a Attempt) bool {
 		return a.Op == fencing.OpOff && a.Report != nil && a.Report.Outcome != fencing.OutcomeOff

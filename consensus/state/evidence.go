@@ -231,6 +231,7 @@ func (f *Fence) ProvesOff(a Attempt) bool {
 	return d != nil && whyAttemptUnproven(f, *d, a) == ""
 }
 
+// whyAttemptUnproven explains why attempt a does not prove that device d is off, or returns "" if it does.
 func whyAttemptUnproven(f *Fence, d FenceDevice, a Attempt) string {
 	r := a.Report
 	switch {

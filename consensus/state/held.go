@@ -107,16 +107,17 @@ func (r ResourceConfig) Parameters() ResourceConfig {
 	return r
 }
 
-// shareResourceSlice has a group hold the very list of its configuration where the two are equal, as after its grant: a decision
-// compares them, many times a second.
+// shareResourceSlice makes g.Held share the slice gc.Resources if the two are equal, as they do after a grant.
+// The planner compares them many times per second, and SameResources is fast for a shared slice.
 func (g *Group) shareResourceSlice(gc *GroupConfig) {
 	if gc != nil && SameResources(g.Held, gc.Resources) {
 		g.Held = gc.Resources
 	}
 }
 
-// SameResources reports whether two lists of resources are the same in everything.
+// SameResources reports whether two lists of resources are equal in every field.
 func SameResources(a, b []ResourceConfig) bool {
-	// A group that was granted holds the very list of the configuration: no need to look at a thousand addresses.
+	// A granted group shares its slice with the configuration, which avoids comparing possibly a thousand
+	// addresses.
 	return Untouched(a, b) || slices.EqualFunc(a, b, func(x, y ResourceConfig) bool { return reflect.DeepEqual(x, y) })
 }

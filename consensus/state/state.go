@@ -25,7 +25,7 @@ const (
 	MaxFences           = 64  // confirmed fences kept as history
 	MaxAttempts         = 32  // attempts kept per fence, except those in flight or needed as proof
 	MaxAttemptsInFlight = 16  // concurrent attempts per fence
-	MaxRememberedBoots  = 128 // entries in each of Node.Condemned and Node.Past
+	MaxRememberedBoots  = 128 // marked boots, and past boots, kept per node
 	MaxTokens           = 64  // most recent join tokens kept
 	MaxNotes            = 64  // operator notes kept
 	MaxLinks            = 8   // links per node

@@ -5,76 +5,84 @@ import (
 	"time"
 )
 
-// Timing is every duration of the protocol, in nanoseconds in JSON. All are positive. The
-// inequalities between them are checked together by CheckTiming.
+// Timing holds the durations of the protocol. JSON encodes them in nanoseconds. [CheckTiming] checks their
+// ranges and the inequalities between them.
 type Timing struct {
-	// Profile is the name of the profile the values come from, one of Profiles, or custom. It is a name for people: what
-	// counts are the values, so a node reads the log whatever profiles it knows.
+	// Profile is the name of the profile that the values come from: one of Profiles, or "custom". It is for
+	// display only. Only the values matter, so a node can read the log even if it does not know the profile.
 	Profile string `json:"profile"`
 	// Interval is the time between two heartbeats on a link.
 	Interval time.Duration `json:"interval"`
-	// Warn is the age of the last heartbeat at which a link is called late.
+	// Warn is the age of the last heartbeat at which a link is considered late.
 	Warn time.Duration `json:"warn"`
-	// Dead is the age of the last heartbeat at which a link is called dead.
+	// Dead is the age of the last heartbeat at which a link is considered dead.
 	Dead time.Duration `json:"dead"`
-	// InitialDead is how long after quorum was first reached a node that never spoke is waited for.
+	// InitialDead is how long the cluster waits, after first reaching quorum, for a node that has not sent any
+	// heartbeat.
 	InitialDead time.Duration `json:"initial_dead"`
-	// RestartGrace is how long a node whose kernel refuses connections (daemon dead, kernel alive) is
-	// left before it is called lost; never less than Dead (consensus/DESIGN.md, rule 5).
+	// RestartGrace is how long the cluster waits before it gives up on a node whose kernel refuses connections,
+	// which means that only the daemon is down. It is never less than Dead (consensus/DESIGN.md, rule 5).
 	RestartGrace time.Duration `json:"restart_grace"`
-	// RaftHeartbeat, RaftElection and RaftLease are hashicorp/raft's HeartbeatTimeout,
-	// ElectionTimeout and LeaderLeaseTimeout. They are local settings of the store at start-up.
+	// RaftHeartbeat, RaftElection and RaftLease are hashicorp/raft's HeartbeatTimeout, ElectionTimeout and
+	// LeaderLeaseTimeout. Each node passes them to its Raft instance at startup.
 	RaftHeartbeat time.Duration `json:"raft_heartbeat"`
 	RaftElection  time.Duration `json:"raft_election"`
 	RaftLease     time.Duration `json:"raft_lease"`
 	// Renew is the interval h at which an owner renews its lease.
 	Renew time.Duration `json:"renew"`
-	// Lease is L: how long a granted renewal lets an owner act, from the moment it was sent.
+	// Lease is L, the time for which a granted renewal allows an owner to act, measured from when the owner
+	// sent it.
 	Lease time.Duration `json:"lease"`
-	// StopBudget is S: the last part of the lease, kept for stopping resources.
+	// StopBudget is S, the final part of the lease, which is reserved for stopping resources.
 	StopBudget time.Duration `json:"stop_budget"`
-	// DiskStall is D_c: the age of a store call at which the leader lets others elect.
+	// DiskStall is D_c, the time for which a call to the Raft store may block before the leader lets the other
+	// nodes elect a new one.
 	DiskStall time.Duration `json:"disk_stall"`
-	// GrantLatency (g) and Retry (r) are the allowances for a grant's commit and for one lost message.
+	// GrantLatency (g) is the allowance for committing a grant, and Retry (r) is the allowance for one lost
+	// message.
 	GrantLatency time.Duration `json:"grant_latency"`
 	Retry        time.Duration `json:"retry"`
-	// Drain is delta: how long writes issued before a node's death may still land on shared storage.
+	// Drain is delta, the time for which writes that a node issued before it went down may still reach shared
+	// storage.
 	Drain time.Duration `json:"drain"`
-	// Watchdog is Tw: the timeout asked of the hardware watchdogs, whole seconds. WatchdogMargin is how much longer
-	// than that it takes at most from a feed to the stop of the machine, unless a drill measured more. Both are zero
-	// in configurations of versions that knew no watchdog.
+	// Watchdog is Tw, the timeout requested of hardware watchdogs, in whole seconds. WatchdogMargin is the most
+	// by which the time from a feed to the machine's reset exceeds that timeout, unless a drill measured more.
+	// Both are 0 in configurations from versions without watchdog support.
 	Watchdog       time.Duration `json:"watchdog,omitempty"`
 	WatchdogMargin time.Duration `json:"watchdog_margin,omitempty"`
 }
 
-// LostTimeout is D_lost = L + 2h: the age of an owner's newest tick at which it is lost even though its
-// links still speak (consensus/DESIGN.md, rule 20).
+// LostTimeout returns D_lost = L + 2h, the age of an owner's latest lease renewal at which the owner is
+// considered lost even though it still sends heartbeats (consensus/DESIGN.md, rule 20).
 func (t Timing) LostTimeout() time.Duration { return t.Lease + 2*t.Renew }
 
-// TwoNodeLeaderGrace is for how long the leader of two nodes stays that without a word of the other, so that no election is
-// needed once it has the third vote. It decides nothing meanwhile.
+// TwoNodeLeaderGrace returns how long the leader of a two-node cluster keeps its leadership without a response
+// from its peer, so that no election is needed once it has obtained the witness vote. It makes no decisions
+// during that time.
 func (t Timing) TwoNodeLeaderGrace() time.Duration { return 3 * t.Dead }
 
-// maxRenewalTime is how long a renewal of a lease may take, from the moment at which the one before it was sent: through the
-// longest election and a stalled disk, with a message lost.
+// maxRenewalTime returns the longest time from sending one lease renewal to the grant of the next. It allows
+// for the longest election, a stalled disk and one lost message.
 func (t Timing) maxRenewalTime() time.Duration {
 	return t.Renew + t.GrantLatency + t.maxElectionTime() + t.Retry + t.DiskStall
 }
 
-// maxElectionTime is E, the longest one.
+// maxElectionTime returns the duration of the longest election.
 func (t Timing) maxElectionTime() time.Duration { return 3*t.RaftHeartbeat + 2*t.RaftElection }
 
-// LeaderLease is the lease with which raft is started: long enough for two heartbeats of which one is late. Elections
-// begin no later for it, since the others wait for the heartbeat timeout.
+// LeaderLease returns the leader lease timeout with which Raft is started. It is long enough for two
+// heartbeats, one of which is late. It does not delay elections, because followers wait for the heartbeat
+// timeout.
 func (t Timing) LeaderLease() time.Duration { return max(t.RaftLease, t.RaftHeartbeat*3/4) }
 
-// Profiles are the names of the timing profiles, the quickest first.
+// Profiles lists the names of the timing profiles, fastest first.
 var Profiles = []string{"fastest", "fast", "default", "cautious"}
 
-// ProfileNames is how texts list them.
+// ProfileNames lists the timing profiles for use in messages.
 const ProfileNames = "fastest, fast, default or cautious"
 
-// Profile returns the timing of a named profile (docs/reference/cluster-configuration.md).
+// Profile returns the timing of the named profile (see docs/reference/cluster-configuration.md). The name ""
+// selects the default profile.
 func Profile(name string) (Timing, error) {
 	const ms = time.Millisecond
 	switch name {
@@ -166,8 +174,8 @@ func Profile(name string) (Timing, error) {
 	return Timing{}, fmt.Errorf("timing profile %q is not known: use %s", name, ProfileNames)
 }
 
-// CheckTiming checks every inequality of consensus/DESIGN.md between the durations and returns the first
-// that fails, in numbers.
+// CheckTiming checks the range of each duration and the timing inequalities of consensus/DESIGN.md. The error
+// describes the first violation, with the values involved.
 func CheckTiming(t Timing) error {
 	type row struct {
 		text string

@@ -80,3 +80,30 @@ func New(o state.IPMIOpts, params device.Params) *Device {
 
 // Describe returns the name of the device, such as "ipmi 10.0.0.1:623 as admin".
 func (d *Device) Describe() string { return "ipmi " + d.addr + " as " + d.opts.User }
+
+// authCapabilitiesRequest is a Get Channel Authentication Capabilities request outside a session, which is the
+// first packet of every login (IPMI 2.0 sections 13.15 and 22.13).
+const authCapabilitiesRequest = "\x06\x00\xff\x07" + "\x00\x00\x00\x00\x00\x00\x00\x00\x00\x09" + "\x20\x18\xc8\x81\x00\x38\x8e\x03\xb6"
+
+// IsReachable reports whether the BMC sends any response over the LAN before ctx is done. It does not log in.
+func (d *Device) IsReachable(ctx context.Context) bool {
+	const every = 200 * time.Millisecond
+	for {
+		next := time.Now().Add(every)
+		if c, err := d.params.Connect(ctx, "udp", d.addr); err == nil {
+			stop := context.AfterFunc(ctx, func() { c.Close() })
+			_ = c.SetDeadline(time.Now().Add(d.opts.Interval))
+			if _, err = c.Write([]byte(authCapabilitiesRequest)); err == nil {
+				_, err = c.Read(make([]byte, 64))
+			}
+			stop()
+			c.Close()
+			if err == nil {
+				return true
+			}
+		}
+		if !call.Pause(ctx, time.Until(next)) {
+			return false
+		}
+	}
+}

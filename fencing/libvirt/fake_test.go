@@ -43,7 +43,6 @@ type fakeLibvirtd struct {
 	auth      []uint32
 	calls     map[uint32]int
 	intercept func(c net.Conn, proc, serial uint32) bool // returns true if it has handled the request
-	packets   int
 }
 
 // newFake starts a fakeLibvirtd on an in-memory network, for tests in virtual time.
@@ -114,7 +113,6 @@ func (f *fakeLibvirtd) serveConn(c net.Conn) {
 		proc, serial := binary.BigEndian.Uint32(h[12:]), binary.BigEndian.Uint32(h[20:])
 		f.mu.Lock()
 		f.calls[proc]++
-		f.packets++
 		special := f.intercept
 		f.mu.Unlock()
 		if special != nil && special(c, proc, serial) {

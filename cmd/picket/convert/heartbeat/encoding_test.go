@@ -1,7 +1,6 @@
 package heartbeat
 
 import (
-	"github.com/picket-ha/picket/cmd/picket/convert/converttest"
 	"strings"
 	"testing"
 	"unicode/utf16"
@@ -63,79 +62,5 @@ func TestRejectsBinaryFiles(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), x.want) || strings.Contains(err.Error(), "is not a node") {
 			t.Errorf("%v, not %q alone", err, x.want)
 		}
-	}
-}
-
-// TestClassifyScript checks which scripts are considered safe for status checks, and that the others are
-// omitted or reported.
-func TestClassifyScript(t *testing.T) {
-	const acts = "case \"$1\" in\nstart) a ;;\nstop) b ;;\n"
-	for text, want := range map[string]scriptBehavior{
-		"killall -9 nfsd ; exit 0":                                          scriptIgnoresAction,
-		"#!/bin/sh\n# start: $1\nroute add default gw 10.1.0.1\n":           scriptIgnoresAction,
-		"#!/bin/bash\n" + acts + "esac\nexit 0\n":                           scriptLacksStatus,
-		acts + "status) exit 0 ;;\nesac\n":                                  scriptLacksStatus,
-		acts + "status)\n  ;;\nesac\n":                                      scriptLacksStatus,
-		acts + "status) pgrep x && echo running || echo stopped ;;\nesac\n": scriptUsable,
-		acts + "*) /etc/init.d/x $1 ;;\nesac\n":                             scriptUsable,
-		"#!/bin/sh\n/etc/init.d/x $1\n":                                     scriptUsable,
-		"exec /etc/init.d/x \"$@\"\n":                                       scriptUsable,
-		". /etc/ha.d/shellfuncs\nrun\n":                                     scriptUsable,
-		"import sys\nif sys.argv[1] == 'status': print('running')\n":        scriptUsable,
-		". /etc/ha.d/shellfuncs\n" + acts + "esac\n":                        scriptLacksStatus,
-		"#!/bin/sh\n": scriptUsable,
-		"\x7fELF\x00": scriptUsable,
-		"":            scriptUsable,
-	} {
-		if got := classifyScript(text); got != want {
-			t.Errorf("%d, not %d: %s", got, want, text)
-		}
-	}
-	r, err := Import(Files{
-		HACF: []byte("node a b\nbcast eth0\n"), Resources: []byte("a 10.1.0.1/24/eth0 killnfsd gateway db\n"),
-		Scripts: map[string][]byte{
-			"gateway": []byte("route add x\n"), "db": []byte(acts + "esac\n"), "killnfsd": []byte("x\n"),
-		},
-	}, Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if strings.Contains(r.ClusterFile(), "resource.d/killnfsd") || strings.Contains(r.ClusterFile(), "resource.d/gateway") ||
-		!strings.Contains(r.ClusterFile(), "script: /etc/ha.d/resource.d/db\n") {
-		t.Error(r.ClusterFile())
-	}
-	findings := converttest.FormatFindings(r)
-	for _, want := range []string{
-		"killnfsd was not imported, because it ignores its action", "gateway was not imported, because it ignores its action",
-		"db has no working 'status'",
-	} {
-		if !strings.Contains(findings, want) {
-			t.Errorf("the findings do not say %q:\n%s", want, findings)
-		}
-	}
-}
-
-// TestMigrationSteps checks that the steps are in the order that minimizes downtime.
-func TestMigrationSteps(t *testing.T) {
-	r, err := Import(Files{
-		HACF:      []byte("node ha1 ha2\nbcast eth1\nstonith_host * external/ipmi ha1 10.2.0.1 admin canary lan\n"),
-		Resources: []byte("ha1 drbddisk::r0 LVM::vg 10.1.0.1/24/eth0\n"),
-	}, Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	all := strings.Join(r.MigrationSteps(), "\n")
-	for _, want := range []string{
-		"picket init --shadow", "review the cluster configuration", "install picket",
-		"on ha1: picket init --cluster picket --name ha1 --link eth1=ADDRESS --link eth0=", "on ha2: picket join",
-		"--role witness", "password of each BMC", "picket apply --dry-run", "UpToDate", "disable --now heartbeat",
-		"Keep the package installed", "picket drbd fence-peer", "fencing resource-and-stonith", "disable drbd' (without --now)",
-		"picket apply FILE", "--to ha2",
-	} {
-		i := strings.Index(all, want)
-		if i < 0 {
-			t.Fatalf("%q is missing, or too early:\n%s", want, strings.Join(r.MigrationSteps(), "\n"))
-		}
-		all = all[i:]
 	}
 }

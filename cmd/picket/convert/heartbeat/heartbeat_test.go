@@ -173,3 +173,28 @@ func FuzzImport(f *testing.F) {
 		converttest.CheckPrintable(t, r, err)
 	})
 }
+
+// TestMigrationSteps checks that the steps are in the order that minimizes downtime.
+func TestMigrationSteps(t *testing.T) {
+	r, err := Import(Files{
+		HACF:      []byte("node ha1 ha2\nbcast eth1\nstonith_host * external/ipmi ha1 10.2.0.1 admin canary lan\n"),
+		Resources: []byte("ha1 drbddisk::r0 LVM::vg 10.1.0.1/24/eth0\n"),
+	}, Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	all := strings.Join(r.MigrationSteps(), "\n")
+	for _, want := range []string{
+		"picket init --shadow", "review the cluster configuration", "install picket",
+		"on ha1: picket init --cluster picket --name ha1 --link eth1=ADDRESS --link eth0=", "on ha2: picket join",
+		"--role witness", "password of each BMC", "picket apply --dry-run", "UpToDate", "disable --now heartbeat",
+		"Keep the package installed", "picket drbd fence-peer", "fencing resource-and-stonith", "disable drbd' (without --now)",
+		"picket apply FILE", "--to ha2",
+	} {
+		i := strings.Index(all, want)
+		if i < 0 {
+			t.Fatalf("%q is missing, or too early:\n%s", want, strings.Join(r.MigrationSteps(), "\n"))
+		}
+		all = all[i:]
+	}
+}

@@ -2,7 +2,6 @@ package pacemaker
 
 import (
 	"path"
-	"strings"
 	"time"
 
 	"github.com/picket-ha/picket/cmd/picket/convert"
@@ -80,33 +79,4 @@ func (im *importer) convertAlerts() (out [][]convert.Pair) {
 			"the alert %s becomes an entry in 'alerts' that calls %s", printable(a.id), printable(a.path))
 	}
 	return out
-}
-
-func (p *pcsParser) parseAlerts(r *row) {
-	for _, k := range r.children {
-		label, rest := k.splitLabel()
-		if label != "alert" {
-			continue
-		}
-		id, about, _ := strings.Cut(rest, " ")
-		path := parseOptions(strings.Trim(about, " ()"), k.line).get("path")
-		e := p.root.addChild(k.line, "alert", "id", id, "path", path)
-		p.parseAlertDetails(e, k)
-	}
-}
-
-func (p *pcsParser) parseAlertDetails(e *elem, r *row) {
-	for _, k := range r.children {
-		label, rest := k.splitLabel()
-		if list := map[string]string{"options": "instance_attributes", "meta options": "meta_attributes"}[label]; list != "" {
-			e.addBlock(k.line, list, parseOptions(rest, k.line))
-			continue
-		}
-		if label == "recipient" {
-			id, v, _ := strings.Cut(rest, "value=")
-			p.parseAlertDetails(e.addChild(k.line, "recipient", "id", strings.Trim(id, " ("), "value", strings.Trim(v, " ()")), k)
-		} else {
-			p.parseAlertDetails(e, k)
-		}
-	}
 }

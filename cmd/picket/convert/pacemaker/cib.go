@@ -366,3 +366,17 @@ func (im *importer) readOperation(e *elem) op {
 	}
 	return o
 }
+
+// inheritedMeta returns the meta attributes of a resource, followed by those of the resources that contain it.
+func (r *resource) inheritedMeta() (out pairs) {
+	for o := r; o != nil; o = o.parent {
+		out = append(out, o.meta...)
+	}
+	return out
+}
+
+// effectiveMeta returns all meta attributes that apply to a resource, including the defaults, in order of
+// precedence.
+func (im *importer) effectiveMeta(r *resource) pairs {
+	return append(r.inheritedMeta(), im.cib.rscDefaults...)
+}

@@ -208,3 +208,63 @@ func coveringIDs(all []*resource) (out []string) {
 	slices.Sort(out)
 	return slices.Compact(out)
 }
+
+// orderMembers sorts the members of a unit into start order. The order within Pacemaker groups takes
+// precedence, followed by order constraints. Where these leave the order open, the resource types decide, and
+// finally the target of a colocation starts first.
+func (im *importer) orderMembers(u *unit) {
+	before := map[*resource][]*resource{}
+	follows := func(a, b *resource) bool {
+		return slices.Contains(reachableFrom(a, func(p *resource) []*resource { return before[p] }), b)
+	}
+	addEdge := func(a, b *resource) {
+		if a.unit == u && b.unit == u && !slices.Contains(before[a], b) && !follows(b, a) {
+			before[a] = append(before[a], b)
+		}
+	}
+	applyRelations := func(counts func(*relation) bool) {
+		for _, r := range im.relations {
+			if !counts(r) || !slices.Contains(r.a.units(), u) {
+				continue
+			}
+			for _, a := range r.a.primitives() {
+				for _, b := range r.b.primitives() {
+					addEdge(a, b)
+				}
+			}
+		}
+	}
+	applyRelations(func(r *relation) bool { return r.kind == relAfter && r.source == nil })
+	applyRelations(func(r *relation) bool { return r.kind == relAfter && r.required && r.oneOf == nil })
+	applyRelations(func(r *relation) bool { return r.kind == relAfter && r.mandatory })
+	applyRelations(func(r *relation) bool { return r.kind == relAfter })
+	remaining := slices.SortedFunc(slices.Values(u.members), byRank)
+	for _, a := range remaining {
+		for _, b := range remaining {
+			if !follows(a, b) && !follows(b, a) {
+				if u.orderGuessed = true; a.startsAfterByType(b) {
+					addEdge(a, b)
+				}
+			}
+		}
+	}
+	applyRelations(func(r *relation) bool { return r.kind == relWith && r.required })
+	u.members = nil
+	for len(remaining) > 0 {
+		i := slices.IndexFunc(remaining, func(r *resource) bool {
+			return !slices.ContainsFunc(before[r], func(o *resource) bool { return slices.Contains(remaining, o) })
+		})
+		u.members = append(u.members, remaining[i])
+		remaining = slices.Delete(remaining, i, i+1)
+	}
+}
+
+// isParallel reports whether the members of a unit start concurrently. That requires a Pacemaker group with
+// ordered=false that has no order constraints between its members.
+func (im *importer) isParallel(u *unit) bool {
+	return len(u.members) > 1 && u.group != nil && isSetAndNotTrue(u.group.meta.get("ordered")) &&
+		!slices.ContainsFunc(u.members, func(p *resource) bool { return p.parent != u.group }) &&
+		!slices.ContainsFunc(im.relations, func(r *relation) bool {
+			return r.kind == relAfter && r.a.parent == u.group && r.b.parent == u.group
+		})
+}

@@ -1,0 +1,66 @@
+package convert
+
+import (
+	"errors"
+	"strings"
+
+	"github.com/picket-ha/picket/cmd/picket/convert/captured"
+	"github.com/picket-ha/picket/cmd/picket/plaintext"
+)
+
+// Text is a decoded configuration file.
+type Text struct {
+	// Lines holds the lines of the file. Quotes, spaces and hyphens that a word processor or a web page
+	// replaced are converted back to ASCII.
+	Lines []string
+	// Exact holds the same lines without that conversion, for syntaxes in which such characters may be
+	// intended.
+	Exact string
+}
+
+// Read decodes data and extracts the configuration from it, however it was saved or captured (see the packages
+// plaintext and captured). Comments in a legacy code page are harmless. file is the label used in findings, and
+// name is the file's name on the nodes, or "" if that is unknown.
+//
+// Importers number the returned Lines from 1, and the Log translates those numbers into lines of the user's
+// file. If the data cannot be read, Read records an error and returns false.
+func (l *Log) Read(file, name string, data []byte) (Text, bool) {
+	s, err := plaintext.Decode(data)
+	var bad *plaintext.Error
+	var found captured.Text
+	if !errors.As(err, &bad) || s != "" {
+		found, bad = captured.Read(s, name)
+	}
+	delete(l.sourceLines, file)
+	if bad != nil {
+		l.Unreadable(file, bad)
+		return Text{}, false
+	}
+	if n := len(found.Around); n > 0 {
+		l.Dropped(file, found.Around[0], "check that these lines are not part of the configuration",
+			"the text around the configuration was ignored (%d lines between this line and line %d)", n, found.Around[n-1])
+	}
+	if found.Gap > 0 {
+		l.Todo(file, found.Gap, "import the complete file, unless the missing lines are blank or comments",
+			"the line numbers show that lines are missing before this one")
+	}
+	var lines []string
+	var numbers []int
+	for _, line := range found.Lines {
+		lines, numbers = append(lines, line.Text), append(numbers, line.Number)
+	}
+	if l.sourceLines == nil {
+		l.sourceLines = map[string][]int{}
+	}
+	l.sourceLines[file] = numbers
+	exact := strings.Join(lines, "\n")
+	return Text{Lines: strings.Split(plaintext.Plain(exact), "\n"), Exact: exact}, true
+}
+
+// SourceLine translates a 1-based line number of a [Text] into the line number in the user's file.
+func (l *Log) SourceLine(file string, line int) int {
+	if numbers := l.sourceLines[file]; line > 0 && len(numbers) > 0 {
+		return numbers[min(line, len(numbers))-1]
+	}
+	return line
+}

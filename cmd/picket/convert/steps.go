@@ -119,7 +119,8 @@ func (r Result) MigrationSteps() []string {
 	steps = append(steps, "run 'picket apply FILE', and then check the result with 'picket status'")
 	for _, g := range r.Groups {
 		// Promotable resources are excluded because some agents must reinitialize a replica after every move.
-		if g.Stopped == "" && len(g.With) == 0 && !g.hasResourceKey("clone") && !g.hasResourceKey("promote") && !g.hasResourceKey("follow") && len(g.Nodes) > 1 {
+		if g.Stopped == "" && len(g.With) == 0 &&
+			!g.hasResourceKey("clone") && !g.hasResourceKey("promote") && !g.hasResourceKey("follow") && len(g.Nodes) > 1 {
 			return append(steps, "test a switchover: picket group move "+g.Name+" --to "+g.Nodes[1])
 		}
 	}

@@ -64,7 +64,10 @@ func Read(text, name string) (Text, *plaintext.Error) {
 	}
 	// The layers are listed from the outermost to the innermost. After removing one, start again with the
 	// outermost.
-	layers := []func() bool{r.stripMailHeaders, r.stripQuotedPrintable, r.stripQuoting, r.stripTerminalCodes, r.stripStyleTags, r.stripCodeFences, r.stripAnsible, r.stripSession, r.stripPrefixes}
+	layers := []func() bool{
+		r.stripMailHeaders, r.stripQuotedPrintable, r.stripQuoting, r.stripTerminalCodes, r.stripStyleTags,
+		r.stripCodeFences, r.stripAnsible, r.stripSession, r.stripPrefixes,
+	}
 	for range maxLayers {
 		if !slices.ContainsFunc(layers, func(strip func() bool) bool { return strip() || r.err != nil }) {
 			break

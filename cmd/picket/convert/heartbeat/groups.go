@@ -104,7 +104,8 @@ func (im *importer) reportSharedLoss(g *group, r resource, before []resource, o 
 	}
 	// If both lines belong to the same node, nothing is lost: Heartbeat also started the resource with the
 	// earlier line.
-	if i := slices.IndexFunc(before, func(x resource) bool { return x.IsImported() && x.Conf.IP == nil }); i >= 0 && g.preferredNode != o.preferredNode {
+	if i := slices.IndexFunc(before, func(x resource) bool { return x.IsImported() && x.Conf.IP == nil }); i >= 0 &&
+		g.preferredNode != o.preferredNode {
 		im.Lost("haresources", g.line, "move the earlier resource into the other line's group, ahead of the shared one",
 			"%s started after %s, but now starts with line %d and does not wait for it",
 			printable(r.spec), printable(before[i].spec), im.resourceLineNumber(o.line))

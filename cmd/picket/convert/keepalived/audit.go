@@ -33,8 +33,7 @@ func (im *importer) audit() {
 		im.auditDuplicateVRIDs(n)
 	}
 	if len(im.nodes) == 2 {
-		im.todo(allNodes, convert.WitnessRemedy,
-			"picket requires quorum, so a cluster with only two votes cannot tolerate the loss of either node")
+		im.NoteMissingWitness(allNodes.file, "")
 	}
 	if len(im.adapterNames) > 0 {
 		im.todo(allNodes, "install -D -m 755 "+adapterSourcePath+" "+adapterPath,

@@ -24,7 +24,8 @@ func (im *importer) convertFollowCheck(c *check) (convert.Resource, bool) {
 	if c.reverse || c.kind != "script" {
 		return convert.Resource{}, false
 	}
-	if line := parseShell(exitSuffix.ReplaceAllString(c.command, "")); len(line) == 1 && line[0].runsProgram("curl", "wget") && !strings.Contains(c.command, "!") {
+	if line := parseShell(exitSuffix.ReplaceAllString(c.command, "")); len(line) == 1 &&
+		line[0].runsProgram("curl", "wget") && !strings.Contains(c.command, "!") {
 		if i := slices.IndexFunc(line[0], patroniLeaderURL.MatchString); i >= 0 {
 			if url := "http://" + patroniLeaderURL.FindStringSubmatch(line[0][i])[2]; !slices.Contains(im.followedURLs, url) {
 				im.followedURLs = append(im.followedURLs, url) // two groups cannot share a resource

@@ -24,7 +24,8 @@ type group struct {
 	services []*service
 	nodes    []*node
 	failback bool
-	// address expiry is not enough: the group may write data that only one node may write, or has no virtual IP
+	// hasData is true if the group needs fencing rather than address expiry, because it may write data that
+	// only one node may write or because it has no virtual IP.
 	hasData         bool
 	with            *group
 	maxCheckTimeout time.Duration

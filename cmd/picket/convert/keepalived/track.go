@@ -259,7 +259,10 @@ func (im *importer) compareReplaced(g *group, t groupTrack, same func(*check) bo
 		if i == nil {
 			continue
 		}
-		if !slices.ContainsFunc(n.tracksOf(i), func(o track) bool { c := (groupTrack{track: o, node: n}).resolveCheck(); return c != nil && same(c) }) {
+		if !slices.ContainsFunc(n.tracksOf(i), func(o track) bool {
+			c := (groupTrack{track: o, node: n}).resolveCheck()
+			return c != nil && same(c)
+		}) {
 			im.todo(i.at, "check that this is correct for "+n.name,
 				"%s of %s has no equivalent on %s, but picket applies it on every node", printable(t.name), t.node.name, n.name)
 		}

@@ -40,8 +40,8 @@ func (im *importer) readAlert(e *elem) {
 	im.cib.alerts = append(im.cib.alerts, a)
 }
 
-// maxAlerts and maxRecipients are the limits of a cluster configuration (see docs/reference/alerts.md).
-const maxAlerts, maxRecipients = 16, 32
+// maxAlerts is the maximum number of entries in 'alerts' (see docs/reference/alerts.md).
+const maxAlerts = 16
 
 // convertAlerts returns the entries of 'alerts'. picket runs Pacemaker's alert agents unchanged.
 func (im *importer) convertAlerts() (out [][]convert.Pair) {
@@ -54,7 +54,7 @@ func (im *importer) convertAlerts() (out [][]convert.Pair) {
 			}
 		}
 		recipients += max(len(to), 1)
-		if !path.IsAbs(a.path) || path.Clean(a.path) != a.path || len(out) == maxAlerts || recipients > maxRecipients ||
+		if !path.IsAbs(a.path) || path.Clean(a.path) != a.path || len(out) == maxAlerts || recipients > convert.MaxRecipients ||
 			len(to) == 0 && seen[a.path] {
 			im.todo(a.line, "add it to 'alerts' manually (docs/how-to/monitoring.md)",
 				"the alert %s (%s) was not imported, because its path is not absolute, it is a duplicate, or there are "+

@@ -15,7 +15,8 @@ func (r *resource) inPromotableClone() bool { return r.root().isPromotable() }
 // isReplicated reports whether a primitive keeps replicas of its data on several nodes. A bundle does not
 // declare this, so a primitive in a bundle is recognized by its agent.
 func (r *resource) isReplicated() bool {
-	return r.inPromotableClone() || r.usesAgent("drbd", "galera", "rabbitmq-cluster") || r.root().kind == "bundle" && r.usesAgent("redis", "ovndb-servers")
+	return r.inPromotableClone() || r.usesAgent("drbd", "galera", "rabbitmq-cluster") ||
+		r.root().kind == "bundle" && r.usesAgent("redis", "ovndb-servers")
 }
 
 // agentStateAttr matches the attributes in which agents record replication state. Their values are only a

@@ -174,7 +174,7 @@ func (p *crmParser) peek() string {
 	return p.words[0]
 }
 
-// splitOption splits a word of the form NAME=VALUE.
+// splitOption splits NAME=VALUE, and reports whether w has that form.
 func splitOption(w string) (name, value string, ok bool) {
 	name, value, ok = strings.Cut(w, "=")
 	return name, value, ok && name != "" && !strings.ContainsAny(name, " /:(")

@@ -12,18 +12,18 @@ import (
 // has happened; an error says who has it.
 type Claim func(ctx context.Context, d state.Disk) error
 
-// claim asks core for a disk that an operation is about to mount, and waits until the log has given it.
-func (d *Driver) claim(a core.Run) Claim {
+// newDiskClaim asks core for a disk that an operation is about to mount, and waits until the log has given it.
+func (d *Driver) newDiskClaim(a core.Run) Claim {
 	return func(ctx context.Context, disk state.Disk) error {
 		ch := make(chan core.DiskAnswer, 1)
 		d.mu.Lock()
-		d.token++
-		t := d.token
-		d.disks[t] = ch
+		d.lastToken++
+		t := d.lastToken
+		d.diskWaiters[t] = ch
 		d.mu.Unlock()
 		defer func() {
 			d.mu.Lock()
-			delete(d.disks, t)
+			delete(d.diskWaiters, t)
 			d.mu.Unlock()
 		}()
 		d.post(core.DiskFound{Serial: a.Serial, Seq: a.Request.Seq, Token: t, Group: a.Request.Group, Disk: disk})
@@ -49,7 +49,7 @@ func (d *Driver) claim(a core.Run) Claim {
 // answerDisk passes an answer on. The newest counts: one that nobody has read yet is replaced.
 func (d *Driver) answerDisk(a core.DiskAnswer) {
 	d.mu.Lock()
-	ch := d.disks[a.Token]
+	ch := d.diskWaiters[a.Token]
 	d.mu.Unlock()
 	if ch == nil {
 		return

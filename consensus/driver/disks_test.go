@@ -11,10 +11,10 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// TestClaim plays core's answers to an operation that asks for a disk: it waits on while it is told who has it, and
+// TestDiskClaim plays core's answers to an operation that asks for a disk: it waits on while it is told who has it, and
 // says that where its time is over.
-func TestClaim(t *testing.T) {
-	const kept = "group data has it on b"
+func TestDiskClaim(t *testing.T) {
+	const conflict = "group data has it on b"
 	for _, c := range []struct {
 		name    string
 		answers []core.DiskAnswer
@@ -22,33 +22,33 @@ func TestClaim(t *testing.T) {
 		want    string
 	}{
 		{"given", []core.DiskAnswer{{OK: true}}, false, ""},
-		{"given later", []core.DiskAnswer{{Why: kept}, {OK: true}}, false, ""},
-		{"kept", []core.DiskAnswer{{Why: "group x has it"}, {Why: kept}}, true, kept},
-		{"the group stops", []core.DiskAnswer{{Why: kept}, {Final: true, Why: "it stops"}}, false, "it stops"},
+		{"given later", []core.DiskAnswer{{Why: conflict}, {OK: true}}, false, ""},
+		{"kept", []core.DiskAnswer{{Why: "group x has it"}, {Why: conflict}}, true, conflict},
+		{"the group stops", []core.DiskAnswer{{Why: conflict}, {Final: true, Why: "it stops"}}, false, "it stops"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				w := newWorld(t)
+				w := newFakeEnv(t)
 				ctx, cancel := context.WithCancel(t.Context())
 				defer cancel()
 				done := make(chan error, 1)
-				go func() { done <- w.d.claim(core.Run{Serial: 3})(ctx, state.Disk{Device: "/dev/vdb"}) }()
-				read := func() bool { // the loop does not run: nobody else answers
+				go func() { done <- w.d.newDiskClaim(core.Run{Serial: 3})(ctx, state.Disk{Device: "/dev/vdb"}) }()
+				isWaiting := func() bool { // the loop does not run: nobody else answers
 					w.d.mu.Lock()
 					defer w.d.mu.Unlock()
-					return w.d.disks[1] != nil && len(w.d.disks[1]) == 0
+					return w.d.diskWaiters[1] != nil && len(w.d.diskWaiters[1]) == 0
 				}
 				for _, a := range c.answers {
-					wait.Until(t, 10*time.Second, "it asks, and has read the answer before", read)
+					wait.Until(t, 10*time.Second, "it asks, and has read the answer before", isWaiting)
 					a.Token = 1
 					w.d.answerDisk(a)
 				}
 				if c.cut {
-					wait.Until(t, 10*time.Second, "it has read the last answer", read)
+					wait.Until(t, 10*time.Second, "it has read the last answer", isWaiting)
 					cancel()
 				}
 				got := ""
-				ends(t, 5*time.Second, "the wait", func() {
+				mustFinishWithin(t, 5*time.Second, "the wait", func() {
 					if err := <-done; err != nil {
 						got = err.Error()
 					}
@@ -56,8 +56,8 @@ func TestClaim(t *testing.T) {
 				if got != c.want {
 					t.Errorf("it came to %q, want %q", got, c.want)
 				}
-				if len(w.d.disks) != 0 || len(w.d.queue) != 1 {
-					t.Errorf("%d questions are left, and %d events came of it", len(w.d.disks), len(w.d.queue))
+				if len(w.d.diskWaiters) != 0 || len(w.d.queue) != 1 {
+					t.Errorf("%d questions are left, and %d events came of it", len(w.d.diskWaiters), len(w.d.queue))
 				}
 			})
 		})

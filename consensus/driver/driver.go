@@ -121,97 +121,97 @@ type Options struct {
 	ReportByCall func(ctx context.Context, leader ids.Node, entry []byte)
 }
 
-// clockGap is how far two readings of one clock may lie apart for one of another clock between them to belong to
+// maxClockReadGap is how far two readings of one clock may lie apart for one of another clock between them to belong to
 // the same moment.
-const clockGap = time.Millisecond
+const maxClockReadGap = time.Millisecond
 
 // queueLen bounds the events on their way. Beats are dropped when it is full; everything else waits.
 const queueLen = 4096
 
 // Driver runs one node.
 type Driver struct {
-	o       Options
-	c       *core.Core
-	log     Log
-	network Network
-	machine Machine
-	queue   chan func()
-	urgent  chan func() // taken before everything in queue
-	ctx     context.Context
-	stop    context.CancelFunc
-	wg      sync.WaitGroup
-	began   atomic.Bool
-	decided uint64 // decisions handed on
+	opts              Options
+	core              *core.Core
+	log               Log
+	network           Network
+	machine           Machine
+	queue             chan func()
+	urgent            chan func() // taken before everything in queue
+	ctx               context.Context
+	stop              context.CancelFunc
+	wg                sync.WaitGroup
+	started           atomic.Bool
+	reportedDecisions uint64 // decisions handed on
 	// dropped counts beats that found the queue full.
 	dropped atomic.Uint64
-	// calls holds the keys of the core.ReportByCall actions in progress.
-	calls sync.Map
+	// activeCalls holds the keys of the core.ReportByCall actions in progress.
+	activeCalls sync.Map
 
-	mu       sync.Mutex
-	out      map[way]chan []byte
-	gates    map[uint64]chan core.GateAnswer
-	disks    map[uint64]chan core.DiskAnswer
-	replicas map[uint64]chan reason.Reason
-	running  map[operationKey]operation
-	token    uint64
-	feed     *feeding // nil: no watchdog
+	mu             sync.Mutex
+	sendQueues     map[sendQueueKey]chan []byte
+	gateWaiters    map[uint64]chan core.GateAnswer
+	diskWaiters    map[uint64]chan core.DiskAnswer
+	replicaWaiters map[uint64]chan reason.Reason
+	running        map[resourceOpKey]resourceOp
+	lastToken      uint64
+	watchdog       *watchdogLoop // nil: no watchdog
 
-	content   atomic.Pointer[content]
-	fresh     bool          // nothing has happened since content was made
-	alarm     time.Duration // when the loop turns at the latest
-	leader    core.Leadership
-	servers   []core.Server
-	vote      vote.Vote
-	refused   map[ids.Node]bool
-	refusals  map[string]bool // of entries, that were told
-	mute      []ids.Node      // as core knows them, both
-	answering []ids.Node
-	muteWas   []ids.Node // at the last look
-	looked    time.Duration
-	entries   []entry       // what the step that is carried out proposes
-	submitted chan struct{} // closed when all that was proposed before was handed to the log
-	turned    time.Duration // the end of the last turn
-	turning   turning
+	heartbeat          atomic.Pointer[heartbeatSnapshot]
+	heartbeatIsCurrent bool          // nothing has happened since content was made
+	wakeAt             time.Duration // when the loop turns at the latest
+	leader             core.Leadership
+	servers            []core.Server
+	vote               vote.Vote
+	peerRefusing       map[ids.Node]bool
+	reportedRefusals   map[string]bool // of entries, that were told
+	unresponsive       []ids.Node      // as core knows them, both
+	responsive         []ids.Node
+	prevUnresponsive   []ids.Node // at the last look
+	lastPoll           time.Duration
+	proposals          []proposal    // what the step that is carried out proposes
+	submitted          chan struct{} // closed when all that was proposed before was handed to the log
+	lastIterationEnd   time.Duration // the end of the last turn
+	iteration          iterationTimer
 }
 
 // New makes a driver that is not running yet. Applied and Restored may be called from then on.
 func New(o Options) *Driver {
 	ctx, stop := context.WithCancel(context.Background())
 	d := &Driver{
-		o:        o,
-		c:        core.New(o.Core),
-		queue:    make(chan func(), queueLen),
-		urgent:   make(chan func(), urgentLen),
-		ctx:      ctx,
-		stop:     stop,
-		out:      map[way]chan []byte{},
-		gates:    map[uint64]chan core.GateAnswer{},
-		disks:    map[uint64]chan core.DiskAnswer{},
-		replicas: map[uint64]chan reason.Reason{},
-		running:  map[operationKey]operation{},
-		refused:  map[ids.Node]bool{},
+		opts:           o,
+		core:           core.New(o.Core),
+		queue:          make(chan func(), queueLen),
+		urgent:         make(chan func(), urgentQueueLen),
+		ctx:            ctx,
+		stop:           stop,
+		sendQueues:     map[sendQueueKey]chan []byte{},
+		gateWaiters:    map[uint64]chan core.GateAnswer{},
+		diskWaiters:    map[uint64]chan core.DiskAnswer{},
+		replicaWaiters: map[uint64]chan reason.Reason{},
+		running:        map[resourceOpKey]resourceOp{},
+		peerRefusing:   map[ids.Node]bool{},
 	}
 	if o.Watchdog != nil {
-		d.feed = newFeeding(d)
+		d.watchdog = newWatchdogLoop(d)
 	}
 	return d
 }
 
 // SetStart tells core the start counter of the state directory, and the end of its log. It must come before Start.
-func (d *Driver) SetStart(n, stored uint64) { d.c.SetStart(n, stored) }
+func (d *Driver) SetStart(n, stored uint64) { d.core.SetStart(n, stored) }
 
-// content is what heartbeats carry, and when that was made.
-type content struct {
-	beat heartbeat.Beat
-	at   time.Duration
+// heartbeatSnapshot is what heartbeats carry, and when that was made.
+type heartbeatSnapshot struct {
+	beat    heartbeat.Beat
+	builtAt time.Duration
 }
 
-// Content is what a heartbeat carries that is sent now. It never blocks: between two turns of the loop nothing of it
-// changes but the ages of links. Core turns more often than toldAfter (nap in consensus/core).
-func (d *Driver) Content() heartbeat.Beat {
-	if c := d.content.Load(); c != nil {
-		b, since := c.beat, max(d.o.Clock()-c.at, 0)
-		if since > toldAfter {
+// HeartbeatContent is what a heartbeat carries that is sent now. It never blocks: between two turns of the loop nothing of it
+// changes but the ages of links. Core turns more often than stallThreshold (nap in consensus/core).
+func (d *Driver) HeartbeatContent() heartbeat.Beat {
+	if c := d.heartbeat.Load(); c != nil {
+		b, since := c.beat, max(d.opts.Clock()-c.builtAt, 0)
+		if since > stallThreshold {
 			b.Silent = nil // a loop that stands still does not know whom others miss
 		}
 		b.Links = slices.Clone(b.Links)
@@ -222,19 +222,19 @@ func (d *Driver) Content() heartbeat.Beat {
 		}
 		return b
 	}
-	return heartbeat.Beat{From: d.o.Core.Self, Boot: d.o.Core.Boot, Session: d.o.Core.Session}
+	return heartbeat.Beat{From: d.opts.Core.Self, Boot: d.opts.Core.Boot, Session: d.opts.Core.Session}
 }
 
 // Start begins the loop. log must be open; until then events queue up.
 func (d *Driver) Start(log Log, network Network, machine Machine) {
 	d.log, d.network, d.machine = log, network, machine
-	d.began.Store(true)
-	d.alarm = d.o.Clock()
-	log.OnChange(d.Poke)
+	d.started.Store(true)
+	d.wakeAt = d.opts.Clock()
+	log.OnChange(d.RecheckLeader)
 	d.wg.Add(1)
 	go d.loop()
-	if d.feed != nil {
-		go d.feed.run()
+	if d.watchdog != nil {
+		go d.watchdog.run()
 	}
 }
 
@@ -243,60 +243,60 @@ func (d *Driver) Start(log Log, network Network, machine Machine) {
 func (d *Driver) Stop() {
 	d.stop()
 	d.wg.Wait()
-	if d.feed == nil || !d.began.Load() {
+	if d.watchdog == nil || !d.started.Load() {
 		return
 	}
-	t := time.NewTimer(endPatience)
+	t := time.NewTimer(watchdogStopTimeout)
 	defer t.Stop()
 	select {
-	case <-d.feed.done:
+	case <-d.watchdog.done:
 	case <-t.C:
 	}
 }
 
 func (d *Driver) step(ev core.Event) {
-	if _, leads := ev.(core.BarrierDone); leads {
-		d.lookAnswering() // it decides now, also whose power it can do without
+	if _, becameLeader := ev.(core.BarrierDone); becameLeader {
+		d.pollResponsivePeers() // it decides now, also whose power it can do without
 	}
 	d.trace("in", ev)
-	now := d.read()
-	acts := d.c.Step(now, ev)
-	if d.fresh = false; hasKick(acts) {
-		d.refresh(now)
+	now := d.readClocks()
+	acts := d.core.Step(now, ev)
+	if d.heartbeatIsCurrent = false; hasKick(acts) {
+		d.rebuildHeartbeat(now)
 	}
-	d.carry(acts)
-	if n, last := d.c.Decision(); n != d.decided {
-		if d.decided = n; d.o.Decided != nil {
-			d.o.Decided(last)
+	d.executeAll(acts)
+	if n, last := d.core.Decision(); n != d.reportedDecisions {
+		if d.reportedDecisions = n; d.opts.Decided != nil {
+			d.opts.Decided(last)
 		}
 	}
 }
 
-// read reads the clocks for one step. What lies between the two readings would look like suspended time: of a
+// readClocks reads the clocks for one step. What lies between the two readings would look like suspended time: of a
 // few pairs the closest is taken.
-func (d *Driver) read() time.Duration {
-	now := d.o.Clock()
-	if d.o.Raw == nil {
+func (d *Driver) readClocks() time.Duration {
+	now := d.opts.Clock()
+	if d.opts.Raw == nil {
 		return now
 	}
-	raw, at, best := d.o.Raw(), now, d.o.Clock()-now
-	for tries := 0; best > clockGap && tries < 4; tries++ {
-		before := d.o.Clock()
-		r := d.o.Raw()
-		if gap := d.o.Clock() - before; gap < best {
+	raw, at, best := d.opts.Raw(), now, d.opts.Clock()-now
+	for tries := 0; best > maxClockReadGap && tries < 4; tries++ {
+		before := d.opts.Clock()
+		r := d.opts.Raw()
+		if gap := d.opts.Clock() - before; gap < best {
 			raw, at, best = r, before, gap
 		}
 	}
-	d.c.SetRawClock(raw)
+	d.core.SetRawClock(raw)
 	return at
 }
 
-// carry carries out actions in their order, up to one after which this process must not go on.
-func (d *Driver) carry(acts []core.Action) {
-	defer d.submit()
+// executeAll carries out actions in their order, up to one after which this process must not go on.
+func (d *Driver) executeAll(acts []core.Action) {
+	defer d.submitProposals()
 	for _, a := range acts {
 		d.trace("out", a)
-		if !d.do(a) {
+		if !d.execute(a) {
 			d.stop()
 			return
 		}
@@ -321,10 +321,10 @@ func (d *Driver) Applied(a core.Applied) { d.post(a) }
 // Restored takes in a snapshot's state.
 func (d *Driver) Restored(s state.State) { d.post(core.Restored{State: s}) }
 
-// Poke looks at once who leads, and which servers there are.
-func (d *Driver) Poke() {
+// RecheckLeader looks at once who leads, and which servers there are.
+func (d *Driver) RecheckLeader() {
 	select {
-	case d.queue <- func() { d.lookLeader(); d.lookServers() }:
+	case d.queue <- func() { d.pollLeader(); d.pollServers() }:
 	default:
 	}
 }
@@ -347,14 +347,14 @@ func (d *Driver) Offer(ev core.Event) {
 // Dropped returns how many observations were lost because the queue was full.
 func (d *Driver) Dropped() uint64 { return d.dropped.Load() }
 
-// Message takes in a message from another node.
-func (d *Driver) Message(from ids.Node, b []byte) error {
+// HandleMessage takes in a message from another node.
+func (d *Driver) HandleMessage(from ids.Node, b []byte) error {
 	var m core.Message
 	if err := json.Unmarshal(b, &m); err != nil {
 		return err
 	}
 	select {
-	case d.queueOf(m) <- func() { d.step(core.Received{From: from, Msg: m}) }:
+	case d.queueFor(m) <- func() { d.step(core.Received{From: from, Msg: m}) }:
 		return nil
 	case <-d.ctx.Done():
 		return d.ctx.Err()
@@ -367,7 +367,7 @@ func (d *Driver) Message(from ids.Node, b []byte) error {
 func (d *Driver) Do(ctx context.Context, f func(*core.Core)) error {
 	done := make(chan struct{})
 	select {
-	case d.queue <- func() { d.step(core.Tick{}); f(d.c); close(done) }:
+	case d.queue <- func() { d.step(core.Tick{}); f(d.core); close(done) }:
 	case <-ctx.Done():
 		return ctx.Err()
 	case <-d.ctx.Done():

@@ -32,46 +32,46 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 var errLost = errors.New("the connection broke")
 
-// world is everything around a driver: log, network, machine and clock.
-type world struct {
-	t   *testing.T
-	d   *Driver
-	now atomic.Int64 // the clock, when frozen
-	run atomic.Bool  // the clock runs by itself
+// fakeEnv is everything around a driver: log, network, machine and clock.
+type fakeEnv struct {
+	t         *testing.T
+	d         *Driver
+	now       atomic.Int64 // the clock, when frozen
+	clockRuns atomic.Bool  // the clock runs by itself
 
-	mu      sync.Mutex
-	st      state.State
-	index   uint64
-	leader  ids.Node
-	servers []core.Server
-	mute    []ids.Node
-	lose    int // this many proposals lose their answer after they committed
-	order   []string
-	fatal   []error
-	resets  []reason.Reason
-	records [][]core.RunEntry
-	recErr  error
-	sent    map[ids.Node]int
-	relayed []string
-	power   func(ctx context.Context, p core.Power, gate fencing.Gate) fencing.Report
-	send    func(ctx context.Context, to ids.Node) error
+	mu            sync.Mutex
+	st            state.State
+	index         uint64
+	leader        ids.Node
+	servers       []core.Server
+	unresponsive  []ids.Node
+	answersToLose int // this many proposals lose their answer after they committed
+	recorded      []string
+	fatal         []error
+	resets        []reason.Reason
+	records       [][]core.RunEntry
+	recordErr     error
+	sent          map[ids.Node]int
+	relayed       []string
+	power         func(ctx context.Context, p core.Power, gate fencing.Gate) fencing.Report
+	send          func(ctx context.Context, to ids.Node) error
 }
 
 var (
-	_ Log     = (*world)(nil)
-	_ Network = (*world)(nil)
-	_ Machine = (*world)(nil)
+	_ Log     = (*fakeEnv)(nil)
+	_ Network = (*fakeEnv)(nil)
+	_ Machine = (*fakeEnv)(nil)
 )
 
 const boot = ids.Boot("11111111-1111-4111-8111-111111111111")
 
-func newWorld(t *testing.T) *world {
+func newFakeEnv(t *testing.T) *fakeEnv {
 	t.Helper()
-	w := &world{t: t, sent: map[ids.Node]int{}}
-	w.run.Store(true)
+	w := &fakeEnv{t: t, sent: map[ids.Node]int{}}
+	w.clockRuns.Store(true)
 	began := time.Now()
 	clock := func() time.Duration {
-		if w.run.Load() {
+		if w.clockRuns.Load() {
 			return time.Since(began)
 		}
 		return time.Duration(w.now.Load())
@@ -83,33 +83,33 @@ func newWorld(t *testing.T) *world {
 	return w
 }
 
-// freeze stops the clock where it is; jump moves it.
-func (w *world) freeze() {
-	w.now.Store(int64(w.d.o.Clock()))
-	w.run.Store(false)
+// freezeClock stops the clock where it is; jump moves it.
+func (w *fakeEnv) freezeClock() {
+	w.now.Store(int64(w.d.opts.Clock()))
+	w.clockRuns.Store(false)
 }
 
-func (w *world) jump(d time.Duration) { w.now.Add(int64(d)) }
+func (w *fakeEnv) advanceClock(d time.Duration) { w.now.Add(int64(d)) }
 
-func (w *world) note(s string) {
+func (w *fakeEnv) recordCall(s string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.order = append(w.order, s)
+	w.recorded = append(w.recorded, s)
 }
 
-func (w *world) notes() []string {
+func (w *fakeEnv) recordedCalls() []string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return slices.Clone(w.order)
+	return slices.Clone(w.recorded)
 }
 
 // Submit commits at once.
-func (w *world) Submit(ctx context.Context, data []byte) (func() error, error) {
+func (w *fakeEnv) Submit(ctx context.Context, data []byte) (func() error, error) {
 	_, _, err := w.Propose(ctx, data)
 	return func() error { return err }, nil
 }
 
-func (w *world) Propose(_ context.Context, data []byte) (uint64, any, error) {
+func (w *fakeEnv) Propose(_ context.Context, data []byte) (uint64, any, error) {
 	e, err := state.Decode(data)
 	if err != nil {
 		return 0, nil, err
@@ -119,9 +119,9 @@ func (w *world) Propose(_ context.Context, data []byte) (uint64, any, error) {
 	i := w.index
 	next, res := state.Apply(w.st, i, e)
 	w.st = next
-	lost := w.lose > 0
+	lost := w.answersToLose > 0
 	if lost {
-		w.lose--
+		w.answersToLose--
 	}
 	w.mu.Unlock()
 	w.d.Applied(core.Applied{Index: i, Entry: e, Result: res, State: next})
@@ -131,35 +131,35 @@ func (w *world) Propose(_ context.Context, data []byte) (uint64, any, error) {
 	return i, res, nil
 }
 
-func (w *world) Unknown(err error) bool        { return errors.Is(err, errLost) }
-func (w *world) Barrier(context.Context) error { return nil }
-func (w *world) Committed() uint64             { return 0 }
+func (w *fakeEnv) Unknown(err error) bool        { return errors.Is(err, errLost) }
+func (w *fakeEnv) Barrier(context.Context) error { return nil }
+func (w *fakeEnv) Committed() uint64             { return 0 }
 
-func (w *world) VerifyLeader(context.Context) error { return nil }
-func (w *world) Nudge()                             {}
-func (w *world) OnChange(func())                    {}
-func (w *world) Leader() (ids.Node, uint64) {
+func (w *fakeEnv) VerifyLeader(context.Context) error { return nil }
+func (w *fakeEnv) Nudge()                             {}
+func (w *fakeEnv) OnChange(func())                    {}
+func (w *fakeEnv) Leader() (ids.Node, uint64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.leader, 1
 }
-func (w *world) Servers() []core.Server {
+func (w *fakeEnv) Servers() []core.Server {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return slices.Clone(w.servers)
 }
-func (w *world) Answering() []ids.Node { return nil }
-func (w *world) Mute() []ids.Node {
+func (w *fakeEnv) Answering() []ids.Node { return nil }
+func (w *fakeEnv) Mute() []ids.Node {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return slices.Clone(w.mute)
+	return slices.Clone(w.unresponsive)
 }
-func (w *world) AddNonvoter(context.Context, ids.Node) error  { return nil }
-func (w *world) AddVoter(context.Context, ids.Node) error     { return nil }
-func (w *world) RemoveServer(context.Context, ids.Node) error { return nil }
-func (w *world) StepDown(context.Context, ids.Node) error     { return nil }
+func (w *fakeEnv) AddNonvoter(context.Context, ids.Node) error  { return nil }
+func (w *fakeEnv) AddVoter(context.Context, ids.Node) error     { return nil }
+func (w *fakeEnv) RemoveServer(context.Context, ids.Node) error { return nil }
+func (w *fakeEnv) StepDown(context.Context, ids.Node) error     { return nil }
 
-func (w *world) Send(ctx context.Context, to ids.Node, _ []byte) error {
+func (w *fakeEnv) Send(ctx context.Context, to ids.Node, _ []byte) error {
 	if w.send != nil {
 		if err := w.send(ctx, to); err != nil {
 			return err
@@ -171,56 +171,56 @@ func (w *world) Send(ctx context.Context, to ids.Node, _ []byte) error {
 	return nil
 }
 
-func (w *world) Relay(_ context.Context, via, to ids.Node, msg []byte) error {
+func (w *fakeEnv) Relay(_ context.Context, via, to ids.Node, msg []byte) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.relayed = append(w.relayed, fmt.Sprintf("%s>%s %s", via, to, msg))
 	return nil
 }
-func (w *world) Kick()                 {}
-func (w *world) Refused(ids.Node) bool { return false }
+func (w *fakeEnv) Kick()                 {}
+func (w *fakeEnv) Refused(ids.Node) bool { return false }
 
-func (w *world) Look(context.Context, []state.ResourceConfig) []state.Disk { return nil }
+func (w *fakeEnv) Look(context.Context, []state.ResourceConfig) []state.Disk { return nil }
 
-func (w *world) Prepare(context.Context, state.ResourceConfig, ids.Node) {}
-func (w *world) Extend(time.Duration, []ids.Group)                       {}
+func (w *fakeEnv) Prepare(context.Context, state.ResourceConfig, ids.Node) {}
+func (w *fakeEnv) Extend(time.Duration, []ids.Group)                       {}
 
-func (w *world) RunResource(ctx context.Context, r state.ResourceConfig, q resources.Request, _ Claim) (resources.StartInfo, error) {
-	w.note("run " + string(r.ID))
+func (w *fakeEnv) RunResource(ctx context.Context, r state.ResourceConfig, q resources.Request, _ Claim) (resources.StartInfo, error) {
+	w.recordCall("run " + string(r.ID))
 	if strings.HasSuffix(string(r.ID), ":hangs") {
 		<-ctx.Done()
 		return resources.StartInfo{}, ctx.Err()
 	}
-	w.note("ran " + string(r.ID))
+	w.recordCall("ran " + string(r.ID))
 	return resources.StartInfo{}, nil
 }
-func (w *world) Power(ctx context.Context, p core.Power, gate fencing.Gate) fencing.Report {
+func (w *fakeEnv) Power(ctx context.Context, p core.Power, gate fencing.Gate) fencing.Report {
 	return w.power(ctx, p, gate)
 }
-func (w *world) Record(e []core.RunEntry) error {
+func (w *fakeEnv) Record(e []core.RunEntry) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.records = append(w.records, e)
-	return w.recErr
+	return w.recordErr
 }
-func (w *world) Reset(r reason.Reason) {
+func (w *fakeEnv) Reset(r reason.Reason) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.resets = append(w.resets, r)
 }
-func (w *world) Fatal(err error) {
-	w.note("fatal")
+func (w *fakeEnv) Fatal(err error) {
+	w.recordCall("fatal")
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.fatal = append(w.fatal, err)
 }
-func (w *world) Journal(j core.Journal) { w.note("journal " + string(j.Reason.Code)) }
+func (w *fakeEnv) Journal(j core.Journal) { w.recordCall("journal " + string(j.Reason.Code)) }
 
-func (w *world) LinkChanged(l core.LinkChanged) { w.note("link " + string(l.State)) }
-func (w *world) Exit(clean bool)                { w.note(fmt.Sprintf("exit clean=%t", clean)) }
+func (w *fakeEnv) LinkChanged(l core.LinkChanged) { w.recordCall("link " + string(l.State)) }
+func (w *fakeEnv) Exit(clean bool)                { w.recordCall(fmt.Sprintf("exit clean=%t", clean)) }
 
-// ends fails the test where f takes longer than it may.
-func ends(t *testing.T, within time.Duration, what string, f func()) time.Duration {
+// mustFinishWithin fails the test where f takes longer than it may.
+func mustFinishWithin(t *testing.T, within time.Duration, what string, f func()) time.Duration {
 	t.Helper()
 	began := time.Now()
 	done := make(chan struct{})
@@ -233,8 +233,8 @@ func ends(t *testing.T, within time.Duration, what string, f func()) time.Durati
 	return time.Since(began)
 }
 
-// alone makes node a the leader of a cluster of one.
-func (w *world) alone() {
+// startSingleNode makes node a the leader of a cluster of one.
+func (w *fakeEnv) startSingleNode() {
 	w.leader, w.servers = "a", []core.Server{{Name: "a", Voter: true}}
 	b, err := state.Encode(state.Entry{Cmd: state.NodeAdmit{Name: "a", Role: state.Member, Links: []state.LinkAddr{{Interface: "eth0", Addr: "10.0.0.1"}}}})
 	if err != nil {
@@ -246,20 +246,20 @@ func (w *world) alone() {
 	}
 }
 
-func (w *world) state() state.State {
+func (w *fakeEnv) state() state.State {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.st
 }
 
-// TestLife takes a node alone through its life: it announces itself, and leaves when asked to. The
+// TestSingleNodeLifecycle takes a node alone through its life: it announces itself, and leaves when asked to. The
 // answers of its first proposals are lost, and nothing is done twice for it.
-func TestLife(t *testing.T) {
+func TestSingleNodeLifecycle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
-		w.alone()
+		w := newFakeEnv(t)
+		w.startSingleNode()
 		w.mu.Lock()
-		w.lose = 3
+		w.answersToLose = 3
 		w.mu.Unlock()
 		wait.Until(t, 10*time.Second, "it is up", func() bool { s := w.state(); return !s.Node("a").Up.IsZero() })
 		var v core.View
@@ -272,9 +272,9 @@ func TestLife(t *testing.T) {
 		if s := w.state(); s.Node("a").Up.Gen != v.Inc.Gen {
 			t.Errorf("it calls itself %v, the log says %v", v.Inc, s.Node("a").Up)
 		}
-		wait.Until(t, 10*time.Second, "heartbeats carry the generation", func() bool { return w.d.Content().Gen == v.Inc.Gen })
+		wait.Until(t, 10*time.Second, "heartbeats carry the generation", func() bool { return w.d.HeartbeatContent().Gen == v.Inc.Gen })
 		w.d.Post(core.Shutdown{})
-		wait.Until(t, 10*time.Second, "it has left", func() bool { return slices.Contains(w.notes(), "exit clean=true") })
+		wait.Until(t, 10*time.Second, "it has left", func() bool { return slices.Contains(w.recordedCalls(), "exit clean=true") })
 		if s := w.state(); !s.Node("a").Left {
 			t.Error("the log does not know that it left")
 		}
@@ -284,8 +284,8 @@ func TestLife(t *testing.T) {
 	})
 }
 
-// sending is a fence device that asks before its one command.
-func sending(sent *atomic.Int32, after func(ctx context.Context)) func(context.Context, core.Power, fencing.Gate) fencing.Report {
+// fakeFenceDevice is a fence device that asks before its one command.
+func fakeFenceDevice(sent *atomic.Int32, after func(ctx context.Context)) func(context.Context, core.Power, fencing.Gate) fencing.Report {
 	return func(ctx context.Context, p core.Power, gate fencing.Gate) fencing.Report {
 		if err := gate(ctx); err != nil {
 			return fencing.Report{Op: p.Op, Outcome: fencing.OutcomeRefused, Identity: fencing.IdentityUnproven, Detail: err.Error()}
@@ -299,18 +299,18 @@ func sending(sent *atomic.Int32, after func(ctx context.Context)) func(context.C
 }
 
 // ask waits until the gate has asked, and answers. The loop does not run: nobody else answers.
-func (w *world) answer(token uint64, ok bool, until time.Duration) {
+func (w *fakeEnv) answerGate(token uint64, ok bool, until time.Duration) {
 	w.t.Helper()
 	wait.Until(w.t, 10*time.Second, "the gate asks", func() bool {
 		w.d.mu.Lock()
 		defer w.d.mu.Unlock()
-		return w.d.gates[token] != nil
+		return w.d.gateWaiters[token] != nil
 	})
 	w.d.answerGate(core.GateAnswer{Token: token, OK: ok, Until: until})
 }
 
-func TestGate(t *testing.T) {
-	shot := core.Power{Fence: 9, N: 1, Node: "b", Op: fencing.OpOff, Deadline: time.Minute}
+func TestPowerGate(t *testing.T) {
+	attempt := core.Power{Fence: 9, N: 1, Node: "b", Op: fencing.OpOff, Deadline: time.Minute}
 	for _, c := range []struct {
 		name  string
 		ok    bool
@@ -323,19 +323,19 @@ func TestGate(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				w := newWorld(t)
+				w := newFakeEnv(t)
 				var sent atomic.Int32
-				w.power = sending(&sent, nil)
-				w.d.power(shot)
-				w.answer(1, c.ok, w.d.o.Clock()+c.until)
-				ends(t, 5*time.Second, "the attempt", w.d.wg.Wait)
+				w.power = fakeFenceDevice(&sent, nil)
+				w.d.runPowerAttempt(attempt)
+				w.answerGate(1, c.ok, w.d.opts.Clock()+c.until)
+				mustFinishWithin(t, 5*time.Second, "the attempt", w.d.wg.Wait)
 				if n := len(w.d.queue); n != 2 { // asked, and done
 					t.Errorf("%d events came of it", n)
 				}
 				if sent.Load() != c.sends {
 					t.Errorf("%d commands were sent, wanted %d", sent.Load(), c.sends)
 				}
-				if len(w.d.gates) != 0 {
+				if len(w.d.gateWaiters) != 0 {
 					t.Error("the gate waits still")
 				}
 			})
@@ -343,10 +343,10 @@ func TestGate(t *testing.T) {
 	}
 	t.Run("unknown to core", func(t *testing.T) { // the loop runs, and core knows of no such attempt
 		synctest.Test(t, func(t *testing.T) {
-			w := newWorld(t)
+			w := newFakeEnv(t)
 			var sent atomic.Int32
-			w.power = sending(&sent, nil)
-			w.alone()
+			w.power = fakeFenceDevice(&sent, nil)
+			w.startSingleNode()
 			done := make(chan fencing.Report, 1)
 			inner := w.power
 			w.power = func(ctx context.Context, p core.Power, g fencing.Gate) fencing.Report {
@@ -354,7 +354,7 @@ func TestGate(t *testing.T) {
 				done <- r
 				return r
 			}
-			w.d.power(shot)
+			w.d.runPowerAttempt(attempt)
 			if r := <-done; r.Outcome != fencing.OutcomeRefused || sent.Load() != 0 {
 				t.Errorf("report %+v, %d sent", r, sent.Load())
 			}
@@ -362,16 +362,16 @@ func TestGate(t *testing.T) {
 	})
 	t.Run("deadline", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			w := newWorld(t)
+			w := newFakeEnv(t)
 			var sent atomic.Int32
 			ended := make(chan time.Duration, 1)
-			w.power = sending(&sent, func(ctx context.Context) { // the BMC never answers
+			w.power = fakeFenceDevice(&sent, func(ctx context.Context) { // the BMC never answers
 				<-ctx.Done()
-				ended <- w.d.o.Clock()
+				ended <- w.d.opts.Clock()
 			})
-			w.d.power(shot)
-			until := w.d.o.Clock() + 200*time.Millisecond
-			w.answer(1, true, until)
+			w.d.runPowerAttempt(attempt)
+			until := w.d.opts.Clock() + 200*time.Millisecond
+			w.answerGate(1, true, until)
 			if at := <-ended; at != until {
 				t.Errorf("the device was stopped %v after its deadline", at-until)
 			}
@@ -379,15 +379,15 @@ func TestGate(t *testing.T) {
 	})
 	t.Run("never answered", func(t *testing.T) { // a short deadline: the attempt ends 5 s after it at the latest
 		synctest.Test(t, func(t *testing.T) {
-			w := newWorld(t)
+			w := newFakeEnv(t)
 			var sent atomic.Int32
 			w.power = func(ctx context.Context, p core.Power, gate fencing.Gate) fencing.Report {
 				gctx, cancel := context.WithTimeout(ctx, 50*time.Millisecond)
 				defer cancel()
-				return sending(&sent, nil)(gctx, p, gate)
+				return fakeFenceDevice(&sent, nil)(gctx, p, gate)
 			}
-			w.d.power(shot)
-			ends(t, 5*time.Second, "the attempt", w.d.wg.Wait)
+			w.d.runPowerAttempt(attempt)
+			mustFinishWithin(t, 5*time.Second, "the attempt", w.d.wg.Wait)
 			if sent.Load() != 0 {
 				t.Error("a command was sent without an answer")
 			}
@@ -395,12 +395,12 @@ func TestGate(t *testing.T) {
 	})
 	t.Run("stopped", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			w := newWorld(t)
+			w := newFakeEnv(t)
 			var sent atomic.Int32
-			w.power = sending(&sent, nil)
-			w.d.power(shot)
+			w.power = fakeFenceDevice(&sent, nil)
+			w.d.runPowerAttempt(attempt)
 			wait.Until(t, 10*time.Second, "the gate asks", func() bool { return len(w.d.queue) == 1 })
-			ends(t, 2*time.Second, "the stop", w.d.Stop)
+			mustFinishWithin(t, 2*time.Second, "the stop", w.d.Stop)
 			if sent.Load() != 0 {
 				t.Error("a command was sent by a driver that stops")
 			}
@@ -408,10 +408,10 @@ func TestGate(t *testing.T) {
 	})
 }
 
-// TestDeadPeer: what goes to a peer that swallows everything is bounded and delays nobody else.
-func TestDeadPeer(t *testing.T) {
+// TestDeadPeerDelaysNoOtherPeer: what goes to a peer that swallows everything is bounded and delays nobody else.
+func TestDeadPeerDelaysNoOtherPeer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
+		w := newFakeEnv(t)
 		w.send = func(ctx context.Context, to ids.Node) error {
 			if to == "dead" {
 				<-ctx.Done()
@@ -421,14 +421,14 @@ func TestDeadPeer(t *testing.T) {
 		}
 		w.servers = []core.Server{{Name: "a"}, {Name: "dead"}}
 		w.d.Start(w, w, w)
-		took := ends(t, 2*time.Second, "sending to a dead peer", func() {
-			for range 10 * sendQueue {
+		took := mustFinishWithin(t, 2*time.Second, "sending to a dead peer", func() {
+			for range 10 * sendQueueLen {
 				w.d.send(core.Send{To: "dead", Msg: core.Message{Report: &core.Report{}}})
 			}
 		})
-		t.Logf("%d messages were queued or lost in %v", 10*sendQueue, took)
+		t.Logf("%d messages were queued or lost in %v", 10*sendQueueLen, took)
 		w.d.mu.Lock()
-		if n := len(w.d.out[way{"dead", false}]); n > sendQueue {
+		if n := len(w.d.sendQueues[sendQueueKey{"dead", false}]); n > sendQueueLen {
 			t.Errorf("%d messages wait", n)
 		}
 		w.d.mu.Unlock()
@@ -440,14 +440,14 @@ func TestDeadPeer(t *testing.T) {
 			defer w.mu.Unlock()
 			return w.sent["b"] == 100
 		})
-		ends(t, 2*time.Second, "the stop", w.d.Stop)
+		mustFinishWithin(t, 2*time.Second, "the stop", w.d.Stop)
 	})
 }
 
 // TestRelay: what cannot be sent goes by way of another server.
 func TestRelay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
+		w := newFakeEnv(t)
 		w.send = func(context.Context, ids.Node) error { return errLost }
 		w.servers = []core.Server{{Name: "a"}, {Name: "b"}, {Name: "c"}}
 		w.d.Start(w, w, w)
@@ -465,27 +465,27 @@ func TestRelay(t *testing.T) {
 	})
 }
 
-// TestLookMute: core hears who does not answer raft, once two looks agree, and when they answer again.
-func TestLookMute(t *testing.T) {
-	w := newWorld(t)
+// TestPollPeerResponsiveness: core hears who does not answer raft, once two looks agree, and when they answer again.
+func TestPollPeerResponsiveness(t *testing.T) {
+	w := newFakeEnv(t)
 	for i, x := range []struct{ is, told []ids.Node }{
 		{[]ids.Node{"b"}, nil}, {[]ids.Node{"b", "c"}, []ids.Node{"b"}}, {[]ids.Node{"c"}, []ids.Node{"c"}}, {nil, nil}, {[]ids.Node{"c"}, nil}, {nil, nil},
 	} {
-		w.mute = x.is
+		w.unresponsive = x.is
 		w.d.log = w
-		w.d.lookMute()
-		if !slices.Equal(w.d.mute, x.told) {
-			t.Errorf("look %d: %v are missed, and core knows of %v", i, x.is, w.d.mute)
+		w.d.pollPeerResponsiveness()
+		if !slices.Equal(w.d.unresponsive, x.told) {
+			t.Errorf("look %d: %v are missed, and core knows of %v", i, x.is, w.d.unresponsive)
 		}
 	}
 }
 
-// TestOverflow: with the queue full, beats and other observations that come again are dropped, a
+// TestQueueOverflow: with the queue full, beats and other observations that come again are dropped, a
 // message is refused so that its sender knows, and what must not be lost waits.
-func TestOverflow(t *testing.T) {
+func TestQueueOverflow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
-		ends(t, 5*time.Second, "filling the queue", func() {
+		w := newFakeEnv(t)
+		mustFinishWithin(t, 5*time.Second, "filling the queue", func() {
 			for range queueLen + 100 {
 				w.d.Beat(core.Beat{Interface: "eth0", Beat: heartbeat.Beat{From: "b"}})
 			}
@@ -493,10 +493,10 @@ func TestOverflow(t *testing.T) {
 		if n := w.d.dropped.Load(); n != 100 || len(w.d.queue) != queueLen {
 			t.Errorf("%d beats were dropped, %d wait", n, len(w.d.queue))
 		}
-		if err := w.d.Message("b", []byte(`{}`)); err == nil {
+		if err := w.d.HandleMessage("b", []byte(`{}`)); err == nil {
 			t.Error("a message was taken into a full queue")
 		}
-		w.d.Poke() // must not block
+		w.d.RecheckLeader() // must not block
 		w.mu.Lock()
 		w.leader = "b"
 		w.mu.Unlock()
@@ -512,24 +512,24 @@ func TestOverflow(t *testing.T) {
 		}
 		w.d.Start(w, w, w)
 		<-posted
-		wait.Until(t, 10*time.Second, "the applied entry arrives", func() bool { return w.d.Content().Applied == 4 })
+		wait.Until(t, 10*time.Second, "the applied entry arrives", func() bool { return w.d.HeartbeatContent().Applied == 4 })
 		if n := w.d.dropped.Load(); n != 100 {
 			t.Errorf("%d were dropped", n)
 		}
 	})
 }
 
-func TestMessage(t *testing.T) {
+func TestHandleMessage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
+		w := newFakeEnv(t)
 		for _, b := range [][]byte{nil, []byte("x"), []byte(`[]`), []byte(`{"report":5}`), bytes.Repeat([]byte("["), 1<<16)} {
-			if err := w.d.Message("b", b); err == nil {
+			if err := w.d.HandleMessage("b", b); err == nil {
 				t.Errorf("%.20q was taken for a message", b)
 			}
 		}
-		w.alone()
+		w.startSingleNode()
 		for _, s := range []string{`{}`, `{"report":{}}`, `{"renew":{}}`, `{"ask":{"fence":1}}`, `{"stand":{"nonce":77}}`, `{"renewed":{}}`, `{"devices":[{}]}`, `{"report":{"Entry":"AAAA"}}`} {
-			if err := w.d.Message("b", []byte(s)); err != nil {
+			if err := w.d.HandleMessage("b", []byte(s)); err != nil {
 				t.Errorf("%s: %v", s, err)
 			}
 		}
@@ -541,52 +541,52 @@ func TestMessage(t *testing.T) {
 
 // TestRecordFails: what cannot be recorded is not started.
 func TestRecordFails(t *testing.T) {
-	w := newWorld(t)
-	w.recErr = errors.New("no space left on device")
-	w.d.carry([]core.Action{core.Record{}, core.Run{Resource: state.ResourceConfig{ID: "ip:1"}, Request: resources.Request{Timeout: time.Second}}})
+	w := newFakeEnv(t)
+	w.recordErr = errors.New("no space left on device")
+	w.d.executeAll([]core.Action{core.Record{}, core.Run{Resource: state.ResourceConfig{ID: "ip:1"}, Request: resources.Request{Timeout: time.Second}}})
 	w.d.wg.Wait()
-	if got := w.notes(); !slices.Equal(got, []string{"fatal"}) {
+	if got := w.recordedCalls(); !slices.Equal(got, []string{"fatal"}) {
 		t.Errorf("after a failed record: %v", got)
 	}
-	if len(w.fatal) != 1 || !errors.Is(w.fatal[0], w.recErr) {
+	if len(w.fatal) != 1 || !errors.Is(w.fatal[0], w.recordErr) {
 		t.Errorf("fatal %v", w.fatal)
 	}
 }
 
-// TestLate: a loop that did not run says so before it judges anything else.
-func TestLate(t *testing.T) {
+// TestLatenessIsReportedFirst: a loop that did not run says so before it judges anything else.
+func TestLatenessIsReportedFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
-		w.freeze()
+		w := newFakeEnv(t)
+		w.freezeClock()
 		w.d.Start(w, w, w)
 		ready := make(chan struct{})
 		hold := make(chan struct{})
 		w.d.queue <- func() { close(ready); <-hold }
 		<-ready
-		w.jump(turnTime + lateAfter + 150*time.Millisecond) // the process was paused
-		w.d.queue <- func() { w.note("event") }
+		w.advanceClock(iterationAllowance + lateThreshold + 150*time.Millisecond) // the process was paused
+		w.d.queue <- func() { w.recordCall("event") }
 		close(hold)
-		wait.Until(t, 10*time.Second, "the event", func() bool { return slices.Contains(w.notes(), "event") })
-		if got := w.notes(); !slices.Equal(got, []string{"journal LOOP_LATE", "event"}) {
+		wait.Until(t, 10*time.Second, "the event", func() bool { return slices.Contains(w.recordedCalls(), "event") })
+		if got := w.recordedCalls(); !slices.Equal(got, []string{"journal LOOP_LATE", "event"}) {
 			t.Errorf("order: %v", got)
 		}
-		w.jump(turnTime + lateAfter/2) // not late enough to speak of
+		w.advanceClock(iterationAllowance + lateThreshold/2) // not late enough to speak of
 		if err := w.d.Do(t.Context(), func(*core.Core) {}); err != nil {
 			t.Fatal(err)
 		}
-		if got := w.notes(); len(got) != 2 {
+		if got := w.recordedCalls(); len(got) != 2 {
 			t.Errorf("order: %v", got)
 		}
 	})
 }
 
-// TestStopped: after Stop nothing blocks and nothing runs.
-func TestStopped(t *testing.T) {
+// TestNothingBlocksAfterStop: after Stop nothing blocks and nothing runs.
+func TestNothingBlocksAfterStop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
-		w.alone()
+		w := newFakeEnv(t)
+		w.startSingleNode()
 		w.d.Stop()
-		ends(t, 2*time.Second, "calls after the stop", func() {
+		mustFinishWithin(t, 2*time.Second, "calls after the stop", func() {
 			for range queueLen + 10 {
 				w.d.Applied(core.Applied{})
 				w.d.Post(core.Shutdown{})
@@ -600,12 +600,12 @@ func TestStopped(t *testing.T) {
 	})
 }
 
-func (*world) Vote() vote.Vote { return vote.Vote{} }
+func (*fakeEnv) Vote() vote.Vote { return vote.Vote{} }
 
-func (*world) ChangeVote(context.Context, vote.Vote, vote.Vote) error { return nil }
+func (*fakeEnv) ChangeVote(context.Context, vote.Vote, vote.Vote) error { return nil }
 
-func (*world) Consult(_ context.Context, c core.Consult) core.Consulted {
+func (*fakeEnv) Consult(_ context.Context, c core.Consult) core.Consulted {
 	return core.Consulted{ID: c.ID}
 }
 
-func (*world) Hold(core.Hold) {}
+func (*fakeEnv) Hold(core.Hold) {}

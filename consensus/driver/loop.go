@@ -10,12 +10,12 @@ import (
 )
 
 const (
-	// turnTime is what a turn of the loop may take before it counts as one in which this process did not run.
-	turnTime = 20 * time.Millisecond
-	// lateAfter is the lateness of the loop that core hears of.
-	lateAfter = 50 * time.Millisecond
-	// lookEvery is the least time between two looks at what has no events of its own.
-	lookEvery = 200 * time.Millisecond
+	// iterationAllowance is what a turn of the loop may take before it counts as one in which this process did not run.
+	iterationAllowance = 20 * time.Millisecond
+	// lateThreshold is the lateness of the loop that core hears of.
+	lateThreshold = 50 * time.Millisecond
+	// pollInterval is the least time between two looks at what has no events of its own.
+	pollInterval = 200 * time.Millisecond
 )
 
 // loop is the only goroutine that touches core. It sleeps until something happens, or until core wants to be woken.
@@ -26,8 +26,8 @@ func (d *Driver) loop() {
 	for {
 		select {
 		case f := <-d.urgent:
-			d.turn(f)
-			d.sleep(t, false)
+			d.runIteration(f)
+			d.prepareToSleep(t, false)
 			continue
 		default:
 		}
@@ -36,131 +36,131 @@ func (d *Driver) loop() {
 		case <-d.ctx.Done():
 			return
 		case f := <-d.urgent:
-			d.turn(f)
+			d.runIteration(f)
 		case f := <-d.queue:
-			d.turn(f)
+			d.runIteration(f)
 		case <-t.C:
 			fired = true
-			if d.o.OnTurn != nil {
-				d.o.OnTurn(d.o.Clock() - d.alarm)
+			if d.opts.OnTurn != nil {
+				d.opts.OnTurn(d.opts.Clock() - d.wakeAt)
 			}
-			d.turn(d.tick)
+			d.runIteration(d.tickIfDue)
 		}
-		d.sleep(t, fired)
+		d.prepareToSleep(t, fired)
 	}
 }
 
-// sleep sets the timer to the moment at which core wants to be woken.
-func (d *Driver) sleep(t *time.Timer, fired bool) {
-	now := d.turned
-	if !d.fresh && (len(d.queue) == 0 || now-d.made() >= turnTime) {
-		d.refresh(now)
+// prepareToSleep sets the timer to the moment at which core wants to be woken.
+func (d *Driver) prepareToSleep(t *time.Timer, fired bool) {
+	now := d.lastIterationEnd
+	if !d.heartbeatIsCurrent && (len(d.queue) == 0 || now-d.heartbeatBuiltAt() >= iterationAllowance) {
+		d.rebuildHeartbeat(now)
 	}
-	if wake := d.c.Wake(); fired || wake != d.alarm {
-		d.alarm = wake
+	if wake := d.core.Wake(); fired || wake != d.wakeAt {
+		d.wakeAt = wake
 		t.Reset(wake - now)
 	}
 }
 
-// tick lets time pass for core, unless what has happened since the timer was set moved the moment on.
-func (d *Driver) tick() {
-	if d.o.Clock() >= d.c.Wake() {
+// tickIfDue lets time pass for core, unless what has happened since the timer was set moved the moment on.
+func (d *Driver) tickIfDue() {
+	if d.opts.Clock() >= d.core.Wake() {
 		d.step(core.Tick{})
 	}
 }
 
-// refresh makes what the next heartbeats carry.
-func (d *Driver) refresh(now time.Duration) {
-	d.content.Store(&content{d.c.Heartbeat(now), now})
-	d.fresh = true
+// rebuildHeartbeat makes what the next heartbeats carry.
+func (d *Driver) rebuildHeartbeat(now time.Duration) {
+	d.heartbeat.Store(&heartbeatSnapshot{d.core.Heartbeat(now), now})
+	d.heartbeatIsCurrent = true
 }
 
-func (d *Driver) made() time.Duration {
-	if c := d.content.Load(); c != nil {
-		return c.at
+func (d *Driver) heartbeatBuiltAt() time.Duration {
+	if c := d.heartbeat.Load(); c != nil {
+		return c.builtAt
 	}
 	return 0
 }
 
-// turn does one thing. If this process did not run when it should have, core hears of that before anything else is
+// runIteration does one thing. If this process did not run when it should have, core hears of that before anything else is
 // judged.
-func (d *Driver) turn(f func()) {
-	now := d.o.Clock()
-	d.turning.begin(now)
-	d.late(now, d.alarm)
-	d.lookLeader()
-	if now-d.looked >= lookEvery {
-		d.looked = now
-		d.look()
+func (d *Driver) runIteration(f func()) {
+	now := d.opts.Clock()
+	d.iteration.begin(now)
+	d.reportIfLate(now, d.wakeAt)
+	d.pollLeader()
+	if now-d.lastPoll >= pollInterval {
+		d.lastPoll = now
+		d.poll()
 	}
 	f()
-	d.turned = d.o.Clock()
-	d.late(d.turned, now+turnTime)
-	if took := d.turning.end(d.turned); took >= toldAfter {
-		d.o.Logger.Warn("the event loop stalled, and this node made no decisions during that time",
+	d.lastIterationEnd = d.opts.Clock()
+	d.reportIfLate(d.lastIterationEnd, now+iterationAllowance)
+	if took := d.iteration.end(d.lastIterationEnd); took >= stallThreshold {
+		d.opts.Logger.Warn("the event loop stalled, and this node made no decisions during that time",
 			"code", reason.EventLoopStalled, "for", took)
 	}
-	if d.o.Turned != nil {
-		d.o.Turned(d.turned)
+	if d.opts.Turned != nil {
+		d.opts.Turned(d.lastIterationEnd)
 	}
 }
 
-// late tells core that this process did not run since it was due, once.
-func (d *Driver) late(now, due time.Duration) {
-	if now-due > lateAfter {
-		d.alarm = max(d.alarm, now)
+// reportIfLate tells core that this process did not run since it was due, once.
+func (d *Driver) reportIfLate(now, due time.Duration) {
+	if now-due > lateThreshold {
+		d.wakeAt = max(d.wakeAt, now)
 		d.step(core.ProcessDelayed{By: now - due})
 	}
 }
 
-// look asks for what has no events of its own. It rides on turns that come anyway, and wakes nobody.
-func (d *Driver) look() {
-	d.lookServers()
-	d.lookMute()
+// poll asks for what has no events of its own. It rides on turns that come anyway, and wakes nobody.
+func (d *Driver) poll() {
+	d.pollServers()
+	d.pollPeerResponsiveness()
 	for _, s := range d.servers {
-		if s.Name == d.o.Core.Self {
+		if s.Name == d.opts.Core.Self {
 			continue
 		}
-		if is := d.network.Refused(s.Name); is != d.refused[s.Name] {
-			d.refused[s.Name] = is
-			d.step(core.ConnectionRefused{Peer: s.Name, Is: is})
+		if refusing := d.network.Refused(s.Name); refusing != d.peerRefusing[s.Name] {
+			d.peerRefusing[s.Name] = refusing
+			d.step(core.ConnectionRefused{Peer: s.Name, Is: refusing})
 		}
 	}
 }
 
-func (d *Driver) lookServers() {
+func (d *Driver) pollServers() {
 	if s, v := d.log.Servers(), d.log.Vote(); !slices.Equal(s, d.servers) || v != d.vote {
 		d.servers, d.vote = s, v
 		d.step(core.Servers{List: s, Vote: v})
 	}
 }
 
-func (d *Driver) lookAnswering() {
-	if is := d.log.Answering(); !slices.Equal(is, d.answering) {
-		d.answering = is
-		d.step(core.RaftResponsive{Nodes: is})
+func (d *Driver) pollResponsivePeers() {
+	if peers := d.log.Answering(); !slices.Equal(peers, d.responsive) {
+		d.responsive = peers
+		d.step(core.RaftResponsive{Nodes: peers})
 	}
 }
 
-// lookMute tells core who answers raft, and who does not. The latter takes two looks: this process may have stood
+// pollPeerResponsiveness tells core who answers raft, and who does not. The latter takes two looks: this process may have stood
 // still, and the answer be in a socket.
-func (d *Driver) lookMute() {
-	d.lookAnswering()
-	is := d.log.Mute()
-	both := slices.DeleteFunc(slices.Clone(is), func(n ids.Node) bool { return !slices.Contains(d.muteWas, n) })
-	if d.muteWas = is; !slices.Equal(both, d.mute) {
-		d.mute = both
-		d.step(core.RaftUnresponsive{Nodes: both})
+func (d *Driver) pollPeerResponsiveness() {
+	d.pollResponsivePeers()
+	current := d.log.Mute()
+	confirmed := slices.DeleteFunc(slices.Clone(current), func(n ids.Node) bool { return !slices.Contains(d.prevUnresponsive, n) })
+	if d.prevUnresponsive = current; !slices.Equal(confirmed, d.unresponsive) {
+		d.unresponsive = confirmed
+		d.step(core.RaftUnresponsive{Nodes: confirmed})
 	}
 }
 
-func (d *Driver) lookLeader() {
+func (d *Driver) pollLeader() {
 	n, term := d.log.Leader()
 	if l := (core.Leadership{Leader: n, Term: term}); l != d.leader {
 		d.leader = l
 		d.step(l)
 		if d.vote.Epoch != 0 {
-			d.lookAnswering()
+			d.pollResponsivePeers()
 		}
 	}
 }

@@ -10,39 +10,39 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// entry is a proposal that is ready for the log.
-type entry struct {
+// proposal is a proposal that is ready for the log.
+type proposal struct {
 	id   uint64
 	data []byte
 }
 
-func (d *Driver) propose(a core.Propose) {
-	b, err := state.Encode(state.Entry{At: d.o.Wall(), Cmd: a.Cmd})
+func (d *Driver) queueProposal(a core.Propose) {
+	b, err := state.Encode(state.Entry{At: d.opts.Wall(), Cmd: a.Cmd})
 	if err != nil {
-		d.o.Logger.Error("failed to encode a Raft log entry", "code", reason.InternalError, "err", err)
+		d.opts.Logger.Error("failed to encode a Raft log entry", "code", reason.InternalError, "err", err)
 		d.spawn(func() { d.post(core.Proposed{ID: a.ID, Known: true}) })
 		return
 	}
-	d.entries = append(d.entries, entry{a.ID, b})
+	d.proposals = append(d.proposals, proposal{a.ID, b})
 }
 
-// submit hands what one step has proposed to the log, in its order and after what earlier steps did: an entry may rest
+// submitProposals hands what one step has proposed to the log, in its order and after what earlier steps did: an entry may rest
 // on the one before it. They come so close that the log writes them together. What the log has not taken in time is not
 // appended at all.
-func (d *Driver) submit() {
-	list := d.entries
-	if d.entries = nil; len(list) == 0 {
+func (d *Driver) submitProposals() {
+	list := d.proposals
+	if d.proposals = nil; len(list) == 0 {
 		return
 	}
-	before, done := d.submitted, make(chan struct{})
+	previous, done := d.submitted, make(chan struct{})
 	d.submitted = done
-	until := time.Now().Add(proposeTimeout)
+	deadline := time.Now().Add(proposeTimeout)
 	d.spawn(func() {
 		defer close(done)
-		if before != nil {
-			<-before
+		if previous != nil {
+			<-previous
 		}
-		ctx, cancel := context.WithDeadline(d.ctx, until)
+		ctx, cancel := context.WithDeadline(d.ctx, deadline)
 		waits := make([]func() error, len(list))
 		for i, e := range list {
 			wait, err := d.log.Submit(ctx, e.data)
@@ -56,8 +56,8 @@ func (d *Driver) submit() {
 			for i, e := range list {
 				err := waits[i]()
 				answer := core.Proposed{ID: e.id, OK: err == nil, Known: err == nil || !d.log.Unknown(err)}
-				if refused := (*Refused)(nil); errors.As(err, &refused) {
-					d.spawn(func() { d.postLater(refusedPause, answer) })
+				if refused := (*RefusedError)(nil); errors.As(err, &refused) {
+					d.spawn(func() { d.postAfter(refusalDelay, answer) })
 					continue
 				}
 				d.post(answer)

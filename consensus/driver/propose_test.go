@@ -14,21 +14,21 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// queue is a log that takes an entry only when the test has it do so, and commits none.
-type queue struct {
-	*world
-	mu   sync.Mutex
-	got  []string
-	take chan struct{}
+// blockingLog is a log that takes an entry only when the test has it do so, and commits none.
+type blockingLog struct {
+	*fakeEnv
+	mu     sync.Mutex
+	got    []string
+	accept chan struct{}
 }
 
-func (q *queue) Submit(ctx context.Context, data []byte) (func() error, error) {
+func (q *blockingLog) Submit(ctx context.Context, data []byte) (func() error, error) {
 	e, err := state.Decode(data)
 	if err != nil {
 		return nil, err
 	}
 	select {
-	case <-q.take:
+	case <-q.accept:
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
@@ -42,8 +42,8 @@ func (q *queue) Submit(ctx context.Context, data []byte) (func() error, error) {
 // takes them, and none of them waits for the outcome of another.
 func TestEntriesKeepTheirOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
-		q := &queue{world: w, take: make(chan struct{})}
+		w := newFakeEnv(t)
+		q := &blockingLog{fakeEnv: w, accept: make(chan struct{})}
 		w.d.Start(q, w, w)
 		var want []string
 		for step := range 20 {
@@ -52,12 +52,12 @@ func TestEntriesKeepTheirOrder(t *testing.T) {
 				want = append(want, fmt.Sprintf("%d/%d", step, i))
 				acts = append(acts, core.Propose{ID: uint64(1000 + len(want)), Cmd: state.NoteCmd{Operator: "x", Text: want[len(want)-1]}})
 			}
-			if err := w.d.Do(t.Context(), func(*core.Core) { w.d.carry(acts) }); err != nil {
+			if err := w.d.Do(t.Context(), func(*core.Core) { w.d.executeAll(acts) }); err != nil {
 				t.Fatal(err)
 			}
 		}
 		for range want {
-			q.take <- struct{}{}
+			q.accept <- struct{}{}
 		}
 		var got []string
 		wait.Until(t, 10*time.Second, "the log has all", func() bool {

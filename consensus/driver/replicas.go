@@ -15,13 +15,13 @@ import (
 func (d *Driver) CommitReplica(ctx context.Context, cmd state.Command, after uint64) error {
 	answer := make(chan reason.Reason, 1)
 	d.mu.Lock()
-	d.token++
-	token := d.token
-	d.replicas[token] = answer
+	d.lastToken++
+	token := d.lastToken
+	d.replicaWaiters[token] = answer
 	d.mu.Unlock()
 	defer func() {
 		d.mu.Lock()
-		delete(d.replicas, token)
+		delete(d.replicaWaiters, token)
 		d.mu.Unlock()
 	}()
 	d.post(core.ReplicaRequest{Token: token, Cmd: cmd, After: after})
@@ -42,8 +42,8 @@ func (d *Driver) CommitReplica(ctx context.Context, cmd state.Command, after uin
 func (d *Driver) answerReplica(a core.ReplicaAnswer) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if answer := d.replicas[a.Token]; answer != nil {
-		delete(d.replicas, a.Token)
+	if answer := d.replicaWaiters[a.Token]; answer != nil {
+		delete(d.replicaWaiters, a.Token)
 		answer <- a.Refused // The channel has room for the one answer.
 	}
 }
@@ -51,16 +51,16 @@ func (d *Driver) answerReplica(a core.ReplicaAnswer) {
 // reportByCall makes the call unless the same one is in progress, because the leader would commit each of them.
 func (d *Driver) reportByCall(a core.ReportByCall) {
 	key := string(a.To) + " " + string(a.Entry)
-	if d.o.ReportByCall == nil {
+	if d.opts.ReportByCall == nil {
 		return
 	}
-	if _, busy := d.calls.LoadOrStore(key, nil); busy {
+	if _, busy := d.activeCalls.LoadOrStore(key, nil); busy {
 		return
 	}
 	d.spawn(func() {
-		defer d.calls.Delete(key)
+		defer d.activeCalls.Delete(key)
 		ctx, cancel := context.WithTimeout(d.ctx, sendTimeout)
 		defer cancel()
-		d.o.ReportByCall(ctx, a.To, a.Entry)
+		d.opts.ReportByCall(ctx, a.To, a.Entry)
 	})
 }

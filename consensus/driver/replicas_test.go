@@ -15,9 +15,9 @@ var unknownReport = state.ReplicaReport{Resource: "drbd:r0", Copy: state.Copy{No
 
 func TestCommitReplicaReturnsRefusal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
+		w := newFakeEnv(t)
 		w.st.Format = state.Format
-		w.alone()
+		w.startSingleNode()
 		time.Sleep(time.Second)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
@@ -29,7 +29,7 @@ func TestCommitReplicaReturnsRefusal(t *testing.T) {
 
 func TestCommitReplicaWithoutLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
+		w := newFakeEnv(t)
 		w.d.Start(w, w, w)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()

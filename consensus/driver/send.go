@@ -9,12 +9,12 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// urgentLen bounds the urgent events on their way: a few for each node.
-const urgentLen = 256
+// urgentQueueLen bounds the urgent events on their way: a few for each node.
+const urgentQueueLen = 256
 
-// way is one of the two ways to a peer. What a lease or a power command waits for has its own: behind the reports of
+// sendQueueKey is one of the two ways to a peer. What a lease or a power command waits for has its own: behind the reports of
 // hundreds of groups it would come too late.
-type way struct {
+type sendQueueKey struct {
 	to     ids.Node
 	urgent bool
 }
@@ -22,8 +22,8 @@ type way struct {
 // send queues a message. Each way to a peer has one sender and a bounded queue, so that a dead peer delays
 // nobody else; when the queue is full the message is lost, as the network may lose it too.
 func (d *Driver) send(a core.Send) {
-	if a.To == d.o.Core.Self {
-		q, ev := d.queueOf(a.Msg), core.Received{From: d.o.Core.Self, Msg: a.Msg}
+	if a.To == d.opts.Core.Self {
+		q, ev := d.queueFor(a.Msg), core.Received{From: d.opts.Core.Self, Msg: a.Msg}
 		select {
 		case q <- func() { d.step(ev) }:
 		default:
@@ -33,16 +33,16 @@ func (d *Driver) send(a core.Send) {
 	}
 	b, err := json.Marshal(a.Msg)
 	if err != nil {
-		d.o.Logger.Error("failed to encode a message", "code", reason.InternalError, "err", err)
+		d.opts.Logger.Error("failed to encode a message", "code", reason.InternalError, "err", err)
 		return
 	}
-	w := way{a.To, a.Msg.Urgent()}
+	w := sendQueueKey{a.To, a.Msg.Urgent()}
 	d.mu.Lock()
-	q := d.out[w]
+	q := d.sendQueues[w]
 	if q == nil {
-		q = make(chan []byte, sendQueue)
-		d.out[w] = q
-		d.spawn(func() { d.sender(a.To, q) })
+		q = make(chan []byte, sendQueueLen)
+		d.sendQueues[w] = q
+		d.spawn(func() { d.sendLoop(a.To, q) })
 	}
 	d.mu.Unlock()
 	select {
@@ -51,15 +51,15 @@ func (d *Driver) send(a core.Send) {
 	}
 }
 
-// queueOf is where a message waits for the loop.
-func (d *Driver) queueOf(m core.Message) chan func() {
+// queueFor is where a message waits for the loop.
+func (d *Driver) queueFor(m core.Message) chan func() {
 	if m.Urgent() {
 		return d.urgent
 	}
 	return d.queue
 }
 
-func (d *Driver) sender(to ids.Node, q chan []byte) {
+func (d *Driver) sendLoop(to ids.Node, q chan []byte) {
 	for {
 		select {
 		case <-d.ctx.Done():
@@ -79,7 +79,7 @@ func (d *Driver) sender(to ids.Node, q chan []byte) {
 // reached from by way of a third node still renews and releases (rule 20).
 func (d *Driver) relay(to ids.Node, b []byte) {
 	for _, s := range d.log.Servers() {
-		if s.Name == to || s.Name == d.o.Core.Self {
+		if s.Name == to || s.Name == d.opts.Core.Self {
 			continue
 		}
 		ctx, cancel := context.WithTimeout(d.ctx, sendTimeout)

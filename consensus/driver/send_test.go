@@ -11,23 +11,23 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// TestRenewalsPass: a renewal waits neither behind what this node has still to take in, nor behind what it has to tell
+// TestRenewalsBypassQueues: a renewal waits neither behind what this node has still to take in, nor behind what it has to tell
 // a peer.
-func TestRenewalsPass(t *testing.T) {
+func TestRenewalsBypassQueues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
+		w := newFakeEnv(t)
 		renewal, report := core.Message{Renew: &core.Renew{}}, core.Message{Report: &core.Report{}}
 		began, hold := make(chan struct{}), make(chan struct{})
 		w.d.queue <- func() { close(began); <-hold }
 		w.d.Start(w, w, w)
 		<-began
 		for range 100 {
-			w.d.queueOf(report) <- func() { w.note("report") }
+			w.d.queueFor(report) <- func() { w.recordCall("report") }
 		}
-		w.d.queueOf(renewal) <- func() { w.note("renewal") }
+		w.d.queueFor(renewal) <- func() { w.recordCall("renewal") }
 		close(hold)
-		wait.Until(t, 10*time.Second, "everything is taken in", func() bool { return len(w.notes()) == 101 })
-		if got := w.notes(); got[0] != "renewal" {
+		wait.Until(t, 10*time.Second, "everything is taken in", func() bool { return len(w.recordedCalls()) == 101 })
+		if got := w.recordedCalls(); got[0] != "renewal" {
 			t.Errorf("the first thing that was taken in is a %s", got[0])
 		}
 

@@ -13,14 +13,14 @@ import (
 // comparable between processes of one machine. What comes all the time and says nothing (ticks,
 // heartbeats, reports of the loop) is left out.
 func (d *Driver) trace(dir string, x any) {
-	if !d.o.Logger.Enabled(context.Background(), slog.LevelDebug) {
+	if !d.opts.Logger.Enabled(context.Background(), slog.LevelDebug) {
 		return
 	}
 	what := describe(x)
 	if what == "" {
 		return
 	}
-	d.o.Logger.Debug("trace", "at", int64(d.o.Clock()), "dir", dir, "what", what)
+	d.opts.Logger.Debug("trace", "at", int64(d.opts.Clock()), "dir", dir, "what", what)
 }
 
 // describe names an event or action in few words, "" for one that is not worth a line.

@@ -50,7 +50,7 @@ func (c *Member) ProposeOnce(ctx context.Context, id string, cmd state.Command) 
 		return 0, err
 	}
 	done, err := c.Replica.Try(b)
-	var no *driver.Refused
+	var no *driver.RefusedError
 	switch {
 	case errors.As(err, &no):
 		return 0, Refusal(no.Why)

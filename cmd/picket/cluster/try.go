@@ -17,7 +17,7 @@ type expected struct {
 
 // Try applies an entry before this leader submits it, and checks what every node checks once it is committed. An entry
 // that breaks an invariant would end the daemons of all nodes, and again at each start, since they replay the log. The
-// error is a *driver.Refused. Otherwise done must be called when the outcome of the entry is known.
+// error is a *driver.RefusedError. Otherwise done must be called when the outcome of the entry is known.
 //
 // It is tried on the newest state, where it refers to what was decided on, and behind the entries that are under way.
 func (r *Replica) Try(data []byte) (done func(), err error) {
@@ -37,7 +37,7 @@ func (r *Replica) Try(data []byte) (done func(), err error) {
 		if r.Refused != nil {
 			r.Refused(why)
 		}
-		return nil, &driver.Refused{Why: why}
+		return nil, &driver.RefusedError{Why: why}
 	}
 	x.state = next
 	x.underWay++

@@ -26,7 +26,7 @@ func TestTry(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var no *driver.Refused
+	var no *driver.RefusedError
 	if _, err := m.Try(note("b")); !errors.As(err, &no) || no.Why.Code != reason.RefusedInvariant || len(told) != 1 {
 		t.Fatalf("a second note behind the first: %v, told %v", err, told)
 	}

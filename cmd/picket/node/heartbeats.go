@@ -11,7 +11,7 @@ import (
 
 // content is what the next heartbeats carry.
 func (n *Node) content() heartbeat.Beat {
-	b := n.driver.Content()
+	b := n.driver.HeartbeatContent()
 	b.LastIndex = n.raft.LastIndex()
 	return b
 }

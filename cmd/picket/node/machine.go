@@ -100,7 +100,7 @@ func (n *Node) openMachine() {
 		Port:     n.conf.Port,
 		State:    n.replica.State,
 		Clock:    BootClock,
-		Content:  n.driver.Content,
+		Content:  n.driver.HeartbeatContent,
 		Announce: n.resources.Announce,
 		Tell:     n.write,
 		Mesh:     n.mesh,

@@ -135,10 +135,10 @@ func (n *Node) openLog() error {
 		FSM:         n.replica,
 		HoldVotes:   true,
 		Anew:        n.opt.Anew(string(n.self)),
-		StandsStill: n.driver.StandsStill,
+		StandsStill: n.driver.IsStalled,
 		Logger:      slog.New(cluster.Quieter{Handler: n.log.Handler()}),
 		Fatal:       n.Fatal,
-		OnLeader:    func(bool, uint64) { n.driver.Poke() },
+		OnLeader:    func(bool, uint64) { n.driver.RecheckLeader() },
 	})
 	if err != nil {
 		return err
@@ -420,11 +420,11 @@ func (n *Node) openOperations() {
 func (n *Node) startDriver() {
 	network := &cluster.Network{Caller: n.calls, Kernels: n.kernels, Beat: func() {
 		n.udp.Kick() // somebody has fallen silent, or is back
-		n.driver.Doubt()
+		n.driver.RecheckPeers()
 		n.heirs.Look()
 		n.copiesHere.Changed()
 	}}
-	network.Register(n.answers, n.driver.Message)
+	network.Register(n.answers, n.driver.HandleMessage)
 	log := status.MeteredLog{Log: n.raftLog(), Term: n.raft.Term, Meters: n.meters}
 	n.driver.Start(log, network, driverMachine{n.resources, n.fences, n.votes, n.links, n})
 	n.life.OnEnd("driver", func() error { n.driver.Stop(); return nil })
@@ -435,7 +435,7 @@ func (n *Node) raftLog() cluster.Log {
 }
 
 // silent are the nodes that this one does not hear.
-func (n *Node) silent() []ids.Node { return n.driver.Content().Silent }
+func (n *Node) silent() []ids.Node { return n.driver.HeartbeatContent().Silent }
 
 func (n *Node) localWatchdog() control.LocalWatchdog { return n.guard.Local(n.replica.State()) }
 

@@ -13,43 +13,43 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// TestHangHoldsNobodyElse: operations that hang, a hundred of one group, keep none of another group waiting; each of them
+// TestHungOperationsDoNotBlockOthers: operations that hang, a hundred of one group, keep none of another group waiting; each of them
 // ends with its own time.
-func TestHangHoldsNobodyElse(t *testing.T) {
+func TestHungOperationsDoNotBlockOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
+		w := newFakeEnv(t)
 		run := func(seq uint64, group ids.Group, id ids.Resource, timeout time.Duration) {
-			w.d.do(core.Run{Serial: seq, Resource: state.ResourceConfig{ID: id},
+			w.d.execute(core.Run{Serial: seq, Resource: state.ResourceConfig{ID: id},
 				Request: resources.Request{Seq: seq, Group: group, Resource: id, Op: resources.OpMonitor, Timeout: timeout}})
 		}
 		for i := range uint64(100) {
 			run(i+1, "a", "ocf:hangs", time.Hour)
 		}
 		run(101, "b", "ocf:well", time.Hour)
-		wait.Until(t, 10*time.Second, "the other group's operation is done", func() bool { return slices.Contains(w.notes(), "ran ocf:well") })
+		wait.Until(t, 10*time.Second, "the other group's operation is done", func() bool { return slices.Contains(w.recordedCalls(), "ran ocf:well") })
 		run(102, "a", "ocf:hangs", time.Millisecond)
 		answered := func() int { return len(w.d.queue) }
 		wait.Until(t, 10*time.Second, "one that is out of time is answered", func() bool { return answered() == 2 })
 	})
 }
 
-// TestStandsStill: whoever asks beside the loop hears that it hangs in a turn, from disk_stall on, and until it goes on.
-func TestStandsStill(t *testing.T) {
+// TestIsStalled: whoever asks beside the loop hears that it hangs in a turn, from disk_stall on, and until it goes on.
+func TestIsStalled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
+		w := newFakeEnv(t)
 		w.d.Start(w, w, w)
-		w.freeze()
+		w.freezeClock()
 		fast, _ := state.Profile("fast")
-		hangs, goOn := make(chan struct{}), make(chan struct{})
-		go w.d.Do(t.Context(), func(*core.Core) { close(hangs); <-goOn }) //nolint:errcheck // the test ends it
-		<-hangs
-		if w.jump(fast.DiskStall); w.d.StandsStill(fast) {
+		blocked, resume := make(chan struct{}), make(chan struct{})
+		go w.d.Do(t.Context(), func(*core.Core) { close(blocked); <-resume }) //nolint:errcheck // the test ends it
+		<-blocked
+		if w.advanceClock(fast.DiskStall); w.d.IsStalled(fast) {
 			t.Error("it is called a standstill too soon")
 		}
-		if w.jump(1); !w.d.StandsStill(fast) {
+		if w.advanceClock(1); !w.d.IsStalled(fast) {
 			t.Error("it is not called a standstill")
 		}
-		close(goOn)
-		wait.Until(t, 10*time.Second, "the loop goes on", func() bool { return !w.d.StandsStill(fast) })
+		close(resume)
+		wait.Until(t, 10*time.Second, "the loop goes on", func() bool { return !w.d.IsStalled(fast) })
 	})
 }

@@ -15,16 +15,16 @@ const (
 	proposeTimeout = 5 * time.Second
 	memberTimeout  = 5 * time.Second
 	sendTimeout    = time.Second
-	sendQueue      = 256
+	sendQueueLen   = 256
 )
 
-// do carries out one action. Nothing here blocks the loop except Record, which writes to memory-backed
+// execute carries out one action. Nothing here blocks the loop except Record, which writes to memory-backed
 // storage and must be complete before the next action. It reports whether the driver may go on: what
 // cannot be recorded must not be started.
-func (d *Driver) do(a core.Action) bool {
+func (d *Driver) execute(a core.Action) bool {
 	switch a := a.(type) {
 	case core.Propose:
-		d.propose(a)
+		d.queueProposal(a)
 	case core.Barrier:
 		d.spawn(func() {
 			ctx, cancel := context.WithTimeout(d.ctx, proposeTimeout)
@@ -46,7 +46,7 @@ func (d *Driver) do(a core.Action) bool {
 			return false
 		}
 	case core.Run:
-		d.run(a)
+		d.runResourceOp(a)
 	case core.Prepare:
 		d.spawn(func() {
 			ctx, cancel := context.WithTimeout(d.ctx, sendTimeout)
@@ -61,7 +61,7 @@ func (d *Driver) do(a core.Action) bool {
 			d.post(core.DisksIdentified{Serial: a.Serial, Group: a.Group, Disks: d.machine.Look(ctx, a.Resources)})
 		})
 	case core.Power:
-		d.power(a)
+		d.runPowerAttempt(a)
 	case core.GateAnswer:
 		d.answerGate(a)
 	case core.DiskAnswer:
@@ -71,7 +71,7 @@ func (d *Driver) do(a core.Action) bool {
 	case core.ReportByCall:
 		d.reportByCall(a)
 	case core.Membership:
-		d.member(a)
+		d.changeMembership(a)
 	case core.ChangeVote:
 		d.changeVote(a)
 	case core.Consult:
@@ -79,17 +79,17 @@ func (d *Driver) do(a core.Action) bool {
 	case core.StepDown:
 		d.stepDown(a)
 	case core.WatchdogHold, core.WatchdogFeed, core.WatchdogRelax:
-		d.watchdog(a)
+		d.sendWatchdogAction(a)
 	case core.Exit:
 		d.exit(a.Clean)
 	default:
-		d.pass(a)
+		d.executeInline(a)
 	}
 	return true
 }
 
-// pass hands an action on to who carries it out at once.
-func (d *Driver) pass(a core.Action) {
+// executeInline hands an action on to who carries it out at once.
+func (d *Driver) executeInline(a core.Action) {
 	switch a := a.(type) {
 	case core.NotifyCommit:
 		d.log.Nudge()
@@ -123,12 +123,12 @@ func (d *Driver) stepDown(a core.StepDown) {
 		ctx, cancel := context.WithTimeout(d.ctx, proposeTimeout)
 		defer cancel()
 		if err := d.log.StepDown(ctx, a.To); err != nil {
-			d.o.Logger.Warn("failed to transfer leadership", "code", reason.RaftChangeFailed, "err", err)
+			d.opts.Logger.Warn("failed to transfer leadership", "code", reason.RaftChangeFailed, "err", err)
 		}
 	})
 }
 
-func (d *Driver) member(a core.Membership) {
+func (d *Driver) changeMembership(a core.Membership) {
 	d.spawn(func() {
 		ctx, cancel := context.WithTimeout(d.ctx, memberTimeout)
 		defer cancel()
@@ -142,9 +142,9 @@ func (d *Driver) member(a core.Membership) {
 			err = d.log.AddNonvoter(ctx, a.Name)
 		}
 		if err != nil {
-			d.o.Logger.Warn("failed to change the set of voters", "code", reason.RaftChangeFailed, "node", a.Name, "err", err)
+			d.opts.Logger.Warn("failed to change the set of voters", "code", reason.RaftChangeFailed, "node", a.Name, "err", err)
 		}
-		d.changed(core.MembershipDone{Name: a.Name})
+		d.postAfterConfigChange(core.MembershipDone{Name: a.Name})
 	})
 }
 
@@ -153,43 +153,43 @@ func (d *Driver) changeVote(a core.ChangeVote) {
 		ctx, cancel := context.WithTimeout(d.ctx, memberTimeout)
 		defer cancel()
 		if err := d.log.ChangeVote(ctx, a.From, a.To); err != nil {
-			d.o.Logger.Warn("failed to change the witness vote", "code", reason.RaftChangeFailed, "err", err)
+			d.opts.Logger.Warn("failed to change the witness vote", "code", reason.RaftChangeFailed, "err", err)
 		}
-		d.changed(core.VoteChanged{})
+		d.postAfterConfigChange(core.VoteChanged{})
 	})
 }
 
-// changed tells core of the end of a change of the configuration, and before that how it is now.
-func (d *Driver) changed(end core.Event) {
+// postAfterConfigChange tells core of the end of a change of the configuration, and before that how it is now.
+func (d *Driver) postAfterConfigChange(result core.Event) {
 	select {
-	case d.queue <- func() { d.lookServers(); d.step(end) }:
+	case d.queue <- func() { d.pollServers(); d.step(result) }:
 	case <-d.ctx.Done():
 	}
 }
 
-// operation is one of a resource that is under way.
-type operation struct {
+// resourceOp is one of a resource that is under way.
+type resourceOp struct {
 	cancel context.CancelFunc
-	over   chan struct{} // closed when its result is on its way to core
+	done   chan struct{} // closed when its result is on its way to core
 }
 
-type operationKey struct{ serial, seq uint64 }
+type resourceOpKey struct{ serial, seq uint64 }
 
-func (d *Driver) run(a core.Run) {
+func (d *Driver) runResourceOp(a core.Run) {
 	ctx, cancel := context.WithTimeout(d.ctx, a.Request.Timeout)
-	key, op := operationKey{a.Serial, a.Request.Seq}, operation{cancel, make(chan struct{})}
+	key, op := resourceOpKey{a.Serial, a.Request.Seq}, resourceOp{cancel, make(chan struct{})}
 	d.mu.Lock()
-	former, ends := d.running[operationKey{a.Serial, a.Request.Ends}]
+	previous, supersedes := d.running[resourceOpKey{a.Serial, a.Request.Ends}]
 	d.running[key] = op
 	d.mu.Unlock()
 	d.spawn(func() {
 		defer cancel()
-		if ends {
-			former.end(a.Request.Timeout)
+		if supersedes {
+			previous.cancelAndWait(a.Request.Timeout)
 		}
 		r := resources.Result{Seq: a.Request.Seq, Group: a.Request.Group, Resource: a.Request.Resource, Op: a.Request.Op}
-		said, err := d.machine.RunResource(ctx, a.Resource, a.Request, d.claim(a))
-		if r.StartInfo = said; err != nil {
+		info, err := d.machine.RunResource(ctx, a.Resource, a.Request, d.newDiskClaim(a))
+		if r.StartInfo = info; err != nil {
 			r.Err, r.Advancing = err.Error(), errors.Is(err, resources.ErrAdvancing)
 			r.Unsure = errors.Is(err, resources.ErrUnsure) || errors.Is(err, context.DeadlineExceeded)
 			r.Unasked = errors.Is(err, resources.ErrNotAsked)
@@ -198,42 +198,42 @@ func (d *Driver) run(a core.Run) {
 		d.mu.Lock()
 		delete(d.running, key)
 		d.mu.Unlock()
-		close(op.over)
+		close(op.done)
 	})
 }
 
-// end ends an operation for another one of its resource, and waits for a part of that one's time until it has returned.
-func (op operation) end(timeout time.Duration) {
+// cancelAndWait ends an operation for another one of its resource, and waits for a part of that one's time until it has returned.
+func (op resourceOp) cancelAndWait(timeout time.Duration) {
 	op.cancel()
 	select {
-	case <-op.over:
+	case <-op.done:
 	case <-time.After(min(timeout/4, time.Second)):
 	}
 }
 
-// errGate is what a fence device hears when a command must not be sent.
-var errGate = errors.New("the leader did not confirm that this fencing attempt is still valid")
+// errGateDenied is what a fence device hears when a command must not be sent.
+var errGateDenied = errors.New("the leader did not confirm that this fencing attempt is still valid")
 
-// power runs one attempt. The gate asks core, which asks the leader; a yes holds until a moment on
+// runPowerAttempt runs one attempt. The gate asks core, which asks the leader; a yes holds until a moment on
 // this node's clock, and the device's context ends then.
-func (d *Driver) power(a core.Power) {
+func (d *Driver) runPowerAttempt(a core.Power) {
 	d.spawn(func() {
 		ctx, cancel := context.WithTimeout(d.ctx, a.Deadline+5*time.Second)
 		defer cancel()
 		var timer *time.Timer
 		gate := func(gctx context.Context) error {
-			ans, err := d.ask(gctx, a)
+			ans, err := d.requestPowerPermission(gctx, a)
 			if err != nil {
 				return err
 			}
-			left := ans.Until - d.o.Clock()
-			if left <= 0 {
-				return errGate
+			remaining := ans.Until - d.opts.Clock()
+			if remaining <= 0 {
+				return errGateDenied
 			}
 			if timer != nil {
 				timer.Stop()
 			}
-			timer = time.AfterFunc(left, cancel)
+			timer = time.AfterFunc(remaining, cancel)
 			return nil
 		}
 		rep := d.machine.Power(ctx, a, gate)
@@ -244,23 +244,23 @@ func (d *Driver) power(a core.Power) {
 	})
 }
 
-func (d *Driver) ask(ctx context.Context, a core.Power) (core.GateAnswer, error) {
+func (d *Driver) requestPowerPermission(ctx context.Context, a core.Power) (core.GateAnswer, error) {
 	ch := make(chan core.GateAnswer, 1)
 	d.mu.Lock()
-	d.token++
-	t := d.token
-	d.gates[t] = ch
+	d.lastToken++
+	t := d.lastToken
+	d.gateWaiters[t] = ch
 	d.mu.Unlock()
 	defer func() {
 		d.mu.Lock()
-		delete(d.gates, t)
+		delete(d.gateWaiters, t)
 		d.mu.Unlock()
 	}()
 	d.post(core.GateAsked{Fence: a.Fence, N: a.N, Token: t})
 	select {
 	case ans := <-ch:
 		if !ans.OK {
-			return ans, errGate
+			return ans, errGateDenied
 		}
 		return ans, nil
 	case <-ctx.Done():
@@ -272,7 +272,7 @@ func (d *Driver) ask(ctx context.Context, a core.Power) (core.GateAnswer, error)
 
 func (d *Driver) answerGate(a core.GateAnswer) {
 	d.mu.Lock()
-	ch := d.gates[a.Token]
+	ch := d.gateWaiters[a.Token]
 	d.mu.Unlock()
 	if ch != nil {
 		select {

@@ -1,0 +1,37 @@
+package driver
+
+import (
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/heartbeat"
+)
+
+// Doubt is the former name of [Driver.RecheckPeers].
+//
+// Deprecated: Use [Driver.RecheckPeers] instead.
+func (d *Driver) Doubt() { d.RecheckPeers() }
+
+// Poke is the former name of [Driver.RecheckLeader].
+//
+// Deprecated: Use [Driver.RecheckLeader] instead.
+func (d *Driver) Poke() { d.RecheckLeader() }
+
+// StandsStill is the former name of [Driver.IsStalled].
+//
+// Deprecated: Use [Driver.IsStalled] instead.
+func (d *Driver) StandsStill(t state.Timing) bool { return d.IsStalled(t) }
+
+// Content is the former name of [Driver.HeartbeatContent].
+//
+// Deprecated: Use [Driver.HeartbeatContent] instead.
+func (d *Driver) Content() heartbeat.Beat { return d.HeartbeatContent() }
+
+// Message is the former name of [Driver.HandleMessage].
+//
+// Deprecated: Use [Driver.HandleMessage] instead.
+func (d *Driver) Message(from ids.Node, b []byte) error { return d.HandleMessage(from, b) }
+
+// Refused is the former name of [RefusedError].
+//
+// Deprecated: Use [RefusedError] instead.
+type Refused = RefusedError

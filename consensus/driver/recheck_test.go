@@ -1,0 +1,29 @@
+package driver
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/picket-ha/picket/consensus/ids"
+)
+
+type responsiveLog struct {
+	*fakeEnv
+	nodes []ids.Node
+}
+
+func (a *responsiveLog) Answering() []ids.Node { return a.nodes }
+
+// TestRecheckPeers: who falls silent is judged by whether it answers raft by then.
+func TestRecheckPeers(t *testing.T) {
+	w := newFakeEnv(t)
+	a := &responsiveLog{fakeEnv: w, nodes: []ids.Node{"b", "c"}}
+	w.d.log = a
+	for _, a.nodes = range [][]ids.Node{{"b", "c"}, {"c"}} {
+		w.d.RecheckPeers()
+		(<-w.d.queue)()
+		if !slices.Equal(w.d.responsive, a.nodes) {
+			t.Errorf("core was told of %v, %v answer", w.d.responsive, a.nodes)
+		}
+	}
+}

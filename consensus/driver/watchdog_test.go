@@ -1,0 +1,496 @@
+package driver
+
+import (
+	"errors"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/core"
+	"github.com/picket-ha/picket/consensus/state"
+)
+
+// fakeWatchdog is a watchdog device and the loop that feeds it.
+type fakeWatchdog struct {
+	t    *testing.T
+	loop *watchdogLoop
+	now  atomic.Int64
+	// onCall is called in each call of the device, with nothing locked.
+	onCall func(call string)
+
+	mu            sync.Mutex
+	calls         []string
+	events        []core.Event
+	holdErr       error
+	feedErr       error
+	staysOpen     bool // Relax leaves it open
+	relaxFailures int  // so many times Relax finds it armed and cannot open it
+	facts         *state.Watchdog
+	why           string
+	factsUnknown  bool
+}
+
+func newFakeWatchdog(t *testing.T, open bool) *fakeWatchdog {
+	w := &fakeWatchdog{t: t, facts: &state.Watchdog{Device: "/dev/watchdog0", Timeout: 5 * time.Second}}
+	w.now.Store(int64(time.Hour))
+	clock := func() time.Duration { return time.Duration(w.now.Load()) }
+	d := New(Options{Watchdog: w, Logger: slog.New(slog.DiscardHandler), Clock: clock, Wall: func() int64 { return 1 },
+		Core: core.Options{Self: "a", Boot: boot, Session: 7, Now: clock(), WatchdogOpen: open}})
+	d.machine = &fakeEnv{}
+	w.loop = d.watchdog
+	w.loop.post = func(e core.Event) {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.events = append(w.events, e)
+	}
+	t.Cleanup(func() {
+		d.stop()
+		<-w.loop.done
+	})
+	return w
+}
+
+func (w *fakeWatchdog) recordCall(s string) {
+	if w.onCall != nil {
+		w.onCall(s)
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.calls = append(w.calls, s)
+}
+
+func (w *fakeWatchdog) Hold(set bool) error {
+	w.recordCall(map[bool]string{true: "hold set", false: "hold"}[set])
+	return w.holdErr
+}
+
+func (w *fakeWatchdog) Feed() error {
+	w.recordCall("feed")
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.feedErr
+}
+
+func (w *fakeWatchdog) Relax() (bool, error) {
+	w.recordCall("relax")
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.relaxFailures > 0 {
+		w.relaxFailures--
+		return false, errors.New("it cannot be opened")
+	}
+	return w.staysOpen, nil
+}
+
+func (w *fakeWatchdog) Facts() (*state.Watchdog, string, bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.facts, w.why, !w.factsUnknown
+}
+
+// sendAndWait gives an order and waits until the loop has carried out everything.
+func (w *fakeWatchdog) sendAndWait(a core.Action) {
+	w.t.Helper()
+	if a != nil {
+		w.loop.d.sendWatchdogAction(a)
+	}
+	done := make(chan struct{})
+	w.loop.enqueue(func() { close(done) })
+	select {
+	case <-done:
+	case <-time.After(20 * time.Second):
+		w.t.Fatal("the feeding loop does not answer")
+	}
+}
+
+func (w *fakeWatchdog) advanceClock() time.Duration {
+	return time.Duration(w.now.Add(int64(time.Second)))
+}
+
+// drain returns what was called and told since the last take.
+func (w *fakeWatchdog) drain() ([]string, []core.Event) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	c, e := w.calls, w.events
+	w.calls, w.events = nil, nil
+	return c, e
+}
+
+func (w *fakeWatchdog) expectCalls(what string, calls ...string) []core.Event {
+	w.t.Helper()
+	c, e := w.drain()
+	if !slices.Equal(c, calls) {
+		w.t.Errorf("%s: the device saw %q, want %q", what, c, calls)
+	}
+	return e
+}
+
+// TestWatchdogLoopLifecycle is a life of the loop: nothing is fed before it is held, then for newer grants only and once for
+// each, until it is relaxed.
+func TestWatchdogLoopLifecycle(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newFakeWatchdog(t, false)
+		go w.loop.run()
+		w.sendAndWait(core.WatchdogFeed{Sent: w.advanceClock()})
+		if ev := w.expectCalls("a grant before the hold"); len(ev) != 1 {
+			t.Errorf("at the start the facts are told once: %v", ev)
+		}
+		held := w.advanceClock()
+		w.sendAndWait(core.WatchdogHold{})
+		ev := w.expectCalls("the hold", "hold set")
+		if r, ok := ev[0].(core.WatchdogReady); len(ev) != 1 || !ok || !r.OK || r.At != held || r.Facts == nil {
+			t.Fatalf("the answer: %+v", ev)
+		}
+		w.sendAndWait(core.WatchdogFeed{Sent: held})
+		w.expectCalls("a renewal sent when it was opened, not after")
+		sent := w.advanceClock()
+		fed := w.advanceClock()
+		w.sendAndWait(core.WatchdogFeed{Sent: sent})
+		w.expectCalls("a newer grant", "feed")
+		w.sendAndWait(core.WatchdogFeed{Sent: sent})
+		w.sendAndWait(core.WatchdogFeed{Sent: fed})
+		w.expectCalls("grants of renewals that were sent before the last feed")
+		w.sendAndWait(core.WatchdogHold{})
+		if r := w.expectCalls("a hold of what is held")[0].(core.WatchdogReady); !r.OK || r.At != held {
+			t.Errorf("the answer to a second hold: %+v", r)
+		}
+		w.advanceClock()
+		w.sendAndWait(core.WatchdogRelax{})
+		w.expectCalls("at rest", "relax")
+		w.sendAndWait(core.WatchdogFeed{Sent: w.advanceClock()})
+		w.expectCalls("a grant after it was disarmed")
+	})
+}
+
+// TestFeedTimeIsEndOfWrite: a write that takes long ends when it ends. The grant of a renewal that was sent
+// while it was under way is no newer than it.
+func TestFeedTimeIsEndOfWrite(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newFakeWatchdog(t, true)
+		go w.loop.run()
+		sent := w.advanceClock()
+		var during time.Duration
+		w.onCall = func(call string) {
+			if call == "feed" && during == 0 {
+				during = w.advanceClock()
+				w.advanceClock()
+			}
+		}
+		w.sendAndWait(core.WatchdogFeed{Sent: sent})
+		w.sendAndWait(core.WatchdogFeed{Sent: during})
+		w.expectCalls("a renewal sent during the write", "feed")
+	})
+}
+
+// TestInheritedWatchdog: a device that an earlier process left open is fed for grants of renewals sent after this process
+// began, without any hold.
+func TestInheritedWatchdog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newFakeWatchdog(t, true)
+		began := time.Duration(w.now.Load())
+		go w.loop.run()
+		w.sendAndWait(core.WatchdogFeed{Sent: began})
+		w.expectCalls("a renewal of the process before")
+		w.sendAndWait(core.WatchdogFeed{Sent: w.advanceClock()})
+		w.expectCalls("a renewal of this process", "feed")
+	})
+}
+
+// TestQueuedFeedsAreMerged: grants that come while the device hangs are one.
+func TestQueuedFeedsAreMerged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newFakeWatchdog(t, true)
+		inside, end := make(chan struct{}, 1), make(chan struct{})
+		w.onCall = func(call string) {
+			if call == "feed" {
+				select {
+				case inside <- struct{}{}:
+					<-end
+				default:
+				}
+			}
+		}
+		go w.loop.run()
+		w.loop.d.sendWatchdogAction(core.WatchdogFeed{Sent: w.advanceClock()})
+		<-inside
+		for range 1000 {
+			w.loop.d.sendWatchdogAction(core.WatchdogFeed{Sent: w.advanceClock()}) // never blocks
+		}
+		w.loop.mu.Lock()
+		if n := len(w.loop.requests); n != 1 {
+			t.Errorf("%d orders wait for a device that hangs", n)
+		}
+		w.loop.mu.Unlock()
+		close(end)
+		w.sendAndWait(nil)
+		w.expectCalls("grants that came during one write are no newer than it", "feed")
+	})
+}
+
+// TestFreeFeeding: where it cannot be disarmed it is fed by itself, and not any more once it is held.
+func TestFreeFeeding(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newFakeWatchdog(t, false)
+		w.staysOpen = true
+		w.facts.Timeout = time.Second // fed every 250 ms
+		var feeds atomic.Int64
+		w.onCall = func(call string) {
+			if call == "feed" {
+				feeds.Add(1)
+			}
+		}
+		go w.loop.run()
+		w.sendAndWait(core.WatchdogHold{})
+		w.sendAndWait(core.WatchdogRelax{})
+		for until := time.Now().Add(20 * time.Second); feeds.Load() < 4; time.Sleep(10 * time.Millisecond) {
+			if time.Now().After(until) {
+				t.Fatalf("fed %d times", feeds.Load())
+			}
+		}
+		w.sendAndWait(core.WatchdogHold{})
+		w.drain()
+		n := feeds.Load()
+		time.Sleep(600 * time.Millisecond)
+		if now := feeds.Load(); now != n {
+			t.Errorf("fed %d times without a grant while it is held", now-n)
+		}
+	})
+}
+
+// TestHoldFails: a device that could not be armed does not strike a machine on which it guards nothing, and is
+// left to run out where an earlier process left it armed.
+func TestHoldFails(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newFakeWatchdog(t, false)
+		w.holdErr = errors.New("it took 60 s")
+		go w.loop.run()
+		w.sendAndWait(core.WatchdogHold{})
+		ev := w.expectCalls("nothing was guarded", "hold set", "relax")
+		if r := ev[len(ev)-2].(core.WatchdogReady); r.OK || r.Facts != nil || !strings.Contains(r.Err, "60 s") {
+			t.Errorf("the answer: %+v", r)
+		}
+		if again := ev[len(ev)-1].(core.WatchdogFacts); again.Facts == nil {
+			t.Errorf("the core is not told that the device is still there: %+v", again)
+		}
+		w.sendAndWait(core.WatchdogHold{Adopt: true})
+		w.expectCalls("something may run under it", "hold")
+		w.sendAndWait(core.WatchdogFeed{Sent: w.advanceClock()})
+		w.expectCalls("nothing feeds what could not be held")
+		w.holdErr = nil
+		w.sendAndWait(core.WatchdogHold{Adopt: true})
+		w.sendAndWait(core.WatchdogFeed{Sent: w.advanceClock()})
+		w.expectCalls("and then it can be", "hold", "feed")
+	})
+}
+
+// TestFailedWriteCountsAsFeed: nobody knows whether it fed. The facts are looked at again.
+func TestFailedWriteCountsAsFeed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newFakeWatchdog(t, true)
+		go w.loop.run()
+		w.sendAndWait(nil)
+		w.drain()
+		w.feedErr = errors.New("EIO")
+		sent, later := w.advanceClock(), w.advanceClock()
+		w.onCall = func(string) {
+			w.mu.Lock()
+			defer w.mu.Unlock()
+			w.facts, w.why = nil, "it cannot be fed"
+		}
+		w.sendAndWait(core.WatchdogFeed{Sent: sent})
+		w.sendAndWait(core.WatchdogFeed{Sent: later})
+		ev := w.expectCalls("a failed write", "feed")
+		if f, ok := ev[0].(core.WatchdogFacts); !ok || len(ev) != 1 || f.Facts != nil || f.Err == "" {
+			t.Errorf("told: %+v", ev)
+		}
+	})
+}
+
+// TestFactsAreReportedOnChange: when they change, and not before anything is known.
+func TestFactsAreReportedOnChange(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newFakeWatchdog(t, false)
+		w.factsUnknown = true
+		go w.loop.run()
+		w.sendAndWait(nil)
+		if ev := w.expectCalls("before the first look"); len(ev) != 0 {
+			t.Errorf("told: %+v", ev)
+		}
+		set := func(f *state.Watchdog) {
+			w.mu.Lock()
+			w.factsUnknown, w.facts = false, f
+			w.mu.Unlock()
+			w.loop.d.LookAtWatchdog()
+			w.sendAndWait(nil)
+		}
+		set(&state.Watchdog{Timeout: time.Second})
+		set(&state.Watchdog{Timeout: time.Second})
+		set(&state.Watchdog{Timeout: 2 * time.Second})
+		if ev := w.expectCalls("changes"); len(ev) != 2 {
+			t.Errorf("told: %+v", ev)
+		}
+	})
+}
+
+// TestRelaxWatchdog: core's word is repeated, unless it has asked for the watchdog since.
+func TestRelaxWatchdog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newFakeWatchdog(t, false)
+		go w.loop.run()
+		w.sendAndWait(core.WatchdogRelax{})
+		w.loop.d.RelaxWatchdog()
+		w.sendAndWait(nil)
+		w.expectCalls("nothing was asked since", "relax", "relax")
+		w.sendAndWait(core.WatchdogHold{})
+		w.loop.d.RelaxWatchdog()
+		w.sendAndWait(nil)
+		w.expectCalls("it is held", "hold set")
+		w = newFakeWatchdog(t, false)
+		w.holdErr = errors.New("busy")
+		w.loop.d.sendWatchdogAction(core.WatchdogRelax{})
+		w.loop.d.RelaxWatchdog()
+		w.loop.d.sendWatchdogAction(core.WatchdogHold{Adopt: true})
+		go w.loop.run()
+		w.sendAndWait(nil)
+		w.expectCalls("asked for by the time its turn came", "relax", "hold")
+	})
+}
+
+// TestRelaxUntilDisarmed: a watchdog that an earlier process left armed, and that cannot be opened for a while, is
+// disarmed as soon as it can.
+func TestRelaxUntilDisarmed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newFakeWatchdog(t, false)
+		w.relaxFailures = 2
+		go w.loop.run()
+		w.sendAndWait(core.WatchdogRelax{})
+		var calls []string
+		for len(calls) < 3 {
+			time.Sleep(10 * time.Millisecond)
+			c, _ := w.drain()
+			calls = append(calls, c...)
+		}
+		time.Sleep(2 * disarmRetryDelay) // it is disarmed: nothing comes any more
+		c, _ := w.drain()
+		if calls = append(calls, c...); !slices.Equal(calls, []string{"relax", "relax", "relax"}) {
+			t.Errorf("the device saw %q", calls)
+		}
+	})
+}
+
+// TestHungWatchdogDoesNotBlockStop: a device that hangs holds up neither the orders nor the end.
+func TestHungWatchdogDoesNotBlockStop(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newFakeWatchdog(t, true)
+		inside, end := make(chan struct{}, 1), make(chan struct{})
+		w.onCall = func(string) { inside <- struct{}{}; <-end }
+		go w.loop.run()
+		w.loop.d.started.Store(true)
+		w.loop.d.sendWatchdogAction(core.WatchdogFeed{Sent: w.advanceClock()})
+		<-inside
+		began := time.Now()
+		w.loop.d.Stop()
+		if took := time.Since(began); took < watchdogStopTimeout {
+			t.Errorf("Stop took %v", took)
+		}
+		close(end)
+	})
+}
+
+// TestCleanExitWaitsForDisarm: a clean stop ends after the watchdog was disarmed, one that is not clean at once.
+func TestCleanExitWaitsForDisarm(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newFakeWatchdog(t, true)
+		m := w.loop.d.machine.(*fakeEnv)
+		end := make(chan struct{})
+		w.onCall = func(call string) {
+			if call == "relax" {
+				<-end
+				m.recordCall("disarmed")
+			}
+		}
+		go w.loop.run()
+		w.loop.d.sendWatchdogAction(core.WatchdogRelax{})
+		w.loop.d.exit(true)
+		time.Sleep(50 * time.Millisecond)
+		if n := m.recordedCalls(); len(n) != 0 {
+			t.Errorf("the process ended before: %q", n)
+		}
+		close(end)
+		w.loop.d.wg.Wait()
+		if n := m.recordedCalls(); !slices.Equal(n, []string{"disarmed", "exit clean=true"}) {
+			t.Errorf("in the order %q", n)
+		}
+		w.loop.d.exit(false)
+		if n := m.recordedCalls(); len(n) != 3 || n[2] != "exit clean=false" {
+			t.Errorf("an end that is not clean waits: %q", n)
+		}
+	})
+}
+
+// TestNoWatchdog: core is told so, and nothing hangs.
+func TestNoWatchdog(t *testing.T) {
+	w := newFakeEnv(t)
+	w.d.sendWatchdogAction(core.WatchdogHold{})
+	w.d.sendWatchdogAction(core.WatchdogFeed{})
+	w.d.sendWatchdogAction(core.WatchdogRelax{})
+	w.d.LookAtWatchdog()
+	w.d.wg.Wait()
+	if len(w.d.queue) != 1 {
+		t.Errorf("%d events wait", len(w.d.queue))
+	}
+}
+
+// TestReadClocks: the raw clock is read beside the other one, and a pair with a gap is not taken.
+func TestReadClocks(t *testing.T) {
+	now := time.Duration(0)
+	reads := 0
+	d := New(Options{Logger: slog.New(slog.DiscardHandler),
+		Clock: func() time.Duration { return now },
+		Raw: func() time.Duration {
+			if reads++; reads < 3 {
+				now += time.Second // this process did not run
+			}
+			return now - time.Hour
+		}, Core: core.Options{Self: "a", Boot: boot}})
+	if at := d.readClocks(); at != 2*time.Second || reads != 3 {
+		t.Errorf("read at %v after %d tries", at, reads)
+	}
+}
+
+// TestDrillWatchdog: a drill has the device to itself, nothing is armed for a start meanwhile, and it ends in a device that is
+// relaxed. One that guards something is not drilled.
+func TestDrillWatchdog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newFakeWatchdog(t, false)
+		go w.loop.run()
+		w.sendAndWait(nil)
+		in, out := make(chan struct{}), make(chan struct{})
+		ended := make(chan error, 1)
+		go func() {
+			ended <- w.loop.d.Drill(func() error {
+				close(in)
+				<-out
+				return errors.New("still here")
+			})
+		}()
+		<-in
+		w.loop.d.sendWatchdogAction(core.WatchdogHold{})
+		w.expectCalls("in the drill")
+		close(out)
+		if err := <-ended; err == nil || err.Error() != "still here" {
+			t.Error(err)
+		}
+		w.sendAndWait(nil)
+		w.expectCalls("after it", "relax", "hold set")
+		if err := w.loop.d.Drill(func() error { t.Error("drilled"); return nil }); err == nil || !strings.Contains(err.Error(), "protecting resources") {
+			t.Error(err)
+		}
+		w.expectCalls("guarded")
+	})
+}

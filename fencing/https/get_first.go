@@ -9,9 +9,10 @@ import (
 // staggerDelay is how long GetFirst waits for a server before it also queries the next one.
 const staggerDelay = 300 * time.Millisecond
 
-// GetFirst requests path from interchangeable servers, starting the requests in order with a short delay, until
-// one server responds with a status below 500. It returns that server's client and closes the others. If no
-// server does, GetFirst returns the result from the first one.
+// GetFirst requests path from interchangeable servers, starting the requests in order with a short delay. It
+// returns the first successful response together with that server's client, and closes the other clients.
+// Without a success, it returns the result from the earliest server in the list that has finished, as soon as
+// that result is a status below 500 or all servers have finished.
 func GetFirst(ctx context.Context, clients []*Client, path string) (*Client, Response, error) {
 	type result struct {
 		i   int

@@ -15,14 +15,14 @@ import (
 
 // segment is data in flight, or the end of the stream.
 type segment struct {
-	data []byte
-	end  error // io.EOF for FIN, ECONNRESET for RST
-	sent time.Time
+	data   []byte
+	endErr error // io.EOF for FIN, ECONNRESET for RST
+	sentAt time.Time
 }
 
 // conn is one end of a connection. Network.mu guards its fields.
 type conn struct {
-	n             *Network
+	network       *Network
 	local, remote netip.AddrPort
 	peer          *conn
 	readable      *sync.Cond
@@ -43,25 +43,25 @@ type conn struct {
 }
 
 func (n *Network) newConn(local, remote netip.AddrPort) *conn {
-	c := &conn{n: n, local: local, remote: remote, readable: sync.NewCond(&n.mu), lastAck: time.Now()}
+	c := &conn{network: n, local: local, remote: remote, readable: sync.NewCond(&n.mu), lastAck: time.Now()}
 	n.conns[c] = struct{}{}
 	return c
 }
 
-func expired(deadline time.Time) bool { return !deadline.IsZero() && !time.Now().Before(deadline) }
+func isExpired(deadline time.Time) bool { return !deadline.IsZero() && !time.Now().Before(deadline) }
 
 func (c *conn) opError(op string, err error) error {
 	return &net.OpError{Op: op, Net: "tcp", Source: c.LocalAddr(), Addr: c.RemoteAddr(), Err: err}
 }
 
 func (c *conn) Read(b []byte) (int, error) {
-	c.n.mu.Lock()
-	defer c.n.mu.Unlock()
+	c.network.mu.Lock()
+	defer c.network.mu.Unlock()
 	for ; ; c.readable.Wait() {
 		switch {
 		case c.err == net.ErrClosed:
 			return 0, c.opError("read", c.err)
-		case expired(c.readDeadline):
+		case isExpired(c.readDeadline):
 			return 0, c.opError("read", os.ErrDeadlineExceeded)
 		case c.received.Len() > 0:
 			return c.received.Read(b)
@@ -74,12 +74,12 @@ func (c *conn) Read(b []byte) (int, error) {
 }
 
 func (c *conn) Write(b []byte) (int, error) {
-	c.n.mu.Lock()
-	defer c.n.mu.Unlock()
+	c.network.mu.Lock()
+	defer c.network.mu.Unlock()
 	switch {
 	case c.err != nil:
 		return 0, c.opError("write", c.err)
-	case expired(c.writeDeadline):
+	case isExpired(c.writeDeadline):
 		return 0, c.opError("write", os.ErrDeadlineExceeded)
 	}
 	c.send(segment{data: bytes.Clone(b)})
@@ -87,15 +87,15 @@ func (c *conn) Write(b []byte) (int, error) {
 }
 
 func (c *conn) Close() error {
-	c.n.mu.Lock()
-	defer c.n.mu.Unlock()
+	c.network.mu.Lock()
+	defer c.network.mu.Unlock()
 	switch {
 	case c.err == net.ErrClosed:
 		return c.opError("close", c.err)
 	case c.resetOnClose:
 		c.abort(net.ErrClosed)
 	case c.err == nil:
-		c.send(segment{end: io.EOF})
+		c.send(segment{endErr: io.EOF})
 	}
 	c.fail(net.ErrClosed)
 	return nil
@@ -104,7 +104,7 @@ func (c *conn) Close() error {
 // fail makes this end unusable.
 func (c *conn) fail(err error) {
 	c.err = err
-	delete(c.n.conns, c)
+	delete(c.network.conns, c)
 	c.readable.Broadcast()
 }
 
@@ -115,11 +115,11 @@ func (c *conn) abort(err error) {
 	}
 	c.fail(err)
 	c.unacked = nil
-	c.send(segment{end: syscall.ECONNRESET})
+	c.send(segment{endErr: syscall.ECONNRESET})
 }
 
 func (c *conn) send(s segment) {
-	s.sent = time.Now()
+	s.sentAt = time.Now()
 	c.unacked = append(c.unacked, s)
 	c.transmitAfter(Latency)
 }
@@ -127,7 +127,7 @@ func (c *conn) send(s segment) {
 func (c *conn) transmitAfter(d time.Duration) {
 	if !c.transmitting {
 		c.transmitting = true
-		c.n.after(d, c.transmit)
+		c.network.afterFuncWithLock(d, c.transmit)
 	}
 }
 
@@ -136,13 +136,13 @@ func (c *conn) transmit() {
 	c.transmitting = false
 	for len(c.unacked) > 0 {
 		s := c.unacked[0]
-		age := time.Since(s.sent)
+		age := time.Since(s.sentAt)
 		if age < Latency {
 			c.transmitAfter(Latency - age)
 			return
 		}
-		if c.n.drops(c.local.Addr(), c.remote.Addr()) {
-			c.transmitAfter(retransmitAfter)
+		if c.network.isCut(c.local.Addr(), c.remote.Addr()) {
+			c.transmitAfter(retransmitDelay)
 			if c.userTimeout > 0 && age >= c.userTimeout {
 				c.abort(syscall.ETIMEDOUT)
 			}
@@ -157,13 +157,13 @@ func (c *conn) transmit() {
 func (c *conn) receive(s segment) {
 	switch {
 	case c.err != nil:
-		if s.end == nil {
-			c.send(segment{end: syscall.ECONNRESET})
+		if s.endErr == nil {
+			c.send(segment{endErr: syscall.ECONNRESET})
 		}
-	case s.end == io.EOF:
+	case s.endErr == io.EOF:
 		c.eof = true
-	case s.end != nil:
-		c.fail(s.end)
+	case s.endErr != nil:
+		c.fail(s.endErr)
 	default:
 		c.received.Write(s.data)
 	}
@@ -179,44 +179,44 @@ func (c *conn) SetDeadline(t time.Time) error {
 }
 
 func (c *conn) SetReadDeadline(t time.Time) error {
-	c.n.mu.Lock()
-	defer c.n.mu.Unlock()
+	c.network.mu.Lock()
+	defer c.network.mu.Unlock()
 	if c.readTimer != nil {
 		c.readTimer.Stop()
 	}
 	if c.readDeadline = t; !t.IsZero() {
-		c.readTimer = c.n.after(time.Until(t), c.readable.Broadcast)
+		c.readTimer = c.network.afterFuncWithLock(time.Until(t), c.readable.Broadcast)
 	}
 	return nil
 }
 
 func (c *conn) SetWriteDeadline(t time.Time) error {
-	c.n.mu.Lock()
-	defer c.n.mu.Unlock()
+	c.network.mu.Lock()
+	defer c.network.mu.Unlock()
 	c.writeDeadline = t
 	return nil
 }
 
 // SetLinger with zero makes Close reset the connection.
 func (c *conn) SetLinger(sec int) error {
-	c.n.mu.Lock()
-	defer c.n.mu.Unlock()
+	c.network.mu.Lock()
+	defer c.network.mu.Unlock()
 	c.resetOnClose = sec == 0
 	return nil
 }
 
 // SetUserTimeout sets TCP_USER_TIMEOUT and enables keepalive.
 func (c *conn) SetUserTimeout(d time.Duration) error {
-	c.n.mu.Lock()
-	defer c.n.mu.Unlock()
+	c.network.mu.Lock()
+	defer c.network.mu.Unlock()
 	c.userTimeout = d
 	return nil
 }
 
 // TCPInfo returns the fields of TCP_INFO that describe acknowledgements.
 func (c *conn) TCPInfo() (*unix.TCPInfo, error) {
-	c.n.mu.Lock()
-	defer c.n.mu.Unlock()
+	c.network.mu.Lock()
+	defer c.network.mu.Unlock()
 	if c.err != nil {
 		return nil, c.err
 	}

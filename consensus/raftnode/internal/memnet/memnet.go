@@ -18,9 +18,9 @@ import (
 const (
 	// Latency is the one-way delay. It is not zero, so that a loop of requests advances the bubble's clock.
 	Latency = 100 * time.Microsecond
-	// retransmitAfter and connectAgainAfter are TCP_RTO_MIN and TCP_TIMEOUT_INIT of Linux.
-	retransmitAfter   = 200 * time.Millisecond
-	connectAgainAfter = time.Second
+	// retransmitDelay and connectRetryDelay are TCP_RTO_MIN and TCP_TIMEOUT_INIT of Linux.
+	retransmitDelay   = 200 * time.Millisecond
+	connectRetryDelay = time.Second
 )
 
 // Network connects all addresses with each other. It must be used within a single bubble.
@@ -48,7 +48,7 @@ func (n *Network) Cut(addr netip.Addr) {
 			continue
 		}
 		// Keepalive ends an idle connection after the idle time and one unanswered probe.
-		n.after(2*c.userTimeout, func() {
+		n.afterFuncWithLock(2*c.userTimeout, func() {
 			if n.cutAt[addr].Equal(at) {
 				c.abort(syscall.ETIMEDOUT)
 			}
@@ -63,11 +63,11 @@ func (n *Network) Restore() {
 	clear(n.cutAt)
 }
 
-// drops reports whether packets between two addresses are lost. The caller holds n.mu.
-func (n *Network) drops(a, b netip.Addr) bool { return !n.cutAt[a].IsZero() || !n.cutAt[b].IsZero() }
+// isCut reports whether packets between two addresses are lost. The caller holds n.mu.
+func (n *Network) isCut(a, b netip.Addr) bool { return !n.cutAt[a].IsZero() || !n.cutAt[b].IsZero() }
 
-// after calls f with n.mu held once d has passed.
-func (n *Network) after(d time.Duration, f func()) *time.Timer {
+// afterFuncWithLock calls f with n.mu held once d has passed.
+func (n *Network) afterFuncWithLock(d time.Duration, f func()) *time.Timer {
 	return time.AfterFunc(d, func() {
 		n.mu.Lock()
 		defer n.mu.Unlock()
@@ -76,20 +76,20 @@ func (n *Network) after(d time.Duration, f func()) *time.Timer {
 }
 
 // Listen accepts connections at an address. As in the kernel, a connect succeeds before Accept is called.
-func (n *Network) Listen(at netip.AddrPort) (net.Listener, error) {
+func (n *Network) Listen(addr netip.AddrPort) (net.Listener, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.listeners[at] != nil {
-		return nil, &net.OpError{Op: "listen", Net: "tcp", Addr: net.TCPAddrFromAddrPort(at), Err: syscall.EADDRINUSE}
+	if n.listeners[addr] != nil {
+		return nil, &net.OpError{Op: "listen", Net: "tcp", Addr: net.TCPAddrFromAddrPort(addr), Err: syscall.EADDRINUSE}
 	}
-	l := &listener{n: n, at: at, changed: sync.NewCond(&n.mu)}
-	n.listeners[at] = l
+	l := &listener{network: n, addr: addr, changed: sync.NewCond(&n.mu)}
+	n.listeners[addr] = l
 	return l, nil
 }
 
 // Dial connects from a local address to a listener.
 func (n *Network) Dial(ctx context.Context, from netip.Addr, to netip.AddrPort) (net.Conn, error) {
-	for pause := 2 * Latency; ; pause = connectAgainAfter {
+	for pause := 2 * Latency; ; pause = connectRetryDelay {
 		var err error
 		select {
 		case <-ctx.Done():
@@ -110,7 +110,7 @@ func (n *Network) Dial(ctx context.Context, from netip.Addr, to netip.AddrPort) 
 func (n *Network) connect(from netip.Addr, to netip.AddrPort) (*conn, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.drops(from, to.Addr()) {
+	if n.isCut(from, to.Addr()) {
 		return nil, nil
 	}
 	l := n.listeners[to]
@@ -127,16 +127,16 @@ func (n *Network) connect(from netip.Addr, to netip.AddrPort) (*conn, error) {
 }
 
 type listener struct {
-	n       *Network
-	at      netip.AddrPort
+	network *Network
+	addr    netip.AddrPort
 	changed *sync.Cond
 	backlog []*conn
 	closed  bool
 }
 
 func (l *listener) Accept() (net.Conn, error) {
-	l.n.mu.Lock()
-	defer l.n.mu.Unlock()
+	l.network.mu.Lock()
+	defer l.network.mu.Unlock()
 	for len(l.backlog) == 0 {
 		if l.closed {
 			return nil, net.ErrClosed
@@ -149,13 +149,13 @@ func (l *listener) Accept() (net.Conn, error) {
 }
 
 func (l *listener) Close() error {
-	l.n.mu.Lock()
-	defer l.n.mu.Unlock()
+	l.network.mu.Lock()
+	defer l.network.mu.Unlock()
 	if l.closed {
 		return net.ErrClosed
 	}
 	l.closed = true
-	delete(l.n.listeners, l.at)
+	delete(l.network.listeners, l.addr)
 	for _, c := range l.backlog {
 		c.abort(net.ErrClosed)
 	}
@@ -164,4 +164,4 @@ func (l *listener) Close() error {
 	return nil
 }
 
-func (l *listener) Addr() net.Addr { return net.TCPAddrFromAddrPort(l.at) }
+func (l *listener) Addr() net.Addr { return net.TCPAddrFromAddrPort(l.addr) }

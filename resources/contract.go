@@ -64,15 +64,15 @@ var ErrUnsure = errors.New("cannot determine whether the resource is running")
 // is well.
 var ErrNotAsked = fmt.Errorf("%w because it could not be queried", ErrUnsure)
 
-// Timed is a Resource that knows the least time that its start and its stop need: what the author of the service says,
+// TimeoutAdvisor is a Resource that knows the least time that its start and its stop need: what the author of the service says,
 // zero if nothing is known. A limit that a person has set takes precedence.
-type Timed interface {
+type TimeoutAdvisor interface {
 	Least(ctx context.Context) (start, stop time.Duration)
 }
 
-// Paced is a Resource whose author says how often it is to be checked, and how long a check takes: zero if nothing is
+// MonitorAdvisor is a Resource whose author says how often it is to be checked, and how long a check takes: zero if nothing is
 // known. A time that a person has set takes precedence.
-type Paced interface {
+type MonitorAdvisor interface {
 	Checks(ctx context.Context) (interval, timeout time.Duration)
 }
 
@@ -94,15 +94,15 @@ type Announcer interface {
 	AnnounceOn(iface string)
 }
 
-// Deep is a Resource that knows more thorough checks than Monitor. Depth is OCF's OCF_CHECK_LEVEL, 1 to 100; a resource
+// DeepMonitor is a Resource that knows more thorough checks than Monitor. Depth is OCF's OCF_CHECK_LEVEL, 1 to 100; a resource
 // that does not have a depth makes the deepest check below it.
-type Deep interface {
+type DeepMonitor interface {
 	MonitorDepth(ctx context.Context, depth int) error
 }
 
-// Holder is a Resource that can say what keeps it from stopping, for people and in one sentence; empty where it sees
+// HolderReporter is a Resource that can say what keeps it from stopping, for people and in one sentence; empty where it sees
 // nothing. It is asked after a failed stop, changes nothing and ends with its context.
-type Holder interface {
+type HolderReporter interface {
 	Holders(ctx context.Context) string
 }
 
@@ -112,9 +112,9 @@ type Examiner interface {
 	Examine(ctx context.Context) *Obstacle
 }
 
-// Twinned is a Resource that can say beforehand what is wrong if another machine gives the same answer: a device that
+// IdentityReporter is a Resource that can say beforehand what is wrong if another machine gives the same answer: a device that
 // both use would take them for one machine. Empty if that cannot be, or is not known.
-type Twinned interface {
+type IdentityReporter interface {
 	Twin(ctx context.Context) string
 }
 
@@ -161,11 +161,11 @@ type Spec struct {
 	// Monitor.
 	MonitorTimeout time.Duration
 	// Deep are further checks, each at an interval of its own.
-	Deep []Check
+	Deep []DeepCheck
 }
 
-// Check is a check of some depth. A deeper one that is due takes the place of the plain one.
-type Check struct {
+// DeepCheck is a check of some depth. A deeper one that is due takes the place of the plain one.
+type DeepCheck struct {
 	Depth    int           // 1 to 100
 	Interval time.Duration // positive; one of zero or less is not made
 	Timeout  time.Duration // zero or less stands for Result.Patience, or Interval where that is longer
@@ -191,21 +191,21 @@ type Request struct {
 	// Adopt is set on starts of a group that an earlier life of this daemon may have left running.
 	Adopt bool
 	// Right is set on stops by the caller of the Runner.
-	Right Right
+	Right StopRight
 	// Ends is the number of an operation of the same resource that is under way and is to end first, 0 for none: its
 	// context is cancelled, and its own Result still comes.
 	Ends uint64
 }
 
-// Right is why a node stops something of a group.
-type Right string
+// StopRight is why a node stops something of a group.
+type StopRight string
 
 // With the first right, whatever may have been started must be gone after the stop, or the node may be fenced. With the
 // others this node has started nothing on this boot, and only what belongs to the group is stopped.
 const (
-	RightOwner    Right = ""         // it may have run the group on this boot
-	RightListed   Right = "listed"   // it has not, and is one of the group's nodes
-	RightUnlisted Right = "unlisted" // it has not, and is none of them
+	RightOwner    StopRight = ""         // it may have run the group on this boot
+	RightListed   StopRight = "listed"   // it has not, and is one of the group's nodes
+	RightUnlisted StopRight = "unlisted" // it has not, and is none of them
 )
 
 // Result answers one Request.

@@ -20,35 +20,35 @@ type entry struct {
 	// one of the states above.
 	adopt   bool // it may have been running before the start that is under way, which then takes it over
 	dropped bool // no longer in the group; removed once it is stopped
-	redo    bool // it is to be stopped and started again in its turn; a verified stop clears the flag
+	restart bool // it is to be stopped and started again in its turn; a verified stop clears the flag
 
-	op *flight
-	// late is the number of a start that was given up without an answer. It may still take effect, so no stop is a
+	op *pendingOp
+	// abandonedStart is the number of a start that was given up without an answer. It may still take effect, so no stop is a
 	// proof while late is set.
-	late uint64
-	// fails counts the stops in a row that went wrong, retry is when the next one is due.
-	fails int
-	retry time.Duration
+	abandonedStart uint64
+	// stopFailures counts the stops in a row that went wrong, retry is when the next one is due.
+	stopFailures int
+	stopRetryAt  time.Duration
 
-	// The remaining fields belong to the health checks. unasked and beingChecked are independent of each other and of
+	// The remaining fields belong to the health checks. unasked and suspected are independent of each other and of
 	// the states above.
 
-	// patience is what its last start has said about checks. doubts counts those in a row that could not tell, doubted
+	// advisedTimeout is what its last start has said about checks. doubts counts those in a row that could not tell, doubted
 	// is the depth of the deepest of them.
-	patience        time.Duration
-	doubts, doubted int
-	unasked         bool // the newest check did not reach the service
-	// asked is when the newest check began, or the first of those in a row that could not tell; took how long the last
+	advisedTimeout           time.Duration
+	unsureCount, unsureDepth int
+	notQueried               bool // the newest check did not reach the service
+	// checkBeganAt is when the newest check began, or the first of those in a row that could not tell; took how long the last
 	// good one did.
-	asked, took time.Duration
-	next        time.Duration   // when the next monitor is due
-	deep        []time.Duration // when each of the spec's deep checks is due
-	depth       int             // that of the check that failed last
-	report      *ResourceState  // monitor failure not yet drained
-	// beingChecked says that it is checked because a resource above it failed; reportBy is when that failure is
-	// reported at the latest. lastWell is when it was last found well.
-	beingChecked       bool
-	reportBy, lastWell time.Duration
+	checkBeganAt, checkDuration time.Duration
+	nextCheckAt                 time.Duration   // when the next monitor is due
+	nextDeepCheckAt             []time.Duration // when each of the spec's deep checks is due
+	failedDepth                 int             // that of the check that failed last
+	pendingReport               *ResourceState  // monitor failure not yet drained
+	// suspected says that it is checked because a resource above it failed; reportBy is when that failure is
+	// reported at the latest. lastHealthyAt is when it was last found well.
+	suspected               bool
+	reportBy, lastHealthyAt time.Duration
 }
 
 // runState is what the runner knows about whether a resource is running. The group counts as stopped only when every
@@ -99,7 +99,7 @@ func (e *entry) endSettling() {
 type proofState uint8
 
 const (
-	// proofOpen is the normal state. A successful stop is verified, unless an abandoned start (entry.late) has not
+	// proofOpen is the normal state. A successful stop is verified, unless an abandoned start (entry.abandonedStart) has not
 	// returned, in which case the entry moves to proofAwaitsStart. The entry moves to proofStale if the abandoned start
 	// returns, or MarkUnknown is called, while a stop is in progress.
 	proofOpen proofState = iota
@@ -126,7 +126,7 @@ const (
 	trialActive
 	// trialStuck means that the resource failed to stop and may still be running (runPossible). No operation is in
 	// progress, and the group carries on without it. The entry returns to trialActive, and the stop is retried, after
-	// stuckPause in a running group or when a stop of the whole group begins.
+	// stuckRetryDelay in a running group or when a stop of the whole group begins.
 	trialStuck
 )
 

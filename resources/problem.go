@@ -25,71 +25,71 @@ type Problem struct {
 // Problem says which resource keeps a group from serving: the first that does not run while the group is being started
 // or changed, one that is being stopped, or one whose check failed or has no answer.
 func (r *Runner) Problem(now time.Duration) (Problem, bool) {
-	r.clock(now)
-	l, ok := r.findProblem()
+	r.advanceClock(now)
+	p, ok := r.findProblem()
 	if !ok {
-		return l, false
+		return p, false
 	}
-	if r.lastProblem != nil {
-		l.Since, l.Failed = min(l.Since, r.lastProblem.Since), l.Failed || r.lastProblem.Failed
+	if r.firstProblem != nil {
+		p.Since, p.Failed = min(p.Since, r.firstProblem.Since), p.Failed || r.firstProblem.Failed
 	}
-	return l, true
+	return p, true
 }
 
-// noteProblem notes since when a group has a problem.
-func (r *Runner) noteProblem() {
-	l, ok := r.findProblem()
+// trackProblem notes since when a group has a problem.
+func (r *Runner) trackProblem() {
+	p, ok := r.findProblem()
 	switch {
 	case !ok:
-		r.lastProblem = nil
-	case r.lastProblem == nil:
-		r.lastProblem = &l
+		r.firstProblem = nil
+	case r.firstProblem == nil:
+		r.firstProblem = &p
 	default:
-		r.lastProblem.Failed = r.lastProblem.Failed || l.Failed
+		r.firstProblem.Failed = r.firstProblem.Failed || p.Failed
 	}
 }
 
 // What is said of a resource that is to be started again, and has not stopped yet.
 const (
-	stillStops = "the resource is still stopping"
-	stopFails  = "the stop failed and is retried until stop_timeout expires: "
+	msgStillStopping = "the resource is still stopping"
+	msgStopRetrying  = "the stop failed and is retried until stop_timeout expires: "
 )
 
 func (r *Runner) findProblem() (out Problem, ok bool) {
 	for _, e := range r.entries {
-		l := Problem{ID: e.spec.ID, Err: e.err, Since: r.now}
+		p := Problem{ID: e.spec.ID, Err: e.err, Since: r.now}
 		switch {
-		case r.phase == PhaseStarting && !e.dropped && (!e.isStarted() || e.redo || e.run == runSettling) && !r.runsWithout(e):
-			l.Op, l.Failed = OpStart, e.state == StateFailed || e.fails > 0
-			if i := slices.IndexFunc(r.entries, func(o *entry) bool { return o.in(OpStop) }); i >= 0 && l.Err == "" {
-				l.ID, l.Err = r.entries[i].spec.ID, stillStops
+		case r.phase == PhaseStarting && !e.dropped && (!e.isStarted() || e.restart || e.run == runSettling) && !r.runsWithout(e):
+			p.Op, p.Failed = OpStart, e.state == StateFailed || e.stopFailures > 0
+			if i := slices.IndexFunc(r.entries, func(o *entry) bool { return o.hasPending(OpStop) }); i >= 0 && p.Err == "" {
+				p.ID, p.Err = r.entries[i].spec.ID, msgStillStopping
 			}
-			if e.fails > 0 {
-				l.Err = stopFails + e.err
+			if e.stopFailures > 0 {
+				p.Err = msgStopRetrying + e.err
 			}
-			return l, true
-		case r.phase == PhaseStopping && e.in(OpStart): // the stop waits for it
-			l.Op = OpStart
-			return l, true
+			return p, true
+		case r.phase == PhaseStopping && e.hasPending(OpStart): // the stop waits for it
+			p.Op = OpStart
+			return p, true
 		case r.phase == PhaseStopping && e.mayRun():
-			l.Op, l.Failed = OpStop, e.fails > 0 || r.undo
-			if out, ok = l, true; e.fails > 0 {
+			p.Op, p.Failed = OpStop, e.stopFailures > 0 || r.undoingStart
+			if out, ok = p, true; e.stopFailures > 0 {
 				return out, true
 			}
 			out.Err = ""
 		case r.phase == PhaseRunning && e.isStarted() && e.state == StateFailed:
-			l.Op, l.Failed = OpMonitor, true
-			return l, true
-		case r.phase == PhaseRunning && e.isStarted() && e.owesAnswer(r.now):
-			l.Op, l.Since, l.Unasked = OpMonitor, e.asked, e.unasked
-			out, ok = l, true
+			p.Op, p.Failed = OpMonitor, true
+			return p, true
+		case r.phase == PhaseRunning && e.isStarted() && e.isCheckInconclusive(r.now):
+			p.Op, p.Since, p.Unasked = OpMonitor, e.checkBeganAt, e.notQueried
+			out, ok = p, true
 		}
 	}
 	return out, ok
 }
 
-// owesAnswer reports whether the check of a running resource could not tell, or takes longer than doubtPause, and than
+// isCheckInconclusive reports whether the check of a running resource could not tell, or takes longer than unsureRetryDelay, and than
 // twice the one before.
-func (e *entry) owesAnswer(now time.Duration) bool {
-	return e.doubts > 0 || e.in(OpMonitor) && now-e.asked > max(doubtPause, 2*e.took)
+func (e *entry) isCheckInconclusive(now time.Duration) bool {
+	return e.unsureCount > 0 || e.hasPending(OpMonitor) && now-e.checkBeganAt > max(unsureRetryDelay, 2*e.checkDuration)
 }

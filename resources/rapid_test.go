@@ -13,88 +13,90 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// world is the executor as seen from outside: it knows every request and answer, and decides by its
+// executorModel is the executor as seen from outside: it knows every request and answer, and decides by its
 // own book-keeping what may be running.
-type world struct {
-	t     *rapid.T
-	r     *Runner
-	now   time.Duration
-	clock int // numbers requests and answers in the order in which they happened
-	out   []*sent
-	last  map[ids.Resource]*story
-	lists [][]ids.Resource // every list of resources ever given, newest last
-	revs  map[ids.Resource]uint64
+type executorModel struct {
+	t         *rapid.T
+	r         *Runner
+	now       time.Duration
+	order     int // numbers requests and answers in the order in which they happened
+	pending   []*sentRequest
+	histories map[ids.Resource]*resourceHistory
+	lists     [][]ids.Resource // every list of resources ever given, newest last
+	revs      map[ids.Resource]uint64
 }
 
-type sent struct {
+type sentRequest struct {
 	Request
-	at    time.Duration
-	order int
-	ended bool // by a later one
+	at        time.Duration
+	order     int
+	cancelled bool // by a later one
 }
 
-type story struct {
-	ever      bool // ever started or unknown
-	started   int  // order of the last start's answer, or of becoming unknown
-	open      int  // starts without an answer
-	stopped   int  // order in which the last successful stop was asked for
-	up        bool // last start went well, no stop asked for since
-	monitored int  // monitors without an answer
-	rev       uint64
+type resourceHistory struct {
+	everStarted     bool // ever started or unknown
+	startedOrder    int  // order of the last start's answer, or of becoming unknown
+	pendingStarts   int  // starts without an answer
+	stoppedOrder    int  // order in which the last successful stop was asked for
+	up              bool // last start went well, no stop asked for since
+	pendingMonitors int  // monitors without an answer
+	rev             uint64
 }
 
-func (w *world) tick() int { w.clock++; return w.clock }
+func (w *executorModel) nextOrder() int { w.order++; return w.order }
 
-func (w *world) of(id ids.Resource) *story {
-	if w.last[id] == nil {
-		w.last[id] = &story{}
+func (w *executorModel) history(id ids.Resource) *resourceHistory {
+	if w.histories[id] == nil {
+		w.histories[id] = &resourceHistory{}
 	}
-	return w.last[id]
+	return w.histories[id]
 }
 
-func (s *story) mayRun() bool { return s.ever && (s.open > 0 || s.stopped < s.started) }
+func (s *resourceHistory) mayRun() bool {
+	return s.everStarted && (s.pendingStarts > 0 || s.stoppedOrder < s.startedOrder)
+}
 
-func (w *world) take(reqs []Request) {
+func (w *executorModel) recordRequests(reqs []Request) {
 	for _, q := range reqs {
-		s := w.of(q.Resource)
+		s := w.history(q.Resource)
 		if q.Timeout <= 0 {
 			w.t.Fatalf("request without a timeout: %+v", q)
 		}
-		for _, o := range w.out {
+		for _, o := range w.pending {
 			if q.Ends == o.Seq {
-				o.ended = true
+				o.cancelled = true
 				if q.Op != OpStop || o.Resource != q.Resource {
 					w.t.Fatalf("%s of %s ends %s of %s", q.Op, q.Resource, o.Op, o.Resource)
 				}
 			}
-			if o.Resource == q.Resource && w.now < o.at+o.Timeout && !o.ended {
+			if o.Resource == q.Resource && w.now < o.at+o.Timeout && !o.cancelled {
 				w.t.Fatalf("%s of %s asked for at %v while %s #%d of it is under way", q.Op, q.Resource, w.now, o.Op, o.Seq)
 			}
 		}
 		switch q.Op {
 		case OpStart:
 			w.checkStart(q)
-			s.ever, s.rev = true, q.Rev
-			s.open++
+			s.everStarted, s.rev = true, q.Rev
+			s.pendingStarts++
 		case OpStop:
 			w.checkStop(q)
 			s.up = false
 		case OpMonitor:
-			if s.monitored > 0 {
+			if s.pendingMonitors > 0 {
 				w.t.Fatalf("second monitor of %s while one is unanswered", q.Resource)
 			}
 			if !s.up {
 				w.t.Fatalf("monitor of %s, which was not started", q.Resource)
 			}
-			s.monitored++
+			s.pendingMonitors++
 		}
-		w.out = append(w.out, &sent{Request: q, at: w.now, order: w.tick()})
+		w.pending = append(w.pending, &sentRequest{Request: q, at: w.now, order: w.nextOrder()})
 	}
-	w.check()
+	w.checkInvariants()
 }
 
-func (w *world) checkStart(q Request) {
-	if s := w.of(q.Resource); s.mayRun() || s.up {
+func (w *executorModel) checkStart(q Request) {
+	if s := w.history(q.Resource); s.mayRun() || s.up {
 		w.t.Fatalf("start of %s, which may run: %+v", q.Resource, s)
 	}
 	for _, id := range w.lists[len(w.lists)-1] {
@@ -104,23 +106,23 @@ func (w *world) checkStart(q Request) {
 			}
 			return
 		}
-		if !w.of(id).up && !w.r.parallel && !w.aside(id) {
+		if !w.history(id).up && !w.r.parallel && !w.runsWithout(id) {
 			w.t.Fatalf("start of %s before %s runs", q.Resource, id)
 		}
 	}
 	w.t.Fatalf("start of %s, which is not in the list", q.Resource)
 }
 
-func (w *world) checkStop(q Request) {
+func (w *executorModel) checkStop(q Request) {
 	current := w.lists[len(w.lists)-1]
 	if w.r.Phase() == PhaseRunning { // one that was tried beside the others
-		if w.of(q.Resource).up {
+		if w.history(q.Resource).up {
 			w.t.Fatalf("stop of %s, which runs in a running group", q.Resource)
 		}
 		return
 	}
 	if w.r.Phase() == PhaseStarting {
-		if slices.Contains(current, q.Resource) && w.of(q.Resource).up && !w.redone(q) {
+		if slices.Contains(current, q.Resource) && w.history(q.Resource).up && !w.isRestarting(q) {
 			w.t.Fatalf("stop of %s, which is unchanged", q.Resource)
 		}
 		return
@@ -130,58 +132,58 @@ func (w *world) checkStop(q Request) {
 		at = -1 // what was dropped goes by its old place
 	}
 	for i, id := range current {
-		if s := w.of(id); at >= 0 && i > at && s.mayRun() && s.rev == w.revs[id] && !w.r.parallel { // what was dropped goes by its old place
+		if s := w.history(id); at >= 0 && i > at && s.mayRun() && s.rev == w.revs[id] && !w.r.parallel { // what was dropped goes by its old place
 			w.t.Fatalf("stop of %s while %s may run", q.Resource, id)
 		}
 	}
 }
 
-// aside reports whether the group runs without a resource, or without its new form while the old one, which was tried
+// runsWithout reports whether the group runs without a resource, or without its new form while the old one, which was tried
 // beside the others, is being stopped.
-func (w *world) aside(id ids.Resource) bool {
+func (w *executorModel) runsWithout(id ids.Resource) bool {
 	return slices.ContainsFunc(w.r.entries, func(e *entry) bool {
 		return e.spec.ID == id && (e.dropped && e.isOnTrial() || !e.dropped && w.r.runsWithout(e))
 	})
 }
 
-// redone reports whether what a request stops is to be started again, or is another under the same id.
-func (w *world) redone(q Request) bool {
-	return slices.ContainsFunc(w.r.entries, func(e *entry) bool { return e.spec.ID == q.Resource && (e.redo || e.dropped) })
+// isRestarting reports whether what a request stops is to be started again, or is another under the same id.
+func (w *executorModel) isRestarting(q Request) bool {
+	return slices.ContainsFunc(w.r.entries, func(e *entry) bool { return e.spec.ID == q.Resource && (e.restart || e.dropped) })
 }
 
-func (w *world) answer(i int, ok bool, again bool) {
-	o := w.out[i]
+func (w *executorModel) deliverResult(i int, ok bool, duplicate bool) {
+	o := w.pending[i]
 	res := Result{Seq: o.Seq, Group: o.Group, Resource: o.Resource, Op: o.Op}
 	if !ok {
 		res.Err, res.Advancing, res.Unsure = "no luck", o.Op == OpStop && o.Seq%2 == 0, o.Seq%3 == 0
 	} else if o.Op == OpStart {
 		res.Patience, res.Settles = time.Duration(o.Seq%3)*time.Second, time.Duration(o.Seq%4)*time.Second
 	}
-	if !again {
-		w.out = slices.Delete(w.out, i, i+1)
-		s := w.of(o.Resource)
+	if !duplicate {
+		w.pending = slices.Delete(w.pending, i, i+1)
+		s := w.history(o.Resource)
 		switch o.Op {
 		case OpStart:
-			s.open--
-			s.started = w.tick()
+			s.pendingStarts--
+			s.startedOrder = w.nextOrder()
 			// A start whose answer comes after the runner gave it up does not make it run for good.
-			s.up = ok && w.holds(o)
+			s.up = ok && w.isAwaited(o)
 		case OpStop:
-			if ok && s.open == 0 {
-				s.stopped = max(s.stopped, o.order)
+			if ok && s.pendingStarts == 0 {
+				s.stoppedOrder = max(s.stoppedOrder, o.order)
 			}
 		case OpMonitor:
-			s.monitored--
+			s.pendingMonitors--
 		}
 	}
-	w.take(w.r.Done(w.now, res))
-	if again {
+	w.recordRequests(w.r.HandleResult(w.now, res))
+	if duplicate {
 		w.t.Logf("duplicate")
 	}
 }
 
-// holds reports whether the runner still waits for that request.
-func (w *world) holds(o *sent) bool {
+// isAwaited reports whether the runner still waits for that request.
+func (w *executorModel) isAwaited(o *sentRequest) bool {
 	for _, e := range w.r.entries {
 		if e.op != nil && e.op.seq == o.Seq {
 			return true
@@ -190,21 +192,21 @@ func (w *world) holds(o *sent) bool {
 	return false
 }
 
-func (w *world) check() {
+func (w *executorModel) checkInvariants() {
 	p := w.r.Phase()
-	for id, s := range w.last {
+	for id, s := range w.histories {
 		if (p == PhaseStopped || p == PhaseStartFailed) && s.mayRun() {
 			w.t.Fatalf("phase %s while %s may run: %+v", p, id, s)
 		}
 	}
 	if p == PhaseRunning {
 		for _, id := range w.lists[len(w.lists)-1] {
-			if s := w.of(id); (!s.up || s.rev != w.revs[id]) && !w.aside(id) {
+			if s := w.history(id); (!s.up || s.rev != w.revs[id]) && !w.runsWithout(id) {
 				w.t.Fatalf("phase running while %s was not started as revision %d: %+v", id, w.revs[id], s)
 			}
 		}
 	}
-	if (p == PhaseStarting || p == PhaseStopping) && w.r.Next() < 0 {
+	if (p == PhaseStarting || p == PhaseStopping) && w.r.NextTick() < 0 {
 		w.t.Fatalf("phase %s with nothing scheduled", p)
 	}
 	if p == PhaseStopFailed && w.r.Failure() == "" {
@@ -216,13 +218,13 @@ func (w *world) check() {
 }
 
 // checkStates checks the conditions that the documentation of runState, proofState and trialState gives for each state.
-func (w *world) checkStates(e *entry) {
+func (w *executorModel) checkStates(e *entry) {
 	switch {
-	case (e.in(OpStart) || e.in(OpStop)) && e.run != runPossible:
+	case (e.hasPending(OpStart) || e.hasPending(OpStop)) && e.run != runPossible:
 		w.t.Fatalf("a start or stop is in progress outside runPossible: %+v", e)
-	case e.proof == proofStale && !e.in(OpStop):
+	case e.proof == proofStale && !e.hasPending(OpStop):
 		w.t.Fatalf("proofStale without a stop in progress: %+v", e)
-	case e.proof == proofAwaitsStart && (e.late == 0 || e.op != nil || e.run != runPossible):
+	case e.proof == proofAwaitsStart && (e.abandonedStart == 0 || e.op != nil || e.run != runPossible):
 		w.t.Fatalf("proofAwaitsStart, but the entry is not waiting for an abandoned start: %+v", e)
 	case e.isOnTrial() && e.isStarted():
 		w.t.Fatalf("a started resource is on trial: %+v", e)
@@ -231,7 +233,7 @@ func (w *world) checkStates(e *entry) {
 	}
 }
 
-func (w *world) list(t *rapid.T) []Spec {
+func (w *executorModel) drawSpecs(t *rapid.T) []Spec {
 	var specs []Spec
 	var names []ids.Resource
 	secs := func(n int, what string) time.Duration {
@@ -249,7 +251,7 @@ func (w *world) list(t *rapid.T) []Spec {
 			StopTimeout:    secs(5, "stop"),
 		}
 		if rapid.Bool().Draw(t, "deep") {
-			s.Deep = []Check{{10, secs(4, "deep"), secs(2, "deep patience")}, {20, 5 * time.Second, 0}}
+			s.Deep = []DeepCheck{{10, secs(4, "deep"), secs(2, "deep patience")}, {20, 5 * time.Second, 0}}
 		}
 		specs = append(specs, s)
 		if _, ok := w.revs[id]; !ok {
@@ -263,26 +265,26 @@ func (w *world) list(t *rapid.T) []Spec {
 	return specs
 }
 
-func (w *world) pass(d time.Duration) {
+func (w *executorModel) advance(d time.Duration) {
 	w.now += d
-	w.take(w.r.Tick(w.now))
+	w.recordRequests(w.r.Tick(w.now))
 }
 
 // TestRunnerAnyOrder throws calls and late, duplicate and missing answers at a runner in any order.
 func TestRunnerAnyOrder(t *testing.T) {
 	property.Check(t, func(t *rapid.T) {
-		w := &world{t: t, last: map[ids.Resource]*story{}}
-		w.r = NewRunner("web", w.list(t), 5*time.Second, 4*time.Second)
+		w := &executorModel{t: t, histories: map[ids.Resource]*resourceHistory{}}
+		w.r = NewRunner("web", w.drawSpecs(t), 5*time.Second, 4*time.Second)
 		w.r.SetParallel(rapid.Bool().Draw(t, "parallel"))
-		pick := func() int { return rapid.IntRange(0, len(w.out)-1).Draw(t, "which") }
+		pick := func() int { return rapid.IntRange(0, len(w.pending)-1).Draw(t, "which") }
 		t.Repeat(map[string]func(*rapid.T){
-			"": func(*rapid.T) { w.check() },
+			"": func(*rapid.T) { w.checkInvariants() },
 			"start": func(t *rapid.T) {
-				w.take(w.r.Start(w.now, ids.Epoch(w.clock+1), rapid.Bool().Draw(t, "adopt")))
+				w.recordRequests(w.r.Start(w.now, ids.Epoch(w.order+1), rapid.Bool().Draw(t, "adopt")))
 			},
-			"stop": func(*rapid.T) { w.take(w.r.Stop(w.now)) },
+			"stop": func(*rapid.T) { w.recordRequests(w.r.Stop(w.now)) },
 			"hurry": func(t *rapid.T) {
-				w.take(w.r.Hurry(w.now, w.now+time.Duration(rapid.IntRange(0, 3000).Draw(t, "ms"))*time.Millisecond))
+				w.recordRequests(w.r.ExpediteStop(w.now, w.now+time.Duration(rapid.IntRange(0, 3000).Draw(t, "ms"))*time.Millisecond))
 			},
 			"unknown": func(t *rapid.T) {
 				if rapid.IntRange(0, 5).Draw(t, "rare") > 0 {
@@ -290,25 +292,25 @@ func TestRunnerAnyOrder(t *testing.T) {
 				}
 				w.r.MarkUnknown(w.now)
 				for _, e := range w.r.entries {
-					st := w.of(e.spec.ID)
-					if e.dropped || !twin(w.r.entries, e) {
+					st := w.history(e.spec.ID)
+					if e.dropped || !hasOtherRevision(w.r.entries, e) {
 						st.rev = e.spec.Rev
 					}
-					st.ever, st.started = true, w.tick()
+					st.everStarted, st.startedOrder = true, w.nextOrder()
 				}
-				w.check()
+				w.checkInvariants()
 			},
 			"restart": func(t *rapid.T) {
 				w.r.Restart(w.now, ids.Resource(fmt.Sprintf("r%d", rapid.IntRange(0, 5).Draw(t, "id"))))
-				w.settle(t)
+				w.tickAfterChange(t)
 			},
 			"update": func(t *rapid.T) {
 				if rapid.IntRange(0, 2).Draw(t, "rare") > 0 {
 					t.Skip()
 				}
-				specs := w.list(t)
+				specs := w.drawSpecs(t)
 				w.r.Update(w.now, specs)
-				w.settle(t)
+				w.tickAfterChange(t)
 			},
 			"added": func(t *rapid.T) {
 				var list []ids.Resource
@@ -318,96 +320,96 @@ func TestRunnerAnyOrder(t *testing.T) {
 					}
 				}
 				w.r.SetAdded(list)
-				w.pass(0)
+				w.advance(0)
 			},
 			"try": func(t *rapid.T) {
-				w.take(w.r.Try(w.now, ids.Resource(fmt.Sprintf("r%d", rapid.IntRange(0, 5).Draw(t, "id")))))
+				w.recordRequests(w.r.TryStartAdded(w.now, ids.Resource(fmt.Sprintf("r%d", rapid.IntRange(0, 5).Draw(t, "id")))))
 			},
 			"tick": func(t *rapid.T) {
-				w.pass(time.Duration(rapid.IntRange(1, 3000).Draw(t, "ms")) * time.Millisecond)
+				w.advance(time.Duration(rapid.IntRange(1, 3000).Draw(t, "ms")) * time.Millisecond)
 			},
 			"next": func(t *rapid.T) {
-				if n := w.r.Next(); n > w.now {
-					w.pass(n - w.now)
+				if n := w.r.NextTick(); n > w.now {
+					w.advance(n - w.now)
 				} else {
-					w.pass(0)
+					w.advance(0)
 				}
 			},
 			"answer": func(t *rapid.T) {
-				if len(w.out) == 0 {
+				if len(w.pending) == 0 {
 					t.Skip()
 				}
-				w.answer(pick(), rapid.IntRange(0, 4).Draw(t, "luck") > 0, false)
+				w.deliverResult(pick(), rapid.IntRange(0, 4).Draw(t, "luck") > 0, false)
 			},
 			"twice": func(t *rapid.T) {
-				if len(w.out) == 0 {
+				if len(w.pending) == 0 {
 					t.Skip()
 				}
 				i := pick()
-				o := *w.out[i]
-				w.answer(i, true, false)
-				w.take(w.r.Done(w.now, Result{Seq: o.Seq, Group: o.Group, Resource: o.Resource, Op: o.Op}))
+				o := *w.pending[i]
+				w.deliverResult(i, true, false)
+				w.recordRequests(w.r.HandleResult(w.now, Result{Seq: o.Seq, Group: o.Group, Resource: o.Resource, Op: o.Op}))
 			},
 			"stranger": func(t *rapid.T) {
-				w.take(w.r.Done(w.now, Result{Seq: 1 << 40, Group: "web", Err: "who is that"}))
+				w.recordRequests(w.r.HandleResult(w.now, Result{Seq: 1 << 40, Group: "web", Err: "who is that"}))
 			},
 		})
-		w.finish()
+		w.stopAndDrain()
 	})
 }
 
-// settle lets the runner act on an update: it returns nothing itself.
-func (w *world) settle(t *rapid.T) {
+// tickAfterChange lets the runner act on an update: it returns nothing itself.
+func (w *executorModel) tickAfterChange(t *rapid.T) {
 	if p := w.r.Phase(); p == PhaseStarting || p == PhaseStopping {
-		if w.r.Next() > w.now {
-			for _, o := range w.out {
+		if w.r.NextTick() > w.now {
+			for _, o := range w.pending {
 				if o.Op != OpMonitor {
 					return
 				}
 			}
 		}
-		w.pass(0)
+		w.advance(0)
 	}
 	_ = t
 }
 
-// finish answers everything well and asks for a stop: it must end stopped, in few steps.
-func (w *world) finish() {
+// stopAndDrain answers everything well and asks for a stop: it must end stopped, in few steps.
+func (w *executorModel) stopAndDrain() {
 	for range 200 {
-		if len(w.out) > 0 {
-			w.answer(0, true, false)
+		if len(w.pending) > 0 {
+			w.deliverResult(0, true, false)
 			continue
 		}
 		switch w.r.Phase() {
 		case PhaseStopped:
 			return
 		default:
-			w.take(w.r.Stop(w.now))
+			w.recordRequests(w.r.Stop(w.now))
 		}
-		if n := w.r.Next(); len(w.out) == 0 && n >= 0 {
-			w.pass(max(n-w.now, 0))
+		if n := w.r.NextTick(); len(w.pending) == 0 && n >= 0 {
+			w.advance(max(n-w.now, 0))
 		}
 	}
 	w.t.Fatalf("not stopped in the end: phase %s, %s, %+v", w.r.Phase(), w.r.Failure(), w.r.Resources())
 }
 
-// TestRunnerSilence never answers anything: every phase must still end by itself.
-func TestRunnerSilence(t *testing.T) {
+// TestRunnerWithoutResults never answers anything: every phase must still end by itself.
+func TestRunnerWithoutResults(t *testing.T) {
 	property.Check(t, func(t *rapid.T) {
-		w := &world{t: t, last: map[ids.Resource]*story{}}
-		w.r = NewRunner("web", w.list(t), 5*time.Second, 4*time.Second)
+		w := &executorModel{t: t, histories: map[ids.Resource]*resourceHistory{}}
+		w.r = NewRunner("web", w.drawSpecs(t), 5*time.Second, 4*time.Second)
 		w.r.SetParallel(rapid.Bool().Draw(t, "parallel"))
 		n := len(w.lists[0])
-		w.take(w.r.Start(0, 7, false))
+		w.recordRequests(w.r.Start(0, 7, false))
 		if rapid.Bool().Draw(t, "stop") {
-			w.take(w.r.Stop(0))
+			w.recordRequests(w.r.Stop(0))
 		}
 		for range 30 { // checks of three kinds may come due before
 			p := w.r.Phase()
 			if p == PhaseStopFailed || (n == 0 && (p == PhaseRunning || p == PhaseStopped)) {
 				return
 			}
-			w.pass(w.r.Next() - w.now)
+			w.advance(w.r.NextTick() - w.now)
 		}
 		t.Fatalf("still %s at %v", w.r.Phase(), w.now)
 	})

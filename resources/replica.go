@@ -18,7 +18,7 @@ type Replica interface {
 	// the interval of the monitor and whenever the view changes, on every node of the group. It never promotes. On the
 	// owner it keeps the set in the log. What takes longer than a start goes on beside it, until Halt or Close. Its
 	// context is cancelled for a Stop.
-	Tend(ctx context.Context, v View) Copy
+	Tend(ctx context.Context, v View) ReplicaStatus
 	// Halt stops this node's copy, which is not promoted.
 	Halt(ctx context.Context) error
 }
@@ -29,9 +29,9 @@ type Answerer interface {
 	Answer(ctx context.Context, from ids.Node, args []string) (out string, code int, err error)
 }
 
-// Copy is how a copy is. All but Progress and Lag goes into the log whenever it changes, so Why has no number that does.
+// ReplicaStatus is how a copy is. All but Progress and Lag goes into the log whenever it changes, so Why has no number that does.
 // Of a copy that is ready, Why says what will go wrong unless somebody acts.
-type Copy struct {
+type ReplicaStatus struct {
 	Is      state.CopyState
 	Why     string
 	Primary bool
@@ -46,8 +46,8 @@ type Copy struct {
 	Lag map[ids.Node]int64
 }
 
-// Look is what a node knows of its copy beside the log: it changes too often to be written.
-type Look struct {
+// ReplicaProgress is what a node knows of its copy beside the log: it changes too often to be written.
+type ReplicaProgress struct {
 	Progress string             `json:"progress,omitempty"`
 	Lag      map[ids.Node]int64 `json:"lag,omitempty"`
 }

@@ -22,42 +22,42 @@ type Runner struct {
 	stopTimeout  time.Duration
 	parallel     bool
 
-	now     time.Duration
-	seq     uint64
-	epoch   ids.Epoch
-	phase   Phase
-	undo    bool // the stop under way undoes a failed start
-	failure string
-	culprit ids.Resource // whose start failed
-	late    bool         // the last start that failed ran into its time
-	factor  int          // how many times the usual time starts have (Lengthen)
-	twins   bool         // some resource is there twice: as it was, dropped, and as it shall be
-	entries []*entry     // in group order; dropped ones stay in their old place until they are stopped
+	now                time.Duration
+	seq                uint64
+	epoch              ids.Epoch
+	phase              Phase
+	undoingStart       bool // the stop under way undoes a failed start
+	failure            string
+	failedResource     ids.Resource // whose start failed
+	startTimedOut      bool         // the last start that failed ran into its time
+	startTimeoutFactor int          // how many times the usual time starts have (Lengthen)
+	hasReplacements    bool         // some resource is there twice: as it was, dropped, and as it shall be
+	entries            []*entry     // in group order; dropped ones stay in their old place until they are stopped
 
-	added       map[ids.Resource]bool // what the group runs without (SetAdded)
-	lastProblem *Problem              // the first problem since the group was complete; nil: it is
+	added        map[ids.Resource]bool // what the group runs without (SetAdded)
+	firstProblem *Problem              // the first problem since the group was complete; nil: it is
 
-	// hung holds monitors that a stop overtook and that were never answered, one per resource. No other monitor of the
+	// hungMonitors holds monitors that a stop overtook and that were never answered, one per resource. No other monitor of the
 	// resource is begun beside it, also after a new start.
-	hung map[ids.Resource]uint64
-	// ends holds operations that the next stop of their resource is to end.
-	ends map[ids.Resource]uint64
+	hungMonitors map[ids.Resource]uint64
+	// opsToCancel holds operations that the next stop of their resource is to end.
+	opsToCancel map[ids.Resource]uint64
 
-	startBy *time.Duration // end of the start budget, nil while none is running
-	stopBy  *time.Duration // end of the stop budget, nil while none is running
-	hurry   time.Duration  // a moment by which stops are to be done if they can (Hurry); one that is over is none
-	due     *time.Duration // when a step is owed (Update returns no requests)
+	startBy    *time.Duration // end of the start budget, nil while none is running
+	stopBy     *time.Duration // end of the stop budget, nil while none is running
+	expediteBy time.Duration  // a moment by which stops are to be done if they can (Hurry); one that is over is none
+	stepDueAt  *time.Duration // when a step is owed (Update returns no requests)
 }
 
-// flight is a request that was not answered yet.
-type flight struct {
-	seq      uint64
-	op       Op
-	deadline time.Duration
-	limit    string // whose time the deadline is, for people
-	depth    int
-	overdue  bool          // monitors only: counted as failed; it still keeps other monitors away
-	span     time.Duration // the time that it has
+// pendingOp is a request that was not answered yet.
+type pendingOp struct {
+	seq       uint64
+	op        Op
+	deadline  time.Duration
+	limitText string // whose time the deadline is, for people
+	depth     int
+	overdue   bool          // monitors only: counted as failed; it still keeps other monitors away
+	timeout   time.Duration // the time that it has
 }
 
 // NewRunner returns a runner for a group in PhaseStopped. Specs whose id occurs twice count once.
@@ -74,10 +74,10 @@ func NewRunner(group ids.Group, specs []Spec, startTimeout, stopTimeout time.Dur
 		startTimeout: startTimeout,
 		stopTimeout:  stopTimeout,
 		phase:        PhaseStopped,
-		hung:         map[ids.Resource]uint64{},
-		ends:         map[ids.Resource]uint64{},
+		hungMonitors: map[ids.Resource]uint64{},
+		opsToCancel:  map[ids.Resource]uint64{},
 	}
-	r.merge(specs)
+	r.mergeSpecs(specs)
 	return r
 }
 
@@ -85,38 +85,38 @@ func NewRunner(group ids.Group, specs []Spec, startTimeout, stopTimeout time.Dur
 // the order of the list. It holds for what is asked from now on.
 func (r *Runner) SetParallel(on bool) { r.parallel = on }
 
-// Allow gives starts and stops that begin from now on more time than before; it never takes any away.
-func (r *Runner) Allow(startTimeout, stopTimeout time.Duration) {
+// ExtendTimeouts gives starts and stops that begin from now on more time than before; it never takes any away.
+func (r *Runner) ExtendTimeouts(startTimeout, stopTimeout time.Duration) {
 	r.startTimeout, r.stopTimeout = max(r.startTimeout, startTimeout), max(r.stopTimeout, stopTimeout)
 }
 
-// longest is up to where starts are lengthened.
-const longest = time.Hour
+// maxScaledStartTimeout is up to where starts are lengthened.
+const maxScaledStartTimeout = time.Hour
 
-// Lengthen gives starts that begin from now on n times their time, since an earlier one ran out of it.
-func (r *Runner) Lengthen(n int) { r.factor = n }
+// SetStartTimeoutFactor gives starts that begin from now on n times their time, since an earlier one ran out of it.
+func (r *Runner) SetStartTimeoutFactor(n int) { r.startTimeoutFactor = n }
 
-// startTime is the time that a start has which should have d.
-func (r *Runner) startTime(d time.Duration) time.Duration {
-	return max(d, min(d*time.Duration(r.factor), longest))
+// scaleStartTimeout is the time that a start has which should have d.
+func (r *Runner) scaleStartTimeout(d time.Duration) time.Duration {
+	return max(d, min(d*time.Duration(r.startTimeoutFactor), maxScaledStartTimeout))
 }
 
-// Late reports whether the last start that failed had used up its time.
-func (r *Runner) Late() bool { return r.late }
+// StartTimedOut reports whether the last start that failed had used up its time.
+func (r *Runner) StartTimedOut() bool { return r.startTimedOut }
 
 // Start begins the start under an epoch and returns the first requests. With adopt, the
 // resources may already run (the daemon was restarted) and the executor takes a present one for its
 // own. From any phase but PhaseStopped and PhaseStartFailed it does nothing and returns nil.
 func (r *Runner) Start(now time.Duration, epoch ids.Epoch, adopt bool) []Request {
-	r.clock(now)
+	r.advanceClock(now)
 	if r.phase != PhaseStopped && r.phase != PhaseStartFailed {
 		return nil
 	}
-	r.epoch, r.failure, r.culprit, r.late = epoch, "", "", false
+	r.epoch, r.failure, r.failedResource, r.startTimedOut = epoch, "", "", false
 	for _, e := range r.entries {
 		e.err, e.adopt = "", adopt
 	}
-	r.phase, r.startBy = PhaseStarting, after(r.now, r.startTime(r.startTimeout))
+	r.phase, r.startBy = PhaseStarting, deadlineAfter(r.now, r.scaleStartTimeout(r.startTimeout))
 	return r.step()
 }
 
@@ -125,41 +125,41 @@ func (r *Runner) Start(now time.Duration, epoch ids.Epoch, adopt bool) []Request
 // and from PhaseStopFailed it tries again. It ends in PhaseStopped or PhaseStopFailed, also where it
 // met the undoing of a failed start (Failure keeps what went wrong).
 func (r *Runner) Stop(now time.Duration) []Request {
-	r.clock(now)
-	r.undo = false
+	r.advanceClock(now)
+	r.undoingStart = false
 	if r.phase == PhaseStopping {
 		return r.step()
 	}
 	if r.phase == PhaseStopFailed {
 		r.failure = "" // what it says is about to be tried again
 	}
-	r.stopAll()
+	r.beginStop()
 	return r.step()
 }
 
-// Hurry asks that the stop under way, or the next one, ends by a moment if it can: whatever still runs then costs the
+// ExpediteStop asks that the stop under way, or the next one, ends by a moment if it can: whatever still runs then costs the
 // machine a reset, which is worse than a killed service. Starts and stops that have more time than that are ended, and
 // the stop begins again. If the moment passes all the same, the stop goes on with the group's own time.
-func (r *Runner) Hurry(now, by time.Duration) []Request {
-	r.clock(now)
-	r.hurry = by
+func (r *Runner) ExpediteStop(now, by time.Duration) []Request {
+	r.advanceClock(now)
+	r.expediteBy = by
 	if r.phase != PhaseStopping {
 		return nil
 	}
 	return r.step()
 }
 
-// cut ends operations that have more time than a hurried stop.
-func (r *Runner) cut() {
-	if r.hurry <= r.now {
+// abandonSlowOps ends operations that have more time than a hurried stop.
+func (r *Runner) abandonSlowOps() {
+	if r.expediteBy <= r.now {
 		return
 	}
 	for _, e := range r.entries {
-		e.retry = min(e.retry, r.now+leastPause)
-		if f := e.op; f != nil && f.op != OpMonitor && f.deadline > r.hurry {
-			e.op, e.proof, r.ends[e.spec.ID] = nil, proofOpen, f.seq
+		e.stopRetryAt = min(e.stopRetryAt, r.now+minStopRetryDelay)
+		if f := e.op; f != nil && f.op != OpMonitor && f.deadline > r.expediteBy {
+			e.op, e.proof, r.opsToCancel[e.spec.ID] = nil, proofOpen, f.seq
 			if f.op == OpStart { // no stop is proof before it has answered
-				e.late = f.seq
+				e.abandonedStart = f.seq
 			}
 		}
 	}
@@ -169,10 +169,10 @@ func (r *Runner) cut() {
 // record: every resource counts as possibly running, and only a verified stop of each changes that.
 // A resting group goes to PhaseStopFailed ("something may still run"); call Stop next.
 func (r *Runner) MarkUnknown(now time.Duration) {
-	r.clock(now)
+	r.advanceClock(now)
 	for _, e := range r.entries {
 		e.markMayRun()
-		if e.in(OpStop) {
+		if e.hasPending(OpStop) {
 			e.proof = proofStale
 		}
 	}
@@ -188,15 +188,15 @@ func (r *Runner) MarkUnknown(now time.Duration) {
 	}
 }
 
-// Done feeds one result and returns what follows. Results that answer no open request are ignored.
-func (r *Runner) Done(now time.Duration, res Result) []Request {
-	r.clock(now)
+// HandleResult feeds one result and returns what follows. Results that answer no open request are ignored.
+func (r *Runner) HandleResult(now time.Duration, res Result) []Request {
+	r.advanceClock(now)
 	if res.Seq == 0 || (res.Group != "" && res.Group != r.group) {
 		return nil
 	}
-	for id, seq := range r.hung { // at most one matches
+	for id, seq := range r.hungMonitors { // at most one matches
 		if seq == res.Seq {
-			delete(r.hung, id)
+			delete(r.hungMonitors, id)
 			return r.step()
 		}
 	}
@@ -205,11 +205,11 @@ func (r *Runner) Done(now time.Duration, res Result) []Request {
 		case e.op != nil && e.op.seq == res.Seq:
 			f := e.op
 			e.op = nil
-			r.answer(e, f, res)
+			r.applyResult(e, f, res)
 			return r.step()
-		case e.late == res.Seq:
-			e.late, e.proof = 0, proofOpen
-			if e.in(OpStop) {
+		case e.abandonedStart == res.Seq:
+			e.abandonedStart, e.proof = 0, proofOpen
+			if e.hasPending(OpStop) {
 				e.proof = proofStale
 			}
 			return r.step()
@@ -220,21 +220,21 @@ func (r *Runner) Done(now time.Duration, res Result) []Request {
 
 // Tick gives up what is overdue and returns what is due: monitors, and whatever an Update owes.
 func (r *Runner) Tick(now time.Duration) []Request {
-	r.clock(now)
+	r.advanceClock(now)
 	for _, e := range r.entries {
 		if e.op != nil && !e.op.overdue && r.now >= e.op.deadline {
-			r.overdue(e)
+			r.handleTimeout(e)
 		}
 	}
 	return r.step()
 }
 
-// Check makes the monitors of a running group due after d at the latest, because of an event that they may have to see.
+// ScheduleMonitorsWithin makes the monitors of a running group due after d at the latest, because of an event that they may have to see.
 // The requests come from a later Tick.
-func (r *Runner) Check(now, d time.Duration) {
-	r.clock(now)
+func (r *Runner) ScheduleMonitorsWithin(now, d time.Duration) {
+	r.advanceClock(now)
 	for _, e := range r.entries {
-		e.next = min(e.next, r.now+max(d, 0))
+		e.nextCheckAt = min(e.nextCheckAt, r.now+max(d, 0))
 	}
 }
 
@@ -244,23 +244,23 @@ func (r *Runner) Check(now, d time.Duration) {
 // that does not run, or a resource that was not started, is left alone. The requests come from the next Tick, which
 // Next calls due at once.
 func (r *Runner) Restart(now time.Duration, id ids.Resource) bool {
-	r.clock(now)
+	r.advanceClock(now)
 	i := slices.IndexFunc(r.entries, func(e *entry) bool { return (id == "" || e.spec.ID == id) && e.isStarted() && !e.dropped })
 	if i < 0 || (r.phase != PhaseRunning && r.phase != PhaseStarting) {
 		return false
 	}
 	for j := i; j < len(r.entries) && (j == i || id == ""); j++ {
-		r.redo(j)
+		r.markForRestart(j)
 	}
-	r.phase, r.startBy, r.due = PhaseStarting, nil, after(r.now, 0)
+	r.phase, r.startBy, r.stepDueAt = PhaseStarting, nil, deadlineAfter(r.now, 0)
 	return true
 }
 
-// redo marks an entry to be started again, and those that come after it in an ordered group.
-func (r *Runner) redo(i int) {
+// markForRestart marks an entry to be started again, and those that come after it in an ordered group.
+func (r *Runner) markForRestart(i int) {
 	for j, e := range r.entries {
 		if e.isStarted() && (j == i || (j > i && !r.parallel)) {
-			e.redo, e.report = true, nil
+			e.restart, e.pendingReport = true, nil
 		}
 	}
 }
@@ -271,19 +271,19 @@ func (r *Runner) redo(i int) {
 // group is restarted, since it may stand on it; other resources are not touched. In a stopped group only the list
 // changes. The requests come from the next Tick, which Next calls due at once.
 func (r *Runner) Update(now time.Duration, specs []Spec) {
-	r.clock(now)
-	r.merge(specs)
+	r.advanceClock(now)
+	r.mergeSpecs(specs)
 	switch r.phase {
 	case PhaseRunning:
-		if !r.settled() {
+		if !r.matchesSpecs() {
 			r.phase = PhaseStarting
-			r.due = after(r.now, 0)
+			r.stepDueAt = deadlineAfter(r.now, 0)
 		}
 	case PhaseStarting:
 		r.startBy = nil
-		r.due = after(r.now, 0)
+		r.stepDueAt = deadlineAfter(r.now, 0)
 	case PhaseStopping:
-		r.due = after(r.now, 0)
+		r.stepDueAt = deadlineAfter(r.now, 0)
 	}
 }
 
@@ -294,12 +294,12 @@ func (r *Runner) Phase() Phase { return r.phase }
 // if there was none since the last Start, or since a Stop tried a failed stop again.
 func (r *Runner) Failure() string { return r.failure }
 
-// Culprit is the resource whose start was the last one to fail; "" where none has since the last Start.
-func (r *Runner) Culprit() ids.Resource { return r.culprit }
+// FailedResource is the resource whose start was the last one to fail; "" where none has since the last Start.
+func (r *Runner) FailedResource() ids.Resource { return r.failedResource }
 
-// Began is when the time of the stop under way began. That is after whatever the stop has to wait for, and again when a
+// StopBeganAt is when the time of the stop under way began. That is after whatever the stop has to wait for, and again when a
 // stop that makes progress gets more time. -1: the group is not being stopped.
-func (r *Runner) Began() time.Duration {
+func (r *Runner) StopBeganAt() time.Duration {
 	switch {
 	case r.phase != PhaseStopping:
 		return -1
@@ -336,53 +336,53 @@ func (r *Runner) Resources() []ResourceState {
 func (r *Runner) MonitorFailures() []ResourceState {
 	var out []ResourceState
 	for i, e := range r.entries {
-		if e.report != nil && r.reportDue(i) {
-			out = append(out, *e.report)
-			e.report = nil
+		if e.pendingReport != nil && r.isReportDue(i) {
+			out = append(out, *e.pendingReport)
+			e.pendingReport = nil
 		}
 	}
 	return out
 }
 
-// Next is the earliest time at which Tick has something to do, or -1 if nothing is scheduled.
-func (r *Runner) Next() time.Duration {
+// NextTick is the earliest time at which Tick has something to do, or -1 if nothing is scheduled.
+func (r *Runner) NextTick() time.Duration {
 	next := time.Duration(-1)
-	take := func(d time.Duration) {
+	consider := func(d time.Duration) {
 		if next < 0 || d < next {
 			next = max(d, 0)
 		}
 	}
-	if r.due != nil {
-		take(*r.due)
+	if r.stepDueAt != nil {
+		consider(*r.stepDueAt)
 	}
 	if r.stopBy != nil {
-		take(*r.stopBy)
+		consider(*r.stopBy)
 	}
 	for _, e := range r.entries {
-		if at := e.reportAt(r.now); at >= 0 && r.phase == PhaseRunning {
-			take(at)
+		if at := e.heldReportDeadline(r.now); at >= 0 && r.phase == PhaseRunning {
+			consider(at)
 		}
 		switch {
 		case e.op != nil && !e.op.overdue:
-			take(e.op.deadline)
-		case e.retry > r.now && (r.phase == PhaseStopping || r.phase == PhaseStarting):
-			take(e.retry)
+			consider(e.op.deadline)
+		case e.stopRetryAt > r.now && (r.phase == PhaseStopping || r.phase == PhaseStarting):
+			consider(e.stopRetryAt)
 		case r.phase == PhaseRunning && r.runsWithout(e):
 			if e.isStuck() {
-				take(e.next)
+				consider(e.nextCheckAt)
 			}
 		case e.op == nil && r.phase == PhaseRunning:
-			if d, _, ok := e.check(); ok {
-				take(d)
+			if d, _, ok := e.nextCheck(); ok {
+				consider(d)
 			}
 		}
 	}
 	return next
 }
 
-func (r *Runner) clock(now time.Duration) { r.now = max(r.now, now) }
+func (r *Runner) advanceClock(now time.Duration) { r.now = max(r.now, now) }
 
-func after(now, d time.Duration) *time.Duration {
+func deadlineAfter(now, d time.Duration) *time.Duration {
 	t := now + d
 	return &t
 }

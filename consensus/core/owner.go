@@ -228,12 +228,12 @@ func (o *owner) stepGroup(l *localGroup) {
 		}
 	case phase == resources.PhaseStartFailed: // everything that may have been running is stopped, verified
 		l.leftover, l.state = false, localStartFailed
-		if l.runner.Late() {
+		if l.runner.StartTimedOut() {
 			o.timedOutStarts[l.name] = min(o.timedOutStarts[l.name]+1, maxStartExtensions)
 		}
 		f := state.StartFailed{Group: l.name, Inc: o.inc, Epoch: l.epoch, Why: l.runner.Failure()}
 		if o.st.FormatEnabled(7) {
-			f.Resource, f.At = l.runner.Culprit(), l.heldAt
+			f.Resource, f.At = l.runner.FailedResource(), l.heldAt
 		}
 		o.reports.enqueue("group/"+string(l.name), f)
 	case phase == resources.PhaseStopFailed:
@@ -272,7 +272,7 @@ func (o *owner) startGroup(l *localGroup) {
 	g := o.st.Group(l.name)
 	l.lastRestart, l.startedAt = g.RestartAt, o.now // a start is one, too
 	l.syncAdded(g)
-	l.runner.Lengthen(1 << (2 * o.timedOutStarts[l.name]))
+	l.runner.SetStartTimeoutFactor(1 << (2 * o.timedOutStarts[l.name]))
 	reqs := l.runner.Start(o.now, l.epoch, l.leftover)
 	o.requestRecord()
 	o.emitRuns(l, reqs)
@@ -334,7 +334,7 @@ func (o *owner) handleRunDone(e RunDone) {
 		if l.state.hasBegunStop() && l.firstStoppedAt == 0 && e.Result.Op == resources.OpStop && e.Result.Err == "" {
 			l.firstStoppedAt = o.now
 		}
-		o.emitRuns(l, l.runner.Done(o.now, e.Result))
+		o.emitRuns(l, l.runner.HandleResult(o.now, e.Result))
 	}
 }
 
@@ -343,7 +343,7 @@ func (o *owner) handleRunDone(e RunDone) {
 // at once, and every short flap of a link would move it.
 func (o *owner) scheduleHealthChecks() {
 	for _, l := range o.sortedGroups() {
-		l.runner.Check(o.now, o.timing.Dead)
+		l.runner.ScheduleMonitorsWithin(o.now, o.timing.Dead)
 		l.steady = false
 	}
 }

@@ -157,12 +157,12 @@ func (l *localGroup) syncAdded(g *state.Group) {
 // One that does not start is tried again for ever, after pauses that grow. It needs the lease as any start does
 // (rule 6).
 func (o *owner) stepAdded(l *localGroup, g *state.Group) {
-	if g == nil || len(g.Added)+l.runner.Added() == 0 || g.Epoch != l.epoch || g.Owner != o.inc ||
+	if g == nil || len(g.Added)+l.runner.AddedCount() == 0 || g.Epoch != l.epoch || g.Owner != o.inc ||
 		l.state != localActive || l.leftover || l.runner.Phase() != resources.PhaseRunning || l.heldAt != g.HeldAt ||
 		o.st.IsUnmanaged(g) {
 		return
 	}
-	if len(g.Added) < l.runner.Added() { // what has run in the group is started with it from now on
+	if len(g.Added) < l.runner.AddedCount() { // what has run in the group is started with it from now on
 		l.syncAdded(g)
 	}
 	all := l.runner.Resources()
@@ -191,7 +191,7 @@ func (o *owner) stepAdded(l *localGroup, g *state.Group) {
 }
 
 func (o *owner) startAdded(l *localGroup, id ids.Resource, t startRetry) {
-	reqs := l.runner.Try(o.now, id)
+	reqs := l.runner.TryStartAdded(o.now, id)
 	if len(reqs) == 0 {
 		return
 	}

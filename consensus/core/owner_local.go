@@ -39,7 +39,7 @@ type localGroup struct {
 	// grace is the record's word on how long it may run without a grant; zero if it is not of a record.
 	grace time.Duration
 	// right limits which resources the stop of a stray may touch.
-	right          resources.Right
+	right          resources.StopRight
 	stopBeganAt    time.Duration // when the stop began
 	firstStoppedAt time.Duration // when the stop first removed a resource, zero before
 	stopReason     reason.Reason
@@ -105,7 +105,7 @@ func runnerSpecs(held []state.ResourceConfig) []resources.Spec {
 			StopTimeout:    r.StopTimeout,
 		}
 		for _, d := range r.Deep {
-			s.Deep = append(s.Deep, resources.Check{Depth: d.Depth, Interval: d.Interval, Timeout: d.Timeout})
+			s.Deep = append(s.Deep, resources.DeepCheck{Depth: d.Depth, Interval: d.Interval, Timeout: d.Timeout})
 		}
 		out = append(out, s)
 	}
@@ -255,7 +255,7 @@ func (o *owner) isSteady(l *localGroup, g *state.Group) bool {
 
 // scheduleVisit notes when a group is to be looked at next.
 func (o *owner) scheduleVisit(l *localGroup) {
-	l.runnerDue = l.runner.Next()
+	l.runnerDue = l.runner.NextTick()
 	o.wakeAt(l.runnerDue)
 	if l.steady = o.isSteady(l, o.st.Group(l.name)); !l.steady {
 		return

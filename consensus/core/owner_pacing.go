@@ -93,7 +93,7 @@ func (o *owner) admitMonitor(l *localGroup) bool {
 	if o.pacing.monitorsLeft < 0 {
 		busy := 0
 		for _, x := range o.byName {
-			if x.monitoredAt != 0 && x.runner.Watching() && !o.hasElapsed(x.monitoredAt, o.timing.Renew) {
+			if x.monitoredAt != 0 && x.runner.IsMonitoring() && !o.hasElapsed(x.monitoredAt, o.timing.Renew) {
 				busy++ // one that takes longer is busy with itself
 			}
 		}

@@ -34,7 +34,7 @@ func (o *owner) expediteStop(l *localGroup) {
 	}
 	if end := o.resetDeadline(l); end != l.expeditedTo {
 		l.expeditedTo = end
-		o.emitRuns(l, l.runner.Hurry(o.now, end))
+		o.emitRuns(l, l.runner.ExpediteStop(o.now, end))
 	}
 }
 
@@ -144,7 +144,7 @@ func (o *owner) stopAllowance(l *localGroup) time.Duration {
 // extendedStopStart is when the time began that the stop of a group has which nobody waits for; zero for any other.
 func (o *owner) extendedStopStart(l *localGroup) time.Duration {
 	if o.canStopSlowly() {
-		return max(l.runner.Began(), 0)
+		return max(l.runner.StopBeganAt(), 0)
 	}
 	return 0
 }
@@ -216,7 +216,7 @@ func (o *owner) isStopStuck() bool {
 func (o *owner) raiseTimeouts(l *localGroup) {
 	if conf := o.st.Config.Group(l.name); conf != nil {
 		l.startTimeout, l.stopTimeout = max(l.startTimeout, conf.StartTimeout), max(l.stopTimeout, conf.StopTimeout)
-		l.runner.Allow(l.startTimeout, l.stopTimeout)
+		l.runner.ExtendTimeouts(l.startTimeout, l.stopTimeout)
 	}
 }
 
@@ -231,7 +231,7 @@ type StopProgress struct {
 func (o *owner) stopProgress() []StopProgress {
 	var out []StopProgress
 	for _, l := range o.sortedGroups() {
-		if at := l.runner.Began(); l.state == localStopping && at > l.stopBeganAt {
+		if at := l.runner.StopBeganAt(); l.state == localStopping && at > l.stopBeganAt {
 			out = append(out, StopProgress{l.name, o.now - at})
 		}
 	}
@@ -275,7 +275,7 @@ func (o *owner) stopStrays() {
 }
 
 // stopStray stops, verified, what a group may have left running, once for each group.
-func (o *owner) stopStray(e RunEntry, right resources.Right) {
+func (o *owner) stopStray(e RunEntry, right resources.StopRight) {
 	if _, ok := o.byName[e.Group]; ok {
 		return
 	}

@@ -86,7 +86,7 @@ func (p ReplicaPlan) MustStop() bool {
 }
 
 // MustDemote reports whether a check has found a primary that the cluster did not promote and will not adopt.
-func (p ReplicaPlan) MustDemote(c resources.Copy) bool {
+func (p ReplicaPlan) MustDemote(c resources.ReplicaStatus) bool {
 	v := p.View
 	return c.Primary && p.Config.Copies == state.Promoted && v.Founded && v.Owner != v.Self && !v.Passive && !p.willAdopt()
 }
@@ -120,7 +120,7 @@ func (p ReplicaPlan) OtherPrimary() ids.Node {
 
 // Report returns the log entry that describes the result of a check, which was made under this plan. The result is
 // false if the current state already shows it, so that nothing is written while nothing changes.
-func (p ReplicaPlan) Report(c resources.Copy, now *state.State) (state.ReplicaReport, bool) {
+func (p ReplicaPlan) Report(c resources.ReplicaStatus, now *state.State) (state.ReplicaReport, bool) {
 	s, self := p.state, p.View.Self
 	w := state.Copy{Node: self, Boot: s.Node(self).Up.Boot, Is: c.Is, Why: c.Why, Primary: c.Primary}
 	if was := s.Copy(p.id, self); was != nil {
@@ -169,7 +169,7 @@ const minReportedLag = 64 << 10
 
 // LagReports returns the entries that record how much the nodes outside the in-sync set lack, each time that the amount
 // has doubled. After the owner has died, nobody else could tell an operator what a loss would cost.
-func (p ReplicaPlan) LagReports(c resources.Copy) (out []state.ReplicaSet) {
+func (p ReplicaPlan) LagReports(c resources.ReplicaStatus) (out []state.ReplicaSet) {
 	for _, n := range p.View.Nodes {
 		if lag := c.Lag[n.Name]; p.View.Owner == p.View.Self && !n.Complete && lag >= max(minReportedLag, 2*n.Behind.Bytes) {
 			out = append(out, p.Exclude(n.Name, "", lag))

@@ -78,7 +78,7 @@ func TestStrayStopRights(t *testing.T) {
 			b.becomeFollower()
 			got := ""
 			for _, run := range b.runs {
-				got += map[resources.Right]string{resources.RightOwner: "owner"}[run.Request.Right] + string(run.Request.Right)
+				got += map[resources.StopRight]string{resources.RightOwner: "owner"}[run.Request.Right] + string(run.Request.Right)
 			}
 			if got != c.want {
 				t.Errorf("by right %q, want %q", got, c.want)

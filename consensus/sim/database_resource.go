@@ -16,10 +16,10 @@ import (
 const standbyPatience = 3 * time.Second
 
 // tendDatabase is Replica.Tend. It returns the state of the replica and at most one change of the in-sync set.
-func (m *machine) tendDatabase(plan core.ReplicaPlan) (resources.Copy, *setChange) {
+func (m *machine) tendDatabase(plan core.ReplicaPlan) (resources.ReplicaStatus, *setChange) {
 	db, v := &m.db, plan.View
 	if db.unmounted {
-		return resources.Copy{Is: state.CopyFailed, Why: "its data directory is missing"}, nil
+		return resources.ReplicaStatus{Is: state.CopyFailed, Why: "its data directory is missing"}, nil
 	}
 	db.running = db.running || !v.Passive
 	if db.damage != "" && db.primary == nil && v.Node(v.Self).Complete && v.Accepted > db.damagedAt {
@@ -28,7 +28,7 @@ func (m *machine) tendDatabase(plan core.ReplicaPlan) (resources.Copy, *setChang
 	if db.primary == nil && !v.Passive {
 		m.follow(v)
 	}
-	c := resources.Copy{Is: state.CopyReady, Primary: db.primary != nil, Score: int64(len(db.data))}
+	c := resources.ReplicaStatus{Is: state.CopyReady, Primary: db.primary != nil, Score: int64(len(db.data))}
 	if n := len(db.data); !db.unlabelled && db.damage == "" {
 		c.Position.Offset = int64(n) + 1
 		if n > 0 {

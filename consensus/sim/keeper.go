@@ -81,18 +81,18 @@ func (k *keeper) finish() {
 }
 
 // tend does what is due with the replica.
-func (k *keeper) tend(plan core.ReplicaPlan) (resources.Copy, *setChange) {
+func (k *keeper) tend(plan core.ReplicaPlan) (resources.ReplicaStatus, *setChange) {
 	m := k.p.m
 	if plan.MustStop() && m.db.primary == nil {
 		m.stopDatabase()
-		return resources.Copy{Is: state.CopyStopped}, nil
+		return resources.ReplicaStatus{Is: state.CopyStopped}, nil
 	}
 	c, change := m.tendDatabase(plan)
 	if !plan.MustDemote(c) {
 		return c, change
 	}
 	if m.faulty["stop "+string(dataGroup)] != "" {
-		return resources.Copy{Is: state.CopyFailed, Why: "it is a primary, and cannot be demoted", Primary: true}, nil
+		return resources.ReplicaStatus{Is: state.CopyFailed, Why: "it is a primary, and cannot be demoted", Primary: true}, nil
 	}
 	m.w.say("%s: demotes a primary that it does not own", m.name)
 	m.endPrimary()

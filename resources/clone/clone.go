@@ -43,7 +43,7 @@ func New(service resources.Resource, running func(context.Context) (bool, error)
 
 // Tend starts the service, checks it, or restarts it. A failure is told before anything is done about it, so that
 // groups can leave at once.
-func (c *Clone) Tend(ctx context.Context, v resources.View) resources.Copy {
+func (c *Clone) Tend(ctx context.Context, v resources.View) resources.ReplicaStatus {
 	c.conf = v.Config
 	switch {
 	case v.Passive:
@@ -58,18 +58,18 @@ func (c *Clone) Tend(ctx context.Context, v resources.View) resources.Copy {
 		}
 	}
 	if v.Awaits != "" && !c.runs(ctx) {
-		return resources.Copy{Is: state.CopyBusy, Why: "the clone is waiting for " + string(v.Awaits)}
+		return resources.ReplicaStatus{Is: state.CopyBusy, Why: "the clone is waiting for " + string(v.Awaits)}
 	}
 	return c.result(c.start(ctx))
 }
 
 // watch looks at a service that is somebody else's for now. Afterwards it is taken as it is found.
-func (c *Clone) watch(ctx context.Context) resources.Copy {
+func (c *Clone) watch(ctx context.Context) resources.ReplicaStatus {
 	c.started, c.failure = false, nil
 	if !c.runs(ctx) {
-		return resources.Copy{Is: state.CopyStopped, Why: "the clone is not running, and picket may not start resources on that node"}
+		return resources.ReplicaStatus{Is: state.CopyStopped, Why: "the clone is not running, and picket may not start resources on that node"}
 	}
-	return resources.Copy{Is: state.CopyReady}
+	return resources.ReplicaStatus{Is: state.CopyReady}
 }
 
 func (c *Clone) runs(ctx context.Context) bool {
@@ -78,9 +78,9 @@ func (c *Clone) runs(ctx context.Context) bool {
 }
 
 // result notes what a start or a check has come to.
-func (c *Clone) result(err error) resources.Copy {
+func (c *Clone) result(err error) resources.ReplicaStatus {
 	if err == nil {
-		return resources.Copy{Is: state.CopyReady}
+		return resources.ReplicaStatus{Is: state.CopyReady}
 	}
 	if c.started && time.Since(c.since) >= calm {
 		c.pause = 0
@@ -91,7 +91,9 @@ func (c *Clone) result(err error) resources.Copy {
 	return failed(err)
 }
 
-func failed(err error) resources.Copy { return resources.Copy{Is: state.CopyFailed, Why: err.Error()} }
+func failed(err error) resources.ReplicaStatus {
+	return resources.ReplicaStatus{Is: state.CopyFailed, Why: err.Error()}
+}
 
 // start starts the service, or takes it as it runs, and sees that it stays.
 func (c *Clone) start(ctx context.Context) error {
@@ -114,7 +116,7 @@ func (c *Clone) start(ctx context.Context) error {
 // check returns an error for a service that counts as failed.
 func (c *Clone) check(ctx context.Context) error {
 	var patience time.Duration
-	if p, ok := c.service.(resources.Paced); ok {
+	if p, ok := c.service.(resources.MonitorAdvisor); ok {
 		_, patience = p.Checks(ctx)
 	}
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(c.conf.MonitorTimeout, patience, c.conf.Monitor))

@@ -83,9 +83,9 @@ func (l link) why() string {
 }
 
 // copy says how this node's copy is.
-func (s sight) copy() resources.Copy {
+func (s sight) copy() resources.ReplicaStatus {
 	v := s.view
-	c := resources.Copy{Is: state.CopyReady, Primary: s.primary}
+	c := resources.ReplicaStatus{Is: state.CopyReady, Primary: s.primary}
 	me := v.Node(v.Self)
 	var toGo int64
 	target := false

@@ -122,7 +122,7 @@ func (r *replica) adjust(ctx context.Context, up bool) error {
 }
 
 // Tend keeps the resource up and connected, and on the owner the set.
-func (r *replica) Tend(ctx context.Context, v resources.View) resources.Copy {
+func (r *replica) Tend(ctx context.Context, v resources.View) resources.ReplicaStatus {
 	if r.unwatch == nil {
 		var watch context.Context
 		watch, r.unwatch = context.WithCancel(context.Background())
@@ -136,7 +136,7 @@ func (r *replica) Tend(ctx context.Context, v resources.View) resources.Copy {
 		s, err = r.mend(ctx, s)
 	}
 	if err != nil {
-		return resources.Copy{Is: state.CopyFailed, Why: err.Error(), Primary: s.primary}
+		return resources.ReplicaStatus{Is: state.CopyFailed, Why: err.Error(), Primary: s.primary}
 	}
 	c := s.copy()
 	if err := cmp.Or(r.unsafe, r.failure); err != nil && !r.shadow && (c.Is != state.CopyLost || !s.primary) {

@@ -95,11 +95,11 @@ type Filesystem struct {
 	renamed map[devno]string
 }
 
-// It is no resources.Holder: an error of Stop names who is in the way already, and another look at all processes,
+// It is no resources.HolderReporter: an error of Stop names who is in the way already, and another look at all processes,
 // outside of the lane, may hang on the disk that does not answer.
 var (
-	_ resources.Resource = (*Filesystem)(nil)
-	_ resources.Deep     = (*Filesystem)(nil)
+	_ resources.Resource    = (*Filesystem)(nil)
+	_ resources.DeepMonitor = (*Filesystem)(nil)
 )
 
 // New checks the options; nothing is touched yet.

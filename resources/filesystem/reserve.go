@@ -123,7 +123,7 @@ func (f *Filesystem) Twin(ctx context.Context) string {
 	}
 }
 
-var _ resources.Twinned = (*Filesystem)(nil)
+var _ resources.IdentityReporter = (*Filesystem)(nil)
 
 func (*kernel) Twin(dev devno) string { return reservation.Twin(dev.String()) }
 

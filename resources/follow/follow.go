@@ -41,7 +41,7 @@ type Follower struct {
 
 // Tend asks whether the leader is here. A leader under load may answer late: its last word stands for a while, unless
 // another node says that it leads.
-func (f *Follower) Tend(ctx context.Context, v resources.View) resources.Copy {
+func (f *Follower) Tend(ctx context.Context, v resources.View) resources.ReplicaStatus {
 	limit := cmp.Or(v.Config.MonitorTimeout, timeout)
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -55,17 +55,17 @@ func (f *Follower) Tend(ctx context.Context, v resources.View) resources.Copy {
 		rival := func(p resources.Peer) bool { return p.Name != v.Self && p.Up && p.Copy.Is == state.CopyReady }
 		f.late++
 		if last := v.Node(v.Self).Copy; f.late < maxLate && last.Is != "" && (f.late == 1 || !slices.ContainsFunc(v.Nodes, rival)) {
-			return resources.Copy{Is: last.Is, Why: last.Why}
+			return resources.ReplicaStatus{Is: last.Is, Why: last.Why}
 		}
-		return resources.Copy{Is: state.CopyFailed, Why: fmt.Sprintf("the leader check did not respond within %v", limit)}
+		return resources.ReplicaStatus{Is: state.CopyFailed, Why: fmt.Sprintf("the leader check did not respond within %v", limit)}
 	}
 	switch f.late = 0; {
 	case err != nil:
-		return resources.Copy{Is: state.CopyFailed, Why: err.Error()}
+		return resources.ReplicaStatus{Is: state.CopyFailed, Why: err.Error()}
 	case no != "":
-		return resources.Copy{Is: state.CopyBusy, Why: no}
+		return resources.ReplicaStatus{Is: state.CopyBusy, Why: no}
 	}
-	return resources.Copy{Is: state.CopyReady}
+	return resources.ReplicaStatus{Is: state.CopyReady}
 }
 
 // get asks the URL. no says why the leader is not here.

@@ -40,7 +40,7 @@ type Kind struct {
 	Process func(ctx context.Context, c state.ResourceConfig, on Node) string
 	// Programs says that Running runs a program.
 	Programs bool
-	// Deep says that the resource has checks of a depth (resources.Deep), so that a cluster file may ask for them.
+	// Deep says that the resource has checks of a depth (resources.DeepMonitor), so that a cluster file may ask for them.
 	Deep bool
 	// Paced says that the resource is told the time between two checks, and has to be made anew when that changes.
 	Paced bool
@@ -49,7 +49,7 @@ type Kind struct {
 	// Caveat says what a promoted copy may lack although the log counts it as complete; "" or nil for nothing. It follows
 	// the words "has every write".
 	Caveat func(c state.ResourceConfig) string
-	// Asks says that the least time of the resource (resources.Timed) is what its author asks for. Otherwise it is only
+	// Asks says that the least time of the resource (resources.TimeoutAdvisor) is what its author asks for. Otherwise it is only
 	// usual, and nobody is warned of less.
 	Asks bool
 }

@@ -120,18 +120,18 @@ func (b board) unfit(n ids.Node, hadScore bool) string {
 const noScore = "the agent has not given the replica a promotion score above 0"
 
 // copy says whether this node's copy, which runs unpromoted, could be promoted.
-func (b board) copy() resources.Copy {
+func (b board) copy() resources.ReplicaStatus {
 	score, has := b.score(b.Self)
 	complete := b.Node(b.Self).Complete
 	switch {
 	case score > 0:
-		return resources.Copy{Is: state.CopyReady, Score: score, Origin: b.origin()}
+		return resources.ReplicaStatus{Is: state.CopyReady, Score: score, Origin: b.origin()}
 	case complete && b.Accepted == b.Version: // an operator has chosen it
 	case complete && !has && b.Owner != "": // the agent will say when there is no primary
 	default:
-		return resources.Copy{Is: state.CopyBusy, Why: noScore}
+		return resources.ReplicaStatus{Is: state.CopyBusy, Why: noScore}
 	}
-	return resources.Copy{Is: state.CopyReady}
+	return resources.ReplicaStatus{Is: state.CopyReady}
 }
 
 // origin claims for this node the data that counts at the first start: all copies run, and it is the first with the

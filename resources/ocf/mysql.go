@@ -319,16 +319,16 @@ func (r *replica) awaitsPrimary() bool {
 }
 
 // faultReport returns the report of a replica that a fault keeps from being promoted, and whether that is the case.
-func (b board) faultReport() (resources.Copy, bool) {
+func (b board) faultReport() (resources.ReplicaStatus, bool) {
 	f, complete := b.fault(b.Self), b.Node(b.Self).Complete
 	switch {
 	case f.why == "", complete && (f.unconfirmed || b.Owner == "" && b.Accepted == b.Version):
-		return resources.Copy{}, false
+		return resources.ReplicaStatus{}, false
 	case complete && b.Owner == "":
 		// No owner can remove it from the in-sync set, and accept-loss is refused for a member. This report removes it.
-		return resources.Copy{Is: state.CopyLost, Why: f.why}, true
+		return resources.ReplicaStatus{Is: state.CopyLost, Why: f.why}, true
 	}
-	return resources.Copy{Is: state.CopyFailed, Why: f.why}, true
+	return resources.ReplicaStatus{Is: state.CopyFailed, Why: f.why}, true
 }
 
 // gtidScore returns a positive score that grows with each transaction in a GTID position such as "0-1-20,1-2-7".
@@ -343,14 +343,14 @@ func gtidScore(position string) int64 {
 }
 
 // gtidReport returns the report of an unpromoted MariaDB server. Its GTID position takes the place of the agent's score.
-func (r *replica) gtidReport(ctx context.Context, b board) resources.Copy {
-	c := resources.Copy{Is: state.CopyReady}
+func (r *replica) gtidReport(ctx context.Context, b board) resources.ReplicaStatus {
+	c := resources.ReplicaStatus{Is: state.CopyReady}
 	if b.Owner != "" {
 		return c
 	}
 	row, err := r.query(ctx, "SELECT @@gtid_current_pos AS position")
 	if err != nil {
-		return resources.Copy{Is: state.CopyBusy, Why: "the replication user cannot read the GTID position: " + err.Error()}
+		return resources.ReplicaStatus{Is: state.CopyBusy, Why: "the replication user cannot read the GTID position: " + err.Error()}
 	}
 	c.Score = gtidScore(row["position"])
 	// The data of the first node with the highest score counts at the first start, once every node has a score.

@@ -47,7 +47,7 @@ type replica struct {
 	looked  time.Time // of the last monitor
 	probed  bool      // that one has left it without a score
 	unwell  bool      // that one failed
-	last    resources.Copy
+	last    resources.ReplicaStatus
 	doubts  int
 	pause   time.Duration
 	since   time.Time // of the last failure
@@ -65,7 +65,7 @@ func newReplica(a *Agent, c resources.Cluster) *replica {
 
 // Tend starts the copy, checks it, or restarts it. What takes time is told to the log first, so that no takeover waits
 // for it.
-func (r *replica) Tend(ctx context.Context, v resources.View) resources.Copy {
+func (r *replica) Tend(ctx context.Context, v resources.View) resources.ReplicaStatus {
 	c := r.tend(ctx, v)
 	if ctx.Err() == nil {
 		r.last = c
@@ -73,10 +73,10 @@ func (r *replica) Tend(ctx context.Context, v resources.View) resources.Copy {
 	return c
 }
 
-var starting = resources.Copy{Is: state.CopyBusy, Why: "the replica is starting"}
+var starting = resources.ReplicaStatus{Is: state.CopyBusy, Why: "the replica is starting"}
 
-func (r *replica) tend(ctx context.Context, v resources.View) resources.Copy {
-	primary := resources.Copy{Is: state.CopyReady, Primary: true, Origin: string(v.Self)}
+func (r *replica) tend(ctx context.Context, v resources.View) resources.ReplicaStatus {
+	primary := resources.ReplicaStatus{Is: state.CopyReady, Primary: true, Origin: string(v.Self)}
 	switch {
 	case r.opt.Cluster == nil || v.Passive && !v.Founded:
 		return r.glance(ctx, primary)
@@ -113,12 +113,12 @@ func (r *replica) tend(ctx context.Context, v resources.View) resources.Copy {
 	case err == nil:
 		return r.unpromoted(ctx, v)
 	case v.Passive, !v.Founded && code != codeNotRunning && !r.opt.Supervisor.Known(r.opt.ID): // it may be somebody's primary
-		return resources.Copy{Is: state.CopyFailed, Why: err.Error()}
+		return resources.ReplicaStatus{Is: state.CopyFailed, Why: err.Error()}
 	case v.Awaits != "" && code == codeNotRunning && !r.opt.Supervisor.Known(r.opt.ID):
-		return resources.Copy{Is: state.CopyBusy, Why: "the replica is waiting for " + string(v.Awaits)}
+		return resources.ReplicaStatus{Is: state.CopyBusy, Why: "the replica is waiting for " + string(v.Awaits)}
 	case code == codeNotRunning && r.awaitsPrimary():
 		_ = r.note(ctx, roleOf, "") // the start tries again
-		return resources.Copy{Is: state.CopyBusy, Why: "the replica is waiting for a primary so that it keeps its replication position"}
+		return resources.ReplicaStatus{Is: state.CopyBusy, Why: "the replica is waiting for a primary so that it keeps its replication position"}
 	case r.last.Is != state.CopyFailed && r.last.Why != starting.Why:
 		if code != codeNotRunning || r.opt.Supervisor.Known(r.opt.ID) {
 			return r.fail(ctx, err)
@@ -135,7 +135,7 @@ func (r *replica) tend(ctx context.Context, v resources.View) resources.Copy {
 }
 
 // glance asks the agent without the log: another cluster manager may be at work.
-func (r *replica) glance(ctx context.Context, primary resources.Copy) resources.Copy {
+func (r *replica) glance(ctx context.Context, primary resources.ReplicaStatus) resources.ReplicaStatus {
 	opt := r.opt
 	opt.Cluster = nil
 	a, err := New(opt)
@@ -147,17 +147,17 @@ func (r *replica) glance(ctx context.Context, primary resources.Copy) resources.
 	}
 	switch {
 	case err != nil:
-		return resources.Copy{Is: state.CopyFailed, Why: err.Error()}
+		return resources.ReplicaStatus{Is: state.CopyFailed, Why: err.Error()}
 	case is:
 		return primary
 	case opt.Cluster == r.opt.Cluster: // a shadow cluster knows no score, and shows what it would do with any
-		return resources.Copy{Is: state.CopyReady}
+		return resources.ReplicaStatus{Is: state.CopyReady}
 	}
-	return resources.Copy{Is: state.CopyBusy, Why: "the replica is not a primary, and picket may not start resources on that node"}
+	return resources.ReplicaStatus{Is: state.CopyBusy, Why: "the replica is not a primary, and picket may not start resources on that node"}
 }
 
 // unpromoted tells the agent of a copy that runs what it has missed, and says whether it could be promoted.
-func (r *replica) unpromoted(ctx context.Context, v resources.View) resources.Copy {
+func (r *replica) unpromoted(ctx context.Context, v resources.View) resources.ReplicaStatus {
 	err := r.inTurn(ctx, func() error {
 		follows := r.board().follows(v.Self)
 		if !v.Passive {
@@ -173,9 +173,9 @@ func (r *replica) unpromoted(ctx context.Context, v resources.View) resources.Co
 	case faulty:
 		return c
 	case errors.Is(err, errReceiving):
-		c = resources.Copy{Is: state.CopyBusy, Why: err.Error()}
+		c = resources.ReplicaStatus{Is: state.CopyBusy, Why: err.Error()}
 	case err != nil:
-		return resources.Copy{Is: state.CopyBusy, Why: "the replica is not following the primary: " + err.Error()}
+		return resources.ReplicaStatus{Is: state.CopyBusy, Why: "the replica is not following the primary: " + err.Error()}
 	case r.usesGTID():
 		c = r.gtidReport(ctx, b)
 	default:
@@ -188,14 +188,14 @@ func (r *replica) unpromoted(ctx context.Context, v resources.View) resources.Co
 }
 
 // fail notes a failure of the copy, and has it tended again after a pause.
-func (r *replica) fail(ctx context.Context, err error) resources.Copy {
+func (r *replica) fail(ctx context.Context, err error) resources.ReplicaStatus {
 	if time.Since(r.since) > calm {
 		r.pause = 0
 	}
 	r.pause, r.since = min(max(2*r.pause, firstPause), lastPause), time.Now()
 	time.AfterFunc(r.pause, r.cluster.Wake)
 	_ = r.note(ctx, roleOf, "") // the stop tries again
-	return resources.Copy{Is: state.CopyFailed, Why: err.Error()}
+	return resources.ReplicaStatus{Is: state.CopyFailed, Why: err.Error()}
 }
 
 // look runs a monitor, and notes the role that it finds. The owner keeps the set around it: the agent of a primary may
@@ -424,7 +424,7 @@ func (r *replica) provesUnpromoted(code int) bool {
 
 func (r *replica) demote(ctx context.Context) error {
 	b := r.board()
-	r.leads, r.last = false, resources.Copy{}
+	r.leads, r.last = false, resources.ReplicaStatus{}
 	e := event{action: "demote", node: b.Self}
 	if r.crashed == b.Epoch && b.Owner == b.Self {
 		e.again = "promote"
@@ -476,7 +476,7 @@ func (r *replica) Halt(ctx context.Context) error {
 	if r.opt.Cluster == nil {
 		return nil
 	}
-	r.last = resources.Copy{}
+	r.last = resources.ReplicaStatus{}
 	return r.halt(ctx, "")
 }
 

@@ -118,7 +118,7 @@ func (p *pair) is(n ids.Node, of, value string) {
 	wants(p.t, of, p.log.SetAttribute(p.t.Context(), n, of+"one", false, &value), "")
 }
 
-func (p *pair) tended() resources.Copy { return p.Tend(p.t.Context(), p.log.View()) }
+func (p *pair) tended() resources.ReplicaStatus { return p.Tend(p.t.Context(), p.log.View()) }
 
 func (p *pair) owner(n ids.Node, epoch ids.Epoch) {
 	p.log.with(func(v *resources.View) { v.Owner, v.Epoch = n, epoch })

@@ -47,12 +47,16 @@ var (
 	_ resources.Cleaner  = (*Database)(nil)
 )
 
-func ready() resources.Copy           { return resources.Copy{Is: state.CopyReady} }
-func waits(why string) resources.Copy { return resources.Copy{Is: state.CopyBusy, Why: why} }
-func failed(err error) resources.Copy { return resources.Copy{Is: state.CopyFailed, Why: err.Error()} }
+func ready() resources.ReplicaStatus { return resources.ReplicaStatus{Is: state.CopyReady} }
+func waits(why string) resources.ReplicaStatus {
+	return resources.ReplicaStatus{Is: state.CopyBusy, Why: why}
+}
+func failed(err error) resources.ReplicaStatus {
+	return resources.ReplicaStatus{Is: state.CopyFailed, Why: err.Error()}
+}
 
 // Tend keeps the set on the primary, and a standby elsewhere.
-func (d *Database) Tend(ctx context.Context, v resources.View) resources.Copy {
+func (d *Database) Tend(ctx context.Context, v resources.View) resources.ReplicaStatus {
 	if c, working := d.mending(v); working {
 		return c
 	}
@@ -63,7 +67,7 @@ func (d *Database) Tend(ctx context.Context, v resources.View) resources.Copy {
 		return d.claim(ctx, v)
 	}
 	if d.untouched(v) {
-		return resources.Copy{Is: state.CopyReady, Primary: d.inProduction()}
+		return resources.ReplicaStatus{Is: state.CopyReady, Primary: d.inProduction()}
 	}
 	if why := d.lost(); why != "" {
 		return d.replace(ctx, v, why)
@@ -95,7 +99,7 @@ func (d *Database) Tend(ctx context.Context, v resources.View) resources.Copy {
 
 // claim says what this node has before the first grant. No two nodes claim the same: only a primary knows that a standby
 // has all.
-func (d *Database) claim(ctx context.Context, v resources.View) resources.Copy {
+func (d *Database) claim(ctx context.Context, v resources.View) resources.ReplicaStatus {
 	if !d.on.Shadow {
 		if err := os.Remove(d.recordFile()); err != nil && !errors.Is(err, fs.ErrNotExist) { // of an earlier resource
 			return failed(err)

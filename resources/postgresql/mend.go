@@ -24,7 +24,7 @@ import (
 const mendAgain = 30 * time.Second
 
 // replace is Tend where the data directory is not the copy that it should be.
-func (d *Database) replace(ctx context.Context, v resources.View, why string) resources.Copy {
+func (d *Database) replace(ctx context.Context, v resources.View, why string) resources.ReplicaStatus {
 	d.resign()
 	me := v.Node(v.Self)
 	if me.Complete && d.control.system == "" && !exists(filepath.Join(d.etc, unfinishedFile)) {
@@ -35,7 +35,7 @@ func (d *Database) replace(ctx context.Context, v resources.View, why string) re
 		if d.control.system != "" && !exists(filepath.Join(d.etc, unfinishedFile)) {
 			why += "; if no other node has an in-sync replica and you want to use this data, remove " + d.recordFile()
 		}
-		return resources.Copy{Is: state.CopyLost, Why: why}
+		return resources.ReplicaStatus{Is: state.CopyLost, Why: why}
 	}
 	if v.Passive {
 		return waits(why)
@@ -45,7 +45,7 @@ func (d *Database) replace(ctx context.Context, v resources.View, why string) re
 	case o == nil && v.Owner == "" && d.rec.System == "" && !d.empty() && !exists(filepath.Join(d.etc, unfinishedFile)):
 		return ready() // The node may have joined again with its old data, which an operator can choose.
 	case o == nil && v.Owner == "":
-		return resources.Copy{Is: state.CopyLost, Why: why} // An operator can choose this too, but status prefers any other.
+		return resources.ReplicaStatus{Is: state.CopyLost, Why: why} // An operator can choose this too, but status prefers any other.
 	case o == nil:
 		return d.unfed(o)
 	case d.data == "":
@@ -80,7 +80,7 @@ func (s *site) foreign(o *offer) bool {
 }
 
 // mend has the copy rewound or made anew in the background, once this node is out of the set.
-func (d *Database) mend(v resources.View, o *offer, why string, ahead int64) resources.Copy {
+func (d *Database) mend(v resources.View, o *offer, why string, ahead int64) resources.ReplicaStatus {
 	switch {
 	case v.Node(v.Self).Complete:
 		return waits(why)
@@ -99,9 +99,9 @@ func (d *Database) mend(v resources.View, o *offer, why string, ahead int64) res
 }
 
 // mending tells of a rewind or a copy that is under way. It ends one whose source is not the owner any more.
-func (d *Database) mending(v resources.View) (resources.Copy, bool) {
+func (d *Database) mending(v resources.View) (resources.ReplicaStatus, bool) {
 	if d.repair == nil {
-		return resources.Copy{}, false
+		return resources.ReplicaStatus{}, false
 	}
 	stale := v.Epoch != d.repairEpoch || v.Passive || v.Node(v.Self).Complete
 	if stale {
@@ -120,7 +120,7 @@ func (d *Database) mending(v resources.View) (resources.Copy, bool) {
 	d.recopied = d.recopied && d.repair.err == nil // one that failed is made again
 	d.repair, d.repairEnded = nil, time.Now()
 	d.started, d.startErr, d.moved = time.Time{}, nil, time.Time{}
-	return resources.Copy{}, false
+	return resources.ReplicaStatus{}, false
 }
 
 // mender brings a copy up to date that cannot follow its primary.

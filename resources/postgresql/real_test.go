@@ -168,7 +168,7 @@ func newPair(t *testing.T) *pair {
 	return p
 }
 
-func (m *member) tend() resources.Copy {
+func (m *member) tend() resources.ReplicaStatus {
 	c := m.db.Tend(m.p.ctx(), m.View())
 	m.p.change(m.name, func(p *resources.Peer) {
 		p.Copy = state.Copy{Is: c.Is, Why: c.Why, Primary: c.Primary, Origin: c.Origin}

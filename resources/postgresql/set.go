@@ -77,7 +77,7 @@ func (w *watch) judge(p resources.Peer, s sender, position, maxLoss int64, now t
 
 // lead keeps the set in the log, and has commits wait for all of it. A name is in force before its node comes into the
 // set, and stays until an entry has taken the node out: also after an Include of which nothing was heard.
-func (d *Database) lead(ctx context.Context, v resources.View) resources.Copy {
+func (d *Database) lead(ctx context.Context, v resources.View) resources.ReplicaStatus {
 	peers := others(v)
 	senders, err := d.keepSlots(ctx, peers)
 	if err != nil {

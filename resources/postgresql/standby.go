@@ -81,12 +81,12 @@ func (d *Database) ask(v resources.View, streams bool) (o *offer, fresh bool) {
 }
 
 // follow keeps a standby running. It gets WAL only from a promoted owner whose history it was found to share.
-func (d *Database) follow(ctx context.Context, v resources.View, st status) resources.Copy {
+func (d *Database) follow(ctx context.Context, v resources.View, st status) resources.ReplicaStatus {
 	if v.Passive {
 		if !st.isResponsive() {
 			return waits("the server is not running, and picket may not start it")
 		}
-		return resources.Copy{Is: state.CopyReady, Score: st.received}
+		return resources.ReplicaStatus{Is: state.CopyReady, Score: st.received}
 	}
 	o, fresh := d.ask(v, st.streams)
 	if o != nil {
@@ -135,7 +135,7 @@ func (d *Database) follow(ctx context.Context, v resources.View, st status) reso
 
 // unstarted is a standby that does not start. One that lacks the WAL of its own checkpoint never will, and is copied
 // anew, once. For any other cause, such as a wrong setting, a copy would cost hours and mend nothing.
-func (d *Database) unstarted(v resources.View, o *offer) resources.Copy {
+func (d *Database) unstarted(v resources.View, o *offer) resources.ReplicaStatus {
 	switch {
 	case o == nil || o.host == "" || v.Node(v.Self).Complete:
 		return failed(d.startErr)
@@ -217,7 +217,7 @@ func (d *Database) restart(ctx context.Context) status {
 }
 
 // attach lets a standby stream from the owner, or has it mended.
-func (d *Database) attach(v resources.View, o *offer, st status, mute bool) resources.Copy {
+func (d *Database) attach(v resources.View, o *offer, st status, mute bool) resources.ReplicaStatus {
 	attached, complete := d.rec.Epoch == v.Epoch, v.Node(v.Self).Complete
 	if !attached || o == nil || o.host == "" || o.Connected || st.replayed != d.position || d.moved.IsZero() {
 		d.moved, d.position = time.Now(), st.replayed
@@ -263,7 +263,7 @@ func (d *Database) attach(v resources.View, o *offer, st status, mute bool) reso
 }
 
 // unfed is a copy outside of the set that gets no WAL.
-func (d *Database) unfed(o *offer) resources.Copy {
+func (d *Database) unfed(o *offer) resources.ReplicaStatus {
 	if o == nil && d.unanswered != nil {
 		return waits("the primary does not respond to the standby: " + d.unanswered.Error())
 	}

@@ -142,7 +142,7 @@ func (e *Inspector) Twin(ctx context.Context, c state.ResourceConfig) string {
 		return ""
 	}
 	defer done()
-	if t, ok := x.(resources.Twinned); ok {
+	if t, ok := x.(resources.IdentityReporter); ok {
 		return t.Twin(ctx)
 	}
 	return ""
@@ -159,12 +159,12 @@ func (e *Inspector) LeastTimes(ctx context.Context, c state.ResourceConfig) (l c
 	if ctx.Err() != nil {
 		return l, false
 	}
-	t, ok := x.(resources.Timed)
+	t, ok := x.(resources.TimeoutAdvisor)
 	if ok {
 		l.Start, l.Stop = t.Least(ctx)
 		l.Asked = kinds.Asks(c)
 	}
-	if p, paced := x.(resources.Paced); paced {
+	if p, paced := x.(resources.MonitorAdvisor); paced {
 		l.Interval, _ = p.Checks(ctx)
 	}
 	return l, ok

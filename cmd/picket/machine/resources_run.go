@@ -106,7 +106,7 @@ func (r *Resources) started(ctx context.Context, c state.ResourceConfig, req res
 	if kinds.Asks(c) {
 		r.reportShortTimeout(ctx, c, req, x)
 	}
-	if p, ok := x.(resources.Paced); ok {
+	if p, ok := x.(resources.MonitorAdvisor); ok {
 		_, info.Patience = p.Checks(ctx)
 	}
 	if s, ok := x.(resources.Settler); ok {
@@ -128,7 +128,7 @@ func (r *Resources) start(ctx context.Context, x *instance, req resources.Reques
 
 // check runs a check of the given depth, or the plain one if the resource has no other.
 func check(ctx context.Context, r resources.Resource, depth int) error {
-	if d, ok := r.(resources.Deep); ok && depth > 0 {
+	if d, ok := r.(resources.DeepMonitor); ok && depth > 0 {
 		return d.MonitorDepth(ctx, depth)
 	}
 	return r.Monitor(ctx)
@@ -140,7 +140,7 @@ const holdersTimeout = 100 * time.Millisecond
 
 // withHolders adds to the error of a failed stop what keeps the resource busy, if the resource can tell.
 func withHolders(ctx context.Context, r resources.Resource, op resources.Op, err error) error {
-	x, ok := r.(resources.Holder)
+	x, ok := r.(resources.HolderReporter)
 	if !ok || op != resources.OpStop {
 		return err
 	}
@@ -188,7 +188,7 @@ func (r *Resources) Prepare(ctx context.Context, c state.ResourceConfig, former 
 // reportShortTimeout warns of an agent that has less time for a stop than it asks for. That happens when the
 // file was applied before the agents were asked, and when a person wants it so.
 func (r *Resources) reportShortTimeout(ctx context.Context, c state.ResourceConfig, req resources.Request, res resources.Resource) {
-	t, ok := res.(resources.Timed)
+	t, ok := res.(resources.TimeoutAdvisor)
 	conf := r.o.State().Config
 	g := conf.Group(req.Group)
 	if !ok || g == nil {

@@ -95,7 +95,7 @@ func (s *resourcesTest) play(reqs []resources.Request) {
 		if _, err := s.node.RunResource(s.t.Context(), s.conf[q.Resource], q, nil); err != nil {
 			res.Err = err.Error()
 		}
-		reqs = append(reqs[1:], s.runner.Done(0, res)...)
+		reqs = append(reqs[1:], s.runner.HandleResult(0, res)...)
 	}
 }
 

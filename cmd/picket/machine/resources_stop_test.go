@@ -40,7 +40,7 @@ func TestStopRights(t *testing.T) {
 	s.conf[program] = state.ResourceConfig{ID: program, Script: &state.ScriptResource{Path: "/x"}}
 	s.node.m[program] = &instance{config: s.conf[program], resource: p}
 	s.state.Config.Groups = []state.GroupConfig{{Name: "web", Resources: []state.ResourceConfig{s.conf[disk], s.conf[program]}}}
-	stop := func(id ids.Resource, right resources.Right) {
+	stop := func(id ids.Resource, right resources.StopRight) {
 		req := resources.Request{Group: "web", Resource: id, Op: resources.OpStop, Right: right}
 		if _, err := s.node.RunResource(t.Context(), s.conf[id], req, nil); err != nil {
 			t.Fatal(err)
@@ -53,7 +53,7 @@ func TestStopRights(t *testing.T) {
 		}
 		return out
 	}
-	for _, right := range []resources.Right{resources.RightUnlisted, resources.RightListed, resources.RightOwner} {
+	for _, right := range []resources.StopRight{resources.RightUnlisted, resources.RightListed, resources.RightOwner} {
 		stop(disk, right)
 		stop(program, right)
 	}

@@ -50,7 +50,7 @@ type keeper struct {
 type made struct {
 	resources.Replica // nil: none
 	conf              state.ResourceConfig
-	last              resources.Copy
+	last              resources.ReplicaStatus
 	halted, passive   bool
 	after             []ids.Resource // the clones that start after it
 }
@@ -180,8 +180,10 @@ func patience(s *state.State, c state.ResourceConfig) time.Duration {
 }
 
 // step does what is due with the copy. It has the keeper's turn.
-func (k *keeper) step(ctx context.Context, p core.ReplicaPlan) resources.Copy {
-	failed := func(err error) resources.Copy { return resources.Copy{Is: state.CopyFailed, Why: err.Error()} }
+func (k *keeper) step(ctx context.Context, p core.ReplicaPlan) resources.ReplicaStatus {
+	failed := func(err error) resources.ReplicaStatus {
+		return resources.ReplicaStatus{Is: state.CopyFailed, Why: err.Error()}
+	}
 	v, conf := p.View, p.Config
 	if old := k.current(); v.Passive && old.Replica != nil {
 		conf = old.conf // another configuration would restart it
@@ -197,14 +199,14 @@ func (k *keeper) step(ctx context.Context, p core.ReplicaPlan) resources.Copy {
 		if err := k.halt(ctx); err != nil {
 			return failed(err)
 		}
-		return resources.Copy{Is: state.CopyStopped}
+		return resources.ReplicaStatus{Is: state.CopyStopped}
 	}
 	k.change(func(m *made) { m.halted, m.passive = false, v.Passive })
 	c := x.Tend(ctx, v)
 	if p.MustDemote(c) {
 		k.Tell(reason.New(reason.SecondPrimary, "node", string(v.Self), "resource", string(k.id), "group", string(v.Group)))
 		if err := cleanUp(ctx, x); err != nil {
-			return resources.Copy{Is: state.CopyFailed, Why: "the replica is a primary and cannot be demoted: " + err.Error(), Primary: true}
+			return resources.ReplicaStatus{Is: state.CopyFailed, Why: "the replica is a primary and cannot be demoted: " + err.Error(), Primary: true}
 		}
 		c = x.Tend(ctx, v)
 	}
@@ -276,7 +278,7 @@ func (k *keeper) drop() {
 }
 
 // report writes the result of a check to the log if it has changed, and emits the event for it.
-func (k *keeper) report(ctx context.Context, p core.ReplicaPlan, c resources.Copy) error {
+func (k *keeper) report(ctx context.Context, p core.ReplicaPlan, c resources.ReplicaStatus) error {
 	now := k.o.Cluster.State()
 	cmd, changed := p.Report(c, &now)
 	if !changed {
@@ -294,7 +296,7 @@ func (k *keeper) report(ctx context.Context, p core.ReplicaPlan, c resources.Cop
 }
 
 // reportLag writes to the log how much the nodes outside the in-sync set lack.
-func (k *keeper) reportLag(ctx context.Context, c resources.Copy) {
+func (k *keeper) reportLag(ctx context.Context, c resources.ReplicaStatus) {
 	if len(c.Lag) == 0 {
 		return
 	}

@@ -132,7 +132,7 @@ func (o owned) Monitor(ctx context.Context) error {
 
 // Checks are the times that the author of the replica asks for.
 func (o owned) Checks(ctx context.Context) (interval, timeout time.Duration) {
-	if p, ok := o.k.current().Replica.(resources.Paced); ok {
+	if p, ok := o.k.current().Replica.(resources.MonitorAdvisor); ok {
 		return p.Checks(ctx)
 	}
 	return 0, 0

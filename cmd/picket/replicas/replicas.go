@@ -180,11 +180,11 @@ func (r *Replicas) answerAsk(ctx context.Context, c cluster.Call) ([]byte, error
 	return json.Marshal(message{Index: r.o.Cluster.State().Index, Out: []byte(out)})
 }
 
-func (r *Replicas) looks() map[ids.Resource]resources.Look {
-	out := map[ids.Resource]resources.Look{}
+func (r *Replicas) looks() map[ids.Resource]resources.ReplicaProgress {
+	out := map[ids.Resource]resources.ReplicaProgress{}
 	for _, k := range r.all() {
 		c := k.current().last
-		out[k.id] = resources.Look{Progress: c.Progress, Lag: c.Lag}
+		out[k.id] = resources.ReplicaProgress{Progress: c.Progress, Lag: c.Lag}
 	}
 	return out
 }
@@ -193,17 +193,17 @@ func (r *Replicas) looks() map[ids.Resource]resources.Look {
 const lookTimeout = 300 * time.Millisecond
 
 // Looks asks every node that is heard. One that does not answer is left out.
-func (r *Replicas) Looks(ctx context.Context) map[ids.Node]map[ids.Resource]resources.Look {
+func (r *Replicas) Looks(ctx context.Context) map[ids.Node]map[ids.Resource]resources.ReplicaProgress {
 	s, self := r.o.Cluster.State(), r.o.Cluster.Self()
 	if len(s.Replicas) == 0 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
 	defer cancel()
-	out := map[ids.Node]map[ids.Resource]resources.Look{self: r.looks()}
+	out := map[ids.Node]map[ids.Resource]resources.ReplicaProgress{self: r.looks()}
 	others := cluster.Others(s, append([]ids.Node{self}, r.o.Silent()...)...)
 	for _, a := range cluster.AskAll(ctx, others, r.o.Cluster.CallIdempotent, callLook, nil) {
-		var looks map[ids.Resource]resources.Look
+		var looks map[ids.Resource]resources.ReplicaProgress
 		if a.Err == nil && json.Unmarshal(a.Body, &looks) == nil {
 			out[a.From] = looks
 		}

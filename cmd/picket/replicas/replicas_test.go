@@ -51,15 +51,15 @@ func (c *copyOf) Halt(context.Context) error                   { return c.note("
 func (c *copyOf) Monitor(context.Context) error                { return nil }
 func (c *copyOf) Describe() string                             { return "the data" }
 
-func (c *copyOf) Tend(ctx context.Context, v resources.View) (is resources.Copy) {
+func (c *copyOf) Tend(ctx context.Context, v resources.View) (is resources.ReplicaStatus) {
 	hangs := false
 	c.with(func() {
 		c.views, hangs = append(c.views, v), c.hangs
-		is = resources.Copy{Is: state.CopyReady, Primary: c.primary, Origin: "x", Score: int64(len(c.views)), Lag: map[ids.Node]int64{"n2": c.lag}}
+		is = resources.ReplicaStatus{Is: state.CopyReady, Primary: c.primary, Origin: "x", Score: int64(len(c.views)), Lag: map[ids.Node]int64{"n2": c.lag}}
 	})
 	if hangs {
 		<-ctx.Done()
-		return resources.Copy{Is: state.CopyFailed, Why: ctx.Err().Error()}
+		return resources.ReplicaStatus{Is: state.CopyFailed, Why: ctx.Err().Error()}
 	}
 	return is
 }

@@ -76,7 +76,7 @@ func clauses(list ...string) string {
 }
 
 // Looks are what the nodes know of their copies beside the log.
-type Looks map[ids.Node]map[ids.Resource]resources.Look
+type Looks map[ids.Node]map[ids.Resource]resources.ReplicaProgress
 
 func (l Looks) addToAll(groups []control.GroupStatus) {
 	for _, g := range groups {

@@ -173,7 +173,7 @@ func (g *logGraph) initial() (*logState, error) {
 	e.commit(state.Raise{To: state.Format})
 	e.commit(state.ConfigSet{Config: config, Operator: "model"})
 	for i := range g.nodes {
-		e.report(i, resources.Copy{Is: state.CopyReady, Origin: "empty"})
+		e.report(i, resources.ReplicaStatus{Is: state.CopyReady, Origin: "empty"})
 	}
 	if e.do(opGrant, 0, 0); e.err != nil {
 		return nil, fmt.Errorf("set up the log: %w", e.err)
@@ -224,7 +224,7 @@ func (e *editor) do(o op, i, arg int) {
 		e.commit(state.NodeRemove{Name: name, Operator: "operator"})
 		e.admit(i)
 	case opReport:
-		c := resources.Copy{Is: state.CopyReady, Primary: arg&reportPrimary != 0}
+		c := resources.ReplicaStatus{Is: state.CopyReady, Primary: arg&reportPrimary != 0}
 		if arg&reportLost != 0 {
 			c.Is = state.CopyLost
 		}
@@ -261,7 +261,7 @@ func plan(s *state.State, self ids.Node) core.ReplicaPlan {
 }
 
 // report commits what node i would report after a check with the given result.
-func (e *editor) report(i int, c resources.Copy) {
+func (e *editor) report(i int, c resources.ReplicaStatus) {
 	if e.err != nil {
 		return
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// TestStories runs the golden stories in testdata/runner. Verbs, each at the time at=DURATION (default:
+// TestScenarios runs the golden stories in testdata/runner. Verbs, each at the time at=DURATION (default:
 // when the last one was) and each answered by the requests that follow and the state:
 //
 //	new    [parallel] a runner for the resources named in the input, "NAME [MONITOR] [KEY=VALUE...]", start 10s, stop 8s
@@ -20,14 +20,14 @@ import (
 //	start  [epoch=N] [adopt]
 //	stop, tick, unknown
 //	next   a tick at the time that Next gives
-//	done   seq=N [err="..."] [advancing] [unsure] [unasked] [patience=DURATION] [settles=DURATION]
+//	done   seq=N [err="..."] [advancing] [certaintyUnsure] [unasked] [patience=DURATION] [settles=DURATION]
 //	hurry  by=DURATION
 //	update with the resources named in the input
 //	added  names the resources that the group runs without; try id=NAME starts one of them
 //	lengthen  n=N: starts have so many times their time from now on; tells whether the last one ran into it
 //	failures  drains the monitor failures
 //	lacks     why the group is not as it should be
-func TestStories(t *testing.T) {
+func TestScenarios(t *testing.T) {
 	datadriven.Walk(t, "testdata/runner", func(t *testing.T, path string) {
 		var r *Runner
 		var now time.Duration
@@ -35,23 +35,23 @@ func TestStories(t *testing.T) {
 			if d.HasArg("at") {
 				var at string
 				d.ScanArgs(t, "at", &at)
-				now = span(t, at)
+				now = parseDuration(t, at)
 			}
 			var reqs []Request
 			switch d.Cmd {
 			case "new":
-				r, now = NewRunner("web", specs(t, d.Input), 10*time.Second, 8*time.Second), 0
+				r, now = NewRunner("web", parseSpecs(t, d.Input), 10*time.Second, 8*time.Second), 0
 				r.SetParallel(d.HasArg("parallel"))
 			case "added":
 				var list []ids.Resource
-				for _, s := range specs(t, d.Input) {
+				for _, s := range parseSpecs(t, d.Input) {
 					list = append(list, s.ID)
 				}
 				r.SetAdded(list)
 			case "try":
 				var id string
 				d.ScanArgs(t, "id", &id)
-				reqs = r.Try(now, ids.Resource(id))
+				reqs = r.TryStartAdded(now, ids.Resource(id))
 			case "restart":
 				var id string
 				d.ScanArgs(t, "id", &id)
@@ -65,27 +65,27 @@ func TestStories(t *testing.T) {
 			case "lengthen":
 				n := 0
 				d.ScanArgs(t, "n", &n)
-				r.Lengthen(n)
-				return fmt.Sprintf("late=%v\n", r.Late())
+				r.SetStartTimeoutFactor(n)
+				return fmt.Sprintf("late=%v\n", r.StartTimedOut())
 			case "stop":
 				reqs = r.Stop(now)
 			case "tick":
 				reqs = r.Tick(now)
 			case "next":
-				now = max(now, r.Next())
+				now = max(now, r.NextTick())
 				reqs = r.Tick(now)
 			case "hurry":
 				var by string
 				d.ScanArgs(t, "by", &by)
-				reqs = r.Hurry(now, span(t, by))
+				reqs = r.ExpediteStop(now, parseDuration(t, by))
 			case "unknown":
 				r.MarkUnknown(now)
 			case "check":
 				var in string
 				d.ScanArgs(t, "in", &in)
-				r.Check(now, span(t, in))
+				r.ScheduleMonitorsWithin(now, parseDuration(t, in))
 			case "update":
-				r.Update(now, specs(t, d.Input))
+				r.Update(now, parseSpecs(t, d.Input))
 			case "done":
 				var seq uint64
 				var err string
@@ -94,14 +94,14 @@ func TestStories(t *testing.T) {
 				patience, settles := "0s", "0s"
 				d.MaybeScanArgs(t, "patience", &patience)
 				d.MaybeScanArgs(t, "settles", &settles)
-				reqs = r.Done(now, Result{
+				reqs = r.HandleResult(now, Result{
 					Seq:       seq,
 					Group:     "web",
 					Err:       err,
 					Advancing: d.HasArg("advancing"),
 					Unsure:    d.HasArg("unsure"),
 					Unasked:   d.HasArg("unasked"),
-					StartInfo: StartInfo{Patience: span(t, patience), Settles: span(t, settles)},
+					StartInfo: StartInfo{Patience: parseDuration(t, patience), Settles: parseDuration(t, settles)},
 				})
 			case "lacks":
 				l, ok := r.Problem(now)
@@ -119,12 +119,12 @@ func TestStories(t *testing.T) {
 			default:
 				t.Fatalf("%s: verb %q is not known", path, d.Cmd)
 			}
-			return render(r, now, reqs)
+			return formatState(r, now, reqs)
 		})
 	})
 }
 
-func span(t *testing.T, s string) time.Duration {
+func parseDuration(t *testing.T, s string) time.Duration {
 	d, err := time.ParseDuration(s)
 	if err != nil {
 		t.Fatal(err)
@@ -132,7 +132,7 @@ func span(t *testing.T, s string) time.Duration {
 	return d
 }
 
-func specs(t *testing.T, input string) []Spec {
+func parseSpecs(t *testing.T, input string) []Spec {
 	var out []Spec
 	for line := range strings.Lines(input) {
 		f := strings.Fields(line)
@@ -141,18 +141,18 @@ func specs(t *testing.T, input string) []Spec {
 			k, v, keyed := strings.Cut(w, "=")
 			switch {
 			case !keyed:
-				s.Monitor = span(t, w)
+				s.Monitor = parseDuration(t, w)
 			case k == "rev":
-				s.Rev = uint64(span(t, v+"ns"))
+				s.Rev = uint64(parseDuration(t, v+"ns"))
 			case k == "start":
-				s.StartTimeout = span(t, v)
+				s.StartTimeout = parseDuration(t, v)
 			case k == "stop":
-				s.StopTimeout = span(t, v)
+				s.StopTimeout = parseDuration(t, v)
 			case k == "patience":
-				s.MonitorTimeout = span(t, v)
+				s.MonitorTimeout = parseDuration(t, v)
 			case k == "deep":
 				p := strings.Split(v+"/0s", "/")
-				s.Deep = append(s.Deep, Check{int(span(t, p[0]+"ns")), span(t, p[1]), span(t, p[2])})
+				s.Deep = append(s.Deep, DeepCheck{int(parseDuration(t, p[0]+"ns")), parseDuration(t, p[1]), parseDuration(t, p[2])})
 			default:
 				t.Fatalf("key %s is not known", k)
 			}
@@ -162,7 +162,7 @@ func specs(t *testing.T, input string) []Spec {
 	return out
 }
 
-func render(r *Runner, now time.Duration, reqs []Request) string {
+func formatState(r *Runner, now time.Duration, reqs []Request) string {
 	var b strings.Builder
 	for _, q := range reqs {
 		fmt.Fprintf(&b, "-> #%d %s %s epoch=%d timeout=%v", q.Seq, q.Op, q.Resource, q.Epoch, q.Timeout)
@@ -184,7 +184,7 @@ func render(r *Runner, now time.Duration, reqs []Request) string {
 	for _, s := range r.Resources() {
 		fmt.Fprintf(&b, " %s=%s", s.ID, s.State)
 	}
-	if n := r.Next(); n >= 0 {
+	if n := r.NextTick(); n >= 0 {
 		fmt.Fprintf(&b, " next=%v", n)
 	}
 	b.WriteString("\n")

@@ -15,11 +15,11 @@ import (
 )
 
 const (
-	// firstPause is the time between a failure and the next start. It doubles with each failure up to lastPause, and
+	// minRestartDelay is the time between a failure and the next start. It doubles with each failure up to maxRestartDelay, and
 	// begins anew once the service has been well for calm.
-	firstPause, lastPause, calm = 500 * time.Millisecond, time.Minute, 10 * time.Minute
-	// maxDoubts is how many checks in a row that cannot tell make a failure, as for any resource.
-	maxDoubts = 3
+	minRestartDelay, maxRestartDelay, backoffResetAfter = 500 * time.Millisecond, time.Minute, 10 * time.Minute
+	// maxUnsureChecks is how many checks in a row that cannot tell make a failure, as for any resource.
+	maxUnsureChecks = 3
 )
 
 // Clone is this node's copy of a service. The owner of the group has nothing that others have not.
@@ -28,12 +28,12 @@ type Clone struct {
 	running func(context.Context) (bool, error)
 	wake    func()
 
-	conf    state.ResourceConfig // of the newest view
-	started bool                 // it was started, or taken as it ran, and has not failed since
-	doubts  int
-	failure error // nil: nothing of a failed service is left to stop
-	pause   time.Duration
-	since   time.Time // of the last start or failure
+	conf         state.ResourceConfig // of the newest view
+	started      bool                 // it was started, or taken as it ran, and has not failed since
+	unsureCount  int
+	failure      error // nil: nothing of a failed service is left to stop
+	restartDelay time.Duration
+	changedAt    time.Time // of the last start or failure
 }
 
 // New makes a clone of a service. running says whether that runs, whoever has started it; wake has Tend called.
@@ -47,51 +47,51 @@ func (c *Clone) Tend(ctx context.Context, v resources.View) resources.ReplicaSta
 	c.conf = v.Config
 	switch {
 	case v.Passive:
-		return c.watch(ctx)
+		return c.observe(ctx)
 	case c.started:
-		return c.result(c.check(ctx))
-	case c.failure != nil && time.Since(c.since) < c.pause:
-		return failed(c.failure)
+		return c.recordResult(c.check(ctx))
+	case c.failure != nil && time.Since(c.changedAt) < c.restartDelay:
+		return failedStatus(c.failure)
 	case c.failure != nil:
 		if err := c.Halt(ctx); err != nil {
-			return c.result(fmt.Errorf("the failed clone could not be stopped: %w", err))
+			return c.recordResult(fmt.Errorf("the failed clone could not be stopped: %w", err))
 		}
 	}
-	if v.Awaits != "" && !c.runs(ctx) {
+	if v.Awaits != "" && !c.isRunning(ctx) {
 		return resources.ReplicaStatus{Is: state.CopyBusy, Why: "the clone is waiting for " + string(v.Awaits)}
 	}
-	return c.result(c.start(ctx))
+	return c.recordResult(c.start(ctx))
 }
 
-// watch looks at a service that is somebody else's for now. Afterwards it is taken as it is found.
-func (c *Clone) watch(ctx context.Context) resources.ReplicaStatus {
+// observe looks at a service that is somebody else's for now. Afterwards it is taken as it is found.
+func (c *Clone) observe(ctx context.Context) resources.ReplicaStatus {
 	c.started, c.failure = false, nil
-	if !c.runs(ctx) {
+	if !c.isRunning(ctx) {
 		return resources.ReplicaStatus{Is: state.CopyStopped, Why: "the clone is not running, and picket may not start resources on that node"}
 	}
 	return resources.ReplicaStatus{Is: state.CopyReady}
 }
 
-func (c *Clone) runs(ctx context.Context) bool {
-	is, err := c.running(ctx)
-	return is && err == nil
+func (c *Clone) isRunning(ctx context.Context) bool {
+	running, err := c.running(ctx)
+	return running && err == nil
 }
 
-// result notes what a start or a check has come to.
-func (c *Clone) result(err error) resources.ReplicaStatus {
+// recordResult notes what a start or a check has come to.
+func (c *Clone) recordResult(err error) resources.ReplicaStatus {
 	if err == nil {
 		return resources.ReplicaStatus{Is: state.CopyReady}
 	}
-	if c.started && time.Since(c.since) >= calm {
-		c.pause = 0
+	if c.started && time.Since(c.changedAt) >= backoffResetAfter {
+		c.restartDelay = 0
 	}
-	c.pause = min(max(2*c.pause, firstPause), lastPause)
-	c.started, c.failure, c.since = false, err, time.Now()
-	time.AfterFunc(c.pause, c.wake)
-	return failed(err)
+	c.restartDelay = min(max(2*c.restartDelay, minRestartDelay), maxRestartDelay)
+	c.started, c.failure, c.changedAt = false, err, time.Now()
+	time.AfterFunc(c.restartDelay, c.wake)
+	return failedStatus(err)
 }
 
-func failed(err error) resources.ReplicaStatus {
+func failedStatus(err error) resources.ReplicaStatus {
 	return resources.ReplicaStatus{Is: state.CopyFailed, Why: err.Error()}
 }
 
@@ -102,7 +102,7 @@ func (c *Clone) start(ctx context.Context) error {
 	if err := c.service.Start(limited, 0, true); err != nil {
 		return err
 	}
-	c.started, c.doubts, c.since = true, 0, time.Now()
+	c.started, c.unsureCount, c.changedAt = true, 0, time.Now()
 	if s, ok := c.service.(resources.Settler); ok && s.Settles() > 0 {
 		select {
 		case <-ctx.Done():
@@ -115,21 +115,21 @@ func (c *Clone) start(ctx context.Context) error {
 
 // check returns an error for a service that counts as failed.
 func (c *Clone) check(ctx context.Context) error {
-	var patience time.Duration
+	var advisedTimeout time.Duration
 	if p, ok := c.service.(resources.MonitorAdvisor); ok {
-		_, patience = p.Checks(ctx)
+		_, advisedTimeout = p.Checks(ctx)
 	}
-	ctx, cancel := context.WithTimeout(ctx, cmp.Or(c.conf.MonitorTimeout, patience, c.conf.Monitor))
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(c.conf.MonitorTimeout, advisedTimeout, c.conf.Monitor))
 	defer cancel()
 	switch err := c.service.Monitor(ctx); {
 	case err == nil:
-		c.doubts = 0
+		c.unsureCount = 0
 	case errors.Is(err, resources.ErrNotAsked), errors.Is(ctx.Err(), context.Canceled):
 	case !errors.Is(err, resources.ErrUnsure) && ctx.Err() == nil:
 		return err
 	default:
-		if c.doubts++; c.doubts >= maxDoubts {
-			return fmt.Errorf("%w, %d times in a row", err, c.doubts)
+		if c.unsureCount++; c.unsureCount >= maxUnsureChecks {
+			return fmt.Errorf("%w, %d times in a row", err, c.unsureCount)
 		}
 	}
 	return nil

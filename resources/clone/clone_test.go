@@ -14,126 +14,126 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// service is one whose answers a test sets. Real ones are cloned in integration/e2e.
-type service struct {
-	runs          bool
-	start, check  error
-	stop          error
-	hangs         bool
-	starts, stops int
+// fakeService is one whose answers a test sets. Real ones are cloned in integration/e2e.
+type fakeService struct {
+	running              bool
+	startErr, monitorErr error
+	stopErr              error
+	hangs                bool
+	starts, stops        int
 }
 
-func (s *service) Start(context.Context, ids.Epoch, bool) error {
+func (s *fakeService) Start(context.Context, ids.Epoch, bool) error {
 	s.starts++
-	s.runs = s.start == nil
-	return s.start
+	s.running = s.startErr == nil
+	return s.startErr
 }
 
-func (s *service) Stop(context.Context) error {
+func (s *fakeService) Stop(context.Context) error {
 	s.stops++
-	s.runs = s.stop != nil
-	return s.stop
+	s.running = s.stopErr != nil
+	return s.stopErr
 }
 
-func (s *service) Monitor(ctx context.Context) error {
+func (s *fakeService) Monitor(ctx context.Context) error {
 	if s.hangs {
 		<-ctx.Done()
 		return ctx.Err()
 	}
-	return s.check
+	return s.monitorErr
 }
 
-func (s *service) Describe() string { return "service" }
+func (s *fakeService) Describe() string { return "service" }
 
-type bed struct {
+type fixture struct {
 	*testing.T
-	service
+	fakeService
 	clone *Clone
 	view  resources.View
 	woken chan struct{}
 }
 
-func play(t *testing.T, story func(*bed)) {
+func runWithFixture(t *testing.T, test func(*fixture)) {
 	synctest.Test(t, func(t *testing.T) {
-		b := &bed{T: t, woken: make(chan struct{}, 100)}
+		b := &fixture{T: t, woken: make(chan struct{}, 100)}
 		b.view.Config = state.ResourceConfig{Monitor: time.Second, StartTimeout: time.Minute, StopTimeout: time.Minute}
-		b.clone = New(&b.service, func(context.Context) (bool, error) { return b.runs, nil }, func() { b.woken <- struct{}{} })
-		story(b)
+		b.clone = New(&b.fakeService, func(context.Context) (bool, error) { return b.running, nil }, func() { b.woken <- struct{}{} })
+		test(b)
 	})
 }
 
-func (b *bed) tend(want state.CopyState, starts, stops int) {
+func (b *fixture) expectTend(want state.CopyState, starts, stops int) {
 	b.Helper()
 	if c := b.clone.Tend(b.Context(), b.view); c.Is != want || b.starts != starts || b.stops != stops {
 		b.Fatalf("%+v after %d starts and %d stops, want %s after %d and %d", c, b.starts, b.stops, want, starts, stops)
 	}
 }
 
-// pause is how long it takes until the clone asks to be tended.
-func (b *bed) pause() time.Duration {
+// waitForWake is how long it takes until the clone asks to be tended.
+func (b *fixture) waitForWake() time.Duration {
 	from := time.Now()
 	<-b.woken
 	return time.Since(from)
 }
 
-func TestPauseGrowsAndBeginsAnew(t *testing.T) {
-	play(t, func(b *bed) {
-		b.start = errors.New("broken")
+func TestRestartBackoff(t *testing.T) {
+	runWithFixture(t, func(b *fixture) {
+		b.startErr = errors.New("broken")
 		var seconds []float64
 		for i := range 9 {
-			b.tend(state.CopyFailed, i+1, i)
-			b.tend(state.CopyFailed, i+1, i) // too early
-			seconds = append(seconds, b.pause().Seconds())
+			b.expectTend(state.CopyFailed, i+1, i)
+			b.expectTend(state.CopyFailed, i+1, i) // too early
+			seconds = append(seconds, b.waitForWake().Seconds())
 		}
 		if want := []float64{0.5, 1, 2, 4, 8, 16, 32, 60, 60}; !slices.Equal(seconds, want) {
 			b.Errorf("pauses of %v s, want %v", seconds, want)
 		}
-		b.start, b.check = nil, errors.New("gone")
-		for i, c := range []struct{ well, pause time.Duration }{{calm - 1, lastPause}, {calm, firstPause}} {
-			b.tend(state.CopyReady, 10+i, 9+i)
+		b.startErr, b.monitorErr = nil, errors.New("gone")
+		for i, c := range []struct{ well, pause time.Duration }{{backoffResetAfter - 1, maxRestartDelay}, {backoffResetAfter, minRestartDelay}} {
+			b.expectTend(state.CopyReady, 10+i, 9+i)
 			time.Sleep(c.well)
-			b.tend(state.CopyFailed, 10+i, 9+i)
-			if p := b.pause(); p != c.pause {
+			b.expectTend(state.CopyFailed, 10+i, 9+i)
+			if p := b.waitForWake(); p != c.pause {
 				b.Errorf("well for %v, then a pause of %v", c.well, p)
 			}
 		}
 	})
 }
 
-func TestDoubts(t *testing.T) {
-	play(t, func(b *bed) {
-		b.tend(state.CopyReady, 1, 0)
+func TestUnsureChecks(t *testing.T) {
+	runWithFixture(t, func(b *fixture) {
+		b.expectTend(state.CopyReady, 1, 0)
 		unsure := fmt.Errorf("late: %w", resources.ErrUnsure)
-		for _, b.check = range []error{unsure, unsure, nil, unsure, resources.ErrNotAsked, resources.ErrNotAsked, unsure} {
-			b.tend(state.CopyReady, 1, 0)
+		for _, b.monitorErr = range []error{unsure, unsure, nil, unsure, resources.ErrNotAsked, resources.ErrNotAsked, unsure} {
+			b.expectTend(state.CopyReady, 1, 0)
 		}
 		b.hangs = true
-		b.tend(state.CopyFailed, 1, 0)
+		b.expectTend(state.CopyFailed, 1, 0)
 	})
 }
 
-func TestNoStartBesideWhatDoesNotStop(t *testing.T) {
-	play(t, func(b *bed) {
-		b.check, b.stop = errors.New("deaf"), errors.New("it hangs")
-		b.tend(state.CopyReady, 1, 0)
-		b.tend(state.CopyFailed, 1, 0)
-		b.pause()
-		b.tend(state.CopyFailed, 1, 1)
-		b.pause()
-		b.stop = nil
-		b.tend(state.CopyReady, 2, 2)
+func TestNoRestartUntilStopSucceeds(t *testing.T) {
+	runWithFixture(t, func(b *fixture) {
+		b.monitorErr, b.stopErr = errors.New("deaf"), errors.New("it hangs")
+		b.expectTend(state.CopyReady, 1, 0)
+		b.expectTend(state.CopyFailed, 1, 0)
+		b.waitForWake()
+		b.expectTend(state.CopyFailed, 1, 1)
+		b.waitForWake()
+		b.stopErr = nil
+		b.expectTend(state.CopyReady, 2, 2)
 	})
 }
 
-func TestPassiveAndOrder(t *testing.T) {
-	play(t, func(b *bed) {
+func TestPassiveModeAndStartOrder(t *testing.T) {
+	runWithFixture(t, func(b *fixture) {
 		b.view.Passive, b.view.Awaits = true, "systemd:first.service"
-		b.tend(state.CopyStopped, 0, 0)
+		b.expectTend(state.CopyStopped, 0, 0)
 		b.view.Passive = false
-		b.tend(state.CopyBusy, 0, 0)
-		b.view.Passive, b.runs = true, true
-		b.tend(state.CopyReady, 0, 0)
+		b.expectTend(state.CopyBusy, 0, 0)
+		b.view.Passive, b.running = true, true
+		b.expectTend(state.CopyReady, 0, 0)
 		b.view.Passive = false // what runs waits for nothing
-		b.tend(state.CopyReady, 1, 0)
+		b.expectTend(state.CopyReady, 1, 0)
 	})
 }

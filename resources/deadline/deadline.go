@@ -14,8 +14,8 @@ import (
 // scheduled, between a look at the clock and the next call, and would then act too late (timer_create(2), SIGKILL). The
 // zero Timer is ready; one goroutine at a time uses it.
 type Timer struct {
-	id   int32
-	made bool
+	id      int32
+	created bool
 }
 
 // Margin is the least time that must be left for an operation: a garbage collection, or a busy machine, must not cost
@@ -33,18 +33,18 @@ type sigevent struct {
 	_      [48]byte
 }
 
-// Within calls f, which must be quick, before a reading of CLOCK_BOOTTIME, or not at all.
-func (d *Timer) Within(at time.Duration, f func() error) error {
+// RunBefore calls f, which must be quick, before a reading of CLOCK_BOOTTIME, or not at all.
+func (d *Timer) RunBefore(at time.Duration, f func() error) error {
 	if Now()+Margin >= at {
 		return ErrLate
 	}
-	if !d.made {
+	if !d.created {
 		ev := sigevent{signo: int32(unix.SIGKILL)} // SIGEV_SIGNAL is 0
-		if _, _, no := unix.Syscall(unix.SYS_TIMER_CREATE, unix.CLOCK_BOOTTIME, uintptr(unsafe.Pointer(&ev)),
-			uintptr(unsafe.Pointer(&d.id))); no != 0 {
-			return fmt.Errorf("cannot create the kernel timer that enforces the lease deadline: %w", no)
+		if _, _, errno := unix.Syscall(unix.SYS_TIMER_CREATE, unix.CLOCK_BOOTTIME, uintptr(unsafe.Pointer(&ev)),
+			uintptr(unsafe.Pointer(&d.id))); errno != 0 {
+			return fmt.Errorf("cannot create the kernel timer that enforces the lease deadline: %w", errno)
 		}
-		d.made = true
+		d.created = true
 	}
 	if err := d.set(at); err != nil { // one that is over already fires at once
 		return fmt.Errorf("cannot set the kernel timer that enforces the lease deadline: %w", err)
@@ -57,16 +57,16 @@ func (d *Timer) Within(at time.Duration, f func() error) error {
 func (d *Timer) set(at time.Duration) error {
 	var spec struct{ interval, value unix.Timespec }
 	spec.value = unix.NsecToTimespec(int64(at))
-	if _, _, no := unix.Syscall6(unix.SYS_TIMER_SETTIME, uintptr(d.id), unix.TIMER_ABSTIME,
-		uintptr(unsafe.Pointer(&spec)), 0, 0, 0); no != 0 {
-		return no
+	if _, _, errno := unix.Syscall6(unix.SYS_TIMER_SETTIME, uintptr(d.id), unix.TIMER_ABSTIME,
+		uintptr(unsafe.Pointer(&spec)), 0, 0, 0); errno != 0 {
+		return errno
 	}
 	return nil
 }
 
 // Close gives the timer back to the kernel.
 func (d *Timer) Close() {
-	if d.made {
+	if d.created {
 		_, _, _ = unix.Syscall(unix.SYS_TIMER_DELETE, uintptr(d.id), 0, 0)
 	}
 }

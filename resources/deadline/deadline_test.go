@@ -15,15 +15,15 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// lateEnv has the test's own program stop itself while it does what must be in time.
-const lateEnv = "PICKET_TEST_LATE"
+// stalledChildEnv has the test's own program stop itself while it does what must be in time.
+const stalledChildEnv = "PICKET_TEST_LATE"
 
 func TestMain(m *testing.M) {
-	if os.Getenv(lateEnv) != "" {
+	if os.Getenv(stalledChildEnv) != "" {
 		var d Timer
 		err := ErrLate
 		for errors.Is(err, ErrLate) { // on a busy machine
-			err = d.Within(Now()+300*time.Millisecond, func() error {
+			err = d.RunBefore(Now()+300*time.Millisecond, func() error {
 				_ = syscall.Kill(os.Getpid(), syscall.SIGSTOP)
 				time.Sleep(time.Hour) // this thread may run on for a moment after the others
 				return nil
@@ -34,11 +34,11 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// TestDeadline: a process that is stopped while it does what must be in time is ended by the kernel, and never goes on.
-func TestDeadline(t *testing.T) {
+// TestStalledProcessIsKilled: a process that is stopped while it does what must be in time is ended by the kernel, and never goes on.
+func TestStalledProcessIsKilled(t *testing.T) {
 	ctx := wait.Context(t, time.Minute)
 	cmd := exec.CommandContext(ctx, os.Args[0])
-	cmd.Env = append(os.Environ(), lateEnv+"=1")
+	cmd.Env = append(os.Environ(), stalledChildEnv+"=1")
 	out, err := cmd.CombinedOutput() // it is never continued
 	var exit *exec.ExitError
 	if ctx.Err() != nil || !errors.As(err, &exit) || exit.Sys().(syscall.WaitStatus).Signal() != unix.SIGKILL {
@@ -46,25 +46,25 @@ func TestDeadline(t *testing.T) {
 	}
 }
 
-// TestWithin: what is in time is done, and costs nothing later.
-func TestWithin(t *testing.T) {
+// TestRunBefore: what is in time is done, and costs nothing later.
+func TestRunBefore(t *testing.T) {
 	var d Timer
 	defer d.Close()
 	n := 0
 	do := func() error { n++; return nil }
 	for range 3 {
-		if err := d.Within(Now()+time.Minute, do); err != nil {
+		if err := d.RunBefore(Now()+time.Minute, do); err != nil {
 			t.Fatal(err)
 		}
 	}
 	for _, at := range []time.Duration{0, Now(), Now() + Margin/2} {
-		if err := d.Within(at, do); !errors.Is(err, ErrLate) {
+		if err := d.RunBefore(at, do); !errors.Is(err, ErrLate) {
 			t.Errorf("at %v: %v", at, err)
 		}
 	}
 	var spec struct{ interval, value unix.Timespec }
-	_, _, no := unix.Syscall(unix.SYS_TIMER_GETTIME, uintptr(d.id), uintptr(unsafe.Pointer(&spec)), 0)
-	if no != 0 || spec.value.Nano() != 0 || n != 3 {
-		t.Errorf("done %d times; the timer still runs for %v (%v)", n, time.Duration(spec.value.Nano()), no)
+	_, _, errno := unix.Syscall(unix.SYS_TIMER_GETTIME, uintptr(d.id), uintptr(unsafe.Pointer(&spec)), 0)
+	if errno != 0 || spec.value.Nano() != 0 || n != 3 {
+		t.Errorf("done %d times; the timer still runs for %v (%v)", n, time.Duration(spec.value.Nano()), errno)
 	}
 }

@@ -58,7 +58,7 @@ func (c *changer) doBefore(before time.Duration, r *nl.NetlinkRequest) error {
 	if err := c.do(harmless); err != nil && !errors.Is(err, unix.ENODEV) {
 		return err
 	}
-	return c.deadline.Within(before, func() error { return c.do(r) })
+	return c.deadline.RunBefore(before, func() error { return c.do(r) })
 }
 
 // request is a message about an address of an interface (rtnetlink(7)).

@@ -382,7 +382,7 @@ func (h *Hold) join(p Path) error {
 		if h.GrantedUntil == nil {
 			return f()
 		}
-		return h.timer.Within(h.GrantedUntil(), f)
+		return h.timer.RunBefore(h.GrantedUntil(), f)
 	})
 	if err != nil {
 		return err

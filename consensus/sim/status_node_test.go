@@ -113,9 +113,9 @@ func (n *statusNode) otherVoters() (names []ids.Node) {
 
 func (n *statusNode) Refused(peer ids.Node) (bool, time.Duration) { return n.p.refused[peer], 0 }
 
-func (n *statusNode) Ways() (ways []mesh.Way) {
+func (n *statusNode) Ways() (ways []mesh.PathStatus) {
 	for _, to := range n.p.beats {
-		way := mesh.Way{Peer: to.peer, Link: nicName(to.nic)}
+		way := mesh.PathStatus{Peer: to.peer, Link: nicName(to.nic)}
 		if n.p.m.noTCP || n.p.m.w.machine(to.peer).noTCP {
 			way.TCP = mesh.TCPBlocked
 		}

@@ -19,7 +19,7 @@ const askTwice = 2
 type KernelOptions struct {
 	// Refused says whether a peer refused a connection lately, Answers makes a bare TCP connect on each link.
 	Refused func(ids.Node) (bool, time.Duration)
-	Answers func(context.Context, ids.Node) ([]mesh.Answer, error)
+	Answers func(context.Context, ids.Node) ([]mesh.ProbeResult, error)
 	// Within is how long one question may take: the interval between two heartbeats.
 	Within func() time.Duration
 	// Tell hears of each change, in order.
@@ -126,10 +126,10 @@ func (k *Kernels) ask(ctx context.Context, n ids.Node) bool {
 		once, cancel := context.WithTimeout(ctx, k.o.Within())
 		list, _ := k.o.Answers(once, n) // no way to it: no answer
 		cancel()
-		if slices.ContainsFunc(list, func(a mesh.Answer) bool { return a.Connected }) {
+		if slices.ContainsFunc(list, func(a mesh.ProbeResult) bool { return a.Connected }) {
 			return before
 		}
-		if slices.ContainsFunc(list, func(a mesh.Answer) bool { return a.Refused }) {
+		if slices.ContainsFunc(list, func(a mesh.ProbeResult) bool { return a.Refused }) {
 			return true
 		}
 	}

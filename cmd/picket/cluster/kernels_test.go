@@ -16,21 +16,21 @@ import (
 // TestKernels: only a kernel that answers now says that its daemon is gone, whatever was refused before.
 func TestKernels(t *testing.T) {
 	const peer = ids.Node("node2")
-	took, refused, silent := mesh.Answer{Connected: true}, mesh.Answer{Refused: true}, mesh.Answer{}
+	took, refused, silent := mesh.ProbeResult{Connected: true}, mesh.ProbeResult{Refused: true}, mesh.ProbeResult{}
 	late, back := []heartbeat.LinkState{heartbeat.LinkLate}, []heartbeat.LinkState{heartbeat.LinkLate, heartbeat.LinkUp}
 	is, over := core.ConnectionRefused{Peer: peer, Is: true}, core.ConnectionRefused{Peer: peer}
 	for name, c := range map[string]struct {
-		before bool          // a connection was refused a moment ago
-		finds  []mesh.Answer // what becomes of each question
+		before bool               // a connection was refused a moment ago
+		finds  []mesh.ProbeResult // what becomes of each question
 		links  []heartbeat.LinkState
 		want   []core.ConnectionRefused
 	}{
-		"daemon dead":                  {true, []mesh.Answer{refused}, late, []core.ConnectionRefused{is}},
-		"daemon dead, a packet lost":   {true, []mesh.Answer{silent, refused}, late, []core.ConnectionRefused{is}},
-		"daemon starting":              {true, []mesh.Answer{took}, late, []core.ConnectionRefused{is}},
-		"daemon back":                  {true, []mesh.Answer{refused}, back, []core.ConnectionRefused{is, over}},
-		"daemon dead, then no power":   {true, []mesh.Answer{silent, silent}, late, nil},
-		"late on one link, or stopped": {false, []mesh.Answer{took}, late, nil},
+		"daemon dead":                  {true, []mesh.ProbeResult{refused}, late, []core.ConnectionRefused{is}},
+		"daemon dead, a packet lost":   {true, []mesh.ProbeResult{silent, refused}, late, []core.ConnectionRefused{is}},
+		"daemon starting":              {true, []mesh.ProbeResult{took}, late, []core.ConnectionRefused{is}},
+		"daemon back":                  {true, []mesh.ProbeResult{refused}, back, []core.ConnectionRefused{is, over}},
+		"daemon dead, then no power":   {true, []mesh.ProbeResult{silent, silent}, late, nil},
+		"late on one link, or stopped": {false, []mesh.ProbeResult{took}, late, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -40,12 +40,12 @@ func TestKernels(t *testing.T) {
 					Refused: func(ids.Node) (bool, time.Duration) { return c.before, 0 },
 					Within:  func() time.Duration { return time.Second },
 					Tell:    func(e core.ConnectionRefused) { told = append(told, e) },
-					Answers: func(ctx context.Context, n ids.Node) ([]mesh.Answer, error) {
+					Answers: func(ctx context.Context, n ids.Node) ([]mesh.ProbeResult, error) {
 						a := c.finds[asked]
 						if asked++; a == silent {
 							<-ctx.Done()
 						}
-						return []mesh.Answer{a}, nil
+						return []mesh.ProbeResult{a}, nil
 					}})
 				ctx, stop := context.WithCancel(t.Context())
 				go func() { _ = k.Follow(ctx) }()
@@ -73,9 +73,9 @@ func TestKernelHeardMeanwhile(t *testing.T) {
 			Refused: func(ids.Node) (bool, time.Duration) { return true, 0 },
 			Within:  func() time.Duration { return time.Minute },
 			Tell:    func(e core.ConnectionRefused) { t.Errorf("told %+v", e) },
-			Answers: func(context.Context, ids.Node) ([]mesh.Answer, error) {
+			Answers: func(context.Context, ids.Node) ([]mesh.ProbeResult, error) {
 				time.Sleep(time.Second)
-				return []mesh.Answer{{Connected: true}}, nil
+				return []mesh.ProbeResult{{Connected: true}}, nil
 			}})
 		ctx, stop := context.WithCancel(t.Context())
 		go func() { _ = k.Follow(ctx) }()

@@ -39,7 +39,7 @@ type LifeSigns struct {
 	View   func(context.Context) (core.View, error)
 	Timing func(state.State) state.Timing
 	// Answers tries a TCP connection on each link.
-	Answers func(ctx context.Context, peer ids.Node) ([]mesh.Answer, error)
+	Answers func(ctx context.Context, peer ids.Node) ([]mesh.ProbeResult, error)
 	// LastAnswer is how long ago the kernel of a node last answered such a connection; below zero for never.
 	LastAnswer func(ids.Node) time.Duration
 }

@@ -64,7 +64,7 @@ type LinkOptions struct {
 
 // LinkMesh is the mesh, which runs over the links.
 type LinkMesh interface {
-	Ways() []mesh.Way
+	Ways() []mesh.PathStatus
 	DropLink(peer ids.Node, link string)
 	Suspect(peer ids.Node, link string)
 	CheckSoon(peer ids.Node, link string)
@@ -135,7 +135,7 @@ func (w *Links) Beat(now time.Duration, b heartbeat.Beat) {
 }
 
 // facts collects what is known of a link.
-func (w *Links) facts(now time.Duration, l heartbeat.LinkView, silent []ids.Node, ways map[heartbeat.Path]mesh.Way) heartbeat.LinkFacts {
+func (w *Links) facts(now time.Duration, l heartbeat.LinkView, silent []ids.Node, ways map[heartbeat.Path]mesh.PathStatus) heartbeat.LinkFacts {
 	f := heartbeat.LinkFacts{
 		Self:       w.o.Self,
 		Peer:       l.Peer,
@@ -232,7 +232,7 @@ func (w *Links) NICs() []string {
 
 // look examines every NIC and link once. A fault of a NIC is named once, not for each peer.
 func (w *Links) look(now time.Duration) map[string]reason.Reason {
-	b, ways := w.o.Content(), map[heartbeat.Path]mesh.Way{}
+	b, ways := w.o.Content(), map[heartbeat.Path]mesh.PathStatus{}
 	for _, x := range w.o.Mesh.Ways() {
 		ways[heartbeat.Path{Peer: x.Peer, Interface: x.Link}] = x
 	}
@@ -274,7 +274,7 @@ func (w *Links) look(now time.Duration) map[string]reason.Reason {
 
 // lostRoute reports whether a link on a NIC is faulty while the route to the NIC's own subnet is gone: somebody has removed it,
 // and no cable is at fault.
-func (w *Links) lostRoute(now time.Duration, b heartbeat.Beat, ways map[heartbeat.Path]mesh.Way, nic string) (netip.Prefix, bool) {
+func (w *Links) lostRoute(now time.Duration, b heartbeat.Beat, ways map[heartbeat.Path]mesh.PathStatus, nic string) (netip.Prefix, bool) {
 	faulty := func(l heartbeat.LinkView) bool {
 		_, ok := heartbeat.Diagnose(w.facts(now, l, nil, ways))
 		return l.Interface == nic && !ok

@@ -172,7 +172,7 @@ func (w *Links) FollowFrames(ctx context.Context) error {
 		narrow := map[heartbeat.Path]bool{}
 		for _, nic := range w.NICs() {
 			var to []netip.Addr
-			on := slices.DeleteFunc(w.o.Mesh.Ways(), func(x mesh.Way) bool { return x.Link != nic || x.TCP != mesh.TCPOK })
+			on := slices.DeleteFunc(w.o.Mesh.Ways(), func(x mesh.PathStatus) bool { return x.Link != nic || x.TCP != mesh.TCPOK })
 			for _, x := range on {
 				to = append(to, x.At)
 			}

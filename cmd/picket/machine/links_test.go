@@ -95,7 +95,7 @@ func TestADeadLinkIsNamedOnce(t *testing.T) {
 // over records the calls of the mesh.
 type over []string
 
-func (o *over) Ways() []mesh.Way                  { return nil }
+func (o *over) Ways() []mesh.PathStatus           { return nil }
 func (o *over) DropLink(_ ids.Node, link string)  { *o = append(*o, "drop "+link) }
 func (o *over) Suspect(_ ids.Node, link string)   { *o = append(*o, "suspect "+link) }
 func (o *over) CheckSoon(_ ids.Node, link string) { *o = append(*o, "check "+link) }

@@ -48,7 +48,7 @@ type AdmissionOptions struct {
 	Timing   func(state.State) state.Timing
 	View     func(context.Context) (core.View, error)
 	// Answers tries a connection to each address of a node.
-	Answers func(context.Context, ids.Node) ([]mesh.Answer, error)
+	Answers func(context.Context, ids.Node) ([]mesh.ProbeResult, error)
 }
 
 // Admission lets nodes into the cluster: first its founder, then machines with a token.

@@ -80,7 +80,7 @@ func AskStanding(ctx context.Context, id *pki.Identity, dir string, conf config.
 		if len(to) == 0 || ctx.Err() != nil {
 			continue
 		}
-		b, err := mesh.AskAsNode(ctx, to, id, body)
+		b, err := mesh.JoinCallWithIdentity(ctx, to, id, body)
 		var rep reply
 		if err == nil && json.Unmarshal(b, &rep) == nil && rep.Standing != Unknown {
 			return rep.Standing

@@ -128,7 +128,7 @@ func (n *Node) openMachine() {
 	n.openVoteStores(book)
 	n.kernels = cluster.NewKernels(cluster.KernelOptions{
 		Refused: n.mesh.Refused,
-		Answers: n.mesh.Answers,
+		Answers: n.mesh.ProbeLinks,
 		Within:  func() time.Duration { return n.timing(n.replica.State()).Interval },
 		Tell:    func(e core.ConnectionRefused) { n.driver.Post(e) },
 	})

@@ -344,7 +344,7 @@ func (n *Node) openOperations() {
 		Now:      n.opt.Now,
 		Timing:   n.timing,
 		View:     n.observer.View,
-		Answers:  n.mesh.Answers,
+		Answers:  n.mesh.ProbeLinks,
 	}, n.answers)
 	n.fileKeeper = &fileKeeper{
 		Self: n.self,
@@ -364,8 +364,8 @@ func (n *Node) openOperations() {
 		Cluster:    n.cluster,
 		View:       n.observer.View,
 		Timing:     n.timing,
-		Answers:    n.mesh.Answers,
-		LastAnswer: n.mesh.Lived,
+		Answers:    n.mesh.ProbeLinks,
+		LastAnswer: n.mesh.SinceKernelResponse,
 	}
 	signs.Register(n.answers)
 	stepDown := func(ctx context.Context) error { return log.StepDown(ctx, "") }

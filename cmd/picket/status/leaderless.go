@@ -37,7 +37,7 @@ type LeaderlessLog interface {
 
 // LeaderlessMesh is what the mesh knows of TCP.
 type LeaderlessMesh interface {
-	Ways() []mesh.Way
+	Ways() []mesh.PathStatus
 	Refused(ids.Node) (bool, time.Duration)
 }
 

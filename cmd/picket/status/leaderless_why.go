@@ -21,7 +21,7 @@ type voter struct {
 	neverHeard  bool // not since this daemon started, so its address may have changed
 	refused     bool // its kernel answers, but nobody listens
 	answers     bool // over TCP, just now
-	links       []mesh.Way
+	links       []mesh.PathStatus
 	word        *logReport // nil if it sent none
 	fails       string     // why its daemon does not start, by its own report
 }
@@ -116,7 +116,7 @@ func why(self ids.Node, port int, all []voter) cause {
 }
 
 // cutOff is the cause where no link of this node can work, by its own conditions. Then the other nodes are not at fault.
-func cutOff(self ids.Node, list []plan.Condition, ways []mesh.Way) cause {
+func cutOff(self ids.Node, list []plan.Condition, ways []mesh.PathStatus) cause {
 	var nics, why, remedy []string
 	unplugged := true
 	for _, c := range list {
@@ -128,7 +128,7 @@ func cutOff(self ids.Node, list []plan.Condition, ways []mesh.Way) cause {
 		}
 	}
 	switch {
-	case len(nics) == 0 || slices.ContainsFunc(ways, func(w mesh.Way) bool { return !slices.Contains(nics, w.Link) }):
+	case len(nics) == 0 || slices.ContainsFunc(ways, func(w mesh.PathStatus) bool { return !slices.Contains(nics, w.Link) }):
 		return cause{}
 	case unplugged:
 		return cause{
@@ -221,7 +221,7 @@ func (w *logReport) hangs() bool { return w.StallMS >= StallReported.Millisecond
 // passes reports whether TCP may pass on some link. Links are checked one after the other, so after a fault that
 // concerns all of them one may still look good for some seconds.
 func (v voter) passes() bool {
-	return slices.ContainsFunc(v.links, func(w mesh.Way) bool { return w.TCP != mesh.TCPBlocked && w.TCP != mesh.TCPStuck })
+	return slices.ContainsFunc(v.links, func(w mesh.PathStatus) bool { return w.TCP != mesh.TCPBlocked && w.TCP != mesh.TCPStuck })
 }
 
 // on lists the links on which TCP is in that state.

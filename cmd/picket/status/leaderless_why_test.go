@@ -17,8 +17,8 @@ import (
 
 // TestWhyLeaderless: each cause is named with the node, the link and what helps.
 func TestWhyLeaderless(t *testing.T) {
-	tcp := func(n ids.Node, is mesh.TCP) []mesh.Way {
-		return []mesh.Way{{Peer: n, Link: "eth1", TCP: is}, {Peer: n, Link: "eth0", TCP: is}}
+	tcp := func(n ids.Node, is mesh.TCP) []mesh.PathStatus {
+		return []mesh.PathStatus{{Peer: n, Link: "eth1", TCP: is}, {Peer: n, Link: "eth0", TCP: is}}
 	}
 	says := func(n ids.Node, w logReport) voter {
 		return voter{
@@ -107,9 +107,9 @@ type node2 struct{ cluster.Cluster }
 
 func (node2) Self() ids.Node { return "node2" }
 
-type ways []mesh.Way
+type ways []mesh.PathStatus
 
-func (w ways) Ways() []mesh.Way                     { return w }
+func (w ways) Ways() []mesh.PathStatus              { return w }
 func (ways) Refused(ids.Node) (bool, time.Duration) { return false, 0 }
 
 // TestLeaderlessComesFirst: the cause comes before the conditions that follow from it, and disappears with them.
@@ -176,7 +176,7 @@ func TestCutOff(t *testing.T) {
 	of := func(code reason.Code, node, nic string) plan.Condition {
 		return plan.Condition{Reason: reason.New(code, "node", node, "interface", nic, "address", "10.0.0.3")}
 	}
-	ways := []mesh.Way{{Peer: "n1", Link: "eth0"}, {Peer: "n1", Link: "eth1"}}
+	ways := []mesh.PathStatus{{Peer: "n1", Link: "eth0"}, {Peer: "n1", Link: "eth1"}}
 	unplugged, moved := of(reason.LinkNoCarrier, "n3", "eth0"), of(reason.LinkNoAddress, "n3", "eth0")
 	for name, c := range map[string]struct {
 		eth0, eth1  plan.Condition

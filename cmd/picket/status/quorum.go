@@ -121,7 +121,7 @@ func Heard(v core.View, name ids.Node) bool {
 }
 
 // ShutPeers lists the nodes to which TCP passes on no link.
-func ShutPeers(ways []mesh.Way) []ids.Node {
+func ShutPeers(ways []mesh.PathStatus) []ids.Node {
 	var out []ids.Node
 	for _, w := range ways {
 		if !slices.Contains(out, w.Peer) && Shut(ways, w.Peer) {
@@ -132,7 +132,7 @@ func ShutPeers(ways []mesh.Way) []ids.Node {
 }
 
 // Shut reports whether TCP passes on no link to a node.
-func Shut(ways []mesh.Way, name ids.Node) bool {
+func Shut(ways []mesh.PathStatus, name ids.Node) bool {
 	all, bad := 0, 0
 	for _, w := range ways {
 		if w.Peer != name {

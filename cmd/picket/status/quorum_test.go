@@ -32,17 +32,17 @@ func TestBehind(t *testing.T) {
 
 // TestShut: TCP counts as blocked only if it is known to be blocked on every link.
 func TestShut(t *testing.T) {
-	way := func(link string, is mesh.TCP) mesh.Way { return mesh.Way{Peer: "b", Link: link, TCP: is} }
+	way := func(link string, is mesh.TCP) mesh.PathStatus { return mesh.PathStatus{Peer: "b", Link: link, TCP: is} }
 	for name, x := range map[string]struct {
-		ways []mesh.Way
+		ways []mesh.PathStatus
 		want bool
 	}{
 		"none is known":   {nil, false},
-		"not tried yet":   {[]mesh.Way{way("eth0", mesh.TCPUnknown), way("eth1", mesh.TCPBlocked)}, false},
-		"one passes":      {[]mesh.Way{way("eth0", mesh.TCPOK), way("eth1", mesh.TCPBlocked)}, false},
-		"no daemon":       {[]mesh.Way{way("eth0", mesh.TCPRefused)}, false},
-		"blocked, stuck":  {[]mesh.Way{way("eth0", mesh.TCPStuck), way("eth1", mesh.TCPBlocked)}, true},
-		"another's links": {[]mesh.Way{{Peer: "c", Link: "eth0", TCP: mesh.TCPBlocked}}, false},
+		"not tried yet":   {[]mesh.PathStatus{way("eth0", mesh.TCPUnknown), way("eth1", mesh.TCPBlocked)}, false},
+		"one passes":      {[]mesh.PathStatus{way("eth0", mesh.TCPOK), way("eth1", mesh.TCPBlocked)}, false},
+		"no daemon":       {[]mesh.PathStatus{way("eth0", mesh.TCPRefused)}, false},
+		"blocked, stuck":  {[]mesh.PathStatus{way("eth0", mesh.TCPStuck), way("eth1", mesh.TCPBlocked)}, true},
+		"another's links": {[]mesh.PathStatus{{Peer: "c", Link: "eth0", TCP: mesh.TCPBlocked}}, false},
 	} {
 		if got := Shut(x.ways, "b"); got != x.want {
 			t.Errorf("%s: %t", name, got)

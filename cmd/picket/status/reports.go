@@ -70,7 +70,7 @@ type ReportsOptions struct {
 	// Drilled is when this node's watchdog was drilled last, in ms since 1970; 0: not known.
 	Drilled func() int64
 	// Ways is what the mesh knows of TCP.
-	Ways func() []mesh.Way
+	Ways func() []mesh.PathStatus
 	// Skewed says that a node's clock is far from this one's, where it is.
 	Skewed func(ids.Node, time.Duration) []plan.Condition
 	// Now is the wall clock.

@@ -35,7 +35,7 @@ type Options struct {
 	// Source, if it is set, replaces Past and Observer. The simulator uses it to check the status of its nodes.
 	Source Source
 	// Ways is what the mesh knows of TCP, and Raft what raft knows of the other nodes and of its store.
-	Ways func() []mesh.Way
+	Ways func() []mesh.PathStatus
 	Raft interface {
 		Voters
 		StoreStall() time.Duration

@@ -28,10 +28,10 @@ const (
 	maxCalls   = 128
 	maxMethod  = 64
 	callPrefix = "/call/"
-	// hedgeAfter is how long CallIdempotent waits for one link before it asks over the next.
-	hedgeAfter = 100 * time.Millisecond
-	// outrunFor is how long a request may still take that another link has outrun.
-	outrunFor = time.Second
+	// hedgeDelay is how long CallIdempotent waits for one link before it asks over the next.
+	hedgeDelay = 100 * time.Millisecond
+	// hedgeLoserGrace is how long a request may still take that another link has outrun.
+	hedgeLoserGrace = time.Second
 	// statusRemote marks an answer that is a RemoteError. Any other status is not from our handler.
 	statusRemote = http.StatusUnprocessableEntity
 )
@@ -95,7 +95,7 @@ type connKey struct{}
 
 // serve runs a server on one of the mesh's protocols: HTTP/2 for calls (RFC 9113), and HTTP/1.1 (RFC 9112), which is less to get wrong,
 // where strangers may speak.
-func (m *Mesh) serve(alpn string, h http.Handler, read time.Duration) (*Server, error) {
+func (m *Mesh) serve(alpn string, h http.Handler, readTimeout time.Duration) (*Server, error) {
 	ln, err := m.Accept(alpn)
 	if err != nil {
 		return nil, err
@@ -120,7 +120,7 @@ func (m *Mesh) serve(alpn string, h http.Handler, read time.Duration) (*Server, 
 		Handler:           counted,
 		Protocols:         &protocols,
 		ReadHeaderTimeout: 5 * time.Second,
-		ReadTimeout:       read,
+		ReadTimeout:       readTimeout,
 		IdleTimeout:       time.Minute,
 		MaxHeaderBytes:    8 << 10,
 		ErrorLog:          slog.NewLogLogger(m.log.Handler(), slog.LevelDebug),
@@ -145,34 +145,34 @@ func ServeCalls(m *Mesh, h Handler) (*Server, error) {
 	return m.serve(ALPNCall, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		conn, _ := r.Context().Value(connKey{}).(*Conn)
 		method, ok := strings.CutPrefix(r.URL.Path, callPrefix)
-		if conn == nil || conn.peer == "" || !ok || !goodMethod(method) || r.Method != http.MethodPost {
+		if conn == nil || conn.peer == "" || !ok || !isValidMethod(method) || r.Method != http.MethodPost {
 			http.Error(w, "not a picket call", http.StatusNotFound)
 			return
 		}
-		asks := method == m.o.AskMethod && m.mayConnect(conn.peer, conn.key)
-		if !asks && (!m.admits(conn.peer) || !m.trusts(conn)) { // it was when it connected
-			conn.kill()
+		isAskCall := method == m.opts.AskMethod && m.mayConnect(conn.peer, conn.keyHash)
+		if !isAskCall && (!m.isAdmitted(conn.peer) || !m.hasAdmittedKey(conn)) { // it was when it connected
+			conn.abort()
 			return
 		}
 		select {
 		case slots <- struct{}{}:
 			defer func() { <-slots }()
 		default:
-			answer(w, nil, &RemoteError{CodeBusy, fmt.Sprintf("%s is busy: %d calls are in progress", m.o.Self, maxCalls)}, MaxBody)
+			writeResponse(w, nil, &RemoteError{CodeBusy, fmt.Sprintf("%s is busy: %d calls are in progress", m.opts.Self, maxCalls)}, MaxBody)
 			return
 		}
 		body, err := readBody(w, r, MaxBody)
 		if err != nil || method == checkMethod {
-			answer(w, body, err, MaxBody)
+			writeResponse(w, body, err, MaxBody)
 			return
 		}
 		out, err := h(r.Context(), conn.peer, method, body)
-		answer(w, out, err, MaxBody)
+		writeResponse(w, out, err, MaxBody)
 	}), 10*time.Second)
 }
 
-// goodMethod allows a-z, 0-9, '-', '_' and '/': what our own code calls.
-func goodMethod(s string) bool {
+// isValidMethod allows a-z, 0-9, '-', '_' and '/': what our own code calls.
+func isValidMethod(s string) bool {
 	if s == "" || len(s) > maxMethod {
 		return false
 	}
@@ -186,8 +186,8 @@ func goodMethod(s string) bool {
 
 func readBody(w http.ResponseWriter, r *http.Request, limit int64) ([]byte, error) {
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, limit))
-	var big *http.MaxBytesError
-	if errors.As(err, &big) {
+	var tooLarge *http.MaxBytesError
+	if errors.As(err, &tooLarge) {
 		return nil, &RemoteError{CodeTooLarge, fmt.Sprintf("the request is larger than %d bytes", limit)}
 	}
 	if err != nil {
@@ -196,7 +196,7 @@ func readBody(w http.ResponseWriter, r *http.Request, limit int64) ([]byte, erro
 	return body, nil
 }
 
-func answer(w http.ResponseWriter, out []byte, err error, limit int) {
+func writeResponse(w http.ResponseWriter, out []byte, err error, limit int) {
 	if err == nil && len(out) > limit {
 		err = &RemoteError{CodeTooLarge, fmt.Sprintf("the answer is larger than %d bytes", limit)}
 	}
@@ -226,7 +226,7 @@ type Caller struct {
 }
 
 // NewCaller returns a caller over m. Close it before m. It ends no idle connection by itself (net/http would begin a new one every
-// IdleConnTimeout, idle or not); the other side does after a minute, and the checks of the links (ways.go) keep most of them in use.
+// IdleConnTimeout, idle or not); the other side does after a minute, and the checks of the links (health.go) keep most of them in use.
 // A handshake costs more than any call: on machines that have no time left, handshakes take the rest.
 func NewCaller(m *Mesh) *Caller {
 	c := &Caller{m: m}
@@ -253,8 +253,8 @@ func (c *Caller) dial(ctx context.Context, _, addr string) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	if i := n - 1000; i >= 0 && i < len(c.m.o.Links) {
-		return c.m.DialLink(ctx, ids.Node(host), c.m.o.Links[i].Name, ALPNCall)
+	if i := n - 1000; i >= 0 && i < len(c.m.opts.Links) {
+		return c.m.DialLink(ctx, ids.Node(host), c.m.opts.Links[i].Name, ALPNCall)
 	}
 	return c.m.Dial(ctx, ids.Node(host), ALPNCall)
 }
@@ -271,7 +271,7 @@ func (c *Caller) call(ctx context.Context, to ids.Node, host, method string, bod
 	fail := func(err error) ([]byte, error) {
 		return nil, &CallError{To: to, Method: method, MayHaveRun: sent.Load(), Err: err}
 	}
-	if !goodMethod(method) {
+	if !isValidMethod(method) {
 		return fail(fmt.Errorf("method %q is not allowed", method))
 	}
 	if len(body) > MaxBody {
@@ -287,7 +287,7 @@ func (c *Caller) call(ctx context.Context, to ids.Node, host, method string, bod
 	if err != nil {
 		return fail(err)
 	}
-	out, err := readAnswer(resp, MaxBody)
+	out, err := readResponse(resp, MaxBody)
 	var re *RemoteError
 	if err != nil && !errors.As(err, &re) {
 		return fail(err)
@@ -295,7 +295,7 @@ func (c *Caller) call(ctx context.Context, to ids.Node, host, method string, bod
 	return out, err
 }
 
-func readAnswer(resp *http.Response, limit int64) ([]byte, error) {
+func readResponse(resp *http.Response, limit int64) ([]byte, error) {
 	defer resp.Body.Close()
 	out, err := io.ReadAll(io.LimitReader(resp.Body, limit+1))
 	if err != nil {
@@ -334,27 +334,27 @@ func (c *Caller) CallIdempotent(ctx context.Context, to ids.Node, method string,
 	results := make(chan result, len(links))
 	timer := time.NewTimer(0)
 	defer timer.Stop()
-	started, open := 0, 0
-	var begun time.Time // when the newest request was made
-	requests, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
+	started, inFlight := 0, 0
+	var lastStart time.Time // when the newest request was made
+	requestCtx, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	stop := context.AfterFunc(ctx, func() { cancel(context.Cause(ctx)) })
 	defer func() {
-		if stop() && open > 0 {
-			time.AfterFunc(outrunFor, func() { cancel(nil) })
+		if stop() && inFlight > 0 {
+			time.AfterFunc(hedgeLoserGrace, func() { cancel(nil) })
 		} else {
 			cancel(context.Cause(ctx))
 		}
 	}()
-	var last error
-	for started < len(links) || open > 0 {
+	var lastErr error
+	for started < len(links) || inFlight > 0 {
 		select {
 		case <-timer.C:
-			if started > 0 && time.Since(begun) < handshakePatience && c.m.shakesWell(path{peer: to, link: links[started-1]}) {
-				timer.Reset(hedgeAfter)
+			if started > 0 && time.Since(lastStart) < maxHeadStart && c.m.isHandshakeProgressing(path{peer: to, link: links[started-1]}) {
+				timer.Reset(hedgeDelay)
 				continue
 			}
 		case r := <-results:
-			open--
+			inFlight--
 			var re *RemoteError
 			if r.err == nil || errors.As(r.err, &re) {
 				if r.link != links[0] {
@@ -362,31 +362,31 @@ func (c *Caller) CallIdempotent(ctx context.Context, to ids.Node, method string,
 				}
 				return r.out, r.err
 			}
-			last = r.err
+			lastErr = r.err
 		}
 		if started == len(links) || ctx.Err() != nil && started > 0 {
-			if open == 0 {
+			if inFlight == 0 {
 				break
 			}
 			continue
 		}
 		l := links[started]
 		started++
-		open++
-		begun = time.Now()
-		if c.m.open(path{peer: to, link: l}, ALPNCall) {
-			timer.Reset(hedgeAfter)
+		inFlight++
+		lastStart = time.Now()
+		if c.m.hasConn(path{peer: to, link: l}, ALPNCall) {
+			timer.Reset(hedgeDelay)
 		} else {
 			timer.Reset(handshakeGrace)
 		}
-		i := slices.IndexFunc(c.m.o.Links, func(x Link) bool { return x.Name == l })
+		i := slices.IndexFunc(c.m.opts.Links, func(x Link) bool { return x.Name == l })
 		host := net.JoinHostPort(string(to), strconv.Itoa(1000+i))
 		go func() {
-			out, err := c.call(requests, to, host, method, body)
+			out, err := c.call(requestCtx, to, host, method, body)
 			results <- result{l, out, err}
 		}()
 	}
-	return nil, last
+	return nil, lastErr
 }
 
 // Close closes the idle connections.

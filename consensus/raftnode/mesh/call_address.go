@@ -16,19 +16,19 @@ const anyPeer ids.Node = ""
 // afterwards. It returns the name that the node's certificate proves, or "" if the handshake did not complete. A
 // machine that is not an admitted node never receives the request. What happens on the connection does not affect the
 // mesh's record of any link, because the address need not belong to a peer.
-func (c *Caller) CallAddress(ctx context.Context, at netip.Addr, method string, body []byte) (ids.Node, []byte, error) {
-	paths := c.m.pathsTo(anyPeer, []PeerLink{{Addr: at}})
+func (c *Caller) CallAddress(ctx context.Context, addr netip.Addr, method string, body []byte) (ids.Node, []byte, error) {
+	paths := c.m.pathsTo(anyPeer, []PeerLink{{Addr: addr}})
 	if len(paths) == 0 {
-		return "", nil, fmt.Errorf("call %s: no link has an address of the same family", at)
+		return "", nil, fmt.Errorf("call %s: no link has an address of the same family", addr)
 	}
 	conn, err := c.m.dialPaths(ctx, paths, ALPNCall)
 	if err != nil {
-		return "", nil, fmt.Errorf("call %s: %w", at, err)
+		return "", nil, fmt.Errorf("call %s: %w", addr, err)
 	}
 	defer conn.Close()
-	once := NewCaller(c.m)
-	defer once.Close()
-	once.http.DialContext = func(context.Context, string, string) (net.Conn, error) { return conn, nil }
-	out, err := once.Call(ctx, conn.peer, method, body)
+	oneShot := NewCaller(c.m)
+	defer oneShot.Close()
+	oneShot.http.DialContext = func(context.Context, string, string) (net.Conn, error) { return conn, nil }
+	out, err := oneShot.Call(ctx, conn.peer, method, body)
 	return conn.peer, out, err
 }

@@ -48,9 +48,9 @@ func TestCallAddress(t *testing.T) {
 		defer caller.Close()
 
 		for at, want := range map[netip.Addr]error{
-			start(identity(t, otherCA, "node2"), 11): pki.ErrWrongCluster,
-			start(identity(t, l.ca, "removed"), 12):  ErrNotAdmitted,
-			start(identity(t, l.ca, "node1"), 13):    pki.ErrWrongName,
+			start(newTestIdentity(t, otherCA, "node2"), 11): pki.ErrWrongCluster,
+			start(newTestIdentity(t, l.ca, "removed"), 12):  ErrNotAdmitted,
+			start(newTestIdentity(t, l.ca, "node1"), 13):    pki.ErrWrongName,
 		} {
 			if name, _, err := caller.CallAddress(t.Context(), at, "hello", nil); name != "" || !errors.Is(err, want) {
 				t.Errorf("%s: node %q, error %v, want %v", at, name, err, want)
@@ -60,11 +60,11 @@ func TestCallAddress(t *testing.T) {
 			t.Errorf("%d requests reached machines that are not peers", n)
 		}
 
-		name, reply, err := caller.CallAddress(t.Context(), start(identity(t, l.ca, "node3"), 14), "hello", nil)
+		name, reply, err := caller.CallAddress(t.Context(), start(newTestIdentity(t, l.ca, "node3"), 14), "hello", nil)
 		if name != "node3" || string(reply) != "node1" || err != nil {
 			t.Errorf("node %q, reply %q, error %v", name, reply, err)
 		}
-		if l.peers["node1"].open(path{peer: "node3", link: "a"}, ALPNCall) {
+		if l.peers["node1"].hasConn(path{peer: "node3", link: "a"}, ALPNCall) {
 			t.Error("the connection is still open")
 		}
 	})

@@ -72,9 +72,9 @@ func TestCallsAfterLostConnections(t *testing.T) {
 				all.Go(func() { _, _ = c.CallIdempotent(wait.Context(t, 5*time.Second), "node2", "quick", nil) })
 			}
 			time.Sleep(time.Duration(i%20) * 250 * time.Microsecond)
-			side := []*peer{a, b}[i%2]
+			side := []*testNode{a, b}[i%2]
 			for _, link := range []string{"a", "b"} {
-				side.DropLink(map[*peer]ids.Node{a: "node2", b: "node1"}[side], link)
+				side.DropLink(map[*testNode]ids.Node{a: "node2", b: "node1"}[side], link)
 			}
 			all.Wait()
 			if _, err := c.Call(wait.Context(t, 5*time.Second), "node2", "quick", nil); err != nil {
@@ -87,7 +87,7 @@ func TestCallsAfterLostConnections(t *testing.T) {
 }
 
 // A node that is shut out can ask why, and nothing else.
-func TestShutOutNodeMayAsk(t *testing.T) {
+func TestRejectedNodeMayOnlyCallAskMethod(t *testing.T) {
 	withNetwork(t, func(t *testing.T, network *memnet.Network) {
 		l := newLab(t, network, func(o *Options) {
 			if o.Self == "node2" {

@@ -11,15 +11,15 @@ import (
 // web browser's, and offer it HTTP/1.1 alone.
 type Conn struct {
 	net.Conn
-	alpn string
-	raw  socket
-	mesh *Mesh
-	peer ids.Node // "" on a join connection
-	key  string   // hash of the key that the peer has shown
-	link string
-	once sync.Once
-	// leaveLobby gives back the place of an inbound connection; nil for one that was dialled.
-	leaveLobby func()
+	alpn      string
+	raw       socket
+	mesh      *Mesh
+	peer      ids.Node // "" on a join connection
+	keyHash   string   // hash of the key that the peer has shown
+	link      string
+	closeOnce sync.Once
+	// leavePending gives back the place of an inbound connection; nil for one that was dialled.
+	leavePending func()
 }
 
 // Peer is the node that the handshake proved; "" where a joining node shows no certificate.
@@ -33,7 +33,7 @@ func (c *Conn) Link() string { return c.link }
 func (c *Conn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
 	if err != nil {
-		c.mesh.timedOut(c.peer, c.link, err)
+		c.mesh.recordTimeout(c.peer, c.link, err)
 	}
 	return n, err
 }
@@ -42,7 +42,7 @@ func (c *Conn) Read(b []byte) (int, error) {
 func (c *Conn) Write(b []byte) (int, error) {
 	n, err := c.Conn.Write(b)
 	if err != nil {
-		c.mesh.timedOut(c.peer, c.link, err)
+		c.mesh.recordTimeout(c.peer, c.link, err)
 	}
 	return n, err
 }
@@ -51,19 +51,19 @@ func (c *Conn) Write(b []byte) (int, error) {
 // dead link, and both protocols on top know the length of what they read.
 func (c *Conn) Close() error {
 	var err error = net.ErrClosed
-	c.once.Do(func() {
-		c.mesh.forget(c)
-		if c.leaveLobby != nil {
-			c.leaveLobby()
+	c.closeOnce.Do(func() {
+		c.mesh.unregister(c)
+		if c.leavePending != nil {
+			c.leavePending()
 		}
 		err = c.raw.Close()
 	})
 	return err
 }
 
-// kill closes the socket and throws away what it has not sent, so that readers and writers on both
+// abort closes the socket and throws away what it has not sent, so that readers and writers on both
 // sides fail now.
-func (c *Conn) kill() {
+func (c *Conn) abort() {
 	_ = c.raw.SetLinger(0) // fails only on a socket that is closed already
 	_ = c.Close()
 }
@@ -77,22 +77,22 @@ func PeerOf(c net.Conn) (peer ids.Node, link string, ok bool) {
 	return mc.peer, mc.link, true
 }
 
-// streams is the listener of one protocol.
-type streams struct {
-	alpn string
-	addr net.Addr
-	ch   chan net.Conn
-	done chan struct{}
-	once sync.Once
-	quit func(*streams)
+// protocolListener is the listener of one protocol.
+type protocolListener struct {
+	alpn       string
+	addr       net.Addr
+	queue      chan net.Conn
+	done       chan struct{}
+	closeOnce  sync.Once
+	unregister func(*protocolListener)
 }
 
-var _ net.Listener = (*streams)(nil)
+var _ net.Listener = (*protocolListener)(nil)
 
 // Accept returns the next authenticated connection, or net.ErrClosed.
-func (s *streams) Accept() (net.Conn, error) {
+func (s *protocolListener) Accept() (net.Conn, error) {
 	select {
-	case c := <-s.ch:
+	case c := <-s.queue:
 		return c, nil
 	case <-s.done:
 		return nil, net.ErrClosed
@@ -100,13 +100,13 @@ func (s *streams) Accept() (net.Conn, error) {
 }
 
 // Close stops accepting this protocol; connections that were accepted live on.
-func (s *streams) Close() error {
-	s.once.Do(func() {
+func (s *protocolListener) Close() error {
+	s.closeOnce.Do(func() {
 		close(s.done)
-		s.quit(s)
+		s.unregister(s)
 		for {
 			select {
-			case c := <-s.ch:
+			case c := <-s.queue:
 				_ = c.Close()
 			default:
 				return
@@ -117,4 +117,4 @@ func (s *streams) Close() error {
 }
 
 // Addr is the first link's address; a mesh listens on several.
-func (s *streams) Addr() net.Addr { return s.addr }
+func (s *protocolListener) Addr() net.Addr { return s.addr }

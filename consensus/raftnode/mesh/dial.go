@@ -20,9 +20,9 @@ const (
 	// handshakeGrace is the head start that a link keeps once TCP is connected and only TLS is left: the
 	// wire is good then, and a second handshake would only cost processor time.
 	handshakeGrace = 250 * time.Millisecond
-	// handshakePatience is the longest head start. It lasts while the peer's kernel acknowledges what was sent: then the peer is busy, on
+	// maxHeadStart is the longest head start. It lasts while the peer's kernel acknowledges what was sent: then the peer is busy, on
 	// all of its links.
-	handshakePatience = time.Second
+	maxHeadStart = time.Second
 )
 
 // pathsLocked returns the ways to a peer at its known addresses.
@@ -32,52 +32,52 @@ func (m *Mesh) pathsLocked(peer ids.Node) []path { return m.pathsTo(peer, m.peer
 // in. Only where no NIC shares a subnet with the peer at all (a witness behind a router) every NIC
 // of the same address family is tried.
 func (m *Mesh) pathsTo(peer ids.Node, links []PeerLink) []path {
-	var near, far []path
+	var sameSubnet, routed []path
 	for _, l := range m.links {
-		subnet := l.net()
+		subnet := l.currentSubnet()
 		for _, a := range links {
 			if !a.Addr.IsValid() || a.Addr.Is4() != l.Addr.Is4() {
 				continue
 			}
 			port := a.Port
 			if port == 0 {
-				port = m.o.Port
+				port = m.opts.Port
 			}
 			p := path{peer: peer, link: l.Name, to: netip.AddrPortFrom(a.Addr.Unmap(), port)}
 			if subnet.IsValid() && subnet.Contains(a.Addr.Unmap()) {
-				near = append(near, p)
+				sameSubnet = append(sameSubnet, p)
 			} else {
-				far = append(far, p)
+				routed = append(routed, p)
 			}
 		}
 	}
-	if len(near) > 0 {
-		return near
+	if len(sameSubnet) > 0 {
+		return sameSubnet
 	}
-	return far
+	return routed
 }
 
-// paths returns the ways to a peer, best first: up, unknown, then dead or suspect as a last resort.
-func (m *Mesh) paths(peer ids.Node) []path {
-	ps, _ := m.ranked(peer)
+// sortedPaths returns the ways to a peer, best first: up, unknown, then dead or suspect as a last resort.
+func (m *Mesh) sortedPaths(peer ids.Node) []path {
+	ps, _ := m.rankPaths(peer)
 	return ps
 }
 
-// ranked returns the ways to a peer, best first, and how many of them are not dead or suspect.
-func (m *Mesh) ranked(peer ids.Node) ([]path, int) {
+// rankPaths returns the ways to a peer, best first, and how many of them are not dead or suspect.
+func (m *Mesh) rankPaths(peer ids.Node) ([]path, int) {
 	now := time.Now()
 	m.mu.Lock()
 	ps := m.pathsLocked(peer)
 	suspect, bad := map[path]bool{}, map[path]bool{}
 	for _, p := range ps {
-		suspect[p], bad[p] = now.Before(m.suspect[p]), m.ways[p].bad()
+		suspect[p], bad[p] = now.Before(m.suspectUntil[p]), m.health[p].isFaulty()
 	}
 	m.mu.Unlock()
 	rank := map[path]Rank{}
 	for _, p := range ps {
 		rank[p] = RankUnknown
-		if m.o.LinkUp != nil {
-			rank[p] = m.o.LinkUp(peer, p.link)
+		if m.opts.LinkUp != nil {
+			rank[p] = m.opts.LinkUp(peer, p.link)
 		}
 		if suspect[p] {
 			rank[p] = RankDead
@@ -97,7 +97,7 @@ func (m *Mesh) ranked(peer ids.Node) ([]path, int) {
 // LinksTo returns the names of the links that lead to a peer, best first, and how many of them are
 // neither dead nor suspect.
 func (m *Mesh) LinksTo(peer ids.Node) (links []string, alive int) {
-	ps, n := m.ranked(peer)
+	ps, n := m.rankPaths(peer)
 	for i, p := range ps {
 		if !slices.Contains(links, p.link) {
 			links = append(links, p.link)
@@ -113,17 +113,17 @@ func (m *Mesh) LinksTo(peer ids.Node) (links []string, alive int) {
 // link gets a head start of Stagger before the next is tried beside it; a path has DialTimeout to connect and then HandshakeTimeout, and all
 // of it ends with ctx. Errors wrap ErrUnknownPeer, ErrNotAdmitted, ErrClosed, or the socket's and TLS's.
 func (m *Mesh) Dial(ctx context.Context, peer ids.Node, alpn string) (net.Conn, error) {
-	return m.dial(ctx, peer, alpn, m.paths(peer))
+	return m.dial(ctx, peer, alpn, m.sortedPaths(peer))
 }
 
 // DialLink is Dial over one link and no other.
 func (m *Mesh) DialLink(ctx context.Context, peer ids.Node, link, alpn string) (net.Conn, error) {
-	ps := slices.DeleteFunc(m.paths(peer), func(p path) bool { return p.link != link })
+	ps := slices.DeleteFunc(m.sortedPaths(peer), func(p path) bool { return p.link != link })
 	return m.dial(ctx, peer, alpn, ps)
 }
 
 func (m *Mesh) dial(ctx context.Context, peer ids.Node, alpn string, ps []path) (net.Conn, error) {
-	if !m.admits(peer) {
+	if !m.isAdmitted(peer) {
 		return nil, fmt.Errorf("dial %s: %w", peer, ErrNotAdmitted)
 	}
 	if len(ps) == 0 {
@@ -142,7 +142,7 @@ func (m *Mesh) dialPaths(ctx context.Context, ps []path, alpn string) (*Conn, er
 	defer cancel()
 	stop := context.AfterFunc(m.ctx, cancel)
 	defer stop()
-	c, err := m.race(ctx, cancel, ps, alpn)
+	c, err := m.racePaths(ctx, cancel, ps, alpn)
 	if err != nil {
 		if m.ctx.Err() != nil {
 			err = ErrClosed
@@ -153,41 +153,41 @@ func (m *Mesh) dialPaths(ctx context.Context, ps []path, alpn string) (*Conn, er
 	return c, nil
 }
 
-// step is news of one attempt of a race.
-type step struct {
+// dialEvent is news of one attempt of a race.
+type dialEvent struct {
 	conn      *Conn
 	err       error
 	connected bool // TCP is up, TLS goes on
 }
 
-// race starts the paths in order, each Stagger after the one before or as soon as that failed, and
+// racePaths starts the paths in order, each Stagger after the one before or as soon as that failed, and
 // returns the first connection that authenticated. A handshake on a wire that works keeps its head start longer.
-func (m *Mesh) race(ctx context.Context, cancel func(), ps []path, alpn string) (*Conn, error) {
-	news := make(chan step, 2*len(ps))
+func (m *Mesh) racePaths(ctx context.Context, cancel func(), ps []path, alpn string) (*Conn, error) {
+	events := make(chan dialEvent, 2*len(ps))
 	timer := time.NewTimer(0)
 	defer timer.Stop()
-	started, open := 0, 0
-	var begun time.Time // when the newest path was started
+	started, inFlight := 0, 0
+	var lastStart time.Time // when the newest path was started
 	var errs []error
 	for {
-		if open == 0 && started == len(ps) {
+		if inFlight == 0 && started == len(ps) {
 			return nil, errors.Join(errs...)
 		}
 		select {
 		case <-timer.C:
-			if started > 0 && time.Since(begun) < handshakePatience && m.shakesWell(ps[started-1]) {
+			if started > 0 && time.Since(lastStart) < maxHeadStart && m.isHandshakeProgressing(ps[started-1]) {
 				timer.Reset(handshakeGrace)
 				continue
 			}
-		case s := <-news:
+		case s := <-events:
 			if s.connected {
 				timer.Reset(handshakeGrace)
 				continue
 			}
-			open--
+			inFlight--
 			if s.err == nil {
 				cancel()
-				m.reap(news, open)
+				m.closeRaceLosers(events, inFlight)
 				return s.conn, nil
 			}
 			errs = append(errs, s.err)
@@ -197,25 +197,25 @@ func (m *Mesh) race(ctx context.Context, cancel func(), ps []path, alpn string) 
 		}
 		p := ps[started]
 		started++
-		open++
-		begun = time.Now()
-		timer.Reset(m.o.Stagger)
-		if !m.spawn(func() { m.attempt(ctx, p, alpn, news) }) {
-			m.reap(news, open-1)
+		inFlight++
+		lastStart = time.Now()
+		timer.Reset(m.opts.Stagger)
+		if !m.spawn(func() { m.attemptPath(ctx, p, alpn, events) }) {
+			m.closeRaceLosers(events, inFlight-1)
 			return nil, ErrClosed
 		}
 	}
 }
 
-// reap closes the connections of attempts that lost the race.
-func (m *Mesh) reap(news chan step, open int) {
-	if open == 0 {
+// closeRaceLosers closes the connections of attempts that lost the race.
+func (m *Mesh) closeRaceLosers(events chan dialEvent, inFlight int) {
+	if inFlight == 0 {
 		return
 	}
 	f := func() {
-		for open > 0 {
-			if s := <-news; !s.connected {
-				open--
+		for inFlight > 0 {
+			if s := <-events; !s.connected {
+				inFlight--
 				if s.conn != nil {
 					_ = s.conn.Close()
 				}
@@ -227,41 +227,41 @@ func (m *Mesh) reap(news chan step, open int) {
 	}
 }
 
-// attempt dials one path; it always sends one step that is not `connected`.
-func (m *Mesh) attempt(ctx context.Context, p path, alpn string, news chan<- step) {
-	c, err := m.connect(ctx, p, alpn, func() { news <- step{connected: true} })
+// attemptPath dials one path; it always sends one step that is not `connected`.
+func (m *Mesh) attemptPath(ctx context.Context, p path, alpn string, events chan<- dialEvent) {
+	c, err := m.connect(ctx, p, alpn, func() { events <- dialEvent{connected: true} })
 	if err != nil {
-		news <- step{err: fmt.Errorf("link %s to %s: %w", p.link, p.to, err)}
+		events <- dialEvent{err: fmt.Errorf("link %s to %s: %w", p.link, p.to, err)}
 		return
 	}
-	news <- step{conn: c}
+	events <- dialEvent{conn: c}
 }
 
-func (m *Mesh) connect(ctx context.Context, p path, alpn string, connected func()) (*Conn, error) {
-	i := slices.IndexFunc(m.o.Links, func(l Link) bool { return l.Name == p.link })
-	dialling, cancel := context.WithTimeout(ctx, m.o.DialTimeout)
+func (m *Mesh) connect(ctx context.Context, p path, alpn string, onConnected func()) (*Conn, error) {
+	i := slices.IndexFunc(m.opts.Links, func(l Link) bool { return l.Name == p.link })
+	dialCtx, cancel := context.WithTimeout(ctx, m.opts.DialTimeout)
 	defer cancel()
-	raw, err := m.dialTCP(dialling, m.o.Links[i], p.to)
-	m.note(ctx, p, err)
+	raw, err := m.dialTCP(dialCtx, m.opts.Links[i], p.to)
+	m.recordDial(ctx, p, err)
 	if err != nil {
 		return nil, err
 	}
-	connected()
-	m.shakes(raw, path{peer: p.peer, link: p.link})
-	defer m.shaken(raw)
+	onConnected()
+	m.trackHandshake(raw, path{peer: p.peer, link: p.link})
+	defer m.untrackHandshake(raw)
 	// A handshake that is given up has cost both sides its work, and is begun anew at once: with a short limit two busy machines do nothing else.
-	shaking, cancel := context.WithTimeout(ctx, m.o.HandshakeTimeout)
+	handshakeCtx, cancel := context.WithTimeout(ctx, m.opts.HandshakeTimeout)
 	defer cancel()
-	id := m.proof.Load().id
+	id := m.creds.Load().id
 	conf := id.ClientConfig(p.peer, alpn)
 	if p.peer == anyPeer {
 		conf = id.AnyPeerConfig(alpn)
 	}
 	t := tls.Client(raw, conf)
-	if err := t.HandshakeContext(shaking); err != nil {
+	if err := t.HandshakeContext(handshakeCtx); err != nil {
 		raw.Close()
-		m.timedOut(p.peer, p.link, err)
-		m.strange(p.to, err)
+		m.recordTimeout(p.peer, p.link, err)
+		m.reportForeignCluster(p.to, err)
 		return nil, err
 	}
 	peer, key := p.peer, pki.KeyHash(t.ConnectionState().PeerCertificates[0])
@@ -271,11 +271,11 @@ func (m *Mesh) connect(ctx context.Context, p path, alpn string, connected func(
 			return nil, err
 		}
 	}
-	if m.o.Admitted != nil && !m.o.Admitted(peer, key) {
+	if m.opts.Admitted != nil && !m.opts.Admitted(peer, key) {
 		raw.Close()
 		return nil, fmt.Errorf("%w: %s presented the key of another machine", ErrNotAdmitted, peer)
 	}
-	c := &Conn{Conn: t, alpn: alpn, raw: raw, mesh: m, peer: peer, key: key, link: p.link}
+	c := &Conn{Conn: t, alpn: alpn, raw: raw, mesh: m, peer: peer, keyHash: key, link: p.link}
 	if err := m.register(c); err != nil {
 		raw.Close()
 		return nil, err
@@ -283,8 +283,8 @@ func (m *Mesh) connect(ctx context.Context, p path, alpn string, connected func(
 	return c, nil
 }
 
-// note remembers how a connect ended, for Refused and Lived. A race that was won elsewhere says nothing.
-func (m *Mesh) note(ctx context.Context, p path, err error) {
+// recordDial remembers how a connect ended, for Refused and Lived. A race that was won elsewhere says nothing.
+func (m *Mesh) recordDial(ctx context.Context, p path, err error) {
 	if err != nil && errors.Is(ctx.Err(), context.Canceled) {
 		return
 	}
@@ -293,20 +293,20 @@ func (m *Mesh) note(ctx context.Context, p path, err error) {
 	if m.peers[p.peer] == nil {
 		return
 	}
-	o := outcome{at: time.Now(), ok: err == nil, refused: errors.Is(err, syscall.ECONNREFUSED), lived: m.dials[p].lived}
-	if o.ok || o.refused {
-		o.lived = o.at
+	o := dialResult{at: time.Now(), connected: err == nil, refused: errors.Is(err, syscall.ECONNREFUSED), lastResponse: m.dialResults[p].lastResponse}
+	if o.connected || o.refused {
+		o.lastResponse = o.at
 	}
-	m.dials[p] = o
+	m.dialResults[p] = o
 }
 
-// Lived returns how long ago the peer's kernel last took a connection, or refused it, on any link; below zero: never.
-func (m *Mesh) Lived(peer ids.Node) time.Duration {
+// SinceKernelResponse returns how long ago the peer's kernel last took a connection, or refused it, on any link; below zero: never.
+func (m *Mesh) SinceKernelResponse(peer ids.Node) time.Duration {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	age := time.Duration(-1)
-	for p, o := range m.dials {
-		if d := time.Since(o.lived); p.peer == peer && !o.lived.IsZero() && (age < 0 || d < age) {
+	for p, o := range m.dialResults {
+		if d := time.Since(o.lastResponse); p.peer == peer && !o.lastResponse.IsZero() && (age < 0 || d < age) {
 			age = d
 		}
 	}
@@ -320,15 +320,15 @@ func (m *Mesh) Refused(peer ids.Node) (refused bool, age time.Duration) {
 	now := time.Now()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.perPeer[peer] > 0 {
+	if m.connCount[peer] > 0 {
 		return false, 0
 	}
 	for _, p := range m.pathsLocked(peer) {
-		o, ok := m.dials[p]
-		if !ok || now.Sub(o.at) > refusedFresh {
+		o, ok := m.dialResults[p]
+		if !ok || now.Sub(o.at) > dialResultTTL {
 			continue
 		}
-		if o.ok {
+		if o.connected {
 			return false, 0
 		}
 		if o.refused && (!refused || now.Sub(o.at) < age) {
@@ -341,7 +341,7 @@ func (m *Mesh) Refused(peer ids.Node) (refused bool, age time.Duration) {
 // Probe makes a bare TCP connect to the peer on every link at once and reports whether at least one
 // was refused and none connected. It feeds Refused. The error wraps ErrUnknownPeer.
 func (m *Mesh) Probe(ctx context.Context, peer ids.Node) (refused bool, err error) {
-	list, err := m.Answers(ctx, peer)
+	list, err := m.ProbeLinks(ctx, peer)
 	for _, a := range list {
 		if a.Connected {
 			return false, nil
@@ -351,42 +351,42 @@ func (m *Mesh) Probe(ctx context.Context, peer ids.Node) (refused bool, err erro
 	return refused, err
 }
 
-// Answer is what the kernel at the other end of one link made of a bare TCP connect, just now.
-type Answer struct {
+// ProbeResult is what the kernel at the other end of one link made of a bare TCP connect, just now.
+type ProbeResult struct {
 	Link string // this node's name of it
 	// Connected: it took the connection, as it does for a daemon that hangs or is stopped, too. Refused: nothing
 	// listens there, but the machine is up. Neither: no answer.
 	Connected, Refused bool
 }
 
-// Answers makes a bare TCP connect to the peer on every link at once and reports what became of each. It feeds
+// ProbeLinks makes a bare TCP connect to the peer on every link at once and reports what became of each. It feeds
 // Refused. The error wraps ErrUnknownPeer.
-func (m *Mesh) Answers(ctx context.Context, peer ids.Node) ([]Answer, error) {
-	ps := m.paths(peer)
+func (m *Mesh) ProbeLinks(ctx context.Context, peer ids.Node) ([]ProbeResult, error) {
+	ps := m.sortedPaths(peer)
 	if len(ps) == 0 {
 		return nil, fmt.Errorf("probe %s: %w", peer, ErrUnknownPeer)
 	}
-	ctx, cancel := context.WithTimeout(ctx, m.o.DialTimeout)
+	ctx, cancel := context.WithTimeout(ctx, m.opts.DialTimeout)
 	defer cancel()
-	results := make(chan Answer, len(ps))
+	results := make(chan ProbeResult, len(ps))
 	for _, p := range ps {
 		ok := m.spawn(func() {
-			i := slices.IndexFunc(m.o.Links, func(l Link) bool { return l.Name == p.link })
-			raw, err := m.dialTCP(ctx, m.o.Links[i], p.to)
-			m.note(ctx, p, err)
+			i := slices.IndexFunc(m.opts.Links, func(l Link) bool { return l.Name == p.link })
+			raw, err := m.dialTCP(ctx, m.opts.Links[i], p.to)
+			m.recordDial(ctx, p, err)
 			if err == nil {
 				raw.Close()
 			}
-			results <- Answer{Link: p.link, Connected: err == nil, Refused: errors.Is(err, syscall.ECONNREFUSED)}
+			results <- ProbeResult{Link: p.link, Connected: err == nil, Refused: errors.Is(err, syscall.ECONNREFUSED)}
 		})
 		if !ok {
 			return nil, fmt.Errorf("probe %s: %w", peer, ErrClosed)
 		}
 	}
-	var out []Answer
+	var out []ProbeResult
 	for range ps {
 		out = append(out, <-results)
 	}
-	slices.SortFunc(out, func(a, b Answer) int { return cmp.Compare(a.Link, b.Link) })
+	slices.SortFunc(out, func(a, b ProbeResult) int { return cmp.Compare(a.Link, b.Link) })
 	return out, nil
 }

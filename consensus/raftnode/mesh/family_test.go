@@ -28,7 +28,7 @@ func linkAddr(link, node int) (netip.Addr, int) {
 
 func TestMain(m *testing.M) {
 	if f := os.Getenv(familyEnv); f != "" {
-		if err := furnish(); err != nil {
+		if err := setUpLoopback(); err != nil {
 			fmt.Fprintln(os.Stderr, "loopback of the test's namespace:", err)
 			os.Exit(1)
 		}
@@ -36,8 +36,8 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// furnish brings up the loopback of a fresh namespace with the lab's IPv6 addresses.
-func furnish() error {
+// setUpLoopback brings up the loopback of a fresh namespace with the lab's IPv6 addresses.
+func setUpLoopback() error {
 	lo, err := netlink.LinkByName("lo")
 	if err != nil {
 		return err

@@ -17,7 +17,7 @@ func FuzzAnswer(f *testing.F) {
 	f.Add(statusRemote, []byte(`[]`))
 	f.Add(http.StatusTeapot, []byte{})
 	f.Fuzz(func(t *testing.T, status int, body []byte) {
-		out, err := readAnswer(&http.Response{StatusCode: status, Body: io.NopCloser(bytes.NewReader(body))}, 1000)
+		out, err := readResponse(&http.Response{StatusCode: status, Body: io.NopCloser(bytes.NewReader(body))}, 1000)
 		if err == nil && (status != http.StatusOK || !bytes.Equal(out, body) || len(out) > 1000) {
 			t.Fatalf("status %d was taken for an answer of %d bytes", status, len(out))
 		}
@@ -31,7 +31,7 @@ func FuzzRequest(f *testing.F) {
 	f.Add("//", []byte{})
 	f.Add("/a", make([]byte, 2000))
 	f.Fuzz(func(t *testing.T, method string, body []byte) {
-		if goodMethod(method) && (method == "" || len(method) > maxMethod || strings.Contains(method, "..") || strings.HasPrefix(method, "/")) {
+		if isValidMethod(method) && (method == "" || len(method) > maxMethod || strings.Contains(method, "..") || strings.HasPrefix(method, "/")) {
 			t.Fatalf("%q is a method", method)
 		}
 		w := httptest.NewRecorder()
@@ -39,7 +39,7 @@ func FuzzRequest(f *testing.F) {
 		if (err == nil) != (len(body) <= 1000) || (err == nil && !bytes.Equal(got, body)) {
 			t.Fatalf("%d bytes: %v", len(body), err)
 		}
-		answer(w, got, err, 500)
+		writeResponse(w, got, err, 500)
 		if w.Code == http.StatusOK && w.Body.Len() > 500 {
 			t.Fatalf("an answer of %d bytes", w.Body.Len())
 		}

@@ -21,14 +21,14 @@ import (
 
 const (
 	// MaxJoinBody is the largest join request or answer, in bytes.
-	MaxJoinBody = 64 << 10
-	joinPath    = "/join"
-	joinSlots   = 4
-	joinBurst   = 10
-	joinEvery   = 200 * time.Millisecond // one more request is allowed after each of these
-	joinTimeout = 15 * time.Second
-	joinDial    = 3 * time.Second
-	maxJoinTo   = 16 // addresses tried by JoinCall
+	MaxJoinBody        = 64 << 10
+	joinPath           = "/join"
+	maxConcurrentJoins = 4
+	joinBurst          = 10
+	joinRefillInterval = 200 * time.Millisecond // one more request is allowed after each of these
+	joinTimeout        = 15 * time.Second
+	joinDialTimeout    = 3 * time.Second
+	maxJoinAddrs       = 16 // addresses tried by JoinCall
 )
 
 // JoinHandler answers one join request of a node that is not yet a member: nobody has authenticated
@@ -39,8 +39,8 @@ type JoinHandler func(ctx context.Context, remote netip.AddrPort, body []byte) (
 // guessing a secret is hopeless and a flood costs little. Only a request that has arrived whole counts.
 // A handler has 15 s.
 func ServeJoin(m *Mesh, h JoinHandler) (*Server, error) {
-	slots := make(chan struct{}, joinSlots)
-	rate := &bucket{tokens: joinBurst, last: time.Now()}
+	slots := make(chan struct{}, maxConcurrentJoins)
+	rate := &tokenBucket{tokens: joinBurst, lastRefill: time.Now()}
 	return m.serve(ALPNJoin, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		conn, _ := r.Context().Value(connKey{}).(*Conn)
 		if conn == nil || r.URL.Path != joinPath || r.Method != http.MethodPost {
@@ -50,42 +50,42 @@ func ServeJoin(m *Mesh, h JoinHandler) (*Server, error) {
 		w.Header().Set("Connection", "close")
 		body, err := readBody(w, r, MaxJoinBody)
 		if err != nil {
-			answer(w, nil, err, MaxJoinBody)
+			writeResponse(w, nil, err, MaxJoinBody)
 			return
 		}
-		conn.leaveLobby()
+		conn.leavePending()
 		busy := &RemoteError{CodeBusy, "too many concurrent join requests: wait a moment and try again"}
-		if !rate.take(time.Now()) {
-			answer(w, nil, busy, MaxJoinBody)
+		if !rate.allow(time.Now()) {
+			writeResponse(w, nil, busy, MaxJoinBody)
 			return
 		}
 		select {
 		case slots <- struct{}{}:
 			defer func() { <-slots }()
 		default:
-			answer(w, nil, busy, MaxJoinBody)
+			writeResponse(w, nil, busy, MaxJoinBody)
 			return
 		}
 		ctx, cancel := context.WithTimeout(r.Context(), joinTimeout)
 		defer cancel()
 		out, err := h(ctx, addrOf(conn.RemoteAddr()), body)
-		answer(w, out, err, MaxJoinBody)
+		writeResponse(w, out, err, MaxJoinBody)
 	}), 5*time.Second)
 }
 
-// bucket is a token bucket: joinBurst at most, one more every joinEvery.
-type bucket struct {
-	mu     sync.Mutex
-	tokens int
-	last   time.Time
+// tokenBucket is a token bucket: joinBurst at most, one more every joinRefillInterval.
+type tokenBucket struct {
+	mu         sync.Mutex
+	tokens     int
+	lastRefill time.Time
 }
 
-func (b *bucket) take(now time.Time) bool {
+func (b *tokenBucket) allow(now time.Time) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if n := int(now.Sub(b.last) / joinEvery); n > 0 {
+	if n := int(now.Sub(b.lastRefill) / joinRefillInterval); n > 0 {
 		b.tokens = min(joinBurst, b.tokens+n)
-		b.last = b.last.Add(time.Duration(n) * joinEvery)
+		b.lastRefill = b.lastRefill.Add(time.Duration(n) * joinRefillInterval)
 	}
 	if b.tokens == 0 {
 		return false
@@ -111,57 +111,57 @@ var (
 // said (*RemoteError). now is compared with the certificates that the node shows, before anything is
 // sent (*pki.ClockError); zero leaves that out.
 func JoinCall(ctx context.Context, addrs []netip.AddrPort, token pki.Token, body []byte, now time.Time) ([]byte, error) {
-	return openCall(ctx, dialJoin, addrs, pki.PinConfig(token.CA, ALPNJoin), body, now)
+	return callJoinEndpoint(ctx, dialJoin, addrs, pki.PinConfig(token.CA, ALPNJoin), body, now)
 }
 
-// AskAsNode is JoinCall for a machine that has joined once. It believes whom its identity believes.
-func AskAsNode(ctx context.Context, addrs []netip.AddrPort, id *pki.Identity, body []byte) ([]byte, error) {
-	return openCall(ctx, dialJoin, addrs, id.OpenConfig(ALPNJoin), body, time.Time{})
+// JoinCallWithIdentity is JoinCall for a machine that has joined once. It believes whom its identity believes.
+func JoinCallWithIdentity(ctx context.Context, addrs []netip.AddrPort, id *pki.Identity, body []byte) ([]byte, error) {
+	return callJoinEndpoint(ctx, dialJoin, addrs, id.OpenConfig(ALPNJoin), body, time.Time{})
 }
 
 // dialFunc connects to an address from any local address.
 type dialFunc func(context.Context, netip.AddrPort) (net.Conn, error)
 
 func dialJoin(ctx context.Context, to netip.AddrPort) (net.Conn, error) {
-	d := net.Dialer{Control: shortSegments}
+	d := net.Dialer{Control: limitSegmentSize}
 	return d.DialContext(ctx, "tcp", to.String())
 }
 
-func openCall(ctx context.Context, dial dialFunc, addrs []netip.AddrPort, conf *tls.Config, body []byte,
+func callJoinEndpoint(ctx context.Context, dial dialFunc, addrs []netip.AddrPort, conf *tls.Config, body []byte,
 	now time.Time) ([]byte, error) {
-	if len(addrs) == 0 || len(addrs) > maxJoinTo {
-		return nil, fmt.Errorf("join: %d addresses given: 1 to %d are allowed", len(addrs), maxJoinTo)
+	if len(addrs) == 0 || len(addrs) > maxJoinAddrs {
+		return nil, fmt.Errorf("join: %d addresses given: 1 to %d are allowed", len(addrs), maxJoinAddrs)
 	}
-	var odd error
-	var silent []string
+	var notPicketErr error
+	var dialErrors []string
 	for _, a := range addrs {
-		conn, err := joinConn(ctx, dial, a, conf)
+		conn, err := connectJoin(ctx, dial, a, conf)
 		switch {
 		case err == nil && !now.IsZero():
 			if err := pki.CheckClock(conn.ConnectionState().PeerCertificates, now); err != nil {
 				conn.NetConn().Close()
 				return nil, fmt.Errorf("join %s: %w", a, err)
 			}
-			return joinSend(ctx, conn, a, body)
+			return sendJoinRequest(ctx, conn, a, body)
 		case err == nil:
-			return joinSend(ctx, conn, a, body)
+			return sendJoinRequest(ctx, conn, a, body)
 		case errors.Is(err, pki.ErrWrongCluster):
 			return nil, fmt.Errorf("join %s: %w: use a token created by this cluster, or the address of the correct cluster; after picket ca rotate, create a new token", a, err)
 		case errors.Is(err, ErrNotPicket):
-			odd = fmt.Errorf("join %s: %w", a, err)
+			notPicketErr = fmt.Errorf("join %s: %w", a, err)
 		default:
-			silent = append(silent, err.Error())
+			dialErrors = append(dialErrors, err.Error())
 		}
 	}
-	if odd != nil {
-		return nil, odd
+	if notPicketErr != nil {
+		return nil, notPicketErr
 	}
 	return nil, fmt.Errorf("join: %w (%s): check the address, that picket is running there, and that no firewall drops TCP port %d",
-		ErrUnreachable, strings.Join(silent, "; "), addrs[0].Port())
+		ErrUnreachable, strings.Join(dialErrors, "; "), addrs[0].Port())
 }
 
-func joinConn(ctx context.Context, dial dialFunc, to netip.AddrPort, conf *tls.Config) (*tls.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, joinDial)
+func connectJoin(ctx context.Context, dial dialFunc, to netip.AddrPort, conf *tls.Config) (*tls.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, joinDialTimeout)
 	defer cancel()
 	raw, err := dial(ctx, to)
 	if err != nil {
@@ -179,8 +179,8 @@ func joinConn(ctx context.Context, dial dialFunc, to netip.AddrPort, conf *tls.C
 	return nil, fmt.Errorf("%w, or it is too busy to respond: %w", ErrNotPicket, err)
 }
 
-// joinSend makes the one request of a join connection.
-func joinSend(ctx context.Context, conn *tls.Conn, to netip.AddrPort, body []byte) ([]byte, error) {
+// sendJoinRequest makes the one request of a join connection.
+func sendJoinRequest(ctx context.Context, conn *tls.Conn, to netip.AddrPort, body []byte) ([]byte, error) {
 	defer conn.NetConn().Close()
 	ctx, cancel := context.WithTimeout(ctx, 2*joinTimeout)
 	defer cancel()
@@ -203,7 +203,7 @@ func joinSend(ctx context.Context, conn *tls.Conn, to netip.AddrPort, body []byt
 	resp, err := tr.RoundTrip(req)
 	var out []byte
 	if err == nil {
-		out, err = readAnswer(resp, MaxJoinBody)
+		out, err = readResponse(resp, MaxJoinBody)
 	}
 	var re *RemoteError
 	switch {

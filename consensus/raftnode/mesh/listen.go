@@ -17,65 +17,65 @@ import (
 const (
 	retryMin = 100 * time.Millisecond
 	retryMax = 2 * time.Second
-	// nicPoll is how often a link looks at its NIC though nobody called Recheck: the kernel's news may have been lost.
-	nicPoll    = time.Minute
-	warnPeriod = 10 * time.Second
+	// nicPollInterval is how often a link looks at its NIC though nobody called Recheck: the kernel's news may have been lost.
+	nicPollInterval = time.Minute
+	warnPeriod      = 10 * time.Second
 )
 
 // errStarting is a link's status before its first attempt to listen.
 var errStarting = errors.New("not listening yet")
 
-// link is one local link with the state of its listener.
-type link struct {
+// localLink is one local link with the state of its listener.
+type localLink struct {
 	Link
 	wake chan struct{}
 
-	mu     sync.Mutex
-	ready  bool
-	err    error
-	subnet netip.Prefix
-	looked time.Time
+	mu          sync.Mutex
+	attempted   bool
+	err         error
+	subnet      netip.Prefix
+	refreshedAt time.Time
 }
 
-func (l *link) status() error {
+func (l *localLink) status() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.ready && l.err == nil {
+	if !l.attempted && l.err == nil {
 		return errStarting
 	}
 	return l.err
 }
 
-// set records whether the link listens and reports whether that is news.
-func (l *link) set(err error) bool {
+// setStatus records whether the link listens and reports whether that is news.
+func (l *localLink) setStatus(err error) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	was := l.err
-	news := (was == nil) != (err == nil) || !l.ready || (err != nil && was.Error() != err.Error())
-	l.ready, l.err = true, err
-	return news
+	prev := l.err
+	changed := (prev == nil) != (err == nil) || !l.attempted || (err != nil && prev.Error() != err.Error())
+	l.attempted, l.err = true, err
+	return changed
 }
 
-// look refreshes what is known of the NIC; 0 where it does not exist.
-func (l *link) look() int {
-	index, subnet, err := nic(l.Link)
+// refreshNIC refreshes what is known of the NIC; 0 where it does not exist.
+func (l *localLink) refreshNIC() int {
+	index, subnet, err := lookupNIC(l.Link)
 	if err != nil {
 		index, subnet = 0, netip.Prefix{}
 	}
 	l.mu.Lock()
-	l.subnet, l.looked = subnet, time.Now()
+	l.subnet, l.refreshedAt = subnet, time.Now()
 	l.mu.Unlock()
 	return index
 }
 
-// net returns the subnet of the link's address; invalid while the NIC does not carry it. The kernel
+// currentSubnet returns the subnet of the link's address; invalid while the NIC does not carry it. The kernel
 // is asked at most every retryMin.
-func (l *link) net() netip.Prefix {
+func (l *localLink) currentSubnet() netip.Prefix {
 	l.mu.Lock()
-	stale := !l.subnet.IsValid() && time.Since(l.looked) > retryMin
+	stale := !l.subnet.IsValid() && time.Since(l.refreshedAt) > retryMin
 	l.mu.Unlock()
 	if stale {
-		l.look()
+		l.refreshNIC()
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -95,31 +95,31 @@ func (m *Mesh) Listen() {
 }
 
 // serveLink listens on one link until Close: never on another address, never giving up.
-func (m *Mesh) serveLink(l *link, tried func()) {
+func (m *Mesh) serveLink(l *localLink, tried func()) {
 	wait := retryMin
 	for m.ctx.Err() == nil {
 		ln, index, err := m.listenTCP(l.Link)
-		if l.set(err) && m.ctx.Err() == nil {
+		if l.setStatus(err) && m.ctx.Err() == nil {
 			if err != nil {
 				m.log.Warn("cannot listen on a cluster link; will retry",
 					"code", reason.LinkUnusable, "link", l.Name, "address", l.Addr.String(), "error", err)
 			} else {
-				m.log.Info("listening", "link", l.Name, "address", l.Addr.String(), "port", m.o.Port)
+				m.log.Info("listening", "link", l.Name, "address", l.Addr.String(), "port", m.opts.Port)
 			}
 		}
 		tried()
 		if err != nil {
-			m.pause(l, wait)
+			m.sleepUntilWoken(l, wait)
 			wait = min(2*wait, retryMax)
 			continue
 		}
 		wait = retryMin
-		l.look()
-		m.acceptOn(l, ln, index)
+		l.refreshNIC()
+		m.acceptLoop(l, ln, index)
 	}
 }
 
-func (m *Mesh) pause(l *link, d time.Duration) {
+func (m *Mesh) sleepUntilWoken(l *localLink, d time.Duration) {
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {
@@ -129,13 +129,13 @@ func (m *Mesh) pause(l *link, d time.Duration) {
 	}
 }
 
-// acceptOn accepts until the listener fails, the NIC is replaced by another of the same name, or Close.
-func (m *Mesh) acceptOn(l *link, ln net.Listener, index int) {
+// acceptLoop accepts until the listener fails, the NIC is replaced by another of the same name, or Close.
+func (m *Mesh) acceptLoop(l *localLink, ln net.Listener, index int) {
 	done := make(chan struct{})
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		defer ln.Close()
-		t := time.NewTicker(nicPoll)
+		t := time.NewTicker(nicPollInterval)
 		defer t.Stop()
 		for {
 			select {
@@ -146,7 +146,7 @@ func (m *Mesh) acceptOn(l *link, ln net.Listener, index int) {
 			case <-t.C:
 			case <-l.wake:
 			}
-			if l.look() != index {
+			if l.refreshNIC() != index {
 				return
 			}
 		}
@@ -161,85 +161,85 @@ func (m *Mesh) acceptOn(l *link, ln net.Listener, index int) {
 			}
 			// Out of file descriptors, or a peer that reset before accept: the listener is still good.
 			m.warnThrottled("failed to accept a connection", reason.ConnectionFailed, "link", l.Name, "error", err)
-			m.pause(l, retryMin)
+			m.sleepUntilWoken(l, retryMin)
 			continue
 		}
-		m.admit(l, asSocket(c))
+		m.handleInbound(l, asSocket(c))
 	}
 }
 
-// admit starts the handshake of an inbound connection. Strangers have a lobby of their own, so that a flood from
+// handleInbound starts the handshake of an inbound connection. Strangers have a lobby of their own, so that a flood from
 // outside displaces no peer.
-func (m *Mesh) admit(l *link, raw socket) {
+func (m *Mesh) handleInbound(l *localLink, raw socket) {
 	from := addrOf(raw.RemoteAddr())
 	m.mu.Lock()
-	known := m.addrs[from.Addr()]
+	known := m.peerAddrs[from.Addr()]
 	m.mu.Unlock()
-	room, turns := &m.lobbyStrangers, m.turns
+	pending, slots := &m.pendingStrangers, m.handshakeSlots
 	if known {
-		room, turns = &m.lobbyPeers, nil
+		pending, slots = &m.pendingPeers, nil
 	}
-	ctx, cancel := context.WithTimeout(m.ctx, m.o.HandshakeTimeout)
-	g := &guest{from: from, end: func() { cancel(); raw.Close() }}
-	if out := room.enter(g); out != nil {
-		out.end()
-		m.counts.busy.Add(1)
-		m.warnThrottled("closed a connection because too many connections have not authenticated", reason.ConnectionRejected, "from", out.from.String())
+	ctx, cancel := context.WithTimeout(m.ctx, m.opts.HandshakeTimeout)
+	entry := &pendingConn{from: from, close: func() { cancel(); raw.Close() }}
+	if evicted := pending.add(entry); evicted != nil {
+		evicted.close()
+		m.counts.evicted.Add(1)
+		m.warnThrottled("closed a connection because too many connections have not authenticated", reason.ConnectionRejected, "from", evicted.from.String())
 	}
 	ok := m.spawn(func() {
 		defer cancel()
-		c := &Conn{raw: raw, mesh: m, link: l.Name, leaveLobby: func() { room.leave(g) }}
-		if err := m.handshake(ctx, c, turns); err != nil {
+		c := &Conn{raw: raw, mesh: m, link: l.Name, leavePending: func() { pending.remove(entry) }}
+		if err := m.serverHandshake(ctx, c, slots); err != nil {
 			raw.Close()
-			if !room.leave(g) { // it has made room for another
+			if !pending.remove(entry) { // it has made room for another
 				return
 			}
 			m.counts.failed.Add(1)
-			m.strange(from, err)
-			if !quiet(err) {
+			m.reportForeignCluster(from, err)
+			if !isEarlyClose(err) {
 				m.warnThrottled("refused a connection", reason.ConnectionRejected, "link", l.Name, "from", from.String(), "error", err)
 			}
 			return
 		}
 		if c.alpn != ALPNJoin {
-			c.leaveLobby()
+			c.leavePending()
 		}
 		m.counts.accepted.Add(1)
 		m.deliver(c)
 	})
 	if !ok {
-		room.leave(g)
-		g.end()
+		pending.remove(entry)
+		entry.close()
 	}
 }
 
-// quiet is true for connections that ended before they said anything: probes and port checks.
-func quiet(err error) bool {
+// isEarlyClose is true for connections that ended before they said anything: probes and port checks.
+func isEarlyClose(err error) bool {
 	return errors.Is(err, net.ErrClosed) || err.Error() == "EOF"
 }
 
-// handshake completes an inbound connection. Where turns are given, it computes only while it has one.
-func (m *Mesh) handshake(ctx context.Context, c *Conn, turns chan struct{}) error {
-	if err := c.raw.SetUserTimeout(m.o.DeadAfter); err != nil {
+// serverHandshake completes an inbound connection. Where turns are given, it computes only while it has one.
+func (m *Mesh) serverHandshake(ctx context.Context, c *Conn, slots chan struct{}) error {
+	if err := c.raw.SetUserTimeout(m.opts.DeadAfter); err != nil {
 		return err
 	}
-	prove := m.proof.Load()
-	paced := &turnTaker{Conn: c.raw, ctx: ctx, turns: turns}
-	t := tls.Server(paced, prove.server)
+	creds := m.creds.Load()
+	paced := &throttledConn{Conn: c.raw, ctx: ctx, slots: slots}
+	t := tls.Server(paced, creds.server)
 	err := t.HandshakeContext(ctx)
-	paced.done()
+	paced.stopThrottling()
 	if err != nil {
 		return err
 	}
 	cs := t.ConnectionState()
 	c.Conn, c.alpn = t, cs.NegotiatedProtocol
 	if c.alpn != ALPNJoin {
-		peer, err := prove.id.PeerName(cs)
+		peer, err := creds.id.PeerName(cs)
 		if err != nil {
 			return err
 		}
-		c.peer, c.key = peer, pki.KeyHash(cs.PeerCertificates[0])
-		if c.alpn != ALPNCall && !m.trusts(c) {
+		c.peer, c.keyHash = peer, pki.KeyHash(cs.PeerCertificates[0])
+		if c.alpn != ALPNCall && !m.hasAdmittedKey(c) {
 			return fmt.Errorf("%s: %w", peer, ErrNotAdmitted)
 		}
 	}
@@ -249,16 +249,16 @@ func (m *Mesh) handshake(ctx context.Context, c *Conn, turns chan struct{}) erro
 // deliver hands a connection to the listener of its protocol, or closes it.
 func (m *Mesh) deliver(c *Conn) {
 	m.mu.Lock()
-	s := m.serving[c.alpn]
+	s := m.listeners[c.alpn]
 	m.mu.Unlock()
 	if s == nil {
 		c.Close()
 		return
 	}
-	t := time.NewTimer(m.o.HandshakeTimeout)
+	t := time.NewTimer(m.opts.HandshakeTimeout)
 	defer t.Stop()
 	select {
-	case s.ch <- c:
+	case s.queue <- c:
 		select {
 		case <-s.done: // closed meanwhile: nobody reads the queue any more
 			c.Close()
@@ -276,7 +276,7 @@ func (m *Mesh) deliver(c *Conn) {
 
 // warnThrottled logs a warning that outsiders can cause, at most every 10 s.
 func (m *Mesh) warnThrottled(msg string, reasonCode reason.Code, args ...any) {
-	if ok, skipped := m.moan.allow(time.Now(), warnPeriod); ok {
+	if ok, skipped := m.warnLimiter.allow(time.Now(), warnPeriod); ok {
 		m.log.With(args...).Warn(msg, "code", reasonCode, "more_since", skipped)
 	}
 }

@@ -19,41 +19,41 @@ import (
 
 const (
 	maxConnsPerPeer = 128             // inbound and outbound together
-	streamQueue     = 16              // accepted connections that wait for Accept
-	refusedFresh    = 3 * time.Second // how long the outcome of a dial counts as knowledge
-	suspectFor      = time.Second     // how long a link that did not answer is tried last
+	acceptQueueLen  = 16              // accepted connections that wait for Accept
+	dialResultTTL   = 3 * time.Second // how long the outcome of a dial counts as knowledge
+	suspectDuration = time.Second     // how long a link that did not answer is tried last
 )
 
 // Mesh holds the listeners and all connections of one node. It is safe for concurrent use.
 type Mesh struct {
-	o     Options
+	opts  Options
 	log   *slog.Logger
-	links []*link
-	proof atomic.Pointer[proof]
+	links []*localLink
+	creds atomic.Pointer[credentials]
 	start time.Time
 
 	ctx    context.Context
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 
-	lobbyPeers, lobbyStrangers lobby
-	turns                      chan struct{} // of strangers' handshakes
-	counts                     counters
-	moan                       limiter
+	pendingPeers, pendingStrangers pendingSet
+	handshakeSlots                 chan struct{} // of strangers' handshakes
+	counts                         counters
+	warnLimiter                    logLimiter
 
-	mu      sync.Mutex
-	closed  bool
-	peers   map[ids.Node][]PeerLink
-	addrs   map[netip.Addr]bool
-	conns   map[*Conn]struct{}
-	shaking map[socket]path // dialled, and not authenticated yet; the address is left out
-	perPeer map[ids.Node]int
-	serving map[string]*streams
-	dials   map[path]outcome
-	suspect map[path]time.Time
-	hearing map[path]bool // a suspicion is looked into; the address is left out
-	ways    map[path]*way
-	hurried chan struct{} // a way is to be checked at once
+	mu            sync.Mutex
+	closed        bool
+	peers         map[ids.Node][]PeerLink
+	peerAddrs     map[netip.Addr]bool
+	conns         map[*Conn]struct{}
+	handshakes    map[socket]path // dialled, and not authenticated yet; the address is left out
+	connCount     map[ids.Node]int
+	listeners     map[string]*protocolListener
+	dialResults   map[path]dialResult
+	suspectUntil  map[path]time.Time
+	investigating map[path]bool // a suspicion is looked into; the address is left out
+	health        map[path]*pathHealth
+	checkWake     chan struct{} // a way is to be checked at once
 }
 
 // path is one way to a peer: the local link's name and the peer's address.
@@ -63,15 +63,15 @@ type path struct {
 	to   netip.AddrPort
 }
 
-type outcome struct {
-	at      time.Time
-	refused bool // ECONNREFUSED: a kernel answered, nobody listens
-	ok      bool
-	lived   time.Time // when the kernel last answered in one of these ways
+type dialResult struct {
+	at           time.Time
+	refused      bool // ECONNREFUSED: a kernel answered, nobody listens
+	connected    bool
+	lastResponse time.Time // when the kernel last answered in one of these ways
 }
 
 type counters struct {
-	accepted, busy, failed, dialled, dropped atomic.Uint64
+	accepted, evicted, failed, dialled, dropped atomic.Uint64
 }
 
 // Stats are counters since New.
@@ -86,18 +86,18 @@ type Stats struct {
 // New checks the options and starts to listen on every link. A NIC or address that does not exist
 // yet is not an error: the link keeps trying, on that NIC and address only, and says so once.
 func New(o Options) (*Mesh, error) {
-	if err := o.check(); err != nil {
+	if err := o.validate(); err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	m := &Mesh{o: o, log: o.Logger, ctx: ctx, cancel: cancel, start: time.Now(),
-		lobbyPeers: lobby{size: o.MaxPeers}, lobbyStrangers: lobby{size: o.MaxStrangers}, turns: make(chan struct{}, strangerTurns),
-		peers: map[ids.Node][]PeerLink{}, addrs: map[netip.Addr]bool{}, conns: map[*Conn]struct{}{}, shaking: map[socket]path{},
-		perPeer: map[ids.Node]int{}, serving: map[string]*streams{},
-		dials: map[path]outcome{}, suspect: map[path]time.Time{}, hearing: map[path]bool{}, ways: map[path]*way{}, hurried: make(chan struct{}, 1)}
-	m.prove(o.Identity)
+	m := &Mesh{opts: o, log: o.Logger, ctx: ctx, cancel: cancel, start: time.Now(),
+		pendingPeers: pendingSet{capacity: o.MaxPeers}, pendingStrangers: pendingSet{capacity: o.MaxStrangers}, handshakeSlots: make(chan struct{}, maxStrangerHandshakes),
+		peers: map[ids.Node][]PeerLink{}, peerAddrs: map[netip.Addr]bool{}, conns: map[*Conn]struct{}{}, handshakes: map[socket]path{},
+		connCount: map[ids.Node]int{}, listeners: map[string]*protocolListener{},
+		dialResults: map[path]dialResult{}, suspectUntil: map[path]time.Time{}, investigating: map[path]bool{}, health: map[path]*pathHealth{}, checkWake: make(chan struct{}, 1)}
+	m.storeCredentials(o.Identity)
 	for _, l := range o.Links {
-		m.links = append(m.links, &link{Link: l, wake: make(chan struct{}, 1)})
+		m.links = append(m.links, &localLink{Link: l, wake: make(chan struct{}, 1)})
 	}
 	if !o.ListenLater {
 		m.Listen()
@@ -105,40 +105,40 @@ func New(o Options) (*Mesh, error) {
 	return m, nil
 }
 
-// proof is what this node shows in handshakes.
-type proof struct {
+// credentials is what this node shows in handshakes.
+type credentials struct {
 	id     *pki.Identity
 	server *tls.Config
 }
 
-func (m *Mesh) prove(id *pki.Identity) {
-	id = id.Knowing(m.o.Known)
-	m.proof.Store(&proof{id, id.ServerConfig([]string{ALPNRaft, ALPNCall}, []string{ALPNJoin}, m.mayConnect)})
+func (m *Mesh) storeCredentials(id *pki.Identity) {
+	id = id.Knowing(m.opts.Known)
+	m.creds.Store(&credentials{id, id.ServerConfig([]string{ALPNRaft, ALPNCall}, []string{ALPNJoin}, m.mayConnect)})
 }
 
 // mayConnect reports whether an inbound handshake of a node may complete.
 func (m *Mesh) mayConnect(n ids.Node, key string) bool {
-	return m.o.Admitted == nil || m.o.Admitted(n, key) || m.o.MayAsk != nil && m.o.MayAsk(n, key)
+	return m.opts.Admitted == nil || m.opts.Admitted(n, key) || m.opts.MayAsk != nil && m.opts.MayAsk(n, key)
 }
 
 // SetIdentity takes over a renewed certificate: handshakes from now on show it, connections live on.
 func (m *Mesh) SetIdentity(id *pki.Identity) error {
-	if id.Node != m.o.Self || id.ClusterID() != m.proof.Load().id.ClusterID() {
-		return fmt.Errorf("mesh: the new certificate is for node %s instead of %s, or for another cluster", id.Node, m.o.Self)
+	if id.Node != m.opts.Self || id.ClusterID() != m.creds.Load().id.ClusterID() {
+		return fmt.Errorf("mesh: the new certificate is for node %s instead of %s, or for another cluster", id.Node, m.opts.Self)
 	}
-	m.prove(id)
+	m.storeCredentials(id)
 	return nil
 }
 
-// strange passes on that a handshake failed because the other side is of another cluster.
-func (m *Mesh) strange(at netip.AddrPort, err error) {
-	if m.o.OnStranger != nil && errors.Is(err, pki.ErrWrongCluster) {
-		m.o.OnStranger(at)
+// reportForeignCluster passes on that a handshake failed because the other side is of another cluster.
+func (m *Mesh) reportForeignCluster(at netip.AddrPort, err error) {
+	if m.opts.OnStranger != nil && errors.Is(err, pki.ErrWrongCluster) {
+		m.opts.OnStranger(at)
 	}
 }
 
 // Self is the name of this node.
-func (m *Mesh) Self() ids.Node { return m.o.Self }
+func (m *Mesh) Self() ids.Node { return m.opts.Self }
 
 // Close closes every listener and connection and waits for all goroutines of the mesh.
 func (m *Mesh) Close() error {
@@ -149,8 +149,8 @@ func (m *Mesh) Close() error {
 	for c := range m.conns {
 		conns = append(conns, c)
 	}
-	serving := make([]*streams, 0, len(m.serving))
-	for _, s := range m.serving {
+	serving := make([]*protocolListener, 0, len(m.listeners))
+	for _, s := range m.listeners {
 		serving = append(serving, s)
 	}
 	m.mu.Unlock()
@@ -158,7 +158,7 @@ func (m *Mesh) Close() error {
 		_ = s.Close()
 	}
 	for _, c := range conns {
-		c.kill()
+		c.abort()
 	}
 	m.wg.Wait()
 	return nil
@@ -179,47 +179,49 @@ func (m *Mesh) spawn(f func()) bool {
 // changes them. Connections to a node that is no longer there are closed. At most 64 peers are kept.
 func (m *Mesh) SetPeers(peers map[ids.Node][]PeerLink) {
 	m.mu.Lock()
-	m.peers, m.addrs = map[ids.Node][]PeerLink{}, map[netip.Addr]bool{}
+	m.peers, m.peerAddrs = map[ids.Node][]PeerLink{}, map[netip.Addr]bool{}
 	for n, ls := range peers {
-		if n == m.o.Self || len(m.peers) >= maxPeers {
+		if n == m.opts.Self || len(m.peers) >= maxPeers {
 			continue
 		}
 		m.peers[n] = slices.Clone(ls[:min(len(ls), maxLinks)])
 		for _, l := range m.peers[n] {
-			m.addrs[l.Addr.Unmap()] = true
+			m.peerAddrs[l.Addr.Unmap()] = true
 		}
 	}
-	for p := range m.dials {
+	for p := range m.dialResults {
 		if m.peers[p.peer] == nil {
-			delete(m.dials, p)
+			delete(m.dialResults, p)
 		}
 	}
-	for p := range m.suspect {
+	for p := range m.suspectUntil {
 		if m.peers[p.peer] == nil {
-			delete(m.suspect, p)
+			delete(m.suspectUntil, p)
 		}
 	}
-	for p := range m.ways {
+	for p := range m.health {
 		if !slices.ContainsFunc(m.peers[p.peer], func(l PeerLink) bool { return l.Addr.Unmap() == p.to.Addr() }) {
-			delete(m.ways, p)
+			delete(m.health, p)
 		}
 	}
 	m.mu.Unlock()
-	m.drop(func(c *Conn) bool { return c.peer != "" && (!m.knows(c.peer) && !m.admits(c.peer) || !m.trusts(c)) })
+	m.abortConns(func(c *Conn) bool {
+		return c.peer != "" && (!m.isKnownPeer(c.peer) && !m.isAdmitted(c.peer) || !m.hasAdmittedKey(c))
+	})
 }
 
-func (m *Mesh) knows(n ids.Node) bool {
+func (m *Mesh) isKnownPeer(n ids.Node) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.peers[n] != nil
 }
 
-func (m *Mesh) admits(n ids.Node) bool { return m.o.Admitted == nil || m.o.Admitted(n, "") }
+func (m *Mesh) isAdmitted(n ids.Node) bool { return m.opts.Admitted == nil || m.opts.Admitted(n, "") }
 
-// trusts reports whether the machine at the other end is still the node that it was: another one may have taken its
+// hasAdmittedKey reports whether the machine at the other end is still the node that it was: another one may have taken its
 // name.
-func (m *Mesh) trusts(c *Conn) bool {
-	return m.o.Admitted == nil || c.key == "" || m.o.Admitted(c.peer, c.key)
+func (m *Mesh) hasAdmittedKey(c *Conn) bool {
+	return m.opts.Admitted == nil || c.keyHash == "" || m.opts.Admitted(c.peer, c.keyHash)
 }
 
 // Accept returns the listener of one protocol. Until it is called, and after the listener is closed,
@@ -234,19 +236,19 @@ func (m *Mesh) Accept(alpn string) (net.Listener, error) {
 	if m.closed {
 		return nil, ErrClosed
 	}
-	if m.serving[alpn] != nil {
+	if m.listeners[alpn] != nil {
 		return nil, fmt.Errorf("mesh: protocol %s already has a listener", alpn)
 	}
-	s := &streams{alpn: alpn, ch: make(chan net.Conn, streamQueue), done: make(chan struct{}),
-		addr: net.TCPAddrFromAddrPort(netip.AddrPortFrom(m.o.Links[0].Addr, m.o.Port)),
-		quit: func(s *streams) {
+	s := &protocolListener{alpn: alpn, queue: make(chan net.Conn, acceptQueueLen), done: make(chan struct{}),
+		addr: net.TCPAddrFromAddrPort(netip.AddrPortFrom(m.opts.Links[0].Addr, m.opts.Port)),
+		unregister: func(s *protocolListener) {
 			m.mu.Lock()
 			defer m.mu.Unlock()
-			if m.serving[s.alpn] == s {
-				delete(m.serving, s.alpn)
+			if m.listeners[s.alpn] == s {
+				delete(m.listeners, s.alpn)
 			}
 		}}
-	m.serving[alpn] = s
+	m.listeners[alpn] = s
 	return s, nil
 }
 
@@ -257,40 +259,40 @@ func (m *Mesh) register(c *Conn) error {
 	if m.closed {
 		return ErrClosed
 	}
-	if c.peer != "" && m.perPeer[c.peer] >= maxConnsPerPeer { // those of joins are bounded by the lobbies
+	if c.peer != "" && m.connCount[c.peer] >= maxConnsPerPeer { // those of joins are bounded by the lobbies
 		return fmt.Errorf("%s already has %d open connections", c.peer, maxConnsPerPeer)
 	}
 	m.conns[c] = struct{}{}
-	m.perPeer[c.peer]++
+	m.connCount[c.peer]++
 	return nil
 }
 
-// open reports whether a connection of a protocol exists over a path.
-func (m *Mesh) open(on path, alpn string) bool {
+// hasConn reports whether a connection of a protocol exists over a path.
+func (m *Mesh) hasConn(target path, alpn string) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for c := range m.conns {
-		if c.peer == on.peer && c.link == on.link && c.alpn == alpn {
+		if c.peer == target.peer && c.link == target.link && c.alpn == alpn {
 			return true
 		}
 	}
 	return false
 }
 
-func (m *Mesh) forget(c *Conn) {
+func (m *Mesh) unregister(c *Conn) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if _, ok := m.conns[c]; !ok {
 		return
 	}
 	delete(m.conns, c)
-	if m.perPeer[c.peer]--; m.perPeer[c.peer] <= 0 {
-		delete(m.perPeer, c.peer)
+	if m.connCount[c.peer]--; m.connCount[c.peer] <= 0 {
+		delete(m.connCount, c.peer)
 	}
 }
 
-// drop kills the connections that pick chooses, and returns how many. pick is called unlocked.
-func (m *Mesh) drop(pick func(*Conn) bool) int {
+// abortConns kills the connections that pick chooses, and returns how many. pick is called unlocked.
+func (m *Mesh) abortConns(match func(*Conn) bool) int {
 	m.mu.Lock()
 	all := make([]*Conn, 0, len(m.conns))
 	for c := range m.conns {
@@ -299,8 +301,8 @@ func (m *Mesh) drop(pick func(*Conn) bool) int {
 	m.mu.Unlock()
 	n := 0
 	for _, c := range all {
-		if pick(c) {
-			c.kill()
+		if match(c) {
+			c.abort()
 			n++
 		}
 	}
@@ -310,7 +312,7 @@ func (m *Mesh) drop(pick func(*Conn) bool) int {
 // DropLink closes, now, every connection to and from peer that runs over the link, so that whoever
 // used one dials again over another link. Called when heartbeats say that the link died.
 func (m *Mesh) DropLink(peer ids.Node, link string) {
-	n := m.drop(func(c *Conn) bool { return c.peer == peer && c.link == link })
+	n := m.abortConns(func(c *Conn) bool { return c.peer == peer && c.link == link })
 	if n > 0 {
 		m.counts.dropped.Add(uint64(n))
 		m.log.Info("closed the connections over a faulty link", "peer", string(peer), "link", link, "connections", n)
@@ -339,19 +341,19 @@ func (m *Mesh) Listening() map[string]error {
 
 // Stats returns the counters.
 func (m *Mesh) Stats() Stats {
-	return Stats{Accepted: m.counts.accepted.Load(), Busy: m.counts.busy.Load(), Failed: m.counts.failed.Load(),
+	return Stats{Accepted: m.counts.accepted.Load(), Busy: m.counts.evicted.Load(), Failed: m.counts.failed.Load(),
 		Dialled: m.counts.dialled.Load(), Dropped: m.counts.dropped.Load()}
 }
 
-// limiter lets one message per period through and counts the rest.
-type limiter struct {
+// logLimiter lets one message per period through and counts the rest.
+type logLimiter struct {
 	mu      sync.Mutex
 	next    time.Time
 	skipped int
 }
 
 // allow reports whether to speak now, and how many were left out since the last time.
-func (l *limiter) allow(now time.Time, period time.Duration) (bool, int) {
+func (l *logLimiter) allow(now time.Time, period time.Duration) (bool, int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if now.Before(l.next) {

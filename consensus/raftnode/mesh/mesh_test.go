@@ -19,7 +19,7 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-type peer struct {
+type testNode struct {
 	*Mesh
 	id    *pki.Identity
 	ranks [2]atomic.Int64
@@ -27,14 +27,14 @@ type peer struct {
 
 // lab is two nodes with two links each, addressed by linkAddr.
 type lab struct {
-	net   *memnet.Network // nil for real sockets
-	ca    pki.CA
-	port  uint16
-	peers map[ids.Node]*peer
-	known map[ids.Node][]PeerLink
+	net       *memnet.Network // nil for real sockets
+	ca        pki.CA
+	port      uint16
+	peers     map[ids.Node]*testNode
+	peerLinks map[ids.Node][]PeerLink
 }
 
-func identity(t *testing.T, ca pki.CA, name ids.Node) *pki.Identity {
+func newTestIdentity(t *testing.T, ca pki.CA, name ids.Node) *pki.Identity {
 	t.Helper()
 	key, csr, err := pki.NewNodeKey(name)
 	if err != nil {
@@ -66,19 +66,19 @@ func newLab(t *testing.T, network *memnet.Network, tune func(*Options)) *lab {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l := &lab{net: network, ca: ca, port: DefaultPort, peers: map[ids.Node]*peer{}, known: map[ids.Node][]PeerLink{}}
+	l := &lab{net: network, ca: ca, port: DefaultPort, peers: map[ids.Node]*testNode{}, peerLinks: map[ids.Node][]PeerLink{}}
 	if network == nil {
 		l.port = freeport.Find(t)
 	}
 	for i, n := range []ids.Node{"node1", "node2"} {
-		p := &peer{id: identity(t, ca, n)}
+		p := &testNode{id: newTestIdentity(t, ca, n)}
 		o := Options{Self: n, Identity: p.id, Port: l.port, LinkUp: func(_ ids.Node, link string) Rank {
 			return Rank(p.ranks[strings.Index("ab", link)].Load())
 		}}
 		for k, name := range []string{"a", "b"} {
 			addr, bits := linkAddr(k, i+1)
 			o.Links = append(o.Links, Link{Interface: "lo", Addr: addr, Bits: bits, Name: name})
-			l.known[n] = append(l.known[n], PeerLink{Interface: name, Addr: addr})
+			l.peerLinks[n] = append(l.peerLinks[n], PeerLink{Interface: name, Addr: addr})
 		}
 		if network != nil {
 			o.Network = network
@@ -94,13 +94,13 @@ func newLab(t *testing.T, network *memnet.Network, tune func(*Options)) *lab {
 		wait.Until(t, 10*time.Second, "listening", func() bool { s := p.Listening(); return s["a"] == nil && s["b"] == nil })
 	}
 	for _, p := range l.peers {
-		p.SetPeers(l.known)
+		p.SetPeers(l.peerLinks)
 	}
 	return l
 }
 
 func (l *lab) addr(n ids.Node, link int) netip.AddrPort {
-	return netip.AddrPortFrom(l.known[n][link].Addr, l.port)
+	return netip.AddrPortFrom(l.peerLinks[n][link].Addr, l.port)
 }
 
 // dialFrom makes a bare TCP connection from the given address.
@@ -131,7 +131,7 @@ func (l *lab) listen(at netip.AddrPort) (net.Listener, error) {
 // join is JoinCall to the first link of node1, over the lab's network.
 func (l *lab) join(ctx context.Context, body string) ([]byte, error) {
 	conf := pki.PinConfig(l.ca.Fingerprint(), ALPNJoin)
-	return openCall(ctx, l.dial, []netip.AddrPort{l.addr("node1", 0)}, conf, []byte(body), time.Time{})
+	return callJoinEndpoint(ctx, l.dial, []netip.AddrPort{l.addr("node1", 0)}, conf, []byte(body), time.Time{})
 }
 
 func linkOf(t *testing.T, c net.Conn) string {
@@ -191,7 +191,7 @@ func TestDialPrefersLiveLinksAndDropLinkCloses(t *testing.T) {
 	})
 }
 
-func TestRefusals(t *testing.T) {
+func TestHandshakeRejections(t *testing.T) {
 	withNetwork(t, func(t *testing.T, network *memnet.Network) {
 		var admitted atomic.Bool
 		admitted.Store(true)
@@ -222,7 +222,7 @@ func TestRefusals(t *testing.T) {
 			}
 			return err
 		}
-		good := func() *tls.Config { return identity(t, l.ca, "node2").ClientConfig("node1", ALPNRaft) }
+		good := func() *tls.Config { return newTestIdentity(t, l.ca, "node2").ClientConfig("node1", ALPNRaft) }
 		if err := try(good()); err != nil {
 			t.Errorf("a good peer was refused: %v", err)
 		}
@@ -230,13 +230,13 @@ func TestRefusals(t *testing.T) {
 		bare.Certificates = nil
 		old.MinVersion, old.MaxVersion = tls.VersionTLS12, tls.VersionTLS12
 		foreign := good()
-		foreign.Certificates = identity(t, other, "node2").ClientConfig("node1", ALPNRaft).Certificates
+		foreign.Certificates = newTestIdentity(t, other, "node2").ClientConfig("node1", ALPNRaft).Certificates
 		for name, cfg := range map[string]*tls.Config{"no certificate": bare, "TLS 1.2": old, "another CA": foreign} {
 			if err := try(cfg); err == nil {
 				t.Errorf("%s was let in", name)
 			}
 		}
-		if err := try(identity(t, l.ca, "node2").ClientConfig("node3", ALPNRaft)); !errors.Is(err, pki.ErrWrongName) {
+		if err := try(newTestIdentity(t, l.ca, "node2").ClientConfig("node3", ALPNRaft)); !errors.Is(err, pki.ErrWrongName) {
 			t.Errorf("node1 passed for node3: %v", err)
 		}
 		admitted.Store(false)
@@ -256,7 +256,7 @@ func TestRefusals(t *testing.T) {
 func TestRefusedMeansDaemonDead(t *testing.T) {
 	l := newTCPLab(t)
 	a, b := l.peers["node1"], l.peers["node2"]
-	if age := a.Lived("node2"); age >= 0 {
+	if age := a.SinceKernelResponse("node2"); age >= 0 {
 		t.Errorf("nobody was asked, and node2 lived %v ago", age)
 	}
 	if refused, err := a.Probe(wait.Context(t, 5*time.Second), "node2"); refused || err != nil {
@@ -270,8 +270,8 @@ func TestRefusedMeansDaemonDead(t *testing.T) {
 	if refused, age := a.Refused("node2"); !refused || age > time.Since(probed) {
 		t.Errorf("Refused: %v %v", refused, age)
 	}
-	if a.Lived("node2") < 0 || a.Lived("node3") >= 0 {
-		t.Errorf("a kernel that refuses lives: %v; one that was not asked: %v", a.Lived("node2"), a.Lived("node3"))
+	if a.SinceKernelResponse("node2") < 0 || a.SinceKernelResponse("node3") >= 0 {
+		t.Errorf("a kernel that refuses lives: %v; one that was not asked: %v", a.SinceKernelResponse("node2"), a.SinceKernelResponse("node3"))
 	}
 }
 
@@ -280,7 +280,7 @@ func TestListenLater(t *testing.T) {
 	l := newTCPLab(t)
 	a, b := l.peers["node1"], l.peers["node2"]
 	b.Close()
-	o := b.o
+	o := b.opts
 	o.ListenLater = true
 	m, err := New(o)
 	if err != nil {
@@ -323,7 +323,7 @@ func TestHandshakesAreBounded(t *testing.T) {
 
 func TestAbsentAddressIsRetried(t *testing.T) {
 	l := newTCPLab(t)
-	id := identity(t, l.ca, "node3")
+	id := newTestIdentity(t, l.ca, "node3")
 	blocker, err := net.Listen("tcp", netip.AddrPortFrom(netip.MustParseAddr("127.78.0.3"), l.port).String())
 	if err != nil {
 		t.Fatal(err)
@@ -436,12 +436,12 @@ func TestJoin(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	nobody := netip.AddrPortFrom(netip.MustParseAddr("127.78.9.9"), l.port)
+	unusedAddr := netip.AddrPortFrom(netip.MustParseAddr("127.78.9.9"), l.port)
 	from := "127.0.0.1" // the source that the kernel chooses on loopback
 	if l.addr("node1", 0).Addr().Is6() {
 		from = l.addr("node1", 0).Addr().String()
 	}
-	out, err := JoinCall(wait.Context(t, 5*time.Second), []netip.AddrPort{nobody, l.addr("node1", 0)}, tok, []byte("me"), time.Time{})
+	out, err := JoinCall(wait.Context(t, 5*time.Second), []netip.AddrPort{unusedAddr, l.addr("node1", 0)}, tok, []byte("me"), time.Time{})
 	if err != nil || string(out) != "welcome "+from+" me" {
 		t.Errorf("%q %v", out, err)
 	}
@@ -449,7 +449,7 @@ func TestJoin(t *testing.T) {
 	if _, err := JoinCall(wait.Context(t, 5*time.Second), []netip.AddrPort{l.addr("node1", 0)}, tok, []byte("bad"), time.Now()); !errors.As(err, &re) || re.Code != "REFUSED_TOKEN" {
 		t.Errorf("got %v", err)
 	}
-	if _, err := JoinCall(wait.Context(t, 5*time.Second), []netip.AddrPort{nobody}, tok, nil, time.Time{}); !errors.Is(err, ErrUnreachable) {
+	if _, err := JoinCall(wait.Context(t, 5*time.Second), []netip.AddrPort{unusedAddr}, tok, nil, time.Time{}); !errors.Is(err, ErrUnreachable) {
 		t.Errorf("got %v", err)
 	}
 	wrong := tok

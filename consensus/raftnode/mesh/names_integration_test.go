@@ -10,7 +10,7 @@ import (
 )
 
 // A link may name its NIC by another of its names.
-func TestAlternativeName(t *testing.T) {
+func TestAlternativeInterfaceName(t *testing.T) {
 	ns := testns.New(t)
 	lo, err := ns.Link.LinkByName("lo")
 	if err == nil {
@@ -21,12 +21,12 @@ func TestAlternativeName(t *testing.T) {
 	}
 	l := Link{Interface: "beats0", Addr: netip.MustParseAddr("127.0.0.1")}
 	err = ns.Do(func() error {
-		_, subnet, err := nic(l)
+		_, subnet, err := lookupNIC(l)
 		if subnet != netip.MustParsePrefix("127.0.0.0/8") {
 			t.Errorf("subnet %v", subnet)
 		}
 		l.Interface = "beats1"
-		if _, _, wrong := nic(l); wrong == nil {
+		if _, _, wrong := lookupNIC(l); wrong == nil {
 			t.Error("beats1 was found")
 		}
 		return err

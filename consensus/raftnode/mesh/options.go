@@ -104,7 +104,7 @@ var (
 	ErrClosed = errors.New("the mesh is closed")
 )
 
-func (o *Options) check() error {
+func (o *Options) validate() error {
 	if o.Identity == nil {
 		return errors.New("mesh: no identity given")
 	}
@@ -128,11 +128,11 @@ func (o *Options) check() error {
 		}
 		seen[l.Name] = true
 	}
-	o.defaults()
+	o.setDefaults()
 	return nil
 }
 
-func (o *Options) defaults() {
+func (o *Options) setDefaults() {
 	dur := func(d *time.Duration, def time.Duration) {
 		if *d <= 0 {
 			*d = def

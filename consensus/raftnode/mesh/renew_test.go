@@ -35,7 +35,7 @@ func TestRenewedIdentity(t *testing.T) {
 			}
 			return c, in
 		}
-		carries := func(out, in net.Conn) {
+		checkCarriesData := func(out, in net.Conn) {
 			t.Helper()
 			buf := make([]byte, 4)
 			if _, err := out.Write([]byte("ping")); err != nil {
@@ -45,22 +45,22 @@ func TestRenewedIdentity(t *testing.T) {
 				t.Fatalf("read %q: %v", buf, err)
 			}
 		}
-		shown := func(c net.Conn) string {
+		peerKeyHash := func(c net.Conn) string {
 			return pki.KeyHash(c.(*Conn).Conn.(*tls.Conn).ConnectionState().PeerCertificates[0])
 		}
 		out, in := pair()
-		old := shown(out)
-		next := identity(t, l.ca, "node2") // of another key, to tell them apart
+		old := peerKeyHash(out)
+		next := newTestIdentity(t, l.ca, "node2") // of another key, to tell them apart
 		if err := b.SetIdentity(next); err != nil {
 			t.Fatal(err)
 		}
-		carries(out, in)
+		checkCarriesData(out, in)
 		out2, in2 := pair()
-		carries(out2, in2)
-		if got := shown(out2); got != next.KeyHash || got == old {
+		checkCarriesData(out2, in2)
+		if got := peerKeyHash(out2); got != next.KeyHash || got == old {
 			t.Error("a new connection shows the old certificate")
 		}
-		carries(out, in)
+		checkCarriesData(out, in)
 		if d := b.Stats().Dropped + a.Stats().Dropped; d != 0 {
 			t.Errorf("%d connections were dropped", d)
 		}
@@ -68,7 +68,7 @@ func TestRenewedIdentity(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, id := range []*pki.Identity{identity(t, l.ca, "node1"), identity(t, other, "node2")} {
+		for _, id := range []*pki.Identity{newTestIdentity(t, l.ca, "node1"), newTestIdentity(t, other, "node2")} {
 			if b.SetIdentity(id) == nil {
 				t.Error("another node's or another cluster's certificate was taken")
 			}
@@ -76,8 +76,8 @@ func TestRenewedIdentity(t *testing.T) {
 	})
 }
 
-// TestAnotherMachine: a good certificate of the right name with another key is refused in both directions.
-func TestAnotherMachine(t *testing.T) {
+// TestSameNameWithOtherKeyIsRejected: a good certificate of the right name with another key is refused in both directions.
+func TestSameNameWithOtherKeyIsRejected(t *testing.T) {
 	withNetwork(t, func(t *testing.T, network *memnet.Network) {
 		var key atomic.Value
 		key.Store("")
@@ -87,7 +87,7 @@ func TestAnotherMachine(t *testing.T) {
 			}
 		})
 		a, b := l.peers["node1"], l.peers["node2"]
-		for _, p := range []*peer{a, b} {
+		for _, p := range []*testNode{a, b} {
 			if _, err := p.Accept(ALPNCall); err != nil {
 				t.Fatal(err)
 			}
@@ -98,7 +98,7 @@ func TestAnotherMachine(t *testing.T) {
 		} else {
 			c.Close()
 		}
-		key.Store(identity(t, l.ca, "node2").KeyHash)
+		key.Store(newTestIdentity(t, l.ca, "node2").KeyHash)
 		if _, err := a.Dial(wait.Context(t, 5*time.Second), "node2", ALPNCall); !errors.Is(err, ErrNotAdmitted) {
 			t.Errorf("dialled another machine of that name: %v", err)
 		}

@@ -33,8 +33,8 @@ func TestReplacedMachine(t *testing.T) {
 		if out, err := old.Call(wait.Context(t, 5*time.Second), "node1", "x", nil); err != nil || string(out) != "node2" {
 			t.Fatalf("%q, %v", out, err)
 		}
-		key.Store(identity(t, l.ca, "node2").KeyHash) // of the new machine
-		l.peers["node1"].SetPeers(l.known)
+		key.Store(newTestIdentity(t, l.ca, "node2").KeyHash) // of the new machine
+		l.peers["node1"].SetPeers(l.peerLinks)
 		if out, err := old.Call(wait.Context(t, 5*time.Second), "node1", "x", nil); err == nil {
 			t.Errorf("the replaced machine was answered: %q", out)
 		}

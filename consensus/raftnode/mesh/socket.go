@@ -14,10 +14,10 @@ import (
 	"github.com/picket-ha/picket/consensus/netif"
 )
 
-// segment is the most that one TCP segment carries, in bytes: with the headers of IPv6 and TCP it passes every path of
+// maxSegmentSize is the most that one TCP segment carries, in bytes: with the headers of IPv6 and TCP it passes every path of
 // IPv6 (1280 bytes, RFC 8200 section 5). A path that is narrower than its NICs say and does not tell so, as behind a
 // new tunnel, loses all larger ones.
-const segment = 1280 - 40 - 20
+const maxSegmentSize = 1280 - 40 - 20
 
 // testNetwork is an in-memory replacement for the kernel's TCP. Its connections implement socket.
 type testNetwork interface {
@@ -44,9 +44,9 @@ func asSocket(c net.Conn) socket {
 	return c.(socket)
 }
 
-// control returns a net.Dialer or net.ListenConfig hook that binds the socket to a NIC before it is
+// bindToDevice returns a net.Dialer or net.ListenConfig hook that binds the socket to a NIC before it is
 // bound or connected: an address that moved to another NIC must fail, not silently use that one.
-func control(iface string) func(network, address string, c syscall.RawConn) error {
+func bindToDevice(iface string) func(network, address string, c syscall.RawConn) error {
 	return func(network, address string, c syscall.RawConn) error {
 		var serr error
 		err := c.Control(func(fd uintptr) {
@@ -55,18 +55,18 @@ func control(iface string) func(network, address string, c syscall.RawConn) erro
 		if err = errors.Join(err, serr); err != nil {
 			return fmt.Errorf("bind the socket to interface %s: %w", iface, err)
 		}
-		return shortSegments(network, address, c)
+		return limitSegmentSize(network, address, c)
 	}
 }
 
-// shortSegments keeps the segments of a connection short, in both directions: TCP_MAXSEG of a socket that is not
+// limitSegmentSize keeps the segments of a connection short, in both directions: TCP_MAXSEG of a socket that is not
 // connected yet bounds what it sends and what it asks the other side to send, and connections inherit it from the
 // socket that listens (tcp_connect_init, tcp_make_synack and tcp_parse_options in net/ipv4 of Linux). One end that has
 // it is enough.
-func shortSegments(_, _ string, c syscall.RawConn) error {
+func limitSegmentSize(_, _ string, c syscall.RawConn) error {
 	var serr error
 	err := c.Control(func(fd uintptr) {
-		serr = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_MAXSEG, segment)
+		serr = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_MAXSEG, maxSegmentSize)
 	})
 	if err = errors.Join(err, serr); err != nil {
 		return fmt.Errorf("set TCP_MAXSEG: %w", err)
@@ -77,8 +77,8 @@ func shortSegments(_, _ string, c syscall.RawConn) error {
 // SetUserTimeout makes a half-open connection die: unacknowledged data after dead (TCP_USER_TIMEOUT, RFC 5482),
 // an idle connection after keepalive probes that go unanswered for about as long. Keepalive counts in
 // whole seconds, so an idle connection lives at least 2 s.
-func (c kernelSocket) SetUserTimeout(dead time.Duration) error {
-	secs := max(dead.Round(time.Second), time.Second)
+func (c kernelSocket) SetUserTimeout(timeout time.Duration) error {
+	secs := max(timeout.Round(time.Second), time.Second)
 	if err := c.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: secs, Interval: secs, Count: 2}); err != nil {
 		return fmt.Errorf("set keepalive: %w", err)
 	}
@@ -88,7 +88,7 @@ func (c kernelSocket) SetUserTimeout(dead time.Duration) error {
 	}
 	var serr error
 	err = raw.Control(func(fd uintptr) {
-		serr = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(dead.Milliseconds()))
+		serr = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(timeout.Milliseconds()))
 	})
 	if err := errors.Join(err, serr); err != nil {
 		return fmt.Errorf("set TCP_USER_TIMEOUT: %w", err)
@@ -113,21 +113,21 @@ func (c kernelSocket) TCPInfo() (info *unix.TCPInfo, err error) {
 func (m *Mesh) dialTCP(ctx context.Context, l Link, to netip.AddrPort) (socket, error) {
 	var c net.Conn
 	var err error
-	if m.o.Network != nil {
-		c, err = m.o.Network.Dial(ctx, l.Addr, to)
+	if m.opts.Network != nil {
+		c, err = m.opts.Network.Dial(ctx, l.Addr, to)
 	} else {
 		d := net.Dialer{
 			LocalAddr: net.TCPAddrFromAddrPort(netip.AddrPortFrom(l.Addr, 0)),
-			Control:   control(l.Interface),
+			Control:   bindToDevice(l.Interface),
 			KeepAlive: -1, // SetUserTimeout sets it
 		}
-		c, err = d.DialContext(ctx, network(l.Addr), to.String())
+		c, err = d.DialContext(ctx, tcpNetwork(l.Addr), to.String())
 	}
 	if err != nil {
 		return nil, err
 	}
 	s := asSocket(c)
-	if err := s.SetUserTimeout(m.o.DeadAfter); err != nil {
+	if err := s.SetUserTimeout(m.opts.DeadAfter); err != nil {
 		s.Close()
 		return nil, err
 	}
@@ -136,17 +136,17 @@ func (m *Mesh) dialTCP(ctx context.Context, l Link, to netip.AddrPort) (socket, 
 
 // listenTCP listens on the link's address, bound to its NIC, and returns the NIC's index.
 func (m *Mesh) listenTCP(l Link) (net.Listener, int, error) {
-	index, subnet, err := nic(l)
+	index, subnet, err := lookupNIC(l)
 	if err != nil {
 		return nil, 0, err
 	}
-	at := netip.AddrPortFrom(l.Addr, m.o.Port)
-	if m.o.Network != nil {
-		ln, err := m.o.Network.Listen(at)
+	at := netip.AddrPortFrom(l.Addr, m.opts.Port)
+	if m.opts.Network != nil {
+		ln, err := m.opts.Network.Listen(at)
 		return ln, index, err
 	}
-	lc := net.ListenConfig{Control: control(l.Interface), KeepAlive: -1}
-	ln, err := lc.Listen(m.ctx, network(l.Addr), at.String())
+	lc := net.ListenConfig{Control: bindToDevice(l.Interface), KeepAlive: -1}
+	ln, err := lc.Listen(m.ctx, tcpNetwork(l.Addr), at.String())
 	if errors.Is(err, unix.EADDRNOTAVAIL) && l.Addr.Is6() && subnet.IsValid() {
 		err = fmt.Errorf("%w: duplicate address detection is still running, or another machine has the address (look for tentative or dadfailed in: ip -6 addr show dev %s)", err, l.Interface)
 	}
@@ -156,18 +156,18 @@ func (m *Mesh) listenTCP(l Link) (net.Listener, int, error) {
 	return ln, index, nil
 }
 
-// network names TCP with the address's family, so that Go never makes a dual-stack socket
+// tcpNetwork names TCP with the address's family, so that Go never makes a dual-stack socket
 // (IPV6_V6ONLY, ipv6(7)): what listens on an IPv6 address takes no IPv4 connection.
-func network(a netip.Addr) string {
+func tcpNetwork(a netip.Addr) string {
 	if a.Is4() || a.Is4In6() {
 		return "tcp4"
 	}
 	return "tcp6"
 }
 
-// nic looks up a link's interface: its index, and the subnet of the link's address on it (invalid
+// lookupNIC looks up a link's interface: its index, and the subnet of the link's address on it (invalid
 // where the NIC does not carry the address now).
-func nic(l Link) (index int, subnet netip.Prefix, err error) {
+func lookupNIC(l Link) (index int, subnet netip.Prefix, err error) {
 	i, err := netif.ByName(l.Interface)
 	if err != nil {
 		return 0, netip.Prefix{}, fmt.Errorf("interface %s: %w", l.Interface, err)

@@ -12,16 +12,16 @@ import (
 
 // Segments are short in both directions, whichever end asks for it: a node of a version that does not is helped as
 // well.
-func TestSegmentsPassEveryPath(t *testing.T) {
+func TestSegmentSizeIsLimited(t *testing.T) {
 	l := newTCPLab(t)
 	a, b := l.peers["node1"], l.peers["node2"]
-	short := func(what string, c net.Conn) {
+	checkSegmentSize := func(what string, c net.Conn) {
 		t.Helper()
 		i, err := asSocket(c).TCPInfo()
 		if err != nil {
 			t.Fatal(err)
 		}
-		if i.Snd_mss > segment {
+		if i.Snd_mss > maxSegmentSize {
 			t.Errorf("%s sends segments of %d bytes: a path of 1280 loses them", what, i.Snd_mss)
 		}
 	}
@@ -37,17 +37,17 @@ func TestSegmentsPassEveryPath(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	short("who dials", c.(*Conn).raw)
-	short("who listens", in.(*Conn).raw)
+	checkSegmentSize("who dials", c.(*Conn).raw)
+	checkSegmentSize("who listens", in.(*Conn).raw)
 
 	older, err := net.Dial("tcp", l.addr("node2", 0).String())
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer older.Close()
-	short("an older node that dials", older)
+	checkSegmentSize("an older node that dials", older)
 
-	link, addr := a.o.Links[0], l.addr("node1", 0).Addr().String()
+	link, addr := a.opts.Links[0], l.addr("node1", 0).Addr().String()
 	plain, err := net.Listen("tcp", net.JoinHostPort(addr, "0"))
 	if err != nil {
 		t.Fatal(err)
@@ -58,12 +58,12 @@ func TestSegmentsPassEveryPath(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer out.Close()
-	answers, err := plain.Accept()
+	accepted, err := plain.Accept()
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer answers.Close()
-	short("an older node that listens", answers)
+	defer accepted.Close()
+	checkSegmentSize("an older node that listens", accepted)
 }
 
 // The kernel's TCP_INFO must show that a peer acknowledges a handshake which its daemon does not answer. The tests in
@@ -72,17 +72,17 @@ func TestKernelAcknowledgesForBusyPeer(t *testing.T) {
 	l := newTCPLab(t)
 	a := l.peers["node1"]
 	l.peers["node2"].Close()
-	mute, err := l.listen(l.addr("node2", 0))
+	unresponsive, err := l.listen(l.addr("node2", 0))
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer mute.Close()
+	defer unresponsive.Close()
 	ctx, cancel := context.WithCancel(t.Context())
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer cancel()
 	wg.Go(func() { _, _ = a.DialLink(ctx, "node2", "a", ALPNRaft) })
-	in, err := mute.Accept()
+	in, err := unresponsive.Accept()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -90,6 +90,6 @@ func TestKernelAcknowledgesForBusyPeer(t *testing.T) {
 	if _, err := in.Read(make([]byte, 1)); err != nil {
 		t.Fatal(err)
 	}
-	on := path{peer: "node2", link: "a"}
-	wait.Until(t, 30*time.Second, "the hello is acknowledged", func() bool { return len(a.unacked(on)) == 0 && a.shakesWell(on) })
+	target := path{peer: "node2", link: "a"}
+	wait.Until(t, 30*time.Second, "the hello is acknowledged", func() bool { return len(a.socketsWithUnackedData(target)) == 0 && a.isHandshakeProgressing(target) })
 }

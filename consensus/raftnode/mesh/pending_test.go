@@ -23,11 +23,11 @@ import (
 func TestSilentStrangers(t *testing.T) {
 	// The crowd must overflow both lobbies. Each stranger costs a TLS handshake, so only the slow tier has lobbies of
 	// the default size.
-	crowd, maxPeers, maxStrangers := 50, 8, 2*strangerTurns
+	floodSize, maxPeers, maxStrangers := 50, 8, 2*maxStrangerHandshakes
 	if tier.Slow {
-		crowd, maxPeers, maxStrangers = 400, 0, 0
+		floodSize, maxPeers, maxStrangers = 400, 0, 0
 	}
-	joining := func(c net.Conn, pin pki.Fingerprint, text string) error {
+	sendPartialJoin := func(c net.Conn, pin pki.Fingerprint, text string) error {
 		s := tls.Client(c, pki.PinConfig(pin, ALPNJoin))
 		if err := s.Handshake(); err != nil {
 			return err
@@ -35,16 +35,18 @@ func TestSilentStrangers(t *testing.T) {
 		_, err := io.WriteString(s, text)
 		return err
 	}
-	ways := map[string]func(net.Conn, pki.Fingerprint) error{
+	stallPoints := map[string]func(net.Conn, pki.Fingerprint) error{
 		"no byte": func(net.Conn, pki.Fingerprint) error { return nil },
 		"half a hello": func(c net.Conn, _ pki.Fingerprint) error {
 			_, err := c.Write([]byte{22, 3, 1, 2, 0, 1})
 			return err
 		},
-		"no request":    func(c net.Conn, pin pki.Fingerprint) error { return joining(c, pin, "") },
-		"half a header": func(c net.Conn, pin pki.Fingerprint) error { return joining(c, pin, "POST /join HTTP/1.1\r\nHo") },
+		"no request": func(c net.Conn, pin pki.Fingerprint) error { return sendPartialJoin(c, pin, "") },
+		"half a header": func(c net.Conn, pin pki.Fingerprint) error {
+			return sendPartialJoin(c, pin, "POST /join HTTP/1.1\r\nHo")
+		},
 		"half a body": func(c net.Conn, pin pki.Fingerprint) error {
-			return joining(c, pin, "POST /join HTTP/1.1\r\nHost: picket\r\nContent-Length: 900\r\n\r\n{")
+			return sendPartialJoin(c, pin, "POST /join HTTP/1.1\r\nHost: picket\r\nContent-Length: 900\r\n\r\n{")
 		},
 	}
 	sources := map[string]func(i int) netip.Addr{
@@ -52,12 +54,12 @@ func TestSilentStrangers(t *testing.T) {
 		"the peer's address":   func(int) netip.Addr { return netip.AddrFrom4([4]byte{127, 78, 0, 2}) },
 		"an address each":      func(i int) netip.Addr { return netip.AddrFrom4([4]byte{127, 79, byte(i / 200), byte(1 + i%200)}) },
 	}
-	for way, begin := range ways {
+	for stallPoint, begin := range stallPoints {
 		for source, from := range sources {
-			t.Run(way+" from "+source, func(t *testing.T) {
+			t.Run(stallPoint+" from "+source, func(t *testing.T) {
 				withNetwork(t, func(t *testing.T, network *memnet.Network) {
-					l := newCrowdLab(t, network, maxPeers, maxStrangers)
-					for i := range crowd {
+					l := newFloodLab(t, network, maxPeers, maxStrangers)
+					for i := range floodSize {
 						c, err := l.dialFrom(t.Context(), from(i), l.addr("node1", 0))
 						if err != nil {
 							t.Fatal(err)
@@ -67,17 +69,17 @@ func TestSilentStrangers(t *testing.T) {
 							t.Fatalf("stranger %d: %v", i, err)
 						}
 					}
-					l.letsIn(t)
+					l.checkJoinAndPeerConnect(t)
 				})
 			})
 		}
 	}
 }
 
-// TestStrangersWhoComeBack: those who connect again as soon as they are closed only displace each other.
-func TestStrangersWhoComeBack(t *testing.T) {
+// TestReconnectingStrangers: those who connect again as soon as they are closed only displace each other.
+func TestReconnectingStrangers(t *testing.T) {
 	withNetwork(t, func(t *testing.T, network *memnet.Network) {
-		l := newCrowdLab(t, network, 0, 0)
+		l := newFloodLab(t, network, 0, 0)
 		ctx, cancel := context.WithCancel(t.Context())
 		var wg sync.WaitGroup
 		defer wg.Wait()
@@ -97,18 +99,18 @@ func TestStrangersWhoComeBack(t *testing.T) {
 			})
 		}
 		wait.Until(t, time.Minute, "strangers displace each other", func() bool { return l.peers["node1"].Stats().Busy > 1000 })
-		l.letsIn(t)
+		l.checkJoinAndPeerConnect(t)
 	})
 }
 
-// crowdLab is a lab whose node1 answers joins and takes the connections of peers.
-type crowdLab struct {
+// floodLab is a lab whose node1 answers joins and takes the connections of peers.
+type floodLab struct {
 	*lab
 	calls net.Listener
 }
 
-// newCrowdLab makes a lab with lobbies of the given sizes; zero selects the default.
-func newCrowdLab(t *testing.T, network *memnet.Network, maxPeers, maxStrangers int) crowdLab {
+// newFloodLab makes a lab with lobbies of the given sizes; zero selects the default.
+func newFloodLab(t *testing.T, network *memnet.Network, maxPeers, maxStrangers int) floodLab {
 	t.Helper()
 	l := newLab(t, network, func(o *Options) {
 		o.HandshakeTimeout, o.DialTimeout, o.DeadAfter = time.Hour, time.Minute, time.Minute
@@ -125,18 +127,18 @@ func newCrowdLab(t *testing.T, network *memnet.Network, maxPeers, maxStrangers i
 	if err != nil {
 		t.Fatal(err)
 	}
-	return crowdLab{l, calls}
+	return floodLab{l, calls}
 }
 
-// letsIn demands that a join and a peer come through at the first try, over the link of the strangers.
-func (l crowdLab) letsIn(t *testing.T) {
+// checkJoinAndPeerConnect demands that a join and a peer come through at the first try, over the link of the strangers.
+func (l floodLab) checkJoinAndPeerConnect(t *testing.T) {
 	t.Helper()
 	ctx := wait.Context(t, time.Minute)
 	out, err := l.join(ctx, "me")
 	if err != nil || string(out) != "welcome me" {
 		t.Errorf("the join: %q, %v", out, err)
 	}
-	l.peers["node2"].SetPeers(map[ids.Node][]PeerLink{"node1": l.known["node1"][:1]})
+	l.peers["node2"].SetPeers(map[ids.Node][]PeerLink{"node1": l.peerLinks["node1"][:1]})
 	if _, err := l.peers["node2"].Dial(ctx, "node1", ALPNCall); err != nil {
 		t.Fatalf("the peer: %v", err)
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-func tcpOf(m *Mesh, link string) TCP {
+func tcpStateOf(m *Mesh, link string) TCP {
 	for _, w := range m.Ways() {
 		if w.Link == link {
 			return w.TCP
@@ -24,7 +24,7 @@ func tcpOf(m *Mesh, link string) TCP {
 	return "no such way"
 }
 
-func watch(t *testing.T, m *Mesh) {
+func startWatch(t *testing.T, m *Mesh) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
 	c, done := NewCaller(m), make(chan struct{})
@@ -34,7 +34,7 @@ func watch(t *testing.T, m *Mesh) {
 
 // Every link is checked with more than one segment, without any handler's help, and a link whose
 // connections come about and carry nothing is dialled last, whatever heartbeats say of it.
-func TestWaysAreCheckedAndTheStuckOneComesLast(t *testing.T) {
+func TestUnresponsiveLinkIsRankedLast(t *testing.T) {
 	withNetwork(t, func(t *testing.T, network *memnet.Network) {
 		l := newLab(t, network, nil)
 		a, b := l.peers["node1"], l.peers["node2"]
@@ -45,14 +45,14 @@ func TestWaysAreCheckedAndTheStuckOneComesLast(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		watch(t, a.Mesh)
-		wait.Until(t, 10*time.Second, "both links work", func() bool { return tcpOf(a.Mesh, "a") == TCPOK && tcpOf(a.Mesh, "b") == TCPOK })
+		startWatch(t, a.Mesh)
+		wait.Until(t, 10*time.Second, "both links work", func() bool { return tcpStateOf(a.Mesh, "a") == TCPOK && tcpStateOf(a.Mesh, "b") == TCPOK })
 		if links, alive := a.LinksTo("node2"); links[0] != "a" || alive != 2 {
 			t.Errorf("links %v, %d alive", links, alive)
 		}
 		srv.Close()
 		b.Close()
-		mute, err := l.listen(l.addr("node2", 0)) // its kernel accepts, and nobody speaks
+		unresponsive, err := l.listen(l.addr("node2", 0)) // its kernel accepts, and nobody speaks
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -60,16 +60,16 @@ func TestWaysAreCheckedAndTheStuckOneComesLast(t *testing.T) {
 		a.CheckSoon("node2", "b")
 		wait.Until(t, 10*time.Second, "a is tried last and b refuses", func() bool {
 			links, _ := a.LinksTo("node2")
-			return links[0] == "b" && tcpOf(a.Mesh, "b") == TCPRefused
+			return links[0] == "b" && tcpStateOf(a.Mesh, "b") == TCPRefused
 		})
-		if got := tcpOf(a.Mesh, "a"); got != TCPOK {
+		if got := tcpStateOf(a.Mesh, "a"); got != TCPOK {
 			t.Errorf("a is called %s: its kernel acknowledges everything, so the wire is not to blame", got)
 		}
 		if links, alive := a.LinksTo("node2"); !slices.Equal(links, []string{"b", "a"}) || alive != 1 {
 			t.Errorf("links %v, %d alive: the mute one must come last", links, alive)
 		}
-		mute.Close()
-		wait.Until(t, 10*time.Second, "a refuses too, which is no fault of the wire", func() bool { return tcpOf(a.Mesh, "a") == TCPRefused })
+		unresponsive.Close()
+		wait.Until(t, 10*time.Second, "a refuses too, which is no fault of the wire", func() bool { return tcpStateOf(a.Mesh, "a") == TCPRefused })
 		if links, alive := a.LinksTo("node2"); links[0] != "a" || alive != 2 {
 			t.Errorf("links %v, %d alive", links, alive)
 		}
@@ -77,16 +77,16 @@ func TestWaysAreCheckedAndTheStuckOneComesLast(t *testing.T) {
 }
 
 // What the kernel calls a time-out of an open connection counts at once, and a check mends it.
-func TestTimedOutConnectionMakesItsLinkTheLast(t *testing.T) {
+func TestConnectionTimeoutDemotesLink(t *testing.T) {
 	withNetwork(t, func(t *testing.T, network *memnet.Network) {
 		l := newLab(t, network, nil)
 		a, b := l.peers["node1"], l.peers["node2"]
-		a.timedOut("node2", "a", net.ErrClosed)
-		if tcpOf(a.Mesh, "a") != TCPUnknown {
+		a.recordTimeout("node2", "a", net.ErrClosed)
+		if tcpStateOf(a.Mesh, "a") != TCPUnknown {
 			t.Error("any error of a connection counts as a fault of the wire")
 		}
-		a.timedOut("node2", "a", &net.OpError{Op: "read", Err: syscall.ETIMEDOUT})
-		if links, alive := a.LinksTo("node2"); links[0] != "b" || alive != 1 || tcpOf(a.Mesh, "a") != TCPUnknown {
+		a.recordTimeout("node2", "a", &net.OpError{Op: "read", Err: syscall.ETIMEDOUT})
+		if links, alive := a.LinksTo("node2"); links[0] != "b" || alive != 1 || tcpStateOf(a.Mesh, "a") != TCPUnknown {
 			t.Errorf("after a time-out: %v, links %v", a.Ways(), links)
 		}
 		srv, err := ServeCalls(b.Mesh, func(context.Context, ids.Node, string, []byte) ([]byte, error) { return nil, nil })
@@ -94,14 +94,14 @@ func TestTimedOutConnectionMakesItsLinkTheLast(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer srv.Close()
-		watch(t, a.Mesh)
+		startWatch(t, a.Mesh)
 		wait.Until(t, 10*time.Second, "a check clears it", func() bool { links, _ := a.LinksTo("node2"); return links[0] == "a" })
 	})
 }
 
 // What is open over a link on which large packets are lost is closed, so that the next large one goes another way;
 // where there is no other, small ones still pass, and it stays.
-func TestOpenConnectionsLeaveAStuckWay(t *testing.T) {
+func TestStuckPathDropsConnections(t *testing.T) {
 	withNetwork(t, func(t *testing.T, network *memnet.Network) {
 		l := newLab(t, network, nil)
 		a, b := l.peers["node1"], l.peers["node2"]
@@ -123,10 +123,10 @@ func TestOpenConnectionsLeaveAStuckWay(t *testing.T) {
 			return ended
 		}
 		stuck := func(i int) {
-			p := a.paths("node2")[i]
-			for range checkTwice {
-				if a.checked(p, TCPStuck) {
-					a.leaveStuck(p)
+			p := a.sortedPaths("node2")[i]
+			for range failureThreshold {
+				if a.recordCheck(p, TCPStuck) {
+					a.dropIfStuck(p)
 				}
 			}
 		}
@@ -148,21 +148,21 @@ func TestOpenConnectionsLeaveAStuckWay(t *testing.T) {
 }
 
 // One failed check is not enough, two in a row are.
-func TestOneFailedCheckIsNoNews(t *testing.T) {
+func TestFailureThreshold(t *testing.T) {
 	withNetwork(t, func(t *testing.T, network *memnet.Network) {
 		l := newLab(t, network, nil)
 		a := l.peers["node1"].Mesh
-		p := a.paths("node2")[0]
+		p := a.sortedPaths("node2")[0]
 		for i, c := range []struct {
 			is   TCP
 			want TCP
 		}{{TCPOK, TCPOK}, {TCPBlocked, TCPOK}, {TCPOK, TCPOK}, {TCPStuck, TCPOK}, {TCPBlocked, TCPBlocked}, {TCPStuck, TCPStuck}, {TCPOK, TCPOK}, {TCPUnknown, TCPOK}, {TCPUnknown, TCPOK}} {
-			a.checked(p, c.is)
-			if got := tcpOf(a, p.link); got != c.want {
+			a.recordCheck(p, c.is)
+			if got := tcpStateOf(a, p.link); got != c.want {
 				t.Errorf("step %d: %q, not %q", i, got, c.want)
 			}
 		}
-		if a.checked(path{peer: "node9"}, TCPOK) || time.Since(a.Ways()[0].OK) > time.Minute {
+		if a.recordCheck(path{peer: "node9"}, TCPOK) || time.Since(a.Ways()[0].OK) > time.Minute {
 			t.Error("a stranger's check counts, or a good one has no time")
 		}
 	})
@@ -170,27 +170,27 @@ func TestOneFailedCheckIsNoNews(t *testing.T) {
 
 // A peer whose kernel takes everything in while its daemon is slow is spared a second handshake, for a second: it would be as slow on the
 // other link.
-func TestBusyPeerIsSparedHandshakes(t *testing.T) {
+func TestBusyPeerDelaysSecondHandshake(t *testing.T) {
 	withNetwork(t, func(t *testing.T, network *memnet.Network) {
 		l := newLab(t, network, nil)
 		a := l.peers["node1"]
 		l.peers["node2"].Close()
-		asked := make(chan time.Time, 8) // when the second link was dialled
+		secondLinkDialled := make(chan time.Time, 8) // when the second link was dialled
 		for i := range 2 {
-			mute, err := l.listen(l.addr("node2", i))
+			unresponsive, err := l.listen(l.addr("node2", i))
 			if err != nil {
 				t.Fatal(err)
 			}
-			defer mute.Close()
+			defer unresponsive.Close()
 			go func() {
 				for {
-					c, err := mute.Accept()
+					c, err := unresponsive.Accept()
 					if err != nil {
 						return
 					}
 					defer c.Close()
 					if i == 1 {
-						asked <- time.Now()
+						secondLinkDialled <- time.Now()
 					}
 				}
 			}()
@@ -210,15 +210,15 @@ func TestBusyPeerIsSparedHandshakes(t *testing.T) {
 				return err
 			},
 		} {
-			ctx, cancel := context.WithTimeout(t.Context(), 2*handshakePatience)
+			ctx, cancel := context.WithTimeout(t.Context(), 2*maxHeadStart)
 			began := time.Now()
 			if dial(ctx) == nil {
 				t.Errorf("%s: a mute peer answers", name)
 			}
 			cancel()
 			select {
-			case at := <-asked:
-				if d := at.Sub(began); d < handshakePatience*9/10 {
+			case at := <-secondLinkDialled:
+				if d := at.Sub(began); d < maxHeadStart*9/10 {
 					t.Errorf("%s: the second link is dialled after %v", name, d)
 				}
 			default:
@@ -228,9 +228,9 @@ func TestBusyPeerIsSparedHandshakes(t *testing.T) {
 	})
 }
 
-// swallow listens on an address and never takes a connection: once the queue is full the kernel answers nobody, as a
+// blackhole listens on an address and never takes a connection: once the queue is full the kernel answers nobody, as a
 // firewall does that drops.
-func (l *lab) swallow(t *testing.T, at netip.AddrPort) {
+func (l *lab) blackhole(t *testing.T, at netip.AddrPort) {
 	t.Helper()
 	if l.net != nil {
 		l.net.Cut(at.Addr())
@@ -268,16 +268,16 @@ func TestBlockedWhileOthersDial(t *testing.T) {
 		l := newLab(t, network, nil)
 		a := l.peers["node1"]
 		l.peers["node2"].Close()
-		l.swallow(t, l.addr("node2", 0))
+		l.blackhole(t, l.addr("node2", 0))
 		c := NewCaller(a.Mesh)
 		defer c.Close()
-		p := a.paths("node2")[0]
+		p := a.sortedPaths("node2")[0]
 		for i := range 3 {
 			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 			other := make(chan error, 1)
 			go func() { _, err := c.call(ctx, "node2", "node2:1000", "x", nil); other <- err }()
 			time.Sleep(time.Duration(i) * 300 * time.Millisecond)
-			if is := c.check(t.Context(), p); is != TCPBlocked {
+			if is := c.checkPath(t.Context(), p); is != TCPBlocked {
 				t.Errorf("%d ms after another's dial began: %q", 300*i, is)
 			}
 			cancel()

@@ -28,28 +28,28 @@ var All = []kind.Kind{
 	drbd.Kind,
 }
 
-// Of is the kind of a name; false for one that this version does not have.
-func Of(name string) (kind.Kind, bool) {
+// Lookup is the kind of a name; false for one that this version does not have.
+func Lookup(name string) (kind.Kind, bool) {
 	if i := slices.IndexFunc(All, func(k kind.Kind) bool { return k.Name == name }); i >= 0 {
 		return All[i], true
 	}
 	return kind.Kind{}, false
 }
 
-// Asks reports whether the least time of a resource is what its author asks for.
-func Asks(c state.ResourceConfig) bool {
-	k, _ := Of(c.Kind())
+// HasAdvisedTimeouts reports whether the least time of a resource is what its author asks for.
+func HasAdvisedTimeouts(c state.ResourceConfig) bool {
+	k, _ := Lookup(c.Kind())
 	return k.Asks
 }
 
-// Single reports whether a resource is one that this version knows, and that runs on one node only.
-func Single(c state.ResourceConfig) bool {
-	k, ok := Of(c.Kind())
+// IsSingleInstance reports whether a resource is one that this version knows, and that runs on one node only.
+func IsSingleInstance(c state.ResourceConfig) bool {
+	k, ok := Lookup(c.Kind())
 	return ok && !c.RunsEverywhere() && (k.Shared == nil || !k.Shared(c))
 }
 
-// Same reports whether one resource, made once, serves two configurations.
-func Same(a, b state.ResourceConfig) bool {
-	k, _ := Of(a.Kind())
+// CanReuse reports whether one resource, made once, serves two configurations.
+func CanReuse(a, b state.ResourceConfig) bool {
+	k, _ := Lookup(a.Kind())
 	return state.SameParameters(a, b) && (!k.Paced || a.Monitor == b.Monitor)
 }

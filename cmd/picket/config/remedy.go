@@ -332,7 +332,7 @@ func inline(n ast.Node) bool {
 func belongTo(own, above []string) bool {
 	for _, k := range above {
 		var with []string
-		if r, is := kinds.Of(k); is {
+		if r, is := kinds.Lookup(k); is {
 			with = slices.Concat(r.Keys, operationKeys)
 		} else if i := slices.Index(deviceNames, k); i >= 0 {
 			with = append(slices.Clone(devices.All[i].Keys), "level")

@@ -54,7 +54,7 @@ func (r *clusterReader) resource(what string, n ast.Node) (state.ResourceConfig,
 	kind, mixed := "", false
 	known := resourceKeys
 	for _, key := range keysOf(n) {
-		if k, ok := kinds.Of(key); ok {
+		if k, ok := kinds.Lookup(key); ok {
 			known.fitting = slices.Concat([]string{k.Name}, k.Keys, operationKeys)
 		}
 	}
@@ -91,7 +91,7 @@ func (r *clusterReader) resource(what string, n ast.Node) (state.ResourceConfig,
 		}
 	}
 	r.unknownKey = len(r.errs)+r.more > before
-	k, ok := kinds.Of(kind)
+	k, ok := kinds.Lookup(kind)
 	switch {
 	case mixed:
 	case ok:

@@ -44,7 +44,7 @@ func (e *Inspector) node() kind.Node {
 
 // Running reports whether a resource runs on this machine, whoever started it. The error says why that is unknown.
 func (e *Inspector) Running(ctx context.Context, c state.ResourceConfig) (bool, error) {
-	k, ok := kinds.Of(c.Kind())
+	k, ok := kinds.Lookup(c.Kind())
 	if !ok {
 		return false, fmt.Errorf("resource %s %w", c.ID, errUnknownKind)
 	}
@@ -56,7 +56,7 @@ func (e *Inspector) Running(ctx context.Context, c state.ResourceConfig) (bool, 
 
 // Replica makes this node's copy of a resource.
 func (e *Inspector) Replica(c state.ResourceConfig, cluster resources.Cluster) (resources.Replica, error) {
-	k, ok := kinds.Of(c.Kind())
+	k, ok := kinds.Lookup(c.Kind())
 	if !ok {
 		return nil, fmt.Errorf("resource %s %w", c.ID, errUnknownKind)
 	}
@@ -78,7 +78,7 @@ func (e *Inspector) Replica(c state.ResourceConfig, cluster resources.Cluster) (
 
 // Process names the process of a running resource; empty if the kind cannot tell.
 func (e *Inspector) Process(ctx context.Context, c state.ResourceConfig) string {
-	if k, ok := kinds.Of(c.Kind()); ok && k.Process != nil {
+	if k, ok := kinds.Lookup(c.Kind()); ok && k.Process != nil {
 		return k.Process(ctx, c, e.node())
 	}
 	return ""
@@ -102,7 +102,7 @@ func (e *Inspector) Close() error { return e.programs.close() }
 
 // look makes a resource for one question; done closes it.
 func (e *Inspector) look(c state.ResourceConfig) (r resources.Resource, done func(), err error) {
-	k, ok := kinds.Of(c.Kind())
+	k, ok := kinds.Lookup(c.Kind())
 	if !ok {
 		return nil, nil, fmt.Errorf("resource %s %w", c.ID, errUnknownKind)
 	}
@@ -162,7 +162,7 @@ func (e *Inspector) LeastTimes(ctx context.Context, c state.ResourceConfig) (l c
 	t, ok := x.(resources.TimeoutAdvisor)
 	if ok {
 		l.Start, l.Stop = t.Least(ctx)
-		l.Asked = kinds.Asks(c)
+		l.Asked = kinds.HasAdvisedTimeouts(c)
 	}
 	if p, paced := x.(resources.MonitorAdvisor); paced {
 		l.Interval, _ = p.Checks(ctx)

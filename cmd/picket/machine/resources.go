@@ -105,7 +105,7 @@ func (r *Resources) instanceOf(c state.ResourceConfig) (*instance, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	old := r.m[c.ID]
-	if old != nil && kinds.Same(old.config, c) {
+	if old != nil && kinds.CanReuse(old.config, c) {
 		old.users++
 		return old, nil
 	}
@@ -132,7 +132,7 @@ var errUnknownKind = errors.New("has a type that this version does not support: 
 
 // newInstance makes a resource that replaces old, which may be nil.
 func (r *Resources) newInstance(c state.ResourceConfig, old *instance) (*instance, error) {
-	k, ok := kinds.Of(c.Kind())
+	k, ok := kinds.Lookup(c.Kind())
 	if !ok {
 		return nil, fmt.Errorf("resource %s %w", c.ID, errUnknownKind)
 	}

@@ -103,7 +103,7 @@ func (j oneLine) Unwrap() error { return j.error }
 
 // started reads the times that the author of a resource asks for, and returns those of its checks.
 func (r *Resources) started(ctx context.Context, c state.ResourceConfig, req resources.Request, x resources.Resource) (info resources.StartInfo) {
-	if kinds.Asks(c) {
+	if kinds.HasAdvisedTimeouts(c) {
 		r.reportShortTimeout(ctx, c, req, x)
 	}
 	if p, ok := x.(resources.MonitorAdvisor); ok {

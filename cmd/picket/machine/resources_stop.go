@@ -77,7 +77,7 @@ func (r *Resources) findOccupant(ctx context.Context, x *instance, req resources
 	listed, what := slices.Contains(g.Nodes, r.o.Self), ""
 	if wary, ok := x.resource.(resources.OwnStopper); ok {
 		what = wary.Others(ctx, listed)
-	} else if k, _ := kinds.Of(x.config.Kind()); !listed && !k.Programs {
+	} else if k, _ := kinds.Lookup(x.config.Kind()); !listed && !k.Programs {
 		if is, err := k.Running(ctx, x.config, r.node()); is && err == nil {
 			what = x.resource.Describe() + " is running"
 		}

@@ -154,7 +154,7 @@ func (c *SecondCopies) look(ctx context.Context, gc state.GroupConfig) {
 	is := secondCopy{who: was.who}
 	var names []string
 	for _, r := range gc.Resources {
-		if !kinds.Single(r) || r.Copies != "" { // a second primary its keeper finds, and demotes
+		if !kinds.IsSingleInstance(r) || r.Copies != "" { // a second primary its keeper finds, and demotes
 			continue
 		}
 		if c.runs(ctx, r, was) {
@@ -347,8 +347,8 @@ func (c *SecondCopies) lookUnowned(ctx context.Context, s state.State) {
 			continue
 		}
 		lacks := func(r state.ResourceConfig) bool {
-			_, ok := kinds.Of(r.Kind())
-			return !ok || kinds.Single(r) && !c.runs(ctx, r, secondCopy{})
+			_, ok := kinds.Lookup(r.Kind())
+			return !ok || kinds.IsSingleInstance(r) && !c.runs(ctx, r, secondCopy{})
 		}
 		is[gc.Name] = !slices.ContainsFunc(gc.Resources, lacks)
 	}

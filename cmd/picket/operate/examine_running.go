@@ -25,7 +25,7 @@ func neverStarted(c state.Config, s state.State) map[ids.Group][]state.ResourceC
 		for _, r := range gc.Resources {
 			ran := was != nil && was.Resource(r.ID) != nil && g != nil && g.LastEpoch != 0
 			why := kept.ConflictReason(&s, gc.Name, &r)
-			if !ran && why.IsZero() && kinds.Single(r) {
+			if !ran && why.IsZero() && kinds.IsSingleInstance(r) {
 				out[gc.Name] = append(out[gc.Name], r)
 			}
 		}

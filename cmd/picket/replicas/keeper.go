@@ -216,11 +216,11 @@ func (k *keeper) step(ctx context.Context, p core.ReplicaPlan) resources.Replica
 // replica returns that of a configuration, in the place of one of another. It has the keeper's turn.
 func (k *keeper) replica(ctx context.Context, conf state.ResourceConfig) (resources.Replica, error) {
 	old := k.current()
-	if old.Replica != nil && kinds.Same(old.conf, conf) {
+	if old.Replica != nil && kinds.CanReuse(old.conf, conf) {
 		k.change(func(m *made) { m.conf = conf })
 		return old.Replica, nil
 	}
-	if kind, _ := kinds.Of(conf.Kind()); old.Replica != nil && !kind.Adjusts && !state.SameParameters(old.conf, conf) {
+	if kind, _ := kinds.Lookup(conf.Kind()); old.Replica != nil && !kind.Adjusts && !state.SameParameters(old.conf, conf) {
 		if err := k.halt(ctx); err != nil {
 			return nil, err
 		}

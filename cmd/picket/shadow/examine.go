@@ -16,7 +16,7 @@ type Inspector struct{ *machine.Inspector }
 // started; they have to be removed before picket takes over. A script is only asked for its status.
 func (e Inspector) Examine(ctx context.Context, c state.ResourceConfig) *resources.Obstacle {
 	is, err := e.Running(ctx, c)
-	if k, _ := kinds.Of(c.Kind()); is || k.Programs && ctx.Err() != nil {
+	if k, _ := kinds.Lookup(c.Kind()); is || k.Programs && ctx.Err() != nil {
 		return nil
 	}
 	if c.Script != nil {

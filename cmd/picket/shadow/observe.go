@@ -139,7 +139,7 @@ func (e *observer) lookAtAll(ctx context.Context, s state.State, self ids.Node) 
 // lookAt looks at a resource. Where a program has to be run for that, it does so now and then in the background, and
 // returns the last result.
 func (e *observer) lookAt(ctx context.Context, c state.ResourceConfig) (bool, error) {
-	if k, ok := kinds.Of(c.Kind()); !ok || !k.Programs {
+	if k, ok := kinds.Lookup(c.Kind()); !ok || !k.Programs {
 		ctx, cancel := context.WithTimeout(ctx, lookTimeout)
 		defer cancel()
 		return e.isRunning(ctx, c)
@@ -147,7 +147,7 @@ func (e *observer) lookAt(ctx context.Context, c state.ResourceConfig) (bool, er
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	x := e.programLooks[c.ID]
-	if x == nil || !kinds.Same(x.conf, c) {
+	if x == nil || !kinds.CanReuse(x.conf, c) {
 		x = &programLook{conf: c, err: errNotYet}
 		if e.programLooks == nil {
 			e.programLooks = map[ids.Resource]*programLook{}
@@ -223,7 +223,7 @@ func locate(gc state.GroupConfig, sights map[ids.Node]Observation, gone func(ids
 		out.Lacks = ": " + strings.Join(lacks, "; ")
 	}
 	for _, r := range gc.Resources {
-		if k, _ := kinds.Of(r.Kind()); k.Exclusive != nil && k.Exclusive(r) && len(at[r.ID]) > 1 && out.Twice == "" {
+		if k, _ := kinds.Lookup(r.Kind()); k.Exclusive != nil && k.Exclusive(r) && len(at[r.ID]) > 1 && out.Twice == "" {
 			out.Twice, out.Where = fmt.Sprintf("%s of %s", r.ID, gc.Name), at[r.ID]
 		}
 	}

@@ -53,7 +53,7 @@ func renderCopy(v core.View, r state.ResourceConfig, x *state.Replica, n ids.Nod
 		out.Text = "the authoritative replica has not been chosen yet"
 	case slices.Contains(x.Complete, n):
 		owns := v.State.Group(v.State.GroupOf(r.ID)).Owner.Node == n
-		if k, _ := kinds.Of(r.Kind()); k.Caveat != nil && !owns && len(x.Complete) > 1 {
+		if k, _ := kinds.Lookup(r.Kind()); k.Caveat != nil && !owns && len(x.Complete) > 1 {
 			out.Caveat = k.Caveat(r)
 		}
 		out.Complete, out.Text = true, strings.TrimSpace("has every acknowledged write "+out.Caveat)

@@ -9,23 +9,24 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// Raft's goroutine that sends entries to a follower sleeps after every failure, twice as long each time,
-// up to 10.24 s (replicateTo in replication.go of hashicorp/raft), and nothing wakes it. A
-// node that was away for long would get nothing for that long after its return, while a cluster that has
-// lost another node meanwhile needs it to commit. So entries for a follower that does not answer wait here
-// instead of failing: raft's heartbeats, which are never more than half a heartbeat timeout apart, find
-// out that it is back, and let them go at once.
+// Raft's replication goroutine sleeps after every failure to reach a follower. The delay doubles each time, up
+// to 10.24 s (replicateTo in replication.go of hashicorp/raft), and nothing interrupts it. After a long
+// absence, a follower would receive nothing for that long, although a cluster that has since lost another node
+// needs it in order to commit. The transport therefore blocks requests to an unreachable follower instead of
+// failing them. Raft's heartbeats, which are never more than half a heartbeat timeout apart, detect the
+// follower's return and release the blocked requests immediately.
 
 const (
-	// maxFollowerWait bounds one wait.
+	// maxFollowerWait is the longest time that one request waits for an unreachable follower.
 	maxFollowerWait = 10 * time.Minute
-	// followerPollInterval is how often a wait looks whether it still makes sense.
+	// followerPollInterval is how often a blocked request checks whether it should give up.
 	followerPollInterval = 100 * time.Millisecond
 )
 
 var errFollowerUnreachable = errors.New("the follower is not responding to Raft heartbeats")
 
-// recordCallResult takes in how a call to a follower ended, and reports whether the follower was away until then.
+// recordCallResult marks a follower as reachable or unreachable according to the result of an RPC. It reports
+// whether the follower has just become reachable again.
 func (t *transport) recordCallResult(id ids.Node, err error) (recovered bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -41,8 +42,9 @@ func (t *transport) recordCallResult(id ids.Node, err error) (recovered bool) {
 	return false
 }
 
-// waitUntilReachable returns nil when the follower answers, or was not known not to. It ends with an error when this
-// node no longer leads in that term, when the mesh knows no such node any more, with the transport, and after maxFollowerWait.
+// waitUntilReachable blocks while a follower is marked as unreachable, and returns nil as soon as it is not. It
+// returns an error if this node is no longer the leader in the given term, if the mesh no longer knows the
+// follower, if the transport stops, or after maxFollowerWait.
 func (t *transport) waitUntilReachable(id raft.ServerID, term uint64) error {
 	t.mu.Lock()
 	reachable := t.followerLocked(ids.Node(id)).reachable

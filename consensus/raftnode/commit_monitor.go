@@ -5,37 +5,39 @@ import (
 	"time"
 )
 
-// minSuspensionCooldown and maxSuspensionCooldown bound the pause after a silence before there may be another one. A leader whose
-// entries do not come through because the followers' disks are slow would not be helped by an election,
-// and must not cause one after the other.
+// minSuspensionCooldown and maxSuspensionCooldown bound the time between the end of one suspension and the
+// start of the next. If entries do not commit because the followers' disks are slow, an election does not help,
+// so the leader must not cause one election after another.
 const (
 	minSuspensionCooldown = 5 * time.Second
 	maxSuspensionCooldown = 2 * time.Minute
 )
 
-// commitMonitor knows how long the oldest entry that this node handed to raft has been waiting for its
-// outcome. A leader whose entries do not come through falls silent for a while, so that the others may
-// elect one whose do. It is not the disk alone: each write may end in time and the queue grow all the same.
+// commitMonitor tracks how long the oldest entry that this node submitted to Raft has been waiting for its
+// outcome. A leader whose entries do not commit suspends its Raft traffic for a while, so that the other nodes
+// can elect a leader that makes progress. Timing individual disk writes is not enough, because the queue can
+// grow even if every write finishes in time.
 type commitMonitor struct {
 	mu    sync.Mutex
 	clock func() time.Time
 
 	pending    map[uint64]time.Time
-	head, next uint64 // ids of the oldest that may be open, and of the next
+	head, next uint64 // oldest ID that may be pending; next ID to assign
 
-	overdueID      uint64    // the oldest entry, when it was first seen to be too old
-	overdueSince   time.Time // and when that was
-	suspendedUntil time.Time // silent until then
-	cooldownUntil  time.Time // not silent again before
+	overdueID      uint64    // oldest entry, once it has been seen to be overdue
+	overdueSince   time.Time // when that entry was first seen to be overdue
+	suspendedUntil time.Time // end of the latest suspension
+	cooldownUntil  time.Time // earliest start of the next suspension
 	cooldown       time.Duration
-	suspensions    int // silences so far
+	suspensions    int // number of suspensions so far
 }
 
 func newCommitMonitor(clock func() time.Time) *commitMonitor {
 	return &commitMonitor{clock: clock, pending: map[uint64]time.Time{}, head: 1, next: 1}
 }
 
-// trackEntry notes an entry that is handed over, and returns what ends it.
+// trackEntry records that an entry is being submitted. The caller must call the returned function when the
+// outcome is known.
 func (p *commitMonitor) trackEntry() (end func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -49,17 +51,20 @@ func (p *commitMonitor) trackEntry() (end func()) {
 	}
 }
 
-// suspensionCount counts the times at which the leader fell silent.
+// suspensionCount returns how many times the leader has suspended its Raft traffic.
 func (p *commitMonitor) suspensionCount() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.suspensions
 }
 
-// shouldSuspend reports whether the leader is to be silent now. limit is the age from which an entry is too old,
-// quiet how long a silence lasts. An entry that is too old at the first look only is not: this process may
-// have stood still, and the answer be in a socket. needed reports whether the others would elect nobody without this
-// node: then a silence only uses up the leases.
+// shouldSuspend reports whether the leader's Raft traffic should be suspended now. An entry is overdue when it
+// is older than limit, and a suspension lasts for duration.
+//
+// An entry must still be overdue at a second check, at least limit/4 after the first, because this process may
+// have been paused while the response was waiting in a socket. isNeededForQuorum reports whether the other
+// nodes could not elect a leader without this node. No suspension starts in that case, since it would only let
+// the leases run down.
 func (p *commitMonitor) shouldSuspend(limit, duration time.Duration, isNeededForQuorum func() bool) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

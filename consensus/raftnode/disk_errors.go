@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// DiskErrorAdvice says what an administrator does about an error of the disk that holds path: "" where err is
-// none. The errors are those of write(2), fsync(2) and open(2).
+// DiskErrorAdvice tells an administrator how to resolve an error from the disk that holds path. It recognizes
+// errors of write(2), fsync(2) and open(2), and returns "" if err is nil or is not a disk error.
 func DiskErrorAdvice(err error, path string) string {
 	switch {
 	case err == nil:
@@ -27,33 +27,35 @@ func DiskErrorAdvice(err error, path string) string {
 	return ""
 }
 
+// isNoSpace reports whether err is due to a full disk or an exceeded quota.
 func isNoSpace(err error) bool { return errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) }
 
-// isBackingDeviceFull reports whether there was no room although the file system has some. A device that has promised more than it
-// has fails a write with ENOSPC (BLK_STS_NOSPC in block/blk-core.c), and fsync(2) hands that on. btrfs, which may be
-// full with room in df, counts no inodes and so is left out.
+// isBackingDeviceFull reports whether err is ENOSPC although the file system has free space. An overcommitted
+// device fails writes with ENOSPC (BLK_STS_NOSPC in block/blk-core.c), and fsync(2) passes that error on. btrfs
+// can be full while df shows free space; the test for free inodes excludes it, because it does not count
+// inodes.
 func isBackingDeviceFull(err error, path string) bool {
-	const ample = 2 * reservedBytes // more than the store asks for at once
+	const ample = 2 * reservedBytes // more than the store ever allocates at once
 	var st unix.Statfs_t
 	return errors.Is(err, unix.ENOSPC) && unix.Statfs(path, &st) == nil && st.Bavail*uint64(st.Bsize) > ample &&
 		st.Ffree > 0
 }
 
-// withDiskAdvice adds to an error what to do about it, once.
+// withDiskAdvice adds DiskErrorAdvice to err, unless err already contains it.
 func withDiskAdvice(err error, path, rejoinAdvice string) error {
 	advice := DiskErrorAdvice(err, path)
 	if advice == "" || strings.Contains(err.Error(), advice) {
 		return err
 	}
-	if isNoSpace(err) { // what there is to do comes first: others are told it in one line
+	if isNoSpace(err) { // The advice comes first, because the error is reported to others as a single line.
 		return fmt.Errorf("%s (%w)", advice, err)
 	}
 	return fmt.Errorf("%w: %s; if data was lost, %s", err, advice, rejoinAdvice)
 }
 
-// dropPageCache makes the kernel read a file from the disk again. After a failed fsync Linux marks the pages
-// clean that it could not write (fsync(2), "EIO"): a daemon that comes back on the same boot would read
-// what was never stored, and count on it. Pages that are clean are dropped (posix_fadvise(2)).
+// dropPageCache makes the kernel read a file from disk again, by dropping its clean pages (posix_fadvise(2)).
+// After a failed fsync, Linux marks the pages that it could not write as clean (see EIO in fsync(2)). A daemon
+// that restarts within the same boot would otherwise read, and rely on, data that never reached the disk.
 func dropPageCache(path string) error {
 	f, err := os.Open(path)
 	if err != nil {

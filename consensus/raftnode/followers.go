@@ -10,28 +10,30 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// followerState is what this node, as the leader, knows of another server. transport.mu guards it.
+// followerState is what this node, as the leader, knows about another server. transport.mu guards the fields
+// that are not atomic.
 type followerState struct {
 	contact
-	lastLink   string // by which it answered last, and when
+	lastLink   string // link of the latest response, received at lastLinkAt
 	lastLinkAt time.Time
-	unanswered pendingHeartbeat // the oldest heartbeat without an answer
-	reachable  chan struct{}    // closed when it answers again; nil while it does
+	unanswered pendingHeartbeat // oldest unanswered heartbeat
+	reachable  chan struct{}    // nil while reachable; closed on recovery
 	stream     *pipeline
-	nextEmpty  raft.AppendEntriesRequest // the empty request that follows the newest one outside of a stream
+	// nextEmpty is the empty request that follows the latest successful request outside a pipeline.
+	nextEmpty raft.AppendEntriesRequest
 
 	heartbeats atomic.Uint64
-	probing    atomic.Bool // a question of a round is on its way
+	probing    atomic.Bool // whether a probeTerm request is in flight
 }
 
-// contact is a server's newest answer, and the end of its log then.
+// contact records when a server last responded, and the last log index that it reported.
 type contact struct {
 	at        time.Time
 	lastIndex uint64
 }
 
-// pendingHeartbeat is the oldest heartbeat of a term that a follower has not answered, nor any after it. The zero question is
-// none.
+// pendingHeartbeat is the oldest heartbeat of a term that was sent after a follower's latest response. The zero
+// value means that no heartbeat is pending.
 type pendingHeartbeat struct {
 	term   uint64
 	sentAt time.Time
@@ -52,7 +54,8 @@ func (t *transport) followerLocked(id ids.Node) *followerState {
 	return f
 }
 
-// recordHeartbeatSent notes that a follower is sent a heartbeat.
+// recordHeartbeatSent records that a heartbeat is being sent to a follower, unless an earlier heartbeat of the
+// same term is still unanswered.
 func (t *transport) recordHeartbeatSent(id ids.Node, term uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -61,7 +64,7 @@ func (t *transport) recordHeartbeatSent(id ids.Node, term uint64) {
 	}
 }
 
-// recordContact notes that a follower has answered, and how far it is.
+// recordContact records that a follower has responded, together with its last log index.
 func (t *transport) recordContact(id ids.Node, lastIndex uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -69,7 +72,7 @@ func (t *transport) recordContact(id ids.Node, lastIndex uint64) {
 	f.contact, f.unanswered = contact{time.Now(), lastIndex}, pendingHeartbeat{}
 }
 
-// recordLink notes the link by which a server has answered.
+// recordLink records the link over which a server has responded.
 func (t *transport) recordLink(id ids.Node, link string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -77,7 +80,7 @@ func (t *transport) recordLink(id ids.Node, link string) {
 	f.lastLink, f.lastLinkAt = link, time.Now()
 }
 
-// contacts are the servers that have ever answered.
+// contacts returns the latest contact with each server that has ever responded.
 func (t *transport) contacts() map[ids.Node]contact {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -90,8 +93,8 @@ func (t *transport) contacts() map[ids.Node]contact {
 	return out
 }
 
-// Followers returns what this node, as the leader, has heard of the other servers, by name. On a node
-// that does not lead it is what it heard when it last did.
+// Followers returns what this node, as the leader, knows about the other servers, sorted by name. On a node
+// that is not the leader, the information dates from when it last was.
 func (n *Node) Followers() []Follower {
 	servers, _, err := n.Servers()
 	if err != nil {
@@ -112,8 +115,8 @@ func (n *Node) Followers() []Follower {
 	return out
 }
 
-// ResponsivePeers lists the servers that have answered a heartbeat of this leader within that time, by name; nobody on a node
-// that does not lead.
+// ResponsivePeers returns the sorted names of the servers that have responded to this leader within the given
+// time. It returns nil if this node is not the leader.
 func (n *Node) ResponsivePeers(within time.Duration) []ids.Node {
 	if !n.IsLeader() {
 		return nil
@@ -133,8 +136,9 @@ func (t *transport) responsivePeers(within time.Duration) []ids.Node {
 	return out
 }
 
-// UnresponsivePeers lists the servers that have answered none of this leader's heartbeats for longer than that, by name; nobody on
-// a node that does not lead. Whoever is in it cannot store an entry, however well it is heard by other means.
+// UnresponsivePeers returns the sorted names of the servers that have left this leader's Raft heartbeats
+// unanswered for longer than limit. Such a server cannot store entries, even if it is reachable by other means.
+// The result is nil if this node is not the leader.
 func (n *Node) UnresponsivePeers(limit time.Duration) []ids.Node {
 	if !n.IsLeader() {
 		return nil

@@ -9,8 +9,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// fsmAdapter adapts an FSM to raft and remembers the newest command it applied: raft's own applied index
-// runs ahead, it counts entries handed over and not yet applied.
+// fsmAdapter adapts an FSM to raft.FSM and tracks the index of the latest applied command. Raft's own applied
+// index runs ahead of that, because it includes entries that have been handed to the FSM but not yet applied.
 type fsmAdapter struct {
 	fsm     FSM
 	applied atomic.Uint64
@@ -19,14 +19,14 @@ type fsmAdapter struct {
 
 var _ raft.FSM = (*fsmAdapter)(nil)
 
-// Apply applies one command.
+// Apply applies one command to the FSM and records its index.
 func (m *fsmAdapter) Apply(l *raft.Log) any {
 	r := m.fsm.Apply(l.Index, l.Term, l.Data)
 	m.applied.Store(l.Index)
 	return r
 }
 
-// Snapshot takes the state now; writing it happens beside later entries.
+// Snapshot captures the current state. Raft writes it to disk while later entries are being applied.
 func (m *fsmAdapter) Snapshot() (raft.FSMSnapshot, error) {
 	b, err := m.fsm.Snapshot()
 	if err != nil {
@@ -37,7 +37,7 @@ func (m *fsmAdapter) Snapshot() (raft.FSMSnapshot, error) {
 	return &fsmSnapshot{index: m.applied.Load(), data: b}, nil
 }
 
-// Restore replaces the state by a snapshot of at most 256 MiB.
+// Restore replaces the state with a snapshot of at most maxSnapshotSize bytes. Any failure is fatal.
 func (m *fsmAdapter) Restore(r io.ReadCloser) error {
 	defer r.Close()
 	b, err := io.ReadAll(io.LimitReader(r, maxSnapshotSize+1))
@@ -56,13 +56,13 @@ func (m *fsmAdapter) Restore(r io.ReadCloser) error {
 	return nil
 }
 
-// fsmSnapshot is a state that waits to be written.
+// fsmSnapshot is a captured state that has not been written yet.
 type fsmSnapshot struct {
 	index uint64
 	data  []byte
 }
 
-// Persist writes the state.
+// Persist writes the magic string, the applied index and the state to the sink.
 func (f *fsmSnapshot) Persist(s raft.SnapshotSink) error {
 	_, err := s.Write(binary.BigEndian.AppendUint64([]byte(stateMagic), f.index))
 	if err == nil {
@@ -75,5 +75,5 @@ func (f *fsmSnapshot) Persist(s raft.SnapshotSink) error {
 	return err
 }
 
-// Release has nothing to release.
+// Release does nothing, because the snapshot holds no resources.
 func (f *fsmSnapshot) Release() {}

@@ -6,13 +6,13 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// waitFuture returns what came of a call to raft, or that raft was shut down.
+// waitFuture waits for a Raft future and returns its error. It also returns if the node shuts down.
 //
-// The library leaves some of its futures without an answer when it ends: those of entries that were committed and
-// still wait for the FSM (fsm.go and fsmMutateCh in api.go; runFSM returns while that has entries). Whoever waits
-// for one waits for ever, and a clean stop of the daemon with him. Each future can be told of an end
-// (deferError.ShutdownCh in future.go) that the library sets for some of them only. Where a later version has no
-// such field a test fails.
+// When it shuts down, the library never resolves the futures of entries that are committed but still queued for
+// the FSM (see fsm.go and fsmMutateCh in api.go; runFSM returns while that channel still has entries). Waiting
+// for such a future would block forever, and so would a clean shutdown of the daemon. Every future has a
+// shutdown channel (deferError.ShutdownCh in future.go), but the library sets it for only some of them, so
+// waitFuture sets it by reflection. A test fails if a later version of the library removes the field.
 func (n *Node) waitFuture(f raft.Future) error {
 	if v := reflect.ValueOf(f); v.Kind() == reflect.Pointer && v.Elem().Kind() == reflect.Struct {
 		end := v.Elem().FieldByName("ShutdownCh")

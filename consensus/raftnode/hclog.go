@@ -12,8 +12,8 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// hclogAdapter hands raft's log lines to slog, two levels quieter: raft reports each failed dial as an error
-// and each election as a warning, and what matters of that the cluster says itself.
+// hclogAdapter forwards Raft's log output to slog, two levels lower. Raft logs every failed dial as an error
+// and every election as a warning, and picket reports the events that matter in its own messages.
 type hclogAdapter struct {
 	logger *slog.Logger
 	name   string
@@ -22,6 +22,7 @@ type hclogAdapter struct {
 
 var _ hclog.Logger = (*hclogAdapter)(nil)
 
+// slogLevel returns the slog level at which a Raft message of level l is logged.
 func slogLevel(l hclog.Level) slog.Level {
 	switch l {
 	case hclog.Error:
@@ -33,7 +34,7 @@ func slogLevel(l hclog.Level) slog.Level {
 	}
 }
 
-// Log writes one line.
+// Log logs one message.
 func (h *hclogAdapter) Log(l hclog.Level, msg string, args ...any) {
 	if !h.logger.Enabled(context.Background(), slogLevel(l)) {
 		return

@@ -9,24 +9,29 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// maxHedges bounds the goroutines that wait for a slower link.
+// maxHedges limits the number of goroutines that wait for a response over a slower link.
 const maxHedges = 64
 
-// hedgeDelay is how long one link may be silent before the next is asked too: a few of them fit into the leader lease.
+// hedgeDelay returns how long to wait for a response on one link before also trying the next. Several such
+// delays fit into the leader lease.
 func (t *transport) hedgeDelay() time.Duration {
 	return min(max(t.timing.Load().RaftLease/6, 15*time.Millisecond), 100*time.Millisecond)
 }
 
+// linkReply is the result of a call over one link.
 type linkReply[R any] struct {
 	link int
 	resp *R
 	err  error
 }
 
-// callHedged makes an idempotent call over one link, and over the next one too when that is silent for hedge or fails.
-// It begins with the best one, or with another live one by turn. The first success counts. A link that stays silent
-// after another has answered is suspect: if it swallows what is sent, that closes the connections over it, among them
-// the one that raft sends its entries on.
+// callHedged makes an idempotent call over one link, and repeats it over the next link whenever a call fails or
+// has not returned within hedgeDelay. The first success wins. A rotation of 0 starts with the best link; other
+// values rotate through the live links.
+//
+// A link that remains silent after another link has answered is reported to the mesh as suspect. If that link
+// is dropping packets, the mesh closes the connections over it, including the one on which Raft replicates
+// entries.
 func callHedged[R any](t *transport, target raft.ServerAddress, rotation int, resp *R, call func(raft.ServerAddress, *R) error) error {
 	peer := ids.Node(target)
 	links, alive := t.mesh.LinksTo(peer)
@@ -79,10 +84,10 @@ func callHedged[R any](t *transport, target raft.ServerAddress, rotation int, re
 	}
 }
 
-// suspectSilentLinks waits a little longer for the links that another one has outrun, and gives up on those that
-// say nothing at all: an error is an answer.
+// suspectSilentLinks waits a little longer for the calls that lost the race, and then reports the links that
+// have still not replied to the mesh. An error counts as a reply.
 func suspectSilentLinks[R any](t *transport, peer ids.Node, links []string, pending map[int]bool, inFlight int, replies <-chan linkReply[R]) {
-	timer := time.NewTimer(max(2*t.hedgeDelay(), 40*time.Millisecond)) // the mesh takes its time to ask the kernels
+	timer := time.NewTimer(max(2*t.hedgeDelay(), 40*time.Millisecond)) // The mesh needs some time to probe the kernels.
 	defer timer.Stop()
 	for inFlight > 0 {
 		select {

@@ -26,33 +26,36 @@ const (
 	maxIdentitySize = 4096
 )
 
-// storeIdentity is kept beside the store and says where it was made. A store that is copied or restored
-// from a backup forgets votes it has given and entries it has acknowledged; raft's safety rests on
-// neither ever being forgotten.
+// storeIdentity is stored next to the database and records where the database was created. It serves to detect
+// a store that was copied or restored from a backup. Such a store has forgotten votes that it granted and
+// entries that it acknowledged, and Raft is safe only if neither is ever forgotten.
 type storeIdentity struct {
-	// Store is a random id that the store repeats inside.
+	// Store is a random ID, which is also stored inside the database.
 	Store string `json:"store"`
-	// Inode and Birth (ns since 1970, 0 where the file system keeps none) are of the store's file, from
-	// statx(2). The device number is not kept: it may change from boot to boot.
+	// Inode and Birth describe the database file, as reported by statx(2). Birth is in Unix nanoseconds, or 0
+	// if the file system does not record creation times. The device number is omitted because it can change
+	// across reboots.
 	Inode uint64 `json:"inode"`
 	Birth int64  `json:"birth_ns"`
-	// Machine is the machine id.
+	// Machine is the ID of the machine on which the store was created.
 	Machine string `json:"machine"`
-	// Starts counts the times the store was opened; Opening is true while the count is being raised in
-	// both places.
+	// Starts is the number of times that the store has been opened. Opening is true while the counter is being
+	// incremented here and in the database.
 	Starts  uint64 `json:"starts"`
 	Opening bool   `json:"opening"`
 }
 
+// storeCopiedError returns an error that wraps ErrStoreCopied and tells the administrator how to recover.
 func storeCopiedError(dir, rejoinAdvice, detail string) error {
 	return fmt.Errorf("%w: %s: %s; the node refuses to start, because a restored node could vote twice: %s", ErrStoreCopied, dir, detail, rejoinAdvice)
 }
 
-// lockWait is for how long a lock may be held by nobody: a program that an ended daemon was just starting has its files
-// until it runs.
+// lockWait is how long lockDir waits for a lock that is held. A child that an exited daemon had just forked
+// keeps the daemon's descriptors, and therefore the lock, until it calls exec.
 const lockWait = time.Second
 
-// lockDir takes the state directory for this process; the lock ends with the file or the process.
+// lockDir locks the state directory for this process. The lock is released when the returned file is closed or
+// the process exits.
 func lockDir(dir string) (*os.File, error) {
 	path := filepath.Join(dir, lockName)
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o600)
@@ -81,7 +84,8 @@ func unlockDir(lock *os.File) error {
 	return errors.Join(unix.Flock(int(lock.Fd()), unix.LOCK_UN), lock.Close())
 }
 
-// statInodeAndBirth reads inode and birth time of a file.
+// statInodeAndBirth returns the inode number of a regular file and its creation time in Unix nanoseconds. The
+// time is 0 if the file system does not record it.
 func statInodeAndBirth(path string) (inode uint64, birth int64, err error) {
 	var st unix.Statx_t
 	err = unix.Statx(unix.AT_FDCWD, path, unix.AT_SYMLINK_NOFOLLOW, unix.STATX_INO|unix.STATX_BTIME|unix.STATX_TYPE, &st)
@@ -97,6 +101,7 @@ func statInodeAndBirth(path string) (inode uint64, birth int64, err error) {
 	return st.Ino, birth, nil
 }
 
+// machineID returns given, or the contents of /etc/machine-id if given is empty.
 func machineID(given string) (string, error) {
 	if given != "" {
 		return given, nil
@@ -112,7 +117,7 @@ func machineID(given string) (string, error) {
 	return id, nil
 }
 
-// readIdentity returns nil where the file does not exist.
+// readIdentity reads the identity file in dir. It returns nil, nil if the file does not exist.
 func readIdentity(dir string) (*storeIdentity, error) {
 	path := filepath.Join(dir, identityName)
 	b, err := os.ReadFile(path)
@@ -129,7 +134,7 @@ func readIdentity(dir string) (*storeIdentity, error) {
 	return id, nil
 }
 
-// write stores the identity: whole or not at all, on disk when it returns.
+// write replaces the identity file in dir atomically and syncs it to disk.
 func (id *storeIdentity) write(dir string) error {
 	path := filepath.Join(dir, identityName)
 	b, err := json.Marshal(id)
@@ -139,7 +144,8 @@ func (id *storeIdentity) write(dir string) error {
 	return atomicfile.Write(path, append(b, '\n'), 0o600)
 }
 
-// checkIdentity compares the recorded identity with what is there. The store's file exists.
+// checkIdentity compares the recorded identity with the current machine and database file. The database file
+// must exist.
 func checkIdentity(dir, rejoinAdvice, machine string, id *storeIdentity, log *slog.Logger) error {
 	inode, birth, err := statInodeAndBirth(filepath.Join(dir, dbName))
 	if err != nil {
@@ -161,7 +167,7 @@ func checkIdentity(dir, rejoinAdvice, machine string, id *storeIdentity, log *sl
 	return nil
 }
 
-// newIdentity describes the store that was just created.
+// newIdentity returns the identity of a database file that has just been created in dir.
 func newIdentity(dir, machine string) (*storeIdentity, error) {
 	inode, birth, err := statInodeAndBirth(filepath.Join(dir, dbName))
 	if err != nil {

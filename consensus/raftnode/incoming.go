@@ -9,34 +9,36 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// What the peers ask passes here before raft sees it: requests for a vote while votes are held back, requests of an old
-// term, and those that the library would judge wrongly.
+// This file filters requests from peers before Raft sees them. It intercepts vote requests while votes are
+// held, requests from an old term, and requests that the library would handle incorrectly.
 
 var errVotesHeld = errors.New("this node cannot vote until its peers confirm that its Raft store has not been rolled back")
 
-// voteGate holds a node's votes back, asked and given, until its peers have confirmed that its store was not set
-// back: a restored one has forgotten votes and entries that others count on (consensus/DESIGN.md, rule 18).
+// voteGate prevents a node from requesting or granting votes until its peers have confirmed that its store has
+// not been rolled back. A restored store has forgotten votes and entries that other nodes rely on
+// (consensus/DESIGN.md, rule 18).
 type voteGate struct {
 	held       atomic.Bool
-	rolledBack atomic.Bool // for good: see vm_rollback.go
+	rolledBack atomic.Bool // never cleared; see vm_rollback.go
 }
 
-// isClosed reports whether no vote passes.
+// isClosed reports whether the node is barred from voting.
 func (g *voteGate) isClosed() bool { return g.held.Load() || g.rolledBack.Load() }
 
-// ReleaseVotes lets a node vote that was opened with Options.HoldVotes.
+// ReleaseVotes allows a node that was opened with Options.HoldVotes to vote.
 func (n *Node) ReleaseVotes() {
 	n.trans.votes.held.Store(false)
 	n.recheckWitnessVote()
 }
 
-// VotesHeld reports whether the node's votes are held back.
+// VotesHeld reports whether the node is barred from voting, because of Options.HoldVotes or MarkRolledBack.
 func (n *Node) VotesHeld() bool { return n.trans.votes.isClosed() }
 
-// Consumer is the stream of the peers' requests that raft gets. Raft takes it once.
+// Consumer returns the channel of filtered peer requests. Raft calls it once.
 func (t *transport) Consumer() <-chan raft.RPC { return t.requests }
 
-// filterRequests passes on what the peers ask, a vote only once this process is known to have forgotten nothing.
+// filterRequests passes incoming requests to filterRequest until the transport stops. A vote request first
+// waits for the check that this process has not been rolled back.
 func (t *transport) filterRequests() {
 	in := t.NetworkTransport.Consumer()
 	for {
@@ -56,8 +58,9 @@ func (t *transport) filterRequests() {
 	}
 }
 
-// filterRequest answers requests for a vote with no while votes are held back, and what an older term brings, and hands on
-// everything else.
+// filterRequest delivers a request to Raft, adjusting it if necessary, or rejects it. It rejects election
+// requests while votes are held, requests from an older term, entries that contradict applied ones, and
+// candidates that the holder of the witness vote must refuse.
 func (t *transport) filterRequest(rpc raft.RPC) {
 	if t.votes.isClosed() && denyElectionRequest(rpc) || t.rejectStaleTerm(rpc) {
 		return
@@ -87,7 +90,7 @@ func (t *transport) filterRequest(rpc raft.RPC) {
 	t.deliverToRaft(rpc)
 }
 
-// deliverToRaft gives raft's main goroutine a request.
+// deliverToRaft passes a request to Raft's main goroutine.
 func (t *transport) deliverToRaft(rpc raft.RPC) {
 	select {
 	case t.requests <- rpc:
@@ -95,7 +98,8 @@ func (t *transport) deliverToRaft(rpc raft.RPC) {
 	}
 }
 
-// denyElectionRequest answers a request for a vote, or to stand for election, with no; false for any other request.
+// denyElectionRequest rejects rpc if it is a RequestVote, RequestPreVote or TimeoutNow request, and reports
+// whether it did.
 func denyElectionRequest(rpc raft.RPC) bool {
 	switch q := rpc.Command.(type) {
 	case *raft.RequestVoteRequest:
@@ -110,13 +114,16 @@ func denyElectionRequest(rpc raft.RPC) bool {
 	return true
 }
 
-// Everything here rests on terms that never fall. Raft sets its term from two goroutines: its main one, and those of
-// connections that bring a heartbeat (SetHeartbeatHandler in api.go, appendEntries in raft.go of hashicorp/raft). One
-// that was found newer by the second may be written after a later one of the first. So a heartbeat that changes
-// anything goes to the main goroutine, and whatever raft believes, the highest term that was ever handed to the disk
-// counts: what asks for a vote or brings entries in an older one is refused, as raft itself refuses it.
+// The safety of this package depends on terms never decreasing. However, Raft sets its term both from its main
+// goroutine and from the goroutines of connections that deliver heartbeats (SetHeartbeatHandler in api.go and
+// appendEntries in raft.go of hashicorp/raft). A connection's goroutine can find a term to be newer, and then
+// write it after the main goroutine has written an even later one.
+//
+// There are two countermeasures. A heartbeat that would change any state is sent to the main goroutine. And the
+// highest term ever passed to the store is authoritative, whatever Raft believes: vote and append requests from
+// an older term are rejected, just as Raft itself rejects them.
 
-// maxTerm is the highest term that was ever handed to the disk.
+// maxTerm holds the highest term that has been passed to raise. It is safe for concurrent use.
 type maxTerm struct{ atomic.Uint64 }
 
 func (h *maxTerm) raise(term uint64) {
@@ -125,7 +132,7 @@ func (h *maxTerm) raise(term uint64) {
 	}
 }
 
-// stableTerm is this node's term; 0 while it changes.
+// stableTerm returns this node's current term, or 0 while the term is changing.
 func (t *transport) stableTerm() uint64 {
 	r := t.raft.Load()
 	if saved := t.storedTerm.Load(); r != nil && r.CurrentTerm() == saved {
@@ -134,7 +141,8 @@ func (t *transport) stableTerm() uint64 {
 	return 0
 }
 
-// rejectStaleTerm answers what comes from a term before this node's with no; false for anything else.
+// rejectStaleTerm rejects rpc if it is a vote or append request from a term older than the stored one, and
+// reports whether it did.
 func (t *transport) rejectStaleTerm(rpc raft.RPC) bool {
 	saved := t.storedTerm.Load()
 	switch q := rpc.Command.(type) {
@@ -152,12 +160,13 @@ func (t *transport) rejectStaleTerm(rpc raft.RPC) bool {
 	return false
 }
 
-// SetHeartbeatHandler takes raft's handler of heartbeats, which may run beside its main goroutine.
+// SetHeartbeatHandler installs Raft's heartbeat handler, which may run concurrently with Raft's main goroutine.
 func (t *transport) SetHeartbeatHandler(f func(raft.RPC)) {
 	t.NetworkTransport.SetHeartbeatHandler(func(rpc raft.RPC) { t.handleHeartbeat(f, rpc) })
 }
 
-// handleHeartbeat answers one. That of a node whose votes are held back is marked: it does not count in a round.
+// handleHeartbeat responds to one heartbeat. If this node's votes are held, it marks the response by setting
+// NoRetryBackoff, so that the leader does not count it in a verification round.
 func (t *transport) handleHeartbeat(handler func(raft.RPC), rpc raft.RPC) {
 	held, respChan, answer := t.votes.isClosed(), rpc.RespChan, make(chan raft.RPCResponse, 1)
 	rpc.RespChan = answer
@@ -179,8 +188,8 @@ func (t *transport) handleHeartbeat(handler func(raft.RPC), rpc raft.RPC) {
 	}
 }
 
-// handleInline has raft take a heartbeat in this goroutine. Close waits for that: raft may write its term, and panics where the
-// store is closed.
+// handleInline runs Raft's heartbeat handler in the calling goroutine. Close waits for the handler, because
+// Raft may write its term and panics if the store is closed.
 func (t *transport) handleInline(handler func(raft.RPC), rpc raft.RPC) {
 	t.mu.Lock()
 	closed := t.closed
@@ -194,9 +203,10 @@ func (t *transport) handleInline(handler func(raft.RPC), rpc raft.RPC) {
 	}
 }
 
-// adjustAppendRequest makes a request for entries one that raft understands: one that begins at the end of a snapshot comes without
-// the question for the entry before it (snapshots.setBoundary). What it says is committed reaches no further than the
-// entries it brings: what this node holds beyond them may be another leader's.
+// adjustAppendRequest rewrites an append request so that Raft handles it correctly. It caps the commit index at
+// the last entry of the request, because entries that this node holds beyond that may come from another leader.
+// If the request begins at the end of the latest snapshot, it also disables the check of the previous entry
+// (see snapshot_boundary.go).
 func (t *transport) adjustAppendRequest(q *raft.AppendEntriesRequest) {
 	q.LeaderCommitIndex = min(q.LeaderCommitIndex, q.PrevLogEntry+uint64(len(q.Entries)))
 	if end := t.snapshotBoundary.Load(); end != nil && *end == (logPosition{q.PrevLogEntry, q.PrevLogTerm}) {
@@ -204,13 +214,17 @@ func (t *transport) adjustAppendRequest(q *raft.AppendEntriesRequest) {
 	}
 }
 
-// treatCandidateAsVoter has raft judge a candidate that its log calls a non-voter by term and log alone.
+// treatCandidateAsVoter makes Raft judge a candidate by its term and log alone, even if this node's
+// configuration lists the candidate as a non-voter.
 //
-// Raft refuses it its vote (requestVote and requestPreVote in raft.go of hashicorp/raft). But this node's log may lack
-// the entry that made it a voter, which the others have committed. Should the leader die then, the one that lacks it
-// can win no election, and the one that has it gets no vote. Safety does not need that refusal: what counts is whose
-// log is newer. A node that was made a non-voter does not ask, since its log says so, or its log is too old to win.
-// Raft looks the name up only to see whether that votes, so it is given that of a voter.
+// Raft denies its vote to a non-voter (requestVote and requestPreVote in raft.go of hashicorp/raft). But this
+// node may lack the entry that promoted the candidate, although the other nodes have committed it. If the
+// leader then fails, the node without the entry cannot win an election, and the node with it gets no vote.
+//
+// Safety does not require this denial, because it depends only on whose log is newer. A node that has been
+// demoted to a non-voter either does not ask for votes, because its log contains the demotion, or has a log
+// that is too old to win. Raft looks up the candidate's ID only to see whether it is a voter, so
+// treatCandidateAsVoter substitutes the ID of a voter.
 func (t *transport) treatCandidateAsVoter(h *raft.RPCHeader) {
 	r := t.raft.Load()
 	if r == nil {

@@ -15,12 +15,12 @@ import (
 )
 
 const (
-	maxPending     = 1024 // proposals whose outcome is open
+	maxPending     = 1024 // limit on proposals whose outcome is pending
 	enqueueTimeout = time.Second
 	poolPerPeer    = 2
 )
 
-// Node is one running node of the replicated log. It is safe for concurrent use.
+// Node is a running member of the Raft cluster. It is safe for concurrent use.
 type Node struct {
 	opts              Options
 	log               *slog.Logger
@@ -33,31 +33,31 @@ type Node struct {
 	layer             *streamLayer
 	lock              *os.File
 	starts            uint64
-	lastIndexAtOpen   uint64 // the end of the log when it was opened
-	lastCommandAtOpen uint64 // the newest command in it then
+	lastIndexAtOpen   uint64 // last log index when the store was opened
+	lastCommandAtOpen uint64 // index of the last command at that time
 	pendingSlots      chan struct{}
-	// commits watches the entries that this node handed to raft.
+	// commits tracks the entries that this node has submitted to Raft.
 	commits  *commitMonitor
 	rounds   roundQueue
-	lease    time.Duration // the leader lease with which raft was started
+	lease    time.Duration // leader lease with which Raft was started
 	leaderCh chan bool
 	quit     chan struct{}
 	stopOnce sync.Once
-	reloadMu sync.Mutex // one Reload at a time
+	reloadMu sync.Mutex // serializes calls to Reload
 
-	mu            sync.Mutex // guards wg against Go after Wait
+	mu            sync.Mutex // guards the fields below; prevents wg.Go after wg.Wait
 	closed        bool
-	wakeScheduled bool // wake is under way
+	wakeScheduled bool // whether wakeReplication has a pending barrier
 	lastWake      time.Time
-	wakeDelay     time.Duration // before the next
+	wakeDelay     time.Duration // current delay of wakeReplication
 	wg            sync.WaitGroup
 
 	stopErr error
 }
 
-// Open opens or creates the store in o.Dir and runs the node. Errors wrap ErrLocked, ErrStoreCopied or
-// ErrDamaged; each is one sentence that says how to go on. The mesh stays the caller's and must
-// outlive the node.
+// Open opens or creates the store in o.Dir and starts the node. If the store is unusable, the error wraps
+// ErrLocked, ErrStoreCopied or ErrDamaged, and its text tells the administrator how to proceed. The caller
+// retains ownership of the mesh, which must outlive the node.
 func Open(o Options) (*Node, error) {
 	if err := o.validateAndSetDefaults(); err != nil {
 		return nil, err
@@ -76,8 +76,9 @@ func Open(o Options) (*Node, error) {
 	return n, nil
 }
 
+// openLocked does the work of Open once the state directory is locked.
 func openLocked(o Options, lock *os.File) (*Node, error) {
-	// Until the node runs, a failure is Open's error and not the end of the process.
+	// Until the node is running, Open returns a failure as an error instead of ending the process.
 	fatals := &fatalGate{report: o.Fatal}
 	storeOpts := o
 	storeOpts.Fatal = fatals.fatal
@@ -98,7 +99,7 @@ func openLocked(o Options, lock *os.File) (*Node, error) {
 	return n, nil
 }
 
-// fatalGate holds fatal errors back while Open runs.
+// fatalGate withholds fatal errors from Options.Fatal while Open is running.
 type fatalGate struct {
 	mu       sync.Mutex
 	report   func(error)
@@ -106,6 +107,7 @@ type fatalGate struct {
 	err      error
 }
 
+// fatal reports err, or stores it if the gate has not been released yet.
 func (g *fatalGate) fatal(err error) {
 	g.mu.Lock()
 	if !g.released {
@@ -117,12 +119,14 @@ func (g *fatalGate) fatal(err error) {
 	g.report(err)
 }
 
+// heldError returns the withheld error, if any.
 func (g *fatalGate) heldError() error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.err
 }
 
+// release reports the withheld error, if any, and lets later errors through.
 func (g *fatalGate) release() {
 	g.mu.Lock()
 	g.released = true
@@ -133,7 +137,7 @@ func (g *fatalGate) release() {
 	}
 }
 
-// startRaft starts transport and raft on the open store.
+// startRaft checks the snapshots and the log of the open store, and then starts the transport and Raft.
 func (n *Node) startRaft() error {
 	hl := &hclogAdapter{logger: n.log}
 	var err error
@@ -179,8 +183,8 @@ func (n *Node) startRaft() error {
 		followers:        map[ids.Node]*followerState{},
 		NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 			Stream: n.layer, MaxPool: poolPerPeer, Logger: hl,
-			// Long enough for a follower's fsync on a busy disk, whatever the timing; links that die are noticed by
-			// other means.
+			// The timeout allows for a follower's fsync on a busy disk under any timing profile. Failed links
+			// are detected by other means.
 			Timeout: 2 * time.Second,
 		})}
 	n.trans.timing.Store(&t)
@@ -207,8 +211,8 @@ func (n *Node) raftConfig(hl *hclogAdapter) *raft.Config {
 	return c
 }
 
-// reportLeadershipChanges hands leadership changes to OnLeader. The reader never blocks raft: while a callback
-// runs, changes merge into the newest.
+// reportLeadershipChanges passes leadership changes to Options.OnLeader. It never blocks Raft: while a callback
+// is running, only the latest change is kept.
 func (n *Node) reportLeadershipChanges() {
 	type change struct {
 		leads bool
@@ -234,7 +238,7 @@ func (n *Node) reportLeadershipChanges() {
 			}
 			select {
 			case out <- v:
-			case <-out: // not taken yet: replaced
+			case <-out: // Replace the change that has not been delivered yet.
 				out <- v
 			}
 		case <-n.quit:
@@ -243,8 +247,9 @@ func (n *Node) reportLeadershipChanges() {
 	}
 }
 
-// Bootstrap makes a new cluster whose only voter is this node. It refuses (ErrAlreadyBootstrapped) a store that ever
-// belonged to one. Run it on one node only, once in the life of a cluster.
+// Bootstrap creates a new cluster with this node as its only voter. It returns an error that wraps
+// ErrAlreadyBootstrapped if the store has ever belonged to a cluster. Call it on only one node, and only once
+// in the lifetime of a cluster.
 func (n *Node) Bootstrap() error {
 	id := raft.ServerID(n.opts.Name)
 	err := n.raft.BootstrapCluster(raft.Configuration{Servers: []raft.Server{
@@ -258,39 +263,43 @@ func (n *Node) Bootstrap() error {
 	return nil
 }
 
-// Bootstrapped reports whether the store belongs to a cluster: bootstrapped here or joined.
+// Bootstrapped reports whether the store belongs to a cluster, either because it was bootstrapped or because
+// the node has joined one.
 func (n *Node) Bootstrapped() bool {
 	servers, _, err := n.Servers()
 	return err == nil && len(servers) > 0
 }
 
-// Leader returns the leader this node knows of, "" for none, and the current term.
+// Leader returns the leader that this node knows of, or "" if there is none, and the current term.
 func (n *Node) Leader() (ids.Node, uint64) {
 	_, id := n.raft.LeaderWithID()
 	return ids.Node(id), n.raft.CurrentTerm()
 }
 
-// IsLeader reports whether this node believes to lead. It may be wrong for as long as a leader lease
-// (Timing.RaftLease) lasts; VerifyLeader asks.
+// IsLeader reports whether this node believes that it is the leader. The result can be out of date by up to one
+// leader lease (Timing.RaftLease). Use VerifyLeader to confirm it with a quorum.
 func (n *Node) IsLeader() bool { return n.raft.State() == raft.Leader }
 
-// AppliedIndex is the index of the newest command that the FSM has applied (or that its snapshot
-// held). Entries that are not commands do not count, so it may stay below CommitIndex for ever.
+// AppliedIndex returns the index of the latest command that the FSM has applied or restored from a snapshot.
+// Entries other than commands do not count, so the result may stay below CommitIndex indefinitely.
 func (n *Node) AppliedIndex() uint64 { return n.fsm.applied.Load() }
 
-// LastIndex is the index of the newest entry this node holds, committed or not.
+// LastIndex returns the index of the latest entry that this node has stored, whether or not it is committed.
 func (n *Node) LastIndex() uint64 { return n.raft.LastIndex() }
 
-// OpenedAt is what LastIndex was when the store was opened, before any other node could add to it.
+// OpenedAt returns the last log index at the time when the store was opened, before any other node could append
+// to it.
 func (n *Node) OpenedAt() uint64 { return n.lastIndexAtOpen }
 
-// Replayed reports whether the FSM has applied everything that was on this node's disk when the store was opened. How
-// much of it is committed only a leader can tell: until then the FSM knows less than an earlier process of this node
-// did. Where the end of the log was never committed and is given up, the next command brings the answer.
+// Replayed reports whether the FSM has applied every command that was on this node's disk when the store was
+// opened. Only a leader can tell the node which of those commands are committed, so until then the FSM knows
+// less than the previous process did. If the end of the log was never committed and is discarded, Replayed
+// becomes true with the next command.
 func (n *Node) Replayed() bool { return n.fsm.applied.Load() >= n.lastCommandAtOpen }
 
-// Stored gives the commands after an index that were on this node's disk when the store was opened, in their order.
-// Whether they are committed only a leader can tell. Those that a snapshot replaces meanwhile are left out.
+// Stored calls f, in log order, for each command with an index greater than after that was on this node's disk
+// when the store was opened. The commands are not necessarily committed; only a leader can tell. Commands that
+// a snapshot has replaced in the meantime are skipped.
 func (n *Node) Stored(after uint64, f func(index uint64, data []byte)) {
 	first, err := n.store.FirstIndex()
 	for i := max(after+1, first); err == nil && first != 0 && i <= n.lastCommandAtOpen; i++ {
@@ -301,18 +310,19 @@ func (n *Node) Stored(after uint64, f func(index uint64, data []byte)) {
 	}
 }
 
-// CommitIndex is the newest index this node knows to be committed.
+// CommitIndex returns the highest index that this node knows to be committed.
 func (n *Node) CommitIndex() uint64 { return n.raft.CommitIndex() }
 
-// Committed returns the index of the newest command that is committed, as far as this node knows: what an FSM that has
-// applied it cannot lack. Raft's own entries (a term's first, barriers, configurations) reach no FSM and are left out.
+// Committed returns the index of the latest command that this node knows to be committed. An FSM that has
+// applied this index is therefore up to date. Raft's internal entries (the first entry of a term, barriers and
+// configurations) never reach the FSM and are skipped.
 func (n *Node) Committed() uint64 {
 	applied := n.fsm.applied.Load()
 	for i := n.raft.CommitIndex(); i > applied; i-- {
 		var l raft.Log
 		switch err := n.cache.GetLog(i, &l); {
 		case errors.Is(err, raft.ErrLogNotFound):
-			return applied // in a snapshot, with all before it
+			return applied // A snapshot covers this entry and all earlier ones.
 		case err != nil || l.Type == raft.LogCommand:
 			return i
 		}
@@ -320,20 +330,21 @@ func (n *Node) Committed() uint64 {
 	return applied
 }
 
-// StartCounter is the number of times this store was opened, this one included. It never goes back,
-// except when the machine's disk was restored to an earlier state.
+// StartCounter returns the number of times that this store has been opened, including the current time. It
+// never decreases unless the machine's disk is restored to an earlier state.
 func (n *Node) StartCounter() uint64 { return n.starts }
 
-// Term is the current term.
+// Term returns the current Raft term.
 func (n *Node) Term() uint64 { return n.raft.CurrentTerm() }
 
-// StoreStall is how long the oldest running call of the store has been running; 0 where none runs.
+// StoreStall returns how long the store has been busy without completing a call, or 0 if it is idle.
 func (n *Node) StoreStall() time.Duration { return n.store.calls.age() }
 
-// Stats returns raft's own figures, by name.
+// Stats returns the Raft library's statistics, keyed by name.
 func (n *Node) Stats() map[string]string { return n.raft.Stats() }
 
-// Servers returns the nodes of the newest configuration, committed or not, by name, and its index.
+// Servers returns the nodes of the latest Raft configuration, sorted by name, and the index of that
+// configuration. The configuration may not be committed yet. The witness vote is not included.
 func (n *Node) Servers() ([]Server, uint64, error) {
 	f := n.raft.GetConfiguration()
 	if err := f.Error(); err != nil {
@@ -349,25 +360,25 @@ func (n *Node) Servers() ([]Server, uint64, error) {
 	return out, f.Index(), nil
 }
 
-// OnChange has f called whenever another node may lead, this one has another role, or a server came or went while it
-// leads. That is on raft's own goroutine: f must not block.
+// OnChange registers f to be called whenever the leader may have changed, this node's role changes, or a server
+// is added or removed while this node is the leader. f runs on Raft's own goroutine and must not block.
 func (n *Node) OnChange(f func()) {
 	n.raft.RegisterObserver(raft.NewObserver(nil, false, func(o *raft.Observation) bool {
 		switch o.Data.(type) {
 		case raft.LeaderObservation, raft.RaftState, raft.PeerObservation:
 			f()
 		}
-		return false // nothing is to be sent anywhere
+		return false // The observer has no channel to deliver to.
 	}))
 }
 
-// Shutdown stops the node and closes the store. Proposals without an outcome end with ErrUnknown. It
-// hands leadership to nobody: Transfer does. The second call returns what the first did.
+// Shutdown stops the node and closes the store. Pending proposals fail with ErrUnknown. Shutdown does not
+// transfer leadership; call Transfer first for that. Later calls return the result of the first.
 func (n *Node) Shutdown() error {
 	n.stopOnce.Do(func() {
 		n.trans.stop()
 		f := n.raft.Shutdown()
-		lerr := n.layer.Close() // ends the calls to peers that raft would wait for
+		lerr := n.layer.Close() // This aborts the RPCs that Raft's shutdown would wait for.
 		err := errors.Join(f.Error(), lerr, n.trans.Close())
 		close(n.quit)
 		n.mu.Lock()
@@ -379,7 +390,8 @@ func (n *Node) Shutdown() error {
 	return n.stopErr
 }
 
-// spawn runs f in a goroutine that Shutdown waits for; false after that.
+// spawn runs f in a goroutine that Shutdown waits for. It returns false, without running f, if the node has
+// been shut down.
 func (n *Node) spawn(f func()) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()

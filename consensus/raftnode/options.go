@@ -1,5 +1,5 @@
-// Package raftnode runs one node of the replicated log: hashicorp/raft over the mesh, on a bbolt
-// store that would rather stop the process than be silently wrong.
+// Package raftnode runs one node of picket's replicated log. It uses hashicorp/raft, communicates over the
+// mesh, and keeps its data in a checksummed bbolt store that stops the process rather than return wrong data.
 package raftnode
 
 import (
@@ -13,80 +13,86 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// FSM is the state machine behind the log. The three methods are called from one goroutine, must do
-// no I/O and must be quick: while one runs, nothing commits on this node. A panic is not recovered:
-// an entry that cannot be applied must stop the process (rule 17).
+// FSM is the state machine to which committed entries are applied. Its methods are called from a single
+// goroutine. They must be fast and must not do I/O, because nothing commits on this node while one of them
+// runs. Panics are not recovered: an entry that cannot be applied must stop the process (rule 17).
 type FSM interface {
-	// Apply applies one committed entry and returns what Propose hands to the proposer.
+	// Apply applies one committed entry. Propose returns its result to the proposer.
 	Apply(index, term uint64, data []byte) any
-	// Snapshot returns the whole state in a form that Restore reads.
+	// Snapshot returns the entire state in a form that Restore accepts.
 	Snapshot() ([]byte, error)
-	// Restore replaces the whole state.
+	// Restore replaces the entire state with a snapshot.
 	Restore(data []byte) error
 }
 
-// Options is what Open needs.
+// Options configures a Node. Name, Dir, Timing, Mesh, FSM and Fatal are required.
 type Options struct {
 	Name   ids.Node
-	Dir    string // state directory of the store alone; made with 0700
+	Dir    string // directory used only by the store; created with mode 0700
 	Timing state.Timing
 	Mesh   *mesh.Mesh
 	FSM    FSM
 	Logger *slog.Logger
-	// Fatal is called, once, with the sentence to log when the store failed or is damaged. It must end
-	// the process and not return; in tests it may return, and the node is then useless.
+	// Fatal is called at most once, with the error to log, when the store has failed or is damaged. It must end
+	// the process. In tests it may return, which leaves the node unusable.
 	Fatal func(error)
-	// OnLeader is told when this node becomes or stops being the leader, in order, from a goroutine of
-	// its own; rapid changes may be merged into the newest. It may be nil.
+	// OnLeader is called when this node gains or loses leadership. Calls are made in order from a dedicated
+	// goroutine, and of several rapid changes only the latest may be reported. It may be nil.
 	OnLeader func(isLeader bool, term uint64)
 
-	// StandsStill reports whether what decides on this node hangs: then it must not lead. It may be nil.
+	// StandsStill reports whether this node's event loop is stalled, in which case the node must not be the
+	// leader. It may be nil.
 	StandsStill func(state.Timing) bool
 
-	// HoldVotes opens the node with its votes held back until ReleaseVotes: it neither asks for a vote nor
-	// gives one, and follows a leader as ever.
+	// HoldVotes prevents the node from requesting or granting votes until ReleaseVotes is called. The node
+	// still follows a leader as usual.
 	HoldVotes bool
-	// MachineID identifies the machine the store was made on; "" reads /etc/machine-id (machine-id(5)).
+	// MachineID identifies this machine, and is compared with the machine on which the store was created. If it
+	// is empty, it is read from /etc/machine-id (see machine-id(5)).
 	MachineID string
-	// Anew says how an administrator joins this machine anew, for errors that leave no other way.
+	// Anew is the text that tells an administrator how to rejoin this machine to the cluster from scratch. It
+	// is included in errors that have no other remedy.
 	Anew string
-	// SnapshotThreshold is the number of entries between snapshots (8192) and TrailingLogs how many
-	// are kept behind one (10240). 0 takes the value in brackets.
+	// SnapshotThreshold is the number of entries between snapshots, and TrailingLogs is the number of entries
+	// that are retained behind a snapshot. Zero selects the defaults, 8192 and 10240.
 	SnapshotThreshold, TrailingLogs uint64
 
-	wrapBackend func(storeBackend) storeBackend // tests put a failing store here
+	wrapBackend func(storeBackend) storeBackend // lets tests inject faults
 }
 
-// Errors of this package; test with errors.Is.
+// These errors are usually wrapped; test for them with errors.Is.
 var (
-	// ErrNotLeader means the entry was certainly not appended: another node leads, or none.
+	// ErrNotLeader means that this node is not the leader. The entry was definitely not appended.
 	ErrNotLeader = errors.New("this node is not the leader")
-	// ErrBusy means the entry was certainly not appended: too many are outstanding or the log is slow.
+	// ErrBusy means that too many entries are pending or that the log is too slow. The entry was definitely not
+	// appended.
 	ErrBusy = errors.New("the Raft log is not accepting more entries at the moment")
-	// ErrUnknown means the outcome is not known: the entry may be committed, now or later, or never.
+	// ErrUnknown means that the outcome is unknown. The entry may have been committed, may be committed later,
+	// or may never be.
 	ErrUnknown = errors.New("the outcome of the Raft log entry is unknown")
-	// ErrAlreadyBootstrapped means Bootstrap was asked of a store that already belongs to a cluster.
+	// ErrAlreadyBootstrapped means that Bootstrap was called on a store that already belongs to a cluster.
 	ErrAlreadyBootstrapped = errors.New("the store already belongs to a cluster")
-	// ErrLocked means another process has the state directory open.
+	// ErrLocked means that another process has locked the state directory.
 	ErrLocked = errors.New("another picket daemon is using this state directory")
-	// ErrStoreCopied means the store was copied or restored from a backup, and must not vote.
+	// ErrStoreCopied means that the store was copied or restored from a backup, and therefore must not vote.
 	ErrStoreCopied = errors.New("the state directory was copied or restored from a backup")
-	// ErrDamaged means the store does not hold what was written to it.
+	// ErrDamaged means that the store's contents differ from what was written to it.
 	ErrDamaged = errors.New("the Raft store is damaged")
 )
 
-// Server is one server of the raft configuration.
+// Server is a member of the Raft configuration.
 type Server struct {
 	Name  ids.Node
 	Voter bool
 }
 
-// Follower is what the leader knows of another server.
+// Follower describes another server as seen by the leader.
 type Follower struct {
 	Name ids.Node
-	// LastContact is the age of its newest answer; negative where there was none yet.
+	// LastContact is the time since the server last responded. It is negative if the server has never
+	// responded.
 	LastContact time.Duration
-	// LastIndex is the newest log index it said it holds.
+	// LastIndex is the last log index that the server has reported.
 	LastIndex uint64
 }
 

@@ -9,12 +9,13 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// maxBatch is the most entries that raft sends in one request.
+// maxBatch is the maximum number of entries that Raft sends in one request.
 const maxBatch = 64
 
-// pipeline is raft's stream of entries to one follower. It falls silent with its leader's disk: followers take what
-// comes over it for heartbeats. And it tells the follower what is committed as soon as this node knows, where raft
-// would wait for the next entry or CommitTimeout (replicate in replication.go of hashicorp/raft).
+// pipeline wraps Raft's replication stream to one follower, for two purposes. First, it stops sending while the
+// leader is stalled, because followers treat requests on the stream as heartbeats. Second, it sends the
+// follower a new commit index as soon as this node knows it, whereas Raft would wait for the next entry or for
+// CommitTimeout (replicate in replication.go of hashicorp/raft).
 type pipeline struct {
 	raft.AppendPipeline
 	t         *transport
@@ -22,18 +23,19 @@ type pipeline struct {
 	responses chan raft.AppendFuture
 	done      chan struct{}
 
-	sendMu       sync.Mutex // held while a request is written
+	sendMu       sync.Mutex // held while a request is being written
 	notifyWanted atomic.Bool
 
 	mu           sync.Mutex
-	nextEmpty    raft.AppendEntriesRequest // the empty request that follows raft's newest one
-	sentCommit   uint64                    // the newest commit index that the follower was sent
-	inFlight     int                       // requests without an answer
+	nextEmpty    raft.AppendEntriesRequest // empty request that follows Raft's latest request
+	sentCommit   uint64                    // highest commit index sent to the follower
+	inFlight     int                       // number of unanswered requests
 	notification *raft.AppendEntriesRequest
 	closed       bool
 }
 
-// emptyRequestAfter returns the empty request that raft would send after another one: it begins where that ends.
+// emptyRequestAfter returns the empty request that Raft would send after q. Its previous entry is the entry at
+// which q ends.
 func emptyRequestAfter(q *raft.AppendEntriesRequest) raft.AppendEntriesRequest {
 	e := raft.AppendEntriesRequest{RPCHeader: q.RPCHeader, Term: q.Term,
 		PrevLogEntry: q.PrevLogEntry, PrevLogTerm: q.PrevLogTerm}
@@ -43,7 +45,8 @@ func emptyRequestAfter(q *raft.AppendEntriesRequest) raft.AppendEntriesRequest {
 	return e
 }
 
-// newPipeline takes over a new stream to a follower. What it was sent before may have told it too little.
+// newPipeline wraps a new stream to a follower. It sends a commit notification right away if necessary, because
+// the requests that preceded the stream may have carried an older commit index.
 func (t *transport) newPipeline(to ids.Node, p raft.AppendPipeline) *pipeline {
 	f := t.follower(to)
 	s := &pipeline{AppendPipeline: p, t: t, follower: f, responses: make(chan raft.AppendFuture), done: make(chan struct{})}
@@ -55,7 +58,7 @@ func (t *transport) newPipeline(to ids.Node, p raft.AppendPipeline) *pipeline {
 	return s
 }
 
-// AppendEntries sends entries without waiting for the answer.
+// AppendEntries sends entries without waiting for the response.
 func (p *pipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	if p.t.isStalled() {
 		return nil, errStalled
@@ -72,23 +75,25 @@ func (p *pipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.Appe
 	return p.AppendPipeline.AppendEntries(req, resp)
 }
 
-// recordSentLocked takes in a request of raft's; p.mu is held.
+// recordSentLocked records a request that Raft is sending. The caller must hold p.mu.
 func (p *pipeline) recordSentLocked(req *raft.AppendEntriesRequest) {
 	p.nextEmpty = emptyRequestAfter(req)
 	p.sentCommit = max(p.sentCommit, min(req.LeaderCommitIndex, p.nextEmpty.PrevLogEntry))
 }
 
-// notifyCommit sends what is committed and was not told. Where a request of raft's is on its way it leaves that to the answer,
-// which comes back to this. It never waits. DESIGN.md says why it tells no follower more than raft would.
+// notifyCommit sends the follower the current commit index, unless the follower has already been sent it. If a
+// request is in flight, it does nothing, because forwardResponses calls it again when the last response
+// arrives. It never waits for another sender or for a response. DESIGN.md explains why the follower learns no
+// more than Raft would tell it.
 func (p *pipeline) notifyCommit() {
-	// Who finds another one at it leaves him the work.
+	// If another goroutine holds the lock, leave the notification to that goroutine.
 	for p.notifyWanted.Store(true); p.notifyWanted.Load() && p.sendMu.TryLock(); p.sendMu.Unlock() {
 		p.notifyWanted.Store(false)
 		p.sendCommitNotification()
 	}
 }
 
-// sendCommitNotification is called with p.send held.
+// sendCommitNotification sends a commit notification if one is due. The caller must hold p.sendMu.
 func (p *pipeline) sendCommitNotification() {
 	r := p.t.raft.Load()
 	if r == nil || r.State() != raft.Leader || p.t.isStalled() {
@@ -108,8 +113,9 @@ func (p *pipeline) sendCommitNotification() {
 	}
 }
 
-// commitNotificationLocked is the request that tells the follower what is committed; nil where it has been told, or a request is on its
-// way. p.mu is held.
+// commitNotificationLocked returns the request that carries the commit index to the follower, and records it as
+// sent. It returns nil if the follower is up to date, a request is in flight, or the term has changed. The
+// caller must hold p.mu.
 func (p *pipeline) commitNotificationLocked(commit, term uint64) *raft.AppendEntriesRequest {
 	q := p.nextEmpty
 	q.LeaderCommitIndex = min(commit, q.PrevLogEntry)
@@ -120,7 +126,8 @@ func (p *pipeline) commitNotificationLocked(commit, term uint64) *raft.AppendEnt
 	return &q
 }
 
-// forwardResponses takes in the answers, and hands raft those to its own requests.
+// forwardResponses reads the stream's responses until the stream is closed. It forwards the responses to Raft's
+// own requests and consumes those to commit notifications.
 func (p *pipeline) forwardResponses() {
 	for in := p.AppendPipeline.Consumer(); ; {
 		select {
@@ -133,7 +140,7 @@ func (p *pipeline) forwardResponses() {
 			p.mu.Unlock()
 			switch {
 			case own && a.Error() != nil:
-				p.t.wakeReplication() // raft has to find that the stream is broken
+				p.t.wakeReplication() // Raft must discover that the stream is broken.
 			case !own:
 				select {
 				case p.responses <- a:
@@ -148,11 +155,11 @@ func (p *pipeline) forwardResponses() {
 	}
 }
 
-// Consumer is raft's part of the answers.
+// Consumer returns the responses to Raft's own requests.
 func (p *pipeline) Consumer() <-chan raft.AppendFuture { return p.responses }
 
-// Close ends the stream. Raft does that when a request has failed, and would look at the follower again only after
-// CommitTimeout.
+// Close closes the stream and wakes replication. Raft closes a stream after a request has failed, and would
+// otherwise not contact the follower again until CommitTimeout.
 func (p *pipeline) Close() error {
 	p.mu.Lock()
 	if p.closed {
@@ -171,18 +178,19 @@ func (p *pipeline) Close() error {
 	return p.AppendPipeline.Close()
 }
 
-// triggerNextBatch makes raft send its followers another batch by appending an entry that no FSM sees.
+// triggerNextBatch makes Raft send its followers another batch by appending a barrier entry, which the FSM does
+// not see.
 //
-// Raft sends a single batch on a stream each time it is notified of new entries, and notifications that arrive while it
-// sends are merged (pipelineReplicate in replication.go of hashicorp/raft). After a burst, each remaining batch would
-// wait for CommitTimeout, and the leader would give up its office because its entries do not commit. Node.wakeReplication is too
-// slow for this, because it backs off.
+// Raft sends a single batch on a stream each time it is notified of new entries, and notifications that arrive
+// while it is sending are merged (pipelineReplicate in replication.go of hashicorp/raft). After a burst, each
+// remaining batch would wait for CommitTimeout, and the leader would lose its leadership because its entries do
+// not commit. Node.wakeReplication is too slow for this, because it backs off.
 func (n *Node) triggerNextBatch() {
 	n.spawn(func() { n.trans.raft.Load().Barrier(enqueueTimeout) })
 }
 
-// Nudge tells the followers at once what is committed. It waits for nothing, and does nothing on a node that does not
-// lead.
+// Nudge sends the current commit index to the followers immediately. It does not wait for responses, and does
+// nothing if this node is not the leader.
 func (n *Node) Nudge() {
 	n.trans.mu.Lock()
 	var all []*pipeline

@@ -11,7 +11,7 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// Pending is a proposal on its way.
+// Pending is a proposal that has been submitted and whose outcome may not be known yet.
 type Pending struct {
 	done   chan struct{}
 	index  uint64
@@ -19,11 +19,11 @@ type Pending struct {
 	err    error
 }
 
-// Done is closed when the outcome is there.
+// Done returns a channel that is closed when the outcome is available.
 func (p *Pending) Done() <-chan struct{} { return p.done }
 
-// Wait returns the entry's index and what the FSM made of it. When ctx ends first the error wraps
-// ErrUnknown; the entry may still commit, and Wait may be called again.
+// Wait waits for the outcome, and returns the entry's index and the result of FSM.Apply. If ctx ends first, the
+// error wraps ErrUnknown; the entry may still commit, and Wait may be called again.
 func (p *Pending) Wait(ctx context.Context) (index uint64, result any, err error) {
 	select {
 	case <-p.done:
@@ -38,12 +38,14 @@ func (p *Pending) Wait(ctx context.Context) (index uint64, result any, err error
 	}
 }
 
-// Submit hands an entry to the log and returns before it commits, so that many can be outstanding;
-// those of one goroutine keep their order. The error wraps ErrNotLeader or ErrBusy, and then the
-// entry was certainly not appended; that may also come out of Wait, as may ErrUnknown. At most 1024
-// may be open. data must not change any more.
+// Submit passes an entry to the log and returns without waiting for it to commit, so that up to 1024 entries
+// can be pending. Entries that one goroutine submits keep their order. The caller must not modify data
+// afterward.
+//
+// An error that wraps ErrNotLeader or ErrBusy means that the entry was definitely not appended. Pending.Wait
+// can return these errors too, as well as ErrUnknown.
 func (n *Node) Submit(ctx context.Context, data []byte) (*Pending, error) {
-	if n.raft.State() != raft.Leader { // saves the queue; the answer that counts is raft's
+	if n.raft.State() != raft.Leader { // This is only a shortcut that spares the queue; Raft's own answer is authoritative.
 		return nil, ErrNotLeader
 	}
 	if err := ctx.Err(); err != nil {
@@ -74,8 +76,9 @@ func (n *Node) Submit(ctx context.Context, data []byte) (*Pending, error) {
 	return p, nil
 }
 
-// Propose appends an entry and waits until the FSM of this node has applied it. Errors wrap
-// ErrNotLeader or ErrBusy (certainly not appended) or ErrUnknown (it may be committed, now or later).
+// Propose appends an entry and waits until this node's FSM has applied it. An error wraps ErrNotLeader or
+// ErrBusy if the entry was definitely not appended, and ErrUnknown if it may have been committed or may be
+// committed later.
 func (n *Node) Propose(ctx context.Context, data []byte) (index uint64, result any, err error) {
 	p, err := n.Submit(ctx, data)
 	if err != nil {
@@ -84,8 +87,9 @@ func (n *Node) Propose(ctx context.Context, data []byte) (index uint64, result a
 	return p.Wait(ctx)
 }
 
-// wakeReplication appends an entry that no FSM sees, on a node that leads: raft then looks at its followers at once, and not after
-// CommitTimeout. Several in a row are one.
+// wakeReplication makes Raft contact its followers without waiting for CommitTimeout, by appending a barrier
+// entry, which the FSM does not see. The barrier follows a short delay, which grows if calls keep coming, and
+// calls during the delay are merged. wakeReplication does nothing if this node is not the leader.
 func (n *Node) wakeReplication() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -117,20 +121,21 @@ func (n *Node) wakeReplication() {
 
 const (
 	minWakeDelay = 5 * time.Millisecond
-	maxWakeDelay = 160 * time.Millisecond // where a follower goes on failing
+	maxWakeDelay = 160 * time.Millisecond // reached if a follower keeps failing
 )
 
-// enqueueTimeoutFor is how long raft may wait for its queue.
+// enqueueTimeoutFor returns how long Raft may wait for space in its queue, given the deadline of ctx.
 func enqueueTimeoutFor(ctx context.Context) time.Duration {
 	d := enqueueTimeout
 	if at, ok := ctx.Deadline(); ok {
 		d = min(d, time.Until(at))
 	}
-	return max(d, time.Millisecond) // 0 would mean for ever
+	return max(d, time.Millisecond) // Raft treats 0 as no timeout.
 }
 
-// classifyError sorts raft's errors by what they say about the entry. Only those that raft gives before it
-// appends count as "not appended"; a shutdown or a lost leadership may come after.
+// classifyError wraps a Raft error in the error of this package that describes what happened to the entry. Only
+// errors that Raft returns before appending count as "not appended". A shutdown or a loss of leadership can
+// occur afterward, so those become ErrUnknown.
 func classifyError(err error) error {
 	switch {
 	case err == nil:
@@ -145,15 +150,15 @@ func classifyError(err error) error {
 	return fmt.Errorf("%w: %w", ErrUnknown, err)
 }
 
-// Barrier returns when the FSM of this node, which must lead, has applied everything that was
-// committed before the call. Errors as for Propose.
+// Barrier waits until this node's FSM has applied every entry that was committed before the call. The node must
+// be the leader. Errors are as for Propose.
 func (n *Node) Barrier(ctx context.Context) error {
 	err := n.runLeaderCall(ctx, func() raft.Future { return n.raft.Barrier(enqueueTimeoutFor(ctx)) })
 	n.failIfTransferStuck(err)
 	return err
 }
 
-// runLeaderCall runs a call that raft may block in, for as long as ctx lasts.
+// runLeaderCall makes a Raft call that may block, and waits for its result until ctx ends.
 func (n *Node) runLeaderCall(ctx context.Context, call func() raft.Future) error {
 	select {
 	case n.pendingSlots <- struct{}{}:
@@ -180,30 +185,32 @@ func (n *Node) runLeaderCall(ctx context.Context, call func() raft.Future) error
 	}
 }
 
-// AddNonvoter adds a server that receives the log and does not vote. A server that is one already
-// stays what it is. Only the leader can; errors as for Propose.
+// AddNonvoter adds a server that receives the log but does not vote. An existing server keeps its current role.
+// The node must be the leader. Errors are as for Propose.
 func (n *Node) AddNonvoter(ctx context.Context, name ids.Node) error {
 	return n.runServerOp(ctx, "add non-voter", name, func(id raft.ServerID, a raft.ServerAddress) raft.Future {
 		return n.raft.AddNonvoter(id, a, 0, enqueueTimeoutFor(ctx))
 	})
 }
 
-// AddVoter adds a voter or makes a non-voter one. Whether it has caught up the caller must know: see
-// Followers.
+// AddVoter adds a voter or promotes a non-voter. The caller is responsible for checking that the server has
+// caught up; see Followers.
 func (n *Node) AddVoter(ctx context.Context, name ids.Node) error {
 	return n.runServerOp(ctx, "add voter", name, func(id raft.ServerID, a raft.ServerAddress) raft.Future {
 		return n.raft.AddVoter(id, a, 0, enqueueTimeoutFor(ctx))
 	})
 }
 
-// RemoveServer removes a server. A leader that removes itself stops leading once that is committed,
-// and its raft stops.
+// RemoveServer removes a server from the configuration. A leader that removes itself steps down and shuts down
+// its Raft instance once the change is committed.
 func (n *Node) RemoveServer(ctx context.Context, name ids.Node) error {
 	return n.runServerOp(ctx, "remove", name, func(id raft.ServerID, _ raft.ServerAddress) raft.Future {
 		return n.raft.RemoveServer(id, 0, enqueueTimeoutFor(ctx))
 	})
 }
 
+// runServerOp validates a server's name and runs the Raft call f for that server. op describes the call in
+// error messages.
 func (n *Node) runServerOp(ctx context.Context, op string, name ids.Node, f func(raft.ServerID, raft.ServerAddress) raft.Future) error {
 	if err := ids.CheckName("node name", string(name)); err != nil {
 		return err
@@ -215,7 +222,7 @@ func (n *Node) runServerOp(ctx context.Context, op string, name ids.Node, f func
 	return nil
 }
 
-// Snapshot takes a snapshot now and compacts the log. Without it that happens by itself after
+// Snapshot takes a snapshot now and compacts the log. The node also does this automatically after
 // Options.SnapshotThreshold entries.
 func (n *Node) Snapshot(ctx context.Context) error {
 	done := make(chan error, 1)

@@ -13,15 +13,18 @@ import (
 	"github.com/picket-ha/picket/consensus/atomicfile"
 )
 
-// What somebody deletes below a running node goes on living without a name, and dies with the process: the next start
-// would find a voter without its votes. The open file has all of them, so it is copied, and the copy checked, while
-// nobody reads or writes; then the copy takes its place. A start in between finds files that do not belong together,
-// and refuses.
+// A file that is deleted under a running node remains usable through its open descriptor, but it disappears
+// when the process exits. The next start would then find a voter that has lost its votes. Because the open file
+// still holds all of the data, the node copies it and checks the copy while all reads and writes are blocked,
+// and then renames the copy into place. A start in the middle of this procedure finds inconsistent files and is
+// refused.
 
-// ErrFilesReplaced means that another file, or another file system, is where this node's files were.
+// ErrFilesReplaced means that a different file, or a different file system, has taken the place of this node's
+// files.
 var ErrFilesReplaced = errors.New("it was replaced after this daemon opened it")
 
-// Gone lists the files of the log, below its directory, that have no name any more.
+// Gone returns the files of the Raft store that have been deleted since the node was opened, relative to
+// Options.Dir. The database file also counts as deleted if another file has replaced it.
 func (n *Node) Gone() []string {
 	var out []string
 	inode, _, err := statInodeAndBirth(n.store.path)
@@ -39,8 +42,8 @@ func (n *Node) Gone() []string {
 	return out
 }
 
-// WriteAgain writes the files again that Gone lists. Where it fails, what is on the disk is refused by a start, and it
-// may be called again.
+// WriteAgain recreates the files that Gone reports. If it fails, Open refuses what is left on disk, and the
+// caller may retry.
 func (n *Node) WriteAgain() error {
 	if err := n.store.checkSameFileSystem(n.opts.Dir); err != nil {
 		return err
@@ -63,7 +66,8 @@ func (n *Node) WriteAgain() error {
 	return nil
 }
 
-// recreateLock locks the directory where its lock is gone: another process could take it.
+// recreateLock locks the state directory again if the lock file has been deleted, because another process could
+// otherwise lock the directory.
 func (n *Node) recreateLock() error {
 	if _, err := os.Lstat(filepath.Join(n.opts.Dir, lockName)); !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -82,15 +86,18 @@ func (n *Node) recreateLock() error {
 	return err
 }
 
+// identity returns the current identity of the store, which changes when its file is recreated.
 func (s *store) identity() storeIdentity {
 	s.swapMu.RLock()
 	defer s.swapMu.RUnlock()
 	return s.id
 }
 
-// recreateFile puts a copy of the open file in its place, if that is empty, and goes on with it.
+// recreateFile rewrites the identity file. If the database file has been deleted, it also copies the open file
+// to the original path and switches to the copy. It returns an error that wraps ErrFilesReplaced if a different
+// file is at that path.
 func (s *store) recreateFile(dir string) error {
-	s.calls.begin() // who leads falls silent if this takes long, as with any write
+	s.calls.begin() // As with any write, a leader suspends its Raft traffic if this takes too long.
 	defer s.calls.end()
 	s.swapMu.Lock()
 	defer s.swapMu.Unlock()
@@ -106,7 +113,7 @@ func (s *store) recreateFile(dir string) error {
 	case !errors.Is(err, fs.ErrNotExist):
 		return err
 	}
-	if err := s.id.write(dir); err != nil { // from here on a start finds it without its store
+	if err := s.id.write(dir); err != nil { // From here on, Open finds an identity without a store and refuses to start.
 		return err
 	}
 	disableCopyOnWrite(dir)
@@ -137,8 +144,9 @@ func (s *store) recreateFile(dir string) error {
 	return errors.Join(s.id.write(dir), oldBackend.Close(), oldFile.Close())
 }
 
-// checkSameFileSystem refuses a directory on another file system than the store, whether it exists or is to be made: one that was
-// mounted there is gone, and comes back one day with a store of today.
+// checkSameFileSystem returns an error if dir is, or once created would be, on a different file system than the
+// open store. In that case the original file system has been unmounted, and it could be mounted again later
+// with a store that is out of date by then.
 func (s *store) checkSameFileSystem(dir string) error {
 	s.swapMu.RLock()
 	defer s.swapMu.RUnlock()
@@ -157,7 +165,7 @@ func (s *store) checkSameFileSystem(dir string) error {
 	return nil
 }
 
-// copyFile copies all of an open file to a new one, and returns when that is on disk.
+// copyFile copies the entire contents of an open file to a new file and syncs the copy to disk.
 func copyFile(from *os.File, to string) error {
 	st, err := from.Stat()
 	if err != nil {

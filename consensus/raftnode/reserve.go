@@ -9,13 +9,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// reservedBytes is the room that the file of the log has for entries to come: some thousands, where the groups of a node are
-// handed over with four each.
+// reservedBytes is the space that is preallocated in the database file for future entries. It is enough for
+// several thousand entries; handing over a resource group takes four.
 const reservedBytes = 8 << 20
 
-// ReserveDiskSpace keeps room for the next entries inside the file of the log, where nobody else can take it: on a full disk a
-// node follows on, and gives up what it owns in order. bbolt's own way to grow leaves holes, which need room when they
-// are written (DB.grow in its db.go); it takes a file that is longer than it left it as it is.
+// ReserveDiskSpace preallocates space for future entries inside the database file, where no other process can
+// take it. On a full disk, the node can then keep following the leader and release its resource groups
+// gracefully.
+//
+// bbolt grows its file with holes, which need free space when they are written (DB.grow in its db.go). It
+// accepts a file that is longer than it left it.
 func (n *Node) ReserveDiskSpace() error {
 	f, err := os.OpenFile(n.store.path, os.O_RDWR, 0)
 	if err != nil {
@@ -24,14 +27,14 @@ func (n *Node) ReserveDiskSpace() error {
 	defer f.Close()
 	d := &boltChecker{f: f, order: binary.NativeEndian}
 	if d.readMetaPages() != nil {
-		return nil // a transaction has written one of the two just now
+		return nil // A transaction is writing one of the meta pages.
 	}
 	var st unix.Stat_t
 	if err := unix.Fstat(int(f.Fd()), &st); err != nil {
 		return fmt.Errorf("reserve disk space for the Raft log: %w", err)
 	}
 	used := int64(d.pageCount * d.pageSize)
-	fullyAllocated := st.Blocks*512 >= st.Size // st_blocks counts 512 bytes each (stat(2))
+	fullyAllocated := st.Blocks*512 >= st.Size // st_blocks is in units of 512 bytes (stat(2)).
 	if fullyAllocated && st.Size >= used+reservedBytes/2 {
 		return nil
 	}
@@ -42,11 +45,11 @@ func (n *Node) ReserveDiskSpace() error {
 	return nil
 }
 
-// disableCopyOnWrite has btrfs write the files that are made in a directory from now on where they are, and not to a new
-// place each time, which a full disk does not have (chattr(1), "C"). It keeps no checksums of them then: the store has
-// its own.
+// disableCopyOnWrite makes btrfs overwrite files in place if they are created in dir from now on (attribute "C"
+// in chattr(1)). Copy-on-write needs new blocks for every write, which a full disk does not have. btrfs keeps
+// no checksums for such files, but the store has its own. On other file systems, the function does nothing.
 func disableCopyOnWrite(dir string) {
-	const noCow = 0x00800000 // FS_NOCOW_FL, linux/fs.h
+	const noCow = 0x00800000 // FS_NOCOW_FL in linux/fs.h
 	var st unix.Statfs_t
 	if unix.Statfs(dir, &st) != nil || st.Type != unix.BTRFS_SUPER_MAGIC {
 		return
@@ -57,6 +60,7 @@ func disableCopyOnWrite(dir string) {
 	}
 	defer d.Close()
 	if flags, err := unix.IoctlGetInt(int(d.Fd()), unix.FS_IOC_GETFLAGS); err == nil {
-		_ = unix.IoctlSetPointerInt(int(d.Fd()), unix.FS_IOC_SETFLAGS, flags|noCow) // else there is no reserve
+		// A failure only makes the reserve ineffective.
+		_ = unix.IoctlSetPointerInt(int(d.Fd()), unix.FS_IOC_SETFLAGS, flags|noCow)
 	}
 }

@@ -7,21 +7,26 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A snapshot that the leader sent stands for the log up to its end, and raft believes that only as long as nothing
-// follows it: it looks for the entry before the next ones in the log, which never held it, or still holds another
-// one there that was not committed. It says no, is sent the same snapshot, and says no again (appendEntries and
-// installSnapshot in raft.go of hashicorp/raft). So such entries go, and requests that begin at the end of a snapshot
-// come to raft without that question.
+// A snapshot from the leader replaces the log up to its last index, but Raft takes that into account only while
+// no entries follow the snapshot. After that, it looks up the entry before a request's entries in the log,
+// which either never held that entry or still holds a different, uncommitted one. The follower rejects the
+// request, is sent the same snapshot, and rejects the request again (appendEntries and installSnapshot in
+// raft.go of hashicorp/raft).
+//
+// To prevent this loop, setBoundary deletes such stale entries, and adjustAppendRequest disables the check for
+// requests that begin at the end of the snapshot.
 
-// logPosition is a place in the log.
+// logPosition identifies an entry in the Raft log.
 type logPosition struct{ index, term uint64 }
 
-// setBoundary takes in a snapshot that is complete: raft goes on from its end, and all in it is committed.
+// setBoundary records the end of a completed snapshot. Everything up to p is committed, and Raft continues from
+// there. If the log does not contain the entry at p, setBoundary deletes the entries up to that index.
 func (sn *snapshotStore) setBoundary(p logPosition) error {
 	var l raft.Log
 	err := sn.log.GetLog(p.index, &l)
 	if errors.Is(err, raft.ErrLogNotFound) || err == nil && l.Term != p.term {
-		// What the log holds up to there may be another leader's: no follower that is further behind may be sent it.
+		// These entries may come from another leader, and must never be sent to a follower that is further
+		// behind.
 		var first uint64
 		if first, err = sn.log.FirstIndex(); err == nil && first > 0 && first <= p.index {
 			err = sn.log.DeleteRange(first, p.index)

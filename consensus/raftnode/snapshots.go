@@ -19,27 +19,28 @@ import (
 
 const (
 	retainedSnapshots = 2
-	snapDir           = "snapshots" // FileSnapshotStore's own name for it
-	tmpSuffix         = ".tmp"      // of one that is not complete
+	snapDir           = "snapshots" // directory name that FileSnapshotStore uses
+	tmpSuffix         = ".tmp"      // suffix of an incomplete snapshot
 	snapMagic         = "pksnap1\n"
 	snapHeaderLen     = len(snapMagic) + crcLen
 	stateMagic        = "pkstate1"
 	stateHeaderLen    = len(stateMagic) + 8
-	maxSnapshotSize   = 256 << 20 // bytes
+	maxSnapshotSize   = 256 << 20 // in bytes
 )
 
-// snapshotStore wraps raft's FileSnapshotStore. That store has a checksum over the state but none over
-// the index, term and server list beside it, and skips what it cannot read; here both are covered,
-// and damage ends the process like any other.
+// snapshotStore wraps raft.FileSnapshotStore, which checksums the state but not the index, term and server
+// list, and which skips snapshots that it cannot read. The wrapper checksums that metadata too, and treats a
+// damaged snapshot as fatal, like any other damage to the store.
 type snapshotStore struct {
 	files    *raft.FileSnapshotStore
 	store    *store
-	log      raft.LogStore               // raft's
-	boundary atomic.Pointer[logPosition] // of the one that raft goes on from; nil for none
+	log      raft.LogStore               // log store that Raft uses
+	boundary atomic.Pointer[logPosition] // end of the latest snapshot; nil if there is none
 }
 
 var _ raft.SnapshotStore = (*snapshotStore)(nil)
 
+// openSnapshots opens the snapshot store in dir. It fails if a retained snapshot cannot be read.
 func openSnapshots(dir string, s *store, entries raft.LogStore, log hclog.Logger) (*snapshotStore, error) {
 	in, err := raft.NewFileSnapshotStoreWithLogger(dir, retainedSnapshots, log)
 	if err != nil {
@@ -69,7 +70,7 @@ func openSnapshots(dir string, s *store, entries raft.LogStore, log hclog.Logger
 	return sn, nil
 }
 
-// latestIndex returns the index of the newest snapshot, 0 where there is none.
+// latestIndex returns the index of the latest snapshot, or 0 if there is none.
 func (sn *snapshotStore) latestIndex() uint64 {
 	if end := sn.boundary.Load(); end != nil {
 		return end.index
@@ -77,7 +78,7 @@ func (sn *snapshotStore) latestIndex() uint64 {
 	return 0
 }
 
-// isOnDisk reports whether the newest snapshot is on the disk, and a place for the next.
+// isOnDisk reports whether the snapshot directory exists and contains the latest snapshot, if there is one.
 func (sn *snapshotStore) isOnDisk() bool {
 	dir := filepath.Join(filepath.Dir(sn.store.path), snapDir)
 	end := sn.boundary.Load()
@@ -89,9 +90,11 @@ func (sn *snapshotStore) isOnDisk() bool {
 	return slices.ContainsFunc(files, func(f string) bool { return !strings.HasSuffix(f, tmpSuffix) })
 }
 
-// snapshotGlob matches the directories of a snapshot that ends there (snapshotName in file_snapshot.go of hashicorp/raft).
+// snapshotGlob returns a pattern that matches the directories of snapshots that end at the given position
+// (snapshotName in file_snapshot.go of hashicorp/raft).
 func snapshotGlob(end logPosition) string { return fmt.Sprintf("%d-%d-*", end.term, end.index) }
 
+// metaChecksum returns the CRC-32C of a snapshot's metadata.
 func (sn *snapshotStore) metaChecksum(index, term, confIndex uint64, conf raft.Configuration) uint32 {
 	var b [24]byte
 	binary.BigEndian.PutUint64(b[0:], index)
@@ -100,7 +103,7 @@ func (sn *snapshotStore) metaChecksum(index, term, confIndex uint64, conf raft.C
 	return crc32.Update(crc32.Update(0, sn.store.crcTable, b[:]), sn.store.crcTable, raft.EncodeConfiguration(conf))
 }
 
-// Create begins a snapshot, of our own state or one that the leader sends.
+// Create starts writing a snapshot, either of the local state or one that the leader is sending.
 func (sn *snapshotStore) Create(v raft.SnapshotVersion, index, term uint64, conf raft.Configuration, confIndex uint64,
 	t raft.Transport) (raft.SnapshotSink, error) {
 	in, err := sn.files.Create(v, index, term, conf, confIndex, t)
@@ -114,16 +117,16 @@ func (sn *snapshotStore) Create(v raft.SnapshotVersion, index, term uint64, conf
 	return &snapshotSink{SnapshotSink: in, snapshots: sn, end: logPosition{index, term}}, nil
 }
 
-// List returns the snapshots, newest first.
+// List returns the snapshots, latest first.
 func (sn *snapshotStore) List() ([]*raft.SnapshotMeta, error) {
 	ms, err := sn.files.List()
-	if err != nil && !errors.Is(err, fs.ErrNotExist) { // deleted: they are made again (recreate_files.go)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) { // Deleted snapshots are recreated (see recreate_files.go).
 		sn.store.fail(fmt.Errorf("list the snapshots next to %s: %w", sn.store.path, err))
 	}
 	return ms, err
 }
 
-// Open opens a snapshot; all of it has been checked when it returns.
+// Open opens a snapshot. When it returns, both the state and the metadata have been verified.
 func (sn *snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	m, r, err := sn.files.Open(id)
 	if err != nil {
@@ -145,9 +148,10 @@ func (sn *snapshotStore) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, err
 	return &c, r, nil
 }
 
-// handleWriteError is the error of a snapshot that the disk did not take. One without room for it loses nothing: the log that
-// the snapshot was to replace is whole, and raft tries again. Any other error ends the process. What there is of the
-// snapshot goes: FileSnapshotStore leaves it where it cannot write (Create and Cancel in its file_snapshot.go).
+// handleWriteError handles a failure to write a snapshot and returns the error for Raft. Running out of space
+// loses nothing, because the log that the snapshot would have replaced is intact and Raft retries. In that case
+// the partial snapshot is removed, which FileSnapshotStore fails to do when it cannot write (Create and Cancel
+// in its file_snapshot.go). Any other error is fatal.
 func (sn *snapshotStore) handleWriteError(op string, end logPosition, err error) error {
 	err = fmt.Errorf("%s a snapshot next to %s: %w", op, sn.store.path, err)
 	if !isNoSpace(err) {
@@ -161,7 +165,8 @@ func (sn *snapshotStore) handleWriteError(op string, end logPosition, err error)
 	return err
 }
 
-// snapshotSink says what becomes of a snapshot that cannot be written. Cancel is normal: the sender went away.
+// snapshotSink wraps a raft.SnapshotSink to handle write errors and to record the boundary of a completed
+// snapshot. Cancel is not an error: Raft calls it when the sender goes away.
 type snapshotSink struct {
 	raft.SnapshotSink
 	snapshots *snapshotStore

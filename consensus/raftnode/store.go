@@ -17,24 +17,24 @@ import (
 
 const crcLen = 4
 
-// storeBackend is what the checked store wraps: raft-boltdb's BoltStore outside tests.
+// storeBackend is the storage that a store wraps. Outside tests, it is raft-boltdb's BoltStore.
 type storeBackend interface {
 	raft.LogStore
 	raft.StableStore
 	Close() error
 }
 
-// store adds to a bbolt store what hashicorp/raft leaves out. Every entry and every stable value
-// carries a CRC-32C over its place and its content, checked on each read; and any error other than
-// "not found" ends the process before raft, which only logs such errors, can go on without its disk
-// (rule 17).
+// store adds the safeguards that hashicorp/raft lacks to a bbolt store. Every log entry and stable value
+// carries a CRC-32C of its index or key and its contents, which is verified on every read. Any error other than
+// "not found" ends the process, because Raft only logs such errors and would continue without its disk (rule
+// 17).
 type store struct {
-	swapMu       sync.RWMutex // held for writing while the file is written anew (recreate_files.go)
+	swapMu       sync.RWMutex // write-locked while the file is recreated or closed
 	backend      storeBackend
-	file         *os.File // what in has open, to be read when it has no name any more
+	file         *os.File // backend's file, for copying it after deletion
 	id           storeIdentity
 	path         string
-	rejoinAdvice string // see Options
+	rejoinAdvice string // see Options.Anew
 	fatal        func(error)
 	crcTable     *crc32.Table
 	fatalOnce    sync.Once
@@ -53,7 +53,8 @@ func newStore(in storeBackend, path, rejoinAdvice string, fatal func(error)) *st
 	return &store{backend: in, path: path, rejoinAdvice: rejoinAdvice, fatal: fatal, crcTable: crc32.MakeTable(crc32.Castagnoli)}
 }
 
-// fail reports the first error that makes this node's word worthless.
+// fail reports a fatal error, after which this node can no longer be trusted. Only the first error is reported,
+// and none after Close.
 func (s *store) fail(err error) {
 	if s.closed.Load() {
 		return
@@ -61,12 +62,14 @@ func (s *store) fail(err error) {
 	s.fatalOnce.Do(func() { s.fatal(withDiskAdvice(err, filepath.Dir(s.path), s.rejoinAdvice)) })
 }
 
-// storeDamagedError says what is wrong with the store and how to get out of it.
+// storeDamagedError returns an error that wraps ErrDamaged, describes the damage, and tells the administrator
+// how to recover.
 func storeDamagedError(path, rejoinAdvice, detail string) error {
 	return fmt.Errorf("%w: %s: %s; the other nodes still have the data, so %s", ErrDamaged, path, detail, rejoinAdvice)
 }
 
-// guardCall runs one store call. A panic in bbolt is how it reports most damage to its pages.
+// guardCall runs and times one call to the backend, and treats any error other than "not found" as fatal. It
+// treats a panic as damage, because that is how bbolt reports most damaged pages.
 func (s *store) guardCall(op string, f func() error) (err error) {
 	s.calls.begin()
 	defer s.calls.end()
@@ -90,7 +93,7 @@ func (s *store) guardCall(op string, f func() error) (err error) {
 	return err
 }
 
-// write runs one store call that writes.
+// write runs a backend call that modifies the store.
 func (s *store) write(op string, f func() error) error {
 	return s.guardCall(op, f)
 }
@@ -106,19 +109,19 @@ func (s *store) logCRC(l *raft.Log, data []byte) uint32 {
 	return crc32.Update(sum, s.crcTable, l.Extensions)
 }
 
-// FirstIndex returns the first index held; 0 where there is none.
+// FirstIndex returns the index of the first stored entry, or 0 if the log is empty.
 func (s *store) FirstIndex() (i uint64, err error) {
 	err = s.guardCall("read the first index", func() (err error) { i, err = s.backend.FirstIndex(); return err })
 	return i, err
 }
 
-// LastIndex returns the last index held; 0 where there is none.
+// LastIndex returns the index of the last stored entry, or 0 if the log is empty.
 func (s *store) LastIndex() (i uint64, err error) {
 	err = s.guardCall("read the last index", func() (err error) { i, err = s.backend.LastIndex(); return err })
 	return i, err
 }
 
-// lastCommandIndex returns the index of the newest command at or before an index; 0 where the log holds none.
+// lastCommandIndex returns the index of the latest command at or before index, or 0 if the log has none.
 func (s *store) lastCommandIndex(index uint64) (uint64, error) {
 	first, err := s.FirstIndex()
 	for ; err == nil && first != 0 && index >= first; index-- {
@@ -130,7 +133,7 @@ func (s *store) lastCommandIndex(index uint64) (uint64, error) {
 	return 0, err
 }
 
-// GetLog reads one entry and checks it.
+// GetLog reads one entry and verifies its checksum.
 func (s *store) GetLog(index uint64, l *raft.Log) error {
 	return s.guardCall(fmt.Sprintf("read entry %d", index), func() error {
 		if err := s.backend.GetLog(index, l); err != nil {
@@ -152,11 +155,11 @@ func (s *store) GetLog(index uint64, l *raft.Log) error {
 	})
 }
 
-// StoreLog appends one entry.
+// StoreLog appends one entry, like StoreLogs.
 func (s *store) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{l}) }
 
-// StoreLogs appends entries; they are on disk when it returns. The entries given stay as they are:
-// raft replicates the same structures.
+// StoreLogs appends entries and syncs them to disk. It adds the checksums to copies, because Raft replicates
+// the same structures that it passes in.
 func (s *store) StoreLogs(ls []*raft.Log) error {
 	out := make([]*raft.Log, len(ls))
 	for i, l := range ls {
@@ -167,7 +170,7 @@ func (s *store) StoreLogs(ls []*raft.Log) error {
 	return s.write("append entries", func() error { return s.backend.StoreLogs(out) })
 }
 
-// DeleteRange deletes the entries from lo to hi.
+// DeleteRange deletes the entries from lo to hi, inclusive.
 func (s *store) DeleteRange(lo, hi uint64) error {
 	return s.write("delete entries", func() error { return s.backend.DeleteRange(lo, hi) })
 }
@@ -178,13 +181,13 @@ func (s *store) valueCRC(k, v []byte) uint32 {
 	return crc32.Update(crc32.Update(crc32.Update(0, s.crcTable, n[:]), s.crcTable, k), s.crcTable, v)
 }
 
-// Set stores a stable value; it is on disk when Set returns.
+// Set stores a stable value with its checksum and syncs it to disk.
 func (s *store) Set(k, v []byte) error {
 	b := binary.BigEndian.AppendUint32(append(make([]byte, 0, len(v)+crcLen), v...), s.valueCRC(k, v))
 	return s.write(fmt.Sprintf("write %s", k), func() error { return s.backend.Set(k, b) })
 }
 
-// Get reads a stable value and checks it.
+// Get reads a stable value and verifies its checksum.
 func (s *store) Get(k []byte) (v []byte, err error) {
 	err = s.guardCall(fmt.Sprintf("read %s", k), func() error {
 		b, err := s.backend.Get(k)
@@ -201,7 +204,7 @@ func (s *store) Get(k []byte) (v []byte, err error) {
 	return v, err
 }
 
-// SetUint64 stores a number.
+// SetUint64 stores a number as a stable value. If the key is keyTerm, it first updates highestTerm.
 func (s *store) SetUint64(k []byte, v uint64) error {
 	if string(k) == keyTerm {
 		s.highestTerm.raise(v)
@@ -209,7 +212,7 @@ func (s *store) SetUint64(k []byte, v uint64) error {
 	return s.Set(k, binary.BigEndian.AppendUint64(nil, v))
 }
 
-// GetUint64 reads a number.
+// GetUint64 reads a number that SetUint64 stored. If the key is keyTerm, it also updates highestTerm.
 func (s *store) GetUint64(k []byte) (uint64, error) {
 	b, err := s.Get(k)
 	if err != nil {
@@ -227,18 +230,18 @@ func (s *store) GetUint64(k []byte) (uint64, error) {
 	return v, nil
 }
 
-// Close closes the store; errors of calls that come later are not fatal.
+// Close closes the store. Errors from later calls are not fatal.
 func (s *store) Close() error {
 	s.closed.Store(true)
 	s.swapMu.Lock()
 	defer s.swapMu.Unlock()
 	if s.file != nil {
-		_ = s.file.Close() // it was only read
+		_ = s.file.Close() // The descriptor is read-only.
 	}
 	return s.backend.Close()
 }
 
-// callTimer knows how long the oldest running store call has been running.
+// callTimer measures how long the store has been busy without completing a call.
 type callTimer struct {
 	mu      sync.Mutex
 	since   time.Time
@@ -257,12 +260,12 @@ func (s *callTimer) begin() {
 func (s *callTimer) end() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	// With overlapping calls this restarts the clock at each end: a disk that finishes calls is not stalled.
+	// If calls overlap, each completion restarts the clock, because a disk that completes calls is not stalled.
 	s.running--
 	s.since = time.Now()
 }
 
-// age is 0 where no call runs.
+// age returns the time since the store became busy or last completed a call, or 0 if no call is running.
 func (s *callTimer) age() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -9,8 +9,9 @@ import (
 	"os"
 )
 
-// Layout of a bbolt file (bbolt internal/common: meta.go, page.go, bucket.go): pages that begin with a
-// 16-byte header (id, flags, count, overflow); the first two hold a meta each. Host byte order.
+// These constants describe the layout of a bbolt file (see meta.go, page.go and bucket.go in bbolt's
+// internal/common). Each page begins with a 16-byte header: ID, flags, count and overflow. The first two pages
+// are meta pages. All numbers are in host byte order.
 const (
 	pageHeaderLen       = 16
 	elemLen             = 16
@@ -32,24 +33,26 @@ const (
 	noFreelist   = ^uint64(0)
 )
 
-// boltChecker reads a bbolt file by itself, without mapping it. bbolt has a checker, but it runs in a
-// goroutine of its own and follows damaged pointers out of the map, which ends the process without a
-// word; and what bbolt itself does with a damaged meta page is to fall back to the one before, that
-// is, to forget the newest transaction: a vote, or an acknowledged entry.
+// boltChecker checks a bbolt file by reading it directly, without mapping it into memory.
+//
+// bbolt's own checker is unsuitable: it runs in a separate goroutine and follows damaged pointers outside the
+// mapping, which kills the process without an explanation. Moreover, if the newer meta page is damaged, bbolt
+// silently falls back to the older one. That loses the latest transaction, which may be a vote or an
+// acknowledged entry.
 type boltChecker struct {
 	f                      *os.File
-	pageSize, pageCount    uint64 // page size in bytes, number of pages in use
+	pageSize, pageCount    uint64 // size of a page in bytes; number of pages in use
 	rootPage, freelistPage uint64
 	usedPages              map[uint64]bool
 	empty                  bool
-	buckets                int // of the root, seen so far
+	buckets                int // buckets found in the root so far
 	order                  binary.ByteOrder
 	lastKey, lastBucket    []byte
 }
 
-// checkStoreFile checks everything of a store's file that a CRC per value does not: meta pages, the tree, the
-// names of buckets and keys (a damaged key would read as "not found") and the list of free pages (a
-// used page on it would be overwritten). empty is true for a store that never held anything.
+// checkStoreFile checks the parts of a database file that the per-value CRCs do not cover: the meta pages, the
+// tree, the names of buckets and keys (a damaged key would read as "not found"), and the free list (a used page
+// on it would be overwritten). It also reports whether the store is empty.
 func checkStoreFile(path, rejoinAdvice string) (empty bool, err error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -70,8 +73,9 @@ func checkStoreFile(path, rejoinAdvice string) (empty bool, err error) {
 	return d.empty, nil
 }
 
-// checkRoot checks the tree from its root, which holds the two buckets: the transaction that makes the file makes
-// both (createStoreFile never shows another one), and neither ever goes.
+// checkRoot checks the whole tree and verifies that its root holds exactly two buckets. The transaction that
+// initializes the file creates both, createStoreFile never exposes a file without them, and neither is ever
+// deleted.
 func (d *boltChecker) checkRoot() error {
 	if err := d.checkSubtree(d.rootPage, "", 0); err != nil {
 		return err
@@ -82,8 +86,8 @@ func (d *boltChecker) checkRoot() error {
 	return nil
 }
 
-// readMetaPages checks both meta pages and takes the newer one. The meta lies in one sector, so a power cut
-// does not tear it: a broken one is damage.
+// readMetaPages checks both meta pages and loads the newer one. The metadata fits in one sector, so a power
+// failure cannot tear it, and an invalid meta page always indicates damage.
 func (d *boltChecker) readMetaPages() error {
 	d.pageSize = uint64(os.Getpagesize())
 	var tx [2]uint64
@@ -121,7 +125,7 @@ func (d *boltChecker) readMetaPages() error {
 	return nil
 }
 
-// readPage reads a page with its overflow pages and marks them used.
+// readPage reads a page together with its overflow pages, and marks them as used.
 func (d *boltChecker) readPage(id uint64) ([]byte, error) {
 	if id < 2 || id >= d.pageCount {
 		return nil, fmt.Errorf("a pointer refers to page %d, but there are only %d", id, d.pageCount)
@@ -147,7 +151,7 @@ func (d *boltChecker) readPage(id uint64) ([]byte, error) {
 	return b, nil
 }
 
-// checkSubtree checks the tree below a page; bucket "" is the root, which holds the buckets.
+// checkSubtree checks the tree below a page. An empty bucket name denotes the root, which contains the buckets.
 func (d *boltChecker) checkSubtree(id uint64, bucket string, depth int) error {
 	if depth > maxDepth {
 		return errors.New("its tree is too deep")
@@ -159,11 +163,13 @@ func (d *boltChecker) checkSubtree(id uint64, bucket string, depth int) error {
 	return d.checkElements(b, id, bucket, depth)
 }
 
-// checkElements checks one page's elements: keys rising through the whole bucket, and each element's key and value
-// where bbolt puts them when it writes a page (WriteInodeToPage of internal/common/inode.go): the first one
-// right behind the last element's header, every other one right behind the one before. So a damaged count,
-// which would let the last entries disappear, shows in the first element. A bucket without elements lies in
-// its own entry (id 0), which is as long as what it holds; a page is never empty.
+// checkElements checks the elements of one page. Keys must ascend across the whole bucket, and each key and
+// value must be where bbolt writes it (WriteInodeToPage in internal/common/inode.go): the first directly after
+// the last element header, and every other one directly after its predecessor. A damaged count, which would
+// hide the last entries, is therefore detected at the first element.
+//
+// An id of 0 denotes an inline bucket, which is stored in its own entry and must be exactly as long as its
+// contents. Only an inline bucket may be empty; a real page never is.
 func (d *boltChecker) checkElements(b []byte, id uint64, bucket string, depth int) error {
 	flags, count := d.order.Uint16(b[8:]), uint64(d.order.Uint16(b[10:]))
 	if flags != flagBranch && flags != flagLeaf {
@@ -205,8 +211,8 @@ func (d *boltChecker) checkElements(b []byte, id uint64, bucket string, depth in
 	return nil
 }
 
-// checkBranch follows one pointer; its key is not greater than the first key below, and greater than all
-// keys before.
+// checkBranch checks the subtree that a branch element points to. The element's key must be greater than all
+// preceding keys, and must not be greater than the first key in the subtree.
 func (d *boltChecker) checkBranch(key []byte, child uint64, bucket string, depth int) error {
 	last := &d.lastKey
 	if bucket == "" {
@@ -226,7 +232,8 @@ func (d *boltChecker) checkBranch(key []byte, child uint64, bucket string, depth
 	return d.checkSubtree(child, bucket, depth+1)
 }
 
-// keyBefore returns a string just below key, so that key itself may come next.
+// keyBefore returns a key that sorts just before key, so that key itself passes the order check. It returns nil
+// if key has only zero bytes.
 func keyBefore(key []byte) []byte {
 	p := append([]byte(nil), key...)
 	for i := len(p) - 1; i >= 0; i-- {
@@ -238,7 +245,7 @@ func keyBefore(key []byte) []byte {
 	return nil
 }
 
-// checkLeaf checks one key, or descends into a bucket of the root.
+// checkLeaf checks one key. In the root, where each key names a bucket, it also checks that bucket.
 func (d *boltChecker) checkLeaf(flags uint32, key, val []byte, bucket string, depth int) error {
 	last := &d.lastKey
 	if bucket == "" {
@@ -263,14 +270,14 @@ func (d *boltChecker) checkLeaf(flags uint32, key, val []byte, bucket string, de
 	if root := d.order.Uint64(val); root != 0 {
 		return d.checkSubtree(root, string(key), depth+1)
 	}
-	inline := val[16:] // a small bucket lies in its own entry: 16 bytes of header, then a page
+	inline := val[16:] // A small bucket is stored inline, as a 16-byte header followed by a page.
 	if len(inline) < pageHeaderLen {
 		return fmt.Errorf("bucket %q is truncated", key)
 	}
 	return d.checkElements(inline, 0, string(key), depth+1)
 }
 
-// checkFreelist checks that no used page is listed as free.
+// checkFreelist checks that the free list is well-formed and contains no page that is in use.
 func (d *boltChecker) checkFreelist() error {
 	if d.freelistPage == noFreelist {
 		return nil
@@ -297,6 +304,7 @@ func (d *boltChecker) checkFreelist() error {
 	return nil
 }
 
+// checkKey returns an error unless k is a key that the store may write to the given bucket.
 func checkKey(bucket string, k []byte) error {
 	switch bucket {
 	case "logs":

@@ -15,7 +15,8 @@ import (
 	"github.com/picket-ha/picket/consensus/atomicfile"
 )
 
-// Keys of the stable store. Raft's are spelled in its raft.go; ours begin with "picket/".
+// These are the keys of the stable store. The library defines its own keys in raft.go, and picket's keys begin
+// with "picket/".
 const (
 	keyTerm     = "CurrentTerm"
 	keyVoteTerm = "LastVoteTerm"
@@ -24,10 +25,10 @@ const (
 	keyStore    = "picket/store"
 )
 
-const openTimeout = time.Second // for bbolt's own lock; ours was taken before
+const openTimeout = time.Second // for bbolt's file lock; the directory is already locked
 
-// openStore opens or creates the store in o.Dir, refuses one that was copied or is damaged, and
-// raises the start counter. The directory is locked.
+// openStore opens or creates the store in o.Dir, and increments and returns its start counter. It refuses a
+// store that has been copied or damaged. The caller must have locked the directory.
 func openStore(o *Options) (*store, uint64, error) {
 	machine, err := machineID(o.MachineID)
 	if err != nil {
@@ -82,7 +83,8 @@ func openStore(o *Options) (*store, uint64, error) {
 	return s, id.Starts, nil
 }
 
-// openFile opens the store's file, and once more to be read as a whole.
+// openFile opens the database at path. It also returns a second, read-only descriptor, from which the file can
+// be copied if it is deleted.
 func (s *store) openFile(path string) (storeBackend, *os.File, error) {
 	in, err := openBolt(path)
 	if err != nil {
@@ -102,7 +104,8 @@ func openBolt(path string) (storeBackend, error) {
 	return raftboltdb.New(raftboltdb.Options{Path: path, BoltOptions: &bbolt.Options{Timeout: openTimeout}})
 }
 
-// createStoreFile makes an empty store under another name first: a crash leaves either none or a whole one.
+// createStoreFile creates an empty database under a temporary name and renames it into place, so that a crash
+// leaves either a complete file or none.
 func createStoreFile(dir string) error {
 	path := filepath.Join(dir, dbName)
 	err := os.Remove(path + ".new")
@@ -128,8 +131,9 @@ func createStoreFile(dir string) error {
 	return nil
 }
 
-// verifyAndCountStart compares the store's inside with its identity and raises the start counter in both: announced
-// outside, counted inside, confirmed outside, so that a crash at any point is told from a restore.
+// verifyAndCountStart checks that the database matches its identity file, and increments the start counter in
+// both. It first announces the new value in the identity file, then writes it to the database, and finally
+// confirms it in the identity file. A crash at any point can thus be distinguished from a restored backup.
 func (s *store) verifyAndCountStart(dir string, id *storeIdentity, empty bool) error {
 	fresh := empty && id.Starts == 0
 	if !fresh {
@@ -164,9 +168,10 @@ func (s *store) verifyAndCountStart(dir string, id *storeIdentity, empty bool) e
 	return id.write(dir)
 }
 
-// checkLog reads every entry once and checks that nothing is missing between the newest snapshot
-// (index snap, 0 for none) and the end, and that the term was not lost. Below the snapshot gaps are
-// normal: a snapshot that was installed from the leader skips entries.
+// checkLog reads and verifies every entry. It also checks that no entry is missing between the latest snapshot
+// and the end of the log, and that the stored term is not older than the last entry's. snap is the index of the
+// snapshot, or 0 if there is none. Gaps below the snapshot are normal, because installing a snapshot from the
+// leader skips entries.
 func (s *store) checkLog(snap uint64) error {
 	first, err := s.FirstIndex()
 	if err != nil {

@@ -13,11 +13,11 @@ import (
 	"github.com/picket-ha/picket/consensus/raftnode/mesh"
 )
 
-// linkSeparator separates a node's name from the link to use, in the addresses that the transport gives
-// to its own stream layer. Raft itself only ever sees names.
+// linkSeparator separates a node's name from a link's name in the addresses that the transport passes to its
+// stream layer. Raft itself sees only node names.
 const linkSeparator = "%"
 
-// streamLayer is raft's view of the mesh.
+// streamLayer implements raft.StreamLayer on top of the mesh.
 type streamLayer struct {
 	net.Listener
 	mesh *mesh.Mesh
@@ -30,7 +30,8 @@ type streamLayer struct {
 
 var _ raft.StreamLayer = (*streamLayer)(nil)
 
-// trackedConn is a connection that its layer can close: raft leaves inbound ones open at shutdown.
+// trackedConn is a connection that its streamLayer can close. Raft itself leaves inbound connections open at
+// shutdown.
 type trackedConn struct {
 	net.Conn
 	layer *streamLayer
@@ -63,7 +64,7 @@ func (l *streamLayer) track(c net.Conn) (net.Conn, error) {
 	return s, nil
 }
 
-// Accept returns the next raft connection of a peer.
+// Accept returns the next Raft connection from a peer.
 func (l *streamLayer) Accept() (net.Conn, error) {
 	c, err := l.Listener.Accept()
 	if err != nil {
@@ -72,7 +73,8 @@ func (l *streamLayer) Accept() (net.Conn, error) {
 	return l.track(c)
 }
 
-// Dial connects to a node by name, or by name and link.
+// Dial connects to a node. The address is the node's name, optionally followed by linkSeparator and the link to
+// use.
 func (l *streamLayer) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
@@ -90,10 +92,10 @@ func (l *streamLayer) Dial(address raft.ServerAddress, timeout time.Duration) (n
 	return l.track(c)
 }
 
-// Addr is this node's name: server addresses are names.
+// Addr returns this node's name, because server addresses are node names.
 func (l *streamLayer) Addr() net.Addr { return nameAddr(l.name) }
 
-// Close stops accepting and closes every raft connection.
+// Close stops accepting connections and closes all Raft connections.
 func (l *streamLayer) Close() error {
 	l.mu.Lock()
 	l.closed = true
@@ -109,6 +111,7 @@ func (l *streamLayer) Close() error {
 	return err
 }
 
+// nameAddr is a node name used as a net.Addr.
 type nameAddr string
 
 func (nameAddr) Network() string  { return "picket" }

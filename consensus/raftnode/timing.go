@@ -7,28 +7,31 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// commitTimeout is how long a leader without new entries waits before it looks at its followers. It need not be short:
-// followers are told at once what is committed (pipeline.notifyCommit), and a stream that breaks wakes it (Node.wakeReplication).
+// commitTimeout is how long an idle leader waits before it contacts its followers again to replicate. It need
+// not be short, because followers are notified of commits immediately (pipeline.notifyCommit) and a broken
+// stream wakes the leader (Node.wakeReplication).
 const commitTimeout = time.Second
 
-// snapshotCheckInterval is the least time between two looks whether a snapshot is due, and half of the most (runSnapshots in
-// raft's snapshot.go). With raft's two minutes a daemon that is restarted more often would never take one, and each start
-// would have more to replay.
+// snapshotCheckInterval is the minimum time between two checks whether a snapshot is due; the maximum is twice
+// as long (runSnapshots in snapshot.go of hashicorp/raft). With Raft's default of two minutes, a daemon that is
+// restarted more often than that would never take a snapshot, and each start would have more to replay.
 const snapshotCheckInterval = 5 * time.Second
 
-// heartbeatPause is how long each heartbeat waits in the transport. Raft by itself pauses for a tenth to a fifth of the
-// heartbeat timeout between two of them (heartbeat in replication.go of hashicorp/raft), which is more often than the
-// leader lease needs, and most of what a leader at rest does.
+// heartbeatPause returns how long the transport delays each Raft heartbeat. Raft itself waits between a tenth
+// and a fifth of the heartbeat timeout between heartbeats (heartbeat in replication.go of hashicorp/raft). That
+// rate is higher than the leader lease requires, and accounts for most of the work of an idle leader.
 func heartbeatPause(lease time.Duration) time.Duration { return lease / 5 }
 
-// heartbeatTimeout is what raft is given of a timing while it runs with a lease: the library refuses one that is
-// shorter than the lease, and with one of more than twice the lease its heartbeats would be too rare for that.
+// heartbeatTimeout returns the heartbeat timeout of t, limited to the range that suits the leader lease with
+// which Raft is running. The library rejects a timeout that is shorter than the lease, and with a timeout of
+// more than twice the lease, heartbeats would be too infrequent to maintain the lease.
 func heartbeatTimeout(t state.Timing, lease time.Duration) time.Duration {
 	return min(max(t.RaftHeartbeat, lease), 2*lease)
 }
 
-// OutdatedLeaderLease returns the leader lease with which raft was started, if the timing in force wants a longer one; else 0. Until
-// the daemon starts again, this node gives its office up after shorter pauses than that timing is made for.
+// OutdatedLeaderLease returns the leader lease with which Raft was started if the current timing requires a
+// longer one, and 0 otherwise. Until the daemon restarts, such a node gives up its leadership after shorter
+// interruptions than the timing is designed to tolerate.
 func (n *Node) OutdatedLeaderLease() time.Duration {
 	if n.lease < n.trans.timing.Load().LeaderLease() {
 		return n.lease
@@ -36,9 +39,9 @@ func (n *Node) OutdatedLeaderLease() time.Duration {
 	return 0
 }
 
-// Reload takes over the raft timings of a new configuration. The library takes a new leader lease only when it is
-// started (ReloadableConfig in config.go of hashicorp/raft): until the daemon starts again, the others stay within what
-// the lease allows.
+// Reload applies the Raft timing settings of a new configuration. The library cannot change the leader lease
+// while it is running (ReloadableConfig in config.go of hashicorp/raft), so until the daemon restarts, the
+// other timeouts are limited to what the original lease allows.
 func (n *Node) Reload(t state.Timing) error {
 	n.reloadMu.Lock()
 	defer n.reloadMu.Unlock()

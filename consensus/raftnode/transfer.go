@@ -14,13 +14,16 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// While raft hands the leadership over it refuses every proposal, and it bounds neither its call to the follower nor
-// the place in a queue of one entry that it waits for before that call (leadershipTransfer: hashicorp/raft, raft.go). A
-// follower that does not take entries keeps that place taken, and the next hand-over to it would never end. So the
-// leadership goes only to a follower that has answered since it was asked for, and, after a hand-over that failed, has
-// stored an entry since; and the call ends with the election timeout.
+// Raft rejects all proposals during a leadership transfer. It puts no time limit on its RPC to the follower,
+// nor on the preceding wait for the single slot of a queue (leadershipTransfer in raft.go of hashicorp/raft). A
+// follower that does not accept entries keeps that slot occupied, so the next transfer to it would never end.
+//
+// Leadership is therefore transferred only to a follower that has responded since the transfer was requested
+// and, if the previous transfer to it failed, has stored an entry since then. The RPC is abandoned after the
+// election timeout.
 
-// ErrTransferNotStarted: the leadership was not handed over, and nothing was begun.
+// ErrTransferNotStarted means that a leadership transfer was refused before it began, so this node's role is
+// unchanged.
 var ErrTransferNotStarted = errors.New("leadership was not transferred")
 
 var (
@@ -31,31 +34,36 @@ var (
 	errTransferStuck      = errors.New("raft has rejected all entries because a leadership transfer is stuck")
 )
 
-// transferPollInterval is how often a hand-over looks for an answer, or whether it is over.
+// transferPollInterval is how often a transfer checks whether the target has responded or has taken over.
 const transferPollInterval = 2 * time.Millisecond
 
-// transferState is the leadership on its way to another node.
+// transferState tracks leadership transfers from and to this node.
 type transferState struct {
-	mu             sync.Mutex
-	deadline       time.Time           // of the one under way; zero for none
-	failedAt       map[ids.Node]uint64 // the end of the log when a hand-over to that node failed
-	rejectingSince time.Time           // when raft first refused an entry since it ended, or since raft last took one
+	mu       sync.Mutex
+	deadline time.Time           // end of the transfer in progress; zero if there is none
+	failedAt map[ids.Node]uint64 // last log index when a transfer to each node failed
+	// rejectingSince is when Raft first rejected an entry because of a transfer. It is cleared when a transfer
+	// ends or an entry has any other outcome.
+	rejectingSince time.Time
 
-	offeredTerm  atomic.Uint64 // the term for which a leader last told this node to stand
-	electionsWon atomic.Uint64 // Node.Elections
+	offeredTerm  atomic.Uint64 // term for which a leader last sent this node TimeoutNow
+	electionsWon atomic.Uint64 // see Node.Elections
 }
 
-// recordLeadership takes in that this node leads in a term.
+// recordLeadership records that this node has become the leader in term. It counts an election unless the
+// leadership was transferred to this node.
 func (h *transferState) recordLeadership(term uint64) {
 	if h.offeredTerm.Load() != term {
 		h.electionsWon.Add(1)
 	}
 }
 
-// Elections is how often this node has become the leader since it was opened without a leader handing over to it.
+// Elections returns how many times this node has become the leader since it was opened, not counting leadership
+// transfers.
 func (n *Node) Elections() uint64 { return n.trans.transfer.electionsWon.Load() }
 
-// begin returns why the leadership cannot be handed to a follower now, or nil: then it is over at end.
+// begin starts a transfer that must end by deadline, or returns the reason why leadership cannot be transferred
+// to the follower now. c is the latest contact with that follower.
 func (h *transferState) begin(to ids.Node, c contact, requestedAt, deadline time.Time) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -71,7 +79,7 @@ func (h *transferState) begin(to ids.Node, c contact, requestedAt, deadline time
 	return nil
 }
 
-// finish takes in how it ended; last is the end of the log.
+// finish records the result of a transfer. lastIndex is this node's last log index.
 func (h *transferState) finish(to ids.Node, err error, lastIndex uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -84,7 +92,7 @@ func (h *transferState) finish(to ids.Node, err error, lastIndex uint64) {
 	}
 }
 
-// deadlineOr is when the hand-over under way is over.
+// deadlineOr returns the deadline of the transfer in progress, or fallback if there is none.
 func (h *transferState) deadlineOr(fallback time.Time) time.Time {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -94,8 +102,8 @@ func (h *transferState) deadlineOr(fallback time.Time) time.Time {
 	return h.deadline
 }
 
-// isStuckAfter takes in how an entry that was handed to raft ended, and reports whether raft has refused all of them for
-// longer than limit because of a hand-over.
+// isStuckAfter records the outcome err of an entry that was submitted to Raft. It reports whether Raft has been
+// rejecting all entries because of a transfer for longer than limit.
 func (h *transferState) isStuckAfter(err error, now time.Time, limit time.Duration) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -108,30 +116,32 @@ func (h *transferState) isStuckAfter(err error, now time.Time, limit time.Durati
 	return !h.rejectingSince.IsZero() && now.Sub(h.rejectingSince) > limit
 }
 
-// failIfTransferStuck takes in what became of an entry. Where a hand-over does not end, this leader can do nothing any more, nor could
-// it after another election: only a new process can.
+// failIfTransferStuck records the outcome of an entry and reports a fatal error if a transfer is stuck. Such a
+// leader can no longer do anything, even after another election, and only restarting the process helps.
 func (n *Node) failIfTransferStuck(err error) {
 	if n.trans.transfer.isStuckAfter(err, time.Now(), stuckTransferTimeouts*n.trans.timing.Load().RaftElection) {
 		n.store.fail(errTransferStuck)
 	}
 }
 
-// stuckTransferTimeouts is for how many election timeouts raft may refuse entries after a hand-over is over.
+// stuckTransferTimeouts is the number of election timeouts for which Raft may keep rejecting entries after a
+// transfer has ended.
 const stuckTransferTimeouts = 3
 
-// Transfer hands leadership to a voter that answers, and returns when that has happened or failed; raft stops taking
-// proposals meanwhile, at most for one election timeout. The error wraps ErrTransferNotStarted, ErrNotLeader or ErrUnknown.
+// Transfer transfers leadership to a responsive voter, and returns when the transfer has succeeded or failed.
+// Raft rejects proposals in the meantime, for at most one election timeout. An error from the attempt wraps
+// ErrTransferNotStarted, ErrNotLeader, ErrBusy or ErrUnknown.
 func (n *Node) Transfer(ctx context.Context, to ids.Node) error {
 	return n.runServerOp(ctx, "transfer leadership to", to, func(id raft.ServerID, a raft.ServerAddress) raft.Future {
 		t, requestedAt := n.trans.timing.Load(), time.Now()
-		n.trans.probeTerm(to, newTermTally(n.leaderTerm(), 1, to)) // or the next heartbeat finds out
+		n.trans.probeTerm(to, newTermTally(n.leaderTerm(), 1, to)) // Otherwise the next heartbeat makes contact.
 		c := n.trans.contacts()[to]
 		for ; !c.at.After(requestedAt) && time.Since(requestedAt) < t.RaftHeartbeat && n.IsLeader(); c = n.trans.contacts()[to] {
 			time.Sleep(transferPollInterval)
 		}
 		if err := n.trans.transfer.begin(to, c, requestedAt, time.Now().Add(t.RaftElection)); err != nil {
 			if errors.Is(err, errTargetNoProgress) {
-				n.wakeReplication() // the entry that it is asked for
+				n.wakeReplication() // Give the target an entry to store.
 			}
 			return completedFuture{fmt.Errorf("%w: %w", ErrTransferNotStarted, err)}
 		}
@@ -141,13 +151,14 @@ func (n *Node) Transfer(ctx context.Context, to ids.Node) error {
 	})
 }
 
-// completedFuture is a call to raft that is over.
+// completedFuture is a raft.Future whose result is already known.
 type completedFuture struct{ err error }
 
 func (e completedFuture) Error() error { return e.err }
 
-// TimeoutNow tells a follower to take the leadership over, and returns when it has, or with an error when the hand-over
-// is over: raft takes proposals again from then on.
+// TimeoutNow asks a follower to take over the leadership. It returns nil once this node is no longer the
+// leader, or an error if the RPC fails or the transfer's deadline passes. Raft accepts proposals again after an
+// error.
 func (t *transport) TimeoutNow(id raft.ServerID, target raft.ServerAddress, args *raft.TimeoutNowRequest,
 	_ *raft.TimeoutNowResponse) error {
 	deadline := t.transfer.deadlineOr(time.Now().Add(t.timing.Load().RaftElection))
@@ -163,7 +174,7 @@ func (t *transport) TimeoutNow(id raft.ServerID, target raft.ServerAddress, args
 			if err != nil {
 				return err
 			}
-			out = nil // told: now it asks for votes
+			out = nil // The target has received the request and is now asking for votes.
 		case <-t.done:
 			return errTransferTimedOut
 		case <-ticker.C:
@@ -175,11 +186,15 @@ func (t *transport) TimeoutNow(id raft.ServerID, target raft.ServerAddress, args
 	return errTransferTimedOut
 }
 
-// Stand has this node stand for election at once, for who knows that the leader is gone before raft's own time is
-// over: a follower waits up to three heartbeat times, and refuses others its vote until then. Nothing is done where
-// raft has heard the leader within that time, or on a node that is no voter, does not follow or must not lead. It does
-// not wait for the election, which is one as after a hand-over: without the question before it whether others would
-// vote, and they do although they have not missed the leader yet. It reports whether there will be one.
+// Stand makes this node start an election immediately, and reports whether it will. It does not wait for the
+// result. It is for callers that know that the leader has failed before Raft does: a follower waits for up to
+// three heartbeat timeouts, and denies its vote to other nodes until then.
+//
+// The election proceeds as it does after a leadership transfer. There is no pre-vote, and the other nodes vote
+// even if they have not missed the leader yet.
+//
+// Stand does nothing if Raft has heard from a leader within minSilence, or if this node is not a voter, is not
+// a follower, has its votes held, or is stalled.
 func (n *Node) Stand(minSilence time.Duration) bool {
 	servers, _, err := n.Servers()
 	voter := err == nil && slices.ContainsFunc(servers, func(s Server) bool { return s.Name == n.opts.Name && s.Voter })
@@ -195,5 +210,5 @@ func (n *Node) Stand(minSilence time.Duration) bool {
 	})
 }
 
-// Unheard is for how long raft has heard no leader but this node.
+// Unheard returns how long it has been since Raft last heard from a leader other than this node.
 func (n *Node) Unheard() time.Duration { return time.Since(n.raft.LastContact()) }

@@ -19,35 +19,38 @@ import (
 
 var errStalled = errors.New("this node cannot write or replicate entries, so another node must become the leader")
 
-// transport is raft's network transport over several links, for a leader that falls silent when it cannot store. A call
-// that one link does not answer at once goes over the next as well (hedge.go): a cut cable costs tens of milliseconds,
-// which the leader lease survives, instead of a TCP timeout, which it does not. Entries for a follower that is away
-// wait for its return (backoff.go), and those that arrive are told what is committed (pipeline.go). What the peers ask
-// passes incoming.go before raft sees it.
+// transport extends raft.NetworkTransport with support for multiple links, and suspends its traffic while the
+// node is unfit to lead (see isStalled).
+//
+//   - A call that is not answered promptly over one link is repeated over the next (hedge.go). A cut cable then
+//     costs tens of milliseconds, which the leader lease survives, instead of a TCP timeout, which it does not.
+//   - Entries for an unreachable follower wait for its return (backoff.go).
+//   - Followers are notified of commits immediately (pipeline.go).
+//   - Requests from peers are filtered before Raft sees them (incoming.go).
 type transport struct {
 	*raft.NetworkTransport
 	mesh             *mesh.Mesh
 	log              *slog.Logger
-	raft             atomic.Pointer[raft.Raft] // nil until it runs
-	wakeReplication  func()                    // has raft look at its followers now
+	raft             atomic.Pointer[raft.Raft] // nil until Raft is running
+	wakeReplication  func()                    // Node.wakeReplication
 	triggerNextBatch func()                    // Node.triggerNextBatch
 	timing           atomic.Pointer[state.Timing]
-	heartbeatDelay   time.Duration // heartbeatPause
+	heartbeatDelay   time.Duration // result of heartbeatPause
 	storeCalls       *callTimer
 	commits          *commitMonitor
 	isLoopStalled    func(state.Timing) bool // Options.StandsStill
-	loopWasStalled   atomic.Bool             // it did when it was last asked
+	loopWasStalled   atomic.Bool             // previous result of isLoopStalled
 	hedges           atomic.Int64
 	votes            voteGate
-	storedTerm       *maxTerm                     // term
-	snapshotBoundary *atomic.Pointer[logPosition] // snapshots.boundary
+	storedTerm       *maxTerm                     // store.highestTerm
+	snapshotBoundary *atomic.Pointer[logPosition] // snapshotStore.boundary
 	acks             ackTracker
 	transfer         transferState
 	witness          heldWitnessVotes
-	peerTerm         maxTerm // the highest term that a follower has answered with
+	peerTerm         maxTerm // highest term in a follower's response
 	failIfDiverged   func(*raft.AppendEntriesRequest) bool
 	refusesCandidate func(lastTerm uint64) bool
-	requests         chan raft.RPC // what raft gets of its peers' requests
+	requests         chan raft.RPC // filtered requests for Raft
 	done             chan struct{} // closed by stop
 	stopOnce         sync.Once
 	wg               sync.WaitGroup
@@ -63,10 +66,15 @@ var (
 	_ raft.WithClose   = (*transport)(nil)
 )
 
-// isStalled reports whether this node must not lead now: a call of its store, or the oldest entry that it
-// handed over, is older than Timing.DiskStall, or what decides here stands still. The first and the last of
-// these last as long as they are so; the second ends after the time that an election takes, and does not
-// come again soon.
+// isStalled reports whether this node is currently unfit to lead. That is the case if:
+//
+//   - the process has been rolled back;
+//   - the store has not completed a call for longer than Timing.DiskStall;
+//   - the event loop is stalled; or
+//   - the oldest entry that the node submitted has been pending for longer than Timing.DiskStall.
+//
+// The first three conditions apply for as long as they hold. The last applies for the duration of an election,
+// and is followed by a cooldown (see commitMonitor). A DiskStall of 0 disables all but the first.
 func (t *transport) isStalled() bool {
 	tm := t.timing.Load()
 	if t.votes.rolledBack.Load() {
@@ -97,14 +105,14 @@ func (t *transport) isStalled() bool {
 	return suspended
 }
 
-// AppendEntries sends entries, or a heartbeat.
+// AppendEntries sends entries or a heartbeat to a follower and waits for the response.
 func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, req *raft.AppendEntriesRequest,
 	resp *raft.AppendEntriesResponse) error {
 	if t.isStalled() {
 		return errStalled
 	}
 	to := ids.Node(id)
-	// The test raft's own transport uses to know a heartbeat (net_transport.go).
+	// This is how Raft's own transport recognizes a heartbeat (net_transport.go).
 	heartbeat := req.PrevLogEntry == 0 && req.PrevLogTerm == 0 && len(req.Entries) == 0 && req.LeaderCommitIndex == 0
 	if id == witnessVoteID {
 		return t.appendToWitness(req, resp, heartbeat)
@@ -124,7 +132,7 @@ func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, r
 		err = t.NetworkTransport.AppendEntries(id, t.connectedAddress(target), req, resp)
 	}
 	if t.recordCallResult(to, err) {
-		t.wakeReplication() // the stream of entries may be to a process that is no more
+		t.wakeReplication() // The pipeline may still be connected to a process that has exited.
 	}
 	if err == nil {
 		t.peerTerm.raise(resp.Term)
@@ -141,12 +149,15 @@ func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, r
 			t.mu.Unlock()
 		}
 	case heartbeat && resp.Term > req.Term:
-		t.wakeReplication() // raft draws no conclusion from a heartbeat (heartbeat in its replication.go), but from an entry
+		// Raft ignores a higher term in the response to a heartbeat (heartbeat in its replication.go), but not
+		// in the response to an entry.
+		t.wakeReplication()
 	}
 	return nil
 }
 
-// sendHeartbeat sends one over the live links by turns, so that one that swallows what is sent is found soon.
+// sendHeartbeat sends one heartbeat. It rotates through the live links, so that a link that drops packets is
+// detected quickly.
 func (t *transport) sendHeartbeat(to ids.Node, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	rotation := int(t.follower(to).heartbeats.Add(1) % (1 << 30))
 	return callHedged(t, raft.ServerAddress(to), rotation, resp, func(a raft.ServerAddress, r *raft.AppendEntriesResponse) error {
@@ -154,9 +165,10 @@ func (t *transport) sendHeartbeat(to ids.Node, req *raft.AppendEntriesRequest, r
 	})
 }
 
-// connectedAddress returns the address by which a follower has just answered a heartbeat, or else target: entries find a
-// connection there, where a follower that has just come back, perhaps on a busy machine, would have another handshake
-// to do before its first entry.
+// connectedAddress returns the address of the link over which a follower has just answered a heartbeat, or
+// target if there is no such link. A connection already exists on that link. On another link, a follower that
+// has just returned, perhaps on a busy machine, would need another handshake before it received its first
+// entry.
 func (t *transport) connectedAddress(target raft.ServerAddress) raft.ServerAddress {
 	f := t.follower(ids.Node(target))
 	t.mu.Lock()
@@ -171,7 +183,7 @@ func (t *transport) connectedAddress(target raft.ServerAddress) raft.ServerAddre
 	return target + raft.ServerAddress(linkSeparator+link)
 }
 
-// InstallSnapshot sends a snapshot to a follower that is too far behind for entries.
+// InstallSnapshot sends a snapshot to a follower that is too far behind to catch up from the log.
 func (t *transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest,
 	resp *raft.InstallSnapshotResponse, data io.Reader) (err error) {
 	if id == witnessVoteID {
@@ -187,7 +199,7 @@ func (t *transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress,
 	return err
 }
 
-// AppendEntriesPipeline opens a stream of entries to a follower.
+// AppendEntriesPipeline opens a replication stream to a follower.
 func (t *transport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAddress) (raft.AppendPipeline, error) {
 	if id == witnessVoteID {
 		return nil, raft.ErrPipelineReplicationNotSupported
@@ -202,10 +214,11 @@ func (t *transport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAd
 	return t.newPipeline(ids.Node(id), p), nil
 }
 
-// RequestVote asks for a vote. Asking twice is harmless: a voter repeats its answer.
+// RequestVote requests a vote. The request is safe to hedge, because a voter gives the same answer to a
+// repeated request.
 func (t *transport) RequestVote(id raft.ServerID, target raft.ServerAddress, req *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) (err error) {
 	if t.isStalled() {
-		return errStalled // it would win what it has just given up
+		return errStalled // The node would win back the leadership that it has just given up.
 	}
 	if id == witnessVoteID {
 		resp.Term, resp.Granted, err = t.requestWitnessVote(req.Term)
@@ -222,7 +235,7 @@ func (t *transport) RequestVote(id raft.ServerID, target raft.ServerAddress, req
 	})
 }
 
-// RequestPreVote asks whether a vote would be given.
+// RequestPreVote asks whether a server would grant its vote.
 func (t *transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, req *raft.RequestPreVoteRequest,
 	resp *raft.RequestPreVoteResponse) (err error) {
 	if t.isStalled() {
@@ -240,7 +253,8 @@ func (t *transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, 
 	})
 }
 
-// spawn runs f in a goroutine that Close waits for; false after that.
+// spawn runs f in a goroutine that Close waits for. It returns false, without running f, if the transport has
+// been closed.
 func (t *transport) spawn(f func()) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -251,10 +265,10 @@ func (t *transport) spawn(f func()) bool {
 	return true
 }
 
-// stop ends what waits for a peer: it would hold raft's shutdown up.
+// stop aborts all waits for peers, which would otherwise delay Raft's shutdown.
 func (t *transport) stop() { t.stopOnce.Do(func() { close(t.done) }) }
 
-// Close closes the transport and its connections and waits for its goroutines.
+// Close closes the transport and its connections, and waits for its goroutines to finish.
 func (t *transport) Close() error {
 	t.stop()
 	err := t.NetworkTransport.Close()

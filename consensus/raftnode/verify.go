@@ -11,32 +11,37 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// A round proves that this node led at some moment after the round began: a majority of the voters has answered, to a
-// request that was sent after the question, that its term is the one in which this node leads. DESIGN.md has the proof.
+// A verification round proves that this node was the leader at some point after the round began. It succeeds
+// when a quorum of voters has reported, in response to requests sent after the round began, that its term is
+// the one in which this node leads. DESIGN.md gives the proof.
 //
-// Raft's own VerifyLeader does not prove it: it counts an answer to a heartbeat that was under way when it was called
-// (notifyAll in replication.go of hashicorp/raft).
+// Raft's own VerifyLeader does not prove this, because it counts responses to heartbeats that were already in
+// flight when it was called (notifyAll in replication.go of hashicorp/raft).
 
 const (
-	// roundPollInterval is how often a round asks again who has not answered, and looks whether this node still leads.
+	// roundPollInterval is how often a round probes the voters that have not confirmed yet, and checks that
+	// this node is still the leader.
 	roundPollInterval = 10 * time.Millisecond
-	// roundElectionTimeouts is how many election timeouts a round may last.
+	// roundElectionTimeouts is the maximum duration of a round, in election timeouts.
 	roundElectionTimeouts = 2
 )
 
-// roundQueue has callers share them: who comes while one is under way waits for the next, which begins after he came.
+// roundQueue lets concurrent callers share verification rounds. A caller that arrives during a round waits for
+// the next one, so that its round always begins after its call.
 type roundQueue struct {
 	mu      sync.Mutex
 	running bool
 	next    *verifyRound
 }
 
+// verifyRound is the result of one verification round. err is valid once done is closed.
 type verifyRound struct {
 	done chan struct{}
 	err  error
 }
 
-// join returns the round that begins next, and whether the caller has to see to it that there is one.
+// join returns the next round to begin. If first is true, no goroutine is running rounds, and the caller must
+// start one.
 func (r *roundQueue) join() (next *verifyRound, first bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -47,7 +52,7 @@ func (r *roundQueue) join() (next *verifyRound, first bool) {
 	return r.next, first
 }
 
-// takeNext takes the round that nobody can join any more; nil when nobody waits.
+// takeNext returns the next round and closes it to further callers. It returns nil if no caller is waiting.
 func (r *roundQueue) takeNext() *verifyRound {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -56,8 +61,8 @@ func (r *roundQueue) takeNext() *verifyRound {
 	return current
 }
 
-// VerifyLeader returns nil when this node has led at some moment since the call, as a majority of the voters has
-// confirmed since. The error wraps ErrNotLeader or ErrUnknown. Calls that come together share a round.
+// VerifyLeader returns nil if a quorum of voters confirms that this node was the leader at some point after the
+// call began. Otherwise the error wraps ErrNotLeader or ErrUnknown. Concurrent calls share a round.
 func (n *Node) VerifyLeader(ctx context.Context) error {
 	r, first := n.rounds.join()
 	if first && !n.spawn(n.runRounds) {
@@ -73,7 +78,7 @@ func (n *Node) VerifyLeader(ctx context.Context) error {
 	}
 }
 
-// runRounds runs one round after the other while somebody waits for one.
+// runRounds runs one round after another for as long as callers are waiting.
 func (n *Node) runRounds() {
 	for current := n.rounds.takeNext(); current != nil; current = n.rounds.takeNext() {
 		current.err = n.runRound()
@@ -81,7 +86,8 @@ func (n *Node) runRounds() {
 	}
 }
 
-// runRound asks the voters until a majority has confirmed that this node leads.
+// runRound probes the voters until a quorum confirms that this node is the leader, the node loses its
+// leadership, or the round times out.
 func (n *Node) runRound() error {
 	c, err := n.startTally()
 	if err != nil {
@@ -109,7 +115,8 @@ func (n *Node) runRound() error {
 	}
 }
 
-// startTally begins to count who confirms that this node leads. The term is read before the configuration.
+// startTally returns an empty tally for the term in which this node leads. It must read the term before the
+// configuration.
 func (n *Node) startTally() (*termTally, error) {
 	term := n.leaderTerm()
 	if term == 0 {
@@ -131,11 +138,12 @@ func (n *Node) startTally() (*termTally, error) {
 	return newTermTally(term, voters/2+1-own, others...), nil
 }
 
-// checkTally is the outcome of a tally that is done. Those who have confirmed it must know of nothing that this process
-// has forgotten. And this node's own term is read once more: its word is one of them.
+// checkTally returns the result of a finished tally. It checks that none of the confirming voters reveals a
+// rollback of this process. It then reads this node's own term again, because this node counts toward the
+// quorum.
 func (n *Node) checkTally(c *termTally) error {
 	if later := c.higherTermSeen(); later != 0 {
-		n.wakeReplication() // raft finds out with its next entry
+		n.wakeReplication() // Raft learns of the later term with its next entry.
 		return fmt.Errorf("%w: there is a later term, %d", ErrNotLeader, later)
 	}
 	for _, v := range c.confirmed {
@@ -149,7 +157,7 @@ func (n *Node) checkTally(c *termTally) error {
 	return nil
 }
 
-// leaderTerm returns the term in which this node leads, 0 where it does not.
+// leaderTerm returns the term in which this node is the leader, or 0 if it is not the leader.
 func (n *Node) leaderTerm() uint64 {
 	term := n.trans.stableTerm()
 	if n.raft.State() != raft.Leader || n.trans.stableTerm() != term {
@@ -158,8 +166,9 @@ func (n *Node) leaderTerm() uint64 {
 	return term
 }
 
-// AdvertisedTerm is what this node's heartbeats say of its raft: its term, and whether it leads in it. A term of 0 says nothing:
-// the term is changing, or the node's votes are held back and its store may have forgotten a term.
+// AdvertisedTerm returns the Raft status that this node's heartbeats carry: its term, and whether it is the
+// leader in that term. A term of 0 carries no information. It is returned while the term is changing, and while
+// the node's votes are held because its store may have forgotten a term.
 func (n *Node) AdvertisedTerm() (term uint64, leads bool) {
 	if n.trans.votes.isClosed() {
 		return 0, false
@@ -170,8 +179,9 @@ func (n *Node) AdvertisedTerm() (term uint64, leads bool) {
 	return n.trans.stableTerm(), false
 }
 
-// probeTerm asks a node for its term, for a tally that runs. One question at a time is on its way to a node; a round for
-// which an earlier one came too soon asks again.
+// probeTerm asks a voter for its term in the background and records the response in c. At most one probe per
+// voter is in flight. If an earlier round's probe is still in flight, probeTerm does nothing, and the round
+// tries again later.
 func (t *transport) probeTerm(to ids.Node, c *termTally) {
 	if t.isStalled() {
 		return
@@ -195,7 +205,8 @@ func (t *transport) probeTerm(to ids.Node, c *termTally) {
 		if resp.Term == c.term {
 			t.recordContact(to, resp.LastLog)
 		}
-		// A node whose votes are held back marks its answer (handleHeartbeat).
+		// A node whose votes are held sets NoRetryBackoff (see handleHeartbeat), and its confirmation does not
+		// count.
 		if resp.Term > c.term || resp.Success && !resp.NoRetryBackoff {
 			c.record(to, resp.Term)
 		}
@@ -204,23 +215,23 @@ func (t *transport) probeTerm(to ids.Node, c *termTally) {
 	}
 }
 
-// newHeartbeat is the request that raft sends as a leader to be heard.
+// newHeartbeat returns the request that Raft sends as a leader's heartbeat.
 func (t *transport) newHeartbeat(term uint64) *raft.AppendEntriesRequest {
 	self := t.LocalAddr()
 	return &raft.AppendEntriesRequest{Term: term, RPCHeader: raft.RPCHeader{
 		ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(self), Addr: t.EncodePeer(raft.ServerID(self), self)}}
 }
 
-// termTally counts who has confirmed a term since it began.
+// termTally counts the voters that have confirmed a term since the tally was created.
 type termTally struct {
 	term uint64
-	done chan struct{} // closed when enough have, or one knows a later term
+	done chan struct{} // closed on a quorum or a higher term
 
 	mu         sync.Mutex
-	pending    map[ids.Node]bool // who has not
-	needed     int               // how many more of them
-	higherTerm uint64            // the later term
-	confirmed  []ids.Node        // who has; to be read when it is done
+	pending    map[ids.Node]bool // voters that have not confirmed
+	needed     int               // confirmations still required
+	higherTerm uint64            // higher term that ended the tally
+	confirmed  []ids.Node        // voters that have confirmed; read only after done is closed
 }
 
 func newTermTally(term uint64, need int, voters ...ids.Node) *termTally {
@@ -234,7 +245,8 @@ func newTermTally(term uint64, need int, voters ...ids.Node) *termTally {
 	return c
 }
 
-// record notes that a node's term was that at some moment since the tally began, or is a later one.
+// record records the term that a voter had at some point since the tally was created. The tally's own term
+// counts as a confirmation, a higher term ends the tally, and a lower term is ignored.
 func (c *termTally) record(from ids.Node, term uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -253,14 +265,14 @@ func (c *termTally) record(from ids.Node, term uint64) {
 	}
 }
 
-// higherTermSeen is the term that ended it, 0 where enough have confirmed its own.
+// higherTermSeen returns the higher term that ended the tally, or 0 if there was none.
 func (c *termTally) higherTermSeen() uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.higherTerm
 }
 
-// pendingVoters lists who has not confirmed it.
+// pendingVoters returns the voters that have not confirmed the term.
 func (c *termTally) pendingVoters() []ids.Node {
 	c.mu.Lock()
 	defer c.mu.Unlock()

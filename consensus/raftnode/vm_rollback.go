@@ -10,45 +10,52 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// A virtual machine that is set back to a snapshot with its memory goes on as the process that it was. Its raft has
-// forgotten terms, votes and entries that the others count on, and nothing on the machine tells. The heartbeats of the
-// others do: they name the newest one that they heard of this process, and that is ahead of all that it has sent.
-// Whoever reads the heartbeats then calls MarkRolledBack. Until one has come the process believes itself. So no vote leaves
-// for a node whose heartbeats say what they heard, no entry does outside of a stream, and no answer of it proves that
-// this node leads, before one has come that left after the question.
+// When a virtual machine is restored from a snapshot that includes its memory, the process resumes in its
+// earlier state. Its Raft instance has forgotten terms, votes and entries that other nodes rely on, and nothing
+// on the machine reveals this. The other nodes' heartbeats do: each acknowledges the latest heartbeat received
+// from this process, and after a rollback that sequence number is ahead of everything the process has sent. The
+// code that receives heartbeats then calls Node.MarkRolledBack.
+//
+// Until such a heartbeat arrives, the process cannot know about the rollback. Therefore, if a peer's heartbeats
+// carry acknowledgments, this node waits for the acknowledgment of a fresh heartbeat before it requests or
+// grants a vote, sends the peer entries outside a pipeline, or counts the peer's response as proof of
+// leadership.
 
 var errRolledBack = errors.New("this machine was restored from a snapshot and cannot take part in the cluster")
 
-// Beats are the heartbeats of this node.
+// Beats is the part of the heartbeat service that the node uses to detect a rollback of its virtual machine.
 type Beats interface {
-	// Mark returns a number that only beats which leave after the call exceed.
+	// Mark returns a sequence number that only heartbeats sent after the call exceed.
 	Mark() uint64
-	// Ask sends a beat to everybody at once that wants one back at once.
+	// Ask immediately sends every peer a heartbeat that requests an immediate reply.
 	Ask()
 }
 
-// SetBeats gives the node heartbeats to ask by. Without them it cannot tell whether it was set back.
+// SetBeats connects the node to the heartbeat service. Without it, the node cannot check whether its machine
+// has been rolled back.
 func (n *Node) SetBeats(b Beats) { n.trans.acks.beats.Store(&b) }
 
-// MarkRolledBack tells that this process has forgotten what the others heard from it. It neither leads nor votes again.
+// MarkRolledBack records that this process has been restored from a snapshot and has forgotten messages that
+// its peers received from it. The node never leads or votes again.
 func (n *Node) MarkRolledBack() { n.trans.votes.rolledBack.Store(true) }
 
-// RecordHeartbeatAck takes in what an accepted heartbeat of a node says: the newest one of this process that it has heard, 0 for
-// none. It never blocks.
+// RecordHeartbeatAck records the acknowledgment in an accepted heartbeat from peer. newest is the sequence
+// number of the latest heartbeat that the peer has received from this process, or 0 if it has received none.
+// RecordHeartbeatAck never blocks.
 func (n *Node) RecordHeartbeatAck(peer ids.Node, newest uint64) {
 	n.trans.acks.recordAck(peer, newest, time.Now())
 }
 
-// ackTracker knows what the heartbeats of the others say they have heard of this process.
+// ackTracker tracks the peers' acknowledgments of this process's heartbeats.
 type ackTracker struct {
 	beats atomic.Pointer[Beats]
 
 	mu      sync.Mutex
-	lastAck map[ids.Node]time.Time // when a node last said so
+	lastAck map[ids.Node]time.Time // when each peer last acknowledged a heartbeat
 	waiters []*ackWaiter
 }
 
-// ackWaiter waits until a node says that it has heard a beat of this process which left after a mark.
+// ackWaiter waits for peer to acknowledge a heartbeat with a sequence number greater than mark.
 type ackWaiter struct {
 	peer ids.Node
 	mark uint64
@@ -65,7 +72,7 @@ func (m *ackTracker) recordAck(peer ids.Node, newest uint64, now time.Time) {
 		m.lastAck[peer] = now
 	}
 	m.waiters = slices.DeleteFunc(m.waiters, func(r *ackWaiter) bool {
-		over := r.peer == peer && (newest == 0 || newest > r.mark) // one that has heard nothing cannot tell
+		over := r.peer == peer && (newest == 0 || newest > r.mark) // A peer that has received nothing cannot detect a rollback.
 		if over {
 			close(r.done)
 		}
@@ -73,7 +80,7 @@ func (m *ackTracker) recordAck(peer ids.Node, newest uint64, now time.Time) {
 	})
 }
 
-// hasRecentAck reports whether a node has said within that time what it has heard.
+// hasRecentAck reports whether peer has acknowledged a heartbeat within the given time.
 func (m *ackTracker) hasRecentAck(peer ids.Node, within time.Duration) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -94,8 +101,9 @@ func (m *ackTracker) removeWaiter(r *ackWaiter) {
 	m.waiters = slices.DeleteFunc(m.waiters, func(x *ackWaiter) bool { return x == r })
 }
 
-// checkNotRolledBack reports whether this process still is, as far as a node knows, the one that it was. It waits for a
-// heartbeat of that node which answers one of now; where none comes in time, nothing is held against this process.
+// checkNotRolledBack returns false if this process is known to have been rolled back. If peer has been
+// acknowledging heartbeats, it first sends a fresh heartbeat and waits for the acknowledgment, which would
+// reveal a rollback. If none arrives in time, the process is assumed not to have been rolled back.
 func (t *transport) checkNotRolledBack(peer ids.Node) bool {
 	interval := t.timing.Load().Interval
 	if b := t.acks.beats.Load(); b != nil && !t.votes.isClosed() && t.acks.hasRecentAck(peer, 2*interval) {

@@ -14,10 +14,12 @@ import (
 	"github.com/picket-ha/picket/consensus/vote"
 )
 
-// The third vote of two nodes is a voter of raft's configuration that no machine stands behind. What raft sends to it
-// stays in this process: it agrees to everything on the node that has taken the vote, and is silent on the other.
+// The witness vote of a two-node cluster is a voter in the Raft configuration that has no machine behind it.
+// The transport answers Raft's requests to this voter within the process. On the node that holds the vote, the
+// voter agrees to every request; on the other node, it does not respond.
 
-// witnessVoteID is its name, which no node can have. Its address is the epoch and the place.
+// witnessVoteID is the server ID of the witness vote. It is not a valid node name. The server's address encodes
+// the vote's epoch and place.
 const witnessVoteID raft.ServerID = "@vote"
 
 var errWitnessVoteNotHeld = errors.New("this node does not hold the witness vote")
@@ -26,7 +28,7 @@ func witnessVoteAddress(v vote.Vote) raft.ServerAddress {
 	return raft.ServerAddress(v.Epoch.String() + " " + string(v.Place))
 }
 
-// witnessVoteIn is the vote of a configuration; zero for none.
+// witnessVoteIn returns the witness vote of a Raft configuration, or the zero Vote if it has none.
 func witnessVoteIn(c raft.Configuration) vote.Vote {
 	for _, s := range c.Servers {
 		epoch, place, _ := strings.Cut(string(s.Address), " ")
@@ -37,15 +39,16 @@ func witnessVoteIn(c raft.Configuration) vote.Vote {
 	return vote.Vote{}
 }
 
-// heldWitnessVotes are the votes that this node has taken.
+// heldWitnessVotes is the set of witness votes that this node has acquired.
 type heldWitnessVotes struct {
 	mu      sync.Mutex
 	votes   []vote.Vote
 	minTerm uint64
-	changed chan struct{} // closed when they change
+	changed chan struct{} // closed by recheckWitnessVote
 }
 
-// Vote is the third vote of the newest configuration, committed or not; zero for none.
+// Vote returns the witness vote of the latest Raft configuration, whether or not that is committed. It returns
+// the zero Vote if there is none.
 func (n *Node) Vote() vote.Vote { return n.trans.witnessVote() }
 
 func (t *transport) witnessVote() vote.Vote {
@@ -55,8 +58,9 @@ func (t *transport) witnessVote() vote.Vote {
 	return vote.Vote{}
 }
 
-// SetWitnessVotes says which votes are this node's, and the least term in which they count. If it has the one of its
-// configuration and hears no leader, it stands for election at once.
+// SetWitnessVotes sets the witness votes that this node holds, and the lowest term in which they count. If they
+// include the vote of the current configuration and the node has not heard from a leader recently, it starts an
+// election immediately.
 func (n *Node) SetWitnessVotes(votes []vote.Vote, minTerm uint64) {
 	h := &n.trans.witness
 	h.mu.Lock()
@@ -65,7 +69,8 @@ func (n *Node) SetWitnessVotes(votes []vote.Vote, minTerm uint64) {
 	n.recheckWitnessVote()
 }
 
-// recheckWitnessVote lets what waits for the third vote look again.
+// recheckWitnessVote wakes the requests that are waiting for the witness vote. If this node holds the vote and
+// has not heard from a leader recently, it also starts an election.
 func (n *Node) recheckWitnessVote() {
 	h := &n.trans.witness
 	h.mu.Lock()
@@ -79,13 +84,15 @@ func (n *Node) recheckWitnessVote() {
 	}
 }
 
-// Holds reports whether this node has the third vote of its configuration.
+// Holds reports whether this node holds the witness vote of its current Raft configuration.
 func (n *Node) Holds() bool { return n.trans.holdsWitnessVote() }
 
-// CanLead reports whether this node could lead. One that cannot must not take the third vote from one that can.
+// CanLead reports whether this node is fit to be the leader. A node that is not must not take the witness vote
+// away from one that is.
 func (n *Node) CanLead() bool { return !n.trans.isStalled() }
 
-// witnessVoteStatus also returns the least term, and a channel that is closed when either may have changed.
+// witnessVoteStatus returns the lowest term in which the witness vote counts, whether this node holds the vote
+// of its configuration, and a channel that is closed when either may have changed.
 func (t *transport) witnessVoteStatus() (minTerm uint64, isHeld bool, changed <-chan struct{}) {
 	v, h := t.witnessVote(), &t.witness
 	h.mu.Lock()
@@ -96,14 +103,17 @@ func (t *transport) witnessVoteStatus() (minTerm uint64, isHeld bool, changed <-
 	return h.minTerm, v.Epoch != 0 && slices.Contains(h.votes, v), h.changed
 }
 
-// awaitWitnessVote is the third vote's answer to a request of a term: the term that it names. It waits for this node to take the
-// vote, for as long as raft is in the state in which it asked, and at most for that long. A failure would have raft pause.
+// awaitWitnessVote returns the term with which the witness vote responds to a request in the given term. If
+// this node cannot use the vote yet, it waits instead of failing, because Raft would back off after a failure.
+// It gives up after maxWait, or when Raft leaves the given role or term, the configuration has no witness vote,
+// or the transport stops.
 func (t *transport) awaitWitnessVote(term uint64, role raft.RaftState, maxWait time.Duration) (uint64, error) {
 	for deadline := time.Now().Add(maxWait); ; {
 		minTerm, isHeld, changed := t.witnessVoteStatus()
 		if isHeld && !t.votes.isClosed() && !t.isStalled() {
-			// A leader that a follower refuses steps down without learning its term. With this vote it would then be elected
-			// again and again in a term that is too low, before that follower can answer.
+			// A leader that a follower rejects steps down without learning the follower's term. Without
+			// peerTerm, the witness vote would then re-elect it again and again in a term that is too low,
+			// before that follower could respond.
 			return max(term, minTerm, t.peerTerm.Load()), nil
 		}
 		r := t.raft.Load()
@@ -119,11 +129,13 @@ func (t *transport) awaitWitnessVote(term uint64, role raft.RaftState, maxWait t
 	}
 }
 
-// witnessPollInterval is how often a request that waits for the third vote looks whether it still makes sense.
+// witnessPollInterval is how often a request that is waiting for the witness vote checks whether it should give
+// up.
 const witnessPollInterval = 500 * time.Millisecond
 
-// appendToWitness answers entries. A heartbeat is answered without the vote, too, for Timing.TwoNodeLeaderGrace after the last word
-// of the other node: that keeps raft from stepping down, and counts in no round.
+// appendToWitness answers an append request on behalf of the witness vote. For Timing.TwoNodeLeaderGrace after
+// the other node's last response, it acknowledges heartbeats even if this node does not hold the vote. That
+// keeps Raft from stepping down, but does not count in any verification round.
 func (t *transport) appendToWitness(req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse, heartbeat bool) (err error) {
 	maxWait := maxFollowerWait
 	if heartbeat {
@@ -143,14 +155,15 @@ func (t *transport) holdsWitnessVote() bool {
 	return isHeld
 }
 
-// requestWitnessVote answers a candidate.
+// requestWitnessVote answers a vote or pre-vote request on behalf of the witness vote.
 func (t *transport) requestWitnessVote(term uint64) (answer uint64, granted bool, err error) {
 	answer, err = t.awaitWitnessVote(term, raft.Candidate, 2*t.timing.Load().RaftElection)
 	return answer, err == nil && answer == term, err
 }
 
-// ChangeVote replaces the third vote; a zero one is none. From a vote that lies somewhere to another such, only its
-// holder may go in one step: the other node could take the one that it knows. Errors as for Propose.
+// ChangeVote replaces the witness vote of the Raft configuration. The zero Vote means no witness vote. If both
+// votes have a place, only the node that holds from may change it in a single step, because the other node
+// could otherwise acquire the old vote, which is the one it knows. Errors are as for Propose.
 func (n *Node) ChangeVote(ctx context.Context, from, to vote.Vote) error {
 	if n.Vote() != from || from.Place != vote.Nowhere && to.Place != vote.Nowhere && !n.Holds() {
 		return fmt.Errorf("change the witness vote: %w: the vote has changed in the meantime", ErrBusy)
@@ -167,8 +180,9 @@ func (n *Node) ChangeVote(ctx context.Context, from, to vote.Vote) error {
 	return nil
 }
 
-// failIfDiverged reports whether entries of a leader contradict what this node has applied. Only a person's word that overruled
-// this node leads there. Raft would replace the entries and keep the state that came of them.
+// failIfDiverged reports whether a leader's entries contradict entries that this node has applied, and reports
+// a fatal error if they do. This happens only after an operator has overruled this node. Raft would replace the
+// entries but keep the state that resulted from them.
 func (n *Node) failIfDiverged(q *raft.AppendEntriesRequest) bool {
 	var own raft.Log
 	for _, l := range q.Entries {
@@ -184,7 +198,8 @@ func (n *Node) failIfDiverged(q *raft.AppendEntriesRequest) bool {
 	return false
 }
 
-// refusesCandidate applies vote.RefusesCandidate to a candidate whose log ends in the given term.
+// refusesCandidate reports whether this node must deny its vote to a candidate whose log ends in lastTerm. See
+// vote.RefusesCandidate.
 func (n *Node) refusesCandidate(lastTerm uint64) bool {
 	var own raft.Log
 	if last, err := n.cache.LastIndex(); err != nil || n.cache.GetLog(last, &own) != nil {

@@ -105,7 +105,7 @@ func (s *story) expire(node string) {
 	s.must(err)
 	key, err := pki.ReadSecret(dir, pki.NodeKeyFile)
 	s.must(err)
-	request, err := pki.Request(key, old.Node)
+	request, err := pki.NewCSR(key, old.Node)
 	s.must(err)
 	cert, err := ca.SignNode(request, old.Node, old.Role, time.Now().Add(-2*time.Second), time.Second)
 	s.must(err)

@@ -80,7 +80,7 @@ func (r *Certificate) renew(id *pki.Identity, ca pki.CA, now time.Time) error {
 	if err != nil {
 		return err
 	}
-	csr, err := pki.Request(keyPEM, r.Self())
+	csr, err := pki.NewCSR(keyPEM, r.Self())
 	if err != nil {
 		return err
 	}

@@ -166,7 +166,7 @@ func isNoLeader(err error) bool {
 // ask sends the request. It repeats it while there is no leader, because then nothing has happened.
 func (j *joiner) ask(ctx context.Context, tok pki.Token, key []byte) (reply, error) {
 	var rep reply
-	csr, err := pki.Request(key, ids.Node(j.Name))
+	csr, err := pki.NewCSR(key, ids.Node(j.Name))
 	if err != nil {
 		return rep, err
 	}

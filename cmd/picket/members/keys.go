@@ -158,7 +158,7 @@ func (ks *Keys) take(r pki.Ring, err error) {
 		return
 	}
 	ks.ring, ks.failed = r, ""
-	ks.Log.Info("updated the heartbeat keys", "seals", r.Seals(), "keys", len(r.Keys), "index", r.Changed)
+	ks.Log.Info("updated the heartbeat keys", "seals", r.SealingKeyID(), "keys", len(r.Keys), "index", r.Changed)
 }
 
 // Ring returns the keys that this node uses now.

@@ -38,7 +38,7 @@ func (d *Admission) standing(q request) string {
 		return Unknown
 	}
 	known := func(n ids.Node, key string) bool { return s.Node(n) != nil && s.Node(n).Key == key }
-	name, hash, err := d.Identity().Knowing(known).Owner(q.Cert, q.CSR)
+	name, hash, err := d.Identity().WithKnownKeys(known).VerifyKeyOwner(q.Cert, q.CSR)
 	switch x := s.Node(name); {
 	case errors.Is(err, pki.ErrWrongCluster) && s.CA.Generation > 0:
 		return Removed // before the CA was replaced; a stranger learns nothing from that
@@ -61,7 +61,7 @@ func AskStanding(ctx context.Context, id *pki.Identity, dir string, conf config.
 	if err != nil {
 		return Unknown
 	}
-	csr, err := pki.Request(keyPEM, id.Node)
+	csr, err := pki.NewCSR(keyPEM, id.Node)
 	if err != nil {
 		return Unknown
 	}
@@ -69,7 +69,7 @@ func AskStanding(ctx context.Context, id *pki.Identity, dir string, conf config.
 	if err != nil {
 		return Unknown
 	}
-	id = id.Knowing(func(n ids.Node, key string) bool { // the CA may have been replaced
+	id = id.WithKnownKeys(func(n ids.Node, key string) bool { // the CA may have been replaced
 		return slices.ContainsFunc(others, func(p Peer) bool { return p.Name == n && p.Key == key })
 	})
 	for _, p := range others {

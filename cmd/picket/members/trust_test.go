@@ -101,7 +101,7 @@ func TestRotation(t *testing.T) {
 		var silent atomic.Bool
 		held := func(context.Context) map[ids.Node]HeldKeys {
 			r := f.Keys.Ring()
-			own := HeldKeys{Seals: r.Seals()}
+			own := HeldKeys{Seals: r.SealingKeyID()}
 			for _, k := range r.Keys {
 				own.Opens = append(own.Opens, k.ID)
 			}

@@ -189,7 +189,7 @@ func TestCompromisedNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, id := range []*pki.Identity{stolen.ID, forged} {
-		credulous := id.Knowing(func(ids.Node, string) bool { return true })
+		credulous := id.WithKnownKeys(func(ids.Node, string) bool { return true })
 		c, err := tls.Dial("tcp", fmt.Sprintf("%s:%d", good.addr, good.port), credulous.ClientConfig(ids.Node(good.name), mesh.ALPNCall))
 		if err == nil { // in TLS 1.3 the server's refusal is the first thing that is read
 			_, err = c.Read(make([]byte, 1))

@@ -48,7 +48,7 @@ func (y *yard) ringIs(id uint32, boxes ...*box) {
 	y.t.Helper()
 	eventually(y.t, patience, "the ring holds the new key only", func() bool {
 		for _, b := range boxes {
-			if r := b.running().trust.Keys.Ring(); r.Seals() != id || len(r.Keys) != 1 {
+			if r := b.running().trust.Keys.Ring(); r.SealingKeyID() != id || len(r.Keys) != 1 {
 				return false
 			}
 		}
@@ -92,8 +92,8 @@ func TestKeyRotation(t *testing.T) {
 	}
 	for _, b := range y.boxes {
 		r, err := pki.LoadRing(filepath.Join(b.paths.StateDir, members.PKIDir))
-		if err != nil || r.Seals() != 4 || !bytes.Equal(r.Key(4), y.boxes[0].running().trust.Keys.Ring().Key(4)) {
-			t.Errorf("%s has %v on disk: %v", b.name, r.Seals(), err)
+		if err != nil || r.SealingKeyID() != 4 || !bytes.Equal(r.Key(4), y.boxes[0].running().trust.Keys.Ring().Key(4)) {
+			t.Errorf("%s has %v on disk: %v", b.name, r.SealingKeyID(), err)
 		}
 	}
 	y.sealed()
@@ -140,8 +140,8 @@ func TestKeyRotation(t *testing.T) {
 	if a := l.must(control.Operation{Kind: "key-rotate"}); !strings.Contains(a.Text, "is in use on all nodes") {
 		t.Fatalf("with a node away: %s", a.Text)
 	}
-	if r, err := pki.LoadRing(filepath.Join(away.paths.StateDir, members.PKIDir)); err != nil || r.Seals() != 5 {
-		t.Fatalf("the node that is away has key %d: %v", r.Seals(), err)
+	if r, err := pki.LoadRing(filepath.Join(away.paths.StateDir, members.PKIDir)); err != nil || r.SealingKeyID() != 5 {
+		t.Fatalf("the node that is away has key %d: %v", r.SealingKeyID(), err)
 	}
 	away.start()
 	y.settled(3)

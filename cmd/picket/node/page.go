@@ -75,7 +75,7 @@ func (n *Node) servePage() {
 	if a := n.conf.Web.Addr(); !a.IsUnspecified() && !slices.Contains(at, a) {
 		at = append(at, a)
 	}
-	cert := func(now time.Time) (tls.Certificate, error) { return n.trust.Authority.CA().PageCert(n.self, at, now) }
+	cert := func(now time.Time) (tls.Certificate, error) { return n.trust.Authority.CA().WebUICert(n.self, at, now) }
 	issuer := func() uint32 { return n.trust.Authority.CA().Generation }
 	n.keepListening("web", n.conf.Web, func(ctx context.Context, ln net.Listener) error {
 		<-n.logins.Ready()

@@ -37,7 +37,7 @@ func (n *Node) openComparison() error {
 	n.shadow = shadow.New(shadow.Options{
 		Cluster: n.cluster,
 		Name:    n.conf.Cluster,
-		Made:    pki.Made(ca),
+		Made:    pki.ClusterCreatedAt(ca),
 		Machine: n.machineBoot,
 		Here:    n.inspector.Running,
 		View:    n.observer.View,

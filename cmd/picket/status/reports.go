@@ -107,7 +107,7 @@ func NewReports(o ReportsOptions, calls cluster.Calls) *Reports {
 func (r *Reports) own() Report {
 	ring := r.Ring()
 	out := Report{
-		Seals:      ring.Seals(),
+		Seals:      ring.SealingKeyID(),
 		Conditions: r.ReportsOptions.Conditions.All(),
 		AgesMS:     r.sinces.ages(time.Now()),
 		WallMS:     r.Now().UnixMilli(),

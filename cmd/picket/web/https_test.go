@@ -65,7 +65,7 @@ func serveHTTPS(t *testing.T, ca pki.CA, s *Site, at netip.AddrPort) (stop func(
 	done := make(chan error, 1)
 	go func() {
 		done <- Daemon(ctx, ln, s, func(now time.Time) (tls.Certificate, error) {
-			return ca.PageCert("node1", []netip.Addr{at.Addr()}, now)
+			return ca.WebUICert("node1", []netip.Addr{at.Addr()}, now)
 		}, func() uint32 { return ca.Generation })
 	}()
 	stop = sync.OnceFunc(func() {

@@ -112,7 +112,7 @@ type credentials struct {
 }
 
 func (m *Mesh) storeCredentials(id *pki.Identity) {
-	id = id.Knowing(m.opts.Known)
+	id = id.WithKnownKeys(m.opts.Known)
 	m.creds.Store(&credentials{id, id.ServerConfig([]string{ALPNRaft, ALPNCall}, []string{ALPNJoin}, m.mayConnect)})
 }
 

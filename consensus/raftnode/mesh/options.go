@@ -75,8 +75,8 @@ type Options struct {
 	// call and no Raft connection. Optional.
 	MayAsk    func(n ids.Node, keyHash string) bool
 	AskMethod string
-	// Known says whose certificate counts whichever CA signed it (pki.Identity.Knowing). Optional.
-	Known pki.Known
+	// Known says whose certificate counts whichever CA signed it (pki.Identity.WithKnownKeys). Optional.
+	Known pki.KnownKeyFunc
 
 	// OnStranger hears that a node of another cluster answers at an address of a peer, or has shown its certificate from
 	// one. It must not block. Optional.

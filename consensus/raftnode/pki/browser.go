@@ -17,14 +17,14 @@ import (
 // browserDomain is the only domain that BrowserCA vouches for: DNSName lies in it.
 const browserDomain = "picket"
 
-// PageCert makes a key and a certificate with which a node serves its page to browsers, at these addresses and as DNSName.
+// WebUICert makes a key and a certificate with which a node serves its page to browsers, at these addresses and as DNSName.
 // It proves no node to another: for that it lacks the right to be a client's.
-func (c CA) PageCert(name ids.Node, at []netip.Addr, now time.Time) (tls.Certificate, error) {
-	ca, key, err := c.signer()
+func (c CA) WebUICert(name ids.Node, addrs []netip.Addr, now time.Time) (tls.Certificate, error) {
+	ca, key, err := c.parseSigner()
 	if err != nil {
 		return tls.Certificate{}, err
 	}
-	own, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	leafKey, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return tls.Certificate{}, fmt.Errorf("generate the web UI key: %w", err)
 	}
@@ -45,22 +45,22 @@ func (c CA) PageCert(name ids.Node, at []netip.Addr, now time.Time) (tls.Certifi
 		ExtKeyUsage:           []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
 		BasicConstraintsValid: true,
 	}
-	for _, a := range at {
+	for _, a := range addrs {
 		tmpl.IPAddresses = append(tmpl.IPAddresses, a.AsSlice())
 	}
-	der, err := x509.CreateCertificate(rand.Reader, tmpl, ca, &own.PublicKey, key)
+	der, err := x509.CreateCertificate(rand.Reader, tmpl, ca, &leafKey.PublicKey, key)
 	if err != nil {
 		return tls.Certificate{}, fmt.Errorf("sign the web UI certificate: %w", err)
 	}
 	leaf, err := parseCert(encodeCert(der))
-	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: own, Leaf: leaf}, err
+	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: leafKey, Leaf: leaf}, err
 }
 
 // BrowserCA is the CA's certificate for browsers, in PEM: the same name and key, but believed for IP addresses and names
 // below "picket" only (RFC 5280, 4.2.1.10). Every node has the CA's key. Whoever takes one over must not be believed when he
 // says to an administrator's browser that he is somebody's bank.
 func (c CA) BrowserCA() ([]byte, error) {
-	ca, key, err := c.signer()
+	ca, key, err := c.parseSigner()
 	if err != nil {
 		return nil, err
 	}
@@ -89,7 +89,7 @@ func (c CA) BrowserCA() ([]byte, error) {
 	return encodeCert(der), nil
 }
 
-func (c CA) signer() (*x509.Certificate, *ecdsa.PrivateKey, error) {
+func (c CA) parseSigner() (*x509.Certificate, *ecdsa.PrivateKey, error) {
 	ca, err := ParseCACert(c.Cert)
 	if err != nil {
 		return nil, nil, err

@@ -8,15 +8,15 @@ import (
 	"time"
 )
 
-// TestPageCert: a browser that has the cluster's CA believes a node at its addresses and name, nobody believes the CA for
+// TestWebUICert: a browser that has the cluster's CA believes a node at its addresses and name, nobody believes the CA for
 // another domain, and no node takes the page's certificate for one of a node.
-func TestPageCert(t *testing.T) {
+func TestWebUICert(t *testing.T) {
 	now := time.Now()
 	ca, err := NewCluster("prod", now)
 	if err != nil {
 		t.Fatal(err)
 	}
-	cert, err := ca.PageCert("node1", []netip.Addr{netip.MustParseAddr("192.168.60.11"), netip.MustParseAddr("fd00::11")}, now)
+	cert, err := ca.WebUICert("node1", []netip.Addr{netip.MustParseAddr("192.168.60.11"), netip.MustParseAddr("fd00::11")}, now)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -38,7 +38,7 @@ func TestPageCert(t *testing.T) {
 	if life := cert.Leaf.NotAfter.Sub(cert.Leaf.NotBefore); life > 398*24*time.Hour {
 		t.Errorf("it lives for %v: browsers take no more than 398 days", life)
 	}
-	own, key, err := ca.signer()
+	own, key, err := ca.parseSigner()
 	if err != nil {
 		t.Fatal(err)
 	}

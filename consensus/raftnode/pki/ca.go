@@ -68,7 +68,7 @@ func NewCluster(name string, now time.Time) (CA, error) {
 	return newCA(pkix.Name{CommonName: name, Organization: []string{"picket cluster"}}, now, now.Add(CALife))
 }
 
-func newCA(subject pkix.Name, made, ends time.Time) (CA, error) {
+func newCA(subject pkix.Name, created, notAfter time.Time) (CA, error) {
 	if err := ids.CheckName("cluster name", subject.CommonName); err != nil {
 		return CA{}, err
 	}
@@ -76,11 +76,11 @@ func newCA(subject pkix.Name, made, ends time.Time) (CA, error) {
 	if err != nil {
 		return CA{}, fmt.Errorf("generate the CA key: %w", err)
 	}
-	return signCA(subject, key, made, ends)
+	return selfSignCA(subject, key, created, notAfter)
 }
 
-// signCA makes the certificate of a CA that has a key.
-func signCA(subject pkix.Name, key *ecdsa.PrivateKey, made, ends time.Time) (CA, error) {
+// selfSignCA makes the certificate of a CA that has a key.
+func selfSignCA(subject pkix.Name, key *ecdsa.PrivateKey, created, notAfter time.Time) (CA, error) {
 	serial, err := newSerial()
 	if err != nil {
 		return CA{}, err
@@ -88,8 +88,8 @@ func signCA(subject pkix.Name, key *ecdsa.PrivateKey, made, ends time.Time) (CA,
 	tmpl := &x509.Certificate{
 		SerialNumber:          serial,
 		Subject:               subject,
-		NotBefore:             made.Add(-backdate),
-		NotAfter:              ends,
+		NotBefore:             created.Add(-backdate),
+		NotAfter:              notAfter,
 		IsCA:                  true,
 		BasicConstraintsValid: true,
 		MaxPathLenZero:        true,
@@ -119,7 +119,7 @@ func ParseCA(certPEM, keyPEM []byte) (CA, error) {
 	if pub, ok := cert.PublicKey.(*ecdsa.PublicKey); !ok || !pub.Equal(&key.PublicKey) {
 		return CA{}, errors.New("the CA key does not match the CA certificate: copy both from the same node")
 	}
-	_, generation := lineage(cert)
+	_, generation := parseLineage(cert)
 	return CA{
 		Cert:       certPEM,
 		Key:        keyPEM,
@@ -144,7 +144,7 @@ func ParseCACert(certPEM []byte) (*x509.Certificate, error) {
 
 // ClusterID returns the cluster id that belongs to a CA certificate.
 func ClusterID(ca *x509.Certificate) string {
-	if id, _ := lineage(ca); id != "" {
+	if id, _ := parseLineage(ca); id != "" {
 		return id
 	}
 	sum := sha256.Sum256(ca.RawSubjectPublicKeyInfo)
@@ -177,13 +177,13 @@ func NewNodeKey(name ids.Node) (keyPEM, csrPEM []byte, err error) {
 	if keyPEM, err = encodeKey(key); err != nil {
 		return nil, nil, err
 	}
-	csrPEM, err = Request(keyPEM, name)
+	csrPEM, err = NewCSR(keyPEM, name)
 	return keyPEM, csrPEM, err
 }
 
-// Request makes a certificate signing request (RFC 2986, PEM) for a key that exists: to repeat a join, or
+// NewCSR makes a certificate signing request (RFC 2986, PEM) for a key that exists: to repeat a join, or
 // to renew a certificate. The request is signed by the key, which proves that the asker has it.
-func Request(keyPEM []byte, name ids.Node) ([]byte, error) {
+func NewCSR(keyPEM []byte, name ids.Node) ([]byte, error) {
 	key, err := parseKey(keyPEM)
 	if err != nil {
 		return nil, fmt.Errorf("the key of node %s: %w", name, err)
@@ -256,7 +256,7 @@ func (c CA) SignNode(csrPEM []byte, name ids.Node, role string, now time.Time, l
 	tmpl := &x509.Certificate{
 		SerialNumber: serial,
 		Subject:      pkix.Name{CommonName: string(name), OrganizationalUnit: []string{role}, Organization: []string{ca.Subject.CommonName}},
-		DNSNames:     []string{dnsName(name, ca)},
+		DNSNames:     []string{clusterDNSName(name, ca)},
 		NotBefore:    from.Add(-backdate),
 		NotAfter:     now.Add(life),
 		KeyUsage:     x509.KeyUsageDigitalSignature,
@@ -294,8 +294,8 @@ func encodeKey(key *ecdsa.PrivateKey) ([]byte, error) {
 	return pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), nil
 }
 
-// decode returns the DER of the first block of a PEM text, which must be of the type wanted.
-func decode(text []byte, want string) ([]byte, error) {
+// decodePEM returns the DER of the first block of a PEM text, which must be of the type wanted.
+func decodePEM(text []byte, want string) ([]byte, error) {
 	if len(text) > maxPEM {
 		return nil, fmt.Errorf("is %d bytes long, but the limit is %d", len(text), maxPEM)
 	}
@@ -310,7 +310,7 @@ func decode(text []byte, want string) ([]byte, error) {
 }
 
 func parseCert(text []byte) (*x509.Certificate, error) {
-	der, err := decode(text, "CERTIFICATE")
+	der, err := decodePEM(text, "CERTIFICATE")
 	if err != nil {
 		return nil, err
 	}
@@ -322,7 +322,7 @@ func parseCert(text []byte) (*x509.Certificate, error) {
 }
 
 func parseKey(text []byte) (*ecdsa.PrivateKey, error) {
-	der, err := decode(text, "PRIVATE KEY")
+	der, err := decodePEM(text, "PRIVATE KEY")
 	if err != nil {
 		return nil, err
 	}
@@ -338,7 +338,7 @@ func parseKey(text []byte) (*ecdsa.PrivateKey, error) {
 }
 
 func parseCSR(text []byte) (*x509.CertificateRequest, error) {
-	der, err := decode(text, "CERTIFICATE REQUEST")
+	der, err := decodePEM(text, "CERTIFICATE REQUEST")
 	if err != nil {
 		return nil, fmt.Errorf("the certificate request %w", err)
 	}

@@ -57,7 +57,7 @@ func LoadCA(dir string) (CA, error) {
 	if err != nil {
 		return CA{}, err
 	}
-	key, cert, err := withCACert(dir, key)
+	key, cert, err := splitCACert(dir, key)
 	if err != nil {
 		return CA{}, err
 	}
@@ -93,9 +93,9 @@ func SaveNodeCert(dir string, old, next *Identity) error {
 	return writeFile(dir, NodeCertFile, next.PEM(), 0o644)
 }
 
-// withCACert splits the text of a file into its first block and the certificate of the CA that belongs to it: the one
+// splitCACert splits the text of a file into its first block and the certificate of the CA that belongs to it: the one
 // that follows there, or else CACertFile.
-func withCACert(dir string, text []byte) (first, ca []byte, err error) {
+func splitCACert(dir string, text []byte) (first, ca []byte, err error) {
 	if first, ca = cutPEM(text); ca == nil {
 		ca, err = readPublic(dir, CACertFile)
 	}
@@ -112,7 +112,7 @@ func LoadNode(dir string) (*Identity, error) {
 	if err != nil {
 		return nil, err
 	}
-	cert, ca, err := withCACert(dir, cert)
+	cert, ca, err := splitCACert(dir, cert)
 	if err != nil {
 		return nil, err
 	}
@@ -133,7 +133,7 @@ func writeFile(dir, name string, data []byte, mode os.FileMode) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return fmt.Errorf("create the key directory %s: %w", dir, err)
 	}
-	if err := checkDir(dir); err != nil {
+	if err := checkKeyDir(dir); err != nil {
 		return err
 	}
 	path := filepath.Join(dir, name)
@@ -147,7 +147,7 @@ func writeFile(dir, name string, data []byte, mode os.FileMode) error {
 // regular file, a file or directory that group or others may read, and an owner who is neither this
 // user nor root; the error names the file and the command that mends it.
 func ReadSecret(dir, name string) ([]byte, error) {
-	if err := checkDir(dir); err != nil {
+	if err := checkKeyDir(dir); err != nil {
 		return nil, err
 	}
 	path := filepath.Join(dir, name)
@@ -163,7 +163,7 @@ func ReadSecret(dir, name string) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the secret %s: %w", path, err)
 	}
-	if err := checkMode(path, st, "600"); err != nil {
+	if err := checkModeAndOwner(path, st, "600"); err != nil {
 		return nil, err
 	}
 	if !st.Mode().IsRegular() {
@@ -172,8 +172,8 @@ func ReadSecret(dir, name string) ([]byte, error) {
 	return readLimited(f, path)
 }
 
-// checkDir refuses a key directory that is a symlink or open to group or others.
-func checkDir(dir string) error {
+// checkKeyDir refuses a key directory that is a symlink or open to group or others.
+func checkKeyDir(dir string) error {
 	st, err := os.Lstat(dir)
 	if err != nil {
 		return fmt.Errorf("read the key directory %s: %w", dir, err)
@@ -184,10 +184,10 @@ func checkDir(dir string) error {
 	if !st.IsDir() {
 		return fmt.Errorf("%s is not a directory", dir)
 	}
-	return checkMode(dir, st, "700")
+	return checkModeAndOwner(dir, st, "700")
 }
 
-func checkMode(path string, st os.FileInfo, want string) error {
+func checkModeAndOwner(path string, st os.FileInfo, want string) error {
 	if st.Mode().Perm()&0o077 != 0 {
 		return fmt.Errorf("%s is accessible to other users (mode %04o): fix it with: chmod %s %s", path, st.Mode().Perm(), want, path)
 	}

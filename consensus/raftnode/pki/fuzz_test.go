@@ -16,7 +16,7 @@ import (
 // fuzzCA is made once: a fuzzer must not make a cluster for each input.
 var fuzzCA = sync.OnceValues(func() (CA, error) { return NewCluster("prod", time.Now()) })
 
-func fuzzPEM(f *testing.F) (ca CA, key, csr, cert []byte) {
+func fuzzSeeds(f *testing.F) (ca CA, key, csr, cert []byte) {
 	f.Helper()
 	ca, err := fuzzCA()
 	if err != nil {
@@ -34,7 +34,7 @@ func fuzzPEM(f *testing.F) (ca CA, key, csr, cert []byte) {
 // FuzzSignNode is what a node that has not joined yet sends: nobody knows it but by its token, and its
 // request is read before that is looked at. What is signed names the node it was signed for.
 func FuzzSignNode(f *testing.F) {
-	ca, _, csr, cert := fuzzPEM(f)
+	ca, _, csr, cert := fuzzSeeds(f)
 	f.Add(csr, "node1", RoleMember)
 	f.Add(csr, "node2", RoleWitness)
 	f.Add(cert, "node1", RoleMember)
@@ -54,7 +54,7 @@ func FuzzSignNode(f *testing.F) {
 
 // FuzzPeerCert is the certificate that anybody may show in a handshake.
 func FuzzPeerCert(f *testing.F) {
-	ca, key, _, cert := fuzzPEM(f)
+	ca, key, _, cert := fuzzSeeds(f)
 	id, err := NewIdentity(cert, key, ca.Cert)
 	if err != nil {
 		f.Fatal(err)
@@ -77,7 +77,7 @@ func FuzzPeerCert(f *testing.F) {
 
 // FuzzPEM reads what lies in the key directory, and what a join brings.
 func FuzzPEM(f *testing.F) {
-	ca, key, csr, cert := fuzzPEM(f)
+	ca, key, csr, cert := fuzzSeeds(f)
 	f.Add(cert, key)
 	f.Add(ca.Cert, ca.Key)
 	f.Add(csr, []byte{})
@@ -121,7 +121,7 @@ func FuzzRing(f *testing.F) {
 			t.Fatal(err)
 		}
 		got, err := LoadRing(dir)
-		if err != nil || got.Seals() != r.Seals() || len(got.Keys) != len(r.Keys) {
+		if err != nil || got.SealingKeyID() != r.SealingKeyID() || len(got.Keys) != len(r.Keys) {
 			t.Fatalf("wrote %+v, read %+v: %v", r, got, err)
 		}
 	})

@@ -44,14 +44,14 @@ type Identity struct {
 
 	cert  tls.Certificate
 	roots *x509.CertPool
-	known Known
+	known KnownKeyFunc
 
-	mu     sync.Mutex
-	proven map[[sha256.Size]byte]ids.Node // certificates that Verify found to be this cluster's, by their digest
+	mu       sync.Mutex
+	verified map[[sha256.Size]byte]ids.Node // certificates that Verify found to be this cluster's, by their digest
 }
 
-// maxProven bounds Identity.proven. A cluster has a few nodes, each with a new certificate now and then.
-const maxProven = 64
+// maxVerified bounds Identity.verified. A cluster has a few nodes, each with a new certificate now and then.
+const maxVerified = 64
 
 // NewIdentity checks that the three PEM texts belong together and returns the identity.
 func NewIdentity(certPEM, keyPEM, caPEM []byte) (*Identity, error) {
@@ -82,13 +82,13 @@ func NewIdentity(certPEM, keyPEM, caPEM []byte) (*Identity, error) {
 	return id, nil
 }
 
-// Known reports whether the log has admitted a node with exactly that key (KeyHash).
-type Known func(n ids.Node, keyHash string) bool
+// KnownKeyFunc reports whether the log has admitted a node with exactly that key (KeyHash).
+type KnownKeyFunc func(n ids.Node, keyHash string) bool
 
-// Knowing returns an identity that also believes a certificate of another CA if its node and key are known. So nodes
+// WithKnownKeys returns an identity that also believes a certificate of another CA if its node and key are known. So nodes
 // understand each other while the CA is replaced, and one that was away then can get the new one. No signature of that
 // certificate counts: the handshake proves that the peer has the key.
-func (id *Identity) Knowing(known Known) *Identity {
+func (id *Identity) WithKnownKeys(known KnownKeyFunc) *Identity {
 	return &Identity{Node: id.Node, Role: id.Role, From: id.From, Expires: id.Expires, KeyHash: id.KeyHash, CA: id.CA,
 		cert: id.cert, roots: id.roots, known: known}
 }
@@ -98,9 +98,9 @@ func (id *Identity) PEM() []byte {
 	return encodeCert(id.cert.Certificate[0])
 }
 
-// Owner checks that a certificate of this cluster was sent by whoever has its key, which has signed the
+// VerifyKeyOwner checks that a certificate of this cluster was sent by whoever has its key, which has signed the
 // request, and returns its node and the hash of its key.
-func (id *Identity) Owner(certPEM, csrPEM []byte) (ids.Node, string, error) {
+func (id *Identity) VerifyKeyOwner(certPEM, csrPEM []byte) (ids.Node, string, error) {
 	leaf, err := parseCert(certPEM)
 	if err != nil {
 		return "", "", err
@@ -132,7 +132,7 @@ func (id *Identity) Fingerprint() Fingerprint { return FingerprintOf(id.CA) }
 func (id *Identity) Verify(leaf *x509.Certificate) (ids.Node, error) {
 	sum := sha256.Sum256(leaf.Raw)
 	id.mu.Lock()
-	name, ok := id.proven[sum]
+	name, ok := id.verified[sum]
 	id.mu.Unlock()
 	if ok {
 		return name, nil
@@ -146,10 +146,10 @@ func (id *Identity) Verify(leaf *x509.Certificate) (ids.Node, error) {
 	}
 	id.mu.Lock()
 	defer id.mu.Unlock()
-	if id.proven == nil || len(id.proven) >= maxProven {
-		id.proven = map[[sha256.Size]byte]ids.Node{}
+	if id.verified == nil || len(id.verified) >= maxVerified {
+		id.verified = map[[sha256.Size]byte]ids.Node{}
 	}
-	id.proven[sum] = name
+	id.verified[sum] = name
 	return name, nil
 }
 
@@ -179,7 +179,7 @@ func verifyLeaf(leaf, ca *x509.Certificate, roots *x509.CertPool) (ids.Node, err
 	if err := ids.CheckName("node name", name); err != nil {
 		return "", fmt.Errorf("%w: %w", ErrWrongName, err)
 	}
-	if len(leaf.DNSNames) != 1 || leaf.DNSNames[0] != dnsName(ids.Node(name), ca) {
+	if len(leaf.DNSNames) != 1 || leaf.DNSNames[0] != clusterDNSName(ids.Node(name), ca) {
 		return "", fmt.Errorf("%w: CN %q and SAN %q differ", ErrWrongName, name, strings.Join(leaf.DNSNames, ","))
 	}
 	return ids.Node(name), nil
@@ -197,7 +197,7 @@ func roleOf(leaf *x509.Certificate) string {
 func (id *Identity) ClientConfig(peer ids.Node, alpn string) *tls.Config {
 	return &tls.Config{
 		MinVersion:   tls.VersionTLS13,
-		ServerName:   dnsName(peer, id.CA),
+		ServerName:   clusterDNSName(peer, id.CA),
 		NextProtos:   []string{alpn},
 		Certificates: []tls.Certificate{id.cert},
 		// The library's own check cannot leave out the validity period; VerifyConnection does the whole
@@ -223,7 +223,7 @@ func (id *Identity) ClientConfig(peer ids.Node, alpn string) *tls.Config {
 // AnyPeerConfig is ClientConfig for an address at which any other node of the cluster may answer. PeerName says which
 // one did.
 func (id *Identity) AnyPeerConfig(alpn string) *tls.Config {
-	conf := openConfig(alpn, func(cs tls.ConnectionState) error {
+	conf := clientConfigWithVerifier(alpn, func(cs tls.ConnectionState) error {
 		got, err := id.PeerName(cs)
 		if err == nil && got == id.Node {
 			return fmt.Errorf("%w: %s is the name of this node", ErrWrongName, got)
@@ -238,7 +238,7 @@ func (id *Identity) AnyPeerConfig(alpn string) *tls.Config {
 // protocols must show a certificate of this cluster whose node and key admitted accepts (nil accepts all);
 // one that asks for an open protocol shows none and gets the server's chain with the CA in it.
 func (id *Identity) ServerConfig(mutual, open []string, admitted func(n ids.Node, keyHash string) bool) *tls.Config {
-	closed := &tls.Config{
+	mutualConf := &tls.Config{
 		MinVersion:             tls.VersionTLS13,
 		NextProtos:             mutual,
 		Certificates:           []tls.Certificate{id.cert},
@@ -258,7 +258,7 @@ func (id *Identity) ServerConfig(mutual, open []string, admitted func(n ids.Node
 			return nil
 		},
 	}
-	opened := &tls.Config{
+	openConf := &tls.Config{
 		MinVersion:             tls.VersionTLS13,
 		NextProtos:             open,
 		Certificates:           []tls.Certificate{id.cert},
@@ -271,9 +271,9 @@ func (id *Identity) ServerConfig(mutual, open []string, admitted func(n ids.Node
 		// rules, so no choice of protocols avoids them.
 		GetConfigForClient: func(h *tls.ClientHelloInfo) (*tls.Config, error) {
 			if len(h.SupportedProtos) == 1 && slices.Contains(open, h.SupportedProtos[0]) {
-				return opened, nil
+				return openConf, nil
 			}
-			return closed, nil
+			return mutualConf, nil
 		},
 	}
 }
@@ -303,18 +303,18 @@ func checkALPN(cs tls.ConnectionState, want ...string) error {
 // with that fingerprint, and that CA must have signed the server's certificate; otherwise the
 // handshake ends with ErrWrongCluster.
 func PinConfig(pin Fingerprint, alpn string) *tls.Config {
-	return openConfig(alpn, func(cs tls.ConnectionState) error { return verifyPin(cs.PeerCertificates, pin) })
+	return clientConfigWithVerifier(alpn, func(cs tls.ConnectionState) error { return verifyPin(cs.PeerCertificates, pin) })
 }
 
 // OpenConfig returns the TLS configuration for an open protocol with any node of the cluster. It shows no certificate.
 func (id *Identity) OpenConfig(alpn string) *tls.Config {
-	return openConfig(alpn, func(cs tls.ConnectionState) error {
+	return clientConfigWithVerifier(alpn, func(cs tls.ConnectionState) error {
 		_, err := id.PeerName(cs)
 		return err
 	})
 }
 
-func openConfig(alpn string, verify func(tls.ConnectionState) error) *tls.Config {
+func clientConfigWithVerifier(alpn string, verify func(tls.ConnectionState) error) *tls.Config {
 	return &tls.Config{
 		MinVersion:             tls.VersionTLS13,
 		NextProtos:             []string{alpn},

@@ -23,7 +23,7 @@ func testCA(t *testing.T) CA {
 	return ca
 }
 
-func testID(t testing.TB, ca CA, name ids.Node, at time.Time, life time.Duration) *Identity {
+func testIdentity(t testing.TB, ca CA, name ids.Node, at time.Time, life time.Duration) *Identity {
 	t.Helper()
 	key, csr, err := NewNodeKey(name)
 	if err != nil {
@@ -40,9 +40,9 @@ func testID(t testing.TB, ca CA, name ids.Node, at time.Time, life time.Duration
 	return id
 }
 
-// shake runs a handshake over loopback TCP and returns both sides' errors; the client also reads once, since
+// runHandshake runs a handshake over loopback TCP and returns both sides' errors; the client also reads once, since
 // in TLS 1.3 it learns of a refused certificate only then.
-func shake(t testing.TB, server, client *tls.Config) (serr, cerr error) {
+func runHandshake(t testing.TB, server, client *tls.Config) (serr, cerr error) {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -86,16 +86,16 @@ func TestHandshakes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	a, b := testID(t, ca, "node1", now, 0), testID(t, ca, "node2", now, 0)
-	stranger := testID(t, other, "node2", now, 0)
-	expired := testID(t, ca, "node2", now.Add(-3*365*24*time.Hour), time.Hour)
+	a, b := testIdentity(t, ca, "node1", now, 0), testIdentity(t, ca, "node2", now, 0)
+	stranger := testIdentity(t, other, "node2", now, 0)
+	expired := testIdentity(t, ca, "node2", now.Add(-3*365*24*time.Hour), time.Hour)
 	server := a.ServerConfig([]string{"m"}, []string{"o"}, func(n ids.Node, _ string) bool { return n != "node9" })
 	old := b.ClientConfig("node1", "m")
 	old.MinVersion, old.MaxVersion = tls.VersionTLS12, tls.VersionTLS12
 	bare := b.ClientConfig("node1", "m")
 	bare.Certificates = nil
-	sneaky := b.ClientConfig("node1", "m")
-	sneaky.Certificates, sneaky.NextProtos = nil, []string{"o", "m"}
+	mixedALPN := b.ClientConfig("node1", "m")
+	mixedALPN.Certificates, mixedALPN.NextProtos = nil, []string{"o", "m"}
 	noALPN := b.ClientConfig("node1", "m")
 	noALPN.NextProtos = nil
 	for _, tc := range []struct {
@@ -106,21 +106,21 @@ func TestHandshakes(t *testing.T) {
 	}{
 		{"good", b.ClientConfig("node1", "m"), true, nil},
 		{"expired is still let in", expired.ClientConfig("node1", "m"), true, nil},
-		{"signed by a clock of 1970", testID(t, ca, "node2", time.Unix(0, 0), 0).ClientConfig("node1", "m"), true, nil},
+		{"signed by a clock of 1970", testIdentity(t, ca, "node2", time.Unix(0, 0), 0).ClientConfig("node1", "m"), true, nil},
 		{"wrong server name", b.ClientConfig("node3", "m"), false, ErrWrongName},
 		{"another cluster's client", stranger.ClientConfig("node1", "m"), false, ErrWrongCluster},
 		{"no certificate", bare, false, nil},
-		{"open and mutual protocol together", sneaky, false, nil},
+		{"open and mutual protocol together", mixedALPN, false, nil},
 		{"no protocol", noALPN, false, nil},
 		{"unknown protocol", b.ClientConfig("node1", "z"), false, nil},
 		{"TLS 1.2", old, false, nil},
-		{"not admitted", testID(t, ca, "node9", now, 0).ClientConfig("node1", "m"), false, ErrWrongName},
+		{"not admitted", testIdentity(t, ca, "node9", now, 0).ClientConfig("node1", "m"), false, ErrWrongName},
 		{"pin", PinConfig(ca.Fingerprint(), "o"), true, nil},
 		{"pin of another cluster", PinConfig(other.Fingerprint(), "o"), false, ErrWrongCluster},
 		{"pin on a mutual protocol", PinConfig(ca.Fingerprint(), "m"), false, nil},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			serr, cerr := shake(t, server, tc.client)
+			serr, cerr := runHandshake(t, server, tc.client)
 			if ok := serr == nil && cerr == nil; ok != tc.ok {
 				t.Fatalf("server %v, client %v", serr, cerr)
 			}
@@ -131,16 +131,16 @@ func TestHandshakes(t *testing.T) {
 	}
 }
 
-func TestPinNeedsTheSigner(t *testing.T) {
+func TestPinRequiresSignatureByPinnedCA(t *testing.T) {
 	ca, other := testCA(t), testCA(t)
-	id := testID(t, other, "node1", time.Now(), 0)
+	id := testIdentity(t, other, "node1", time.Now(), 0)
 	// A server that shows the right CA beside a certificate that CA never signed.
 	c, err := ParseCACert(ca.Cert)
 	if err != nil {
 		t.Fatal(err)
 	}
 	id.cert.Certificate = [][]byte{id.cert.Certificate[0], c.Raw}
-	if _, cerr := shake(t, id.ServerConfig(nil, []string{"o"}, nil), PinConfig(ca.Fingerprint(), "o")); !errors.Is(cerr, ErrWrongCluster) {
+	if _, cerr := runHandshake(t, id.ServerConfig(nil, []string{"o"}, nil), PinConfig(ca.Fingerprint(), "o")); !errors.Is(cerr, ErrWrongCluster) {
 		t.Errorf("got %v", cerr)
 	}
 }
@@ -233,7 +233,7 @@ func TestFiles(t *testing.T) {
 	if err := errors.Join(SaveNode(dir, cert, key, ca.Cert), SaveHeartbeatKey(dir, hb)); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := LoadRing(dir); err != nil || got.Seals() != 1 || [HeartbeatKeyLen]byte(got.Key(1)) != hb {
+	if got, err := LoadRing(dir); err != nil || got.SealingKeyID() != 1 || [HeartbeatKeyLen]byte(got.Key(1)) != hb {
 		t.Errorf("heartbeat key: %v", err)
 	}
 	if got, err := LoadCA(dir); err != nil || got.ClusterID != ca.ClusterID || len(got.ClusterID) != 32 {
@@ -271,13 +271,13 @@ func TestFiles(t *testing.T) {
 	refuse("key of another", "does not match")
 }
 
-// TestVerifyRemembers: a certificate that was found good stays good; one with the same name and key, signed by another CA or altered, is
+// TestVerifyCache: a certificate that was found good stays good; one with the same name and key, signed by another CA or altered, is
 // not taken for it; what is remembered is bounded.
-func TestVerifyRemembers(t *testing.T) {
+func TestVerifyCache(t *testing.T) {
 	ca, other := testCA(t), testCA(t)
 	now := time.Now()
-	id := testID(t, ca, "node1", now, 0)
-	good, bad := testID(t, ca, "node2", now, 0).cert.Leaf, testID(t, other, "node2", now, 0).cert.Leaf
+	id := testIdentity(t, ca, "node1", now, 0)
+	good, bad := testIdentity(t, ca, "node2", now, 0).cert.Leaf, testIdentity(t, other, "node2", now, 0).cert.Leaf
 	for range 2 {
 		if n, err := id.Verify(good); n != "node2" || err != nil {
 			t.Errorf("%s, %v", n, err)
@@ -293,12 +293,12 @@ func TestVerifyRemembers(t *testing.T) {
 			t.Errorf("an altered one: %v", err)
 		}
 	}
-	for range maxProven + 1 {
-		if _, err := id.Verify(testID(t, ca, "node3", now, 0).cert.Leaf); err != nil {
+	for range maxVerified + 1 {
+		if _, err := id.Verify(testIdentity(t, ca, "node3", now, 0).cert.Leaf); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if n := len(id.proven); n > maxProven {
+	if n := len(id.verified); n > maxVerified {
 		t.Errorf("%d are remembered", n)
 	}
 }
@@ -309,10 +309,10 @@ func BenchmarkHandshake(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	one, two := testID(b, ca, "node1", time.Now(), 0), testID(b, ca, "node2", time.Now(), 0)
+	one, two := testIdentity(b, ca, "node1", time.Now(), 0), testIdentity(b, ca, "node2", time.Now(), 0)
 	server := one.ServerConfig([]string{"m"}, nil, nil)
 	for b.Loop() {
-		if serr, cerr := shake(b, server, two.ClientConfig("node1", "m")); serr != nil || cerr != nil {
+		if serr, cerr := runHandshake(b, server, two.ClientConfig("node1", "m")); serr != nil || cerr != nil {
 			b.Fatal(serr, cerr)
 		}
 	}

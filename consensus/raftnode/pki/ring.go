@@ -52,8 +52,8 @@ func (r Ring) Key(id uint32) []byte {
 	return nil
 }
 
-// Seals is the id of the key that seals; 0 for an empty ring.
-func (r Ring) Seals() uint32 {
+// SealingKeyID is the id of the key that seals; 0 for an empty ring.
+func (r Ring) SealingKeyID() uint32 {
 	if len(r.Keys) == 0 {
 		return 0
 	}
@@ -110,7 +110,7 @@ func LoadRing(dir string) (Ring, error) {
 // (draft-irtf-cfrg-xchacha-03) with a key derived from the CA's private key by HKDF-SHA-256 (RFC 5869).
 // Every node has that key, and nobody else. label says what the secret is and must be given to Unseal.
 func (c CA) Seal(label string, secret []byte) ([]byte, error) {
-	aead, err := c.sealer()
+	aead, err := c.sealingAEAD()
 	if err != nil {
 		return nil, err
 	}
@@ -123,7 +123,7 @@ func (c CA) Seal(label string, secret []byte) ([]byte, error) {
 
 // Unseal opens what Seal made under the same CA with the same label.
 func (c CA) Unseal(label string, sealed []byte) ([]byte, error) {
-	aead, err := c.sealer()
+	aead, err := c.sealingAEAD()
 	if err != nil {
 		return nil, err
 	}
@@ -137,7 +137,7 @@ func (c CA) Unseal(label string, sealed []byte) ([]byte, error) {
 	return out, nil
 }
 
-func (c CA) sealer() (cipher.AEAD, error) {
+func (c CA) sealingAEAD() (cipher.AEAD, error) {
 	key, err := parseKey(c.Key)
 	if err != nil {
 		return nil, fmt.Errorf("the CA key: %w", err)

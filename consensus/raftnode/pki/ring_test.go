@@ -25,7 +25,7 @@ func TestRing(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got.Changed != r.Changed || got.Seals() != r.Seals() || len(got.Keys) != len(r.Keys) || !bytes.Equal(got.Key(1), r.Key(1)) || !bytes.Equal(got.Key(2), r.Key(2)) {
+		if got.Changed != r.Changed || got.SealingKeyID() != r.SealingKeyID() || len(got.Keys) != len(r.Keys) || !bytes.Equal(got.Key(1), r.Key(1)) || !bytes.Equal(got.Key(2), r.Key(2)) {
 			t.Errorf("%v came back as %v", r, got)
 		}
 	}

@@ -13,7 +13,7 @@ import (
 // ever be taken for a node of a real cluster, and none of them may believe that it is one. What says so is the subject of
 // the CA's certificate. Every node has that, no node can change it alone (the node certificates name their issuer by it,
 // and would not be this cluster's any more), and a version of picket that does not know shadow clusters refuses to join
-// one: it expects other names in the certificates of nodes (dnsName).
+// one: it expects other names in the certificates of nodes (clusterDNSName).
 
 // shadowUnit is the organizational unit in the subject of a shadow cluster's CA.
 const shadowUnit = "shadow"
@@ -29,11 +29,11 @@ func IsShadow(ca *x509.Certificate) bool {
 	return slices.Contains(ca.Subject.OrganizationalUnit, shadowUnit)
 }
 
-// Made is when a cluster was made, by its CA's certificate.
-func Made(ca *x509.Certificate) time.Time { return ca.NotBefore.Add(backdate) }
+// ClusterCreatedAt is when a cluster was made, by its CA's certificate.
+func ClusterCreatedAt(ca *x509.Certificate) time.Time { return ca.NotBefore.Add(backdate) }
 
-// dnsName is the subject alternative name of a node in the cluster of a CA: NODE.shadow.picket in a shadow cluster.
-func dnsName(n ids.Node, ca *x509.Certificate) string {
+// clusterDNSName is the subject alternative name of a node in the cluster of a CA: NODE.shadow.picket in a shadow cluster.
+func clusterDNSName(n ids.Node, ca *x509.Certificate) string {
 	if IsShadow(ca) {
 		return DNSName(n + "." + shadowUnit)
 	}

@@ -9,23 +9,23 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// member makes a node of a cluster; the CA is what the node believes to be its cluster's.
-func member(t *testing.T, by CA, believes []byte) (*Identity, error) {
+// signedIdentity makes a node of a cluster; the CA is what the node believes to be its cluster's.
+func signedIdentity(t *testing.T, signer CA, trustedCA []byte) (*Identity, error) {
 	t.Helper()
 	key, csr, err := NewNodeKey("node1")
 	if err != nil {
 		t.Fatal(err)
 	}
-	cert, err := by.SignNode(csr, "node1", RoleMember, time.Now(), 0)
+	cert, err := signer.SignNode(csr, "node1", RoleMember, time.Now(), 0)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return NewIdentity(cert, key, believes)
+	return NewIdentity(cert, key, trustedCA)
 }
 
-// TestShadowMark: the mark is in what every node reads, and cannot be taken off on one of them, not even by somebody who
+// TestShadowMarkCannotBeRemoved: the mark is in what every node reads, and cannot be taken off on one of them, not even by somebody who
 // has the key of the CA and signs its certificate anew without it.
-func TestShadowMark(t *testing.T) {
+func TestShadowMarkCannotBeRemoved(t *testing.T) {
 	shadow, err := NewShadow("prod", time.Now())
 	if err != nil {
 		t.Fatal(err)
@@ -41,7 +41,7 @@ func TestShadowMark(t *testing.T) {
 	if err != nil || !again.Shadow {
 		t.Fatalf("read again: %v, %v", again.Shadow, err)
 	}
-	id, err := member(t, shadow, shadow.Cert)
+	id, err := signedIdentity(t, shadow, shadow.Cert)
 	if err != nil || !IsShadow(id.CA) {
 		t.Fatalf("a node of a shadow cluster: %v", err)
 	}
@@ -53,14 +53,14 @@ func TestShadowMark(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	forged, err := signCA(pkix.Name{CommonName: "prod", Organization: []string{"picket cluster"}}, key, time.Now(), time.Now().Add(CALife))
+	forged, err := selfSignCA(pkix.Name{CommonName: "prod", Organization: []string{"picket cluster"}}, key, time.Now(), time.Now().Add(CALife))
 	if err != nil || forged.Shadow || forged.ClusterID != shadow.ClusterID {
 		t.Fatalf("forged: %+v, %v", forged, err)
 	}
-	if _, err := member(t, shadow, forged.Cert); !errors.Is(err, ErrWrongCluster) {
+	if _, err := signedIdentity(t, shadow, forged.Cert); !errors.Is(err, ErrWrongCluster) {
 		t.Errorf("a node whose CA lost the mark: %v", err)
 	}
-	other, err := member(t, forged, forged.Cert)
+	other, err := signedIdentity(t, forged, forged.Cert)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -84,7 +84,7 @@ func TestShadowNames(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := dnsName(ids.Node("node1"), cert); got != name {
+		if got := clusterDNSName(ids.Node("node1"), cert); got != name {
 			t.Errorf("%s, want %s", got, name)
 		}
 	}

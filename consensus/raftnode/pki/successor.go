@@ -31,14 +31,14 @@ func (c CA) Successor(generation uint32, now time.Time) (CA, error) {
 		OrganizationalUnit: old.Subject.OrganizationalUnit,
 		SerialNumber:       fmt.Sprintf("%s-%d", c.ClusterID, generation),
 	}
-	if now.Before(Made(old)) {
-		now = Made(old)
+	if now.Before(ClusterCreatedAt(old)) {
+		now = ClusterCreatedAt(old)
 	}
-	return newCA(subject, Made(old), now.Add(CALife))
+	return newCA(subject, ClusterCreatedAt(old), now.Add(CALife))
 }
 
-// lineage returns what the subject of a successor says. The CA of init has generation 0, and names no id.
-func lineage(ca *x509.Certificate) (clusterID string, generation uint32) {
+// parseLineage returns what the subject of a successor says. The CA of init has generation 0, and names no id.
+func parseLineage(ca *x509.Certificate) (clusterID string, generation uint32) {
 	id, number, _ := strings.Cut(ca.Subject.SerialNumber, "-")
 	n, err := strconv.ParseUint(number, 10, 32)
 	if err != nil || n == 0 {

@@ -11,25 +11,25 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-var founding = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+var clusterCreated = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
-// twoCAs are the CA of init and its successor.
-func twoCAs(t *testing.T) (old, next CA) {
+// caAndSuccessor are the CA of init and its successor.
+func caAndSuccessor(t *testing.T) (old, next CA) {
 	t.Helper()
-	old, err := NewCluster("prod", founding)
+	old, err := NewCluster("prod", clusterCreated)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if next, err = old.Successor(1, founding.AddDate(29, 0, 0)); err != nil {
+	if next, err = old.Successor(1, clusterCreated.AddDate(29, 0, 0)); err != nil {
 		t.Fatal(err)
 	}
 	return old, next
 }
 
-// signedBy is the identity of node1 with that key.
-func signedBy(t *testing.T, ca CA, key []byte, now time.Time) *Identity {
+// identitySignedBy is the identity of node1 with that key.
+func identitySignedBy(t *testing.T, ca CA, key []byte, now time.Time) *Identity {
 	t.Helper()
-	csr, err := Request(key, "node1")
+	csr, err := NewCSR(key, "node1")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -44,7 +44,7 @@ func signedBy(t *testing.T, ca CA, key []byte, now time.Time) *Identity {
 	return id
 }
 
-func nodeKey(t *testing.T) []byte {
+func newTestKey(t *testing.T) []byte {
 	t.Helper()
 	key, _, err := NewNodeKey("node1")
 	if err != nil {
@@ -54,34 +54,34 @@ func nodeKey(t *testing.T) []byte {
 }
 
 func TestSuccessor(t *testing.T) {
-	old, next := twoCAs(t)
+	old, next := caAndSuccessor(t)
 	cert, err := ParseCACert(next.Cert)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if next.ClusterID != old.ClusterID || next.Name != old.Name || next.Generation != 1 || next.Shadow ||
-		!Made(cert).Equal(founding) || cert.NotAfter.Year() != 2084 {
-		t.Errorf("the successor is %s of %s, generation %d, from %v to %v", next.ClusterID, next.Name, next.Generation, Made(cert), cert.NotAfter)
+		!ClusterCreatedAt(cert).Equal(clusterCreated) || cert.NotAfter.Year() != 2084 {
+		t.Errorf("the successor is %s of %s, generation %d, from %v to %v", next.ClusterID, next.Name, next.Generation, ClusterCreatedAt(cert), cert.NotAfter)
 	}
 	sealed, err := next.Seal("key", []byte("secret"))
 	if _, opened := old.Unseal("key", sealed); err != nil || opened == nil {
 		t.Errorf("the old CA opens what the new one sealed: %v", err)
 	}
-	shadow, err := NewShadow("prod", founding)
+	shadow, err := NewShadow("prod", clusterCreated)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if s, err := shadow.Successor(1, founding.AddDate(-50, 0, 0)); err != nil || !s.Shadow {
+	if s, err := shadow.Successor(1, clusterCreated.AddDate(-50, 0, 0)); err != nil || !s.Shadow {
 		t.Errorf("a shadow became real by a new CA: %v", err)
 	}
 }
 
 // TestKnownKey: of another CA's certificates only that of a known key counts, and only while it is known.
 func TestKnownKey(t *testing.T) {
-	old, next := twoCAs(t)
-	away, forged := signedBy(t, old, nodeKey(t), founding), signedBy(t, old, nodeKey(t), founding)
+	old, next := caAndSuccessor(t)
+	away, forged := identitySignedBy(t, old, newTestKey(t), clusterCreated), identitySignedBy(t, old, newTestKey(t), clusterCreated)
 	member := true
-	id := signedBy(t, next, nodeKey(t), founding).Knowing(func(n ids.Node, key string) bool {
+	id := identitySignedBy(t, next, newTestKey(t), clusterCreated).WithKnownKeys(func(n ids.Node, key string) bool {
 		return member && n == "node1" && key == away.KeyHash
 	})
 	if name, err := id.Verify(away.cert.Leaf); name != "node1" || err != nil {
@@ -98,10 +98,10 @@ func TestKnownKey(t *testing.T) {
 
 // TestReplaceSurvivesCrash loads the key directory as each step of a replacement leaves it.
 func TestReplaceSurvivesCrash(t *testing.T) {
-	old, next := twoCAs(t)
-	dir, key := filepath.Join(t.TempDir(), "pki"), nodeKey(t)
-	was, is := signedBy(t, old, key, founding), signedBy(t, next, key, founding)
-	loads := func(step string, ca CA, signer CA) {
+	old, next := caAndSuccessor(t)
+	dir, key := filepath.Join(t.TempDir(), "pki"), newTestKey(t)
+	oldID, newID := identitySignedBy(t, old, key, clusterCreated), identitySignedBy(t, next, key, clusterCreated)
+	checkLoads := func(step string, ca CA, signer CA) {
 		t.Helper()
 		gotCA, err := LoadCA(dir)
 		if err != nil || gotCA.Fingerprint() != ca.Fingerprint() {
@@ -111,42 +111,42 @@ func TestReplaceSurvivesCrash(t *testing.T) {
 			t.Fatalf("%s: the node's certificate: %v", step, err)
 		}
 	}
-	if err := errors.Join(SaveCA(dir, old), SaveNode(dir, was.PEM(), key, old.Cert), SaveOffered(dir, []CA{old, next})); err != nil {
+	if err := errors.Join(SaveCA(dir, old), SaveNode(dir, oldID.PEM(), key, old.Cert), SaveOffered(dir, []CA{old, next})); err != nil {
 		t.Fatal(err)
 	}
 	if list, err := LoadOffered(dir); err != nil || len(list) != 2 || list[1].Fingerprint() != next.Fingerprint() {
 		t.Fatalf("%d CAs were offered: %v", len(list), err)
 	}
-	loads("offered", old, old)
+	checkLoads("offered", old, old)
 	if err := ReplaceCA(dir, next); err != nil {
 		t.Fatal(err)
 	}
-	loads("replaced", next, old)
+	checkLoads("replaced", next, old)
 
 	// A directory in its place stops the renewal at the CA's certificate.
 	public := filepath.Join(dir, CACertFile)
 	if err := errors.Join(os.Remove(public), os.MkdirAll(filepath.Join(public, "x"), 0o700)); err != nil {
 		t.Fatal(err)
 	}
-	if SaveNodeCert(dir, was, is) == nil {
+	if SaveNodeCert(dir, oldID, newID) == nil {
 		t.Fatal("the renewal did not stop")
 	}
-	loads("before the CA's certificate", next, old)
+	checkLoads("before the CA's certificate", next, old)
 	if err := errors.Join(os.RemoveAll(public), os.WriteFile(public, next.Cert, 0o644)); err != nil {
 		t.Fatal(err)
 	}
-	loads("after the CA's certificate", next, old)
-	if err := SaveNodeCert(dir, was, is); err != nil {
+	checkLoads("after the CA's certificate", next, old)
+	if err := SaveNodeCert(dir, oldID, newID); err != nil {
 		t.Fatal(err)
 	}
-	loads("renewed", next, next)
+	checkLoads("renewed", next, next)
 }
 
-// TestAfterTheCA: years after the end of the CA it still signs, and a machine still joins.
-func TestAfterTheCA(t *testing.T) {
-	ca, _ := twoCAs(t)
-	now := founding.AddDate(35, 0, 0)
-	id := signedBy(t, ca, nodeKey(t), now)
+// TestExpiredCAStillSigns: years after the end of the CA it still signs, and a machine still joins.
+func TestExpiredCAStillSigns(t *testing.T) {
+	ca, _ := caAndSuccessor(t)
+	now := clusterCreated.AddDate(35, 0, 0)
+	id := identitySignedBy(t, ca, newTestKey(t), now)
 	if !id.Expires.After(now) {
 		t.Errorf("the certificate ends on %v", id.Expires)
 	}

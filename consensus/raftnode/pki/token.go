@@ -14,7 +14,7 @@ import (
 const (
 	tokenPrefix = "picket1"
 	secretLen   = 20 // bytes; 160 random bits
-	sumLen      = 3  // bytes of checksum behind the fingerprint: 35 bytes are 56 characters exactly
+	checksumLen = 3  // bytes of checksum behind the fingerprint: 35 bytes are 56 characters exactly
 )
 
 // tokenAlphabet is RFC 4648 base32 in lower case: a token survives being read aloud, upper-cased
@@ -51,7 +51,7 @@ func NewToken(ca Fingerprint, ttl time.Duration, now time.Time) (Token, error) {
 	if _, err := rand.Read(secret); err != nil {
 		return Token{}, fmt.Errorf("generate a join token: %w", err)
 	}
-	sum := tokenSum(secret, ca)
+	sum := tokenChecksum(secret, ca)
 	text := tokenPrefix + "." + tokenAlphabet.EncodeToString(secret) + "." +
 		tokenAlphabet.EncodeToString(append(append([]byte(nil), ca[:]...), sum...))
 	return Token{Text: text, Secret: secret, Hash: HashSecret(secret), CA: ca, Expires: now.Add(ttl)}, nil
@@ -74,22 +74,22 @@ func ParseToken(text string) (Token, error) {
 	if len(parts) != 3 {
 		return Token{}, fmt.Errorf("the join token has %d dot-separated parts instead of 3: copy the whole token", len(parts))
 	}
-	secret, err := tokenPart("second", parts[1], secretLen)
+	secret, err := decodeTokenPart("second", parts[1], secretLen)
 	if err != nil {
 		return Token{}, err
 	}
-	tail, err := tokenPart("third", parts[2], sha256.Size+sumLen)
+	tail, err := decodeTokenPart("third", parts[2], sha256.Size+checksumLen)
 	if err != nil {
 		return Token{}, err
 	}
 	t := Token{Text: clean, Secret: secret, Hash: HashSecret(secret), CA: Fingerprint(tail[:sha256.Size])}
-	if string(tokenSum(secret, t.CA)) != string(tail[sha256.Size:]) {
+	if string(tokenChecksum(secret, t.CA)) != string(tail[sha256.Size:]) {
 		return Token{}, errors.New("the join token is mistyped: its checksum does not match; copy it again")
 	}
 	return t, nil
 }
 
-func tokenPart(which, s string, n int) ([]byte, error) {
+func decodeTokenPart(which, s string, n int) ([]byte, error) {
 	want := tokenAlphabet.EncodedLen(n)
 	for _, c := range []byte(s) {
 		if (c < 'a' || c > 'z') && (c < '2' || c > '7') {
@@ -106,10 +106,10 @@ func tokenPart(which, s string, n int) ([]byte, error) {
 	return b, nil
 }
 
-func tokenSum(secret []byte, ca Fingerprint) []byte {
+func tokenChecksum(secret []byte, ca Fingerprint) []byte {
 	h := sha256.New()
 	h.Write([]byte(tokenPrefix))
 	h.Write(secret)
 	h.Write(ca[:])
-	return h.Sum(nil)[:sumLen]
+	return h.Sum(nil)[:checksumLen]
 }

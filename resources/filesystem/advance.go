@@ -25,7 +25,7 @@ func (p stillWriting) Unwrap() error { return p.error }
 // used it.
 func (f *Filesystem) advancing(ctx context.Context, err error, m *meter.Meter) error {
 	var p stillWriting
-	if err == nil || !errors.As(err, &p) && (ctx.Err() == nil || !f.lane.writes()) || !m.Moves() {
+	if err == nil || !errors.As(err, &p) && (ctx.Err() == nil || !f.lane.writes()) || !m.IsProgressing() {
 		return err
 	}
 	return fmt.Errorf("%w: the data written to %s is still being flushed to the disk: %w", resources.ErrAdvancing, f.opt.Mount, err)

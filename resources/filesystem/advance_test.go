@@ -53,7 +53,7 @@ func TestAdvancing(t *testing.T) {
 				stop := r.Stop
 				if c.hang == "" { // it has a moment less than its caller, and says by itself what is in its way
 					stop = func(ctx context.Context) error {
-						m := meter.Follow(r.written, 1)
+						m := meter.Start(r.written, 1)
 						defer m.Close()
 						return r.advancing(ctx, r.stop(ctx), m)
 					}

@@ -152,7 +152,7 @@ func (f *Filesystem) Stop(ctx context.Context) error { return f.unmount(ctx, f.s
 
 // unmount runs a stop in the lane, and marks an error if the stop makes progress.
 func (f *Filesystem) unmount(ctx context.Context, stop func(context.Context) error) error {
-	m := meter.Follow(f.written, 1)
+	m := meter.Start(f.written, 1)
 	defer m.Close()
 	return f.advancing(ctx, f.lane.run(ctx, "unmount of "+f.opt.Mount, stop), m)
 }

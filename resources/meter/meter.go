@@ -7,11 +7,11 @@ import (
 )
 
 const (
-	// interval is the pause between two looks.
-	interval = 500 * time.Millisecond
-	// stalledAfter is in how many looks a number may stand still before there is no progress: 3 s. Looks are counted
+	// sampleInterval is the pause between two looks.
+	sampleInterval = 500 * time.Millisecond
+	// stalledAfterSamples is in how many looks a number may stand still before there is no progress: 3 s. Looks are counted
 	// and not time, since a machine that hangs does not look.
-	stalledAfter = 6
+	stalledAfterSamples = 6
 )
 
 // Meter follows a number, from Follow to Close.
@@ -21,58 +21,58 @@ type Meter struct {
 	quit chan struct{}
 	once sync.Once
 
-	mu    sync.Mutex
-	base  uint64 // guarded by mu
-	since int    // guarded by mu: looks since base was read, with that one; 0 before the first
-	moved int    // guarded by mu: looks since the number had risen by a step, with that one; 0 for never
+	mu                   sync.Mutex
+	base                 uint64 // guarded by mu
+	samplesSinceBase     int    // guarded by mu: looks since base was read, with that one; 0 before the first
+	samplesSinceProgress int    // guarded by mu: looks since the number had risen by a step, with that one; 0 for never
 }
 
-// Follow begins. The number counts as moving if it rises by a step within 3 s: a service that only logs that it waits
+// Start begins. The number counts as moving if it rises by a step within 3 s: a service that only logs that it waits
 // makes no progress. read may hang: nothing waits for it.
-func Follow(read func() uint64, step uint64) *Meter {
+func Start(read func() uint64, step uint64) *Meter {
 	m := &Meter{read: read, step: step, quit: make(chan struct{})}
 	go m.run()
 	return m
 }
 
 func (m *Meter) run() {
-	t := time.NewTicker(interval)
+	t := time.NewTicker(sampleInterval)
 	defer t.Stop()
-	m.note(m.read())
+	m.addSample(m.read())
 	for {
 		select {
 		case <-m.quit:
 			return
 		case <-t.C:
-			m.note(m.read())
+			m.addSample(m.read())
 		}
 	}
 }
 
-// note takes in one reading.
-func (m *Meter) note(n uint64) {
+// addSample takes in one reading.
+func (m *Meter) addSample(n uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.moved > 0 {
-		m.moved++
+	if m.samplesSinceProgress > 0 {
+		m.samplesSinceProgress++
 	}
 	switch {
-	case m.since == 0, n < m.base:
-		m.base, m.since = n, 1
+	case m.samplesSinceBase == 0, n < m.base:
+		m.base, m.samplesSinceBase = n, 1
 	case n-m.base >= m.step:
-		m.base, m.since, m.moved = n, 1, 1
-	case m.since > stalledAfter:
-		m.base, m.since = n, 1
+		m.base, m.samplesSinceBase, m.samplesSinceProgress = n, 1, 1
+	case m.samplesSinceBase > stalledAfterSamples:
+		m.base, m.samplesSinceBase = n, 1
 	default:
-		m.since++
+		m.samplesSinceBase++
 	}
 }
 
-// Moves reports whether the number has moved lately.
-func (m *Meter) Moves() bool {
+// IsProgressing reports whether the number has moved lately.
+func (m *Meter) IsProgressing() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.moved > 0 && m.moved <= stalledAfter
+	return m.samplesSinceProgress > 0 && m.samplesSinceProgress <= stalledAfterSamples
 }
 
 // Close ends it.

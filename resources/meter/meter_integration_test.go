@@ -11,12 +11,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestSyncs: a process that has a file synced is seen, and one that only runs is not.
-func TestSyncs(t *testing.T) {
+// TestIsSyncing: a process that has a file synced is seen, and one that only runs is not.
+func TestIsSyncing(t *testing.T) {
 	if _, err := os.ReadFile("/proc/self/syscall"); err != nil {
 		t.Skipf("this kernel does not tell what a process waits in: %v", err)
 	}
-	if syncs("/proc/self") {
+	if isSyncing("/proc/self") {
 		t.Error("this test has nothing synced")
 	}
 	dir := t.TempDir()
@@ -47,7 +47,7 @@ func TestSyncs(t *testing.T) {
 	}()
 	seen := false
 	for end := time.Now().Add(time.Minute); !seen && time.Now().Before(end); {
-		seen = syncs("/proc/self")
+		seen = isSyncing("/proc/self")
 	}
 	close(stop)
 	if <-ended; !seen {

@@ -5,12 +5,12 @@ import (
 	"time"
 )
 
-// TestMoves: what rises by a step within the time gets on; what trickles or stands still does not.
-func TestMoves(t *testing.T) {
+// TestIsProgressing: what rises by a step within the time gets on; what trickles or stands still does not.
+func TestIsProgressing(t *testing.T) {
 	const mib = 1 << 20
 	for _, c := range []struct {
 		name string
-		rise func(look int) uint64
+		rise func(sample int) uint64
 		want bool
 	}{
 		{"writes back 10 MiB a second", func(n int) uint64 { return uint64(n) * 5 * mib }, true},
@@ -23,19 +23,19 @@ func TestMoves(t *testing.T) {
 	} {
 		m := &Meter{step: mib}
 		for n := range 121 {
-			m.note(c.rise(n))
+			m.addSample(c.rise(n))
 		}
-		if got := m.Moves(); got != c.want {
+		if got := m.IsProgressing(); got != c.want {
 			t.Errorf("%s: %v, want %v", c.name, got, c.want)
 		}
 	}
 }
 
-// TestFollow: the first reading alone is no movement, and a reader that hangs keeps nobody.
-func TestFollow(t *testing.T) {
+// TestBlockedReader: the first reading alone is no movement, and a reader that hangs keeps nobody.
+func TestBlockedReader(t *testing.T) {
 	hang := make(chan struct{})
-	m := Follow(func() uint64 { <-hang; return 1 << 30 }, 1)
-	if m.Moves() {
+	m := Start(func() uint64 { <-hang; return 1 << 30 }, 1)
+	if m.IsProgressing() {
 		t.Error("it moves before anything was read")
 	}
 	m.Close()
@@ -43,8 +43,8 @@ func TestFollow(t *testing.T) {
 	close(hang)
 }
 
-func TestTally(t *testing.T) {
-	var c tally
+func TestWriteTally(t *testing.T) {
+	var c writeTally
 	for i, x := range []struct {
 		own, machine uint64
 		waits        bool
@@ -64,15 +64,15 @@ func TestTally(t *testing.T) {
 
 // TestGrace: more time is given while something moves, and not for ever.
 func TestGrace(t *testing.T) {
-	moves, still := &Meter{moved: 1}, &Meter{}
+	progressing, stalled := &Meter{samplesSinceProgress: 1}, &Meter{}
 	var g Grace
-	for i, m := range []*Meter{moves, moves, still, moves} {
-		if g.More(m) != (m == moves) {
+	for i, m := range []*Meter{progressing, progressing, stalled, progressing} {
+		if g.ShouldExtend(m) != (m == progressing) {
 			t.Errorf("look %d: it does not follow the meter", i)
 		}
 	}
-	g.since = time.Now().Add(-longest - time.Second)
-	if g.More(moves) || !g.More(moves) {
+	g.since = time.Now().Add(-maxGrace - time.Second)
+	if g.ShouldExtend(progressing) || !g.ShouldExtend(progressing) {
 		t.Error("more was given for ever, or never again")
 	}
 }

@@ -18,11 +18,11 @@ func TestStopAdvances(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := host(t, Options{Dir: t.TempDir(), Space: "advances", NoCgroup: true})
 		n := uint64(0)
-		m := meter.Follow(func() uint64 { n += meter.Busy; return n }, meter.Busy)
+		m := meter.Start(func() uint64 { n += meter.WriteStep; return n }, meter.WriteStep)
 		defer m.Close()
-		still := meter.Follow(func() uint64 { return 7 }, meter.Busy)
+		still := meter.Start(func() uint64 { return 7 }, meter.WriteStep)
 		defer still.Close()
-		for !m.Moves() {
+		for !m.IsProgressing() {
 			time.Sleep(look)
 		}
 		cut, cancel := context.WithCancel(t.Context())

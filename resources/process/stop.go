@@ -166,7 +166,7 @@ func (h *Supervisor) stopAndWait(ctx context.Context, s Stopping, failed bool, m
 		}
 		if left := append(found.procs, h.others(s.Resource)...); len(left) > 0 {
 			empty, why = time.Time{}, fmt.Errorf("the service did not stop in time: %s", Name(left))
-			h.terminateLeft(ctx, v, found.procs, m.Moves())
+			h.terminateLeft(ctx, v, found.procs, m.IsProgressing())
 		} else if empty.IsZero() {
 			empty = time.Now()
 		}

@@ -176,7 +176,7 @@ func (u *Unit) emptySessions(ctx context.Context, groups []string, ask, end time
 		}
 		now := time.Now()
 		if len(left) == 0 || ctx.Err() != nil || !end.IsZero() && now.After(end) {
-			if len(left) > 0 && ctx.Err() == nil && u.grace.More(u.writes) {
+			if len(left) > 0 && ctx.Err() == nil && u.grace.ShouldExtend(u.writes) {
 				return fmt.Errorf("%w: the unit's processes are writing to disk", resources.ErrAdvancing)
 			}
 			return nil // whatever is left is killed next

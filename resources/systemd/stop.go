@@ -64,7 +64,7 @@ func (u *Unit) Stop(ctx context.Context) error {
 		if err := u.emptySessions(ctx, groups, ask, end); err != nil {
 			return err
 		}
-		u.grace.End()
+		u.grace.Reset()
 		if err := u.empty(ctx, append(groups, sessions...)...); err != nil {
 			return err
 		}
@@ -80,7 +80,7 @@ func (u *Unit) Stop(ctx context.Context) error {
 // follows follows what the processes of cgroups write.
 func (u *Unit) follows(groups []string) *meter.Meter {
 	groups = slices.Clone(groups)
-	return meter.Follow(meter.Writes(func() []int {
+	return meter.Start(meter.WriteCounter(func() []int {
 		var out []int
 		for _, g := range groups {
 			if path.Clean("/"+g) != "/" {
@@ -89,7 +89,7 @@ func (u *Unit) follows(groups []string) *meter.Meter {
 			}
 		}
 		return out
-	}), meter.Busy)
+	}), meter.WriteStep)
 }
 
 // addKnown adds units that ran when the unit was started, and no longer belong to it: its file may have been changed,

@@ -318,7 +318,7 @@ func (u *Unit) settle(ctx context.Context, m Manager, name string, done <-chan s
 				return p, result, err
 			}
 			if !kill.IsZero() && time.Now().After(kill) {
-				if u.writes != nil && u.grace.More(u.writes) {
+				if u.writes != nil && u.grace.ShouldExtend(u.writes) {
 					return p, "", fmt.Errorf("%w: the unit's processes are writing to disk", resources.ErrAdvancing)
 				}
 				kill = time.Time{}

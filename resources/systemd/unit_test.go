@@ -470,9 +470,9 @@ func TestStopAdvances(t *testing.T) {
 		m := newManager(t, Props{ID: web, ActiveState: "active"})
 		u := m.unit(t, web)
 		n := uint64(0)
-		u.writes = meter.Follow(func() uint64 { n += meter.Busy; return n }, meter.Busy)
+		u.writes = meter.Start(func() uint64 { n += meter.WriteStep; return n }, meter.WriteStep)
 		defer u.writes.Close()
-		for !u.writes.Moves() {
+		for !u.writes.IsProgressing() {
 			time.Sleep(poll / 10)
 		}
 		m.units[web].Job = 7

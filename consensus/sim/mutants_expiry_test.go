@@ -2,10 +2,10 @@ package sim
 
 // Rules about addresses that expire (consensus/DESIGN.md, "Address expiry"), each taken out.
 var expiryMutants = []mutant{
-	{"an address is gone once its lifetime is over", []change{
+	{"the expiry wait allows neither for the last extension nor for the kernel's delay", []change{
 		{"lease/lapse.go", "x := Reach(lifetime) + lifetime + kernelLate", "x := lifetime"}}, 64, ""},
 	{
-		"the last extension came with the renewal",
+		"the expiry wait omits the time between a renewal and its extension",
 		[]change{
 			{
 				"lease/lapse.go",
@@ -16,14 +16,14 @@ var expiryMutants = []mutant{
 		64,
 		"",
 	},
-	{"a group whose end is waited for is extended", []change{
+	{"addresses are still extended after the Lapse of their group", []change{
 		{"core/owner_expiry.go", "g.LapseAt != 0 || ", ""}}, 256, ""},
-	{"a grant extends before its node has read what is committed", []change{
+	{"a lease grant extends addresses before the owner has applied the committed entries", []change{
 		{"lease/lease.go", "o.granted.k != 0 && applied >= o.index\n", "o.granted.k != 0\n"}}, 0, "lease"},
-	{"an address is extended by the time of the answer", []change{
+	{"the extension deadline counts from the lease grant instead of the renewal", []change{
 		{"core/owner_expiry.go", "ExtendAddresses{Until: at + window", "ExtendAddresses{Until: o.now + window"}}, 64, ""},
 	{
-		"whoever waits counts from the newest renewal that it ever took, leading or not",
+		"a node that did not create a Lapse counts the expiry wait from its own last renewal record",
 		[]change{
 			{
 				"core/leader_facts.go",
@@ -34,11 +34,11 @@ var expiryMutants = []mutant{
 		0,
 		"core",
 	},
-	{"what a new configuration lets expire counts before its owner has put it in place", []change{
+	{"expiry ignores resources that were dropped from the group but may still run", []change{
 		{"state/lapse.go", "return expiresAfter(slices.Concat(g.Held, g.Dropped))", "return expiresAfter(g.Held)"}}, 0, "state"},
-	{"a disk ends by itself", []change{
+	{"a resource without a lifetime is assumed to expire", []change{
 		{"state/lapse.go", "\treturn 0, r.Twice || r.RunsEverywhere()\n", "	return 0, true\n"}}, 0, "state"},
-	{"a disk that does not refuse its old owner ends by itself", []change{
+	{"a file system without a disk reservation is assumed to expire", []change{
 		{"state/lapse.go", "		return t, t > 0\n", "		return t, true\n"},
 		{"state/lapse.go", "r.Filesystem != nil && r.Lifetime() > 0 && r.ID", "r.Filesystem != nil && r.ID"}}, 0, "state"},
 }

@@ -2,10 +2,10 @@ package sim
 
 // What keeps a cluster going while a core stands still, or nobody takes what is logged, each taken out.
 var hangMutants = []mutant{
-	{"raft goes on for a core that stands still", []change{
+	{"a leader whose core is stalled keeps sending Raft messages", []change{
 		{"core/stall.go", "return running > bound", "return false"}}, 120, ""},
-	{"lines of the log are lost without a word", []change{
+	{"dropped lines of log output are not counted", []change{
 		{"backlog/lines.go", "		l.lost++\n", ""}}, 120, ""},
-	{"a log that nobody takes grows without end", []change{
+	{"blocked log output is buffered without a limit", []change{
 		{"backlog/lines.go", "if len(l.list) >= Room {", "if false {"}}, 120, ""},
 }

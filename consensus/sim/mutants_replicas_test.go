@@ -11,33 +11,33 @@ var replicaMutants = []mutant{
 		{"state/check_replicas.go", "(v []Violation) {\n\tviolate :=", "(v []Violation) {\n\tif cmd != nil {\n\t\treturn nil\n\t}\n\tviolate :="},
 		{"core/replica_plan.go", "if v := p.View; !v.Node(v.Self).Complete {", "if v := p.View; false {"}}, 100, withReplicas},
 	// Two overrules from the same term are too rare in random worlds. The model of the witness vote finds them.
-	{"overrule: both nodes go to the same term", []change{
+	{"overrule: the two nodes do not use separate ranges of terms", []change{
 		{"vote/overrule.go", "	return r * termsPerRange", "	return term + termsPerRange"}}, 0, "vote"},
-	{"replicas of two: an overrule is forgotten", []change{
+	{"replicas on two nodes: the log's record of an overrule is ignored", []change{
 		{"core/witness_record.go", "	return v.st.Votes.Overruled\n", "	return \"\"\n"}}, 1000, withReplicas},
-	{"replicas: a node is promoted beside a reported primary", []change{
+	{"replicas: a primary on another node does not block a promotion", []change{
 		{"state/replicas_primary.go", "	if x.Version == 0 {", "	if true {"}}, 1000, withReplicas},
-	{"replicas: a group is released before a lagging standby has left the set", []change{
+	{"replicas: a group is released before a lagging standby has left the in-sync set", []change{
 		{"core/replica_requests.go", "return needed && cmd.Epoch == epoch", "return false && needed && cmd.Epoch == epoch"}}, 1000, withReplicas},
 	{"replicas: an owner cannot return to the in-sync set", []change{
 		{"state/cmd_replica_set.go", "cmd.Node == cmd.Inc.Node && c.formatEnabled(9)", "false"}}, 1000, withReplicas},
-	{"replicas: a failover waits for every report", []change{
+	{"replicas: a failover waits for every replica report without a timeout", []change{
 		{"plan/placement.go", "f.outage(p.group).Unowned >= ReplicaReportTimeout", "false"}}, 1000, withReplicas},
-	{"replicas of two: the vote is made unavailable without asking the other node", []change{
+	{"replicas on two nodes: the leader writes a void vote without confirming that its peer is alive", []change{
 		{"core/leader_witness.go", "\t\td.verifyPartner()\n\t\treturn\n", "\t\tnext = vote.Vote{Epoch: d.newVoteEpoch()}\n"}}, 2000, withReplicas},
-	{"replicas: status recommends the replica that is known longest", []change{
+	{"replicas: status ranks replicas only by when they left the in-sync set", []change{
 		{"plan/replicas_loss.go", "f.compare(*best) > 0", "!f.behind.Rejoined && f.behind.Since > best.behind.Since"}}, 1000, withReplicas},
-	{"replicas: damaged data is given the cost of intact data", []change{
+	{"replicas: accept-loss describes a damaged replica as if it were intact", []change{
 		{"state/replicas.go", "c == nil || c.Is != CopyLost {\n		return b.Since", "c == nil || true {\n		return b.Since"}}, 1000, withReplicas},
-	{"replicas: a failed switchover is repeated", []change{
+	{"replicas: a failed switchover does not cancel the move", []change{
 		{"state/cmd_grant.go", "case g.Why.Code == reason.Moved &&", "case false &&"}}, 1000, withReplicas},
 }
 
 // Each of these takes out a consequence of divergence.
 var divergenceMutants = []mutant{
-	{"divergence: nodes are fenced", []change{
+	{"divergence: nodes are still fenced while the states differ", []change{
 		{"plan/divergence.go", "	if len(f.Diverged) == 0 {\n		return ops", "	if true {\n		return ops"}}, 1, diverged},
-	{"divergence: groups are granted", []change{
+	{"divergence: groups are still granted while the states differ", []change{
 		{"plan/placement.go", "if why := f.divergenceReason(); !why.IsZero() {", "if why := f.divergenceReason(); false {"}}, 1, diverged},
 }
 

@@ -20,22 +20,22 @@ var only = flag.String("mutant", "", "only the mutants whose name holds this tex
 // noticed names the seeds that noticed a mutant when this was written, where the search takes long. They are tried first; as the product
 // changes they may see nothing any more, which costs time and nothing else. The log of TestMutants names the new ones.
 var noticed = map[string]uint64{
-	"a take-over that was cut short releases what it had got to":   277,
-	"an outlet is switched on while another fence switches it off": 186,
-	"a condemned boot may go on":                                   48,
-	"what was released may start again":                            1,
-	"nobody else must agree that a node is lost":                   27,
-	"a shot may go although its fence is closed":                   23,
-	"a daemon that is just back gets no grace":                     99,
+	"an interrupted adoption stops only the resources that it had reached":                 277,
+	"a power-on may overlap with the power-off of another fence":                           186,
+	"a boot that is marked for fencing may announce itself and does not reset":             48,
+	"a released group may start again under the same epoch":                                1,
+	"a node is declared lost without the agreement of a second node":                       27,
+	"a power-off is permitted after its fence has closed":                                  23,
+	"the restart grace ends when the peer accepts connections, before its first heartbeat": 99,
 
-	"replicas: an owner cannot return to the in-sync set":                         116,
-	"replicas: a failover waits for every report":                                 217,
-	"replicas: a node is promoted beside a reported primary":                      64,
-	"replicas: status recommends the replica that is known longest":               300,
-	"replicas: a group is released before a lagging standby has left the set":     257,
-	"replicas: a failed switchover is repeated":                                   442,
-	"replicas of two: an overrule is forgotten":                                   268,
-	"replicas of two: the vote is made unavailable without asking the other node": 135,
+	"replicas: an owner cannot return to the in-sync set":                                            116,
+	"replicas: a failover waits for every replica report without a timeout":                          217,
+	"replicas: a primary on another node does not block a promotion":                                 64,
+	"replicas: status ranks replicas only by when they left the in-sync set":                         300,
+	"replicas: a group is released before a lagging standby has left the in-sync set":                257,
+	"replicas: a failed switchover does not cancel the move":                                         442,
+	"replicas on two nodes: the log's record of an overrule is ignored":                              268,
+	"replicas on two nodes: the leader writes a void vote without confirming that its peer is alive": 135,
 }
 
 // TestMutants takes one safety rule after the other out of the product and demands that the seeds or
@@ -91,7 +91,7 @@ func (m mutant) run(n int, program string) (string, error) {
 		}
 	case m.pkg == withReplicas:
 		test := "TestReplicas"
-		if strings.HasPrefix(m.name, "replicas of two") {
+		if strings.HasPrefix(m.name, "replicas on two nodes") {
 			test += "/2-nodes"
 		}
 		tries = [][]string{{"-test.run", test, "-runs", fmt.Sprint(m.seeds), "-stop", "1"}}

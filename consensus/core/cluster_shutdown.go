@@ -90,9 +90,9 @@ func (n *lifecycle) isNeededForQuorum() bool {
 			now, after = now+1, after+1
 		}
 	}
-	if witness := n.witness.standing(); witness.Counts() {
+	if witness := n.witness.standing(); witness.IsVoter() {
 		voters++
-		if stays := after > 0; stays && witness.WillServe(n.partner()) {
+		if stays := after > 0; stays && witness.WillBeAvailableTo(n.partner()) {
 			now, after = now+1, after+1
 		} else if witness.Holder == n.opt.Self {
 			now++

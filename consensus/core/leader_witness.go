@@ -130,7 +130,7 @@ func (d *leader) persistVote() {
 	switch {
 	case !ok || !d.witness.holds(d.vote) || d.witness.isDurableAt(place):
 		d.hasCauseLasted(replaceNone, 0)
-	case d.vote.Place.Kept() && !d.hasCauseLasted(replaceToPersist, 2*d.timing.Dead) || !d.ensureOffered(place):
+	case d.vote.Place.IsStore() && !d.hasCauseLasted(replaceToPersist, 2*d.timing.Dead) || !d.ensureOffered(place):
 	case d.witness.holds(d.replacement.next):
 		d.changeVote(d.replacement.next)
 	default:
@@ -188,7 +188,7 @@ func (d *leader) handleVoteChanged() {
 	if d.vote.Epoch != 0 && d.vote == o.next {
 		o.next, o.offered, o.cause = vote.Vote{}, false, replaceNone
 		if !d.witness.holds(d.vote) {
-			d.journalSelf(0, reason.New(reason.VoteOffered, "place", d.vote.Place.Shown()))
+			d.journalSelf(0, reason.New(reason.VoteOffered, "place", d.vote.Place.Describe()))
 		}
 	}
 }

@@ -47,7 +47,7 @@ type View struct {
 	Peers    []heartbeat.PeerView
 	Servers  []Server
 	// Vote is the third one of two nodes; nil where the cluster has no such witness.
-	Vote  *vote.Standing
+	Vote  *vote.Status
 	Local []LocalGroup
 	// Reach is what this node itself sees of its clients' network.
 	Reach Connectivity

@@ -56,7 +56,7 @@ func (v *witnessVoter) holder() ids.Node {
 		return v.opt.Self
 	case v.partnerReport.Holds != 0 && v.partnerReport.Holds == v.vote.Epoch, v.vote.Place == vote.GivenTo(v.partner()) && v.st.Votes.Overrule != v.vote.Epoch:
 		return v.partner()
-	case note.Claim.By != v.opt.Self || note.Gives(v.opt.Self, v.lastIndex()):
+	case note.Claim.By != v.opt.Self || note.IsHeldBy(v.opt.Self, v.lastIndex()):
 		return note.Claim.By
 	}
 	return ""
@@ -79,7 +79,7 @@ func (v *witnessVoter) step() {
 	if !v.shouldClaim() {
 		return
 	}
-	if note, read := v.stores.lastNote(v.vote); !read || note.Free() || note.Gives(v.opt.Self, v.lastIndex()) {
+	if note, read := v.stores.lastNote(v.vote); !read || note.IsFree() || note.IsHeldBy(v.opt.Self, v.lastIndex()) {
 		v.claim(v.vote)
 	}
 }
@@ -123,7 +123,7 @@ func (v *witnessVoter) shouldClaim() bool {
 	}
 	leaving := v.stage >= lifeLeaving
 	switch peer := v.peers.view(other); {
-	case !v.vote.Place.Kept() || v.holds(v.vote) || len(v.voters()) > 2 || !v.isVoter(v.opt.Self):
+	case !v.vote.Place.IsStore() || v.holds(v.vote) || len(v.voters()) > 2 || !v.isVoter(v.opt.Self):
 		return false
 	case v.isContested() && v.st.Votes.Overruled == v.opt.Self:
 		return false // The other node has this vote from an operator, whatever the store says.
@@ -180,7 +180,7 @@ func (v *witnessVoter) preferredHolder() ids.Node {
 		}
 		return count
 	}
-	if a, b := owns(pair[0]), owns(pair[1]); b > a || b == a && v.vote.Place.Host() == pair[1] {
+	if a, b := owns(pair[0]), owns(pair[1]); b > a || b == a && v.vote.Place.BMCNode() == pair[1] {
 		return pair[1]
 	}
 	return pair[0]
@@ -202,10 +202,10 @@ func (v *witnessVoter) handleConsulted(e Consulted) (storeJob, bool) {
 	by := e.Note.Claim.By
 	switch {
 	case !e.Read:
-	case j.Job == vote.JobTake && e.Note.Gives(v.opt.Self, v.lastIndex()) && !v.holds(j.Vote):
+	case j.Job == vote.JobTake && e.Note.IsHeldBy(v.opt.Self, v.lastIndex()) && !v.holds(j.Vote):
 		v.acquire(j.Vote)
 		if j.Vote == v.vote {
-			v.journalSelf(0, v.selfReason(reason.GoesOnAlone, "place", j.Vote.Place.Shown(), "entry", fmt.Sprint(e.Note.Claim.Entry)))
+			v.journalSelf(0, v.selfReason(reason.GoesOnAlone, "place", j.Vote.Place.Describe(), "entry", fmt.Sprint(e.Note.Claim.Entry)))
 		}
 	case e.Note.Offered && by != "" && by != v.opt.Self && v.holds(j.Vote) && j.Vote.Epoch != v.held.Word:
 		// The store has forgotten this node's claim, and the other one goes on by its own.
@@ -322,21 +322,21 @@ func (v *witnessVoter) isHandoverPending() bool {
 // isSpent reports whether the vote is not there for both to take.
 func (v *witnessVoter) isSpent() bool {
 	note, read := v.stores.lastNote(v.vote)
-	return !v.vote.Place.Kept() || v.holder() != "" || read && !note.Free()
+	return !v.vote.Place.IsStore() || v.holder() != "" || read && !note.IsFree()
 }
 
 // isDurableAt reports whether a place has this node's vote, and would give it again after a reboot.
 func (v *witnessVoter) isDurableAt(at vote.Place) bool {
 	note, read := v.stores.lastNote(v.vote)
-	return v.vote.Place == at && v.vote.Epoch != v.held.Word && (!read || note.Gives(v.opt.Self, v.lastIndex()))
+	return v.vote.Place == at && v.vote.Epoch != v.held.Word && (!read || note.IsHeldBy(v.opt.Self, v.lastIndex()))
 }
 
 // standing is nil where the cluster has no such witness.
-func (v *witnessVoter) standing() *vote.Standing {
+func (v *witnessVoter) standing() *vote.Status {
 	if v.vote.Epoch == 0 && v.st.Witness == "" {
 		return nil
 	}
-	s := &vote.Standing{Vote: v.vote, Holder: v.holder(), Held: v.holds(v.vote), Returns: v.isHandoverPending(), Obstacles: v.stores.obstacles()}
+	s := &vote.Status{Vote: v.vote, Holder: v.holder(), Held: v.holds(v.vote), Returns: v.isHandoverPending(), Obstacles: v.stores.obstacles()}
 	s.Overruled = v.overruledNode()
 	s.Note, s.Read = v.stores.lastNote(v.vote)
 	if other := v.partner(); other != "" && s.Holder == other && s.Note.Claim.By != other {

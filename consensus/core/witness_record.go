@@ -15,7 +15,7 @@ func (v *witnessVoter) nextRecord() (state.VoteRecord, bool) {
 	next := old
 	next.Current, next.Retired = v.vote, nil
 	for _, x := range append(slices.Clip(old.Retired), old.Current) {
-		if x != v.vote && x.Place.Kept() && !v.stores.wasWithdrawn(x) {
+		if x != v.vote && x.Place.IsStore() && !v.stores.wasWithdrawn(x) {
 			next.Retired = append(next.Retired, x)
 		}
 	}

@@ -34,7 +34,7 @@ type storeStatus struct {
 	place        vote.Place
 	checkedAt    time.Duration // when the newest look ended; 0: the next one is due
 	epoch        vote.Epoch    // of the note; 0 for none
-	note         vote.Note
+	note         vote.StoredState
 	usable       bool // it has answered, and has not failed twice since
 	failures     int  // jobs in a row
 	lastErr      string
@@ -68,7 +68,7 @@ func (s *witnessStores) isBusy(p vote.Place) bool {
 // step looks at each place that is in use or may be.
 func (s *witnessStores) step() {
 	places := vote.Places(s.st.Witness, s.votingPair())
-	if p := s.vote.Place; p.Kept() && !slices.Contains(places, p) {
+	if p := s.vote.Place; p.IsStore() && !slices.Contains(places, p) {
 		places = append(places, p)
 	}
 	s.statuses = slices.DeleteFunc(s.statuses, func(x storeStatus) bool { return !slices.Contains(places, x.place) })
@@ -117,7 +117,7 @@ func (s *witnessStores) pollInterval(x *storeStatus) time.Duration {
 	switch {
 	case x.failures > 0:
 		return storeRetryInterval << min(x.failedOffers, 6) // each try may leave an entry in an event log
-	case x.place.Host() != "":
+	case x.place.BMCNode() != "":
 		return bmcPollInterval
 	}
 	return storePollInterval
@@ -150,7 +150,7 @@ func (s *witnessStores) finishJob(e Consulted) (storeJob, bool) {
 		return j, true
 	}
 	// A look that has been under way for long must not hide a claim.
-	if e.Read && j.Vote == s.vote && (x.epoch != j.Vote.Epoch || j.startedAt >= x.checkedAt || !e.Note.Free()) {
+	if e.Read && j.Vote == s.vote && (x.epoch != j.Vote.Epoch || j.startedAt >= x.checkedAt || !e.Note.IsFree()) {
 		x.epoch, x.note = j.Vote.Epoch, e.Note
 	}
 	if j.Job == vote.JobOffer {
@@ -169,11 +169,11 @@ func (s *witnessStores) finishJob(e Consulted) (storeJob, bool) {
 }
 
 // lastNote is what the store of a vote said of it last.
-func (s *witnessStores) lastNote(v vote.Vote) (n vote.Note, read bool) {
+func (s *witnessStores) lastNote(v vote.Vote) (n vote.StoredState, read bool) {
 	if x := s.status(v.Place); x != nil && v.Epoch != 0 && x.epoch == v.Epoch {
 		return x.note, true
 	}
-	return vote.Note{}, false
+	return vote.StoredState{}, false
 }
 
 // usablePlaces are the places that this node can use.
@@ -205,7 +205,7 @@ func (s *witnessStores) obstacles() (out []vote.Obstacle) {
 
 // retire has the offer of a vote withdrawn: a node whose disk is set back to the time of that vote must not find it.
 func (s *witnessStores) retire(x vote.Vote) {
-	if x.Place.Kept() && !slices.Contains(s.retired, x) {
+	if x.Place.IsStore() && !slices.Contains(s.retired, x) {
 		s.retired = append(s.retired[max(0, len(s.retired)+1-2*state.MaxRetiredVotes):], x)
 		s.lastWithdrawAt, s.withdrawAttempts = 0, 0
 	}

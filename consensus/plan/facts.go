@@ -58,7 +58,7 @@ type Facts struct {
 	// shadow clusters and in decisions that older versions have recorded.
 	Inspection *Inspection `json:"inspection,omitempty"`
 	// Vote is the status of a two-node cluster's witness vote, or nil if the cluster has no witness store.
-	Vote *vote.Standing `json:"vote,omitempty"`
+	Vote *vote.Status `json:"vote,omitempty"`
 	// Diverged lists the nodes whose state differs from the leader's, sorted by name.
 	Diverged []Divergence `json:"diverged,omitempty"`
 }

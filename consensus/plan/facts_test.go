@@ -96,8 +96,8 @@ func parseFacts(s state.State, text string) (plan.Facts, error) {
 				Off: splitList(l.Args["off"]), Absent: splitList(l.Args["absent"]), NICs: splitList(l.Args["nics"])})
 		case "vote":
 			by := ids.Node(l.Args["claim"])
-			f.Vote = &vote.Standing{Vote: vote.Vote{Epoch: 1, Place: vote.Place(l.Word(1))}, Read: true, Holder: by,
-				Note: vote.Note{Offered: !l.Has("emptied"), Claim: vote.Claim{By: by, Entry: s.Index}}}
+			f.Vote = &vote.Status{Vote: vote.Vote{Epoch: 1, Place: vote.Place(l.Word(1))}, Read: true, Holder: by,
+				Note: vote.StoredState{Offered: !l.Has("emptied"), Claim: vote.Claim{By: by, Entry: s.Index}}}
 			for _, n := range splitList(l.Args["fails"]) {
 				f.Vote.Obstacles = append(f.Vote.Obstacles, vote.Obstacle{Node: ids.Node(n), Place: f.Vote.Place, Why: "no answer"})
 			}

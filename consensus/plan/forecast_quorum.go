@@ -32,7 +32,7 @@ func (w *world) countQuorum() {
 // countWitnessVote adds the witness vote of a two-node cluster to the voter counts.
 func (w *world) countWitnessVote() {
 	t := w.f.Vote
-	if !t.Counts() {
+	if !t.IsVoter() {
 		return
 	}
 	w.out.Voters++
@@ -41,12 +41,12 @@ func (w *world) countWitnessVote() {
 		if !x.Voter || !w.isHeard(x.Name) {
 			continue
 		}
-		reachable = reachable || t.Serves(x.Name)
-		switch storeLost := w.assume.Proof == ProofNone && w.isLost(t.Place.Host()) && t.Holder == ""; {
+		reachable = reachable || t.IsAvailableTo(x.Name)
+		switch storeLost := w.assume.Proof == ProofNone && w.isLost(t.Place.BMCNode()) && t.Holder == ""; {
 		case w.isLost(x.Name):
 		case storeLost:
-			w.out.Third = "it is stored at " + t.Place.Shown()
-		case t.Serves(x.Name):
+			w.out.Third = "it is stored at " + t.Place.Describe()
+		case t.IsAvailableTo(x.Name):
 			left = true
 		default:
 			w.out.Third = voteUnavailableReason(t, x.Name)

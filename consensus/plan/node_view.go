@@ -87,7 +87,7 @@ func assessNodes(s state.State, f Facts) nodeViews {
 			self:           n.Name == f.Self,
 			storesLog:      n.Name == f.Self || fact.IsReplicating(t),
 			fenceOpen:      s.OpenFence(n.Name, n.Up.Boot) != nil,
-			hasWitnessVote: f.Vote.Serves(n.Name),
+			hasWitnessVote: f.Vote.IsAvailableTo(n.Name),
 		}
 		if v.boot = fact.Boot; v.self {
 			v.boot = f.Boot

@@ -32,7 +32,7 @@ func quorumShutdownReason(s state.State, f Facts) reason.Reason {
 		}
 		switch {
 		case n.Refused && !n.Leaving && silent < t.RestartGrace:
-			if f.Vote.Serves(n.Name) {
+			if f.Vote.IsAvailableTo(n.Name) {
 				return reason.Reason{}
 			}
 			running++
@@ -41,7 +41,7 @@ func quorumShutdownReason(s state.State, f Facts) reason.Reason {
 		case n.Leaving:
 			running++
 			leaving = append(leaving, string(n.Name))
-		case f.Vote.WillServe(n.Name):
+		case f.Vote.WillBeAvailableTo(n.Name):
 			return reason.Reason{}
 		default:
 			running++

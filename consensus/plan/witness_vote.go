@@ -10,7 +10,7 @@ import (
 
 // VoteConditions reports problems with the witness vote of a two-node cluster, from the point of view of node
 // self. heard tells whether self receives heartbeats from other.
-func VoteConditions(t *vote.Standing, self, other ids.Node, heard bool) []Condition {
+func VoteConditions(t *vote.Status, self, other ids.Node, heard bool) []Condition {
 	if t == nil {
 		return nil
 	}
@@ -22,8 +22,8 @@ func VoteConditions(t *vote.Standing, self, other ids.Node, heard bool) []Condit
 		add(string(t.Overruled), reason.NodeOverruled, "node", string(self), "other", string(t.Overruled))
 	}
 	switch claim := t.Note.Claim; {
-	case !t.Counts() || other == "" || !heard && t.Held:
-	case !heard && t.Serves(self):
+	case !t.IsVoter() || other == "" || !heard && t.Held:
+	case !heard && t.IsAvailableTo(self):
 		add(string(other), reason.VoteWaits, "node", string(self), "other", string(other))
 	case heard && voteUnavailableReason(t, "") != "":
 		add("", reason.VoteSpent, "why", voteUnavailableReason(t, ""))
@@ -36,8 +36,8 @@ func VoteConditions(t *vote.Standing, self, other ids.Node, heard bool) []Condit
 	}
 	for _, o := range t.Obstacles {
 		// A witness store in the BMC of an unreachable peer matters only if it holds the current vote.
-		if heard || o.Place == t.Place || o.Place.Host() != other {
-			add(string(o.Node)+":"+o.Place.Shown(), reason.WitnessFails, "node", string(o.Node), "place", o.Place.Shown(), "why", o.Why)
+		if heard || o.Place == t.Place || o.Place.BMCNode() != other {
+			add(string(o.Node)+":"+o.Place.Describe(), reason.WitnessFails, "node", string(o.Node), "place", o.Place.Describe(), "why", o.Why)
 		}
 	}
 	return out
@@ -45,17 +45,17 @@ func VoteConditions(t *vote.Standing, self, other ids.Node, heard bool) []Condit
 
 // voteUnavailableReason explains why node n could not take the witness vote now, or returns "" if it could. If
 // n is empty, it explains why the vote is not available to both nodes.
-func voteUnavailableReason(t *vote.Standing, n ids.Node) string {
+func voteUnavailableReason(t *vote.Status, n ids.Node) string {
 	switch {
 	case t.Holder != "" && t.Holder != n:
 		return string(t.Holder) + " has taken it"
-	case !t.Place.Kept():
+	case !t.Place.IsStore():
 		return "no witness is storing it"
-	case n != "" && t.Obstacle(n) != "":
-		return fmt.Sprintf("%s cannot use %s: %s", n, t.Place.Shown(), t.Obstacle(n))
+	case n != "" && t.ObstacleReason(n) != "":
+		return fmt.Sprintf("%s cannot use %s: %s", n, t.Place.Describe(), t.ObstacleReason(n))
 	case t.Read && !t.Note.Offered:
-		return t.Place.Shown() + " does not have it: the witness store was emptied or replaced, or the vote was moved"
-	case t.Read && !t.Note.Free():
+		return t.Place.Describe() + " does not have it: the witness store was emptied or replaced, or the vote was moved"
+	case t.Read && !t.Note.IsFree():
 		return fmt.Sprintf("%s took it at entry %d, but its Raft log ends before that entry: its disk was restored to an older state", t.Note.Claim.By, t.Note.Claim.Entry)
 	}
 	return ""

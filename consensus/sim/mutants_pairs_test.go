@@ -6,13 +6,13 @@ const inPairs = "sim/."
 // Rule 25, each part taken out, and what makes two machines go on.
 var pairMutants = []mutant{
 	{"two nodes: a node takes the vote without reading back the first claim", []change{
-		{"vote/vote.go", "		return Note{}, err\n	}\n	return Look(ctx, s, e)", "		return Note{}, err\n	}\n	return Note{Offered: true, Claim: c}, nil"}}, 400, inPairs},
+		{"vote/vote.go", "\t\treturn StoredState{}, err\n\t}\n\treturn Read(ctx, s, e)", "\t\treturn StoredState{}, err\n\t}\n\treturn StoredState{Offered: true, Claim: c}, nil"}}, 400, inPairs},
 	{"two nodes: a vote can be taken without an offer", []change{
-		{"vote/vote.go", "return Note{Offered: offered, Claim: c}, nil", "return Note{Offered: offered || true, Claim: c}, nil"}}, 400, inPairs},
+		{"vote/vote.go", "return StoredState{Offered: offered, Claim: c}, nil", "return StoredState{Offered: offered || true, Claim: c}, nil"}}, 400, inPairs},
 	{"two nodes: a claim counts in a store that has lost its offer", []change{
 		{"vote/vote.go", "return n.Offered && n.Claim.By == node &&", "return n.Claim.By == node &&"}}, 4000, inPairs},
 	{"two nodes: a node uses its claim although its log was rolled back to before it", []change{
-		{"vote/vote.go", "&& last >= n.Claim.Entry", "&& true"}}, 1, inPairs},
+		{"vote/vote.go", "&& lastIndex >= n.Claim.Entry", "&& true"}}, 1, inPairs},
 	{"two nodes: the offer of a replaced vote is not withdrawn", []change{
 		{"core/leader_witness.go", "if d.vote != o.from && o.from.Epoch != 0 {", "if false {"},
 		{"core/witness_record.go", "if slices.Contains(next.Retired, x) {", "if false {"}}, 1, inPairs},
@@ -21,7 +21,7 @@ var pairMutants = []mutant{
 	{"two nodes: the holder of one vote also holds every later vote", []change{
 		{"core/witness_events.go", "&& slices.Contains(h.Votes, v) }", "&& (slices.Contains(h.Votes, v) || len(h.Votes) > 0) }"}}, 100, inPairs},
 	{"two nodes: a void vote is never replaced", []change{
-		{"core/witness.go", "return !v.vote.Place.Kept() || v.holder() != \"\" ||", "return v.holder() != \"\" ||"},
+		{"core/witness.go", "return !v.vote.Place.IsStore() || v.holder() != \"\" ||", "return v.holder() != \"\" ||"},
 		{"core/leader_witness.go", "!d.witness.isSpent() && place == d.vote.Place:", "!d.witness.isSpent():"}}, 1, inPairs},
 	{"two nodes: a node uses a vote that the log assigns to it before its announcement", []change{
 		{"core/witness.go", "return v.inc.Gen != 0 && v.st.Votes", "return v.st.Votes"}}, 1, inPairs},

@@ -102,7 +102,7 @@ func (w *World) checkRound(s *server, r *round) {
 
 // place is one that is in use, or may be.
 func (w *World) place() vote.Place {
-	if p := w.any().proc; p != nil && p.raft.vote.Place.Kept() && w.chance(80) {
+	if p := w.any().proc; p != nil && p.raft.vote.Place.IsStore() && w.chance(80) {
 		return p.raft.vote.Place
 	}
 	return []vote.Place{someStore, otherStore, vote.InBMC("node1"), vote.InBMC("node2")}[w.rng.IntN(4)]

@@ -42,13 +42,13 @@ func (s *store) empty() { s.offers, s.claims = map[vote.Epoch]bool{}, map[vote.E
 // for its own BMC.
 func (w *World) reaches(m *machine, p vote.Place) bool {
 	s := w.store(p)
-	if host := w.machine(p.Host()); host != nil {
+	if host := w.machine(p.BMCNode()); host != nil {
 		return host.bmc.reach(m) && host.bmc.guid == host.uuid || host == m && !m.bmc.dead
 	}
-	return p.Host() == "" && !s.away && s.cut != m.name && m.nics[0] == nic{loss: m.nics[0].loss}
+	return p.BMCNode() == "" && !s.away && s.cut != m.name && m.nics[0] == nic{loss: m.nics[0].loss}
 }
 
-// consulting is one job, done by the product's own vote.Do. That is run anew whenever an answer has come, with the answers
+// consulting is one job, done by the product's own vote.RunJob. That is run anew whenever an answer has come, with the answers
 // so far, up to the first request that has none.
 type consulting struct {
 	p       *process
@@ -132,7 +132,7 @@ func (p *process) consult(a core.Consult) {
 		return
 	}
 	p.later(consultTime, func() { c.end(core.Consulted{Outcome: vote.Outcome{Err: "no answer"}}) })
-	if a.Vote.Place.Host() != "" {
+	if a.Vote.Place.BMCNode() != "" {
 		p.later(bmcLogin, c.goOn)
 		return
 	}
@@ -152,7 +152,7 @@ func (c *consulting) goOn() {
 		return
 	}
 	c.read, c.next, c.claims = 0, nil, false
-	out := vote.Do(context.Background(), c, c.a.Job, c.a.Vote.Epoch, c.a.Claim)
+	out := vote.RunJob(context.Background(), c, c.a.Job, c.a.Vote.Epoch, c.a.Claim)
 	if c.next == nil {
 		c.end(core.Consulted{Outcome: out})
 		return
@@ -161,7 +161,7 @@ func (c *consulting) goOn() {
 	w, s := m.w, m.w.store(place)
 	way := func() time.Duration { return w.between(time.Millisecond, storeTime+s.slow) }
 	there := way()
-	if c.claims && place.Host() == m.name && !w.hearsBMC(m) {
+	if c.claims && place.BMCNode() == m.name && !w.hearsBMC(m) {
 		there += core.IsolatedClaimDelay(w.timing())
 	}
 	if !w.reaches(m, place) {

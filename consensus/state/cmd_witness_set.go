@@ -29,5 +29,5 @@ func (cmd WitnessSet) event(*State, uint64) Event {
 	if cmd.Address == "" {
 		return nodeEvent("", "%s removed the witness", cmd.Operator)
 	}
-	return nodeEvent("", "%s set the witness to %s", cmd.Operator, vote.Shown(cmd.Address))
+	return nodeEvent("", "%s set the witness to %s", cmd.Operator, vote.RedactAddress(cmd.Address))
 }

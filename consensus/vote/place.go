@@ -19,44 +19,44 @@ const Nowhere Place = ""
 // InBMC is the event log of a node's BMC.
 func InBMC(n ids.Node) Place { return Place(BMC + ":" + n) }
 
-// given begins the place of a vote that a node which leaves has given to the other one.
-const given = "given:"
+// givenPrefix begins the place of a vote that a node which leaves has given to the other one.
+const givenPrefix = "given:"
 
 // GivenTo is the place of a vote that the log itself gives to a node.
-func GivenTo(n ids.Node) Place { return Place(given + n) }
+func GivenTo(n ids.Node) Place { return Place(givenPrefix + n) }
 
-// Given is the node that the log gives the vote to; "" for any other place.
-func (p Place) Given() ids.Node {
-	if n, ok := strings.CutPrefix(string(p), given); ok {
+// Recipient is the node that the log gives the vote to; "" for any other place.
+func (p Place) Recipient() ids.Node {
+	if n, ok := strings.CutPrefix(string(p), givenPrefix); ok {
 		return ids.Node(n)
 	}
 	return ""
 }
 
-// Kept reports whether the place is a store.
-func (p Place) Kept() bool { return p != Nowhere && p.Given() == "" }
+// IsStore reports whether the place is a store.
+func (p Place) IsStore() bool { return p != Nowhere && p.Recipient() == "" }
 
-// Host is the node in whose BMC a place is; "" for any other place.
-func (p Place) Host() ids.Node {
+// BMCNode is the node in whose BMC a place is; "" for any other place.
+func (p Place) BMCNode() ids.Node {
 	if n, ok := strings.CutPrefix(string(p), BMC+":"); ok {
 		return ids.Node(n)
 	}
 	return ""
 }
 
-// Shown is the place in words for people.
-func (p Place) Shown() string {
-	if n := p.Host(); n != "" {
+// Describe is the place in words for people.
+func (p Place) Describe() string {
+	if n := p.BMCNode(); n != "" {
 		return "the BMC of " + string(n)
 	}
-	if !p.Kept() {
+	if !p.IsStore() {
 		return "no witness"
 	}
-	return Shown(string(p))
+	return RedactAddress(string(p))
 }
 
-// Shown is the address of a witness without the code by which a witness machine lets a cluster in.
-func Shown(address string) string {
+// RedactAddress is the address of a witness without the code by which a witness machine lets a cluster in.
+func RedactAddress(address string) string {
 	if i := strings.LastIndexByte(address, '/'); strings.HasPrefix(address, "picket:") && i >= 0 {
 		return address[:i]
 	}
@@ -100,12 +100,12 @@ type Obstacle struct {
 	Offer bool `json:"offer,omitempty"`
 }
 
-// Standing is what a node knows of the third vote.
-type Standing struct {
+// Status is what a node knows of the third vote.
+type Status struct {
 	Vote
 	// Read says that the store has answered, and Note what it said last.
-	Read bool `json:"read,omitempty"`
-	Note Note `json:"note,omitzero"`
+	Read bool        `json:"read,omitempty"`
+	Note StoredState `json:"note,omitzero"`
 	// Holder is who has claimed it, "" for nobody that is known. Held says that this node uses it.
 	Holder ids.Node `json:"holder,omitempty"`
 	Held   bool     `json:"held,omitempty"`
@@ -117,25 +117,27 @@ type Standing struct {
 	Obstacles []Obstacle `json:"obstacles,omitempty"`
 }
 
-// Serves reports whether a node has the vote, or could take it now. A nil Standing serves nobody.
-func (s *Standing) Serves(n ids.Node) bool {
+// IsAvailableTo reports whether a node has the vote, or could take it now. A nil Standing serves nobody.
+func (s *Status) IsAvailableTo(n ids.Node) bool {
 	switch {
 	case s == nil || s.Epoch == 0:
 		return false
 	case s.Holder != "":
 		return s.Holder == n
 	}
-	return s.Place.Kept() && (!s.Read || s.Note.Free()) && s.Obstacle(n) == ""
+	return s.Place.IsStore() && (!s.Read || s.Note.IsFree()) && s.ObstacleReason(n) == ""
 }
 
-// WillServe is Serves for a node that can wait a moment.
-func (s *Standing) WillServe(n ids.Node) bool { return s.Serves(n) || s.Counts() && s.Returns }
+// WillBeAvailableTo is Serves for a node that can wait a moment.
+func (s *Status) WillBeAvailableTo(n ids.Node) bool {
+	return s.IsAvailableTo(n) || s.IsVoter() && s.Returns
+}
 
-// Counts reports whether there is a third vote among the voters.
-func (s *Standing) Counts() bool { return s != nil && s.Epoch != 0 }
+// IsVoter reports whether there is a third vote among the voters.
+func (s *Status) IsVoter() bool { return s != nil && s.Epoch != 0 }
 
-// Obstacle says why a node cannot use the place of the vote; "" where it can.
-func (s *Standing) Obstacle(n ids.Node) string {
+// ObstacleReason says why a node cannot use the place of the vote; "" where it can.
+func (s *Status) ObstacleReason(n ids.Node) string {
 	if i := slices.IndexFunc(s.Obstacles, func(o Obstacle) bool { return o.Node == n && o.Place == s.Place }); i >= 0 {
 		return s.Obstacles[i].Why
 	}

@@ -63,60 +63,60 @@ type Store interface {
 	Close()
 }
 
-// Note is what a store says of one vote.
-type Note struct {
+// StoredState is what a store says of one vote.
+type StoredState struct {
 	Offered bool  `json:"offered,omitempty"`
 	Claim   Claim `json:"claim,omitzero"`
 }
 
-// Free reports whether the vote can be taken.
-func (n Note) Free() bool { return n.Offered && n.Claim.By == "" }
+// IsFree reports whether the vote can be taken.
+func (n StoredState) IsFree() bool { return n.Offered && n.Claim.By == "" }
 
-// Gives reports whether the vote is that of a node whose log ends at an entry. A log that ends before its own claim was
+// IsHeldBy reports whether the vote is that of a node whose log ends at an entry. A log that ends before its own claim was
 // set back.
-func (n Note) Gives(node ids.Node, last uint64) bool {
-	return n.Offered && n.Claim.By == node && last >= n.Claim.Entry
+func (n StoredState) IsHeldBy(node ids.Node, lastIndex uint64) bool {
+	return n.Offered && n.Claim.By == node && lastIndex >= n.Claim.Entry
 }
 
-// Look reads a vote. The offer is read last: a claim that was written after the store was emptied is not the first.
-func Look(ctx context.Context, s Store, e Epoch) (Note, error) {
+// Read reads a vote. The offer is read last: a claim that was written after the store was emptied is not the first.
+func Read(ctx context.Context, s Store, e Epoch) (StoredState, error) {
 	c, err := s.Claimed(ctx, e)
 	if err != nil {
-		return Note{}, err
+		return StoredState{}, err
 	}
 	offered, err := s.Offered(ctx, e)
 	if err != nil {
-		return Note{}, err
+		return StoredState{}, err
 	}
-	return Note{Offered: offered, Claim: c}, nil
+	return StoredState{Offered: offered, Claim: c}, nil
 }
 
 // Take claims a vote that is free, and returns how it stands then.
-func Take(ctx context.Context, s Store, e Epoch, c Claim) (Note, error) {
-	n, err := Look(ctx, s, e)
-	if err != nil || !n.Free() {
+func Take(ctx context.Context, s Store, e Epoch, c Claim) (StoredState, error) {
+	n, err := Read(ctx, s, e)
+	if err != nil || !n.IsFree() {
 		return n, err
 	}
 	if err := s.Claim(ctx, e, c); err != nil {
-		return Note{}, err
+		return StoredState{}, err
 	}
-	return Look(ctx, s, e)
+	return Read(ctx, s, e)
 }
 
 // Outcome is what came of a job. Read says that Note is of now; Err may say all the same that a claim could not be written.
 type Outcome struct {
 	Read bool
-	Note Note
+	Note StoredState
 	Err  string
 }
 
-// Do does a job. c is the claim of JobTake.
-func Do(ctx context.Context, s Store, job Job, e Epoch, c Claim) (out Outcome) {
+// RunJob does a job. c is the claim of JobTake.
+func RunJob(ctx context.Context, s Store, job Job, e Epoch, c Claim) (out Outcome) {
 	var err error
 	switch job {
 	case JobLook:
 		if e != 0 {
-			out.Note, err = Look(ctx, s, e)
+			out.Note, err = Read(ctx, s, e)
 			out.Read = err == nil
 		}
 		if err == nil {

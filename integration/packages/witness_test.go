@@ -42,10 +42,10 @@ func TestWitness(t *testing.T) {
 	e, claim := vote.NewEpoch(2, 1), vote.Claim{By: "node1", Entry: 7}
 	s, ctx := nodeOf(t, at), t.Context()
 	enter(t, m)
-	stands := func(when string, want vote.Note) {
+	stands := func(when string, want vote.StoredState) {
 		t.Helper()
 		wait.Until(t, time.Minute, "the witness answers "+when, func() bool { return s.Check(ctx) == nil })
-		if n, err := vote.Look(ctx, s, e); err != nil || n != want {
+		if n, err := vote.Read(ctx, s, e); err != nil || n != want {
 			t.Fatalf("%s: %+v, %v; want %+v", when, n, err, want)
 		}
 	}
@@ -57,14 +57,14 @@ func TestWitness(t *testing.T) {
 		t.Fatal(err)
 	}
 	m.run("systemctl", "kill", "--signal=KILL", "picket-witness")
-	stands("after SIGKILL", vote.Note{Offered: true, Claim: claim})
+	stands("after SIGKILL", vote.StoredState{Offered: true, Claim: claim})
 	m.run("sh", "-ec", `mkdir /etc/systemd/system/picket-witness.service.d; cd /etc/systemd/system/picket-witness.service.d
 		printf '[Service]\nEnvironment="OPTIONS=--page 127.0.0.1:6944"\n' >page.conf; dpkg -i /packages/`+deb)
-	stands("after an upgrade", vote.Note{Offered: true, Claim: claim})
+	stands("after an upgrade", vote.StoredState{Offered: true, Claim: claim})
 	m.says("alone", `bash -c 'exec 3<>/dev/tcp/127.0.0.1/6944; printf "GET / HTTP/1.0\r\n\r\n" >&3; cat <&3'`)
 	t.Log(m.run("picket", "witness"))
 	m.run("sh", "-ec", "systemctl stop picket-witness; cp /root/shop.votes /var/lib/picket-witness/; systemctl start picket-witness")
-	stands("after a restore", vote.Note{})
+	stands("after a restore", vote.StoredState{})
 
 	m.run("sh", "-ec", `mkdir /mnt/small -p; mount -t tmpfs -o size=2m tmpfs /mnt/small
 		systemd-run --unit small picket witness serve --state-dir /mnt/small --listen 7000`)

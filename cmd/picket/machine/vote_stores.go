@@ -78,8 +78,8 @@ func (v *VoteStores) Consult(ctx context.Context, c core.Consult) core.Consulted
 	bounded, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	began := time.Now()
-	out.Outcome = vote.Do(bounded, s, c.Job, c.Vote.Epoch, c.Claim)
-	if c.Vote.Place.Host() != "" {
+	out.Outcome = vote.RunJob(bounded, s, c.Job, c.Vote.Epoch, c.Claim)
+	if c.Vote.Place.BMCNode() != "" {
 		s.slowness = slowness(s.slowness, time.Since(began), out.Err == "")
 	}
 	out.Yielded = out.Err != "" && errors.Is(context.Cause(ctx), errYields)

@@ -198,7 +198,7 @@ func (r *Reloader) resign(ctx context.Context) error {
 			voters++
 		}
 	}
-	if v, err := r.View(ctx); !r.Leads() || voters < 2 || err == nil && v.Vote.Counts() && v.Vote.Held {
+	if v, err := r.View(ctx); !r.Leads() || voters < 2 || err == nil && v.Vote.IsVoter() && v.Vote.Held {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, handOverPatience)

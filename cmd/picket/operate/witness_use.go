@@ -87,7 +87,7 @@ func useWitness(ctx context.Context, r *Operations, op control.Operation) (contr
 		return control.Answer{}, cluster.Refusal(v.State.TooNewReason("an external witness", 8))
 	}
 	pair := core.VotingPair(v.Servers)
-	if address == "" && v.Vote.Counts() && slices.ContainsFunc(v.Plan.Nodes, func(n plan.NodeView) bool { return n.State != "online" }) {
+	if address == "" && v.Vote.IsVoter() && slices.ContainsFunc(v.Plan.Nodes, func(n plan.NodeView) bool { return n.State != "online" }) {
 		return control.Answer{}, control.Refused(string(reason.RefusedOpen), "the witness cannot be removed because this node needs its vote while the other node is down",
 			"choose another witness, bring the other node back first, or remove that node with: picket node remove NODE")
 	}
@@ -133,7 +133,7 @@ func witnessRefused(why string) error {
 // tryEverywhere says why a member that is heard cannot use a place; "" if all can.
 func (r *Operations) tryEverywhere(ctx context.Context, v core.View, p vote.Place) string {
 	fails := func(node, why string) string {
-		return reason.New(reason.WitnessFails, "node", node, "place", p.Shown(), "why", why).Text()
+		return reason.New(reason.WitnessFails, "node", node, "place", p.Describe(), "why", why).Text()
 	}
 	if err := r.TryPlace(ctx, p); err != nil {
 		return fails(string(r.Self()), err.Error())
@@ -173,14 +173,14 @@ func (r *Operations) awaitVote(ctx context.Context, places []vote.Place) (is str
 		if v.Vote == nil {
 			return false
 		}
-		if slices.Contains(places, v.Vote.Place) && (v.Vote.Note.Free() || v.Vote.Holder != "" && !v.Vote.Returns) {
-			is = "The witness vote is stored at " + v.Vote.Place.Shown() + "."
+		if slices.Contains(places, v.Vote.Place) && (v.Vote.Note.IsFree() || v.Vote.Holder != "" && !v.Vote.Returns) {
+			is = "The witness vote is stored at " + v.Vote.Place.Describe() + "."
 			return true
 		}
 		var faults []string
 		for _, p := range places {
 			if i := slices.IndexFunc(v.Vote.Obstacles, func(o vote.Obstacle) bool { return o.Place == p && o.Offer }); i >= 0 {
-				faults = append(faults, p.Shown()+" cannot store the vote: "+v.Vote.Obstacles[i].Why)
+				faults = append(faults, p.Describe()+" cannot store the vote: "+v.Vote.Obstacles[i].Why)
 			}
 		}
 		if len(faults) == len(places) {

@@ -28,10 +28,10 @@ func (r *Status) Quorum(v core.View) control.Quorum {
 		q.Voters++
 		if s.Name == r.member().Self() && r.Raft.StoreStall() < StallReported || s.Name != r.member().Self() && r.Stores(v, s.Name) {
 			q.Reachable++
-			third = third || v.Vote.Serves(s.Name)
+			third = third || v.Vote.IsAvailableTo(s.Name)
 		}
 	}
-	if v.Vote.Counts() {
+	if v.Vote.IsVoter() {
 		q.Voters++
 	}
 	if third {
@@ -46,9 +46,9 @@ func witness(v core.View) *control.Witness {
 	if v.Vote == nil {
 		return nil
 	}
-	w := &control.Witness{Address: vote.Shown(v.State.Witness), Holder: string(v.Vote.Holder)}
-	if v.Vote.Counts() {
-		w.Epoch, w.Place = v.Vote.Epoch.String(), v.Vote.Place.Shown()
+	w := &control.Witness{Address: vote.RedactAddress(v.State.Witness), Holder: string(v.Vote.Holder)}
+	if v.Vote.IsVoter() {
+		w.Epoch, w.Place = v.Vote.Epoch.String(), v.Vote.Place.Describe()
 	}
 	if c := v.Vote.Note.Claim; c.By == v.Vote.Holder {
 		w.Entry = c.Entry
@@ -58,9 +58,9 @@ func witness(v core.View) *control.Witness {
 		w.Text = w.Address + ": not active until the cluster has exactly two nodes and both can use it"
 	case w.Holder != "":
 		w.Text = w.Holder + " has taken the witness vote and can continue without its peer"
-	case !v.Vote.Place.Kept():
+	case !v.Vote.Place.IsStore():
 		w.Text = "the witness vote is currently unavailable"
-	case v.Vote.Place.Host() != "":
+	case v.Vote.Place.BMCNode() != "":
 		w.Text = "the witness vote is stored at " + w.Place + ", and is unavailable if that machine loses power"
 	default:
 		w.Text = "the witness vote is stored at " + w.Place

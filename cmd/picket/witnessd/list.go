@@ -118,7 +118,7 @@ func (w *Witness) show(name string, c *cluster) Cluster {
 		out.State = Missed
 	case !heard:
 		out.State = Awaited
-	case newest.Free():
+	case newest.IsFree():
 		out.State = Ready
 	case newest.Offered:
 		out.State = Alone

@@ -20,7 +20,7 @@ import (
 var (
 	epoch           = vote.NewEpoch(2, 1)
 	first, second   = vote.Claim{By: "node1", Entry: 7}, vote.Claim{By: "node2", Entry: 7}
-	free, byFirst   = vote.Note{Offered: true}, vote.Note{Offered: true, Claim: first}
+	free, byFirst   = vote.StoredState{Offered: true}, vote.StoredState{Offered: true, Claim: first}
 	unknownToIt     = "does not know this node"
 	certifiedAround = time.Date(1971, 1, 1, 0, 0, 0, 0, time.UTC) // every certificate of these tests has long ended
 )
@@ -39,9 +39,9 @@ func fails(t testing.TB, err error, want string) {
 	}
 }
 
-func looks(t testing.TB, s vote.Store, e vote.Epoch, want vote.Note) {
+func looks(t testing.TB, s vote.Store, e vote.Epoch, want vote.StoredState) {
 	t.Helper()
-	if got, err := vote.Look(t.Context(), s, e); err != nil || got != want {
+	if got, err := vote.Read(t.Context(), s, e); err != nil || got != want {
 		t.Fatalf("vote %s: %+v, %v; want %+v", e, got, err, want)
 	}
 }

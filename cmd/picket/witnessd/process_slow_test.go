@@ -69,7 +69,7 @@ func TestHundredClusters(t *testing.T) {
 		time.Sleep(time.Duration(i) * 50 * time.Millisecond)
 		for round := range 6 {
 			time.Sleep(min(time.Duration(round), 1) * 10 * time.Second)
-			_, looked := vote.Look(ctx, s, epoch)
+			_, looked := vote.Read(ctx, s, epoch)
 			err = errors.Join(err, looked, s.Check(ctx))
 		}
 		return err
@@ -81,7 +81,7 @@ func TestHundredClusters(t *testing.T) {
 	all("claim", func(i int, s vote.Store) error {
 		claim := []vote.Claim{first, second}[i%2]
 		n, err := vote.Take(ctx, s, epoch, claim)
-		won[i] = n.Gives(claim.By, claim.Entry)
+		won[i] = n.IsHeldBy(claim.By, claim.Entry)
 		return err
 	})
 	for i := 0; i < len(won); i += 2 {

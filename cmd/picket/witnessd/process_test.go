@@ -115,7 +115,7 @@ func TestProcess(t *testing.T) {
 	for i := range 20 {
 		e := epoch + 1 + vote.Epoch(i)
 		must(t, a.Offer(ctx, e))
-		var before vote.Note
+		var before vote.StoredState
 		var wg sync.WaitGroup
 		wg.Go(func() { before, _ = vote.Take(ctx, a, e, first) })
 		time.Sleep(time.Duration(i*i) * 20 * time.Microsecond)
@@ -123,7 +123,7 @@ func TestProcess(t *testing.T) {
 		wg.Wait()
 		p.start()
 		after, err := vote.Take(ctx, b, e, second)
-		if err != nil || !after.Offered || after.Free() || before == byFirst && after != byFirst {
+		if err != nil || !after.Offered || after.IsFree() || before == byFirst && after != byFirst {
 			t.Fatalf("vote %s was %+v, and is %+v (%v)", e, before, after, err)
 		}
 	}

@@ -138,9 +138,9 @@ func (r record) without(e vote.Epoch) record {
 	return r
 }
 
-func (r record) note(e vote.Epoch) vote.Note {
+func (r record) note(e vote.Epoch) vote.StoredState {
 	c, offered := r.Votes[e]
-	return vote.Note{Offered: offered, Claim: c}
+	return vote.StoredState{Offered: offered, Claim: c}
 }
 
 // newest is the vote that was offered last, 0 where none stands.

@@ -109,10 +109,10 @@ func (w *Witness) load(name string) *cluster {
 func (w *Witness) Close() error { return w.disk.close() }
 
 // answer carries out the request of a node.
-func (w *Witness) answer(conn net.Conn, who caller, q witness.Request) (vote.Note, error) {
+func (w *Witness) answer(conn net.Conn, who caller, q witness.Request) (vote.StoredState, error) {
 	c, r, err := w.admit(conn, who, q)
 	if err != nil {
-		return vote.Note{}, err
+		return vote.StoredState{}, err
 	}
 	next, err := r.after(who, q, w.now())
 	if err == nil && (q.Op == witness.OpCheck || !reflect.DeepEqual(r, next)) {
@@ -129,7 +129,7 @@ func (w *Witness) answer(conn net.Conn, who caller, q witness.Request) (vote.Not
 		err = unwritable(w.disk.writable())
 	}
 	if err != nil {
-		return vote.Note{}, err
+		return vote.StoredState{}, err
 	}
 	return next.note(q.Epoch), nil
 }

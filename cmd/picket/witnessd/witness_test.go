@@ -31,7 +31,7 @@ func TestNeighboursAreApart(t *testing.T) {
 	must(t, shop.open("node1").Offer(ctx, epoch))
 	_, err := vote.Take(ctx, mail.open("node1"), epoch, first)
 	must(t, err)
-	looks(t, mail.open("node2"), epoch, vote.Note{})
+	looks(t, mail.open("node2"), epoch, vote.StoredState{})
 
 	late := *mail
 	late.at = shop.at
@@ -110,7 +110,7 @@ func TestRestoredFileFreesNoVote(t *testing.T) {
 			s.stop()
 			must(t, restore(file, backup))
 			s.start()
-			if n, err := vote.Take(ctx, p.open("node2"), epoch, second); err != nil || n != (vote.Note{}) {
+			if n, err := vote.Take(ctx, p.open("node2"), epoch, second); err != nil || n != (vote.StoredState{}) {
 				t.Fatalf("%s: the other node finds %+v, %v", name, n, err)
 			}
 			fails(t, a.Offer(ctx, epoch), "is obsolete")
@@ -174,7 +174,7 @@ func TestWritesAreBounded(t *testing.T) {
 	s.pass(writeRate.every)
 	must(t, a.Offer(ctx, last+1))
 
-	looks(t, a, epoch, vote.Note{})
+	looks(t, a, epoch, vote.StoredState{})
 	fails(t, a.Offer(ctx, epoch), "is obsolete")
 	if r, _, err := s.disk.read("shop"); err != nil || len(r.Votes) != maxVotes {
 		t.Errorf("%d votes are kept (%v)", len(r.Votes), err)
@@ -374,7 +374,7 @@ func TestRestoredHardLinkDoesNotFreeAVote(t *testing.T) {
 	s.stop()
 	must(t, os.Rename(file+".backup", file))
 	s.start()
-	if n, err := vote.Take(ctx, p.open("node2"), epoch, second); err != nil || n.Gives(second.By, second.Entry) {
+	if n, err := vote.Take(ctx, p.open("node2"), epoch, second); err != nil || n.IsHeldBy(second.By, second.Entry) {
 		t.Errorf("node1 has the vote, and node2 got %+v, %v", n, err)
 	}
 }

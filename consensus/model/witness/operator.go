@@ -70,7 +70,7 @@ func (m *model) hazards(w *world, i uint8) (offer, newerLog bool) {
 	n := &w.nodes[i]
 	for v := range voteID(len(w.votes)) {
 		if note := w.votes[v].note(); v == n.vote() || w.contested.has(v) {
-			offer = offer || note.Free() || note.Gives(names[i], uint64(n.log.len()))
+			offer = offer || note.IsFree() || note.IsHeldBy(names[i], uint64(n.log.len()))
 		}
 	}
 	newerLog = n.log.common(&w.committed) < int(w.branch) && n.log.upToDate(&w.nodes[1-i].log)

@@ -23,10 +23,10 @@ func (p *orderProbe) Claimed(context.Context, vote.Epoch) (vote.Claim, error) {
 	return vote.Claim{}, nil
 }
 
-// looksAtOfferLast reports whether vote.Look reads the offer after the claim. The model reads in the same order.
+// looksAtOfferLast reports whether vote.Read reads the offer after the claim. The model reads in the same order.
 func looksAtOfferLast() bool {
 	var p orderProbe
-	_, _ = vote.Look(context.Background(), &p, 1) // The probe never fails.
+	_, _ = vote.Read(context.Background(), &p, 1) // The probe never fails.
 	return p.offerLast
 }
 
@@ -67,7 +67,7 @@ func (m *model) abandonTakes(w *world) {
 		}
 	}
 	for v, x := range w.votes {
-		if x.claimed && !x.note().Gives(names[x.by], 1) && m.keeps(OfferRequired) {
+		if x.claimed && !x.note().IsHeldBy(names[x.by], 1) && m.keeps(OfferRequired) {
 			w.votes[v] = witnessVote{place: x.place, offered: x.offered}
 		}
 	}
@@ -77,7 +77,7 @@ func (m *model) abandonTakes(w *world) {
 // gives the vote to node i. A claim may be written without an offer, because the look that preceded it may be out of date.
 func (m *model) readStore(w *world, i uint8, v voteID, offer bool) bool {
 	x := &w.votes[v]
-	note := vote.Note{Offered: true, Claim: vote.Claim{By: names[i]}}
+	note := vote.StoredState{Offered: true, Claim: vote.Claim{By: names[i]}}
 	if offer {
 		note.Offered = x.offered || !m.keeps(OfferRequired)
 	} else {
@@ -86,7 +86,7 @@ func (m *model) readStore(w *world, i uint8, v voteID, offer bool) bool {
 		}
 		note.Claim = x.note().Claim
 	}
-	return note.Gives(names[i], uint64(w.nodes[i].log.len()))
+	return note.IsHeldBy(names[i], uint64(w.nodes[i].log.len()))
 }
 
 // withdraw yields the withdrawal of each offer that node i has replaced or overruled.

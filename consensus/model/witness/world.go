@@ -47,8 +47,8 @@ type witnessVote struct {
 }
 
 // note returns what the store says about v. A claim names the initial entry, because no log is ever set back.
-func (v witnessVote) note() vote.Note {
-	n := vote.Note{Offered: v.offered}
+func (v witnessVote) note() vote.StoredState {
+	n := vote.StoredState{Offered: v.offered}
 	if v.claimed {
 		n.Claim = vote.Claim{By: names[v.by], Entry: 1}
 	}

@@ -28,7 +28,7 @@ type block struct {
 	write uint64
 	// forgotten is the latest epoch that had to make room. None up to it is offered again: it may have had a claim.
 	forgotten vote.Epoch
-	votes     map[vote.Epoch]vote.Note
+	votes     map[vote.Epoch]vote.StoredState
 }
 
 func (b block) text() []byte {
@@ -48,7 +48,7 @@ func (b block) text() []byte {
 
 // parseBlock takes only what text would write again, byte for byte.
 func parseBlock(raw []byte) (block, error) {
-	b := block{votes: map[vote.Epoch]vote.Note{}}
+	b := block{votes: map[vote.Epoch]vote.StoredState{}}
 	if raw = bytes.TrimRight(raw, "\x00"); len(raw) == 0 {
 		return b, nil
 	}
@@ -59,7 +59,7 @@ func parseBlock(raw []byte) (block, error) {
 		if f := strings.Fields(line); len(f) == 3 {
 			if e, err := vote.ParseEpoch(f[0]); err == nil {
 				c, _ := kit.ParseClaim(f[2])
-				b.votes[e] = vote.Note{Offered: f[1] == "offered", Claim: c}
+				b.votes[e] = vote.StoredState{Offered: f[1] == "offered", Claim: c}
 			}
 		}
 	}
@@ -71,13 +71,13 @@ func parseBlock(raw []byte) (block, error) {
 
 // set notes how a vote stands, and forgets others until all fit: the oldest that was withdrawn, else the oldest that
 // is free, else the oldest.
-func (b *block) set(e vote.Epoch, n vote.Note) {
+func (b *block) set(e vote.Epoch, n vote.StoredState) {
 	b.write++
 	b.votes[e] = n
-	for _, spare := range []func(vote.Note) bool{
-		func(n vote.Note) bool { return !n.Offered },
-		vote.Note.Free,
-		func(vote.Note) bool { return true },
+	for _, spare := range []func(vote.StoredState) bool{
+		func(n vote.StoredState) bool { return !n.Offered },
+		vote.StoredState.IsFree,
+		func(vote.StoredState) bool { return true },
 	} {
 		for _, old := range slices.Sorted(maps.Keys(b.votes)) {
 			if old != e && spare(b.votes[old]) && len(b.text()) > room {

@@ -57,7 +57,7 @@ func (s *store) Offer(ctx context.Context, e vote.Epoch) error {
 	if err := s.Check(ctx); err != nil {
 		return err
 	}
-	return s.explain(s.change(ctx, e, func(b block, n *vote.Note) error {
+	return s.explain(s.change(ctx, e, func(b block, n *vote.StoredState) error {
 		if _, known := b.votes[e]; !known && e <= b.forgotten {
 			return fmt.Errorf("the disk has already stored vote %s, which is not older than %s; "+
 				"if the cluster was restored from a snapshot and both nodes are running, %s", b.forgotten, e, s.wipe())
@@ -73,8 +73,8 @@ func (s *store) Offered(ctx context.Context, e vote.Epoch) (bool, error) {
 }
 
 func (s *store) Claim(ctx context.Context, e vote.Epoch, c vote.Claim) error {
-	return s.explain(s.change(ctx, e, func(_ block, n *vote.Note) error {
-		if n.Free() {
+	return s.explain(s.change(ctx, e, func(_ block, n *vote.StoredState) error {
+		if n.IsFree() {
 			n.Claim = c
 		}
 		return nil
@@ -93,7 +93,7 @@ func (s *store) Claimed(ctx context.Context, e vote.Epoch) (vote.Claim, error) {
 }
 
 func (s *store) Withdraw(ctx context.Context, e vote.Epoch) error {
-	return s.explain(s.change(ctx, e, func(_ block, n *vote.Note) error {
+	return s.explain(s.change(ctx, e, func(_ block, n *vote.StoredState) error {
 		n.Offered = false
 		return nil
 	}))
@@ -178,7 +178,7 @@ func (s *store) load(ctx context.Context) (b block, raw []byte, err error) {
 }
 
 // change edits the note of one vote, and starts over where the other node has written in between.
-func (s *store) change(ctx context.Context, e vote.Epoch, edit func(block, *vote.Note) error) error {
+func (s *store) change(ctx context.Context, e vote.Epoch, edit func(block, *vote.StoredState) error) error {
 	for range 8 {
 		b, old, err := s.load(ctx)
 		if err != nil {

@@ -123,12 +123,12 @@ func TestFullBlock(t *testing.T) {
 	offer(1, 2)
 	_, err := vote.Take(ctx, s, 1, c)
 	offer(2, 100)
-	if n, _ := vote.Look(ctx, s, 1); !n.Gives(c.By, c.Entry) {
+	if n, _ := vote.Read(ctx, s, 1); !n.IsHeldBy(c.By, c.Entry) {
 		t.Errorf("%+v, %v", n, err)
 	}
 	err = s.Withdraw(ctx, 1)
 	offer(100, 200)
-	if n, _ := vote.Look(ctx, s, 1); n != (vote.Note{}) {
+	if n, _ := vote.Read(ctx, s, 1); n != (vote.StoredState{}) {
 		t.Errorf("%+v, %v", n, err)
 	}
 	refused(t, s.Offer(ctx, 1), "not older than 0.1")
@@ -160,7 +160,7 @@ func (p *parrot) send(_ context.Context, cdb, _ []byte, n int) ([]byte, error) {
 // FuzzDisk: whatever a disk answers, only a block that picket would write offers a vote.
 func FuzzDisk(f *testing.F) {
 	capacity := []byte{6: 8, 10: 2, 11: 0}
-	f.Add(capacity, block{cluster: "ab", votes: map[vote.Epoch]vote.Note{1: {Offered: true}}}.text())
+	f.Add(capacity, block{cluster: "ab", votes: map[vote.Epoch]vote.StoredState{1: {Offered: true}}}.text())
 	f.Add(capacity, []byte{})
 	f.Add([]byte{}, []byte("picket vote 1\n"))
 	f.Fuzz(func(t *testing.T, capacity, data []byte) {
@@ -168,7 +168,7 @@ func FuzzDisk(f *testing.F) {
 		if s.Check(t.Context()) == nil {
 			t.Error("a disk that takes every write has passed")
 		}
-		if n, _ := vote.Look(t.Context(), s, 1); n.Offered && !bytes.Contains(data, []byte("\n0.1 offered ")) {
+		if n, _ := vote.Read(t.Context(), s, 1); n.Offered && !bytes.Contains(data, []byte("\n0.1 offered ")) {
 			t.Errorf("%q offers a vote", data)
 		}
 	})

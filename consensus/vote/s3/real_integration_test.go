@@ -95,7 +95,7 @@ func TestRealServers(t *testing.T) {
 	each(t, "PICKET_S3_SERVERS", func(t *testing.T, r *server) {
 		votetest.Contract(t, 50, func(ids.Node) vote.Store { return open(t, r.address) })
 		a, b, e := open(t, r.address), open(t, r.address), vote.NewEpoch(4, 0)
-		taken := vote.Note{Offered: true, Claim: claim}
+		taken := vote.StoredState{Offered: true, Claim: claim}
 		start := time.Now()
 		must(t, a.Offer(t.Context(), e))
 		t.Logf("the first Offer: %s", time.Since(start))
@@ -116,10 +116,10 @@ func TestRealServers(t *testing.T) {
 		r.kill()
 		refused(t, b.Claim(t.Context(), e, claim), "check that the server is running")
 		r.start(t)
-		var n vote.Note
+		var n vote.StoredState
 		wait.Until(t, time.Minute, "the server answers", func() bool {
 			var err error
-			n, err = vote.Look(t.Context(), b, e)
+			n, err = vote.Read(t.Context(), b, e)
 			return err == nil
 		})
 		if n != taken {
@@ -134,11 +134,11 @@ func TestRealServers(t *testing.T) {
 		})
 		must(t, r.cmd.Process.Signal(syscall.SIGCONT))
 		b.skew = -24 * time.Hour
-		if n, err := vote.Look(t.Context(), b, e); n != taken {
+		if n, err := vote.Read(t.Context(), b, e); n != taken {
 			t.Errorf("after a hang, with a wrong clock: %+v, %v", n, err)
 		}
 
-		_, err := vote.Look(t.Context(), open(t, strings.Replace(r.address, "/votes/", "/none/", 1)), e)
+		_, err := vote.Read(t.Context(), open(t, strings.Replace(r.address, "/votes/", "/none/", 1)), e)
 		refused(t, err, "create the bucket")
 		must(t, os.WriteFile(b.keyFile(), []byte(strings.Replace(keys, "hush", "hush2", 1)), 0o600))
 		refused(t, b.Check(t.Context()), "a valid access key")

@@ -179,7 +179,7 @@ func TestRefusals(t *testing.T) {
 		s := open(t, address)
 		err := s.Offer(t.Context(), 1)
 		if err == nil {
-			_, err = vote.Look(t.Context(), s, 1)
+			_, err = vote.Read(t.Context(), s, 1)
 		}
 		refused(t, err, words)
 	}

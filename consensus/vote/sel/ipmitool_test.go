@@ -32,5 +32,5 @@ func TestFullRemedy(t *testing.T) {
 		t.Errorf("saved: %q, %v", saved, err)
 	}
 	must(t, s.Check(ctx))
-	stands(t, s, vote.Note{})
+	stands(t, s, vote.StoredState{})
 }

@@ -36,7 +36,7 @@ func TestInMachine(t *testing.T) {
 		must(t, s.Offer(t.Context(), e))
 		began := time.Now()
 		note, err := vote.Take(t.Context(), s, e, vote.Claim{By: n})
-		if t.Logf("a take of %s: %s", n, time.Since(began)); err != nil || !note.Gives(n, 0) {
+		if t.Logf("a take of %s: %s", n, time.Since(began)); err != nil || !note.IsHeldBy(n, 0) {
 			t.Errorf("%+v, %v", note, err)
 		}
 		s.Close()
@@ -50,7 +50,7 @@ func TestInMachineWithoutCables(t *testing.T) {
 	must(t, s.Check(t.Context()))
 	must(t, s.Offer(t.Context(), epoch))
 	fails(t, s.Claim(wait.Context(t, 3*time.Second), epoch, claim1), "let the other node claim the vote first")
-	stands(t, s, vote.Note{Offered: true})
+	stands(t, s, vote.StoredState{Offered: true})
 	s.(*store).o.Patience = 4 * time.Second
 	if !takes(t, s, claim1) {
 		t.Error("the vote was not given after the wait")
@@ -61,7 +61,7 @@ func TestInMachineWithoutCables(t *testing.T) {
 func TestInMachineLater(t *testing.T) {
 	for _, n := range votetest.Nodes {
 		s := opener(inMachine(t))(n)
-		stands(t, s, vote.Note{Offered: true, Claim: claim1})
+		stands(t, s, vote.StoredState{Offered: true, Claim: claim1})
 		s.Close()
 	}
 }

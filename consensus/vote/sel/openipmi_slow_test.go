@@ -61,7 +61,7 @@ user 2 true "%s" "%s" operator 10 md5
 	plug()
 	s = open(node2)
 	defer s.Close()
-	stands(t, s, vote.Note{Offered: true, Claim: claim1})
+	stands(t, s, vote.StoredState{Offered: true, Claim: claim1})
 	for e := epoch + 1; s.Check(t.Context()) == nil; e++ {
 		must(t, s.Offer(t.Context(), e))
 	}
@@ -70,5 +70,5 @@ user 2 true "%s" "%s" operator 10 md5
 		must(t, s.Offer(t.Context(), e+1))
 	}
 	fails(t, s.Check(t.Context()), "has a full event log")
-	stands(t, s, vote.Note{Offered: true, Claim: claim1})
+	stands(t, s, vote.StoredState{Offered: true, Claim: claim1})
 }

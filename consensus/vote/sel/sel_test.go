@@ -109,16 +109,16 @@ func fails(t *testing.T, err error, with string) {
 	}
 }
 
-func stands(t *testing.T, s vote.Store, want vote.Note) {
+func stands(t *testing.T, s vote.Store, want vote.StoredState) {
 	t.Helper()
-	if got, err := vote.Look(t.Context(), s, epoch); err != nil || got != want {
+	if got, err := vote.Read(t.Context(), s, epoch); err != nil || got != want {
 		t.Fatalf("got %+v, %v; want %+v", got, err, want)
 	}
 }
 
 func takes(t *testing.T, s vote.Store, c vote.Claim) bool {
 	n, _ := vote.Take(t.Context(), s, epoch, c)
-	return n.Gives(c.By, c.Entry)
+	return n.IsHeldBy(c.By, c.Entry)
 }
 
 func TestContract(t *testing.T) {
@@ -164,7 +164,7 @@ func TestTheLogChangesAtAnyMoment(t *testing.T) {
 						b.log.Fill(capacity - 4)
 						must(t, first.Offer(t.Context(), epoch))
 						if second.reader = (reader{log: second.log}); n%2 == events%2 { // else it has just booted
-							stands(t, second, vote.Note{Offered: true})
+							stands(t, second, vote.StoredState{Offered: true})
 						}
 						b.log.Fill(1)
 						if !takes(t, first, claim1) {
@@ -199,7 +199,7 @@ func TestClearedDuringATake(t *testing.T) {
 			b.log.Clear()
 			b.log.Fill(2)
 			must(t, s.Offer(t.Context(), epoch))
-			stands(t, other, vote.Note{Offered: true})
+			stands(t, other, vote.StoredState{Offered: true})
 			b.before(n, func() { b.log.Clear(); b.log.Fill(3) })
 			won := takes(t, s, claim1)
 			if b.when.Swap(0) > b.commands.Load() {
@@ -235,7 +235,7 @@ func TestALateCopyOfAnOffer(t *testing.T) {
 		}
 		b.log.Clear()
 		b.log.Add(offer)
-		stands(t, other, vote.Note{})
+		stands(t, other, vote.StoredState{})
 	})
 }
 
@@ -264,11 +264,11 @@ func TestAnOfferOutOfItsPlace(t *testing.T) {
 			b.log.Fill(1)
 			must(t, s.Offer(t.Context(), epoch))
 			b.log.Fill(1)
-			stands(t, s, vote.Note{Offered: true})
+			stands(t, s, vote.StoredState{Offered: true})
 			change(b.log.Entries())
 			t.Log(name)
-			stands(t, s, vote.Note{})
-			stands(t, b.open(node2), vote.Note{})
+			stands(t, s, vote.StoredState{})
+			stands(t, b.open(node2), vote.StoredState{})
 		}
 	})
 }
@@ -276,7 +276,7 @@ func TestAnOfferOutOfItsPlace(t *testing.T) {
 func TestAnEmptyLogAnswersWithAnyCode(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		b := start(t, &bmcsim.Log{Absent: 0xc9})
-		stands(t, b.open(node1), vote.Note{})
+		stands(t, b.open(node1), vote.StoredState{})
 		must(t, b.open(node1).Offer(t.Context(), epoch))
 	})
 }
@@ -287,7 +287,7 @@ func TestAnEventComesBeforeTheOffer(t *testing.T) {
 		b.log.Fill(1)
 		b.before(2, func() { b.log.Fill(1) })
 		must(t, b.open(node1).Offer(t.Context(), epoch))
-		stands(t, b.open(node2), vote.Note{Offered: true})
+		stands(t, b.open(node2), vote.StoredState{Offered: true})
 		if n := len(b.log.Entries()); n != 4 {
 			t.Errorf("%d entries, want two events and two offers", n)
 		}
@@ -301,12 +301,12 @@ func TestClustersAreApart(t *testing.T) {
 		must(t, ours.Offer(t.Context(), epoch))
 		b.o.Cluster = "decaf"
 		theirs := b.open(node2)
-		stands(t, theirs, vote.Note{})
+		stands(t, theirs, vote.StoredState{})
 		must(t, theirs.Offer(t.Context(), epoch))
 		if !takes(t, theirs, claim2) {
 			t.Fatal("they did not get their own")
 		}
-		stands(t, ours, vote.Note{Offered: true})
+		stands(t, ours, vote.StoredState{Offered: true})
 	})
 }
 
@@ -348,7 +348,7 @@ func fillLog(t *testing.T, start func(*testing.T, *bmcsim.Log) *bench) (*bench, 
 	fails(t, s.Offer(ctx, epoch+1), "has a full event log")
 	err := s.Check(ctx)
 	fails(t, err, "has a full event log")
-	stands(t, s, vote.Note{Offered: true, Claim: claim1})
+	stands(t, s, vote.StoredState{Offered: true, Claim: claim1})
 	return b, s, err
 }
 
@@ -391,7 +391,7 @@ func TestEntriesAreNotKept(t *testing.T) {
 				if n := len(b.log.Entries()); n > 4 {
 					t.Errorf("%d entries: it fills the log", n)
 				}
-				stands(t, s, vote.Note{})
+				stands(t, s, vote.StoredState{})
 			})
 		})
 	}
@@ -428,7 +428,7 @@ func TestThousandsOfEntries(t *testing.T) {
 			}
 		}
 		count("a look and a check", 8, func() {
-			stands(t, s, vote.Note{Offered: true})
+			stands(t, s, vote.StoredState{Offered: true})
 			must(t, s.Check(t.Context()))
 		})
 		count("a take", 18, func() {
@@ -448,13 +448,13 @@ func TestSessions(t *testing.T) {
 			t.Errorf("%d logins", b.Logins())
 		}
 		wait.Until(t, time.Minute, "the logout", func() bool { return b.OpenSessions() == 0 })
-		stands(t, s, vote.Note{Offered: true, Claim: claim1})
+		stands(t, s, vote.StoredState{Offered: true, Claim: claim1})
 
 		b.SetFaults(bmcsim.Faults{Dead: true})
 		_, err := s.Offered(wait.Context(t, 100*time.Millisecond), epoch)
 		fails(t, err, "BMC at 127.0.0.1")
 		b.SetFaults(bmcsim.Faults{})
-		stands(t, s, vote.Note{Offered: true, Claim: claim1})
+		stands(t, s, vote.StoredState{Offered: true, Claim: claim1})
 	})
 }
 
@@ -573,7 +573,7 @@ func TestZeroDoesNotHideEntries(t *testing.T) {
 		must(t, first.Offer(t.Context(), epoch))
 		must(t, first.Withdraw(t.Context(), epoch))
 		broken.Store(true)
-		_, err := vote.Look(t.Context(), b.open(node2), epoch)
+		_, err := vote.Read(t.Context(), b.open(node2), epoch)
 		fails(t, err, "firmware")
 	})
 }

@@ -103,7 +103,7 @@ func TestEmptyMountPointIsRefused(t *testing.T) {
 	s := New(a, "ab")
 	defer s.Close()
 	refused(t, s.Offer(t.Context(), 1), "no NFS share is mounted")
-	_, err = vote.Look(t.Context(), s, 1)
+	_, err = vote.Read(t.Context(), s, 1)
 	refused(t, err, "no NFS share is mounted")
 	if made, _ := os.ReadDir(root); len(made) > 0 {
 		t.Errorf("it has made %v", made)

@@ -42,11 +42,11 @@ func Parse(address string) (string, error) {
 
 // New makes the store of a place. It opens nothing.
 func New(p vote.Place, u Use) (vote.Store, error) {
-	if p.Host() == "" {
+	if p.BMCNode() == "" {
 		_, s, err := open(string(p), u)
 		return s, err
 	}
-	o, err := ofBMC(p.Host(), u)
+	o, err := ofBMC(p.BMCNode(), u)
 	if err != nil {
 		return nil, err
 	}
@@ -111,10 +111,10 @@ func ofBMC(host ids.Node, u Use) (sel.Options, error) {
 
 // Made is what the store of a place is made from, besides its address: one that was made from something else is made anew.
 func Made(p vote.Place, u Use) string {
-	if p.Host() == "" {
+	if p.BMCNode() == "" {
 		return ""
 	}
-	o, err := ofBMC(p.Host(), u)
+	o, err := ofBMC(p.BMCNode(), u)
 	return fmt.Sprint(o.Nodes, o.UUID, o.BMC, o.Other, o.Patience, err)
 }
 

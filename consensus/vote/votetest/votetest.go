@@ -27,7 +27,7 @@ func Contract(t *testing.T, races int, open func(ids.Node) vote.Store) {
 			t.Fatal(err)
 		}
 	}
-	want := func(what string, want, got vote.Note, err error) {
+	want := func(what string, want, got vote.StoredState, err error) {
 		t.Helper()
 		if must(err); got != want {
 			t.Fatalf("%s: %+v, want %+v", what, got, want)
@@ -36,28 +36,28 @@ func Contract(t *testing.T, races int, open func(ids.Node) vote.Store) {
 	e, first, second := vote.NewEpoch(2, 1), vote.Claim{By: Nodes[1], Entry: 41}, vote.Claim{By: Nodes[0], Entry: 42}
 	must(a.Check(ctx))
 	n, err := vote.Take(ctx, b, e, first)
-	want("a vote that was not offered", vote.Note{}, n, err)
+	want("a vote that was not offered", vote.StoredState{}, n, err)
 	must(a.Offer(ctx, e))
 	must(b.Check(ctx))
-	n, err = vote.Look(ctx, a, e)
-	want("an offer", vote.Note{Offered: true}, n, err)
-	taken := vote.Note{Offered: true, Claim: first}
+	n, err = vote.Read(ctx, a, e)
+	want("an offer", vote.StoredState{Offered: true}, n, err)
+	taken := vote.StoredState{Offered: true, Claim: first}
 	n, err = vote.Take(ctx, b, e, first)
 	want("the first claim", taken, n, err)
 	must(a.Claim(ctx, e, second))
 	must(a.Offer(ctx, e))
-	n, err = vote.Look(ctx, a, e)
+	n, err = vote.Read(ctx, a, e)
 	want("after a second claim and a second offer", taken, n, err)
 
 	must(a.Offer(ctx, e+1))
 	again := open(Nodes[1])
 	defer again.Close()
-	n, err = vote.Look(ctx, again, e)
+	n, err = vote.Read(ctx, again, e)
 	want("after a reboot, beside the next offer", taken, n, err)
 	must(a.Withdraw(ctx, e+1))
 	must(a.Withdraw(ctx, e+1))
 	must(b.Claim(ctx, e+1, first))
-	if n, err = vote.Look(ctx, b, e+1); err != nil || n.Offered {
+	if n, err = vote.Read(ctx, b, e+1); err != nil || n.Offered {
 		t.Fatalf("a claim after the offer was withdrawn: %+v, %v", n, err)
 	}
 	must(a.Withdraw(ctx, e))
@@ -80,7 +80,7 @@ func race(ctx context.Context, t *testing.T, e vote.Epoch, stores ...vote.Store)
 			if err != nil {
 				t.Logf("%s, vote %s: %v", Nodes[i], e, err) // who loses may meet a claim that is being written
 			}
-			won[i] = n.Gives(Nodes[i], 7)
+			won[i] = n.IsHeldBy(Nodes[i], 7)
 		})
 	}
 	wg.Wait()

@@ -90,7 +90,7 @@ func (s *store) Close() {
 	}
 }
 
-func (s *store) call(ctx context.Context, q Request) (vote.Note, error) {
+func (s *store) call(ctx context.Context, q Request) (vote.StoredState, error) {
 	q.Name, q.Token, q.Cluster = s.at.Name, s.at.Token[:], s.opt.Cluster
 	if s.opt.Index != nil {
 		q.Index = s.opt.Index() // before the keys: an old list must never bear a new index
@@ -99,15 +99,15 @@ func (s *store) call(ctx context.Context, q Request) (vote.Note, error) {
 	a, err := s.exchange(ctx, q)
 	switch {
 	case errors.Is(err, errOtherKey):
-		return vote.Note{}, fmt.Errorf("%s: %w", s.at, errOtherKey)
+		return vote.StoredState{}, fmt.Errorf("%s: %w", s.at, errOtherKey)
 	case names.ExplainLookupError(err) != "":
-		return vote.Note{}, fmt.Errorf("cannot resolve %s: %s", s.at, names.ExplainLookupError(err))
+		return vote.StoredState{}, fmt.Errorf("cannot resolve %s: %s", s.at, names.ExplainLookupError(err))
 	case err != nil:
-		return vote.Note{}, fmt.Errorf("%s does not respond (%w): check that picket-witness.service is running there and that this "+
+		return vote.StoredState{}, fmt.Errorf("%s does not respond (%w): check that picket-witness.service is running there and that this "+
 			"node can reach TCP port %d, including with large packets",
 			s.at, err, s.at.Port)
 	case a.Error != "":
-		return vote.Note{}, fmt.Errorf("%s: %.400s", s.at, strings.Map(printable, a.Error))
+		return vote.StoredState{}, fmt.Errorf("%s: %.400s", s.at, strings.Map(printable, a.Error))
 	}
 	return a.Note, nil
 }

@@ -42,8 +42,8 @@ type Request struct {
 
 // Answer is how the vote stands after a request, or why that has failed.
 type Answer struct {
-	Note  vote.Note `json:"note,omitzero"`
-	Error string    `json:"error,omitempty"`
+	Note  vote.StoredState `json:"note,omitzero"`
+	Error string           `json:"error,omitempty"`
 }
 
 // Conn carries requests and answers.

@@ -112,7 +112,7 @@ func troubles(t *testing.T, address, restart string) {
 	sh(t, "rm -r /srv/votes/dir/picket-"+cluster)
 	wait.Until(t, time.Minute, "the emptied share gives no vote", func() bool {
 		n, err := vote.Take(t.Context(), b, e, claim)
-		if n != (vote.Note{}) {
+		if n != (vote.StoredState{}) {
 			t.Fatalf("an emptied share says %+v", n)
 		}
 		return err == nil
@@ -154,7 +154,7 @@ func TestHolder(t *testing.T) {
 		returns(t, s, 1, vote.Claim{})
 		fmt.Print("+")
 		for err := error(nil); err == nil; time.Sleep(100 * time.Millisecond) {
-			_, err = vote.Look(wait.Context(t, 3*time.Second), s, 1)
+			_, err = vote.Read(wait.Context(t, 3*time.Second), s, 1)
 		}
 		fmt.Print("-")
 		time.Sleep(time.Hour)

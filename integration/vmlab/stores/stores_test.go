@@ -77,7 +77,7 @@ func refused(t *testing.T, err error, words string) string {
 func takes(t *testing.T, s vote.Store, e vote.Epoch) time.Duration {
 	t.Helper()
 	start := time.Now()
-	if n, err := vote.Take(wait.Context(t, 20*time.Second), s, e, claim); err != nil || !n.Gives(claim.By, claim.Entry) {
+	if n, err := vote.Take(wait.Context(t, 20*time.Second), s, e, claim); err != nil || !n.IsHeldBy(claim.By, claim.Entry) {
 		t.Fatalf("vote %s: %+v, %v", e, n, err)
 	}
 	return time.Since(start).Round(100 * time.Microsecond)
@@ -102,7 +102,7 @@ func hangs(t *testing.T, s vote.Store, e vote.Epoch) {
 	before := runtime.NumGoroutine()
 	for range 20 {
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
-		if n, err := vote.Look(ctx, s, e); err == nil {
+		if n, err := vote.Read(ctx, s, e); err == nil {
 			t.Fatalf("a store that hangs has answered: %+v", n)
 		}
 		cancel()
@@ -116,15 +116,15 @@ func hangs(t *testing.T, s vote.Store, e vote.Epoch) {
 // returns waits until a store answers again, and wants it to have that claim.
 func returns(t *testing.T, s vote.Store, e vote.Epoch, c vote.Claim) {
 	t.Helper()
-	var n vote.Note
+	var n vote.StoredState
 	took := wait.Until(t, 2*time.Minute, "the store answers", func() bool {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		var err error
-		n, err = vote.Look(ctx, s, e)
+		n, err = vote.Read(ctx, s, e)
 		return err == nil
 	})
-	if t.Logf("it answers again after %s", took.Round(time.Millisecond)); n != (vote.Note{Offered: true, Claim: c}) {
+	if t.Logf("it answers again after %s", took.Round(time.Millisecond)); n != (vote.StoredState{Offered: true, Claim: c}) {
 		t.Fatalf("vote %s: %+v, want the claim %+v", e, n, c)
 	}
 }

@@ -26,50 +26,50 @@ import (
 	"github.com/picket-ha/picket/resources/script"
 )
 
-// maxLate is how many checks in a row without an answer in time make a failure.
-const maxLate = 3
+// maxTimeouts is how many checks in a row without an answer in time make a failure.
+const maxTimeouts = 3
 
 // Follower is the check on this node.
 type Follower struct {
-	id  ids.Resource
-	opt options
-	on  kind.Node
+	id   ids.Resource
+	opt  options
+	node kind.Node
 
-	client *http.Client // nil before the first question, and after one that has failed: the CA may be another by then
-	late   int
+	client   *http.Client // nil before the first question, and after one that has failed: the CA may be another by then
+	timeouts int
 }
 
 // Tend asks whether the leader is here. A leader under load may answer late: its last word stands for a while, unless
 // another node says that it leads.
 func (f *Follower) Tend(ctx context.Context, v resources.View) resources.ReplicaStatus {
-	limit := cmp.Or(v.Config.MonitorTimeout, timeout)
+	limit := cmp.Or(v.Config.MonitorTimeout, defaultTimeout)
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	ask := f.run
+	check := f.checkScript
 	if f.opt.URL != "" {
-		ask = f.get
+		check = f.checkURL
 	}
-	no, err := ask(ctx)
+	notLeader, err := check(ctx)
 	// A program is ended in the last eighth of its time.
 	if end, _ := ctx.Deadline(); err != nil && time.Until(end) <= limit/8 {
-		rival := func(p resources.Peer) bool { return p.Name != v.Self && p.Up && p.Copy.Is == state.CopyReady }
-		f.late++
-		if last := v.Node(v.Self).Copy; f.late < maxLate && last.Is != "" && (f.late == 1 || !slices.ContainsFunc(v.Nodes, rival)) {
+		isOtherLeader := func(p resources.Peer) bool { return p.Name != v.Self && p.Up && p.Copy.Is == state.CopyReady }
+		f.timeouts++
+		if last := v.Node(v.Self).Copy; f.timeouts < maxTimeouts && last.Is != "" && (f.timeouts == 1 || !slices.ContainsFunc(v.Nodes, isOtherLeader)) {
 			return resources.ReplicaStatus{Is: last.Is, Why: last.Why}
 		}
 		return resources.ReplicaStatus{Is: state.CopyFailed, Why: fmt.Sprintf("the leader check did not respond within %v", limit)}
 	}
-	switch f.late = 0; {
+	switch f.timeouts = 0; {
 	case err != nil:
 		return resources.ReplicaStatus{Is: state.CopyFailed, Why: err.Error()}
-	case no != "":
-		return resources.ReplicaStatus{Is: state.CopyBusy, Why: no}
+	case notLeader != "":
+		return resources.ReplicaStatus{Is: state.CopyBusy, Why: notLeader}
 	}
 	return resources.ReplicaStatus{Is: state.CopyReady}
 }
 
-// get asks the URL. no says why the leader is not here.
-func (f *Follower) get(ctx context.Context) (no string, err error) {
+// checkURL asks the URL. no says why the leader is not here.
+func (f *Follower) checkURL(ctx context.Context) (notLeader string, err error) {
 	if f.client == nil {
 		if f.client, err = f.newClient(); err != nil {
 			return "", err
@@ -83,7 +83,7 @@ func (f *Follower) get(ctx context.Context) (no string, err error) {
 	resp, err := f.client.Do(req)
 	if err != nil {
 		f.client = nil
-		return "", cause(err)
+		return "", stableError(err)
 	}
 	defer resp.Body.Close()
 	// Read to its end also where it does not matter, or the server logs a broken pipe five times a second.
@@ -92,9 +92,9 @@ func (f *Follower) get(ctx context.Context) (no string, err error) {
 	case resp.StatusCode != http.StatusOK:
 		return fmt.Sprintf("the leader check returned HTTP status %d", resp.StatusCode), nil
 	case err != nil && f.opt.Expect != "":
-		return "", cause(err)
+		return "", stableError(err)
 	}
-	return f.lacks(string(body)), nil
+	return f.checkResponse(string(body)), nil
 }
 
 // newClient makes one that takes no proxy and follows no redirect: both would bring the answer of another machine.
@@ -115,9 +115,9 @@ func (f *Follower) newClient() (*http.Client, error) {
 	}, nil
 }
 
-// cause is an error without what changes from one question to the next, such as a port or the time: each other text is
+// stableError is an error without what changes from one question to the next, such as a port or the time: each other text is
 // an entry of the log.
-func cause(err error) error {
+func stableError(err error) error {
 	if e, ok := errors.AsType[x509.CertificateInvalidError](err); ok && e.Reason == x509.Expired {
 		return errors.New("the server's certificate has expired or is not yet valid")
 	}
@@ -133,12 +133,12 @@ func cause(err error) error {
 	return err
 }
 
-// run asks the script. What that prints is not passed on: it may change with each call.
-func (f *Follower) run(ctx context.Context) (no string, err error) {
+// checkScript asks the script. What that prints is not passed on: it may change with each call.
+func (f *Follower) checkScript(ctx context.Context) (notLeader string, err error) {
 	if err := process.CheckProgram(f.opt.Path, script.Dirs()); err != nil {
 		return "", err
 	}
-	programs, err := f.on.Programs()
+	programs, err := f.node.Programs()
 	if err != nil {
 		return "", err
 	}
@@ -147,7 +147,7 @@ func (f *Follower) run(ctx context.Context) (no string, err error) {
 		Action:   "the leader check",
 		Path:     f.opt.Path,
 		Args:     f.opt.Args,
-		Env:      process.Environment(f.on.Name, 0),
+		Env:      process.Environment(f.node.Name, 0),
 	})
 	switch {
 	case err != nil:
@@ -157,11 +157,11 @@ func (f *Follower) run(ctx context.Context) (no string, err error) {
 	case out.Code != 0:
 		return fmt.Sprintf("the leader check exited with code %d", out.Code), nil
 	}
-	return f.lacks(out.Stdout), nil
+	return f.checkResponse(out.Stdout), nil
 }
 
-func (f *Follower) lacks(answer string) string {
-	if strings.Contains(answer, f.opt.Expect) {
+func (f *Follower) checkResponse(response string) string {
+	if strings.Contains(response, f.opt.Expect) {
 		return ""
 	}
 	return "the response to the leader check does not contain '" + f.opt.Expect + "'"

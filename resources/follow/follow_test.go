@@ -16,7 +16,7 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-func serve(w http.ResponseWriter, r *http.Request) {
+func serveLeaderCheck(w http.ResponseWriter, r *http.Request) {
 	switch r.URL.Path {
 	case "/primary":
 		_, _ = io.WriteString(w, `{"role": "master"}`)
@@ -29,16 +29,16 @@ func serve(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-func TestAnswers(t *testing.T) {
-	plain, gone := httptest.NewServer(http.HandlerFunc(serve)), httptest.NewServer(nil)
+func TestCheckResults(t *testing.T) {
+	plain, closed := httptest.NewServer(http.HandlerFunc(serveLeaderCheck)), httptest.NewServer(nil)
 	defer plain.Close()
-	sealed := httptest.NewUnstartedServer(http.HandlerFunc(serve))
-	sealed.Config.ErrorLog = log.New(io.Discard, "", 0)
-	sealed.StartTLS()
-	defer sealed.Close()
-	gone.Close()
+	secure := httptest.NewUnstartedServer(http.HandlerFunc(serveLeaderCheck))
+	secure.Config.ErrorLog = log.New(io.Discard, "", 0)
+	secure.StartTLS()
+	defer secure.Close()
+	closed.Close()
 	ca := filepath.Join(t.TempDir(), "ca.pem")
-	if err := os.WriteFile(ca, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: sealed.Certificate().Raw}), 0o600); err != nil {
+	if err := os.WriteFile(ca, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: secure.Certificate().Raw}), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	for _, c := range []struct {
@@ -51,10 +51,10 @@ func TestAnswers(t *testing.T) {
 		{options{URL: plain.URL + "/primary", Expect: "replica"}, state.CopyBusy, "does not contain 'replica'"},
 		{options{URL: plain.URL + "/replica"}, state.CopyBusy, "503"},
 		{options{URL: plain.URL + "/moved"}, state.CopyBusy, "307"},
-		{options{URL: gone.URL}, state.CopyFailed, "connection refused"},
-		{options{URL: sealed.URL + "/primary", CA: ca}, state.CopyReady, ""},
-		{options{URL: sealed.URL + "/primary"}, state.CopyFailed, "unknown authority"},
-		{options{URL: sealed.URL + "/primary", CA: ca + ".none"}, state.CopyFailed, "cannot read the CA file"},
+		{options{URL: closed.URL}, state.CopyFailed, "connection refused"},
+		{options{URL: secure.URL + "/primary", CA: ca}, state.CopyReady, ""},
+		{options{URL: secure.URL + "/primary"}, state.CopyFailed, "unknown authority"},
+		{options{URL: secure.URL + "/primary", CA: ca + ".none"}, state.CopyFailed, "cannot read the CA file"},
 		{options{Path: "/etc/picket/scripts/not-installed"}, state.CopyFailed, "not installed"},
 	} {
 		f, v := &Follower{opt: c.opt}, resources.View{Config: state.ResourceConfig{MonitorTimeout: time.Minute}}
@@ -66,8 +66,8 @@ func TestAnswers(t *testing.T) {
 }
 
 // A leader that answers late keeps its word for two checks, or for one if another node says that it leads.
-func TestLateAnswers(t *testing.T) {
-	server := httptest.NewServer(http.HandlerFunc(serve))
+func TestCheckTimeouts(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(serveLeaderCheck))
 	defer server.Close()
 	for _, c := range []struct {
 		mine, other state.CopyState
@@ -84,7 +84,7 @@ func TestLateAnswers(t *testing.T) {
 			{Name: "node2", Up: true, Copy: state.Copy{Is: c.other}},
 		}}
 		var got []string
-		for range maxLate {
+		for range maxTimeouts {
 			got = append(got, string(f.Tend(t.Context(), v).Is))
 		}
 		if strings.Join(got, " ") != c.want {

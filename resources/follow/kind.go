@@ -21,16 +21,16 @@ import (
 var Kind = kind.Kind{
 	Name: "follow",
 	Keys: []string{"args", "expect", "ca"},
-	Read: read,
+	Read: readEntry,
 	New: func(c state.ResourceConfig, on kind.Node) (resources.Resource, error) {
-		f := &Follower{id: c.ID, on: on}
+		f := &Follower{id: c.ID, node: on}
 		return f, c.Other.DecodeOptions(&f.opt)
 	},
 	Running: func(context.Context, state.ResourceConfig, kind.Node) (bool, error) { return false, nil },
 }
 
-// interval is the time between two checks, and timeout how long one may take, unless the cluster file says otherwise.
-const interval, timeout = 200 * time.Millisecond, time.Second
+// defaultInterval is the time between two checks, and timeout how long one may take, unless the cluster file says otherwise.
+const defaultInterval, defaultTimeout = 200 * time.Millisecond, time.Second
 
 // options are those of the cluster file. One of URL and Path is set.
 type options struct {
@@ -45,22 +45,22 @@ func (o options) String() string {
 	return strings.Join(append([]string{o.URL + o.Path}, o.Args...), " ")
 }
 
-// secret matches an argument, or the query of a URL, that has a secret or announces one.
-var secret = regexp.MustCompile(`(?i)(password|passwd|secret|token)=|^--?(pass|password|passwd|secret|token)$`)
+// secretPattern matches an argument, or the query of a URL, that has a secret or announces one.
+var secretPattern = regexp.MustCompile(`(?i)(password|passwd|secret|token)=|^--?(pass|password|passwd|secret|token)$`)
 
 const (
-	example  = "a URL such as http://127.0.0.1:8008/primary, or a script such as /etc/picket/scripts/leads"
-	inScript = "write a script in /etc/picket/scripts that reads the secret from a file with mode 0600, and set 'follow' to that script"
+	targetExample = "a URL such as http://127.0.0.1:8008/primary, or a script such as /etc/picket/scripts/leads"
+	secretAdvice  = "write a script in /etc/picket/scripts that reads the secret from a file with mode 0600, and set 'follow' to that script"
 )
 
-func read(e *clusterfile.Entry, res *state.ResourceConfig) {
+func readEntry(e *clusterfile.Entry, res *state.ResourceConfig) {
 	var o options
 	at := map[string]clusterfile.Place{}
 	for f := range e.Own {
 		switch at[f.Name] = f.Where(); f.Name {
 		case "follow":
-			if s, ok := e.Text(f, "follow", example); ok {
-				o.URL, o.Path = target(e, f, s)
+			if s, ok := e.Text(f, "follow", targetExample); ok {
+				o.URL, o.Path = parseTarget(e, f, s)
 			}
 		case "args":
 			o.Args = e.Texts(f, "args of "+e.What, "[6379], the script's arguments", "an argument of "+e.What)
@@ -78,7 +78,7 @@ func read(e *clusterfile.Entry, res *state.ResourceConfig) {
 		e.Fail(at["ca"], "remove 'ca', or use an https:// URL", "'ca' applies only to an https:// URL")
 	case o.CA != "" && !filepath.IsAbs(o.CA):
 		e.Fail(at["ca"], "write the full path, such as /etc/picket/patroni-ca.pem", "'ca' is not an absolute path")
-	case slices.ContainsFunc(o.Args, secret.MatchString):
+	case slices.ContainsFunc(o.Args, secretPattern.MatchString):
 		e.Fail(at["args"], "have the script read the secret from a file with mode 0600", "an argument contains a secret, "+
 			"which would be visible to other users")
 	default:
@@ -87,16 +87,16 @@ func read(e *clusterfile.Entry, res *state.ResourceConfig) {
 	res.ID = ids.Resource("follow:" + strings.Join(append([]string{o.URL + o.Path}, o.Args...), "::"))
 	res.Other, res.Copies = state.NewOther("follow", o), state.Followed
 	if res.Monitor == 0 {
-		res.Monitor = interval
+		res.Monitor = defaultInterval
 	}
 }
 
-// target reads what is asked: a URL, or the path of a script.
-func target(e *clusterfile.Entry, f clusterfile.Field, s string) (address, path string) {
+// parseTarget reads what is asked: a URL, or the path of a script.
+func parseTarget(e *clusterfile.Entry, f clusterfile.Field, s string) (address, path string) {
 	u, err := url.Parse(s)
 	switch web := err == nil && (u.Scheme == "http" || u.Scheme == "https"); {
-	case web && (u.User != nil || secret.MatchString(u.RawQuery)):
-		e.Fail(f.Val, inScript, "the URL contains credentials or a secret, which anyone with access to the configuration could read")
+	case web && (u.User != nil || secretPattern.MatchString(u.RawQuery)):
+		e.Fail(f.Val, secretAdvice, "the URL contains credentials or a secret, which anyone with access to the configuration could read")
 	case web && u.Hostname() != "" && len(s) <= 200 && !strings.Contains(s, " "):
 		return u.String(), ""
 	case script.CheckPath(s) == nil:
@@ -105,7 +105,7 @@ func target(e *clusterfile.Entry, f clusterfile.Field, s string) (address, path 
 		e.Fail(f.Val, "move the arguments to a separate list: 'args: [...]'", "'follow' accepts only the path "+
 			"of the script, without arguments")
 	default:
-		e.Fail(f.Val, "write "+example+"; to run any other command, wrap it in such a script",
+		e.Fail(f.Val, "write "+targetExample+"; to run any other command, wrap it in such a script",
 			"'follow' must be an http:// or https:// URL of at most 200 bytes, or a script in %s", strings.Join(script.Dirs(), ", "))
 	}
 	return "", ""

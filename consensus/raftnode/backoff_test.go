@@ -9,8 +9,8 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// TestReturningFollowerCatchesUpPromptly: raft alone waits up to 10 s before it sends anything to a node that was away
-// for long. After 7.5 s of absence it waits for another three or four.
+// TestReturningFollowerCatchesUpPromptly checks that a follower receives its entries soon after a long absence.
+// Unmodified, Raft backs off for up to 10 s, and would wait another 3 to 4 s after an absence of 7.5 s.
 func TestReturningFollowerCatchesUpPromptly(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newCluster(t, 3, 1)
@@ -42,8 +42,8 @@ func TestReturningFollowerCatchesUpPromptly(t *testing.T) {
 	})
 }
 
-// TestWaitUntilReachableEnds: what waits for a node that is away ends when it answers, when another leads, and when the
-// mesh knows no such node.
+// TestWaitUntilReachableEnds checks that the wait for an unreachable follower ends when the follower responds,
+// when another node becomes the leader, and when the mesh does not know the follower.
 func TestWaitUntilReachableEnds(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newCluster(t, 3, 1)

@@ -7,8 +7,8 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// TestCampaign: who knows that the leader is gone need not wait for raft to find out, which would take minutes here; and
-// nobody unseats a leader that raft hears.
+// TestCampaign checks that Stand starts an election without waiting for Raft's timeout, which is an hour here,
+// and that it does not unseat a leader from which Raft has heard recently.
 func TestCampaign(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newCluster(t, 3, 1)

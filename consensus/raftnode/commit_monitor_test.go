@@ -11,7 +11,7 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// TestCommitMonitor walks through the rule on a clock that is turned by hand.
+// TestCommitMonitor checks when suspensions start and end, using a manual clock.
 func TestCommitMonitor(t *testing.T) {
 	const limit, duration = 400 * time.Millisecond, 2 * time.Second
 	now := time.Unix(1000, 0)
@@ -32,7 +32,7 @@ func TestCommitMonitor(t *testing.T) {
 	end()
 	check(time.Second, false, "it came through")
 
-	// A process that stood still for long finds old entries, and their answers a moment later.
+	// A process that was paused for a long time first sees overdue entries, and their responses a moment later.
 	end = p.trackEntry()
 	check(10*time.Second, false, "first look")
 	end()
@@ -58,7 +58,7 @@ func TestCommitMonitor(t *testing.T) {
 	}
 	now = p.suspendedUntil
 	end()
-	for range 2000 { // many that come through: the memory of them is bounded
+	for range 2000 { // Completed entries must not accumulate in memory.
 		p.trackEntry()()
 	}
 	if p.shouldSuspend(limit, duration, needed); len(p.pending) != 0 || p.head != p.next {
@@ -66,10 +66,10 @@ func TestCommitMonitor(t *testing.T) {
 	}
 }
 
-// slowBackend makes every write of a store take a while; no single one is too long.
+// slowBackend delays every append. The tests keep each delay below Timing.DiskStall.
 type slowBackend struct {
 	storeBackend
-	delay *atomic.Int64 // ns
+	delay *atomic.Int64 // in nanoseconds
 }
 
 func (s slowBackend) StoreLogs(ls []*raft.Log) error {
@@ -77,8 +77,8 @@ func (s slowBackend) StoreLogs(ls []*raft.Log) error {
 	return s.storeBackend.StoreLogs(ls)
 }
 
-// A leader with a slow disk, whose single writes all end in time, must hand over when its own entries
-// do not come through.
+// TestLeaderWithoutProgressIsReplaced checks that a leader with a slow disk is replaced when its entries take
+// too long to commit, even though every single write finishes in time.
 func TestLeaderWithoutProgressIsReplaced(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		var delay atomic.Int64
@@ -99,7 +99,7 @@ func TestLeaderWithoutProgressIsReplaced(t *testing.T) {
 		defer wg.Wait()
 		stop := make(chan struct{})
 		defer close(stop)
-		for range 4 { // while one batch is written the next one gathers: its entries wait nearly twice as long
+		for range 4 { // A batch accumulates while the previous one is written, so entries wait nearly twice the delay.
 			wg.Go(func() {
 				for {
 					select {
@@ -127,7 +127,8 @@ func TestLeaderWithoutProgressIsReplaced(t *testing.T) {
 	})
 }
 
-// Entries that wait because the followers are slow cause one election at most, and then a pause.
+// TestSlowFollowersCauseNoElectionStorm checks that entries that are delayed by slow followers do not cause one
+// election after another.
 func TestSlowFollowersCauseNoElectionStorm(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		var delay atomic.Int64

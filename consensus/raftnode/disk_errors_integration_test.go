@@ -19,18 +19,19 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// Environment of the child that is a daemon on a disk of its own, as far as its store goes.
+// These environment variables configure diskChild, the child process that stands in for a daemon with its own
+// disk.
 const (
 	diskDirEnv   = "PICKET_TEST_DISK_DIR"
-	entrySizeEnv = "PICKET_TEST_DISK_ENTRY" // bytes of an entry; 0 only reads
+	entrySizeEnv = "PICKET_TEST_DISK_ENTRY" // entry size in bytes; 0 to only read
 )
 
 func init() {
 	children["disk"] = func(t *testing.T) { inBubble(t, diskChild) }
 }
 
-// diskChild is one life of a node whose store lies in a given directory. It commits entries until
-// the store fails, says which were committed, and ends as the daemon does. Its output is what a test reads.
+// diskChild runs a node whose store is in a given directory. It commits entries until the store fails, and then
+// exits as the daemon would. It prints the recovered and the committed entries for runDiskChild to parse.
 func diskChild(t *testing.T) {
 	dir := os.Getenv(diskDirEnv)
 	size := 0
@@ -63,7 +64,7 @@ func diskChild(t *testing.T) {
 	for i := len(m.fsm.list()); size > 0 && i < 4000; i++ {
 		e := fmt.Sprintf("entry-%d %s", i, strings.Repeat("x", size))
 		if _, _, err := m.node.Propose(wait.Context(t, 20*time.Second), []byte(e)); err != nil {
-			time.Sleep(time.Second) // the store ends the process
+			time.Sleep(time.Second) // Give the store time to end the process.
 			t.Fatal(err)
 		}
 		fmt.Printf("\nCOMMITTED %s\n", entryName(e))
@@ -72,21 +73,23 @@ func diskChild(t *testing.T) {
 	c.stop(m)
 }
 
-// entryName is the first word of an entry, which the FSM of the tests keeps behind its index.
+// entryName returns the "entry-N" label of an entry, without its padding.
 func entryName(e string) string {
 	i := strings.Index(e, "entry-")
 	return strings.Fields(e[max(i, 0):])[0]
 }
 
-// childRun is what a child said.
+// childRun is the parsed output of one run of diskChild.
 type childRun struct {
 	exitCode             int
-	verdict              string // its last word: FATAL, REFUSED or WELL
+	verdict              string // FATAL, REFUSED or WELL
 	message              string
 	recovered, committed []string
 	output               string
 }
 
+// runDiskChild runs diskChild on dir with the given entry size, optionally under a wrapper command such as
+// strace.
 func runDiskChild(t *testing.T, dir string, size int, wrapper ...string) childRun {
 	t.Helper()
 	args := append(slices.Clone(wrapper), os.Args[0], "-test.v", "-test.timeout=100s")
@@ -109,7 +112,7 @@ func runDiskChild(t *testing.T, dir string, size int, wrapper ...string) childRu
 	return l
 }
 
-// expectFatal demands that the store ended the process, with a sentence that holds the words.
+// expectFatal checks that the store ended the process with a message that contains all of the given words.
 func (l childRun) expectFatal(t *testing.T, words ...string) {
 	t.Helper()
 	if l.verdict != "FATAL" || l.exitCode != 71 {
@@ -127,7 +130,8 @@ func (l childRun) expectMessage(t *testing.T, words ...string) {
 	}
 }
 
-// expectEntriesKept demands that a later life has everything that earlier ones had committed.
+// expectEntriesKept checks that this run recovered every entry that the earlier runs had recovered or
+// committed.
 func (l childRun) expectEntriesKept(t *testing.T, earlier ...childRun) {
 	t.Helper()
 	if l.verdict != "WELL" {
@@ -153,12 +157,12 @@ func mountTmpfs(t *testing.T, dir, size string) {
 	t.Cleanup(func() { _ = unix.Unmount(dir, unix.MNT_DETACH) })
 }
 
-// fillFileSystem leaves no byte free.
+// fillFileSystem uses up all free space in the file system of dir.
 func fillFileSystem(t *testing.T, dir string) {
 	t.Helper()
 	f, err := os.Create(filepath.Join(dir, "filler"))
 	if err != nil {
-		return // not even that
+		return // There is no space even for an empty file.
 	}
 	defer f.Close()
 	for _, n := range []int{64 << 10, 4 << 10, 1} {
@@ -171,8 +175,8 @@ func fillFileSystem(t *testing.T, dir string) {
 	}
 }
 
-// A full disk ends the process with a sentence, does so at every start until there is room, and then
-// nothing that was committed is missing.
+// TestFullDisk checks that a full disk ends the process with a helpful message, that every start is refused
+// until there is space again, and that no committed entry is lost.
 func TestFullDisk(t *testing.T) {
 	t.Parallel()
 	if !testns.Apart(t, unix.CLONE_NEWNS) {
@@ -203,7 +207,8 @@ func TestFullDisk(t *testing.T) {
 	runDiskChild(t, dir, 0).expectEntriesKept(t, first)
 }
 
-// Who is told to free space must find that df agrees: a thin pool under a file system is full while that has room.
+// TestDiskErrorAdviceForNoSpace checks that the advice to free up space is given only when df would show the
+// file system as full. A thin pool can be full while the file system on it still has free space.
 func TestDiskErrorAdviceForNoSpace(t *testing.T) {
 	t.Parallel()
 	if !testns.Apart(t, unix.CLONE_NEWNS) {
@@ -223,8 +228,8 @@ func TestDiskErrorAdviceForNoSpace(t *testing.T) {
 	}
 }
 
-// The disk under the file system fails while it writes back: fsync says so, the process ends, and what
-// a later life shows is what the disk holds. ext4 on a loop device on a tmpfs that is too small.
+// TestFsyncError checks that the process ends when fsync reports a writeback failure, and that later runs see
+// only what is really on disk. It uses ext4 on a loop device that is backed by a tmpfs that is too small.
 func TestFsyncError(t *testing.T) {
 	t.Parallel()
 	for _, tool := range []string{"mkfs.ext4", "mount", "umount"} {
@@ -252,14 +257,15 @@ func TestFsyncError(t *testing.T) {
 	if out, err := exec.Command("mount", "-o", "loop", img, mountPoint).CombinedOutput(); err != nil {
 		t.Skipf("needs a loop device: %v: %s", err, out)
 	}
-	t.Cleanup(func() { _ = exec.Command("umount", mountPoint).Run() }) // the loop device goes with the last mount
+	t.Cleanup(func() { _ = exec.Command("umount", mountPoint).Run() }) // The loop device is released with its last mount.
 	dir := filepath.Join(mountPoint, "raft")
 	first := runDiskChild(t, dir, 32<<10)
 	first.expectFatal(t, "raft.db", "dmesg")
 	if len(first.committed) < 5 {
 		t.Errorf("only %d entries were committed: the test saw nothing", len(first.committed))
 	}
-	// At once, with the kernel's cache as the failed write left it: whatever it does, it invents nothing.
+	// Restart immediately, with the page cache as the failed write left it. The node must neither run
+	// successfully nor recover only part of its entries.
 	if again := runDiskChild(t, dir, 32<<10); again.verdict == "WELL" || (again.verdict == "FATAL" && len(again.recovered) > 0 && len(again.recovered) < len(first.committed)) {
 		t.Errorf("a life on a failing disk: %s, with %d of %d entries", again.verdict, len(again.recovered), len(first.committed))
 	}
@@ -271,7 +277,7 @@ func TestFsyncError(t *testing.T) {
 	runDiskChild(t, dir, 0).expectEntriesKept(t, first)
 }
 
-// One failed fdatasync among many is enough. strace(1) injects it.
+// TestInjectedFsyncError checks that a single failed fdatasync, injected with strace(1), ends the process.
 func TestInjectedFsyncError(t *testing.T) {
 	t.Parallel()
 	if _, err := exec.LookPath("strace"); err != nil {
@@ -290,7 +296,8 @@ func TestInjectedFsyncError(t *testing.T) {
 	runDiskChild(t, dir, 0).expectEntriesKept(t, first)
 }
 
-// A snapshot that the disk has no room for is given up without a trace, and the log it was to replace is whole.
+// TestFullDiskAtSnapshot checks that a snapshot for which there is no space is abandoned without leftovers, and
+// that the log it would have replaced stays intact.
 func TestFullDiskAtSnapshot(t *testing.T) {
 	t.Parallel()
 	if !testns.Apart(t, unix.CLONE_NEWNS) {
@@ -327,7 +334,8 @@ func TestFullDiskAtSnapshot(t *testing.T) {
 	})
 }
 
-// Where the file system is gone that the files were on, nothing is written: it comes back with a store of today.
+// TestRecreateRefusesOtherFileSystem checks that no files are recreated after the store's file system has been
+// unmounted, because it could return later with an outdated store.
 func TestRecreateRefusesOtherFileSystem(t *testing.T) {
 	t.Parallel()
 	if !testns.Apart(t, unix.CLONE_NEWNS) {

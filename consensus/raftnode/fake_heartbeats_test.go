@@ -9,7 +9,8 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// heartbeatNetwork carries the beats of a test's members, as heartbeat/udp does: numbered, with the newest that was heard.
+// heartbeatNetwork carries heartbeats between the members of a test cluster. As in heartbeat/udp, each
+// heartbeat has a sequence number and acknowledges the latest one received.
 type heartbeatNetwork struct {
 	interval time.Duration
 	stop     func()
@@ -20,20 +21,20 @@ type heartbeatNetwork struct {
 	shouldDrop func(from, to ids.Node) bool
 }
 
-// heartbeatEndpoint is one member's beats.
+// heartbeatEndpoint sends and receives the heartbeats of one member. It implements Beats.
 type heartbeatEndpoint struct {
 	*heartbeatNetwork
 	name  ids.Node
-	node  *Node // goes on to speak after its end, of nothing
+	node  *Node // may already be shut down; heartbeats continue
 	seq   atomic.Uint64
-	heard sync.Map // ids.Node -> uint64
+	heard sync.Map // latest sequence number per peer (ids.Node to uint64)
 }
 
-// startHeartbeats gives the members beats.
+// startHeartbeats makes the members exchange heartbeats at the given interval until the test ends.
 func (c *cluster) startHeartbeats(interval time.Duration) *heartbeatNetwork {
 	ctx, stop := context.WithCancel(context.Background())
 	e := &heartbeatNetwork{interval: interval}
-	e.stop = func() { // the nodes go on for a while, and beat into the void
+	e.stop = func() { // The nodes keep running for a while, so drop the heartbeats that they still send.
 		e.setDropFilter(func(ids.Node, ids.Node) bool { return true })
 		stop()
 		e.wg.Wait()
@@ -65,7 +66,7 @@ func (x *heartbeatEndpoint) Mark() uint64 { return x.seq.Load() }
 
 func (x *heartbeatEndpoint) Ask() { x.send("", true) }
 
-// send sends one to everybody, or to one.
+// send sends a heartbeat to the member named only, or to all other members if only is empty.
 func (x *heartbeatEndpoint) send(only ids.Node, wantReply bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -102,7 +103,7 @@ func (x *heartbeatEndpoint) receive(from *heartbeatEndpoint, seq, heard uint64, 
 	}
 }
 
-// setDropFilter loses what the function says yes to; nil loses nothing.
+// setDropFilter drops the heartbeats for which shouldDrop returns true. A nil filter drops none.
 func (e *heartbeatNetwork) setDropFilter(shouldDrop func(from, to ids.Node) bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

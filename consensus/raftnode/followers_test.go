@@ -9,7 +9,8 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// TestUnresponsivePeers: a leader knows who does not answer it, and only a leader does.
+// TestUnresponsivePeers checks that a leader reports the followers that do not respond, and that other nodes
+// report none.
 func TestUnresponsivePeers(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newCluster(t, 3, 1)

@@ -11,7 +11,8 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// A node that is shut down while committed entries wait for a slow FSM ends, and so do those who wait for the entries.
+// TestShutdownWithEntriesWaitingForFSM checks that Shutdown returns while committed entries are waiting for a
+// slow FSM, and that waiting for those entries ends too.
 func TestShutdownWithEntriesWaitingForFSM(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newCluster(t, 1, 1)
@@ -27,11 +28,11 @@ func TestShutdownWithEntriesWaitingForFSM(t *testing.T) {
 				t.Fatal(err)
 			}
 			open = append(open, p)
-			// Each commit of its own is one more message to the FSM.
+			// Each separate commit queues another message for the FSM.
 			wait.Until(t, 10*time.Second, "it is committed", func() bool { return m.node.raft.CommitIndex() > before })
 		}
 		node := m.node
-		m.node = nil // it is shut down here
+		m.node = nil // The test shuts the node down itself.
 		ended := make(chan error, 1)
 		go func() { ended <- node.Shutdown() }()
 		wait.Until(t, 10*time.Second, "raft ends", func() bool { return node.raft.State() == raft.Shutdown })

@@ -14,7 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// fixedBackend is a store that holds whatever a damaged disk may hold.
+// fixedBackend is a storeBackend that returns one arbitrary entry and value, as a damaged disk might.
 type fixedBackend struct {
 	storeBackend
 	log raft.Log
@@ -24,7 +24,7 @@ type fixedBackend struct {
 func (o fixedBackend) GetLog(_ uint64, l *raft.Log) error { *l = o.log; return nil }
 func (o fixedBackend) Get([]byte) ([]byte, error)         { return o.val, nil }
 
-// FuzzStoredEntry: what is read from the store is what was written, or the process ends.
+// FuzzStoredEntry checks that the store either returns what was written or reports fatal damage.
 func FuzzStoredEntry(f *testing.F) {
 	s := newStore(nil, "/x/raft.db", "join it again", func(error) {})
 	good := &raft.Log{Index: 7, Term: 2, Data: []byte("data")}
@@ -49,7 +49,7 @@ func FuzzStoredEntry(f *testing.F) {
 	})
 }
 
-// FuzzIdentityFile is the file that ties a store to its place.
+// FuzzIdentityFile checks that readIdentity returns either a valid identity or an error.
 func FuzzIdentityFile(f *testing.F) {
 	f.Add([]byte(`{"store":"abc","node":"node1"}`))
 	f.Add([]byte(`null`))
@@ -65,7 +65,7 @@ func FuzzIdentityFile(f *testing.F) {
 	})
 }
 
-// pipeStreamLayer is a raft stream layer whose connections a test hands out.
+// pipeStreamLayer is a raft.StreamLayer whose connections the test supplies.
 type pipeStreamLayer struct{ conns chan net.Conn }
 
 func (p pipeStreamLayer) Accept() (net.Conn, error) {
@@ -81,11 +81,12 @@ func (p pipeStreamLayer) Dial(raft.ServerAddress, time.Duration) (net.Conn, erro
 	return nil, net.ErrClosed
 }
 
-// FuzzRaftStream is what a node of the cluster may write to a raft connection.
+// FuzzRaftStream checks that Raft's transport survives arbitrary bytes from another node of the cluster.
 func FuzzRaftStream(f *testing.F) {
-	f.Add([]byte{0})                                                                               // an AppendEntries without a body
-	f.Add([]byte{1, 0x80})                                                                         // a RequestVote that is an empty map
-	f.Add([]byte{2, 0x81, 0xa4, 'S', 'i', 'z', 'e', 0xcf, 255, 255, 255, 255, 255, 255, 255, 255}) // a snapshot without end
+	f.Add([]byte{0})       // an AppendEntries without a body
+	f.Add([]byte{1, 0x80}) // a RequestVote that is an empty map
+	// a snapshot of the maximum size
+	f.Add([]byte{2, 0x81, 0xa4, 'S', 'i', 'z', 'e', 0xcf, 255, 255, 255, 255, 255, 255, 255, 255})
 	f.Add([]byte{9})
 	p := pipeStreamLayer{make(chan net.Conn)}
 	nt := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{Stream: p, MaxPool: 1, Timeout: time.Second, Logger: hclog.NewNullLogger()})

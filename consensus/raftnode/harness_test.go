@@ -35,16 +35,16 @@ var children = map[string]func(*testing.T){}
 func TestMain(m *testing.M) {
 	if name := os.Getenv(childEnv); name != "" {
 		matchAll := func(_, _ string) (bool, error) { return true, nil }
-		testing.Main(matchAll, []testing.InternalTest{{Name: name, F: children[name]}}, nil, nil) // exits
+		testing.Main(matchAll, []testing.InternalTest{{Name: name, F: children[name]}}, nil, nil) // This does not return.
 	}
 	goleak.VerifyTestMain(m)
 }
 
-// inBubble runs a test in virtual time. Computing and disk writes take no time there, so the load of the machine cannot
-// cause an election.
+// inBubble runs a test in virtual time. Computation and disk writes take no virtual time, so load on the
+// machine cannot cause an election.
 //
-// Such tests must not call t.Parallel. Parallel integration tests fork, a forked child holds the locks of all open
-// stores until it calls exec, and a node that restarts would wait for that only in virtual time.
+// Such tests must not call t.Parallel. Parallel integration tests fork, a forked child holds the locks of all
+// open stores until it calls exec, and a restarting node would wait for the lock only in virtual time.
 func inBubble(t *testing.T, test func(*testing.T)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -54,7 +54,7 @@ func inBubble(t *testing.T, test func(*testing.T)) {
 	})
 }
 
-// listFSM keeps every entry in order.
+// listFSM is an FSM that keeps a list of all applied entries.
 type listFSM struct {
 	mu      sync.Mutex
 	entries []string
@@ -160,8 +160,8 @@ func newID(t testing.TB, ca pki.CA, name ids.Node) *pki.Identity {
 	return id
 }
 
-// newCluster makes n members with their meshes on an in-memory network; nothing runs raft yet. It must be called
-// within inBubble.
+// newCluster creates n members and starts their meshes on an in-memory network, without starting Raft. It must
+// be called within inBubble.
 func newCluster(t testing.TB, n, links int) *cluster {
 	t.Helper()
 	return newPartialCluster(t, memnet.New(), newCA(t, "test"), mesh.DefaultPort, n, links, func(*member) bool { return true })
@@ -173,7 +173,8 @@ func newTCPCluster(t testing.TB, n, links int) *cluster {
 	return newPartialCluster(t, nil, newCA(t, "test"), freeport.Find(t), n, links, func(*member) bool { return true })
 }
 
-// newPartialCluster makes the members that run in this process; the others of the cluster run in others.
+// newPartialCluster creates n members and starts the meshes of those for which isLocal returns true. The other
+// members run in other processes.
 func newPartialCluster(t testing.TB, network *memnet.Network, ca pki.CA, port uint16, n, links int, isLocal func(*member) bool) *cluster {
 	t.Helper()
 	timing, err := state.Profile("default")
@@ -295,7 +296,7 @@ func (c *cluster) stop(m *member) {
 	}
 }
 
-// bootstrap starts all members, bootstraps the first and makes the others voters.
+// bootstrap starts all members, bootstraps the first, and adds the others as voters.
 func (c *cluster) bootstrap() {
 	c.t.Helper()
 	for _, m := range c.members {
@@ -313,7 +314,7 @@ func (c *cluster) bootstrap() {
 			c.t.Fatal(err)
 		}
 		wait.Until(c.t, 10*time.Second, string(m.name)+" has caught up", func() bool {
-			first.trans.probeTerm(m.name, newTermTally(first.leaderTerm(), 1, m.name)) // the next heartbeat may be seconds away
+			first.trans.probeTerm(m.name, newTermTally(first.leaderTerm(), 1, m.name)) // The next heartbeat may be seconds away.
 			for _, f := range first.Followers() {
 				if f.Name == m.name && f.LastContact >= 0 && f.LastIndex >= first.LastIndex() {
 					return true
@@ -327,7 +328,7 @@ func (c *cluster) bootstrap() {
 	}
 }
 
-// waitForLeader waits for a running member that leads.
+// waitForLeader waits until a running member has verified its leadership, and returns that member.
 func (c *cluster) waitForLeader() *member {
 	c.t.Helper()
 	var out *member
@@ -343,7 +344,7 @@ func (c *cluster) waitForLeader() *member {
 	return out
 }
 
-// propose repeats until an entry certainly committed; the entry may then be in the log twice.
+// propose retries until the entry has definitely been committed. The log may then contain it more than once.
 func (c *cluster) propose(data string) {
 	c.t.Helper()
 	wait.Until(c.t, 15*time.Second, "propose "+data, func() bool {
@@ -355,7 +356,8 @@ func (c *cluster) propose(data string) {
 	})
 }
 
-// waitForAgreement waits until all running members applied the same entries, and returns them.
+// waitForAgreement waits until all running members have applied the same entries, at least atLeast of them, and
+// returns those entries.
 func (c *cluster) waitForAgreement(atLeast int) []string {
 	c.t.Helper()
 	var got []string

@@ -7,8 +7,8 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// TestHeldVotes: a node whose votes are held neither gives nor asks for one, nobody is elected by it, and it
-// follows a leader as ever.
+// TestHeldVotes checks that a node whose votes are held neither grants nor requests a vote, does not contribute
+// to an election, and still follows a leader.
 func TestHeldVotes(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newCluster(t, 3, 1)
@@ -37,7 +37,7 @@ func TestHeldVotes(t *testing.T) {
 		b.node.ReleaseVotes()
 		c.waitForLeader()
 
-		// The third holds its votes, and follows.
+		// The third node holds its votes but must still follow.
 		c.start(d)
 		c.propose("two")
 		c.waitForAgreement(2)

@@ -6,11 +6,11 @@ import (
 	"time"
 )
 
-// BenchmarkIdleCluster measures what raft costs three nodes in which nothing happens.
+// BenchmarkIdleCluster measures the CPU time and log entries that Raft uses in an idle three-node cluster.
 func BenchmarkIdleCluster(b *testing.B) {
 	c := newTCPCluster(b, 3, 2)
 	c.bootstrap()
-	time.Sleep(2 * time.Second) // the way up is over
+	time.Sleep(2 * time.Second) // Let the startup activity finish.
 	lead := c.waitForLeader()
 	used := func() time.Duration {
 		var u syscall.Rusage

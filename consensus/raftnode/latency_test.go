@@ -8,7 +8,7 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// BenchmarkFollowerApply measures how long after Propose a follower has applied the entry.
+// BenchmarkFollowerApply measures the time from Propose until a follower has applied the entry.
 func BenchmarkFollowerApply(b *testing.B) {
 	c := newTCPCluster(b, 3, 2)
 	c.bootstrap()
@@ -18,7 +18,7 @@ func BenchmarkFollowerApply(b *testing.B) {
 	}
 	var commit, apply []time.Duration
 	for b.Loop() {
-		pause := time.NewTimer(150 * time.Millisecond) // a quiet log, as before a grant
+		pause := time.NewTimer(150 * time.Millisecond) // Let the log become idle, as it is before a grant.
 		<-pause.C
 		start := time.Now()
 		index, _, err := lead.node.Propose(wait.Context(b, 3*time.Second), []byte("grant"))

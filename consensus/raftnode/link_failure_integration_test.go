@@ -23,7 +23,7 @@ import (
 	"github.com/picket-ha/picket/integration/tier"
 )
 
-// firewall is a cutter that uses nftables in the test's own network namespace.
+// firewall is a packetDropper that uses nftables in the test's own network namespace.
 type firewall struct{ t *testing.T }
 
 // withFirewall runs the calling test again in a new network namespace. It reports true only in that second run.
@@ -55,8 +55,8 @@ func mustRun(t *testing.T, name string, args ...string) {
 	}
 }
 
-// tolerateLoad is a cluster.tuneOptions for tests in real time. With the default profile, a process that gets no CPU for
-// 300 ms, or a write that takes 500 ms, rightly causes an election.
+// tolerateLoad is a cluster.tuneOptions for tests that run in real time. With the default profile, a process
+// that gets no CPU for 300 ms, or a write that takes 500 ms, correctly causes an election.
 func tolerateLoad(o *Options) {
 	o.Timing.DiskStall = 0
 	setRaftTimeouts(o, time.Hour)
@@ -65,8 +65,9 @@ func tolerateLoad(o *Options) {
 	}
 }
 
-// TestSilentLinkFailure drops every packet of one of the leader's two links with the kernel's firewall. Only the slow tier
-// holds it to the default profile, because that needs an idle machine; see also TestSilentLinkFailureInVirtualTime.
+// TestSilentLinkFailure checks that the leader keeps its role when the kernel's firewall drops every packet on
+// one of its two links. Only the slow tier uses the default profile, because that needs an idle machine; see
+// also TestSilentLinkFailureInVirtualTime.
 func TestSilentLinkFailure(t *testing.T) {
 	t.Parallel()
 	if !withFirewall(t) {
@@ -81,7 +82,8 @@ func TestSilentLinkFailure(t *testing.T) {
 	testSilentLinkFailure(t, c, firewall{t}, []int{0, 1}, time.Minute)
 }
 
-// TestDeposedCannotVerifyOverTCP is TestDeposedCannotVerify with real packet loss and retransmission.
+// TestDeposedCannotVerifyOverTCP checks the same as TestDeposedCannotVerify, with real packet loss and
+// retransmission.
 func TestDeposedCannotVerifyOverTCP(t *testing.T) {
 	t.Parallel()
 	if withFirewall(t) {
@@ -89,7 +91,7 @@ func TestDeposedCannotVerifyOverTCP(t *testing.T) {
 	}
 }
 
-// multiProcessCluster is a cluster of three of which node3 is a process of its own.
+// multiProcessCluster describes a three-node cluster in which node3 runs in a separate process.
 type multiProcessCluster struct {
 	CA   pki.CA
 	Port uint16
@@ -99,7 +101,7 @@ const node3Env = "PICKET_TEST_NODE3"
 
 func init() { children["node3"] = node3Child }
 
-// node3Child is node3 of TestTransferToUnreachableFollower, until its input ends.
+// node3Child runs node3 for TestTransferToUnreachableFollower until its standard input is closed.
 func node3Child(t *testing.T) {
 	var a multiProcessCluster
 	if err := json.Unmarshal([]byte(os.Getenv(node3Env)), &a); err != nil {
@@ -111,7 +113,7 @@ func node3Child(t *testing.T) {
 	_, _ = io.Copy(io.Discard, os.Stdin)
 }
 
-// newLocalPart makes the members that run in this process.
+// newLocalPart returns the cluster with meshes for the members that run in this process.
 func (a multiProcessCluster) newLocalPart(t *testing.T, isLocal func(*member) bool) *cluster {
 	c := newPartialCluster(t, nil, a.CA, a.Port, 3, 1, isLocal)
 	if !tier.Slow {
@@ -120,9 +122,9 @@ func (a multiProcessCluster) newLocalPart(t *testing.T, isLocal func(*member) bo
 	return c
 }
 
-// TestTransferToUnreachableFollower: a hand-over to a follower that is cut off, or whose process is stopped, in the moment after
-// it answered, keeps the leader from taking entries for one election timeout and no longer, and the next ones to it do
-// not.
+// TestTransferToUnreachableFollower checks transfers to a follower that is cut off, or whose process is
+// stopped, just after it has responded. The first transfer must block proposals for no more than one election
+// timeout, and later ones must not block them.
 //
 // Only the slow tier checks the duration in real time; see also TestTransferToUnreachableFollowerInVirtualTime.
 func TestTransferToUnreachableFollower(t *testing.T) {

@@ -19,7 +19,7 @@ func TestSilentLinkFailureInVirtualTime(t *testing.T) {
 	})
 }
 
-// A cutter drops packets without notice: there is no reset and no error.
+// A packetDropper drops packets silently, without a reset or an error.
 type packetDropper interface {
 	// Cut drops every packet from or to an address.
 	Cut(netip.Addr)
@@ -39,7 +39,7 @@ func testSilentLinkFailure(t *testing.T, c *cluster, network packetDropper, link
 		cutAt, worst := time.Now(), time.Duration(0)
 		n := 0
 		for ; time.Since(cutAt) < 3*time.Second || n < 10; n++ {
-			if time.Since(cutAt) > time.Second { // by then the detector says so
+			if time.Since(cutAt) > time.Second { // By now, the heartbeat detector would have reported the link as dead.
 				for _, m := range c.members {
 					m.setRank(linkNames[link], mesh.RankDead)
 				}
@@ -49,7 +49,7 @@ func testSilentLinkFailure(t *testing.T, c *cluster, network packetDropper, link
 				t.Fatalf("round %d, %v after the cut: %v", round, time.Since(cutAt), err)
 			}
 			worst = max(worst, time.Since(start))
-			time.Sleep(50 * time.Millisecond) // each entry costs several real fsyncs
+			time.Sleep(50 * time.Millisecond) // Each entry costs several real fsyncs.
 		}
 		total += n
 		t.Logf("cut %s: %d entries, the slowest took %v", linkNames[link], n, worst)

@@ -99,7 +99,7 @@ func TestLeaderLossAndRestartLoseNothing(t *testing.T) {
 		}
 		check := func() {
 			t.Helper()
-			got := slices.Compact(c.waitForAgreement(len(want))) // a proposal that was repeated may be there twice
+			got := slices.Compact(c.waitForAgreement(len(want))) // A retried proposal may appear twice.
 			if !slices.Equal(got, want) {
 				t.Fatalf("log holds %v, want %v", got, want)
 			}
@@ -153,7 +153,7 @@ func TestSnapshotAndRestore(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		for _, m := range c.members[:2] { // restart from the snapshot: an election may have added an entry since
+		for _, m := range c.members[:2] { // Restart from the snapshot. An election may have added an entry since.
 			c.stop(m)
 			c.start(m)
 			if m.node.AppliedIndex() < snapped[m] {
@@ -161,20 +161,20 @@ func TestSnapshotAndRestore(t *testing.T) {
 			}
 		}
 		c.waitForLeader()
-		c.start(lagging) // must be sent a snapshot: the log no longer reaches back
+		c.start(lagging) // This node needs a snapshot, because the log has been compacted.
 		c.propose("end")
 		got := c.waitForAgreement(len(want) + 31)
 		if !slices.Equal(got[:len(want)], want) {
 			t.Errorf("lost entries: %v", got)
 		}
-		c.stop(lagging) // the installed snapshot leaves a gap in the log, which is no damage
+		c.stop(lagging) // The installed snapshot leaves a gap in the log, which must not count as damage.
 		c.start(lagging)
 		c.waitForAgreement(len(want) + 31)
 	})
 }
 
-// A link is closed on the leader's side: heartbeats notice, the mesh drops the connections, and
-// neither leadership nor a proposal is lost.
+// TestDeadLinkKeepsLeaderAndProposals checks that neither the leadership nor a proposal is lost when a link is
+// reported as dead and the mesh drops its connections.
 func TestDeadLinkKeepsLeaderAndProposals(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newCluster(t, 3, 2)
@@ -219,7 +219,8 @@ func TestSecondOpenIsRefused(t *testing.T) {
 	})
 }
 
-// TestLockWaitsForInheritedDescriptor: a program that a daemon was starting when it ended has the lock for a moment more.
+// TestLockWaitsForInheritedDescriptor checks that lockDir waits while a child of an exited daemon briefly still
+// holds the lock.
 func TestLockWaitsForInheritedDescriptor(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		dir := t.TempDir()

@@ -9,8 +9,8 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// TestOnChange: whoever asks who leads each time that it is told so, and never else, knows the new leader of a new
-// term.
+// TestOnChange checks that a caller that reads the leader only in the OnChange callback learns the new leader
+// and term after an election.
 func TestOnChange(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		type known struct {

@@ -13,16 +13,17 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// TestCommitNotificationNeverExceedsRaft: whatever raft sends and the commit index does, a request of ours brings no entry,
-// begins where raft's newest one on that stream ended, and names nothing as committed that is not, or lies beyond.
+// TestCommitNotificationNeverExceedsRaft checks, for any sequence of requests and commits, that a commit
+// notification has no entries, begins where Raft's latest request on the stream ended, and has a commit index
+// that exceeds neither that point nor the real commit index.
 func TestCommitNotificationNeverExceedsRaft(t *testing.T) {
 	property.Check(t, func(t *rapid.T) {
 		const term = 5
 		f := &pipeline{}
-		var last, lastTerm, commit, followerCommit uint64 // of raft's stream; what the follower has learnt
+		var last, lastTerm, commit, followerCommit uint64 // followerCommit is the commit index that the follower knows.
 		for range rapid.IntRange(1, 60).Draw(t, "steps") {
 			switch rapid.IntRange(0, 3).Draw(t, "what") {
-			case 0: // raft sends entries, or none
+			case 0: // Raft sends zero or more entries.
 				q := &raft.AppendEntriesRequest{Term: term, PrevLogEntry: last, PrevLogTerm: lastTerm, LeaderCommitIndex: commit}
 				for range rapid.IntRange(0, 3).Draw(t, "entries") {
 					last, lastTerm = last+1, uint64(rapid.IntRange(max(1, int(lastTerm)), term).Draw(t, "term"))
@@ -33,7 +34,7 @@ func TestCommitNotificationNeverExceedsRaft(t *testing.T) {
 				followerCommit = max(followerCommit, min(commit, last))
 			case 1:
 				f.inFlight = max(f.inFlight-1, 0)
-			case 2: // by the others, perhaps beyond what this follower has
+			case 2: // The other nodes commit entries, possibly beyond this follower's log.
 				commit += uint64(rapid.IntRange(0, 4).Draw(t, "committed"))
 			case 3:
 				now := term + uint64(rapid.IntRange(0, 1).Draw(t, "another term"))
@@ -54,7 +55,8 @@ func TestCommitNotificationNeverExceedsRaft(t *testing.T) {
 	})
 }
 
-// TestFollowersLearnCommitsPromptly: followers apply an entry at once, and the log does not grow for it.
+// TestFollowersLearnCommitsPromptly checks that followers apply an entry without waiting for CommitTimeout, and
+// that notifying them adds no entries to the log.
 func TestFollowersLearnCommitsPromptly(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newCluster(t, 3, 1)
@@ -62,7 +64,7 @@ func TestFollowersLearnCommitsPromptly(t *testing.T) {
 		lead := c.waitForLeader()
 		c.propose("zero")
 		c.waitForAgreement(1)
-		time.Sleep(10 * minWakeDelay) // what woke raft while the cluster came up is over
+		time.Sleep(10 * minWakeDelay) // Let the wake-ups from the cluster's startup finish.
 		var all []time.Duration
 		for range 50 {
 			last := lead.node.LastIndex()
@@ -92,7 +94,8 @@ func TestFollowersLearnCommitsPromptly(t *testing.T) {
 	})
 }
 
-// TestRestartedFollowerLearnsCommitIndex: a follower that was restarted while nothing happened knows soon what is committed.
+// TestRestartedFollowerLearnsCommitIndex checks that a follower that restarts in an idle cluster soon learns
+// which entries are committed.
 func TestRestartedFollowerLearnsCommitIndex(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newCluster(t, 3, 1)

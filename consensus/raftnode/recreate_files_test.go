@@ -12,8 +12,8 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// Whatever is deleted below a node that runs is written again while the log goes on, and the next start finds all that
-// it promised.
+// TestRecreateDeletedFiles checks that files deleted under a running node are recreated while the log keeps
+// committing, and that the node still has its term and entries after a restart.
 func TestRecreateDeletedFiles(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newCluster(t, 3, 1)
@@ -83,7 +83,8 @@ func TestRecreateDeletedFiles(t *testing.T) {
 	})
 }
 
-// What somebody else has put there stays, and is not started from.
+// TestRecreateRefusesReplacedStore checks that a database file that something else has put in place is neither
+// overwritten nor accepted by Open.
 func TestRecreateRefusesReplacedStore(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newCluster(t, 1, 1)
@@ -107,7 +108,7 @@ func TestRecreateRefusesReplacedStore(t *testing.T) {
 	})
 }
 
-// A daemon that does not live for minutes takes its snapshots, too.
+// TestSnapshotTakenWithinAMinute checks that even a short-lived daemon takes snapshots.
 func TestSnapshotTakenWithinAMinute(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newCluster(t, 1, 1)

@@ -7,8 +7,8 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// A node that was started again knows of its log only what a leader calls committed: until then it has replayed
-// nothing.
+// TestReplayed checks that a restarted node does not count as replayed until a leader has told it which of its
+// entries are committed.
 func TestReplayed(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newCluster(t, 3, 1)
@@ -34,7 +34,7 @@ func TestReplayed(t *testing.T) {
 		c.waitForLeader()
 		c.waitForAgreement(2)
 		for _, m := range c.members {
-			// The state machine has an entry a moment before that is counted.
+			// The FSM applies an entry a moment before the applied index is updated.
 			wait.Until(t, 10*time.Second, "the replay of "+string(m.name), m.node.Replayed)
 		}
 	})

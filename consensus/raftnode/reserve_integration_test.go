@@ -19,8 +19,8 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// On a full disk the log goes on in the room that it has kept: for many more entries than a node needs to give up all
-// that it owns.
+// TestReserve checks that, on a full disk, the log continues in its reserved space for many more entries than a
+// node needs to release all of its resource groups.
 func TestReserve(t *testing.T) {
 	t.Parallel()
 	if !testns.Apart(t, unix.CLONE_NEWNS) {
@@ -28,7 +28,7 @@ func TestReserve(t *testing.T) {
 	}
 	sizes := map[string]int64{"tmpfs": 24 << 20, "ext4": 64 << 20}
 	if tier.Slow {
-		sizes["btrfs"] = 128 << 20 // each sync of a full btrfs takes long
+		sizes["btrfs"] = 128 << 20 // Syncing a full btrfs is slow.
 	}
 	for kind, size := range sizes {
 		t.Run(kind, func(t *testing.T) {
@@ -39,7 +39,7 @@ func TestReserve(t *testing.T) {
 	}
 }
 
-// mountDisk mounts a new file system.
+// mountDisk creates a file system of the given kind and size, and mounts it on dir.
 func mountDisk(t *testing.T, dir, kind string, size int64) {
 	t.Helper()
 	if kind == "tmpfs" {

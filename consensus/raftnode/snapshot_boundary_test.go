@@ -11,7 +11,8 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// A follower whose log begins after a snapshot takes entries that begin there, again and again: an answer may be lost.
+// TestEntriesAfterASnapshot checks that a follower whose log begins after a snapshot accepts entries that begin
+// there, and accepts them repeatedly, since a response may be lost.
 func TestEntriesAfterASnapshot(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newCluster(t, 3, 1)
@@ -58,7 +59,8 @@ func TestEntriesAfterASnapshot(t *testing.T) {
 	})
 }
 
-// What a deposed leader wrote alone is gone when the snapshot of another stands for those places.
+// TestSnapshotReplacesConflictingEntries checks that a deposed leader's uncommitted entries are deleted when
+// another leader's snapshot covers their indexes.
 func TestSnapshotReplacesConflictingEntries(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newCluster(t, 3, 1)
@@ -76,7 +78,7 @@ func TestSnapshotReplacesConflictingEntries(t *testing.T) {
 		}
 		for i := range 5 {
 			if _, err := old.node.Submit(wait.Context(t, 5*time.Second), fmt.Append(nil, "alone ", i)); err != nil {
-				break // it has seen that it is alone
+				break // The leader has noticed that it has no quorum.
 			}
 		}
 		stale := old.node.LastIndex()

@@ -10,7 +10,8 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// TestLeaderWithStalledLoopIsReplaced: the leader's raft is well, and what decides beside it hangs. Another node leads, and goes on to.
+// TestLeaderWithStalledLoopIsReplaced checks that a leader whose Raft instance is healthy but whose event loop
+// is stalled loses its leadership and does not regain it.
 func TestLeaderWithStalledLoopIsReplaced(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newCluster(t, 3, 2)

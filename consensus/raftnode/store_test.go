@@ -21,7 +21,7 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// failingBackend makes the writes of a store fail once armed.
+// failingBackend fails all appends and stable writes while it is armed.
 type failingBackend struct {
 	storeBackend
 	armed *atomic.Bool
@@ -64,7 +64,7 @@ func TestStoreErrorIsFatal(t *testing.T) {
 	})
 }
 
-// hangingBackend lets writes wait until it is released.
+// hangingBackend blocks appends while it is armed, until gate is closed.
 type hangingBackend struct {
 	storeBackend
 	armed *atomic.Bool
@@ -78,7 +78,8 @@ func (h hangingBackend) StoreLogs(ls []*raft.Log) error {
 	return h.storeBackend.StoreLogs(ls)
 }
 
-// A leader whose disk hangs must fall silent, so that the others elect one that works.
+// TestStalledLeaderIsReplaced checks that a leader whose disk hangs suspends its Raft traffic, so that the
+// other nodes elect a new leader.
 func TestStalledLeaderIsReplaced(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		var armed atomic.Bool
@@ -113,7 +114,7 @@ func TestStalledLeaderIsReplaced(t *testing.T) {
 	})
 }
 
-// buildStore makes a one-node store with n entries and closes it.
+// buildStore creates a one-node cluster, commits n entries and stops the node.
 func buildStore(t *testing.T, n int) (*cluster, *member) {
 	t.Helper()
 	c := newCluster(t, 1, 1)
@@ -125,8 +126,8 @@ func buildStore(t *testing.T, n int) (*cluster, *member) {
 	return c, c.members[0]
 }
 
-// Any byte that is flipped in the store is either harmless (free space, a time stamp) or refuses the
-// start; it never shows as other data.
+// TestFlippedBytes checks that a flipped bit anywhere in the store is either harmless (as in free space or a
+// timestamp) or detected as damage. It must never yield different data.
 func TestFlippedBytes(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		_, m := buildStore(t, 40)
@@ -148,7 +149,7 @@ func TestFlippedBytes(t *testing.T) {
 		for range 400 {
 			bad := slices.Clone(good)
 			at := live[rng.Intn(len(live))]*os.Getpagesize() + rng.Intn(os.Getpagesize())
-			if rng.Intn(2) == 0 { // heads of pages hold what matters
+			if rng.Intn(2) == 0 { // Favor the start of a page, which holds its structure.
 				at = at/os.Getpagesize()*os.Getpagesize() + rng.Intn(200)
 			}
 			bad[at] ^= 1 << rng.Intn(8)
@@ -178,8 +179,8 @@ func TestFlippedBytes(t *testing.T) {
 	})
 }
 
-// TestFlippedPageHeaders flips every bit of the head of every page in use, one by one: a count that is too small
-// would let the newest entries disappear without a trace.
+// TestFlippedPageHeaders checks that flipping any bit in the header of any used page is either harmless or
+// detected. An element count that is too small would otherwise hide the latest entries.
 func TestFlippedPageHeaders(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		_, m := buildStore(t, 80)
@@ -193,7 +194,7 @@ func TestFlippedPageHeaders(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, page := range livePages(t, path)[2:] { // the metas have a checksum
+		for _, page := range livePages(t, path)[2:] { // The meta pages have their own checksum.
 			for bit := range pageHeaderLen * 8 {
 				bad := slices.Clone(good)
 				at := page*os.Getpagesize() + bit/8
@@ -238,7 +239,8 @@ func livePages(t *testing.T, path string) []int {
 	return out
 }
 
-// Big, compacted and emptied stores are sound too: the checker must not cry wolf.
+// TestCheckStoreFileAcceptsValidStores checks that checkStoreFile reports no damage in large, compacted or
+// emptied stores.
 func TestCheckStoreFileAcceptsValidStores(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "raft.db")
 	b, err := openBolt(path)
@@ -296,7 +298,7 @@ func TestCheckStoreFileAcceptsValidStores(t *testing.T) {
 	check("emptied")
 }
 
-// readStoreContents opens the store as Open does and returns every entry and stable value.
+// readStoreContents checks and opens the store as Open does, and returns all entries and stable values.
 func readStoreContents(dir, path string) ([]string, error) {
 	if _, err := checkStoreFile(path, "join it again"); err != nil {
 		return nil, err
@@ -333,7 +335,8 @@ func readStoreContents(dir, path string) ([]string, error) {
 	return out, nil
 }
 
-// A byte of an entry that is flipped on disk refuses the start with a sentence that helps.
+// TestDamagedEntryRefusesToStart checks that Open fails with a helpful message if a byte of an entry has
+// changed on disk.
 func TestDamagedEntryRefusesToStart(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c, m := buildStore(t, 5)
@@ -388,7 +391,7 @@ func TestCopiedOrRestoredStoreIsRefused(t *testing.T) {
 		refuse("copy")
 
 		m.dir = orig
-		c.start(m) // the original still works
+		c.start(m) // The original still works.
 		c.stop(m)
 
 		old, err := os.ReadFile(filepath.Join(backup, dbName))
@@ -405,7 +408,7 @@ func TestCopiedOrRestoredStoreIsRefused(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		write(old) // restored in place: same inode, older content
+		write(old) // Restore in place: same inode, older contents.
 		refuse("restored in place")
 		write(now)
 		c.start(m)
@@ -438,7 +441,8 @@ func TestLostStoreIsRefused(t *testing.T) {
 	})
 }
 
-// A crash at any step of raising the start counter must not look like a restored backup.
+// TestCrashWhileCountingStarts checks that a crash at any step of incrementing the start counter is not
+// mistaken for a restored backup.
 func TestCrashWhileCountingStarts(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c, m := buildStore(t, 1)
@@ -446,7 +450,7 @@ func TestCrashWhileCountingStarts(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		id.Starts, id.Opening = id.Starts+1, true // announced, not counted
+		id.Starts, id.Opening = id.Starts+1, true // announced, but not yet written to the database
 		if err := id.write(m.dir); err != nil {
 			t.Fatal(err)
 		}
@@ -458,7 +462,7 @@ func TestCrashWhileCountingStarts(t *testing.T) {
 		if id, err = readIdentity(m.dir); err != nil {
 			t.Fatal(err)
 		}
-		id.Opening = true // counted, not confirmed
+		id.Opening = true // written to the database, but not yet confirmed
 		if err := id.write(m.dir); err != nil {
 			t.Fatal(err)
 		}

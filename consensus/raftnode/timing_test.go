@@ -8,8 +8,8 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// TestHeartbeatTimeoutFitsLease: with the lease of any profile, the heartbeat timeout of any other is one that the library
-// takes, and calls the followers often enough for the lease.
+// TestHeartbeatTimeoutFitsLease checks, for the lease of any profile and the timing of any other, that the
+// library accepts the heartbeat timeout and that heartbeats are frequent enough for the lease.
 func TestHeartbeatTimeoutFitsLease(t *testing.T) {
 	for _, started := range state.Profiles {
 		from, err := state.Profile(started)
@@ -33,7 +33,7 @@ func TestHeartbeatTimeoutFitsLease(t *testing.T) {
 	}
 }
 
-// TestReload: a leader keeps its office while the timing changes from any profile to any other.
+// TestReload checks that the leader keeps its role while the timing changes between profiles.
 func TestReload(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newCluster(t, 3, 1)

@@ -15,7 +15,8 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// A store that lost its end, or a page of it, refuses to start, or nothing of it is missing.
+// TestTornStore checks that a store that is truncated or has a damaged page is either refused or has lost no
+// data.
 func TestTornStore(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		_, m := buildStore(t, 40)
@@ -32,7 +33,7 @@ func TestTornStore(t *testing.T) {
 		page, refused, intact := os.Getpagesize(), 0, 0
 		try := func(what string, bad []byte) {
 			t.Helper()
-			if err := os.WriteFile(path, bad, 0o600); err != nil { // in place: the inode stays
+			if err := os.WriteFile(path, bad, 0o600); err != nil { // Writing in place keeps the inode.
 				t.Fatal(err)
 			}
 			got, err := readStoreContents(m.dir, path)
@@ -68,7 +69,8 @@ func TestTornStore(t *testing.T) {
 	})
 }
 
-// Every file of a snapshot that is cut off, zeroed or gone refuses the start, with the path.
+// TestTornSnapshot checks that Open fails, and names the path, if any file of a snapshot is truncated, zeroed
+// or missing.
 func TestTornSnapshot(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newCluster(t, 1, 1)
@@ -103,7 +105,7 @@ func TestTornSnapshot(t *testing.T) {
 				}
 				err = c.open(m)
 				if err == nil && what == "one byte short" && len(m.fsm.list()) == 10 {
-					c.stop(m) // the last byte of meta.json ends its line, no more
+					c.stop(m) // The last byte of meta.json is only a newline.
 					continue
 				}
 				if !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), m.dir) || !strings.Contains(err.Error(), "join it again") {

@@ -11,8 +11,8 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// TestTransferToStoppedFollower: the leadership is not handed to a follower that has just gone, however often, and proposals go
-// on.
+// TestTransferToStoppedFollower checks that repeated transfers to a follower that has just stopped are refused
+// and do not block proposals, and that a transfer succeeds once it is back.
 func TestTransferToStoppedFollower(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newCluster(t, 3, 1)
@@ -40,11 +40,12 @@ func TestTransferToStoppedFollower(t *testing.T) {
 	})
 }
 
-// TestElections: a leadership that was handed over is no election, and one that was taken after a loss is.
+// TestElections checks that Elections counts a leadership won after the leader failed, but not one received by
+// transfer.
 func TestElections(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newCluster(t, 3, 1)
-		c.tuneOptions = func(o *Options) { // they stand only when told to
+		c.tuneOptions = func(o *Options) { // The followers start an election only when the test tells them to.
 			if o.Name != "node1" {
 				setRaftTimeouts(o, time.Hour)
 			}
@@ -66,8 +67,9 @@ func TestElections(t *testing.T) {
 	})
 }
 
-// TestTransferState: one at a time, to who has answered since it was asked for, and, after one that failed, stored an entry
-// since.
+// TestTransferState checks that only one transfer runs at a time, that the target must have responded since the
+// request, and that after a failure it must also have stored an entry. It also checks the detection of a stuck
+// transfer.
 func TestTransferState(t *testing.T) {
 	now := time.Unix(100, 0)
 	at := func(s int, last uint64) contact { return contact{now.Add(time.Duration(s) * time.Second), last} }
@@ -106,8 +108,8 @@ func TestTransferState(t *testing.T) {
 	}
 }
 
-// TestFailedTransferResumesProposals: a follower that says yes and does not take over holds entries up for one election timeout, and no
-// longer.
+// TestFailedTransferResumesProposals checks that a transfer to a follower that is reachable but does not take
+// over fails, and blocks proposals only temporarily.
 func TestFailedTransferResumesProposals(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newCluster(t, 3, 1)
@@ -118,7 +120,7 @@ func TestFailedTransferResumesProposals(t *testing.T) {
 		if to == lead {
 			to = c.members[1]
 		}
-		to.node.trans.votes.held.Store(true) // it asks nobody for a vote
+		to.node.trans.votes.held.Store(true) // This prevents the follower from requesting votes.
 		err := lead.node.Transfer(wait.Context(t, 10*time.Second), to.name)
 		if err == nil {
 			t.Fatalf("%s took over without a vote", to.name)
@@ -131,7 +133,8 @@ func TestFailedTransferResumesProposals(t *testing.T) {
 	})
 }
 
-// TestStuckTransferIsFatal: a process whose raft goes on refusing entries after a hand-over ends: no election would free it.
+// TestStuckTransferIsFatal checks that the process ends if Raft keeps rejecting entries after a transfer,
+// because no election would resolve that.
 func TestStuckTransferIsFatal(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newCluster(t, 1, 1)

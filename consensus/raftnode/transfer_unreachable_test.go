@@ -19,9 +19,10 @@ func TestTransferToUnreachableFollowerInVirtualTime(t *testing.T) {
 	})
 }
 
-// transferToUnreachable transfers the leadership three times to node3, which must be running and which off silences. It returns
-// the longest time in which the leader accepted no entry. The cluster cannot be used again: if node3 came back, it would
-// still read the request to take over.
+// transferToUnreachable tries three times to transfer leadership to node3, which must be running, after
+// disconnect has made it unreachable. It returns the longest time during which the leader accepted no entry.
+// The cluster cannot be used afterward, because node3 would still read the request to take over if it came
+// back.
 func transferToUnreachable(t *testing.T, c *cluster, disconnect func(to *member)) (longest time.Duration) {
 	lead, to := c.members[0], c.members[2]
 	c.start(lead)
@@ -47,7 +48,7 @@ func transferToUnreachable(t *testing.T, c *cluster, disconnect func(to *member)
 	lastIndex := lead.node.LastIndex()
 	disconnect(to)
 	for i := range 3 {
-		lead.node.trans.mu.Lock() // it has just answered, as far as the leader can know
+		lead.node.trans.mu.Lock() // Make the leader believe that node3 has just responded.
 		lead.node.trans.followerLocked(to.name).contact = contact{time.Now().Add(time.Minute), lastIndex}
 		lead.node.trans.mu.Unlock()
 		done := make(chan error, 1)
@@ -59,7 +60,8 @@ func transferToUnreachable(t *testing.T, c *cluster, disconnect func(to *member)
 	return longest
 }
 
-// longestProposalGap proposes until a hand-over is over and an entry was taken after it, and returns the longest time without one.
+// longestProposalGap proposes entries until the transfer has ended and one more entry has been accepted. It
+// returns the longest time without an accepted entry.
 func longestProposalGap(t *testing.T, lead *member, done <-chan error) (longest time.Duration) {
 	t.Helper()
 	last, over := time.Now(), false

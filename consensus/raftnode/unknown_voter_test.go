@@ -8,7 +8,8 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// TestElectionWithUnknownVoter: two voters elect a leader although one of them has not read yet that the other votes.
+// TestElectionWithUnknownVoter checks that two voters elect a leader even though one of them lacks the entry
+// that made the other a voter.
 func TestElectionWithUnknownVoter(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newCluster(t, 3, 1)

@@ -10,7 +10,7 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// TestTermTally: who confirms counts once; a later term ends it.
+// TestTermTally checks that each voter's confirmation counts once, and that a higher term ends the tally.
 func TestTermTally(t *testing.T) {
 	isDone := func(c *termTally) bool {
 		select {
@@ -26,12 +26,12 @@ func TestTermTally(t *testing.T) {
 		term uint64
 		over bool
 	}{
-		{"a", 6, false}, // follows nobody yet
+		{"a", 6, false}, // not yet in the leader's term
 		{"a", 7, false},
-		{"a", 7, false}, // twice
-		{"x", 7, false}, // no voter
+		{"a", 7, false}, // duplicate
+		{"x", 7, false}, // not a voter
 		{"b", 7, true},
-		{"c", 9, true}, // too late
+		{"c", 9, true}, // after the tally has ended
 	} {
 		c.record(x.from, x.term)
 		if isDone(c) != x.over {
@@ -51,7 +51,7 @@ func TestTermTally(t *testing.T) {
 	}
 }
 
-// TestRoundsAreShared: who comes while a round is under way gets the next, together with all who came meanwhile.
+// TestRoundsAreShared checks that all callers that arrive during a round share the next one.
 func TestRoundsAreShared(t *testing.T) {
 	var r roundQueue
 	a, first := r.join()
@@ -79,8 +79,8 @@ func TestRoundsAreShared(t *testing.T) {
 	}
 }
 
-// TestVerifyLeader: alone, with heartbeats that tell whether this process was set back, and while those are lost. A node
-// whose votes are held back does not count.
+// TestVerifyLeader checks that verification succeeds without heartbeats, with the heartbeats that detect a
+// rollback, and while those heartbeats are lost. It also checks that nodes whose votes are held do not count.
 func TestVerifyLeader(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newCluster(t, 3, 1)
@@ -123,8 +123,9 @@ func TestVerifyLeader(t *testing.T) {
 	})
 }
 
-// TestDeposedCannotVerify: a leader that was cut off, and does not know yet that another was elected, completes no
-// round that it begins after the election: not during the cut, not after it, and not by what was on its way meanwhile.
+// TestDeposedCannotVerify checks that a partitioned leader that does not know about its successor cannot
+// complete a round that began after the election. This must hold during the partition, after it has healed, and
+// with messages that were delayed by it.
 func TestDeposedCannotVerify(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newCluster(t, 3, 1)
@@ -136,9 +137,9 @@ func testDeposedCannotVerify(t *testing.T, c *cluster, network packetDropper) {
 	old := c.members[0]
 	c.tuneOptions = func(o *Options) {
 		o.Timing.DiskStall = 0
-		setRaftTimeouts(o, time.Hour) // a follower stands for election only when the test tells it to
+		setRaftTimeouts(o, time.Hour) // Followers start an election only when the test tells them to.
 		if o.Name == old.name {
-			setRaftTimeouts(o, 15*time.Second) // it believes that it leads for as long as the test needs
+			setRaftTimeouts(o, 15*time.Second) // The old leader keeps its role for as long as the test needs.
 		}
 	}
 	c.bootstrap()
@@ -150,10 +151,10 @@ func testDeposedCannotVerify(t *testing.T, c *cluster, network packetDropper) {
 		t.Fatal("node1 lost the leadership before the cut")
 	}
 	network.Cut(old.addrs[0])
-	before := make(chan error, 1) // a round that begins before the election may end either way
+	before := make(chan error, 1) // A round that begins before the election may succeed or fail.
 	go func() { before <- old.node.VerifyLeader(wait.Context(t, 30*time.Second)) }()
 	wait.Until(t, 30*time.Second, "another leads", func() bool {
-		c.members[1].node.Stand(0) // it does nothing once the node is a candidate or the leader
+		c.members[1].node.Stand(0) // This does nothing once the node is a candidate or the leader.
 		for _, m := range c.members[1:] {
 			if m.node.IsLeader() && m.node.VerifyLeader(wait.Context(t, time.Second)) == nil {
 				return true

@@ -11,14 +11,14 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// TestRolledBackNodeDoesNotVote: a process that was set back in time gives no vote, asks for none and sends no entry, not even
-// before the first beat has told it, and one that was not does all of it as ever.
+// TestRolledBackNodeDoesNotVote checks that a process that has been rolled back neither grants nor requests a
+// vote, even before a regular heartbeat has revealed the rollback, and that other processes vote normally.
 func TestRolledBackNodeDoesNotVote(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		c := newCluster(t, 3, 1)
 		c.bootstrap()
 		lead := c.waitForLeader()
-		e := c.startHeartbeats(10 * c.timing.Interval) // what is not asked for comes late
+		e := c.startHeartbeats(10 * c.timing.Interval) // With this interval, only requested heartbeats arrive in time.
 		var others []*heartbeatEndpoint
 		for _, x := range e.endpoints {
 			if x.name != lead.name {
@@ -45,7 +45,7 @@ func TestRolledBackNodeDoesNotVote(t *testing.T) {
 			defer x.mu.Unlock()
 			x.seq.Store(0)
 		}
-		for range 100 { // so that a beat more or less does not matter
+		for range 100 { // Advance the sequence numbers far enough that a few more heartbeats make no difference.
 			voter.send("", false)
 			candidate.send("", false)
 		}

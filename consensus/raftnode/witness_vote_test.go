@@ -15,7 +15,7 @@ var (
 	nextVote = vote.Vote{Epoch: vote.NewEpoch(2, 2), Place: vote.InBMC("node1")}
 )
 
-// newTwoNodeCluster makes two nodes with someVote, and one entry.
+// newTwoNodeCluster starts two nodes with someVote as their witness vote, and commits one entry.
 func newTwoNodeCluster(t *testing.T) (c *cluster, a, b *member) {
 	t.Helper()
 	c = newCluster(t, 2, 1)
@@ -34,7 +34,8 @@ func (c *cluster) changeVote(from, to vote.Vote) {
 	})
 }
 
-// expectNoQuorum lets a node try for some elections' time.
+// expectNoQuorum checks, over several election timeouts, that m can neither commit an entry nor verify its
+// leadership.
 func (c *cluster) expectNoQuorum(m *member, why string) {
 	c.t.Helper()
 	for range 3 {
@@ -47,7 +48,8 @@ func (c *cluster) expectNoQuorum(m *member, why string) {
 	}
 }
 
-// TestWitnessVote: either of two nodes goes on alone with the vote of its configuration, and with no other (rule 25).
+// TestWitnessVote checks that either of two nodes can continue without its peer if it holds the witness vote of
+// its configuration, but not with any other vote (rule 25).
 func TestWitnessVote(t *testing.T) {
 	for _, survivor := range []string{"leader", "follower"} {
 		t.Run(survivor, func(t *testing.T) {
@@ -95,8 +97,9 @@ func TestWitnessVoteMovesInTwoSteps(t *testing.T) {
 	})
 }
 
-// TestOverruled: one node went on alone, and a person gave the other one the vote all the same. The first one forgets
-// what it decided, or, where a snapshot has that, ends.
+// TestOverruled checks what happens when one node has continued without its peer and an operator nevertheless
+// gives the witness vote to the other. The first node discards the entries that it committed alone or, if they
+// are already in a snapshot, ends with a fatal error.
 func TestOverruled(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		for _, snapshot := range []bool{false, true} {
@@ -135,7 +138,8 @@ func TestOverruled(t *testing.T) {
 	})
 }
 
-// Each node is overruled once, starting from the same term. The later overrule counts, whichever has the higher term.
+// TestOverruledInTurn checks that if each node is overruled once, starting from the same term, the later
+// overrule prevails regardless of which has the higher term.
 func TestOverruledInTurn(t *testing.T) {
 	for _, later := range []string{"first", "second"} {
 		t.Run("the "+later+" node stays", func(t *testing.T) {

@@ -22,10 +22,10 @@ type Address struct{ path string }
 
 // Parse reads disk:/dev/disk/by-id/NAME.
 func Parse(address string) (Address, error) {
-	scheme, name, _ := strings.Cut(kit.Trim(address), ":")
+	scheme, name, _ := strings.Cut(kit.TrimPasted(address), ":")
 	name = path.Clean(strings.TrimSpace(name))
 	switch dir, _ := path.Split(name); {
-	case !strings.EqualFold(scheme, "disk"), !strings.HasPrefix(name, "/dev/"), !kit.Printable(name), strings.ContainsAny(name, " ?"):
+	case !strings.EqualFold(scheme, "disk"), !strings.HasPrefix(name, "/dev/"), !kit.IsPrintable(name), strings.ContainsAny(name, " ?"):
 		return Address{}, errors.New("the disk address does not specify a device: write disk:/dev/disk/by-id/NAME")
 	case dir != "/dev/disk/by-id/" && dir != "/dev/mapper/":
 		return Address{}, fmt.Errorf("%s may refer to a different disk on the other node or after a reboot: "+

@@ -33,7 +33,7 @@ var (
 
 // Parse reads s3:https://host[:port]/bucket[/prefix], and s3://bucket[/prefix]?region=REGION for AWS.
 func Parse(address string) (Address, error) {
-	a, err := parse(kit.Trim(address))
+	a, err := parse(kit.TrimPasted(address))
 	if err != nil {
 		return Address{}, fmt.Errorf("invalid bucket address: %w", err)
 	}
@@ -46,7 +46,7 @@ func parse(s string) (a Address, err error) {
 	s, query, _ := strings.Cut(strings.TrimSpace(s), "?")
 	if strings.Contains(s, "@") {
 		return a, fmt.Errorf("the address must not contain a key, because status displays it: put the key in %s, and %s",
-			kit.DefaultCredentials, forms)
+			kit.DefaultCredentialsFile, forms)
 	}
 	if !strings.Contains(s, "//") {
 		s = "https://" + s
@@ -55,12 +55,12 @@ func parse(s string) (a Address, err error) {
 	if err != nil || !strings.EqualFold(scheme, "s3") || !authority.MatchString(u.Host) {
 		return a, errors.New("no server or bucket is specified: " + forms)
 	}
-	if a.options, err = kit.Options(query, "region", "credentials", "ca"); err != nil {
+	if a.options, err = kit.ParseOptions(query, "region", "credentials", "ca"); err != nil {
 		return a, err
 	}
 	host, prefix := strings.ToLower(u.Host), strings.TrimSuffix(path.Clean("/"+u.Path), "/")
 	a.region, a.base = a.options.Get("region"), u.Scheme+"://"+host+prefix
-	a.text = "s3:" + strings.TrimPrefix(a.base, ":") + kit.Query(a.options)
+	a.text = "s3:" + strings.TrimPrefix(a.base, ":") + kit.FormatOptions(a.options)
 	ip, _ := netip.ParseAddr(u.Hostname())
 	aws := amazon.FindStringSubmatch(host)
 	switch port, err := strconv.ParseUint(u.Port(), 10, 16); {

@@ -46,7 +46,7 @@ type answer struct {
 }
 
 func (c *client) keyFile() string {
-	return cmp.Or(c.address.options.Get("credentials"), kit.DefaultCredentials)
+	return cmp.Or(c.address.options.Get("credentials"), kit.DefaultCredentialsFile)
 }
 
 func (c *client) key() (key credentials.Credentials, err error) {

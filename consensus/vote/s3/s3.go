@@ -41,7 +41,7 @@ type store struct {
 
 // New returns the store of a cluster at an address. It opens nothing.
 func New(a Address, cluster string) vote.Store {
-	return &store{client: client{address: a, base: a.base + "/" + kit.Dir(cluster) + "/"}}
+	return &store{client: client{address: a, base: a.base + "/" + kit.DirName(cluster) + "/"}}
 }
 
 // put reports whether the server has stored the object.
@@ -111,33 +111,35 @@ func (s *store) Offer(ctx context.Context, e vote.Epoch) error {
 		}
 		s.raced = true
 	}
-	_, err := s.put(ctx, kit.Offer(e), "offered\n", true)
+	_, err := s.put(ctx, kit.OfferName(e), "offered\n", true)
 	return err
 }
 
 func (s *store) Offered(ctx context.Context, e vote.Epoch) (bool, error) {
-	_, found, err := s.get(ctx, kit.Offer(e))
+	_, found, err := s.get(ctx, kit.OfferName(e))
 	return found, err
 }
 
 func (s *store) Claim(ctx context.Context, e vote.Epoch, c vote.Claim) error {
-	_, err := s.put(ctx, kit.Claim(e), kit.FormatClaim(c), true)
+	_, err := s.put(ctx, kit.ClaimName(e), kit.FormatClaim(c), true)
 	return err
 }
 
 func (s *store) Claimed(ctx context.Context, e vote.Epoch) (vote.Claim, error) {
-	body, found, err := s.get(ctx, kit.Claim(e))
+	body, found, err := s.get(ctx, kit.ClaimName(e))
 	if !found {
 		return vote.Claim{}, err
 	}
 	c, ok := kit.ParseClaim(body)
 	if !ok {
-		return c, fmt.Errorf("%s is not in the format that picket writes: make sure that nothing else writes to that location", kit.Claim(e))
+		return c, fmt.Errorf("%s is not in the format that picket writes: make sure that nothing else writes to that location", kit.ClaimName(e))
 	}
 	return c, nil
 }
 
-func (s *store) Withdraw(ctx context.Context, e vote.Epoch) error { return s.remove(ctx, kit.Offer(e)) }
+func (s *store) Withdraw(ctx context.Context, e vote.Epoch) error {
+	return s.remove(ctx, kit.OfferName(e))
+}
 
 func (s *store) remove(ctx context.Context, name string) error {
 	a, err := s.send(ctx, http.MethodDelete, name, "", false)

@@ -30,7 +30,7 @@ var remote = regexp.MustCompile(`^(\[[^]]+\]|[\w.-]+)(?::(\d*))?(/.*)?$`)
 
 // Parse reads nfs:filer:/export/dir, smb://filer/share/dir, and nfs:/mnt/dir for what is mounted.
 func Parse(address string) (Address, error) {
-	a, err := parse(kit.Trim(address))
+	a, err := parse(kit.TrimPasted(address))
 	if err != nil {
 		return Address{}, fmt.Errorf("invalid share address: %w", err)
 	}
@@ -52,7 +52,7 @@ func parse(s string) (a Address, err error) {
 	default:
 		return a, errors.New("the protocol is neither NFS nor SMB: write nfs:filer:/export/dir or smb://filer/share/dir")
 	}
-	if a.options, err = kit.Options(query, option); err != nil {
+	if a.options, err = kit.ParseOptions(query, option); err != nil {
 		return a, err
 	}
 	if v := a.options.Get("vers"); v != "" && !slices.Contains(append(nfsVersions, "4", "4.2"), v) {
@@ -64,7 +64,7 @@ func parse(s string) (a Address, err error) {
 		switch {
 		case strings.Contains(s, "@") && (m == nil || a.smb && strings.Contains(s, ":")):
 			return a, fmt.Errorf("the address must not contain credentials, because status displays it: "+
-				"write %s (SMB credentials belong in %s)", form, kit.DefaultCredentials)
+				"write %s (SMB credentials belong in %s)", form, kit.DefaultCredentialsFile)
 		case m == nil, m[3] == "", a.smb && path.Clean(m[3]) == "/":
 			return a, fmt.Errorf("a file server and a shared directory are required: write %s", form)
 		}
@@ -82,7 +82,7 @@ func parse(s string) (a Address, err error) {
 		return a, fmt.Errorf("a share that is already mounted uses the options of that mount: remove ?%s", option)
 	}
 	a.path = path.Clean(strings.ReplaceAll(a.path, "%20", " "))
-	if !kit.Printable(a.path) || len(a.host+a.path) > 250 || strings.TrimSpace(a.path) != a.path {
+	if !kit.IsPrintable(a.path) || len(a.host+a.path) > 250 || strings.TrimSpace(a.path) != a.path {
 		return a, errors.New("the path is too long or contains unprintable characters: retype it, using at most 250 bytes")
 	}
 	return a, nil
@@ -102,5 +102,5 @@ func (a Address) String() string {
 	case a.host != "":
 		place += ":"
 	}
-	return scheme + place + a.path + kit.Query(a.options)
+	return scheme + place + a.path + kit.FormatOptions(a.options)
 }

@@ -118,7 +118,7 @@ func (a Address) login() ([]string, error) {
 }
 
 func (a Address) credentials() string {
-	return cmp.Or(a.options.Get("credentials"), kit.DefaultCredentials)
+	return cmp.Or(a.options.Get("credentials"), kit.DefaultCredentialsFile)
 }
 
 // detached makes a mount that has no mount point, and ends with its descriptor (fsmount(2)).

@@ -72,7 +72,7 @@ func ask[T any](ctx context.Context, s *store, m *mount, f func(dir) (T, error))
 				return result, err
 			}
 		}
-		return f(dir{fmt.Sprintf("/proc/self/fd/%d/%s", m.root.Fd(), kit.Dir(s.cluster)), m.smb})
+		return f(dir{fmt.Sprintf("/proc/self/fd/%d/%s", m.root.Fd(), kit.DirName(s.cluster)), m.smb})
 	})
 	if m == s.tending && !s.address.smb && errors.Is(err, context.DeadlineExceeded) {
 		return result, fmt.Errorf("%w: %s; if the server has just started, wait until its grace period ends (90 s on Linux)", err, reachIt)
@@ -90,22 +90,22 @@ func (s *store) Offer(ctx context.Context, e vote.Epoch) error {
 		if err := d.prove(); err != nil {
 			return err
 		}
-		return mkdir(d.at(kit.Offer(e)))
+		return mkdir(d.at(kit.OfferName(e)))
 	})
 }
 
 func (s *store) Offered(ctx context.Context, e vote.Epoch) (bool, error) {
 	names, err := ask(ctx, s, s.taking, dir.names)
-	return slices.Contains(names, kit.Offer(e)), err
+	return slices.Contains(names, kit.OfferName(e)), err
 }
 
 func (s *store) Claim(ctx context.Context, e vote.Epoch, c vote.Claim) error {
-	return s.do(ctx, s.taking, func(d dir) error { return d.put(kit.Claim(e), kit.FormatClaim(c)) })
+	return s.do(ctx, s.taking, func(d dir) error { return d.put(kit.ClaimName(e), kit.FormatClaim(c)) })
 }
 
 func (s *store) Claimed(ctx context.Context, e vote.Epoch) (vote.Claim, error) {
 	return ask(ctx, s, s.taking, func(d dir) (none vote.Claim, err error) {
-		name := kit.Claim(e)
+		name := kit.ClaimName(e)
 		if names, err := d.names(); err != nil || !slices.Contains(names, name) {
 			return none, err
 		}
@@ -116,7 +116,7 @@ func (s *store) Claimed(ctx context.Context, e vote.Epoch) (vote.Claim, error) {
 		c, ok := kit.ParseClaim(word)
 		if !ok {
 			return none, fmt.Errorf("%s is not in the format that picket writes: make sure that nothing else writes to %s",
-				name, kit.Dir(s.cluster))
+				name, kit.DirName(s.cluster))
 		}
 		if s.taking.kept != e {
 			if err := d.keep(name, word); err != nil {
@@ -131,10 +131,10 @@ func (s *store) Claimed(ctx context.Context, e vote.Epoch) (vote.Claim, error) {
 func (s *store) Withdraw(ctx context.Context, e vote.Epoch) error {
 	return s.do(ctx, s.tending, func(d dir) error {
 		// The kernel may remember that there was no such name, and then does not ask the filer. A listing teaches it.
-		if names, err := d.names(); err != nil || !slices.Contains(names, kit.Offer(e)) {
+		if names, err := d.names(); err != nil || !slices.Contains(names, kit.OfferName(e)) {
 			return err
 		}
-		return unix.Rmdir(d.at(kit.Offer(e)))
+		return unix.Rmdir(d.at(kit.OfferName(e)))
 	})
 }
 

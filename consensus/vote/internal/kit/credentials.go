@@ -10,8 +10,8 @@ import (
 	"syscall"
 )
 
-// DefaultCredentials is the file of credentials where an address names none.
-const DefaultCredentials = "/etc/picket/witness.credentials"
+// DefaultCredentialsFile is the file of credentials where an address names none.
+const DefaultCredentialsFile = "/etc/picket/witness.credentials"
 
 // Credentials are the lines KEY=value of a file, by their keys in lower case.
 type Credentials map[string]string
@@ -25,11 +25,11 @@ func (c Credentials) Get(keys ...string) (value string) {
 }
 
 // ReadCredentials reads a file that only root may read; lines says what belongs there. Errors hold nothing of it.
-func ReadCredentials(path, lines string) (Credentials, error) {
+func ReadCredentials(path, expectedLines string) (Credentials, error) {
 	// O_NONBLOCK: a pipe that nobody writes must not hang its reader.
 	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
 	if err != nil {
-		return nil, fmt.Errorf("%w: create the file on each node with mode 600 and the lines %s", err, lines)
+		return nil, fmt.Errorf("%w: create the file on each node with mode 600 and the lines %s", err, expectedLines)
 	}
 	defer f.Close()
 	st, err := f.Stat()
@@ -38,7 +38,7 @@ func ReadCredentials(path, lines string) (Credentials, error) {
 	}
 	switch owner := int(st.Sys().(*syscall.Stat_t).Uid); {
 	case !st.Mode().IsRegular():
-		return nil, fmt.Errorf("%s is not a regular file: replace it with a file that contains the lines %s", path, lines)
+		return nil, fmt.Errorf("%s is not a regular file: replace it with a file that contains the lines %s", path, expectedLines)
 	case owner != 0 && owner != os.Geteuid():
 		return nil, fmt.Errorf("%s is owned by user %d: run 'chown root %[1]s'", path, owner)
 	case st.Mode().Perm()&0o077 != 0:
@@ -67,13 +67,13 @@ func parseCredentials(text string) (Credentials, error) {
 		case line == "", line[0] == '#', line[0] == ';':
 		case line[0] == '[':
 			section = strings.Trim(line, "[] ")
-		case !ok, !Printable(Trim(value)):
+		case !ok, !IsPrintable(TrimPasted(value)):
 			return nil, fmt.Errorf("line %d cannot be parsed: write KEY=value", i+1)
 		default:
 			if sections[section] == nil {
 				sections[section] = Credentials{}
 			}
-			sections[section][strings.ToLower(strings.TrimSpace(key))] = Trim(value)
+			sections[section][strings.ToLower(strings.TrimSpace(key))] = TrimPasted(value)
 		}
 	}
 	if len(sections) > 1 && sections["default"] == nil {

@@ -42,7 +42,7 @@ func TestCredentials(t *testing.T) {
 	}
 }
 
-func TestLaneHoldsOneCall(t *testing.T) {
+func TestLaneRunsOneCallAtATime(t *testing.T) {
 	l, release := NewLane(), make(chan struct{})
 	ctx, cancel := context.WithCancel(t.Context())
 	if _, err := Run(ctx, l, func() (int, error) { cancel(); <-release; return 1, nil }); !errors.Is(err, context.Canceled) {
@@ -59,7 +59,7 @@ func TestLaneHoldsOneCall(t *testing.T) {
 	}
 }
 
-func TestClaimIsWholeOrNone(t *testing.T) {
+func TestParseClaim(t *testing.T) {
 	if c, ok := ParseClaim("node-1.41"); !ok || c.By != "node-1" || c.Entry != 41 {
 		t.Errorf("%+v, %t", c, ok)
 	}

@@ -16,14 +16,14 @@ import (
 	"github.com/picket-ha/picket/consensus/vote"
 )
 
-// Dir is the name of what holds the votes of a cluster.
-func Dir(cluster string) string { return "picket-" + cluster }
+// DirName is the name of what holds the votes of a cluster.
+func DirName(cluster string) string { return "picket-" + cluster }
 
-// Offer is the name of an offer in Dir.
-func Offer(e vote.Epoch) string { return "offer-" + e.String() }
+// OfferName is the name of an offer in Dir.
+func OfferName(e vote.Epoch) string { return "offer-" + e.String() }
 
-// Claim is the name of a claim in Dir.
-func Claim(e vote.Epoch) string { return "claim-" + e.String() }
+// ClaimName is the name of a claim in Dir.
+func ClaimName(e vote.Epoch) string { return "claim-" + e.String() }
 
 // FormatClaim is a claim as one word, which can name a file: node1.41.
 func FormatClaim(c vote.Claim) string { return fmt.Sprintf("%s.%d", c.By, c.Entry) }
@@ -39,8 +39,8 @@ func ParseClaim(s string) (vote.Claim, bool) {
 	return c, true
 }
 
-// Trim takes away what comes with a copy: a byte order mark, blanks, and one pair of quotes.
-func Trim(s string) string {
+// TrimPasted takes away what comes with a copy: a byte order mark, blanks, and one pair of quotes.
+func TrimPasted(s string) string {
 	s = strings.TrimSpace(strings.TrimPrefix(s, "\ufeff"))
 	if len(s) > 1 && (s[0] == '"' || s[0] == '\'') && s[len(s)-1] == s[0] {
 		return s[1 : len(s)-1]
@@ -48,13 +48,13 @@ func Trim(s string) string {
 	return s
 }
 
-// Printable reports whether a text can stand in one line of a message.
-func Printable(s string) bool {
+// IsPrintable reports whether a text can stand in one line of a message.
+func IsPrintable(s string) bool {
 	return utf8.ValidString(s) && !strings.ContainsFunc(s, unicode.IsControl)
 }
 
-// Options reads what follows the ? of an address. Its errors repeat no value, which may be a secret.
-func Options(query string, known ...string) (url.Values, error) {
+// ParseOptions reads what follows the ? of an address. Its errors repeat no value, which may be a secret.
+func ParseOptions(query string, known ...string) (url.Values, error) {
 	options, err := url.ParseQuery(query)
 	if err != nil {
 		return nil, fmt.Errorf("the options after '?' cannot be parsed: write ?%s=VALUE, and separate several options with &", known[0])
@@ -63,7 +63,7 @@ func Options(query string, known ...string) (url.Values, error) {
 		switch value := options.Get(key); {
 		case !slices.Contains(known, key):
 			return nil, fmt.Errorf("unknown option %.20q: the options are %s", key, strings.Join(known, ", "))
-		case len(options[key]) > 1, value == "", !Printable(value):
+		case len(options[key]) > 1, value == "", !IsPrintable(value):
 			return nil, fmt.Errorf("the option %s requires exactly one value: write %[1]s=VALUE once", key)
 		case (key == "credentials" || key == "ca") && !path.IsAbs(value):
 			return nil, fmt.Errorf("the option %s refers to a file on each node: use an absolute path", key)
@@ -72,8 +72,8 @@ func Options(query string, known ...string) (url.Values, error) {
 	return options, nil
 }
 
-// Query is options as they end an address.
-func Query(options url.Values) string {
+// FormatOptions is options as they end an address.
+func FormatOptions(options url.Values) string {
 	if len(options) == 0 {
 		return ""
 	}

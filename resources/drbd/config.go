@@ -18,9 +18,9 @@ type config struct {
 
 // The output of dump-xml is not always XML: drbdadm leaves some values as they are. It has an element to a line.
 var (
-	hostLine   = regexp.MustCompile(`(?m)^\s*<host name="(.*)">$`)
-	optionLine = regexp.MustCompile(`(?m)^\s*<option name="([^"]*)"(?: value="(.*)")?/>$`)
-	ourHandler = regexp.MustCompile(`^\S*picket\S*( +--socket[ =]\S+)? +drbd +fence-peer *$`)
+	hostLine      = regexp.MustCompile(`(?m)^\s*<host name="(.*)">$`)
+	optionLine    = regexp.MustCompile(`(?m)^\s*<option name="([^"]*)"(?: value="(.*)")?/>$`)
+	picketHandler = regexp.MustCompile(`^\S*picket\S*( +--socket[ =]\S+)? +drbd +fence-peer *$`)
 )
 
 // parseConfig reads the output of 'drbdadm --dry-run dump-xml'.
@@ -35,47 +35,47 @@ func parseConfig(text string) config {
 	return c
 }
 
-// only reports whether an option has none but these values, or is not set.
-func (c config) only(option string, values ...string) bool {
+// allValuesIn reports whether an option has none but these values, or is not set.
+func (c config) allValuesIn(option string, values ...string) bool {
 	return !slices.ContainsFunc(c.options[option], func(v string) bool { return !slices.Contains(values, v) })
 }
 
-// has reports whether an option is set, and always to one value.
-func (c config) has(option, value string) bool {
-	return len(c.options[option]) > 0 && c.only(option, value)
+// isSetTo reports whether an option is set, and always to one value.
+func (c config) isSetTo(option, value string) bool {
+	return len(c.options[option]) > 0 && c.allValuesIn(option, value)
 }
 
-// check says what has to be changed before no acknowledged write can be lost. program is the path of picket.
-func (c config) check(name string, nine bool, program string) error {
-	var todo []string
-	need := func(ok bool, what string) {
+// checkSafety says what has to be changed before no acknowledged write can be lost. program is the path of picket.
+func (c config) checkSafety(name string, isV9 bool, program string) error {
+	var fixes []string
+	require := func(ok bool, fix string) {
 		if !ok {
-			todo = append(todo, what)
+			fixes = append(fixes, fix)
 		}
 	}
 	fencing := "disk"
-	if nine {
+	if isV9 {
 		fencing = "net"
 	}
 	handlers := c.options["fence-peer"]
-	need(len(handlers) > 0 && !slices.ContainsFunc(handlers, func(h string) bool { return !ourHandler.MatchString(h) }),
+	require(len(handlers) > 0 && !slices.ContainsFunc(handlers, func(h string) bool { return !picketHandler.MatchString(h) }),
 		`add handlers { fence-peer "`+program+` drbd fence-peer"; }`)
-	need(c.has("fencing", "resource-and-stonith"), "set "+fencing+" { fencing resource-and-stonith; }")
-	need(c.only("protocol", "C", "c"), "set net { protocol C; }")
-	need(!nine || c.has("auto-promote", "no"), "set options { auto-promote no; }")
-	need(c.only("allow-two-primaries", "no"), "remove allow-two-primaries")
-	need(c.only("become-primary-on"), "remove become-primary-on")
+	require(c.isSetTo("fencing", "resource-and-stonith"), "set "+fencing+" { fencing resource-and-stonith; }")
+	require(c.allValuesIn("protocol", "C", "c"), "set net { protocol C; }")
+	require(!isV9 || c.isSetTo("auto-promote", "no"), "set options { auto-promote no; }")
+	require(c.allValuesIn("allow-two-primaries", "no"), "remove allow-two-primaries")
+	require(c.allValuesIn("become-primary-on"), "remove become-primary-on")
 	// The other policies may throw away what the log calls complete.
-	need(c.only("after-sb-0pri", "disconnect", "discard-zero-changes"), "remove after-sb-0pri")
-	need(c.only("after-sb-1pri", "disconnect", "consensus", "discard-secondary"), "remove after-sb-1pri")
+	require(c.allValuesIn("after-sb-0pri", "disconnect", "discard-zero-changes"), "remove after-sb-0pri")
+	require(c.allValuesIn("after-sb-1pri", "disconnect", "consensus", "discard-secondary"), "remove after-sb-1pri")
 	for _, h := range []string{"after-resync-target", "unfence-peer"} {
-		need(!strings.Contains(strings.Join(c.options[h], " "), "crm-unfence-peer"), "remove the handler "+h)
+		require(!strings.Contains(strings.Join(c.options[h], " "), "crm-unfence-peer"), "remove the handler "+h)
 	}
 	// A peer is known by its host.
-	need(!strings.Contains(c.text, "<host floating="), "replace 'floating' with 'on HOST'")
-	need(!strings.Contains(c.text, "<connection name="), "remove the names of the connections")
-	if len(todo) > 0 {
-		return fmt.Errorf("the configuration of %s in /etc/drbd.d could lose writes: %s", name, strings.Join(todo, ", "))
+	require(!strings.Contains(c.text, "<host floating="), "replace 'floating' with 'on HOST'")
+	require(!strings.Contains(c.text, "<connection name="), "remove the names of the connections")
+	if len(fixes) > 0 {
+		return fmt.Errorf("the configuration of %s in /etc/drbd.d could lose writes: %s", name, strings.Join(fixes, ", "))
 	}
 	return nil
 }
@@ -101,8 +101,8 @@ func (c config) quorumWarning(name string) string {
 	return ""
 }
 
-// leadsTo reports whether a connection of the host self is that to another one.
-func (c config) leadsTo(l link, self, host string) bool {
+// isLinkTo reports whether a connection of the host self is that to another one.
+func (c config) isLinkTo(l link, self, host string) bool {
 	for _, section := range c.hosts {
 		if names := strings.Fields(section); slices.Contains(names, host) && !slices.Contains(names, self) {
 			return len(c.hosts) == 2 || l.name == strings.Join(names, "_")

@@ -35,7 +35,7 @@ exists peer-device name:r0 peer-node-id:2 conn-name:c volume:0 replication:Off p
 exists peer-device name:r0 peer-node-id:2 conn-name:c volume:1 replication:Off peer-disk:DUnknown out-of-sync:4
 exists -
 `
-	dump = `<resource name="r0" conf-file-line="/etc/drbd.conf:6">
+	configXML = `<resource name="r0" conf-file-line="/etc/drbd.conf:6">
     <host name="a">
     </host>
     <host name="b.example">
@@ -51,33 +51,33 @@ exists -
 `
 )
 
-// sightOf is what node a sees in a group with b, both in the set, after pairs of words in the events were replaced.
-func sightOf(t *testing.T, events string, change ...string) sight {
+// snapshotFromEvents is what node a sees in a group with b, both in the set, after pairs of words in the events were replaced.
+func snapshotFromEvents(t *testing.T, events string, change ...string) snapshot {
 	t.Helper()
 	st, err := parseStatus("r0", strings.NewReplacer(change...).Replace(events))
 	if err != nil {
 		t.Fatal(err)
 	}
-	return sight{status: st, conf: parseConfig(dump), name: "r0", view: resources.View{
+	return snapshot{status: st, conf: parseConfig(configXML), name: "r0", view: resources.View{
 		Self: "a", Founded: true, Version: 9,
 		Nodes:      []resources.Peer{{Name: "a", Complete: true}, {Name: "b", Complete: true}},
 		Attributes: []state.Attribute{{Node: "b", Name: hostAttribute, Value: "b.example"}},
 	}}
 }
 
-// alone is a secondary without a connection.
-func alone(t *testing.T, disk string) sight {
-	return sightOf(t, events84, "role:Primary", "role:Secondary", "Connected", "Connecting", "Established", "Off",
+// disconnectedSecondary is a secondary without a connection.
+func disconnectedSecondary(t *testing.T, disk string) snapshot {
+	return snapshotFromEvents(t, events84, "role:Primary", "role:Secondary", "Connected", "Connecting", "Established", "Off",
 		"peer-disk:UpToDate", "peer-disk:DUnknown", " disk:UpToDate", " disk:"+disk)
 }
 
-func TestStatus(t *testing.T) {
-	s := sightOf(t, events9)
-	if !s.primary || !s.frozen || s.held || s.disk != upToDate || !slices.Equal(s.minors, []string{"0", "7"}) ||
-		len(s.links) != 2 || !s.links[0].current() || s.links[1].current() || s.links[1].behind != 12<<10 {
+func TestParseStatus(t *testing.T) {
+	s := snapshotFromEvents(t, events9)
+	if !s.primary || !s.suspendedForFencing || s.suspendedByUser || s.disk != diskUpToDate || !slices.Equal(s.minors, []string{"0", "7"}) ||
+		len(s.links) != 2 || !s.links[0].isInSync() || s.links[1].isInSync() || s.links[1].outOfSyncBytes != 12<<10 {
 		t.Errorf("%+v", s.status)
 	}
-	if s := sightOf(t, events9, "vdd disk:UpToDate", "vdd disk:Failed"); s.disk != diskless {
+	if s := snapshotFromEvents(t, events9, "vdd disk:UpToDate", "vdd disk:Failed"); s.disk != diskDiskless {
 		t.Errorf("with one failed volume the disk is %s", s.disk)
 	}
 	if s, err := parseStatus("r1", events84); err != nil || s.up {
@@ -88,7 +88,7 @@ func TestStatus(t *testing.T) {
 	}
 }
 
-func TestOrigin(t *testing.T) {
+func TestParseOrigin(t *testing.T) {
 	primary, _ := parseOrigin("5C7A0F3B9D2E4A11:0000000000000000:0000000000000004:0000000000000000:1:1:1:1:0:0:0\n")
 	secondary, _ := parseOrigin(strings.Repeat("5C7A0F3B9D2E4A10:0000000000000000:0:0:1:1:0:1:0:0:0:0:0:0:0:1\n", 2))
 	if primary == "" || primary != secondary {
@@ -99,66 +99,66 @@ func TestOrigin(t *testing.T) {
 	}
 }
 
-func TestUnsafeFiles(t *testing.T) {
-	with := func(line string) string { return dump + "<" + line + ">\n" }
+func TestUnsafeConfig(t *testing.T) {
+	with := func(line string) string { return configXML + "<" + line + ">\n" }
 	for text, want := range map[string]string{
-		dump: "",
-		with(`option name="after-sb-1pri" value="discard-secondary"/`):                         "",
-		strings.Replace(dump, "/usr/bin/picket drbd", "/usr/lib/drbd/crm-fence-peer.sh", 1):    `fence-peer "/bin/picket drbd fence-peer";`,
-		strings.Replace(dump, `drbd fence-peer"`, `drbd fence-peer; exit 4"`, 1):               "fence-peer",
-		with(`option name="fencing" value="resource-only"/`):                                   "disk { fencing resource-and-stonith; }",
-		with(`option name="protocol" value="A"/`):                                              "protocol C",
-		with(`option name="allow-two-primaries"/`):                                             "allow-two-primaries",
-		with(`option name="become-primary-on" value="a"/`):                                     "become-primary-on",
-		with(`option name="after-sb-0pri" value="discard-younger-primary"/`):                   "after-sb-0pri",
-		with(`option name="after-resync-target" value="/usr/lib/drbd/crm-unfence-peer.9.sh"/`): "after-resync-target",
-		with(`host floating="1"`):                                                              "floating",
+		configXML: "",
+		with(`option name="after-sb-1pri" value="discard-secondary"/`):                           "",
+		strings.Replace(configXML, "/usr/bin/picket drbd", "/usr/lib/drbd/crm-fence-peer.sh", 1): `fence-peer "/bin/picket drbd fence-peer";`,
+		strings.Replace(configXML, `drbd fence-peer"`, `drbd fence-peer; exit 4"`, 1):            "fence-peer",
+		with(`option name="fencing" value="resource-only"/`):                                     "disk { fencing resource-and-stonith; }",
+		with(`option name="protocol" value="A"/`):                                                "protocol C",
+		with(`option name="allow-two-primaries"/`):                                               "allow-two-primaries",
+		with(`option name="become-primary-on" value="a"/`):                                       "become-primary-on",
+		with(`option name="after-sb-0pri" value="discard-younger-primary"/`):                     "after-sb-0pri",
+		with(`option name="after-resync-target" value="/usr/lib/drbd/crm-unfence-peer.9.sh"/`):   "after-resync-target",
+		with(`host floating="1"`):                                                                "floating",
 	} {
-		if err := parseConfig(text).check("r0", false, "/bin/picket"); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+		if err := parseConfig(text).checkSafety("r0", false, "/bin/picket"); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("want %q, got %v", want, err)
 		}
 	}
-	if err := parseConfig(dump).check("r0", true, "picket"); err == nil || !strings.Contains(err.Error(), "auto-promote no") {
+	if err := parseConfig(configXML).checkSafety("r0", true, "picket"); err == nil || !strings.Contains(err.Error(), "auto-promote no") {
 		t.Errorf("DRBD 9 may promote by itself: %v", err)
 	}
 }
 
-func TestWhoIsReady(t *testing.T) {
-	accepted := func(s *sight) { s.view.Accepted = s.view.Version }
+func TestReplicaStatus(t *testing.T) {
+	accepted := func(s *snapshot) { s.view.Accepted = s.view.Version }
 	for _, c := range []struct {
 		name, disk string
-		change     func(*sight)
+		change     func(*snapshot)
 		want       state.CopyState
 		forced     bool
 	}{
-		{"after the death of the primary", upToDate, func(*sight) {}, state.CopyReady, false},
-		{"after a boot", consistent, func(s *sight) { s.early = true }, state.CopyBusy, false},
-		{"the peer stays away", consistent, func(*sight) {}, state.CopyReady, false},
-		{"outdated before the log has heard", outdated, func(*sight) {}, state.CopyLost, false},
-		{"outdated and out", outdated, func(s *sight) { s.view.Nodes[0].Complete = false }, state.CopyBusy, false},
-		{"outdated and accepted", outdated, accepted, state.CopyReady, true},
-		{"accepted long ago", outdated, func(s *sight) { s.view.Accepted = 3 }, state.CopyLost, false},
-		{"another node was accepted", outdated, func(s *sight) { accepted(s); s.view.Nodes[0].Complete = false }, state.CopyBusy, false},
-		{"fresh and accepted", inconsistent, func(s *sight) { accepted(s); s.origin = justCreated }, state.CopyReady, true},
-		{"half resynchronized and accepted", inconsistent, func(s *sight) { accepted(s); s.origin = "5C7A0F3B9D2E4A10" }, state.CopyLost, false},
-		{"no disk", diskless, accepted, state.CopyLost, false},
-		{"no disk before the first grant", diskless, func(s *sight) { s.view.Founded = false }, state.CopyFailed, false},
+		{"after the death of the primary", diskUpToDate, func(*snapshot) {}, state.CopyReady, false},
+		{"after a boot", diskConsistent, func(s *snapshot) { s.justRaised = true }, state.CopyBusy, false},
+		{"the peer stays away", diskConsistent, func(*snapshot) {}, state.CopyReady, false},
+		{"outdated before the log has heard", diskOutdated, func(*snapshot) {}, state.CopyLost, false},
+		{"outdated and out", diskOutdated, func(s *snapshot) { s.view.Nodes[0].Complete = false }, state.CopyBusy, false},
+		{"outdated and accepted", diskOutdated, accepted, state.CopyReady, true},
+		{"accepted long ago", diskOutdated, func(s *snapshot) { s.view.Accepted = 3 }, state.CopyLost, false},
+		{"another node was accepted", diskOutdated, func(s *snapshot) { accepted(s); s.view.Nodes[0].Complete = false }, state.CopyBusy, false},
+		{"fresh and accepted", diskInconsistent, func(s *snapshot) { accepted(s); s.origin = justCreatedUUID }, state.CopyReady, true},
+		{"half resynchronized and accepted", diskInconsistent, func(s *snapshot) { accepted(s); s.origin = "5C7A0F3B9D2E4A10" }, state.CopyLost, false},
+		{"no disk", diskDiskless, accepted, state.CopyLost, false},
+		{"no disk before the first grant", diskDiskless, func(s *snapshot) { s.view.Founded = false }, state.CopyFailed, false},
 	} {
-		s := alone(t, c.disk)
+		s := disconnectedSecondary(t, c.disk)
 		c.change(&s)
-		if got := s.copy(); got.Is != c.want || s.forced() != c.forced || got.Origin != "" {
-			t.Errorf("%s: %+v, forced %t", c.name, got, s.forced())
+		if got := s.replicaStatus(); got.Is != c.want || s.needsForcedPromotion() != c.forced || got.Origin != "" {
+			t.Errorf("%s: %+v, forced %t", c.name, got, s.needsForcedPromotion())
 		}
 	}
-	s := sightOf(t, events84, "role:Primary", "role:Secondary", "Established", "SyncTarget", " disk:UpToDate", " disk:Inconsistent", "sync:0", "sync:20480")
+	s := snapshotFromEvents(t, events84, "role:Primary", "role:Secondary", "Established", "SyncTarget", " disk:UpToDate", " disk:Inconsistent", "sync:0", "sync:20480")
 	s.view.Nodes[0].Complete = false
-	if c := s.copy(); c.Is != state.CopyBusy || c.Progress != "20 MiB remaining" {
+	if c := s.replicaStatus(); c.Is != state.CopyBusy || c.Progress != "20 MiB remaining" {
 		t.Errorf("the target of a resync: %+v", c)
 	}
 }
 
-func TestWhoDiscards(t *testing.T) {
-	for name, spoil := range map[string]func(me, owner *resources.Peer){
+func TestMayDiscardData(t *testing.T) {
+	for name, modify := range map[string]func(me, owner *resources.Peer){
 		"":                         func(_, _ *resources.Peer) {},
 		"it is in the set":         func(me, _ *resources.Peer) { me.Complete = true },
 		"it never was":             func(me, _ *resources.Peer) { me.Behind.At = 0 },
@@ -168,39 +168,39 @@ func TestWhoDiscards(t *testing.T) {
 		"the owner has lost its":   func(_, o *resources.Peer) { o.Copy.Is = state.CopyLost },
 		"the owner is out as well": func(_, o *resources.Peer) { o.Complete = false },
 	} {
-		s := alone(t, upToDate)
+		s := disconnectedSecondary(t, diskUpToDate)
 		s.view.Owner, s.view.Nodes = "b", []resources.Peer{
 			{Name: "a", Behind: state.OutOfSyncNode{At: 1}},
 			{Name: "b", Up: true, Complete: true, Copy: state.Copy{Is: state.CopyReady, Primary: true}},
 		}
-		if spoil(&s.view.Nodes[0], &s.view.Nodes[1]); s.discards() != (name == "") {
-			t.Errorf("%q: discards is %t", name, s.discards())
+		if modify(&s.view.Nodes[0], &s.view.Nodes[1]); s.mayDiscardData() != (name == "") {
+			t.Errorf("%q: discards is %t", name, s.mayDiscardData())
 		}
 	}
 }
 
-// ledger notes what is asked of the log.
-type ledger struct {
+// fakeCluster notes what is asked of the log.
+type fakeCluster struct {
 	resources.Cluster
-	said    []string
+	calls   []string
 	refusal error
 	accepts int // how many exclusions succeed before the refusal
 }
 
-func (l *ledger) Exclude(_ context.Context, n ids.Node, _ string, _ int64) error {
-	l.said = append(l.said, "-"+string(n))
-	if len(l.said) <= l.accepts {
+func (l *fakeCluster) Exclude(_ context.Context, n ids.Node, _ string, _ int64) error {
+	l.calls = append(l.calls, "-"+string(n))
+	if len(l.calls) <= l.accepts {
 		return nil
 	}
 	return l.refusal
 }
 
-func (l *ledger) Include(_ context.Context, n ids.Node, _ resources.View) error {
-	l.said = append(l.said, "+"+string(n))
+func (l *fakeCluster) Include(_ context.Context, n ids.Node, _ resources.View) error {
+	l.calls = append(l.calls, "+"+string(n))
 	return l.refusal
 }
 
-func TestTheSetFollowsThePrimary(t *testing.T) {
+func TestUpdateInSyncSet(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		in     bool
@@ -215,10 +215,10 @@ func TestTheSetFollowsThePrimary(t *testing.T) {
 		{"left behind", true, []string{"Established", "Ahead"}, "-b"},
 		{"nobody has data", true, []string{"Connected", "Connecting", " disk:UpToDate", " disk:Diskless"}, ""},
 	} {
-		s, log := sightOf(t, events84, c.change...), &ledger{}
+		s, log := snapshotFromEvents(t, events84, c.change...), &fakeCluster{}
 		s.view.Nodes[1].Complete = c.in
-		_ = (&replica{cluster: log, adjusted: dump}).keep(t.Context(), s)
-		if got := strings.Join(log.said, " "); got != c.want {
+		_ = (&replica{cluster: log, appliedConfig: configXML}).updateInSyncSet(t.Context(), s)
+		if got := strings.Join(log.calls, " "); got != c.want {
 			t.Errorf("%s: %q, want %q", c.name, got, c.want)
 		}
 	}
@@ -230,10 +230,10 @@ func TestPrimaryReturnsToTheSet(t *testing.T) {
 		format int
 		want   string
 	}{{"UpToDate", 9, "+a"}, {"Inconsistent", 9, ""}, {"UpToDate", 8, ""}} {
-		s, log := sightOf(t, events84, " disk:UpToDate", " disk:"+c.disk), &ledger{}
+		s, log := snapshotFromEvents(t, events84, " disk:UpToDate", " disk:"+c.disk), &fakeCluster{}
 		s.view.Nodes[0].Complete, s.view.Nodes[1].Complete, s.view.Format = false, true, c.format
-		_ = (&replica{cluster: log, adjusted: dump}).keep(t.Context(), s)
-		if got := strings.Join(log.said, " "); got != c.want {
+		_ = (&replica{cluster: log, appliedConfig: configXML}).updateInSyncSet(t.Context(), s)
+		if got := strings.Join(log.calls, " "); got != c.want {
 			t.Errorf("a disk that is %s, in format %d: %q, want %q", c.disk, c.format, got, c.want)
 		}
 	}
@@ -241,49 +241,49 @@ func TestPrimaryReturnsToTheSet(t *testing.T) {
 
 // Writes stay suspended until the log has taken an entry, even where the view has the lost peer outside already.
 func TestSuspendedWritesWaitForTheLog(t *testing.T) {
-	s, log := sightOf(t, events9), &ledger{refusal: errors.New("no leader")}
+	s, log := snapshotFromEvents(t, events9), &fakeCluster{refusal: errors.New("no leader")}
 	s.conf.hosts, s.view.Nodes = append(s.conf.hosts, "c"), append(s.view.Nodes, resources.Peer{Name: "c"})
-	if err := longFrozen(log).keep(t.Context(), s); err != log.refusal || !slices.Equal(log.said, []string{"-c"}) {
-		t.Errorf("%v after %q", err, log.said)
+	if err := longSuspendedPrimary(log).updateInSyncSet(t.Context(), s); err != log.refusal || !slices.Equal(log.calls, []string{"-c"}) {
+		t.Errorf("%v after %q", err, log.calls)
 	}
 }
 
 // b is connected when the status is read, but it may be lost while the exclusion of c waits for the log. Writes must not
 // resume while b is in the set.
 func TestConnectedPeersLeaveTheSetBeforeWritesResume(t *testing.T) {
-	s, log := sightOf(t, events9), &ledger{refusal: errors.New("no leader"), accepts: 1}
+	s, log := snapshotFromEvents(t, events9), &fakeCluster{refusal: errors.New("no leader"), accepts: 1}
 	s.conf.hosts, s.view.Nodes = append(s.conf.hosts, "c"), append(s.view.Nodes, resources.Peer{Name: "c", Complete: true})
-	r := longFrozen(log)
-	if err := r.keep(t.Context(), s); err != log.refusal || !slices.Equal(log.said, []string{"-c", "-b"}) {
-		t.Errorf("got %v after %q, want the refusal after -c -b", err, log.said)
+	r := longSuspendedPrimary(log)
+	if err := r.updateInSyncSet(t.Context(), s); err != log.refusal || !slices.Equal(log.calls, []string{"-c", "-b"}) {
+		t.Errorf("got %v after %q, want the refusal after -c -b", err, log.calls)
 	}
-	log.said, log.refusal = nil, nil
-	s.frozen, s.view.Nodes[1].Complete, s.view.Nodes[2].Complete = false, false, false
-	if err := r.keep(t.Context(), s); err != nil || !slices.Equal(log.said, []string{"+b"}) {
-		t.Errorf("once writes go on: %v after %q, want +b", err, log.said)
+	log.calls, log.refusal = nil, nil
+	s.suspendedForFencing, s.view.Nodes[1].Complete, s.view.Nodes[2].Complete = false, false, false
+	if err := r.updateInSyncSet(t.Context(), s); err != nil || !slices.Equal(log.calls, []string{"+b"}) {
+		t.Errorf("once writes go on: %v after %q, want +b", err, log.calls)
 	}
 
 	// A peer that is lost before it returns to the set has to meet the usual conditions again.
-	r.unsafe, log.said = errors.New("protocol A"), nil
+	r.configErr, log.calls = errors.New("protocol A"), nil
 	for _, connection := range []string{"Connecting", "Connected"} {
 		s.links[0].connection = connection
-		if err := r.keep(t.Context(), s); err != nil || len(log.said) > 0 {
-			t.Errorf("with an unsafe configuration and the peer %s: %v after %q", connection, err, log.said)
+		if err := r.updateInSyncSet(t.Context(), s); err != nil || len(log.calls) > 0 {
+			t.Errorf("with an unsafe configuration and the peer %s: %v after %q", connection, err, log.calls)
 		}
 	}
 }
 
-// longFrozen returns a primary whose handler has had its time.
-func longFrozen(log *ledger) *replica {
-	return &replica{cluster: log, frozenSince: time.Now().Add(-logTimeout), setAside: map[ids.Node]bool{}}
+// longSuspendedPrimary returns a primary whose handler has had its time.
+func longSuspendedPrimary(log *fakeCluster) *replica {
+	return &replica{cluster: log, suspendedSince: time.Now().Add(-commitTimeout), excludedForResume: map[ids.Node]bool{}}
 }
 
 func TestConnectedPeersStayWhileTheHandlerWorks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, log := sightOf(t, events9), &ledger{}
+		s, log := snapshotFromEvents(t, events9), &fakeCluster{}
 		s.conf.hosts, s.view.Nodes = append(s.conf.hosts, "c"), append(s.view.Nodes, resources.Peer{Name: "c", Complete: true})
-		if err := (&replica{cluster: log}).keep(t.Context(), s); err != nil || !slices.Equal(log.said, []string{"-c"}) {
-			t.Errorf("got %v after %q, want only -c", err, log.said)
+		if err := (&replica{cluster: log}).updateInSyncSet(t.Context(), s); err != nil || !slices.Equal(log.calls, []string{"-c"}) {
+			t.Errorf("got %v after %q, want only -c", err, log.calls)
 		}
 	})
 }
@@ -303,9 +303,9 @@ func TestQuorumSettings(t *testing.T) {
 		{3, "quorum", "all", true},
 		{3, "quorum-minimum-redundancy", "2", false},
 	} {
-		s := sightOf(t, events84)
-		s.conf = parseConfig(dump + strings.Repeat("<host name=\"c\">\n", c.hosts-2) + `<option name="` + c.option + `" value="` + c.value + `"/>`)
-		got := s.copy()
+		s := snapshotFromEvents(t, events84)
+		s.conf = parseConfig(configXML + strings.Repeat("<host name=\"c\">\n", c.hosts-2) + `<option name="` + c.option + `" value="` + c.value + `"/>`)
+		got := s.replicaStatus()
 		if got.Is != state.CopyReady || strings.Contains(got.Why, c.option+" off") != c.warns {
 			t.Errorf("%s %s with %d hosts: %+v", c.option, c.value, c.hosts, got)
 		}
@@ -315,18 +315,18 @@ func TestQuorumSettings(t *testing.T) {
 // DRBD neither writes nor allows a promotion without its quorum.
 func TestLostQuorum(t *testing.T) {
 	for _, role := range []string{"Primary", "Secondary"} {
-		s := sightOf(t, events9, "role:Primary suspended:fencing", "role:"+role+" suspended:quorum", "vdd disk:UpToDate client:no quorum:yes", "vdd disk:UpToDate client:no quorum:no")
-		if got := s.copy(); got.Is != state.CopyBusy || !strings.Contains(got.Why, "quorum") {
+		s := snapshotFromEvents(t, events9, "role:Primary suspended:fencing", "role:"+role+" suspended:quorum", "vdd disk:UpToDate client:no quorum:yes", "vdd disk:UpToDate client:no quorum:no")
+		if got := s.replicaStatus(); got.Is != state.CopyBusy || !strings.Contains(got.Why, "quorum") {
 			t.Errorf("%s: %+v", role, got)
 		}
 	}
 }
 
 func TestDevicesInSysfs(t *testing.T) {
-	if err := noDevices(fstest.MapFS{"sda/dev": {}}); err != nil {
+	if err := checkNoDevices(fstest.MapFS{"sda/dev": {}}); err != nil {
 		t.Errorf("without a DRBD device: %v", err)
 	}
-	if err := noDevices(fstest.MapFS{"drbd0/dev": {}}); !errors.Is(err, errNoTools) {
+	if err := checkNoDevices(fstest.MapFS{"drbd0/dev": {}}); !errors.Is(err, errNoTools) {
 		t.Errorf("with a DRBD device whose role is unknown: %v", err)
 	}
 }

@@ -17,7 +17,7 @@ import (
 // Kind is a DRBD resource.
 var Kind = kind.Kind{
 	Name:      "drbd",
-	Read:      read,
+	Read:      readEntry,
 	Programs:  true,
 	Adjusts:   true,
 	Exclusive: func(state.ResourceConfig) bool { return true },
@@ -27,7 +27,7 @@ var Kind = kind.Kind{
 		if err != nil {
 			return false, err
 		}
-		s, err := r.look(ctx)
+		s, err := r.readStatus(ctx)
 		return s.primary, err
 	},
 }
@@ -40,30 +40,30 @@ type options struct {
 	Name string `json:"name"`
 }
 
-func idOf(name string) ids.Resource { return ids.Resource("drbd:" + name) }
+func resourceID(name string) ids.Resource { return ids.Resource("drbd:" + name) }
 
-// plainName matches what drbdadm takes for one resource, but for 'all' and 'minor-N'.
+// namePattern matches what drbdadm takes for one resource, but for 'all' and 'minor-N'.
 var (
-	plainName = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.+-]{0,63}$`)
-	otherName = regexp.MustCompile(`^(all|minor-[0-9]+)$`)
+	namePattern         = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.+-]{0,63}$`)
+	reservedNamePattern = regexp.MustCompile(`^(all|minor-[0-9]+)$`)
 )
 
-func read(e *clusterfile.Entry, res *state.ResourceConfig) {
+func readEntry(e *clusterfile.Entry, res *state.ResourceConfig) {
 	for f := range e.Own {
 		name, ok := e.Text(f, "drbd", "the name of a DRBD resource, such as r0")
 		if !ok {
 			continue
 		}
-		if !plainName.MatchString(name) || otherName.MatchString(name) {
+		if !namePattern.MatchString(name) || reservedNamePattern.MatchString(name) {
 			e.Fail(f.Val, "use the name that follows 'resource' in the file in /etc/drbd.d, such as r0", "%.70q is not the name of a "+
 				"single DRBD resource", name)
 		}
 		if res.Monitor != 0 && res.Monitor != monitorInterval {
 			e.Warn(e.At, "remove the interval from 'monitor'",
 				"the monitor interval of %s is ignored, because picket checks a DRBD resource every %v and whenever DRBD reports a change",
-				idOf(name), monitorInterval)
+				resourceID(name), monitorInterval)
 		}
-		res.ID, res.Copies, res.Monitor = idOf(name), state.Promoted, monitorInterval
+		res.ID, res.Copies, res.Monitor = resourceID(name), state.Promoted, monitorInterval
 		res.Other = state.NewOther("drbd", options{name})
 		res.Other.Claims = []state.Claim{state.ClaimDRBD(name)}
 	}

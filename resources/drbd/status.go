@@ -9,19 +9,19 @@ import (
 
 // The states of a disk that decide something.
 const (
-	upToDate     = "UpToDate"
-	consistent   = "Consistent" // it was up to date, and has not met the other side since
-	outdated     = "Outdated"
-	inconsistent = "Inconsistent"
-	negotiating  = "Negotiating" // it is being attached
-	diskless     = "Diskless"
+	diskUpToDate     = "UpToDate"
+	diskConsistent   = "Consistent" // it was up to date, and has not met the other side since
+	diskOutdated     = "Outdated"
+	diskInconsistent = "Inconsistent"
+	diskNegotiating  = "Negotiating" // it is being attached
+	diskDiskless     = "Diskless"
 )
 
-// worse is the lesser of two states of a disk; "" is none yet. What it does not know, such as Failed, is Diskless.
-func worse(a, b string) string {
-	order := []string{diskless, negotiating, inconsistent, outdated, consistent, upToDate}
+// worseDiskState is the lesser of two states of a disk; "" is none yet. What it does not know, such as Failed, is Diskless.
+func worseDiskState(a, b string) string {
+	order := []string{diskDiskless, diskNegotiating, diskInconsistent, diskOutdated, diskConsistent, diskUpToDate}
 	if b == "Attaching" {
-		b = negotiating
+		b = diskNegotiating
 	}
 	i := max(slices.Index(order, b), 0)
 	if a != "" {
@@ -32,41 +32,41 @@ func worse(a, b string) string {
 
 // status is what the kernel says of a resource. Of several volumes the worst counts.
 type status struct {
-	up, primary bool
-	frozen      bool // writes wait for the handler fence-peer
-	held        bool // an administrator has suspended writes
-	noQuorum    bool // DRBD 9 has lost its own quorum
-	disk        string
-	minors      []string
-	links       []link
+	up, primary         bool
+	suspendedForFencing bool // writes wait for the handler fence-peer
+	suspendedByUser     bool // an administrator has suspended writes
+	noQuorum            bool // DRBD 9 has lost its own quorum
+	disk                string
+	minors              []string
+	links               []link
 }
 
 // link is the connection to one peer.
 type link struct {
-	name       string // the host in DRBD 9, "peer" in 8.4
-	id         string // its node-id in DRBD 9, 0 in 8.4
-	connection string
-	disk       string
-	primary    bool
-	apart      bool  // some volume is not replicated as it is written
-	target     bool  // this node is brought up to date from there
-	behind     int64 // bytes that differ
+	name           string // the host in DRBD 9, "peer" in 8.4
+	id             string // its node-id in DRBD 9, 0 in 8.4
+	connection     string
+	disk           string
+	primary        bool
+	notReplicating bool  // some volume is not replicated as it is written
+	syncTarget     bool  // this node is brought up to date from there
+	outOfSyncBytes int64 // bytes that differ
 }
 
-func (l link) connected() bool { return l.connection == "Connected" }
+func (l link) isConnected() bool { return l.connection == "Connected" }
 
-// current reports whether the peer has every write, and gets each new one before it is acknowledged.
-func (l link) current() bool { return l.connected() && l.disk == upToDate && !l.apart }
+// isInSync reports whether the peer has every write, and gets each new one before it is acknowledged.
+func (l link) isInSync() bool { return l.isConnected() && l.disk == diskUpToDate && !l.notReplicating }
 
-// idle reports whether there is no connection, and none is being made or torn down.
-func (l link) idle() bool { return l.connection == "Connecting" || l.connection == "StandAlone" }
+// isIdle reports whether there is no connection, and none is being made or torn down.
+func (l link) isIdle() bool { return l.connection == "Connecting" || l.connection == "StandAlone" }
 
-// whole reports whether the local disk has data that DRBD would promote.
-func (s status) whole() bool { return s.disk == upToDate || s.disk == consistent }
+// hasGoodData reports whether the local disk has data that DRBD would promote.
+func (s status) hasGoodData() bool { return s.disk == diskUpToDate || s.disk == diskConsistent }
 
-// served reports whether some peer has good data for this node.
-func (s status) served() bool {
-	return slices.ContainsFunc(s.links, func(l link) bool { return l.connected() && l.disk == upToDate })
+// hasUpToDatePeer reports whether some peer has good data for this node.
+func (s status) hasUpToDatePeer() bool {
+	return slices.ContainsFunc(s.links, func(l link) bool { return l.isConnected() && l.disk == diskUpToDate })
 }
 
 // parseStatus reads the output of 'drbdsetup events2 --now --statistics'.
@@ -85,36 +85,36 @@ func parseStatus(name, text string) (s status, err error) {
 			f[k] = v
 		}
 		if f["name"] == name {
-			s.add(words[1], f)
+			s.addObject(words[1], f)
 		}
 	}
 	return status{}, fmt.Errorf("drbdsetup reported an incomplete status for %s", name)
 }
 
-// add takes in one object of the resource.
-func (s *status) add(object string, f map[string]string) {
+// addObject takes in one object of the resource.
+func (s *status) addObject(object string, f map[string]string) {
 	switch object {
 	case "resource":
 		s.up, s.primary = true, f["role"] == "Primary"
-		s.frozen, s.held = strings.Contains(f["suspended"], "fencing"), strings.Contains(f["suspended"], "user")
+		s.suspendedForFencing, s.suspendedByUser = strings.Contains(f["suspended"], "fencing"), strings.Contains(f["suspended"], "user")
 	case "device":
-		s.disk, s.minors = worse(s.disk, f["disk"]), append(s.minors, f["minor"])
+		s.disk, s.minors = worseDiskState(s.disk, f["disk"]), append(s.minors, f["minor"])
 		s.noQuorum = s.noQuorum || f["quorum"] == "no"
 	case "connection":
-		l := s.link(f)
+		l := s.findOrAddLink(f)
 		l.connection, l.primary = f["connection"], f["role"] == "Primary"
 	case "peer-device":
-		l, how := s.link(f), f["replication"]
-		l.disk = worse(l.disk, f["peer-disk"])
-		l.apart = l.apart || how != "Established" && !strings.HasPrefix(how, "Verify")
-		l.target = l.target || slices.Contains([]string{"StartingSyncT", "WFBitMapT", "WFSyncUUID", "SyncTarget", "PausedSyncT"}, how)
+		l, replication := s.findOrAddLink(f), f["replication"]
+		l.disk = worseDiskState(l.disk, f["peer-disk"])
+		l.notReplicating = l.notReplicating || replication != "Established" && !strings.HasPrefix(replication, "Verify")
+		l.syncTarget = l.syncTarget || slices.Contains([]string{"StartingSyncT", "WFBitMapT", "WFSyncUUID", "SyncTarget", "PausedSyncT"}, replication)
 		kib, _ := strconv.ParseInt(f["out-of-sync"], 10, 64) // it is left out where it is 0
-		l.behind += kib << 10
+		l.outOfSyncBytes += kib << 10
 	}
 }
 
-// link returns the connection of which a line speaks.
-func (s *status) link(f map[string]string) *link {
+// findOrAddLink returns the connection of which a line speaks.
+func (s *status) findOrAddLink(f map[string]string) *link {
 	i := slices.IndexFunc(s.links, func(l link) bool { return l.id == f["peer-node-id"] })
 	if i < 0 {
 		i, s.links = len(s.links), append(s.links, link{name: f["conn-name"], id: f["peer-node-id"], connection: "StandAlone"})
@@ -122,15 +122,15 @@ func (s *status) link(f map[string]string) *link {
 	return &s.links[i]
 }
 
-// justCreated is the current UUID of metadata that has never had data.
-const justCreated = "0000000000000004"
+// justCreatedUUID is the current UUID of metadata that has never had data.
+const justCreatedUUID = "0000000000000004"
 
 // parseOrigin reads the current UUIDs in the output of 'drbdadm get-gi'. Their lowest bit says who is the primary.
 func parseOrigin(text string) (string, error) {
 	var all []string
 	for line := range strings.Lines(text) {
 		word, _, _ := strings.Cut(strings.TrimSpace(line), ":")
-		if n, err := strconv.ParseUint(word, 16, 64); err == nil && len(word) == len(justCreated) {
+		if n, err := strconv.ParseUint(word, 16, 64); err == nil && len(word) == len(justCreatedUUID) {
 			all = append(all, fmt.Sprintf("%016X", n&^1))
 		}
 	}

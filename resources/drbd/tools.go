@@ -25,8 +25,8 @@ var (
 
 const searchPath = "/usr/sbin:/sbin:/usr/local/sbin:/usr/bin:/bin"
 
-// module reports whether the loaded module is DRBD 9 or later.
-func module() (nine bool, err error) {
+// isModuleV9 reports whether the loaded module is DRBD 9 or later.
+func isModuleV9() (isV9 bool, err error) {
 	text, err := os.ReadFile("/proc/drbd")
 	if errors.Is(err, os.ErrNotExist) {
 		return false, errNoModule
@@ -34,9 +34,9 @@ func module() (nine bool, err error) {
 	return !strings.HasPrefix(string(text), "version: 8."), err
 }
 
-// noDevices returns nil if /sys/block lists no DRBD device. Without drbd-utils, nothing else shows that no resource is the
+// checkNoDevices returns nil if /sys/block lists no DRBD device. Without drbd-utils, nothing else shows that no resource is the
 // primary.
-func noDevices(sysBlock fs.FS) error {
+func checkNoDevices(sysBlock fs.FS) error {
 	devices, err := fs.ReadDir(sysBlock, ".")
 	for _, d := range devices {
 		if strings.HasPrefix(d.Name(), "drbd") {
@@ -46,8 +46,8 @@ func noDevices(sysBlock fs.FS) error {
 	return err
 }
 
-// find returns the path of a program of drbd-utils.
-func find(name string) (string, error) {
+// findTool returns the path of a program of drbd-utils.
+func findTool(name string) (string, error) {
 	for _, dir := range filepath.SplitList(searchPath) {
 		if path := filepath.Join(dir, name); unix.Access(path, unix.X_OK) == nil {
 			return path, nil
@@ -56,17 +56,17 @@ func find(name string) (string, error) {
 	return "", errNoTools
 }
 
-// stream runs a program of drbd-utils to its end.
-func stream(ctx context.Context, out io.Writer, args ...string) error {
-	path, err := find(args[0])
+// streamTool runs a program of drbd-utils to its end.
+func streamTool(ctx context.Context, out io.Writer, args ...string) error {
+	path, err := findTool(args[0])
 	if err != nil {
 		return err
 	}
 	env := []string{"PATH=" + searchPath, "LC_ALL=C", "DRBD_DONT_WARN_ON_VERSION_MISMATCH=1"}
-	var said strings.Builder
-	code, err := launcher.Run(ctx, launcher.Program{Path: path, Args: append([]string{path}, args[1:]...), Env: env}, "", out, &said)
+	var stderr strings.Builder
+	code, err := launcher.Run(ctx, launcher.Program{Path: path, Args: append([]string{path}, args[1:]...), Env: env}, "", out, &stderr)
 	if err == nil && code != 0 {
-		err = errors.New(cmp.Or(strings.Join(strings.Fields(said.String()), " "), fmt.Sprintf("exit code %d", code)))
+		err = errors.New(cmp.Or(strings.Join(strings.Fields(stderr.String()), " "), fmt.Sprintf("exit code %d", code)))
 	}
 	if err != nil {
 		return fmt.Errorf("%s: %w", strings.Join(args, " "), cmp.Or(ctx.Err(), err))
@@ -74,25 +74,25 @@ func stream(ctx context.Context, out io.Writer, args ...string) error {
 	return nil
 }
 
-// run returns what a program of drbd-utils prints.
-func run(ctx context.Context, args ...string) (string, error) {
+// runTool returns what a program of drbd-utils prints.
+func runTool(ctx context.Context, args ...string) (string, error) {
 	var out strings.Builder
-	err := stream(ctx, &out, args...)
+	err := streamTool(ctx, &out, args...)
 	return out.String(), err
 }
 
-// adm has drbdadm do something with the resource.
-func (r *replica) adm(ctx context.Context, args ...string) error {
-	_, err := run(ctx, append(append([]string{"drbdadm"}, args...), r.name)...)
+// runDrbdadm has drbdadm do something with the resource.
+func (r *replica) runDrbdadm(ctx context.Context, args ...string) error {
+	_, err := runTool(ctx, append(append([]string{"drbdadm"}, args...), r.name)...)
 	return err
 }
 
-// look asks the kernel. It reads none of DRBD's files, so it works whatever they say.
-func (r *replica) look(ctx context.Context) (status, error) {
-	if _, err := module(); errors.Is(err, errNoModule) {
+// readStatus asks the kernel. It reads none of DRBD's files, so it works whatever they say.
+func (r *replica) readStatus(ctx context.Context) (status, error) {
+	if _, err := isModuleV9(); errors.Is(err, errNoModule) {
 		return status{}, nil
 	}
-	text, err := run(ctx, "drbdsetup", "events2", "--now", "--statistics", r.name)
+	text, err := runTool(ctx, "drbdsetup", "events2", "--now", "--statistics", r.name)
 	if err != nil {
 		return status{}, err
 	}
@@ -101,41 +101,41 @@ func (r *replica) look(ctx context.Context) (status, error) {
 
 // readConfig reads DRBD's files. A config that comes with an error is there, and unsafe.
 func (r *replica) readConfig(ctx context.Context) (config, error) {
-	if _, err := find("drbdadm"); err != nil {
+	if _, err := findTool("drbdadm"); err != nil {
 		return config{}, err
 	}
-	nine, err := module()
+	isV9, err := isModuleV9()
 	if err != nil {
 		return config{}, err
 	}
-	text, err := run(ctx, "drbdadm", "--dry-run", "dump-xml", r.name) // --dry-run merges the section 'common' in
+	text, err := runTool(ctx, "drbdadm", "--dry-run", "dump-xml", r.name) // --dry-run merges the section 'common' in
 	if err != nil {
 		return config{}, err
 	}
 	c := parseConfig(text)
 	program, _ := os.Executable()
-	return c, c.check(r.name, nine, cmp.Or(program, "/usr/bin/picket"))
+	return c, c.checkSafety(r.name, isV9, cmp.Or(program, "/usr/bin/picket"))
 }
 
-// waker is a writer that calls a function for whatever is written.
-type waker func()
+// wakeWriter is a writer that calls a function for whatever is written.
+type wakeWriter func()
 
-func (w waker) Write(p []byte) (int, error) {
+func (w wakeWriter) Write(p []byte) (int, error) {
 	w()
 	return len(p), nil
 }
 
-// watch has the copy tended at each change in the kernel, until ctx ends: for some of them DRBD calls no handler.
-func (r *replica) watch(ctx context.Context) {
+// watchEvents has the copy tended at each change in the kernel, until ctx ends: for some of them DRBD calls no handler.
+func (r *replica) watchEvents(ctx context.Context) {
 	for ctx.Err() == nil {
-		if _, err := module(); err == nil {
-			_ = stream(ctx, waker(r.cluster.Wake), "drbdsetup", "events2", r.name) // Tend meets the same fault, and tells it
+		if _, err := isModuleV9(); err == nil {
+			_ = streamTool(ctx, wakeWriter(r.cluster.Wake), "drbdsetup", "events2", r.name) // Tend meets the same fault, and tells it
 		}
-		pause(ctx, retryPause)
+		sleep(ctx, retryDelay)
 	}
 }
 
-func pause(ctx context.Context, d time.Duration) {
+func sleep(ctx context.Context, d time.Duration) {
 	select {
 	case <-ctx.Done():
 	case <-time.After(d):

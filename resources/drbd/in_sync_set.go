@@ -1,0 +1,113 @@
+package drbd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/resources"
+)
+
+// exitPeerOutdated is the exit code of the handler fence-peer that lets writes go on.
+const exitPeerOutdated = 4
+
+// excludeOutOfSyncPeers takes the nodes that do not get the writes out of the set. With anyway it also speaks of those that the view has
+// outside: the view may be old, and only an entry shows that this node still is the owner.
+func (r *replica) excludeOutOfSyncPeers(ctx context.Context, s snapshot, evenIfExcluded bool) error {
+	if !s.hasGoodData() && !s.hasUpToDatePeer() {
+		return errors.New("this node does not have up-to-date data") // and must not be the last one in the set
+	}
+	for _, p := range s.otherNodes() {
+		if l := s.linkTo(p.Name); !l.isInSync() && (p.Complete || evenIfExcluded) {
+			if err := r.cluster.Exclude(ctx, p.Name, l.outOfSyncReason(), l.outOfSyncBytes); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// updateInSyncSet makes the set what the primary sees, and lets writes go on that a handler has left waiting.
+func (r *replica) updateInSyncSet(ctx context.Context, s snapshot) error {
+	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
+	defer cancel()
+	if s.canRejoinSet() {
+		return r.cluster.Include(ctx, s.view.Self, s.view) // The next call sees the new set.
+	}
+	if !s.suspendedForFencing {
+		r.suspendedSince = time.Time{}
+	} else if r.suspendedSince.IsZero() {
+		r.suspendedSince = time.Now()
+	}
+	// The handler usually ends the suspension, and no healthy peer should leave the set for that.
+	due := s.suspendedForFencing && (len(s.peersToExcludeForResume()) == 0 || time.Since(r.suspendedSince) >= commitTimeout)
+	// Any entry on the set also uses up an operator's word, which allows one forced promotion.
+	if err := r.excludeOutOfSyncPeers(ctx, s, due || s.isLossJustAccepted()); err != nil {
+		return err
+	}
+	if due && !s.suspendedByUser && !slices.ContainsFunc(s.links, func(l link) bool { return !l.isIdle() && !l.isInSync() }) {
+		return r.resumeIO(ctx, s)
+	}
+	for _, p := range s.otherNodes() {
+		if p.Complete || !s.linkTo(p.Name).isInSync() {
+			delete(r.excludedForResume, p.Name)
+		} else if r.excludedForResume[p.Name] || r.configErr == nil && r.appliedConfig == s.conf.text {
+			_ = r.cluster.Include(ctx, p.Name, s.view) // it is refused after any other entry, and asked for again
+		}
+	}
+	return nil
+}
+
+// canRejoinSet reports whether this primary left the in-sync set when it lost its disk, and has an up-to-date disk again. DRBD
+// attaches a disk to a primary only if it has the current data or is resynchronized first.
+func (s snapshot) canRejoinSet() bool {
+	return s.primary && s.hasGoodData() && !s.view.Node(s.view.Self).Complete && s.view.Format >= 9
+}
+
+// resumeIO lets suspended writes go on. "drbdadm resume-io" ends the suspension for all connections, including one that was
+// lost after s was taken, so the connected peers leave the set first. The next call of keep adds them again.
+func (r *replica) resumeIO(ctx context.Context, s snapshot) error {
+	r.suspendedSince = time.Now()
+	for _, p := range s.peersToExcludeForResume() {
+		r.excludedForResume[p.Name] = r.excludedForResume[p.Name] || p.Complete
+		if err := r.cluster.Exclude(ctx, p.Name, "DRBD is resuming suspended writes", 0); err != nil {
+			return err
+		}
+	}
+	return r.runDrbdadm(ctx, "resume-io")
+}
+
+// peersToExcludeForResume returns the connected peers, which leave the set before writes resume. It returns none if this node may lack
+// data, because such a node must not become the only one in the set.
+func (s snapshot) peersToExcludeForResume() []resources.Peer {
+	if !s.hasGoodData() || !s.view.Node(s.view.Self).Complete {
+		return nil
+	}
+	return slices.DeleteFunc(s.otherNodes(), func(p resources.Peer) bool { return !s.linkTo(p.Name).isInSync() })
+}
+
+// Answer answers DRBD's handlers, by their names. All but fence-peer only have the copy tended.
+func (r *replica) Answer(ctx context.Context, from ids.Node, args []string) (string, int, error) {
+	defer r.cluster.Wake()
+	if from != "" || !slices.Equal(args, []string{"fence-peer"}) {
+		return "", 0, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
+	defer cancel()
+	s := snapshot{view: r.cluster.View(), conf: *r.conf.Load()}
+	if r.shadow || s.view.Owner != s.view.Self {
+		return "", 0, fmt.Errorf("%s is not the active node of group %s", s.view.Self, s.view.Group)
+	}
+	// Whichever peer DRBD asks about, it is among those that are not connected.
+	var err error
+	if s.status, err = r.readStatus(ctx); err != nil {
+		return "", 0, err
+	}
+	if err := r.excludeOutOfSyncPeers(ctx, s, true); err != nil {
+		return "", 0, err
+	}
+	return "", exitPeerOutdated, nil
+}

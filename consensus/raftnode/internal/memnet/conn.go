@@ -28,11 +28,11 @@ type conn struct {
 	readable      *sync.Cond
 
 	received bytes.Buffer
-	eof      bool  // the peer has closed its end
+	eof      bool  // whether the peer has closed its end
 	err      error // why this end can no longer be used
 
 	unacked      []segment
-	transmitting bool // a call of transmit is scheduled
+	transmitting bool // whether a call to transmit is scheduled
 	bytesAcked   uint64
 	lastAck      time.Time
 
@@ -101,7 +101,7 @@ func (c *conn) Close() error {
 	return nil
 }
 
-// fail makes this end unusable.
+// fail makes this end unusable and wakes blocked readers.
 func (c *conn) fail(err error) {
 	c.err = err
 	delete(c.network.conns, c)
@@ -118,12 +118,14 @@ func (c *conn) abort(err error) {
 	c.send(segment{endErr: syscall.ECONNRESET})
 }
 
+// send queues a segment for delivery to the peer after Latency.
 func (c *conn) send(s segment) {
 	s.sentAt = time.Now()
 	c.unacked = append(c.unacked, s)
 	c.transmitAfter(Latency)
 }
 
+// transmitAfter schedules a call to transmit, unless one is already scheduled.
 func (c *conn) transmitAfter(d time.Duration) {
 	if !c.transmitting {
 		c.transmitting = true
@@ -131,7 +133,8 @@ func (c *conn) transmitAfter(d time.Duration) {
 	}
 }
 
-// transmit delivers, in order, the segments that are due.
+// transmit delivers, in order, the segments that have been in flight for at least Latency. If the path is cut,
+// it schedules a retransmission, and aborts the connection once the user timeout has expired.
 func (c *conn) transmit() {
 	c.transmitting = false
 	for len(c.unacked) > 0 {
@@ -154,6 +157,7 @@ func (c *conn) transmit() {
 	}
 }
 
+// receive handles a segment from the peer. An end that has failed answers data with a reset.
 func (c *conn) receive(s segment) {
 	switch {
 	case c.err != nil:
@@ -197,7 +201,7 @@ func (c *conn) SetWriteDeadline(t time.Time) error {
 	return nil
 }
 
-// SetLinger with zero makes Close reset the connection.
+// SetLinger makes Close reset the connection if sec is 0.
 func (c *conn) SetLinger(sec int) error {
 	c.network.mu.Lock()
 	defer c.network.mu.Unlock()

@@ -18,12 +18,13 @@ import (
 const (
 	// Latency is the one-way delay. It is not zero, so that a loop of requests advances the bubble's clock.
 	Latency = 100 * time.Microsecond
-	// retransmitDelay and connectRetryDelay are TCP_RTO_MIN and TCP_TIMEOUT_INIT of Linux.
+	// retransmitDelay and connectRetryDelay match TCP_RTO_MIN and TCP_TIMEOUT_INIT in Linux.
 	retransmitDelay   = 200 * time.Millisecond
 	connectRetryDelay = time.Second
 )
 
-// Network connects all addresses with each other. It must be used within a single bubble.
+// Network is an in-memory network in which every address can reach every other. It must be used within a single
+// synctest bubble.
 type Network struct {
 	mu        sync.Mutex // also guards every listener and connection
 	listeners map[netip.AddrPort]*listener
@@ -63,7 +64,7 @@ func (n *Network) Restore() {
 	clear(n.cutAt)
 }
 
-// isCut reports whether packets between two addresses are lost. The caller holds n.mu.
+// isCut reports whether packets between two addresses are dropped. The caller must hold n.mu.
 func (n *Network) isCut(a, b netip.Addr) bool { return !n.cutAt[a].IsZero() || !n.cutAt[b].IsZero() }
 
 // afterFuncWithLock calls f with n.mu held once d has passed.
@@ -87,7 +88,7 @@ func (n *Network) Listen(addr netip.AddrPort) (net.Listener, error) {
 	return l, nil
 }
 
-// Dial connects from a local address to a listener.
+// Dial connects from a local address to a listener. If the path is cut, it retries until ctx ends.
 func (n *Network) Dial(ctx context.Context, from netip.Addr, to netip.AddrPort) (net.Conn, error) {
 	for pause := 2 * Latency; ; pause = connectRetryDelay {
 		var err error
@@ -126,6 +127,7 @@ func (n *Network) connect(from netip.Addr, to netip.AddrPort) (*conn, error) {
 	return client, nil
 }
 
+// listener implements net.Listener. Network.mu guards its fields.
 type listener struct {
 	network *Network
 	addr    netip.AddrPort

@@ -26,7 +26,7 @@ var errYields = errors.New("interrupted by a more urgent witness request")
 // VoteStores does the jobs of the core at the stores of the third vote, one at a time at each.
 type VoteStores struct {
 	// Use says for whom stores are made, as it is now.
-	Use func() stores.Use
+	Use func() stores.Options
 	// Fit reports whether this node could lead.
 	Fit func() bool
 
@@ -100,7 +100,7 @@ func slowness(was int, took time.Duration, ok bool) int {
 // begin returns the store of a job, and closes those that are not needed any more.
 func (v *VoteStores) begin(c core.Consult) (*openStore, error) {
 	use, at := v.Use(), c.Vote.Place
-	made := stores.Made(at, use)
+	made := stores.ConfigKey(at, use)
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	for p, s := range v.open {

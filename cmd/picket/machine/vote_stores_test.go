@@ -30,7 +30,7 @@ func (s *slowCheck) Close()                                                { s.c
 func TestTakingAVoteEndsALook(t *testing.T) {
 	at, fit := vote.Vote{Epoch: 1, Place: "nfs:filer:/votes"}, false
 	s := &slowCheck{checks: make(chan struct{})}
-	v := &VoteStores{Use: func() stores.Use { return stores.Use{} }, Fit: func() bool { return fit }}
+	v := &VoteStores{Use: func() stores.Options { return stores.Options{} }, Fit: func() bool { return fit }}
 	v.open = map[vote.Place]*openStore{at.Place: {Store: s, turn: make(chan struct{}, 1), used: time.Now()}}
 	look := make(chan core.Consulted)
 	go func() { look <- v.Consult(t.Context(), core.Consult{Job: vote.JobLook, Vote: at}) }()

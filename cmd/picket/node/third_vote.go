@@ -69,9 +69,9 @@ func (n *Node) openVoteStores(book *names.Cache) {
 	}
 	n.votes = &machine.VoteStores{
 		Fit: func() bool { return n.raft.CanLead() && len(n.trust.Votes.Conditions()) == 0 },
-		Use: func() stores.Use {
+		Use: func() stores.Options {
 			s := n.past.State() // without a leader the log is not applied, and the BMCs are needed for one
-			u := stores.Use{Self: n.self, Witness: at, State: s, Patience: core.IsolatedClaimDelay(n.timing(s)), Log: n.log}
+			u := stores.Options{Self: n.self, Witness: at, State: s, Patience: core.IsolatedClaimDelay(n.timing(s)), Log: n.log}
 			u.Pair = core.VotingPair(n.raftLog().Servers())
 			return u
 		},

@@ -61,7 +61,7 @@ func Witness(text string, shadow bool) (address, survives string, err error) {
 	if shadow && address == vote.BMC {
 		return "", "", fmt.Errorf("a shadow cluster does not write to BMCs: choose another witness")
 	}
-	return address, stores.Survives(address), nil
+	return address, stores.DescribeTolerance(address), nil
 }
 
 // callTryPlace asks a node why it could not take a vote at the place in the body.

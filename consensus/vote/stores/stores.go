@@ -22,8 +22,8 @@ import (
 	"github.com/picket-ha/picket/fencing/device"
 )
 
-// Use says for whom a store is made.
-type Use struct {
+// Options says for whom a store is made.
+type Options struct {
 	Self ids.Node
 	// Witness has the cluster's id, too.
 	Witness witness.Options
@@ -36,24 +36,24 @@ type Use struct {
 
 // Parse returns an address as it goes into the log.
 func Parse(address string) (string, error) {
-	text, _, err := open(address, Use{})
+	text, _, err := parseAddress(address, Options{})
 	return text, err
 }
 
 // New makes the store of a place. It opens nothing.
-func New(p vote.Place, u Use) (vote.Store, error) {
+func New(p vote.Place, opts Options) (vote.Store, error) {
 	if p.BMCNode() == "" {
-		_, s, err := open(string(p), u)
+		_, s, err := parseAddress(string(p), opts)
 		return s, err
 	}
-	o, err := ofBMC(p.BMCNode(), u)
+	o, err := selOptions(p.BMCNode(), opts)
 	if err != nil {
 		return nil, err
 	}
 	return sel.New(o), nil
 }
 
-func open(address string, u Use) (text string, s vote.Store, err error) {
+func parseAddress(address string, opts Options) (text string, s vote.Store, err error) {
 	address = strings.Trim(address, " \t\r\n\"'")
 	kind, _, _ := strings.Cut(address, ":")
 	switch strings.ToLower(kind) {
@@ -64,62 +64,62 @@ func open(address string, u Use) (text string, s vote.Store, err error) {
 		return vote.BMC, nil, nil
 	case "picket":
 		a, err := witness.Parse(address)
-		return a.Whole(), witness.New(a, u.Witness), err
+		return a.Whole(), witness.New(a, opts.Witness), err
 	case "nfs", "nfs4", "smb", "cifs":
 		a, err := share.Parse(address)
-		return a.String(), share.New(a, u.Witness.Cluster), err
+		return a.String(), share.New(a, opts.Witness.Cluster), err
 	case "s3":
 		a, err := s3.Parse(address)
-		return a.String(), s3.New(a, u.Witness.Cluster), err
+		return a.String(), s3.New(a, opts.Witness.Cluster), err
 	case "disk":
 		a, err := disk.Parse(address)
-		return a.String(), disk.New(a, u.Witness.Cluster), err
+		return a.String(), disk.New(a, opts.Witness.Cluster), err
 	}
 	return "", nil, fmt.Errorf("'%.60s' is not a witness address: use bmc, nfs:FILER:/DIR, smb://FILER/SHARE, "+
 		"s3:https://HOST/BUCKET, disk:/dev/disk/by-id/NAME, or the picket:... address that 'picket witness add' prints", address)
 }
 
-// ofBMC says where the BMC of a node is: its first fence device that speaks IPMI.
-func ofBMC(host ids.Node, u Use) (sel.Options, error) {
+// selOptions says where the BMC of a node is: its first fence device that speaks IPMI.
+func selOptions(host ids.Node, opts Options) (sel.Options, error) {
 	find := func(n ids.Node) *state.IPMIOpts {
-		if nc := u.State.Config.Node(n); nc != nil {
+		if nc := opts.State.Config.Node(n); nc != nil {
 			if i := slices.IndexFunc(nc.Fence, func(d state.FenceDevice) bool { return d.IPMI != nil }); i >= 0 {
 				return nc.Fence[i].IPMI
 			}
 		}
 		return nil
 	}
-	bmc, at, node := find(host), slices.Index(u.Pair, host), u.State.Node(host)
-	if bmc == nil || node == nil || at < 0 || len(u.Pair) != 2 {
+	bmc, hostIndex, node := find(host), slices.Index(opts.Pair, host), opts.State.Node(host)
+	if bmc == nil || node == nil || hostIndex < 0 || len(opts.Pair) != 2 {
 		return sel.Options{}, fmt.Errorf("the cluster configuration has no BMC for %s: give the node a fence device with 'ipmitool:'", host)
 	}
 	return sel.Options{
-		Cluster:  u.Witness.Cluster,
-		Nodes:    [2]ids.Node(u.Pair),
-		Self:     u.Self,
+		Cluster:  opts.Witness.Cluster,
+		Nodes:    [2]ids.Node(opts.Pair),
+		Self:     opts.Self,
 		Host:     host,
 		UUID:     node.UUID,
 		BMC:      *bmc,
-		Other:    find(u.Pair[1-at]),
-		Patience: u.Patience,
-		Use: device.Params{Node: host, Log: u.Log, Dial: func(ctx context.Context, network, addr string) (net.Conn, error) {
-			c, _, err := u.Witness.Names.Dial(ctx, network, addr) // checks of the fence device keep its address
+		Other:    find(opts.Pair[1-hostIndex]),
+		Patience: opts.Patience,
+		Use: device.Params{Node: host, Log: opts.Log, Dial: func(ctx context.Context, network, addr string) (net.Conn, error) {
+			c, _, err := opts.Witness.Names.Dial(ctx, network, addr) // checks of the fence device keep its address
 			return c, err
 		}},
 	}, nil
 }
 
-// Made is what the store of a place is made from, besides its address: one that was made from something else is made anew.
-func Made(p vote.Place, u Use) string {
+// ConfigKey is what the store of a place is made from, besides its address: one that was made from something else is made anew.
+func ConfigKey(p vote.Place, opts Options) string {
 	if p.BMCNode() == "" {
 		return ""
 	}
-	o, err := ofBMC(p.BMCNode(), u)
+	o, err := selOptions(p.BMCNode(), opts)
 	return fmt.Sprint(o.Nodes, o.UUID, o.BMC, o.Other, o.Patience, err)
 }
 
-// Survives says in one sentence what two nodes survive with a witness, and what not.
-func Survives(address string) string {
+// DescribeTolerance says in one sentence what two nodes survive with a witness, and what not.
+func DescribeTolerance(address string) string {
 	switch address {
 	case "":
 		return "Without a witness, a two-node cluster cannot tolerate the failure of either node."

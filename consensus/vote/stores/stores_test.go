@@ -22,21 +22,21 @@ func TestParse(t *testing.T) {
 			t.Errorf("%q: %q, then %q, %v", text, got, again, err)
 		}
 	}
-	for text, says := range map[string]string{
+	for text, wantErr := range map[string]string{
 		"":              "is not a witness address",
 		"filer:/export": "nfs:FILER:/DIR",
 		"smb:/mnt/a":    "smb://filer/share/dir",
 		"bmc:node1":     "write only bmc",
 		"picket:host":   "witness",
 	} {
-		if _, err := Parse(text); err == nil || !strings.Contains(err.Error(), says) {
+		if _, err := Parse(text); err == nil || !strings.Contains(err.Error(), wantErr) {
 			t.Errorf("%q: %v", text, err)
 		}
 	}
 }
 
 func TestNodeWithoutBMC(t *testing.T) {
-	_, err := New(vote.InBMC("node1"), Use{Pair: []ids.Node{"node1", "node2"}})
+	_, err := New(vote.InBMC("node1"), Options{Pair: []ids.Node{"node1", "node2"}})
 	if err == nil || !strings.Contains(err.Error(), "ipmitool:") {
 		t.Error(err)
 	}

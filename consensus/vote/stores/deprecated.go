@@ -1,0 +1,20 @@
+package stores
+
+import (
+	"github.com/picket-ha/picket/consensus/vote"
+)
+
+// Use is the former name of [Options].
+//
+// Deprecated: Use [Options] instead.
+type Use = Options
+
+// Made is the former name of [ConfigKey].
+//
+// Deprecated: Use [ConfigKey] instead.
+func Made(p vote.Place, opts Options) string { return ConfigKey(p, opts) }
+
+// Survives is the former name of [DescribeTolerance].
+//
+// Deprecated: Use [DescribeTolerance] instead.
+func Survives(address string) string { return DescribeTolerance(address) }

@@ -24,12 +24,12 @@ const (
 type settings map[string]string
 
 var (
-	settingLine = regexp.MustCompile(`^\s*([\w.]+)\s*=?\s*(?:'((?:[^']|'')*)'|([^\s#]+))`)
-	everywhere  = regexp.MustCompile(`[*]|(^|[ ,])(0[.]0[.]0[.]0|::)($|[ ,])`)
+	settingLine     = regexp.MustCompile(`^\s*([\w.]+)\s*=?\s*(?:'((?:[^']|'')*)'|([^\s#]+))`)
+	wildcardAddress = regexp.MustCompile(`[*]|(^|[ ,])(0[.]0[.]0[.]0|::)($|[ ,])`)
 )
 
-// read adds the settings of a file.
-func (s settings) read(text string) settings {
+// parse adds the settings of a file.
+func (s settings) parse(text string) settings {
 	for line := range strings.Lines(text) {
 		if m := settingLine.FindStringSubmatch(line); m != nil {
 			s[strings.ToLower(m[1])] = strings.ReplaceAll(m[2], "''", "'") + m[3]
@@ -38,7 +38,7 @@ func (s settings) read(text string) settings {
 	return s
 }
 
-func (s settings) text() string {
+func (s settings) format() string {
 	var b strings.Builder
 	b.WriteString("# Written by picket, which undoes every change.\n")
 	for _, name := range slices.Sorted(maps.Keys(s)) {
@@ -47,8 +47,8 @@ func (s settings) text() string {
 	return b.String()
 }
 
-// strike is the text of a file without the lines that set any of these.
-func (s settings) strike(text string) string {
+// removeFrom is the text of a file without the lines that set any of these.
+func (s settings) removeFrom(text string) string {
 	var b strings.Builder
 	for line := range strings.Lines(text) {
 		if m := settingLine.FindStringSubmatch(line); m != nil {
@@ -61,8 +61,8 @@ func (s settings) strike(text string) string {
 	return b.String()
 }
 
-// limits are what a standby needs at least as much of as its primary, with their defaults.
-var limits = map[string]int{
+// limitDefaults are what a standby needs at least as much of as its primary, with their defaults.
+var limitDefaults = map[string]int{
 	"max_connections":           100,
 	"max_locks_per_transaction": 64,
 	"max_prepared_transactions": 0,
@@ -71,17 +71,17 @@ var limits = map[string]int{
 	"max_worker_processes":      8,
 }
 
-// inherited are what a standby takes from its primary where its own files say nothing.
-var inherited = []string{"shared_preload_libraries", "track_commit_timestamp", "wal_level"}
+// inheritedSettings are what a standby takes from its primary where its own files say nothing.
+var inheritedSettings = []string{"shared_preload_libraries", "track_commit_timestamp", "wal_level"}
 
-func number(s string) int64 {
+func parseInt(s string) int64 {
 	n, _ := strconv.ParseInt(s, 10, 64)
 	return n
 }
 
-// needed is what picket sets whatever the role. own is what the node's files say, primary and control are what the
+// requiredSettings is what picket sets whatever the role. own is what the node's files say, primary and control are what the
 // primary and the data ask for, disk is the size of the file system.
-func needed(own, primary, control settings, maxLoss, disk int64) settings {
+func requiredSettings(own, primary, control settings, maxLoss, diskSize int64) settings {
 	s := settings{
 		"fsync":                       "on",
 		"full_page_writes":            "on",
@@ -98,16 +98,16 @@ func needed(own, primary, control settings, maxLoss, disk int64) settings {
 		"recovery_target_xid":         "",
 		"recovery_target_timeline":    "latest",
 	}
-	for name, usual := range limits {
-		least := max(number(primary[name]), number(control[name]))
+	for name, defaultValue := range limitDefaults {
+		minimum := max(parseInt(primary[name]), parseInt(control[name]))
 		if name == "max_wal_senders" || name == "max_replication_slots" {
-			least = max(least, int64(usual))
+			minimum = max(minimum, int64(defaultValue))
 		}
-		if least > number(cmp.Or(own[name], strconv.Itoa(usual))) {
-			s[name] = strconv.FormatInt(least, 10)
+		if minimum > parseInt(cmp.Or(own[name], strconv.Itoa(defaultValue))) {
+			s[name] = strconv.FormatInt(minimum, 10)
 		}
 	}
-	for _, name := range inherited {
+	for _, name := range inheritedSettings {
 		if _, set := own[name]; !set && primary[name] != "" {
 			s[name] = primary[name]
 		}
@@ -115,14 +115,14 @@ func needed(own, primary, control settings, maxLoss, disk int64) settings {
 	if own["wal_level"] == "minimal" {
 		s["wal_level"] = "replica"
 	}
-	if !everywhere.MatchString(own["listen_addresses"]) {
+	if !wildcardAddress.MatchString(own["listen_addresses"]) {
 		s["listen_addresses"] = "*"
 	}
 	if maxLoss == 0 && own["synchronous_commit"] != "remote_apply" {
 		s["synchronous_commit"] = "on"
 	}
 	if cmp.Or(own["max_slot_wal_keep_size"], "-1") == "-1" {
-		s["max_slot_wal_keep_size"] = fmt.Sprintf("%dMB", min(max(disk/10>>20, 256), 1<<20))
+		s["max_slot_wal_keep_size"] = fmt.Sprintf("%dMB", min(max(diskSize/10>>20, 256), 1<<20))
 	}
 	if own["wal_keep_size"] == "" {
 		s["wal_keep_size"] = "128MB" // pg_rewind reads the old primary's WAL from before the takeover
@@ -130,8 +130,8 @@ func needed(own, primary, control settings, maxLoss, disk int64) settings {
 	return s
 }
 
-// standbyNames is the synchronous_standby_names by which a commit waits for all of these.
-func standbyNames(nodes []ids.Node) string {
+// formatStandbyNames is the synchronous_standby_names by which a commit waits for all of these.
+func formatStandbyNames(nodes []ids.Node) string {
 	if len(nodes) == 0 {
 		return ""
 	}
@@ -142,44 +142,44 @@ func standbyNames(nodes []ids.Node) string {
 	return fmt.Sprintf("FIRST %d (%s)", len(nodes), strings.Join(quoted, ", "))
 }
 
-// waitedFor undoes standbyNames. What somebody else has written waits for nobody in particular.
-func waitedFor(setting string) (nodes []ids.Node) {
+// parseStandbyNames undoes formatStandbyNames. What somebody else has written waits for nobody in particular.
+func parseStandbyNames(setting string) (nodes []ids.Node) {
 	for i, part := range strings.Split(setting, `"`) {
 		if i%2 == 1 {
 			nodes = append(nodes, ids.Node(part))
 		}
 	}
-	if standbyNames(nodes) != setting {
+	if formatStandbyNames(nodes) != setting {
 		return nil
 	}
 	return nodes
 }
 
-var notOfSlots = regexp.MustCompile(`[^a-z0-9]`)
+var invalidSlotChars = regexp.MustCompile(`[^a-z0-9]`)
 
-// slot names that of a node. Slots have fewer characters than nodes.
-func slot(n ids.Node) string {
-	plain := notOfSlots.ReplaceAllString(string(n), "_")
+// slotName names that of a node. Slots have fewer characters than nodes.
+func slotName(n ids.Node) string {
+	plain := invalidSlotChars.ReplaceAllString(string(n), "_")
 	if plain == string(n) && len(plain) <= 40 {
 		return "picket_" + plain
 	}
 	return fmt.Sprintf("picket_%.40s_%08x", plain, crc32.ChecksumIEEE([]byte(n)))
 }
 
-func others(v resources.View) []resources.Peer {
+func otherNodes(v resources.View) []resources.Peer {
 	return slices.DeleteFunc(slices.Clone(v.Nodes), func(p resources.Peer) bool { return p.Name == v.Self })
 }
 
 // The ends of the lines of pg_hba.conf and pg_ident.conf that picket has written.
 const (
-	markOwn     = " # picket"
-	markCarried = " # picket: as on the primary"
+	ownRuleMarker    = " # picket"
+	copiedRuleMarker = " # picket: as on the primary"
 )
 
-// access is picket's own lines of each file of rules.
-func access(v resources.View) map[string][]string {
+// ownAccessRules is picket's own lines of each file of rules.
+func ownAccessRules(v resources.View) map[string][]string {
 	hba := []string{"local all " + localRole + " peer map=picket"}
-	for _, p := range others(v) {
+	for _, p := range otherNodes(v) {
 		for _, a := range p.Addrs {
 			hba = append(hba, fmt.Sprintf("host replication,postgres %s %s/%d scram-sha-256", remoteRole, a.WithZone(""), a.BitLen()))
 		}
@@ -189,37 +189,37 @@ func access(v resources.View) map[string][]string {
 
 var (
 	ruleLine = regexp.MustCompile(`^(?:[^"#]|"[^"]*")*`)
-	// namesFile finds a rule that names a file, which another node may lack: it would not start then.
-	namesFile = regexp.MustCompile(`^include|[ ,]@`)
+	// fileReference finds a rule that names a file, which another node may lack: it would not start then.
+	fileReference = regexp.MustCompile(`^include|[ ,]@`)
 )
 
-// rules are the clients' lines of such a file, without comments.
-func rules(text string) (list []string) {
+// parseRules are the clients' lines of such a file, without comments.
+func parseRules(text string) (list []string) {
 	for line := range strings.Lines(strings.NewReplacer("\\\r\n", "", "\\\n", "").Replace(text)) {
 		rule := strings.Join(strings.Fields(ruleLine.FindString(line)), " ")
-		if rule != "" && !strings.HasSuffix(strings.TrimSpace(line), markOwn) && !namesFile.MatchString(rule) {
+		if rule != "" && !strings.HasSuffix(strings.TrimSpace(line), ownRuleMarker) && !fileReference.MatchString(rule) {
 			list = append(list, rule)
 		}
 	}
 	return list
 }
 
-// withRules is such a file with picket's lines first, and last those of the primary that it lacks. With no word of a
+// mergeRules is such a file with picket's lines first, and last those of the primary that it lacks. With no word of a
 // primary, those stay that it has.
-func withRules(text string, own, primary []string) string {
+func mergeRules(text string, own, primary []string) string {
 	var head, body, tail strings.Builder
 	for _, rule := range own {
-		head.WriteString(rule + markOwn + "\n")
+		head.WriteString(rule + ownRuleMarker + "\n")
 	}
 	for line := range strings.Lines(text) {
-		if bare := strings.TrimSpace(line); !strings.HasSuffix(bare, markOwn) && (primary == nil || !strings.HasSuffix(bare, markCarried)) {
+		if bare := strings.TrimSpace(line); !strings.HasSuffix(bare, ownRuleMarker) && (primary == nil || !strings.HasSuffix(bare, copiedRuleMarker)) {
 			body.WriteString(strings.TrimSuffix(line, "\n") + "\n")
 		}
 	}
-	has := rules(body.String())
+	has := parseRules(body.String())
 	for _, rule := range primary {
 		if !slices.Contains(has, rule) {
-			tail.WriteString(rule + markCarried + "\n")
+			tail.WriteString(rule + copiedRuleMarker + "\n")
 		}
 	}
 	return head.String() + body.String() + tail.String()

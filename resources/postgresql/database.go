@@ -22,22 +22,22 @@ import (
 
 // Database is this node's copy.
 type Database struct {
-	site
-	cluster  resources.Cluster
-	conn     *pgconn.PgConn
-	reloaded bool      // the server was told of the files as they are
-	knocked  time.Time // when the monitor last made a connection
-	ails     string    // what was last said of a copy that works
+	diskState
+	cluster     resources.Cluster
+	conn        *pgconn.PgConn
+	reloaded    bool      // the server was told of the files as they are
+	lastProbeAt time.Time // when the monitor last made a connection
+	warnings    string    // what was last said of a copy that works
 
 	// Of a primary.
-	watches  map[ids.Node]*watch
-	serving  atomic.Pointer[serving]
-	settling *task[int64] // the first checkpoint after a promotion
-	failing  bool         // the newest monitor has failed
+	trackers            map[ids.Node]*standbyTracker
+	primarySnapshot     atomic.Pointer[primarySnapshot]
+	promotionCheckpoint *task[int64] // the first checkpoint after a promotion
+	monitorFailed       bool         // the newest monitor has failed
 
 	// Of a standby. following is the site at the last check, for Answer.
-	following atomic.Pointer[site]
-	follower
+	standbySnapshot atomic.Pointer[diskState]
+	standbyState
 }
 
 var (
@@ -47,102 +47,102 @@ var (
 	_ resources.Cleaner  = (*Database)(nil)
 )
 
-func ready() resources.ReplicaStatus { return resources.ReplicaStatus{Is: state.CopyReady} }
-func waits(why string) resources.ReplicaStatus {
+func readyStatus() resources.ReplicaStatus { return resources.ReplicaStatus{Is: state.CopyReady} }
+func busyStatus(why string) resources.ReplicaStatus {
 	return resources.ReplicaStatus{Is: state.CopyBusy, Why: why}
 }
-func failed(err error) resources.ReplicaStatus {
+func failedStatus(err error) resources.ReplicaStatus {
 	return resources.ReplicaStatus{Is: state.CopyFailed, Why: err.Error()}
 }
 
 // Tend keeps the set on the primary, and a standby elsewhere.
 func (d *Database) Tend(ctx context.Context, v resources.View) resources.ReplicaStatus {
-	if c, working := d.mending(v); working {
+	if c, working := d.pollResync(v); working {
 		return c
 	}
 	if err := d.load(ctx); err != nil {
-		return failed(err)
+		return failedStatus(err)
 	}
 	if !v.Founded {
-		return d.claim(ctx, v)
+		return d.reportInitialData(ctx, v)
 	}
-	if d.untouched(v) {
-		return resources.ReplicaStatus{Is: state.CopyReady, Primary: d.inProduction()}
+	if d.needsTakeover(v) {
+		return resources.ReplicaStatus{Is: state.CopyReady, Primary: d.isRunningPrimary()}
 	}
-	if why := d.lost(); why != "" {
-		return d.replace(ctx, v, why)
+	if why := d.dataLossReason(); why != "" {
+		return d.tendLostReplica(ctx, v, why)
 	}
-	if !d.on.Shadow {
-		if err := d.noteProgress(ctx, v); err != nil {
-			d.on.Log.Warn("failed to record the WAL position of the replica",
+	if !d.node.Shadow {
+		if err := d.recordCheckpoint(ctx, v); err != nil {
+			d.node.Log.Warn("failed to record the WAL position of the replica",
 				"code", reason.ReplicaActionFailed, "resource", d.id, "err", err)
 		}
 	}
-	st := d.look(ctx)
-	c := ready()
+	st := d.queryStatus(ctx)
+	c := readyStatus()
 	switch {
 	case !st.primary:
-		d.resign()
-		c = d.follow(ctx, v, st)
-		at := d.site
-		d.following.Store(&at)
-	case v.Owner == v.Self && d.rec.Epoch == v.Epoch && !d.on.Shadow:
-		c = d.lead(ctx, v)
+		d.resetPrimaryState()
+		c = d.tendStandby(ctx, v, st)
+		disk := d.diskState
+		d.standbySnapshot.Store(&disk)
+	case v.Owner == v.Self && d.rec.Epoch == v.Epoch && !d.node.Shadow:
+		c = d.tendPrimary(ctx, v)
 	}
 	c.Primary = st.primary
-	size, free := room(d.data)
-	if d.ails = ailments(d.ails, st, size, free); c.Is == state.CopyReady {
-		c.Why = d.ails
+	size, free := diskSpace(d.dataDir)
+	if d.warnings = replicaWarnings(d.warnings, st, size, free); c.Is == state.CopyReady {
+		c.Why = d.warnings
 	}
 	return c
 }
 
-// claim says what this node has before the first grant. No two nodes claim the same: only a primary knows that a standby
+// reportInitialData says what this node has before the first grant. No two nodes claim the same: only a primary knows that a standby
 // has all.
-func (d *Database) claim(ctx context.Context, v resources.View) resources.ReplicaStatus {
-	if !d.on.Shadow {
+func (d *Database) reportInitialData(ctx context.Context, v resources.View) resources.ReplicaStatus {
+	if !d.node.Shadow {
 		if err := os.Remove(d.recordFile()); err != nil && !errors.Is(err, fs.ErrNotExist) { // of an earlier resource
-			return failed(err)
+			return failedStatus(err)
 		}
 	}
-	c := ready()
-	switch spoken := func(p resources.Peer) bool { return p.Copy.Is == state.CopyBusy }; {
-	case exists(filepath.Join(d.etc, unfinishedFile)):
-		return waits(d.lost())
-	case d.control.system != "" && !d.empty():
-		c.Primary = d.inProduction()
-	case len(v.Nodes) == 0 || v.Nodes[0].Name != v.Self || len(slices.DeleteFunc(others(v), spoken)) > 0:
-		return waits("the replica has no data yet")
-	case d.data == "" && !v.Passive:
-		if err := d.create(ctx, "5432"); err != nil {
-			return failed(err)
+	c := readyStatus()
+	switch isBusy := func(p resources.Peer) bool { return p.Copy.Is == state.CopyBusy }; {
+	case exists(filepath.Join(d.configDir, unfinishedFile)):
+		return busyStatus(d.dataLossReason())
+	case d.control.system != "" && !d.isEmpty():
+		c.Primary = d.isRunningPrimary()
+	case len(v.Nodes) == 0 || v.Nodes[0].Name != v.Self || len(slices.DeleteFunc(otherNodes(v), isBusy)) > 0:
+		return busyStatus("the replica has no data yet")
+	case d.dataDir == "" && !v.Passive:
+		if err := d.createCluster(ctx, "5432"); err != nil {
+			return failedStatus(err)
 		}
 	}
 	if d.control.system == "" {
-		return waits(d.lost())
+		return busyStatus(d.dataLossReason())
 	}
 	c.Origin = d.control.system + " on " + string(v.Self)
 	return c
 }
 
-// untouched reports whether this node's data was chosen as it is, by the first grant or by an operator, and no Start has
+// needsTakeover reports whether this node's data was chosen as it is, by the first grant or by an operator, and no Start has
 // taken it over yet.
-func (d *Database) untouched(v resources.View) bool {
-	return v.Node(v.Self).Complete && d.control.system != "" && !exists(filepath.Join(d.etc, unfinishedFile)) &&
-		!slices.ContainsFunc(others(v), func(p resources.Peer) bool { return p.Complete }) &&
-		(d.rec.System == "" || d.lost() != "" && v.Accepted > d.rec.Accepted)
+func (d *Database) needsTakeover(v resources.View) bool {
+	return v.Node(v.Self).Complete && d.control.system != "" && !exists(filepath.Join(d.configDir, unfinishedFile)) &&
+		!slices.ContainsFunc(otherNodes(v), func(p resources.Peer) bool { return p.Complete }) &&
+		(d.rec.System == "" || d.dataLossReason() != "" && v.Accepted > d.rec.Accepted)
 }
 
-// noteProgress remembers the newest checkpoint, by which an older copy of the same database is told from this one.
-func (d *Database) noteProgress(ctx context.Context, v resources.View) error {
-	if exists(filepath.Join(d.data, "backup_label")) { // its first start goes back to an earlier one
+// recordCheckpoint remembers the newest checkpoint, by which an older copy of the same database is told from this one.
+func (d *Database) recordCheckpoint(ctx context.Context, v resources.View) error {
+	if exists(filepath.Join(d.dataDir, "backup_label")) { // its first start goes back to an earlier one
 		return nil
 	}
 	if d.control.checkpoint != d.rec.Checkpoint {
 		if err := d.readControl(ctx); err != nil {
 			return err
 		}
-		f, err := os.OpenInRoot(d.data, "global/pg_control")
+		f, err := os.OpenInRoot(d.dataDir, "global/pg_control")
 		if err != nil {
 			return err
 		}
@@ -150,7 +150,7 @@ func (d *Database) noteProgress(ctx context.Context, v resources.View) error {
 			return err
 		}
 	}
-	return d.remember(func(r *record) { r.Checkpoint, r.Accepted = max(r.Checkpoint, d.control.checkpoint), v.Accepted })
+	return d.updateRecord(func(r *replicaRecord) { r.Checkpoint, r.Accepted = max(r.Checkpoint, d.control.checkpoint), v.Accepted })
 }
 
 // serverState says how far the server is available. Each poll determines it anew, so any state can follow any other.
@@ -166,46 +166,46 @@ const (
 	serverResponsive
 )
 
-// status is how the server is.
-type status struct {
+// serverStatus is how the server is.
+type serverStatus struct {
 	server  serverState
 	primary bool
 	// Of a standby: it has replayed all that it has; it gets WAL; it has slots from its time as a primary; somebody
 	// has paused its replay.
-	drained, streams, slots, paused bool
-	received, replayed              int64
+	drained, streaming, hasSlots, paused bool
+	received, replayed                   int64
 }
 
-func (st status) isRunning() bool    { return st.server != serverDown }
-func (st status) isResponsive() bool { return st.server == serverResponsive }
+func (st serverStatus) isRunning() bool    { return st.server != serverDown }
+func (st serverStatus) isResponsive() bool { return st.server == serverResponsive }
 
-func (d *Database) look(ctx context.Context) status {
+func (d *Database) queryStatus(ctx context.Context) serverStatus {
 	r, err := d.query(ctx, `select pg_is_in_recovery(), pg_last_wal_receive_lsn() - '0/0', pg_last_wal_replay_lsn() - '0/0',
 		exists (select from pg_stat_activity where backend_type = 'startup'
 			and wait_event in ('RecoveryRetrieveRetryInterval', 'RecoveryWalStream')),
 		exists (select from pg_stat_wal_receiver where status = 'streaming'),
-		exists (select from pg_replication_slots where `+ownSlots+`),
+		exists (select from pg_replication_slots where `+ownSlotsCondition+`),
 		case when pg_is_in_recovery() then pg_is_wal_replay_paused() end`)
 	if err != nil {
 		server := serverDown
-		if postmaster(d.procs()) != 0 {
+		if postmasterPID(d.processes()) != 0 {
 			server = serverUnresponsive
 		}
-		return status{server: server, primary: d.inProduction()}
+		return serverStatus{server: server, primary: d.isRunningPrimary()}
 	}
 	f := r[0]
-	return status{
+	return serverStatus{
 		server: serverResponsive, primary: f[0] == "f",
-		drained: f[3] == "t", streams: f[4] == "t", slots: f[5] == "t", paused: f[6] == "t",
-		received: max(number(f[1]), number(f[2])), replayed: number(f[2]),
+		drained: f[3] == "t", streaming: f[4] == "t", hasSlots: f[5] == "t", paused: f[6] == "t",
+		received: max(parseInt(f[1]), parseInt(f[2])), replayed: parseInt(f[2]),
 	}
 }
 
 // configure writes the files of a role, and has a running server read them.
-func (d *Database) configure(v resources.View, r role) error {
+func (d *Database) configure(v resources.View, r roleConfig) error {
 	changed, err := d.writeConfig(v, r)
 	if changed || !d.reloaded {
-		if pid := postmaster(d.procs()); pid != 0 {
+		if pid := postmasterPID(d.processes()); pid != 0 {
 			_ = unix.Kill(pid, unix.SIGHUP) // one that has just ended reads them at its start
 		}
 		d.reloaded = true
@@ -219,22 +219,22 @@ func (d *Database) configure(v resources.View, r role) error {
 // Halt stops the standby. A database that is not picket's runs on.
 func (d *Database) Halt(ctx context.Context) error {
 	_ = d.Close()
-	unknown := errors.Is(d.load(ctx), errRecord)
-	if d.on.Shadow || !unknown && (d.rec.System == "" || d.control.system != "" && !d.ours()) {
+	unknown := errors.Is(d.load(ctx), errRecordUnreadable)
+	if d.node.Shadow || !unknown && (d.rec.System == "" || d.control.system != "" && !d.isManaged()) {
 		return nil
 	}
-	return d.stop(ctx)
+	return d.stopServer(ctx)
 }
 
 // Close ends what goes on in the background. The server runs on.
 func (d *Database) Close() error {
-	d.resign()
-	d.asking.end()
-	d.repair.end()
+	d.resetPrimaryState()
+	d.infoTask.stop()
+	d.resync.stop()
 	if d.history != nil {
-		d.history.end()
+		d.history.stop()
 	}
-	d.follower = follower{}
+	d.standbyState = standbyState{}
 	d.disconnect()
 	return nil
 }
@@ -247,8 +247,8 @@ type task[T any] struct {
 	err    error
 }
 
-// begin does work, and then has the copy tended.
-func begin[T any](c resources.Cluster, work func(context.Context) (T, error)) *task[T] {
+// startTask does work, and then has the copy tended.
+func startTask[T any](c resources.Cluster, work func(context.Context) (T, error)) *task[T] {
 	ctx, cancel := context.WithCancel(context.Background())
 	t := &task[T]{cancel: cancel, done: make(chan struct{})}
 	go func() {
@@ -260,7 +260,7 @@ func begin[T any](c resources.Cluster, work func(context.Context) (T, error)) *t
 	return t
 }
 
-func (t *task[T]) ended() bool {
+func (t *task[T]) isDone() bool {
 	select {
 	case <-t.done:
 		return true
@@ -269,13 +269,13 @@ func (t *task[T]) ended() bool {
 	}
 }
 
-// end cancels a task, if there is one, and gives it a moment to end its programs.
-func (t *task[T]) end() {
+// stop cancels a task, if there is one, and gives it a moment to end its programs.
+func (t *task[T]) stop() {
 	if t != nil {
 		t.cancel()
 		select {
 		case <-t.done:
-		case <-time.After(quiet):
+		case <-time.After(idleTimeout):
 		}
 	}
 }

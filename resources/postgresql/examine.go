@@ -11,20 +11,20 @@ import (
 
 // Examine says what is missing on this node, or else what the takeover of its running database costs.
 func (d *Database) Examine(ctx context.Context) *resources.Obstacle {
-	if !exists(d.program("postgres")) || !exists(ctlCluster) {
+	if !exists(d.programPath("postgres")) || !exists(ctlCluster) {
 		text := fmt.Sprintf("PostgreSQL %d is not installed in the Debian layout: run 'apt install postgresql-%[1]d'", d.Version)
 		return &resources.Obstacle{Text: text, Sure: true, Absent: true, Uninstalled: true}
 	}
 	if err := d.load(ctx); err != nil {
 		return &resources.Obstacle{Text: err.Error(), Sure: ctx.Err() == nil}
 	}
-	if !d.inProduction() || d.empty() || d.rec.System != "" {
+	if !d.isRunningPrimary() || d.isEmpty() || d.rec.System != "" {
 		return nil
 	}
 	notes, err := d.takeoverNotes(ctx)
 	if err != nil {
 		return &resources.Obstacle{Text: fmt.Sprintf("the user postgres cannot log in through the Unix socket (%v): "+
-			"add 'local all postgres peer' as the first line of %s/pg_hba.conf", err, d.etc)}
+			"add 'local all postgres peer' as the first line of %s/pg_hba.conf", err, d.configDir)}
 	}
 	if len(notes) == 0 {
 		return nil
@@ -33,7 +33,7 @@ func (d *Database) Examine(ctx context.Context) *resources.Obstacle {
 }
 
 func (d *Database) takeoverNotes(ctx context.Context) (notes []string, err error) {
-	restart, err := d.restartFor(ctx)
+	restart, err := d.settingsNeedingRestart(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -59,10 +59,10 @@ func (d *Database) takeoverNotes(ctx context.Context) (notes []string, err error
 	return notes, nil
 }
 
-// restartFor names the settings of the running server that do not allow replication.
-func (s *site) restartFor(ctx context.Context) (string, error) {
+// settingsNeedingRestart names the settings of the running server that do not allow replication.
+func (s *diskState) settingsNeedingRestart(ctx context.Context) (string, error) {
 	r, err := s.psql(ctx, `select string_agg(name, ', ' order by name) from pg_settings where case
-		when name = 'listen_addresses' then setting !~ '`+everywhere.String()+`'
+		when name = 'listen_addresses' then setting !~ '`+wildcardAddress.String()+`'
 		when name = 'wal_level' then setting = 'minimal'
 		when name in ('max_wal_senders', 'max_replication_slots') then setting::int < 4 end`)
 	if err != nil {

@@ -35,39 +35,39 @@ const (
 	unfinishedText = "picket_has_not_finished_this_copy = on\n"
 )
 
-// place is what never changes of a resource.
-type place struct {
+// instanceConfig is what never changes of a resource.
+type instanceConfig struct {
 	options
-	id  ids.Resource
-	on  kind.Node
-	etc string
+	id        ids.Resource
+	node      kind.Node
+	configDir string
 }
 
-func newPlace(c state.ResourceConfig, on kind.Node) (place, error) {
-	p := place{id: c.ID, on: on}
+func newInstanceConfig(c state.ResourceConfig, on kind.Node) (instanceConfig, error) {
+	p := instanceConfig{id: c.ID, node: on}
 	err := c.Other.DecodeOptions(&p.options)
-	p.etc = fmt.Sprintf("/etc/postgresql/%d/%s", p.Version, p.Name)
+	p.configDir = fmt.Sprintf("/etc/postgresql/%d/%s", p.Version, p.Name)
 	return p, err
 }
 
 // Describe names the resource for people.
-func (p place) Describe() string { return fmt.Sprintf("PostgreSQL %d/%s", p.Version, p.Name) }
+func (p instanceConfig) Describe() string { return fmt.Sprintf("PostgreSQL %d/%s", p.Version, p.Name) }
 
-func (p place) program(name string) string {
+func (p instanceConfig) programPath(name string) string {
 	return fmt.Sprintf("/usr/lib/postgresql/%d/bin/%s", p.Version, name)
 }
 
-// site is what the files say at one time. Work in the background has a copy of its own.
-type site struct {
-	place
-	own     settings // of the node's files, without picket's
-	data    string   // the data directory; "" if the node has no such cluster
-	control control
-	rec     record
+// diskState is what the files say at one time. Work in the background has a copy of its own.
+type diskState struct {
+	instanceConfig
+	localSettings settings // of the node's files, without picket's
+	dataDir       string   // the data directory; "" if the node has no such cluster
+	control       controlData
+	rec           replicaRecord
 }
 
-// record is what a node remembers of its copy outside of the data directory, which somebody may empty or swap.
-type record struct {
+// replicaRecord is what a node remembers of its copy outside of the data directory, which somebody may empty or swap.
+type replicaRecord struct {
 	// System is the identifier of the database; "" until picket has taken this node's over, or made a copy.
 	System     string `json:"system"`
 	Checkpoint int64  `json:"checkpoint"`
@@ -84,17 +84,17 @@ type record struct {
 	WAL string `json:"wal,omitempty"`
 }
 
-func (p place) recordFile() string {
-	return filepath.Join(p.on.StateDir, fmt.Sprintf("postgresql-%d-%s.json", p.Version, p.Name))
+func (p instanceConfig) recordFile() string {
+	return filepath.Join(p.node.StateDir, fmt.Sprintf("postgresql-%d-%s.json", p.Version, p.Name))
 }
 
-func decode[T any](b []byte) (v T, err error) {
+func decodeJSON[T any](b []byte) (v T, err error) {
 	err = json.Unmarshal(b, &v)
 	return v, err
 }
 
-// remember changes the record, and returns when that is on disk.
-func (s *site) remember(change func(*record)) error {
+// updateRecord changes the record, and returns when that is on disk.
+func (s *diskState) updateRecord(change func(*replicaRecord)) error {
 	r := s.rec
 	r.Made = maps.Clone(r.Made)
 	if change(&r); reflect.DeepEqual(r, s.rec) {
@@ -110,49 +110,49 @@ func (s *site) remember(change func(*record)) error {
 	return err
 }
 
-// errRecord says that the record is there but cannot be read, so that it is unknown whether the server is picket's.
-var errRecord = errors.New("cannot be read")
+// errRecordUnreadable says that the record is there but cannot be read, so that it is unknown whether the server is picket's.
+var errRecordUnreadable = errors.New("cannot be read")
 
 // load reads the files. Most belong to the user postgres, so no link out of their directory is followed.
-func (s *site) load(ctx context.Context) error {
+func (s *diskState) load(ctx context.Context) error {
 	b, err := os.ReadFile(s.recordFile())
-	if s.rec = (record{}); err == nil {
-		s.rec, err = decode[record](b)
+	if s.rec = (replicaRecord{}); err == nil {
+		s.rec, err = decodeJSON[replicaRecord](b)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("%s %w: %w", s.recordFile(), errRecord, err)
+		return fmt.Errorf("%s %w: %w", s.recordFile(), errRecordUnreadable, err)
 	}
-	text, err := readIn(s.etc, "postgresql.conf")
+	text, err := readFileIn(s.configDir, "postgresql.conf")
 	if err != nil || text == "" {
-		s.data, s.control = "", control{}
+		s.dataDir, s.control = "", controlData{}
 		return err
 	}
-	own := settings{}.read(text)
+	own := settings{}.parse(text)
 	if dir := own["include_dir"]; filepath.Base(dir) != "conf.d" {
-		return fmt.Errorf("%s/postgresql.conf does not include conf.d: add the line include_dir = 'conf.d' at the end of the file", s.etc)
+		return fmt.Errorf("%s/postgresql.conf does not include conf.d: add the line include_dir = 'conf.d' at the end of the file", s.configDir)
 	}
-	more, _ := fs.Glob(os.DirFS(s.etc), "conf.d/[^.]*.conf")
+	more, _ := fs.Glob(os.DirFS(s.configDir), "conf.d/[^.]*.conf")
 	for _, name := range more {
-		if text, err = readIn(s.etc, name); err != nil {
+		if text, err = readFileIn(s.configDir, name); err != nil {
 			return err
 		} else if name != confFile {
-			own.read(text)
+			own.parse(text)
 		}
 	}
 	data := own["data_directory"]
 	if !filepath.IsAbs(data) {
 		return fmt.Errorf("%s/postgresql.conf does not set data_directory: run 'pg_conftool %d %s set data_directory DIR'",
-			s.etc, s.Version, s.Name)
+			s.configDir, s.Version, s.Name)
 	}
 	real, _ := filepath.EvalSymlinks(data)
-	s.data = cmp.Or(real, filepath.Clean(data))
-	text, _ = readIn(s.data, "postgresql.auto.conf")
-	s.own = own.read(text)
+	s.dataDir = cmp.Or(real, filepath.Clean(data))
+	text, _ = readFileIn(s.dataDir, "postgresql.auto.conf")
+	s.localSettings = own.parse(text)
 	return s.readControl(ctx)
 }
 
-// readIn reads a file below a directory; "" if it is not there.
-func readIn(dir, name string) (string, error) {
+// readFileIn reads a file below a directory; "" if it is not there.
+func readFileIn(dir, name string) (string, error) {
 	f, err := os.OpenInRoot(dir, name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", nil
@@ -165,25 +165,25 @@ func readIn(dir, name string) (string, error) {
 	return string(b), err
 }
 
-// give makes a file that of the user postgres.
-func give(path string) error {
+// chownToPostgres makes a file that of the user postgres.
+func chownToPostgres(path string) error {
 	u, err := user.Lookup("postgres")
 	if err != nil {
 		return err
 	}
-	return os.Lchown(path, int(number(u.Uid)), int(number(u.Gid)))
+	return os.Lchown(path, int(parseInt(u.Uid)), int(parseInt(u.Gid)))
 }
 
-// writeIn gives a file that text, on disk and whole or not at all, and reports whether it had another.
-func writeIn(dir, name, text string, mode os.FileMode) (bool, error) {
+// writeFileIn gives a file that text, on disk and whole or not at all, and reports whether it had another.
+func writeFileIn(dir, name, text string, mode os.FileMode) (bool, error) {
 	path := filepath.Join(dir, name)
-	if old, err := readIn(dir, name); err != nil || old == text && exists(path) {
+	if old, err := readFileIn(dir, name); err != nil || old == text && exists(path) {
 		return false, err
 	}
 	next := path + ".picket"
 	err := atomicfile.Write(next, []byte(text), mode)
 	if err == nil {
-		err = give(next)
+		err = chownToPostgres(next)
 	}
 	if err == nil {
 		err = os.Rename(next, path)
@@ -194,31 +194,31 @@ func writeIn(dir, name, text string, mode os.FileMode) (bool, error) {
 	return true, err
 }
 
-// control is what pg_controldata says.
-type control struct {
-	raw                       []byte
-	system, state             string
-	checkpoint, end           int64
-	timeline, endTimeline     int64
-	rewindable, objectsBefore bool
-	limits                    settings
+// controlData is what pg_controldata says.
+type controlData struct {
+	raw                           []byte
+	system, state                 string
+	checkpoint, minRecoveryEnd    int64
+	timeline, minRecoveryTimeline int64
+	rewindable, hadUserObjects    bool
+	limits                        settings
 }
 
-// firstObject is the lowest number of what initdb has not made.
-const firstObject = 16384
+// firstUserOID is the lowest number of what initdb has not made.
+const firstUserOID = 16384
 
 // readControl asks pg_controldata where the file has changed. The server may be writing it.
-func (s *site) readControl(ctx context.Context) error {
+func (s *diskState) readControl(ctx context.Context) error {
 	for try := 1; ; try++ {
-		raw, err := readIn(s.data, "global/pg_control")
+		raw, err := readFileIn(s.dataDir, "global/pg_control")
 		if err != nil || raw == "" {
-			s.control = control{}
+			s.control = controlData{}
 			return err
 		}
 		if bytes.Equal([]byte(raw), s.control.raw) {
 			return nil
 		}
-		out, err := s.run(ctx, s.id, s.program("pg_controldata"), s.data)
+		out, err := s.runAsPostgres(ctx, s.id, s.programPath("pg_controldata"), s.dataDir)
 		if err != nil {
 			return err
 		}
@@ -229,26 +229,26 @@ func (s *site) readControl(ctx context.Context) error {
 		}
 		if try == 3 {
 			return fmt.Errorf("%s/global/pg_control is damaged or belongs to another PostgreSQL version: "+
-				"to reinitialize the replica, empty %[1]s", s.data)
+				"to reinitialize the replica, empty %[1]s", s.dataDir)
 		}
 	}
 }
 
-func parseControl(out string) control {
+func parseControl(out string) controlData {
 	f := map[string]string{}
 	for line := range strings.Lines(out) {
 		name, value, _ := strings.Cut(line, ":")
 		f[name] = strings.TrimSpace(value)
 	}
-	return control{
-		system:        f["Database system identifier"],
-		state:         f["Database cluster state"],
-		checkpoint:    parseLSN(f["Latest checkpoint location"]),
-		end:           parseLSN(f["Minimum recovery ending location"]),
-		timeline:      number(f["Latest checkpoint's TimeLineID"]),
-		endTimeline:   number(f["Min recovery ending loc's timeline"]),
-		rewindable:    f["wal_log_hints setting"] == "on" || number(f["Data page checksum version"]) != 0,
-		objectsBefore: number(f["Latest checkpoint's NextOID"]) >= firstObject,
+	return controlData{
+		system:              f["Database system identifier"],
+		state:               f["Database cluster state"],
+		checkpoint:          parseLSN(f["Latest checkpoint location"]),
+		minRecoveryEnd:      parseLSN(f["Minimum recovery ending location"]),
+		timeline:            parseInt(f["Latest checkpoint's TimeLineID"]),
+		minRecoveryTimeline: parseInt(f["Min recovery ending loc's timeline"]),
+		rewindable:          f["wal_log_hints setting"] == "on" || parseInt(f["Data page checksum version"]) != 0,
+		hadUserObjects:      parseInt(f["Latest checkpoint's NextOID"]) >= firstUserOID,
 		limits: settings{
 			"max_connections":           f["max_connections setting"],
 			"max_locks_per_transaction": f["max_locks_per_xact setting"],
@@ -265,16 +265,16 @@ func parseLSN(s string) int64 {
 	return high<<32 | low
 }
 
-// empty reports whether there is nothing but what initdb makes: no database, table or other relation.
-func (s *site) empty() bool {
+// isEmpty reports whether there is nothing but what initdb makes: no database, table or other relation.
+func (s *diskState) isEmpty() bool {
 	if s.control.system == "" {
-		list, _ := os.ReadDir(s.data)
+		list, _ := os.ReadDir(s.dataDir)
 		return len(list) == 0 || len(list) == 1 && list[0].Name() == "lost+found"
 	}
 	for _, pattern := range []string{"base/*", "base/*/*", "pg_tblspc/*"} {
-		list, _ := fs.Glob(os.DirFS(s.data), pattern)
+		list, _ := fs.Glob(os.DirFS(s.dataDir), pattern)
 		for _, name := range list {
-			if number(filepath.Base(name)) >= firstObject {
+			if parseInt(filepath.Base(name)) >= firstUserOID {
 				return false
 			}
 		}
@@ -282,43 +282,43 @@ func (s *site) empty() bool {
 	return true
 }
 
-// ours reports whether the data directory has the database that picket has left there.
-func (s *site) ours() bool { return s.rec.System != "" && s.rec.System == s.control.system }
+// isManaged reports whether the data directory has the database that picket has left there.
+func (s *diskState) isManaged() bool { return s.rec.System != "" && s.rec.System == s.control.system }
 
-// lost says why the data directory is not the copy that picket has left there; "" if it is.
-func (s *site) lost() string {
+// dataLossReason says why the data directory is not the copy that picket has left there; "" if it is.
+func (s *diskState) dataLossReason() string {
 	switch {
-	case exists(filepath.Join(s.etc, unfinishedFile)):
+	case exists(filepath.Join(s.configDir, unfinishedFile)):
 		return "a rewind or reinitialization of the replica did not finish"
 	case s.control.system == "":
-		return cmp.Or(s.data, s.etc) + " contains no database"
-	case !s.ours():
-		return s.data + " contains a different database"
+		return cmp.Or(s.dataDir, s.configDir) + " contains no database"
+	case !s.isManaged():
+		return s.dataDir + " contains a different database"
 	case s.control.checkpoint < s.rec.Checkpoint:
-		return s.data + " contains older data than picket last recorded"
+		return s.dataDir + " contains older data than picket last recorded"
 	}
 	return ""
 }
 
-// timeline is the newest that the data directory knows of, and ends are where its ancestors were left.
-func (s *site) timeline() (newest int64, ends map[int64]int64) {
+// readTimelineHistory is the newest that the data directory knows of, and ends are where its ancestors were left.
+func (s *diskState) readTimelineHistory() (newest int64, ends map[int64]int64) {
 	newest, ends = 1, map[int64]int64{}
-	list, _ := fs.Glob(os.DirFS(s.data), "pg_wal/????????.history")
+	list, _ := fs.Glob(os.DirFS(s.dataDir), "pg_wal/????????.history")
 	if len(list) == 0 {
 		return newest, ends
 	}
 	name := filepath.Base(list[len(list)-1])
 	newest, _ = strconv.ParseInt(name[:8], 16, 64)
-	text, _ := readIn(filepath.Join(s.data, "pg_wal"), name)
+	text, _ := readFileIn(filepath.Join(s.dataDir, "pg_wal"), name)
 	for line := range strings.Lines(text) {
-		if f := strings.Fields(line); len(f) >= 2 && number(f[0]) > 0 {
-			ends[number(f[0])] = parseLSN(f[1])
+		if f := strings.Fields(line); len(f) >= 2 && parseInt(f[0]) > 0 {
+			ends[parseInt(f[0])] = parseLSN(f[1])
 		}
 	}
 	return newest, ends
 }
 
-// timelineAt returns the timeline of the WAL before a position, given the result of site.timeline. pg_control would not do,
+// timelineAt returns the timeline of the WAL before a position, given the result of site.readTimelineHistory. pg_control would not do,
 // because a standby updates it only at restartpoints.
 func timelineAt(position, newest int64, ends map[int64]int64) int64 {
 	for timeline, end := range ends {
@@ -329,8 +329,8 @@ func timelineAt(position, newest int64, ends map[int64]int64) int64 {
 	return newest
 }
 
-// room is the size of the file system of a directory, and how much of it is free.
-func room(dir string) (size, free int64) {
+// diskSpace is the size of the file system of a directory, and how much of it is free.
+func diskSpace(dir string) (size, free int64) {
 	var st unix.Statfs_t
 	if unix.Statfs(dir, &st) != nil {
 		return 0, 0
@@ -338,53 +338,53 @@ func room(dir string) (size, free int64) {
 	return int64(st.Blocks) * int64(st.Bsize), int64(st.Bavail) * int64(st.Bsize)
 }
 
-// role is what differs between a primary and a standby.
-type role struct {
-	names    []ids.Node
-	upstream string
-	primary  map[string][]string // the rules of the primary, by file; nil: as they are
+// roleConfig is what differs between a primary and a standby.
+type roleConfig struct {
+	syncStandbys []ids.Node
+	upstream     string
+	primaryRules map[string][]string // the rules of the primary, by file; nil: as they are
 }
 
 // writeConfig brings the files of the server into that role, and reports whether any has changed. It takes out of
 // postgresql.auto.conf what would override picket.
-func (s *site) writeConfig(v resources.View, r role) (changed bool, err error) {
-	size, _ := room(s.data)
-	set := needed(s.own, s.rec.Settings, s.control.limits, s.MaxLoss, size)
-	set["primary_conninfo"], set["primary_slot_name"] = r.upstream, slot(v.Self)
+func (s *diskState) writeConfig(v resources.View, r roleConfig) (changed bool, err error) {
+	size, _ := diskSpace(s.dataDir)
+	set := requiredSettings(s.localSettings, s.rec.Settings, s.control.limits, s.MaxLoss, size)
+	set["primary_conninfo"], set["primary_slot_name"] = r.upstream, slotName(v.Self)
 	if set["synchronous_standby_names"] = ""; s.MaxLoss == 0 {
-		set["synchronous_standby_names"] = standbyNames(r.names)
+		set["synchronous_standby_names"] = formatStandbyNames(r.syncStandbys)
 	}
 	edit := func(dir, name string, mode os.FileMode, change func(string) string) {
-		old, e := readIn(dir, name)
+		old, e := readFileIn(dir, name)
 		if did := false; e == nil {
-			did, e = writeIn(dir, name, change(old), mode)
+			did, e = writeFileIn(dir, name, change(old), mode)
 			changed = changed || did
 		}
 		err = cmp.Or(err, e)
 	}
-	edit(s.etc, confFile, 0o644, func(string) string { return set.text() })
-	edit(s.etc, "start.conf", 0o644, func(string) string { return "# picket starts this cluster.\nmanual\n" })
-	edit(s.data, "postgresql.auto.conf", 0o600, set.strike)
-	for name, own := range access(v) {
-		edit(s.etc, name, 0o640, func(old string) string { return withRules(old, own, r.primary[name]) })
+	edit(s.configDir, confFile, 0o644, func(string) string { return set.format() })
+	edit(s.configDir, "start.conf", 0o644, func(string) string { return "# picket starts this cluster.\nmanual\n" })
+	edit(s.dataDir, "postgresql.auto.conf", 0o600, set.removeFrom)
+	for name, own := range ownAccessRules(v) {
+		edit(s.configDir, name, 0o640, func(old string) string { return mergeRules(old, own, r.primaryRules[name]) })
 	}
 	return changed, err
 }
 
 // markStandby has every later start of the server be that of a standby.
-func (s *site) markStandby() error {
-	_, err := writeIn(s.data, "standby.signal", "", 0o600)
+func (s *diskState) markStandby() error {
+	_, err := writeFileIn(s.dataDir, "standby.signal", "", 0o600)
 	return err
 }
 
-const passwordLine = "*:*:*:" + remoteRole + ":"
+const passwordPrefix = "*:*:*:" + remoteRole + ":"
 
-func (p place) password() (string, error) {
-	text, err := readIn(p.etc, passwordFile)
-	return strings.TrimSpace(strings.TrimPrefix(text, passwordLine)), err
+func (p instanceConfig) readPassword() (string, error) {
+	text, err := readFileIn(p.configDir, passwordFile)
+	return strings.TrimSpace(strings.TrimPrefix(text, passwordPrefix)), err
 }
 
-func (p place) keepPassword(password string) error {
-	_, err := writeIn(p.etc, passwordFile, passwordLine+password+"\n", 0o600)
+func (p instanceConfig) writePassword(password string) error {
+	_, err := writeFileIn(p.configDir, passwordFile, passwordPrefix+password+"\n", 0o600)
 	return err
 }

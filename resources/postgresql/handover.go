@@ -14,24 +14,24 @@ import (
 // switchover must lose nothing. So the demotion of a running primary removes from the set every standby that has not received
 // all of its WAL.
 
-// askReceived asks a standby up to which position it has WAL on disk.
-const askReceived = "received"
+// requestReceived asks a standby up to which position it has WAL on disk.
+const requestReceived = "received"
 
-// queriesFormat is the log format from which all nodes answer askReceived and askWALDigest.
-const queriesFormat = 9
+// walRequestsFormat is the log format from which all nodes answer requestReceived and requestWALDigest.
+const walRequestsFormat = 9
 
 // needsHandover reports whether the demotion that is about to begin is that of an asynchronous primary in working order.
 // After a failed monitor it is the beginning of a failover, which needs the standbys as they are.
 func (d *Database) needsHandover(v resources.View) bool {
-	return d.MaxLoss > 0 && !d.failing && v.Format >= queriesFormat && v.Owner == v.Self && d.rec.Epoch == v.Epoch &&
-		(d.rec.HandingOver || d.rec.Promoted && d.inProduction())
+	return d.MaxLoss > 0 && !d.monitorFailed && v.Format >= walRequestsFormat && v.Owner == v.Self && d.rec.Epoch == v.Epoch &&
+		(d.rec.HandingOver || d.rec.Promoted && d.isRunningPrimary())
 }
 
 // handOver removes the standbys that lack WAL from the in-sync set, after the server has stopped. It cannot fail: the cluster
 // does not release the group until a removal that was asked for has been committed. It uses at most half of the remaining
 // time, because a stop that is late gets the node fenced.
 func (d *Database) handOver(ctx context.Context, v resources.View) {
-	limit := 2 * answerTime
+	limit := 2 * queryTimeout
 	if end, ok := ctx.Deadline(); ok {
 		limit = min(limit, time.Until(end)/2)
 	}
@@ -40,17 +40,17 @@ func (d *Database) handOver(ctx context.Context, v resources.View) {
 	// Only a shutdown checkpoint shows where the WAL ends. All commits precede it.
 	clean := d.readControl(ctx) == nil && d.control.state == "shut down"
 	answers := map[ids.Node]chan int64{}
-	for _, p := range others(v) {
+	for _, p := range otherNodes(v) {
 		if p.Complete {
 			answer := make(chan int64, 1)
 			answers[p.Name] = answer
 			go func() {
-				out, _ := d.cluster.Ask(ctx, p.Name, askReceived) // No answer counts as position zero.
-				answer <- number(out)
+				out, _ := d.cluster.Ask(ctx, p.Name, requestReceived) // No answer counts as position zero.
+				answer <- parseInt(out)
 			}()
 		}
 	}
-	for _, p := range others(v) {
+	for _, p := range otherNodes(v) {
 		if !p.Complete {
 			continue
 		}
@@ -62,7 +62,7 @@ func (d *Database) handOver(ctx context.Context, v resources.View) {
 
 // answerReceived tells the owner how much of its WAL this standby has.
 func (d *Database) answerReceived(ctx context.Context, from ids.Node, v resources.View) (string, error) {
-	s := d.following.Load()
+	s := d.standbySnapshot.Load()
 	if s == nil || from != v.Owner || s.rec.Epoch != v.Epoch {
 		return "", errors.New("the server is not a standby of that primary")
 	}
@@ -71,9 +71,9 @@ func (d *Database) answerReceived(ctx context.Context, from ids.Node, v resource
 		return "", err
 	}
 	defer c.Close(ctx)
-	rows, err := exec(ctx, c, "select greatest(pg_last_wal_receive_lsn(), pg_last_wal_replay_lsn()) - '0/0'")
+	rows, err := execSQL(ctx, c, "select greatest(pg_last_wal_receive_lsn(), pg_last_wal_replay_lsn()) - '0/0'")
 	if err != nil {
 		return "", err
 	}
-	return strconv.FormatInt(number(rows[0][0]), 10), nil
+	return strconv.FormatInt(parseInt(rows[0][0]), 10), nil
 }

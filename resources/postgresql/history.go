@@ -16,8 +16,8 @@ import (
 // attaches, the last WAL that it has replayed is compared with the primary's. Every record contains a CRC and the position of
 // its predecessor, so equal bytes there show an equal history.
 
-// askWALDigest asks the primary for the result of walDigest. Its argument is a position.
-const askWALDigest = "wal-digest"
+// requestWALDigest asks the primary for the result of walDigest. Its argument is a position.
+const requestWALDigest = "wal-digest"
 
 // digestQuery hashes up to 8 kB of WAL before a position, in the file of the newest timeline that has it. A segment that
 // ends at the position may end in padding that a standby has not received, so of that one the page header and the first two
@@ -32,13 +32,13 @@ const digestQuery = `select case when (case when pg_is_in_recovery() then false 
 		lpad(to_hex(segment / (4294967296 / p.size)), 8, '0') || lpad(to_hex(segment %% (4294967296 / p.size)), 8, '0')) f`
 
 // walDigest returns a hash of the server's WAL just before a position, or an empty string if it has no file for that.
-func (s *site) walDigest(ctx context.Context, position int64) (string, error) {
+func (s *diskState) walDigest(ctx context.Context, position int64) (string, error) {
 	c, err := s.connect(ctx)
 	if err != nil {
 		return "", err
 	}
 	defer c.Close(ctx)
-	rows, err := exec(ctx, c, fmt.Sprintf(digestQuery, position))
+	rows, err := execSQL(ctx, c, fmt.Sprintf(digestQuery, position))
 	if err != nil {
 		return "", err
 	}
@@ -56,33 +56,33 @@ type historyCheck struct {
 // compareHistory reports whether this standby's WAL differs from the primary's. done is false until that is known; the
 // comparison runs in the background, because the owner may be dead.
 func (d *Database) compareHistory(v resources.View, replayed int64) (differs, done bool) {
-	if v.Format < queriesFormat {
+	if v.Format < walRequestsFormat {
 		return false, true
 	}
 	c := d.history
 	if c != nil && c.epoch == v.Epoch && c.position == replayed {
 		switch {
-		case !c.ended():
+		case !c.isDone():
 			return false, false
 		case c.err == nil:
 			d.history = nil
 			return c.value, true
-		case time.Since(c.began) < interval/2:
+		case time.Since(c.began) < defaultInterval/2:
 			return false, false
 		}
-		d.on.Log.Warn("failed to compare the WAL of the standby with that of the primary",
+		d.node.Log.Warn("failed to compare the WAL of the standby with that of the primary",
 			"code", reason.ReplicaActionFailed, "resource", d.id, "err", c.err)
 	}
-	at := d.site
+	disk := d.diskState
 	d.history = &historyCheck{epoch: v.Epoch, position: replayed, began: time.Now()}
-	d.history.task = begin(d.cluster, func(ctx context.Context) (bool, error) {
-		ctx, cancel := context.WithTimeout(ctx, 2*answerTime)
+	d.history.task = startTask(d.cluster, func(ctx context.Context) (bool, error) {
+		ctx, cancel := context.WithTimeout(ctx, 2*queryTimeout)
 		defer cancel()
-		own, err := at.walDigest(ctx, replayed)
+		own, err := disk.walDigest(ctx, replayed)
 		if err != nil {
 			return false, err
 		}
-		theirs, err := d.cluster.Ask(ctx, v.Owner, askWALDigest, strconv.FormatInt(replayed, 10))
+		theirs, err := d.cluster.Ask(ctx, v.Owner, requestWALDigest, strconv.FormatInt(replayed, 10))
 		// A primary that has removed the file cannot send the standby any WAL, unless the position is the end of a segment.
 		return own != "" && theirs != "" && own != theirs, err
 	})

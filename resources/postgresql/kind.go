@@ -19,9 +19,9 @@ import (
 
 const (
 	kindName = "postgresql"
-	// oldest is the first version that takes another primary without a restart, and can bound a slot.
-	oldest   = 13
-	interval = 500 * time.Millisecond
+	// minVersion is the first version that takes another primary without a restart, and can bound a slot.
+	minVersion      = 13
+	defaultInterval = 500 * time.Millisecond
 )
 
 // options are what the log keeps of an entry.
@@ -35,14 +35,14 @@ type options struct {
 var Kind = kind.Kind{
 	Name:     kindName,
 	Keys:     []string{"max_loss"},
-	Read:     read,
-	Running:  running,
+	Read:     readEntry,
+	Running:  isPrimaryRunning,
 	Programs: true,
 	Adjusts:  true,
-	Caveat:   caveat,
+	Caveat:   maxLossCaveat,
 	New: func(c state.ResourceConfig, on kind.Node) (resources.Resource, error) {
-		p, err := newPlace(c, on)
-		return &Database{site: site{place: p}, cluster: on.Cluster, watches: map[ids.Node]*watch{}}, err
+		p, err := newInstanceConfig(c, on)
+		return &Database{diskState: diskState{instanceConfig: p}, cluster: on.Cluster, trackers: map[ids.Node]*standbyTracker{}}, err
 	},
 }
 
@@ -51,7 +51,7 @@ var (
 	byteCount   = regexp.MustCompile(`^([0-9]{1,9}) ?(?:([kKMG])i?)?B?$`)
 )
 
-func read(e *clusterfile.Entry, res *state.ResourceConfig) {
+func readEntry(e *clusterfile.Entry, res *state.ResourceConfig) {
 	const example = "the version and cluster name as shown by pg_lsclusters, such as 15/main"
 	var o options
 	for f := range e.Own {
@@ -73,19 +73,19 @@ func read(e *clusterfile.Entry, res *state.ResourceConfig) {
 		}
 		o.Version, _ = strconv.Atoi(m[1])
 		o.Name, res.ID = m[2], ids.Resource(kindName+":"+s)
-		if o.Version < oldest {
+		if o.Version < minVersion {
 			e.Fail(f.Where(), "upgrade it with pg_upgradecluster", "PostgreSQL %d is too old (picket requires version %d or later)",
-				o.Version, oldest)
+				o.Version, minVersion)
 		}
 	}
 	res.Other, res.Copies = state.NewOther(kindName, o), state.Promoted
 	if res.Monitor == 0 {
-		res.Monitor = interval
+		res.Monitor = defaultInterval
 	}
 }
 
-// caveat is what max_loss lets a standby lack.
-func caveat(c state.ResourceConfig) string {
+// maxLossCaveat is what max_loss lets a standby lack.
+func maxLossCaveat(c state.ResourceConfig) string {
 	var o options
 	if c.Other.DecodeOptions(&o) != nil || o.MaxLoss == 0 {
 		return ""
@@ -114,15 +114,15 @@ func Unit(c state.ResourceConfig) string {
 
 func (o options) unit() string { return fmt.Sprintf("postgresql@%d-%s.service", o.Version, o.Name) }
 
-// running reports whether the primary is here, with data.
-func running(ctx context.Context, c state.ResourceConfig, on kind.Node) (bool, error) {
-	p, err := newPlace(c, on)
+// isPrimaryRunning reports whether the primary is here, with data.
+func isPrimaryRunning(ctx context.Context, c state.ResourceConfig, on kind.Node) (bool, error) {
+	p, err := newInstanceConfig(c, on)
 	if err != nil {
 		return false, err
 	}
-	d := &Database{site: site{place: p}}
+	d := &Database{diskState: diskState{instanceConfig: p}}
 	if err := d.load(ctx); err != nil {
 		return false, err
 	}
-	return d.inProduction() && (d.ours() || !d.empty()), nil
+	return d.isRunningPrimary() && (d.isManaged() || !d.isEmpty()), nil
 }

@@ -36,29 +36,29 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// pair is two real servers on one loopback, one of each address family, and what a log would say of them. The test
+// testPair is two real servers on one loopback, one of each address family, and what a log would say of them. The test
 // tends them itself, so that it decides what happens between two steps.
-type pair struct {
+type testPair struct {
 	*testing.T
-	a, b    *member
+	a, b    *testNode
 	version int
 
-	mu   sync.Mutex
-	view resources.View
-	told []string
-	// unheard has an Include be committed, and fail. noLog has every Exclude fail.
-	unheard, noLog bool
+	mu     sync.Mutex
+	view   resources.View
+	events []string
+	// failIncludes has an Include be committed, and fail. failExcludes has every Exclude fail.
+	failIncludes, failExcludes bool
 }
 
-// member is a node of a pair, and its resources.Cluster.
-type member struct {
+// testNode is a node of a pair, and its resources.Cluster.
+type testNode struct {
 	resources.Cluster
-	p    *pair
+	p    *testPair
 	name ids.Node
 	db   *Database
 }
 
-func (m *member) View() resources.View {
+func (m *testNode) View() resources.View {
 	m.p.mu.Lock()
 	defer m.p.mu.Unlock()
 	v := m.p.view
@@ -66,71 +66,71 @@ func (m *member) View() resources.View {
 	return v
 }
 
-func (p *pair) change(n ids.Node, do func(*resources.Peer)) {
+func (p *testPair) updatePeer(n ids.Node, do func(*resources.Peer)) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	do(&p.view.Nodes[slices.IndexFunc(p.view.Nodes, func(o resources.Peer) bool { return o.Name == n })])
 }
 
-func (m *member) Exclude(_ context.Context, n ids.Node, why string, _ int64) error {
-	if m.p.noLog {
+func (m *testNode) Exclude(_ context.Context, n ids.Node, why string, _ int64) error {
+	if m.p.failExcludes {
 		return errors.New("no majority")
 	}
 	m.p.Logf("%s is out: %s", n, why)
-	m.p.change(n, func(p *resources.Peer) { p.Complete, p.Behind.Since = false, 5 })
+	m.p.updatePeer(n, func(p *resources.Peer) { p.Complete, p.Behind.Since = false, 5 })
 	return nil
 }
 
-func (m *member) Include(_ context.Context, n ids.Node, _ resources.View) error {
-	if m.p.unheard {
+func (m *testNode) Include(_ context.Context, n ids.Node, _ resources.View) error {
+	if m.p.failIncludes {
 		m.Tell(reason.New(reason.CopyComplete, "node", string(n), "resource", "perhaps"))
 		return errors.New("no answer")
 	}
-	m.p.change(n, func(p *resources.Peer) { p.Complete = true })
+	m.p.updatePeer(n, func(p *resources.Peer) { p.Complete = true })
 	return nil
 }
 
-func (m *member) Ask(ctx context.Context, to ids.Node, args ...string) (string, error) {
-	out, _, err := map[ids.Node]*member{"a": m.p.a, "b": m.p.b}[to].db.Answer(ctx, m.name, args)
+func (m *testNode) Ask(ctx context.Context, to ids.Node, args ...string) (string, error) {
+	out, _, err := map[ids.Node]*testNode{"a": m.p.a, "b": m.p.b}[to].db.Answer(ctx, m.name, args)
 	return out, err
 }
 
-func (m *member) Wake() {}
+func (m *testNode) Wake() {}
 
-func (m *member) Tell(why reason.Reason) {
+func (m *testNode) Tell(why reason.Reason) {
 	m.p.mu.Lock()
 	defer m.p.mu.Unlock()
 	m.p.Log(why.Text())
-	m.p.told = append(m.p.told, why.Text())
+	m.p.events = append(m.p.events, why.Text())
 }
 
-// tells reports whether an event since the last one that was found has some words.
-func (p *pair) tells(words string) bool {
+// sawEvent reports whether an event since the last one that was found has some words.
+func (p *testPair) sawEvent(words string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	i := slices.IndexFunc(p.told, func(s string) bool { return strings.Contains(s, words) })
-	p.told = p.told[i+1:]
+	i := slices.IndexFunc(p.events, func(s string) bool { return strings.Contains(s, words) })
+	p.events = p.events[i+1:]
 	return i >= 0
 }
 
-func (p *pair) must(err error) {
+func (p *testPair) must(err error) {
 	p.Helper()
 	if err != nil {
 		p.Fatal(err)
 	}
 }
 
-func (p *pair) sh(script string) {
+func (p *testPair) sh(script string) {
 	p.Helper()
 	if out, err := osexec.Command("sh", "-ec", fmt.Sprintf("export LC_ALL=C.UTF-8 V=%d; %s", p.version, script)).CombinedOutput(); err != nil {
 		p.Fatalf("%s: %v\n%s", script, err, out)
 	}
 }
 
-func (p *pair) ctx() context.Context { return wait.Context(p, time.Minute) }
+func (p *testPair) ctx() context.Context { return wait.Context(p, time.Minute) }
 
 // newPair runs the test in namespaces of its own; it returns nil in the run that has only started that one.
-func newPair(t *testing.T) *pair {
+func newPair(t *testing.T) *testPair {
 	programs, _ := filepath.Glob("/usr/lib/postgresql/*/bin/pg_rewind")
 	if len(programs) == 0 || os.Getuid() != 0 {
 		t.Skip("needs root, and Debian's postgresql; make test provides it")
@@ -138,7 +138,7 @@ func newPair(t *testing.T) *pair {
 	if !testns.Apart(t, unix.CLONE_NEWNS|unix.CLONE_NEWNET|unix.CLONE_NEWIPC) {
 		return nil
 	}
-	p := &pair{T: t, view: resources.View{Format: state.Format}, version: int(number(strings.Split(programs[0], "/")[4]))}
+	p := &testPair{T: t, view: resources.View{Format: state.Format}, version: int(parseInt(strings.Split(programs[0], "/")[4]))}
 	p.sh(`ip link set lo up; mount -t tmpfs none /run; mount -t tmpfs none /dev/shm
 		for d in /etc /var/lib /var/log; do mount -t tmpfs -o uid=postgres,gid=postgres,mode=755 none $d/postgresql; done
 		pg_createcluster -p 5432 -s /run/postgresql/a $V a; pg_createcluster -p 5433 -s /run/postgresql/b $V b
@@ -146,8 +146,8 @@ func newPair(t *testing.T) *pair {
 		echo "listen_addresses = '0.0.0.0'" >>a/postgresql.conf; echo "listen_addresses = '::'" >>b/postgresql.conf`)
 	supervisor, err := process.NewSupervisor(process.Options{Dir: t.TempDir(), Space: fmt.Sprint(os.Getpid()), NoCgroup: true})
 	p.must(err)
-	add := func(name, addr string) *member {
-		m := &member{p: p, name: ids.Node(name)}
+	add := func(name, addr string) *testNode {
+		m := &testNode{p: p, name: ids.Node(name)}
 		conf := state.ResourceConfig{ID: ids.Resource("postgresql:" + name), Other: state.NewOther(kindName, options{Version: p.version, Name: name})}
 		r, err := Kind.New(conf, kind.Node{
 			Log: slog.Default(), StateDir: t.TempDir(), Cluster: m,
@@ -157,7 +157,7 @@ func newPair(t *testing.T) *pair {
 		m.db = r.(*Database)
 		p.view.Nodes = append(p.view.Nodes, resources.Peer{Name: m.name, Up: true, Addrs: []netip.Addr{netip.MustParseAddr(addr)}, Behind: state.OutOfSyncNode{Since: 1}})
 		t.Cleanup(func() {
-			p.must(errors.Join(m.db.Close(), m.db.stop(p.ctx())))
+			p.must(errors.Join(m.db.Close(), m.db.stopServer(p.ctx())))
 			if b, _ := os.ReadFile(fmt.Sprintf("/var/log/postgresql/postgresql-%d-%s.log", p.version, name)); t.Failed() {
 				t.Logf("%s: %+v\n%s", name, m.View().Node(m.name), b[max(0, len(b)-3000):])
 			}
@@ -168,20 +168,20 @@ func newPair(t *testing.T) *pair {
 	return p
 }
 
-func (m *member) tend() resources.ReplicaStatus {
+func (m *testNode) tend() resources.ReplicaStatus {
 	c := m.db.Tend(m.p.ctx(), m.View())
-	m.p.change(m.name, func(p *resources.Peer) {
+	m.p.updatePeer(m.name, func(p *resources.Peer) {
 		p.Copy = state.Copy{Is: c.Is, Why: c.Why, Primary: c.Primary, Origin: c.Origin}
 	})
 	return c
 }
 
-// until tends those that are up.
-func (p *pair) until(what string, ok func() bool) {
+// tendUntil tends those that are up.
+func (p *testPair) tendUntil(what string, ok func() bool) {
 	p.Helper()
 	wait.Until(p, 90*time.Second, what, func() bool {
-		<-time.After(soon)
-		for _, m := range []*member{p.a, p.b} {
+		<-time.After(replayPollDelay)
+		for _, m := range []*testNode{p.a, p.b} {
 			if m.View().Node(m.name).Up {
 				m.tend()
 			}
@@ -190,11 +190,11 @@ func (p *pair) until(what string, ok func() bool) {
 	})
 }
 
-func (p *pair) whole() {
+func (p *testPair) awaitInSync() {
 	p.Helper()
-	p.until("both have all", func() bool {
+	p.tendUntil("both have all", func() bool {
 		v := p.a.View()
-		owner := map[ids.Node]*member{"a": p.a, "b": p.b}[v.Owner]
+		owner := map[ids.Node]*testNode{"a": p.a, "b": p.b}[v.Owner]
 		streams := "select count(*) from pg_stat_replication where state = 'streaming'"
 		if owner.db.MaxLoss == 0 {
 			streams += " and sync_state = 'sync'"
@@ -203,7 +203,7 @@ func (p *pair) whole() {
 	})
 }
 
-func (m *member) sql(sql string) string {
+func (m *testNode) sql(sql string) string {
 	m.p.Helper()
 	rows, err := m.db.query(m.p.ctx(), sql)
 	m.p.must(err)
@@ -211,7 +211,7 @@ func (m *member) sql(sql string) string {
 }
 
 // promote grants the group, and starts it.
-func (m *member) promote() {
+func (m *testNode) promote() {
 	m.p.Helper()
 	m.p.mu.Lock()
 	m.p.view.Epoch += 10
@@ -227,24 +227,24 @@ func (m *member) promote() {
 }
 
 // crash kills the server, and leaves the group without an owner.
-func (m *member) crash() {
+func (m *testNode) crash() {
 	wait.Until(m.p, time.Minute, "the server ends", func() bool {
-		list := m.db.procs()
+		list := m.db.processes()
 		for _, x := range list {
 			_ = unix.Kill(x.pid, unix.SIGKILL)
 		}
 		return len(list) == 0
 	})
 	m.p.must(m.db.Close())
-	m.p.change(m.name, func(p *resources.Peer) { p.Up, p.Copy, m.p.view.Owner = false, state.Copy{}, "" })
+	m.p.updatePeer(m.name, func(p *resources.Peer) { p.Up, p.Copy, m.p.view.Owner = false, state.Copy{}, "" })
 }
 
-func (m *member) boot() { m.p.change(m.name, func(p *resources.Peer) { p.Up = true }) }
+func (m *testNode) boot() { m.p.updatePeer(m.name, func(p *resources.Peer) { p.Up = true }) }
 
-const unwaited = "set local synchronous_commit = local; "
+const localCommit = "set local synchronous_commit = local; "
 
 // The life of two copies, with what a cluster of daemons cannot be made to do at a chosen moment.
-func TestPair(t *testing.T) {
+func TestPairLifecycle(t *testing.T) {
 	p := newPair(t)
 	if p == nil {
 		return
@@ -254,56 +254,56 @@ func TestPair(t *testing.T) {
 		t.Fatal("of two empty clusters only the first counts")
 	}
 	p.sh(`pg_conftool $V a set wal_level minimal; pg_conftool $V a set max_wal_senders 0; pg_conftool $V a set max_connections 130`)
-	p.must(errors.Join(a.db.load(p.ctx()), a.db.start(p.ctx())))
-	_, err := a.db.await(p.ctx(), status.isResponsive)
+	p.must(errors.Join(a.db.load(p.ctx()), a.db.startServer(p.ctx())))
+	_, err := a.db.awaitStatus(p.ctx(), serverStatus.isResponsive)
 	p.must(err)
 	a.sql("create table public.t as select 1 as n")
 	if o := a.db.Examine(p.ctx()); o == nil || !o.Works || !strings.Contains(o.Text, "restarted once, because replication requires a change to max_wal_senders, wal_level") {
 		t.Errorf("Examine: %+v", o)
 	}
-	p.change("a", func(p *resources.Peer) { p.Complete = true })
+	p.updatePeer("a", func(p *resources.Peer) { p.Complete = true })
 	a.promote()
 
 	t.Log("an Include of which nothing is heard keeps the name until an Exclude has succeeded")
-	p.unheard = true
-	p.until("an Include is tried", func() bool { return p.tells("every write") })
+	p.failIncludes = true
+	p.tendUntil("an Include is tried", func() bool { return p.sawEvent("every write") })
 	b.crash()
-	p.view.Owner, p.noLog, p.unheard = "a", true, false
+	p.view.Owner, p.failExcludes, p.failIncludes = "a", true, false
 	if a.tend(); a.sql("show synchronous_standby_names") != `FIRST 1 ("b")` {
 		t.Fatal("the name has left without an entry")
 	}
-	p.noLog = false
+	p.failExcludes = false
 	if a.tend(); a.sql("show synchronous_standby_names") != "" {
 		t.Fatal("the name stays after the entry")
 	}
 	b.boot()
-	p.whole()
+	p.awaitInSync()
 
 	t.Log("after a move the old primary follows as it is")
 	p.must(b.db.Stop(p.ctx()))
-	if len(b.db.procs()) == 0 {
+	if len(b.db.processes()) == 0 {
 		t.Fatal("a standby was stopped for a demotion")
 	}
 	p.must(a.db.Stop(p.ctx()))
 	p.view.Owner = ""
 	b.tend()
 	b.promote()
-	p.whole()
-	if p.tells("being resynchronized") || b.sql("show max_connections") != "130" {
+	p.awaitInSync()
+	if p.sawEvent("being resynchronized") || b.sql("show max_connections") != "130" {
 		t.Fatal("it was copied, or the settings were not carried")
 	}
 
 	t.Log("after a crash it is rewound")
 	b.sql("insert into public.t values (2); checkpoint")
 	a.crash()
-	b.sql(unwaited + "insert into public.t values (-1)")
+	b.sql(localCommit + "insert into public.t values (-1)")
 	b.crash()
 	a.boot()
-	p.until("a is ready", func() bool { return a.tend().Is == state.CopyReady })
+	p.tendUntil("a is ready", func() bool { return a.tend().Is == state.CopyReady })
 	a.promote()
 	b.boot()
-	p.whole()
-	if !p.tells("by pg_rewind") || p.tells("by a base backup") || b.sql("select n from public.t order by n") != "1 2" {
+	p.awaitInSync()
+	if !p.sawEvent("by pg_rewind") || p.sawEvent("by a base backup") || b.sql("select n from public.t order by n") != "1 2" {
 		t.Fatal("it was not rewound to what the primary has")
 	}
 
@@ -312,73 +312,73 @@ func TestPair(t *testing.T) {
 	p.view.Owner = ""
 	b.tend()
 	b.promote()
-	b.sql(unwaited + "insert into public.t values (-2)")
-	taken, _ := b.db.timeline()
+	b.sql(localCommit + "insert into public.t values (-2)")
+	taken, _ := b.db.readTimelineHistory()
 	b.crash()
 	a.tend()
 	a.promote()
 	a.sql("insert into public.t values (3)")
-	if again, _ := a.db.timeline(); again != taken {
+	if again, _ := a.db.readTimelineHistory(); again != taken {
 		t.Fatalf("timelines %d and %d: this proves nothing", taken, again)
 	}
 	b.boot()
-	p.whole()
-	p.until("b has replayed", func() bool { return b.sql("select max(n) from public.t") == "3" })
-	if !p.tells(whyAstray) || b.sql("select n from public.t order by n") != "1 2 3" {
+	p.awaitInSync()
+	p.tendUntil("b has replayed", func() bool { return b.sql("select max(n) from public.t") == "3" })
+	if !p.sawEvent(whyDiverged) || b.sql("select n from public.t order by n") != "1 2 3" {
 		t.Fatal("it has followed another timeline of the same number")
 	}
 
 	t.Log("a standby that does not start for a setting is not copied")
 	p.must(b.db.Halt(p.ctx()))
 	p.sh(`echo 'no_such = 1' >/etc/postgresql/$V/b/conf.d/wrong.conf`)
-	p.until("it says what helps", func() bool { return strings.Contains(b.tend().Why, "if the data files are damaged") })
-	if p.tells("being resynchronized") {
+	p.tendUntil("it says what helps", func() bool { return strings.Contains(b.tend().Why, "if the data files are damaged") })
+	if p.sawEvent("being resynchronized") {
 		t.Fatal("it was copied")
 	}
 	p.sh(`rm /etc/postgresql/$V/b/conf.d/wrong.conf`)
-	p.whole()
+	p.awaitInSync()
 
 	t.Log("a former primary that has lost its WAL is copied anew")
 	p.must(a.db.Stop(p.ctx()))
 	p.view.Owner = ""
 	b.tend()
 	b.promote()
-	p.whole()
+	p.awaitInSync()
 	b.crash()
 	p.sh(`rm /var/lib/postgresql/$V/b/pg_wal/0000*`)
 	a.tend()
 	a.promote()
 	b.boot()
-	p.until("it is copied", func() bool { return p.tells("WAL of its last checkpoint is missing") })
-	p.whole()
+	p.tendUntil("it is copied", func() bool { return p.sawEvent("WAL of its last checkpoint is missing") })
+	p.awaitInSync()
 
 	t.Log("a primary that was shut down is said to be, although it has been started as a standby since")
-	p.must(unix.Kill(postmaster(a.db.procs()), unix.SIGQUIT))
-	wait.Until(p, time.Minute, "the server ends", func() bool { return len(a.db.procs()) == 0 })
+	p.must(unix.Kill(postmasterPID(a.db.processes()), unix.SIGQUIT))
+	wait.Until(p, time.Minute, "the server ends", func() bool { return len(a.db.processes()) == 0 })
 	a.tend()
 	if err := a.db.Monitor(p.ctx()); err == nil || !strings.Contains(err.Error(), "received immediate shutdown request") {
 		t.Fatal(err)
 	}
 	p.must(a.db.Start(p.ctx(), a.View().Epoch, false))
 	p.must(a.db.Monitor(p.ctx()))
-	p.whole()
+	p.awaitInSync()
 
 	t.Log("an interrupted rewind starts for nobody, and is copied anew, in place where pg_wal is a link")
 	p.must(b.db.Halt(p.ctx()))
 	p.sh(`cd /var/lib/postgresql/$V; mv b/pg_wal wal; ln -s $PWD/wal b/pg_wal`)
-	_, err = writeIn(b.db.etc, unfinishedFile, unfinishedText, 0o644)
+	_, err = writeFileIn(b.db.configDir, unfinishedFile, unfinishedText, 0o644)
 	p.must(err)
-	if b.db.start(p.ctx()) == nil || b.tend().Is != state.CopyLost {
+	if b.db.startServer(p.ctx()) == nil || b.tend().Is != state.CopyLost {
 		t.Fatal("it starts, or counts")
 	}
-	p.until("it is copied", func() bool { return p.tells("replace the old data") })
-	p.whole()
+	p.tendUntil("it is copied", func() bool { return p.sawEvent("replace the old data") })
+	p.awaitInSync()
 	p.sh(`test -L /var/lib/postgresql/$V/b/pg_wal`)
 
 	t.Log("an older copy of the same database does not count")
 	p.must(b.db.Halt(p.ctx()))
 	p.must(b.db.load(p.ctx()))
-	p.must(b.db.remember(func(r *record) { r.Checkpoint = b.db.control.checkpoint + 1<<20 }))
+	p.must(b.db.updateRecord(func(r *replicaRecord) { r.Checkpoint = b.db.control.checkpoint + 1<<20 }))
 	if c := b.tend(); c.Is != state.CopyLost || !strings.Contains(c.Why, "older") {
 		t.Fatalf("%+v", c)
 	}
@@ -386,25 +386,25 @@ func TestPair(t *testing.T) {
 	t.Log("other data is left alone until a loss is accepted, and is kept then")
 	p.sh(`cd /var/lib/postgresql/$V; rm -r b; as='setpriv --reuid postgres --regid postgres --init-groups'; B=/usr/lib/postgresql/$V/bin
 		$as $B/initdb b; $as $B/pg_resetwal -o 20000 b; echo 'create table mine ()' | $as $B/postgres --single -D b`)
-	p.until("it is refused", func() bool { return strings.Contains(b.tend().Why, "contains other data") })
+	p.tendUntil("it is refused", func() bool { return strings.Contains(b.tend().Why, "contains other data") })
 	p.mu.Lock()
 	p.view.Accepted = 5
 	p.mu.Unlock()
-	p.whole()
+	p.awaitInSync()
 	p.sh(`ls /var/lib/postgresql/$V/b.before-*/base/*/20000`)
 
 	t.Log("a primary stops although its standby hangs, and it hangs itself")
-	for _, x := range append(b.db.procs(), proc{pid: postmaster(a.db.procs())}) {
+	for _, x := range append(b.db.processes(), serverProcess{pid: postmasterPID(a.db.processes())}) {
 		_ = unix.Kill(x.pid, unix.SIGSTOP)
 	}
-	if p.must(a.db.Stop(p.ctx())); len(a.db.procs()) > 0 {
+	if p.must(a.db.Stop(p.ctx())); len(a.db.processes()) > 0 {
 		t.Fatal("processes are left")
 	}
 	b.crash()
 }
 
 // newRunningPair returns a pair in which a is the primary, with one row in the table t, and b is in the set.
-func newRunningPair(t *testing.T, maxLoss int64) *pair {
+func newRunningPair(t *testing.T, maxLoss int64) *testPair {
 	p := newPair(t)
 	if p == nil {
 		return nil
@@ -412,13 +412,13 @@ func newRunningPair(t *testing.T, maxLoss int64) *pair {
 	p.a.db.MaxLoss, p.b.db.MaxLoss = maxLoss, maxLoss
 	p.b.tend()
 	p.a.tend()
-	p.must(errors.Join(p.a.db.load(p.ctx()), p.a.db.start(p.ctx())))
-	_, err := p.a.db.await(p.ctx(), status.isResponsive)
+	p.must(errors.Join(p.a.db.load(p.ctx()), p.a.db.startServer(p.ctx())))
+	_, err := p.a.db.awaitStatus(p.ctx(), serverStatus.isResponsive)
 	p.must(err)
 	p.a.sql("create table public.t as select 1 as n")
-	p.change("a", func(p *resources.Peer) { p.Complete = true })
+	p.updatePeer("a", func(p *resources.Peer) { p.Complete = true })
 	p.a.promote()
-	p.whole()
+	p.awaitInSync()
 	return p
 }
 
@@ -436,22 +436,22 @@ func TestRestoredPrimary(t *testing.T) {
 	a.sql("create table public.mistake as select generate_series(1, 50000) as n")
 	a.sql("checkpoint")
 	const mistakes = "select count(*) from pg_class where relname = 'mistake'"
-	p.until("b has replayed the mistake", func() bool { return b.sql(mistakes) == "1" })
+	p.tendUntil("b has replayed the mistake", func() bool { return b.sql(mistakes) == "1" })
 
 	p.must(a.db.Stop(p.ctx()))
 	p.must(b.db.Halt(p.ctx()))
 	p.sh(`cd /var/lib/postgresql/$V; rm -r a; mv backup a`)
-	p.change("b", func(x *resources.Peer) {
+	p.updatePeer("b", func(x *resources.Peer) {
 		x.Up, x.Complete, x.Behind.Since = false, false, 5
 		p.view.Owner, p.view.Accepted = "", 5
 	})
 	a.promote()
 	b.boot()
-	p.whole()
+	p.awaitInSync()
 	a.sql("insert into public.t values (2)")
 
 	a.crash()
-	p.until("b is ready", func() bool { return b.tend().Is == state.CopyReady })
+	p.tendUntil("b is ready", func() bool { return b.tend().Is == state.CopyReady })
 	b.promote()
 	if rows, undone := b.sql("select n from public.t order by n"), b.sql(mistakes) == "0"; rows != "1 2" || !undone {
 		t.Errorf("after the failover t has the rows %q, want 1 2; the mistake is undone: %t", rows, undone)
@@ -459,7 +459,7 @@ func TestRestoredPrimary(t *testing.T) {
 }
 
 // A restored backup that was started by hand has a newer checkpoint than picket's record, and stays on the standby's timeline.
-func TestRestoredPrimaryThatRanByHand(t *testing.T) {
+func TestRestoredPrimaryStartedManually(t *testing.T) {
 	p := newRunningPair(t, 0)
 	if p == nil {
 		return
@@ -470,21 +470,21 @@ func TestRestoredPrimaryThatRanByHand(t *testing.T) {
 		rm -f backup/standby.signal`)
 	a.sql("create table public.mistake as select generate_series(1, 50000) as n")
 	const mistakes = "select count(*) from pg_class where relname = 'mistake'"
-	p.until("b has replayed the mistake", func() bool { return b.sql(mistakes) == "1" })
+	p.tendUntil("b has replayed the mistake", func() bool { return b.sql(mistakes) == "1" })
 	a.crash()
 	a.boot()
 	p.must(b.db.Halt(p.ctx()))
-	p.change("b", func(x *resources.Peer) { x.Up, x.Complete, x.Behind.Since, p.view.Owner = false, false, 5, "" })
+	p.updatePeer("b", func(x *resources.Peer) { x.Up, x.Complete, x.Behind.Since, p.view.Owner = false, false, 5, "" })
 
 	p.sh(`cd /var/lib/postgresql/$V; rm -r a; mv backup a
 		pg_ctlcluster --skip-systemctl-redirect $V a start`)
 	a.promote()
 	b.boot()
-	p.whole()
+	p.awaitInSync()
 	a.sql("insert into public.t values (2)")
 
 	a.crash()
-	p.until("b is ready", func() bool { return b.tend().Is == state.CopyReady })
+	p.tendUntil("b is ready", func() bool { return b.tend().Is == state.CopyReady })
 	b.promote()
 	if rows, undone := b.sql("select n from public.t order by n"), b.sql(mistakes) == "0"; rows != "1 2" || !undone {
 		t.Errorf("after the failover t has the rows %q, want 1 2; the mistake is undone: %t", rows, undone)
@@ -498,9 +498,9 @@ func TestStopWithoutLogOrRecord(t *testing.T) {
 		return
 	}
 	p.must(os.WriteFile(p.a.db.recordFile(), []byte("{"), 0o600))
-	p.change("a", func(*resources.Peer) { p.view.Owner = "" })
-	restarted := &Database{site: site{place: p.a.db.place}, cluster: p.a}
-	if p.must(restarted.Stop(p.ctx())); len(p.a.db.procs()) > 0 {
+	p.updatePeer("a", func(*resources.Peer) { p.view.Owner = "" })
+	restarted := &Database{diskState: diskState{instanceConfig: p.a.db.instanceConfig}, cluster: p.a}
+	if p.must(restarted.Stop(p.ctx())); len(p.a.db.processes()) > 0 {
 		t.Error("Stop succeeded, but the primary still runs")
 	}
 }
@@ -514,7 +514,7 @@ func TestSwitchoverLosesNothing(t *testing.T) {
 				return
 			}
 			a, b := p.a, p.b
-			receiver := int(number(b.sql("select pid from pg_stat_wal_receiver")))
+			receiver := int(parseInt(b.sql("select pid from pg_stat_wal_receiver")))
 			if stalls {
 				p.must(unix.Kill(receiver, unix.SIGSTOP))
 			}
@@ -529,7 +529,7 @@ func TestSwitchoverLosesNothing(t *testing.T) {
 				p.must(unix.Kill(receiver, unix.SIGCONT))
 				next = a
 			}
-			p.until("the next primary is ready", func() bool { return next.tend().Is == state.CopyReady })
+			p.tendUntil("the next primary is ready", func() bool { return next.tend().Is == state.CopyReady })
 			next.promote()
 			if got := next.sql("select count(*) from public.t"); got != "180000" {
 				t.Errorf("%s of 180000 acknowledged rows are there", got)
@@ -544,7 +544,7 @@ func TestHungAsynchronousPrimary(t *testing.T) {
 	if p == nil {
 		return
 	}
-	for _, x := range p.a.db.procs() {
+	for _, x := range p.a.db.processes() {
 		p.must(unix.Kill(x.pid, unix.SIGSTOP))
 	}
 	if p.a.db.Monitor(p.ctx()) == nil {
@@ -566,7 +566,7 @@ func TestCheckpointWithFrozenStandby(t *testing.T) {
 	p.a.sql("alter system set max_slot_wal_keep_size = 1")
 	p.a.sql("alter system set wal_keep_size = 0")
 	p.a.sql("select pg_reload_conf()")
-	receiver := int(number(p.b.sql("select pid from pg_stat_wal_receiver")))
+	receiver := int(parseInt(p.b.sql("select pid from pg_stat_wal_receiver")))
 	p.must(unix.Kill(receiver, unix.SIGSTOP))
 	defer func() { p.must(unix.Kill(receiver, unix.SIGCONT)) }()
 	for range 3 {
@@ -594,7 +594,7 @@ func TestLateMount(t *testing.T) {
 		t.Errorf("before the mount, the replica is %s: %s", c.Is, c.Why)
 	}
 	p.sh(`cd /var/lib/postgresql/$V; rmdir b; mv volume b`)
-	p.until("b is ready", func() bool { return p.b.tend().Is == state.CopyReady })
+	p.tendUntil("b is ready", func() bool { return p.b.tend().Is == state.CopyReady })
 	p.b.promote()
 	if got := p.b.sql("select n from public.t"); got != "1" {
 		t.Errorf("t has the rows %q, want 1", got)

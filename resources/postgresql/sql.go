@@ -16,43 +16,43 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// session keeps the settings of others out of picket's statements, and those out of the server's log.
-const session = "-c search_path=pg_catalog -c statement_timeout=0 -c default_transaction_read_only=off " +
+// sessionOptions keeps the settings of others out of picket's statements, and those out of the server's log.
+const sessionOptions = "-c search_path=pg_catalog -c statement_timeout=0 -c default_transaction_read_only=off " +
 	"-c default_transaction_isolation=read\\\\ committed -c log_statement=none -c log_min_duration_statement=-1"
 
-// answerTime is how long a question may take that only looks.
-const answerTime = 3 * time.Second
+// queryTimeout is how long a question may take that only looks.
+const queryTimeout = 3 * time.Second
 
-func (s *site) port() string { return cmp.Or(s.own["port"], "5432") }
+func (s *diskState) port() string { return cmp.Or(s.localSettings["port"], "5432") }
 
 // socket is where the server listens, by its own word: its files may have changed since its start.
-func (s *site) socket() (dir, port string, err error) {
-	text, err := readIn(s.data, "postmaster.pid")
+func (s *diskState) socket() (dir, port string, err error) {
+	text, err := readFileIn(s.dataDir, "postmaster.pid")
 	if lines := strings.Split(text, "\n"); len(lines) > 5 && lines[4] != "" {
 		return lines[4], lines[3], nil
 	}
 	return "", "", cmp.Or(err, errors.New("the server has no socket"))
 }
 
-func (s *site) connect(ctx context.Context) (*pgconn.PgConn, error) {
+func (s *diskState) connect(ctx context.Context) (*pgconn.PgConn, error) {
 	dir, port, err := s.socket()
 	if err != nil {
 		return nil, err
 	}
 	return pgconn.Connect(ctx, fmt.Sprintf("host='%s' port=%s user=%s password=none dbname=postgres application_name=picket options='%s'",
-		dir, port, localRole, session))
+		dir, port, localRole, sessionOptions))
 }
 
-// code is the SQLSTATE of an error of the server; "" for any other.
-func code(err error) string {
+// sqlState is the SQLSTATE of an error of the server; "" for any other.
+func sqlState(err error) string {
 	if e := (*pgconn.PgError)(nil); errors.As(err, &e) {
 		return e.Code
 	}
 	return ""
 }
 
-// exec runs statements, and returns the rows of the last. A null is "".
-func exec(ctx context.Context, c *pgconn.PgConn, sql string) (rows [][]string, err error) {
+// execSQL runs statements, and returns the rows of the last. A null is "".
+func execSQL(ctx context.Context, c *pgconn.PgConn, sql string) (rows [][]string, err error) {
 	results, err := c.Exec(ctx, sql).ReadAll()
 	if err != nil {
 		return nil, err
@@ -69,19 +69,19 @@ func exec(ctx context.Context, c *pgconn.PgConn, sql string) (rows [][]string, e
 
 // query asks over the connection that is kept. A server that has no role of picket yet is asked by psql.
 func (d *Database) query(ctx context.Context, sql string) (rows [][]string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, answerTime)
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	if d.conn != nil {
-		if rows, err = exec(ctx, d.conn, sql); !d.conn.IsClosed() {
+		if rows, err = execSQL(ctx, d.conn, sql); !d.conn.IsClosed() {
 			return rows, err
 		}
 	}
-	if d.conn, err = d.connect(ctx); strings.HasPrefix(code(err), "28") {
+	if d.conn, err = d.connect(ctx); strings.HasPrefix(sqlState(err), "28") {
 		return d.psql(ctx, sql)
 	} else if err != nil {
 		return nil, err
 	}
-	return exec(ctx, d.conn, sql)
+	return execSQL(ctx, d.conn, sql)
 }
 
 func (d *Database) disconnect() {
@@ -92,13 +92,13 @@ func (d *Database) disconnect() {
 }
 
 // psql asks as the user postgres, whom Debian lets in. The confined daemon cannot become that user.
-func (s *site) psql(ctx context.Context, sql string) (rows [][]string, err error) {
+func (s *diskState) psql(ctx context.Context, sql string) (rows [][]string, err error) {
 	dir, port, err := s.socket()
 	if err != nil {
 		return nil, err
 	}
-	out, err := s.run(ctx, s.id, s.program("psql"), "-XqAtw", "-c", sql,
-		fmt.Sprintf("host='%s' port=%s dbname=postgres options='%s'", dir, port, session))
+	out, err := s.runAsPostgres(ctx, s.id, s.programPath("psql"), "-XqAtw", "-c", sql,
+		fmt.Sprintf("host='%s' port=%s dbname=postgres options='%s'", dir, port, sessionOptions))
 	// Blank output is lost on the way, so there is always a row, with more fields than any question has.
 	for line := range strings.SplitSeq(strings.TrimSpace(out), "\n") {
 		rows = append(rows, append(strings.Split(line, "|"), make([]string, 8)...))
@@ -107,25 +107,25 @@ func (s *site) psql(ctx context.Context, sql string) (rows [][]string, err error
 }
 
 // checkpoint makes one over a connection of its own, and returns a number that is asked for after it.
-func (s *site) checkpoint(ctx context.Context, then string) (int64, error) {
+func (s *diskState) checkpoint(ctx context.Context, selectExpr string) (int64, error) {
 	c, err := s.connect(ctx)
 	if err != nil {
 		return 0, err
 	}
 	defer c.Conn().Close()
-	r, err := exec(ctx, c, "checkpoint; select "+then)
+	r, err := execSQL(ctx, c, "checkpoint; select "+selectExpr)
 	if err != nil {
 		return 0, err
 	}
-	return number(r[0][0]), nil
+	return parseInt(r[0][0]), nil
 }
 
-// makeRoles makes picket's roles on the primary. Its commits wait for no standby: none could log in yet.
-func (d *Database) makeRoles(ctx context.Context) error {
-	password, err := d.password()
+// createRoles makes picket's roles on the primary. Its commits wait for no standby: none could log in yet.
+func (d *Database) createRoles(ctx context.Context) error {
+	password, err := d.readPassword()
 	if err == nil && password == "" {
 		password = rand.Text()
-		err = d.keepPassword(password)
+		err = d.writePassword(password)
 	}
 	if err != nil {
 		return err
@@ -142,13 +142,13 @@ func (d *Database) makeRoles(ctx context.Context) error {
 		d.conn, err = d.connect(ctx) // not by psql, whose arguments everybody sees
 	}
 	if err == nil {
-		_, err = exec(ctx, d.conn, local+"alter role "+remoteRole+" login replication password '"+verifier(password)+"'")
+		_, err = execSQL(ctx, d.conn, local+"alter role "+remoteRole+" login replication password '"+scramVerifier(password)+"'")
 	}
 	return err
 }
 
-// verifier is what the server keeps of a password (RFC 5803). The password itself is in no statement.
-func verifier(password string) string {
+// scramVerifier is what the server keeps of a password (RFC 5803). The password itself is in no statement.
+func scramVerifier(password string) string {
 	const rounds = 4096
 	salt := []byte(rand.Text())
 	key, _ := pbkdf2.Key(sha256.New, password, salt, rounds, sha256.Size) // it refuses only other lengths

@@ -22,51 +22,51 @@ func TestParseBytes(t *testing.T) {
 	}
 }
 
-func TestOnlyPicketsNamesCount(t *testing.T) {
+func TestStandbyAndSlotNames(t *testing.T) {
 	nodes := []ids.Node{"db-1", "db.2"}
-	if got := waitedFor(standbyNames(nodes)); !slices.Equal(got, nodes) {
+	if got := parseStandbyNames(formatStandbyNames(nodes)); !slices.Equal(got, nodes) {
 		t.Errorf("%v", got)
 	}
 	for _, s := range []string{"", "*", `ANY 1 ("a", "b")`, `FIRST 1 ("a", "b")`, `"a"`} {
-		if got := waitedFor(s); got != nil {
+		if got := parseStandbyNames(s); got != nil {
 			t.Errorf("%s waits for all of %v", s, got)
 		}
 	}
-	if slot("a-b") == slot("a.b") {
+	if slotName("a-b") == slotName("a.b") {
 		t.Error("two nodes have one slot")
 	}
 }
 
-func TestAilments(t *testing.T) {
+func TestReplicaWarnings(t *testing.T) {
 	const mib, gib = 1 << 20, 1 << 30
 	for _, c := range []struct {
 		before     string
-		st         status
+		st         serverStatus
 		size, free int64
 		want       string
 	}{
-		{"", status{}, 0, 0, ""}, // the size is not known
-		{"", status{}, 1000 * gib, 2 * gib, ""},
-		{"", status{}, 1000 * gib, 900 * mib, whyFull},
-		{"", status{}, 2 * gib, 150 * mib, ""},
-		{whyFull, status{}, 2 * gib, 150 * mib, whyFull},
-		{whyFull, status{}, 2 * gib, 250 * mib, ""},
-		{"", status{received: gib}, gib, gib, ""},
-		{"", status{received: gib + 1}, gib, gib, whyBacklog},
-		{whyBacklog, status{received: gib, replayed: 400 * mib}, gib, gib, whyBacklog},
-		{whyBacklog, status{received: gib, replayed: 600 * mib}, gib, gib, ""},
-		{"", status{received: 2 * gib, paused: true}, gib, 0, whyFull + "; " + whyPaused},
+		{"", serverStatus{}, 0, 0, ""}, // the size is not known
+		{"", serverStatus{}, 1000 * gib, 2 * gib, ""},
+		{"", serverStatus{}, 1000 * gib, 900 * mib, warnDiskFull},
+		{"", serverStatus{}, 2 * gib, 150 * mib, ""},
+		{warnDiskFull, serverStatus{}, 2 * gib, 150 * mib, warnDiskFull},
+		{warnDiskFull, serverStatus{}, 2 * gib, 250 * mib, ""},
+		{"", serverStatus{received: gib}, gib, gib, ""},
+		{"", serverStatus{received: gib + 1}, gib, gib, warnReplayBacklog},
+		{warnReplayBacklog, serverStatus{received: gib, replayed: 400 * mib}, gib, gib, warnReplayBacklog},
+		{warnReplayBacklog, serverStatus{received: gib, replayed: 600 * mib}, gib, gib, ""},
+		{"", serverStatus{received: 2 * gib, paused: true}, gib, 0, warnDiskFull + "; " + warnReplayPaused},
 	} {
-		if got := ailments(c.before, c.st, c.size, c.free); got != c.want || len(got) > state.MaxReason {
+		if got := replicaWarnings(c.before, c.st, c.size, c.free); got != c.want || len(got) > state.MaxReason {
 			t.Errorf("%+v: %q", c, got)
 		}
 	}
 }
 
-func TestNeeded(t *testing.T) {
-	own := settings{}.read("max_connections = 300 # mine\r\n#wal_level = minimal\r\n  Synchronous_Commit 'local'\r\nlisten_addresses = '10.0.0.0'\r\nmax_slot_wal_keep_size = 5GB\n")
+func TestRequiredSettings(t *testing.T) {
+	own := settings{}.parse("max_connections = 300 # mine\r\n#wal_level = minimal\r\n  Synchronous_Commit 'local'\r\nlisten_addresses = '10.0.0.0'\r\nmax_slot_wal_keep_size = 5GB\n")
 	primary := settings{"max_connections": "200", "max_worker_processes": "16", "shared_preload_libraries": "it's"}
-	got := settings{}.read(needed(own, primary, settings{"max_prepared_transactions": "5"}, 0, 100<<30).text())
+	got := settings{}.parse(requiredSettings(own, primary, settings{"max_prepared_transactions": "5"}, 0, 100<<30).format())
 	for name, want := range (settings{
 		"max_connections": "", "max_worker_processes": "16", "max_prepared_transactions": "5", "shared_preload_libraries": "it's",
 		"synchronous_commit": "on", "listen_addresses": "*", "max_slot_wal_keep_size": "", "wal_level": "",
@@ -75,22 +75,22 @@ func TestNeeded(t *testing.T) {
 			t.Errorf("%s is %q, not %q", name, got[name], want)
 		}
 	}
-	if s := needed(settings{}, nil, nil, 1, 100<<30); s["max_slot_wal_keep_size"] != "10240MB" || s["synchronous_commit"] != "" {
+	if s := requiredSettings(settings{}, nil, nil, 1, 100<<30); s["max_slot_wal_keep_size"] != "10240MB" || s["synchronous_commit"] != "" {
 		t.Errorf("with a max_loss: %v", s)
 	}
 }
 
-func TestRulesAreCarried(t *testing.T) {
-	primary := rules("local all picket peer # picket\nlocal  all all peer\r\nhost \"a#b\" all \\\n 10.0.0.0/8 md5 # shop\nhost all @admins ::/0 md5\n")
+func TestMergeRules(t *testing.T) {
+	primary := parseRules("local all picket peer # picket\nlocal  all all peer\r\nhost \"a#b\" all \\\n 10.0.0.0/8 md5 # shop\nhost all @admins ::/0 md5\n")
 	const want = "own # picket\nlocal all all peer\nhost \"a#b\" all 10.0.0.0/8 md5 # picket: as on the primary\n"
-	got := withRules("old # picket\nlocal all all peer\ngone # picket: as on the primary", []string{"own"}, primary)
-	if got != want || withRules(got, []string{"own"}, primary) != want || withRules(got, []string{"own"}, nil) != want {
+	got := mergeRules("old # picket\nlocal all all peer\ngone # picket: as on the primary", []string{"own"}, primary)
+	if got != want || mergeRules(got, []string{"own"}, primary) != want || mergeRules(got, []string{"own"}, nil) != want {
 		t.Errorf("%q", got)
 	}
 }
 
-func TestJudge(t *testing.T) {
-	well := resources.Peer{Up: true, Copy: state.Copy{Is: state.CopyReady}}
+func TestEvaluateStandby(t *testing.T) {
+	healthy := resources.Peer{Up: true, Copy: state.Copy{Is: state.CopyReady}}
 	for name, c := range map[string]struct {
 		peer             resources.Peer
 		flushed, maxLoss int64
@@ -99,22 +99,22 @@ func TestJudge(t *testing.T) {
 		why              string
 		near             bool
 	}{
-		"keeps pace":          {peer: well, flushed: 1000, after: interval, near: true},
-		"is late":             {peer: well, flushed: 900, after: patience},
-		"stalls":              {peer: well, flushed: 900, after: patience + 1, why: "the standby is not keeping up with the primary"},
-		"reconnects":          {peer: well, flushed: 1000, gone: true, after: patience},
-		"stays away":          {peer: well, flushed: 1000, gone: true, after: patience + 1, why: "the standby's replication connection is down"},
+		"keeps pace":          {peer: healthy, flushed: 1000, after: defaultInterval, near: true},
+		"is late":             {peer: healthy, flushed: 900, after: ackTimeout},
+		"stalls":              {peer: healthy, flushed: 900, after: ackTimeout + 1, why: "the standby is not keeping up with the primary"},
+		"reconnects":          {peer: healthy, flushed: 1000, gone: true, after: ackTimeout},
+		"stays away":          {peer: healthy, flushed: 1000, gone: true, after: ackTimeout + 1, why: "the standby's replication connection is down"},
 		"is not heard":        {flushed: 2000, why: "the node is not sending heartbeats"},
-		"lags as it may":      {peer: well, flushed: 900, maxLoss: 1100, after: time.Hour},
-		"lags more":           {peer: well, flushed: 899, maxLoss: 1100, why: "the standby lags by more than max_loss"},
-		"lags half of that":   {peer: well, flushed: 1450, maxLoss: 1100, near: true},
-		"is slow to catch up": {peer: well, flushed: 1000, after: patience},
+		"lags as it may":      {peer: healthy, flushed: 900, maxLoss: 1100, after: time.Hour},
+		"lags more":           {peer: healthy, flushed: 899, maxLoss: 1100, why: "the standby lags by more than max_loss"},
+		"lags half of that":   {peer: healthy, flushed: 1450, maxLoss: 1100, near: true},
+		"is slow to catch up": {peer: healthy, flushed: 1000, after: ackTimeout},
 	} {
 		began := time.Unix(1, 0)
-		w := watch{target: 1000, since: began}
-		why, near := w.judge(c.peer, sender{!c.gone, !c.gone, c.flushed}, 2000, c.maxLoss, began.Add(c.after))
-		if why != c.why || near != c.near {
-			t.Errorf("%s: %q, near %v", name, why, near)
+		w := standbyTracker{target: 1000, since: began}
+		why, caughtUp := w.evaluate(c.peer, walSender{!c.gone, !c.gone, c.flushed}, 2000, c.maxLoss, began.Add(c.after))
+		if why != c.why || caughtUp != c.near {
+			t.Errorf("%s: %q, near %v", name, why, caughtUp)
 		}
 	}
 }
@@ -122,18 +122,18 @@ func TestJudge(t *testing.T) {
 func FuzzOffer(f *testing.F) {
 	f.Add([]byte(`{"timeline":3,"ends":{"1":5,"2":9},"made":{"2":7},"settings":{"wal_level":"a'b"},"rules":{"pg_hba.conf":["x"]}}`))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		o, err := decode[offer](b)
-		r, _ := decode[record](b)
+		o, err := decodeJSON[primaryInfo](b)
+		r, _ := decodeJSON[replicaRecord](b)
 		if err != nil {
 			return
 		}
-		if why, _ := o.parts(r, 2, 10); why == "" && o.Timeline != 2 && o.Ends[2] < 10 {
+		if why, _ := o.divergence(r, 2, 10); why == "" && o.Timeline != 2 && o.Ends[2] < 10 {
 			t.Errorf("a copy follows a primary that lacks its writes: %+v", o)
 		}
 	})
 }
 
-func TestWhyEnded(t *testing.T) {
+func TestParseExitCause(t *testing.T) {
 	const begins, sessions = "LOG:  starting PostgreSQL 15.1\n", "FATAL:  terminating connection due to administrator command\n"
 	for log, want := range map[string]string{
 		begins + "LOG:  received fast shutdown request\n" + sessions:                                   "it received fast shutdown request",
@@ -145,7 +145,7 @@ func TestWhyEnded(t *testing.T) {
 		begins + "FATAL:  terminating connection due to unexpected postmaster exit\n":                  "terminating connection due to unexpected postmaster exit",
 		begins + "FATAL:  password authentication failed\nLOG:  received immediate shutdown request\n": "it received immediate shutdown request",
 	} {
-		if got := whyEnded(log); got != want {
+		if got := parseExitCause(log); got != want {
 			t.Errorf("%q: %q", log, got)
 		}
 	}
@@ -153,14 +153,14 @@ func TestWhyEnded(t *testing.T) {
 
 func TestUnreadableProcessTable(t *testing.T) {
 	root := t.TempDir()
-	if _, err := new(site).scan(root); err != nil {
+	if _, err := new(diskState).scanProcesses(root); err != nil {
 		t.Errorf("without processes: %v", err)
 	}
 	if err := os.MkdirAll(root+"/42/stat", 0o755); err != nil {
 		t.Fatal(err)
 	}
 	for _, dir := range []string{root, root + "/missing"} {
-		if _, err := new(site).scan(dir); err == nil {
+		if _, err := new(diskState).scanProcesses(dir); err == nil {
 			t.Errorf("%s cannot be read, and passes for a table without the server", dir)
 		}
 	}
@@ -177,10 +177,10 @@ func TestTimelineAt(t *testing.T) {
 
 // The quoted options must survive the configuration file, from which a standby also reads its connection string back.
 func TestConnectionsSetTCPTimeoutOnPrimary(t *testing.T) {
-	o := &offer{host: "192.0.2.1", Port: "5432"}
+	o := &primaryInfo{host: "192.0.2.1", Port: "5432"}
 	for _, options := range []string{standbyOptions, resyncOptions} {
-		file := settings{"primary_conninfo": o.source(t.TempDir(), options, "application_name=b")}.text()
-		conf, err := pgconn.ParseConfig(settings{}.read(file)["primary_conninfo"])
+		file := settings{"primary_conninfo": o.connString(t.TempDir(), options, "application_name=b")}.format()
+		conf, err := pgconn.ParseConfig(settings{}.parse(file)["primary_conninfo"])
 		if err != nil {
 			t.Fatal(err)
 		}

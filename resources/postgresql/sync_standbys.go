@@ -1,0 +1,227 @@
+package postgresql
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/resources"
+)
+
+const (
+	// ackTimeout is how long commits wait for a standby before it is taken out of the set.
+	ackTimeout = 3 * time.Second
+	// probation is how long one stays out that was connected, and too slow.
+	probation = 5 * time.Second
+	// commitTimeout bounds a wait for the cluster's log. It is tried again at the next look.
+	commitTimeout = 2 * time.Second
+
+	ownSlotsCondition = `slot_name like 'picket\_%' and slot_type = 'physical'`
+)
+
+// walSender is what the primary knows of a standby. Of one that is not connected, flushed is what its slot says.
+type walSender struct {
+	connected, streaming bool
+	flushed              int64
+}
+
+// standbyTracker follows a standby from one look to the next.
+type standbyTracker struct {
+	// target is where the primary was at since. The standby has to get there within the patience.
+	target    int64
+	since     time.Time
+	notBefore time.Time
+	// barrier is a place in the WAL from which on commits wait for it.
+	barrier *task[int64]
+}
+
+// unavailableReason says why a node will acknowledge nothing soon; "" if it may.
+func unavailableReason(p resources.Peer) string {
+	switch {
+	case !p.Up:
+		return "the node is not sending heartbeats"
+	case p.Copy.Is == state.CopyStopped:
+		return "the replica is stopped"
+	case p.Copy.Is == state.CopyFailed, p.Copy.Is == state.CopyLost, p.Copy.Why == whyAhead, p.Copy.Why == whyDiverged:
+		return p.Copy.Why
+	}
+	return ""
+}
+
+// evaluate says why a standby cannot be in the set, or else whether it is close enough to come into it.
+func (w *standbyTracker) evaluate(p resources.Peer, s walSender, position, maxLoss int64, now time.Time) (why string, caughtUp bool) {
+	lag := position - s.flushed
+	if reached := s.connected && (s.flushed >= w.target || maxLoss > 0); reached || w.since.IsZero() {
+		caughtUp = reached && (lag == 0 || !w.since.IsZero() && now.Sub(w.since) < ackTimeout/2)
+		w.target, w.since = position, now
+	}
+	switch why = unavailableReason(p); {
+	case why != "":
+	case now.Sub(w.since) > ackTimeout && !s.connected:
+		why = "the standby's replication connection is down"
+	case now.Sub(w.since) > ackTimeout:
+		why = "the standby is not keeping up with the primary"
+	case maxLoss > 0 && s.flushed > 0 && lag > maxLoss:
+		why = "the standby lags by more than max_loss"
+	}
+	if maxLoss > 0 {
+		caughtUp = lag <= maxLoss/2
+	}
+	return why, why == "" && caughtUp && s.streaming && p.Copy.Is == state.CopyReady && !now.Before(w.notBefore)
+}
+
+// tendPrimary keeps the set in the log, and has commits wait for all of it. A name is in force before its node comes into the
+// set, and stays until an entry has taken the node out: also after an Include of which nothing was heard.
+func (d *Database) tendPrimary(ctx context.Context, v resources.View) resources.ReplicaStatus {
+	peers := otherNodes(v)
+	senders, err := d.reconcileSlots(ctx, peers)
+	if err != nil {
+		return failedStatus(fmt.Errorf("cannot maintain the replication slots: %w", err))
+	}
+	active, position, err := d.querySyncStandbys(ctx)
+	if err != nil {
+		return failedStatus(err)
+	}
+	d.primarySnapshot.Store(&primarySnapshot{d.diskState, v.Epoch, senders})
+	c := readyStatus()
+	c.Lag = map[ids.Node]int64{}
+	var names, toInclude []ids.Node
+	for _, p := range peers {
+		w, s := cmp.Or(d.trackers[p.Name], &standbyTracker{}), senders[p.Name]
+		d.trackers[p.Name] = w
+		if s.flushed > 0 {
+			c.Lag[p.Name] = max(position-s.flushed, 0)
+		}
+		why, caughtUp := w.evaluate(p, s, position, d.MaxLoss, time.Now())
+		named := slices.Contains(active, p.Name)
+		if !named {
+			w.barrier.stop()
+			w.barrier = nil
+		}
+		if p.Complete && !named && d.MaxLoss == 0 {
+			why = cmp.Or(why, "commits were not configured to wait for this standby")
+		}
+		switch counts := p.Complete || named; {
+		case counts && why != "":
+			if !d.tryExclude(ctx, p.Name, why, c.Lag[p.Name]) {
+				if named { // else the name would cover up that commits have not waited
+					names = append(names, p.Name)
+				}
+			} else if s.connected && named && unavailableReason(p) == "" {
+				w.notBefore = time.Now().Add(probation)
+			}
+		case counts || caughtUp:
+			names = append(names, p.Name)
+			if !p.Complete && (d.MaxLoss > 0 && caughtUp || named && d.hasPassedBarrier(w, s)) {
+				toInclude = append(toInclude, p.Name)
+			}
+		}
+	}
+	for _, n := range active {
+		if v.Node(n).Name == "" { // it has left the group, and is in no set
+			d.tryExclude(ctx, n, "the node was removed from the group", 0)
+		}
+	}
+	if d.MaxLoss > 0 {
+		names = nil
+	}
+	if err = d.configure(v, roleConfig{syncStandbys: names}); err == nil && formatStandbyNames(names) != formatStandbyNames(active) {
+		if err = d.awaitSyncStandbys(ctx, names); err == nil {
+			d.cluster.Wake()
+		}
+	}
+	if err != nil {
+		c.Is, c.Why = state.CopyFailed, err.Error()
+	}
+	if len(toInclude) > 0 { // one at a time: each changes the view
+		ctx, cancel := context.WithTimeout(ctx, commitTimeout)
+		defer cancel()
+		_ = d.cluster.Include(ctx, toInclude[0], v) // the next look tries again
+	}
+	return c
+}
+
+// hasPassedBarrier reports whether a standby has all that was acknowledged without it. It is the checkpointer that tells backends
+// to wait, so only after a checkpoint that was asked for since is the name known to hold for all of them.
+func (d *Database) hasPassedBarrier(w *standbyTracker, s walSender) bool {
+	if w.barrier == nil {
+		disk := d.diskState
+		w.barrier = startTask(d.cluster, func(ctx context.Context) (int64, error) {
+			return disk.checkpoint(ctx, "pg_current_wal_flush_lsn() - '0/0'")
+		})
+	}
+	if !w.barrier.isDone() {
+		return false
+	}
+	if w.barrier.err != nil {
+		w.barrier = nil
+		return false
+	}
+	return s.streaming && s.flushed >= w.barrier.value
+}
+
+// tryExclude reports whether the log has taken a node out of the set.
+func (d *Database) tryExclude(ctx context.Context, n ids.Node, why string, lacks int64) bool {
+	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
+	defer cancel()
+	return d.cluster.Exclude(ctx, n, why, lacks) == nil
+}
+
+// querySyncStandbys are the nodes for which commits wait, by the word of the server, and position is the end of a primary's WAL.
+func (d *Database) querySyncStandbys(ctx context.Context) (nodes []ids.Node, position int64, err error) {
+	r, err := d.query(ctx, `select current_setting('synchronous_standby_names'),
+		current_setting('synchronous_commit') in ('on', 'remote_apply'),
+		case when not pg_is_in_recovery() then pg_current_wal_flush_lsn() - '0/0' end`)
+	if err != nil {
+		return nil, 0, err
+	}
+	if r[0][1] == "t" {
+		nodes = parseStandbyNames(r[0][0])
+	}
+	return nodes, parseInt(r[0][2]), nil
+}
+
+// reconcileSlots sees that these nodes and no others have a slot that holds WAL, and says how they use it.
+func (d *Database) reconcileSlots(ctx context.Context, peers []resources.Peer) (map[ids.Node]walSender, error) {
+	rows, err := d.query(ctx, `select slot_name, active, wal_status = 'lost' or restart_lsn is null, application_name, state,
+		coalesce(flush_lsn, restart_lsn) - '0/0', flush_lsn is not null
+		from pg_replication_slots left join pg_stat_replication on pid = active_pid where `+ownSlotsCondition)
+	if err != nil {
+		return nil, err
+	}
+	senders := map[ids.Node]walSender{}
+	for _, r := range rows {
+		i := slices.IndexFunc(peers, func(p resources.Peer) bool { return slotName(p.Name) == r[0] })
+		switch {
+		case r[1] == "f" && (i < 0 || r[2] == "t"):
+			_, err = d.query(ctx, "select pg_drop_replication_slot('"+r[0]+"')")
+		case i >= 0:
+			connected := r[3] == string(peers[i].Name) && r[6] == "t"
+			senders[peers[i].Name] = walSender{connected, connected && r[4] == "streaming", parseInt(r[5])}
+		}
+	}
+	for _, p := range peers {
+		if _, has := senders[p.Name]; !has && err == nil {
+			_, err = d.query(ctx, "select pg_create_physical_replication_slot('"+slotName(p.Name)+"', true)")
+		}
+	}
+	if err != nil { // the set is kept all the same: a standby without a slot does not connect
+		d.node.Log.Warn("failed to create or drop a replication slot", "code", reason.ReplicaActionFailed, "resource", d.id, "err", err)
+	}
+	return senders, nil
+}
+
+// resetPrimaryState forgets what a primary knows.
+func (d *Database) resetPrimaryState() {
+	d.primarySnapshot.Store(nil)
+	d.promotionCheckpoint.stop()
+	for _, w := range d.trackers {
+		w.barrier.stop()
+	}
+	clear(d.trackers)
+}

@@ -14,45 +14,45 @@ import (
 // A link becomes up by an accepted beat and by nothing else; it becomes late and dead by silence
 // or, at once, by the loss of the NIC's carrier.
 type Detector struct {
-	cfg   Config
-	base  time.Duration // silence of strangers counts from here
-	lost  time.Duration // up to here the observer's own lateness is counted
-	fresh time.Duration // when lateness last left every peer time to be read
-	links []*link       // sorted by path
-	peers []*peer       // sorted by name
-	down  []nic         // interfaces without carrier, sorted by name
+	cfg             Config
+	startedAt       time.Duration // silence of strangers counts from here
+	discountedUntil time.Duration // up to here the observer's own lateness is counted
+	lastGraceAt     time.Duration // when lateness last left every peer time to be read
+	links           []*linkRecord // sorted by path
+	peers           []*peerStatus // sorted by name
+	downNICs        []downNIC     // interfaces without carrier, sorted by name
 }
 
-type link struct {
+type linkRecord struct {
 	Path
-	state    LinkState     // as of the last event; silence since then is added on reading
-	reported LinkState     // as last told by Tick
-	base     time.Duration // silence counts from here: the last beat, moved by the own lateness since
-	heard    time.Duration // the last beat
-	ever     bool
-	was      LinkState     // the state before silence last changed it
-	fell     time.Duration // when silence last changed it
-	slipped  bool          // was and fell are set
-	cut      bool          // dead because of the carrier, whatever was heard
+	state       LinkState     // as of the last event; silence since then is added on reading
+	reported    LinkState     // as last told by Tick
+	silentSince time.Duration // silence counts from here: the last beat, moved by the own lateness since
+	lastBeatAt  time.Duration // the last beat
+	hasBeat     bool
+	prevState   LinkState     // the state before silence last changed it
+	degradedAt  time.Duration // when silence last changed it
+	canRevert   bool          // was and fell are set
+	noCarrier   bool          // dead because of the carrier, whatever was heard
 }
 
-type peer struct {
-	name  ids.Node
-	ever  bool
-	heard time.Duration
-	base  time.Duration // as in link
-	beat  Beat
+type peerStatus struct {
+	name        ids.Node
+	hasBeat     bool
+	lastBeatAt  time.Duration
+	silentSince time.Duration // as in link
+	lastBeat    Beat
 }
 
-type nic struct {
-	name string
-	at   time.Duration
+type downNIC struct {
+	name  string
+	since time.Duration
 }
 
 // NewDetector returns a detector of the given paths. Links begin as late: nothing was heard yet,
 // and nothing is dead before cfg.Dead has passed.
 func NewDetector(cfg Config, now time.Duration, paths []Path) *Detector {
-	d := &Detector{cfg: cfg, base: now, lost: now, fresh: now - cfg.Dead}
+	d := &Detector{cfg: cfg, startedAt: now, discountedUntil: now, lastGraceAt: now - cfg.Dead}
 	d.SetPaths(now, paths)
 	return d
 }
@@ -68,101 +68,101 @@ func (d *Detector) SetPaths(now time.Duration, paths []Path) {
 	slices.SortFunc(paths, Path.Compare)
 	paths = slices.Compact(paths)
 	paths = paths[:min(len(paths), MaxPaths)]
-	links := make([]*link, 0, len(paths))
-	var peers []*peer
+	links := make([]*linkRecord, 0, len(paths))
+	var peers []*peerStatus
 	for _, p := range paths {
-		l := d.find(p)
+		l := d.findLink(p)
 		if l == nil {
-			l = &link{Path: p, state: LinkLate, reported: LinkLate, base: now}
-			if d.downSince(p.Interface) != nil {
-				l.state, l.reported, l.cut = LinkDead, LinkDead, true
+			l = &linkRecord{Path: p, state: LinkLate, reported: LinkLate, silentSince: now}
+			if d.findDownNIC(p.Interface) != nil {
+				l.state, l.reported, l.noCarrier = LinkDead, LinkDead, true
 			}
 		}
 		links = append(links, l)
 		if len(peers) > 0 && peers[len(peers)-1].name == p.Peer {
 			continue
 		}
-		known := d.peer(p.Peer)
+		known := d.findPeer(p.Peer)
 		if known == nil {
-			known = &peer{name: p.Peer}
+			known = &peerStatus{name: p.Peer}
 		}
 		peers = append(peers, known)
 	}
 	d.links, d.peers = links, peers
 }
 
-// Heard takes in a beat that came in on the local interface iface and that a Judge accepted: nothing else may change
+// RecordBeat takes in a beat that came in on the local interface iface and that a Judge accepted: nothing else may change
 // what is believed alive. It reports whether the beat came over a link that is watched.
-func (d *Detector) Heard(now time.Duration, iface string, b Beat) bool {
-	l := d.find(Path{Peer: b.From, Interface: iface})
-	p := d.peer(b.From)
+func (d *Detector) RecordBeat(now time.Duration, iface string, b Beat) bool {
+	l := d.findLink(Path{Peer: b.From, Interface: iface})
+	p := d.findPeer(b.From)
 	if l == nil || p == nil {
 		return false
 	}
-	l.ever, l.heard, l.base = true, max(now, l.heard), max(now, l.base)
-	if !d.stillDown(now, iface) {
-		l.state, l.cut, l.slipped = LinkUp, false, false
+	l.hasBeat, l.lastBeatAt, l.silentSince = true, max(now, l.lastBeatAt), max(now, l.silentSince)
+	if !d.confirmCarrierDown(now, iface) {
+		l.state, l.noCarrier, l.canRevert = LinkUp, false, false
 	}
-	newer := !p.ever || p.beat.Session != b.Session || p.beat.Boot != b.Boot || b.Seq > p.beat.Seq
+	newer := !p.hasBeat || p.lastBeat.Session != b.Session || p.lastBeat.Boot != b.Boot || b.Seq > p.lastBeat.Seq
 	if newer {
-		p.beat = b
+		p.lastBeat = b
 	}
-	p.ever, p.heard, p.base = true, max(now, p.heard), max(now, p.base)
+	p.hasBeat, p.lastBeatAt, p.silentSince = true, max(now, p.lastBeatAt), max(now, p.silentSince)
 	return true
 }
 
-// Carrier tells that a NIC lost or regained its carrier. Loss kills the NIC's links at once;
+// SetCarrier tells that a NIC lost or regained its carrier. Loss kills the NIC's links at once;
 // return alone revives nothing: they wait for a beat.
-func (d *Detector) Carrier(now time.Duration, iface string, up bool) {
-	at, found := slices.BinarySearchFunc(d.down, iface, func(n nic, s string) int {
+func (d *Detector) SetCarrier(now time.Duration, iface string, up bool) {
+	i, found := slices.BinarySearchFunc(d.downNICs, iface, func(n downNIC, s string) int {
 		return cmp.Compare(n.name, s)
 	})
 	switch {
 	case up && found:
-		d.down = slices.Delete(d.down, at, at+1)
-	case !up && !found && len(d.down) < MaxPaths:
-		d.down = slices.Insert(d.down, at, nic{name: iface, at: now})
+		d.downNICs = slices.Delete(d.downNICs, i, i+1)
+	case !up && !found && len(d.downNICs) < MaxPaths:
+		d.downNICs = slices.Insert(d.downNICs, i, downNIC{name: iface, since: now})
 	}
 	if up {
 		return
 	}
 	for _, l := range d.links {
 		if l.Interface == iface {
-			l.state, l.cut, l.slipped = LinkDead, true, false
+			l.state, l.noCarrier, l.canRevert = LinkDead, true, false
 		}
 	}
 }
 
-// Late tells that the observer itself ran late by the given time. It heard nothing while it did not run, so that time
+// DiscountStall tells that the observer itself ran late by the given time. It heard nothing while it did not run, so that time
 // counts as nobody's silence, and what was concluded from it is taken back. Packets that wait in the sockets need a
 // moment to be read: once per Dead, every peer has half an interval left at least. Two reports of one pause count once.
 // Call it before Tick whenever the caller's own loop did not run when it should have. Times of zero or less change
 // nothing.
-func (d *Detector) Late(now, by time.Duration) {
-	lost := now - max(now-by, d.lost)
-	if by <= 0 || lost <= 0 {
+func (d *Detector) DiscountStall(now, stall time.Duration) {
+	discount := now - max(now-stall, d.discountedUntil)
+	if stall <= 0 || discount <= 0 {
 		return
 	}
-	d.lost = now
-	room := now-d.fresh >= d.cfg.Dead
-	if room {
-		d.fresh = now
+	d.discountedUntil = now
+	grantGrace := now-d.lastGraceAt >= d.cfg.Dead
+	if grantGrace {
+		d.lastGraceAt = now
 	}
-	move := func(base *time.Duration) {
-		b := *base + lost
-		if room {
+	shift := func(base *time.Duration) {
+		b := *base + discount
+		if grantGrace {
 			b = max(b, now-d.cfg.Dead+d.cfg.Interval/2)
 		}
 		*base = max(*base, min(b, now))
 	}
-	move(&d.base)
+	shift(&d.startedAt)
 	for _, p := range d.peers {
-		move(&p.base)
+		shift(&p.silentSince)
 	}
 	for _, l := range d.links {
-		move(&l.base)
-		if l.slipped && l.fell >= now-by {
-			l.state, l.slipped = l.was, false
+		shift(&l.silentSince)
+		if l.canRevert && l.degradedAt >= now-stall {
+			l.state, l.canRevert = l.prevState, false
 		}
 	}
 }
@@ -173,7 +173,7 @@ func (d *Detector) Tick(now time.Duration) []Change {
 	var out []Change
 	for _, l := range d.links {
 		if s := d.stateAt(now, l); s != l.state {
-			l.was, l.fell, l.slipped = l.state, now, true
+			l.prevState, l.degradedAt, l.canRevert = l.state, now, true
 			l.state = s
 		}
 		if l.state == l.reported {
@@ -185,19 +185,19 @@ func (d *Detector) Tick(now time.Duration) []Change {
 	return out
 }
 
-// Next is the earliest time after now at which silence alone changes the state of a link or a peer; now if none does.
-func (d *Detector) Next(now time.Duration) time.Duration {
+// NextDeadline is the earliest time after now at which silence alone changes the state of a link or a peer; now if none does.
+func (d *Detector) NextDeadline(now time.Duration) time.Duration {
 	next := now
-	take := func(base, silence time.Duration) {
+	consider := func(base, silence time.Duration) {
 		if at := base + silence + 1; at > now && (next == now || at < next) {
 			next = at
 		}
 	}
-	take(d.base, d.cfg.Dead)
+	consider(d.startedAt, d.cfg.Dead)
 	for _, l := range d.links {
 		if l.state != LinkDead {
-			take(l.base, d.cfg.Warn)
-			take(l.base, d.cfg.Dead)
+			consider(l.silentSince, d.cfg.Warn)
+			consider(l.silentSince, d.cfg.Dead)
 		}
 	}
 	return next
@@ -219,13 +219,13 @@ func (d *Detector) Peer(now time.Duration, name ids.Node) PeerView {
 			v.Silent = false
 		}
 	}
-	p := d.peer(name)
-	if p == nil || !p.ever {
+	p := d.findPeer(name)
+	if p == nil || !p.hasBeat {
 		// Carrier loss right after the start must not make a stranger lost before Dead.
-		v.Silent = v.Silent && now-d.base > d.cfg.Dead
+		v.Silent = v.Silent && now-d.startedAt > d.cfg.Dead
 		return v
 	}
-	v.Ever, v.Age, v.Quiet, v.Beat = true, max(now-p.heard, 0), max(now-p.base, 0), p.beat
+	v.Ever, v.Age, v.Quiet, v.Beat = true, max(now-p.lastBeatAt, 0), max(now-p.silentSince, 0), p.lastBeat
 	return v
 }
 
@@ -248,11 +248,11 @@ func (d *Detector) Links(now time.Duration) []LinkView {
 }
 
 // stateAt is the state of a link with the silence up to now counted in.
-func (d *Detector) stateAt(now time.Duration, l *link) LinkState {
+func (d *Detector) stateAt(now time.Duration, l *linkRecord) LinkState {
 	if l.state == LinkDead {
 		return LinkDead
 	}
-	switch silence := now - l.base; {
+	switch silence := now - l.silentSince; {
 	case silence > d.cfg.Dead:
 		return LinkDead
 	case silence > d.cfg.Warn:
@@ -261,51 +261,51 @@ func (d *Detector) stateAt(now time.Duration, l *link) LinkState {
 	return l.state
 }
 
-func (l *link) age(now time.Duration) time.Duration {
-	if !l.ever {
+func (l *linkRecord) age(now time.Duration) time.Duration {
+	if !l.hasBeat {
 		return -1
 	}
-	return max(now-l.heard, 0)
+	return max(now-l.lastBeatAt, 0)
 }
 
-// stillDown reports whether a beat from a NIC without carrier had only waited in the socket's buffer. Beyond Warn it
+// confirmCarrierDown reports whether a beat from a NIC without carrier had only waited in the socket's buffer. Beyond Warn it
 // cannot have: then the news of the carrier's return was lost.
-func (d *Detector) stillDown(now time.Duration, iface string) bool {
-	n := d.downSince(iface)
+func (d *Detector) confirmCarrierDown(now time.Duration, iface string) bool {
+	n := d.findDownNIC(iface)
 	if n == nil {
 		return false
 	}
-	if now-n.at <= d.cfg.Warn {
+	if now-n.since <= d.cfg.Warn {
 		return true
 	}
-	d.Carrier(now, iface, true)
+	d.SetCarrier(now, iface, true)
 	return false
 }
 
-func (d *Detector) downSince(iface string) *nic {
-	at, found := slices.BinarySearchFunc(d.down, iface, func(n nic, s string) int {
+func (d *Detector) findDownNIC(iface string) *downNIC {
+	i, found := slices.BinarySearchFunc(d.downNICs, iface, func(n downNIC, s string) int {
 		return cmp.Compare(n.name, s)
 	})
 	if !found {
 		return nil
 	}
-	return &d.down[at]
+	return &d.downNICs[i]
 }
 
-func (d *Detector) find(p Path) *link {
-	at, found := slices.BinarySearchFunc(d.links, p, func(l *link, p Path) int { return l.Path.Compare(p) })
+func (d *Detector) findLink(p Path) *linkRecord {
+	i, found := slices.BinarySearchFunc(d.links, p, func(l *linkRecord, p Path) int { return l.Path.Compare(p) })
 	if !found {
 		return nil
 	}
-	return d.links[at]
+	return d.links[i]
 }
 
-func (d *Detector) peer(name ids.Node) *peer {
-	at, found := slices.BinarySearchFunc(d.peers, name, func(p *peer, n ids.Node) int {
+func (d *Detector) findPeer(name ids.Node) *peerStatus {
+	i, found := slices.BinarySearchFunc(d.peers, name, func(p *peerStatus, n ids.Node) int {
 		return cmp.Compare(p.name, n)
 	})
 	if !found {
 		return nil
 	}
-	return d.peers[at]
+	return d.peers[i]
 }

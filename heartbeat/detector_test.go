@@ -13,7 +13,7 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// world is one detector under test and the processes of its peers. Its verbs:
+// scenario is one detector under test and the processes of its peers. Its verbs:
 //
 //	new [interval= warn= dead=] PEER/IFACE...      a detector whose session is 1000
 //	at DURATION                                    moves the clock
@@ -21,55 +21,55 @@ import (
 //	beats FROM IFACE from=D until=D every=D ...    a series; seq is the time in ms, with Tick at each
 //	carrier IFACE up|down / late DURATION / paths PEER/IFACE... / config dead=
 //	tick / peer NAME / peers / links / echo NAME
-type world struct {
-	d   *ear
-	cfg Config
-	now time.Duration
+type scenario struct {
+	receiver *receiver
+	cfg      Config
+	now      time.Duration
 }
 
-// own is the session of the stories' observer.
-const own = 1000
+// ownSession is the session of the stories' observer.
+const ownSession = 1000
 
-// ear is what hears in a node: a Judge that judges each beat, and a Detector behind it.
-type ear struct {
+// receiver is what hears in a node: a Judge that judges each beat, and a Detector behind it.
+type receiver struct {
 	*Detector
-	judge *Judge
+	filter *ReplayFilter
 }
 
-func newEar(session uint64, cfg Config, now time.Duration, paths []Path) *ear {
-	e := &ear{NewDetector(cfg, now, nil), NewJudge(session, cfg.Interval, cfg.Dead)}
+func newReceiver(session uint64, cfg Config, now time.Duration, paths []Path) *receiver {
+	e := &receiver{NewDetector(cfg, now, nil), NewReplayFilter(session, cfg.Interval, cfg.Dead)}
 	e.SetPaths(now, paths)
 	return e
 }
 
-func (e *ear) SetPaths(now time.Duration, paths []Path) {
+func (e *receiver) SetPaths(now time.Duration, paths []Path) {
 	e.Detector.SetPaths(now, paths)
 	var names []ids.Node
 	for _, p := range paths {
 		names = append(names, p.Peer)
 	}
-	e.judge.Keep(names)
+	e.filter.SetPeers(names)
 }
 
-func (e *ear) SetConfig(cfg Config) {
+func (e *receiver) SetConfig(cfg Config) {
 	e.Detector.SetConfig(cfg)
-	e.judge.SetTimings(cfg.Interval, cfg.Dead)
+	e.filter.SetTimings(cfg.Interval, cfg.Dead)
 }
 
-func (e *ear) Heard(now time.Duration, iface string, b Beat) Verdict {
-	if e.find(Path{Peer: b.From, Interface: iface}) == nil {
+func (e *receiver) Heard(now time.Duration, iface string, b Beat) Verdict {
+	if e.findLink(Path{Peer: b.From, Interface: iface}) == nil {
 		return Unknown
 	}
-	v, _ := e.judge.Check(now, iface, b)
-	if v == Accepted && !e.Detector.Heard(now, iface, b) {
+	v, _ := e.filter.Check(now, iface, b)
+	if v == Accepted && !e.Detector.RecordBeat(now, iface, b) {
 		return Unknown
 	}
 	return v
 }
 
-func TestStories(t *testing.T) {
+func TestScenarios(t *testing.T) {
 	datadriven.Walk(t, "testdata/scenarios", func(t *testing.T, path string) {
-		w := &world{cfg: Config{Interval: 200 * time.Millisecond, Warn: 500 * time.Millisecond, Dead: time.Second}}
+		w := &scenario{cfg: Config{Interval: 200 * time.Millisecond, Warn: 500 * time.Millisecond, Dead: time.Second}}
 		datadriven.RunTest(t, path, func(t *testing.T, td *datadriven.TestData) string {
 			var out strings.Builder
 			if td.Cmd != "run" {
@@ -80,65 +80,65 @@ func TestStories(t *testing.T) {
 				if len(f) == 0 || f[0] == "#" {
 					continue
 				}
-				w.do(t, &out, f[0], f[1:])
+				w.runCommand(t, &out, f[0], f[1:])
 			}
 			return out.String()
 		})
 	})
 }
 
-func (w *world) do(t *testing.T, out *strings.Builder, verb string, args []string) {
+func (w *scenario) runCommand(t *testing.T, out *strings.Builder, verb string, args []string) {
 	t.Helper()
 	switch verb {
 	case "new":
-		args = w.timings(t, args)
-		w.d = newEar(own, w.cfg, w.now, pathsOf(args))
+		args = w.parseTimings(t, args)
+		w.receiver = newReceiver(ownSession, w.cfg, w.now, parsePaths(args))
 	case "config":
-		w.timings(t, args)
-		w.d.SetConfig(w.cfg)
+		w.parseTimings(t, args)
+		w.receiver.SetConfig(w.cfg)
 	case "paths":
-		w.d.SetPaths(w.now, pathsOf(args))
+		w.receiver.SetPaths(w.now, parsePaths(args))
 	case "at":
-		w.now = dur(t, args[0])
+		w.now = parseDuration(t, args[0])
 	case "beat":
-		b := w.beat(t, args)
-		fmt.Fprintf(out, "%v %s on %s: %s\n", w.now, b.From, args[1], w.d.Heard(w.now, args[1], b))
+		b := w.parseBeat(t, args)
+		fmt.Fprintf(out, "%v %s on %s: %s\n", w.now, b.From, args[1], w.receiver.Heard(w.now, args[1], b))
 	case "beats":
-		w.beats(t, out, args)
+		w.sendBeats(t, out, args)
 	case "carrier":
-		w.d.Carrier(w.now, args[0], args[1] == "up")
+		w.receiver.SetCarrier(w.now, args[0], args[1] == "up")
 	case "late":
-		w.d.Late(w.now, dur(t, args[0]))
+		w.receiver.DiscountStall(w.now, parseDuration(t, args[0]))
 	case "tick":
 		w.tick(out)
 	case "echo":
-		fmt.Fprintf(out, "echo to %s: %d\n", args[0], w.d.judge.Echo(w.now, ids.Node(args[0])))
+		fmt.Fprintf(out, "echo to %s: %d\n", args[0], w.receiver.filter.NextEcho(w.now, ids.Node(args[0])))
 	case "peer":
-		showPeer(out, w.d.Peer(w.now, ids.Node(args[0])))
+		printPeer(out, w.receiver.Peer(w.now, ids.Node(args[0])))
 	case "peers":
-		for _, p := range w.d.Peers(w.now) {
-			showPeer(out, p)
+		for _, p := range w.receiver.Peers(w.now) {
+			printPeer(out, p)
 		}
 	case "links":
-		for _, l := range w.d.Links(w.now) {
-			fmt.Fprintf(out, "%s/%s %s age %s\n", l.Peer, l.Interface, l.State, age(l.Age))
+		for _, l := range w.receiver.Links(w.now) {
+			fmt.Fprintf(out, "%s/%s %s age %s\n", l.Peer, l.Interface, l.State, formatAge(l.Age))
 		}
 	default:
 		t.Fatalf("unknown verb %q", verb)
 	}
 }
 
-func (w *world) tick(out *strings.Builder) {
-	for _, c := range w.d.Tick(w.now) {
-		fmt.Fprintf(out, "%v %s/%s %s -> %s age %s\n", w.now, c.Peer, c.Interface, c.From, c.To, age(c.Age))
+func (w *scenario) tick(out *strings.Builder) {
+	for _, c := range w.receiver.Tick(w.now) {
+		fmt.Fprintf(out, "%v %s/%s %s -> %s age %s\n", w.now, c.Peer, c.Interface, c.From, c.To, formatAge(c.Age))
 	}
 }
 
-func (w *world) beats(t *testing.T, out *strings.Builder, args []string) {
-	from, until := dur(t, option(args, "from")), dur(t, option(args, "until"))
-	for w.now = from; w.now <= until; w.now += dur(t, option(args, "every")) {
-		b := w.beat(t, append(slices.Clone(args), "seq="+strconv.FormatInt(w.now.Milliseconds(), 10)))
-		if v := w.d.Heard(w.now, args[1], b); v != Accepted {
+func (w *scenario) sendBeats(t *testing.T, out *strings.Builder, args []string) {
+	from, until := parseDuration(t, optionValue(args, "from")), parseDuration(t, optionValue(args, "until"))
+	for w.now = from; w.now <= until; w.now += parseDuration(t, optionValue(args, "every")) {
+		b := w.parseBeat(t, append(slices.Clone(args), "seq="+strconv.FormatInt(w.now.Milliseconds(), 10)))
+		if v := w.receiver.Heard(w.now, args[1], b); v != Accepted {
 			fmt.Fprintf(out, "%v %s on %s: %s\n", w.now, b.From, args[1], v)
 		}
 		w.tick(out)
@@ -146,11 +146,11 @@ func (w *world) beats(t *testing.T, out *strings.Builder, args []string) {
 	w.now = until
 }
 
-// beat builds a beat. Sequences are written in milliseconds.
-func (w *world) beat(t *testing.T, args []string) Beat {
-	b := Beat{From: ids.Node(args[0]), Boot: "boot1", Start: 1, Session: 2000, Echo: own}
+// parseBeat builds a beat. Sequences are written in milliseconds.
+func (w *scenario) parseBeat(t *testing.T, args []string) Beat {
+	b := Beat{From: ids.Node(args[0]), Boot: "boot1", Start: 1, Session: 2000, Echo: ownSession}
 	num := func(name string, to *uint64) {
-		if s := option(args, name); s != "" {
+		if s := optionValue(args, name); s != "" {
 			n, err := strconv.ParseUint(s, 10, 64)
 			if err != nil {
 				t.Fatal(err)
@@ -164,33 +164,33 @@ func (w *world) beat(t *testing.T, args []string) Beat {
 	num("start", &b.Start)
 	num("echo", &b.Echo)
 	num("gen", &b.Gen)
-	if s := option(args, "boot"); s != "" {
+	if s := optionValue(args, "boot"); s != "" {
 		b.Boot = ids.Boot(s)
 	}
-	if s := option(args, "silent"); s != "" {
+	if s := optionValue(args, "silent"); s != "" {
 		b.Silent = []ids.Node{ids.Node(s)}
 	}
 	return b
 }
 
-func (w *world) timings(t *testing.T, args []string) (rest []string) {
+func (w *scenario) parseTimings(t *testing.T, args []string) (rest []string) {
 	for _, a := range args {
 		name, value, found := strings.Cut(a, "=")
 		switch {
 		case !found:
 			rest = append(rest, a)
 		case name == "interval":
-			w.cfg.Interval = dur(t, value)
+			w.cfg.Interval = parseDuration(t, value)
 		case name == "warn":
-			w.cfg.Warn = dur(t, value)
+			w.cfg.Warn = parseDuration(t, value)
 		case name == "dead":
-			w.cfg.Dead = dur(t, value)
+			w.cfg.Dead = parseDuration(t, value)
 		}
 	}
 	return rest
 }
 
-func option(args []string, name string) string {
+func optionValue(args []string, name string) string {
 	for _, a := range args {
 		if k, v, ok := strings.Cut(a, "="); ok && k == name {
 			return v
@@ -199,7 +199,7 @@ func option(args []string, name string) string {
 	return ""
 }
 
-func dur(t *testing.T, s string) time.Duration {
+func parseDuration(t *testing.T, s string) time.Duration {
 	t.Helper()
 	d, err := time.ParseDuration(s)
 	if err != nil {
@@ -208,7 +208,7 @@ func dur(t *testing.T, s string) time.Duration {
 	return d
 }
 
-func pathsOf(args []string) (out []Path) {
+func parsePaths(args []string) (out []Path) {
 	for _, a := range args {
 		p, i, _ := strings.Cut(a, "/")
 		out = append(out, Path{Peer: ids.Node(p), Interface: i})
@@ -216,15 +216,15 @@ func pathsOf(args []string) (out []Path) {
 	return out
 }
 
-func age(d time.Duration) string {
+func formatAge(d time.Duration) string {
 	if d < 0 {
 		return "never"
 	}
 	return d.String()
 }
 
-func showPeer(out *strings.Builder, p PeerView) {
-	fmt.Fprintf(out, "%s ever=%v silent=%v age=%s up=%d/%d", p.Peer, p.Ever, p.Silent, age(p.Age), p.Up, p.Total)
+func printPeer(out *strings.Builder, p PeerView) {
+	fmt.Fprintf(out, "%s ever=%v silent=%v age=%s up=%d/%d", p.Peer, p.Ever, p.Silent, formatAge(p.Age), p.Up, p.Total)
 	if p.Ever {
 		fmt.Fprintf(out, " boot=%s session=%d start=%d gen=%d", p.Beat.Boot, p.Beat.Session, p.Beat.Start, p.Beat.Gen)
 		if len(p.Beat.Silent) > 0 {

@@ -27,8 +27,8 @@ const (
 	TCPStuck   = "stuck"   // they come about, and what is sent over them is lost
 )
 
-// beatLate is by how much a beat may come later than its interval.
-const beatLate = 400 * time.Millisecond
+// maxBeatDelay is by how much a beat may come later than its interval.
+const maxBeatDelay = 400 * time.Millisecond
 
 // LinkFacts is everything that one node knows of one of its links to a peer.
 type LinkFacts struct {
@@ -79,15 +79,15 @@ func DiagnoseNIC(f LinkFacts) (reason.Reason, bool) {
 // altogether, have nothing wrong. What is wrong with the NIC is for DiagnoseNIC to say.
 func Diagnose(f LinkFacts) (r reason.Reason, ok bool) {
 	args := []string{"self", string(f.Self), "node", string(f.Peer), "interface", f.Interface}
-	port := append(args[:len(args):len(args)], "port", strconv.Itoa(f.Port))
+	argsWithPort := append(args[:len(args):len(args)], "port", strconv.Itoa(f.Port))
 	switch f.Hear {
 	case LinkDead:
 		// A request that has passed well after the last beat proves both directions of the wire. One that came before the
 		// next beat was due may be the last thing that a daemon did before it hung.
-		passed := f.TCP == TCPPasses && f.TCPAge >= 0 && (f.HearAge < 0 || f.TCPAge+f.Interval+beatLate < f.HearAge)
+		tcpOutlivedBeats := f.TCP == TCPPasses && f.TCPAge >= 0 && (f.HearAge < 0 || f.TCPAge+f.Interval+maxBeatDelay < f.HearAge)
 		switch {
-		case passed:
-			return reason.New(reason.LinkUDPBlocked, port...), false
+		case tcpOutlivedBeats:
+			return reason.New(reason.LinkUDPBlocked, argsWithPort...), false
 		case f.PeerSilent:
 			return reason.Reason{}, true
 		case f.There == LinkUp:
@@ -97,13 +97,13 @@ func Diagnose(f LinkFacts) (r reason.Reason, ok bool) {
 	case LinkUp:
 		switch {
 		case f.There == LinkDead && f.TCP == TCPPasses:
-			return reason.New(reason.LinkUDPBlocked, port...), false
+			return reason.New(reason.LinkUDPBlocked, argsWithPort...), false
 		case f.There == LinkDead:
 			return reason.New(reason.LinkMute, args...), false
 		case f.TCP == TCPStuck, f.Narrow:
 			return reason.New(reason.LinkMTU, args...), false
 		case f.TCP == TCPBlocked:
-			return reason.New(reason.LinkTCPBlocked, port...), false
+			return reason.New(reason.LinkTCPBlocked, argsWithPort...), false
 		}
 	}
 	return reason.Reason{}, true
@@ -112,67 +112,67 @@ func Diagnose(f LinkFacts) (r reason.Reason, ok bool) {
 // Damper holds back reports of a link that comes and goes: many changes are one report. The zero Damper is not usable;
 // see NewDamper. It is not safe for concurrent use.
 type Damper struct {
-	most   int
-	window time.Duration
-	at     map[Path][]time.Duration // the newest changes, at most most+1 of them
-	flaps  map[Path]bool
+	maxChanges int
+	window     time.Duration
+	changes    map[Path][]time.Duration // the newest changes, at most most+1 of them
+	flapping   map[Path]bool
 }
 
 // NewDamper lets most changes of a link within window pass, and calls a link with more of them
 // flapping until it has been quiet for window.
-func NewDamper(most int, window time.Duration) *Damper {
-	return &Damper{most: most, window: window, at: map[Path][]time.Duration{}, flaps: map[Path]bool{}}
+func NewDamper(maxChanges int, window time.Duration) *Damper {
+	return &Damper{maxChanges: maxChanges, window: window, changes: map[Path][]time.Duration{}, flapping: map[Path]bool{}}
 }
 
-// Change takes in one change of a link. tell says whether it is to be told; began, that the link is
+// RecordChange takes in one change of a link. tell says whether it is to be told; began, that the link is
 // flapping from now on, which is the last thing to tell of it.
-func (d *Damper) Change(now time.Duration, p Path) (tell, began bool) {
-	if len(d.at) >= MaxPaths && d.at[p] == nil {
+func (d *Damper) RecordChange(now time.Duration, p Path) (report, startedFlapping bool) {
+	if len(d.changes) >= MaxPaths && d.changes[p] == nil {
 		return true, false
 	}
-	list := d.at[p]
+	list := d.changes[p]
 	for len(list) > 0 && now-list[0] > d.window {
 		list = list[1:]
 	}
-	if list = append(list, now); len(list) > d.most+1 {
+	if list = append(list, now); len(list) > d.maxChanges+1 {
 		list = list[1:]
 	}
-	d.at[p] = list
-	if d.flaps[p] {
+	d.changes[p] = list
+	if d.flapping[p] {
 		return false, false
 	}
-	d.flaps[p] = len(list) > d.most
-	return !d.flaps[p], d.flaps[p]
+	d.flapping[p] = len(list) > d.maxChanges
+	return !d.flapping[p], d.flapping[p]
 }
 
 // Forget drops what is known of a peer's links: its daemon has started anew, and what that does to
 // a link is no fault of the cable.
 func (d *Damper) Forget(peer ids.Node) {
-	for p := range d.at {
+	for p := range d.changes {
 		if p.Peer == peer {
-			delete(d.at, p)
-			delete(d.flaps, p)
+			delete(d.changes, p)
+			delete(d.flapping, p)
 		}
 	}
 }
 
-// Settled returns the links that flapped and have been quiet for the window, sorted: what they are now
+// PopSettled returns the links that flapped and have been quiet for the window, sorted: what they are now
 // is news again.
-func (d *Damper) Settled(now time.Duration) []Path {
+func (d *Damper) PopSettled(now time.Duration) []Path {
 	var out []Path
-	for p, list := range d.at {
+	for p, list := range d.changes {
 		if now-list[len(list)-1] <= d.window {
 			continue
 		}
-		if d.flaps[p] {
+		if d.flapping[p] {
 			out = append(out, p)
 		}
-		delete(d.flaps, p)
-		delete(d.at, p)
+		delete(d.flapping, p)
+		delete(d.changes, p)
 	}
 	slices.SortFunc(out, Path.Compare)
 	return out
 }
 
-// Flapping reports whether a link is flapping.
-func (d *Damper) Flapping(p Path) bool { return d.flaps[p] }
+// IsFlapping reports whether a link is flapping.
+func (d *Damper) IsFlapping(p Path) bool { return d.flapping[p] }

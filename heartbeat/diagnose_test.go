@@ -9,7 +9,7 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-func wellFacts() LinkFacts {
+func healthyFacts() LinkFacts {
 	return LinkFacts{
 		Self:      "node1",
 		Peer:      "node2",
@@ -66,7 +66,7 @@ func TestDiagnose(t *testing.T) {
 			reason.LinkMTU, "between node1 and node2 on eth1"},
 		{"full frames lost", func(f *LinkFacts) { f.Narrow = true }, reason.LinkMTU, "MTU"},
 	} {
-		f := wellFacts()
+		f := healthyFacts()
 		c.change(&f)
 		r, ok := Diagnose(f)
 		if ok != (c.code == "") || r.Code != c.code || !strings.Contains(r.Text(), c.says) {
@@ -92,7 +92,7 @@ func TestDiagnoseNIC(t *testing.T) {
 		{func(n *NICFacts) { n.HasAddr = false }, reason.LinkNoAddress, "eth1 of node1 does not have its address 10.10.10.11"},
 		{func(n *NICFacts) { n.Conflict = "02:00:00:00:00:99" }, reason.LinkConflict, "10.10.10.11 of node1: its MAC address is 02:00:00:00:00:99"},
 	} {
-		f := wellFacts()
+		f := healthyFacts()
 		c.change(&f.NIC)
 		r, bad := DiagnoseNIC(f)
 		if bad != (c.code != "") || r.Code != c.code || !strings.Contains(r.Text(), c.says) {
@@ -107,59 +107,59 @@ func TestDiagnoseNIC(t *testing.T) {
 func TestDamper(t *testing.T) {
 	d := NewDamper(4, time.Minute)
 	p, q := Path{Peer: "node2", Interface: "eth1"}, Path{Peer: "node3", Interface: "eth1"}
-	told, flapped := 0, 0
+	reported, flapped := 0, 0
 	now := time.Duration(0)
 	for range 600 { // ten minutes of a change a second
 		now += time.Second
-		tell, began := d.Change(now, p)
-		if tell {
-			told++
+		report, startedFlapping := d.RecordChange(now, p)
+		if report {
+			reported++
 		}
-		if began {
+		if startedFlapping {
 			flapped++
 		}
 	}
-	if told != 4 || flapped != 1 || !d.Flapping(p) || d.Flapping(q) {
-		t.Errorf("%d changes told, %d times flapping", told, flapped)
+	if reported != 4 || flapped != 1 || !d.IsFlapping(p) || d.IsFlapping(q) {
+		t.Errorf("%d changes told, %d times flapping", reported, flapped)
 	}
-	if tell, _ := d.Change(now, q); !tell {
+	if report, _ := d.RecordChange(now, q); !report {
 		t.Error("another link's first change is held back")
 	}
-	if s := d.Settled(now + time.Minute); len(s) != 0 {
+	if s := d.PopSettled(now + time.Minute); len(s) != 0 {
 		t.Errorf("settled too early: %v", s)
 	}
 	now += 61 * time.Second
-	if s := d.Settled(now); !slices.Equal(s, []Path{p}) || d.Flapping(p) {
+	if s := d.PopSettled(now); !slices.Equal(s, []Path{p}) || d.IsFlapping(p) {
 		t.Errorf("settled: %v", s)
 	}
-	if tell, _ := d.Change(now, p); !tell {
+	if report, _ := d.RecordChange(now, p); !report {
 		t.Error("what comes after a quiet time is not told")
 	}
 	for i := range 20 { // a change every 20 s is not a flap
 		now += 20 * time.Second
-		if tell, _ := d.Change(now, p); !tell {
+		if report, _ := d.RecordChange(now, p); !report {
 			t.Errorf("change %d, one in 20 s, is held back", i)
 		}
 	}
 }
 
 // Deaths and returns of a machine are no flaps of its links, however quick they come.
-func TestDamperForgets(t *testing.T) {
+func TestDamperForget(t *testing.T) {
 	d := NewDamper(4, time.Minute)
 	p, q := Path{Peer: "node2", Interface: "eth1"}, Path{Peer: "node3", Interface: "eth1"}
 	for i := range 10 { // late, dead, up, and then another boot
 		for range 3 {
-			if tell, _ := d.Change(time.Duration(i)*time.Second, p); !tell || d.Flapping(p) {
+			if report, _ := d.RecordChange(time.Duration(i)*time.Second, p); !report || d.IsFlapping(p) {
 				t.Fatalf("death %d is held back", i)
 			}
 		}
 		d.Forget("node2")
 	}
 	for range 9 {
-		d.Change(time.Hour, q)
+		d.RecordChange(time.Hour, q)
 	}
 	d.Forget("node2")
-	if !d.Flapping(q) {
+	if !d.IsFlapping(q) {
 		t.Error("another peer's link is forgotten, too")
 	}
 }

@@ -140,7 +140,7 @@ type Verdict string
 const (
 	Accepted   Verdict = "accepted"   // proves that the peer lives
 	Replayed   Verdict = "replayed"   // seen before, too old, or of an earlier life
-	SetBack    Verdict = "set back"   // built just now, by a machine that has forgotten what it said
+	RolledBack Verdict = "set back"   // built just now, by a machine that has forgotten what it said
 	Unknown    Verdict = "unknown"    // no such path
 	Unverified Verdict = "unverified" // authentic, but maybe from before this process started
 )

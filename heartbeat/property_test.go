@@ -14,24 +14,24 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-const step = 200 * time.Millisecond
+const testInterval = 200 * time.Millisecond
 
-var propertyConfig = Config{Interval: step, Warn: 500 * time.Millisecond, Dead: time.Second}
+var propertyConfig = Config{Interval: testInterval, Warn: 500 * time.Millisecond, Dead: time.Second}
 
-// TestModel compares the detector with a deliberately dumb second one: a list of all that
+// TestDetectorMatchesModel compares the detector with a deliberately dumb second one: a list of all that
 // happened, looked through on every question.
-func TestModel(t *testing.T) {
+func TestDetectorMatchesModel(t *testing.T) {
 	type event struct {
 		at   time.Duration
 		kind string // beat, cut, late, room
 	}
 	property.Check(t, func(t *rapid.T) {
 		cfg := propertyConfig
-		d := newEar(1, cfg, 0, []Path{{"b", "eth0"}})
+		d := newReceiver(1, cfg, 0, []Path{{"b", "eth0"}})
 		var events []event
 		var now time.Duration
 		seq := uint64(1 << 40)
-		model, room := LinkLate, -cfg.Dead
+		model, lastGraceAt := LinkLate, -cfg.Dead
 		for range rapid.IntRange(1, 60).Draw(t, "events") {
 			now += time.Duration(rapid.IntRange(0, 700).Draw(t, "ms")) * time.Millisecond
 			// The link can only sink while time passes, counted from the last beat; own lateness does not count.
@@ -54,15 +54,15 @@ func TestModel(t *testing.T) {
 			kind := rapid.SampledFrom([]string{"beat", "beat", "cut", "late", "tick", "replay"}).Draw(t, "kind")
 			switch kind {
 			case "beat":
-				seq += uint64(step)
+				seq += uint64(testInterval)
 				if v := d.Heard(now, "eth0", Beat{From: "b", Boot: "x", Session: 2, Echo: 1, Seq: seq}); v != Accepted {
 					t.Fatalf("a new beat is %s", v)
 				}
 				model = LinkUp
 				events = append(events, event{now, "beat"})
 			case "cut":
-				d.Carrier(now, "eth0", false)
-				d.Carrier(now, "eth0", true)
+				d.SetCarrier(now, "eth0", false)
+				d.SetCarrier(now, "eth0", true)
 				model = LinkDead
 				events = append(events, event{now, "cut"})
 			case "late":
@@ -70,10 +70,10 @@ func TestModel(t *testing.T) {
 				if now == 0 || (len(events) > 0 && events[len(events)-1].at == now) {
 					continue // that time is taken into account already
 				}
-				d.Late(now, 1) // shorter than any step: nothing to take back
+				d.DiscountStall(now, 1) // shorter than any step: nothing to take back
 				events = append(events, event{now, "late"})
-				if now-room >= cfg.Dead {
-					room = now
+				if now-lastGraceAt >= cfg.Dead {
+					lastGraceAt = now
 					events = append(events, event{now, "room"})
 				}
 			case "replay":
@@ -98,42 +98,42 @@ func TestModel(t *testing.T) {
 	})
 }
 
-// node is one node of the two-node world: processes come and go, boots too.
-type node struct {
-	name    ids.Node
-	d       *ear
-	boot    int
-	booted  time.Duration
-	session uint64
-	start   uint64
-	seq     uint64
+// testNode is one node of the two-node world: processes come and go, boots too.
+type testNode struct {
+	name     ids.Node
+	receiver *receiver
+	boot     int
+	booted   time.Duration
+	session  uint64
+	start    uint64
+	seq      uint64
 }
 
-// packet is one sent beat; an attacker keeps them all.
-type packet struct {
+// sentPacket is one sent beat; an attacker keeps them all.
+type sentPacket struct {
 	to    ids.Node
 	iface string
 	beat  Beat
 	lost  bool
 }
 
-type duel struct {
-	now     time.Duration
-	nodes   [2]*node
-	session uint64
-	kept    []packet
-	seen    map[string]bool
-	boots   map[string]bool
+type replayNetwork struct {
+	now      time.Duration
+	nodes    [2]*testNode
+	session  uint64
+	recorded []sentPacket
+	seen     map[string]bool
+	boots    map[string]bool
 }
 
-func (w *duel) other(n *node) *node {
+func (w *replayNetwork) peerOf(n *testNode) *testNode {
 	if n == w.nodes[0] {
 		return w.nodes[1]
 	}
 	return w.nodes[0]
 }
 
-func (w *duel) startProcess(n *node, reboot bool) {
+func (w *replayNetwork) startProcess(n *testNode, reboot bool) {
 	if reboot {
 		n.boot++
 		n.booted = w.now
@@ -141,30 +141,30 @@ func (w *duel) startProcess(n *node, reboot bool) {
 	}
 	w.session++
 	n.session, n.start = w.session, n.start+1
-	peer := w.other(n).name
-	n.d = newEar(n.session, propertyConfig, w.now, []Path{{peer, "eth0"}, {peer, "eth1"}})
+	peer := w.peerOf(n).name
+	n.receiver = newReceiver(n.session, propertyConfig, w.now, []Path{{peer, "eth0"}, {peer, "eth1"}})
 }
 
-func (w *duel) send(n *node, iface string, lost bool) {
-	peer := w.other(n)
+func (w *replayNetwork) send(n *testNode, iface string, lost bool) {
+	peer := w.peerOf(n)
 	n.seq = max(n.seq+1, uint64(w.now-n.booted))
-	p := packet{to: peer.name, iface: iface, lost: lost, beat: Beat{
+	p := sentPacket{to: peer.name, iface: iface, lost: lost, beat: Beat{
 		From:    n.name,
 		Boot:    ids.Boot(fmt.Sprintf("%s-%d", n.name, n.boot)),
 		Start:   n.start,
 		Session: n.session,
-		Echo:    n.d.judge.Echo(w.now, peer.name),
+		Echo:    n.receiver.filter.NextEcho(w.now, peer.name),
 		Seq:     n.seq,
 	}}
-	w.kept = append(w.kept, p)
-	if !lost && peer.d != nil {
+	w.recorded = append(w.recorded, p)
+	if !lost && peer.receiver != nil {
 		w.deliver(peer, p)
 	}
 }
 
 // deliver hands a packet over and notes what was accepted; it returns false if that happened twice.
-func (w *duel) deliver(to *node, p packet) bool {
-	if to.d.Heard(w.now, p.iface, p.beat) != Accepted {
+func (w *replayNetwork) deliver(to *testNode, p sentPacket) bool {
+	if to.receiver.Heard(w.now, p.iface, p.beat) != Accepted {
 		return true
 	}
 	key := fmt.Sprintf("%s/%d/%s/%s/%d/%d", to.name, to.session, p.iface, p.beat.Boot, p.beat.Session, p.beat.Seq)
@@ -174,12 +174,12 @@ func (w *duel) deliver(to *node, p packet) bool {
 	return !twice
 }
 
-// TestReplayWorld runs two nodes with restarts, reboots, losses and one-way cuts, and an attacker
+// TestReplaysAreRejected runs two nodes with restarts, reboots, losses and one-way cuts, and an attacker
 // who replays what was ever delivered, and what was lost of former lives.
-func TestReplayWorld(t *testing.T) {
+func TestReplaysAreRejected(t *testing.T) {
 	property.Check(t, func(t *rapid.T) {
-		w := &duel{seen: map[string]bool{}, boots: map[string]bool{}, now: time.Hour}
-		w.nodes = [2]*node{{name: "a"}, {name: "b"}}
+		w := &replayNetwork{seen: map[string]bool{}, boots: map[string]bool{}, now: time.Hour}
+		w.nodes = [2]*testNode{{name: "a"}, {name: "b"}}
 		w.startProcess(w.nodes[0], true)
 		w.startProcess(w.nodes[1], true)
 		for range rapid.IntRange(1, 40).Draw(t, "steps") {
@@ -190,39 +190,39 @@ func TestReplayWorld(t *testing.T) {
 			case "reboot":
 				w.startProcess(n, true)
 			case "stop":
-				n.d = nil
+				n.receiver = nil
 			}
-			w.round(t, rapid.SampledFrom([]string{"", "a", "b", "ab"}).Draw(t, "mute"))
+			w.runRound(t, rapid.SampledFrom([]string{"", "a", "b", "ab"}).Draw(t, "mute"))
 		}
 		// Peace: both run, nothing is lost, the attacker goes on. They find each other.
 		for _, n := range w.nodes {
-			if n.d == nil {
+			if n.receiver == nil {
 				w.startProcess(n, false)
 			}
 		}
 		for range 5 {
-			w.round(t, "")
+			w.runRound(t, "")
 		}
 		for _, n := range w.nodes {
-			if v := n.d.Peer(w.now, w.other(n).name); v.Up != 2 || v.Beat.Session != w.other(n).session {
+			if v := n.receiver.Peer(w.now, w.peerOf(n).name); v.Up != 2 || v.Beat.Session != w.peerOf(n).session {
 				t.Fatalf("%s sees %+v after five quiet rounds", n.name, v)
 			}
 		}
 		// Death: b is gone, the attacker goes on. a must see it.
-		w.nodes[1].d = nil
+		w.nodes[1].receiver = nil
 		for range 7 {
-			w.round(t, "")
+			w.runRound(t, "")
 		}
-		if v := w.nodes[0].d.Peer(w.now, "b"); !v.Silent {
+		if v := w.nodes[0].receiver.Peer(w.now, "b"); !v.Silent {
 			t.Fatalf("a dead peer is kept alive by replays: %+v", v)
 		}
 	})
 }
 
-// news says that a packet that was held back may rightly count: it is of the peer's current
+// mayAcceptDelayed says that a packet that was held back may rightly count: it is of the peer's current
 // process, or of a boot that this process never heard (DESIGN.md says what that costs).
-func (w *duel) news(to *node, p packet) bool {
-	if p.beat.Session == w.other(to).session {
+func (w *replayNetwork) mayAcceptDelayed(to *testNode, p sentPacket) bool {
+	if p.beat.Session == w.peerOf(to).session {
 		return true
 	}
 	for _, iface := range []string{"eth0", "eth1"} {
@@ -233,11 +233,11 @@ func (w *duel) news(to *node, p packet) bool {
 	return true
 }
 
-// round lets every running node send on both links, then the attacker replay.
-func (w *duel) round(t *rapid.T, mute string) {
-	w.now += step
+// runRound lets every running node send on both links, then the attacker replay.
+func (w *replayNetwork) runRound(t *rapid.T, mute string) {
+	w.now += testInterval
 	for _, n := range w.nodes {
-		if n.d == nil {
+		if n.receiver == nil {
 			continue
 		}
 		for _, iface := range []string{"eth0", "eth1"} {
@@ -245,10 +245,10 @@ func (w *duel) round(t *rapid.T, mute string) {
 		}
 	}
 	for range rapid.IntRange(0, 8).Draw(t, "replays") {
-		p := w.kept[rapid.IntRange(0, len(w.kept)-1).Draw(t, "packet")]
-		i := slices.IndexFunc(w.nodes[:], func(n *node) bool { return n.name == p.to })
+		p := w.recorded[rapid.IntRange(0, len(w.recorded)-1).Draw(t, "packet")]
+		i := slices.IndexFunc(w.nodes[:], func(n *testNode) bool { return n.name == p.to })
 		to := w.nodes[i]
-		if to.d == nil || (p.lost && w.news(to, p)) {
+		if to.receiver == nil || (p.lost && w.mayAcceptDelayed(to, p)) {
 			continue
 		}
 		if !w.deliver(to, p) {
@@ -256,22 +256,22 @@ func (w *duel) round(t *rapid.T, mute string) {
 		}
 	}
 	for _, n := range w.nodes {
-		if n.d != nil && !slices.IsSortedFunc(n.d.Tick(w.now), func(a, b Change) int { return cmp.Or(a.Compare(b.Path)) }) {
+		if n.receiver != nil && !slices.IsSortedFunc(n.receiver.Tick(w.now), func(a, b Change) int { return cmp.Or(a.Compare(b.Path)) }) {
 			t.Fatal("changes are not sorted")
 		}
 	}
 }
 
-// TestLatenessIsNoSilence runs an observer that stands still at random, as often and as long as it likes,
+// TestStallIsNotSilence runs an observer that stands still at random, as often and as long as it likes,
 // and says so. A peer that speaks all the time is never called silent, and one that fell silent is called
 // so after Dead of the observer's own running time, and no later than a little more than that.
-func TestLatenessIsNoSilence(t *testing.T) {
+func TestStallIsNotSilence(t *testing.T) {
 	property.Check(t, func(t *rapid.T) {
 		cfg := propertyConfig
 		now := time.Duration(rapid.IntRange(0, 1e6).Draw(t, "zero")) * time.Millisecond
-		d := newEar(1, cfg, now, []Path{{"b", "eth0"}, {"c", "eth0"}})
+		d := newReceiver(1, cfg, now, []Path{{"b", "eth0"}, {"c", "eth0"}})
 		const turn = 25 * time.Millisecond
-		seq, heard := uint64(1<<40), now
+		seq, lastRead := uint64(1<<40), now
 		beat := func(from ids.Node) {
 			seq++
 			if v := d.Heard(now, "eth0", Beat{From: from, Boot: "x", Session: 2, Echo: 1, Seq: seq}); v != Accepted {
@@ -280,7 +280,7 @@ func TestLatenessIsNoSilence(t *testing.T) {
 		}
 		beat("b")
 		beat("c") // and nothing after that
-		silence, ran, put := now, time.Duration(0), 0
+		silentSince, ran, deferredReads := now, time.Duration(0), 0
 		for range rapid.IntRange(1, 400).Draw(t, "turns") {
 			if ran > 2*cfg.Dead {
 				break
@@ -292,23 +292,23 @@ func TestLatenessIsNoSilence(t *testing.T) {
 			now += turn + pause
 			ran += turn
 			if pause > 0 {
-				d.Late(now, pause)
-				d.Late(now, pause) // the other loop says the same
+				d.DiscountStall(now, pause)
+				d.DiscountStall(now, pause) // the other loop says the same
 			}
 			d.Tick(now)
 			if d.Peer(now, "b").Silent {
 				t.Fatalf("%v after %v: a peer that speaks is called silent, before what it said is read", now, pause)
 			}
 			// What waits in the buffer is read now, or a turn later: the scheduler decides.
-			if now-heard >= cfg.Interval {
-				if put++; put > 2 || rapid.Bool().Draw(t, "read at once") {
+			if now-lastRead >= cfg.Interval {
+				if deferredReads++; deferredReads > 2 || rapid.Bool().Draw(t, "read at once") {
 					beat("b")
-					heard, put = now, 0
+					lastRead, deferredReads = now, 0
 				}
 			}
 			v := d.Peer(now, "c")
-			if v.Silent && (now-silence <= cfg.Dead || ran <= cfg.Dead/2) {
-				t.Fatalf("silent after %v, of which it ran %v", now-silence, ran)
+			if v.Silent && (now-silentSince <= cfg.Dead || ran <= cfg.Dead/2) {
+				t.Fatalf("silent after %v, of which it ran %v", now-silentSince, ran)
 			}
 			if v.Quiet > v.Age {
 				t.Fatalf("quiet for %v, heard %v ago", v.Quiet, v.Age)

@@ -53,7 +53,7 @@ type Proposed struct {
 	Known bool
 }
 
-// Beat is a heartbeat that came in on a NIC and is news: a heartbeat.Judge accepted it.
+// Beat is a heartbeat that came in on a NIC and is news: a heartbeat.ReplayFilter accepted it.
 type Beat struct {
 	Interface string
 	Beat      heartbeat.Beat

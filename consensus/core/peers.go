@@ -83,7 +83,7 @@ func (p *peers) setPaths(list []heartbeat.Path) {
 	p.detector.SetPaths(p.now, list)
 }
 
-func (p *peers) handleCarrier(e Carrier) { p.detector.Carrier(p.now, e.Interface, e.Up) }
+func (p *peers) handleCarrier(e Carrier) { p.detector.SetCarrier(p.now, e.Interface, e.Up) }
 
 func (p *peers) setResponsive(list []ids.Node) {
 	p.responsive = list
@@ -113,7 +113,7 @@ func (p *peers) step() {
 		p.linksDirty = true
 		p.requestReplan()
 	}
-	p.wakeAt(p.detector.Next(p.now))
+	p.wakeAt(p.detector.NextDeadline(p.now))
 	was := p.reportedSilent
 	anyEver, anyNow := false, false
 	for _, peer := range p.detector.Peers(p.now) {
@@ -136,7 +136,7 @@ func (p *peers) step() {
 // handleBeat takes in a heartbeat; it reports whether it counts.
 func (p *peers) handleBeat(e Beat) bool {
 	was := p.view(e.Beat.From)
-	if !p.detector.Heard(p.now, e.Interface, e.Beat) {
+	if !p.detector.RecordBeat(p.now, e.Interface, e.Beat) {
 		return false
 	}
 	if was.Silent || was.Beat.Boot != e.Beat.Boot || was.Beat.Leaving != e.Beat.Leaving ||
@@ -193,7 +193,7 @@ func (p *peers) silentFor(n ids.Node) time.Duration {
 
 // discountDelay takes the time out in which this process did not run.
 func (p *peers) discountDelay(by time.Duration, shift func(time.Duration) time.Duration) {
-	p.detector.Late(p.now, by)
+	p.detector.DiscountStall(p.now, by)
 	p.discountProgressDelay(shift)
 	p.discountPathDelay(shift)
 }

@@ -59,7 +59,7 @@ func (p *process) setPaths() {
 			p.beats = append(p.beats, beatTo{o.name, i})
 		}
 	}
-	p.judge.Keep(names)
+	p.judge.SetPeers(names)
 	p.step(core.Paths{Paths: paths})
 }
 
@@ -70,7 +70,7 @@ func (p *process) beat() {
 	w := p.m.w
 	for _, to := range p.beats {
 		b := p.report()
-		b.Seq, b.Echo = uint64(p.m.clock()), p.judge.Echo(p.m.clock(), to.peer)
+		b.Seq, b.Echo = uint64(p.m.clock()), p.judge.NextEcho(p.m.clock(), to.peer)
 		o := w.machine(to.peer)
 		lost := w.net.loss + p.m.nics[to.nic].loss + o.nics[to.nic].loss
 		if !w.open(p.m, o, to.nic) || w.chance(lost) {

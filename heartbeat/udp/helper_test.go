@@ -93,7 +93,7 @@ func startHost(t *testing.T, c hostConfig) *host {
 		Deliver: func(now time.Duration, iface string, b heartbeat.Beat) {
 			h.mu.Lock()
 			defer h.mu.Unlock()
-			h.det.Heard(now, iface, b)
+			h.det.RecordBeat(now, iface, b)
 			if len(h.got) < 10000 {
 				h.got = append(h.got, b)
 			}
@@ -112,7 +112,7 @@ func startHost(t *testing.T, c hostConfig) *host {
 			h.mu.Lock()
 			defer h.mu.Unlock()
 			h.late = append(h.late, by)
-			h.det.Late(boottime(), by)
+			h.det.DiscountStall(boottime(), by)
 		},
 		OnPaths: func(p []heartbeat.Path) {
 			h.mu.Lock()

@@ -235,9 +235,9 @@ func (s *Service) receive(now time.Duration, l *link, from netip.Addr, packet []
 		}
 	case heartbeat.Unverified: // its sender is answered, so that the next one proves something
 		s.dropLocked(now, l.Interface, beat.From, wire.Unverified)
-	case heartbeat.Replayed, heartbeat.SetBack:
+	case heartbeat.Replayed, heartbeat.RolledBack:
 		s.dropLocked(now, l.Interface, beat.From, wire.Replayed)
-		if verdict == heartbeat.SetBack && s.opts.OnSetBack != nil {
+		if verdict == heartbeat.RolledBack && s.opts.OnSetBack != nil {
 			s.opts.OnSetBack(beat)
 		}
 	default:

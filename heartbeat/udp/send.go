@@ -114,9 +114,9 @@ func (s *Service) beat(o order) {
 func (s *Service) say(to ids.Node, o order) (echo uint64, w heartbeat.Word) {
 	s.hear.Lock()
 	if echo = o.session; o.to == "" {
-		echo = s.judge.Echo(s.opts.Clock(), to)
+		echo = s.judge.NextEcho(s.opts.Clock(), to)
 	}
-	heard := s.judge.Heard(to, echo)
+	heard := s.judge.HighestAccepted(to, echo)
 	s.hear.Unlock()
 	if s.opts.Word == nil {
 		return echo, w

@@ -113,7 +113,7 @@ type Service struct {
 
 	// hear serialises judge and Deliver. It may be held when mu is taken, never the reverse.
 	hear  sync.Mutex
-	judge *heartbeat.Judge
+	judge *heartbeat.ReplayFilter
 	said  map[wire.Cause]time.Duration // when a drop was last logged, bounded by wire.Causes
 }
 
@@ -149,7 +149,7 @@ func New(o Options) (*Service, error) {
 		led:      make(chan ids.Node, 1),
 		codec:    codec,
 		interval: o.Interval,
-		judge:    heartbeat.NewJudge(o.Session, o.Interval, o.Dead),
+		judge:    heartbeat.NewReplayFilter(o.Session, o.Interval, o.Dead),
 		said:     map[wire.Cause]time.Duration{},
 	}
 	for _, l := range o.Links {
@@ -267,7 +267,7 @@ func (s *Service) SetPeers(peers []Peer) error {
 	}
 	s.hear.Lock()
 	defer s.hear.Unlock()
-	s.judge.Keep(names)
+	s.judge.SetPeers(names)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.peers = clean

@@ -258,10 +258,10 @@ func (w *Links) look(now time.Duration) map[string]reason.Reason {
 	for _, l := range b.Links {
 		p := heartbeat.Path{Peer: l.Peer, Interface: l.Interface}
 		_, own := out[string(w.o.Self)+":"+l.Interface]
-		if r, ok := heartbeat.Diagnose(w.facts(now, l, b.Silent, ways)); !ok && !own && !w.damper.Flapping(p) {
+		if r, ok := heartbeat.Diagnose(w.facts(now, l, b.Silent, ways)); !ok && !own && !w.damper.IsFlapping(p) {
 			out[string(l.Peer)+":"+l.Interface] = r
 		}
-		if w.damper.Flapping(p) {
+		if w.damper.IsFlapping(p) {
 			if w.allFlap(b.Links, l.Interface) {
 				p.Peer = w.o.Self
 			}
@@ -294,7 +294,7 @@ func (w *Links) allFlap(links []heartbeat.LinkView, nic string) bool {
 		if l.Interface != nic {
 			continue
 		}
-		if n++; !w.damper.Flapping(heartbeat.Path{Peer: l.Peer, Interface: nic}) {
+		if n++; !w.damper.IsFlapping(heartbeat.Path{Peer: l.Peer, Interface: nic}) {
 			return false
 		}
 	}

@@ -25,7 +25,7 @@ func (w *Links) Follow(ctx context.Context) error {
 		}
 		now := w.o.Clock()
 		w.mu.Lock()
-		quiet := w.damper.Settled(now)
+		quiet := w.damper.PopSettled(now)
 		w.mu.Unlock()
 		for _, p := range quiet {
 			w.reportQuiet(p)
@@ -90,8 +90,8 @@ func (w *Links) NoteChange(p heartbeat.Path) (tell, flapping bool) {
 		w.damper.Forget(p.Peer)
 		w.ups[p.Peer] = x.Up
 	}
-	tell, began := w.damper.Change(w.o.Clock(), p)
-	flapping = w.damper.Flapping(p)
+	tell, began := w.damper.RecordChange(w.o.Clock(), p)
+	flapping = w.damper.IsFlapping(p)
 	w.mu.Unlock()
 	if began {
 		w.report(p.Peer, flapReason(p), "")

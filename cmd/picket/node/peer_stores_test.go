@@ -153,8 +153,8 @@ func TestBacklog(t *testing.T) {
 func TestSetBackWithMemory(t *testing.T) {
 	for _, lost := range []uint64{0, 5000} {
 		const own, interval = 77, 200 * time.Millisecond
-		j := heartbeat.NewJudge(own, interval, time.Second)
-		j.Keep([]ids.Node{"node2"})
+		j := heartbeat.NewReplayFilter(own, interval, time.Second)
+		j.SetPeers([]ids.Node{"node2"})
 		m, err := newPeerStores(quietFiles(t.TempDir()))
 		if err != nil {
 			t.Fatal(err)
@@ -168,7 +168,7 @@ func TestSetBackWithMemory(t *testing.T) {
 				switch v, _ := j.Check(now, "eth0", b); v { // as heartbeat/udp does
 				case heartbeat.Accepted:
 					m.Heard(7, "k", b)
-				case heartbeat.SetBack:
+				case heartbeat.RolledBack:
 					m.SetBack(7, b)
 				}
 			}

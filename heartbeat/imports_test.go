@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// TestPure keeps clocks, randomness and the system out of this package, its own imports only; reason is pure data.
-func TestPure(t *testing.T) {
+// TestImportsArePure keeps clocks, randomness and the system out of this package, its own imports only; reason is pure data.
+func TestImportsArePure(t *testing.T) {
 	pkg, err := build.ImportDir(".", 0)
 	if err != nil {
 		t.Fatal(err)

@@ -7,13 +7,13 @@ import (
 	"time"
 )
 
-// TestNext: where nothing happens, nothing that is believed changes before the moment that Next tells.
-func TestNext(t *testing.T) {
+// TestNextDeadline: where nothing happens, nothing that is believed changes before the moment that Next tells.
+func TestNextDeadline(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	cfg := Config{Interval: 10, Warn: 25, Dead: 50}
 	now := time.Duration(1000)
 	d := NewDetector(cfg, now, []Path{{"b", "eth0"}, {"b", "eth1"}, {"c", "eth0"}})
-	believed := func(now time.Duration) (out []any) {
+	states := func(now time.Duration) (out []any) {
 		for _, l := range d.Links(now) {
 			out = append(out, l.State)
 		}
@@ -25,19 +25,19 @@ func TestNext(t *testing.T) {
 	for i := range 5000 {
 		switch path := d.links[r.IntN(len(d.links))].Path; r.IntN(12) {
 		case 0:
-			d.Late(now, time.Duration(r.IntN(60)))
+			d.DiscountStall(now, time.Duration(r.IntN(60)))
 		case 1:
-			d.Carrier(now, path.Interface, r.IntN(2) == 0)
+			d.SetCarrier(now, path.Interface, r.IntN(2) == 0)
 		default:
-			d.Heard(now, path.Interface, Beat{From: path.Peer, Boot: "1", Session: 1, Seq: uint64(i + 1)})
+			d.RecordBeat(now, path.Interface, Beat{From: path.Peer, Boot: "1", Session: 1, Seq: uint64(i + 1)})
 		}
 		d.Tick(now)
-		was, end := believed(now), d.Next(now)
+		before, end := states(now), d.NextDeadline(now)
 		if end == now {
 			end = now + 3*cfg.Dead // never
 		}
 		for at := now; at < end; at++ {
-			if !slices.Equal(believed(at), was) {
+			if !slices.Equal(states(at), before) {
 				t.Fatalf("something changes at %d, and at %d Next said %d", at, now, end)
 			}
 		}

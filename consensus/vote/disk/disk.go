@@ -37,15 +37,15 @@ func Parse(address string) (Address, error) {
 // String is the address in its usual spelling.
 func (a Address) String() string { return "disk:" + a.path }
 
-// margin is how much of each end of a disk must be blank: there lie the marks of file systems, RAID, LVM and DRBD.
-const margin = 1 << 20
+// blankMargin is how much of each end of a disk must be blank: there lie the marks of file systems, RAID, LVM and DRBD.
+const blankMargin = 1 << 20
 
 type store struct {
-	address Address
-	cluster string
-	lun     lun
-	size    int // of a block
-	blocks  uint64
+	address    Address
+	cluster    string
+	lun        lun
+	blockSize  int // of a block
+	blockCount uint64
 }
 
 // New returns the store of a cluster at an address. It opens nothing.
@@ -57,10 +57,10 @@ func (s *store) Offer(ctx context.Context, e vote.Epoch) error {
 	if err := s.Check(ctx); err != nil {
 		return err
 	}
-	return s.explain(s.change(ctx, e, func(b block, n *vote.StoredState) error {
+	return s.withRemedy(s.updateVote(ctx, e, func(b voteBlock, n *vote.StoredState) error {
 		if _, known := b.votes[e]; !known && e <= b.forgotten {
 			return fmt.Errorf("the disk has already stored vote %s, which is not older than %s; "+
-				"if the cluster was restored from a snapshot and both nodes are running, %s", b.forgotten, e, s.wipe())
+				"if the cluster was restored from a snapshot and both nodes are running, %s", b.forgotten, e, s.wipeAdvice())
 		}
 		n.Offered = true
 		return nil
@@ -68,12 +68,12 @@ func (s *store) Offer(ctx context.Context, e vote.Epoch) error {
 }
 
 func (s *store) Offered(ctx context.Context, e vote.Epoch) (bool, error) {
-	b, _, err := s.load(ctx)
-	return b.votes[e].Offered, s.explain(err)
+	b, _, err := s.loadVoteBlock(ctx)
+	return b.votes[e].Offered, s.withRemedy(err)
 }
 
 func (s *store) Claim(ctx context.Context, e vote.Epoch, c vote.Claim) error {
-	return s.explain(s.change(ctx, e, func(_ block, n *vote.StoredState) error {
+	return s.withRemedy(s.updateVote(ctx, e, func(_ voteBlock, n *vote.StoredState) error {
 		if n.IsFree() {
 			n.Claim = c
 		}
@@ -82,46 +82,46 @@ func (s *store) Claim(ctx context.Context, e vote.Epoch, c vote.Claim) error {
 }
 
 func (s *store) Claimed(ctx context.Context, e vote.Epoch) (vote.Claim, error) {
-	b, _, err := s.load(ctx)
+	b, _, err := s.loadVoteBlock(ctx)
 	if b.votes[e].Claim.By != "" {
 		// A disk may show a write that is still in its cache. One without a cache need not know the command.
-		if _, err := s.lun.send(ctx, []byte{synchronizeCache, 8: 1, 9: 0}, nil, 0); err != nil && !unsupported(err) {
-			return vote.Claim{}, s.explain(err)
+		if _, err := s.lun.send(ctx, []byte{synchronizeCache, 8: 1, 9: 0}, nil, 0); err != nil && !isUnsupported(err) {
+			return vote.Claim{}, s.withRemedy(err)
 		}
 	}
-	return b.votes[e].Claim, s.explain(err)
+	return b.votes[e].Claim, s.withRemedy(err)
 }
 
 func (s *store) Withdraw(ctx context.Context, e vote.Epoch) error {
-	return s.explain(s.change(ctx, e, func(_ block, n *vote.StoredState) error {
+	return s.withRemedy(s.updateVote(ctx, e, func(_ voteBlock, n *vote.StoredState) error {
 		n.Offered = false
 		return nil
 	}))
 }
 
-func (s *store) Check(ctx context.Context) error { return s.explain(s.check(ctx)) }
+func (s *store) Check(ctx context.Context) error { return s.withRemedy(s.check(ctx)) }
 
 func (s *store) Close() {}
 
 func (s *store) check(ctx context.Context) error {
-	b, _, err := s.load(ctx)
-	if err != nil && !errors.Is(err, errForeign) {
+	b, _, err := s.loadVoteBlock(ctx)
+	if err != nil && !errors.Is(err, errForeignData) {
 		return err
 	}
 	// Of a disk that is in use, nobody is told how to wipe it.
-	if busy := s.lun.idle(ctx); busy != nil {
+	if busy := s.lun.checkNotInUse(ctx); busy != nil {
 		return busy
 	}
 	if err == nil && b.cluster == "" {
-		err = s.blank(ctx)
+		err = s.checkBlank(ctx)
 	}
 	if err != nil {
 		return err
 	}
 	// The second block is blank. This compares it with what it is not, and would write what it is.
-	blank, other := make([]byte, s.size), make([]byte, s.size)
-	other[s.size-1] = 1
-	written, err := s.swap(ctx, 1, other, blank)
+	blank, other := make([]byte, s.blockSize), make([]byte, s.blockSize)
+	other[s.blockSize-1] = 1
+	written, err := s.compareAndSwap(ctx, 1, other, blank)
 	if written {
 		return errors.New("the disk accepts COMPARE AND WRITE even when the comparison fails, " +
 			"so a second claim could replace the first: use another witness store")
@@ -129,58 +129,58 @@ func (s *store) check(ctx context.Context) error {
 	return err
 }
 
-// blank sees that nothing lies behind a first block that is blank, as that of ext4 is.
-func (s *store) blank(ctx context.Context) error {
-	end, step := min(uint64(margin/s.size), s.blocks), uint64(64<<10/s.size)
-	for _, from := range []uint64{1, max(1, s.blocks-end)} {
-		for at := from; at < min(from+end, s.blocks); at += step {
-			raw, err := s.read(ctx, at, min(step, s.blocks-at))
+// checkBlank sees that nothing lies behind a first block that is blank, as that of ext4 is.
+func (s *store) checkBlank(ctx context.Context) error {
+	end, step := min(uint64(blankMargin/s.blockSize), s.blockCount), uint64(64<<10/s.blockSize)
+	for _, from := range []uint64{1, max(1, s.blockCount-end)} {
+		for at := from; at < min(from+end, s.blockCount); at += step {
+			raw, err := s.readBlocks(ctx, at, min(step, s.blockCount-at))
 			if err != nil {
 				return err
 			}
 			if len(bytes.TrimLeft(raw, "\x00")) > 0 {
-				return errForeign
+				return errForeignData
 			}
 		}
 	}
 	return nil
 }
 
-func (s *store) read(ctx context.Context, first, blocks uint64) ([]byte, error) {
-	raw, err := s.lun.send(ctx, command(read16, 0, first, uint32(blocks)), nil, int(blocks)*s.size)
-	if err == nil && len(raw) != int(blocks)*s.size {
+func (s *store) readBlocks(ctx context.Context, first, blocks uint64) ([]byte, error) {
+	raw, err := s.lun.send(ctx, buildCDB(read16, 0, first, uint32(blocks)), nil, int(blocks)*s.blockSize)
+	if err == nil && len(raw) != int(blocks)*s.blockSize {
 		err = errors.New("the disk's response is truncated: check the logs of the storage system")
 	}
 	return raw, err
 }
 
-// load reads the first block, and returns it also as it lies there.
-func (s *store) load(ctx context.Context) (b block, raw []byte, err error) {
-	if err := s.lun.find(); err != nil {
+// loadVoteBlock reads the first block, and returns it also as it lies there.
+func (s *store) loadVoteBlock(ctx context.Context) (b voteBlock, raw []byte, err error) {
+	if err := s.lun.resolvePaths(); err != nil {
 		return b, nil, err
 	}
-	if raw, err = s.lun.send(ctx, command(readCapacity, 0x10, 0, 32), nil, 32); err != nil {
+	if raw, err = s.lun.send(ctx, buildCDB(readCapacity, 0x10, 0, 32), nil, 32); err != nil {
 		return b, nil, err
 	}
 	raw = append(raw, make([]byte, 12)...)
-	s.blocks, s.size = binary.BigEndian.Uint64(raw)+1, int(binary.BigEndian.Uint32(raw[8:]))
-	if s.blocks < 2 || s.size < room || s.size > 64<<10 {
-		return b, nil, fmt.Errorf("the disk is too small (%d blocks of %d bytes): create a LUN of at least 1 MiB", s.blocks, s.size)
+	s.blockCount, s.blockSize = binary.BigEndian.Uint64(raw)+1, int(binary.BigEndian.Uint32(raw[8:]))
+	if s.blockCount < 2 || s.blockSize < minBlockSize || s.blockSize > 64<<10 {
+		return b, nil, fmt.Errorf("the disk is too small (%d blocks of %d bytes): create a LUN of at least 1 MiB", s.blockCount, s.blockSize)
 	}
-	if raw, err = s.read(ctx, 0, 1); err != nil {
+	if raw, err = s.readBlocks(ctx, 0, 1); err != nil {
 		return b, nil, err
 	}
 	if b, err = parseBlock(raw); b.cluster != "" && b.cluster != s.cluster {
-		return block{}, nil, fmt.Errorf("the disk holds the witness vote of another cluster, %.64q: give each cluster its own LUN; "+
-			"if that cluster no longer exists, %s", b.cluster, s.wipe())
+		return voteBlock{}, nil, fmt.Errorf("the disk holds the witness vote of another cluster, %.64q: give each cluster its own LUN; "+
+			"if that cluster no longer exists, %s", b.cluster, s.wipeAdvice())
 	}
 	return b, raw, err
 }
 
-// change edits the note of one vote, and starts over where the other node has written in between.
-func (s *store) change(ctx context.Context, e vote.Epoch, edit func(block, *vote.StoredState) error) error {
+// updateVote edits the note of one vote, and starts over where the other node has written in between.
+func (s *store) updateVote(ctx context.Context, e vote.Epoch, edit func(voteBlock, *vote.StoredState) error) error {
 	for range 8 {
-		b, old, err := s.load(ctx)
+		b, old, err := s.loadVoteBlock(ctx)
 		if err != nil {
 			return err
 		}
@@ -190,9 +190,9 @@ func (s *store) change(ctx context.Context, e vote.Epoch, edit func(block, *vote
 		}
 		b.cluster = s.cluster
 		b.set(e, n)
-		next := make([]byte, s.size)
-		copy(next, b.text())
-		if written, err := s.swap(ctx, 0, old, next); written || err != nil {
+		next := make([]byte, s.blockSize)
+		copy(next, b.encode())
+		if written, err := s.compareAndSwap(ctx, 0, old, next); written || err != nil {
 			return err
 		}
 	}
@@ -200,14 +200,14 @@ func (s *store) change(ctx context.Context, e vote.Epoch, edit func(block, *vote
 		"make sure that nothing else writes to the disk and that no cache is in the path")
 }
 
-// swap writes a block if it is as expected. A disk that has no write cache may refuse FUA.
-func (s *store) swap(ctx context.Context, at uint64, old, next []byte) (written bool, err error) {
+// compareAndSwap writes a block if it is as expected. A disk that has no write cache may refuse FUA.
+func (s *store) compareAndSwap(ctx context.Context, lba uint64, old, next []byte) (written bool, err error) {
 	for _, flags := range []byte{fua, 0} {
-		_, err = s.lun.send(ctx, command(compareAndWrite, flags, at, 1), slices.Concat(old, next), 0)
+		_, err = s.lun.send(ctx, buildCDB(compareAndWrite, flags, lba, 1), slices.Concat(old, next), 0)
 		switch {
 		case senseKey(err) == miscompare:
 			return false, nil
-		case !unsupported(err):
+		case !isUnsupported(err):
 			return err == nil, err
 		}
 	}
@@ -215,23 +215,23 @@ func (s *store) swap(ctx context.Context, at uint64, old, next []byte) (written 
 		"emulate_caw), or use another witness store")
 }
 
-func (s *store) wipe() string { return "erase the disk with: shred -n 0 -z " + s.address.path }
+func (s *store) wipeAdvice() string { return "erase the disk with: shred -n 0 -z " + s.address.path }
 
-// explain gives an error its remedy where it has none. Who shows it names the place.
-func (s *store) explain(err error) error {
+// withRemedy gives an error its remedy where it has none. Who shows it names the place.
+func (s *store) withRemedy(err error) error {
 	var remedy string
 	r, refused := errors.AsType[reservation.Refusal](err)
-	_, system := errors.AsType[syscall.Errno](err)
+	_, isErrno := errors.AsType[syscall.Errno](err)
 	switch {
 	case err == nil:
 		return nil
-	case errors.Is(err, errForeign):
-		remedy = ": use a dedicated LUN for the witness; if no machine needs the data on this one, " + s.wipe()
+	case errors.Is(err, errForeignData):
+		remedy = ": use a dedicated LUN for the witness; if no machine needs the data on this one, " + s.wipeAdvice()
 	case r.Key == dataProtect:
 		remedy = ": the disk is write-protected; give this node write access"
 	case r.Conflict():
 		remedy = ": the disk is reserved; use a dedicated LUN for the witness"
-	case refused, system, errors.Is(err, context.DeadlineExceeded):
+	case refused, isErrno, errors.Is(err, context.DeadlineExceeded):
 		remedy = ": check the storage system and this node's paths to it"
 	}
 	return fmt.Errorf("%w%s", err, remedy)

@@ -17,45 +17,45 @@ import (
 	"github.com/picket-ha/picket/resources/reservation"
 )
 
-// memory is a disk that can have the faults which the real one of integration/vmlab/stores has not.
-type memory struct {
-	mu       sync.Mutex
-	data     []byte
-	careless bool  // it writes without a comparison
-	refusal  error // of each write
+// fakeDisk is a disk that can have the faults which the real one of integration/vmlab/stores has not.
+type fakeDisk struct {
+	mu           sync.Mutex
+	data         []byte
+	skipsCompare bool  // it writes without a comparison
+	writeErr     error // of each write
 }
 
-func blankDisk() *memory { return &memory{data: make([]byte, 3<<20)} }
+func blankDisk() *fakeDisk { return &fakeDisk{data: make([]byte, 3<<20)} }
 
-func (m *memory) open(cluster string) vote.Store {
+func (m *fakeDisk) newStore(cluster string) vote.Store {
 	return &store{address: Address{"/dev/mapper/vote"}, cluster: cluster, lun: m}
 }
 
-func (m *memory) find() error                { return nil }
-func (m *memory) idle(context.Context) error { return nil }
+func (m *fakeDisk) resolvePaths() error                 { return nil }
+func (m *fakeDisk) checkNotInUse(context.Context) error { return nil }
 
-func (m *memory) send(_ context.Context, cdb, data []byte, n int) ([]byte, error) {
+func (m *fakeDisk) send(_ context.Context, cdb, data []byte, n int) ([]byte, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	at := m.data[binary.BigEndian.Uint64(cdb[2:])*room:]
+	at := m.data[binary.BigEndian.Uint64(cdb[2:])*minBlockSize:]
 	switch {
 	case cdb[0] == readCapacity:
-		return binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint64(nil, uint64(len(at)/room-1)), room), nil
+		return binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint64(nil, uint64(len(at)/minBlockSize-1)), minBlockSize), nil
 	case cdb[0] != compareAndWrite:
 		return slices.Clone(at[:n]), nil
-	case m.refusal != nil:
-		return nil, m.refusal
-	case !m.careless && !bytes.Equal(at[:room], data[:room]):
+	case m.writeErr != nil:
+		return nil, m.writeErr
+	case !m.skipsCompare && !bytes.Equal(at[:minBlockSize], data[:minBlockSize]):
 		return nil, reservation.Refusal{Status: 2, Key: miscompare}
 	}
-	copy(at, data[room:])
+	copy(at, data[minBlockSize:])
 	return nil, nil
 }
 
-func refused(t *testing.T, err error, words string) {
+func wantError(t *testing.T, err error, substr string) {
 	t.Helper()
-	if err == nil || !strings.Contains(err.Error(), words) {
-		t.Errorf("got %v, want %q", err, words)
+	if err == nil || !strings.Contains(err.Error(), substr) {
+		t.Errorf("got %v, want %q", err, substr)
 	}
 }
 
@@ -67,42 +67,42 @@ func TestParse(t *testing.T) {
 	}
 	for _, s := range []string{"disk:", "disk:sdb", "disk:/dev/sdb", "disk:/dev/disk/by-id/", "disk:/dev/disk/by-id/../../sdb", "disk:/srv/file"} {
 		_, err := Parse(s)
-		refused(t, err, "write disk:/dev/disk/by-id/NAME")
+		wantError(t, err, "write disk:/dev/disk/by-id/NAME")
 	}
 }
 
 func TestContract(t *testing.T) {
 	m := blankDisk()
-	votetest.Contract(t, 100, func(ids.Node) vote.Store { return m.open("ab") })
+	votetest.Contract(t, 100, func(ids.Node) vote.Store { return m.newStore("ab") })
 }
 
-func TestRefusalsChangeNothing(t *testing.T) {
-	offered := func(m *memory, cluster string) {
-		if err := m.open(cluster).Offer(t.Context(), 1); err != nil {
+func TestUnusableDiskIsNotModified(t *testing.T) {
+	offered := func(m *fakeDisk, cluster string) {
+		if err := m.newStore(cluster).Offer(t.Context(), 1); err != nil {
 			t.Fatal(err)
 		}
 	}
 	for _, c := range []struct {
 		words string
-		spoil func(*memory)
+		spoil func(*fakeDisk)
 	}{
-		{"not blank", func(m *memory) { m.data[510] = 0x55 }},
-		{"not blank", func(m *memory) { m.data[64<<10] = 1 }},
-		{"not blank", func(m *memory) { m.data[len(m.data)-1] = 1 }},
-		{"not blank", func(m *memory) {
+		{"not blank", func(m *fakeDisk) { m.data[510] = 0x55 }},
+		{"not blank", func(m *fakeDisk) { m.data[64<<10] = 1 }},
+		{"not blank", func(m *fakeDisk) { m.data[len(m.data)-1] = 1 }},
+		{"not blank", func(m *fakeDisk) {
 			offered(m, "ab")
 			copy(m.data, bytes.Replace(m.data, []byte("0.1"), []byte("0.3"), 1))
 		}},
-		{"another cluster", func(m *memory) { offered(m, "cd") }},
-		{"even when the comparison fails", func(m *memory) { m.careless = true }},
-		{"write-protected", func(m *memory) { m.refusal = reservation.Refusal{Status: 2, Key: dataProtect} }},
-		{"reserved", func(m *memory) { m.refusal = reservation.Refusal{Status: 0x18} }},
+		{"another cluster", func(m *fakeDisk) { offered(m, "cd") }},
+		{"even when the comparison fails", func(m *fakeDisk) { m.skipsCompare = true }},
+		{"write-protected", func(m *fakeDisk) { m.writeErr = reservation.Refusal{Status: 2, Key: dataProtect} }},
+		{"reserved", func(m *fakeDisk) { m.writeErr = reservation.Refusal{Status: 0x18} }},
 	} {
 		m := blankDisk()
 		c.spoil(m)
 		before := slices.Clone(m.data)
-		refused(t, m.open("ab").Check(t.Context()), c.words)
-		refused(t, m.open("ab").Offer(t.Context(), 2), c.words)
+		wantError(t, m.newStore("ab").Check(t.Context()), c.words)
+		wantError(t, m.newStore("ab").Offer(t.Context(), 2), c.words)
 		if !bytes.Equal(m.data, before) {
 			t.Errorf("%s: the disk was changed", c.words)
 		}
@@ -111,7 +111,7 @@ func TestRefusalsChangeNothing(t *testing.T) {
 
 // TestFullBlock: offers that nobody withdraws do not push a claim out, and one that has gone is not offered again.
 func TestFullBlock(t *testing.T) {
-	s, ctx := blankDisk().open(strings.Repeat("a", 64)), t.Context()
+	s, ctx := blankDisk().newStore(strings.Repeat("a", 64)), t.Context()
 	c := vote.Claim{By: ids.Node(strings.Repeat("n", ids.MaxName)), Entry: 1 << 63}
 	offer := func(from, to vote.Epoch) {
 		for e := from; e < to; e++ {
@@ -131,24 +131,24 @@ func TestFullBlock(t *testing.T) {
 	if n, _ := vote.Read(ctx, s, 1); n != (vote.StoredState{}) {
 		t.Errorf("%+v, %v", n, err)
 	}
-	refused(t, s.Offer(ctx, 1), "not older than 0.1")
+	wantError(t, s.Offer(ctx, 1), "not older than 0.1")
 }
 
-// TestBlockStaysReadable pins what lies on people's disks.
-func TestBlockStaysReadable(t *testing.T) {
+// TestBlockFormatIsStable pins what lies on people's disks.
+func TestBlockFormatIsStable(t *testing.T) {
 	b, err := parseBlock([]byte("picket vote 1\ncluster ab\nwrite 9\nforgotten 2.1\n3.1 withdrawn node1.41\n3.2 offered -\ncrc32 36ca14f0\n\x00\x00"))
 	if got := fmt.Sprint(b, err); got != "{ab 9 33554433 map[50331649:{false {node1 41}} 50331650:{true { 0}}]} <nil>" {
 		t.Error(got)
 	}
 }
 
-// parrot is a disk that says what it was told to.
-type parrot struct {
-	memory
+// scriptedDisk is a disk that says what it was told to.
+type scriptedDisk struct {
+	fakeDisk
 	capacity []byte
 }
 
-func (p *parrot) send(_ context.Context, cdb, _ []byte, n int) ([]byte, error) {
+func (p *scriptedDisk) send(_ context.Context, cdb, _ []byte, n int) ([]byte, error) {
 	if cdb[0] == readCapacity {
 		return p.capacity, nil
 	}
@@ -160,11 +160,11 @@ func (p *parrot) send(_ context.Context, cdb, _ []byte, n int) ([]byte, error) {
 // FuzzDisk: whatever a disk answers, only a block that picket would write offers a vote.
 func FuzzDisk(f *testing.F) {
 	capacity := []byte{6: 8, 10: 2, 11: 0}
-	f.Add(capacity, block{cluster: "ab", votes: map[vote.Epoch]vote.StoredState{1: {Offered: true}}}.text())
+	f.Add(capacity, voteBlock{cluster: "ab", votes: map[vote.Epoch]vote.StoredState{1: {Offered: true}}}.encode())
 	f.Add(capacity, []byte{})
 	f.Add([]byte{}, []byte("picket vote 1\n"))
 	f.Fuzz(func(t *testing.T, capacity, data []byte) {
-		s := &store{cluster: "ab", lun: &parrot{memory{data: data}, capacity}}
+		s := &store{cluster: "ab", lun: &scriptedDisk{fakeDisk{data: data}, capacity}}
 		if s.Check(t.Context()) == nil {
 			t.Error("a disk that takes every write has passed")
 		}
@@ -174,24 +174,24 @@ func FuzzDisk(f *testing.F) {
 	})
 }
 
-// multipath is a disk with two paths, of which some refuse every command.
-type multipath struct{ *device }
+// fakeMultipath is a disk with two paths, of which some refuse every command.
+type fakeMultipath struct{ *device }
 
-func (multipath) find() error                { return nil }
-func (multipath) idle(context.Context) error { return nil }
+func (fakeMultipath) resolvePaths() error                 { return nil }
+func (fakeMultipath) checkNotInUse(context.Context) error { return nil }
 
 // An array answers ILLEGAL REQUEST on a path whose controller does not own the LUN, or from which it was unmapped.
-func TestPathThatTheArrayRefuses(t *testing.T) {
+func TestRefusedPathFailsOver(t *testing.T) {
 	for _, refusal := range []reservation.Refusal{{Status: 2, Key: 5, ASC: 0x94, ASCQ: 0x01}, {Status: 2, Key: 5, ASC: 0x25}} {
 		m := blankDisk()
 		var refusing []string
-		s := m.open("ab").(*store)
-		s.lun = multipath{&device{paths: []string{"sda", "sdb"}, lanes: map[string]kit.Lane{},
-			sendTo: func(path string, cdb, data []byte, room int) ([]byte, error) {
+		s := m.newStore("ab").(*store)
+		s.lun = fakeMultipath{&device{paths: []string{"sda", "sdb"}, lanes: map[string]kit.Lane{},
+			sendTo: func(path string, cdb, data []byte, responseLen int) ([]byte, error) {
 				if slices.Contains(refusing, path) {
 					return nil, refusal
 				}
-				return m.send(t.Context(), cdb, data, room)
+				return m.send(t.Context(), cdb, data, responseLen)
 			}}}
 		for i, path := range []string{"sda", "sdb"} {
 			refusing = []string{path}
@@ -200,7 +200,7 @@ func TestPathThatTheArrayRefuses(t *testing.T) {
 			}
 		}
 		refusing = []string{"sda", "sdb"}
-		_, err := s.swap(t.Context(), 1, make([]byte, s.size), make([]byte, s.size))
-		refused(t, s.explain(err), "paths to it")
+		_, err := s.compareAndSwap(t.Context(), 1, make([]byte, s.blockSize), make([]byte, s.blockSize))
+		wantError(t, s.withRemedy(err), "paths to it")
 	}
 }

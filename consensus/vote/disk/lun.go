@@ -32,11 +32,11 @@ const (
 	miscompare  = 0xe
 )
 
-// pathPatience is how long a path is waited for while there is another to try.
-const pathPatience = 250 * time.Millisecond
+// pathTimeout is how long a path is waited for while there is another to try.
+const pathTimeout = 250 * time.Millisecond
 
-// command is the 16 bytes of a command for a number of blocks. COMPARE AND WRITE has but the last byte of that number.
-func command(op, flags byte, first uint64, blocks uint32) []byte {
+// buildCDB is the 16 bytes of a command for a number of blocks. COMPARE AND WRITE has but the last byte of that number.
+func buildCDB(op, flags byte, first uint64, blocks uint32) []byte {
 	cdb := binary.BigEndian.AppendUint64([]byte{op, flags}, first)
 	return append(binary.BigEndian.AppendUint32(cdb, blocks), 0, 0)
 }
@@ -47,33 +47,33 @@ func senseKey(err error) byte {
 	return r.Key
 }
 
-// unsupported reports whether the disk, and not only one path to it, has refused a command as unknown.
-func unsupported(err error) bool {
+// isUnsupported reports whether the disk, and not only one path to it, has refused a command as unknown.
+func isUnsupported(err error) bool {
 	r, _ := errors.AsType[reservation.Refusal](err)
 	return r.Unsupported()
 }
 
 // lun is a disk as a store uses it.
 type lun interface {
-	// find looks where the disk is now.
-	find() error
-	// idle fails where something on this machine has the disk in use.
-	idle(ctx context.Context) error
+	// resolvePaths looks where the disk is now.
+	resolvePaths() error
+	// checkNotInUse fails where something on this machine has the disk in use.
+	checkNotInUse(ctx context.Context) error
 	// send gives it a command with data, or with room for an answer.
 	send(ctx context.Context, cdb, data []byte, room int) ([]byte, error)
 }
 
 // device is a lun of this machine, by all its paths.
 type device struct {
-	name  string
-	paths []string
-	good  string // the path that answered last
-	lanes map[string]kit.Lane
+	name         string
+	paths        []string
+	lastGoodPath string // the path that answered last
+	lanes        map[string]kit.Lane
 	// sendTo sends a command on one path.
 	sendTo func(path string, cdb, data []byte, room int) ([]byte, error)
 }
 
-func (d *device) find() error {
+func (d *device) resolvePaths() error {
 	var st unix.Stat_t
 	if err := unix.Stat(d.name, &st); err != nil {
 		return fmt.Errorf("%v: map the LUN to this node, and check that the node is logged in to the storage system", err)
@@ -101,15 +101,15 @@ func (d *device) find() error {
 	return nil
 }
 
-func (d *device) lane(name string) kit.Lane {
+func (d *device) laneFor(name string) kit.Lane {
 	if d.lanes[name] == nil {
 		d.lanes[name] = kit.NewLane()
 	}
 	return d.lanes[name]
 }
 
-func (d *device) idle(ctx context.Context) error {
-	_, err := kit.Run(ctx, d.lane(d.name), func() (struct{}, error) {
+func (d *device) checkNotInUse(ctx context.Context) error {
+	_, err := kit.Run(ctx, d.laneFor(d.name), func() (struct{}, error) {
 		fd, err := unix.Open(d.name, unix.O_RDONLY|unix.O_EXCL|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
 		if err == nil {
 			unix.Close(fd)
@@ -124,19 +124,19 @@ func (d *device) idle(ctx context.Context) error {
 }
 
 // send tries the paths in turn: SG_IO on a multipath device takes one path, and stays with it when it is dead.
-func (d *device) send(ctx context.Context, cdb, data []byte, room int) (answer []byte, err error) {
-	first := max(0, slices.Index(d.paths, d.good))
+func (d *device) send(ctx context.Context, cdb, data []byte, responseLen int) (response []byte, err error) {
+	first := max(0, slices.Index(d.paths, d.lastGoodPath))
 	for i, name := range slices.Concat(d.paths[first:], d.paths[:first]) {
-		try, cancel := ctx, func() {}
+		pathCtx, cancel := ctx, func() {}
 		if i < len(d.paths)-1 {
-			try, cancel = context.WithTimeout(ctx, pathPatience)
+			pathCtx, cancel = context.WithTimeout(ctx, pathTimeout)
 		}
-		answer, err = kit.Run(try, d.lane(name), func() ([]byte, error) { return d.sendTo(name, cdb, data, room) })
+		response, err = kit.Run(pathCtx, d.laneFor(name), func() ([]byte, error) { return d.sendTo(name, cdb, data, responseLen) })
 		cancel()
-		if err == nil || senseKey(err) == miscompare || unsupported(err) {
-			d.good = name
+		if err == nil || senseKey(err) == miscompare || isUnsupported(err) {
+			d.lastGoodPath = name
 			break
 		}
 	}
-	return answer, err
+	return response, err
 }

@@ -12,9 +12,10 @@ import (
 const (
 	// checksumQuietPeriod is how long the state must be unchanged before its checksum is compared.
 	checksumQuietPeriod = time.Second
-	// checksumIndexInterval makes the nodes of a cluster that never comes to rest compute checksums at the same indexes.
+	// checksumIndexInterval is the distance between the log indexes at which every node computes a checksum. It
+	// gives the nodes common indexes to compare even if the log never stops growing.
 	checksumIndexInterval = 256
-	// maxRecentChecksums is the number of recent checksums that a node can compare.
+	// maxRecentChecksums is the number of recent checksums that a node keeps for comparison.
 	maxRecentChecksums = 8
 )
 
@@ -27,8 +28,9 @@ type Checksum struct {
 	Reply   bool   `json:"reply,omitempty"`
 }
 
-// checksums detects that two nodes have different states at the same log index. Every node compares with every other one,
-// so that a new leader already knows. Nothing is computed or sent while the log does not grow.
+// checksums detects that two nodes have different states at the same log index. Every node compares its
+// checksum with every other node, so that a new leader already knows of a divergence. Nothing is computed or
+// sent while the log does not grow.
 type checksums struct {
 	*shared
 	peers *peers
@@ -41,13 +43,16 @@ type checksums struct {
 // comparison is the outcome of the newest comparison with one process of another node.
 type comparison struct {
 	session uint64
-	index   uint64 // zero before the first one
+	index   uint64 // log index of the newest comparison, or zero before the first one
 	sent    Checksum
 	sentAt  time.Duration
-	// divergence outlasts the process, because the next one reads the same log.
+	// divergence is kept when the other node's process is replaced, because the next process reads the same
+	// log.
 	divergence *divergence
 }
 
+// divergence records the log index at which another node's state was found to differ, and identifies the boot,
+// process and admission of that node at the time.
 type divergence struct {
 	index    uint64
 	boot     ids.Boot
@@ -55,7 +60,8 @@ type divergence struct {
 	admitted uint64
 }
 
-// onApplied notes that the state has advanced from the given index.
+// onApplied records that the state has advanced from the log index before. It computes a checksum whenever the
+// index crosses a multiple of checksumIndexInterval.
 func (c *checksums) onApplied(before uint64) {
 	c.changedAt = c.now
 	if c.stage != lifeCatchUp && before/checksumIndexInterval != c.st.Index/checksumIndexInterval {
@@ -63,7 +69,7 @@ func (c *checksums) onApplied(before uint64) {
 	}
 }
 
-// current returns the checksum of the current state.
+// current returns the checksum of the current state, computing and storing it if necessary.
 func (c *checksums) current() Checksum {
 	if n := len(c.recent); n == 0 || c.recent[n-1].Index != c.st.Index {
 		c.recent = append(c.recent[max(0, n+1-maxRecentChecksums):], Checksum{Version: state.ChecksumVersion, Index: c.st.Index, Sum: c.st.Checksum()})
@@ -71,8 +77,9 @@ func (c *checksums) current() Checksum {
 	return c.recent[len(c.recent)-1]
 }
 
-// step sends the newest checksum to the nodes that have not confirmed it. A starting node sends its first one before it
-// announces itself, so a leader at rest knows of a divergence before it can act on the announcement.
+// step sends the newest checksum to the nodes that have not confirmed it. A starting node sends its first
+// checksum before it announces itself, so a leader whose log is idle knows of a divergence before it can act on
+// the announcement.
 func (c *checksums) step() {
 	if c.stage == lifeCatchUp || len(c.st.Nodes) < 2 {
 		return
@@ -95,7 +102,7 @@ func (c *checksums) step() {
 	}
 }
 
-// comparisonWith returns the comparison with the current process of a node.
+// comparisonWith returns the comparison with the current process of node n, creating it if necessary.
 func (c *checksums) comparisonWith(n ids.Node) *comparison {
 	x, session := c.comparisons[n], c.peers.view(n).Beat.Session
 	if x == nil {
@@ -107,10 +114,12 @@ func (c *checksums) comparisonWith(n ids.Node) *comparison {
 	return x
 }
 
+// handleChecksum compares another node's checksum with this node's checksum for the same index, if there is
+// one. It replies unless the message is itself a reply.
 func (c *checksums) handleChecksum(from ids.Node, theirs Checksum) {
 	x := c.comparisonWith(from)
 	if theirs.Version != state.ChecksumVersion {
-		x.index = max(x.index, theirs.Index) // They cannot be compared, so there is no point in sending ours again.
+		x.index = max(x.index, theirs.Index) // The checksums cannot be compared, so there is no point in resending ours.
 		return
 	}
 	if theirs.Index == c.st.Index {
@@ -140,8 +149,8 @@ func (c *checksums) handleChecksum(from ids.Node, theirs Checksum) {
 	}
 }
 
-// divergedNodes lists the nodes whose state differs from this one's, except those that are known not to act on it: a node that
-// has shut down cleanly, was fenced or was removed.
+// divergedNodes lists the nodes whose state differs from this node's. It omits the nodes that can no longer act
+// on their state because they have shut down cleanly, were fenced or were removed.
 func (c *checksums) divergedNodes() (out []plan.Divergence) {
 	for i := range c.st.Nodes {
 		n := &c.st.Nodes[i]

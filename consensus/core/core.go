@@ -1,6 +1,13 @@
-// Package core is one node's whole decision making: the life of the node, the owner of groups, the executor of power
-// commands and the leader, each a pure machine. Step takes an event and the time and returns what is to be done; the
-// driver and the simulator carry the same actions out. It reads no clock, starts no goroutine and does no I/O.
+// Package core makes all decisions of one picket node, as a deterministic state machine.
+//
+// [Core.Step] takes the current time and an [Event], and returns a list of [Action] values for the caller to
+// perform. The package reads no clock, starts no goroutine and does no I/O, so the production driver and the
+// simulator run exactly the same logic.
+//
+// A Core consists of components that manage the node's lifecycle, run its resource groups under a lease,
+// execute power commands, claim the witness vote of a two-node cluster, and make the cluster's decisions while
+// the node is the leader. DESIGN.md describes how they fit together. Comments use the terms and the numbered
+// safety rules of consensus/DESIGN.md.
 package core
 
 import (
@@ -13,39 +20,44 @@ import (
 	"github.com/picket-ha/picket/heartbeat"
 )
 
-// Options is what a node knows of itself when its process starts.
+// Options holds what a node knows about itself when its process starts.
 type Options struct {
 	Self    ids.Node
 	Boot    ids.Boot
-	Session uint64 // drawn at random by the process; never zero
+	Session uint64 // random ID that the process chooses; never zero
 	Start   uint64 // start counter of the state directory
-	UUID    string // DMI product uuid; "" where unreadable
+	UUID    string // DMI product UUID, or "" if it cannot be read
 	Version string
-	// Links are the addresses of the node file; none leaves what the log says.
+	// Links lists the addresses from the node configuration. If it is empty, the addresses in the Raft log are
+	// left unchanged.
 	Links []state.LinkAddr
-	// Timing is what was in force when the last process ended, zero where nobody knows: it counts until the log has been
-	// read. By the default's, a slow machine would close one connection after another to nodes that are well, and stop
-	// what runs after half its lease.
+	// Timing is the timing that applied when the previous process ended, or zero if it is unknown. It applies
+	// until the log has been replayed. With the default timing instead, a slow machine would repeatedly close
+	// its connections to healthy nodes, and would stop its running groups after half of their lease.
 	Timing state.Timing
-	// Now is the time at which the process started; the lease of what the record names counts from it.
+	// Now is the time at which the process started. The lease of the groups in Record counts from it.
 	Now time.Duration
-	// Away is how long before that the last process was known to run; 0 where that is not known.
+	// Away is how long before Now the previous process was last known to be running, or 0 if that is unknown.
 	Away time.Duration
-	// Record is what the last process on this boot may have left running. HasRecord is false where
-	// there is none: then everything configured is stopped, verified, before the node announces itself.
+	// Record lists the groups that the previous process of this boot may have left running. HasRecord is false
+	// if no record exists. The node then stops every configured group, and verifies the stops, before it
+	// announces itself (rule 5).
 	Record    []RunEntry
 	HasRecord bool
-	// WatchdogOpen: the process began with the watchdog's descriptor open, inherited from the process before it
-	// (a reload in place, or kept by the service manager). It counts as armed, and as fed up to Now.
+	// WatchdogOpen is true if the process inherited an open watchdog descriptor from its predecessor, either
+	// through an in-place reload or from the service manager. The watchdog then counts as armed, and as fed
+	// until Now.
 	WatchdogOpen bool
-	// Held is the newest Hold of this boot, and Stored the end of the log when it was opened.
+	// Held is the newest Hold action of this boot. Stored is the last index of the Raft log when the store was
+	// opened.
 	Held   Hold
 	Stored uint64
-	// Inspects says that the caller delivers Inspected events while this node leads. A failback then waits for one.
+	// Inspects is true if the caller delivers Inspected events while this node is the leader. A failback then
+	// waits for such an event.
 	Inspects bool
 }
 
-// Core is one node. It is not safe for concurrent use.
+// Core is the state machine of one node. It is not safe for concurrent use.
 type Core struct {
 	*shared
 	peers        *peers
@@ -59,10 +71,10 @@ type Core struct {
 	replicas     *replicaRequests
 	checksums    *checksums
 
-	delayAccountedUntil time.Duration // up to here the own lateness is taken into account
+	delayAccountedUntil time.Duration // end of the last process delay that was discounted
 }
 
-// New returns the core of a process that has just started.
+// New returns the Core of a process that has just started.
 func New(o Options) *Core {
 	t, _ := state.Profile("default")
 	sh := &shared{opt: o, now: o.Now, timing: t}
@@ -93,11 +105,11 @@ func New(o Options) *Core {
 	return c
 }
 
-// SetStart sets Options.Start and Options.Stored, which are known only once the store is open.
+// SetStart sets Options.Start and Options.Stored, which are known only after the Raft store has been opened.
 func (c *Core) SetStart(n, stored uint64) { c.opt.Start, c.opt.Stored = n, stored }
 
-// applyTiming takes over the timing of the state's configuration. While the log is being read, which has older ones, that
-// is the one which was in force when the last process ended.
+// applyTiming passes the timing settings of the cluster configuration to the components. While the log is being
+// replayed, the state goes through outdated configurations, so Options.Timing is used instead if it is set.
 func (c *Core) applyTiming() {
 	switch {
 	case c.stage == lifeCatchUp && c.opt.Timing.Interval != 0:
@@ -109,12 +121,13 @@ func (c *Core) applyTiming() {
 	c.owner.applyTiming()
 }
 
-// SetRawClock gives the reading of CLOCK_MONOTONIC_RAW that belongs to the next Step. What waits for a proof of death
-// goes by the slower of the two clocks. Without it the raw clock is taken to run like the other one.
+// SetRawClock supplies the reading of CLOCK_MONOTONIC_RAW for the next call of Step. Waits that serve as proof
+// of fencing use the slower of the two clocks. If SetRawClock is never called, the raw clock is assumed to
+// equal the time that is passed to Step.
 func (c *Core) SetRawClock(raw time.Duration) { c.raw, c.hasRaw = max(c.raw, raw), true }
 
-// Step takes one event at the given time and returns what is to be done about it. Time never runs
-// backwards: an older reading counts as the newest one.
+// Step processes one event at time now and returns the actions that the caller must perform, in order. Time
+// never runs backward: if now is earlier than in a previous call, the previous time is used.
 func (c *Core) Step(now time.Duration, ev Event) []Action {
 	c.now = max(c.now, now)
 	if !c.hasRaw {
@@ -157,7 +170,8 @@ func (c *Core) Step(now time.Duration, ev Event) []Action {
 	return out
 }
 
-// denyAfterReset answers the one question that must not stay open on a boot that is about to be reset, with no.
+// denyAfterReset handles an event on a boot that is about to be reset. It denies a GateAsked, which must not
+// remain unanswered, and ignores every other event.
 func (c *Core) denyAfterReset(ev Event) []Action {
 	if g, ok := ev.(GateAsked); ok {
 		return []Action{GateAnswer{Token: g.Token}}
@@ -165,6 +179,7 @@ func (c *Core) denyAfterReset(ev Event) []Action {
 	return nil
 }
 
+// handleOtherEvent dispatches the events that Step does not handle directly.
 func (c *Core) handleOtherEvent(ev Event) {
 	switch e := ev.(type) {
 	case Carrier:
@@ -237,12 +252,12 @@ func (c *Core) handleOtherEvent(ev Event) {
 	}
 }
 
-// stepComponents runs every loop once, in a fixed order.
+// stepComponents steps every component once. The order is part of the behavior.
 func (c *Core) stepComponents() {
 	c.peers.step()
 	c.lifecycle.resetIfFenced()
 	if c.resetting {
-		return // nothing more is done on a boot that must die
+		return // A boot that is being reset does nothing more.
 	}
 	c.lifecycle.step()
 	c.checksums.step()
@@ -258,6 +273,7 @@ func (c *Core) stepComponents() {
 	c.lifecycle.sendReports(c.replicas.delaysReport)
 }
 
+// handleApplied adopts the state that results from a log entry and notifies the components of the entry.
 func (c *Core) handleApplied(e Applied) {
 	before := c.st
 	c.st = e.State
@@ -285,6 +301,7 @@ func (c *Core) handleApplied(e Applied) {
 	c.requestReplan()
 }
 
+// handleRestored replaces the state with that of a snapshot.
 func (c *Core) handleRestored(s state.State) {
 	c.st = s
 	c.checksums.onApplied(s.Index)
@@ -297,7 +314,8 @@ func (c *Core) handleRestored(s state.State) {
 	c.requestReplan()
 }
 
-// Heartbeat is what the next heartbeats carry, whoever they go to. Seq and Echo are the caller's.
+// Heartbeat returns the contents of this node's next heartbeats, which are the same for all recipients. The
+// caller fills in Seq and Echo.
 func (c *Core) Heartbeat(now time.Duration) heartbeat.Beat {
 	now = max(now, c.now)
 	b := heartbeat.Beat{
@@ -317,7 +335,8 @@ func (c *Core) Heartbeat(now time.Duration) heartbeat.Beat {
 	return b
 }
 
-// handleLeadership takes in who leads. Whoever it is begins anew with each term.
+// handleLeadership records a change of the leader or the term. Unless this node remains the leader of the same
+// term, it discards the per-term leader state and has all pending reports resent.
 func (c *Core) handleLeadership(e Leadership) {
 	wasLeader := c.isLeader()
 	c.lead.trackLeaderless(c.leader, e.Leader)
@@ -331,7 +350,7 @@ func (c *Core) handleLeadership(e Leadership) {
 	c.lifecycle.onLeaderChange()
 }
 
-// handleMessage takes in a message. Only admitted nodes are listened to.
+// handleMessage dispatches a message from a node. It ignores messages from nodes that have not been admitted.
 func (c *Core) handleMessage(e Received) {
 	if c.st.Node(e.From) == nil {
 		return
@@ -364,10 +383,12 @@ func (c *Core) handleMessage(e Received) {
 	}
 }
 
-// handleDelay takes in that this process did not run for a while (rule 20): what it did not hear, apply or read
-// in that time counts against nobody. That time is taken out of every age that counts against somebody,
-// and no more: to begin all of them anew would make a leader blind that is a little late time and again.
-// Waits that protect, such as the drain or the life of a BMC session, go on by the clock.
+// handleDelay accounts for a period in which this process did not run. Heartbeats, entries and messages that it
+// missed during that period must not count against any node (rule 20).
+//
+// The period is subtracted from every age that counts against a node. The ages are not restarted, because a
+// leader that is repeatedly a little late would then never detect a failure. Protective waits, such as the
+// drain time or the lifetime of a BMC session, are not adjusted.
 func (c *Core) handleDelay(by time.Duration) {
 	missed := c.now - max(c.now-by, c.delayAccountedUntil)
 	shift := func(at time.Duration) time.Duration { return max(at, min(at+missed, c.now)) }
@@ -377,7 +398,7 @@ func (c *Core) handleDelay(by time.Duration) {
 		c.lead.discountDelay(missed, shift)
 		c.connectivity.discountDelay(shift)
 	}
-	// Taken into account is every lateness; told is one that a heartbeat could be missed by.
+	// Every delay is discounted, but only one that is long enough to miss a heartbeat is logged.
 	if limit := max(c.timing.Interval/2, 50*time.Millisecond); by > limit {
 		c.journalSelf(0, reason.New(reason.LoopLate, "late", formatMillis(by), "limit", formatMillis(limit)))
 	}

@@ -2,13 +2,13 @@ package core
 
 import "github.com/picket-ha/picket/consensus/ids"
 
-// DiskSpace is how much room the log of this node has on its disk: little, or none but its own reserve. Full is never without
-// Short.
+// DiskSpace is an event that reports the free space on the disk that holds this node's Raft log. Short means
+// that space is low. Full means that only the log's own reserve is left, and implies Short.
 type DiskSpace struct{ Short, Full bool }
 
 func (DiskSpace) event() {}
 
-// handleDiskSpace takes in how much room there is. The leader is told at once.
+// handleDiskSpace records the free disk space. A change is sent to the leader in an immediate heartbeat.
 func (c *Core) handleDiskSpace(d DiskSpace) {
 	if c.disk != d {
 		c.disk = d
@@ -17,7 +17,7 @@ func (c *Core) handleDiskSpace(d DiskSpace) {
 	}
 }
 
-// diskOf is what a node says of its disk.
+// diskOf returns the disk space that node n last reported.
 func (p *peers) diskOf(n ids.Node) DiskSpace {
 	if n == p.opt.Self {
 		return p.disk

@@ -14,15 +14,17 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// Event is something that happened to the node: a closed set.
+// An Event is an input to Core.Step: something that happened to the node. Only this package defines events.
 type Event interface{ event() }
 
-// Action is something that the caller must do: a closed set. Actions of one call are carried out in
-// their order; a Record must be on disk before the Runs that follow it begin.
+// An Action is an output of Core.Step: something that the caller must do. Only this package defines actions.
+// The caller performs the actions of one step in order, and must finish writing a Record before it begins any
+// Run that follows it.
 type Action interface{ action() }
 
-// Applied is a committed entry, after it was applied to the state machine. Entries come in order,
-// each once. State is the state after it, Term that of the leader which made the entry.
+// Applied delivers a committed log entry after it has been applied to the replicated state. Entries arrive in
+// order, each exactly once. State is the state after the entry, and Term is the term of the leader that created
+// it.
 type Applied struct {
 	Index  uint64
 	Term   uint64
@@ -31,130 +33,143 @@ type Applied struct {
 	State  state.State
 }
 
-// Restored replaces the whole state by a snapshot's.
+// Restored replaces the whole state with that of a snapshot.
 type Restored struct{ State state.State }
 
-// Leadership is a change of who leads, as raft reports it. Leader is "" while nobody is known to.
+// Leadership reports a change of the Raft leader or term. Leader is "" while no leader is known.
 type Leadership struct {
 	Leader ids.Node
 	Term   uint64
 }
 
-// BarrierDone answers a Barrier: with OK everything committed before it has been applied here.
+// BarrierDone answers a Barrier. If OK is true, this node has applied every entry that was committed before the
+// barrier.
 type BarrierDone struct {
 	Term uint64
 	OK   bool
 }
 
-// Proposed answers a Propose. Known is false where the outcome is open: the entry may still commit.
+// Proposed answers a Propose. Known is false if the outcome is uncertain, in which case the entry may still be
+// committed.
 type Proposed struct {
 	ID    uint64
-	OK    bool // it committed (and was applied, or refused, by an Applied before this)
+	OK    bool // the entry was committed; an earlier Applied tells whether it was refused
 	Known bool
 }
 
-// Beat is a heartbeat that came in on a NIC and is news: a heartbeat.ReplayFilter accepted it.
+// Beat delivers a heartbeat that arrived on a NIC and that a heartbeat.Judge has accepted as new.
 type Beat struct {
 	Interface string
 	Beat      heartbeat.Beat
 }
 
-// Carrier is a change of a NIC's carrier.
+// Carrier reports that a NIC has gained or lost its carrier.
 type Carrier struct {
 	Interface string
 	Up        bool
 }
 
-// ProcessDelayed says that this process did not run for that long, up to now: nobody is blamed for that time.
+// ProcessDelayed reports that this process did not run for the duration By, which has just ended. That time
+// does not count against any node.
 type ProcessDelayed struct{ By time.Duration }
 
-// ConnectionRefused says whether a peer's kernel refuses connections on every link that answers.
+// ConnectionRefused reports, in Is, whether a peer's kernel refuses connections on every link on which it
+// responds.
 type ConnectionRefused struct {
 	Peer ids.Node
 	Is   bool
 }
 
-// Servers is raft's current configuration: the nodes, and the third vote of two.
+// Servers reports the current Raft configuration: the nodes and, in a two-node cluster, the witness vote.
 type Servers struct {
 	List []Server
 	Vote vote.Vote
 }
 
-// Server is one raft server.
+// Server is one server of the Raft configuration.
 type Server struct {
 	Name  ids.Node
 	Voter bool
 }
 
-// RaftUnresponsive lists the servers that have not answered raft for Timing.Dead while this node leads; it comes when that changes.
+// RaftUnresponsive lists the servers that have not answered this leader's Raft messages for Timing.Dead. The
+// caller delivers it whenever the list changes.
 type RaftUnresponsive struct{ Nodes []ids.Node }
 
-// RaftResponsive lists the servers that have answered raft within half of Timing.Dead while this node leads, or else the
-// leader that has spoken within that time; it comes when that changes.
+// RaftResponsive lists the servers that have answered this leader's Raft messages within half of Timing.Dead.
+// On a follower, it lists the leader if the leader has sent a Raft message within that time. The caller
+// delivers it whenever the list changes.
 type RaftResponsive struct{ Nodes []ids.Node }
 
-// MembershipDone answers a Membership action.
+// MembershipDone reports that a Membership action has ended, whether or not it succeeded.
 type MembershipDone struct{ Name ids.Node }
 
-// Paths replaces the links that the detector follows.
+// Paths replaces the set of links that the failure detector monitors.
 type Paths struct{ Paths []heartbeat.Path }
 
-// OffPath is an authentic heartbeat of a node that came in where no path to it is known. It proves no link, and tells
-// that its boot lives.
+// OffPath reports an authentic heartbeat that arrived on an interface where no path to its sender is known. It
+// does not show that any link works, but it does show that the sender's boot is alive.
 type OffPath struct {
 	From ids.Node
 	Boot ids.Boot
 	Seq  uint64
 }
 
-// Received is a message of another node (or of this one, looped back).
+// Received delivers a message from another node, or one that this node sent to itself.
 type Received struct {
 	From ids.Node
 	Msg  Message
 }
 
-// Verified answers a Verify: with OK this node was still the leader after the question came. Commit is the newest
-// command that was committed when the round began, as far as this node's raft knew.
+// Verified answers a Verify. If OK is true, this node was still the leader at some time after the Verify was
+// issued. Commit is the index of the newest command that this node's Raft knew to be committed when the round
+// began.
 type Verified struct {
 	Nonce  uint64
 	OK     bool
 	Commit uint64
 }
 
-// RunDone is the result of one resource operation. Serial is the Run's.
+// RunDone delivers the result of one resource operation. Serial is copied from the Run.
 type RunDone struct {
 	Serial uint64
 	Result resources.Result
 }
 
-// GateAsked says that a power command is about to be sent, unless the answer is no.
+// GateAsked asks for permission to send a power command of attempt N of a fence. The caller must not send the
+// command until a GateAnswer with the same Token allows it.
 type GateAsked struct {
 	Fence uint64
 	N     int
 	Token uint64
 }
 
-// PowerDone is the end of a power attempt that this node executed.
+// PowerDone reports the end of a power attempt that this node executed.
 type PowerDone struct {
 	Fence  uint64
 	N      int
 	Report fencing.Report
 }
 
-// DeviceChecked is this node's newest check of a fence device.
+// DeviceChecked delivers the result of this node's newest check of a fence device.
 type DeviceChecked struct{ Fact plan.DeviceFact }
 
-// WatchdogFacts is what the node's watchdog is now, as its device package knows it: at the start, after a change of
-// the configuration, and whenever it changes. Facts is nil where none is configured or none can be used; Err then
-// says why. While the watchdog is armed it tells of that, never of what is only wanted.
+// WatchdogFacts describes the node's watchdog device. The caller delivers it at startup, after a configuration
+// change, and whenever the device changes. Facts is nil if no watchdog is configured or none is usable, and Err
+// then gives the reason. While the watchdog is armed, Facts describes the armed settings, never settings that
+// are only requested.
 type WatchdogFacts struct {
 	Facts *state.Watchdog
 	Err   string
 }
 
-// WatchdogReady answers a WatchdogHold. At is a reading, taken after the device was opened and its timeout was set
-// and read back, after which nothing but a grant feeds it; where it was armed before, the reading of that time. Not
-// OK: it could not be armed, for the reason Err, and nothing feeds it.
+// WatchdogReady answers a WatchdogHold.
+//
+// At is a clock reading after which only lease grants feed the watchdog. It is taken after the device has been
+// opened and its timeout has been set and read back. If the watchdog was already armed, At is the reading from
+// that earlier time.
+//
+// If OK is false, the watchdog could not be armed for the reason in Err, and nothing feeds it.
 type WatchdogReady struct {
 	OK    bool
 	At    time.Duration
@@ -162,13 +177,14 @@ type WatchdogReady struct {
 	Err   string
 }
 
-// SetLinks gives this node other addresses: its node file has changed.
+// SetLinks reports that the addresses in the node configuration have changed.
 type SetLinks struct{ Links []state.LinkAddr }
 
-// Shutdown asks for a clean stop.
+// Shutdown requests a clean shutdown.
 type Shutdown struct{}
 
-// Tick lets time pass; it comes at the latest when core wants to be woken (Core.Wake).
+// Tick only advances the time. The caller must deliver a Tick if no other event has arrived by the time that
+// Core.Wake returns.
 type Tick struct{}
 
 func (Applied) event()           {}
@@ -199,73 +215,78 @@ func (WatchdogReady) event()     {}
 func (Shutdown) event()          {}
 func (Tick) event()              {}
 
-// Propose asks for an entry to be committed. Exactly one Proposed answers it.
+// Propose asks Raft to commit a command. Exactly one Proposed answers it.
 type Propose struct {
 	ID  uint64
 	Cmd state.Command
 }
 
-// Barrier asks raft to apply everything committed so far, as the leader of that term.
+// Barrier asks Raft, as the leader of Term, to apply every entry that has been committed so far. BarrierDone
+// answers it.
 type Barrier struct{ Term uint64 }
 
-// Verify asks raft whether this node leads, by a quorum round begun now.
+// Verify asks Raft to confirm that this node is the leader, with a round that begins now. Verified answers it.
 type Verify struct{ Nonce uint64 }
 
-// Send sends a message to a node; To may be this node. Messages may be lost.
+// Send sends a message to a node, which may be this node. The message may be lost.
 type Send struct {
 	To  ids.Node
 	Msg Message
 }
 
-// Membership changes raft's configuration: as a non-voter, as a voter, or not at all.
+// Membership changes the Raft configuration. It removes the node if Remove is set, and otherwise makes it a
+// voter or a non-voter. MembershipDone answers it.
 type Membership struct {
 	Name   ids.Node
 	Voter  bool
 	Remove bool
 }
 
-// Record writes what may run on this boot from now on to a place that a reboot clears. It must be
-// durable against a crash of the process before anything that follows is done; a failure to write
-// it ends the process.
+// Record writes the list of groups that may be running on this boot to a location that a reboot clears (rule
+// 5). The list must be safe from a crash of the process before any later action is performed. If the write
+// fails, the process must exit.
 type Record struct{ Entries []RunEntry }
 
-// RunEntry is one group that may be running on this boot.
+// RunEntry describes one group that may be running on this boot. Held lists its resources, and Start and Stop
+// are its start and stop timeouts.
 type RunEntry struct {
 	Group ids.Group              `json:"group"`
 	Epoch ids.Epoch              `json:"epoch"`
 	Held  []state.ResourceConfig `json:"held"`
-	// Dropped may run besides: a change of the group was under way, and these were to be stopped (state.Group.Dropped).
+	// Dropped lists resources that may be running in addition to Held. A configuration change has removed them
+	// from the group, but they have not been stopped yet. See state.Group.Dropped.
 	Dropped []state.ResourceConfig `json:"dropped,omitempty"`
 	Start   time.Duration          `json:"start"`
 	Stop    time.Duration          `json:"stop"`
-	// Parallel says that its resources are started and stopped side by side.
+	// Parallel is true if the group's resources are started and stopped concurrently.
 	Parallel bool `json:"parallel,omitempty"`
-	// Grace is how long the next process of this boot may leave it running without a grant, while it
-	// does not know the configuration yet.
+	// Grace is how long the next process of this boot may leave the group running without a lease grant, as
+	// long as that process does not know the configuration yet.
 	Grace time.Duration `json:"grace"`
-	// Armed is the timeout of the watchdog that guards it; zero where none does. It runs on when this process
-	// ends, whatever the configuration says by then.
+	// Armed is the timeout of the watchdog that guards the group, or zero if there is none. That timer keeps
+	// running when this process ends, whatever the configuration says by then.
 	Armed time.Duration `json:"armed,omitempty"`
 }
 
-// Run asks for one resource operation; exactly one Ran with the same Serial answers it.
+// Run requests one resource operation. Exactly one RunDone with the same Serial answers it.
 type Run struct {
-	// Serial tells the lives of one group's runner apart: a result that comes after its group was
-	// granted anew belongs to nobody.
+	// Serial distinguishes successive runners of the same group, so that a result is discarded if it arrives
+	// after the group has been granted again.
 	Serial   uint64
 	Resource state.ResourceConfig
 	Request  resources.Request
 }
 
-// Prepare lets a resource do the part of a start that claims nothing, before its group is granted to this node or while
-// that still waits for a lease. Former still runs it, and gives it up; "" where nobody does. Nothing answers it.
+// Prepare lets a resource perform the part of its start that claims nothing, before its group is granted to
+// this node or while the group waits for a lease. Former is the node that still runs the resource and is giving
+// it up, or "" if there is none. No event answers Prepare.
 type Prepare struct {
 	Resource state.ResourceConfig
 	Former   ids.Node
 }
 
-// Power runs one power attempt against a fence device. Before each command the executor must ask with
-// GateAsked and wait for GateAnswer. Exactly one PowerDone answers it.
+// Power runs one power attempt against a fence device. Before each command, the caller must deliver a GateAsked
+// and wait for the GateAnswer. Exactly one PowerDone answers it.
 type Power struct {
 	Fence    uint64
 	N        int
@@ -274,82 +295,92 @@ type Power struct {
 	Op       fencing.Op
 	UUID     string
 	Deadline time.Duration
-	// Ran says that the machine was heard so lately that it neither hibernates nor has booted since.
+	// Ran is true if the machine sent a heartbeat so recently that it cannot have hibernated or rebooted since.
 	Ran bool
 }
 
-// GateAnswer answers a GateAsked. With OK the command may be sent until Until on this node's clock.
+// GateAnswer answers a GateAsked. If OK is true, the command may be sent until the time Until on this node's
+// clock.
 type GateAnswer struct {
 	Token uint64
 	OK    bool
 	Until time.Duration
 }
 
-// NotifyCommit asks raft to tell the followers now what is committed. Losing it costs some ten milliseconds.
+// NotifyCommit asks Raft to send the commit index to the followers immediately. If the notification is lost,
+// the followers learn the index some tens of milliseconds later.
 type NotifyCommit struct{}
 
-// StepDown asks raft to hand the leadership to a node, or, where To is empty, to the first of Heirs among
-// the voters that are heard and caught up.
+// StepDown asks Raft to transfer the leadership to the node To. If To is empty, the successor is the reachable,
+// caught-up voter that RankSuccessors ranks first.
 type StepDown struct{ To ids.Node }
 
-// WatchdogHold asks for the watchdog to be armed (opened, its timeout set and read back) and fed by WatchdogFeed
-// only from now on. Exactly one WatchdogReady answers each, also where it is armed already.
+// WatchdogHold asks the caller to arm the watchdog, which means opening it, setting its timeout and reading the
+// timeout back. From then on, only WatchdogFeed may feed it. Exactly one WatchdogReady answers each
+// WatchdogHold, even if the watchdog is already armed.
 //
-// With Adopt an earlier process of this boot may have left it armed over something that runs: the opening takes
-// the place of feeding for the grant that has just come, as opening feeds. Nothing is set then that the device
-// has already, for setting feeds once more; what must be changed waits for a WatchdogFeed.
+// Adopt means that an earlier process of this boot may have left the watchdog armed while resources are
+// running. Opening the device feeds it, so the open replaces the feed for the lease grant that has just arrived
+// (rule 13). Setting the timeout would feed it once more. The caller therefore does not repeat settings that
+// the device already has, and defers any change until a WatchdogFeed.
 type WatchdogHold struct{ Adopt bool }
 
-// WatchdogFeed says that the renewal sent at Sent, a reading of this node's clock, was granted: the watchdog is
-// fed once unless something has fed it since Sent (lease.Feeder). Nothing answers it.
+// WatchdogFeed reports that the renewal that was sent at time Sent, on this node's clock, has been granted. The
+// caller feeds the watchdog once, unless it has already been fed since Sent (see lease.Feeder). No event
+// answers it.
 type WatchdogFeed struct{ Sent time.Duration }
 
-// ExtendAddresses says that a renewal was granted: the addresses of these groups which expire may be set and extended up to
-// Until, a reading of this node's clock. Nothing answers it.
+// ExtendAddresses reports that a renewal has been granted. Until the time Until on this node's clock, the
+// caller may add and extend the expiring addresses of the listed groups. No event answers it.
 type ExtendAddresses struct {
 	Until  time.Duration
 	Groups []ids.Group
 }
 
-// WatchdogRelax says that nothing runs here, verified: the watchdog is disarmed by a magic close where the driver
-// allows it, and fed freely where not. Nothing answers it.
+// WatchdogRelax reports that everything on this node is verified to be stopped. The caller disarms the watchdog
+// with a magic close if the driver allows it, and otherwise feeds it without waiting for lease grants. No event
+// answers it.
 type WatchdogRelax struct{}
 
-// SendHeartbeat asks for a heartbeat to be sent at once: what it carries has changed.
+// SendHeartbeat asks for an immediate heartbeat, because the contents of the heartbeats have changed.
 type SendHeartbeat struct{}
 
-// SelfReset asks the machine to be reset at once, without any orderly stop.
+// SelfReset asks for the machine to be reset immediately, without stopping anything first.
 type SelfReset struct{ Why reason.Reason }
 
-// Exit says that the clean stop is complete and the process may end.
+// Exit reports that the shutdown has ended and that the process may exit. Clean is false if the node had to
+// give up before it had stopped its groups and reported that to the leader.
 type Exit struct{ Clean bool }
 
-// Journal is a line for the log and the event stream.
+// Journal is one entry for the daemon's log and the event stream.
 type Journal struct {
-	Kind  string // link, node, fence, group, config, lease
-	Index uint64 // log index, zero for local observations
-	// History says that this node reads an entry before it has caught up: the log of its time has it. At is
-	// when it was proposed, in Unix milliseconds, and 0 where the entry is younger than the daemon.
+	Kind  string // "link", "node", "fence", "group", "config" or "lease"
+	Index uint64 // index of the Raft log entry, or zero for a local observation
+	// History is true if this node applied the Raft log entry while it was catching up, so that the event was
+	// already logged when it happened. At is the time at which the entry was proposed, in Unix milliseconds. It
+	// is 0 if the entry is known to be newer than this process.
 	History bool
 	At      int64
-	// Proposed is that time of every entry, for a node that reads it late.
+	// Proposed is the time at which the entry was proposed. Unlike At, it is set for every entry, for use by a
+	// node that applies the entry late.
 	Proposed int64
 	Reason   reason.Reason
 	Text     string
-	// Subject is the node or group the line is about.
+	// Subject is the node or group that the entry is about.
 	Subject string
-	// Line is what the log says instead of Text, in the words that an administrator of Heartbeat knows
-	// (docs/how-to/migrate-heartbeat.md); "" for Text.
+	// Line, if not empty, replaces Text in the daemon's log. It uses the wording that administrators know from
+	// Heartbeat (see docs/how-to/migrate-heartbeat.md).
 	Line string
-	// Step identifies the log entry for programs; it is empty for most lines.
+	// Step identifies the Raft log entry for programs. It is empty for most entries.
 	Step state.Step
 }
 
-// LinkChanged says that a link to a peer changed, or, with this node itself as the peer, the carrier of its own NIC.
+// LinkChanged reports that the state of a link to a peer has changed. If the peer is this node itself, it
+// reports a change of the carrier of one of its NICs.
 type LinkChanged struct {
 	heartbeat.Path
 	State heartbeat.LinkState
-	// Told is what people hear of it, unless it happens too often.
+	// Told is the journal entry for the change. The caller may suppress it if the link changes too often.
 	Told Journal
 }
 
@@ -375,7 +406,7 @@ func (Exit) action()            {}
 func (Journal) action()         {}
 func (LinkChanged) action()     {}
 
-// Message travels between nodes over mutual TLS. Exactly one field is set.
+// Message is a message between nodes, which is sent over mutual TLS. Exactly one field is set.
 type Message struct {
 	Report   *Report              `json:"report,omitempty"`
 	Renew    *Renew               `json:"renew,omitempty"`
@@ -387,43 +418,49 @@ type Message struct {
 	Ready    *Ready               `json:"ready,omitempty"`
 	Vote     *VoteReport          `json:"vote,omitempty"`
 	Checksum *Checksum            `json:"checksum,omitempty"`
-	// Cleans are the groups that a node which has just started is still stopping. It is repeated while there are any.
+	// Cleans lists the groups that a starting node is still stopping. The node repeats the message as long as
+	// there are any.
 	Cleans []ids.Group `json:"cleans,omitempty"`
-	// Cleanup is a stop that has kept such a node from announcing itself for long. It is repeated while that lasts.
+	// Cleanup describes a stop that has kept a starting node from announcing itself for a long time. The node
+	// repeats the message as long as that is the case.
 	Cleanup *plan.BlockedCleanup `json:"cleanup,omitempty"`
 }
 
-// Report is a command that a node asks the leader to propose. It is repeated until its effect is seen
-// in the state, so losing one costs time only.
+// Report asks the leader to propose an encoded log entry. The sender repeats it until the state reflects the
+// entry, so a lost report causes only a delay.
 type Report struct{ Entry []byte }
 
-// Renew is an owner's request for a lease.
+// Renew is an owner's request to extend its lease. Applied is the index of the newest entry that the owner has
+// applied.
 type Renew struct {
 	Inc     ids.Incarnation `json:"inc"`
 	Renewal lease.Renewal   `json:"renewal"`
 	Applied uint64          `json:"applied"`
-	// Advances are the stops that were given more time; an older leader does not know them.
+	// Advances lists the stops that have been given more time. Leaders of older versions ignore it.
 	Advances []StopProgress `json:"advances,omitempty"`
-	// Doings are the groups that are not as the log has them, likewise.
+	// Doings lists the groups whose actual state differs from what the log shows. Leaders of older versions
+	// ignore it.
 	Doings []plan.GroupActivity `json:"doings,omitempty"`
 }
 
-// Renewed is the grant of one renewal. Index is the entry that the owner must have applied to act on it: what was
-// committed when the round began, or the tick.
+// Renewed is the lease grant for renewal number K. The owner must apply the entry at Index before it acts on
+// the grant. That entry is the newest one that was committed when the round began or, in older log formats, the
+// LeaseTick.
 type Renewed struct {
 	Inc   ids.Incarnation `json:"inc"`
 	K     uint64          `json:"k"`
 	Index uint64          `json:"index"`
 }
 
-// PermissionRequest is an executor's question, immediately before a power command, whether its attempt stands.
+// PermissionRequest asks the leader whether attempt N of a fence is still valid. An executor sends it
+// immediately before each power command (rule 15).
 type PermissionRequest struct {
 	Fence uint64 `json:"fence"`
 	N     int    `json:"n"`
 	Nonce uint64 `json:"nonce"`
 }
 
-// PermissionReply is the leader's answer.
+// PermissionReply is the leader's answer to the PermissionRequest with the same Nonce.
 type PermissionReply struct {
 	Nonce uint64 `json:"nonce"`
 	OK    bool   `json:"ok"`

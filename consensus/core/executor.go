@@ -11,18 +11,20 @@ import (
 	"github.com/picket-ha/picket/fencing"
 )
 
+// attemptKey identifies attempt number n of a fence.
 type attemptKey struct {
 	fence uint64
 	n     int
 }
 
-// attempt is one power attempt that this process executes.
+// attempt is the state of one power attempt that this process executes.
 type attempt struct {
-	deadline     time.Duration
-	expiresAt    time.Duration // the deadline on this node's clock, from the first question; 0 before that
+	deadline time.Duration
+	// deadline on this node's clock, counted from the first permission request; 0 until that is answered
+	expiresAt    time.Duration
 	done         bool
 	target       targetState
-	heartbeatAge time.Duration // the age of the node's newest heartbeat when the attempt began
+	heartbeatAge time.Duration // age of the target's newest heartbeat when the attempt began
 }
 
 // targetState is what the heartbeats showed about the boot to be fenced when an attempt began. It is determined once
@@ -41,43 +43,47 @@ const (
 	targetAlive
 )
 
-// minHibernateTime is less than a machine takes from its last heartbeat until it is off with its memory on its disk.
+// minHibernateTime is a lower bound on the time from a machine's last heartbeat until it has written its memory
+// to disk and powered off.
 const minHibernateTime = 3 * time.Second
 
-// assumedLoginTime is what a login takes that is no news.
+// assumedLoginTime is the duration of an unremarkable login to a fence device. It is used before the actual
+// duration is known.
 const assumedLoginTime = 500 * time.Millisecond
 
-// wasResetting reports whether a machine that read off before any command was only resetting itself, as a condemned one does:
-// many boards take the power away for that, and the command then keeps it off. It ran a moment before, so it does not
-// hibernate.
+// wasResetting reports whether a machine that read as off before any command was merely resetting itself, as a
+// boot that is marked for fencing does. Many boards cut the power during a reset, and the power-off command
+// then keeps the machine off. The machine was running a moment earlier, so it cannot be hibernating.
 func (a *attempt) wasResetting(r fencing.Report) bool {
 	return a.target == targetAlive && r.Sent > 0 && a.ranRecently(r.Login)
 }
 
-// ranRecently reports whether the target was heard less than minHibernateTime before its fence device was logged in to.
+// ranRecently reports whether the target sent a heartbeat less than minHibernateTime before the end of a login
+// to its fence device that took the given time.
 func (a *attempt) ranRecently(login time.Duration) bool {
 	return a.target != targetUnknown && a.heartbeatAge+login < minHibernateTime
 }
 
-// gate is one power command that waits for the leader's word.
+// gate is a power command that is waiting for the leader's permission.
 type gate struct {
 	token   uint64
-	leader  ids.Node // the leader that was asked: only its word counts
+	leader  ids.Node // the leader that was asked; replies from other nodes are ignored
 	key     attemptKey
-	askedAt time.Duration // before the question was sent: the attempt's deadline counts from here
+	askedAt time.Duration // taken before the request was sent; the attempt's deadline counts from it
 }
 
-// executor carries out the power attempts that name this node, and knows the fence devices.
+// executor runs the power attempts that the log assigns to this node, and collects the results of fence device
+// checks.
 type executor struct {
 	*shared
 	peers         *peers
 	reports       *reportQueue
 	attempts      map[attemptKey]*attempt
-	gates         map[uint64]gate // nonce -> gate waiting for the leader's word
+	gates         map[uint64]gate // by nonce of the permission request
 	devices       map[string]plan.DeviceFact
 	restore       powerRestoreState
 	devicesSentAt time.Duration
-	devicesSentTo ids.Node // the leader that was told
+	devicesSentTo ids.Node // the leader to which the device facts were last sent
 }
 
 func newExecutor(s *shared, p *peers, r *reportQueue) *executor {
@@ -91,11 +97,11 @@ func newExecutor(s *shared, p *peers, r *reportQueue) *executor {
 	}
 }
 
-// gateTimeout bounds the wait for the leader's word.
+// gateTimeout is how long a power command waits for the leader's permission.
 const gateTimeout = 2 * time.Second
 
-// step begins every attempt that names this node and that it has not begun, and gives up on
-// questions that nobody answers.
+// step begins every open attempt that is assigned to this node and has not been begun yet. It also denies the
+// gates whose permission requests have timed out, sends device facts and restores power if necessary.
 func (x *executor) step() {
 	for i := range x.st.Fences {
 		f := &x.st.Fences[i]
@@ -109,8 +115,8 @@ func (x *executor) step() {
 				continue
 			}
 			if a.Begin < x.inc.Gen {
-				// An earlier process of this node may have sent the command: only the end of the BMC's
-				// session says that it will not strike any more.
+				// An earlier process of this node may have sent the command, which can take effect until its
+				// BMC session ends. The report therefore counts the command as sent.
 				x.attempts[k] = &attempt{done: true}
 				x.reportEnd(k, fencing.Report{
 					Op:       a.Op,
@@ -157,6 +163,7 @@ func (x *executor) step() {
 	x.restorePower()
 }
 
+// gateNonces returns the nonces of the pending gates in ascending order, which keeps the actions deterministic.
 func (x *executor) gateNonces() []uint64 {
 	var out []uint64
 	for n := range x.gates {
@@ -166,7 +173,8 @@ func (x *executor) gateNonces() []uint64 {
 	return out
 }
 
-// handleGateAsked asks the leader, with a nonce, whether the attempt stands. No leader means no.
+// handleGateAsked asks the leader whether the attempt is still valid. It denies the command if no leader is
+// known. A power-on by restorePower is the exception, and is allowed only while no leader is known.
 func (x *executor) handleGateAsked(e GateAsked) {
 	k := attemptKey{e.Fence, e.N}
 	if k == x.restore.inProgress {
@@ -182,6 +190,7 @@ func (x *executor) handleGateAsked(e GateAsked) {
 	x.emit(Send{x.leader, Message{Ask: &PermissionRequest{Fence: e.Fence, N: e.N, Nonce: n}}})
 }
 
+// handlePermissionReply answers the gate that was waiting for the leader's reply.
 func (x *executor) handlePermissionReply(from ids.Node, s PermissionReply) {
 	g, ok := x.gates[s.Nonce]
 	if !ok || g.leader != from {
@@ -194,20 +203,22 @@ func (x *executor) handlePermissionReply(from ids.Node, s PermissionReply) {
 		return
 	}
 	if a.expiresAt == 0 {
-		// A command that is sent again asks again, and has what is left: an attempt has one deadline, and
-		// a fence device that says OK and does nothing must not hold the ladder for longer.
+		// A command that is resent needs a new permission, but gets only the remaining time. An attempt has a
+		// single deadline, so that a fence device that acknowledges commands without acting on them cannot
+		// delay the next device for longer.
 		a.expiresAt = g.askedAt + a.deadline
 	}
 	x.emit(GateAnswer{Token: g.token, OK: s.OK && !a.done && x.now < a.expiresAt, Until: a.expiresAt})
 }
 
-// endReportKey is the key of the report that an attempt has ended.
+// endReportKey returns the key of the report that the attempt has ended.
 func (k attemptKey) endReportKey() string { return fmt.Sprintf("end/%d/%d", k.fence, k.n) }
 
 func (x *executor) reportEnd(k attemptKey, r fencing.Report) {
 	x.reports.enqueue(k.endReportKey(), state.FenceEnd{Fence: k.fence, N: k.n, Report: r})
 }
 
+// handlePowerDone reports the result of an attempt to the leader.
 func (x *executor) handlePowerDone(e PowerDone) {
 	k := attemptKey{e.Fence, e.N}
 	if k == x.restore.inProgress {
@@ -220,7 +231,7 @@ func (x *executor) handlePowerDone(e PowerDone) {
 		return
 	}
 	a.done = true
-	if e.Report.Check() != nil { // a device package that breaks its own contract proves nothing
+	if e.Report.Check() != nil { // A report that violates the contract of package fencing is not evidence.
 		e.Report = fencing.Report{
 			Op:       fencing.OpOff,
 			Outcome:  fencing.OutcomeFailed,
@@ -234,13 +245,15 @@ func (x *executor) handlePowerDone(e PowerDone) {
 	x.reportEnd(k, e.Report)
 }
 
-// maxDevices bounds the facts kept of fence devices.
+// maxDevices limits the number of fence device facts that a node accepts from its peers.
 const maxDevices = state.MaxNodes * state.MaxNodes * 4
 
-// deviceReportInterval is how often the own facts are repeated to the leader, which is told at once of a change, and after an
-// election.
+// deviceReportInterval is how often a node resends its device facts to the leader. It also sends them
+// immediately after a check and after an election.
 const deviceReportInterval = 20 * time.Second
 
+// handleDeviceChecked stores the result of this node's own check of a fence device, and makes a report to the
+// leader due.
 func (x *executor) handleDeviceChecked(d plan.DeviceFact) {
 	d.Executor = x.opt.Self
 	x.putDevice(d)
@@ -248,7 +261,8 @@ func (x *executor) handleDeviceChecked(d plan.DeviceFact) {
 	x.requestReplan()
 }
 
-// handleDeviceReport takes in what another node knows of the fence devices.
+// handleDeviceReport stores the results of another node's fence device checks. A node may report only its own
+// checks.
 func (x *executor) handleDeviceReport(from ids.Node, list []plan.DeviceFact) {
 	for _, d := range list {
 		if d.Executor == from && len(x.devices) < maxDevices {
@@ -257,14 +271,15 @@ func (x *executor) handleDeviceReport(from ids.Node, list []plan.DeviceFact) {
 	}
 }
 
-// putDevice keeps a fact with Age as the moment it was learned; facts() turns that into an age.
+// putDevice stores a device fact. The stored Age field holds the time of the check, which deviceFacts converts
+// back to an age.
 func (x *executor) putDevice(d plan.DeviceFact) {
 	d.Age = x.now - d.Age
 	x.devices[string(d.Executor)+"/"+string(d.Node)+"/"+d.Device] = d
 	x.requestReplan()
 }
 
-// sendDevices tells the leader what this node knows of the fence devices.
+// sendDevices sends the results of this node's fence device checks to the leader if a report is due.
 func (x *executor) sendDevices() {
 	if x.leader == "" || x.leader == x.opt.Self || x.leader == x.devicesSentTo && !x.hasElapsed(x.devicesSentAt, deviceReportInterval) {
 		return
@@ -281,6 +296,7 @@ func (x *executor) sendDevices() {
 	}
 }
 
+// deviceFacts returns all known device facts with their current ages, in a deterministic order.
 func (x *executor) deviceFacts() []plan.DeviceFact {
 	var keys []string
 	for k := range x.devices {
@@ -296,7 +312,8 @@ func (x *executor) deviceFacts() []plan.DeviceFact {
 	return out
 }
 
-// isBusy reports whether this node executes a power command, or has not told the log yet how one ended.
+// isBusy reports whether this node is executing a power attempt, or has finished one whose result is not in the
+// log yet.
 func (x *executor) isBusy() bool {
 	for k, a := range x.attempts {
 		if !a.done && x.st.Fence(k.fence) != nil || x.reports.pendingCmd(k.endReportKey()) != nil {

@@ -8,23 +8,25 @@ import (
 	"github.com/picket-ha/picket/fencing"
 )
 
-// A node that is left without a majority starts nothing and fences nobody. But where a fence took the power of another
-// node, and who was to give it back is gone, too, nobody else can: this node switches it on, and with it there is a
-// majority again. In a cluster of three that crosses no fence of others: without these two nodes there is no majority
-// anywhere. A machine that runs notices nothing.
+// A node without quorum starts nothing and fences nobody. This file implements the one exception (rule 15). If
+// a fence has powered off a peer, and the node that should have powered it back on is down too, only the
+// remaining node can restore the power, and with it the quorum. In a three-node cluster this cannot interfere
+// with another fence, because no quorum can exist without these two nodes. A power-on has no effect on a
+// machine that is running.
 
-// powerRestoreInterval is the time between two tries.
+// powerRestoreInterval is the time between two attempts to restore power.
 const powerRestoreInterval = 30 * time.Second
 
-// powerRestoreState is how far that is.
+// powerRestoreState tracks attempts to power a fenced peer back on while there is no quorum.
 type powerRestoreState struct {
-	leaderSeenAt time.Duration // when this node last knew a leader
-	startedAt    time.Duration // when the newest try began
+	leaderSeenAt time.Duration // when this node last knew of a leader
+	startedAt    time.Duration // when the newest attempt began
 	tries        int
-	inProgress   attemptKey // the one under way; the zero value for none
+	inProgress   attemptKey // the attempt in progress, or the zero value
 }
 
-// restorePower switches on, one after the other, what fences may have switched off.
+// restorePower powers on, one at a time, the peers that a fence may have powered off. It acts only after this
+// node has been without a leader for Timing.InitialDead.
 func (x *executor) restorePower() {
 	g := &x.restore
 	if x.leader != "" || x.inc.Gen == 0 || x.resetting || len(x.servers) > 3 {
@@ -61,7 +63,7 @@ func (x *executor) restorePower() {
 	x.emit(p)
 }
 
-// reportFailedPowerOn logs an attempt of giveBack that failed. Without quorum, no Raft log entry reports it.
+// reportFailedPowerOn logs a failed attempt of restorePower. Without quorum, no Raft log entry can report it.
 func (x *executor) reportFailedPowerOn(e PowerDone) {
 	if f := x.st.Fence(e.Fence); f != nil && e.Report.Outcome != fencing.OutcomeOn {
 		node := string(f.Target.Node)

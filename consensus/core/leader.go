@@ -12,37 +12,41 @@ import (
 	"github.com/picket-ha/picket/fencing"
 )
 
-// stepDownInterval is the pause between two offers to hand the leadership over.
+// stepDownInterval is the time between two requests to give up the leadership.
 const stepDownInterval = 5 * time.Second
 
-// termState is the leader's volatile side. It is made anew with every term.
+// termState is the part of the leader's state that is reset in every term.
 type termState struct {
-	ready            bool
-	readyAt          time.Duration // first applied entry of the term: the Barrier
-	settledAt        time.Duration // announceReadyAt, moved by the own lateness since
-	decidedAt        time.Duration
-	replanAt         time.Duration     // when it decides again although nothing has happened
-	staleServers     map[ids.Node]bool // removed, and still a server: a machine that joined under the name since has another log
-	stepDownAt       time.Duration     // when the leadership was last offered to others
-	candidate        ids.Node          // who should lead instead, and since when
+	// ready is true once this term's Barrier has completed.
+	ready     bool
+	readyAt   time.Duration // when the Barrier completed
+	settledAt time.Duration // readyAt, shifted by this process's delays since then
+	decidedAt time.Duration
+	replanAt  time.Duration // when to make a new plan even if nothing has happened
+	// staleServers holds the nodes that were removed but still have a Raft server. A machine that has since
+	// joined under the same name has a different log.
+	staleServers     map[ids.Node]bool
+	stepDownAt       time.Duration // when stepDown last asked to give up the leadership
+	candidate        ids.Node      // the node that should lead instead; see also candidateSince
 	candidateSince   time.Duration
-	transferredAt    time.Duration      // when it was last handed to such a node
-	pendingRenewals  map[ids.Node]Renew // asked for, and no round or tick for them yet
+	transferredAt    time.Duration      // when a transfer to a better leader was last requested
+	pendingRenewals  map[ids.Node]Renew // renewals that are not part of a round or LeaseTick yet
 	activity         map[ids.Node]activityReport
 	cleanups         map[ids.Node]cleanupReport
 	blockedCleanups  map[ids.Node]blockedCleanup
-	startingSince    map[ids.Node]time.Duration // when a node was first seen about to clean up
+	startingSince    map[ids.Node]time.Duration // when each node was first seen to be about to stop strays
 	rounds           map[uint64]*leaseRound
 	permissionChecks map[uint64]permissionCheck
-	permittedAt      map[attemptKey]time.Duration // when an attempt was last told that it stands
-	attemptBeganAt   map[attemptKey]time.Duration // when this node began it, in this term
-	configChange     ids.Node                     // whose change of raft's configuration is under way
-	notices          map[ids.Group]prepareNotice  // who was told to make ready for what
-	revokeBudget     map[ids.Node]int             // how many groups each owner may still be asked to stop by this decision
+	permittedAt      map[attemptKey]time.Duration // when each attempt was last given permission for a command
+	attemptBeganAt   map[attemptKey]time.Duration // when this node began each attempt, in this term
+	configChange     ids.Node                     // the node whose change of the Raft configuration is in progress
+	notices          map[ids.Group]prepareNotice  // the switchovers for which the next owner was asked to prepare
+	revokeBudget     map[ids.Node]int             // how many more groups the current decision may revoke from each owner
 	replacement      voteReplacement
 }
 
-// leader decides for all, while it leads. What it needs for that every node keeps up to date: it may come to lead.
+// leader makes the cluster's decisions while this node is the Raft leader. Every node keeps the inputs for
+// these decisions up to date, because any node may become the leader.
 type leader struct {
 	*shared
 	peers        *peers
@@ -51,16 +55,17 @@ type leader struct {
 	witness      *witnessVoter
 	checksums    *checksums
 	queue        *proposalQueue
-	termState    // made anew with every term
+	termState    // reset in every term
 	times        entryTimes
 	leaseStamps  lease.Stamps
-	startedAt    time.Duration // when this process started, moved by its own lateness
-	// leaderSeenAt is when this node last knew of a leader, and leaderless how long it took until the current one was known.
+	startedAt    time.Duration // when this process started, shifted by its delays
+	// leaderSeenAt is when this node last knew of a leader. leaderless is how long it had no leader before the
+	// current one became known.
 	leaderSeenAt, leaderless time.Duration
 
-	plan          plan.Plan // the newest, with the facts that it was made from
+	plan          plan.Plan // the newest plan, which was made from planFacts
 	planFacts     plan.Facts
-	decisionCount uint64 // how many decisions said something new, and the newest of them
+	decisionCount uint64 // number of decisions that differed from their predecessor
 	decision      Decision
 }
 
@@ -70,8 +75,8 @@ func newLeader(s *shared, p *peers, x *executor, r *connectivityTracker, v *witn
 	return d
 }
 
-// resetTerm begins a term with nothing: no fact, no proposal and no verification of an earlier one is believed, and nothing
-// is decided before the Barrier (rule 20).
+// resetTerm discards the state of the previous term, so that none of its facts, proposals or verifications is
+// trusted. If this node is the leader, it requests a Barrier, before which nothing is decided (rule 20).
 func (d *leader) resetTerm() {
 	d.termState = termState{
 		pendingRenewals:  map[ids.Node]Renew{},
@@ -93,7 +98,8 @@ func (d *leader) resetTerm() {
 	}
 }
 
-// trackLeaderless measures the time without a leader, given the leader that was known until now and the one that is known from now on.
+// trackLeaderless measures the time without a leader when the known leader changes from previous to current.
+// Either may be empty.
 func (d *leader) trackLeaderless(previous, current ids.Node) {
 	if previous != "" {
 		d.leaderSeenAt = d.now
@@ -103,6 +109,7 @@ func (d *leader) trackLeaderless(previous, current ids.Node) {
 	}
 }
 
+// handleBarrierDone makes the leader ready, or retries the Barrier if it has failed.
 func (d *leader) handleBarrierDone(e BarrierDone) {
 	if !d.isLeader() || e.Term != d.term || d.ready {
 		return
@@ -117,10 +124,12 @@ func (d *leader) handleBarrierDone(e BarrierDone) {
 	d.findStaleServers()
 }
 
-// isReady reports whether this node leads, and has applied all that was committed before its term.
+// isReady reports whether this node is the leader and has applied every entry that was committed before its
+// term.
 func (d *leader) isReady() bool { return d.isLeader() && d.ready }
 
-// step is what a leader does: grant ticks, shape the cluster, decide.
+// step grants leases, proposes queued entries and makes a new decision if one is due. It does nothing unless
+// this node is a ready leader.
 func (d *leader) step() {
 	if !d.isLeader() || !d.ready {
 		return
@@ -136,7 +145,7 @@ func (d *leader) step() {
 	d.proposeFollowUps()
 }
 
-// decide makes a new plan, and does what it says.
+// decide reconciles the Raft configuration, makes a new plan and acts on it.
 func (d *leader) decide() {
 	d.decidedAt, d.revokeBudget = d.now, map[ids.Node]int{}
 	d.recordVote()
@@ -154,10 +163,11 @@ func (d *leader) decide() {
 	d.maybeTransferLeadership()
 }
 
-// Deciding takes a few microseconds for each group, and part of one for each resource, and something happens after
-// every entry. So beyond fewGroups and fewResources a decision keeps some distance from the one before, by
-// gapPerGroup and gapPerResource for each, and four times that while a row of entries is on its way anyway;
-// nothing is lost by it, since the next event or tick decides.
+// These constants limit how often the leader decides in a large cluster. A decision takes a few microseconds
+// per group and a fraction of a microsecond per resource, and every log entry triggers one. Decisions are
+// therefore spaced by gapPerGroup for each group beyond fewGroups, or by gapPerResource for each resource
+// beyond fewResources, whichever gives the longer gap. The gap is four times as long while a batch of entries
+// is in flight. No change is missed, because the next event or Tick makes the deferred decision.
 const (
 	fewGroups      = 16
 	fewResources   = 100
@@ -165,7 +175,7 @@ const (
 	gapPerResource = 2 * time.Microsecond
 )
 
-// minDecisionGap is the least time between two decisions.
+// minDecisionGap returns the minimum time between two decisions.
 func (d *leader) minDecisionGap() time.Duration {
 	resources := 0
 	for i := range d.st.Config.Groups {
@@ -179,19 +189,20 @@ func (d *leader) minDecisionGap() time.Duration {
 	return gap
 }
 
-// Decision is one decision of this node as the leader, with what it was made from. All of it are values
-// that nobody changes any more.
+// Decision is one plan that this node made as the leader, together with its inputs. Its contents are never
+// modified afterward.
 type Decision struct {
 	Term  uint64
 	State state.State
 	Facts plan.Facts
 	Plan  plan.Plan
-	// Refused is an entry that the leader did not write since, and why not; zero for none.
+	// Refused describes an entry that the leader has since refused to write, and the reason. It is zero if
+	// there is none.
 	Refused reason.Reason
 }
 
-// recordDecision counts a decision that differs from the one before in more than numbers. A leader decides many times
-// a second, and nearly always the same.
+// recordDecision stores the current plan as a Decision if it differs from the previous one in more than its
+// numbers. A leader decides many times per second, nearly always with the same result.
 func (d *leader) recordDecision() {
 	if d.decisionCount != 0 && d.decision.Term == d.term && d.decision.Plan.Equivalent(d.plan) {
 		return
@@ -202,8 +213,9 @@ func (d *leader) recordDecision() {
 
 func (d *leader) latestDecision() (uint64, Decision) { return d.decisionCount, d.decision }
 
-// planAndFacts is the newest decision and what it was made from. Of one that has stood for a while, since nothing happens, the
-// facts are those of today, and aged says that the decision is not: see View.WithCurrentPlan.
+// planAndFacts returns the newest plan and the facts from which it was made. If that plan has been in effect
+// for a while because nothing has happened, it returns the current facts instead and sets stale. See
+// View.WithCurrentPlan.
 func (d *leader) planAndFacts() (p plan.Plan, f plan.Facts, stale bool) {
 	if !d.isReady() || d.decidedAt == 0 || d.now-d.decidedAt < busyReplanInterval {
 		return d.plan, d.planFacts, false
@@ -211,7 +223,7 @@ func (d *leader) planAndFacts() (p plan.Plan, f plan.Facts, stale bool) {
 	return d.plan, d.facts(), true
 }
 
-// leaseAges is the age of the newest lease of each node's boot that this process granted.
+// leaseAges returns, for each node, the age of the newest lease that this process granted to its current boot.
 func (d *leader) leaseAges() map[ids.Node]time.Duration {
 	out := map[ids.Node]time.Duration{}
 	for _, n := range d.st.Nodes {
@@ -222,8 +234,8 @@ func (d *leader) leaseAges() map[ids.Node]time.Duration {
 	return out
 }
 
-// stepDown asks for the leadership to be handed over, and asks again: a transfer may fail, and the group
-// that waits for it would wait for ever.
+// stepDown asks Raft to transfer the leadership, at most once per stepDownInterval. The request must be
+// repeated because a transfer may fail, and the group that depends on it would then wait forever.
 func (d *leader) stepDown() {
 	if d.stepDownAt != 0 && !d.hasElapsed(d.stepDownAt, stepDownInterval) {
 		return
@@ -232,8 +244,8 @@ func (d *leader) stepDown() {
 	d.emit(StepDown{})
 }
 
-// probeReplication writes an entry that changes nothing where a group waits for a node to show that it stores the log, and the log
-// has nothing that the node could show it by.
+// probeReplication proposes an entry that changes nothing, if a group is waiting for a node to show that it
+// stores the log and there is no new entry with which the node could show that.
 func (d *leader) probeReplication() {
 	for _, g := range d.plan.Groups {
 		if g.Reason.Code != reason.WaitsForLog {
@@ -246,7 +258,8 @@ func (d *leader) probeReplication() {
 	}
 }
 
-// handleReport proposes what a node says of itself. Only such commands are taken.
+// handleReport proposes the command in a node's report. It accepts only commands in which the sender reports on
+// itself.
 func (d *leader) handleReport(from ids.Node, b []byte) {
 	if !d.isLeader() || !d.ready {
 		return
@@ -256,10 +269,10 @@ func (d *leader) handleReport(from ids.Node, b []byte) {
 		return
 	}
 	if d.st.Reporter(e.Cmd) != from || d.st.IsRedundantReport(e.Cmd) {
-		return // a node speaks for itself only
+		return // A node may report only on itself, and only what is new.
 	}
 	if from != d.opt.Self && d.witness.hasUnrecordedOverrule() {
-		return // An overruled node must learn of the overrule before its announcement, which it repeats.
+		return // An overruled node must learn of the overrule before it applies its announcement. It will resend the report.
 	}
 	_, started := e.Cmd.(state.Started)
 	notify := !started
@@ -271,13 +284,13 @@ func (d *leader) handleReport(from ids.Node, b []byte) {
 	d.queue.propose(key, e.Cmd, notify)
 }
 
-// reportKey is the same for each repetition of a report. Two kinds tell how long ago something was, so that their bytes
-// are not.
+// reportKey returns a key that is equal for all repetitions of a report. NodeUp and Released contain the time
+// since an event, which changes with each repetition, so that part is left out.
 func reportKey(cmd state.Command, entry []byte) string {
 	switch cmd := cmd.(type) {
 	case state.NodeUp:
 		cmd.Away = 0
-		entry, _ = state.Encode(state.Entry{Cmd: cmd}) // it was decoded
+		entry, _ = state.Encode(state.Entry{Cmd: cmd}) // The command was just decoded, so it can be encoded.
 	case state.Released:
 		cmd.Why.Args = nil
 		entry, _ = state.Encode(state.Entry{Cmd: cmd})
@@ -285,13 +298,14 @@ func reportKey(cmd state.Command, entry []byte) string {
 	return string(entry)
 }
 
+// permissionCheck is an executor's PermissionRequest that is waiting for a round.
 type permissionCheck struct {
 	from    ids.Node
 	request PermissionRequest
 }
 
-// handlePermissionRequest answers an executor only after raft has confirmed, by a round begun now, that this node
-// still leads (rule 15).
+// handlePermissionRequest refuses an invalid request immediately. For a valid one it begins a round, because
+// permission may be given only after Raft has confirmed that this node is still the leader (rule 15).
 func (d *leader) handlePermissionRequest(from ids.Node, a PermissionRequest) {
 	if !d.isLeader() || !d.ready || !d.isAttemptValid(from, a) {
 		d.emit(Send{from, Message{Stand: &PermissionReply{Nonce: a.Nonce}}})
@@ -305,8 +319,10 @@ func (d *leader) handlePermissionRequest(from ids.Node, a PermissionRequest) {
 	d.emit(Verify{Nonce: n})
 }
 
-// isAttemptValid reports whether that attempt is open, of that executor, and not given up; and, to switch off,
-// whether its fence is open still and has that device: once another proof has closed it, the shot would hit a new boot.
+// isAttemptValid reports whether the requested attempt is open, belongs to the executor from and has not
+// expired. For a power-off, the fence must also still be open and still have the attempt's device, and the
+// leader must not need the target for quorum. Once another proof has closed the fence, a power-off could hit a
+// new boot.
 func (d *leader) isAttemptValid(from ids.Node, a PermissionRequest) bool {
 	f := d.st.Fence(a.Fence)
 	if f == nil {
@@ -336,9 +352,11 @@ func (d *leader) handleVerified(e Verified) {
 	d.emit(Send{q.from, Message{Stand: &PermissionReply{Nonce: q.request.Nonce, OK: permitted}}})
 }
 
-// admitRevoke reports whether the owner of a group may be asked now to stop one more, and counts it. Stops cost an owner
-// what starts do; but a stop has a deadline from when it is asked for, so it is the leader that waits. The longer the
-// owner's renewals are overdue, the fewer.
+// admitRevoke reports whether cmd may be proposed now, and if it is a Revoke, counts it against the owner's
+// budget. Other commands are always admitted.
+//
+// Stops load an owner as much as starts do. The deadline of a stop runs from the Revoke, however, so the leader
+// has to pace them and not the owner. The budget shrinks as the owner's renewals become overdue.
 func (d *leader) admitRevoke(cmd state.Command) bool {
 	r, ok := cmd.(state.Revoke)
 	g := d.st.Group(r.Group)
@@ -357,7 +375,7 @@ func (d *leader) admitRevoke(cmd state.Command) bool {
 			o := &d.st.Groups[i]
 			if at, ok := d.times.revoke[o.Name]; ok && o.Phase == state.PhaseRevoked && o.Owner.Node == n &&
 				!d.queue.hasReportedRelease(o) && !d.hasElapsed(at, d.timing.Renew) {
-				free-- // one that takes longer is busy with itself
+				free-- // Only recent stops count. A longer one is waiting for its own resources.
 			}
 		}
 	}

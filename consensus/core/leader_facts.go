@@ -10,22 +10,22 @@ import (
 	"github.com/picket-ha/picket/fencing"
 )
 
-// entryTimes are the moments, on this node's clock, at which it applied what the leader may have to wait
-// from. They are volatile: after a restart, or for what came in a snapshot, they begin when they are
-// first asked for, which only ever lengthens a wait.
+// entryTimes holds the times, on this node's clock, at which this process applied the entries from which the
+// leader measures its waits. The times are kept only in memory. After a restart, or for an entry that arrived
+// in a snapshot, a time is set when it is first needed, which can only lengthen a wait (rule 12).
 type entryTimes struct {
-	intent       map[uint64]time.Duration     // fence -> intent applied
-	lastEnd      map[uint64]time.Duration     // fence -> newest attempt ended
-	offReading   map[uint64]time.Duration     // fence -> an attempt that read off ended
-	attemptBegin map[attemptKey]time.Duration // attempt begun
-	attemptEnd   map[attemptKey]time.Duration // attempt ended; never begins when it is asked for
+	intent       map[uint64]time.Duration     // by fence ID: the intent
+	lastEnd      map[uint64]time.Duration     // by fence ID: the end of the newest attempt
+	offReading   map[uint64]time.Duration     // by fence ID: the end of the newest attempt that read "off"
+	attemptBegin map[attemptKey]time.Duration // the FenceBegin
+	attemptEnd   map[attemptKey]time.Duration // the FenceEnd; set only when it is applied, never on first use
 	revoke       map[ids.Group]time.Duration
-	grant        map[ids.Node]time.Duration // newest grant, or adoption, of a node
-	heardBoot    map[uint64]ids.Boot        // fence -> boot of the newest beat since the intent
-	generation   map[uint64]time.Duration   // generation -> first seen by the leader
-	expiry       map[uint64]time.Duration   // entry of what ends by itself -> applied
-	failure      map[uint64]time.Duration   // newest failure of a group on a node -> applied
-	outage       map[ids.Group]outage       // of groups that nobody serves
+	grant        map[ids.Node]time.Duration // the newest grant to a node, or adoption by it
+	heardBoot    map[uint64]ids.Boot        // by fence ID: the boot of the newest heartbeat since the intent
+	generation   map[uint64]time.Duration   // by generation: when the leader first saw it
+	expiry       map[uint64]time.Duration   // by log index: an entry whose effect expires
+	failure      map[uint64]time.Duration   // by log index: the newest failure of a group on a node
+	outage       map[ids.Group]outage       // the groups that no node is serving
 }
 
 func newEntryTimes() entryTimes {
@@ -45,12 +45,14 @@ func newEntryTimes() entryTimes {
 	}
 }
 
+// attemptBeginTime returns when the attempt began, and sets that time to now if it is unknown.
 func (m *entryTimes) attemptBeginTime(k attemptKey, now time.Duration) time.Duration {
 	ageOrStart(m.attemptBegin, k, now)
 	return m.attemptBegin[k]
 }
 
-// recordHeardBoot remembers the newest boot that spoke since each open intent of a node was applied here.
+// recordHeardBoot records, for each open fence of the sender, the boot of the newest heartbeat that arrived
+// after the intent was applied.
 func (d *leader) recordHeardBoot(from ids.Node, b ids.Boot) {
 	for i := range d.st.Fences {
 		if f := &d.st.Fences[i]; f.Open() && f.Target.Node == from {
@@ -59,7 +61,8 @@ func (d *leader) recordHeardBoot(from ids.Node, b ids.Boot) {
 	}
 }
 
-// recordEntry stamps an applied entry.
+// recordEntry records the time at which an entry was applied. For a LeaseTick, the leader also sends the lease
+// grants.
 func (d *leader) recordEntry(e Applied) {
 	if !e.Result.OK() {
 		return
@@ -74,7 +77,7 @@ func (d *leader) recordEntry(e Applied) {
 	switch cmd := e.Entry.Cmd.(type) {
 	case state.LeaseTick:
 		if len(cmd.Ticks) == 0 {
-			d.emit(SendHeartbeat{}) // written to be answered: see try
+			d.emit(SendHeartbeat{}) // The leader is waiting for this node's applied index. See probeReplication.
 		}
 		for _, t := range e.Result.Accepted {
 			d.leaseStamps.AppliedAt(d.clock(), t.Inc, t.K, e.Index)
@@ -85,7 +88,9 @@ func (d *leader) recordEntry(e Applied) {
 	case state.FenceIntent:
 		d.times.intent[e.Index] = d.now
 		if d.st.LeasesByRounds() {
-			// An entry of its own term was made by this leader: no other one has granted anything since it began to lead.
+			// An entry of the current term was created by this leader, and no other leader has granted a lease
+			// since this one took over. The wait may therefore count from the newest renewal that this leader
+			// accepted.
 			d.leaseStamps.Intent(d.clock(), cmd.Target.Node, e.Index, d.isReady() && e.Term == d.term)
 		}
 	case state.Lapse:
@@ -125,7 +130,7 @@ func (d *leader) recordEntry(e Applied) {
 	}
 }
 
-// mayStartExpiry reports whether a command may have begun something that ends by itself.
+// mayStartExpiry reports whether a command may have created something that expires after a time.
 func mayStartExpiry(cmd state.Command) bool {
 	switch cmd.(type) {
 	case state.NodeMode, state.NodeMaintenance, state.Move, state.GroupManage, state.GroupBan, state.MonitorFailed,
@@ -135,8 +140,9 @@ func mayStartExpiry(cmd state.Command) bool {
 	return false
 }
 
-// restartLeaseAges begins the age of an owner's lease anew where nobody was to touch what it has and that ends: its daemon
-// may have been stopped for as long as that, and has had no time yet to renew.
+// restartLeaseAges restarts the lease age of an owner whose group has just become managed again. The owner's
+// daemon may have been stopped for as long as the group was unmanaged, and has not had time to renew its lease
+// yet.
 func (d *leader) restartLeaseAges(before state.State, e Applied) {
 	switch e.Entry.Cmd.(type) {
 	case state.NodeMode, state.GroupManage, state.Expire:
@@ -151,7 +157,8 @@ func (d *leader) restartLeaseAges(before state.State, e Applied) {
 	}
 }
 
-// discountDelay takes the time out in which this process did not run.
+// discountDelay removes the time in which this process did not run from the ages that count against other
+// nodes. shift moves a timestamp forward by that time.
 func (d *leader) discountDelay(missed time.Duration, shift func(time.Duration) time.Duration) {
 	d.leaseStamps.Late(d.now, missed)
 	for k, at := range d.times.grant {
@@ -163,7 +170,7 @@ func (d *leader) discountDelay(missed time.Duration, shift func(time.Duration) t
 	d.settledAt, d.startedAt = shift(d.settledAt), shift(d.startedAt)
 }
 
-// facts gathers what the planner needs, as values.
+// facts collects the planner's inputs that are not part of the replicated state.
 func (d *leader) facts() plan.Facts {
 	f := plan.Facts{
 		Self:       d.opt.Self,
@@ -203,8 +210,8 @@ func (d *leader) facts() plan.Facts {
 			ff.SinceTick = d.leaseStamps.Since(d.clock(), fe.Target.Node, fe.Target.Boot, fe.TickIndex)
 		}
 		if fe.Target.Node == d.opt.Self && d.inc.Gen != 0 {
-			// Nobody hears itself: a new boot that leads is its own sign of life. Otherwise its groups
-			// would wait for as long as it leads.
+			// A node receives no heartbeats from itself, so a new boot that is the leader counts as its own
+			// sign of life. Otherwise the groups of its previous boot would be blocked for as long as it leads.
 			ff.Heard = d.opt.Boot
 		}
 		for _, a := range fe.Attempts {
@@ -248,6 +255,8 @@ func (d *leader) facts() plan.Facts {
 	return f
 }
 
+// nodeFact collects what the leader knows about node n, including what the other voters report about it in
+// their heartbeats.
 func (d *leader) nodeFact(n *state.Node) plan.NodeFact {
 	p := d.peers.view(n.Name)
 	f := plan.NodeFact{
@@ -273,7 +282,7 @@ func (d *leader) nodeFact(n *state.Node) plan.NodeFact {
 		}
 		q := d.peers.view(o.Name)
 		reportsSilent := slices.Contains(q.Beat.Silent, n.Name)
-		counts := !reportsSilent || hasLinkTo(q.Beat, n.Name) // no link is no word
+		counts := !reportsSilent || hasLinkTo(q.Beat, n.Name) // A voter without a link to n abstains (rule 11).
 		if p.Silent && reportsSilent && counts && q.Age <= silentFor {
 			f.Agreed = true
 		}
@@ -285,7 +294,8 @@ func (d *leader) nodeFact(n *state.Node) plan.NodeFact {
 		}
 		f.Refused = f.Refused || slices.Contains(q.Beat.Refused, n.Name)
 	}
-	// Of two nodes, the one that has the third vote has been heard by the store since the other fell silent.
+	// In a two-node cluster, holding the witness vote replaces the agreement of another voter, because the
+	// holder has reached the witness store since its peer became unreachable.
 	f.Agreed = f.Agreed || p.Silent && n.Name == d.partner() && d.witness.holds(d.vote)
 	f.Alone = observers > 0 && abstaining == observers
 	if p.Ever && !p.Silent {
@@ -295,7 +305,7 @@ func (d *leader) nodeFact(n *state.Node) plan.NodeFact {
 	if age, ok := d.leaseStamps.Age(d.now, n.Name, n.Up.Boot); ok {
 		f.TickAge = age
 	}
-	// An ownership begins without a tick: its own age bounds how old the newest one may seem.
+	// An ownership begins without a lease, so the lease age is limited to the age of the newest grant.
 	if at, ok := d.times.grant[n.Name]; ok && (f.TickAge < 0 || d.now-at < f.TickAge) {
 		f.TickAge = d.now - at
 	}

@@ -8,7 +8,8 @@ import (
 	"github.com/picket-ha/picket/fencing"
 )
 
-// mayFreeGroups reports whether others may be given something once a command is applied, or after what that proves.
+// mayFreeGroups reports whether a command may allow a group to be granted to another node, either directly or
+// through the proof that it provides.
 func mayFreeGroups(cmd state.Command) bool {
 	switch cmd.(type) {
 	case state.Released, state.FenceEnd, state.FenceConfirm:
@@ -17,10 +18,13 @@ func mayFreeGroups(cmd state.Command) bool {
 	return false
 }
 
-// proposeFollowUps proposes right behind an entry what is decided as soon as that is applied: the grant of a group that its
-// owner releases, the proof that a power attempt gives, the grants of what a dead node had. So they are written, sent
-// and committed together. The log keeps their order, and Apply refuses what stands there without the entry that it
-// rests on. Where many entries are on their way they travel together anyway, and deciding costs more than it saves.
+// proposeFollowUps proposes, directly after an entry, the entries that the leader would propose as soon as that
+// entry is applied: the grant of a released group, the confirmation that a power attempt justifies, and the
+// grants of a fenced node's groups. They are then written, replicated and committed together.
+//
+// This is safe because the log preserves their order, and state.Apply refuses a follow-up if the entry that it
+// depends on is missing. The optimization is skipped while many entries are in flight, because they are batched
+// anyway and the extra decision would cost more than it saves.
 func (d *leader) proposeFollowUps() {
 	pending := d.queue.takeFreeing()
 	if len(pending) == 0 || d.queue.isBusy() {
@@ -39,7 +43,7 @@ func (d *leader) proposeFollowUps() {
 	}
 }
 
-// predictAfter is what a leader will know once a command is applied.
+// predictAfter returns the state and the facts that the leader will have once cmd has been applied.
 func predictAfter(s state.State, f plan.Facts, cmd state.Command) (state.State, plan.Facts) {
 	next, r := state.Apply(s, s.Index+1, state.Entry{Cmd: cmd})
 	end, ok := cmd.(state.FenceEnd)
@@ -57,7 +61,8 @@ func predictAfter(s state.State, f plan.Facts, cmd state.Command) (state.State, 
 	return next, f
 }
 
-// dependsOnPending reports whether a command rests on an entry that is on its way: any other is decided by what is applied.
+// dependsOnPending reports whether a command depends on an entry that has not been applied yet. All other
+// commands are left to the regular decision on the applied state.
 func (d *leader) dependsOnPending(cmd state.Command) bool {
 	switch cmd := cmd.(type) {
 	case state.Grant:

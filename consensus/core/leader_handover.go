@@ -10,20 +10,25 @@ import (
 	"github.com/picket-ha/picket/heartbeat"
 )
 
-// Damping of a leadership that moves by itself. Whoever was handed it keeps it for minLeadTime, so the
-// whole cluster sees at most one such move a minute, whatever flaps.
+// These constants limit automatic leadership transfers. A new leader keeps the leadership for at least
+// minLeadTime, so the cluster sees at most one such transfer per minute, however often conditions change.
 const (
 	minLeadTime = time.Minute
-	// minCandidateTime is how long the same node must have been the better leader, without a break.
+	// minCandidateTime is how long the same node must have been the better leader without interruption.
 	minCandidateTime = 10 * time.Second
-	// TransferLag is how many entries a node may be behind to be handed the leadership: raft brings it
-	// up to date first, and takes no proposals meanwhile.
+	// TransferLag is the number of entries by which a node may lag and still receive the leadership. Raft
+	// brings the node up to date before the transfer, and accepts no proposals in the meantime.
 	TransferLag = 16
 )
 
-// maybeTransferLeadership hands the leadership to a node that owns nothing, when this one owns: then the death of an
-// owner is not the death of the leader, and needs no election before it can be answered. Before that, to one that
-// hears a node to which no path leads from here, and from a full disk to one that has room.
+// maybeTransferLeadership transfers the leadership to a better node. In order of priority, that is a node that:
+//
+//   - receives heartbeats from an owner that this node cannot reach
+//   - receives heartbeats from a peer to which this node has no path
+//   - has disk space for its log, if this node has none
+//   - owns no group, if this node owns one, so that the failure of an owner does not also require an election
+//
+// The first case is urgent. In the others, the same node must have been the candidate for minCandidateTime.
 func (d *leader) maybeTransferLeadership() {
 	to, why := d.idleSuccessor(), reason.Reason{}
 	if other, peer := d.successorWithPath(); other != "" {
@@ -46,13 +51,14 @@ func (d *leader) maybeTransferLeadership() {
 	if !d.hasElapsed(d.candidateSince, minCandidateTime) || !d.hasElapsed(max(d.readyAt, d.transferredAt), minLeadTime) {
 		return
 	}
-	d.transferredAt = d.now // a transfer that fails is not tried again at once
+	d.transferredAt = d.now // This also prevents an immediate retry if the transfer fails.
 	d.journalSelf(0, why)
 	d.emit(StepDown{To: to})
 }
 
-// idleSuccessor returns the node that should lead in this owner's place, or "". Nothing may be under way
-// that a change of the leader would hold up: no fence, no power command, no group on its way.
+// idleSuccessor returns a node that owns no group and should lead instead of this owner, or "". It returns ""
+// while a change of leader would delay something: a fence, a power attempt, or a group that is starting or
+// stopping.
 func (d *leader) idleSuccessor() ids.Node {
 	if len(d.st.OwningBoots(d.opt.Self)) == 0 || d.stage != lifeUp {
 		return ""
@@ -81,8 +87,8 @@ func (d *leader) idleSuccessor() ids.Node {
 	return best.Name
 }
 
-// idleRank orders the nodes that own nothing by how likely it is that they will: a witness never does.
-// Among equals the first by name is taken.
+// idleRank ranks a node that owns no group by how likely it is to own one later. A lower rank is better, and a
+// witness never owns a group. Among nodes of equal rank, idleSuccessor chooses the first by name.
 func idleRank(n *state.Node) int {
 	switch {
 	case n.Role == state.Witness:
@@ -93,15 +99,15 @@ func idleRank(n *state.Node) int {
 	return 2
 }
 
-// numIdleRanks is how many ranks idleRank knows.
+// numIdleRanks is the number of distinct values that idleRank returns.
 const numIdleRanks = 3
 
-// RankSuccessors orders nodes by how well each would lead when the leader goes away, best first: who owns nothing
-// before who owns, and a witness, which never will, before all. Who is down or leaves comes last. Among
-// equals the given order stays. It leaves the given slice as it is.
+// RankSuccessors returns a copy of nodes that is sorted by suitability as the next leader, best first.
+// Witnesses come first because they never own a group, then other nodes that own no group, then owners, and
+// last the nodes that are down or shutting down. Nodes of equal rank keep their order.
 //
-// A leader that leaves in order gives its groups up, too: handed to the node that got them, the leadership
-// would sit beside them again, and the death of that owner would need an election first.
+// A leader that shuts down cleanly gives up its groups too. If the node that takes over those groups also
+// became the leader, a failure of that owner would again require an election before the failover.
 func RankSuccessors(s state.State, nodes []ids.Node) []ids.Node {
 	rank := func(name ids.Node) int {
 		n := s.Node(name)
@@ -118,13 +124,15 @@ func RankSuccessors(s state.State, nodes []ids.Node) []ids.Node {
 	return list
 }
 
-// isIdleCandidate reports whether a node could lead better than this owner: as well, and it owns nothing.
+// isIdleCandidate reports whether n is a fit successor and owns no group, which makes it a better leader than
+// an owner.
 func (d *leader) isIdleCandidate(n *state.Node) bool {
 	return len(d.st.OwningBoots(n.Name)) == 0 && d.isFitSuccessor(n)
 }
 
-// isFitSuccessor reports whether a node could lead as well as this one: a voter that is up, is caught up, hears everybody
-// whom this node hears, misses no more links and has no less room for its log.
+// isFitSuccessor reports whether n could lead as well as this node. It must be a voter that is up and caught
+// up, must receive heartbeats from this node and from every voter that this node can reach, and must have no
+// more dead links and no less disk space for its log.
 func (d *leader) isFitSuccessor(n *state.Node) bool {
 	p := d.peers.view(n.Name)
 	switch {
@@ -153,9 +161,13 @@ func countDeadLinks(links []heartbeat.LinkView) int {
 	return n
 }
 
-// successorHearingOwner returns a node that could lead in this one's place and hears an owner of whom this one hears nothing. That owner
-// is alive and cannot renew its lease here: its services would stop, and its machine lose its power. So this does not wait
-// until it has lasted, but until the other one would have noticed a silence, too. It happens once within a lease.
+// successorHearingOwner returns a fit successor that receives heartbeats from an owner that is silent here, and
+// that owner. Both results are empty if there is none.
+//
+// Such an owner is alive but cannot renew its lease with this leader, so its services would stop and its
+// machine would be fenced. The transfer therefore does not wait for minCandidateTime, but only until the
+// successor would have noticed a real silence too, so that it happens within one lease. It is not made during
+// the first lease period of a term, or within minLeadTime of an earlier transfer.
 func (d *leader) successorHearingOwner() (to, peer ids.Node) {
 	if !d.hasElapsed(d.readyAt, d.timing.Lease) || d.transferredAt != 0 && !d.hasElapsed(d.transferredAt, minLeadTime) {
 		return "", ""
@@ -176,8 +188,9 @@ func (d *leader) successorHearingOwner() (to, peer ids.Node) {
 	return "", ""
 }
 
-// successorWithPath returns a node that could lead in this one's place and hears a peer to which no path leads from here: this
-// leader would give that peer nothing, and could not take its word that it has rebooted.
+// successorWithPath returns a fit successor that receives heartbeats from a peer to which this node has no
+// path, and that peer. Both results are empty if there is none. This leader would grant such a peer no group,
+// and could not receive the heartbeat that proves that it has rebooted.
 func (d *leader) successorWithPath() (to, peer ids.Node) {
 	for i := range d.st.Nodes {
 		n := &d.st.Nodes[i]
@@ -194,7 +207,8 @@ func (d *leader) successorWithPath() (to, peer ids.Node) {
 	return "", ""
 }
 
-// successorWithDiskSpace returns a node that could lead in this one's place and has room for its log, where this one has none.
+// successorWithDiskSpace returns a fit successor that has enough disk space for its log if this node's disk is
+// full, and "" otherwise.
 func (d *leader) successorWithDiskSpace() ids.Node {
 	for i := range d.st.Nodes {
 		if n := &d.st.Nodes[i]; d.disk.Full && d.isFitSuccessor(n) && !d.peers.diskOf(n.Name).Short {

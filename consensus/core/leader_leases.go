@@ -10,18 +10,20 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// leaseRound is a quorum round that was begun for renewals which had come by then.
+// leaseRound is a quorum round for the renewals that had arrived before it began.
 type leaseRound struct {
 	renewals  map[ids.Node]Renew
 	startedAt time.Duration
-	// confirmed says that a majority has confirmed this leader; commit is what the leader itself must have applied before it
-	// grants, and the owners before they act: an intent that anybody knows of is in it.
+	// confirmed is true once a quorum has confirmed this leader. commit is the index that the leader must apply
+	// before it grants the leases, and that the owners must apply before they act on them. It covers every
+	// intent that any node knew of when the round began.
 	confirmed bool
 	commit    uint64
 }
 
-// grantLeases begins a round for the renewals that came since the last one, and grants those whose round is over. While
-// one is under way the next gather, for as long as an owner waits before it asks again.
+// grantLeases grants the renewals of the completed rounds, and begins a round for the renewals that have
+// arrived since the last one. While a round is in progress, new renewals accumulate for up to Timing.Retry,
+// which is how long an owner waits before it resends a renewal.
 func (d *leader) grantLeases() {
 	if !d.st.LeasesByRounds() {
 		d.proposeLeaseTick()
@@ -47,7 +49,8 @@ func (d *leader) grantLeases() {
 	d.emit(Verify{Nonce: n})
 }
 
-// finishLeaseRound takes in the end of a round. What a failed one was for is asked for again by the owners.
+// finishLeaseRound records the result of a round. The renewals of a failed round are dropped, and their owners
+// resend them.
 func (d *leader) finishLeaseRound(e Verified) {
 	r := d.rounds[e.Nonce]
 	switch {
@@ -59,7 +62,7 @@ func (d *leader) finishLeaseRound(e Verified) {
 	}
 }
 
-// grantRound answers the renewals of a round, by what the state says by now.
+// grantRound grants the renewals of a completed round, except those that the current state no longer allows.
 func (d *leader) grantRound(r *leaseRound) {
 	for _, n := range slices.Sorted(maps.Keys(r.renewals)) {
 		x := r.renewals[n]
@@ -69,19 +72,21 @@ func (d *leader) grantRound(r *leaseRound) {
 		d.leaseStamps.Applied(d.now, x.Inc, x.Renewal.K)
 		d.emit(Send{n, Message{Renewed: &Renewed{Inc: x.Inc, K: x.Renewal.K, Index: r.commit}}})
 		if x.Applied < r.commit && n != d.opt.Self && d.hasUnstartedGrant(x.Inc) {
-			d.emit(NotifyCommit{}) // it has something to start, and has not read all that it needs
+			d.emit(NotifyCommit{}) // The owner has a group to start, but has not applied r.commit yet.
 		}
 	}
 }
 
-// canLease reports whether an incarnation may be granted a lease: the newest of its node, and not condemned (rule 10).
+// canLease reports whether an incarnation may be granted a lease. It must be the newest incarnation of its
+// node, must not have shut down, and must not be marked for fencing (rule 10).
 func (d *leader) canLease(inc ids.Incarnation) bool {
 	n := d.st.Node(inc.Node)
 	return n != nil && n.Up == inc && !n.Left && !d.st.IsMarkedForFencing(inc.Node, inc.Boot)
 }
 
-// proposeLeaseTick proposes one entry with every renewal asked for: the way of formats before 4. While one is on its way the next batch
-// gathers, so that the log never holds more than it must.
+// proposeLeaseTick proposes one LeaseTick with all pending renewals, which is how log formats before 4 grant
+// leases. Only one such entry is in flight at a time, and later renewals accumulate for the next one, so that
+// the log grows no faster than necessary.
 func (d *leader) proposeLeaseTick() {
 	if len(d.pendingRenewals) == 0 || d.queue.isInFlight("tick") {
 		return
@@ -97,7 +102,8 @@ func (d *leader) proposeLeaseTick() {
 	d.queue.propose("tick", t, urgent)
 }
 
-// hasUnstartedGrant reports whether an incarnation has a grant that it has not started: its tick is urgent.
+// hasUnstartedGrant reports whether an incarnation has been granted a group that it has not started yet, which
+// makes its lease urgent.
 func (d *leader) hasUnstartedGrant(inc ids.Incarnation) bool {
 	for i := range d.st.Groups {
 		if g := &d.st.Groups[i]; g.Owner == inc && g.Phase == state.PhaseGranted {
@@ -107,8 +113,8 @@ func (d *leader) hasUnstartedGrant(inc ids.Incarnation) bool {
 	return false
 }
 
-// handleRenewal queues a renewal of the newest incarnation of a node that shows that it hears its
-// grants; every other gets none (rule 20).
+// handleRenewal queues a renewal for the next round. It ignores the renewal unless the sender may be granted a
+// lease and shows that it is receiving its lease grants (rule 20).
 func (d *leader) handleRenewal(from ids.Node, r Renew) {
 	if r.Inc.Node != from || !d.isReady() || !d.canLease(r.Inc) {
 		return
@@ -128,7 +134,8 @@ func (d *leader) handleRenewal(from ids.Node, r Renew) {
 	d.activity[r.Inc.Node] = d.activity[r.Inc.Node].withRenewal(r, d.now)
 }
 
-// recordStopProgress notes what the owner of a group says of its stop.
+// recordStopProgress moves the start of a stop's timeout forward if the owner reports that the stop has been
+// given more time.
 func (d *leader) recordStopProgress(r Renew) {
 	for _, a := range r.Advances {
 		g := d.st.Group(a.Group)

@@ -7,8 +7,9 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// reconcileMembership brings raft's configuration to what the log says: every admitted node that speaks is a
-// server; voters are added so that an even number of them never lasts (rule 23).
+// reconcileMembership makes the Raft configuration match the log. Every admitted node that sends heartbeats
+// becomes a server, and voters are added in such a way that an even number of voters is only transient (rule
+// 23).
 func (d *leader) reconcileMembership() {
 	if len(d.servers) == 0 {
 		return
@@ -31,8 +32,9 @@ func (d *leader) reconcileMembership() {
 		reachable := p.Ever && !p.Silent
 		if p.Ever && p.Beat.Start < n.Start && p.Beat.Start != 0 &&
 			p.Age+d.timing.Interval < ageOrStart(d.times.generation, n.Up.Gen, d.now) {
-			// Its state directory went back in time: a restored backup must not vote (rule 18). A heartbeat
-			// from before the announcement says nothing: the announcement came first, over another way.
+			// The node's start counter has decreased, so its state directory was restored from a backup and it
+			// must not vote (rule 18). A heartbeat that is older than the announcement proves nothing, because
+			// the announcement may have overtaken it on another route.
 			if known[n.Name] {
 				d.changeMembership(Membership{Name: n.Name, Remove: true})
 			}
@@ -53,10 +55,11 @@ func (d *leader) reconcileMembership() {
 	}
 }
 
-// maxPromotionLag is how many entries a non-voter may be behind when it becomes a voter.
+// maxPromotionLag is the number of entries by which a non-voter may lag when it is made a voter.
 const maxPromotionLag = 64
 
-// changeMembership asks for one change at a time: raft allows no more.
+// changeMembership requests a change of the Raft configuration unless one is in progress. Raft allows only one
+// at a time.
 func (d *leader) changeMembership(m Membership) {
 	if d.configChange == "" {
 		d.configChange = m.Name
@@ -70,9 +73,12 @@ func (d *leader) handleMembershipDone(n ids.Node) {
 	}
 }
 
-// markRemovedServer notes a node that was removed while raft has a server of it. Should a machine join under that name before the
-// server is gone, the server goes all the same: the machine has another log, and has forgotten for whom it voted.
-// Entries of earlier terms are left to inherited: after a restart they are applied again, and the server may be the successor.
+// markRemovedServer marks the Raft server of a node that has just been removed as stale. The server must be
+// removed even if a machine joins under the same name first, because that machine has a different log and does
+// not know how its predecessor voted.
+//
+// Entries that are applied before the leader is ready are left to findStaleServers. They may be replayed after
+// a restart, when the server may already belong to the new machine.
 func (d *leader) markRemovedServer(e Applied) {
 	cmd, ok := e.Entry.Cmd.(state.NodeRemove)
 	if ok && e.Result.OK() && d.isReady() && d.isServer(cmd.Name) {
@@ -80,10 +86,13 @@ func (d *leader) markRemovedServer(e Applied) {
 	}
 }
 
-// findStaleServers does the same for what an earlier leader saw: a node is made a voter only after it has announced itself, so
-// one that votes and never did, since it was admitted, votes in the place of who had its name before.
+// findStaleServers marks the servers of nodes that were removed and admitted again under an earlier leader. A
+// node becomes a voter only after it has announced itself. A voter that has not announced itself since its
+// admission therefore holds the vote of a previous node with the same name.
 func (d *leader) findStaleServers() {
-	first := uint64(0) // of the announcements that stand: before it a cluster is being founded
+	// Index of the oldest current announcement. Nodes that were admitted before it took part in founding the
+	// cluster.
+	first := uint64(0)
 	for _, n := range d.st.Nodes {
 		if g := n.Up.Gen; g != 0 && (first == 0 || g < first) {
 			first = g
@@ -104,7 +113,7 @@ func (d *leader) markStale(n ids.Node) {
 	d.staleServers[n] = true
 }
 
-// pruneStaleServers forgets them once raft has no server of them any more.
+// pruneStaleServers forgets the stale servers that are no longer in the Raft configuration.
 func (d *leader) pruneStaleServers() {
 	maps.DeleteFunc(d.staleServers, func(n ids.Node, _ bool) bool { return !d.isServer(n) })
 }

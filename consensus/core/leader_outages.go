@@ -9,22 +9,23 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// outage is since when nobody serves a group, by the log, and whether something failed: else it was ordered.
+// outage describes a group that no node is serving according to the log. It records when the outage began and
+// whether a failure caused it, as opposed to a request.
 type outage struct {
 	since           time.Duration
 	failed          bool
-	predatesProcess bool // than this process: it was read from the log, or from a snapshot
+	predatesProcess bool // it was found in the replayed log or in a snapshot
 	// unownedAt is when the group lost its owner, or zero while it has one.
 	unownedAt time.Duration
 }
 
-// updateOutages notes which groups are served once an entry is applied. Every node keeps it: who comes to lead tells for how
-// long a service has been down.
+// updateOutages updates the outages after cmd has been applied. Every node tracks them, so that a new leader
+// can report how long a service has been down.
 func (d *leader) updateOutages(cmd state.Command) {
 	if _, tick := cmd.(state.LeaseTick); tick {
 		return
 	}
-	if c, ok := cmd.(state.Started); ok { // what its owner said before is over
+	if c, ok := cmd.(state.Started); ok { // The owner's earlier activity report for the group is obsolete.
 		for n, x := range d.activity {
 			x.list = slices.DeleteFunc(slices.Clone(x.list), func(y plan.GroupActivity) bool { return y.Group == c.Group })
 			d.activity[n] = x
@@ -58,7 +59,7 @@ func (d *leader) updateOutages(cmd state.Command) {
 	}
 }
 
-// withOwnership returns the outage with freed brought up to date.
+// withOwnership returns the outage with unownedAt updated for the group's current ownership.
 func (x outage) withOwnership(g *state.Group, now time.Duration) outage {
 	if g.Epoch != 0 {
 		x.unownedAt = 0
@@ -68,7 +69,8 @@ func (x outage) withOwnership(g *state.Group, now time.Duration) outage {
 	return x
 }
 
-// unansweredCheckAge is for how long a check of a group has had no answer: an order to stop it does not begin its outage anew.
+// unansweredCheckAge returns how long a health check of the group has been unanswered, or 0. That time is part
+// of the outage, which does not start over when the group is ordered to stop.
 func (d *leader) unansweredCheckAge(g *state.Group) time.Duration {
 	report := d.activity[g.Owner.Node]
 	for _, x := range report.list {
@@ -79,7 +81,8 @@ func (d *leader) unansweredCheckAge(g *state.Group) time.Duration {
 	return 0
 }
 
-// outageFacts is that as facts. What a snapshot brought is as old as this process knows it.
+// outageFacts returns the outages as planner facts. An outage that arrived in a snapshot counts from when this
+// process first noticed it.
 func (d *leader) outageFacts() (out []plan.Outage) {
 	for i := range d.st.Groups {
 		g := &d.st.Groups[i]
@@ -93,7 +96,8 @@ func (d *leader) outageFacts() (out []plan.Outage) {
 		d.times.outage[g.Name] = x
 		u := plan.Outage{Group: g.Name, Age: d.now - x.since, Failed: x.failed, Older: x.predatesProcess}
 		if g.Epoch == 0 {
-			u.Unowned = d.now - max(x.unownedAt, d.settledAt) // Reports need a leader.
+			// Nodes can report only to a leader, so earlier time does not count.
+			u.Unowned = d.now - max(x.unownedAt, d.settledAt)
 		}
 		out = append(out, u)
 	}

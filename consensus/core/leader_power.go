@@ -9,8 +9,9 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// expiredAttempts lists the attempts of a fence whose deadline, counted from the last moment at which this
-// leader or one before it can have said that they stand, and the life of a BMC session are over.
+// expiredAttempts lists the unsettled attempts of a fence whose commands can no longer take effect. For these,
+// the deadline and the lifetime of a BMC session have both passed since the last time at which any leader can
+// have permitted a command.
 func (d *leader) expiredAttempts(f *state.Fence) []int {
 	var out []int
 	for _, a := range f.Attempts {
@@ -21,8 +22,8 @@ func (d *leader) expiredAttempts(f *state.Fence) []int {
 	return out
 }
 
-// overdueAttempts lists the open attempts whose deadline is over: another may be tried beside them, although
-// they still bar the target's new boot from owning anything (rule 16).
+// overdueAttempts lists the open attempts whose deadline has passed or whose executor has failed. Another
+// attempt may begin alongside them, but they still prevent grants to the target's new boot (rule 16).
 func (d *leader) overdueAttempts(f *state.Fence) []int {
 	var out []int
 	for _, a := range f.Attempts {
@@ -35,8 +36,9 @@ func (d *leader) overdueAttempts(f *state.Fence) []int {
 	return out
 }
 
-// lastPermissionTime is the latest moment at which an executor can have acted on a leader's word that an attempt stands. It acts on
-// none after it has reported the end, so that a new leader need not wait anew.
+// lastPermissionTime returns the latest time at which the executor of an attempt can have acted on a leader's
+// permission. An executor sends no command after it has reported the end of the attempt, so a new leader need
+// not restart the wait for an attempt that has ended.
 func (d *leader) lastPermissionTime(f *state.Fence, a state.Attempt) time.Duration {
 	k := attemptKey{f.ID, a.N}
 	last := max(d.times.attemptBeginTime(k, d.now), d.readyAt, d.permittedAt[k])
@@ -49,7 +51,8 @@ func (d *leader) lastPermissionTime(f *state.Fence, a state.Attempt) time.Durati
 	return last
 }
 
-// uptime is the newest reading of a machine's clock, and the entry that it had applied before that.
+// uptime returns the newest known reading of a machine's clock, and the index of the entry that the machine had
+// applied before that reading.
 func (d *leader) uptime(n ids.Node) (state.Uptime, uint64) {
 	if n == d.opt.Self {
 		return state.Uptime{Boot: d.opt.Boot, Clock: d.now}, d.st.Index
@@ -58,8 +61,9 @@ func (d *leader) uptime(n ids.Node) (state.Uptime, uint64) {
 	return state.Uptime{Boot: b.Boot, Clock: time.Duration(b.Seq)}, b.Applied
 }
 
-// proposeFenceWaits has the log keep from when a machine waits for a command that may be on its way to it. This process's marks
-// end with it, and each restart of a leader would begin that wait anew.
+// proposeFenceWaits records in the log, on the target's own clock, when a machine began to wait for a power-off
+// that may still arrive (rule 16). The times in entryTimes are lost with this process, so the wait would
+// otherwise start over whenever the leader restarts.
 func (d *leader) proposeFenceWaits() {
 	for i := range d.st.Fences {
 		f := &d.st.Fences[i]

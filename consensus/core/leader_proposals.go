@@ -9,23 +9,26 @@ import (
 )
 
 const (
-	// maxInFlight bounds the entries about groups that a leader has under way at once: a renewal waits behind them in
-	// raft's queue, on the disks and in the state machine. It is half of what raft writes at a time.
+	// maxInFlight limits the number of per-group entries that the leader has in flight, because a renewal waits
+	// behind them in Raft's queue, on the disks and in the state machine. It is half of Raft's batch size.
 	maxInFlight = 32
-	// maxBacklog bounds the reports that wait for their turn; an owner repeats what is lost.
+	// maxBacklog limits the number of reports that wait to be proposed. An owner resends a report that is
+	// dropped.
 	maxBacklog = 4096
-	// fewInFlight: with more entries than that on their way the next one soon tells the followers what is committed.
+	// fewInFlight is the number of entries in flight from which the queue counts as busy. The next entry then
+	// soon carries the commit index to the followers.
 	fewInFlight = 4
 )
 
-// queuedReport is a report of a node that waits until there is room for its entry.
+// queuedReport is a node's report that is waiting to be proposed.
 type queuedReport struct {
 	key    string
 	cmd    state.Command
 	notify bool
 }
 
-// enqueueReport takes a report in, once.
+// enqueueReport adds a report to the backlog, unless the same report is already queued or in flight, or the
+// backlog is full.
 func (q *proposalQueue) enqueueReport(key string, cmd state.Command, notify bool) {
 	if r, ok := cmd.(state.Released); ok {
 		q.released[r.Group] = r.Epoch
@@ -36,9 +39,12 @@ func (q *proposalQueue) enqueueReport(key string, cmd state.Command, notify bool
 	}
 }
 
-// proposeOps proposes what a plan wants, and keeps what there is no room for until the next plan: when there is room again is
-// no time to decide about all groups. Apply verifies each of them. Stops come last, and by a new plan only: what is
-// served can wait, and what was stopped should not wait for more of them.
+// proposeOps proposes the operations of a plan. Those that do not fit are deferred, and flush proposes them as
+// soon as there is capacity, because making a new plan for all groups at that point would be too expensive.
+// state.Apply validates each of them.
+//
+// Revokes are proposed last and are never deferred, so only a new plan retries them. A group that is still
+// serving can wait, whereas a group that is already stopped should not wait behind further stops.
 func (q *proposalQueue) proposeOps(ops []plan.Op) {
 	isRevoke := func(op plan.Op) bool { _, ok := op.Cmd.(state.Revoke); return ok }
 	var revokes []plan.Op
@@ -55,8 +61,8 @@ func (q *proposalQueue) proposeOps(ops []plan.Op) {
 	}
 }
 
-// onApplied forgets what was wanted, unless the entry is one in the course of a move: whatever else happens, the next
-// plan says what is wanted now.
+// onApplied discards the deferred operations, unless the entry is a normal step of moving a group. After any
+// other entry, the next plan decides what is needed.
 func (q *proposalQueue) onApplied(cmd state.Command) {
 	switch cmd.(type) {
 	case state.Revoke, state.Released, state.Grant, state.Started:
@@ -65,12 +71,14 @@ func (q *proposalQueue) onApplied(cmd state.Command) {
 	}
 }
 
-// hasReportedRelease reports whether the owner of a group has said that nothing of it runs any more.
+// hasReportedRelease reports whether the group's current owner has reported it as released, whether or not that
+// report has been committed.
 func (q *proposalQueue) hasReportedRelease(g *state.Group) bool {
 	return g.Epoch != 0 && q.released[g.Name] == g.Epoch
 }
 
-// flush proposes the reports that there is room for, in their order, and then what the newest plan still wants.
+// flush proposes queued reports in order as far as capacity allows, and then the deferred operations of the
+// newest plan.
 func (q *proposalQueue) flush() {
 	n := 0
 	for ; n < len(q.backlog) && q.canPropose(q.backlog[n].cmd); n++ {
@@ -86,7 +94,8 @@ func (q *proposalQueue) flush() {
 	}
 }
 
-// notifyCommit tells the followers what is committed, unless other entries are about to.
+// notifyCommit asks Raft to send the commit index to the followers if a committed entry has requested that. It
+// waits while enough other entries are in flight to carry the index.
 func (q *proposalQueue) notifyCommit(ok, notify bool) {
 	q.notifyPending = q.notifyPending || (ok && notify)
 	if q.notifyPending && len(q.servers) > 1 && len(q.byID) < fewInFlight {
@@ -95,24 +104,26 @@ func (q *proposalQueue) notifyCommit(ok, notify bool) {
 	}
 }
 
+// proposal describes an entry that is in flight.
 type proposal struct {
 	key              string
 	notify, perGroup bool
 }
 
-// proposalQueue are the entries that a leader has under way, and the reports that wait for their turn.
+// proposalQueue tracks the entries that the leader has in flight, and the reports and operations that are
+// waiting to be proposed.
 type proposalQueue struct {
 	*shared
 	admit         func(state.Command) bool
-	inflight      map[string]uint64   // key -> proposal
-	byID          map[uint64]proposal // proposal -> what it was
-	groupEntries  int                 // how many of them are about groups
+	inflight      map[string]uint64 // proposal ID by key
+	byID          map[uint64]proposal
+	groupEntries  int // number of per-group entries in flight
 	backlog       []queuedReport
-	backlogKeys   map[string]bool         // keys of waiting
-	notifyPending bool                    // the followers are to be told what is committed
-	freeing       []state.Command         // in this step, of those that free something: see proposeFollowUps
-	deferredOps   []plan.Op               // what the newest plan wants and found no room for
-	released      map[ids.Group]ids.Epoch // groups whose owner has said that nothing of them runs any more
+	backlogKeys   map[string]bool         // keys of the reports in backlog
+	notifyPending bool                    // the followers have yet to be sent the commit index
+	freeing       []state.Command         // commands of this step that may free groups; see proposeFollowUps
+	deferredOps   []plan.Op               // operations of the newest plan that did not fit
+	released      map[ids.Group]ids.Epoch // the epoch for which each group's owner has reported a release
 }
 
 func newProposalQueue(s *shared, admit func(state.Command) bool) *proposalQueue {
@@ -121,7 +132,7 @@ func newProposalQueue(s *shared, admit func(state.Command) bool) *proposalQueue 
 	return q
 }
 
-// resetTerm begins a term with nothing.
+// resetTerm empties the queue for a new term.
 func (q *proposalQueue) resetTerm() {
 	*q = proposalQueue{
 		shared:      q.shared,
@@ -133,8 +144,9 @@ func (q *proposalQueue) resetTerm() {
 	}
 }
 
-// propose asks for an entry unless one of the same key is on its way. push tells the followers at once
-// that it is committed, instead of with raft's next entry or timeout.
+// propose proposes cmd, unless an entry with the same key is in flight or canPropose rejects it. If notify is
+// true, the followers are notified as soon as the entry is committed, instead of with Raft's next entry or
+// timeout.
 func (q *proposalQueue) propose(key string, cmd state.Command, notify bool) {
 	if _, busy := q.inflight[key]; busy || !q.canPropose(cmd) {
 		return
@@ -150,6 +162,7 @@ func (q *proposalQueue) propose(key string, cmd state.Command, notify bool) {
 	}
 }
 
+// takeFreeing returns and clears the list of proposed commands that may free groups.
 func (q *proposalQueue) takeFreeing() []state.Command {
 	cmds := q.freeing
 	q.freeing = nil
@@ -170,8 +183,8 @@ func (q *proposalQueue) handleProposed(e Proposed) {
 	q.notifyCommit(e.OK, p.notify)
 }
 
-// canPropose reports whether an entry may be proposed now. What the plan wants and finds no room is wanted again by the next
-// plan.
+// canPropose reports whether cmd may be proposed now. If an operation of a plan is rejected, the next plan
+// contains it again.
 func (q *proposalQueue) canPropose(cmd state.Command) bool {
 	return (!state.IsPerGroup(cmd) || q.groupEntries < maxInFlight) && q.admit(cmd)
 }
@@ -181,4 +194,5 @@ func (q *proposalQueue) isInFlight(key string) bool {
 	return busy
 }
 
+// isBusy reports whether at least fewInFlight per-group entries are in flight.
 func (q *proposalQueue) isBusy() bool { return q.groupEntries >= fewInFlight }

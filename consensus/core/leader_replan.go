@@ -9,21 +9,23 @@ import (
 )
 
 const (
-	// busyReplanInterval is how often the leader decides while something is under way: ages grow by themselves.
+	// busyReplanInterval is how often the leader decides while something is in progress, because ages grow
+	// without any event.
 	busyReplanInterval = 25 * time.Millisecond
-	// maxReplanInterval is for how long a decision stands at most when nothing happens.
+	// maxReplanInterval is the longest time for which a plan remains in effect if nothing happens.
 	maxReplanInterval = 2 * time.Second
 )
 
-// planLifetime is for how long the newest decision holds if nothing happens. At rest that is as long as the same comes of facts
-// that are so much older: no threshold of the planner needs to be known here, and none can be forgotten.
+// planLifetime returns how long the newest plan remains valid if nothing happens. In a steady cluster, it runs
+// the planner on facts that are aged by the proposed lifetime, and accepts that lifetime if the plan is the
+// same. This code therefore does not have to know any of the planner's thresholds, and cannot overlook one.
 func (d *leader) planLifetime() time.Duration {
 	if !d.isClusterSteady() {
 		return busyReplanInterval
 	}
 	span := maxReplanInterval
 	for _, n := range d.planFacts.Nodes {
-		if n.Lag > 0 { // it has the newest entry as soon as it says so
+		if n.Lag > 0 { // The node may have the newest entry already, but that is known only when it reports so.
 			span = min(span, d.timing.Dead-n.Lag)
 		}
 	}
@@ -33,8 +35,8 @@ func (d *leader) planLifetime() time.Duration {
 	return span
 }
 
-// isClusterSteady reports whether every node is up and stores the log, every group is where it belongs, and nothing waits for
-// something that makes no news.
+// isClusterSteady reports whether every node is up and stores the log, every group is in its intended state,
+// and nothing is waiting for a change that would not trigger a new plan.
 func (d *leader) isClusterSteady() bool {
 	if len(d.plan.Ops) > 0 || d.plan.Yield || d.configChange != "" || len(d.staleServers) > 0 || len(d.servers) != len(d.st.Nodes) {
 		return false
@@ -47,7 +49,7 @@ func (d *leader) isClusterSteady() bool {
 	for i := range d.planFacts.Nodes {
 		n := &d.planFacts.Nodes[i]
 		if n.Name != d.opt.Self && (d.peers.view(n.Name).Up == 0 || n.Refused || n.Mute > 0) {
-			return false // it is late at least
+			return false // The node is at least late.
 		}
 	}
 	for i := range d.st.Groups {
@@ -66,7 +68,8 @@ func (d *leader) isClusterSteady() bool {
 	return !slices.ContainsFunc(d.planFacts.Reach, func(r plan.ReachFact) bool { return r.Pending })
 }
 
-// ageFacts are the same facts some time later, if nothing happens: only what was never or does not count has no age.
+// ageFacts returns the facts as they will be after the given time if nothing happens. Ages whose value means
+// "never" or "not applicable" are unchanged. It modifies f.Nodes in place.
 func ageFacts(f plan.Facts, by time.Duration) plan.Facts {
 	grow := func(d *time.Duration) {
 		if *d >= 0 {
@@ -78,7 +81,7 @@ func ageFacts(f plan.Facts, by time.Duration) plan.Facts {
 	if f.SinceAlone != 0 {
 		f.SinceAlone += by
 	}
-	for i := range f.Nodes { // whose own they are: Rested has copied them
+	for i := range f.Nodes { // The caller owns this slice, because AtSteadyState has copied it.
 		n := &f.Nodes[i]
 		grow(&n.TickAge)
 		grow(&n.Well)

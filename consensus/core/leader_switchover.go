@@ -9,33 +9,37 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// Ready tells a node that it will get a group which its owner, under that epoch, is about to be asked to stop. Until
-// then it may do what claims nothing.
+// Ready notifies a node that it will be granted a group whose current owner, under Epoch, is about to be asked
+// to stop it. Until the grant, the node may only make preparations that claim nothing.
 type Ready struct {
 	Group ids.Group `json:"group"`
 	Epoch ids.Epoch `json:"epoch"`
 }
 
 const (
-	// maxProbeWait is the longest question to the network that a planned stop waits for: an answer does not keep.
+	// maxProbeWait is the longest address probe that a switchover waits for. The result of a probe does not
+	// remain valid for long.
 	maxProbeWait = 200 * time.Millisecond
-	// prepareMargin is what a node may need besides, to hear of it and to begin.
+	// prepareMargin is the additional time that the next owner may need to receive the notice and begin the
+	// probe.
 	prepareMargin = 10 * time.Millisecond
-	// maxPrepareNotices bounds the groups that are made ready at a time: those for which there is room next.
+	// maxPrepareNotices limits the groups that are prepared at a time to those that will be revoked next.
 	maxPrepareNotices = 2 * maxInFlight
-	// prepareResendInterval is when a node is told again: it makes ready for a second.
+	// prepareResendInterval is how often a notice is resent. A preparation lasts for one second.
 	prepareResendInterval = 800 * time.Millisecond
 )
 
-// prepareNotice is whom the leader told of a group that is to stop, and when first and last.
+// prepareNotice records which node the leader has asked to prepare for a group, and when it first and last sent
+// that notice.
 type prepareNotice struct {
 	Ready
 	to                  ids.Node
 	firstSent, lastSent time.Duration
 }
 
-// delayRevokesForPrepare lets those of a plan's ops through that may be proposed. The stop of a group that is well where it is waits
-// until the next owner has asked its network for the addresses: nobody serves them while that is asked after the stop.
+// delayRevokesForPrepare returns the operations of p that may be proposed now. It holds back the Revoke of a
+// switchover until the next owner has had time to probe the network for the group's addresses. If the probe ran
+// after the stop, it would add to the downtime.
 func (d *leader) delayRevokesForPrepare(p plan.Plan) []plan.Op {
 	notices := make(map[ids.Group]prepareNotice, len(d.notices))
 	ops := slices.DeleteFunc(slices.Clone(p.Ops), func(op plan.Op) bool {
@@ -65,7 +69,8 @@ func (d *leader) delayRevokesForPrepare(p plan.Plan) []plan.Op {
 	return ops
 }
 
-// probeDuration is how long a start of the group asks its network whether somebody has an address.
+// probeDuration returns how long a start of the group spends probing the network for duplicate addresses. It
+// returns 0 if that takes longer than maxProbeWait.
 func (d *leader) probeDuration(name ids.Group) (longest time.Duration) {
 	g := d.st.Config.Group(name)
 	if g == nil {
@@ -80,7 +85,8 @@ func (d *leader) probeDuration(name ids.Group) (longest time.Duration) {
 	return longest
 }
 
-// prepareSwitchover does the part of a start that claims nothing, for a group that another node still runs and gives up.
+// prepareSwitchover performs the part of a start that claims nothing, for a group that another node still runs
+// and is about to give up.
 func (o *owner) prepareSwitchover(r Ready) {
 	g, conf := o.st.Group(r.Group), o.st.Config.Group(r.Group)
 	if o.stage != lifeUp || g == nil || conf == nil || g.Epoch != r.Epoch || g.Owner.Node == o.opt.Self {

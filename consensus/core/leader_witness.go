@@ -8,24 +8,27 @@ import (
 	"github.com/picket-ha/picket/consensus/vote"
 )
 
-// witnessVoteChange stands in leading.configChange while the third vote is changed. No node has that name.
+// witnessVoteChange is the value of termState.configChange while the witness vote is being changed. It is not a
+// valid node name.
 const witnessVoteChange ids.Node = "the third vote"
 
-// voteReplacement is how far the leader of a term has come with the next vote.
+// voteReplacement tracks the leader's progress in replacing the witness vote during one term.
 type voteReplacement struct {
 	serial     uint64
 	next       vote.Vote
 	offered    bool
 	cause      replaceCause
-	causeSince time.Duration // since when
-	from       vote.Vote     // what the change that is under way replaces
-	// round is the nonce of the round that precedes making the vote unavailable, or zero. roundFor is that vote.
+	causeSince time.Duration // when cause last changed
+	from       vote.Vote     // the vote that the change in progress replaces
+	// round is the nonce of the round that precedes the change to a void vote, or zero. roundFor is the vote
+	// that is to be replaced.
 	round    uint64
 	roundFor vote.Vote
 }
 
-// reconcileVote gives two nodes a third vote that both can take, and takes it from any other number (rule 25). joins says
-// that the second node could become a voter; the answer is whether it may.
+// reconcileVote gives a two-node cluster a witness vote that both nodes can claim, and removes the vote from a
+// cluster with any other number of voters (rule 25). secondReady is true if the second node is ready to become
+// a voter, and the result reports whether it may become one now.
 func (d *leader) reconcileVote(secondReady bool) bool {
 	voters := len(d.voters())
 	switch {
@@ -42,7 +45,8 @@ func (d *leader) reconcileVote(secondReady bool) bool {
 	case !d.witness.isPartnerCaughtUp():
 		d.persistVote()
 	case d.witness.isContested():
-		// The overruled node may still find its claim in the store, so this must not wait for a store to answer.
+		// The overruled node may still find its claim in the store, so this must not wait for a store to
+		// answer.
 		d.replaceVote(vote.Vote{Epoch: d.newVoteEpoch(), Place: vote.GivenTo(d.opt.Self)})
 	case d.witness.remainingNode() != "":
 		d.assignVote(d.witness.remainingNode())
@@ -52,7 +56,8 @@ func (d *leader) reconcileVote(secondReady bool) bool {
 	return false
 }
 
-// replaceCause is a reason to replace the vote.
+// replaceCause is a reason to replace the witness vote. Its values correspond to renewVote, assignVote and
+// persistVote.
 type replaceCause int
 
 const (
@@ -62,7 +67,8 @@ const (
 	replaceToPersist
 )
 
-// hasCauseLasted reports whether the same wish has lasted for a time.
+// hasCauseLasted records w as the current reason to replace the vote, and reports whether that reason has
+// applied for at least span. replaceNone resets the timer.
 func (d *leader) hasCauseLasted(w replaceCause, span time.Duration) bool {
 	if o := &d.replacement; o.cause != w {
 		o.cause, o.causeSince = w, d.now
@@ -70,7 +76,8 @@ func (d *leader) hasCauseLasted(w replaceCause, span time.Duration) bool {
 	return w != replaceNone && d.hasElapsed(d.replacement.causeSince, span)
 }
 
-// renewVote replaces a vote that is spent, or lies at the wrong place, once the two have been together for a while.
+// renewVote replaces a vote that is spent or is stored in the wrong place, once both nodes have been in contact
+// for a while.
 func (d *leader) renewVote() {
 	place, ok := d.witness.bestPlace(true)
 	switch {
@@ -81,8 +88,8 @@ func (d *leader) renewVote() {
 	}
 }
 
-// assignVote has the log give the vote to the node that stays, unless that one takes it at once: two that agree need no
-// witness to part.
+// assignVote has the log assign the vote to the node that remains while the other one shuts down, unless the
+// remaining node claims the vote promptly. Two nodes that agree do not need the witness store for this.
 func (d *leader) assignVote(remaining ids.Node) {
 	switch {
 	case d.witness.holder() == remaining:
@@ -92,8 +99,9 @@ func (d *leader) assignVote(remaining ids.Node) {
 	}
 }
 
-// replaceVote takes the next step towards another vote. The other node could go on by the one that it knows while this
-// node does by the next. So both first store that there is none, unless it is this node's anyway.
+// replaceVote takes the next step toward replacing the current vote with next. With a direct replacement, the
+// partner could continue alone with the old vote while this node continues with the new one. Both nodes
+// therefore first store a void vote, unless this node holds the current vote (rule 25).
 func (d *leader) replaceVote(next vote.Vote) {
 	if d.vote.Place != vote.Nowhere && !d.witness.holds(d.vote) {
 		d.verifyPartner()
@@ -102,8 +110,9 @@ func (d *leader) replaceVote(next vote.Vote) {
 	d.changeVote(next)
 }
 
-// verifyPartner begins a round that shows whether the other node is alive. Once this node has stored that there is no vote, it
-// cannot go on alone, and heartbeats take seconds to show a death. The round leaves a window of milliseconds.
+// verifyPartner begins a round that shows whether the partner is alive. Once this node has stored a void vote,
+// it cannot continue alone. Heartbeats take seconds to reveal a failure, whereas the round leaves a window of
+// only milliseconds.
 func (d *leader) verifyPartner() {
 	if o := &d.replacement; o.round == 0 && d.configChange == "" {
 		o.round, o.roundFor = d.nextID(), d.vote
@@ -111,7 +120,7 @@ func (d *leader) verifyPartner() {
 	}
 }
 
-// handlePartnerVerified makes the vote unavailable if the round of verifyPartner has succeeded.
+// handlePartnerVerified replaces the vote with a void vote if the round of verifyPartner has succeeded.
 func (d *leader) handlePartnerVerified(e Verified) {
 	o := &d.replacement
 	if o.round == 0 || e.Nonce != o.round {
@@ -123,8 +132,8 @@ func (d *leader) handlePartnerVerified(e Verified) {
 	}
 }
 
-// persistVote has a node that is alone move its vote to where it finds it again after a reboot, whatever is done to the
-// other machine.
+// persistVote has a node that is alone move its vote to a place where it can find the vote again after a
+// reboot, whatever happens to the other machine.
 func (d *leader) persistVote() {
 	place, ok := d.witness.bestPlace(false)
 	switch {
@@ -138,10 +147,12 @@ func (d *leader) persistVote() {
 	}
 }
 
-// ensureOffered reports whether the next vote is on offer at a place, and sees to that.
+// ensureOffered reports whether the next vote has been offered at place. If it has not, it starts writing the
+// offer.
 func (d *leader) ensureOffered(place vote.Place) bool {
 	o := &d.replacement
-	// One that was taken for going on alone cannot be offered to both, and the other way round nothing is lost.
+	// A vote that this node claimed in order to continue alone cannot be offered to both nodes, so a new one is
+	// needed once the partner is back. The opposite case needs no new vote.
 	if o.next.Epoch == 0 || o.next.Place != place || d.witness.holds(o.next) && d.witness.isPartnerCaughtUp() {
 		o.next, o.offered = vote.Vote{Epoch: d.newVoteEpoch(), Place: place}, false
 	}
@@ -156,17 +167,18 @@ func (d *leader) newVoteEpoch() vote.Epoch {
 	return vote.NewEpoch(d.term, d.replacement.serial)
 }
 
-// handleConsulted takes in what came of the next vote in its store.
+// handleConsulted processes the result of a store job that concerns the next vote.
 func (d *leader) handleConsulted(j storeJob, e Consulted) {
 	switch o := &d.replacement; {
 	case j.Vote != o.next:
 	case j.Job == vote.JobOffer && e.Err == "":
 		o.offered = true
 	case j.Job == vote.JobOffer, j.Job == vote.JobTake && e.Read && !d.witness.holds(o.next):
-		o.next, o.offered = vote.Vote{}, false // a store may be done with that epoch
+		o.next, o.offered = vote.Vote{}, false // The store may not accept this epoch again.
 	}
 }
 
+// changeVote asks Raft to replace the witness vote, unless a configuration change is in progress.
 func (d *leader) changeVote(to vote.Vote) {
 	if d.configChange == "" {
 		d.configChange, d.replacement.from = witnessVoteChange, d.vote
@@ -174,7 +186,7 @@ func (d *leader) changeVote(to vote.Vote) {
 	}
 }
 
-// handleVoteChanged takes in the end of a change, whatever came of it.
+// handleVoteChanged processes the end of a ChangeVote, whether or not it succeeded.
 func (d *leader) handleVoteChanged() {
 	if d.configChange != witnessVoteChange {
 		return

@@ -5,15 +5,15 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// liveKeys is what the state still holds: it bounds its fences, attempts, nodes and groups, and with that what this
-// process remembers beside it.
+// liveKeys lists the fences, attempts and nodes that the state still contains. The state limits their number,
+// so pruning by these sets also limits what this process remembers about them.
 type liveKeys struct {
 	fences   map[uint64]bool
 	attempts map[attemptKey]bool
 	nodes    map[ids.Node]bool
 }
 
-// prune forgets what belongs to nothing that the state still holds.
+// prune discards data about fences, attempts, nodes and groups that the state no longer contains.
 func (c *Core) prune() {
 	a := liveKeys{map[uint64]bool{}, map[attemptKey]bool{}, map[ids.Node]bool{}}
 	for i := range c.st.Fences {
@@ -35,7 +35,7 @@ func (c *Core) prune() {
 func (x *executor) prune(a liveKeys) {
 	retainKeys(x.attempts, a.attempts)
 	for k, d := range x.devices {
-		// Before there is a configuration, any device is one.
+		// Until a configuration exists, facts about any device are kept.
 		conf := x.st.Config.Node(d.Node)
 		if !a.nodes[d.Executor] || x.st.Revision != 0 && (conf == nil || conf.Device(d.Device) == nil) {
 			delete(x.devices, k)
@@ -78,7 +78,7 @@ func (v *connectivityTracker) prune(a liveKeys) {
 	retainKeys(v.healthy, a.nodes)
 }
 
-// retainKeys deletes what is not alive.
+// retainKeys deletes the entries of m whose keys are not in alive.
 func retainKeys[K comparable, V any](m map[K]V, alive map[K]bool) {
 	for k := range m {
 		if !alive[k] {
@@ -87,8 +87,8 @@ func retainKeys[K comparable, V any](m map[K]V, alive map[K]bool) {
 	}
 }
 
-// needsPrune reports whether a command may have taken something out of the state that others stand in for, or
-// has begun something that will be.
+// needsPrune reports whether a command may have removed something from the state that the components keep data
+// for, or has added something that will be removed later.
 func needsPrune(cmd state.Command) bool {
 	switch cmd.(type) {
 	case state.FenceIntent, state.FenceBegin, state.FenceConfirm, state.NodeUp, state.NodeRemove, state.ConfigSet,

@@ -7,42 +7,44 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// reportQueue are the commands that this node wants in the log, each repeated until its effect shows in the state.
+// reportQueue holds the commands that this node wants to have in the log. It resends each one to the leader
+// until the state reflects it.
 type reportQueue struct {
 	*shared
 	pending map[string]*pendingReport
 }
 
+// pendingReport is one command in a reportQueue.
 type pendingReport struct {
 	cmd     state.Command
-	eventAt time.Duration // when what it tells of began
+	eventAt time.Duration // when the reported event began
 	sentAt  time.Duration
 	wasSent bool
 }
 
 func newReportQueue(s *shared) *reportQueue { return &reportQueue{s, map[string]*pendingReport{}} }
 
-// enqueue wants a command in the log. A report of the same key that is not settled yet stands: it says the
-// same thing, and the newest incarnation is put in when it is sent.
+// enqueue adds a command to the queue. If a report with the same key is pending, that report is kept, because
+// it has the same meaning and gets the newest incarnation when it is sent.
 func (r *reportQueue) enqueue(key string, cmd state.Command) {
 	if _, ok := r.pending[key]; !ok {
 		r.pending[key] = &pendingReport{cmd: cmd, eventAt: r.now}
 	}
 }
 
-// enqueueSince is say for what began at some moment before.
+// enqueueSince is like enqueue for an event that began at the earlier time at.
 func (r *reportQueue) enqueueSince(key string, at time.Duration, cmd state.Command) {
 	r.enqueue(key, cmd)
 	r.pending[key].eventAt = at
 }
 
-// enqueueOrUpdate is say for what may have changed since it was first said.
+// enqueueOrUpdate is like enqueue, but replaces the command of a pending report with the same key.
 func (r *reportQueue) enqueueOrUpdate(key string, cmd state.Command) {
 	r.enqueue(key, cmd)
 	r.pending[key].cmd = cmd
 }
 
-// pendingCmd is the command of a report that is not settled yet, nil for none.
+// pendingCmd returns the command of the pending report with the given key, or nil.
 func (r *reportQueue) pendingCmd(key string) state.Command {
 	if rep := r.pending[key]; rep != nil {
 		return rep.cmd
@@ -52,15 +54,16 @@ func (r *reportQueue) pendingCmd(key string) state.Command {
 
 func (r *reportQueue) drop(key string) { delete(r.pending, key) }
 
-// resendAll has everything said at once to a new leader.
+// resendAll makes every pending report due immediately, for a new leader.
 func (r *reportQueue) resendAll() {
 	for _, rep := range r.pending {
 		rep.wasSent = false
 	}
 }
 
-// step sends every report that is due to the leader, in order of their keys, and forgets those whose effect is there.
-// A report that is delayed waits for another one. asNow puts into a command what is so by now, that long after what it tells of.
+// step removes the reports for which settled returns true, and sends the due ones to the leader in the order of
+// their keys. It holds back the reports for which delayed returns true, because they must wait for another
+// report. Before a command is sent, refresh updates it, given the time since the reported event.
 func (r *reportQueue) step(delayed, settled func(state.Command) bool, refresh func(state.Command, time.Duration) state.Command) {
 	var keys []string
 	for k := range r.pending {
@@ -78,7 +81,7 @@ func (r *reportQueue) step(delayed, settled func(state.Command) bool, refresh fu
 		}
 		b, err := state.Encode(state.Entry{Cmd: refresh(rep.cmd, r.now-rep.eventAt)})
 		if err != nil {
-			delete(r.pending, k) // cannot happen: reports are built here from bounded parts
+			delete(r.pending, k) // This cannot happen, because reports are built from parts of bounded size.
 			continue
 		}
 		rep.sentAt, rep.wasSent = r.now, true

@@ -13,63 +13,66 @@ import (
 	"github.com/picket-ha/picket/heartbeat"
 )
 
-// shared is what every machine reads, and the list of actions that all of them add to. Core writes it as events come
-// in; a machine changes it by its methods only.
+// shared holds the state that all components read, and the list of actions to which they append. Core writes
+// its fields as events arrive. Other components may change it only through its methods.
 type shared struct {
 	opt    Options
 	now    time.Duration
-	raw    time.Duration // CLOCK_MONOTONIC_RAW at now
-	hasRaw bool          // the caller gives raw; else it is now
+	raw    time.Duration // reading of CLOCK_MONOTONIC_RAW that corresponds to now
+	hasRaw bool          // the caller supplies raw; otherwise raw equals now
 
 	st            state.State
 	timing        state.Timing
-	inc           ids.Incarnation // own incarnation; Gen is zero before the own NodeUp was applied
-	stage         stage           // how far the node has come
-	disk          DiskSpace       // of this node's log
+	inc           ids.Incarnation // this process's incarnation; Gen is zero until its NodeUp has been applied
+	stage         stage           // current stage of the node's lifecycle
+	disk          DiskSpace       // free space for this node's Raft log
 	startBlockers StartBlockers
 	inspection    *plan.Inspection // nil unless Options.Inspects is set
-	leader        ids.Node         // who leads, "" while nobody is known to
+	leader        ids.Node         // the current leader, or "" if none is known
 	term          uint64
 	servers       []Server
-	vote          vote.Vote // the third one of two nodes; zero for none
+	vote          vote.Vote // witness vote of a two-node cluster, or zero
 
 	actions         []Action
-	nextWake        time.Duration // when something is to be done next; see reached
-	lastID          uint64        // ids of proposals, nonces and tokens
-	resetting       bool          // this machine was given up
-	needsReplan     bool          // something has happened that a decision may rest on
-	inHeartbeatStep bool          // this step is for a heartbeat, which has woken other machines, too
+	nextWake        time.Duration // when the next Step is due; see hasReached
+	lastID          uint64        // newest ID of a proposal, nonce or token
+	resetting       bool          // a SelfReset has been emitted
+	needsReplan     bool          // an input of the planner has changed
+	inHeartbeatStep bool          // this step handles a heartbeat, which has also woken other machines
 }
 
+// emit appends an action to the output of the current step.
 func (s *shared) emit(a Action) { s.actions = append(s.actions, a) }
 
+// nextID returns a nonzero ID that is unique within this process.
 func (s *shared) nextID() uint64 {
 	s.lastID++
 	return s.lastID
 }
 
-// setStage takes the node a stage on in its life.
+// setStage moves the node to another stage of its lifecycle and requests an immediate further step.
 func (s *shared) setStage(st stage) {
 	s.stage = st
 	s.wakeNow()
 }
 
-// clearAnnouncement says that another process of this node took the place of this one in the log.
+// clearAnnouncement marks this process as not announced, because the NodeUp of another process of this node has
+// replaced its own.
 func (s *shared) clearAnnouncement() { s.inc.Gen = 0 }
 
-// requestReplan lets a leader decide anew.
+// requestReplan asks the leader component to make a new plan.
 func (s *shared) requestReplan() { s.needsReplan = true }
 
-// clearReplanFlag notes that the leader decides on all that has changed.
+// clearReplanFlag records that the leader is making a plan that includes all changes so far.
 func (s *shared) clearReplanFlag() { s.needsReplan = false }
 
-// isLeader reports whether this node is the leader, ready or not.
+// isLeader reports whether this node is the Raft leader, whether or not it is ready to make decisions.
 func (s *shared) isLeader() bool { return s.leader == s.opt.Self }
 
-// clock is the reading of both clocks by which evidence waits.
+// clock returns the readings of both clocks, which are used for waits that serve as proof.
 func (s *shared) clock() lease.Clock { return lease.Clock{Boot: s.now, Raw: s.raw} }
 
-// resetMachine gives this machine up: nothing but the answer no is done after it.
+// resetMachine emits a SelfReset. In later steps, the core does nothing except deny power commands.
 func (s *shared) resetMachine(why reason.Reason) {
 	s.resetting = true
 	s.emit(SelfReset{why})
@@ -81,7 +84,7 @@ func (s *shared) isVoter(n ids.Node) bool {
 
 func (s *shared) voters() []ids.Node { return votersOf(s.servers) }
 
-// votersOf are the nodes that vote, by name.
+// votersOf returns the names of the servers that are voters.
 func votersOf(servers []Server) (out []ids.Node) {
 	for _, srv := range servers {
 		if srv.Voter {
@@ -93,7 +96,8 @@ func votersOf(servers []Server) (out []ids.Node) {
 
 func (s *shared) votingPair() []ids.Node { return VotingPair(s.servers) }
 
-// VotingPair are the two nodes that have a third vote or may get one, by name; nil for any other number.
+// VotingPair returns the names of the two nodes that have a witness vote or may get one. These are the servers
+// if there are exactly two, or else the voters if there are exactly two. Otherwise it returns nil.
 func VotingPair(servers []Server) []ids.Node {
 	if len(servers) == 2 {
 		return []ids.Node{servers[0].Name, servers[1].Name}
@@ -104,7 +108,7 @@ func VotingPair(servers []Server) []ids.Node {
 	return nil
 }
 
-// partner is the other node of the pair; "" for none.
+// partner returns the other node of the voting pair, or "" if this node is not part of one.
 func (s *shared) partner() ids.Node {
 	pair := s.votingPair()
 	if i := slices.Index(pair, s.opt.Self); i >= 0 {
@@ -117,20 +121,22 @@ func (s *shared) isServer(n ids.Node) bool {
 	return slices.ContainsFunc(s.servers, func(srv Server) bool { return srv.Name == n })
 }
 
+// journal emits a Journal action. If text is empty, the reason's text is used.
 func (s *shared) journal(kind string, index uint64, r reason.Reason, subject, text string) {
 	s.journalWithLine(kind, index, r, subject, text, "")
 }
 
-// selfReason is a reason about this node.
+// selfReason returns a reason whose "node" argument is this node.
 func (s *shared) selfReason(code reason.Code, kv ...string) reason.Reason {
 	return reason.New(code, append([]string{"node", string(s.opt.Self)}, kv...)...)
 }
 
+// journalSelf emits a Journal action about this node.
 func (s *shared) journalSelf(index uint64, r reason.Reason) {
 	s.journal("node", index, r, string(s.opt.Self), "")
 }
 
-// journalWithLine is journal with another wording for the log.
+// journalWithLine is like journal, but also sets Journal.Line, the alternative wording for the daemon's log.
 func (s *shared) journalWithLine(kind string, index uint64, r reason.Reason, subject, text, line string) {
 	if text == "" {
 		text = r.Text()
@@ -138,7 +144,8 @@ func (s *shared) journalWithLine(kind string, index uint64, r reason.Reason, sub
 	s.emit(Journal{Kind: kind, Index: index, Reason: r, Subject: subject, Text: text, Line: line})
 }
 
-// emitLinkChanged says that a link changed, with the words for people; "" are those of the reason.
+// emitLinkChanged emits a LinkChanged action with its journal entry. If text is empty, the reason's text is
+// used.
 func (s *shared) emitLinkChanged(p heartbeat.Path, linkState heartbeat.LinkState, r reason.Reason, text, line string) {
 	if text == "" {
 		text = r.Text()
@@ -147,13 +154,13 @@ func (s *shared) emitLinkChanged(p heartbeat.Path, linkState heartbeat.LinkState
 	s.emit(LinkChanged{Path: p, State: linkState, Told: entry})
 }
 
-// wantsWatchdog reports whether the configuration wants a watchdog here.
+// wantsWatchdog reports whether the cluster configuration requires a watchdog on this node.
 func (s *shared) wantsWatchdog() bool {
 	n := s.st.Config.Node(s.opt.Self)
 	return n != nil && n.Watchdog != nil
 }
 
-// declaredWatchdog is what the log says of this boot's watchdog, nil for nothing.
+// declaredWatchdog returns the watchdog that this boot has declared in the log, or nil.
 func (s *shared) declaredWatchdog() *state.Watchdog {
 	if n := s.st.Node(s.opt.Self); n != nil && n.Up.Boot == s.opt.Boot {
 		return n.Watchdog
@@ -161,9 +168,10 @@ func (s *shared) declaredWatchdog() *state.Watchdog {
 	return nil
 }
 
+// formatMillis formats d, rounded to milliseconds.
 func formatMillis(d time.Duration) string { return d.Round(time.Millisecond).String() }
 
-// ageOrStart is how long ago something was first asked for, which is now where it is news.
+// ageOrStart returns the time since m[k]. If m has no entry for k, it stores now and returns 0.
 func ageOrStart[K comparable](m map[K]time.Duration, k K, now time.Duration) time.Duration {
 	if _, ok := m[k]; !ok {
 		m[k] = now

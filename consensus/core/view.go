@@ -12,10 +12,12 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// journalEntry tells what an applied entry did, in the words an operator uses. Until this daemon's own announcement is read
-// back an entry may be older than the daemon, and comes with its own time: after a start of all nodes the leader says
-// that it has applied little, so that a node which has read as much counts as caught up, and reads the rest of its old
-// log after that.
+// journalEntry emits the journal entry that describes an applied log entry to an operator.
+//
+// Until this process has applied its own announcement, a log entry may be older than the process, so the
+// journal entry carries the time of the proposal. Being caught up is not a sufficient test. After all nodes
+// have restarted, the leader reports a low applied index, and a node that reaches that index counts as caught
+// up although it has yet to replay the rest of its old log.
 func (c *Core) journalEntry(e Applied) {
 	n := state.EventFor(&c.st, e.Index, e.Entry.Cmd, e.Result)
 	if n.Kind == "" {
@@ -29,56 +31,58 @@ func (c *Core) journalEntry(e Applied) {
 	c.emit(j)
 }
 
-// View is what a node knows at one moment, for status and why. Nothing in it is changed any more, so whatever is worked
-// out for those who ask can be worked out anywhere.
+// View is a snapshot of what a node knows, for the status and why commands. Its contents are never modified
+// afterward, so any goroutine may use it.
 type View struct {
 	State     state.State
 	Plan      plan.Plan
 	Facts     plan.Facts
-	stalePlan bool // Plan was made before Facts
+	stalePlan bool // Plan is older than Facts
 	Leader    ids.Node
 	Term      uint64
-	Leading   bool // this node leads and has decided: Plan is its own
-	// CaughtUp says that State is at least as new as the leader's was when this process first heard it.
-	// Until then it is what this node's disk had.
+	Leading   bool // this node is the leader and is ready, so Plan is its own
+	// CaughtUp is true if State is at least as new as the leader's state was when this process first received a
+	// heartbeat from the leader. Until then, State reflects only this node's own disk.
 	CaughtUp bool
 	Inc      ids.Incarnation
 	Links    []heartbeat.LinkView
 	Peers    []heartbeat.PeerView
 	Servers  []Server
-	// Vote is the third one of two nodes; nil where the cluster has no such witness.
+	// Vote is the status of a two-node cluster's witness vote, or nil if the cluster has no witness store.
 	Vote  *vote.Status
 	Local []LocalGroup
-	// Reach is what this node itself sees of its clients' network.
+	// Reach is this node's own connectivity to the client network.
 	Reach Connectivity
-	// Lease is this node's own lease, nil while it has none.
+	// Lease is this node's own lease, or nil if it has none.
 	Lease *LeaseView
-	// Ticks is the age of the newest lease of each node's boot that this process granted, and of its own.
+	// Ticks holds, for each node, the age of the newest lease that this process granted to its current boot. It
+	// also holds the age of this node's own lease.
 	Ticks map[ids.Node]time.Duration
-	// LeaveWaits are the groups of others, in words, whose stop a clean stop of this node waits for; "" for none.
+	// LeaveWaits is a comma-separated list of the groups on other nodes whose stop this node's shutdown is
+	// waiting for, or "" if there are none.
 	LeaveWaits string
 }
 
-// LeaseView is an owner's lease on its own clock.
+// LeaseView describes an owner's lease, measured on the owner's clock.
 type LeaseView struct {
-	// Age is the time since the renewal that it rests on was sent. Left is the time until it ends, below
-	// zero when it has ended.
+	// Age is the time since the newest granted renewal was sent. Left is the time until the lease ends, which
+	// is negative if it has ended.
 	Age, Left time.Duration
-	// Sent is when that renewal was sent, on the clock of Step.
+	// Sent is when that renewal was sent, on the clock that is passed to Step.
 	Sent time.Duration
 }
 
-// LocalGroup is one group as this node runs it.
+// LocalGroup describes the state of one group on this node.
 type LocalGroup struct {
 	Name      ids.Group
 	Phase     resources.Phase
-	MayRun    bool // something of it may run under the lease; also what the process before left, until it is taken over
-	Expired   bool // its addresses have had no grant for their lifetime
+	MayRun    bool // resources may be running under the lease, including any that the previous process left
+	Expired   bool // the lifetime of its addresses has passed without a lease grant
 	Resources []resources.ResourceState
 }
 
-// WithCurrentPlan is the view with a plan that was made from its facts, so that whoever asks reads ages of today. It decides, and
-// has no place where leases are kept.
+// WithCurrentPlan returns the view with a plan that was made from the view's facts, so that the ages in the
+// plan are current. It may run the planner, so it should not be called on the goroutine that renews leases.
 func (v View) WithCurrentPlan() View {
 	if v.stalePlan {
 		v.Plan, v.stalePlan = plan.Decide(v.State, v.Facts), false
@@ -86,10 +90,11 @@ func (v View) WithCurrentPlan() View {
 	return v
 }
 
-// View returns what this node knows now.
+// View returns a snapshot of what this node knows now.
 func (c *Core) View() View { return c.ViewWithCachedPlan().WithCurrentPlan() }
 
-// ViewWithCachedPlan is View without Today.
+// ViewWithCachedPlan is like View, but does not run the planner. The plan may be older than the facts until the
+// caller calls View.WithCurrentPlan.
 func (c *Core) ViewWithCachedPlan() View {
 	last, facts, stale := c.lead.planAndFacts()
 	ticks, own := c.lead.leaseAges(), c.owner.leaseView()
@@ -118,5 +123,5 @@ func (c *Core) ViewWithCachedPlan() View {
 	}
 }
 
-// Decision returns the newest decision that said something new, and how many of those there were.
+// Decision returns the number of decisions that differed from their predecessor, and the newest of them.
 func (c *Core) Decision() (uint64, Decision) { return c.lead.latestDecision() }

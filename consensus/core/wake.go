@@ -5,22 +5,25 @@ import (
 	"time"
 )
 
-// maxStepInterval bounds the time between two steps, whatever core waits for: a wait that was forgotten costs this much, and a
-// sleep of the machine is noticed after it.
+// maxStepInterval is the longest time between two steps, whatever the core is waiting for. It limits the cost
+// of a wait that was not registered, and the time until a suspend of the machine is noticed.
 const maxStepInterval = 500 * time.Millisecond
 
-// Wake is the reading of the clock by which the next Step must come, at the latest with a Tick: core would then do
-// something by itself. A moment that has passed means at once.
+// Wake returns the time by which Step must be called again, with a Tick if there is no other event, because the
+// core may have something to do then. A time in the past means immediately.
 func (c *Core) Wake() time.Duration { return c.nextWake }
 
-// stepInterval is the longest time between two steps. In peace a heartbeat comes before half of Warn is over, so it costs
-// nothing; and a node that was heard when this process began to stand still is not even late when that is noticed.
+// stepInterval returns the longest time between two steps under the current timing. In a healthy cluster a
+// heartbeat arrives within half of Timing.Warn anyway, so the interval costs nothing. It also ensures that a
+// peer that was reachable when this process began to stall is not yet considered late when the stall is
+// noticed.
 func (s *shared) stepInterval() time.Duration { return min(s.timing.Warn/2, maxStepInterval) }
 
-// resetWake begins the search for the moment at which something is to be done next.
+// resetWake sets the next wake time to its latest allowed value. The waits of the current step can only move it
+// earlier.
 func (s *shared) resetWake() { s.nextWake = s.now + s.stepInterval() }
 
-// wakeDelay is by how much a step comes after the moment at which core wanted to be woken.
+// wakeDelay returns how long after the requested wake time the current step began.
 func (s *shared) wakeDelay() time.Duration {
 	if s.nextWake == 0 {
 		return 0
@@ -28,8 +31,9 @@ func (s *shared) wakeDelay() time.Duration {
 	return max(0, s.now-s.nextWake)
 }
 
-// hasReached reports whether a moment has come; until it has, core wants to be woken then. Every wait ends by it, or by
-// what stands on it: so none can be slept through.
+// hasReached reports whether the time at has come. If it has not, hasReached requests a step for that time.
+// Every wait must use hasReached or a function that calls it, so that the core cannot sleep past the end of the
+// wait.
 func (s *shared) hasReached(at time.Duration) bool {
 	if s.now >= at {
 		return true
@@ -38,23 +42,28 @@ func (s *shared) hasReached(at time.Duration) bool {
 	return false
 }
 
-// hasElapsed reports whether a time has passed since a reading.
+// hasElapsed reports whether at least span has passed since the given time. Like hasReached, it registers the
+// wait.
 func (s *shared) hasElapsed(since, span time.Duration) bool { return s.hasReached(since + span) }
 
-// hasExceeded reports whether more than a time has passed since a reading.
+// hasExceeded reports whether more than span has passed since the given time. Like hasReached, it registers the
+// wait.
 func (s *shared) hasExceeded(since, span time.Duration) bool { return s.hasReached(since + span + 1) }
 
-// wakeAt notes moments at which what others count by this clock changes; those that have passed are over.
+// wakeAt requests a step at each of the given times, and ignores those that have passed. It is used for timers
+// that other packages keep on the same clock.
 func (s *shared) wakeAt(moments ...time.Duration) {
 	for _, at := range moments {
 		s.hasReached(at)
 	}
 }
 
-// wakeNow wants another step at once: this one has changed what an earlier machine of it goes by.
+// wakeNow requests another step immediately. It is needed when a step has changed something that an earlier
+// component of the same step depends on.
 func (s *shared) wakeNow() { s.nextWake = s.now }
 
-// earliestWakeOf is the earliest moment that is awaited while f runs.
+// earliestWakeOf calls f and returns the earliest wake time that f requested, or the largest possible time if
+// it requested none.
 func (s *shared) earliestWakeOf(f func()) time.Duration {
 	was := s.nextWake
 	s.nextWake = math.MaxInt64

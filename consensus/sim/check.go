@@ -13,154 +13,154 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// watch is what the world notes of one process, to judge its starts and stops by a book-keeping of its
+// processAudit is what the world notes of one process, to judge its starts and stops by a book-keeping of its
 // own. All times are on the machine's clock.
-type watch struct {
-	born    time.Duration
-	sent    map[uint64]time.Duration // renewal -> sent
-	granted time.Duration            // sending time of the newest granted renewal
-	any     bool                     // one was granted
-	up      bool                     // its own NodeUp was applied here
-	since   map[ids.Epoch]time.Duration
-	stops   map[ids.Group]bool // a stop was asked for since the last start
+type processAudit struct {
+	startedAt        time.Duration
+	renewalSentAt    map[uint64]time.Duration // renewal -> sent
+	grantedRenewalAt time.Duration            // sending time of the newest granted renewal
+	hasLeaseGrant    bool                     // one was granted
+	announced        bool                     // its own NodeUp was applied here
+	grantAppliedAt   map[ids.Epoch]time.Duration
+	stopRequested    map[ids.Group]bool // a stop was asked for since the last start
 
-	// explained is the index of the newest state whose every answer was looked at.
-	explained uint64
+	// explainedIndex is the index of the newest state whose every answer was looked at.
+	explainedIndex uint64
 }
 
-// watchSend notes when a renewal leaves, and when it is granted.
-func (w *World) watchSend(p *process, a core.Send) {
+// auditSend notes when a renewal leaves, and when it is granted.
+func (w *World) auditSend(p *process, a core.Send) {
 	if r := a.Msg.Renewed; r != nil && p.raft.st.LeasesByRounds() {
-		w.checkRenewed(p, *r)
-		w.granted(r.Inc, r.K)
-		w.spring("state.Lease")
+		w.checkLeaseGrant(p, *r)
+		w.recordLeaseGrant(r.Inc, r.K)
+		w.fireTrap("state.Lease")
 	}
 	if a.Msg.Renew != nil {
-		p.watch.sent[a.Msg.Renew.Renewal.K] = p.m.clock()
-		w.truth.sent[tickOf{a.Msg.Renew.Inc, a.Msg.Renew.Renewal.K}] = w.now
+		p.audit.renewalSentAt[a.Msg.Renew.Renewal.K] = p.m.clock()
+		w.renewals.sentAt[renewalID{a.Msg.Renew.Inc, a.Msg.Renew.Renewal.K}] = w.now
 	}
 }
 
-// checkRenewed finds a renewal that is granted although it was sent when the boot's intent was committed already: the bound
+// checkLeaseGrant finds a renewal that is granted although it was sent when the boot's intent was committed already: the bound
 // of its watchdog counts from there (rule 10).
-func (w *World) checkRenewed(p *process, r core.Renewed) {
+func (w *World) checkLeaseGrant(p *process, r core.Renewed) {
 	for _, f := range w.ledger.head.Fences {
 		if f.Target.Node == r.Inc.Node && f.Target.Boot == r.Inc.Boot &&
-			w.truth.sent[tickOf{r.Inc, r.K}] > w.ledger.at[f.ID-1] {
-			w.violation("rule 10: %s grants %s a renewal that was sent after its intent %d was committed", p.m.name, r.Inc, f.ID)
+			w.renewals.sentAt[renewalID{r.Inc, r.K}] > w.ledger.committedAt[f.ID-1] {
+			w.violationf("rule 10: %s grants %s a renewal that was sent after its intent %d was committed", p.m.name, r.Inc, f.ID)
 		}
 	}
 }
 
-// watchEvent notes what the process has just learned, before it acts on it.
-func (w *World) watchEvent(p *process, ev core.Event) {
+// auditEvent notes what the process has just learned, before it acts on it.
+func (w *World) auditEvent(p *process, ev core.Event) {
 	switch e := ev.(type) {
 	case core.Received:
 		if r := e.Msg.Renewed; r != nil && r.Inc.Boot == p.m.boot {
-			if at, ok := p.watch.sent[r.K]; ok {
-				p.watch.granted, p.watch.any = max(p.watch.granted, at), true
+			if at, ok := p.audit.renewalSentAt[r.K]; ok {
+				p.audit.grantedRenewalAt, p.audit.hasLeaseGrant = max(p.audit.grantedRenewalAt, at), true
 			}
 		}
 	case core.Applied:
-		w.watchState(p, e.State)
+		w.auditState(p, e.State)
 	case core.Restored:
-		w.watchState(p, e.State)
+		w.auditState(p, e.State)
 	}
 }
 
-func (w *World) watchState(p *process, st state.State) {
+func (w *World) auditState(p *process, st state.State) {
 	n := st.Node(p.m.name)
-	p.watch.up = n != nil && n.Up.Boot == p.m.boot && n.Session == p.session
-	if p.watch.since == nil {
-		p.watch.since, p.watch.stops = map[ids.Epoch]time.Duration{}, map[ids.Group]bool{}
+	p.audit.announced = n != nil && n.Up.Boot == p.m.boot && n.Session == p.session
+	if p.audit.grantAppliedAt == nil {
+		p.audit.grantAppliedAt, p.audit.stopRequested = map[ids.Epoch]time.Duration{}, map[ids.Group]bool{}
 	}
 	for _, g := range st.Groups {
-		if _, ok := p.watch.since[g.Epoch]; !ok && g.Owner.Node == p.m.name && g.Owner.Boot == p.m.boot {
-			p.watch.since[g.Epoch] = p.m.clock()
+		if _, ok := p.audit.grantAppliedAt[g.Epoch]; !ok && g.Owner.Node == p.m.name && g.Owner.Boot == p.m.boot {
+			p.audit.grantAppliedAt[g.Epoch] = p.m.clock()
 		}
 	}
 }
 
-// checkRun judges a start when it is asked for: own NodeUp applied, a lease that comes of a renewal sent
+// checkRunRequest judges a start when it is asked for: own NodeUp applied, a lease that comes of a renewal sent
 // after the grant was applied, and that does not end within the stop budget (rules 3, 6 and 7).
-func (w *World) checkRun(p *process, a core.Run) {
+func (w *World) checkRunRequest(p *process, a core.Run) {
 	g := a.Request.Group
-	if p.watch.stops == nil {
-		p.watch.since, p.watch.stops = map[ids.Epoch]time.Duration{}, map[ids.Group]bool{}
+	if p.audit.stopRequested == nil {
+		p.audit.grantAppliedAt, p.audit.stopRequested = map[ids.Epoch]time.Duration{}, map[ids.Group]bool{}
 	}
 	if a.Request.Op == resources.OpStop {
-		p.watch.stops[g] = true
+		p.audit.stopRequested[g] = true
 	}
 	if a.Request.Op != resources.OpStart {
 		return
 	}
-	p.watch.stops[g] = false
+	p.audit.stopRequested[g] = false
 	t, now := w.timing(), p.m.clock()
-	since, ok := p.watch.since[a.Request.Epoch]
+	since, ok := p.audit.grantAppliedAt[a.Request.Epoch]
 	switch {
-	case !p.watch.up:
-		w.violation("%s starts %s before it applied its own NodeUp", p.m.name, g)
+	case !p.audit.announced:
+		w.violationf("%s starts %s before it applied its own NodeUp", p.m.name, g)
 	case !ok:
-		w.violation("%s starts %s at epoch %d, which it never saw granted to it", p.m.name, g, a.Request.Epoch)
-	case !p.watch.any || p.watch.granted < since:
-		w.violation("%s starts %s without a lease that was requested after the grant", p.m.name, g)
-	case now >= p.watch.granted+t.Lease:
-		w.violation("%s starts %s after its lease has ended", p.m.name, g)
+		w.violationf("%s starts %s at epoch %d, which it never saw granted to it", p.m.name, g, a.Request.Epoch)
+	case !p.audit.hasLeaseGrant || p.audit.grantedRenewalAt < since:
+		w.violationf("%s starts %s without a lease that was requested after the grant", p.m.name, g)
+	case now >= p.audit.grantedRenewalAt+t.Lease:
+		w.violationf("%s starts %s after its lease has ended", p.m.name, g)
 	}
-	w.checkArmed(p, g)
+	w.checkWatchdogArmed(p, g)
 }
 
 // leaseSlack is how long after its lease a group may run until its stop is asked for.
 const leaseSlack = 100 * time.Millisecond
 
-// checkLease finds what runs on a node after its lease without a stop under way (rule 6).
-func (w *World) checkLease(p *process) {
+// checkLeaseExpiry finds what runs on a node after its lease without a stop under way (rule 6).
+func (w *World) checkLeaseExpiry(p *process) {
 	if p.dead {
 		return
 	}
 	t, now := w.timing(), p.m.clock()
-	for _, r := range p.m.sortedRuns() {
-		run := p.m.runs[r]
-		from := max(p.watch.born, p.watch.since[run.epoch])
-		if p.watch.any {
-			from = max(from, p.watch.granted)
+	for _, r := range p.m.runningResources() {
+		run := p.m.running[r]
+		from := max(p.audit.startedAt, p.audit.grantAppliedAt[run.epoch])
+		if p.audit.hasLeaseGrant {
+			from = max(from, p.audit.grantedRenewalAt)
 		}
-		if now > from+t.Lease+leaseSlack && !p.watch.stops[run.group] {
-			w.violation("%s runs %s %v after its lease has ended and does not stop it", p.m.name, r, now-from-t.Lease)
+		if now > from+t.Lease+leaseSlack && !p.audit.stopRequested[run.group] {
+			w.violationf("%s runs %s %v after its lease has ended and does not stop it", p.m.name, r, now-from-t.Lease)
 		}
 	}
 }
 
-func (m *machine) sortedRuns() []ids.Resource {
-	if len(m.runs) == 0 {
+func (m *machine) runningResources() []ids.Resource {
+	if len(m.running) == 0 {
 		return nil
 	}
-	out := slices.AppendSeq(make([]ids.Resource, 0, len(m.runs)), maps.Keys(m.runs))
+	out := slices.AppendSeq(make([]ids.Resource, 0, len(m.running)), maps.Keys(m.running))
 	slices.Sort(out)
 	return out
 }
 
 // checkStart judges a start when it takes effect: by the truth, and by the committed log.
-func (w *World) checkStart(p *process, a core.Run, cur *running) {
+func (w *World) checkStart(p *process, a core.Run, cur *runningResource) {
 	for _, o := range w.machines {
-		if o != p.m && o.isOn() && o.runs[a.Request.Resource] != nil {
-			w.violation("TWO OWNERS: %s runs on %s and starts on %s", a.Request.Resource, o.name, p.m.name)
+		if o != p.m && o.isOn() && o.running[a.Request.Resource] != nil {
+			w.violationf("TWO OWNERS: %s runs on %s and starts on %s", a.Request.Resource, o.name, p.m.name)
 		}
 	}
-	if w.truth.doomed[p.m.boot] {
-		w.violation("%s starts %s after it was confirmed down by its watchdog", p.m.name, a.Request.Resource)
+	if w.renewals.confirmedDown[p.m.boot] {
+		w.violationf("%s starts %s after it was confirmed down by its watchdog", p.m.name, a.Request.Resource)
 	}
 	g := w.ledger.head.Group(a.Request.Group)
 	if g == nil || g.Epoch != a.Request.Epoch || g.Owner.Node != p.m.name || g.Owner.Boot != p.m.boot {
-		w.violation("%s starts %s at epoch %d, but the Raft log does not assign it to that node", p.m.name, a.Request.Group, a.Request.Epoch)
+		w.violationf("%s starts %s at epoch %d, but the Raft log does not assign it to that node", p.m.name, a.Request.Group, a.Request.Epoch)
 	}
 	if cur != nil && cur.group != a.Request.Group {
-		w.violation("%s takes %s of group %s over for group %s", p.m.name, a.Request.Resource, cur.group, a.Request.Group)
+		w.violationf("%s takes %s of group %s over for group %s", p.m.name, a.Request.Resource, cur.group, a.Request.Group)
 	}
 }
 
-// spring sets off what a story has laid for the next entry of a kind, or for the next lease that is granted.
-func (w *World) spring(kind string) {
+// fireTrap sets off what a story has laid for the next entry of a kind, or for the next lease that is granted.
+func (w *World) fireTrap(kind string) {
 	if then := w.traps[kind]; then != nil {
 		delete(w.traps, kind)
 		w.after(0, then)
@@ -170,62 +170,62 @@ func (w *World) spring(kind string) {
 // checkEntry judges a committed entry against the invariants and against the truth.
 func (w *World) checkEntry(old, st state.State, index uint64, e state.Entry, r state.Result) {
 	for _, v := range append(state.Check(st), state.CheckStep(old, st, e.Cmd)...) {
-		w.violation("[%d] %T: %s: %s", index, e.Cmd, v.Rule, v.Text)
+		w.violationf("[%d] %T: %s: %s", index, e.Cmd, v.Rule, v.Text)
 	}
 	if !r.OK() {
 		w.stats.Refused++
 		w.noteDiscardedJoin(e.Cmd, r.Refused)
 		return
 	}
-	w.spring(fmt.Sprintf("%T", e.Cmd))
+	w.fireTrap(fmt.Sprintf("%T", e.Cmd))
 	w.checkReplicaEntry(old, index, e.Cmd)
 	switch cmd := e.Cmd.(type) {
 	case state.Raise:
-		w.raised()
+		w.handleFormatRaised()
 	case state.Lapsed:
 		w.checkLapsed(old, index, cmd.Group)
 	case state.Grant:
 		w.stats.Grants++
-		w.checkGranted(old, index, cmd)
-		w.checkCondemned(old, index, cmd.To.Node, cmd.To.Boot, "is granted "+string(cmd.Group))
+		w.checkGrantPolicies(old, index, cmd)
+		w.checkNotMarkedForFencing(old, index, cmd.To.Node, cmd.To.Boot, "is granted "+string(cmd.Group))
 	case state.Revoke:
-		w.checkRevoked(old, index, cmd.Group)
+		w.checkRevokeOrder(old, index, cmd.Group)
 	case state.Expire:
 		w.stats.Expired++
 	case state.NodeQuarantine:
 		w.stats.Quarantined++
 	case state.NodeUp:
 		if st.NextFormat() != 0 && !w.opt.Format8 {
-			w.finalize()
+			w.finalizeUpgrade()
 		}
-		w.checkCondemned(old, index, cmd.Node, cmd.Boot, "announces itself")
+		w.checkNotMarkedForFencing(old, index, cmd.Node, cmd.Boot, "announces itself")
 	case state.LeaseTick:
 		for _, t := range r.Accepted {
-			w.checkCondemned(old, index, t.Inc.Node, t.Inc.Boot, "is given a tick")
-			w.granted(t.Inc, t.K)
+			w.checkNotMarkedForFencing(old, index, t.Inc.Node, t.Inc.Boot, "is given a tick")
+			w.recordLeaseGrant(t.Inc, t.K)
 		}
 	case state.FenceIntent:
 		w.stats.Fences++
 		if cmd.Operator == "" && len(old.OwnedGroups(cmd.Target.Node, cmd.Target.Boot)) == 0 {
-			w.violation("[%d] %s is to be fenced and owned nothing", index, cmd.Target.Node)
+			w.violationf("[%d] %s is to be fenced and owned nothing", index, cmd.Target.Node)
 		}
 		if n := old.Node(cmd.Target.Node); cmd.Operator == "" && n != nil && n.Maintenance {
-			w.violation("[%d] %s is to be fenced in maintenance", index, cmd.Target.Node)
+			w.violationf("[%d] %s is to be fenced in maintenance", index, cmd.Target.Node)
 		}
 		if w.gentle && cmd.Operator == "" {
-			w.violation("[%d] needless fence of %s: %s", index, cmd.Target.Node, cmd.Reason)
+			w.violationf("[%d] needless fence of %s: %s", index, cmd.Target.Node, cmd.Reason)
 		}
 	case state.FenceConfirm:
 		f := old.Fence(cmd.Fence)
 		if cmd.Evidence.Kind == state.ByWatchdog {
-			w.checkConfirmed(index, f)
-			w.checkWaited(index, f, cmd.Evidence.Waited)
+			w.checkWatchdogProof(index, f)
+			w.checkWatchdogWait(index, f, cmd.Evidence.Waited)
 		} else if m := w.machine(f.Target.Node); m.isOn() && m.boot == f.Target.Boot {
-			w.violation("[%d] %s is confirmed down by %s but is still running", index, f.Target, cmd.Evidence.Kind)
+			w.violationf("[%d] %s is confirmed down by %s but is still running", index, f.Target, cmd.Evidence.Kind)
 		}
 	case state.MonitorFailed:
 		if r.OK() {
-			w.checkFailed(index, cmd)
+			w.checkMonitorFailure(index, cmd)
 		}
 	case state.Released:
 		w.checkReleased(old, index, cmd.Group, cmd.Inc)
@@ -234,10 +234,10 @@ func (w *World) checkEntry(old, st state.State, index uint64, e state.Entry, r s
 	}
 }
 
-// checkCondemned finds a boot that goes on after its intent (rule 10).
-func (w *World) checkCondemned(old state.State, index uint64, n ids.Node, b ids.Boot, what string) {
+// checkNotMarkedForFencing finds a boot that goes on after its intent (rule 10).
+func (w *World) checkNotMarkedForFencing(old state.State, index uint64, n ids.Node, b ids.Boot, what string) {
 	if old.IsMarkedForFencing(n, b) {
-		w.violation("[%d] rule 10: boot %s is marked for fencing and %s", index, b, what)
+		w.violationf("[%d] rule 10: boot %s is marked for fencing and %s", index, b, what)
 	}
 }
 
@@ -247,16 +247,16 @@ func (w *World) checkReleased(old state.State, index uint64, name ids.Group, inc
 	if !m.isOn() || m.boot != inc.Boot {
 		return
 	}
-	for _, r := range m.sortedRuns() {
-		if m.runs[r].group == name && m.runs[r].epoch == old.Group(name).Epoch {
-			w.violation("[%d] %s reports that it released %s, but %s is still running there", index, inc.Node, name, r)
+	for _, r := range m.runningResources() {
+		if m.running[r].group == name && m.running[r].epoch == old.Group(name).Epoch {
+			w.violationf("[%d] %s reports that it released %s, but %s is still running there", index, inc.Node, name, r)
 		}
 	}
 }
 
-// checkGate judges the word that lets a command go (rule 15): the intent and the attempt are
+// checkPowerPermission judges the word that lets a command go (rule 15): the intent and the attempt are
 // committed, and a quorum round that began after the question has confirmed a leader.
-func (w *World) checkGate(p *process, at *attempt) {
+func (w *World) checkPowerPermission(p *process, at *attempt) {
 	if at.a.N == 0 && at.a.Op == fencing.OpOn {
 		return // who is cut off from all others gives back what a fence took, and what runs notices nothing
 	}
@@ -268,39 +268,39 @@ func (w *World) checkGate(p *process, at *attempt) {
 		}
 	}
 	if !ok {
-		w.violation("%s may send power %s to %s without a committed attempt", p.m.name, at.a.Op, at.a.Node)
+		w.violationf("%s may send power %s to %s without a committed attempt", p.m.name, at.a.Op, at.a.Node)
 		return
 	}
-	if at.a.Op == fencing.OpOff && !f.Open() && w.ledger.at[f.Confirmed-1] < at.asked {
-		w.violation("%s may power %s off for fence %d, which was closed before it asked", p.m.name, at.a.Node, f.ID)
+	if at.a.Op == fencing.OpOff && !f.Open() && w.ledger.committedAt[f.Confirmed-1] < at.permissionAskedAt {
+		w.violationf("%s may power %s off for fence %d, which was closed before it asked", p.m.name, at.a.Node, f.ID)
 	}
 	for _, m := range w.machines {
-		for _, v := range w.verify[m.name] {
-			if v.begun >= at.asked {
+		for _, v := range w.confirmedRounds[m.name] {
+			if v.begun >= at.permissionAskedAt {
 				return
 			}
 		}
 	}
-	w.violation("%s may send power %s to %s and no leader was confirmed by a quorum since it asked", p.m.name, at.a.Op, at.a.Node)
+	w.violationf("%s may send power %s to %s and no leader was confirmed by a quorum since it asked", p.m.name, at.a.Op, at.a.Node)
 }
 
-// checkShot judges a power-off at the moment it happens: it must hit the boot that was condemned, or
+// checkPowerOff judges a power-off at the moment it happens: it must hit the boot that was condemned, or
 // at least nobody who owns something.
-func (w *World) checkShot(at *attempt, t *machine) {
+func (w *World) checkPowerOff(at *attempt, target *machine) {
 	w.stats.PowerOffs++
 	f := w.ledger.head.Fence(at.a.Fence)
 	switch {
 	case f == nil:
-		w.violation("%s is powered off by %s without an intent", t.name, at.p.m.name)
-	case t.name != f.Target.Node:
-		if t.isOn() || t.power == resetting { // one that is off already is told all the same, and loses nothing
-			w.violation("%s is powered off for %s", t.name, f.Target.Node)
+		w.violationf("%s is powered off by %s without an intent", target.name, at.p.m.name)
+	case target.name != f.Target.Node:
+		if target.isOn() || target.power == resetting { // one that is off already is told all the same, and loses nothing
+			w.violationf("%s is powered off for %s", target.name, f.Target.Node)
 		}
-	case t.isOn() && t.boot != f.Target.Boot:
+	case target.isOn() && target.boot != f.Target.Boot:
 		w.stats.Late++
-		w.say("late shot: boot %s of %s is powered off for %s", t.boot, t.name, f.Target.Boot)
-		if len(w.ledger.head.OwnedGroups(t.name, t.boot)) > 0 && !w.ledger.head.IsMarkedForFencing(t.name, t.boot) {
-			w.violation("late shot: %s owns %v and is powered off for its old boot", t.name, w.ledger.head.OwnedGroups(t.name, t.boot))
+		w.tracef("late shot: boot %s of %s is powered off for %s", target.boot, target.name, f.Target.Boot)
+		if len(w.ledger.head.OwnedGroups(target.name, target.boot)) > 0 && !w.ledger.head.IsMarkedForFencing(target.name, target.boot) {
+			w.violationf("late shot: %s owns %v and is powered off for its old boot", target.name, w.ledger.head.OwnedGroups(target.name, target.boot))
 		}
 	}
 }

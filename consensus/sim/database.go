@@ -15,8 +15,8 @@ const (
 )
 
 const (
-	// writeEvery is the interval at which clients write and primaries ship their writes.
-	writeEvery = 200 * time.Millisecond
+	// writeInterval is the interval at which clients write and primaries ship their writes.
+	writeInterval = 200 * time.Millisecond
 	// writeSize is the size of one write in bytes.
 	writeSize = 32 << 10
 	// maxUnacknowledged is the number of clients, each of which waits for its write.
@@ -35,18 +35,18 @@ type write struct {
 // history is the sequence of writes in a database. Histories share memory; see upTo.
 type history []write
 
-func (h history) has(w write) bool { return w.pos < len(h) && h[w.pos].id == w.id }
+func (h history) contains(w write) bool { return w.pos < len(h) && h[w.pos].id == w.id }
 
 // extends reports whether h begins with all of prefix.
 func (h history) extends(prefix history) bool {
-	return len(prefix) == 0 || h.has(prefix[len(prefix)-1])
+	return len(prefix) == 0 || h.contains(prefix[len(prefix)-1])
 }
 
 // upTo returns the first n writes, as a history that can be extended without changing h.
 func (h history) upTo(n int) history { return slices.Clip(h[:min(n, len(h))]) }
 
-// common returns the writes that h shares with other.
-func (h history) common(other history) history {
+// commonPrefix returns the writes that h shares with other.
+func (h history) commonPrefix(other history) history {
 	n := min(len(h), len(other))
 	for !other.extends(h[:n]) {
 		n--
@@ -65,8 +65,8 @@ type database struct {
 	stalled   bool // It receives nothing, although the network works.
 	// unlabelled says that the system disk was replaced, so the node does not know which epochs wrote its data.
 	unlabelled bool
-	// inSync is when the committed log last had the node in the in-sync set.
-	inSync time.Duration
+	// lastInSyncAt is when the committed log last had the node in the in-sync set.
+	lastInSyncAt time.Duration
 
 	dbServer
 }
@@ -94,21 +94,21 @@ type primary struct {
 
 // standby is what a primary knows about another node.
 type standby struct {
-	awaited  bool          // Acknowledgements wait for it.
-	barrier  int           // The length of the history when they began to wait.
-	received int           // The number of writes that it has confirmed.
-	current  time.Duration // When it was last connected and had received everything older than one round.
+	awaited    bool          // Acknowledgements wait for it.
+	barrier    int           // The length of the history when they began to wait.
+	received   int           // The number of writes that it has confirmed.
+	caughtUpAt time.Duration // When it was last connected and had received everything older than one round.
 }
 
 func (p *primary) standby(n ids.Node) *standby {
 	if p.peers[n] == nil {
-		p.peers[n] = &standby{current: p.m.w.now}
+		p.peers[n] = &standby{caughtUpAt: p.m.w.now}
 	}
 	return p.peers[n]
 }
 
-// replicated adds the database to the first group.
-func (w *World) replicated(c *state.Config) {
+// addDatabase adds the database to the first group.
+func (w *World) addDatabase(c *state.Config) {
 	if w.opt.Replicas {
 		c.Groups[0].Resources = slices.Insert(c.Groups[0].Resources, 0, state.ResourceConfig{
 			ID: dataResource, Copies: state.Promoted, Monitor: time.Second, OCF: &state.OCFResource{Provider: "sim", Agent: "database"},
@@ -120,16 +120,16 @@ func (w *World) replicated(c *state.Config) {
 func (w *World) serveClients() {
 	for _, m := range w.machines {
 		if p := m.db.primary; p != nil && m.isOn() && !m.frozen && !m.db.hung {
-			p.ship()
+			p.shipWrites()
 			p.acknowledge()
-			p.accept()
+			p.acceptWrite()
 			if !slices.ContainsFunc(w.machines, p.storesOn) {
-				w.say("%s: the primary exits, because no disk has its data", m.name)
+				w.tracef("%s: the primary exits, because no disk has its data", m.name)
 				m.stopDatabase()
 			}
 		}
 	}
-	w.after(writeEvery, w.serveClients)
+	w.after(writeInterval, w.serveClients)
 }
 
 // storesOn reports whether a machine has an intact disk that the primary writes to, or will when it is connected again.
@@ -138,17 +138,17 @@ func (p *primary) storesOn(m *machine) bool {
 	return m.db.damage == "" && (m == p.m || s != nil && s.awaited)
 }
 
-// reaches reports whether a machine receives the writes of a primary now.
-func (p *primary) reaches(m *machine) bool {
+// isStreamingTo reports whether a machine receives the writes of a primary now.
+func (p *primary) isStreamingTo(m *machine) bool {
 	db := &m.db
-	return db.upstream == p && !db.stalled && !db.hung && !m.frozen && m.w.stream(p.m, m)
+	return db.upstream == p && !db.stalled && !db.hung && !m.frozen && m.w.canConnect(p.m, m)
 }
 
-// ship sends some writes to every standby, and lets a primary whose disk was replaced copy the data back from one.
-func (p *primary) ship() {
+// shipWrites sends some writes to every standby, and lets a primary whose disk was replaced copy the data back from one.
+func (p *primary) shipWrites() {
 	w := p.m.w
 	for _, m := range w.machines {
-		if !p.reaches(m) {
+		if !p.isStreamingTo(m) {
 			continue
 		}
 		db, s := &m.db, p.standby(m.name)
@@ -156,12 +156,12 @@ func (p *primary) ship() {
 		if s.received = len(db.data); s.received < len(p.data) {
 			continue
 		}
-		s.current = w.now
+		s.caughtUpAt = w.now
 		if db.copying {
 			db.copying, db.damage = false, ""
 		}
 		if own := &p.m.db; own.copying {
-			w.say("%s: its new disk has all data", p.m.name)
+			w.tracef("%s: its new disk has all data", p.m.name)
 			own.data, own.copying, own.damage = p.data, false, ""
 		}
 	}
@@ -180,13 +180,13 @@ func (p *primary) acknowledge() {
 	}
 	for ; p.answered < safe; p.answered++ {
 		if !p.byHand {
-			w.acknowledged(p.data[p.answered])
+			w.recordAcknowledgement(p.data[p.answered])
 		}
 	}
 }
 
-// accept takes a new write from a client.
-func (p *primary) accept() {
+// acceptWrite takes a new write from a client.
+func (p *primary) acceptWrite() {
 	w := p.m.w
 	if len(p.data)-p.answered >= maxUnacknowledged || !w.chance(80) {
 		return
@@ -216,7 +216,7 @@ func (m *machine) endPrimary() {
 		return
 	}
 	m.db.primary, m.db.copying = nil, false
-	delete(m.runs, dataResource)
+	delete(m.running, dataResource)
 	for _, o := range m.w.machines {
 		if o.db.upstream == p {
 			o.db.upstream, o.db.copying = nil, false

@@ -15,10 +15,10 @@ import (
 // the in-sync set.
 type clients struct {
 	written int
-	// owed lists the acknowledged writes that must survive, oldest first.
-	owed []acknowledgement
-	// last is the time of the newest acknowledgement.
-	last time.Duration
+	// mustSurvive lists the acknowledged writes that must survive, oldest first.
+	mustSurvive []acknowledgement
+	// lastAcknowledgedAt is the time of the newest acknowledgement.
+	lastAcknowledgedAt time.Duration
 	// switchover is the epoch of a primary that was demoted in good order, and drained says that its release was
 	// committed while its disk was intact. Until the next promotion, even asynchronous replication may then lose nothing.
 	switchover ids.Epoch
@@ -31,19 +31,19 @@ type acknowledgement struct {
 	at time.Duration
 }
 
-func (w *World) acknowledged(x write) {
+func (w *World) recordAcknowledgement(x write) {
 	w.stats.Acknowledged++
-	w.clients.owed, w.clients.last = append(w.clients.owed, acknowledgement{x, w.now}), w.now
+	w.clients.mustSurvive, w.clients.lastAcknowledgedAt = append(w.clients.mustSurvive, acknowledgement{x, w.now}), w.now
 }
 
-// missing returns the acknowledged writes that a machine's disk lacks.
-func (w *World) missing(m *machine) []acknowledgement {
-	return slices.DeleteFunc(slices.Clone(w.clients.owed), func(a acknowledgement) bool { return m.db.data.has(a.write) })
+// missingWrites returns the acknowledged writes that a machine's disk lacks.
+func (w *World) missingWrites(m *machine) []acknowledgement {
+	return slices.DeleteFunc(slices.Clone(w.clients.mustSurvive), func(a acknowledgement) bool { return m.db.data.contains(a.write) })
 }
 
-// writeOff gives up the acknowledged writes that a machine lacks.
-func (w *World) writeOff(m *machine) {
-	w.clients.owed = slices.DeleteFunc(w.clients.owed, func(a acknowledgement) bool { return !m.db.data.has(a.write) })
+// forgiveMissingWrites gives up the acknowledged writes that a machine lacks.
+func (w *World) forgiveMissingWrites(m *machine) {
+	w.clients.mustSurvive = slices.DeleteFunc(w.clients.mustSurvive, func(a acknowledgement) bool { return !m.db.data.contains(a.write) })
 }
 
 // checkPromotion judges a promotion at the moment at which it takes effect.
@@ -54,19 +54,19 @@ func (w *World) checkPromotion(p *process) {
 		switch other := o.db.primary; {
 		case o == m || other == nil:
 		case !other.byHand:
-			w.violation("TWO PRIMARIES: %s is promoted while %s is the primary", m.name, o.name)
+			w.violationf("TWO PRIMARIES: %s is promoted while %s is the primary", m.name, o.name)
 		case m.db.primary == nil && reportsPrimary(&p.raft.st, o):
-			w.violation("TWO PRIMARIES: %s is promoted although %s has reported that it is a primary", m.name, o.name)
+			w.violationf("TWO PRIMARIES: %s is promoted although %s has reported that it is a primary", m.name, o.name)
 		}
 	}
-	switch lost := w.missing(m); {
+	switch lost := w.missingWrites(m); {
 	case len(lost) == 0:
 	case !w.opt.Async:
-		w.violation("LOST WRITES: %s is promoted without %d acknowledged writes", m.name, len(lost))
+		w.violationf("LOST WRITES: %s is promoted without %d acknowledged writes", m.name, len(lost))
 	case w.clients.drained:
-		w.violation("LOST WRITES: a switchover to %s loses %d acknowledged writes", m.name, len(lost))
+		w.violationf("LOST WRITES: a switchover to %s loses %d acknowledged writes", m.name, len(lost))
 	}
-	w.writeOff(m)
+	w.forgiveMissingWrites(m)
 	w.clients.switchover, w.clients.drained = 0, false
 }
 
@@ -80,7 +80,7 @@ func reportsPrimary(s *state.State, m *machine) bool {
 func (w *World) checkReplicaEntry(old state.State, index uint64, cmd state.Command) {
 	if x := old.Replica(dataResource); x != nil {
 		for _, n := range x.Complete {
-			w.machine(n).db.inSync = w.now
+			w.machine(n).db.lastInSyncAt = w.now
 		}
 	}
 	switch cmd := cmd.(type) {
@@ -96,14 +96,14 @@ func (w *World) checkReplicaEntry(old state.State, index uint64, cmd state.Comma
 		}
 	case state.ReplicaAccept:
 		w.stats.Accepted++
-		w.checkLossNamed(old, index, w.machine(cmd.Node))
-		w.writeOff(w.machine(cmd.Node))
+		w.checkStatedLoss(old, index, w.machine(cmd.Node))
+		w.forgiveMissingWrites(w.machine(cmd.Node))
 	}
 }
 
-// checkLossNamed compares what an accept-loss gives up with the cost that its number stood for.
-func (w *World) checkLossNamed(old state.State, index uint64, m *machine) {
-	named, lost := old.Replica(dataResource).OutOfSyncRecord(m.name), w.missing(m)
+// checkStatedLoss compares what an accept-loss gives up with the cost that its number stood for.
+func (w *World) checkStatedLoss(old state.State, index uint64, m *machine) {
+	named, lost := old.Replica(dataResource).OutOfSyncRecord(m.name), w.missingWrites(m)
 	_, cost := old.DataLoss(dataResource, m.name)
 	if !strings.Contains(cost, "written since") || len(lost) == 0 || w.opt.Async {
 		return // The cost has no date, or the date does not cover the permitted lag.
@@ -111,15 +111,15 @@ func (w *World) checkLossNamed(old state.State, index uint64, m *machine) {
 	if c := old.Copy(dataResource, m.name); m.db.damage != "" && (c == nil || c.Is != state.CopyLost) {
 		return // The node has not reported the damage yet, so nobody could have known.
 	}
-	if left := w.ledger.at[named.Since-1]; lost[0].at < left {
-		w.violation("[%d] LOSS MISNAMED: %s was said to lack %s, and lacks a write that was acknowledged %v earlier",
+	if left := w.ledger.committedAt[named.Since-1]; lost[0].at < left {
+		w.violationf("[%d] LOSS MISNAMED: %s was said to lack %s, and lacks a write that was acknowledged %v earlier",
 			index, m.name, cost, left-lost[0].at)
 	}
 }
 
-// checkAdvice judges the node that status recommends for accept-loss. If the replica on another node lacks fewer
+// checkAcceptLossAdvice judges the node that status recommends for accept-loss. If the replica on another node lacks fewer
 // acknowledged writes, status must at least name that node, and must recommend it if the log shows that it is better.
-func (w *World) checkAdvice(p *process, why reason.Reason, advised *machine) {
+func (w *World) checkAcceptLossAdvice(p *process, why reason.Reason, advised *machine) {
 	s := &p.raft.st
 	reported := func(m *machine) bool {
 		c := s.Copy(dataResource, m.name)
@@ -131,26 +131,28 @@ func (w *World) checkAdvice(p *process, why reason.Reason, advised *machine) {
 	}
 	for _, o := range w.machines {
 		if o.role != state.Member || o.db.damage != "" || !reported(o) || slices.Contains(s.Replica(dataResource).Complete, o.name) ||
-			len(w.missing(o)) >= len(w.missing(advised)) {
+			len(w.missingWrites(o)) >= len(w.missingWrites(advised)) {
 			continue
 		}
-		online := slices.ContainsFunc(p.c.View().Plan.Nodes, func(n plan.NodeView) bool { return n.Name == o.name && n.State == "online" })
-		if !strings.Contains(why.Text(), string(o.name)) || online && o.db.inSync > advised.db.inSync {
-			w.violation("BAD ADVICE: status recommends the data of %s, which lacks %d acknowledged writes, and %s lacks only %d",
-				advised.name, len(w.missing(advised)), o.name, len(w.missing(o)))
+		online := slices.ContainsFunc(p.core.View().Plan.Nodes, func(n plan.NodeView) bool { return n.Name == o.name && n.State == "online" })
+		if !strings.Contains(why.Text(), string(o.name)) || online && o.db.lastInSyncAt > advised.db.lastInSyncAt {
+			w.violationf("BAD ADVICE: status recommends the data of %s, which lacks %d acknowledged writes, and %s lacks only %d",
+				advised.name, len(w.missingWrites(advised)), o.name, len(w.missingWrites(o)))
 		}
 	}
 }
 
-// served reports whether clients get their writes acknowledged.
-func (w *World) served() bool { return w.clients.last != 0 && w.now-w.clients.last < 2*time.Second }
+// isDatabaseServed reports whether clients get their writes acknowledged.
+func (w *World) isDatabaseServed() bool {
+	return w.clients.lastAcknowledgedAt != 0 && w.now-w.clients.lastAcknowledgedAt < 2*time.Second
+}
 
-// whyDegraded says why the database is not served with all its replicas in sync, or returns an empty string.
-func (w *World) whyDegraded() string {
+// databaseProblem says why the database is not served with all its replicas in sync, or returns an empty string.
+func (w *World) databaseProblem() string {
 	if !w.opt.Replicas {
 		return ""
 	}
-	if !w.served() {
+	if !w.isDatabaseServed() {
 		return "no write is acknowledged"
 	}
 	for _, m := range w.machines {

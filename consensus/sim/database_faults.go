@@ -6,18 +6,18 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// member returns a random machine that can hold a replica.
-func (w *World) member() *machine {
+// randomMember returns a random machine that can hold a replica.
+func (w *World) randomMember() *machine {
 	for {
-		if m := w.any(); m.role == state.Member {
+		if m := w.randomMachine(); m.role == state.Member {
 			return m
 		}
 	}
 }
 
-// databaseFault does one random thing to a replica.
-func (w *World) databaseFault() {
-	m, d := w.member(), w.long()
+// injectDatabaseFault does one random thing to a replica.
+func (w *World) injectDatabaseFault() {
+	m, d := w.randomMember(), w.randomFaultDuration()
 	w.stats.DataFaults++
 	switch w.rng.IntN(8) {
 	case 0, 1, 2:
@@ -28,30 +28,30 @@ func (w *World) databaseFault() {
 		m.loseDataDisk(d)
 	case 5:
 		if m.db.damage == "" {
-			w.say("fault: the data of %s is restored from a backup", m.name)
+			w.tracef("fault: the data of %s is restored from a backup", m.name)
 			m.stopDatabase()
 			m.damageData("it is older than it was", m.db.data.upTo(w.rng.IntN(len(m.db.data)+1)))
 		}
 	case 6:
-		w.say("fault: %s reboots, and mounts its data disk %v late", m.name, d)
+		w.tracef("fault: %s reboots, and mounts its data disk %v late", m.name, d)
 		m.reset("it reboots")
 		m.stopDatabase()
 		m.db.unmounted = true
 		w.after(d, func() { m.db.unmounted = false })
 	case 7:
-		w.say("fault: the database server of %s crashes", m.name)
+		w.tracef("fault: the database server of %s crashes", m.name)
 		m.stopDatabase()
 	}
 }
 
 func (m *machine) stallReplication(d time.Duration) {
-	m.w.say("fault: replication to %s stalls for %v", m.name, d)
+	m.w.tracef("fault: replication to %s stalls for %v", m.name, d)
 	m.db.stalled = true
 	m.w.after(d, func() { m.db.stalled = false })
 }
 
 func (m *machine) hangDataDisk(d time.Duration) {
-	m.w.say("fault: the data disk of %s hangs for %v", m.name, d)
+	m.w.tracef("fault: the data disk of %s hangs for %v", m.name, d)
 	m.db.hung = true
 	m.w.after(d, func() { m.db.hung = false })
 }
@@ -59,7 +59,7 @@ func (m *machine) hangDataDisk(d time.Duration) {
 // loseDataDisk destroys a data disk. A synchronous primary goes on with the disks of its standbys, and gets a new one
 // after the given time. Any other server starts again with an empty disk at once.
 func (m *machine) loseDataDisk(replacedAfter time.Duration) {
-	m.w.say("fault: %s loses its data disk", m.name)
+	m.w.tracef("fault: %s loses its data disk", m.name)
 	p := m.db.primary
 	if p == nil || m.w.opt.Async {
 		m.stopDatabase()
@@ -67,7 +67,7 @@ func (m *machine) loseDataDisk(replacedAfter time.Duration) {
 	m.damageData("it has no data", nil)
 	m.w.after(replacedAfter, func() {
 		if p != nil && m.db.primary == p && m.db.damage != "" {
-			m.w.say("%s gets a new data disk", m.name)
+			m.w.tracef("%s gets a new data disk", m.name)
 			m.db.copying = true
 		}
 	})

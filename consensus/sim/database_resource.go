@@ -12,11 +12,11 @@ import (
 // This file is the resource type of the simulated database. It follows the contract of resources.Replica in the way that
 // PostgreSQL does, and in synchronous worlds it also survives the loss of the primary's disk as DRBD does.
 
-// standbyPatience is how long writes wait for a standby before it is removed from the in-sync set.
-const standbyPatience = 3 * time.Second
+// standbyTimeout is how long writes wait for a standby before it is removed from the in-sync set.
+const standbyTimeout = 3 * time.Second
 
-// tendDatabase is Replica.Tend. It returns the state of the replica and at most one change of the in-sync set.
-func (m *machine) tendDatabase(plan core.ReplicaPlan) (resources.ReplicaStatus, *setChange) {
+// reconcileDatabase is Replica.Tend. It returns the state of the replica and at most one change of the in-sync set.
+func (m *machine) reconcileDatabase(plan core.ReplicaPlan) (resources.ReplicaStatus, *inSyncChange) {
 	db, v := &m.db, plan.View
 	if db.unmounted {
 		return resources.ReplicaStatus{Is: state.CopyFailed, Why: "its data directory is missing"}, nil
@@ -26,7 +26,7 @@ func (m *machine) tendDatabase(plan core.ReplicaPlan) (resources.ReplicaStatus, 
 		db.damage = "" // An operator has chosen this data as it is.
 	}
 	if db.primary == nil && !v.Passive {
-		m.follow(v)
+		m.followPrimary(v)
 	}
 	c := resources.ReplicaStatus{Is: state.CopyReady, Primary: db.primary != nil, Score: int64(len(db.data))}
 	if n := len(db.data); !db.unlabelled && db.damage == "" {
@@ -52,17 +52,17 @@ func (m *machine) tendDatabase(plan core.ReplicaPlan) (resources.ReplicaStatus, 
 				c.Lag[n.Name] = p.lag(n.Name)
 			}
 		}
-		return c, p.keepSet(plan)
+		return c, p.nextInSyncChange(plan)
 	}
 	return c, nil
 }
 
 func (p *primary) lag(n ids.Node) int64 { return int64(len(p.data)-p.standby(n).received) * writeSize }
 
-// follow connects a standby to the owner's primary. It destroys data only while the node is outside the in-sync set.
-func (m *machine) follow(v resources.View) {
+// followPrimary connects a standby to the owner's primary. It destroys data only while the node is outside the in-sync set.
+func (m *machine) followPrimary(v resources.View) {
 	db, owner := &m.db, m.w.machine(v.Owner)
-	if owner == nil || !m.w.stream(m, owner) || owner.frozen {
+	if owner == nil || !m.w.canConnect(m, owner) || owner.frozen {
 		return
 	}
 	p := owner.db.primary
@@ -74,29 +74,29 @@ func (m *machine) follow(v resources.View) {
 	case complete:
 		return
 	case db.damage != "":
-		m.w.say("%s: copies the database from %s", m.name, owner.name)
+		m.w.tracef("%s: copies the database from %s", m.name, owner.name)
 		db.data, db.copying = nil, true
 	default:
 		m.w.stats.Rewound++
-		m.w.say("%s: discards %d writes that %s does not have", m.name, len(db.data)-len(db.data.common(p.data)), owner.name)
-		db.data = db.data.common(p.data)
+		m.w.tracef("%s: discards %d writes that %s does not have", m.name, len(db.data)-len(db.data.commonPrefix(p.data)), owner.name)
+		db.data = db.data.commonPrefix(p.data)
 	}
 	db.upstream, db.unlabelled = p, false
 }
 
-// setChange is an entry about the in-sync set, and what the primary does once it has taken effect.
-type setChange struct {
-	cmd  state.ReplicaSet
-	then func()
+// inSyncChange is an entry about the in-sync set, and what the primary does once it has taken effect.
+type inSyncChange struct {
+	cmd      state.ReplicaSet
+	onCommit func()
 }
 
-// keepSet returns the next change of the in-sync set, or nil. Writes wait for a node before it is added, and until its
+// nextInSyncChange returns the next change of the in-sync set, or nil. Writes wait for a node before it is added, and until its
 // removal has been committed.
-func (p *primary) keepSet(plan core.ReplicaPlan) *setChange {
+func (p *primary) nextInSyncChange(plan core.ReplicaPlan) *inSyncChange {
 	w, v := p.m.w, plan.View
 	intact := p.m.db.damage == ""
 	if intact && !v.Node(v.Self).Complete && v.Format >= 9 {
-		return &setChange{plan.Include(v.Self, v), func() {}}
+		return &inSyncChange{plan.Include(v.Self, v), func() {}}
 	}
 	for _, n := range v.Nodes {
 		if n.Name == v.Self {
@@ -104,15 +104,15 @@ func (p *primary) keepSet(plan core.ReplicaPlan) *setChange {
 		}
 		s := p.standby(n.Name)
 		failed := !n.Up || n.Copy.Is == state.CopyLost || n.Copy.Is == state.CopyFailed || n.Copy.Is == state.CopyStopped ||
-			w.now-s.current > standbyPatience || w.opt.Async && len(p.data)-s.received > maxAsyncLag
+			w.now-s.caughtUpAt > standbyTimeout || w.opt.Async && len(p.data)-s.received > maxAsyncLag
 		switch {
 		case failed && (n.Complete || s.awaited) && intact:
-			return &setChange{plan.Exclude(n.Name, "it does not keep up", p.lag(n.Name)), func() { s.awaited = false }}
-		case failed || n.Complete || n.Copy.Is != state.CopyReady || !p.reaches(w.machine(n.Name)) || !v.Node(v.Self).Complete:
+			return &inSyncChange{plan.Exclude(n.Name, "it does not keep up", p.lag(n.Name)), func() { s.awaited = false }}
+		case failed || n.Complete || n.Copy.Is != state.CopyReady || !p.isStreamingTo(w.machine(n.Name)) || !v.Node(v.Self).Complete:
 		case !s.awaited:
 			s.awaited, s.barrier = true, len(p.data)
 		case s.received >= s.barrier:
-			return &setChange{plan.Include(n.Name, v), func() {}}
+			return &inSyncChange{plan.Include(n.Name, v), func() {}}
 		}
 	}
 	return nil
@@ -157,7 +157,7 @@ func (p *process) demote() {
 			case p.keeper.isIncluding(n.Name):
 				p.keeper.commit(plan.Exclude(n.Name, "the primary stopped while it was being added", 0), 0, func(bool) {})
 			case m == p.m || !n.Complete || !w.opt.Async:
-			case primary.reaches(m) && !m.db.copying && w.chance(80):
+			case primary.isStreamingTo(m) && !m.db.copying && w.chance(80):
 				m.db.data = primary.data.upTo(len(primary.data))
 			default:
 				p.keeper.commit(plan.Exclude(n.Name, "it did not confirm all writes", 0), 0, func(bool) {})

@@ -13,7 +13,7 @@ import (
 
 // corrupt changes the state of a node behind the log's back, in memory and in its snapshot.
 func (m *machine) corrupt() {
-	m.w.say("fault: the state of %s is corrupted", m.name)
+	m.w.tracef("fault: the state of %s is corrupted", m.name)
 	m.w.corrupted = true
 	s := m.proc.raft
 	s.st.Nodes = slices.Clone(s.st.Nodes)
@@ -23,7 +23,7 @@ func (m *machine) corrupt() {
 
 func (w *World) reportsDivergence() bool {
 	p := w.leader()
-	return p != nil && slices.ContainsFunc(p.status(), func(c plan.Condition) bool { return c.Reason.Code == reason.StateDiverged })
+	return p != nil && slices.ContainsFunc(p.statusConditions(), func(c plan.Condition) bool { return c.Reason.Code == reason.StateDiverged })
 }
 
 // divergedWorld returns three nodes whose group runs on node1, after the state of node3 has diverged.
@@ -32,13 +32,13 @@ func divergedWorld(t *testing.T, seed uint64) *World {
 	w := newWorld(seed, Options{Groups: 1, Sound: true})
 	w.start()
 	w.run(20 * time.Second)
-	w.operate(state.Move{Group: dataGroup, To: "node1", Operator: "root"})
+	w.runCommand(state.Move{Group: dataGroup, To: "node1", Operator: "root"})
 	w.run(90 * time.Second)
 	w.machines[2].corrupt()
-	w.operate(state.Cleanup{Group: dataGroup, Operator: "root"})
+	w.runCommand(state.Cleanup{Group: dataGroup, Operator: "root"})
 	w.run(3 * time.Second)
-	if !w.reportsDivergence() || !w.calm() {
-		t.Fatalf("seed %d: the divergence must be reported, and stop no service:\n%s", seed, strings.Join(w.story, "\n"))
+	if !w.reportsDivergence() || !w.isHealthy() {
+		t.Fatalf("seed %d: the divergence must be reported, and stop no service:\n%s", seed, strings.Join(w.trace, "\n"))
 	}
 	return w
 }
@@ -50,24 +50,24 @@ func TestDivergenceBlocksFailover(t *testing.T) {
 		w.machines[2].kill()
 		w.machines[2].startDaemon() // It reads the same snapshot.
 		w.run(10 * time.Second)
-		w.machines[0].die(true)
+		w.machines[0].setBroken(true)
 		w.run(30 * time.Second)
 		if w.stats.Fences != before.Fences || w.stats.Grants != before.Grants || !w.reportsDivergence() {
-			w.violation("a node was fenced or a group granted while the states differ, or the alarm has ended")
+			w.violationf("a node was fenced or a group granted while the states differ, or the alarm has ended")
 		}
-		w.judge(t, seed)
+		w.reportViolations(t, seed)
 	}
 }
 
 func TestDivergenceBlocksGrants(t *testing.T) {
 	w := divergedWorld(t, 1)
 	before := w.stats.Grants
-	w.operate(state.NodeMode{Node: "node1", Standby: true, Operator: "root"})
+	w.runCommand(state.NodeMode{Node: "node1", Standby: true, Operator: "root"})
 	w.run(20 * time.Second)
 	if w.stats.Grants != before {
-		w.violation("a group was granted while the states differ")
+		w.violationf("a group was granted while the states differ")
 	}
-	w.judge(t, 1)
+	w.reportViolations(t, 1)
 }
 
 // This is the recovery that the manual describes.
@@ -78,15 +78,15 @@ func TestDivergenceEndsWithRejoin(t *testing.T) {
 		m.proc.terminate()
 		w.run(10 * time.Second)
 		if w.reportsDivergence() {
-			w.violation("the alarm outlasts the clean shutdown of the node that differs")
+			w.violationf("the alarm outlasts the clean shutdown of the node that differs")
 		}
 		w.reinstall(m)
 		w.run(30 * time.Second)
 		w.corrupted = false
-		w.machines[0].die(true)
-		if _, served := w.pause(time.Minute); !served || w.reportsDivergence() {
-			w.violation("there is no failover after the node has joined again")
+		w.machines[0].setBroken(true)
+		if _, served := w.measureOutage(time.Minute); !served || w.reportsDivergence() {
+			w.violationf("there is no failover after the node has joined again")
 		}
-		w.judge(t, seed)
+		w.reportViolations(t, seed)
 	}
 }

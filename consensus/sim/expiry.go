@@ -10,25 +10,25 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// addresses are those of a machine that its kernel removes unless a grant extends them.
-type addresses struct {
-	until map[ids.Group]time.Duration // up to when the newest grant lets them be extended, own clock
-	life  map[ids.Resource]time.Duration
-	turn  map[ids.Resource]int // rises with every extension: an older end is void
-	gone  map[ids.Resource]*running
+// expiringAddresses are those of a machine that its kernel removes unless a grant extends them.
+type expiringAddresses struct {
+	extendUntil map[ids.Group]time.Duration // up to when the newest grant lets them be extended, own clock
+	lifetime    map[ids.Resource]time.Duration
+	generation  map[ids.Resource]int // rises with every extension: an older end is void
+	expired     map[ids.Resource]*runningResource
 }
 
-func newAddresses() addresses {
-	return addresses{map[ids.Group]time.Duration{}, map[ids.Resource]time.Duration{}, map[ids.Resource]int{},
-		map[ids.Resource]*running{}}
+func newExpiringAddresses() expiringAddresses {
+	return expiringAddresses{map[ids.Group]time.Duration{}, map[ids.Resource]time.Duration{}, map[ids.Resource]int{},
+		map[ids.Resource]*runningResource{}}
 }
 
-// kernelLate is how much later than its end the kernel may notice it.
-const kernelLate = time.Second
+// maxKernelDelay is how much later than its end the kernel may notice it.
+const maxKernelDelay = time.Second
 
-// expiring gives the addresses of all groups that hold nothing else but reserved disks a lifetime, once the log knows
+// addAddressExpiry gives the addresses of all groups that hold nothing else but reserved disks a lifetime, once the log knows
 // such, and takes the fence devices away.
-func (w *World) expiring(c *state.Config) {
+func (w *World) addAddressExpiry(c *state.Config) {
 	if !w.opt.Expiry {
 		return
 	}
@@ -63,83 +63,83 @@ func (w *World) expiring(c *state.Config) {
 	}
 }
 
-// raised applies the cluster file anew once the log knows more: until then it could not say all.
-func (w *World) raised() {
+// handleFormatRaised applies the cluster file anew once the log knows more: until then it could not say all.
+func (w *World) handleFormatRaised() {
 	if w.opt.Expiry && w.ledger.head.FormatEnabled(7) {
-		w.after(w.between(0, 3*time.Second), func() { w.configure(w.config()) })
+		w.after(w.randomDuration(0, 3*time.Second), func() { w.applyConfig(w.baseConfig()) })
 	}
 }
 
-// extend is what the product does with a new grant: at some moment before its time is over, and not at all afterwards,
+// extendAddresses is what the product does with a new grant: at some moment before its time is over, and not at all afterwards,
 // since its process would be killed.
-func (p *process) extend(a core.ExtendAddresses) {
+func (p *process) extendAddresses(a core.ExtendAddresses) {
 	m, w := p.m, p.m.w
 	for _, g := range a.Groups {
-		m.addrs.until[g] = a.Until
+		m.addrs.extendUntil[g] = a.Until
 	}
-	d := w.between(0, 3*time.Millisecond)
+	d := w.randomDuration(0, 3*time.Millisecond)
 	if w.opt.Latest || w.chance(20) {
 		d = max(0, a.Until-time.Millisecond-m.clock())
 	}
-	p.later(d, func() {
-		for _, r := range m.sortedRuns() {
-			if slices.Contains(a.Groups, m.runs[r].group) {
-				m.alive(r, m.runs[r], a.Until)
+	p.after(d, func() {
+		for _, r := range m.runningResources() {
+			if slices.Contains(a.Groups, m.running[r].group) {
+				m.extendAddress(r, m.running[r], a.Until)
 			}
 		}
-		for _, r := range slices.Sorted(maps.Keys(m.addrs.gone)) {
-			if run := m.addrs.gone[r]; slices.Contains(a.Groups, run.group) {
-				m.alive(r, run, a.Until)
+		for _, r := range slices.Sorted(maps.Keys(m.addrs.expired)) {
+			if run := m.addrs.expired[r]; slices.Contains(a.Groups, run.group) {
+				m.extendAddress(r, run, a.Until)
 			}
 		}
 	})
 }
 
-// alive gives an address its whole lifetime, and reports whether that was still in time.
-func (m *machine) alive(r ids.Resource, run *running, until time.Duration) bool {
-	w, life := m.w, m.addrs.life[r]
+// extendAddress gives an address its whole lifetime, and reports whether that was still in time.
+func (m *machine) extendAddress(r ids.Resource, run *runningResource, until time.Duration) bool {
+	w, life := m.w, m.addrs.lifetime[r]
 	if life == 0 {
 		return true
 	}
 	if m.clock() >= until {
 		return false
 	}
-	if m.runs[r] == nil {
-		w.say("%s: %s is back", m.name, r)
+	if m.running[r] == nil {
+		w.tracef("%s: %s is back", m.name, r)
 	}
 	for _, o := range w.machines {
-		if o != m && o.isOn() && o.runs[r] != nil {
-			w.violation("TWO OWNERS: %s runs on %s and is extended on %s", r, o.name, m.name)
+		if o != m && o.isOn() && o.running[r] != nil {
+			w.violationf("TWO OWNERS: %s runs on %s and is extended on %s", r, o.name, m.name)
 		}
 	}
-	m.runs[r] = run
-	delete(m.addrs.gone, r)
-	m.addrs.turn[r]++
-	turn, boot := m.addrs.turn[r], m.boot
-	late := w.between(0, kernelLate)
+	m.running[r] = run
+	delete(m.addrs.expired, r)
+	m.addrs.generation[r]++
+	generation, boot := m.addrs.generation[r], m.boot
+	late := w.randomDuration(0, maxKernelDelay)
 	if w.opt.Latest || w.chance(20) {
-		late = kernelLate
+		late = maxKernelDelay
 	}
 	span := life + late
 	w.after(span-time.Duration(int64(span)/1_000_000*m.rawPPM), func() {
-		if m.boot == boot && m.isOn() && m.addrs.turn[r] == turn && m.runs[r] == run {
-			w.say("%s: %s has expired", m.name, r)
+		if m.boot == boot && m.isOn() && m.addrs.generation[r] == generation && m.running[r] == run {
+			w.tracef("%s: %s has expired", m.name, r)
 			w.stats.Lapsed++
-			m.addrs.gone[r] = run
-			delete(m.runs, r)
+			m.addrs.expired[r] = run
+			delete(m.running, r)
 		}
 	})
 	return true
 }
 
-// shutOut is what a disk does when an owner takes it: it refuses whoever had it before, and this one where a later
+// reserveDisk is what a disk does when an owner takes it: it refuses whoever had it before, and this one where a later
 // owner has come. What is mounted without a reservation it refuses while it has one.
-func (p *process) shutOut(a core.Run) string {
-	w, disk := p.m.w, diskOf(a.Resource)
+func (p *process) reserveDisk(a core.Run) string {
+	w, disk := p.m.w, diskNumber(a.Resource)
 	if disk == 0 {
 		return ""
 	}
-	key := w.keys[disk]
+	key := w.reservations[disk]
 	switch {
 	case a.Resource.Lifetime() == 0 && key.epoch != 0 && key.node != p.m.name:
 		return "the disk refuses what is not registered"
@@ -148,46 +148,46 @@ func (p *process) shutOut(a core.Run) string {
 	case key.epoch > a.Request.Epoch:
 		return "a later owner has the disk"
 	}
-	w.keys[disk] = owner{p.m.name, a.Request.Epoch}
+	w.reservations[disk] = reservationHolder{p.m.name, a.Request.Epoch}
 	for _, m := range w.machines {
-		for _, r := range m.sortedRuns() {
-			if run := m.runs[r]; m != p.m && m.isOn() && run.disk == disk && run.reserved {
-				w.say("%s: the disk refuses %s from now on", m.name, r)
+		for _, r := range m.runningResources() {
+			if run := m.running[r]; m != p.m && m.isOn() && run.disk == disk && run.reserved {
+				w.tracef("%s: the disk refuses %s from now on", m.name, r)
 				w.stats.ShutOut++
-				delete(m.runs, r)
+				delete(m.running, r)
 			}
 		}
 	}
 	return ""
 }
 
-// owner is whose key a disk has.
-type owner struct {
+// reservationHolder is whose key a disk has.
+type reservationHolder struct {
 	node  ids.Node
 	epoch ids.Epoch
 }
 
-// inTime lets a start wait for a grant that lets its address be set.
-func (p *process) inTime(a core.Run, do func() string, done func(string)) {
+// startWithinExtensionWindow lets a start wait for a grant that lets its address be set.
+func (p *process) startWithinExtensionWindow(a core.Run, do func() string, done func(string)) {
 	life := a.Resource.Lifetime()
 	end := p.m.clock() + a.Request.Timeout
 	var try func()
 	try = func() {
-		until := p.m.addrs.until[a.Request.Group]
+		until := p.m.addrs.extendUntil[a.Request.Group]
 		switch {
 		case p.m.clock() < until:
 			if a.Resource.IP != nil {
-				p.m.addrs.life[a.Resource.ID] = life
+				p.m.addrs.lifetime[a.Resource.ID] = life
 			}
 			why := do()
-			if run := p.m.runs[a.Resource.ID]; why == "" && run != nil {
-				p.m.alive(a.Resource.ID, run, until)
+			if run := p.m.running[a.Resource.ID]; why == "" && run != nil {
+				p.m.extendAddress(a.Resource.ID, run, until)
 			}
 			done(why)
 		case p.m.clock() >= end:
 			done("no grant came in time")
 		default:
-			p.later(2*time.Millisecond, try)
+			p.after(2*time.Millisecond, try)
 		}
 	}
 	try()
@@ -201,9 +201,9 @@ func (w *World) checkLapsed(old state.State, index uint64, name ids.Group) {
 	if !m.isOn() || m.boot != g.Owner.Boot {
 		return
 	}
-	for _, r := range m.sortedRuns() {
-		if m.runs[r].group == name && m.runs[r].epoch <= g.Epoch && !m.runs[r].reserved {
-			w.violation("[%d] the addresses of %s count as expired on %s, and %s is there", index, name, m.name, r)
+	for _, r := range m.runningResources() {
+		if m.running[r].group == name && m.running[r].epoch <= g.Epoch && !m.running[r].reserved {
+			w.violationf("[%d] the addresses of %s count as expired on %s, and %s is there", index, name, m.name, r)
 		}
 	}
 }

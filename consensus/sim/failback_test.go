@@ -7,18 +7,18 @@ import (
 
 // A group stays on its working node until the preferred node has reported on its network, however long that takes.
 func TestFailbackWaitsForTheNetwork(t *testing.T) {
-	w := settled(t, 1, Options{Groups: 1, Failback: true, Inspects: true})
+	w := newSettledWorld(t, 1, Options{Groups: 1, Failback: true, Inspects: true})
 	preferred := w.machines[0]
 	owns := func() bool { return w.ledger.head.Groups[0].Owner.Node == preferred.name }
 	preferred.reset("it reboots")
 	w.run(5 * time.Minute)
 	if owns() || preferred.proc == nil {
-		w.violation("%s owns the group before it has reported on its network, or has not returned", preferred.name)
+		w.violationf("%s owns the group before it has reported on its network, or has not returned", preferred.name)
 	}
-	preferred.sees()
+	preferred.reportConnectivity()
 	w.run(30 * time.Second)
 	if !owns() {
-		w.violation("the group did not fail back to %s", preferred.name)
+		w.violationf("the group did not fail back to %s", preferred.name)
 	}
-	w.judge(t, 1)
+	w.reportViolations(t, 1)
 }

@@ -9,154 +9,154 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// any is one machine.
-func (w *World) any() *machine { return w.machines[w.rng.IntN(len(w.machines))] }
+// randomMachine is one machine.
+func (w *World) randomMachine() *machine { return w.machines[w.rng.IntN(len(w.machines))] }
 
-// other is one machine that is not m.
-func (w *World) other(m *machine) *machine {
+// randomOtherMachine is one machine that is not m.
+func (w *World) randomOtherMachine(m *machine) *machine {
 	return w.machines[(m.index+1+w.rng.IntN(len(w.machines)-1))%len(w.machines)]
 }
 
-// disturb does one random thing of the run's class.
-func (w *World) disturb() {
+// injectRandomEvent does one random thing of the run's class.
+func (w *World) injectRandomEvent() {
 	if w.chance(15) {
-		w.operatorActs()
+		w.runRoutineCommand()
 		return
 	}
 	if w.opt.Operator && w.chance(25) {
-		w.operatorInitiative()
+		w.runUnpromptedCommand()
 		return
 	}
 	if w.opt.Replicas && w.chance(30) {
-		w.databaseFault()
+		w.injectDatabaseFault()
 		return
 	}
 	if !w.gentle && w.opt.Changes && w.chance(15) {
-		w.regroup()
+		w.addOrRemoveThirdNode()
 		return
 	}
 	if !w.gentle && w.opt.Pair != "" && w.chance(45) {
-		w.pairFault()
+		w.injectPairFault()
 		return
 	}
 	if !w.gentle && w.opt.Disk && w.chance(25) {
 		w.stats.DiskFaults++
-		w.diskFault()
+		w.injectDiskFault()
 		return
 	}
 	if w.opt.Hangs && w.chance(25) {
-		w.hangFault()
+		w.injectStallFault()
 		return
 	}
 	if !w.gentle && w.opt.Log && w.chance(30) {
-		w.logFault()
+		w.injectLogFault()
 		return
 	}
 	if !w.gentle && w.opt.BMC && w.chance(25) {
-		w.bmcFault()
+		w.injectBMCFault()
 		return
 	}
 	if !w.gentle && w.opt.Ways && w.chance(35) {
 		w.stats.WaysFaults++
-		w.waysFault()
+		w.injectMisconfiguration()
 		return
 	}
 	if !w.gentle && w.opt.Disks && w.chance(25) {
-		w.remount()
+		w.reassignDisks()
 		return
 	}
 	if !w.gentle && w.opt.Reconfigure && w.chance(20) {
 		w.stats.Reconfigured++
-		w.reconfigure()
+		w.applyRandomConfig()
 		return
 	}
 	if !w.gentle && w.opt.Watchdog && w.chance(35) {
-		w.watchdogFault()
+		w.injectWatchdogFault()
 		return
 	}
 	switch w.opt.Class {
 	case ClassNone:
-		w.operatorActs()
+		w.runRoutineCommand()
 	case ClassOneNIC:
-		w.oneNIC()
+		w.injectSingleNICFault()
 	case ClassGentle:
 		if w.chance(40) {
-			w.weakService()
+			w.injectTransientServiceFault()
 			return
 		}
-		w.gentleFault()
+		w.injectGentleFault()
 	case ClassNetwork:
-		w.networkFault()
+		w.injectNetworkFault()
 	case ClassProcess:
-		w.processFault()
+		w.injectProcessFault()
 	case ClassPower:
-		w.powerFault()
+		w.injectPowerFault()
 	case ClassService:
-		w.serviceFault()
+		w.injectServiceFault()
 	default:
-		[]func(){w.networkFault, w.networkFault, w.processFault, w.processFault, w.powerFault, w.powerFault, w.serviceFault, w.gentleFault}[w.rng.IntN(8)]()
+		[]func(){w.injectNetworkFault, w.injectNetworkFault, w.injectProcessFault, w.injectProcessFault, w.injectPowerFault, w.injectPowerFault, w.injectServiceFault, w.injectGentleFault}[w.rng.IntN(8)]()
 	}
 }
 
-// oneNIC cuts one NIC of one node, after the last one healed.
-func (w *World) oneNIC() {
+// injectSingleNICFault cuts one NIC of one node, after the last one healed.
+func (w *World) injectSingleNICFault() {
 	for _, m := range w.machines {
 		for i := range m.nics {
 			m.setNIC(i, nic{})
 		}
 	}
 	w.run(2 * w.timing().Dead)
-	m, i := w.any(), w.rng.IntN(2)
+	m, i := w.randomMachine(), w.rng.IntN(2)
 	n := []nic{{outCut: true, inCut: true}, {outCut: true}, {inCut: true}, {noCarrier: true}, {loss: 40}}[w.rng.IntN(5)]
-	w.say("fault: %s %s %+v", m.name, nicName(i), n)
+	w.tracef("fault: %s %s %+v", m.name, nicName(i), n)
 	m.setNIC(i, n)
 }
 
-// gentleFault is something that a cluster must ride out without a fence.
-func (w *World) gentleFault() {
+// injectGentleFault is something that a cluster must ride out without a fence.
+func (w *World) injectGentleFault() {
 	t := w.timing()
-	m := w.any()
+	m := w.randomMachine()
 	switch w.rng.IntN(4) {
 	case 3:
-		w.standStill()
+		w.pauseIdleNodes()
 	case 0:
-		o := w.other(m)
-		d := w.between(t.Dead/2, t.Dead+t.Dead/2)
+		o := w.randomOtherMachine(m)
+		d := w.randomDuration(t.Dead/2, t.Dead+t.Dead/2)
 		if len(w.machines) == 2 {
-			d = w.between(0, t.Dead-3*t.Interval) // no third one hears them
+			d = w.randomDuration(0, t.Dead-3*t.Interval) // no third one hears them
 		}
-		w.say("fault: %s and %s cannot reach each other for %v", m.name, o.name, d)
-		w.block(m.name, o.name, true)
-		w.block(o.name, m.name, true)
+		w.tracef("fault: %s and %s cannot reach each other for %v", m.name, o.name, d)
+		w.setBlocked(m.name, o.name, true)
+		w.setBlocked(o.name, m.name, true)
 		w.after(d, func() {
-			w.say("heal: %s and %s", m.name, o.name)
-			w.block(m.name, o.name, false)
-			w.block(o.name, m.name, false)
+			w.tracef("heal: %s and %s", m.name, o.name)
+			w.setBlocked(m.name, o.name, false)
+			w.setBlocked(o.name, m.name, false)
 		})
 		w.run(d + t.LostTimeout())
 	case 1:
-		d := w.between(10*time.Millisecond, t.Dead-4*t.Interval)
+		d := w.randomDuration(10*time.Millisecond, t.Dead-4*t.Interval)
 		w.pauseFor(m, d)
 		w.run(d + t.LostTimeout())
 	case 2:
-		w.say("fault: %s: picket is killed and comes back", m.name)
+		w.tracef("fault: %s: picket is killed and comes back", m.name)
 		m.kill()
-		w.after(w.between(100*time.Millisecond, t.RestartGrace-6*t.Interval), m.startDaemon)
+		w.after(w.randomDuration(100*time.Millisecond, t.RestartGrace-6*t.Interval), m.startDaemon)
 		w.run(2 * t.LostTimeout())
 	}
 }
 
-// standStill stops every node that owns nothing, for longer than a silent node is waited for, and lets
+// pauseIdleNodes stops every node that owns nothing, for longer than a silent node is waited for, and lets
 // them go on together: whoever speaks first after that has heard nobody for long.
-func (w *World) standStill() {
+func (w *World) pauseIdleNodes() {
 	t := w.timing()
 	if len(w.machines) == 2 {
 		w.run(t.Lease) // for what is being granted: the third vote commits that without its receiver
 	}
-	d := w.between(t.Dead/2, min(3*t.Dead, t.Lease-t.StopBudget-t.Renew-t.Retry))
+	d := w.randomDuration(t.Dead/2, min(3*t.Dead, t.Lease-t.StopBudget-t.Renew-t.Retry))
 	for _, m := range w.machines {
 		if n := w.ledger.head.Node(m.name); n != nil && len(w.ledger.head.OwnedGroups(m.name, n.Up.Boot)) == 0 {
-			w.pauseFor(m, d+w.between(0, t.Interval/4))
+			w.pauseFor(m, d+w.randomDuration(0, t.Interval/4))
 		}
 	}
 	w.run(d + t.LostTimeout())
@@ -167,48 +167,48 @@ func (w *World) pauseFor(m *machine, d time.Duration) {
 	if p == nil || p.paused || m.power == hibernated {
 		return
 	}
-	w.say("fault: %s: picket is paused for %v", m.name, d)
+	w.tracef("fault: %s: picket is paused for %v", m.name, d)
 	p.pause()
 	w.after(d, p.resume)
 }
 
-// long is how long a fault lasts.
-func (w *World) long() time.Duration {
+// randomFaultDuration is how long a fault lasts.
+func (w *World) randomFaultDuration() time.Duration {
 	switch w.rng.IntN(3) {
 	case 0:
-		return w.between(100*time.Millisecond, 2*time.Second)
+		return w.randomDuration(100*time.Millisecond, 2*time.Second)
 	case 1:
-		return w.between(time.Second, 15*time.Second)
+		return w.randomDuration(time.Second, 15*time.Second)
 	}
-	return w.between(10*time.Second, 90*time.Second)
+	return w.randomDuration(10*time.Second, 90*time.Second)
 }
 
-func (w *World) networkFault() {
-	m, d := w.any(), w.long()
-	o := w.other(m)
+func (w *World) injectNetworkFault() {
+	m, d := w.randomMachine(), w.randomFaultDuration()
+	o := w.randomOtherMachine(m)
 	undo := func() {}
 	switch w.rng.IntN(6) {
 	case 0:
-		w.say("fault: %s is cut off for %v", m.name, d)
+		w.tracef("fault: %s is cut off for %v", m.name, d)
 		n := []nic{{outCut: true, inCut: true}, {outCut: true}, {inCut: true}, {noCarrier: true}}[w.rng.IntN(4)]
 		m.setNIC(0, n)
 		m.setNIC(1, n)
 		undo = func() { m.setNIC(0, nic{}); m.setNIC(1, nic{}) }
 	case 1:
-		w.say("fault: %s does not reach %s for %v", m.name, o.name, d)
-		w.block(m.name, o.name, true)
-		undo = func() { w.block(m.name, o.name, false) }
+		w.tracef("fault: %s does not reach %s for %v", m.name, o.name, d)
+		w.setBlocked(m.name, o.name, true)
+		undo = func() { w.setBlocked(m.name, o.name, false) }
 	case 2:
-		w.say("fault: %s and %s cannot reach each other for %v", m.name, o.name, d)
-		w.block(m.name, o.name, true)
-		w.block(o.name, m.name, true)
-		undo = func() { w.block(m.name, o.name, false); w.block(o.name, m.name, false) }
+		w.tracef("fault: %s and %s cannot reach each other for %v", m.name, o.name, d)
+		w.setBlocked(m.name, o.name, true)
+		w.setBlocked(o.name, m.name, true)
+		undo = func() { w.setBlocked(m.name, o.name, false); w.setBlocked(o.name, m.name, false) }
 	case 3:
-		w.say("fault: packets are lost for %v", d)
+		w.tracef("fault: packets are lost for %v", d)
 		w.net.loss = 1 + w.rng.IntN(50)
 		undo = func() { w.net.loss = 0 }
 	case 4:
-		w.say("fault: all nodes are isolated for %v", d)
+		w.tracef("fault: all nodes are isolated for %v", d)
 		for _, x := range w.machines {
 			x.setNIC(0, nic{outCut: true})
 			x.setNIC(1, nic{outCut: true})
@@ -221,15 +221,15 @@ func (w *World) networkFault() {
 		}
 	case 5:
 		i := w.rng.IntN(2)
-		w.say("fault: %s loses %s for %v", m.name, nicName(i), d)
+		w.tracef("fault: %s loses %s for %v", m.name, nicName(i), d)
 		m.setNIC(i, nic{noCarrier: true})
 		undo = func() { m.setNIC(i, nic{}) }
 	}
-	w.after(d, func() { w.say("heal: network of %s", m.name); undo() })
+	w.after(d, func() { w.tracef("heal: network of %s", m.name); undo() })
 }
 
-func (w *World) processFault() {
-	m, d := w.any(), w.long()
+func (w *World) injectProcessFault() {
+	m, d := w.randomMachine(), w.randomFaultDuration()
 	switch w.rng.IntN(5) {
 	case 0:
 		if p := w.leader(); p != nil {
@@ -237,28 +237,28 @@ func (w *World) processFault() {
 		}
 		fallthrough
 	case 1:
-		w.say("fault: %s: picket is killed, for %v", m.name, d)
+		w.tracef("fault: %s: picket is killed, for %v", m.name, d)
 		m.kill()
 		w.after(d, m.startDaemon)
 	case 2:
 		w.pauseFor(m, d)
 	case 3:
 		if m.isOn() && !m.frozen {
-			w.say("fault: %s is paused, including its kernel, for %v", m.name, d)
+			w.tracef("fault: %s is paused, including its kernel, for %v", m.name, d)
 			m.freeze()
 			w.after(d, m.thaw)
 		}
 	case 4:
 		if p := m.proc; p != nil {
-			w.say("fault: %s stops picket cleanly for %v", m.name, d)
+			w.tracef("fault: %s stops picket cleanly for %v", m.name, d)
 			p.terminate()
 			w.after(d+10*time.Second, m.startDaemon)
 		}
 	}
 }
 
-func (w *World) powerFault() {
-	m, d := w.any(), w.long()
+func (w *World) injectPowerFault() {
+	m, d := w.randomMachine(), w.randomFaultDuration()
 	b := &m.bmc
 	switch w.rng.IntN(9) {
 	case 0, 1:
@@ -267,74 +267,74 @@ func (w *World) powerFault() {
 			m.powerOn(d)
 		}
 	case 2:
-		w.say("fault: the power cable of %s is unplugged for %v", m.name, d)
-		m.cord = false
+		w.tracef("fault: the power cable of %s is unplugged for %v", m.name, d)
+		m.pluggedIn = false
 		m.powerOff("cord pulled")
-		w.after(d, func() { m.cord = true; m.powerOn(time.Second) })
+		w.after(d, func() { m.pluggedIn = true; m.powerOn(time.Second) })
 	case 3:
 		m.reset("it reboots")
 	case 4:
-		w.say("fault: the BMC of %s is slow for %v", m.name, d)
-		b.latency, b.act = w.between(time.Second, 3500*time.Millisecond), w.between(0, 20*time.Second)
-		w.after(d, func() { b.latency, b.act = 20*time.Millisecond, 0 })
+		w.tracef("fault: the BMC of %s is slow for %v", m.name, d)
+		b.latency, b.effectDelay = w.randomDuration(time.Second, 3500*time.Millisecond), w.randomDuration(0, 20*time.Second)
+		w.after(d, func() { b.latency, b.effectDelay = 20*time.Millisecond, 0 })
 	case 5:
-		w.say("fault: the BMC of %s is dead for %v", m.name, d)
+		w.tracef("fault: the BMC of %s is dead for %v", m.name, d)
 		b.dead = true
 		w.after(d, func() { b.dead = false })
 	case 6:
-		w.say("fault: the BMC of %s acknowledges but ignores commands for %v", m.name, d)
-		b.lies = "ok"
-		w.after(d, func() { b.lies = "" })
+		w.tracef("fault: the BMC of %s acknowledges but ignores commands for %v", m.name, d)
+		b.lieMode = "ok"
+		w.after(d, func() { b.lieMode = "" })
 	case 7:
-		w.say("fault: the BMC address of %s leads to another machine for %v", m.name, d)
-		b.guid = w.other(m).uuid
+		w.tracef("fault: the BMC address of %s leads to another machine for %v", m.name, d)
+		b.guid = w.randomOtherMachine(m).uuid
 		w.after(d, func() { b.guid = m.uuid })
 	case 8:
-		o := w.other(m)
-		w.say("fault: %s cannot reach the BMC of %s for %v", o.name, m.name, d)
-		if b.cut == nil {
-			b.cut = map[ids.Node]bool{}
+		o := w.randomOtherMachine(m)
+		w.tracef("fault: %s cannot reach the BMC of %s for %v", o.name, m.name, d)
+		if b.unreachableFrom == nil {
+			b.unreachableFrom = map[ids.Node]bool{}
 		}
-		b.cut[o.name] = true
-		w.after(d, func() { delete(b.cut, o.name) })
+		b.unreachableFrom[o.name] = true
+		w.after(d, func() { delete(b.unreachableFrom, o.name) })
 	}
 }
 
-func (w *World) serviceFault() {
-	m, d := w.any(), w.long()
+func (w *World) injectServiceFault() {
+	m, d := w.randomMachine(), w.randomFaultDuration()
 	g := groupName(w.rng.IntN(w.opt.Groups))
 	what := []string{"start", "start", "stop", "monitor"}[w.rng.IntN(4)] + " " + string(g)
 	mode := []string{"fail", "hang", "late"}[w.rng.IntN(3)]
-	w.say("fault: on %s, %s will %s for %v", m.name, what, mode, d)
-	m.faulty[what] = mode
-	w.after(d, func() { delete(m.faulty, what) })
-	w.operatorActs()
+	w.tracef("fault: on %s, %s will %s for %v", m.name, what, mode, d)
+	m.opFaults[what] = mode
+	w.after(d, func() { delete(m.opFaults, what) })
+	w.runRoutineCommand()
 }
 
-// operatorActs is an ordinary day at the console.
-func (w *World) operatorActs() {
-	m := w.any()
+// runRoutineCommand is an ordinary day at the console.
+func (w *World) runRoutineCommand() {
+	m := w.randomMachine()
 	g := groupName(w.rng.IntN(w.opt.Groups))
 	if w.opt.Orders && w.chance(40) {
-		w.order(m.name, g)
+		w.runTimedOverride(m.name, g)
 		return
 	}
 	switch w.rng.IntN(8) {
 	case 0, 1, 2:
-		w.operate(state.Move{Group: g, To: m.name, Operator: "root"})
+		w.runCommand(state.Move{Group: g, To: m.name, Operator: "root"})
 	case 3:
-		w.operate(state.NodeMode{Node: m.name, Standby: true, Operator: "root"})
-		w.after(w.long(), func() { w.operate(state.NodeMode{Node: m.name, Operator: "root"}) })
+		w.runCommand(state.NodeMode{Node: m.name, Standby: true, Operator: "root"})
+		w.after(w.randomFaultDuration(), func() { w.runCommand(state.NodeMode{Node: m.name, Operator: "root"}) })
 	case 4:
-		w.operate(state.GroupMode{Group: g, Stopped: true, Operator: "root"})
-		w.after(w.long(), func() { w.operate(state.GroupMode{Group: g, Operator: "root"}) })
+		w.runCommand(state.GroupMode{Group: g, Stopped: true, Operator: "root"})
+		w.after(w.randomFaultDuration(), func() { w.runCommand(state.GroupMode{Group: g, Operator: "root"}) })
 	case 5:
-		w.operate(state.Cleanup{Group: g, Operator: "root"})
+		w.runCommand(state.Cleanup{Group: g, Operator: "root"})
 	case 6:
-		if p := m.proc; p != nil && (!w.gentle || w.calm()) {
-			w.say("operator: %s stops picket", m.name)
+		if p := m.proc; p != nil && (!w.gentle || w.isHealthy()) {
+			w.tracef("operator: %s stops picket", m.name)
 			p.terminate()
-			w.after(w.between(5*time.Second, 40*time.Second), m.startDaemon)
+			w.after(w.randomDuration(5*time.Second, 40*time.Second), m.startDaemon)
 		}
 	case 7:
 		if n := w.ledger.head.Node(m.name); n != nil && !w.gentle && n.Up.Gen != 0 {
@@ -342,14 +342,14 @@ func (w *World) operatorActs() {
 			if nc := w.ledger.head.Config.Node(m.name); n.Standby && nc != nil && len(nc.Fence) > 0 {
 				cmd.Drill = nc.Fence[0].ID // refused where anything depends on the node
 			}
-			w.operate(cmd)
+			w.runCommand(cmd)
 		}
 	}
 }
 
 // terminate has the service manager stop the daemon: what starts it again waits for its end.
 func (p *process) terminate() {
-	p.ending = true
+	p.terminating = true
 	p.deliver(p.shutdown)
 }
 

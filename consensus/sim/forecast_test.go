@@ -21,37 +21,37 @@ import (
 // TestForecast lets the leaders of random clusters at rest foretell what the loss of nodes, or another cluster file,
 // would come to. Then it really happens, and both must be the same: who runs what at the end and why, what is stopped
 // and started where, in order, who is fenced and by what proof, and whether the promise holds. It plays one scene of
-// three machines and one of two for every perScene of -seeds, with three forecasts each: -seeds 6700 is for 2,000 of either.
+// three machines and one of two for every seedsPerForecastCase of -seeds, with three forecasts each: -seeds 6700 is for 2,000 of either.
 func TestForecast(t *testing.T) {
-	n := *seeds
-	if !tier.Slow && !isSet("seeds") {
-		n = 2 * perScene
+	n := *seedCount
+	if !tier.Slow && !isFlagSet("seeds") {
+		n = 2 * seedsPerForecastCase
 	}
 	if v, err := strconv.Atoi(os.Getenv("PICKET_SIM_SEEDS")); err == nil && v > 0 {
 		n = v
 	}
-	n = max(n/perScene, 1)
+	n = max(n/seedsPerForecastCase, 1)
 	var next, bad, compared atomic.Int64
 	var mu sync.Mutex
 	seen := map[string]int{}
 	var wg sync.WaitGroup
 	for range runtime.GOMAXPROCS(0) {
 		wg.Go(func() {
-			for i := next.Add(1); i <= int64(2*n) && bad.Load() < int64(*stop); i = next.Add(1) {
-				s := newScene(*from+uint64(i-1)/2, i%2 == 0)
-				diff := s.play()
+			for i := next.Add(1); i <= int64(2*n) && bad.Load() < int64(*maxFailures); i = next.Add(1) {
+				s := newForecastCase(*firstSeed+uint64(i-1)/2, i%2 == 0)
+				diff := s.run()
 				compared.Add(int64(s.compared))
 				mu.Lock()
 				for _, k := range s.seen {
 					seen[k]++
 				}
-				if diff != "" || *tell {
-					fmt.Printf("seed %d: %s\n%s\n", s.seed, s.act, strings.Join(s.told(), "\n"))
+				if diff != "" || *printTrace {
+					fmt.Printf("seed %d: %s\n%s\n", s.seed, s.event, strings.Join(s.relevantTrace(), "\n"))
 				}
 				if diff != "" {
 					bad.Add(1)
 					t.Errorf("seed %d: %s: go test ./consensus/sim -run TestForecast -from %d -seeds 1 -tell\n%s",
-						s.seed, s.act, s.seed, diff)
+						s.seed, s.event, s.seed, diff)
 				}
 				mu.Unlock()
 			}
@@ -59,8 +59,8 @@ func TestForecast(t *testing.T) {
 	}
 	wg.Wait()
 	t.Logf("%d scenes, %d forecasts held against what happened: %v", 2*n, compared.Load(), seen)
-	for _, k := range []string{actLose, actCord, actTwo, actFile, "running", "held", "fenced", "moved"} {
-		if n >= 200/perScene && bad.Load() == 0 && seen[k] == 0 {
+	for _, k := range []string{eventNodeDies, eventPowerLoss, eventTwoNodesDie, eventNewConfig, "running", "held", "fenced", "moved"} {
+		if n >= 200/seedsPerForecastCase && bad.Load() == 0 && seen[k] == 0 {
 			t.Errorf("the forecasts saw too little to mean anything: never %q", k)
 		}
 	}
@@ -74,132 +74,132 @@ func TestForecastRegressions(t *testing.T) {
 	}{
 		{28, false}, // One node receives nothing on a NIC, and the third node, which showed whose fault that is, dies.
 	} {
-		s := newScene(c.seed, c.pair)
-		if diff := s.play(); diff != "" {
-			t.Errorf("seed %d: %s\n%s\n%s", s.seed, s.act, strings.Join(s.told(), "\n"), diff)
+		s := newForecastCase(c.seed, c.pair)
+		if diff := s.run(); diff != "" {
+			t.Errorf("seed %d: %s\n%s\n%s", s.seed, s.event, strings.Join(s.relevantTrace(), "\n"), diff)
 		}
 	}
 }
 
-// perScene is how many seeds of TestSeeds cost as much as a scene here, about.
-const perScene = 10
+// seedsPerForecastCase is how many seeds of TestSeeds cost as much as a scene here, about.
+const seedsPerForecastCase = 10
 
 // What happens to a cluster at rest.
 const (
-	actLose = "a node dies"
-	actCord = "a node and its BMC lose their power"
-	actTwo  = "two nodes die"
-	actFile = "another cluster file"
+	eventNodeDies    = "a node dies"
+	eventPowerLoss   = "a node and its BMC lose their power"
+	eventTwoNodesDie = "two nodes die"
+	eventNewConfig   = "another cluster file"
 )
 
-// scene is a cluster at rest, and what happens to it next.
-type scene struct {
-	w    *World
-	seed uint64
-	act  string
-	lost []ids.Node
-	file state.Config
+// forecastCase is a cluster at rest, and what happens to it next.
+type forecastCase struct {
+	w         *World
+	seed      uint64
+	event     string
+	lost      []ids.Node
+	newConfig state.Config
 	// before, lines and entries are the state, the story and the log before it happened.
-	before         state.State
-	lines, entries int
+	before               state.State
+	traceStart, logStart int
 	// served are the groups that ran before; promised says that the leader made a promise for the node that dies.
-	served   []ids.Group
-	promised bool
-	seen     []string
-	compared int
-	// sees is what each machine sees of its clients' network; pings says that the cluster file names ping nodes.
-	sees  map[ids.Node]core.Connectivity
-	pings bool
+	served           []ids.Group
+	hasSurvivalClaim bool
+	seen             []string
+	compared         int
+	// connectivity is what each machine sees of its clients' network; pings says that the cluster file names ping nodes.
+	connectivity map[ids.Node]core.Connectivity
+	hasPingNodes bool
 }
 
-// play lets one thing after the other happen, each foretold, and says where the two differ.
-func (s *scene) play() string {
+// run lets one thing after the other happen, each foretold, and says where the two differ.
+func (s *forecastCase) run() string {
 	for i := range 3 {
 		if i > 0 {
-			s.mend()
+			s.restartNodes()
 		}
-		s.act = []string{actLose, actFile, actCord, actLose, actFile, actTwo}[(s.seed+uint64(i)*5)%6]
+		s.event = []string{eventNodeDies, eventNewConfig, eventPowerLoss, eventNodeDies, eventNewConfig, eventTwoNodesDie}[(s.seed+uint64(i)*5)%6]
 		p := s.w.leader()
-		if p == nil || len(s.w.bad) > 0 {
+		if p == nil || len(s.w.violations) > 0 {
 			break
 		}
-		s.known(s.act == actFile)
-		v := p.c.View()
-		s.before, s.lines, s.entries = v.State, len(s.w.story), len(s.w.ledger.entries)
-		told := s.foretell(v.State, v.Facts)
-		s.happen()
-		s.rest()
-		is := s.truth()
+		s.clearUnknownStartFaults(s.event == eventNewConfig)
+		v := p.core.View()
+		s.before, s.traceStart, s.logStart = v.State, len(s.w.trace), len(s.w.ledger.entries)
+		predicted := s.predict(v.State, v.Facts)
+		s.triggerEvent()
+		s.waitUntilStable()
+		actual := s.actualOutcome()
 		s.compared++
-		if diff := told.differs(is); diff != "" && len(s.w.bad) == 0 {
+		if diff := predicted.diff(actual); diff != "" && len(s.w.violations) == 0 {
 			return diff
 		}
 	}
-	return strings.Join(s.w.bad, "\n")
+	return strings.Join(s.w.violations, "\n")
 }
 
-func (s *scene) foretell(st state.State, f plan.Facts) outcome {
-	w, m := s.w, s.w.any()
-	s.seen, s.served, s.promised = append(s.seen, s.act), nil, false
+func (s *forecastCase) predict(st state.State, f plan.Facts) outcome {
+	w, m := s.w, s.w.randomMachine()
+	s.seen, s.served, s.hasSurvivalClaim = append(s.seen, s.event), nil, false
 	for _, g := range st.Groups {
-		if w.serves(&g) {
+		if w.isGroupServed(&g) {
 			s.served = append(s.served, g.Name)
 		}
 	}
 	a := plan.Assumptions{Proof: plan.ProofChecked}
-	switch s.lost = []ids.Node{m.name}; s.act {
-	case actFile:
+	switch s.lost = []ids.Node{m.name}; s.event {
+	case eventNewConfig:
 		s.lost = nil
-		return foretold(s.otherFile(st, f))
-	case actCord:
+		return predictedOutcome(s.predictNewConfig(st, f))
+	case eventPowerLoss:
 		a.Proof = plan.ProofNone
-	case actTwo:
-		s.lost = append(s.lost, w.other(m).name)
+	case eventTwoNodesDie:
+		s.lost = append(s.lost, w.randomOtherMachine(m).name)
 		slices.Sort(s.lost)
 	}
 	a.Lost = s.lost
-	out := foretold(plan.Simulate(st, f, a))
-	if s.act == actLose {
+	out := predictedOutcome(plan.Simulate(st, f, a))
+	if s.event == eventNodeDies {
 		promise := plan.PredictSurvival(st, f, plan.Assumptions{})
 		if i := slices.IndexFunc(promise, func(x plan.Survival) bool { return x.Node == m.name }); i >= 0 {
-			out.promised(promise[i].Groups)
-			s.promised = true
+			out.addSurvival(promise[i].Groups)
+			s.hasSurvivalClaim = true
 		}
 	}
-	s.act += fmt.Sprint(" ", s.lost)
+	s.event += fmt.Sprint(" ", s.lost)
 	return out
 }
 
-// otherFile picks a file that the cluster accepts, and says what it would come to.
-func (s *scene) otherFile(st state.State, f plan.Facts) plan.Forecast {
+// predictNewConfig picks a file that the cluster accepts, and says what it would come to.
+func (s *forecastCase) predictNewConfig(st state.State, f plan.Facts) plan.Forecast {
 	for range 50 {
-		s.file = s.randomFile()
-		if then, r := plan.SimulateEntry(st, f, state.Entry{Cmd: state.ConfigSet{Base: st.Revision, Config: s.file}}, plan.Assumptions{}); r.OK() {
+		s.newConfig = s.randomConfig()
+		if then, r := plan.SimulateEntry(st, f, state.Entry{Cmd: state.ConfigSet{Base: st.Revision, Config: s.newConfig}}, plan.Assumptions{}); r.OK() {
 			return then
 		}
 	}
-	s.w.violation("no random file is accepted")
+	s.w.violationf("no random file is accepted")
 	return plan.Forecast{}
 }
 
-func (s *scene) happen() {
+func (s *forecastCase) triggerEvent() {
 	for _, m := range s.w.machines {
-		m.stays = true // a forecast ends before a node is back
+		m.noAutostart = true // a forecast ends before a node is back
 	}
 	if len(s.lost) == 0 {
-		s.w.configure(s.file)
+		s.w.applyConfig(s.newConfig)
 	}
 	for _, n := range s.lost {
 		m := s.w.machine(n)
-		m.cord = !strings.HasPrefix(s.act, actCord)
+		m.pluggedIn = !strings.HasPrefix(s.event, eventPowerLoss)
 		m.powerOff("as foretold")
 	}
 }
 
-// told is the story of what differed, or all of it.
-func (s *scene) told() []string {
-	if *tell {
-		return s.w.story
+// relevantTrace is the story of what differed, or all of it.
+func (s *forecastCase) relevantTrace() []string {
+	if *printTrace {
+		return s.w.trace
 	}
-	return s.w.story[min(s.lines, len(s.w.story)):]
+	return s.w.trace[min(s.traceStart, len(s.w.trace)):]
 }

@@ -21,8 +21,8 @@ func byTier(normal, slow int) int {
 	return normal
 }
 
-// isSet reports whether the flag was given on the command line.
-func isSet(name string) (set bool) {
+// isFlagSet reports whether the flag was given on the command line.
+func isFlagSet(name string) (set bool) {
 	flag.Visit(func(f *flag.Flag) { set = set || f.Name == name })
 	return set
 }

@@ -6,13 +6,13 @@ import "testing"
 // that a stop which fails may cost.
 func TestMistakes(t *testing.T) {
 	fences := 0
-	for seed := uint64(1); seed <= uint64(max(1, *seeds/50)); seed++ {
-		for kind := range mistakes {
+	for seed := uint64(1); seed <= uint64(max(1, *seedCount/50)); seed++ {
+		for kind := range numMistakes {
 			r := RunMistake(seed, kind)
 			fences += r.Stats.Fences
 			if len(r.Violations) > 0 {
 				t.Logf("mistake %d", kind)
-				report(t, seed, r)
+				reportSeed(t, seed, r)
 				return
 			}
 		}

@@ -2,18 +2,18 @@ package sim
 
 // What a BMC says and what it is told (docs/concepts/fencing.md), each rule taken out.
 var bmcMutants = []mutant{
-	{"no power-off command is sent if the device already reports off", []change{
+	{"no power-off command is sent if the device already reports off", []sourceEdit{
 		{"sim/power.go", "		case first:\n", "		case first && (on || !off):\n"},
 		{"sim/power.go", "return at.was && !at.agreed", "return false && !at.agreed"},
 		{"plan/fence.go", "a.Report.Outcome == fencing.OutcomeOff && a.Report.Sent == 0", "false"}}, 256, ""},
-	{"an off reading that predates the command is trusted without the settle time", []change{
+	{"an off reading that predates the command is trusted without the settle time", []sourceEdit{
 		{"sim/power.go", "return at.was && !at.agreed", "return false && !at.agreed"}}, 64, ""},
-	{"a machine that was already off before its fence is powered on afterward", []change{
+	{"a machine that was already off before its fence is powered on afterward", []sourceEdit{
 		{"plan/power_on.go", "fe.Evidence == nil || wasAlreadyOff(fe)", "fe.Evidence == nil"}}, 1, ""},
-	{"a power-off whose reply was lost is assumed to have had no effect", []change{
+	{"a power-off whose reply was lost is assumed to have had no effect", []sourceEdit{
 		{"plan/power_on.go", "r.Sent > 0 && !r.AlreadyOff", "reportsOff(a) && !r.AlreadyOff"}}, 1, ""},
-	{"a recovered BMC does not end the backoff of a fence", []change{
+	{"a recovered BMC does not end the backoff of a fence", []sourceEdit{
 		{"plan/devices.go", "d.OK && d.Age < ff.SinceEnd", "false"}}, 1, ""},
-	{"a machine that resumes from hibernation does not reset itself", []change{
+	{"a machine that resumes from hibernation does not reset itself", []sourceEdit{
 		{"core/lifecycle_watchdog.go", "\tif slept < max(minDetectedSuspend, gap/4) {", "	if true {"}}, 1, ""},
 }

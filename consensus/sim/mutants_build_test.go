@@ -18,8 +18,8 @@ import (
 // mutantEnv holds the number of the mutant that a program is, from 1. Without it the program is the product.
 const mutantEnv = "PICKET_SIM_MUTANT"
 
-// selector is a file that each changed package gets beside its own.
-const selector = `package %s
+// selectorSource is a file that each changed package gets beside its own.
+const selectorSource = `package %s
 
 import (
 	"os"
@@ -29,36 +29,36 @@ import (
 var mutantOn, _ = strconv.Atoi(os.Getenv("` + mutantEnv + `"))
 `
 
-// mutated is a source file with what the mutants make of its functions.
-type mutated struct {
-	text  string
-	cases map[string]string // by function, those of the switch that it begins with
-	more  string            // the changed functions
+// mutatedFile is a source file with what the mutants make of its functions.
+type mutatedFile struct {
+	text     string
+	cases    map[string]string // by function, those of the switch that it begins with
+	variants string            // the changed functions
 }
 
-// function is one of a file, and where it stands in the text.
-type function struct {
+// sourceFunc is one of a file, and where it stands in the text.
+type sourceFunc struct {
 	*ast.FuncDecl
 	text string
 }
 
-// part returns the text of a node. Positions of a file that was parsed alone count from 1.
-func (f function) part(n ast.Node) string { return f.text[n.Pos()-1 : n.End()-1] }
+// textOf returns the text of a node. Positions of a file that was parsed alone count from 1.
+func (f sourceFunc) textOf(n ast.Node) string { return f.text[n.Pos()-1 : n.End()-1] }
 
-// functions finds a file's functions, by receiver and name, and returns what is left of the text without them.
-func functions(text string) (found map[string]function, rest string, err error) {
+// parseFunctions finds a file's functions, by receiver and name, and returns what is left of the text without them.
+func parseFunctions(text string) (found map[string]sourceFunc, rest string, err error) {
 	file, err := parser.ParseFile(token.NewFileSet(), "", text, parser.SkipObjectResolution)
 	if err != nil {
 		return nil, "", err
 	}
-	found = map[string]function{}
+	found = map[string]sourceFunc{}
 	last := token.Pos(1)
 	for _, d := range file.Decls {
 		if fn, ok := d.(*ast.FuncDecl); ok {
-			f := function{fn, text}
+			f := sourceFunc{fn, text}
 			key := fn.Name.Name
 			if fn.Recv != nil {
-				key = f.part(fn.Recv.List[0].Type) + "." + key
+				key = f.textOf(fn.Recv.List[0].Type) + "." + key
 			}
 			found[key] = f
 			rest, last = rest+text[last-1:fn.Pos()-1], fn.End()
@@ -67,8 +67,8 @@ func functions(text string) (found map[string]function, rest string, err error) 
 	return found, rest + text[last-1:], nil
 }
 
-// call calls the function that has the same receiver and parameters and another name.
-func (f function) call(name string) (string, error) {
+// forwardingCall calls the function that has the same receiver and parameters and another name.
+func (f sourceFunc) forwardingCall(name string) (string, error) {
 	names := func(l *ast.FieldList) (list []string, err error) {
 		for _, x := range l.List {
 			if len(x.Names) == 0 || x.Names[0].Name == "_" {
@@ -97,54 +97,54 @@ func (f function) call(name string) (string, error) {
 }
 
 // add takes over the functions in which a mutant's text differs.
-func (m *mutated) add(n int, text string) error {
-	was, rest, err := functions(m.text)
+func (m *mutatedFile) add(n int, text string) error {
+	original, rest, err := parseFunctions(m.text)
 	if err != nil {
 		return err
 	}
-	now, left, err := functions(text)
+	changed, changedRest, err := parseFunctions(text)
 	if err != nil {
 		return err
 	}
-	if rest != left || len(was) != len(now) {
+	if rest != changedRest || len(original) != len(changed) {
 		return fmt.Errorf("a mutant may change functions only")
 	}
-	for key, f := range now {
-		if f.part(f) == was[key].part(was[key]) {
+	for key, f := range changed {
+		if f.textOf(f) == original[key].textOf(original[key]) {
 			continue
 		}
 		name := fmt.Sprintf("%s_mutant%d", f.Name.Name, n)
-		call, err := f.call(name)
+		call, err := f.forwardingCall(name)
 		if err != nil {
 			return err
 		}
 		m.cases[key] += fmt.Sprintf("\ncase %d:\n%s", n, call)
-		m.more += "\n" + text[f.Pos()-1:f.Name.Pos()-1] + name + text[f.Name.End()-1:f.End()-1] + "\n"
+		m.variants += "\n" + text[f.Pos()-1:f.Name.Pos()-1] + name + text[f.Name.End()-1:f.End()-1] + "\n"
 	}
 	return nil
 }
 
 // source is the file with all mutants in it.
-func (m *mutated) source() (string, error) {
-	was, _, err := functions(m.text)
+func (m *mutatedFile) source() (string, error) {
+	original, _, err := parseFunctions(m.text)
 	if err != nil {
 		return "", err
 	}
 	text := m.text
 	for key, cases := range m.cases {
-		f := was[key]
-		body := f.part(f.Body)
-		text = strings.Replace(text, f.part(f), strings.TrimSuffix(f.part(f), body)+"{\nswitch mutantOn {"+cases+"\n}\n"+body[1:], 1)
+		f := original[key]
+		body := f.textOf(f.Body)
+		text = strings.Replace(text, f.textOf(f), strings.TrimSuffix(f.textOf(f), body)+"{\nswitch mutantOn {"+cases+"\n}\n"+body[1:], 1)
 	}
-	return text + m.more, nil
+	return text + m.variants, nil
 }
 
-// overlay writes the sources of all mutants into dir, and the file that tells the go tool to build with them.
-func overlay(dir string, list []mutant) (string, error) {
-	files, replace := map[string]*mutated{}, map[string]string{}
+// writeOverlay writes the sources of all mutants into dir, and the file that tells the go tool to build with them.
+func writeOverlay(dir string, list []mutant) (string, error) {
+	files, replace := map[string]*mutatedFile{}, map[string]string{}
 	for i, m := range list {
 		texts := map[string]string{}
-		for _, c := range m.changes {
+		for _, c := range m.edits {
 			path, err := filepath.Abs(filepath.Join("..", c.file))
 			if err != nil {
 				return "", err
@@ -154,7 +154,7 @@ func overlay(dir string, list []mutant) (string, error) {
 				if err != nil {
 					return "", err
 				}
-				files[path] = &mutated{text: string(b), cases: map[string]string{}}
+				files[path] = &mutatedFile{text: string(b), cases: map[string]string{}}
 			}
 			if texts[path] == "" {
 				texts[path] = files[path].text
@@ -180,7 +180,7 @@ func overlay(dir string, list []mutant) (string, error) {
 			err = put(path, text)
 		}
 		if pkg := filepath.Dir(path); err == nil && replace[filepath.Join(pkg, "mutant_on.go")] == "" {
-			err = put(filepath.Join(pkg, "mutant_on.go"), fmt.Sprintf(selector, filepath.Base(pkg)))
+			err = put(filepath.Join(pkg, "mutant_on.go"), fmt.Sprintf(selectorSource, filepath.Base(pkg)))
 		}
 		if err != nil {
 			return "", err

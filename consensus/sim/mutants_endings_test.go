@@ -1,23 +1,23 @@
 package sim
 
 // What counts for a while, and against whom (state/expiry.go), each rule taken out.
-var endingMutants = []mutant{
-	{"the restart window is measured with the wall clock", []change{
+var timeWindowMutants = []mutant{
+	{"the restart window is measured with the wall clock", []sourceEdit{
 		{"state/failure.go", "\tif c.formatEnabled(8) {\n\t\tf.Recent", "	if false {\n		f.Recent"},
 		{"state/failure.go", "if stays || c.formatEnabled(8) {", "if stays {"},
 		{"state/format.go", "if s.FormatEnabled(8) && hasWallClockTimes ||", "if false ||"}}, 64, ""},
-	{"the leader never expires the failures of a group", []change{
+	{"the leader never expires the failures of a group", []sourceEdit{
 		{"plan/expiry.go", "if f.entryAge(e.Entry) < e.For {", "if f.entryAge(e.Entry) < e.For || e.Group != \"\" {"}}, 64, ""},
-	{"a site-wide power failure counts toward the quarantine of each node", []change{
+	{"a site-wide power failure counts toward the quarantine of each node", []sourceEdit{
 		{"state/crash.go", "		alone = false\n", ""},
 		{"state/crash.go", "		o.Falls[last].Alone = false\n", ""}}, 64, ""},
-	{"a quarantined node is not used as the last resort", []change{
+	{"a quarantined node is not used as the last resort", []sourceEdit{
 		{"plan/log_replication.go", "verdict.Reason.Code == reason.NodeQuarantined && s.FormatEnabled(8)", "false"}}, 64, ""},
-	{"a new leader treats pending expiries as due instead of timing them itself", []change{
+	{"a new leader treats pending expiries as due instead of timing them itself", []sourceEdit{
 		{"core/leader_facts.go", "Age: ageOrStart(d.times.expiry, x.Entry, d.now)}", "Age: d.now - d.times.expiry[x.Entry]}"}}, 0, "core"},
-	{"the off readings of two outlets may be arbitrarily far apart", []change{
+	{"the off readings of two outlets may be arbitrarily far apart", []sourceEdit{
 		{"plan/fence.go", "\tif d > state.MaxReadingGap(readings) {", "	if false {"},
 		{"state/evidence.go", "ev.Apart > 0 && ev.Apart <= MaxReadingGap(parts)", "true"}}, 0, "plan"},
-	{"an off reading still counts after the outlet was switched on again", []change{
+	{"an off reading still counts after the outlet was switched on again", []sourceEdit{
 		{"state/evidence.go", "	return slices.ContainsFunc(s.Fences, func(f Fence) bool {\n		return f.Target.Node == n &&", "	return slices.ContainsFunc(s.Fences, func(f Fence) bool {\n		return false &&"}}, 0, "plan"},
 }

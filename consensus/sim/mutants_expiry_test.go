@@ -2,11 +2,11 @@ package sim
 
 // Rules about addresses that expire (consensus/DESIGN.md, "Address expiry"), each taken out.
 var expiryMutants = []mutant{
-	{"the expiry wait allows neither for the last extension nor for the kernel's delay", []change{
+	{"the expiry wait allows neither for the last extension nor for the kernel's delay", []sourceEdit{
 		{"lease/lapse.go", "x := Reach(lifetime) + lifetime + kernelLate", "x := lifetime"}}, 64, ""},
 	{
 		"the expiry wait omits the time between a renewal and its extension",
-		[]change{
+		[]sourceEdit{
 			{
 				"lease/lapse.go",
 				"x := Reach(lifetime) + lifetime + kernelLate",
@@ -16,15 +16,15 @@ var expiryMutants = []mutant{
 		64,
 		"",
 	},
-	{"addresses are still extended after the Lapse of their group", []change{
+	{"addresses are still extended after the Lapse of their group", []sourceEdit{
 		{"core/owner_expiry.go", "g.LapseAt != 0 || ", ""}}, 256, ""},
-	{"a lease grant extends addresses before the owner has applied the committed entries", []change{
+	{"a lease grant extends addresses before the owner has applied the committed entries", []sourceEdit{
 		{"lease/lease.go", "o.granted.k != 0 && applied >= o.index\n", "o.granted.k != 0\n"}}, 0, "lease"},
-	{"the extension deadline counts from the lease grant instead of the renewal", []change{
+	{"the extension deadline counts from the lease grant instead of the renewal", []sourceEdit{
 		{"core/owner_expiry.go", "ExtendAddresses{Until: at + window", "ExtendAddresses{Until: o.now + window"}}, 64, ""},
 	{
 		"a node that did not create a Lapse counts the expiry wait from its own last renewal record",
-		[]change{
+		[]sourceEdit{
 			{
 				"core/leader_facts.go",
 				"d.leaseStamps.Intent(d.clock(), d.st.Group(cmd.Group).Owner.Node, e.Index, d.isReady() && e.Term == d.term)",
@@ -34,11 +34,11 @@ var expiryMutants = []mutant{
 		0,
 		"core",
 	},
-	{"expiry ignores resources that were dropped from the group but may still run", []change{
+	{"expiry ignores resources that were dropped from the group but may still run", []sourceEdit{
 		{"state/lapse.go", "return expiresAfter(slices.Concat(g.Held, g.Dropped))", "return expiresAfter(g.Held)"}}, 0, "state"},
-	{"a resource without a lifetime is assumed to expire", []change{
+	{"a resource without a lifetime is assumed to expire", []sourceEdit{
 		{"state/lapse.go", "\treturn 0, r.Twice || r.RunsEverywhere()\n", "	return 0, true\n"}}, 0, "state"},
-	{"a file system without a disk reservation is assumed to expire", []change{
+	{"a file system without a disk reservation is assumed to expire", []sourceEdit{
 		{"state/lapse.go", "		return t, t > 0\n", "		return t, true\n"},
 		{"state/lapse.go", "r.Filesystem != nil && r.Lifetime() > 0 && r.ID", "r.Filesystem != nil && r.ID"}}, 0, "state"},
 }

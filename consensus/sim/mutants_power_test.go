@@ -2,16 +2,16 @@ package sim
 
 // How machines are switched off and on, each rule taken out. Short worlds must notice (TestPower), or a story.
 var powerMutants = []mutant{
-	{"a power-on may overlap with the power-off of another fence", []change{
+	{"a power-on may overlap with the power-off of another fence", []sourceEdit{
 		{"state/power.go", "if !s.FormatEnabled(8) {\n\t\treturn \"\"", "if true {\n		return \"\""},
-		{"state/evidence.go", "a.Op == fencing.OpOn && a.Device == off.Device && (a.End == 0 || a.End > off.Begin)", "false"}}, 40, inShortWorlds},
-	{"a machine that a delayed power-off has hit is not powered on again", []change{
-		{"plan/power_on.go", "late := s.LatePowerOff(fe); late != nil", "late := s.LatePowerOff(fe); late != nil && late.N < 0"}}, 400, inShortWorlds},
-	{"a new boot that was powered off in place of the fenced boot is not powered on again", []change{
+		{"state/evidence.go", "a.Op == fencing.OpOn && a.Device == off.Device && (a.End == 0 || a.End > off.Begin)", "false"}}, 40, caughtByPower},
+	{"a machine that a delayed power-off has hit is not powered on again", []sourceEdit{
+		{"plan/power_on.go", "late := s.LatePowerOff(fe); late != nil", "late := s.LatePowerOff(fe); late != nil && late.N < 0"}}, 400, caughtByPower},
+	{"a new boot that was powered off in place of the fenced boot is not powered on again", []sourceEdit{
 		{"plan/power_on.go", "!s.FormatEnabled(8) || n == nil || n.Up.Boot == fe.Target.Boot", "s != nil || n == nil"}}, 1, ""},
-	{"a hypervisor's off reading is trusted before any command was sent", []change{
-		{"sim/power.go", "at.was && at.b.virtual", "false"}}, 60, inShortWorlds},
-	{"the off reading of a recently restarted fence device is trusted", []change{
+	{"a hypervisor's off reading is trusted before any command was sent", []sourceEdit{
+		{"sim/power.go", "at.was && at.b.virtual", "false"}}, 60, caughtByPower},
+	{"the off reading of a recently restarted fence device is trusted", []sourceEdit{
 		{"sim/power.go", "!at.knows() && !at.a.Ran", "false"},
-		{"sim/power.go", "at.was && (at.knows() || !ok || at.p.m.clock()-back >= awakeFor)", "at.was && (ok || back == 0)"}}, 60, inShortWorlds},
+		{"sim/power.go", "at.was && (at.knows() || !ok || at.p.m.clock()-back >= awakeFor)", "at.was && (ok || back == 0)"}}, 60, caughtByPower},
 }

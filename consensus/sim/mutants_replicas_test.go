@@ -1,45 +1,45 @@
 package sim
 
-// withReplicas is the pkg of mutants that TestReplicas must notice, in as many random worlds of each size as seeds says. No
+// caughtByReplicas is the pkg of mutants that TestReplicas must notice, in as many random worlds of each size as seeds says. No
 // scripted scenario counts for them. Those whose name says so are looked for with two nodes only.
-const withReplicas = "sim/../sim"
+const caughtByReplicas = "sim/../sim"
 
 // Each of these takes out a rule about replicas or about overruling a node.
 var replicaMutants = []mutant{
-	{"replicas: a node outside the in-sync set is promoted", []change{
+	{"replicas: a node outside the in-sync set is promoted", []sourceEdit{
 		{"state/replicas.go", "func (s *State) MissingWrites(g *GroupConfig, n ids.Node) (ids.Resource, *OutOfSyncNode) {", "func (s *State) MissingWrites(g *GroupConfig, n ids.Node) (ids.Resource, *OutOfSyncNode) {\n\tif s.Group(g.Name).LastEpoch != 0 {\n\t\treturn \"\", nil\n\t}"},
 		{"state/check_replicas.go", "(v []Violation) {\n\tviolate :=", "(v []Violation) {\n\tif cmd != nil {\n\t\treturn nil\n\t}\n\tviolate :="},
-		{"core/replica_plan.go", "if v := p.View; !v.Node(v.Self).Complete {", "if v := p.View; false {"}}, 100, withReplicas},
+		{"core/replica_plan.go", "if v := p.View; !v.Node(v.Self).Complete {", "if v := p.View; false {"}}, 100, caughtByReplicas},
 	// Two overrules from the same term are too rare in random worlds. The model of the witness vote finds them.
-	{"overrule: the two nodes do not use separate ranges of terms", []change{
+	{"overrule: the two nodes do not use separate ranges of terms", []sourceEdit{
 		{"vote/overrule.go", "	return r * termsPerRange", "	return term + termsPerRange"}}, 0, "vote"},
-	{"replicas on two nodes: the log's record of an overrule is ignored", []change{
-		{"core/witness_record.go", "	return v.st.Votes.Overruled\n", "	return \"\"\n"}}, 1000, withReplicas},
-	{"replicas: a primary on another node does not block a promotion", []change{
-		{"state/replicas_primary.go", "	if x.Version == 0 {", "	if true {"}}, 1000, withReplicas},
-	{"replicas: a group is released before a lagging standby has left the in-sync set", []change{
-		{"core/replica_requests.go", "return needed && cmd.Epoch == epoch", "return false && needed && cmd.Epoch == epoch"}}, 1000, withReplicas},
-	{"replicas: an owner cannot return to the in-sync set", []change{
-		{"state/cmd_replica_set.go", "cmd.Node == cmd.Inc.Node && c.formatEnabled(9)", "false"}}, 1000, withReplicas},
-	{"replicas: a failover waits for every replica report without a timeout", []change{
-		{"plan/placement.go", "f.outage(p.group).Unowned >= ReplicaReportTimeout", "false"}}, 1000, withReplicas},
-	{"replicas on two nodes: the leader writes a void vote without confirming that its peer is alive", []change{
-		{"core/leader_witness.go", "\t\td.verifyPartner()\n\t\treturn\n", "\t\tnext = vote.Vote{Epoch: d.newVoteEpoch()}\n"}}, 2000, withReplicas},
-	{"replicas: status ranks replicas only by when they left the in-sync set", []change{
-		{"plan/replicas_loss.go", "f.compare(*best) > 0", "!f.behind.Rejoined && f.behind.Since > best.behind.Since"}}, 1000, withReplicas},
-	{"replicas: accept-loss describes a damaged replica as if it were intact", []change{
-		{"state/replicas.go", "c == nil || c.Is != CopyLost {\n		return b.Since", "c == nil || true {\n		return b.Since"}}, 1000, withReplicas},
-	{"replicas: a failed switchover does not cancel the move", []change{
-		{"state/cmd_grant.go", "case g.Why.Code == reason.Moved &&", "case false &&"}}, 1000, withReplicas},
+	{"replicas on two nodes: the log's record of an overrule is ignored", []sourceEdit{
+		{"core/witness_record.go", "	return v.st.Votes.Overruled\n", "	return \"\"\n"}}, 1000, caughtByReplicas},
+	{"replicas: a primary on another node does not block a promotion", []sourceEdit{
+		{"state/replicas_primary.go", "	if x.Version == 0 {", "	if true {"}}, 1000, caughtByReplicas},
+	{"replicas: a group is released before a lagging standby has left the in-sync set", []sourceEdit{
+		{"core/replica_requests.go", "return needed && cmd.Epoch == epoch", "return false && needed && cmd.Epoch == epoch"}}, 1000, caughtByReplicas},
+	{"replicas: an owner cannot return to the in-sync set", []sourceEdit{
+		{"state/cmd_replica_set.go", "cmd.Node == cmd.Inc.Node && c.formatEnabled(9)", "false"}}, 1000, caughtByReplicas},
+	{"replicas: a failover waits for every replica report without a timeout", []sourceEdit{
+		{"plan/placement.go", "f.outage(p.group).Unowned >= ReplicaReportTimeout", "false"}}, 1000, caughtByReplicas},
+	{"replicas on two nodes: the leader writes a void vote without confirming that its peer is alive", []sourceEdit{
+		{"core/leader_witness.go", "\t\td.verifyPartner()\n\t\treturn\n", "\t\tnext = vote.Vote{Epoch: d.newVoteEpoch()}\n"}}, 2000, caughtByReplicas},
+	{"replicas: status ranks replicas only by when they left the in-sync set", []sourceEdit{
+		{"plan/replicas_loss.go", "f.compare(*best) > 0", "!f.behind.Rejoined && f.behind.Since > best.behind.Since"}}, 1000, caughtByReplicas},
+	{"replicas: accept-loss describes a damaged replica as if it were intact", []sourceEdit{
+		{"state/replicas.go", "c == nil || c.Is != CopyLost {\n		return b.Since", "c == nil || true {\n		return b.Since"}}, 1000, caughtByReplicas},
+	{"replicas: a failed switchover does not cancel the move", []sourceEdit{
+		{"state/cmd_grant.go", "case g.Why.Code == reason.Moved &&", "case false &&"}}, 1000, caughtByReplicas},
 }
 
 // Each of these takes out a consequence of divergence.
 var divergenceMutants = []mutant{
-	{"divergence: nodes are still fenced while the states differ", []change{
-		{"plan/divergence.go", "	if len(f.Diverged) == 0 {\n		return ops", "	if true {\n		return ops"}}, 1, diverged},
-	{"divergence: groups are still granted while the states differ", []change{
-		{"plan/placement.go", "if why := f.divergenceReason(); !why.IsZero() {", "if why := f.divergenceReason(); false {"}}, 1, diverged},
+	{"divergence: nodes are still fenced while the states differ", []sourceEdit{
+		{"plan/divergence.go", "	if len(f.Diverged) == 0 {\n		return ops", "	if true {\n		return ops"}}, 1, caughtByDivergence},
+	{"divergence: groups are still granted while the states differ", []sourceEdit{
+		{"plan/placement.go", "if why := f.divergenceReason(); !why.IsZero() {", "if why := f.divergenceReason(); false {"}}, 1, caughtByDivergence},
 }
 
-// diverged is the pkg of mutants that the tests with a corrupted node must notice.
-const diverged = "./sim/."
+// caughtByDivergence is the pkg of mutants that the tests with a corrupted node must notice.
+const caughtByDivergence = "./sim/."

@@ -15,11 +15,11 @@ import (
 	"testing"
 )
 
-var only = flag.String("mutant", "", "only the mutants whose name holds this text")
+var mutantFilter = flag.String("mutant", "", "only the mutants whose name holds this text")
 
-// noticed names the seeds that noticed a mutant when this was written, where the search takes long. They are tried first; as the product
+// knownSeeds names the seeds that noticed a mutant when this was written, where the search takes long. They are tried first; as the product
 // changes they may see nothing any more, which costs time and nothing else. The log of TestMutants names the new ones.
-var noticed = map[string]uint64{
+var knownSeeds = map[string]uint64{
 	"an interrupted adoption stops only the resources that it had reached":                 277,
 	"a power-on may overlap with the power-off of another fence":                           186,
 	"a boot that is marked for fencing may announce itself and does not reset":             48,
@@ -42,15 +42,15 @@ var noticed = map[string]uint64{
 // the stories notice, which see nothing in the product as it is.
 func TestMutants(t *testing.T) {
 	dir := t.TempDir()
-	list := slices.DeleteFunc(slices.Clone(everyMutant), func(m mutant) bool { return !strings.Contains(m.name, *only) })
-	files, err := overlay(dir, list)
+	list := slices.DeleteFunc(slices.Clone(allMutants), func(m mutant) bool { return !strings.Contains(m.name, *mutantFilter) })
+	files, err := writeOverlay(dir, list)
 	if err != nil {
 		t.Fatal(err)
 	}
 	programs := map[string]string{}
 	for _, m := range list {
 		if programs[m.pkg] == "" {
-			if programs[m.pkg], err = build(dir, files, m.dir()); err != nil {
+			if programs[m.pkg], err = buildTestProgram(dir, files, m.dir()); err != nil {
 				t.Fatal(err)
 			}
 			// What fails without a mutant would pass for one that was caught.
@@ -80,16 +80,16 @@ func (m mutant) dir() string { return filepath.Join("..", cmp.Or(m.pkg, "sim")) 
 
 // run runs the tests that must notice the mutant. It returns by what it was caught, or nothing.
 func (m mutant) run(n int, program string) (string, error) {
-	tries := [][]string{{"-test.run", "TestStories"}, {"-test.run", "TestSeeds", "-seeds", fmt.Sprint(m.seeds), "-stop", "1"}}
-	switch seed := noticed[m.name]; {
-	case m.pkg == inShortWorlds:
+	tries := [][]string{{"-test.run", "TestScenarios"}, {"-test.run", "TestSeeds", "-seeds", fmt.Sprint(m.seeds), "-stop", "1"}}
+	switch seed := knownSeeds[m.name]; {
+	case m.pkg == caughtByPower:
 		tries = [][]string{{"-test.run", "TestPower", "-from", fmt.Sprint(max(1, seed)), "-short", fmt.Sprint(m.seeds), "-stop", "1"}}
-	case m.pkg == inPairs:
+	case m.pkg == caughtByPairs:
 		tries = [][]string{
-			{"-test.run", "TestOldPairs|TestPairs.|TestTableOfFailures", "-pairs", "100", "-rows", fmt.Sprint(len(failures))},
+			{"-test.run", "TestRegressionPairs|TestPairs.|TestTableOfFailures", "-pairs", "100", "-rows", fmt.Sprint(len(componentFailures))},
 			{"-test.run", "TestPairs$", "-from", fmt.Sprint(max(1, seed)), "-pairs", fmt.Sprint(m.seeds), "-stop", "1"},
 		}
-	case m.pkg == withReplicas:
+	case m.pkg == caughtByReplicas:
 		test := "TestReplicas"
 		if strings.HasPrefix(m.name, "replicas on two nodes") {
 			test += "/2-nodes"
@@ -98,29 +98,29 @@ func (m mutant) run(n int, program string) (string, error) {
 		if seed != 0 {
 			tries = slices.Insert(tries, 0, []string{"-test.run", test, "-from", fmt.Sprint(seed), "-runs", "1"})
 		}
-	case m.pkg == inStatus:
+	case m.pkg == caughtByStatus:
 		tries = [][]string{{"-test.run", "TestStatus$", "-status-seeds", fmt.Sprint(m.seeds)}}
-	case m.pkg == diverged:
+	case m.pkg == caughtByDivergence:
 		tries = [][]string{{"-test.run", "TestDivergence"}}
 	case m.pkg == "state":
 		tries = [][]string{{"-rapid.checks", "100"}}
 	case m.pkg != "":
 		tries = [][]string{{}}
 	case m.seeds == 0:
-		tries = [][]string{{"-test.run", "TestStories/watchdog"}}
+		tries = [][]string{{"-test.run", "TestScenarios/watchdog"}}
 	case seed != 0:
 		tries = append([][]string{{"-test.run", "TestSeeds", "-from", fmt.Sprint(seed), "-seeds", "1"}}, tries...)
 	}
 	for _, args := range tries {
-		if how, err := m.test(n, program, args...); how != "" || err != nil {
+		if how, err := m.runProgram(n, program, args...); how != "" || err != nil {
 			return how, err
 		}
 	}
 	return "", nil
 }
 
-// test runs a program as the mutant.
-func (m mutant) test(n int, program string, args ...string) (string, error) {
+// runProgram runs a program as the mutant.
+func (m mutant) runProgram(n int, program string, args ...string) (string, error) {
 	cmd := exec.Command(program, append(args, "-test.failfast", "-test.timeout", "10m")...)
 	cmd.Dir = m.dir()
 	cmd.Env = append(os.Environ(), "PICKET_SIM_SEEDS=", fmt.Sprintf("%s=%d", mutantEnv, n))
@@ -128,13 +128,13 @@ func (m mutant) test(n int, program string, args ...string) (string, error) {
 	if err == nil {
 		return "", nil
 	}
-	return caughtBy(string(out))
+	return firstFailure(string(out))
 }
 
 var seedLine = regexp.MustCompile(`((?:seed|world) \d+) \(`)
 
-// caughtBy finds the first thing that was noticed.
-func caughtBy(out string) (string, error) {
+// firstFailure finds the first thing that was noticed.
+func firstFailure(out string) (string, error) {
 	seed := ""
 	for line := range strings.Lines(out) {
 		if m := seedLine.FindStringSubmatch(line); m != nil {
@@ -145,15 +145,15 @@ func caughtBy(out string) (string, error) {
 		}
 	}
 	for line := range strings.Lines(out) {
-		if strings.Contains(line, "--- FAIL: Test") && !strings.Contains(line, "TestSeeds") && strings.TrimSpace(line) != "" && !strings.Contains(line, "TestStories (") {
+		if strings.Contains(line, "--- FAIL: Test") && !strings.Contains(line, "TestSeeds") && strings.TrimSpace(line) != "" && !strings.Contains(line, "TestScenarios (") {
 			return strings.TrimSpace(line), nil
 		}
 	}
 	return "", fmt.Errorf("it failed in another way:\n%.2000s", out)
 }
 
-// build builds the tests of a package, seen from this one, with all mutants. They are the tests of the default tier.
-func build(dir, overlay, pkg string) (string, error) {
+// buildTestProgram builds the tests of a package, seen from this one, with all mutants. They are the tests of the default tier.
+func buildTestProgram(dir, overlay, pkg string) (string, error) {
 	program := filepath.Join(dir, filepath.Base(pkg)+".test")
 	out, err := exec.Command("go", "test", "-c", "-vet=off", "-overlay", overlay, "-o", program, pkg).CombinedOutput()
 	if err != nil {

@@ -1,32 +1,32 @@
 package sim
 
-// inStatus is the pkg of mutants that TestStatus must notice.
-const inStatus = "./sim/../sim"
+// caughtByStatus is the pkg of mutants that TestStatus must notice.
+const caughtByStatus = "./sim/../sim"
 
 const statusDir = "../cmd/picket/status/"
 
 // statusMutants each restore a false statement that status has made in the past.
 var statusMutants = []mutant{
-	{"status: a group is healthy for the first 10 s of a stop", []change{
+	{"status: a group is healthy for the first 10 s of a stop", []sourceEdit{
 		{"plan/activity.go", "u.Age >= briefSwitchover", "u.Age >= SlowOperationThreshold"},
-		{"plan/trouble.go", "outage.Age >= briefSwitchover", "outage.Age >= SlowOperationThreshold"}}, 0, inStatus},
-	{"status: downtime counts from the failure of a stop", []change{
-		{statusDir + "returns.go", "		c.noteStop(e)\n", ""}}, 0, inStatus},
-	{"status: a rebooted node is called unreachable", []change{
+		{"plan/trouble.go", "outage.Age >= briefSwitchover", "outage.Age >= SlowOperationThreshold"}}, 0, caughtByStatus},
+	{"status: downtime counts from the failure of a stop", []sourceEdit{
+		{statusDir + "returns.go", "		c.noteStop(e)\n", ""}}, 0, caughtByStatus},
+	{"status: a rebooted node is called unreachable", []sourceEdit{
 		{"plan/rejoin.go", "return x.isHeard() && x.boot != \"\"", `return false && x.boot != ""`},
-		{"plan/trouble.go", "x.Silent && owner != facts.Self", "x.Silent || true"}}, 0, inStatus},
-	{"status: fence confirm is recommended for a running node", []change{
-		{"plan/fence_status.go", "running := x != nil &&", "running := false &&"}}, 0, inStatus},
-	{"status: a past recovery is reported as the present location", []change{
-		{statusDir + "returns.go", "failed and recovered on %s: %s", "failed and runs on %s again: %s"}}, 0, inStatus},
-	{"status: an election is reported as a loss of quorum", []change{
-		{statusDir + "render.go", "if !s.Quorum.OK {", `if !s.Quorum.OK || v.Leader == "" {`}}, 0, inStatus},
-	{"status: an unconfirmed answer is called healthy", []change{
-		{statusDir + "status.go", "	warnIfUnconfirmed(&s)\n", ""}}, 0, inStatus},
-	{"status: a correct fence is called contradicted", []change{
-		{"plan/fence_status.go", "if ff.SinceProof < 2*timingOf(s).Dead {", "if false {"}}, 0, inStatus},
-	{"status: a dead link is said to carry heartbeats", []change{
-		{statusDir + "why.go", "case l.State == heartbeat.LinkUp:", "case true:"}}, 0, inStatus},
-	{"status: an outdated definition is reported as an outage", []change{
-		{"plan/trouble.go", "gv.State == \"unmanaged\" && activity.checksOldDefinition(&s, g)", "false"}}, 0, inStatus},
+		{"plan/trouble.go", "x.Silent && owner != facts.Self", "x.Silent || true"}}, 0, caughtByStatus},
+	{"status: fence confirm is recommended for a running node", []sourceEdit{
+		{"plan/fence_status.go", "running := x != nil &&", "running := false &&"}}, 0, caughtByStatus},
+	{"status: a past recovery is reported as the present location", []sourceEdit{
+		{statusDir + "returns.go", "failed and recovered on %s: %s", "failed and runs on %s again: %s"}}, 0, caughtByStatus},
+	{"status: an election is reported as a loss of quorum", []sourceEdit{
+		{statusDir + "render.go", "if !s.Quorum.OK {", `if !s.Quorum.OK || v.Leader == "" {`}}, 0, caughtByStatus},
+	{"status: an unconfirmed answer is called healthy", []sourceEdit{
+		{statusDir + "status.go", "	warnIfUnconfirmed(&s)\n", ""}}, 0, caughtByStatus},
+	{"status: a correct fence is called contradicted", []sourceEdit{
+		{"plan/fence_status.go", "if ff.SinceProof < 2*timingOf(s).Dead {", "if false {"}}, 0, caughtByStatus},
+	{"status: a dead link is said to carry heartbeats", []sourceEdit{
+		{statusDir + "check_reasons.go", "case l.State == heartbeat.LinkUp:", "case true:"}}, 0, caughtByStatus},
+	{"status: an outdated definition is reported as an outage", []sourceEdit{
+		{"plan/trouble.go", "gv.State == \"unmanaged\" && activity.checksOldDefinition(&s, g)", "false"}}, 0, caughtByStatus},
 }

@@ -2,14 +2,14 @@ package sim
 
 import "testing"
 
-// change is one textual replacement in a source file below consensus/; the text must be there once.
-type change struct{ file, old, new string }
+// sourceEdit is one textual replacement in a source file below consensus/; the text must be there once.
+type sourceEdit struct{ file, old, new string }
 
 // mutant is the product with one safety rule taken out.
 type mutant struct {
-	name    string
-	changes []change
-	seeds   int // how many seeds may be needed beside the stories; 0: only the stories of watchdogs run
+	name  string
+	edits []sourceEdit
+	seeds int // how many seeds may be needed beside the stories; 0: only the stories of watchdogs run
 	// pkg is another package below consensus/ whose own tests must notice, where the rule does not show in what
 	// happens, only in what might.
 	pkg string
@@ -17,103 +17,103 @@ type mutant struct {
 
 // The rules that were taken out. Where two packages hold the same rule (the planner does not ask, and the
 // state machine refuses), both are broken: what is tested is that the simulator sees it.
-var mutantList = []mutant{
-	{"a group that has an owner is granted again", []change{
+var safetyMutants = []mutant{
+	{"a group that has an owner is granted again", []sourceEdit{
 		{"state/cmd_grant.go", "	if g.Epoch != 0 {\n		return refuse(reason.RefusedOwned", "	if false {\n		return refuse(reason.RefusedOwned"},
 		{"plan/placement.go", "if g.Epoch != 0 || g.Stopped ||", "if (g.Epoch != 0 && g.Phase != state.PhaseStarted) || g.Stopped ||"}}, 16, ""},
-	{"a grant is applied although the release before it was lost", []change{
+	{"a grant is applied although the release before it was lost", []sourceEdit{
 		{"state/cmd_grant.go", "	if g.Epoch != 0 {\n		return refuse(reason.RefusedOwned", "	if false {\n		return refuse(reason.RefusedOwned"}}, 64, ""},
-	{"a fence is confirmed together with its attempt, without the drain time", []change{
+	{"a fence is confirmed together with its attempt, without the drain time", []sourceEdit{
 		{"core/leader_followup.go", "x.SinceProof = 0", "x.SinceProof = 1 << 40"}}, 0, "core"},
-	{"a power-off counts as proof without being read back", []change{
+	{"a power-off counts as proof without being read back", []sourceEdit{
 		{"state/evidence.go", "case r.Op != fencing.OpOff || r.Outcome != fencing.OutcomeOff || r.OffReadings < 2:", "case r.Op != fencing.OpOff || (r.Sent == 0 && !r.AlreadyOff):"},
 		{"core/leader_facts.go", "if a.Report.Outcome == fencing.OutcomeOff {", "if true {"}}, 64, ""},
-	{"a boot that is marked for fencing may announce itself and does not reset", []change{
+	{"a boot that is marked for fencing may announce itself and does not reset", []sourceEdit{
 		{"state/cmd_node_up.go", "if slices.Contains(old.Condemned, cmd.Boot) {", "if false {"},
 		{"core/lifecycle.go", "if n.st.IsMarkedForFencing(n.opt.Self, n.opt.Boot) {", "if false {"}}, 48, ""},
-	{"a start does not require a lease", []change{
+	{"a start does not require a lease", []sourceEdit{
 		{"lease/lease.go", "return o.granted.k != 0 && o.granted.at >= since && applied >= o.index && now < o.granted.at+o.cfg.Lease-o.cfg.Budget", "return true"}}, 8, ""},
-	{"a start may use a lease that was requested before the grant", []change{
+	{"a start may use a lease that was requested before the grant", []sourceEdit{
 		{"lease/lease.go", "o.granted.k != 0 && o.granted.at >= since &&", "o.granted.k != 0 &&"}}, 32, ""},
-	{"an owner does not stop its groups when its lease runs out", []change{
+	{"an owner does not stop its groups when its lease runs out", []sourceEdit{
 		{"core/owner_stop.go", "if !l.state.holdsGrant() || !o.hasReached(o.stopBy(l)) {", "if true {"}}, 16, ""},
-	{"the core does not ask to be woken when a wait ends", []change{
+	{"the core does not ask to be woken when a wait ends", []sourceEdit{
 		{"core/wake.go", "\ts.nextWake = min(s.nextWake, at)\n", ""}}, 0, "core"},
-	{"the leader permits a power command without a quorum round", []change{
+	{"the leader permits a power command without a quorum round", []sourceEdit{
 		{"core/leader.go", "d.emit(Verify{Nonce: n})", "d.handleVerified(Verified{Nonce: n, OK: true})"}}, 32, ""},
-	{"a power attempt does not require a committed entry", []change{
+	{"a power attempt does not require a committed entry", []sourceEdit{
 		{"core/executor.go", "for _, a := range f.Attempts {\n			k := attemptKey{f.ID, a.N}", "for _, a := range append([]state.Attempt{{N: f.Begun + 1, Executor: x.opt.Self, Device: \"ipmi-1\", Op: fencing.OpOff, Deadline: time.Minute}}, f.Attempts...) {\n			k := attemptKey{f.ID, a.N}"},
 		{"core/leader.go", "\treturn false\n}\n\nfunc (d *leader) handleVerified", "\treturn true\n}\n\nfunc (d *leader) handleVerified"}}, 32, ""},
-	{"a node is declared lost without the agreement of a second node", []change{
+	{"a node is declared lost without the agreement of a second node", []sourceEdit{
 		{"plan/node_view.go", "case !fact.isSilenceConfirmed(t):", "case false:"}}, 64, ""},
-	{"a released group may start again under the same epoch", []change{
+	{"a released group may start again under the same epoch", []sourceEdit{
 		{"core/owner.go", "mustStop(g) && g.Owner == o.inc && l.state == localActive:",
 			"mustStop(g) && g.Owner == o.inc && l.stopBeganAt == 0 && !l.state.isFinal():"},
 		{"core/owner_stop.go", "if l.state == localActive && !mustWait(l.name) {",
 			"if l.stopBeganAt == 0 && !l.state.isFinal() && !mustWait(l.name) {"},
 		{"core/owner_stop.go", "\t\tl.state = localReleased\n\t\to.requestRecord()\n\t\to.reports.enqueueSince(\"group/\"+string(l.name), l.stopBeganAt, state.Released{", "\t\tl.state = localActive\n\t\to.requestRecord()\n\t\to.reports.enqueueSince(\"group/\"+string(l.name), l.stopBeganAt, state.Released{"}}, 32, ""},
-	{"a new boot inherits the groups of the previous boot without a fence", []change{
+	{"a new boot inherits the groups of the previous boot without a fence", []sourceEdit{
 		{"state/cmd_node_up.go", "if o.Boot == cmd.Boot {", "if true {"}}, 32, ""},
-	{"a revocation ends the ownership without waiting for the release", []change{
+	{"a revocation ends the ownership without waiting for the release", []sourceEdit{
 		{"state/cmd_revoke.go", "g.Phase = PhaseRevoked\n	g.RevokeAt = c.index\n	g.RevokeFor = cmd.For\n	g.Why = clipReason(cmd.Why)\n	g.Since = c.at", "c.endOwnership(g, cmd.Why)"}}, 16, ""},
-	{"a power-off is permitted after its fence has closed", []change{
+	{"a power-off is permitted after its fence has closed", []sourceEdit{
 		{"core/leader.go", "f.Open() && !t.Former", "true || !t.Former"}}, 400, ""},
-	{"a power command is assumed to have no effect after its attempt has ended", []change{
+	{"a power command is assumed to have no effect after its attempt has ended", []sourceEdit{
 		{"state/power.go", "return a.Settled == 0 && a.Report.Sent > 0 && a.Report.Outcome != done", "return done == \"\""}}, 1, ""},
-	{"heartbeats of the fenced boot do not contradict an off reading", []change{
+	{"heartbeats of the fenced boot do not contradict an off reading", []sourceEdit{
 		{"plan/fence.go", "return x.fact.Age >= 2*timingOf(s).Interval && !x.fact.Others", "return true"}}, 1, ""},
-	{"a witness node may own groups", []change{
+	{"a witness node may own groups", []sourceEdit{
 		{"state/cmd_grant.go", "case n.Role != Member:\n		return deny(\"a witness does not run groups\")\n	case !slices.Contains(gc.Nodes, cmd.To.Node):", "case false:"},
 		{"plan/placement.go", "order := slices.Clone(p.conf.Nodes)", "order := append([]ids.Node{\"node3\"}, p.conf.Nodes...)"},
 		{"plan/placement.go", "case x.node.Role != state.Member:", "case false:"}}, 16, ""},
-	{"an interrupted adoption stops only the resources that it had reached", []change{
+	{"an interrupted adoption stops only the resources that it had reached", []sourceEdit{
 		{"core/owner_stop.go", "\tif l.leftover {\n\t\tl.runner.MarkUnknown(o.now)", "\tif l.leftover && l.runner.Phase() == resources.PhaseStopped {\n\t\tl.runner.MarkUnknown(o.now)"},
 		{"../resources/step.go", "if e.adopt { // it may", "if false { // it may"}}, 512, ""},
-	{"a leader does not count its own new boot as proof of a reboot", []change{
+	{"a leader does not count its own new boot as proof of a reboot", []sourceEdit{
 		{"core/leader_facts.go", "if fe.Target.Node == d.opt.Self && d.inc.Gen != 0 {", "if false {"}}, 1, ""},
-	{"a stale lease is not reset when nothing is running", []change{
+	{"a stale lease is not reset when nothing is running", []sourceEdit{
 		{"core/owner.go", "if o.lease.Stale(o.now) && !o.mayBeRunning() {", "if false {"}}, 1, "core"},
-	{"a resource that is dropped from a group is not reserved until it has stopped", []change{
+	{"a resource that is dropped from a group is not reserved until it has stopped", []sourceEdit{
 		{"state/reserve.go", "[][]ResourceConfig{g.Held, g.Dropped}", "[][]ResourceConfig{g.Held}"},
 		{"state/check_claims.go", "[][]ResourceConfig{g.Held, g.Dropped}", "[][]ResourceConfig{g.Held}"},
 		{"state/check.go", "hold(&g.Dropped[i], true)", "_ = i"}}, 1, ""},
-	{"time during which a process did not run counts as the silence of its peers", []change{
+	{"time during which a process did not run counts as the silence of its peers", []sourceEdit{
 		{"core/core.go", "\tc.peers.discountDelay(by, shift)\n\tif by > 0 && missed > 0 {", "	if false {"}}, 96, ""},
-	{"a node shuts down although an open fence needs it for quorum", []change{
+	{"a node shuts down although an open fence needs it for quorum", []sourceEdit{
 		{"core/lifecycle_shutdown.go", "if n.hasElapsed(n.lingerSince, maxLinger) ||", "if true ||"}}, 1, ""},
-	{"a node that is marked for fencing counts toward quorum during a shutdown", []change{
+	{"a node that is marked for fencing counts toward quorum during a shutdown", []sourceEdit{
 		{"core/cluster_shutdown.go", "case n.st.IsMarkedForFencing(s.Name, n.peers.view(s.Name).Beat.Boot):", "case false:"}}, 1, ""},
-	{"a node that has logged its departure exits although it is needed for quorum", []change{
+	{"a node that has logged its departure exits although it is needed for quorum", []sourceEdit{
 		{"core/lifecycle_shutdown.go", "(needed || n.mustLingerAsLeader())", "n.mustLingerAsLeader()"}}, 0, "core"},
-	{"leadership is transferred without the minimum time in office", []change{
+	{"leadership is transferred without the minimum time in office", []sourceEdit{
 		{"core/leader_handover.go", "!d.hasElapsed(max(d.readyAt, d.transferredAt), minLeadTime)", "false"}}, 1, ""},
-	{"the restart grace ends when the peer accepts connections, before its first heartbeat", []change{
+	{"the restart grace ends when the peer accepts connections, before its first heartbeat", []sourceEdit{
 		{"core/peers.go", "\tcase r != nil:\n\t\tr.ended = true\n", "\tcase r != nil:\n\t\tdelete(p.refusals, e.Peer)\n"}}, 128, ""},
-	{"a release is reported before the stop is verified", []change{
+	{"a release is reported before the stop is verified", []sourceEdit{
 		{"core/owner_stop.go", "	case resources.PhaseStopped, resources.PhaseStartFailed:\n		l.state = localReleased", "	case resources.PhaseStopped, resources.PhaseStartFailed, resources.PhaseStopping:\n		l.state = localReleased"}}, 8, ""},
-	{"a group is granted to a node that is not storing the log", []change{
+	{"a group is granted to a node that is not storing the log", []sourceEdit{
 		{"plan/placement.go", "excluded = v.logExclusion(s, p.group, n)", "excluded = reason.Reason{}"},
 		{"plan/log_replication.go", "x.fact.Still < t.Lease:", "true:"}}, 64, ""},
-	{"a blocked group is reported without a reason", []change{
+	{"a blocked group is reported without a reason", []sourceEdit{
 		{
 			"plan/status.go",
 			"\treturn \"held\", reason.New(reason.NoCandidate, \"why\", describeExclusions(p.verdicts))",
 			"	return \"held\", reason.Reason{}",
 		}}, 8, ""},
-	{"a reason is reported with an unfilled placeholder", []change{
+	{"a reason is reported with an unfilled placeholder", []sourceEdit{
 		{"plan/status.go", "return \"held\", reason.New(reason.WaitsForFence, \"node\", owner)", "return \"held\", reason.New(reason.WaitsForFence)"}}, 8, ""},
-	{"a node that owns no group is fenced", []change{
+	{"a node that owns no group is fenced", []sourceEdit{
 		{"state/cmd_fence_intent.go", "case cmd.Operator == \"\" && len(c.s.OwnedGroups(cmd.Target.Node, cmd.Target.Boot)) == 0:", "case false:"},
 		{"plan/fence.go", "\tfor _, inc := range s.OwningBoots(x.node.Name) {", "	for _, inc := range []ids.Incarnation{x.node.Up} {\n		if inc.Gen == 0 {\n			continue\n		}"},
 		{"plan/fence.go", "why.IsZero() || isBootUnmanaged(s, inc)", "why.IsZero()"}}, 32, ""},
 }
 
-// inShortWorlds is the pkg of mutants that TestPower must notice, in as many short worlds as seeds says.
-const inShortWorlds = "./sim"
+// caughtByPower is the pkg of mutants that TestPower must notice, in as many short worlds as seeds says.
+const caughtByPower = "./sim"
 
 // TestMutantsFollowTheSource: each mutant still finds the text that it changes.
 func TestMutantsFollowTheSource(t *testing.T) {
-	if _, err := overlay(t.TempDir(), everyMutant); err != nil {
+	if _, err := writeOverlay(t.TempDir(), allMutants); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -10,8 +10,8 @@ import (
 // TestMutantTexts demands that every mutant's text stands in the source once: without it a mutant would be found out
 // of step only where mutants are run.
 func TestMutantTexts(t *testing.T) {
-	for _, m := range everyMutant {
-		for _, c := range m.changes {
+	for _, m := range allMutants {
+		for _, c := range m.edits {
 			b, err := os.ReadFile(filepath.Join("..", c.file))
 			if err != nil {
 				t.Fatal(err)

@@ -2,79 +2,79 @@ package sim
 
 // The rules of the watchdog and of its bound, each taken out (consensus/DESIGN.md).
 var watchdogMutants = []mutant{
-	{"the watchdog bound omits the delay between a renewal and its feed", []change{
+	{"the watchdog bound omits the delay between a renewal and its feed", []sourceEdit{
 		{"lease/bound.go", "		return 2\n	}\n	return 3\n", "		return 1\n	}\n	return 2\n"}}, 0, ""},
-	{"the watchdog bound omits the feed caused by closing the device", []change{
+	{"the watchdog bound omits the feed caused by closing the device", []sourceEdit{
 		{"lease/bound.go", "	return 3\n", "	return 2\n"}}, 0, ""},
-	{"the watchdog bound omits the closing feed if PID 1 holds the descriptor", []change{
+	{"the watchdog bound omits the closing feed if PID 1 holds the descriptor", []sourceEdit{
 		{"core/owner_watchdog.go", "	facts.Held = false\n", ""}}, 0, ""},
-	{"the watchdog bound assumes that every device resets at its first timeout", []change{
+	{"the watchdog bound assumes that every device resets at its first timeout", []sourceEdit{
 		{"lease/longest.go", "return time.Duration(max(times, 1))*timeout + margin", "return timeout + margin"}}, 0, ""},
-	{"the watchdog bound ignores a drill that used a different timeout", []change{
+	{"the watchdog bound ignores a drill that used a different timeout", []sourceEdit{
 		{"lease/longest.go", "	if is == 0 {\n", "	if is == 0 || timeout != d.Timeout {\n"}}, 0, ""},
-	{"the watchdog bound has no allowance for a fast clock", []change{
+	{"the watchdog bound has no allowance for a fast clock", []sourceEdit{
 		{"lease/bound.go", "return x + (x+Rho-1)/Rho", "return x"}}, 0, ""},
-	{"the watchdog bound is measured only on the clock that may be slewed", []change{
+	{"the watchdog bound is measured only on the clock that may be slewed", []sourceEdit{
 		{"lease/stamps.go", "min(now.Boot-m.eff, now.Raw-m.raw)", "now.Boot-m.eff"}}, 0, ""},
-	{"the watchdog bound uses the cluster's timeout instead of the fenced node's", []change{
+	{"the watchdog bound uses the cluster's timeout instead of the fenced node's", []sourceEdit{
 		{"state/watchdog.go", "f.Watchdog.Longest = max(n.Guard.Longest, f.Watchdog.Timeout+t.WatchdogMargin)", "f.Watchdog.Longest = t.Watchdog + t.WatchdogMargin"}}, 0, ""},
-	{"a leader that has no timestamp for an intent assumes that the bound has elapsed", []change{
+	{"a leader that has no timestamp for an intent assumes that the bound has elapsed", []sourceEdit{
 		{"lease/stamps.go", "		s.ask(index, markAt(now))\n	}\n	return", "		s.ask(index, markAt(Clock{now.Boot - time.Hour, now.Raw - time.Hour}))\n	}\n	return"}}, 0, "lease"},
-	{"the watchdog bound is measured from the wrong log entry", []change{
+	{"the watchdog bound is measured from the wrong log entry", []sourceEdit{
 		{"lease/stamps.go", "if m[i].inc.Boot == b && m[i].index == index {", "if m[i].inc.Boot == b && m[i].index != index {"}}, 0, ""},
-	{"a lease is granted without a quorum round", []change{
+	{"a lease is granted without a quorum round", []sourceEdit{
 		{"core/leader_leases.go", "\td.emit(Verify{Nonce: n})",
 			"\td.finishLeaseRound(Verified{Nonce: n, OK: true, Commit: d.st.Index})"}}, 0, "core"},
-	{"a round grants renewals that arrived after it began", []change{
+	{"a round grants renewals that arrived after it began", []sourceEdit{
 		{"core/leader_leases.go", "\t\t\td.grantRound(r)\n", "\t\t\tr.renewals = d.pendingRenewals\n\t\t\td.grantRound(r)\n"}}, 0, "core"},
-	{"a leader grants leases before it has applied the committed entries", []change{
+	{"a leader grants leases before it has applied the committed entries", []sourceEdit{
 		{"core/leader_leases.go", "r.confirmed && d.st.Index >= r.commit", "r.confirmed"}}, 0, "core"},
-	{"a boot that is marked for fencing is still granted a lease", []change{
+	{"a boot that is marked for fencing is still granted a lease", []sourceEdit{
 		{"core/leader_leases.go", " && !d.st.IsMarkedForFencing(inc.Node, inc.Boot)", ""}}, 0, "core"},
-	{"a LeaseTick entry still grants a lease after the switch to rounds", []change{
+	{"a LeaseTick entry still grants a lease after the switch to rounds", []sourceEdit{
 		{"state/cmd_lease_tick.go", "\tif c.formatEnabled(7) {", "	if false {"}}, 0, "state"},
-	{"a follower measures the bound from its last renewal record instead of the intent", []change{
+	{"a follower measures the bound from its last renewal record instead of the intent", []sourceEdit{
 		{"lease/stamps.go", "	if leads {\n		m = ", "	if true {\n		m = "}}, 0, "lease"},
-	{"a leader measures the bound from its own renewal records for an earlier leader's intent", []change{
+	{"a leader measures the bound from its own renewal records for an earlier leader's intent", []sourceEdit{
 		{"core/leader_facts.go", "cmd.Target.Node, e.Index, d.isReady() && e.Term == d.term)", "cmd.Target.Node, e.Index, d.isReady())"}}, 0, "core"},
-	{"a leader measures the bound from before its term began", []change{
+	{"a leader measures the bound from before its term began", []sourceEdit{
 		{"lease/stamps.go", "m = s.led.later(s.taken[n])", "m = s.taken[n]"}}, 0, "lease"},
-	{"a leader does not record the time at which it accepted a renewal", []change{
+	{"a leader does not record the time at which it accepted a renewal", []sourceEdit{
 		{"core/leader_leases.go", "\td.leaseStamps.Taken(d.clock(), r.Inc.Node)\n", ""}}, 0, "core"},
-	{"the bound may be measured from before the watchdog was declared", []change{
+	{"the bound may be measured from before the watchdog was declared", []sourceEdit{
 		{"core/leader_facts.go", "\tcase state.NodeWatchdog:\n\t\td.leaseStamps.Taken(d.clock(), cmd.Inc.Node)\n", ""}}, 0, "core"},
-	{"a LeaseTick entry is accepted for a boot that is marked for fencing", []change{
+	{"a LeaseTick entry is accepted for a boot that is marked for fencing", []sourceEdit{
 		{"state/cmd_lease_tick.go", "if !c.requireCurrent(t.Inc).OK() || t.K", "if (!c.requireCurrent(t.Inc).OK() && !c.s.IsMarkedForFencing(t.Inc.Node, t.Inc.Boot)) || t.K"}}, 0, "state"},
-	{"a feed is dated by the arrival of the lease grant instead of the renewal", []change{
+	{"a feed is dated by the arrival of the lease grant instead of the renewal", []sourceEdit{
 		{"core/owner_watchdog.go", "\tw.emit(WatchdogFeed{Sent: at})", "\tw.emit(WatchdogFeed{Sent: w.now})"}}, 0, ""},
-	{"a renewal that was sent before the previous feed may feed the watchdog", []change{
+	{"a renewal that was sent before the previous feed may feed the watchdog", []sourceEdit{
 		{"lease/feeder.go", "return f.mode == Granted && f.any && sent > f.last", "return f.mode == Granted && f.any"}}, 0, ""},
-	{"the watchdog is fed periodically, without lease grants", []change{
+	{"the watchdog is fed periodically, without lease grants", []sourceEdit{
 		{"lease/feeder.go", "return f.mode == Free }", "return f.mode != Off }"}}, 0, ""},
-	{"the core requests a feed although the watchdog is not armed", []change{
+	{"the core requests a feed although the watchdog is not armed", []sourceEdit{
 		{"core/owner_watchdog.go", "	if w.phase != dogArmed || !ok ||", "	if !ok ||"}}, 0, "core"},
-	{"the feeder accepts lease grants in every mode", []change{
+	{"the feeder accepts lease grants in every mode", []sourceEdit{
 		{"lease/feeder.go", "return f.mode == Granted && f.any && sent > f.last", "return f.any && sent > f.last"}}, 0, "lease"},
-	{"the watchdog is disarmed when a stop begins instead of when it ends", []change{
+	{"the watchdog is disarmed when a stop begins instead of when it ends", []sourceEdit{
 		{"core/owner_local.go", "		if l.state.holdsGrant() {\n			return true", "		if l.state == localActive {\n			return true"},
 		{"core/owner_watchdog.go", "\tcase w.groups.mayBeRunning():\n\t\tw.guardRunning()", "\tcase w.groups.mayBeRunning() && w.groups.hasUnreleasedGroups():\n\t\tw.guardRunning()"}}, 0, ""},
-	{"a start may use a renewal that was sent before the watchdog was armed", []change{
+	{"a start may use a renewal that was sent before the watchdog was armed", []sourceEdit{
 		{"core/owner_watchdog.go", "\t\treturn max(grantedAt, w.armedAt)", "\t\treturn grantedAt"}}, 0, "core"},
-	{"a start does not wait until the watchdog is armed", []change{
+	{"a start does not wait until the watchdog is armed", []sourceEdit{
 		{"core/owner_watchdog.go", "	return !w.wantsWatchdog()\n}\n\n// since", "\treturn true\n}\n\n// earliestRenewal"},
 		{"core/owner.go", "(o.wantsWatchdog() && !o.watchdog.isArmed() && !o.mayBeRunning())", "false"}}, 0, ""},
-	{"a restarted daemon opens the watchdog before it has a lease grant", []change{
+	{"a restarted daemon opens the watchdog before it has a lease grant", []sourceEdit{
 		{"core/owner_watchdog.go", "\tif at, ok := w.groups.lastGrantedRenewal(); ok && (!w.everFed || at > w.lastFed) {", "\tif at, _ := w.groups.lastGrantedRenewal(); true {"}}, 0, ""},
-	{"a restarted daemon sets the timeout as it opens the watchdog, which feeds it twice", []change{
+	{"a restarted daemon sets the timeout as it opens the watchdog, which feeds it twice", []sourceEdit{
 		{"core/owner_watchdog.go", "w.arm(w.leftoverTimeout > 0)", "w.arm(false)"}}, 0, "core"},
-	{"a node does not reset itself when a stop outlasts its lease", []change{
+	{"a node does not reset itself when a stop outlasts its lease", []sourceEdit{
 		{
 			"core/owner_stop.go",
 			"\t\tif o.hasReached(o.resetDeadline(l)) && o.isLeaseExpired(l) {",
 			"		if false {",
 		}}, 0, ""},
-	{"a node with a watchdog does not reset itself after a suspend or a long pause", []change{
+	{"a node with a watchdog does not reset itself after a suspend or a long pause", []sourceEdit{
 		{"core/lifecycle_watchdog.go", "\tif first || w == nil || !n.owner.mayBeRunning() {", "\tif first || w == nil || !n.owner.mayBeRunning() || gap >= 0 {"}}, 0, ""},
-	{"a virtual watchdog is accepted as evidence", []change{
+	{"a virtual watchdog is accepted as evidence", []sourceEdit{
 		{"state/watchdog.go", "\t\tif !acceptAny || !doubtOverridable[d] {", "		if false {"}}, 0, ""},
 }

@@ -9,35 +9,35 @@ import (
 
 // operation is one of a resource that a process has begun.
 type operation struct {
-	p    *process
-	run  core.Run
-	mode string
-	over bool // it has answered, and does nothing any more
+	p        *process
+	run      core.Run
+	mode     string
+	finished bool // it has answered, and does nothing any more
 }
 
 // opID names an operation of a process.
 type opID struct{ serial, seq uint64 }
 
-// begin notes an operation, and first ends the one that it is to end, as the driver does. What is late minds nothing: it
+// beginOp notes an operation, and first ends the one that it is to end, as the driver does. What is late minds nothing: it
 // takes effect all the same.
-func (p *process) begin(a core.Run, mode string) *operation {
+func (p *process) beginOp(a core.Run, mode string) *operation {
 	if old := p.ops[opID{a.Serial, a.Request.Ends}]; old != nil && old.mode != "late" {
 		if old.run.Request.Op == resources.OpStart && old.mode == "" && p.m.w.chance(50) && p.mayMount(old.run) {
-			p.effect(old.run) // it had got that far
+			p.applyOp(old.run) // it had got that far
 		}
-		p.later(0, func() { old.answer(fmt.Sprintf("%s of %s was ended", old.run.Request.Op, old.run.Request.Resource)) })
+		p.after(0, func() { old.finish(fmt.Sprintf("%s of %s was ended", old.run.Request.Op, old.run.Request.Resource)) })
 	}
 	op := &operation{p: p, run: a, mode: mode}
 	p.ops[opID{a.Serial, a.Request.Seq}] = op
 	return op
 }
 
-// answer tells the core how it went, once.
-func (op *operation) answer(err string) {
-	if op.over {
+// finish tells the core how it went, once.
+func (op *operation) finish(err string) {
+	if op.finished {
 		return
 	}
-	op.over = true
+	op.finished = true
 	r := op.run.Request
 	delete(op.p.ops, opID{op.run.Serial, r.Seq})
 	op.p.step(core.RunDone{

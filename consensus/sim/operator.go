@@ -23,9 +23,9 @@ var (
 	confirmAdvice    = regexp.MustCompile(`picket fence confirm (\w+)`)
 )
 
-// status returns the conditions that picket status prints on a node.
-func (p *process) status() []plan.Condition {
-	v := p.c.View()
+// statusConditions returns the conditions that picket status prints on a node.
+func (p *process) statusConditions() []plan.Condition {
+	v := p.core.View()
 	if v.Leading {
 		if v.Facts.Self == "" {
 			return nil
@@ -38,17 +38,17 @@ func (p *process) status() []plan.Condition {
 		return nil
 	}
 	other := pair[1-i]
-	return plan.VoteConditions(v.Vote, p.m.name, other, !slices.Contains(p.report().Silent, other))
+	return plan.VoteConditions(v.Vote, p.m.name, other, !slices.Contains(p.currentHeartbeat().Silent, other))
 }
 
-// attend is one visit of the operator.
-func (w *World) attend() {
+// runOperator is one visit of the operator.
+func (w *World) runOperator() {
 	if w.unattended {
 		return
 	}
-	w.after(w.between(time.Second, 5*time.Second), w.attend)
+	w.after(w.randomDuration(time.Second, 5*time.Second), w.runOperator)
 	for _, m := range w.machines {
-		if p := m.proc; p != nil && !p.paused && !m.frozen && !p.hung.on {
+		if p := m.proc; p != nil && !p.paused && !m.frozen && !p.stall.active {
 			w.followAdvice(p)
 		}
 	}
@@ -56,13 +56,13 @@ func (w *World) attend() {
 		switch {
 		case m.forked:
 			w.reinstall(m)
-		case m.mustRejoin && w.healed && w.other(m).proc != nil && w.armed() && w.served():
-			w.say("operator: stops picket on %s, which must join again", m.name)
+		case m.mustRejoin && w.healed && w.randomOtherMachine(m).proc != nil && w.isWitnessVoteReady() && w.isDatabaseServed():
+			w.tracef("operator: stops picket on %s, which must join again", m.name)
 			m.mustRejoin, m.forked = false, true
 			m.kill()
-		case m.overruled && m.impounded && (w.healed || w.chance(20)) && w.maySwitchOn(m):
-			w.say("operator: switches the overruled %s on", m.name)
-			m.impounded, m.kept, m.cord = false, false, true
+		case m.overruled && m.keptUnplugged && (w.healed || w.chance(20)) && w.maySwitchOn(m):
+			w.tracef("operator: switches the overruled %s on", m.name)
+			m.keptUnplugged, m.keptOff, m.pluggedIn = false, false, true
 			m.powerOn(0)
 		}
 	}
@@ -70,12 +70,12 @@ func (w *World) attend() {
 
 // followAdvice runs some of the commands that status prints on a node, and all of them once the faults have ended.
 func (w *World) followAdvice(p *process) {
-	for _, c := range p.status() {
+	for _, c := range p.statusConditions() {
 		advice, eager := c.Reason.Action(), w.healed || w.chance(50)
 		if f := acceptLossAdvice.FindStringSubmatch(advice); f != nil && p == w.leader() {
-			w.checkAdvice(p, c.Reason, w.machine(ids.Node(f[1])))
-			if loss, _ := strconv.ParseUint(f[2], 10, 64); eager && w.givesUp(c.Reason) {
-				w.operate(state.ReplicaAccept{Group: dataGroup, Node: ids.Node(f[1]), Loss: loss, Operator: "root"})
+			w.checkAcceptLossAdvice(p, c.Reason, w.machine(ids.Node(f[1])))
+			if loss, _ := strconv.ParseUint(f[2], 10, 64); eager && w.shouldAcceptLoss(c.Reason) {
+				w.runCommand(state.ReplicaAccept{Group: dataGroup, Node: ids.Node(f[1]), Loss: loss, Operator: "root"})
 			}
 		}
 		if f := overruleAdvice.FindStringSubmatch(advice); f != nil && eager {
@@ -87,9 +87,9 @@ func (w *World) followAdvice(p *process) {
 	}
 }
 
-// givesUp reports whether the operator stops waiting for the nodes that have every write. Once the faults have ended, that
+// shouldAcceptLoss reports whether the operator stops waiting for the nodes that have every write. Once the faults have ended, that
 // happens only if their data is gone, so that a cluster which waits without need is noticed.
-func (w *World) givesUp(why reason.Reason) bool {
+func (w *World) shouldAcceptLoss(why reason.Reason) bool {
 	x := w.ledger.head.Replica(dataResource)
 	return why.Code == reason.DataUnknown || !w.healed && w.chance(30) ||
 		!slices.ContainsFunc(x.Complete, func(n ids.Node) bool { return w.machine(n).db.damage == "" })
@@ -99,7 +99,7 @@ func (w *World) givesUp(why reason.Reason) bool {
 func (w *World) confirmOff(m *machine) {
 	for _, f := range w.ledger.head.Fences {
 		if f.Open() && f.Target.Node == m.name && m.isOff() {
-			w.operate(state.FenceConfirm{Fence: f.ID, Evidence: state.Evidence{Kind: state.Human, Operator: "root", Why: "it is dark"}})
+			w.runCommand(state.FenceConfirm{Fence: f.ID, Evidence: state.Evidence{Kind: state.Human, Operator: "root", Why: "it is dark"}})
 		}
 	}
 }
@@ -109,28 +109,28 @@ func (w *World) overruleNode(p *process, other *machine) {
 	if !other.isOff() {
 		return
 	}
-	w.say("operator: on %s, overrules %s", p.m.name, other.name)
+	w.tracef("operator: on %s, overrules %s", p.m.name, other.name)
 	w.stats.Overruled++
-	other.overruled, other.impounded = true, true
-	w.warned = true // The command itself states the hazard.
+	other.overruled, other.keptUnplugged = true, true
+	w.overruleWarned = true // The command itself states the hazard.
 	p.step(core.Overrule{Operator: "root", Why: "it is dark"})
 }
 
 // maySwitchOn reports whether the manual and status allow an overruled machine to be switched on.
 func (w *World) maySwitchOn(m *machine) bool {
-	o := w.other(m)
+	o := w.randomOtherMachine(m)
 	for i := range m.nics {
-		if m.nics[i] != (nic{}) || o.nics[i] != (nic{}) || w.blocked[pair{m.name, o.name, i}] || w.blocked[pair{o.name, m.name, i}] {
+		if m.nics[i] != (nic{}) || o.nics[i] != (nic{}) || w.blocked[link{m.name, o.name, i}] || w.blocked[link{o.name, m.name, i}] {
 			return false
 		}
 	}
 	// If both are overruled in turn, the one that was overruled first is needed before the other can be.
-	return !w.warned || w.leader() != nil || o.isOff() && o.overruled && !o.impounded || w.leads != o && o.impounded
+	return !w.overruleWarned || w.leader() != nil || o.isOff() && o.overruled && !o.keptUnplugged || w.lastElected != o && o.keptUnplugged
 }
 
-// operatorInitiative is a command that no advice has asked for, and that the manual permits at any time.
-func (w *World) operatorInitiative() {
-	m := w.member()
+// runUnpromptedCommand is a command that no advice has asked for, and that the manual permits at any time.
+func (w *World) runUnpromptedCommand() {
+	m := w.randomMember()
 	switch w.rng.IntN(7) {
 	case 0:
 		w.switchOverByHand(m)
@@ -139,25 +139,25 @@ func (w *World) operatorInitiative() {
 	case 2:
 		w.acceptAnyLoss(m)
 	case 3:
-		w.operate(state.GroupRestart{Group: dataGroup, Operator: "root"})
+		w.runCommand(state.GroupRestart{Group: dataGroup, Operator: "root"})
 	case 4:
 		if to := w.ledger.head.NextFormat(); to != 0 {
-			w.operate(state.Raise{To: to})
+			w.runCommand(state.Raise{To: to})
 		}
 	case 5:
-		w.say("fault: %s breaks down, until somebody repairs it", m.name)
-		m.kept, m.cord = true, false
+		w.tracef("fault: %s breaks down, until somebody repairs it", m.name)
+		m.keptOff, m.pluggedIn = true, false
 		m.powerOff("it is broken")
-		w.after(w.long(), func() { m.kept, m.cord = false, true; m.powerOn(time.Second) })
+		w.after(w.randomFaultDuration(), func() { m.keptOff, m.pluggedIn = false, true; m.powerOn(time.Second) })
 	case 6:
-		w.useWitness()
+		w.changeWitness()
 	}
 }
 
-// useWitness is picket witness use.
-func (w *World) useWitness() {
+// changeWitness is picket witness use.
+func (w *World) changeWitness() {
 	if w.opt.Pair != "" {
-		w.operate(state.WitnessSet{Address: []string{someStore, otherStore, w.opt.Pair}[w.rng.IntN(3)], Operator: "root"})
+		w.runCommand(state.WitnessSet{Address: []string{defaultStore, alternateStore, w.opt.Pair}[w.rng.IntN(3)], Operator: "root"})
 	}
 }
 
@@ -167,30 +167,30 @@ func (w *World) acceptAnyLoss(m *machine) {
 	if p == nil {
 		return
 	}
-	v := p.c.View()
+	v := p.core.View()
 	gc := v.State.Config.Group(dataGroup)
 	_, lacks := v.State.MissingWrites(gc, m.name)
 	number, _ := v.State.DataLoss(dataResource, m.name)
 	if lacks != nil && v.Leading && !slices.ContainsFunc(v.Plan.Nodes, func(n plan.NodeView) bool {
 		return n.State == "online" && plan.HasUsableReplicas(&v.State, gc, n.Name)
 	}) {
-		w.operate(state.ReplicaAccept{Group: dataGroup, Node: m.name, Loss: number, Operator: "root"})
+		w.runCommand(state.ReplicaAccept{Group: dataGroup, Node: m.name, Loss: number, Operator: "root"})
 	}
 }
 
 // switchOverByHand is picket group unmanage, a switchover with the database's own tools, and picket group manage --force.
 func (w *World) switchOverByHand(to *machine) {
-	w.operate(state.GroupManage{Group: dataGroup, Unmanaged: true, Operator: "root"})
-	w.after(w.between(time.Second, 3*time.Second), func() {
+	w.runCommand(state.GroupManage{Group: dataGroup, Unmanaged: true, Operator: "root"})
+	w.after(w.randomDuration(time.Second, 3*time.Second), func() {
 		if p := to.proc; p != nil && p.keeper.plan().View.Passive && to.db.damage == "" && to.db.running && to.db.primary == nil {
-			w.say("operator: promotes %s by hand", to.name)
+			w.tracef("operator: promotes %s by hand", to.name)
 			w.stats.ByHand++
 			for _, m := range w.machines {
 				m.endPrimary()
 			}
 			to.becomePrimary(0, true)
 		}
-		w.after(w.between(2*time.Second, 6*time.Second), func() { w.operate(state.GroupManage{Group: dataGroup, Operator: "root"}) })
+		w.after(w.randomDuration(2*time.Second, 6*time.Second), func() { w.runCommand(state.GroupManage{Group: dataGroup, Operator: "root"}) })
 	})
 }
 
@@ -203,11 +203,11 @@ func (w *World) reinstall(m *machine) {
 	if !m.forked && len(voters(w.leader().raft.conf)) < len(w.machines) {
 		return // The manual says that no further loss is survived until the last node that was replaced has its vote.
 	}
-	w.say("operator: reinstalls %s", m.name)
+	w.tracef("operator: reinstalls %s", m.name)
 	m.reinstalling, m.forked = true, false
 	m.powerOff("it is being reinstalled")
 	index := w.ledger.head.Index
-	w.after(w.between(5*time.Second, 10*time.Second), func() { w.rejoin(m, index) }) // Join refuses a node that was just heard.
+	w.after(w.randomDuration(5*time.Second, 10*time.Second), func() { w.rejoin(m, index) }) // Join refuses a node that was just heard.
 }
 
 // rejoin is picket join under an old name, repeated until it succeeds. The old node was admitted before the given index.
@@ -216,24 +216,24 @@ func (w *World) rejoin(m *machine, index uint64) {
 	switch n := st.Node(m.name); {
 	case n != nil && n.Admitted > index:
 		w.stats.Rejoined++
-		m.disk, m.starts, m.reinstalling = disk{}, 0, false
-		m.overruled, m.impounded, m.db.unlabelled = false, false, true
+		m.disk, m.starts, m.reinstalling = raftStorage{}, 0, false
+		m.overruled, m.keptUnplugged, m.db.unlabelled = false, false, true
 		m.powerOn(0)
 		return
-	case p == nil || !p.c.View().Leading:
+	case p == nil || !p.core.View().Leading:
 	case n != nil && (len(st.OwningBoots(m.name)) > 0 || st.HasPendingPowerOff(m.name) || st.OpenFence(m.name, n.Up.Boot) != nil):
 		w.confirmOff(m)
 	case slices.ContainsFunc(p.raft.conf, func(s core.Server) bool { return s.Name == m.name }):
-		p.raft.member(core.Membership{Name: m.name, Remove: true})
+		p.raft.changeMembership(core.Membership{Name: m.name, Remove: true})
 		w.after(50*time.Millisecond, func() { w.rejoin(m, index) })
 		return
 	case n != nil:
-		w.operate(state.NodeRemove{Name: m.name, Operator: "root"})
+		w.runCommand(state.NodeRemove{Name: m.name, Operator: "root"})
 	default:
 		m.joins++
-		mint, admit := m.admission()
-		w.operate(mint)
-		w.operate(admit)
+		mint, admit := m.joinCommands()
+		w.runCommand(mint)
+		w.runCommand(admit)
 	}
 	w.after(time.Second, func() { w.rejoin(m, index) })
 }

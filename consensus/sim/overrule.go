@@ -13,7 +13,7 @@ import (
 // World.ledger is the branch that counts.
 
 // termOf returns the term of an entry, including one that a snapshot has replaced: Raft keeps those for a long time.
-func (d *disk) termOf(index uint64) (uint64, bool) {
+func (d *raftStorage) termOf(index uint64) (uint64, bool) {
 	switch {
 	case index == 0 || index > d.snapIndex+uint64(len(d.log)):
 		return 0, false
@@ -23,8 +23,8 @@ func (d *disk) termOf(index uint64) (uint64, bool) {
 	return d.log[index-d.snapIndex-1].term, true
 }
 
-// shared returns the number of a ledger's entries that are on a disk, judged by their terms as Raft does.
-func (l *ledger) shared(d *disk) int {
+// commonPrefixLen returns the number of a ledger's entries that are on a disk, judged by their terms as Raft does.
+func (l *ledger) commonPrefixLen(d *raftStorage) int {
 	for i, e := range l.entries {
 		if term, ok := d.termOf(e.index); !ok || term != e.term {
 			return i
@@ -35,7 +35,7 @@ func (l *ledger) shared(d *disk) int {
 
 // upTo returns the ledger as it was after its first n entries.
 func (l *ledger) upTo(n int) ledger {
-	out := ledger{entries: slices.Clip(l.entries[:n]), at: slices.Clip(l.at[:n]), digests: maps.Clone(l.digests)}
+	out := ledger{entries: slices.Clip(l.entries[:n]), committedAt: slices.Clip(l.committedAt[:n]), digests: maps.Clone(l.digests)}
 	for _, e := range out.entries {
 		if en, err := state.Decode(e.cmd); err == nil {
 			out.head, _ = state.Apply(out.head, e.index, en)
@@ -46,71 +46,71 @@ func (l *ledger) upTo(n int) ledger {
 
 // switchBranch makes the log of a server the one that counts, because it leads by an operator's overrule. The command
 // warns that what the other node has written alone is lost.
-func (w *World) switchBranch(s *server) {
-	kept := w.ledger.shared(s.d)
-	w.say("the overrule discards entries %d to %d", kept+1, len(w.ledger.entries))
+func (w *World) switchBranch(s *raftServer) {
+	kept := w.ledger.commonPrefixLen(s.storage)
+	w.tracef("the overrule discards entries %d to %d", kept+1, len(w.ledger.entries))
 	w.stats.Forks++
-	alone := w.ledger.at[kept]
-	w.clients.owed = slices.DeleteFunc(w.clients.owed, func(a acknowledgement) bool { return a.at >= alone || w.opt.Async })
+	alone := w.ledger.committedAt[kept]
+	w.clients.mustSurvive = slices.DeleteFunc(w.clients.mustSurvive, func(a acknowledgement) bool { return a.at >= alone || w.opt.Async })
 	w.clients.switchover, w.clients.drained = 0, false
 	w.branches = append(w.branches, w.ledger)
-	best := slices.MaxFunc(w.branches, func(a, b ledger) int { return a.shared(s.d) - b.shared(s.d) })
-	w.ledger = best.upTo(best.shared(s.d))
-	w.told = map[uint64]bool{}
+	best := slices.MaxFunc(w.branches, func(a, b ledger) int { return a.commonPrefixLen(s.storage) - b.commonPrefixLen(s.storage) })
+	w.ledger = best.upTo(best.commonPrefixLen(s.storage))
+	w.tracedEntries = map[uint64]bool{}
 	if m := s.p.m; !w.ledger.head.IsMarkedForFencing(m.name, m.boot) {
-		delete(w.truth.doomed, m.boot) // The node that relied on this machine's watchdog is off, and its decision is discarded.
+		delete(w.renewals.confirmedDown, m.boot) // The node that relied on this machine's watchdog is off, and its decision is discarded.
 	}
 }
 
 // checkOldLog judges a server that begins to lead without all committed entries. After an overrule this cannot be
 // prevented, because the overruled node cannot know of it. The run then ends, and passes only if status was warning.
-func (w *World) checkOldLog(s *server) {
+func (w *World) checkOldLog(s *raftServer) {
 	m := s.p.m
 	switch {
-	case s.speaks() && m.held.Word == s.vote.Epoch && w.other(m).overruled:
+	case s.holdsWitnessVote() && m.heldVotes.Word == s.vote.Epoch && w.randomOtherMachine(m).overruled:
 		w.switchBranch(s)
-	case m.overruled && w.warned && !w.other(m).leading():
-		w.say("the overruled %s continues with its old log, as status has warned", m.name)
+	case m.overruled && w.overruleWarned && !w.randomOtherMachine(m).canLeadPeer():
+		w.tracef("the overruled %s continues with its old log, as status has warned", m.name)
 		w.stats.Hazards++
 		w.ended = true
 	default:
-		w.violation("AN OLD LOG DECIDES: %s leads without entry %d", m.name, len(w.ledger.entries))
+		w.violationf("AN OLD LOG DECIDES: %s leads without entry %d", m.name, len(w.ledger.entries))
 	}
 }
 
-// leading reports whether a machine leads, or can at once, and can reach the other one.
-func (m *machine) leading() bool {
+// canLeadPeer reports whether a machine leads, or can at once, and can reach the other one.
+func (m *machine) canLeadPeer() bool {
 	p := m.proc
-	return p != nil && !p.paused && !m.frozen && !p.hung.on && !m.stalled() && p.raft.speaks() && m.w.stream(m, m.w.other(m))
+	return p != nil && !p.paused && !m.frozen && !p.stall.active && !m.isDiskStalled() && p.raft.holdsWitnessVote() && m.w.canConnect(m, m.w.randomOtherMachine(m))
 }
 
-// watchOverrule notes whether status warns of an overruled node, and when that node has caught up.
-func (w *World) watchOverrule(p *process) {
+// trackOverrule notes whether status warns of an overruled node, and when that node has caught up.
+func (w *World) trackOverrule(p *process) {
 	if !w.opt.Operator || len(w.machines) != 2 {
 		return
 	}
-	o := w.other(p.m)
-	if v := p.c.View(); o.overruled && v.Leading && v.Facts.Self != "" {
-		w.warned = slices.ContainsFunc(v.Plan.Conditions, func(c plan.Condition) bool { return c.Reason.Code == reason.NodeOverruled })
+	o := w.randomOtherMachine(p.m)
+	if v := p.core.View(); o.overruled && v.Leading && v.Facts.Self != "" {
+		w.overruleWarned = slices.ContainsFunc(v.Plan.Conditions, func(c plan.Condition) bool { return c.Reason.Code == reason.NodeOverruled })
 	}
-	if q := o.proc; o.overruled && q != nil && q.raft.vote == p.raft.vote && p.raft.vote.Epoch != p.m.held.Word &&
-		w.ledger.shared(q.raft.d) == len(w.ledger.entries) {
+	if q := o.proc; o.overruled && q != nil && q.raft.vote == p.raft.vote && p.raft.vote.Epoch != p.m.heldVotes.Word &&
+		w.ledger.commonPrefixLen(q.raft.storage) == len(w.ledger.entries) {
 		o.overruled = false
 	}
 }
 
-// forks reports whether a leader's log contradicts what this server has applied, and then ends the process for good, as
+// exitIfForked reports whether a leader's log contradicts what this server has applied, and then ends the process for good, as
 // package raftnode does.
-func (s *server) forks(leader *disk) bool {
+func (s *raftServer) exitIfForked(leader *raftStorage) bool {
 	index := min(s.applied, leader.snapIndex+uint64(len(leader.log)))
-	own, _ := s.d.termOf(index)
+	own, _ := s.storage.termOf(index)
 	if theirs, _ := leader.termOf(index); own == theirs {
 		return false
 	}
 	m := s.p.m
-	m.w.say("%s: picket exits: its log has forked, and the node must join again", m.name)
-	if m.forked = true; len(m.runs) > 0 {
-		m.w.violation("%s exits because of a forked log while it runs %v", m.name, m.sortedRuns())
+	m.w.tracef("%s: picket exits: its log has forked, and the node must join again", m.name)
+	if m.forked = true; len(m.running) > 0 {
+		m.w.violationf("%s exits because of a forked log while it runs %v", m.name, m.runningResources())
 	}
 	m.kill()
 	return true

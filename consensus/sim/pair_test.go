@@ -17,18 +17,18 @@ import (
 )
 
 var (
-	pairs = flag.Int("pairs", byTier(10, 100), "how many worlds TestPairs plays of each way")
-	way   = flag.String("way", "", "only this way of two machines: node, store or bmc")
+	pairRuns        = flag.Int("pairs", byTier(10, 100), "how many worlds TestPairs plays of each way")
+	witnessTypeFlag = flag.String("way", "", "only this way of two machines: node, store or bmc")
 )
 
-// each runs f for n seeds, on all processors, until it returns false too often.
-func each(n int, f func(seed uint64) bool) {
+// forEachSeed runs f for n seeds, on all processors, until it returns false too often.
+func forEachSeed(n int, f func(seed uint64) bool) {
 	var next, bad atomic.Int64
 	var wg sync.WaitGroup
 	for range runtime.GOMAXPROCS(0) {
 		wg.Go(func() {
-			for i := next.Add(1); i <= int64(n) && bad.Load() < int64(*stop); i = next.Add(1) {
-				if !f(*from + uint64(i) - 1) {
+			for i := next.Add(1); i <= int64(n) && bad.Load() < int64(*maxFailures); i = next.Add(1) {
+				if !f(*firstSeed + uint64(i) - 1) {
 					bad.Add(1)
 				}
 			}
@@ -39,41 +39,41 @@ func each(n int, f func(seed uint64) bool) {
 
 // TestPairs is TestSeeds for two machines with a third vote. In the end either can take it again.
 func TestPairs(t *testing.T) {
-	for _, w := range [][2]string{{"store", someStore}, {"bmc", vote.BMC}} {
-		if *way != "" && *way != w[0] {
+	for _, w := range [][2]string{{"store", defaultStore}, {"bmc", vote.BMC}} {
+		if *witnessTypeFlag != "" && *witnessTypeFlag != w[0] {
 			continue
 		}
 		var mu sync.Mutex
 		var sum Stats
 		begun := time.Now()
-		each(*pairs, func(seed uint64) bool {
+		forEachSeed(*pairRuns, func(seed uint64) bool {
 			r := Run(seed, PairOptions(seed, w[1]))
 			mu.Lock()
 			defer mu.Unlock()
-			sum = add(sum, r.Stats)
+			sum = addStats(sum, r.Stats)
 			if text := strings.Join(r.Story, "\n"); len(r.Violations) > 0 {
 				t.Errorf("world %d (%s): go test ./consensus/sim -run TestPairs -way %[2]s -from %[1]d -pairs 1\n%[3]s", seed, w[0], text)
-			} else if *tell {
+			} else if *printTrace {
 				fmt.Println(text)
 			}
 			return len(r.Violations) == 0
 		})
-		fmt.Printf("sim: %d worlds of two machines (%s) in %v: %+v\n", *pairs, w[0], time.Since(begun).Round(time.Second), sum)
-		if seen := []int{sum.Alone, sum.Renewed, sum.Raced, sum.StoreFaults, sum.Fences}; *pairs >= 100 && !t.Failed() && slices.Contains(seen, 0) {
+		fmt.Printf("sim: %d worlds of two machines (%s) in %v: %+v\n", *pairRuns, w[0], time.Since(begun).Round(time.Second), sum)
+		if seen := []int{sum.Alone, sum.Renewed, sum.Raced, sum.StoreFaults, sum.Fences}; *pairRuns >= 100 && !t.Failed() && slices.Contains(seen, 0) {
 			t.Errorf("these worlds saw too little to mean anything")
 		}
 	}
 }
 
-// TestOldPairs runs every world again that once found something.
-func TestOldPairs(t *testing.T) {
+// TestRegressionPairs runs every world again that once found something.
+func TestRegressionPairs(t *testing.T) {
 	for seed, address := range map[uint64]string{
-		2260: someStore, // a node that went on alone with a disk that hung asked for its next vote without a pause
-		929:  vote.BMC,  // the core of the leader stood still, and the owner took the vote too late for its lease
-		281:  vote.BMC,  // the daemon of a node that was alone was started anew, and led too late for its watchdog
-		1341: someStore, // a node that was overruled went on by its own claim before it had listened
-		641:  vote.BMC,  // the same, after an earlier standstill had made it patient
-		1193: vote.BMC,  // the same, and the leader's daemon was started anew
+		2260: defaultStore, // a node that went on alone with a disk that hung asked for its next vote without a pause
+		929:  vote.BMC,     // the core of the leader stood still, and the owner took the vote too late for its lease
+		281:  vote.BMC,     // the daemon of a node that was alone was started anew, and led too late for its watchdog
+		1341: defaultStore, // a node that was overruled went on by its own claim before it had listened
+		641:  vote.BMC,     // the same, after an earlier standstill had made it patient
+		1193: vote.BMC,     // the same, and the leader's daemon was started anew
 	} {
 		if r := Run(seed, PairOptions(seed, address)); len(r.Violations) > 0 {
 			t.Errorf("world %d:\n%s", seed, strings.Join(r.Story, "\n"))
@@ -81,68 +81,68 @@ func TestOldPairs(t *testing.T) {
 	}
 }
 
-// settled is a world of two that has come to rest, with its one group on node1.
-func settled(t *testing.T, seed uint64, o Options) *World {
+// newSettledWorld is a world of two that has come to rest, with its one group on node1.
+func newSettledWorld(t *testing.T, seed uint64, o Options) *World {
 	t.Helper()
 	o.Groups, o.Sound = 1, true
 	w := newWorld(seed, o)
-	w.quiet = true
+	w.hideLinkEvents = true
 	w.start()
-	w.run(w.between(10*time.Second, 20*time.Second))
+	w.run(w.randomDuration(10*time.Second, 20*time.Second))
 	if seed%2 == 0 {
 		w.run(70 * time.Second) // the leadership has gone to who owns nothing
 	}
-	if !w.calm() || !w.armed() || w.ledger.head.Groups[0].Owner.Node != "node1" {
-		t.Errorf("world %d (%+v) does not come to rest:\n%s", seed, o, strings.Join(w.story, "\n"))
+	if !w.isHealthy() || !w.isWitnessVoteReady() || w.ledger.head.Groups[0].Owner.Node != "node1" {
+		t.Errorf("world %d (%+v) does not come to rest:\n%s", seed, o, strings.Join(w.trace, "\n"))
 	}
 	return w
 }
 
-func (w *World) judge(t *testing.T, seed uint64) bool {
+func (w *World) reportViolations(t *testing.T, seed uint64) bool {
 	t.Helper()
-	if len(w.bad) > 0 {
-		t.Errorf("world %d (%+v):\n%s", seed, w.opt, strings.Join(w.story, "\n"))
+	if len(w.violations) > 0 {
+		t.Errorf("world %d (%+v):\n%s", seed, w.opt, strings.Join(w.trace, "\n"))
 	}
-	return len(w.bad) == 0
+	return len(w.violations) == 0
 }
 
 // TestPairsDoNotNeedTheirStore: whatever it does, nothing stops and nobody is elected while both live.
 func TestPairsDoNotNeedTheirStore(t *testing.T) {
-	each(max(1, *pairs/10), func(seed uint64) bool {
-		w := settled(t, seed*2, Options{Pair: []string{someStore, vote.BMC}[seed%2]})
+	forEachSeed(max(1, *pairRuns/10), func(seed uint64) bool {
+		w := newSettledWorld(t, seed*2, Options{Pair: []string{defaultStore, vote.BMC}[seed%2]})
 		was := w.stats
 		for range 20 {
-			w.storeFault()
-			w.run(w.between(0, 8*time.Second))
+			w.injectStoreFault()
+			w.run(w.randomDuration(0, 8*time.Second))
 		}
 		w.healStores()
 		w.run(time.Minute)
-		if is := w.stats; is.Starts != was.Starts || is.Elections != was.Elections || is.Alone != 0 || !w.calm() || !w.armed() {
-			w.violation("faults of the store alone have cost something: %+v, then %+v", was, is)
+		if is := w.stats; is.Starts != was.Starts || is.Elections != was.Elections || is.Alone != 0 || !w.isHealthy() || !w.isWitnessVoteReady() {
+			w.violationf("faults of the store alone have cost something: %+v, then %+v", was, is)
 		}
-		return w.judge(t, seed)
+		return w.reportViolations(t, seed)
 	})
 }
 
-// TestPairsSetBack sets the disk of a node back while it is off, and boots it with the cables to the other one cut.
-func TestPairsSetBack(t *testing.T) {
+// TestPairsRollback sets the disk of a node back while it is off, and boots it with the cables to the other one cut.
+func TestPairsRollback(t *testing.T) {
 	for _, before := range []string{"an earlier vote", "its own claim", "the end of a gift"} {
-		for seed, address := range []string{someStore, vote.BMC} {
-			w := settled(t, uint64(seed), Options{Pair: address})
+		for seed, address := range []string{defaultStore, vote.BMC} {
+			w := newSettledWorld(t, uint64(seed), Options{Pair: address})
 			a, b := w.machines[0], w.machines[1]
 			old := a.disk
 			old.log = slices.Clone(old.log)
 			switch before {
 			case "an earlier vote":
-				w.opt.Pair = otherStore
-				w.tidy()
+				w.opt.Pair = alternateStore
+				w.undoOperatorChanges()
 			case "the end of a gift":
-				w.partAsFriends(b)
+				w.shutDownWhileStoresHang(b)
 				old = a.disk
 				old.log = slices.Clone(old.log)
 				w.heal()
 			default:
-				w.operate(state.Cleanup{Group: "db", Operator: "root"})
+				w.runCommand(state.Cleanup{Group: "db", Operator: "root"})
 				w.run(time.Second)
 				b.powerOff("power cut")
 			}
@@ -150,66 +150,66 @@ func TestPairsSetBack(t *testing.T) {
 			a.powerOff("power cut")
 			b.powerOff("power cut")
 			a.disk = old
-			w.part(time.Hour)
+			w.partitionPair(time.Hour)
 			a.powerOn(time.Second)
 			w.run(2 * time.Minute)
 			if w.leader() != nil {
-				w.violation("a log from before %s leads", before)
+				w.violationf("a log from before %s leads", before)
 			}
-			w.judge(t, uint64(seed))
+			w.reportViolations(t, uint64(seed))
 		}
 	}
 }
 
-// partAsFriends stops a node in order just when every store hangs.
-func (w *World) partAsFriends(leaves *machine) {
+// shutDownWhileStoresHang stops a node in order just when every store hangs.
+func (w *World) shutDownWhileStoresHang(leaves *machine) {
 	for _, p := range vote.Places(w.opt.Pair, []ids.Node{"node1", "node2"}) {
-		w.store(p).slow = time.Hour
+		w.store(p).extraDelay = time.Hour
 	}
 	leaves.proc.terminate()
 	w.run(30 * time.Second)
 }
 
-// TestPairsGoOn plays what must cost no service. Each scene returns for how long it may pause after it.
-func TestPairsGoOn(t *testing.T) {
-	for name, scene := range map[string]func(w *World, owner, standby *machine) (pause time.Duration){
+// TestPairsKeepServing plays what must cost no service. Each scene returns for how long it may pause after it.
+func TestPairsKeepServing(t *testing.T) {
+	for name, scenario := range map[string]func(w *World, owner, standby *machine) (pause time.Duration){
 		"the standby leaves while the witness hangs": func(w *World, _, standby *machine) time.Duration {
-			w.spared = true
-			w.partAsFriends(standby)
+			w.forbidLeaseLoss = true
+			w.shutDownWhileStoresHang(standby)
 			return 0
 		},
 		"the owner leaves while the witness hangs": func(w *World, owner, _ *machine) time.Duration {
-			w.spared = true
-			w.partAsFriends(owner)
+			w.forbidLeaseLoss = true
+			w.shutDownWhileStoresHang(owner)
 			return 0
 		},
 		"the standby does not hear the owner": func(w *World, owner, standby *machine) time.Duration {
-			w.block(owner.name, standby.name, true)
+			w.setBlocked(owner.name, standby.name, true)
 			return 0
 		},
 		"the owner does not hear the standby": func(w *World, owner, standby *machine) time.Duration {
-			w.block(standby.name, owner.name, true)
+			w.setBlocked(standby.name, owner.name, true)
 			return 0
 		},
 		"the dead owner is unplugged, and the other one reboots": func(w *World, owner, standby *machine) time.Duration {
-			owner.die(true)
+			owner.setBroken(true)
 			w.run(10 * time.Second)
-			owner.cord = false
+			owner.pluggedIn = false
 			standby.reset("it reboots")
 			return time.Minute
 		},
 	} {
 		seeds := []uint64{0, 5} // one with a store and one with the BMCs, with different leaders
-		if *pairs >= 100 {
+		if *pairRuns >= 100 {
 			seeds = []uint64{0, 1, 2, 3, 4, 5, 6, 7}
 		}
 		for _, seed := range seeds {
-			w := settled(t, seed, Options{Pair: []string{someStore, vote.BMC}[seed/4], Profile: "default"})
-			most := scene(w, w.machines[0], w.machines[1])
-			if pause, served := w.pause(most + 20*time.Second); !served || pause > most {
-				w.violation("%s: no service for %v", name, pause)
+			w := newSettledWorld(t, seed, Options{Pair: []string{defaultStore, vote.BMC}[seed/4], Profile: "default"})
+			most := scenario(w, w.machines[0], w.machines[1])
+			if pause, served := w.measureOutage(most + 20*time.Second); !served || pause > most {
+				w.violationf("%s: no service for %v", name, pause)
 			}
-			w.judge(t, seed)
+			w.reportViolations(t, seed)
 		}
 	}
 }

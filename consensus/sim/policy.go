@@ -10,22 +10,22 @@ import (
 
 // Kinds of Options.Policies.
 const (
-	noPolicies  = iota
-	bound       // the second group runs with the first and after it, the third never beside the first
-	chained     // each group comes after the one before, and a node owns at most two
-	policyKinds // how many there are
+	noPolicies        = iota
+	colocatedPolicies // the second group runs with the first and after it, the third never beside the first
+	chainedPolicies   // each group comes after the one before, and a node owns at most two
+	numPolicyKinds    // how many there are
 )
 
-// policies adds the world's policies to its groups, which are still in the order of their making.
-func (w *World) policies(c *state.Config) {
+// addPolicies adds the world's policies to its groups, which are still in the order of their making.
+func (w *World) addPolicies(c *state.Config) {
 	for i := range c.Groups {
 		g := &c.Groups[i]
 		switch first, before := groupName(0), groupName(max(i-1, 0)); {
-		case w.opt.Policies == bound && i == 1:
+		case w.opt.Policies == colocatedPolicies && i == 1:
 			g.With, g.After = []ids.Group{first}, []ids.Group{first}
-		case w.opt.Policies == bound && i == 2:
+		case w.opt.Policies == colocatedPolicies && i == 2:
 			g.Apart = []ids.Group{first}
-		case w.opt.Policies == chained && i > 0:
+		case w.opt.Policies == chainedPolicies && i > 0:
 			g.After = []ids.Group{before}
 		}
 	}
@@ -38,14 +38,14 @@ func (w *World) policies(c *state.Config) {
 		c.Quarantine = &state.Limit{}
 	}
 	for i := range c.Nodes {
-		if w.opt.Policies == chained {
+		if w.opt.Policies == chainedPolicies {
 			c.Nodes[i].MaxGroups = 2
 		}
 	}
 }
 
-// without takes a group out of a configuration, and out of what others say of it.
-func without(c *state.Config, i int) {
+// removeGroup takes a group out of a configuration, and out of what others say of it.
+func removeGroup(c *state.Config, i int) {
 	name := c.Groups[i].Name
 	c.Groups = slices.Delete(c.Groups, i, i+1)
 	drop := func(list []ids.Group) []ids.Group {
@@ -57,8 +57,8 @@ func without(c *state.Config, i int) {
 	}
 }
 
-// checkGranted judges a grant by the policies, from the state that it was committed on.
-func (w *World) checkGranted(old state.State, index uint64, cmd state.Grant) {
+// checkGrantPolicies judges a grant by the policies, from the state that it was committed on.
+func (w *World) checkGrantPolicies(old state.State, index uint64, cmd state.Grant) {
 	gc := old.Config.Group(cmd.Group)
 	owns := 0
 	for _, o := range old.Groups {
@@ -69,20 +69,20 @@ func (w *World) checkGranted(old state.State, index uint64, cmd state.Grant) {
 		oc := old.Config.Group(o.Name)
 		switch {
 		case slices.Contains(gc.With, o.Name) && !there:
-			w.violation("[%d] %s is granted to %s without %s", index, cmd.Group, cmd.To.Node, o.Name)
+			w.violationf("[%d] %s is granted to %s without %s", index, cmd.Group, cmd.To.Node, o.Name)
 		case slices.Contains(gc.After, o.Name) && o.Phase != state.PhaseStarted:
-			w.violation("[%d] %s is granted before %s runs", index, cmd.Group, o.Name)
+			w.violationf("[%d] %s is granted before %s runs", index, cmd.Group, o.Name)
 		case there && (slices.Contains(gc.Apart, o.Name) || oc != nil && slices.Contains(oc.Apart, cmd.Group)):
-			w.violation("[%d] %s is granted to %s beside %s", index, cmd.Group, cmd.To.Node, o.Name)
+			w.violationf("[%d] %s is granted to %s beside %s", index, cmd.Group, cmd.To.Node, o.Name)
 		}
 	}
 	if most := old.Config.Node(cmd.To.Node).MaxGroups; most > 0 && owns >= most {
-		w.violation("[%d] %s is granted to %s, which owns %d groups", index, cmd.Group, cmd.To.Node, owns)
+		w.violationf("[%d] %s is granted to %s, which owns %d groups", index, cmd.Group, cmd.To.Node, owns)
 	}
 }
 
-// checkRevoked judges the order of planned stops where nothing dies: what comes after a group has stopped before it.
-func (w *World) checkRevoked(old state.State, index uint64, name ids.Group) {
+// checkRevokeOrder judges the order of planned stops where nothing dies: what comes after a group has stopped before it.
+func (w *World) checkRevokeOrder(old state.State, index uint64, name ids.Group) {
 	if !w.gentle {
 		return
 	}
@@ -90,32 +90,32 @@ func (w *World) checkRevoked(old state.State, index uint64, name ids.Group) {
 		gc := old.Config.Group(g.Name)
 		if m := w.machine(g.Owner.Node); gc == nil || !slices.Contains(gc.After, name) || m == nil || m.boot != g.Owner.Boot {
 			continue
-		} else if slices.ContainsFunc(g.Held, func(r state.ResourceConfig) bool { return m.runs[r.ID] != nil }) {
-			w.violation("[%d] %s has to stop while %s, which comes after it, runs on %s", index, name, g.Name, m.name)
+		} else if slices.ContainsFunc(g.Held, func(r state.ResourceConfig) bool { return m.running[r.ID] != nil }) {
+			w.violationf("[%d] %s has to stop while %s, which comes after it, runs on %s", index, name, g.Name, m.name)
 		}
 	}
 }
 
-// checkStopped judges the order of stops as they happen, where all of them are planned.
-func (w *World) checkStopped(m *machine, name ids.Group) {
-	if !w.orderly {
+// checkStopOrder judges the order of stops as they happen, where all of them are planned.
+func (w *World) checkStopOrder(m *machine, name ids.Group) {
+	if !w.onlyPlannedStops {
 		return
 	}
-	for _, gc := range w.config().Groups {
+	for _, gc := range w.baseConfig().Groups {
 		for _, o := range w.machines {
-			for _, r := range o.sortedRuns() {
-				if slices.Contains(gc.After, name) && o.runs[r].group == gc.Name {
-					w.violation("%s stops on %s while %s, which comes after it, runs on %s", name, m.name, gc.Name, o.name)
+			for _, r := range o.runningResources() {
+				if slices.Contains(gc.After, name) && o.running[r].group == gc.Name {
+					w.violationf("%s stops on %s while %s, which comes after it, runs on %s", name, m.name, gc.Name, o.name)
 				}
 			}
 		}
 	}
 }
 
-// order is something that an operator wants for a while. It ends by itself.
-func (w *World) order(n ids.Node, g ids.Group) {
-	d := w.between(2*time.Second, 30*time.Second)
-	w.operate([]state.Command{
+// runTimedOverride is something that an operator wants for a while. It ends by itself.
+func (w *World) runTimedOverride(n ids.Node, g ids.Group) {
+	d := w.randomDuration(2*time.Second, 30*time.Second)
+	w.runCommand([]state.Command{
 		state.NodeMode{Node: n, Standby: true, For: d, Operator: "root"},
 		state.NodeMaintenance{Node: n, For: d, Operator: "root"},
 		state.Move{Group: g, To: n, For: d, Operator: "root"},
@@ -124,8 +124,8 @@ func (w *World) order(n ids.Node, g ids.Group) {
 	}[w.rng.IntN(5)])
 }
 
-// unruly reports whether a node is to be quarantined.
-func (w *World) unruly(n ids.Node) bool {
+// exceedsFenceLimit reports whether a node is to be quarantined.
+func (w *World) exceedsFenceLimit(n ids.Node) bool {
 	_, _, is := w.ledger.head.ExceedsFenceLimit(n)
 	return is
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/picket-ha/picket/fencing"
 )
 
-var shortWorlds = flag.Int("short", byTier(10, 150), "how many short worlds TestPower plays")
+var powerRuns = flag.Int("short", byTier(10, 150), "how many short worlds TestPower plays")
 
 // TestPower plays short worlds in which machines lose their power, or are cut off, while their fence devices are slow, away or
 // just back. Nobody switches anything off or on by hand. Two owners are a violation as everywhere; and in the end every
@@ -22,25 +22,25 @@ var shortWorlds = flag.Int("short", byTier(10, 150), "how many short worlds Test
 func TestPower(t *testing.T) {
 	var mu sync.Mutex
 	var wg sync.WaitGroup
-	worlds := *shortWorlds
-	next, bad, fences, late := *from, 0, 0, 0
+	worlds := *powerRuns
+	next, bad, fences, late := *firstSeed, 0, 0, 0
 	for range runtime.GOMAXPROCS(0) {
 		wg.Go(func() {
 			for {
 				mu.Lock()
-				seed, done := next, next >= *from+uint64(worlds) || bad >= *stop
+				seed, done := next, next >= *firstSeed+uint64(worlds) || bad >= *maxFailures
 				next++
 				mu.Unlock()
 				if done {
 					return
 				}
-				w := powerWorld(seed)
+				w := runPowerWorld(seed)
 				mu.Lock()
 				fences += w.stats.Fences
 				late += w.stats.Late
-				if len(w.bad) > 0 {
+				if len(w.violations) > 0 {
 					bad++
-					t.Errorf("world %d (%+v): go test ./consensus/sim -run TestPower -from %d -short 1\n%s", seed, w.opt, seed, strings.Join(w.story, "\n"))
+					t.Errorf("world %d (%+v): go test ./consensus/sim -run TestPower -from %d -short 1\n%s", seed, w.opt, seed, strings.Join(w.trace, "\n"))
 				}
 				mu.Unlock()
 			}
@@ -53,39 +53,39 @@ func TestPower(t *testing.T) {
 	}
 }
 
-// powerWorld plays one. A virtual machine whose fence lost the answer to its command is held until a person has looked: it may
+// runPowerWorld plays one. A virtual machine whose fence lost the answer to its command is held until a person has looked: it may
 // be off, suspended, or on another host by now.
-func powerWorld(seed uint64) *World {
+func runPowerWorld(seed uint64) *World {
 	w := newWorld(seed, Options{Groups: 1 + int(seed%2), Outlets: seed%3 == 0, Virtual: seed%6 == 1, Witness: seed%7 == 0, BMC: true,
 		Profile: []string{"default", "default", "fast"}[seed%5%3]})
-	w.quiet = true
+	w.hideLinkEvents = true
 	w.start()
-	w.run(w.between(5*time.Second, 15*time.Second))
+	w.run(w.randomDuration(5*time.Second, 15*time.Second))
 	if w.opt.Outlets && w.chance(50) {
-		w.halfLit()
+		w.raceOutletPowerOn()
 	}
 	for range 1 + w.rng.IntN(3) {
-		w.powerless()
-		w.run(w.between(0, 30*time.Second))
+		w.injectOutage()
+		w.run(w.randomDuration(0, 30*time.Second))
 	}
 	w.run(20 * time.Second)
-	w.say("---- everything heals ----")
+	w.tracef("---- everything heals ----")
 	for _, m := range w.machines {
-		m.heals()
+		m.healPowerFaults()
 	}
-	for spent := time.Duration(0); spent < 8*time.Minute && !w.lit(); spent += 5 * time.Second {
+	for spent := time.Duration(0); spent < 8*time.Minute && !w.areAllNodesUp(); spent += 5 * time.Second {
 		w.run(5 * time.Second)
 	}
 	for _, m := range w.machines {
-		if !m.isOn() && !w.helpless() && !(w.opt.Virtual && w.ledger.head.PowerConflict(m.name, fencing.OpOn) != "") {
-			w.violation("%s is left off for nothing: %s", m.name, w.wordOn(m.name))
+		if !m.isOn() && !w.cannotRestorePower() && !(w.opt.Virtual && w.ledger.head.PowerConflict(m.name, fencing.OpOn) != "") {
+			w.violationf("%s is left off for nothing: %s", m.name, w.describeNode(m.name))
 		}
 	}
 	return w
 }
 
-// lit reports whether every machine runs and is up by the log.
-func (w *World) lit() bool {
+// areAllNodesUp reports whether every machine runs and is up by the log.
+func (w *World) areAllNodesUp() bool {
 	for _, m := range w.machines {
 		if n := w.ledger.head.Node(m.name); !m.isOn() || n == nil || n.Up.Boot != m.boot {
 			return false
@@ -94,9 +94,9 @@ func (w *World) lit() bool {
 	return true
 }
 
-// helpless reports whether two machines were hit late and nobody who runs can help: he has begun anew and found no majority,
+// cannotRestorePower reports whether two machines were hit late and nobody who runs can help: he has begun anew and found no majority,
 // without which a log says nothing, or has no word on machines with two power supplies (consensus/DESIGN.md, rule 15).
-func (w *World) helpless() bool {
+func (w *World) cannotRestorePower() bool {
 	if w.opt.Outlets && w.leader() == nil {
 		return true
 	}
@@ -108,9 +108,9 @@ func (w *World) helpless() bool {
 	return true
 }
 
-func (w *World) wordOn(n ids.Node) string {
+func (w *World) describeNode(n ids.Node) string {
 	if p := w.leader(); p != nil {
-		for _, x := range p.c.View().Plan.Nodes {
+		for _, x := range p.core.View().Plan.Nodes {
 			if x.Name == n {
 				return fmt.Sprintf("%s %s", x.State, x.Reason)
 			}
@@ -119,14 +119,14 @@ func (w *World) wordOn(n ids.Node) string {
 	return "no leader"
 }
 
-// heals ends what holds a machine and its fence devices up. Its power comes back as its board has it: it boots.
-func (m *machine) heals() {
+// healPowerFaults ends what holds a machine and its fence devices up. Its power comes back as its board has it: it boots.
+func (m *machine) healPowerFaults() {
 	for i := range m.nics {
 		m.setNIC(i, nic{})
 	}
-	for _, b := range m.devices() {
+	for _, b := range m.fenceDevices() {
 		stale := b.stale
-		m.honest(b)
+		m.clearDeviceFaults(b)
 		b.stale = stale
 	}
 	if m.proc != nil {
@@ -134,71 +134,71 @@ func (m *machine) heals() {
 	}
 }
 
-// powerless takes power, or the way to a machine, away, and troubles its fence devices.
-func (w *World) powerless() {
-	m := w.any()
+// injectOutage takes power, or the way to a machine, away, and troubles its fence devices.
+func (w *World) injectOutage() {
+	m := w.randomMachine()
 	if g := w.ledger.head.Groups; len(g) > 0 && w.chance(80) {
 		if o := w.machine(g[w.rng.IntN(len(g))].Owner.Node); o != nil {
 			m = o
 		}
 	}
-	b := m.devices()[w.rng.IntN(len(m.devices()))]
-	switch d := w.between(0, 40*time.Second); w.rng.IntN(5) {
+	b := m.fenceDevices()[w.rng.IntN(len(m.fenceDevices()))]
+	switch d := w.randomDuration(0, 40*time.Second); w.rng.IntN(5) {
 	case 0:
-		w.say("fault: a fence device of %s is slow for %v", m.name, d)
-		b.latency, b.act = w.between(0, 3*time.Second), w.between(0, 50*time.Second)
+		w.tracef("fault: a fence device of %s is slow for %v", m.name, d)
+		b.latency, b.effectDelay = w.randomDuration(0, 3*time.Second), w.randomDuration(0, 50*time.Second)
 	case 1:
-		w.say("fault: a fence device of %s is dead for %v", m.name, d)
+		w.tracef("fault: a fence device of %s is dead for %v", m.name, d)
 		b.dead = true
 		w.after(d, func() { b.dead = false })
 	case 2:
 		if b.stale {
 			break // one that lies of the status and of the command is believed (fencing/DESIGN.md)
 		}
-		w.say("fault: a fence device of %s says OK and does nothing for %v", m.name, d)
-		b.lies = "ok"
-		w.after(d, func() { b.lies = "" })
+		w.tracef("fault: a fence device of %s says OK and does nothing for %v", m.name, d)
+		b.lieMode = "ok"
+		w.after(d, func() { b.lieMode = "" })
 	}
-	d := w.between(time.Second, 40*time.Second)
+	d := w.randomDuration(time.Second, 40*time.Second)
 	// One that is migrated, or suspended, while its fence strikes passes for dead (docs/safety.md).
 	if w.opt.Virtual && w.chance(60) && w.ledger.head.PowerConflict(m.name, fencing.OpOn) == "" {
 		if w.chance(40) {
-			w.save(m, d)
+			w.suspendVM(m, d)
 			return
 		}
-		w.elsewhere(m, 5*time.Minute) // and it is lost while it runs there
+		w.migrateVM(m, 5*time.Minute) // and it is lost while it runs there
 	}
 	switch w.rng.IntN(4) {
 	case 0:
-		w.say("fault: the cord of %s is pulled for %v", m.name, d)
-		m.cord = false
+		w.tracef("fault: the cord of %s is pulled for %v", m.name, d)
+		m.pluggedIn = false
 		m.powerOff("cord pulled")
 		w.after(d, func() {
-			w.say("heal: the cord of %s is back", m.name)
-			m.cord = true
+			w.tracef("heal: the cord of %s is back", m.name)
+			m.pluggedIn = true
 			m.powerOn(time.Second)
-			if m.second.outlet == 0 && w.chance(50) {
-				w.unlearn(m)
+			if m.secondOutlet.outlet == 0 && w.chance(50) {
+				w.makeBMCStale(m)
 			}
 		})
 	case 1:
-		w.say("fault: %s is cut off for %v", m.name, d)
+		w.tracef("fault: %s is cut off for %v", m.name, d)
 		m.setNIC(0, nic{outCut: true, inCut: true})
 		m.setNIC(1, nic{outCut: true, inCut: true})
-		w.after(d, func() { w.say("heal: network of %s", m.name); m.setNIC(0, nic{}); m.setNIC(1, nic{}) })
+		w.after(d, func() { w.tracef("heal: network of %s", m.name); m.setNIC(0, nic{}); m.setNIC(1, nic{}) })
 	case 2:
 		w.pauseFor(m, d)
 	case 3:
 		m.reset("it panics")
 	}
 	if w.chance(30) {
-		w.operate(state.Move{Group: groupName(0), To: w.any().name, Operator: "root"})
+		w.runCommand(state.Move{Group: groupName(0), To: w.randomMachine().name, Operator: "root"})
 	}
 }
 
-// halfLit has a machine with two power supplies fenced, and back by the second, since the outlet of the first cannot be
+// raceOutletPowerOn has a machine with two power supplies fenced, and back by the second, since the outlet of the first cannot be
 // switched for a while. It is given a group, and is lost again at about the moment at which that outlet can.
-func (w *World) halfLit() {
+func (w *World) raceOutletPowerOn() {
 	m := w.machines[0]
 	cut := func(is bool) {
 		for i := range m.nics {
@@ -206,20 +206,20 @@ func (w *World) halfLit() {
 		}
 	}
 	w.traps["state.FenceConfirm"] = func() { m.bmc.dead = true; cut(false) }
-	w.operate(state.Move{Group: "db", To: m.name, Operator: "root"})
+	w.runCommand(state.Move{Group: "db", To: m.name, Operator: "root"})
 	w.run(3 * time.Second)
-	w.say("fault: %s is cut off", m.name)
+	w.tracef("fault: %s is cut off", m.name)
 	cut(true)
-	for end := w.now + 40*time.Second; w.now < end && (m.boots < 2 || !w.lit()); {
+	for end := w.now + 40*time.Second; w.now < end && (m.boots < 2 || !w.areAllNodesUp()); {
 		w.run(100 * time.Millisecond)
 	}
-	w.operate(state.Move{Group: "db", To: m.name, Operator: "root"})
-	w.run(w.between(2*time.Second, 5*time.Second))
-	w.after(w.between(0, 4*time.Second), func() {
-		w.say("heal: the first outlet of %s can be switched again", m.name)
+	w.runCommand(state.Move{Group: "db", To: m.name, Operator: "root"})
+	w.run(w.randomDuration(2*time.Second, 5*time.Second))
+	w.after(w.randomDuration(0, 4*time.Second), func() {
+		w.tracef("heal: the first outlet of %s can be switched again", m.name)
 		m.bmc.dead = false
 	})
-	m.second.act = w.between(5*time.Second, 14*time.Second) // many have a delay set for switching off
-	w.pauseFor(m, w.between(20*time.Second, 60*time.Second))
+	m.secondOutlet.effectDelay = w.randomDuration(5*time.Second, 14*time.Second) // many have a delay set for switching off
+	w.pauseFor(m, w.randomDuration(20*time.Second, 60*time.Second))
 	w.run(20 * time.Second)
 }

@@ -13,13 +13,13 @@ import (
 
 var replicaRuns = flag.Int("runs", byTier(6, 300), "how many worlds TestReplicas runs for each kind of cluster")
 
-// replicaWorld returns the options for a seed and a number of nodes. Two nodes keep their witness vote in a store or in
+// replicaWorldOptions returns the options for a seed and a number of nodes. Two nodes keep their witness vote in a store or in
 // their BMCs, by turns.
-func replicaWorld(seed uint64, nodes int) Options {
+func replicaWorldOptions(seed uint64, nodes int) Options {
 	if nodes == 3 {
 		return ReplicaOptions(seed, "")
 	}
-	return ReplicaOptions(seed, []string{someStore, vote.BMC}[seed/2%2])
+	return ReplicaOptions(seed, []string{defaultStore, vote.BMC}[seed/2%2])
 }
 
 // TestReplicas runs random faults and operator commands against a replicated database.
@@ -29,12 +29,12 @@ func TestReplicas(t *testing.T) {
 			var mu sync.Mutex
 			var sum Stats
 			begun := time.Now()
-			each(*replicaRuns, func(seed uint64) bool {
-				r := Run(seed, replicaWorld(seed, nodes))
+			forEachSeed(*replicaRuns, func(seed uint64) bool {
+				r := Run(seed, replicaWorldOptions(seed, nodes))
 				mu.Lock()
 				defer mu.Unlock()
-				sum = add(sum, r.Stats)
-				if *tell {
+				sum = addStats(sum, r.Stats)
+				if *printTrace {
 					fmt.Println(strings.Join(r.Story, "\n"))
 				}
 				if len(r.Violations) > 0 {

@@ -14,17 +14,17 @@ import (
 )
 
 var (
-	seeds = flag.Int("seeds", byTier(50, 1000), "how many seeds TestSeeds runs; PICKET_SIM_SEEDS overrides the default")
-	from  = flag.Uint64("from", 1, "the first seed of TestSeeds")
-	stop  = flag.Int("stop", 5, "TestSeeds ends after this many bad seeds")
-	span  = flag.Duration("span", 0, "simulated time under faults of each seed of TestSeeds; 0: as Run has it")
-	tell  = flag.Bool("tell", false, "print the whole story of every seed")
+	seedCount     = flag.Int("seeds", byTier(50, 1000), "how many seeds TestSeeds runs; PICKET_SIM_SEEDS overrides the default")
+	firstSeed     = flag.Uint64("from", 1, "the first seed of TestSeeds")
+	maxFailures   = flag.Int("stop", 5, "TestSeeds ends after this many bad seeds")
+	faultDuration = flag.Duration("span", 0, "simulated time under faults of each seed of TestSeeds; 0: as Run has it")
+	printTrace    = flag.Bool("tell", false, "print the whole story of every seed")
 )
 
 // TestSeeds runs a range of seeds, on as many processors as there are, and prints what it saw. Each
 // world is a single goroutine: the seeds are independent of each other.
 func TestSeeds(t *testing.T) {
-	n := *seeds
+	n := *seedCount
 	if v, err := strconv.Atoi(os.Getenv("PICKET_SIM_SEEDS")); err == nil && v > 0 {
 		n = v
 	}
@@ -32,34 +32,34 @@ func TestSeeds(t *testing.T) {
 	var mu sync.Mutex
 	var sum Stats
 	var wg sync.WaitGroup
-	next := *from
+	next := *firstSeed
 	bad := 0
 	take := func() (uint64, bool) {
 		mu.Lock()
 		defer mu.Unlock()
 		next++
-		return next - 1, next <= *from+uint64(n) && bad < *stop
+		return next - 1, next <= *firstSeed+uint64(n) && bad < *maxFailures
 	}
 	for range runtime.GOMAXPROCS(0) {
 		wg.Go(func() {
 			for seed, ok := take(); ok; seed, ok = take() {
 				o := SeedOptions(seed)
-				o.Duration = *span
+				o.Duration = *faultDuration
 				r := Run(seed, o)
 				mu.Lock()
-				sum = add(sum, r.Stats)
+				sum = addStats(sum, r.Stats)
 				if len(r.Violations) > 0 {
 					bad++
 				}
-				if len(r.Violations) > 0 || *tell {
-					report(t, seed, r)
+				if len(r.Violations) > 0 || *printTrace {
+					reportSeed(t, seed, r)
 				}
 				mu.Unlock()
 			}
 		})
 	}
 	wg.Wait()
-	fmt.Printf("sim: seeds %d to %d in %v: %d failed; %+v\n", *from, next-1, time.Since(begun).Round(time.Second/10),
+	fmt.Printf("sim: seeds %d to %d in %v: %d failed; %+v\n", *firstSeed, next-1, time.Since(begun).Round(time.Second/10),
 		bad, sum)
 	if n >= 100 && bad == 0 &&
 		(sum.Fences == 0 || sum.PowerOffs == 0 || sum.Snapshots == 0 || sum.Unknown == 0 || sum.Elections < n ||
@@ -70,30 +70,30 @@ func TestSeeds(t *testing.T) {
 	}
 }
 
-// oldSeeds once found something; what, stands beside each.
-var oldSeeds = []uint64{
+// regressionSeeds once found something; what, stands beside each.
+var regressionSeeds = []uint64{
 	366,   // a machine that was switched off was back before the log had read that: it passed for another one
 	128,   // a lease that was lost with two groups was never given again: the streak of renewals did not end
 	2784,  // a resource that was added to a running group was not started again with it
 	10549, // the leader left between powering a node off and on, and took the majority along
 }
 
-// TestOldSeeds runs every seed again that ever found something.
-func TestOldSeeds(t *testing.T) {
-	for _, seed := range oldSeeds {
+// TestRegressionSeeds runs every seed again that ever found something.
+func TestRegressionSeeds(t *testing.T) {
+	for _, seed := range regressionSeeds {
 		if r := Run(seed, SeedOptions(seed)); len(r.Violations) > 0 {
-			report(t, seed, r)
+			reportSeed(t, seed, r)
 		}
 	}
 }
 
-// report tells a run's story, of a long one the end, and after it every violation.
-func report(t *testing.T, seed uint64, r Result) {
-	story := r.Story
-	if len(story) > 400 && !*tell {
-		story = story[len(story)-400:]
+// reportSeed tells a run's story, of a long one the end, and after it every violation.
+func reportSeed(t *testing.T, seed uint64, r Result) {
+	trace := r.Story
+	if len(trace) > 400 && !*printTrace {
+		trace = trace[len(trace)-400:]
 	}
-	text := fmt.Sprintf("seed %d (%+v): go test ./consensus/sim -run TestSeeds -from %d -seeds 1 -tell\n%s", seed, SeedOptions(seed), seed, strings.Join(story, "\n"))
+	text := fmt.Sprintf("seed %d (%+v): go test ./consensus/sim -run TestSeeds -from %d -seeds 1 -tell\n%s", seed, SeedOptions(seed), seed, strings.Join(trace, "\n"))
 	for _, v := range r.Violations {
 		text += "\nVIOLATION " + v
 	}
@@ -104,7 +104,7 @@ func report(t *testing.T, seed uint64, r Result) {
 	fmt.Println(text)
 }
 
-func add(a, b Stats) Stats {
+func addStats(a, b Stats) Stats {
 	sum, more := reflect.ValueOf(&a).Elem(), reflect.ValueOf(b)
 	for i := range sum.NumField() {
 		sum.Field(i).SetInt(sum.Field(i).Int() + more.Field(i).Int())
@@ -115,7 +115,7 @@ func add(a, b Stats) Stats {
 // TestSameSeedSameTrace runs seeds twice: everything that happened must be the same. The slow tier covers every class,
 // the default tier ClassPower, ClassService and ClassAll.
 func TestSameSeedSameTrace(t *testing.T) {
-	for seed := uint64(byTier(6, 1)); seed <= uint64(classes); seed++ {
+	for seed := uint64(byTier(6, 1)); seed <= uint64(numClasses); seed++ {
 		a, b := Run(seed, SeedOptions(seed)), Run(seed, SeedOptions(seed))
 		if a.Hash != b.Hash {
 			for i := range min(len(a.Story), len(b.Story)) {
@@ -128,14 +128,14 @@ func TestSameSeedSameTrace(t *testing.T) {
 	}
 }
 
-// TestEarly lets time pass for each core 40 times a second: whatever it then does before the moment at which it wanted
+// TestEarlyTicks lets time pass for each core 40 times a second: whatever it then does before the moment at which it wanted
 // to be woken is a wait that it has forgotten to tell of.
-func TestEarly(t *testing.T) {
-	for seed := *from; seed < *from+uint64(*seeds/byTier(48, 16)); seed++ {
+func TestEarlyTicks(t *testing.T) {
+	for seed := *firstSeed; seed < *firstSeed+uint64(*seedCount/byTier(48, 16)); seed++ {
 		o := SeedOptions(seed)
 		o.Early = true
 		if r := Run(seed, o); len(r.Violations) > 0 {
-			report(t, seed, r)
+			reportSeed(t, seed, r)
 			return
 		}
 	}

@@ -10,15 +10,15 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// recommended matches the commands in advice that change the cluster. The submatches are the verb, the object and the
+// recommendedCommand matches the commands in advice that change the cluster. The submatches are the verb, the object and the
 // value of --node.
-var recommended = regexp.MustCompile(`picket (fence confirm|node online|node clear|group start|group cleanup|group manage|group unban) ` +
+var recommendedCommand = regexp.MustCompile(`picket (fence confirm|node online|node clear|group start|group cleanup|group manage|group unban) ` +
 	`([a-z]\w+)(?: --node (\w+))?`)
 
-// checkAdvice checks every command that the leader recommends. The state machine must accept the command, and the
+// checkAcceptLossAdvice checks every command that the leader recommends. The state machine must accept the command, and the
 // command must change the plan.
 func (a *statusAnswer) checkAdvice() {
-	if !a.author.c.ViewWithCachedPlan().Leading {
+	if !a.author.core.ViewWithCachedPlan().Leading {
 		return
 	}
 	var actions []string
@@ -39,23 +39,23 @@ func (a *statusAnswer) checkAdvice() {
 		if !strings.Contains(action, "picket ") {
 			continue
 		}
-		for _, m := range recommended.FindAllStringSubmatch(action, -1) {
+		for _, m := range recommendedCommand.FindAllStringSubmatch(action, -1) {
 			if tried[m[0]] {
 				continue
 			}
 			tried[m[0]] = true
 			a.seen[m[1]]++
-			if fault := a.try(action, m[1], m[2], ids.Node(m[3])); fault != "" {
-				a.wrong("advice: "+m[1], "%q %s; the advice is %q", m[0], fault, action)
+			if fault := a.tryCommand(action, m[1], m[2], ids.Node(m[3])); fault != "" {
+				a.violationf("advice: "+m[1], "%q %s; the advice is %q", m[0], fault, action)
 			}
 		}
 	}
 }
 
-// try runs a command on a copy of the leader's state, and returns what is wrong with recommending it, or "".
-func (a *statusAnswer) try(action, verb, object string, node ids.Node) string {
+// tryCommand runs a command on a copy of the leader's state, and returns what is wrong with recommending it, or "".
+func (a *statusAnswer) tryCommand(action, verb, object string, node ids.Node) string {
 	const operator = "root"
-	v := a.author.c.View()
+	v := a.author.core.View()
 	var cmd state.Command
 	switch verb {
 	case "fence confirm":
@@ -64,7 +64,7 @@ func (a *statusAnswer) try(action, verb, object string, node ids.Node) string {
 			return "is refused, because no fence is open"
 		}
 		f := &v.State.Fences[i]
-		if a.audible(object) && f.Target.Boot == v.State.Node(f.Target.Node).Up.Boot && !strings.HasPrefix(action, "cut the power") {
+		if a.isAudible(object) && f.Target.Boot == v.State.Node(f.Target.Node).Up.Boot && !strings.HasPrefix(action, "cut the power") {
 			return "is refused, because the node is sending heartbeats"
 		}
 		cmd = state.FenceConfirm{Fence: f.ID, Evidence: state.Evidence{Kind: state.Human, Operator: operator, Why: "it is off"}}

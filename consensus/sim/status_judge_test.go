@@ -23,8 +23,8 @@ const (
 	outageBound = 4 * time.Second
 	// downtimeError is how far a reported bound of an outage may be from the truth.
 	downtimeError = time.Second
-	// judgeEvery is the longest time between two checks. The judge also checks after every step that changes the world.
-	judgeEvery = 500 * time.Millisecond
+	// judgeInterval is the longest time between two checks. The judge also checks after every step that changes the world.
+	judgeInterval = 500 * time.Millisecond
 )
 
 // statusJudge renders status and why on every responsive node, and compares them with the ground truth and with each
@@ -35,10 +35,10 @@ type statusJudge struct {
 	nodes map[*process]*statusNode
 	epoch time.Time // The wall clock at virtual time 0.
 
-	lines            int // The length of the story at the last step.
+	traceLen         int // The length of the story at the last step.
 	recorded, judged time.Duration
 	pending          bool            // The world has changed since the last check.
-	broken           map[string]bool // Each rule is reported once.
+	reportedRules    map[string]bool // Each rule is reported once.
 	claims           map[string]bool // The cache of mentionsClaim.
 
 	violations []string
@@ -48,9 +48,9 @@ type statusJudge struct {
 
 func newStatusJudge(w *World) *statusJudge {
 	j := &statusJudge{w: w, truth: newGroundTruth(), nodes: map[*process]*statusNode{}, epoch: time.Now(),
-		broken: map[string]bool{}, claims: map[string]bool{}, seen: map[string]int{}}
+		reportedRules: map[string]bool{}, claims: map[string]bool{}, seen: map[string]int{}}
 	for _, m := range w.machines {
-		w.walls[m.name] = time.Duration(j.epoch.UnixNano())
+		w.wallOffsets[m.name] = time.Duration(j.epoch.UnixNano())
 	}
 	w.observer = j
 	return j
@@ -90,13 +90,13 @@ func (j *statusJudge) journaled(p *process, line core.Journal) {
 
 func (j *statusJudge) stepped() {
 	w := j.w
-	changed := len(w.story) != j.lines
-	if changed || w.now-j.recorded >= lookEvery {
+	changed := len(w.trace) != j.traceLen
+	if changed || w.now-j.recorded >= inspectInterval {
 		j.truth.record(w)
-		j.lines, j.recorded = len(w.story), w.now
+		j.traceLen, j.recorded = len(w.trace), w.now
 	}
 	j.pending = j.pending || changed
-	if len(w.q) > 0 && w.q[0].at == w.now || !j.pending && w.now-j.judged < judgeEvery {
+	if len(w.q) > 0 && w.q[0].at == w.now || !j.pending && w.now-j.judged < judgeInterval {
 		return // Nobody can ask in the middle of an instant.
 	}
 	j.truth.record(w)
@@ -111,7 +111,7 @@ func (j *statusJudge) stepped() {
 	synctest.Wait()
 	var live []*statusNode
 	for _, m := range w.machines {
-		if m.proc.responsive() {
+		if m.proc.isResponsive() {
 			live = append(live, j.node(m.proc))
 		}
 	}
@@ -133,7 +133,7 @@ func (j *statusJudge) check(n *statusNode) {
 	s, err := n.status.Status(context.Background())
 	a := &statusAnswer{statusJudge: j, Status: s, asked: n, author: n.p}
 	if err != nil {
-		a.wrong("answer", "status fails: %v", err)
+		a.violationf("answer", "status fails: %v", err)
 		return
 	}
 	if s.Source != control.SourceLog && s.Leader != "" {
@@ -153,12 +153,12 @@ func (j *statusJudge) check(n *statusNode) {
 	}
 }
 
-// wrong reports the first violation of a rule.
-func (a *statusAnswer) wrong(rule, format string, args ...any) {
-	if a.broken[rule] {
+// violationf reports the first violation of a rule.
+func (a *statusAnswer) violationf(rule, format string, args ...any) {
+	if a.reportedRules[rule] {
 		return
 	}
-	a.broken[rule] = true
+	a.reportedRules[rule] = true
 	var headlines []string
 	for _, h := range a.Headlines {
 		headlines = append(headlines, h.Sentence())
@@ -167,12 +167,12 @@ func (a *statusAnswer) wrong(rule, format string, args ...any) {
 		rule, a.asked.Self(), a.w.now.Seconds(), fmt.Sprintf(format, args...), a.State, headlines))
 }
 
-// observed returns how much of a fact's age the author has had for learning of it.
-func (a *statusAnswer) observed(t *timeline) time.Duration {
+// observedFor returns how much of a fact's age the author has had for learning of it.
+func (a *statusAnswer) observedFor(t *timeline) time.Duration {
 	p, now := a.author, a.w.now
-	age := min(t.age(now), now-p.woke, a.truth.responsive.of(p.m.name).age(now), a.truth.lossless.age(now))
-	if p.raft.role == leading {
-		age = min(age, now-p.raft.led)
+	age := min(t.age(now), now-p.runningSince, a.truth.responsive.get(p.m.name).age(now), a.truth.lossless.age(now))
+	if p.raft.role == leaderRole {
+		age = min(age, now-p.raft.leaderSince)
 	}
 	return age
 }
@@ -180,16 +180,16 @@ func (a *statusAnswer) observed(t *timeline) time.Duration {
 func (a *statusAnswer) checkQuorum() {
 	q := a.Quorum
 	if q.OK != (2*q.Reachable > q.Voters) || q.OK == (a.State == control.StateNoQuorum) {
-		a.wrong("quorum", "the quorum is %+v", q)
+		a.violationf("quorum", "the quorum is %+v", q)
 	}
 	if a.State == control.StateOK && a.Source != control.SourceLeader {
-		a.wrong("unconfirmed", "no leader has confirmed this answer, whose source is %q", a.Source)
+		a.violationf("unconfirmed", "no leader has confirmed this answer, whose source is %q", a.Source)
 	}
-	if len(a.w.machines) > 2 && q.OK && q.Voters > 1 && a.observed(a.truth.isolated.of(a.author.m.name)) > a.hearingBound() &&
+	if len(a.w.machines) > 2 && q.OK && q.Voters > 1 && a.observedFor(a.truth.isolated.get(a.author.m.name)) > a.hearingBound() &&
 		!slices.ContainsFunc(a.w.machines, func(m *machine) bool {
-			return m != a.author.m && a.observed(a.truth.inaudible.of(direction{m.name, a.author.m.name})) <= a.hearingBound()
+			return m != a.author.m && a.observedFor(a.truth.inaudible.get(direction{m.name, a.author.m.name})) <= a.hearingBound()
 		}) {
-		a.wrong("quorum", "it reaches nobody, and the quorum is %+v", q)
+		a.violationf("quorum", "it reaches nobody, and the quorum is %+v", q)
 	}
 }
 
@@ -219,44 +219,44 @@ func (a *statusAnswer) checkGroups() {
 	now := a.w.now
 	for _, g := range a.Groups {
 		name, t := ids.Group(g.Name), a.trouble(g.Name)
-		outage, admitted := a.truth.down.of(name), t.State == control.TroubleDown || t.State == control.TroubleUnknown
-		down := min(outage.age(now), now-a.truth.unwanted.of(name).lastBefore(now).to)
+		outage, admitted := a.truth.down.get(name), t.State == control.TroubleDown || t.State == control.TroubleUnknown
+		down := min(outage.age(now), now-a.truth.unwanted.get(name).lastBefore(now).to)
 		// An owner that has just returned needs a moment to report what happened while it was away.
-		link := a.truth.audible.of(direction{ids.Node(g.Owner), a.author.m.name})
-		learned := a.observed(outage) > a.hearingBound() && (!link.open || link.age(now) > a.hearingBound())
+		link := a.truth.audible.get(direction{ids.Node(g.Owner), a.author.m.name})
+		learned := a.observedFor(outage) > a.hearingBound() && (!link.open || link.age(now) > a.hearingBound())
 		if g.Wanted == "started" && g.State != "unmanaged" && !admitted && down > outageBound && learned {
-			a.wrong("served", "%s has been down for %v, and is shown as %s (%s)", name, down, g.State, g.Reason.Code)
+			a.violationf("served", "%s has been down for %v, and is shown as %s (%s)", name, down, g.State, g.Reason.Code)
 		}
 		if t.State != control.TroubleDown {
 			continue
 		}
 		a.seen["down"]++
-		if reported := time.Duration(t.ForMS) * time.Millisecond; a.observed(outage) >= down && reported < down-outageBound && g.State != "unmanaged" {
-			a.wrong("down for", "%s has been down for %v, and status says %v (%s)", name, down, reported, t.Code)
+		if reported := time.Duration(t.ForMS) * time.Millisecond; a.observedFor(outage) >= down && reported < down-outageBound && g.State != "unmanaged" {
+			a.violationf("down for", "%s has been down for %v, and status says %v (%s)", name, down, reported, t.Code)
 		}
-		if !a.truth.doubtful.of(name).during(now-outageBound, now) && a.truth.lossless.age(now) > outageBound {
-			a.wrong("down", "%s is served, and is called down (%s)", name, t.Code)
+		if !a.truth.doubtful.get(name).during(now-outageBound, now) && a.truth.lossless.age(now) > outageBound {
+			a.violationf("down", "%s is served, and is called down (%s)", name, t.Code)
 		}
 	}
 }
 
-// audible reports whether the author has received every heartbeat of a node for long enough to know it.
+// isAudible reports whether the author has received every heartbeat of a node for long enough to know it.
 // A daemon that is shutting down does not count.
-func (a *statusAnswer) audible(node string) bool {
-	if p := a.w.machine(ids.Node(node)).proc; p == nil || p.ending {
+func (a *statusAnswer) isAudible(node string) bool {
+	if p := a.w.machine(ids.Node(node)).proc; p == nil || p.terminating {
 		return false
 	}
 	if ids.Node(node) == a.author.m.name {
 		return true
 	}
-	return a.observed(a.truth.audible.of(direction{ids.Node(node), a.author.m.name})) > a.hearingBound()
+	return a.observedFor(a.truth.audible.get(direction{ids.Node(node), a.author.m.name})) > a.hearingBound()
 }
 
 func (a *statusAnswer) checkNodes() {
 	for _, n := range a.Nodes {
 		name := ids.Node(n.Name)
-		if silent := a.observed(a.truth.isolated.of(name)); n.State == "online" && name != a.author.m.name && silent > a.hearingBound() {
-			a.wrong("online", "%s has been unreachable for %v, and is shown as online", name, silent)
+		if silent := a.observedFor(a.truth.isolated.get(name)); n.State == "online" && name != a.author.m.name && silent > a.hearingBound() {
+			a.violationf("online", "%s has been unreachable for %v, and is shown as online", name, silent)
 		}
 		if name == a.asked.Self() {
 			continue
@@ -264,14 +264,14 @@ func (a *statusAnswer) checkNodes() {
 		own := statusAnswer{statusJudge: a.statusJudge, author: a.asked.p}
 		up := slices.ContainsFunc(n.Links, func(l control.LinkStatus) bool { return l.State == "up" })
 		dead := len(n.Links) > 0 && !slices.ContainsFunc(n.Links, func(l control.LinkStatus) bool { return l.State != "dead" })
-		if up && own.observed(a.truth.inaudible.of(direction{name, a.asked.Self()})) > a.hearingBound() || dead && own.audible(n.Name) {
-			a.wrong("links", "the links to %s are shown as %+v", name, n.Links)
+		if up && own.observedFor(a.truth.inaudible.get(direction{name, a.asked.Self()})) > a.hearingBound() || dead && own.isAudible(n.Name) {
+			a.violationf("links", "the links to %s are shown as %+v", name, n.Links)
 		}
 	}
 	for _, c := range a.Conditions {
-		if c.Code == string(reason.FenceContradicted) && a.w.machine(ids.Node(c.Subject)).bmc.lies == "" &&
-			a.truth.isolated.of(ids.Node(c.Subject)).open {
-			a.wrong("contradicted", "%s is off, and its fence device is said to be wrong", c.Subject)
+		if c.Code == string(reason.FenceContradicted) && a.w.machine(ids.Node(c.Subject)).bmc.lieMode == "" &&
+			a.truth.isolated.get(ids.Node(c.Subject)).open {
+			a.violationf("contradicted", "%s is off, and its fence device is said to be wrong", c.Subject)
 		}
 	}
 }
@@ -327,20 +327,20 @@ func (a *statusAnswer) checkSentences() {
 			claim := strings.Replace(m[0], node, "NODE", 1)
 			a.seen["unreachable"]++
 			a.seen[claim]++
-			if a.audible(node) {
-				a.wrong(claim, "the heartbeats of %s arrive, and status says %q", node, text)
+			if a.isAudible(node) {
+				a.violationf(claim, "the heartbeats of %s arrive, and status says %q", node, text)
 			}
 		}
 		for _, m := range claimsRunsOn.FindAllStringSubmatch(text, -1) {
 			a.seen["location"]++
 			if g := a.group(m[1]); g.Owner != m[2] {
-				a.wrong("location", "the table has %s on %q, and the text says %q", g.Name, g.Owner, text)
+				a.violationf("location", "the table has %s on %q, and the text says %q", g.Name, g.Owner, text)
 			}
 		}
 		for _, m := range claimsRunning.FindAllStringSubmatch(text, -1) {
 			a.seen["running again"]++
 			if g := a.group(m[1]); g.State != "running" && g.State != "unmanaged" {
-				a.wrong("running", "the table has %s as %s, and the text says %q", g.Name, g.State, text)
+				a.violationf("running", "the table has %s as %s, and the text says %q", g.Name, g.State, text)
 			}
 		}
 	}
@@ -367,21 +367,21 @@ func (a *statusAnswer) checkDowntime() {
 	n.judged = max(n.judged, upto)
 	for _, r := range list {
 		name, end := ids.Group(r.Group), r.Time.Sub(a.epoch)
-		actual := a.truth.down.of(name).lastBefore(end)
-		if actual.from < n.completeSince || a.truth.unwanted.of(name).during(actual.from, end) {
+		actual := a.truth.down.get(name).lastBefore(end)
+		if actual.from < n.completeSince || a.truth.unwanted.get(name).during(actual.from, end) {
 			continue
 		}
 		a.seen["downtime"]++
 		least, most := time.Duration(r.DownMS)*time.Millisecond, time.Duration(r.MostMS)*time.Millisecond
 		tooShort := most >= 0 && max(least, most) < actual.to-actual.from-downtimeError
-		tooLong := least > downtimeError && !a.truth.doubtful.of(name).during(end-least-downtimeError, end-least+downtimeError)
+		tooLong := least > downtimeError && !a.truth.doubtful.get(name).during(end-least-downtimeError, end-least+downtimeError)
 		if tooShort || tooLong {
-			a.wrong("downtime", "%s was down for %v, and %q reports %v to %v", name, actual.to-actual.from, r.Text, least, most)
+			a.violationf("downtime", "%s was down for %v, and %q reports %v to %v", name, actual.to-actual.from, r.Text, least, most)
 		}
 	}
 }
 
-// checkWhy compares the explanation of every group and node with the status.
+// checkReasons compares the explanation of every group and node with the status.
 func (a *statusAnswer) checkWhy() {
 	if a.Source != control.SourceLeader {
 		return
@@ -389,7 +389,7 @@ func (a *statusAnswer) checkWhy() {
 	why := func(subject string) control.Explanation {
 		e, err := a.asked.status.Why(context.Background(), subject)
 		if err != nil {
-			a.wrong("why", "why %s fails: %v", subject, err)
+			a.violationf("why", "why %s fails: %v", subject, err)
 		}
 		return e
 	}
@@ -400,21 +400,21 @@ func (a *statusAnswer) checkWhy() {
 		}
 		if e.Code != g.Reason.Code || trouble.State != a.trouble(g.Name).State || !strings.Contains(e.Verdict, " is "+g.State) ||
 			g.Owner != "" && !strings.Contains(e.Verdict, " on "+g.Owner) {
-			a.wrong("why", "status has %s %s on %q (%s), and why says %q (%s)", g.Name, g.State, g.Owner, g.Reason.Code, e.Verdict, e.Code)
+			a.violationf("why", "status has %s %s on %q (%s), and why says %q (%s)", g.Name, g.State, g.Owner, g.Reason.Code, e.Verdict, e.Code)
 		}
 	}
 	for _, n := range a.Nodes {
 		e := why(n.Name)
 		if !strings.HasPrefix(e.Verdict, headline.NodeIs(n.Name, n.State)) {
-			a.wrong("why", "status has %s %s, and why says %q", n.Name, n.State, e.Verdict)
+			a.violationf("why", "status has %s %s, and why says %q", n.Name, n.State, e.Verdict)
 		}
-		if a.mentionsClaim(e.Verdict+e.Action) && claimsSilent.MatchString(e.Verdict+e.Action) && a.audible(n.Name) {
-			a.wrong("why unreachable", "the heartbeats of %s arrive, and why says %q and %q", n.Name, e.Verdict, e.Action)
+		if a.mentionsClaim(e.Verdict+e.Action) && claimsSilent.MatchString(e.Verdict+e.Action) && a.isAudible(n.Name) {
+			a.violationf("why unreachable", "the heartbeats of %s arrive, and why says %q and %q", n.Name, e.Verdict, e.Action)
 		}
 		for _, l := range e.Lines {
 			heard := strings.HasPrefix(l.Text, "heartbeats heard") || strings.Contains(l.Text, " receives heartbeats")
-			if heard && a.observed(a.truth.inaudible.of(direction{ids.Node(n.Name), a.author.m.name})) > a.hearingBound() {
-				a.wrong("why heard", "no heartbeat of %s arrives, and why says %q", n.Name, l.Text)
+			if heard && a.observedFor(a.truth.inaudible.get(direction{ids.Node(n.Name), a.author.m.name})) > a.hearingBound() {
+				a.violationf("why heard", "no heartbeat of %s arrives, and why says %q", n.Name, l.Text)
 			}
 		}
 	}

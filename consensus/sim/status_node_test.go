@@ -41,7 +41,7 @@ func newStatusNode(p *process, peers func(*process) *statusNode) *statusNode {
 	ctx, stop := context.WithCancel(context.Background())
 	n := &statusNode{p: p, peers: peers, calls: cluster.Calls{}, events: control.NewEventLog(512), stop: stop,
 		completeSince: p.m.w.now}
-	silent := func() []ids.Node { return p.report().Silent }
+	silent := func() []ids.Node { return p.currentHeartbeat().Silent }
 	leaderless := status.NewLeaderless(status.LeaderlessOptions{
 		Cluster: n,
 		Raft:    statusRaft{p.raft},
@@ -76,23 +76,23 @@ func newStatusNode(p *process, peers func(*process) *statusNode) *statusNode {
 	return n
 }
 
-// responsive reports whether a process would answer a request now.
-func (p *process) responsive() bool {
-	return p != nil && !p.dead && !p.paused && !p.hung.on && p.m.isOn() && !p.m.frozen
+// isResponsive reports whether a process would answer a request now.
+func (p *process) isResponsive() bool {
+	return p != nil && !p.dead && !p.paused && !p.stall.active && p.m.isOn() && !p.m.frozen
 }
 
 func (n *statusNode) Self() ids.Node                  { return n.p.m.name }
 func (n *statusNode) State() state.State              { return n.p.raft.st }
 func (n *statusNode) Known() (state.State, time.Time) { return n.State(), time.Time{} }
 func (n *statusNode) Leader() ids.Node                { return n.p.raft.leader }
-func (n *statusNode) Leads() bool                     { return n.p.raft.role == leading }
+func (n *statusNode) Leads() bool                     { return n.p.raft.role == leaderRole }
 
-func (n *statusNode) View(context.Context) (core.View, error) { return n.p.c.View(), nil }
+func (n *statusNode) View(context.Context) (core.View, error) { return n.p.core.View(), nil }
 
 func (n *statusNode) CallIdempotent(ctx context.Context, to ids.Node, method string, body []byte) ([]byte, error) {
 	w := n.p.m.w
 	m := w.machine(to)
-	if !m.proc.responsive() || !w.stream(n.p.m, m) {
+	if !m.proc.isResponsive() || !w.canConnect(n.p.m, m) {
 		return nil, errNoAnswer
 	}
 	other := n.peers(m.proc)
@@ -114,9 +114,9 @@ func (n *statusNode) otherVoters() (names []ids.Node) {
 func (n *statusNode) Refused(peer ids.Node) (bool, time.Duration) { return n.p.refused[peer], 0 }
 
 func (n *statusNode) Ways() (ways []mesh.PathStatus) {
-	for _, to := range n.p.beats {
+	for _, to := range n.p.heartbeatPaths {
 		way := mesh.PathStatus{Peer: to.peer, Link: nicName(to.nic)}
-		if n.p.m.noTCP || n.p.m.w.machine(to.peer).noTCP {
+		if n.p.m.tcpBlocked || n.p.m.w.machine(to.peer).tcpBlocked {
 			way.TCP = mesh.TCPBlocked
 		}
 		ways = append(ways, way)
@@ -125,21 +125,21 @@ func (n *statusNode) Ways() (ways []mesh.PathStatus) {
 }
 
 // statusRaft is the simulator's Raft server as the status package sees it.
-type statusRaft struct{ s *server }
+type statusRaft struct{ s *raftServer }
 
 func (r statusRaft) Committed() uint64          { return r.s.st.Index }
-func (r statusRaft) Term() uint64               { return r.s.d.term }
-func (r statusRaft) Leader() (ids.Node, uint64) { return r.s.leader, r.s.d.term }
+func (r statusRaft) Term() uint64               { return r.s.storage.term }
+func (r statusRaft) Leader() (ids.Node, uint64) { return r.s.leader, r.s.storage.term }
 func (r statusRaft) VotesHeld() bool            { return false }
 
 func (r statusRaft) LastIndex() uint64 {
-	index, _ := r.s.last()
+	index, _ := r.s.lastEntry()
 	return index
 }
 
 func (r statusRaft) StoreStall() time.Duration {
-	if m := r.s.p.m; m.stalled() {
-		return m.w.now - m.platter.began
+	if m := r.s.p.m; m.isDiskStalled() {
+		return m.w.now - m.diskFaults.stallStart
 	}
 	return 0
 }
@@ -148,7 +148,7 @@ func (r statusRaft) Followers() (list []raftnode.Follower) {
 	m := r.s.p.m
 	for _, name := range voters(r.s.conf) {
 		f := raftnode.Follower{Name: name, LastContact: -1}
-		if at := r.s.heard[name]; at > r.s.led {
+		if at := r.s.lastResponse[name]; at > r.s.leaderSince {
 			f.LastContact = m.w.now - at
 		}
 		list = append(list, f)
@@ -161,11 +161,11 @@ func (r statusRaft) VerifyLeader(context.Context) error {
 	self, acks := r.s.p.m, 0
 	for _, name := range voters(r.s.conf) {
 		m := self.w.machine(name)
-		if m == self || m.proc != nil && !m.proc.paused && !m.frozen && self.w.stream(self, m) && m.disk.term <= self.disk.term {
+		if m == self || m.proc != nil && !m.proc.paused && !m.frozen && self.w.canConnect(self, m) && m.disk.term <= self.disk.term {
 			acks++
 		}
 	}
-	if r.s.role != leading || !r.s.majority(acks) {
+	if r.s.role != leaderRole || !r.s.isQuorum(acks) {
 		return errNoAnswer
 	}
 	return nil

@@ -17,82 +17,82 @@ import (
 
 var statusSeeds = flag.Int("status-seeds", byTier(4, 200), "how many random worlds TestStatus runs")
 
-// statusScene is a scenario for the status judge. It begins when db runs on node1 and node3 leads.
-type statusScene struct {
+// statusScenario is a scenario for the status judge. It begins when db runs on node1 and node3 leads.
+type statusScenario struct {
 	name    string
 	options Options
 	play    func(w *World, node1 *machine)
-	// shows lists what the judge must have seen, so that a scene cannot pass by missing its situation.
-	shows []reason.Code
+	// mustSee lists what the judge must have seen, so that a scene cannot pass by missing its situation.
+	mustSee []reason.Code
 }
 
-var statusScenes = []statusScene{
+var statusScenarios = []statusScenario{
 	{"failed stop", Options{Stop: 15 * time.Second}, func(w *World, node1 *machine) {
-		node1.faulty["stop ip:192.168.60.200"] = "hang" // The other address is stopped first.
-		w.operate(state.Move{Group: "db", To: "node2", Operator: "root"})
+		node1.opFaults["stop ip:192.168.60.200"] = "hang" // The other address is stopped first.
+		w.runCommand(state.Move{Group: "db", To: "node2", Operator: "root"})
 		w.run(17 * time.Second)
-		clear(node1.faulty)
+		clear(node1.opFaults)
 		w.run(10 * time.Second)
 	}, []reason.Code{"down", "downtime"}},
 
 	{"slow switchover", Options{Stop: 10 * time.Second}, func(w *World, node1 *machine) {
-		node1.faulty["stop ip:192.168.60.200"] = "slow"
-		w.operate(state.Move{Group: "db", To: "node2", Operator: "root"})
+		node1.opFaults["stop ip:192.168.60.200"] = "slow"
+		w.runCommand(state.Move{Group: "db", To: "node2", Operator: "root"})
 		w.run(10 * time.Second)
 	}, []reason.Code{"down", "downtime"}},
 
 	{"cleanup fails after a reboot", Options{}, func(w *World, node1 *machine) {
 		node1.bmc.dead = true
-		node1.faulty["stop db"] = "hang"
+		node1.opFaults["stop db"] = "hang"
 		node1.reset("it reboots")
 		w.run(25 * time.Second)
-		clear(node1.faulty)
+		clear(node1.opFaults)
 		w.run(8 * time.Second)
 	}, []reason.Code{"fence confirm", reason.NodeRejoining, reason.CleanupBlocksRejoin, "downtime"}},
 
 	{"switchover after a restart in place", Options{}, func(w *World, node1 *machine) {
-		w.say("fault: an address of db disappears")
-		delete(node1.runs, "ip:192.168.60.201")
+		w.tracef("fault: an address of db disappears")
+		delete(node1.running, "ip:192.168.60.201")
 		w.run(4 * time.Second)
-		w.operate(state.Move{Group: "db", To: "node2", Operator: "root"})
+		w.runCommand(state.Move{Group: "db", To: "node2", Operator: "root"})
 		w.run(2 * time.Second)
 	}, []reason.Code{"downtime", "location"}},
 
 	{"power failure", Options{}, func(w *World, node1 *machine) {
 		node1.powerOff("power cut")
 		w.run(8 * time.Second)
-		w.operate(state.GroupMode{Group: "db", Stopped: true, Operator: "root"})
+		w.runCommand(state.GroupMode{Group: "db", Stopped: true, Operator: "root"})
 		w.run(time.Second)
-		w.operate(state.GroupMode{Group: "db", Operator: "root"})
+		w.runCommand(state.GroupMode{Group: "db", Operator: "root"})
 		node1.powerOn(0)
 		w.run(5 * time.Second)
 	}, []reason.Code{"unreachable", "downtime", "running again"}},
 
 	{"service is changed by hand during maintenance", Options{}, func(w *World, node1 *machine) {
-		w.operate(state.NodeMaintenance{Node: "node1", Operator: "root"})
+		w.runCommand(state.NodeMaintenance{Node: "node1", Operator: "root"})
 		w.run(time.Second)
-		c := w.config()
+		c := w.baseConfig()
 		changed := &c.Groups[0].Resources[1]
 		old, address := changed.ID, netip.MustParsePrefix("192.168.60.209/24")
 		changed.ID, changed.IP.Prefix = "ip:192.168.60.209", address
-		w.say("operator: replaces an address of db by hand")
-		node1.runs[changed.ID] = node1.runs[old]
-		delete(node1.runs, old)
-		w.configure(c)
+		w.tracef("operator: replaces an address of db by hand")
+		node1.running[changed.ID] = node1.running[old]
+		delete(node1.running, old)
+		w.applyConfig(c)
 		w.run(10 * time.Second)
 	}, []reason.Code{reason.CheckOutdated}},
 
 	{"leader is cut off", Options{}, func(w *World, _ *machine) {
 		m := w.leader().m
-		w.say("fault: %s is cut off", m.name)
+		w.tracef("fault: %s is cut off", m.name)
 		m.setNIC(0, nic{outCut: true, inCut: true})
 		m.setNIC(1, nic{outCut: true, inCut: true})
 		w.run(8 * time.Second)
 	}, []reason.Code{reason.NoQuorum, reason.NoLeader, "no heartbeats are arriving from NODE"}},
 
 	{"running node is fenced", Options{}, func(w *World, node1 *machine) {
-		node1.noTCP = true // It does not learn of the fence, and sends heartbeats until it loses its power.
-		w.operate(state.FenceIntent{Target: w.ledger.head.Node("node1").Up, Operator: "root",
+		node1.tcpBlocked = true // It does not learn of the fence, and sends heartbeats until it loses its power.
+		w.runCommand(state.FenceIntent{Target: w.ledger.head.Node("node1").Up, Operator: "root",
 			Reason: reason.New(reason.OperatorFence, "why", "test")})
 		w.run(6 * time.Second)
 	}, []reason.Code{reason.WaitsForSilence}},
@@ -101,25 +101,25 @@ var statusScenes = []statusScene{
 // TestStatus checks that status, why and the reported downtime are true on every node, in fixed scenes and in random
 // worlds.
 func TestStatus(t *testing.T) {
-	for _, scene := range statusScenes {
-		t.Run(scene.name, func(t *testing.T) {
-			o := scene.options
+	for _, scenario := range statusScenarios {
+		t.Run(scenario.name, func(t *testing.T) {
+			o := scenario.options
 			o.Profile, o.Groups = "default", 1
 			seen := runJudged(t, newWorld(1, o), func(w *World) {
 				w.start()
 				w.run(10 * time.Second)
 				w.machine("node3").proc.raft.campaign(true)
 				w.run(2 * time.Second)
-				scene.play(w, w.machine("node1"))
+				scenario.play(w, w.machine("node1"))
 			})
-			for _, what := range scene.shows {
+			for _, what := range scenario.mustSee {
 				if seen[string(what)] == 0 {
 					t.Errorf("the judge never saw %s, only %v", what, slices.Sorted(maps.Keys(seen)))
 				}
 			}
 		})
 	}
-	for seed := *from; seed < *from+uint64(*statusSeeds); seed++ {
+	for seed := *firstSeed; seed < *firstSeed+uint64(*statusSeeds); seed++ {
 		t.Run(fmt.Sprintf("seed %d", seed), func(t *testing.T) {
 			runJudged(t, newWorld(seed, statusOptions(seed)), func(w *World) { w.runSeed(seed) })
 		})
@@ -150,12 +150,12 @@ func runJudged(t *testing.T, w *World, play func(*World)) (seen map[string]int) 
 		j := newStatusJudge(w)
 		defer j.close()
 		play(w)
-		seen, w.bad = j.seen, append(w.bad, j.violations...)
+		seen, w.violations = j.seen, append(w.violations, j.violations...)
 	})
-	if *tell {
-		t.Log(strings.Join(w.story, "\n"))
+	if *printTrace {
+		t.Log(strings.Join(w.trace, "\n"))
 	}
-	for _, v := range w.bad {
+	for _, v := range w.violations {
 		t.Errorf("VIOLATION %s", v)
 	}
 	return seen

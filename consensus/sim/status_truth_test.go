@@ -53,7 +53,7 @@ func (t *timeline) lastBefore(at time.Duration) period {
 // timelines holds one timeline for each key.
 type timelines[K comparable] map[K]*timeline
 
-func (m timelines[K]) of(key K) *timeline {
+func (m timelines[K]) get(key K) *timeline {
 	if m[key] == nil {
 		m[key] = &timeline{}
 	}
@@ -93,48 +93,48 @@ func (t *groundTruth) record(w *World) {
 	var impaired []*machine
 	for _, from := range w.machines {
 		sends := from.proc != nil && !from.proc.paused && from.isOn() && !from.frozen
-		isolated, healthy := true, from.proc.responsive() && !from.noTCP && !from.stalled()
+		isolated, healthy := true, from.proc.isResponsive() && !from.tcpBlocked && !from.isDiskStalled()
 		for _, to := range w.machines {
 			if to == from {
 				continue
 			}
 			some, reliably := false, false
 			for i := range from.nics {
-				open := sends && w.open(from, to, i)
+				open := sends && w.canSend(from, to, i)
 				some = some || open
 				reliably = reliably || open && lossless && from.nics[i].loss+to.nics[i].loss == 0
 			}
 			// A heartbeat counts only if it is fresh and echoes a recent one of the receiver.
-			reliably = reliably && w.stream(from, to) && from.proc.responsive() && to.proc.responsive()
-			t.audible.of(direction{from.name, to.name}).record(w.now, reliably)
-			t.inaudible.of(direction{from.name, to.name}).record(w.now, !some)
+			reliably = reliably && w.canConnect(from, to) && from.proc.isResponsive() && to.proc.isResponsive()
+			t.audible.get(direction{from.name, to.name}).record(w.now, reliably)
+			t.inaudible.get(direction{from.name, to.name}).record(w.now, !some)
 			isolated, healthy = isolated && !some, healthy && (reliably || !to.isOn())
 		}
-		t.isolated.of(from.name).record(w.now, isolated)
-		t.responsive.of(from.name).record(w.now, from.proc.responsive())
+		t.isolated.get(from.name).record(w.now, isolated)
+		t.responsive.get(from.name).record(w.now, from.proc.isResponsive())
 		if !healthy || from.nics[0] != (nic{}) {
 			impaired = append(impaired, from)
 		}
 	}
 	for i := range w.ledger.head.Config.Groups {
 		g := &w.ledger.head.Config.Groups[i]
-		m := w.serving(g)
-		t.unwanted.of(g.Name).record(w.now, w.ledger.head.Group(g.Name).Stopped)
-		t.down.of(g.Name).record(w.now, m == nil)
-		t.doubtful.of(g.Name).record(w.now, m == nil || slices.Contains(impaired, m) || m.disrupts(g.Name))
+		m := w.servingMachine(g)
+		t.unwanted.get(g.Name).record(w.now, w.ledger.head.Group(g.Name).Stopped)
+		t.down.get(g.Name).record(w.now, m == nil)
+		t.doubtful.get(g.Name).record(w.now, m == nil || slices.Contains(impaired, m) || m.isDisrupting(g.Name))
 	}
 }
 
-// disrupts reports whether a machine with a running daemon cannot check a group, has begun to stop it, or is marked for
+// isDisrupting reports whether a machine with a running daemon cannot check a group, has begun to stop it, or is marked for
 // fencing. Status reports such a group as down, although some or all of it may still run.
-func (m *machine) disrupts(group ids.Group) bool {
-	return m.faulty["monitor "+string(group)] != "" || m.proc.watch.stops[group] || m.w.ledger.head.IsMarkedForFencing(m.name, m.boot)
+func (m *machine) isDisrupting(group ids.Group) bool {
+	return m.opFaults["monitor "+string(group)] != "" || m.proc.audit.stopRequested[group] || m.w.ledger.head.IsMarkedForFencing(m.name, m.boot)
 }
 
-// serving returns the running machine that has all resources of a group, or nil.
-func (w *World) serving(g *state.GroupConfig) *machine {
+// servingMachine returns the running machine that has all resources of a group, or nil.
+func (w *World) servingMachine(g *state.GroupConfig) *machine {
 	for _, m := range w.machines {
-		if m.isOn() && !m.frozen && !slices.ContainsFunc(g.Resources, func(r state.ResourceConfig) bool { return m.runs[r.ID] == nil }) {
+		if m.isOn() && !m.frozen && !slices.ContainsFunc(g.Resources, func(r state.ResourceConfig) bool { return m.running[r.ID] == nil }) {
 			return m
 		}
 	}

@@ -35,8 +35,8 @@ func ReplicaOptions(seed uint64, pair string) Options {
 }
 
 const (
-	// survivalTime is how long a cluster may take to serve again after a machine has died.
-	survivalTime = 150 * time.Second
+	// survivalTimeout is how long a cluster may take to serve again after a machine has died.
+	survivalTimeout = 150 * time.Second
 	// voteWindow is the time around the replacement of the witness vote in which the manual says that two nodes do not survive
 	// a death: two round trips and a write.
 	voteWindow = 20 * time.Millisecond
@@ -45,57 +45,57 @@ const (
 // checkSurvival takes a cluster at rest through a few everyday events, and then destroys one machine. Without the help of
 // an operator, the database must be served if a quorum and a complete replica are left.
 func (w *World) checkSurvival() {
-	w.say("---- no operator from here on ----")
+	w.tracef("---- no operator from here on ----")
 	w.unattended = true
 	for range 1 + w.rng.IntN(4) {
-		w.everydayEvent()
-		w.run(w.between(0, 6*time.Second))
+		w.injectRoutineEvent()
+		w.run(w.randomDuration(0, 6*time.Second))
 	}
-	dead := w.any()
+	dead := w.randomMachine()
 	quorum := w.survivesLossOf(dead)
 	died := w.now
-	dead.kept = true
+	dead.keptOff = true
 	dead.powerOff("it is destroyed")
 	w.run(10 * time.Second)
-	for w.now < died+survivalTime && !w.served() && !w.over() && quorum && slices.ContainsFunc(w.machines, w.hasUsableData) {
+	for w.now < died+survivalTimeout && !w.isDatabaseServed() && !w.shouldStop() && quorum && slices.ContainsFunc(w.machines, w.hasUsableData) {
 		w.run(time.Second)
 	}
-	if w.served() {
+	if w.isDatabaseServed() {
 		w.stats.Survived++
 		return
 	}
-	if w.voteMoved > died-voteWindow && w.voteMoved < died+voteWindow || !quorum {
+	if w.voteVoidedAt > died-voteWindow && w.voteVoidedAt < died+voteWindow || !quorum {
 		return
 	}
 	for _, m := range w.machines {
 		if w.couldServe(m) {
-			w.violation("NOT SERVED: %s has a quorum and every write, and nothing is acknowledged (%s)", m.name, w.planOf(dataGroup))
+			w.violationf("NOT SERVED: %s has a quorum and every write, and nothing is acknowledged (%s)", m.name, w.describePlan(dataGroup))
 		}
 	}
 }
 
-// everydayEvent is something that a cluster should take in its stride.
-func (w *World) everydayEvent() {
-	m := w.member()
+// injectRoutineEvent is something that a cluster should take in its stride.
+func (w *World) injectRoutineEvent() {
+	m := w.randomMember()
 	switch w.rng.IntN(7) {
 	case 0:
-		w.operate(state.Move{Group: dataGroup, To: m.name, Operator: "root"})
+		w.runCommand(state.Move{Group: dataGroup, To: m.name, Operator: "root"})
 	case 1, 2:
 		for _, o := range w.machines {
 			if o.role == state.Member && o.db.primary == nil && (o == m || w.chance(70)) {
-				w.operate(state.NodeMode{Node: o.name, Standby: true, Operator: "root"})
+				w.runCommand(state.NodeMode{Node: o.name, Standby: true, Operator: "root"})
 			}
 		}
 	case 3:
-		m.loseDataDisk(w.between(0, 3*time.Second))
+		m.loseDataDisk(w.randomDuration(0, 3*time.Second))
 	case 4:
 		if m.db.primary == nil {
 			m.hangDataDisk(time.Hour)
 		}
 	case 5:
-		m.stallReplication(w.between(0, 5*time.Second))
+		m.stallReplication(w.randomDuration(0, 5*time.Second))
 	case 6:
-		w.useWitness()
+		w.changeWitness()
 	}
 }
 
@@ -107,7 +107,7 @@ func (w *World) survivesLossOf(dead *machine) bool {
 	if len(w.machines) == 3 {
 		return true
 	}
-	v := w.other(dead).proc.raft.vote
+	v := w.randomOtherMachine(dead).proc.raft.vote
 	s := w.store(v.Place)
 	return v.Place != vote.Nowhere && s.offers[v.Epoch] && s.claims[v.Epoch].By == ""
 }

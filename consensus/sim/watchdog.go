@@ -10,40 +10,40 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// device is the watchdog of one machine: a timer of its own, in real time, behind the kernel's watchdog core
+// watchdogDevice is the watchdog of one machine: a timer of its own, in real time, behind the kernel's watchdog core
 // (drivers/watchdog/watchdog_dev.c): opening starts and feeds it, setting the timeout feeds it, a close without
 // the magic character feeds it and leaves it running, one with it stops it unless the driver has nowayout.
-type device struct {
-	m        *machine
-	kind     kind
-	present  bool
-	nowayout bool
-	soft     bool          // it stands still with its machine: emulated, or made of software
-	kept     bool          // PID 1 is given a duplicate of the descriptor and keeps it
-	handed   bool          // the process hands it on to the next one, which takes its place
-	dead     bool          // it cannot be opened
-	mended   time.Duration // virtual time since which it can again
+type watchdogDevice struct {
+	m          *machine
+	kind       watchdogKind
+	present    bool
+	nowayout   bool
+	soft       bool          // it stands still with its machine: emulated, or made of software
+	heldByPID1 bool          // PID 1 is given a duplicate of the descriptor and keeps it
+	handedOver bool          // the process hands it on to the next one, which takes its place
+	broken     bool          // it cannot be opened
+	repairedAt time.Duration // virtual time since which it can again
 
-	tw    time.Duration // what is set
-	armed bool
-	open  bool
-	fed   func() // stories: what happens right after the next writing, once
-	turn  int    // rises with every feeding and stop: an older timer is void
-	due   time.Duration
-	still [][2]time.Duration // from when to when a soft one stood still with its machine
+	timeout       time.Duration // what is set
+	armed         bool
+	open          bool
+	onNextWrite   func() // stories: what happens right after the next writing, once
+	generation    int    // rises with every feeding and stop: an older timer is void
+	due           time.Duration
+	frozenPeriods [][2]time.Duration // from when to when a soft one stood still with its machine
 }
 
-func (d *device) mend() {
-	if d.dead {
-		d.dead, d.mended = false, d.m.w.now
+func (d *watchdogDevice) repair() {
+	if d.broken {
+		d.broken, d.repairedAt = false, d.m.w.now
 	}
 }
 
-// driverDefault is the timeout of a driver that nobody has set.
-const driverDefault = 60 * time.Second
+// defaultWatchdogTimeout is the timeout of a driver that nobody has set.
+const defaultWatchdogTimeout = 60 * time.Second
 
-// longer is the timeout of the one watchdog that takes longer (Options.Longer).
-const longer = 10 * time.Second
+// longWatchdogTimeout is the timeout of the one watchdog that takes longer (Options.Longer).
+const longWatchdogTimeout = 10 * time.Second
 
 // kinds of feeding
 const (
@@ -53,75 +53,75 @@ const (
 	byClosing = "closing"
 )
 
-// boot is the device as a boot finds it.
-func (d *device) boot() {
+// resetForBoot is the device as a boot finds it.
+func (d *watchdogDevice) resetForBoot() {
 	d.armed = false
 	d.open = false
-	d.tw = driverDefault
-	d.still = nil
-	d.kept = d.m.w.opt.Kept
-	d.turn++
+	d.timeout = defaultWatchdogTimeout
+	d.frozenPeriods = nil
+	d.heldByPID1 = d.m.w.opt.Kept
+	d.generation++
 }
 
 // margin is what the hardware may take longer than its timeout.
-func (d *device) margin() time.Duration { return d.m.w.timing().WatchdogMargin }
+func (d *watchdogDevice) margin() time.Duration { return d.m.w.timing().WatchdogMargin }
 
 // feed starts the timer anew. It runs for the timeout and up to the margin longer.
-func (d *device) feed(how string) {
+func (d *watchdogDevice) feed(how string) {
 	w := d.m.w
 	w.checkFeed(d, how)
 	w.stats.Feeds++
 	d.armed = true
-	late := w.between(0, d.margin()+1)
+	late := w.randomDuration(0, d.margin()+1)
 	if w.opt.Latest {
 		late = d.margin()
 	}
-	d.run(d.span() + late)
-	if d.fed != nil && how == byWriting {
-		then := d.fed
-		d.fed = nil
+	d.startTimer(d.nominalResetTime() + late)
+	if d.onNextWrite != nil && how == byWriting {
+		then := d.onNextWrite
+		d.onNextWrite = nil
 		then()
 	}
 }
 
-func (d *device) run(span time.Duration) {
+func (d *watchdogDevice) startTimer(span time.Duration) {
 	w := d.m.w
-	d.turn++
+	d.generation++
 	d.due = w.now + span
-	turn, life := d.turn, d.m.life
+	generation, cycle := d.generation, d.m.powerCycle
 	w.after(span, func() {
-		if d.turn == turn && d.m.life == life && d.m.isOn() && d.armed && (!d.m.frozen || !d.soft) {
-			w.struck(d.m)
+		if d.generation == generation && d.m.powerCycle == cycle && d.m.isOn() && d.armed && (!d.m.frozen || !d.soft) {
+			w.checkWatchdogReset(d.m)
 			d.m.reset("its watchdog has run out")
 		}
 	})
 }
 
 // frozen is the machine standing still: a device that stands still with it goes on where it stood.
-func (d *device) froze(since time.Duration) {
+func (d *watchdogDevice) resumeAfterFreeze(since time.Duration) {
 	if d.soft {
-		d.still = append(d.still, [2]time.Duration{since, d.m.w.now})
+		d.frozenPeriods = append(d.frozenPeriods, [2]time.Duration{since, d.m.w.now})
 	}
 	if d.soft && d.armed {
-		d.run(max(0, d.due-since))
+		d.startTimer(max(0, d.due-since))
 	}
 }
 
-// counted is how much of the time since then the device has counted.
-func (d *device) counted(since time.Duration) time.Duration {
-	now, still := d.m.w.now, d.still
+// elapsedSince is how much of the time since then the device has counted.
+func (d *watchdogDevice) elapsedSince(since time.Duration) time.Duration {
+	now, frozen := d.m.w.now, d.frozenPeriods
 	if d.soft && d.m.frozen {
-		still = append(still[:len(still):len(still)], [2]time.Duration{d.m.since, now})
+		frozen = append(frozen[:len(frozen):len(frozen)], [2]time.Duration{d.m.frozenAt, now})
 	}
 	span := now - since
-	for _, s := range still {
+	for _, s := range frozen {
 		span -= max(0, s[1]-max(s[0], since))
 	}
 	return span
 }
 
-func (d *device) openIt() bool {
-	if !d.present || d.dead {
+func (d *watchdogDevice) tryOpen() bool {
+	if !d.present || d.broken {
 		return false
 	}
 	if !d.open {
@@ -131,9 +131,9 @@ func (d *device) openIt() bool {
 	return true
 }
 
-// closed is the end of the process: the kernel closes what it held, unless PID 1 holds it as well.
-func (d *device) closed() {
-	if !d.open || d.kept || d.handed {
+// closeOnExit is the end of the process: the kernel closes what it held, unless PID 1 holds it as well.
+func (d *watchdogDevice) closeOnExit() {
+	if !d.open || d.heldByPID1 || d.handedOver {
 		return
 	}
 	d.open = false
@@ -143,124 +143,126 @@ func (d *device) closed() {
 }
 
 // disarm is the magic close.
-func (d *device) disarm() bool {
+func (d *watchdogDevice) disarm() bool {
 	if d.nowayout {
 		return false
 	}
 	d.open, d.armed = false, false
-	d.turn++
+	d.generation++
 	return true
 }
 
 // watchdogLoop is the driver's side of the watchdog in one process: one loop that does one thing after the other, and asks
 // lease.Feeder before every write. After a pause of the process it may go on before anything else does.
 type watchdogLoop struct {
-	p     *process
-	d     *device
-	f     lease.Feeder
-	queue []func(done func())
-	waits []func()      // what it would have done while the process stood still
-	freed time.Duration // its last turn to feed freely
-	again bool          // the last relax could not get at a device that is armed
+	p            *process
+	device       *watchdogDevice
+	feeder       lease.Feeder
+	queue        []func(done func())
+	deferred     []func()      // what it would have done while the process stood still
+	lastFreeFeed time.Duration // its last turn to feed freely
+	retryRelax   bool          // the last relax could not get at a device that is armed
 }
 
-// do puts something into the loop; it ends with done.
-func (r *watchdogLoop) do(what func(done func())) {
-	r.queue = append(r.queue, what)
+// enqueue puts something into the loop; it ends with done.
+func (r *watchdogLoop) enqueue(task func(done func())) {
+	r.queue = append(r.queue, task)
 	if len(r.queue) == 1 {
-		what(r.done)
+		task(r.finishTask)
 	}
 }
 
-func (r *watchdogLoop) done() {
+func (r *watchdogLoop) finishTask() {
 	if r.queue = r.queue[1:]; len(r.queue) > 0 {
-		r.queue[0](r.done)
+		r.queue[0](r.finishTask)
 	}
 }
 
-// later goes on in the loop some time later, at the earliest when the process runs.
-func (r *watchdogLoop) later(most time.Duration, do func()) {
-	r.p.m.later(r.p.m.w.between(0, most), func() {
+// afterRandomDelay goes on in the loop some time later, at the earliest when the process runs.
+func (r *watchdogLoop) afterRandomDelay(most time.Duration, do func()) {
+	r.p.m.afterInBoot(r.p.m.w.randomDuration(0, most), func() {
 		switch {
 		case r.p.dead:
 		case r.p.paused || r.p.m.frozen:
-			r.waits = append(r.waits, do)
+			r.deferred = append(r.deferred, do)
 		default:
 			do()
 		}
 	})
 }
 
-// wake goes on after a pause.
-func (r *watchdogLoop) wake() {
-	todo := r.waits
-	r.waits = nil
+// resume goes on after a pause.
+func (r *watchdogLoop) resume() {
+	todo := r.deferred
+	r.deferred = nil
 	for _, do := range todo {
 		if !r.p.dead {
 			do()
 		}
 	}
-	if !r.p.dead && r.p.m.w.now-r.freed >= freely {
-		r.free() // a timer that ran out meanwhile fires at once
+	if !r.p.dead && r.p.m.w.now-r.lastFreeFeed >= freeFeedInterval {
+		r.feedFreely() // a timer that ran out meanwhile fires at once
 	}
 }
 
-// freely is how often a watchdog that guards nothing is fed, where it cannot be disarmed.
-const freely = 500 * time.Millisecond
+// freeFeedInterval is how often a watchdog that guards nothing is fed, where it cannot be disarmed.
+const freeFeedInterval = 500 * time.Millisecond
 
 func newWatchdogLoop(p *process) *watchdogLoop {
-	r := &watchdogLoop{p: p, d: &p.m.dog}
-	if r.inherits() {
-		r.f.Inherit(p.m.clock())
+	r := &watchdogLoop{p: p, device: &p.m.watchdog}
+	if r.inheritsDescriptor() {
+		r.feeder.Inherit(p.m.clock())
 	}
 	return r
 }
 
-// inherits reports whether the process before this one handed the descriptor on, or left it with PID 1.
-func (r *watchdogLoop) inherits() bool { return (r.d.kept || r.d.handed) && r.d.open && r.d.armed }
+// inheritsDescriptor reports whether the process before this one handed the descriptor on, or left it with PID 1.
+func (r *watchdogLoop) inheritsDescriptor() bool {
+	return (r.device.heldByPID1 || r.device.handedOver) && r.device.open && r.device.armed
+}
 
-func (r *watchdogLoop) begin() {
+func (r *watchdogLoop) start() {
 	if !r.p.m.w.opt.Watchdog {
 		return
 	}
-	r.p.later(r.p.m.w.between(time.Millisecond, 10*time.Millisecond), func() { r.p.step(r.tell()) })
-	r.p.every(freely, r.free)
+	r.p.after(r.p.m.w.randomDuration(time.Millisecond, 10*time.Millisecond), func() { r.p.step(r.factsEvent()) })
+	r.p.every(freeFeedInterval, r.feedFreely)
 }
 
-// free is the turn to feed a watchdog that guards nothing.
-func (r *watchdogLoop) free() {
-	r.freed = r.p.m.w.now
-	if len(r.queue) == 0 && r.again {
-		r.do(r.relax)
+// feedFreely is the turn to feed a watchdog that guards nothing.
+func (r *watchdogLoop) feedFreely() {
+	r.lastFreeFeed = r.p.m.w.now
+	if len(r.queue) == 0 && r.retryRelax {
+		r.enqueue(r.relax)
 	}
-	if len(r.queue) == 0 && r.f.MayFeedFreely() && r.d.open {
-		r.d.feed(byWriting)
-		r.f.Fed(r.p.m.clock())
+	if len(r.queue) == 0 && r.feeder.MayFeedFreely() && r.device.open {
+		r.device.feed(byWriting)
+		r.feeder.Fed(r.p.m.clock())
 	}
 }
 
-// want is the timeout that the configuration asks for.
-func (r *watchdogLoop) want() time.Duration {
+// configuredTimeout is the timeout that the configuration asks for.
+func (r *watchdogLoop) configuredTimeout() time.Duration {
 	if r.p.m.name == r.p.m.w.opt.Longer {
-		return longer
+		return longWatchdogTimeout
 	}
 	return r.p.m.w.timing().Watchdog
 }
 
 func (r *watchdogLoop) facts() *state.Watchdog {
-	tw := r.want()
-	if r.d.open {
-		tw = r.d.tw
+	tw := r.configuredTimeout()
+	if r.device.open {
+		tw = r.device.timeout
 	}
-	f := &state.Watchdog{Device: "/dev/watchdog0", Identity: "sim", Timeout: tw, Longest: r.d.declared(tw), Held: r.d.kept}
-	if r.d.soft {
+	f := &state.Watchdog{Device: "/dev/watchdog0", Identity: "sim", Timeout: tw, Longest: r.device.declaredResetTime(tw), Held: r.device.heldByPID1}
+	if r.device.soft {
 		f.Doubts = []reason.Code{reason.WatchdogVirtual}
 	}
 	return f
 }
 
-func (r *watchdogLoop) tell() core.WatchdogFacts {
-	if !r.d.present {
+func (r *watchdogLoop) factsEvent() core.WatchdogFacts {
+	if !r.device.present {
 		return core.WatchdogFacts{Err: "there is no watchdog device"}
 	}
 	return core.WatchdogFacts{Facts: r.facts()}
@@ -268,28 +270,28 @@ func (r *watchdogLoop) tell() core.WatchdogFacts {
 
 // hold opens, sets, reads back and answers, with the process perhaps standing still between any two of these.
 func (r *watchdogLoop) hold(a core.WatchdogHold, done func()) {
-	r.again = false
+	r.retryRelax = false
 	answer := func(e core.WatchdogReady) {
 		r.p.deliver(func() { r.p.step(e) })
 		done()
 	}
-	r.later(8*time.Millisecond, func() {
-		if at, ok := r.f.Since(); ok {
+	r.afterRandomDelay(8*time.Millisecond, func() {
+		if at, ok := r.feeder.Since(); ok {
 			answer(core.WatchdogReady{OK: true, At: at, Facts: r.facts()})
 			return
 		}
-		if !r.d.openIt() {
+		if !r.device.tryOpen() {
 			answer(core.WatchdogReady{Err: "the device cannot be opened"})
-			r.p.deliver(func() { r.p.step(r.tell()) })
+			r.p.deliver(func() { r.p.step(r.factsEvent()) })
 			return
 		}
-		r.later(4*time.Millisecond, func() {
-			if r.d.tw != r.want() && !a.Adopt {
-				r.d.tw = r.want()
-				r.d.feed(bySetting)
+		r.afterRandomDelay(4*time.Millisecond, func() {
+			if r.device.timeout != r.configuredTimeout() && !a.Adopt {
+				r.device.timeout = r.configuredTimeout()
+				r.device.feed(bySetting)
 			}
-			r.f.Hold(r.p.m.clock())
-			at, _ := r.f.Since()
+			r.feeder.Hold(r.p.m.clock())
+			at, _ := r.feeder.Since()
 			answer(core.WatchdogReady{OK: true, At: at, Facts: r.facts()})
 		})
 	})
@@ -298,14 +300,14 @@ func (r *watchdogLoop) hold(a core.WatchdogHold, done func()) {
 // feed feeds for a grant: the feeder is asked, then comes the write, then the reading; the process may stand
 // still before each of them.
 func (r *watchdogLoop) feed(sent time.Duration, done func()) {
-	r.later(2*time.Millisecond, func() {
-		if !r.f.MayFeed(sent) || !r.d.open {
+	r.afterRandomDelay(2*time.Millisecond, func() {
+		if !r.feeder.MayFeed(sent) || !r.device.open {
 			done()
 			return
 		}
-		r.later(time.Millisecond, func() {
-			r.d.feed(byWriting)
-			r.f.Fed(r.p.m.clock())
+		r.afterRandomDelay(time.Millisecond, func() {
+			r.device.feed(byWriting)
+			r.feeder.Fed(r.p.m.clock())
 			done()
 		})
 	})
@@ -313,137 +315,137 @@ func (r *watchdogLoop) feed(sent time.Duration, done func()) {
 
 // relax disarms, or feeds freely where that cannot be. A device that cannot be opened is tried again.
 func (r *watchdogLoop) relax(done func()) {
-	r.again = false
-	r.later(5*time.Millisecond, func() {
+	r.retryRelax = false
+	r.afterRandomDelay(5*time.Millisecond, func() {
 		switch {
-		case !r.d.armed:
-			r.f.Close()
-		case !r.d.openIt():
-			r.f.Close()
-			r.again = true
-		case r.d.disarm():
+		case !r.device.armed:
+			r.feeder.Close()
+		case !r.device.tryOpen():
+			r.feeder.Close()
+			r.retryRelax = true
+		case r.device.disarm():
 			r.p.m.w.stats.Relaxed++
-			r.f.Close()
+			r.feeder.Close()
 		default:
 			r.p.m.w.stats.Relaxed++
-			r.d.feed(byWriting)
-			r.f.Free(r.p.m.clock())
+			r.device.feed(byWriting)
+			r.feeder.Free(r.p.m.clock())
 		}
 		done()
 	})
 }
 
-// tickOf names one renewal.
-type tickOf struct {
+// renewalID names one renewal.
+type renewalID struct {
 	inc ids.Incarnation
 	k   uint64
 }
 
-// truth is what the world notes of the renewals and watchdogs of all machines, in real time.
-type truth struct {
-	sent   map[tickOf]time.Duration   // renewal -> first sent
-	newest map[ids.Boot]time.Duration // boot -> newest sending of a renewal that was granted
-	doomed map[ids.Boot]bool          // a watchdog's bound was taken for its death, and it lives with nothing running
+// renewalHistory is what the world notes of the renewals and watchdogs of all machines, in real time.
+type renewalHistory struct {
+	sentAt        map[renewalID]time.Duration // renewal -> first sent
+	newestGranted map[ids.Boot]time.Duration  // boot -> newest sending of a renewal that was granted
+	confirmedDown map[ids.Boot]bool           // a watchdog's bound was taken for its death, and it lives with nothing running
 }
 
-// granted notes the tick of a renewal.
-func (w *World) granted(inc ids.Incarnation, k uint64) {
-	if at, ok := w.truth.sent[tickOf{inc, k}]; ok {
-		w.truth.newest[inc.Boot] = max(w.truth.newest[inc.Boot], at)
+// recordLeaseGrant notes the tick of a renewal.
+func (w *World) recordLeaseGrant(inc ids.Incarnation, k uint64) {
+	if at, ok := w.renewals.sentAt[renewalID{inc, k}]; ok {
+		w.renewals.newestGranted[inc.Boot] = max(w.renewals.newestGranted[inc.Boot], at)
 	}
 }
 
-// guarded reports whether the log counts on the watchdog of the boot that runs on a machine, and something runs.
-func (w *World) guarded(m *machine) bool {
+// isGuarded reports whether the log counts on the watchdog of the boot that runs on a machine, and something runs.
+func (w *World) isGuarded(m *machine) bool {
 	n := w.ledger.head.Node(m.name)
-	return m.isOn() && len(m.runs) > 0 && n != nil && n.Up.Boot == m.boot && n.Guard != nil && w.truth.newest[m.boot] != 0
+	return m.isOn() && len(m.running) > 0 && n != nil && n.Up.Boot == m.boot && n.Guard != nil && w.renewals.newestGranted[m.boot] != 0
 }
 
 // checkFeed is S6: with something running, the last feeding comes at most one longest time after the sending of
 // the newest granted renewal, and a close one later.
-func (w *World) checkFeed(d *device, how string) {
-	if !w.guarded(d.m) {
+func (w *World) checkFeed(d *watchdogDevice, how string) {
+	if !w.isGuarded(d.m) {
 		return
 	}
 	feeds := time.Duration(1)
 	if how == byClosing {
 		feeds = 2
 	}
-	if age := d.counted(w.truth.newest[d.m.boot]); age > feeds*d.longest() {
-		w.violation("S6: %s feeds its watchdog by %s %v after its newest granted renewal was sent", d.m.name, how, age)
+	if age := d.elapsedSince(w.renewals.newestGranted[d.m.boot]); age > feeds*d.maxResetTime() {
+		w.violationf("S6: %s feeds its watchdog by %s %v after its newest granted renewal was sent", d.m.name, how, age)
 	}
-	if p := d.m.proc; how == byOpening && p != nil && !p.watch.any {
-		w.violation("S6: %s opens its watchdog over something that runs, before any grant of its own", d.m.name)
+	if p := d.m.proc; how == byOpening && p != nil && !p.audit.hasLeaseGrant {
+		w.violationf("S6: %s opens its watchdog over something that runs, before any grant of its own", d.m.name)
 	}
 	if how == bySetting {
-		w.violation("S6: %s feeds its watchdog by %s while something runs", d.m.name, how)
+		w.violationf("S6: %s feeds its watchdog by %s while something runs", d.m.name, how)
 	}
 }
 
-// checkGuarded is S6: whatever the log counts the watchdog of is dead in time.
-func (w *World) checkGuarded(m *machine) {
-	if !w.guarded(m) {
+// checkWatchdogBound is S6: whatever the log counts the watchdog of is dead in time.
+func (w *World) checkWatchdogBound(m *machine) {
+	if !w.isGuarded(m) {
 		return
 	}
 	feeds := time.Duration(3)
-	if m.dog.kept {
+	if m.watchdog.heldByPID1 {
 		feeds = 2
 	}
-	if age := m.dog.counted(w.truth.newest[m.boot]); age > feeds*m.dog.longest() {
-		w.violation("S6: %s runs %v %v after its newest granted renewal was sent", m.name, m.sortedRuns(), age)
+	if age := m.watchdog.elapsedSince(w.renewals.newestGranted[m.boot]); age > feeds*m.watchdog.maxResetTime() {
+		w.violationf("S6: %s runs %v %v after its newest granted renewal was sent", m.name, m.runningResources(), age)
 	}
 }
 
-// checkArmed judges a start: its watchdog is fed by grants only, and its lease comes of a renewal that was sent
+// checkWatchdogArmed judges a start: its watchdog is fed by grants only, and its lease comes of a renewal that was sent
 // since that is so (rule 7).
-func (w *World) checkArmed(p *process, g ids.Group) {
+func (w *World) checkWatchdogArmed(p *process, g ids.Group) {
 	if !w.opt.Watchdog {
 		return
 	}
-	switch since, held := p.watchdog.f.Since(); {
-	case !held || !p.watchdog.d.open:
-		w.violation("%s starts %s and its watchdog is not held to grants", p.m.name, g)
-	case p.watch.granted < since:
-		w.violation("%s starts %s on a renewal from before its watchdog was held to grants", p.m.name, g)
+	switch since, held := p.watchdog.feeder.Since(); {
+	case !held || !p.watchdog.device.open:
+		w.violationf("%s starts %s and its watchdog is not held to grants", p.m.name, g)
+	case p.audit.grantedRenewalAt < since:
+		w.violationf("%s starts %s on a renewal from before its watchdog was held to grants", p.m.name, g)
 	}
 }
 
-// struck judges a reset by a watchdog: one that guards nothing strikes nobody whose daemon can feed it.
-func (w *World) struck(m *machine) {
+// checkWatchdogReset judges a reset by a watchdog: one that guards nothing strikes nobody whose daemon can feed it.
+func (w *World) checkWatchdogReset(m *machine) {
 	w.stats.Struck++
-	if w.gentle && (m.proc != nil || !m.dog.nowayout) { // a daemon that stops cleanly cannot stop that one
-		w.violation("%s is reset by its watchdog, needlessly", m.name)
+	if w.gentle && (m.proc != nil || !m.watchdog.nowayout) { // a daemon that stops cleanly cannot stop that one
+		w.violationf("%s is reset by its watchdog, needlessly", m.name)
 	}
-	if p := m.proc; p != nil && !p.paused && !m.frozen && !m.dog.dead && p.watchdog.f.Mode() != lease.Granted &&
-		w.now-max(p.began, m.dog.mended) > 2*time.Second && len(m.runs) == 0 {
-		w.violation("%s is reset by its watchdog, and it runs nothing and its daemon could have fed it", m.name)
+	if p := m.proc; p != nil && !p.paused && !m.frozen && !m.watchdog.broken && p.watchdog.feeder.Mode() != lease.Granted &&
+		w.now-max(p.startedAt, m.watchdog.repairedAt) > 2*time.Second && len(m.running) == 0 {
+		w.violationf("%s is reset by its watchdog, and it runs nothing and its daemon could have fed it", m.name)
 	}
 }
 
-// checkConfirmed judges a proof by a watchdog: the machine is dead, or runs nothing and never will again.
-func (w *World) checkConfirmed(index uint64, f *state.Fence) {
+// checkWatchdogProof judges a proof by a watchdog: the machine is dead, or runs nothing and never will again.
+func (w *World) checkWatchdogProof(index uint64, f *state.Fence) {
 	w.stats.ByWatchdog++
 	m := w.machine(f.Target.Node)
 	if !m.isOn() || m.boot != f.Target.Boot {
 		return
 	}
-	w.truth.doomed[m.boot] = true
-	if len(m.runs) > 0 {
-		w.violation("[%d] %s is confirmed down by its watchdog but runs %v", index, f.Target, m.sortedRuns())
+	w.renewals.confirmedDown[m.boot] = true
+	if len(m.running) > 0 {
+		w.violationf("[%d] %s is confirmed down by its watchdog but runs %v", index, f.Target, m.runningResources())
 	}
 }
 
-// watchMachine looks at a machine in real time, whatever its daemon does.
-func (w *World) watchMachine(m *machine) {
-	life := m.life
-	var turn func()
-	turn = func() {
-		if m.life == life && m.isOn() {
-			w.checkGuarded(m)
-			w.after(100*time.Millisecond, turn)
+// monitorWatchdogBound looks at a machine in real time, whatever its daemon does.
+func (w *World) monitorWatchdogBound(m *machine) {
+	cycle := m.powerCycle
+	var check func()
+	check = func() {
+		if m.powerCycle == cycle && m.isOn() {
+			w.checkWatchdogBound(m)
+			w.after(100*time.Millisecond, check)
 		}
 	}
-	w.after(100*time.Millisecond, turn)
+	w.after(100*time.Millisecond, check)
 }
 
 // suspend lets a machine sleep: nothing runs, the clock of boots goes on and the raw one stands; the hardware's
@@ -453,9 +455,9 @@ func (m *machine) suspend(d time.Duration) {
 		return
 	}
 	w := m.w
-	w.say("fault: %s is suspended for %v", m.name, d)
+	w.tracef("fault: %s is suspended for %v", m.name, d)
 	m.freeze()
-	m.sleeps = true
+	m.suspended = true
 	w.after(d, m.thaw)
 }
 
@@ -464,104 +466,104 @@ func (m *machine) reload() {
 	if m.proc == nil || m.proc.paused || m.frozen {
 		return
 	}
-	m.w.say("%s: picket is reloaded in place", m.name)
-	m.dog.handed = true
+	m.w.tracef("%s: picket is reloaded in place", m.name)
+	m.watchdog.handedOver = true
 	m.kill()
 	m.startDaemon()
-	m.dog.handed = false
+	m.watchdog.handedOver = false
 }
 
-// owner is a machine that runs something, or any.
-func (w *World) owner() *machine {
+// randomOwner is a machine that runs something, or any.
+func (w *World) randomOwner() *machine {
 	var own []*machine
 	for _, m := range w.machines {
-		if m.isOn() && len(m.runs) > 0 {
+		if m.isOn() && len(m.running) > 0 {
 			own = append(own, m)
 		}
 	}
 	if len(own) == 0 {
-		return w.any()
+		return w.randomMachine()
 	}
 	return own[w.rng.IntN(len(own))]
 }
 
-// watchdogFault is something that only a watchdog, or the lease that feeds it, answers.
-func (w *World) watchdogFault() {
-	m, d := w.owner(), w.long()
+// injectWatchdogFault is something that only a watchdog, or the lease that feeds it, answers.
+func (w *World) injectWatchdogFault() {
+	m, d := w.randomOwner(), w.randomFaultDuration()
 	switch w.rng.IntN(11) {
 	case 0:
-		w.say("fault: the power cable of %s is unplugged for %v", m.name, d+20*time.Second)
-		m.cord = false
+		w.tracef("fault: the power cable of %s is unplugged for %v", m.name, d+20*time.Second)
+		m.pluggedIn = false
 		m.powerOff("cord pulled")
-		w.after(d+20*time.Second, func() { m.cord = true; m.powerOn(time.Second) })
+		w.after(d+20*time.Second, func() { m.pluggedIn = true; m.powerOn(time.Second) })
 	case 1, 2:
-		w.killAgain(m, 1+w.rng.IntN(4))
+		w.killRepeatedly(m, 1+w.rng.IntN(4))
 	case 3:
-		w.say("fault: %s: picket is killed and stays away for %v", m.name, d)
+		w.tracef("fault: %s: picket is killed and stays away for %v", m.name, d)
 		m.kill()
 		w.after(d, m.startDaemon)
 	case 4, 5:
-		w.stutter(m, 1+w.rng.IntN(6), m.dog.tw)
+		w.pauseRepeatedly(m, 1+w.rng.IntN(6), m.watchdog.timeout)
 	case 6:
-		d = w.between(2*time.Second, 40*time.Second)
-		w.say("fault: %s is cut off and its BMC is dead for %v", m.name, d)
+		d = w.randomDuration(2*time.Second, 40*time.Second)
+		w.tracef("fault: %s is cut off and its BMC is dead for %v", m.name, d)
 		m.bmc.dead = true
 		m.setNIC(0, nic{outCut: true, inCut: true})
 		m.setNIC(1, nic{outCut: true, inCut: true})
 		w.after(d, func() {
-			w.say("heal: network and BMC of %s", m.name)
+			w.tracef("heal: network and BMC of %s", m.name)
 			m.bmc.dead = false
 			m.setNIC(0, nic{})
 			m.setNIC(1, nic{})
 		})
 	case 7:
-		if !m.dog.soft { // a sleeping software watchdog proves nothing, and is not asked to
-			m.suspend(w.between(time.Second, 20*time.Second))
+		if !m.watchdog.soft { // a sleeping software watchdog proves nothing, and is not asked to
+			m.suspend(w.randomDuration(time.Second, 20*time.Second))
 		}
 	case 8:
-		w.say("fault: the watchdog of %s cannot be opened for %v", m.name, d)
-		m.dog.dead = true
-		w.after(d, m.dog.mend)
+		w.tracef("fault: the watchdog of %s cannot be opened for %v", m.name, d)
+		m.watchdog.broken = true
+		w.after(d, m.watchdog.repair)
 	case 9:
 		m.reload()
 	case 10:
 		m.bmc.dead = true
-		m.rebootByForce(w.between(time.Second, 60*time.Second))
+		m.forceReboot(w.randomDuration(time.Second, 60*time.Second))
 		w.after(d, func() { m.bmc.dead = false })
 	}
 }
 
-// killAgain kills the daemon some times in a row; each time it is started again at once.
-func (w *World) killAgain(m *machine, times int) {
+// killRepeatedly kills the daemon some times in a row; each time it is started again at once.
+func (w *World) killRepeatedly(m *machine, times int) {
 	if times == 0 {
 		return
 	}
-	w.say("fault: %s: picket is killed and comes back", m.name)
+	w.tracef("fault: %s: picket is killed and comes back", m.name)
 	m.kill()
-	w.after(w.between(50*time.Millisecond, 900*time.Millisecond), m.startDaemon)
-	w.after(w.between(time.Second, 4*time.Second), func() { w.killAgain(m, times-1) })
+	w.after(w.randomDuration(50*time.Millisecond, 900*time.Millisecond), m.startDaemon)
+	w.after(w.randomDuration(time.Second, 4*time.Second), func() { w.killRepeatedly(m, times-1) })
 }
 
-// stutter stops and continues the daemon in turn: short pauses in which nothing can be fed.
-func (w *World) stutter(m *machine, times int, longest time.Duration) {
+// pauseRepeatedly stops and continues the daemon in turn: short pauses in which nothing can be fed.
+func (w *World) pauseRepeatedly(m *machine, times int, longest time.Duration) {
 	if times == 0 {
 		return
 	}
-	d := w.between(100*time.Millisecond, min(longest, 6*time.Second))
+	d := w.randomDuration(100*time.Millisecond, min(longest, 6*time.Second))
 	w.pauseFor(m, d)
-	w.after(d+w.between(time.Millisecond, 500*time.Millisecond), func() { w.stutter(m, times-1, longest) })
+	w.after(d+w.randomDuration(time.Millisecond, 500*time.Millisecond), func() { w.pauseRepeatedly(m, times-1, longest) })
 }
 
-// raw is CLOCK_MONOTONIC_RAW: within the bound on rates, whatever slews the other clock, and without sleep.
-func (m *machine) raw() time.Duration {
-	d := m.w.now - m.origin - m.slept
-	return m.base/2 + d + time.Duration(int64(d)/1000*m.rawPPM/1000)
+// rawClock is CLOCK_MONOTONIC_RAW: within the bound on rates, whatever slews the other clock, and without sleep.
+func (m *machine) rawClock() time.Duration {
+	d := m.w.now - m.bootTime - m.suspendedTotal
+	return m.clockAtBoot/2 + d + time.Duration(int64(d)/1000*m.rawPPM/1000)
 }
 
-// checkWaited judges the wait behind a proof by a watchdog: it is not longer than the time since the newest renewal of the
+// checkWatchdogWait judges the wait behind a proof by a watchdog: it is not longer than the time since the newest renewal of the
 // boot that was ever granted was sent, beyond what the waiting clock may be too fast.
-func (w *World) checkWaited(index uint64, f *state.Fence, waited time.Duration) {
-	if at, ok := w.truth.newest[f.Target.Boot]; ok && w.now-at < waited-waited/lease.Rho-time.Millisecond {
-		w.violation("[%d] %s was waited for %v, and its newest lease is %v old", index, f.Target, waited, w.now-at)
+func (w *World) checkWatchdogWait(index uint64, f *state.Fence, waited time.Duration) {
+	if at, ok := w.renewals.newestGranted[f.Target.Boot]; ok && w.now-at < waited-waited/lease.Rho-time.Millisecond {
+		w.violationf("[%d] %s was waited for %v, and its newest lease is %v old", index, f.Target, waited, w.now-at)
 	}
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestStories runs the golden stories in testdata. Every verb is answered by what happened since the
+// TestScenarios runs the golden stories in testdata. Every verb is answered by what happened since the
 // last one; go test -rewrite writes the answers anew. The verbs:
 //
 //	cluster [watchdog [soft] [any] [kept] [nowayout] [twice [drilled]] [latest] [longer=NODE]]
@@ -44,38 +44,38 @@ import (
 //	tcp node=N off|on         nothing but heartbeats reaches it; disk node=N hangs=D: no write ends for so long
 //	calendar node=N off=D    its calendar is wrong by that; cluster quarantine has nodes quarantined as by default
 //	elect node=N             it becomes the leader, if a majority can vote for it
-func TestStories(t *testing.T) {
+func TestScenarios(t *testing.T) {
 	datadriven.Walk(t, "testdata/scenarios", func(t *testing.T, path string) {
-		s := &story{}
+		s := &scenarioRunner{}
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			if s.w == nil && d.Cmd != "cluster" {
 				t.Fatalf("%s: a story begins with cluster", path)
 			}
-			s.do(t, d)
+			s.runCommand(t, d)
 			if strings.Contains(path, "violation") { // a hole that the manual tells of: shown, and not a find
-				return strings.ReplaceAll(s.news(), "VIOLATION", "HOLE")
+				return strings.ReplaceAll(s.takeOutput(), "VIOLATION", "HOLE")
 			}
-			if len(s.w.bad) > 0 {
-				t.Errorf("%s: VIOLATION %s", path, strings.Join(s.w.bad, "\nVIOLATION "))
+			if len(s.w.violations) > 0 {
+				t.Errorf("%s: VIOLATION %s", path, strings.Join(s.w.violations, "\nVIOLATION "))
 			}
-			return s.news()
+			return s.takeOutput()
 		})
 	})
 }
 
-type story struct {
-	w     *World
-	told  int
-	extra string
+type scenarioRunner struct {
+	w          *World
+	printed    int
+	statusText string
 }
 
-func arg(d *datadriven.TestData, key, or string) string {
-	v := or
+func stringArg(d *datadriven.TestData, key, fallback string) string {
+	v := fallback
 	d.MaybeScanArgs(&testing.T{}, key, &v)
 	return v
 }
 
-func (s *story) span(t *testing.T, text string) time.Duration {
+func (s *scenarioRunner) parseDuration(t *testing.T, text string) time.Duration {
 	d, err := time.ParseDuration(text)
 	if err != nil {
 		t.Fatal(err)
@@ -83,34 +83,34 @@ func (s *story) span(t *testing.T, text string) time.Duration {
 	return d
 }
 
-// news is what happened since the last time, with times to a tenth of a second.
-func (s *story) news() string {
+// takeOutput is what happened since the last time, with times to a tenth of a second.
+func (s *scenarioRunner) takeOutput() string {
 	var b strings.Builder
-	for _, l := range s.w.story[s.told:] {
+	for _, l := range s.w.trace[s.printed:] {
 		var at float64
 		_, _ = fmt.Sscanf(l, "%f", &at)
 		fmt.Fprintf(&b, "%6.1f %s\n", at, strings.TrimSpace(l[min(len(l), 9):]))
 	}
-	s.told = len(s.w.story)
-	b.WriteString(s.extra)
-	s.extra = ""
+	s.printed = len(s.w.trace)
+	b.WriteString(s.statusText)
+	s.statusText = ""
 	return b.String()
 }
 
-func (s *story) do(t *testing.T, d *datadriven.TestData) {
+func (s *scenarioRunner) runCommand(t *testing.T, d *datadriven.TestData) {
 	var m *machine
 	if s.w != nil {
-		m = s.w.machine(ids.Node(arg(d, "node", "")))
+		m = s.w.machine(ids.Node(stringArg(d, "node", "")))
 	}
 	switch d.Cmd {
 	case "cluster":
-		s.cluster(t, d)
+		s.startCluster(t, d)
 	case "tick":
-		s.w.run(s.span(t, d.CmdArgs[0].Key))
+		s.w.run(s.parseDuration(t, d.CmdArgs[0].Key))
 	case "status":
-		s.extra = s.w.status()
+		s.statusText = s.w.renderStatus()
 	case "cut", "block", "heal":
-		s.network(d, m)
+		s.runNetworkCommand(d, m)
 	case "power":
 		switch {
 		case d.HasArg("off"):
@@ -121,53 +121,53 @@ func (s *story) do(t *testing.T, d *datadriven.TestData) {
 			m.reset("reboot")
 		}
 	case "plug":
-		m.cord = d.HasArg("in")
-		if !m.cord {
+		m.pluggedIn = d.HasArg("in")
+		if !m.pluggedIn {
 			m.powerOff("the cord is pulled")
 		} else {
 			m.powerOn(time.Second)
 		}
 	case "bmc":
-		s.bmc(m, d.CmdArgs[1].Key)
+		s.setBMCMode(m, d.CmdArgs[1].Key)
 	case "fault":
-		what, mode := arg(d, "op", "")+" "+arg(d, "group", ""), arg(d, "mode", "fail")
-		delete(m.faulty, what)
+		what, mode := stringArg(d, "op", "")+" "+stringArg(d, "group", ""), stringArg(d, "mode", "fail")
+		delete(m.opFaults, what)
 		if mode != "none" {
-			m.faulty[what] = mode
+			m.opFaults[what] = mode
 		}
 	case "latency":
-		s.w.net.delay = s.span(t, d.CmdArgs[0].Key)
+		s.w.net.delay = s.parseDuration(t, d.CmdArgs[0].Key)
 	case "trap":
-		if n := ids.Node(arg(d, "pause", "")); n != "" {
-			s.trapPause(d, s.w.machine(n))
+		if n := ids.Node(stringArg(d, "pause", "")); n != "" {
+			s.setPauseTrap(d, s.w.machine(n))
 			return
 		}
-		if n := ids.Node(arg(d, "standby", "")); n != "" {
-			s.w.traps["state."+arg(d, "entry", "")] = func() { s.w.operate(state.NodeMode{Node: n, Standby: true, Operator: "root"}) }
+		if n := ids.Node(stringArg(d, "standby", "")); n != "" {
+			s.w.traps["state."+stringArg(d, "entry", "")] = func() { s.w.runCommand(state.NodeMode{Node: n, Standby: true, Operator: "root"}) }
 			return
 		}
-		if who := arg(d, "leave", ""); who != "" {
-			s.trap(arg(d, "entry", ""), who, "stops cleanly", func(m *machine) { m.proc.deliver(m.proc.shutdown) })
+		if who := stringArg(d, "leave", ""); who != "" {
+			s.setTrap(stringArg(d, "entry", ""), who, "stops cleanly", func(m *machine) { m.proc.deliver(m.proc.shutdown) })
 			return
 		}
-		s.trap(arg(d, "entry", ""), arg(d, "kill", "leader"), "is killed", (*machine).kill)
+		s.setTrap(stringArg(d, "entry", ""), stringArg(d, "kill", "leader"), "is killed", (*machine).kill)
 	default:
-		if !s.daemon(d, m) && !s.operator(d) {
+		if !s.runNodeCommand(d, m) && !s.runOperatorCommand(d) {
 			t.Fatalf("verb %q is not known", d.Cmd)
 		}
 	}
 }
 
-func (s *story) cluster(t *testing.T, d *datadriven.TestData) {
+func (s *scenarioRunner) startCluster(t *testing.T, d *datadriven.TestData) {
 	n := 1
 	d.MaybeScanArgs(t, "groups", &n)
 	s.w = newWorld(
 		1,
 		Options{
-			Stop:     s.span(t, arg(d, "stop", "1s")),
+			Stop:     s.parseDuration(t, stringArg(d, "stop", "1s")),
 			Witness:  d.HasArg("witness"),
 			Failback: d.HasArg("failback"),
-			Profile:  arg(d, "profile", ""),
+			Profile:  stringArg(d, "profile", ""),
 			Groups:   n,
 			Grow:     d.HasArg("grow"),
 			Watchdog: d.HasArg("watchdog"),
@@ -178,7 +178,7 @@ func (s *story) cluster(t *testing.T, d *datadriven.TestData) {
 			Latest:   d.HasArg("latest"),
 			Twice:    d.HasArg("twice"),
 			Drilled:  d.HasArg("drilled"),
-			Longer:   ids.Node(arg(d, "longer", "")),
+			Longer:   ids.Node(stringArg(d, "longer", "")),
 			NoUUID:   d.HasArg("nouuid"),
 			Disks:    d.HasArg("disks"),
 			Expiry:   d.HasArg("expiry"),
@@ -186,22 +186,22 @@ func (s *story) cluster(t *testing.T, d *datadriven.TestData) {
 			Orders:   d.HasArg("quarantine"),
 		},
 	)
-	if n := s.w.machine(ids.Node(arg(d, "fast-clock", ""))); n != nil {
+	if n := s.w.machine(ids.Node(stringArg(d, "fast-clock", ""))); n != nil {
 		n.ppm = 80_000
 	}
-	s.w.quiet, s.told = true, 0
+	s.w.hideLinkEvents, s.printed = true, 0
 	s.w.start()
-	s.w.run(s.span(t, arg(d, "for", "5s")))
-	if l := s.w.machine(ids.Node(arg(d, "leader", ""))); l != nil && s.w.leader() != l.proc {
+	s.w.run(s.parseDuration(t, stringArg(d, "for", "5s")))
+	if l := s.w.machine(ids.Node(stringArg(d, "leader", ""))); l != nil && s.w.leader() != l.proc {
 		l.proc.raft.campaign(true)
 		s.w.run(time.Second)
 	}
 }
 
-func (s *story) network(d *datadriven.TestData, m *machine) {
+func (s *scenarioRunner) runNetworkCommand(d *datadriven.TestData, m *machine) {
 	switch d.Cmd {
 	case "block":
-		s.w.block(ids.Node(arg(d, "from", "")), ids.Node(arg(d, "to", "")), true)
+		s.w.setBlocked(ids.Node(stringArg(d, "from", "")), ids.Node(stringArg(d, "to", "")), true)
 	case "heal":
 		for _, o := range s.w.machines {
 			for i := range o.nics {
@@ -211,68 +211,68 @@ func (s *story) network(d *datadriven.TestData, m *machine) {
 			}
 		}
 		if m == nil {
-			s.w.blocked = map[pair]bool{}
+			s.w.blocked = map[link]bool{}
 		}
 	case "cut":
-		n := map[string]nic{"both": {outCut: true, inCut: true}, "in": {inCut: true}, "out": {outCut: true}, "cable": {noCarrier: true}}[arg(d, "dir", "both")]
+		n := map[string]nic{"both": {outCut: true, inCut: true}, "in": {inCut: true}, "out": {outCut: true}, "cable": {noCarrier: true}}[stringArg(d, "dir", "both")]
 		for i := range m.nics {
-			if only := arg(d, "nic", ""); only == "" || only == nicName(i) {
+			if only := stringArg(d, "nic", ""); only == "" || only == nicName(i) {
 				m.setNIC(i, n)
 			}
 		}
 	}
 }
 
-func (s *story) bmc(m *machine, how string) {
+func (s *scenarioRunner) setBMCMode(m *machine, how string) {
 	b := &m.bmc
-	claims := b.claims && how == "off"
-	m.honest(b)
-	b.claims = claims
+	claims := b.falselyOff && how == "off"
+	m.clearDeviceFaults(b)
+	b.falselyOff = claims
 	switch how {
 	case "dead":
 		b.dead = true
 	case "slow":
-		b.latency, b.act = 3*time.Second, 10*time.Second
+		b.latency, b.effectDelay = 3*time.Second, 10*time.Second
 	case "late":
-		b.act = 40 * time.Second
+		b.effectDelay = 40 * time.Second
 	case "ok", "off":
-		b.lies = how
+		b.lieMode = how
 	case "stale":
-		s.w.unlearn(m)
+		s.w.makeBMCStale(m)
 	case "refuses":
-		b.refuses = true
+		b.refusesWhenOff = true
 	case "dips":
-		m.dips = true
+		m.resetCutsPower = true
 	case "wrong":
 		b.guid = s.w.machines[(m.index+1)%3].uuid
 	}
 }
 
-func (s *story) trap(entry, who, what string, do func(*machine)) {
+func (s *scenarioRunner) setTrap(entry, who, what string, do func(*machine)) {
 	s.w.traps["state."+entry] = func() {
 		m := s.w.machine(ids.Node(who))
 		if p := s.w.leader(); who == "leader" && p != nil {
 			m = p.m
 		}
-		s.w.say("trap: %s: picket on %s %s", entry, m.name, what)
+		s.w.tracef("trap: %s: picket on %s %s", entry, m.name, what)
 		do(m)
 	}
 }
 
-// trapPause stops a daemon right after an entry, or after it has fed its watchdog.
-func (s *story) trapPause(d *datadriven.TestData, m *machine) {
+// setPauseTrap stops a daemon right after an entry, or after it has fed its watchdog.
+func (s *scenarioRunner) setPauseTrap(d *datadriven.TestData, m *machine) {
 	stop := func() {
-		s.w.say("trap: picket on %s stands still", m.name)
+		s.w.tracef("trap: picket on %s stands still", m.name)
 		m.proc.pause()
 	}
 	if d.HasArg("feed") {
-		m.dog.fed = stop
+		m.watchdog.onNextWrite = stop
 		return
 	}
-	s.trap(arg(d, "entry", ""), string(m.name), "stands still", func(m *machine) { m.proc.pause() })
+	s.setTrap(stringArg(d, "entry", ""), string(m.name), "stands still", func(m *machine) { m.proc.pause() })
 }
 
-func (s *story) daemon(d *datadriven.TestData, m *machine) bool {
+func (s *scenarioRunner) runNodeCommand(d *datadriven.TestData, m *machine) bool {
 	if m == nil {
 		return false
 	}
@@ -289,86 +289,86 @@ func (s *story) daemon(d *datadriven.TestData, m *machine) bool {
 	case "freeze":
 		m.freeze()
 	case "deaf":
-		m.deafen(ids.Node(arg(d, "to", "")), !d.HasArg("off"))
+		m.setNoPath(ids.Node(stringArg(d, "to", "")), !d.HasArg("off"))
 	case "device":
 		host := ""
-		for _, h := range []string{hostNobody, hostSpare} {
+		for _, h := range []string{hostUnreachable, hostSpare} {
 			if d.HasArg(h) {
 				host = h
 			}
 		}
-		s.w.device(m.name, host)
+		s.w.setDeviceHost(m.name, host)
 	case "tcp":
-		m.noTCP = d.HasArg("off")
+		m.tcpBlocked = d.HasArg("off")
 	case "disk":
-		span, _ := time.ParseDuration(arg(d, "hangs", "10s"))
-		s.w.hang(m, span)
+		span, _ := time.ParseDuration(stringArg(d, "hangs", "10s"))
+		s.w.stallDisk(m, span)
 	case "elect":
 		p.raft.campaign(true)
 	case "thaw":
 		m.thaw()
 	case "calendar":
-		s.w.walls[m.name], _ = time.ParseDuration(arg(d, "off", "0s"))
+		s.w.wallOffsets[m.name], _ = time.ParseDuration(stringArg(d, "off", "0s"))
 	case "leave":
 		p.step(core.Shutdown{})
 	case "reload":
 		m.reload()
 	case "suspend":
-		span, _ := time.ParseDuration(arg(d, "for", "10s"))
+		span, _ := time.ParseDuration(stringArg(d, "for", "10s"))
 		m.suspend(span)
 	case "reboot":
-		span, _ := time.ParseDuration(arg(d, "hangs", "1m"))
-		m.rebootByForce(span)
+		span, _ := time.ParseDuration(stringArg(d, "hangs", "1m"))
+		m.forceReboot(span)
 	case "hibernate":
 		m.hibernate()
-		m.since -= 3 * time.Second // its memory is on its disk
+		m.frozenAt -= 3 * time.Second // its memory is on its disk
 	case "stutter":
-		s.w.stutter(m, 20, 2500*time.Millisecond)
+		s.w.pauseRepeatedly(m, 20, 2500*time.Millisecond)
 	case "watchdog":
-		m.dog.dead = d.HasArg("dead")
+		m.watchdog.broken = d.HasArg("dead")
 	default:
 		return false
 	}
 	return true
 }
 
-func (s *story) operator(d *datadriven.TestData) bool {
+func (s *scenarioRunner) runOperatorCommand(d *datadriven.TestData) bool {
 	const op = "root"
-	node, group := ids.Node(arg(d, "node", "")), ids.Group(arg(d, "group", ""))
+	node, group := ids.Node(stringArg(d, "node", "")), ids.Group(stringArg(d, "group", ""))
 	st := s.w.ledger.head
 	switch d.Cmd {
 	case "standby", "online":
-		s.w.operate(state.NodeMode{Node: node, Standby: d.Cmd == "standby", Operator: op})
+		s.w.runCommand(state.NodeMode{Node: node, Standby: d.Cmd == "standby", Operator: op})
 	case "move":
-		s.w.operate(state.Move{Group: group, To: ids.Node(arg(d, "to", "")), Operator: op})
+		s.w.runCommand(state.Move{Group: group, To: ids.Node(stringArg(d, "to", "")), Operator: op})
 	case "group":
-		s.w.operate(state.GroupMode{Group: group, Stopped: d.HasArg("stop"), Operator: op})
+		s.w.runCommand(state.GroupMode{Group: group, Stopped: d.HasArg("stop"), Operator: op})
 	case "give":
-		c := s.w.config()
+		c := s.w.baseConfig()
 		for i := range c.Groups {
 			if c.Groups[i].Name == group {
-				giveLast(&c, i, c.Group(ids.Group(arg(d, "to", ""))))
+				moveLastResource(&c, i, c.Group(ids.Group(stringArg(d, "to", ""))))
 			}
 		}
-		s.w.configure(c)
+		s.w.applyConfig(c)
 	case "remount":
-		c := s.w.config()
-		if g, to := c.Group(group), c.Group(ids.Group(arg(d, "to", ""))); g != nil {
+		c := s.w.baseConfig()
+		if g, to := c.Group(group), c.Group(ids.Group(stringArg(d, "to", ""))); g != nil {
 			g.Resources = g.Resources[:len(g.Resources)-1]
-			to.Resources = append(to.Resources, mountOf("/srv/given", arg(d, "as", "")))
+			to.Resources = append(to.Resources, filesystemResource("/srv/given", stringArg(d, "as", "")))
 		}
-		s.w.configure(c)
+		s.w.applyConfig(c)
 	case "unmanage", "manage":
-		s.w.operate(state.GroupManage{Group: group, Unmanaged: d.Cmd == "unmanage", Operator: op})
+		s.w.runCommand(state.GroupManage{Group: group, Unmanaged: d.Cmd == "unmanage", Operator: op})
 	case "cleanup":
-		s.w.operate(state.Cleanup{Group: group, Operator: op})
+		s.w.runCommand(state.Cleanup{Group: group, Operator: op})
 	case "fence":
-		s.w.operate(state.FenceIntent{Target: st.Node(node).Up, Operator: op, Drill: arg(d, "drill", ""),
+		s.w.runCommand(state.FenceIntent{Target: st.Node(node).Up, Operator: op, Drill: stringArg(d, "drill", ""),
 			Reason: reason.New(reason.OperatorFence, "why", "drill")})
 	case "confirm":
 		for _, f := range st.Fences {
 			if f.Open() && f.Target.Node == node {
-				s.w.operate(state.FenceConfirm{Fence: f.ID, Evidence: state.Evidence{Kind: state.Human, Operator: op, Why: "I pulled the plug"}})
+				s.w.runCommand(state.FenceConfirm{Fence: f.ID, Evidence: state.Evidence{Kind: state.Human, Operator: op, Why: "I pulled the plug"}})
 			}
 		}
 	default:
@@ -377,14 +377,14 @@ func (s *story) operator(d *datadriven.TestData) bool {
 	return true
 }
 
-// status is the leader's word, and the truth beside it.
-func (w *World) status() string {
+// renderStatus is the leader's word, and the truth beside it.
+func (w *World) renderStatus() string {
 	var b strings.Builder
 	p := w.leader()
 	if p == nil {
 		b.WriteString("no leader\n")
 	} else {
-		v := p.c.View()
+		v := p.core.View()
 		fmt.Fprintf(&b, "leader %s\n", p.m.name)
 		for _, n := range v.Plan.Nodes {
 			fmt.Fprintf(&b, "node %s: %s %s\n", n.Name, n.State, n.Reason)
@@ -395,10 +395,10 @@ func (w *World) status() string {
 		writeConditions(&b, v.Plan.Conditions)
 	}
 	for _, m := range w.machines {
-		if m.dog.armed {
+		if m.watchdog.armed {
 			fmt.Fprintf(&b, "truth: the watchdog of %s is armed\n", m.name)
 		}
-		for _, r := range m.sortedRuns() {
+		for _, r := range m.runningResources() {
 			how := map[bool]string{true: "is in the image of", false: "runs on"}[m.power == hibernated]
 			fmt.Fprintf(&b, "truth: %s %s %s\n", r, how, m.name)
 		}

@@ -20,12 +20,12 @@ func TestManyGroups(t *testing.T) {
 		w.start()
 		settle := func(what string) {
 			t.Helper()
-			for end := w.now + 10*time.Minute; !w.calm() && len(w.bad) == 0; w.run(time.Second) {
+			for end := w.now + 10*time.Minute; !w.isHealthy() && len(w.violations) == 0; w.run(time.Second) {
 				if w.now > end {
-					w.violation("%s: not after ten minutes", what)
+					w.violationf("%s: not after ten minutes", what)
 				}
 			}
-			for _, b := range w.bad {
+			for _, b := range w.violations {
 				t.Errorf("seed %d, %s: %s", seed, what, b)
 			}
 			if t.Failed() {
@@ -34,14 +34,14 @@ func TestManyGroups(t *testing.T) {
 		}
 		settle("all come up")
 		first := w.ledger.head.Group("many000").Owner.Node
-		w.operate(state.NodeMode{Node: first, Standby: true, Operator: "root"})
+		w.runCommand(state.NodeMode{Node: first, Standby: true, Operator: "root"})
 		w.run(time.Second)
 		settle("all move")
 		next := w.ledger.head.Group("many000").Owner.Node
 		if next == first {
 			t.Fatalf("%s has kept its groups", first)
 		}
-		w.operate(state.NodeMode{Node: first, Operator: "root"})
+		w.runCommand(state.NodeMode{Node: first, Operator: "root"})
 		w.run(time.Second)
 		w.gentle = false
 		w.machine(next).powerOff("a cut")

@@ -9,10 +9,10 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestLeaveTogether stops all nodes within a while, at once or one after the other, in any order, with services that
+// TestClusterShutdown stops all nodes within a while, at once or one after the other, in any order, with services that
 // take long to stop. All of them end in order: nobody is fenced, no machine resets itself, nothing is left running, and
 // every daemon says so.
-func TestLeaveTogether(t *testing.T) {
+func TestClusterShutdown(t *testing.T) {
 	// Every third one of the first twenty seeds covers each profile, each number of groups, a witness and a watchdog.
 	for seed := uint64(0); seed < uint64(byTier(20, 40)); seed += uint64(byTier(3, 1)) {
 		w := newWorld(
@@ -22,42 +22,42 @@ func TestLeaveTogether(t *testing.T) {
 				Stop:     20 * time.Second,
 				Watchdog: seed%2 == 1,
 				Witness:  seed%5 == 4,
-				Policies: int(seed/4) % policyKinds,
+				Policies: int(seed/4) % numPolicyKinds,
 				Profile:  state.Profiles[seed/5%4],
 			},
 		)
-		w.quiet, w.orderly = true, true
+		w.hideLinkEvents, w.onlyPlannedStops = true, true
 		w.start()
 		w.run(30 * time.Second)
 		within := []time.Duration{0, 5 * time.Millisecond, 200 * time.Millisecond, 5 * time.Second, time.Minute}[w.rng.IntN(5)]
 		left := 0
 		for _, m := range w.machines {
-			for _, g := range w.config().Groups {
+			for _, g := range w.baseConfig().Groups {
 				if w.chance(60) {
-					m.faulty["stop "+string(g.Name)] = "slow"
+					m.opFaults["stop "+string(g.Name)] = "slow"
 				}
 			}
-			w.after(w.between(0, within), func() { m.proc.step(core.Shutdown{}) })
+			w.after(w.randomDuration(0, within), func() { m.proc.step(core.Shutdown{}) })
 		}
 		w.run(within + 4*time.Minute)
-		for _, line := range w.story {
+		for _, line := range w.trace {
 			left += strings.Count(line, "picket exits (clean: true)")
 			if strings.Contains(line, "resets itself") || strings.Contains(line, "is marked for fencing") ||
 				strings.Contains(line, "clean: false") {
-				w.violation("%s", strings.TrimSpace(line))
+				w.violationf("%s", strings.TrimSpace(line))
 			}
 		}
 		for _, m := range w.machines {
-			if len(m.runs) > 0 || m.dog.armed {
-				w.violation("%s is left with %v, watchdog armed: %t", m.name, m.sortedRuns(), m.dog.armed)
+			if len(m.running) > 0 || m.watchdog.armed {
+				w.violationf("%s is left with %v, watchdog armed: %t", m.name, m.runningResources(), m.watchdog.armed)
 			}
 		}
 		if left != len(w.machines) {
-			w.violation("%d daemons left in order", left)
+			w.violationf("%d daemons left in order", left)
 		}
-		if len(w.bad) > 0 {
-			t.Errorf("seed %d, within %v: %s\n%s", seed, within, strings.Join(w.bad, "\n"),
-				strings.Join(w.story[max(0, len(w.story)-60):], "\n"))
+		if len(w.violations) > 0 {
+			t.Errorf("seed %d, within %v: %s\n%s", seed, within, strings.Join(w.violations, "\n"),
+				strings.Join(w.trace[max(0, len(w.trace)-60):], "\n"))
 			return
 		}
 	}

@@ -15,9 +15,9 @@ import (
 // groupName names group i.
 func groupName(i int) ids.Group { return ids.Group([]string{"db", "web", "mail", "ftp"}[i%4]) }
 
-// config is the cluster file of the world: every group has two addresses and may run on every member,
+// baseConfig is the cluster file of the world: every group has two addresses and may run on every member,
 // group i preferring member i.
-func (w *World) config() state.Config {
+func (w *World) baseConfig() state.Config {
 	c := state.Config{Cluster: "sim", Timing: w.timing()}
 	var members []ids.Node
 	for _, m := range w.machines {
@@ -35,12 +35,12 @@ func (w *World) config() state.Config {
 	}
 	for i := range c.Nodes {
 		if w.opt.Outlets {
-			c.Nodes[i].Fence = append(c.Nodes[i].Fence, secondOutlet(c.Nodes[i].Fence[0]))
+			c.Nodes[i].Fence = append(c.Nodes[i].Fence, secondOutletConfig(c.Nodes[i].Fence[0]))
 		}
 		if w.opt.Watchdog {
 			c.Nodes[i].Watchdog = &state.WatchdogConfig{}
 			if c.Nodes[i].Name == w.opt.Longer {
-				c.Nodes[i].Watchdog.Timeout = longer
+				c.Nodes[i].Watchdog.Timeout = longWatchdogTimeout
 			}
 		}
 	}
@@ -67,12 +67,12 @@ func (w *World) config() state.Config {
 		}
 		c.Groups = append(c.Groups, g)
 	}
-	w.replicated(&c)
-	w.mislead(&c)
-	w.disks(&c)
-	w.policies(&c)
-	w.crowd(&c, members)
-	w.expiring(&c)
+	w.addDatabase(&c)
+	w.applyDeviceHosts(&c)
+	w.addSharedDisks(&c)
+	w.addPolicies(&c)
+	w.addExtraGroups(&c, members)
+	w.addAddressExpiry(&c)
 	// The groups of a configuration are in order of their names.
 	for i := range c.Groups {
 		for j := i + 1; j < len(c.Groups); j++ {
@@ -84,27 +84,27 @@ func (w *World) config() state.Config {
 	return c
 }
 
-// version is what a process of a machine declares: the first one of each in a world that is being upgraded knows format
+// daemonVersion is what a process of a machine declares: the first one of each in a world that is being upgraded knows format
 // 1 only.
-func (w *World) version(m *machine) string {
+func (w *World) daemonVersion(m *machine) string {
 	if w.opt.Older && m.starts == 1 {
 		return "sim"
 	}
 	return state.VersionWithFormat("sim")
 }
 
-// finalize is the operator who ends an upgrade soon after the last node has the new version, and repeats what was lost.
-func (w *World) finalize() {
-	w.after(w.between(0, 2*time.Second), func() {
+// finalizeUpgrade is the operator who ends an upgrade soon after the last node has the new version, and repeats what was lost.
+func (w *World) finalizeUpgrade() {
+	w.after(w.randomDuration(0, 2*time.Second), func() {
 		if to := w.ledger.head.NextFormat(); to != 0 {
-			w.operate(state.Raise{To: to})
-			w.after(time.Second, w.finalize)
+			w.runCommand(state.Raise{To: to})
+			w.after(time.Second, w.finalizeUpgrade)
 		}
 	})
 }
 
-// found writes the beginning of the log on the disks: who is admitted, and the configuration.
-func (w *World) found() {
+// bootstrapLog writes the beginning of the log on the disks: who is admitted, and the configuration.
+func (w *World) bootstrapLog() {
 	w.ledger = ledger{digests: map[uint64]string{}}
 	var conf []core.Server
 	for _, m := range w.machines {
@@ -116,7 +116,7 @@ func (w *World) found() {
 	add := func(c state.Command) {
 		b, err := state.Encode(state.Entry{Cmd: c})
 		if err != nil {
-			w.violation("the beginning of the log does not encode: %v", err)
+			w.violationf("the beginning of the log does not encode: %v", err)
 		}
 		log = append(log, entry{cmd: b})
 	}
@@ -127,7 +127,7 @@ func (w *World) found() {
 		add(state.Raise{To: state.Format})
 	}
 	for i, m := range w.machines {
-		mint, admit := m.admission()
+		mint, admit := m.joinCommands()
 		if i > 0 {
 			add(mint)
 		}
@@ -136,7 +136,7 @@ func (w *World) found() {
 	if w.opt.Pair != "" {
 		add(state.WitnessSet{Address: w.opt.Pair, Operator: "root"})
 	}
-	add(state.ConfigSet{Config: w.config(), Operator: "root"})
+	add(state.ConfigSet{Config: w.baseConfig(), Operator: "root"})
 	for i := range log {
 		log[i].term, log[i].index = 1, uint64(i+1)
 	}
@@ -148,8 +148,8 @@ func (w *World) found() {
 	}
 }
 
-// admission is a token, and the join of a machine by it.
-func (m *machine) admission() (state.TokenMint, state.NodeAdmit) {
+// joinCommands is a token, and the join of a machine by it.
+func (m *machine) joinCommands() (state.TokenMint, state.NodeAdmit) {
 	hash := strings.Repeat(fmt.Sprintf("%02x", (m.index+1+4*m.joins)%256), 32)
 	a := state.NodeAdmit{Name: m.name, Role: m.role, TokenHash: hash}
 	for k := range m.nics {

@@ -1,11 +1,11 @@
 package sim
 
 // What keeps a cluster going while a core stands still, or nobody takes what is logged, each taken out.
-var hangMutants = []mutant{
-	{"a leader whose core is stalled keeps sending Raft messages", []change{
+var stallMutants = []mutant{
+	{"a leader whose core is stalled keeps sending Raft messages", []sourceEdit{
 		{"core/stall.go", "return running > bound", "return false"}}, 120, ""},
-	{"dropped lines of log output are not counted", []change{
+	{"dropped lines of log output are not counted", []sourceEdit{
 		{"backlog/lines.go", "		l.lost++\n", ""}}, 120, ""},
-	{"blocked log output is buffered without a limit", []change{
+	{"blocked log output is buffered without a limit", []sourceEdit{
 		{"backlog/lines.go", "if len(l.list) >= Room {", "if false {"}}, 120, ""},
 }

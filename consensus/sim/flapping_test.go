@@ -12,9 +12,9 @@ import (
 	"github.com/picket-ha/picket/integration/tier"
 )
 
-// sees has a daemon say what its machine sees of the clients' network: the carrier of the NIC with the service
+// reportConnectivity has a daemon say what its machine sees of the clients' network: the carrier of the NIC with the service
 // addresses, and the ping nodes that it reaches.
-func (m *machine) sees(pings ...string) {
+func (m *machine) reportConnectivity(pings ...string) {
 	if m.proc == nil || m.role != state.Member {
 		return
 	}
@@ -30,10 +30,10 @@ func (m *machine) sees(pings ...string) {
 	m.proc.deliver(func() { m.proc.step(r) })
 }
 
-// TestNothingWanders has something come and go on the preferred node, for minutes, with a leader that changes every
+// TestFlappingNodeLimitsMoves has something come and go on the preferred node, for minutes, with a leader that changes every
 // minute or never. The group leaves each time that it has to, but returns only after the node was well for longer and
 // longer: so the longer the fault stays away, the more often it may be back, and no more often than that.
-func TestNothingWanders(t *testing.T) {
+func TestFlappingNodeLimitsMoves(t *testing.T) {
 	const long = 8 * time.Minute
 	faults := map[string]func(m *machine, bad bool){
 		"carrier": func(m *machine, bad bool) { m.setNIC(0, nic{noCarrier: bad}) },
@@ -62,14 +62,14 @@ func TestNothingWanders(t *testing.T) {
 				t.Run(name, func(t *testing.T) {
 					t.Parallel()
 					w := newWorld(1, Options{Groups: 1, Failback: true, Sound: true})
-					w.quiet = true
+					w.hideLinkEvents = true
 					w.start()
 					w.run(5 * time.Second)
-					c := w.config()
-					c.Connectivity = asked()
-					w.configure(c)
+					c := w.baseConfig()
+					c.Connectivity = pingConfig()
+					w.applyConfig(c)
 					for _, o := range w.machines {
-						o.sees(pingNodes...)
+						o.reportConnectivity(pingNodes...)
 					}
 					w.run(5 * time.Second)
 					m, bad, grants, elected := w.machine(w.ledger.head.Groups[0].Owner.Node), false, w.stats.Grants, w.now
@@ -80,23 +80,23 @@ func TestNothingWanders(t *testing.T) {
 							}
 						}
 						for _, o := range w.machines {
-							if o.sees(pingNodes...); o == m && bad && fault == nil {
-								o.sees()
+							if o.reportConnectivity(pingNodes...); o == m && bad && fault == nil {
+								o.reportConnectivity()
 							}
 						}
 						if elects && w.now > elected+time.Minute {
 							elected = w.now
-							w.other(m).proc.raft.campaign(true)
+							w.randomOtherMachine(m).proc.raft.campaign(true)
 						}
 					}
 					most := 1 // it leaves, and then once more for each time that it was back
-					for must := 10 * time.Second; must <= pause; must *= 2 {
+					for hold := 10 * time.Second; hold <= pause; hold *= 2 {
 						most += 2
 					}
 					if n := w.stats.Grants - grants; n == 0 || n > most {
 						t.Errorf("it moved %d times, and at most %d are worth it", n, most)
 					}
-					for _, v := range w.bad {
+					for _, v := range w.violations {
 						t.Error(v)
 					}
 				})
@@ -105,9 +105,9 @@ func TestNothingWanders(t *testing.T) {
 	}
 }
 
-// TestWhosePort cuts links of two members and a witness: the group leaves its owner only where somebody can say whose
+// TestLinkFaultAttribution cuts links of two members and a witness: the group leaves its owner only where somebody can say whose
 // fault it is.
-func TestWhosePort(t *testing.T) {
+func TestLinkFaultAttribution(t *testing.T) {
 	for name, cut := range map[string]func(w *World){
 		"a dead switch": func(w *World) {
 			for _, m := range w.machines {
@@ -116,16 +116,16 @@ func TestWhosePort(t *testing.T) {
 		},
 		"one way between the two that are left": func(w *World) {
 			w.machines[2].powerOff("somebody pulls the plug")
-			w.blocked[pair{"node1", "node2", 0}] = true
+			w.blocked[link{"node1", "node2", 0}] = true
 		},
 		"one way, long before their witness dies": func(w *World) {
-			w.blocked[pair{"node1", "node2", 0}] = true
+			w.blocked[link{"node1", "node2", 0}] = true
 			w.run(10 * time.Second)
 			w.machines[2].powerOff("somebody pulls the plug")
 		},
 		"the other way": func(w *World) {
 			w.machines[2].powerOff("somebody pulls the plug")
-			w.blocked[pair{"node2", "node1", 0}] = true
+			w.blocked[link{"node2", "node1", 0}] = true
 		},
 		"a witness with that link alone tells": func(w *World) {
 			w.machines[2].setNIC(1, nic{inCut: true, outCut: true})
@@ -138,14 +138,14 @@ func TestWhosePort(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(1, Options{Groups: 1, Witness: true, Sound: true})
-			w.quiet = true
+			w.hideLinkEvents = true
 			w.start()
 			w.run(10 * time.Second)
 			was := w.ledger.head.Groups[0].Epoch
 			cut(w)
 			for range 60 {
 				for _, o := range w.machines {
-					o.sees(pingNodes...)
+					o.reportConnectivity(pingNodes...)
 				}
 				w.run(time.Second)
 			}
@@ -167,12 +167,12 @@ func TestFaultyNICStaysAvoided(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(1, Options{Groups: 1, Sound: true})
-			w.quiet = true
+			w.hideLinkEvents = true
 			w.start()
 			run := func(seconds int) {
 				for range seconds {
 					for _, m := range w.machines {
-						m.sees()
+						m.reportConnectivity()
 					}
 					w.run(time.Second)
 				}
@@ -183,13 +183,13 @@ func TestFaultyNICStaysAvoided(t *testing.T) {
 			w.machines[2].powerOff("power cut")
 			run(10)
 			for _, stopped := range []bool{true, false} {
-				w.operate(state.GroupMode{Group: groupName(0), Stopped: stopped, Operator: "root"})
+				w.runCommand(state.GroupMode{Group: groupName(0), Stopped: stopped, Operator: "root"})
 				run(2)
 			}
 			if g := w.ledger.head.Groups[0]; g.Owner.Node != "node2" || g.Phase != state.PhaseStarted {
-				w.violation("the group is %s on %s, want it started on node2", g.Phase, g.Owner.Node)
+				w.violationf("the group is %s on %s, want it started on node2", g.Phase, g.Owner.Node)
 			}
-			w.judge(t, 1)
+			w.reportViolations(t, 1)
 		})
 	}
 }

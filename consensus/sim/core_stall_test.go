@@ -8,10 +8,10 @@ import (
 	"github.com/picket-ha/picket/integration/tier"
 )
 
-// TestStandstills has the core of one node stand still in a healthy cluster, for any time. While another node's does,
+// TestCoreStalls has the core of one node stand still in a healthy cluster, for any time. While another node's does,
 // no owner loses its lease. Without a service manager that watches, the services of a node are lost with its core. The
 // log says what each costs.
-func TestStandstills(t *testing.T) {
+func TestCoreStalls(t *testing.T) {
 	profiles, spans := []string{"default"}, []time.Duration{200 * time.Millisecond, 4 * time.Second}
 	if tier.Slow {
 		profiles = append(profiles, "fast")
@@ -19,34 +19,34 @@ func TestStandstills(t *testing.T) {
 	}
 	for _, profile := range profiles {
 		for _, who := range []string{"leader", "owner"} {
-			for _, watched := range []bool{true, false} {
+			for _, supervised := range []bool{true, false} {
 				for _, d := range spans {
-					standstill(t, profile, who, watched, d)
+					checkCoreStall(t, profile, who, supervised, d)
 				}
 			}
 		}
 	}
 }
 
-func standstill(t *testing.T, profile, who string, watched bool, d time.Duration) {
+func checkCoreStall(t *testing.T, profile, who string, supervised bool, d time.Duration) {
 	t.Helper()
 	w := newWorld(1, Options{Groups: 2, Profile: profile})
-	w.quiet = true
+	w.hideLinkEvents = true
 	w.start()
 	w.run(140 * time.Second) // the leadership has gone to who owns nothing
 	p := w.leader()
 	if who == "owner" {
 		p = w.machine(w.ledger.head.Groups[0].Owner.Node).proc
 	}
-	before, from := w.stats, len(w.story)
-	p.hang(d, watched)
+	before, from := w.stats, len(w.trace)
+	p.stallCore(d, supervised)
 	w.run(d + time.Minute)
-	ended := strings.Count(strings.Join(w.story[from:], "\n"), " stops\n")
+	ended := strings.Count(strings.Join(w.trace[from:], "\n"), " stops\n")
 	fences, elections := w.stats.Fences-before.Fences, w.stats.Elections-before.Elections
 	t.Logf("%s, the core of the %s stands still for %v, watched: %t: %d elections, %d services stopped, %d fences",
-		profile, who, d, watched, elections, ended, fences)
-	if harmless := who == "leader" || watched; len(w.bad) > 0 || harmless && ended+fences > 0 ||
+		profile, who, d, supervised, elections, ended, fences)
+	if harmless := who == "leader" || supervised; len(w.violations) > 0 || harmless && ended+fences > 0 ||
 		who == "leader" && (elections > 0) != (d > w.timing().DiskStall) {
-		t.Errorf("that costs too much, or nobody else led: %v\n%s", w.bad, strings.Join(w.story[from:], "\n"))
+		t.Errorf("that costs too much, or nobody else led: %v\n%s", w.violations, strings.Join(w.trace[from:], "\n"))
 	}
 }

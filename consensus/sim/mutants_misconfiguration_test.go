@@ -2,26 +2,26 @@ package sim
 
 import "slices"
 
-// everyMutant is what TestMutants runs.
-var everyMutant = slices.Concat(mutantList, replicaMutants, divergenceMutants, watchdogMutants, bmcMutants, powerMutants, waysMutants, diskMutants, expiryMutants,
-	hangMutants, endingMutants, serviceMutants, pairMutants, statusMutants)
+// allMutants is what TestMutants runs.
+var allMutants = slices.Concat(safetyMutants, replicaMutants, divergenceMutants, watchdogMutants, bmcMutants, powerMutants, misconfigurationMutants, diskMutants, expiryMutants,
+	stallMutants, timeWindowMutants, serviceMutants, pairMutants, statusMutants)
 
 // Rules about the ways to a node, each taken out: voters without a path, fence devices that are corrected while a fence
 // is open, machines that cannot read their UUID.
-var waysMutants = []mutant{
-	{"a voter without a path to a node is assumed to receive its heartbeats", []change{
+var misconfigurationMutants = []mutant{
+	{"a voter without a path to a node is assumed to receive its heartbeats", []sourceEdit{
 		{"core/peers_paths.go", "p.hasExceeded(p.now-ageOrStart(p.noPathSince, n, p.now), p.timing.Dead) &&", "false &&"}}, 1, ""},
-	{"a heartbeat that arrives outside the known paths does not count as a sign of life", []change{
+	{"a heartbeat that arrives outside the known paths does not count as a sign of life", []sourceEdit{
 		{"core/peers_paths.go", "if p.isRelevantBoot(k) && e.Seq >", "if false && e.Seq >"}}, 1, ""},
-	{"the report of a reconfigured fence device counts for its replacement", []change{
+	{"the report of a reconfigured fence device counts for its replacement", []sourceEdit{
 		{"state/devices.go", "	if a.Former {\n		return nil\n	}\n", ""},
 		{"state/evidence.go", "if a.Device != d.ID || a.Former || ended", "if a.Device != d.ID || ended"}}, 1, ""},
-	{"an open fence ignores corrections to its fence devices", []change{
+	{"an open fence ignores corrections to its fence devices", []sourceEdit{
 		{"state/devices.go", "!f.Open() || nc == nil ||", "true ||"}}, 1, ""},
-	{"a new boot that does not prove a reboot is never powered off", []change{
+	{"a new boot that does not prove a reboot is never powered off", []sourceEdit{
 		{"plan/reboot.go", "return x.self || watchdogPending || powerOffSkipReason(s, v, x, fe) != \"\"", "return x.self || watchdogPending || true"}}, 1, ""},
-	{"a boot that predates the power-off cancels the pending power-on", []change{
+	{"a boot that predates the power-off cancels the pending power-on", []sourceEdit{
 		{"state/devices.go", "return !s.FormatEnabled(7) || n.Up.Gen > f.lastPowerOffIndex()", "return true"}}, 1, ""},
-	{"heartbeats of a newer boot do not contradict an off reading", []change{
+	{"heartbeats of a newer boot do not contradict an off reading", []sourceEdit{
 		{"plan/reboot.go", "return x.self || !x.fact.Silent || x.fact.Others", "return false"}}, 1, ""},
 }

@@ -1,0 +1,57 @@
+package sim
+
+import (
+	"time"
+
+	"github.com/picket-ha/picket/consensus/backlog"
+)
+
+// logOutput is what a process logs: a line for each event, as at the level debug.
+type logOutput struct {
+	lines             backlog.Lines[struct{}]
+	logged, accounted int
+	blocked           bool
+}
+
+// blockLogOutput has nobody take what the machine's daemon logs, for a while.
+func (m *machine) blockLogOutput(d time.Duration) {
+	p := m.proc
+	if p == nil || p.log.blocked {
+		return
+	}
+	m.w.stats.Unread++
+	m.w.tracef("fault: the log output of %s is blocked for %v", m.name, d)
+	p.log.blocked = true
+	m.w.after(d, func() {
+		p.log.blocked = false
+		p.writeLog()
+	})
+}
+
+func (p *process) logLine() {
+	if !p.m.w.opt.Hangs {
+		return
+	}
+	p.log.logged++
+	if p.log.lines.Put(struct{}{}) {
+		p.writeLog()
+	}
+}
+
+// writeLog writes as long as somebody reads. Each line comes out or is counted, and no more wait than have room.
+func (p *process) writeLog() {
+	for n := 0; !p.log.blocked; n++ {
+		_, lost, ok := p.log.lines.Next()
+		switch {
+		case !ok && p.log.accounted != p.log.logged:
+			p.m.w.violationf("LOG: %s has logged %d lines but accounted for %d", p.m.name, p.log.logged, p.log.accounted)
+			return
+		case !ok:
+			return
+		case n > backlog.Room+1:
+			p.m.w.violationf("LOG: %s has buffered more lines than its limit", p.m.name)
+			return
+		}
+		p.log.accounted += max(lost, 1)
+	}
+}

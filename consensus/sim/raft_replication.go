@@ -1,0 +1,314 @@
+package sim
+
+import (
+	"slices"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/core"
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/state"
+)
+
+// appendMsg is a leader's word to one follower; with snap it replaces everything.
+type appendMsg struct {
+	from      ids.Node
+	term      uint64
+	prevIndex uint64
+	prevTerm  uint64
+	entries   []entry
+	commit    uint64
+	round     uint64
+	snap      *raftStorage
+	log       raftStorage // The leader's whole log, which stands for the search backwards to a common entry.
+}
+
+// heartbeatIfDue sends heartbeats while a write hangs, until that is too long.
+func (s *raftServer) heartbeatIfDue() {
+	if w := s.p.m.w; w.now-s.lastHeartbeatAt >= w.timing().RaftHeartbeat/4 {
+		s.lastHeartbeatAt = w.now
+		s.replicate()
+	}
+}
+
+// replicate sends every follower what it lacks, as far as the leader knows.
+func (s *raftServer) replicate() {
+	if s.p.isTooStalledToLead() {
+		return
+	}
+	for _, c := range s.conf {
+		if c.Name != s.p.m.name {
+			s.sendAppend(c.Name)
+		}
+	}
+}
+
+// maxBatch bounds the entries of one message.
+const maxBatch = 64
+
+func (s *raftServer) sendAppend(to ids.Node) {
+	w := s.p.m.w
+	m := w.machine(to)
+	if m == nil {
+		return
+	}
+	if s.next[to] == 0 {
+		s.next[to] = 1
+	}
+	msg := appendMsg{from: s.p.m.name, term: s.storage.term, commit: s.commit, round: s.roundN, prevIndex: s.next[to] - 1, log: *s.storage}
+	t, ok := s.termAt(msg.prevIndex)
+	if !ok {
+		snap := raftStorage{snapIndex: s.storage.snapIndex, snapTerm: s.storage.snapTerm, snapTerms: slices.Clip(s.storage.snapTerms),
+			snapState: s.storage.snapState, snapConf: s.storage.snapConf, snapVote: s.storage.snapVote}
+		msg.snap = &snap
+	} else {
+		msg.prevTerm = t
+		rest := s.storage.log[msg.prevIndex-s.storage.snapIndex:]
+		msg.entries = slices.Clone(rest[:min(len(rest), maxBatch)])
+	}
+	from := s.p
+	w.sendTCP(s.p.m, m, func(q *process) {
+		handle := func() {
+			ok, match, hint := q.raft.handleAppend(msg)
+			w.sendTCP(m, from.m, func(back *process) {
+				if back == from {
+					back.whenDiskReady(func() { s.handleAppendResponse(to, msg, ok, match, hint, q.raft.storage.term) })
+				}
+			})
+		}
+		if len(msg.entries) == 0 && msg.snap == nil && msg.term == q.raft.storage.term {
+			handle() // a heartbeat writes nothing
+			return
+		}
+		q.afterWrite(handle)
+	})
+}
+
+// handleAppend is the follower's side: terms, log matching, and the commit index.
+func (s *raftServer) handleAppend(m appendMsg) (ok bool, match, hint uint64) {
+	w := s.p.m.w
+	last, _ := s.lastEntry()
+	if m.term < s.storage.term {
+		return false, 0, last
+	}
+	if (len(m.entries) > 0 || m.snap != nil || m.term > s.storage.term) && !s.p.tryWrite() {
+		return false, 0, last
+	}
+	if s.role == leaderRole && m.term > s.storage.term {
+		s.stepDown(m.term, m.from)
+	}
+	if m.term > s.storage.term || s.leader != m.from {
+		s.storage.term, s.leader = m.term, m.from
+		s.stepLater(core.Leadership{Leader: m.from, Term: m.term})
+	}
+	s.lastContact = w.now
+	if m.snap != nil {
+		return true, s.installSnapshot(m.snap), 0
+	}
+	if w.opt.Operator && s.exitIfForked(&m.log) {
+		return false, 0, 0
+	}
+	if t, have := s.termAt(m.prevIndex); m.prevIndex < s.storage.snapIndex || !have || t != m.prevTerm {
+		if m.prevIndex < s.storage.snapIndex {
+			return true, s.storage.snapIndex, 0 // all of it is committed here
+		}
+		return false, 0, min(last, m.prevIndex-1)
+	}
+	for _, e := range m.entries {
+		if t, have := s.termAt(e.index); have && t == e.term {
+			continue
+		}
+		if e.index <= s.commit {
+			w.violationf("raft model: %s would overwrite committed entry %d", s.p.m.name, e.index)
+			return false, 0, s.commit
+		}
+		if keep := int(e.index - s.storage.snapIndex - 1); keep < len(s.storage.log) {
+			s.storage.log = slices.Clone(s.storage.log[:keep])
+		}
+		s.storage.log = append(s.storage.log, e)
+		s.p.m.lastStoredAt = w.now
+	}
+	s.loadConfiguration()
+	match = m.prevIndex + uint64(len(m.entries))
+	if c := min(m.commit, match); c > s.commit {
+		s.commit = c
+		s.p.after(0, s.applyCommitted)
+	}
+	return true, match, 0
+}
+
+// installSnapshot replaces the whole log and state by a snapshot.
+func (s *raftServer) installSnapshot(d *raftStorage) uint64 {
+	w := s.p.m.w
+	if d.snapIndex <= s.commit { // A forked log is found by the next entries.
+		return s.commit
+	}
+	st, err := state.DecodeState(d.snapState)
+	if err != nil {
+		w.violationf("a snapshot does not decode: %v", err)
+		return s.commit
+	}
+	w.stats.Snapshots++
+	w.tracef("raft: %s takes a snapshot at %d", s.p.m.name, d.snapIndex)
+	term := s.storage.term
+	*s.storage = *d
+	s.storage.term, s.storage.log, s.p.m.lastStoredAt = term, nil, w.now
+	s.commit, s.applied, s.st = d.snapIndex, d.snapIndex, st
+	s.loadConfiguration()
+	s.p.step(core.Restored{State: st})
+	s.p.setPaths()
+	return d.snapIndex
+}
+
+// handleAppendResponse is what a follower said.
+func (s *raftServer) handleAppendResponse(from ids.Node, m appendMsg, ok bool, match, hint, term uint64) {
+	switch {
+	case term > s.storage.term:
+		s.stepDown(term, "")
+		return
+	case s.role != leaderRole || m.term != s.storage.term:
+		return
+	}
+	s.lastResponse[from] = s.p.m.w.now
+	for _, r := range s.rounds {
+		if m.round >= r.n && m.term == r.term {
+			r.acks[from] = true
+		}
+	}
+	s.completeRounds()
+	if !ok {
+		s.next[from] = max(1, min(s.next[from]-1, hint+1))
+		s.sendAppend(from)
+		return
+	}
+	s.match[from] = max(s.match[from], match)
+	s.next[from] = max(s.next[from], s.match[from]+1)
+	s.advanceCommit()
+}
+
+// advanceCommit commits what a majority of the voters has stored, if it is of this term.
+func (s *raftServer) advanceCommit() {
+	vs := voters(s.conf)
+	if s.role != leaderRole || len(vs) == 0 {
+		return
+	}
+	have := make([]uint64, 0, 4)
+	for _, v := range vs {
+		have = append(have, s.match[v])
+	}
+	if s.holdsWitnessVote() {
+		have = append(have, s.match[s.p.m.name])
+	} else if s.vote.Epoch != 0 {
+		have = append(have, 0)
+	}
+	slices.Sort(have)
+	c := have[(len(have)-1)/2]
+	if t, ok := s.termAt(c); !ok || t != s.storage.term || c <= s.commit {
+		return
+	}
+	s.commit = c
+	s.applyCommitted()
+}
+
+// applyCommitted hands committed entries to the state machine and to the core, in order, each once.
+func (s *raftServer) applyCommitted() {
+	w := s.p.m.w
+	for s.applied < s.commit && !s.p.dead {
+		e := s.storage.log[s.applied-s.storage.snapIndex]
+		w.ledger.commit(w, e)
+		s.applied = e.index
+		if e.cmd != nil {
+			s.applyEntry(e)
+		}
+		if p, ok := s.pending[e.index]; ok {
+			delete(s.pending, e.index)
+			p.answer(p.term == e.term, true)
+		}
+	}
+	if !s.p.dead && s.applied-s.storage.snapIndex > 150+uint64(w.rng.IntN(100)) {
+		s.compact()
+	}
+}
+
+func (s *raftServer) applyEntry(e entry) {
+	w := s.p.m.w
+	en, err := state.Decode(e.cmd)
+	if err != nil {
+		w.violationf("entry %d does not decode: %v", e.index, err)
+		return
+	}
+	st, r := state.Apply(s.st, e.index, en)
+	s.st = st
+	w.ledger.checkState(w, s.p.m.name, st)
+	s.p.step(core.Applied{Index: e.index, Term: e.term, Entry: en, Result: r, State: st})
+	if s.p.dead {
+		return
+	}
+	s.p.keeper.wake()
+	switch en.Cmd.(type) {
+	case state.NodeAdmit, state.NodeRemove:
+		s.p.setPaths()
+	}
+}
+
+// compact takes a snapshot of what is applied and keeps a short tail of the log out of it.
+func (s *raftServer) compact() {
+	t, ok := s.termAt(s.applied)
+	b, err := state.EncodeState(s.st)
+	if !ok || err != nil {
+		s.p.m.w.violationf("%s cannot take a snapshot at %d: %v", s.p.m.name, s.applied, err)
+		return
+	}
+	for _, e := range s.storage.log[:s.applied-s.storage.snapIndex] {
+		s.storage.snapTerms = append(s.storage.snapTerms, e.term)
+		if e.servers != nil {
+			s.storage.snapConf, s.storage.snapVote = e.servers, e.vote
+		}
+	}
+	s.storage.log = slices.Clone(s.storage.log[s.applied-s.storage.snapIndex:])
+	s.storage.snapIndex, s.storage.snapTerm, s.storage.snapState = s.applied, t, b
+}
+
+// ledger is the one true log: what was committed anywhere, and the state that follows from it.
+type ledger struct {
+	entries     []entry // entries[i].index == i+1
+	head        state.State
+	digests     map[uint64]string
+	committedAt []time.Duration
+}
+
+// commit takes in an entry that some node knows to be committed. Two nodes that disagree about an
+// index would be a fault of the raft model.
+func (l *ledger) commit(w *World, e entry) {
+	if n := uint64(len(l.entries)); e.index <= n {
+		if o := l.entries[e.index-1]; o.term != e.term || string(o.cmd) != string(e.cmd) {
+			w.violationf("raft model: two entries are committed at %d", e.index)
+		}
+		return
+	} else if e.index != n+1 {
+		w.violationf("raft model: entry %d is committed after %d", e.index, n)
+		return
+	}
+	l.entries, l.committedAt = append(l.entries, e), append(l.committedAt, w.now)
+	w.stats.Entries++
+	if e.cmd == nil {
+		return
+	}
+	en, err := state.Decode(e.cmd)
+	if err != nil {
+		w.violationf("entry %d does not decode: %v", e.index, err)
+		return
+	}
+	old := l.head
+	st, r := state.Apply(old, e.index, en)
+	l.head = st
+	l.digests[e.index] = st.Digest()
+	w.hashf("commit %d %x", e.index, l.digests[e.index])
+	w.checkEntry(old, st, e.index, en, r)
+}
+
+// checkState checks that equal logs gave equal states.
+func (l *ledger) checkState(w *World, n ids.Node, st state.State) {
+	if got := st.Digest(); got != l.digests[st.Index] && !w.corrupted {
+		w.violationf("the state of %s at %d differs from the result of replaying the log", n, st.Index)
+	}
+}

@@ -1,0 +1,83 @@
+package sim
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/state"
+)
+
+// workQueue is a processor or a disk that does one thing after the other (Options.Effort). Without effort it takes no
+// time.
+type workQueue struct{ busyUntil time.Duration }
+
+func (e *workQueue) isBusy(w *World) bool { return w.now < e.busyUntil }
+
+// add takes in one more thing to do, and returns how long it takes from now.
+func (e *workQueue) add(w *World) time.Duration {
+	if w.opt.Effort == 0 {
+		return 0
+	}
+	e.busyUntil = max(e.busyUntil, w.now) + w.opt.Effort
+	return e.busyUntil - w.now
+}
+
+// whenIdle does something in the process when all that is to be done is done.
+func (e *workQueue) whenIdle(p *process, do func()) {
+	p.m.w.after(e.busyUntil-p.m.w.now, func() { p.deliver(do) })
+}
+
+// afterWrite does something that comes after a write of its own. What is to be written while the disk is busy is written
+// together.
+func (p *process) afterWrite(do func()) {
+	w, m := p.m.w, p.m
+	if w.opt.Effort == 0 {
+		p.whenDiskReady(do)
+		return
+	}
+	if !m.diskQueue.isBusy(w) {
+		m.diskQueue.add(w)
+		m.batchEnd = m.diskQueue.busyUntil
+	} else if m.batchEnd == m.diskQueue.busyUntil {
+		m.batchEnd += w.opt.Effort
+		w.after(m.diskQueue.busyUntil-w.now, func() { m.diskQueue.busyUntil = max(m.diskQueue.busyUntil, m.batchEnd) })
+	}
+	w.after(m.batchEnd-w.now, func() { p.deliver(func() { p.whenDiskReady(do) }) })
+}
+
+// addExtraGroups adds Options.Many groups.
+func (w *World) addExtraGroups(c *state.Config, members []ids.Node) {
+	for i := range w.opt.Many {
+		addr := netip.AddrFrom4([4]byte{10, 0, byte(i / 250), byte(1 + i%250)})
+		c.Groups = append(
+			c.Groups,
+			state.GroupConfig{
+				Name:         ids.Group(fmt.Sprintf("many%03d", i)),
+				Nodes:        members,
+				StartTimeout: 20 * time.Second,
+				StopTimeout:  10 * time.Second,
+				Resources: []state.ResourceConfig{
+					{
+						ID:      ids.Resource("ip:" + addr.String()),
+						Monitor: 10 * time.Second,
+						IP:      &state.IPResource{Prefix: netip.PrefixFrom(addr, 24), Interface: "eth0"},
+					},
+				},
+			},
+		)
+	}
+	if w.opt.Many > 0 {
+		slices.SortFunc(c.Groups, func(a, b state.GroupConfig) int { return cmp.Compare(a.Name, b.Name) })
+	}
+}
+
+// checkLeaseLoss is a lease that was lost, in a world where only work can have cost it, or while only another node may lose its.
+func (w *World) checkLeaseLoss(p *process, what string) {
+	if w.opt.Effort > 0 || w.forbidLeaseLoss {
+		w.violationf("LEASE: %s: %s", p.m.name, what)
+	}
+}

@@ -27,7 +27,7 @@ func TestOffPath(t *testing.T) {
 		wait.Until(t, patience, "b is told of", func() bool { return newest() > 0 })
 		was := newest()
 		wait.Until(t, patience, "b is told of again", func() bool { return newest() > was })
-		if a.peer("b").Total != 0 || a.Counters().Of(wire.Unknown) == 0 {
+		if a.peer("b").Total != 0 || a.Counters().DroppedFor(wire.Unknown) == 0 {
 			t.Errorf("b has %d links at a", a.peer("b").Total)
 		}
 	})

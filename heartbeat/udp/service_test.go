@@ -233,7 +233,7 @@ func TestHostile(t *testing.T) {
 	}
 	defer conn.Close()
 	for _, tc := range hostilePackets(t) {
-		before, accepted := a.Counters().Of(tc.want), a.peer("c").Beat.Seq
+		before, accepted := a.Counters().DroppedFor(tc.want), a.peer("c").Beat.Seq
 		if _, err := conn.Write(tc.packet); err != nil {
 			t.Fatalf("%s: %v", tc.name, err)
 		}
@@ -241,7 +241,7 @@ func TestHostile(t *testing.T) {
 			if tc.want == "" {
 				return a.peer("c").Beat.Seq > accepted
 			}
-			return a.Counters().Of(tc.want) > before
+			return a.Counters().DroppedFor(tc.want) > before
 		})
 		if tc.want != "" && a.peer("c").Beat.Seq != accepted {
 			t.Errorf("%s: reached the detector", tc.name)
@@ -305,7 +305,7 @@ func TestOneWay(t *testing.T) {
 		a = startHost(t, ca)
 		a.setPeers(t, Peer{"b", lb})
 		wait.Until(t, patience, "b's beats prove nothing to the new process", func() bool {
-			return a.Counters().Of(wire.Unverified) > 10 && a.peer("b").Silent
+			return a.Counters().DroppedFor(wire.Unverified) > 10 && a.peer("b").Silent
 		})
 		if a.peer("b").Ever {
 			t.Error("a beat that echoes an earlier process was accepted")

@@ -31,33 +31,33 @@ import (
 
 const (
 	flagLeaving = 1 << iota
-	flagWord
+	flagRaftStatus
 	flagLeads
-	flagAsk
-	flagShort
-	flagFull
+	flagWantReply
+	flagDiskShort
+	flagDiskFull
 	flagsAll = 1<<iota - 1
-	// maxInterface is IFNAMSIZ-1 (linux/if.h).
-	maxInterface = 15
-	// maxAge bounds ages to what a time.Duration can hold.
-	maxAge = uint64(math.MaxInt64 / int64(time.Millisecond))
+	// maxInterfaceLen is IFNAMSIZ-1 (linux/if.h).
+	maxInterfaceLen = 15
+	// maxAgeMillis bounds ages to what a time.Duration can hold.
+	maxAgeMillis = uint64(math.MaxInt64 / int64(time.Millisecond))
 )
 
 var linkStates = [...]heartbeat.LinkState{heartbeat.LinkUp, heartbeat.LinkLate, heartbeat.LinkDead}
 
-// encodeFitting encodes a beat, leaving out what does not fit, least needed first.
-func encodeFitting(l Label, b heartbeat.Beat) ([]byte, int, error) {
-	left := 0
-	cut := func(n, most int) int {
-		if n <= most {
+// encodeTruncated encodes a beat, leaving out what does not fit, least needed first.
+func encodeTruncated(l Label, b heartbeat.Beat) ([]byte, int, error) {
+	omitted := 0
+	capLen := func(n, limit int) int {
+		if n <= limit {
 			return n
 		}
-		left += n - most
-		return most
+		omitted += n - limit
+		return limit
 	}
-	b.Links = b.Links[:cut(len(b.Links), heartbeat.MaxLinks)]
-	b.Refused = b.Refused[:cut(len(b.Refused), heartbeat.MaxReport)]
-	b.Silent = b.Silent[:cut(len(b.Silent), heartbeat.MaxReport)]
+	b.Links = b.Links[:capLen(len(b.Links), heartbeat.MaxLinks)]
+	b.Refused = b.Refused[:capLen(len(b.Refused), heartbeat.MaxReport)]
+	b.Silent = b.Silent[:capLen(len(b.Silent), heartbeat.MaxReport)]
 	for {
 		body, err := encode(l, b)
 		if err != nil {
@@ -65,7 +65,7 @@ func encodeFitting(l Label, b heartbeat.Beat) ([]byte, int, error) {
 		}
 		switch {
 		case len(body) <= maxBody:
-			return body, left, nil
+			return body, omitted, nil
 		case len(b.Links) > 0:
 			b.Links = b.Links[:len(b.Links)-1]
 		case len(b.Refused) > 0:
@@ -75,16 +75,16 @@ func encodeFitting(l Label, b heartbeat.Beat) ([]byte, int, error) {
 		default:
 			return nil, 0, fmt.Errorf("heartbeat: the message has %d bytes, but the limit is %d", len(body), maxBody)
 		}
-		left++
+		omitted++
 	}
 }
 
 func encode(l Label, b heartbeat.Beat) ([]byte, error) {
-	if err := check(l, b); err != nil {
+	if err := validate(l, b); err != nil {
 		return nil, fmt.Errorf("heartbeat: cannot encode a message: %w", err)
 	}
 	p := make([]byte, 0, 512)
-	p = putString(p, string(l.To), l.From, l.At, string(b.From), string(b.Boot))
+	p = appendStrings(p, string(l.To), l.From, l.At, string(b.From), string(b.Boot))
 	p = binary.AppendUvarint(p, b.Start)
 	p = binary.AppendUvarint(p, b.Gen)
 	p = binary.BigEndian.AppendUint64(p, b.Seq)
@@ -92,34 +92,34 @@ func encode(l Label, b heartbeat.Beat) ([]byte, error) {
 	p = binary.BigEndian.AppendUint64(p, b.Echo)
 	p = binary.AppendUvarint(p, b.Applied)
 	p = binary.AppendUvarint(p, b.LastIndex)
-	p = putWord(p, b)
+	p = appendFlagsAndRaftStatus(p, b)
 	for _, names := range [][]ids.Node{b.Refused, b.Silent} {
 		p = append(p, byte(len(names)))
 		for _, n := range names {
-			p = putString(p, string(n))
+			p = appendStrings(p, string(n))
 		}
 	}
 	p = append(p, byte(len(b.Links)))
 	for _, v := range b.Links {
-		p = putString(p, string(v.Peer), v.Interface)
+		p = appendStrings(p, string(v.Peer), v.Interface)
 		p = append(p, byte(slices.Index(linkStates[:], v.State)))
 		age := uint64(0)
 		if v.Age >= 0 {
-			age = min(uint64(v.Age/time.Millisecond)+1, maxAge)
+			age = min(uint64(v.Age/time.Millisecond)+1, maxAgeMillis)
 		}
 		p = binary.AppendUvarint(p, age)
 	}
 	return p, nil
 }
 
-// putWord adds the flags, and the word where there is one: a beat without one is the same to every version of picket.
-func putWord(p []byte, b heartbeat.Beat) []byte {
+// appendFlagsAndRaftStatus adds the flags, and the word where there is one: a beat without one is the same to every version of picket.
+func appendFlagsAndRaftStatus(p []byte, b heartbeat.Beat) []byte {
 	var flags byte
 	for _, f := range []struct {
 		on  bool
 		bit byte
-	}{{b.Leaving, flagLeaving}, {b.Term != 0, flagWord}, {b.Leads, flagLeads}, {b.Ask, flagAsk},
-		{b.DiskShort, flagShort}, {b.DiskFull, flagFull}} {
+	}{{b.Leaving, flagLeaving}, {b.Term != 0, flagRaftStatus}, {b.Leads, flagLeads}, {b.Ask, flagWantReply},
+		{b.DiskShort, flagDiskShort}, {b.DiskFull, flagDiskFull}} {
 		if f.on {
 			flags |= f.bit
 		}
@@ -131,15 +131,15 @@ func putWord(p []byte, b heartbeat.Beat) []byte {
 	return binary.AppendUvarint(binary.AppendUvarint(p, b.Term), b.Heard)
 }
 
-// check holds the rules that both directions share.
-func check(l Label, b heartbeat.Beat) error {
+// validate holds the rules that both directions share.
+func validate(l Label, b heartbeat.Beat) error {
 	err := errors.Join(
 		ids.CheckName("destination", string(l.To)),
 		CheckInterface(l.From), CheckInterface(l.At),
 		ids.CheckName("sender", string(b.From)),
 		ids.CheckBoot(b.Boot),
-		checkReport("refused", b.Refused),
-		checkReport("silent", b.Silent),
+		validatePeerList("refused", b.Refused),
+		validatePeerList("silent", b.Silent),
 	)
 	if b.Term == 0 && b.Word != (heartbeat.Word{}) {
 		err = errors.Join(err, errors.New("the heartbeat has Raft flags but no Raft term"))
@@ -159,7 +159,7 @@ func check(l Label, b heartbeat.Beat) error {
 	return err
 }
 
-func checkReport(what string, names []ids.Node) error {
+func validatePeerList(what string, names []ids.Node) error {
 	if len(names) > heartbeat.MaxReport {
 		return fmt.Errorf("%d %s peers given, but the limit is %d", len(names), what, heartbeat.MaxReport)
 	}
@@ -178,8 +178,8 @@ func checkReport(what string, names []ids.Node) error {
 // or nil: 1 to 15 printable ASCII bytes without '/' and ':' (dev_valid_name in the kernel's
 // net/core/dev.c, narrowed to ASCII), and not "." or "..".
 func CheckInterface(name string) error {
-	if name == "" || len(name) > maxInterface || name == "." || name == ".." {
-		return fmt.Errorf("interface name %q must have 1 to %d characters", name[:min(len(name), 40)], maxInterface)
+	if name == "" || len(name) > maxInterfaceLen || name == "." || name == ".." {
+		return fmt.Errorf("interface name %q must have 1 to %d characters", name[:min(len(name), 40)], maxInterfaceLen)
 	}
 	for _, c := range []byte(name) {
 		if c <= ' ' || c > '~' || c == '/' || c == ':' {
@@ -189,7 +189,7 @@ func CheckInterface(name string) error {
 	return nil
 }
 
-func putString(p []byte, all ...string) []byte {
+func appendStrings(p []byte, all ...string) []byte {
 	for _, s := range all {
 		p = append(p, byte(len(s)))
 		p = append(p, s...)
@@ -199,15 +199,15 @@ func putString(p []byte, all ...string) []byte {
 
 var errMalformed = errors.New("malformed heartbeat body")
 
-// reader takes a body apart. After the first failure it returns zero values only.
-type reader struct {
-	rest []byte
-	bad  bool
+// bodyReader takes a body apart. After the first failure it returns zero values only.
+type bodyReader struct {
+	rest   []byte
+	failed bool
 }
 
-func (r *reader) take(n int) []byte {
-	if r.bad || n < 0 || n > len(r.rest) {
-		r.bad = true
+func (r *bodyReader) next(n int) []byte {
+	if r.failed || n < 0 || n > len(r.rest) {
+		r.failed = true
 		return nil
 	}
 	out := r.rest[:n]
@@ -215,48 +215,48 @@ func (r *reader) take(n int) []byte {
 	return out
 }
 
-func (r *reader) byte() byte {
-	if b := r.take(1); b != nil {
+func (r *bodyReader) byte() byte {
+	if b := r.next(1); b != nil {
 		return b[0]
 	}
 	return 0
 }
 
-func (r *reader) string() string { return string(r.take(int(r.byte()))) }
+func (r *bodyReader) string() string { return string(r.next(int(r.byte()))) }
 
-func (r *reader) fixed() uint64 {
-	if b := r.take(8); b != nil {
+func (r *bodyReader) fixed64() uint64 {
+	if b := r.next(8); b != nil {
 		return binary.BigEndian.Uint64(b)
 	}
 	return 0
 }
 
-func (r *reader) varint() uint64 {
-	if r.bad {
+func (r *bodyReader) varint() uint64 {
+	if r.failed {
 		return 0
 	}
 	v, n := binary.Uvarint(r.rest)
 	// A last byte of zero is a longer spelling of a shorter varint.
 	if n <= 0 || (n > 1 && r.rest[n-1] == 0) {
-		r.bad = true
+		r.failed = true
 		return 0
 	}
 	r.rest = r.rest[n:]
 	return v
 }
 
-func (r *reader) count(most int) int {
+func (r *bodyReader) count(limit int) int {
 	n := int(r.byte())
-	if n > most {
-		r.bad = true
+	if n > limit {
+		r.failed = true
 	}
-	if r.bad {
+	if r.failed {
 		return 0
 	}
 	return n
 }
 
-func (r *reader) names() []ids.Node {
+func (r *bodyReader) names() []ids.Node {
 	n := r.count(heartbeat.MaxReport)
 	if n == 0 {
 		return nil
@@ -269,31 +269,31 @@ func (r *reader) names() []ids.Node {
 }
 
 func decode(body []byte) (Label, heartbeat.Beat, error) {
-	r := &reader{rest: body}
+	r := &bodyReader{rest: body}
 	l := Label{To: ids.Node(r.string()), From: r.string(), At: r.string()}
 	b := heartbeat.Beat{From: ids.Node(r.string()), Boot: ids.Boot(r.string())}
 	b.Start, b.Gen = r.varint(), r.varint()
-	b.Seq, b.Session, b.Echo = r.fixed(), r.fixed(), r.fixed()
+	b.Seq, b.Session, b.Echo = r.fixed64(), r.fixed64(), r.fixed64()
 	b.Applied, b.LastIndex = r.varint(), r.varint()
 	flags := r.byte()
-	b.Leaving, b.Leads, b.Ask = flags&flagLeaving != 0, flags&flagLeads != 0, flags&flagAsk != 0
-	b.DiskShort, b.DiskFull = flags&flagShort != 0, flags&flagFull != 0
-	if flags&flagWord != 0 {
+	b.Leaving, b.Leads, b.Ask = flags&flagLeaving != 0, flags&flagLeads != 0, flags&flagWantReply != 0
+	b.DiskShort, b.DiskFull = flags&flagDiskShort != 0, flags&flagDiskFull != 0
+	if flags&flagRaftStatus != 0 {
 		b.Term, b.Heard = r.varint(), r.varint()
-		r.bad = r.bad || b.Term == 0
+		r.failed = r.failed || b.Term == 0
 	}
 	b.Refused, b.Silent = r.names(), r.names()
 	b.Links = r.links()
-	if r.bad || len(r.rest) != 0 || flags&^flagsAll != 0 {
+	if r.failed || len(r.rest) != 0 || flags&^flagsAll != 0 {
 		return Label{}, heartbeat.Beat{}, errMalformed
 	}
-	if err := check(l, b); err != nil {
+	if err := validate(l, b); err != nil {
 		return Label{}, heartbeat.Beat{}, fmt.Errorf("%w: %w", errMalformed, err)
 	}
 	return l, b, nil
 }
 
-func (r *reader) links() []heartbeat.LinkView {
+func (r *bodyReader) links() []heartbeat.LinkView {
 	n := r.count(heartbeat.MaxLinks)
 	if n == 0 {
 		return nil
@@ -302,8 +302,8 @@ func (r *reader) links() []heartbeat.LinkView {
 	for range n {
 		v := heartbeat.LinkView{Peer: ids.Node(r.string()), Interface: r.string(), Age: -1}
 		state, age := int(r.byte()), r.varint()
-		if state >= len(linkStates) || age > maxAge {
-			r.bad = true
+		if state >= len(linkStates) || age > maxAgeMillis {
+			r.failed = true
 			return nil
 		}
 		v.State = linkStates[state]

@@ -91,8 +91,8 @@ func (c *Counters) Dropped() []Count {
 	return out
 }
 
-// Of returns the count of one cause.
-func (c *Counters) Of(cause Cause) uint64 {
+// DroppedFor returns the count of one cause.
+func (c *Counters) DroppedFor(cause Cause) uint64 {
 	for i, x := range Causes() {
 		if x == cause {
 			return c.dropped[i].Load()

@@ -26,19 +26,19 @@ import (
 const (
 	// MaxPacket is the longest packet that is accepted.
 	MaxPacket = 1400
-	// maxSent is the longest one that is sent: with the headers of IPv6 and UDP it passes every path of IPv6 (1280
+	// maxSentPacket is the longest one that is sent: with the headers of IPv6 and UDP it passes every path of IPv6 (1280
 	// bytes, RFC 8200 section 5), through any tunnel.
-	maxSent = 1280 - 40 - 8
+	maxSentPacket = 1280 - 40 - 8
 	// Version is the version of header and body.
 	Version = 1
 
-	magic      = "PKHB"
-	headerLen  = 4 + 1 + 8 + 4
-	prefixLen  = headerLen + chacha20poly1305.NonceSizeX
-	overhead   = prefixLen + chacha20poly1305.Overhead
-	maxBody    = maxSent - overhead
-	clusterLen = 8
-	maxKeys    = 4
+	magic         = "PKHB"
+	headerLen     = 4 + 1 + 8 + 4
+	prefixLen     = headerLen + chacha20poly1305.NonceSizeX
+	overhead      = prefixLen + chacha20poly1305.Overhead
+	maxBody       = maxSentPacket - overhead
+	clusterTagLen = 8
+	maxKeys       = 4
 )
 
 // KeySize is the length of a key's secret in bytes.
@@ -65,15 +65,15 @@ func (k Key) LogValue() slog.Value { return slog.StringValue(k.String()) }
 // MarshalText returns the key's id without the secret, for encoders that know nothing of it.
 func (k Key) MarshalText() ([]byte, error) { return []byte(k.String()), nil }
 
-// Drop is the error of a packet that was not accepted. It wraps nothing: only the cause counts.
-type Drop struct{ Cause Cause }
+// DropError is the error of a packet that was not accepted. It wraps nothing: only the cause counts.
+type DropError struct{ Cause Cause }
 
 // Error names the cause.
-func (d Drop) Error() string { return "heartbeat packet dropped: " + d.Cause.Text() }
+func (d DropError) Error() string { return "heartbeat packet dropped: " + d.Cause.Text() }
 
 // CauseOf returns the cause of a drop, and false if err is not one.
 func CauseOf(err error) (Cause, bool) {
-	var d Drop
+	var d DropError
 	ok := errors.As(err, &d)
 	return d.Cause, ok
 }
@@ -87,13 +87,13 @@ type Label struct {
 
 // Codec seals and opens the packets of one cluster. It is immutable and safe for concurrent use.
 type Codec struct {
-	cluster [clusterLen]byte
-	seal    keyed
-	open    []keyed
-	random  io.Reader
+	cluster  [clusterTagLen]byte
+	sealKey  keyedCipher
+	openKeys []keyedCipher
+	random   io.Reader
 }
 
-type keyed struct {
+type keyedCipher struct {
 	id   uint32
 	aead cipher.AEAD
 }
@@ -116,29 +116,29 @@ func newCodec(random io.Reader, clusterID string, keys []Key) (*Codec, error) {
 		if k.Secret == [KeySize]byte{} {
 			return nil, fmt.Errorf("heartbeat: %v is all zeros: generate a random key", k)
 		}
-		if c.key(k.ID) != nil {
+		if c.cipherFor(k.ID) != nil {
 			return nil, fmt.Errorf("heartbeat: %v is given twice: key IDs must be unique", k)
 		}
 		aead, err := chacha20poly1305.NewX(k.Secret[:])
 		if err != nil {
 			return nil, fmt.Errorf("heartbeat: %v: %w", k, err)
 		}
-		c.open = append(c.open, keyed{id: k.ID, aead: aead})
+		c.openKeys = append(c.openKeys, keyedCipher{id: k.ID, aead: aead})
 	}
-	c.seal = c.open[0]
+	c.sealKey = c.openKeys[0]
 	return c, nil
 }
 
 // clusterTag tells clusters apart before a key is tried: a packet of a neighbour cluster on the
 // same wire is a wrong cluster, not a forgery.
-func clusterTag(id string) (tag [clusterLen]byte) {
+func clusterTag(id string) (tag [clusterTagLen]byte) {
 	sum := sha256.Sum256([]byte("picket heartbeat cluster\x00" + id))
 	copy(tag[:], sum[:])
 	return tag
 }
 
-func (c *Codec) key(id uint32) cipher.AEAD {
-	for _, k := range c.open {
+func (c *Codec) cipherFor(id uint32) cipher.AEAD {
+	for _, k := range c.openKeys {
 		if k.id == id {
 			return k.aead
 		}
@@ -150,8 +150,8 @@ func (c *Codec) key(id uint32) cipher.AEAD {
 // too long loses first entries of Links, then of Refused, then of Silent, each from the end;
 // left says how many. An error means that a name breaks its rules (see ids.CheckName) or that
 // the system has no randomness.
-func (c *Codec) Seal(l Label, b heartbeat.Beat) (packet []byte, left int, err error) {
-	body, left, err := encodeFitting(l, b)
+func (c *Codec) Seal(l Label, b heartbeat.Beat) (packet []byte, omitted int, err error) {
+	body, omitted, err := encodeTruncated(l, b)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -159,12 +159,12 @@ func (c *Codec) Seal(l Label, b heartbeat.Beat) (packet []byte, left int, err er
 	copy(packet, magic)
 	packet[4] = Version
 	copy(packet[5:], c.cluster[:])
-	binary.BigEndian.PutUint32(packet[5+clusterLen:], c.seal.id)
+	binary.BigEndian.PutUint32(packet[5+clusterTagLen:], c.sealKey.id)
 	nonce := packet[headerLen:prefixLen]
 	if _, err := io.ReadFull(c.random, nonce); err != nil {
 		return nil, 0, fmt.Errorf("heartbeat: cannot generate a nonce: %w", err)
 	}
-	return c.seal.aead.Seal(packet, nonce, body, packet[:prefixLen]), left, nil
+	return c.sealKey.aead.Seal(packet, nonce, body, packet[:prefixLen]), omitted, nil
 }
 
 // Open authenticates a packet and returns its label and beat. It does not compare the label:
@@ -172,11 +172,11 @@ func (c *Codec) Seal(l Label, b heartbeat.Beat) (packet []byte, left int, err er
 func (c *Codec) Open(packet []byte) (Label, heartbeat.Beat, error) {
 	body, cause := c.authenticate(packet)
 	if cause != "" {
-		return Label{}, heartbeat.Beat{}, Drop{cause}
+		return Label{}, heartbeat.Beat{}, DropError{cause}
 	}
 	l, b, err := decode(body)
 	if err != nil {
-		return Label{}, heartbeat.Beat{}, Drop{Malformed}
+		return Label{}, heartbeat.Beat{}, DropError{Malformed}
 	}
 	return l, b, nil
 }
@@ -191,10 +191,10 @@ func (c *Codec) authenticate(packet []byte) ([]byte, Cause) {
 		return nil, Magic
 	case packet[4] != Version:
 		return nil, BadVersion
-	case [clusterLen]byte(packet[5:5+clusterLen]) != c.cluster:
+	case [clusterTagLen]byte(packet[5:5+clusterTagLen]) != c.cluster:
 		return nil, Cluster
 	}
-	aead := c.key(binary.BigEndian.Uint32(packet[5+clusterLen:]))
+	aead := c.cipherFor(binary.BigEndian.Uint32(packet[5+clusterTagLen:]))
 	if aead == nil {
 		return nil, Forged
 	}

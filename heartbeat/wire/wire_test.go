@@ -32,10 +32,10 @@ func testKey(id uint32) Key {
 	return k
 }
 
-// counting is a nonce source for golden bytes.
-type counting struct{ n byte }
+// countingReader is a nonce source for golden bytes.
+type countingReader struct{ n byte }
 
-func (c *counting) Read(p []byte) (int, error) {
+func (c *countingReader) Read(p []byte) (int, error) {
 	for i := range p {
 		c.n++
 		p[i] = c.n
@@ -45,7 +45,7 @@ func (c *counting) Read(p []byte) (int, error) {
 
 func goldenCodec(t testing.TB) *Codec {
 	t.Helper()
-	c, err := newCodec(&counting{}, "3f1c0d6e-prod", []Key{testKey(7)})
+	c, err := newCodec(&countingReader{}, "3f1c0d6e-prod", []Key{testKey(7)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -75,7 +75,7 @@ var (
 	}
 	smallBeat = heartbeat.Beat{From: "n", Boot: "b"}
 	diskBeat  = heartbeat.Beat{From: "n", Boot: "b", DiskShort: true, DiskFull: true}
-	wordBeat  = heartbeat.Beat{From: "n", Boot: "b", Word: heartbeat.Word{Term: 300, Leads: true, Ask: true, Heard: 1234567890123456789}}
+	raftBeat  = heartbeat.Beat{From: "n", Boot: "b", Word: heartbeat.Word{Term: 300, Leads: true, Ask: true, Heard: 1234567890123456789}}
 )
 
 func TestGolden(t *testing.T) {
@@ -87,16 +87,16 @@ func TestGolden(t *testing.T) {
 	}{
 		{"full", testLabel, testBeat},
 		{"small", Label{To: "m", From: "a", At: "b"}, smallBeat},
-		{"word", Label{To: "m", From: "a", At: "b"}, wordBeat},
+		{"word", Label{To: "m", From: "a", At: "b"}, raftBeat},
 		{"disk", Label{To: "m", From: "a", At: "b"}, diskBeat},
 	} {
 		body, err := encode(tc.label, tc.beat)
 		if err != nil {
 			t.Fatal(err)
 		}
-		packet, left, err := c.Seal(tc.label, tc.beat)
-		if err != nil || left != 0 {
-			t.Fatal(left, err)
+		packet, omitted, err := c.Seal(tc.label, tc.beat)
+		if err != nil || omitted != 0 {
+			t.Fatal(omitted, err)
 		}
 		got := "body " + hex.EncodeToString(body) + "\npacket " + hex.EncodeToString(packet) + "\n"
 		file := filepath.Join("testdata", tc.name+".hex")
@@ -122,7 +122,7 @@ func TestGolden(t *testing.T) {
 	}
 }
 
-func TestOpenRefuses(t *testing.T) {
+func TestOpenRejectsBadPackets(t *testing.T) {
 	c := goldenCodec(t)
 	good, _, err := c.Seal(testLabel, testBeat)
 	if err != nil {
@@ -141,7 +141,7 @@ func TestOpenRefuses(t *testing.T) {
 	unkeyed, _, _ := unknownKey.Seal(testLabel, testBeat)
 	sealed := func(body []byte) []byte {
 		p := bytes.Clone(good[:prefixLen])
-		return c.seal.aead.Seal(p, p[headerLen:prefixLen], body, p[:prefixLen])
+		return c.sealKey.aead.Seal(p, p[headerLen:prefixLen], body, p[:prefixLen])
 	}
 	body, _ := encode(testLabel, testBeat)
 	flip := func(i int) []byte {
@@ -189,7 +189,7 @@ func TestOpenRefuses(t *testing.T) {
 	}
 }
 
-func TestDecodeRefuses(t *testing.T) {
+func TestDecodeRejectsBadBodies(t *testing.T) {
 	edit := func(f func(l *Label, b *heartbeat.Beat)) []byte {
 		l, b := testLabel, testBeat
 		b.Refused, b.Links = append([]ids.Node{}, b.Refused...), append([]heartbeat.LinkView{}, b.Links...)
@@ -222,13 +222,13 @@ func TestDecodeRefuses(t *testing.T) {
 		"varint of 11 bytes":  bytes.Replace(edit(func(*Label, *heartbeat.Beat) {}), []byte{'3', 'c', 3}, append([]byte{'3', 'c'}, bytes.Repeat([]byte{0xff}, 11)...), 1),
 		"65 links":            edit(func(_ *Label, b *heartbeat.Beat) { b.Links = make([]heartbeat.LinkView, 65) }),
 		"age beyond duration": append(rawEncode(testLabel, smallBeat)[:len(rawEncode(testLabel, smallBeat))-1], 1, 1, 'a', 1, 'b', 0, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 1),
-		"a word of term 0":    flagged(flagWord, 0, 0),
-		"leads, no word":      flagged(flagLeads),
-		"asks, no word":       flagged(flagAsk),
-		"a flag to come":      flagged(1 << 6),
-		"full and not short":  flagged(flagFull),
-		"half a word":         flagged(flagWord, 1),
-		"a term too long":     flagged(flagWord, 0x81, 0, 0),
+		"a word of term 0":    bodyWithFlags(flagRaftStatus, 0, 0),
+		"leads, no word":      bodyWithFlags(flagLeads),
+		"asks, no word":       bodyWithFlags(flagWantReply),
+		"a flag to come":      bodyWithFlags(1 << 6),
+		"full and not short":  bodyWithFlags(flagDiskFull),
+		"half a word":         bodyWithFlags(flagRaftStatus, 1),
+		"a term too long":     bodyWithFlags(flagRaftStatus, 0x81, 0, 0),
 	} {
 		if _, _, err := decode(body); err == nil {
 			t.Errorf("%s: accepted", name)
@@ -239,11 +239,11 @@ func TestDecodeRefuses(t *testing.T) {
 	}
 }
 
-// flagged is the body of a small beat with other flags, and what follows them.
-func flagged(flags byte, word ...byte) []byte {
+// bodyWithFlags is the body of a small beat with other flags, and what follows them.
+func bodyWithFlags(flags byte, trailer ...byte) []byte {
 	b := rawEncode(testLabel, smallBeat)
 	head, lists := b[:len(b)-4], b[len(b)-3:]
-	return slices.Concat(head, []byte{flags}, word, lists)
+	return slices.Concat(head, []byte{flags}, trailer, lists)
 }
 
 // rawEncode writes a body without checking it.
@@ -296,7 +296,7 @@ func rawEncode(l Label, b heartbeat.Beat) []byte {
 	return w.Bytes()
 }
 
-func TestSealFits(t *testing.T) {
+func TestSealTruncatesLongBeat(t *testing.T) {
 	c := goldenCodec(t)
 	long := func(i int) ids.Node { return ids.Node(fmt.Sprintf("n%02d%s", i, strings.Repeat("x", 60))) }
 	b := testBeat
@@ -309,7 +309,7 @@ func TestSealFits(t *testing.T) {
 	for i := range 70 {
 		b.Links = append(b.Links, heartbeat.LinkView{Peer: long(i), Interface: "eth0", State: heartbeat.LinkUp})
 	}
-	p, left, err := c.Seal(testLabel, b)
+	p, omitted, err := c.Seal(testLabel, b)
 	if err != nil || len(p) > MaxPacket {
 		t.Fatal(len(p), err)
 	}
@@ -320,8 +320,8 @@ func TestSealFits(t *testing.T) {
 	if len(got.Silent) < 15 || len(got.Links) != 0 {
 		t.Errorf("kept %d silent and %d links: the loss report goes last", len(got.Silent), len(got.Links))
 	}
-	if kept := len(got.Silent) + len(got.Refused) + len(got.Links); left != 110-kept {
-		t.Errorf("left %d, want %d", left, 110-kept)
+	if kept := len(got.Silent) + len(got.Refused) + len(got.Links); omitted != 110-kept {
+		t.Errorf("left %d, want %d", omitted, 110-kept)
 	}
 	// An ordinary full house goes through whole: 16 nodes, 4 links each.
 	b = testBeat
@@ -334,8 +334,8 @@ func TestSealFits(t *testing.T) {
 			Age:       90 * time.Millisecond,
 		})
 	}
-	if p, left, err := c.Seal(testLabel, b); err != nil || left != 0 {
-		t.Errorf("64 links: %d bytes, %d left out, %v", len(p), left, err)
+	if p, omitted, err := c.Seal(testLabel, b); err != nil || omitted != 0 {
+		t.Errorf("64 links: %d bytes, %d left out, %v", len(p), omitted, err)
 	}
 	for name, bad := range map[string]heartbeat.Beat{
 		"no boot":    {From: "a"},
@@ -409,7 +409,7 @@ func TestCounters(t *testing.T) {
 	}
 	c.Accept()
 	for i, n := range c.Dropped() {
-		if n.Packets != uint64(i+1) || c.Of(n.Cause) != n.Packets {
+		if n.Packets != uint64(i+1) || c.DroppedFor(n.Cause) != n.Packets {
 			t.Errorf("%s: %d, want %d", n.Cause, n.Packets, i+1)
 		}
 	}
@@ -478,9 +478,9 @@ func TestRoundTrip(t *testing.T) {
 				Age:       max(-1, time.Duration(rapid.Int64Range(-1, 1<<40).Draw(t, "age"))*time.Millisecond),
 			})
 		}
-		p, left, err := c.Seal(l, b)
-		if err != nil || left != 0 {
-			t.Fatal(left, err)
+		p, omitted, err := c.Seal(l, b)
+		if err != nil || omitted != 0 {
+			t.Fatal(omitted, err)
 		}
 		gl, gb, err := c.Open(p)
 		if err != nil {
@@ -494,7 +494,7 @@ func TestRoundTrip(t *testing.T) {
 
 func FuzzOpen(f *testing.F) {
 	c := goldenCodec(f)
-	for _, b := range []heartbeat.Beat{testBeat, smallBeat, wordBeat} {
+	for _, b := range []heartbeat.Beat{testBeat, smallBeat, raftBeat} {
 		p, _, _ := c.Seal(testLabel, b)
 		f.Add(p)
 		f.Add(p[:len(p)-1])
@@ -510,7 +510,7 @@ func FuzzOpen(f *testing.F) {
 }
 
 func FuzzBody(f *testing.F) {
-	for _, b := range []heartbeat.Beat{testBeat, smallBeat, wordBeat} {
+	for _, b := range []heartbeat.Beat{testBeat, smallBeat, raftBeat} {
 		body, _ := encode(testLabel, b)
 		f.Add(body)
 	}

@@ -50,9 +50,9 @@ func Contract(t *testing.T, races int, open func(ids.Node) vote.Store) {
 	want("after a second claim and a second offer", taken, n, err)
 
 	must(a.Offer(ctx, e+1))
-	again := open(Nodes[1])
-	defer again.Close()
-	n, err = vote.Read(ctx, again, e)
+	rebooted := open(Nodes[1])
+	defer rebooted.Close()
+	n, err = vote.Read(ctx, rebooted, e)
 	want("after a reboot, beside the next offer", taken, n, err)
 	must(a.Withdraw(ctx, e+1))
 	must(a.Withdraw(ctx, e+1))
@@ -64,13 +64,13 @@ func Contract(t *testing.T, races int, open func(ids.Node) vote.Store) {
 	for i := range races {
 		e := vote.NewEpoch(3, uint64(i+1))
 		must(a.Offer(ctx, e))
-		race(ctx, t, e, a, b)
+		raceForVote(ctx, t, e, a, b)
 		must(b.Withdraw(ctx, e))
 	}
 }
 
-// race has both take one vote at once. Exactly one has it then.
-func race(ctx context.Context, t *testing.T, e vote.Epoch, stores ...vote.Store) {
+// raceForVote has both take one vote at once. Exactly one has it then.
+func raceForVote(ctx context.Context, t *testing.T, e vote.Epoch, stores ...vote.Store) {
 	t.Helper()
 	var won [2]bool
 	var wg sync.WaitGroup

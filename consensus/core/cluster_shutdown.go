@@ -9,19 +9,22 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// What a clean stop owes the others when the majority goes with it: all nodes are stopped one after the other, or at
-// once.
+// This file handles a clean shutdown that takes the quorum with it, which happens when all nodes are shut down,
+// either in turn or at the same time.
 
-// remoteStops is what a node that leaves sees of the groups that still run elsewhere.
+// remoteStops is a departing node's view of the groups that are still running on other nodes.
 type remoteStops struct {
-	phases    string        // what it looked like when it changed last
-	changedAt time.Duration // and when that was
-	awaited   string        // the groups that were named last
+	phases    string        // the groups and their phases
+	changedAt time.Duration // when phases last changed
+	awaited   string        // the group names that were last logged
 }
 
-// mustStayForRemoteStops reports whether this node must stay for the groups of others: without it there is no majority, and the
-// leader has them stopped in order while there is one (consensus/plan, majority_stops.go). It waits for as long as that goes
-// on: for each stop its own time, and for a stop to be ordered as long as a decision may take.
+// mustStayForRemoteStops reports whether this node must stay until the groups on other nodes have stopped. The
+// cluster has no quorum without this node, so the leader stops those groups gracefully while it still can (see
+// quorum_shutdown.go in consensus/plan).
+//
+// The node waits as long as the stops make progress. It allows each stop its own timeout, and allows the leader
+// Timing.LostTimeout to order the next one.
 func (n *lifecycle) mustStayForRemoteStops() bool {
 	if n.inc.Gen == 0 || len(n.servers) < 2 || !n.isNeededForQuorum() {
 		n.remote.awaited = ""
@@ -55,9 +58,10 @@ func (n *lifecycle) mustStayForRemoteStops() bool {
 	return !n.hasElapsed(n.remote.changedAt, timeout)
 }
 
-// mustLingerAsLeader reports whether a leader that could go stays a moment: for others that are leaving too, since whoever is
-// left without a leader has nobody to tell that it has stopped everything; and until those who stay have read that it
-// left, for nobody tells them later.
+// mustLingerAsLeader reports whether a leader that is ready to exit should stay for up to one lease period. It
+// waits for other nodes that are shutting down, because they need a leader to report that they have stopped
+// everything. It also waits until the remaining nodes have applied its own departure, because there may be no
+// leader to send them that entry later.
 func (n *lifecycle) mustLingerAsLeader() bool {
 	if n.leftAt == 0 {
 		n.leftAt, n.leftIndex = n.now, n.st.Index
@@ -68,8 +72,8 @@ func (n *lifecycle) mustLingerAsLeader() bool {
 	})
 }
 
-// isNeededForQuorum reports whether the voters that store the log are a majority with this node, and none without it.
-// Another one that is leaving as well helps as long as it is here, and is not counted on afterwards.
+// isNeededForQuorum reports whether the voters that store the log form a quorum with this node, but not without
+// it. Another node that is shutting down counts toward the present quorum, but not toward the later one.
 func (n *lifecycle) isNeededForQuorum() bool {
 	voters, now, after := 0, 1, 0
 	for _, s := range n.servers {
@@ -80,8 +84,9 @@ func (n *lifecycle) isNeededForQuorum() bool {
 		leaves := n.peers.isLeaving(s.Name)
 		switch {
 		case s.Name == n.opt.Self:
-		case n.st.IsMarkedForFencing(s.Name, n.peers.view(s.Name).Beat.Boot): // it was heard a moment ago, and is about to die
-		case n.peers.isRestarting(s.Name) && !leaves: // its daemon is being started anew
+		case n.st.IsMarkedForFencing(s.Name, n.peers.view(s.Name).Beat.Boot):
+			// It may still seem reachable, but it is about to be fenced.
+		case n.peers.isRestarting(s.Name) && !leaves: // Its daemon is restarting.
 			now, after = now+1, after+1
 		case !n.peers.isReplicating(s.Name):
 		case leaves:
@@ -101,13 +106,14 @@ func (n *lifecycle) isNeededForQuorum() bool {
 	return n.isVoter(n.opt.Self) && now*2 > voters && after*2 <= voters
 }
 
-// isIsolated reports whether this node knows no leader and hears no majority: nobody can take what it has to say.
+// isIsolated reports whether this node knows no leader and cannot reach a quorum, so that its reports cannot be
+// committed.
 func (n *lifecycle) isIsolated() bool {
 	voters, reachable := n.countVoters()
 	return n.leader == "" && len(n.servers) > 0 && 2*reachable <= voters
 }
 
-// countVoters counts the voters, and those that are heard, this node among them.
+// countVoters returns the number of voters, and how many of them are reachable, including this node.
 func (n *lifecycle) countVoters() (voters, reachable int) {
 	for _, s := range n.servers {
 		if s.Voter {
@@ -120,5 +126,6 @@ func (n *lifecycle) countVoters() (voters, reachable int) {
 	return voters, reachable
 }
 
-// awaitedGroups are the groups of others, in words, whose stop this node waits for; "" for none.
+// awaitedGroups returns a comma-separated list of the groups on other nodes whose stop this node is waiting
+// for, or "" if there are none.
 func (n *lifecycle) awaitedGroups() string { return n.remote.awaited }

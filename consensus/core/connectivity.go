@@ -13,26 +13,35 @@ import (
 )
 
 const (
-	// connectivityInterval is how often a node repeats what it sees of its clients' network, and connectivityMaxAge how old its newest
-	// word may be: older than that, it is not known. Each word wakes two nodes. Before format 7 a leader may take none
-	// that is older than 2 s, and is told every connectivityShortInterval, as anybody is once after a change.
+	// connectivityInterval is how often a node repeats its connectivity report. The interval is long because
+	// each report wakes two nodes. A report that is older than connectivityMaxAge is ignored.
+	//
+	// connectivityShortInterval is used once after each burst. It is also the regular interval before log
+	// format 7, when a leader may ignore reports that are older than 2 s.
 	connectivityInterval      = 5 * time.Second
 	connectivityMaxAge        = 4 * connectivityInterval
 	connectivityShortInterval = 1500 * time.Millisecond
-	// connectivityBurst more words follow a change, connectivityBurstGap apart: what has changed may be the network that the first one
-	// was sent over.
+	// After a change, the report is repeated connectivityBurst times, connectivityBurstGap apart, because the
+	// change may have affected the network over which the first report was sent.
 	connectivityBurst    = 4
 	connectivityBurstGap = 50 * time.Millisecond
-	// connectivityGrace is how long beyond its own timings a node that has just come may take to say something.
+	// connectivityGrace is how long a new node may take to send its first report, in addition to the configured
+	// ping timeout and damping.
 	connectivityGrace = 2 * time.Second
-	// maxConnectivityNames bounds the names that one node may say.
+	// maxConnectivityNames limits the length of each list in a report, and maxConnectivityText the length of
+	// each string.
 	maxConnectivityNames = 64
 	maxConnectivityText  = 512
 )
 
-// Connectivity is what this node sees of its clients' network: ping nodes that it reaches and misses, and NICs of service
-// addresses with and without carrier, all sorted. What is in neither list is not known. Walled are NICs on which TCP
-// passes and heartbeats do not: a firewall, and no dead port. Err is why ping nodes cannot be asked at all.
+// Connectivity is an event that describes this node's connectivity to the client network.
+//
+// Reached and Missing list the ping nodes that do and do not respond. Up and Down list the NICs for virtual IPs
+// that do and do not have a carrier. All lists are sorted, and the state of anything in neither list is
+// unknown.
+//
+// Walled lists the NICs on which TCP passes but heartbeats do not, which indicates a firewall and not a dead
+// port. Err, if set, is why the node cannot send pings at all.
 type Connectivity struct {
 	Reached []string `json:"reached,omitempty"`
 	Missing []string `json:"missing,omitempty"`
@@ -40,9 +49,10 @@ type Connectivity struct {
 	Down    []string `json:"down,omitempty"`
 	Walled  []string `json:"walled,omitempty"`
 	Err     string   `json:"err,omitempty"`
-	// Off are those of Down that are set down.
+	// Off lists the NICs in Down that are administratively down.
 	Off []string `json:"off,omitempty"`
-	// Absent are NICs of service addresses that this node does not have, and NICs those that it has instead.
+	// Absent lists the NICs for virtual IPs that do not exist on this node, and NICs lists the interfaces that
+	// it does have.
 	Absent []string `json:"absent,omitempty"`
 	NICs   []string `json:"nics,omitempty"`
 }
@@ -55,7 +65,8 @@ func (r Connectivity) equal(o Connectivity) bool {
 
 func (r Connectivity) isEmpty() bool { return r.equal(Connectivity{}) }
 
-// isWithinLimits reports whether another node's word keeps the bounds.
+// isWithinLimits reports whether a report from another node respects the size limits and contains no empty
+// names.
 func (r Connectivity) isWithinLimits() bool {
 	ok := len(r.Err) <= maxConnectivityText
 	for _, list := range [][]string{r.Reached, r.Missing, r.Up, r.Down, r.Off, r.Walled, r.Absent, r.NICs} {
@@ -65,41 +76,44 @@ func (r Connectivity) isWithinLimits() bool {
 	return ok
 }
 
-// ConnectivityMessage is Reach on its way to the leader. N rises with each of one boot: a word that was overtaken by a newer
-// one is dropped.
+// ConnectivityMessage carries a node's Connectivity to the leader. N increases with each message of a boot, so
+// that a message that was overtaken by a newer one can be dropped.
 type ConnectivityMessage struct {
 	Boot  ids.Boot     `json:"boot"`
 	N     uint64       `json:"n"`
 	Reach Connectivity `json:"reach"`
 }
 
-// connectivityReport is the newest that a node said of its clients' network, and since when it says just that.
+// connectivityReport is the newest connectivity that a node has reported, with the times at which it was
+// received and at which it last changed.
 type connectivityReport struct {
 	boot                  ids.Boot
 	seq                   uint64
 	status                Connectivity
 	receivedAt, changedAt time.Duration
-	// regainedAt is when it last reached a ping node that it had missed, if it has.
+	// regainedAt is when the node last reached a ping node that it had been missing. It is valid if hasRegained
+	// is true.
 	regainedAt  time.Duration
 	hasRegained bool
 }
 
-// healthyPeriod is since when an incarnation of a node is heard, with room on its disk.
+// healthyPeriod records since when one generation of a node has been continuously reachable with enough disk
+// space.
 type healthyPeriod struct {
 	gen   uint64
 	since time.Duration
 }
 
-// connectivityTracker is what this node sees of its clients' network, and what others have told it.
+// connectivityTracker holds this node's connectivity to the client network and the reports of the other nodes.
 type connectivityTracker struct {
 	*shared
 	peers      *peers
 	own        Connectivity
 	latest     map[ids.Node]connectivityReport
-	ahead      map[aheadKey]time.Duration // since when the one reaches more ping nodes than the other
+	ahead      map[aheadKey]time.Duration // since when one node has reached more ping nodes than another
 	nics       map[ids.Node]nicHealth
 	healthy    map[ids.Node]healthyPeriod
-	sentTo     ids.Node // the leader that was told
+	sentTo     ids.Node // the leader to which the report was last sent
 	nextSendAt time.Duration
 	burstLeft  int
 }
@@ -114,7 +128,7 @@ func newConnectivityTracker(s *shared, p *peers) *connectivityTracker {
 	}
 }
 
-// resetTerm forgets what belongs to the term of a leader.
+// resetTerm discards the measurements that belong to one leader's term.
 func (v *connectivityTracker) resetTerm() {
 	clear(v.ahead)
 	clear(v.healthy)
@@ -122,9 +136,11 @@ func (v *connectivityTracker) resetTerm() {
 
 func (v *connectivityTracker) local() Connectivity { return v.own }
 
+// aheadKey is an ordered pair of nodes, of which the first reaches more ping nodes than the second.
 type aheadKey struct{ node, than ids.Node }
 
-// setLocal takes in what this node sees.
+// setLocal records this node's own connectivity. If it has changed, setLocal logs the changes and starts a
+// burst of reports.
 func (v *connectivityTracker) setLocal(r Connectivity) {
 	was := v.own
 	if was.equal(r) {
@@ -136,8 +152,8 @@ func (v *connectivityTracker) setLocal(r Connectivity) {
 	v.nextSendAt, v.burstLeft = v.now, connectivityBurst+1
 }
 
-// handleReport takes in what a node says that it sees. Only the leader uses it; every node listens, so that another knows
-// it at once when it comes to lead.
+// handleReport stores a node's connectivity report. Only the leader uses the reports, but every node stores
+// those that it receives, so that it has them if it becomes the leader.
 func (v *connectivityTracker) handleReport(from ids.Node, r ConnectivityMessage) {
 	if !r.Reach.isWithinLimits() {
 		return
@@ -160,7 +176,8 @@ func (v *connectivityTracker) handleReport(from ids.Node, r ConnectivityMessage)
 	v.latest[from] = w
 }
 
-// step tells the leader what this node sees: at once when it has changed, a few times, and then now and again.
+// step updates the NIC health and sends this node's connectivity to the leader if a report is due. A burst of
+// reports follows every change and every new leader, and periodic reports follow the burst.
 func (v *connectivityTracker) step() {
 	v.updateNICHealth()
 	if v.leader == "" || v.leader == v.opt.Self || v.own.isEmpty() {
@@ -176,7 +193,7 @@ func (v *connectivityTracker) step() {
 	v.emit(Send{v.leader, Message{Reach: &ConnectivityMessage{Boot: v.opt.Boot, N: uint64(max(v.now, 0)), Reach: v.own}}})
 }
 
-// nextSendDelay is the time between this word and the next.
+// nextSendDelay returns the time until the next report, and counts down the current burst.
 func (v *connectivityTracker) nextSendDelay() time.Duration {
 	if v.burstLeft > 0 {
 		if v.burstLeft--; v.burstLeft > 0 {
@@ -188,8 +205,9 @@ func (v *connectivityTracker) nextSendDelay() time.Duration {
 	return connectivityShortInterval
 }
 
-// facts is what the planner is told of it, by a leader that knows the log for so long; up is for how long it knows an
-// incarnation. A word of another boot than the node's newest one says nothing.
+// facts returns the connectivity facts for the planner. leaderAge is how long this leader has been ready, and
+// generationAge returns how long it has known a generation. Reports from any boot but the node's newest are
+// ignored.
 func (v *connectivityTracker) facts(leaderAge time.Duration, generationAge func(gen uint64) time.Duration) []plan.ReachFact {
 	conf := v.st.Config.Connectivity
 	var out []plan.ReachFact
@@ -229,12 +247,13 @@ func (v *connectivityTracker) facts(leaderAge time.Duration, generationAge func(
 	return out
 }
 
-// filter is what of a list is so.
+// filter returns a copy of list that contains the elements for which keep returns true.
 func filter(list []string, keep func(string) bool) []string {
 	return slices.DeleteFunc(slices.Clone(list), func(x string) bool { return !keep(x) })
 }
 
-// fillHealthyTime says for how long nothing has happened to each node that would drive a group away.
+// fillHealthyTime sets the Well field of each node to how long the node has been free of anything that would
+// make a group leave it.
 func (v *connectivityTracker) fillHealthyTime(nodes []plan.NodeFact, list []plan.ReachFact) {
 	for i := range nodes {
 		n := &nodes[i]
@@ -251,7 +270,8 @@ func (v *connectivityTracker) fillHealthyTime(nodes []plan.NodeFact, list []plan
 	}
 }
 
-// pingLeads says which nodes reach more than which others, and since when.
+// pingLeads returns the pairs of nodes in which one reaches more ping nodes than the other, with how long that
+// has been so.
 func (v *connectivityTracker) pingLeads(list []plan.ReachFact) []plan.PingLeadFact {
 	conf := v.st.Config.Connectivity
 	if conf == nil {
@@ -274,7 +294,8 @@ func (v *connectivityTracker) pingLeads(list []plan.ReachFact) []plan.PingLeadFa
 	return out
 }
 
-// discountDelay takes the time in which this process did not run out of what counts against others.
+// discountDelay shifts the timestamps by the time in which this process did not run, so that the time does not
+// count against other nodes.
 func (v *connectivityTracker) discountDelay(shift func(time.Duration) time.Duration) {
 	for k, at := range v.ahead {
 		v.ahead[k] = shift(at)
@@ -293,7 +314,7 @@ func (v *connectivityTracker) discountDelay(shift func(time.Duration) time.Durat
 	}
 }
 
-// journalChanges tells of every ping node and every carrier that came or went here.
+// journalChanges logs every ping node and every carrier that this node has lost or regained.
 func (v *connectivityTracker) journalChanges(prev, cur Connectivity) {
 	self := string(v.opt.Self)
 	count, total := fmt.Sprint(len(cur.Reached)), fmt.Sprint(len(cur.Reached)+len(cur.Missing))

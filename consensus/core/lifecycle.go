@@ -24,15 +24,16 @@ import (
 type stage int
 
 const (
-	lifeCatchUp  stage = iota // replaying the log
+	lifeCatchUp  stage = iota // replaying the Raft log
 	lifeCleaning              // stopping strays
-	lifeAnnounce              // waiting for its own NodeUp
+	lifeAnnounce              // waiting to apply its own NodeUp
 	lifeUp
-	lifeLeaving // waiting to own nothing
+	lifeLeaving // stopping and releasing its groups
 	lifeLeft
 )
 
-// lifecycle takes the node from its start to its end, and says of it to the log what the log should know.
+// lifecycle takes the node through its stages from startup to shutdown, and reports the node's own state to the
+// leader.
 type lifecycle struct {
 	*shared
 	peers       *peers
@@ -41,25 +42,25 @@ type lifecycle struct {
 	exec        *executor
 	lead        *leader
 	witness     *witnessVoter
-	applyTiming func() // takes over the timing in force
+	applyTiming func() // Core.applyTiming
 
-	catchUpIndex    uint64              // applied index to reach before the node announces itself
-	startIndex      uint64              // the index up to which the log was read at the start: nobody was told of its entries
-	unloggedPeers   []ids.Node          // those that had joined by then, and of which nothing was said yet
-	announceReadyAt time.Duration       // when it was ready to announce itself, zero before
-	links           []state.LinkAddr    // the addresses of the node file; none leaves what the log says
-	refusedLinks    []state.LinkAddr    // those that the log has refused
-	refusedWatchdog *state.NodeWatchdog // a declaration that it has refused
+	catchUpIndex    uint64              // index to apply before the node counts as caught up
+	startIndex      uint64              // index up to which the log was replayed at startup, without notifications
+	unloggedPeers   []ids.Node          // nodes that had joined by startIndex and whose status has not been logged yet
+	announceReadyAt time.Duration       // when the node began to wait for watchdog facts, or zero
+	links           []state.LinkAddr    // addresses from the node configuration; if empty, the log is left unchanged
+	refusedLinks    []state.LinkAddr    // addresses that the log has refused
+	refusedWatchdog *state.NodeWatchdog // watchdog declaration that the log has refused
 
-	cleanupSentAt time.Duration // when the leader was last told what is being cleaned up, zero before
-	blockedSentAt time.Duration // when the leader was last told of a blocked cleanup, zero before
-	drillSeenAt   time.Duration // when it read that its power is to be cut for a drill, zero before
+	cleanupSentAt time.Duration // when the list of strays was last sent to the leader, or zero
+	blockedSentAt time.Duration // when a blocked cleanup was last reported to the leader, or zero
+	drillSeenAt   time.Duration // when the node learned that it is the target of a drill, or zero
 
-	shutdownState // the clean stop
+	shutdownState
 	suspendDetector
 }
 
-// step takes the node through its life: catch up, clean up, announce, and at the end leave.
+// step advances the node through the stages of its lifecycle.
 func (n *lifecycle) step() {
 	switch n.stage {
 	case lifeCatchUp:
@@ -80,7 +81,7 @@ func (n *lifecycle) step() {
 		n.reportBlockedCleanup()
 		if n.owner.hasNoStrays() {
 			n.setStage(lifeAnnounce)
-			n.owner.requestRecord() // from now on the record, even an empty one, is the truth about this boot
+			n.owner.requestRecord() // From now on, the record is authoritative for this boot, even if it is empty.
 		}
 	case lifeAnnounce:
 		if n.inc.Gen != 0 {
@@ -88,14 +89,14 @@ func (n *lifecycle) step() {
 			return
 		}
 		if node := n.st.Node(n.opt.Self); node != nil && slices.Contains(node.Past, n.opt.Boot) {
-			return // a later boot of this node has announced itself: this one never owns again
+			return // A later boot of this node has announced itself, so this boot can never own a group again.
 		}
 		if n.isAwaitingWatchdogFacts() {
 			return
 		}
 		n.reports.enqueue("up", n.announcement())
 	case lifeUp:
-		// A NodeUp of another process of this node (an old packet that was late) took our place.
+		// A delayed NodeUp from another process of this node has replaced this process's announcement.
 		if node := n.st.Node(n.opt.Self); node != nil && node.Up != n.inc {
 			n.clearAnnouncement()
 			n.setStage(lifeAnnounce)
@@ -109,8 +110,8 @@ func (n *lifecycle) step() {
 	}
 }
 
-// logPeerStatus says how this node finds the others when it has started, each as soon as that is known. Who comes later
-// announces itself.
+// logPeerStatus logs the status of each node that had already joined when this process started, as soon as that
+// status is known. A node that announces itself later is logged through its NodeUp.
 func (n *lifecycle) logPeerStatus() {
 	n.unloggedPeers = slices.DeleteFunc(n.unloggedPeers, func(name ids.Node) bool {
 		x, peer, status := n.st.Node(name), n.peers.view(name), "active"
@@ -129,9 +130,12 @@ func (n *lifecycle) logPeerStatus() {
 	})
 }
 
-// isCaughtUp reports whether the local state is as new as the leader's was when it was first heard: a
-// node never judges what to clean up, nor announces itself, by a stale configuration. A leader that has not announced
-// itself yet may still be reading its own log, as after a start of all nodes: it is not waited for longer than a lease.
+// isCaughtUp reports whether the local state is as new as the leader's was when this process first received its
+// heartbeat. A node must not choose strays to stop, or announce itself, on the basis of a stale configuration.
+//
+// A leader that has not announced itself yet may still be replaying its own log, as happens when all nodes
+// restart. Its applied index is therefore not used until it has announced itself or one lease period has
+// passed.
 func (n *lifecycle) isCaughtUp() bool {
 	if n.st.Node(n.opt.Self) == nil || n.leader == "" {
 		return false
@@ -149,8 +153,8 @@ func (n *lifecycle) isCaughtUp() bool {
 	return n.st.Index >= n.catchUpIndex
 }
 
-// resetIfFenced resets the node when its own boot has an intent (rule 10). An intent of another boot
-// is history.
+// resetIfFenced resets the machine if this boot is marked for fencing (rule 10). An intent for another boot of
+// this node has no effect.
 func (n *lifecycle) resetIfFenced() {
 	if n.isAwaitingDrill() {
 		return
@@ -160,11 +164,13 @@ func (n *lifecycle) resetIfFenced() {
 	}
 }
 
-// drillMargin is how long a drilled machine waits for its fence device, beside the time that an attempt may take.
+// drillMargin is how long the target of a drill waits for its fence device, in addition to the deadline of an
+// attempt.
 const drillMargin = 15 * time.Second
 
-// isAwaitingDrill reports whether this machine still waits for its power to be cut by the fence device that is tried out. It
-// owns nothing, so it may: if it reset itself like any condemned one, a device that does nothing would pass the drill.
+// isAwaitingDrill reports whether this machine is still waiting for the fence device under test to power it
+// off. Waiting is safe because the node owns no group. If it reset itself like any other boot that is marked
+// for fencing, a device that does nothing would pass the drill.
 func (n *lifecycle) isAwaitingDrill() bool {
 	f := n.st.OpenFence(n.opt.Self, n.opt.Boot)
 	if f == nil || f.Drill == "" || f.DrillFailed() || n.isLeader() {
@@ -180,6 +186,7 @@ func (n *lifecycle) isAwaitingDrill() bool {
 	return !n.hasElapsed(n.drillSeenAt, span+drillMargin)
 }
 
+// announcement returns the NodeUp with which this process announces itself.
 func (n *lifecycle) announcement() state.NodeUp {
 	up := state.NodeUp{
 		Node:     n.opt.Self,
@@ -196,8 +203,8 @@ func (n *lifecycle) announcement() state.NodeUp {
 	return up
 }
 
-// sendReports repeats to the leader what the log does not show yet. What is said of a disk has no effect any more once its
-// group does not run here.
+// sendReports sends the leader the pending reports that the state does not reflect yet, except those for which
+// delayed returns true. A disk claim is dropped once its group is no longer active on this node.
 func (n *lifecycle) sendReports(delayed func(state.Command) bool) {
 	n.reports.step(delayed, func(cmd state.Command) bool {
 		claim, ok := cmd.(state.ClaimDisk)
@@ -205,9 +212,11 @@ func (n *lifecycle) sendReports(delayed func(state.Command) bool) {
 	}, func(cmd state.Command, after time.Duration) state.Command {
 		switch cmd := cmd.(type) {
 		case state.NodeUp:
-			return n.announcement() // the watchdog may have changed since it was first said
+			return n.announcement() // The watchdog may have changed since the report was queued.
 		case state.Released:
-			if cmd.Why.Code == reason.LeaseLost { // without a majority nobody could take it down at the time
+			// Without quorum, the release could not be recorded when it happened, so the report includes its
+			// age.
+			if cmd.Why.Code == reason.LeaseLost {
 				cmd.Why = n.selfReason(reason.LeaseLost, "ago", formatMillis(after))
 			}
 			cmd.Down = n.owner.downtime(cmd.Group)
@@ -220,14 +229,14 @@ func (n *lifecycle) sendReports(delayed func(state.Command) bool) {
 	})
 }
 
-// setLinks takes over other addresses of this node.
+// setLinks replaces this node's addresses.
 func (n *lifecycle) setLinks(links []state.LinkAddr) {
 	n.links, n.refusedLinks = links, nil
-	n.reports.drop("links") // what was on its way may say what is no longer so
+	n.reports.drop("links") // A pending report may contain the old addresses.
 }
 
-// reportLinks tells the log under which addresses this node is reached, where that is news. Addresses that
-// were refused are offered again only when the log would accept them, for example because the node that had them has moved.
+// reportLinks reports this node's addresses if they differ from those in the log. Addresses that were refused
+// are reported again only when the log would accept them, for example because the node that had them has moved.
 func (n *lifecycle) reportLinks() {
 	node := n.st.Node(n.opt.Self)
 	if node == nil || node.Up != n.inc || len(n.links) == 0 || slices.Equal(node.Links, n.links) {
@@ -242,7 +251,8 @@ func (n *lifecycle) reportLinks() {
 	n.reports.enqueue("links", cmd)
 }
 
-// checkLinksRefused notes that the log does not take this node's addresses: another node's, a service's.
+// checkLinksRefused records and logs that the entry with this node's addresses was refused, for example because
+// an address belongs to another node or to a service.
 func (n *lifecycle) checkLinksRefused(e Applied) {
 	cmd, ok := e.Entry.Cmd.(state.NodeLinks)
 	if !ok || e.Result.OK() || cmd.Inc != n.inc || !slices.Equal(cmd.Links, n.links) {

@@ -9,11 +9,12 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// A node that starts without a record stops what an init script or a person may have started there (rule 5). Meanwhile
-// nobody is granted such a group, or two copies would run until that stop has ended. No proof rests on this word.
+// A node that starts without a record stops the resources that an init script or an operator may have started
+// on it (rule 5). Such groups are called strays. The leader does not grant a group while a node is stopping it
+// as a stray, because two instances would run until that stop ends. No proof depends on these reports.
 
-// reportCleanup tells the leader which groups are still being stopped. One whose stop has had its time holds nobody up any
-// longer.
+// reportCleanup sends the leader the list of strays that are still being stopped. A stray that has exceeded its
+// stop timeout is omitted, so that it no longer delays a grant.
 func (n *lifecycle) reportCleanup() {
 	if n.leader == "" || n.cleanupSentAt != 0 && !n.hasElapsed(n.cleanupSentAt, n.timing.Retry) {
 		return
@@ -31,7 +32,8 @@ func (n *lifecycle) reportCleanup() {
 	}
 }
 
-// reportBlockedCleanup tells the leader of the first stop that has lasted too long, so that status can name it.
+// reportBlockedCleanup reports the first stop of a stray that has taken too long, so that the status can show
+// it.
 func (n *lifecycle) reportBlockedCleanup() {
 	for _, l := range n.owner.sortedGroups() {
 		problem, ok := l.runner.Problem(n.now)
@@ -47,10 +49,10 @@ func (n *lifecycle) reportBlockedCleanup() {
 	}
 }
 
-// onLeaderChange has a new leader told at once.
+// onLeaderChange makes the cleanup reports due immediately, for a new leader.
 func (n *lifecycle) onLeaderChange() { n.cleanupSentAt, n.blockedSentAt = 0, 0 }
 
-// cleanupReport is what a starting node said last.
+// cleanupReport is the newest list of strays that a starting node has sent.
 type cleanupReport struct {
 	groups []ids.Group
 	at     time.Duration
@@ -64,7 +66,8 @@ func (d *leader) handleCleanupReport(from ids.Node, groups []ids.Group) {
 	d.cleanups[from] = cleanupReport{groups, d.now}
 }
 
-// groupsInCleanup is what a node is stopping: nothing once two repetitions have failed to come.
+// groupsInCleanup returns the strays that node n is stopping. It returns nil once two repetitions of the node's
+// report have failed to arrive.
 func (d *leader) groupsInCleanup(n ids.Node) []ids.Group {
 	if c, ok := d.cleanups[n]; ok && !d.hasElapsed(c.at, 3*d.timing.Retry) {
 		return c.groups
@@ -72,15 +75,16 @@ func (d *leader) groupsInCleanup(n ids.Node) []ids.Group {
 	return nil
 }
 
-// expectsCleanupReport reports whether a node's daemon has just started and is about to clean up, but has not said so yet. It must
-// first read the log, and a grant in that interval would start a group beside an instance that the node is about to stop.
+// expectsCleanupReport reports whether a node's daemon has just started and is about to stop strays, but has
+// not reported them yet. The daemon must first replay the log, and a grant in that interval would start a group
+// alongside an instance that the node is about to stop.
 func (d *leader) expectsCleanupReport(n *state.Node) bool {
 	_, reported := d.cleanups[n.Name]
 	starts := d.inc.Gen == 0 && !d.opt.HasRecord
 	if p := d.peers.view(n.Name); n.Name != d.opt.Self {
 		starts = p.Ever && !p.Silent && p.Beat.Gen == 0 && (n.Left || p.Beat.Boot != n.Up.Boot)
 	}
-	if reported || !starts || n.Up.IsZero() { // A group waits for the first start of its nodes by other rules.
+	if reported || !starts || n.Up.IsZero() { // Other rules make a group wait for the first start of its nodes.
 		delete(d.startingSince, n.Name)
 		return false
 	}
@@ -90,8 +94,9 @@ func (d *leader) expectsCleanupReport(n *state.Node) bool {
 	return d.now-d.startingSince[n.Name] < d.timing.Dead
 }
 
-// recentlyReleased lists the groups of a node that have had no owner for less than Dead, sorted by name. Other groups do not wait
-// for a report that has not come, so a daemon in a crash loop cannot keep them down.
+// recentlyReleased lists the groups that may run on node n and have had no owner for less than Timing.Dead,
+// sorted by name. Only these groups wait for a missing cleanup report, so a daemon in a crash loop cannot keep
+// a group down.
 func (d *leader) recentlyReleased(outages []plan.Outage, n ids.Node) (out []ids.Group) {
 	for _, u := range outages {
 		conf := d.st.Config.Group(u.Group)
@@ -112,7 +117,7 @@ func (d *leader) handleBlockedCleanup(from ids.Node, report *plan.BlockedCleanup
 	d.blockedCleanups[from] = blockedCleanup{report, d.now}
 }
 
-// blockedCleanupOf returns the report of a node, or nil if the node has stopped repeating it.
+// blockedCleanupOf returns the report of node n, or nil if the node has stopped repeating it.
 func (d *leader) blockedCleanupOf(n ids.Node) *plan.BlockedCleanup {
 	if c := d.blockedCleanups[n]; d.now-c.at < 3*d.timing.Retry+d.timing.Dead {
 		return c.report

@@ -10,23 +10,24 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// maxLinger bounds how long a node that could go stays for a fence that needs it: two attempts of
-// a fence device. A fence that takes longer than that may take for ever.
+// maxLinger limits how long a node that is ready to exit stays for a fence that needs it. It allows for two
+// attempts, because a fence that takes longer may never finish.
 const maxLinger = 2 * plan.AttemptDeadline
 
-// shutdownState is how far a clean stop has come.
+// shutdownState tracks the progress of a clean shutdown.
 type shutdownState struct {
-	shutdownAt     time.Duration // when it began
+	shutdownAt     time.Duration // when the shutdown began
 	neverAnnounced bool          // no process of this state directory has ever announced itself
-	lastBusyAt     time.Duration // when something was last seen running, or left to finish
-	lingerSince    time.Duration // when everything was at rest first
-	// When, and up to which entry, the log knew that it is complete.
+	lastBusyAt     time.Duration // when a group was last seen running, or the node was last needed
+	lingerSince    time.Duration // when the node first had no group left to wait for
+	// leftAt and leftIndex are the time and the log index at which the log was first seen to record the
+	// shutdown as complete.
 	leftAt    time.Duration
 	leftIndex uint64
-	remote    remoteStops // what still runs elsewhere
+	remote    remoteStops // groups that are still running on other nodes
 }
 
-// beginShutdown begins the clean stop, once.
+// beginShutdown begins a clean shutdown. Further calls have no effect.
 func (n *lifecycle) beginShutdown() {
 	if n.stage < lifeLeaving {
 		n.neverAnnounced = n.stage < lifeAnnounce && n.opt.Start == 1
@@ -36,11 +37,13 @@ func (n *lifecycle) beginShutdown() {
 	}
 }
 
-// stepShutdown is the clean stop: tell the log, stop everything in order, tell the log again, go. Where the
-// log cannot be told within the lease, everything is stopped all the same.
+// stepShutdown advances the clean shutdown. The node reports that it is leaving, stops its groups in dependency
+// order, reports that it has left, and exits. If the first report is not committed within one lease period, the
+// groups are stopped anyway.
 func (n *lifecycle) stepShutdown() {
 	node := n.st.Node(n.opt.Self)
-	// A process that was never announced has nothing to hand over, nor has one that owns nothing and hears no majority.
+	// A process that is not announced has nothing to hand over, and neither has one that owns no group and
+	// cannot reach a quorum.
 	unannounced := n.inc.Gen == 0 || node == nil || node.Up != n.inc
 	idle := len(n.st.OwnedGroups(n.opt.Self, n.opt.Boot)) == 0
 	if !unannounced && !node.Leaving && !n.hasElapsed(n.shutdownAt, n.timing.Lease) && !(idle && n.isIsolated()) {
@@ -52,7 +55,8 @@ func (n *lifecycle) stepShutdown() {
 	if running || n.lastBusyAt == 0 || needed {
 		n.lastBusyAt = n.now
 	}
-	giveUp := unannounced || n.hasElapsed(n.lastBusyAt, n.timing.Lease) || (idle && n.isIsolated()) // nobody takes what there is to say
+	// No leader will accept the final report.
+	giveUp := unannounced || n.hasElapsed(n.lastBusyAt, n.timing.Lease) || (idle && n.isIsolated())
 	switch {
 	case running && !n.owner.isStopStuck():
 	case node != nil && node.Left && node.Up == n.inc && (needed || n.mustLingerAsLeader()):
@@ -60,18 +64,20 @@ func (n *lifecycle) stepShutdown() {
 		n.setStage(lifeLeft)
 		n.emit(Exit{Clean: true})
 	case needed:
-		n.reports.drop("left") // said while there was no leader, and not so any more
+		n.reports.drop("left") // The report was queued while there was no leader, and is no longer true.
 	case running || giveUp:
 		n.setStage(lifeLeft)
-		// Nobody waits for a node that was never up, nor for one that owns nothing and can be given nothing.
+		// The exit still counts as clean if no node waits for this one, because it was never up, or because it
+		// owns no group and cannot be granted one.
 		n.emit(Exit{Clean: !running && (n.neverAnnounced || !unannounced && idle)})
 	case idle:
 		n.reports.enqueue("left", state.NodeLeave{Inc: n.inc, Done: true})
 	}
 }
 
-// hasRunningDependent reports whether a group has to wait with its stop for one that comes after it, here or on another node. The
-// leader keeps that order everywhere (consensus/plan); a node that leaves without one keeps it among its own groups.
+// hasRunningDependent reports whether the stop of a group must wait for a group that is ordered after it, on
+// this node or another. A leader enforces that order across the cluster (see consensus/plan). A node that shuts
+// down without a leader enforces it only among its own groups.
 func (n *lifecycle) hasRunningDependent(name ids.Group) bool {
 	return slices.ContainsFunc(n.st.Config.Groups, func(gc state.GroupConfig) bool {
 		if !slices.Contains(gc.After, name) {
@@ -86,9 +92,10 @@ func (n *lifecycle) hasRunningDependent(name ids.Group) bool {
 	})
 }
 
-// mustLinger reports whether a node that has stopped everything must stay a little longer: it executes a
-// power command itself, or its going would take the majority along while a fence is under way. A machine
-// that was powered off and not yet on again would stay off: nobody without a majority commands it (rule 15).
+// mustLinger reports whether a node that has stopped all of its groups must stay a little longer. That is the
+// case while it executes a power attempt, while the witness vote is being handed over, and while the cluster
+// needs it for quorum to finish a fence or to stop other groups. Otherwise a machine that has been powered off
+// would stay off, because no node without quorum may power it on (rule 15).
 func (n *lifecycle) mustLinger() bool {
 	if n.mustStayForRemoteStops() {
 		n.lingerSince = n.now
@@ -100,7 +107,7 @@ func (n *lifecycle) mustLinger() bool {
 	if n.hasElapsed(n.lingerSince, maxLinger) || n.inc.Gen == 0 {
 		return false
 	}
-	if n.exec.isBusy() || n.witness.isHandoverPending() { // it would take the third vote along
+	if n.exec.isBusy() || n.witness.isHandoverPending() { // Exiting now would leave the partner without the witness vote.
 		return true
 	}
 	if n.leader == "" || len(n.servers) < 2 || !n.isNeededForQuorum() {
@@ -115,8 +122,9 @@ func (n *lifecycle) mustLinger() bool {
 	return false
 }
 
-// warnOfQuorumLoss says what the others will be without: a clean stop is not refused, since the machine may
-// be on its way down, but nobody should find out by an outage.
+// warnOfQuorumLoss logs a warning if the shutdown will cost the cluster its quorum. The shutdown is not
+// refused, because the machine may be going down anyway, but the operator should not have to learn of the loss
+// through an outage.
 func (n *lifecycle) warnOfQuorumLoss() {
 	if n.inc.Gen == 0 || n.leader == "" || len(n.servers) < 2 || !n.isNeededForQuorum() {
 		return

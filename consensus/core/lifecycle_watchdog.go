@@ -7,10 +7,10 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// watchdogFactsTimeout bounds how long an announcement waits for the first word on the watchdog.
+// watchdogFactsTimeout limits how long an announcement waits for the first WatchdogFacts.
 const watchdogFactsTimeout = 500 * time.Millisecond
 
-// reportWatchdog brings what the log says of the watchdog up to date.
+// reportWatchdog reports the watchdog declaration if it differs from the one in the log.
 func (n *lifecycle) reportWatchdog() {
 	want, node := n.owner.watchdog.declaration(), n.st.Node(n.opt.Self)
 	if node == nil || node.Up != n.inc || node.HasDeclaredWatchdog(want) || (n.refusedWatchdog != nil && want.SameSettings(n.refusedWatchdog.Watchdog)) {
@@ -18,12 +18,13 @@ func (n *lifecycle) reportWatchdog() {
 		return
 	}
 	if old, ok := n.reports.pendingCmd("watchdog").(state.NodeWatchdog); ok && !old.Watchdog.SameSettings(want) {
-		n.reports.drop("watchdog") // what was sent is not so any more
+		n.reports.drop("watchdog") // The pending report is outdated.
 	}
 	n.reports.enqueueOrUpdate("watchdog", state.NodeWatchdog{Inc: n.inc, Watchdog: want})
 }
 
-// checkWatchdogRefused notes that the log does not take a declaration; it is not offered again by this process.
+// checkWatchdogRefused records and logs that this node's watchdog declaration was refused. This process does
+// not report the same declaration again.
 func (n *lifecycle) checkWatchdogRefused(e Applied) {
 	cmd, ok := e.Entry.Cmd.(state.NodeWatchdog)
 	if !ok || e.Result.OK() || cmd.Inc != n.inc || cmd.Watchdog == nil {
@@ -33,8 +34,8 @@ func (n *lifecycle) checkWatchdogRefused(e Applied) {
 	n.journalSelf(e.Index, n.selfReason(reason.WatchdogFailed, "why", e.Result.Refused.Text()))
 }
 
-// isAwaitingWatchdogFacts reports whether an announcement waits for the first word on the watchdog: the log would else hear
-// of it in a second entry, and refuse what is granted in between.
+// isAwaitingWatchdogFacts reports whether the announcement should wait for the first WatchdogFacts. Otherwise
+// the watchdog would be declared in a second entry, and any grant between the two entries would be refused.
 func (n *lifecycle) isAwaitingWatchdogFacts() bool {
 	if !n.wantsWatchdog() || n.owner.watchdog.hasReported() {
 		return false
@@ -45,7 +46,7 @@ func (n *lifecycle) isAwaitingWatchdogFacts() bool {
 	return !n.hasElapsed(n.announceReadyAt, watchdogFactsTimeout)
 }
 
-// suspendDetector tells a sleep of the machine from two Steps.
+// suspendDetector detects a suspend of the machine by comparing the clock readings of consecutive steps.
 type suspendDetector struct {
 	// prevNow and prevRaw are the clock readings of the previous Step, and readings says which of them are valid.
 	prevNow, prevRaw time.Duration
@@ -67,19 +68,22 @@ const (
 	readingsWithRaw
 )
 
-// minDetectedSuspend is the shortest suspend that is told from two readings that were not taken at one instant.
+// minDetectedSuspend is the shortest suspend that can be distinguished from the error of two clock readings
+// that are not taken at the same instant.
 const minDetectedSuspend = 100 * time.Millisecond
 
-// resetIfLeaseEndedInSuspend resets a node without a watchdog that wakes from a sleep, or from hibernation, and finds that something
-// may run here whose lease ended meanwhile. Another node may have it by now: an ordered stop would write what this
-// kernel still has of a disk to that disk. One with a watchdog goes by a stricter rule (asleep).
+// resetIfLeaseEndedInSuspend resets a node without a watchdog that resumes from suspend or hibernation while a
+// group whose lease has ended may still be running. It reports whether it did so.
+//
+// Another node may own the group by now, and a graceful stop would write this kernel's cached data to the
+// group's disk. A node with a watchdog follows the stricter rule in resetIfWatchdogMissed.
 func (n *lifecycle) resetIfLeaseEndedInSuspend() bool {
 	if !n.hasRaw || n.readings != readingsWithRaw || n.declaredWatchdog() != nil {
 		return false
 	}
 	gap := n.now - n.prevNow
 	slept := gap - (n.raw - n.prevRaw)
-	if slept < max(minDetectedSuspend, gap/4) { // a clock that is slewed is not asleep
+	if slept < max(minDetectedSuspend, gap/4) { // A small difference can come from clock slewing.
 		return false
 	}
 	g := n.owner.firstUnleasedGroup()
@@ -91,8 +95,10 @@ func (n *lifecycle) resetIfLeaseEndedInSuspend() bool {
 	return true
 }
 
-// resetIfWatchdogMissed resets a node that guards something and finds that it did not run for as long as its watchdog waits, or
-// that the machine was suspended: the hardware should have struck, and what the others wait for may be over.
+// resetIfWatchdogMissed resets a node that has declared a watchdog and may be running a group, if the process
+// did not run for the watchdog's timeout or the machine was suspended. The watchdog should have fired, and the
+// other nodes may already have finished waiting for it. The method reports whether it reset the node, and
+// stores the clock readings for the next step.
 func (n *lifecycle) resetIfWatchdogMissed(now time.Duration) bool {
 	gap, slept := now-n.prevNow, time.Duration(0)
 	if n.hasRaw && n.readings == readingsWithRaw {
@@ -109,7 +115,7 @@ func (n *lifecycle) resetIfWatchdogMissed(now time.Duration) bool {
 	if first || w == nil || !n.owner.mayBeRunning() {
 		return false
 	}
-	// A clock that is slewed runs up to a fifth faster than the raw one, and is not asleep.
+	// A slewed clock runs up to a fifth faster than the raw clock, which must not be mistaken for a suspend.
 	if gap < w.Timeout && (slept < minDetectedSuspend || slept < gap/4) {
 		return false
 	}

@@ -11,19 +11,22 @@ import (
 	"github.com/picket-ha/picket/heartbeat"
 )
 
-// A NIC may have a carrier and carry nothing: its switch port does not forward yet, or is in the wrong VLAN. Where it has
-// a link, heartbeats show that. Each of them says how its sender hears the others, so every node knows of every link what
-// both ends say, over whatever link it hears them.
+// A NIC can have a carrier and still pass no traffic, for example because its switch port is not forwarding yet
+// or is in the wrong VLAN. If a heartbeat link uses the NIC, the heartbeats reveal that. Each heartbeat lists
+// the state of all of its sender's links, so every node knows what both ends report about each link, as long as
+// it receives their heartbeats over any link.
 
-// nicHealth is on which NICs of a node heartbeats pass in both directions, and on which none gets in, or none out; and since
-// when that is so. Of a NIC in neither list nothing is known.
+// nicHealth classifies the NICs of one node. Heartbeats pass in both directions on the working NICs, and none
+// arrive or none get out on the failing ones. The state of a NIC in neither list is unknown. since is when the
+// lists last changed.
 type nicHealth struct {
 	working, failing []string
 	since            time.Duration
 }
 
-// updateNICHealth follows on which NICs the heartbeats of each node pass. Every node does, so that a new leader knows what the last
-// one knew: when that was the only one to hear somebody, nobody could say it any more.
+// updateNICHealth reclassifies the NICs of all nodes after a link has changed. Every node does this, so that a
+// new leader knows what its predecessor knew. If the old leader was the only node with a link to some NIC, no
+// other node could supply that information afterward.
 func (v *connectivityTracker) updateNICHealth() {
 	if !v.peers.takeLinksChanged() {
 		return
@@ -49,8 +52,9 @@ func (v *connectivityTracker) updateNICHealth() {
 	v.nics = updated
 }
 
-// judgeNIC reports whether heartbeats pass on a NIC of a node, as far as others that are heard just now can tell. Whoever
-// was unheard before says nothing against one that was not.
+// judgeNIC reports whether heartbeats pass on one NIC of node n, according to the nodes that are currently
+// reachable. known is false if their reports are inconclusive. A remote NIC that was already failing is no
+// evidence against a NIC that was not.
 func (v *connectivityTracker) judgeNIC(n *state.Node, a state.LinkAddr, wasFailing bool) (pass, known bool) {
 	var in, out linkTally
 	own := v.peers.linksOf(n.Name)
@@ -63,9 +67,11 @@ func (v *connectivityTracker) judgeNIC(n *state.Node, a state.LinkAddr, wasFaili
 		remoteNIC := nearestNIC(o.Links, a.Addr)
 		back, reported := findLink(v.peers.linksOf(o.Name), n.Name, remoteNIC)
 		if !reported && l.State == heartbeat.LinkUp && v.peers.view(o.Name).Silent {
-			back, reported = l, true // it hears one that this node does not: a witness may have that link alone
+			// n receives heartbeats from a node that this node cannot reach, such as a witness that has only
+			// this link.
+			back, reported = l, true
 		}
-		// A NIC that was already known to be faulty explains the silence in either direction.
+		// A NIC that was already known to be failing explains the silence in either direction.
 		excused := !wasFailing && v.isKnownFailing(o.Name, remoteNIC)
 		if !reported || excused && !isReceiving(l) {
 			continue
@@ -84,14 +90,15 @@ func (v *connectivityTracker) judgeNIC(n *state.Node, a state.LinkAddr, wasFaili
 	return false, false
 }
 
-// isKnownFailing reports whether that was known of a NIC before: two that lose their only witness do not notice at one
-// moment, and neither is to be the better one for it.
+// isKnownFailing reports whether a NIC has been classified as failing for longer than Timing.Dead. The delay is
+// needed because two nodes that lose their only link partner do not notice it at the same moment, and neither
+// should appear better connected as a result.
 func (v *connectivityTracker) isKnownFailing(n ids.Node, nic string) bool {
 	p := v.nics[n]
 	return slices.Contains(p.failing, nic) && v.now-p.since > v.timing.Dead
 }
 
-// linkTally counts links by how heartbeats fare on them in one direction.
+// linkTally counts the links of a NIC by their state in one direction.
 type linkTally struct{ links, pass, dead int }
 
 func (t *linkTally) add(l heartbeat.LinkView) {
@@ -107,17 +114,18 @@ func (t *linkTally) add(l heartbeat.LinkView) {
 // allDead reports whether there are links and all of them are dead.
 func (t *linkTally) allDead() bool { return t.links > 0 && t.dead == t.links }
 
-// isReceiving reports whether heartbeats have come over a link, and not too long ago.
+// isReceiving reports whether a heartbeat has arrived on the link and the link has not timed out since.
 func isReceiving(l heartbeat.LinkView) bool { return l.State != heartbeat.LinkDead && l.Age >= 0 }
 
-// takeLinksChanged reports whether anything has changed on any link since it was last asked.
+// takeLinksChanged reports whether any link has changed since the previous call.
 func (p *peers) takeLinksChanged() bool {
 	changed := p.linksDirty
 	p.linksDirty = false
 	return changed
 }
 
-// linksOf is how a node hears the others, by its own word; nil where it is not heard just now.
+// linksOf returns the state of node n's links as n itself reports it, or nil if none of this node's links to n
+// is up.
 func (p *peers) linksOf(n ids.Node) []heartbeat.LinkView {
 	if n == p.opt.Self {
 		return p.links()
@@ -128,7 +136,7 @@ func (p *peers) linksOf(n ids.Node) []heartbeat.LinkView {
 	return nil
 }
 
-// sameLink reports whether nothing has changed on a link but the age of its newest heartbeat.
+// sameLink reports whether two views of a link differ at most in the age of the newest heartbeat.
 func sameLink(a, b heartbeat.LinkView) bool {
 	return a.Peer == b.Peer && a.Interface == b.Interface && a.State == b.State && a.Age < 0 == (b.Age < 0)
 }
@@ -141,8 +149,9 @@ func findLink(list []heartbeat.LinkView, peer ids.Node, nic string) (heartbeat.L
 	return list[i], true
 }
 
-// nearestNIC is the NIC whose address has the longest beginning in common with another node's: of the same subnet, if any
-// is. Addresses of other subnets differ from it before that one's prefix ends.
+// nearestNIC returns the NIC whose address shares the longest prefix with addr, or "" if there is none. If a
+// NIC is in the same subnet as addr, that NIC is chosen, because the addresses of other subnets differ from
+// addr within the subnet prefix.
 func nearestNIC(links []state.LinkAddr, addr string) string {
 	to, err := netip.ParseAddr(addr)
 	if err != nil {
@@ -159,7 +168,8 @@ func nearestNIC(links []state.LinkAddr, addr string) string {
 	return nic
 }
 
-// commonPrefixLen counts the bits that two addresses of one family begin with alike.
+// commonPrefixLen returns the number of leading bits that two addresses of the same family share in their
+// 16-byte form.
 func commonPrefixLen(a, b netip.Addr) int {
 	x, y := a.As16(), b.As16()
 	for i := range x {

@@ -11,7 +11,7 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// owner runs what this node owns, under its lease, and nothing else.
+// owner runs the groups that the log assigns to this node, as long as it holds a lease, and stops all others.
 type owner struct {
 	*shared
 	reports  *reportQueue
@@ -20,13 +20,13 @@ type owner struct {
 	groupSet
 	dirty          dirtyGroups
 	pacing         pacing
-	recordPos      int // the place of this step's Record among its actions, 0 for none
+	recordPos      int // 1-based position of this step's Record among its actions, or 0
 	disks          diskClaims
 	lastScan       grantScan
-	timedOutStarts map[ids.Group]int // how many starts of a group ran into their time here, one after the other
+	timedOutStarts map[ids.Group]int // number of consecutive starts of each group that timed out on this node
 }
 
-// grantScan is up to where a node has looked for its grants, and as whom.
+// grantScan identifies the state and the incarnation for which the owner last looked for new grants.
 type grantScan struct {
 	index uint64
 	inc   ids.Incarnation
@@ -48,13 +48,14 @@ func (o *owner) applyTiming() {
 	o.lease.SetConfig(lease.Config{Renew: t.Renew, Retry: t.Retry, Lease: t.Lease, Budget: t.StopBudget})
 }
 
-// beginStep begins a step of the node. One that comes late has a node that is slow, whatever its newest renewal took.
+// beginStep resets the owner's per-step state. A step that begins late shows that the node is slow, however
+// fast its newest renewal was, so the delay counts as renewal latency.
 func (o *owner) beginStep(late time.Duration) {
 	o.recordPos, o.pacing.startsLeft, o.pacing.monitorsLeft = 0, -1, -1
 	o.pacing.renewalLatency = max(o.pacing.renewalLatency, late)
 }
 
-// step brings what runs here to what the log says of it.
+// step renews the lease and brings the groups on this node in line with the log.
 func (o *owner) step() {
 	o.syncWithLog()
 	o.watchdog.step()
@@ -94,14 +95,15 @@ func (o *owner) step() {
 	o.disks.step()
 }
 
-// mustStop reports whether the owner of a group has to stop it: after a failed stop, too, for an earlier process may have
-// tried. Where a failed monitor costs the owner its power nobody stops anything.
+// mustStop reports whether the log requires the group's owner to stop it. That includes a group whose stop has
+// failed, because the failed attempt may have been made by an earlier process. It does not include a group
+// whose failed health check is handled by fencing the owner.
 func mustStop(g *state.Group) bool {
 	return g.Phase == state.PhaseRevoked || g.Phase == state.PhaseStopFailed && g.Why.Code == reason.StopFailed
 }
 
-// syncWithLog makes a local group of every grant of this very incarnation, and finds the local groups
-// that are no longer its own.
+// syncWithLog adopts new grants, and begins to stop the groups that are revoked or no longer belong to this
+// boot. It removes such a group once it is stopped.
 func (o *owner) syncWithLog() {
 	o.adoptNewGrants()
 	for _, l := range o.sortedGroups() {
@@ -126,8 +128,9 @@ func (o *owner) syncWithLog() {
 	}
 }
 
-// adoptNewGrants makes a local group of every grant, where there may be a new one: after an entry, and once what was in its
-// place is gone.
+// adoptNewGrants creates a localGroup for every grant to this exact incarnation that has none yet. It scans the
+// state only if there may be such a grant: after a new entry, or after the localGroup of an earlier epoch has
+// been removed.
 func (o *owner) adoptNewGrants() {
 	at := grantScan{o.st.Index, o.inc}
 	if o.lastScan == at && !o.dirty.all {
@@ -142,7 +145,7 @@ func (o *owner) adoptNewGrants() {
 		l := o.byName[g.Name]
 		if l == nil || (l.epoch != g.Epoch && l.isStopped()) {
 			e := runEntryFor(g)
-			e.Dropped = nil // of a configuration in which nothing was started here
+			e.Dropped = nil // These belong to a configuration under which this node started nothing.
 			o.put(newLocalGroup(e, o.now, false))
 			o.byName[g.Name].heldAt = g.HeldAt
 			o.prepareGranted(g)
@@ -152,14 +155,15 @@ func (o *owner) adoptNewGrants() {
 	}
 }
 
-// removeGroup drops a group of which nothing is left here. Whoever goes by that comes earlier in a step.
+// removeGroup removes a group that has completely stopped. It requests another step, because the code that
+// depends on the removal runs earlier in a step.
 func (o *owner) removeGroup(g ids.Group) {
 	o.drop(g)
 	o.lastScan = grantScan{}
 	o.wakeNow()
 }
 
-// runEntryFor is what the owner of a group may have running.
+// runEntryFor returns a RunEntry with the resources that the group's owner may be running according to the log.
 func runEntryFor(g *state.Group) RunEntry {
 	return RunEntry{
 		Group:    g.Name,
@@ -172,7 +176,7 @@ func runEntryFor(g *state.Group) RunEntry {
 	}
 }
 
-// renewLease keeps the lease while anything is owned or runs, and rests otherwise.
+// renewLease sends a renewal if one is due. It ends the streak of renewals when this node holds no grant.
 func (o *owner) renewLease() {
 	var newest time.Duration
 	need := false
@@ -183,7 +187,7 @@ func (o *owner) renewLease() {
 		}
 	}
 	if !need || o.inc.Gen == 0 || (o.wantsWatchdog() && !o.watchdog.isArmed() && !o.mayBeRunning()) {
-		o.lease.Rest() // the first renewal of a streak is sent once the watchdog is armed (rule 7)
+		o.lease.Rest() // The first renewal of a streak must be sent after the watchdog is armed (rule 7).
 		return
 	}
 	if o.lease.Stale(o.now) && !o.mayBeRunning() {
@@ -202,10 +206,10 @@ func (o *owner) renewLease() {
 	}}})
 }
 
-// lastGrantedRenewal is when the newest granted renewal was sent.
+// lastGrantedRenewal returns when the newest granted renewal was sent, and false if none has been granted.
 func (o *owner) lastGrantedRenewal() (time.Duration, bool) { return o.lease.Sent() }
 
-// stepGroup takes one group one step on.
+// stepGroup takes the next action for one group, based on its state and the phase of its runner.
 func (o *owner) stepGroup(l *localGroup) {
 	phase := l.runner.Phase()
 	g := o.st.Group(l.name)
@@ -226,7 +230,7 @@ func (o *owner) stepGroup(l *localGroup) {
 		if o.stage == lifeUp && !o.st.IsUnmanaged(g) && o.leaseAllowsStart(l) && o.areDisksAvailable(l, g) && o.admitStart() {
 			o.startGroup(l)
 		}
-	case phase == resources.PhaseStartFailed: // everything that may have been running is stopped, verified
+	case phase == resources.PhaseStartFailed: // Everything that may have been running is verified to be stopped.
 		l.leftover, l.state = false, localStartFailed
 		if l.runner.StartTimedOut() {
 			o.timedOutStarts[l.name] = min(o.timedOutStarts[l.name]+1, maxStartExtensions)
@@ -256,21 +260,23 @@ func (o *owner) stepGroup(l *localGroup) {
 	o.reportFailures(l, g)
 }
 
-// leaseAllowsStart reports whether something of a group may be started, as far as the watchdog (rule 7) and the lease go: its
-// renewal was sent after the grant, and after the watchdog was armed (rule 6).
+// leaseAllowsStart reports whether the lease and the watchdog allow a resource of the group to be started. The
+// lease must be valid (rule 6), and its renewal must have been sent after the grant was applied and after the
+// watchdog was armed (rule 7).
 func (o *owner) leaseAllowsStart(l *localGroup) bool {
 	return o.watchdog.allowsStart(l.leftover) && o.lease.MayStart(o.now, o.watchdog.earliestRenewal(l.grantedAt), o.st.Index)
 }
 
-// maxStartExtensions bounds how often a start that ran into its time gets four times as much at the next try on the same node: a
-// database that recovers would else be broken off for ever. The first try has the time that was set, so that one that
-// hangs is soon tried elsewhere.
+// maxStartExtensions limits how many times the start timeout of a group is quadrupled. After a start has timed
+// out, the next start on the same node gets four times as long, because a database that needs a long recovery
+// would otherwise be interrupted forever. The first start gets only the configured time, so that a group that
+// hangs is soon tried on another node.
 const maxStartExtensions = 2
 
-// startGroup writes down what may run from now on, and starts it.
+// startGroup records that the group may be running (rule 5), and starts it.
 func (o *owner) startGroup(l *localGroup) {
 	g := o.st.Group(l.name)
-	l.lastRestart, l.startedAt = g.RestartAt, o.now // a start is one, too
+	l.lastRestart, l.startedAt = g.RestartAt, o.now // A start also satisfies any pending order to restart.
 	l.syncAdded(g)
 	l.runner.SetStartTimeoutFactor(1 << (2 * o.timedOutStarts[l.name]))
 	reqs := l.runner.Start(o.now, l.epoch, l.leftover)
@@ -278,8 +284,8 @@ func (o *owner) startGroup(l *localGroup) {
 	o.emitRuns(l, reqs)
 }
 
-// requestRecord asks for what may run to be written down: every local group that is not verified at rest. What follows in this
-// step waits for it; so one Record is enough for all that the step begins.
+// requestRecord reserves a place for a Record among this step's actions, which fillRecord completes at the end
+// of the step. All later actions wait for that Record, so one is enough for everything that the step starts.
 func (o *owner) requestRecord() {
 	if o.recordPos == 0 {
 		o.emit(Record{})
@@ -287,6 +293,8 @@ func (o *owner) requestRecord() {
 	}
 }
 
+// fillRecord completes the Record that requestRecord has reserved, if any. It lists every group that holds a
+// grant and is not verified to be stopped.
 func (o *owner) fillRecord() {
 	if o.recordPos == 0 {
 		return
@@ -314,7 +322,7 @@ func (o *owner) fillRecord() {
 	o.actions[o.recordPos-1] = Record{out}
 }
 
-// emitRuns turns the runner's requests into actions.
+// emitRuns converts the requests of a group's runner to Run actions.
 func (o *owner) emitRuns(l *localGroup, reqs []resources.Request) {
 	for _, r := range reqs {
 		if conf, ok := l.resourceFor(r); ok {
@@ -327,6 +335,8 @@ func (o *owner) emitRuns(l *localGroup, reqs []resources.Request) {
 	}
 }
 
+// handleRunDone passes the result of an operation to the group's runner. It ignores a result that belongs to an
+// earlier runner.
 func (o *owner) handleRunDone(e RunDone) {
 	o.disks.dropRequests(e)
 	if l := o.byName[e.Result.Group]; l != nil && l.serial == e.Serial {
@@ -338,9 +348,9 @@ func (o *owner) handleRunDone(e RunDone) {
 	}
 }
 
-// scheduleHealthChecks looks at everything that runs here once a cable that was pulled has been out for as long
-// as a silent node is waited for. Without it a service would wait for its next monitor, several seconds;
-// at once, and every short flap of a link would move it.
+// scheduleHealthChecks makes the health checks of all running groups due within Timing.Dead. It is called when
+// a NIC loses its carrier. Without it, a failure would go unnoticed for several seconds, until the next regular
+// check. With an immediate check, every brief flap of a link would move the groups.
 func (o *owner) scheduleHealthChecks() {
 	for _, l := range o.sortedGroups() {
 		l.runner.ScheduleMonitorsWithin(o.now, o.timing.Dead)
@@ -348,7 +358,7 @@ func (o *owner) scheduleHealthChecks() {
 	}
 }
 
-// leaseView is the own lease for status, nil for none.
+// leaseView returns this node's lease for the status, or nil if it has none.
 func (o *owner) leaseView() *LeaseView {
 	end, ok := o.lease.Until()
 	if !ok {
@@ -358,7 +368,7 @@ func (o *owner) leaseView() *LeaseView {
 	return &LeaseView{Age: o.now - sent, Left: end - o.now, Sent: sent}
 }
 
-// groupViews is what this node runs, for status.
+// groupViews returns the groups on this node for the status.
 func (o *owner) groupViews() (out []LocalGroup) {
 	for _, l := range o.sortedGroups() {
 		out = append(out, LocalGroup{l.name, l.runner.Phase(), l.state.holdsGrant() && !l.isStopped(), o.expiredFor(l) > 0,
@@ -367,7 +377,8 @@ func (o *owner) groupViews() (out []LocalGroup) {
 	return out
 }
 
-// activeGroup is a group that is still to run here, nil for one that is not.
+// activeGroup returns the named group if it has the given serial, is active, and is still granted to this
+// incarnation. Otherwise it returns nil.
 func (o *owner) activeGroup(name ids.Group, serial uint64) *localGroup {
 	l, g := o.byName[name], o.st.Group(name)
 	if l == nil || l.serial != serial || l.state != localActive ||
@@ -377,15 +388,16 @@ func (o *owner) activeGroup(name ids.Group, serial uint64) *localGroup {
 	return l
 }
 
-// needsClaim reports whether the log is still to be asked for disks: the group runs here.
+// needsClaim reports whether a disk claim is still needed, because its group is active on this node under the
+// same epoch.
 func (o *owner) needsClaim(cmd state.ClaimDisk) bool {
 	l := o.byName[cmd.Group]
 	return l != nil && l.epoch == cmd.Epoch && l.state == localActive
 }
 
-// areDisksAvailable reports whether a group need not wait for a disk that another one has. It is not begun before that: a
-// start that waits for a long stop elsewhere would fail, and count against this node. What may run already is taken
-// over all the same.
+// areDisksAvailable reports whether the group can start without waiting for a disk that another group is using.
+// The start is not begun before then, because it would time out during a long stop elsewhere, and that failure
+// would count against this node. A group that an earlier process may have left running is adopted regardless.
 func (o *owner) areDisksAvailable(l *localGroup, g *state.Group) bool {
 	why := o.st.DiskWaitReason(g)
 	return l.leftover || why.IsZero()

@@ -12,15 +12,16 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// maxActivities bounds what goes with a renewal, and maxErrorLen the text of one of them, which only the first maxErrorTexts have:
-// nothing may hold up a lease.
+// These limits keep a renewal small, because nothing may delay a lease. A renewal carries at most maxActivities
+// activities. Only the first maxErrorTexts of them have an error text, which is truncated to maxErrorLen bytes.
 const (
 	maxActivities = 256
 	maxErrorTexts = 16
 	maxErrorLen   = 300
 )
 
-// activities lists the groups that are not as the log has them, as they go with every renewal.
+// activities lists the groups whose actual state differs from what the log shows. The list is sent with every
+// renewal.
 func (o *owner) activities() []plan.GroupActivity {
 	var out []plan.GroupActivity
 	for _, l := range o.sortedGroups() {
@@ -38,7 +39,8 @@ func (o *owner) activities() []plan.GroupActivity {
 			For:        o.now - x.Since,
 			Incomplete: l.firstStoppedAt != 0,
 		}
-		if l.leftover && x.Op != resources.OpStop { // what an earlier process left running is taken over, and serves meanwhile
+		// A group that an earlier process left running keeps serving while it is being adopted.
+		if l.leftover && x.Op != resources.OpStop {
 			if d.Op, d.Failed = string(resources.OpMonitor), false; d.For < plan.SlowOperationThreshold {
 				continue
 			}
@@ -51,7 +53,7 @@ func (o *owner) activities() []plan.GroupActivity {
 	return out
 }
 
-// truncateError shortens an error text to maxErrorLen.
+// truncateError shortens an error text to maxErrorLen bytes plus an ellipsis.
 func truncateError(why string) string {
 	if len(why) > maxErrorLen {
 		return strings.ToValidUTF8(why[:maxErrorLen], "") + "..."
@@ -59,20 +61,21 @@ func truncateError(why string) string {
 	return why
 }
 
-// activityReport is what an owner said with its newest renewal.
+// activityReport holds the activities that an owner sent with its newest renewal.
 type activityReport struct {
 	list []plan.GroupActivity
 	at   time.Duration
 	inc  ids.Incarnation
-	// replacedAt is when that process first spoke in the place of another.
+	// replacedAt is when the first renewal of the incarnation inc arrived.
 	replacedAt time.Duration
 }
 
-// inheritedCheckWindow is for how long a check that had no answer counts against a group after its owner's daemon was replaced: the
-// next one has not asked yet.
+// inheritedCheckWindow is how long an unanswered health check keeps counting against a group after the owner's
+// daemon has been replaced. The new process may not have run the check yet.
 const inheritedCheckWindow = plan.SlowOperationThreshold / 2
 
-// withRenewal is what holds once an owner has renewed.
+// withRenewal returns the report that replaces prev when renewal r arrives. It keeps the unanswered health
+// checks of a previous process for inheritedCheckWindow, unless r reports on the same group.
 func (prev activityReport) withRenewal(r Renew, now time.Duration) activityReport {
 	next := activityReport{list: r.Doings, at: now, inc: r.Inc, replacedAt: prev.replacedAt}
 	if prev.inc != r.Inc {
@@ -88,8 +91,9 @@ func (prev activityReport) withRenewal(r Renew, now time.Duration) activityRepor
 	return next
 }
 
-// currentActivities is what all owners say, as of now. Of a restart after a failure the log tells where they do not: a new leader
-// has had no renewal yet, and a reloaded owner does not know yet what it has taken over.
+// currentActivities returns the activities of all owners with their current ages. If the log shows a restart
+// after a failure and the owner has not reported it, the restart is added. A new leader may not have received a
+// renewal yet, and an owner that has been reloaded does not yet know the state of the groups that it adopts.
 func (d *leader) currentActivities() []plan.GroupActivity {
 	var out []plan.GroupActivity
 	for _, n := range slices.Sorted(maps.Keys(d.activity)) {
@@ -108,7 +112,7 @@ func (d *leader) currentActivities() []plan.GroupActivity {
 	return out
 }
 
-// isRecovering reports whether, by the log, a group is being restarted in place since it failed.
+// isRecovering reports whether the log shows that a group is being restarted in place because of a failure.
 func (d *leader) isRecovering(g *state.Group) bool {
 	return g.RestartAt != 0 && d.st.FormatEnabled(8) && slices.ContainsFunc(g.Failures, func(f state.Failure) bool { return f.Index == g.RestartAt })
 }

@@ -11,16 +11,17 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// applyConfigChange puts in place what a new configuration changed of a group that this node owns, without giving it up: what
-// goes is stopped, what is new is started, which needs the lease as any start does (rule 6). Before anything is
-// touched it is written down what may run of both lists.
+// applyConfigChange applies a configuration change to a group that this node owns, without releasing the group,
+// and reports whether it did so. Removed resources are stopped and new ones are started, which requires a lease
+// like any other start (rule 6). The record lists both the old and the new resources before any of them is
+// touched.
 func (o *owner) applyConfigChange(l *localGroup, g *state.Group, phase resources.Phase) bool {
 	if o.st.IsUnmanaged(g) || g.HeldAt <= l.heldAt || g.Phase == state.PhaseRevoked ||
 		(phase != resources.PhaseRunning && phase != resources.PhaseStopped) {
 		return false
 	}
 	if phase == resources.PhaseStopped && l.leftover && len(g.Dropped) > 0 {
-		return false // what an earlier process left running is taken over as it was, first
+		return false // The resources that an earlier process left running must first be adopted unchanged.
 	}
 	if phase == resources.PhaseRunning {
 		if !o.leaseAllowsStart(l) || !o.admitStart() {
@@ -33,7 +34,7 @@ func (o *owner) applyConfigChange(l *localGroup, g *state.Group, phase resources
 	l.parallel = g.HeldParallel
 	l.dropped = nil
 	if phase == resources.PhaseRunning {
-		l.dropped, l.leftover = g.Dropped, false // what an earlier process left running was taken over, or it would not be here
+		l.dropped, l.leftover = g.Dropped, false // The group is running, so any leftover resources have been adopted.
 	}
 	o.requestRecord()
 	o.raiseTimeouts(l)
@@ -44,8 +45,9 @@ func (o *owner) applyConfigChange(l *localGroup, g *state.Group, phase resources
 	return true
 }
 
-// reportSettled tells the log when the resources that a new configuration took out of a group are stopped, verified: a running
-// group has none left that it does not list (resources.Runner.Update). Only then may another owner have them.
+// reportSettled reports state.Settled once the resources that a configuration change removed from the group are
+// verified to be stopped (see resources.Runner.Update). Until then, they remain reserved for this owner (rule
+// 4).
 func (o *owner) reportSettled(l *localGroup, g *state.Group) {
 	if l.state != localActive || l.leftover || g == nil || g.Owner != o.inc || g.Epoch != l.epoch ||
 		l.heldAt != g.HeldAt {
@@ -63,14 +65,15 @@ func (o *owner) reportSettled(l *localGroup, g *state.Group) {
 	}
 }
 
-// hasPendingOrder reports whether the log wants something of a group that has not been begun here. That waits for no monitor.
+// hasPendingOrder reports whether the log has ordered a restart or a configuration change of the group that has
+// not been begun. Such an order does not wait for throttled health checks.
 func (o *owner) hasPendingOrder(l *localGroup) bool {
 	g := o.st.Group(l.name)
 	return g != nil && g.Epoch == l.epoch && (g.RestartAt > l.lastRestart || g.HeldAt > l.heldAt)
 }
 
-// stopIfHalfChanged stops a group whose last owner process ended in the middle of a change: it is known what may run of it,
-// not what does.
+// stopIfHalfChanged stops a group whose previous process ended in the middle of a configuration change, and
+// reports whether it did so. The record shows which resources may be running, but not which of them are.
 func (o *owner) stopIfHalfChanged(l *localGroup) bool {
 	if !l.leftover || len(l.dropped) == 0 {
 		return false
@@ -79,24 +82,26 @@ func (o *owner) stopIfHalfChanged(l *localGroup) bool {
 	return true
 }
 
-// restartIfOrdered carries out the log's order to restart a resource, or the whole group, in place, once, under the epoch that
-// the group has. As a start it needs the lease (rule 6); without one it waits, and the end of the lease stops the
-// group.
+// restartIfOrdered carries out the log's order to restart one resource or the whole group in place, under the
+// current epoch. Each order is carried out once. A restart requires a lease like any other start (rule 6).
+// Without one it waits, and the end of the lease stops the group.
 func (o *owner) restartIfOrdered(l *localGroup, g *state.Group) {
 	if o.st.IsUnmanaged(g) || g.RestartAt <= l.lastRestart || g.Phase == state.PhaseRevoked || !o.leaseAllowsStart(l) || !o.admitStart() {
 		return
 	}
 	l.lastRestart, l.startedAt = g.RestartAt, o.now
-	l.pendingFailures = nil // what stands on it is restarted too; what still fails afterwards says so again
+	l.pendingFailures = nil // Dependent resources are restarted too, and any that still fail will be reported again.
 	o.raiseTimeouts(l)
 	if l.runner.Restart(o.now, g.Restart) {
 		o.emitRuns(l, l.runner.Tick(o.now))
 	}
 }
 
-// reportFailures tells of monitors that failed: one at a time, since each of them may order something, and numbered, so that
-// one that is said twice is counted once. What they find while nobody is to touch the group is told (RESOURCE_TROUBLE)
-// and not answered; what is still broken when that ends is.
+// reportFailures reports the group's failed health checks. It reports one at a time, because each may cause the
+// log to order an action, and numbers them so that a repeated report is counted once.
+//
+// Failures that occur while the group is unmanaged are shown in the status (RESOURCE_TROUBLE) but not reported.
+// Resources that are still failed when the group becomes managed again are reported then.
 func (o *owner) reportFailures(l *localGroup, g *state.Group) {
 	found := l.runner.MonitorFailures()
 	if g != nil && o.st.IsUnmanaged(g) {
@@ -138,13 +143,14 @@ func (o *owner) reportFailures(l *localGroup, g *state.Group) {
 	o.reports.enqueue(key, failed)
 }
 
-// startRetry is how often an added resource was started in vain, and when it may be tried again.
+// startRetry records how many times the start of an added resource has been attempted, and when the next
+// attempt is allowed.
 type startRetry struct {
 	count int
 	next  time.Duration
 }
 
-// syncAdded tells the runner without what the group runs, as the log has it.
+// syncAdded passes the log's list of added resources to the runner. The group counts as running without them.
 func (l *localGroup) syncAdded(g *state.Group) {
 	var list []ids.Resource
 	for _, a := range g.Added {
@@ -153,16 +159,16 @@ func (l *localGroup) syncAdded(g *state.Group) {
 	l.runner.SetAdded(list)
 }
 
-// stepAdded starts what a group was given while it ran, beside the others, one at a time, and tells the log how it went.
-// One that does not start is tried again for ever, after pauses that grow. It needs the lease as any start does
-// (rule 6).
+// stepAdded starts the resources that were added to a running group, one at a time and without disturbing the
+// others, and reports the results. A resource that fails to start is retried indefinitely, with increasing
+// delays. Like any other start, this requires a lease (rule 6).
 func (o *owner) stepAdded(l *localGroup, g *state.Group) {
 	if g == nil || len(g.Added)+l.runner.AddedCount() == 0 || g.Epoch != l.epoch || g.Owner != o.inc ||
 		l.state != localActive || l.leftover || l.runner.Phase() != resources.PhaseRunning || l.heldAt != g.HeldAt ||
 		o.st.IsUnmanaged(g) {
 		return
 	}
-	if len(g.Added) < l.runner.AddedCount() { // what has run in the group is started with it from now on
+	if len(g.Added) < l.runner.AddedCount() { // A resource that has run once becomes a regular part of the group.
 		l.syncAdded(g)
 	}
 	all := l.runner.Resources()

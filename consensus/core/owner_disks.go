@@ -8,18 +8,19 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// DiskFound says what a device was found to be that an operation of a resource is about to mount, or has mounted.
-// Nothing is mounted before a DiskAnswer says yes.
+// DiskFound reports the identity of a device that a resource operation is about to mount, or has mounted. The
+// operation must not mount the device until a DiskAnswer with the same Token allows it.
 type DiskFound struct {
-	Serial uint64 // the Run's, and the number of its request
+	Serial uint64 // from the Run; Seq is the sequence number of its request
 	Seq    uint64
 	Token  uint64
 	Group  ids.Group
 	Disk   state.Disk
 }
 
-// DiskAnswer answers a DiskFound: with OK the log has given the disk to the owner of the group. One that says only
-// Why tells what it waits for, and another follows. One that is Final says no: the group is to stop.
+// DiskAnswer answers a DiskFound. If OK is true, the log has assigned the disk to the group's owner. If Final
+// is true, the request is denied because the group is to stop. If neither is set, Why explains what the request
+// is waiting for, and another answer follows.
 type DiskAnswer struct {
 	Token uint64
 	OK    bool
@@ -30,15 +31,16 @@ type DiskAnswer struct {
 func (DiskFound) event()   {}
 func (DiskAnswer) action() {}
 
-// IdentifyDisks asks what the devices of a group that was just granted are, as far as they are there already, while its lease
-// is asked for: so the log has given the disks when the start comes to them. One DisksIdentified answers it, or none.
+// IdentifyDisks asks the caller to identify the devices of a group that has just been granted, as far as they
+// are present. It runs while the owner waits for its lease, so that the log has assigned the disks by the time
+// the start needs them. At most one DisksIdentified answers it.
 type IdentifyDisks struct {
 	Serial    uint64
 	Group     ids.Group
 	Resources []state.ResourceConfig
 }
 
-// DisksIdentified answers a Look. Serial and Group are the Look's.
+// DisksIdentified answers an IdentifyDisks, from which Serial and Group are copied.
 type DisksIdentified struct {
 	Serial uint64
 	Group  ids.Group
@@ -48,25 +50,25 @@ type DisksIdentified struct {
 func (DisksIdentified) event() {}
 func (IdentifyDisks) action()  {}
 
-// mountRequest is a DiskFound that waits.
+// mountRequest is a DiskFound that is waiting for its final answer.
 type mountRequest struct {
 	DiskFound
-	lastWhy string // what it was told to wait for
+	lastWhy string // the reason for waiting that was last sent
 }
 
-// diskClaims asks the log for what a group of this node is about to mount.
+// diskClaims has the log assign a disk to this node's group before the disk is mounted (rule 4).
 type diskClaims struct {
 	*shared
 	reports     *reportQueue
 	activeGroup func(ids.Group, uint64) *localGroup
-	requests    []*mountRequest // who is about to mount something
+	requests    []*mountRequest // operations that are waiting to mount a disk
 }
 
 func (m *diskClaims) handleDiskFound(e DiskFound) {
 	m.requests = append(m.requests, &mountRequest{DiskFound: e})
 }
 
-// identify has the disks of a group looked at that was granted just now.
+// identify requests the identities of the disks of a group that has just been granted.
 func (m *diskClaims) identify(l *localGroup) {
 	var list []state.ResourceConfig
 	for _, r := range l.held {
@@ -83,17 +85,18 @@ func (m *diskClaims) identify(l *localGroup) {
 	m.emit(IdentifyDisks{Serial: l.serial, Group: l.name, Resources: list})
 }
 
-// handleDisksIdentified claims all disks of a group in one entry.
+// handleDisksIdentified claims all disks of a group in a single entry.
 func (m *diskClaims) handleDisksIdentified(e DisksIdentified) {
 	if l := m.activeGroup(e.Group, e.Serial); l != nil && len(e.Disks) > 0 {
 		m.reports.enqueue(l.disksKey(), state.ClaimDisk{Group: e.Group, Inc: m.inc, Epoch: l.epoch, Disks: e.Disks})
 	}
 }
 
-// disksKey is the key of the report of all disks of a group under this epoch.
+// disksKey returns the key of the report that claims all disks of the group under its epoch.
 func (l *localGroup) disksKey() string { return fmt.Sprintf("disks/%s/%d", l.name, l.epoch) }
 
-// step answers those who are about to mount something, once the log has given them the disk (rule 4).
+// step claims the disks of the pending mount requests, and allows each mount once the log has assigned its disk
+// (rule 4).
 func (m *diskClaims) step() {
 	m.requests = slices.DeleteFunc(m.requests, func(a *mountRequest) bool {
 		l := m.activeGroup(a.Group, a.Serial)
@@ -122,7 +125,7 @@ func (m *diskClaims) step() {
 	})
 }
 
-// claim asks the log for a disk, unless that is under way.
+// claim reports a claim for one disk, unless a pending report already includes it.
 func (m *diskClaims) claim(l *localGroup, d state.Disk) {
 	key := l.disksKey()
 	same := func(x state.Disk) bool { return x.Resource == d.Resource && slices.Equal(x.Claims, d.Claims) }
@@ -135,7 +138,7 @@ func (m *diskClaims) claim(l *localGroup, d state.Disk) {
 	m.reports.enqueue(key, state.ClaimDisk{Group: l.name, Inc: m.inc, Epoch: l.epoch, Disks: []state.Disk{d}})
 }
 
-// dropRequests ends the wait of an operation that has answered.
+// dropRequests discards the mount requests of an operation that has finished.
 func (m *diskClaims) dropRequests(e RunDone) {
 	m.requests = slices.DeleteFunc(m.requests, func(a *mountRequest) bool { return a.Serial == e.Serial && a.Seq == e.Result.Seq })
 }

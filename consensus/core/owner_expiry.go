@@ -11,9 +11,10 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// extendAddresses hands a new grant on to the groups whose addresses expire without one, and whose disks are registered with
-// under one. This node has applied all that was committed when the grant was given: a group whose Lapse is among it
-// gets none.
+// extendAddresses passes a new lease grant on to the groups that need one to extend their addresses or to
+// register with their disks. It does so only after this node has applied every entry that was committed when
+// the lease was granted, and it skips a group whose Lapse is among those entries. See "Address expiry" in
+// consensus/DESIGN.md.
 func (o *owner) extendAddresses() {
 	at, ok := o.lease.Covers(o.st.Index)
 	if !ok {
@@ -38,7 +39,8 @@ func (o *owner) extendAddresses() {
 	}
 }
 
-// recordExtension notes a grant that has come in time to extend a group's addresses, and tells where they were gone before it.
+// recordExtension records a lease grant that arrived in time to extend the group's addresses. If the addresses
+// had already expired, it logs that.
 func (o *owner) recordExtension(l *localGroup) {
 	if expired := o.expiredFor(l); expired > 0 {
 		o.journal("group", 0, o.selfReason(reason.AddressesExpired, "group", string(l.name), "for", formatMillis(expired)), string(l.name), "")
@@ -46,7 +48,8 @@ func (o *owner) recordExtension(l *localGroup) {
 	l.extendedAt = o.now
 }
 
-// expiredFor is for how long an address of a running group has been past its lifetime: a lease may be longer than that.
+// expiredFor returns how long an address of a running group has been past its lifetime, or 0. That can happen
+// under a valid lease, because the lease may be longer than the lifetime.
 func (o *owner) expiredFor(l *localGroup) time.Duration {
 	if l.extendedAt == 0 || l.runner.Phase() != resources.PhaseRunning {
 		return 0
@@ -60,8 +63,8 @@ func (o *owner) expiredFor(l *localGroup) time.Duration {
 	return expired
 }
 
-// extensionWindow is how long after the sending of a renewal its grant may extend any address of some resources, or have this
-// machine register with a disk.
+// extensionWindow returns how long after a renewal was sent its grant may be used to extend an address, or to
+// register with a disk, for all of the given resources.
 func extensionWindow(list []state.ResourceConfig) time.Duration {
 	window := lease.Reach(state.MaxLifetime)
 	for _, r := range list {
@@ -72,14 +75,14 @@ func extensionWindow(list []state.ResourceConfig) time.Duration {
 	return window
 }
 
-// hasExpiringResource reports whether a group may have something that needs a grant.
+// hasExpiringResource reports whether the group may be running a resource that expires without lease grants.
 func hasExpiringResource(l *localGroup) bool {
 	expiring := func(r state.ResourceConfig) bool { return r.Lifetime() > 0 }
 	return slices.ContainsFunc(l.held, expiring) || slices.ContainsFunc(l.dropped, expiring)
 }
 
-// endsByExpiry reports whether all that may run of a group ends by itself, or does no harm: nobody waits for the death of
-// this machine because of it.
+// endsByExpiry reports whether the group has an expiring resource, and every resource that it may be running
+// either expires or is harmless. A failover of such a group does not need this machine to be down.
 func endsByExpiry(l *localGroup) bool {
 	persists := func(r state.ResourceConfig) bool { _, ok := r.ExpiresAfter(); return !ok }
 	return hasExpiringResource(l) && !slices.ContainsFunc(l.held, persists) && !slices.ContainsFunc(l.dropped, persists)

@@ -13,61 +13,65 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// localGroup is one group on this node, under one epoch.
+// localGroup is one resource group on this node, under one epoch.
 //
-// Its lifecycle is in state. The boolean fields are separate facts that do not follow from the state: parallel is
-// configuration, mayRun and untouched describe what is known about the resources, noted mirrors the record, and peace
-// caches the result of isSteady.
+// Its lifecycle is in state. The boolean fields are separate facts that do not follow from the state: parallel
+// is configuration, leftover and wasUnmanaged describe what is known about the resources, recorded mirrors the
+// record, and steady caches the result of isSteady.
 type localGroup struct {
 	serial uint64
 	name   ids.Group
 	epoch  ids.Epoch
 	state  localState
 	held   []state.ResourceConfig
-	// dropped is what may run besides, of earlier configurations, until it is stopped.
+	// dropped lists the resources of earlier configurations that may be running until they have been stopped.
 	dropped      []state.ResourceConfig
 	parallel     bool
 	stopTimeout  time.Duration
 	startTimeout time.Duration
 	runner       *resources.Runner
-	// grantedAt is when the grant was applied here, or the process started on what the record names: a start
-	// needs a renewal sent later, and the lease of what runs counts from it at the earliest.
+	// grantedAt is when this node applied the grant or, for a group from the record, when this process started.
+	// A start requires a renewal that was sent later. Until the first lease grant arrives, the lease of running
+	// resources counts from this time.
 	grantedAt time.Duration
-	// leftover: an earlier process of this boot may have left it running. It holds until every resource
-	// was taken over, or stopped.
+	// leftover is true if an earlier process of this boot may have left the group running. It is cleared once
+	// every resource has been adopted or a stop has begun.
 	leftover bool
-	// grace is the record's word on how long it may run without a grant; zero if it is not of a record.
+	// grace is how long the record allows the group to run without a lease grant. It is zero for a group that
+	// does not come from the record.
 	grace time.Duration
 	// right limits which resources the stop of a stray may touch.
 	right          resources.StopRight
-	stopBeganAt    time.Duration // when the stop began
+	stopBeganAt    time.Duration
 	firstStoppedAt time.Duration // when the stop first removed a resource, zero before
 	stopReason     reason.Reason
-	expeditedTo    time.Duration               // the end of the lease for which its stop hurries
-	retries        map[ids.Resource]startRetry // of what was added
-	// wasUnmanaged: what monitors found lately was not answered, since nobody is to touch the group.
+	expeditedTo    time.Duration               // reset deadline for which the stop was last expedited
+	retries        map[ids.Resource]startRetry // start attempts of added resources
+	// wasUnmanaged is true if recent health check failures were not reported because the group was unmanaged.
 	wasUnmanaged bool
-	// pendingFailures are monitors that failed and are not told yet, one per resource; restarted is the order of a restart that was
-	// carried out last.
+	// pendingFailures holds the failed health checks that have not been reported yet, at most one per resource.
+	// lastRestart is the log index of the last restart order that was carried out.
 	pendingFailures []resources.ResourceState
 	lastRestart     uint64
-	// heldAt is the configuration that changed what is held, of those that were put in place.
+	// heldAt identifies the newest configuration that changed held and has been applied to this group.
 	heldAt    uint64
-	startedAt time.Duration // when it was started last
-	// steady: nothing is to be done about it before next, unless something happens to it (attention.go).
+	startedAt time.Duration // when the group was last started, restarted or reconfigured
+	// steady is true if the group needs no attention before recheckAt, unless an event concerns it. See
+	// dirtyGroups.
 	steady    bool
 	recheckAt time.Duration
-	runnerDue time.Duration // the next moment of its runner; -1 for none
-	recorded  bool          // the newest Record has it
-	// extendedRenewal is the sending of the newest renewal whose grant was handed on to its addresses.
+	runnerDue time.Duration // when the runner next has work to do, or -1
+	recorded  bool          // the newest Record lists the group
+	// extendedRenewal is the send time of the newest renewal whose grant was passed on to the group's
+	// addresses.
 	extendedRenewal time.Duration
-	// extendedAt is when a grant last came in time to extend them; 0 for never.
+	// extendedAt is when a lease grant last arrived in time to extend the addresses, or 0 if none has.
 	extendedAt time.Duration
-	// monitoredAt is when monitors of it were begun last; 0 for never.
+	// monitoredAt is when health checks of the group were last begun, or 0 if none have been.
 	monitoredAt time.Duration
 }
 
-// newLocalGroup makes the group that an entry of the record describes.
+// newLocalGroup returns an active group with the resources and timeouts of e.
 func newLocalGroup(e RunEntry, now time.Duration, leftover bool) *localGroup {
 	l := &localGroup{
 		name:         e.Group,
@@ -82,7 +86,7 @@ func newLocalGroup(e RunEntry, now time.Duration, leftover bool) *localGroup {
 		runner:       resources.NewRunner(e.Group, runnerSpecs(e.Held), e.Start, e.Stop),
 	}
 	l.runner.SetParallel(e.Parallel)
-	if len(e.Dropped) > 0 { // a life that ended in the middle of a change: anything of both lists may run
+	if len(e.Dropped) > 0 { // The previous process ended during a change, so resources of both lists may be running.
 		l.runner = resources.NewRunner(e.Group, runnerSpecs(e.Dropped), e.Start, e.Stop)
 		l.runner.SetParallel(e.Parallel)
 		l.runner.MarkUnknown(now)
@@ -92,7 +96,7 @@ func newLocalGroup(e RunEntry, now time.Duration, leftover bool) *localGroup {
 	return l
 }
 
-// runnerSpecs are resources as the runner sees them.
+// runnerSpecs converts resource configurations to the form that resources.Runner uses.
 func runnerSpecs(held []state.ResourceConfig) []resources.Spec {
 	out := make([]resources.Spec, 0, len(held))
 	for _, r := range held {
@@ -112,25 +116,26 @@ func runnerSpecs(held []state.ResourceConfig) []resources.Spec {
 	return out
 }
 
-// paramsHash numbers the parameters of a resource: the same parameters, the same number, in every process.
+// paramsHash returns a hash of a resource's parameters. Equal parameters have the same hash in every process.
 func paramsHash(r state.ResourceConfig) uint64 {
 	b, err := json.Marshal(r.Parameters())
 	if err != nil {
-		return 0 // cannot happen: it came out of the log as JSON
+		return 0 // This cannot happen, because the configuration was decoded from JSON.
 	}
 	h := fnv.New64a()
-	h.Write(b) // never fails (hash.Hash)
+	h.Write(b) // A hash.Hash never returns an error.
 	return h.Sum64()
 }
 
-// isStopped reports whether nothing of the group runs here, verified.
+// isStopped reports whether all of the group's resources are verified to be stopped on this node.
 func (l *localGroup) isStopped() bool {
 	p := l.runner.Phase()
 	return !l.leftover && (p == resources.PhaseStopped || p == resources.PhaseStartFailed)
 }
 
-// groupProgress is how far a group has come. Where a step has taken it on, the next one may do so again, and so may whoever
-// looks at the group earlier in a step: the watchdog, a node that leaves.
+// groupProgress summarizes the state of a group, so that a step can detect that it has changed. After a change
+// another step is needed, because the group may be able to advance further, and so may the code that examines
+// it earlier in a step, such as the watchdog and the shutdown.
 type groupProgress struct {
 	phase               resources.Phase
 	heldAt, lastRestart uint64
@@ -142,7 +147,8 @@ func (l *localGroup) progress() groupProgress {
 	return groupProgress{l.runner.Phase(), l.heldAt, l.lastRestart, l.leftover, l.state}
 }
 
-// resourceFor is the resource that a request of the runner is about: as it is held, or as it was.
+// resourceFor returns the configuration that a runner's request refers to, which may be a current or a dropped
+// one.
 func (l *localGroup) resourceFor(r resources.Request) (state.ResourceConfig, bool) {
 	for _, list := range [][]state.ResourceConfig{l.held, l.dropped} {
 		if i := slices.IndexFunc(list, func(h state.ResourceConfig) bool { return h.ID == r.Resource && paramsHash(h) == r.Rev }); i >= 0 {
@@ -152,13 +158,14 @@ func (l *localGroup) resourceFor(r resources.Request) (state.ResourceConfig, boo
 	return state.ResourceConfig{}, false
 }
 
-// groupSet are those on this node.
+// groupSet holds the groups on this node.
 type groupSet struct {
-	byName map[ids.Group]*localGroup // put and drop change it
-	sorted []*localGroup             // nil where it has to be made anew
+	byName map[ids.Group]*localGroup // modified only by put and drop
+	sorted []*localGroup             // cache for sortedGroups; nil if it must be rebuilt
 }
 
-// sortedGroups are the groups on this node, sorted by name. The list is never changed in place.
+// sortedGroups returns the groups sorted by name. The returned slice is never modified, so the caller may add
+// or remove groups while it iterates.
 func (s *groupSet) sortedGroups() []*localGroup {
 	if s.sorted == nil && len(s.byName) > 0 {
 		s.sorted = make([]*localGroup, 0, len(s.byName))
@@ -177,8 +184,8 @@ func (s *groupSet) drop(g ids.Group) {
 	s.sorted = nil
 }
 
-// mayBeRunning reports whether anything may be running here. Where nothing is, a lease that was lost concerns
-// nothing any more: what was granted since may ask for another.
+// mayBeRunning reports whether any resource may be running on this node. If none is, a lost lease no longer
+// matters, and a group that has been granted since may request a new one.
 func (s *groupSet) mayBeRunning() bool {
 	for _, l := range s.byName {
 		if !l.isStopped() {
@@ -188,8 +195,9 @@ func (s *groupSet) mayBeRunning() bool {
 	return false
 }
 
-// hasUnreleasedGroups reports whether a group is on this node that it has not given back, be it only granted. What it has given
-// back is no more a reason to be reset, whether or not the log has heard of it.
+// hasUnreleasedGroups reports whether this node holds a grant that it has not given back, even one that it has
+// not started. A group that it has given back is no longer a reason to reset the machine, whether or not the
+// log has recorded the release.
 func (s *groupSet) hasUnreleasedGroups() bool {
 	for _, l := range s.byName {
 		if l.state.holdsGrant() {
@@ -199,13 +207,14 @@ func (s *groupSet) hasUnreleasedGroups() bool {
 	return false
 }
 
-// isRunning reports whether something of a group runs here that is not given back.
+// isRunning reports whether the named group has not been given back and may have running resources on this
+// node.
 func (s *groupSet) isRunning(name ids.Group) bool {
 	l := s.byName[name]
 	return l != nil && !l.state.isFinal() && !l.isStopped()
 }
 
-// hasNoStrays reports whether no stray is left.
+// hasNoStrays reports whether all strays have been stopped and removed.
 func (s *groupSet) hasNoStrays() bool {
 	for _, l := range s.byName {
 		if l.state == localStray {
@@ -215,17 +224,17 @@ func (s *groupSet) hasNoStrays() bool {
 	return true
 }
 
-// steadyRecheckInterval is how often a group that is at peace is looked at although nothing has happened to it.
+// steadyRecheckInterval is how often a steady group is visited even though no event has concerned it.
 const steadyRecheckInterval = time.Second
 
-// dirtyGroups says which groups of this node an event may concern. A node with hundreds of them that looked at each one
-// after every heartbeat would have no time left for its lease.
+// dirtyGroups records which of this node's groups the current event may concern. A node with hundreds of groups
+// that visited each of them after every heartbeat would have no time left to renew its lease.
 type dirtyGroups struct {
 	all   bool
-	group ids.Group // the only one; "" for none
+	group ids.Group // the only affected group, or ""
 }
 
-// markDirty notes what an applied entry may have changed for the owner of a group.
+// markDirty marks the groups that an applied command may have affected.
 func (o *owner) markDirty(cmd state.Command) {
 	if _, tick := cmd.(state.LeaseTick); tick {
 		return
@@ -239,13 +248,14 @@ func (o *owner) markDirty(cmd state.Command) {
 
 func (o *owner) markAllDirty() { o.dirty.all = true }
 
-// needsVisit reports whether a group is to be looked at now.
+// needsVisit reports whether the current step must examine the group.
 func (o *owner) needsVisit(l *localGroup) bool {
-	return !l.steady || o.dirty.all || o.dirty.group == l.name || o.now >= l.recheckAt // at any step: it is no reason for one
+	// recheckAt is tested in every step, but does not cause one.
+	return !l.steady || o.dirty.all || o.dirty.group == l.name || o.now >= l.recheckAt
 }
 
-// isSteady reports whether nothing is to be done about a group before something happens to it, or its runner's next
-// moment comes: it runs, whole, and the log says so.
+// isSteady reports whether the group needs no attention until an event concerns it or its runner has work to
+// do. That is the case if all of its resources are running, nothing is pending, and the log agrees.
 func (o *owner) isSteady(l *localGroup, g *state.Group) bool {
 	return l.runner.Phase() == resources.PhaseRunning && l.state == localActive && !l.leftover && !l.wasUnmanaged &&
 		len(l.pendingFailures)+len(l.dropped) == 0 && g != nil && g.Owner == o.inc && g.Epoch == l.epoch && g.Phase == state.PhaseStarted &&
@@ -253,7 +263,7 @@ func (o *owner) isSteady(l *localGroup, g *state.Group) bool {
 		!o.st.IsUnmanaged(g)
 }
 
-// scheduleVisit notes when a group is to be looked at next.
+// scheduleVisit records when the group must next be visited.
 func (o *owner) scheduleVisit(l *localGroup) {
 	l.runnerDue = l.runner.NextTick()
 	o.wakeAt(l.runnerDue)

@@ -9,30 +9,34 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// Starts under way at once on one node. Each of them takes processor time, entries and writes from the renewals of the
-// lease under which all of them run; so there are the fewer, the longer a renewal takes to be answered.
+// maxStarts limits the number of concurrent starts on one node. Each start competes for processor time, log
+// entries and disk writes with the renewals of the lease on which all groups depend. The actual limit therefore
+// decreases as renewals take longer. See concurrencyLimit.
 const maxStarts = 32
 
-// maxFreshRenewals bounds the renewals on their way that were sent only because something new was granted: each grant of
-// hundreds would ask for its own, and the answers to the first ones would come when they are forgotten.
+// maxFreshRenewals limits the number of unanswered renewals up to which a new grant triggers an extra one.
+// Without it, each of hundreds of grants would send its own renewal, and the first ones would be forgotten
+// before their answers arrived.
 const maxFreshRenewals = 4
 
-// Urgent reports whether a lease or a power command waits for the message: it goes before all others.
+// Urgent reports whether a lease or a power command is waiting for the message. Urgent messages should be sent
+// before all others.
 func (m Message) Urgent() bool {
 	return m.Renew != nil || m.Renewed != nil || m.Ask != nil || m.Stand != nil
 }
 
-// pacing is what this node knows of how well the cluster carries its starts.
+// pacing holds the state that limits concurrent starts and health checks according to the cluster's load.
 type pacing struct {
-	// renewalLatency is the time from the sending of the newest granted renewal to its answer.
+	// renewalLatency is the time from sending the newest granted renewal to receiving its grant.
 	renewalLatency time.Duration
-	// startsLeft is how many starts may still be begun in this step; -1 while nobody has asked.
+	// startsLeft is how many more starts may begin in this step, or -1 if that has not been computed yet.
 	startsLeft int
-	// monitorsLeft is how many groups may still be monitored in this step, likewise.
+	// monitorsLeft is how many more groups may begin health checks in this step, or -1 if that has not been
+	// computed yet.
 	monitorsLeft int
 }
 
-// handleRenewed takes in a grant, and measures how long the cluster needs for a renewal.
+// handleRenewed processes a lease grant, measures the renewal latency and feeds the watchdog.
 func (o *owner) handleRenewed(r Renewed) {
 	if r.Inc != o.inc {
 		return
@@ -45,9 +49,10 @@ func (o *owner) handleRenewed(r Renewed) {
 	o.watchdog.feed()
 }
 
-// admitStart reports whether one more group may be started now, and counts it. One is always let through that is alone,
-// so that a takeover waits for nothing; and none where others run and the lease is half over, which a renewal in time
-// would have prevented.
+// admitStart reports whether one more group may start now, and if so, counts it. A single start is always
+// admitted while nothing else is running, so that pacing never delays a failover. No start is admitted while
+// other groups are running and half of the usable lease has passed, because a timely renewal would have
+// prevented that.
 func (o *owner) admitStart() bool {
 	if o.pacing.startsLeft < 0 {
 		o.pacing.startsLeft = o.startBudget()
@@ -59,6 +64,7 @@ func (o *owner) admitStart() bool {
 	return true
 }
 
+// startBudget returns how many starts may begin in this step.
 func (o *owner) startBudget() int {
 	limit := concurrencyLimit(o.timing.Renew, max(o.pacing.renewalLatency, o.lease.Waiting(o.now)))
 	busy, waiting, anyRunning := 0, 0, false
@@ -69,7 +75,7 @@ func (o *owner) startBudget() int {
 		}
 		anyRunning = true
 		if o.isStarting(l, limit == maxStarts) && !o.hasElapsed(l.startedAt, o.timing.Renew) {
-			busy++ // one that takes longer is busy with itself
+			busy++ // Only recent operations count. A longer one is waiting for its own resource.
 		}
 	}
 	at, _ := o.lease.Sent()
@@ -79,42 +85,44 @@ func (o *owner) startBudget() int {
 	if free := limit - busy; free >= min(waiting, (limit+1)/2) {
 		return free
 	}
-	return 0 // a few at a time: each time it is written down what may run
+	return 0 // Wait until a batch can start, because every batch rewrites the record.
 }
 
-// isMonitorDue reports whether monitors are all that is to be begun for a group now.
+// isMonitorDue reports whether health checks are the only thing that is due for the group.
 func (l *localGroup) isMonitorDue(now time.Duration) bool {
 	return l.steady && l.runner.Phase() == resources.PhaseRunning && l.runnerDue >= 0 && now >= l.runnerDue
 }
 
-// admitMonitor reports whether the monitors of one more group may be begun now, and counts it. Groups that were started in a
-// row are due in a row, and what looks at all of them at once would keep the lease from being renewed.
+// admitMonitor reports whether the health checks of one more group may begin now, and if so, counts them.
+// Groups that were started together become due together, and checking all of them at once would keep the lease
+// from being renewed.
 func (o *owner) admitMonitor(l *localGroup) bool {
 	if o.pacing.monitorsLeft < 0 {
 		busy := 0
 		for _, x := range o.byName {
 			if x.monitoredAt != 0 && x.runner.IsMonitoring() && !o.hasElapsed(x.monitoredAt, o.timing.Renew) {
-				busy++ // one that takes longer is busy with itself
+				busy++ // Only recent operations count. A longer one is waiting for its own resource.
 			}
 		}
 		o.pacing.monitorsLeft = max(0, concurrencyLimit(o.timing.Renew, max(o.pacing.renewalLatency, o.lease.Waiting(o.now)))-busy)
 	}
 	if o.pacing.monitorsLeft == 0 {
-		return false // the end of one of them is news
+		return false // The end of a running check triggers another step.
 	}
 	o.pacing.monitorsLeft--
 	l.monitoredAt = o.now
 	return true
 }
 
-// concurrencyLimit is how many starts may be under way where a renewal takes so long: all of them up to a sixteenth of the
-// time between two renewals, one from twice that time on.
+// concurrencyLimit returns how many operations may be in progress at the given renewal latency. The result is
+// maxStarts up to a sixteenth of the renewal interval, and falls to 1 for a latency longer than the interval.
 func concurrencyLimit(renew, latency time.Duration) int {
 	return int(min(maxStarts, max(1, 2*renew/max(latency, time.Millisecond))))
 }
 
-// prepareGranted lets the resources of a group that was just granted do what claims nothing while the lease is asked for.
-// Where many groups wait, the answers would be old when their turn comes.
+// prepareGranted lets the resources of a newly granted group perform the part of their start that claims
+// nothing, while the owner waits for its lease. It does nothing if many groups are waiting, because the results
+// would be outdated by the time the group starts.
 func (o *owner) prepareGranted(g *state.Group) {
 	waiting := 0
 	for _, l := range o.sortedGroups() {
@@ -130,12 +138,12 @@ func (o *owner) prepareGranted(g *state.Group) {
 	}
 }
 
-// isStarting reports whether a group is being started. In a cluster that is not quick one counts until the log knows that
-// it runs: the entries that say so are what a renewal waits for.
+// isStarting reports whether the group counts as a start in progress. Unless the cluster is fast, a group
+// counts until the log records that it is running, because renewals have to wait behind those entries.
 func (o *owner) isStarting(l *localGroup, fastCluster bool) bool {
 	switch l.runner.Phase() {
 	case resources.PhaseStarting:
-		return l.runner.Busy() // else it is only seen whether it stays
+		return l.runner.Busy() // An idle runner is only checking that the resources stay up.
 	case resources.PhaseRunning:
 		g := o.st.Group(l.name)
 		return !fastCluster && g != nil && g.Epoch == l.epoch && g.Phase == state.PhaseGranted
@@ -143,14 +151,14 @@ func (o *owner) isStarting(l *localGroup, fastCluster bool) bool {
 	return false
 }
 
-// prepareFailover does the part of a start that claims nothing while the fence is still under way, on the
-// one node that will most likely be granted the groups: two that probe for one address at the same
-// time would each take the other for its holder. It decides as a leader would that knew what this node does: a wrong
-// guess costs nothing.
+// prepareFailover performs the part of a start that claims nothing while a fence is still in progress. Only the
+// node that is most likely to be granted the groups does so, because two nodes that probed for the same address
+// at once would each mistake the other for its holder. To find that node, it makes the plan that a leader would
+// make with this node's facts. A wrong guess is harmless.
 func (o *owner) prepareFailover(cmd state.Command, decide func() plan.Plan) {
 	fence := uint64(0)
 	switch cmd := cmd.(type) {
-	case state.FenceIntent: // a power command that takes effect at once is done before the network has been asked
+	case state.FenceIntent: // Begin at the intent, because a fast power-off finishes sooner than an address probe.
 		fence = o.st.Index
 	case state.FenceBegin:
 		if cmd.Op == fencing.OpOff && cmd.N > 1 {

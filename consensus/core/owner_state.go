@@ -1,7 +1,8 @@
 package core
 
-// localState is the state of a resource group on this node, under one epoch. It records what the node has decided to do
-// with the group. How far the resources have actually started or stopped is the phase of the group's runner.
+// localState is the state of a resource group on this node, under one epoch. It records what the node has
+// decided to do with the group. How far the resources have actually started or stopped is the phase of the
+// group's runner.
 //
 // A group is created in localActive or localStray, and these are the only transitions:
 //
@@ -9,8 +10,8 @@ package core
 //	localActive   -> localStartFailed   the start has failed and has been rolled back
 //	localStopping -> localReleased      every resource is verified to be stopped
 //
-// No transition leads back to localActive. To run the group again, the node needs a grant with a new epoch, for which it
-// creates a new local.
+// No transition leads back to localActive. To run the group again, the node needs a grant with a new epoch, for
+// which it creates a new localGroup.
 type localState int
 
 const (

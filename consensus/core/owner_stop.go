@@ -10,7 +10,7 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// beginStop begins the ordered stop of a group, once.
+// beginStop begins the graceful stop of a group. It is called once for each group.
 func (o *owner) beginStop(l *localGroup, why reason.Reason) {
 	o.raiseTimeouts(l)
 	if l.state == localActive { // A stray remains a stray while it stops.
@@ -27,7 +27,8 @@ func (o *owner) beginStop(l *localGroup, why reason.Reason) {
 	o.emitRuns(l, l.runner.Stop(o.now))
 }
 
-// expediteStop has a stop be done before the machine is reset for want of a lease: to kill a service costs less than that.
+// expediteStop moves the stop deadline forward so that the group stops before lease expiry resets the node.
+// Killing a service is less disruptive than a reset.
 func (o *owner) expediteStop(l *localGroup) {
 	if l.state == localStray || endsByExpiry(l) || !o.hasReached(o.stopBy(l)) {
 		return
@@ -38,7 +39,8 @@ func (o *owner) expediteStop(l *localGroup) {
 	}
 }
 
-// stepStop follows a stop to its end: released, or a stop that failed.
+// stepStop advances a stop. It releases the group once the stop is complete, and reports and retries a stop
+// that has failed.
 func (o *owner) stepStop(l *localGroup, phase resources.Phase) {
 	switch phase {
 	case resources.PhaseStopped, resources.PhaseStartFailed:
@@ -51,11 +53,12 @@ func (o *owner) stepStop(l *localGroup, phase resources.Phase) {
 			state.StopFailed{Group: l.name, Inc: o.inc, Epoch: l.epoch, Why: l.runner.Failure()},
 		)
 		if end, ok := o.lease.Until(); (!ok || o.hasReached(end)) && !endsByExpiry(l) {
-			// It runs without a lease and cannot be stopped: this machine must not live on.
+			// The group is running without a lease and cannot be stopped, so the machine must go down (rule
+			// 22).
 			o.resetMachine(o.selfReason(reason.StopFailed, "group", string(l.name), "why", l.runner.Failure()))
 			return
 		}
-		o.emitRuns(l, l.runner.Stop(o.now)) // for as long as the group is here
+		o.emitRuns(l, l.runner.Stop(o.now)) // Retry for as long as the group is on this node.
 	}
 }
 
@@ -68,8 +71,8 @@ func (o *owner) downtime(name ids.Group) time.Duration {
 	return 0
 }
 
-// stopBeforeLeaseEnds begins to stop everything when the lease is about to end (rule 6), and has the stops that are under way
-// hurry.
+// stopBeforeLeaseEnds begins to stop every group whose lease is about to end (rule 6), and expedites the stops
+// that are already in progress.
 func (o *owner) stopBeforeLeaseEnds() {
 	for _, l := range o.sortedGroups() {
 		if !l.state.holdsGrant() || !o.hasReached(o.stopBy(l)) {
@@ -85,24 +88,27 @@ func (o *owner) stopBeforeLeaseEnds() {
 	}
 }
 
-// stopBy is when the ordered stop of a group must begin unless another grant comes.
+// stopBy returns when the stop of the group must begin unless another lease grant arrives.
 func (o *owner) stopBy(l *localGroup) time.Duration {
 	by := o.lease.StopBy(l.grantedAt)
 	if l.grace > 0 && o.st.Revision == 0 {
-		by = min(by, l.grantedAt+l.grace) // the log is not replayed yet: the lease is the one recorded
+		by = min(by, l.grantedAt+l.grace) // The log has not been replayed yet, so the lease from the record applies.
 	}
 	return by
 }
 
-// isLeaseExpired reports whether what runs of a group has no lease any more.
+// isLeaseExpired reports whether the lease under which the group runs has ended.
 func (o *owner) isLeaseExpired(l *localGroup) bool {
 	end, ok := o.lease.Until()
 	return o.hasElapsed(o.stopBy(l), o.timing.StopBudget) && (!ok || o.hasReached(end))
 }
 
-// resetIfStopOverdue resets the machine if anything still may run at the end of its lease, and no stop that began within it
-// has a part of its budget left: what it runs by then nobody stands for. A stop that began late, because this
-// process did not run, has the whole budget; where others wait for a watchdog that is no risk, it strikes by itself.
+// resetIfStopOverdue resets the machine if a group may still be running after both its lease and the time
+// allowed for its stop have ended, because nothing authorizes the group to run any longer (rule 22). It reports
+// whether it did so.
+//
+// A stop that began late because this process did not run still gets its whole budget. That is safe even if
+// other nodes are waiting for this node's watchdog, because the watchdog fires independently.
 func (o *owner) resetIfStopOverdue() bool {
 	for _, l := range o.sortedGroups() {
 		if l.state != localStopping || l.isStopped() || endsByExpiry(l) {
@@ -116,12 +122,14 @@ func (o *owner) resetIfStopOverdue() bool {
 	return false
 }
 
-// resetDeadline is when the machine is reset for a group that it is stopping, unless a grant of the lease comes.
+// resetDeadline returns when the machine will be reset because of a group that is still stopping, unless a
+// lease grant arrives first.
 func (o *owner) resetDeadline(l *localGroup) time.Duration {
 	return max(o.stopBy(l), l.stopBeganAt, o.extendedStopStart(l)) + o.stopAllowance(l)
 }
 
-// firstUnleasedGroup is the first group that may run here without a lease, and is not in people's hands; "" for none.
+// firstUnleasedGroup returns the first managed group that may be running without a lease and does not end by
+// expiry, or "" if there is none.
 func (o *owner) firstUnleasedGroup() ids.Group {
 	for _, l := range o.sortedGroups() {
 		if g := o.st.Group(l.name); !l.isStopped() && !endsByExpiry(l) && o.isLeaseExpired(l) && (g == nil || !o.st.IsUnmanaged(g)) {
@@ -131,9 +139,10 @@ func (o *owner) firstUnleasedGroup() ids.Group {
 	return ""
 }
 
-// stopAllowance is how long an ordered stop may take beyond the end of its lease. What the reset after the stop budget is
-// for is that the others, who wait for a proof of death, get one soon; where the log says that there are none, the
-// group's own time counts. A watchdog knows nothing of that, and strikes.
+// stopAllowance returns how long a stop may take before the machine is reset. That is normally
+// Timing.StopBudget, because the purpose of the reset is to give the other nodes their proof soon. If
+// canStopSlowly is true, no node is waiting for proof, and the group gets its own stop timeout if that is
+// longer. A watchdog makes no such allowance.
 func (o *owner) stopAllowance(l *localGroup) time.Duration {
 	if o.canStopSlowly() {
 		return max(o.timing.StopBudget, l.stopTimeout)
@@ -141,7 +150,8 @@ func (o *owner) stopAllowance(l *localGroup) time.Duration {
 	return o.timing.StopBudget
 }
 
-// extendedStopStart is when the time began that the stop of a group has which nobody waits for; zero for any other.
+// extendedStopStart returns when the runner last began to count the stop timeout, if canStopSlowly is true.
+// Otherwise it returns zero.
 func (o *owner) extendedStopStart(l *localGroup) time.Duration {
 	if o.canStopSlowly() {
 		return max(l.runner.StopBeganAt(), 0)
@@ -149,11 +159,13 @@ func (o *owner) extendedStopStart(l *localGroup) time.Duration {
 	return 0
 }
 
-// canStopSlowly reports whether nobody waits for a proof that this machine is dead, and no watchdog strikes.
+// canStopSlowly reports whether no node is waiting for proof that this machine is down, and no watchdog can
+// fire.
 func (o *owner) canStopSlowly() bool { return !o.watchdog.mayFire() && o.quorumLostToShutdown() }
 
-// quorumLostToShutdown reports whether so many voters have left in order, by the log, that the others are no majority: until one of
-// them is back nobody can own anything anew, and whoever is back finds in the log what this node owns.
+// quorumLostToShutdown reports whether the log shows that so many voters have shut down cleanly that the rest
+// are not a quorum. No group can be granted until one of them returns, and a node that returns finds this
+// node's groups in the log.
 func (o *owner) quorumLostToShutdown() bool {
 	voters, remaining := 0, 0
 	for _, s := range o.servers {
@@ -167,7 +179,8 @@ func (o *owner) quorumLostToShutdown() bool {
 	return voters > 0 && 2*remaining <= voters
 }
 
-// releaseWithoutWatchdog returns what was granted and can not be started for want of a watchdog.
+// releaseWithoutWatchdog gives back the groups that cannot be started because the required watchdog could not
+// be armed.
 func (o *owner) releaseWithoutWatchdog() {
 	if !o.watchdog.isKnownMissing() {
 		return
@@ -179,7 +192,7 @@ func (o *owner) releaseWithoutWatchdog() {
 	}
 }
 
-// stopRunning begins the ordered stop of everything that runs here.
+// stopRunning begins the graceful stop of every active group that may be running.
 func (o *owner) stopRunning(why reason.Reason) {
 	for _, l := range o.sortedGroups() {
 		if l.state == localActive && !l.isStopped() {
@@ -188,8 +201,8 @@ func (o *owner) stopRunning(why reason.Reason) {
 	}
 }
 
-// stopAll begins the clean stop of every group that need not wait for another one. It reports whether anything still
-// runs.
+// stopAll begins to stop, for a clean shutdown, every active group for which mustWait returns false. It reports
+// whether anything may still be running.
 func (o *owner) stopAll(mustWait func(ids.Group) bool) bool {
 	running := false
 	for _, l := range o.sortedGroups() {
@@ -201,7 +214,8 @@ func (o *owner) stopAll(mustWait func(ids.Group) bool) bool {
 	return running
 }
 
-// isStopStuck reports whether a stop has taken all of its group's time and more: whatever still runs then is not waited for.
+// isStopStuck reports whether a stop has exceeded the group's stop timeout by a whole lease period. A shutdown
+// does not wait any longer than that.
 func (o *owner) isStopStuck() bool {
 	for _, l := range o.byName {
 		if l.state.hasBegunStop() && !l.isStopped() && o.hasElapsed(l.stopBeganAt, l.stopTimeout+o.timing.Lease) {
@@ -211,8 +225,8 @@ func (o *owner) isStopStuck() bool {
 	return false
 }
 
-// raiseTimeouts gives a group that runs the longer times of a configuration that came after its grant. Shorter ones count from
-// its next grant on: what is under way was begun with the others.
+// raiseTimeouts gives a group the timeouts of a configuration that is newer than its grant, if they are longer.
+// Shorter timeouts apply only from the next grant, because operations in progress were begun with the old ones.
 func (o *owner) raiseTimeouts(l *localGroup) {
 	if conf := o.st.Config.Group(l.name); conf != nil {
 		l.startTimeout, l.stopTimeout = max(l.startTimeout, conf.StartTimeout), max(l.stopTimeout, conf.StopTimeout)
@@ -220,14 +234,17 @@ func (o *owner) raiseTimeouts(l *localGroup) {
 	}
 }
 
-// StopProgress says that the time for the stop of a group began so long ago: after the start that it had to wait for, or anew
-// since it gets on (resources.ErrAdvancing). The leader, who fences a silent owner when it is over, counts it from there.
+// StopProgress reports that the timeout of a group's stop began Ago before the renewal, which is later than the
+// Revoke. Either the stop had to wait for a start to finish, or its timeout was restarted because it is making
+// progress (resources.ErrAdvancing). The leader, which fences an owner that reports nothing within the timeout,
+// counts from that time.
 type StopProgress struct {
 	Group ids.Group     `json:"group"`
 	Ago   time.Duration `json:"ago"`
 }
 
-// stopProgress lists the stops that go with every renewal.
+// stopProgress lists the stops whose timeout began later than the stop itself. The list is sent with every
+// renewal.
 func (o *owner) stopProgress() []StopProgress {
 	var out []StopProgress
 	for _, l := range o.sortedGroups() {
@@ -238,10 +255,12 @@ func (o *owner) stopProgress() []StopProgress {
 	return out
 }
 
-// stopStrays stops what may have been left running on this boot. It is done only where no record of this boot exists: a
-// record says exactly what may run (rule 5). Of a group that this boot owns by the log that is what the log says that it
-// holds, which may be something else by now, and what is configured. Of any other one nothing was started here: what
-// runs is somebody else's, unless it is shown to be the group's own.
+// stopStrays stops whatever may have been left running on this boot. It does nothing if a record of this boot
+// exists, because a record lists exactly what may be running (rule 5).
+//
+// For a group that the log assigns to this boot, it stops both the resources that the log lists as held and the
+// configured ones, which may differ by now. picket has started no other group on this boot, so for those groups
+// it stops a running resource only if the resource can be shown to belong to the group.
 func (o *owner) stopStrays() {
 	if o.opt.HasRecord {
 		return
@@ -256,7 +275,7 @@ func (o *owner) stopStrays() {
 		if own != nil && own.Epoch != 0 && own.Owner.SameBoot(o.inc) {
 			right, held, dropped = resources.RightOwner, mergeResources(own.Held, held), own.Dropped
 		} else if own != nil && own.Unmanaged || o.st.Node(o.opt.Self).Maintenance {
-			continue // what runs of it is in people's hands
+			continue // An operator is responsible for the group's resources.
 		}
 		o.stopStray(RunEntry{
 			Group:    g.Name,
@@ -269,12 +288,13 @@ func (o *owner) stopStrays() {
 	}
 	for i := range o.st.Groups {
 		if g := &o.st.Groups[i]; g.Epoch != 0 && g.Owner.SameBoot(o.inc) {
-			o.stopStray(runEntryFor(g), resources.RightOwner) // dropped from the configuration while it was owned
+			// The group was removed from the configuration while this boot owned it.
+			o.stopStray(runEntryFor(g), resources.RightOwner)
 		}
 	}
 }
 
-// stopStray stops, verified, what a group may have left running, once for each group.
+// stopStray adds a group as a stray and begins to stop it, unless the group is already present.
 func (o *owner) stopStray(e RunEntry, right resources.StopRight) {
 	if _, ok := o.byName[e.Group]; ok {
 		return
@@ -286,7 +306,7 @@ func (o *owner) stopStray(e RunEntry, right resources.StopRight) {
 	o.beginStop(l, o.selfReason(reason.CleanStop))
 }
 
-// mergeResources is the resources of both lists; where they share an id, as the first has it.
+// mergeResources returns the resources of both lists. If an ID appears in both, the entry from a is used.
 func mergeResources(a, b []state.ResourceConfig) []state.ResourceConfig {
 	out := slices.Clone(a)
 	for _, r := range b {

@@ -7,7 +7,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// How long a watchdog that could not be armed is left alone, before it is declared and tried again.
+// The delay before a watchdog that could not be armed is declared and retried starts at minRearmDelay, and
+// doubles with each failure up to maxRearmDelay.
 const (
 	minRearmDelay = 10 * time.Second
 	maxRearmDelay = 10 * time.Minute
@@ -23,37 +24,38 @@ const (
 type dogPhase int
 
 const (
-	dogUnknown dogPhase = iota // nothing was asked of it yet
-	dogRelaxed                 // nothing runs here: disarmed, or fed freely
-	dogAsked                   // to be armed; no answer yet
-	dogArmed                   // armed, and fed by grants only
-	dogFailed                  // it could not be armed
+	dogUnknown dogPhase = iota // no request has been made yet
+	dogRelaxed                 // nothing is running; disarmed, or fed without lease grants
+	dogAsked                   // a WatchdogHold is waiting for its answer
+	dogArmed                   // armed, and fed only on lease grants
+	dogFailed                  // could not be armed, or was lost
 )
 
-// watchdog is the owner's side of the device: what it may be asked for, and when.
+// watchdog decides when the owner arms, feeds and relaxes the watchdog device.
 type watchdog struct {
 	*shared
 	groups guardedGroups
 	phase  dogPhase
-	// armedAt is the reading after which nothing but a grant feeds it (dogArmed).
+	// armedAt is the time after which only lease grants have fed the watchdog. It is valid in dogArmed.
 	armedAt time.Duration
-	// facts is the device package's newest word, told that there was one, err why there is no watchdog.
+	// facts is the newest description of the device, and reported is true once the caller has reported on the
+	// device. err explains why there is no usable watchdog.
 	facts    *state.Watchdog
 	reported bool
 	err      string
-	// leftoverTimeout is the timeout of the timer that an earlier process of this boot left running over what it ran;
-	// zero where none did, and once this process has armed it itself.
+	// leftoverTimeout is the timeout of a timer that an earlier process of this boot left running to guard its
+	// groups. It is zero if there is no such timer, or once this process has armed or relaxed the watchdog.
 	leftoverTimeout time.Duration
-	// lastFed is the sending of the newest renewal whose grant was handed on to the watchdog.
+	// lastFed is the send time of the newest renewal whose grant was passed on to the watchdog.
 	lastFed time.Duration
 	everFed bool
-	// retryAt is when it may be tried again after pause, the patience after a failure.
+	// retryAt is when arming may be retried after a failure, and retryDelay is the current backoff.
 	retryAt, retryDelay time.Duration
-	// relaxSent: that nothing runs here was said, and nothing was asked for since.
+	// relaxSent is true if a WatchdogRelax has been emitted and no WatchdogHold has followed it.
 	relaxSent bool
 }
 
-// guardedGroups is what the watchdog asks of the owner.
+// guardedGroups is the part of the owner that the watchdog uses.
 type guardedGroups interface {
 	mayBeRunning() bool
 	hasUnreleasedGroups() bool
@@ -62,7 +64,8 @@ type guardedGroups interface {
 	stopRunning(why reason.Reason)
 }
 
-// newWatchdog judges what an earlier process of this boot may have left behind.
+// newWatchdog returns a watchdog whose state reflects what an earlier process of this boot may have left
+// behind.
 func newWatchdog(s *shared, groups guardedGroups) *watchdog {
 	w := &watchdog{shared: s, groups: groups}
 	for _, e := range s.opt.Record {
@@ -74,12 +77,14 @@ func newWatchdog(s *shared, groups guardedGroups) *watchdog {
 	return w
 }
 
-// allowsStart reports whether a group may be started, as far as the watchdog goes (rule 7). What already
-// ran before a watchdog was wanted is taken over without: it is guarded from its next own grant on.
+// allowsStart reports whether the watchdog's state allows a group to start (rule 7). leftover is true if the
+// group is only being adopted. A group that was already running before a watchdog was configured is adopted
+// without one, and is guarded from this process's next lease grant on.
 func (w *watchdog) allowsStart(leftover bool) bool {
 	switch {
 	case w.phase == dogArmed:
-		// A longer timeout is in the log before anything relies on it (rule 12), and that no duplicate counts.
+		// A longer timeout must be in the log before anything relies on it (rule 12). The log must also not
+		// claim that a duplicate descriptor prevents the feed on close.
 		declared := w.declaredWatchdog()
 		return declared == nil || w.facts == nil || (w.facts.Longest <= declared.Longest && !declared.Held)
 	case w.leftoverTimeout > 0:
@@ -90,7 +95,8 @@ func (w *watchdog) allowsStart(leftover bool) bool {
 	return !w.wantsWatchdog()
 }
 
-// earliestRenewal is the reading that the renewal behind a start's grant must be younger than.
+// earliestRenewal returns the time after which a renewal must have been sent to allow the start of a group that
+// was granted at grantedAt (rule 7).
 func (w *watchdog) earliestRenewal(grantedAt time.Duration) time.Duration {
 	if w.phase == dogArmed {
 		return max(grantedAt, w.armedAt)
@@ -98,8 +104,9 @@ func (w *watchdog) earliestRenewal(grantedAt time.Duration) time.Duration {
 	return grantedAt
 }
 
-// step asks for what the watchdog must be now. While anything may run it is fed by grants only, and
-// opened, if at all, on a grant of this process's own: opening feeds (rule 13).
+// step arms or relaxes the watchdog as needed. While anything may be running, the watchdog is fed only on lease
+// grants. It is also opened only on a lease grant to this process, because opening the device feeds it (rule
+// 13).
 func (w *watchdog) step() {
 	switch {
 	case w.phase == dogAsked:
@@ -112,8 +119,8 @@ func (w *watchdog) step() {
 	}
 }
 
-// relax says that nothing runs here. A process that has just started says it as well: the one before may have
-// ended after everything was at rest and before it could say so.
+// relax emits a WatchdogRelax, once, because nothing is running. A process that has just started does so too,
+// because its predecessor may have ended after stopping everything but before relaxing the watchdog.
 func (w *watchdog) relax() {
 	if w.relaxSent || (w.phase == dogUnknown && !w.wantsWatchdog() && w.st.Revision != 0) {
 		return
@@ -125,7 +132,8 @@ func (w *watchdog) relax() {
 	w.emit(WatchdogRelax{})
 }
 
-// guardRunning arms the watchdog over what may be running already, on a grant of this process's own.
+// guardRunning arms the watchdog while groups may already be running. It waits for a lease grant to this
+// process, and the open replaces the feed for that grant.
 func (w *watchdog) guardRunning() {
 	if w.phase == dogArmed || (w.leftoverTimeout == 0 && !w.wantsWatchdog()) || w.facts == nil && w.leftoverTimeout == 0 || !w.canTryArm() {
 		return
@@ -138,11 +146,11 @@ func (w *watchdog) guardRunning() {
 
 func (w *watchdog) isArmed() bool { return w.phase == dogArmed }
 
-// mayFire reports whether a timer may be running over what runs here.
+// mayFire reports whether a watchdog timer may be running, whether this process or an earlier one armed it.
 func (w *watchdog) mayFire() bool { return w.isArmed() || w.leftoverTimeout > 0 }
 
-// isKnownMissing reports whether the watchdog that is wanted here could not be armed, and the log knows that there is none:
-// before, what is given back would be granted to this node again.
+// isKnownMissing reports whether the configured watchdog could not be armed and the log shows that this node
+// has none. If a group were given back before the log showed that, it would be granted to this node again.
 func (w *watchdog) isKnownMissing() bool {
 	n := w.st.Node(w.opt.Self)
 	return w.phase == dogFailed && n != nil && n.Watchdog == nil && w.wantsWatchdog()
@@ -152,6 +160,8 @@ func (w *watchdog) failureReason() reason.Reason {
 	return w.selfReason(reason.WatchdogFailed, "why", w.err)
 }
 
+// canTryArm reports whether the watchdog may be armed now, which is not the case during the backoff after a
+// failure.
 func (w *watchdog) canTryArm() bool {
 	return w.phase != dogFailed || w.hasReached(w.retryAt)
 }
@@ -161,7 +171,7 @@ func (w *watchdog) arm(adopt bool) {
 	w.emit(WatchdogHold{Adopt: adopt})
 }
 
-// feed hands a new grant on to the watchdog.
+// feed emits a WatchdogFeed if the watchdog is armed and a newer renewal has been granted.
 func (w *watchdog) feed() {
 	at, ok := w.groups.lastGrantedRenewal()
 	if w.phase != dogArmed || !ok || (w.everFed && at <= w.lastFed) {
@@ -171,19 +181,19 @@ func (w *watchdog) feed() {
 	w.emit(WatchdogFeed{Sent: at})
 }
 
-// handleFacts takes in what the device's package knows. A watchdog that is lost while it guards something cannot be
-// fed any more: what it guards is stopped in order before it strikes.
+// handleFacts stores a new description of the device. A watchdog that is lost while it is armed can no longer
+// be fed, so the groups that it guards are stopped gracefully before it fires.
 func (w *watchdog) handleFacts(e WatchdogFacts) {
 	w.reported, w.facts = true, e.Facts
 	if e.Err != "" || w.phase != dogFailed {
-		w.err = e.Err // A device that is present but could not be armed keeps the reason for that.
+		w.err = e.Err // A device that is present but could not be armed keeps the reason for that failure.
 	}
 	if e.Facts == nil && e.Err != "" && w.phase == dogArmed {
 		w.markFailed(e.Err)
 	}
 }
 
-// handleReady takes in the answer to that.
+// handleReady processes the answer to a WatchdogHold.
 func (w *watchdog) handleReady(e WatchdogReady) {
 	if w.phase != dogAsked {
 		return
@@ -196,16 +206,16 @@ func (w *watchdog) handleReady(e WatchdogReady) {
 		w.leftoverTimeout = 0
 		w.retryDelay = 0
 		if w.groups.mayBeRunning() {
-			w.groups.requestRecord() // whoever comes after this process finds a timer running
+			w.groups.requestRecord() // The next process must know that a timer is running.
 		}
 		return
 	}
 	w.markFailed(e.Err)
 }
 
-// markFailed is a watchdog that could not be armed, or that is gone: it guards nothing from now on, and the node
-// starts nothing until it can be armed. What it guarded, or what an earlier process left under its timer, is
-// stopped in order; what never had one runs on.
+// markFailed handles a watchdog that could not be armed or has been lost. The node starts nothing until the
+// watchdog can be armed again. If the running groups were guarded by this watchdog, or by the timer of an
+// earlier process, they are stopped gracefully. Groups that never had a watchdog keep running.
 func (w *watchdog) markFailed(err string) {
 	guarding := w.phase == dogArmed || w.leftoverTimeout > 0
 	w.phase, w.facts, w.err = dogFailed, nil, err
@@ -218,17 +228,18 @@ func (w *watchdog) markFailed(err string) {
 	}
 }
 
-// declaration is what the log should say of this node's watchdog: that from then on nothing runs on this boot
-// unless that watchdog is armed. So it is nil while that is not so. A process that may find something running
-// under the timer of the one before it only goes on with what was declared then (state.Guard).
+// declaration returns the watchdog that this node should declare in the log. A declaration promises that
+// nothing runs on this boot from then on unless that watchdog is armed, so the result is nil while the promise
+// would not hold. If groups may be running under the timer of the previous process, the declaration only
+// continues what that process declared (see state.Guard).
 func (w *watchdog) declaration() *state.Watchdog {
 	if w.facts == nil || !w.wantsWatchdog() || (w.phase == dogFailed && !w.hasReached(w.retryAt)) {
 		return nil
 	}
 	facts := *w.facts
 	facts.Armed = w.phase == dogArmed
-	// A duplicate that process 1 keeps spares no feed: when that becomes systemd-shutdown it closes it, and what cannot
-	// be unmounted runs on for a while.
+	// A duplicate descriptor in PID 1 does not prevent the feed on close. PID 1 closes it when it becomes
+	// systemd-shutdown, and file systems that cannot be unmounted remain in use for a while after that.
 	facts.Held = false
 	if w.groups.mayBeRunning() && !facts.Armed && w.leftoverTimeout == 0 {
 		return nil
@@ -236,7 +247,7 @@ func (w *watchdog) declaration() *state.Watchdog {
 	return &facts
 }
 
-// armedTimeout is the timeout of the timer that runs over what this node runs, zero for none.
+// armedTimeout returns the timeout of the timer that guards this node's groups, or zero if there is none.
 func (w *watchdog) armedTimeout() time.Duration {
 	if w.isArmed() && w.facts != nil {
 		return w.facts.Timeout
@@ -244,5 +255,5 @@ func (w *watchdog) armedTimeout() time.Duration {
 	return w.leftoverTimeout
 }
 
-// hasReported reports whether there was a word on the device since this process began.
+// hasReported reports whether the caller has reported on the device since this process started.
 func (w *watchdog) hasReported() bool { return w.reported }

@@ -10,23 +10,24 @@ import (
 	"github.com/picket-ha/picket/heartbeat"
 )
 
-// peers is what this node hears of the others: the links that its detector follows, and what is worth as much.
+// peers tracks what this node knows about the liveness of the other nodes, from the heartbeat failure detector,
+// from Raft and from refused connections.
 type peers struct {
 	*shared
 	detector          *heartbeat.Detector
 	hasPath           map[ids.Node]bool
-	noPathSince       map[ids.Node]time.Duration // admitted, and no path leads there from here: since when
-	offPathBeats      map[nodeBoot]offPathBeat   // newest heartbeats that came in where no path is known
-	silentSince       map[ids.Node]time.Duration // who is silent here, and since when
-	reportedSilent    []ids.Node                 // whom this node does not hear, as its heartbeats say
+	noPathSince       map[ids.Node]time.Duration // admitted nodes to which this node has no path, and since when
+	offPathBeats      map[nodeBoot]offPathBeat   // newest heartbeats that arrived outside any known path
+	silentSince       map[ids.Node]time.Duration // nodes that are silent here, and since when
+	reportedSilent    []ids.Node                 // nodes that this node's heartbeats list as silent
 	refusals          map[ids.Node]*refusal
 	progress          map[ids.Node]*logProgress
-	unresponsiveSince map[ids.Node]time.Duration // who does not answer raft, and since when
-	recoveredAt       map[ids.Node]time.Duration // when that ended last
-	responsive        []ids.Node                 // who has just answered raft
-	// linksDirty says that something has changed on a link, here or by the word of others.
+	unresponsiveSince map[ids.Node]time.Duration // nodes that do not answer Raft, and when that was reported
+	recoveredAt       map[ids.Node]time.Duration // when each node last resumed answering Raft
+	responsive        []ids.Node                 // nodes that have just answered Raft
+	// linksDirty is true if a link has changed, according to this node's detector or a peer's heartbeat.
 	linksDirty bool
-	isolatedAt time.Duration // when this node last heard nobody at all, of those that it ever heard
+	isolatedAt time.Duration // when this node last could reach no peer, after having reached one
 }
 
 func newPeers(s *shared) *peers {
@@ -52,10 +53,11 @@ func (p *peers) detectorConfig() heartbeat.Config {
 
 func (p *peers) applyTiming() { p.detector.SetConfig(p.detectorConfig()) }
 
-// view is what the heartbeats of a node say now.
+// view returns the failure detector's current view of node n.
 func (p *peers) view(n ids.Node) heartbeat.PeerView { return p.detector.Peer(p.now, n) }
 
-// sinceIsolated is how long ago this node last heard nobody at all; 0: never.
+// sinceIsolated returns the time since this node last could reach no peer at all, or 0 if that has never
+// happened.
 func (p *peers) sinceIsolated() time.Duration {
 	if p.isolatedAt == 0 {
 		return 0
@@ -63,13 +65,15 @@ func (p *peers) sinceIsolated() time.Duration {
 	return max(1, p.now-p.isolatedAt)
 }
 
-// noteStoreUnreachable notes that the store of the third vote is not heard either.
+// noteStoreUnreachable records that this node is isolated if its partner is silent while the witness store
+// cannot be reached either.
 func (p *peers) noteStoreUnreachable() {
 	if other := p.view(p.partner()); other.Ever && other.Silent {
 		p.isolatedAt = p.now
 	}
 }
 
+// isReachable reports whether node n has sent a heartbeat to this process and has not become silent since.
 func (p *peers) isReachable(n ids.Node) bool {
 	peer := p.view(n)
 	return peer.Ever && !peer.Silent
@@ -96,7 +100,7 @@ func (p *peers) views() []heartbeat.PeerView { return p.detector.Peers(p.now) }
 
 func (p *peers) links() []heartbeat.LinkView { return p.detector.Links(p.now) }
 
-// step follows the detector and tells of every transition.
+// step advances the failure detector, reports every change of a link, and updates the list of silent nodes.
 func (p *peers) step() {
 	for _, ch := range p.detector.Tick(p.now) {
 		name := string(ch.Peer) + ":" + ch.Interface
@@ -119,7 +123,9 @@ func (p *peers) step() {
 	for _, peer := range p.detector.Peers(p.now) {
 		anyEver, anyNow = anyEver || peer.Ever, anyNow || !peer.Silent
 		if peer.Silent {
-			ageOrStart(p.silentSince, peer.Peer, p.now) // from now on another's word counts, whoever comes to lead
+			// Another voter's agreement counts from this time on. Every node tracks it, because any node may
+			// become the leader.
+			ageOrStart(p.silentSince, peer.Peer, p.now)
 		} else {
 			delete(p.silentSince, peer.Peer)
 		}
@@ -133,7 +139,7 @@ func (p *peers) step() {
 	}
 }
 
-// handleBeat takes in a heartbeat; it reports whether it counts.
+// handleBeat processes a heartbeat, and reports whether the failure detector accepted it.
 func (p *peers) handleBeat(e Beat) bool {
 	was := p.view(e.Beat.From)
 	if !p.detector.RecordBeat(p.now, e.Interface, e.Beat) {
@@ -152,14 +158,15 @@ func (p *peers) handleBeat(e Beat) bool {
 	return true
 }
 
-// refusal is a peer whose kernel refuses connections, or did and has not been heard since.
+// refusal describes a peer whose kernel refuses connections, or did so and has sent no heartbeat since.
 type refusal struct {
 	at    time.Duration
-	ended bool // it accepts connections again
+	ended bool // the peer accepts connections again
 }
 
-// handleRefusal notes a peer's refusals. One that accepts connections again has a daemon that has only just
-// started: its grace goes on until it is heard, or it would be called lost on the very moment it is back.
+// handleRefusal records whether a peer refuses connections. A peer that accepts connections again has a daemon
+// that has only just started. Its grace period therefore continues until its first heartbeat arrives, because
+// it would otherwise be declared lost at the very moment of its return.
 func (p *peers) handleRefusal(e ConnectionRefused) {
 	r := p.refusals[e.Peer]
 	switch peer := p.view(e.Peer); {
@@ -176,13 +183,14 @@ func (p *peers) handleRefusal(e ConnectionRefused) {
 
 func (p *peers) isRefusing(n ids.Node) bool { return p.refusals[n] != nil }
 
-// isRestarting reports whether the daemon of a node is being started anew, by what its kernel answers.
+// isRestarting reports whether the daemon of node n appears to be restarting, because its kernel began to
+// refuse connections less than Timing.RestartGrace ago.
 func (p *peers) isRestarting(n ids.Node) bool {
 	r := p.refusals[n]
 	return r != nil && !p.hasElapsed(r.at, p.timing.RestartGrace)
 }
 
-// silentFor is for how long a node has been silent here, 0 where it is not.
+// silentFor returns how long node n has counted as silent on this node, or 0 if it is not silent.
 func (p *peers) silentFor(n ids.Node) time.Duration {
 	if !p.view(n).Silent {
 		delete(p.silentSince, n)
@@ -191,7 +199,7 @@ func (p *peers) silentFor(n ids.Node) time.Duration {
 	return ageOrStart(p.silentSince, n, p.now)
 }
 
-// discountDelay takes the time out in which this process did not run.
+// discountDelay removes the time in which this process did not run from the ages that count against peers.
 func (p *peers) discountDelay(by time.Duration, shift func(time.Duration) time.Duration) {
 	p.detector.DiscountStall(p.now, by)
 	p.discountProgressDelay(shift)
@@ -205,8 +213,9 @@ func (p *peers) prune(a liveKeys) {
 	retainKeys(p.recoveredAt, a.nodes)
 }
 
-// isLeaving reports whether a node is stopping cleanly or has, by its newest heartbeat or by the log: of two that leave at
-// the same moment the later one knows of the earlier one, whatever their heartbeats have said yet.
+// isLeaving reports whether a node is shutting down cleanly or has done so, according to its newest heartbeat
+// or the log. The log matters when two nodes shut down at the same time: the later one in the log knows of the
+// earlier one, even if no heartbeat has shown it yet.
 func (p *peers) isLeaving(name ids.Node) bool {
 	if name == p.opt.Self {
 		return p.stage >= lifeLeaving
@@ -215,7 +224,7 @@ func (p *peers) isLeaving(name ids.Node) bool {
 	return b.Leaving || n != nil && n.Leaving && n.Up.Boot == b.Boot && n.Up.Gen == b.Gen
 }
 
-// fillHeartbeat puts what this node hears into a heartbeat.
+// fillHeartbeat adds this node's view of its peers and links to a heartbeat.
 func (p *peers) fillHeartbeat(now time.Duration, b *heartbeat.Beat) {
 	b.Silent = p.reportedSilent
 	for n := range p.refusals {

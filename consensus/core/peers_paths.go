@@ -9,18 +9,21 @@ import (
 	"github.com/picket-ha/picket/heartbeat"
 )
 
+// nodeBoot identifies one boot of a node.
 type nodeBoot struct {
 	node ids.Node
 	boot ids.Boot
 }
 
+// offPathBeat holds the sequence number and arrival time of a heartbeat that arrived outside any known path.
 type offPathBeat struct {
 	seq uint64
 	at  time.Duration
 }
 
-// handleOffPath takes in a sign of life that no link brought: it lifts no silence, and contradicts every word of it. Only
-// boots that matter are remembered, by their newest sequence: a recording is no sign.
+// handleOffPath records a heartbeat that did not arrive on a known link. It does not make the sender reachable,
+// but it contradicts any claim that the sender is silent. Only relevant boots are tracked, and only a higher
+// sequence number counts, so that a replayed packet is not a sign of life.
 func (p *peers) handleOffPath(e OffPath) {
 	k := nodeBoot{e.From, e.Boot}
 	maps.DeleteFunc(p.offPathBeats, func(k nodeBoot, _ offPathBeat) bool { return !p.isRelevantBoot(k) })
@@ -29,13 +32,13 @@ func (p *peers) handleOffPath(e OffPath) {
 	}
 }
 
-// isRelevantBoot reports whether a boot is its node's newest, or waits for a proof of death.
+// isRelevantBoot reports whether a boot is the newest one of its node or is the target of an open fence.
 func (p *peers) isRelevantBoot(k nodeBoot) bool {
 	n := p.st.Node(k.node)
 	return n != nil && (n.Up.Boot == k.boot || p.st.OpenFence(k.node, k.boot) != nil)
 }
 
-// hasRecentOffPathBeat reports whether such a sign of a node came within Dead.
+// hasRecentOffPathBeat reports whether an off-path heartbeat from node n has arrived within Timing.Dead.
 func (p *peers) hasRecentOffPathBeat(n ids.Node) bool {
 	for k, s := range p.offPathBeats {
 		if k.node == n && !p.hasExceeded(s.at, p.timing.Dead) {
@@ -45,9 +48,10 @@ func (p *peers) hasRecentOffPathBeat(n ids.Node) bool {
 	return false
 }
 
-// silentNodes lists the nodes that this one does not hear, sorted: those that are silent on every link, and those to which
-// it has had no link for as long. Whoever is not in the list is heard, and that is a word which holds a proof of death
-// back.
+// silentNodes returns the sorted list of nodes that this node's heartbeats report as silent. These are the
+// nodes that are silent on every link, and those to which this node has had no path for Timing.Dead. Other
+// nodes treat any node that is missing from the list as alive, which blocks the confirmation of its fence (rule
+// 11).
 func (p *peers) silentNodes() []ids.Node {
 	var out []ids.Node
 	for _, peer := range p.detector.Peers(p.now) {
@@ -68,7 +72,7 @@ func (p *peers) silentNodes() []ids.Node {
 	return out
 }
 
-// discountPathDelay takes the time out in which this process did not run.
+// discountPathDelay shifts the path timestamps by the time in which this process did not run.
 func (p *peers) discountPathDelay(shift func(time.Duration) time.Duration) {
 	for n, at := range p.noPathSince {
 		p.noPathSince[n] = shift(at)
@@ -78,14 +82,15 @@ func (p *peers) discountPathDelay(shift func(time.Duration) time.Duration) {
 	}
 }
 
-// lacksPath reports whether no path has led to a node for so long that it counts as not heard.
+// lacksPath reports whether this node has had no path to node n for longer than Timing.Dead.
 func (p *peers) lacksPath(n ids.Node) bool {
 	at, ok := p.noPathSince[n]
 	return ok && p.hasExceeded(at, p.timing.Dead)
 }
 
-// hasLinkTo reports whether the sender of a heartbeat has a link to a node: only then is its silence a word. Where the
-// heartbeat had no room for its links, it has one.
+// hasLinkTo reports whether the sender of a heartbeat has a link to the given node. Only then does its report
+// that the node is silent count as evidence. If the heartbeat lists no links because they did not fit, the
+// sender is assumed to have one.
 func hasLinkTo(b heartbeat.Beat, to ids.Node) bool {
 	return len(b.Links) == 0 || slices.ContainsFunc(b.Links, func(l heartbeat.LinkView) bool { return l.Peer == to })
 }

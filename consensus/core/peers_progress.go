@@ -10,20 +10,20 @@ import (
 	"github.com/picket-ha/picket/heartbeat"
 )
 
-// logProgress is how far another node has come in the log, by its heartbeats and on this node's clock. Nobody's clock is
-// compared, and no entry is timed: a mark is set at this node's newest entry, and moved on when the other has reached
-// it.
+// logProgress tracks how far another node has applied the log, according to its heartbeats and on this node's
+// clock. It neither compares clocks nor times each entry. Instead it sets a mark at this node's newest entry,
+// and moves the mark when the other node reaches it.
 type logProgress struct {
 	session    uint64
-	applied    uint64        // the newest entry that it said it has applied
-	advancedAt time.Duration // when that rose, or when the process began; 0: neither was seen
-	mark       uint64        // an entry that this node had applied
-	markedAt   time.Duration // when the mark was set
-	lastLag    time.Duration // how long the one before was on its way; 0 where the other was level then
+	applied    uint64        // newest index that the node has reported as applied
+	advancedAt time.Duration // when applied last increased or the node announced itself, or 0
+	mark       uint64        // this node's applied index when the mark was set
+	markedAt   time.Duration
+	lastLag    time.Duration // time that the node took to reach the previous mark, or 0 if it was then up to date
 }
 
-// updateProgress takes in how far the sender of a heartbeat has come. A process that has just started reads its log first:
-// nothing from before counts against it.
+// updateProgress records the applied index in a heartbeat. Tracking starts over for a new process, which must
+// first replay its log, so that earlier lag does not count against it.
 func (p *peers) updateProgress(b heartbeat.Beat) {
 	peer := p.progress[b.From]
 	if peer == nil || peer.session != b.Session {
@@ -42,7 +42,8 @@ func (p *peers) updateProgress(b heartbeat.Beat) {
 	}
 }
 
-// onNodeUp takes in that a node has announced itself: its process has written to its disk when it opened its store.
+// onNodeUp counts an announcement as progress, because the new process wrote to its disk when it opened its
+// Raft store.
 func (p *peers) onNodeUp(cmd state.NodeUp) {
 	peer := p.progress[cmd.Node]
 	if peer == nil || peer.session != cmd.Session {
@@ -52,8 +53,8 @@ func (p *peers) onNodeUp(cmd state.NodeUp) {
 	peer.advancedAt = p.now
 }
 
-// lag says for how long a node has lacked entries that this one has, 0 where it lacks none, and for how long it has
-// not taken in a new one.
+// lag returns how long node n has lacked entries that this node has, or 0 if it lacks none, and how long it has
+// not applied a new entry.
 func (p *peers) lag(n ids.Node) (lag, stalled time.Duration) {
 	peer := p.progress[n]
 	if peer == nil || n == p.opt.Self {
@@ -65,7 +66,7 @@ func (p *peers) lag(n ids.Node) (lag, stalled time.Duration) {
 	return lag, p.now - peer.advancedAt
 }
 
-// discountProgressDelay takes the time out during which this process did not run.
+// discountProgressDelay shifts the progress timestamps by the time in which this process did not run.
 func (p *peers) discountProgressDelay(shift func(time.Duration) time.Duration) {
 	for _, peer := range p.progress {
 		peer.advancedAt, peer.markedAt = shift(peer.advancedAt), shift(peer.markedAt)
@@ -75,7 +76,7 @@ func (p *peers) discountProgressDelay(shift func(time.Duration) time.Duration) {
 	}
 }
 
-// setUnresponsive takes in who does not answer raft.
+// setUnresponsive records which nodes do not answer Raft messages.
 func (p *peers) setUnresponsive(list []ids.Node) {
 	for n := range p.unresponsiveSince {
 		if !slices.Contains(list, n) {
@@ -89,7 +90,7 @@ func (p *peers) setUnresponsive(list []ids.Node) {
 	p.requestReplan()
 }
 
-// unresponsiveFor is for how long a node has not answered raft; 0 while it does.
+// unresponsiveFor returns how long node n has not answered Raft messages, or 0 if it is answering.
 func (p *peers) unresponsiveFor(n ids.Node) time.Duration {
 	if at, ok := p.unresponsiveSince[n]; ok {
 		return p.timing.Dead + p.now - at
@@ -97,14 +98,15 @@ func (p *peers) unresponsiveFor(n ids.Node) time.Duration {
 	return 0
 }
 
-// hasRecentlyRecovered reports whether a node has answered raft again for less time than an owner may go without a lease.
+// hasRecentlyRecovered reports whether node n resumed answering Raft messages less than Timing.LostTimeout ago,
+// which is how long an owner may go without a lease.
 func (p *peers) hasRecentlyRecovered(n ids.Node) bool {
 	at, ok := p.recoveredAt[n]
 	return ok && !p.hasElapsed(at, p.timing.LostTimeout())
 }
 
-// isReplicating reports whether a node can be counted on to store an entry: it is heard, answers raft as far as this
-// node knows, and its log does not stand still.
+// isReplicating reports whether node n can be relied on to store an entry. It must be reachable, must answer
+// Raft messages as far as this node knows, and must not have a stalled log.
 func (p *peers) isReplicating(n ids.Node) bool {
 	if n == p.opt.Self {
 		return true

@@ -14,7 +14,7 @@ import (
 // ReplicaFacts is what a node knows about itself and its peers apart from the log.
 type ReplicaFacts struct {
 	Self ids.Node
-	// Silent lists the nodes that this node does not hear.
+	// Silent lists the nodes from which this node receives no heartbeats.
 	Silent []ids.Node
 	// Shadow is set in a shadow cluster, which only observes.
 	Shadow bool
@@ -30,7 +30,7 @@ type ReplicaPlan struct {
 	// Wanted reports whether the node should have a replica, and Config is its configuration.
 	Wanted bool
 	Config state.ResourceConfig
-	// View is what the resource is told.
+	// View is the information that is passed to the resource.
 	View resources.View
 
 	id      ids.Resource
@@ -52,7 +52,7 @@ func (p ReplicaPlan) IsOwner() bool {
 	return g != nil && g.Owner.Node == p.View.Self
 }
 
-// EndsClone reports whether the owner is about to run as a plain resource what it holds as the given clone.
+// EndsClone reports whether the owner is about to turn the given clone, which it holds, into a plain resource.
 func (p ReplicaPlan) EndsClone(held state.ResourceConfig) bool {
 	g, _ := holdingGroup(p.state, p.id)
 	return g != nil && endsClone(g, &held)
@@ -91,8 +91,8 @@ func (p ReplicaPlan) MustDemote(c resources.ReplicaStatus) bool {
 	return c.Primary && p.Config.Copies == state.Promoted && v.Founded && v.Owner != v.Self && !v.Passive && !p.willAdopt()
 }
 
-// willAdopt reports whether this node's primary is about to be taken over as it runs, because an operator has chosen its
-// data or because it ran here before the group was managed.
+// willAdopt reports whether this node's running primary is about to be adopted, because an operator has chosen
+// its data or because it ran here before the group was managed.
 func (p ReplicaPlan) willAdopt() bool {
 	v, g := p.View, p.state.Group(p.View.Group)
 	return v.Owner == "" && v.Node(v.Self).Complete && !v.Standby && (g.LastEpoch == 0 || g.MoveTo == v.Self)
@@ -138,7 +138,9 @@ func (p ReplicaPlan) Report(c resources.ReplicaStatus, now *state.State) (state.
 	case c.Primary && g.Phase != state.PhaseStarted:
 		// An owner that was an unexpected primary remains one if it releases the group without having started it.
 	case w.After == g.LastEpoch:
-		w.After = 0 // It was such a primary, and must not pass for a check after the end of this owner.
+		// The replica was an unexpected primary. This report must not pass for a check that was made after the
+		// current ownership ended.
+		w.After = 0
 	}
 	if x := s.Replica(p.id); x != nil && x.Version == 0 {
 		w.Origin = c.Origin
@@ -188,7 +190,8 @@ func (p ReplicaPlan) Include(n ids.Node, seen resources.View) state.ReplicaSet {
 	return state.ReplicaSet{Resource: p.id, Inc: p.state.Node(p.View.Self).Up, Epoch: seen.Epoch, Node: n, Complete: true, Version: seen.Version}
 }
 
-// OpenIncludes returns those of the given Includes of other nodes that the log would still accept, one for each node.
+// OpenIncludes returns the entries in sent that add another node to the in-sync set and that the log would
+// still accept, at most one for each node.
 func (p ReplicaPlan) OpenIncludes(sent []state.ReplicaSet) (open []state.ReplicaSet) {
 	for _, cmd := range sent {
 		if v := p.View; cmd.Epoch == v.Epoch && cmd.Version == v.Version && cmd.Node != v.Self && v.Node(cmd.Node).Name != "" &&

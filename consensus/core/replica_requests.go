@@ -81,8 +81,9 @@ func (r *replicaRequests) abandon(token uint64) {
 	}
 }
 
-// neededRemoval reports whether a command removes a node from an in-sync set of a group that this process still owns. That
-// matters even if the node is outside the set, because it invalidates an Include that is on its way.
+// neededRemoval reports whether a command removes a node from an in-sync set of a group that this process still
+// owns. The removal matters even if the node is outside the set, because it invalidates an Include that is
+// still in flight.
 func (r *replicaRequests) neededRemoval(c state.Command) (state.ReplicaSet, bool) {
 	cmd, ok := c.(state.ReplicaSet)
 	if !ok || cmd.Complete {
@@ -103,7 +104,8 @@ func (r *replicaRequests) step() {
 	})
 }
 
-// delaysReport reports whether a report gives up a group while a removal from one of its in-sync sets is pending.
+// delaysReport reports whether a report must be held back because it gives up a group while a removal from one
+// of the group's in-sync sets is pending.
 func (r *replicaRequests) delaysReport(report state.Command) bool {
 	var epoch ids.Epoch
 	switch report := report.(type) {
@@ -146,8 +148,8 @@ func (r *replicaRequests) remove(match func(ReplicaRequest) bool) {
 	})
 }
 
-// sameEntry reports whether applied is what the log makes of requested. Encoding replaces invalid UTF-8, so the two may
-// differ as values.
+// sameEntry reports whether applied equals requested after encoding and decoding. Encoding replaces invalid
+// UTF-8, so a direct comparison could fail.
 func sameEntry(requested, applied state.Command) bool {
 	b, err := state.Encode(state.Entry{Cmd: requested})
 	if err != nil {

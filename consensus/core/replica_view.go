@@ -41,7 +41,7 @@ func wantedReplica(s *state.State, self ids.Node, id ids.Resource) (state.Resour
 	return state.ResourceConfig{}, false
 }
 
-// endsClone reports whether the owner is about to run as a plain resource what it holds as a clone.
+// endsClone reports whether the group's owner is about to turn a clone that it holds into a plain resource.
 func endsClone(g *state.Group, held *state.ResourceConfig) bool {
 	plain := func(r state.ResourceConfig) bool { return r.ID == held.ID && r.Copies == "" }
 	return held.Copies == state.Cloned && slices.ContainsFunc(g.Held, plain)
@@ -63,14 +63,14 @@ func neighboringClones(gc *state.GroupConfig, id ids.Resource) (before, after []
 	return before, after
 }
 
-// needsClones reports whether a node owns a group that needs the clones of another, or of itself.
+// needsClones reports whether node n owns the group clones, or a group that must run beside it.
 func needsClones(s *state.State, n ids.Node, clones ids.Group) bool {
 	return slices.ContainsFunc(s.Config.Groups, func(gc state.GroupConfig) bool {
 		return (gc.Name == clones || slices.Contains(gc.Beside, clones)) && s.Group(gc.Name).Owner.Node == n
 	})
 }
 
-// replicaView returns what a state tells a node about a resource.
+// replicaView returns the view of a replicated resource that state s implies for the node self.
 func replicaView(s *state.State, self ids.Node, id ids.Resource, silent []ids.Node) resources.View {
 	v := resources.View{Self: self, Group: s.GroupOf(id), Format: s.Format}
 	x, me := s.Replica(id), s.Node(self)
@@ -83,7 +83,7 @@ func replicaView(s *state.State, self ids.Node, id ids.Resource, silent []ids.No
 		v.Leaving = h.Phase != state.PhaseGranted && h.Phase != state.PhaseStarted
 	}
 	v.Founded, v.Version, v.Accepted = x.Version != 0, x.Version, x.Accepted
-	// A group that was brought as a stopped one may still be run by another cluster manager.
+	// A group that was added in the stopped state may still be run by another cluster manager.
 	v.Passive = g.Unmanaged || me.Maintenance || g.Stopped && g.LastEpoch == 0
 	v.Standby = me.Standby
 	v.Config, _ = wantedReplica(s, self, id)
@@ -102,7 +102,7 @@ func replicaView(s *state.State, self ids.Node, id ids.Resource, silent []ids.No
 		}
 	}
 	v.Config.StartTimeout, v.Config.StopTimeout = cmp.Or(v.Config.StartTimeout, start), cmp.Or(v.Config.StopTimeout, stop)
-	for _, n := range append(slices.Clone(x.Complete), v.Owner) { // writes wait for these, whatever the file says
+	for _, n := range append(slices.Clone(x.Complete), v.Owner) { // Writes wait for these nodes, whatever the configuration says.
 		if !slices.Contains(names, n) {
 			names = append(names, n)
 		}

@@ -12,11 +12,12 @@ import (
 	"github.com/picket-ha/picket/consensus/vote"
 )
 
-// claimRetryDelay is the time between two tries to take a vote that a store has not answered for.
+// claimRetryDelay is the time between two attempts to claim the witness vote.
 const claimRetryDelay = 250 * time.Millisecond
 
-// witnessVoter takes the third vote of two nodes when the other one is of no use any more. Who gets it the store decides; all
-// waits here only say who should be first.
+// witnessVoter claims the witness vote of a two-node cluster when the partner can no longer provide quorum
+// (rule 25). The witness store decides which node gets the vote. The waits in this type only influence which
+// node tries first.
 type witnessVoter struct {
 	*shared
 	peers        *peers
@@ -25,14 +26,14 @@ type witnessVoter struct {
 	stores       *witnessStores
 
 	held           Hold
-	stuckSince     time.Duration // since when no leader speaks, or this node's entries get nowhere; 0 otherwise
-	acknowledgedAt time.Duration // when the other node last did not call this one silent
-	lastClaimAt    time.Duration // when the newest try ended
-	partnerReport  VoteReport    // the newest word of the other node
-	sentReport     VoteReport    // and of this one
+	stuckSince     time.Duration // since when Raft has made no progress with the partner, or 0
+	acknowledgedAt time.Duration // when the partner last did not list this node as silent
+	lastClaimAt    time.Duration // when the newest attempt to claim the vote ended
+	partnerReport  VoteReport    // the newest report from the partner
+	sentReport     VoteReport    // the newest report to the partner
 	sentAt         time.Duration
-	sentSession    uint64 // the process that was told
-	// resolvedOverrule is the overrule after which the other node has been seen to catch up.
+	sentSession    uint64 // the partner's process to which it was sent
+	// resolvedOverrule is the epoch of the overrule after which the partner has been seen to catch up.
 	resolvedOverrule vote.Epoch
 }
 
@@ -46,10 +47,10 @@ func newWitnessVoter(s *shared, p *peers, r *connectivityTracker, o *owner) *wit
 	return v
 }
 
-// holds reports whether a vote is this node's.
+// holds reports whether this node holds the vote x.
 func (v *witnessVoter) holds(x vote.Vote) bool { return v.held.Has(x) }
 
-// holder is who has the vote, "" for nobody that is known.
+// holder returns the node that holds the current vote, or "" if no holder is known.
 func (v *witnessVoter) holder() ids.Node {
 	switch note, _ := v.stores.lastNote(v.vote); {
 	case v.holds(v.vote):
@@ -62,6 +63,8 @@ func (v *witnessVoter) holder() ids.Node {
 	return ""
 }
 
+// step polls the witness stores, withdraws retired offers, reports to the partner, and claims the vote if it is
+// needed.
 func (v *witnessVoter) step() {
 	if v.vote.Epoch == 0 && v.st.Witness == "" {
 		v.stores.withdraw(false)
@@ -84,13 +87,15 @@ func (v *witnessVoter) step() {
 	}
 }
 
-// canUseAssignedVote reports whether this process can use a vote that the log gives to its node. Before its announcement it cannot,
-// because its disk may have been set back. The gift may also have been overruled while this node was off, which the log
-// records before that announcement.
+// canUseAssignedVote reports whether this process may use a vote that the log assigns to its node. It may not
+// before its announcement, because its disk may have been restored from a snapshot. The assignment may also
+// have been overruled while this node was off, which the log records before that announcement.
 func (v *witnessVoter) canUseAssignedVote() bool {
 	return v.inc.Gen != 0 && v.st.Votes.Overrule != v.vote.Epoch
 }
 
+// claim starts a store job that claims the vote x, unless the previous attempt ended less than claimRetryDelay
+// ago.
 func (v *witnessVoter) claim(x vote.Vote) {
 	if !v.hasElapsed(v.lastClaimAt, claimRetryDelay) {
 		return
@@ -106,14 +111,15 @@ func (v *witnessVoter) offer(x vote.Vote) { v.stores.startJob(vote.JobOffer, x, 
 
 func (v *witnessVoter) retire(x vote.Vote) { v.stores.retire(x) }
 
-// lastIndex is an entry that this node's log has.
+// lastIndex returns the index of the newest entry that this node's log is known to contain.
 func (v *witnessVoter) lastIndex() uint64 { return max(v.st.Index, v.opt.Stored) }
 
-// shouldClaim reports whether this node should take the vote now.
+// shouldClaim reports whether this node should claim the vote now.
 func (v *witnessVoter) shouldClaim() bool {
 	other := v.partner()
 	progressing := v.isLeader() && (!v.peers.isReachable(other) || v.peers.isReplicating(other)) || !v.isLeader() && v.leader != "" && v.peers.isResponsive(other)
-	if progressing || v.vote.Epoch == 0 { // without a vote a follower is not told whether its leader answers
+	// Without a vote, the caller does not report to a follower whether its leader is responsive.
+	if progressing || v.vote.Epoch == 0 {
 		v.stuckSince = 0
 	} else if v.stuckSince == 0 {
 		v.stuckSince = v.now
@@ -126,30 +132,34 @@ func (v *witnessVoter) shouldClaim() bool {
 	case !v.vote.Place.IsStore() || v.holds(v.vote) || len(v.voters()) > 2 || !v.isVoter(v.opt.Self):
 		return false
 	case v.isContested() && v.st.Votes.Overruled == v.opt.Self:
-		return false // The other node has this vote from an operator, whatever the store says.
+		return false // An operator has given this vote to the partner, whatever the store says.
 	case leaving && len(v.st.OwnedGroups(v.opt.Self, v.opt.Boot)) == 0:
-		return false // it would take the vote along
+		return false // This node would exit while it holds the vote.
 	case other == "":
 		return true
 	case v.inc.Gen == 0 && len(v.opt.Record) == 0 && !v.hasElapsed(v.opt.Now, v.timing.InitialDead):
-		return false // the other one may be booting, too, or go on by a person's word: its own claim is no excuse
+		// The partner may be booting too, or may be continuing alone after an overrule. The wait therefore
+		// applies even if the store has this node's own claim.
+		return false
 	case v.peers.isLeaving(other) && !leaving, v.isLeader() && v.st.IsMarkedForFencing(other, peer.Beat.Boot):
 		return true
 	case !v.peers.isReachable(other):
 		return !v.peers.isResponsive(other) && (v.peers.isRefusing(other) || v.hasElapsed(v.now-v.peers.silentFor(other), v.claimDelay()))
 	case v.acknowledgedAt != v.now && !v.peers.isResponsive(other) && v.hasElapsed(v.acknowledgedAt, v.claimDelay()):
-		return true // it does not hear this node, and is about to ask, too
+		return true // The partner does not receive this node's heartbeats, and is about to claim the vote too.
 	}
-	// It is heard, and raft gets nowhere with it. Cables that are cut may show there first, too. A lease that has not been
-	// renewed for long cannot wait for that.
+	// The partner's heartbeats arrive, but Raft makes no progress. A cut cable may also show in Raft first, so
+	// the usual order of claims applies. An owner whose lease has not been renewed for a long time cannot wait
+	// for its turn, however.
 	if lease := v.owner.leaseView(); v.stuckSince != 0 && lease != nil && lease.Left > 0 && v.hasElapsed(lease.Sent, v.timing.Renew+2*v.timing.Dead) {
 		return true
 	}
 	return v.stuckSince != 0 && v.hasElapsed(v.stuckSince, v.timing.Dead/2+v.claimDelay())
 }
 
-// claimDelay is how long this node lets the other one go first. Where only the cables between them are cut, the one that
-// serves should go on; but not one that its clients do not reach.
+// claimDelay returns how long this node lets its partner claim the vote first. If only the links between the
+// nodes have failed, the node that runs the services should continue, unless it has also lost the client
+// network.
 func (v *witnessVoter) claimDelay() time.Duration {
 	own := v.connectivity.local()
 	switch {
@@ -161,12 +171,12 @@ func (v *witnessVoter) claimDelay() time.Duration {
 	return 0
 }
 
-// IsolatedClaimDelay is how long a node that seems cut off from everything lets the other one go first. Its lease lasts that
-// long, and for an election after it.
+// IsolatedClaimDelay returns how long a node that appears to have lost all connectivity lets its partner claim
+// the witness vote first. Its lease lasts for this delay and a subsequent election.
 func IsolatedClaimDelay(t state.Timing) time.Duration { return 3 * t.Dead / 2 }
 
-// preferredHolder is the one of the two that owns more groups; of equals the one that has the vote in its BMC, or else the first
-// by name.
+// preferredHolder returns the node of the pair that owns more groups. In a tie it returns the node whose BMC
+// stores the vote, or else the first by name.
 func (v *witnessVoter) preferredHolder() ids.Node {
 	pair := v.votingPair()
 	if len(pair) != 2 {
@@ -186,7 +196,8 @@ func (v *witnessVoter) preferredHolder() ids.Node {
 	return pair[0]
 }
 
-// handleConsulted takes in what a store has said.
+// handleConsulted processes the result of a store job, and acquires or drops the vote accordingly. It returns
+// the job, and false if the job is unknown.
 func (v *witnessVoter) handleConsulted(e Consulted) (storeJob, bool) {
 	j, ok := v.stores.finishJob(e)
 	if !ok {
@@ -208,13 +219,14 @@ func (v *witnessVoter) handleConsulted(e Consulted) (storeJob, bool) {
 			v.journalSelf(0, v.selfReason(reason.GoesOnAlone, "place", j.Vote.Place.Describe(), "entry", fmt.Sprint(e.Note.Claim.Entry)))
 		}
 	case e.Note.Offered && by != "" && by != v.opt.Self && v.holds(j.Vote) && j.Vote.Epoch != v.held.Word:
-		// The store has forgotten this node's claim, and the other one goes on by its own.
+		// The store has lost this node's claim, and the partner is continuing alone with its own.
 		v.drop(j.Vote)
 	}
 	return j, true
 }
 
-// acquire makes a vote this node's, and forgets those that the configuration has passed.
+// acquire records that this node holds the vote x. It forgets all other votes except the current one and one
+// that an operator has given to this node.
 func (v *witnessVoter) acquire(x vote.Vote) {
 	list := slices.DeleteFunc(slices.Clone(v.held.Votes), func(o vote.Vote) bool { return o != v.vote && o.Epoch != v.held.Word })
 	v.held.Votes = append(list, x)
@@ -226,7 +238,8 @@ func (v *witnessVoter) drop(x vote.Vote) {
 	v.emit(v.held)
 }
 
-// handleOverrule takes the vote since a person says that the other machine is off.
+// handleOverrule acquires the vote because an operator has confirmed that the partner is off. It does nothing
+// if the partner is sending heartbeats.
 func (v *witnessVoter) handleOverrule(e Overrule) {
 	if v.vote.Epoch == 0 || v.holds(v.vote) || v.peers.isReachable(v.partner()) {
 		return
@@ -237,7 +250,8 @@ func (v *witnessVoter) handleOverrule(e Overrule) {
 	v.journalSelf(0, v.selfReason(reason.AloneByWord, "other", string(v.partner()), "operator", e.Operator, "why", e.Why))
 }
 
-// sendReport tells the other node what this one has and reaches, when that changes, and with every look.
+// sendReport sends the partner a VoteReport whenever the report or the partner's process changes, and otherwise
+// once per storePollInterval.
 func (v *witnessVoter) sendReport() {
 	other := v.partner()
 	if !v.peers.isReachable(other) {
@@ -251,7 +265,7 @@ func (v *witnessVoter) sendReport() {
 	same := r.Holds == v.sentReport.Holds && slices.Equal(r.Obstacles, v.sentReport.Obstacles) && slices.Equal(r.Reaches, v.sentReport.Reaches)
 	pause := storePollInterval
 	if v.isSpent() {
-		pause = v.timing.Dead // the next vote waits for this word, and it may have been lost
+		pause = v.timing.Dead // The next vote waits for this report, which may have been lost.
 	}
 	if !same || session != v.sentSession || v.hasElapsed(v.sentAt, pause) {
 		v.sentReport, v.sentAt, v.sentSession = r, v.now, session
@@ -259,20 +273,21 @@ func (v *witnessVoter) sendReport() {
 	}
 }
 
+// handleReport stores a VoteReport from the partner.
 func (v *witnessVoter) handleReport(from ids.Node, r VoteReport) {
 	if from != v.partner() || len(r.Obstacles)+len(r.Reaches) > maxPlaces {
 		return
 	}
 	for _, o := range r.Obstacles {
 		if !slices.Contains(v.partnerReport.Obstacles, o) {
-			v.stores.pollSoon(o.Place) // what keeps one from it often keeps both
+			v.stores.pollSoon(o.Place) // A problem that keeps one node from a store often affects both.
 		}
 	}
 	v.partnerReport = r
 	v.requestReplan()
 }
 
-// isPartnerCaughtUp reports whether the other node is up and stores the log.
+// isPartnerCaughtUp reports whether the partner is up, stores the log and lags by at most TransferLag entries.
 func (v *witnessVoter) isPartnerCaughtUp() bool {
 	other := v.partner()
 	n, beat := v.st.Node(other), v.peers.view(other).Beat
@@ -280,8 +295,9 @@ func (v *witnessVoter) isPartnerCaughtUp() bool {
 		!v.st.IsMarkedForFencing(other, beat.Boot) && beat.Applied+TransferLag >= v.st.Index
 }
 
-// bestPlace is the place for the next vote, of those that this node can use, and with both the other one too. In a BMC it
-// lies at who should go first: that one then survives whatever becomes of the other machine and its BMC.
+// bestPlace returns the place for the next vote, and false if no place is usable. The place must be usable by
+// this node and, if both is true, by the partner too. Among BMCs it prefers that of the node that should claim
+// first, which can then continue whatever happens to the other machine and its BMC.
 func (v *witnessVoter) bestPlace(both bool) (vote.Place, bool) {
 	places := slices.DeleteFunc(vote.Places(v.st.Witness, v.votingPair()), func(p vote.Place) bool {
 		return !slices.Contains(v.stores.usablePlaces(), p) || both && !slices.Contains(v.partnerReport.Reaches, p)
@@ -296,7 +312,8 @@ func (v *witnessVoter) bestPlace(both bool) (vote.Place, bool) {
 	return places[max(0, slices.Index(places, vote.InBMC(first)))], true
 }
 
-// remainingNode is the one of the two that stays while the other leaves in order; "" where both do the same.
+// remainingNode returns the node that remains while the other one shuts down cleanly. It returns "" if both or
+// neither are shutting down.
 func (v *witnessVoter) remainingNode() ids.Node {
 	switch own, other := v.stage >= lifeLeaving, v.peers.isLeaving(v.partner()); {
 	case own && !other:
@@ -307,7 +324,8 @@ func (v *witnessVoter) remainingNode() ids.Node {
 	return ""
 }
 
-// isHandoverPending reports whether the vote is about to be replaced by one that both can take, or to come to the one that stays.
+// isHandoverPending reports whether the vote is about to pass to the remaining node, or to be replaced by one
+// that both nodes can claim.
 func (v *witnessVoter) isHandoverPending() bool {
 	if v.vote.Epoch == 0 || v.leader == "" || !v.isPartnerCaughtUp() {
 		return false
@@ -319,19 +337,21 @@ func (v *witnessVoter) isHandoverPending() bool {
 	return v.stage < lifeLeaving && v.isSpent() && usable
 }
 
-// isSpent reports whether the vote is not there for both to take.
+// isSpent reports whether the current vote is no longer available for either node to claim.
 func (v *witnessVoter) isSpent() bool {
 	note, read := v.stores.lastNote(v.vote)
 	return !v.vote.Place.IsStore() || v.holder() != "" || read && !note.IsFree()
 }
 
-// isDurableAt reports whether a place has this node's vote, and would give it again after a reboot.
+// isDurableAt reports whether this node's vote is stored at the given place, and whether that store would
+// confirm this node as its holder after a reboot.
 func (v *witnessVoter) isDurableAt(at vote.Place) bool {
 	note, read := v.stores.lastNote(v.vote)
 	return v.vote.Place == at && v.vote.Epoch != v.held.Word && (!read || note.IsHeldBy(v.opt.Self, v.lastIndex()))
 }
 
-// standing is nil where the cluster has no such witness.
+// standing returns the status of the witness vote, or nil if the cluster has neither a vote nor a witness
+// store.
 func (v *witnessVoter) standing() *vote.Status {
 	if v.vote.Epoch == 0 && v.st.Witness == "" {
 		return nil
@@ -340,7 +360,8 @@ func (v *witnessVoter) standing() *vote.Status {
 	s.Overruled = v.overruledNode()
 	s.Note, s.Read = v.stores.lastNote(v.vote)
 	if other := v.partner(); other != "" && s.Holder == other && s.Note.Claim.By != other {
-		s.Note.Claim = vote.Claim{By: other, Entry: v.lastIndex()} // known from the log, or from the other one itself
+		// The holder is known from the log or from the partner's report.
+		s.Note.Claim = vote.Claim{By: other, Entry: v.lastIndex()}
 	}
 	if v.peers.isReachable(v.partner()) {
 		for _, o := range v.partnerReport.Obstacles {

@@ -6,7 +6,7 @@ import (
 	"github.com/picket-ha/picket/consensus/vote"
 )
 
-// Consult asks for one job at the store of a vote; exactly one Consulted answers it.
+// Consult requests one job at the witness store of a vote. Exactly one Consulted with the same ID answers it.
 type Consult struct {
 	ID    uint64
 	Job   vote.Job
@@ -14,37 +14,42 @@ type Consult struct {
 	Claim vote.Claim
 }
 
-// Consulted answers a Consult. Yielded says that nothing was learnt of the store: the job made room for another, or
-// this node could not lead.
+// Consulted answers a Consult. Yielded is true if the job gave no information about the store, because it was
+// canceled in favor of another job or because this node could not have become the leader.
 type Consulted struct {
 	ID uint64
 	vote.Outcome
 	Yielded bool
 }
 
-// Hold says which votes are this node's: raft counts the one that its configuration names. It is kept where a reboot
-// clears it, like a Record, since a disk may be set back meanwhile. Word is the vote that a person gave, and Term the
-// least one in which raft uses any.
+// Hold is an action that lists the witness votes that this node holds. Raft counts the one that its
+// configuration names. Like a Record, the list is stored in a location that a reboot clears, because the disk
+// may be restored from a snapshot while the machine is down.
+//
+// Word is the epoch of the vote that an operator gave to this node with an Overrule. Term is the lowest term in
+// which Raft may use any of the votes.
 type Hold struct {
 	Votes []vote.Vote `json:"votes"`
 	Word  vote.Epoch  `json:"word,omitempty"`
 	Term  uint64      `json:"term,omitempty"`
 }
 
-// Has reports whether a vote is among them.
+// Has reports whether v is one of the held votes.
 func (h Hold) Has(v vote.Vote) bool { return v.Epoch != 0 && slices.Contains(h.Votes, v) }
 
-// ChangeVote asks raft to replace the third vote, unless its configuration names another than From. VoteChanged
-// answers it, after the Servers that came of it.
+// ChangeVote asks Raft to replace the witness vote From with To. Nothing changes if the Raft configuration
+// names a vote other than From. VoteChanged answers it, after any resulting Servers event.
 type ChangeVote struct{ From, To vote.Vote }
 
-// VoteChanged answers a ChangeVote.
+// VoteChanged reports that a ChangeVote has ended, whether or not it succeeded.
 type VoteChanged struct{}
 
-// Overrule is a person's word that the other of two nodes is off, and stays off until it can be heard.
+// Overrule delivers an operator's confirmation that the other node of a two-node cluster is off, and will stay
+// off until this node can reach it again.
 type Overrule struct{ Operator, Why string }
 
-// VoteReport is what one of two nodes tells the other: the vote that it has, and the places that it can use and not.
+// VoteReport is the message in which one node of a two-node cluster tells the other which vote it holds, which
+// witness stores it can use, and why it cannot use the others.
 type VoteReport struct {
 	Holds     vote.Epoch      `json:"holds,omitempty"`
 	Reaches   []vote.Place    `json:"reaches,omitempty"`

@@ -29,13 +29,14 @@ func (v *witnessVoter) nextRecord() (state.VoteRecord, bool) {
 	return next, !reflect.DeepEqual(next, old)
 }
 
-// partnerHasReplaced reports whether the other node is back, and stores a log in which another vote has replaced the given one.
+// partnerHasReplaced reports whether the partner is back and stores a log in which another vote has replaced
+// the vote with epoch e.
 func (v *witnessVoter) partnerHasReplaced(e vote.Epoch) bool {
 	return v.vote.Epoch != e && v.isPartnerCaughtUp()
 }
 
-// overruledNode returns the node that an operator has overruled and that has not caught up since, if there is one. Until log
-// format 9 is in force, that is known only during the boot in which the command was given.
+// overruledNode returns the node that an operator has overruled and that has not caught up since, or "". Until
+// log format 9 is enabled, this is known only during the boot in which the command was given.
 func (v *witnessVoter) overruledNode() ids.Node {
 	if v.held.Word != 0 && v.held.Word != v.st.Votes.Overrule && v.resolvedOverrule != v.held.Word {
 		return v.partner()
@@ -43,12 +44,13 @@ func (v *witnessVoter) overruledNode() ids.Node {
 	return v.st.Votes.Overruled
 }
 
-// isContested reports whether an operator has given the current vote to a node, so that the other node may be able to hold it too.
+// isContested reports whether an operator has given the current vote to a node, so that the other node may be
+// able to hold it too.
 func (v *witnessVoter) isContested() bool {
 	return v.vote.Epoch != 0 && (v.vote.Epoch == v.held.Word || v.vote.Epoch == v.st.Votes.Overrule)
 }
 
-// hasUnrecordedOverrule reports whether the log should record an overrule by this node, and does not yet.
+// hasUnrecordedOverrule reports whether the log should record an overrule by this node, but does not yet.
 func (v *witnessVoter) hasUnrecordedOverrule() bool {
 	return v.st.FormatEnabled(9) && v.held.Word != 0 && v.held.Word != v.st.Votes.Overrule
 }

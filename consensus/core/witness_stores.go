@@ -10,49 +10,49 @@ import (
 )
 
 const (
-	// storePollInterval is the time between two looks at a store, and bmcPollInterval at a BMC, which logs each login. storeRetryInterval
-	// counts where a store has failed, or this node waits for it.
+	// storePollInterval is the time between two polls of a witness store. bmcPollInterval applies to a BMC,
+	// which logs every login. storeRetryInterval applies after a failure, and to withdrawals.
 	storePollInterval  = 10 * time.Second
 	bmcPollInterval    = 25 * time.Second
 	storeRetryInterval = 3 * time.Second
-	// maxPlaces bounds the places that a node looks at: two BMCs, and the one of the vote in force.
+	// maxPlaces limits the number of places that a node polls: two BMCs and the place of the current vote.
 	maxPlaces = 3
-	// An offer that could not be withdrawn in quickWithdrawals attempts is tried again only every slowWithdrawInterval, because
-	// its store may be gone for good.
+	// An offer that could not be withdrawn in quickWithdrawals attempts is retried only every
+	// slowWithdrawInterval, because its store may be gone permanently.
 	quickWithdrawals     = 20
 	slowWithdrawInterval = 5 * time.Minute
 )
 
-// storeJob is a Consult that is under way.
+// storeJob is a Consult that is in progress.
 type storeJob struct {
 	Consult
 	startedAt time.Duration
 }
 
-// storeStatus is what this node last saw of a place.
+// storeStatus is what this node last learned about one witness store.
 type storeStatus struct {
 	place        vote.Place
-	checkedAt    time.Duration // when the newest look ended; 0: the next one is due
-	epoch        vote.Epoch    // of the note; 0 for none
+	checkedAt    time.Duration // when the newest job ended, or 0 if a poll is due
+	epoch        vote.Epoch    // epoch of the vote that note describes, or 0
 	note         vote.StoredState
-	usable       bool // it has answered, and has not failed twice since
-	failures     int  // jobs in a row
+	usable       bool // the store has answered a poll, and at most one poll has gone unanswered since
+	failures     int  // number of failed jobs since the last successful poll
 	lastErr      string
-	failedOffers int // offers in a row
+	failedOffers int // number of consecutive failed offers
 }
 
-// witnessStores asks the stores of the third vote, and remembers what they said.
+// witnessStores runs jobs at the witness stores and remembers their results.
 type witnessStores struct {
 	*shared
 	jobs             []storeJob
 	statuses         []storeStatus
-	retired          []vote.Vote // offers to withdraw
+	retired          []vote.Vote // votes whose offers have yet to be withdrawn
 	lastWithdrawAt   time.Duration
-	withdrawAttempts int         // attempts since an offer was last added to retired
-	withdrawn        []vote.Vote // the newest offers that this process has withdrawn
+	withdrawAttempts int         // attempts since a vote was last added to retired
+	withdrawn        []vote.Vote // the votes whose offers this process has withdrawn most recently
 }
 
-// startJob begins a job, unless the same one is under way.
+// startJob starts a job, unless one of the same kind is in progress for the same vote.
 func (s *witnessStores) startJob(kind vote.Job, x vote.Vote, c vote.Claim) {
 	if !slices.ContainsFunc(s.jobs, func(j storeJob) bool { return j.Job == kind && j.Vote == x }) {
 		j := storeJob{Consult{ID: s.nextID(), Job: kind, Vote: x, Claim: c}, s.now}
@@ -65,7 +65,7 @@ func (s *witnessStores) isBusy(p vote.Place) bool {
 	return slices.ContainsFunc(s.jobs, func(j storeJob) bool { return j.Vote.Place == p })
 }
 
-// step looks at each place that is in use or may be.
+// step polls every place that holds the current vote or could hold the next one.
 func (s *witnessStores) step() {
 	places := vote.Places(s.st.Witness, s.votingPair())
 	if p := s.vote.Place; p.IsStore() && !slices.Contains(places, p) {
@@ -89,7 +89,8 @@ func (s *witnessStores) step() {
 	}
 }
 
-// withdraw takes back the offers of retired votes. It is urgent while an overruled node could start and find one.
+// withdraw withdraws the offers of retired votes. urgent is true while an overruled node could start and find
+// one of them, and disables the slow retry interval.
 func (s *witnessStores) withdraw(urgent bool) {
 	pause := storeRetryInterval
 	if !urgent && s.withdrawAttempts >= quickWithdrawals {
@@ -106,7 +107,7 @@ func (s *witnessStores) withdraw(urgent bool) {
 	}
 }
 
-// pollSoon has a place looked at soon.
+// pollSoon makes a poll of the place due immediately, unless the place is already failing.
 func (s *witnessStores) pollSoon(p vote.Place) {
 	if x := s.status(p); x != nil && x.failures == 0 {
 		x.checkedAt = 0
@@ -116,7 +117,8 @@ func (s *witnessStores) pollSoon(p vote.Place) {
 func (s *witnessStores) pollInterval(x *storeStatus) time.Duration {
 	switch {
 	case x.failures > 0:
-		return storeRetryInterval << min(x.failedOffers, 6) // each try may leave an entry in an event log
+		// Back off, because each attempt may add an entry to a BMC's event log.
+		return storeRetryInterval << min(x.failedOffers, 6)
 	case x.place.BMCNode() != "":
 		return bmcPollInterval
 	}
@@ -130,7 +132,8 @@ func (s *witnessStores) status(p vote.Place) *storeStatus {
 	return nil
 }
 
-// finishJob takes in the end of a job. One answer that is missing is no news.
+// finishJob records the result of a job. It returns the job, and false if the job is unknown. A single
+// unanswered poll does not make a store unusable.
 func (s *witnessStores) finishJob(e Consulted) (storeJob, bool) {
 	i := slices.IndexFunc(s.jobs, func(j storeJob) bool { return j.ID == e.ID })
 	if i < 0 {
@@ -149,7 +152,7 @@ func (s *witnessStores) finishJob(e Consulted) (storeJob, bool) {
 	if x == nil || e.Yielded {
 		return j, true
 	}
-	// A look that has been under way for long must not hide a claim.
+	// The result of a slow poll must not overwrite a claim that was read in the meantime.
 	if e.Read && j.Vote == s.vote && (x.epoch != j.Vote.Epoch || j.startedAt >= x.checkedAt || !e.Note.IsFree()) {
 		x.epoch, x.note = j.Vote.Epoch, e.Note
 	}
@@ -168,7 +171,8 @@ func (s *witnessStores) finishJob(e Consulted) (storeJob, bool) {
 	return j, true
 }
 
-// lastNote is what the store of a vote said of it last.
+// lastNote returns what the store last reported about the vote v. read is false if nothing has been read about
+// that vote.
 func (s *witnessStores) lastNote(v vote.Vote) (n vote.StoredState, read bool) {
 	if x := s.status(v.Place); x != nil && v.Epoch != 0 && x.epoch == v.Epoch {
 		return x.note, true
@@ -176,7 +180,7 @@ func (s *witnessStores) lastNote(v vote.Vote) (n vote.StoredState, read bool) {
 	return vote.StoredState{}, false
 }
 
-// usablePlaces are the places that this node can use.
+// usablePlaces returns the places that this node can use.
 func (s *witnessStores) usablePlaces() (out []vote.Place) {
 	for _, x := range s.statuses {
 		if x.usable {
@@ -186,7 +190,7 @@ func (s *witnessStores) usablePlaces() (out []vote.Place) {
 	return out
 }
 
-// obstacle says why it cannot use one; "" where it can, or has yet to look.
+// obstacle returns why this node cannot use a place, or "" if it can use the place or has not polled it yet.
 func (s *witnessStores) obstacle(p vote.Place) string {
 	if x := s.status(p); x != nil && !x.usable && x.failures > 0 {
 		return x.lastErr
@@ -203,7 +207,8 @@ func (s *witnessStores) obstacles() (out []vote.Obstacle) {
 	return out
 }
 
-// retire has the offer of a vote withdrawn: a node whose disk is set back to the time of that vote must not find it.
+// retire schedules the withdrawal of a vote's offer. A node whose disk is restored to the time of that vote
+// must not find the offer.
 func (s *witnessStores) retire(x vote.Vote) {
 	if x.Place.IsStore() && !slices.Contains(s.retired, x) {
 		s.retired = append(s.retired[max(0, len(s.retired)+1-2*state.MaxRetiredVotes):], x)

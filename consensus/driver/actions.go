@@ -10,7 +10,7 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// Bounds on what one action may take.
+// These constants limit the time and the queue space that actions may use.
 const (
 	proposeTimeout = 5 * time.Second
 	memberTimeout  = 5 * time.Second
@@ -18,9 +18,9 @@ const (
 	sendQueueLen   = 256
 )
 
-// execute carries out one action. Nothing here blocks the loop except Record, which writes to memory-backed
-// storage and must be complete before the next action. It reports whether the driver may go on: what
-// cannot be recorded must not be started.
+// execute carries out one action and reports whether the driver may continue. Only core.Record blocks the loop:
+// it writes to memory-backed storage, and must finish before the next action. If it fails, execute returns
+// false, because a resource that cannot be recorded must not be started.
 func (d *Driver) execute(a core.Action) bool {
 	switch a := a.(type) {
 	case core.Propose:
@@ -35,7 +35,9 @@ func (d *Driver) execute(a core.Action) bool {
 		d.spawn(func() {
 			ctx, cancel := context.WithTimeout(d.ctx, sendTimeout)
 			defer cancel()
-			commit := d.log.Committed() // before the round: an intent that others know of by now is in it
+			// Read the commit index before the round. It then covers every intent that other nodes already know
+			// of.
+			commit := d.log.Committed()
 			d.post(core.Verified{Nonce: a.Nonce, OK: d.log.VerifyLeader(ctx) == nil, Commit: commit})
 		})
 	case core.Send:
@@ -52,7 +54,7 @@ func (d *Driver) execute(a core.Action) bool {
 			ctx, cancel := context.WithTimeout(d.ctx, sendTimeout)
 			defer cancel()
 			d.machine.Prepare(ctx, a.Resource, a.Former)
-			<-ctx.Done() // the preparation lives as long as its context
+			<-ctx.Done() // The preparation lasts as long as its context.
 		})
 	case core.IdentifyDisks:
 		d.spawn(func() {
@@ -88,7 +90,7 @@ func (d *Driver) execute(a core.Action) bool {
 	return true
 }
 
-// executeInline hands an action on to who carries it out at once.
+// executeInline carries out the actions that are a direct call and need no goroutine.
 func (d *Driver) executeInline(a core.Action) {
 	switch a := a.(type) {
 	case core.NotifyCommit:
@@ -108,8 +110,8 @@ func (d *Driver) executeInline(a core.Action) {
 	}
 }
 
-// spawn runs f in a goroutine that Stop waits for. Their number is bounded by core: one proposal per
-// key, one operation per resource, one attempt per fence device.
+// spawn runs f in a goroutine that Stop waits for. The core limits the number of such goroutines: it has at
+// most one proposal per key, one operation per resource and one attempt per fence device in progress.
 func (d *Driver) spawn(f func()) {
 	d.wg.Add(1)
 	go func() {
@@ -159,7 +161,8 @@ func (d *Driver) changeVote(a core.ChangeVote) {
 	})
 }
 
-// postAfterConfigChange tells core of the end of a change of the configuration, and before that how it is now.
+// postAfterConfigChange reports the result of a Raft configuration change to the core. It reports the current
+// configuration first.
 func (d *Driver) postAfterConfigChange(result core.Event) {
 	select {
 	case d.queue <- func() { d.pollServers(); d.step(result) }:
@@ -167,14 +170,16 @@ func (d *Driver) postAfterConfigChange(result core.Event) {
 	}
 }
 
-// resourceOp is one of a resource that is under way.
+// resourceOp is a resource operation in progress.
 type resourceOp struct {
 	cancel context.CancelFunc
-	done   chan struct{} // closed when its result is on its way to core
+	done   chan struct{} // closed once the result has been queued for the core
 }
 
 type resourceOpKey struct{ serial, seq uint64 }
 
+// runResourceOp runs a resource operation in the background and posts its result. If the request supersedes an
+// operation that is still running, that operation is canceled first.
 func (d *Driver) runResourceOp(a core.Run) {
 	ctx, cancel := context.WithTimeout(d.ctx, a.Request.Timeout)
 	key, op := resourceOpKey{a.Serial, a.Request.Seq}, resourceOp{cancel, make(chan struct{})}
@@ -202,7 +207,8 @@ func (d *Driver) runResourceOp(a core.Run) {
 	})
 }
 
-// cancelAndWait ends an operation for another one of its resource, and waits for a part of that one's time until it has returned.
+// cancelAndWait cancels the operation in favor of another one on the same resource, whose timeout is given. It
+// waits for the operation to return, for at most a quarter of that timeout and at most a second.
 func (op resourceOp) cancelAndWait(timeout time.Duration) {
 	op.cancel()
 	select {
@@ -211,11 +217,12 @@ func (op resourceOp) cancelAndWait(timeout time.Duration) {
 	}
 }
 
-// errGateDenied is what a fence device hears when a command must not be sent.
+// errGateDenied is the error that the gate returns to a fence device that must not send its command.
 var errGateDenied = errors.New("the leader did not confirm that this fencing attempt is still valid")
 
-// runPowerAttempt runs one attempt. The gate asks core, which asks the leader; a yes holds until a moment on
-// this node's clock, and the device's context ends then.
+// runPowerAttempt runs one power attempt in the background and posts its report. Before each command, the
+// device's gate asks the core for permission, and the core asks the leader. A permission expires at a time on
+// this node's clock, and the device's context is canceled at that time.
 func (d *Driver) runPowerAttempt(a core.Power) {
 	d.spawn(func() {
 		ctx, cancel := context.WithTimeout(d.ctx, a.Deadline+5*time.Second)
@@ -244,6 +251,8 @@ func (d *Driver) runPowerAttempt(a core.Power) {
 	})
 }
 
+// requestPowerPermission asks the core whether the next command of a power attempt may be sent, and waits for
+// the answer. It returns errGateDenied if permission is denied.
 func (d *Driver) requestPowerPermission(ctx context.Context, a core.Power) (core.GateAnswer, error) {
 	ch := make(chan core.GateAnswer, 1)
 	d.mu.Lock()
@@ -270,6 +279,8 @@ func (d *Driver) requestPowerPermission(ctx context.Context, a core.Power) (core
 	}
 }
 
+// answerGate passes the core's answer to the waiting requestPowerPermission, if there still is one. It never
+// blocks.
 func (d *Driver) answerGate(a core.GateAnswer) {
 	d.mu.Lock()
 	ch := d.gateWaiters[a.Token]

@@ -8,11 +8,13 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// Claim has the cluster's log give a disk to the owner of a group before the disk is mounted. It returns when that
-// has happened; an error says who has it.
+// Claim asks the cluster to assign a disk to the owner of a resource group, which must happen before the disk
+// is mounted. It returns nil once the Raft log records the assignment. Otherwise the error explains why not,
+// for example by naming the disk's current holder.
 type Claim func(ctx context.Context, d state.Disk) error
 
-// newDiskClaim asks core for a disk that an operation is about to mount, and waits until the log has given it.
+// newDiskClaim returns the Claim for a resource operation. The Claim asks the core for the disk and waits until
+// the Raft log has assigned it.
 func (d *Driver) newDiskClaim(a core.Run) Claim {
 	return func(ctx context.Context, disk state.Disk) error {
 		ch := make(chan core.DiskAnswer, 1)
@@ -46,7 +48,8 @@ func (d *Driver) newDiskClaim(a core.Run) Claim {
 	}
 }
 
-// answerDisk passes an answer on. The newest counts: one that nobody has read yet is replaced.
+// answerDisk passes the core's answer to the waiting Claim. It replaces an earlier answer that has not been
+// read yet.
 func (d *Driver) answerDisk(a core.DiskAnswer) {
 	d.mu.Lock()
 	ch := d.diskWaiters[a.Token]
@@ -58,5 +61,5 @@ func (d *Driver) answerDisk(a core.DiskAnswer) {
 	case <-ch:
 	default:
 	}
-	ch <- a // there is room: only this loop writes
+	ch <- a // This cannot block, because only the event loop sends on the channel.
 }

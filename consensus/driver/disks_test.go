@@ -11,14 +11,14 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// TestDiskClaim plays core's answers to an operation that asks for a disk: it waits on while it is told who has it, and
-// says that where its time is over.
+// TestDiskClaim checks how a Claim handles the core's answers. It keeps waiting while another group holds the
+// disk, and reports the latest holder if its context ends.
 func TestDiskClaim(t *testing.T) {
 	const conflict = "group data has it on b"
 	for _, c := range []struct {
 		name    string
 		answers []core.DiskAnswer
-		cut     bool // its time ends after the answers
+		cut     bool // whether the context is canceled after the answers
 		want    string
 	}{
 		{"given", []core.DiskAnswer{{OK: true}}, false, ""},
@@ -33,7 +33,7 @@ func TestDiskClaim(t *testing.T) {
 				defer cancel()
 				done := make(chan error, 1)
 				go func() { done <- w.d.newDiskClaim(core.Run{Serial: 3})(ctx, state.Disk{Device: "/dev/vdb"}) }()
-				isWaiting := func() bool { // the loop does not run: nobody else answers
+				isWaiting := func() bool { // The event loop is not running, so only the test answers.
 					w.d.mu.Lock()
 					defer w.d.mu.Unlock()
 					return w.d.diskWaiters[1] != nil && len(w.d.diskWaiters[1]) == 0

@@ -1,6 +1,6 @@
-// Package driver carries out what core decides: it owns the one goroutine in which core runs, feeds
-// it events and executes its actions through interfaces that the application fills. It decides
-// nothing itself.
+// Package driver runs the decision logic of package core in a daemon. It owns the single goroutine in which the
+// core runs, feeds events to the core, and executes the resulting actions through interfaces that the daemon
+// implements. It makes no decisions itself.
 package driver
 
 import (
@@ -23,112 +23,137 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// Log is the replicated log.
+// Log is the replicated Raft log.
 type Log interface {
-	// Submit hands an entry to the log and returns before it commits: those of one goroutine keep their order. wait
-	// returns when it was applied here, or its outcome is known not to come, or not known when ctx ends. The error is a
-	// *Refused for an entry that must not be in the log.
+	// Submit passes an entry to the log and returns before it commits. Entries that one goroutine submits keep
+	// their order. The wait function returns when this node has applied the entry, when the entry is known to
+	// have failed, or, with the outcome unknown, when ctx ends. The error is a *RefusedError for an entry that
+	// must not be written to the log.
 	Submit(ctx context.Context, data []byte) (wait func() error, err error)
-	// Unknown reports whether an error of Submit, or of its wait, leaves the outcome open.
+	// Unknown reports whether an error from Submit or its wait function means that the entry may still be
+	// committed.
 	Unknown(err error) bool
+	// Barrier waits until this node, which must be the leader, has applied every entry committed before the
+	// call.
 	Barrier(ctx context.Context) error
-	// VerifyLeader returns nil once a majority has confirmed this leader in a round that began after the call.
+	// VerifyLeader returns nil once a quorum has confirmed this node's leadership in a round that began after
+	// the call.
 	VerifyLeader(ctx context.Context) error
-	// Committed is the newest command that is committed, as far as this node knows.
+	// Committed returns the index of the latest command that this node knows to be committed.
 	Committed() uint64
-	// Nudge tells the followers at once what is committed. It waits for nothing.
+	// Nudge sends the current commit index to the followers immediately. It does not wait for responses.
 	Nudge()
-	// OnChange has f called whenever Leader or Servers may say something else. f does not block.
+	// OnChange registers f to be called whenever the result of Leader or Servers may have changed. f does not
+	// block.
 	OnChange(f func())
+	// Leader returns the known leader, or "" if there is none, and the current term.
 	Leader() (ids.Node, uint64)
+	// Servers returns the nodes of the latest Raft configuration.
 	Servers() []core.Server
-	// Mute lists the servers that do not answer this leader, sorted; see core.RaftUnresponsive.
+	// Mute returns the sorted names of the servers that are not responding to this leader; see
+	// core.RaftUnresponsive.
 	Mute() []ids.Node
-	// Answering lists the servers that have answered this leader a moment ago, sorted; see core.RaftResponsive.
+	// Answering returns the sorted names of the servers that have responded to this leader recently; see
+	// core.RaftResponsive.
 	Answering() []ids.Node
+	// AddNonvoter adds a server that receives the log but does not vote.
 	AddNonvoter(ctx context.Context, n ids.Node) error
+	// AddVoter adds a voter or promotes a non-voter.
 	AddVoter(ctx context.Context, n ids.Node) error
+	// RemoveServer removes a server from the Raft configuration.
 	RemoveServer(ctx context.Context, n ids.Node) error
-	// Vote is the third one of two nodes, as the configuration of Servers has it, and ChangeVote replaces it.
+	// Vote returns the witness vote of a two-node cluster, from the same configuration as Servers.
 	Vote() vote.Vote
+	// ChangeVote replaces the witness vote.
 	ChangeVote(ctx context.Context, from, to vote.Vote) error
-	// StepDown hands the leadership to a voter; "" is the first of core.RankSuccessors that could take it now.
+	// StepDown transfers leadership to a voter. If to is empty, it picks the first node in core.RankSuccessors
+	// that can take over now.
 	StepDown(ctx context.Context, to ids.Node) error
 }
 
-// Network carries messages between nodes.
+// Network delivers messages to other nodes.
 type Network interface {
-	// Send delivers one message; an error says that it may not have arrived.
+	// Send delivers one message. An error means that the message may not have arrived.
 	Send(ctx context.Context, to ids.Node, msg []byte) error
-	// Relay asks another node to deliver a message.
+	// Relay asks the node via to deliver a message to the node to.
 	Relay(ctx context.Context, via, to ids.Node, msg []byte) error
-	// Kick sends a heartbeat at once.
+	// Kick sends a heartbeat immediately.
 	Kick()
-	// Refused reports whether a peer's kernel refuses connections while its daemon is gone.
+	// Refused reports whether a peer's kernel is refusing connections, which means that its daemon is not
+	// running.
 	Refused(n ids.Node) bool
 }
 
-// Machine is what the node can do to itself and what it runs.
+// Machine performs actions on the local machine, its resources and its fence devices.
 type Machine interface {
-	// RunResource runs one resource operation and returns when it is done. It mounts no disk that claim has not returned
-	// nil for. said is of a start.
+	// RunResource runs one resource operation to completion. It must not mount a disk unless claim has returned
+	// nil for that disk. info is meaningful only for a start.
 	RunResource(ctx context.Context, r state.ResourceConfig, req resources.Request, claim Claim) (said resources.StartInfo, err error)
-	// Look says what the devices of some resources are, as far as they are there.
+	// Look identifies the disks of the given resources. It omits devices that are not present.
 	Look(ctx context.Context, list []state.ResourceConfig) []state.Disk
-	// Prepare lets a resource do the part of a start that claims nothing; former still runs it, "" for nobody. It must
-	// not block.
+	// Prepare lets a resource perform the part of its start that claims nothing. former is the node that still
+	// runs the resource, or "" if there is none. Prepare must not block.
 	Prepare(ctx context.Context, r state.ResourceConfig, former ids.Node)
-	// Extend says up to when the addresses of some groups which expire may be set and extended. It must not block.
+	// Extend sets the time until which the expiring addresses of the given groups may be configured and
+	// extended. It must not block.
 	Extend(until time.Duration, groups []ids.Group)
-	// Power runs one power attempt.
+	// Power runs one power attempt. It must call gate before each command.
 	Power(ctx context.Context, p core.Power, gate fencing.Gate) fencing.Report
-	// Consult does a job at the store of a third vote, in bounded time. Hold keeps which are this node's, and tells raft.
+	// Consult performs a job at a witness store, in bounded time.
 	Consult(ctx context.Context, c core.Consult) core.Consulted
+	// Hold stores which witness votes this node holds, and passes them to Raft.
 	Hold(h core.Hold)
-	// Record stores what may run on this boot, durable against the end of the process.
+	// Record stores which resources may be running during this boot. The record must survive the end of the
+	// process.
 	Record(entries []core.RunEntry) error
-	// Reset ends this machine at once. It does not return in production.
+	// Reset resets this machine immediately. It does not return in production.
 	Reset(why reason.Reason)
-	// Fatal ends this process: it cannot go on safely.
+	// Fatal ends this process because it cannot continue safely.
 	Fatal(err error)
-	// Journal tells of something that happened.
+	// Journal logs an event.
 	Journal(j core.Journal)
-	// LinkChanged has what runs over a link follow its change, and tells of it. It must not block.
+	// LinkChanged updates everything that uses a link after its state has changed, and logs the change. It must
+	// not block.
 	LinkChanged(l core.LinkChanged)
-	// Exit says that a clean stop is complete.
+	// Exit reports that the shutdown is complete and the process may end.
 	Exit(clean bool)
 }
 
-// Options is what New needs.
+// Options configures a Driver.
 type Options struct {
 	Core core.Options
-	// Watchdog is the machine's watchdog; nil: there is none, and core is told so.
+	// Watchdog is the machine's watchdog. If it is nil, the core is told that there is none.
 	Watchdog Watchdog
 	Logger   *slog.Logger
-	// Clock reads CLOCK_BOOTTIME, Wall the wall clock in ms since 1970.
+	// Clock reads CLOCK_BOOTTIME.
 	Clock func() time.Duration
-	Wall  func() int64
-	// Raw reads CLOCK_MONOTONIC_RAW, which nothing slews. Nil: it runs like Clock.
+	// Wall returns the wall-clock time in Unix milliseconds.
+	Wall func() int64
+	// Raw reads CLOCK_MONOTONIC_RAW, which is never slewed. If it is nil, that clock is assumed to run at the
+	// rate of Clock.
 	Raw func() time.Duration
-	// Decided is given every decision of this node as the leader that says something new. It must not
-	// block. Nil: nobody wants them.
+	// Decided is called with each new decision that this node makes as the leader. It must not block, and may
+	// be nil.
 	Decided func(core.Decision)
-	// OnTurn hears how late the loop was each time that its timer woke it. It must not block. Optional.
+	// OnTurn is called whenever the timer wakes the event loop, with the time by which the wake-up was late. It
+	// must not block, and may be nil.
 	OnTurn func(by time.Duration)
-	// Turned hears of the end of each turn of the loop, and when that was. It must not block. Optional.
+	// Turned is called with the current time at the end of each iteration of the event loop. It must not block,
+	// and may be nil.
 	Turned func(now time.Duration)
-	// ReportByCall carries out a core.ReportByCall. The core repeats what is lost. Optional.
+	// ReportByCall carries out a core.ReportByCall. The core retries if the report is lost. It may be nil.
 	ReportByCall func(ctx context.Context, leader ids.Node, entry []byte)
 }
 
-// maxClockReadGap is how far two readings of one clock may lie apart for one of another clock between them to belong to
-// the same moment.
+// maxClockReadGap is the longest time between two readings of Options.Clock for which a reading of Options.Raw
+// between them counts as simultaneous.
 const maxClockReadGap = time.Millisecond
 
-// queueLen bounds the events on their way. Beats are dropped when it is full; everything else waits.
+// queueLen is the capacity of the event queue. When the queue is full, heartbeats and other repeated
+// observations are dropped, messages are rejected, and all other events wait.
 const queueLen = 4096
 
-// Driver runs one node.
+// Driver runs the core of one node in an event loop.
 type Driver struct {
 	opts              Options
 	core              *core.Core
@@ -136,13 +161,13 @@ type Driver struct {
 	network           Network
 	machine           Machine
 	queue             chan func()
-	urgent            chan func() // taken before everything in queue
+	urgent            chan func() // takes priority over queue
 	ctx               context.Context
 	stop              context.CancelFunc
 	wg                sync.WaitGroup
 	started           atomic.Bool
-	reportedDecisions uint64 // decisions handed on
-	// dropped counts beats that found the queue full.
+	reportedDecisions uint64 // number of decisions passed to Options.Decided
+	// dropped counts the observations that were dropped because the queue was full.
 	dropped atomic.Uint64
 	// activeCalls holds the keys of the core.ReportByCall actions in progress.
 	activeCalls sync.Map
@@ -154,27 +179,27 @@ type Driver struct {
 	replicaWaiters map[uint64]chan reason.Reason
 	running        map[resourceOpKey]resourceOp
 	lastToken      uint64
-	watchdog       *watchdogLoop // nil: no watchdog
+	watchdog       *watchdogLoop // nil if there is no watchdog
 
 	heartbeat          atomic.Pointer[heartbeatSnapshot]
-	heartbeatIsCurrent bool          // nothing has happened since content was made
-	wakeAt             time.Duration // when the loop turns at the latest
+	heartbeatIsCurrent bool          // no step has run since heartbeat was built
+	wakeAt             time.Duration // when the next iteration is due at the latest
 	leader             core.Leadership
 	servers            []core.Server
 	vote               vote.Vote
 	peerRefusing       map[ids.Node]bool
-	reportedRefusals   map[string]bool // of entries, that were told
-	unresponsive       []ids.Node      // as core knows them, both
+	reportedRefusals   map[string]bool // entry refusals that have been reported
+	unresponsive       []ids.Node      // this and responsive are as last reported to the core
 	responsive         []ids.Node
-	prevUnresponsive   []ids.Node // at the last look
+	prevUnresponsive   []ids.Node // result of Log.Mute at the previous poll
 	lastPoll           time.Duration
-	proposals          []proposal    // what the step that is carried out proposes
-	submitted          chan struct{} // closed when all that was proposed before was handed to the log
-	lastIterationEnd   time.Duration // the end of the last turn
+	proposals          []proposal    // proposals of the current step, not yet submitted
+	submitted          chan struct{} // closed once all earlier proposals are submitted
+	lastIterationEnd   time.Duration
 	iteration          iterationTimer
 }
 
-// New makes a driver that is not running yet. Applied and Restored may be called from then on.
+// New returns a driver that is not running yet. Applied and Restored may be called before Start.
 func New(o Options) *Driver {
 	ctx, stop := context.WithCancel(context.Background())
 	d := &Driver{
@@ -197,22 +222,24 @@ func New(o Options) *Driver {
 	return d
 }
 
-// SetStart tells core the start counter of the state directory, and the end of its log. It must come before Start.
+// SetStart gives the core the start counter of the state directory and the last index of the stored log. It
+// must be called before Start.
 func (d *Driver) SetStart(n, stored uint64) { d.core.SetStart(n, stored) }
 
-// heartbeatSnapshot is what heartbeats carry, and when that was made.
+// heartbeatSnapshot is the content of outgoing heartbeats as of a certain time.
 type heartbeatSnapshot struct {
 	beat    heartbeat.Beat
 	builtAt time.Duration
 }
 
-// HeartbeatContent is what a heartbeat carries that is sent now. It never blocks: between two turns of the loop nothing of it
-// changes but the ages of links. Core turns more often than stallThreshold (nap in consensus/core).
+// HeartbeatContent returns the content of a heartbeat that is sent now. It never blocks: it uses a snapshot
+// from the event loop and updates only the ages of the links, since nothing else changes between two
+// iterations. A healthy core asks to be woken more often than every stallThreshold (see core.Core.Wake).
 func (d *Driver) HeartbeatContent() heartbeat.Beat {
 	if c := d.heartbeat.Load(); c != nil {
 		b, since := c.beat, max(d.opts.Clock()-c.builtAt, 0)
 		if since > stallThreshold {
-			b.Silent = nil // a loop that stands still does not know whom others miss
+			b.Silent = nil // A stalled loop does not know which peers are unreachable.
 		}
 		b.Links = slices.Clone(b.Links)
 		for i := range b.Links {
@@ -225,7 +252,7 @@ func (d *Driver) HeartbeatContent() heartbeat.Beat {
 	return heartbeat.Beat{From: d.opts.Core.Self, Boot: d.opts.Core.Boot, Session: d.opts.Core.Session}
 }
 
-// Start begins the loop. log must be open; until then events queue up.
+// Start starts the event loop. The log must be open. Events that arrive before Start are queued.
 func (d *Driver) Start(log Log, network Network, machine Machine) {
 	d.log, d.network, d.machine = log, network, machine
 	d.started.Store(true)
@@ -238,8 +265,9 @@ func (d *Driver) Start(log Log, network Network, machine Machine) {
 	}
 }
 
-// Stop ends the loop and every goroutine the driver began, and waits for them; a watchdog's driver that hangs
-// is waited for a second. The watchdog is left as it is: it runs on unless it was disarmed before.
+// Stop stops the event loop and all goroutines that the driver started, and waits for them. It waits at most a
+// second for a watchdog device that hangs. Stop does not disarm the watchdog, which keeps running unless it was
+// disarmed earlier.
 func (d *Driver) Stop() {
 	d.stop()
 	d.wg.Wait()
@@ -254,9 +282,10 @@ func (d *Driver) Stop() {
 	}
 }
 
+// step passes one event to the core and executes the resulting actions. It must run in the event loop.
 func (d *Driver) step(ev core.Event) {
 	if _, becameLeader := ev.(core.BarrierDone); becameLeader {
-		d.pollResponsivePeers() // it decides now, also whose power it can do without
+		d.pollResponsivePeers() // The core starts deciding now, including which nodes it can afford to power off.
 	}
 	d.trace("in", ev)
 	now := d.readClocks()
@@ -272,8 +301,9 @@ func (d *Driver) step(ev core.Event) {
 	}
 }
 
-// readClocks reads the clocks for one step. What lies between the two readings would look like suspended time: of a
-// few pairs the closest is taken.
+// readClocks reads the clocks for one step. It passes the raw clock to the core and returns the value of
+// Options.Clock. A delay between the two readings would look like time spent suspended, so readClocks retries a
+// few times and uses the closest pair.
 func (d *Driver) readClocks() time.Duration {
 	now := d.opts.Clock()
 	if d.opts.Raw == nil {
@@ -291,7 +321,8 @@ func (d *Driver) readClocks() time.Duration {
 	return at
 }
 
-// executeAll carries out actions in their order, up to one after which this process must not go on.
+// executeAll executes actions in order, and then submits their proposals. If the process must not continue
+// after an action, it skips the remaining ones and stops the driver.
 func (d *Driver) executeAll(acts []core.Action) {
 	defer d.submitProposals()
 	for _, a := range acts {
@@ -307,7 +338,7 @@ func hasKick(acts []core.Action) bool {
 	return slices.ContainsFunc(acts, func(a core.Action) bool { _, ok := a.(core.SendHeartbeat); return ok })
 }
 
-// post queues an event and waits for room; it gives up when the driver stops.
+// post queues an event, waiting for space if necessary. It gives up when the driver stops.
 func (d *Driver) post(ev core.Event) {
 	select {
 	case d.queue <- func() { d.step(ev) }:
@@ -315,13 +346,13 @@ func (d *Driver) post(ev core.Event) {
 	}
 }
 
-// Applied takes in a committed entry, in order. It is called by the log's state machine.
+// Applied queues a committed entry for the core. The log's state machine calls it in log order.
 func (d *Driver) Applied(a core.Applied) { d.post(a) }
 
-// Restored takes in a snapshot's state.
+// Restored queues the state of a restored snapshot for the core.
 func (d *Driver) Restored(s state.State) { d.post(core.Restored{State: s}) }
 
-// RecheckLeader looks at once who leads, and which servers there are.
+// RecheckLeader asks the event loop to poll the leader and the Raft configuration immediately. It never blocks.
 func (d *Driver) RecheckLeader() {
 	select {
 	case d.queue <- func() { d.pollLeader(); d.pollServers() }:
@@ -329,13 +360,14 @@ func (d *Driver) RecheckLeader() {
 	}
 }
 
-// Beat takes in a heartbeat. It never blocks: a full queue drops it.
+// Beat queues a received heartbeat. It never blocks, and drops the heartbeat if the queue is full.
 func (d *Driver) Beat(b core.Beat) { d.Offer(b) }
 
-// Post takes in any other observation (Carrier, Late, Paths, DeviceChecked, Shutdown).
+// Post queues any other event for the core, such as a carrier change, a device check or a shutdown request. It
+// waits if the queue is full.
 func (d *Driver) Post(ev core.Event) { d.post(ev) }
 
-// Offer takes in an observation that may be lost when the queue is full. It never blocks.
+// Offer queues an event that may be lost. It never blocks, and drops the event if the queue is full.
 func (d *Driver) Offer(ev core.Event) {
 	select {
 	case d.queue <- func() { d.step(ev) }:
@@ -344,10 +376,11 @@ func (d *Driver) Offer(ev core.Event) {
 	}
 }
 
-// Dropped returns how many observations were lost because the queue was full.
+// Dropped returns the number of events that Beat and Offer have dropped because the queue was full.
 func (d *Driver) Dropped() uint64 { return d.dropped.Load() }
 
-// HandleMessage takes in a message from another node.
+// HandleMessage decodes a message from another node and queues it. It never blocks, and returns an error if the
+// queue is full.
 func (d *Driver) HandleMessage(from ids.Node, b []byte) error {
 	var m core.Message
 	if err := json.Unmarshal(b, &m); err != nil {
@@ -363,7 +396,8 @@ func (d *Driver) HandleMessage(from ids.Node, b []byte) error {
 	}
 }
 
-// Do runs f in the loop, with core at rest and its clock set, and waits for it. On an error f may still be run later.
+// Do runs f in the event loop, between two steps of the core and with the core's clock up to date, and waits
+// for it to return. If Do returns an error, f may still run later.
 func (d *Driver) Do(ctx context.Context, f func(*core.Core)) error {
 	done := make(chan struct{})
 	select {
@@ -383,9 +417,9 @@ func (d *Driver) Do(ctx context.Context, f func(*core.Core)) error {
 	}
 }
 
-// View is what core sees now.
+// View returns the core's current view of the cluster.
 func (d *Driver) View(ctx context.Context) (core.View, error) {
-	got := make(chan core.View, 1) // where ctx ends first, the loop comes to the question all the same
+	got := make(chan core.View, 1) // Buffered, because the loop runs the function even if ctx ends first.
 	if err := d.Do(ctx, func(c *core.Core) { got <- c.ViewWithCachedPlan() }); err != nil {
 		return core.View{}, err
 	}

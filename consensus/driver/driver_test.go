@@ -32,12 +32,12 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 var errLost = errors.New("the connection broke")
 
-// fakeEnv is everything around a driver: log, network, machine and clock.
+// fakeEnv is a fake of a driver's entire environment: log, network, machine and clock.
 type fakeEnv struct {
 	t         *testing.T
 	d         *Driver
-	now       atomic.Int64 // the clock, when frozen
-	clockRuns atomic.Bool  // the clock runs by itself
+	now       atomic.Int64 // value of the clock while it is frozen
+	clockRuns atomic.Bool  // false while the clock is frozen
 
 	mu            sync.Mutex
 	st            state.State
@@ -45,7 +45,7 @@ type fakeEnv struct {
 	leader        ids.Node
 	servers       []core.Server
 	unresponsive  []ids.Node
-	answersToLose int // this many proposals lose their answer after they committed
+	answersToLose int // number of proposals that commit but lose their answer
 	recorded      []string
 	fatal         []error
 	resets        []reason.Reason
@@ -83,7 +83,7 @@ func newFakeEnv(t *testing.T) *fakeEnv {
 	return w
 }
 
-// freezeClock stops the clock where it is; jump moves it.
+// freezeClock stops the clock. After that, only advanceClock moves it.
 func (w *fakeEnv) freezeClock() {
 	w.now.Store(int64(w.d.opts.Clock()))
 	w.clockRuns.Store(false)
@@ -103,7 +103,7 @@ func (w *fakeEnv) recordedCalls() []string {
 	return slices.Clone(w.recorded)
 }
 
-// Submit commits at once.
+// Submit commits the entry immediately.
 func (w *fakeEnv) Submit(ctx context.Context, data []byte) (func() error, error) {
 	_, _, err := w.Propose(ctx, data)
 	return func() error { return err }, nil
@@ -219,7 +219,7 @@ func (w *fakeEnv) Journal(j core.Journal) { w.recordCall("journal " + string(j.R
 func (w *fakeEnv) LinkChanged(l core.LinkChanged) { w.recordCall("link " + string(l.State)) }
 func (w *fakeEnv) Exit(clean bool)                { w.recordCall(fmt.Sprintf("exit clean=%t", clean)) }
 
-// mustFinishWithin fails the test where f takes longer than it may.
+// mustFinishWithin runs f and returns how long it took. It fails the test if f does not return in time.
 func mustFinishWithin(t *testing.T, within time.Duration, what string, f func()) time.Duration {
 	t.Helper()
 	began := time.Now()
@@ -233,7 +233,7 @@ func mustFinishWithin(t *testing.T, within time.Duration, what string, f func())
 	return time.Since(began)
 }
 
-// startSingleNode makes node a the leader of a cluster of one.
+// startSingleNode starts the driver with node a as the leader of a one-node cluster.
 func (w *fakeEnv) startSingleNode() {
 	w.leader, w.servers = "a", []core.Server{{Name: "a", Voter: true}}
 	b, err := state.Encode(state.Entry{Cmd: state.NodeAdmit{Name: "a", Role: state.Member, Links: []state.LinkAddr{{Interface: "eth0", Addr: "10.0.0.1"}}}})
@@ -252,8 +252,8 @@ func (w *fakeEnv) state() state.State {
 	return w.st
 }
 
-// TestSingleNodeLifecycle takes a node alone through its life: it announces itself, and leaves when asked to. The
-// answers of its first proposals are lost, and nothing is done twice for it.
+// TestSingleNodeLifecycle checks that a single node announces itself and leaves when it is asked to shut down.
+// The answers to its first proposals are lost, which must not cause anything to be done twice.
 func TestSingleNodeLifecycle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newFakeEnv(t)
@@ -284,7 +284,7 @@ func TestSingleNodeLifecycle(t *testing.T) {
 	})
 }
 
-// fakeFenceDevice is a fence device that asks before its one command.
+// fakeFenceDevice returns a fence device that asks the gate and then sends a single command.
 func fakeFenceDevice(sent *atomic.Int32, after func(ctx context.Context)) func(context.Context, core.Power, fencing.Gate) fencing.Report {
 	return func(ctx context.Context, p core.Power, gate fencing.Gate) fencing.Report {
 		if err := gate(ctx); err != nil {
@@ -298,7 +298,8 @@ func fakeFenceDevice(sent *atomic.Int32, after func(ctx context.Context)) func(c
 	}
 }
 
-// ask waits until the gate has asked, and answers. The loop does not run: nobody else answers.
+// answerGate waits until the gate has asked for permission, and answers it. The event loop is not running, so
+// only the test answers.
 func (w *fakeEnv) answerGate(token uint64, ok bool, until time.Duration) {
 	w.t.Helper()
 	wait.Until(w.t, 10*time.Second, "the gate asks", func() bool {
@@ -314,7 +315,7 @@ func TestPowerGate(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		ok    bool
-		until time.Duration // from now
+		until time.Duration // relative to now
 		sends int32
 	}{
 		{"no", false, time.Minute, 0},
@@ -329,7 +330,7 @@ func TestPowerGate(t *testing.T) {
 				w.d.runPowerAttempt(attempt)
 				w.answerGate(1, c.ok, w.d.opts.Clock()+c.until)
 				mustFinishWithin(t, 5*time.Second, "the attempt", w.d.wg.Wait)
-				if n := len(w.d.queue); n != 2 { // asked, and done
+				if n := len(w.d.queue); n != 2 { // GateAsked and PowerDone
 					t.Errorf("%d events came of it", n)
 				}
 				if sent.Load() != c.sends {
@@ -341,7 +342,7 @@ func TestPowerGate(t *testing.T) {
 			})
 		})
 	}
-	t.Run("unknown to core", func(t *testing.T) { // the loop runs, and core knows of no such attempt
+	t.Run("unknown to core", func(t *testing.T) { // The event loop is running, and the core knows of no such attempt.
 		synctest.Test(t, func(t *testing.T) {
 			w := newFakeEnv(t)
 			var sent atomic.Int32
@@ -365,7 +366,7 @@ func TestPowerGate(t *testing.T) {
 			w := newFakeEnv(t)
 			var sent atomic.Int32
 			ended := make(chan time.Duration, 1)
-			w.power = fakeFenceDevice(&sent, func(ctx context.Context) { // the BMC never answers
+			w.power = fakeFenceDevice(&sent, func(ctx context.Context) { // The BMC never responds.
 				<-ctx.Done()
 				ended <- w.d.opts.Clock()
 			})
@@ -377,7 +378,7 @@ func TestPowerGate(t *testing.T) {
 			}
 		})
 	})
-	t.Run("never answered", func(t *testing.T) { // a short deadline: the attempt ends 5 s after it at the latest
+	t.Run("never answered", func(t *testing.T) { // The device gives up after a short timeout of its own.
 		synctest.Test(t, func(t *testing.T) {
 			w := newFakeEnv(t)
 			var sent atomic.Int32
@@ -408,7 +409,8 @@ func TestPowerGate(t *testing.T) {
 	})
 }
 
-// TestDeadPeerDelaysNoOtherPeer: what goes to a peer that swallows everything is bounded and delays nobody else.
+// TestDeadPeerDelaysNoOtherPeer checks that the queue to a peer that never responds is bounded and does not
+// delay messages to other peers.
 func TestDeadPeerDelaysNoOtherPeer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newFakeEnv(t)
@@ -444,7 +446,7 @@ func TestDeadPeerDelaysNoOtherPeer(t *testing.T) {
 	})
 }
 
-// TestRelay: what cannot be sent goes by way of another server.
+// TestRelay checks that a message that cannot be sent directly is relayed through another server.
 func TestRelay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newFakeEnv(t)
@@ -465,7 +467,8 @@ func TestRelay(t *testing.T) {
 	})
 }
 
-// TestPollPeerResponsiveness: core hears who does not answer raft, once two looks agree, and when they answer again.
+// TestPollPeerResponsiveness checks that the core learns of an unresponsive server once two consecutive polls
+// agree, and learns when the server responds again.
 func TestPollPeerResponsiveness(t *testing.T) {
 	w := newFakeEnv(t)
 	for i, x := range []struct{ is, told []ids.Node }{
@@ -480,8 +483,8 @@ func TestPollPeerResponsiveness(t *testing.T) {
 	}
 }
 
-// TestQueueOverflow: with the queue full, beats and other observations that come again are dropped, a
-// message is refused so that its sender knows, and what must not be lost waits.
+// TestQueueOverflow checks the handling of a full queue: heartbeats are dropped, a message is rejected so that
+// its sender knows, and events that must not be lost wait.
 func TestQueueOverflow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newFakeEnv(t)
@@ -496,7 +499,7 @@ func TestQueueOverflow(t *testing.T) {
 		if err := w.d.HandleMessage("b", []byte(`{}`)); err == nil {
 			t.Error("a message was taken into a full queue")
 		}
-		w.d.RecheckLeader() // must not block
+		w.d.RecheckLeader() // This must not block.
 		w.mu.Lock()
 		w.leader = "b"
 		w.mu.Unlock()
@@ -539,7 +542,7 @@ func TestHandleMessage(t *testing.T) {
 	})
 }
 
-// TestRecordFails: what cannot be recorded is not started.
+// TestRecordFails checks that a resource is not started if it cannot be recorded.
 func TestRecordFails(t *testing.T) {
 	w := newFakeEnv(t)
 	w.recordErr = errors.New("no space left on device")
@@ -553,7 +556,8 @@ func TestRecordFails(t *testing.T) {
 	}
 }
 
-// TestLatenessIsReportedFirst: a loop that did not run says so before it judges anything else.
+// TestLatenessIsReportedFirst checks that a loop that was paused reports the delay before it handles the next
+// event.
 func TestLatenessIsReportedFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newFakeEnv(t)
@@ -563,14 +567,14 @@ func TestLatenessIsReportedFirst(t *testing.T) {
 		hold := make(chan struct{})
 		w.d.queue <- func() { close(ready); <-hold }
 		<-ready
-		w.advanceClock(iterationAllowance + lateThreshold + 150*time.Millisecond) // the process was paused
+		w.advanceClock(iterationAllowance + lateThreshold + 150*time.Millisecond) // The process was paused.
 		w.d.queue <- func() { w.recordCall("event") }
 		close(hold)
 		wait.Until(t, 10*time.Second, "the event", func() bool { return slices.Contains(w.recordedCalls(), "event") })
 		if got := w.recordedCalls(); !slices.Equal(got, []string{"journal LOOP_LATE", "event"}) {
 			t.Errorf("order: %v", got)
 		}
-		w.advanceClock(iterationAllowance + lateThreshold/2) // not late enough to speak of
+		w.advanceClock(iterationAllowance + lateThreshold/2) // This delay is too short to be reported.
 		if err := w.d.Do(t.Context(), func(*core.Core) {}); err != nil {
 			t.Fatal(err)
 		}
@@ -580,7 +584,7 @@ func TestLatenessIsReportedFirst(t *testing.T) {
 	})
 }
 
-// TestNothingBlocksAfterStop: after Stop nothing blocks and nothing runs.
+// TestNothingBlocksAfterStop checks that, after Stop, no call blocks and nothing runs.
 func TestNothingBlocksAfterStop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newFakeEnv(t)

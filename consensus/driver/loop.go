@@ -10,15 +10,17 @@ import (
 )
 
 const (
-	// iterationAllowance is what a turn of the loop may take before it counts as one in which this process did not run.
+	// iterationAllowance is how long an iteration of the loop may take. Any additional time counts as time
+	// during which this process did not run.
 	iterationAllowance = 20 * time.Millisecond
-	// lateThreshold is the lateness of the loop that core hears of.
+	// lateThreshold is the delay of the loop above which the core is notified.
 	lateThreshold = 50 * time.Millisecond
-	// pollInterval is the least time between two looks at what has no events of its own.
+	// pollInterval is the minimum time between two polls of the state that generates no events.
 	pollInterval = 200 * time.Millisecond
 )
 
-// loop is the only goroutine that touches core. It sleeps until something happens, or until core wants to be woken.
+// loop is the event loop, the only goroutine that accesses the core. It sleeps until an event arrives or the
+// core's wake-up time is reached.
 func (d *Driver) loop() {
 	defer d.wg.Done()
 	t := time.NewTimer(0)
@@ -50,7 +52,8 @@ func (d *Driver) loop() {
 	}
 }
 
-// prepareToSleep sets the timer to the moment at which core wants to be woken.
+// prepareToSleep sets the timer to the core's next wake-up time. It also rebuilds an outdated heartbeat
+// snapshot, although at most once per iterationAllowance while events are queued.
 func (d *Driver) prepareToSleep(t *time.Timer, fired bool) {
 	now := d.lastIterationEnd
 	if !d.heartbeatIsCurrent && (len(d.queue) == 0 || now-d.heartbeatBuiltAt() >= iterationAllowance) {
@@ -62,14 +65,14 @@ func (d *Driver) prepareToSleep(t *time.Timer, fired bool) {
 	}
 }
 
-// tickIfDue lets time pass for core, unless what has happened since the timer was set moved the moment on.
+// tickIfDue sends the core a Tick, unless events since the timer was set have postponed its wake-up time.
 func (d *Driver) tickIfDue() {
 	if d.opts.Clock() >= d.core.Wake() {
 		d.step(core.Tick{})
 	}
 }
 
-// rebuildHeartbeat makes what the next heartbeats carry.
+// rebuildHeartbeat updates the snapshot that HeartbeatContent returns.
 func (d *Driver) rebuildHeartbeat(now time.Duration) {
 	d.heartbeat.Store(&heartbeatSnapshot{d.core.Heartbeat(now), now})
 	d.heartbeatIsCurrent = true
@@ -82,8 +85,8 @@ func (d *Driver) heartbeatBuiltAt() time.Duration {
 	return 0
 }
 
-// runIteration does one thing. If this process did not run when it should have, core hears of that before anything else is
-// judged.
+// runIteration runs f as one iteration of the loop. If this process did not run when it should have, the core
+// learns that first, before it evaluates anything else.
 func (d *Driver) runIteration(f func()) {
 	now := d.opts.Clock()
 	d.iteration.begin(now)
@@ -105,7 +108,8 @@ func (d *Driver) runIteration(f func()) {
 	}
 }
 
-// reportIfLate tells core that this process did not run since it was due, once.
+// reportIfLate notifies the core if now is more than lateThreshold after due. It advances wakeAt, so that the
+// same delay is reported only once.
 func (d *Driver) reportIfLate(now, due time.Duration) {
 	if now-due > lateThreshold {
 		d.wakeAt = max(d.wakeAt, now)
@@ -113,7 +117,8 @@ func (d *Driver) reportIfLate(now, due time.Duration) {
 	}
 }
 
-// poll asks for what has no events of its own. It rides on turns that come anyway, and wakes nobody.
+// poll reads the state that generates no events, and reports changes to the core. It runs only during
+// iterations that happen anyway, and so causes no additional wake-ups.
 func (d *Driver) poll() {
 	d.pollServers()
 	d.pollPeerResponsiveness()
@@ -142,8 +147,9 @@ func (d *Driver) pollResponsivePeers() {
 	}
 }
 
-// pollPeerResponsiveness tells core who answers raft, and who does not. The latter takes two looks: this process may have stood
-// still, and the answer be in a socket.
+// pollPeerResponsiveness tells the core which servers respond to Raft and which do not. A server counts as
+// unresponsive only after two consecutive polls, because this process may have been paused while the response
+// was waiting in a socket.
 func (d *Driver) pollPeerResponsiveness() {
 	d.pollResponsivePeers()
 	current := d.log.Mute()

@@ -10,12 +10,13 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// proposal is a proposal that is ready for the log.
+// proposal is an encoded entry that is ready to be submitted to the log.
 type proposal struct {
 	id   uint64
 	data []byte
 }
 
+// queueProposal encodes a proposed command and keeps it for submitProposals.
 func (d *Driver) queueProposal(a core.Propose) {
 	b, err := state.Encode(state.Entry{At: d.opts.Wall(), Cmd: a.Cmd})
 	if err != nil {
@@ -26,9 +27,10 @@ func (d *Driver) queueProposal(a core.Propose) {
 	d.proposals = append(d.proposals, proposal{a.ID, b})
 }
 
-// submitProposals hands what one step has proposed to the log, in its order and after what earlier steps did: an entry may rest
-// on the one before it. They come so close that the log writes them together. What the log has not taken in time is not
-// appended at all.
+// submitProposals submits the proposals of one step to the log in the background. It preserves their order, and
+// submits them after those of earlier steps, because an entry may depend on the one before it. They are
+// submitted in quick succession, so that the log writes them as a batch. An entry that the log does not accept
+// in time is never appended.
 func (d *Driver) submitProposals() {
 	list := d.proposals
 	if d.proposals = nil; len(list) == 0 {
@@ -51,7 +53,7 @@ func (d *Driver) submitProposals() {
 			}
 			waits[i] = wait
 		}
-		d.spawn(func() { // they come out in their order, too
+		d.spawn(func() { // The results are reported in order, too.
 			defer cancel()
 			for i, e := range list {
 				err := waits[i]()

@@ -14,7 +14,7 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// blockingLog is a log that takes an entry only when the test has it do so, and commits none.
+// blockingLog is a Log that accepts an entry only when the test allows it, and never commits one.
 type blockingLog struct {
 	*fakeEnv
 	mu     sync.Mutex
@@ -38,8 +38,8 @@ func (q *blockingLog) Submit(ctx context.Context, data []byte) (func() error, er
 	return func() error { <-ctx.Done(); return errLost }, nil
 }
 
-// TestEntriesKeepTheirOrder: the log is given entries in the order in which core asked for them, however slowly it
-// takes them, and none of them waits for the outcome of another.
+// TestEntriesKeepTheirOrder checks that entries reach the log in the order in which the core proposed them,
+// however slowly the log accepts them, and that no entry waits for the outcome of another.
 func TestEntriesKeepTheirOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newFakeEnv(t)

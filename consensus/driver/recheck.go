@@ -1,7 +1,7 @@
 package driver
 
-// RecheckPeers has the loop look at once who answers raft: a node has fallen silent, and what was so at the last look may be
-// as old as the silence. It never blocks.
+// RecheckPeers asks the event loop to refresh the list of responsive Raft peers. Call it when a node stops
+// sending heartbeats, because the cached list may predate the failure. It never blocks.
 func (d *Driver) RecheckPeers() {
 	select {
 	case d.queue <- d.pollResponsivePeers:

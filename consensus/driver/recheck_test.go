@@ -14,7 +14,7 @@ type responsiveLog struct {
 
 func (a *responsiveLog) Answering() []ids.Node { return a.nodes }
 
-// TestRecheckPeers: who falls silent is judged by whether it answers raft by then.
+// TestRecheckPeers checks that RecheckPeers gives the core the current list of responsive Raft peers.
 func TestRecheckPeers(t *testing.T) {
 	w := newFakeEnv(t)
 	a := &responsiveLog{fakeEnv: w, nodes: []ids.Node{"b", "c"}}

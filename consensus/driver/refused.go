@@ -7,23 +7,26 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// refusalDelay is how long a refused entry counts as under way: core would ask for it again at once.
+// refusalDelay is how long the result of a refused entry is withheld from the core, which would otherwise
+// propose the entry again immediately.
 const refusalDelay = time.Second
 
-// maxRefusals bounds the refusals that are remembered, so that each is told once.
+// maxRefusals limits the number of refusals that are remembered in order to report each only once.
 const maxRefusals = 64
 
-// RefusedError is the error of Log.Submit for an entry that must not be in the log.
+// RefusedError is the error that Log.Submit returns for an entry that must not be written to the log.
 type RefusedError struct{ Why reason.Reason }
 
+// Error returns the text of the reason for the refusal.
 func (e *RefusedError) Error() string { return e.Why.Text() }
 
-// EntryRefused tells of an entry that this node as the leader did not write, once, and has what it decided last saved
-// with it. It never blocks.
+// EntryRefused reports that this node, as the leader, refused to write an entry. Each distinct reason is logged
+// once, and is passed to Options.Decided together with the latest decision so that both can be saved.
+// EntryRefused never blocks.
 func (d *Driver) EntryRefused(why reason.Reason) {
 	select {
 	case d.queue <- func() { d.reportRefusal(why) }:
-	default: // it is proposed again
+	default: // The entry will be proposed, and refused, again.
 	}
 }
 
@@ -44,7 +47,7 @@ func (d *Driver) reportRefusal(why reason.Reason) {
 	d.machine.Journal(core.Journal{Kind: "node", Reason: why, Text: text, Subject: string(d.opts.Core.Self)})
 }
 
-// postAfter queues an event after a while, unless the driver stops.
+// postAfter queues an event after a delay, unless the driver stops first.
 func (d *Driver) postAfter(after time.Duration, ev core.Event) {
 	t := time.NewTimer(after)
 	defer t.Stop()

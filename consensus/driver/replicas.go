@@ -10,8 +10,9 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// CommitReplica commits a command of one of this node's replicas (see core.ReplicaRequest), and returns when this node
-// has applied it. After an error other than a refusal, the command may still be committed.
+// CommitReplica commits a command on behalf of one of this node's replicas (see core.ReplicaRequest), and
+// returns when this node has applied it. After an error other than a refusal, the command may still be
+// committed.
 func (d *Driver) CommitReplica(ctx context.Context, cmd state.Command, after uint64) error {
 	answer := make(chan reason.Reason, 1)
 	d.mu.Lock()
@@ -48,7 +49,8 @@ func (d *Driver) answerReplica(a core.ReplicaAnswer) {
 	}
 }
 
-// reportByCall makes the call unless the same one is in progress, because the leader would commit each of them.
+// reportByCall calls Options.ReportByCall in the background. It skips the call if an identical one is in
+// progress, because the leader would commit both.
 func (d *Driver) reportByCall(a core.ReportByCall) {
 	key := string(a.To) + " " + string(a.Entry)
 	if d.opts.ReportByCall == nil {

@@ -9,18 +9,19 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// urgentQueueLen bounds the urgent events on their way: a few for each node.
+// urgentQueueLen is the capacity of the queue of urgent events, of which there are only a few per node.
 const urgentQueueLen = 256
 
-// sendQueueKey is one of the two ways to a peer. What a lease or a power command waits for has its own: behind the reports of
-// hundreds of groups it would come too late.
+// sendQueueKey identifies one of the two send queues to a peer. Messages on which a lease or a power command
+// depends have their own queue, because they would arrive too late behind the reports of hundreds of groups.
 type sendQueueKey struct {
 	to     ids.Node
 	urgent bool
 }
 
-// send queues a message. Each way to a peer has one sender and a bounded queue, so that a dead peer delays
-// nobody else; when the queue is full the message is lost, as the network may lose it too.
+// send queues a message. Each send queue is bounded and has its own goroutine, so that a dead peer does not
+// delay messages to other peers. If the queue is full, the message is dropped, just as the network might drop
+// it.
 func (d *Driver) send(a core.Send) {
 	if a.To == d.opts.Core.Self {
 		q, ev := d.queueFor(a.Msg), core.Received{From: d.opts.Core.Self, Msg: a.Msg}
@@ -51,7 +52,7 @@ func (d *Driver) send(a core.Send) {
 	}
 }
 
-// queueFor is where a message waits for the loop.
+// queueFor returns the event queue in which a received message waits for the loop.
 func (d *Driver) queueFor(m core.Message) chan func() {
 	if m.Urgent() {
 		return d.urgent
@@ -59,6 +60,8 @@ func (d *Driver) queueFor(m core.Message) chan func() {
 	return d.queue
 }
 
+// sendLoop sends the messages of one queue until the driver stops, and relays those that it cannot send
+// directly.
 func (d *Driver) sendLoop(to ids.Node, q chan []byte) {
 	for {
 		select {
@@ -75,8 +78,8 @@ func (d *Driver) sendLoop(to ids.Node, q chan []byte) {
 	}
 }
 
-// relay lets another server deliver what could not be sent: an owner that the leader can only be
-// reached from by way of a third node still renews and releases (rule 20).
+// relay asks the other servers in turn to deliver a message that could not be sent directly. An owner that can
+// reach the leader only through a third node can thus still renew its lease and release groups (rule 20).
 func (d *Driver) relay(to ids.Node, b []byte) {
 	for _, s := range d.log.Servers() {
 		if s.Name == to || s.Name == d.opts.Core.Self {

@@ -11,8 +11,8 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// TestRenewalsBypassQueues: a renewal waits neither behind what this node has still to take in, nor behind what it has to tell
-// a peer.
+// TestRenewalsBypassQueues checks that a lease renewal waits behind neither received messages nor outgoing
+// messages to the same peer.
 func TestRenewalsBypassQueues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newFakeEnv(t)

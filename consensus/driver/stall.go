@@ -8,10 +8,11 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// stallThreshold is how long a turn takes that the log tells of.
+// stallThreshold is the duration from which an iteration of the loop is logged as a stall. HeartbeatContent
+// also uses it to recognize a stalled loop.
 const stallThreshold = time.Second
 
-// iterationTimer knows the turn of the loop that runs, for who asks beside it.
+// iterationTimer times the current iteration of the event loop, so that other goroutines can detect a stall.
 type iterationTimer struct {
 	mu        sync.Mutex
 	running   bool
@@ -33,7 +34,8 @@ func (t *iterationTimer) end(now time.Duration) (took time.Duration) {
 	return took
 }
 
-// IsStalled reports whether the loop hangs in a turn, so that this node must not lead. It never blocks.
+// IsStalled reports whether the event loop is stuck in an iteration, in which case this node must not be the
+// leader. It never waits for the loop.
 func (d *Driver) IsStalled(t state.Timing) bool {
 	now := d.opts.Clock()
 	d.iteration.mu.Lock()

@@ -13,8 +13,8 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// TestHungOperationsDoNotBlockOthers: operations that hang, a hundred of one group, keep none of another group waiting; each of them
-// ends with its own time.
+// TestHungOperationsDoNotBlockOthers checks that a hundred hung operations of one group do not delay an
+// operation of another group, and that each operation ends with its own timeout.
 func TestHungOperationsDoNotBlockOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newFakeEnv(t)
@@ -33,7 +33,8 @@ func TestHungOperationsDoNotBlockOthers(t *testing.T) {
 	})
 }
 
-// TestIsStalled: whoever asks beside the loop hears that it hangs in a turn, from disk_stall on, and until it goes on.
+// TestIsStalled checks that IsStalled reports a stuck iteration once it has lasted longer than disk_stall, and
+// until the loop continues.
 func TestIsStalled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newFakeEnv(t)

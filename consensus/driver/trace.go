@@ -8,10 +8,10 @@ import (
 	"github.com/picket-ha/picket/consensus/core"
 )
 
-// trace writes one line per event and action at debug level, so that a slow takeover can be taken
-// apart afterwards. at is Options.Clock in nanoseconds: it is finer than the log's own time, and
-// comparable between processes of one machine. What comes all the time and says nothing (ticks,
-// heartbeats, reports of the loop) is left out.
+// trace logs one line per event and action at debug level, so that a slow failover can be analyzed afterward.
+// The "at" attribute is Options.Clock in nanoseconds, which is more precise than the log's timestamp and is
+// comparable across processes on one machine. Frequent and uninformative items, such as ticks, heartbeats and
+// the loop's routine reports, are omitted.
 func (d *Driver) trace(dir string, x any) {
 	if !d.opts.Logger.Enabled(context.Background(), slog.LevelDebug) {
 		return
@@ -23,7 +23,7 @@ func (d *Driver) trace(dir string, x any) {
 	d.opts.Logger.Debug("trace", "at", int64(d.opts.Clock()), "dir", dir, "what", what)
 }
 
-// describe names an event or action in few words, "" for one that is not worth a line.
+// describe returns a short description of an event or action, or "" if it should not be traced.
 func describe(x any) string {
 	switch x := x.(type) {
 	case core.Applied:
@@ -92,7 +92,7 @@ func describe(x any) string {
 	return ""
 }
 
-// describeMessage names what a message carries.
+// describeMessage returns a short description of a message's payload.
 func describeMessage(m core.Message) string {
 	switch {
 	case m.Report != nil:

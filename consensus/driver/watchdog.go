@@ -12,44 +12,50 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// Watchdog is the machine's watchdog. Its calls come from the feeding loop alone, one at a time. Any of them
-// may take as long as the device's driver likes: nobody else waits for them.
+// Watchdog is the machine's watchdog device. Only the watchdog loop calls its methods, one at a time. A call
+// may block for as long as the device's driver takes, because nothing else waits for it.
 type Watchdog interface {
-	// Hold makes sure that the device is open. With set its timeout is made the one that is wanted; without, it
-	// is left as it is, and what is to be changed waits for a Feed. On an error the device may be open all the
-	// same.
+	// Hold makes sure that the device is open. If set is true, it also sets the desired timeout. Otherwise it
+	// leaves the timeout unchanged, and any change is deferred to the next Feed. The device may be open even if
+	// Hold returns an error.
 	Hold(set bool) error
-	// Feed feeds the open device once: by a write, or by the setting of a timeout that is to change.
+	// Feed feeds the open device once, either by writing to it or by applying a pending change of its timeout.
 	Feed() error
-	// Relax disarms the device, and reports whether it is open still: then it must be fed freely. An error with a
-	// device that is not open means that one is armed and could not be opened: Relax is asked again.
+	// Relax disarms the device. If it reports that the device is still open, the caller must keep feeding it
+	// without waiting for lease grants. An error with open set to false means that an armed device could not be
+	// opened, and the caller retries.
 	Relax() (open bool, err error)
-	// Facts returns what the node should declare of it, nil for nothing, and then why. known is false while
-	// nothing was looked at yet. It does not wait for the device.
-	// Armed is left to the loop.
+	// Facts returns the description of the watchdog that the node should declare to the cluster, or nil and the
+	// reason why there is none. known is false until the device has been examined. Facts does not wait for the
+	// device. The watchdog loop fills in the Armed field.
 	Facts() (w *state.Watchdog, why string, known bool)
 }
 
 const (
-	// freeFeedsPerTimeout is how many times the watchdog is fed freely within its timeout.
+	// freeFeedsPerTimeout is how many times per timeout the watchdog is fed in mode lease.Free, in which
+	// feeding does not depend on lease grants.
 	freeFeedsPerTimeout = 4
-	// disarmRetryDelay is the pause before a watchdog that an earlier process left armed, and that could not be opened to
-	// disarm it, is tried again: nothing runs, and it must not strike.
+	// disarmRetryDelay is the time between attempts to disarm a watchdog that an earlier process left armed and
+	// that could not be opened. No resources are running, so the watchdog must not reset the machine.
 	disarmRetryDelay = 500 * time.Millisecond
-	// minFreeFeedInterval and maxFreeFeedInterval bound the pause between two of those.
+	// minFreeFeedInterval and maxFreeFeedInterval bound the time between two feeds in mode lease.Free.
 	minFreeFeedInterval, maxFreeFeedInterval = 250 * time.Millisecond, 5 * time.Second
-	// disarmTimeout bounds how long a clean end waits for the watchdog to be disarmed.
+	// disarmTimeout is how long a clean exit waits for the watchdog to be disarmed.
 	disarmTimeout = 5 * time.Second
-	// watchdogStopTimeout bounds how long Stop waits for a device that hangs.
+	// watchdogStopTimeout is how long Stop waits for a device that hangs.
 	watchdogStopTimeout = time.Second
 )
 
-// watchdogLoop is the loop that owns the watchdog. Its mode, in lease.Feeder, is the loop's own variable (rule 7).
+// watchdogLoop is the goroutine that owns the watchdog. The feeding mode, which is kept in lease.Feeder, is
+// accessed only by this goroutine (rule 7).
 //
-// The orders wait in a list that core keeps short: it asks for no second Hold before the first is answered, says
-// Relax once between two of them, and of several Feeds the newest stands for all. So core's loop never waits for
-// the device. The loop has no thread of its own: every thread of the daemon is scheduled alike, a goroutine that
-// is bound to one is woken by way of another, and a write that hangs holds up the thread it is on and no other.
+// Requests wait in an unbounded list, so the event loop never waits for the device. The list stays short: the
+// core sends no second WatchdogHold before the first is answered, it sends at most one WatchdogRelax between
+// two of them, and of consecutive WatchdogFeed requests only the latest is kept.
+//
+// The goroutine is not locked to an OS thread. All of the daemon's threads have the same scheduling policy, a
+// locked goroutine has to be woken through another thread, and a write that hangs blocks only the thread it
+// runs on anyway.
 type watchdogLoop struct {
 	d            *Driver
 	dev          Watchdog
@@ -57,13 +63,13 @@ type watchdogLoop struct {
 	done         chan struct{}
 	lastReported *core.WatchdogFacts
 	post         func(core.Event)
-	// retryDisarm says that the last Relax could not get at a device that is armed.
+	// retryDisarm is true if the last call to Relax could not open a device that is armed.
 	retryDisarm bool
 
 	mu           sync.Mutex
-	requests     []any // core.WatchdogHold, core.WatchdogFeed, core.WatchdogRelax, func()
+	requests     []any // core.WatchdogHold, core.WatchdogFeed, core.WatchdogRelax or func()
 	recheckFacts bool
-	holdCount    int // WatchdogHolds so far
+	holdCount    int // number of WatchdogHold requests so far
 	wake         chan struct{}
 }
 
@@ -75,7 +81,8 @@ func newWatchdogLoop(d *Driver) *watchdogLoop {
 	return g
 }
 
-// enqueue hands an order to the loop. It never blocks.
+// enqueue queues a request for the loop. A WatchdogFeed replaces one at the end of the queue. enqueue never
+// blocks.
 func (g *watchdogLoop) enqueue(a any) {
 	g.mu.Lock()
 	n := len(g.requests)
@@ -100,7 +107,8 @@ func (g *watchdogLoop) wakeUp() {
 	}
 }
 
-// dequeue takes the oldest order.
+// dequeue removes and returns the oldest request, or nil if there is none. It also returns and clears
+// recheckFacts.
 func (g *watchdogLoop) dequeue() (a any, recheck bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -139,7 +147,7 @@ func (g *watchdogLoop) run() {
 	}
 }
 
-// processRequests carries out what was ordered, in order.
+// processRequests executes the queued requests in order.
 func (g *watchdogLoop) processRequests() {
 	for g.d.ctx.Err() == nil {
 		a, recheck := g.dequeue()
@@ -163,8 +171,11 @@ func (g *watchdogLoop) processRequests() {
 	}
 }
 
-// arm answers a WatchdogHold. A device that was opened and could not be armed must not strike a machine on
-// which it guards nothing; one that an earlier process left armed over something is left to run out.
+// arm executes a WatchdogHold and answers it with a WatchdogReady.
+//
+// If the device cannot be armed, arm disarms it, because it may have been opened and must not reset a machine
+// on which it protects nothing. The exception is adopt: a device that an earlier process may have left armed
+// over running resources is left to expire.
 func (g *watchdogLoop) arm(adopt bool) {
 	var err error
 	g.retryDisarm = false
@@ -188,13 +199,14 @@ func (g *watchdogLoop) arm(adopt bool) {
 	}
 	g.post(e)
 	if err != nil {
-		// The core forgets a device that failed, and tries it again only if it learns that the device is still there.
+		// The core forgets a device that has failed, and tries it again only if it learns that the device is
+		// still there.
 		g.lastReported = nil
 		g.reportFactsIfChanged()
 	}
 }
 
-// feed feeds the device. One that failed may have fed it all the same, and counts.
+// feed feeds the device. A failed attempt also counts as a feed, because it may have reached the device.
 func (g *watchdogLoop) feed() {
 	err := g.dev.Feed()
 	g.feeder.Fed(g.d.opts.Clock())
@@ -204,6 +216,8 @@ func (g *watchdogLoop) feed() {
 	g.reportFactsIfChanged()
 }
 
+// disarm disarms the device. It switches to mode lease.Free if the device has to stay open, and schedules a
+// retry if an armed device could not be opened.
 func (g *watchdogLoop) disarm() {
 	open, err := g.dev.Relax()
 	if err != nil && !g.retryDisarm {
@@ -212,14 +226,15 @@ func (g *watchdogLoop) disarm() {
 	g.retryDisarm = err != nil && !open
 	if open {
 		g.feeder.Free(g.d.opts.Clock())
-		g.feed() // Relax may have waited, for others to let go of the device
+		g.feed() // Relax may have spent time waiting for other users to release the device.
 	} else {
 		g.feeder.Close()
 	}
 	g.reportFactsIfChanged()
 }
 
-// timerInterval is the time between two free feedings, or two tries.
+// timerInterval returns the time until the next attempt to disarm, or else until the next feed in mode
+// lease.Free.
 func (g *watchdogLoop) timerInterval() time.Duration {
 	if g.retryDisarm {
 		return disarmRetryDelay
@@ -230,7 +245,8 @@ func (g *watchdogLoop) timerInterval() time.Duration {
 	return minFreeFeedInterval
 }
 
-// currentFacts is what the device's package knows, and whether only grants feed it now. Its zero value: nothing yet.
+// currentFacts returns the device's facts, with Armed set if only lease grants feed it now. The Facts field of
+// the result is nil if the device has not been examined yet or is unusable.
 func (g *watchdogLoop) currentFacts() (e core.WatchdogFacts) {
 	w, why, known := g.dev.Facts()
 	if e.Err = why; !known || w == nil {
@@ -242,7 +258,7 @@ func (g *watchdogLoop) currentFacts() (e core.WatchdogFacts) {
 	return e
 }
 
-// reportFactsIfChanged tells core what is known of the device, when that has changed.
+// reportFactsIfChanged sends the device's facts to the core if they are known and differ from the last report.
 func (g *watchdogLoop) reportFactsIfChanged() {
 	if _, _, known := g.dev.Facts(); !known {
 		return
@@ -255,8 +271,8 @@ func (g *watchdogLoop) reportFactsIfChanged() {
 	g.post(e)
 }
 
-// LookAtWatchdog makes the feeding loop look at what is known of the watchdog and tell core when that has
-// changed. It never blocks.
+// LookAtWatchdog asks the watchdog loop to read the watchdog's facts again and report any change to the core.
+// It never blocks.
 func (d *Driver) LookAtWatchdog() {
 	if d.watchdog != nil {
 		d.watchdog.mu.Lock()
@@ -266,9 +282,9 @@ func (d *Driver) LookAtWatchdog() {
 	}
 }
 
-// Drill runs f in the feeding loop, where it may do with the device what it likes: nothing else is done with it
-// meanwhile, so nothing can be started. It is refused where the watchdog guards something. At its end, should it come
-// to that, the device is disarmed, or fed freely again. It returns f's error.
+// Drill runs a watchdog test, f, in the watchdog loop and returns its error. f has exclusive use of the device,
+// so no resource can start in the meantime. If f returns, the device is disarmed or, if that is impossible, fed
+// without lease grants again. Drill fails without calling f if the watchdog is protecting resources.
 func (d *Driver) Drill(f func() error) error {
 	if d.watchdog == nil {
 		return errors.New("no watchdog is configured for this process")
@@ -291,8 +307,8 @@ func (d *Driver) Drill(f func() error) error {
 	}
 }
 
-// RelaxWatchdog repeats core's last WatchdogRelax, for a device that could not be found when it came. Where core has
-// asked for the watchdog since, nothing is done.
+// RelaxWatchdog repeats the core's last WatchdogRelax, for a device that could not be found at that time. It
+// does nothing if the core has asked for the watchdog to be armed since then.
 func (d *Driver) RelaxWatchdog() {
 	if d.watchdog == nil {
 		return
@@ -310,7 +326,8 @@ func (d *Driver) RelaxWatchdog() {
 	})
 }
 
-// sendWatchdogAction carries out one of core's three words on the watchdog.
+// sendWatchdogAction passes a WatchdogHold, WatchdogFeed or WatchdogRelax to the watchdog loop. If there is no
+// watchdog, it answers a WatchdogHold with an error and ignores the others.
 func (d *Driver) sendWatchdogAction(a core.Action) {
 	if d.watchdog != nil {
 		d.watchdog.enqueue(a)
@@ -321,8 +338,8 @@ func (d *Driver) sendWatchdogAction(a core.Action) {
 	}
 }
 
-// exit ends a clean stop once the watchdog has been disarmed: its device is closed by nothing else without
-// striking.
+// exit calls Machine.Exit. A clean exit first waits for the watchdog to be disarmed, because closing the device
+// in any other way lets it reset the machine.
 func (d *Driver) exit(clean bool) {
 	if d.watchdog == nil || !clean {
 		d.machine.Exit(clean)

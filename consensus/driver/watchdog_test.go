@@ -15,12 +15,12 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// fakeWatchdog is a watchdog device and the loop that feeds it.
+// fakeWatchdog is a fake watchdog device, together with the loop that feeds it.
 type fakeWatchdog struct {
 	t    *testing.T
 	loop *watchdogLoop
 	now  atomic.Int64
-	// onCall is called in each call of the device, with nothing locked.
+	// onCall is called during each call to the device, with no lock held.
 	onCall func(call string)
 
 	mu            sync.Mutex
@@ -28,8 +28,8 @@ type fakeWatchdog struct {
 	events        []core.Event
 	holdErr       error
 	feedErr       error
-	staysOpen     bool // Relax leaves it open
-	relaxFailures int  // so many times Relax finds it armed and cannot open it
+	staysOpen     bool // whether Relax leaves the device open
+	relaxFailures int  // number of times Relax fails to open the armed device
 	facts         *state.Watchdog
 	why           string
 	factsUnknown  bool
@@ -93,7 +93,7 @@ func (w *fakeWatchdog) Facts() (*state.Watchdog, string, bool) {
 	return w.facts, w.why, !w.factsUnknown
 }
 
-// sendAndWait gives an order and waits until the loop has carried out everything.
+// sendAndWait sends an action, unless it is nil, and waits until the loop has executed all queued requests.
 func (w *fakeWatchdog) sendAndWait(a core.Action) {
 	w.t.Helper()
 	if a != nil {
@@ -112,7 +112,7 @@ func (w *fakeWatchdog) advanceClock() time.Duration {
 	return time.Duration(w.now.Add(int64(time.Second)))
 }
 
-// drain returns what was called and told since the last take.
+// drain returns the device calls and the events since the last drain.
 func (w *fakeWatchdog) drain() ([]string, []core.Event) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -130,8 +130,8 @@ func (w *fakeWatchdog) expectCalls(what string, calls ...string) []core.Event {
 	return e
 }
 
-// TestWatchdogLoopLifecycle is a life of the loop: nothing is fed before it is held, then for newer grants only and once for
-// each, until it is relaxed.
+// TestWatchdogLoopLifecycle checks that the device is not fed before it is armed, is then fed once for each
+// grant that is newer than the last feed, and is not fed after it has been disarmed.
 func TestWatchdogLoopLifecycle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newFakeWatchdog(t, false)
@@ -167,8 +167,8 @@ func TestWatchdogLoopLifecycle(t *testing.T) {
 	})
 }
 
-// TestFeedTimeIsEndOfWrite: a write that takes long ends when it ends. The grant of a renewal that was sent
-// while it was under way is no newer than it.
+// TestFeedTimeIsEndOfWrite checks that a slow feed is dated at its end. The grant of a renewal that was sent
+// during the write is therefore not newer than the feed.
 func TestFeedTimeIsEndOfWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newFakeWatchdog(t, true)
@@ -187,8 +187,8 @@ func TestFeedTimeIsEndOfWrite(t *testing.T) {
 	})
 }
 
-// TestInheritedWatchdog: a device that an earlier process left open is fed for grants of renewals sent after this process
-// began, without any hold.
+// TestInheritedWatchdog checks that a device that an earlier process left open is fed without a WatchdogHold,
+// but only for grants of renewals that were sent after this process started.
 func TestInheritedWatchdog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newFakeWatchdog(t, true)
@@ -201,7 +201,7 @@ func TestInheritedWatchdog(t *testing.T) {
 	})
 }
 
-// TestQueuedFeedsAreMerged: grants that come while the device hangs are one.
+// TestQueuedFeedsAreMerged checks that grants that arrive while the device hangs are merged into one request.
 func TestQueuedFeedsAreMerged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newFakeWatchdog(t, true)
@@ -219,7 +219,7 @@ func TestQueuedFeedsAreMerged(t *testing.T) {
 		w.loop.d.sendWatchdogAction(core.WatchdogFeed{Sent: w.advanceClock()})
 		<-inside
 		for range 1000 {
-			w.loop.d.sendWatchdogAction(core.WatchdogFeed{Sent: w.advanceClock()}) // never blocks
+			w.loop.d.sendWatchdogAction(core.WatchdogFeed{Sent: w.advanceClock()}) // This must not block.
 		}
 		w.loop.mu.Lock()
 		if n := len(w.loop.requests); n != 1 {
@@ -232,12 +232,13 @@ func TestQueuedFeedsAreMerged(t *testing.T) {
 	})
 }
 
-// TestFreeFeeding: where it cannot be disarmed it is fed by itself, and not any more once it is held.
+// TestFreeFeeding checks that a device that cannot be disarmed is fed without grants, and that this stops once
+// it is armed again.
 func TestFreeFeeding(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newFakeWatchdog(t, false)
 		w.staysOpen = true
-		w.facts.Timeout = time.Second // fed every 250 ms
+		w.facts.Timeout = time.Second // The device is fed every 250 ms.
 		var feeds atomic.Int64
 		w.onCall = func(call string) {
 			if call == "feed" {
@@ -262,8 +263,8 @@ func TestFreeFeeding(t *testing.T) {
 	})
 }
 
-// TestHoldFails: a device that could not be armed does not strike a machine on which it guards nothing, and is
-// left to run out where an earlier process left it armed.
+// TestHoldFails checks that a device that cannot be armed is disarmed if it protects nothing, and is left to
+// expire if an earlier process left it armed.
 func TestHoldFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newFakeWatchdog(t, false)
@@ -288,7 +289,8 @@ func TestHoldFails(t *testing.T) {
 	})
 }
 
-// TestFailedWriteCountsAsFeed: nobody knows whether it fed. The facts are looked at again.
+// TestFailedWriteCountsAsFeed checks that a failed write counts as a feed, since its effect is unknown, and
+// that the device's facts are then read again.
 func TestFailedWriteCountsAsFeed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newFakeWatchdog(t, true)
@@ -311,7 +313,8 @@ func TestFailedWriteCountsAsFeed(t *testing.T) {
 	})
 }
 
-// TestFactsAreReportedOnChange: when they change, and not before anything is known.
+// TestFactsAreReportedOnChange checks that the device's facts are reported only when they change, and not
+// before they are known.
 func TestFactsAreReportedOnChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newFakeWatchdog(t, false)
@@ -337,7 +340,8 @@ func TestFactsAreReportedOnChange(t *testing.T) {
 	})
 }
 
-// TestRelaxWatchdog: core's word is repeated, unless it has asked for the watchdog since.
+// TestRelaxWatchdog checks that RelaxWatchdog repeats the core's last WatchdogRelax, unless the core has since
+// asked for the watchdog to be armed.
 func TestRelaxWatchdog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newFakeWatchdog(t, false)
@@ -361,8 +365,8 @@ func TestRelaxWatchdog(t *testing.T) {
 	})
 }
 
-// TestRelaxUntilDisarmed: a watchdog that an earlier process left armed, and that cannot be opened for a while, is
-// disarmed as soon as it can.
+// TestRelaxUntilDisarmed checks that a watchdog that an earlier process left armed, and that cannot be opened
+// for a while, is disarmed as soon as possible.
 func TestRelaxUntilDisarmed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newFakeWatchdog(t, false)
@@ -375,7 +379,7 @@ func TestRelaxUntilDisarmed(t *testing.T) {
 			c, _ := w.drain()
 			calls = append(calls, c...)
 		}
-		time.Sleep(2 * disarmRetryDelay) // it is disarmed: nothing comes any more
+		time.Sleep(2 * disarmRetryDelay) // The device is disarmed, so no more calls may follow.
 		c, _ := w.drain()
 		if calls = append(calls, c...); !slices.Equal(calls, []string{"relax", "relax", "relax"}) {
 			t.Errorf("the device saw %q", calls)
@@ -383,7 +387,7 @@ func TestRelaxUntilDisarmed(t *testing.T) {
 	})
 }
 
-// TestHungWatchdogDoesNotBlockStop: a device that hangs holds up neither the orders nor the end.
+// TestHungWatchdogDoesNotBlockStop checks that Stop returns after watchdogStopTimeout if the device hangs.
 func TestHungWatchdogDoesNotBlockStop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newFakeWatchdog(t, true)
@@ -402,7 +406,8 @@ func TestHungWatchdogDoesNotBlockStop(t *testing.T) {
 	})
 }
 
-// TestCleanExitWaitsForDisarm: a clean stop ends after the watchdog was disarmed, one that is not clean at once.
+// TestCleanExitWaitsForDisarm checks that a clean exit waits until the watchdog is disarmed, and that an
+// unclean exit does not.
 func TestCleanExitWaitsForDisarm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newFakeWatchdog(t, true)
@@ -433,7 +438,7 @@ func TestCleanExitWaitsForDisarm(t *testing.T) {
 	})
 }
 
-// TestNoWatchdog: core is told so, and nothing hangs.
+// TestNoWatchdog checks that, without a watchdog, a WatchdogHold is answered and no call blocks.
 func TestNoWatchdog(t *testing.T) {
 	w := newFakeEnv(t)
 	w.d.sendWatchdogAction(core.WatchdogHold{})
@@ -446,7 +451,7 @@ func TestNoWatchdog(t *testing.T) {
 	}
 }
 
-// TestReadClocks: the raw clock is read beside the other one, and a pair with a gap is not taken.
+// TestReadClocks checks that readClocks discards pairs of readings that are too far apart.
 func TestReadClocks(t *testing.T) {
 	now := time.Duration(0)
 	reads := 0
@@ -454,7 +459,7 @@ func TestReadClocks(t *testing.T) {
 		Clock: func() time.Duration { return now },
 		Raw: func() time.Duration {
 			if reads++; reads < 3 {
-				now += time.Second // this process did not run
+				now += time.Second // The process was paused.
 			}
 			return now - time.Hour
 		}, Core: core.Options{Self: "a", Boot: boot}})
@@ -463,8 +468,9 @@ func TestReadClocks(t *testing.T) {
 	}
 }
 
-// TestDrillWatchdog: a drill has the device to itself, nothing is armed for a start meanwhile, and it ends in a device that is
-// relaxed. One that guards something is not drilled.
+// TestDrillWatchdog checks that a drill has exclusive use of the device, that the device is not armed for a
+// start in the meantime, and that it is disarmed afterward. A drill must be refused while the watchdog protects
+// resources.
 func TestDrillWatchdog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newFakeWatchdog(t, false)

@@ -18,7 +18,7 @@ func raisedFormatState(t *testing.T) state.State {
 // configureGroups puts groups into force beside the nodes of the bench.
 func (b *testNode) configureGroups(groups string) {
 	b.t.Helper()
-	conf, err := scenario.Config("node n1 ipmi-1\nnode n2 ipmi-1\n" + groups)
+	conf, err := scenario.ParseConfig("node n1 ipmi-1\nnode n2 ipmi-1\n" + groups)
 	if err != nil {
 		b.t.Fatal(err)
 	}
@@ -46,7 +46,7 @@ func TestDiskMovedToOtherGroupWaitsForUnmount(t *testing.T) {
 
 // diskAt is what a machine finds /dev/vdb to be.
 func diskAt(mount string) state.Disk {
-	return state.Disk{Resource: scenario.Resource(mount + "@/dev/vdb").ID, Device: "/dev/vdb",
+	return state.Disk{Resource: scenario.ParseResource(mount + "@/dev/vdb").ID, Device: "/dev/vdb",
 		Claims: []state.Claim{{What: "uuid1"}}}
 }
 

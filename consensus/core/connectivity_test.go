@@ -26,7 +26,7 @@ var (
 func newPingingLeader(t *testing.T) *testNode {
 	t.Helper()
 	b := newOwningLeader(t)
-	conf, err := scenario.Config("ping gw damping=500ms\nnode n1 ipmi-1\nnode n2 ipmi-1\ngroup web n1,n2 ip1\n")
+	conf, err := scenario.ParseConfig("ping gw damping=500ms\nnode n1 ipmi-1\nnode n2 ipmi-1\ngroup web n1,n2 ip1\n")
 	if err != nil {
 		t.Fatal(err)
 	}

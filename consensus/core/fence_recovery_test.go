@@ -39,7 +39,7 @@ func offReport(id fencing.Identity) fencing.Report {
 
 func (s *fenceFixture) configure(text string) {
 	s.t.Helper()
-	conf, err := scenario.Config(text)
+	conf, err := scenario.ParseConfig(text)
 	if err != nil {
 		s.t.Fatal(err)
 	}

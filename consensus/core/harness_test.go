@@ -72,14 +72,14 @@ func format1State(t *testing.T, lines ...string) state.State {
 func buildState(t *testing.T, format int, lines []string) state.State {
 	t.Helper()
 	s := state.State{Format: format}
-	conf, err := scenario.Config("node n1 ipmi-1\nnode n2 ipmi-1\ngroup web n1,n2 ip1\n")
+	conf, err := scenario.ParseConfig("node n1 ipmi-1\nnode n2 ipmi-1\ngroup web n1,n2 ip1\n")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, line := range append([]string{"admit n1 member eth0=10.0.0.1", "mint a", "mint b", "admit n2 member eth0=10.0.0.2 tok=a", "admit n3 witness eth0=10.0.0.3 tok=b", "CONFIG"}, lines...) {
 		var cmd state.Command = state.ConfigSet{Config: conf}
 		if line != "CONFIG" {
-			if cmd, err = scenario.Command(s, line); err != nil {
+			if cmd, err = scenario.ParseCommand(s, line); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -139,7 +139,7 @@ func (b *testNode) commitCmd(cmd state.Command) state.Result {
 // commit puts a line into the log, as another leader would.
 func (b *testNode) commit(line string) {
 	b.t.Helper()
-	cmd, err := scenario.Command(b.s, line)
+	cmd, err := scenario.ParseCommand(b.s, line)
 	if err != nil {
 		b.t.Fatal(err)
 	}

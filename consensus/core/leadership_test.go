@@ -124,7 +124,7 @@ func TestLeadershipStays(t *testing.T) {
 	})
 	t.Run("all own something", func(t *testing.T) {
 		b := newOwningLeader(t)
-		conf, err := scenario.Config("node n1 ipmi-1\nnode n2 ipmi-1\ngroup db n2,n1 ip2\ngroup web n1,n2 ip1\n")
+		conf, err := scenario.ParseConfig("node n1 ipmi-1\nnode n2 ipmi-1\ngroup db n2,n1 ip2\ngroup web n1,n2 ip1\n")
 		if err != nil {
 			t.Fatal(err)
 		}

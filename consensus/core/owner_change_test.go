@@ -13,7 +13,7 @@ import (
 // configureWeb commits another list of resources of web.
 func (b *testNode) configureWeb(resources string) {
 	b.t.Helper()
-	conf, err := scenario.Config("node n1 ipmi-1\nnode n2 ipmi-1\ngroup web n1,n2 " + resources + "\n")
+	conf, err := scenario.ParseConfig("node n1 ipmi-1\nnode n2 ipmi-1\ngroup web n1,n2 " + resources + "\n")
 	if err != nil {
 		b.t.Fatal(err)
 	}

@@ -21,7 +21,7 @@ func TestStartOfAddressExpiryWait(t *testing.T) {
 		"an earlier leader's": {func(l *leaseFixture) { l.termLag = 1 }, 0},
 	} {
 		l := newLeaseFixture(t)
-		conf, err := scenario.Config("node n1 ipmi-1\nnode n2 ipmi-1\ngroup web n1,n2 ip1^\n")
+		conf, err := scenario.ParseConfig("node n1 ipmi-1\nnode n2 ipmi-1\ngroup web n1,n2 ip1^\n")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -42,7 +42,7 @@ func TestStartOfAddressExpiryWait(t *testing.T) {
 // TestAddressesExpireWithinTheLease: a node knows that its addresses are gone while its lease holds, and tells of it when
 // they are back.
 func TestAddressesExpireWithinTheLease(t *testing.T) {
-	conf, err := scenario.Config("node n1 ipmi-1\nnode n2 ipmi-1\ngroup web n1,n2 ip1^\n")
+	conf, err := scenario.ParseConfig("node n1 ipmi-1\nnode n2 ipmi-1\ngroup web n1,n2 ip1^\n")
 	if err != nil {
 		t.Fatal(err)
 	}

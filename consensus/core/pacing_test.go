@@ -74,7 +74,7 @@ func TestSingleStartIsNotPaced(t *testing.T) {
 func TestRestartBypassesThrottledMonitors(t *testing.T) {
 	b := newTestNode(t, "n1", clusterState(t, "up n3 boot=c"), Options{HasRecord: true})
 	b.becomeOwner()
-	conf, err := scenario.Config("node n1 ipmi-1\nnode n2 ipmi-1\ngroup db n1,n2 ip2\ngroup web n1,n2 ip1\n")
+	conf, err := scenario.ParseConfig("node n1 ipmi-1\nnode n2 ipmi-1\ngroup db n1,n2 ip2\ngroup web n1,n2 ip1\n")
 	if err != nil {
 		t.Fatal(err)
 	}

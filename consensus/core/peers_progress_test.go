@@ -15,7 +15,7 @@ import (
 // newLeaderPreferringN2 is a cluster led by n1 whose group prefers n2. All are up.
 func newLeaderPreferringN2(t *testing.T) *testNode {
 	t.Helper()
-	conf, err := scenario.Config("node n1 ipmi-1\nnode n2 ipmi-1\nnode n3 ipmi-1\ngroup web n2,n1 ip1 failback\n")
+	conf, err := scenario.ParseConfig("node n1 ipmi-1\nnode n2 ipmi-1\nnode n3 ipmi-1\ngroup web n2,n1 ip1 failback\n")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -76,7 +76,7 @@ func newTestCluster(t testing.TB) *testCluster {
 		maxInFlight: map[string]int{},
 	}
 	for _, line := range []string{"admit n1 member eth0=10.0.0.1", "mint a", "mint b", "admit n2 member eth0=10.0.0.2 tok=a", "admit n3 member eth0=10.0.0.3 tok=b"} {
-		cmd, err := scenario.Command(w.s, line)
+		cmd, err := scenario.ParseCommand(w.s, line)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -25,7 +25,7 @@ func TestStraysOfAnOldConfiguration(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := clusterState(t, "up n1 boot=a session=5", "up n3 boot=c", "grant web n1", "started web")
-			conf, err := scenario.Config("node n1 ipmi-1\nnode n2 ipmi-1\n" + c.conf + "\n")
+			conf, err := scenario.ParseConfig("node n1 ipmi-1\nnode n2 ipmi-1\n" + c.conf + "\n")
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -65,7 +65,7 @@ func TestStrayStopRights(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := clusterState(t, append([]string{"up n3 boot=c"}, c.lines...)...)
-			conf, err := scenario.Config("node n1 ipmi-1\nnode n2 ipmi-1\ngroup web " + c.nodes + " ip1\n")
+			conf, err := scenario.ParseConfig("node n1 ipmi-1\nnode n2 ipmi-1\ngroup web " + c.nodes + " ip1\n")
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -34,13 +34,13 @@ func clusterWithAddresses(t testing.TB, n, perGroup int) state.State {
 		var err error
 		if l == "CONFIG" {
 			var c state.Config
-			c, err = scenario.Config(conf.String())
+			c, err = scenario.ParseConfig(conf.String())
 			for i := range c.Groups {
 				setAddresses(&c.Groups[i], i*perGroup, perGroup)
 			}
 			cmd = state.ConfigSet{Config: c}
 		} else {
-			cmd, err = scenario.Command(s, l)
+			cmd, err = scenario.ParseCommand(s, l)
 		}
 		if err != nil {
 			t.Fatalf("%s: %v", l, err)
@@ -75,7 +75,7 @@ func BenchmarkThousandAddresses(b *testing.B) {
 		b.Fatal(err)
 	}
 	next := func(line string) (state.State, state.Command) {
-		cmd, err := scenario.Command(s, line)
+		cmd, err := scenario.ParseCommand(s, line)
 		if err != nil {
 			b.Fatal(err)
 		}

@@ -85,13 +85,13 @@ func TestStandbyStopsGroupAtMostOnce(t *testing.T) {
 	for seed := range uint64(1500) {
 		r := rand.New(rand.NewPCG(seed, 1))
 		file := randomConstrainedConfig(r)
-		conf, err := scenario.Config(file)
+		conf, err := scenario.ParseConfig(file)
 		if err != nil {
 			continue
 		}
 		var s state.State
 		do := func(line string) {
-			cmd, err := scenario.Command(s, line)
+			cmd, err := scenario.ParseCommand(s, line)
 			if err != nil {
 				t.Fatal(err)
 			}

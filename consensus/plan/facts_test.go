@@ -48,56 +48,56 @@ func parseFacts(s state.State, text string) (plan.Facts, error) {
 		f.Fences = append(f.Fences, plan.FenceFact{ID: s.Fences[i].ID, SinceProof: -1, SinceEnd: -1})
 	}
 	for _, line := range strings.Split(strings.TrimSpace(text), "\n") {
-		l := scenario.Split(line)
+		l := scenario.ParseLine(line)
 		switch l.Word(0) {
 		case "":
 		case "self":
-			f.Self, f.Settled, f.Uptime = ids.Node(l.Word(1)), l.Dur("settled", f.Settled), l.Dur("uptime", f.Uptime)
-			f.Leaderless = l.Dur("leaderless", 0)
-			f.SinceAlone, f.Boot = l.Dur("alone", 0), ids.Boot(l.Args["boot"])
+			f.Self, f.Settled, f.Uptime = ids.Node(l.Word(1)), l.Duration("settled", f.Settled), l.Duration("uptime", f.Uptime)
+			f.Leaderless = l.Duration("leaderless", 0)
+			f.SinceAlone, f.Boot = l.Duration("alone", 0), ids.Boot(l.Args["boot"])
 		case "node":
 			parseNodeFact(&f, l)
 		case "fence":
 			parseFenceFact(s, &f, l)
 		case "device":
 			f.Devices = append(f.Devices, plan.DeviceFact{Executor: ids.Node(l.Word(1)), Node: ids.Node(l.Word(2)),
-				Device: l.Word(3), OK: !l.Has("failed"), Detail: l.Args["detail"], Age: l.Dur("age", 0), Wait: l.Dur("wait", 0),
-				NoAnswer: l.Has("noanswer")})
+				Device: l.Word(3), OK: !l.HasWord("failed"), Detail: l.Args["detail"], Age: l.Duration("age", 0), Wait: l.Duration("wait", 0),
+				NoAnswer: l.HasWord("noanswer")})
 		case "wishes":
 			for _, t := range s.PendingExpiries() {
-				f.Endings = append(f.Endings, plan.ExpiryAge{Entry: t.Entry, Age: l.Dur("age", 0)})
+				f.Endings = append(f.Endings, plan.ExpiryAge{Entry: t.Entry, Age: l.Duration("age", 0)})
 			}
 		case "failures":
 			for _, g := range s.Groups {
 				for _, fl := range g.Failures {
-					f.Failures = append(f.Failures, plan.FailureFact{Entry: fl.Index, Age: l.Dur("age", 0)})
+					f.Failures = append(f.Failures, plan.FailureFact{Entry: fl.Index, Age: l.Duration("age", 0)})
 				}
 			}
 		case "revoke":
 			// The leader has at most one such fact per group.
 			f.Revokes = slices.DeleteFunc(f.Revokes, func(r plan.RevokeFact) bool { return string(r.Group) == l.Word(1) })
-			f.Revokes = append(f.Revokes, plan.RevokeFact{Group: ids.Group(l.Word(1)), Age: l.Dur("age", 0)})
+			f.Revokes = append(f.Revokes, plan.RevokeFact{Group: ids.Group(l.Word(1)), Age: l.Duration("age", 0)})
 		case "doing":
 			d := plan.GroupActivity{Group: ids.Group(l.Word(1)), Resource: ids.Resource(l.Word(2)), Op: l.Args["op"],
-				Failed: l.Has("failed"), Unasked: l.Has("unasked"), Incomplete: l.Has("incomplete"), Why: l.Args["why"], For: l.Dur("for", 0)}
+				Failed: l.HasWord("failed"), Unasked: l.HasWord("unasked"), Incomplete: l.HasWord("incomplete"), Why: l.Args["why"], For: l.Duration("for", 0)}
 			if g := s.Group(d.Group); g != nil {
 				d.Epoch = g.Epoch
 			}
 			f.Doings = append(f.Doings, d)
 		case "unserved":
 			f.Unserved = append(f.Unserved,
-				plan.Outage{Group: ids.Group(l.Word(1)), Age: l.Dur("for", 0), Failed: l.Has("failed"), Older: l.Has("older"), Unowned: l.Dur("unowned", 0)})
+				plan.Outage{Group: ids.Group(l.Word(1)), Age: l.Duration("for", 0), Failed: l.HasWord("failed"), Older: l.HasWord("older"), Unowned: l.Duration("unowned", 0)})
 		case "lapse":
 			f.Lapses = slices.DeleteFunc(f.Lapses, func(x plan.LapseFact) bool { return string(x.Group) == l.Word(1) })
-			f.Lapses = append(f.Lapses, plan.LapseFact{Group: ids.Group(l.Word(1)), Age: l.Dur("age", 0)})
+			f.Lapses = append(f.Lapses, plan.LapseFact{Group: ids.Group(l.Word(1)), Age: l.Duration("age", 0)})
 		case "reach":
 			f.Reach = append(f.Reach, plan.ReachFact{Node: ids.Node(l.Word(1)), Reached: splitList(l.Args["has"]), Missing: splitList(l.Args["misses"]), Up: splitList(l.Args["up"]),
-				Down: splitList(l.Args["down"]), Heard: splitList(l.Args["heard"]), Unheard: splitList(l.Args["unheard"]), Passing: l.Dur("passing", time.Minute), Err: l.Args["err"], Since: l.Dur("since", time.Minute), Pending: l.Has("pending"),
+				Down: splitList(l.Args["down"]), Heard: splitList(l.Args["heard"]), Unheard: splitList(l.Args["unheard"]), Passing: l.Duration("passing", time.Minute), Err: l.Args["err"], Since: l.Duration("since", time.Minute), Pending: l.HasWord("pending"),
 				Off: splitList(l.Args["off"]), Absent: splitList(l.Args["absent"]), NICs: splitList(l.Args["nics"])})
 		case "vote":
 			by := ids.Node(l.Args["claim"])
 			f.Vote = &vote.Status{Vote: vote.Vote{Epoch: 1, Place: vote.Place(l.Word(1))}, Read: true, Holder: by,
-				Note: vote.StoredState{Offered: !l.Has("emptied"), Claim: vote.Claim{By: by, Entry: s.Index}}}
+				Note: vote.StoredState{Offered: !l.HasWord("emptied"), Claim: vote.Claim{By: by, Entry: s.Index}}}
 			for _, n := range splitList(l.Args["fails"]) {
 				f.Vote.Obstacles = append(f.Vote.Obstacles, vote.Obstacle{Node: ids.Node(n), Place: f.Vote.Place, Why: "no answer"})
 			}
@@ -114,9 +114,9 @@ func parseFacts(s state.State, text string) (plan.Facts, error) {
 				f.Inspection.Passed = append(f.Inspection.Passed, plan.PassedCheck{Group: ids.Group(l.Word(1)), Node: node})
 			}
 		case "deaf":
-			f.Deaf = append(f.Deaf, plan.BlockedPeerFact{Node: ids.Node(l.Word(1)), To: ids.Node(l.Word(2)), TCP: l.Has("tcp")})
+			f.Deaf = append(f.Deaf, plan.BlockedPeerFact{Node: ids.Node(l.Word(1)), To: ids.Node(l.Word(2)), TCP: l.HasWord("tcp")})
 		case "ahead":
-			f.Ahead = append(f.Ahead, plan.PingLeadFact{Node: ids.Node(l.Word(1)), Than: ids.Node(l.Word(2)), For: l.Dur("for", 0)})
+			f.Ahead = append(f.Ahead, plan.PingLeadFact{Node: ids.Node(l.Word(1)), Than: ids.Node(l.Word(2)), For: l.Duration("for", 0)})
 		default:
 			return f, fmt.Errorf("%s: not a fact", line)
 		}
@@ -134,33 +134,33 @@ func parseNodeFact(f *plan.Facts, l scenario.Line) {
 		i = len(f.Nodes) - 1
 	}
 	n := &f.Nodes[i]
-	n.Age = l.Dur("age", n.Age)
-	if d := l.Dur("silent", -1); d >= 0 {
+	n.Age = l.Duration("age", n.Age)
+	if d := l.Duration("silent", -1); d >= 0 {
 		n.Silent, n.Age, n.TickAge = true, d, d
 	}
-	if l.Has("heard") {
+	if l.HasWord("heard") {
 		n.Ever, n.Silent = true, false
 	}
-	if l.Has("never") {
+	if l.HasWord("never") {
 		n.Ever, n.Silent, n.Boot, n.TickAge = false, true, "", -1
 	}
 	if b, ok := l.Args["boot"]; ok {
 		n.Ever, n.Boot = true, ids.Boot(b)
 		n.Silent = l.Args["silent"] != ""
 	}
-	n.Agreed, n.Others, n.Refused, n.Voter = l.Has("agreed"), l.Has("others"), l.Has("refused"), !l.Has("nonvoter")
-	n.Leaving, n.Alone = l.Has("leaving"), l.Has("alone")
+	n.Agreed, n.Others, n.Refused, n.Voter = l.HasWord("agreed"), l.HasWord("others"), l.HasWord("refused"), !l.HasWord("nonvoter")
+	n.Leaving, n.Alone = l.HasWord("leaving"), l.HasWord("alone")
 	if r, ok := l.Args["cleanup"]; ok {
 		n.Cleanup = &plan.BlockedCleanup{Group: "web", Resource: ids.Resource(r), Why: l.Args["why"]}
 	}
-	n.DiskFull = l.Has("full")
-	n.DiskShort = n.DiskFull || l.Has("short")
-	n.TickAge, n.Answers = l.Dur("tick", n.TickAge), l.Has("answers")
-	n.Lag, n.Still, n.Mute = l.Dur("lag", 0), l.Dur("still", 0), l.Dur("mute", 0)
+	n.DiskFull = l.HasWord("full")
+	n.DiskShort = n.DiskFull || l.HasWord("short")
+	n.TickAge, n.Answers = l.Duration("tick", n.TickAge), l.HasWord("answers")
+	n.Lag, n.Still, n.Mute = l.Duration("lag", 0), l.Duration("still", 0), l.Duration("mute", 0)
 	if g := l.Args["cleans"]; g != "" {
 		n.Cleans = []ids.Group{ids.Group(g)}
 	}
-	n.Well = l.Dur("well", n.Well)
+	n.Well = l.Duration("well", n.Well)
 }
 
 func parseFenceFact(s state.State, f *plan.Facts, l scenario.Line) {
@@ -169,8 +169,8 @@ func parseFenceFact(s state.State, f *plan.Facts, l scenario.Line) {
 			continue
 		}
 		x := &f.Fences[i]
-		x.SinceProof, x.SinceEnd, x.SinceIntent = l.Dur("proof", -1), l.Dur("end", -1), l.Dur("intent", 0)
-		x.SinceTick = l.Dur("tick", 0)
+		x.SinceProof, x.SinceEnd, x.SinceIntent = l.Duration("proof", -1), l.Duration("end", -1), l.Duration("intent", 0)
+		x.SinceTick = l.Duration("tick", 0)
 		for n, age := range splitList(l.Args["began"]) {
 			if d, err := time.ParseDuration(age); err == nil {
 				x.Began = append(x.Began, plan.AttemptFact{N: n + 1, Age: d})

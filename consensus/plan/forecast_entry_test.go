@@ -15,7 +15,7 @@ func TestSimulateEntryUpdatesInPlace(t *testing.T) {
 	s, f := healthyCluster(t, 1)
 	simulate := func(s state.State, resources string) []plan.Step {
 		t.Helper()
-		c, err := scenario.Config("node n1 ipmi-1\nnode n2 ipmi-1\nnode n3 ipmi-1\ngroup g0000 n1,n2,n3 " + resources)
+		c, err := scenario.ParseConfig("node n1 ipmi-1\nnode n2 ipmi-1\nnode n3 ipmi-1\ngroup g0000 n1,n2,n3 " + resources)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -66,7 +66,7 @@ func TestSimulateEntryWithStartBlockers(t *testing.T) {
 		if name == "added where it runs" {
 			old = ""
 		}
-		conf, err := scenario.Config("node n1 ipmi-1\nnode n2 ipmi-1\nnode n3 ipmi-1\n" + old + c.file)
+		conf, err := scenario.ParseConfig("node n1 ipmi-1\nnode n2 ipmi-1\nnode n3 ipmi-1\n" + old + c.file)
 		if err != nil {
 			t.Fatal(err)
 		}

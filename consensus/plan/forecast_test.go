@@ -149,7 +149,7 @@ func healthyCluster(tb testing.TB, groups int) (state.State, plan.Facts) {
 		}
 	}
 	line := func(l string) {
-		cmd, err := scenario.Command(s, l)
+		cmd, err := scenario.ParseCommand(s, l)
 		if err != nil {
 			tb.Fatal(err)
 		}
@@ -163,7 +163,7 @@ func healthyCluster(tb testing.TB, groups int) (state.State, plan.Facts) {
 	for i := range groups {
 		fmt.Fprintf(&text, "group g%04d n%d,n%d,n%d disk%d\n", i, i%3+1, (i+1)%3+1, (i+2)%3+1, i)
 	}
-	c, err := scenario.Config(text.String())
+	c, err := scenario.ParseConfig(text.String())
 	if err != nil {
 		tb.Fatal(err)
 	}

@@ -128,14 +128,14 @@ func randomState(t *rapid.T) state.State {
 	var s state.State
 	try := func(line string) {
 		if n, ok := strings.CutPrefix(line, "config "); ok {
-			c, err := scenario.Config(configTemplates[n[0]-'0'])
+			c, err := scenario.ParseConfig(configTemplates[n[0]-'0'])
 			if err != nil {
 				t.Fatal(err)
 			}
 			s, _ = state.Apply(s, s.Index+1, state.Entry{Cmd: state.ConfigSet{Base: s.Revision, Config: c}})
 			return
 		}
-		cmd, err := scenario.Command(s, line)
+		cmd, err := scenario.ParseCommand(s, line)
 		if err != nil {
 			t.Fatal(err)
 		}

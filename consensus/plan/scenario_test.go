@@ -19,8 +19,8 @@ import (
 
 // TestScenarios runs the golden scenarios in testdata/scenarios. The commands are:
 //
-//	config [running=(GROUP,NODE)]           apply the input as a ConfigSet (scenario.Config)
-//	apply                                   apply one command per input line (scenario.Command)
+//	config [running=(GROUP,NODE)]           apply the input as a ConfigSet (scenario.ParseConfig)
+//	apply                                   apply one command per input line (scenario.ParseCommand)
 //	decide                                  print the plan for the facts in the input (parseFacts)
 //	do                                      like decide, but also apply the plan's operations
 //	simulate [lose=N,N] [proof=given|none]  print the forecast for the facts in the input
@@ -41,7 +41,7 @@ func TestScenarios(t *testing.T) {
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			switch d.Cmd {
 			case "config":
-				c, err := scenario.Config(d.Input)
+				c, err := scenario.ParseConfig(d.Input)
 				if err != nil {
 					d.Fatalf(t, "%v", err)
 				}
@@ -55,7 +55,7 @@ func TestScenarios(t *testing.T) {
 				return ""
 			case "apply":
 				for _, line := range strings.Split(strings.TrimSpace(d.Input), "\n") {
-					cmd, err := scenario.Command(s, line)
+					cmd, err := scenario.ParseCommand(s, line)
 					if err != nil {
 						d.Fatalf(t, "%v", err)
 					}
@@ -141,7 +141,7 @@ func checkPlan(t failer, s state.State, f plan.Facts, p plan.Plan) state.State {
 	}
 	for _, op := range plan.Decide(next, f).Ops {
 		if keys[op.Key] {
-			t.Fatalf("%s is wanted again after it was done:\n%s", op.Key, scenario.Show(next))
+			t.Fatalf("%s is wanted again after it was done:\n%s", op.Key, scenario.FormatState(next))
 		}
 	}
 	return next

@@ -72,7 +72,7 @@ func TestWhyInStateScenarios(t *testing.T) {
 		}
 		lines := func(input string) {
 			for _, line := range strings.Split(strings.TrimSpace(input), "\n") {
-				cmd, err := scenario.Command(s, line)
+				cmd, err := scenario.ParseCommand(s, line)
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -84,7 +84,7 @@ func TestWhyInStateScenarios(t *testing.T) {
 			case "new":
 				s = state.State{}
 			case "config":
-				c, err := scenario.Config(d.Input)
+				c, err := scenario.ParseConfig(d.Input)
 				if err != nil {
 					d.Fatalf(t, "%v", err)
 				}

@@ -55,7 +55,7 @@ func newAlertCluster(t *testing.T) *alertCluster {
 	x.applyLine("admit n1 member eth0=10.0.0.1")
 	x.applyLine("up n1 boot=a uuid=1 newest")
 	var err error
-	if x.c, err = scenario.Config("node n1 ipmi-1\ngroup db n1 disk1\ngroup web n1 ip1\n"); err != nil {
+	if x.c, err = scenario.ParseConfig("node n1 ipmi-1\ngroup db n1 disk1\ngroup web n1 ip1\n"); err != nil {
 		t.Fatal(err)
 	}
 	x.c.Alerts = []state.AlertTarget{{ID: "mail:ann", Mail: &state.AlertMail{To: "ann", Server: "m:25"}},
@@ -75,7 +75,7 @@ func (x *alertCluster) apply(cmd state.Command) state.Result {
 
 func (x *alertCluster) applyLine(l string) {
 	x.t.Helper()
-	cmd, err := scenario.Command(x.s, l)
+	cmd, err := scenario.ParseCommand(x.s, l)
 	if err != nil {
 		x.t.Fatal(err)
 	}

@@ -36,7 +36,7 @@ func fullWatchdog() *state.Watchdog {
 
 // sampleCommands returns one populated command of every kind. The golden files record their encoding.
 func sampleCommands(t testing.TB) []state.Command {
-	c, err := scenario.Config("node n1 ipmi-1@2 trusted\nnode n2\ngroup web n1,n2 ip1,disk1 failback\nsingle\n")
+	c, err := scenario.ParseConfig("node n1 ipmi-1@2 trusted\nnode n2\ngroup web n1,n2 ip1,disk1 failback\nsingle\n")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -114,7 +114,7 @@ func sampleState(t testing.TB) state.State {
 	for _, line := range strings.Split(lines, "|") {
 		var cmd state.Command
 		if line == "CONFIG" {
-			c, err := scenario.Config("node n1 ipmi-1\nnode n2 ipmi-1\ngroup db n1,n2 disk1\ngroup web n1,n2 ip1\n")
+			c, err := scenario.ParseConfig("node n1 ipmi-1\nnode n2 ipmi-1\ngroup db n1,n2 disk1\ngroup web n1,n2 ip1\n")
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -122,7 +122,7 @@ func sampleState(t testing.TB) state.State {
 			cmd = state.ConfigSet{Base: s.Revision, Config: c, Operator: "ann", Summary: summaryOf(s, c)}
 		} else {
 			var err error
-			if cmd, err = scenario.Command(s, line); err != nil {
+			if cmd, err = scenario.ParseCommand(s, line); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -291,7 +291,7 @@ func TestDigest(t *testing.T) {
 	if a.Digest() == b.Digest() {
 		t.Error("different states, equal digests")
 	}
-	c, err := scenario.Config("node n1\n")
+	c, err := scenario.ParseConfig("node n1\n")
 	if err != nil {
 		t.Fatal(err)
 	}

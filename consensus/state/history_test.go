@@ -17,7 +17,7 @@ import (
 // applyFile applies the configuration described by text, with the given source, and returns the new state.
 func applyFile(t *testing.T, s state.State, text, source string) state.State {
 	t.Helper()
-	c, err := scenario.Config(text)
+	c, err := scenario.ParseConfig(text)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -127,7 +127,7 @@ func TestHistoryOfOldSnapshot(t *testing.T) {
 // no description.
 func TestChanges(t *testing.T) {
 	read := func(text string) *state.Config {
-		c, err := scenario.Config(text)
+		c, err := scenario.ParseConfig(text)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -166,8 +166,8 @@ func TestChanges(t *testing.T) {
 
 // TestChangesOfRunningGroup checks that only a running group is described as "keeps running".
 func TestChangesOfRunningGroup(t *testing.T) {
-	old, err1 := scenario.Config("node n1\ngroup app n1 ip3,ip4,ip5\n")
-	c, err2 := scenario.Config("node n1\ngroup app n1 ip3',ip4,ip5\n")
+	old, err1 := scenario.ParseConfig("node n1\ngroup app n1 ip3,ip4,ip5\n")
+	c, err2 := scenario.ParseConfig("node n1\ngroup app n1 ip3',ip4,ip5\n")
 	if err := errors.Join(err1, err2); err != nil {
 		t.Fatal(err)
 	}

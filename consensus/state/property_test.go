@@ -34,7 +34,7 @@ func initialState(t *rapid.T) state.State {
 		}
 	}
 	for _, line := range strings.Split(lines, "\n") {
-		cmd, err := scenario.Command(s, line)
+		cmd, err := scenario.ParseCommand(s, line)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -69,7 +69,7 @@ func sampleConfig(t *rapid.T, n int) state.Config {
 		"node n1\nnode n2 ipmi-1\nnode n3\ngroup db n1,n2 data1,ip3\ngroup web n2,n1 clone1,ip1\n",
 		"node n1\nnode n2 ipmi-1\nnode n3\ngroup db n1,n2,n3 ip3\ngroup web n2,n1 data1,data2,leader1\n",
 	}[n]
-	c, err := scenario.Config(text)
+	c, err := scenario.ParseConfig(text)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -185,7 +185,7 @@ func (g generator) num() int { return rapid.IntRange(-1, 5).Draw(g.t, "n") }
 // group make progress.
 func (g generator) replicaCommand() state.Command {
 	r, n := g.s.Replicas[g.intN(len(g.s.Replicas))], pick(g, "n1", "n2", g.node())
-	gr, by := g.s.Group(g.s.GroupOf(r.Resource)), scenario.Inc(g.s, string(n))
+	gr, by := g.s.Group(g.s.GroupOf(r.Resource)), scenario.ParseIncarnation(g.s, string(n))
 	switch kind := g.intN(6); {
 	case kind == 0 && g.oneIn(4):
 		return state.WitnessSet{Address: g.text(), Operator: "root"}
@@ -432,7 +432,7 @@ func applyAndCheck(t *rapid.T, s state.State, cmd state.Command, applied map[str
 		t.Fatalf("%#v changed the state it was given", cmd)
 	}
 	for _, v := range append(state.Check(next), state.CheckStep(s, next, e.Cmd)...) {
-		t.Fatalf("after %#v: %s: %s\n%s", cmd, v.Rule, v.Text, scenario.Show(next))
+		t.Fatalf("after %#v: %s: %s\n%s", cmd, v.Rule, v.Text, scenario.FormatState(next))
 	}
 	if !r.OK() {
 		same := next

@@ -44,7 +44,7 @@ func (w *replicationModel) apply(cmd state.Command) bool {
 }
 
 func (w *replicationModel) applyLine(format string, args ...any) bool {
-	cmd, err := scenario.Command(w.s, fmt.Sprintf(format, args...))
+	cmd, err := scenario.ParseCommand(w.s, fmt.Sprintf(format, args...))
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -105,7 +105,7 @@ func TestNoAcknowledgedWriteIsLost(t *testing.T) {
 				"admit n3 member eth0=10.0.0.3 tok=b|up n1 boot=a newest|up n2 boot=a newest|up n3 boot=a newest|raise", "|") {
 				w.applyLine("%s", line)
 			}
-			c, err := scenario.Config("node n1\nnode n2\nnode n3\ngroup db n1,n2,n3 data1")
+			c, err := scenario.ParseConfig("node n1\nnode n2\nnode n3\ngroup db n1,n2,n3 data1")
 			if err != nil || !w.apply(state.ConfigSet{Config: c}) {
 				t.Fatal("no configuration", err)
 			}

@@ -20,8 +20,8 @@ import (
 // entry. The directives are:
 //
 //	new     reset to an empty state
-//	config  [base=N] [running=(GROUP,NODE)] apply the input as a ConfigSet (see scenario.Config)
-//	apply   [at=MS] [id=ID] apply one command per line (see scenario.Command), and print its
+//	config  [base=N] [running=(GROUP,NODE)] apply the input as a ConfigSet (see scenario.ParseConfig)
+//	apply   [at=MS] [id=ID] apply one command per line (see scenario.ParseCommand), and print its
 //	        index followed by "ok" or the reason for its refusal
 //	repeat  n=N apply the input N times, replacing {i}, and print the results of the last pass
 //	show    print the state
@@ -35,7 +35,7 @@ func TestScenarios(t *testing.T) {
 				w = scenarioRunner{}
 				return ""
 			case "config":
-				c, err := scenario.Config(d.Input)
+				c, err := scenario.ParseConfig(d.Input)
 				if err != nil {
 					d.Fatalf(t, "%v", err)
 				}
@@ -62,7 +62,7 @@ func TestScenarios(t *testing.T) {
 				}
 				return out
 			case "show":
-				return scenario.Show(w.s)
+				return scenario.FormatState(w.s)
 			case "links":
 				var b strings.Builder
 				for _, n := range w.s.Nodes {
@@ -82,7 +82,7 @@ func (w *scenarioRunner) applyLines(t *testing.T, e state.Entry, input string) s
 	t.Helper()
 	var b strings.Builder
 	for _, line := range strings.Split(strings.TrimSpace(input), "\n") {
-		cmd, err := scenario.Command(w.s, line)
+		cmd, err := scenario.ParseCommand(w.s, line)
 		if err != nil {
 			t.Fatal(err)
 		}

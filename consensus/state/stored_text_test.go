@@ -11,7 +11,7 @@ import (
 // TestHaltedKeepsItsWording checks the exact text of Group.Halted. Nodes compare a hash of their state across
 // versions, so the text that Apply stores must not depend on the reason catalogue.
 func TestHaltedKeepsItsWording(t *testing.T) {
-	c, err := scenario.Config("node n1 bmc\ngroup shop n1 ip2 onfail=stop")
+	c, err := scenario.ParseConfig("node n1 bmc\ngroup shop n1 ip2 onfail=stop")
 	if err != nil {
 		t.Fatal(err)
 	}

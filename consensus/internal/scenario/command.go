@@ -14,7 +14,7 @@ import (
 	"github.com/picket-ha/picket/fencing"
 )
 
-// Command reads one command. Where an argument is absent, it takes what fits the state: the newest
+// ParseCommand reads one command. Where an argument is absent, it takes what fits the state: the newest
 // incarnation, the epoch of the group, the revision, the next attempt. F is a fence's index, or a node
 // for its newest fence.
 //
@@ -34,17 +34,17 @@ import (
 //	released G told                        an owner repeats why it was revoked
 //	move G [N] [for=D]                     cleanup G                mint X [ttl=MS]    note TEXT
 //	key offer|use|drop [id=N] [sealed=X] [held=N,N]
-func Command(s state.State, text string) (state.Command, error) {
-	l := Split(text)
-	cmd := nodeCommand(s, &l)
+func ParseCommand(s state.State, text string) (state.Command, error) {
+	l := ParseLine(text)
+	cmd := parseNodeCommand(s, &l)
 	if cmd == nil {
-		cmd = fenceCommand(s, &l)
+		cmd = parseFenceCommand(s, &l)
 	}
 	if cmd == nil {
-		cmd = groupCommand(s, &l)
+		cmd = parseGroupCommand(s, &l)
 	}
 	if cmd == nil {
-		cmd = replicaCommand(s, &l)
+		cmd = parseReplicaCommand(s, &l)
 	}
 	switch {
 	case l.Bad != nil:
@@ -58,12 +58,12 @@ func Command(s state.State, text string) (state.Command, error) {
 // Hash is the stored form of the token that a story calls x.
 func Hash(x string) string { return fmt.Sprintf("%064x", x) }
 
-func nodeCommand(s state.State, l *Line) state.Command {
+func parseNodeCommand(s state.State, l *Line) state.Command {
 	n := ids.Node(l.Word(1))
 	switch l.Word(0) {
 	case "admit":
 		c := state.NodeAdmit{Name: n, Role: state.Role(l.Word(2))}
-		c.Links = links(l)
+		c.Links = parseLinks(l)
 		if t, ok := l.Args["tok"]; ok {
 			c.TokenHash = Hash(t)
 		}
@@ -72,7 +72,7 @@ func nodeCommand(s state.State, l *Line) state.Command {
 		}
 		return c
 	case "links":
-		return state.NodeLinks{Inc: Inc(s, l.Word(1)), Links: links(l)}
+		return state.NodeLinks{Inc: ParseIncarnation(s, l.Word(1)), Links: parseLinks(l)}
 	case "renumber":
 		var c state.Renumber
 		for _, name := range slices.Sorted(maps.Keys(l.Args)) {
@@ -83,7 +83,7 @@ func nodeCommand(s state.State, l *Line) state.Command {
 		return state.NodeRemove{Name: n, Operator: "op"}
 	case "up":
 		version := "1"
-		if l.Has("newest") {
+		if l.HasWord("newest") {
 			version = state.VersionWithFormat(version)
 		}
 		return state.NodeUp{
@@ -93,22 +93,22 @@ func nodeCommand(s state.State, l *Line) state.Command {
 			UUID:     UUID(l.Args["uuid"]),
 			Version:  version,
 			Start:    l.Uint("start", 0),
-			Watchdog: watchdog(l),
+			Watchdog: parseWatchdog(l),
 		}
 	case "watchdog":
-		return state.NodeWatchdog{Inc: Inc(s, l.Word(1)), Watchdog: watchdog(l)}
+		return state.NodeWatchdog{Inc: ParseIncarnation(s, l.Word(1)), Watchdog: parseWatchdog(l)}
 	case "leave":
-		return state.NodeLeave{Inc: Inc(s, l.Word(1)), Done: l.Has("done")}
+		return state.NodeLeave{Inc: ParseIncarnation(s, l.Word(1)), Done: l.HasWord("done")}
 	case "standby":
-		return state.NodeMode{Node: n, Standby: !l.Has("off"), Operator: "op", For: l.Dur("for", 0)}
+		return state.NodeMode{Node: n, Standby: !l.HasWord("off"), Operator: "op", For: l.Duration("for", 0)}
 	case "quarantine", "clear":
 		return state.NodeQuarantine{Node: n, Clear: l.Word(0) == "clear", Operator: "op"}
 	case "maintenance":
-		return state.NodeMaintenance{Node: n, Operator: "op", For: l.Dur("for", 0)}
+		return state.NodeMaintenance{Node: n, Operator: "op", For: l.Duration("for", 0)}
 	case "tick":
 		var t state.LeaseTick
 		for _, w := range l.Words[1:] {
-			t.Ticks = append(t.Ticks, state.Tick{Inc: Inc(s, w), K: l.Uint("k", 1)})
+			t.Ticks = append(t.Ticks, state.Tick{Inc: ParseIncarnation(s, w), K: l.Uint("k", 1)})
 		}
 		return t
 	case "mint":
@@ -138,7 +138,7 @@ func nodeCommand(s state.State, l *Line) state.Command {
 	return nil
 }
 
-func fenceCommand(s state.State, l *Line) state.Command {
+func parseFenceCommand(s state.State, l *Line) state.Command {
 	id, err := strconv.ParseUint(l.Word(1), 10, 64)
 	for _, f := range s.Fences {
 		if err != nil && string(f.Target.Node) == l.Word(1) {
@@ -148,8 +148,8 @@ func fenceCommand(s state.State, l *Line) state.Command {
 	switch l.Word(0) {
 	case "intent":
 		return state.FenceIntent{
-			Target:   Inc(s, l.Word(1)),
-			Reason:   why(*l),
+			Target:   ParseIncarnation(s, l.Word(1)),
+			Reason:   parseReason(*l),
 			Operator: l.Args["op"],
 			Drill:    l.Args["drill"],
 		}
@@ -159,12 +159,12 @@ func fenceCommand(s state.State, l *Line) state.Command {
 			Executor: ids.Node(l.Args["exec"]),
 			Device:   l.Args["dev"],
 			Op:       fencing.OpOff,
-			Deadline: l.Dur("for", 15*time.Second),
+			Deadline: l.Duration("for", 15*time.Second),
 		}
-		if l.Has("on") {
+		if l.HasWord("on") {
 			c.Op = fencing.OpOn
 		}
-		if l.Has("cycle") {
+		if l.HasWord("cycle") {
 			c.Op = "cycle"
 		}
 		c.N = 1
@@ -176,21 +176,21 @@ func fenceCommand(s state.State, l *Line) state.Command {
 	case "end":
 		var n int
 		fmt.Sscan(l.Word(2), &n)
-		return state.FenceEnd{Fence: id, N: n, Report: report(l)}
+		return state.FenceEnd{Fence: id, N: n, Report: parseReport(l)}
 	case "confirm":
 		ev := state.Evidence{Kind: "guess"}
 		switch {
 		case l.Args["off"] != "":
-			ev = state.Evidence{Kind: state.PowerOff, Attempt: int(l.Uint("off", 0)), Waited: l.Dur("waited", 0)}
+			ev = state.Evidence{Kind: state.PowerOff, Attempt: int(l.Uint("off", 0)), Waited: l.Duration("waited", 0)}
 			if f := s.Fence(id); f != nil && len(f.LevelProofs(ev.Attempt)) > 1 {
-				ev.Apart = l.Dur("apart", time.Second)
+				ev.Apart = l.Duration("apart", time.Second)
 			}
 		case l.Args["reboot"] != "":
 			ev = state.Evidence{Kind: state.Rebooted, NewBoot: ids.Boot(l.Args["reboot"])}
 		case l.Args["human"] != "":
 			ev = state.Evidence{Kind: state.Human, Operator: l.Args["human"], Why: l.Args["reason"]}
 		case l.Args["waited"] != "":
-			ev = state.Evidence{Kind: state.ByWatchdog, Waited: l.Dur("waited", 0), Tick: l.Uint("tick", 0)}
+			ev = state.Evidence{Kind: state.ByWatchdog, Waited: l.Duration("waited", 0), Tick: l.Uint("tick", 0)}
 			if f := s.Fence(id); f != nil {
 				ev.Tick = l.Uint("tick", f.TickIndex)
 			}
@@ -200,18 +200,18 @@ func fenceCommand(s state.State, l *Line) state.Command {
 	return nil
 }
 
-func lapse(s state.State, l *Line, g ids.Group, epoch ids.Epoch) state.Command {
+func parseLapseCommand(s state.State, l *Line, g ids.Group, epoch ids.Epoch) state.Command {
 	if l.Word(0) == "lapse" {
-		return state.Lapse{Group: g, Epoch: epoch, Why: why(*l)}
+		return state.Lapse{Group: g, Epoch: epoch, Why: parseReason(*l)}
 	}
 	var at uint64
 	if gr := s.Group(g); gr != nil {
 		at = gr.LapseAt
 	}
-	return state.Lapsed{Group: g, Epoch: epoch, At: l.Uint("at", at), Waited: l.Dur("waited", 0)}
+	return state.Lapsed{Group: g, Epoch: epoch, At: l.Uint("at", at), Waited: l.Duration("waited", 0)}
 }
 
-func groupCommand(s state.State, l *Line) state.Command {
+func parseGroupCommand(s state.State, l *Line) state.Command {
 	g := ids.Group(l.Word(1))
 	var inc ids.Incarnation
 	epoch := ids.Epoch(0)
@@ -219,32 +219,32 @@ func groupCommand(s state.State, l *Line) state.Command {
 		inc, epoch = gr.Owner, gr.Epoch
 	}
 	if by, ok := l.Args["by"]; ok {
-		inc = Inc(s, by)
+		inc = ParseIncarnation(s, by)
 	}
 	epoch = ids.Epoch(l.Uint("e", uint64(epoch)))
 	switch l.Word(0) {
 	case "grant":
-		return state.Grant{Group: g, To: Inc(s, l.Word(2)), Revision: l.Uint("rev", s.Revision), Why: why(*l)}
+		return state.Grant{Group: g, To: ParseIncarnation(s, l.Word(2)), Revision: l.Uint("rev", s.Revision), Why: parseReason(*l)}
 	case "started":
 		return state.Started{Group: g, Inc: inc, Epoch: epoch}
 	case "revoke":
-		return state.Revoke{Group: g, Epoch: epoch, Why: why(*l), For: l.Dur("for", 10*time.Second)}
+		return state.Revoke{Group: g, Epoch: epoch, Why: parseReason(*l), For: l.Duration("for", 10*time.Second)}
 	case "lapse", "lapsed":
-		return lapse(s, l, g, epoch)
+		return parseLapseCommand(s, l, g, epoch)
 	case "released":
-		c := state.Released{Group: g, Inc: inc, Epoch: epoch, Why: why(*l)}
-		if gr := s.Group(g); gr != nil && l.Has("told") {
+		c := state.Released{Group: g, Inc: inc, Epoch: epoch, Why: parseReason(*l)}
+		if gr := s.Group(g); gr != nil && l.HasWord("told") {
 			c.Why = gr.Why
 		}
 		return c
 	case "startfailed":
 		c := state.StartFailed{Group: g, Inc: inc, Epoch: epoch, Why: l.Args["cause"]}
 		if id := l.Args["of"]; id != "" {
-			c.Resource, c.At = Resource(id).ID, l.Uint("at", s.Group(g).HeldAt)
+			c.Resource, c.At = ParseResource(id).ID, l.Uint("at", s.Group(g).HeldAt)
 		}
 		return c
 	case "added":
-		return state.Addition{Group: g, Inc: inc, Epoch: epoch, Resource: Resource(l.Word(2)).ID, Why: l.Args["cause"]}
+		return state.Addition{Group: g, Inc: inc, Epoch: epoch, Resource: ParseResource(l.Word(2)).ID, Why: l.Args["cause"]}
 	case "stopfailed":
 		return state.StopFailed{Group: g, Inc: inc, Epoch: epoch, Why: l.Args["cause"]}
 	case "monitor":
@@ -252,7 +252,7 @@ func groupCommand(s state.State, l *Line) state.Command {
 			Group:    g,
 			Inc:      inc,
 			Epoch:    epoch,
-			Resource: Resource(l.Word(2)).ID,
+			Resource: ParseResource(l.Word(2)).ID,
 			Why:      l.Args["cause"],
 			N:        l.Uint("n", 0),
 		}
@@ -263,8 +263,8 @@ func groupCommand(s state.State, l *Line) state.Command {
 		}
 		return state.Settled{Group: g, Inc: inc, Epoch: epoch, At: l.Uint("at", at)}
 	case "disk":
-		d := state.Disk{Resource: Resource(l.Word(2)).ID, Device: l.Word(3)}
-		for _, w := range list(l.Word(4)) {
+		d := state.Disk{Resource: ParseResource(l.Word(2)).ID, Device: l.Word(3)}
+		for _, w := range splitList(l.Word(4)) {
 			w, shared := strings.CutSuffix(w, "~")
 			d.Claims = append(d.Claims, state.Claim{What: w, Shared: shared})
 		}
@@ -272,13 +272,13 @@ func groupCommand(s state.State, l *Line) state.Command {
 	case "restart":
 		return state.GroupRestart{Group: g, Resource: ids.Resource(l.Word(2)), Operator: "op"}
 	case "want":
-		return state.GroupMode{Group: g, Stopped: l.Has("stopped"), Operator: "op"}
+		return state.GroupMode{Group: g, Stopped: l.HasWord("stopped"), Operator: "op"}
 	case "move":
-		return state.Move{Group: g, To: ids.Node(l.Word(2)), Operator: "op", For: l.Dur("for", 0)}
+		return state.Move{Group: g, To: ids.Node(l.Word(2)), Operator: "op", For: l.Duration("for", 0)}
 	case "unmanage", "manage":
-		return state.GroupManage{Group: g, Unmanaged: l.Word(0) == "unmanage", Operator: "op", For: l.Dur("for", 0)}
+		return state.GroupManage{Group: g, Unmanaged: l.Word(0) == "unmanage", Operator: "op", For: l.Duration("for", 0)}
 	case "ban", "unban":
-		return state.GroupBan{Group: g, Node: ids.Node(l.Word(2)), Lift: l.Word(0) == "unban", Operator: "op", For: l.Dur("for", 0)}
+		return state.GroupBan{Group: g, Node: ids.Node(l.Word(2)), Lift: l.Word(0) == "unban", Operator: "op", For: l.Duration("for", 0)}
 	case "expire":
 		n, _ := strconv.ParseUint(l.Word(1), 10, 64)
 		return state.Expire{Entry: n}
@@ -288,24 +288,24 @@ func groupCommand(s state.State, l *Line) state.Command {
 	return nil
 }
 
-// watchdog reads a declaration; without tw= there is none.
-func watchdog(l *Line) *state.Watchdog {
+// parseWatchdog reads a declaration; without tw= there is none.
+func parseWatchdog(l *Line) *state.Watchdog {
 	if l.Args["tw"] == "" {
 		return nil
 	}
-	w := &state.Watchdog{Device: "/dev/watchdog0", Identity: "story", Timeout: l.Dur("tw", 0), Held: l.Has("held"), Armed: l.Has("armed")}
-	w.Longest = l.Dur("longest", w.Timeout+time.Second)
+	w := &state.Watchdog{Device: "/dev/watchdog0", Identity: "story", Timeout: l.Duration("tw", 0), Held: l.HasWord("held"), Armed: l.HasWord("armed")}
+	w.Longest = l.Duration("longest", w.Timeout+time.Second)
 	if d := l.Args["dev"]; d != "" {
 		w.Device = d
 	}
-	for _, d := range list(strings.ReplaceAll(l.Args["doubt"], " ", "_")) {
+	for _, d := range splitList(strings.ReplaceAll(l.Args["doubt"], " ", "_")) {
 		w.Doubts = append(w.Doubts, reason.Code(d))
 	}
 	return w
 }
 
-// links reads ethN=ADDRESS in the order of their names.
-func links(l *Line) []state.LinkAddr {
+// parseLinks reads ethN=ADDRESS in the order of their names.
+func parseLinks(l *Line) []state.LinkAddr {
 	var out []state.LinkAddr
 	for _, k := range []string{"eth0", "eth1", "eth2", "eth0123456789abcdef"} {
 		if a, ok := l.Args[k]; ok {

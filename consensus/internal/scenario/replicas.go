@@ -9,26 +9,26 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// copies are the words of resources with a copy on each node, by how they begin.
-var copies = map[string]state.ReplicationMode{"data": state.Promoted, "clone": state.Cloned, "leader": state.Followed}
+// replicationModes are the words of resources with a copy on each node, by how they begin.
+var replicationModes = map[string]state.ReplicationMode{"data": state.Promoted, "clone": state.Cloned, "leader": state.Followed}
 
-// replicaCommand reads what is said of copies. R is a resource such as data1.
+// parseReplicaCommand reads what is said of copies. R is a resource such as data1.
 //
 //	copy R N STATE [primary] [origin=X] [score=N] [offset=N] [after=EPOCH] [cause=TEXT] [boot=B]
 //	include R N [v=VERSION] | exclude R N [bytes=N] [cause=TEXT]     both: [by=INC] [e=EPOCH]
 //	accept G N [loss=N]
 //	attribute N|- NAME [VALUE] by=INC [boot=B]                       without a value it is deleted
-func replicaCommand(s state.State, l *Line) state.Command {
-	r, n := Resource(l.Word(1)).ID, ids.Node(l.Word(2))
+func parseReplicaCommand(s state.State, l *Line) state.Command {
+	r, n := ParseResource(l.Word(1)).ID, ids.Node(l.Word(2))
 	g := cmp.Or(s.Group(s.GroupOf(r)), &state.Group{})
 	switch l.Word(0) {
 	case "copy":
 		return state.ReplicaReport{Resource: r, Copy: state.Copy{
 			Node:     n,
-			Boot:     cmp.Or(ids.Boot(l.Args["boot"]), Inc(s, l.Word(2)).Boot),
+			Boot:     cmp.Or(ids.Boot(l.Args["boot"]), ParseIncarnation(s, l.Word(2)).Boot),
 			Is:       state.CopyState(l.Word(3)),
 			Why:      l.Args["cause"],
-			Primary:  l.Has("primary"),
+			Primary:  l.HasWord("primary"),
 			Origin:   l.Args["origin"],
 			After:    ids.Epoch(l.Uint("after", uint64(g.LastEpoch-g.Epoch))),
 			Score:    int64(l.Uint("score", 0)),
@@ -38,7 +38,7 @@ func replicaCommand(s state.State, l *Line) state.Command {
 		c := state.ReplicaSet{Resource: r, Inc: g.Owner, Epoch: ids.Epoch(l.Uint("e", uint64(g.Epoch))), Node: n,
 			Why: l.Args["cause"], Bytes: int64(l.Uint("bytes", 0))}
 		if by, ok := l.Args["by"]; ok {
-			c.Inc = Inc(s, by)
+			c.Inc = ParseIncarnation(s, by)
 		}
 		if x := s.Replica(r); x != nil && l.Word(0) == "include" {
 			c.Complete, c.Version = true, l.Uint("v", x.Version)
@@ -48,12 +48,12 @@ func replicaCommand(s state.State, l *Line) state.Command {
 		return state.ReplicaAccept{Group: ids.Group(l.Word(1)), Node: n, Loss: l.Uint("loss", 0), Operator: "op"}
 	case "attribute":
 		a := state.Attribute{Node: ids.Node(strings.Trim(l.Word(1), "-")), Name: l.Word(2), Boot: ids.Boot(l.Args["boot"]), Value: l.Word(3)}
-		return state.AttributeSet{By: Inc(s, l.Args["by"]), Attribute: a, Delete: a.Value == ""}
+		return state.AttributeSet{By: ParseIncarnation(s, l.Args["by"]), Attribute: a, Delete: a.Value == ""}
 	}
 	return nil
 }
 
-func showReplicas(b *strings.Builder, s state.State) {
+func writeReplicas(b *strings.Builder, s state.State) {
 	for _, r := range s.Replicas {
 		fmt.Fprintf(b, "replica %s complete=%v@%d", r.Resource, r.Complete, r.Version)
 		for _, x := range r.Behind {
@@ -66,7 +66,7 @@ func showReplicas(b *strings.Builder, s state.State) {
 	}
 	for _, a := range s.Attributes {
 		fmt.Fprintf(b, "attribute %s/%s %s=%s", a.Node, a.Boot, a.Name, a.Value)
-		flag(b, "over", !s.IsAttributeValid(a))
+		writeFlag(b, "over", !s.IsAttributeValid(a))
 		b.WriteString("\n")
 	}
 }

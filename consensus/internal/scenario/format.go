@@ -8,45 +8,45 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// Show renders a state, one line for each node, group, fence and attempt, token and note.
-func Show(s state.State) string {
+// FormatState renders a state, one line for each node, group, fence and attempt, token and note.
+func FormatState(s state.State) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "index %d revision %d\n", s.Index, s.Revision)
 	for _, n := range s.Nodes {
 		fmt.Fprintf(&b, "node %s %s up=%s", n.Name, n.Role, n.Up)
-		flag(&b, "leaving", n.Leaving && !n.Left)
-		flag(&b, "left", n.Left)
-		flag(&b, "standby", n.Standby)
-		term(&b, n.StandbyTerm)
+		writeFlag(&b, "leaving", n.Leaving && !n.Left)
+		writeFlag(&b, "left", n.Left)
+		writeFlag(&b, "standby", n.Standby)
+		writeExpiry(&b, n.StandbyTerm)
 		if n.Quarantined != 0 {
 			fmt.Fprintf(&b, " quarantined=%d", n.Quarantined)
 		}
 		for _, f := range n.Falls {
 			fmt.Fprintf(&b, " fell@%d", f.Entry)
-			flag(&b, "fresh", f.Fresh)
-			flag(&b, "alone", f.Alone)
+			writeFlag(&b, "fresh", f.Fresh)
+			writeFlag(&b, "alone", f.Alone)
 		}
-		flag(&b, "maintenance", n.Maintenance)
-		term(&b, n.MaintenanceTerm)
+		writeFlag(&b, "maintenance", n.Maintenance)
+		writeExpiry(&b, n.MaintenanceTerm)
 		if n.TickIndex != 0 {
 			fmt.Fprintf(&b, " tick=%d@%d", n.TickK, n.TickIndex)
 		}
 		if n.Watchdog != nil {
-			fmt.Fprintf(&b, " watchdog=%s", showWatchdog(n.Watchdog, n.Guard))
+			fmt.Fprintf(&b, " watchdog=%s", formatWatchdog(n.Watchdog, n.Guard))
 		}
-		boots(&b, "condemned", n.Condemned)
-		boots(&b, "past", n.Past)
+		writeBoots(&b, "condemned", n.Condemned)
+		writeBoots(&b, "past", n.Past)
 		for _, c := range n.Cuts {
 			fmt.Fprintf(&b, " cut=%s@%d", c.Device, c.Fence)
 		}
 		b.WriteString("\n")
 	}
 	for _, g := range s.Groups {
-		showGroup(&b, g)
+		writeGroup(&b, g)
 	}
-	showReplicas(&b, s)
+	writeReplicas(&b, s)
 	for _, f := range s.Fences {
-		showFence(&b, f)
+		writeFence(&b, f)
 	}
 	for _, t := range s.Tokens {
 		fmt.Fprintf(&b, "token ...%s by=%s used=%d %s\n", t.Hash[len(t.Hash)-4:], t.By, t.Used, t.UsedBy)
@@ -59,7 +59,7 @@ func Show(s state.State) string {
 	}
 	for _, k := range s.Keys.Keys {
 		fmt.Fprintf(&b, "key %d", k.ID)
-		flag(&b, "in-use", k.ID == s.Keys.Use)
+		writeFlag(&b, "in-use", k.ID == s.Keys.Use)
 		fmt.Fprintf(&b, " of %d\n", s.Keys.Changed)
 	}
 	for _, r := range s.History {
@@ -73,8 +73,8 @@ func Show(s state.State) string {
 	return b.String()
 }
 
-// showWatchdog renders what was declared, and behind a slash what counts of it: since which index, and longest.
-func showWatchdog(w *state.Watchdog, g *state.Guard) string {
+// formatWatchdog renders what was declared, and behind a slash what counts of it: since which index, and longest.
+func formatWatchdog(w *state.Watchdog, g *state.Guard) string {
 	out := fmt.Sprintf("%s,%v,%v", w.Device, w.Timeout, w.Longest)
 	if w.Held {
 		out += ",held"
@@ -94,26 +94,26 @@ func showWatchdog(w *state.Watchdog, g *state.Guard) string {
 	return out
 }
 
-func term(b *strings.Builder, t state.OverrideExpiry) {
+func writeExpiry(b *strings.Builder, t state.OverrideExpiry) {
 	if !t.IsZero() {
 		fmt.Fprintf(b, "(for %v since %d)", t.For, t.Entry)
 	}
 }
 
-func flag(b *strings.Builder, name string, is bool) {
-	if is {
+func writeFlag(b *strings.Builder, name string, set bool) {
+	if set {
 		b.WriteString(" " + name)
 	}
 }
 
-func boots(b *strings.Builder, name string, list []ids.Boot) {
+func writeBoots(b *strings.Builder, name string, list []ids.Boot) {
 	if len(list) == 0 {
 		return
 	}
 	fmt.Fprintf(b, " %s=%v", name, list)
 }
 
-func showGroup(b *strings.Builder, g state.Group) {
+func writeGroup(b *strings.Builder, g state.Group) {
 	fmt.Fprintf(b, "group %s", g.Name)
 	if g.Epoch != 0 {
 		fmt.Fprintf(b, " owner=%s epoch=%d %s", g.Owner, g.Epoch, g.Phase)
@@ -133,25 +133,25 @@ func showGroup(b *strings.Builder, g state.Group) {
 	if g.RevokeFor != 0 {
 		fmt.Fprintf(b, " revoke=%d for=%v", g.RevokeAt, g.RevokeFor)
 	}
-	flag(b, "stopped", g.Stopped)
+	writeFlag(b, "stopped", g.Stopped)
 	if g.MoveTo != "" {
 		fmt.Fprintf(b, " move=%s", g.MoveTo)
-		term(b, g.MoveTerm)
+		writeExpiry(b, g.MoveTerm)
 	}
-	flag(b, "unmanaged", g.Unmanaged)
-	term(b, g.UnmanagedTerm)
+	writeFlag(b, "unmanaged", g.Unmanaged)
+	writeExpiry(b, g.UnmanagedTerm)
 	for _, x := range g.Bans {
 		fmt.Fprintf(b, " ban=%s", x.Node)
-		term(b, x.Term)
+		writeExpiry(b, x.Term)
 	}
 	for _, f := range g.Failures {
 		fmt.Fprintf(b, " failed=%s*%d", f.Node, f.Count)
 		if f.Recent != nil {
 			fmt.Fprintf(b, "@%d", f.Recent)
 		}
-		flag(b, "start", f.Start)
-		flag(b, "barred", f.Barred && !f.Start)
-		flag(b, "away", f.Away && !f.ExcludesNode())
+		writeFlag(b, "start", f.Start)
+		writeFlag(b, "barred", f.Barred && !f.Start)
+		writeFlag(b, "away", f.Away && !f.ExcludesNode())
 	}
 	for _, l := range g.Left {
 		fmt.Fprintf(b, " left=%s*%d@%d", l.Node, l.Count, l.Entry)
@@ -162,10 +162,10 @@ func showGroup(b *strings.Builder, g state.Group) {
 	if g.RestartAt != 0 {
 		fmt.Fprintf(b, " restart=%s@%d", g.Restart, g.RestartAt)
 	}
-	flag(b, "halted", g.Halted != "")
+	writeFlag(b, "halted", g.Halted != "")
 	for _, a := range g.Added {
 		fmt.Fprintf(b, " added=%s", a.Resource)
-		flag(b, "(fails)", a.Why != "")
+		writeFlag(b, "(fails)", a.Why != "")
 	}
 	if g.Fenced != nil {
 		fmt.Fprintf(b, " fenced=%s@%d", g.Fenced.Node, g.Fenced.Fence)
@@ -176,9 +176,9 @@ func showGroup(b *strings.Builder, g state.Group) {
 	b.WriteString("\n")
 }
 
-func showFence(b *strings.Builder, f state.Fence) {
+func writeFence(b *strings.Builder, f state.Fence) {
 	fmt.Fprintf(b, "fence %d %s groups=%v drain=%v", f.ID, f.Target, f.Groups, f.Drain)
-	flag(b, "no-power", f.NoPower)
+	writeFlag(b, "no-power", f.NoPower)
 	if f.Operator != "" {
 		fmt.Fprintf(b, " operator=%s", f.Operator)
 	}
@@ -195,8 +195,8 @@ func showFence(b *strings.Builder, f state.Fence) {
 	}
 	b.WriteString("\n")
 	if f.Watchdog != nil {
-		fmt.Fprintf(b, "  watchdog %s", showWatchdog(f.Watchdog, nil))
-		flag(b, "any", f.WatchdogAny)
+		fmt.Fprintf(b, "  watchdog %s", formatWatchdog(f.Watchdog, nil))
+		writeFlag(b, "any", f.WatchdogAny)
 		if f.Bound != 0 {
 			fmt.Fprintf(b, " tick=%d bound=%v = %s", f.TickIndex, f.Bound, f.BoundFormula())
 		}
@@ -207,7 +207,7 @@ func showFence(b *strings.Builder, f state.Fence) {
 		if a.Report != nil {
 			fmt.Fprintf(b, ": %s %s", a.Report.Outcome, a.Report.Identity)
 		}
-		flag(b, "former", a.Former)
+		writeFlag(b, "former", a.Former)
 		b.WriteString("\n")
 	}
 }

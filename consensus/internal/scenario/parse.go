@@ -23,8 +23,8 @@ type Line struct {
 	Bad error
 }
 
-// Split cuts a line into words and arguments. An underscore in a value stands for a blank.
-func Split(s string) Line {
+// ParseLine cuts a line into words and arguments. An underscore in a value stands for a blank.
+func ParseLine(s string) Line {
 	l := Line{Args: map[string]string{}}
 	for _, f := range strings.Fields(s) {
 		if k, v, ok := strings.Cut(f, "="); ok && k != "" {
@@ -44,8 +44,8 @@ func (l *Line) Word(i int) string {
 	return l.Words[i]
 }
 
-// Has reports whether a word after the first is in the line.
-func (l *Line) Has(w string) bool {
+// HasWord reports whether a word after the first is in the line.
+func (l *Line) HasWord(w string) bool {
 	for _, x := range l.Words[1:] {
 		if x == w {
 			return true
@@ -67,8 +67,8 @@ func (l *Line) Uint(key string, def uint64) uint64 {
 	return n
 }
 
-// Dur returns a duration, or def where the argument is absent.
-func (l *Line) Dur(key string, def time.Duration) time.Duration {
+// Duration returns a duration, or def where the argument is absent.
+func (l *Line) Duration(key string, def time.Duration) time.Duration {
 	s, ok := l.Args[key]
 	if !ok {
 		return def
@@ -80,8 +80,8 @@ func (l *Line) Dur(key string, def time.Duration) time.Duration {
 	return d
 }
 
-// Inc reads an incarnation: NODE is the newest one the state knows, NODE/BOOT/GEN is exactly that one.
-func Inc(s state.State, w string) ids.Incarnation {
+// ParseIncarnation reads an incarnation: NODE is the newest one the state knows, NODE/BOOT/GEN is exactly that one.
+func ParseIncarnation(s state.State, w string) ids.Incarnation {
 	p := strings.Split(w, "/")
 	if len(p) == 3 {
 		g, _ := strconv.ParseUint(p[2], 10, 64)
@@ -104,11 +104,11 @@ func UUID(n string) string {
 	return "8f3a5c1e-0d2b-4e6f-9a7c-" + strings.Repeat("0", 12-len(n)) + n
 }
 
-// Resource reads ip1 as the address 10.9.0.1, /srv@/dev/vdb as the file system of that device (UUID:1 for UUID=1), and
+// ParseResource reads ip1 as the address 10.9.0.1, /srv@/dev/vdb as the file system of that device (UUID:1 for UUID=1), and
 // data1, clone1 and leader1 as resources with a copy on each node, and any other word as a resource that holds data.
-func Resource(w string) state.ResourceConfig {
+func ParseResource(w string) state.ResourceConfig {
 	if w, ok := strings.CutSuffix(w, "^"); ok { // it ends by itself, its disk refuses it, or it may run twice
-		r := Resource(w)
+		r := ParseResource(w)
 		switch {
 		case r.IP != nil:
 			r.IP.Lifetime = 3 * time.Second
@@ -127,7 +127,7 @@ func Resource(w string) state.ResourceConfig {
 		}
 	}
 	if w, ok := strings.CutSuffix(w, "'"); ok {
-		r := Resource(w)
+		r := ParseResource(w)
 		r.IP.Interface = "eth1"
 		return r
 	}
@@ -144,28 +144,28 @@ func Resource(w string) state.ResourceConfig {
 			},
 		}
 	}
-	if c := copies[strings.TrimRight(w, "0123456789")]; c != "" && strings.TrimRight(w, "0123456789") != w {
+	if c := replicationModes[strings.TrimRight(w, "0123456789")]; c != "" && strings.TrimRight(w, "0123456789") != w {
 		return state.ResourceConfig{ID: ids.Resource(w), Monitor: time.Second, Copies: c}
 	}
 	return state.ResourceConfig{ID: ids.Resource("disk:" + w), Monitor: 5 * time.Second}
 }
 
-// policies reads how failures of a group are answered.
-func policies(g *state.GroupConfig, l *Line) {
+// parseFailurePolicies reads how failures of a group are answered.
+func parseFailurePolicies(g *state.GroupConfig, l *Line) {
 	if n, window, ok := strings.Cut(l.Args["restarts"], "/"); ok {
 		count, _ := strconv.Atoi(n)
 		d, _ := time.ParseDuration(window)
 		g.Restarts = &state.Limit{Count: count, Window: d}
 	}
 	g.OnStopFail = l.Args["onstopfail"]
-	for i, w := range list(l.Args["onfail"]) {
+	for i, w := range splitList(l.Args["onfail"]) {
 		if i < len(g.Resources) {
 			g.Resources[i].OnFail = w
 		}
 	}
 }
 
-// Config reads a cluster configuration, one node, group, timing or flag a line:
+// ParseConfig reads a cluster configuration, one node, group, timing or flag a line:
 //
 //	node NAME [DEVICE[@LEVEL]]... [trusted] [watchdog | watchdog=D] [max=N]
 //	group NAME NODE,NODE RESOURCE,RESOURCE [stopped] [failback] [noping] [start=D] [stop=D] [with=G,G] [apart=G,G] [after=G,G]
@@ -175,52 +175,52 @@ func policies(g *state.GroupConfig, l *Line) {
 //	single
 //	evidence any
 //	ping NAME,NAME [damping=D]            the ping nodes
-func Config(text string) (state.Config, error) {
+func ParseConfig(text string) (state.Config, error) {
 	c := state.Config{Cluster: "prod"}
 	c.Timing, _ = state.Profile("default")
 	for _, s := range strings.Split(strings.TrimSpace(text), "\n") {
-		l := Split(s)
+		l := ParseLine(s)
 		switch l.Word(0) {
 		case "":
 		case "node":
-			c.Nodes = append(c.Nodes, node(l))
+			c.Nodes = append(c.Nodes, parseNodeConfig(l))
 		case "group":
 			g := state.GroupConfig{
 				Name:         ids.Group(l.Word(1)),
-				Stopped:      l.Has("stopped"),
-				Failback:     l.Has("failback"),
-				StartTimeout: l.Dur("start", 20*time.Second),
-				StopTimeout:  l.Dur("stop", 10*time.Second),
+				Stopped:      l.HasWord("stopped"),
+				Failback:     l.HasWord("failback"),
+				StartTimeout: l.Duration("start", 20*time.Second),
+				StopTimeout:  l.Duration("stop", 10*time.Second),
 			}
-			g.With, g.Apart, g.After = groups(l, "with"), groups(l, "apart"), groups(l, "after")
-			g.Beside = groups(l, "beside")
-			if l.Has("noping") {
+			g.With, g.Apart, g.After = parseGroupList(l, "with"), parseGroupList(l, "apart"), parseGroupList(l, "after")
+			g.Beside = parseGroupList(l, "beside")
+			if l.HasWord("noping") {
 				g.Connectivity = state.ConnectivityIgnore
 			}
-			for _, n := range list(l.Word(2)) {
+			for _, n := range splitList(l.Word(2)) {
 				g.Nodes = append(g.Nodes, ids.Node(n))
 			}
-			for _, r := range list(l.Word(3)) {
-				g.Resources = append(g.Resources, Resource(r))
+			for _, r := range splitList(l.Word(3)) {
+				g.Resources = append(g.Resources, ParseResource(r))
 			}
-			policies(&g, &l)
+			parseFailurePolicies(&g, &l)
 			c.Groups = append(c.Groups, g)
 		case "timing":
 			t, err := state.Profile(l.Word(1))
 			if err != nil {
 				return c, err
 			}
-			t.Drain = l.Dur("drain", t.Drain)
-			t.Lease, t.Watchdog = l.Dur("lease", t.Lease), l.Dur("tw", t.Watchdog)
+			t.Drain = l.Duration("drain", t.Drain)
+			t.Lease, t.Watchdog = l.Duration("lease", t.Lease), l.Duration("tw", t.Watchdog)
 			c.Timing = t
 		case "evidence":
 			c.WatchdogEvidence = l.Word(1)
 		case "quarantine":
-			c.Quarantine = &state.Limit{Count: int(l.Uint("fences", 0)), Window: l.Dur("in", 0)}
+			c.Quarantine = &state.Limit{Count: int(l.Uint("fences", 0)), Window: l.Duration("in", 0)}
 		case "single":
 			c.SingleNode = true
 		case "ping":
-			c.Connectivity = connectivity(l)
+			c.Connectivity = parseConnectivity(l)
 		default:
 			return c, fmt.Errorf("%s: not a line of a configuration", s)
 		}
@@ -231,38 +231,38 @@ func Config(text string) (state.Config, error) {
 	return c, nil
 }
 
-// groups reads the names of groups in an argument.
-func groups(l Line, key string) []ids.Group {
+// parseGroupList reads the names of groups in an argument.
+func parseGroupList(l Line, key string) []ids.Group {
 	var out []ids.Group
-	for _, n := range list(l.Args[key]) {
+	for _, n := range splitList(l.Args[key]) {
 		out = append(out, ids.Group(n))
 	}
 	return out
 }
 
-// connectivity reads ping nodes; the n-th has the address 10.9.9.n.
-func connectivity(l Line) *state.Connectivity {
+// parseConnectivity reads ping nodes; the n-th has the address 10.9.9.n.
+func parseConnectivity(l Line) *state.Connectivity {
 	c := &state.Connectivity{
 		Interval: 200 * time.Millisecond,
 		Timeout:  600 * time.Millisecond,
-		Damping:  l.Dur("damping", state.DefaultDamping),
+		Damping:  l.Duration("damping", state.DefaultDamping),
 	}
-	for i, n := range list(l.Word(1)) {
+	for i, n := range splitList(l.Word(1)) {
 		c.Targets = append(c.Targets, state.PingTarget{Name: n, Addrs: []netip.Addr{netip.AddrFrom4([4]byte{10, 9, 9, byte(i + 1)})}})
 	}
 	return c
 }
 
-func list(s string) []string {
+func splitList(s string) []string {
 	if s == "" || s == "-" {
 		return nil
 	}
 	return strings.Split(s, ",")
 }
 
-func node(l Line) state.NodeConfig {
+func parseNodeConfig(l Line) state.NodeConfig {
 	n := state.NodeConfig{Name: ids.Node(l.Word(1)), MaxGroups: int(l.Uint("max", 0))}
-	if tw := l.Dur("watchdog", 0); tw != 0 || l.Has("watchdog") {
+	if tw := l.Duration("watchdog", 0); tw != 0 || l.HasWord("watchdog") {
 		n.Watchdog = &state.WatchdogConfig{Timeout: tw}
 	}
 	for _, w := range l.Words[2:] {
@@ -287,15 +287,15 @@ func node(l Line) state.NodeConfig {
 				Suite:         17,
 				Interval:      time.Second,
 				Retries:       2,
-				TrustIdentity: l.Has("trusted"),
+				TrustIdentity: l.HasWord("trusted"),
 			},
 		})
 	}
 	return n
 }
 
-// report reads the outcome of a power attempt.
-func report(l *Line) fencing.Report {
+// parseReport reads the outcome of a power attempt.
+func parseReport(l *Line) fencing.Report {
 	r := fencing.Report{
 		Op:       fencing.OpOff,
 		Outcome:  fencing.Outcome(l.Word(3)),
@@ -311,16 +311,16 @@ func report(l *Line) fencing.Report {
 	if l.Args["op"] == "on" {
 		r.Op = fencing.OpOn
 	}
-	r.Sent, r.AlreadyOff = int(l.Uint("sent", uint64(r.Sent))), l.Has("already")
-	r.Login = l.Dur("login", 0)
+	r.Sent, r.AlreadyOff = int(l.Uint("sent", uint64(r.Sent))), l.HasWord("already")
+	r.Login = l.Duration("login", 0)
 	if g := UUID(l.Args["guid"]); g != "" {
 		r.GUID, r.Identity = g, fencing.IdentityMatched
 	}
 	return r
 }
 
-// why reads CODE as a reason.
-func why(l Line) reason.Reason {
+// parseReason reads CODE as a reason.
+func parseReason(l Line) reason.Reason {
 	if c := l.Args["why"]; c != "" {
 		r := reason.New(reason.Code(strings.ReplaceAll(c, " ", "_")))
 		if g := l.Args["group"]; g != "" {

@@ -33,42 +33,42 @@ func boottime() time.Duration {
 
 var started = time.Now()
 
-// patience bounds what is to happen; no bound of the product.
-const patience = 10 * time.Second
+// waitTimeout bounds what is to happen; no bound of the product.
+const waitTimeout = 10 * time.Second
 
 func testKey() wire.Key { return wire.Key{ID: 1, Secret: [wire.KeySize]byte{1, 2, 3}} }
 
-// host is one node under test: a Service and the detector that hears it.
-type host struct {
+// testHost is one node under test: a Service and the detector that hears it.
+type testHost struct {
 	*Service
-	log  *testlog.Log
-	mu   sync.Mutex
-	det  *heartbeat.Detector
-	got  []heartbeat.Beat
-	late []time.Duration
-	off  []heartbeat.Beat // off every path
-	past []heartbeat.Beat // of a machine that was set back
-	stop func()
+	log        *testlog.Log
+	mu         sync.Mutex
+	det        *heartbeat.Detector
+	accepted   []heartbeat.Beat
+	stalls     []time.Duration
+	offPath    []heartbeat.Beat // off every path
+	rolledBack []heartbeat.Beat // of a machine that was set back
+	stop       func()
 	// Its word; no term: none.
 	term  atomic.Uint64
 	leads atomic.Bool
 }
 
 type hostConfig struct {
-	name     ids.Node
-	links    []Link
-	port     uint16
-	session  uint64
-	start    uint64
-	interval time.Duration
-	back     time.Duration // by how much its clock is behind
-	system   system
-	source   func()
+	name          ids.Node
+	links         []Link
+	port          uint16
+	session       uint64
+	start         uint64
+	interval      time.Duration
+	clockRollback time.Duration // by how much its clock is behind
+	system        system
+	source        func()
 }
 
-func startHost(t *testing.T, c hostConfig) *host {
+func startHost(t *testing.T, c hostConfig) *testHost {
 	t.Helper()
-	h := &host{log: &testlog.Log{}}
+	h := &testHost{log: &testlog.Log{}}
 	h.det = heartbeat.NewDetector(heartbeat.Config{Interval: c.interval, Warn: 5 * c.interval / 2, Dead: 5 * c.interval},
 		boottime(), nil)
 	var err error
@@ -80,7 +80,7 @@ func startHost(t *testing.T, c hostConfig) *host {
 		Keys:      []wire.Key{testKey()},
 		ClusterID: "c1",
 		Session:   c.session,
-		Clock:     func() time.Duration { return boottime() - c.back },
+		Clock:     func() time.Duration { return boottime() - c.clockRollback },
 		system:    c.system,
 		Word:      func() (uint64, bool) { return h.term.Load(), h.leads.Load() },
 		Logger:    slog.New(slog.NewTextHandler(h.log, &slog.HandlerOptions{Level: slog.LevelDebug})),
@@ -94,24 +94,24 @@ func startHost(t *testing.T, c hostConfig) *host {
 			h.mu.Lock()
 			defer h.mu.Unlock()
 			h.det.RecordBeat(now, iface, b)
-			if len(h.got) < 10000 {
-				h.got = append(h.got, b)
+			if len(h.accepted) < 10000 {
+				h.accepted = append(h.accepted, b)
 			}
 		},
 		OnOffPath: func(b heartbeat.Beat) {
 			h.mu.Lock()
 			defer h.mu.Unlock()
-			h.off = append(h.off, b)
+			h.offPath = append(h.offPath, b)
 		},
 		OnSetBack: func(b heartbeat.Beat) {
 			h.mu.Lock()
 			defer h.mu.Unlock()
-			h.past = append(h.past, b)
+			h.rolledBack = append(h.rolledBack, b)
 		},
 		OnLate: func(by time.Duration) {
 			h.mu.Lock()
 			defer h.mu.Unlock()
-			h.late = append(h.late, by)
+			h.stalls = append(h.stalls, by)
 			h.det.DiscountStall(boottime(), by)
 		},
 		OnPaths: func(p []heartbeat.Path) {
@@ -150,13 +150,13 @@ func startHost(t *testing.T, c hostConfig) *host {
 }
 
 // peer reads the detector; state returns one link's state, "" if there is no such path.
-func (h *host) peer(name ids.Node) heartbeat.PeerView {
+func (h *testHost) peer(name ids.Node) heartbeat.PeerView {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.det.Peer(boottime(), name)
 }
 
-func (h *host) state(name ids.Node, iface string) heartbeat.LinkState {
+func (h *testHost) linkState(name ids.Node, iface string) heartbeat.LinkState {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, l := range h.det.Links(boottime()) {
@@ -167,32 +167,32 @@ func (h *host) state(name ids.Node, iface string) heartbeat.LinkState {
 	return ""
 }
 
-func (h *host) setPeers(t *testing.T, peers ...Peer) {
+func (h *testHost) setPeers(t *testing.T, peers ...Peer) {
 	t.Helper()
 	if err := h.SetPeers(peers); err != nil {
 		t.Fatal(err)
 	}
 }
 
-func lo(addr string) Link { return Link{Interface: "lo", Addr: netip.MustParseAddr(addr)} }
+func loopbackLink(addr string) Link { return Link{Interface: "lo", Addr: netip.MustParseAddr(addr)} }
 
 // testPort is the port of hosts on a memSystem.
 const testPort = 6940
 
-// duo starts two nodes that know each other on a new memSystem. It must be called in a synctest bubble.
-func duo(t *testing.T, net string, interval time.Duration) (a, b *host) {
+// startPair starts two nodes that know each other on a new memSystem. It must be called in a synctest bubble.
+func startPair(t *testing.T, subnet string, interval time.Duration) (a, b *testHost) {
 	t.Helper()
-	return duoOn(t, &memSystem{}, testPort, net, interval)
+	return startPairOn(t, &memSystem{}, testPort, subnet, interval)
 }
 
-// duoOn starts two nodes that know each other on the loopback interface of a system.
-func duoOn(t *testing.T, sys system, port uint16, net string, interval time.Duration) (a, b *host) {
+// startPairOn starts two nodes that know each other on the loopback interface of a system.
+func startPairOn(t *testing.T, sys system, port uint16, subnet string, interval time.Duration) (a, b *testHost) {
 	t.Helper()
-	la, lb := lo("127."+net+".1"), lo("127."+net+".2")
+	la, lb := loopbackLink("127."+subnet+".1"), loopbackLink("127."+subnet+".2")
 	a = startHost(t, hostConfig{name: "a", links: []Link{la}, port: port, session: 100, start: 1, interval: interval, system: sys})
 	b = startHost(t, hostConfig{name: "b", links: []Link{lb}, port: port, session: 200, start: 1, interval: interval, system: sys})
-	for _, h := range []*host{a, b} {
-		wait.Until(t, patience, "socket open", func() bool { return h.Status()[0].Open })
+	for _, h := range []*testHost{a, b} {
+		wait.Until(t, waitTimeout, "socket open", func() bool { return h.Status()[0].Open })
 	}
 	a.setPeers(t, Peer{Name: "b", Links: []Link{lb}})
 	b.setPeers(t, Peer{Name: "a", Links: []Link{la}})

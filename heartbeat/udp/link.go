@@ -20,10 +20,10 @@ import (
 
 // Pauses before a socket is opened again. Refresh cuts them short.
 const (
-	firstBackoff = 50 * time.Millisecond
-	lastBackoff  = time.Second
-	// sayEvery spaces the log lines about dropped packets of one cause.
-	sayEvery = 30 * time.Second
+	minBackoff = 50 * time.Millisecond
+	maxBackoff = time.Second
+	// dropLogInterval spaces the log lines about dropped packets of one cause.
+	dropLogInterval = 30 * time.Second
 )
 
 // link is one local link: configuration, and the socket while there is one.
@@ -58,61 +58,61 @@ type system interface {
 	Holds(l Link) error
 }
 
-// serve keeps one link's socket open and reads from it until ctx ends.
-func (s *Service) serve(ctx context.Context, l *link) {
-	backoff := firstBackoff
+// serveLink keeps one link's socket open and reads from it until ctx ends.
+func (s *Service) serveLink(ctx context.Context, l *link) {
+	backoff := minBackoff
 	for ctx.Err() == nil {
 		sock, subnet, err := s.opts.system.Open(ctx, l.Link, s.opts.Port)
 		if err != nil {
-			s.lost(l, err)
-			if !pause(ctx, l.refresh, backoff) {
+			s.markClosed(l, err)
+			if !sleep(ctx, l.refresh, backoff) {
 				return
 			}
-			backoff = min(2*backoff, lastBackoff)
+			backoff = min(2*backoff, maxBackoff)
 			continue
 		}
 		opened := s.opts.Clock()
-		s.found(l, sock, subnet)
-		err = s.read(ctx, l, sock)
-		s.lost(l, err)
+		s.markOpen(l, sock, subnet)
+		err = s.readLoop(ctx, l, sock)
+		s.markClosed(l, err)
 		_ = sock.Close()
 		// A socket that opens but cannot send must not be opened twenty times a second.
-		if backoff = min(2*backoff, lastBackoff); s.opts.Clock()-opened > lastBackoff {
-			backoff = firstBackoff
+		if backoff = min(2*backoff, maxBackoff); s.opts.Clock()-opened > maxBackoff {
+			backoff = minBackoff
 		}
-		if !pause(ctx, l.refresh, backoff) {
+		if !sleep(ctx, l.refresh, backoff) {
 			return
 		}
 	}
 }
 
-// pause waits for d or a wake-up; false means that ctx ended.
-func pause(ctx context.Context, early <-chan struct{}, d time.Duration) bool {
+// sleep waits for d or a wake-up; false means that ctx ended.
+func sleep(ctx context.Context, wakeup <-chan struct{}, d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {
 	case <-ctx.Done():
 		return false
-	case <-early:
+	case <-wakeup:
 	case <-t.C:
 	}
 	return ctx.Err() == nil
 }
 
-func (s *Service) found(l *link, sock socket, subnet netip.Prefix) {
+func (s *Service) markOpen(l *link, sock socket, subnet netip.Prefix) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	l.sock, l.problem = sock, ""
 	if l.subnet != subnet {
 		l.subnet = subnet
-		s.repairLocked()
+		s.updatePathsLocked()
 	}
 	s.Kick() // the peers learn at once that the link is back
 	s.log.Info("opened a heartbeat link", "interface", l.Interface, "address", l.Addr, "subnet", subnet)
 }
 
-// lost notes why a link has no socket. The reason is logged when it changes, not at every try.
-func (s *Service) lost(l *link, err error) {
+// markClosed notes why a link has no socket. The reason is logged when it changes, not at every try.
+func (s *Service) markClosed(l *link, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	l.sock = nil
@@ -130,9 +130,9 @@ func (s *Service) lost(l *link, err error) {
 		"code", reason.LinkUnusable, "interface", l.Interface, "address", l.Addr, "reason", text)
 }
 
-// repairLocked recomputes the paths and tells if they changed. s.mu is held.
-func (s *Service) repairLocked() {
-	paths := Pair(s.localsLocked(), s.peers)
+// updatePathsLocked recomputes the paths and tells if they changed. s.mu is held.
+func (s *Service) updatePathsLocked() {
+	paths := Pair(s.localSubnetsLocked(), s.peers)
 	if slices.Equal(paths, s.paths) {
 		return
 	}
@@ -142,21 +142,21 @@ func (s *Service) repairLocked() {
 	}
 }
 
-func (s *Service) localsLocked() []Local {
-	var out []Local
+func (s *Service) localSubnetsLocked() []LocalSubnet {
+	var out []LocalSubnet
 	for _, l := range s.links {
-		out = append(out, Local{Interface: l.Interface, Subnet: l.subnet})
+		out = append(out, LocalSubnet{Interface: l.Interface, Subnet: l.subnet})
 	}
 	return out
 }
 
-// read takes packets until the socket fails or is closed, which ctx and the sending loop do.
-func (s *Service) read(ctx context.Context, l *link, sock socket) error {
+// readLoop takes packets until the socket fails or is closed, which ctx and the sending loop do.
+func (s *Service) readLoop(ctx context.Context, l *link, sock socket) error {
 	stop := context.AfterFunc(ctx, func() { _ = sock.Close() })
 	defer stop()
 	done := make(chan struct{})
 	var wg sync.WaitGroup
-	wg.Go(func() { s.watch(l, sock, done) })
+	wg.Go(func() { s.closeOnAddrLoss(l, sock, done) })
 	defer wg.Wait()
 	defer close(done)
 	buf := make([]byte, wire.MaxPacket+1)
@@ -169,17 +169,17 @@ func (s *Service) read(ctx context.Context, l *link, sock socket) error {
 		case err != nil:
 			return err
 		case n > len(buf):
-			s.drop(now, l.Interface, "", wire.Oversized)
+			s.recordDrop(now, l.Interface, "", wire.Oversized)
 			continue
 		}
-		s.receive(now, l, from, buf[:n])
+		s.handlePacket(now, l, from, buf[:n])
 	}
 }
 
-// watch closes the socket when a change of its interface took the link's address away. With IPv4 the kernel reports
+// closeOnAddrLoss closes the socket when a change of its interface took the link's address away. With IPv4 the kernel reports
 // that at the next send; a bound IPv6 socket goes on sending from an address that is gone as long as there is a route,
 // and nothing can be answered.
-func (s *Service) watch(l *link, sock socket, done <-chan struct{}) {
+func (s *Service) closeOnAddrLoss(l *link, sock socket, done <-chan struct{}) {
 	for {
 		select {
 		case <-done:
@@ -193,8 +193,8 @@ func (s *Service) watch(l *link, sock socket, done <-chan struct{}) {
 	}
 }
 
-// receive judges one packet.
-func (s *Service) receive(now time.Duration, l *link, from netip.Addr, packet []byte) {
+// handlePacket judges one packet.
+func (s *Service) handlePacket(now time.Duration, l *link, from netip.Addr, packet []byte) {
 	s.mu.Lock()
 	codec := s.codec
 	s.mu.Unlock()
@@ -204,65 +204,65 @@ func (s *Service) receive(now time.Duration, l *link, from netip.Addr, packet []
 		if cause == wire.Cluster && s.opts.OnStranger != nil {
 			s.opts.OnStranger(l.Interface, from)
 		}
-		s.drop(now, l.Interface, "", cause)
+		s.recordDrop(now, l.Interface, "", cause)
 		return
 	}
 	if label.To != s.opts.Self || label.At != l.Interface {
-		s.drop(now, l.Interface, beat.From, wire.Misdirected)
+		s.recordDrop(now, l.Interface, beat.From, wire.Misdirected)
 		return
 	}
-	cause := s.wayOf(l, beat.From, label.From)
+	cause := s.checkSenderLink(l, beat.From, label.From)
 	if cause == wire.Misdirected {
-		s.drop(now, l.Interface, beat.From, cause)
+		s.recordDrop(now, l.Interface, beat.From, cause)
 		return
 	}
-	s.hear.Lock()
-	defer s.hear.Unlock()
+	s.receiveMu.Lock()
+	defer s.receiveMu.Unlock()
 	if cause != "" {
-		s.offPath(now, l, beat)
+		s.handleOffPathLocked(now, l, beat)
 		return
 	}
-	verdict, reply := s.judge.Check(now, l.Interface, beat)
+	verdict, reply := s.filter.Check(now, l.Interface, beat)
 	switch verdict {
 	case heartbeat.Accepted:
 		s.counters.Accept()
 		s.opts.Deliver(now, l.Interface, beat)
 		if beat.Leads && !beat.Ask { // that one has an answer, and does not come at its time
 			select {
-			case s.led <- beat.From:
+			case s.leaderBeats <- beat.From:
 			default:
 			}
 		}
 	case heartbeat.Unverified: // its sender is answered, so that the next one proves something
-		s.dropLocked(now, l.Interface, beat.From, wire.Unverified)
+		s.recordDropLocked(now, l.Interface, beat.From, wire.Unverified)
 	case heartbeat.Replayed, heartbeat.RolledBack:
-		s.dropLocked(now, l.Interface, beat.From, wire.Replayed)
+		s.recordDropLocked(now, l.Interface, beat.From, wire.Replayed)
 		if verdict == heartbeat.RolledBack && s.opts.OnSetBack != nil {
 			s.opts.OnSetBack(beat)
 		}
 	default:
-		s.dropLocked(now, l.Interface, beat.From, wire.Unknown)
+		s.recordDropLocked(now, l.Interface, beat.From, wire.Unknown)
 	}
 	if reply || (verdict == heartbeat.Accepted && beat.Ask) {
 		select {
-		case s.answers <- answer{peer: beat.From, session: beat.Session}:
+		case s.replies <- replyRequest{peer: beat.From, session: beat.Session}:
 		default: // the regular beats will echo it
 		}
 	}
 }
 
-// offPath tells of a peer that sends where no path to it is known, as when this end has a wrong netmask. s.hear is
+// handleOffPathLocked tells of a peer that sends where no path to it is known, as when this end has a wrong netmask. s.hear is
 // held.
-func (s *Service) offPath(now time.Duration, l *link, b heartbeat.Beat) {
-	s.dropLocked(now, l.Interface, b.From, wire.Unknown)
-	v, _ := s.judge.Check(now, l.Interface, b) // no answer would reach it
+func (s *Service) handleOffPathLocked(now time.Duration, l *link, b heartbeat.Beat) {
+	s.recordDropLocked(now, l.Interface, b.From, wire.Unknown)
+	v, _ := s.filter.Check(now, l.Interface, b) // no answer would reach it
 	if (v == heartbeat.Accepted || v == heartbeat.Unverified) && s.opts.OnOffPath != nil {
 		s.opts.OnOffPath(b)
 	}
 }
 
-// wayOf says whether the peer has a NIC of that name on the link, or why the packet is dropped.
-func (s *Service) wayOf(l *link, peer ids.Node, iface string) wire.Cause {
+// checkSenderLink says whether the peer has a NIC of that name on the link, or why the packet is dropped.
+func (s *Service) checkSenderLink(l *link, peer ids.Node, iface string) wire.Cause {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	cause := wire.Unknown
@@ -283,20 +283,20 @@ func (s *Service) wayOf(l *link, peer ids.Node, iface string) wire.Cause {
 	return cause
 }
 
-func (s *Service) drop(now time.Duration, iface string, from ids.Node, cause wire.Cause) {
-	s.hear.Lock()
-	defer s.hear.Unlock()
-	s.dropLocked(now, iface, from, cause)
+func (s *Service) recordDrop(now time.Duration, iface string, from ids.Node, cause wire.Cause) {
+	s.receiveMu.Lock()
+	defer s.receiveMu.Unlock()
+	s.recordDropLocked(now, iface, from, cause)
 }
 
-// dropLocked counts a dropped packet, and says so now and then. s.hear is held.
-func (s *Service) dropLocked(now time.Duration, iface string, from ids.Node, cause wire.Cause) {
+// recordDropLocked counts a dropped packet, and says so now and then. s.hear is held.
+func (s *Service) recordDropLocked(now time.Duration, iface string, from ids.Node, cause wire.Cause) {
 	n := s.counters.Drop(cause)
-	last, ever := s.said[cause]
-	if ever && now-last < sayEvery {
+	last, logged := s.dropLoggedAt[cause]
+	if logged && now-last < dropLogInterval {
 		return
 	}
-	s.said[cause] = now
+	s.dropLoggedAt[cause] = now
 	// Both happen whenever a process starts or two links differ in speed: no cause for alarm.
 	level := slog.LevelWarn
 	if cause == wire.Unverified || cause == wire.Replayed {

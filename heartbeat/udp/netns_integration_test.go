@@ -17,27 +17,29 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// inNS opens sockets in a namespace; the poller does not mind which one they belong to.
-type inNS struct{ ns *testns.NS }
+// namespaceSystem opens sockets in a namespace; the poller does not mind which one they belong to.
+type namespaceSystem struct{ ns *testns.NS }
 
-func (i inNS) Open(ctx context.Context, l Link, port uint16) (s socket, p netip.Prefix, err error) {
+func (i namespaceSystem) Open(ctx context.Context, l Link, port uint16) (s socket, p netip.Prefix, err error) {
 	err = i.ns.Do(func() error {
-		s, p, err = linux{}.Open(ctx, l, port)
+		s, p, err = linuxSystem{}.Open(ctx, l, port)
 		return err
 	})
 	return s, p, err
 }
 
-func (i inNS) Holds(l Link) error { return i.ns.Do(func() error { return linux{}.Holds(l) }) }
+func (i namespaceSystem) Holds(l Link) error {
+	return i.ns.Do(func() error { return linuxSystem{}.Holds(l) })
+}
 
-// family writes the addresses of these tests in one IP version: host 2 on cable 1 is 10.1.0.2/24 in
+// addrFamily writes the addresses of these tests in one IP version: host 2 on cable 1 is 10.1.0.2/24 in
 // the one and fd00:1::2/64 in the other.
-type family struct {
+type addrFamily struct {
 	name string
 	cidr func(cable, host int) string
 }
 
-var families = []family{
+var families = []addrFamily{
 	{"IPv4", func(c, h int) string { return fmt.Sprintf("10.%d.0.%d/24", c, h) }},
 	{"IPv6", func(c, h int) string { return fmt.Sprintf("fd00:%d::%x/64", c, h) }},
 	{"mixed", func(c, h int) string {
@@ -48,12 +50,12 @@ var families = []family{
 	}},
 }
 
-func (f family) nic(name string, cable, host int) Link {
+func (f addrFamily) link(name string, cable, host int) Link {
 	return Link{name, netip.MustParsePrefix(f.cidr(cable, host)).Addr()}
 }
 
-// pairOfHosts joins two namespaces by two cables; the NICs have other names on each side.
-func pairOfHosts(t *testing.T, f family) (na, nb *testns.NS, a, b *host) {
+// startNamespacePair joins two namespaces by two cables; the NICs have other names on each side.
+func startNamespacePair(t *testing.T, f addrFamily) (na, nb *testns.NS, a, b *testHost) {
 	t.Helper()
 	na, nb = testns.New(t), testns.New(t)
 	if !tier.Slow {
@@ -63,37 +65,37 @@ func pairOfHosts(t *testing.T, f family) (na, nb *testns.NS, a, b *host) {
 			_ = ns.Do(func() error { return os.WriteFile("/proc/sys/net/ipv6/conf/default/accept_dad", []byte("0"), 0o644) })
 		}
 	}
-	cable0(t, f, na, nb)
+	connectFirstLink(t, f, na, nb)
 	testns.Veth(t, na, "eth1", f.cidr(2, 1), nb, "ens1", f.cidr(2, 2))
-	la := []Link{f.nic("eth0", 1, 1), f.nic("eth1", 2, 1)}
-	lb := []Link{f.nic("ens0", 1, 2), f.nic("ens1", 2, 2)}
+	la := []Link{f.link("eth0", 1, 1), f.link("eth1", 2, 1)}
+	lb := []Link{f.link("ens0", 1, 2), f.link("ens1", 2, 2)}
 	const interval = 50 * time.Millisecond
-	a = startHost(t, hostConfig{name: "a", links: la, port: 6940, session: 100, start: 1, interval: interval, system: inNS{na}})
-	b = startHost(t, hostConfig{name: "b", links: lb, port: 6940, session: 200, start: 1, interval: interval, system: inNS{nb}})
+	a = startHost(t, hostConfig{name: "a", links: la, port: 6940, session: 100, start: 1, interval: interval, system: namespaceSystem{na}})
+	b = startHost(t, hostConfig{name: "b", links: lb, port: 6940, session: 200, start: 1, interval: interval, system: namespaceSystem{nb}})
 	a.setPeers(t, Peer{"b", lb})
 	b.setPeers(t, Peer{"a", la})
-	wait.Until(t, patience, "both links up on both sides", func() bool { return a.peer("b").Up == 2 && b.peer("a").Up == 2 })
+	wait.Until(t, waitTimeout, "both links up on both sides", func() bool { return a.peer("b").Up == 2 && b.peer("a").Up == 2 })
 	return na, nb, a, b
 }
 
-func cable0(t *testing.T, f family, na, nb *testns.NS) {
+func connectFirstLink(t *testing.T, f addrFamily, na, nb *testns.NS) {
 	t.Helper()
 	testns.Veth(t, na, "eth0", f.cidr(1, 1), nb, "ens0", f.cidr(1, 2))
 }
 
-// TestLinksDieAndReturn takes one link away in every way there is; the other one never notices.
-func TestLinksDieAndReturn(t *testing.T) {
+// TestLinkFailureAndRecovery takes one link away in every way there is; the other one never notices.
+func TestLinkFailureAndRecovery(t *testing.T) {
 	t.Parallel()
 	for _, f := range families {
 		t.Run(f.name, func(t *testing.T) {
 			t.Parallel()
-			linksDieAndReturn(t, f)
+			testLinkFailures(t, f)
 		})
 	}
 }
 
-func linksDieAndReturn(t *testing.T, f family) {
-	na, nb, a, b := pairOfHosts(t, f)
+func testLinkFailures(t *testing.T, f addrFamily) {
+	na, nb, a, b := startNamespacePair(t, f)
 	mine, theirs := f.cidr(1, 1), f.cidr(1, 2)
 	// The kernel takes IPv6 addresses away with the interface's up flag (keep_addr_on_down).
 	up := func(n *testns.NS, nic, cidr string) {
@@ -112,18 +114,18 @@ func linksDieAndReturn(t *testing.T, f family) {
 		{"address away", func() { na.AddrDel(t, "eth0", mine) }, func() { na.AddrAdd(t, "eth0", mine) }, "does not have the address"},
 		{"peer's NIC down", func() { nb.Down(t, "ens0") }, func() { up(nb, "ens0", theirs) }, ""},
 		{"peer's address away", func() { nb.AddrDel(t, "ens0", theirs) }, func() { nb.AddrAdd(t, "ens0", theirs) }, ""},
-		{"NIC deleted, made anew", func() { na.Del(t, "eth0") }, func() { cable0(t, f, na, nb) }, "does not exist"},
+		{"NIC deleted, made anew", func() { na.Del(t, "eth0") }, func() { connectFirstLink(t, f, na, nb) }, "does not exist"},
 		{"other address instead", func() { na.AddrDel(t, "eth0", mine); na.AddrAdd(t, "eth0", f.cidr(1, 99)) },
 			func() { na.AddrDel(t, "eth0", f.cidr(1, 99)); na.AddrAdd(t, "eth0", mine) }, "does not have the address"},
 	} {
 		tc.cut()
 		a.Refresh("eth0") // linkmon calls this for every change of the interface
 		b.Refresh("ens0")
-		wait.Until(t, patience, tc.name+": the link dies on both sides", func() bool {
-			return a.state("b", "eth0") == heartbeat.LinkDead && b.state("a", "ens0") == heartbeat.LinkDead
+		wait.Until(t, waitTimeout, tc.name+": the link dies on both sides", func() bool {
+			return a.linkState("b", "eth0") == heartbeat.LinkDead && b.linkState("a", "ens0") == heartbeat.LinkDead
 		})
 		if tc.wantReason != "" {
-			wait.Until(t, patience, tc.name+": the reason is known", func() bool {
+			wait.Until(t, waitTimeout, tc.name+": the reason is known", func() bool {
 				return strings.Contains(a.Status()[0].Problem, tc.wantReason)
 			})
 		}
@@ -132,7 +134,7 @@ func linksDieAndReturn(t *testing.T, f family) {
 		}
 		// Beats that are sent while the link is cut must arrive over the other one.
 		markA, markB := a.Mark(), b.Mark()
-		wait.Until(t, patience, tc.name+": the other link carries new beats", func() bool {
+		wait.Until(t, waitTimeout, tc.name+": the other link carries new beats", func() bool {
 			pa, pb := a.peer("b"), b.peer("a")
 			return pa.Beat.Seq > markB && pb.Beat.Seq > markA && !pa.Silent && !pb.Silent && pa.Up == 1 && pb.Up == 1
 		})
@@ -141,7 +143,7 @@ func linksDieAndReturn(t *testing.T, f family) {
 		}
 		tc.mend()
 		a.Refresh("eth0")
-		took := wait.Until(t, patience, tc.name+": the link returns on both sides", func() bool {
+		took := wait.Until(t, waitTimeout, tc.name+": the link returns on both sides", func() bool {
 			return a.peer("b").Up == 2 && b.peer("a").Up == 2
 		})
 		t.Logf("%s: back after %v", tc.name, took)
@@ -155,17 +157,17 @@ func TestSubnetAppears(t *testing.T) {
 		t.Run(f.name, func(t *testing.T) {
 			t.Parallel()
 			na, nb := testns.New(t), testns.New(t)
-			la, lb := []Link{f.nic("eth0", 1, 1)}, []Link{f.nic("ens0", 1, 2)}
+			la, lb := []Link{f.link("eth0", 1, 1)}, []Link{f.link("ens0", 1, 2)}
 			const interval = 50 * time.Millisecond
-			a := startHost(t, hostConfig{name: "a", links: la, port: 6940, session: 100, start: 1, interval: interval, system: inNS{na}})
-			b := startHost(t, hostConfig{name: "b", links: lb, port: 6940, session: 200, start: 1, interval: interval, system: inNS{nb}})
+			a := startHost(t, hostConfig{name: "a", links: la, port: 6940, session: 100, start: 1, interval: interval, system: namespaceSystem{na}})
+			b := startHost(t, hostConfig{name: "b", links: lb, port: 6940, session: 200, start: 1, interval: interval, system: namespaceSystem{nb}})
 			a.setPeers(t, Peer{"b", lb})
 			b.setPeers(t, Peer{"a", la})
 			if len(a.Paths()) != 0 {
 				t.Errorf("paths %v before the NIC exists", a.Paths())
 			}
-			cable0(t, f, na, nb)
-			wait.Until(t, patience, "the new link is up", func() bool { return a.peer("b").Up == 1 && b.peer("a").Up == 1 })
+			connectFirstLink(t, f, na, nb)
+			wait.Until(t, waitTimeout, "the new link is up", func() bool { return a.peer("b").Up == 1 && b.peer("a").Up == 1 })
 		})
 	}
 }
@@ -175,7 +177,7 @@ func TestAlternativeName(t *testing.T) {
 	t.Parallel()
 	f := families[0]
 	na, nb := testns.New(t), testns.New(t)
-	cable0(t, f, na, nb)
+	connectFirstLink(t, f, na, nb)
 	l, err := na.Link.LinkByName("eth0")
 	if err != nil {
 		t.Fatal(err)
@@ -183,33 +185,33 @@ func TestAlternativeName(t *testing.T) {
 	if err := na.Link.LinkAddAltName(l, "beats0"); err != nil {
 		t.Skipf("this kernel gives no alternative names: %v", err)
 	}
-	la, lb := []Link{f.nic("beats0", 1, 1)}, []Link{f.nic("ens0", 1, 2)}
+	la, lb := []Link{f.link("beats0", 1, 1)}, []Link{f.link("ens0", 1, 2)}
 	const interval = 50 * time.Millisecond
-	a := startHost(t, hostConfig{name: "a", links: la, port: 6940, session: 100, start: 1, interval: interval, system: inNS{na}})
-	b := startHost(t, hostConfig{name: "b", links: lb, port: 6940, session: 200, start: 1, interval: interval, system: inNS{nb}})
+	a := startHost(t, hostConfig{name: "a", links: la, port: 6940, session: 100, start: 1, interval: interval, system: namespaceSystem{na}})
+	b := startHost(t, hostConfig{name: "b", links: lb, port: 6940, session: 200, start: 1, interval: interval, system: namespaceSystem{nb}})
 	a.setPeers(t, Peer{"b", lb})
 	b.setPeers(t, Peer{"a", la})
-	wait.Until(t, patience, "the link is up", func() bool { return a.peer("b").Up == 1 && b.peer("a").Up == 1 })
+	wait.Until(t, waitTimeout, "the link is up", func() bool { return a.peer("b").Up == 1 && b.peer("a").Up == 1 })
 }
 
 // TestPeerWithoutNeighbour has one peer that answers no ARP on the link: its packets pile up in
 // the kernel, and the beats to the living one must not wait for it.
 func TestPeerWithoutNeighbour(t *testing.T) {
 	t.Parallel()
-	_, _, a, b := pairOfHosts(t, families[0])
+	_, _, a, b := startNamespacePair(t, families[0])
 	a.setPeers(t, Peer{"b", b.opts.Links}, Peer{"ghost", []Link{{"eth0", netip.MustParseAddr("10.1.0.200")}}})
 	sent := func() uint64 { return a.Status()[0].Sent }
 	from := sent()
-	wait.Until(t, patience, "many packets to nobody", func() bool { a.Kick(); return sent() > from+300 })
+	wait.Until(t, waitTimeout, "many packets to nobody", func() bool { a.Kick(); return sent() > from+300 })
 	if v := b.peer("a"); tier.Slow && v.Up != 2 { // a process that is not scheduled fails this too
 		t.Errorf("the living peer suffers: %+v", v)
 	}
 	mark := a.Mark()
-	wait.Until(t, patience, "the living peer gets new beats on both links", func() bool {
+	wait.Until(t, waitTimeout, "the living peer gets new beats on both links", func() bool {
 		v := b.peer("a")
 		return v.Beat.Seq > mark && v.Up == 2
 	})
-	wait.Until(t, patience, "a peer that never spoke is silent", func() bool {
+	wait.Until(t, waitTimeout, "a peer that never spoke is silent", func() bool {
 		g := a.peer("ghost")
 		return !g.Ever && g.Silent
 	})

@@ -13,20 +13,20 @@ import (
 // is wrong. It has no link, and is told of.
 func TestOffPath(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a, _ := duo(t, "0.17", 50*time.Millisecond)
-		wait.Until(t, patience, "b is heard", func() bool { return a.peer("b").Up == 1 })
-		a.setPeers(t, Peer{Name: "b", Links: []Link{lo("192.0.2.2")}})
+		a, _ := startPair(t, "0.17", 50*time.Millisecond)
+		wait.Until(t, waitTimeout, "b is heard", func() bool { return a.peer("b").Up == 1 })
+		a.setPeers(t, Peer{Name: "b", Links: []Link{loopbackLink("192.0.2.2")}})
 		newest := func() uint64 {
 			a.mu.Lock()
 			defer a.mu.Unlock()
-			if len(a.off) == 0 {
+			if len(a.offPath) == 0 {
 				return 0
 			}
-			return a.off[len(a.off)-1].Seq
+			return a.offPath[len(a.offPath)-1].Seq
 		}
-		wait.Until(t, patience, "b is told of", func() bool { return newest() > 0 })
-		was := newest()
-		wait.Until(t, patience, "b is told of again", func() bool { return newest() > was })
+		wait.Until(t, waitTimeout, "b is told of", func() bool { return newest() > 0 })
+		before := newest()
+		wait.Until(t, waitTimeout, "b is told of again", func() bool { return newest() > before })
 		if a.peer("b").Total != 0 || a.Counters().DroppedFor(wire.Unknown) == 0 {
 			t.Errorf("b has %d links at a", a.peer("b").Total)
 		}

@@ -15,38 +15,38 @@ import (
 	"github.com/picket-ha/picket/heartbeat/wire"
 )
 
-// send is the sending loop: one beat per interval, answers and kicks in between. It measures
+// sendLoop is the sending loop: one beat per interval, answers and kicks in between. It measures
 // how late it runs itself, because a process that did not run heard nothing either.
-func (s *Service) send(ctx context.Context) {
+func (s *Service) sendLoop(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
-	p := pace{due: s.opts.Clock()}
+	p := pacer{due: s.opts.Clock()}
 	for {
 		var leader ids.Node
 		select {
 		case <-ctx.Done():
 			return
 		case <-s.kick:
-			s.beat(order{})
+			s.sendBeat(sendRequest{})
 			continue
-		case <-s.asks:
-			s.beat(order{ask: everybody})
+		case <-s.askAll:
+			s.sendBeat(sendRequest{replyFrom: allPeers})
 			continue
-		case a := <-s.answers:
-			s.beat(order{to: a.peer, session: a.session})
+		case a := <-s.replies:
+			s.sendBeat(sendRequest{to: a.peer, session: a.session})
 			continue
-		case leader = <-s.led:
-		case <-s.timings:
+		case leader = <-s.leaderBeats:
+		case <-s.timingsChanged:
 		case <-timer.C:
 		}
 		now, interval := s.opts.Clock(), s.currentInterval()
-		late, turn := p.turn(now, interval, leader)
-		if turn {
+		late, due := p.advance(now, interval, leader)
+		if due {
 			if s.opts.OnTurn != nil {
 				s.opts.OnTurn(late)
 			}
-			s.late(late, interval)
-			s.beat(order{ask: p.miss(now, interval)})
+			s.reportLateness(late, interval)
+			s.sendBeat(sendRequest{replyFrom: p.overdueLeader(now, interval)})
 		}
 		timer.Reset(p.due - s.opts.Clock())
 	}
@@ -58,7 +58,7 @@ func (s *Service) currentInterval() time.Duration {
 	return s.interval
 }
 
-func (s *Service) late(by, interval time.Duration) {
+func (s *Service) reportLateness(by, interval time.Duration) {
 	limit := max(interval/2, MinLate)
 	if by <= limit {
 		return
@@ -70,88 +70,88 @@ func (s *Service) late(by, interval time.Duration) {
 		"code", reason.LoopLate, "late", by, "limit", limit)
 }
 
-// target is one packet to be sent.
-type target struct {
+// sendTarget is one packet to be sent.
+type sendTarget struct {
 	link *link
 	sock socket
-	pair pair
+	pair linkPair
 }
 
-// order is what one beat is for.
-type order struct {
-	to      ids.Node // "" for everybody
-	session uint64   // to echo, with to
-	ask     ids.Node // who is asked for a beat back
+// sendRequest is what one beat is for.
+type sendRequest struct {
+	to        ids.Node // "" for everybody
+	session   uint64   // to echo, with to
+	replyFrom ids.Node // who is asked for a beat back
 }
 
-// everybody asks all peers.
-const everybody ids.Node = "*"
+// allPeers asks all peers.
+const allPeers ids.Node = "*"
 
-// beat sends one beat over every open path, or only to one peer with the given session echoed.
-func (s *Service) beat(o order) {
-	targets, codec := s.targets(o.to)
+// sendBeat sends one beat over every open path, or only to one peer with the given session echoed.
+func (s *Service) sendBeat(req sendRequest) {
+	targets, codec := s.openTargets(req.to)
 	if len(targets) == 0 {
 		return
 	}
 	b := s.opts.Source()
 	b.From, b.Session = s.opts.Self, s.opts.Session
-	b.Refused, b.Silent = tidy(b.Refused), tidy(b.Silent)
+	b.Refused, b.Silent = sortedUnique(b.Refused), sortedUnique(b.Silent)
 	var to ids.Node
 	for _, t := range targets {
 		// Targets come peer by peer. The echo turns with each call, so it is asked for once.
 		if t.pair.peer != to {
 			to = t.pair.peer
-			b.Echo, b.Word = s.say(to, o)
+			b.Echo, b.Word = s.echoAndRaftStatus(to, req)
 		}
 		b.Seq = max(s.seq.Load()+1, uint64(max(s.opts.Clock(), 0)))
 		s.seq.Store(b.Seq)
-		s.emit(t, codec, b)
+		s.sendPacket(t, codec, b)
 	}
 }
 
-// say returns what is echoed to a peer, and this node's word to it. The term is read after what was heard: who sent
+// echoAndRaftStatus returns what is echoed to a peer, and this node's word to it. The term is read after what was heard: who sent
 // that then knows that it was the term afterwards.
-func (s *Service) say(to ids.Node, o order) (echo uint64, w heartbeat.Word) {
-	s.hear.Lock()
-	if echo = o.session; o.to == "" {
-		echo = s.judge.NextEcho(s.opts.Clock(), to)
+func (s *Service) echoAndRaftStatus(to ids.Node, req sendRequest) (echo uint64, w heartbeat.Word) {
+	s.receiveMu.Lock()
+	if echo = req.session; req.to == "" {
+		echo = s.filter.NextEcho(s.opts.Clock(), to)
 	}
-	heard := s.judge.HighestAccepted(to, echo)
-	s.hear.Unlock()
+	heard := s.filter.HighestAccepted(to, echo)
+	s.receiveMu.Unlock()
 	if s.opts.Word == nil {
 		return echo, w
 	}
 	if w.Term, w.Leads = s.opts.Word(); w.Term == 0 {
 		return echo, heartbeat.Word{}
 	}
-	w.Heard, w.Ask = heard, o.ask == to || o.ask == everybody
+	w.Heard, w.Ask = heard, req.replyFrom == to || req.replyFrom == allPeers
 	return echo, w
 }
 
-// targets lists the open destinations, sorted by peer.
-func (s *Service) targets(only ids.Node) ([]target, *wire.Codec) {
+// openTargets lists the open destinations, sorted by peer.
+func (s *Service) openTargets(only ids.Node) ([]sendTarget, *wire.Codec) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	var out []target
-	for _, p := range pairs(s.localsLocked(), s.peers) {
+	var out []sendTarget
+	for _, p := range pairLinks(s.localSubnetsLocked(), s.peers) {
 		if only != "" && p.peer != only {
 			continue
 		}
 		i := slices.IndexFunc(s.links, func(l *link) bool { return l.Interface == p.local })
 		if l := s.links[i]; l.sock != nil {
-			out = append(out, target{link: l, sock: l.sock, pair: p})
+			out = append(out, sendTarget{link: l, sock: l.sock, pair: p})
 		}
 	}
-	slices.SortStableFunc(out, func(a, b target) int {
+	slices.SortStableFunc(out, func(a, b sendTarget) int {
 		return heartbeat.Path{Peer: a.pair.peer}.Compare(heartbeat.Path{Peer: b.pair.peer})
 	})
 	return out, s.codec
 }
 
-func (s *Service) emit(t target, codec *wire.Codec, b heartbeat.Beat) {
-	packet, _, err := codec.Seal(wire.Label{To: t.pair.peer, From: t.link.Interface, At: t.pair.link.Interface}, b)
+func (s *Service) sendPacket(t sendTarget, codec *wire.Codec, b heartbeat.Beat) {
+	packet, _, err := codec.Seal(wire.Label{To: t.pair.peer, From: t.link.Interface, At: t.pair.remote.Interface}, b)
 	if err == nil {
-		err = t.sock.Send(packet, netip.AddrPortFrom(t.pair.link.Addr, s.opts.Port))
+		err = t.sock.Send(packet, netip.AddrPortFrom(t.pair.remote.Addr, s.opts.Port))
 	}
 	if err == nil {
 		t.link.sent.Add(1)
@@ -161,15 +161,15 @@ func (s *Service) emit(t target, codec *wire.Codec, b heartbeat.Beat) {
 		s.log.Warn("failed to send a heartbeat",
 			"code", reason.HeartbeatNotSent, "interface", t.link.Interface, "peer", t.pair.peer, "error", err, "total", n)
 	}
-	if gone(err) {
+	if isLinkGone(err) {
 		_ = t.sock.Close() // the reader returns, and serve opens a new one when it can
 	}
 }
 
-// gone says that a send failed because the socket's interface or address is away. The socket is
+// isLinkGone says that a send failed because the socket's interface or address is away. The socket is
 // of no more use then: an interface that comes back has another index (SO_BINDTODEVICE keeps the
 // old one), and to keep sending would only hide that from the status.
-func gone(err error) bool {
+func isLinkGone(err error) bool {
 	for _, e := range []error{syscall.ENODEV, syscall.ENXIO, syscall.EADDRNOTAVAIL, syscall.EINVAL,
 		syscall.ENETDOWN, syscall.ENETUNREACH, syscall.EBADF} {
 		if errors.Is(err, e) {
@@ -179,8 +179,8 @@ func gone(err error) bool {
 	return false
 }
 
-// tidy returns the names sorted and without duplicates, as the wire format wants them.
-func tidy(names []ids.Node) []ids.Node {
+// sortedUnique returns the names sorted and without duplicates, as the wire format wants them.
+func sortedUnique(names []ids.Node) []ids.Node {
 	out := slices.Clone(names)
 	slices.Sort(out)
 	return slices.Compact(out)

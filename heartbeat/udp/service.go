@@ -95,14 +95,14 @@ type Service struct {
 	log      *slog.Logger
 	counters wire.Counters
 	kick     chan struct{}
-	asks     chan struct{}
-	answers  chan answer
-	// led has the name of a leader whose beat has just come in.
-	led chan ids.Node
+	askAll   chan struct{}
+	replies  chan replyRequest
+	// leaderBeats has the name of a leader whose beat has just come in.
+	leaderBeats chan ids.Node
 	// seq is that of the newest packet; the sending loop alone writes it, before the packet leaves.
 	seq atomic.Uint64
-	// timings wakes the sending loop after SetTimings.
-	timings chan struct{}
+	// timingsChanged wakes the sending loop after SetTimings.
+	timingsChanged chan struct{}
 
 	mu       sync.Mutex
 	codec    *wire.Codec
@@ -111,14 +111,14 @@ type Service struct {
 	peers    []Peer  // sorted by name
 	paths    []heartbeat.Path
 
-	// hear serialises judge and Deliver. It may be held when mu is taken, never the reverse.
-	hear  sync.Mutex
-	judge *heartbeat.ReplayFilter
-	said  map[wire.Cause]time.Duration // when a drop was last logged, bounded by wire.Causes
+	// receiveMu serialises judge and Deliver. It may be held when mu is taken, never the reverse.
+	receiveMu    sync.Mutex
+	filter       *heartbeat.ReplayFilter
+	dropLoggedAt map[wire.Cause]time.Duration // when a drop was last logged, bounded by wire.Causes
 }
 
-// answer asks for a beat out of turn that echoes the session of a peer's new process.
-type answer struct {
+// replyRequest asks for a beat out of turn that echoes the session of a peer's new process.
+type replyRequest struct {
 	peer    ids.Node
 	session uint64
 }
@@ -136,21 +136,21 @@ func New(o Options) (*Service, error) {
 		o.Dead = 5 * o.Interval
 	}
 	if o.system == nil {
-		o.system = linux{}
+		o.system = linuxSystem{}
 	}
 	o.Links = slices.Clone(o.Links)
 	s := &Service{
-		opts:     o,
-		log:      o.Logger,
-		kick:     make(chan struct{}, 1),
-		timings:  make(chan struct{}, 1),
-		asks:     make(chan struct{}, 1),
-		answers:  make(chan answer, 4*MaxPeers),
-		led:      make(chan ids.Node, 1),
-		codec:    codec,
-		interval: o.Interval,
-		judge:    heartbeat.NewReplayFilter(o.Session, o.Interval, o.Dead),
-		said:     map[wire.Cause]time.Duration{},
+		opts:           o,
+		log:            o.Logger,
+		kick:           make(chan struct{}, 1),
+		timingsChanged: make(chan struct{}, 1),
+		askAll:         make(chan struct{}, 1),
+		replies:        make(chan replyRequest, 4*MaxPeers),
+		leaderBeats:    make(chan ids.Node, 1),
+		codec:          codec,
+		interval:       o.Interval,
+		filter:         heartbeat.NewReplayFilter(o.Session, o.Interval, o.Dead),
+		dropLoggedAt:   map[wire.Cause]time.Duration{},
 	}
 	for _, l := range o.Links {
 		s.links = append(s.links, &link{Link: l, refresh: make(chan struct{}, 1)})
@@ -209,9 +209,9 @@ func checkLink(l Link) error {
 func (s *Service) Run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	for _, l := range s.links {
-		wg.Go(func() { s.serve(ctx, l) })
+		wg.Go(func() { s.serveLink(ctx, l) })
 	}
-	s.send(ctx)
+	s.sendLoop(ctx)
 	wg.Wait()
 	return nil
 }
@@ -221,7 +221,7 @@ func (s *Service) Run(ctx context.Context) error {
 func (s *Service) Kick() { wake(s.kick) }
 
 // Ask is a Kick that wants a beat back at once from each peer, where this node has a word to say.
-func (s *Service) Ask() { wake(s.asks) }
+func (s *Service) Ask() { wake(s.askAll) }
 
 // Mark returns a sequence that only packets which leave after the call exceed: a peer whose Heard is above it has
 // heard this node since.
@@ -265,13 +265,13 @@ func (s *Service) SetPeers(peers []Peer) error {
 			return fmt.Errorf("heartbeat: peer %s is given twice", clean[i].Name)
 		}
 	}
-	s.hear.Lock()
-	defer s.hear.Unlock()
-	s.judge.SetPeers(names)
+	s.receiveMu.Lock()
+	defer s.receiveMu.Unlock()
+	s.filter.SetPeers(names)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.peers = clean
-	s.repairLocked()
+	s.updatePathsLocked()
 	s.Kick() // a new peer need not wait for the next interval
 	return nil
 }
@@ -302,13 +302,13 @@ func (s *Service) SetTimings(interval, dead time.Duration) error {
 	if dead == 0 {
 		dead = 5 * interval
 	}
-	s.hear.Lock()
-	s.judge.SetTimings(interval, dead)
-	s.hear.Unlock()
+	s.receiveMu.Lock()
+	s.filter.SetTimings(interval, dead)
+	s.receiveMu.Unlock()
 	s.mu.Lock()
 	s.interval = interval
 	s.mu.Unlock()
-	wake(s.timings)
+	wake(s.timingsChanged)
 	return nil
 }
 

@@ -23,12 +23,12 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-func TestTwoFreshProcessesMeet(t *testing.T) {
+func TestNewProcessesAcceptEachOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const interval = 400 * time.Millisecond
-		a, b := duo(t, "0.11", interval)
+		a, b := startPair(t, "0.11", interval)
 		both := func() bool { return a.peer("b").Up == 1 && b.peer("a").Up == 1 }
-		took := wait.Until(t, patience, "both see each other", both)
+		took := wait.Until(t, waitTimeout, "both see each other", both)
 		t.Logf("met after %v at an interval of %v", took, interval)
 		if took > 2*interval {
 			t.Errorf("met after %v: more than two intervals of %v", took, interval)
@@ -46,14 +46,14 @@ func TestTwoFreshProcessesMeet(t *testing.T) {
 func TestPeerRestarts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const interval = 400 * time.Millisecond
-		a, b := duo(t, "0.12", interval)
-		wait.Until(t, patience, "both see each other", func() bool { return a.peer("b").Up == 1 && b.peer("a").Up == 1 })
+		a, b := startPair(t, "0.12", interval)
+		wait.Until(t, waitTimeout, "both see each other", func() bool { return a.peer("b").Up == 1 && b.peer("a").Up == 1 })
 		b.stop()
 		b = startHost(t, hostConfig{name: "b", links: b.opts.Links, port: testPort, session: 201, start: 2, interval: interval,
 			system: b.opts.system})
-		wait.Until(t, patience, "socket open", func() bool { return b.Status()[0].Open })
+		wait.Until(t, waitTimeout, "socket open", func() bool { return b.Status()[0].Open })
 		b.setPeers(t, Peer{Name: "a", Links: a.opts.Links})
-		took := wait.Until(t, patience, "both see the new process", func() bool {
+		took := wait.Until(t, waitTimeout, "both see the new process", func() bool {
 			return a.peer("b").Beat.Session == 201 && b.peer("a").Up == 1
 		})
 		t.Logf("new process accepted after %v at an interval of %v", took, interval)
@@ -61,37 +61,37 @@ func TestPeerRestarts(t *testing.T) {
 			t.Errorf("accepted after %v: more than two intervals", took)
 		}
 		b.stop()
-		wait.Until(t, patience, "a peer that stopped is dead", func() bool { return a.peer("b").Silent })
+		wait.Until(t, waitTimeout, "a peer that stopped is dead", func() bool { return a.peer("b").Silent })
 	})
 }
 
-// TestSetBack: a process that a machine's snapshot brings back, the peer's newest or an earlier one, learns from the
+// TestRolledBackProcessIsNotified: a process that a machine's snapshot brings back, the peer's newest or an earlier one, learns from the
 // answer to its first beat that more was heard of its boot than its clock has reached.
-func TestSetBack(t *testing.T) {
+func TestRolledBackProcessIsNotified(t *testing.T) {
 	for net, session := range map[string]uint64{"0.61": 200, "0.62": 199} {
 		t.Run(fmt.Sprint(session), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				a, b := duo(t, net, 20*time.Second) // regular beats come too late to tell it
+				a, b := startPair(t, net, 20*time.Second) // regular beats come too late to tell it
 				a.term.Store(7)
-				wait.Until(t, patience, "both see each other", func() bool { a.Kick(); return a.peer("b").Up == 1 && b.peer("a").Up == 1 })
+				wait.Until(t, waitTimeout, "both see each other", func() bool { a.Kick(); return a.peer("b").Up == 1 && b.peer("a").Up == 1 })
 				b.stop()
-				back := boottime() / 2
+				rollback := boottime() / 2
 				b = startHost(t, hostConfig{
-					name:     "b",
-					links:    b.opts.Links,
-					port:     testPort,
-					system:   b.opts.system,
-					session:  session,
-					start:    1,
-					interval: 20 * time.Second,
-					back:     back,
+					name:          "b",
+					links:         b.opts.Links,
+					port:          testPort,
+					system:        b.opts.system,
+					session:       session,
+					start:         1,
+					interval:      20 * time.Second,
+					clockRollback: rollback,
 				})
-				wait.Until(t, patience, "socket open", func() bool { return b.Status()[0].Open })
+				wait.Until(t, waitTimeout, "socket open", func() bool { return b.Status()[0].Open })
 				b.setPeers(t, Peer{Name: "a", Links: a.opts.Links})
-				wait.Until(t, patience, "it is told", func() bool {
-					return time.Duration(b.peer("a").Beat.Heard) > boottime()-back
+				wait.Until(t, waitTimeout, "it is told", func() bool {
+					return time.Duration(b.peer("a").Beat.Heard) > boottime()-rollback
 				})
-				if v := a.peer("b"); v.Beat.Session != 200 || time.Duration(v.Beat.Seq) <= boottime()-back {
+				if v := a.peer("b"); v.Beat.Session != 200 || time.Duration(v.Beat.Seq) <= boottime()-rollback {
 					t.Errorf("it is believed: %+v", v.Beat)
 				}
 			})
@@ -99,40 +99,40 @@ func TestSetBack(t *testing.T) {
 	}
 }
 
-// TestSetBackIsTold: where it lives on all the same, the others are told of it, and it counts for nothing.
-func TestSetBackIsTold(t *testing.T) {
+// TestRolledBackPeerIsReported: where it lives on all the same, the others are told of it, and it counts for nothing.
+func TestRolledBackPeerIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a, b := duo(t, "0.63", 20*time.Millisecond)
-		wait.Until(t, patience, "both see each other", func() bool { return a.peer("b").Up == 1 && b.peer("a").Up == 1 })
+		a, b := startPair(t, "0.63", 20*time.Millisecond)
+		wait.Until(t, waitTimeout, "both see each other", func() bool { return a.peer("b").Up == 1 && b.peer("a").Up == 1 })
 		b.stop()
 		b = startHost(t, hostConfig{
-			name:     "b",
-			links:    b.opts.Links,
-			port:     testPort,
-			system:   b.opts.system,
-			session:  200,
-			start:    1,
-			interval: 20 * time.Millisecond,
-			back:     boottime() / 2,
+			name:          "b",
+			links:         b.opts.Links,
+			port:          testPort,
+			system:        b.opts.system,
+			session:       200,
+			start:         1,
+			interval:      20 * time.Millisecond,
+			clockRollback: boottime() / 2,
 		})
 		b.term.Store(7)
 		b.setPeers(t, Peer{Name: "a", Links: a.opts.Links})
-		wait.Until(t, patience, "it is told of", func() bool {
+		wait.Until(t, waitTimeout, "it is told of", func() bool {
 			a.mu.Lock()
 			defer a.mu.Unlock()
-			return len(a.past) > 0 && a.past[0].From == "b"
+			return len(a.rolledBack) > 0 && a.rolledBack[0].From == "b"
 		})
-		wait.Until(t, patience, "it is silent", func() bool { return a.peer("b").Silent })
+		wait.Until(t, waitTimeout, "it is silent", func() bool { return a.peer("b").Silent })
 	})
 }
 
 func TestKick(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a, b := duo(t, "0.13", 5*time.Second)
-		wait.Until(t, patience, "both see each other", func() bool { a.Kick(); return a.peer("b").Up == 1 && b.peer("a").Up == 1 })
+		a, b := startPair(t, "0.13", 5*time.Second)
+		wait.Until(t, waitTimeout, "both see each other", func() bool { a.Kick(); return a.peer("b").Up == 1 && b.peer("a").Up == 1 })
 		before := b.peer("a").Beat.Seq
 		a.Kick()
-		if took := wait.Until(t, patience, "the kicked beat", func() bool { return b.peer("a").Beat.Seq > before }); took > time.Second {
+		if took := wait.Until(t, waitTimeout, "the kicked beat", func() bool { return b.peer("a").Beat.Seq > before }); took > time.Second {
 			t.Errorf("a kick took %v", took)
 		}
 	})
@@ -143,8 +143,8 @@ func TestKick(t *testing.T) {
 func TestAsk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const interval = 5 * time.Second
-		a, b := duo(t, "0.14", interval)
-		wait.Until(t, patience, "both see each other", func() bool { a.Kick(); return a.peer("b").Up == 1 && b.peer("a").Up == 1 })
+		a, b := startPair(t, "0.14", interval)
+		wait.Until(t, waitTimeout, "both see each other", func() bool { a.Kick(); return a.peer("b").Up == 1 && b.peer("a").Up == 1 })
 		if w := a.peer("b").Beat.Word; w != (heartbeat.Word{}) {
 			t.Errorf("a word without a term: %+v", w)
 		}
@@ -153,7 +153,7 @@ func TestAsk(t *testing.T) {
 			b.term.Store(i + 1)
 			mark := a.Mark()
 			a.Ask()
-			wait.Until(t, patience, "the answer", func() bool { return a.peer("b").Beat.Heard > mark })
+			wait.Until(t, waitTimeout, "the answer", func() bool { return a.peer("b").Beat.Heard > mark })
 			if w := a.peer("b").Beat.Word; w.Term != i+1 || w.Ask || w.Leads || w.Heard > a.Mark() {
 				t.Fatalf("mark %d: the answer says %+v", mark, w)
 			}
@@ -161,15 +161,15 @@ func TestAsk(t *testing.T) {
 	})
 }
 
-// hostile is one packet that somebody may throw at a node, and what must become of it.
-type hostile struct {
+// packetCase is one packet that somebody may throw at a node, and what must become of it.
+type packetCase struct {
 	name   string
 	packet []byte
 	want   wire.Cause // "" means accepted
 }
 
-// hostilePackets builds packets to node a, whose session is 100, in the name of its peer c.
-func hostilePackets(t *testing.T) []hostile {
+// packetCases builds packets to node a, whose session is 100, in the name of its peer c.
+func packetCases(t *testing.T) []packetCase {
 	t.Helper()
 	other := testKey()
 	other.Secret[9]++
@@ -197,7 +197,7 @@ func hostilePackets(t *testing.T) []hostile {
 	label := wire.Label{To: "a", From: "lo", At: "lo"}
 	good := seal(ours, label, nil)
 	bad := func(i int) []byte { p := bytes.Clone(good); p[i] ^= 1; return p }
-	return []hostile{
+	return []packetCase{
 		{"empty", []byte{}, wire.Short},
 		{"one byte", []byte{1}, wire.Short},
 		{"oversized", make([]byte, 1401), wire.Oversized},
@@ -219,25 +219,25 @@ func hostilePackets(t *testing.T) []hostile {
 	}
 }
 
-// TestHostile throws packets at a node's socket and wants each counted by its cause and dropped.
-func TestHostile(t *testing.T) {
+// TestBadPacketsAreDropped throws packets at a node's socket and wants each counted by its cause and dropped.
+func TestBadPacketsAreDropped(t *testing.T) {
 	port := freeport.Find(t)
-	a, _ := duoOn(t, linux{}, port, "0.14", 50*time.Millisecond)
-	wait.Until(t, patience, "b is heard", func() bool { return a.peer("b").Up == 1 })
+	a, _ := startPairOn(t, linuxSystem{}, port, "0.14", 50*time.Millisecond)
+	wait.Until(t, waitTimeout, "b is heard", func() bool { return a.peer("b").Up == 1 })
 	// c is a peer that only this test speaks for.
-	a.setPeers(t, Peer{Name: "b", Links: []Link{lo("127.0.14.2")}}, Peer{Name: "c", Links: []Link{lo("127.0.14.3")}})
+	a.setPeers(t, Peer{Name: "b", Links: []Link{loopbackLink("127.0.14.2")}}, Peer{Name: "c", Links: []Link{loopbackLink("127.0.14.3")}})
 	conn, err := net.DialUDP("udp4", net.UDPAddrFromAddrPort(netip.MustParseAddrPort("127.0.14.3:0")),
 		net.UDPAddrFromAddrPort(netip.AddrPortFrom(netip.MustParseAddr("127.0.14.1"), port)))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	for _, tc := range hostilePackets(t) {
+	for _, tc := range packetCases(t) {
 		before, accepted := a.Counters().DroppedFor(tc.want), a.peer("c").Beat.Seq
 		if _, err := conn.Write(tc.packet); err != nil {
 			t.Fatalf("%s: %v", tc.name, err)
 		}
-		wait.Until(t, patience, tc.name, func() bool {
+		wait.Until(t, waitTimeout, tc.name, func() bool {
 			if tc.want == "" {
 				return a.peer("c").Beat.Seq > accepted
 			}
@@ -248,14 +248,14 @@ func TestHostile(t *testing.T) {
 		}
 	}
 	last := a.peer("b").Beat.Seq
-	wait.Until(t, patience, "b is still heard", func() bool { v := a.peer("b"); return v.Up == 1 && v.Beat.Seq > last })
+	wait.Until(t, waitTimeout, "b is still heard", func() bool { v := a.peer("b"); return v.Up == 1 && v.Beat.Seq > last })
 	if !strings.Contains(a.log.String(), "cause=forged") {
 		t.Error("a forged packet is not in the log")
 	}
 }
 
-// muted is a system whose sockets swallow what they should send while the flag is set.
-type muted struct {
+// mutedSystem is a system whose sockets swallow what they should send while the flag is set.
+type mutedSystem struct {
 	system
 	mute *atomic.Bool
 }
@@ -265,7 +265,7 @@ type mutedSocket struct {
 	mute *atomic.Bool
 }
 
-func (m muted) Open(ctx context.Context, l Link, port uint16) (socket, netip.Prefix, error) {
+func (m mutedSystem) Open(ctx context.Context, l Link, port uint16) (socket, netip.Prefix, error) {
 	s, p, err := m.system.Open(ctx, l, port)
 	if err != nil {
 		return nil, p, err
@@ -280,23 +280,23 @@ func (m mutedSocket) Send(packet []byte, to netip.AddrPort) error {
 	return m.socket.Send(packet, to)
 }
 
-// TestOneWay cuts the way from a to b only, restarts a during the cut, and heals it.
-func TestOneWay(t *testing.T) {
+// TestOneWayPartition cuts the way from a to b only, restarts a during the cut, and heals it.
+func TestOneWayPartition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const interval = 50 * time.Millisecond
 		var mute atomic.Bool
 		sys := &memSystem{}
-		la, lb := []Link{lo("127.0.16.1")}, []Link{lo("127.0.16.2")}
-		ca := hostConfig{name: "a", links: la, port: testPort, session: 100, start: 1, interval: interval, system: muted{sys, &mute}}
+		la, lb := []Link{loopbackLink("127.0.16.1")}, []Link{loopbackLink("127.0.16.2")}
+		ca := hostConfig{name: "a", links: la, port: testPort, session: 100, start: 1, interval: interval, system: mutedSystem{sys, &mute}}
 		a := startHost(t, ca)
 		b := startHost(t, hostConfig{name: "b", links: lb, port: testPort, session: 200, start: 1, interval: interval, system: sys})
-		wait.Until(t, patience, "sockets open", func() bool { return a.Status()[0].Open && b.Status()[0].Open })
+		wait.Until(t, waitTimeout, "sockets open", func() bool { return a.Status()[0].Open && b.Status()[0].Open })
 		a.setPeers(t, Peer{"b", lb})
 		b.setPeers(t, Peer{"a", la})
-		wait.Until(t, patience, "both see each other", func() bool { return a.peer("b").Up == 1 && b.peer("a").Up == 1 })
+		wait.Until(t, waitTimeout, "both see each other", func() bool { return a.peer("b").Up == 1 && b.peer("a").Up == 1 })
 
 		mute.Store(true)
-		wait.Until(t, patience, "b no longer hears a", func() bool { return b.peer("a").Silent })
+		wait.Until(t, waitTimeout, "b no longer hears a", func() bool { return b.peer("a").Silent })
 		if v := a.peer("b"); v.Up != 1 {
 			t.Errorf("a hears b well and sees %+v", v)
 		}
@@ -304,24 +304,24 @@ func TestOneWay(t *testing.T) {
 		ca.session, ca.start = 101, 2
 		a = startHost(t, ca)
 		a.setPeers(t, Peer{"b", lb})
-		wait.Until(t, patience, "b's beats prove nothing to the new process", func() bool {
+		wait.Until(t, waitTimeout, "b's beats prove nothing to the new process", func() bool {
 			return a.Counters().DroppedFor(wire.Unverified) > 10 && a.peer("b").Silent
 		})
 		if a.peer("b").Ever {
 			t.Error("a beat that echoes an earlier process was accepted")
 		}
 		mute.Store(false)
-		wait.Until(t, patience, "both see each other again", func() bool { return a.peer("b").Up == 1 && b.peer("a").Beat.Session == 101 })
+		wait.Until(t, waitTimeout, "both see each other again", func() bool { return a.peer("b").Up == 1 && b.peer("a").Beat.Session == 101 })
 	})
 }
 
-// TestOwnLateness holds the sending loop up once and wants it said as an administrator knows it.
-func TestOwnLateness(t *testing.T) {
+// TestLateSendLoopIsReported holds the sending loop up once and wants it said as an administrator knows it.
+func TestLateSendLoopIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var hold atomic.Bool
 		a := startHost(t, hostConfig{
 			name:     "a",
-			links:    []Link{lo("127.0.15.1")},
+			links:    []Link{loopbackLink("127.0.15.1")},
 			port:     testPort,
 			system:   &memSystem{},
 			session:  1,
@@ -332,15 +332,15 @@ func TestOwnLateness(t *testing.T) {
 				}
 			},
 		})
-		wait.Until(t, patience, "socket open", func() bool { return a.Status()[0].Open })
-		a.setPeers(t, Peer{Name: "b", Links: []Link{lo("127.0.15.2")}})
+		wait.Until(t, waitTimeout, "socket open", func() bool { return a.Status()[0].Open })
+		a.setPeers(t, Peer{Name: "b", Links: []Link{loopbackLink("127.0.15.2")}})
 		hold.Store(true)
-		wait.Until(t, patience, "lateness is told", func() bool {
+		wait.Until(t, waitTimeout, "lateness is told", func() bool {
 			a.mu.Lock()
 			defer a.mu.Unlock()
-			return slices.ContainsFunc(a.late, func(by time.Duration) bool { return by > 100*time.Millisecond })
+			return slices.ContainsFunc(a.stalls, func(by time.Duration) bool { return by > 100*time.Millisecond })
 		})
-		wait.Until(t, patience, "lateness is logged", func() bool {
+		wait.Until(t, waitTimeout, "lateness is logged", func() bool {
 			log := a.log.String()
 			return strings.Contains(log, "heartbeat loop ran 1") && strings.Contains(log, "ms late (> 50 ms)")
 		})
@@ -357,7 +357,7 @@ func TestAbsentInterface(t *testing.T) {
 		links:    []Link{{"hbnone0", netip.MustParseAddr("192.0.2.1")}, {"lo", netip.MustParseAddr("192.0.2.2")}},
 	})
 	a.setPeers(t, Peer{Name: "b", Links: []Link{{"eth0", netip.MustParseAddr("192.0.2.9")}}})
-	wait.Until(t, patience, "both links say why they wait", func() bool {
+	wait.Until(t, waitTimeout, "both links say why they wait", func() bool {
 		s := a.Status()
 		return strings.Contains(s[0].Problem, "interface hbnone0 does not exist") && strings.Contains(s[1].Problem, "does not have the address 192.0.2.2")
 	})
@@ -369,7 +369,7 @@ func TestAbsentInterface(t *testing.T) {
 
 func TestPair(t *testing.T) {
 	pre, addr := netip.MustParsePrefix, netip.MustParseAddr
-	locals := []Local{{"eth0", pre("192.168.60.0/24")}, {"eth1", pre("10.10.10.0/24")}, {"eth2", netip.Prefix{}}, {"eth3", pre("fd00:1::/64")}}
+	locals := []LocalSubnet{{"eth0", pre("192.168.60.0/24")}, {"eth1", pre("10.10.10.0/24")}, {"eth2", netip.Prefix{}}, {"eth3", pre("fd00:1::/64")}}
 	peers := []Peer{
 		{"n2", []Link{{"ens1", addr("10.10.10.12")}, {"ens0", addr("192.168.60.12")}}},
 		{"n3", []Link{{"eth0", addr("192.168.60.13")}}}, // a witness with one NIC
@@ -386,7 +386,7 @@ func TestPair(t *testing.T) {
 func TestBadOptions(t *testing.T) {
 	good := Options{
 		Self:      "a",
-		Links:     []Link{lo("127.0.0.1")},
+		Links:     []Link{loopbackLink("127.0.0.1")},
 		Port:      1,
 		Interval:  time.Second,
 		Keys:      []wire.Key{testKey()},
@@ -405,9 +405,9 @@ func TestBadOptions(t *testing.T) {
 		"name":      func(o *Options) { o.Self = "A" },
 		"no links":  func(o *Options) { o.Links = nil },
 		"nine":      func(o *Options) { o.Links = make([]Link, 9) },
-		"twice":     func(o *Options) { o.Links = []Link{lo("127.0.0.1"), lo("127.0.0.2")} },
-		"wildcard":  func(o *Options) { o.Links = []Link{lo("0.0.0.0")} },
-		"multicast": func(o *Options) { o.Links = []Link{lo("224.0.0.1")} },
+		"twice":     func(o *Options) { o.Links = []Link{loopbackLink("127.0.0.1"), loopbackLink("127.0.0.2")} },
+		"wildcard":  func(o *Options) { o.Links = []Link{loopbackLink("0.0.0.0")} },
+		"multicast": func(o *Options) { o.Links = []Link{loopbackLink("224.0.0.1")} },
 		"interface": func(o *Options) { o.Links = []Link{{"a/b", netip.MustParseAddr("10.0.0.1")}} },
 		"port":      func(o *Options) { o.Port = 0 },
 		"interval":  func(o *Options) { o.Interval = 0 },

@@ -100,13 +100,13 @@ func (r *Local) Local(ctx context.Context) (control.Local, error) {
 // paths shows each link from both ends: what is heard here, and what the peer says that it hears.
 func (r *Local) paths(v core.View, heard map[ids.Node]Report) []control.LocalPath {
 	out := []control.LocalPath{}
-	ends := r.UDP.Ends()
+	ends := r.UDP.Destinations()
 	for _, l := range v.Links {
 		p := control.LocalPath{Peer: string(l.Peer), Interface: l.Interface, State: string(l.State), AgeMS: -1}
 		if l.Age >= 0 {
 			p.AgeMS = l.Age.Milliseconds()
 		}
-		i := slices.IndexFunc(ends, func(e udp.End) bool { return e.Peer == l.Peer && e.Interface == l.Interface })
+		i := slices.IndexFunc(ends, func(e udp.Destination) bool { return e.Peer == l.Peer && e.Interface == l.Interface })
 		if i >= 0 {
 			p.PeerInterface, p.PeerAddr = ends[i].Far.Interface, ends[i].Far.Addr.String()
 			p.MTU = heard[l.Peer].MTU[p.PeerInterface]

@@ -15,22 +15,22 @@ import (
 	"github.com/picket-ha/picket/heartbeat/linkmon"
 )
 
-// linux is the system of production: the calling process's network namespace.
-type linux struct{}
+// linuxSystem is the system of production: the calling process's network namespace.
+type linuxSystem struct{}
 
 // Open implements system. It looks the address up before it binds: bind(2) alone would succeed
 // on an address of another interface.
 //
 // The network is named with its family, so that Go never makes a dual-stack socket (IPV6_V6ONLY,
 // ipv6(7)): an IPv6 link takes IPv6 packets only.
-func (linux) Open(ctx context.Context, l Link, port uint16) (socket, netip.Prefix, error) {
-	subnet, index, err := lookup(l)
+func (linuxSystem) Open(ctx context.Context, l Link, port uint16) (socket, netip.Prefix, error) {
+	subnet, index, err := lookupLink(l)
 	if err != nil {
 		return nil, netip.Prefix{}, err
 	}
 	lc := net.ListenConfig{Control: func(_, _ string, rc syscall.RawConn) error {
 		var opt error
-		err := rc.Control(func(fd uintptr) { opt = options(int(fd), l.Interface) })
+		err := rc.Control(func(fd uintptr) { opt = setSocketOptions(int(fd), l.Interface) })
 		return errors.Join(err, opt)
 	}}
 	addr, network := l.Addr, "udp4"
@@ -57,15 +57,15 @@ func (linux) Open(ctx context.Context, l Link, port uint16) (socket, netip.Prefi
 }
 
 // Holds implements system.
-func (linux) Holds(l Link) error {
-	_, _, err := lookup(l)
+func (linuxSystem) Holds(l Link) error {
+	_, _, err := lookupLink(l)
 	return err
 }
 
-// options sets what must hold before bind: packets of this NIC only, and priority 6
+// setSocketOptions sets what must hold before bind: packets of this NIC only, and priority 6
 // (TC_PRIO_INTERACTIVE), which the default queueing discipline serves first: a heartbeat must
 // not wait behind bulk data (socket(7), tc-prio(8)).
-func options(fd int, iface string) error {
+func setSocketOptions(fd int, iface string) error {
 	if err := unix.BindToDevice(fd, iface); err != nil {
 		return fmt.Errorf("cannot bind to interface %s (needs CAP_NET_RAW on old kernels): %w", iface, err)
 	}
@@ -75,8 +75,8 @@ func options(fd int, iface string) error {
 	return nil
 }
 
-// lookup finds the address on its interface and returns its connected subnet.
-func lookup(l Link) (netip.Prefix, int, error) {
+// lookupLink finds the address on its interface and returns its connected subnet.
+func lookupLink(l Link) (netip.Prefix, int, error) {
 	ifi, err := netif.ByName(l.Interface)
 	if err != nil {
 		return netip.Prefix{}, 0, fmt.Errorf("interface %s does not exist: %w", l.Interface, err)
@@ -113,10 +113,10 @@ func (u *udpSocket) Read(buf []byte) (int, netip.Addr, error) {
 	if err != nil {
 		return 0, netip.Addr{}, err
 	}
-	return n, senderOf(sa), os.NewSyscallError("recvfrom", opErr)
+	return n, addrFromSockaddr(sa), os.NewSyscallError("recvfrom", opErr)
 }
 
-func senderOf(sa syscall.Sockaddr) netip.Addr {
+func addrFromSockaddr(sa syscall.Sockaddr) netip.Addr {
 	switch a := sa.(type) {
 	case *syscall.SockaddrInet4:
 		return netip.AddrFrom4(a.Addr)

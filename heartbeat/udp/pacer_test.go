@@ -8,11 +8,11 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// TestPace: one beat per interval, right after the leader's; a leader that misses one is asked for a while, and nobody
+// TestPacer: one beat per interval, right after the leader's; a leader that misses one is asked for a while, and nobody
 // waits for it.
-func TestPace(t *testing.T) {
+func TestPacer(t *testing.T) {
 	const interval = 80 * time.Millisecond
-	var p pace
+	var p pacer
 	for _, x := range []struct {
 		at     int // ms
 		leader ids.Node
@@ -36,10 +36,10 @@ func TestPace(t *testing.T) {
 		{5000, "b", 4200, true, "", 5090}, // this process stood still
 		{10000, "", 4910, true, "", 10080},
 	} {
-		late, turn := p.turn(time.Duration(x.at)*time.Millisecond, interval, x.leader)
+		late, turn := p.advance(time.Duration(x.at)*time.Millisecond, interval, x.leader)
 		var ask ids.Node
 		if turn {
-			ask = p.miss(time.Duration(x.at)*time.Millisecond, interval)
+			ask = p.overdueLeader(time.Duration(x.at)*time.Millisecond, interval)
 		}
 		got := fmt.Sprint(late, turn, ask, p.due)
 		ms := func(n int) time.Duration { return time.Duration(n) * time.Millisecond }

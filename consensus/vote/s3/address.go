@@ -16,19 +16,19 @@ import (
 
 // Address is a prefix in a bucket.
 type Address struct {
-	text    string
-	base    string // the URL of the prefix
-	region  string
-	options url.Values
+	canonical string
+	baseURL   string // the URL of the prefix
+	region    string
+	options   url.Values
 }
 
 var (
-	// plain are the names that every server signs as they are written.
-	plain = regexp.MustCompile(`^[\w./-]*$`)
-	// amazon finds the bucket, if any, and the region in a host name of AWS.
-	amazon    = regexp.MustCompile(`^(.+\.)?s3[.-](?:dualstack\.)?([a-z]+(?:-[a-z]+)+-\d+)\.amazonaws\.com(?:\.cn)?$`)
-	region    = regexp.MustCompile(`^[\w-]*$`)
-	authority = regexp.MustCompile(`^([\w.-]+|\[[[:xdigit:]:.]+\])(:\d+)?$`)
+	// plainPathPattern are the names that every server signs as they are written.
+	plainPathPattern = regexp.MustCompile(`^[\w./-]*$`)
+	// awsHostPattern finds the bucket, if any, and the region in a host name of AWS.
+	awsHostPattern   = regexp.MustCompile(`^(.+\.)?s3[.-](?:dualstack\.)?([a-z]+(?:-[a-z]+)+-\d+)\.amazonaws\.com(?:\.cn)?$`)
+	regionPattern    = regexp.MustCompile(`^[\w-]*$`)
+	authorityPattern = regexp.MustCompile(`^([\w.-]+|\[[[:xdigit:]:.]+\])(:\d+)?$`)
 )
 
 // Parse reads s3:https://host[:port]/bucket[/prefix], and s3://bucket[/prefix]?region=REGION for AWS.
@@ -52,19 +52,19 @@ func parse(s string) (a Address, err error) {
 		s = "https://" + s
 	}
 	u, err := url.Parse(s)
-	if err != nil || !strings.EqualFold(scheme, "s3") || !authority.MatchString(u.Host) {
+	if err != nil || !strings.EqualFold(scheme, "s3") || !authorityPattern.MatchString(u.Host) {
 		return a, errors.New("no server or bucket is specified: " + forms)
 	}
 	if a.options, err = kit.ParseOptions(query, "region", "credentials", "ca"); err != nil {
 		return a, err
 	}
 	host, prefix := strings.ToLower(u.Host), strings.TrimSuffix(path.Clean("/"+u.Path), "/")
-	a.region, a.base = a.options.Get("region"), u.Scheme+"://"+host+prefix
-	a.text = "s3:" + strings.TrimPrefix(a.base, ":") + kit.FormatOptions(a.options)
+	a.region, a.baseURL = a.options.Get("region"), u.Scheme+"://"+host+prefix
+	a.canonical = "s3:" + strings.TrimPrefix(a.baseURL, ":") + kit.FormatOptions(a.options)
 	ip, _ := netip.ParseAddr(u.Hostname())
-	aws := amazon.FindStringSubmatch(host)
+	aws := awsHostPattern.FindStringSubmatch(host)
 	switch port, err := strconv.ParseUint(u.Port(), 10, 16); {
-	case !plain.MatchString(prefix), strings.Contains(s, "#"), !region.MatchString(a.region):
+	case !plainPathPattern.MatchString(prefix), strings.Contains(s, "#"), !regionPattern.MatchString(a.region):
 		return a, errors.New("the bucket, prefix or region contains an invalid character: use only letters, digits, '.', '_' and '-'")
 	case u.Port() != "" && (err != nil || port == 0):
 		return a, errors.New("the port is not in the range 1 to 65535: omit it to use the default port")
@@ -75,8 +75,8 @@ func parse(s string) (a Address, err error) {
 		if strings.HasPrefix(a.region, "cn-") {
 			endpoint += ".cn"
 		}
-		if a.base = "https://" + host + "." + endpoint + prefix; strings.Contains(host, ".") {
-			a.base = "https://" + endpoint + "/" + host + prefix // AWS's certificate covers one label
+		if a.baseURL = "https://" + host + "." + endpoint + prefix; strings.Contains(host, ".") {
+			a.baseURL = "https://" + endpoint + "/" + host + prefix // AWS's certificate covers one label
 		}
 	case u.Scheme != "https" && (u.Scheme != "http" || !ip.IsLoopback()):
 		return a, errors.New("without TLS, an attacker on the network could give the witness vote to both nodes: use https, " +
@@ -91,4 +91,4 @@ func parse(s string) (a Address, err error) {
 }
 
 // String is the address in its usual spelling.
-func (a Address) String() string { return a.text }
+func (a Address) String() string { return a.canonical }

@@ -31,27 +31,27 @@ const rateLimitPause = 1050 * time.Millisecond
 // client sends signed requests for the objects of one cluster.
 type client struct {
 	address Address
-	base    string // the URL that the names of objects follow
+	baseURL string // the URL that the names of objects follow
 	// transport is no http.Client, which would follow a redirect to whatever host it names.
 	transport *http.Transport
-	ca        []byte        // what transport trusts
-	skew      time.Duration // the server's clock less ours
+	caPEM     []byte        // what transport trusts
+	clockSkew time.Duration // the server's clock less ours
 }
 
-// answer is what a server said. Code and Region are those of an error.
-type answer struct {
+// response is what a server said. Code and Region are those of an error.
+type response struct {
 	status       int
 	body         string
 	Code, Region string
 }
 
-func (c *client) keyFile() string {
+func (c *client) credentialsFile() string {
 	return cmp.Or(c.address.options.Get("credentials"), kit.DefaultCredentialsFile)
 }
 
-func (c *client) key() (key credentials.Credentials, err error) {
+func (c *client) loadCredentials() (key credentials.Credentials, err error) {
 	const lines = "aws_access_key_id=KEY and aws_secret_access_key=SECRET"
-	file, err := kit.ReadCredentials(c.keyFile(), lines)
+	file, err := kit.ReadCredentials(c.credentialsFile(), lines)
 	if err != nil {
 		return key, err
 	}
@@ -59,13 +59,13 @@ func (c *client) key() (key credentials.Credentials, err error) {
 	key.SecretAccessKey = file.Get("aws_secret_access_key", "secret_access_key", "secret_key")
 	key.SessionToken = file.Get("aws_session_token")
 	if key.AccessKeyID == "" || key.SecretAccessKey == "" {
-		return key, fmt.Errorf("%s does not contain an access key and its secret: add the lines %s", c.keyFile(), lines)
+		return key, fmt.Errorf("%s does not contain an access key and its secret: add the lines %s", c.credentialsFile(), lines)
 	}
 	return key, nil
 }
 
-// connect makes the transport, and makes it anew when the file of certificates has changed.
-func (c *client) connect() (err error) {
+// ensureTransport makes the transport, and makes it anew when the file of certificates has changed.
+func (c *client) ensureTransport() (err error) {
 	var ca []byte
 	file := c.address.options.Get("ca")
 	if file != "" {
@@ -73,7 +73,7 @@ func (c *client) connect() (err error) {
 			return fmt.Errorf("%w: put the server's CA certificate in that file on each node", err)
 		}
 	}
-	if c.transport != nil && bytes.Equal(ca, c.ca) {
+	if c.transport != nil && bytes.Equal(ca, c.caPEM) {
 		return nil
 	}
 	config := &tls.Config{}
@@ -85,12 +85,12 @@ func (c *client) connect() (err error) {
 	}
 	c.Close()
 	// The looks at the vote keep one connection open, so that a claim needs neither DNS nor a handshake.
-	c.ca, c.transport = ca, &http.Transport{
+	c.caPEM, c.transport = ca, &http.Transport{
 		Proxy:               http.ProxyFromEnvironment,
 		TLSClientConfig:     config,
 		TLSHandshakeTimeout: 10 * time.Second,
 		IdleConnTimeout:     30 * time.Second,
-		MaxConnsPerHost:     2 * races,
+		MaxConnsPerHost:     2 * raceProbeCount,
 	}
 	return nil
 }
@@ -101,20 +101,20 @@ func (c *client) Close() {
 	}
 }
 
-// send asks until the answer is one that does not call for the same request again. With once, a PUT replaces nothing.
-func (c *client) send(ctx context.Context, method, name, body string, once bool) (a answer, err error) {
+// sendWithRetry asks until the answer is one that does not call for the same request again. With once, a PUT replaces nothing.
+func (c *client) sendWithRetry(ctx context.Context, method, name, body string, ifAbsent bool) (a response, err error) {
 	for try := range 5 {
-		skew := c.skew
-		if a, err = c.exchange(ctx, method, name, body, once); err != nil {
+		skew := c.clockSkew
+		if a, err = c.sendOnce(ctx, method, name, body, ifAbsent); err != nil {
 			return a, err
 		}
 		// 409 is AWS's answer to a conditional write that meets another write.
-		again := a.status == http.StatusConflict || a.status == http.StatusInternalServerError || a.status == http.StatusServiceUnavailable
+		retry := a.status == http.StatusConflict || a.status == http.StatusInternalServerError || a.status == http.StatusServiceUnavailable
 		pause := time.Duration(try) * 25 * time.Millisecond
 		if a.status == http.StatusTooManyRequests {
-			again, pause = true, rateLimitPause
+			retry, pause = true, rateLimitPause
 		}
-		if !again && (a.status < 400 || skew == c.skew) {
+		if !retry && (a.status < 400 || skew == c.clockSkew) {
 			break
 		}
 		select {
@@ -126,21 +126,21 @@ func (c *client) send(ctx context.Context, method, name, body string, once bool)
 	return a, nil
 }
 
-func (c *client) exchange(ctx context.Context, method, name, body string, once bool) (a answer, err error) {
-	key, err := c.key()
+func (c *client) sendOnce(ctx context.Context, method, name, body string, ifAbsent bool) (a response, err error) {
+	key, err := c.loadCredentials()
 	if err != nil {
 		return a, err
 	}
-	if err := c.connect(); err != nil {
+	if err := c.ensureTransport(); err != nil {
 		return a, err
 	}
-	req, err := http.NewRequestWithContext(ctx, method, c.base+name, strings.NewReader(body))
+	req, err := http.NewRequestWithContext(ctx, method, c.baseURL+name, strings.NewReader(body))
 	if err != nil {
 		return a, err
 	}
 	req.Header.Set("Cache-Control", "no-cache, no-store")
 	req.Header["Idempotency-Key"] = nil // not sent: it lets net/http repeat a request whose connection was closed
-	if once {
+	if ifAbsent {
 		req.Header.Set("If-None-Match", "*")
 	}
 	if method == http.MethodPut {
@@ -155,7 +155,7 @@ func (c *client) exchange(ctx context.Context, method, name, body string, once b
 		Credentials: key,
 		Service:     "s3",
 		Region:      c.address.region,
-		Time:        time.Now().Add(c.skew),
+		Time:        time.Now().Add(c.clockSkew),
 	}
 	forS3 := func(o *v4.SignerOptions) { o.DisableDoublePathEscape, o.AddPayloadHashHeader = true, true }
 	if err := sigv4.New(forS3).SignRequest(&in); err != nil {
@@ -176,8 +176,8 @@ func (c *client) exchange(ctx context.Context, method, name, body string, once b
 		return a, errors.New("a cache responded instead of the server: use the address of the server itself")
 	}
 	// A signature is good for 15 minutes around the server's time.
-	if date, err := http.ParseTime(resp.Header.Get("Date")); err == nil && (time.Until(date)-c.skew).Abs() > time.Minute {
-		c.skew = time.Until(date)
+	if date, err := http.ParseTime(resp.Header.Get("Date")); err == nil && (time.Until(date)-c.clockSkew).Abs() > time.Minute {
+		c.clockSkew = time.Until(date)
 	}
 	if resp.StatusCode >= 300 {
 		_ = xml.Unmarshal(raw, &a) // what is no error of S3 has no code
@@ -186,25 +186,25 @@ func (c *client) exchange(ctx context.Context, method, name, body string, once b
 	return a, nil
 }
 
-// refusal is the error for an answer that was not expected. It leaves out the server's text, which may repeat the key.
-func (c *client) refusal(method string, a answer) error {
+// responseError is the error for an answer that was not expected. It leaves out the server's text, which may repeat the key.
+func (c *client) responseError(method string, a response) error {
 	remedy := "check that the address belongs to an S3 server, and read the server's log"
 	switch {
-	case a.Region != "" && a.Region != c.address.region && region.MatchString(a.Region):
+	case a.Region != "" && a.Region != c.address.region && regionPattern.MatchString(a.Region):
 		remedy = fmt.Sprintf("the bucket is in another region: write ?region=%.40s", a.Region)
 	case a.Code == "NoSuchBucket":
 		remedy = "create the bucket, or specify an existing one"
 	case a.Code == "InvalidAccessKeyId", a.Code == "SignatureDoesNotMatch", a.Code == "ExpiredToken", a.Code == "InvalidToken":
-		remedy = "put a valid access key and its secret in " + c.keyFile()
+		remedy = "put a valid access key and its secret in " + c.credentialsFile()
 	case a.Code == "RequestTimeTooSkewed":
 		remedy = "synchronize the clocks of this node and the server"
 	case a.status == http.StatusForbidden:
-		remedy = "grant the access key in " + c.keyFile() + " the permissions s3:GetObject, s3:PutObject, " +
+		remedy = "grant the access key in " + c.credentialsFile() + " the permissions s3:GetObject, s3:PutObject, " +
 			"s3:DeleteObject and s3:ListBucket on the bucket"
 	case a.status == http.StatusTooManyRequests:
 		remedy = "the server's rate limit is exceeded: raise it, or use a bucket that has less traffic"
 	case a.status == http.StatusNotImplemented:
-		remedy = noConditions
+		remedy = noConditionalPutAdvice
 	case a.status == http.StatusInsufficientStorage, strings.Contains(a.Code, "Quota"):
 		remedy = "free up space in the bucket"
 	}

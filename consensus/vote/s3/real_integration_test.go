@@ -24,57 +24,57 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// server is a real one, in the test's own network.
-type server struct {
+// realServer is a real one, in the test's own network.
+type realServer struct {
 	argv    []string
 	address string
 	cmd     *exec.Cmd
 }
 
-// install prepares minio, or weed of SeaweedFS.
-func install(t *testing.T, program string) *server {
-	dir, credentials := t.TempDir(), "/votes/p?credentials="+file(t, keys)
+// newRealServer prepares minio, or weed of SeaweedFS.
+func newRealServer(t *testing.T, program string) *realServer {
+	dir, credentials := t.TempDir(), "/votes/p?credentials="+writeTempFile(t, testCredentials)
 	if filepath.Base(program) == "weed" {
-		config := file(t, `{"identities": [{"name": "picket", "actions": ["Admin", "Read", "Write", "List"],
+		config := writeTempFile(t, `{"identities": [{"name": "picket", "actions": ["Admin", "Read", "Write", "List"],
 			"credentials": [{"accessKey": "picket", "secretKey": "hushhushhush"}]}]}`)
-		return &server{address: "s3:http://127.0.0.1:8333" + credentials, argv: []string{program, "server", "-dir=" + dir, "-ip=127.0.0.1",
+		return &realServer{address: "s3:http://127.0.0.1:8333" + credentials, argv: []string{program, "server", "-dir=" + dir, "-ip=127.0.0.1",
 			"-master.volumeSizeLimitMB=8", "-volume.max=50", "-s3", "-s3.config=" + config}}
 	}
-	lender := httptest.NewTLSServer(nil) // of a certificate for loopback
-	lender.Close()
-	key, err := x509.MarshalPKCS8PrivateKey(lender.TLS.Certificates[0].PrivateKey)
+	certSource := httptest.NewTLSServer(nil) // of a certificate for loopback
+	certSource.Close()
+	key, err := x509.MarshalPKCS8PrivateKey(certSource.TLS.Certificates[0].PrivateKey)
 	must(t, err)
 	must(t, os.WriteFile(dir+"/private.key", pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key}), 0o600))
-	must(t, os.WriteFile(dir+"/public.crt", pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: lender.Certificate().Raw}), 0o600))
-	return &server{address: "s3:https://127.0.0.1:9000" + credentials + "&ca=" + dir + "/public.crt",
+	must(t, os.WriteFile(dir+"/public.crt", pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certSource.Certificate().Raw}), 0o600))
+	return &realServer{address: "s3:https://127.0.0.1:9000" + credentials + "&ca=" + dir + "/public.crt",
 		argv: []string{program, "server", "--address=127.0.0.1:9000", "--certs-dir=" + dir, t.TempDir()}}
 }
 
 // start returns when the server has the bucket, and stores objects.
-func (r *server) start(t *testing.T) {
+func (r *realServer) start(t *testing.T) {
 	r.cmd = exec.Command(r.argv[0], r.argv[1:]...)
 	r.cmd.Dir = t.TempDir()
 	r.cmd.Env = []string{"HOME=" + r.cmd.Dir, "MINIO_ROOT_USER=picket", "MINIO_ROOT_PASSWORD=hushhushhush", "MINIO_UPDATE=off", "MINIO_BROWSER=off"}
 	r.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	must(t, r.cmd.Start())
 	t.Cleanup(r.kill)
-	s, maker := open(t, r.address), open(t, r.address)
-	maker.base = strings.TrimSuffix(s.base, "/votes/p/picket-ab/") + "/"
+	s, bucketCreator := newTestStore(t, r.address), newTestStore(t, r.address)
+	bucketCreator.baseURL = strings.TrimSuffix(s.baseURL, "/votes/p/picket-ab/") + "/"
 	wait.Until(t, 2*time.Minute, "the server stores objects", func() bool {
 		ctx := wait.Context(t, 10*time.Second)
-		_, _ = maker.send(ctx, http.MethodPut, "votes", "", false)
+		_, _ = bucketCreator.sendWithRetry(ctx, http.MethodPut, "votes", "", false)
 		_, err := s.put(ctx, "ready", "ready", false)
 		return err == nil
 	})
 }
 
-func (r *server) kill() {
+func (r *realServer) kill() {
 	_ = r.cmd.Process.Kill()
 	_ = r.cmd.Wait()
 }
 
-// each runs a test for each of the programs that a variable lists, as PATH lists directories.
-func each(t *testing.T, variable string, test func(*testing.T, *server)) {
+// forEachServer runs a test for each of the programs that a variable lists, as PATH lists directories.
+func forEachServer(t *testing.T, variable string, test func(*testing.T, *realServer)) {
 	if os.Getenv(variable) == "" {
 		t.Skipf("%s names no minio or weed; Debian has neither", variable)
 	}
@@ -84,7 +84,7 @@ func each(t *testing.T, variable string, test func(*testing.T, *server)) {
 	must(t, exec.Command("ip", "link", "set", "lo", "up").Run())
 	for _, program := range filepath.SplitList(os.Getenv(variable)) {
 		t.Run(program, func(t *testing.T) {
-			r := install(t, program)
+			r := newRealServer(t, program)
 			r.start(t)
 			test(t, r)
 		})
@@ -92,10 +92,10 @@ func each(t *testing.T, variable string, test func(*testing.T, *server)) {
 }
 
 func TestRealServers(t *testing.T) {
-	each(t, "PICKET_S3_SERVERS", func(t *testing.T, r *server) {
-		votetest.Contract(t, 50, func(ids.Node) vote.Store { return open(t, r.address) })
-		a, b, e := open(t, r.address), open(t, r.address), vote.NewEpoch(4, 0)
-		taken := vote.StoredState{Offered: true, Claim: claim}
+	forEachServer(t, "PICKET_S3_SERVERS", func(t *testing.T, r *realServer) {
+		votetest.Contract(t, 50, func(ids.Node) vote.Store { return newTestStore(t, r.address) })
+		a, b, e := newTestStore(t, r.address), newTestStore(t, r.address), vote.NewEpoch(4, 0)
+		taken := vote.StoredState{Offered: true, Claim: testClaim}
 		start := time.Now()
 		must(t, a.Offer(t.Context(), e))
 		t.Logf("the first Offer: %s", time.Since(start))
@@ -104,7 +104,7 @@ func TestRealServers(t *testing.T) {
 			e++
 			must(t, a.Offer(t.Context(), e))
 			start := time.Now()
-			if n, err := vote.Take(t.Context(), b, e, claim); n != taken {
+			if n, err := vote.Take(t.Context(), b, e, testClaim); n != taken {
 				t.Fatalf("%+v, %v", n, err)
 			}
 			took = append(took, time.Since(start))
@@ -114,7 +114,7 @@ func TestRealServers(t *testing.T) {
 
 		// kill -9 follows a claim at once.
 		r.kill()
-		refused(t, b.Claim(t.Context(), e, claim), "check that the server is running")
+		wantError(t, b.Claim(t.Context(), e, testClaim), "check that the server is running")
 		r.start(t)
 		var n vote.StoredState
 		wait.Until(t, time.Minute, "the server answers", func() bool {
@@ -133,24 +133,24 @@ func TestRealServers(t *testing.T) {
 			return b.Claim(ctx, e, vote.Claim{By: "node2"}) != nil
 		})
 		must(t, r.cmd.Process.Signal(syscall.SIGCONT))
-		b.skew = -24 * time.Hour
+		b.clockSkew = -24 * time.Hour
 		if n, err := vote.Read(t.Context(), b, e); n != taken {
 			t.Errorf("after a hang, with a wrong clock: %+v, %v", n, err)
 		}
 
-		_, err := vote.Read(t.Context(), open(t, strings.Replace(r.address, "/votes/", "/none/", 1)), e)
-		refused(t, err, "create the bucket")
-		must(t, os.WriteFile(b.keyFile(), []byte(strings.Replace(keys, "hush", "hush2", 1)), 0o600))
-		refused(t, b.Check(t.Context()), "a valid access key")
+		_, err := vote.Read(t.Context(), newTestStore(t, strings.Replace(r.address, "/votes/", "/none/", 1)), e)
+		wantError(t, err, "create the bucket")
+		must(t, os.WriteFile(b.credentialsFile(), []byte(strings.Replace(testCredentials, "hush", "hush2", 1)), 0o600))
+		wantError(t, b.Check(t.Context()), "a valid access key")
 	})
 }
 
-func TestRealServersThatAreUnfit(t *testing.T) {
-	each(t, "PICKET_S3_UNFIT", func(t *testing.T, r *server) {
+func TestRealServersWithoutConditionalPut(t *testing.T) {
+	forEachServer(t, "PICKET_S3_UNFIT", func(t *testing.T, r *realServer) {
 		var err error
 		for e := range vote.Epoch(50) {
-			err = open(t, r.address).Offer(t.Context(), e)
-			refused(t, err, noConditions)
+			err = newTestStore(t, r.address).Offer(t.Context(), e)
+			wantError(t, err, noConditionalPutAdvice)
 		}
 		t.Log(err)
 	})

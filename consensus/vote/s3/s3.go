@@ -20,96 +20,96 @@ import (
 // How long Check believes what it has seen: a PUT that is refused for its condition alone shows the key's right and
 // stores nothing; only one that is stored shows that there is room.
 const (
-	rightLasts = time.Minute
-	roomLasts  = time.Hour
+	permissionCheckTTL = time.Minute
+	spaceCheckTTL      = time.Hour
 )
 
-// races is how many come before the first offer. They run at once, since a server may let each loser wait a second.
-const races = 8
+// raceProbeCount is how many come before the first offer. They run at once, since a server may let each loser wait a second.
+const raceProbeCount = 8
 
-// probe is the object on which conditions are tried.
-const probe = "probe"
+// probeObject is the object on which conditions are tried.
+const probeObject = "probe"
 
-const noConditions = "a witness requires a server that supports If-None-Match on PUT: upgrade the server, or use another witness store"
+const noConditionalPutAdvice = "a witness requires a server that supports If-None-Match on PUT: upgrade the server, or use another witness store"
 
 type store struct {
 	client
-	raced       bool
-	checked     credentials.Credentials
-	right, room time.Time // when that key has shown each
+	raceChecked                         bool
+	checkedCredentials                  credentials.Credentials
+	permissionCheckedAt, spaceCheckedAt time.Time // when that key has shown each
 }
 
 // New returns the store of a cluster at an address. It opens nothing.
 func New(a Address, cluster string) vote.Store {
-	return &store{client: client{address: a, base: a.base + "/" + kit.DirName(cluster) + "/"}}
+	return &store{client: client{address: a, baseURL: a.baseURL + "/" + kit.DirName(cluster) + "/"}}
 }
 
 // put reports whether the server has stored the object.
-func (s *store) put(ctx context.Context, name, body string, once bool) (bool, error) {
-	a, err := s.send(ctx, http.MethodPut, name, body, once)
-	if err == nil && a.status != http.StatusOK && (!once || a.status != http.StatusPreconditionFailed) {
-		err = s.refusal(http.MethodPut, a)
+func (s *store) put(ctx context.Context, name, body string, ifAbsent bool) (bool, error) {
+	a, err := s.sendWithRetry(ctx, http.MethodPut, name, body, ifAbsent)
+	if err == nil && a.status != http.StatusOK && (!ifAbsent || a.status != http.StatusPreconditionFailed) {
+		err = s.responseError(http.MethodPut, a)
 	}
 	if err != nil {
-		s.right, s.room = time.Time{}, time.Time{}
+		s.permissionCheckedAt, s.spaceCheckedAt = time.Time{}, time.Time{}
 	}
 	return a.status == http.StatusOK, err
 }
 
 // get believes that an object is missing only where the server says just that: a proxy has a 404, too.
 func (s *store) get(ctx context.Context, name string) (body string, found bool, err error) {
-	a, err := s.send(ctx, http.MethodGet, name, "", false)
+	a, err := s.sendWithRetry(ctx, http.MethodGet, name, "", false)
 	if err == nil && a.status != http.StatusOK && a.Code != "NoSuchKey" {
-		err = s.refusal(http.MethodGet, a)
+		err = s.responseError(http.MethodGet, a)
 	}
 	return a.body, err == nil && a.status == http.StatusOK, err
 }
 
-// prove sees that the server refuses to replace an object.
-func (s *store) prove(ctx context.Context) error {
+// checkConditionalPut sees that the server refuses to replace an object.
+func (s *store) checkConditionalPut(ctx context.Context) error {
 	for _, body := range []string{"first\n", "second\n"} {
-		if stored, err := s.put(ctx, probe, body, true); err != nil || !stored {
+		if stored, err := s.put(ctx, probeObject, body, true); err != nil || !stored {
 			return err
 		}
 	}
-	return errors.New("the server lets a second claim replace the first: " + noConditions)
+	return errors.New("the server lets a second claim replace the first: " + noConditionalPutAdvice)
 }
 
-// race sees that of two PUTs at once one is stored. Some servers look first and write later, with no lock around both.
-func (s *store) race(ctx context.Context) error {
-	name := probe + "-" + rand.Text()
+// checkConcurrentPuts sees that of two PUTs at once one is stored. Some servers look first and write later, with no lock around both.
+func (s *store) checkConcurrentPuts(ctx context.Context) error {
+	name := probeObject + "-" + rand.Text()
 	var stored [2]bool
-	err := s.atOnce(2, func(s *store, i int) (err error) {
+	err := s.runConcurrently(2, func(s *store, i int) (err error) {
 		stored[i], err = s.put(ctx, name, fmt.Sprintln(i), true)
 		return err
 	})
 	if err = cmp.Or(err, s.remove(ctx, name)); stored[0] && stored[1] {
-		return errors.New("the server accepts two concurrent claims: " + noConditions)
+		return errors.New("the server accepts two concurrent claims: " + noConditionalPutAdvice)
 	}
 	return err
 }
 
-// atOnce runs f n times, each with a copy of the store that shares its connections, and returns the first error.
-func (s *store) atOnce(n int, f func(s *store, i int) error) error {
+// runConcurrently runs f n times, each with a copy of the store that shares its connections, and returns the first error.
+func (s *store) runConcurrently(n int, f func(s *store, i int) error) error {
 	errs := make([]error, n)
 	var wg sync.WaitGroup
 	for i := range errs {
-		own := *s
-		wg.Go(func() { errs[i] = f(&own, i) })
+		clone := *s
+		wg.Go(func() { errs[i] = f(&clone, i) })
 	}
 	wg.Wait()
 	return cmp.Or(errs...)
 }
 
 func (s *store) Offer(ctx context.Context, e vote.Epoch) error {
-	if err := s.prove(ctx); err != nil {
+	if err := s.checkConditionalPut(ctx); err != nil {
 		return err
 	}
-	if !s.raced {
-		if err := s.atOnce(races, func(s *store, _ int) error { return s.race(ctx) }); err != nil {
+	if !s.raceChecked {
+		if err := s.runConcurrently(raceProbeCount, func(s *store, _ int) error { return s.checkConcurrentPuts(ctx) }); err != nil {
 			return err
 		}
-		s.raced = true
+		s.raceChecked = true
 	}
 	_, err := s.put(ctx, kit.OfferName(e), "offered\n", true)
 	return err
@@ -142,30 +142,30 @@ func (s *store) Withdraw(ctx context.Context, e vote.Epoch) error {
 }
 
 func (s *store) remove(ctx context.Context, name string) error {
-	a, err := s.send(ctx, http.MethodDelete, name, "", false)
+	a, err := s.sendWithRetry(ctx, http.MethodDelete, name, "", false)
 	if err == nil && a.status/100 != 2 && a.Code != "NoSuchKey" {
-		return s.refusal(http.MethodDelete, a)
+		return s.responseError(http.MethodDelete, a)
 	}
 	return err
 }
 
 func (s *store) Check(ctx context.Context) error {
-	key, err := s.key()
+	key, err := s.loadCredentials()
 	if err != nil {
 		return err
 	}
-	if key == s.checked && time.Since(s.right) < rightLasts {
+	if key == s.checkedCredentials && time.Since(s.permissionCheckedAt) < permissionCheckTTL {
 		return nil
 	}
-	if time.Since(s.room) >= roomLasts {
-		if _, err := s.put(ctx, probe, "first\n", false); err != nil {
+	if time.Since(s.spaceCheckedAt) >= spaceCheckTTL {
+		if _, err := s.put(ctx, probeObject, "first\n", false); err != nil {
 			return err
 		}
-		s.room = time.Now()
+		s.spaceCheckedAt = time.Now()
 	}
-	if err := s.prove(ctx); err != nil {
+	if err := s.checkConditionalPut(ctx); err != nil {
 		return err
 	}
-	s.checked, s.right = key, time.Now()
+	s.checkedCredentials, s.permissionCheckedAt = key, time.Now()
 	return nil
 }

@@ -23,9 +23,9 @@ import (
 	"github.com/picket-ha/picket/consensus/vote/votetest"
 )
 
-const keys = "[default]\r\naws_access_key_id = picket\r\naws_secret_access_key = hushhushhush\r\n"
+const testCredentials = "[default]\r\naws_access_key_id = picket\r\naws_secret_access_key = hushhushhush\r\n"
 
-var claim = vote.Claim{By: "node1", Entry: 7}
+var testClaim = vote.Claim{By: "node1", Entry: 7}
 
 func must(t *testing.T, err error) {
 	t.Helper()
@@ -34,20 +34,20 @@ func must(t *testing.T, err error) {
 	}
 }
 
-func refused(t *testing.T, err error, words string) {
+func wantError(t *testing.T, err error, wantErr string) {
 	t.Helper()
-	if s := fmt.Sprint(err); err == nil || !strings.Contains(s, words) || strings.Contains(s, "hush") || strings.Contains(s, "\n") {
-		t.Errorf("got %v, want one line with %q and no secret", err, words)
+	if s := fmt.Sprint(err); err == nil || !strings.Contains(s, wantErr) || strings.Contains(s, "hush") || strings.Contains(s, "\n") {
+		t.Errorf("got %v, want one line with %q and no secret", err, wantErr)
 	}
 }
 
-func file(t *testing.T, text string) string {
+func writeTempFile(t *testing.T, text string) string {
 	path := filepath.Join(t.TempDir(), "file")
 	must(t, os.WriteFile(path, []byte(text), 0o600))
 	return path
 }
 
-func open(t *testing.T, address string) *store {
+func newTestStore(t *testing.T, address string) *store {
 	t.Helper()
 	a, err := Parse(address)
 	must(t, err)
@@ -69,11 +69,11 @@ func TestParse(t *testing.T) {
 	} {
 		a, err := Parse(in)
 		again, _ := Parse(a.String())
-		if got := a.base + " " + a.region; err != nil || got != want || fmt.Sprint(again.base, again.options) != fmt.Sprint(a.base, a.options) {
+		if got := a.baseURL + " " + a.region; err != nil || got != want || fmt.Sprint(again.baseURL, again.options) != fmt.Sprint(a.baseURL, a.options) {
 			t.Errorf("%q is %s (%s), %v; want %s", in, got, a, err, want)
 		}
 	}
-	for in, words := range map[string]string{
+	for in, wantErr := range map[string]string{
 		"s3:":                           "no server or bucket",
 		"s3:https://nas":                "no bucket",
 		"s3://b":                        "region",
@@ -88,12 +88,12 @@ func TestParse(t *testing.T) {
 		"s3:https://nas/b?region=&ca=/": "one value",
 	} {
 		_, err := Parse(in)
-		refused(t, err, words)
+		wantError(t, err, wantErr)
 	}
 }
 
-// bucket is a server that can have the faults which no real one is at hand for.
-type bucket struct {
+// fakeBucket is a server that can have the faults which no real one is at hand for.
+type fakeBucket struct {
 	mu      sync.Mutex
 	objects map[string]string
 	puts    int
@@ -101,19 +101,19 @@ type bucket struct {
 	fault func(http.ResponseWriter, *http.Request) bool
 }
 
-func fail(w http.ResponseWriter, status int, code string) bool {
+func writeS3Error(w http.ResponseWriter, status int, code string) bool {
 	w.WriteHeader(status)
 	fmt.Fprintf(w, "<Error><Code>%s</Code><Message>hush\n</Message></Error>", code)
 	return true
 }
 
-func (b *bucket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (b *fakeBucket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	body, _ := io.ReadAll(r.Body)
 	if b.fault != nil && b.fault(w, r) {
 		return
 	}
 	if sent, sum := r.Header.Get("Content-MD5"), md5.Sum(body); sent != "" && sent != base64.StdEncoding.EncodeToString(sum[:]) {
-		fail(w, http.StatusBadRequest, "BadDigest")
+		writeS3Error(w, http.StatusBadRequest, "BadDigest")
 		return
 	}
 	b.mu.Lock()
@@ -123,77 +123,79 @@ func (b *bucket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case r.Method == http.MethodDelete:
 		delete(b.objects, r.URL.Path)
 	case r.Method == http.MethodGet && !found:
-		fail(w, http.StatusNotFound, "NoSuchKey")
+		writeS3Error(w, http.StatusNotFound, "NoSuchKey")
 	case r.Method == http.MethodGet:
 		io.WriteString(w, old)
 	case found && r.Header.Get("If-None-Match") == "*":
 		b.puts++
-		fail(w, http.StatusPreconditionFailed, "PreconditionFailed")
+		writeS3Error(w, http.StatusPreconditionFailed, "PreconditionFailed")
 	default:
 		b.puts++
 		b.objects[r.URL.Path] = string(body)
 	}
 }
 
-func serve(t *testing.T, fault func(http.ResponseWriter, *http.Request) bool) (*bucket, string) {
-	b := &bucket{objects: map[string]string{}, fault: fault}
+func startFakeBucket(t *testing.T, fault func(http.ResponseWriter, *http.Request) bool) (*fakeBucket, string) {
+	b := &fakeBucket{objects: map[string]string{}, fault: fault}
 	server := httptest.NewTLSServer(b)
 	t.Cleanup(server.Close)
-	ca := file(t, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})))
-	return b, "s3:" + server.URL + "/b?credentials=" + file(t, keys) + "&ca=" + ca
+	ca := writeTempFile(t, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})))
+	return b, "s3:" + server.URL + "/b?credentials=" + writeTempFile(t, testCredentials) + "&ca=" + ca
 }
 
 // TestContract has a server whose clock is a day ahead, and which answers each first write of a name with a conflict.
 func TestContract(t *testing.T) {
 	var seen sync.Map
-	_, address := serve(t, func(w http.ResponseWriter, r *http.Request) bool {
+	_, address := startFakeBucket(t, func(w http.ResponseWriter, r *http.Request) bool {
 		now := time.Now().Add(24 * time.Hour)
 		w.Header().Set("Date", now.UTC().Format(http.TimeFormat))
 		if signed, _ := time.Parse("20060102T150405Z", r.Header.Get("X-Amz-Date")); now.Sub(signed).Abs() > 15*time.Minute {
-			return fail(w, http.StatusForbidden, "RequestTimeTooSkewed")
+			return writeS3Error(w, http.StatusForbidden, "RequestTimeTooSkewed")
 		}
 		_, again := seen.LoadOrStore(r.Method+r.URL.Path, true)
-		return r.Method == http.MethodPut && !again && fail(w, http.StatusConflict, "ConditionalRequestConflict")
+		return r.Method == http.MethodPut && !again && writeS3Error(w, http.StatusConflict, "ConditionalRequestConflict")
 	})
-	votetest.Contract(t, 20, func(ids.Node) vote.Store { return open(t, address) })
+	votetest.Contract(t, 20, func(ids.Node) vote.Store { return newTestStore(t, address) })
 }
 
-func TestRefusals(t *testing.T) {
+func TestServerFaults(t *testing.T) {
 	type w = http.ResponseWriter
 	type r = *http.Request
-	for words, fault := range map[string]func(w, r) bool{
+	for wantErr, fault := range map[string]func(w, r) bool{
 		"lets a second claim": func(_ w, r r) bool { r.Header.Del("If-None-Match"); return false },
 		"concurrent claims":   func(_ w, r r) bool { return strings.Contains(r.URL.Path, "probe-") },
-		"supports If-None":    func(w w, _ r) bool { return fail(w, http.StatusNotImplemented, "NotImplemented") },
-		"create the bucket":   func(w w, _ r) bool { return fail(w, http.StatusNotFound, "NoSuchBucket") },
-		"s3:DeleteObject":     func(w w, r r) bool { return r.Method == "DELETE" && fail(w, http.StatusForbidden, "AccessDenied") },
-		"an S3 server":        func(w w, r r) bool { return r.Method == "GET" && fail(w, http.StatusNotFound, "") },
-		"a cache":             func(w w, _ r) bool { w.Header().Set("Age", "5"); return false },
-		"not in the format":   func(_ w, r r) bool { return r.Method == "GET" },
+		"supports If-None":    func(w w, _ r) bool { return writeS3Error(w, http.StatusNotImplemented, "NotImplemented") },
+		"create the bucket":   func(w w, _ r) bool { return writeS3Error(w, http.StatusNotFound, "NoSuchBucket") },
+		"s3:DeleteObject": func(w w, r r) bool {
+			return r.Method == "DELETE" && writeS3Error(w, http.StatusForbidden, "AccessDenied")
+		},
+		"an S3 server":      func(w w, r r) bool { return r.Method == "GET" && writeS3Error(w, http.StatusNotFound, "") },
+		"a cache":           func(w w, _ r) bool { w.Header().Set("Age", "5"); return false },
+		"not in the format": func(_ w, r r) bool { return r.Method == "GET" },
 		"?region=eu-west-1": func(w w, _ r) bool {
 			w.Header().Set("X-Amz-Bucket-Region", "eu-west-1")
-			return fail(w, http.StatusMovedPermanently, "PermanentRedirect")
+			return writeS3Error(w, http.StatusMovedPermanently, "PermanentRedirect")
 		},
 	} {
-		_, address := serve(t, fault)
-		s := open(t, address)
+		_, address := startFakeBucket(t, fault)
+		s := newTestStore(t, address)
 		err := s.Offer(t.Context(), 1)
 		if err == nil {
 			_, err = vote.Read(t.Context(), s, 1)
 		}
-		refused(t, err, words)
+		wantError(t, err, wantErr)
 	}
-	_, address := serve(t, nil)
+	_, address := startFakeBucket(t, nil)
 	address, _, _ = strings.Cut(address, "&ca=")
-	refused(t, open(t, address).Check(t.Context()), "?ca=FILE")
-	refused(t, open(t, address+"&ca="+file(t, "")).Check(t.Context()), "contains no certificate")
+	wantError(t, newTestStore(t, address).Check(t.Context()), "?ca=FILE")
+	wantError(t, newTestStore(t, address+"&ca="+writeTempFile(t, "")).Check(t.Context()), "contains no certificate")
 }
 
-func TestCheckSeldomWrites(t *testing.T) {
-	b, address := serve(t, func(w http.ResponseWriter, r *http.Request) bool {
-		return r.Method == http.MethodPut && strings.Contains(r.Header.Get("Authorization"), "=reader/") && fail(w, http.StatusForbidden, "AccessDenied")
+func TestCheckCachesResults(t *testing.T) {
+	b, address := startFakeBucket(t, func(w http.ResponseWriter, r *http.Request) bool {
+		return r.Method == http.MethodPut && strings.Contains(r.Header.Get("Authorization"), "=reader/") && writeS3Error(w, http.StatusForbidden, "AccessDenied")
 	})
-	s := open(t, address)
+	s := newTestStore(t, address)
 	puts := func(want int) {
 		t.Helper()
 		must(t, s.Check(t.Context()))
@@ -204,27 +206,27 @@ func TestCheckSeldomWrites(t *testing.T) {
 		}
 	}
 	puts(2)
-	s.right = time.Now().Add(time.Hour)
+	s.permissionCheckedAt = time.Now().Add(time.Hour)
 	puts(2)
-	s.right = time.Now().Add(-rightLasts)
+	s.permissionCheckedAt = time.Now().Add(-permissionCheckTTL)
 	puts(3)
-	must(t, os.WriteFile(s.keyFile(), []byte(strings.Replace(keys, "picket", "reader", 1)), 0o600))
-	refused(t, s.Check(t.Context()), "s3:PutObject")
-	refused(t, s.Check(t.Context()), "s3:PutObject")
+	must(t, os.WriteFile(s.credentialsFile(), []byte(strings.Replace(testCredentials, "picket", "reader", 1)), 0o600))
+	wantError(t, s.Check(t.Context()), "s3:PutObject")
+	wantError(t, s.Check(t.Context()), "s3:PutObject")
 }
 
 func TestCallEndsWithItsContext(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
-	_, address := serve(t, func(_ http.ResponseWriter, r *http.Request) bool { cancel(); <-r.Context().Done(); return true })
-	refused(t, open(t, address).Claim(ctx, 1, claim), "canceled")
+	_, address := startFakeBucket(t, func(_ http.ResponseWriter, r *http.Request) bool { cancel(); <-r.Context().Done(); return true })
+	wantError(t, newTestStore(t, address).Claim(ctx, 1, testClaim), "canceled")
 }
 
 // Amazon S3 refuses a PUT without a checksum in a bucket that has Object Lock and a default retention period.
 func TestBucketWithObjectLock(t *testing.T) {
-	_, address := serve(t, func(w http.ResponseWriter, r *http.Request) bool {
-		return r.Method == http.MethodPut && r.Header.Get("Content-MD5") == "" && fail(w, http.StatusBadRequest, "InvalidRequest")
+	_, address := startFakeBucket(t, func(w http.ResponseWriter, r *http.Request) bool {
+		return r.Method == http.MethodPut && r.Header.Get("Content-MD5") == "" && writeS3Error(w, http.StatusBadRequest, "InvalidRequest")
 	})
-	votetest.Contract(t, 1, func(ids.Node) vote.Store { return open(t, address) })
+	votetest.Contract(t, 1, func(ids.Node) vote.Store { return newTestStore(t, address) })
 }
 
 // pipeListener connects a client and a server in memory, which allows them to run in virtual time.
@@ -249,12 +251,12 @@ func (l pipeListener) dial(context.Context, string, string) (net.Conn, error) {
 // openInMemory returns a function that opens stores in one bucket. It must be called in a synctest bubble.
 func openInMemory(t *testing.T, fault func(http.ResponseWriter, *http.Request) bool) func(ids.Node) vote.Store {
 	listener := make(pipeListener)
-	server := &http.Server{Handler: &bucket{objects: map[string]string{}, fault: fault}}
+	server := &http.Server{Handler: &fakeBucket{objects: map[string]string{}, fault: fault}}
 	go server.Serve(listener)
 	t.Cleanup(func() { server.Close() })
-	address := "s3:http://127.0.0.1:9/b?credentials=" + file(t, keys)
+	address := "s3:http://127.0.0.1:9/b?credentials=" + writeTempFile(t, testCredentials)
 	return func(ids.Node) vote.Store {
-		s := open(t, address)
+		s := newTestStore(t, address)
 		s.transport = &http.Transport{DialContext: listener.dial}
 		return s
 	}
@@ -273,7 +275,7 @@ func TestOneWritePerSecond(t *testing.T) {
 				return false
 			}
 			if time.Since(written[r.URL.Path]) < time.Second {
-				return fail(w, http.StatusTooManyRequests, "TooManyRequests")
+				return writeS3Error(w, http.StatusTooManyRequests, "TooManyRequests")
 			}
 			written[r.URL.Path] = time.Now()
 			return false
@@ -289,8 +291,8 @@ func TestOneWritePerSecond(t *testing.T) {
 func TestPermanentRateLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		openStore := openInMemory(t, func(w http.ResponseWriter, _ *http.Request) bool {
-			return fail(w, http.StatusTooManyRequests, "TooManyRequests")
+			return writeS3Error(w, http.StatusTooManyRequests, "TooManyRequests")
 		})
-		refused(t, openStore("node1").Offer(t.Context(), 1), "rate limit")
+		wantError(t, openStore("node1").Offer(t.Context(), 1), "rate limit")
 	})
 }

@@ -7,11 +7,12 @@ import (
 	"github.com/picket-ha/picket/fencing"
 )
 
-// TestAlreadyOffResetOrHibernation: a machine that read off before any command was switched off by it all the same where it ran a
-// moment before; one that had the time to hibernate is left off.
+// TestAlreadyOffResetOrHibernation checks how a machine that read as off before any command is classified. If
+// it was running a moment earlier, it counts as powered off by the fence. If it had time to hibernate, it is
+// left off.
 func TestAlreadyOffResetOrHibernation(t *testing.T) {
 	for name, c := range map[string]struct {
-		quiet time.Duration // since its newest heartbeat
+		quiet time.Duration // time since the target's newest heartbeat
 		login time.Duration
 		dead  time.Duration
 		left  bool

@@ -10,15 +10,16 @@ import (
 	"testing"
 )
 
-// components are the types between which there are borders, by the names of the fields that hold them.
+// components maps the name of each field that holds a component to the name of the component's type.
 var components = map[string]string{
 	"shared": "shared", "peers": "peers", "reports": "reports", "life": "life", "owner": "owner", "dog": "watchdog",
 	"exec": "executor", "lead": "leader", "reach": "reach", "queue": "proposals", "disks": "disks",
 	"voter": "voter", "stores": "stores", "replicas": "replicaRequests", "checksums": "checksums",
 }
 
-// TestComponentBoundaries: a machine reads another one by its methods, never by its fields, and writes what all share by methods,
-// too. Core alone writes that as events come in.
+// TestComponentBoundaries checks, by parsing the package's source, that a component reads another component
+// only through its methods, and changes the shared state only through methods too. Only Core may write the
+// shared fields directly.
 func TestComponentBoundaries(t *testing.T) {
 	set := token.NewFileSet()
 	var files []*ast.File
@@ -35,7 +36,7 @@ func TestComponentBoundaries(t *testing.T) {
 			files = append(files, f)
 		}
 	}
-	fields, parts := map[string]map[string]bool{}, map[string][]string{} // by type
+	fields, parts := map[string]map[string]bool{}, map[string][]string{} // field names and embedded types, by type name
 	for _, f := range files {
 		ast.Inspect(f, func(n ast.Node) bool {
 			if s, ok := n.(*ast.TypeSpec); ok {
@@ -73,6 +74,8 @@ func TestComponentBoundaries(t *testing.T) {
 	}
 }
 
+// checkBoundaries reports every access in the method fn that crosses a component boundary. fields holds the
+// field names of each struct type.
 func checkBoundaries(t *testing.T, set *token.FileSet, fn *ast.FuncDecl, fields map[string]map[string]bool) {
 	receiver := ""
 	if p, ok := fn.Recv.List[0].Type.(*ast.StarExpr); ok {

@@ -11,8 +11,9 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// A daemon that starts again judges its peers by the timing that it kept, not by the default's, until it has read the log: else it
-// closes the connections to nodes that are well, on every machine for which the cluster file says slow.
+// TestSavedTimingAppliesUntilLogIsRead checks that a restarted daemon judges its peers by its saved timing, and
+// not by the default, until it has replayed the log. Otherwise a cluster with slow timing would close its
+// connections to healthy nodes.
 func TestSavedTimingAppliesUntilLogIsRead(t *testing.T) {
 	kept, err := state.Profile("cautious")
 	if err != nil {
@@ -38,8 +39,8 @@ func TestSavedTimingAppliesUntilLogIsRead(t *testing.T) {
 	}
 }
 
-// TestSavedLeaseAppliesUntilLogIsRead: what the process before left running keeps the lease of the cluster file, also where that is longer than
-// the default's, and not a moment more.
+// TestSavedLeaseAppliesUntilLogIsRead checks that a group that the previous process left running keeps exactly
+// the configured lease, even if that is longer than the default.
 func TestSavedLeaseAppliesUntilLogIsRead(t *testing.T) {
 	kept, err := state.Profile("cautious")
 	if err != nil {
@@ -62,7 +63,8 @@ func TestSavedLeaseAppliesUntilLogIsRead(t *testing.T) {
 	}
 }
 
-// TestRepeatedAnnouncementIsNotProposed: a node that repeats what it announces, because it has not read its entry yet, adds nothing to the log.
+// TestRepeatedAnnouncementIsNotProposed checks that the leader does not propose an announcement or a watchdog
+// declaration that the log already has. A node repeats them until it has applied the entry.
 func TestRepeatedAnnouncementIsNotProposed(t *testing.T) {
 	b := newTestNode(t, "n1", clusterState(t, "up n2 boot=b", "up n3 boot=c"), Options{HasRecord: true})
 	b.advance(secs, "n2", "n3")

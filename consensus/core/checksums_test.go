@@ -8,7 +8,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// checksumsSent returns the checksums that were sent to a node since the last take.
+// checksumsSent takes the recorded actions and returns the checksums that were sent to the given node.
 func (b *testNode) checksumsSent(to ids.Node) (out []Checksum) {
 	for _, a := range b.takeActions() {
 		if s, ok := a.(Send); ok && s.To == to && s.Msg.Checksum != nil {
@@ -18,7 +18,7 @@ func (b *testNode) checksumsSent(to ids.Node) (out []Checksum) {
 	return out
 }
 
-// newChecksumLeader is the leader n1 after it has heard n2 and n3 for a while.
+// newChecksumLeader returns the leader n1 after it has received heartbeats from n2 and n3 for three seconds.
 func newChecksumLeader(t *testing.T, s state.State) *testNode {
 	b := newTestNode(t, "n1", s, Options{HasRecord: true, Version: state.VersionWithFormat("test")})
 	b.becomeLeader()
@@ -26,6 +26,7 @@ func newChecksumLeader(t *testing.T, s state.State) *testNode {
 	return b
 }
 
+// upgradedState returns a cluster in which n2 and n3 have announced the newest version.
 func upgradedState(t *testing.T) state.State {
 	return clusterState(t, "up n2 boot=b newest", "up n3 boot=c newest")
 }

@@ -9,13 +9,13 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// raisedFormatState is the cluster with the newest format in force.
+// raisedFormatState returns a cluster that began with format 1 and has been raised to the newest format.
 func raisedFormatState(t *testing.T) state.State {
 	t.Helper()
 	return format1State(t, "up n1 boot=old newest", "up n2 boot=b newest", "up n3 boot=c newest", "raise")
 }
 
-// configureGroups puts groups into force beside the nodes of the bench.
+// configureGroups commits a configuration with the nodes n1 and n2 and the given groups.
 func (b *testNode) configureGroups(groups string) {
 	b.t.Helper()
 	conf, err := scenario.ParseConfig("node n1 ipmi-1\nnode n2 ipmi-1\n" + groups)
@@ -27,8 +27,8 @@ func (b *testNode) configureGroups(groups string) {
 	}
 }
 
-// TestDiskMovedToOtherGroupWaitsForUnmount: a disk that one apply gives to another group under another mount point is not mounted there
-// before its owner has said that it is unmounted.
+// TestDiskMovedToOtherGroupWaitsForUnmount checks that a disk that one configuration change moves to another
+// group and mount point is not mounted there until its old owner has reported it as unmounted.
 func TestDiskMovedToOtherGroupWaitsForUnmount(t *testing.T) {
 	b := newTestNode(t, "n1", raisedFormatState(t), Options{HasRecord: true})
 	b.configureGroups("group data n2,n1 ip9,/srv/data@/dev/vdb\ngroup web n1,n2 ip1\n")
@@ -44,13 +44,14 @@ func TestDiskMovedToOtherGroupWaitsForUnmount(t *testing.T) {
 	wantCount(t, "starts of the disk after data gave it back", countLines(b.takeTrace(), "start filesystem:/srv/web"), 1)
 }
 
-// diskAt is what a machine finds /dev/vdb to be.
+// diskAt returns the identity of /dev/vdb as the resource with the given mount point finds it.
 func diskAt(mount string) state.Disk {
 	return state.Disk{Resource: scenario.ParseResource(mount + "@/dev/vdb").ID, Device: "/dev/vdb",
 		Claims: []state.Claim{{What: "uuid1"}}}
 }
 
-// reportDiskFound has the operation that is under way ask for its disk, with its number as the token.
+// reportDiskFound delivers a DiskFound for the held mount operation. It returns the token, which is the
+// operation's sequence number.
 func (b *testNode) reportDiskFound(mount string) uint64 {
 	b.t.Helper()
 	for _, r := range b.runs {
@@ -64,7 +65,8 @@ func (b *testNode) reportDiskFound(mount string) uint64 {
 	return 0
 }
 
-// takeDiskAnswers are the answers to questions for a disk since the last take, and how many claims were sent to the leader.
+// takeDiskAnswers takes the recorded actions and returns the disk answers and the number of claims that were
+// sent to the leader. It commits those claims.
 func (b *testNode) takeDiskAnswers() (out []DiskAnswer, claims int) {
 	for _, a := range b.takeActions() {
 		switch a := a.(type) {
@@ -84,8 +86,8 @@ func (b *testNode) takeDiskAnswers() (out []DiskAnswer, claims int) {
 	return out, claims
 }
 
-// newMountingOwner is a bench whose node is about to mount the disk of web, while data runs on n2 and has the same by another
-// name.
+// newMountingOwner returns a node that is about to mount the disk of web, while data runs on n2 and uses the
+// same disk under another name.
 func newMountingOwner(t *testing.T, s state.State) *testNode {
 	b := newTestNode(t, "n1", s, Options{HasRecord: true})
 	b.configureGroups("group data n2,n1 /srv/data@/dev/vdc\ngroup web n1,n2 /srv/web@/dev/vdb\n")
@@ -104,8 +106,8 @@ func newMountingOwner(t *testing.T, s state.State) *testNode {
 	return b
 }
 
-// TestDiskIsClaimedBeforeMount: a disk is mounted once the log has given it to the owner of the group, and not while another
-// owner has it by another name.
+// TestDiskIsClaimedBeforeMount checks that a disk is mounted only after the log has assigned it to the group's
+// owner, and not while another owner uses it under another name.
 func TestDiskIsClaimedBeforeMount(t *testing.T) {
 	b := newMountingOwner(t, raisedFormatState(t))
 	token := b.reportDiskFound("/srv/web")
@@ -130,7 +132,8 @@ func TestDiskIsClaimedBeforeMount(t *testing.T) {
 	}
 }
 
-// TestMountIsDeniedWhenGroupStops: what waits for a disk when its group is to stop is told no at once: the stop waits for it.
+// TestMountIsDeniedWhenGroupStops checks that an operation that is waiting for a disk is denied as soon as its
+// group is revoked, because the stop has to wait for that operation.
 func TestMountIsDeniedWhenGroupStops(t *testing.T) {
 	b := newMountingOwner(t, raisedFormatState(t))
 	b.reportDiskFound("/srv/web")
@@ -142,7 +145,7 @@ func TestMountIsDeniedWhenGroupStops(t *testing.T) {
 	}
 }
 
-// TestDiskBeforeFormat7: while an older format is in force disks are mounted without an entry.
+// TestDiskBeforeFormat7 checks that disks are mounted without a claim in log formats before 7.
 func TestDiskBeforeFormat7(t *testing.T) {
 	b := newMountingOwner(t, format1State(t, "up n2 boot=b", "up n3 boot=c"))
 	b.reportDiskFound("/srv/web")
@@ -151,8 +154,8 @@ func TestDiskBeforeFormat7(t *testing.T) {
 	}
 }
 
-// TestLeaderProposesOnlyOwnersClaims: a leader proposes what an owner claims for itself, once, and nothing that it claims for
-// others.
+// TestLeaderProposesOnlyOwnersClaims checks that the leader proposes an owner's disk claim once, and ignores
+// the same claim from another node.
 func TestLeaderProposesOnlyOwnersClaims(t *testing.T) {
 	b := newTestNode(t, "n1", raisedFormatState(t), Options{HasRecord: true})
 	b.configureGroups("group web n2,n1 /srv/web@/dev/vdb\n")
@@ -180,8 +183,8 @@ func TestLeaderProposesOnlyOwnersClaims(t *testing.T) {
 	wantCount(t, "claims of the owner", count(), 1)
 }
 
-// TestDisksAreClaimedInOneEntry: the disks of a group that was just granted are claimed in one entry, while its lease is asked
-// for; a start finds them given.
+// TestDisksAreClaimedInOneEntry checks that the disks of a newly granted group are claimed in one entry while
+// the owner waits for its lease, so that the start finds them assigned.
 func TestDisksAreClaimedInOneEntry(t *testing.T) {
 	b := newTestNode(t, "n1", raisedFormatState(t), Options{HasRecord: true})
 	b.configureGroups("group web n1,n2 ip1,/srv/web@/dev/vdb,/srv/www@/dev/vdb\n")
@@ -203,10 +206,10 @@ func TestDisksAreClaimedInOneEntry(t *testing.T) {
 	_, claims := b.takeDiskAnswers()
 	wantCount(t, "claims", claims, 1)
 	wantCount(t, "disks in the log", len(b.s.Group("web").Disks), 2)
-	b.advance(time.Second, "n3") // the renewal is sent again
+	b.advance(time.Second, "n3") // Wait for the renewal to be resent.
 	b.grantRenewals()
 	b.advance(50*time.Millisecond, "n3")
-	b.finishRun(b.runs[0], "") // the address
+	b.finishRun(b.runs[0], "") // Finish the start of the address.
 	b.takeActions()
 	b.reportDiskFound("/srv/web")
 	if out, claims := b.takeDiskAnswers(); len(out) != 1 || !out[0].OK || claims != 0 {
@@ -214,7 +217,8 @@ func TestDisksAreClaimedInOneEntry(t *testing.T) {
 	}
 }
 
-// TestStartWaitsForDisk: a group whose disk another one has is not begun, however long that takes, and fails nowhere.
+// TestStartWaitsForDisk checks that the start of a group neither begins nor fails while another group has its
+// disk, however long that takes.
 func TestStartWaitsForDisk(t *testing.T) {
 	b := newTestNode(t, "n1", raisedFormatState(t), Options{HasRecord: true})
 	b.configureGroups("group data n2,n1 /srv/data@/dev/vdc\ngroup web n1,n2 ip1,/srv/web@/dev/vdb\n")

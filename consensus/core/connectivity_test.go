@@ -22,7 +22,7 @@ var (
 	carrierDown        = Connectivity{Reached: []string{"gw"}, Down: []string{"eth0"}}
 )
 
-// newPingingLeader is a leader that owns web, in a cluster whose nodes ask the ping node gw.
+// newPingingLeader returns a leader that owns web, in a cluster with the ping node gw.
 func newPingingLeader(t *testing.T) *testNode {
 	t.Helper()
 	b := newOwningLeader(t)
@@ -37,7 +37,8 @@ func newPingingLeader(t *testing.T) *testNode {
 	return b
 }
 
-// timeUntilMove lets time pass while n2 says what it sees, in the way that is given; it returns how long web stayed where it was.
+// timeUntilMove advances the time by up to d while n2 sends the messages that report returns. It returns the
+// time until web began to move, or -1 if it did not.
 func (b *testNode) timeUntilMove(d time.Duration, report func(n uint64) *ConnectivityMessage) time.Duration {
 	begin, epoch := b.now, b.s.Group("web").Epoch
 	for end, n := b.now+d, uint64(b.now); b.now < end; n++ {
@@ -53,11 +54,13 @@ func (b *testNode) timeUntilMove(d time.Duration, report func(n uint64) *Connect
 	return -1
 }
 
+// alwaysReport returns a report function for timeUntilMove with which n2 always reports r.
 func alwaysReport(r Connectivity) func(uint64) *ConnectivityMessage {
 	return func(n uint64) *ConnectivityMessage { return &ConnectivityMessage{Boot: "b", N: n, Reach: r} }
 }
 
-// TestGroupMovesToBetterConnectivity: web leaves n1 once n2 has seen strictly more for the damping, and at once for a carrier.
+// TestGroupMovesToBetterConnectivity checks that web leaves n1 once n2 has reached strictly more ping nodes for
+// the damping time, and immediately if n1 loses its carrier.
 func TestGroupMovesToBetterConnectivity(t *testing.T) {
 	b := newPingingLeader(t)
 	b.step(gatewayReachable)
@@ -84,8 +87,8 @@ func TestGroupMovesToBetterConnectivity(t *testing.T) {
 	}
 }
 
-// TestPingNodeReturns: nodes do not find a ping node again at one moment. web stays with one that is a second late, and
-// leaves one that does not find it.
+// TestPingNodeReturns checks the case in which the nodes regain a ping node at different times. web stays on a
+// node that is about a second late, and leaves a node that does not regain it.
 func TestPingNodeReturns(t *testing.T) {
 	b := newPingingLeader(t)
 	b.step(gatewayUnreachable)
@@ -108,7 +111,8 @@ func TestPingNodeReturns(t *testing.T) {
 	}
 }
 
-// TestLongPingIntervalDelaysMove: where questions are seconds apart, so are the nodes in missing a ping node that has died.
+// TestLongPingIntervalDelaysMove checks that a move waits for the other node's pings if they are seconds apart,
+// because the nodes then notice a dead ping node at different times.
 func TestLongPingIntervalDelaysMove(t *testing.T) {
 	b := newPingingLeader(t)
 	conf := b.s.Config
@@ -127,7 +131,8 @@ func TestLongPingIntervalDelaysMove(t *testing.T) {
 	}
 }
 
-// TestGroupStaysOnWeakConnectivityEvidence: nothing moves for what is not known, is old, lasts too short, is the same or is another boot's.
+// TestGroupStaysOnWeakConnectivityEvidence checks that a group does not move if the connectivity is unknown,
+// outdated, equal, better only briefly, or reported by another boot.
 func TestGroupStaysOnWeakConnectivityEvidence(t *testing.T) {
 	quiet := func(uint64) *ConnectivityMessage { return nil }
 	once := func() func(uint64) *ConnectivityMessage {
@@ -197,7 +202,8 @@ func TestGroupStaysOnWeakConnectivityEvidence(t *testing.T) {
 	})
 }
 
-// TestConnectivityMovesNothingWithoutQuorum: whoever does not lead, or leads and cannot commit, moves nothing, whatever it sees.
+// TestConnectivityMovesNothingWithoutQuorum checks that a loss of connectivity moves nothing if there is no
+// leader or the leader cannot commit.
 func TestConnectivityMovesNothingWithoutQuorum(t *testing.T) {
 	b := newPingingLeader(t)
 	b.step(gatewayReachable)
@@ -214,7 +220,7 @@ func TestConnectivityMovesNothingWithoutQuorum(t *testing.T) {
 	b = newPingingLeader(t)
 	b.step(gatewayReachable)
 	b.timeUntilMove(secs, alwaysReport(gatewayReachable))
-	b.holdProposals = true // nothing commits any more
+	b.holdProposals = true // Nothing is committed from now on.
 	b.takeActions()
 	b.step(carrierDown)
 	b.timeUntilMove(secs, alwaysReport(gatewayReachable))
@@ -225,8 +231,8 @@ func TestConnectivityMovesNothingWithoutQuorum(t *testing.T) {
 	}
 }
 
-// TestConnectivityIsReportedToLeader: a follower tells its leader at once what has changed, several times, and then now and again; a new
-// leader is told too.
+// TestConnectivityIsReportedToLeader checks that a follower reports a change immediately and repeats it several
+// times, reports to a new leader, and logs lost and regained ping nodes.
 func TestConnectivityIsReportedToLeader(t *testing.T) {
 	b := newTestNode(t, "n1", clusterState(t, "up n2 boot=b"), Options{HasRecord: true})
 	b.becomeFollower()
@@ -269,13 +275,13 @@ func TestConnectivityIsReportedToLeader(t *testing.T) {
 	}
 }
 
-// TestGroupLeavesFailingNIC: web leaves a node on whose NIC no heartbeat passes, where they do for another one, and not at once; not
-// where a firewall drops them, and not where nobody can say whose fault it is.
+// TestGroupLeavesFailingNIC checks that web moves, after a delay, from a node whose NIC passes no heartbeats to
+// one whose NIC does. It stays if a firewall drops the heartbeats or if the fault cannot be attributed.
 func TestGroupLeavesFailingNIC(t *testing.T) {
 	up, dead := heartbeat.LinkUp, heartbeat.LinkDead
 	for name, s := range map[string]struct {
 		own    Connectivity
-		n2, n3 [2]heartbeat.LinkState // how they hear n1, and each other
+		n2, n3 [2]heartbeat.LinkState // state of each node's link to n1 and to the other node
 		moves  bool
 	}{
 		"its port is dead":          {Connectivity{Up: []string{"eth0"}}, [2]heartbeat.LinkState{dead, up}, [2]heartbeat.LinkState{dead, up}, true},

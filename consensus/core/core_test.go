@@ -12,7 +12,8 @@ import (
 	"github.com/picket-ha/picket/fencing"
 )
 
-// TestCleanStart: one node, alone, cleans up, announces itself, grants, waits for the lease, starts.
+// TestCleanStart checks that a single node stops strays, announces itself, grants itself a group, waits for the
+// lease and starts the group.
 func TestCleanStart(t *testing.T) {
 	s := clusterState(t, "remove n2", "remove n3")
 	s.Config.SingleNode = true
@@ -28,7 +29,7 @@ func TestCleanStart(t *testing.T) {
 	if g.Owner.Node != "n1" || g.Phase != state.PhaseStarted {
 		t.Fatalf("web is %q of %s\n%s", g.Phase, g.Owner, d)
 	}
-	// In this order: strays away, announced, owned, leased, written down, started.
+	// The steps must happen in this order.
 	rest := d
 	for _, w := range []string{"stop ip:10.9.0.1", "propose NodeUp", "propose Grant", "send n1 renew", "send n1 renewed", "record web@", "start ip:10.9.0.1", "propose Started"} {
 		i := strings.Index(rest, w)
@@ -39,7 +40,8 @@ func TestCleanStart(t *testing.T) {
 	}
 }
 
-// TestNothingBeforeBarrier: a new leader decides nothing, and grants no tick, before its Barrier (rule 20).
+// TestNothingBeforeBarrier checks that a new leader proposes nothing until the Barrier of its term has
+// succeeded (rule 20).
 func TestNothingBeforeBarrier(t *testing.T) {
 	b := newTestNode(t, "n1", clusterState(t), Options{HasRecord: true})
 	b.step(Leadership{Leader: "n1", Term: 2})
@@ -57,8 +59,8 @@ func TestNothingBeforeBarrier(t *testing.T) {
 	}
 }
 
-// TestStartNeedsLease: a grant alone starts nothing; nor does the answer to a renewal from before the grant,
-// nor one to another incarnation.
+// TestStartNeedsLease checks that a grant alone starts nothing. Neither does a lease grant for another
+// incarnation, for an unknown renewal, or with an index that the node has not applied.
 func TestStartNeedsLease(t *testing.T) {
 	b := newTestNode(t, "n1", clusterState(t, "up n3 boot=c"), Options{HasRecord: true})
 	b.becomeFollower()
@@ -85,8 +87,9 @@ func TestStartNeedsLease(t *testing.T) {
 	}
 }
 
-// TestSelfStop: without grants the stop begins at L-S after the last granted renewal was sent, and Released is
-// repeated until it is applied; the epoch is never run again (rules 3, 6 and 22).
+// TestSelfStop checks that an owner without lease grants begins to stop Lease - StopBudget after it sent the
+// last granted renewal, repeats Released until it is applied, and never runs the epoch again (rules 3, 6 and
+// 22).
 func TestSelfStop(t *testing.T) {
 	b := newTestNode(t, "n1", clusterState(t, "up n3 boot=c"), Options{HasRecord: true})
 	b.becomeOwner()
@@ -104,7 +107,7 @@ func TestSelfStop(t *testing.T) {
 	if n < 3 {
 		t.Errorf("Released was sent %d times in 2s without an answer", n)
 	}
-	// A late grant of a renewal does not bring it back.
+	// A late lease grant does not restart the group.
 	b.step(Received{From: "n3", Msg: Message{Renewed: &Renewed{Inc: b.c.inc, K: 1, Index: 1}}})
 	b.advance(secs, "n3")
 	d := b.takeTrace()
@@ -120,8 +123,8 @@ func TestSelfStop(t *testing.T) {
 	}
 }
 
-// TestReleasedIsFinal: after Released was proposed nothing runs under its epoch, even where the log still
-// names the node as the owner, and even with a fresh lease (rule 3).
+// TestReleasedIsFinal checks that nothing runs under an epoch after Released has been sent, even while the log
+// still names the node as the owner and its lease is valid (rule 3).
 func TestReleasedIsFinal(t *testing.T) {
 	b := newTestNode(t, "n1", clusterState(t, "up n3 boot=c"), Options{HasRecord: true})
 	b.becomeOwner()
@@ -136,8 +139,8 @@ func TestReleasedIsFinal(t *testing.T) {
 	}
 }
 
-// TestRestartedDaemonAdoptsGroups: a restarted daemon takes over what its record names, after its own NodeUp and lease, and
-// without a stop in between. Without a lease in time it stops it.
+// TestRestartedDaemonAdoptsGroups checks that a restarted daemon adopts the groups in its record, without
+// stopping them, once it has announced itself and has a lease. It stops them if no lease arrives in time.
 func TestRestartedDaemonAdoptsGroups(t *testing.T) {
 	s := clusterState(t, "up n1 boot=a uuid=1", "up n3 boot=c", "grant web n1", "started web")
 	g := s.Group("web")
@@ -161,15 +164,16 @@ func TestRestartedDaemonAdoptsGroups(t *testing.T) {
 		t.Errorf("web is owned by %s, I am %s", g.Owner, b.c.inc)
 	}
 
-	b = newTestNode(t, "n1", s, o) // nobody answers this one
+	b = newTestNode(t, "n1", s, o) // This node gets no lease.
 	b.advance(b.c.timing.Lease)
 	if d = b.takeTrace(); countLines(d, "stop ip") != 1 {
 		t.Errorf("what was adopted must be stopped when no lease comes:\n%s", d)
 	}
 }
 
-// TestRestartedDaemonResumesFailedStop: a daemon that is restarted after a failed stop goes on with it, and does not keep running what nobody
-// may start elsewhere. Where a failed monitor is to cost the node its power, it stops nothing.
+// TestRestartedDaemonResumesFailedStop checks that a daemon that restarts after a failed stop resumes the stop,
+// instead of running a group that no other node may start. It stops nothing if a failed health check is to be
+// handled by fencing the node.
 func TestRestartedDaemonResumesFailedStop(t *testing.T) {
 	for why, stops := range map[reason.Code]int{reason.StopFailed: 1, reason.FailedFence: 0} {
 		s := clusterState(t, "up n1 boot=a uuid=1", "up n3 boot=c", "grant web n1", "started web")
@@ -188,8 +192,8 @@ func TestRestartedDaemonResumesFailedStop(t *testing.T) {
 	}
 }
 
-// TestRecordedGroupWithOldEpochIsStopped: what the record names and the log does not is stopped, once announced, and is
-// not restarted under an ownership that came since.
+// TestRecordedGroupWithOldEpochIsStopped checks that a group that is in the record but is no longer assigned to
+// the node is stopped after the announcement, and is not restarted under a later ownership.
 func TestRecordedGroupWithOldEpochIsStopped(t *testing.T) {
 	s := clusterState(t, "up n1 boot=a uuid=1", "up n3 boot=c", "up n2 boot=b", "grant web n1", "released web", "grant web n2")
 	o := Options{HasRecord: true, Record: []RunEntry{{Group: "web", Epoch: 10, Held: s.Group("web").Held, Start: secs, Stop: secs}}}
@@ -203,8 +207,8 @@ func TestRecordedGroupWithOldEpochIsStopped(t *testing.T) {
 	}
 }
 
-// TestStraysAreStoppedBeforeAnnouncement: without a record everything that is configured is stopped, verified, before the announcement; a
-// stray that cannot be stopped is tried again and nothing is announced (rule 5).
+// TestStraysAreStoppedBeforeAnnouncement checks that a node without a record stops every configured group
+// before it announces itself. A failed stop is retried and holds back the announcement (rule 5).
 func TestStraysAreStoppedBeforeAnnouncement(t *testing.T) {
 	b := newTestNode(t, "n1", clusterState(t, "up n3 boot=c"), Options{})
 	b.holdRuns = true
@@ -228,8 +232,8 @@ func TestStraysAreStoppedBeforeAnnouncement(t *testing.T) {
 	}
 }
 
-// TestFencedBootResetsItself: a node that hears that its boot is condemned resets itself, and does nothing after; the
-// intent of another boot, or of another node, is nothing to it (rule 10).
+// TestFencedBootResetsItself checks that a node whose boot is marked for fencing resets itself and does nothing
+// afterward, and that an intent for another boot has no effect (rule 10).
 func TestFencedBootResetsItself(t *testing.T) {
 	b := newTestNode(t, "n1", clusterState(t, "up n3 boot=c", "up n1 boot=old uuid=1", "grant web n1", "intent n1 why=LOST_SILENT", "up n2 boot=b"), Options{HasRecord: true})
 	b.becomeFollower()
@@ -251,8 +255,8 @@ func TestFencedBootResetsItself(t *testing.T) {
 	}
 }
 
-// TestCleanShutdown: told, stopped, released, told again, gone; and a stop that takes longer than a lease is still
-// handed over, so that nobody is fenced for it.
+// TestCleanShutdown checks that a node reports its shutdown, stops and releases its group, reports completion
+// and exits. A stop that takes longer than a lease must also end in a release, so that the node is not fenced.
 func TestCleanShutdown(t *testing.T) {
 	for name, slow := range map[string]time.Duration{"at once": 0, "slowly": 8 * secs} {
 		t.Run(name, func(t *testing.T) {
@@ -293,7 +297,8 @@ func TestCleanShutdown(t *testing.T) {
 	}
 }
 
-// TestReplacedBootDoesNotAnnounce: a boot that a later one of the same node replaced does not announce itself again.
+// TestReplacedBootDoesNotAnnounce checks that a boot does not announce itself again after a later boot of the
+// same node has replaced it.
 func TestReplacedBootDoesNotAnnounce(t *testing.T) {
 	b := newTestNode(t, "n1", clusterState(t, "up n3 boot=c", "up n1 boot=a session=3", "up n1 boot=a2"), Options{HasRecord: true})
 	b.becomeFollower()
@@ -301,8 +306,8 @@ func TestReplacedBootDoesNotAnnounce(t *testing.T) {
 	wantCount(t, "announcements", countLines(b.takeTrace(), "NodeUp"), 0)
 }
 
-// TestLeaseRequiresAcknowledgedGrants: an owner whose grants do not reach it gets no more; one that hears them does; a
-// stranger's, an older life's and a condemned one's renewals get none (rule 20).
+// TestLeaseRequiresAcknowledgedGrants checks that an owner gets lease grants only while its renewals show that
+// it receives them, and that an unknown node and an older generation get none (rule 20).
 func TestLeaseRequiresAcknowledgedGrants(t *testing.T) {
 	b := newTestNode(t, "n1", clusterState(t, "up n3 boot=c", "up n2 boot=b", "grant web n2"), Options{HasRecord: true})
 	b.becomeLeader()
@@ -331,7 +336,8 @@ func TestLeaseRequiresAcknowledgedGrants(t *testing.T) {
 	}
 }
 
-// TestMembership: voters come in pairs, so that two never need each other (rule 23).
+// TestMembership checks that voters are added in pairs, so that two nodes never depend on each other for quorum
+// (rule 23).
 func TestMembership(t *testing.T) {
 	b := newTestNode(t, "n1", clusterState(t, "up n2 boot=b", "up n3 boot=c"), Options{HasRecord: true})
 	b.step(Servers{List: []Server{{"n1", true}}})
@@ -360,8 +366,8 @@ func TestMembership(t *testing.T) {
 	wantCount(t, "removals of a node that the log removed", countLines(b.takeTrace(), "member n3 voter=false remove=true"), 1)
 }
 
-// TestExecutor: a power command only for an open attempt that names this node, each asked of the leader, the
-// answer waited for, the end reported until it is applied (rule 15).
+// TestExecutor checks that a node sends power commands only for an open attempt that is assigned to it, waits
+// for the leader's permission for each command, and repeats the result until it is applied (rule 15).
 func TestExecutor(t *testing.T) {
 	s := clusterState(t, "up n3 boot=c", "up n2 boot=b", "grant web n2", "intent n2 why=LOST_SILENT")
 	b := newTestNode(t, "n1", s, Options{HasRecord: true})
@@ -402,7 +408,8 @@ func TestExecutor(t *testing.T) {
 	wantCount(t, "no leader", countLines(b.takeTrace(), "gate 8 false"), 1)
 	b.becomeFollower()
 
-	b.step(PowerDone{Fence: s.Fences[0].ID, N: 2, Report: fencing.Report{Op: fencing.OpOff, Outcome: fencing.OutcomeOff}}) // not read twice: senseless
+	// The report is invalid, because it lacks the two "off" readings.
+	b.step(PowerDone{Fence: s.Fences[0].ID, N: 2, Report: fencing.Report{Op: fencing.OpOff, Outcome: fencing.OutcomeOff}})
 	b.advance(secs, "n3")
 	d := b.takeTrace()
 	if countLines(d, "report FenceEnd") < 2 {
@@ -421,8 +428,8 @@ func TestExecutor(t *testing.T) {
 	wantCount(t, "a second run of the attempt", countLines(d, "power"), 0)
 }
 
-// TestLeaderPermitsOnlyValidAttempts: the leader says yes only for an open attempt of the asker, after raft has confirmed
-// that it still leads.
+// TestLeaderPermitsOnlyValidAttempts checks that the leader permits a power command only for an open attempt of
+// the requesting node, and only after Raft has confirmed its leadership.
 func TestLeaderPermitsOnlyValidAttempts(t *testing.T) {
 	s := clusterState(t, "up n3 boot=c", "up n2 boot=b", "up n1 boot=a session=77", "grant web n2", "intent n2 why=LOST_SILENT", "begin n2 exec=n3 dev=ipmi-1")
 	b := newTestNode(t, "n1", s, Options{HasRecord: true})
@@ -456,7 +463,7 @@ func TestLeaderPermitsOnlyValidAttempts(t *testing.T) {
 	v, _ = ask("n3", 1)
 	b.step(Verified{Nonce: v})
 	wantCount(t, "raft says no", countLines(b.takeTrace(), "stand false"), 1)
-	b.step(RaftResponsive{Nodes: []ids.Node{"n2"}}) // and n3 is not heard: n2 may be a new boot that the majority rests on
+	b.step(RaftResponsive{Nodes: []ids.Node{"n2"}}) // n3 is unreachable, so the quorum may depend on a new boot of n2.
 	if v, d := ask("n3", 1); v != 0 || countLines(d, "stand false") != 1 {
 		t.Errorf("a power command may take the majority along: %s", d)
 	}
@@ -468,7 +475,8 @@ func TestLeaderPermitsOnlyValidAttempts(t *testing.T) {
 	wantCount(t, "the fence was closed meanwhile", countLines(b.takeTrace(), "stand false"), 1)
 }
 
-// TestStepDownIsRetried: a leader that cannot stop its own group offers its leadership until it is taken.
+// TestStepDownIsRetried checks that a leader that cannot stop its own group keeps trying to give up the
+// leadership.
 func TestStepDownIsRetried(t *testing.T) {
 	s := clusterState(t, "up n3 boot=c", "up n2 boot=b", "up n1 boot=a session=77", "grant web n1", "stopfailed web cause=busy")
 	b := newTestNode(t, "n1", s, Options{HasRecord: true, Record: nil})
@@ -482,13 +490,13 @@ func TestStepDownIsRetried(t *testing.T) {
 	wantCount(t, "offers in the 7s after", countLines(b.takeTrace(), "StepDown"), 2)
 }
 
-// TestUnobservedTimeDoesNotCount: a leader that was late itself holds nothing from before against anybody; nor does a new
-// one; nor is an owner that was just granted, after an idle hour, called lost for having no tick.
+// TestUnobservedTimeDoesNotCount checks that an owner is not declared lost because of time in which the leader
+// was delayed, time before the leader's term, or idle time before the grant.
 func TestUnobservedTimeDoesNotCount(t *testing.T) {
 	s := clusterState(t, "up n3 boot=c", "up n2 boot=b", "up n1 boot=a session=77", "standby n1")
 	b := newTestNode(t, "n1", s, Options{HasRecord: true})
 	b.becomeLeader()
-	b.advance(60*secs, "n2", "n3") // grants web to n2 at once, and no tick comes
+	b.advance(60*secs, "n2", "n3") // web is granted to n2 immediately, and n2 never renews its lease.
 	d := b.takeTrace()
 	wantCount(t, "intents of a silent lease", countLines(d, "propose FenceIntent"), 1)
 
@@ -502,7 +510,7 @@ func TestUnobservedTimeDoesNotCount(t *testing.T) {
 	if countLines(d, "propose Grant") != 1 || countLines(d, "FenceIntent") != 0 {
 		t.Errorf("a new ownership after an idle minute:\n%s", d)
 	}
-	b.now += 5 * secs // it stands still: that time is held against nobody, and no more than that
+	b.now += 5 * secs // The leader stalls. Exactly this time must be discounted.
 	b.step(ProcessDelayed{By: 5 * secs})
 	b.advance(400*time.Millisecond, "n2", "n3")
 	wantCount(t, "intents soon after the own lateness", countLines(b.takeTrace(), "FenceIntent"), 0)
@@ -515,14 +523,15 @@ func TestUnobservedTimeDoesNotCount(t *testing.T) {
 	wantCount(t, "intents soon after a change of leader", countLines(b.takeTrace(), "FenceIntent"), 0)
 }
 
-// TestFailover: the whole of it on the leader: silence, agreement, intent, attempt, proof, grant elsewhere.
+// TestFailover checks a complete failover on the leader: silence, agreement, intent, attempt, confirmation and
+// a grant to another node.
 func TestFailover(t *testing.T) {
 	s := clusterState(t, "up n3 boot=c uuid=3", "up n1 boot=a session=77", "up n2 boot=b uuid=2", "standby n1", "grant web n2", "started web", "standby n1 off")
 	b := newTestNode(t, "n1", s, Options{HasRecord: true})
 	b.becomeLeader()
 	b.advance(secs, "n2", "n3")
 	b.takeActions()
-	for range 30 { // n3 agrees only after a while
+	for range 30 { // n3 does not agree yet.
 		b.advance(50*time.Millisecond, "n3")
 	}
 	wantCount(t, "intents without agreement", countLines(b.takeTrace(), "FenceIntent"), 0)
@@ -542,8 +551,8 @@ func TestFailover(t *testing.T) {
 	}
 }
 
-// TestOnlyFailoverTargetPrepares: while the owner is being fenced, the heir alone asks for its addresses, and starts
-// nothing.
+// TestOnlyFailoverTargetPrepares checks that only the likely next owner probes for a group's addresses while
+// the owner is being fenced, and that it starts nothing.
 func TestOnlyFailoverTargetPrepares(t *testing.T) {
 	prepared := func(self ids.Node, lines ...string) (n int) {
 		s := clusterState(t, append([]string{"up n1 boot=a", "up n3 boot=c", "up n2 boot=b", "grant web n2"}, lines...)...)
@@ -555,7 +564,8 @@ func TestOnlyFailoverTargetPrepares(t *testing.T) {
 		b.advance(200*time.Millisecond, "n3")
 		b.takeActions()
 		b.commit("intent n2 why=LOST_SILENT")
-		b.commit("begin n2 exec=n3 dev=ipmi-1") // at once: it asks already
+		// The first attempt follows the intent immediately, so it triggers no second probe.
+		b.commit("begin n2 exec=n3 dev=ipmi-1")
 		for _, a := range b.takeActions() {
 			switch a.(type) {
 			case Prepare:

@@ -8,10 +8,10 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestDelayIsLoggedAboveLimit: every lateness is taken into account, and told is one that is above the limit that the
-// line names: "ran 60ms late (> 100ms)" helps nobody.
+// TestDelayIsLoggedAboveLimit checks that every delay is discounted, but that only a delay above the limit is
+// logged. A message such as "ran 60ms late (> 100ms)" would be confusing.
 func TestDelayIsLoggedAboveLimit(t *testing.T) {
-	timing, err := state.Profile("default") // an interval of 200 ms: the limit is 100 ms
+	timing, err := state.Profile("default") // The interval is 200 ms, so the limit is 100 ms.
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -7,8 +7,8 @@ import (
 	"github.com/picket-ha/picket/heartbeat"
 )
 
-// TestLeaderWithFullDiskHandsOver: a leader without room for its log gives the leadership to a node that has room, and what it owns
-// once another member has.
+// TestLeaderWithFullDiskHandsOver checks that a leader whose disk is full transfers the leadership to a node
+// with free space, and gives up its group once another member has free space.
 func TestLeaderWithFullDiskHandsOver(t *testing.T) {
 	b := newOwningLeader(t)
 	short := func(_ *testNode, hb *heartbeat.Beat) { hb.DiskShort = true }
@@ -32,7 +32,8 @@ func TestLeaderWithFullDiskHandsOver(t *testing.T) {
 	}
 }
 
-// TestDiskInHeartbeats: they say it once every node can read it.
+// TestDiskInHeartbeats checks that heartbeats report the disk space only from log format 8 on, when every node
+// can decode it.
 func TestDiskInHeartbeats(t *testing.T) {
 	for _, s := range []state.State{clusterState(t), format1State(t)} {
 		b := newTestNode(t, "n1", s, Options{HasRecord: true})

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// TestDrillTargetWaitsForFenceDevice: a machine whose fence device is tried out does not reset itself, or a device that does nothing
-// would pass; it does once the device has failed, or had all the time it needs.
+// TestDrillTargetWaitsForFenceDevice checks that the target of a drill does not reset itself, because a device
+// that does nothing would then pass. It resets itself once the device has failed or has run out of time.
 func TestDrillTargetWaitsForFenceDevice(t *testing.T) {
 	for name, c := range map[string]struct {
 		lines  []string

@@ -6,13 +6,13 @@ import (
 	"github.com/picket-ha/picket/fencing"
 )
 
-// TestLastNodeRestoresPower: the node that switched another one off is gone before it switched that on again. The third, which is
-// left alone, gives it its power back; not before it was without a leader for a while, and not where the log says that the
-// machine is to stay off.
+// TestLastNodeRestoresPower checks that the last remaining node powers a fenced peer back on if the executor of
+// the fence is down too. It must first be without a leader for a while, and must not act if the log says that
+// the machine is to stay off.
 func TestLastNodeRestoresPower(t *testing.T) {
 	for what, c := range map[string]struct {
 		lines []string
-		want  string // which node it switches on
+		want  string // the node that is powered on
 	}{
 		"its executor is gone, too":     {[]string{"begin n2 exec=n3 dev=ipmi-1"}, "n2"},
 		"it was proven off":             {[]string{"begin n2 exec=n3 dev=ipmi-1", "end n2 1 off guid=2", "confirm n2 off=1"}, "n2"},

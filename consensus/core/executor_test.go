@@ -7,8 +7,9 @@ import (
 	"github.com/picket-ha/picket/consensus/plan"
 )
 
-// TestAttemptHasOneDeadline: a command that is sent again within an attempt asks again, and has what is left of the
-// one deadline: a fence device that says OK and does nothing does not hold the ladder for longer.
+// TestAttemptHasOneDeadline checks that a command that is resent within an attempt needs a new permission and
+// gets only the remaining time. A fence device that acknowledges commands without acting on them must not delay
+// the next device for longer.
 func TestAttemptHasOneDeadline(t *testing.T) {
 	s := clusterState(t, "up n3 boot=c uuid=3", "up n1 boot=a session=77", "up n2 boot=b uuid=2", "standby n1", "grant web n2", "intent n2 why=LOST_SILENT", "begin n2 exec=n1 dev=ipmi-1")
 	b := newTestNode(t, "n1", s, Options{HasRecord: true})

@@ -8,8 +8,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestRestartInPlace: the log's order is carried out once, under the same epoch; a process that comes later does not
-// carry it out again.
+// TestRestartInPlace checks that an order to restart a resource is carried out exactly once, under the same
+// epoch.
 func TestRestartInPlace(t *testing.T) {
 	b := newTestNode(t, "n1", clusterState(t, "up n3 boot=c"), Options{HasRecord: true})
 	b.becomeOwner()
@@ -25,20 +25,20 @@ func TestRestartInPlace(t *testing.T) {
 	wantCount(t, "later starts", countLines(b.takeTrace(), "start ip"), 0)
 }
 
-// TestRestartNeedsLease: without the lease nothing is started, whatever the log orders (rule 6).
+// TestRestartNeedsLease checks that an order to restart starts nothing without a lease (rule 6).
 func TestRestartNeedsLease(t *testing.T) {
 	b := newTestNode(t, "n1", clusterState(t, "up n3 boot=c"), Options{HasRecord: true})
 	b.becomeOwner()
 	b.takeActions()
-	b.advance(b.c.timing.Lease-b.c.timing.StopBudget+100*time.Millisecond, "n3") // no renewal is answered
+	b.advance(b.c.timing.Lease-b.c.timing.StopBudget+100*time.Millisecond, "n3") // No renewal is granted.
 	wantCount(t, "stops at the end of the lease", countLines(b.takeTrace(), "stop ip"), 1)
 	b.commit("monitor web ip1 n=1 cause=gone")
 	b.advance(time.Second, "n3")
 	wantCount(t, "starts without a lease", countLines(b.takeTrace(), "start ip"), 0)
 }
 
-// TestFailuresAreNumbered: every failed monitor is one report, repeated until it is counted, and counted once; the next one
-// follows after it. One whose on_fail is ignore is told, and not reported.
+// TestFailuresAreNumbered checks that a failed health check is reported until the log has counted it, and is
+// counted only once.
 func TestFailuresAreNumbered(t *testing.T) {
 	b := newTestNode(t, "n1", clusterState(t, "up n3 boot=c"), Options{HasRecord: true})
 	b.becomeOwner()
@@ -70,7 +70,7 @@ func TestFailuresAreNumbered(t *testing.T) {
 	}
 }
 
-// hasReportedFailure says whether a failed monitor was sent to the leader since the last take.
+// hasReportedFailure reports whether the recorded actions include a report of a failed health check.
 func (b *testNode) hasReportedFailure() bool {
 	for _, a := range b.actions {
 		s, ok := a.(Send)
@@ -86,22 +86,22 @@ func (b *testNode) hasReportedFailure() bool {
 	return false
 }
 
-// grantRenewalsKeepingActions answers the renewals and keeps what else was done.
+// grantRenewalsKeepingActions is like grantRenewals, but keeps the recorded actions.
 func (b *testNode) grantRenewalsKeepingActions() {
 	log := b.actions
 	b.grantRenewals()
 	b.actions = append(log, b.actions...)
 }
 
-// TestFailureWindowExpires: what a group failed for on a node is over by the leader's clock, by one entry, though nothing else
-// happens; a process that was started since counts from its own start.
+// TestFailureWindowExpires checks that the leader ends a group's failure window on a node with a single entry,
+// by its own clock and without any other event. A new process measures the window from its own start.
 func TestFailureWindowExpires(t *testing.T) {
 	failed := []string{"up n2 boot=b", "up n3 boot=c", "grant web n2", "started web", "monitor web ip1 cause=gone",
 		"monitor web ip1 cause=gone", "monitor web ip1 cause=gone", "monitor web ip1 cause=gone", "released web"}
 	window := state.DefaultRestarts.Window
 	b := newTestNode(t, "n1", clusterState(t, failed...), Options{HasRecord: true})
 	b.becomeLeader()
-	b.holdProposals = true // nobody is given it
+	b.holdProposals = true // Keep the group from being granted.
 	b.advance(window-2*secs, "n2", "n3")
 	ends := func() (n int) {
 		for _, p := range b.proposals {

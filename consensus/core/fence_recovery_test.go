@@ -11,15 +11,16 @@ import (
 	"github.com/picket-ha/picket/fencing"
 )
 
-// fenceFixture is a leader n1 beside a machine n2 whose power it may switch.
+// fenceFixture is a leader n1 together with a simulated machine n2 that it can power off and on.
 type fenceFixture struct {
 	*testNode
-	boot          ids.Boot // what runs on n2; "" while it has no power
+	boot          ids.Boot // the current boot of n2, or "" while it is powered off
 	bmc           func(p Power) fencing.Report
-	powerCommands []string // power commands that took effect
+	powerCommands []string // power commands that were sent
 }
 
-// newFenceFixture has n2 own web, in a cluster where every node is of the newest version.
+// newFenceFixture returns a fixture in which n2 owns web and every node runs the newest version. lines[0] holds
+// extra arguments for the announcement of n2, and the remaining lines are committed at the end.
 func newFenceFixture(t *testing.T, conf string, lines ...string) *fenceFixture {
 	begin := format1State(t, "up n1 boot=0 newest", "up n2 boot=b newest "+lines[0], "up n3 boot=c newest", "raise")
 	s := &fenceFixture{testNode: newTestNode(t, "n1", begin, Options{HasRecord: true}), boot: "b"}
@@ -33,6 +34,7 @@ func newFenceFixture(t *testing.T, conf string, lines ...string) *fenceFixture {
 	return s
 }
 
+// offReport returns the report of a successful power-off with the given result of the identity check.
 func offReport(id fencing.Identity) fencing.Report {
 	return fencing.Report{Op: fencing.OpOff, Outcome: fencing.OutcomeOff, Sent: 1, OffReadings: 2, Identity: id}
 }
@@ -48,7 +50,7 @@ func (s *fenceFixture) configure(text string) {
 	}
 }
 
-// runUntilFailover lets time pass until n1 owns web, or for d; it returns who does.
+// runUntilFailover advances the time until n1 owns web, for at most d, and returns the owner of web.
 func (s *fenceFixture) runUntilFailover(d time.Duration) ids.Node {
 	for end := s.now + d; s.now < end && s.s.Group("web").Owner.Node != "n1"; {
 		s.now += 50 * time.Millisecond
@@ -90,8 +92,8 @@ func (s *fenceFixture) status() string {
 	return ""
 }
 
-// TestFixedDeviceAppliesToOpenFence carries out what status names for a fence that proves nothing: it counts at once for the fence
-// that is open.
+// TestFixedDeviceAppliesToOpenFence checks that the fix that the status suggests for an unconfirmed fence takes
+// effect immediately for the open fence.
 func TestFixedDeviceAppliesToOpenFence(t *testing.T) {
 	const head, tail = "node n1 ipmi-1\nnode n2 ", "\ngroup web n2,n1 ip1\n"
 	for name, c := range map[string]struct{ before, says, after string }{
@@ -128,8 +130,8 @@ func TestFixedDeviceAppliesToOpenFence(t *testing.T) {
 	}
 }
 
-// TestDeviceCorrectedDuringAttempt: an attempt that has begun with a device which turns out to be another machine's gets no
-// word of the leader any more, and what comes of it proves nothing.
+// TestDeviceCorrectedDuringAttempt checks that an attempt whose device is reconfigured, because it controlled
+// another machine, gets no further permission, and that its result is not proof.
 func TestDeviceCorrectedDuringAttempt(t *testing.T) {
 	s := newFenceFixture(t, "node n1\nnode n2 ipmi-1 trusted bmc=alien\ngroup web n2,n1 ip1\n", "uuid=2")
 	s.becomeLeader()
@@ -159,9 +161,9 @@ func TestDeviceCorrectedDuringAttempt(t *testing.T) {
 	}
 }
 
-// TestRebootWithoutUUID: n2 owned web and is back from a power cut, and its machine cannot say which one it is. Off is
-// off for every boot of it: a device that the operator vouches for proves the old one dead, and gives the machine its
-// power back.
+// TestRebootWithoutUUID checks the case in which the owner n2 reboots after a power cut and has no machine
+// UUID. A power-off ends every boot of a machine, so a trusted device confirms the fence of the old boot, and
+// the machine is then powered on again.
 func TestRebootWithoutUUID(t *testing.T) {
 	const head, tail = "node n1\nnode n2 ", "\ngroup web n2,n1 ip1\n"
 	s := newFenceFixture(t, head+"ipmi-1"+tail, "", "up n2 boot=b2 newest")
@@ -189,7 +191,8 @@ func TestRebootWithoutUUID(t *testing.T) {
 	}
 }
 
-// TestHeartbeatAfterPowerOffBlocksFence: the device switches another machine off, and the new boot of n2 talks on: nothing is proven.
+// TestHeartbeatAfterPowerOffBlocksFence checks that a fence is not confirmed if the device powers off another
+// machine and the new boot of n2 keeps sending heartbeats.
 func TestHeartbeatAfterPowerOffBlocksFence(t *testing.T) {
 	s := newFenceFixture(t, "node n1\nnode n2 ipmi-1 trusted\ngroup web n2,n1 ip1\n", "", "up n2 boot=b2 newest")
 	s.boot = "b2"

@@ -8,8 +8,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// FuzzMessage is whatever a node of the cluster sends: to a leader and to an owner, as it would come
-// over the mesh. Nothing panics, nobody is reset by a message, and the state stays sound.
+// FuzzMessage delivers arbitrary messages from an admitted node to a leader and to a follower. No message may
+// cause a panic or a reset, or violate the invariants of the state.
 func FuzzMessage(f *testing.F) {
 	entry, err := state.Encode(state.Entry{Cmd: state.NodeMode{Node: "n2", Standby: true, Operator: "ann"}})
 	if err != nil {

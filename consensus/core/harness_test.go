@@ -13,23 +13,24 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// testNode is one core with everything around it played by the test: a log that commits at once (or holds),
-// resources that succeed at once (or wait), peers that are only heartbeats.
+// testNode is one Core whose environment the test simulates. By default, proposals are committed and resource
+// operations succeed immediately. Peers exist only as heartbeats.
 type testNode struct {
 	t   *testing.T
 	c   *Core
 	now time.Duration
 	s   state.State
 	seq uint64
-	// holdProposals keeps proposals, and runs keeps operations, unanswered.
+	// holdProposals and holdRuns leave proposals and resource operations unanswered, and collect them in
+	// proposals and runs.
 	holdProposals, holdRuns bool
-	// holdRounds leaves the rounds for leases to the test.
+	// holdRounds leaves lease rounds unanswered.
 	holdRounds bool
-	termLag    uint64 // by how many terms the entries are older than the leader's
+	termLag    uint64 // number of terms by which committed entries predate the current term
 	proposals  []Propose
 	runs       []Run
-	runErr     string // what every operation answers
-	// actions holds every action since the last take, and events at hand.
+	runErr     string // error that every operation returns, or ""
+	// actions holds every action since the last call of takeActions.
 	actions []Action
 }
 
@@ -38,7 +39,7 @@ const (
 	secs    = time.Second
 )
 
-// newTestNode starts the core of a node on boot a at 100 s.
+// newTestNode returns the node self with boot "a" and the state s, at a clock reading of 100 s.
 func newTestNode(t *testing.T, self ids.Node, s state.State, o Options) *testNode {
 	o.Self, o.Boot, o.Session, o.UUID, o.Now = self, "a", session, scenario.UUID("1"), 100*secs
 	b := &testNode{t: t, c: New(o), now: o.Now, s: s}
@@ -56,14 +57,14 @@ func newTestNode(t *testing.T, self ids.Node, s state.State, o Options) *testNod
 	return b
 }
 
-// clusterState is the state of three admitted nodes with one group on n1 and n2, and what the lines add to it, with the
-// newest format in force.
+// clusterState returns a state in the newest log format with the members n1 and n2, the witness n3 and the
+// group web, after applying the given scenario lines.
 func clusterState(t *testing.T, lines ...string) state.State {
 	t.Helper()
 	return buildState(t, state.Format, lines)
 }
 
-// format1State is such a cluster with format 1.
+// format1State is like clusterState, but uses log format 1.
 func format1State(t *testing.T, lines ...string) state.State {
 	t.Helper()
 	return buildState(t, 0, lines)
@@ -91,7 +92,7 @@ func buildState(t *testing.T, format int, lines []string) state.State {
 	return s
 }
 
-// step gives one event, and plays the world to what comes of it.
+// step delivers one event, and simulates the environment's response to the resulting actions.
 func (b *testNode) step(ev Event) {
 	for _, a := range b.c.Step(b.now, ev) {
 		b.actions = append(b.actions, a)
@@ -103,7 +104,7 @@ func (b *testNode) step(ev Event) {
 			}
 			b.commitCmd(a.Cmd)
 			b.step(Proposed{ID: a.ID, OK: true, Known: true})
-		case Verify: // a question before a power command is answered by the test
+		case Verify: // A round for a power command is left for the test to answer.
 			if b.c.lead.rounds[a.Nonce] != nil && !b.holdRounds {
 				b.step(Verified{Nonce: a.Nonce, OK: true, Commit: b.s.Index})
 			}
@@ -121,10 +122,12 @@ func (b *testNode) step(ev Event) {
 	}
 }
 
+// finishRun delivers the result of an operation. An empty err means success.
 func (b *testNode) finishRun(r Run, err string) {
 	b.step(RunDone{Serial: r.Serial, Result: resources.Result{Seq: r.Request.Seq, Group: r.Request.Group, Resource: r.Request.Resource, Op: r.Request.Op, Err: err}})
 }
 
+// commitCmd applies a command, checks the invariants and delivers the entry to the core.
 func (b *testNode) commitCmd(cmd state.Command) state.Result {
 	e := state.Entry{At: b.now.Milliseconds(), Cmd: cmd}
 	s, r := state.Apply(b.s, b.s.Index+1, e)
@@ -136,7 +139,8 @@ func (b *testNode) commitCmd(cmd state.Command) state.Result {
 	return r
 }
 
-// commit puts a line into the log, as another leader would.
+// commit commits the command of a scenario line, as another leader would. It fails the test if the command is
+// refused.
 func (b *testNode) commit(line string) {
 	b.t.Helper()
 	cmd, err := scenario.ParseCommand(b.s, line)
@@ -148,7 +152,7 @@ func (b *testNode) commit(line string) {
 	}
 }
 
-// commitReports puts what the core has sent to the leader into the log.
+// commitReports takes the recorded actions and commits the reports that were sent to the leader.
 func (b *testNode) commitReports() {
 	for _, a := range b.takeActions() {
 		if s, ok := a.(Send); ok && s.Msg.Report != nil {
@@ -161,17 +165,18 @@ func (b *testNode) commitReports() {
 	}
 }
 
-// sendBeat lets a peer be heard; what it says of others is in silent.
+// sendBeat delivers a heartbeat from a peer that lists the given nodes as silent.
 func (b *testNode) sendBeat(from ids.Node, boot ids.Boot, silent ...ids.Node) {
 	b.seq++
-	gen := uint64(1) // it has announced itself; where the log has that, as it says
+	gen := uint64(1) // The peer counts as announced even if the log has no generation for it.
 	if n := b.s.Node(from); n != nil && n.Up.Gen != 0 {
 		gen = n.Up.Gen
 	}
 	b.step(Beat{Interface: "eth0", Beat: heartbeat.Beat{From: from, Boot: boot, Start: 1, Gen: gen, Seq: b.seq + uint64(b.now), Session: 5, Echo: session, Applied: b.s.Index, Silent: silent}})
 }
 
-// advance lets time pass in ticks of 50 ms; each of the nodes is heard all along.
+// advance advances the time by d in ticks of 50 ms. Each of the given nodes sends a heartbeat before every
+// tick.
 func (b *testNode) advance(d time.Duration, heard ...ids.Node) {
 	for end := b.now + d; b.now < end; {
 		b.now += 50 * time.Millisecond
@@ -186,14 +191,15 @@ func (b *testNode) advance(d time.Duration, heard ...ids.Node) {
 	}
 }
 
-// takeActions returns the actions since the last take.
+// takeActions returns and clears the recorded actions.
 func (b *testNode) takeActions() []Action {
 	out := b.actions
 	b.actions = nil
 	return out
 }
 
-// takeTrace renders the actions since the last take, leaving out what does not matter here.
+// takeTrace takes the recorded actions and formats them one per line, omitting those that the tests do not
+// examine.
 func (b *testNode) takeTrace() string {
 	var out []string
 	for _, a := range b.takeActions() {
@@ -252,7 +258,7 @@ func describeMessage(t *testing.T, m Message) string {
 	return "devices"
 }
 
-// countLines says how many lines of what was done hold a text.
+// countLines returns the number of lines in trace that contain the text what.
 func countLines(trace, what string) int {
 	n := 0
 	for _, l := range strings.Split(trace, "\n") {
@@ -270,20 +276,20 @@ func wantCount(t *testing.T, what string, got, wanted int) {
 	}
 }
 
-// becomeLeader makes the core the leader, with its Barrier done.
+// becomeLeader makes the node the leader of term 2 and completes its Barrier.
 func (b *testNode) becomeLeader() {
 	b.step(Leadership{Leader: b.c.opt.Self, Term: 2})
 	b.step(BarrierDone{Term: 2, OK: true})
 }
 
-// becomeFollower makes n3 the leader, heard and as new as the log.
+// becomeFollower makes n3 the leader, and delivers a heartbeat that shows n3 to be up to date.
 func (b *testNode) becomeFollower() {
 	b.step(Leadership{Leader: "n3", Term: 2})
 	b.sendBeat("n3", "c")
 	b.advance(100 * time.Millisecond)
 }
 
-// becomeOwner brings the core, as a follower of n3, to where it runs web: announced, granted, leased, started.
+// becomeOwner makes the node a follower of n3 that is announced, has a lease and runs web.
 func (b *testNode) becomeOwner() {
 	b.t.Helper()
 	b.becomeFollower()
@@ -298,7 +304,8 @@ func (b *testNode) becomeOwner() {
 	}
 }
 
-// grantRenewals answers every renewal that was sent since the last take, as a leader does: before format 7 after a tick.
+// grantRenewals takes the recorded actions and grants every renewal among them, as a leader would. In log
+// formats without lease rounds, it commits a LeaseTick first.
 func (b *testNode) grantRenewals() {
 	for _, a := range b.takeActions() {
 		s, ok := a.(Send)

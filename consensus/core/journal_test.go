@@ -7,8 +7,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestNoteIsJournaled: what an operator did that changes no state, a drill for instance, is told on every node, with its index and
-// who it was.
+// TestNoteIsJournaled checks that leaders and followers both log a note about an operator's action that changes
+// no state, such as a drill, with its index and the operator's name.
 func TestNoteIsJournaled(t *testing.T) {
 	for _, lead := range []bool{true, false} {
 		b := newTestNode(t, "n1", clusterState(t, "up n2 boot=b", "up n3 boot=c"), Options{HasRecord: true})
@@ -30,8 +30,9 @@ func TestNoteIsJournaled(t *testing.T) {
 	}
 }
 
-// TestHistoryIsMarked: entries that a node reads before its own announcement carry the time at which they were
-// proposed, also where it counts as caught up already, as after a start of all nodes; what comes after does not.
+// TestHistoryIsMarked checks that entries that a node applies before its own announcement carry the time of
+// their proposal, even if the node already counts as caught up, as it can after all nodes have restarted. Later
+// entries do not.
 func TestHistoryIsMarked(t *testing.T) {
 	b := newTestNode(t, "n1", clusterState(t, "up n2 boot=b", "up n3 boot=c"), Options{HasRecord: true})
 	wantTimes := func(want ...int64) {

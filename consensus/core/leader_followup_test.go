@@ -11,7 +11,7 @@ import (
 	"github.com/picket-ha/picket/fencing"
 )
 
-// heldProposalNames are the entries that wait for the test, in their order.
+// heldProposalNames returns the command types of the held proposals in order, separated by spaces.
 func (b *testNode) heldProposalNames() string {
 	var out []string
 	for _, p := range b.proposals {
@@ -20,7 +20,8 @@ func (b *testNode) heldProposalNames() string {
 	return strings.Join(out, " ")
 }
 
-// resolveProposals decides what became of the entries that wait: those of lost were not appended.
+// resolveProposals commits the held proposals, except those at the positions in lost, and answers all of them.
+// It returns the results of the committed entries.
 func (b *testNode) resolveProposals(lost ...int) (results []state.Result) {
 	list := b.proposals
 	b.proposals = nil
@@ -37,7 +38,8 @@ func (b *testNode) resolveProposals(lost ...int) (results []state.Result) {
 	return results
 }
 
-// newReleasingCluster is a leader n1 that has asked n2 to give web up, and n2's word that it has. Entries wait from now on.
+// newReleasingCluster returns a leader n1 that has revoked web from n2, and the message in which n2 reports the
+// release. Proposals are held from then on.
 func newReleasingCluster(t *testing.T) (*fenceFixture, Received) {
 	t.Helper()
 	s := newFenceFixture(t, "node n1 ipmi-1\nnode n2 ipmi-1\ngroup web n2,n1 ip1\n", "")
@@ -59,7 +61,7 @@ func newReleasingCluster(t *testing.T) (*fenceFixture, Received) {
 
 func (s *fenceFixture) owner() ids.Node { return s.s.Group("web").Owner.Node }
 
-// TestGrantFollowsRelease: the next owner's grant is asked for right behind the release, once.
+// TestGrantFollowsRelease checks that the grant to the next owner is proposed once, directly after the release.
 func TestGrantFollowsRelease(t *testing.T) {
 	s, released := newReleasingCluster(t)
 	s.step(released)
@@ -75,8 +77,9 @@ func TestGrantFollowsRelease(t *testing.T) {
 	}
 }
 
-// TestGrantWithoutRelease: where the release does not get into the log, or is refused there, the grant behind it is
-// refused, and both are asked for again. Where the grant is lost it is decided anew.
+// TestGrantWithoutRelease checks that a follow-up grant is refused if the release before it is lost, and that
+// both are proposed again when the release is repeated. If only the grant is lost, the next decision proposes
+// it again.
 func TestGrantWithoutRelease(t *testing.T) {
 	s, released := newReleasingCluster(t)
 	s.step(released)
@@ -100,14 +103,15 @@ func TestGrantWithoutRelease(t *testing.T) {
 	}
 }
 
-// TestLeaderChangeBetweenReleaseAndGrant: a new term knows nothing of what was on its way, and decides by what it has applied.
+// TestLeaderChangeBetweenReleaseAndGrant checks that a leader in a new term ignores the proposals of its
+// earlier term and decides from the applied state.
 func TestLeaderChangeBetweenReleaseAndGrant(t *testing.T) {
 	s, released := newReleasingCluster(t)
 	s.step(released)
 	first := s.proposals[0]
 	s.proposals = nil
 	s.step(Leadership{Leader: "n3", Term: 3})
-	s.commitCmd(first.Cmd) // n3 had it, and not what came behind
+	s.commitCmd(first.Cmd) // n3 had received the release, but not the grant.
 	s.step(Leadership{Leader: "n1", Term: 4})
 	s.step(BarrierDone{Term: 4, OK: true})
 	s.advance(time.Second, "n2", "n3")
@@ -116,8 +120,8 @@ func TestLeaderChangeBetweenReleaseAndGrant(t *testing.T) {
 	}
 }
 
-// TestGrantFollowsProof: what an attempt proves, and the grant of what the dead node had, are asked for right behind
-// its end. What has to drain first waits.
+// TestGrantFollowsProof checks that the confirmation of a fence and the grant of the fenced node's group are
+// proposed directly after the end of the attempt, unless the group has to wait for the drain time.
 func TestGrantFollowsProof(t *testing.T) {
 	for resource, wanted := range map[string]string{"ip1": "FenceEnd FenceConfirm Grant", "data": "FenceEnd"} {
 		s := newFenceFixture(t, "timing default drain=5s\nnode n1 ipmi-1\nnode n2 ipmi-1 trusted\ngroup web n2,n1 "+resource+"\n", "")

@@ -6,8 +6,9 @@ import (
 	"github.com/picket-ha/picket/consensus/plan"
 )
 
-// TestPowerOffWaitSurvivesLeaderRestart: a leader that is restarted goes on with the wait of its predecessor, and never cuts it short.
-// A machine that boots again has another clock, of which nothing is known.
+// TestPowerOffWaitSurvivesLeaderRestart checks that a restarted leader continues its predecessor's wait for a
+// delayed power-off and never shortens it. If the target reboots, its clock is no longer comparable, and the
+// wait starts over.
 func TestPowerOffWaitSurvivesLeaderRestart(t *testing.T) {
 	const whole, before = 15*secs + plan.BMCSessionLifetime, 50 * secs
 	for name, reboots := range map[string]bool{"its machine runs on": false, "its machine boots again": true} {

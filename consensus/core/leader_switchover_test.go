@@ -7,8 +7,9 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// TestSwitchoverWaitsForAddressProbe: a group that is well is asked to stop only after its next owner had the time to ask for the addresses; one
-// whose owner must go for another reason at once.
+// TestSwitchoverWaitsForAddressProbe checks that a group is revoked for a switchover only after its next owner
+// has had time to probe for its addresses, and that a group that is simply being stopped is revoked
+// immediately.
 func TestSwitchoverWaitsForAddressProbe(t *testing.T) {
 	for _, c := range []struct {
 		name  string
@@ -41,7 +42,8 @@ func TestSwitchoverWaitsForAddressProbe(t *testing.T) {
 	}
 }
 
-// TestCanceledSwitchoverNoticeIsNotReused: what was told of a move that was taken back counts for no later one.
+// TestCanceledSwitchoverNoticeIsNotReused checks that the notice for a canceled switchover does not count for a
+// later one.
 func TestCanceledSwitchoverNoticeIsNotReused(t *testing.T) {
 	s := clusterState(t, "up n3 boot=a session=77", "up n1 boot=x", "up n2 boot=y", "grant web n1", "started web")
 	b := newTestNode(t, "n3", s, Options{HasRecord: true})
@@ -59,7 +61,8 @@ func TestCanceledSwitchoverNoticeIsNotReused(t *testing.T) {
 	}
 }
 
-// TestReadyMessageTriggersPrepare: who is told prepares what another node runs, by its name, and only that.
+// TestReadyMessageTriggersPrepare checks that a Ready message makes a node prepare the group and name its
+// current owner, but only if the group exists and the epoch is current.
 func TestReadyMessageTriggersPrepare(t *testing.T) {
 	s := clusterState(t, "up n3 boot=c", "up n2 boot=b", "up n1 boot=a session=77", "grant web n2", "started web")
 	epoch := s.Group("web").Epoch

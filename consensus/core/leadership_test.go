@@ -12,10 +12,11 @@ import (
 	"github.com/picket-ha/picket/heartbeat"
 )
 
-// beatModifier is what a test changes in the heartbeats of a node that could lead.
+// A beatModifier changes a simulated heartbeat before it is delivered.
 type beatModifier func(b *testNode, hb *heartbeat.Beat)
 
-// advanceWithBeats lets time pass while n2 and n3 are heard as they are in the log.
+// advanceWithBeats advances the time by d while n2 and n3 send heartbeats that match the log. change, if not
+// nil, modifies each heartbeat.
 func (b *testNode) advanceWithBeats(d time.Duration, change beatModifier) {
 	for end := b.now + d; b.now < end; {
 		b.now += 50 * time.Millisecond
@@ -31,7 +32,7 @@ func (b *testNode) advanceWithBeats(d time.Duration, change beatModifier) {
 	}
 }
 
-// newOwningLeader makes n1 a leader that has just begun to own web; n2 and the witness n3 are up and own nothing.
+// newOwningLeader returns a leader n1 that has just started web. n2 and the witness n3 are up and own nothing.
 func newOwningLeader(t *testing.T) *testNode {
 	t.Helper()
 	b := newTestNode(t, "n1", clusterState(t, "up n2 boot=b", "up n3 boot=c"), Options{HasRecord: true})
@@ -44,7 +45,8 @@ func newOwningLeader(t *testing.T) *testNode {
 	return b
 }
 
-// takeTransfers returns to whom the leadership was handed since the last take.
+// takeTransfers takes the recorded actions. It returns the targets of the leadership transfers, and how many
+// transfers were logged as moves to an idle node.
 func (b *testNode) takeTransfers() (to []ids.Node, idleMoves int) {
 	for _, a := range b.takeActions() {
 		switch a := a.(type) {
@@ -59,8 +61,8 @@ func (b *testNode) takeTransfers() (to []ids.Node, idleMoves int) {
 	return to, idleMoves
 }
 
-// TestLeadershipLeavesOwner: a leader that owns hands over to the witness, after a minute and no sooner,
-// says so, and where the transfer fails tries again once a minute.
+// TestLeadershipLeavesOwner checks that a leader that owns a group transfers the leadership to the witness
+// after exactly a minute, logs that, and retries once a minute if the transfer fails.
 func TestLeadershipLeavesOwner(t *testing.T) {
 	b := newOwningLeader(t)
 	b.advanceWithBeats(minLeadTime-3*secs, nil)
@@ -75,7 +77,7 @@ func TestLeadershipLeavesOwner(t *testing.T) {
 	if to, _ := b.takeTransfers(); len(to) != 5 {
 		t.Errorf("in five minutes of failing it was handed over %d times", len(to))
 	}
-	// A leader that owns nothing keeps it.
+	// A leader that owns nothing keeps the leadership.
 	b.commit("standby n1")
 	b.advanceWithBeats(5*secs, nil)
 	b.takeActions()
@@ -85,8 +87,8 @@ func TestLeadershipLeavesOwner(t *testing.T) {
 	}
 }
 
-// TestLeadershipStays: it is not handed to a node that could not lead as well, nor while a change of the
-// leader would hold something up.
+// TestLeadershipStays checks that the leadership is not transferred to an unfit node, or while a change of
+// leader would delay something.
 func TestLeadershipStays(t *testing.T) {
 	both := func(f func(hb *heartbeat.Beat)) beatModifier { return func(_ *testNode, hb *heartbeat.Beat) { f(hb) } }
 	for name, change := range map[string]beatModifier{
@@ -99,7 +101,7 @@ func TestLeadershipStays(t *testing.T) {
 			hb.Links = []heartbeat.LinkView{{Peer: "n1", Interface: "eth1", State: heartbeat.LinkDead}}
 		}),
 		"their process is another": both(func(hb *heartbeat.Beat) { hb.Gen-- }),
-		// Every five seconds one of the two looks worse for a moment.
+		// Every five seconds, the candidates briefly appear to be shutting down.
 		"they flap": func(b *testNode, hb *heartbeat.Beat) {
 			if b.now/secs%5 == 0 {
 				hb.Leaving = true
@@ -141,8 +143,8 @@ func TestLeadershipStays(t *testing.T) {
 	})
 }
 
-// TestChangedLinksAreReported: other addresses in the node file go into the log once, and those that the log refuses
-// are told and not offered again.
+// TestChangedLinksAreReported checks that new addresses in the node configuration are reported once. Addresses
+// that the log refuses are logged, and are not reported again until they have become available.
 func TestChangedLinksAreReported(t *testing.T) {
 	now := []state.LinkAddr{{Interface: "eth0", Addr: "10.0.0.1"}}
 	b := newTestNode(t, "n1", clusterState(t, "up n3 boot=c"), Options{HasRecord: true, Links: now})
@@ -163,7 +165,7 @@ func TestChangedLinksAreReported(t *testing.T) {
 	if d := b.takeTrace(); countLines(d, "NodeLinks") > 0 {
 		t.Errorf("said again:\n%s", d)
 	}
-	b.step(SetLinks{Links: []state.LinkAddr{{Interface: "eth0", Addr: "10.0.0.3"}}}) // n3's
+	b.step(SetLinks{Links: []state.LinkAddr{{Interface: "eth0", Addr: "10.0.0.3"}}}) // This is the address of n3.
 	b.advance(50*time.Millisecond, "n3")
 	b.commitReports()
 	b.advance(50*time.Millisecond, "n3")
@@ -187,8 +189,8 @@ func TestChangedLinksAreReported(t *testing.T) {
 	}
 }
 
-// TestRankSuccessors: when a leader goes, a witness comes before an idle member, and that before an owner; who is
-// condemned or has left comes last. Among equals the given order stays.
+// TestRankSuccessors checks that a witness ranks before an idle member, an idle member before an owner, and an
+// owner before a node that is marked for fencing or unknown. Nodes of equal rank keep their order.
 func TestRankSuccessors(t *testing.T) {
 	up := []string{"up n1 boot=a", "up n2 boot=b", "up n3 boot=c"}
 	for name, c := range map[string]struct {

@@ -8,7 +8,7 @@ import (
 	"github.com/picket-ha/picket/consensus/lease"
 )
 
-// leaseFixture is a leader, n1, whose rounds the test answers; n2 owns web and asks for leases.
+// leaseFixture is a leader n1 whose rounds the test answers. n2 owns web and sends renewals.
 type leaseFixture struct {
 	*testNode
 	inc ids.Incarnation
@@ -24,14 +24,15 @@ func newLeaseFixture(t *testing.T) *leaseFixture {
 	return &leaseFixture{testNode: b, inc: b.s.Node("n2").Up}
 }
 
-// renew asks for a lease, as n2 does.
+// renew delivers a renewal from n2 and returns its number.
 func (l *leaseFixture) renew() uint64 {
 	l.k++
 	l.step(Received{From: "n2", Msg: Message{Renew: &Renew{Inc: l.inc, Renewal: lease.Renewal{K: l.k, StreakStart: 1}, Applied: l.s.Index}}})
 	return l.k
 }
 
-// takeRoundsAndGrants returns what was asked of raft and granted to n2 since the last call.
+// takeRoundsAndGrants takes the recorded actions, and returns the rounds that were begun and the lease grants
+// that were sent to n2.
 func (l *leaseFixture) takeRoundsAndGrants() (rounds []Verify, granted []Renewed) {
 	for _, a := range l.takeActions() {
 		switch a := a.(type) {
@@ -46,7 +47,8 @@ func (l *leaseFixture) takeRoundsAndGrants() (rounds []Verify, granted []Renewed
 	return rounds, granted
 }
 
-// TestLeasesByRounds: a renewal is granted by a round that began after it came, and by no entry.
+// TestLeasesByRounds checks that a renewal is granted only by a round that began after it arrived, and that no
+// log entry is written.
 func TestLeasesByRounds(t *testing.T) {
 	l := newLeaseFixture(t)
 	index, first := l.s.Index, l.renew()
@@ -85,8 +87,9 @@ func TestLeasesByRounds(t *testing.T) {
 	}
 }
 
-// TestLeaseWaitsForCommittedEntries: a leader grants nothing before it has applied what was committed when the round began,
-// so a boot whose intent anybody knows of gets nothing (rule 10).
+// TestLeaseWaitsForCommittedEntries checks that the leader grants no lease until it has applied the entries
+// that were committed when the round began. A boot whose intent any node knows of therefore gets no lease (rule
+// 10).
 func TestLeaseWaitsForCommittedEntries(t *testing.T) {
 	l := newLeaseFixture(t)
 	l.renew()
@@ -103,8 +106,9 @@ func TestLeaseWaitsForCommittedEntries(t *testing.T) {
 	}
 }
 
-// TestBoundCountsFromNewestRenewal: a leader that took the renewals itself knows that nothing newer was granted; one that
-// came later counts from when it applied the intent.
+// TestBoundCountsFromNewestRenewal checks that the leader that created an intent measures the watchdog bound
+// from the newest renewal that it accepted, and that any other node measures it from when it applied the
+// intent.
 func TestBoundCountsFromNewestRenewal(t *testing.T) {
 	l := newLeaseFixture(t)
 	l.holdProposals = true
@@ -135,7 +139,8 @@ func TestBoundCountsFromNewestRenewal(t *testing.T) {
 	}
 }
 
-// TestBoundCountsFromDeclaration: a watchdog that an owner arms after its newest lease was granted may have been fed then.
+// TestBoundCountsFromDeclaration checks that the watchdog bound counts from a declaration that is newer than
+// the owner's last lease grant, because arming may have fed the watchdog.
 func TestBoundCountsFromDeclaration(t *testing.T) {
 	l := newLeaseFixture(t)
 	l.renew()

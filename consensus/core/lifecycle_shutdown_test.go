@@ -7,7 +7,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestShutdownWithoutLeader: without a leader everything is stopped all the same, and the exit is called unclean.
+// TestShutdownWithoutLeader checks that a node without a leader still stops its group, and reports the exit as
+// not clean.
 func TestShutdownWithoutLeader(t *testing.T) {
 	b := newTestNode(t, "n1", clusterState(t, "up n3 boot=c"), Options{HasRecord: true})
 	b.becomeOwner()
@@ -28,8 +29,8 @@ func TestShutdownWithoutLeader(t *testing.T) {
 	}
 }
 
-// TestShutdownBeforeFirstAnnouncement: a node that is stopped before it has ever announced itself owns nothing that anybody could wait for. One that had
-// an earlier start may have.
+// TestShutdownBeforeFirstAnnouncement checks that a shutdown before the announcement is clean on a node's first
+// start, when it cannot own anything, but not on a later start.
 func TestShutdownBeforeFirstAnnouncement(t *testing.T) {
 	for start, clean := range map[uint64]bool{1: true, 2: false} {
 		b := newTestNode(t, "n1", clusterState(t, "up n3 boot=c"), Options{Start: start})
@@ -47,8 +48,8 @@ func TestShutdownBeforeFirstAnnouncement(t *testing.T) {
 	}
 }
 
-// TestShutdownWaitsForOpenFence: a node that could go while there was no leader stays after all where a new one has a fence to finish
-// that needs its vote, also if the log says by then that it has left.
+// TestShutdownWaitsForOpenFence checks that a node that was ready to exit while there was no leader stays if a
+// new leader needs its vote to finish a fence, even if the log already records that the node has left.
 func TestShutdownWaitsForOpenFence(t *testing.T) {
 	for name, left := range map[string]bool{"not told yet": false, "told": true} {
 		t.Run(name, func(t *testing.T) {
@@ -63,7 +64,7 @@ func TestShutdownWaitsForOpenFence(t *testing.T) {
 				t.Fatal("it does not want to go")
 			}
 			b.step(Leadership{Leader: "n3", Term: 4})
-			if left { // it was on its way
+			if left { // The report was already in flight.
 				b.commitCmd(state.NodeLeave{Inc: b.c.inc, Done: true})
 			}
 			b.advance(2*secs, "n3")

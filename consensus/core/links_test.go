@@ -8,7 +8,8 @@ import (
 	"github.com/picket-ha/picket/heartbeat"
 )
 
-// TestLinkChangesAreEmitted: what a link does reaches those that follow it as an action, with the words for people in it.
+// TestLinkChangesAreEmitted checks that every change of a link or a carrier produces a LinkChanged action with
+// the right message.
 func TestLinkChangesAreEmitted(t *testing.T) {
 	c := New(Options{Self: "n1", Boot: "a", Session: session, Now: 100 * secs})
 	var got []string

@@ -6,6 +6,6 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	debug.SetGCPercent(800) // The tests keep little memory and allocate much.
+	debug.SetGCPercent(800) // The tests allocate heavily but retain little memory.
 	m.Run()
 }

@@ -7,8 +7,8 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// TestTimedOutCheckIsRetried: a check that has no answer in its time is told, and asked again. Nothing is restarted before the
-// third in a row; one that says that the service is gone counts at once.
+// TestTimedOutCheckIsRetried checks that a health check that times out is logged and retried, and counts as a
+// failure only the third time in a row. A check that finds the service down counts immediately.
 func TestTimedOutCheckIsRetried(t *testing.T) {
 	for _, c := range []struct {
 		late, failures int

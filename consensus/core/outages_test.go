@@ -9,7 +9,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// firstTrouble is what somebody who is woken reads of the only group.
+// firstTrouble returns the first problem that an operator would be alerted to, or the zero value.
 func (b *testNode) firstTrouble() plan.Trouble {
 	b.t.Helper()
 	v := b.c.View()
@@ -20,7 +20,7 @@ func (b *testNode) firstTrouble() plan.Trouble {
 	return list[0]
 }
 
-// finishOldestRun gives the oldest operation that waits its result.
+// finishOldestRun delivers the result of the oldest held operation.
 func (b *testNode) finishOldestRun(err string) {
 	b.t.Helper()
 	if len(b.runs) == 0 {
@@ -31,8 +31,8 @@ func (b *testNode) finishOldestRun(err string) {
 	b.finishRun(r, err)
 }
 
-// TestRestartIsAnOutage: a service that failed is down from the first moment on, until it runs again; one that is
-// restarted by an operator only once that has lasted.
+// TestRestartIsAnOutage checks that a failed service counts as down from the failure until it runs again,
+// whereas an operator's restart counts only after it has lasted for a while.
 func TestRestartIsAnOutage(t *testing.T) {
 	for _, ordered := range []bool{false, true} {
 		b := newOwningLeader(t)
@@ -48,7 +48,7 @@ func TestRestartIsAnOutage(t *testing.T) {
 		if got := b.firstTrouble(); got.Down == ordered || !ordered && got.For < secs {
 			t.Errorf("ordered %v, after 2 s: %q", ordered, got.Text())
 		}
-		b.finishOldestRun("") // it is stopped, and its start takes long
+		b.finishOldestRun("") // The stop ends, and the start then takes a long time.
 		b.advanceWithBeats(10*secs, nil)
 		if got := b.firstTrouble(); !got.Down || got.Ordered != ordered || got.For < 10*secs || got.For > 14*secs {
 			t.Errorf("ordered %v, after 12 s: %q", ordered, got.Text())
@@ -63,7 +63,7 @@ func TestRestartIsAnOutage(t *testing.T) {
 	}
 }
 
-// TestOutageSurvivesLeaderChange: whoever comes to lead knows since when nobody serves a group.
+// TestOutageSurvivesLeaderChange checks that a new leader knows how long a group has been down.
 func TestOutageSurvivesLeaderChange(t *testing.T) {
 	b := newTestNode(t, "n1", clusterState(t, "up n2 boot=b", "up n3 boot=c"), Options{HasRecord: true})
 	b.becomeOwner()
@@ -77,7 +77,8 @@ func TestOutageSurvivesLeaderChange(t *testing.T) {
 	}
 }
 
-// The time in which a service did not answer before its stop was ordered is part of its outage.
+// TestOutageBeganBeforeItsStop checks that an outage includes the time in which a service did not answer before
+// it was ordered to stop.
 func TestOutageBeganBeforeItsStop(t *testing.T) {
 	b := newOwningLeader(t)
 	b.holdRuns = true
@@ -91,7 +92,8 @@ func TestOutageBeganBeforeItsStop(t *testing.T) {
 	}
 }
 
-// TestRestartOutageSurvivesLeaderChange: a new leader tells of a restart before the owner's first renewal, which may be seconds away.
+// TestRestartOutageSurvivesLeaderChange checks that a new leader reports a restart before the owner's first
+// renewal, which may take seconds to arrive.
 func TestRestartOutageSurvivesLeaderChange(t *testing.T) {
 	b := newOwningLeader(t)
 	for b.holdRuns = true; len(b.runs) == 0; {
@@ -106,7 +108,8 @@ func TestRestartOutageSurvivesLeaderChange(t *testing.T) {
 	}
 }
 
-// A reload of its owner does not make a service answer; the word of the process that asked does.
+// TestUnansweredCheckSurvivesReload checks that an unanswered health check is cleared by a renewal from the
+// same process, but is kept for inheritedCheckWindow when the owner's daemon is reloaded.
 func TestUnansweredCheckSurvivesReload(t *testing.T) {
 	old, next := ids.Incarnation{Node: "n1", Boot: "a", Gen: 1}, ids.Incarnation{Node: "n1", Boot: "a", Gen: 2}
 	d := activityReport{}.withRenewal(Renew{Inc: old, Doings: []plan.GroupActivity{{Group: "web", Op: "monitor", For: 2 * secs}}}, 100*secs)

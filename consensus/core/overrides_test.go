@@ -7,14 +7,15 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestTimedOverrideExpires: the leader ends what an operator wanted for a while, after that time by its own clock, once, by an entry; one
-// that was started since counts from its own start, and nobody but the leader does anything.
+// TestTimedOverrideExpires checks that the leader ends an operator's timed override with a single entry, after
+// its duration on the leader's clock. A renewed override counts from its renewal, a follower proposes nothing,
+// and a change of leader does not restart the time.
 func TestTimedOverrideExpires(t *testing.T) {
 	b := newTestNode(t, "n1", clusterState(t, "up n2 boot=b", "up n3 boot=c", "standby n2 for=20s"), Options{HasRecord: true})
 	b.becomeLeader()
 	b.advance(10*secs, "n2", "n3")
 	b.takeActions()
-	b.commit("standby n2 for=15s") // the operator has thought again
+	b.commit("standby n2 for=15s") // The operator replaces the override.
 	b.advance(14*secs, "n2", "n3")
 	wantCount(t, "ends of a wish that lasts", countLines(b.takeTrace(), "propose Expire"), 0)
 	b.advance(2*secs, "n2", "n3")
@@ -33,7 +34,7 @@ func TestTimedOverrideExpires(t *testing.T) {
 	wantCount(t, "ends by a leader that has followed before: the time ran on", countLines(b.takeTrace(), "propose Expire"), 1)
 }
 
-// advanceWithLease lets time pass as wait does, and answers every renewal.
+// advanceWithLease advances the time while granting every renewal, and returns the trace of the actions.
 func (b *testNode) advanceWithLease(d time.Duration) string {
 	out := ""
 	for end := b.now + d; b.now < end; {
@@ -46,7 +47,8 @@ func (b *testNode) advanceWithLease(d time.Duration) string {
 	return out
 }
 
-// TestUnmanagedFailuresAreDeferred: what fails while nobody is to touch a group is not reported, and is when that ends, if it is broken still.
+// TestUnmanagedFailuresAreDeferred checks that a failure of an unmanaged group is not reported until the group
+// is managed again, and then only if the resource is still failed.
 func TestUnmanagedFailuresAreDeferred(t *testing.T) {
 	for _, w := range []struct{ on, off string }{{"unmanage web", "manage web"}, {"maintenance n1", "standby n1 off"}} {
 		b := newTestNode(t, "n1", clusterState(t, "up n3 boot=c"), Options{HasRecord: true})
@@ -58,7 +60,7 @@ func TestUnmanagedFailuresAreDeferred(t *testing.T) {
 		if countLines(b.advanceWithLease(secs), "report MonitorFailed") == 0 {
 			t.Errorf("%s: what is still broken is not reported", w.off)
 		}
-		b.commit(w.on) // on its way when the hands are taken off: it is not said any more
+		b.commit(w.on) // A pending report is dropped when the group becomes unmanaged.
 		wantCount(t, w.on+" again: failures", countLines(b.advanceWithLease(2*secs), "report MonitorFailed"), 0)
 		b.runErr = ""
 		b.advanceWithLease(12 * secs)
@@ -80,8 +82,8 @@ func TestUnmanagedFailuresAreDeferred(t *testing.T) {
 	wantCount(t, "starts after it", countLines(b.advanceWithLease(3*secs), "start ip"), 1)
 }
 
-// TestOwnerIsNotFencedWhenManagedAgain: an owner whose daemon was stopped while nobody was to touch its group is not fenced for its old lease
-// when that ends and it is there.
+// TestOwnerIsNotFencedWhenManagedAgain checks that an owner whose daemon was stopped while its group was
+// unmanaged is not fenced for its old lease if it is back when the group becomes managed again.
 func TestOwnerIsNotFencedWhenManagedAgain(t *testing.T) {
 	for on, off := range map[string]string{"maintenance n2": "standby n2 off", "unmanage web": "manage web",
 		"maintenance n2 for=50s": ""} {

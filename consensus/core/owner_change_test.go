@@ -10,7 +10,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// configureWeb commits another list of resources of web.
+// configureWeb commits a configuration in which web has the given resources.
 func (b *testNode) configureWeb(resources string) {
 	b.t.Helper()
 	conf, err := scenario.ParseConfig("node n1 ipmi-1\nnode n2 ipmi-1\ngroup web n1,n2 " + resources + "\n")
@@ -22,8 +22,8 @@ func (b *testNode) configureWeb(resources string) {
 	}
 }
 
-// TestAddedInPlace: a resource that is added to a running group is written down, then started under the epoch that the group
-// has; nothing is stopped, and other intervals do nothing at all.
+// TestAddedInPlace checks that a resource that is added to a running group is recorded and then started under
+// the current epoch, without stopping anything. A change of on_fail alone starts and stops nothing.
 func TestAddedInPlace(t *testing.T) {
 	b := newTestNode(t, "n1", clusterState(t, "up n3 boot=c"), Options{HasRecord: true})
 	b.becomeOwner()
@@ -55,8 +55,8 @@ func TestAddedInPlace(t *testing.T) {
 	}
 }
 
-// TestAddedIsRestartedToo: what was added to a running group, and has run in it, is one of its resources: a restart of
-// the group starts it again.
+// TestAddedIsRestartedToo checks that an added resource becomes a regular part of its group once it has run, so
+// that a restart starts it too.
 func TestAddedIsRestartedToo(t *testing.T) {
 	s := format1State(t, "up n1 boot=old newest", "up n2 boot=b newest", "up n3 boot=c newest", "raise")
 	b := newTestNode(t, "n1", s, Options{HasRecord: true})
@@ -76,18 +76,19 @@ func TestAddedIsRestartedToo(t *testing.T) {
 	wantCount(t, "starts of the added one", countLines(d, "start ip:10.9.0.2"), 1)
 }
 
-// TestAddedNeedsLease: without the lease nothing is started, whatever the configuration adds (rule 6).
+// TestAddedNeedsLease checks that an added resource is not started without a lease (rule 6).
 func TestAddedNeedsLease(t *testing.T) {
 	b := newTestNode(t, "n1", clusterState(t, "up n3 boot=c"), Options{HasRecord: true})
 	b.becomeOwner()
 	b.takeActions()
-	b.advance(b.c.timing.Lease-b.c.timing.StopBudget+100*time.Millisecond, "n3") // no renewal is answered
+	b.advance(b.c.timing.Lease-b.c.timing.StopBudget+100*time.Millisecond, "n3") // No renewal is granted.
 	b.configureWeb("ip1,ip2")
 	b.advance(time.Second, "n3")
 	wantCount(t, "starts without a lease", countLines(b.takeTrace(), "start ip"), 0)
 }
 
-// commitSettled puts what the core says of changes into the log, and counts it.
+// commitSettled takes the recorded actions, commits the Settled reports among them and returns how many were
+// accepted.
 func (b *testNode) commitSettled() (n int) {
 	for _, a := range b.takeActions() {
 		if s, ok := a.(Send); ok && s.Msg.Report != nil {
@@ -101,8 +102,9 @@ func (b *testNode) commitSettled() (n int) {
 	return n
 }
 
-// TestChangedInPlace: what a new configuration takes out of a running group is stopped as it was, what it brings is started; both are written
-// down first, and only when the stop is verified does the log hear that nothing of it runs (rule 4).
+// TestChangedInPlace checks that a configuration change of a running group records both resource lists, stops
+// the removed resources with their old parameters and starts the new ones. Settled is reported only after the
+// stops are verified (rule 4).
 func TestChangedInPlace(t *testing.T) {
 	b := newTestNode(t, "n1", format1State(t, "up n3 boot=c"), Options{HasRecord: true})
 	b.becomeOwner()
@@ -111,7 +113,7 @@ func TestChangedInPlace(t *testing.T) {
 	b.advance(100*time.Millisecond, "n3")
 	b.takeActions()
 	b.holdRuns = true
-	b.configureWeb("ip2'") // ip1 goes, ip2 has another interface
+	b.configureWeb("ip2'") // ip1 is removed, and ip2 moves to another interface.
 	b.advance(100*time.Millisecond, "n3")
 	var order []string
 	for range 4 {
@@ -143,8 +145,9 @@ func TestChangedInPlace(t *testing.T) {
 	}
 }
 
-// TestChangeAfterCrash: a process that ended before it had begun with a change is followed by one that takes over what ran, and changes it
-// then; one that ended in the middle by one that stops all of it, since anything of both lists may run.
+// TestChangeAfterCrash checks how a process handles a configuration change after its predecessor has crashed.
+// If the change had not begun, it adopts the old resources and then applies the change. If it had begun, it
+// stops the whole group, because resources of both lists may be running.
 func TestChangeAfterCrash(t *testing.T) {
 	lines := []string{"up n1 boot=a uuid=1", "up n3 boot=c", "grant web n1", "started web"}
 	before := clusterState(t, lines...)
@@ -184,7 +187,8 @@ func TestChangeAfterCrash(t *testing.T) {
 	}
 }
 
-// TestOperatorRestarts: the whole group, in order, under the epoch that it has.
+// TestOperatorRestarts checks that an operator's restart stops and starts every resource of the group without
+// releasing it.
 func TestOperatorRestarts(t *testing.T) {
 	b := newTestNode(t, "n1", clusterState(t, "up n3 boot=c"), Options{HasRecord: true})
 	b.becomeOwner()
@@ -199,7 +203,8 @@ func TestOperatorRestarts(t *testing.T) {
 	wantCount(t, "releases", countLines(d, "Released"), 0)
 }
 
-// TestRunningGroupGetsLongerTimeouts: a group that runs has the longer times of a new configuration at once, and never shorter ones.
+// TestRunningGroupGetsLongerTimeouts checks that a running group gets a longer stop timeout from a new
+// configuration immediately, but keeps its old one instead of a shorter one.
 func TestRunningGroupGetsLongerTimeouts(t *testing.T) {
 	for stop, want := range map[string]time.Duration{"90s": 90 * time.Second, "2s": 10 * time.Second} {
 		b := newTestNode(t, "n1", clusterState(t, "up n3 boot=c"), Options{HasRecord: true})

@@ -9,8 +9,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestStartOfAddressExpiryWait: the wait for the addresses of a lost owner counts from the newest renewal only for a leader
-// that took it itself, and made the entry itself.
+// TestStartOfAddressExpiryWait checks that the wait for a lost owner's addresses counts from its newest renewal
+// only on the leader that accepted that renewal and created the Lapse entry.
 func TestStartOfAddressExpiryWait(t *testing.T) {
 	for name, c := range map[string]struct {
 		change func(*leaseFixture)
@@ -39,8 +39,8 @@ func TestStartOfAddressExpiryWait(t *testing.T) {
 	}
 }
 
-// TestAddressesExpireWithinTheLease: a node knows that its addresses are gone while its lease holds, and tells of it when
-// they are back.
+// TestAddressesExpireWithinTheLease checks that a node knows that its addresses have expired while its lease is
+// still valid, and logs that when they are restored.
 func TestAddressesExpireWithinTheLease(t *testing.T) {
 	conf, err := scenario.ParseConfig("node n1 ipmi-1\nnode n2 ipmi-1\ngroup web n1,n2 ip1^\n")
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// Fewer starts the longer a renewal takes, and never none for that alone.
+// TestConcurrencyLimit checks that the limit decreases as the renewal latency grows, and never falls below 1.
 func TestConcurrencyLimit(t *testing.T) {
 	last := maxStarts
 	for slow := time.Duration(0); slow < 10*secs; slow += 10 * time.Millisecond {
@@ -27,7 +27,8 @@ func TestConcurrencyLimit(t *testing.T) {
 	}
 }
 
-// However many groups come up or move at once, what is under way at a time is bounded: entries, starts and stops.
+// TestBurstIsBounded checks that the entries and the operations in flight stay within their limits when
+// hundreds of groups start or move at once.
 func TestBurstIsBounded(t *testing.T) {
 	w := newTestCluster(t)
 	c := manyGroups(256, 1)
@@ -55,14 +56,15 @@ func TestBurstIsBounded(t *testing.T) {
 	}
 }
 
-// A group that is alone is started with the first renewal that is answered, however long that took.
+// TestSingleStartIsNotPaced checks that a single group starts on the first lease grant, however long the
+// renewal took.
 func TestSingleStartIsNotPaced(t *testing.T) {
 	b := newTestNode(t, "n1", clusterState(t), Options{HasRecord: true})
 	b.becomeFollower()
 	b.commitReports()
 	b.commit("grant web n1")
 	b.advance(50*time.Millisecond, "n3")
-	b.now += 3 * secs // nothing was heard for long, and then the answer comes
+	b.now += 3 * secs // The lease grant arrives after a long delay.
 	b.holdRuns = true
 	b.grantRenewals()
 	if len(b.runs) != 1 {
@@ -70,7 +72,8 @@ func TestSingleStartIsNotPaced(t *testing.T) {
 	}
 }
 
-// Monitors that wait for their turn hold up nothing else: what is ordered for one group is begun with its entry.
+// TestRestartBypassesThrottledMonitors checks that a restart begins as soon as its entry is applied, even while
+// the group's health check is throttled.
 func TestRestartBypassesThrottledMonitors(t *testing.T) {
 	b := newTestNode(t, "n1", clusterState(t, "up n3 boot=c"), Options{HasRecord: true})
 	b.becomeOwner()
@@ -88,9 +91,9 @@ func TestRestartBypassesThrottledMonitors(t *testing.T) {
 	}
 	b.commit("started db")
 	b.holdRuns = true
-	b.step(Carrier{Interface: "eth0"}) // both are looked at after a while
+	b.step(Carrier{Interface: "eth0"}) // This schedules health checks of both groups.
 	b.grantRenewals()
-	b.now += 1700 * time.Millisecond // a node that comes so late looks at them one after the other
+	b.now += 1700 * time.Millisecond // After so late a step, only one check runs at a time.
 	b.step(Tick{})
 	if l := b.c.owner.byName["web"]; len(b.runs) != 1 || b.runs[0].Request.Group != "db" || !l.isMonitorDue(b.now) {
 		t.Fatalf("%+v, and the monitor of web is due: %t", b.runs, l.isMonitorDue(b.now))
@@ -101,7 +104,8 @@ func TestRestartBypassesThrottledMonitors(t *testing.T) {
 	}
 }
 
-// What a plan finds no room for is proposed as soon as there is some, and not after anything else has happened.
+// TestDeferredOpsAreProposedWhenPossible checks that a deferred operation is proposed as soon as there is
+// capacity, but is discarded once an unrelated entry has been applied.
 func TestDeferredOpsAreProposedWhenPossible(t *testing.T) {
 	sh := &shared{}
 	q := newProposalQueue(sh, func(state.Command) bool { return true })
@@ -133,7 +137,8 @@ func TestDeferredOpsAreProposedWhenPossible(t *testing.T) {
 	}
 }
 
-// An owner that has said that a group is stopped has time for another one, whenever the log takes that in.
+// TestQueuedReleaseIsRemembered checks that the queue remembers a release for its exact group and epoch before
+// the entry is committed, so that the owner can be given another stop.
 func TestQueuedReleaseIsRemembered(t *testing.T) {
 	q := newProposalQueue(&shared{}, func(state.Command) bool { return false })
 	q.enqueueReport("k", state.Released{Group: "web", Epoch: 5}, true)
@@ -143,7 +148,8 @@ func TestQueuedReleaseIsRemembered(t *testing.T) {
 	}
 }
 
-// Where there is little room, who was stopped gets it before others are.
+// TestRevokesAreProposedLast checks that grants are proposed before revokes when capacity is short, and that a
+// revoke that does not fit waits for the next plan.
 func TestRevokesAreProposedLast(t *testing.T) {
 	sh := &shared{}
 	q := newProposalQueue(sh, func(state.Command) bool { return true })

@@ -12,12 +12,13 @@ import (
 	"github.com/picket-ha/picket/heartbeat"
 )
 
-// stateWithOwnerN2 is a cluster in which n2 runs web.
+// stateWithOwnerN2 returns a cluster in which n2 runs web.
 func stateWithOwnerN2(t *testing.T) state.State {
 	return clusterState(t, "up n2 boot=b uuid=2", "up n3 boot=c", "grant web n2", "started web")
 }
 
-// beatWithoutPath is what n3 says of n2 when no path leads there from it: with what it hears off every path, if anything.
+// beatWithoutPath returns the heartbeat that n3 sends after five seconds without a path to n2. It calls
+// eachStep before every tick.
 func beatWithoutPath(t *testing.T, eachStep func(b *testNode)) heartbeat.Beat {
 	b := newTestNode(t, "n3", stateWithOwnerN2(t), Options{HasRecord: true})
 	b.step(Paths{[]heartbeat.Path{{Peer: "n1", Interface: "eth0"}}})
@@ -31,7 +32,8 @@ func beatWithoutPath(t *testing.T, eachStep func(b *testNode)) heartbeat.Beat {
 	return b.c.Heartbeat(b.now)
 }
 
-// simulateOwnerFailure plays the leader n1 to the end of owner n2, whose fence device works, beside what n3 says.
+// simulateOwnerFailure runs the leader n1 for 30 s after the owner n2 has stopped sending heartbeats. The fence
+// device of n2 works, and n3 keeps sending the silent nodes and links of beat.
 func simulateOwnerFailure(t *testing.T, beat heartbeat.Beat) *testNode {
 	b := newTestNode(t, "n1", stateWithOwnerN2(t), Options{HasRecord: true})
 	b.becomeLeader()
@@ -53,8 +55,8 @@ func simulateOwnerFailure(t *testing.T, beat heartbeat.Beat) *testNode {
 	return b
 }
 
-// TestVoterWithoutPathAbstains: a voter that has no path to a node neither hears it nor confirms its silence, and holds up no
-// proof of its death.
+// TestVoterWithoutPathAbstains checks that a voter without a path to a node neither confirms that the node is
+// silent nor blocks the confirmation of its fence.
 func TestVoterWithoutPathAbstains(t *testing.T) {
 	beat := beatWithoutPath(t, func(*testNode) {})
 	if !slices.Equal(beat.Silent, []ids.Node{"n2"}) || hasLinkTo(beat, "n2") {
@@ -69,8 +71,8 @@ func TestVoterWithoutPathAbstains(t *testing.T) {
 	}
 }
 
-// TestLeaderWithoutPathHandsOver: a leader that has no path to a node, which another one hears, gives the leadership to that one, and
-// not before it has led for a minute.
+// TestLeaderWithoutPathHandsOver checks that a leader without a path to a node transfers the leadership to a
+// voter that can reach the node, but only after it has led for a minute.
 func TestLeaderWithoutPathHandsOver(t *testing.T) {
 	b := newTestNode(t, "n1", clusterState(t, "up n2 boot=b", "up n3 boot=c"), Options{HasRecord: true})
 	b.step(Paths{[]heartbeat.Path{{Peer: "n2", Interface: "eth0"}}})
@@ -85,8 +87,8 @@ func TestLeaderWithoutPathHandsOver(t *testing.T) {
 	}
 }
 
-// TestOffPathHeartbeatBlocksFence: what a node hears of a boot blocks the proof of its death, also where no path to it is known; a
-// recording does not.
+// TestOffPathHeartbeatBlocksFence checks that a heartbeat from a boot blocks the confirmation of its fence even
+// if it arrives outside any known path, and that a replayed heartbeat does not.
 func TestOffPathHeartbeatBlocksFence(t *testing.T) {
 	beat := beatWithoutPath(t, func(b *testNode) { b.step(OffPath{From: "n2", Boot: "b", Seq: uint64(b.now)}) })
 	if len(beat.Silent) != 0 {

@@ -12,7 +12,7 @@ import (
 	"github.com/picket-ha/picket/heartbeat"
 )
 
-// newLeaderPreferringN2 is a cluster led by n1 whose group prefers n2. All are up.
+// newLeaderPreferringN2 returns the leader n1 of a cluster in which all nodes are up and web prefers n2.
 func newLeaderPreferringN2(t *testing.T) *testNode {
 	t.Helper()
 	conf, err := scenario.ParseConfig("node n1 ipmi-1\nnode n2 ipmi-1\nnode n3 ipmi-1\ngroup web n2,n1 ip1 failback\n")
@@ -27,7 +27,7 @@ func newLeaderPreferringN2(t *testing.T) *testNode {
 	return b
 }
 
-// logStuckAt makes n2 say that its log ends there.
+// logStuckAt returns a modifier that makes n2 always report the given applied index.
 func logStuckAt(at uint64) beatModifier {
 	return func(_ *testNode, hb *heartbeat.Beat) {
 		if hb.From == "n2" {
@@ -38,11 +38,11 @@ func logStuckAt(at uint64) beatModifier {
 
 func (b *testNode) owner() ids.Node { return b.s.Group("web").Owner.Node }
 
-// nodeFact is what the leader knows of a node now.
+// nodeFact returns the leader's current facts about node n.
 func (b *testNode) nodeFact(n ids.Node) plan.NodeFact { return b.c.lead.nodeFact(b.s.Node(n)) }
 
-// TestNodeWithStalledLogGetsNoGroup: a node that is heard and whose log stands still gets no group, from the first
-// moment on, and is not fenced for it. Once it stores the log again it is as good as any.
+// TestNodeWithStalledLogGetsNoGroup checks that a reachable node whose log has stalled is never granted a group
+// and is not fenced. It is eligible again once it stores the log.
 func TestNodeWithStalledLogGetsNoGroup(t *testing.T) {
 	b := newLeaderPreferringN2(t)
 	at := b.s.Index
@@ -66,7 +66,7 @@ func TestNodeWithStalledLogGetsNoGroup(t *testing.T) {
 	}
 }
 
-// TestShortLagMovesNothing: entries of the last moment are lacked by everybody.
+// TestShortLagMovesNothing checks that a node that lags only briefly, as every follower does, remains eligible.
 func TestShortLagMovesNothing(t *testing.T) {
 	b := newLeaderPreferringN2(t)
 	var old []uint64
@@ -81,12 +81,12 @@ func TestShortLagMovesNothing(t *testing.T) {
 	}
 }
 
-// TestLeaderDelayDoesNotCountAsLag: the time during which this process did not run makes nobody's log stand still, and a
-// process that has just started reads its own log first.
+// TestLeaderDelayDoesNotCountAsLag checks that a node's log does not count as stalled because of time in which
+// the leader did not run, or while a new process of that node replays its log.
 func TestLeaderDelayDoesNotCountAsLag(t *testing.T) {
 	b := newLeaderPreferringN2(t)
 	b.advanceWithBeats(secs, nil)
-	b.commit("standby n3") // which n2 cannot have yet
+	b.commit("standby n3") // n2 cannot have this entry yet.
 	b.now += 30 * secs
 	b.step(ProcessDelayed{By: 30 * secs})
 	if f := b.nodeFact("n2"); f.Lag >= b.c.timing.Dead || !f.IsReplicating(b.c.timing) {
@@ -103,7 +103,8 @@ func TestLeaderDelayDoesNotCountAsLag(t *testing.T) {
 	}
 }
 
-// TestUnresponsiveNodeCannotLeadOrVote: who does not answer raft is told at once from who does, and is shown neither the leadership nor a vote.
+// TestUnresponsiveNodeCannotLeadOrVote checks that a node that does not answer Raft messages immediately stops
+// being a candidate for the leadership and is not made a voter.
 func TestUnresponsiveNodeCannotLeadOrVote(t *testing.T) {
 	b := newLeaderPreferringN2(t)
 	b.advanceWithBeats(secs, nil)
@@ -125,7 +126,8 @@ func TestUnresponsiveNodeCannotLeadOrVote(t *testing.T) {
 	}
 }
 
-// TestStalledVoterDoesNotCountForQuorum: a voter whose log stands still does not hold the majority of those that stay.
+// TestStalledVoterDoesNotCountForQuorum checks that a voter whose log has stalled does not count toward the
+// quorum that remains after a shutdown.
 func TestStalledVoterDoesNotCountForQuorum(t *testing.T) {
 	b := newLeaderPreferringN2(t)
 	b.advanceWithBeats(secs, nil)

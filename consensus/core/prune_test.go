@@ -7,14 +7,14 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestMemoryIsBounded fences and mends one node for a long time: what a leader remembers beside the state
-// is bounded by what the state holds, and an attempt that is under way is not forgotten.
+// TestMemoryIsBounded checks that the leader's own data stays bounded while one node is repeatedly fenced and
+// rebooted, and that an attempt in progress is not pruned.
 func TestMemoryIsBounded(t *testing.T) {
 	b := newTestNode(t, "n1", clusterState(t, "up n3 boot=c uuid=3", "up n1 boot=a session=77", "up n2 boot=b0 uuid=2", "standby n1"), Options{HasRecord: true})
 	b.becomeLeader()
 	const rounds = 3 * state.MaxFences
 	for i := range rounds {
-		b.holdProposals = true // the planner's own steps do not come in between
+		b.holdProposals = true // Keep the planner's own proposals out of the log.
 		b.commit("intent n2 why=OPERATOR_FENCE op=ann")
 		b.commit("begin n2 exec=n1 dev=ipmi-1")
 		if n := len(b.c.exec.attempts); n == 0 {

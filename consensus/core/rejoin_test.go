@@ -5,8 +5,9 @@ import (
 	"time"
 )
 
-// TestRejoin: n2's disk is lost; it is removed and joined anew while another change of raft's servers is under way. The
-// server of the old n2 goes before the new one is a server: its votes and its log are lost.
+// TestRejoin checks the case in which n2 loses its disk, and is removed and admitted again while another change
+// of the Raft configuration is in progress. The old server must be removed before the new one is added, because
+// its votes and its log are lost.
 func TestRejoin(t *testing.T) {
 	b := newTestNode(t, "n1", clusterState(t, "up n2 boot=b", "up n3 boot=c", "mint d ttl=99999999999"), Options{HasRecord: true})
 	b.becomeLeader()
@@ -37,8 +38,8 @@ func TestRejoin(t *testing.T) {
 	}
 }
 
-// TestRejoinUnderAnotherLeader: the leader that saw n2 removed and admitted anew is gone before the server of the old
-// n2 is. The next one takes it out all the same, also when n2 has announced itself before it comes to that.
+// TestRejoinUnderAnotherLeader checks that a new leader removes the old server of a node that was removed and
+// admitted again under its predecessor, even if the node announces itself before the removal can begin.
 func TestRejoinUnderAnotherLeader(t *testing.T) {
 	b := newTestNode(t, "n1", clusterState(t, "up n2 boot=b", "up n3 boot=c", "mint d ttl=99999999999", "remove n2",
 		"admit n2 member eth0=10.0.0.2 tok=d"), Options{HasRecord: true})
@@ -55,8 +56,8 @@ func TestRejoinUnderAnotherLeader(t *testing.T) {
 	}
 }
 
-// After all nodes have restarted, the first leader applies the log again, including the removal of a node that has long
-// since joined again.
+// TestRejoinIsNotRepeatedAfterRestart checks that a leader that replays its log after all nodes have restarted
+// does not act on the removal of a node that has since joined again.
 func TestRejoinIsNotRepeatedAfterRestart(t *testing.T) {
 	b := newTestNode(t, "n1", clusterState(t, "up n2 boot=b", "up n3 boot=c", "mint d ttl=99999999999"), Options{HasRecord: true})
 	b.step(Leadership{Leader: "n1", Term: 2})

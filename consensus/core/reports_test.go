@@ -8,12 +8,13 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestRepeatedReportIsOneEntry: a report that tells how long ago something was differs each time that it is repeated. A
-// slow leader that took each for a new one would fall further behind the longer it takes.
+// TestRepeatedReportIsOneEntry checks that the repetitions of a report that contains an age become a single
+// entry, although their bytes differ. A slow leader that proposed each repetition would fall further and
+// further behind.
 func TestRepeatedReportIsOneEntry(t *testing.T) {
 	b := newTestNode(t, "n1", clusterState(t, "up n2 boot=b uuid=2", "grant web n2", "started web"), Options{})
 	b.becomeLeader()
-	b.advance(100 * time.Millisecond) // its own announcement
+	b.advance(100 * time.Millisecond) // Let the leader announce itself.
 	b.takeActions()
 	g := b.s.Group("web")
 	for ago := time.Second; ago < 5*time.Second; ago += time.Second {

@@ -17,8 +17,8 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// testCluster is a whole cluster of cores around one log, for what many groups cost: every message arrives, every
-// entry commits, every operation succeeds, all at once. n1 leads and owns nothing.
+// testCluster is a cluster of three cores that share one log, for measuring the cost of many groups. Messages,
+// commits and resource operations all succeed immediately. n1 is the leader and owns nothing.
 type testCluster struct {
 	t     testing.TB
 	now   time.Duration
@@ -27,20 +27,21 @@ type testCluster struct {
 	nodes []ids.Node
 	cores map[ids.Node]*Core
 	queue []func()
-	// spent is what each part has cost so far.
+	// spent holds the processor time that each node or activity has used so far.
 	spent map[string]time.Duration
 	count map[string]int
-	// inFlight is how many entries about groups, and how many operations, are under way; most is the largest number so far.
+	// inFlight counts the per-group entries and the operations in progress, and maxInFlight holds the peak
+	// values.
 	inFlight, maxInFlight map[string]int
 }
 
-// trackInFlight counts something that is under way until ends.
+// trackInFlight increments an in-flight counter and updates its peak.
 func (w *testCluster) trackInFlight(what string) {
 	w.inFlight[what]++
 	w.maxInFlight[what] = max(w.maxInFlight[what], w.inFlight[what])
 }
 
-// manyGroups is a configuration of n groups of some addresses each, all of which prefer n2.
+// manyGroups returns a configuration of n groups that prefer n2 and each have the given number of addresses.
 func manyGroups(n, addresses int) state.Config {
 	c := state.Config{Cluster: "prod", Nodes: []state.NodeConfig{{Name: "n1"}, {Name: "n2"}, {Name: "n3"}}}
 	c.Timing, _ = state.Profile("default")
@@ -104,7 +105,8 @@ func newTestCluster(t testing.TB) *testCluster {
 	return w
 }
 
-// threadCPUTime is the processor time that this thread has used: what else runs on the machine does not count.
+// threadCPUTime returns the processor time that the calling thread has used, which excludes other load on the
+// machine.
 func threadCPUTime() time.Duration {
 	var t unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_THREAD_CPUTIME_ID, &t); err != nil {
@@ -113,7 +115,7 @@ func threadCPUTime() time.Duration {
 	return time.Duration(t.Nano())
 }
 
-// step gives one event to one node.
+// step delivers one event to one node and queues the responses to its actions.
 func (w *testCluster) step(n ids.Node, ev Event) {
 	begin := threadCPUTime()
 	acts := w.cores[n].Step(w.now, ev)
@@ -159,7 +161,7 @@ func (w *testCluster) enqueue(n ids.Node, ev Event) {
 	w.queue = append(w.queue, func() { w.step(n, ev) })
 }
 
-// commit applies an entry as every node does, and hands it to all cores.
+// commit applies a command as a node would, and delivers the entry to all cores.
 func (w *testCluster) commit(cmd state.Command) {
 	b, err := state.Encode(state.Entry{At: w.now.Milliseconds(), Cmd: cmd})
 	if err != nil {
@@ -187,7 +189,8 @@ func (w *testCluster) commit(cmd state.Command) {
 	}
 }
 
-// advance lets time pass in ticks of 20 ms, with heartbeats; everything that follows happens at once.
+// advance advances the time by d in ticks of 20 ms, with heartbeats. It processes all resulting events after
+// each tick.
 func (w *testCluster) advance(d time.Duration) {
 	for end := w.now + d; w.now < end; {
 		w.now += 20 * time.Millisecond
@@ -212,7 +215,7 @@ func (w *testCluster) advance(d time.Duration) {
 	}
 }
 
-// countRunning counts the groups that run.
+// countRunning returns the number of started groups.
 func (w *testCluster) countRunning() int {
 	n := 0
 	for _, g := range w.s.Groups {
@@ -223,7 +226,7 @@ func (w *testCluster) countRunning() int {
 	return n
 }
 
-// apply puts a configuration in force and waits until all its groups run.
+// apply commits a configuration and waits until all of its groups are running.
 func (w *testCluster) apply(c state.Config) {
 	w.commit(state.ConfigSet{Base: w.s.Revision, Config: c, Operator: "op"})
 	for range 3000 {
@@ -235,8 +238,8 @@ func (w *testCluster) apply(c state.Config) {
 	w.t.Fatalf("only %d of %d groups run", w.countRunning(), len(c.Groups))
 }
 
-// BenchmarkMany is what a group costs from its grant to its being started, by how many groups there are: on the leader,
-// on the owner, on a third node, and for applying and checking the entries on each.
+// BenchmarkMany measures the cost per group from grant to start for different numbers of groups. It reports the
+// time on the leader, on the owner and on a third node, and the time to apply and check the entries.
 func BenchmarkMany(b *testing.B) {
 	for _, n := range []int{16, 64, 256} {
 		b.Run(fmt.Sprintf("%d-groups", n), func(b *testing.B) {
@@ -257,8 +260,8 @@ func BenchmarkMany(b *testing.B) {
 	}
 }
 
-// What one event costs a node must grow with what it changes, not with all there is. Allocations are counted, not time:
-// this computer may be busy.
+// TestCostOfAnEvent checks that the cost of an event depends on what it changes, and not on the total number of
+// groups. It counts allocations instead of time, because the test machine may be busy.
 func TestCostOfAnEvent(t *testing.T) {
 	cost := func(groups int, ev func(*testCluster) Event) float64 {
 		w := newTestCluster(t)

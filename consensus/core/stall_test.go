@@ -7,8 +7,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestStallDetector: the first long turn counts after disk_stall; those that end by themselves make room for others like
-// them, as far as the leases of the others allow, and for a while.
+// TestStallDetector checks that the first long turn is a stall after disk_stall, and that long turns that
+// complete raise the limit temporarily, as far as the leases of other nodes allow.
 func TestStallDetector(t *testing.T) {
 	fast, err := state.Profile("fast")
 	if err != nil {
@@ -36,8 +36,8 @@ func TestStallDetector(t *testing.T) {
 	bound(300 * time.Millisecond)
 }
 
-// TestMaxStall: in every profile a process that is ended for a standstill is back in time. A killed daemon takes 0.7 s:
-// 0.1 s until systemd starts it, and 0.6 s until it runs and has its lease.
+// TestMaxStall checks, for every timing profile, that a process that is killed for stalling is back in time. A
+// killed daemon needs 0.7 s: 0.1 s until systemd starts it, and 0.6 s until it is running and has its lease.
 func TestMaxStall(t *testing.T) {
 	for _, name := range []string{"fastest", "fast", "default", "cautious"} {
 		p, err := state.Profile(name)

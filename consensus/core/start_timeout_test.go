@@ -7,12 +7,13 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// TestSlowStart: a start that ran into its time has more at the next try on the same node, and one that failed has not.
+// TestSlowStart checks that a start that timed out gets more time at the next attempt on the same node, and
+// that a start that failed early does not.
 func TestSlowStart(t *testing.T) {
 	b := newTestNode(t, "n1", clusterState(t, "up n3 boot=c"), Options{HasRecord: true})
 	b.becomeFollower()
 	b.commitReports()
-	// try is a start that fails after a while, and returns the time that it was given.
+	// try runs a start that fails after the given time, and returns the timeout that the start had.
 	try := func(lasts time.Duration) (had time.Duration) {
 		t.Helper()
 		b.commit("grant web n1")

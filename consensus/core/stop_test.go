@@ -9,7 +9,7 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// TestStopFailedResets: what runs without a lease and cannot be stopped takes the machine with it.
+// TestStopFailedResets checks that a node resets itself if a group cannot be stopped and its lease has ended.
 func TestStopFailedResets(t *testing.T) {
 	b := newTestNode(t, "n1", clusterState(t, "up n3 boot=c"), Options{HasRecord: true})
 	b.becomeOwner()
@@ -31,8 +31,8 @@ func TestStopFailedResets(t *testing.T) {
 	}
 }
 
-// TestFailedStopIsRetried: a stop that fails is one that failed when all of its group's time is over; until then what was in
-// the way may go.
+// TestFailedStopIsRetried checks that a stop is retried, and counts as failed only after the group's whole stop
+// timeout, because the obstacle may disappear before then.
 func TestFailedStopIsRetried(t *testing.T) {
 	for _, goes := range []time.Duration{8 * secs, time.Hour} {
 		b := newOwningLeader(t)
@@ -60,8 +60,8 @@ func TestFailedStopIsRetried(t *testing.T) {
 	}
 }
 
-// TestStopIsExpeditedAtLeaseEnd: a stop that an operator has begun may take minutes. When the lease ends in the middle of it, what it
-// has begun is ended, and begun anew with the time that is left before the machine is reset.
+// TestStopIsExpeditedAtLeaseEnd checks that a stop with a timeout of minutes is interrupted when the lease is
+// about to end, and is restarted with the time that remains before the reset.
 func TestStopIsExpeditedAtLeaseEnd(t *testing.T) {
 	for _, stopping := range []bool{true, false} {
 		b := newTestNode(t, "n1", clusterState(t, "up n3 boot=c"), Options{HasRecord: true})
@@ -83,8 +83,8 @@ func TestStopIsExpeditedAtLeaseEnd(t *testing.T) {
 	}
 }
 
-// TestExpeditedStopAvoidsReset: a service that has to be killed at the end of its lease, with all the time that the stop has,
-// costs no reset where the word of it takes a tenth of the stop budget.
+// TestExpeditedStopAvoidsReset checks that a stop that uses its entire timeout at the end of the lease causes
+// no reset if its result takes a further tenth of the stop budget to arrive.
 func TestExpeditedStopAvoidsReset(t *testing.T) {
 	b := newTestNode(t, "n1", clusterState(t, "up n3 boot=c"), Options{HasRecord: true})
 	b.becomeOwner()

@@ -11,8 +11,8 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// TestStraysOfAnOldConfiguration: a daemon that comes back without a record stops what its boot owns by the
-// log, also where the configuration has changed meanwhile and names it no longer.
+// TestStraysOfAnOldConfiguration checks that a daemon without a record stops the resources that the log assigns
+// to its boot, even if the configuration no longer contains them.
 func TestStraysOfAnOldConfiguration(t *testing.T) {
 	for name, c := range map[string]struct {
 		conf string
@@ -49,7 +49,8 @@ func TestStraysOfAnOldConfiguration(t *testing.T) {
 	}
 }
 
-// TestStrayStopRights: without a record a node stops by full right only what the log says that its boot owns.
+// TestStrayStopRights checks that a node without a record stops a group with the rights of an owner only if the
+// log assigns the group to its boot.
 func TestStrayStopRights(t *testing.T) {
 	for name, c := range map[string]struct {
 		lines []string
@@ -87,7 +88,8 @@ func TestStrayStopRights(t *testing.T) {
 	}
 }
 
-// TestCleanupIsReportedToLeader: a starting node tells the leader what it still stops, until that has had its time.
+// TestCleanupIsReportedToLeader checks that a starting node repeatedly reports the strays that it is stopping,
+// until their stop timeout has passed.
 func TestCleanupIsReportedToLeader(t *testing.T) {
 	b := newTestNode(t, "n1", clusterState(t, "up n3 boot=c"), Options{})
 	b.holdRuns = true
@@ -101,7 +103,7 @@ func TestCleanupIsReportedToLeader(t *testing.T) {
 	wantCount(t, "after its stop_timeout", countLines(b.takeTrace(), "cleans"), 0)
 }
 
-// TestGrantWaitsForCleanUp: a group is not started beside a copy that a starting node is stopping.
+// TestGrantWaitsForCleanUp checks that a group is not granted while a starting node is stopping it as a stray.
 func TestGrantWaitsForCleanUp(t *testing.T) {
 	for name, ends := range map[string]func(*testNode){
 		"it announces itself": func(b *testNode) { b.commit("up n2 boot=b session=6"); b.advanceWithBeats(100*time.Millisecond, nil) },

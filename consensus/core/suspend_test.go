@@ -7,8 +7,9 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// TestResetAfterSuspendOutlastsLease: an owner that wakes after its lease resets at once and stops nothing; one that did not sleep, slept
-// for less, is in maintenance or owns nothing does not.
+// TestResetAfterSuspendOutlastsLease checks that an owner that resumes from suspend after its lease has ended
+// resets immediately, without stopping anything. A node does not reset if it was not suspended, was suspended
+// only briefly, is in maintenance mode or owns nothing.
 func TestResetAfterSuspendOutlastsLease(t *testing.T) {
 	for name, c := range map[string]struct {
 		gap, raw time.Duration

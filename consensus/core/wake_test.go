@@ -9,8 +9,8 @@ import (
 	"github.com/picket-ha/picket/consensus/plan"
 )
 
-// TestWakesInTimeToStop: an owner that hears nothing any more, and is woken when it wants to be and at no other time, begins to
-// stop what it runs at the very moment at which its lease ends less the stop budget.
+// TestWakesInTimeToStop checks that an isolated owner that is stepped only at the times that Wake returns
+// begins its stop exactly the stop budget before its lease ends.
 func TestWakesInTimeToStop(t *testing.T) {
 	b := newTestNode(t, "n1", clusterState(t, "up n2 boot=b uuid=2", "up n3 boot=c"), Options{HasRecord: true})
 	b.becomeOwner()
@@ -31,7 +31,8 @@ func TestWakesInTimeToStop(t *testing.T) {
 	}
 }
 
-// TestAgeFacts: every age among the facts grows with the time that passes, but for those that a heartbeat, an answer or an election ends.
+// TestAgeFacts checks that ageFacts increases every age in the facts, except those that a heartbeat, a Raft
+// response or an election ends.
 func TestAgeFacts(t *testing.T) {
 	stay := map[string]bool{"Lag": true, "Still": true, "Mute": true, "Wait": true, "Leaderless": true}
 	var fill, check func(v reflect.Value, name string)
@@ -47,7 +48,7 @@ func TestAgeFacts(t *testing.T) {
 			v.Set(reflect.MakeSlice(v.Type(), 1, 1))
 			fill(v.Index(0), "")
 		case v.Kind() == reflect.Bool:
-			v.SetBool(true) // silent, above all
+			v.SetBool(true) // Silent in particular must be set.
 		}
 	}
 	check = func(v reflect.Value, name string) {
@@ -69,8 +70,8 @@ func TestAgeFacts(t *testing.T) {
 	check(reflect.ValueOf(ageFacts(f, 2*time.Second)), "")
 }
 
-// TestSteadyLeaderDecidesRarely: at rest a leader decides when something happens, and otherwise every few seconds; with anything under
-// way, many times a second.
+// TestSteadyLeaderDecidesRarely checks that the leader of a steady cluster decides only every few seconds, and
+// many times per second while something is in progress.
 func TestSteadyLeaderDecidesRarely(t *testing.T) {
 	b := newTestNode(t, "n1", clusterState(t, "up n2 boot=b uuid=2", "up n3 boot=c"), Options{HasRecord: true})
 	b.sendBeat("n2", "b")

@@ -8,12 +8,12 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// dogFacts is a watchdog of hardware, 3 s and at most 4 s.
+// testWatchdog returns a hardware watchdog with a timeout of 3 s that fires after at most 4 s.
 func testWatchdog() *state.Watchdog {
 	return &state.Watchdog{Device: "/dev/watchdog0", Identity: "test", Timeout: 3 * secs, Longest: 4 * secs}
 }
 
-// guarded is cluster with a watchdog configured on n1, and a profile of fast.
+// stateWithWatchdog returns the state of clusterState with a watchdog configured on n1.
 func stateWithWatchdog(t *testing.T, lines ...string) state.State {
 	t.Helper()
 	s := clusterState(t)
@@ -27,7 +27,8 @@ func stateWithWatchdog(t *testing.T, lines ...string) state.State {
 	return s
 }
 
-// holds counts the actions of one kind since the last take, without taking them.
+// countWatchdogActions counts the recorded watchdog actions and returns the recorded resets, without taking the
+// actions.
 func (b *testNode) countWatchdogActions() (holds, feeds, relaxes int, resets []SelfReset) {
 	for _, a := range b.actions {
 		switch a := a.(type) {
@@ -52,7 +53,7 @@ func (b *testNode) wantWatchdogActions(what string, holds, feeds, relaxes, reset
 	}
 }
 
-// newIdleWatchdogNode brings the core to where its node is up, has declared its watchdog and owns nothing.
+// newIdleWatchdogNode returns a node that is up, has declared its watchdog and owns nothing.
 func newIdleWatchdogNode(t *testing.T, o Options) *testNode {
 	t.Helper()
 	o.HasRecord = true
@@ -66,7 +67,7 @@ func newIdleWatchdogNode(t *testing.T, o Options) *testNode {
 	return b
 }
 
-// newWatchdogOwner goes on to where it runs web.
+// newWatchdogOwner returns a node that runs web with its watchdog armed.
 func newWatchdogOwner(t *testing.T) *testNode {
 	t.Helper()
 	b := newIdleWatchdogNode(t, Options{})
@@ -83,11 +84,11 @@ func newWatchdogOwner(t *testing.T) *testNode {
 	return b
 }
 
-// TestArmedBeforeRenewal: a grant arms the watchdog first; the first renewal leaves after that, and a start needs
-// one that was sent later (rule 7).
+// TestArmedBeforeRenewal checks that a grant first arms the watchdog, and that the node neither renews its
+// lease nor starts anything before that (rule 7).
 func TestArmedBeforeRenewal(t *testing.T) {
 	b := newIdleWatchdogNode(t, Options{})
-	b.wantWatchdogActions("up, owning nothing", 0, 0, 0, 0) // taken before: it relaxed at the start
+	b.wantWatchdogActions("up, owning nothing", 0, 0, 0, 0) // The relax at startup has already been taken.
 	b.commit("grant web n1")
 	b.advance(300*time.Millisecond, "n3")
 	b.wantWatchdogActions("granted", 1, 0, 0, 0)
@@ -101,14 +102,15 @@ func TestArmedBeforeRenewal(t *testing.T) {
 	}
 }
 
-// TestRenewalBeforeArmingStartsNothing: the answer to a renewal that was sent before the loop left its free mode starts nothing.
+// TestRenewalBeforeArmingStartsNothing checks that a lease grant starts nothing if its renewal was sent while
+// the watchdog was still being fed without lease grants.
 func TestRenewalBeforeArmingStartsNothing(t *testing.T) {
 	b := newIdleWatchdogNode(t, Options{})
 	b.commit("grant web n1")
 	b.advance(50*time.Millisecond, "n3")
 	b.step(WatchdogReady{OK: true, At: b.now, Facts: testWatchdog()})
 	b.advance(50*time.Millisecond, "n3")
-	b.c.owner.watchdog.armedAt = b.now + 10*time.Millisecond // the loop left it later than the renewal was sent
+	b.c.owner.watchdog.armedAt = b.now + 10*time.Millisecond // Pretend that free feeding ended after the renewal was sent.
 	b.grantRenewals()
 	d := b.takeTrace()
 	wantCount(t, "starts", countLines(d, "start"), 0)
@@ -118,7 +120,8 @@ func TestRenewalBeforeArmingStartsNothing(t *testing.T) {
 	wantCount(t, "starts on the next one", countLines(b.takeTrace(), "start"), 1)
 }
 
-// TestWatchdogIsFedOnlyByGrants: one feed for every newer grant and for nothing else; at rest it is relaxed, once.
+// TestWatchdogIsFedOnlyByGrants checks that the watchdog is fed once for every newer lease grant and for
+// nothing else, and is relaxed once when nothing is running.
 func TestWatchdogIsFedOnlyByGrants(t *testing.T) {
 	b := newWatchdogOwner(t)
 	b.takeActions()
@@ -145,8 +148,8 @@ func TestWatchdogIsFedOnlyByGrants(t *testing.T) {
 	b.wantWatchdogActions("idle", 0, 0, 1, 0)
 }
 
-// TestIdleIsRelaxedWithoutQuorum: what stopped in time relaxes its watchdog although nobody hears of the
-// release: a node that runs nothing is not reset for want of a leader.
+// TestIdleIsRelaxedWithoutQuorum checks that a node that has stopped its group in time relaxes its watchdog
+// even if the release cannot be committed. A node that runs nothing must not be reset for lack of a leader.
 func TestIdleIsRelaxedWithoutQuorum(t *testing.T) {
 	b := newWatchdogOwner(t)
 	b.takeActions()
@@ -156,8 +159,8 @@ func TestIdleIsRelaxedWithoutQuorum(t *testing.T) {
 	wantCount(t, "stops", countLines(b.takeTrace(), "stop ip"), 1)
 }
 
-// TestAdoptsOnOwnGrant: over something that may run, the watchdog that the process before left running is opened
-// on the first own grant, not before, and in place of that feed (rule 13).
+// TestAdoptsOnOwnGrant checks that a restarted daemon whose groups may be running opens the watchdog only on
+// its first lease grant, and that the open replaces the feed for that grant (rule 13).
 func TestAdoptsOnOwnGrant(t *testing.T) {
 	s := stateWithWatchdog(t)
 	held := s.Config.Group("web").Resources
@@ -192,8 +195,8 @@ func TestAdoptsOnOwnGrant(t *testing.T) {
 	}
 }
 
-// TestAdoptFails: a watchdog that cannot be opened after a restart will strike: what runs under it is stopped
-// in order at once, and the log hears why.
+// TestAdoptFails checks that a restarted daemon that cannot open the watchdog, which will therefore fire,
+// immediately stops its groups gracefully, releases them and withdraws its declaration.
 func TestAdoptFails(t *testing.T) {
 	old := newWatchdogOwner(t)
 	b := newTestNode(t, "n1", old.s, Options{HasRecord: true, Record: []RunEntry{{Group: "web", Epoch: old.s.Group("web").Epoch,
@@ -214,7 +217,8 @@ func TestAdoptFails(t *testing.T) {
 	}
 }
 
-// TestArmFails: what was granted is given back, unstarted, once the log knows that there is no watchdog.
+// TestArmFails checks that a node whose watchdog cannot be armed gives its group back without starting it, once
+// the log shows that it has no watchdog.
 func TestArmFails(t *testing.T) {
 	b := newIdleWatchdogNode(t, Options{})
 	b.commit("grant web n1")
@@ -232,7 +236,8 @@ func TestArmFails(t *testing.T) {
 	}
 }
 
-// TestLostWatchdog: an owner whose watchdog is lost stops in order, and takes its declaration back.
+// TestLostWatchdog checks that an owner that loses its watchdog stops its group gracefully and withdraws its
+// declaration.
 func TestLostWatchdog(t *testing.T) {
 	b := newWatchdogOwner(t)
 	b.takeActions()
@@ -248,8 +253,8 @@ func TestLostWatchdog(t *testing.T) {
 	}
 }
 
-// TestPauseOrSuspendResetsWatchdogOwner: an owner that did not run for its watchdog's timeout, or whose machine slept, resets; an idle
-// node, and a slewed clock, do not.
+// TestPauseOrSuspendResetsWatchdogOwner checks that an owner resets itself if it did not run for its watchdog's
+// timeout or its machine was suspended. An idle node does not, and a slewed clock causes no reset.
 func TestPauseOrSuspendResetsWatchdogOwner(t *testing.T) {
 	for name, c := range map[string]struct {
 		boot, raw time.Duration
@@ -280,7 +285,8 @@ func TestPauseOrSuspendResetsWatchdogOwner(t *testing.T) {
 	}
 }
 
-// TestStopTooLong: what still runs at the end of its lease, in the middle of an orderly stop, resets the machine.
+// TestStopTooLong checks that a graceful stop that is still in progress at the end of the lease resets the
+// machine.
 func TestStopTooLong(t *testing.T) {
 	b := newWatchdogOwner(t)
 	b.takeActions()
@@ -300,8 +306,9 @@ func TestStopTooLong(t *testing.T) {
 	}
 }
 
-// TestWatchdogRemovedAndAddedWhileRunning: a watchdog that the configuration wants no more is fed by grants until nothing runs, and is
-// declared no more at once; one that it begins to want is armed on a grant, and counts from then on.
+// TestWatchdogRemovedAndAddedWhileRunning checks that a watchdog that is removed from the configuration is
+// still fed on lease grants while a group is running, and that it is declared and counts again when it is added
+// back.
 func TestWatchdogRemovedAndAddedWhileRunning(t *testing.T) {
 	b := newWatchdogOwner(t)
 	set := func(w *state.WatchdogConfig) {
@@ -334,8 +341,9 @@ func TestWatchdogRemovedAndAddedWhileRunning(t *testing.T) {
 	}
 }
 
-// TestStaleRenewalStreakRestarts: while nothing runs here, a streak of renewals that has been granted nothing for a whole lease is begun anew: the
-// leader gives no grant to an owner that it takes for deaf (rule 20). A group that was granted meanwhile would never start.
+// TestStaleRenewalStreakRestarts checks that a node on which nothing runs begins a new streak of renewals after
+// a whole lease period without a grant. The leader grants no lease to an owner that appears not to receive its
+// grants (rule 20), so a newly granted group would otherwise never start.
 func TestStaleRenewalStreakRestarts(t *testing.T) {
 	b := newIdleWatchdogNode(t, Options{})
 	conf := b.s.Config

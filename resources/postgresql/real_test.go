@@ -266,7 +266,7 @@ func TestPairLifecycle(t *testing.T) {
 
 	t.Log("an Include of which nothing is heard keeps the name until an Exclude has succeeded")
 	p.failIncludes = true
-	p.tendUntil("an Include is tried", func() bool { return p.sawEvent("every write") })
+	p.tendUntil("an Include is tried", func() bool { return p.sawEvent("is in sync") })
 	b.crash()
 	p.view.Owner, p.failExcludes, p.failIncludes = "a", true, false
 	if a.tend(); a.sql("show synchronous_standby_names") != `FIRST 1 ("b")` {

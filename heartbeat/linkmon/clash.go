@@ -22,16 +22,16 @@ import (
 )
 
 const (
-	// probeEvery is how often a NIC asks whether another machine has one of its addresses. The first probes come
+	// probeInterval is how often a NIC asks whether another machine has one of its addresses. The first probes come
 	// a second apart, as RFC 5227 section 2.1.1 has it before an address is used (PROBE_NUM, PROBE_MIN): a card that
 	// has just come up loses some.
-	probeEvery  = 10 * time.Second
-	firstProbes = 3
-	firstEvery  = time.Second
-	// again is the pause before a NIC that is not there, or was lost, is tried again.
-	again = time.Second
-	// maxProbes bounds the addresses of a NIC that are asked for.
-	maxProbes = 32
+	probeInterval        = 10 * time.Second
+	initialProbes        = 3
+	initialProbeInterval = time.Second
+	// retryInterval is the pause before a NIC that is not there, or was lost, is tried again.
+	retryInterval = time.Second
+	// maxProbedAddrs bounds the addresses of a NIC that are asked for.
+	maxProbedAddrs = 32
 )
 
 // Clash is another machine that uses what belongs to a NIC of this one.
@@ -53,7 +53,7 @@ type ClashOptions struct {
 	// OnClash hears of every packet that shows a clash: many times while it lasts. It must not block.
 	OnClash func(Clash)
 
-	inside func(func() error) error // for tests: another network namespace
+	inNamespace func(func() error) error // for tests: another network namespace
 }
 
 // WatchClashes listens to ARP (RFC 826) on an interface until ctx ends, and asks every 10 s whether
@@ -61,8 +61,8 @@ type ClashOptions struct {
 // this: the kernel's own duplicate detection (RFC 4862) does it. It returns nil; an error means that
 // this process may not listen.
 func WatchClashes(ctx context.Context, o ClashOptions) error {
-	if o.inside == nil {
-		o.inside = func(f func() error) error { return f() }
+	if o.inNamespace == nil {
+		o.inNamespace = func(f func() error) error { return f() }
 	}
 	for ctx.Err() == nil {
 		err := o.listen(ctx)
@@ -74,33 +74,33 @@ func WatchClashes(ctx context.Context, o ClashOptions) error {
 		}
 		select {
 		case <-ctx.Done():
-		case <-time.After(again):
+		case <-time.After(retryInterval):
 		}
 	}
 	return nil
 }
 
-// own is what a NIC has now, and what the machine has besides. Linux answers on any NIC for all of its addresses, and
+// localAddrs is what a NIC has now, and what the machine has besides. Linux answers on any NIC for all of its addresses, and
 // asks in the name of any (arp_ignore and arp_announce 0): with two NICs on one segment, or a VLAN, bridge or bond that
 // shares a MAC, a machine hears itself.
-type own struct {
-	index int
-	hw    net.HardwareAddr
-	addrs []netip.Addr // IPv4
-	macs  []string     // of all NICs
-	all   []netip.Addr // IPv4, of all NICs
+type localAddrs struct {
+	index    int
+	hw       net.HardwareAddr
+	nicIPs   []netip.Addr // IPv4
+	hostMACs []string     // of all NICs
+	hostIPs  []netip.Addr // IPv4, of all NICs
 }
 
-func (o ClashOptions) own() (own, error) {
-	var out own
-	err := o.inside(func() error {
+func (o ClashOptions) readLocalAddrs() (localAddrs, error) {
+	var out localAddrs
+	err := o.inNamespace(func() error {
 		nics, err := net.Interfaces()
 		if err != nil {
 			return err
 		}
 		var nic *net.Interface
 		for i, x := range nics {
-			if out.macs = append(out.macs, x.HardwareAddr.String()); x.Name == o.Interface {
+			if out.hostMACs = append(out.hostMACs, x.HardwareAddr.String()); x.Name == o.Interface {
 				nic = &nics[i]
 			}
 		}
@@ -113,8 +113,8 @@ func (o ClashOptions) own() (own, error) {
 		list, err := netlink.AddrList(nil, netlink.FAMILY_V4) // all at once: this is asked again and again
 		for _, a := range list {
 			if ip, ok := netip.AddrFromSlice(a.IP.To4()); ok {
-				if out.all = append(out.all, ip); a.LinkIndex == out.index {
-					out.addrs = append(out.addrs, ip)
+				if out.hostIPs = append(out.hostIPs, ip); a.LinkIndex == out.index {
+					out.nicIPs = append(out.nicIPs, ip)
 				}
 			}
 		}
@@ -128,13 +128,13 @@ func (o ClashOptions) own() (own, error) {
 
 // listen watches one life of the interface.
 func (o ClashOptions) listen(ctx context.Context) error {
-	is, err := o.own()
+	local, err := o.readLocalAddrs()
 	if err != nil {
 		return err
 	}
 	var conn *packet.Conn
-	err = o.inside(func() (err error) {
-		conn, err = packet.Listen(&net.Interface{Index: is.index, Name: o.Interface, HardwareAddr: is.hw}, packet.Raw, unix.ETH_P_ARP, nil)
+	err = o.inNamespace(func() (err error) {
+		conn, err = packet.Listen(&net.Interface{Index: local.index, Name: o.Interface, HardwareAddr: local.hw}, packet.Raw, unix.ETH_P_ARP, nil)
 		return err
 	})
 	if err != nil {
@@ -142,24 +142,24 @@ func (o ClashOptions) listen(ctx context.Context) error {
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	if err := tune(conn, is); err != nil {
+	if err := attachFilter(conn, local); err != nil {
 		return err
 	}
-	buf, next, asked := make([]byte, 256), time.Now(), 0 // next is also when a changed NIC is noticed
+	buf, next, probes := make([]byte, 256), time.Now(), 0 // next is also when a changed NIC is noticed
 	for ctx.Err() == nil {
 		if !time.Now().Before(next) {
-			now, err := o.own()
-			if err != nil || now.index != is.index {
+			current, err := o.readLocalAddrs()
+			if err != nil || current.index != local.index {
 				return err
 			}
-			if err := tune(conn, now); err != nil {
+			if err := attachFilter(conn, current); err != nil {
 				return err
 			}
-			is, next = now, time.Now().Add(probeEvery)
-			if asked++; asked < firstProbes {
-				next = time.Now().Add(firstEvery)
+			local, next = current, time.Now().Add(probeInterval)
+			if probes++; probes < initialProbes {
+				next = time.Now().Add(initialProbeInterval)
 			}
-			o.ask(conn, is)
+			o.sendProbes(conn, local)
 		}
 		if err := conn.SetReadDeadline(next); err != nil {
 			return err
@@ -171,12 +171,12 @@ func (o ClashOptions) listen(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if c, ok := clash(buf[:n], is); ok {
+		if c, ok := detectClash(buf[:n], local); ok {
 			// A service address may have moved this very moment: what counts is what the NIC has now.
-			if is, err = o.own(); err != nil {
+			if local, err = o.readLocalAddrs(); err != nil {
 				return err
 			}
-			if c, ok = clash(buf[:n], is); ok {
+			if c, ok = detectClash(buf[:n], local); ok {
 				c.Interface = o.Interface
 				o.OnClash(c)
 			}
@@ -185,11 +185,11 @@ func (o ClashOptions) listen(ctx context.Context) error {
 	return nil
 }
 
-// ask sends one probe for each address. A probe names no sender, so that it changes nobody's tables
+// sendProbes sends one probe for each address. A probe names no sender, so that it changes nobody's tables
 // (RFC 5227 section 1.1).
-func (o ClashOptions) ask(conn *packet.Conn, is own) {
-	for _, a := range is.addrs[:min(len(is.addrs), maxProbes)] {
-		p, err := arp.NewPacket(arp.OperationRequest, is.hw, netip.IPv4Unspecified(), make(net.HardwareAddr, 6), a)
+func (o ClashOptions) sendProbes(conn *packet.Conn, local localAddrs) {
+	for _, a := range local.nicIPs[:min(len(local.nicIPs), maxProbedAddrs)] {
+		p, err := arp.NewPacket(arp.OperationRequest, local.hw, netip.IPv4Unspecified(), make(net.HardwareAddr, 6), a)
 		if err != nil {
 			continue
 		}
@@ -197,7 +197,7 @@ func (o ClashOptions) ask(conn *packet.Conn, is own) {
 		if err != nil {
 			continue
 		}
-		f, err := (&ethernet.Frame{Destination: ethernet.Broadcast, Source: is.hw, EtherType: ethernet.EtherTypeARP, Payload: pb}).MarshalBinary()
+		f, err := (&ethernet.Frame{Destination: ethernet.Broadcast, Source: local.hw, EtherType: ethernet.EtherTypeARP, Payload: pb}).MarshalBinary()
 		if err == nil {
 			_, err = conn.WriteTo(f, &packet.Addr{HardwareAddr: ethernet.Broadcast})
 		}
@@ -208,22 +208,22 @@ func (o ClashOptions) ask(conn *packet.Conn, is own) {
 	}
 }
 
-// clash says what one received frame shows: another machine that uses an address of ours, or one with our hardware
+// detectClash says what one received frame shows: another machine that uses an address of ours, or one with our hardware
 // address. Nothing authenticates such a frame, so it is only reported to people.
-func clash(frame []byte, is own) (Clash, bool) {
+func detectClash(frame []byte, local localAddrs) (Clash, bool) {
 	var f ethernet.Frame
 	var p arp.Packet
 	if f.UnmarshalBinary(frame) != nil || f.EtherType != ethernet.EtherTypeARP || p.UnmarshalBinary(f.Payload) != nil || !p.SenderIP.Is4() {
 		return Clash{}, false
 	}
-	ours, same := slices.Contains(is.addrs, p.SenderIP), bytes.Equal(p.SenderHardwareAddr, is.hw)
-	if slices.Contains(is.macs, p.SenderHardwareAddr.String()) && slices.Contains(is.all, p.SenderIP) {
+	ownIP, ownMAC := slices.Contains(local.nicIPs, p.SenderIP), bytes.Equal(p.SenderHardwareAddr, local.hw)
+	if slices.Contains(local.hostMACs, p.SenderHardwareAddr.String()) && slices.Contains(local.hostIPs, p.SenderIP) {
 		return Clash{}, false // this machine, by whichever NIC
 	}
 	switch {
-	case ours && !same:
+	case ownIP && !ownMAC:
 		return Clash{Addr: p.SenderIP, MAC: p.SenderHardwareAddr.String()}, true
-	case same && !ours && !p.SenderIP.IsUnspecified():
+	case ownMAC && !ownIP && !p.SenderIP.IsUnspecified():
 		return Clash{Addr: p.SenderIP, MAC: p.SenderHardwareAddr.String(), SameMAC: true}, true
 	}
 	return Clash{}, false

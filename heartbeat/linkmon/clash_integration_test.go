@@ -29,7 +29,7 @@ func TestWatchClashes(t *testing.T) {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() {
-		done <- WatchClashes(ctx, ClashOptions{Interface: "eth0", Logger: slog.New(slog.DiscardHandler), OnClash: func(c Clash) { got <- c }, inside: a.Do})
+		done <- WatchClashes(ctx, ClashOptions{Interface: "eth0", Logger: slog.New(slog.DiscardHandler), OnClash: func(c Clash) { got <- c }, inNamespace: a.Do})
 	}()
 	select {
 	case c := <-got:
@@ -45,8 +45,8 @@ func TestWatchClashes(t *testing.T) {
 	}
 }
 
-// plugIn joins a machine's NIC to the bridge br0 of a switch.
-func plugIn(t *testing.T, sw, ns *testns.NS, name, addr, port string) {
+// connectToBridge joins a machine's NIC to the bridge br0 of a switch.
+func connectToBridge(t *testing.T, sw, ns *testns.NS, name, addr, port string) {
 	t.Helper()
 	testns.Veth(t, ns, name, addr, sw, port, "10.8.0.1/32")
 	p, err := sw.Link.LinkByName(port)
@@ -63,32 +63,32 @@ func plugIn(t *testing.T, sw, ns *testns.NS, name, addr, port string) {
 }
 
 // Two NICs of one machine on one segment answer for each other (arp_ignore 0): it is another machine that is named.
-func TestTwoNICs(t *testing.T) {
+func TestOwnSecondNICIsNotAClash(t *testing.T) {
 	t.Parallel()
 	a, other, sw := testns.New(t), testns.New(t), testns.New(t)
 	if err := sw.Link.LinkAdd(&netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: "br0"}}); err != nil {
 		t.Skipf("needs a bridge: %v", err)
 	}
 	sw.Up(t, "br0")
-	plugIn(t, sw, a, "eth0", "10.9.0.1/24", "p0")
-	plugIn(t, sw, a, "eth1", "10.9.0.2/24", "p1")
+	connectToBridge(t, sw, a, "eth0", "10.9.0.1/24", "p0")
+	connectToBridge(t, sw, a, "eth1", "10.9.0.2/24", "p1")
 	got := make(chan Clash, 100)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() {
 		done <- WatchClashes(ctx, ClashOptions{
-			Interface: "eth0",
-			Logger:    slog.New(slog.DiscardHandler),
-			OnClash:   func(c Clash) { got <- c },
-			inside:    a.Do,
+			Interface:   "eth0",
+			Logger:      slog.New(slog.DiscardHandler),
+			OnClash:     func(c Clash) { got <- c },
+			inNamespace: a.Do,
 		})
 	}()
 	select {
 	case c := <-got:
 		t.Errorf("%+v is this machine itself", c)
-	case <-time.After(firstProbes * firstEvery): // all that it asks before a long pause
+	case <-time.After(initialProbes * initialProbeInterval): // all that it asks before a long pause
 	}
-	plugIn(t, sw, other, "eth0", "10.9.0.1/24", "p2")
+	connectToBridge(t, sw, other, "eth0", "10.9.0.1/24", "p2")
 	l, err := other.Link.LinkByName("eth0")
 	if err != nil {
 		t.Fatal(err)
@@ -109,7 +109,7 @@ func TestTwoNICs(t *testing.T) {
 		if c.MAC != l.Attrs().HardwareAddr.String() {
 			t.Errorf("%+v is this machine itself", c)
 		}
-	case <-time.After(2 * probeEvery):
+	case <-time.After(2 * probeInterval):
 		t.Error("the clash was not told")
 	}
 	cancel()

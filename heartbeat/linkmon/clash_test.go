@@ -10,12 +10,12 @@ import (
 	"golang.org/x/net/bpf"
 )
 
-func TestClash(t *testing.T) {
+func TestDetectClash(t *testing.T) {
 	mine, other := net.HardwareAddr{2, 0, 0, 0, 0, 1}, net.HardwareAddr{2, 0, 0, 0, 0, 9}
 	a, b, none := netip.MustParseAddr("10.10.10.11"), netip.MustParseAddr("10.10.10.12"), netip.IPv4Unspecified()
 	// This machine's other NIC.
 	second, c2 := net.HardwareAddr{2, 0, 0, 0, 0, 2}, netip.MustParseAddr("10.10.10.13")
-	is := own{hw: mine, addrs: []netip.Addr{a}, macs: []string{mine.String(), second.String()}, all: []netip.Addr{a, c2}}
+	local := localAddrs{hw: mine, nicIPs: []netip.Addr{a}, hostMACs: []string{mine.String(), second.String()}, hostIPs: []netip.Addr{a, c2}}
 	for _, c := range []struct {
 		what string
 		hw   net.HardwareAddr
@@ -43,24 +43,24 @@ func TestClash(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got, ok := clash(f, is); got != c.want || ok != (c.want != Clash{}) {
+		if got, ok := detectClash(f, local); got != c.want || ok != (c.want != Clash{}) {
 			t.Errorf("%s: %+v, %v", c.what, got, ok)
 		}
-		if passes(t, is, f) != (c.ip == a || c.hw.String() == mine.String()) {
+		if filterAccepts(t, local, f) != (c.ip == a || c.hw.String() == mine.String()) {
 			t.Errorf("%s: the filter is wrong about it", c.what)
 		}
 		for n := range f { // a frame that was cut short shows nothing and breaks nothing
-			if _, ok := clash(f[:n], is); ok && n < 42 {
+			if _, ok := detectClash(f[:n], local); ok && n < 42 {
 				t.Errorf("%s: a frame of %d bytes counts", c.what, n)
 			}
 		}
 	}
 }
 
-// passes plays the filter of a socket as the kernel does.
-func passes(t *testing.T, is own, frame []byte) bool {
+// filterAccepts plays the filter of a socket as the kernel does.
+func filterAccepts(t *testing.T, local localAddrs, frame []byte) bool {
 	t.Helper()
-	raw, err := filter(is)
+	raw, err := buildFilter(local)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -77,17 +77,17 @@ func passes(t *testing.T, is own, frame []byte) bool {
 }
 
 func TestFilterOfManyAddresses(t *testing.T) {
-	is := own{hw: net.HardwareAddr{2, 0, 0, 0, 0, 1}}
+	local := localAddrs{hw: net.HardwareAddr{2, 0, 0, 0, 0, 1}}
 	f := make([]byte, 60)
-	for n := 1; n <= maxFiltered+1; n++ {
+	for n := 1; n <= maxFilteredAddrs+1; n++ {
 		a := netip.AddrFrom4([4]byte{10, 1, byte(n >> 8), byte(n)})
-		is.addrs = append(is.addrs, a)
-		copy(f[senderIP:], a.AsSlice())
-		if !passes(t, is, f) {
+		local.nicIPs = append(local.nicIPs, a)
+		copy(f[senderIPOffset:], a.AsSlice())
+		if !filterAccepts(t, local, f) {
 			t.Fatalf("address %d is not heard", n)
 		}
 	}
-	if raw, err := filter(own{hw: is.hw, addrs: is.addrs[:maxFiltered]}); err != nil || len(raw) > 4096 {
+	if raw, err := buildFilter(localAddrs{hw: local.hw, nicIPs: local.nicIPs[:maxFilteredAddrs]}); err != nil || len(raw) > 4096 {
 		t.Errorf("%d instructions: %v", len(raw), err)
 	}
 }

@@ -25,10 +25,10 @@ const (
 	MaxInterfaces = 64
 	// receiveBuffer is the size asked for each netlink socket's buffer, in bytes. A burst that
 	// still overflows it costs a new subscription, not an event.
-	receiveBuffer = 1 << 20
-	backlog       = 256
-	firstBackoff  = 50 * time.Millisecond
-	lastBackoff   = 2 * time.Second
+	receiveBuffer  = 1 << 20
+	updateQueueLen = 256
+	minBackoff     = 50 * time.Millisecond
+	maxBackoff     = 2 * time.Second
 )
 
 // Event is the state of one interface. It describes a state, not a step: two changes in quick
@@ -73,15 +73,15 @@ type Options struct {
 }
 
 type monitor struct {
-	opts  Options
-	ns    netns.NsHandle
-	told  []Event // last told, in the order of opts.Interfaces
-	index []int   // interface index at that time, 0 if absent
-	fresh []bool  // told holds an event
+	opts        Options
+	ns          netns.NsHandle
+	reported    []Event // last told, in the order of opts.Interfaces
+	indexes     []int   // interface index at that time, 0 if absent
+	hasReported []bool  // told holds an event
 }
 
-// errLost ends one subscription: the kernel dropped events or closed the socket.
-var errLost = errors.New("the kernel's link events were interrupted")
+// errSubscriptionLost ends one subscription: the kernel dropped events or closed the socket.
+var errSubscriptionLost = errors.New("the kernel's link events were interrupted")
 
 // Run watches until ctx ends and then returns nil. When a subscription breaks (ENOBUFS after a
 // burst, for one) it subscribes anew and reads everything again, so that no change is missed.
@@ -101,18 +101,18 @@ func Run(ctx context.Context, o Options) error {
 		m.opts.buffer = receiveBuffer
 	}
 	m.opts.Interfaces = slices.Clone(o.Interfaces)
-	m.told = make([]Event, len(o.Interfaces))
-	m.index = make([]int, len(o.Interfaces))
-	m.fresh = make([]bool, len(o.Interfaces))
-	backoff := firstBackoff
+	m.reported = make([]Event, len(o.Interfaces))
+	m.indexes = make([]int, len(o.Interfaces))
+	m.hasReported = make([]bool, len(o.Interfaces))
+	backoff := minBackoff
 	for ctx.Err() == nil {
 		began := time.Now()
 		err := m.watch(ctx)
 		if ctx.Err() != nil {
 			break
 		}
-		if time.Since(began) > lastBackoff {
-			backoff = firstBackoff
+		if time.Since(began) > maxBackoff {
+			backoff = minBackoff
 		}
 		o.Logger.Warn("the subscription to link events was interrupted; subscribing again",
 			"code", reason.NetworkWatchFailed, "error", err, "after", backoff)
@@ -120,7 +120,7 @@ func Run(ctx context.Context, o Options) error {
 		case <-ctx.Done():
 		case <-time.After(backoff):
 		}
-		backoff = min(2*backoff, lastBackoff)
+		backoff = min(2*backoff, maxBackoff)
 	}
 	return nil
 }
@@ -129,8 +129,8 @@ func Run(ctx context.Context, o Options) error {
 // kernel. So the order between the two sockets does not matter, and the next reading makes up for a lost message.
 func (m *monitor) watch(ctx context.Context) error {
 	done := make(chan struct{})
-	links := make(chan netlink.LinkUpdate, backlog)
-	addrs := make(chan netlink.AddrUpdate, backlog)
+	links := make(chan netlink.LinkUpdate, updateQueueLen)
+	addrs := make(chan netlink.AddrUpdate, updateQueueLen)
 	fail := func(err error) { m.opts.Logger.Debug("netlink subscription", "error", err) }
 	var ns *netns.NsHandle
 	if m.ns != netns.None() {
@@ -168,31 +168,31 @@ func (m *monitor) watch(ctx context.Context) error {
 	if err := m.readAll(h); err != nil {
 		return err
 	}
-	var later <-chan time.Time // when addresses are read that changed meanwhile
+	var addrTimer <-chan time.Time // when addresses are read that changed meanwhile
 	for {
 		changed := false
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-later:
+		case <-addrTimer:
 			changed = true
 		case u, ok := <-links:
 			if !ok {
-				return errLost
+				return errSubscriptionLost
 			}
-			changed = m.concerns(u.Attrs().Index, append(u.Attrs().AltNames, u.Attrs().Name)...)
+			changed = m.isRelevant(u.Attrs().Index, append(u.Attrs().AltNames, u.Attrs().Name)...)
 		case u, ok := <-addrs:
 			if !ok {
-				return errLost
+				return errSubscriptionLost
 			}
-			if later == nil && m.concerns(u.LinkIndex) {
-				later = time.After(m.pause())
+			if addrTimer == nil && m.isRelevant(u.LinkIndex) {
+				addrTimer = time.After(m.addrReadDelay())
 			}
 		}
 		if !changed {
 			continue
 		}
-		later = nil
+		addrTimer = nil
 		if err := m.readAll(h); err != nil {
 			return err
 		}
@@ -202,18 +202,18 @@ func (m *monitor) watch(ctx context.Context) error {
 	}
 }
 
-// If an interface has manyAddrs addresses, a change is read after gather, together with those that follow: the kernel
+// If an interface has coalesceThreshold addresses, a change is read after gather, together with those that follow: the kernel
 // gives the whole list only, and a thousand addresses that come one by one would have it read a thousand times.
 const (
-	manyAddrs = 64
-	gather    = 100 * time.Millisecond
+	coalesceThreshold = 64
+	coalesceDelay     = 100 * time.Millisecond
 )
 
-// pause is how long a change of addresses may wait. Links never wait.
-func (m *monitor) pause() time.Duration {
-	for _, e := range m.told {
-		if len(e.Addrs) >= manyAddrs {
-			return gather
+// addrReadDelay is how long a change of addresses may wait. Links never wait.
+func (m *monitor) addrReadDelay() time.Duration {
+	for _, e := range m.reported {
+		if len(e.Addrs) >= coalesceThreshold {
+			return coalesceDelay
 		}
 	}
 	return 0
@@ -224,43 +224,43 @@ func drain[T any](c <-chan T) {
 	}
 }
 
-// concerns says whether a message is about a listed interface. While one is absent, a message
+// isRelevant says whether a message is about a listed interface. While one is absent, a message
 // about an unknown index may be about it: the two sockets are not ordered.
-func (m *monitor) concerns(index int, names ...string) bool {
+func (m *monitor) isRelevant(index int, names ...string) bool {
 	listed := func(name string) bool { return slices.Contains(m.opts.Interfaces, name) }
-	return slices.Contains(m.index, index) || slices.ContainsFunc(names, listed) ||
-		(len(names) == 0 && slices.Contains(m.index, 0))
+	return slices.Contains(m.indexes, index) || slices.ContainsFunc(names, listed) ||
+		(len(names) == 0 && slices.Contains(m.indexes, 0))
 }
 
 // readAll reads every listed interface and tells what changed.
 func (m *monitor) readAll(h *netlink.Handle) error {
 	for i, name := range m.opts.Interfaces {
-		e, index, err := read(h, name)
+		e, index, err := readInterface(h, name)
 		if err != nil {
 			return err
 		}
-		m.index[i] = index
-		if m.fresh[i] && m.told[i].equal(e) {
+		m.indexes[i] = index
+		if m.hasReported[i] && m.reported[i].equal(e) {
 			continue
 		}
-		m.told[i], m.fresh[i] = e, true
-		told := e
-		told.Addrs, told.Tentative, told.Duplicate = slices.Clone(e.Addrs), slices.Clone(e.Tentative), slices.Clone(e.Duplicate)
-		m.opts.OnEvent(told)
+		m.reported[i], m.hasReported[i] = e, true
+		clone := e
+		clone.Addrs, clone.Tentative, clone.Duplicate = slices.Clone(e.Addrs), slices.Clone(e.Tentative), slices.Clone(e.Duplicate)
+		m.opts.OnEvent(clone)
 	}
 	return nil
 }
 
-// read returns the state of one interface. An interface that vanishes meanwhile is absent; a
+// readInterface returns the state of one interface. An interface that vanishes meanwhile is absent; a
 // listing that the kernel marks as interrupted (NLM_F_DUMP_INTR) is repeated a few times.
-func read(h *netlink.Handle, name string) (Event, int, error) {
-	gone := Event{Interface: name}
+func readInterface(h *netlink.Handle, name string) (Event, int, error) {
+	absent := Event{Interface: name}
 	var err error
 	for range 5 {
 		var link netlink.Link
 		link, err = h.LinkByName(name)
 		if _, missing := errors.AsType[netlink.LinkNotFoundError](err); missing || errors.Is(err, unix.ENODEV) {
-			return gone, 0, nil
+			return absent, 0, nil
 		}
 		if err != nil {
 			continue
@@ -268,19 +268,19 @@ func read(h *netlink.Handle, name string) (Event, int, error) {
 		var addrs []netlink.Addr
 		addrs, err = h.AddrList(link, netlink.FAMILY_ALL)
 		if errors.Is(err, unix.ENODEV) {
-			return gone, 0, nil
+			return absent, 0, nil
 		}
 		if err != nil {
 			continue
 		}
-		e := describe(link.Attrs(), addrs)
+		e := newEvent(link.Attrs(), addrs)
 		e.Interface = name // which may be an alternative name of it
 		return e, link.Attrs().Index, nil
 	}
-	return gone, 0, fmt.Errorf("cannot read interface %s: %w", name, err)
+	return absent, 0, fmt.Errorf("cannot read interface %s: %w", name, err)
 }
 
-func describe(a *netlink.LinkAttrs, addrs []netlink.Addr) Event {
+func newEvent(a *netlink.LinkAttrs, addrs []netlink.Addr) Event {
 	e := Event{Interface: a.Name, Present: true, Up: a.Flags&net.FlagUp != 0}
 	oper := a.OperState == netlink.OperUp || a.OperState == netlink.OperUnknown
 	e.Carrier = e.Up && a.RawFlags&unix.IFF_LOWER_UP != 0 && oper
@@ -308,31 +308,31 @@ func describe(a *netlink.LinkAttrs, addrs []netlink.Addr) Event {
 	return e
 }
 
-// Unusable says why an address that is on an interface cannot be bound, in the network namespace of
+// CheckAddrUsable says why an address that is on an interface cannot be bound, in the network namespace of
 // the calling thread: nil where nothing of the kind is known.
-func Unusable(iface string, addr netip.Addr) error {
+func CheckAddrUsable(iface string, addr netip.Addr) error {
 	h, err := netlink.NewHandle(unix.NETLINK_ROUTE)
 	if err != nil {
 		return nil
 	}
 	defer h.Close()
-	e, _, err := read(h, iface)
+	e, _, err := readInterface(h, iface)
 	if err != nil {
 		return nil
 	}
-	return e.Unusable(addr)
+	return e.CheckAddrUsable(addr)
 }
 
-// Unusable says why an address of the event's interface cannot be used: duplicate address detection
+// CheckAddrUsable says why an address of the event's interface cannot be used: duplicate address detection
 // goes on or has failed. nil: nothing is known against it.
-func (e Event) Unusable(addr netip.Addr) error {
-	is := func(p netip.Prefix) bool { return p.Addr() == addr }
-	if i := slices.IndexFunc(e.Duplicate, is); i >= 0 {
+func (e Event) CheckAddrUsable(addr netip.Addr) error {
+	matches := func(p netip.Prefix) bool { return p.Addr() == addr }
+	if i := slices.IndexFunc(e.Duplicate, matches); i >= 0 {
 		return fmt.Errorf("another machine on %s also has the address %s (duplicate address detection failed): "+
 			"change the address of one of them, then run on this node: ip addr del %s dev %s; ip addr add %s dev %s",
 			e.Interface, addr, e.Duplicate[i], e.Interface, e.Duplicate[i], e.Interface)
 	}
-	if slices.ContainsFunc(e.Tentative, is) {
+	if slices.ContainsFunc(e.Tentative, matches) {
 		return fmt.Errorf("%s on %s is tentative: duplicate address detection is still in progress", addr, e.Interface)
 	}
 	return nil

@@ -22,8 +22,8 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// start runs a monitor in a namespace and returns its events.
-func start(t *testing.T, ns *testns.NS, names ...string) <-chan Event {
+// startMonitor runs a monitor in a namespace and returns its events.
+func startMonitor(t *testing.T, ns *testns.NS, names ...string) <-chan Event {
 	t.Helper()
 	events := make(chan Event, 1000)
 	ctx, cancel := context.WithCancel(context.Background())
@@ -54,39 +54,39 @@ func TestCarrierAndAddresses(t *testing.T) {
 	t.Parallel()
 	a, b := testns.New(t), testns.New(t)
 	testns.Veth(t, a, "eth0", "10.1.0.1/24", b, "far0", "10.1.0.2/24")
-	events := start(t, a, "eth0", "eth9")
+	events := startMonitor(t, a, "eth0", "eth9")
 	has := func(e Event, p string) bool { return slices.Contains(e.Addrs, netip.MustParsePrefix(p)) }
-	await(t, events, "eth0", "the first state", func(e Event) bool { return e.Present && e.Up && e.Carrier && has(e, "10.1.0.1/24") })
-	await(t, events, "eth9", "an absent interface", func(e Event) bool { return !e.Present && !e.Up && !e.Carrier })
+	awaitEvent(t, events, "eth0", "the first state", func(e Event) bool { return e.Present && e.Up && e.Carrier && has(e, "10.1.0.1/24") })
+	awaitEvent(t, events, "eth9", "an absent interface", func(e Event) bool { return !e.Present && !e.Up && !e.Carrier })
 
 	began := time.Now()
 	b.Down(t, "far0")
-	await(t, events, "eth0", "carrier loss by the far end", func(e Event) bool { return e.Up && !e.Carrier })
+	awaitEvent(t, events, "eth0", "carrier loss by the far end", func(e Event) bool { return e.Up && !e.Carrier })
 	t.Logf("carrier loss told after %v", time.Since(began))
 	b.Up(t, "far0")
-	await(t, events, "eth0", "carrier return", func(e Event) bool { return e.Up && e.Carrier })
+	awaitEvent(t, events, "eth0", "carrier return", func(e Event) bool { return e.Up && e.Carrier })
 
 	a.AddrAdd(t, "eth0", "10.1.0.9/24")
-	await(t, events, "eth0", "a new address", func(e Event) bool { return has(e, "10.1.0.9/24") && has(e, "10.1.0.1/24") })
+	awaitEvent(t, events, "eth0", "a new address", func(e Event) bool { return has(e, "10.1.0.9/24") && has(e, "10.1.0.1/24") })
 	a.AddrDel(t, "eth0", "10.1.0.1/24")
-	await(t, events, "eth0", "a lost address", func(e Event) bool { return !has(e, "10.1.0.1/24") })
+	awaitEvent(t, events, "eth0", "a lost address", func(e Event) bool { return !has(e, "10.1.0.1/24") })
 
 	a.Down(t, "eth0")
-	await(t, events, "eth0", "down", func(e Event) bool { return e.Present && !e.Up && !e.Carrier })
+	awaitEvent(t, events, "eth0", "down", func(e Event) bool { return e.Present && !e.Up && !e.Carrier })
 	a.Del(t, "eth0")
-	await(t, events, "eth0", "gone", func(e Event) bool { return !e.Present && len(e.Addrs) == 0 })
+	awaitEvent(t, events, "eth0", "gone", func(e Event) bool { return !e.Present && len(e.Addrs) == 0 })
 	testns.Veth(t, a, "eth0", "10.1.0.1/24", b, "far0", "10.1.0.2/24")
-	await(t, events, "eth0", "back with another index", func(e Event) bool { return e.Carrier && has(e, "10.1.0.1/24") })
+	awaitEvent(t, events, "eth0", "back with another index", func(e Event) bool { return e.Carrier && has(e, "10.1.0.1/24") })
 	testns.Veth(t, a, "eth9", "10.2.0.1/24", b, "far9", "10.2.0.2/24")
-	await(t, events, "eth9", "an interface that did not exist at start", func(e Event) bool { return e.Carrier && has(e, "10.2.0.1/24") })
+	awaitEvent(t, events, "eth9", "an interface that did not exist at start", func(e Event) bool { return e.Carrier && has(e, "10.2.0.1/24") })
 }
 
-// TestStorm makes more changes than anybody reads and wants the last state told.
-func TestStorm(t *testing.T) {
+// TestEventBurst makes more changes than anybody reads and wants the last state told.
+func TestEventBurst(t *testing.T) {
 	t.Parallel()
 	a, b := testns.New(t), testns.New(t)
 	testns.Veth(t, a, "eth0", "10.1.0.1/24", b, "far0", "10.1.0.2/24")
-	events := start(t, a, "eth0")
+	events := startMonitor(t, a, "eth0")
 	for range 150 {
 		b.Down(t, "far0")
 		b.Up(t, "far0")
@@ -94,7 +94,7 @@ func TestStorm(t *testing.T) {
 	b.Down(t, "far0")
 	a.AddrAdd(t, "eth0", "10.1.0.77/24")
 	mark := netip.MustParsePrefix("10.1.0.77/24")
-	await(t, events, "eth0", "the last state", func(e Event) bool { return !e.Carrier && slices.Contains(e.Addrs, mark) })
+	awaitEvent(t, events, "eth0", "the last state", func(e Event) bool { return !e.Carrier && slices.Contains(e.Addrs, mark) })
 }
 
 // TestOverflow makes the kernel drop events (ENOBUFS) and wants a new subscription to mend it.
@@ -103,7 +103,7 @@ func TestOverflow(t *testing.T) {
 	a, b := testns.New(t), testns.New(t)
 	testns.Veth(t, a, "eth0", "10.1.0.1/24", b, "far0", "10.1.0.2/24")
 	log := &testlog.Log{}
-	hold, told := make(chan struct{}), make(chan struct{}, 1)
+	hold, blocked := make(chan struct{}), make(chan struct{}, 1)
 	events := make(chan Event, 1000)
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
@@ -117,14 +117,14 @@ func TestOverflow(t *testing.T) {
 			OnEvent: func(e Event) {
 				if first {
 					first = false
-					told <- struct{}{}
+					blocked <- struct{}{}
 					<-hold
 				}
 				events <- e
 			},
 		})
 	}()
-	<-told
+	<-blocked
 	// More than channel and socket hold while nobody reads.
 	for i := range 600 {
 		addr := fmt.Sprintf("10.9.%d.%d/32", i/250, i%250+1)
@@ -134,12 +134,12 @@ func TestOverflow(t *testing.T) {
 	a.AddrAdd(t, "eth0", "10.1.0.77/24")
 	close(hold)
 	mark := netip.MustParsePrefix("10.1.0.77/24")
-	await(t, events, "eth0", "the state after the overflow", func(e Event) bool { return slices.Contains(e.Addrs, mark) })
+	awaitEvent(t, events, "eth0", "the state after the overflow", func(e Event) bool { return slices.Contains(e.Addrs, mark) })
 	wait.Until(t, 5*time.Second, "an overflow, or nothing is tested", func() bool {
 		return strings.Contains(log.String(), "subscribing again")
 	})
 	b.Down(t, "far0")
-	await(t, events, "eth0", "a change after the overflow", func(e Event) bool { return !e.Carrier })
+	awaitEvent(t, events, "eth0", "a change after the overflow", func(e Event) bool { return !e.Carrier })
 	cancel()
 	if err := <-done; err != nil {
 		t.Error(err)
@@ -152,12 +152,12 @@ func TestDuplicateAddress(t *testing.T) {
 	t.Parallel()
 	a, b := testns.New(t), testns.New(t)
 	testns.Veth(t, a, "eth0", "fd00:1::1/64", b, "far0", "fd00:1::2/64")
-	events := start(t, a, "eth0")
-	one, two, tree := netip.MustParsePrefix("fd00:1::1/64"), netip.MustParsePrefix("fd00:1::2/64"), netip.MustParsePrefix("fd00:1::3/64")
-	await(t, events, "eth0", "a good address", func(e Event) bool {
-		return slices.Contains(e.Addrs, one) && !slices.Contains(e.Tentative, one) && e.Unusable(one.Addr()) == nil
+	events := startMonitor(t, a, "eth0")
+	one, two, three := netip.MustParsePrefix("fd00:1::1/64"), netip.MustParsePrefix("fd00:1::2/64"), netip.MustParsePrefix("fd00:1::3/64")
+	awaitEvent(t, events, "eth0", "a good address", func(e Event) bool {
+		return slices.Contains(e.Addrs, one) && !slices.Contains(e.Tentative, one) && e.CheckAddrUsable(one.Addr()) == nil
 	})
-	await(t, start(t, b, "far0"), "far0", "the far end's address", func(e Event) bool {
+	awaitEvent(t, startMonitor(t, b, "far0"), "far0", "the far end's address", func(e Event) bool {
 		return slices.Contains(e.Addrs, two) && len(e.Tentative) == 0
 	})
 	// The monitor reads the current state, so it may miss a state that lasts only until the far end answers the first
@@ -171,8 +171,8 @@ func TestDuplicateAddress(t *testing.T) {
 	setProbes("200")
 	b.AddrDel(t, "far0", two.String())
 	a.AddrAdd(t, "eth0", two.String())
-	await(t, events, "eth0", "the tentative address", func(e Event) bool {
-		err := e.Unusable(two.Addr())
+	awaitEvent(t, events, "eth0", "the tentative address", func(e Event) bool {
+		err := e.CheckAddrUsable(two.Addr())
 		return slices.Contains(e.Tentative, two) && err != nil && strings.Contains(err.Error(), "is tentative")
 	})
 	far, err := b.Link.LinkByName("far0")
@@ -183,17 +183,17 @@ func TestDuplicateAddress(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	await(t, events, "eth0", "the duplicate", func(e Event) bool {
-		err := e.Unusable(two.Addr())
+	awaitEvent(t, events, "eth0", "the duplicate", func(e Event) bool {
+		err := e.CheckAddrUsable(two.Addr())
 		return slices.Contains(e.Duplicate, two) && !slices.Contains(e.Tentative, two) && err != nil &&
 			strings.HasPrefix(err.Error(), "another machine on eth0 also has the address fd00:1::2")
 	})
 	setProbes("1")
-	a.AddrAdd(t, "eth0", tree.String())
-	await(t, events, "eth0", "an address that nobody has", func(e Event) bool {
-		return slices.Contains(e.Addrs, tree) && e.Unusable(tree.Addr()) == nil
+	a.AddrAdd(t, "eth0", three.String())
+	awaitEvent(t, events, "eth0", "an address that nobody has", func(e Event) bool {
+		return slices.Contains(e.Addrs, three) && e.CheckAddrUsable(three.Addr()) == nil
 	})
-	err = a.Do(func() error { return Unusable("eth0", two.Addr()) })
+	err = a.Do(func() error { return CheckAddrUsable("eth0", two.Addr()) })
 	if err == nil || !strings.Contains(err.Error(), "ip addr del fd00:1::2/64 dev eth0") {
 		t.Errorf("asked directly: %v", err)
 	}
@@ -204,8 +204,8 @@ func TestAlternativeName(t *testing.T) {
 	t.Parallel()
 	a, b := testns.New(t), testns.New(t)
 	testns.Veth(t, a, "eth0", "10.1.0.1/24", b, "far0", "10.1.0.2/24")
-	events := start(t, a, "svc0")
-	await(t, events, "svc0", "an absent interface", func(e Event) bool { return !e.Present })
+	events := startMonitor(t, a, "svc0")
+	awaitEvent(t, events, "svc0", "an absent interface", func(e Event) bool { return !e.Present })
 	l, err := a.Link.LinkByName("eth0")
 	if err != nil {
 		t.Fatal(err)
@@ -213,9 +213,9 @@ func TestAlternativeName(t *testing.T) {
 	if err := a.Link.LinkAddAltName(l, "svc0"); err != nil {
 		t.Skipf("this kernel gives no alternative names: %v", err)
 	}
-	await(t, events, "svc0", "its new name", func(e Event) bool { return e.Present && e.Carrier && len(e.Addrs) > 0 })
+	awaitEvent(t, events, "svc0", "its new name", func(e Event) bool { return e.Present && e.Carrier && len(e.Addrs) > 0 })
 	if err := a.Link.LinkDelAltName(l, "svc0"); err != nil {
 		t.Fatal(err)
 	}
-	await(t, events, "svc0", "the loss of its name", func(e Event) bool { return !e.Present })
+	awaitEvent(t, events, "svc0", "the loss of its name", func(e Event) bool { return !e.Present })
 }

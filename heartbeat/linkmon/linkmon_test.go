@@ -11,15 +11,15 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// await takes events until one of the interface fits.
-func await(t *testing.T, events <-chan Event, name, what string, fits func(Event) bool) Event {
+// awaitEvent takes events until one of the interface fits.
+func awaitEvent(t *testing.T, events <-chan Event, name, what string, match func(Event) bool) Event {
 	t.Helper()
 	deadline := time.After(5 * time.Second)
 	var last []Event
 	for {
 		select {
 		case e := <-events:
-			if e.Interface == name && fits(e) {
+			if e.Interface == name && match(e) {
 				return e
 			}
 			last = append(last, e)
@@ -29,7 +29,7 @@ func await(t *testing.T, events <-chan Event, name, what string, fits func(Event
 	}
 }
 
-func TestOptions(t *testing.T) {
+func TestInvalidOptions(t *testing.T) {
 	l := slog.New(slog.DiscardHandler)
 	for name, o := range map[string]Options{
 		"no interfaces": {Logger: l, OnEvent: func(Event) {}},
@@ -50,7 +50,7 @@ func TestOwnNamespace(t *testing.T) {
 	go func() {
 		done <- Run(ctx, Options{Interfaces: []string{"lo"}, Logger: slog.New(slog.DiscardHandler), OnEvent: func(e Event) { events <- e }})
 	}()
-	await(t, events, "lo", "loopback", func(e Event) bool { return e.Present })
+	awaitEvent(t, events, "lo", "loopback", func(e Event) bool { return e.Present })
 	cancel()
 	if err := <-done; err != nil {
 		t.Error(err)

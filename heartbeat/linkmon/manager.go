@@ -58,20 +58,20 @@ func ManagerOf(name string) Manager {
 	if err != nil {
 		return Manager{}
 	}
-	return managerOf("/", i.Name, i.Index)
+	return detectManager("/", i.Name, i.Index)
 }
 
-// managerOf reads the state files below root: systemd's of each link (sd-network, src/libsystemd), NetworkManager's of
+// detectManager reads the state files below root: systemd's of each link (sd-network, src/libsystemd), NetworkManager's of
 // each device (nm-config.c, DEVICE_RUN_STATE_KEYFILE), and ifupdown's list of what is up (ifup(8), FILES).
-func managerOf(root, name string, index int) Manager {
-	at := strconv.Itoa(index)
-	if file := setting(text(root, "run/systemd/netif/links", at), "", "NETWORK_FILE"); file != "" {
-		return Manager{Program: Networkd, File: file, Keeps: keeps(root, file)}
+func detectManager(root, name string, index int) Manager {
+	indexName := strconv.Itoa(index)
+	if file := lookupSetting(readFileOrEmpty(root, "run/systemd/netif/links", indexName), "", "NETWORK_FILE"); file != "" {
+		return Manager{Program: Networkd, File: file, Keeps: keepsForeignAddrs(root, file)}
 	}
-	if setting(text(root, "run/NetworkManager/devices", at), "device", "managed") == "true" {
+	if lookupSetting(readFileOrEmpty(root, "run/NetworkManager/devices", indexName), "device", "managed") == "true" {
 		return Manager{Program: NetworkManager}
 	}
-	for line := range strings.Lines(text(root, "run/network/ifstate")) {
+	for line := range strings.Lines(readFileOrEmpty(root, "run/network/ifstate")) {
 		if up, _, _ := strings.Cut(strings.TrimSpace(line), "="); up == name {
 			return Manager{Program: Ifupdown}
 		}
@@ -79,9 +79,9 @@ func managerOf(root, name string, index int) Manager {
 	return Manager{}
 }
 
-// keeps reads KeepConfiguration= of a .network file and its drop-ins, which are applied in the order of their names; of
+// keepsForeignAddrs reads KeepConfiguration= of a .network file and its drop-ins, which are applied in the order of their names; of
 // two with one name that of the first directory counts (systemd.network(5)).
-func keeps(root, file string) bool {
+func keepsForeignAddrs(root, file string) bool {
 	dropins := map[string]string{}
 	for _, dir := range []string{"etc", "run", "usr/local/lib", "usr/lib", "lib"} {
 		found, _ := filepath.Glob(filepath.Join(root, dir, "systemd/network", filepath.Base(file)+".d", "*.conf"))
@@ -91,30 +91,30 @@ func keeps(root, file string) bool {
 			}
 		}
 	}
-	value := setting(text(root, file), "Network", "KeepConfiguration")
+	value := lookupSetting(readFileOrEmpty(root, file), "Network", "KeepConfiguration")
 	for _, n := range slices.Sorted(maps.Keys(dropins)) {
-		if v := setting(text(dropins[n]), "Network", "KeepConfiguration"); v != "" {
+		if v := lookupSetting(readFileOrEmpty(dropins[n]), "Network", "KeepConfiguration"); v != "" {
 			value = v
 		}
 	}
 	return slices.Contains([]string{"static", "yes", "true", "on", "1", "y", "t"}, strings.ToLower(value))
 }
 
-// text is the text of a file, empty where it cannot be read.
-func text(path ...string) string {
+// readFileOrEmpty is the text of a file, empty where it cannot be read.
+func readFileOrEmpty(path ...string) string {
 	b, _ := os.ReadFile(filepath.Join(path...))
 	return string(b)
 }
 
-// setting is the last value of a key in a section, as systemd.syntax(7) and key files have them.
-func setting(of, section, key string) string {
-	out, at := "", ""
-	for line := range strings.Lines(of) {
+// lookupSetting is the last value of a key in a section, as systemd.syntax(7) and key files have them.
+func lookupSetting(content, section, key string) string {
+	out, current := "", ""
+	for line := range strings.Lines(content) {
 		line = strings.TrimSpace(line)
 		if strings.HasPrefix(line, "[") {
-			at = strings.Trim(line, "[]")
+			current = strings.Trim(line, "[]")
 		}
-		if k, v, ok := strings.Cut(line, "="); ok && at == section && strings.TrimSpace(k) == key {
+		if k, v, ok := strings.Cut(line, "="); ok && current == section && strings.TrimSpace(k) == key {
 			out = strings.Trim(strings.TrimSpace(v), `"`)
 		}
 	}

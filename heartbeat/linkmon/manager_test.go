@@ -8,7 +8,7 @@ import (
 )
 
 // Whoever configures an interface is known by the traces that he leaves.
-func TestManager(t *testing.T) {
+func TestDetectManager(t *testing.T) {
 	const links = "run/systemd/netif/links/3"
 	const file = "etc/systemd/network/10-eth0.network"
 	const state = "# This is private data. Do not parse.\nADMIN_STATE=configured\nNETWORK_FILE=/" + file + "\nDNS=\n"
@@ -84,7 +84,7 @@ func TestManager(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			got := managerOf(root, "eth0", 3)
+			got := detectManager(root, "eth0", 3)
 			if got != c.want || !strings.Contains(got.Remedy("eth0"), c.remedy) {
 				t.Errorf("%+v: %s", got, got.Remedy("eth0"))
 			}

@@ -42,7 +42,7 @@ func (linuxSystem) Open(ctx context.Context, l Link, port uint16) (socket, netip
 	}
 	pc, err := lc.ListenPacket(ctx, network, netip.AddrPortFrom(addr, port).String())
 	if errors.Is(err, unix.EADDRNOTAVAIL) && addr.Is6() {
-		err = errors.Join(linkmon.Unusable(l.Interface, l.Addr), err)
+		err = errors.Join(linkmon.CheckAddrUsable(l.Interface, l.Addr), err)
 	}
 	if err != nil {
 		return nil, netip.Prefix{}, fmt.Errorf("cannot listen on %s port %d of %s: %w", l.Addr, port, l.Interface, err)

@@ -123,7 +123,7 @@ picket-witness.service.`,
 		a := reply.Address
 		a.Host, a.Port = cmp.Or(at.Host, a.Host), cmp.Or(at.Port, a.Port)
 		r.say("Run the following command on one node of the cluster. Both nodes must be able to reach TCP\nport %d of %s. If they reach this machine at a different address, use that address instead.\n", a.Port, a.Host)
-		line := a.Whole()
+		line := a.FullString()
 		if strings.Contains(line, "[") { // a pattern to a shell
 			line = "'" + line + "'"
 		}

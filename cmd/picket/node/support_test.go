@@ -387,8 +387,8 @@ func (a *aviary) witness(y *yard) {
 	at := witness.Address{Host: "127.0.0.1", Port: 9, Name: "prod"}
 	rand.Read(at.Server[:])
 	rand.Read(at.Token[:])
-	a.add("the enrolment code of the witness", strings.TrimPrefix(at.Whole(), at.String()+"/"), private)
-	set := state.WitnessSet{Address: at.Whole(), Operator: "root"}
+	a.add("the enrolment code of the witness", strings.TrimPrefix(at.FullString(), at.String()+"/"), private)
+	set := state.WitnessSet{Address: at.FullString(), Operator: "root"}
 	if _, err := y.leading().running().cluster.Propose(within(a.t, patience), set); err != nil {
 		a.t.Fatal(err)
 	}

@@ -120,12 +120,12 @@ func (w *Witness) serveNode(tcp net.Conn, config *tls.Config) {
 	for q.Name == name {
 		note, err := w.answer(tcp, who, q)
 		if err != nil {
-			_ = conn.Send(witness.Answer{Error: err.Error()})
+			_ = conn.Send(witness.Response{Error: err.Error()})
 			return
 		}
 		_ = tcp.SetDeadline(time.Now().Add(silentTimeout))
 		meter.left.N, q = 2*witness.MaxLine, witness.Request{}
-		if conn.Send(witness.Answer{Note: note}) != nil || conn.Receive(&q) != nil {
+		if conn.Send(witness.Response{Note: note}) != nil || conn.Receive(&q) != nil {
 			return
 		}
 	}

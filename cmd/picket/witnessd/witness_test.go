@@ -206,7 +206,7 @@ func (p *pair) dial(at string) (*tls.Conn, witness.Request) {
 }
 
 func ask(c net.Conn, q witness.Request) error {
-	var a witness.Answer
+	var a witness.Response
 	if err := errors.Join(witness.NewConn(c).Send(q), witness.NewConn(c).Receive(&a)); err != nil {
 		return fmt.Errorf("closed: %w", err)
 	}

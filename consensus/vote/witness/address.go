@@ -45,12 +45,12 @@ type Address struct {
 	Token  Token
 }
 
-// sumLen bytes of checksum tell a typing error from a witness that was replaced.
-const sumLen = 4
+// checksumLen bytes of checksum tell a typing error from a witness that was replaced.
+const checksumLen = 4
 
 var (
-	alphabet = base32.NewEncoding("abcdefghijklmnopqrstuvwxyz234567").WithPadding(base32.NoPadding)
-	hostName = regexp.MustCompile(`^([a-z0-9_-]{1,63}\.)*[0-9_-]*[a-z][a-z0-9_-]*\.?$`)
+	codeEncoding    = base32.NewEncoding("abcdefghijklmnopqrstuvwxyz234567").WithPadding(base32.NoPadding)
+	hostNamePattern = regexp.MustCompile(`^([a-z0-9_-]{1,63}\.)*[0-9_-]*[a-z][a-z0-9_-]*\.?$`)
 )
 
 // Parse reads picket:HOST[:PORT]/NAME/CODE. Quotes, upper case, and the blanks and line ends of a paste are forgiven.
@@ -73,8 +73,8 @@ func parse(text string) (a Address, err error) {
 	if a.Host, a.Port, err = ParseHost(parts[0], DefaultPort); err != nil {
 		return a, err
 	}
-	code, err := alphabet.DecodeString(parts[2])
-	if err != nil || len(code) != len(a.Server)+len(a.Token)+sumLen {
+	code, err := codeEncoding.DecodeString(parts[2])
+	if err != nil || len(code) != len(a.Server)+len(a.Token)+checksumLen {
 		return a, errors.New("the code at the end is truncated or mistyped")
 	}
 	a.Name, a.Server, a.Token = parts[1], Fingerprint(code), Token(code[len(a.Server):])
@@ -99,7 +99,7 @@ func ParseHost(text string, port uint16) (string, uint16, error) {
 	if ip, err := netip.ParseAddr(host); err == nil && ip.Zone() == "" && !ip.IsUnspecified() {
 		return ip.String(), port, nil
 	}
-	if host = strings.ToLower(host); len(host) > 253 || !hostName.MatchString(host) {
+	if host = strings.ToLower(host); len(host) > 253 || !hostNamePattern.MatchString(host) {
 		return "", 0, fmt.Errorf("%.40q is not a host name or an IP address", host)
 	}
 	return host, port, nil
@@ -107,7 +107,7 @@ func ParseHost(text string, port uint16) (string, uint16, error) {
 
 func (a Address) code() []byte {
 	sum := sha256.Sum256(slices.Concat(a.Server[:], a.Token[:], []byte(a.Name)))
-	return slices.Concat(a.Server[:], a.Token[:], sum[:sumLen])
+	return slices.Concat(a.Server[:], a.Token[:], sum[:checksumLen])
 }
 
 func (a Address) hostPort() string { return net.JoinHostPort(a.Host, strconv.Itoa(int(a.Port))) }
@@ -117,5 +117,5 @@ func (a Address) String() string {
 	return "picket:" + strings.TrimSuffix(a.hostPort(), ":"+strconv.Itoa(DefaultPort)) + "/" + a.Name
 }
 
-// Whole is the address as Parse reads it.
-func (a Address) Whole() string { return a.String() + "/" + alphabet.EncodeToString(a.code()) }
+// FullString is the address as Parse reads it.
+func (a Address) FullString() string { return a.String() + "/" + codeEncoding.EncodeToString(a.code()) }

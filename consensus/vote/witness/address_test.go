@@ -6,14 +6,14 @@ import (
 	"testing"
 )
 
-var sample = Address{Host: "192.0.2.9", Port: DefaultPort, Name: "shop", Server: Fingerprint{1, 2, 3}, Token: Token{4, 5, 6}}
+var sampleAddress = Address{Host: "192.0.2.9", Port: DefaultPort, Name: "shop", Server: Fingerprint{1, 2, 3}, Token: Token{4, 5, 6}}
 
 func TestParse(t *testing.T) {
-	whole := sample.Whole()
+	whole := sampleAddress.FullString()
 	code := whole[strings.LastIndex(whole, "/")+1:]
 	for _, text := range []string{whole, "\ufeff'" + whole + "' \r\n", strings.ToUpper(whole), whole[:50] + "\n  " + whole[50:],
 		"picket://192.0.2.9:6943/shop/" + code + "/"} {
-		if a, err := Parse(text); err != nil || a != sample {
+		if a, err := Parse(text); err != nil || a != sampleAddress {
 			t.Errorf("%q: %+v, %v", text, a, err)
 		}
 	}
@@ -25,7 +25,7 @@ func TestParse(t *testing.T) {
 	}
 	for text, want := range map[string]string{
 		"":                                   "HOST[:PORT]/NAME/CODE",
-		sample.String():                      "HOST[:PORT]/NAME/CODE",
+		sampleAddress.String():               "HOST[:PORT]/NAME/CODE",
 		whole[:len(whole)-3]:                 "truncated or mistyped",
 		"picket:pi/shop/z" + code[1:]:        "mistyped",
 		"picket:pi/shoq/" + code:             "the name or the code",
@@ -42,13 +42,13 @@ func TestParse(t *testing.T) {
 }
 
 func FuzzParse(f *testing.F) {
-	f.Add(sample.Whole())
+	f.Add(sampleAddress.FullString())
 	f.Fuzz(func(t *testing.T, text string) {
 		a, err := Parse(text)
 		if err != nil {
 			return
 		}
-		if again, err := Parse(a.Whole()); err != nil || again != a {
+		if again, err := Parse(a.FullString()); err != nil || again != a {
 			t.Errorf("%+v is read back as %+v, %v", a, again, err)
 		}
 	})
@@ -57,7 +57,7 @@ func FuzzParse(f *testing.F) {
 func FuzzAnswer(f *testing.F) {
 	f.Add([]byte(`{"note":{"offered":true,"claim":{"by":"node1","entry":7}}}` + "\n"))
 	f.Fuzz(func(t *testing.T, line []byte) {
-		var a, again Answer
+		var a, again Response
 		if NewConn(bytes.NewBuffer(line)).Receive(&a) != nil {
 			return
 		}

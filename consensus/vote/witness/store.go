@@ -33,26 +33,26 @@ type Options struct {
 
 // A connection that was not used for rest is given up unless it answers within patience: a router between may have
 // forgotten it without a word, and a claim has about a second.
-const rest, patience = 2 * time.Second, 300 * time.Millisecond
+const idleThreshold, idleConnTimeout = 2 * time.Second, 300 * time.Millisecond
 
-var errOtherKey = errors.New("the witness's key does not match the address: if the witness was reinstalled, " +
+var errKeyMismatch = errors.New("the witness's key does not match the address: if the witness was reinstalled, " +
 	"run picket witness add on the witness host, then run the command that it prints on this node")
 
 type store struct {
-	at   Address
-	opt  Options
-	kept atomic.Pointer[link]
+	addr Address
+	opts Options
+	conn atomic.Pointer[serverConn]
 }
 
-// link is a connection to the witness.
-type link struct {
+// serverConn is a connection to the witness.
+type serverConn struct {
 	Conn
-	tcp  net.Conn
-	used time.Time
+	tcp      net.Conn
+	lastUsed time.Time
 }
 
 // New makes the store of one cluster. It connects at the first call, and keeps the connection.
-func New(at Address, opt Options) vote.Store { return &store{at: at, opt: opt} }
+func New(addr Address, opt Options) vote.Store { return &store{addr: addr, opts: opt} }
 
 func (s *store) Offer(ctx context.Context, e vote.Epoch) error {
 	_, err := s.call(ctx, Request{Op: OpOffer, Epoch: e})
@@ -85,65 +85,65 @@ func (s *store) Check(ctx context.Context) error {
 }
 
 func (s *store) Close() {
-	if l := s.kept.Swap(nil); l != nil {
+	if l := s.conn.Swap(nil); l != nil {
 		_ = l.tcp.Close()
 	}
 }
 
-func (s *store) call(ctx context.Context, q Request) (vote.StoredState, error) {
-	q.Name, q.Token, q.Cluster = s.at.Name, s.at.Token[:], s.opt.Cluster
-	if s.opt.Index != nil {
-		q.Index = s.opt.Index() // before the keys: an old list must never bear a new index
+func (s *store) call(ctx context.Context, req Request) (vote.StoredState, error) {
+	req.Name, req.Token, req.Cluster = s.addr.Name, s.addr.Token[:], s.opts.Cluster
+	if s.opts.Index != nil {
+		req.Index = s.opts.Index() // before the keys: an old list must never bear a new index
 	}
-	q.Keys = s.opt.Keys()
-	a, err := s.exchange(ctx, q)
+	req.Keys = s.opts.Keys()
+	a, err := s.sendWithReconnect(ctx, req)
 	switch {
-	case errors.Is(err, errOtherKey):
-		return vote.StoredState{}, fmt.Errorf("%s: %w", s.at, errOtherKey)
+	case errors.Is(err, errKeyMismatch):
+		return vote.StoredState{}, fmt.Errorf("%s: %w", s.addr, errKeyMismatch)
 	case names.ExplainLookupError(err) != "":
-		return vote.StoredState{}, fmt.Errorf("cannot resolve %s: %s", s.at, names.ExplainLookupError(err))
+		return vote.StoredState{}, fmt.Errorf("cannot resolve %s: %s", s.addr, names.ExplainLookupError(err))
 	case err != nil:
 		return vote.StoredState{}, fmt.Errorf("%s does not respond (%w): check that picket-witness.service is running there and that this "+
 			"node can reach TCP port %d, including with large packets",
-			s.at, err, s.at.Port)
+			s.addr, err, s.addr.Port)
 	case a.Error != "":
-		return vote.StoredState{}, fmt.Errorf("%s: %.400s", s.at, strings.Map(printable, a.Error))
+		return vote.StoredState{}, fmt.Errorf("%s: %.400s", s.addr, strings.Map(replaceUnprintable, a.Error))
 	}
 	return a.Note, nil
 }
 
-func printable(r rune) rune {
+func replaceUnprintable(r rune) rune {
 	if !unicode.IsPrint(r) {
 		return '?'
 	}
 	return r
 }
 
-// exchange asks over the connection that is kept, and over a new one where that fails.
-func (s *store) exchange(ctx context.Context, q Request) (Answer, error) {
-	if l := s.kept.Load(); l != nil {
-		first := ctx
-		if time.Since(l.used) > rest {
+// sendWithReconnect asks over the connection that is kept, and over a new one where that fails.
+func (s *store) sendWithReconnect(ctx context.Context, req Request) (Response, error) {
+	if l := s.conn.Load(); l != nil {
+		firstTryCtx := ctx
+		if time.Since(l.lastUsed) > idleThreshold {
 			var cancel func()
-			first, cancel = context.WithTimeout(ctx, patience)
+			firstTryCtx, cancel = context.WithTimeout(ctx, idleConnTimeout)
 			defer cancel()
 		}
-		if a, err := s.ask(first, l, q); err == nil || ctx.Err() != nil {
+		if a, err := s.roundTrip(firstTryCtx, l, req); err == nil || ctx.Err() != nil {
 			return a, err
 		}
 	}
 	l, err := s.connect(ctx)
 	if err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
-	s.kept.Store(l)
-	return s.ask(ctx, l, q)
+	s.conn.Store(l)
+	return s.roundTrip(ctx, l, req)
 }
 
-// ask drops the connection after any trouble, so that a late answer is never taken for that of the next request.
-func (s *store) ask(ctx context.Context, l *link, q Request) (a Answer, err error) {
+// roundTrip drops the connection after any trouble, so that a late answer is never taken for that of the next request.
+func (s *store) roundTrip(ctx context.Context, l *serverConn, req Request) (a Response, err error) {
 	stop := context.AfterFunc(ctx, func() { _ = l.tcp.Close() })
-	if err = l.Send(q); err == nil {
+	if err = l.Send(req); err == nil {
 		err = l.Receive(&a)
 	}
 	if !stop() {
@@ -152,24 +152,24 @@ func (s *store) ask(ctx context.Context, l *link, q Request) (a Answer, err erro
 	if err != nil || a.Error != "" {
 		s.Close()
 	}
-	l.used = time.Now()
+	l.lastUsed = time.Now()
 	return a, err
 }
 
-func (s *store) connect(ctx context.Context) (*link, error) {
-	id := s.opt.Identity()
+func (s *store) connect(ctx context.Context) (*serverConn, error) {
+	id := s.opts.Identity()
 	if id == nil {
 		return nil, errors.New("this node has no certificate with which to authenticate to the witness")
 	}
-	tcp, proven, err := s.opt.Names.Dial(ctx, "tcp", s.at.hostPort())
+	tcp, confirmAddr, err := s.opts.Names.Dial(ctx, "tcp", s.addr.hostPort())
 	if err != nil {
 		return nil, err
 	}
 	config := id.ClientConfig(id.Node, Protocol)
 	config.ServerName = "" // the witness is known by its key alone
 	config.VerifyConnection = func(cs tls.ConnectionState) error {
-		if FingerprintOf(cs.PeerCertificates[0]) != s.at.Server {
-			return errOtherKey
+		if FingerprintOf(cs.PeerCertificates[0]) != s.addr.Server {
+			return errKeyMismatch
 		}
 		return nil
 	}
@@ -178,6 +178,6 @@ func (s *store) connect(ctx context.Context) (*link, error) {
 		_ = tcp.Close()
 		return nil, err
 	}
-	proven()
-	return &link{Conn: NewConn(conn), tcp: tcp}, nil
+	confirmAddr()
+	return &serverConn{Conn: NewConn(conn), tcp: tcp}, nil
 }

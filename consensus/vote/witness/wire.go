@@ -40,8 +40,8 @@ type Request struct {
 	Claim vote.Claim `json:"claim,omitzero"`
 }
 
-// Answer is how the vote stands after a request, or why that has failed.
-type Answer struct {
+// Response is how the vote stands after a request, or why that has failed.
+type Response struct {
 	Note  vote.StoredState `json:"note,omitzero"`
 	Error string           `json:"error,omitempty"`
 }

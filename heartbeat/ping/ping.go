@@ -20,10 +20,10 @@ import (
 const (
 	MaxTargets = 16 // ping nodes
 	MaxAddrs   = 8  // addresses of one ping node
-	// maxOpen bounds the questions to one address that may still be answered.
-	maxOpen = 64
-	// shortTick is the least pause between two looks.
-	shortTick = 5 * time.Millisecond
+	// maxPending bounds the questions to one address that may still be answered.
+	maxPending = 64
+	// minTickInterval is the least pause between two looks.
+	minTickInterval = 5 * time.Millisecond
 )
 
 // Target is one ping node. With several addresses it is reached while any of them answers.
@@ -49,7 +49,7 @@ func (c Config) Equal(o Config) bool {
 		slices.EqualFunc(c.Targets, o.Targets, func(a, b Target) bool { return a.Name == b.Name && slices.Equal(a.Addrs, b.Addrs) })
 }
 
-func (c Config) check() error {
+func (c Config) validate() error {
 	if len(c.Targets) > MaxTargets {
 		return fmt.Errorf("ping: %d ping nodes given, but the limit is %d", len(c.Targets), MaxTargets)
 	}
@@ -87,8 +87,8 @@ type View struct {
 	Err string
 }
 
-// same reports whether two views differ in ages only.
-func (v View) same(o View) bool {
+// hasSameStatus reports whether two views differ in ages only.
+func (v View) hasSameStatus(o View) bool {
 	return v.Err == o.Err && slices.EqualFunc(v.Targets, o.Targets, func(a, b TargetView) bool {
 		return a.Name == b.Name && a.Known == b.Known && a.Reached == b.Reached
 	})
@@ -104,19 +104,19 @@ type Options struct {
 	OnChange func(View)
 
 	// For tests: runs what opens a socket in another network namespace.
-	in func(func() error) error
+	inNamespace func(func() error) error
 }
 
 // Service asks the ping nodes of one configuration at a time. Its methods are safe for concurrent use.
 type Service struct {
-	o     Options
-	mu    sync.Mutex
-	track *tracker
-	told  View
-	said  bool // told holds a view of this configuration
-	err   string
-	socks [2]*socket // by family
-	wake  chan struct{}
+	opts        Options
+	mu          sync.Mutex
+	tracker     *tracker
+	reported    View
+	hasReported bool // told holds a view of this configuration
+	err         string
+	socks       [2]*socket // by family
+	wake        chan struct{}
 }
 
 // New returns a service that asks nobody yet.
@@ -124,24 +124,24 @@ func New(o Options) (*Service, error) {
 	if o.Logger == nil || o.Clock == nil || o.OnChange == nil {
 		return nil, errors.New("ping: Logger, Clock and OnChange must be set")
 	}
-	if o.in == nil {
-		o.in = func(f func() error) error { return f() }
+	if o.inNamespace == nil {
+		o.inNamespace = func(f func() error) error { return f() }
 	}
-	return &Service{o: o, track: newTracker(Config{}, o.Clock()), wake: make(chan struct{}, 1)}, nil
+	return &Service{opts: o, tracker: newTracker(Config{}, o.Clock()), wake: make(chan struct{}, 1)}, nil
 }
 
 // SetConfig replaces what is asked. The same configuration changes nothing; another one begins with nothing known.
 func (s *Service) SetConfig(c Config) error {
-	if err := c.check(); err != nil {
+	if err := c.validate(); err != nil {
 		return err
 	}
 	s.mu.Lock()
-	if s.track.cfg.Equal(c) {
+	if s.tracker.cfg.Equal(c) {
 		s.mu.Unlock()
 		return nil
 	}
-	s.track, s.said, s.err = newTracker(c, s.o.Clock()), false, ""
-	s.closeSockets()
+	s.tracker, s.hasReported, s.err = newTracker(c, s.opts.Clock()), false, ""
+	s.closeSocketsLocked()
 	s.mu.Unlock()
 	select {
 	case s.wake <- struct{}{}:
@@ -154,11 +154,11 @@ func (s *Service) SetConfig(c Config) error {
 func (s *Service) View() View {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.view()
+	return s.viewLocked()
 }
 
-func (s *Service) view() View {
-	v := View{Targets: s.track.view(s.o.Clock()), Err: s.err}
+func (s *Service) viewLocked() View {
+	v := View{Targets: s.tracker.view(s.opts.Clock()), Err: s.err}
 	if v.Err != "" {
 		for i := range v.Targets {
 			v.Targets[i].Known, v.Targets[i].Reached = false, false
@@ -171,12 +171,12 @@ func (s *Service) view() View {
 func (s *Service) Run(ctx context.Context) error {
 	defer func() {
 		s.mu.Lock()
-		s.closeSockets()
+		s.closeSocketsLocked()
 		s.mu.Unlock()
 	}()
 	for {
-		s.round()
-		wait := time.NewTimer(s.pause())
+		s.poll()
+		wait := time.NewTimer(s.untilNextTick())
 		select {
 		case <-ctx.Done():
 			wait.Stop()
@@ -188,91 +188,91 @@ func (s *Service) Run(ctx context.Context) error {
 	}
 }
 
-// pause is how long to wait until the next look: without anybody to ask, until the configuration changes.
-func (s *Service) pause() time.Duration {
+// untilNextTick is how long to wait until the next look: without anybody to ask, until the configuration changes.
+func (s *Service) untilNextTick() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.track.targets) == 0 {
+	if len(s.tracker.targets) == 0 {
 		return time.Minute
 	}
-	return max(s.track.next-s.o.Clock(), 0)
+	return max(s.tracker.nextTickAt-s.opts.Clock(), 0)
 }
 
-// round sends what is due and tells what has changed.
-func (s *Service) round() {
+// poll sends what is due and tells what has changed.
+func (s *Service) poll() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	asks := s.track.tick(s.o.Clock())
-	if len(asks) > 0 {
+	requests := s.tracker.tick(s.opts.Clock())
+	if len(requests) > 0 {
 		s.err = ""
 	}
-	for _, a := range asks {
-		k, err := s.socket(a.to)
+	for _, req := range requests {
+		k, err := s.socketForLocked(req.to)
 		if err == nil {
-			err = k.send(a, s.track.cfg.Interface)
+			err = k.send(req, s.tracker.cfg.Interface)
 		}
 		if errors.Is(err, errForbidden) {
 			s.err = err.Error()
 		}
 		if err != nil {
-			s.track.failed(a, err.Error())
+			s.tracker.recordSendError(req, err.Error())
 		}
 	}
-	s.tell()
+	s.reportChangeLocked()
 }
 
-// tell passes on a view that says something new. Called with the lock held.
-func (s *Service) tell() {
-	v := s.view()
-	if s.said && v.same(s.told) {
+// reportChangeLocked passes on a view that says something new. Called with the lock held.
+func (s *Service) reportChangeLocked() {
+	v := s.viewLocked()
+	if s.hasReported && v.hasSameStatus(s.reported) {
 		return
 	}
-	if v.Err != "" && v.Err != s.told.Err {
-		s.o.Logger.Warn("cannot send echo requests to the ping nodes", "code", reason.PingRefused, "err", v.Err)
+	if v.Err != "" && v.Err != s.reported.Err {
+		s.opts.Logger.Warn("cannot send echo requests to the ping nodes", "code", reason.PingRefused, "err", v.Err)
 	}
-	s.told, s.said = v, true
-	s.o.OnChange(v)
+	s.reported, s.hasReported = v, true
+	s.opts.OnChange(v)
 }
 
-// socket returns the open socket for an address, or opens it. Called with the lock held.
-func (s *Service) socket(to netip.Addr) (*socket, error) {
+// socketForLocked returns the open socket for an address, or opens it. Called with the lock held.
+func (s *Service) socketForLocked(to netip.Addr) (*socket, error) {
 	i := 0
 	if to.Is6() {
 		i = 1
 	}
-	now := s.o.Clock()
+	now := s.opts.Clock()
 	if k := s.socks[i]; k != nil {
-		if (k.conn != nil || now < k.again) && !k.worn(now) {
+		if (k.conn != nil || now < k.retryAt) && !k.needsReopen(now) {
 			return k, k.err
 		}
 		k.close()
 	}
 	var k *socket
-	if err := s.o.in(func() error { k = open(to.Is6(), s.track.cfg.Interface, now); return nil }); err != nil {
+	if err := s.opts.inNamespace(func() error { k = openSocket(to.Is6(), s.tracker.cfg.Interface, now); return nil }); err != nil {
 		return nil, err
 	}
 	s.socks[i] = k
 	if k.err != nil {
 		return nil, k.err
 	}
-	go k.read(func(from netip.Addr, seq uint64) { s.heard(k, from, seq) })
+	go k.readLoop(func(from netip.Addr, seq uint64) { s.handleReply(k, from, seq) })
 	return k, nil
 }
 
-// heard takes in an answer that came on a socket, unless that is no longer in use.
-func (s *Service) heard(k *socket, from netip.Addr, seq uint64) {
+// handleReply takes in an answer that came on a socket, unless that is no longer in use.
+func (s *Service) handleReply(k *socket, from netip.Addr, seq uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.socks[0] != k && s.socks[1] != k {
 		return
 	}
-	k.silent = 0
-	s.track.answered(s.o.Clock(), from, seq)
-	s.tell()
+	k.failingSince = 0
+	s.tracker.recordReply(s.opts.Clock(), from, seq)
+	s.reportChangeLocked()
 }
 
-// closeSockets closes both and waits for nobody: their readers end by themselves. Called with the lock held.
-func (s *Service) closeSockets() {
+// closeSocketsLocked closes both and waits for nobody: their readers end by themselves. Called with the lock held.
+func (s *Service) closeSocketsLocked() {
 	for i, k := range s.socks {
 		if k != nil {
 			k.close()

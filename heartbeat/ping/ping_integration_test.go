@@ -16,17 +16,17 @@ import (
 	"github.com/picket-ha/picket/integration/testns"
 )
 
-// lab is one machine that asks, joined to another that the kernel lets answer.
-type lab struct {
+// serviceHarness is one machine that asks, joined to another that the kernel lets answer.
+type serviceHarness struct {
 	*testing.T
 	s     *Service
 	views chan View
 	ns    *testns.NS
 }
 
-func newLab(t *testing.T, ns *testns.NS) *lab {
-	l := &lab{T: t, views: make(chan View, 1024), ns: ns}
-	s, err := New(Options{Logger: slog.New(slog.NewTextHandler(io.Discard, nil)), Clock: clock, OnChange: func(v View) { l.views <- v }, in: ns.Do})
+func newServiceHarness(t *testing.T, ns *testns.NS) *serviceHarness {
+	l := &serviceHarness{T: t, views: make(chan View, 1024), ns: ns}
+	s, err := New(Options{Logger: slog.New(slog.NewTextHandler(io.Discard, nil)), Clock: clock, OnChange: func(v View) { l.views <- v }, inNamespace: ns.Do})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -43,12 +43,12 @@ func newLab(t *testing.T, ns *testns.NS) *lab {
 	return l
 }
 
-// becomes waits until the ping nodes are seen as wanted: + reached, - missing, ? unknown.
-func (l *lab) becomes(want string) {
+// waitForStates waits until the ping nodes are seen as wanted: + reached, - missing, ? unknown.
+func (l *serviceHarness) waitForStates(want string) {
 	l.Helper()
 	end := time.After(30 * time.Second) // patience, no bound of the product
 	for {
-		got := words(l.s.View())
+		got := formatStates(l.s.View())
 		if got == want {
 			return
 		}
@@ -60,8 +60,8 @@ func (l *lab) becomes(want string) {
 	}
 }
 
-// sysctl sets one of a namespace's network.
-func sysctl(t *testing.T, ns *testns.NS, name, value string) {
+// setNetSysctl sets one of a namespace's network.
+func setNetSysctl(t *testing.T, ns *testns.NS, name, value string) {
 	t.Helper()
 	err := ns.Do(func() error { return os.WriteFile("/proc/sys/net/"+name, []byte(value), 0o644) })
 	if errors.Is(err, unix.EROFS) || errors.Is(err, unix.EACCES) {
@@ -79,46 +79,46 @@ func TestPing(t *testing.T) {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
 			a, b, other := testns.New(t), testns.New(t), testns.New(t)
-			sysctl(t, a, "ipv4/ping_group_range", groups)
+			setNetSysctl(t, a, "ipv4/ping_group_range", groups)
 			for _, ns := range []*testns.NS{a, b} {
-				sysctl(t, ns, "ipv6/conf/default/accept_dad", "0") // an address serves at once
+				setNetSysctl(t, ns, "ipv6/conf/default/accept_dad", "0") // an address serves at once
 			}
-			cable := func() {
+			connect := func() {
 				testns.Veth(t, a, "eth0", "192.0.2.11/24", b, "far0", "192.0.2.1/24")
 				a.AddrAdd(t, "eth0", "fd00:2::11/64")
 				b.AddrAdd(t, "far0", "fd00:2::1/64")
 			}
-			cable()
+			connect()
 			testns.Veth(t, a, "eth1", "198.51.100.11/24", other, "far1", "198.51.100.1/24")
-			l := newLab(t, a)
+			l := newServiceHarness(t, a)
 			c := Config{Interface: "eth0", Interval: 50 * time.Millisecond, Timeout: 400 * time.Millisecond, Targets: []Target{
-				host("v4", "192.0.2.1"), host("v6", "fd00:2::1"), host("none", "192.0.2.99"), host("any", "192.0.2.98", "fd00:2::1"),
-				host("other-nic", "198.51.100.1")}}
+				newTarget("v4", "192.0.2.1"), newTarget("v6", "fd00:2::1"), newTarget("none", "192.0.2.99"), newTarget("any", "192.0.2.98", "fd00:2::1"),
+				newTarget("other-nic", "198.51.100.1")}}
 			if err := l.s.SetConfig(c); err != nil {
 				t.Fatal(err)
 			}
-			l.becomes("++-+-")
+			l.waitForStates("++-+-")
 			if l.s.socks[0].raw != (kind == "raw") {
 				t.Errorf("raw socket: %v", l.s.socks[0].raw)
 			}
 			b.Down(t, "far0") // the carrier goes
-			l.becomes("-----")
+			l.waitForStates("-----")
 			b.Up(t, "far0")
 			b.AddrAdd(t, "far0", "fd00:2::1/64") // the kernel drops IPv6 addresses of a NIC that is set down
-			l.becomes("++-+-")
+			l.waitForStates("++-+-")
 			a.Del(t, "eth0")
-			l.becomes("-----")
-			cable() // another index, the same name: the sockets must be made anew
-			l.becomes("++-+-")
+			l.waitForStates("-----")
+			connect() // another index, the same name: the sockets must be made anew
+			l.waitForStates("++-+-")
 			c.Targets = c.Targets[:1]
 			if err := l.s.SetConfig(c); err != nil {
 				t.Fatal(err)
 			}
-			l.becomes("+")
+			l.waitForStates("+")
 			if err := l.s.SetConfig(Config{}); err != nil {
 				t.Fatal(err)
 			}
-			l.becomes("")
+			l.waitForStates("")
 		})
 	}
 }

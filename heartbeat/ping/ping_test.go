@@ -21,7 +21,7 @@ func clock() time.Duration {
 	return time.Duration(ts.Nano())
 }
 
-func words(v View) string {
+func formatStates(v View) string {
 	out := ""
 	for _, x := range v.Targets {
 		switch {
@@ -36,7 +36,7 @@ func words(v View) string {
 	return out
 }
 
-func host(name string, addrs ...string) Target {
+func newTarget(name string, addrs ...string) Target {
 	t := Target{Name: name}
 	for _, a := range addrs {
 		t.Addrs = append(t.Addrs, netip.MustParseAddr(a))
@@ -50,24 +50,24 @@ func TestForbidden(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := s.SetConfig(Config{Interval: ms, Timeout: 20 * ms, Targets: []Target{host("gw", "192.0.2.1")}}); err != nil {
+	if err := s.SetConfig(Config{Interval: ms, Timeout: 20 * ms, Targets: []Target{newTarget("gw", "192.0.2.1")}}); err != nil {
 		t.Fatal(err)
 	}
-	s.socks[0] = &socket{err: errForbidden, again: clock() + time.Hour}
+	s.socks[0] = &socket{err: errForbidden, retryAt: clock() + time.Hour}
 	for range 10 {
-		s.round()
+		s.poll()
 		time.Sleep(5 * ms)
 	}
-	if v := s.View(); words(v) != "?" || !strings.Contains(v.Err, "CAP_NET_RAW") {
+	if v := s.View(); formatStates(v) != "?" || !strings.Contains(v.Err, "CAP_NET_RAW") {
 		t.Errorf("%+v", v)
 	}
 }
 
-func TestRefusedConfigs(t *testing.T) {
-	many := slices.Repeat([]Target{host("gw", "192.0.2.1")}, MaxTargets+1)
+func TestInvalidConfigs(t *testing.T) {
+	many := slices.Repeat([]Target{newTarget("gw", "192.0.2.1")}, MaxTargets+1)
 	for _, c := range []Config{{Targets: many, Interval: ms, Timeout: ms}, {Targets: []Target{{Name: "gw"}}, Interval: ms, Timeout: ms},
 		{Targets: many[:1]}, {Targets: many[:1], Interval: 2 * ms, Timeout: ms}} {
-		if c.check() == nil {
+		if c.validate() == nil {
 			t.Errorf("accepted: %+v", c)
 		}
 	}
@@ -77,7 +77,7 @@ func TestRefusedConfigs(t *testing.T) {
 func FuzzAnswer(f *testing.F) {
 	for _, v6 := range []bool{false, true} {
 		k := &socket{v6: v6, raw: true, id: 7, nonce: 99}
-		b, err := k.question(65537, 0)
+		b, err := k.marshalRequest(65537, 0)
 		if err != nil {
 			f.Fatal(err)
 		}
@@ -89,11 +89,11 @@ func FuzzAnswer(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, b []byte, v6, raw bool) {
 		k := &socket{v6: v6, raw: raw, id: 7, nonce: 99}
-		seq, ok := k.answer(b)
+		seq, ok := k.parseReply(b)
 		if !ok {
 			return
 		}
-		want, err := k.question(seq, 0)
+		want, err := k.marshalRequest(seq, 0)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -17,16 +17,16 @@ import (
 )
 
 const (
-	// reopenAfter is the pause before a socket that could not be opened is tried again, and how long every question
+	// reopenDelay is the pause before a socket that could not be opened is tried again, and how long every question
 	// of one may have failed before it is opened anew: one that is bound to a NIC keeps that NIC's index, and a NIC
 	// that was taken out and put back has another.
-	reopenAfter = time.Second
-	// sendPatience bounds a send: a full queue on a dead NIC must not hold up the questions to others.
-	sendPatience = 20 * time.Millisecond
-	// maxReply is how much of an answer is read. What counts stands at its beginning.
-	maxReply   = 1500
-	bodyLen    = 24 // magic, nonce of this socket, sequence: 8 bytes each
-	icmpHeader = 8
+	reopenDelay = time.Second
+	// sendTimeout bounds a send: a full queue on a dead NIC must not hold up the questions to others.
+	sendTimeout = 20 * time.Millisecond
+	// maxReplyLen is how much of an answer is read. What counts stands at its beginning.
+	maxReplyLen   = 1500
+	bodyLen       = 24 // magic, nonce of this socket, sequence: 8 bytes each
+	icmpHeaderLen = 8
 )
 
 // magic begins the body of every question, so that whoever captures packets knows whose they are.
@@ -38,59 +38,61 @@ var errForbidden = errors.New("picket is not permitted to open ICMP sockets: giv
 
 // socket is one ICMP socket, of one family.
 type socket struct {
-	v6     bool
-	raw    bool // SOCK_RAW: it sees the replies to every program of the machine
-	conn   net.PacketConn
-	err    error         // why it is not open
-	again  time.Duration // when to try again
-	opened time.Duration
-	silent time.Duration // since when every send has failed, 0: not so
-	id     uint16
-	nonce  uint64
-	last   time.Duration
+	v6           bool
+	raw          bool // SOCK_RAW: it sees the replies to every program of the machine
+	conn         net.PacketConn
+	err          error         // why it is not open
+	retryAt      time.Duration // when to try again
+	openedAt     time.Duration
+	failingSince time.Duration // since when every send has failed, 0: not so
+	id           uint16
+	nonce        uint64
+	checkedAt    time.Duration
 }
 
-// open opens a socket: the kernel's own ping socket (icmp(7), net.ipv4.ping_group_range), which hears nothing but its
+// openSocket opens a socket: the kernel's own ping socket (icmp(7), net.ipv4.ping_group_range), which hears nothing but its
 // own replies and needs no capability; where that is refused, a raw one, which needs CAP_NET_RAW.
-func open(v6 bool, nic string, now time.Duration) *socket {
-	k := &socket{v6: v6, again: now + reopenAfter, opened: now}
+func openSocket(v6 bool, nic string, now time.Duration) *socket {
+	k := &socket{v6: v6, retryAt: now + reopenDelay, openedAt: now}
 	var b [10]byte
 	if _, err := rand.Read(b[:]); err != nil {
 		k.err = fmt.Errorf("cannot generate a random number: %w", err)
 		return k
 	}
 	k.nonce, k.id = binary.BigEndian.Uint64(b[:]), binary.BigEndian.Uint16(b[8:])
-	conn, err := listen(v6, unix.SOCK_DGRAM, nic)
-	if refused(err) || errors.Is(err, unix.EPROTONOSUPPORT) {
+	conn, err := listenICMP(v6, unix.SOCK_DGRAM, nic)
+	if isPermissionError(err) || errors.Is(err, unix.EPROTONOSUPPORT) {
 		k.raw = true
-		conn, err = listen(v6, unix.SOCK_RAW, nic)
+		conn, err = listenICMP(v6, unix.SOCK_RAW, nic)
 	}
 	switch {
-	case refused(err):
+	case isPermissionError(err):
 		k.err = errForbidden
 	case err != nil:
-		k.err = fmt.Errorf("cannot open an ICMP socket on %s: %w", named(nic), err)
+		k.err = fmt.Errorf("cannot open an ICMP socket on %s: %w", describeNIC(nic), err)
 	default:
 		k.conn = conn
 	}
 	return k
 }
 
-func refused(err error) bool { return errors.Is(err, unix.EACCES) || errors.Is(err, unix.EPERM) }
+func isPermissionError(err error) bool {
+	return errors.Is(err, unix.EACCES) || errors.Is(err, unix.EPERM)
+}
 
-func named(nic string) string {
+func describeNIC(nic string) string {
 	if nic == "" {
 		return "any interface"
 	}
 	return nic
 }
 
-// listen makes a socket that the runtime polls. golang.org/x/net/icmp has the same, but binds to no NIC.
-func listen(v6 bool, kind int, nic string) (net.PacketConn, error) {
+// listenICMP makes a socket that the runtime polls. golang.org/x/net/icmp has the same, but binds to no NIC.
+func listenICMP(v6 bool, kind int, nic string) (net.PacketConn, error) {
 	family, proto := unix.AF_INET, unix.IPPROTO_ICMP
-	var any unix.Sockaddr = &unix.SockaddrInet4{}
+	var wildcard unix.Sockaddr = &unix.SockaddrInet4{}
 	if v6 {
-		family, proto, any = unix.AF_INET6, unix.IPPROTO_ICMPV6, &unix.SockaddrInet6{}
+		family, proto, wildcard = unix.AF_INET6, unix.IPPROTO_ICMPV6, &unix.SockaddrInet6{}
 	}
 	fd, err := unix.Socket(family, kind|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, proto)
 	if err != nil {
@@ -106,11 +108,11 @@ func listen(v6 bool, kind int, nic string) (net.PacketConn, error) {
 		}
 	}
 	if kind == unix.SOCK_RAW {
-		if err := repliesOnly(fd, v6); err != nil {
+		if err := filterEchoReplies(fd, v6); err != nil {
 			return fail("setsockopt ICMP_FILTER", err)
 		}
 	}
-	if err := unix.Bind(fd, any); err != nil {
+	if err := unix.Bind(fd, wildcard); err != nil {
 		return fail("bind", err)
 	}
 	f := os.NewFile(uintptr(fd), "icmp")
@@ -118,9 +120,9 @@ func listen(v6 bool, kind int, nic string) (net.PacketConn, error) {
 	return net.FilePacketConn(f)
 }
 
-// repliesOnly lets the kernel drop everything but echo replies (raw(7), RFC 3542 3.2): a raw socket would wake this
+// filterEchoReplies lets the kernel drop everything but echo replies (raw(7), RFC 3542 3.2): a raw socket would wake this
 // process for every ICMP packet that the machine receives.
-func repliesOnly(fd int, v6 bool) error {
+func filterEchoReplies(fd int, v6 bool) error {
 	if !v6 {
 		const icmpFilter = 1 // linux/icmp.h
 		return unix.SetsockoptInt(fd, unix.SOL_RAW, icmpFilter, ^(1 << int(ipv4.ICMPTypeEchoReply)))
@@ -134,60 +136,60 @@ func repliesOnly(fd int, v6 bool) error {
 	return unix.SetsockoptICMPv6Filter(fd, unix.SOL_ICMPV6, unix.ICMPV6_FILTER, &f)
 }
 
-// worn reports whether every send has failed for so long that the socket has to be replaced.
-func (k *socket) worn(now time.Duration) bool {
-	k.last = now
-	return k.conn != nil && k.silent != 0 && now-k.silent > reopenAfter
+// needsReopen reports whether every send has failed for so long that the socket has to be replaced.
+func (k *socket) needsReopen(now time.Duration) bool {
+	k.checkedAt = now
+	return k.conn != nil && k.failingSince != 0 && now-k.failingSince > reopenDelay
 }
 
 // send asks. An error says why the question did not leave.
-func (k *socket) send(a ask, nic string) error {
+func (k *socket) send(req echoRequest, nic string) error {
 	if k.err != nil {
 		return k.err
 	}
-	err := k.ask(a, nic, 0)
+	err := k.writeRequest(req, nic, 0)
 	if err == nil {
-		k.silent = 0
-	} else if k.silent == 0 {
-		k.silent = max(k.last, 1)
+		k.failingSince = 0
+	} else if k.failingSince == 0 {
+		k.failingSince = max(k.checkedAt, 1)
 	}
 	return err
 }
 
-// ask sends one question in a packet of a length, or in the shortest one.
-func (k *socket) ask(a ask, nic string, length int) error {
-	b, err := k.question(a.seq, length)
+// writeRequest sends one question in a packet of a length, or in the shortest one.
+func (k *socket) writeRequest(req echoRequest, nic string, length int) error {
+	b, err := k.marshalRequest(req.seq, length)
 	if err != nil {
 		return err
 	}
-	var to net.Addr = &net.IPAddr{IP: a.to.AsSlice(), Zone: zone(a.to, nic)}
+	var to net.Addr = &net.IPAddr{IP: req.to.AsSlice(), Zone: zoneFor(req.to, nic)}
 	if !k.raw {
-		to = &net.UDPAddr{IP: a.to.AsSlice(), Zone: zone(a.to, nic)}
+		to = &net.UDPAddr{IP: req.to.AsSlice(), Zone: zoneFor(req.to, nic)}
 	}
-	_ = k.conn.SetWriteDeadline(time.Now().Add(sendPatience))
+	_ = k.conn.SetWriteDeadline(time.Now().Add(sendTimeout))
 	if _, err = k.conn.WriteTo(b, to); err == nil {
 		return nil
 	}
 	if op, ok := errors.AsType[*net.OpError](err); ok {
 		err = op.Err // the addresses in its text are known
 	}
-	return fmt.Errorf("cannot ping %s: %w", a.to, err)
+	return fmt.Errorf("cannot ping %s: %w", req.to, err)
 }
 
-// zone is the scope of a link-local address.
-func zone(a netip.Addr, nic string) string {
+// zoneFor is the scope of a link-local address.
+func zoneFor(a netip.Addr, nic string) string {
 	if a.Is6() && a.IsLinkLocalUnicast() {
 		return nic
 	}
 	return ""
 }
 
-// question is one echo request, in a packet of that length, if it needs no more. The sequence number of ICMP has 16
+// marshalRequest is one echo request, in a packet of that length, if it needs no more. The sequence number of ICMP has 16
 // bits; the whole of it is in the body.
-func (k *socket) question(seq uint64, length int) ([]byte, error) {
-	headers := ipv4.HeaderLen + icmpHeader
+func (k *socket) marshalRequest(seq uint64, length int) ([]byte, error) {
+	headers := ipv4.HeaderLen + icmpHeaderLen
 	if k.v6 {
-		headers = ipv6.HeaderLen + icmpHeader
+		headers = ipv6.HeaderLen + icmpHeaderLen
 	}
 	body := make([]byte, 0, max(bodyLen, length-headers))
 	body = append(body, magic...)
@@ -205,9 +207,9 @@ func (k *socket) question(seq uint64, length int) ([]byte, error) {
 	return b, nil
 }
 
-// answer reads a packet and returns the sequence of the question that it answers. Anybody may send such packets: one
+// parseReply reads a packet and returns the sequence of the question that it answers. Anybody may send such packets: one
 // counts only with the nonce of this socket.
-func (k *socket) answer(b []byte) (uint64, bool) {
+func (k *socket) parseReply(b []byte) (uint64, bool) {
 	proto, reply := 1, icmp.Type(ipv4.ICMPTypeEchoReply) // protocol numbers of IANA
 	if k.v6 {
 		proto, reply = 58, ipv6.ICMPTypeEchoReply
@@ -225,25 +227,25 @@ func (k *socket) answer(b []byte) (uint64, bool) {
 	return seq, e.Seq == int(uint16(seq)) && (!k.raw || e.ID == int(k.id))
 }
 
-// read hands on every answer until the socket is closed.
-func (k *socket) read(heard func(from netip.Addr, seq uint64)) {
-	b := make([]byte, maxReply)
+// readLoop hands on every answer until the socket is closed.
+func (k *socket) readLoop(onReply func(from netip.Addr, seq uint64)) {
+	b := make([]byte, maxReplyLen)
 	for {
 		n, from, err := k.conn.ReadFrom(b)
 		if errors.Is(err, net.ErrClosed) {
 			return
 		}
 		if err != nil {
-			time.Sleep(shortTick) // what the network reported (ip(7), IP_RECVERR), or a NIC that went: the next is another
+			time.Sleep(minTickInterval) // what the network reported (ip(7), IP_RECVERR), or a NIC that went: the next is another
 			continue
 		}
-		if seq, ok := k.answer(b[:n]); ok {
-			heard(source(from), seq)
+		if seq, ok := k.parseReply(b[:n]); ok {
+			onReply(sourceAddr(from), seq)
 		}
 	}
 }
 
-func source(a net.Addr) netip.Addr {
+func sourceAddr(a net.Addr) netip.Addr {
 	var ip net.IP
 	switch a := a.(type) {
 	case *net.IPAddr:

@@ -9,69 +9,69 @@ import (
 // tracker keeps count of questions and answers. It knows no socket and no clock, so that every rule of it can be
 // tested by the second. All times are readings of one monotonic clock.
 type tracker struct {
-	cfg     Config
-	targets []target
-	seq     uint64
-	due     time.Duration // when the next round of questions is to be sent
-	next    time.Duration // when the next tick should come
+	cfg        Config
+	targets    []targetState
+	seq        uint64
+	nextSendAt time.Duration // when the next round of questions is to be sent
+	nextTickAt time.Duration // when the next tick should come
 }
 
-type target struct {
-	name  string
-	addrs []addr
-	began time.Duration // when it was first asked, moved by the own lateness since
-	asked bool
-	// back is when the first question was sent that it answered after it had been missing; was says that it had been.
-	back time.Duration
-	was  bool
+type targetState struct {
+	name         string
+	addrs        []addrState
+	firstProbeAt time.Duration // when it was first asked, moved by the own lateness since
+	probed       bool
+	// recoveredAt is when the first question was sent that it answered after it had been missing; was says that it had been.
+	recoveredAt time.Duration
+	wasMissing  bool
 }
 
-type addr struct {
-	at    netip.Addr
-	open  []question    // oldest first, none older than Timeout
-	heard time.Duration // when the newest question that was answered had been sent
-	ever  bool
-	rtt   time.Duration
-	err   string // why the newest question could not be sent
+type addrState struct {
+	ip             netip.Addr
+	pending        []pendingRequest // oldest first, none older than Timeout
+	answeredSentAt time.Duration    // when the newest question that was answered had been sent
+	hasReplied     bool
+	rtt            time.Duration
+	err            string // why the newest question could not be sent
 }
 
-type question struct {
-	seq  uint64
-	sent time.Duration
+type pendingRequest struct {
+	seq    uint64
+	sentAt time.Duration
 }
 
-// ask is one echo request that is to be sent now.
-type ask struct {
+// echoRequest is one echo request that is to be sent now.
+type echoRequest struct {
 	to  netip.Addr
 	seq uint64
 }
 
-// patience is how long a ping node may be silent: Timeout, and at least until there was time to answer two questions.
-func (c Config) patience() time.Duration { return max(c.Timeout, c.Interval*5/2) }
+// silenceLimit is how long a ping node may be silent: Timeout, and at least until there was time to answer two questions.
+func (c Config) silenceLimit() time.Duration { return max(c.Timeout, c.Interval*5/2) }
 
-// heard is when the newest question was sent that any address of it answered.
-func (x *target) heard() (at time.Duration, ever bool) {
+// newestAnswered is when the newest question was sent that any address of it answered.
+func (x *targetState) newestAnswered() (at time.Duration, hasReplied bool) {
 	for i := range x.addrs {
-		if a := &x.addrs[i]; a.ever && (!ever || a.heard > at) {
-			at, ever = a.heard, true
+		if a := &x.addrs[i]; a.hasReplied && (!hasReplied || a.answeredSentAt > at) {
+			at, hasReplied = a.answeredSentAt, true
 		}
 	}
-	return at, ever
+	return at, hasReplied
 }
 
-// missing reports whether it has been silent for too long.
-func (x *target) missing(now, patience time.Duration) bool {
-	at, ever := x.heard()
-	return x.asked && now-x.began > patience && (!ever || now-at > patience)
+// isMissing reports whether it has been silent for too long.
+func (x *targetState) isMissing(now, limit time.Duration) bool {
+	at, hasReplied := x.newestAnswered()
+	return x.probed && now-x.firstProbeAt > limit && (!hasReplied || now-at > limit)
 }
 
 // newTracker returns a tracker that has asked nothing yet.
 func newTracker(cfg Config, now time.Duration) *tracker {
-	t := &tracker{cfg: cfg, due: now, next: now}
+	t := &tracker{cfg: cfg, nextSendAt: now, nextTickAt: now}
 	for _, x := range cfg.Targets {
-		n := target{name: x.Name}
+		n := targetState{name: x.Name}
 		for _, a := range x.Addrs {
-			n.addrs = append(n.addrs, addr{at: a.Unmap()})
+			n.addrs = append(n.addrs, addrState{ip: a.Unmap()})
 		}
 		t.targets = append(t.targets, n)
 	}
@@ -80,93 +80,93 @@ func newTracker(cfg Config, now time.Duration) *tracker {
 
 // tick lets time pass and returns what is to be asked. Time in which this process itself did not run counts against no
 // ping node: it neither asked nor read the answers then.
-func (t *tracker) tick(now time.Duration) []ask {
-	defer func() { t.next = t.wants(now) }()
-	if late := now - t.next; late > 0 {
+func (t *tracker) tick(now time.Duration) []echoRequest {
+	defer func() { t.nextTickAt = t.nextTick(now) }()
+	if late := now - t.nextTickAt; late > 0 {
 		for i := range t.targets {
 			x := &t.targets[i]
-			x.began, x.back = min(x.began+late, now), min(x.back+late, now)
+			x.firstProbeAt, x.recoveredAt = min(x.firstProbeAt+late, now), min(x.recoveredAt+late, now)
 			for j := range x.addrs {
 				a := &x.addrs[j]
-				a.heard = min(a.heard+late, now)
-				for k := range a.open {
-					a.open[k].sent = min(a.open[k].sent+late, now)
+				a.answeredSentAt = min(a.answeredSentAt+late, now)
+				for k := range a.pending {
+					a.pending[k].sentAt = min(a.pending[k].sentAt+late, now)
 				}
 			}
 		}
 	}
-	if now < t.due {
+	if now < t.nextSendAt {
 		return nil
 	}
-	t.due = max(t.due+t.cfg.Interval, now+t.cfg.Interval/2) // what was missed is not made up for
-	var out []ask
+	t.nextSendAt = max(t.nextSendAt+t.cfg.Interval, now+t.cfg.Interval/2) // what was missed is not made up for
+	var out []echoRequest
 	for i := range t.targets {
 		x := &t.targets[i]
-		if !x.asked {
-			x.asked, x.began = true, now
+		if !x.probed {
+			x.probed, x.firstProbeAt = true, now
 		}
 		for j := range x.addrs {
 			a := &x.addrs[j]
-			a.open = slices.DeleteFunc(a.open, func(q question) bool { return now-q.sent > t.cfg.Timeout })
-			if len(a.open) >= maxOpen {
-				a.open = slices.Delete(a.open, 0, 1)
+			a.pending = slices.DeleteFunc(a.pending, func(q pendingRequest) bool { return now-q.sentAt > t.cfg.Timeout })
+			if len(a.pending) >= maxPending {
+				a.pending = slices.Delete(a.pending, 0, 1)
 			}
 			t.seq++
-			a.open = append(a.open, question{t.seq, now})
-			out = append(out, ask{a.at, t.seq})
+			a.pending = append(a.pending, pendingRequest{t.seq, now})
+			out = append(out, echoRequest{a.ip, t.seq})
 		}
 	}
 	return out
 }
 
-// wants is when the next tick is needed: for the next questions, or because a ping node will have been silent for too
+// nextTick is when the next tick is needed: for the next questions, or because a ping node will have been silent for too
 // long.
-func (t *tracker) wants(now time.Duration) time.Duration {
-	next := t.due
+func (t *tracker) nextTick(now time.Duration) time.Duration {
+	next := t.nextSendAt
 	for i := range t.targets {
 		x := &t.targets[i]
-		silent := x.began
-		if at, ever := x.heard(); ever {
-			silent = max(silent, at)
+		silentSince := x.firstProbeAt
+		if at, hasReplied := x.newestAnswered(); hasReplied {
+			silentSince = max(silentSince, at)
 		}
-		if end := silent + t.cfg.patience(); end >= now {
+		if end := silentSince + t.cfg.silenceLimit(); end >= now {
 			next = min(next, end+1) // it counts up to the end
 		}
 	}
-	return max(next, now+shortTick)
+	return max(next, now+minTickInterval)
 }
 
-// answered takes in an echo reply. Only one that answers an open question of that very address counts, once, and
+// recordReply takes in an echo reply. Only one that answers an open question of that very address counts, once, and
 // only for as long as the question would.
-func (t *tracker) answered(now time.Duration, from netip.Addr, seq uint64) {
+func (t *tracker) recordReply(now time.Duration, from netip.Addr, seq uint64) {
 	for i := range t.targets {
 		x := &t.targets[i]
 		for j := range x.addrs {
 			a := &x.addrs[j]
-			k := slices.IndexFunc(a.open, func(q question) bool { return q.seq == seq })
-			if k < 0 || a.at.WithZone("") != from.Unmap().WithZone("") {
+			k := slices.IndexFunc(a.pending, func(q pendingRequest) bool { return q.seq == seq })
+			if k < 0 || a.ip.WithZone("") != from.Unmap().WithZone("") {
 				continue
 			}
-			q := a.open[k]
-			a.open = slices.Delete(a.open, k, k+1)
-			if now-q.sent > t.cfg.Timeout {
+			q := a.pending[k]
+			a.pending = slices.Delete(a.pending, k, k+1)
+			if now-q.sentAt > t.cfg.Timeout {
 				return
 			}
-			if x.missing(now, t.cfg.patience()) {
-				x.was, x.back = true, q.sent
+			if x.isMissing(now, t.cfg.silenceLimit()) {
+				x.wasMissing, x.recoveredAt = true, q.sentAt
 			}
-			a.heard, a.ever, a.rtt, a.err = max(a.heard, q.sent), true, now-q.sent, ""
+			a.answeredSentAt, a.hasReplied, a.rtt, a.err = max(a.answeredSentAt, q.sentAt), true, now-q.sentAt, ""
 			return
 		}
 	}
 }
 
-// failed notes that a question could not even be sent: it will not be answered.
-func (t *tracker) failed(a ask, why string) {
+// recordSendError notes that a question could not even be sent: it will not be answered.
+func (t *tracker) recordSendError(req echoRequest, errText string) {
 	for i := range t.targets {
 		for j := range t.targets[i].addrs {
-			if x := &t.targets[i].addrs[j]; x.at == a.to {
-				x.err = why
+			if x := &t.targets[i].addrs[j]; x.ip == req.to {
+				x.err = errText
 			}
 		}
 	}
@@ -181,16 +181,16 @@ func (t *tracker) view(now time.Duration) []TargetView {
 		v := TargetView{Name: x.name, Age: -1, RTT: -1}
 		for j := range x.addrs {
 			a := &x.addrs[j]
-			if a.ever && (v.Age < 0 || now-a.heard < v.Age) {
-				v.Age, v.RTT, v.Addr = max(now-a.heard, 0), a.rtt, a.at
+			if a.hasReplied && (v.Age < 0 || now-a.answeredSentAt < v.Age) {
+				v.Age, v.RTT, v.Addr = max(now-a.answeredSentAt, 0), a.rtt, a.ip
 			}
 			if v.Err == "" {
 				v.Err = a.err
 			}
 		}
-		at, ever := x.heard()
-		v.Reached = ever && !x.missing(now, t.cfg.patience()) && (!x.was || at-x.back >= t.cfg.Timeout)
-		v.Known = v.Reached || x.asked && now-x.began > t.cfg.patience()
+		at, hasReplied := x.newestAnswered()
+		v.Reached = hasReplied && !x.isMissing(now, t.cfg.silenceLimit()) && (!x.wasMissing || at-x.recoveredAt >= t.cfg.Timeout)
+		v.Known = v.Reached || x.probed && now-x.firstProbeAt > t.cfg.silenceLimit()
 		if v.Reached {
 			v.Err = ""
 		}

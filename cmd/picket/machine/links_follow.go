@@ -176,7 +176,7 @@ func (w *Links) FollowFrames(ctx context.Context) error {
 			for _, x := range on {
 				to = append(to, x.At)
 			}
-			lost, err := ping.FramesLost(ctx, nic, to)
+			lost, err := ping.FindMTUBlackHoles(ctx, nic, to)
 			if err != nil {
 				w.o.Log.Debug("cannot test whether full-size frames pass through the link", "interface", nic, "err", err)
 			}

@@ -13,8 +13,8 @@ import (
 	"github.com/picket-ha/picket/integration/testns"
 )
 
-// mtu sets how long the frames are that an interface sends and takes.
-func mtu(t *testing.T, ns *testns.NS, name string, size int) {
+// setMTU sets how long the frames are that an interface sends and takes.
+func setMTU(t *testing.T, ns *testns.NS, name string, size int) {
 	t.Helper()
 	l, err := ns.Link.LinkByName(name)
 	if err == nil {
@@ -27,22 +27,22 @@ func mtu(t *testing.T, ns *testns.NS, name string, size int) {
 
 // Full frames that vanish are noticed; a path that says how narrow it is, and a machine that does not answer, are no
 // such thing.
-func TestFramesLost(t *testing.T) {
+func TestFindMTUBlackHoles(t *testing.T) {
 	t.Parallel()
 	for kind, groups := range map[string]string{"ping-socket": "0 0", "raw": "1 0"} {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
 			a, router, far := testns.New(t), testns.New(t), testns.New(t)
-			sysctl(t, a, "ipv4/ping_group_range", groups)
-			sysctl(t, router, "ipv4/ip_forward", "1")
+			setNetSysctl(t, a, "ipv4/ping_group_range", groups)
+			setNetSysctl(t, router, "ipv4/ip_forward", "1")
 			for _, ns := range []*testns.NS{a, router} {
-				sysctl(t, ns, "ipv6/conf/default/accept_dad", "0")
+				setNetSysctl(t, ns, "ipv6/conf/default/accept_dad", "0")
 			}
 			testns.Veth(t, a, "eth0", "192.0.2.11/24", router, "near0", "192.0.2.1/24")
 			a.AddrAdd(t, "eth0", "fd00:2::11/64")
 			router.AddrAdd(t, "near0", "fd00:2::1/64")
 			testns.Veth(t, router, "far0", "198.51.100.1/24", far, "eth0", "198.51.100.2/24")
-			mtu(t, router, "far0", 1400)
+			setMTU(t, router, "far0", 1400)
 			for ns, via := range map[*testns.NS]string{a: "192.0.2.1", far: "198.51.100.1"} {
 				if err := ns.Link.RouteAdd(&netlink.Route{Gw: net.ParseIP(via)}); err != nil {
 					t.Fatal(err)
@@ -52,7 +52,7 @@ func TestFramesLost(t *testing.T) {
 			v6 := []netip.Addr{netip.MustParseAddr("fd00:2::1")}
 			lost := func(to []netip.Addr) (list []netip.Addr) {
 				t.Helper()
-				if err := a.Do(func() (err error) { list, err = FramesLost(t.Context(), "eth0", to); return err }); err != nil {
+				if err := a.Do(func() (err error) { list, err = FindMTUBlackHoles(t.Context(), "eth0", to); return err }); err != nil {
 					t.Fatal(err)
 				}
 				return list
@@ -60,7 +60,7 @@ func TestFramesLost(t *testing.T) {
 			if l := append(lost(v4), lost(v6)...); len(l) > 0 {
 				t.Errorf("%v lose full frames, and none does", l)
 			}
-			mtu(t, router, "near0", 1450) // what is longer is not taken, and nobody says so
+			setMTU(t, router, "near0", 1450) // what is longer is not taken, and nobody says so
 			if l := lost(v4); !slices.Equal(l, v4[:1]) {
 				t.Errorf("%v lose full frames, and %v does", l, v4[0])
 			}

@@ -20,9 +20,9 @@ func TestFullRemedy(t *testing.T) {
 		t.Skip("needs ipmitool to do what the remedy says")
 	}
 	ctx := t.Context()
-	b, s, err := fillLog(t, func(t *testing.T, l *bmcsim.Log) *bench { return startOn(t, l, nil) })
+	b, s, err := fillLog(t, func(t *testing.T, l *bmcsim.Log) *fixture { return startBMCOn(t, l, nil) })
 	_, remedy, _ := strings.Cut(err.Error(), "clear the log with: ")
-	tool := fmt.Sprintf("ipmitool -I lanplus -C 3 -L OPERATOR -H 127.0.0.1 -p %d -U %s -f %s", b.o.BMC.Port, user, b.o.BMC.PasswordFile)
+	tool := fmt.Sprintf("ipmitool -I lanplus -C 3 -L OPERATOR -H 127.0.0.1 -p %d -U %s -f %s", b.opts.BMC.Port, user, b.opts.BMC.PasswordFile)
 	cmd := exec.CommandContext(ctx, "sh", "-c", strings.ReplaceAll(remedy, "ipmitool", tool))
 	cmd.Dir = t.TempDir()
 	if out, err := cmd.CombinedOutput(); err != nil {
@@ -32,5 +32,5 @@ func TestFullRemedy(t *testing.T) {
 		t.Errorf("saved: %q, %v", saved, err)
 	}
 	must(t, s.Check(ctx))
-	stands(t, s, vote.StoredState{})
+	wantState(t, s, vote.StoredState{})
 }

@@ -13,23 +13,23 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// inMachine returns the options of node1 in its machine of integration/vmlab, whose TestEventLog runs these tests there.
-func inMachine(t *testing.T) Options {
+// vmOptions returns the options of node1 in its machine of integration/vmlab, whose TestEventLog runs these tests there.
+func vmOptions(t *testing.T) Options {
 	addr := os.Getenv("PICKET_VM_BMC")
 	if addr == "" {
 		t.Skip("needs a machine with a BMC of its own; make vm runs it")
 	}
-	o := options(t, addr, 0)
+	o := testOptions(t, addr, 0)
 	o.Host, o.Patience = node1, time.Hour
 	return o
 }
 
 // node1 has no password, so all that it does goes through the kernel. node2 comes over LAN.
 func TestInMachine(t *testing.T) {
-	lan := inMachine(t)
+	lan := vmOptions(t)
 	local := lan
 	local.BMC.PasswordFile = ""
-	open := func(n ids.Node) vote.Store { return opener(map[ids.Node]Options{node1: local, node2: lan}[n])(n) }
+	open := func(n ids.Node) vote.Store { return storeFactory(map[ids.Node]Options{node1: local, node2: lan}[n])(n) }
 	votetest.Contract(t, 20, open)
 	for i, n := range votetest.Nodes {
 		s, e := open(n), epoch+vote.Epoch(i+1)
@@ -44,15 +44,15 @@ func TestInMachine(t *testing.T) {
 }
 
 func TestInMachineWithoutCables(t *testing.T) {
-	o := inMachine(t)
-	s := opener(o)(node1)
+	o := vmOptions(t)
+	s := storeFactory(o)(node1)
 	defer s.Close()
 	must(t, s.Check(t.Context()))
 	must(t, s.Offer(t.Context(), epoch))
-	fails(t, s.Claim(wait.Context(t, 3*time.Second), epoch, claim1), "let the other node claim the vote first")
-	stands(t, s, vote.StoredState{Offered: true})
-	s.(*store).o.Patience = 4 * time.Second
-	if !takes(t, s, claim1) {
+	wantError(t, s.Claim(wait.Context(t, 3*time.Second), epoch, claim1), "let the other node claim the vote first")
+	wantState(t, s, vote.StoredState{Offered: true})
+	s.(*store).opts.Patience = 4 * time.Second
+	if !tryTake(t, s, claim1) {
 		t.Error("the vote was not given after the wait")
 	}
 }
@@ -60,8 +60,8 @@ func TestInMachineWithoutCables(t *testing.T) {
 // The BMC has lost its power since the machine was without cables.
 func TestInMachineLater(t *testing.T) {
 	for _, n := range votetest.Nodes {
-		s := opener(inMachine(t))(n)
-		stands(t, s, vote.StoredState{Offered: true, Claim: claim1})
+		s := storeFactory(vmOptions(t))(n)
+		wantState(t, s, vote.StoredState{Offered: true, Claim: claim1})
 		s.Close()
 	}
 }

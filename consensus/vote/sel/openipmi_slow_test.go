@@ -37,38 +37,38 @@ user 2 true "%s" "%s" operator 10 md5
 	emu := "mc_setbmc 0x20\nmc_add 0x20 0 no-device-sdrs 0x23 9 8 0x9f 0x1291 0xf02\nsel_enable 0x20 120 0x0a\nmc_enable 0x20\n"
 	must(t, os.WriteFile(filepath.Join(dir, "conf"), []byte(conf), 0o600))
 	must(t, os.WriteFile(filepath.Join(dir, "emu"), []byte(emu), 0o600))
-	o := options(t, "127.0.0.1", port)
-	plug := func() (pull func()) {
+	o := testOptions(t, "127.0.0.1", port)
+	startSim := func() (killSim func()) {
 		cmd := exec.Command("ipmi_sim", "-n", "-c", "conf", "-f", "emu", "-s", dir)
 		cmd.Dir = dir
 		must(t, cmd.Start())
-		pull = func() { _ = cmd.Process.Kill(); _ = cmd.Wait() }
-		t.Cleanup(pull)
+		killSim = func() { _ = cmd.Process.Kill(); _ = cmd.Wait() }
+		t.Cleanup(killSim)
 		if !ipmi.New(o.BMC, o.Use).IsReachable(wait.Context(t, time.Minute)) {
 			t.Fatal("ipmi_sim does not answer")
 		}
-		return pull
+		return killSim
 	}
-	pull, open := plug(), opener(o)
+	killSim, open := startSim(), storeFactory(o)
 	votetest.Contract(t, 20, open)
 
 	s := open(node1)
 	must(t, s.Offer(t.Context(), epoch))
-	if !takes(t, s, claim1) {
+	if !tryTake(t, s, claim1) {
 		t.Fatal("the vote was not given")
 	}
-	pull()
-	plug()
+	killSim()
+	startSim()
 	s = open(node2)
 	defer s.Close()
-	stands(t, s, vote.StoredState{Offered: true, Claim: claim1})
+	wantState(t, s, vote.StoredState{Offered: true, Claim: claim1})
 	for e := epoch + 1; s.Check(t.Context()) == nil; e++ {
 		must(t, s.Offer(t.Context(), e))
 	}
-	fails(t, s.Check(t.Context()), "space for only 7 more")
-	for e := range vote.Epoch(reserve - 1) {
+	wantError(t, s.Check(t.Context()), "space for only 7 more")
+	for e := range vote.Epoch(minFreeEntries - 1) {
 		must(t, s.Offer(t.Context(), e+1))
 	}
-	fails(t, s.Check(t.Context()), "has a full event log")
-	stands(t, s, vote.StoredState{Offered: true, Claim: claim1})
+	wantError(t, s.Check(t.Context()), "has a full event log")
+	wantState(t, s, vote.StoredState{Offered: true, Claim: claim1})
 }

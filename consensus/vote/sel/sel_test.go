@@ -28,71 +28,71 @@ const (
 var (
 	epoch          = vote.NewEpoch(3_000_000, 1)
 	claim1, claim2 = vote.Claim{By: node1, Entry: 1<<33 + 7}, vote.Claim{By: node2, Entry: 9}
-	habits         = map[string]bmcsim.WhenFull{"refuse": bmcsim.Refuse, "wrap": bmcsim.Wrap, "reuse": bmcsim.Reuse, "renumber": bmcsim.Renumber}
+	whenFullModes  = map[string]bmcsim.WhenFull{"refuse": bmcsim.Refuse, "wrap": bmcsim.Wrap, "reuse": bmcsim.Reuse, "renumber": bmcsim.Renumber}
 )
 
-// running is a machine that stays on.
-type running struct{}
+// poweredOnChassis is a machine that stays on.
+type poweredOnChassis struct{}
 
-func (running) On() bool        { return true }
-func (running) PowerOff() error { return nil }
-func (running) PowerOn() error  { return nil }
+func (poweredOnChassis) On() bool        { return true }
+func (poweredOnChassis) PowerOff() error { return nil }
+func (poweredOnChassis) PowerOn() error  { return nil }
 
-// bench is a BMC, and the options of its stores. Their Host is neither node: this computer's own BMC is never asked.
-type bench struct {
+// fixture is a BMC, and the options of its stores. Their Host is neither node: this computer's own BMC is never asked.
+type fixture struct {
 	*bmcsim.BMC
-	t   *testing.T
-	log *bmcsim.Log
-	o   Options
+	t    *testing.T
+	log  *bmcsim.Log
+	opts Options
 	// commands counts those about the log. at is called once, before the command of that number.
-	commands, when atomic.Int64
-	at             atomic.Pointer[func()]
+	commands, hookAt atomic.Int64
+	hook             atomic.Pointer[func()]
 }
 
-func options(t *testing.T, host string, port uint16) Options {
+func testOptions(t *testing.T, host string, port uint16) Options {
 	file := filepath.Join(t.TempDir(), "bmc")
 	must(t, os.WriteFile(file, []byte(password), 0o600))
 	return Options{Cluster: "c0ffee", Nodes: votetest.Nodes, Host: "host", UUID: uuid,
 		BMC: state.IPMIOpts{Host: host, Port: port, User: user, PasswordFile: file, Suite: 3, Interval: 5 * time.Second, Retries: 4}}
 }
 
-// start starts a BMC on an in-memory network. It must be called within inBubble.
-func start(t *testing.T, l *bmcsim.Log) *bench {
+// startBMC starts a BMC on an in-memory network. It must be called within inBubble.
+func startBMC(t *testing.T, l *bmcsim.Log) *fixture {
 	socket := newMemSocket()
-	b := startOn(t, l, socket)
-	b.o.Use.Dial = socket.dial
+	b := startBMCOn(t, l, socket)
+	b.opts.Use.Dial = socket.dial
 	return b
 }
 
-// startOn starts a BMC on a socket, or on a UDP port of the loopback interface if that is nil.
-func startOn(t *testing.T, l *bmcsim.Log, socket net.PacketConn) *bench {
-	b := &bench{t: t, log: l}
+// startBMCOn starts a BMC on a socket, or on a UDP port of the loopback interface if that is nil.
+func startBMCOn(t *testing.T, l *bmcsim.Log, socket net.PacketConn) *fixture {
+	b := &fixture{t: t, log: l}
 	l.Before = func() {
-		if b.commands.Add(1) == b.when.Load() {
-			(*b.at.Load())()
+		if b.commands.Add(1) == b.hookAt.Load() {
+			(*b.hook.Load())()
 		}
 	}
 	var err error
 	b.BMC, err = bmcsim.New(bmcsim.Options{Addr: "127.0.0.1:0", Conn: socket, User: user, Password: password, GUID: uuid,
-		Sessions: 16, OperatorOnly: true, Chassis: running{}, Log: l})
+		Sessions: 16, OperatorOnly: true, Chassis: poweredOnChassis{}, Log: l})
 	must(t, err)
 	t.Cleanup(func() { b.Close() })
-	b.o = options(t, "127.0.0.1", uint16(b.Addr().(*net.UDPAddr).Port))
+	b.opts = testOptions(t, "127.0.0.1", uint16(b.Addr().(*net.UDPAddr).Port))
 	return b
 }
 
-func (b *bench) open(n ids.Node) vote.Store {
-	o := b.o
+func (b *fixture) open(n ids.Node) vote.Store {
+	o := b.opts
 	o.Self = n
 	s := New(o)
 	b.t.Cleanup(s.Close)
 	return s
 }
 
-// before has f called before the nth command from here.
-func (b *bench) before(n int, f func()) {
-	b.at.Store(&f)
-	b.when.Store(b.commands.Load() + int64(n))
+// beforeCommand has f called before the nth command from here.
+func (b *fixture) beforeCommand(n int, f func()) {
+	b.hook.Store(&f)
+	b.hookAt.Store(b.commands.Load() + int64(n))
 }
 
 func must(t *testing.T, err error) {
@@ -102,31 +102,31 @@ func must(t *testing.T, err error) {
 	}
 }
 
-func fails(t *testing.T, err error, with string) {
+func wantError(t *testing.T, err error, substr string) {
 	t.Helper()
-	if err == nil || !strings.Contains(err.Error(), with) || strings.Contains(err.Error(), password) {
-		t.Fatalf("got %v, want %q", err, with)
+	if err == nil || !strings.Contains(err.Error(), substr) || strings.Contains(err.Error(), password) {
+		t.Fatalf("got %v, want %q", err, substr)
 	}
 }
 
-func stands(t *testing.T, s vote.Store, want vote.StoredState) {
+func wantState(t *testing.T, s vote.Store, want vote.StoredState) {
 	t.Helper()
 	if got, err := vote.Read(t.Context(), s, epoch); err != nil || got != want {
 		t.Fatalf("got %+v, %v; want %+v", got, err, want)
 	}
 }
 
-func takes(t *testing.T, s vote.Store, c vote.Claim) bool {
+func tryTake(t *testing.T, s vote.Store, c vote.Claim) bool {
 	n, _ := vote.Take(t.Context(), s, epoch, c)
 	return n.IsHeldBy(c.By, c.Entry)
 }
 
 func TestContract(t *testing.T) {
-	for name, habit := range habits {
+	for name, whenFull := range whenFullModes {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
-				b := start(t, &bmcsim.Log{Capacity: 64, WhenFull: habit})
-				if habit != bmcsim.Refuse {
+				b := startBMC(t, &bmcsim.Log{Capacity: 64, WhenFull: whenFull})
+				if whenFull != bmcsim.Refuse {
 					b.log.Fill(100)
 				}
 				votetest.Contract(t, 10, b.open)
@@ -139,7 +139,7 @@ func TestContract(t *testing.T) {
 	for name, f := range map[string]bmcsim.Faults{"twice": {DoubleEntries: true}, "late": {LateEntries: 20 * time.Millisecond}} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
-				b := start(t, &bmcsim.Log{})
+				b := startBMC(t, &bmcsim.Log{})
 				b.SetFaults(f)
 				votetest.Contract(t, 3, b.open)
 			})
@@ -148,12 +148,12 @@ func TestContract(t *testing.T) {
 }
 
 // One node has the vote. Whenever in the other's Take the log is cleared or moves on, that one does not get it.
-func TestTheLogChangesAtAnyMoment(t *testing.T) {
+func TestLogChangeDuringTakeNeverGrantsTwice(t *testing.T) {
 	const capacity = 12
-	for name, habit := range habits {
+	for name, whenFull := range whenFullModes {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
-				b := start(t, &bmcsim.Log{Capacity: capacity, WhenFull: habit})
+				b := startBMC(t, &bmcsim.Log{Capacity: capacity, WhenFull: whenFull})
 				first, second := b.open(node1), b.open(node2).(*store)
 				for events := range capacity + 1 { // 0: it is cleared
 					if !tier.Slow && events > 1 && events != capacity-4 && events != capacity {
@@ -163,23 +163,23 @@ func TestTheLogChangesAtAnyMoment(t *testing.T) {
 						b.log.Clear()
 						b.log.Fill(capacity - 4)
 						must(t, first.Offer(t.Context(), epoch))
-						if second.reader = (reader{log: second.log}); n%2 == events%2 { // else it has just booted
-							stands(t, second, vote.StoredState{Offered: true})
+						if second.logReader = (logReader{log: second.log}); n%2 == events%2 { // else it has just booted
+							wantState(t, second, vote.StoredState{Offered: true})
 						}
 						b.log.Fill(1)
-						if !takes(t, first, claim1) {
+						if !tryTake(t, first, claim1) {
 							t.Fatal("the first did not get it")
 						}
 						b.log.Add(newBody(kindClaim+1, second.key(epoch), claim2.Entry).record()) // it lost a race
-						b.before(n, func() {
+						b.beforeCommand(n, func() {
 							if events == 0 {
 								b.log.Clear()
 							}
 							b.log.Fill(events)
 						})
-						won := takes(t, second, claim2)
-						reached = b.when.Swap(0) <= b.commands.Load()
-						if won || takes(t, second, claim2) {
+						won := tryTake(t, second, claim2)
+						reached = b.hookAt.Swap(0) <= b.commands.Load()
+						if won || tryTake(t, second, claim2) {
 							t.Fatalf("%d events before command %d: both have the vote", events, n)
 						}
 					}
@@ -190,25 +190,25 @@ func TestTheLogChangesAtAnyMoment(t *testing.T) {
 }
 
 // The log is cleared during a Take, and filled again up to the same ids. Nobody gets the vote.
-func TestClearedDuringATake(t *testing.T) {
+func TestLogClearedDuringTake(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		b := start(t, &bmcsim.Log{})
+		b := startBMC(t, &bmcsim.Log{})
 		s, other := b.open(node1), b.open(node2)
-		s.(*store).looks = 2
+		s.(*store).readBackAttempts = 2
 		for n := 1; ; n++ {
 			b.log.Clear()
 			b.log.Fill(2)
 			must(t, s.Offer(t.Context(), epoch))
-			stands(t, other, vote.StoredState{Offered: true})
-			b.before(n, func() { b.log.Clear(); b.log.Fill(3) })
-			won := takes(t, s, claim1)
-			if b.when.Swap(0) > b.commands.Load() {
+			wantState(t, other, vote.StoredState{Offered: true})
+			b.beforeCommand(n, func() { b.log.Clear(); b.log.Fill(3) })
+			won := tryTake(t, s, claim1)
+			if b.hookAt.Swap(0) > b.commands.Load() {
 				if !won {
 					t.Fatal("nothing happened, and the vote was not given")
 				}
 				return
 			}
-			if won || takes(t, other, claim2) {
+			if won || tryTake(t, other, claim2) {
 				t.Fatalf("cleared before command %d: the vote was given", n)
 			}
 		}
@@ -216,33 +216,33 @@ func TestClearedDuringATake(t *testing.T) {
 }
 
 // A copy of the offer is stored behind the claim, and is still there when the claim is gone.
-func TestALateCopyOfAnOffer(t *testing.T) {
+func TestLateDuplicateOffer(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		b := start(t, &bmcsim.Log{Capacity: 8, WhenFull: bmcsim.Wrap})
+		b := startBMC(t, &bmcsim.Log{Capacity: 8, WhenFull: bmcsim.Wrap})
 		s := b.open(node1)
 		must(t, s.Offer(t.Context(), epoch))
 		offer := b.log.Entries()[1]
-		if !takes(t, s, claim1) {
+		if !tryTake(t, s, claim1) {
 			t.Fatal("the first did not get it")
 		}
 		b.log.Fill(1)
 		b.log.Add(offer)
 		other := b.open(node2)
 		for i := range 9 {
-			if b.log.Fill(1); takes(t, other, claim2) {
+			if b.log.Fill(1); tryTake(t, other, claim2) {
 				t.Fatalf("after %d events both have the vote", i+1)
 			}
 		}
 		b.log.Clear()
 		b.log.Add(offer)
-		stands(t, other, vote.StoredState{})
+		wantState(t, other, vote.StoredState{})
 	})
 }
 
 // A node that has read on knows what one does that has just booted.
-func TestAnOfferOutOfItsPlace(t *testing.T) {
+func TestDisplacedOfferIsIgnored(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		b := start(t, &bmcsim.Log{Capacity: 4, WhenFull: bmcsim.Wrap})
+		b := startBMC(t, &bmcsim.Log{Capacity: 4, WhenFull: bmcsim.Wrap})
 		s := b.open(node1).(*store)
 		claim := newBody(kindClaim, s.key(epoch), 1)
 		for name, change := range map[string]func(was [][16]byte){
@@ -264,49 +264,49 @@ func TestAnOfferOutOfItsPlace(t *testing.T) {
 			b.log.Fill(1)
 			must(t, s.Offer(t.Context(), epoch))
 			b.log.Fill(1)
-			stands(t, s, vote.StoredState{Offered: true})
+			wantState(t, s, vote.StoredState{Offered: true})
 			change(b.log.Entries())
 			t.Log(name)
-			stands(t, s, vote.StoredState{})
-			stands(t, b.open(node2), vote.StoredState{})
+			wantState(t, s, vote.StoredState{})
+			wantState(t, b.open(node2), vote.StoredState{})
 		}
 	})
 }
 
-func TestAnEmptyLogAnswersWithAnyCode(t *testing.T) {
+func TestEmptyLogWithUnusualCompletionCode(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		b := start(t, &bmcsim.Log{Absent: 0xc9})
-		stands(t, b.open(node1), vote.StoredState{})
+		b := startBMC(t, &bmcsim.Log{Absent: 0xc9})
+		wantState(t, b.open(node1), vote.StoredState{})
 		must(t, b.open(node1).Offer(t.Context(), epoch))
 	})
 }
 
-func TestAnEventComesBeforeTheOffer(t *testing.T) {
+func TestOfferIsRewrittenAfterInterveningEvent(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		b := start(t, &bmcsim.Log{})
+		b := startBMC(t, &bmcsim.Log{})
 		b.log.Fill(1)
-		b.before(2, func() { b.log.Fill(1) })
+		b.beforeCommand(2, func() { b.log.Fill(1) })
 		must(t, b.open(node1).Offer(t.Context(), epoch))
-		stands(t, b.open(node2), vote.StoredState{Offered: true})
+		wantState(t, b.open(node2), vote.StoredState{Offered: true})
 		if n := len(b.log.Entries()); n != 4 {
 			t.Errorf("%d entries, want two events and two offers", n)
 		}
 	})
 }
 
-func TestClustersAreApart(t *testing.T) {
+func TestClustersAreIsolated(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		b := start(t, &bmcsim.Log{})
+		b := startBMC(t, &bmcsim.Log{})
 		ours := b.open(node1)
 		must(t, ours.Offer(t.Context(), epoch))
-		b.o.Cluster = "decaf"
+		b.opts.Cluster = "decaf"
 		theirs := b.open(node2)
-		stands(t, theirs, vote.StoredState{})
+		wantState(t, theirs, vote.StoredState{})
 		must(t, theirs.Offer(t.Context(), epoch))
-		if !takes(t, theirs, claim2) {
+		if !tryTake(t, theirs, claim2) {
 			t.Fatal("they did not get their own")
 		}
-		stands(t, ours, vote.StoredState{Offered: true})
+		wantState(t, ours, vote.StoredState{Offered: true})
 	})
 }
 
@@ -318,14 +318,14 @@ func TestGoldenRecord(t *testing.T) {
 	}
 }
 
-func TestFull(t *testing.T) {
+func TestFullLog(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		fillLog(t, start)
+		fillLog(t, startBMC)
 	})
 }
 
 // fillLog checks a store while its log fills up, and returns the error of Check for the full log.
-func fillLog(t *testing.T, start func(*testing.T, *bmcsim.Log) *bench) (*bench, vote.Store, error) {
+func fillLog(t *testing.T, start func(*testing.T, *bmcsim.Log) *fixture) (*fixture, vote.Store, error) {
 	ctx := t.Context()
 	b := start(t, &bmcsim.Log{Capacity: 40})
 	s := b.open(node1)
@@ -337,24 +337,24 @@ func fillLog(t *testing.T, start func(*testing.T, *bmcsim.Log) *bench) (*bench, 
 	if n := len(b.log.Entries()); n != 2 {
 		t.Fatalf("%d entries, want one probe and the offer", n)
 	}
-	b.log.Fill(38 - reserve)
+	b.log.Fill(38 - minFreeEntries)
 	must(t, s.Check(ctx))
 	b.log.Fill(1)
-	fails(t, s.Check(ctx), "space for only 7 more")
-	if !takes(t, s, claim1) {
+	wantError(t, s.Check(ctx), "space for only 7 more")
+	if !tryTake(t, s, claim1) {
 		t.Fatal("there was room, and the vote was not given")
 	}
 	b.log.Fill(40)
-	fails(t, s.Offer(ctx, epoch+1), "has a full event log")
+	wantError(t, s.Offer(ctx, epoch+1), "has a full event log")
 	err := s.Check(ctx)
-	fails(t, err, "has a full event log")
-	stands(t, s, vote.StoredState{Offered: true, Claim: claim1})
+	wantError(t, err, "has a full event log")
+	wantState(t, s, vote.StoredState{Offered: true, Claim: claim1})
 	return b, s, err
 }
 
-func TestALogThatOverwritesIsNotFull(t *testing.T) {
+func TestOverwritingLogPassesCheck(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		b := start(t, &bmcsim.Log{Capacity: 40, WhenFull: bmcsim.Wrap})
+		b := startBMC(t, &bmcsim.Log{Capacity: 40, WhenFull: bmcsim.Wrap})
 		b.log.Fill(50)
 		s := b.open(node1)
 		must(t, s.Check(t.Context()))
@@ -366,7 +366,7 @@ func TestALogThatOverwritesIsNotFull(t *testing.T) {
 	})
 }
 
-func TestEntriesAreNotKept(t *testing.T) {
+func TestBMCThatDoesNotStoreEntries(t *testing.T) {
 	for name, c := range map[string]struct {
 		bmcsim.Faults
 		says string
@@ -379,19 +379,19 @@ func TestEntriesAreNotKept(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
-				b := start(t, &bmcsim.Log{})
+				b := startBMC(t, &bmcsim.Log{})
 				b.log.Fill(1)
 				b.SetFaults(c.Faults)
 				s := b.open(node1)
-				s.(*store).looks = 2
+				s.(*store).readBackAttempts = 2
 				for range 10 {
-					fails(t, s.Offer(t.Context(), epoch), c.says)
-					fails(t, s.Check(t.Context()), c.says)
+					wantError(t, s.Offer(t.Context(), epoch), c.says)
+					wantError(t, s.Check(t.Context()), c.says)
 				}
 				if n := len(b.log.Entries()); n > 4 {
 					t.Errorf("%d entries: it fills the log", n)
 				}
-				stands(t, s, vote.StoredState{})
+				wantState(t, s, vote.StoredState{})
 			})
 		})
 	}
@@ -400,20 +400,20 @@ func TestEntriesAreNotKept(t *testing.T) {
 func TestThousandsOfEntries(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		const entries = 4000
-		b := start(t, &bmcsim.Log{Capacity: entries + 100})
+		b := startBMC(t, &bmcsim.Log{Capacity: entries + 100})
 		b.log.Fill(entries)
 		s := b.open(node1)
 		pieces := 0
 		for done := false; !done; pieces++ {
 			ctx, cancel := context.WithCancel(t.Context())
-			b.before(500, cancel)
+			b.beforeCommand(500, cancel)
 			_, err := s.Offered(ctx, epoch)
 			done = err == nil
 			if cancel(); pieces > 20 {
 				t.Fatalf("the first look does not end: %v", err)
 			}
 		}
-		b.when.Store(0)
+		b.hookAt.Store(0)
 		if n := b.commands.Load(); pieces < 2 || n > entries+100 {
 			t.Errorf("the first look took %d commands in %d pieces", n, pieces)
 		}
@@ -428,11 +428,11 @@ func TestThousandsOfEntries(t *testing.T) {
 			}
 		}
 		count("a look and a check", 8, func() {
-			stands(t, s, vote.StoredState{Offered: true})
+			wantState(t, s, vote.StoredState{Offered: true})
 			must(t, s.Check(t.Context()))
 		})
 		count("a take", 18, func() {
-			if !takes(t, s, claim1) {
+			if !tryTake(t, s, claim1) {
 				t.Error("the vote was not given")
 			}
 		})
@@ -441,91 +441,91 @@ func TestThousandsOfEntries(t *testing.T) {
 
 func TestSessions(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		b := start(t, &bmcsim.Log{})
+		b := startBMC(t, &bmcsim.Log{})
 		s := b.open(node1)
 		must(t, s.Offer(t.Context(), epoch))
-		if !takes(t, s, claim1) || b.Logins() != 1 {
+		if !tryTake(t, s, claim1) || b.Logins() != 1 {
 			t.Errorf("%d logins", b.Logins())
 		}
 		wait.Until(t, time.Minute, "the logout", func() bool { return b.OpenSessions() == 0 })
-		stands(t, s, vote.StoredState{Offered: true, Claim: claim1})
+		wantState(t, s, vote.StoredState{Offered: true, Claim: claim1})
 
 		b.SetFaults(bmcsim.Faults{Dead: true})
 		_, err := s.Offered(wait.Context(t, 100*time.Millisecond), epoch)
-		fails(t, err, "BMC at 127.0.0.1")
+		wantError(t, err, "BMC at 127.0.0.1")
 		b.SetFaults(bmcsim.Faults{})
-		stands(t, s, vote.StoredState{Offered: true, Claim: claim1})
+		wantState(t, s, vote.StoredState{Offered: true, Claim: claim1})
 	})
 }
 
 // The answer to an entry is lost, and it is sent again.
-func TestALostAnswer(t *testing.T) {
+func TestLostResponse(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		b := start(t, &bmcsim.Log{})
-		b.o.BMC.Interval = time.Second
+		b := startBMC(t, &bmcsim.Log{})
+		b.opts.BMC.Interval = time.Second
 		b.log.Fill(1)
-		b.before(2, func() { b.SetFaults(bmcsim.Faults{DropResponses: 1}) })
+		b.beforeCommand(2, func() { b.SetFaults(bmcsim.Faults{DropResponses: 1}) })
 		s := b.open(node1)
 		err := s.Offer(t.Context(), epoch)
 		if err != nil { // a BMC may drop a packet whose number it has seen
 			t.Log(err)
 			must(t, s.Offer(t.Context(), epoch))
 		}
-		if !takes(t, b.open(node2), claim2) || takes(t, s, claim1) {
+		if !tryTake(t, b.open(node2), claim2) || tryTake(t, s, claim1) {
 			t.Error("the first claim did not win")
 		}
 	})
 }
 
-func TestARefusedLoginIsNotRepeated(t *testing.T) {
+func TestRefusedLoginIsNotRepeated(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		b := start(t, &bmcsim.Log{})
-		must(t, os.WriteFile(b.o.BMC.PasswordFile, []byte("wrong"), 0o600))
+		b := startBMC(t, &bmcsim.Log{})
+		must(t, os.WriteFile(b.opts.BMC.PasswordFile, []byte("wrong"), 0o600))
 		s := b.open(node1)
-		fails(t, s.Check(t.Context()), "does not accept user admin")
+		wantError(t, s.Check(t.Context()), "does not accept user admin")
 		logins := b.Logins()
 		for range 20 {
-			fails(t, s.Check(t.Context()), "does not accept user admin")
+			wantError(t, s.Check(t.Context()), "does not accept user admin")
 		}
 		if b.Logins() > logins+1 {
 			t.Errorf("%d logins", b.Logins())
 		}
-		must(t, os.WriteFile(b.o.BMC.PasswordFile, []byte(password+"\r\n"), 0o600))
+		must(t, os.WriteFile(b.opts.BMC.PasswordFile, []byte(password+"\r\n"), 0o600))
 		must(t, s.Check(t.Context()))
 	})
 }
 
-func TestAnotherMachinesBMC(t *testing.T) {
+func TestBMCIdentityMismatch(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		for _, f := range []bmcsim.Faults{{WrongGUID: true}, {NoGUID: true}} {
-			b := start(t, &bmcsim.Log{})
+			b := startBMC(t, &bmcsim.Log{})
 			b.SetFaults(f)
-			fails(t, b.open(node1).Offer(t.Context(), epoch), "set identity: trusted")
+			wantError(t, b.open(node1).Offer(t.Context(), epoch), "set identity: trusted")
 			if b.commands.Load() > 0 {
 				t.Error("its log was asked")
 			}
-			b.o.BMC.TrustIdentity = true
+			b.opts.BMC.TrustIdentity = true
 			must(t, b.open(node1).Offer(t.Context(), epoch))
 		}
 	})
 }
 
-func TestPatience(t *testing.T) {
+func TestAwaitLAN(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
-		own, other := start(t, &bmcsim.Log{}), start(t, &bmcsim.Log{})
+		own, other := startBMC(t, &bmcsim.Log{}), startBMC(t, &bmcsim.Log{})
 		own.SetFaults(bmcsim.Faults{Dead: true})
 		other.SetFaults(bmcsim.Faults{Dead: true})
-		own.o.Other, own.o.Patience = &other.o.BMC, time.Hour
-		other.o.BMC.Host = "127.0.0.2"
-		dialOwn := own.o.Use.Dial
-		own.o.Use.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
-			if strings.HasPrefix(addr, other.o.BMC.Host+":") {
-				return other.o.Use.Dial(ctx, network, addr)
+		own.opts.Other, own.opts.Patience = &other.opts.BMC, time.Hour
+		other.opts.BMC.Host = "127.0.0.2"
+		dialOwn := own.opts.Use.Dial
+		own.opts.Use.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
+			if strings.HasPrefix(addr, other.opts.BMC.Host+":") {
+				return other.opts.Use.Dial(ctx, network, addr)
 			}
 			return dialOwn(ctx, network, addr)
 		}
 		s := own.open(node1).(*store)
-		fails(t, s.awaitLAN(wait.Context(t, 50*time.Millisecond)), "let the other node claim the vote first")
+		wantError(t, s.awaitLAN(wait.Context(t, 50*time.Millisecond)), "let the other node claim the vote first")
 		other.SetFaults(bmcsim.Faults{})
 		must(t, s.awaitLAN(wait.Context(t, time.Minute)))
 		if n := other.Logins(); n > 0 {
@@ -533,12 +533,12 @@ func TestPatience(t *testing.T) {
 		}
 
 		other.SetFaults(bmcsim.Faults{Dead: true})
-		s.o.Patience = 200 * time.Millisecond
+		s.opts.Patience = 200 * time.Millisecond
 		wait.Until(t, time.Minute, "short waits add up", func() bool { return s.awaitLAN(wait.Context(t, 20*time.Millisecond)) == nil })
 	})
 }
 
-func opener(o Options) func(ids.Node) vote.Store {
+func storeFactory(o Options) func(ids.Node) vote.Store {
 	return func(n ids.Node) vote.Store {
 		o.Self = n
 		return New(o)
@@ -555,9 +555,9 @@ func TestZeroAsNextID(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
-				b := start(t, &bmcsim.Log{ZeroNext: func(id uint16, last bool) bool { return !t.Failed() && zero(id, last) }})
+				b := startBMC(t, &bmcsim.Log{ZeroNext: func(id uint16, last bool) bool { return !t.Failed() && zero(id, last) }})
 				b.log.Fill(8)
-				b.before(2000, func() { t.Error("the log is read repeatedly") })
+				b.beforeCommand(2000, func() { t.Error("the log is read repeatedly") })
 				votetest.Contract(t, 2, b.open)
 			})
 		})
@@ -568,12 +568,12 @@ func TestZeroAsNextID(t *testing.T) {
 func TestZeroDoesNotHideEntries(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		var broken atomic.Bool
-		b := start(t, &bmcsim.Log{ZeroNext: func(uint16, bool) bool { return broken.Load() }})
+		b := startBMC(t, &bmcsim.Log{ZeroNext: func(uint16, bool) bool { return broken.Load() }})
 		first := b.open(node1)
 		must(t, first.Offer(t.Context(), epoch))
 		must(t, first.Withdraw(t.Context(), epoch))
 		broken.Store(true)
 		_, err := vote.Read(t.Context(), b.open(node2), epoch)
-		fails(t, err, "firmware")
+		wantError(t, err, "firmware")
 	})
 }

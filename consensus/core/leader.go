@@ -119,7 +119,7 @@ func (d *leader) handleBarrierDone(e BarrierDone) {
 		return
 	}
 	d.ready, d.readyAt, d.settledAt = true, d.now, max(d.now, d.settledAt)
-	d.leaseStamps.Lead(d.clock())
+	d.leaseStamps.RecordLeadership(d.clock())
 	d.requestReplan()
 	d.findStaleServers()
 }
@@ -227,7 +227,7 @@ func (d *leader) planAndFacts() (p plan.Plan, f plan.Facts, stale bool) {
 func (d *leader) leaseAges() map[ids.Node]time.Duration {
 	out := map[ids.Node]time.Duration{}
 	for _, n := range d.st.Nodes {
-		if age, ok := d.leaseStamps.Age(d.now, n.Name, n.Up.Boot); ok {
+		if age, ok := d.leaseStamps.LeaseAge(d.now, n.Name, n.Up.Boot); ok {
 			out[n.Name] = age
 		}
 	}
@@ -367,7 +367,7 @@ func (d *leader) admitRevoke(cmd state.Command) bool {
 	free, ok := d.revokeBudget[n]
 	if !ok {
 		late := time.Duration(0)
-		if age, ok := d.leaseStamps.Age(d.now, n, g.Owner.Boot); ok {
+		if age, ok := d.leaseStamps.LeaseAge(d.now, n, g.Owner.Boot); ok {
 			late = age - d.timing.Renew
 		}
 		free = concurrencyLimit(d.timing.Renew, late)

@@ -80,7 +80,7 @@ func (d *leader) recordEntry(e Applied) {
 			d.emit(SendHeartbeat{}) // The leader is waiting for this node's applied index. See probeReplication.
 		}
 		for _, t := range e.Result.Accepted {
-			d.leaseStamps.AppliedAt(d.clock(), t.Inc, t.K, e.Index)
+			d.leaseStamps.RecordTick(d.clock(), t.Inc, t.K, e.Index)
 			if d.isLeader() {
 				d.emit(Send{t.Inc.Node, Message{Renewed: &Renewed{Inc: t.Inc, K: t.K, Index: e.Index}}})
 			}
@@ -91,16 +91,16 @@ func (d *leader) recordEntry(e Applied) {
 			// An entry of the current term was created by this leader, and no other leader has granted a lease
 			// since this one took over. The wait may therefore count from the newest renewal that this leader
 			// accepted.
-			d.leaseStamps.Intent(d.clock(), cmd.Target.Node, e.Index, d.isReady() && e.Term == d.term)
+			d.leaseStamps.RecordIntent(d.clock(), cmd.Target.Node, e.Index, d.isReady() && e.Term == d.term)
 		}
 	case state.Lapse:
-		d.leaseStamps.Intent(d.clock(), d.st.Group(cmd.Group).Owner.Node, e.Index, d.isReady() && e.Term == d.term)
+		d.leaseStamps.RecordIntent(d.clock(), d.st.Group(cmd.Group).Owner.Node, e.Index, d.isReady() && e.Term == d.term)
 		d.times.revoke[cmd.Group] = d.now
 	case state.NodeWatchdog:
-		d.leaseStamps.Taken(d.clock(), cmd.Inc.Node)
+		d.leaseStamps.RecordPossibleFeed(d.clock(), cmd.Inc.Node)
 	case state.NodeUp:
 		d.times.grant[cmd.Node] = d.now
-		d.leaseStamps.Taken(d.clock(), cmd.Node)
+		d.leaseStamps.RecordPossibleFeed(d.clock(), cmd.Node)
 		d.peers.onNodeUp(cmd)
 		delete(d.cleanups, cmd.Node)
 		delete(d.blockedCleanups, cmd.Node)
@@ -160,7 +160,7 @@ func (d *leader) restartLeaseAges(before state.State, e Applied) {
 // discountDelay removes the time in which this process did not run from the ages that count against other
 // nodes. shift moves a timestamp forward by that time.
 func (d *leader) discountDelay(missed time.Duration, shift func(time.Duration) time.Duration) {
-	d.leaseStamps.Late(d.now, missed)
+	d.leaseStamps.DiscountStall(d.now, missed)
 	for k, at := range d.times.grant {
 		d.times.grant[k] = shift(at)
 	}
@@ -207,7 +207,7 @@ func (d *leader) facts() plan.Facts {
 			Overdue:     d.overdueAttempts(fe),
 		}
 		if fe.Open() && fe.Bound > 0 {
-			ff.SinceTick = d.leaseStamps.Since(d.clock(), fe.Target.Node, fe.Target.Boot, fe.TickIndex)
+			ff.SinceTick = d.leaseStamps.SinceEntry(d.clock(), fe.Target.Node, fe.Target.Boot, fe.TickIndex)
 		}
 		if fe.Target.Node == d.opt.Self && d.inc.Gen != 0 {
 			// A node receives no heartbeats from itself, so a new boot that is the leader counts as its own
@@ -244,7 +244,7 @@ func (d *leader) facts() plan.Facts {
 		}
 		if g.LapseAt != 0 {
 			f.Lapses = append(f.Lapses, plan.LapseFact{Group: g.Name,
-				Age: d.leaseStamps.Since(d.clock(), g.Owner.Node, g.Owner.Boot, g.LapseAt)})
+				Age: d.leaseStamps.SinceEntry(d.clock(), g.Owner.Node, g.Owner.Boot, g.LapseAt)})
 		}
 		for _, fl := range g.Failures {
 			if fl.ExcludesNode() {
@@ -302,7 +302,7 @@ func (d *leader) nodeFact(n *state.Node) plan.NodeFact {
 		f.Lag, f.Still = d.peers.lag(n.Name)
 	}
 	f.Mute, f.Unmuted, f.Answers = d.peers.unresponsiveFor(n.Name), d.peers.hasRecentlyRecovered(n.Name), d.peers.isResponsive(n.Name)
-	if age, ok := d.leaseStamps.Age(d.now, n.Name, n.Up.Boot); ok {
+	if age, ok := d.leaseStamps.LeaseAge(d.now, n.Name, n.Up.Boot); ok {
 		f.TickAge = age
 	}
 	// An ownership begins without a lease, so the lease age is limited to the age of the newest grant.

@@ -69,7 +69,7 @@ func (d *leader) grantRound(r *leaseRound) {
 		if !d.canLease(x.Inc) {
 			continue
 		}
-		d.leaseStamps.Applied(d.now, x.Inc, x.Renewal.K)
+		d.leaseStamps.RecordGrant(d.now, x.Inc, x.Renewal.K)
 		d.emit(Send{n, Message{Renewed: &Renewed{Inc: x.Inc, K: x.Renewal.K, Index: r.commit}}})
 		if x.Applied < r.commit && n != d.opt.Self && d.hasUnstartedGrant(x.Inc) {
 			d.emit(NotifyCommit{}) // The owner has a group to start, but has not applied r.commit yet.
@@ -119,14 +119,14 @@ func (d *leader) handleRenewal(from ids.Node, r Renew) {
 	if r.Inc.Node != from || !d.isReady() || !d.canLease(r.Inc) {
 		return
 	}
-	if !d.leaseStamps.Hears(d.now, r.Inc, r.Renewal, d.timing.Lease) {
+	if !d.leaseStamps.IsReceivingGrants(d.now, r.Inc, r.Renewal, d.timing.Lease) {
 		return
 	}
 	if old, ok := d.pendingRenewals[r.Inc.Node]; ok && old.Inc == r.Inc && old.Renewal.K > r.Renewal.K {
 		return
 	}
 	d.pendingRenewals[r.Inc.Node] = r
-	d.leaseStamps.Taken(d.clock(), r.Inc.Node)
+	d.leaseStamps.RecordPossibleFeed(d.clock(), r.Inc.Node)
 	d.recordStopProgress(r)
 	if len(r.Doings)+len(d.activity[r.Inc.Node].list) > 0 {
 		d.requestReplan()

@@ -61,7 +61,7 @@ func (o *owner) step() {
 	o.watchdog.step()
 	o.renewLease()
 	o.extendAddresses()
-	o.wakeAt(o.lease.Moments()...)
+	o.wakeAt(o.lease.Deadlines()...)
 	o.stopBeforeLeaseEnds()
 	o.releaseWithoutWatchdog()
 	if o.resetIfStopOverdue() {
@@ -187,19 +187,19 @@ func (o *owner) renewLease() {
 		}
 	}
 	if !need || o.inc.Gen == 0 || (o.wantsWatchdog() && !o.watchdog.isArmed() && !o.mayBeRunning()) {
-		o.lease.Rest() // The first renewal of a streak must be sent after the watchdog is armed (rule 7).
+		o.lease.EndStreak() // The first renewal of a streak must be sent after the watchdog is armed (rule 7).
 		return
 	}
-	if o.lease.Stale(o.now) && !o.mayBeRunning() {
-		o.lease.Rest()
+	if o.lease.IsStale(o.now) && !o.mayBeRunning() {
+		o.lease.EndStreak()
 	}
-	due := o.lease.Due(o.now) || o.inHeartbeatStep && o.lease.Soon(o.now, o.timing.Interval/2)
-	if o.leader == "" || !(due || (o.lease.NeedsFresh(newest) && o.lease.Open() < maxFreshRenewals)) {
+	due := o.lease.IsDue(o.now) || o.inHeartbeatStep && o.lease.IsDueWithin(o.now, o.timing.Interval/2)
+	if o.leader == "" || !(due || (o.lease.NeedsRenewalSince(newest) && o.lease.NumUnanswered() < maxFreshRenewals)) {
 		return
 	}
 	o.emit(Send{o.leader, Message{Renew: &Renew{
 		Inc:      o.inc,
-		Renewal:  o.lease.Send(o.now),
+		Renewal:  o.lease.NextRenewal(o.now),
 		Applied:  o.st.Index,
 		Advances: o.stopProgress(),
 		Doings:   o.activities(),
@@ -207,7 +207,7 @@ func (o *owner) renewLease() {
 }
 
 // lastGrantedRenewal returns when the newest granted renewal was sent, and false if none has been granted.
-func (o *owner) lastGrantedRenewal() (time.Duration, bool) { return o.lease.Sent() }
+func (o *owner) lastGrantedRenewal() (time.Duration, bool) { return o.lease.LeaseStart() }
 
 // stepGroup takes the next action for one group, based on its state and the phase of its runner.
 func (o *owner) stepGroup(l *localGroup) {
@@ -360,7 +360,7 @@ func (o *owner) scheduleHealthChecks() {
 
 // leaseView returns this node's lease for the status, or nil if it has none.
 func (o *owner) leaseView() *LeaseView {
-	end, ok := o.lease.Until()
+	end, ok := o.lease.LeaseEnd()
 	if !ok {
 		return nil
 	}

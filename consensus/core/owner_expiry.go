@@ -16,12 +16,12 @@ import (
 // the lease was granted, and it skips a group whose Lapse is among those entries. See "Address expiry" in
 // consensus/DESIGN.md.
 func (o *owner) extendAddresses() {
-	at, ok := o.lease.Covers(o.st.Index)
+	at, ok := o.lease.AppliedLeaseStart(o.st.Index)
 	if !ok {
 		return
 	}
 	var list []ids.Group
-	window := lease.Reach(state.MaxLifetime)
+	window := lease.ExtensionWindow(state.MaxLifetime)
 	for _, l := range o.byName {
 		g := o.st.Group(l.name)
 		if l.extendedRenewal == at || !l.state.holdsGrant() || g == nil || g.Owner != o.inc || g.Epoch != l.epoch ||
@@ -66,10 +66,10 @@ func (o *owner) expiredFor(l *localGroup) time.Duration {
 // extensionWindow returns how long after a renewal was sent its grant may be used to extend an address, or to
 // register with a disk, for all of the given resources.
 func extensionWindow(list []state.ResourceConfig) time.Duration {
-	window := lease.Reach(state.MaxLifetime)
+	window := lease.ExtensionWindow(state.MaxLifetime)
 	for _, r := range list {
 		if t := r.Lifetime(); t > 0 {
-			window = min(window, lease.Reach(t))
+			window = min(window, lease.ExtensionWindow(t))
 		}
 	}
 	return window

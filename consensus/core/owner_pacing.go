@@ -41,9 +41,9 @@ func (o *owner) handleRenewed(r Renewed) {
 	if r.Inc != o.inc {
 		return
 	}
-	was, _ := o.lease.Sent()
-	o.lease.Granted(r.K, r.Index)
-	if at, ok := o.lease.Sent(); ok && at != was {
+	was, _ := o.lease.LeaseStart()
+	o.lease.RecordGrant(r.K, r.Index)
+	if at, ok := o.lease.LeaseStart(); ok && at != was {
 		o.pacing.renewalLatency = o.now - at
 	}
 	o.watchdog.feed()
@@ -66,7 +66,7 @@ func (o *owner) admitStart() bool {
 
 // startBudget returns how many starts may begin in this step.
 func (o *owner) startBudget() int {
-	limit := concurrencyLimit(o.timing.Renew, max(o.pacing.renewalLatency, o.lease.Waiting(o.now)))
+	limit := concurrencyLimit(o.timing.Renew, max(o.pacing.renewalLatency, o.lease.OldestUnansweredAge(o.now)))
 	busy, waiting, anyRunning := 0, 0, false
 	for _, l := range o.sortedGroups() {
 		if !l.state.holdsGrant() || l.isStopped() {
@@ -78,7 +78,7 @@ func (o *owner) startBudget() int {
 			busy++ // Only recent operations count. A longer one is waiting for its own resource.
 		}
 	}
-	at, _ := o.lease.Sent()
+	at, _ := o.lease.LeaseStart()
 	if anyRunning && o.now-at > (o.timing.Lease-o.timing.StopBudget)/2 {
 		return 0
 	}
@@ -104,7 +104,7 @@ func (o *owner) admitMonitor(l *localGroup) bool {
 				busy++ // Only recent operations count. A longer one is waiting for its own resource.
 			}
 		}
-		o.pacing.monitorsLeft = max(0, concurrencyLimit(o.timing.Renew, max(o.pacing.renewalLatency, o.lease.Waiting(o.now)))-busy)
+		o.pacing.monitorsLeft = max(0, concurrencyLimit(o.timing.Renew, max(o.pacing.renewalLatency, o.lease.OldestUnansweredAge(o.now)))-busy)
 	}
 	if o.pacing.monitorsLeft == 0 {
 		return false // The end of a running check triggers another step.

@@ -52,7 +52,7 @@ func (o *owner) stepStop(l *localGroup, phase resources.Phase) {
 			"stopfailed/"+string(l.name),
 			state.StopFailed{Group: l.name, Inc: o.inc, Epoch: l.epoch, Why: l.runner.Failure()},
 		)
-		if end, ok := o.lease.Until(); (!ok || o.hasReached(end)) && !endsByExpiry(l) {
+		if end, ok := o.lease.LeaseEnd(); (!ok || o.hasReached(end)) && !endsByExpiry(l) {
 			// The group is running without a lease and cannot be stopped, so the machine must go down (rule
 			// 22).
 			o.resetMachine(o.selfReason(reason.StopFailed, "group", string(l.name), "why", l.runner.Failure()))
@@ -90,7 +90,7 @@ func (o *owner) stopBeforeLeaseEnds() {
 
 // stopBy returns when the stop of the group must begin unless another lease grant arrives.
 func (o *owner) stopBy(l *localGroup) time.Duration {
-	by := o.lease.StopBy(l.grantedAt)
+	by := o.lease.StopDeadline(l.grantedAt)
 	if l.grace > 0 && o.st.Revision == 0 {
 		by = min(by, l.grantedAt+l.grace) // The log has not been replayed yet, so the lease from the record applies.
 	}
@@ -99,7 +99,7 @@ func (o *owner) stopBy(l *localGroup) time.Duration {
 
 // isLeaseExpired reports whether the lease under which the group runs has ended.
 func (o *owner) isLeaseExpired(l *localGroup) bool {
-	end, ok := o.lease.Until()
+	end, ok := o.lease.LeaseEnd()
 	return o.hasElapsed(o.stopBy(l), o.timing.StopBudget) && (!ok || o.hasReached(end))
 }
 

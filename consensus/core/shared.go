@@ -70,7 +70,7 @@ func (s *shared) clearReplanFlag() { s.needsReplan = false }
 func (s *shared) isLeader() bool { return s.leader == s.opt.Self }
 
 // clock returns the readings of both clocks, which are used for waits that serve as proof.
-func (s *shared) clock() lease.Clock { return lease.Clock{Boot: s.now, Raw: s.raw} }
+func (s *shared) clock() lease.ClockReading { return lease.ClockReading{Boot: s.now, Raw: s.raw} }
 
 // resetMachine emits a SelfReset. In later steps, the core does nothing except deny power commands.
 func (s *shared) resetMachine(why reason.Reason) {

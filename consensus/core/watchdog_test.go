@@ -292,7 +292,7 @@ func TestStopTooLong(t *testing.T) {
 	b.takeActions()
 	b.holdRuns = true
 	b.step(Leadership{Term: 3})
-	end, ok := b.c.owner.lease.Until()
+	end, ok := b.c.owner.lease.LeaseEnd()
 	if !ok {
 		t.Fatal("it has no lease")
 	}

@@ -32,13 +32,13 @@ type Watchdog interface {
 }
 
 const (
-	// freeFeedsPerTimeout is how many times per timeout the watchdog is fed in mode lease.Free, in which
+	// freeFeedsPerTimeout is how many times per timeout the watchdog is fed in mode lease.ModeFree, in which
 	// feeding does not depend on lease grants.
 	freeFeedsPerTimeout = 4
 	// disarmRetryDelay is the time between attempts to disarm a watchdog that an earlier process left armed and
 	// that could not be opened. No resources are running, so the watchdog must not reset the machine.
 	disarmRetryDelay = 500 * time.Millisecond
-	// minFreeFeedInterval and maxFreeFeedInterval bound the time between two feeds in mode lease.Free.
+	// minFreeFeedInterval and maxFreeFeedInterval bound the time between two feeds in mode lease.ModeFree.
 	minFreeFeedInterval, maxFreeFeedInterval = 250 * time.Millisecond, 5 * time.Second
 	// disarmTimeout is how long a clean exit waits for the watchdog to be disarmed.
 	disarmTimeout = 5 * time.Second
@@ -179,9 +179,9 @@ func (g *watchdogLoop) processRequests() {
 func (g *watchdogLoop) arm(adopt bool) {
 	var err error
 	g.retryDisarm = false
-	if g.feeder.Mode() != lease.Granted {
+	if g.feeder.Mode() != lease.ModeGranted {
 		if err = g.dev.Hold(!adopt); err == nil {
-			g.feeder.Hold(g.d.opts.Clock())
+			g.feeder.EnterGrantedMode(g.d.opts.Clock())
 		} else if !adopt {
 			g.disarm()
 		} else {
@@ -193,7 +193,7 @@ func (g *watchdogLoop) arm(adopt bool) {
 		e.Err = err.Error()
 		g.d.opts.Logger.Error("failed to arm the watchdog", "code", reason.WatchdogFailed, "err", err)
 	} else {
-		e.At, _ = g.feeder.Since()
+		e.At, _ = g.feeder.GrantedSince()
 		e.Facts = g.currentFacts().Facts
 		g.lastReported = &core.WatchdogFacts{Facts: e.Facts}
 	}
@@ -209,14 +209,14 @@ func (g *watchdogLoop) arm(adopt bool) {
 // feed feeds the device. A failed attempt also counts as a feed, because it may have reached the device.
 func (g *watchdogLoop) feed() {
 	err := g.dev.Feed()
-	g.feeder.Fed(g.d.opts.Clock())
+	g.feeder.RecordFeed(g.d.opts.Clock())
 	if err != nil {
 		g.d.opts.Logger.Error("failed to feed the watchdog", "code", reason.WatchdogFailed, "err", err)
 	}
 	g.reportFactsIfChanged()
 }
 
-// disarm disarms the device. It switches to mode lease.Free if the device has to stay open, and schedules a
+// disarm disarms the device. It switches to mode lease.ModeFree if the device has to stay open, and schedules a
 // retry if an armed device could not be opened.
 func (g *watchdogLoop) disarm() {
 	open, err := g.dev.Relax()
@@ -225,7 +225,7 @@ func (g *watchdogLoop) disarm() {
 	}
 	g.retryDisarm = err != nil && !open
 	if open {
-		g.feeder.Free(g.d.opts.Clock())
+		g.feeder.EnterFreeMode(g.d.opts.Clock())
 		g.feed() // Relax may have spent time waiting for other users to release the device.
 	} else {
 		g.feeder.Close()
@@ -234,7 +234,7 @@ func (g *watchdogLoop) disarm() {
 }
 
 // timerInterval returns the time until the next attempt to disarm, or else until the next feed in mode
-// lease.Free.
+// lease.ModeFree.
 func (g *watchdogLoop) timerInterval() time.Duration {
 	if g.retryDisarm {
 		return disarmRetryDelay
@@ -253,7 +253,7 @@ func (g *watchdogLoop) currentFacts() (e core.WatchdogFacts) {
 		return e
 	}
 	x := *w
-	x.Armed = g.feeder.Mode() == lease.Granted
+	x.Armed = g.feeder.Mode() == lease.ModeGranted
 	e.Facts = &x
 	return e
 }
@@ -291,7 +291,7 @@ func (d *Driver) Drill(f func() error) error {
 	}
 	done := make(chan error, 1)
 	d.watchdog.enqueue(func() {
-		if d.watchdog.feeder.Mode() == lease.Granted {
+		if d.watchdog.feeder.Mode() == lease.ModeGranted {
 			done <- errors.New("the watchdog is protecting resources that run on this machine")
 			return
 		}
@@ -320,7 +320,7 @@ func (d *Driver) RelaxWatchdog() {
 		d.watchdog.mu.Lock()
 		same := serial == d.watchdog.holdCount
 		d.watchdog.mu.Unlock()
-		if same && d.watchdog.feeder.Mode() == lease.Off {
+		if same && d.watchdog.feeder.Mode() == lease.ModeOff {
 			d.watchdog.disarm()
 		}
 	})

@@ -10,7 +10,7 @@ import (
 // (adjtimex(2) slews by at most 500 more, and CLOCK_MONOTONIC_RAW is not slewed at all).
 const Rho = 1000
 
-// Bound is W: how long after a voter applied the newest tick of a boot nothing of that boot can run any more,
+// WatchdogBound is W: how long after a voter applied the newest tick of a boot nothing of that boot can run any more,
 // where its hardware watchdog is fed by grants of renewals only (consensus/DESIGN.md, "The watchdog bound").
 //
 //	W = (1 + 1/Rho) x ((2 + c) x longest + drain), rounded up
@@ -19,20 +19,20 @@ const Rho = 1000
 // their way may still land. c is the feed that the kernel gives when the last descriptor is closed without
 // the magic character: 0 where held says that another process keeps one open, and 1 otherwise. It is 0 where
 // longest is not positive: no bound, not a short one.
-func Bound(longest, drain time.Duration, held bool) time.Duration {
+func WatchdogBound(longest, drain time.Duration, held bool) time.Duration {
 	if longest <= 0 || drain < 0 {
 		return 0
 	}
-	x := feeds(held)*longest + drain
+	x := timeoutsInBound(held)*longest + drain
 	return x + (x+Rho-1)/Rho
 }
 
-// Sum spells the arithmetic of Bound out: "1.001 x (3 x 4s + 1s)".
-func Sum(longest, drain time.Duration, held bool) string {
-	return fmt.Sprintf("1.%03d x (%d x %v + %v)", 1000/Rho, feeds(held), longest, drain)
+// WatchdogBoundFormula spells the arithmetic of Bound out: "1.001 x (3 x 4s + 1s)".
+func WatchdogBoundFormula(longest, drain time.Duration, held bool) string {
+	return fmt.Sprintf("1.%03d x (%d x %v + %v)", 1000/Rho, timeoutsInBound(held), longest, drain)
 }
 
-func feeds(held bool) time.Duration {
+func timeoutsInBound(held bool) time.Duration {
 	if held {
 		return 2
 	}

@@ -9,8 +9,8 @@ import (
 	"github.com/picket-ha/picket/consensus/lease"
 )
 
-// TestBound holds the figures of docs/reference/cluster-configuration.md, and the direction of rounding.
-func TestBound(t *testing.T) {
+// TestWatchdogBound holds the figures of docs/reference/cluster-configuration.md, and the direction of rounding.
+func TestWatchdogBound(t *testing.T) {
 	const s = time.Second
 	for _, x := range []struct {
 		longest, drain time.Duration
@@ -28,43 +28,43 @@ func TestBound(t *testing.T) {
 		{0, s, false, 0, "1.001 x (3 x 0s + 1s)"},  // no watchdog: no bound, and not a short one
 		{-s, s, false, 0, "1.001 x (3 x -1s + 1s)"},
 	} {
-		if got := lease.Bound(x.longest, x.drain, x.held); got != x.want {
+		if got := lease.WatchdogBound(x.longest, x.drain, x.held); got != x.want {
 			t.Errorf("Bound(%v, %v, %t) = %v, want %v", x.longest, x.drain, x.held, got, x.want)
 		}
-		if got := lease.Sum(x.longest, x.drain, x.held); got != x.sum {
+		if got := lease.WatchdogBoundFormula(x.longest, x.drain, x.held); got != x.sum {
 			t.Errorf("%q, want %q", got, x.sum)
 		}
 	}
 }
 
-// TestBoundIsNeverShort: whatever the parts, the waiting clock may be fast by Rho and the wait still covers them.
-func TestBoundIsNeverShort(t *testing.T) {
+// TestWatchdogBoundCoversClockDrift: whatever the parts, the waiting clock may be fast by Rho and the wait still covers them.
+func TestWatchdogBoundCoversClockDrift(t *testing.T) {
 	rng := rand.New(rand.NewSource(1))
 	for range 10_000 {
 		longest, drain := time.Duration(rng.Int63n(int64(time.Hour)))+1, time.Duration(rng.Int63n(int64(time.Hour)))
 		held := rng.Intn(2) == 0
-		w := lease.Bound(longest, drain, held)
+		w := lease.WatchdogBound(longest, drain, held)
 		n := time.Duration(3)
 		if held {
 			n = 2
 		}
 		// w on a clock that is fast by 1/1000 is w x 1000/1001 in truth.
-		if truth := w / (lease.Rho + 1) * lease.Rho; truth+2*lease.Rho < n*longest+drain || w < n*longest+drain {
+		if realTime := w / (lease.Rho + 1) * lease.Rho; realTime+2*lease.Rho < n*longest+drain || w < n*longest+drain {
 			t.Fatalf("Bound(%v, %v, %t) = %v is too short", longest, drain, held, w)
 		}
 	}
 }
 
-// TestSince: the age for evidence is that of exactly one tick, on the slower clock, without the own lateness.
-func TestSince(t *testing.T) {
+// TestSinceEntry: the age for evidence is that of exactly one tick, on the slower clock, without the own lateness.
+func TestSinceEntry(t *testing.T) {
 	const s = time.Second
-	at := func(boot, raw time.Duration) lease.Clock { return lease.Clock{Boot: boot, Raw: raw} }
+	at := func(boot, raw time.Duration) lease.ClockReading { return lease.ClockReading{Boot: boot, Raw: raw} }
 	inc := ids.Incarnation{Node: "n1", Boot: "a", Gen: 1}
 	var st lease.Stamps
-	st.AppliedAt(at(10*s, 5*s), inc, 1, 100)
-	st.AppliedAt(at(11*s, 6*s), inc, 2, 110)
+	st.RecordTick(at(10*s, 5*s), inc, 1, 100)
+	st.RecordTick(at(11*s, 6*s), inc, 2, 110)
 	for what, x := range map[string]struct {
-		now   lease.Clock
+		now   lease.ClockReading
 		boot  ids.Boot
 		index uint64
 		want  time.Duration
@@ -79,52 +79,52 @@ func TestSince(t *testing.T) {
 		"a tick that was never seen here": {at(15*s, 10*s), "a", 111, 0},
 		"no tick":                         {at(15*s, 10*s), "a", 0, -1},
 	} {
-		if got := st.Since(x.now, "n1", x.boot, x.index); got != x.want {
+		if got := st.SinceEntry(x.now, "n1", x.boot, x.index); got != x.want {
 			t.Errorf("%s: %v, want %v", what, got, x.want)
 		}
 	}
-	if got := st.Since(at(19*s, 13*s), "n1", "a", 111); got != 3*s {
+	if got := st.SinceEntry(at(19*s, 13*s), "n1", "a", 111); got != 3*s {
 		t.Errorf("since it was first asked for: %v, want 3s", got)
 	}
-	st.Late(20*s, 2*s)
-	if got := st.Since(at(20*s, 15*s), "n1", "a", 110); got != 7*s {
+	st.DiscountStall(20*s, 2*s)
+	if got := st.SinceEntry(at(20*s, 15*s), "n1", "a", 110); got != 7*s {
 		t.Errorf("without two seconds of lateness: %v, want 7s", got)
 	}
-	if got := st.Since(at(20*s, 15*s), "n1", "a", 111); got != 3*s {
+	if got := st.SinceEntry(at(20*s, 15*s), "n1", "a", 111); got != 3*s {
 		t.Errorf("asked for, without two seconds of lateness: %v, want 3s", got)
 	}
 	// A process that restarts stamps nothing that it stamped before (rule 12).
-	var again lease.Stamps
-	if got := again.Since(at(100*s, 100*s), "n1", "a", 110); got != 0 {
+	var restarted lease.Stamps
+	if got := restarted.SinceEntry(at(100*s, 100*s), "n1", "a", 110); got != 0 {
 		t.Errorf("a restarted process knows an age: %v", got)
 	}
 	// What was stamped without an index is evidence of nothing.
-	again.Applied(100*s, inc, 3)
-	if got := again.Since(at(200*s, 200*s), "n1", "a", 120); got != 0 {
+	restarted.RecordGrant(100*s, inc, 3)
+	if got := restarted.SinceEntry(at(200*s, 200*s), "n1", "a", 120); got != 0 {
 		t.Errorf("a stamp without an index: %v", got)
 	}
 }
 
-// TestAskedIsBounded: a process that is asked for ever new ticks forgets the oldest, which then wait longer.
-func TestAskedIsBounded(t *testing.T) {
+// TestEntryStampsAreBounded: a process that is asked for ever new ticks forgets the oldest, which then wait longer.
+func TestEntryStampsAreBounded(t *testing.T) {
 	var st lease.Stamps
 	for i := range uint64(1000) {
-		st.Since(lease.Clock{Boot: time.Second, Raw: time.Second}, "n1", "a", i+1)
+		st.SinceEntry(lease.ClockReading{Boot: time.Second, Raw: time.Second}, "n1", "a", i+1)
 	}
-	later := lease.Clock{Boot: time.Minute, Raw: time.Minute}
-	if got := st.Since(later, "n1", "a", 1000); got != 59*time.Second {
+	later := lease.ClockReading{Boot: time.Minute, Raw: time.Minute}
+	if got := st.SinceEntry(later, "n1", "a", 1000); got != 59*time.Second {
 		t.Errorf("the newest: %v", got)
 	}
-	if got := st.Since(later, "n1", "a", 1); got != 0 {
+	if got := st.SinceEntry(later, "n1", "a", 1); got != 0 {
 		t.Errorf("a forgotten one has the age %v", got)
 	}
 }
 
-// TestIntent: who leads counts from the newest renewal that it took, or from when it began to lead; anybody else, and a
+// TestRecordIntent: who leads counts from the newest renewal that it took, or from when it began to lead; anybody else, and a
 // process that never saw the intent, from when it applied or was asked for it. Lateness is taken out of all of them.
-func TestIntent(t *testing.T) {
+func TestRecordIntent(t *testing.T) {
 	const s = time.Second
-	at := func(boot, raw time.Duration) lease.Clock { return lease.Clock{Boot: boot, Raw: raw} }
+	at := func(boot, raw time.Duration) lease.ClockReading { return lease.ClockReading{Boot: boot, Raw: raw} }
 	for name, x := range map[string]struct {
 		taken []time.Duration
 		leads bool
@@ -141,24 +141,24 @@ func TestIntent(t *testing.T) {
 		led := false
 		for _, r := range x.taken {
 			if led = led || r > 5*s; led {
-				st.Lead(at(5*s, 1*s))
+				st.RecordLeadership(at(5*s, 1*s))
 			}
-			st.Taken(at(r, r-4*s), "n1")
+			st.RecordPossibleFeed(at(r, r-4*s), "n1")
 		}
 		if !led {
-			st.Lead(at(5*s, 1*s))
+			st.RecordLeadership(at(5*s, 1*s))
 		}
-		st.Late(9*s, x.late)
-		st.Intent(at(10*s, 6*s), "n1", 77, x.leads)
-		if got := st.Since(at(20*s, 16*s), "n1", "a", 77); got != x.want {
+		st.DiscountStall(9*s, x.late)
+		st.RecordIntent(at(10*s, 6*s), "n1", 77, x.leads)
+		if got := st.SinceEntry(at(20*s, 16*s), "n1", "a", 77); got != x.want {
 			t.Errorf("%s: %v, want %v", name, got, x.want)
 		}
-		if got := st.Since(at(20*s, 6*s), "n1", "a", 77); got != max(0, x.want-10*s)+x.late/2 {
+		if got := st.SinceEntry(at(20*s, 6*s), "n1", "a", 77); got != max(0, x.want-10*s)+x.late/2 {
 			t.Errorf("%s, by a raw clock that stood still: %v, want %v", name, got, max(0, x.want-10*s)+x.late/2)
 		}
 	}
 	var st lease.Stamps
-	if got := st.Since(at(20*s, 16*s), "n1", "a", 77); got != 0 {
+	if got := st.SinceEntry(at(20*s, 16*s), "n1", "a", 77); got != 0 {
 		t.Errorf("an intent that was never applied here: %v", got)
 	}
 }

@@ -7,12 +7,12 @@ type Mode int
 
 // The modes of a Feeder.
 const (
-	// Off: the device is not open; nothing is fed.
-	Off Mode = iota
-	// Free: nothing runs on this machine, verified; the watchdog is fed as often as it likes.
-	Free
-	// Granted: something may run; the watchdog is fed for grants only.
-	Granted
+	// ModeOff: the device is not open; nothing is fed.
+	ModeOff Mode = iota
+	// ModeFree: nothing runs on this machine, verified; the watchdog is fed as often as it likes.
+	ModeFree
+	// ModeGranted: something may run; the watchdog is fed for grants only.
+	ModeGranted
 )
 
 // String returns the mode's word for logs.
@@ -30,41 +30,41 @@ func (m Mode) String() string {
 // feeding for a grant of its own (Open), and changes no timeout in the same breath.
 type Feeder struct {
 	mode Mode
-	// since is the reading after which nothing but a grant has fed.
-	since time.Duration
-	// last is the newest reading at which the device may have been fed: taken after the write returned.
-	last time.Duration
-	any  bool // it was fed at all
+	// grantedSince is the reading after which nothing but a grant has fed.
+	grantedSince time.Duration
+	// lastFeedAt is the newest reading at which the device may have been fed: taken after the write returned.
+	lastFeedAt time.Duration
+	hasFed     bool // it was fed at all
 }
 
 // Mode returns the mode.
 func (f *Feeder) Mode() Mode { return f.mode }
 
-// Since returns the reading after which nothing but a grant has fed the watchdog, and false outside of the
+// GrantedSince returns the reading after which nothing but a grant has fed the watchdog, and false outside of the
 // mode Granted. A start needs a grant whose renewal was sent after it (rule 7).
-func (f *Feeder) Since() (time.Duration, bool) { return f.since, f.mode == Granted }
+func (f *Feeder) GrantedSince() (time.Duration, bool) { return f.grantedSince, f.mode == ModeGranted }
 
-// Free takes the device into the mode Free: nothing runs, verified. now is read after whatever was done to
+// EnterFreeMode takes the device into the mode Free: nothing runs, verified. now is read after whatever was done to
 // the device for it.
-func (f *Feeder) Free(now time.Duration) {
-	f.mode = Free
-	f.touched(now)
+func (f *Feeder) EnterFreeMode(now time.Duration) {
+	f.mode = ModeFree
+	f.advanceLastFeed(now)
 }
 
-// Hold takes the device into the mode Granted: from now on only grants feed it. now is read after the device
+// EnterGrantedMode takes the device into the mode Granted: from now on only grants feed it. now is read after the device
 // was opened and its timeout was set and read back, which count as feeding it. Where the mode is Granted
 // already nothing changes.
-func (f *Feeder) Hold(now time.Duration) {
-	if f.mode == Granted {
+func (f *Feeder) EnterGrantedMode(now time.Duration) {
+	if f.mode == ModeGranted {
 		return
 	}
-	f.mode, f.since = Granted, now
-	f.touched(now)
+	f.mode, f.grantedSince = ModeGranted, now
+	f.advanceLastFeed(now)
 }
 
 // Inherit begins in the mode Granted with a device that an earlier process of this boot left open. That
 // process may have fed it at any time up to now, when this one started.
-func (f *Feeder) Inherit(now time.Duration) { f.Hold(now) }
+func (f *Feeder) Inherit(now time.Duration) { f.EnterGrantedMode(now) }
 
 // Close takes the device into the mode Off. Only a close that disarms, or the end of the process, may follow.
 func (f *Feeder) Close() { *f = Feeder{} }
@@ -73,21 +73,21 @@ func (f *Feeder) Close() { *f = Feeder{} }
 // after everything that has fed it so far. Then the timer that runs was started before the sending, and so
 // ends at most one timeout after it, however long this process stood still between the grant and the write.
 func (f *Feeder) MayFeed(sent time.Duration) bool {
-	return f.mode == Granted && f.any && sent > f.last
+	return f.mode == ModeGranted && f.hasFed && sent > f.lastFeedAt
 }
 
 // MayFeedFreely reports whether the loop may feed without a grant.
-func (f *Feeder) MayFeedFreely() bool { return f.mode == Free }
+func (f *Feeder) MayFeedFreely() bool { return f.mode == ModeFree }
 
-// Fed tells that the device was written to. now is read after the write returned: a reading before it could
+// RecordFeed tells that the device was written to. now is read after the write returned: a reading before it could
 // let a grant pass for newer than a feeding that it is older than.
-func (f *Feeder) Fed(now time.Duration) { f.touched(now) }
+func (f *Feeder) RecordFeed(now time.Duration) { f.advanceLastFeed(now) }
 
-func (f *Feeder) touched(now time.Duration) {
-	if !f.any || now > f.last {
-		f.last, f.any = now, true
+func (f *Feeder) advanceLastFeed(now time.Duration) {
+	if !f.hasFed || now > f.lastFeedAt {
+		f.lastFeedAt, f.hasFed = now, true
 	}
 }
 
-// Sent returns when the newest granted renewal of the streak was sent, and false while none was granted.
-func (o *Owner) Sent() (time.Duration, bool) { return o.granted.at, o.granted.k != 0 }
+// LeaseStart returns when the newest granted renewal of the streak was sent, and false while none was granted.
+func (o *Owner) LeaseStart() (time.Duration, bool) { return o.granted.at, o.granted.k != 0 }

@@ -35,50 +35,50 @@ func TestFeeder(t *testing.T) {
 				at, ok := time.Duration(ms)*time.Millisecond, true
 				switch verb {
 				case "hold":
-					f.Hold(at)
+					f.EnterGrantedMode(at)
 				case "inherit":
 					f.Inherit(at)
 				case "free":
-					f.Free(at)
+					f.EnterFreeMode(at)
 				case "close":
 					f.Close()
 				case "fed":
-					f.Fed(at)
+					f.RecordFeed(at)
 				case "may":
-					ok = f.MayFeed(at) && f.Mode() == Granted
+					ok = f.MayFeed(at) && f.Mode() == ModeGranted
 				case "not":
 					ok = !f.MayFeed(at)
 				case "freely":
-					ok = f.MayFeedFreely() && f.Mode() == Free
+					ok = f.MayFeedFreely() && f.Mode() == ModeFree
 				case "bound":
 					ok = !f.MayFeedFreely()
 				case "since":
-					s, held := f.Since()
+					s, held := f.GrantedSince()
 					ok = held && s == at
 				}
 				if !ok {
 					t.Errorf("%s: wrong, in mode %s", step, f.Mode())
 				}
 			}
-			if _, held := f.Since(); held != (f.Mode() == Granted) {
+			if _, held := f.GrantedSince(); held != (f.Mode() == ModeGranted) {
 				t.Error("since is told in another mode than granted")
 			}
 		})
 	}
 }
 
-// TestFeederBound plays the proof: however the loop is held up between a grant and its write, the last feeding
+// TestLastFeedIsBounded plays the proof: however the loop is held up between a grant and its write, the last feeding
 // comes at most one timeout after the newest granted renewal was sent, or the machine is dead before it.
-func TestFeederBound(t *testing.T) {
+func TestLastFeedIsBounded(t *testing.T) {
 	const tw = 3000 * time.Millisecond
 	for _, pause := range []time.Duration{0, 10 * ms, 700 * ms, 2500 * ms, 2999 * ms, 3500 * ms, 9000 * ms} {
 		var f Feeder
-		f.Hold(0)
+		f.EnterGrantedMode(0)
 		fed, newest := time.Duration(0), time.Duration(0)
 		for sent := 10 * ms; sent < 60_000*ms; sent += 137 * ms {
 			if at := sent + pause; f.MayFeed(sent) && at < fed+tw {
 				fed, newest = at, sent
-				f.Fed(at)
+				f.RecordFeed(at)
 			}
 		}
 		if fed > newest+tw {

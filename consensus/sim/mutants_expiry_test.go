@@ -3,14 +3,14 @@ package sim
 // Rules about addresses that expire (consensus/DESIGN.md, "Address expiry"), each taken out.
 var expiryMutants = []mutant{
 	{"the expiry wait allows neither for the last extension nor for the kernel's delay", []sourceEdit{
-		{"lease/lapse.go", "x := Reach(lifetime) + lifetime + kernelLate", "x := lifetime"}}, 64, ""},
+		{"lease/expiry.go", "x := ExtensionWindow(lifetime) + lifetime + maxKernelDelay", "x := lifetime"}}, 64, ""},
 	{
 		"the expiry wait omits the time between a renewal and its extension",
 		[]sourceEdit{
 			{
-				"lease/lapse.go",
-				"x := Reach(lifetime) + lifetime + kernelLate",
-				"x := lifetime + kernelLate - 200*time.Millisecond",
+				"lease/expiry.go",
+				"x := ExtensionWindow(lifetime) + lifetime + maxKernelDelay",
+				"x := lifetime + maxKernelDelay - 200*time.Millisecond",
 			},
 		},
 		64,
@@ -19,7 +19,7 @@ var expiryMutants = []mutant{
 	{"addresses are still extended after the Lapse of their group", []sourceEdit{
 		{"core/owner_expiry.go", "g.LapseAt != 0 || ", ""}}, 256, ""},
 	{"a lease grant extends addresses before the owner has applied the committed entries", []sourceEdit{
-		{"lease/lease.go", "o.granted.k != 0 && applied >= o.index\n", "o.granted.k != 0\n"}}, 0, "lease"},
+		{"lease/owner.go", "o.granted.k != 0 && applied >= o.grantIndex\n", "o.granted.k != 0\n"}}, 0, "lease"},
 	{"the extension deadline counts from the lease grant instead of the renewal", []sourceEdit{
 		{"core/owner_expiry.go", "ExtendAddresses{Until: at + window", "ExtendAddresses{Until: o.now + window"}}, 64, ""},
 	{
@@ -27,8 +27,8 @@ var expiryMutants = []mutant{
 		[]sourceEdit{
 			{
 				"core/leader_facts.go",
-				"d.leaseStamps.Intent(d.clock(), d.st.Group(cmd.Group).Owner.Node, e.Index, d.isReady() && e.Term == d.term)",
-				"d.leaseStamps.Intent(d.clock(), d.st.Group(cmd.Group).Owner.Node, e.Index, true)",
+				"d.leaseStamps.RecordIntent(d.clock(), d.st.Group(cmd.Group).Owner.Node, e.Index, d.isReady() && e.Term == d.term)",
+				"d.leaseStamps.RecordIntent(d.clock(), d.st.Group(cmd.Group).Owner.Node, e.Index, true)",
 			},
 		},
 		0,

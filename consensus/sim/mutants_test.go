@@ -32,9 +32,9 @@ var safetyMutants = []mutant{
 		{"state/cmd_node_up.go", "if slices.Contains(old.Condemned, cmd.Boot) {", "if false {"},
 		{"core/lifecycle.go", "if n.st.IsMarkedForFencing(n.opt.Self, n.opt.Boot) {", "if false {"}}, 48, ""},
 	{"a start does not require a lease", []sourceEdit{
-		{"lease/lease.go", "return o.granted.k != 0 && o.granted.at >= since && applied >= o.index && now < o.granted.at+o.cfg.Lease-o.cfg.Budget", "return true"}}, 8, ""},
+		{"lease/owner.go", "return o.granted.k != 0 && o.granted.at >= since && applied >= o.grantIndex && now < o.granted.at+o.cfg.Lease-o.cfg.Budget", "return true"}}, 8, ""},
 	{"a start may use a lease that was requested before the grant", []sourceEdit{
-		{"lease/lease.go", "o.granted.k != 0 && o.granted.at >= since &&", "o.granted.k != 0 &&"}}, 32, ""},
+		{"lease/owner.go", "o.granted.k != 0 && o.granted.at >= since &&", "o.granted.k != 0 &&"}}, 32, ""},
 	{"an owner does not stop its groups when its lease runs out", []sourceEdit{
 		{"core/owner_stop.go", "if !l.state.holdsGrant() || !o.hasReached(o.stopBy(l)) {", "if true {"}}, 16, ""},
 	{"the core does not ask to be woken when a wait ends", []sourceEdit{
@@ -72,7 +72,7 @@ var safetyMutants = []mutant{
 	{"a leader does not count its own new boot as proof of a reboot", []sourceEdit{
 		{"core/leader_facts.go", "if fe.Target.Node == d.opt.Self && d.inc.Gen != 0 {", "if false {"}}, 1, ""},
 	{"a stale lease is not reset when nothing is running", []sourceEdit{
-		{"core/owner.go", "if o.lease.Stale(o.now) && !o.mayBeRunning() {", "if false {"}}, 1, "core"},
+		{"core/owner.go", "if o.lease.IsStale(o.now) && !o.mayBeRunning() {", "if false {"}}, 1, "core"},
 	{"a resource that is dropped from a group is not reserved until it has stopped", []sourceEdit{
 		{"state/reserve.go", "[][]ResourceConfig{g.Held, g.Dropped}", "[][]ResourceConfig{g.Held}"},
 		{"state/check_claims.go", "[][]ResourceConfig{g.Held, g.Dropped}", "[][]ResourceConfig{g.Held}"},

@@ -9,17 +9,17 @@ var watchdogMutants = []mutant{
 	{"the watchdog bound omits the closing feed if PID 1 holds the descriptor", []sourceEdit{
 		{"core/owner_watchdog.go", "	facts.Held = false\n", ""}}, 0, ""},
 	{"the watchdog bound assumes that every device resets at its first timeout", []sourceEdit{
-		{"lease/longest.go", "return time.Duration(max(times, 1))*timeout + margin", "return timeout + margin"}}, 0, ""},
+		{"lease/reset_delay.go", "return time.Duration(max(times, 1))*timeout + margin", "return timeout + margin"}}, 0, ""},
 	{"the watchdog bound ignores a drill that used a different timeout", []sourceEdit{
-		{"lease/longest.go", "	if is == 0 {\n", "	if is == 0 || timeout != d.Timeout {\n"}}, 0, ""},
+		{"lease/reset_delay.go", "\tif measured == 0 {\n", "\tif measured == 0 || timeout != d.Timeout {\n"}}, 0, ""},
 	{"the watchdog bound has no allowance for a fast clock", []sourceEdit{
 		{"lease/bound.go", "return x + (x+Rho-1)/Rho", "return x"}}, 0, ""},
 	{"the watchdog bound is measured only on the clock that may be slewed", []sourceEdit{
-		{"lease/stamps.go", "min(now.Boot-m.eff, now.Raw-m.raw)", "now.Boot-m.eff"}}, 0, ""},
+		{"lease/stamps.go", "min(now.Boot-m.adjusted, now.Raw-m.raw)", "now.Boot-m.adjusted"}}, 0, ""},
 	{"the watchdog bound uses the cluster's timeout instead of the fenced node's", []sourceEdit{
 		{"state/watchdog.go", "f.Watchdog.Longest = max(n.Guard.Longest, f.Watchdog.Timeout+t.WatchdogMargin)", "f.Watchdog.Longest = t.Watchdog + t.WatchdogMargin"}}, 0, ""},
 	{"a leader that has no timestamp for an intent assumes that the bound has elapsed", []sourceEdit{
-		{"lease/stamps.go", "		s.ask(index, markAt(now))\n	}\n	return", "		s.ask(index, markAt(Clock{now.Boot - time.Hour, now.Raw - time.Hour}))\n	}\n	return"}}, 0, "lease"},
+		{"lease/stamps.go", "\t\ts.storeEntry(index, newStamp(now))\n\t}\n\treturn", "\t\ts.storeEntry(index, newStamp(ClockReading{now.Boot - time.Hour, now.Raw - time.Hour}))\n\t}\n\treturn"}}, 0, "lease"},
 	{"the watchdog bound is measured from the wrong log entry", []sourceEdit{
 		{"lease/stamps.go", "if m[i].inc.Boot == b && m[i].index == index {", "if m[i].inc.Boot == b && m[i].index != index {"}}, 0, ""},
 	{"a lease is granted without a quorum round", []sourceEdit{
@@ -38,23 +38,23 @@ var watchdogMutants = []mutant{
 	{"a leader measures the bound from its own renewal records for an earlier leader's intent", []sourceEdit{
 		{"core/leader_facts.go", "cmd.Target.Node, e.Index, d.isReady() && e.Term == d.term)", "cmd.Target.Node, e.Index, d.isReady())"}}, 0, "core"},
 	{"a leader measures the bound from before its term began", []sourceEdit{
-		{"lease/stamps.go", "m = s.led.later(s.taken[n])", "m = s.taken[n]"}}, 0, "lease"},
+		{"lease/stamps.go", "m = s.leaderSince.latest(s.possibleFeeds[n])", "m = s.possibleFeeds[n]"}}, 0, "lease"},
 	{"a leader does not record the time at which it accepted a renewal", []sourceEdit{
-		{"core/leader_leases.go", "\td.leaseStamps.Taken(d.clock(), r.Inc.Node)\n", ""}}, 0, "core"},
+		{"core/leader_leases.go", "\td.leaseStamps.RecordPossibleFeed(d.clock(), r.Inc.Node)\n", ""}}, 0, "core"},
 	{"the bound may be measured from before the watchdog was declared", []sourceEdit{
-		{"core/leader_facts.go", "\tcase state.NodeWatchdog:\n\t\td.leaseStamps.Taken(d.clock(), cmd.Inc.Node)\n", ""}}, 0, "core"},
+		{"core/leader_facts.go", "\tcase state.NodeWatchdog:\n\t\td.leaseStamps.RecordPossibleFeed(d.clock(), cmd.Inc.Node)\n", ""}}, 0, "core"},
 	{"a LeaseTick entry is accepted for a boot that is marked for fencing", []sourceEdit{
 		{"state/cmd_lease_tick.go", "if !c.requireCurrent(t.Inc).OK() || t.K", "if (!c.requireCurrent(t.Inc).OK() && !c.s.IsMarkedForFencing(t.Inc.Node, t.Inc.Boot)) || t.K"}}, 0, "state"},
 	{"a feed is dated by the arrival of the lease grant instead of the renewal", []sourceEdit{
 		{"core/owner_watchdog.go", "\tw.emit(WatchdogFeed{Sent: at})", "\tw.emit(WatchdogFeed{Sent: w.now})"}}, 0, ""},
 	{"a renewal that was sent before the previous feed may feed the watchdog", []sourceEdit{
-		{"lease/feeder.go", "return f.mode == Granted && f.any && sent > f.last", "return f.mode == Granted && f.any"}}, 0, ""},
+		{"lease/feeder.go", "return f.mode == ModeGranted && f.hasFed && sent > f.lastFeedAt", "return f.mode == ModeGranted && f.hasFed"}}, 0, ""},
 	{"the watchdog is fed periodically, without lease grants", []sourceEdit{
-		{"lease/feeder.go", "return f.mode == Free }", "return f.mode != Off }"}}, 0, ""},
+		{"lease/feeder.go", "return f.mode == ModeFree }", "return f.mode != ModeOff }"}}, 0, ""},
 	{"the core requests a feed although the watchdog is not armed", []sourceEdit{
 		{"core/owner_watchdog.go", "	if w.phase != dogArmed || !ok ||", "	if !ok ||"}}, 0, "core"},
 	{"the feeder accepts lease grants in every mode", []sourceEdit{
-		{"lease/feeder.go", "return f.mode == Granted && f.any && sent > f.last", "return f.any && sent > f.last"}}, 0, "lease"},
+		{"lease/feeder.go", "return f.mode == ModeGranted && f.hasFed && sent > f.lastFeedAt", "return f.hasFed && sent > f.lastFeedAt"}}, 0, "lease"},
 	{"the watchdog is disarmed when a stop begins instead of when it ends", []sourceEdit{
 		{"core/owner_local.go", "		if l.state.holdsGrant() {\n			return true", "		if l.state == localActive {\n			return true"},
 		{"core/owner_watchdog.go", "\tcase w.groups.mayBeRunning():\n\t\tw.guardRunning()", "\tcase w.groups.mayBeRunning() && w.groups.hasUnreleasedGroups():\n\t\tw.guardRunning()"}}, 0, ""},

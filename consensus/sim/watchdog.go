@@ -237,7 +237,7 @@ func (r *watchdogLoop) feedFreely() {
 	}
 	if len(r.queue) == 0 && r.feeder.MayFeedFreely() && r.device.open {
 		r.device.feed(byWriting)
-		r.feeder.Fed(r.p.m.clock())
+		r.feeder.RecordFeed(r.p.m.clock())
 	}
 }
 
@@ -276,7 +276,7 @@ func (r *watchdogLoop) hold(a core.WatchdogHold, done func()) {
 		done()
 	}
 	r.afterRandomDelay(8*time.Millisecond, func() {
-		if at, ok := r.feeder.Since(); ok {
+		if at, ok := r.feeder.GrantedSince(); ok {
 			answer(core.WatchdogReady{OK: true, At: at, Facts: r.facts()})
 			return
 		}
@@ -290,8 +290,8 @@ func (r *watchdogLoop) hold(a core.WatchdogHold, done func()) {
 				r.device.timeout = r.configuredTimeout()
 				r.device.feed(bySetting)
 			}
-			r.feeder.Hold(r.p.m.clock())
-			at, _ := r.feeder.Since()
+			r.feeder.EnterGrantedMode(r.p.m.clock())
+			at, _ := r.feeder.GrantedSince()
 			answer(core.WatchdogReady{OK: true, At: at, Facts: r.facts()})
 		})
 	})
@@ -307,7 +307,7 @@ func (r *watchdogLoop) feed(sent time.Duration, done func()) {
 		}
 		r.afterRandomDelay(time.Millisecond, func() {
 			r.device.feed(byWriting)
-			r.feeder.Fed(r.p.m.clock())
+			r.feeder.RecordFeed(r.p.m.clock())
 			done()
 		})
 	})
@@ -329,7 +329,7 @@ func (r *watchdogLoop) relax(done func()) {
 		default:
 			r.p.m.w.stats.Relaxed++
 			r.device.feed(byWriting)
-			r.feeder.Free(r.p.m.clock())
+			r.feeder.EnterFreeMode(r.p.m.clock())
 		}
 		done()
 	})
@@ -402,7 +402,7 @@ func (w *World) checkWatchdogArmed(p *process, g ids.Group) {
 	if !w.opt.Watchdog {
 		return
 	}
-	switch since, held := p.watchdog.feeder.Since(); {
+	switch since, held := p.watchdog.feeder.GrantedSince(); {
 	case !held || !p.watchdog.device.open:
 		w.violationf("%s starts %s and its watchdog is not held to grants", p.m.name, g)
 	case p.audit.grantedRenewalAt < since:
@@ -416,7 +416,7 @@ func (w *World) checkWatchdogReset(m *machine) {
 	if w.gentle && (m.proc != nil || !m.watchdog.nowayout) { // a daemon that stops cleanly cannot stop that one
 		w.violationf("%s is reset by its watchdog, needlessly", m.name)
 	}
-	if p := m.proc; p != nil && !p.paused && !m.frozen && !m.watchdog.broken && p.watchdog.feeder.Mode() != lease.Granted &&
+	if p := m.proc; p != nil && !p.paused && !m.frozen && !m.watchdog.broken && p.watchdog.feeder.Mode() != lease.ModeGranted &&
 		w.now-max(p.startedAt, m.watchdog.repairedAt) > 2*time.Second && len(m.running) == 0 {
 		w.violationf("%s is reset by its watchdog, and it runs nothing and its daemon could have fed it", m.name)
 	}

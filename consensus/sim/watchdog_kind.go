@@ -33,7 +33,7 @@ func (d *watchdogDevice) maxResetTime() time.Duration { return d.nominalResetTim
 
 // declaredResetTime is what the device's owner says of it: Tw*.
 func (d *watchdogDevice) declaredResetTime(tw time.Duration) time.Duration {
-	return lease.Longest(tw, d.margin(), d.kind.knownTimeouts, d.kind.drill)
+	return lease.MaxResetDelay(tw, d.margin(), d.kind.knownTimeouts, d.kind.drill)
 }
 
 // forceReboot is `systemctl reboot --force` on a machine that hangs in it: PID 1 closes what it keeps and ends the

@@ -28,7 +28,7 @@ func checkWatchdogs(s State, violate func(rule, f string, a ...any)) {
 			violate("rule 12", "fence %d has a watchdog bound but no watchdog, no groups or no earlier lease renewal", f.ID)
 			continue
 		}
-		if want := lease.Bound(f.Watchdog.Longest, f.BoundDrain, f.Watchdog.Held); f.Bound != want {
+		if want := lease.WatchdogBound(f.Watchdog.Longest, f.BoundDrain, f.Watchdog.Held); f.Bound != want {
 			violate("rule 12", "fence %d has the bound %v, but it must be %v = %s", f.ID, f.Bound, want, f.BoundFormula())
 		}
 		if ok, why := f.Watchdog.Admissible(f.WatchdogAny); !ok {

@@ -33,7 +33,7 @@ func (cmd Lapse) apply(c applyContext) Result {
 		return r
 	}
 	g = c.mutableGroup(cmd.Group)
-	g.LapseAt, g.LapseFor = c.index, lease.Lapse(life)
+	g.LapseAt, g.LapseFor = c.index, lease.ExpiryWait(life)
 	if g.Phase == PhaseGranted || g.Phase == PhaseStarted {
 		g.Phase, g.RevokeAt, g.RevokeFor = PhaseRevoked, c.index, g.HeldStop
 		g.Why, g.Since = clipReason(cmd.Why), c.at

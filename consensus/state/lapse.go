@@ -97,7 +97,7 @@ func (g *Group) DescribeExpiring() string {
 // LapseFormula returns the calculation of g.LapseFor as text.
 func (g *Group) LapseFormula() string {
 	life, _ := g.ExpiresAfter()
-	return lease.LapseSum(life)
+	return lease.ExpiryWaitFormula(life)
 }
 
 // OwnsOnlyExpiringGroups reports whether boot b of node n owns at least one group, and all of its groups expire
@@ -135,7 +135,7 @@ func checkLapses(s State, violate func(rule, f string, a ...any)) {
 			continue
 		}
 		life, ok := g.ExpiresAfter()
-		if !ok || !s.FormatEnabled(7) || g.LapseFor != lease.Lapse(life) || g.LapseAt > s.Index ||
+		if !ok || !s.FormatEnabled(7) || g.LapseFor != lease.ExpiryWait(life) || g.LapseAt > s.Index ||
 			g.Phase == PhaseGranted || g.Phase == PhaseStarted {
 			violate(
 				"rule 2",

@@ -150,7 +150,7 @@ func (c applyContext) pinWatchdogBound(f *Fence, n *Node) {
 	if c.formatEnabled(7) {
 		f.TickIndex = f.ID // The boot gets no lease renewal after this entry, so the bound is measured from it.
 	}
-	f.Bound = lease.Bound(f.Watchdog.Longest, f.BoundDrain, f.Watchdog.Held)
+	f.Bound = lease.WatchdogBound(f.Watchdog.Longest, f.BoundDrain, f.Watchdog.Held)
 }
 
 // BoundFormula returns the calculation of f.Bound as text, or "" if the fence has no bound.
@@ -158,7 +158,7 @@ func (f *Fence) BoundFormula() string {
 	if f.Bound == 0 || f.Watchdog == nil {
 		return ""
 	}
-	return lease.Sum(f.Watchdog.Longest.Round(displayPrecision), f.BoundDrain, f.Watchdog.Held)
+	return lease.WatchdogBoundFormula(f.Watchdog.Longest.Round(displayPrecision), f.BoundDrain, f.Watchdog.Held)
 }
 
 // whyWatchdogUnproven explains why the watchdog evidence ev is insufficient, or returns "" if it suffices. The

@@ -64,5 +64,5 @@ func (c *Config) WatchdogBound(n ids.Node, held bool) time.Duration {
 	if tw == 0 {
 		return 0
 	}
-	return lease.Bound(tw+c.Timing.WatchdogMargin, c.Timing.Drain, held)
+	return lease.WatchdogBound(tw+c.Timing.WatchdogMargin, c.Timing.Drain, held)
 }

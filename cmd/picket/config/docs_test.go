@@ -81,7 +81,7 @@ func TestTimingDocument(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 		bound := c.WatchdogBound("node1", false)
-		late := lease.Bound(lease.Longest(p.Watchdog, p.WatchdogMargin, 2, lease.Drill{}), p.Drain, false)
+		late := lease.WatchdogBound(lease.MaxResetDelay(p.Watchdog, p.WatchdogMargin, 2, lease.Drill{}), p.Drain, false)
 		for row, v := range map[string]time.Duration{
 			"Resets the node after one timeout":  bound,
 			"Resets the node after two timeouts": late,
@@ -94,7 +94,7 @@ func TestTimingDocument(t *testing.T) {
 			fmt.Sprintf("%g s", p.Dead.Seconds()),
 			fmt.Sprintf("%g s", (p.Dead - 2*p.Interval).Seconds()),
 			fmt.Sprintf("%.1f s", bound.Seconds()),
-			fmt.Sprintf("%.1f s", lease.Lapse(p.AddressLifetime()).Seconds()),
+			fmt.Sprintf("%.1f s", lease.ExpiryWait(p.AddressLifetime()).Seconds()),
 		}
 		if got := guide[name]; len(got) == 0 || !slices.Equal(got[1:], want) {
 			t.Errorf("docs/timing.md says of %s %v, the code %v", name, got, want)

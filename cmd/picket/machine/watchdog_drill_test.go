@@ -82,7 +82,7 @@ func TestDrillMeasures(t *testing.T) {
 			t.Errorf("told again: %v", b.told)
 		}
 		b.st.Config.Nodes[0].Watchdog.Timeout = 2 * time.Second
-		b.want(t, "another timeout", fmt.Sprintf("measured=%v", lease.Drill{Timeout: time.Second, Measured: d.Measured}.At(2*time.Second)))
+		b.want(t, "another timeout", fmt.Sprintf("measured=%v", lease.Drill{Timeout: time.Second, Measured: d.Measured}.ScaledTo(2*time.Second)))
 	})
 }
 

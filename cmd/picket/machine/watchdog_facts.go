@@ -60,12 +60,12 @@ func (g *WatchdogGuard) declare(s state.State, asked time.Duration, h watchdog.H
 		margin = time.Second
 	}
 	d := g.drill.measured(c)
-	w.Measured = d.At(w.Timeout)
+	w.Measured = d.ScaledTo(w.Timeout)
 	times, hides := c.Resets()
 	if hides {
 		d = lease.Drill{}
 	}
-	w.Longest = max(lease.Longest(w.Timeout, margin, times, d), w.Measured)
+	w.Longest = max(lease.MaxResetDelay(w.Timeout, margin, times, d), w.Measured)
 	w.Doubts = g.doubts(c, asked, h)
 	return w
 }
@@ -213,7 +213,7 @@ func (g *WatchdogGuard) Local(s state.State) control.LocalWatchdog {
 	}
 	out.Device, out.Identity, out.Held = w.Device, w.Identity, w.Held
 	out.LongestMS, out.MeasuredMS = w.Longest.Milliseconds(), w.Measured.Milliseconds()
-	out.BoundMS = lease.Bound(w.Longest, s.Config.Timing.Drain, false).Milliseconds()
+	out.BoundMS = lease.WatchdogBound(w.Longest, s.Config.Timing.Drain, false).Milliseconds()
 	for _, d := range w.Doubts {
 		out.Doubts = append(out.Doubts, string(d))
 	}

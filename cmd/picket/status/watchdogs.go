@@ -42,7 +42,7 @@ func renderWatchdog(s state.State, x state.Node) *control.WatchdogStatus {
 // bound is the bound W that a fence would use now for a declared watchdog, in seconds, and how it is computed.
 func bound(t state.Timing, w *state.Watchdog) (float64, string) {
 	longest := max(w.Longest, w.Timeout+t.WatchdogMargin)
-	return lease.Bound(longest, t.Drain, w.Held).Seconds(), lease.Sum(longest.Round(10*time.Millisecond), t.Drain, w.Held)
+	return lease.WatchdogBound(longest, t.Drain, w.Held).Seconds(), lease.WatchdogBoundFormula(longest.Round(10*time.Millisecond), t.Drain, w.Held)
 }
 
 // watchdogConditions lists the watchdogs that the cluster file counts on, and that are missing or prove nothing.

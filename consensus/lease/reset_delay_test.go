@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// TestLongest: what a driver is known for, unless a drill has shown otherwise; and a drill in proportion to its
+// TestMaxResetDelay: what a driver is known for, unless a drill has shown otherwise; and a drill in proportion to its
 // timeout.
-func TestLongest(t *testing.T) {
+func TestMaxResetDelay(t *testing.T) {
 	const s, ms = time.Second, time.Millisecond
 	for _, c := range []struct {
 		what    string
@@ -25,7 +25,7 @@ func TestLongest(t *testing.T) {
 		{"drilled with more, at the second", 3 * s, 1, Drill{5 * s, 10 * s}, 7300 * ms},
 		{"the longest that can be asked for", 10 * time.Minute, 2, Drill{10 * time.Minute, 20 * time.Minute}, 21 * time.Minute},
 	} {
-		if got := Longest(c.timeout, s, c.times, c.d); got != c.want {
+		if got := MaxResetDelay(c.timeout, s, c.times, c.d); got != c.want {
 			t.Errorf("%s: %v, want %v", c.what, got, c.want)
 		}
 	}

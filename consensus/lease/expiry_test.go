@@ -1,0 +1,37 @@
+package lease
+
+import (
+	"testing"
+	"time"
+)
+
+// TestAppliedLeaseStart: a grant extends nothing before its node has applied what was committed when it was given.
+func TestAppliedLeaseStart(t *testing.T) {
+	var o Owner
+	o.SetConfig(Config{Renew: time.Second, Retry: time.Second, Lease: 9 * time.Second, Budget: time.Second})
+	if _, ok := o.AppliedLeaseStart(99); ok {
+		t.Error("without a grant")
+	}
+	o.RecordGrant(o.NextRenewal(5*time.Second).K, 7)
+	if _, ok := o.AppliedLeaseStart(6); ok {
+		t.Error("before entry 7 was applied")
+	}
+	if at, ok := o.AppliedLeaseStart(7); !ok || at != 5*time.Second {
+		t.Errorf("%v %t: it counts from its sending", at, ok)
+	}
+}
+
+// TestExpiryWait: the wait has room for the last extension, the whole lifetime and what the kernel is late.
+func TestExpiryWait(t *testing.T) {
+	if ExpiryWait(0) != 0 || ExpiryWait(-time.Second) != 0 {
+		t.Error("what lives for ever has a wait")
+	}
+	for _, life := range []time.Duration{2 * time.Second, 3 * time.Second, time.Minute} {
+		if got := ExpiryWait(life); got <= ExtensionWindow(life)+life+time.Second || got > 2*life+2*time.Second {
+			t.Errorf("%v: %v", life, got)
+		}
+	}
+	if got := ExpiryWaitFormula(2 * time.Second); got != "1.001 x (300ms + 2s + 1.1s)" {
+		t.Error(got)
+	}
+}

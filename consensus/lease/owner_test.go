@@ -1,0 +1,213 @@
+package lease
+
+import (
+	"testing"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/ids"
+)
+
+const ms = time.Millisecond
+
+// testConfig is the default profile: h 800 ms, r 300 ms, L 5 s, S 1 s.
+var testConfig = Config{Renew: 800 * ms, Retry: 300 * ms, Lease: 5000 * ms, Budget: 1000 * ms}
+
+func newTestOwner() *Owner {
+	o := &Owner{}
+	o.SetConfig(testConfig)
+	return o
+}
+
+// TestIsDue: at once in a new streak, then every h, and every r while the newest is unanswered.
+func TestIsDue(t *testing.T) {
+	o := newTestOwner()
+	if !o.IsDue(0) || !o.IsIdle() {
+		t.Error("a new owner sends at once")
+	}
+	r := o.NextRenewal(1000 * ms)
+	if r != (Renewal{K: 1, StreakStart: 1}) || o.IsIdle() {
+		t.Errorf("the first renewal is %+v", r)
+	}
+	for at, due := range map[time.Duration]bool{1000 * ms: false, 1299 * ms: false, 1300 * ms: true, 1800 * ms: true} {
+		if o.IsDue(at) != due {
+			t.Errorf("unanswered, at %v: due %t", at, !due)
+		}
+	}
+	o.RecordGrant(1, 50)
+	for at, due := range map[time.Duration]bool{1300 * ms: false, 1799 * ms: false, 1800 * ms: true} {
+		if o.IsDue(at) != due {
+			t.Errorf("answered, at %v: due %t", at, !due)
+		}
+	}
+	if r = o.NextRenewal(1800 * ms); r != (Renewal{K: 2, StreakStart: 1, LastGrant: 1}) {
+		t.Errorf("the second renewal is %+v", r)
+	}
+	o.EndStreak()
+	if !o.IsDue(1801*ms) || !o.IsIdle() {
+		t.Error("after a rest it sends at once")
+	}
+	if r = o.NextRenewal(9000 * ms); r != (Renewal{K: 3, StreakStart: 3}) {
+		t.Errorf("a new streak begins with %+v: K must rise, grants of the old streak are forgotten", r)
+	}
+}
+
+// TestStopDeadline: L-S after the newest granted renewal was sent (not answered), or after the caller began to
+// answer for what runs, whichever is later; no lease at all while nothing was granted.
+func TestStopDeadline(t *testing.T) {
+	o := newTestOwner()
+	if _, ok := o.LeaseEnd(); ok || o.StopDeadline(2000*ms) != 6000*ms {
+		t.Error("without a grant it counts from the caller's own beginning")
+	}
+	o.NextRenewal(1000 * ms)
+	o.RecordGrant(1, 50)
+	if u, ok := o.LeaseEnd(); !ok || u != 6000*ms {
+		t.Errorf("lease until %v", u)
+	}
+	for from, by := range map[time.Duration]time.Duration{0: 5000 * ms, 1000 * ms: 5000 * ms, 3000 * ms: 7000 * ms} {
+		if o.StopDeadline(from) != by {
+			t.Errorf("from %v: stop by %v, want %v", from, o.StopDeadline(from), by)
+		}
+	}
+	o.NextRenewal(2000 * ms) // unanswered: nothing changes
+	if o.StopDeadline(0) != 5000*ms {
+		t.Error("a renewal that nobody granted extends the lease")
+	}
+	o.SetConfig(Config{Renew: testConfig.Renew, Retry: testConfig.Retry, Lease: 3000 * ms, Budget: 500 * ms})
+	if o.StopDeadline(0) != 3500*ms {
+		t.Error("a shorter lease counts at once")
+	}
+	o.EndStreak()
+	if _, ok := o.LeaseEnd(); ok {
+		t.Error("a rest keeps no lease")
+	}
+}
+
+// TestOwnerRecordGrant: only the answer to a renewal of this streak that was sent counts, and only a newer one.
+func TestOwnerRecordGrant(t *testing.T) {
+	o := newTestOwner()
+	o.RecordGrant(1, 9)
+	o.RecordGrant(0, 9)
+	if _, ok := o.LeaseEnd(); ok {
+		t.Error("an answer to nothing was taken")
+	}
+	for i := range 4 {
+		o.NextRenewal(time.Duration(i+1) * 1000 * ms) // 1..4 at 1 s..4 s
+	}
+	o.RecordGrant(3, 70)
+	o.RecordGrant(2, 60) // late
+	o.RecordGrant(9, 99) // of the future
+	if u, _ := o.LeaseEnd(); u != 8000*ms {
+		t.Errorf("lease until %v, want 3 s + L", u)
+	}
+	o.EndStreak()
+	o.NextRenewal(10000 * ms)
+	o.RecordGrant(4, 80) // of the streak before
+	if _, ok := o.LeaseEnd(); ok {
+		t.Error("an answer of an earlier streak was taken")
+	}
+	for range 2 * maxRemembered {
+		o.NextRenewal(11000 * ms)
+	}
+	o.RecordGrant(5, 90) // too old to be remembered: it grants nothing
+	if _, ok := o.LeaseEnd(); ok || len(o.recent) > maxRemembered {
+		t.Errorf("%d renewals are remembered", len(o.recent))
+	}
+}
+
+// TestMayStart: a lease of a renewal sent at or after the grant was applied, not within the stop budget, and
+// the local log at least at the tick (rules 6 and 7).
+func TestMayStart(t *testing.T) {
+	for name, c := range map[string]struct {
+		now, since time.Duration
+		applied    uint64
+		granted    bool
+		may        bool
+	}{
+		"fresh":                    {2100 * ms, 2000 * ms, 50, true, true},
+		"sent before the grant":    {2100 * ms, 2001 * ms, 50, true, false},
+		"the log is ahead":         {2100 * ms, 2000 * ms, 51, true, true},
+		"the log lags":             {2100 * ms, 2000 * ms, 49, true, false},
+		"just before the budget":   {5999 * ms, 2000 * ms, 50, true, true},
+		"within the stop budget":   {6000 * ms, 2000 * ms, 50, true, false},
+		"the lease is over":        {7001 * ms, 2000 * ms, 50, true, false},
+		"nothing was ever granted": {2100 * ms, 0, 50, false, false},
+	} {
+		o := newTestOwner()
+		o.NextRenewal(2000 * ms)
+		if c.granted {
+			o.RecordGrant(1, 50)
+		}
+		if o.MayStart(c.now, c.since, c.applied) != c.may {
+			t.Errorf("%s: may start: %t", name, !c.may)
+		}
+	}
+}
+
+func TestNeedsRenewalSince(t *testing.T) {
+	o := newTestOwner()
+	if !o.NeedsRenewalSince(0) {
+		t.Error("nothing was sent")
+	}
+	o.NextRenewal(2000 * ms)
+	if o.NeedsRenewalSince(2000*ms) || !o.NeedsRenewalSince(2001*ms) {
+		t.Error("a renewal counts for grants applied before it was sent")
+	}
+}
+
+// TestLeaseAge: the newest tick of any generation of that very boot, by this process's own clock (rules 8 and 12).
+func TestLeaseAge(t *testing.T) {
+	var s Stamps
+	if _, ok := s.LeaseAge(1000*ms, "n1", "a"); ok {
+		t.Error("an age of nothing")
+	}
+	s.RecordGrant(1000*ms, ids.Incarnation{Node: "n1", Boot: "a", Gen: 4}, 7)
+	s.RecordGrant(2000*ms, ids.Incarnation{Node: "n1", Boot: "a", Gen: 9}, 1)
+	s.RecordGrant(2500*ms, ids.Incarnation{Node: "n1", Boot: "b", Gen: 11}, 1)
+	s.RecordGrant(2600*ms, ids.Incarnation{Node: "n2", Boot: "a", Gen: 12}, 1)
+	for b, want := range map[ids.Boot]time.Duration{"a": 1000 * ms, "b": 500 * ms} {
+		if age, ok := s.LeaseAge(3000*ms, "n1", b); !ok || age != want {
+			t.Errorf("boot %s: %v %t", b, age, ok)
+		}
+	}
+	if _, ok := s.LeaseAge(3000*ms, "n1", "c"); ok {
+		t.Error("an age of a boot that never ticked")
+	}
+	for k := range uint64(1000) {
+		s.RecordGrant(4000*ms, ids.Incarnation{Node: "n1", Boot: "b", Gen: 11}, k)
+	}
+	if len(s.grants["n1"]) > maxStamps {
+		t.Errorf("%d stamps are kept", len(s.grants["n1"]))
+	}
+}
+
+// TestIsReceivingGrants: no tick for an owner whose last received grant, or whose streak without any, is older than L.
+func TestIsReceivingGrants(t *testing.T) {
+	inc := ids.Incarnation{Node: "n1", Boot: "a", Gen: 4}
+	var s Stamps
+	s.RecordGrant(0, ids.Incarnation{Node: "n1", Boot: "a", Gen: 1}, 99) // another life
+	s.RecordGrant(1000*ms, inc, 5)
+	s.RecordGrant(2000*ms, inc, 6)
+	s.RecordGrant(3000*ms, inc, 7)
+	for name, c := range map[string]struct {
+		now time.Duration
+		r   Renewal
+		ok  bool
+	}{
+		"heard the newest":                  {7000 * ms, Renewal{K: 8, StreakStart: 5, LastGrant: 7}, true},
+		"heard one within the lease":        {6000 * ms, Renewal{K: 8, StreakStart: 5, LastGrant: 5}, true},
+		"heard none since longer than L":    {6001 * ms, Renewal{K: 8, StreakStart: 5, LastGrant: 5}, false},
+		"heard none of its streak":          {6000 * ms, Renewal{K: 8, StreakStart: 5}, true},
+		"heard none of its streak too long": {6001 * ms, Renewal{K: 8, StreakStart: 5}, false},
+		"a new streak":                      {60000 * ms, Renewal{K: 9, StreakStart: 9}, true},
+		"granted before this process came":  {60000 * ms, Renewal{K: 30, StreakStart: 20, LastGrant: 29}, true},
+		"the streak began between ticks":    {7000 * ms, Renewal{K: 8, StreakStart: 6}, true},
+	} {
+		if got := s.IsReceivingGrants(c.now, inc, c.r, testConfig.Lease); got != c.ok {
+			t.Errorf("%s: hears %t", name, got)
+		}
+	}
+	inc.Gen++
+	if !s.IsReceivingGrants(60000*ms, inc, Renewal{K: 1, StreakStart: 1}, testConfig.Lease) {
+		t.Error("another life is judged by its own ticks")
+	}
+}

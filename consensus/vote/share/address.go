@@ -26,7 +26,7 @@ type Address struct {
 // nfsVersions are tried in this order. 4.2 has nothing that a vote needs.
 var nfsVersions = []string{"4.1", "3", "4.0"}
 
-var remote = regexp.MustCompile(`^(\[[^]]+\]|[\w.-]+)(?::(\d*))?(/.*)?$`)
+var remotePattern = regexp.MustCompile(`^(\[[^]]+\]|[\w.-]+)(?::(\d*))?(/.*)?$`)
 
 // Parse reads nfs:filer:/export/dir, smb://filer/share/dir, and nfs:/mnt/dir for what is mounted.
 func Parse(address string) (Address, error) {
@@ -60,7 +60,7 @@ func parse(s string) (a Address, err error) {
 	}
 	s = strings.TrimPrefix(s, "//")
 	if a.path = s; !strings.HasPrefix(s, "/") {
-		m := remote.FindStringSubmatch(s)
+		m := remotePattern.FindStringSubmatch(s)
 		switch {
 		case strings.Contains(s, "@") && (m == nil || a.smb && strings.Contains(s, ":")):
 			return a, fmt.Errorf("the address must not contain credentials, because status displays it: "+
@@ -90,17 +90,17 @@ func parse(s string) (a Address, err error) {
 
 // String is the address in its usual spelling.
 func (a Address) String() string {
-	scheme, place := "nfs:", a.host
+	scheme, server := "nfs:", a.host
 	if a.smb {
 		scheme = "smb:"
 	}
 	switch {
 	case a.port != "":
-		place = "//" + a.host + ":" + a.port
+		server = "//" + a.host + ":" + a.port
 	case a.host != "" && a.smb:
-		place = "//" + a.host
+		server = "//" + a.host
 	case a.host != "":
-		place += ":"
+		server += ":"
 	}
-	return scheme + place + a.path + kit.FormatOptions(a.options)
+	return scheme + server + a.path + kit.FormatOptions(a.options)
 }

@@ -22,8 +22,8 @@ const (
 	smbOptions = "soft echo_interval=5 cache=none actimeo=0 nolease nohandlecache nosharesock"
 )
 
-// open returns the directory of the address, and whether it lies on an SMB share.
-func (a Address) open(ctx context.Context) (dir *os.File, smb bool, err error) {
+// openRoot returns the directory of the address, and whether it lies on an SMB share.
+func (a Address) openRoot(ctx context.Context) (dir *os.File, smb bool, err error) {
 	if a.host != "" {
 		dir, err = a.mount(ctx)
 		return dir, a.smb, err
@@ -44,17 +44,17 @@ func (a Address) open(ctx context.Context) (dir *os.File, smb bool, err error) {
 
 // mount tries each address of the filer, and each version of NFS.
 func (a Address) mount(ctx context.Context) (*os.File, error) {
-	kind, versions := "nfs", nfsVersions
+	fsType, versions := "nfs", nfsVersions
 	options := append(strings.Fields(nfsOptions), "source="+a.host+":"+a.path)
 	if v := a.options.Get("vers"); v != "" {
 		versions = []string{v}
 	}
 	if a.smb {
-		login, err := a.login()
+		login, err := a.loginOptions()
 		if err != nil {
 			return nil, err
 		}
-		kind, versions = "cifs", []string{"default"}
+		fsType, versions = "cifs", []string{"default"}
 		options = append(append(strings.Fields(smbOptions), login...), "source=//"+strings.Trim(a.host, "[]")+a.path)
 	}
 	if a.port != "" {
@@ -64,28 +64,28 @@ func (a Address) mount(ctx context.Context) (*os.File, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%v: add the file server to /etc/hosts, or specify its IP address", err)
 	}
-	var failed error
+	var mountErr error
 	for _, ip := range ips {
 		for _, v := range versions {
-			dir, err := detached(kind, slices.Concat(options, a.transport(ip), []string{"vers=" + v}))
+			dir, err := mountDetached(fsType, slices.Concat(options, a.transportOptions(ip), []string{"vers=" + v}))
 			if err == nil {
 				return dir, nil
 			}
 			// That a filer lacks a version says less than why it refuses another.
-			if failed == nil || errors.Is(failed, unix.EPROTONOSUPPORT) {
-				failed = err
+			if mountErr == nil || errors.Is(mountErr, unix.EPROTONOSUPPORT) {
+				mountErr = err
 			}
 			if errors.Is(err, unix.ETIMEDOUT) {
 				break
 			}
 		}
 	}
-	return nil, failed
+	return nil, mountErr
 }
 
-// transport returns the mount options for one IP address of the filer. The NFS client refuses an address whose family
+// transportOptions returns the mount options for one IP address of the filer. The NFS client refuses an address whose family
 // differs from that of the option proto.
-func (a Address) transport(ip string) []string {
+func (a Address) transportOptions(ip string) []string {
 	switch {
 	case a.smb:
 		return []string{"addr=" + ip}
@@ -95,10 +95,10 @@ func (a Address) transport(ip string) []string {
 	return []string{"proto=tcp", "addr=" + ip}
 }
 
-// login is the options that say who mounts an SMB share, from a file as mount.cifs(8) reads it.
-func (a Address) login() ([]string, error) {
+// loginOptions is the options that say who mounts an SMB share, from a file as mount.cifs(8) reads it.
+func (a Address) loginOptions() ([]string, error) {
 	const lines = "username=NAME and password=SECRET"
-	file := a.credentials()
+	file := a.credentialsFile()
 	c, err := kit.ReadCredentials(file, lines)
 	if err != nil {
 		return nil, errors.New(err.Error()) // it has its remedy, and its errno is not the filer's
@@ -117,16 +117,16 @@ func (a Address) login() ([]string, error) {
 	return options, nil
 }
 
-func (a Address) credentials() string {
+func (a Address) credentialsFile() string {
 	return cmp.Or(a.options.Get("credentials"), kit.DefaultCredentialsFile)
 }
 
-// detached makes a mount that has no mount point, and ends with its descriptor (fsmount(2)).
-func detached(kind string, options []string) (*os.File, error) {
-	fs, err := unix.Fsopen(kind, unix.FSOPEN_CLOEXEC)
+// mountDetached makes a mount that has no mount point, and ends with its descriptor (fsmount(2)).
+func mountDetached(fsType string, options []string) (*os.File, error) {
+	fs, err := unix.Fsopen(fsType, unix.FSOPEN_CLOEXEC)
 	if err != nil {
 		return nil, fmt.Errorf("the kernel cannot mount %s for picket (%v): run 'modprobe %[1]s', "+
-			"or mount the share yourself and specify its mount point", kind, err)
+			"or mount the share yourself and specify its mount point", fsType, err)
 	}
 	defer unix.Close(fs)
 	for _, o := range options {
@@ -147,12 +147,12 @@ func detached(kind string, options []string) (*os.File, error) {
 	if err != nil {
 		return nil, os.NewSyscallError("mount", err)
 	}
-	return os.NewFile(uintptr(fd), kind), nil
+	return os.NewFile(uintptr(fd), fsType), nil
 }
 
-// outlive has a shell hold a mount until a little after the file that it returns is closed, by whatever end of this
+// startMountKeeper has a shell hold a mount until a little after the file that it returns is closed, by whatever end of this
 // process. Who lets go of a mount last waits for the filer, and that must not be a daemon which restarts.
-func outlive(mount *os.File) (*os.File, error) {
+func startMountKeeper(mount *os.File) (*os.File, error) {
 	r, w, err := os.Pipe()
 	if err != nil {
 		return nil, err

@@ -13,10 +13,10 @@ import (
 	"github.com/picket-ha/picket/consensus/vote/votetest"
 )
 
-func refused(t *testing.T, err error, words string) {
+func wantError(t *testing.T, err error, wantErr string) {
 	t.Helper()
-	if s := fmt.Sprint(err); err == nil || !strings.Contains(s, words) || strings.Contains(s, "hush") {
-		t.Errorf("got %v, want %q and no secret", err, words)
+	if s := fmt.Sprint(err); err == nil || !strings.Contains(s, wantErr) || strings.Contains(s, "hush") {
+		t.Errorf("got %v, want %q and no secret", err, wantErr)
 	}
 }
 
@@ -35,7 +35,7 @@ func TestParse(t *testing.T) {
 			}
 		}
 	}
-	for s, words := range map[string]string{
+	for s, wantErr := range map[string]string{
 		"filer:/a":                    "neither NFS nor SMB",
 		"nfs:":                        "nfs:filer:/export/dir",
 		"nfs:filer":                   "nfs:filer:/export/dir",
@@ -51,14 +51,14 @@ func TestParse(t *testing.T) {
 		"smb://filer/a?password=hush": "unknown option",
 	} {
 		_, err := Parse(s)
-		refused(t, err, words)
+		wantError(t, err, wantErr)
 	}
 }
 
-// local is a store in a directory of this machine, used in the way of one kind of share.
-func local(path string, smb bool) vote.Store {
+// newLocalStore is a store in a directory of this machine, used in the way of one kind of share.
+func newLocalStore(path string, smb bool) vote.Store {
 	s := New(Address{path: path, smb: smb}, "ab").(*store)
-	s.open = func(context.Context) (*os.File, bool, error) {
+	s.openRoot = func(context.Context) (*os.File, bool, error) {
 		f, err := os.Open(path)
 		return f, smb, err
 	}
@@ -69,7 +69,7 @@ func local(path string, smb bool) vote.Store {
 func TestContract(t *testing.T) {
 	for _, smb := range []bool{false, true} {
 		root := t.TempDir()
-		votetest.Contract(t, 20, func(ids.Node) vote.Store { return local(root, smb) })
+		votetest.Contract(t, 20, func(ids.Node) vote.Store { return newLocalStore(root, smb) })
 		all, _ := filepath.Glob(root + "/picket-ab/*")
 		claims, _ := filepath.Glob(root + "/picket-ab/claim-*")
 		if len(claims) != 22 || len(all) != len(claims) {
@@ -78,10 +78,10 @@ func TestContract(t *testing.T) {
 	}
 }
 
-func TestDamagedClaimIsNobodys(t *testing.T) {
+func TestDamagedClaimIsAnError(t *testing.T) {
 	for _, smb := range []bool{false, true} {
 		root := t.TempDir()
-		s := local(root, smb)
+		s := newLocalStore(root, smb)
 		defer s.Close()
 		if err := s.Offer(t.Context(), 1); err != nil {
 			t.Fatal(err)
@@ -90,7 +90,7 @@ func TestDamagedClaimIsNobodys(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, err := vote.Take(t.Context(), s, 1, vote.Claim{By: "node1"})
-		refused(t, err, "claim-0.1 is not in the format that picket writes")
+		wantError(t, err, "claim-0.1 is not in the format that picket writes")
 	}
 }
 
@@ -102,9 +102,9 @@ func TestEmptyMountPointIsRefused(t *testing.T) {
 	}
 	s := New(a, "ab")
 	defer s.Close()
-	refused(t, s.Offer(t.Context(), 1), "no NFS share is mounted")
+	wantError(t, s.Offer(t.Context(), 1), "no NFS share is mounted")
 	_, err = vote.Read(t.Context(), s, 1)
-	refused(t, err, "no NFS share is mounted")
+	wantError(t, err, "no NFS share is mounted")
 	if made, _ := os.ReadDir(root); len(made) > 0 {
 		t.Errorf("it has made %v", made)
 	}

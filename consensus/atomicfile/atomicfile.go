@@ -10,7 +10,7 @@ import (
 // Write replaces path by data, whole or not at all, and returns when that is on disk. The mode is exact whatever the
 // umask. A symbolic link at path is replaced, not followed.
 func Write(path string, data []byte, mode os.FileMode) error {
-	return WriteFunc(path, mode, fixed(data))
+	return WriteFunc(path, mode, constantData(data))
 }
 
 // WriteFunc is Write for data that says something of its own file. That is empty and at temp when data is called.
@@ -24,18 +24,18 @@ func WriteFunc(path string, mode os.FileMode, data func(temp string) ([]byte, er
 // WriteUnsynced does not wait for the disk. It is for what a boot need not outlive, or what may be torn by a power
 // failure: its reader has to notice that.
 func WriteUnsynced(path string, data []byte, mode os.FileMode) error {
-	return replace(path, fixed(data), mode, func(*os.File) error { return nil })
+	return replace(path, constantData(data), mode, func(*os.File) error { return nil })
 }
 
-func fixed(data []byte) func(string) ([]byte, error) {
+func constantData(data []byte) func(string) ([]byte, error) {
 	return func(string) ([]byte, error) { return data, nil }
 }
 
 func replace(path string, data func(string) ([]byte, error), mode os.FileMode, sync func(*os.File) error) (err error) {
 	defer func() {
-		var p *os.PathError
-		if errors.As(err, &p) { // the file that people know, not one that is gone
-			err = &os.PathError{Op: p.Op, Path: path, Err: p.Err}
+		var pathErr *os.PathError
+		if errors.As(err, &pathErr) { // the file that people know, not one that is gone
+			err = &os.PathError{Op: pathErr.Op, Path: path, Err: pathErr.Err}
 		}
 	}()
 	// The name is hidden, and has no suffix that a reader of the directory looks for.
@@ -43,9 +43,9 @@ func replace(path string, data func(string) ([]byte, error), mode os.FileMode, s
 	if err != nil {
 		return err
 	}
-	text, err := data(f.Name())
+	content, err := data(f.Name())
 	if err == nil {
-		_, err = f.Write(text)
+		_, err = f.Write(content)
 	}
 	if err == nil {
 		err = f.Chmod(mode)

@@ -39,8 +39,8 @@ func TestWrite(t *testing.T) {
 	}
 }
 
-// TestWriteFails: what cannot be written leaves the old file, and nothing else.
-func TestWriteFails(t *testing.T) {
+// TestWriteFailure: what cannot be written leaves the old file, and nothing else.
+func TestWriteFailure(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "taken")
 	if err := os.MkdirAll(filepath.Join(path, "by a directory"), 0o755); err != nil {

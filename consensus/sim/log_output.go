@@ -48,7 +48,7 @@ func (p *process) writeLog() {
 			return
 		case !ok:
 			return
-		case n > backlog.Room+1:
+		case n > backlog.MaxLines+1:
 			p.m.w.violationf("LOG: %s has buffered more lines than its limit", p.m.name)
 			return
 		}

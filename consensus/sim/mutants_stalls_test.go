@@ -5,7 +5,7 @@ var stallMutants = []mutant{
 	{"a leader whose core is stalled keeps sending Raft messages", []sourceEdit{
 		{"core/stall.go", "return running > bound", "return false"}}, 120, ""},
 	{"dropped lines of log output are not counted", []sourceEdit{
-		{"backlog/lines.go", "		l.lost++\n", ""}}, 120, ""},
+		{"backlog/lines.go", "\t\tl.dropped++\n", ""}}, 120, ""},
 	{"blocked log output is buffered without a limit", []sourceEdit{
-		{"backlog/lines.go", "if len(l.list) >= Room {", "if false {"}}, 120, ""},
+		{"backlog/lines.go", "if len(l.list) >= MaxLines {", "if false {"}}, 120, ""},
 }

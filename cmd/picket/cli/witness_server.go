@@ -57,7 +57,7 @@ metrics (/metrics) over plain HTTP, without authentication.`,
 			return err
 		}
 		defer nodes.Close()
-		backlog.OutliveReader()
+		backlog.SurviveBrokenPipe()
 		if *page != "" {
 			ln, err := listenTCP(*page, "--page")
 			if err != nil {

@@ -95,7 +95,7 @@ func Run(ctx context.Context, o config.DaemonOptions) error {
 }
 
 func (d *daemon) run(ctx context.Context) error {
-	backlog.OutliveReader()
+	backlog.SurviveBrokenPipe()
 	hup := make(chan os.Signal, 1)
 	for {
 		signal.Notify(hup, unix.SIGHUP) // ignored since before an execve(2)

@@ -39,7 +39,7 @@ func Launcher(args []string) (code int, ok bool) {
 	if args[2] == launcherCheck {
 		return 0, true
 	}
-	backlog.OutliveReader()
+	backlog.SurviveBrokenPipe()
 	_ = process.Seal() // systemd passes none; old kernels lack the call
 	ctx, stop := signal.NotifyContext(context.Background(), unix.SIGTERM, unix.SIGINT)
 	defer stop()

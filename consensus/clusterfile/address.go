@@ -11,8 +11,8 @@ import (
 // Addresses as people write them elsewhere: where there is one meaning they are taken, else the message has what to
 // write.
 
-// PlainAddr takes the brackets off an IPv6 address, which stand only where a port may follow (RFC 3986 3.2.2).
-func PlainAddr(s string) string {
+// NormalizeAddr takes the brackets off an IPv6 address, which stand only where a port may follow (RFC 3986 3.2.2).
+func NormalizeAddr(s string) string {
 	if in, ok := strings.CutPrefix(s, "["); ok {
 		if a, rest, ok := strings.Cut(in, "]"); ok && strings.Contains(a, ":") && (rest == "" || rest[0] == '/') {
 			return a + rest
@@ -21,9 +21,9 @@ func PlainAddr(s string) string {
 	return s
 }
 
-// PlainPrefix gives ADDRESS/LENGTH for an address with a netmask (192.168.60.200/255.255.255.0), or in brackets.
-func PlainPrefix(s string) string {
-	s = PlainAddr(s)
+// NormalizePrefix gives ADDRESS/LENGTH for an address with a netmask (192.168.60.200/255.255.255.0), or in brackets.
+func NormalizePrefix(s string) string {
+	s = NormalizeAddr(s)
 	a, mask, ok := strings.Cut(s, "/")
 	if !ok {
 		a, mask, ok = strings.Cut(s, " ")
@@ -42,21 +42,21 @@ func PlainPrefix(s string) string {
 	return s
 }
 
-// zeros are leading ones, which some programs take for octal numbers.
-var zeros = regexp.MustCompile(`(^|\.)0+([0-9])`)
+// leadingZeros are leading ones, which some programs take for octal numbers.
+var leadingZeros = regexp.MustCompile(`(^|\.)0+([0-9])`)
 
-// behind is what people write behind an address: its NIC, as Heartbeat and ip(8) have it, or a comment.
-var behind = regexp.MustCompile(`^(\S+?/[0-9]+)(?:(?:/| dev | )([A-Za-z][\w.-]*)|\s+(?://|;).*)$`)
+// prefixWithSuffix is what people write behind an address: its NIC, as Heartbeat and ip(8) have it, or a comment.
+var prefixWithSuffix = regexp.MustCompile(`^(\S+?/[0-9]+)(?:(?:/| dev | )([A-Za-z][\w.-]*)|\s+(?://|;).*)$`)
 
-// PrefixFix says how to write what is no ADDRESS/LENGTH.
-func PrefixFix(s string) string {
-	for _, try := range []string{zeros.ReplaceAllString(s, "$1$2"), strings.Trim(s, ",;. "),
+// SuggestPrefixFix says how to write what is no ADDRESS/LENGTH.
+func SuggestPrefixFix(s string) string {
+	for _, try := range []string{leadingZeros.ReplaceAllString(s, "$1$2"), strings.Trim(s, ",;. "),
 		strings.ReplaceAll(s, " ", "")} {
 		if _, err := netip.ParsePrefix(try); err == nil {
 			return "write " + try
 		}
 	}
-	if m := behind.FindStringSubmatch(s); m != nil {
+	if m := prefixWithSuffix.FindStringSubmatch(s); m != nil {
 		if _, err := netip.ParsePrefix(m[1]); err == nil && m[2] != "" {
 			return "write 'ip: " + m[1] + "', and 'interface: " + m[2] + "' on the next line"
 		} else if err == nil {
@@ -71,13 +71,13 @@ func PrefixFix(s string) string {
 	return "write ADDRESS/LENGTH, such as 192.168.60.200/24 or \"fd00:60::200/64\""
 }
 
-// AddrFix says how to write what is no address, or what else to do.
-func AddrFix(s, other string) string {
-	if p, err := netip.ParsePrefix(PlainPrefix(s)); err == nil && !p.Addr().IsLinkLocalUnicast() {
+// SuggestAddrFix says how to write what is no address, or what else to do.
+func SuggestAddrFix(s, fallback string) string {
+	if p, err := netip.ParsePrefix(NormalizePrefix(s)); err == nil && !p.Addr().IsLinkLocalUnicast() {
 		return "write " + p.Addr().String()
 	}
-	if a, err := netip.ParseAddr(zeros.ReplaceAllString(s, "$1$2")); err == nil && a.Is4() {
+	if a, err := netip.ParseAddr(leadingZeros.ReplaceAllString(s, "$1$2")); err == nil && a.Is4() {
 		return "write " + a.String()
 	}
-	return other
+	return fallback
 }

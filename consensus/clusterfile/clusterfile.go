@@ -10,18 +10,18 @@ import (
 	"time"
 )
 
-// Place is somewhere in the file; only the File that gave it looks inside.
-type Place any
+// Position is somewhere in the file; only the File that gave it looks inside.
+type Position any
 
 // Field is a key with what stands behind it.
 type Field struct {
 	Name string
-	Key  Place
-	Val  Place // nil where nothing stands behind the key
+	Key  Position
+	Val  Position // nil where nothing stands behind the key
 }
 
-// Where is the place to blame for a field: its value, or its key where there is none.
-func (f Field) Where() Place {
+// Pos is the place to blame for a field: its value, or its key where there is none.
+func (f Field) Pos() Position {
 	if f.Val == nil {
 		return f.Key
 	}
@@ -32,8 +32,8 @@ func (f Field) Where() Place {
 type File interface {
 	// Fail refuses the file for what is wrong at a place; fix says what to write, "" where the text says it all. Warn
 	// does not refuse it.
-	Fail(at Place, fix, format string, args ...any)
-	Warn(at Place, fix, format string, args ...any)
+	Fail(at Position, fix, format string, args ...any)
+	Warn(at Position, fix, format string, args ...any)
 	// Text reads text on one line, Bool true or false, Duration a time of lo to hi, Interface the name of a NIC.
 	Text(f Field, what, example string) (string, bool)
 	Bool(f Field, what string) bool
@@ -53,7 +53,7 @@ type Entry struct {
 	// What names the entry in messages: "a resource of group web".
 	What string
 	// At is where it stands.
-	At Place
+	At Position
 	// Own are the keys of its kind, in the order of the file; one of another kind is refused on the way.
 	Own iter.Seq[Field]
 	// Unsure says that a key of the entry was not known: it may be the one that is missing.
@@ -63,7 +63,7 @@ type Entry struct {
 }
 
 // Refuse rejects the file because of an error, with the fix that a *ValueError carries. A nil error is ignored.
-func (e *Entry) Refuse(at Place, err error) {
+func (e *Entry) Refuse(at Position, err error) {
 	if invalid, ok := errors.AsType[*ValueError](err); ok {
 		e.Fail(at, invalid.Fix, "%s", invalid.Problem)
 	} else if err != nil {

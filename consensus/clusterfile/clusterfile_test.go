@@ -7,18 +7,18 @@ import (
 	"testing"
 )
 
-// failures records the problems and fixes that an entry reports.
-type failures struct {
+// recordingFile records the problems and fixes that an entry reports.
+type recordingFile struct {
 	File
 	got []ValueError
 }
 
-func (f *failures) Fail(_ Place, fix, format string, args ...any) {
+func (f *recordingFile) Fail(_ Position, fix, format string, args ...any) {
 	f.got = append(f.got, ValueError{Problem: fmt.Sprintf(format, args...), Fix: fix})
 }
 
 func TestRefuseKeepsColonsInValues(t *testing.T) {
-	var f failures
+	var f recordingFile
 	e := Entry{File: &f}
 	e.Refuse(nil, nil)
 	e.Refuse(nil, Invalid("set 'type: nfs'", "device %q is invalid", "a: b"))

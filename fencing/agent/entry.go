@@ -106,7 +106,7 @@ func (r *entryReader) readAgentName(f clusterfile.Field) {
 // checkPlainText reports an error and returns false if v is too long or contains control characters.
 func (r *entryReader) checkPlainText(f clusterfile.Field, v string) bool {
 	if strings.IndexFunc(v, func(c rune) bool { return c < ' ' || c == 0x7f }) >= 0 || len(v) > 1024 {
-		r.e.Fail(f.Where(), "", "the value of '%s' is longer than 1024 bytes or contains control characters",
+		r.e.Fail(f.Pos(), "", "the value of '%s' is longer than 1024 bytes or contains control characters",
 			clusterfile.Clip(f.Name))
 		return false
 	}
@@ -159,7 +159,7 @@ func (r *entryReader) addParam(p clusterfile.Field, v string) {
 	case why != "":
 		r.e.Fail(p.Key, fix, "the parameter '%s' is not allowed: %s", p.Name, why)
 	case name == "method" && v != "onoff":
-		r.e.Fail(p.Where(), "remove it", "the method '%s' is not supported: %s", clusterfile.Clip(v), known.Dropped[name])
+		r.e.Fail(p.Pos(), "remove it", "the method '%s' is not supported: %s", clusterfile.Clip(v), known.Dropped[name])
 	case known.Dropped[name] != "":
 		r.e.Warn(p.Key, "remove it", "the parameter '%s' is ignored: %s", p.Name, known.Dropped[name])
 	case name == "plug":
@@ -194,13 +194,13 @@ func (r *entryReader) checkSupported() {
 			r.e.Fail(g.Key, "keep only one of them", "the parameter '%s' is given both inline and in a file", f.Name)
 		}
 		if _, ok := secretParamOf(name); ok && !strings.HasPrefix(r.o.get(name), "/") {
-			r.e.Fail(f.Where(), "write the file's full path on the nodes, such as /etc/picket/"+string(r.node)+".pass",
+			r.e.Fail(f.Pos(), "write the file's full path on the nodes, such as /etc/picket/"+string(r.node)+".pass",
 				"'%s' is not an absolute path", f.Name)
 		}
 	}
 	if known.ByIPMI[r.o.Agent] {
 		r.e.Fail(
-			r.agentField.Where(),
+			r.agentField.Pos(),
 			"write "+suggestIPMIEntry(&r.o, r.node)+": picket has built-in IPMI support, which verifies the machine's identity",
 			"%s exposes the password to all local users (in ps) and cannot verify which machine it controls",
 			r.o.Agent,
@@ -236,11 +236,11 @@ func (r *entryReader) setTimeout() {
 	}
 	switch minimum += timeoutMargin; {
 	case minimum > maxTimeout:
-		r.e.Warn(r.agentField.Where(), "set a shorter power_timeout and shell_timeout in 'params:'",
+		r.e.Warn(r.agentField.Pos(), "set a shorter power_timeout and shell_timeout in 'params:'",
 			"%s allows itself %s for a power operation, but picket terminates it after %s", r.o.Agent, minimum, maxTimeout)
 		r.o.Timeout = maxTimeout
 	case r.o.Timeout < minimum:
-		r.e.Warn(r.timeoutField.Where(), "remove 'timeout', or set a shorter power_timeout in 'params:'",
+		r.e.Warn(r.timeoutField.Pos(), "remove 'timeout', or set a shorter power_timeout in 'params:'",
 			"timeout is %s, but %s allows itself %s, so picket uses the longer time", r.o.Timeout, r.o.Agent, minimum)
 		r.o.Timeout = minimum
 	}
@@ -250,12 +250,12 @@ func (r *entryReader) setTimeout() {
 // relies on a trusted identity.
 func (r *entryReader) warnAboutProof(trusted bool) {
 	if better := known.Better[r.o.Agent]; better != "" {
-		r.e.Warn(r.agentField.Where(), "use "+better+" instead (see docs/reference/fence-devices.md)",
+		r.e.Warn(r.agentField.Pos(), "use "+better+" instead (see docs/reference/fence-devices.md)",
 			"%s cannot distinguish a machine that is suspended or running on another host from one that is off, "+
 				"so failover is blocked (HELD) unless picket itself powered the machine off", r.o.Agent)
 	}
 	if delay := known.OffSemanticsOf(r.o.Agent).StillOnFor; delay > 0 {
-		r.e.Warn(r.agentField.Where(), "use 'redfish: https://BMC' instead (see docs/reference/fence-devices.md)",
+		r.e.Warn(r.agentField.Pos(), "use 'redfish: https://BMC' instead (see docs/reference/fence-devices.md)",
 			"%s may report a machine as off while it is still running, so picket waits %v before it trusts that report", r.o.Agent, delay)
 	}
 	method := known.Finds[r.o.Agent]
@@ -280,11 +280,11 @@ func (r *entryReader) checkAgainstMetadata() {
 	defer cancel()
 	m, err := loadMetadata(ctx, r.o.Agent)
 	if err != nil {
-		r.e.Warn(r.agentField.Where(), "", "%s %v; its parameters are not checked", r.o.Agent, err)
+		r.e.Warn(r.agentField.Pos(), "", "%s %v; its parameters are not checked", r.o.Agent, err)
 		return
 	}
 	if !m.canReboot {
-		r.e.Fail(r.agentField.Where(), known.SwitchPower, "%s %s", r.o.Agent, known.CutsNet)
+		r.e.Fail(r.agentField.Pos(), known.SwitchPower, "%s %s", r.o.Agent, known.CutsNet)
 		return
 	}
 	for name, f := range r.paramFields {
@@ -329,7 +329,7 @@ func (r *entryReader) checkParam(m *metadata, name string, f clusterfile.Field) 
 	}
 	if v := r.o.get(name); v != "" {
 		if expected := param.checkValue(v); expected != "" {
-			r.e.Fail(f.Where(), "write "+expected, "the parameter '%s' of %s has the invalid value '%s'", f.Name, r.o.Agent, clusterfile.Clip(v))
+			r.e.Fail(f.Pos(), "write "+expected, "the parameter '%s' of %s has the invalid value '%s'", f.Name, r.o.Agent, clusterfile.Clip(v))
 		}
 	}
 }

@@ -23,20 +23,20 @@ func (r *entryReader) readPacemakerAttributes() {
 			switch {
 			case r.o.Port != "":
 			case !found:
-				r.e.Fail(f.Where(), "write 'port: ...'", "pcmk_host_map has no port for %s", r.node)
+				r.e.Fail(f.Pos(), "write 'port: ...'", "pcmk_host_map has no port for %s", r.node)
 			default:
 				r.o.Port = port
 				r.e.Warn(f.Key, "write 'port: "+clusterfile.Clip(port)+"' instead", "%s was used to find the port of %s", f.Name, r.node)
 			}
 		case "pcmk_host_list":
 			if hosts := strings.FieldsFunc(v, isSeparator); !slices.Contains(hosts, string(r.node)) {
-				r.e.Fail(f.Where(), "list the device under the node that it controls", "pcmk_host_list does not include %s", r.node)
+				r.e.Fail(f.Pos(), "list the device under the node that it controls", "pcmk_host_list does not include %s", r.node)
 				continue
 			}
 			r.e.Warn(f.Key, "remove it", "%s is ignored, because a fence device is listed under the node that it controls", f.Name)
 		case "pcmk_host_argument":
 			if known.Renamed[v] != "plug" && v != "plug" && v != "none" {
-				r.e.Fail(f.Where(), "set the named parameter to its value for "+string(r.node)+", and remove pcmk_host_argument",
+				r.e.Fail(f.Pos(), "set the named parameter to its value for "+string(r.node)+", and remove pcmk_host_argument",
 					"pcmk_host_argument '%s' is not supported", clusterfile.Clip(v))
 			}
 		default:

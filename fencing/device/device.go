@@ -36,7 +36,7 @@ type Kind struct {
 type InlineSecret struct {
 	// At is the position of Text in the configuration. Text is the value that contains Password: either an
 	// ipmitool option string or the value of a key.
-	At       clusterfile.Place
+	At       clusterfile.Position
 	Text     string
 	Password string
 	// Key is the key whose value is the password, or "" for an ipmitool option string. When the password moves

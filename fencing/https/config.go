@@ -76,7 +76,7 @@ func (t *Trust) Read(e *clusterfile.Entry, f clusterfile.Field) {
 		for _, s := range e.Texts(f, "fingerprint", "the SHA-256 fingerprint of the device's certificate, or a list of fingerprints",
 			"a fingerprint") {
 			p, err := ParseFingerprint(s)
-			e.Refuse(f.Where(), err)
+			e.Refuse(f.Pos(), err)
 			if err == nil {
 				t.Fingerprints = append(t.Fingerprints, p)
 			}
@@ -109,7 +109,7 @@ func ReadFilePath(e *clusterfile.Entry, f clusterfile.Field, example string) str
 		return ""
 	}
 	if !filepath.IsAbs(s) {
-		e.Fail(f.Where(), "write the full path, such as /etc/picket/"+filepath.Base(clusterfile.Clip(s)),
+		e.Fail(f.Pos(), "write the full path, such as /etc/picket/"+filepath.Base(clusterfile.Clip(s)),
 			"%s is '%s', which is not an absolute path", f.Name, clusterfile.Clip(s))
 		return ""
 	}
@@ -120,7 +120,7 @@ func ReadFilePath(e *clusterfile.Entry, f clusterfile.Field, example string) str
 func ReadTrusted(e *clusterfile.Entry, f clusterfile.Field) bool {
 	s, _ := e.Text(f, "identity", "trusted")
 	if s != "trusted" && s != "" {
-		e.Fail(f.Where(), "write 'identity: trusted', or remove the line to verify the identity by the machine's UUID",
+		e.Fail(f.Pos(), "write 'identity: trusted', or remove the line to verify the identity by the machine's UUID",
 			"invalid identity '%s': the only valid value is trusted", clusterfile.Clip(s))
 	}
 	return s == "trusted"

@@ -84,7 +84,7 @@ func readEntry(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) (none 
 		case "token":
 			o.Token, _ = e.Text(f, "token", "the ID of an API token, such as picket@pve!fence")
 			if o.Token != "" && !tokenIDPattern.MatchString(o.Token) {
-				e.Fail(f.Where(), "write USER@REALM!NAME, such as picket@pve!fence, and store the secret in the token_file",
+				e.Fail(f.Pos(), "write USER@REALM!NAME, such as picket@pve!fence, and store the secret in the token_file",
 					"token is not a valid API token ID")
 			}
 		case "token_file":
@@ -92,7 +92,7 @@ func readEntry(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) (none 
 		case "port":
 			o.VM, _ = e.Text(f, "port", "the number of the virtual machine, such as 101")
 			if o.VM != "" && !vmidPattern.MatchString(o.VM) {
-				e.Fail(f.Where(), "write the number of the virtual machine, such as 101", "port is '%s', but must be the virtual machine's VMID",
+				e.Fail(f.Pos(), "write the number of the virtual machine, such as 101", "port is '%s', but must be the virtual machine's VMID",
 					clusterfile.Clip(o.VM))
 			}
 		case "identity":
@@ -134,11 +134,11 @@ func readServers(e *clusterfile.Entry, f clusterfile.Field) (list []https.Addres
 	for _, s := range e.Texts(f, kindName, "the address of a Proxmox node, or a list, such as [https://pve1:8006, https://pve2:8006]",
 		"an address") {
 		a, err := https.ParseAddress(s, 8006)
-		e.Refuse(f.Where(), err)
+		e.Refuse(f.Pos(), err)
 		list = append(list, a)
 	}
 	if len(list) > maxServers {
-		e.Fail(f.Where(), "list only a few, because each Proxmox node can answer for the whole cluster",
+		e.Fail(f.Pos(), "list only a few, because each Proxmox node can answer for the whole cluster",
 			"proxmox lists too many addresses (%d)", len(list))
 	}
 	return list

@@ -71,13 +71,13 @@ func readEntry(e *clusterfile.Entry, node ids.Node, d *state.FenceDevice) (none 
 			hasKind = true
 			if s, ok := e.Text(f, kindName, "the address of the BMC, such as https://10.20.30.101"); ok {
 				a, err := https.ParseAddress(s, 443)
-				e.Refuse(f.Where(), err)
+				e.Refuse(f.Pos(), err)
 				o.Address = a
 			}
 		case "user":
 			o.User, _ = e.Text(f, "user", "the name of an account that may control power")
 			if strings.Contains(o.User, ":") { // in basic authentication, a colon ends the user name
-				e.Fail(f.Where(), "use an account whose name has no colon", "user has a colon in its name")
+				e.Fail(f.Pos(), "use an account whose name has no colon", "user has a colon in its name")
 			}
 		case "password_file":
 			o.PasswordFile = https.ReadFilePath(e, f, "a file with the password, such as /etc/picket/"+string(node)+".bmc")

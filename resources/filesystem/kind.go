@@ -56,7 +56,7 @@ var Kind = kind.Kind{
 // read reads the keys of a file system.
 func read(e *clusterfile.Entry, res *state.ResourceConfig) {
 	var fs state.FilesystemResource
-	var fsck, reserve clusterfile.Place
+	var fsck, reserve clusterfile.Position
 	take := func(f clusterfile.Field, into *string, example string, check func(string) error) {
 		s, ok := e.Text(f, f.Name, example)
 		if !ok {
@@ -84,11 +84,11 @@ func read(e *clusterfile.Entry, res *state.ResourceConfig) {
 			})
 		case "fsck":
 			take(f, &fs.Fsck, "off or preen", func(string) error { return nil })
-			fsck = f.Where()
+			fsck = f.Pos()
 		case "device_wait":
 			fs.DeviceWait = e.Duration(f, "device_wait", DefaultDeviceWait, 100*time.Millisecond, 10*time.Minute)
 		case "reserve":
-			fs.Reserve, reserve = e.Bool(f, "reserve"), f.Where()
+			fs.Reserve, reserve = e.Bool(f, "reserve"), f.Pos()
 		}
 	}
 	if fs.Fsck != "" && fs.Type != "" {

@@ -55,9 +55,9 @@ const (
 
 func readEntry(e *clusterfile.Entry, res *state.ResourceConfig) {
 	var o options
-	at := map[string]clusterfile.Place{}
+	at := map[string]clusterfile.Position{}
 	for f := range e.Own {
-		switch at[f.Name] = f.Where(); f.Name {
+		switch at[f.Name] = f.Pos(); f.Name {
 		case "follow":
 			if s, ok := e.Text(f, "follow", targetExample); ok {
 				o.URL, o.Path = parseTarget(e, f, s)

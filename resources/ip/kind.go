@@ -103,7 +103,7 @@ func prefix(e *clusterfile.Entry, f clusterfile.Field) netip.Prefix {
 	if !ok {
 		return netip.Prefix{}
 	}
-	s = clusterfile.PlainPrefix(s)
+	s = clusterfile.NormalizePrefix(s)
 	bad := func(fix, format string, args ...any) netip.Prefix {
 		e.Fail(f.Val, fix, format, args...)
 		return netip.Prefix{}
@@ -117,7 +117,7 @@ func prefix(e *clusterfile.Entry, f clusterfile.Field) netip.Prefix {
 	}
 	p, err := netip.ParsePrefix(s)
 	if err != nil {
-		return bad(clusterfile.PrefixFix(s), "'%s' is not an IP address with a prefix length", clusterfile.Clip(s))
+		return bad(clusterfile.SuggestPrefixFix(s), "'%s' is not an IP address with a prefix length", clusterfile.Clip(s))
 	}
 	a := p.Addr()
 	why, fix := notOneMachine(p)

@@ -58,7 +58,7 @@ type Kind struct {
 type Member struct {
 	Group ids.Group
 	Conf  *state.ResourceConfig
-	At    clusterfile.Place
+	At    clusterfile.Position
 }
 
 // Node is what a resource gets from the node that runs it.

@@ -58,7 +58,7 @@ func readEntry(e *clusterfile.Entry, res *state.ResourceConfig) {
 		if f.Name == "max_loss" {
 			s, ok := e.Text(f, "max_loss", "0, or a size such as 16MB")
 			if o.MaxLoss = parseBytes(s); ok && o.MaxLoss < 0 {
-				e.Fail(f.Where(), "write 0, or a size such as 512kB, 16MB or 1GB", "max_loss is '%s', which is not a valid size",
+				e.Fail(f.Pos(), "write 0, or a size such as 512kB, 16MB or 1GB", "max_loss is '%s', which is not a valid size",
 					clusterfile.Clip(s))
 			}
 			continue
@@ -67,14 +67,14 @@ func readEntry(e *clusterfile.Entry, res *state.ResourceConfig) {
 		m := clusterName.FindStringSubmatch(s)
 		if m == nil {
 			if ok {
-				e.Fail(f.Where(), "write "+example, "'%s' is not the name of a PostgreSQL cluster", clusterfile.Clip(s))
+				e.Fail(f.Pos(), "write "+example, "'%s' is not the name of a PostgreSQL cluster", clusterfile.Clip(s))
 			}
 			continue
 		}
 		o.Version, _ = strconv.Atoi(m[1])
 		o.Name, res.ID = m[2], ids.Resource(kindName+":"+s)
 		if o.Version < minVersion {
-			e.Fail(f.Where(), "upgrade it with pg_upgradecluster", "PostgreSQL %d is too old (picket requires version %d or later)",
+			e.Fail(f.Pos(), "upgrade it with pg_upgradecluster", "PostgreSQL %d is too old (picket requires version %d or later)",
 				o.Version, minVersion)
 		}
 	}

@@ -34,7 +34,7 @@ func read(e *clusterfile.Entry, res *state.ResourceConfig) {
 		case "style":
 			s.Style, _ = e.Text(f, "style", "lsb or heartbeat")
 			if err := CheckArgs(s.Style, nil); err != nil {
-				e.Fail(f.Where(), "", "%s", err)
+				e.Fail(f.Pos(), "", "%s", err)
 			}
 		case "args":
 			s.Args = e.Texts(f, "args of "+e.What, "[r0], the arguments that precede the action", "an argument of "+e.What)

@@ -134,10 +134,10 @@ func (r *clusterReader) pingGroup(n ast.Node) (state.PingTarget, bool) {
 }
 
 func (r *clusterReader) pingAddr(n ast.Node, s string) (netip.Addr, bool) {
-	a, err := netip.ParseAddr(clusterfile.PlainAddr(s))
+	a, err := netip.ParseAddr(clusterfile.NormalizeAddr(s))
 	if err != nil || a.Zone() != "" {
 		const advice = "write an address such as 192.168.60.1 or \"fd00:60::1\"; host names are not supported, because DNS may be unavailable during a network failure"
-		r.fail(n, clusterfile.AddrFix(s, advice), "'%s' is not an IP address", clip(s))
+		r.fail(n, clusterfile.SuggestAddrFix(s, advice), "'%s' is not an IP address", clip(s))
 		return a, false
 	}
 	return a, true

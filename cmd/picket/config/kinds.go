@@ -33,16 +33,16 @@ func fromField(f clusterfile.Field) field {
 	return field{name: f.Name, key: toNode(f.Key), val: toNode(f.Val)}
 }
 
-func toNode(p clusterfile.Place) ast.Node {
+func toNode(p clusterfile.Position) ast.Node {
 	n, _ := p.(ast.Node)
 	return n
 }
 
-func (v fileAdapter) Fail(at clusterfile.Place, fix, format string, args ...any) {
+func (v fileAdapter) Fail(at clusterfile.Position, fix, format string, args ...any) {
 	v.fail(toNode(at), fix, format, args...)
 }
 
-func (v fileAdapter) Warn(at clusterfile.Place, fix, format string, args ...any) {
+func (v fileAdapter) Warn(at clusterfile.Position, fix, format string, args ...any) {
 	v.warn(toNode(at), fix, format, args...)
 }
 

@@ -294,9 +294,9 @@ func (d *doc) links(f field) []Link {
 				l.Interface = d.interfaceName(k)
 				continue
 			}
-			a, err := netip.ParseAddr(clusterfile.PlainAddr(s))
+			a, err := netip.ParseAddr(clusterfile.NormalizeAddr(s))
 			if err != nil {
-				d.fail(k.val, clusterfile.AddrFix(s, "write the address without a prefix length, such as 192.168.60.11"), "'%s' is not an IP address",
+				d.fail(k.val, clusterfile.SuggestAddrFix(s, "write the address without a prefix length, such as 192.168.60.11"), "'%s' is not an IP address",
 					clip(s))
 				continue
 			}

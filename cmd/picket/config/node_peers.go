@@ -31,9 +31,9 @@ func (d *doc) peers(f field) []netip.Addr {
 			d.fail(item, "write "+example, "an entry of peers must be an IP address, not %s", kindOf(item))
 			continue
 		}
-		a, err := netip.ParseAddr(clusterfile.PlainAddr(s))
+		a, err := netip.ParseAddr(clusterfile.NormalizeAddr(s))
 		if err != nil {
-			d.fail(item, clusterfile.AddrFix(s, "write "+example), "'%s' is not an IP address", clip(s))
+			d.fail(item, clusterfile.SuggestAddrFix(s, "write "+example), "'%s' is not an IP address", clip(s))
 			continue
 		}
 		if err := CheckPeer(a.Unmap()); err != nil {

@@ -1,0 +1,31 @@
+package clusterfile
+
+// PlainAddr is the former name of [NormalizeAddr].
+//
+// Deprecated: Use [NormalizeAddr] instead.
+func PlainAddr(s string) string { return NormalizeAddr(s) }
+
+// PlainPrefix is the former name of [NormalizePrefix].
+//
+// Deprecated: Use [NormalizePrefix] instead.
+func PlainPrefix(s string) string { return NormalizePrefix(s) }
+
+// PrefixFix is the former name of [SuggestPrefixFix].
+//
+// Deprecated: Use [SuggestPrefixFix] instead.
+func PrefixFix(s string) string { return SuggestPrefixFix(s) }
+
+// AddrFix is the former name of [SuggestAddrFix].
+//
+// Deprecated: Use [SuggestAddrFix] instead.
+func AddrFix(s string, fallback string) string { return SuggestAddrFix(s, fallback) }
+
+// Place is the former name of [Position].
+//
+// Deprecated: Use [Position] instead.
+type Place = Position
+
+// Where is the former name of [Field.Pos].
+//
+// Deprecated: Use [Field.Pos] instead.
+func (f Field) Where() Position { return f.Pos() }

@@ -20,8 +20,8 @@ func ByName(name string) (*net.Interface, error) {
 	if err == nil {
 		return i, nil
 	}
-	l, other := netlink.LinkByName(name)
-	if other != nil {
+	l, altErr := netlink.LinkByName(name)
+	if altErr != nil {
 		return nil, err
 	}
 	return net.InterfaceByIndex(l.Attrs().Index)
@@ -36,17 +36,17 @@ func Names() []string {
 	b, _ := os.ReadFile("/proc/thread-self/net/dev") // without it there is none to name
 	var out []string
 	for line := range strings.Lines(string(b)) {
-		name, _, is := strings.Cut(strings.TrimSpace(line), ":") // two lines of headings have none
-		if is && name != "lo" && len(out) < maxNames {
+		name, _, ok := strings.Cut(strings.TrimSpace(line), ":") // two lines of headings have none
+		if ok && name != "lo" && len(out) < maxNames {
 			out = append(out, name)
 		}
 	}
 	return out
 }
 
-// Neighbours lists the IPv4 addresses that answered with a MAC lately, by the kernel's ARP table. It takes no lock of the
+// AddrsForMAC lists the IPv4 addresses that answered with a MAC lately, by the kernel's ARP table. It takes no lock of the
 // network configuration either (neigh_seq_start in net/core/neighbour.c).
-func Neighbours(mac string) []string {
+func AddrsForMAC(mac string) []string {
 	b, _ := os.ReadFile("/proc/thread-self/net/arp") // without it the MAC is all that is known
 	var out []string
 	for line := range strings.Lines(string(b)) {
@@ -57,15 +57,15 @@ func Neighbours(mac string) []string {
 	return out
 }
 
-// Holding returns the address on an interface that covers addr, with its prefix length: addr itself, or on the loopback one
+// FindPrefix returns the address on an interface that covers addr, with its prefix length: addr itself, or on the loopback one
 // whose subnet has it, for all of that subnet is this machine's without being listed. It is invalid where there is none.
-func Holding(i *net.Interface, addr netip.Addr) (netip.Prefix, error) {
+func FindPrefix(i *net.Interface, addr netip.Addr) (netip.Prefix, error) {
 	list, err := i.Addrs()
 	if err != nil {
 		return netip.Prefix{}, err
 	}
 	addr = addr.Unmap().WithZone("")
-	var loop netip.Prefix
+	var loopback netip.Prefix
 	for _, a := range list {
 		n, ok := a.(*net.IPNet)
 		if !ok {
@@ -78,15 +78,15 @@ func Holding(i *net.Interface, addr netip.Addr) (netip.Prefix, error) {
 			return p, nil
 		}
 		if i.Flags&net.FlagLoopback != 0 && addr.IsLoopback() && p.Contains(addr) {
-			loop = p
+			loopback = p
 		}
 	}
-	return loop, nil
+	return loopback, nil
 }
 
-// Unrouted reports whether the main table lacks a route to an IPv4 subnet. In doubt it does not. It takes no lock of the
+// LacksRoute reports whether the main table lacks a route to an IPv4 subnet. In doubt it does not. It takes no lock of the
 // network configuration (fib_route_seq_start in net/ipv4/fib_trie.c), as a question by netlink would.
-func Unrouted(subnet netip.Prefix) bool {
+func LacksRoute(subnet netip.Prefix) bool {
 	b, err := os.ReadFile("/proc/thread-self/net/route")
 	if err != nil || !subnet.Addr().Is4() {
 		return false

@@ -17,12 +17,12 @@ func TestNamesAndAddresses(t *testing.T) {
 	ns, far := testns.New(t), testns.New(t)
 	testns.Veth(t, ns, "eth0", "10.1.0.1/24", far, "eth0", "10.1.0.2/24")
 	ns.AddrAdd(t, "eth0", "fd00:1::1/64")
-	for name, other := range map[string]string{"lo": "home", "eth0": "beats0"} {
+	for name, altName := range map[string]string{"lo": "home", "eth0": "beats0"} {
 		l, err := ns.Link.LinkByName(name)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := ns.Link.LinkAddAltName(l, other); err != nil {
+		if err := ns.Link.LinkAddAltName(l, altName); err != nil {
 			t.Skipf("this kernel gives no alternative names: %v", err)
 		}
 	}
@@ -37,7 +37,7 @@ func TestNamesAndAddresses(t *testing.T) {
 		mac, _ := net.ParseMAC("02:00:00:00:00:77")
 		err = ns.Link.NeighSet(&netlink.Neigh{LinkIndex: nic.Attrs().Index, IP: net.IPv4(10, 1, 0, 77), HardwareAddr: mac,
 			State: netlink.NUD_PERMANENT})
-		if got := Neighbours(mac.String()); err != nil || len(got) != 1 || got[0] != "10.1.0.77" || Neighbours("02:00:00:00:00:78") != nil {
+		if got := AddrsForMAC(mac.String()); err != nil || len(got) != 1 || got[0] != "10.1.0.77" || AddrsForMAC("02:00:00:00:00:78") != nil {
 			t.Errorf("%s is at %q, %v", mac, got, err)
 		}
 		return nil
@@ -65,7 +65,7 @@ func TestNamesAndAddresses(t *testing.T) {
 			if err != nil {
 				return err
 			}
-			p, err := Holding(i, netip.MustParseAddr(tc.addr))
+			p, err := FindPrefix(i, netip.MustParseAddr(tc.addr))
 			if want, _ := netip.ParsePrefix(tc.want); p != want || i.Name != tc.is {
 				t.Errorf("%s, %s: %s has it as %v, want %s, %v", tc.name, tc.addr, i.Name, p, tc.is, want)
 			}

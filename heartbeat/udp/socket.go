@@ -84,7 +84,7 @@ func lookupLink(l Link) (netip.Prefix, int, error) {
 	if ifi.Flags&net.FlagUp == 0 {
 		return netip.Prefix{}, 0, fmt.Errorf("interface %s is down: run 'ip link set %s up'", l.Interface, l.Interface)
 	}
-	p, err := netif.Holding(ifi, l.Addr)
+	p, err := netif.FindPrefix(ifi, l.Addr)
 	if err != nil {
 		return netip.Prefix{}, 0, fmt.Errorf("cannot read the addresses of %s: %w", l.Interface, err)
 	}

@@ -149,7 +149,7 @@ func (v *announcer) probeWith(ctx context.Context, e *listener, wait time.Durati
 		return fmt.Errorf("cannot check whether %s is already in use on %s: %w", addr, v.link.name, err)
 	case said.who != nil:
 		at := "" // which says more to people than the MAC
-		if known := slices.DeleteFunc(netif.Neighbours(said.who.String()), func(a string) bool { return a == addr.String() }); len(known) > 0 {
+		if known := slices.DeleteFunc(netif.AddrsForMAC(said.who.String()), func(a string) bool { return a == addr.String() }); len(known) > 0 {
 			at = " (the machine at " + known[0] + ")"
 		}
 		return fmt.Errorf("%s is already in use by %s on %s%s%s", addr, said.who, v.link.name, at, v.a.expiredHint())

@@ -30,7 +30,7 @@ func link(l config.Link) LinkFacts {
 		return out
 	}
 	out.There, out.Up, out.Carrier, out.MTU = true, i.Flags&net.FlagUp != 0, i.Flags&net.FlagRunning != 0, i.MTU
-	if p, err := netif.Holding(i, l.Addr); err == nil && p.IsValid() {
+	if p, err := netif.FindPrefix(i, l.Addr); err == nil && p.IsValid() {
 		out.Prefix = netip.PrefixFrom(l.Addr, p.Bits())
 	}
 	if k, err := netlink.LinkByIndex(i.Index); err == nil && k.Type() == "vlan" && k.Attrs().ParentIndex > 0 {

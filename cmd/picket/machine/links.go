@@ -96,8 +96,8 @@ type Links struct {
 func NewLinks(o LinkOptions) *Links {
 	return &Links{
 		o:          o,
-		neighbours: netif.Neighbours,
-		unrouted:   netif.Unrouted,
+		neighbours: netif.AddrsForMAC,
+		unrouted:   netif.LacksRoute,
 		nics:       map[string]linkmon.Event{},
 		views:      map[ids.Node]peerView{},
 		macs:       map[clash]seenAt{},

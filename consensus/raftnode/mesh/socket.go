@@ -179,7 +179,7 @@ func lookupNIC(l Link) (index int, subnet netip.Prefix, err error) {
 		}
 		return i.Index, p, nil
 	}
-	p, err := netif.Holding(i, l.Addr)
+	p, err := netif.FindPrefix(i, l.Addr)
 	if err != nil {
 		return 0, netip.Prefix{}, fmt.Errorf("addresses of interface %s: %w", l.Interface, err)
 	}

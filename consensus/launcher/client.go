@@ -26,21 +26,21 @@ const (
 )
 
 var (
-	// ErrAway says that no launcher has answered in time.
-	ErrAway = errors.New("the launcher did not respond in time (see systemctl status " + Unit + ")")
+	// ErrUnavailable says that no launcher has answered in time.
+	ErrUnavailable = errors.New("the launcher did not respond in time (see systemctl status " + Unit + ")")
 	// ErrLost says that the launcher has ended, or hung, before it told what became of a program.
 	ErrLost = errors.New("the launcher exited or hung before it responded (on that node, see journalctl -u " + Unit + ")")
 )
 
 const (
-	// patience is how long a launcher may be silent until it counts as hung, however little time an operation has: on a
+	// hangTimeout is how long a launcher may be silent until it counts as hung, however little time an operation has: on a
 	// machine that is merely slow, killing it makes everything slower.
-	patience = 5 * time.Second
-	// restartTime is how long systemd has to bring the launcher back before a spare one is asked for, and spareTime how
+	hangTimeout = 5 * time.Second
+	// restartGrace is how long systemd has to bring the launcher back before a spare one is asked for, and spareRetryInterval how
 	// long that has before the next one is.
-	restartTime, spareTime = 400 * time.Millisecond, 5 * time.Second
-	// pause is the time between two tries to reach a launcher, and between two looks at a program.
-	pause = 50 * time.Millisecond
+	restartGrace, spareRetryInterval = 400 * time.Millisecond, 5 * time.Second
+	// pollInterval is the time between two tries to reach a launcher, and between two looks at a program.
+	pollInterval = 50 * time.Millisecond
 )
 
 // Client is the way from a confined process to a launcher.
@@ -51,41 +51,41 @@ type Client struct {
 	Spare func() error
 	Log   *slog.Logger
 
-	testPatience time.Duration // replaces patience if it is not zero
+	testHangTimeout time.Duration // replaces patience if it is not zero
 
-	mu    sync.Mutex
-	asked time.Time // when Spare was last called; guarded by mu
+	mu               sync.Mutex
+	spareRequestedAt time.Time // when Spare was last called; guarded by mu
 }
 
-// maxSilence returns how long a launcher may be silent. The receiver may be nil.
-func (c *Client) maxSilence() time.Duration {
-	if c != nil && c.testPatience != 0 {
-		return c.testPatience
+// responseTimeout returns how long a launcher may be silent. The receiver may be nil.
+func (c *Client) responseTimeout() time.Duration {
+	if c != nil && c.testHangTimeout != 0 {
+		return c.testHangTimeout
 	}
-	return patience
+	return hangTimeout
 }
 
-var client atomic.Pointer[Client]
+var defaultClient atomic.Pointer[Client]
 
-// Use has a launcher start all programs of this process, which is confined as a whole; nil ends that.
-func Use(c *Client) { client.Store(c) }
+// SetClient has a launcher start all programs of this process, which is confined as a whole; nil ends that.
+func SetClient(c *Client) { defaultClient.Store(c) }
 
-// Used reports whether a launcher starts the programs of this process.
-func Used() bool { return client.Load() != nil }
+// InUse reports whether a launcher starts the programs of this process.
+func InUse() bool { return defaultClient.Load() != nil }
 
-// answer is what a launcher says: first that the program runs, later how it ended.
-type answer struct {
+// response is what a launcher says: first that the program runs, later how it ended.
+type response struct {
 	PID   int
 	Code  int
 	Err   string
 	Errno unix.Errno
 }
 
-// refusal is the error of a launcher, with its cause where that was the kernel's.
-type refusal answer
+// startError is the error of a launcher, with its cause where that was the kernel's.
+type startError response
 
-func (r refusal) Error() string { return r.Err }
-func (r refusal) Unwrap() error { return r.Errno }
+func (r startError) Error() string { return r.Err }
+func (r startError) Unwrap() error { return r.Errno }
 
 // dial waits for a launcher that listens.
 func (c *Client) dial(ctx context.Context) (*net.UnixConn, error) {
@@ -98,24 +98,24 @@ func (c *Client) dial(ctx context.Context) (*net.UnixConn, error) {
 			}
 			err = derr
 		}
-		if time.Since(began) >= restartTime {
-			c.askForSpare()
+		if time.Since(began) >= restartGrace {
+			c.requestSpare()
 		}
 		select {
 		case <-ctx.Done():
-			return nil, fmt.Errorf("%w: %w", ErrAway, err)
-		case <-time.After(pause):
+			return nil, fmt.Errorf("%w: %w", ErrUnavailable, err)
+		case <-time.After(pollInterval):
 		}
 	}
 }
 
-func (c *Client) askForSpare() {
+func (c *Client) requestSpare() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if time.Since(c.asked) < spareTime {
+	if time.Since(c.spareRequestedAt) < spareRetryInterval {
 		return
 	}
-	c.asked = time.Now()
+	c.spareRequestedAt = time.Now()
 	c.Log.Warn("the launcher is not running; starting a spare launcher",
 		"code", reason.LauncherUnavailable, "see", "systemctl status "+Unit)
 	go func() {
@@ -139,84 +139,84 @@ func (c *Client) start(ctx context.Context, p Program, files []*os.File) (*Proce
 	for i, f := range files {
 		fds[i] = int(f.Fd()) // which makes it blocking, as programs expect it
 	}
-	var a answer
-	answers := gob.NewDecoder(conn)
-	_ = conn.SetDeadline(time.Now().Add(c.maxSilence()))
+	var resp response
+	responses := gob.NewDecoder(conn)
+	_ = conn.SetDeadline(time.Now().Add(c.responseTimeout()))
 	if _, _, err = conn.WriteMsgUnix([]byte{0}, unix.UnixRights(fds...), nil); err == nil {
 		err = gob.NewEncoder(conn).Encode(p)
 	}
-	told := make(chan error, 1)
+	done := make(chan error, 1)
 	go func(err error) {
 		if err == nil {
-			err = answers.Decode(&a)
+			err = responses.Decode(&resp)
 		}
 		if err != nil {
-			c.giveUp(conn, err)
+			c.abandon(conn, err)
 		}
-		told <- err
+		done <- err
 	}(err)
-	late := ctx.Done()
+	canceled := ctx.Done()
 	if p.Tied {
-		late = nil // it has no gate: nobody may go on while it might still begin
+		canceled = nil // it has no gate: nobody may go on while it might still begin
 	}
 	select {
-	case <-late:
-		go func() { <-told; _ = conn.Close() }()
-		return nil, ErrAway
-	case err := <-told:
+	case <-canceled:
+		go func() { <-done; _ = conn.Close() }()
+		return nil, ErrUnavailable
+	case err := <-done:
 		if err != nil {
-			time.Sleep(pause) // its socket takes connections until it has ended
+			time.Sleep(pollInterval) // its socket takes connections until it has ended
 			return nil, ErrLost
 		}
 	}
-	if a.Err != "" {
+	if resp.Err != "" {
 		_ = conn.Close()
-		return nil, refusal(a)
+		return nil, startError(resp)
 	}
 	_ = conn.SetDeadline(time.Time{})
 	// The program is signalled and watched from here, so that neither depends on the launcher.
-	proc, _ := os.FindProcess(a.PID) // it has no errors on Unix
+	proc, _ := os.FindProcess(resp.PID) // it has no errors on Unix
 	return &Process{
-		PID:    a.PID,
-		Wait:   func() (int, error) { return c.wait(conn, answers, proc, p.Tied) },
+		PID:    resp.PID,
+		Wait:   func() (int, error) { return c.wait(conn, responses, proc, p.Tied) },
 		Detach: func() { _ = conn.Close() },
-		Kill:   func() { kill(proc) },
+		Kill:   func() { killGroup(proc) },
 	}, nil
 }
 
 // wait waits until the launcher tells how a program has ended, or is lost and the program has ended.
-func (c *Client) wait(conn *net.UnixConn, answers *gob.Decoder, proc *os.Process, tied bool) (int, error) {
+func (c *Client) wait(conn *net.UnixConn, responses *gob.Decoder, proc *os.Process, tied bool) (int, error) {
 	defer conn.Close()
-	var a answer
-	told := make(chan error, 1)
-	go func() { told <- answers.Decode(&a) }()
-	look := time.NewTicker(4 * pause)
-	defer look.Stop()
+	var resp response
+	done := make(chan error, 1)
+	go func() { done <- responses.Decode(&resp) }()
+	ticker := time.NewTicker(4 * pollInterval)
+	defer ticker.Stop()
 	for {
 		select {
-		case <-look.C:
-			if hasEnded(proc) {
-				look.Stop()
-				_ = conn.SetDeadline(time.Now().Add(c.maxSilence()))
+		case <-ticker.C:
+			if hasExited(proc) {
+				ticker.Stop()
+				_ = conn.SetDeadline(time.Now().Add(c.responseTimeout()))
 			}
-		case err := <-told:
+		case err := <-done:
 			if err == nil {
-				return a.Code, nil
+				return resp.Code, nil
 			}
-			c.giveUp(conn, err)
+			c.abandon(conn, err)
 			if tied {
-				kill(proc)
+				killGroup(proc)
 			}
-			for !hasEnded(proc) {
-				time.Sleep(pause)
+			for !hasExited(proc) {
+				time.Sleep(pollInterval)
 			}
 			return 0, ErrLost
 		}
 	}
 }
 
-// hasEnded is true of a zombie, too: a pidfd is readable then (pidfd_open(2)).
-func hasEnded(proc *os.Process) (ended bool) {
+// hasExited is true of a zombie, too: a pidfd is readable then (pidfd_open(2)).
+func hasExited(proc *os.Process) (ended bool) {
 	err := proc.WithHandle(func(fd uintptr) {
 		n, _ := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, 0)
 		ended = n > 0
@@ -224,26 +224,26 @@ func hasEnded(proc *os.Process) (ended bool) {
 	return ended || err != nil && proc.Signal(unix.Signal(0)) != nil
 }
 
-// giveUp ends a connection that has failed. A launcher that hangs is killed: it must not start later what nobody waits
+// abandon ends a connection that has failed. A launcher that hangs is killed: it must not start later what nobody waits
 // for, and systemd starts another.
-func (c *Client) giveUp(conn *net.UnixConn, why error) {
+func (c *Client) abandon(conn *net.UnixConn, cause error) {
 	defer conn.Close()
-	if !errors.Is(why, os.ErrDeadlineExceeded) {
+	if !errors.Is(cause, os.ErrDeadlineExceeded) {
 		return
 	}
-	if who, err := peer(conn); err == nil && who.Pid > 1 {
+	if cred, err := peerCredentials(conn); err == nil && cred.Pid > 1 {
 		c.Log.Warn("killing the launcher because it does not respond; services keep running",
-			"code", reason.LauncherUnavailable, "pid", who.Pid)
-		_ = unix.Kill(int(who.Pid), unix.SIGKILL)
+			"code", reason.LauncherUnavailable, "pid", cred.Pid)
+		_ = unix.Kill(int(cred.Pid), unix.SIGKILL)
 	}
 }
 
-// peer is who is at the other end (SO_PEERCRED, unix(7)).
-func peer(conn *net.UnixConn) (who *unix.Ucred, err error) {
+// peerCredentials is who is at the other end (SO_PEERCRED, unix(7)).
+func peerCredentials(conn *net.UnixConn) (cred *unix.Ucred, err error) {
 	raw, err := conn.SyscallConn()
 	if err != nil {
 		return nil, err
 	}
-	cerr := raw.Control(func(fd uintptr) { who, err = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED) })
-	return who, errors.Join(cerr, err)
+	cerr := raw.Control(func(fd uintptr) { cred, err = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED) })
+	return cred, errors.Join(cerr, err)
 }

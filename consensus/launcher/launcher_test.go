@@ -34,8 +34,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// serving starts a launcher, and returns it once it listens.
-func serving(t *testing.T, socket string) *exec.Cmd {
+// startLauncher starts a launcher, and returns it once it listens.
+func startLauncher(t *testing.T, socket string) *exec.Cmd {
 	t.Helper()
 	cmd := exec.Command(Self, "launcher", socket)
 	cmd.Stderr = os.Stderr
@@ -53,21 +53,21 @@ func serving(t *testing.T, socket string) *exec.Cmd {
 	return cmd
 }
 
-// confined has this process use launchers, of which no spare one can be had.
-func confined(t *testing.T) (c *Client, socket string) {
+// useTestClient has this process use launchers, of which no spare one can be had.
+func useTestClient(t *testing.T) (c *Client, socket string) {
 	socket = filepath.Join(t.TempDir(), "s")
 	c = &Client{Sockets: []string{socket}, Spare: func() error { return nil }, Log: slog.New(slog.DiscardHandler)}
-	Use(c)
-	t.Cleanup(func() { Use(nil) })
+	SetClient(c)
+	t.Cleanup(func() { SetClient(nil) })
 	return c, socket
 }
 
-func shell(script string) Program {
+func shellProgram(script string) Program {
 	return Program{Path: "/bin/sh", Args: []string{"sh", "-c", script}, Env: []string{"PATH=/usr/bin:/bin"}}
 }
 
-// waiting starts a program that ends with 7 when the file returned is closed.
-func waiting(t *testing.T, tied bool) (*Process, *os.File) {
+// startBlockedProgram starts a program that ends with 7 when the file returned is closed.
+func startBlockedProgram(t *testing.T, tied bool) (*Process, *os.File) {
 	t.Helper()
 	r, w, err := os.Pipe()
 	if err != nil {
@@ -75,7 +75,7 @@ func waiting(t *testing.T, tied bool) (*Process, *os.File) {
 	}
 	defer r.Close()
 	t.Cleanup(func() { _ = w.Close() })
-	p := shell("read x; exit 7")
+	p := shellProgram("read x; exit 7")
 	p.Tied = tied
 	proc, err := Start(context.Background(), p, r)
 	if err != nil {
@@ -84,7 +84,7 @@ func waiting(t *testing.T, tied bool) (*Process, *os.File) {
 	return proc, w
 }
 
-func runs(pid int) bool {
+func isRunning(pid int) bool {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	return err == nil && !strings.Contains(string(b), ") Z ")
 }
@@ -99,31 +99,31 @@ func freeze(t *testing.T, l *exec.Cmd) {
 
 // A program is the same to who runs it, whoever its parent is.
 func TestRun(t *testing.T) {
-	for _, way := range []string{"forked", "launched", "no launcher"} {
-		t.Run(way, func(t *testing.T) {
+	for _, mode := range []string{"forked", "launched", "no launcher"} {
+		t.Run(mode, func(t *testing.T) {
 			t.Setenv("SECRET", "x")
 			parent := os.Getpid()
-			if way != "forked" {
-				if c, socket := confined(t); way == "launched" {
-					parent = serving(t, socket).Process.Pid
+			if mode != "forked" {
+				if c, socket := useTestClient(t); mode == "launched" {
+					parent = startLauncher(t, socket).Process.Pid
 				} else {
-					c.testPatience = pause // no launcher will ever answer
+					c.testHangTimeout = pollInterval // no launcher will ever answer
 				}
 			}
-			p := shell(`echo $PPID $SECRET$X; pwd; cat; ls /proc/$$/fd >&2; exit 3`)
+			p := shellProgram(`echo $PPID $SECRET$X; pwd; cat; ls /proc/$$/fd >&2; exit 3`)
 			p.Env = append(p.Env, "X=\xe4") // a password need not be UTF-8
-			var out, said strings.Builder
-			code, err := Run(t.Context(), p, "input", &out, &said)
+			var out, stderr strings.Builder
+			code, err := Run(t.Context(), p, "input", &out, &stderr)
 			if want := strconv.Itoa(parent) + " \xe4\n/\ninput"; err != nil || code != 3 || out.String() != want {
 				t.Errorf("%d, %v, %q, want 3 and %q", code, err, out.String(), want)
 			}
-			if !strings.HasPrefix(said.String(), "0\n1\n") || strings.Contains(said.String(), "3") {
-				t.Errorf("its descriptors: %q", said.String())
+			if !strings.HasPrefix(stderr.String(), "0\n1\n") || strings.Contains(stderr.String(), "3") {
+				t.Errorf("its descriptors: %q", stderr.String())
 			}
-			if way == "no launcher" {
+			if mode == "no launcher" {
 				return
 			}
-			if code, err := Run(t.Context(), shell("kill -TERM $$"), "", io.Discard, io.Discard); code != 143 || err != nil {
+			if code, err := Run(t.Context(), shellProgram("kill -TERM $$"), "", io.Discard, io.Discard); code != 143 || err != nil {
 				t.Errorf("a signal: %d, %v", code, err)
 			}
 			if _, err := Run(t.Context(), Program{Path: "/no/such"}, "", io.Discard, io.Discard); !errors.Is(err, os.ErrNotExist) {
@@ -134,17 +134,17 @@ func TestRun(t *testing.T) {
 }
 
 // Without a launcher a service is not forked, but a spare one is asked for and waited for.
-func TestSpare(t *testing.T) {
-	confined(t)
-	if _, err := Start(wait.Context(t, pause), shell("true")); !errors.Is(err, ErrAway) {
+func TestSpareLauncher(t *testing.T) {
+	useTestClient(t)
+	if _, err := Start(wait.Context(t, pollInterval), shellProgram("true")); !errors.Is(err, ErrUnavailable) {
 		t.Fatalf("without a launcher: %v", err)
 	}
 	spare := filepath.Join(t.TempDir(), "spare")
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	c, _ := confined(t)
+	c, _ := useTestClient(t)
 	c.Sockets, c.Spare = append(c.Sockets, spare), func() error { return Serve(ctx, spare) }
-	proc, in := waiting(t, false)
+	proc, in := startBlockedProgram(t, false)
 	_ = in.Close()
 	if code, err := proc.Wait(); code != 7 || err != nil {
 		t.Errorf("%d, %v", code, err)
@@ -155,36 +155,36 @@ func TestSpare(t *testing.T) {
 }
 
 // The end of a launcher is that of what is tied, and of nothing else. No exit code is made up.
-func TestKilled(t *testing.T) {
-	_, socket := confined(t)
-	l := serving(t, socket)
-	free, in := waiting(t, false)
-	tied, _ := waiting(t, true)
+func TestLauncherKilled(t *testing.T) {
+	_, socket := useTestClient(t)
+	l := startLauncher(t, socket)
+	untied, in := startBlockedProgram(t, false)
+	tied, _ := startBlockedProgram(t, true)
 	_ = l.Process.Kill()
-	wait.Until(t, time.Minute, "the tied program ends", func() bool { return !runs(tied.PID) })
-	if !runs(free.PID) {
+	wait.Until(t, time.Minute, "the tied program ends", func() bool { return !isRunning(tied.PID) })
+	if !isRunning(untied.PID) {
 		t.Error("a program has ended with the launcher")
 	}
 	_ = in.Close()
-	for _, p := range []*Process{free, tied} {
-		if code, err := p.Wait(); !errors.Is(err, ErrLost) || runs(p.PID) {
-			t.Errorf("%d, %v; it runs: %t", code, err, runs(p.PID))
+	for _, p := range []*Process{untied, tied} {
+		if code, err := p.Wait(); !errors.Is(err, ErrLost) || isRunning(p.PID) {
+			t.Errorf("%d, %v; it runs: %t", code, err, isRunning(p.PID))
 		}
 	}
 }
 
 // A launcher that hangs is killed, whether it owes a start or an exit code.
-func TestHung(t *testing.T) {
-	for _, owes := range []string{"start", "code"} {
-		t.Run(owes, func(t *testing.T) {
-			c, socket := confined(t)
-			l := serving(t, socket)
-			proc, in := waiting(t, false)
+func TestHungLauncherIsKilled(t *testing.T) {
+	for _, awaited := range []string{"start", "code"} {
+		t.Run(awaited, func(t *testing.T) {
+			c, socket := useTestClient(t)
+			l := startLauncher(t, socket)
+			proc, in := startBlockedProgram(t, false)
 			freeze(t, l)
-			c.testPatience = pause // the launcher will never answer again
+			c.testHangTimeout = pollInterval // the launcher will never answer again
 			var err error
-			if owes == "start" {
-				_, err = Start(t.Context(), shell("true"))
+			if awaited == "start" {
+				_, err = Start(t.Context(), shellProgram("true"))
 			} else {
 				_ = in.Close()
 				_, err = proc.Wait()
@@ -200,16 +200,16 @@ func TestHung(t *testing.T) {
 }
 
 // What is tied ends with who asked for it.
-func TestTied(t *testing.T) {
-	_, socket := confined(t)
-	serving(t, socket)
-	proc, _ := waiting(t, true)
+func TestTiedProgramDiesWithClient(t *testing.T) {
+	_, socket := useTestClient(t)
+	startLauncher(t, socket)
+	proc, _ := startBlockedProgram(t, true)
 	proc.Detach() // closes the connection, as the end of this process would
-	wait.Until(t, time.Minute, "the program ends", func() bool { return !runs(proc.PID) })
+	wait.Until(t, time.Minute, "the program ends", func() bool { return !isRunning(proc.PID) })
 }
 
 // An order is not carried out when its sender is gone: a late "off" would hit a machine that works again.
-func TestLateOrder(t *testing.T) {
+func TestAbandonedRequestIsIgnored(t *testing.T) {
 	l, _, err := listen(filepath.Join(t.TempDir(), "s"))
 	if err != nil {
 		t.Fatal(err)
@@ -220,7 +220,7 @@ func TestLateOrder(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err = sender.Write([]byte{0})
-	if err := errors.Join(err, gob.NewEncoder(sender).Encode(shell("true")), sender.Close()); err != nil {
+	if err := errors.Join(err, gob.NewEncoder(sender).Encode(shellProgram("true")), sender.Close()); err != nil {
 		t.Fatal(err)
 	}
 	conn, err := l.AcceptUnix()
@@ -228,16 +228,16 @@ func TestLateOrder(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	if _, proc, err := begin(conn); proc != nil || !errors.Is(err, unix.EPIPE) {
+	if _, proc, err := startRequested(conn); proc != nil || !errors.Is(err, unix.EPIPE) {
 		t.Errorf("%+v, %v", proc, err)
 	}
 }
 
 // A launcher that is to end still tells the exit codes that it owes.
-func TestEnd(t *testing.T) {
-	_, socket := confined(t)
-	l := serving(t, socket)
-	proc, in := waiting(t, true)
+func TestShutdownDeliversExitCodes(t *testing.T) {
+	_, socket := useTestClient(t)
+	l := startLauncher(t, socket)
+	proc, in := startBlockedProgram(t, true)
 	if err := os.Rename(socket, socket+".gone"); err != nil {
 		t.Fatal(err)
 	}

@@ -43,10 +43,10 @@ type Process struct {
 }
 
 // Start starts a program with those files as its descriptors, from 0 on; ctx bounds the wait for a launcher. After
-// ErrLost or ErrAway it may run although nobody knows its pid: so it must be tied, or do nothing until it is told to
+// ErrLost or ErrUnavailable it may run although nobody knows its pid: so it must be tied, or do nothing until it is told to
 // through one of its files.
 func Start(ctx context.Context, p Program, files ...*os.File) (*Process, error) {
-	if c := client.Load(); c != nil {
+	if c := defaultClient.Load(); c != nil {
 		return c.start(ctx, p, files)
 	}
 	return fork(p, files)
@@ -60,17 +60,17 @@ func fork(p Program, files []*os.File) (*Process, error) {
 		// Scheduling is inherited, so it is given up on a thread that ends with this goroutine. That thread is the parent
 		// whose end kills a tied program (PR_SET_PDEATHSIG, prctl(2)).
 		runtime.LockOSThread()
-		if a, err := unix.SchedGetAttr(0, 0); err == nil && (a.Policy != unix.SCHED_NORMAL || a.Nice < 0) {
+		if resp, err := unix.SchedGetAttr(0, 0); err == nil && (resp.Policy != unix.SCHED_NORMAL || resp.Nice < 0) {
 			_ = unix.SchedSetAttr(0, &unix.SchedAttr{Size: unix.SizeofSchedAttr, Policy: unix.SCHED_NORMAL}, 0) // giving up is always allowed
 		}
 		var err error
-		child, err = p.start(files)
+		child, err = p.startProcess(files)
 		switch {
 		case p.Apart && (errors.Is(err, unix.EPERM) || errors.Is(err, unix.ENOSPC)):
 			p.Apart = false
-			child, err = p.start(files)
+			child, err = p.startProcess(files)
 		case p.Group != "" && (errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ENODEV)):
-			child, err = p.start(files) // systemd removes the empty control groups of a unit that ends
+			child, err = p.startProcess(files) // systemd removes the empty control groups of a unit that ends
 		}
 		started <- err
 		if err == nil && p.Tied {
@@ -95,11 +95,11 @@ func fork(p Program, files []*os.File) (*Process, error) {
 		PID:    child.Pid,
 		Wait:   wait,
 		Detach: func() { go func() { _, _ = wait() }() },
-		Kill:   func() { kill(child) },
+		Kill:   func() { killGroup(child) },
 	}, nil
 }
 
-func (p Program) start(files []*os.File) (*os.Process, error) {
+func (p Program) startProcess(files []*os.File) (*os.Process, error) {
 	sys := &syscall.SysProcAttr{Setsid: true}
 	if p.Tied {
 		sys.Pdeathsig = unix.SIGKILL
@@ -122,8 +122,8 @@ func (p Program) start(files []*os.File) (*os.Process, error) {
 	return os.StartProcess(p.Path, p.Args, &os.ProcAttr{Dir: "/", Env: env, Files: files, Sys: sys})
 }
 
-// kill ends a process group whose leader has not been reaped: later its number may be another's.
-func kill(leader *os.Process) {
+// killGroup ends a process group whose leader has not been reaped: later its number may be another's.
+func killGroup(leader *os.Process) {
 	if leader.Signal(unix.SIGKILL) == nil {
 		_ = unix.Kill(-leader.Pid, unix.SIGKILL)
 	}

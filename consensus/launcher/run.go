@@ -20,30 +20,30 @@ const drainTimeout = 200 * time.Millisecond
 func Run(ctx context.Context, p Program, input string, stdout, stderr io.Writer) (int, error) {
 	p.Tied = true
 	start := func(files []*os.File) (*Process, error) {
-		within := client.Load().maxSilence()
+		timeout := defaultClient.Load().responseTimeout()
 		if end, ok := ctx.Deadline(); ok {
-			within = min(within, time.Until(end)/2)
+			timeout = min(timeout, time.Until(end)/2)
 		}
-		soon, cancel := context.WithTimeout(ctx, within)
+		startCtx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
-		return Start(soon, p, files...)
+		return Start(startCtx, p, files...)
 	}
-	code, begun, err := run(ctx, input, stdout, stderr, start)
-	if !begun && errors.Is(err, ErrLost) { // the next launcher may be there
-		code, begun, err = run(ctx, input, stdout, stderr, start)
+	code, started, err := runOnce(ctx, input, stdout, stderr, start)
+	if !started && errors.Is(err, ErrLost) { // the next launcher may be there
+		code, started, err = runOnce(ctx, input, stdout, stderr, start)
 	}
-	if !begun && ctx.Err() == nil && (errors.Is(err, ErrAway) || errors.Is(err, ErrLost)) {
-		client.Load().Log.Warn("running a program without the launcher, under the daemon's own resource limits",
+	if !started && ctx.Err() == nil && (errors.Is(err, ErrUnavailable) || errors.Is(err, ErrLost)) {
+		defaultClient.Load().Log.Warn("running a program without the launcher, under the daemon's own resource limits",
 			"code", reason.LauncherUnavailable, "program", p.Path, "why", err)
-		code, _, err = run(ctx, input, stdout, stderr, func(files []*os.File) (*Process, error) { return fork(p, files) })
+		code, _, err = runOnce(ctx, input, stdout, stderr, func(files []*os.File) (*Process, error) { return fork(p, files) })
 	}
 	return code, err
 }
 
-// run runs a program once. begun says that it was known to run, and so may have got its input.
-func run(ctx context.Context, input string, stdout, stderr io.Writer, start func([]*os.File) (*Process, error)) (code int, begun bool, err error) {
-	var ours, its []*os.File
-	defer func() { closeAll(ours); closeAll(its) }()
+// runOnce runs a program once. begun says that it was known to run, and so may have got its input.
+func runOnce(ctx context.Context, input string, stdout, stderr io.Writer, start func([]*os.File) (*Process, error)) (code int, started bool, err error) {
+	var parentEnds, childEnds []*os.File
+	defer func() { closeAll(parentEnds); closeAll(childEnds) }()
 	for fd := range 3 {
 		r, w, err := os.Pipe()
 		if err != nil {
@@ -52,32 +52,32 @@ func run(ctx context.Context, input string, stdout, stderr io.Writer, start func
 		if fd == 0 {
 			r, w = w, r
 		}
-		ours, its = append(ours, r), append(its, w)
+		parentEnds, childEnds = append(parentEnds, r), append(childEnds, w)
 	}
 	if stdout == stderr { // one writer is not written to twice at once
-		_ = its[2].Close()
-		its[2] = its[1]
+		_ = childEnds[2].Close()
+		childEnds[2] = childEnds[1]
 	}
 	if err := ctx.Err(); err != nil {
 		return 0, false, err
 	}
-	proc, err := start(its)
+	proc, err := start(childEnds)
 	if err != nil {
 		return 0, false, err
 	}
-	closeAll(its)
+	closeAll(childEnds)
 	defer context.AfterFunc(ctx, proc.Kill)()
 	go func() {
 		if ctx.Err() == nil {
-			_, _ = io.WriteString(ours[0], input) // it need not read it
-			_ = ours[0].Close()
+			_, _ = io.WriteString(parentEnds[0], input) // it need not read it
+			_ = parentEnds[0].Close()
 		}
 	}()
 	var copies sync.WaitGroup
-	copies.Go(func() { _, _ = io.Copy(stdout, ours[1]) })
-	copies.Go(func() { _, _ = io.Copy(stderr, ours[2]) })
+	copies.Go(func() { _, _ = io.Copy(stdout, parentEnds[1]) })
+	copies.Go(func() { _, _ = io.Copy(stderr, parentEnds[2]) })
 	code, err = proc.Wait()
-	defer time.AfterFunc(drainTimeout, func() { closeAll(ours) }).Stop()
+	defer time.AfterFunc(drainTimeout, func() { closeAll(parentEnds) }).Stop()
 	copies.Wait()
 	return code, true, err
 }

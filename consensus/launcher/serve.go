@@ -20,7 +20,7 @@ const maxFiles = 8
 // Serve is a launcher: it starts programs for processes of its own user until ctx ends, or the socket is removed or
 // taken by another launcher. It returns when nobody waits for a program any more.
 func Serve(ctx context.Context, socket string) error {
-	l, mine, err := listen(socket)
+	l, socketInfo, err := listen(socket)
 	if err != nil {
 		return fmt.Errorf("cannot listen on %s: %w", socket, err)
 	}
@@ -32,58 +32,58 @@ func Serve(ctx context.Context, socket string) error {
 				return
 			case <-time.After(time.Second):
 			}
-			if now, err := os.Stat(socket); err != nil || !os.SameFile(now, mine) {
+			if current, err := os.Stat(socket); err != nil || !os.SameFile(current, socketInfo) {
 				return
 			}
 		}
 	}()
-	var waiting sync.WaitGroup
-	defer waiting.Wait()
+	var conns sync.WaitGroup
+	defer conns.Wait()
 	for {
 		conn, err := l.AcceptUnix()
 		switch {
 		case errors.Is(err, net.ErrClosed):
 			return nil
 		case err != nil: // short of descriptors or memory
-			time.Sleep(pause)
+			time.Sleep(pollInterval)
 		default:
-			waiting.Go(func() { serve(conn) })
+			conns.Go(func() { serveConn(conn) })
 		}
 	}
 }
 
 // listen puts a socket in place that is closed to other users.
 func listen(socket string) (*net.UnixListener, os.FileInfo, error) {
-	fresh := fmt.Sprintf("%s.%d", socket, os.Getpid())
-	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: fresh})
+	tempPath := fmt.Sprintf("%s.%d", socket, os.Getpid())
+	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: tempPath})
 	if err != nil {
 		return nil, nil, err
 	}
-	mine, err := os.Stat(fresh)
-	if err = errors.Join(err, os.Chmod(fresh, 0o600), os.Rename(fresh, socket)); err != nil {
+	socketInfo, err := os.Stat(tempPath)
+	if err = errors.Join(err, os.Chmod(tempPath, 0o600), os.Rename(tempPath, socket)); err != nil {
 		return nil, nil, errors.Join(err, l.Close())
 	}
-	return l, mine, nil
+	return l, socketInfo, nil
 }
 
-// serve starts one program, and returns when who asked for it has closed the connection.
-func serve(conn *net.UnixConn) {
+// serveConn starts one program, and returns when who asked for it has closed the connection.
+func serveConn(conn *net.UnixConn) {
 	defer conn.Close()
-	if who, err := peer(conn); err != nil || int(who.Uid) != os.Geteuid() {
+	if cred, err := peerCredentials(conn); err != nil || int(cred.Uid) != os.Geteuid() {
 		return
 	}
-	answers := gob.NewEncoder(conn)
-	p, proc, err := begin(conn)
+	responses := gob.NewEncoder(conn)
+	p, proc, err := startRequested(conn)
 	if err != nil {
-		a := answer{Err: err.Error()}
-		_ = errors.As(err, &a.Errno) // else 0
-		_ = answers.Encode(a)
+		resp := response{Err: err.Error()}
+		_ = errors.As(err, &resp.Errno) // else 0
+		_ = responses.Encode(resp)
 		return
 	}
-	_ = answers.Encode(answer{PID: proc.PID}) // who is gone is noticed below
+	_ = responses.Encode(response{PID: proc.PID}) // who is gone is noticed below
 	go func() {
 		if code, err := proc.Wait(); err == nil {
-			_ = answers.Encode(answer{Code: code})
+			_ = responses.Encode(response{Code: code})
 		}
 		_ = conn.CloseWrite()
 	}()
@@ -93,8 +93,8 @@ func serve(conn *net.UnixConn) {
 	}
 }
 
-// begin reads an order and carries it out: one byte that carries the descriptors, then the program.
-func begin(conn *net.UnixConn) (p Program, proc *Process, err error) {
+// startRequested reads an order and carries it out: one byte that carries the descriptors, then the program.
+func startRequested(conn *net.UnixConn) (p Program, proc *Process, err error) {
 	oob := make([]byte, unix.CmsgSpace(4*maxFiles))
 	_, n, flags, _, err := conn.ReadMsgUnix(make([]byte, 1), oob)
 	if err != nil {

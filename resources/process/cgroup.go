@@ -25,7 +25,7 @@ func findBase(opt Options) (string, error) {
 	if b, err := os.ReadFile(kept); err == nil {
 		base := string(b)
 		list, err := groupProcs(base)
-		vacated := err == nil && len(list) == 0 && launcher.Used() // it may be from before the daemon was confined
+		vacated := err == nil && len(list) == 0 && launcher.InUse() // it may be from before the daemon was confined
 		if !vacated && usable(base) == nil {
 			return base, nil
 		}
@@ -42,7 +42,7 @@ func findBase(opt Options) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	base := chooseBase(dir, "picket-"+escape(opt.Space[:min(len(opt.Space), 12)]), launcher.Used())
+	base := chooseBase(dir, "picket-"+escape(opt.Space[:min(len(opt.Space), 12)]), launcher.InUse())
 	if err := usable(base); err != nil {
 		return "", err
 	}

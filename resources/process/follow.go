@@ -130,7 +130,7 @@ func (h *Supervisor) AskAgain(ctx context.Context, r ids.Resource) bool {
 // Unsure turns an error that kept a service's program from answering into the result of a monitor: it is no failure of
 // the service while the kernel shows that it runs.
 func (h *Supervisor) Unsure(r ids.Resource, err error) error {
-	away := errors.Is(err, launcher.ErrAway) || errors.Is(err, launcher.ErrLost)
+	away := errors.Is(err, launcher.ErrUnavailable) || errors.Is(err, launcher.ErrLost)
 	if away && len(h.history(r).Procs) == 0 { // nothing speaks against a service that has no processes
 		return fmt.Errorf("%w: %w", resources.ErrNotAsked, err)
 	}

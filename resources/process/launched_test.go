@@ -33,8 +33,8 @@ func launched(t *testing.T) <-chan *exec.Cmd {
 		started <- cmd
 		return cmd.Wait()
 	}
-	launcher.Use(&launcher.Client{Sockets: []string{socket}, Spare: start, Log: slog.New(slog.DiscardHandler)})
-	t.Cleanup(func() { launcher.Use(nil) })
+	launcher.SetClient(&launcher.Client{Sockets: []string{socket}, Spare: start, Log: slog.New(slog.DiscardHandler)})
+	t.Cleanup(func() { launcher.SetClient(nil) })
 	return started
 }
 

@@ -58,7 +58,7 @@ func useLauncher(controlSocket string, log *slog.Logger) {
 		return
 	}
 	spare := filepath.Join(filepath.Dir(controlSocket), "launcher.sock")
-	launcher.Use(&launcher.Client{
+	launcher.SetClient(&launcher.Client{
 		Sockets: []string{launcherSocket, spare},
 		Spare:   func() error { return startSpare(spare) },
 		Log:     log,
@@ -76,7 +76,7 @@ func startSpare(socket string) error {
 // startServicesUnit gives the control groups of resources a unit, which does nothing else: they work without it. It is
 // transient because a unit whose file is masked or removed loses KillMode=process, and its end would kill every service.
 func startServicesUnit(log *slog.Logger) {
-	if !launcher.Used() {
+	if !launcher.InUse() {
 		return
 	}
 	err := startTransient(launcher.ServicesUnit, "--description=Services that picket runs through scripts and agents",

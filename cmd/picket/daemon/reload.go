@@ -51,7 +51,7 @@ func reloadTrial(binary string, p config.Paths) node.ReloadTrial {
 		case err != nil:
 			return "", fmt.Errorf("%s daemon --check: %w", binary, err)
 		}
-		if launcher.Used() && exec.CommandContext(ctx, binary, launcherVerb, launcherCheck).Run() != nil {
+		if launcher.InUse() && exec.CommandContext(ctx, binary, launcherVerb, launcherCheck).Run() != nil {
 			return "", node.ErrNoLauncher
 		}
 		version, _, _ := strings.Cut(strings.TrimSpace(out.String()), "\n")

@@ -17,12 +17,12 @@ import (
 )
 
 const (
-	// window is how many bytes in a row of a long secret are enough to find it: logs cut and wrap what they quote.
-	window = 12
-	// minEmbedded is the length from which a secret is found inside a word, too. Shorter ones are there by chance.
-	minEmbedded = 8
-	// minEncoded is the least length of a text in hex or base64 that is not there by chance.
-	minEncoded = 6
+	// windowLen is how many bytes in a row of a long secret are enough to find it: logs cut and wrap what they quote.
+	windowLen = 12
+	// minEmbeddedLen is the length from which a secret is found inside a word, too. Shorter ones are there by chance.
+	minEmbeddedLen = 8
+	// minEncodedLen is the least length of a text in hex or base64 that is not there by chance.
+	minEncodedLen = 6
 )
 
 // Match is where a secret stands in a text. What says where the secret is kept, or which shape it has.
@@ -33,91 +33,91 @@ type Match struct {
 
 // Set is secrets that are known by their content. The zero value is empty.
 type Set struct {
-	windows map[string]string // to the place of their secret
-	whole   map[byte][]whole  // by their first byte
+	windows map[string]string    // to the place of their secret
+	exact   map[byte][]exactText // by their first byte
 }
 
-// whole is a text that is found only in its full length.
-type whole struct {
-	text, place string
-	word        bool // and only as a word of its own
+// exactText is a text that is found only in its full length.
+type exactText struct {
+	text, source string
+	wordOnly     bool // and only as a word of its own
 }
 
 // Add learns a secret in all its Forms. place says where it is kept.
-func (s *Set) Add(place, secret string) {
-	for _, f := range quoted(secret) {
-		s.add(place, f, len(secret) < minEmbedded)
+func (s *Set) Add(source, secret string) {
+	for _, f := range quotedVariants(secret) {
+		s.addVariant(source, f, len(secret) < minEmbeddedLen)
 	}
-	for _, f := range encoded(secret) {
-		s.add(place, f, false)
+	for _, f := range encodedVariants(secret) {
+		s.addVariant(source, f, false)
 	}
 }
 
-func (s *Set) add(place, form string, word bool) {
-	if len(form) < window {
-		s.addWhole(whole{form, place, word})
+func (s *Set) addVariant(source, form string, wordOnly bool) {
+	if len(form) < windowLen {
+		s.addExactText(exactText{form, source, wordOnly})
 		return
 	}
 	if s.windows == nil {
 		s.windows = map[string]string{}
 	}
-	for i := range len(form) - window + 1 {
-		if w := form[i : i+window]; s.windows[w] == "" {
-			s.windows[w] = place
+	for i := range len(form) - windowLen + 1 {
+		if w := form[i : i+windowLen]; s.windows[w] == "" {
+			s.windows[w] = source
 		}
 	}
 }
 
-// AddWhole learns a text of which no part is a secret by itself.
-func (s *Set) AddWhole(place, text string) {
-	for _, f := range quoted(text) {
-		s.addWhole(whole{f, place, true})
+// AddExact learns a text of which no part is a secret by itself.
+func (s *Set) AddExact(source, text string) {
+	for _, f := range quotedVariants(text) {
+		s.addExactText(exactText{f, source, true})
 	}
 }
 
-func (s *Set) addWhole(w whole) {
-	if s.whole == nil {
-		s.whole = map[byte][]whole{}
+func (s *Set) addExactText(w exactText) {
+	if s.exact == nil {
+		s.exact = map[byte][]exactText{}
 	}
-	if list := s.whole[w.text[0]]; !slices.ContainsFunc(list, func(o whole) bool { return o.text == w.text }) {
-		s.whole[w.text[0]] = append(list, w)
+	if list := s.exact[w.text[0]]; !slices.ContainsFunc(list, func(o exactText) bool { return o.text == w.text }) {
+		s.exact[w.text[0]] = append(list, w)
 	}
 }
 
 // Find lists where the secrets stand in a text. Matches may overlap.
 func (s *Set) Find(text string) (out []Match) {
 	for i := range len(text) {
-		if i+window <= len(text) {
-			if place, ok := s.windows[text[i:i+window]]; ok {
-				if n := len(out) - 1; n >= 0 && out[n].What == place && out[n].To >= i {
-					out[n].To = max(out[n].To, i+window)
+		if i+windowLen <= len(text) {
+			if source, ok := s.windows[text[i:i+windowLen]]; ok {
+				if n := len(out) - 1; n >= 0 && out[n].What == source && out[n].To >= i {
+					out[n].To = max(out[n].To, i+windowLen)
 				} else {
-					out = append(out, Match{i, i + window, place})
+					out = append(out, Match{i, i + windowLen, source})
 				}
 			}
 		}
-		for _, w := range s.whole[text[i]] {
-			if end := i + len(w.text); strings.HasPrefix(text[i:], w.text) && (!w.word || isWord(text, i, end)) {
-				out = append(out, Match{i, end, w.place})
+		for _, w := range s.exact[text[i]] {
+			if end := i + len(w.text); strings.HasPrefix(text[i:], w.text) && (!w.wordOnly || isWholeWord(text, i, end)) {
+				out = append(out, Match{i, end, w.source})
 			}
 		}
 	}
 	return out
 }
 
-// escape is an escaped character at the end of a text: its letters do not belong to the word that follows.
-var escape = regexp.MustCompile(`(\\[a-z]|\\[xu][[:xdigit:]]{2,4}|%[[:xdigit:]]{2})$`)
+// trailingEscape is an escaped character at the end of a text: its letters do not belong to the word that follows.
+var trailingEscape = regexp.MustCompile(`(\\[a-z]|\\[xu][[:xdigit:]]{2,4}|%[[:xdigit:]]{2})$`)
 
-func isWord(text string, from, to int) bool {
-	letter := func(i int) bool {
+func isWholeWord(text string, from, to int) bool {
+	isWordChar := func(i int) bool {
 		if i < 0 || i >= len(text) {
 			return false
 		}
 		c := text[i]
 		return c == '_' || '0' <= c && c <= '9' || 'a' <= c|0x20 && c|0x20 <= 'z'
 	}
-	begins := !letter(from) || !letter(from-1) || escape.MatchString(text[max(from-6, 0):from])
-	return begins && (!letter(to-1) || !letter(to))
+	begins := !isWordChar(from) || !isWordChar(from-1) || trailingEscape.MatchString(text[max(from-6, 0):from])
+	return begins && (!isWordChar(to-1) || !isWordChar(to))
 }
 
 // Replace puts one mark in the place of each run of matches.
@@ -138,38 +138,40 @@ func Replace(text string, found []Match, mark string) string {
 	return b.String() + text[done:]
 }
 
-// Forms are the ways in which programs write a secret: as it is, quoted for JSON, Go, a shell, HTML or a URL, in hex,
+// Variants are the ways in which programs write a secret: as it is, quoted for JSON, Go, a shell, HTML or a URL, in hex,
 // and in base64, also behind a user's name.
-func Forms(secret string) []string { return append(quoted(secret), encoded(secret)...) }
+func Variants(secret string) []string {
+	return append(quotedVariants(secret), encodedVariants(secret)...)
+}
 
-func quoted(secret string) []string {
+func quotedVariants(secret string) []string {
 	if secret == "" {
 		return nil
 	}
-	inJSON := func(s string) string {
+	escapeJSON := func(s string) string {
 		b, _ := json.Marshal(s) // of a string it never fails
 		return string(b[1 : len(b)-1])
 	}
-	inGo := func(s string) string {
+	escapeGo := func(s string) string {
 		q := strconv.Quote(s)
 		return q[1 : len(q)-1]
 	}
 	once := []string{
-		secret, inJSON(secret), inGo(secret), inASCII(inGo(secret)), strings.ReplaceAll(inGo(secret), "/", `\/`),
+		secret, escapeJSON(secret), escapeGo(secret), escapeNonASCII(escapeGo(secret)), strings.ReplaceAll(escapeGo(secret), "/", `\/`),
 		strings.ReplaceAll(secret, "'", `'\''`), strings.ReplaceAll(secret, "'", "''"),
 		html.EscapeString(secret), strings.NewReplacer("&#34;", "&quot;", "&#39;", "&#x27;").Replace(html.EscapeString(secret)),
 		url.QueryEscape(secret), url.PathEscape(secret), strings.ReplaceAll(url.QueryEscape(secret), "+", "%20"),
 	}
 	all := slices.Clone(once)
 	for _, f := range once { // a log quotes what a program has quoted
-		all = append(all, inGo(f), inJSON(f))
+		all = append(all, escapeGo(f), escapeJSON(f))
 	}
 	slices.Sort(all)
 	return slices.Compact(all)
 }
 
-// inASCII escapes as Python and PHP do in JSON.
-func inASCII(s string) string {
+// escapeNonASCII escapes as Python and PHP do in JSON.
+func escapeNonASCII(s string) string {
 	var b strings.Builder
 	for _, u := range utf16.Encode([]rune(s)) {
 		if u < 0x80 {
@@ -181,7 +183,7 @@ func inASCII(s string) string {
 	return b.String()
 }
 
-func encoded(secret string) []string {
+func encodedVariants(secret string) []string {
 	x := hex.EncodeToString([]byte(secret))
 	all := []string{x, strings.ToUpper(x)}
 	for _, enc := range []*base64.Encoding{base64.RawStdEncoding, base64.RawURLEncoding} {
@@ -193,21 +195,21 @@ func encoded(secret string) []string {
 		}
 	}
 	slices.Sort(all)
-	return slices.DeleteFunc(slices.Compact(all), func(f string) bool { return len(f) < minEncoded })
+	return slices.DeleteFunc(slices.Compact(all), func(f string) bool { return len(f) < minEncodedLen })
 }
 
-// minPart is the length from which a part of a secret address counts as a secret itself.
-const minPart = 6
+// minURLPartLen is the length from which a part of a secret address counts as a secret itself.
+const minURLPartLen = 6
 
-// AddressParts lists what may be the secret of an address: its login, and each longer part of its path and query.
-func AddressParts(u *url.URL) []string {
+// URLSecretParts lists what may be the secret of an address: its login, and each longer part of its path and query.
+func URLSecretParts(u *url.URL) []string {
 	parts := slices.Concat(strings.Split(u.Path, "/"), strings.Split(u.EscapedPath(), "/"), []string{u.Fragment})
 	for pair := range strings.SplitSeq(u.RawQuery, "&") {
 		value := pair[strings.IndexByte(pair, '=')+1:]
 		plain, _ := url.QueryUnescape(value) // what cannot be decoded is repeated as it is
 		parts = append(parts, value, plain)
 	}
-	parts = slices.DeleteFunc(parts, func(s string) bool { return len(s) < minPart })
+	parts = slices.DeleteFunc(parts, func(s string) bool { return len(s) < minURLPartLen })
 	if password, _ := u.User.Password(); password != "" {
 		return append(parts, password)
 	}

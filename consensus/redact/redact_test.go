@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestKnown(t *testing.T) {
+func TestKnownSecrets(t *testing.T) {
 	basic := func(s string) string { return base64.StdEncoding.EncodeToString([]byte(s)) }
 	for _, c := range []struct{ secret, text, want string }{
 		{"calvin", "is calvin, not calvinist or my_calvin", "is *, not calvinist or my_calvin"},
@@ -27,7 +27,7 @@ func TestKnown(t *testing.T) {
 	}
 }
 
-func TestShapes(t *testing.T) {
+func TestFindByPattern(t *testing.T) {
 	for text, want := range map[string]string{
 		"ipmitool -I lanplus -Pa -k 'b c' -y 0d -p 623":               "ipmitool -I lanplus -P* -k '*' -y * -p 623",
 		`msg="ran -P \"a b\" then"`:                                   `msg="ran -P \"*\" then"`,
@@ -50,12 +50,12 @@ func TestShapes(t *testing.T) {
 		if want == "" {
 			want = text
 		}
-		found, _ := Shapes(text)
+		found, _ := FindByPattern(text)
 		if got := Replace(text, found, "*"); got != want {
 			t.Errorf("%q: %q, want %q", text, got, want)
 		}
 	}
-	_, files := Shapes("pass=a,credentials=/a,ro ssh://h/s?keyfile=/b&x=1 --password-file /c configfile=/d")
+	_, files := FindByPattern("pass=a,credentials=/a,ro ssh://h/s?keyfile=/b&x=1 --password-file /c configfile=/d")
 	if want := strings.Fields("/a /b /c"); !slices.Equal(files, want) {
 		t.Errorf("files: %q, want %q", files, want)
 	}

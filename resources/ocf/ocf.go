@@ -519,7 +519,7 @@ func (a *Agent) failed(action string, out process.Outcome) error {
 
 // reasonText is the exit reason that an agent gave, or else its last words.
 func (a *Agent) reasonText(out process.Outcome) string {
-	out.Stdout, out.Stderr = redact.Params(out.Stdout, a.opt.Params), redact.Params(out.Stderr, a.opt.Params)
+	out.Stdout, out.Stderr = redact.MaskParams(out.Stdout, a.opt.Params), redact.MaskParams(out.Stderr, a.opt.Params)
 	why := ""
 	for l := range strings.Lines(out.Stderr) {
 		if r, ok := strings.CutPrefix(strings.TrimSpace(l), reasonPrefix); ok && strings.TrimSpace(r) != "" {

@@ -57,7 +57,7 @@ func secretWords(hide []string) []string {
 	var out []string
 	for _, h := range hide {
 		for _, w := range append(strings.Split(h, "\n"), h) {
-			out = append(out, redact.Forms(strings.TrimSpace(w))...)
+			out = append(out, redact.Variants(strings.TrimSpace(w))...)
 		}
 	}
 	slices.SortStableFunc(out, func(a, b string) int { return len(b) - len(a) })

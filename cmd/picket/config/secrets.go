@@ -37,7 +37,7 @@ var ipmiFile = regexp.MustCompile(`(?:^|\s)-f\s*(?:["'](/[^"']+)|(/\S+))`)
 // SecretsOf lists the secrets of a cluster file or a node file. It goes by names and shapes, so it reads a file that
 // this version or this machine would refuse, too, and a kind that it has never heard of.
 func SecretsOf(text string) (s Secrets) {
-	_, s.Files = redact.Shapes(text) // those in comments are among them
+	_, s.Files = redact.FindByPattern(text) // those in comments are among them
 	d := &doc{}
 	if _, root := d.parse([]byte(text), state.MaxConfigSource, func(string) (any, error) { return nil, nil }); root != nil {
 		s.walk(d, root, nil)
@@ -96,13 +96,13 @@ func (s *Secrets) scalar(n ast.Node, keys []string, text string) {
 	case state.IsSecretURL(text):
 		s.Values = append(s.Values, SecretValue{Keys: keys, Text: text, Address: true, at: n})
 	default:
-		found, files := redact.Shapes(text)
+		found, files := redact.FindByPattern(text)
 		s.Files = append(s.Files, files...)
 		if m := ipmiFile.FindStringSubmatch(text); m != nil && name == "ipmitool" {
 			s.Files = append(s.Files, m[1]+m[2])
 		}
 		for _, m := range found {
-			if m.What != redact.Option || strings.Contains(name+text, "ipmi") { // to other programs -P is a port
+			if m.What != redact.IPMIOption || strings.Contains(name+text, "ipmi") { // to other programs -P is a port
 				s.Values = append(s.Values, SecretValue{Keys: keys, Text: text[m.From:m.To], at: n})
 			}
 		}

@@ -100,7 +100,7 @@ func (r *redactor) cleanString(quoted string) string {
 // find lists what is known, what has a shape, and the comments.
 func (r *redactor) find(text string, comments *regexp.Regexp) []redact.Match {
 	found := r.known.Find(text)
-	shaped, _ := redact.Shapes(text)
+	shaped, _ := redact.FindByPattern(text)
 	for _, m := range shaped {
 		if m.From < m.To && strings.Trim(text[m.From:m.To], "*") != "" {
 			found = append(found, m)

@@ -125,10 +125,10 @@ func (r *redactor) learnSettings(what, text string) {
 
 // learnShapes learns what looks like a secret in a text that is none as a whole.
 func (r *redactor) learnShapes(place, text string) {
-	found, _ := redact.Shapes(text)
+	found, _ := redact.FindByPattern(text)
 	for _, m := range found {
 		switch v := text[m.From:m.To]; {
-		case m.What == redact.Address:
+		case m.What == redact.WebhookPath:
 			r.learnAddress(place, "/"+v)
 		case !ordinary.MatchString(v): // "password: see the safe"
 			r.learnValue(place, v)
@@ -227,7 +227,7 @@ func (r *redactor) learnAddress(place, address string) {
 	}
 	password, _ := u.User.Password()
 	n := 0
-	for _, part := range redact.AddressParts(u) {
+	for _, part := range redact.URLSecretParts(u) {
 		if part == password || !ordinary.MatchString(part) {
 			r.learn(place, part)
 			n++
@@ -235,14 +235,14 @@ func (r *redactor) learnAddress(place, address string) {
 	}
 	if rest := u.RequestURI(); n == 0 && rest != "/" && u.Host != "" {
 		r.places[place] += 0
-		r.known.AddWhole(place, u.Host+rest)
+		r.known.AddExact(place, u.Host+rest)
 	}
 }
 
 // learnValue learns a value that may have further ones behind it, as in the options of a mount.
 func (r *redactor) learnValue(place, value string) {
 	if at := nextSetting.FindStringIndex(value); at != nil {
-		r.known.AddWhole(place, value)
+		r.known.AddExact(place, value)
 		value = value[:at[0]]
 	}
 	if at := strings.IndexAny(value, ",;&"); at >= minSecret {

@@ -14,7 +14,7 @@ const jsonLiteral = `"(?:[^"\\\n]|\\.)*"`
 var (
 	// witnessAddress finds the address of a witness in the status or in a saved decision.
 	witnessAddress = regexp.MustCompile(`"(?:witness|address)":\s*("(?:picket|s3|smb):(?:[^"\\\n]|\\.)*")`)
-	// namedValue finds a state.Param or a state.Attribute. redact.Shapes does not recognize these as settings, because the
+	// namedValue finds a state.Param or a state.Attribute. redact.FindByPattern does not recognize these as settings, because the
 	// name and the value are separate JSON strings.
 	namedValue = regexp.MustCompile(`"name":\s*(` + jsonLiteral + `),\s*(?:"boot":\s*` + jsonLiteral + `,\s*)?"(value|file)":\s*(` + jsonLiteral + `)`)
 )

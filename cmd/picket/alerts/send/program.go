@@ -69,7 +69,7 @@ func (s *Sender) run(ctx context.Context, p *state.AlertProgram, env, hide []str
 	if out.Code == 0 {
 		return nil
 	}
-	said := strings.TrimSpace(redact.Params(out.Stderr+"\n"+out.Stdout, p.Params))
+	said := strings.TrimSpace(redact.MaskParams(out.Stderr+"\n"+out.Stdout, p.Params))
 	if i := strings.LastIndexByte(said, '\n'); i >= 0 {
 		said = said[i+1:]
 	}

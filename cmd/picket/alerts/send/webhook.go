@@ -90,7 +90,7 @@ func open(w *state.AlertWebhook) (r receiver, err error) {
 		return r, fmt.Errorf("%s does not contain an HTTP or HTTPS URL: it must be one line, such as https://example.org/hook", cmp.Or(w.URLFile, "url"))
 	}
 	if w.URLFile != "" || w.HasSecretURL() {
-		r.secrets = redact.AddressParts(r.to)
+		r.secrets = redact.URLSecretParts(r.to)
 		if path := r.to.EscapedPath(); len(r.secrets) == 0 && len(path) > 1 { // a short topic of ntfy
 			r.secrets = []string{path[1:]}
 		}

@@ -17,22 +17,22 @@ import (
 
 const module = "github.com/picket-ha/picket"
 
-// rule is one row of the import rules: a directory with all below it (unless a longer row names that), the
+// importRule is one row of the import rules: a directory with all below it (unless a longer row names that), the
 // packages of this repository that it may import, and why. Every package may import ids, reason and the clean
 // configuration types in state, and the packages below itself.
-type rule struct {
-	dir  string
-	may  []string
-	pure bool
-	why  string
+type importRule struct {
+	dir     string
+	allowed []string
+	pure    bool
+	reason  string
 }
 
-var leaves = []string{
+var sharedPackages = []string{
 	"consensus/ids", "consensus/reason", "consensus/state", "consensus/vote",
 	"consensus/netif", "consensus/atomicfile", "consensus/backlog", "consensus/redact", "consensus/launcher",
 }
 
-var rules = []rule{
+var importRules = []importRule{
 	{"consensus/ids", []string{}, true, "a leaf: everything imports it"},
 	{"consensus/reason", []string{}, true, "a leaf: everything imports it"},
 	{"consensus/state", []string{"consensus/ids", "consensus/reason", "consensus/lease", "fencing"}, true, "the same entries give the same bytes on every node; it judges fence reports by their contract only, and pins the bound of a watchdog by the arithmetic of lease"},
@@ -98,8 +98,8 @@ var rules = []rule{
 	{"packaging/manual", []string{"cmd/picket/cli"}, false, "the man pages say what the commands say of themselves"},
 }
 
-// testOnly are the packages that tests of every package share, and nothing else imports: what each is written once for.
-var testOnly = map[string]string{
+// testOnlyPackages are the packages that tests of every package share, and nothing else imports: what each is written once for.
+var testOnlyPackages = map[string]string{
 	"consensus/internal/scenario":        "the language of the golden stories",
 	"consensus/vote/votetest":            "the contract that every store of a vote keeps",
 	"fencing/internal/memnet":            "an in-memory network for fence devices",
@@ -122,10 +122,10 @@ var testOnly = map[string]string{
 // pureRoots are packages whose root package is pure although what lies below is not.
 var pureRoots = []string{"fencing", "resources", "heartbeat", "consensus/vote"}
 
-func find(dir string) *rule {
-	var best *rule
-	for i := range rules {
-		r := &rules[i]
+func findRule(dir string) *importRule {
+	var best *importRule
+	for i := range importRules {
+		r := &importRules[i]
 		if (dir == r.dir || strings.HasPrefix(dir, r.dir+"/")) && (best == nil || len(r.dir) > len(best.dir)) {
 			best = r
 		}
@@ -133,16 +133,16 @@ func find(dir string) *rule {
 	return best
 }
 
-type file struct {
-	path string // from the root of the repository
-	dir  string
-	test bool
-	set  *token.FileSet
-	ast  *ast.File
+type sourceFile struct {
+	path   string // from the root of the repository
+	dir    string
+	isTest bool
+	fset   *token.FileSet
+	ast    *ast.File
 }
 
-// sources returns every Go file of the repository.
-func sources(t *testing.T) []file {
+// sourceFiles returns every Go file of the repository.
+func sourceFiles(t *testing.T) []sourceFile {
 	t.Helper()
 	files, err := parsedSources()
 	if err != nil {
@@ -154,8 +154,8 @@ func sources(t *testing.T) []file {
 	return files
 }
 
-var parsedSources = sync.OnceValues(func() ([]file, error) {
-	var out []file
+var parsedSources = sync.OnceValues(func() ([]sourceFile, error) {
+	var out []sourceFile
 	err := filepath.WalkDir("..", func(p string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return err
@@ -177,13 +177,13 @@ var parsedSources = sync.OnceValues(func() ([]file, error) {
 			return err
 		}
 		path := filepath.ToSlash(strings.TrimPrefix(p, ".."+string(filepath.Separator)))
-		out = append(out, file{path, filepath.ToSlash(filepath.Dir(path)), strings.HasSuffix(name, "_test.go"), set, f})
+		out = append(out, sourceFile{path, filepath.ToSlash(filepath.Dir(path)), strings.HasSuffix(name, "_test.go"), set, f})
 		return nil
 	})
 	return out, err
 })
 
-func imports(f file) []string {
+func importPaths(f sourceFile) []string {
 	var out []string
 	for _, i := range f.ast.Imports {
 		if s, err := strconv.Unquote(i.Path.Value); err == nil {
@@ -193,31 +193,31 @@ func imports(f file) []string {
 	return out
 }
 
-// within reports whether a path is one of the packages or lies below one.
-func within(path string, of []string) bool {
-	return slices.ContainsFunc(of, func(d string) bool { return path == d || strings.HasPrefix(path, d+"/") })
+// isWithin reports whether a path is one of the packages or lies below one.
+func isWithin(path string, dirs []string) bool {
+	return slices.ContainsFunc(dirs, func(d string) bool { return path == d || strings.HasPrefix(path, d+"/") })
 }
 
-// TestRulesCanFire: a rule that names a directory which does not exist guards nothing.
-func TestRulesCanFire(t *testing.T) {
+// TestRulesNameExistingDirectories: a rule that names a directory which does not exist guards nothing.
+func TestRulesNameExistingDirectories(t *testing.T) {
 	exists := func(dir string) {
 		if info, err := os.Stat(filepath.Join("..", filepath.FromSlash(dir))); err != nil || !info.IsDir() {
 			t.Errorf("a rule names %s, and there is no such directory", dir)
 		}
 	}
-	for _, r := range rules {
+	for _, r := range importRules {
 		exists(r.dir)
-		for _, dir := range r.may {
+		for _, dir := range r.allowed {
 			exists(dir)
 		}
 	}
-	for _, dir := range leaves {
+	for _, dir := range sharedPackages {
 		exists(dir)
 	}
-	for dir := range testOnly {
+	for dir := range testOnlyPackages {
 		exists(dir)
 	}
-	for path := range forbidden {
+	for path := range impureImports {
 		if dir, ours := strings.CutPrefix(path, module+"/"); ours {
 			exists(dir)
 		}
@@ -226,24 +226,24 @@ func TestRulesCanFire(t *testing.T) {
 
 // TestImports keeps the rule of every package, tests left out: those may build what they like around it.
 func TestImports(t *testing.T) {
-	for _, f := range sources(t) {
-		r := find(f.dir)
+	for _, f := range sourceFiles(t) {
+		r := findRule(f.dir)
 		if r == nil {
 			if f.dir != "consensus" {
 				t.Errorf("%s: no rule names this package", f.path)
 			}
 			continue
 		}
-		for _, imp := range imports(f) {
+		for _, imp := range importPaths(f) {
 			to, ok := strings.CutPrefix(imp, module+"/")
-			if !ok || f.test {
+			if !ok || f.isTest {
 				continue
 			}
-			if why, ok := testOnly[to]; ok {
+			if why, ok := testOnlyPackages[to]; ok {
 				t.Errorf("%s imports %s: only tests may, it is %s", f.path, to, why)
 			}
-			if !slices.Contains(leaves, to) && !within(to, r.may) && !within(to, []string{r.dir}) || (slices.Contains(leaves[:2], r.dir) && to != r.dir) {
-				t.Errorf("%s imports %s: not allowed, %s", f.path, to, r.why)
+			if !slices.Contains(sharedPackages, to) && !isWithin(to, r.allowed) && !isWithin(to, []string{r.dir}) || (slices.Contains(sharedPackages[:2], r.dir) && to != r.dir) {
+				t.Errorf("%s imports %s: not allowed, %s", f.path, to, r.reason)
 			}
 			if root := strings.SplitN(to, "/", 2)[0]; r.dir == "consensus/core" && root == to[:min(len(to), len(root))] && slices.Contains(pureRoots, root) && to != root {
 				t.Errorf("%s imports %s: core sees only the contract at the root", f.path, to)
@@ -252,24 +252,24 @@ func TestImports(t *testing.T) {
 	}
 }
 
-// TestLabStaysOutside: the product never imports the laboratory; its tests may talk to the laboratory's BMC, and use what all
+// TestProductDoesNotImportLab: the product never imports the laboratory; its tests may talk to the laboratory's BMC, and use what all
 // tests share.
-func TestLabStaysOutside(t *testing.T) {
-	for _, f := range sources(t) {
-		for _, imp := range imports(f) {
+func TestProductDoesNotImportLab(t *testing.T) {
+	for _, f := range sourceFiles(t) {
+		for _, imp := range importPaths(f) {
 			to, _ := strings.CutPrefix(imp, module+"/")
-			if f.test && (to == "integration/bmcsim" || testOnly[to] != "") {
+			if f.isTest && (to == "integration/bmcsim" || testOnlyPackages[to] != "") {
 				continue
 			}
-			if strings.HasPrefix(imp, module+"/integration") && within(f.dir, []string{"cmd/picket", "consensus"}) {
+			if strings.HasPrefix(imp, module+"/integration") && isWithin(f.dir, []string{"cmd/picket", "consensus"}) {
 				t.Errorf("%s imports %s: a lab must not reach into the product, nor the product into a lab", f.path, imp)
 			}
 		}
 	}
 }
 
-// forbidden are the packages that pure packages do without, and why.
-var forbidden = map[string]string{
+// impureImports are the packages that pure packages do without, and why.
+var impureImports = map[string]string{
 	"os":                        "the system is not an input that can be replayed",
 	"os/exec":                   "the system is not an input that can be replayed",
 	"net":                       "addresses are net/netip; sockets live elsewhere",
@@ -284,10 +284,10 @@ var forbidden = map[string]string{
 	"syscall":                   "the system is not an input that can be replayed",
 }
 
-var clocks = []string{"Now", "Since", "Until", "After", "AfterFunc", "NewTimer", "NewTicker", "Tick", "Sleep"}
+var clockFunctions = []string{"Now", "Since", "Until", "After", "AfterFunc", "NewTimer", "NewTicker", "Tick", "Sleep"}
 
-func pure(dir string) bool {
-	r := find(dir)
+func isPure(dir string) bool {
+	r := findRule(dir)
 	return r != nil && ((r.pure && dir == r.dir) || slices.Contains(pureRoots, dir))
 }
 
@@ -295,23 +295,23 @@ func pure(dir string) bool {
 // outputs on every machine, for ever.
 func TestPurePackages(t *testing.T) {
 	n := 0
-	for _, f := range sources(t) {
-		if f.test || !pure(f.dir) {
+	for _, f := range sourceFiles(t) {
+		if f.isTest || !isPure(f.dir) {
 			continue
 		}
 		n++
-		for _, imp := range imports(f) {
-			if why, ok := forbidden[imp]; ok {
+		for _, imp := range importPaths(f) {
+			if why, ok := impureImports[imp]; ok {
 				t.Errorf("%s imports %s: %s", f.path, imp, why)
 			}
 		}
 		ast.Inspect(f.ast, func(x ast.Node) bool {
-			at := func() token.Position { return f.set.Position(x.Pos()) }
+			at := func() token.Position { return f.fset.Position(x.Pos()) }
 			switch x := x.(type) {
 			case *ast.GoStmt:
 				t.Errorf("%s: a goroutine in a pure package", at())
 			case *ast.SelectorExpr:
-				if id, ok := x.X.(*ast.Ident); ok && id.Name == "time" && slices.Contains(clocks, x.Sel.Name) {
+				if id, ok := x.X.(*ast.Ident); ok && id.Name == "time" && slices.Contains(clockFunctions, x.Sel.Name) {
 					t.Errorf("%s: time.%s in a pure package: time is an input", at(), x.Sel.Name)
 				}
 			case *ast.Ident:
@@ -331,32 +331,32 @@ func TestPurePackages(t *testing.T) {
 	}
 }
 
-// TestHouse: no init, and every exported name of a pure package explained.
-func TestHouse(t *testing.T) {
-	for _, f := range sources(t) {
-		if f.test {
+// TestCodeConventions: no init, and every exported name of a pure package explained.
+func TestCodeConventions(t *testing.T) {
+	for _, f := range sourceFiles(t) {
+		if f.isTest {
 			continue
 		}
 		for _, d := range f.ast.Decls {
 			fn, ok := d.(*ast.FuncDecl)
 			if !ok {
-				if pure(f.dir) {
-					undocumented(t, f, d.(*ast.GenDecl))
+				if isPure(f.dir) {
+					reportUndocumented(t, f, d.(*ast.GenDecl))
 				}
 				continue
 			}
 			if fn.Name.Name == "init" && fn.Recv == nil {
 				t.Errorf("%s: init: registration at start-up hides who depends on whom", f.path)
 			}
-			if pure(f.dir) && fn.Name.IsExported() && receiver(fn) && fn.Doc == nil {
-				t.Errorf("%s: %s is exported and not explained", f.set.Position(fn.Pos()), fn.Name.Name)
+			if isPure(f.dir) && fn.Name.IsExported() && hasExportedReceiver(fn) && fn.Doc == nil {
+				t.Errorf("%s: %s is exported and not explained", f.fset.Position(fn.Pos()), fn.Name.Name)
 			}
 		}
 	}
 }
 
-// receiver reports whether a function's receiver, if it has one, is exported, too.
-func receiver(fn *ast.FuncDecl) bool {
+// hasExportedReceiver reports whether a function's receiver, if it has one, is exported, too.
+func hasExportedReceiver(fn *ast.FuncDecl) bool {
 	if fn.Recv == nil || len(fn.Recv.List) == 0 {
 		return true
 	}
@@ -375,18 +375,18 @@ func typeName(e ast.Expr) string {
 	return ""
 }
 
-// undocumented reports exported types, variables and constants without a word: theirs, their line's, or
+// reportUndocumented reports exported types, variables and constants without a word: theirs, their line's, or
 // their block's.
-func undocumented(t *testing.T, f file, d *ast.GenDecl) {
+func reportUndocumented(t *testing.T, f sourceFile, d *ast.GenDecl) {
 	for _, s := range d.Specs {
 		switch s := s.(type) {
 		case *ast.TypeSpec:
 			if s.Name.IsExported() && d.Doc == nil && s.Doc == nil {
-				t.Errorf("%s: type %s is exported and not explained", f.set.Position(s.Pos()), s.Name.Name)
+				t.Errorf("%s: type %s is exported and not explained", f.fset.Position(s.Pos()), s.Name.Name)
 			}
 		case *ast.ValueSpec:
 			if s.Names[0].IsExported() && d.Doc == nil && s.Doc == nil && s.Comment == nil {
-				t.Errorf("%s: %s is exported and not explained", f.set.Position(s.Pos()), s.Names[0].Name)
+				t.Errorf("%s: %s is exported and not explained", f.fset.Position(s.Pos()), s.Names[0].Name)
 			}
 		}
 	}

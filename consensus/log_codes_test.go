@@ -15,15 +15,15 @@ import (
 // explain prints, and that no code is written as a string.
 func TestLogLinesHaveCodes(t *testing.T) {
 	checked := 0
-	for _, f := range sources(t) {
-		if f.test || testOnly[f.dir] != "" || within(f.dir, []string{"integration", "cmd/picket-lab", "packaging"}) {
+	for _, f := range sourceFiles(t) {
+		if f.isTest || testOnlyPackages[f.dir] != "" || isWithin(f.dir, []string{"integration", "cmd/picket-lab", "packaging"}) {
 			continue
 		}
 		n, missing := uncodedLogCalls(f.ast)
 		checked += n
 		for _, call := range missing {
 			t.Errorf(`%s: %s can log at WARN or ERROR without a reason code: pass "code", reason.X after the message`,
-				f.set.Position(call.Pos()), types.ExprString(call.Fun))
+				f.fset.Position(call.Pos()), types.ExprString(call.Fun))
 		}
 	}
 	if checked < 150 {

@@ -15,7 +15,7 @@ var testConstraints = []string{"", "integration", "slow", "integration && slow",
 // unitTestPrograms are the external programs that a unit test may run: those that every system with Go has.
 var unitTestPrograms = []string{"go", "sh", "/bin/sh", "cat", "sleep", "true"}
 
-func buildConstraint(t *testing.T, f file) string {
+func buildConstraint(t *testing.T, f sourceFile) string {
 	for _, group := range f.ast.Comments {
 		for _, c := range group.List {
 			if c.Pos() < f.ast.Package && constraint.IsGoBuild(c.Text) {
@@ -33,8 +33,8 @@ func buildConstraint(t *testing.T, f file) string {
 // TestTiers checks that every test file belongs to a tier, and that unit tests do not depend on the machine. CI runs as
 // root with every tool installed, so it would not notice such a dependency otherwise.
 func TestTiers(t *testing.T) {
-	for _, f := range sources(t) {
-		if !f.test {
+	for _, f := range sourceFiles(t) {
+		if !f.isTest {
 			continue
 		}
 		tier := buildConstraint(t, f)
@@ -42,7 +42,7 @@ func TestTiers(t *testing.T) {
 			t.Errorf("%s: the build constraint %q selects no tier; use one of %q", f.path, tier, testConstraints)
 		}
 		unit := tier == "" || tier == "slow"
-		if unit && slices.Contains(imports(f), module+"/integration/testns") {
+		if unit && slices.Contains(importPaths(f), module+"/integration/testns") {
 			t.Errorf("%s creates namespaces: give it the build tag integration", f.path)
 		}
 		ast.Inspect(f.ast, func(n ast.Node) bool {
@@ -51,13 +51,13 @@ func TestTiers(t *testing.T) {
 				return true
 			}
 			if calledFunction(call) == "testing.Short" {
-				t.Errorf("%s: use the build tag slow or tier.Slow instead of testing.Short", f.set.Position(call.Pos()))
+				t.Errorf("%s: use the build tag slow or tier.Slow instead of testing.Short", f.fset.Position(call.Pos()))
 			}
 			if calledFunction(call) == "rapid.Check" {
-				t.Errorf("%s: use property.Check, which fixes the seed, instead of rapid.Check", f.set.Position(call.Pos()))
+				t.Errorf("%s: use property.Check, which fixes the seed, instead of rapid.Check", f.fset.Position(call.Pos()))
 			}
 			if program := programRun(call); unit && program != "" && !slices.Contains(unitTestPrograms, program) {
-				t.Errorf("%s: a unit test must not need %s: give the file the build tag integration", f.set.Position(call.Pos()), program)
+				t.Errorf("%s: a unit test must not need %s: give the file the build tag integration", f.fset.Position(call.Pos()), program)
 			}
 			return true
 		})

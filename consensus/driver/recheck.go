@@ -8,3 +8,11 @@ func (d *Driver) RecheckPeers() {
 	default:
 	}
 }
+
+// RecheckLeader asks the event loop to poll the leader and the Raft configuration immediately. It never blocks.
+func (d *Driver) RecheckLeader() {
+	select {
+	case d.queue <- func() { d.pollLeader(); d.pollServers() }:
+	default:
+	}
+}

@@ -93,11 +93,6 @@ func (s *store) guardCall(op string, f func() error) (err error) {
 	return err
 }
 
-// write runs a backend call that modifies the store.
-func (s *store) write(op string, f func() error) error {
-	return s.guardCall(op, f)
-}
-
 func (s *store) logCRC(l *raft.Log, data []byte) uint32 {
 	var head [25]byte
 	binary.BigEndian.PutUint64(head[0:], l.Index)
@@ -167,12 +162,12 @@ func (s *store) StoreLogs(ls []*raft.Log) error {
 		c.Data = binary.BigEndian.AppendUint32(append(make([]byte, 0, len(l.Data)+crcLen), l.Data...), s.logCRC(l, l.Data))
 		out[i] = &c
 	}
-	return s.write("append entries", func() error { return s.backend.StoreLogs(out) })
+	return s.guardCall("append entries", func() error { return s.backend.StoreLogs(out) })
 }
 
 // DeleteRange deletes the entries from lo to hi, inclusive.
 func (s *store) DeleteRange(lo, hi uint64) error {
-	return s.write("delete entries", func() error { return s.backend.DeleteRange(lo, hi) })
+	return s.guardCall("delete entries", func() error { return s.backend.DeleteRange(lo, hi) })
 }
 
 func (s *store) valueCRC(k, v []byte) uint32 {
@@ -184,7 +179,7 @@ func (s *store) valueCRC(k, v []byte) uint32 {
 // Set stores a stable value with its checksum and syncs it to disk.
 func (s *store) Set(k, v []byte) error {
 	b := binary.BigEndian.AppendUint32(append(make([]byte, 0, len(v)+crcLen), v...), s.valueCRC(k, v))
-	return s.write(fmt.Sprintf("write %s", k), func() error { return s.backend.Set(k, b) })
+	return s.guardCall(fmt.Sprintf("write %s", k), func() error { return s.backend.Set(k, b) })
 }
 
 // Get reads a stable value and verifies its checksum.

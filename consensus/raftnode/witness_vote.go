@@ -112,7 +112,7 @@ func (t *transport) awaitWitnessVote(term uint64, role raft.RaftState, maxWait t
 		minTerm, isHeld, changed := t.witnessVoteStatus()
 		if isHeld && !t.votes.isClosed() && !t.isStalled() {
 			// A leader that a follower rejects steps down without learning the follower's term. Without
-			// peerTerm, the witness vote would then re-elect it again and again in a term that is too low,
+			// peerTerm, the witness vote would then re-elect it repeatedly in a term that is too low,
 			// before that follower could respond.
 			return max(term, minTerm, t.peerTerm.Load()), nil
 		}

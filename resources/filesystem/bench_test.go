@@ -11,7 +11,7 @@ import (
 // BenchmarkStart compares a mount by picket, which looks at the disk, the mount table and whoever else may have the
 // device first, with the bare system call. Each begins with nothing mounted.
 func BenchmarkStart(b *testing.B) {
-	r, node, point := disk(b, "")
+	r, node, point := newLoopExt4(b, "")
 	if err := r.Start(b.Context(), 1, false); err != nil { // makes the mount point
 		b.Fatal(err)
 	}

@@ -34,31 +34,31 @@ const (
 
 const (
 	blockLen = 4096
-	// maxSaid is how much of fsck's output is kept, in bytes from its end.
-	maxSaid = 400
-	poll    = 100 * time.Millisecond
+	// maxFsckOutput is how much of fsck's output is kept, in bytes from its end.
+	maxFsckOutput      = 400
+	devicePollInterval = 100 * time.Millisecond
 )
 
-// checkable are the types that have a check which repairs by itself. fsck.xfs and fsck.btrfs do nothing, by design.
-var checkable = []string{"ext2", "ext3", "ext4"}
+// preenableTypes are the types that have a check which repairs by itself. fsck.xfs and fsck.btrfs do nothing, by design.
+var preenableTypes = []string{"ext2", "ext3", "ext4"}
 
 // CheckFsck says in one sentence why a policy cannot be used for a type; nil if it can.
-func CheckFsck(policy, kind string) error {
+func CheckFsck(policy, fsType string) error {
 	switch {
 	case policy == "" || policy == FsckOff:
 	case policy != FsckPreen:
 		return clusterfile.Invalid("use off (the kernel replays the journal) or preen (fsck -p runs before each mount)",
 			"invalid fsck policy %.40q", policy)
-	case !slices.Contains(checkable, kind):
+	case !slices.Contains(preenableTypes, fsType):
 		return clusterfile.Invalid("remove 'fsck', because the kernel replays the journal, and repairs must be made manually",
-			"fsck preen supports only ext2, ext3 and ext4, not %s", kind)
+			"fsck preen supports only ext2, ext3 and ext4, not %s", fsType)
 	}
 	return nil
 }
 
-// await waits for the device, for Options.DeviceWait at most, and no longer than half of the time that is left: the
+// waitForDevice waits for the device, for Options.DeviceWait at most, and no longer than half of the time that is left: the
 // next node may have it.
-func (f *Filesystem) await(ctx context.Context) (devno, string, error) {
+func (f *Filesystem) waitForDevice(ctx context.Context) (devno, string, error) {
 	wait := f.opt.DeviceWait
 	if end, ok := ctx.Deadline(); ok {
 		wait = min(wait, time.Until(end)/2)
@@ -71,20 +71,20 @@ func (f *Filesystem) await(ctx context.Context) (devno, string, error) {
 		select {
 		case <-ctx.Done():
 			return dev, node, err
-		case <-time.After(min(poll, max(time.Until(until), time.Millisecond))):
+		case <-time.After(min(devicePollInterval, max(time.Until(until), time.Millisecond))):
 		}
 	}
 }
 
-// repair runs the check that Options.Fsck asks for. It waits for the program even after its time is over: nothing is
+// runFsck runs the check that Options.Fsck asks for. It waits for the program even after its time is over: nothing is
 // mounted beside it.
-func (f *Filesystem) repair(ctx context.Context, node string) error {
+func (f *Filesystem) runFsck(ctx context.Context, node string) error {
 	if f.opt.Fsck != FsckPreen || f.flags&unix.MS_RDONLY != 0 {
 		return nil
 	}
-	f.lane.enter("fsck." + f.opt.Type)
+	f.ops.setStep("fsck." + f.opt.Type)
 	began := time.Now()
-	code, said, err := f.sys.Fsck(ctx, f.opt.Type, node)
+	code, output, err := f.sys.Fsck(ctx, f.opt.Type, node)
 	switch {
 	case ctx.Err() != nil:
 		return fmt.Errorf("fsck of %s timed out and was terminated after %s: increase start_timeout, "+
@@ -95,15 +95,15 @@ func (f *Filesystem) repair(ctx context.Context, node string) error {
 		return fmt.Errorf("cannot run fsck.%s: %w; install e2fsprogs, or set 'fsck: off'", f.opt.Type, err)
 	case code&^3 != 0: // 1 repaired, 2 repaired and a reboot is wanted, which is for / only (fsck(8))
 		return fmt.Errorf("fsck of %s found errors that it cannot repair automatically (exit %d: %s): "+
-			"run fsck manually while no node has the file system mounted", f.opt.Device, code, said)
+			"run fsck manually while no node has the file system mounted", f.opt.Device, code, output)
 	case code != 0:
-		f.log.Warn("fsck repaired the file system before it was mounted", "code", reason.FilesystemErrors, "said", said)
+		f.log.Warn("fsck repaired the file system before it was mounted", "code", reason.FilesystemErrors, "said", output)
 	}
 	return nil
 }
 
-func (*kernel) Fsck(ctx context.Context, kind, node string) (int, string, error) {
-	name := "fsck." + kind
+func (*kernel) Fsck(ctx context.Context, fsType, node string) (int, string, error) {
+	name := "fsck." + fsType
 	path, err := exec.LookPath(name)
 	if err != nil {
 		for _, dir := range []string{"/sbin", "/usr/sbin"} {
@@ -116,43 +116,43 @@ func (*kernel) Fsck(ctx context.Context, kind, node string) (int, string, error)
 	if err != nil {
 		return 0, "", err
 	}
-	said := &tail{}
+	output := &tailBuffer{}
 	p := launcher.Program{Path: path, Args: []string{path, "-p", node}, Env: []string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin", "LC_ALL=C"}}
-	code, err := launcher.Run(ctx, p, "", said, said)
-	return code, said.String(), err
+	code, err := launcher.Run(ctx, p, "", output, output)
+	return code, output.String(), err
 }
 
-// tail keeps the end of what is written to it.
-type tail struct{ b []byte }
+// tailBuffer keeps the end of what is written to it.
+type tailBuffer struct{ buf []byte }
 
-func (t *tail) Write(p []byte) (int, error) {
-	t.b = append(t.b, p...)
-	if over := len(t.b) - maxSaid; over > 0 {
-		t.b = slices.Clone(t.b[over:])
+func (t *tailBuffer) Write(p []byte) (int, error) {
+	t.buf = append(t.buf, p...)
+	if over := len(t.buf) - maxFsckOutput; over > 0 {
+		t.buf = slices.Clone(t.buf[over:])
 	}
 	return len(p), nil
 }
 
 // String is one printable line.
-func (t *tail) String() string {
+func (t *tailBuffer) String() string {
 	return strings.Join(strings.Fields(strings.Map(func(r rune) rune {
 		if r < ' ' || r > '~' {
 			return ' '
 		}
 		return r
-	}, string(bytes.ToValidUTF8(t.b, nil)))), " ")
+	}, string(bytes.ToValidUTF8(t.buf, nil)))), " ")
 }
 
 // MonitorDepth is a more thorough Monitor: from DepthWrite on, a block is written to the file system, synced and
 // removed again. A full file system is logged and is no failure: it would be as full on the next node.
 func (f *Filesystem) MonitorDepth(ctx context.Context, depth int) error {
-	ctx, cancel := probing(ctx)
+	ctx, cancel := withMonitorDeadline(ctx)
 	defer cancel()
-	return f.probes.run(ctx, "health check of "+f.opt.Mount, func(ctx context.Context) error {
+	return f.checks.run(ctx, "health check of "+f.opt.Mount, func(ctx context.Context) error {
 		if err := f.monitor(ctx); err != nil || depth < DepthWrite || f.flags&unix.MS_RDONLY != 0 {
 			return err
 		}
-		f.probes.enter("write and fsync(2)")
+		f.checks.setStep("write and fsync(2)")
 		err := f.sys.WriteTest(f.opt.Mount)
 		switch {
 		case errors.Is(err, unix.ENOSPC), errors.Is(err, unix.EDQUOT):
@@ -164,8 +164,8 @@ func (f *Filesystem) MonitorDepth(ctx context.Context, depth int) error {
 	})
 }
 
-// aligned is a block whose address is a multiple of its length, as O_DIRECT wants it.
-func aligned() []byte {
+// alignedBlock is a block whose address is a multiple of its length, as O_DIRECT wants it.
+func alignedBlock() []byte {
 	b := make([]byte, 2*blockLen)
 	skip := (blockLen - int(uintptr(unsafe.Pointer(&b[0]))%blockLen)) % blockLen
 	return b[skip : skip+blockLen]
@@ -180,7 +180,7 @@ func (*kernel) ReadTest(node string) error {
 		return err
 	}
 	defer unix.Close(fd)
-	if _, err := unix.Pread(fd, aligned(), 0); err != nil && !errors.Is(err, unix.EINVAL) {
+	if _, err := unix.Pread(fd, alignedBlock(), 0); err != nil && !errors.Is(err, unix.EINVAL) {
 		return err
 	}
 	return nil

@@ -9,25 +9,25 @@ import (
 	"github.com/picket-ha/picket/resources/kind"
 )
 
-// member is a file system of a group.
-type member struct {
+// groupFilesystem is a file system of a group.
+type groupFilesystem struct {
 	*kind.Member
 	*state.FilesystemResource
 }
 
-// firstTwo are the first two file systems with something in common, of two groups if there are two. That is enough to
+// conflictCandidates are the first two file systems with something in common, of two groups if there are two. That is enough to
 // find one that conflicts with a third, however many there are.
-type firstTwo []*member
+type conflictCandidates []*groupFilesystem
 
-func (u firstTwo) add(d *member) firstTwo {
+func (u conflictCandidates) add(d *groupFilesystem) conflictCandidates {
 	if len(u) == 0 || len(u) == 1 && u[0].Group != d.Group {
 		return append(u, d)
 	}
 	return u
 }
 
-// other returns one of another group, or else any.
-func (u firstTwo) other(g ids.Group) *member {
+// preferOtherGroup returns one of another group, or else any.
+func (u conflictCandidates) preferOtherGroup(g ids.Group) *groupFilesystem {
 	for _, d := range u {
 		if d.Group != g {
 			return d
@@ -39,34 +39,34 @@ func (u firstTwo) other(g ids.Group) *member {
 	return nil
 }
 
-// checkAll compares the file systems of all groups: one device is mounted once, and what lies inside another one is
+// checkConflicts compares the file systems of all groups: one device is mounted once, and what lies inside another one is
 // started after it, in the same group. Each is compared with those before it.
-func checkAll(f clusterfile.File, all []kind.Member) {
-	sole, shared := map[string]firstTwo{}, map[string]firstTwo{}
-	mounts, below := map[string]firstTwo{}, map[string]firstTwo{} // by mount point, and by each directory above one
+func checkConflicts(f clusterfile.File, all []kind.Member) {
+	exclusive, shared := map[string]conflictCandidates{}, map[string]conflictCandidates{}
+	mounts, below := map[string]conflictCandidates{}, map[string]conflictCandidates{} // by mount point, and by each directory above one
 	for i := range all {
-		a := &member{&all[i], all[i].Conf.Filesystem}
+		a := &groupFilesystem{&all[i], all[i].Conf.Filesystem}
 		claims := a.Conf.Claims()
-		var same, above *member
+		var same, above *groupFilesystem
 		for _, c := range claims {
 			if same == nil {
-				same = sole[c.What].other(a.Group)
+				same = exclusive[c.What].preferOtherGroup(a.Group)
 			}
 			if same == nil && !c.Shared {
-				same = shared[c.What].other(a.Group)
+				same = shared[c.What].preferOtherGroup(a.Group)
 			}
 		}
 		for dir := path.Dir(a.Mount); dir != "/" && above == nil; dir = path.Dir(dir) {
-			if b := mounts[dir].other(a.Group); b != nil && b.Group != a.Group {
+			if b := mounts[dir].preferOtherGroup(a.Group); b != nil && b.Group != a.Group {
 				above = b
 			}
 		}
-		checkAgainst(f, a, same, above, below[a.Mount].other(a.Group))
+		reportConflict(f, a, same, above, below[a.Mount].preferOtherGroup(a.Group))
 		for _, c := range claims {
 			if c.Shared {
 				shared[c.What] = shared[c.What].add(a)
 			} else {
-				sole[c.What] = sole[c.What].add(a)
+				exclusive[c.What] = exclusive[c.What].add(a)
 			}
 		}
 		mounts[a.Mount] = mounts[a.Mount].add(a)
@@ -76,9 +76,9 @@ func checkAll(f clusterfile.File, all []kind.Member) {
 	}
 }
 
-// checkAgainst refuses a file system that conflicts with one before it: that has the same device, is of another group
+// reportConflict refuses a file system that conflicts with one before it: that has the same device, is of another group
 // and contains it, or lies inside it.
-func checkAgainst(f clusterfile.File, a, same, above, inside *member) {
+func reportConflict(f clusterfile.File, a, same, above, inside *groupFilesystem) {
 	b := above
 	if b == nil && inside != nil && inside.Group != a.Group {
 		b = inside

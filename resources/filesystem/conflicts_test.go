@@ -9,10 +9,10 @@ import (
 )
 
 // However many file systems use one thing, another one is compared with few.
-func TestUsersAreFew(t *testing.T) {
-	var mounted firstTwo
+func TestConflictCandidatesAreBounded(t *testing.T) {
+	var mounted conflictCandidates
 	for i := range 5000 {
-		mounted = mounted.add(&member{Member: &kind.Member{Group: ids.Group(fmt.Sprint(i / 10))}})
+		mounted = mounted.add(&groupFilesystem{Member: &kind.Member{Group: ids.Group(fmt.Sprint(i / 10))}})
 	}
 	if len(mounted) != 2 {
 		t.Errorf("one is compared with %d", len(mounted))

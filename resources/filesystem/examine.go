@@ -20,7 +20,7 @@ var _ resources.Examiner = (*Filesystem)(nil)
 // device: another node may have it mounted. A mount point that is missing is made by the start.
 func (f *Filesystem) Examine(ctx context.Context) *resources.Obstacle {
 	found := make(chan *resources.Obstacle, 1)
-	go func() { found <- f.obstacle() }() // a dead disk may keep it
+	go func() { found <- f.findObstacle() }() // a dead disk may keep it
 	select {
 	case o := <-found:
 		return o
@@ -29,10 +29,10 @@ func (f *Filesystem) Examine(ctx context.Context) *resources.Obstacle {
 	}
 }
 
-func (f *Filesystem) obstacle() *resources.Obstacle {
+func (f *Filesystem) findObstacle() *resources.Obstacle {
 	if st, err := os.Stat(f.opt.Mount); err == nil {
-		if real, err := filepath.EvalSymlinks(f.opt.Mount); err == nil && real != f.opt.Mount {
-			return &resources.Obstacle{Text: f.astray(real), Sure: true}
+		if resolved, err := filepath.EvalSymlinks(f.opt.Mount); err == nil && resolved != f.opt.Mount {
+			return &resources.Obstacle{Text: f.symlinkMessage(resolved), Sure: true}
 		}
 		if !st.IsDir() {
 			return &resources.Obstacle{
@@ -41,13 +41,13 @@ func (f *Filesystem) obstacle() *resources.Obstacle {
 			}
 		}
 	}
-	if !knows(f.opt.Type) {
+	if !kernelSupportsType(f.opt.Type) {
 		return &resources.Obstacle{
 			Text: fmt.Sprintf("the kernel on this node does not support the file system type %s and has no module for it", f.opt.Type),
 			Sure: true,
 		}
 	}
-	if f.remote() {
+	if f.isRemote() {
 		return nil // whether the server answers now says little about the start
 	}
 	dev, _, err := f.sys.Device(devicePath(f.opt.Device))
@@ -57,14 +57,14 @@ func (f *Filesystem) obstacle() *resources.Obstacle {
 		if err != nil {
 			return nil // the start says so
 		}
-		if _, err = f.mounted(table); err != nil {
+		if _, err = f.currentDevice(table); err != nil {
 			return &resources.Obstacle{Text: err.Error(), Sure: true}
 		}
-		if o := f.unreservable(dev); o != nil {
+		if o := f.reservationObstacle(dev); o != nil {
 			return o
 		}
 		fstab, _ := os.ReadFile("/etc/fstab")
-		return f.atBoot(string(fstab))
+		return f.fstabObstacle(string(fstab))
 	case errors.Is(err, os.ErrNotExist):
 		return &resources.Obstacle{
 			Text: fmt.Sprintf(
@@ -79,9 +79,9 @@ func (f *Filesystem) obstacle() *resources.Obstacle {
 	return &resources.Obstacle{Text: fmt.Sprintf("cannot use device %s: %v", f.opt.Device, err), Sure: true}
 }
 
-// atBoot says that a line of fstab(5) mounts the device, or anything on the mount point, at each boot: also while
+// fstabObstacle says that a line of fstab(5) mounts the device, or anything on the mount point, at each boot: also while
 // another node has it.
-func (f *Filesystem) atBoot(fstab string) *resources.Obstacle {
+func (f *Filesystem) fstabObstacle(fstab string) *resources.Obstacle {
 	for line := range strings.Lines(fstab) {
 		w := strings.Fields(line)
 		if len(w) < 4 || strings.HasPrefix(w[0], "#") || slices.Contains(strings.Split(w[3], ","), "noauto") {
@@ -96,20 +96,20 @@ func (f *Filesystem) atBoot(fstab string) *resources.Obstacle {
 	return nil
 }
 
-func (f *Filesystem) astray(real string) string {
+func (f *Filesystem) symlinkMessage(resolved string) string {
 	return fmt.Sprintf("mount point %s resolves to %s through a symbolic link: use %s in the cluster configuration", f.opt.Mount,
-		real, real)
+		resolved, resolved)
 }
 
-// knows reports whether the kernel has a file system of a type, or a module for it (modprobe.d(5): alias fs-TYPE).
+// kernelSupportsType reports whether the kernel has a file system of a type, or a module for it (modprobe.d(5): alias fs-TYPE).
 // Where that cannot be told it does.
-func knows(kind string) bool {
+func kernelSupportsType(fsType string) bool {
 	text, err := os.ReadFile("/proc/filesystems")
 	if err != nil {
 		return true
 	}
 	for line := range strings.Lines(string(text)) {
-		if w := strings.Fields(line); len(w) > 0 && w[len(w)-1] == kind {
+		if w := strings.Fields(line); len(w) > 0 && w[len(w)-1] == fsType {
 			return true
 		}
 	}
@@ -118,5 +118,5 @@ func knows(kind string) bool {
 		return true
 	}
 	aliases, err := os.ReadFile("/lib/modules/" + unix.ByteSliceToString(u.Release[:]) + "/modules.alias")
-	return err != nil || strings.Contains(string(aliases), "alias fs-"+kind+" ")
+	return err != nil || strings.Contains(string(aliases), "alias fs-"+fsType+" ")
 }

@@ -19,79 +19,79 @@ import (
 	"github.com/picket-ha/picket/resources/reservation"
 )
 
-// fake is a machine with one disk, /dev/vdb, number 254:16.
-type fake struct {
-	mu       sync.Mutex
-	table    []mount
-	next     int
-	links    map[string]string // paths of devices to their nodes
-	devices  map[string]devno
-	inUse    map[string]bool // claimed by something that is not in the table
-	stacked  string
-	claim    deviceHead
-	place    place
-	mountErr error
-	holders  []holder // of everything
-	stubborn map[int]bool
-	signals  []string
-	synced   int
-	left     bool
-	hang     map[string]chan struct{} // calls that wait until the channel is closed
-	calls    []string
-	pins     []pin
-	unpinned []pin
-	groups   map[int]string // cgroups that may be killed, by pid
-	only     string         // the one mount point that the holders use; all where it is empty
-	spawn    bool           // a killed holder is followed by another
-	immortal int            // a process that not even SIGKILL ends
-	detached bool           // lazily: who starts anew finds nothing, and who has it keeps the disk
-	code     int            // what fsck ends with
-	checked  int
-	readErr  error
-	writeErr error
-	shown    string           // who else shows a server's file system
-	data     []string         // of each mount(2)
-	refuse   map[string]error // mounts whose data holds a word
-	alike    map[string][]device
-	names    []state.Claim
-	writes   func() uint64 // bytes written to the disk so far
-	twin     string
-	keys     *keys // what is registered with the disk; nil for one that knows no reservations
+// fakeSystem is a machine with one disk, /dev/vdb, number 254:16.
+type fakeSystem struct {
+	mu               sync.Mutex
+	table            []mount
+	lastID           int
+	links            map[string]string // paths of devices to their nodes
+	devices          map[string]devno
+	inUse            map[string]bool // claimed by something that is not in the table
+	stacked          string
+	head             deviceHead
+	mountPoint       mountPointInfo
+	mountErr         error
+	holders          []holder // of everything
+	ignoresSIGTERM   map[int]bool
+	signals          []string
+	synced           int
+	changedDir       bool
+	hang             map[string]chan struct{} // calls that wait until the channel is closed
+	calls            []string
+	kernelUses       []kernelUse
+	released         []kernelUse
+	cgroups          map[int]string // cgroups that may be killed, by pid
+	busyPoint        string         // the one mount point that the holders use; all where it is empty
+	respawn          bool           // a killed holder is followed by another
+	unkillablePID    int            // a process that not even SIGKILL ends
+	detached         bool           // lazily: who starts anew finds nothing, and who has it keeps the disk
+	fsckCode         int            // what fsck ends with
+	fsckRuns         int
+	readErr          error
+	writeErr         error
+	otherNamespace   string           // who else shows a server's file system
+	mountData        []string         // of each mount(2)
+	mountErrByOption map[string]error // mounts whose data holds a word
+	duplicates       map[string][]device
+	claims           []state.Claim
+	bytesWritten     func() uint64 // bytes written to the disk so far
+	identityWarning  string
+	reservations     *fakeReservations // what is registered with the disk; nil for one that knows no reservations
 }
 
 var vdb = devno{254, 16}
 
-func newFake() *fake {
+func newFakeSystem() *fakeSystem {
 	head := make([]byte, headLen)
 	binary.LittleEndian.PutUint16(head[extMagic:], 0xEF53)
-	f := &fake{
-		next:     100,
-		devices:  map[string]devno{"/dev/vdb": vdb, "/dev/vda": {254, 0}},
-		links:    map[string]string{},
-		inUse:    map[string]bool{},
-		claim:    deviceHead{head: head},
-		place:    place{path: "/webdata", empty: true},
-		stubborn: map[int]bool{},
-		hang:     map[string]chan struct{}{},
+	f := &fakeSystem{
+		lastID:         100,
+		devices:        map[string]devno{"/dev/vdb": vdb, "/dev/vda": {254, 0}},
+		links:          map[string]string{},
+		inUse:          map[string]bool{},
+		head:           deviceHead{data: head},
+		mountPoint:     mountPointInfo{path: "/webdata", empty: true},
+		ignoresSIGTERM: map[int]bool{},
+		hang:           map[string]chan struct{}{},
 	}
-	f.add("/dev/vda", "/")
+	f.addMount("/dev/vda", "/")
 	return f
 }
 
-// add mounts a node.
-func (f *fake) add(node, point string, opts ...string) *mount {
-	f.next++
+// addMount mounts a node.
+func (f *fakeSystem) addMount(node, point string, opts ...string) *mount {
+	f.lastID++
 	on := mount{}
 	for _, m := range f.table {
-		if within(point, m.point) && len(m.point) >= len(on.point) {
+		if isWithin(point, m.point) && len(m.point) >= len(on.point) {
 			on = m
 		}
 	}
-	f.table = append(f.table, mount{id: f.next, parent: on.id, dev: f.devices[node], root: "/", point: point, opts: []string{"rw"}, kind: "ext4", source: node, super: append([]string{"rw"}, opts...)})
+	f.table = append(f.table, mount{id: f.lastID, parent: on.id, dev: f.devices[node], root: "/", point: point, opts: []string{"rw"}, fsType: "ext4", source: node, superOpts: append([]string{"rw"}, opts...)})
 	return &f.table[len(f.table)-1]
 }
 
-func (f *fake) enter(call string) func() {
+func (f *fakeSystem) enter(call string) func() {
 	f.mu.Lock()
 	wait := f.hang[call]
 	f.calls = append(f.calls, call)
@@ -103,12 +103,12 @@ func (f *fake) enter(call string) func() {
 	return f.mu.Unlock
 }
 
-func (f *fake) Mounts() ([]mount, error) {
+func (f *fakeSystem) Mounts() ([]mount, error) {
 	defer f.enter("mounts")()
 	return slices.Clone(f.table), nil
 }
 
-func (f *fake) Device(path string) (devno, string, error) {
+func (f *fakeSystem) Device(path string) (devno, string, error) {
 	defer f.enter("device")()
 	if to := f.links[path]; to != "" {
 		path = to
@@ -119,59 +119,59 @@ func (f *fake) Device(path string) (devno, string, error) {
 	return devno{}, "", fmt.Errorf("%s does not exist on this node: %w", path, os.ErrNotExist)
 }
 
-func (f *fake) Alike(path string, dev devno) []device { return f.alike[path] }
+func (f *fakeSystem) Alike(path string, dev devno) []device { return f.duplicates[path] }
 
-func (f *fake) Names(devno) ([]state.Claim, string) { return f.names, "" }
+func (f *fakeSystem) Names(devno) ([]state.Claim, string) { return f.claims, "" }
 
-func (f *fake) Head(string) (deviceHead, error) { return f.claim, nil }
+func (f *fakeSystem) Head(string) (deviceHead, error) { return f.head, nil }
 
-func (f *fake) Place(string) (place, error) { return f.place, nil }
+func (f *fakeSystem) Place(string) (mountPointInfo, error) { return f.mountPoint, nil }
 
-func (f *fake) busy(node string) bool {
+func (f *fakeSystem) isBusy(node string) bool {
 	return f.inUse[node] || f.detached && len(f.holders) > 0 || slices.ContainsFunc(f.table, func(m mount) bool { return m.dev == f.devices[node] })
 }
 
-func (f *fake) Claim(node string) (deviceHead, error) {
+func (f *fakeSystem) Claim(node string) (deviceHead, error) {
 	defer f.enter("claim")()
-	if f.busy(node) {
+	if f.isBusy(node) {
 		return deviceHead{}, unix.EBUSY
 	}
-	return f.claim, nil
+	return f.head, nil
 }
 
-func (f *fake) InUse(node string) bool {
+func (f *fakeSystem) InUse(node string) bool {
 	defer f.enter("inuse")()
-	return f.busy(node)
+	return f.isBusy(node)
 }
 
-func (f *fake) Stacked(devno) string { return f.stacked }
-func (f *fake) Elsewhere(devno) (string, bool) {
-	if f.writes != nil {
+func (f *fakeSystem) Stacked(devno) string { return f.stacked }
+func (f *fakeSystem) Elsewhere(devno) (string, bool) {
+	if f.bytesWritten != nil {
 		return "nobody", false
 	}
 	return "mounted in the mount namespace of box, pid 77", true
 }
 
-func (f *fake) Written(devno, string) uint64 {
-	if f.writes == nil {
+func (f *fakeSystem) Written(devno, string) uint64 {
+	if f.bytesWritten == nil {
 		return 0
 	}
-	return f.writes()
+	return f.bytesWritten()
 }
 
-func (f *fake) Sent(string) uint64 { return f.Written(devno{}, "") }
+func (f *fakeSystem) Sent(string) uint64 { return f.Written(devno{}, "") }
 
-func (f *fake) Shown(devno) string { defer f.enter("shown")(); return f.shown }
+func (f *fakeSystem) Shown(devno) string { defer f.enter("shown")(); return f.otherNamespace }
 
-func (f *fake) Resolve(_ context.Context, server string) (netip.Addr, error) {
+func (f *fakeSystem) Resolve(_ context.Context, server string) (netip.Addr, error) {
 	defer f.enter("resolve")()
 	return netip.ParseAddr(server)
 }
 
-func (f *fake) Mount(node, point, kind string, flags uintptr, data string) error {
+func (f *fakeSystem) Mount(node, point, fsType string, flags uintptr, data string) error {
 	defer f.enter("mount")()
-	f.data = append(f.data, data)
-	for w, err := range f.refuse {
+	f.mountData = append(f.mountData, data)
+	for w, err := range f.mountErrByOption {
 		if strings.Contains(data, w) {
 			return err
 		}
@@ -179,11 +179,11 @@ func (f *fake) Mount(node, point, kind string, flags uintptr, data string) error
 	if f.mountErr != nil {
 		return f.mountErr
 	}
-	f.add(node, point).kind = kind
+	f.addMount(node, point).fsType = fsType
 	return nil
 }
 
-func (f *fake) Unmount(point string) error {
+func (f *fakeSystem) Unmount(point string) error {
 	defer f.enter("unmount " + point)()
 	i := len(f.table) - 1
 	for ; i >= 0 && f.table[i].point != point; i-- {
@@ -191,95 +191,95 @@ func (f *fake) Unmount(point string) error {
 	if i < 0 {
 		return unix.EINVAL
 	}
-	if len(f.holders)+len(f.pins) > 0 && (f.only == "" || f.only == point) || slices.ContainsFunc(f.table, func(m mount) bool { return m.point != point && within(m.point, point) }) {
+	if len(f.holders)+len(f.kernelUses) > 0 && (f.busyPoint == "" || f.busyPoint == point) || slices.ContainsFunc(f.table, func(m mount) bool { return m.point != point && isWithin(m.point, point) }) {
 		return unix.EBUSY
 	}
 	f.table = slices.Delete(f.table, i, i+1)
 	return nil
 }
 
-func (f *fake) Detach(point string) error {
+func (f *fakeSystem) Detach(point string) error {
 	defer f.enter("detach " + point)()
 	f.table = slices.DeleteFunc(f.table, func(m mount) bool { return m.point == point })
-	f.detached, f.spawn = true, false
+	f.detached, f.respawn = true, false
 	return nil
 }
 
-func (f *fake) Sync(string) error {
+func (f *fakeSystem) Sync(string) error {
 	defer f.enter("sync")()
 	f.synced++
 	return nil
 }
 
-func (f *fake) Probe(string) error {
+func (f *fakeSystem) Probe(string) error {
 	defer f.enter("probe")()
 	return nil
 }
 
-func (f *fake) Holders(context.Context, []string, []devno) ([]holder, error) {
+func (f *fakeSystem) Holders(context.Context, []string, []devno) ([]holder, error) {
 	defer f.enter("holders")()
 	return slices.Clone(f.holders), nil
 }
 
-func (f *fake) Signal(pid int, sig unix.Signal, _ []string, _ []devno) error {
+func (f *fakeSystem) Signal(pid int, sig unix.Signal, _ []string, _ []devno) error {
 	defer f.enter("signal")()
 	f.signals = append(f.signals, fmt.Sprintf("%d %s", pid, unix.SignalName(sig)))
-	if pid != f.immortal && (sig == unix.SIGKILL || !f.stubborn[pid]) {
+	if pid != f.unkillablePID && (sig == unix.SIGKILL || !f.ignoresSIGTERM[pid]) {
 		f.holders = slices.DeleteFunc(f.holders, func(h holder) bool { return h.pid == pid })
-		if f.spawn {
-			next := holder{pid: pid + 1, name: "again", how: "file"}
-			f.groups[next.pid] = f.groups[pid]
+		if f.respawn {
+			next := holder{pid: pid + 1, name: "again", usage: "file"}
+			f.cgroups[next.pid] = f.cgroups[pid]
 			f.holders = append(f.holders, next)
 		}
 	}
 	return nil
 }
 
-func (f *fake) KillGroup(pid int, _ []string, _ []devno) (string, error) {
+func (f *fakeSystem) KillGroup(pid int, _ []string, _ []devno) (string, error) {
 	defer f.enter("killgroup")()
-	g := f.groups[pid]
+	g := f.cgroups[pid]
 	if g == "" {
 		return "", errors.New("it is in no cgroup of its own")
 	}
-	f.holders = slices.DeleteFunc(f.holders, func(h holder) bool { return f.groups[h.pid] == g })
-	f.spawn = false
+	f.holders = slices.DeleteFunc(f.holders, func(h holder) bool { return f.cgroups[h.pid] == g })
+	f.respawn = false
 	return g, nil
 }
 
-func (f *fake) Pins([]string) []pin {
+func (f *fakeSystem) Pins([]string) []kernelUse {
 	defer f.enter("pins")()
-	return slices.Clone(f.pins)
+	return slices.Clone(f.kernelUses)
 }
 
-func (f *fake) Unpin(p pin) error {
+func (f *fakeSystem) Unpin(p kernelUse) error {
 	defer f.enter("unpin")()
 	if p.kind == "export" {
 		return errors.New("picket does not end it")
 	}
-	f.unpinned = append(f.unpinned, p)
-	f.pins = slices.DeleteFunc(f.pins, func(x pin) bool { return x == p })
+	f.released = append(f.released, p)
+	f.kernelUses = slices.DeleteFunc(f.kernelUses, func(x kernelUse) bool { return x == p })
 	return nil
 }
 
-func (f *fake) Fsck(ctx context.Context, _, _ string) (int, string, error) {
+func (f *fakeSystem) Fsck(ctx context.Context, _, _ string) (int, string, error) {
 	defer f.enter("fsck")()
-	f.checked++
-	return f.code, "said so", nil
+	f.fsckRuns++
+	return f.fsckCode, "said so", nil
 }
 
-func (f *fake) ReadTest(string) error  { defer f.enter("read")(); return f.readErr }
-func (f *fake) WriteTest(string) error { defer f.enter("write")(); return f.writeErr }
+func (f *fakeSystem) ReadTest(string) error  { defer f.enter("read")(); return f.readErr }
+func (f *fakeSystem) WriteTest(string) error { defer f.enter("write")(); return f.writeErr }
 
-// keys are the reservations of a disk with one path: whoever asks is this machine.
-type keys struct {
-	f            *fake
+// fakeReservations are the reservations of a disk with one path: whoever asks is this machine.
+type fakeReservations struct {
+	f            *fakeSystem
 	mine, others reservation.Key
-	forgets      bool
+	volatile     bool
 }
 
-func (k *keys) Name() string { return "sdb" }
+func (k *fakeReservations) Name() string { return "sdb" }
 
-func (k *keys) Register(old, now reservation.Key) error {
+func (k *fakeReservations) Register(old, now reservation.Key) error {
 	defer k.f.enter("register")()
 	if old != k.mine {
 		return reservation.ErrConflict
@@ -288,14 +288,14 @@ func (k *keys) Register(old, now reservation.Key) error {
 	return nil
 }
 
-func (k *keys) Preempt(_, _ reservation.Key) error {
+func (k *fakeReservations) Preempt(_, _ reservation.Key) error {
 	defer k.f.enter("preempt")()
 	k.others = 0
 	return nil
 }
-func (k *keys) Reserve(reservation.Key) error { return nil }
+func (k *fakeReservations) Reserve(reservation.Key) error { return nil }
 
-func (k *keys) Look() (l reservation.Look, err error) {
+func (k *fakeReservations) Look() (l reservation.Look, err error) {
 	for _, x := range []reservation.Key{k.mine, k.others} {
 		if x != 0 {
 			l.Keys, l.Holder = append(l.Keys, x), x
@@ -304,35 +304,35 @@ func (k *keys) Look() (l reservation.Look, err error) {
 	return l, nil
 }
 
-func (f *fake) Disks(devno) ([]reservation.Disk, error) {
-	if f.keys == nil {
+func (f *fakeSystem) Disks(devno) ([]reservation.Disk, error) {
+	if f.reservations == nil {
 		return nil, errors.New("vdb is no disk that can be reserved")
 	}
-	return []reservation.Disk{{Name: "sdb", Paths: []reservation.Path{f.keys}}}, nil
+	return []reservation.Disk{{Name: "sdb", Paths: []reservation.Path{f.reservations}}}, nil
 }
 
-func (f *fake) Reserves(d devno) (bool, error) {
+func (f *fakeSystem) Reserves(d devno) (bool, error) {
 	_, err := f.Disks(d)
-	return err == nil && !f.keys.forgets, err
+	return err == nil && !f.reservations.volatile, err
 }
 
-func (f *fake) Twin(devno) string { return f.twin }
+func (f *fakeSystem) Twin(devno) string { return f.identityWarning }
 
-func (f *fake) Leave() error {
+func (f *fakeSystem) Leave() error {
 	defer f.enter("leave")()
-	f.left = true
+	f.changedDir = true
 	f.holders = slices.DeleteFunc(f.holders, func(h holder) bool { return h.pid == os.Getpid() })
 	return nil
 }
 
-// webdata is the resource of most tests, on a fake.
-func webdata(t *testing.T, f *fake, change func(*Options)) *Filesystem {
+// newTestFilesystem is the resource of most tests, on a fake.
+func newTestFilesystem(t *testing.T, f *fakeSystem, change func(*Options)) *Filesystem {
 	t.Helper()
 	opt := Options{ID: "filesystem:/webdata", Mount: "/webdata", Device: "/dev/vdb", Type: "ext4"}
 	if change != nil {
 		change(&opt)
 	}
-	r, err := build(opt, f, newLane(), newLane())
+	r, err := newFilesystem(opt, f, newOpRunner(), newOpRunner())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -340,17 +340,17 @@ func webdata(t *testing.T, f *fake, change func(*Options)) *Filesystem {
 }
 
 // within gives a context of that time.
-func lasting(t *testing.T, d time.Duration) context.Context {
+func timeoutContext(t *testing.T, d time.Duration) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), d)
 	t.Cleanup(cancel)
 	return ctx
 }
 
-// patience bounds what is to succeed: a busy machine's disk may take seconds for an unmount.
-const patience = 30 * time.Second
+// testTimeout bounds what is to succeed: a busy machine's disk may take seconds for an unmount.
+const testTimeout = 30 * time.Second
 
-// blocked checks the error of a stop that cannot succeed and has the time d, which must be virtual.
-func blocked(t *testing.T, r *Filesystem, d time.Duration, words string) {
+// checkStopBlocked checks the error of a stop that cannot succeed and has the time d, which must be virtual.
+func checkStopBlocked(t *testing.T, r *Filesystem, d time.Duration, want string) {
 	t.Helper()
-	says(t, r.Stop(lasting(t, d)), words)
+	checkError(t, r.Stop(timeoutContext(t, d)), want)
 }

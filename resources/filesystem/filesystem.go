@@ -24,10 +24,10 @@ import (
 const (
 	// DefaultDeviceWait is Options.DeviceWait where that is 0.
 	DefaultDeviceWait = 3 * time.Second
-	// probeWait bounds the look at a mounted file system in a monitor without an earlier deadline.
-	probeWait = 5 * time.Second
-	// replyTime is the part of the time that is kept for the answer, an eighth of it at most.
-	replyTime = 100 * time.Millisecond
+	// defaultMonitorTimeout bounds the look at a mounted file system in a monitor without an earlier deadline.
+	defaultMonitorTimeout = 5 * time.Second
+	// replyMargin is the part of the time that is kept for the answer, an eighth of it at most.
+	replyMargin = 100 * time.Millisecond
 )
 
 // Options say what is mounted where.
@@ -76,23 +76,23 @@ type Filesystem struct {
 	log   *slog.Logger
 	sys   system
 
-	// lane lets one start or stop run at a time. A call that hangs in the kernel keeps it: nothing else is begun, even
+	// ops lets one start or stop run at a time. A call that hangs in the kernel keeps it: nothing else is begun, even
 	// after its caller has given up. A resource that replaces this one shares it (Again).
-	lane *lane
-	// probes does the same for checks of a mounted file system, so that one that hangs holds up no stop.
-	probes *lane
+	ops *opRunner
+	// checks does the same for checks of a mounted file system, so that one that hangs holds up no stop.
+	checks *opRunner
 
-	mu       sync.Mutex
-	refused  mount         // what was found on the mount point and is somebody else's, as long as it is there; guarded by mu
-	mounting mountedDevice // zero while nothing is mounted, or if an earlier process mounted it; guarded by mu
-	// unclaimed says that the log has not accepted the claim of what is mounted, and that this was logged; guarded by
+	mu      sync.Mutex
+	refused mount         // what was found on the mount point and is somebody else's, as long as it is there; guarded by mu
+	current mountedDevice // zero while nothing is mounted, or if an earlier process mounted it; guarded by mu
+	// claimWarningLogged says that the log has not accepted the claim of what is mounted, and that this was logged; guarded by
 	// mu
-	unclaimed bool
+	claimWarningLogged bool
 	// hold is what keeps others from the disk; nil without Reserve, and while nothing is mounted. Guarded by mu.
 	hold *reservation.Hold
-	// renamed are disks that a stop has unmounted under another name than the configured one, with the path to check
+	// renamedDisks are disks that a stop has unmounted under another name than the configured one, with the path to check
 	// them by. They have to be free before a stop is done, also the next one. Only the operation in the lane uses it.
-	renamed map[devno]string
+	renamedDisks map[devno]string
 }
 
 // It is no resources.HolderReporter: an error of Stop names who is in the way already, and another look at all processes,
@@ -103,19 +103,21 @@ var (
 )
 
 // New checks the options; nothing is touched yet.
-func New(opt Options) (*Filesystem, error) { return build(opt, &kernel{}, newLane(), newLane()) }
+func New(opt Options) (*Filesystem, error) {
+	return newFilesystem(opt, &kernel{}, newOpRunner(), newOpRunner())
+}
 
-// Again returns a resource with other options for the same id. An operation of the old one that hangs
+// WithOptions returns a resource with other options for the same id. An operation of the old one that hangs
 // in the kernel keeps the new one waiting too.
-func (f *Filesystem) Again(opt Options) (*Filesystem, error) {
-	next, err := build(opt, f.sys, f.lane, f.probes)
+func (f *Filesystem) WithOptions(opt Options) (*Filesystem, error) {
+	next, err := newFilesystem(opt, f.sys, f.ops, f.checks)
 	if err == nil && opt.Device == f.opt.Device && opt.Mount == f.opt.Mount {
-		next.mounting = f.getMounted()
+		next.current = f.getMounted()
 	}
 	return next, err
 }
 
-func build(opt Options, sys system, ops, probes *lane) (*Filesystem, error) {
+func newFilesystem(opt Options, sys system, ops, checks *opRunner) (*Filesystem, error) {
 	if opt.Logger == nil {
 		opt.Logger = slog.New(slog.DiscardHandler)
 	}
@@ -123,11 +125,11 @@ func build(opt Options, sys system, ops, probes *lane) (*Filesystem, error) {
 		opt.DeviceWait = DefaultDeviceWait
 	}
 	flags, data, err := ParseOptions(opt.Flags)
-	if err := errors.Join(CheckMount(opt.Mount), CheckDevice(opt.Device), CheckType(opt.Type), CheckFsck(opt.Fsck, opt.Type), CheckSource(opt.Device, opt.Type), checkReserve(opt), err); err != nil {
+	if err := errors.Join(CheckMount(opt.Mount), CheckDevice(opt.Device), CheckType(opt.Type), CheckFsck(opt.Fsck, opt.Type), CheckSource(opt.Device, opt.Type), checkReserveOption(opt), err); err != nil {
 		return nil, err
 	}
 	log := opt.Logger.With("resource", string(opt.ID), "mount", opt.Mount, "device", opt.Device)
-	return &Filesystem{opt: opt, flags: flags, data: data, log: log, sys: sys, lane: ops, probes: probes}, nil
+	return &Filesystem{opt: opt, flags: flags, data: data, log: log, sys: sys, ops: ops, checks: checks}, nil
 }
 
 // Describe names the resource: "file system /webdata (/dev/vdb, ext4)".
@@ -140,7 +142,7 @@ func (f *Filesystem) Describe() string {
 // right already is taken over; that is logged unless adopt is set. The kernel replays the journal of an ext file
 // system. The epoch is the key with which the disk is reserved, if it is.
 func (f *Filesystem) Start(ctx context.Context, epoch ids.Epoch, adopt bool) error {
-	return f.lane.run(ctx, "mount of "+f.opt.Device+" on "+f.opt.Mount, func(ctx context.Context) error { return f.start(ctx, epoch, adopt) })
+	return f.ops.run(ctx, "mount of "+f.opt.Device+" on "+f.opt.Mount, func(ctx context.Context) error { return f.start(ctx, epoch, adopt) })
 }
 
 // Stop unmounts what lies below the mount point, then the file system, then other views of it, and ends the processes
@@ -148,13 +150,13 @@ func (f *Filesystem) Start(ctx context.Context, epoch ids.Epoch, adopt bool) err
 // lazy unmount). It returns nil only when the mount table does not show the file system and nothing on this machine
 // uses the device. An error names what uses it, or says that the kernel still writes (resources.ErrAdvancing). Nothing
 // mounted is success.
-func (f *Filesystem) Stop(ctx context.Context) error { return f.unmount(ctx, f.stop) }
+func (f *Filesystem) Stop(ctx context.Context) error { return f.runStop(ctx, f.stop) }
 
-// unmount runs a stop in the lane, and marks an error if the stop makes progress.
-func (f *Filesystem) unmount(ctx context.Context, stop func(context.Context) error) error {
-	m := meter.Start(f.written, 1)
+// runStop runs a stop in the lane, and marks an error if the stop makes progress.
+func (f *Filesystem) runStop(ctx context.Context, stop func(context.Context) error) error {
+	m := meter.Start(f.bytesWritten, 1)
 	defer m.Close()
-	return f.advancing(ctx, f.lane.run(ctx, "unmount of "+f.opt.Mount, stop), m)
+	return f.markIfAdvancing(ctx, f.ops.run(ctx, "unmount of "+f.opt.Mount, stop), m)
 }
 
 // Monitor checks that the device is mounted at the mount point, that the kernel has not turned it read-only after an
@@ -162,21 +164,21 @@ func (f *Filesystem) unmount(ctx context.Context, stop func(context.Context) err
 // past the page cache.
 func (f *Filesystem) Monitor(ctx context.Context) error { return f.MonitorDepth(ctx, 0) }
 
-// probing gives a look at the file system an end where it has none.
-func probing(ctx context.Context) (context.Context, context.CancelFunc) {
+// withMonitorDeadline gives a look at the file system an end where it has none.
+func withMonitorDeadline(ctx context.Context) (context.Context, context.CancelFunc) {
 	if _, ok := ctx.Deadline(); ok {
 		return ctx, func() {}
 	}
-	return context.WithTimeout(ctx, probeWait)
+	return context.WithTimeout(ctx, defaultMonitorTimeout)
 }
 
 func (f *Filesystem) start(ctx context.Context, epoch ids.Epoch, adopt bool) error {
-	if f.remote() {
+	if f.isRemote() {
 		return f.startRemote(ctx, adopt)
 	}
 	f.setMounted(mountedDevice{})
-	f.renamed = nil
-	dev, node, err := f.await(ctx)
+	f.renamedDisks = nil
+	dev, node, err := f.waitForDevice(ctx)
 	if err != nil {
 		return fmt.Errorf("cannot use device %s: %w", f.opt.Device, err)
 	}
@@ -184,12 +186,12 @@ func (f *Filesystem) start(ctx context.Context, epoch ids.Epoch, adopt bool) err
 	if err != nil {
 		return err
 	}
-	d, err := f.pick(table, device{dev, node}, f.sys.Alike(devicePath(f.opt.Device), dev))
+	d, err := f.chooseDevice(table, device{dev, node}, f.sys.Alike(devicePath(f.opt.Device), dev))
 	if err != nil {
 		return err
 	}
-	if at := top(table, f.opt.Mount); at != nil {
-		return f.present(ctx, *at, d, epoch, adopt)
+	if at := topMount(table, f.opt.Mount); at != nil {
+		return f.adoptMount(ctx, *at, d, epoch, adopt)
 	}
 	if err := f.checkUnused(table, d); err != nil {
 		return err
@@ -197,48 +199,48 @@ func (f *Filesystem) start(ctx context.Context, epoch ids.Epoch, adopt bool) err
 	if err := f.prepareMountPoint(); err != nil {
 		return err
 	}
-	return f.mount(ctx, d, epoch)
+	return f.claimAndMount(ctx, d, epoch)
 }
 
 // checkUnused refuses a device that is mounted elsewhere, and a mount point with a mount below it.
 func (f *Filesystem) checkUnused(table []mount, d device) error {
 	for _, m := range table {
 		switch {
-		case m.of(d.dev):
+		case m.isOfDevice(d.dev):
 			return fmt.Errorf("device %s is already mounted on %s on this node: unmount it, and remove it from /etc/fstab",
 				f.opt.Device, m.point)
-		case within(m.point, f.opt.Mount):
+		case isWithin(m.point, f.opt.Mount):
 			return fmt.Errorf("%s is mounted below %s and would be hidden: unmount it first", m.point, f.opt.Mount)
 		}
 	}
 	return nil
 }
 
-// mount claims the device in the cluster, looks at it once more, since another node may have had it until then, and
+// claimAndMount claims the device in the cluster, looks at it once more, since another node may have had it until then, and
 // mounts it.
-func (f *Filesystem) mount(ctx context.Context, d device, epoch ids.Epoch) error {
-	head, err := f.examine(d.node)
+func (f *Filesystem) claimAndMount(ctx context.Context, d device, epoch ids.Epoch) error {
+	head, err := f.inspectDevice(d.node)
 	if err != nil {
 		return err
 	}
-	o := mountedDevice{d, f.names(d.dev, head)}
-	f.lane.enter("waiting for the Raft log")
-	if err := f.claim(ctx, o); err != nil {
+	o := mountedDevice{d, f.deviceClaims(d.dev, head)}
+	f.ops.setStep("waiting for the Raft log")
+	if err := f.claimInCluster(ctx, o); err != nil {
 		return fmt.Errorf("%s was not mounted: %w", f.opt.Device, err)
 	}
 	if err := f.reserve(ctx, d, epoch, false); err != nil {
 		return fmt.Errorf("%s was not mounted: %w", f.opt.Device, err)
 	}
-	if _, err := f.examine(d.node); err != nil {
+	if _, err := f.inspectDevice(d.node); err != nil {
 		return err
 	}
-	if err := f.repair(ctx, d.node); err != nil {
+	if err := f.runFsck(ctx, d.node); err != nil {
 		return err
 	}
 	if err := ctx.Err(); err != nil {
 		return fmt.Errorf("%s was not mounted: %w", f.opt.Device, err)
 	}
-	f.lane.enter("mount(2)")
+	f.ops.setStep("mount(2)")
 	if err := f.sys.Mount(d.node, f.opt.Mount, f.opt.Type, f.flags, f.data); err != nil {
 		return fmt.Errorf("mount of %s on %s as %s failed: %w%s", f.opt.Device, f.opt.Mount, f.opt.Type, err, mountHint(err))
 	}
@@ -247,25 +249,25 @@ func (f *Filesystem) mount(ctx context.Context, d device, epoch ids.Epoch) error
 	if err != nil {
 		return fmt.Errorf("cannot verify that %s is mounted: %w", f.opt.Mount, err)
 	}
-	return f.judge(table, d.dev)
+	return f.verifyMount(table, d.dev)
 }
 
-// present decides about what is on the mount point already.
-func (f *Filesystem) present(ctx context.Context, at mount, d device, epoch ids.Epoch, adopt bool) error {
-	if !at.of(d.dev) || f.isRefused(at) {
+// adoptMount decides about what is on the mount point already.
+func (f *Filesystem) adoptMount(ctx context.Context, at mount, d device, epoch ids.Epoch, adopt bool) error {
+	if !at.isOfDevice(d.dev) || f.isRefused(at) {
 		f.setRefused(at)
 		return fmt.Errorf("%s is already mounted on %s on this node: unmount it, or correct the mount point in the cluster configuration",
 			at.source, f.opt.Mount)
 	}
-	if err := f.judge([]mount{at}, d.dev); err != nil {
+	if err := f.verifyMount([]mount{at}, d.dev); err != nil {
 		return err
 	}
 	head, err := f.sys.Head(d.node)
 	if err != nil {
 		return fmt.Errorf("cannot read device %s of %s: %w; see dmesg", d.node, f.opt.Mount, err)
 	}
-	o := mountedDevice{d, f.names(d.dev, head)}
-	if err := f.claim(ctx, o); err != nil {
+	o := mountedDevice{d, f.deviceClaims(d.dev, head)}
+	if err := f.claimInCluster(ctx, o); err != nil {
 		return fmt.Errorf("%s is already mounted on %s, but the disk could not be claimed for this group: %w", f.opt.Device, f.opt.Mount, err)
 	}
 	if err := f.reserve(ctx, d, epoch, true); err != nil {
@@ -286,8 +288,8 @@ func (f *Filesystem) prepareMountPoint() error {
 	case err != nil:
 		return fmt.Errorf("cannot use mount point %s: %w", f.opt.Mount, err)
 	case p.path != f.opt.Mount:
-		return errors.New(f.astray(p.path))
-	case p.made:
+		return errors.New(f.symlinkMessage(p.path))
+	case p.created:
 		f.log.Info("created the missing mount point")
 	case !p.empty:
 		f.log.Warn("the mount point is not empty; its contents are hidden while the file system is mounted",
@@ -296,47 +298,47 @@ func (f *Filesystem) prepareMountPoint() error {
 	return nil
 }
 
-// examine claims the device for a moment, which fails while anything on this machine has it, and looks
+// inspectDevice claims the device for a moment, which fails while anything on this machine has it, and looks
 // at what is on it.
-func (f *Filesystem) examine(node string) (deviceHead, error) {
-	f.lane.enter("open(2) of the device")
-	c, err := f.sys.Claim(node)
+func (f *Filesystem) inspectDevice(node string) (deviceHead, error) {
+	f.ops.setStep("open(2) of the device")
+	head, err := f.sys.Claim(node)
 	switch {
 	case errors.Is(err, unix.EBUSY):
-		return c, fmt.Errorf("device %s is in use on this node by a RAID, LVM or multipath device, by fsck, "+
+		return head, fmt.Errorf("device %s is in use on this node by a RAID, LVM or multipath device, by fsck, "+
 			"or in another mount namespace: release the device first", f.opt.Device)
 	case err != nil:
-		return c, fmt.Errorf("cannot read device %s: %w", f.opt.Device, err)
-	case c.readOnly && f.flags&unix.MS_RDONLY == 0:
-		return c, fmt.Errorf("device %s is write-protected: make it writable, or mount it with the option ro", f.opt.Device)
+		return head, fmt.Errorf("cannot read device %s: %w", f.opt.Device, err)
+	case head.readOnly && f.flags&unix.MS_RDONLY == 0:
+		return head, fmt.Errorf("device %s is write-protected: make it writable, or mount it with the option ro", f.opt.Device)
 	}
-	found := c.contents()
+	found := head.fsType()
 	switch {
 	case strings.HasPrefix(f.opt.Type, "ext") && found != "ext", f.opt.Type == "xfs" && found != "xfs", f.opt.Type == "btrfs" && found != "btrfs":
-		return c, fmt.Errorf("device %s contains no %s file system%s: check 'device' and 'type' in the cluster configuration",
+		return head, fmt.Errorf("device %s contains no %s file system%s: check 'device' and 'type' in the cluster configuration",
 			f.opt.Device, f.opt.Type, map[bool]string{true: " (found " + found + ")"}[found != ""])
-	case c.spread():
-		return c, fmt.Errorf("the btrfs file system on %s spans several devices, and picket can ensure exclusive access to only "+
+	case head.isMultiDevice():
+		return head, fmt.Errorf("the btrfs file system on %s spans several devices, and picket can ensure exclusive access to only "+
 			"one: use a single device, which may be a RAID volume", f.opt.Device)
-	case c.damaged():
+	case head.hasRecordedErrors():
 		f.log.Warn("the kernel has recorded errors in this file system; unmount it on every node and run fsck soon",
 			"code", reason.FilesystemErrors)
 	}
-	return c, nil
+	return head, nil
 }
 
-// judge says what is wrong with the file system as the table shows it.
-func (f *Filesystem) judge(table []mount, dev devno) error {
-	at := top(table, f.opt.Mount)
+// verifyMount says what is wrong with the file system as the table shows it.
+func (f *Filesystem) verifyMount(table []mount, dev devno) error {
+	at := topMount(table, f.opt.Mount)
 	switch {
 	case at == nil:
 		return fmt.Errorf("%s is not mounted", f.opt.Mount)
-	case !at.of(dev):
+	case !at.isOfDevice(dev):
 		return fmt.Errorf("%s is mounted instead of %s on %s", at.source, f.opt.Device, f.opt.Mount)
 	case at.root != "/" && at.dev.major != 0:
 		return fmt.Errorf("only the directory %s of %s is mounted on %s", at.root, f.opt.Device, f.opt.Mount)
 	}
-	t := at.trouble()
+	t := at.unwritableOption()
 	if t == "shutdown" || t != "" && f.flags&unix.MS_RDONLY == 0 {
 		return fmt.Errorf("%s is no longer writable (%s in the mount table), which usually follows a disk or file system error: "+
 			"see dmesg, and run fsck while no node has it mounted", f.opt.Mount, t)
@@ -345,33 +347,33 @@ func (f *Filesystem) judge(table []mount, dev devno) error {
 }
 
 func (f *Filesystem) monitor(ctx context.Context) error {
-	if f.remote() {
+	if f.isRemote() {
 		return f.monitorRemote(ctx)
 	}
 	table, err := f.sys.Mounts()
 	if err != nil {
 		return err
 	}
-	d, err := f.mounted(table)
+	d, err := f.currentDevice(table)
 	if err != nil {
 		return fmt.Errorf("device %s has disappeared: %w", f.opt.Device, err)
 	}
-	if err := f.judge(table, d.dev); err != nil {
+	if err := f.verifyMount(table, d.dev); err != nil {
 		return err
 	}
-	f.probes.enter("statfs(2)")
+	f.checks.setStep("statfs(2)")
 	if err := f.sys.Probe(f.opt.Mount); err != nil {
 		return fmt.Errorf("%s does not respond: %w", f.opt.Mount, err)
 	}
-	f.probes.enter("read(2) of the device")
+	f.checks.setStep("read(2) of the device")
 	if err := f.sys.ReadTest(d.node); err != nil {
 		return fmt.Errorf("cannot read device %s of %s: %w; see dmesg", f.opt.Device, f.opt.Mount, err)
 	}
-	f.claimAgain(ctx)
+	f.refreshClaim(ctx)
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	return f.reserved(ctx)
+	return f.checkReservation(ctx)
 }
 
 func (f *Filesystem) setRefused(m mount) {
@@ -384,7 +386,7 @@ func (f *Filesystem) setRefused(m mount) {
 func (f *Filesystem) isRefused(m mount) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.refused.id != 0 && f.refused.id == m.id && f.refused.number() == m.number()
+	return f.refused.id != 0 && f.refused.id == m.id && f.refused.deviceNumber() == m.deviceNumber()
 }
 
 // mountHint says what an error of mount(2) means for a block device, where that is not plain.
@@ -408,66 +410,66 @@ func mountHint(err error) string {
 	return ""
 }
 
-// lane runs one operation at a time, each in a goroutine of its own that may outlive its caller: a system call on a
+// opRunner runs one operation at a time, each in a goroutine of its own that may outlive its caller: a system call on a
 // dead disk cannot be interrupted.
-type lane struct {
-	turn chan struct{}
-	mu   sync.Mutex
-	what string // the operation that runs
-	at   string // the system call that it is in
-	// since is when that call began.
-	since time.Time
+type opRunner struct {
+	sem       chan struct{}
+	mu        sync.Mutex
+	operation string // the operation that runs
+	step      string // the system call that it is in
+	// stepStart is when that call began.
+	stepStart time.Time
 }
 
-func newLane() *lane { return &lane{turn: make(chan struct{}, 1)} }
+func newOpRunner() *opRunner { return &opRunner{sem: make(chan struct{}, 1)} }
 
 // run calls op when the lane is free. op gets a little less time than the caller has, so that it can say itself what
 // held it up.
-func (l *lane) run(ctx context.Context, what string, op func(context.Context) error) error {
+func (l *opRunner) run(ctx context.Context, operation string, op func(context.Context) error) error {
 	select {
-	case l.turn <- struct{}{}:
+	case l.sem <- struct{}{}:
 	case <-ctx.Done():
-		return fmt.Errorf("an earlier %s, so no new operation was started", l.hangs())
+		return fmt.Errorf("an earlier %s, so no new operation was started", l.describeBlocked())
 	}
 	l.mu.Lock()
-	l.what, l.at = what, "inspecting the device"
+	l.operation, l.step = operation, "inspecting the device"
 	l.mu.Unlock()
-	within, cancel := ctx, context.CancelFunc(func() {})
+	opCtx, cancel := ctx, context.CancelFunc(func() {})
 	if end, ok := ctx.Deadline(); ok {
-		within, cancel = context.WithDeadline(ctx, end.Add(-min(replyTime, time.Until(end)/8)))
+		opCtx, cancel = context.WithDeadline(ctx, end.Add(-min(replyMargin, time.Until(end)/8)))
 	}
 	done := make(chan error, 1)
 	go func() {
 		defer cancel()
-		err := op(within)
-		<-l.turn
+		err := op(opCtx)
+		<-l.sem
 		done <- err
 	}()
 	select {
 	case err := <-done:
 		return err
 	case <-ctx.Done():
-		return fmt.Errorf("the %s: the disk is slow or does not respond", l.hangs())
+		return fmt.Errorf("the %s: the disk is slow or does not respond", l.describeBlocked())
 	}
 }
 
-// enter notes the next system call.
-func (l *lane) enter(call string) {
+// setStep notes the next system call.
+func (l *opRunner) setStep(step string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.at, l.since = call, time.Now()
+	l.step, l.stepStart = step, time.Now()
 }
 
-// writes reports whether the lane is in a call that writes data from memory to the disk: one that is refused returns at
+// isFlushing reports whether the lane is in a call that writes data from memory to the disk: one that is refused returns at
 // once.
-func (l *lane) writes() bool {
+func (l *opRunner) isFlushing() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return (l.at == callUnmount || l.at == callSync) && time.Since(l.since) > replyTime
+	return (l.step == stepUnmount || l.step == stepSync) && time.Since(l.stepStart) > replyMargin
 }
 
-func (l *lane) hangs() string {
+func (l *opRunner) describeBlocked() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.what + " is blocked in the kernel (" + l.at + ")"
+	return l.operation + " is blocked in the kernel (" + l.step + ")"
 }

@@ -8,14 +8,14 @@ import (
 
 // FuzzDisk: what is read of a disk before it is mounted.
 func FuzzDisk(f *testing.F) {
-	f.Add(newFake().claim.head)
+	f.Add(newFakeSystem().head.data)
 	f.Add([]byte("XFSB"))
 	f.Add(make([]byte, extMagic+1))
 	f.Add(append(make([]byte, btrfsMagic), "_BHRfS_M"...))
 	f.Fuzz(func(t *testing.T, head []byte) {
-		c := deviceHead{head: head}
-		if kind := c.contents(); kind != "" && kind != "ext" && kind != "xfs" && kind != "btrfs" || c.spread() && kind != "btrfs" || c.damaged() && kind != "ext" {
-			t.Errorf("%q, damaged %v", kind, c.damaged())
+		c := deviceHead{data: head}
+		if fsType := c.fsType(); fsType != "" && fsType != "ext" && fsType != "xfs" && fsType != "btrfs" || c.isMultiDevice() && fsType != "btrfs" || c.hasRecordedErrors() && fsType != "ext" {
+			t.Errorf("%q, damaged %v", fsType, c.hasRecordedErrors())
 		}
 	})
 }
@@ -34,9 +34,9 @@ func FuzzMountTable(f *testing.F) {
 		if err != nil || len(byID) < len(table) { // the kernel gives each id once
 			return
 		}
-		d := takeDown(table, "/webdata", vdb, func(m mount) bool { return m.id == foreign })
+		d := planUnmount(table, "/webdata", vdb, func(m mount) bool { return m.id == foreign })
 		ours := func(m mount) bool { // of the disk, on the mount point, or standing on one of ours
-			return m.of(vdb) || m.point == "/webdata" && m.id != foreign ||
+			return m.isOfDevice(vdb) || m.point == "/webdata" && m.id != foreign ||
 				slices.ContainsFunc(table, func(x mount) bool { return x.point == "/webdata" && x.id != foreign && x.dev == m.dev }) ||
 				slices.ContainsFunc(d.ours, func(x mount) bool { return x.id == m.parent })
 		}
@@ -57,12 +57,12 @@ func FuzzPins(f *testing.F) {
 	f.Add("/webdata/swap file 1 0 -3\n/a\\040b file 1 0 -2\n")
 	f.Add("# Version 1.1\n/webdata/pub\t*(ro)\n")
 	f.Fuzz(func(t *testing.T, text string) {
-		for _, p := range append(swapFiles(text, []string{"/webdata"}), exports(text, []string{"/webdata"})...) {
-			if !within(p.what, "/webdata") {
+		for _, p := range append(parseSwapFiles(text, []string{"/webdata"}), parseExports(text, []string{"/webdata"})...) {
+			if !isWithin(p.name, "/webdata") {
 				t.Errorf("%v", p)
 			}
 		}
-		if g := cgroupOf(text); killable(g, "/picket.service", "/init.scope") == "" && (g == "/" || strings.Contains(g, "/../")) {
+		if g := parseCgroup(text); cgroupProtectionReason(g, "/picket.service", "/init.scope") == "" && (g == "/" || strings.Contains(g, "/../")) {
 			t.Errorf("%q would be killed", g)
 		}
 	})

@@ -11,40 +11,40 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// search is what to look for in a process.
-type search struct {
-	points  []string
-	covered map[string]devno // the file system in which a mount point lies, by the point
-	devs    []devno
-	ns      string          // mount namespace of this process
-	sockets map[string]bool // inodes of unix sockets bound below the mount points
+// holderSearch is what to look for in a process.
+type holderSearch struct {
+	points         []string
+	coveredDevs    map[string]devno // the file system in which a mount point lies, by the point
+	devs           []devno
+	mountNamespace string          // mount namespace of this process
+	socketInodes   map[string]bool // inodes of unix sockets bound below the mount points
 }
 
-func newSearch(points []string, devs []devno) *search {
-	s := &search{points: points, covered: map[string]devno{}, devs: devs, sockets: map[string]bool{}}
+func newHolderSearch(points []string, devs []devno) *holderSearch {
+	s := &holderSearch{points: points, coveredDevs: map[string]devno{}, devs: devs, socketInodes: map[string]bool{}}
 	if table, err := (&kernel{}).Mounts(); err == nil {
-		s.points = slices.DeleteFunc(slices.Clone(points), func(p string) bool { return top(table, p) == nil })
+		s.points = slices.DeleteFunc(slices.Clone(points), func(p string) bool { return topMount(table, p) == nil })
 		for _, p := range s.points {
-			if on := beneath(table, p); on != nil && on.dev != top(table, p).dev {
-				s.covered[p] = on.dev
+			if on := enclosingMount(table, p); on != nil && on.dev != topMount(table, p).dev {
+				s.coveredDevs[p] = on.dev
 			}
 		}
 	}
-	s.ns, _ = os.Readlink("/proc/self/ns/mnt")
+	s.mountNamespace, _ = os.Readlink("/proc/self/ns/mnt")
 	if f, err := os.Open("/proc/net/unix"); err == nil {
 		defer f.Close()
 		for sc := bufio.NewScanner(f); sc.Scan(); {
 			// Num RefCount Protocol Flags Type St Inode Path
-			if w := strings.Fields(sc.Text()); len(w) >= 8 && s.below(w[7]) {
-				s.sockets[w[6]] = true
+			if w := strings.Fields(sc.Text()); len(w) >= 8 && s.isUnderMountPoint(w[7]) {
+				s.socketInodes[w[6]] = true
 			}
 		}
 	}
 	return s
 }
 
-// processes lists the ids of all processes that are seen from here.
-func processes() []int {
+// listPIDs lists the ids of all processes that are seen from here.
+func listPIDs() []int {
 	list, _ := os.ReadDir("/proc")
 	var out []int
 	for _, e := range list {
@@ -55,7 +55,7 @@ func processes() []int {
 	return out
 }
 
-func command(pid int) string {
+func processName(pid int) string {
 	b, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/comm")
 	if err != nil {
 		return "a process"
@@ -63,34 +63,34 @@ func command(pid int) string {
 	return strings.TrimSpace(string(b))
 }
 
-func (s *search) below(path string) bool {
-	return slices.ContainsFunc(s.points, func(p string) bool { return within(path, p) })
+func (s *holderSearch) isUnderMountPoint(path string) bool {
+	return slices.ContainsFunc(s.points, func(p string) bool { return isWithin(path, p) })
 }
 
-// has reports whether a file of that path and file system is on the mounts. A file in the directory that became a mount
+// containsFile reports whether a file of that path and file system is on the mounts. A file in the directory that became a mount
 // point has the same path, and is hidden by the mount.
-func (s *search) has(path string, dev devno) bool {
-	at := ""
+func (s *holderSearch) containsFile(path string, dev devno) bool {
+	innermost := ""
 	for _, p := range s.points {
-		if within(path, p) && len(p) > len(at) {
-			at = p
+		if isWithin(path, p) && len(p) > len(innermost) {
+			innermost = p
 		}
 	}
-	hidden, ok := s.covered[at]
-	return at != "" && !(ok && hidden == dev)
+	hidden, ok := s.coveredDevs[innermost]
+	return innermost != "" && !(ok && hidden == dev)
 }
 
-// uses says how a process uses the mounts: cwd, root, exe, file, socket or map; empty if it does not. Paths mean
+// usageBy says how a process uses the mounts: cwd, root, exe, file, socket or map; empty if it does not. Paths mean
 // something in our own mount namespace only; numbers of file systems everywhere.
-func (s *search) uses(pid int) string {
+func (s *holderSearch) usageBy(pid int) string {
 	dir := "/proc/" + strconv.Itoa(pid)
 	ns, err := os.Readlink(dir + "/ns/mnt")
 	if err != nil { // a kernel thread has one too; it is gone, or another user's
 		return ""
 	}
-	same := ns == s.ns
+	sameNamespace := ns == s.mountNamespace
 	for _, l := range []string{"cwd", "root", "exe"} {
-		if s.link(dir+"/"+l, same) {
+		if s.linkPointsToMount(dir+"/"+l, sameNamespace) {
 			return l
 		}
 	}
@@ -98,37 +98,37 @@ func (s *search) uses(pid int) string {
 	for _, e := range fds {
 		l := filepath.Join(dir, "fd", e.Name())
 		if to, err := os.Readlink(l); err == nil && strings.HasPrefix(to, "socket:[") {
-			if s.sockets[strings.TrimSuffix(to[len("socket:["):], "]")] {
+			if s.socketInodes[strings.TrimSuffix(to[len("socket:["):], "]")] {
 				return "socket"
 			}
 			continue
 		}
-		if s.link(l, same) {
+		if s.linkPointsToMount(l, sameNamespace) {
 			return "file"
 		}
 	}
-	if s.mapped(dir+"/maps", same) {
+	if s.hasMappedFile(dir+"/maps", sameNamespace) {
 		return "map"
 	}
 	return ""
 }
 
-// link reports whether one of the links of /proc leads onto the mounts.
-func (s *search) link(l string, same bool) bool {
+// linkPointsToMount reports whether one of the links of /proc leads onto the mounts.
+func (s *holderSearch) linkPointsToMount(l string, sameNamespace bool) bool {
 	// The link may lead to a filer that is away, such as that of a third vote: it is not asked.
 	var st unix.Statx_t
 	err := unix.Statx(unix.AT_FDCWD, l, unix.AT_STATX_DONT_SYNC, 0, &st)
 	dev := devno{st.Dev_major, st.Dev_minor}
-	if same {
-		if to, gone := os.Readlink(l); gone == nil && s.has(to, dev) {
+	if sameNamespace {
+		if to, linkErr := os.Readlink(l); linkErr == nil && s.containsFile(to, dev) {
 			return true
 		}
 	}
 	return err == nil && slices.Contains(s.devs, dev)
 }
 
-// mapped reports whether a process has files of the mounts in its memory (proc_pid_maps(5)).
-func (s *search) mapped(maps string, same bool) bool {
+// hasMappedFile reports whether a process has files of the mounts in its memory (proc_pid_maps(5)).
+func (s *holderSearch) hasMappedFile(maps string, sameNamespace bool) bool {
 	f, err := os.Open(maps)
 	if err != nil {
 		return false
@@ -140,7 +140,7 @@ func (s *search) mapped(maps string, same bool) bool {
 			continue
 		}
 		dev, ok := parseDevno(w[3], 16)
-		if ok && slices.Contains(s.devs, dev) || same && s.has(w[5], dev) {
+		if ok && slices.Contains(s.devs, dev) || sameNamespace && s.containsFile(w[5], dev) {
 			return true
 		}
 	}

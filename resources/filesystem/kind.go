@@ -20,11 +20,11 @@ import (
 var Kind = kind.Kind{
 	Name:      "filesystem",
 	Keys:      []string{"device", "type", "options", "fsck", "device_wait", "reserve"},
-	Read:      read,
-	CheckAll:  checkAll,
-	Running:   here,
-	Exclusive: func(c state.ResourceConfig) bool { return !Remote(c.Filesystem.Type) },
-	Shared:    func(c state.ResourceConfig) bool { return Remote(c.Filesystem.Type) },
+	Read:      parseEntry,
+	CheckAll:  checkConflicts,
+	Running:   isMounted,
+	Exclusive: func(c state.ResourceConfig) bool { return !IsRemote(c.Filesystem.Type) },
+	Shared:    func(c state.ResourceConfig) bool { return IsRemote(c.Filesystem.Type) },
 	New: func(c state.ResourceConfig, on kind.Node) (resources.Resource, error) {
 		opt := Options{
 			ID:         c.ID,
@@ -47,17 +47,17 @@ var Kind = kind.Kind{
 			opt.GrantedUntil = on.GrantedUntil
 		}
 		if before, ok := on.Previous.(*Filesystem); ok { // a call of it that hangs in the kernel holds for both
-			return before.Again(opt)
+			return before.WithOptions(opt)
 		}
 		return New(opt)
 	},
 }
 
-// read reads the keys of a file system.
-func read(e *clusterfile.Entry, res *state.ResourceConfig) {
+// parseEntry reads the keys of a file system.
+func parseEntry(e *clusterfile.Entry, res *state.ResourceConfig) {
 	var fs state.FilesystemResource
 	var fsck, reserve clusterfile.Position
-	take := func(f clusterfile.Field, into *string, example string, check func(string) error) {
+	readText := func(f clusterfile.Field, into *string, example string, check func(string) error) {
 		s, ok := e.Text(f, f.Name, example)
 		if !ok {
 			return
@@ -65,25 +65,25 @@ func read(e *clusterfile.Entry, res *state.ResourceConfig) {
 		s = cleanPath(s)
 		if err := check(s); err != nil {
 			text, fix, _ := strings.Cut(err.Error(), ": ")
-			e.Fail(f.Val, cmp.Or(pathFix(f.Name, s, check), fix), "%s", text)
+			e.Fail(f.Val, cmp.Or(suggestPath(f.Name, s, check), fix), "%s", text)
 		}
 		*into = s
 	}
 	for f := range e.Own {
 		switch f.Name {
 		case "filesystem":
-			take(f, &fs.Mount, "the mount point, such as /webdata", CheckMount)
+			readText(f, &fs.Mount, "the mount point, such as /webdata", CheckMount)
 		case "device":
-			take(f, &fs.Device, "the block device, such as /dev/vdb or UUID=...", CheckDevice)
+			readText(f, &fs.Device, "the block device, such as /dev/vdb or UUID=...", CheckDevice)
 		case "type":
-			take(f, &fs.Type, "the file system type, such as ext4", CheckType)
+			readText(f, &fs.Type, "the file system type, such as ext4", CheckType)
 		case "options":
-			take(f, &fs.Options, "the options of mount(8), such as noatime,nodev", func(s string) error {
+			readText(f, &fs.Options, "the options of mount(8), such as noatime,nodev", func(s string) error {
 				_, _, err := ParseOptions(s)
 				return err
 			})
 		case "fsck":
-			take(f, &fs.Fsck, "off or preen", func(string) error { return nil })
+			readText(f, &fs.Fsck, "off or preen", func(string) error { return nil })
 			fsck = f.Pos()
 		case "device_wait":
 			fs.DeviceWait = e.Duration(f, "device_wait", DefaultDeviceWait, 100*time.Millisecond, 10*time.Minute)
@@ -118,8 +118,8 @@ func read(e *clusterfile.Entry, res *state.ResourceConfig) {
 // commonTypes are types that nobody means as the name of a mount point.
 var commonTypes = []string{"ext2", "ext3", "ext4", "xfs", "btrfs", "f2fs", "jfs", "vfat", "gfs2", "ocfs2", "nfs", "nfs4"}
 
-// KeyFor names the key that a value belongs to which is no mount point: "type" or "device"; "" for any other.
-func KeyFor(value string) string {
+// SuggestKey names the key that a value belongs to which is no mount point: "type" or "device"; "" for any other.
+func SuggestKey(value string) string {
 	switch {
 	case slices.Contains(commonTypes, value):
 		return "type"
@@ -141,9 +141,9 @@ func cleanPath(s string) string {
 	return s
 }
 
-// pathFix says how to write what is no mount point or no device, where the right one can be told; check judges it.
-func pathFix(key, s string, check func(string) error) string {
-	try := []string{strings.NewReplacer(`"`, "", "'", "").Replace(s)}
+// suggestPath says how to write what is no mount point or no device, where the right one can be told; check judges it.
+func suggestPath(key, s string, check func(string) error) string {
+	candidates := []string{strings.NewReplacer(`"`, "", "'", "").Replace(s)}
 	switch {
 	case key != "filesystem" && key != "device":
 		return ""
@@ -152,18 +152,18 @@ func pathFix(key, s string, check func(string) error) string {
 	}
 	switch key {
 	case "filesystem":
-		try = append(try, "/"+s)
+		candidates = append(candidates, "/"+s)
 	case "device":
 		for _, by := range []string{"PARTUUID", "PARTLABEL", "ID"} {
 			if v, ok := strings.CutPrefix(s, by+"="); ok {
-				try = append(try, "/dev/disk/by-"+strings.ToLower(by)+"/"+strings.Trim(v, `"'`))
+				candidates = append(candidates, "/dev/disk/by-"+strings.ToLower(by)+"/"+strings.Trim(v, `"'`))
 			}
 		}
 		if !strings.ContainsAny(s, ":=") && !strings.HasPrefix(s, "/") {
-			try = append(try, "/dev/"+s)
+			candidates = append(candidates, "/dev/"+s)
 		}
 	}
-	for _, t := range try {
+	for _, t := range candidates {
 		if t != s && check(t) == nil {
 			return "write " + t
 		}

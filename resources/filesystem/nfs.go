@@ -23,11 +23,11 @@ import (
 // nfsVersions are tried in this order where the options name none, as mount.nfs(8) does.
 var nfsVersions = []string{"4.2", "4.1", "4.0", "3"}
 
-// Remote reports whether a type lies on a server.
-func Remote(kind string) bool { return kind == "nfs" || kind == "nfs4" }
+// IsRemote reports whether a type lies on a server.
+func IsRemote(fsType string) bool { return fsType == "nfs" || fsType == "nfs4" }
 
-// export splits SERVER:/PATH, where SERVER is a name, an IPv4 address, or an IPv6 address in brackets.
-func export(d string) (server, path string, ok bool) {
+// parseExport splits SERVER:/PATH, where SERVER is a name, an IPv4 address, or an IPv6 address in brackets.
+func parseExport(d string) (server, path string, ok bool) {
 	if rest, is := strings.CutPrefix(d, "["); is {
 		server, path, ok = strings.Cut(rest, "]:")
 		a, err := netip.ParseAddr(server)
@@ -38,20 +38,20 @@ func export(d string) (server, path string, ok bool) {
 }
 
 // CheckSource says in one sentence why a device does not go with a type; nil if it does.
-func CheckSource(device, kind string) error {
-	_, _, is := export(device)
+func CheckSource(device, fsType string) error {
+	_, _, is := parseExport(device)
 	switch {
-	case Remote(kind) && !is:
+	case IsRemote(fsType) && !is:
 		return clusterfile.Invalid("write the device as 192.168.60.5:/export, or set 'type' to the file system on the disk",
-			"a file system of type %s requires a server export, but the device is %.80q", kind, device)
-	case !Remote(kind) && is:
+			"a file system of type %s requires a server export, but the device is %.80q", fsType, device)
+	case !IsRemote(fsType) && is:
 		return clusterfile.Invalid("set 'type: nfs', or specify a block device",
 			"device %.80q is an NFS export", device)
 	}
 	return nil
 }
 
-func (f *Filesystem) remote() bool { return Remote(f.opt.Type) }
+func (f *Filesystem) isRemote() bool { return IsRemote(f.opt.Type) }
 
 // startRemote mounts what a server exports.
 func (f *Filesystem) startRemote(ctx context.Context, adopt bool) error {
@@ -60,8 +60,8 @@ func (f *Filesystem) startRemote(ctx context.Context, adopt bool) error {
 	if err != nil {
 		return err
 	}
-	if at := top(table, f.opt.Mount); at != nil {
-		if !f.shows(*at) {
+	if at := topMount(table, f.opt.Mount); at != nil {
+		if !f.matchesExport(*at) {
 			f.setRefused(*at)
 			return fmt.Errorf("%s is already mounted on %s on this node: unmount it, "+
 				"or correct the mount point in the cluster configuration", at.source, f.opt.Mount)
@@ -70,9 +70,9 @@ func (f *Filesystem) startRemote(ctx context.Context, adopt bool) error {
 			f.log.Warn("the file system is already mounted and is now managed by picket; make sure that /etc/fstab does not mount it at boot",
 				"code", reason.ResourceAlreadyActive)
 		}
-		return f.judgeRemote(table)
+		return f.verifyRemoteMount(table)
 	}
-	if i := slices.IndexFunc(table, func(m mount) bool { return within(m.point, f.opt.Mount) }); i >= 0 {
+	if i := slices.IndexFunc(table, func(m mount) bool { return isWithin(m.point, f.opt.Mount) }); i >= 0 {
 		return fmt.Errorf("%s is mounted below %s and would be hidden: unmount it first", table[i].point, f.opt.Mount)
 	}
 	if err := f.prepareMountPoint(); err != nil {
@@ -84,20 +84,20 @@ func (f *Filesystem) startRemote(ctx context.Context, adopt bool) error {
 	if table, err = f.sys.Mounts(); err != nil {
 		return fmt.Errorf("cannot verify that %s is mounted: %w", f.opt.Mount, err)
 	}
-	return f.judgeRemote(table)
+	return f.verifyRemoteMount(table)
 }
 
 // mountRemote finds the server's address, which the kernel wants to be told (nfs(5)), and a version that both speak.
 func (f *Filesystem) mountRemote(ctx context.Context) error {
-	server, _, _ := export(f.opt.Device)
-	f.lane.enter("resolving " + server)
+	server, _, _ := parseExport(f.opt.Device)
+	f.ops.setStep("resolving " + server)
 	addr, err := f.sys.Resolve(ctx, server)
 	if err != nil {
 		return fmt.Errorf("cannot resolve the server %s of %s on this node: %w", server, f.opt.Device, err)
 	}
-	_, dir, _ := export(f.opt.Device)
+	_, dir, _ := parseExport(f.opt.Device)
 	claim := state.ClaimExport(addr.String(), dir, f.flags&unix.MS_RDONLY != 0)
-	if err := f.claim(ctx, mountedDevice{claims: []state.Claim{claim}}); err != nil {
+	if err := f.claimInCluster(ctx, mountedDevice{claims: []state.Claim{claim}}); err != nil {
 		return fmt.Errorf("%s was not mounted: %w", f.opt.Device, err)
 	}
 	data := strings.Trim(f.data+",addr="+addr.String(), ",")
@@ -119,19 +119,19 @@ func (f *Filesystem) mountRemote(ctx context.Context) error {
 		if v != "" {
 			all += ",vers=" + v
 		}
-		f.lane.enter("mount(2)")
+		f.ops.setStep("mount(2)")
 		if err = f.sys.Mount(f.opt.Device, f.opt.Mount, "nfs", f.flags, all); !errors.Is(err, unix.EPROTONOSUPPORT) && !errors.Is(err, unix.EPROTOTYPE) {
 			break
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("mount of %s on %s failed: %w%s", f.opt.Device, f.opt.Mount, err, remoteHint(err))
+		return fmt.Errorf("mount of %s on %s failed: %w%s", f.opt.Device, f.opt.Mount, err, remoteMountHint(err))
 	}
 	return nil
 }
 
-// remoteHint says what an error of mount(2) means for a server's file system, where that is not plain.
-func remoteHint(err error) string {
+// remoteMountHint says what an error of mount(2) means for a server's file system, where that is not plain.
+func remoteMountHint(err error) string {
 	switch {
 	case errors.Is(err, unix.ENODEV):
 		return " (the kernel has no NFS client: run 'modprobe nfs')"
@@ -149,18 +149,20 @@ func remoteHint(err error) string {
 	return ""
 }
 
-// shows reports whether a mount is of our server and path.
-func (f *Filesystem) shows(m mount) bool { return Remote(m.kind) && m.source == f.opt.Device }
+// matchesExport reports whether a mount is of our server and path.
+func (f *Filesystem) matchesExport(m mount) bool {
+	return IsRemote(m.fsType) && m.source == f.opt.Device
+}
 
-// judgeRemote says what is wrong with the file system as the table shows it.
-func (f *Filesystem) judgeRemote(table []mount) error {
-	at := top(table, f.opt.Mount)
+// verifyRemoteMount says what is wrong with the file system as the table shows it.
+func (f *Filesystem) verifyRemoteMount(table []mount) error {
+	at := topMount(table, f.opt.Mount)
 	switch {
 	case at == nil:
 		return fmt.Errorf("%s is not mounted", f.opt.Mount)
-	case !f.shows(*at):
+	case !f.matchesExport(*at):
 		return fmt.Errorf("%s is mounted instead of %s on %s", at.source, f.opt.Device, f.opt.Mount)
-	case at.trouble() != "" && f.flags&unix.MS_RDONLY == 0:
+	case at.unwritableOption() != "" && f.flags&unix.MS_RDONLY == 0:
 		return fmt.Errorf("%s is mounted read-only: check exports(5) on the server", f.opt.Mount)
 	}
 	return nil
@@ -171,21 +173,21 @@ func (f *Filesystem) monitorRemote(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := f.judgeRemote(table); err != nil {
+	if err := f.verifyRemoteMount(table); err != nil {
 		return err
 	}
-	f.probes.enter("statfs(2)")
+	f.checks.setStep("statfs(2)")
 	if err := f.sys.Probe(f.opt.Mount); err != nil {
 		return fmt.Errorf("%s does not respond: %w", f.opt.Mount, err)
 	}
 	return ctx.Err()
 }
 
-// gone verifies that no other mount namespace of this machine (a container) still shows what a stop has unmounted: it
+// waitForOtherNamespaces verifies that no other mount namespace of this machine (a container) still shows what a stop has unmounted: it
 // would be written from here.
-func (f *Filesystem) gone(ctx context.Context, dev devno) error {
+func (f *Filesystem) waitForOtherNamespaces(ctx context.Context, dev devno) error {
 	for {
-		f.lane.enter("searching other mount namespaces")
+		f.ops.setStep("searching other mount namespaces")
 		who := f.sys.Shown(dev)
 		if who == "" {
 			return nil
@@ -193,7 +195,7 @@ func (f *Filesystem) gone(ctx context.Context, dev devno) error {
 		select {
 		case <-ctx.Done():
 			return fmt.Errorf("%s was unmounted here but is still %s: unmount it there", f.opt.Device, who)
-		case <-time.After(unmountPause):
+		case <-time.After(unmountRetryInterval):
 		}
 	}
 }

@@ -9,31 +9,31 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-func nas(o *Options) { o.Device, o.Type = "192.168.60.5:/export", "nfs" }
+func useNFS(o *Options) { o.Device, o.Type = "192.168.60.5:/export", "nfs" }
 
 // TestRemote: a server's file system is mounted by the newest version that both speak, with the server's address; it is
 // watched, and a stop is done when no other mount namespace shows it.
 func TestRemote(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake()
-		f.refuse = map[string]error{"vers=4.2": unix.EPROTONOSUPPORT}
-		r := webdata(t, f, func(o *Options) { nas(o); o.Flags = "noatime,soft" })
-		if err := r.Start(lasting(t, time.Second), 1, false); err != nil {
+		f := newFakeSystem()
+		f.mountErrByOption = map[string]error{"vers=4.2": unix.EPROTONOSUPPORT}
+		r := newTestFilesystem(t, f, func(o *Options) { useNFS(o); o.Flags = "noatime,soft" })
+		if err := r.Start(timeoutContext(t, time.Second), 1, false); err != nil {
 			t.Fatal(err)
 		}
-		if !slices.Equal(f.data, []string{"soft,addr=192.168.60.5,vers=4.2", "soft,addr=192.168.60.5,vers=4.1"}) {
-			t.Errorf("mount(2) was given %q", f.data)
+		if !slices.Equal(f.mountData, []string{"soft,addr=192.168.60.5,vers=4.2", "soft,addr=192.168.60.5,vers=4.1"}) {
+			t.Errorf("mount(2) was given %q", f.mountData)
 		}
-		says(t, r.Monitor(lasting(t, time.Second)), "")
-		says(t, r.Start(lasting(t, time.Second), 1, true), "") // another life of the daemon
-		f.shown = "mounted on /webdata in the mount namespace of box, pid 77"
-		blocked(t, r, 100*time.Millisecond, "namespace of box")
-		f.shown = ""
-		f.add("192.168.60.6:/export", "/webdata").kind = "nfs4"
-		says(t, r.Monitor(lasting(t, time.Second)), "192.168.60.6:/export is mounted instead of 192.168.60.5:/export")
-		says(t, r.Start(lasting(t, time.Second), 1, false), "192.168.60.6:/export is already mounted on /webdata")
-		says(t, r.Stop(lasting(t, time.Second)), "") // what a start refused was never ours
-		if top(f.table, "/webdata") == nil {
+		checkError(t, r.Monitor(timeoutContext(t, time.Second)), "")
+		checkError(t, r.Start(timeoutContext(t, time.Second), 1, true), "") // another life of the daemon
+		f.otherNamespace = "mounted on /webdata in the mount namespace of box, pid 77"
+		checkStopBlocked(t, r, 100*time.Millisecond, "namespace of box")
+		f.otherNamespace = ""
+		f.addMount("192.168.60.6:/export", "/webdata").fsType = "nfs4"
+		checkError(t, r.Monitor(timeoutContext(t, time.Second)), "192.168.60.6:/export is mounted instead of 192.168.60.5:/export")
+		checkError(t, r.Start(timeoutContext(t, time.Second), 1, false), "192.168.60.6:/export is already mounted on /webdata")
+		checkError(t, r.Stop(timeoutContext(t, time.Second)), "") // what a start refused was never ours
+		if topMount(f.table, "/webdata") == nil {
 			t.Error("somebody else's mount is gone")
 		}
 	})
@@ -42,14 +42,14 @@ func TestRemote(t *testing.T) {
 // TestRemoteVersion: a version in the options is the only one that is tried.
 func TestRemoteVersion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake()
-		f.refuse = map[string]error{"vers": unix.EPROTONOSUPPORT}
-		r := webdata(t, f, func(o *Options) { nas(o); o.Flags = "nfsvers=3,nolock" })
-		says(t, r.Start(lasting(t, time.Second), 1, false), "does not support the requested NFS version")
-		if !slices.Equal(f.data, []string{"nfsvers=3,nolock,addr=192.168.60.5"}) {
-			t.Errorf("mount(2) was given %q", f.data)
+		f := newFakeSystem()
+		f.mountErrByOption = map[string]error{"vers": unix.EPROTONOSUPPORT}
+		r := newTestFilesystem(t, f, func(o *Options) { useNFS(o); o.Flags = "nfsvers=3,nolock" })
+		checkError(t, r.Start(timeoutContext(t, time.Second), 1, false), "does not support the requested NFS version")
+		if !slices.Equal(f.mountData, []string{"nfsvers=3,nolock,addr=192.168.60.5"}) {
+			t.Errorf("mount(2) was given %q", f.mountData)
 		}
-		says(t, CheckSource("/dev/vdb", "nfs"), "requires a server export")
-		says(t, CheckSource("nas:/x", "ext4"), "is an NFS export")
+		checkError(t, CheckSource("/dev/vdb", "nfs"), "requires a server export")
+		checkError(t, CheckSource("nas:/x", "ext4"), "is an NFS export")
 	})
 }

@@ -14,23 +14,23 @@ const (
 	maxOptions = 1024 // bytes; the kernel takes a page less one
 )
 
-// flag is what one option word does to the flags of mount(2).
-type flag struct {
+// flagChange is what one option word does to the flags of mount(2).
+type flagChange struct {
 	set   uintptr
 	clear uintptr
 }
 
-const times = unix.MS_NOATIME | unix.MS_RELATIME | unix.MS_STRICTATIME
+const atimeFlags = unix.MS_NOATIME | unix.MS_RELATIME | unix.MS_STRICTATIME
 
-var flags = map[string]flag{
+var flagOptions = map[string]flagChange{
 	"defaults": {}, "rw": {clear: unix.MS_RDONLY}, "ro": {set: unix.MS_RDONLY},
 	"suid": {clear: unix.MS_NOSUID}, "nosuid": {set: unix.MS_NOSUID},
 	"dev": {clear: unix.MS_NODEV}, "nodev": {set: unix.MS_NODEV},
 	"exec": {clear: unix.MS_NOEXEC}, "noexec": {set: unix.MS_NOEXEC},
 	"async": {clear: unix.MS_SYNCHRONOUS}, "sync": {set: unix.MS_SYNCHRONOUS}, "dirsync": {set: unix.MS_DIRSYNC},
-	"atime": {clear: unix.MS_NOATIME}, "noatime": {set: unix.MS_NOATIME, clear: times},
-	"relatime": {set: unix.MS_RELATIME, clear: times}, "norelatime": {clear: unix.MS_RELATIME},
-	"strictatime": {set: unix.MS_STRICTATIME, clear: times}, "nostrictatime": {clear: unix.MS_STRICTATIME},
+	"atime": {clear: unix.MS_NOATIME}, "noatime": {set: unix.MS_NOATIME, clear: atimeFlags},
+	"relatime": {set: unix.MS_RELATIME, clear: atimeFlags}, "norelatime": {clear: unix.MS_RELATIME},
+	"strictatime": {set: unix.MS_STRICTATIME, clear: atimeFlags}, "nostrictatime": {clear: unix.MS_STRICTATIME},
 	"diratime": {clear: unix.MS_NODIRATIME}, "nodiratime": {set: unix.MS_NODIRATIME},
 	"lazytime": {set: unix.MS_LAZYTIME}, "nolazytime": {clear: unix.MS_LAZYTIME},
 	"symfollow": {clear: unix.MS_NOSYMFOLLOW}, "nosymfollow": {set: unix.MS_NOSYMFOLLOW},
@@ -38,29 +38,29 @@ var flags = map[string]flag{
 	"iversion": {set: unix.MS_I_VERSION}, "noiversion": {clear: unix.MS_I_VERSION},
 	"mand": {set: unix.MS_MANDLOCK}, "nomand": {clear: unix.MS_MANDLOCK},
 	// Who may mount it is nothing to picket; what mount(8) adds for them holds for root as well.
-	"user": {set: byAnybody}, "users": {set: byAnybody}, "owner": {set: bySome}, "group": {set: bySome},
+	"user": {set: userMountFlags}, "users": {set: userMountFlags}, "owner": {set: ownerMountFlags}, "group": {set: ownerMountFlags},
 }
 
 const (
-	bySome    = unix.MS_NOSUID | unix.MS_NODEV
-	byAnybody = bySome | unix.MS_NOEXEC
+	ownerMountFlags = unix.MS_NOSUID | unix.MS_NODEV
+	userMountFlags  = ownerMountFlags | unix.MS_NOEXEC
 )
 
-// fstab are words that mean something to mount(8), systemd or the boot, and nothing to a mount that
+// ignoredOptions are words that mean something to mount(8), systemd or the boot, and nothing to a mount that
 // picket does: they are taken and left out, so that a line of fstab(5) can be copied.
-var fstab = []string{"auto", "noauto", "_netdev", "nofail", "nouser", "nousers", "noowner", "nogroup", "bootwait",
+var ignoredOptions = []string{"auto", "noauto", "_netdev", "nofail", "nouser", "nousers", "noowner", "nogroup", "bootwait",
 	"nobootwait"}
 
-// refused are words that would not mount a device, or do so for somebody else.
-var refused = map[string]string{
+// rejectedOptions are words that would not mount a device, or do so for somebody else.
+var rejectedOptions = map[string]string{
 	"remount": "picket always creates a new mount", "bind": "picket mounts only devices", "rbind": "picket mounts only devices", "move": "picket mounts only devices",
 	"loop": "specify a block device", "offset": "specify a block device", "sizelimit": "specify a block device",
 	"X-mount.subdir": "picket mounts the whole file system, so use the path of the subdirectory instead",
 	"X-mount.idmap":  "picket does not support ID-mapped mounts; use 'ocf: heartbeat:Filesystem', which runs mount(8)",
-	"X-mount.owner":  ownerOnce, "X-mount.group": ownerOnce, "X-mount.mode": ownerOnce,
+	"X-mount.owner":  setOwnerAdvice, "X-mount.group": setOwnerAdvice, "X-mount.mode": setOwnerAdvice,
 }
 
-const ownerOnce = "mount the file system manually once and run chown(1) and chmod(1), whose changes are stored on the disk"
+const setOwnerAdvice = "mount the file system manually once and run chown(1) and chmod(1), whose changes are stored on the disk"
 
 // ParseOptions turns a comma-separated list of options in the words of mount(8) into the flags and the
 // data of mount(2). Words that it does not know go to the file system, as mount(8) does it. The error
@@ -76,20 +76,20 @@ func ParseOptions(s string) (mountFlags uintptr, data string, err error) {
 		return 0, "", nil
 	}
 	var rest []string
-	for _, w := range words(s) {
+	for _, w := range splitOptions(s) {
 		name, value, _ := strings.Cut(w, "=")
-		f, known := flags[w]
+		f, known := flagOptions[w]
 		switch {
-		case strings.Contains(w, `"`) && !labelled(name, value):
+		case strings.Contains(w, `"`) && !isQuotedSELinuxContext(name, value):
 			return 0, "", fmt.Errorf(
 				`mount option %q contains a quotation mark, which is allowed only in an SELinux context="...": remove the quotation mark`, w)
 		case w == "":
 			return 0, "", fmt.Errorf("the mount options %q contain an empty option: remove the extra comma", s)
-		case refused[name] != "":
-			return 0, "", fmt.Errorf("mount option %q cannot be used: %s", name, refused[name])
+		case rejectedOptions[name] != "":
+			return 0, "", fmt.Errorf("mount option %q cannot be used: %s", name, rejectedOptions[name])
 		case known:
 			mountFlags = mountFlags&^f.clear | f.set
-		case slices.Contains(fstab, w), strings.HasPrefix(w, "x-"), strings.HasPrefix(w, "X-"), name == "comment":
+		case slices.Contains(ignoredOptions, w), strings.HasPrefix(w, "x-"), strings.HasPrefix(w, "X-"), name == "comment":
 		default:
 			rest = append(rest, w)
 		}
@@ -97,8 +97,8 @@ func ParseOptions(s string) (mountFlags uintptr, data string, err error) {
 	return mountFlags, strings.Join(rest, ","), nil
 }
 
-// words splits options at their commas, but for those in quotation marks: a label of SELinux may hold some.
-func words(s string) []string {
+// splitOptions splits options at their commas, but for those in quotation marks: a label of SELinux may hold some.
+func splitOptions(s string) []string {
 	var out []string
 	from, quoted := 0, false
 	for i := range len(s) {
@@ -112,28 +112,28 @@ func words(s string) []string {
 	return append(out, s[from:])
 }
 
-// labelled reports whether a word is a label of SELinux in quotation marks, which the kernel takes off
+// isQuotedSELinuxContext reports whether a word is a label of SELinux in quotation marks, which the kernel takes off
 // (security/selinux).
-func labelled(name, value string) bool {
+func isQuotedSELinuxContext(name, value string) bool {
 	return strings.HasSuffix(name, "context") && len(value) > 2 && value[0] == '"' && value[len(value)-1] == '"' &&
 		strings.Count(value, `"`) == 2
 }
 
-// machineDirs are directories that a machine needs for itself: nothing is mounted over them.
-var machineDirs = []string{"/", "/bin", "/boot", "/dev", "/etc", "/home", "/lib", "/lib32", "/lib64", "/opt", "/proc", "/root", "/run", "/sbin", "/sys", "/tmp", "/usr", "/var"}
+// systemDirs are directories that a machine needs for itself: nothing is mounted over them.
+var systemDirs = []string{"/", "/bin", "/boot", "/dev", "/etc", "/home", "/lib", "/lib32", "/lib64", "/opt", "/proc", "/root", "/run", "/sbin", "/sys", "/tmp", "/usr", "/var"}
 
-// hidden are directories with all below them.
-var hidden = []string{"/boot", "/dev", "/etc", "/proc", "/run/picket", "/sys", "/var/lib/picket"}
+// systemTrees are directories with all below them.
+var systemTrees = []string{"/boot", "/dev", "/etc", "/proc", "/run/picket", "/sys", "/var/lib/picket"}
 
 // CheckMount says in one sentence why a path cannot be a mount point; nil if it can.
 func CheckMount(p string) error {
 	switch {
 	case !strings.HasPrefix(p, "/") || path.Clean(p) != p:
 		return fmt.Errorf("mount point %.80q is not a clean absolute path: write a path such as /webdata", p)
-	case len(p) > maxPath || !plain(p):
+	case len(p) > maxPath || !hasOnlySafeChars(p):
 		return fmt.Errorf("mount point %.80q is too long or contains invalid characters: use at most %d characters from letters, "+
 			"digits, '/', '.', '_', '-', '+', '@' and ':'", p, maxPath)
-	case slices.Contains(machineDirs, p), slices.ContainsFunc(hidden, func(d string) bool { return within(p, d) }):
+	case slices.Contains(systemDirs, p), slices.ContainsFunc(systemTrees, func(d string) bool { return isWithin(p, d) }):
 		return fmt.Errorf("mount point %s is a system directory: use a dedicated directory, such as /webdata", p)
 	}
 	return nil
@@ -142,18 +142,18 @@ func CheckMount(p string) error {
 // CheckDevice says in one sentence why a text cannot name a device; nil if it can: a path below
 // /dev, UUID=... or LABEL=..., or what a server exports, SERVER:/PATH.
 func CheckDevice(d string) error {
-	if _, p, ok := export(d); ok && len(d) <= maxPath && plain(strings.NewReplacer("[", "", "]", "").Replace(d)) && path.Clean(p) == p {
+	if _, p, ok := parseExport(d); ok && len(d) <= maxPath && hasOnlySafeChars(strings.NewReplacer("[", "", "]", "").Replace(d)) && path.Clean(p) == p {
 		return nil
 	}
-	for _, by := range tags {
-		if v, ok := strings.CutPrefix(d, by.prefix); ok {
-			if v == "" || len(v) > 64 || !plain(v) || strings.ContainsRune(v, '/') || v[0] == '.' {
-				return fmt.Errorf("device %.80q is invalid: follow %s with 1 to 64 letters, digits, '-', '_' or '.'", d, by.prefix)
+	for _, tag := range deviceTags {
+		if v, ok := strings.CutPrefix(d, tag.prefix); ok {
+			if v == "" || len(v) > 64 || !hasOnlySafeChars(v) || strings.ContainsRune(v, '/') || v[0] == '.' {
+				return fmt.Errorf("device %.80q is invalid: follow %s with 1 to 64 letters, digits, '-', '_' or '.'", d, tag.prefix)
 			}
 			return nil
 		}
 	}
-	if !strings.HasPrefix(d, "/dev/") || path.Clean(d) != d || len(d) > maxPath || !plain(d) {
+	if !strings.HasPrefix(d, "/dev/") || path.Clean(d) != d || len(d) > maxPath || !hasOnlySafeChars(d) {
 		return fmt.Errorf("device %.80q is not a valid device name: use a path such as /dev/vdb, a link under /dev/disk, "+
 			"the file system's UUID=... or LABEL=..., or an NFS export such as 192.168.60.5:/export", d)
 	}
@@ -175,25 +175,25 @@ func CheckType(t string) error {
 	return nil
 }
 
-func plain(s string) bool {
+func hasOnlySafeChars(s string) bool {
 	return strings.IndexFunc(s, func(r rune) bool {
 		return !(r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("/._-+@:", r))
 	}) < 0
 }
 
-// within reports whether p is dir or lies below it.
-func within(p, dir string) bool {
+// isWithin reports whether p is dir or lies below it.
+func isWithin(p, dir string) bool {
 	return p == dir || strings.HasPrefix(p, strings.TrimSuffix(dir, "/")+"/")
 }
 
-// tags are the ways to name a device by what is on it; udev keeps the links.
-var tags = []struct{ prefix, dir string }{{"UUID=", "/dev/disk/by-uuid/"}, {"LABEL=", "/dev/disk/by-label/"}}
+// deviceTags are the ways to name a device by what is on it; udev keeps the links.
+var deviceTags = []struct{ prefix, dir string }{{"UUID=", "/dev/disk/by-uuid/"}, {"LABEL=", "/dev/disk/by-label/"}}
 
 // devicePath is the path under which a device is looked for.
 func devicePath(d string) string {
-	for _, by := range tags {
-		if v, ok := strings.CutPrefix(d, by.prefix); ok {
-			return by.dir + v
+	for _, tag := range deviceTags {
+		if v, ok := strings.CutPrefix(d, tag.prefix); ok {
+			return tag.dir + v
 		}
 	}
 	return d

@@ -16,84 +16,84 @@ import (
 	"github.com/picket-ha/picket/consensus/launcher"
 )
 
-// pin uses a file system without being a process: a swap file on it, a loop device of a file of it, or an export by the
+// kernelUse uses a file system without being a process: a swap file on it, a loop device of a file of it, or an export by the
 // kernel's NFS server.
-type pin struct {
+type kernelUse struct {
 	kind string // swap, loop or export
-	what string // the file, the device with its file, or the directory
+	name string // the file, the device with its file, or the directory
 	node string // loop only: the device
 }
 
-func (p pin) String() string {
+func (p kernelUse) String() string {
 	switch p.kind {
 	case "swap":
-		return "the swap file " + p.what
+		return "the swap file " + p.name
 	case "loop":
-		return "the loop device " + p.what
+		return "the loop device " + p.name
 	}
-	return "an NFS export of " + p.what + " (remove it with exportfs -u)"
+	return "an NFS export of " + p.name + " (remove it with exportfs -u)"
 }
 
-// swapFiles reads /proc/swaps (proc_swaps(5)): the files of a swap space below the points. Octal escapes as in
+// parseSwapFiles reads /proc/swaps (proc_swaps(5)): the files of a swap space below the points. Octal escapes as in
 // mountinfo.
-func swapFiles(text string, points []string) []pin {
-	var out []pin
+func parseSwapFiles(text string, points []string) []kernelUse {
+	var out []kernelUse
 	for line := range strings.Lines(text) {
 		w := strings.Fields(line)
 		if len(w) < 2 || w[1] != "file" {
 			continue
 		}
-		if path := unescape(w[0]); below(points, path) {
-			out = append(out, pin{kind: "swap", what: path})
+		if path := unescape(w[0]); isWithinAny(points, path) {
+			out = append(out, kernelUse{kind: "swap", name: path})
 		}
 	}
 	return out
 }
 
-// exports reads the table of the kernel's NFS server (/proc/fs/nfsd/exports): a path and its clients per line.
-func exports(text string, points []string) []pin {
-	var out []pin
+// parseExports reads the table of the kernel's NFS server (/proc/fs/nfsd/exports): a path and its clients per line.
+func parseExports(text string, points []string) []kernelUse {
+	var out []kernelUse
 	for line := range strings.Lines(text) {
 		w := strings.Fields(line)
 		if len(w) < 2 || strings.HasPrefix(w[0], "#") {
 			continue
 		}
-		if path := unescape(w[0]); below(points, path) && !slices.ContainsFunc(out, func(p pin) bool { return p.what == path }) {
-			out = append(out, pin{kind: "export", what: path})
+		if path := unescape(w[0]); isWithinAny(points, path) && !slices.ContainsFunc(out, func(p kernelUse) bool { return p.name == path }) {
+			out = append(out, kernelUse{kind: "export", name: path})
 		}
 	}
 	return out
 }
 
-func below(points []string, path string) bool {
-	return slices.ContainsFunc(points, func(p string) bool { return within(path, p) })
+func isWithinAny(points []string, path string) bool {
+	return slices.ContainsFunc(points, func(p string) bool { return isWithin(path, p) })
 }
 
-func (*kernel) Pins(points []string) []pin {
-	var out []pin
+func (*kernel) Pins(points []string) []kernelUse {
+	var out []kernelUse
 	if text, err := os.ReadFile("/proc/swaps"); err == nil {
-		out = append(out, swapFiles(string(text), points)...)
+		out = append(out, parseSwapFiles(string(text), points)...)
 	}
 	list, _ := filepath.Glob("/sys/block/loop*/loop/backing_file")
 	for _, f := range list {
 		text, err := os.ReadFile(f)
 		file := strings.TrimSuffix(strings.TrimSpace(string(text)), " (deleted)")
-		if err != nil || !below(points, file) {
+		if err != nil || !isWithinAny(points, file) {
 			continue
 		}
 		node := "/dev/" + strings.Split(f, "/")[3]
-		out = append(out, pin{kind: "loop", what: node + " of " + file, node: node})
+		out = append(out, kernelUse{kind: "loop", name: node + " of " + file, node: node})
 	}
 	if text, err := os.ReadFile("/proc/fs/nfsd/exports"); err == nil {
-		out = append(out, exports(string(text), points)...)
+		out = append(out, parseExports(string(text), points)...)
 	}
 	return out
 }
 
-func (k *kernel) Unpin(p pin) error {
+func (k *kernel) Unpin(p kernelUse) error {
 	switch p.kind {
 	case "swap":
-		b, err := unix.BytePtrFromString(p.what)
+		b, err := unix.BytePtrFromString(p.name)
 		if err != nil {
 			return err
 		}
@@ -113,8 +113,8 @@ func (k *kernel) Unpin(p pin) error {
 	return errors.New("picket cannot remove this kind of use")
 }
 
-// cgroupOf is the cgroup of a process in the unified hierarchy (cgroups(7)): the path behind "0::".
-func cgroupOf(text string) string {
+// parseCgroup is the cgroup of a process in the unified hierarchy (cgroups(7)): the path behind "0::".
+func parseCgroup(text string) string {
 	for line := range strings.Lines(text) {
 		if p, ok := strings.CutPrefix(strings.TrimSuffix(line, "\n"), "0::"); ok {
 			return p
@@ -123,18 +123,18 @@ func cgroupOf(text string) string {
 	return ""
 }
 
-// killable says why a cgroup must not be killed as a whole; empty if it may be. own is picket's, first that of process
+// cgroupProtectionReason says why a cgroup must not be killed as a whole; empty if it may be. own is picket's, first that of process
 // 1.
-func killable(group, own, first string) string {
-	holds := func(inner string) bool { return inner == group || strings.HasPrefix(inner, group+"/") }
+func cgroupProtectionReason(group, picketGroup, initGroup string) string {
+	contains := func(inner string) bool { return inner == group || strings.HasPrefix(inner, group+"/") }
 	switch {
 	case group == "" || group == "/":
 		return "the process is in the root cgroup or in none"
 	case !strings.HasPrefix(group, "/") || strings.Contains(group+"/", "/../"):
 		return "the process's cgroup is not visible to picket"
-	case holds(own), strings.HasPrefix(filepath.Base(group), launcher.Unit):
+	case contains(picketGroup), strings.HasPrefix(filepath.Base(group), launcher.Unit):
 		return "the cgroup contains picket itself"
-	case holds(first):
+	case contains(initGroup):
 		return "the cgroup contains process 1"
 	case strings.HasSuffix(group, ".slice"):
 		return "the cgroup is a slice that contains other units"
@@ -145,10 +145,10 @@ func killable(group, own, first string) string {
 func (*kernel) KillGroup(pid int, points []string, devs []devno) (string, error) {
 	read := func(who string) string {
 		text, _ := os.ReadFile("/proc/" + who + "/cgroup")
-		return cgroupOf(string(text))
+		return parseCgroup(string(text))
 	}
 	group := read(strconv.Itoa(pid))
-	if why := killable(group, read("self"), read("1")); why != "" {
+	if why := cgroupProtectionReason(group, read("self"), read("1")); why != "" {
 		return "", errors.New(why)
 	}
 	root, err := cgroupRoot()
@@ -156,7 +156,7 @@ func (*kernel) KillGroup(pid int, points []string, devs []devno) (string, error)
 		return "", err
 	}
 	// The number may be another process by now: look again, as before every signal.
-	if newSearch(points, devs).uses(pid) == "" || read(strconv.Itoa(pid)) != group {
+	if newHolderSearch(points, devs).usageBy(pid) == "" || read(strconv.Itoa(pid)) != group {
 		return "", unix.ESRCH
 	}
 	// cgroup.kill (Linux 5.14) ends all at once, those that are just being forked as well.
@@ -174,7 +174,7 @@ func cgroupRoot() (string, error) {
 	}
 	defer text.Close()
 	for sc := bufio.NewScanner(text); sc.Scan(); {
-		if table, err := parseMounts(sc.Text() + "\n"); err == nil && len(table) == 1 && table[0].kind == "cgroup2" && table[0].root == "/" {
+		if table, err := parseMounts(sc.Text() + "\n"); err == nil && len(table) == 1 && table[0].fsType == "cgroup2" && table[0].root == "/" {
 			return table[0].point, nil
 		}
 	}
@@ -182,16 +182,16 @@ func cgroupRoot() (string, error) {
 }
 
 // describeUsers lists holders and pins in one sentence.
-func describeUsers(list []holder, pins []pin) string {
+func describeUsers(list []holder, kernelUses []kernelUse) string {
 	var names []string
 	for _, h := range list {
 		names = append(names, h.String())
 	}
-	for _, p := range pins {
+	for _, p := range kernelUses {
 		names = append(names, p.String())
 	}
-	if more := len(names) - maxNamed; more > 0 {
-		names = append(names[:maxNamed], fmt.Sprintf("%d more", more))
+	if more := len(names) - maxListedUsers; more > 0 {
+		names = append(names[:maxListedUsers], fmt.Sprintf("%d more", more))
 	}
 	return strings.Join(names, ", ")
 }

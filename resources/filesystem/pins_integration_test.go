@@ -18,20 +18,20 @@ import (
 // TestRealTypes: every type that the kernel has and whose mkfs is here: mounted, watched by reading and writing,
 // refused under another type's name, unmounted, and free.
 func TestRealTypes(t *testing.T) {
-	for kind, x := range map[string]struct {
+	for fsType, x := range map[string]struct {
 		size         int64
 		args         []string
 		flags, other string
 	}{"ext3": {16 << 20, []string{"-q", "-F"}, "noatime,data=ordered", "xfs"}, "ext4": {16 << 20, []string{"-q", "-F"}, "noatime,data=ordered", "btrfs"},
 		"xfs": {320 << 20, []string{"-q", "-f"}, "noatime,nouuid", "ext4"}, "btrfs": {128 << 20, []string{"-q", "-f"}, "noatime,compress=lzo", "ext3"}} {
-		t.Run(kind, func(t *testing.T) {
-			r, node, point := diskOf(t, kind, x.size, x.args, x.flags)
-			says(t, r.Start(lasting(t, patience), 1, false), "")
-			if !mounted(t, node+" "+point+" "+kind) && !(kind == "ext3" && mounted(t, node+" "+point+" ext4")) {
+		t.Run(fsType, func(t *testing.T) {
+			r, node, point := newLoopFilesystem(t, fsType, x.size, x.args, x.flags)
+			checkError(t, r.Start(timeoutContext(t, testTimeout), 1, false), "")
+			if !procMountsContains(t, node+" "+point+" "+fsType) && !(fsType == "ext3" && procMountsContains(t, node+" "+point+" ext4")) {
 				t.Fatal("not mounted")
 			}
-			says(t, r.Monitor(lasting(t, patience)), "")
-			says(t, r.MonitorDepth(lasting(t, patience), DepthWrite), "")
+			checkError(t, r.Monitor(timeoutContext(t, testTimeout)), "")
+			checkError(t, r.MonitorDepth(timeoutContext(t, testTimeout), DepthWrite), "")
 			if list, _ := os.ReadDir(point); len(list) > 1 {
 				t.Errorf("the write test left something behind: %v", list)
 			}
@@ -39,42 +39,42 @@ func TestRealTypes(t *testing.T) {
 				t.Fatal(err)
 			}
 			if f, err := os.Open(point + "/page"); err == nil {
-				holds := r.users(lasting(t, patience))
+				holds := r.currentUsers(timeoutContext(t, testTimeout))
 				if !strings.Contains(holds, "file)") {
 					t.Errorf("the users of it are %q", holds)
 				}
 				f.Close()
 			}
-			run(t, point, "sh", "-c", "echo; exec sleep 60")
-			says(t, r.Stop(lasting(t, patience)), "")
-			if mounted(t, point) || r.sys.InUse(node) {
+			startProcess(t, point, "sh", "-c", "echo; exec sleep 60")
+			checkError(t, r.Stop(timeoutContext(t, testTimeout)), "")
+			if procMountsContains(t, point) || r.sys.InUse(node) {
 				t.Fatal("the stop said that it is gone")
 			}
 			wrong := r.opt
 			wrong.Type, wrong.Flags = x.other, ""
-			w, err := r.Again(wrong)
+			w, err := r.WithOptions(wrong)
 			if err != nil {
 				t.Fatal(err)
 			}
-			says(t, w.Start(lasting(t, patience), 2, false), "contains no "+x.other)
-			says(t, r.Start(lasting(t, patience), 3, false), "")
+			checkError(t, w.Start(timeoutContext(t, testTimeout), 2, false), "contains no "+x.other)
+			checkError(t, r.Start(timeoutContext(t, testTimeout), 3, false), "")
 			if b, err := os.ReadFile(point + "/page"); string(b) != "hello" {
 				t.Errorf("%q, %v", b, err)
 			}
-			says(t, r.Stop(lasting(t, patience)), "")
+			checkError(t, r.Stop(timeoutContext(t, testTimeout)), "")
 		})
 	}
 }
 
 // TestRealFsck: a real e2fsck: nothing to do, something that it repairs, something that it leaves to a person.
 func TestRealFsck(t *testing.T) {
-	r, node, point := disk(t, "")
+	r, node, point := newLoopExt4(t, "")
 	r.opt.Fsck = FsckPreen
 	if _, err := exec.LookPath("fsck.ext4"); err != nil {
 		t.Skip("needs fsck.ext4")
 	}
-	says(t, r.Start(lasting(t, patience), 1, false), "")
-	says(t, r.Stop(lasting(t, patience)), "")
+	checkError(t, r.Start(timeoutContext(t, testTimeout), 1, false), "")
+	checkError(t, r.Stop(timeoutContext(t, testTimeout)), "")
 	damage := func(commands ...string) {
 		t.Helper()
 		for _, c := range commands {
@@ -84,17 +84,17 @@ func TestRealFsck(t *testing.T) {
 		}
 	}
 	damage("ssv state 2", "ssv free_blocks_count 1") // "errors were noted": checked whole, counts are mended
-	says(t, r.Start(lasting(t, patience), 2, false), "")
+	checkError(t, r.Start(timeoutContext(t, testTimeout), 2, false), "")
 	if c, err := r.sys.Claim(node); err == nil {
-		t.Errorf("claimed while it is mounted: %v", c.contents())
+		t.Errorf("claimed while it is mounted: %v", c.fsType())
 	}
-	says(t, r.Stop(lasting(t, patience)), "")
-	if c, err := r.sys.Claim(node); err != nil || c.damaged() {
+	checkError(t, r.Stop(timeoutContext(t, testTimeout)), "")
+	if c, err := r.sys.Claim(node); err != nil || c.hasRecordedErrors() {
 		t.Errorf("fsck left the mark of an error: %v", err)
 	}
 	damage("ssv state 2", "clri <2>") // the root directory is gone: that is for a person
-	says(t, r.Start(lasting(t, patience), 3, false), "cannot repair automatically")
-	if mounted(t, point) {
+	checkError(t, r.Start(timeoutContext(t, testTimeout), 3, false), "cannot repair automatically")
+	if procMountsContains(t, point) {
 		t.Error("it was mounted")
 	}
 }
@@ -104,24 +104,24 @@ type alwaysBusy struct{ system }
 
 func (alwaysBusy) Unmount(string) error { return unix.EBUSY }
 
-// TestRealLazy: processes that others start again, which are no users themselves, and are in picket's own cgroup.
-func TestRealLazy(t *testing.T) {
-	r, node, point := disk(t, "")
-	says(t, r.Start(lasting(t, patience), 1, false), "")
+// TestRealLazyUnmount: processes that others start again, which are no users themselves, and are in picket's own cgroup.
+func TestRealLazyUnmount(t *testing.T) {
+	r, node, point := newLoopExt4(t, "")
+	checkError(t, r.Start(timeoutContext(t, testTimeout), 1, false), "")
 	if err := os.WriteFile(filepath.Join(point, "file"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	for range 12 { // while one is ended the others come back
-		run(t, "/", "sh", "-c", "echo; while :; do (exec sleep 1000 <"+point+"/file) 2>/dev/null || sleep 0.01; done")
+		startProcess(t, "/", "sh", "-c", "echo; while :; do (exec sleep 1000 <"+point+"/file) 2>/dev/null || sleep 0.01; done")
 	}
-	for r.users(lasting(t, patience)) == "" {
+	for r.currentUsers(timeoutContext(t, testTimeout)) == "" {
 		time.Sleep(time.Millisecond)
 	}
 	r.sys = alwaysBusy{r.sys}
 	var log bytes.Buffer
 	r.log = slog.New(slog.NewTextHandler(&log, nil))
-	says(t, r.Stop(lasting(t, patience)), "")
-	if mounted(t, point) || r.sys.InUse(node) {
+	checkError(t, r.Stop(timeoutContext(t, testTimeout)), "")
+	if procMountsContains(t, point) || r.sys.InUse(node) {
 		t.Fatal("the stop said that it is gone")
 	}
 	if !strings.Contains(log.String(), "unmounting lazily") {
@@ -131,8 +131,8 @@ func TestRealLazy(t *testing.T) {
 
 // TestRealLoop: a loop device of a file on it is named, and detached.
 func TestRealLoop(t *testing.T) {
-	r, _, point := disk(t, "")
-	says(t, r.Start(lasting(t, patience), 1, false), "")
+	r, _, point := newLoopExt4(t, "")
+	checkError(t, r.Start(timeoutContext(t, testTimeout), 1, false), "")
 	file := filepath.Join(point, "inner")
 	if err := os.WriteFile(file, make([]byte, 1<<20), 0o600); err != nil {
 		t.Fatal(err)
@@ -143,22 +143,22 @@ func TestRealLoop(t *testing.T) {
 	}
 	inner := strings.TrimSpace(string(out))
 	t.Cleanup(func() { _ = exec.Command("losetup", "-d", inner).Run() })
-	if got := r.users(lasting(t, patience)); !strings.Contains(got, "the loop device "+inner+" of "+file) {
+	if got := r.currentUsers(timeoutContext(t, testTimeout)); !strings.Contains(got, "the loop device "+inner+" of "+file) {
 		t.Errorf("%q", got)
 	}
 	fd, err := unix.Open(inner, unix.O_RDONLY|unix.O_EXCL|unix.O_CLOEXEC, 0) // somebody uses it: it is left
 	if err != nil {
 		t.Fatal(err)
 	}
-	stopFails(t, r, "the loop device "+inner)
+	checkStopFails(t, r, "the loop device "+inner)
 	unix.Close(fd)
-	says(t, r.Stop(lasting(t, patience)), "")
+	checkError(t, r.Stop(timeoutContext(t, testTimeout)), "")
 }
 
 // TestRealCgroup: the cgroup of a user of the file system is ended as a whole, with a process that is no user itself;
 // that of a process that uses nothing is left alone, and so is picket's own.
 func TestRealCgroup(t *testing.T) {
-	r, _, point := disk(t, "")
+	r, _, point := newLoopExt4(t, "")
 	root, err := cgroupRoot()
 	if err != nil {
 		t.Skip(err)
@@ -169,18 +169,18 @@ func TestRealCgroup(t *testing.T) {
 	}
 	t.Cleanup(func() {
 		_ = os.WriteFile(group+"/cgroup.kill", []byte("1"), 0)
-		for end := time.Now().Add(patience); os.Remove(group) != nil && time.Now().Before(end); {
+		for end := time.Now().Add(testTimeout); os.Remove(group) != nil && time.Now().Before(end); {
 			time.Sleep(10 * time.Millisecond)
 		}
 	})
 	if err := unix.Access(group+"/cgroup.kill", unix.W_OK); err != nil {
 		t.Skipf("needs cgroup.kill (Linux 5.14): %v", err)
 	}
-	says(t, r.Start(lasting(t, patience), 1, false), "")
+	checkError(t, r.Start(timeoutContext(t, testTimeout), 1, false), "")
 	enter := "echo 0 >" + group + "/cgroup.procs && "
-	idle := run(t, "/", "sh", "-c", enter+"echo; exec sleep 1000")
-	user := run(t, "/", "sh", "-c", enter+"cd "+point+" && echo; exec sleep 1000")
-	own := run(t, point, "sh", "-c", "echo; exec sleep 1000")
+	idle := startProcess(t, "/", "sh", "-c", enter+"echo; exec sleep 1000")
+	user := startProcess(t, "/", "sh", "-c", enter+"cd "+point+" && echo; exec sleep 1000")
+	own := startProcess(t, point, "sh", "-c", "echo; exec sleep 1000")
 	points := []string{point}
 	if _, err := r.sys.KillGroup(idle.Process.Pid, points, nil); err == nil {
 		t.Fatal("a cgroup was ended for a process that uses nothing")
@@ -193,7 +193,7 @@ func TestRealCgroup(t *testing.T) {
 		t.Fatalf("%q: %v", name, err)
 	}
 	for _, p := range []*exec.Cmd{idle, user} {
-		for end := time.Now().Add(patience); p.Process.Signal(unix.Signal(0)) == nil; time.Sleep(10 * time.Millisecond) {
+		for end := time.Now().Add(testTimeout); p.Process.Signal(unix.Signal(0)) == nil; time.Sleep(10 * time.Millisecond) {
 			if time.Now().After(end) {
 				t.Fatal("a process of the cgroup lives")
 			}
@@ -202,5 +202,5 @@ func TestRealCgroup(t *testing.T) {
 	if own.Process.Signal(unix.Signal(0)) != nil {
 		t.Error("a process of another cgroup was ended")
 	}
-	says(t, r.Stop(lasting(t, patience)), "")
+	checkError(t, r.Stop(timeoutContext(t, testTimeout)), "")
 }

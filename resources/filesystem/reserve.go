@@ -12,14 +12,14 @@ import (
 )
 
 // CheckReserve says why a file system cannot be reserved; nil if it may.
-func CheckReserve(device, kind string) error {
-	if _, _, is := export(device); is || Remote(kind) {
+func CheckReserve(device, fsType string) error {
+	if _, _, is := parseExport(device); is || IsRemote(fsType) {
 		return clusterfile.Invalid("remove 'reserve'", "a network file system has no disk to reserve")
 	}
 	return nil
 }
 
-func checkReserve(opt Options) error {
+func checkReserveOption(opt Options) error {
 	if !opt.Reserve {
 		return nil
 	}
@@ -29,7 +29,7 @@ func checkReserve(opt Options) error {
 // reserve has the disks below a device refuse all other machines. One that is mounted here already must have refused
 // them all the time: this machine does not know what another owner wrote meanwhile.
 func (f *Filesystem) reserve(ctx context.Context, d device, epoch ids.Epoch, mounted bool) error {
-	f.lane.enter("reserving the disk")
+	f.ops.setStep("reserving the disk")
 	if !f.opt.Reserve {
 		if disks, err := f.sys.Disks(d.dev); err == nil && !mounted {
 			return reservation.ReservedBy(disks)
@@ -57,15 +57,15 @@ func (f *Filesystem) reserve(ctx context.Context, d device, epoch ids.Epoch, mou
 	return nil
 }
 
-// reserved checks that the disk still refuses all others.
-func (f *Filesystem) reserved(ctx context.Context) error {
+// checkReservation checks that the disk still refuses all others.
+func (f *Filesystem) checkReservation(ctx context.Context) error {
 	f.mu.Lock()
 	h := f.hold
 	f.mu.Unlock()
 	if h == nil {
 		return nil
 	}
-	f.probes.enter("checking the disk reservation")
+	f.checks.setStep("checking the disk reservation")
 	if err := h.Check(ctx); err != nil {
 		return fmt.Errorf("this node no longer has exclusive access to %s: %w", f.opt.Mount, err)
 	}
@@ -84,15 +84,15 @@ func (f *Filesystem) setHold(h *reservation.Hold) {
 	}
 }
 
-// unreservable says why the disk cannot be reserved, or that it forgets reservations.
-func (f *Filesystem) unreservable(dev devno) *resources.Obstacle {
+// reservationObstacle says why the disk cannot be reserved, or that it forgets reservations.
+func (f *Filesystem) reservationObstacle(dev devno) *resources.Obstacle {
 	if !f.opt.Reserve {
 		return nil
 	}
-	switch lasts, err := f.sys.Reserves(dev); {
+	switch persistent, err := f.sys.Reserves(dev); {
 	case err != nil:
 		return &resources.Obstacle{Text: fmt.Sprintf("cannot reserve device %s: %v", f.opt.Device, err), Sure: true}
-	case !lasts:
+	case !persistent:
 		return &resources.Obstacle{
 			Text: fmt.Sprintf("device %s does not keep reservations across a power failure, "+
 				"after which a former active node that is still running could write to it", f.opt.Device),

@@ -10,16 +10,16 @@ import (
 	"github.com/picket-ha/picket/resources/reservation"
 )
 
-func reserving(o *Options) { o.Reserve = true }
+func enableReserve(o *Options) { o.Reserve = true }
 
 // TestReserve: the disk refuses the owner before when it is checked and mounted, and goes on refusing it when it is
 // unmounted; a restarted daemon goes on with it, and a newer owner is seen.
 func TestReserve(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake()
-		f.keys = &keys{f: f, others: reservation.KeyOf(7)}
-		r := webdata(t, f, func(o *Options) { o.Reserve, o.Fsck = true, FsckPreen })
-		if err := r.Start(lasting(t, patience), 9, false); err != nil {
+		f := newFakeSystem()
+		f.reservations = &fakeReservations{f: f, others: reservation.KeyOf(7)}
+		r := newTestFilesystem(t, f, func(o *Options) { o.Reserve, o.Fsck = true, FsckPreen })
+		if err := r.Start(timeoutContext(t, testTimeout), 9, false); err != nil {
 			t.Fatal(err)
 		}
 		want := []string{"register", "preempt", "fsck", "mount"}
@@ -27,23 +27,23 @@ func TestReserve(t *testing.T) {
 		if got = slices.Compact(got); !slices.Equal(got, want) {
 			t.Errorf("the order is %v, want %v", got, want)
 		}
-		if err := r.Monitor(lasting(t, patience)); err != nil {
+		if err := r.Monitor(timeoutContext(t, testTimeout)); err != nil {
 			t.Error(err)
 		}
-		r = webdata(t, f, reserving)
-		if err := r.Start(lasting(t, patience), 12, true); err != nil || f.keys.mine != reservation.KeyOf(12) {
-			t.Errorf("a restarted daemon has the key %v: %v", f.keys.mine, err)
+		r = newTestFilesystem(t, f, enableReserve)
+		if err := r.Start(timeoutContext(t, testTimeout), 12, true); err != nil || f.reservations.mine != reservation.KeyOf(12) {
+			t.Errorf("a restarted daemon has the key %v: %v", f.reservations.mine, err)
 		}
-		f.keys.mine, f.keys.others = 0, reservation.KeyOf(15)
-		if err := r.Monitor(lasting(t, patience)); err == nil ||
+		f.reservations.mine, f.reservations.others = 0, reservation.KeyOf(15)
+		if err := r.Monitor(timeoutContext(t, testTimeout)); err == nil ||
 			!strings.Contains(err.Error(), "a later active node has reserved the disk") {
 			t.Errorf("the disk was taken: %v", err)
 		}
-		if err := webdata(t, f, reserving).Start(lasting(t, patience), 14, true); err == nil {
+		if err := newTestFilesystem(t, f, enableReserve).Start(timeoutContext(t, testTimeout), 14, true); err == nil {
 			t.Error("a daemon adopts what another owner has had since")
 		}
-		f.keys.mine, f.keys.others = reservation.KeyOf(12), 0
-		if err := r.Stop(lasting(t, patience)); err != nil || f.keys.mine == 0 {
+		f.reservations.mine, f.reservations.others = reservation.KeyOf(12), 0
+		if err := r.Stop(timeoutContext(t, testTimeout)); err != nil || f.reservations.mine == 0 {
 			t.Errorf("a stop opens the disk to all: %v", err)
 		}
 	})
@@ -51,9 +51,9 @@ func TestReserve(t *testing.T) {
 
 // TestTwin: only a disk that is reserved minds two machines that it takes for one.
 func TestTwin(t *testing.T) {
-	f := newFake()
-	f.twin = "both are one"
-	if a, b := webdata(t, f, reserving).Twin(t.Context()), webdata(t, f, nil).Twin(t.Context()); a != f.twin || b != "" {
+	f := newFakeSystem()
+	f.identityWarning = "both are one"
+	if a, b := newTestFilesystem(t, f, enableReserve).Twin(t.Context()), newTestFilesystem(t, f, nil).Twin(t.Context()); a != f.identityWarning || b != "" {
 		t.Errorf("got %q and %q", a, b)
 	}
 }
@@ -70,36 +70,36 @@ func TestReserveRefused(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				f := newFake()
-				f.keys = &keys{f: f, others: c.others}
-				err := webdata(t, f, reserving).Start(lasting(t, patience), c.epoch, false)
+				f := newFakeSystem()
+				f.reservations = &fakeReservations{f: f, others: c.others}
+				err := newTestFilesystem(t, f, enableReserve).Start(timeoutContext(t, testTimeout), c.epoch, false)
 				if err == nil || !strings.Contains(err.Error(), c.want) || slices.Contains(f.calls, "mount") {
 					t.Errorf("%v after %v", err, f.calls)
 				}
 			})
 		})
 	}
-	f := newFake()
-	f.keys = &keys{f: f, others: reservation.KeyOf(7)}
-	if err := webdata(t, f, nil).Start(lasting(t, patience), 9, false); err == nil ||
+	f := newFakeSystem()
+	f.reservations = &fakeReservations{f: f, others: reservation.KeyOf(7)}
+	if err := newTestFilesystem(t, f, nil).Start(timeoutContext(t, testTimeout), 9, false); err == nil ||
 		slices.Contains(f.calls, "mount") ||
 		!strings.Contains(err.Error(), "set 'reserve: true' again") {
 		t.Errorf("a disk that is reserved for another machine is mounted without a reservation: %v", err)
 	}
-	f.keys = &keys{f: f, mine: reservation.KeyOf(7)}
-	if err := webdata(t, f, nil).Start(lasting(t, patience), 9, false); err != nil {
+	f.reservations = &fakeReservations{f: f, mine: reservation.KeyOf(7)}
+	if err := newTestFilesystem(t, f, nil).Start(timeoutContext(t, testTimeout), 9, false); err != nil {
 		t.Errorf("this machine has the reservation: %v", err)
 	}
-	f = newFake()
-	if o := webdata(t, f, reserving).unreservable(vdb); o == nil || !o.Sure {
+	f = newFakeSystem()
+	if o := newTestFilesystem(t, f, enableReserve).reservationObstacle(vdb); o == nil || !o.Sure {
 		t.Errorf("a disk without reservations: %+v", o)
 	}
-	if err := webdata(t, f, reserving).Start(lasting(t, patience), 9, false); err == nil ||
+	if err := newTestFilesystem(t, f, enableReserve).Start(timeoutContext(t, testTimeout), 9, false); err == nil ||
 		slices.Contains(f.calls, "mount") {
 		t.Errorf("it is mounted without a reservation: %v", err)
 	}
-	f.keys = &keys{f: f, forgets: true}
-	if o := webdata(t, f, reserving).unreservable(vdb); o == nil || o.Sure || !o.Works {
+	f.reservations = &fakeReservations{f: f, volatile: true}
+	if o := newTestFilesystem(t, f, enableReserve).reservationObstacle(vdb); o == nil || o.Sure || !o.Works {
 		t.Errorf("a disk that forgets: %+v", o)
 	}
 	if _, err := New(Options{Mount: "/webdata", Device: "nas:/export", Type: "nfs", Reserve: true}); err == nil {

@@ -30,7 +30,7 @@ func (k *kernel) Stacked(dev devno) string {
 		part, ok := parseDevno(strings.TrimSpace(string(text)), 10)
 		holders, _ := os.ReadDir(filepath.Join(dir, "holders"))
 		if ok &&
-			(len(holders) > 0 || slices.Contains(swaps, part) || slices.ContainsFunc(table, func(m mount) bool { return m.of(part) })) {
+			(len(holders) > 0 || slices.Contains(swaps, part) || slices.ContainsFunc(table, func(m mount) bool { return m.isOfDevice(part) })) {
 			return "its partition " + filepath.Base(dir)
 		}
 	}
@@ -43,7 +43,7 @@ func swapDevices() []devno {
 	var out []devno
 	for line := range strings.Lines(string(text)) {
 		if w := strings.Fields(line); len(w) > 1 && w[1] == "partition" {
-			if n, err := blockNumber(unescape(w[0])); err == nil {
+			if n, err := blockDeviceNumber(unescape(w[0])); err == nil {
 				out = append(out, n)
 			}
 		}

@@ -15,8 +15,8 @@ import (
 // The cluster file names a whole disk whose partition is in use on this node: the start fails, nothing is touched, and
 // the stop is a good one.
 func TestWholeDisk(t *testing.T) {
-	if errMounts != nil {
-		t.Skip(errMounts)
+	if errNoMountNamespace != nil {
+		t.Skip(errNoMountNamespace)
 	}
 	dir, err := filepath.EvalSymlinks(t.TempDir())
 	if err != nil {
@@ -66,9 +66,9 @@ func TestWholeDisk(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	says(t, r.Start(lasting(t, patience), 1, false), "is in use on this node")
-	says(t, r.Stop(lasting(t, patience)), "")
-	if !mounted(t, point) {
+	checkError(t, r.Start(timeoutContext(t, testTimeout), 1, false), "is in use on this node")
+	checkError(t, r.Stop(timeoutContext(t, testTimeout)), "")
+	if !procMountsContains(t, point) {
 		t.Error("the machine's own file system was unmounted")
 	}
 }

@@ -32,7 +32,7 @@ type system interface {
 	// Head reads the begin of a device, whoever has it.
 	Head(node string) (deviceHead, error)
 	// Place sees that a directory exists, and makes it where it does not.
-	Place(path string) (place, error)
+	Place(path string) (mountPointInfo, error)
 	// Claim opens the device exclusively for a moment (open(2), O_EXCL on a block device; EBUSY if anything on this
 	// machine has it), drops its page cache, and reads its begin.
 	Claim(node string) (deviceHead, error)
@@ -68,9 +68,9 @@ type system interface {
 	// others (process 1, picket, the root, a slice).
 	KillGroup(pid int, points []string, devs []devno) (string, error)
 	// Pins lists what keeps the mounts at those paths without being a process.
-	Pins(points []string) []pin
+	Pins(points []string) []kernelUse
 	// Unpin ends a swap space, or detaches a loop device that nobody uses.
-	Unpin(p pin) error
+	Unpin(p kernelUse) error
 	// Fsck runs fsck.KIND -p on a device until it ends or ctx does, and returns its exit code and the end of what it
 	// said.
 	Fsck(ctx context.Context, kind, node string) (code int, said string, err error)
@@ -87,17 +87,17 @@ type system interface {
 	Leave() error
 }
 
-// place is a mount point as it was found.
-type place struct {
-	path  string // without symbolic links
-	made  bool
-	empty bool
+// mountPointInfo is a mount point as it was found.
+type mountPointInfo struct {
+	path    string // without symbolic links
+	created bool
+	empty   bool
 }
 
 // deviceHead is what was read from the begin of a device.
 type deviceHead struct {
 	readOnly bool
-	head     []byte // its first bytes, headLen of them or fewer
+	data     []byte // its first bytes, headLen of them or fewer
 }
 
 const (
@@ -113,26 +113,26 @@ const (
 	btrfsDevices = btrfsSuper + 0x88
 )
 
-// contents names the kind of file system found, "" where it is none that is known here.
-func (c deviceHead) contents() string {
+// fsType names the kind of file system found, "" where it is none that is known here.
+func (c deviceHead) fsType() string {
 	switch {
-	case len(c.head) >= extState+2 && binary.LittleEndian.Uint16(c.head[extMagic:]) == 0xEF53:
+	case len(c.data) >= extState+2 && binary.LittleEndian.Uint16(c.data[extMagic:]) == 0xEF53:
 		return "ext"
-	case len(c.head) >= 4 && string(c.head[:4]) == "XFSB":
+	case len(c.data) >= 4 && string(c.data[:4]) == "XFSB":
 		return "xfs"
-	case len(c.head) >= btrfsDevices+8 && string(c.head[btrfsMagic:btrfsMagic+8]) == "_BHRfS_M":
+	case len(c.data) >= btrfsDevices+8 && string(c.data[btrfsMagic:btrfsMagic+8]) == "_BHRfS_M":
 		return "btrfs"
 	}
 	return ""
 }
 
-// spread reports whether the file system lies on other devices, too.
-func (c deviceHead) spread() bool {
-	return c.contents() == "btrfs" && binary.LittleEndian.Uint64(c.head[btrfsDevices:]) > 1
+// isMultiDevice reports whether the file system lies on other devices, too.
+func (c deviceHead) isMultiDevice() bool {
+	return c.fsType() == "btrfs" && binary.LittleEndian.Uint64(c.data[btrfsDevices:]) > 1
 }
 
-func (c deviceHead) damaged() bool {
-	return c.contents() == "ext" && binary.LittleEndian.Uint16(c.head[extState:])&extError != 0
+func (c deviceHead) hasRecordedErrors() bool {
+	return c.fsType() == "ext" && binary.LittleEndian.Uint16(c.data[extState:])&extError != 0
 }
 
 // kernel implements system.
@@ -147,15 +147,15 @@ func (*kernel) Mounts() ([]mount, error) {
 	for i := range table {
 		m := &table[i]
 		if m.dev.major == 0 && strings.HasPrefix(m.source, "/dev/") {
-			if n, err := blockNumber(m.source); err == nil {
-				m.disk = n
+			if n, err := blockDeviceNumber(m.source); err == nil {
+				m.sourceDev = n
 			}
 		}
 	}
 	return table, err
 }
 
-func blockNumber(path string) (devno, error) {
+func blockDeviceNumber(path string) (devno, error) {
 	var st unix.Stat_t
 	if err := unix.Stat(path, &st); err != nil {
 		return devno{}, err
@@ -167,18 +167,18 @@ func blockNumber(path string) (devno, error) {
 }
 
 func (*kernel) Device(path string) (devno, string, error) {
-	real, err := filepath.EvalSymlinks(path)
+	resolved, err := filepath.EvalSymlinks(path)
 	if errors.Is(err, os.ErrNotExist) {
 		return devno{}, "", fmt.Errorf("%s does not exist on this node: %w", path, os.ErrNotExist)
 	}
 	if err != nil {
 		return devno{}, "", err
 	}
-	n, err := blockNumber(real)
-	return n, real, err
+	n, err := blockDeviceNumber(resolved)
+	return n, resolved, err
 }
 
-func (*kernel) Alike(path string, dev devno) []device { return sysfs{}.alike(path, dev) }
+func (*kernel) Alike(path string, dev devno) []device { return sysfs{}.duplicates(path, dev) }
 
 func (*kernel) Names(dev devno) ([]state.Claim, string) {
 	return sysfs{}.claims(dev), sysfs{}.uuid(dev)
@@ -191,24 +191,24 @@ func (*kernel) Head(node string) (deviceHead, error) {
 	}
 	defer unix.Close(fd)
 	// Another node may write to it until it is ours: nothing of it may stay in the page cache for who mounts it next.
-	forget := func() { _ = unix.Fadvise(fd, 0, headLen, unix.FADV_DONTNEED) }
-	forget()
-	defer forget()
-	c := deviceHead{head: make([]byte, headLen)}
-	n, err := unix.Pread(fd, c.head, 0)
-	c.head = c.head[:max(n, 0)]
+	dropCache := func() { _ = unix.Fadvise(fd, 0, headLen, unix.FADV_DONTNEED) }
+	dropCache()
+	defer dropCache()
+	c := deviceHead{data: make([]byte, headLen)}
+	n, err := unix.Pread(fd, c.data, 0)
+	c.data = c.data[:max(n, 0)]
 	return c, err
 }
 
-func (*kernel) Place(path string) (place, error) {
-	p := place{path: path}
+func (*kernel) Place(path string) (mountPointInfo, error) {
+	p := mountPointInfo{path: path}
 	st, err := os.Stat(path)
 	switch {
 	case errors.Is(err, os.ErrNotExist):
 		if err := os.MkdirAll(path, 0o755); err != nil {
 			return p, err
 		}
-		p.made = true
+		p.created = true
 	case err != nil:
 		return p, err
 	case !st.IsDir():
@@ -241,12 +241,12 @@ func (*kernel) Claim(node string) (deviceHead, error) {
 	if err := unix.IoctlSetInt(fd, unix.BLKFLSBUF, 0); err != nil {
 		return deviceHead{}, fmt.Errorf("cannot discard the cached blocks of the device: %w", err)
 	}
-	c := deviceHead{readOnly: ro != 0, head: make([]byte, headLen)}
-	n, err := unix.Pread(fd, c.head, 0)
+	c := deviceHead{readOnly: ro != 0, data: make([]byte, headLen)}
+	n, err := unix.Pread(fd, c.data, 0)
 	if err != nil {
 		return deviceHead{}, err
 	}
-	c.head = c.head[:n]
+	c.data = c.data[:n]
 	return c, nil
 }
 
@@ -280,7 +280,7 @@ func (*kernel) Resolve(ctx context.Context, server string) (netip.Addr, error) {
 
 func (*kernel) Shown(dev devno) string {
 	own, _ := os.Readlink("/proc/self/ns/mnt")
-	for _, pid := range processes() {
+	for _, pid := range listPIDs() {
 		dir := "/proc/" + strconv.Itoa(pid)
 		if ns, err := os.Readlink(dir + "/ns/mnt"); err != nil || ns == own {
 			continue
@@ -291,16 +291,16 @@ func (*kernel) Shown(dev devno) string {
 		}
 		table, _ := parseMounts(string(text))
 		for _, m := range table {
-			if m.of(dev) {
-				return fmt.Sprintf("mounted on %s in the mount namespace of %s, pid %d", m.point, command(pid), pid)
+			if m.isOfDevice(dev) {
+				return fmt.Sprintf("mounted on %s in the mount namespace of %s, pid %d", m.point, processName(pid), pid)
 			}
 		}
 	}
 	return ""
 }
 
-func (*kernel) Mount(node, point, kind string, flags uintptr, data string) error {
-	return unix.Mount(node, point, kind, flags, data)
+func (*kernel) Mount(node, point, fsType string, flags uintptr, data string) error {
+	return unix.Mount(node, point, fsType, flags, data)
 }
 
 func (*kernel) Unmount(point string) error { return unix.Unmount(point, unix.UMOUNT_NOFOLLOW) }
@@ -339,21 +339,21 @@ func (*kernel) Signal(pid int, sig unix.Signal, points []string, devs []devno) e
 	}
 	defer unix.Close(fd)
 	// The descriptor is of whoever has the number now: look again before it is signalled.
-	if newSearch(points, devs).uses(pid) == "" {
+	if newHolderSearch(points, devs).usageBy(pid) == "" {
 		return unix.ESRCH
 	}
 	return unix.PidfdSendSignal(fd, sig, nil, 0)
 }
 
 func (*kernel) Holders(ctx context.Context, points []string, devs []devno) ([]holder, error) {
-	s := newSearch(points, devs)
+	s := newHolderSearch(points, devs)
 	var out []holder
-	for _, pid := range processes() {
+	for _, pid := range listPIDs() {
 		if ctx.Err() != nil {
 			break
 		}
-		if how := s.uses(pid); how != "" {
-			out = append(out, holder{pid: pid, name: command(pid), how: how})
+		if how := s.usageBy(pid); how != "" {
+			out = append(out, holder{pid: pid, name: processName(pid), usage: how})
 		}
 	}
 	return out, nil

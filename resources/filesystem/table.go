@@ -14,17 +14,17 @@ func (d devno) String() string { return fmt.Sprintf("%d:%d", d.major, d.minor) }
 
 // mount is one line of /proc/PID/mountinfo (proc_pid_mountinfo(5)).
 type mount struct {
-	id     int
-	parent int   // the mount that it stands on
-	dev    devno // of the super block
-	root   string
-	point  string
-	opts   []string // of this mount
-	kind   string
-	source string
-	super  []string // of the super block
-	// disk is the number of the source where the super block's own is that of no device (btrfs).
-	disk devno
+	id        int
+	parent    int   // the mount that it stands on
+	dev       devno // of the super block
+	root      string
+	point     string
+	opts      []string // of this mount
+	fsType    string
+	source    string
+	superOpts []string // of the super block
+	// sourceDev is the number of the source where the super block's own is that of no device (btrfs).
+	sourceDev devno
 }
 
 // parseMounts reads a mount table. A line that cannot be read is an error: what is not understood
@@ -45,15 +45,15 @@ func parseMounts(text string) ([]mount, error) {
 			return nil, fmt.Errorf("cannot parse a line of the mount table: %.200q", line)
 		}
 		out = append(out, mount{
-			id:     id,
-			parent: parent,
-			dev:    dev,
-			root:   unescape(f[3]),
-			point:  unescape(f[4]),
-			opts:   strings.Split(f[5], ","),
-			kind:   g[0],
-			source: unescape(g[1]),
-			super:  strings.Split(g[2], ","),
+			id:        id,
+			parent:    parent,
+			dev:       dev,
+			root:      unescape(f[3]),
+			point:     unescape(f[4]),
+			opts:      strings.Split(f[5], ","),
+			fsType:    g[0],
+			source:    unescape(g[1]),
+			superOpts: strings.Split(g[2], ","),
 		})
 	}
 	return out, nil
@@ -86,8 +86,8 @@ func unescape(s string) string {
 	return b.String()
 }
 
-// top is the mount that is seen at a path: of several there the last one. Nil if the path is none.
-func top(table []mount, point string) *mount {
+// topMount is the mount that is seen at a path: of several there the last one. Nil if the path is none.
+func topMount(table []mount, point string) *mount {
 	for i := len(table) - 1; i >= 0; i-- {
 		if table[i].point == point {
 			return &table[i]
@@ -96,9 +96,9 @@ func top(table []mount, point string) *mount {
 	return nil
 }
 
-// beneath is the mount in which a mount point lies, whatever is stacked on it.
-func beneath(table []mount, point string) *mount {
-	at := top(table, point)
+// enclosingMount is the mount in which a mount point lies, whatever is stacked on it.
+func enclosingMount(table []mount, point string) *mount {
+	at := topMount(table, point)
 	for range table {
 		i := slices.IndexFunc(table, func(m mount) bool { return at != nil && m.id == at.parent })
 		if i < 0 {
@@ -111,11 +111,11 @@ func beneath(table []mount, point string) *mount {
 	return nil
 }
 
-// trouble is what the table says of a file system that the kernel no longer writes; empty if it does. ro in the super
+// unwritableOption is what the table says of a file system that the kernel no longer writes; empty if it does. ro in the super
 // block's options is errors=remount-ro; since Linux 6.15 ext4 says emergency_ro and shutdown instead.
-func (m mount) trouble() string {
+func (m mount) unwritableOption() string {
 	for _, w := range []string{"shutdown", "emergency_ro", "ro"} {
-		if slices.Contains(m.super, w) {
+		if slices.Contains(m.superOpts, w) {
 			return w
 		}
 	}
@@ -125,101 +125,103 @@ func (m mount) trouble() string {
 	return ""
 }
 
-// of reports whether a mount shows the device.
-func (m mount) of(dev devno) bool { return dev != (devno{}) && (m.dev == dev || m.disk == dev) }
+// isOfDevice reports whether a mount shows the device.
+func (m mount) isOfDevice(dev devno) bool {
+	return dev != (devno{}) && (m.dev == dev || m.sourceDev == dev)
+}
 
-// number is that of the device that a mount shows; zero for none.
-func (m mount) number() devno {
-	if m.disk != (devno{}) {
-		return m.disk
+// deviceNumber is that of the device that a mount shows; zero for none.
+func (m mount) deviceNumber() devno {
+	if m.sourceDev != (devno{}) {
+		return m.sourceDev
 	}
 	return m.dev
 }
 
-// machineOwn reports whether a device carries the running system itself: a cluster file that names it is wrong.
-func machineOwn(table []mount, dev devno) bool {
+// isSystemDevice reports whether a device carries the running system itself: a cluster file that names it is wrong.
+func isSystemDevice(table []mount, dev devno) bool {
 	return slices.ContainsFunc(table, func(m mount) bool {
-		return m.of(dev) &&
-			(slices.Contains(machineDirs, m.point) || slices.ContainsFunc(hidden, func(d string) bool { return within(m.point, d) }))
+		return m.isOfDevice(dev) &&
+			(slices.Contains(systemDirs, m.point) || slices.ContainsFunc(systemTrees, func(d string) bool { return isWithin(m.point, d) }))
 	})
 }
 
-// teardown is what a stop has to unmount.
-type teardown struct {
+// unmountPlan is what a stop has to unmount.
+type unmountPlan struct {
 	// ours are the mounts at and below the mount point and the other views (bind mounts) of the same file
 	// system, in the order in which they can go.
 	ours []mount
 	// strays are mounts of the device although it is not on the mount point. They are unmounted if nobody uses them; no
 	// process is ended for them.
 	strays []mount
-	// left are mounts that are not touched, because they were never ours.
-	left []mount
+	// foreign are mounts that are not touched, because they were never ours.
+	foreign []mount
 	// devs are the file systems whose users count as users of ours.
 	devs []devno
 }
 
-// takeDown decides what a stop unmounts. dev is the device's number, zero if there is no such device; foreign reports
+// planUnmount decides what a stop unmounts. dev is the device's number, zero if there is no such device; foreign reports
 // whether others have mounted what is on the mount point. Whatever is mounted on a mount of ours goes with it, whoever
 // mounted it; what only lies below the same path is left.
-func takeDown(table []mount, point string, dev devno, foreign func(mount) bool) teardown {
-	var t teardown
+func planUnmount(table []mount, point string, dev devno, isForeign func(mount) bool) unmountPlan {
+	var t unmountPlan
 	var at *mount // ours on the mount point
 	byID := map[int]mount{}
 	for i, m := range table {
 		byID[m.id] = m
-		if m.point == point && !foreign(m) {
+		if m.point == point && !isForeign(m) {
 			at = &table[i]
 		}
 	}
-	view := func(m mount) bool { // of our file system
-		return m.of(dev) && !machineOwn(table, dev) ||
-			at != nil && (m.id == at.id || (at.dev.major != 0 || Remote(at.kind)) && m.dev == at.dev && !machineOwn(table, at.dev))
+	isOurFilesystem := func(m mount) bool { // of our file system
+		return m.isOfDevice(dev) && !isSystemDevice(table, dev) ||
+			at != nil && (m.id == at.id || (at.dev.major != 0 || IsRemote(at.fsType)) && m.dev == at.dev && !isSystemDevice(table, at.dev))
 	}
-	stands := func(m mount) bool {
+	isOnOurFilesystem := func(m mount) bool {
 		for range table {
-			if view(m) {
+			if isOurFilesystem(m) {
 				return true
 			}
-			below, ok := byID[m.parent]
+			parent, ok := byID[m.parent]
 			if !ok {
 				break
 			}
-			m = below
+			m = parent
 		}
 		return false
 	}
 	for _, m := range slices.Backward(table) { // a mount comes after the one it stands on
 		switch {
-		case at != nil && m.point != "/" && stands(m):
+		case at != nil && m.point != "/" && isOnOurFilesystem(m):
 			t.ours = append(t.ours, m)
-		case at == nil && view(m):
+		case at == nil && isOurFilesystem(m):
 			t.strays = append(t.strays, m)
-		case within(m.point, point), m.of(dev):
-			t.left = append(t.left, m)
+		case isWithin(m.point, point), m.isOfDevice(dev):
+			t.foreign = append(t.foreign, m)
 		}
 	}
-	t.devs = usersOf(table, t.ours)
+	t.devs = exclusiveDevices(table, t.ours)
 	return t
 }
 
-// usersOf are the file systems whose users count as users of those mounts. Of a file system that is also mounted
+// exclusiveDevices are the file systems whose users count as users of those mounts. Of a file system that is also mounted
 // elsewhere (a bind mount of /, a second proc) the other users have nothing to do with ours.
-func usersOf(table, ours []mount) []devno {
+func exclusiveDevices(table, ours []mount) []devno {
 	var devs []devno
 	for _, m := range ours {
-		elsewhere := slices.ContainsFunc(table, func(x mount) bool {
+		findUser := slices.ContainsFunc(table, func(x mount) bool {
 			return x.dev == m.dev && !slices.ContainsFunc(ours, func(o mount) bool { return o.id == x.id })
 		})
-		if !elsewhere && !slices.Contains(devs, m.dev) {
+		if !findUser && !slices.Contains(devs, m.dev) {
 			devs = append(devs, m.dev)
 		}
 	}
 	return devs
 }
 
-// keep remembers what an earlier look of the same stop has recognised as ours: another view of the file system stays
+// retainOurs remembers what an earlier look of the same stop has recognised as ours: another view of the file system stays
 // ours when the mount point is free.
-func (t *teardown) keep(table []mount, seen map[int]bool) {
+func (t *unmountPlan) retainOurs(table []mount, seen map[int]bool) {
 	var rest []mount
 	for _, m := range t.strays {
 		if seen[m.id] {
@@ -228,7 +230,7 @@ func (t *teardown) keep(table []mount, seen map[int]bool) {
 			rest = append(rest, m)
 		}
 	}
-	t.strays, t.devs = rest, usersOf(table, t.ours)
+	t.strays, t.devs = rest, exclusiveDevices(table, t.ours)
 	for _, m := range t.ours {
 		seen[m.id] = true
 	}

@@ -121,7 +121,7 @@ func (r *clusterReader) mountPointElsewhere(fields []field) bool {
 		return false
 	}
 	value, _ := scalarText(fields[i].val)
-	is := filesystem.KeyFor(value)
+	is := filesystem.SuggestKey(value)
 	if is == "" {
 		return false
 	}

@@ -224,7 +224,7 @@ func claimBeforeStart(ctx context.Context, c state.ResourceConfig, claim driver.
 	if device == "" || c.Filesystem != nil {
 		return nil
 	}
-	names, err := filesystem.Names(ctx, device)
+	names, err := filesystem.DeviceClaims(ctx, device)
 	if err != nil || len(names) == 0 {
 		return err
 	}
@@ -234,7 +234,7 @@ func claimBeforeStart(ctx context.Context, c state.ResourceConfig, claim driver.
 // Look identifies the devices of some resources, as far as they are present.
 func (r *Resources) Look(ctx context.Context, list []state.ResourceConfig) (out []state.Disk) {
 	for _, c := range list {
-		names, err := filesystem.Names(ctx, c.Device())
+		names, err := filesystem.DeviceClaims(ctx, c.Device())
 		if err != nil {
 			return out // the start reports it
 		}

@@ -9,12 +9,12 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// machine is a tree as the kernel and udev keep it, with a device a line:
+// newFakeSysfs is a tree as the kernel and udev keep it, with a device a line:
 //
 //	NUMBER PATH [FILE=TEXT]... [on=NUMBER,NUMBER] [is=LINK,LINK]
 //
 // Slashes of PATH make a partition lie below its disk; an underscore in a text stands for a blank.
-func machine(t *testing.T, lines string) sysfs {
+func newFakeSysfs(t *testing.T, lines string) sysfs {
 	t.Helper()
 	s := sysfs{t.TempDir()}
 	write := func(text string, path ...string) {
@@ -62,7 +62,7 @@ func machine(t *testing.T, lines string) sysfs {
 	return s
 }
 
-const disks = `
+const testDevices = `
 8:0   sda            device/wwid=naa.6001405AA1234567       is=disk/by-id/wwn-aa
 8:1   sda/sda1       partition=1                       is=disk/by-uuid/one
 8:16  sdb            device/wwid=naa.6001405aa1234567       is=disk/by-id/wwn-aa,disk/by-uuid/lun
@@ -80,9 +80,9 @@ const disks = `
 254:32 vdc           is=disk/by-label/data
 `
 
-// TestNamesOfDisks: a device has the same names on every node, whatever leads to it.
-func TestNamesOfDisks(t *testing.T) {
-	s := machine(t, disks)
+// TestSysfsClaims: a device has the same names on every node, whatever leads to it.
+func TestSysfsClaims(t *testing.T) {
+	s := newFakeSysfs(t, testDevices)
 	for d, want := range map[devno]string{
 		{8, 0}:   "disk naa.6001405aa1234567",
 		{8, 17}:  "disk naa.6001405aa1234567 partition 1, disk naa.6001405aa1234567~",
@@ -96,7 +96,7 @@ func TestNamesOfDisks(t *testing.T) {
 		{254, 0}: "",
 		{99, 0}:  "",
 	} {
-		if got := said(s.claims(d)); got != want {
+		if got := formatClaims(s.claims(d)); got != want {
 			t.Errorf("%v is %q, want %q", d, got, want)
 		}
 	}
@@ -105,7 +105,7 @@ func TestNamesOfDisks(t *testing.T) {
 	}
 }
 
-func said(claims []state.Claim) string {
+func formatClaims(claims []state.Claim) string {
 	var out []string
 	for _, c := range claims {
 		w := c.What
@@ -117,9 +117,9 @@ func said(claims []state.Claim) string {
 	return strings.Join(out, ", ")
 }
 
-// TestAlike: a snapshot is another device of the same name; the paths to a disk and its layers are none.
-func TestAlike(t *testing.T) {
-	s := machine(t, disks)
+// TestSysfsDuplicates: a snapshot is another device of the same name; the paths to a disk and its layers are none.
+func TestSysfsDuplicates(t *testing.T) {
+	s := newFakeSysfs(t, testDevices)
 	for _, c := range []struct {
 		path string
 		d    devno
@@ -135,7 +135,7 @@ func TestAlike(t *testing.T) {
 		{"/dev/disk/by-uuid/one", devno{253, 1}, ""},
 	} {
 		var got []string
-		for _, x := range s.alike(c.path, c.d) {
+		for _, x := range s.duplicates(c.path, c.d) {
 			got = append(got, x.node)
 		}
 		if strings.Join(got, ",") != c.want {

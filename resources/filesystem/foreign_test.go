@@ -21,7 +21,7 @@ func TestStopOwn(t *testing.T) {
 	uuid := func(u string) string { return state.ClaimUUID(u).What }
 	const theirs = "/dev/vdb (ext4) is mounted on /webdata"
 	for name, x := range map[string]struct {
-		set        func(f *fake)
+		set        func(f *fakeSystem)
 		has, known []state.Claim // of /dev/vdb here, and of the disk that the log knows
 		listed     bool
 		gone       bool
@@ -37,46 +37,46 @@ func TestStopOwn(t *testing.T) {
 		"another device on a node of the group": {
 			listed: true,
 			left:   "/dev/vdc (ext4) is mounted on /webdata",
-			set:    func(f *fake) { f.table = f.table[:1]; f.add("/dev/vdc", "/webdata") },
+			set:    func(f *fakeSystem) { f.table = f.table[:1]; f.addMount("/dev/vdc", "/webdata") },
 		},
-		"another type":             {listed: true, set: func(f *fake) { f.table[1].kind = "xfs" }, left: "/dev/vdb (xfs) is mounted on /webdata"},
-		"a directory of it":        {listed: true, set: func(f *fake) { f.table[1].root = "/www" }, left: theirs},
-		"in another place":         {listed: true, set: func(f *fake) { f.table[1].point = "/mnt" }, left: "/dev/vdb (ext4) is mounted on /mnt"},
-		"in another place, not so": {set: func(f *fake) { f.table[1].point = "/mnt" }},
-		"below the mount point":    {listed: true, set: func(f *fake) { f.table[1].point = "/webdata/db" }, left: "/dev/vdb (ext4) is mounted on /webdata/db"},
+		"another type":             {listed: true, set: func(f *fakeSystem) { f.table[1].fsType = "xfs" }, left: "/dev/vdb (xfs) is mounted on /webdata"},
+		"a directory of it":        {listed: true, set: func(f *fakeSystem) { f.table[1].root = "/www" }, left: theirs},
+		"in another place":         {listed: true, set: func(f *fakeSystem) { f.table[1].point = "/mnt" }, left: "/dev/vdb (ext4) is mounted on /mnt"},
+		"in another place, not so": {set: func(f *fakeSystem) { f.table[1].point = "/mnt" }},
+		"below the mount point":    {listed: true, set: func(f *fakeSystem) { f.table[1].point = "/webdata/db" }, left: "/dev/vdb (ext4) is mounted on /webdata/db"},
 		"an automount of systemd": {
 			listed: true,
 			left:   "systemd-1 (autofs) is mounted on /webdata",
-			set: func(f *fake) {
-				f.table[1].dev, f.table[1].source, f.table[1].kind = devno{0, 50}, "systemd-1", "autofs"
+			set: func(f *fakeSystem) {
+				f.table[1].dev, f.table[1].source, f.table[1].fsType = devno{0, 50}, "systemd-1", "autofs"
 			},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				f := newFake()
+				f := newFakeSystem()
 				f.devices["/dev/vdc"] = vdc
-				f.names = x.has
-				f.add("/dev/vdb", "/webdata")
+				f.claims = x.has
+				f.addMount("/dev/vdb", "/webdata")
 				if x.set != nil {
 					x.set(f)
 				}
 				f.holders = []holder{{41, "postgres", "file"}}
-				before := points(f.table)
-				r := webdata(t, f, func(o *Options) { o.Known = func() []state.Claim { return x.known } })
-				says(t, r.StopOwn(lasting(t, patience), x.listed), "")
+				before := mountPoints(f.table)
+				r := newTestFilesystem(t, f, func(o *Options) { o.Known = func() []state.Claim { return x.known } })
+				checkError(t, r.StopOwn(timeoutContext(t, testTimeout), x.listed), "")
 				if x.gone {
 					before = []string{"/"}
 				}
-				if d := cmp.Diff(before, points(f.table)); d != "" || !x.gone && len(f.signals) > 0 {
+				if d := cmp.Diff(before, mountPoints(f.table)); d != "" || !x.gone && len(f.signals) > 0 {
 					t.Errorf("signals %v, mounts: %s", f.signals, d)
 				}
 				if got := r.Others(t.Context(), x.listed); got != x.left {
 					t.Errorf("left alone is %q, want %q", got, x.left)
 				}
 				if x.listed && !x.gone { // nor is it taken for the group's, or mounted over
-					if err := r.Start(lasting(t, patience), 1, false); err == nil || len(f.table) != len(before) {
-						t.Errorf("started on top of it: %v, %v", err, points(f.table))
+					if err := r.Start(timeoutContext(t, testTimeout), 1, false); err == nil || len(f.table) != len(before) {
+						t.Errorf("started on top of it: %v, %v", err, mountPoints(f.table))
 					}
 				}
 			})
@@ -84,36 +84,39 @@ func TestStopOwn(t *testing.T) {
 	}
 }
 
-// TestStopLeavesOthers: a stop of what was started here takes down what stands on it, and nothing that only lies in the
+// TestStopLeavesForeignMounts: a stop of what was started here takes down what stands on it, and nothing that only lies in the
 // same place.
-func TestStopLeavesOthers(t *testing.T) {
+func TestStopLeavesForeignMounts(t *testing.T) {
 	for name, x := range map[string]struct {
-		set  func(f *fake)
+		set  func(f *fakeSystem)
 		want []string
 	}{
-		"another disk, since ours was unmounted by hand": {func(f *fake) {
+		"another disk, since ours was unmounted by hand": {func(f *fakeSystem) {
 			f.table = f.table[:1]
-			f.add("/dev/vdc", "/webdata")
+			f.addMount("/dev/vdc", "/webdata")
 		}, []string{"/", "/webdata"}},
-		"another disk on top of ours":     {func(f *fake) { f.add("/dev/vdc", "/webdata") }, []string{"/"}},
-		"a directory of ours, bound away": {func(f *fake) { f.add("/dev/vdb", "/var/www").root = "/www"; f.add("/dev/vdc", "/var/www/x") }, []string{"/"}},
-		"one that ours has never been below": {func(f *fake) {
+		"another disk on top of ours": {func(f *fakeSystem) { f.addMount("/dev/vdc", "/webdata") }, []string{"/"}},
+		"a directory of ours, bound away": {func(f *fakeSystem) {
+			f.addMount("/dev/vdb", "/var/www").root = "/www"
+			f.addMount("/dev/vdc", "/var/www/x")
+		}, []string{"/"}},
+		"one that ours has never been below": {func(f *fakeSystem) {
 			f.table = f.table[:1]
-			f.add("/dev/vdc", "/webdata/db")
+			f.addMount("/dev/vdc", "/webdata/db")
 		}, []string{"/", "/webdata/db"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				f := newFake()
+				f := newFakeSystem()
 				f.devices["/dev/vdc"] = vdc
-				r := webdata(t, f, nil)
-				says(t, r.Start(lasting(t, patience), 1, false), "")
+				r := newTestFilesystem(t, f, nil)
+				checkError(t, r.Start(timeoutContext(t, testTimeout), 1, false), "")
 				x.set(f)
 				if len(x.want) > 1 {
 					f.holders = []holder{{41, "postgres", "file"}}
 				}
-				says(t, r.Stop(lasting(t, patience)), "")
-				if d := cmp.Diff(x.want, points(f.table)); d != "" || len(f.signals) > 0 {
+				checkError(t, r.Stop(timeoutContext(t, testTimeout)), "")
+				if d := cmp.Diff(x.want, mountPoints(f.table)); d != "" || len(f.signals) > 0 {
 					t.Errorf("signals %v, mounts: %s", f.signals, d)
 				}
 			})
@@ -121,9 +124,9 @@ func TestStopLeavesOthers(t *testing.T) {
 	}
 }
 
-// TestAtBoot: which lines of fstab(5) would mount the group's disk, or another one in its place.
-func TestAtBoot(t *testing.T) {
-	r := webdata(t, newFake(), func(o *Options) { o.Device = "UUID=1-2" })
+// TestFstabObstacle: which lines of fstab(5) would mount the group's disk, or another one in its place.
+func TestFstabObstacle(t *testing.T) {
+	r := newTestFilesystem(t, newFakeSystem(), func(o *Options) { o.Device = "UUID=1-2" })
 	for line, found := range map[string]bool{
 		"UUID=1-2 /webdata ext4 defaults 0 2":               true,
 		"/dev/vdc /webdata ext4 nofail":                     true,
@@ -134,7 +137,7 @@ func TestAtBoot(t *testing.T) {
 		"UUID=1-3 /webdata2 ext4 defaults 0 2":              false,
 		"UUID=1-2 /webdata":                                 false,
 	} {
-		if o := r.atBoot("/dev/vda / ext4 defaults 0 1\n" + line + "\n"); (o != nil) != found || found && !o.Works {
+		if o := r.fstabObstacle("/dev/vda / ext4 defaults 0 1\n" + line + "\n"); (o != nil) != found || found && !o.Works {
 			t.Errorf("%q: %+v", line, o)
 		}
 	}

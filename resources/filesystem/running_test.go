@@ -9,12 +9,12 @@ import (
 	"github.com/picket-ha/picket/resources/kind"
 )
 
-// TestHere: a file system is found by the mount table.
-func TestHere(t *testing.T) {
-	r, node, point := disk(t, "")
-	is := func(device string) bool {
+// TestIsMounted: a file system is found by the mount table.
+func TestIsMounted(t *testing.T) {
+	r, node, point := newLoopExt4(t, "")
+	isRunning := func(device string) bool {
 		t.Helper()
-		got, err := here(t.Context(), state.ResourceConfig{Filesystem: &state.FilesystemResource{
+		got, err := isMounted(t.Context(), state.ResourceConfig{Filesystem: &state.FilesystemResource{
 			Mount:  point,
 			Device: device,
 			Type:   "ext4",
@@ -24,19 +24,19 @@ func TestHere(t *testing.T) {
 		}
 		return got
 	}
-	if is(node) {
+	if isRunning(node) {
 		t.Error("it is here before it is mounted")
 	}
-	if err := r.Start(lasting(t, patience), 1, false); err != nil {
+	if err := r.Start(timeoutContext(t, testTimeout), 1, false); err != nil {
 		t.Fatal(err)
 	}
-	if !is(node) {
+	if !isRunning(node) {
 		t.Error("it is mounted, and not found")
 	}
-	if err := r.Stop(lasting(t, patience)); err != nil {
+	if err := r.Stop(timeoutContext(t, testTimeout)); err != nil {
 		t.Fatal(err)
 	}
-	if is(node) {
+	if isRunning(node) {
 		t.Error("it is here after it was unmounted")
 	}
 }

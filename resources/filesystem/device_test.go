@@ -16,45 +16,45 @@ const byUUID = "/dev/disk/by-uuid/1"
 
 var vdc = devno{254, 32}
 
-// byName is a machine whose disk is mounted by its UUID.
-func byName(t *testing.T) (*fake, *Filesystem) {
-	f := newFake()
+// startByUUID is a machine whose disk is mounted by its UUID.
+func startByUUID(t *testing.T) (*fakeSystem, *Filesystem) {
+	f := newFakeSystem()
 	f.links[byUUID] = "/dev/vdb"
-	r := webdata(t, f, func(o *Options) { o.Device = "UUID=1" })
+	r := newTestFilesystem(t, f, func(o *Options) { o.Device = "UUID=1" })
 	if err := r.Start(t.Context(), 1, false); err != nil {
 		t.Fatal(err)
 	}
 	return f, r
 }
 
-// attach brings a snapshot with the same UUID, to which udev moves the link.
-func (f *fake) attach() {
+// attachSnapshot brings a snapshot with the same UUID, to which udev moves the link.
+func (f *fakeSystem) attachSnapshot() {
 	f.devices["/dev/vdc"] = vdc
 	f.links[byUUID] = "/dev/vdc"
-	f.alike = map[string][]device{byUUID: {{vdb, "/dev/vdb"}}}
+	f.duplicates = map[string][]device{byUUID: {{vdb, "/dev/vdb"}}}
 }
 
 // TestSnapshotAttached: a snapshot that is attached to the owner takes the link away, and changes nothing of what is
 // mounted: neither a monitor nor a stop takes it for the disk.
 func TestSnapshotAttached(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f, r := byName(t)
-		f.attach()
+		f, r := startByUUID(t)
+		f.attachSnapshot()
 		if err := r.Monitor(t.Context()); err != nil {
 			t.Errorf("monitor: %v", err)
 		}
-		f.add("/dev/vdc", "/mnt/backup")
-		if err := r.Stop(lasting(t, time.Second)); err != nil {
+		f.addMount("/dev/vdc", "/mnt/backup")
+		if err := r.Stop(timeoutContext(t, time.Second)); err != nil {
 			t.Fatal(err)
 		}
-		if top(f.table, "/webdata") != nil || top(f.table, "/mnt/backup") == nil {
+		if topMount(f.table, "/webdata") != nil || topMount(f.table, "/mnt/backup") == nil {
 			t.Errorf("mounted after the stop: %v", f.table)
 		}
 		err := r.Start(t.Context(), 2, false)
 		if err == nil || !strings.Contains(err.Error(), "/dev/vdc") || !strings.Contains(err.Error(), "/dev/vdb") {
 			t.Errorf("a start with two disks of one UUID: %v", err)
 		}
-		if top(f.table, "/webdata") != nil {
+		if topMount(f.table, "/webdata") != nil {
 			t.Error("one of the two was mounted")
 		}
 	})
@@ -64,10 +64,10 @@ func TestSnapshotAttached(t *testing.T) {
 // sets that free.
 func TestSnapshotAndRestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f, _ := byName(t)
-		f.attach()
-		r := webdata(t, f, func(o *Options) { o.Device = "UUID=1" })
-		if o := r.obstacle(); o != nil && strings.Contains(o.Text, "vdc") {
+		f, _ := startByUUID(t)
+		f.attachSnapshot()
+		r := newTestFilesystem(t, f, func(o *Options) { o.Device = "UUID=1" })
+		if o := r.findObstacle(); o != nil && strings.Contains(o.Text, "vdc") {
 			t.Errorf("an obstacle where it is mounted: %s", o.Text)
 		}
 		if err := r.Start(t.Context(), 1, true); err != nil {
@@ -76,67 +76,67 @@ func TestSnapshotAndRestart(t *testing.T) {
 		if err := r.Monitor(t.Context()); err != nil {
 			t.Errorf("monitor: %v", err)
 		}
-		if err := r.Stop(lasting(t, time.Second)); err != nil || top(f.table, "/webdata") != nil {
+		if err := r.Stop(timeoutContext(t, time.Second)); err != nil || topMount(f.table, "/webdata") != nil {
 			t.Errorf("stop: %v", err)
 		}
 	})
 }
 
-// TestStopOfTwoAlike: of two disks with one name, of which none is on the mount point, a stop leaves alone what
+// TestStopWithDuplicateDevices: of two disks with one name, of which none is on the mount point, a stop leaves alone what
 // others have mounted, and insists on what somebody uses unseen.
-func TestStopOfTwoAlike(t *testing.T) {
+func TestStopWithDuplicateDevices(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake()
-		f.attach()
-		f.add("/dev/vdc", "/mnt/backup")
-		r := webdata(t, f, func(o *Options) { o.Device = "UUID=1" })
-		if err := r.Stop(lasting(t, time.Second)); err != nil || top(f.table, "/mnt/backup") == nil {
+		f := newFakeSystem()
+		f.attachSnapshot()
+		f.addMount("/dev/vdc", "/mnt/backup")
+		r := newTestFilesystem(t, f, func(o *Options) { o.Device = "UUID=1" })
+		if err := r.Stop(timeoutContext(t, time.Second)); err != nil || topMount(f.table, "/mnt/backup") == nil {
 			t.Errorf("stop with the snapshot mounted elsewhere: %v; %v", err, f.table)
 		}
 		f.inUse["/dev/vdb"] = true
-		if err := r.Stop(lasting(t, 200*time.Millisecond)); err == nil {
+		if err := r.Stop(timeoutContext(t, 200*time.Millisecond)); err == nil {
 			t.Error("the stop went well while something on this machine has the disk")
 		}
 	})
 }
 
-// TestDiskGone: a disk that is pulled out fails the monitor, also where another one has its name now.
-func TestDiskGone(t *testing.T) {
-	f, r := byName(t)
+// TestMonitorRemovedDisk: a disk that is pulled out fails the monitor, also where another one has its name now.
+func TestMonitorRemovedDisk(t *testing.T) {
+	f, r := startByUUID(t)
 	delete(f.devices, "/dev/vdb")
-	f.attach()
+	f.attachSnapshot()
 	if err := r.Monitor(t.Context()); err == nil || !strings.Contains(err.Error(), "has disappeared") {
 		t.Errorf("monitor: %v", err)
 	}
 }
 
-// TestClaimed: nothing is mounted, nor checked by fsck, before the cluster has given the disk; then it is looked at
+// TestStartClaimsDisk: nothing is mounted, nor checked by fsck, before the cluster has given the disk; then it is looked at
 // anew, since another node may have written to it until that moment.
-func TestClaimed(t *testing.T) {
+func TestStartClaimsDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFake()
-		f.names = []state.Claim{{What: "disk 7"}}
-		copy(f.claim.head[extSuper+0x68:], "0123456789abcdef")
-		var asked []state.Claim
+		f := newFakeSystem()
+		f.claims = []state.Claim{{What: "disk 7"}}
+		copy(f.head.data[extSuper+0x68:], "0123456789abcdef")
+		var claimed []state.Claim
 		answer := errors.New("group data has it on node1")
-		r := webdata(t, f, func(o *Options) {
+		r := newTestFilesystem(t, f, func(o *Options) {
 			o.Fsck = FsckPreen
 			o.Claim = func(_ context.Context, names []state.Claim) error {
-				asked = names
+				claimed = names
 				return answer
 			}
 		})
 		if err := r.Start(t.Context(), 1, false); err == nil || !strings.Contains(err.Error(), answer.Error()) {
 			t.Errorf("start: %v", err)
 		}
-		if top(f.table, "/webdata") != nil || f.checked != 0 {
-			t.Errorf("mounted, or checked %d times, without the cluster's word", f.checked)
+		if topMount(f.table, "/webdata") != nil || f.fsckRuns != 0 {
+			t.Errorf("mounted, or checked %d times, without the cluster's word", f.fsckRuns)
 		}
 		uuid := state.ClaimUUID("30313233-3435-3637-3839-616263646566")
 		uuid.Shared = true // a copy of disk 7 has it, too
 		want := []state.Claim{uuid, {What: "disk 7"}}
-		if !slices.Equal(asked, want) {
-			t.Errorf("claimed %v, want %v", asked, want)
+		if !slices.Equal(claimed, want) {
+			t.Errorf("claimed %v, want %v", claimed, want)
 		}
 		answer, f.calls = nil, nil
 		if err := r.Start(t.Context(), 2, false); err != nil {
@@ -145,20 +145,20 @@ func TestClaimed(t *testing.T) {
 		if n := strings.Count(strings.Join(f.calls, " "), "claim"); n != 2 {
 			t.Errorf("the disk was looked at %d times: %v", n, f.calls)
 		}
-		asked = nil
-		if err := r.Monitor(t.Context()); err != nil || !slices.Equal(asked, want) {
-			t.Errorf("monitor: %v, claimed %v", err, asked)
+		claimed = nil
+		if err := r.Monitor(t.Context()); err != nil || !slices.Equal(claimed, want) {
+			t.Errorf("monitor: %v, claimed %v", err, claimed)
 		}
 	})
 }
 
-// TestCopies: two devices with one UUID are one disk unless both say otherwise by themselves.
-func TestCopies(t *testing.T) {
+// TestClaimsOfDevicesWithSameUUID: two devices with one UUID are one disk unless both say otherwise by themselves.
+func TestClaimsOfDevicesWithSameUUID(t *testing.T) {
 	disk := func(names ...state.Claim) []state.Claim {
-		f := newFake()
-		f.names = names
-		copy(f.claim.head[extSuper+0x68:], "0123456789abcdef")
-		return webdata(t, f, nil).names(vdb, f.claim)
+		f := newFakeSystem()
+		f.claims = names
+		copy(f.head.data[extSuper+0x68:], "0123456789abcdef")
+		return newTestFilesystem(t, f, nil).deviceClaims(vdb, f.head)
 	}
 	lun7, lun8 := state.Claim{What: "disk 7"}, state.Claim{What: "disk 8"}
 	onLUN7 := state.Claim{What: "disk 7", Shared: true}

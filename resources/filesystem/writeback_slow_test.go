@@ -13,18 +13,18 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// TestSlowDisk: a disk that takes a megabyte a second is given more than was in memory when the stop came.
-func TestSlowDisk(t *testing.T) {
+// TestStopAdvancesOnSlowDisk: a disk that takes a megabyte a second is given more than was in memory when the stop came.
+func TestStopAdvancesOnSlowDisk(t *testing.T) {
 	const throttle = "/sys/fs/cgroup/blkio/blkio.throttle.write_bps_device"
-	r, node, point := diskOf(t, "ext4", 64<<20, []string{"-q", "-F"}, "noatime")
-	d, err := blockNumber(node)
+	r, node, point := newLoopFilesystem(t, "ext4", 64<<20, []string{"-q", "-F"}, "noatime")
+	d, err := blockDeviceNumber(node)
 	if err != nil {
 		t.Fatal(err)
 	}
 	limit := func(bytes int) error {
 		return os.WriteFile(throttle, fmt.Appendf(nil, "%d:%d %d", d.major, d.minor, bytes), 0)
 	}
-	if err := r.Start(lasting(t, patience), 1, false); err != nil {
+	if err := r.Start(timeoutContext(t, testTimeout), 1, false); err != nil {
 		t.Fatal(err)
 	}
 	if err := limit(1 << 20); err != nil {
@@ -35,14 +35,14 @@ func TestSlowDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	for range 2 {
-		if err := r.Stop(lasting(t, 4*time.Second)); !errors.Is(err, resources.ErrAdvancing) {
+		if err := r.Stop(timeoutContext(t, 4*time.Second)); !errors.Is(err, resources.ErrAdvancing) {
 			t.Errorf("while 20 MiB go to the disk: %v", err)
 		}
 	}
 	if err := limit(0); err != nil {
 		t.Fatal(err)
 	}
-	if err := r.Stop(lasting(t, patience)); err != nil || mounted(t, point) {
+	if err := r.Stop(timeoutContext(t, testTimeout)); err != nil || procMountsContains(t, point) {
 		t.Errorf("once the disk is quick: %v", err)
 	}
 }

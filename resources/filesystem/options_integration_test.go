@@ -10,23 +10,23 @@ import (
 	"testing"
 )
 
-// shown lists the options of what is mounted on a path.
-func shown(t *testing.T, point string) []string {
+// mountOptions lists the options of what is mounted on a path.
+func mountOptions(t *testing.T, point string) []string {
 	t.Helper()
 	table, err := (&kernel{}).Mounts()
 	if err != nil {
 		t.Fatal(err)
 	}
-	at := top(table, point)
+	at := topMount(table, point)
 	if at == nil {
 		t.Fatalf("nothing is mounted on %s", point)
 	}
-	return append(slices.Clone(at.opts), at.super...)
+	return append(slices.Clone(at.opts), at.superOpts...)
 }
 
-// TestAsMount: what picket mounts with some options has the same ones in the kernel's table as what mount(8) mounts
+// TestOptionsMatchMountCommand: what picket mounts with some options has the same ones in the kernel's table as what mount(8) mounts
 // with them.
-func TestAsMount(t *testing.T) {
+func TestOptionsMatchMountCommand(t *testing.T) {
 	if _, err := exec.LookPath("mount"); err != nil {
 		t.Skip("needs mount(8)")
 	}
@@ -36,18 +36,18 @@ func TestAsMount(t *testing.T) {
 		"usrquota,grpquota", "user_xattr,acl,errors=remount-ro,barrier=1", "ro,noexec,nodiratime", "lazytime,nosymfollow,sync",
 	} {
 		t.Run(fmt.Sprint(i), func(t *testing.T) { // the name becomes part of the mount point
-			r, node, point := disk(t, o)
-			if err := r.Start(lasting(t, patience), 1, false); err != nil {
+			r, node, point := newLoopExt4(t, o)
+			if err := r.Start(timeoutContext(t, testTimeout), 1, false); err != nil {
 				t.Fatal(err)
 			}
-			ours := shown(t, point)
-			if err := r.Stop(lasting(t, patience)); err != nil {
+			ours := mountOptions(t, point)
+			if err := r.Stop(timeoutContext(t, testTimeout)); err != nil {
 				t.Fatal(err)
 			}
 			if out, err := exec.Command("mount", "-t", "ext4", "-o", o, node, point).CombinedOutput(); err != nil {
 				t.Fatalf("mount(8) does not take it: %v: %s", err, out)
 			}
-			theirs := shown(t, point)
+			theirs := mountOptions(t, point)
 			if out, err := exec.Command("umount", point).CombinedOutput(); err != nil {
 				t.Errorf("umount: %v: %s", err, out)
 			}

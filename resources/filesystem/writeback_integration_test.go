@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestWritten reads the kernel's count of a real device, where this machine has one.
-func TestWritten(t *testing.T) {
+// TestBytesWritten reads the kernel's count of a real device, where this machine has one.
+func TestBytesWritten(t *testing.T) {
 	var st unix.Stat_t
 	if err := unix.Stat("/", &st); err != nil {
 		t.Fatal(err)
@@ -20,8 +20,8 @@ func TestWritten(t *testing.T) {
 	}
 	for _, m := range table {
 		d := m.dev
-		if m.disk != (devno{}) {
-			d = m.disk
+		if m.sourceDev != (devno{}) {
+			d = m.sourceDev
 		}
 		if d.major != 0 && (&kernel{}).Written(d, "") > 0 {
 			return

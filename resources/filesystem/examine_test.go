@@ -33,8 +33,8 @@ func TestExamine(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		o := f.Examine(lasting(t, patience))
-		if c.kind == "nfs" && !knows("nfs") || c.device == "/dev/loop0" && !exists(c.device) {
+		o := f.Examine(timeoutContext(t, testTimeout))
+		if c.kind == "nfs" && !kernelSupportsType("nfs") || c.device == "/dev/loop0" && !exists(c.device) {
 			continue
 		}
 		if (o == nil) != (c.want == "") ||

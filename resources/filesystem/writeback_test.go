@@ -11,8 +11,8 @@ import (
 	"github.com/picket-ha/picket/resources/meter"
 )
 
-// TestAdvancing: an unmount that is not done in its time has failed only where the disk takes nothing any more.
-func TestAdvancing(t *testing.T) {
+// TestStopReportsAdvancing: an unmount that is not done in its time has failed only where the disk takes nothing any more.
+func TestStopReportsAdvancing(t *testing.T) {
 	for _, c := range []struct {
 		name      string
 		hang      string
@@ -30,10 +30,10 @@ func TestAdvancing(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				f := newFake()
-				f.add("/dev/vdb", "/webdata")
+				f := newFakeSystem()
+				f.addMount("/dev/vdb", "/webdata")
 				if c.holder != 0 {
-					f.holders, f.immortal = []holder{{pid: c.holder, name: "db", how: "file"}}, c.holder
+					f.holders, f.unkillablePID = []holder{{pid: c.holder, name: "db", usage: "file"}}, c.holder
 				}
 				stuck := make(chan struct{})
 				if c.hang != "" {
@@ -41,21 +41,21 @@ func TestAdvancing(t *testing.T) {
 				}
 				ctx, cancel := context.WithCancel(t.Context())
 				defer cancel()
-				looks, bytes := 0, uint64(0)
-				f.writes = func() uint64 { // by the meter alone
-					if looks++; looks == 4 {
+				samples, bytes := 0, uint64(0)
+				f.bytesWritten = func() uint64 { // by the meter alone
+					if samples++; samples == 4 {
 						cancel() // the time is over
 					}
 					bytes += c.rise
 					return bytes
 				}
-				r := webdata(t, f, nil)
+				r := newTestFilesystem(t, f, nil)
 				stop := r.Stop
 				if c.hang == "" { // it has a moment less than its caller, and says by itself what is in its way
 					stop = func(ctx context.Context) error {
-						m := meter.Start(r.written, 1)
+						m := meter.Start(r.bytesWritten, 1)
 						defer m.Close()
-						return r.advancing(ctx, r.stop(ctx), m)
+						return r.markIfAdvancing(ctx, r.stop(ctx), m)
 					}
 				}
 				err := stop(ctx)
@@ -68,13 +68,13 @@ func TestAdvancing(t *testing.T) {
 	}
 }
 
-// TestAdvancingElsewhere: what a container still shows does not go by itself, however much it writes.
-func TestAdvancingElsewhere(t *testing.T) {
-	s := stopping{last: []holder{{pid: 31}}, anew: 1}
-	if s.onlyKernelLeft() {
+// TestIsWaitingOnlyForKernel: what a container still shows does not go by itself, however much it writes.
+func TestIsWaitingOnlyForKernel(t *testing.T) {
+	s := stopState{holders: []holder{{pid: 31}}, respawns: 1}
+	if s.isWaitingOnlyForKernel() {
 		t.Error("others come in the place of those that were killed: nothing gets on")
 	}
-	if s = (stopping{last: []holder{{pid: os.Getpid()}}}); s.onlyKernelLeft() {
+	if s = (stopState{holders: []holder{{pid: os.Getpid()}}}); s.isWaitingOnlyForKernel() {
 		t.Error("picket itself is in the way")
 	}
 }
@@ -89,9 +89,9 @@ device 192.0.2.5:/web mounted on /webdata with fstype nfs4 statvers=1.1
 	bytes:	10 20 30 40 50 60000 70 80
 `
 
-func TestSent(t *testing.T) {
+func TestParseNFSBytesSent(t *testing.T) {
 	for point, want := range map[string]uint64{"/webdata": 60000, "/srv/a b": 600, "/": 0, "/none": 0} {
-		if got := sent(mountstats, point); got != want {
+		if got := parseNFSBytesSent(mountstats, point); got != want {
 			t.Errorf("%s: %d bytes, want %d", point, got, want)
 		}
 	}

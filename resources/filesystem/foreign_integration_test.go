@@ -1,0 +1,103 @@
+//go:build integration
+
+package filesystem
+
+import (
+	"os"
+	"syscall"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/integration/wait"
+)
+
+// TestRealStopAfterExternalLazyUnmount: somebody has unmounted the group's file system lazily, and a process goes on writing to it: the stop
+// ends that, or the next owner's would be the second one.
+func TestRealStopAfterExternalLazyUnmount(t *testing.T) {
+	r, node, point := newLoopExt4(t, "")
+	checkError(t, r.Start(timeoutContext(t, testTimeout), 1, false), "")
+	user := startProcess(t, point, "sh", "-c", "exec 3>log; echo; exec sleep 60")
+	if err := unix.Unmount(point, unix.MNT_DETACH); err != nil {
+		t.Fatal(err)
+	}
+	checkError(t, r.Stop(timeoutContext(t, testTimeout)), "")
+	if (&kernel{}).InUse(node) {
+		t.Error("the disk is still in use after the stop")
+	}
+	wait.Until(t, testTimeout, "its user has ended", func() bool { return user.Process.Signal(syscall.Signal(0)) != nil })
+}
+
+// TestRealForeignMount: the same with real disks: one that the administrator has mounted by hand in the place of the group's
+// stays, with its user, through a stop and a start that is refused.
+func TestRealForeignMount(t *testing.T) {
+	r, _, point := newLoopExt4(t, "")
+	_, theirs, _ := newLoopExt4(t, "")
+	checkError(t, r.Start(timeoutContext(t, testTimeout), 1, false), "")
+	if err := unix.Unmount(point, 0); err != nil {
+		t.Fatal(err)
+	}
+	if err := unix.Mount(theirs, point, "ext4", 0, ""); err != nil {
+		t.Fatal(err)
+	}
+	user := startProcess(t, point, "sh", "-c", "echo; exec sleep 60")
+	checkError(t, r.Monitor(timeoutContext(t, testTimeout)), theirs+" is mounted instead of ")
+	checkError(t, r.Stop(timeoutContext(t, testTimeout)), "")
+	checkError(t, r.Start(timeoutContext(t, testTimeout), 2, false), theirs+" is already mounted on "+point)
+	checkError(t, r.Stop(timeoutContext(t, testTimeout)), "")
+	checkError(t, r.StopOwn(timeoutContext(t, testTimeout), true), "")
+	if err := user.Process.Signal(syscall.Signal(0)); err != nil || !procMountsContains(t, theirs+" "+point+" ext4") {
+		t.Errorf("the administrator's disk is gone, or who used it: %v", err)
+	}
+	if got, want := r.Others(t.Context(), true), theirs+" (ext4) is mounted on "+point; got != want {
+		t.Errorf("%q, want %q", got, want)
+	}
+}
+
+// TestRealCoveredDirectory: a shell in the directory that became the mount point has its path, and nothing of the file system.
+func TestRealCoveredDirectory(t *testing.T) {
+	r, _, point := newLoopExt4(t, "")
+	if err := os.Mkdir(point, 0o755); err != nil {
+		t.Fatal(err)
+	}
+	shell := startProcess(t, point, "sh", "-c", "exec 3>notes; echo; exec sleep 60")
+	checkError(t, r.Start(timeoutContext(t, testTimeout), 1, false), "")
+	startProcess(t, point, "sh", "-c", "echo; exec sleep 60")
+	checkError(t, r.Stop(timeoutContext(t, testTimeout)), "")
+	time.Sleep(50 * time.Millisecond) // it would be dead, and waited for
+	if err := shell.Process.Signal(syscall.Signal(0)); err != nil {
+		t.Errorf("a process that did not use the file system was ended: %v", err)
+	}
+}
+
+// TestRealStopOwn: a disk of this machine under the name and on the mount point of the group's, with a process on it.
+// It stays on a node that is none of the group's, and on one that is where the group's disk has another UUID.
+func TestRealStopOwn(t *testing.T) {
+	r, node, point := newLoopExt4(t, "")
+	var known []state.Claim
+	r.opt.Known = func() []state.Claim { return known }
+	if err := os.Mkdir(point, 0o755); err != nil {
+		t.Fatal(err)
+	}
+	if err := unix.Mount(node, point, "ext4", 0, ""); err != nil {
+		t.Fatal(err)
+	}
+	user := startProcess(t, point, "sh", "-c", "echo; exec sleep 60")
+	own, err := DeviceClaims(timeoutContext(t, testTimeout), node)
+	if err != nil || len(own) == 0 {
+		t.Fatalf("the disk has no names: %v %v", own, err)
+	}
+	for _, x := range []struct {
+		known  []state.Claim
+		listed bool
+		stays  bool
+	}{{nil, false, true}, {own, false, true}, {[]state.Claim{state.ClaimUUID("7")}, true, true}, {own, true, false}} {
+		known = x.known
+		checkError(t, r.StopOwn(timeoutContext(t, testTimeout), x.listed), "")
+		if is := procMountsContains(t, node+" "+point+" ext4"); is != x.stays || x.stays && user.Process.Signal(syscall.Signal(0)) != nil {
+			t.Errorf("%+v: mounted %t", x, is)
+		}
+	}
+}

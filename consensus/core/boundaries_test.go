@@ -12,9 +12,21 @@ import (
 
 // components maps the name of each field that holds a component to the name of the component's type.
 var components = map[string]string{
-	"shared": "shared", "peers": "peers", "reports": "reports", "life": "life", "owner": "owner", "dog": "watchdog",
-	"exec": "executor", "lead": "leader", "reach": "reach", "queue": "proposals", "disks": "disks",
-	"voter": "voter", "stores": "stores", "replicas": "replicaRequests", "checksums": "checksums",
+	"shared":       "shared",
+	"peers":        "peers",
+	"reports":      "reportQueue",
+	"lifecycle":    "lifecycle",
+	"owner":        "owner",
+	"watchdog":     "watchdog",
+	"exec":         "executor",
+	"lead":         "leader",
+	"connectivity": "connectivityTracker",
+	"queue":        "proposalQueue",
+	"disks":        "diskClaims",
+	"witness":      "witnessVoter",
+	"stores":       "witnessStores",
+	"replicas":     "replicaRequests",
+	"checksums":    "checksums",
 }
 
 // TestComponentBoundaries checks, by parsing the package's source, that a component reads another component

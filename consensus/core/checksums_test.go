@@ -72,7 +72,7 @@ func TestChecksumComparison(t *testing.T) {
 			test.change(&theirs)
 			b.step(Received{From: "n2", Msg: Message{Checksum: &theirs}})
 			if got := b.c.checksums.divergedNodes(); (len(got) > 0) != test.diverged {
-				t.Errorf("diverged() = %+v", got)
+				t.Errorf("divergedNodes() = %+v", got)
 			}
 		})
 	}

@@ -135,7 +135,7 @@ func TestReleasedIsFinal(t *testing.T) {
 		t.Errorf("after a revoke:\n%s", d)
 	}
 	if e := b.s.Group("web").Epoch; e == 0 {
-		t.Fatal("the story is wrong: it was released already")
+		t.Fatal("invalid scenario: web was already released")
 	}
 }
 

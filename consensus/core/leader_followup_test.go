@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/state"
 	"github.com/picket-ha/picket/fencing"
 )
@@ -58,8 +57,6 @@ func newReleasingCluster(t *testing.T) (*fenceFixture, Received) {
 	s.holdProposals = true
 	return s, Received{From: "n2", Msg: Message{Report: &Report{b}}}
 }
-
-func (s *fenceFixture) owner() ids.Node { return s.s.Group("web").Owner.Node }
 
 // TestGrantFollowsRelease checks that the grant to the next owner is proposed once, directly after the release.
 func TestGrantFollowsRelease(t *testing.T) {

@@ -166,8 +166,8 @@ func countDeadLinks(links []heartbeat.LinkView) int {
 //
 // Such an owner is alive but cannot renew its lease with this leader, so its services would stop and its
 // machine would be fenced. The transfer therefore does not wait for minCandidateTime, but only until the
-// successor would have noticed a real silence too, so that it happens within one lease. It is not made during
-// the first lease period of a term, or within minLeadTime of an earlier transfer.
+// successor would have noticed a real silence too. It happens at most once per lease period, because a leader
+// does not make it during the first lease period of its term, or within minLeadTime of an earlier transfer.
 func (d *leader) successorHearingOwner() (to, peer ids.Node) {
 	if !d.hasElapsed(d.readyAt, d.timing.Lease) || d.transferredAt != 0 && !d.hasElapsed(d.transferredAt, minLeadTime) {
 		return "", ""

@@ -84,7 +84,7 @@ func (d *leader) canLease(inc ids.Incarnation) bool {
 	return n != nil && n.Up == inc && !n.Left && !d.st.IsMarkedForFencing(inc.Node, inc.Boot)
 }
 
-// proposeLeaseTick proposes one LeaseTick with all pending renewals, which is how log formats before 4 grant
+// proposeLeaseTick proposes one LeaseTick with all pending renewals, which is how log formats before 7 grant
 // leases. Only one such entry is in flight at a time, and later renewals accumulate for the next one, so that
 // the log grows no faster than necessary.
 func (d *leader) proposeLeaseTick() {

@@ -2,11 +2,13 @@ package core
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/consensus/plan"
 	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/fencing"
 )
 
 // expiredAttempts lists the unsettled attempts of a fence whose commands can no longer take effect. For these,
@@ -76,4 +78,60 @@ func (d *leader) proposeFenceWaits() {
 			}
 		}
 	}
+}
+
+// permissionCheck is an executor's PermissionRequest that is waiting for a round.
+type permissionCheck struct {
+	from    ids.Node
+	request PermissionRequest
+}
+
+// handlePermissionRequest refuses an invalid request immediately. For a valid one it begins a round, because
+// permission may be given only after Raft has confirmed that this node is still the leader (rule 15).
+func (d *leader) handlePermissionRequest(from ids.Node, a PermissionRequest) {
+	if !d.isLeader() || !d.ready || !d.isAttemptValid(from, a) {
+		d.emit(Send{from, Message{Stand: &PermissionReply{Nonce: a.Nonce}}})
+		return
+	}
+	if len(d.permissionChecks) > 64 {
+		return
+	}
+	n := d.nextID()
+	d.permissionChecks[n] = permissionCheck{from, a}
+	d.emit(Verify{Nonce: n})
+}
+
+// isAttemptValid reports whether the requested attempt is open, belongs to the executor from and has not
+// expired. For a power-off, the fence must also still be open and still have the attempt's device, and the
+// leader must not need the target for quorum. Once another proof has closed the fence, a power-off could hit a
+// new boot.
+func (d *leader) isAttemptValid(from ids.Node, a PermissionRequest) bool {
+	f := d.st.Fence(a.Fence)
+	if f == nil {
+		return false
+	}
+	for _, t := range f.Attempts {
+		if t.N == a.N {
+			return t.End == 0 && t.Executor == from && !slices.Contains(d.expiredAttempts(f), t.N) &&
+				(t.Op != fencing.OpOff || f.Open() && !t.Former && !plan.QuorumDependsOn(d.st, d.facts(), f.Target.Node))
+		}
+	}
+	return false
+}
+
+// handleVerified processes the end of a round. If the round was begun for a PermissionRequest, it validates the
+// attempt again and replies to the executor.
+func (d *leader) handleVerified(e Verified) {
+	q, ok := d.permissionChecks[e.Nonce]
+	if !ok {
+		d.finishLeaseRound(e)
+		d.handlePartnerVerified(e)
+		return
+	}
+	delete(d.permissionChecks, e.Nonce)
+	permitted := e.OK && d.isLeader() && d.isAttemptValid(q.from, q.request)
+	if permitted {
+		d.permittedAt[attemptKey{q.request.Fence, q.request.N}] = d.now
+	}
+	d.emit(Send{q.from, Message{Stand: &PermissionReply{Nonce: q.request.Nonce, OK: permitted}}})
 }

@@ -100,8 +100,8 @@ func (o *owner) restartIfOrdered(l *localGroup, g *state.Group) {
 // reportFailures reports the group's failed health checks. It reports one at a time, because each may cause the
 // log to order an action, and numbers them so that a repeated report is counted once.
 //
-// Failures that occur while the group is unmanaged are shown in the status (RESOURCE_TROUBLE) but not reported.
-// Resources that are still failed when the group becomes managed again are reported then.
+// Failures that occur while the group is unmanaged are logged (RESOURCE_TROUBLE) but not reported to the
+// leader. Resources that are still failed when the group becomes managed again are reported then.
 func (o *owner) reportFailures(l *localGroup, g *state.Group) {
 	found := l.runner.MonitorFailures()
 	if g != nil && o.st.IsUnmanaged(g) {

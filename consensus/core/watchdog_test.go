@@ -14,7 +14,7 @@ func testWatchdog() *state.Watchdog {
 }
 
 // stateWithWatchdog returns the state of clusterState with a watchdog configured on n1.
-func stateWithWatchdog(t *testing.T, lines ...string) state.State {
+func stateWithWatchdog(t *testing.T) state.State {
 	t.Helper()
 	s := clusterState(t)
 	conf := s.Config

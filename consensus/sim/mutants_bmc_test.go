@@ -15,5 +15,5 @@ var bmcMutants = []mutant{
 	{"a recovered BMC does not end the backoff of a fence", []sourceEdit{
 		{"plan/devices.go", "d.OK && d.Age < ff.SinceEnd", "false"}}, 1, ""},
 	{"a machine that resumes from hibernation does not reset itself", []sourceEdit{
-		{"core/lifecycle_watchdog.go", "\tif slept < max(minDetectedSuspend, gap/4) {", "	if true {"}}, 1, ""},
+		{"core/lifecycle_suspend.go", "\tif slept < max(minDetectedSuspend, gap/4) {", "	if true {"}}, 1, ""},
 }

@@ -40,10 +40,10 @@ var safetyMutants = []mutant{
 	{"the core does not ask to be woken when a wait ends", []sourceEdit{
 		{"core/wake.go", "\ts.nextWake = min(s.nextWake, at)\n", ""}}, 0, "core"},
 	{"the leader permits a power command without a quorum round", []sourceEdit{
-		{"core/leader.go", "d.emit(Verify{Nonce: n})", "d.handleVerified(Verified{Nonce: n, OK: true})"}}, 32, ""},
+		{"core/leader_power.go", "d.emit(Verify{Nonce: n})", "d.handleVerified(Verified{Nonce: n, OK: true})"}}, 32, ""},
 	{"a power attempt does not require a committed entry", []sourceEdit{
 		{"core/executor.go", "for _, a := range f.Attempts {\n			k := attemptKey{f.ID, a.N}", "for _, a := range append([]state.Attempt{{N: f.Begun + 1, Executor: x.opt.Self, Device: \"ipmi-1\", Op: fencing.OpOff, Deadline: time.Minute}}, f.Attempts...) {\n			k := attemptKey{f.ID, a.N}"},
-		{"core/leader.go", "\treturn false\n}\n\nfunc (d *leader) handleVerified", "\treturn true\n}\n\nfunc (d *leader) handleVerified"}}, 32, ""},
+		{"core/leader_power.go", "\t\t}\n\t}\n\treturn false\n}\n", "\t\t}\n\t}\n\treturn true\n}\n"}}, 32, ""},
 	{"a node is declared lost without the agreement of a second node", []sourceEdit{
 		{"plan/node_view.go", "case !fact.isSilenceConfirmed(t):", "case false:"}}, 64, ""},
 	{"a released group may start again under the same epoch", []sourceEdit{
@@ -57,7 +57,7 @@ var safetyMutants = []mutant{
 	{"a revocation ends the ownership without waiting for the release", []sourceEdit{
 		{"state/cmd_revoke.go", "g.Phase = PhaseRevoked\n	g.RevokeAt = c.index\n	g.RevokeFor = cmd.For\n	g.Why = clipReason(cmd.Why)\n	g.Since = c.at", "c.endOwnership(g, cmd.Why)"}}, 16, ""},
 	{"a power-off is permitted after its fence has closed", []sourceEdit{
-		{"core/leader.go", "f.Open() && !t.Former", "true || !t.Former"}}, 400, ""},
+		{"core/leader_power.go", "f.Open() && !t.Former", "true || !t.Former"}}, 400, ""},
 	{"a power command is assumed to have no effect after its attempt has ended", []sourceEdit{
 		{"state/power.go", "return a.Settled == 0 && a.Report.Sent > 0 && a.Report.Outcome != done", "return done == \"\""}}, 1, ""},
 	{"heartbeats of the fenced boot do not contradict an off reading", []sourceEdit{

@@ -61,7 +61,7 @@ var watchdogMutants = []mutant{
 	{"a start may use a renewal that was sent before the watchdog was armed", []sourceEdit{
 		{"core/owner_watchdog.go", "\t\treturn max(grantedAt, w.armedAt)", "\t\treturn grantedAt"}}, 0, "core"},
 	{"a start does not wait until the watchdog is armed", []sourceEdit{
-		{"core/owner_watchdog.go", "	return !w.wantsWatchdog()\n}\n\n// since", "\treturn true\n}\n\n// earliestRenewal"},
+		{"core/owner_watchdog.go", "\treturn !w.wantsWatchdog()\n", "\treturn true\n"},
 		{"core/owner.go", "(o.wantsWatchdog() && !o.watchdog.isArmed() && !o.mayBeRunning())", "false"}}, 0, ""},
 	{"a restarted daemon opens the watchdog before it has a lease grant", []sourceEdit{
 		{"core/owner_watchdog.go", "\tif at, ok := w.groups.lastGrantedRenewal(); ok && (!w.everFed || at > w.lastFed) {", "\tif at, _ := w.groups.lastGrantedRenewal(); true {"}}, 0, ""},
@@ -74,7 +74,7 @@ var watchdogMutants = []mutant{
 			"		if false {",
 		}}, 0, ""},
 	{"a node with a watchdog does not reset itself after a suspend or a long pause", []sourceEdit{
-		{"core/lifecycle_watchdog.go", "\tif first || w == nil || !n.owner.mayBeRunning() {", "\tif first || w == nil || !n.owner.mayBeRunning() || gap >= 0 {"}}, 0, ""},
+		{"core/lifecycle_suspend.go", "\tif first || w == nil || !n.owner.mayBeRunning() {", "\tif first || w == nil || !n.owner.mayBeRunning() || gap >= 0 {"}}, 0, ""},
 	{"a virtual watchdog is accepted as evidence", []sourceEdit{
 		{"state/watchdog.go", "\t\tif !acceptAny || !doubtOverridable[d] {", "		if false {"}}, 0, ""},
 }

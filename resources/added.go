@@ -7,11 +7,13 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// stuckRetryDelay is the time between two stops of an added resource that did not start and does not stop.
+// stuckRetryDelay is the delay before another attempt to stop an added resource that failed to start and then
+// failed to stop.
 const stuckRetryDelay = 30 * time.Second
 
-// SetAdded names the resources that were added to the group while it ran, and have never run in it. The group runs
-// without them: it waits for none of them, and one that does not start is stopped alone. Try starts them.
+// SetAdded names the resources that were added to the group while it was running and have never run in it. The
+// group runs without them: it waits for none of them, and if one fails to start, only that one is stopped.
+// TryStartAdded starts them.
 func (r *Runner) SetAdded(list []ids.Resource) {
 	r.added = map[ids.Resource]bool{}
 	for _, id := range list {
@@ -22,11 +24,12 @@ func (r *Runner) SetAdded(list []ids.Resource) {
 	}
 }
 
-// AddedCount returns how many resources the group runs without.
+// AddedCount returns the number of resources given to the last call of SetAdded.
 func (r *Runner) AddedCount() int { return len(r.added) }
 
-// TryStartAdded starts an added resource of a running group. It returns nothing while another start or stop is under way, or if
-// there is nothing to start. One that failed before has had a verified stop since.
+// TryStartAdded starts an added resource (see SetAdded) in a running group. It returns nil if another start or
+// stop is in progress, or if there is nothing to start. A resource whose earlier start failed is started again
+// only after a verified stop.
 func (r *Runner) TryStartAdded(now time.Duration, id ids.Resource) []Request {
 	r.advanceClock(now)
 	if r.phase != PhaseRunning || r.Busy() {
@@ -43,7 +46,7 @@ func (r *Runner) TryStartAdded(now time.Duration, id ids.Resource) []Request {
 	return nil
 }
 
-// HasUnstopped reports whether something that is no longer in the list has not been stopped yet.
+// HasUnstopped reports whether a resource that was dropped from the group has not been stopped yet.
 func (r *Runner) HasUnstopped() bool {
 	for _, e := range r.entries {
 		if e.dropped {
@@ -53,18 +56,19 @@ func (r *Runner) HasUnstopped() bool {
 	return false
 }
 
-// runsWithout reports whether the group runs without an entry. An entry whose earlier form does not stop cannot start,
-// either.
+// runsWithout reports whether the group runs without e, and so does not wait for e to start. That includes an
+// entry whose previous revision fails to stop, because such an entry cannot start.
 func (r *Runner) runsWithout(e *entry) bool {
 	return !e.isStarted() &&
 		(e.isOnTrial() || r.added[e.spec.ID] || (r.hasReplacements && !e.dropped && hasOtherRevision(r.entries, e) && r.hasStuckEntry(e.spec.ID)))
 }
 
+// hasStuckEntry reports whether any revision of the resource is in trialStuck.
 func (r *Runner) hasStuckEntry(id ids.Resource) bool {
 	return slices.ContainsFunc(r.entries, func(e *entry) bool { return e.spec.ID == id && e.isStuck() })
 }
 
-// stepTrials stops added resources that did not start, while everything else runs.
+// stepTrials stops the added resources that failed to start, while the rest of the group keeps running.
 func (r *Runner) stepTrials() []Request {
 	var out []Request
 	for i := len(r.entries) - 1; i >= 0; i-- {
@@ -81,8 +85,8 @@ func (r *Runner) stepTrials() []Request {
 	return out
 }
 
-// deferTrialStop keeps an entry that did not stop from failing the whole group: it is tried again after a while, and with the
-// whole group.
+// deferTrialStop keeps the failed stop of a resource on trial from failing the whole group, and reports whether
+// it did. The stop is retried after stuckRetryDelay, or when the whole group stops.
 func (r *Runner) deferTrialStop(e *entry) bool {
 	if !e.isOnTrial() || (r.phase != PhaseRunning && r.phase != PhaseStarting) {
 		return false

@@ -1,6 +1,22 @@
-// Package resources holds the contract that every kind of resource fulfils and the runner that starts, watches and
-// stops one group of them in order. It is pure: it reads no clock, starts no goroutine and touches no system. The kinds
-// are in the packages below it.
+// Package resources defines the interfaces that resource types implement, and the Runner that starts, monitors
+// and stops a resource group in dependency order.
+//
+// Every resource type implements [Resource]. A type that has an instance on each node of its group, such as a
+// replicated database, implements [Replica]. The following interfaces are optional, and the daemon detects them
+// by type assertion:
+//
+//   - Before a start: [Examiner], [IdentityReporter], [TimeoutAdvisor] and [Preparer].
+//   - While the resource runs: [Settler], [MonitorAdvisor], [DeepMonitor], [Announcer] and, for replicas,
+//     [Answerer].
+//   - For stops: [OwnStopper], [Cleaner] and [HolderReporter].
+//   - io.Closer, whose Close method releases what the value keeps open and must leave the service itself
+//     running.
+//
+// The resource types are in the subdirectories of this package. Package kind describes how a type is configured
+// and constructed, and package kinds lists the types.
+//
+// This package reads no clock, starts no goroutine and performs no I/O, so the daemon and the simulator run the
+// same Runner.
 package resources
 
 import (
@@ -12,249 +28,289 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// Resource is one thing that a node starts, watches and stops. Implementations are in the packages below. The context
-// carries the deadline; an implementation returns soon after it ends, by its deadline or earlier. Calls on one Resource
-// may overlap only after an earlier call's context has ended; an implementation serialises them itself.
+// Resource is something that a node starts, monitors and stops, such as a virtual IP or a systemd unit.
+//
+// The context of each call carries the deadline of the operation. A method must return by that deadline, and
+// soon after the context is cancelled. Calls of Start, Stop and Monitor on one Resource overlap only if the
+// context of the earlier call has ended, and the implementation must serialize such calls itself.
+//
+// A service outlives both the Resource value and the daemon. Stop may therefore be called on a value that was
+// never started, and must find out by itself whether the service is running.
+//
+// Errors are shown to operators, so each should state the problem in one sentence.
 type Resource interface {
-	// Start brings the resource up under the given epoch (the fencing token of the ownership). With adopt, one that is
-	// already present is taken over: an earlier process of this daemon started it. An error says in one sentence what
-	// is wrong; the caller stops the resource then.
+	// Start brings the resource up. epoch is the fencing token of the group's assignment to this node. If adopt
+	// is set, an earlier process of this daemon may have started the resource, and Start takes it over if it is
+	// already present. After an error the caller stops the resource, so Start need not undo a partial start.
 	Start(ctx context.Context, epoch ids.Epoch, adopt bool) error
-	// Stop takes the resource down and verifies it: nil is returned only when it is gone. Stopping what does not run,
-	// or could never start here, is success: an error has a reason to believe that something still runs, since a node
-	// may be fenced for it. It is asked again until the group's time is over, and at once where the error wraps
-	// ErrAdvancing.
+	// Stop takes the resource down and verifies the result. It must return nil only if the resource is gone,
+	// because another node may then start it. Stopping a resource that is not running, or that could never
+	// start on this node, succeeds. Stop must fail only if there is a reason to believe that something still
+	// runs, because the node may be fenced as a result.
+	//
+	// A failed Stop is retried until the group's stop timeout expires. If the error wraps ErrAdvancing, Stop is
+	// called again at once with a new timeout.
 	Stop(ctx context.Context) error
-	// Monitor returns nil when the resource runs, and otherwise says in one sentence what is wrong. A single error that
-	// wraps ErrUnsure, or the context's, is no failure yet.
+	// Monitor performs a health check. It returns nil if the resource is running, and otherwise an error that
+	// describes the problem. An error that wraps ErrUnsure, or that is caused by the context's deadline, counts
+	// as a failure only when it is the third in a row. An error that wraps ErrNotAsked never does.
 	Monitor(ctx context.Context) error
-	// Describe names the resource for people, for example "address 192.168.60.200/24 on eth0".
+	// Describe returns a name for use in messages, such as "address 192.168.60.200/24 on eth0".
 	Describe() string
 }
 
-// OwnStopper is a Resource that can tell what belongs to its group from what others have put in the same place: another
-// disk on the mount point, the address on another NIC.
+// OwnStopper is implemented by a Resource that can distinguish what belongs to its group from what someone else
+// has put in its place, such as a different disk on the mount point or the same address on another interface.
+//
+// On a node that has not run the group since it booted, a Resource without this interface is stopped with Stop
+// if the node is one of the group's nodes, and is left alone otherwise.
 type OwnStopper interface {
-	// StopOwn is Stop on a node that, by the log, has not run the group on this boot. It takes down only what certainly
-	// belongs to the group. listed says that the node is one of the group's: what the cluster file says of the resource
-	// then holds for this machine.
+	// StopOwn is called instead of Stop on a node that, according to the Raft log, has not run the group since
+	// it booted. It takes down only what certainly belongs to the group. listed is true if the node is one of
+	// the group's nodes, in which case the resource's configuration applies to this machine.
 	StopOwn(ctx context.Context, listed bool) error
-	// Others says after a stop what others have in the place of the resource, in one sentence without an end; empty for
-	// nothing. It changes nothing, reads no disk, and is asked again until the place is free.
+	// Others is called after a stop, and describes what someone else has in the place of the resource, in one
+	// sentence without final punctuation. It returns "" if there is nothing. It must not change anything or
+	// read from a disk, and it is called repeatedly until it returns "". listed is as for StopOwn.
 	Others(ctx context.Context, listed bool) string
 }
 
-// Cleaner is a Resource that treats a stop on a node that does not own the group differently from the stop of an owner.
+// Cleaner is implemented by a Resource that must be stopped differently on a node that does not own the group.
 type Cleaner interface {
-	// CleanUp replaces Stop on one of the group's nodes that does not own the group. No ownership ends with it, so it may
-	// leave a service as it is that has failed, or that picket has not taken over.
+	// CleanUp is called instead of Stop and StopOwn on a node that is one of the group's nodes but does not own
+	// the group. No ownership ends with this call, so CleanUp may leave a service alone that has failed or that
+	// picket has not taken over.
 	CleanUp(ctx context.Context) error
 }
 
-// ErrAdvancing is wrapped by an error of Stop whose time is over while the kernel shows progress: data is on its way to
-// the disk, for example. The resource is then asked to stop again, with the whole time.
+// ErrAdvancing is wrapped by an error from Stop if the timeout has expired but the kernel shows progress, for
+// example because data is still being written to disk. Stop is then called again with the full timeout. Package
+// meter helps to detect such progress.
 var ErrAdvancing = errors.New("the operation is making progress and has been given more time")
 
-// ErrUnsure is wrapped by an error of Monitor if the service could not be asked, or did not answer in time, while the
-// kernel shows that it still runs. Nothing is restarted for that alone.
+// ErrUnsure is wrapped by an error from Monitor if the service could not be queried, or did not respond in
+// time, although the kernel shows that it is still running. A single such error does not cause a restart.
 var ErrUnsure = errors.New("cannot determine whether the resource is running")
 
-// ErrNotAsked is an ErrUnsure of a question that did not reach the service: its script cannot be read, or systemd does
-// not answer. It is reported and never counts as a failure, however often it comes: a restart would end a service that
-// is well.
+// ErrNotAsked is a special case of ErrUnsure in which the query did not reach the service, for example because
+// its script is unreadable or systemd does not respond. It is reported, but never counts as a failure however
+// often it recurs, because a restart would interrupt a healthy service.
 var ErrNotAsked = fmt.Errorf("%w because it could not be queried", ErrUnsure)
 
-// TimeoutAdvisor is a Resource that knows the least time that its start and its stop need: what the author of the service says,
-// zero if nothing is known. A limit that a person has set takes precedence.
+// TimeoutAdvisor is implemented by a Resource that knows how much time its start and stop need. Timeouts that
+// the operator has configured take precedence.
 type TimeoutAdvisor interface {
+	// Least returns the minimum start and stop timeouts, normally as declared by the author of the service.
+	// Zero means unknown.
 	Least(ctx context.Context) (start, stop time.Duration)
 }
 
-// MonitorAdvisor is a Resource whose author says how often it is to be checked, and how long a check takes: zero if nothing is
-// known. A time that a person has set takes precedence.
+// MonitorAdvisor is implemented by a Resource whose author recommends an interval or a timeout for health
+// checks. Values that the operator has configured take precedence.
 type MonitorAdvisor interface {
+	// Checks returns the recommended interval between health checks and the time that one check may take. Zero
+	// means unknown.
 	Checks(ctx context.Context) (interval, timeout time.Duration)
 }
 
-// Settler is a Resource whose start may end before it is certain that the service stays. Settles is when to check after
-// such a start: the service counts as started once that check is good. Zero means that the start has seen it run.
+// Settler is implemented by a Resource whose Start may return before it is certain that the service stays up.
 type Settler interface {
+	// Settles is called after a successful Start and returns the delay before the first health check. The
+	// service counts as started only once that check has succeeded. Zero means that Start has already verified
+	// that the service is running.
 	Settles() time.Duration
 }
 
-// Preparer is a Resource that can do part of a start beforehand: something that claims nothing, changes nothing and is
-// harmless if no start follows, such as asking the network whether an address is free. It must not block and ends with
-// its context.
+// Preparer is implemented by a Resource that can do part of its start in advance, such as probing whether an IP
+// address is free.
 type Preparer interface {
+	// Prepare may be called before Start, while another node still runs the resource. It must claim nothing,
+	// change nothing and be harmless if no start follows. It must not block, and any work that it begins must
+	// end with ctx.
 	Prepare(ctx context.Context)
 }
 
-// Announcer is a Resource that tells a network where it is. It does so again when the network of an interface is back.
+// Announcer is implemented by a Resource that announces its location to the network, as a virtual IP does.
 type Announcer interface {
+	// AnnounceOn repeats the announcement if the resource is running on the named interface. It is called when
+	// that interface regains connectivity.
 	AnnounceOn(iface string)
 }
 
-// DeepMonitor is a Resource that knows more thorough checks than Monitor. Depth is OCF's OCF_CHECK_LEVEL, 1 to 100; a resource
-// that does not have a depth makes the deepest check below it.
+// DeepMonitor is implemented by a Resource that has more thorough health checks than Monitor. Its kind must
+// also set kind.Kind.Deep.
 type DeepMonitor interface {
+	// MonitorDepth is like Monitor, but performs the check of the given depth, from 1 to 100, which corresponds
+	// to OCF_CHECK_LEVEL in OCF. A resource that has no check of that depth performs its deepest check below
+	// it.
 	MonitorDepth(ctx context.Context, depth int) error
 }
 
-// HolderReporter is a Resource that can say what keeps it from stopping, for people and in one sentence; empty where it sees
-// nothing. It is asked after a failed stop, changes nothing and ends with its context.
+// HolderReporter is implemented by a Resource that can explain what keeps it from stopping.
 type HolderReporter interface {
+	// Holders is called after a failed Stop, and describes in one sentence what keeps the resource busy. It
+	// returns "" if it finds nothing. It must not change anything, and must return when ctx ends.
 	Holders(ctx context.Context) string
 }
 
-// Examiner is a Resource that can say beforehand what would keep it from starting on this machine: quickly, without
-// changing anything, and in the words of the start. Nil: nothing is known against it.
+// Examiner is implemented by a Resource that can detect in advance what would keep it from starting on this
+// machine.
 type Examiner interface {
+	// Examine returns an obstacle, worded as Start would report it, or nil if it finds none. It must be quick
+	// and must not change anything.
 	Examine(ctx context.Context) *Obstacle
 }
 
-// IdentityReporter is a Resource that can say beforehand what is wrong if another machine gives the same answer: a device that
-// both use would take them for one machine. Empty if that cannot be, or is not known.
+// IdentityReporter is implemented by a Resource that presents an identity to a shared device, such as a SCSI
+// reservation key. The device would take two machines with the same identity for one machine.
 type IdentityReporter interface {
+	// Twin returns the problem to report if another node returns the same text, so the text must contain the
+	// identity. It returns "" if no such conflict is possible or if the identity is unknown.
 	Twin(ctx context.Context) string
 }
 
-// Obstacle is what would keep a resource from starting.
+// Obstacle describes something that would keep a resource from starting, or a warning about the resource.
 type Obstacle struct {
-	// Text is one sentence that says what is wrong and how to mend it.
+	// Text states the problem and its remedy in one sentence.
 	Text string
-	// Sure says that no start can succeed as long as it is so. Otherwise it is the word of a program, or may end by
-	// itself.
+	// Sure is set if no start can succeed while the condition lasts. It is not set if the finding rests only on
+	// the output of a program, or if the condition may end by itself.
 	Sure bool
-	// Absent says that something is missing that an earlier resource may bring: a NIC, a disk, a program on a disk.
+	// Absent is set if something is missing that an earlier resource may provide, such as a network interface,
+	// a disk or a program on a disk.
 	Absent bool
-	// Uninstalled says that what is absent is software of the machine, which no disk or service brings.
+	// Uninstalled is set in addition to Absent if the missing item is software that belongs on the machine,
+	// which no disk or service provides.
 	Uninstalled bool
-	// Shared says that it is no fault as long as another node has what is missing here.
+	// Shared is set if the condition is not a fault as long as another node has what is missing here.
 	Shared bool
-	// Works says that the resource starts all the same: it is a warning.
+	// Works is set if the resource can start anyway, which makes the obstacle a warning.
 	Works bool
 }
 
-// Op is what is asked of a resource.
+// Op is an operation on a resource.
 type Op string
 
-// The operations.
+// The operations, which correspond to the methods of Resource.
 const (
 	OpStart   Op = "start"
 	OpStop    Op = "stop"
 	OpMonitor Op = "monitor"
 )
 
-// Spec is one resource of a group, as the runner sees it. The order of specs is the order of starts.
+// Spec describes one resource of a group to the Runner. Resources start in the order of their specs.
 type Spec struct {
 	ID ids.Resource
-	// Rev numbers the parameters of the resource: the same id with another Rev is stopped as it was and started as it
-	// is.
+	// Rev identifies the revision of the resource's parameters. When the Rev of an ID changes, the old revision
+	// is stopped and the new one is started.
 	Rev uint64
-	// Monitor is the time between the end of one check and the begin of the next; zero or less means
-	// that the resource is not monitored.
+	// Monitor is the time from the end of one health check to the beginning of the next. Zero or less disables
+	// the regular health check.
 	Monitor time.Duration
-	// StartTimeout and StopTimeout bound one start and one stop within the group's budgets; zero or less leaves them to
-	// those.
+	// StartTimeout and StopTimeout limit a single start and a single stop, within the group's timeouts. With
+	// zero or less, only the group's timeouts apply.
 	StartTimeout, StopTimeout time.Duration
-	// MonitorTimeout bounds one check; zero or less stands for what the start has said (Result.Patience), or else for
-	// Monitor.
+	// MonitorTimeout limits a single health check. With zero or less, the limit is the longer of
+	// StartInfo.Patience and Monitor, and grows after slow checks.
 	MonitorTimeout time.Duration
-	// Deep are further checks, each at an interval of its own.
+	// Deep lists additional health checks, each with its own interval.
 	Deep []DeepCheck
 }
 
-// DeepCheck is a check of some depth. A deeper one that is due takes the place of the plain one.
+// DeepCheck is a health check of a given depth (see DeepMonitor). When it is due, it replaces the regular
+// check.
 type DeepCheck struct {
 	Depth    int           // 1 to 100
-	Interval time.Duration // positive; one of zero or less is not made
-	Timeout  time.Duration // zero or less stands for Result.Patience, or Interval where that is longer
+	Interval time.Duration // zero or less disables the check
+	Timeout  time.Duration // zero or less means the longer of StartInfo.Patience and Interval
 }
 
-// Request asks the executor for one operation. Exactly one Result per Request comes back, within
-// Timeout where the resource honours its context.
+// Request asks the caller of the Runner to perform one operation. The caller must return exactly one Result for
+// each Request. If the resource honors its context, the Result arrives within Timeout.
 type Request struct {
-	// Seq numbers the requests of one Runner, from 1.
+	// Seq numbers the requests of one Runner, starting at 1.
 	Seq      uint64
 	Group    ids.Group
 	Resource ids.Resource
 	Op       Op
-	// Rev is the Spec's.
+	// Rev is the Spec.Rev of the revision to operate on.
 	Rev uint64
-	// Depth is that of a check, 0 for the plain one.
+	// Depth is the depth of a health check, or 0 for the regular check.
 	Depth int
-	// Epoch is the ownership under which the group was last started; zero if it never was.
+	// Epoch is the epoch under which the group was last started, or zero if it has never been started.
 	Epoch ids.Epoch
-	// Timeout is the time the operation may take. It is a little shorter than what the runner itself
-	// waits, so that an operation that runs into it is answered before it is given up.
+	// Timeout is the time that the operation may take. It is slightly shorter than the time that the Runner
+	// waits, so that the result of an operation that times out arrives before the Runner abandons it.
 	Timeout time.Duration
-	// Adopt is set on starts of a group that an earlier life of this daemon may have left running.
+	// Adopt is set on a start if an earlier process of this daemon may have left the resource running.
 	Adopt bool
-	// Right is set on stops by the caller of the Runner.
+	// Right is the authority for a stop. The caller of the Runner sets it.
 	Right StopRight
-	// Ends is the number of an operation of the same resource that is under way and is to end first, 0 for none: its
-	// context is cancelled, and its own Result still comes.
+	// Ends is the Seq of a pending operation on the same resource that must end first, or 0 if there is none.
+	// The caller cancels the context of that operation, and still delivers its Result.
 	Ends uint64
 }
 
-// StopRight is why a node stops something of a group.
+// StopRight is the authority by which a node stops a resource. It determines how much the stop may take down.
 type StopRight string
 
-// With the first right, whatever may have been started must be gone after the stop, or the node may be fenced. With the
-// others this node has started nothing on this boot, and only what belongs to the group is stopped.
+// With RightOwner, everything that may have been started must be gone after the stop, or the node may be
+// fenced. With the other values, this node has not started the group since it booted, and the stop takes down
+// only what belongs to the group (see OwnStopper and Cleaner).
 const (
-	RightOwner    StopRight = ""         // it may have run the group on this boot
-	RightListed   StopRight = "listed"   // it has not, and is one of the group's nodes
-	RightUnlisted StopRight = "unlisted" // it has not, and is none of them
+	RightOwner    StopRight = ""         // the node may have run the group since it booted
+	RightListed   StopRight = "listed"   // it has not, but is one of the group's nodes
+	RightUnlisted StopRight = "unlisted" // it has not, and is not one of the group's nodes
 )
 
-// Result answers one Request.
+// Result is the outcome of one Request. Seq, Group, Resource and Op repeat the fields of the Request.
 type Result struct {
 	Seq      uint64
 	Group    ids.Group
 	Resource ids.Resource
 	Op       Op
-	// Err is empty for success, and otherwise one sentence that says what is wrong.
+	// Err is empty on success, and otherwise states the problem in one sentence.
 	Err string
-	// Advancing is set on a stop that has not ended in its time and gets on (ErrAdvancing).
+	// Advancing is set if a stop has timed out but is making progress (ErrAdvancing).
 	Advancing bool
-	// Unsure is set on a monitor that could not tell (ErrUnsure), or had no answer in its time.
+	// Unsure is set if a health check was inconclusive (ErrUnsure) or timed out.
 	Unsure bool
-	// Unasked is set beside it where nothing of the service was asked (ErrNotAsked).
+	// Unasked is set in addition to Unsure if the health check did not reach the service (ErrNotAsked).
 	Unasked bool
 	StartInfo
 }
 
-// StartInfo is what a start says about the checks to come.
+// StartInfo is what a successful start reports about the health checks that follow it.
 type StartInfo struct {
-	// Patience is the time that a check may take; zero if nothing is known.
+	// Patience is the time that a health check may take, or zero if that is unknown (see MonitorAdvisor).
 	Patience time.Duration
-	// Settles is when the first check is due, before which the resource does not count as started; zero if the start
-	// has seen it run.
+	// Settles is the delay before the first health check, until which the resource does not count as started.
+	// It is zero if the start has already verified that the resource is running (see Settler).
 	Settles time.Duration
 }
 
-// Phase is where a group stands on this node.
+// Phase is the state of a group on this node.
 type Phase string
 
 // The phases of a group.
 const (
-	// PhaseStopped: nothing of the group runs here; each resource that was started, or of which
-	// nothing was known, was stopped and verified since.
+	// PhaseStopped means that nothing of the group runs on this node. Every resource that was started, or whose
+	// state was unknown, has had a verified stop since.
 	PhaseStopped Phase = "stopped"
-	// PhaseStarting: resources are being started, or a changed list of resources is being put in place.
+	// PhaseStarting means that resources are being started or restarted, or that a changed list of resources is
+	// being applied.
 	PhaseStarting Phase = "starting"
-	// PhaseRunning: all resources were started; they are being monitored.
+	// PhaseRunning means that all resources have been started and are being monitored.
 	PhaseRunning Phase = "running"
-	// PhaseStopping: resources are being stopped, on request or to undo a failed start.
+	// PhaseStopping means that resources are being stopped, on request or to undo a failed start.
 	PhaseStopping Phase = "stopping"
-	// PhaseStartFailed: a start failed, and everything was stopped again and verified.
+	// PhaseStartFailed means that a start failed, and that every resource has had a verified stop since.
 	PhaseStartFailed Phase = "start-failed"
-	// PhaseStopFailed: something may still run. Only Stop leads out of it.
+	// PhaseStopFailed means that something may still be running. Only Runner.Stop leaves this phase.
 	PhaseStopFailed Phase = "stop-failed"
 )
 
-// The states of one resource, in ResourceState.State.
+// The values of ResourceState.State.
 const (
 	StateStopped  = "stopped"
 	StateStarting = "starting"
@@ -264,11 +320,11 @@ const (
 	StateUnknown  = "unknown"
 )
 
-// ResourceState is what is known of one resource.
+// ResourceState is the last known state of one resource.
 type ResourceState struct {
 	ID ids.Resource
-	// State is stopped, starting, running, stopping, failed or unknown.
+	// State is one of the State constants, such as StateRunning.
 	State string
-	// Err is the last failure of the resource in one sentence, empty if it is well.
+	// Err describes the last failure of the resource in one sentence. It is empty if the resource is healthy.
 	Err string
 }

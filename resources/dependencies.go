@@ -5,18 +5,20 @@ import (
 	"time"
 )
 
-// What stands on a broken resource is often the first to look broken: a web server whose database has died. So before
-// the failure of a monitor is told, what comes before it in an ordered group is looked at, and the first one that
-// failed is told first. A restart of that restarts the rest as well.
+// A resource that depends on a broken one often fails its health check first, as a web server does when its
+// database has died. Before the runner reports a failed health check in an ordered group, it therefore checks
+// the resources that precede the failed one, and it reports the earliest failed resource first. Restarting that
+// resource also restarts those that follow it.
 
-// dependencyCheckWait is how long the failure of a monitor is held back for the answers of the resources below it, which may be
-// the cause.
+// dependencyCheckWait is the longest time for which a failed health check is held back while the preceding
+// resources, which may be the cause, are checked.
 const dependencyCheckWait = unsureRetryDelay
 
-// dependencyCheckMaxAge is how long a good answer still counts.
+// dependencyCheckMaxAge is how long a successful health check spares a resource another check when a later
+// resource fails.
 const dependencyCheckMaxAge = time.Second
 
-// checkDependencies has the resources before one that failed checked now.
+// checkDependencies makes a health check due at once for the resources that precede the failed entry e.
 func (r *Runner) checkDependencies(e *entry) {
 	e.reportBy = r.now
 	if r.parallel {
@@ -29,13 +31,14 @@ func (r *Runner) checkDependencies(e *entry) {
 	}
 }
 
-// isReportDue reports whether the failure of the i-th resource may be reported by now.
+// isReportDue reports whether the failure of the i-th resource may be reported now.
 func (r *Runner) isReportDue(i int) bool {
 	e := r.entries[i]
 	return r.now >= e.reportBy || !slices.ContainsFunc(r.entries[:i], func(b *entry) bool { return b.suspected })
 }
 
-// heldReportDeadline is when the failure of a resource is reported at the latest, -1 if none is held back.
+// heldReportDeadline returns the time at which a failure that is being held back is reported at the latest, or
+// -1 if none is held back.
 func (e *entry) heldReportDeadline(now time.Duration) time.Duration {
 	if e.pendingReport == nil || e.reportBy <= now {
 		return -1

@@ -18,35 +18,37 @@ type entry struct {
 
 	// The following flags are independent facts and not stages: they can hold together, and none of them is tied to
 	// one of the states above.
-	adopt   bool // it may have been running before the start that is under way, which then takes it over
+	adopt   bool // it may have been running before the current start, which then takes it over
 	dropped bool // no longer in the group; removed once it is stopped
-	restart bool // it is to be stopped and started again in its turn; a verified stop clears the flag
+	restart bool // it must be stopped and started again in its turn; a verified stop clears the flag
 
+	// op is the operation in progress, or nil.
 	op *pendingOp
-	// abandonedStart is the number of a start that was given up without an answer. It may still take effect, so no stop is a
-	// proof while late is set.
+	// abandonedStart is the sequence number of a start that was abandoned without a result, or 0. That start
+	// may still take effect, so no stop counts as verified while the field is set.
 	abandonedStart uint64
-	// stopFailures counts the stops in a row that went wrong, retry is when the next one is due.
+	// stopFailures counts consecutive failed stops, and stopRetryAt is when the next attempt is due.
 	stopFailures int
 	stopRetryAt  time.Duration
 
-	// The remaining fields belong to the health checks. unasked and suspected are independent of each other and of
-	// the states above.
+	// The remaining fields belong to the health checks. notQueried and suspected are independent of each other
+	// and of the states above.
 
-	// advisedTimeout is what its last start has said about checks. doubts counts those in a row that could not tell, doubted
-	// is the depth of the deepest of them.
+	// advisedTimeout is the StartInfo.Patience of the last start. unsureCount counts consecutive inconclusive
+	// checks, and unsureDepth is the greatest depth among them.
 	advisedTimeout           time.Duration
 	unsureCount, unsureDepth int
-	notQueried               bool // the newest check did not reach the service
-	// checkBeganAt is when the newest check began, or the first of those in a row that could not tell; took how long the last
-	// good one did.
+	notQueried               bool // the latest check did not reach the service
+	// checkBeganAt is when the latest check began or, during a series of inconclusive checks, when the first of
+	// them began. checkDuration is how long the last successful check took, measured from checkBeganAt.
 	checkBeganAt, checkDuration time.Duration
-	nextCheckAt                 time.Duration   // when the next monitor is due
-	nextDeepCheckAt             []time.Duration // when each of the spec's deep checks is due
-	failedDepth                 int             // that of the check that failed last
-	pendingReport               *ResourceState  // monitor failure not yet drained
-	// suspected says that it is checked because a resource above it failed; reportBy is when that failure is
-	// reported at the latest. lastHealthyAt is when it was last found well.
+	nextCheckAt                 time.Duration   // when the next regular check is due or, in trialStuck, the next stop
+	nextDeepCheckAt             []time.Duration // when each check in spec.Deep is due
+	failedDepth                 int             // depth of the check that failed last
+	pendingReport               *ResourceState  // finding that MonitorFailures has not returned yet
+	// suspected is set while the resource is being checked because a later resource has failed. reportBy is the
+	// deadline for returning this entry's pendingReport. lastHealthyAt is the time of the last successful
+	// check.
 	suspected               bool
 	reportBy, lastHealthyAt time.Duration
 }

@@ -1,7 +1,7 @@
 package resources
 
-// mergeSpecs puts a new list in place. Entries that are no longer wanted keep their place, as dropped, while they may run or
-// an answer is outstanding.
+// mergeSpecs replaces the list of resources. An entry that is no longer wanted keeps its position, marked as
+// dropped, as long as it may be running or an operation on it is pending.
 func (r *Runner) mergeSpecs(specs []Spec) {
 	old := r.entries
 	var list []*entry
@@ -36,7 +36,7 @@ func (r *Runner) mergeSpecs(specs []Spec) {
 	if wanted == len(list) {
 		return
 	}
-	replaced := -1 // the first one that stands for another, or for which another stands
+	replaced := -1 // index of the first entry that has another revision
 	for i, e := range list {
 		if hasOtherRevision(list, e) {
 			r.hasReplacements = true
@@ -50,7 +50,8 @@ func (r *Runner) mergeSpecs(specs []Spec) {
 	}
 }
 
-// hasOtherRevision reports whether a resource is in the list twice: as it was, and as it is to be.
+// hasOtherRevision reports whether list contains another revision of the resource of e, as it does while a
+// changed resource is being replaced.
 func hasOtherRevision(list []*entry, e *entry) bool {
 	for _, o := range list {
 		if o != e && o.spec.ID == e.spec.ID {
@@ -60,7 +61,7 @@ func hasOtherRevision(list []*entry, e *entry) bool {
 	return false
 }
 
-// isOtherRevisionBusy reports whether an operation is under way on the same resource with other parameters.
+// isOtherRevisionBusy reports whether an operation is in progress on another revision of the resource of e.
 func (r *Runner) isOtherRevisionBusy(e *entry) bool {
 	for _, o := range r.entries {
 		if r.hasReplacements && o != e && o.spec.ID == e.spec.ID && o.op != nil && !o.op.overdue {
@@ -70,7 +71,7 @@ func (r *Runner) isOtherRevisionBusy(e *entry) bool {
 	return false
 }
 
-// containsID reports whether a resource of that id is in the list.
+// containsID reports whether list has an entry with the ID of s.
 func containsID(list []*entry, s Spec) bool {
 	for _, e := range list {
 		if e.spec.ID == s.ID {
@@ -80,7 +81,7 @@ func containsID(list []*entry, s Spec) bool {
 	return false
 }
 
-// indexOfRevision is the place of a resource with those parameters, or -1.
+// indexOfRevision returns the index of the entry with the ID and Rev of s, or -1.
 func indexOfRevision(list []*entry, s Spec) int {
 	for i, e := range list {
 		if e.spec.ID == s.ID && e.spec.Rev == s.Rev {

@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// stepMonitor returns the monitors that are due; a resource with an operation under way waits.
+// stepMonitor returns requests for the health checks that are due. It skips resources that have an operation in
+// progress.
 func (r *Runner) stepMonitor() []Request {
 	var out []Request
 	for _, e := range r.entries {
@@ -30,7 +31,7 @@ func (r *Runner) stepMonitor() []Request {
 	return out
 }
 
-// requestMonitor asks for one check.
+// requestMonitor returns the request for one health check.
 func (r *Runner) requestMonitor(e *entry, depth int, timeout time.Duration) Request {
 	if e.unsureCount == 0 {
 		e.checkBeganAt = r.now
@@ -40,8 +41,8 @@ func (r *Runner) requestMonitor(e *entry, depth int, timeout time.Duration) Requ
 	return req
 }
 
-// finishStart ends a start: the group runs once a good check has followed every start that could not tell whether its
-// service stays.
+// finishStart moves the group to PhaseRunning once no resource is in runSettling. Until then it requests the
+// first health check of each such resource when that is due.
 func (r *Runner) finishStart() []Request {
 	var out []Request
 	waiting := false
@@ -67,8 +68,9 @@ func (r *Runner) finishStart() []Request {
 	return out
 }
 
-// nextCheck says when the next check of an entry is due, and which: the place in Spec.Deep, or -1 for the plain one. A deep
-// one that is due goes before the plain one, which it stands for.
+// nextCheck returns when the entry's next health check is due, and its index in Spec.Deep or -1 for the regular
+// check. ok is false if the entry has no health checks. A deep check that is due no later than the regular
+// check replaces it.
 func (e *entry) nextCheck() (at time.Duration, i int, ok bool) {
 	i = -1
 	if e.spec.Monitor > 0 {
@@ -82,7 +84,7 @@ func (e *entry) nextCheck() (at time.Duration, i int, ok bool) {
 	return at, i, ok
 }
 
-// resetCheckSchedule begins the intervals of all checks anew.
+// resetCheckSchedule restarts the intervals of all health checks at now.
 func (e *entry) resetCheckSchedule(now time.Duration) {
 	e.nextCheckAt = now + e.spec.Monitor
 	e.nextDeepCheckAt = make([]time.Duration, len(e.spec.Deep))
@@ -91,7 +93,7 @@ func (e *entry) resetCheckSchedule(now time.Duration) {
 	}
 }
 
-// updateSpec gives an entry new intervals and timeouts.
+// updateSpec applies new intervals and timeouts. It resets the schedule only if the health checks have changed.
 func (e *entry) updateSpec(s Spec, now time.Duration) {
 	same := e.spec.Monitor == s.Monitor && slices.Equal(e.spec.Deep, s.Deep)
 	e.spec = s
@@ -100,9 +102,10 @@ func (e *entry) updateSpec(s Spec, now time.Duration) {
 	}
 }
 
-// monitorTimeout is how long a monitor may take: what a person has set, or else what the resource asks for, and never less
-// than the time between two, nor than twice what the last good one took. After one that had no answer in time, the next
-// has longer: a busy machine is no reason to end a service that is well.
+// monitorTimeout returns the timeout for the check at index i of Spec.Deep, or for the regular check if i is
+// -1. A configured timeout applies unchanged. Otherwise the timeout is the longest of the check's interval, the
+// timeout that the resource advises, and twice the duration of the last successful check. It is extended after
+// an inconclusive check, because a busy machine is no reason to restart a healthy service.
 func (e *entry) monitorTimeout(i int) time.Duration {
 	configured, interval := e.spec.MonitorTimeout, e.spec.Monitor
 	if i >= 0 {
@@ -118,24 +121,24 @@ func (e *entry) monitorTimeout(i int) time.Duration {
 	return timeout
 }
 
-// maxMonitorExtension is how much longer a check may take because the one before was slow. It is bounded, since a service that
-// hangs has to be noticed.
+// maxMonitorExtension limits how much a health check's timeout grows because the previous check was slow. The
+// limit ensures that a hung service is still detected.
 const maxMonitorExtension = 10 * time.Second
 
-// A monitor that cannot tell, or has no answer in time, is repeated after unsureRetryDelay at the latest. The maxUnsureChecks-th in
-// a row counts as a failure.
+// A health check that is inconclusive or times out is repeated after at most unsureRetryDelay. When
+// maxUnsureChecks of them occur in a row, the last one counts as a failure.
 const (
 	maxUnsureChecks  = 3
 	unsureRetryDelay = 5 * time.Second
 )
 
-// certainty is how much the error of a monitor proves.
+// certainty says how conclusive the error of a health check is.
 type certainty int
 
 const (
 	certaintySure       certainty = iota
-	certaintyUnsure               // it could not tell
-	certaintyNotQueried           // the service was not reached: however often that comes, it is no failure
+	certaintyUnsure               // the check was inconclusive
+	certaintyNotQueried           // the check did not reach the service, which never counts as a failure
 )
 
 func (res Result) certainty() certainty {
@@ -148,7 +151,8 @@ func (res Result) certainty() certainty {
 	return certaintySure
 }
 
-// tolerateUnsure counts a monitor that could not tell, and reports whether that is no failure yet.
+// tolerateUnsure counts an inconclusive health check, and reports whether it is tolerated rather than treated
+// as a failure. It schedules an early repetition of a tolerated check.
 func (r *Runner) tolerateUnsure(e *entry, depth int, err string, c certainty) bool {
 	if e.state == StateFailed {
 		return false
@@ -177,8 +181,8 @@ func (r *Runner) tolerateUnsure(e *entry, depth int, err string, c certainty) bo
 	return true
 }
 
-// handleMonitorResult takes in the result of a monitor. While the group is being stopped it is ignored: what is being taken down
-// may well look broken.
+// handleMonitorResult processes the result of a health check. It ignores the result unless the group is
+// starting or running, because a resource that is being stopped may well look broken.
 func (r *Runner) handleMonitorResult(e *entry, depth int, err string, c certainty) {
 	e.nextCheckAt, e.suspected = r.now+e.spec.Monitor, false
 	for i, c := range e.spec.Deep {
@@ -195,10 +199,10 @@ func (r *Runner) handleMonitorResult(e *entry, depth int, err string, c certaint
 		if depth >= e.unsureDepth {
 			e.unsureCount, e.unsureDepth = 0, 0
 		}
-		if e.state != StateFailed || depth >= e.failedDepth { // a shallow look does not see what a deep one did
+		if e.state != StateFailed || depth >= e.failedDepth { // A shallow check cannot clear what a deeper check has found.
 			e.state, e.err = StateRunning, ""
 			if e.heldReportDeadline(r.now) >= 0 {
-				e.pendingReport = nil // it healed before anybody was told
+				e.pendingReport = nil // The resource recovered before the failure was reported.
 			}
 		}
 		return
@@ -227,7 +231,7 @@ func (r *Runner) handleMonitorResult(e *entry, depth int, err string, c certaint
 	}
 }
 
-// IsMonitoring reports whether a monitor is under way.
+// IsMonitoring reports whether a health check is in progress.
 func (r *Runner) IsMonitoring() bool {
 	return slices.ContainsFunc(r.entries, func(e *entry) bool { return e.op != nil && e.op.op == OpMonitor })
 }

@@ -1,11 +1,11 @@
 package resources
 
-// maxParallelOps is how many starts, or stops, of one parallel group are under way at a time. More would only wait for
-// each other, and hold up everything else on the machine.
+// maxParallelOps limits the number of concurrent starts, and of concurrent stops, in one parallel group. More
+// operations would only wait for each other and delay everything else on the machine.
 const maxParallelOps = 64
 
-// stepStartParallel is stepStart of a parallel group: what is unwanted is stopped first, then everything else is started at
-// once.
+// stepStartParallel is stepStart for a parallel group. It first stops the entries that need a stop, and then
+// starts all others concurrently.
 func (r *Runner) stepStartParallel() []Request {
 	var out []Request
 	waiting, starts, stops := false, r.countPending(OpStart), r.countPending(OpStop)
@@ -23,7 +23,7 @@ func (r *Runner) stepStartParallel() []Request {
 				out, stops = append(out, reqs...), stops+len(reqs)
 			}
 			if r.phase != PhaseStarting {
-				return out // it cannot be stopped
+				return out // The stop has failed.
 			}
 		case e.dropped && !e.isStuck():
 			r.removeEntry(i)
@@ -59,8 +59,8 @@ func (r *Runner) stepStartParallel() []Request {
 	return out
 }
 
-// stepStopParallel is stepStop of a parallel group. Starts in flight are waited for first, as in an ordered group: the stop
-// budget begins after them. A stop that fails leaves the others to go on.
+// stepStopParallel is stepStop for a parallel group. As in an ordered group, it first waits for pending starts,
+// and the stop timeout begins only after them. A failed attempt to stop one resource does not delay the others.
 func (r *Runner) stepStopParallel() []Request {
 	if r.countPending(OpStart) > 0 {
 		return nil
@@ -91,10 +91,10 @@ func (r *Runner) stepStopParallel() []Request {
 	return out
 }
 
-// hasPending reports whether an operation of that kind is under way.
+// hasPending reports whether the given operation is in progress on the entry.
 func (e *entry) hasPending(op Op) bool { return e.op != nil && e.op.op == op }
 
-// countPending counts the operations of that kind that are.
+// countPending returns the number of entries on which the given operation is in progress.
 func (r *Runner) countPending(op Op) int {
 	n := 0
 	for _, e := range r.entries {

@@ -7,23 +7,24 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// Problem is why a group does not serve on this node, or may not.
+// Problem describes why a group is not serving on this node, or might not be.
 type Problem struct {
 	ID ids.Resource
-	// Op is what is waited for: a start, a stop, or the answer of a check.
+	// Op is the operation that the group is waiting for: a start, a stop or a health check.
 	Op Op
-	// Err is what went wrong last; empty for nothing yet.
+	// Err is the most recent error, or empty if there has been none yet.
 	Err string
-	// Since is when the group was last complete. Failed says that something of it failed since, so that it is no
-	// planned change.
+	// Since is when the group last had no problem. Failed is set if something has failed since then, which
+	// distinguishes an outage from a planned change.
 	Since  time.Duration
 	Failed bool
-	// Unasked says that the service could not be asked, and that the kernel shows it running.
+	// Unasked is set if the service could not be queried, although the kernel shows that it is running.
 	Unasked bool
 }
 
-// Problem says which resource keeps a group from serving: the first that does not run while the group is being started
-// or changed, one that is being stopped, or one whose check failed or has no answer.
+// Problem returns the resource that keeps the group from serving, and false if there is none. That is the first
+// resource that is not running while the group is being started or changed, a resource that is being stopped,
+// or a resource whose health check has failed or is inconclusive.
 func (r *Runner) Problem(now time.Duration) (Problem, bool) {
 	r.advanceClock(now)
 	p, ok := r.findProblem()
@@ -36,7 +37,7 @@ func (r *Runner) Problem(now time.Duration) (Problem, bool) {
 	return p, true
 }
 
-// trackProblem notes since when a group has a problem.
+// trackProblem records when the current series of problems began, and whether it includes a failure.
 func (r *Runner) trackProblem() {
 	p, ok := r.findProblem()
 	switch {
@@ -49,12 +50,13 @@ func (r *Runner) trackProblem() {
 	}
 }
 
-// What is said of a resource that is to be started again, and has not stopped yet.
+// Values of Problem.Err for a resource that must be restarted but has not stopped yet.
 const (
 	msgStillStopping = "the resource is still stopping"
 	msgStopRetrying  = "the stop failed and is retried until stop_timeout expires: "
 )
 
+// findProblem returns the current problem, without regard to earlier ones.
 func (r *Runner) findProblem() (out Problem, ok bool) {
 	for _, e := range r.entries {
 		p := Problem{ID: e.spec.ID, Err: e.err, Since: r.now}
@@ -68,7 +70,7 @@ func (r *Runner) findProblem() (out Problem, ok bool) {
 				p.Err = msgStopRetrying + e.err
 			}
 			return p, true
-		case r.phase == PhaseStopping && e.hasPending(OpStart): // the stop waits for it
+		case r.phase == PhaseStopping && e.hasPending(OpStart): // The stop is waiting for this start.
 			p.Op = OpStart
 			return p, true
 		case r.phase == PhaseStopping && e.mayRun():
@@ -88,8 +90,8 @@ func (r *Runner) findProblem() (out Problem, ok bool) {
 	return out, ok
 }
 
-// isCheckInconclusive reports whether the check of a running resource could not tell, or takes longer than unsureRetryDelay, and than
-// twice the one before.
+// isCheckInconclusive reports whether the last health check was inconclusive, or whether the pending one has
+// taken longer than both unsureRetryDelay and twice the duration of the last successful check.
 func (e *entry) isCheckInconclusive(now time.Duration) bool {
 	return e.unsureCount > 0 || e.hasPending(OpMonitor) && now-e.checkBeganAt > max(unsureRetryDelay, 2*e.checkDuration)
 }

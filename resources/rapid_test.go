@@ -13,33 +13,35 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// executorModel is the executor as seen from outside: it knows every request and answer, and decides by its
-// own book-keeping what may be running.
+// executorModel plays the executor of a Runner. It sees every request and result, and uses its own records to
+// decide which resources may be running.
 type executorModel struct {
 	t         *rapid.T
 	r         *Runner
 	now       time.Duration
-	order     int // numbers requests and answers in the order in which they happened
+	order     int // counter that orders requests and results
 	pending   []*sentRequest
 	histories map[ids.Resource]*resourceHistory
-	lists     [][]ids.Resource // every list of resources ever given, newest last
+	lists     [][]ids.Resource // every list of resources given to the runner, newest last
 	revs      map[ids.Resource]uint64
 }
 
+// sentRequest is a request whose result has not been delivered yet.
 type sentRequest struct {
 	Request
 	at        time.Duration
 	order     int
-	cancelled bool // by a later one
+	cancelled bool // a later request named it in Ends
 }
 
+// resourceHistory is the model's record of one resource.
 type resourceHistory struct {
-	everStarted     bool // ever started or unknown
-	startedOrder    int  // order of the last start's answer, or of becoming unknown
-	pendingStarts   int  // starts without an answer
-	stoppedOrder    int  // order in which the last successful stop was asked for
-	up              bool // last start went well, no stop asked for since
-	pendingMonitors int  // monitors without an answer
+	everStarted     bool // it has been started or marked unknown
+	startedOrder    int  // order of the last start's result, or of the last MarkUnknown
+	pendingStarts   int  // starts without a result
+	stoppedOrder    int  // order of the request for the last successful stop
+	up              bool // the last start succeeded, and no stop has been requested since
+	pendingMonitors int  // health checks without a result
 	rev             uint64
 }
 
@@ -56,6 +58,7 @@ func (s *resourceHistory) mayRun() bool {
 	return s.everStarted && (s.pendingStarts > 0 || s.stoppedOrder < s.startedOrder)
 }
 
+// recordRequests checks that each request is allowed, and adds it to the pending requests.
 func (w *executorModel) recordRequests(reqs []Request) {
 	for _, q := range reqs {
 		s := w.history(q.Resource)
@@ -115,7 +118,7 @@ func (w *executorModel) checkStart(q Request) {
 
 func (w *executorModel) checkStop(q Request) {
 	current := w.lists[len(w.lists)-1]
-	if w.r.Phase() == PhaseRunning { // one that was tried beside the others
+	if w.r.Phase() == PhaseRunning { // Only a resource on trial is stopped in this phase.
 		if w.history(q.Resource).up {
 			w.t.Fatalf("stop of %s, which runs in a running group", q.Resource)
 		}
@@ -129,28 +132,31 @@ func (w *executorModel) checkStop(q Request) {
 	}
 	at := slices.Index(current, q.Resource)
 	if q.Rev != w.revs[q.Resource] {
-		at = -1 // what was dropped goes by its old place
+		at = -1 // A dropped revision is stopped according to its old position.
 	}
 	for i, id := range current {
-		if s := w.history(id); at >= 0 && i > at && s.mayRun() && s.rev == w.revs[id] && !w.r.parallel { // what was dropped goes by its old place
+		// A dropped revision is stopped according to its old position.
+		if s := w.history(id); at >= 0 && i > at && s.mayRun() && s.rev == w.revs[id] && !w.r.parallel {
 			w.t.Fatalf("stop of %s while %s may run", q.Resource, id)
 		}
 	}
 }
 
-// runsWithout reports whether the group runs without a resource, or without its new form while the old one, which was tried
-// beside the others, is being stopped.
+// runsWithout reports whether the group runs without a resource. That includes a resource whose old revision
+// was on trial and is still being stopped.
 func (w *executorModel) runsWithout(id ids.Resource) bool {
 	return slices.ContainsFunc(w.r.entries, func(e *entry) bool {
 		return e.spec.ID == id && (e.dropped && e.isOnTrial() || !e.dropped && w.r.runsWithout(e))
 	})
 }
 
-// isRestarting reports whether what a request stops is to be started again, or is another under the same id.
+// isRestarting reports whether the resource that q stops is being restarted or replaced by another revision.
 func (w *executorModel) isRestarting(q Request) bool {
 	return slices.ContainsFunc(w.r.entries, func(e *entry) bool { return e.spec.ID == q.Resource && (e.restart || e.dropped) })
 }
 
+// deliverResult passes the result of the i-th pending request to the runner. If duplicate is set, the model's
+// records do not change.
 func (w *executorModel) deliverResult(i int, ok bool, duplicate bool) {
 	o := w.pending[i]
 	res := Result{Seq: o.Seq, Group: o.Group, Resource: o.Resource, Op: o.Op}
@@ -166,7 +172,7 @@ func (w *executorModel) deliverResult(i int, ok bool, duplicate bool) {
 		case OpStart:
 			s.pendingStarts--
 			s.startedOrder = w.nextOrder()
-			// A start whose answer comes after the runner gave it up does not make it run for good.
+			// A start does not count if its result arrives after the runner has abandoned it.
 			s.up = ok && w.isAwaited(o)
 		case OpStop:
 			if ok && s.pendingStarts == 0 {
@@ -182,7 +188,7 @@ func (w *executorModel) deliverResult(i int, ok bool, duplicate bool) {
 	}
 }
 
-// isAwaited reports whether the runner still waits for that request.
+// isAwaited reports whether the runner is still waiting for the result of a request.
 func (w *executorModel) isAwaited(o *sentRequest) bool {
 	for _, e := range w.r.entries {
 		if e.op != nil && e.op.seq == o.Seq {
@@ -270,7 +276,8 @@ func (w *executorModel) advance(d time.Duration) {
 	w.recordRequests(w.r.Tick(w.now))
 }
 
-// TestRunnerAnyOrder throws calls and late, duplicate and missing answers at a runner in any order.
+// TestRunnerAnyOrder checks the runner's invariants under arbitrary sequences of calls and of late, duplicate
+// and missing results.
 func TestRunnerAnyOrder(t *testing.T) {
 	property.Check(t, func(t *rapid.T) {
 		w := &executorModel{t: t, histories: map[ids.Resource]*resourceHistory{}}
@@ -358,7 +365,7 @@ func TestRunnerAnyOrder(t *testing.T) {
 	})
 }
 
-// tickAfterChange lets the runner act on an update: it returns nothing itself.
+// tickAfterChange lets the runner act on an Update or a Restart, which return no requests themselves.
 func (w *executorModel) tickAfterChange(t *rapid.T) {
 	if p := w.r.Phase(); p == PhaseStarting || p == PhaseStopping {
 		if w.r.NextTick() > w.now {
@@ -373,7 +380,8 @@ func (w *executorModel) tickAfterChange(t *rapid.T) {
 	_ = t
 }
 
-// stopAndDrain answers everything well and asks for a stop: it must end stopped, in few steps.
+// stopAndDrain lets every pending operation succeed and stops the group, which must reach PhaseStopped within a
+// bounded number of steps.
 func (w *executorModel) stopAndDrain() {
 	for range 200 {
 		if len(w.pending) > 0 {
@@ -393,7 +401,7 @@ func (w *executorModel) stopAndDrain() {
 	w.t.Fatalf("not stopped in the end: phase %s, %s, %+v", w.r.Phase(), w.r.Failure(), w.r.Resources())
 }
 
-// TestRunnerWithoutResults never answers anything: every phase must still end by itself.
+// TestRunnerWithoutResults checks that a start or stop ends even if no result ever arrives.
 func TestRunnerWithoutResults(t *testing.T) {
 	property.Check(t, func(t *rapid.T) {
 		w := &executorModel{t: t, histories: map[ids.Resource]*resourceHistory{}}
@@ -404,7 +412,7 @@ func TestRunnerWithoutResults(t *testing.T) {
 		if rapid.Bool().Draw(t, "stop") {
 			w.recordRequests(w.r.Stop(0))
 		}
-		for range 30 { // checks of three kinds may come due before
+		for range 30 { // Three kinds of health check may become due first.
 			p := w.r.Phase()
 			if p == PhaseStopFailed || (n == 0 && (p == PhaseRunning || p == PhaseStopped)) {
 				return

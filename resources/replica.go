@@ -9,95 +9,122 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// Replica is a resource of which each node of its group has a copy (state.ReplicationMode). As a Resource it is what the owner
-// has beyond that: Start promotes, Stop demotes and verifies it, Monitor checks the primary. So a promotion has the
-// log entry, the lease and the proof of any start. The calls on one Replica never overlap, but for Answer.
+// Replica is a resource that has an instance, called a replica, on each node of its group (see
+// state.ReplicationMode).
+//
+// The methods of Resource act on what only the owner has. For a state.Promoted resource, Start promotes the
+// local replica, Stop demotes it and verifies the demotion, and Monitor checks the primary. A promotion is
+// therefore protected like any other start: by an entry in the Raft log, by the lease, and by proof that the
+// previous owner has stopped.
+//
+// Calls on one Replica never overlap, except for those of Answerer.Answer.
 type Replica interface {
 	Resource
-	// Tend looks at this node's copy, takes it a step towards what the view says, and tells how it is. It is called at
-	// the interval of the monitor and whenever the view changes, on every node of the group. It never promotes. On the
-	// owner it keeps the set in the log. What takes longer than a start goes on beside it, until Halt or Close. Its
-	// context is cancelled for a Stop.
+	// Tend reconciles the local replica: it inspects the replica, moves it one step toward the state that v
+	// describes, and returns its status. It is called on every node of the group, at the monitor interval,
+	// whenever the view changes, and after Cluster.Wake.
+	//
+	// Tend must never promote the replica. On the owner, it maintains the in-sync set through Cluster. Work
+	// that takes longer than a start must run in the background, until Halt or Close is called. ctx is
+	// cancelled when a Stop is waiting.
 	Tend(ctx context.Context, v View) ReplicaStatus
-	// Halt stops this node's copy, which is not promoted.
+	// Halt stops the local replica, which is not a primary at that time.
 	Halt(ctx context.Context) error
 }
 
-// Answerer is a Replica that is asked by the programs that it runs, with from empty, and by its copies on other nodes.
-// It may be asked at any time, during its own Start too. code is the exit code of such a program.
+// Answerer is implemented by a Replica that accepts requests from the programs that it runs (see
+// Cluster.Command) or from its replicas on other nodes (see Cluster.Ask).
 type Answerer interface {
+	// Answer handles one request. from is the requesting node, or empty for a local program, which prints out
+	// and exits with code. Answer may be called at any time, even during the replica's own Start.
 	Answer(ctx context.Context, from ids.Node, args []string) (out string, code int, err error)
 }
 
-// ReplicaStatus is how a copy is. All but Progress and Lag goes into the log whenever it changes, so Why has no number that does.
-// Of a copy that is ready, Why says what will go wrong unless somebody acts.
+// ReplicaStatus is the status of the local replica, as returned by Replica.Tend. Every change of a field other
+// than Progress and Lag is written to the Raft log.
 type ReplicaStatus struct {
-	Is      state.CopyState
-	Why     string
+	// Is is the state of the replica. A group is not placed on a node whose replica is not ready.
+	Is state.CopyState
+	// Why explains the state. For a ready replica, it warns of what will go wrong unless someone acts. It must
+	// not contain values that keep changing, because each new text causes a log entry.
+	Why string
+	// Primary is set if the replica is promoted.
 	Primary bool
-	// Origin and Score are those of state.Copy. The one is asked for until View.Founded, the other while there is no owner.
+	// Origin and Score are as in state.Copy. Origin identifies the data, and is needed until View.Founded is
+	// set. Score ranks the replica for promotion, higher being better, and is needed while the group has no
+	// owner.
 	Origin string
 	Score  int64
-	// Position is the end of its data, if that can be compared with other replicas. It is also asked for while there is no owner.
+	// Position is the end of the replica's data, if that can be compared with other replicas. Like Score, it is
+	// needed while the group has no owner.
 	Position state.Position
-	// Progress says for people how far it has come with catching up.
+	// Progress describes, for operators, how far the replica has caught up.
 	Progress string
-	// Lag is how many bytes other nodes lack, where the primary knows it.
+	// Lag is the number of bytes that each other node lacks, as far as the primary knows.
 	Lag map[ids.Node]int64
 }
 
-// ReplicaProgress is what a node knows of its copy beside the log: it changes too often to be written.
+// ReplicaProgress is the part of a ReplicaStatus that changes too often to be written to the Raft log. Other
+// nodes request it when they need it.
 type ReplicaProgress struct {
 	Progress string             `json:"progress,omitempty"`
 	Lag      map[ids.Node]int64 `json:"lag,omitempty"`
 }
 
-// View is what the log says of a resource with copies.
+// View is what the Raft log says about a replicated resource, as seen from the node Self.
 type View struct {
 	Self  ids.Node
 	Group ids.Group
-	// Format is the log format in force. Every node understands the questions that were introduced with it.
+	// Format is the active log format. Every node understands the requests that were introduced with this
+	// format or an earlier one.
 	Format int
-	// Owner has the group at that Epoch; "" for nobody. It is promoted once its Copy says so, and until it has given
-	// the group up. Leaving says that it was told to.
+	// Owner is the node to which the group was assigned at Epoch, or "" if there is none. The owner's replica
+	// is a primary from the time its Peer.Copy says so until the owner has released the group. Leaving is set
+	// once the owner has been told to release it.
 	Owner   ids.Node
 	Epoch   ids.Epoch
 	Leaving bool
-	// Founded says that the log has a set of nodes with every write; before that, no copy may be overwritten or demoted.
-	// Version is that of the set, and Accepted the log index at which an operator last gave writes up; 0 for never.
-	Founded           bool
+	// Founded is set once the log has an in-sync set for the resource. Until then, no replica may be
+	// overwritten or demoted.
+	Founded bool
+	// Version is the version of the in-sync set. Accepted is the log index at which an operator last accepted
+	// data loss, or 0 if that has never happened.
 	Version, Accepted uint64
-	// Passive says that nothing is to be started, stopped or copied here: an operator, or another cluster manager, is at
-	// work. An owner still keeps the set, or its writes would wait for ever.
+	// Passive is set if nothing may be started, stopped or copied on this node, because an operator or another
+	// cluster manager is in control. An owner must still maintain the in-sync set, or its writes would wait
+	// forever.
 	Passive bool
-	// Standby says that this node is to serve no client.
+	// Standby is set if this node is on standby and must not serve clients.
 	Standby bool
-	// Config is that of the resource, with the group's times for a start and a stop where it has none of its own.
+	// Config is the configuration of the resource. If the resource has no start or stop timeout of its own,
+	// Config holds the group's.
 	Config state.ResourceConfig
-	// Awaits is a clone that is not ready on this node, and stands before this resource in its group or in one that it
-	// runs beside; "" for none.
+	// Awaits is a clone that must start before this resource and is not ready on this node, or "" if there is
+	// none. That clone precedes this resource in its group, or belongs to a group that this group runs beside.
 	Awaits ids.Resource
-	// Nodes are those of the group, this one too, most preferred first.
+	// Nodes lists the nodes of the group, including Self, with the most preferred first. It also includes the
+	// owner and the members of the in-sync set if the configuration no longer lists them.
 	Nodes []Peer
-	// Attributes are all that hold now.
+	// Attributes lists all attributes that are currently valid.
 	Attributes []state.Attribute
 }
 
-// Peer is a node of the group.
+// Peer is a node of the group, as it appears in a View.
 type Peer struct {
 	Name ids.Node
-	// Addrs are those of its links.
+	// Addrs lists the addresses of the node's links.
 	Addrs []netip.Addr
-	// Up says that its daemon is heard, and has neither left nor been condemned.
+	// Up is set if the node's daemon is sending heartbeats, and the node has neither left the cluster nor been
+	// marked for fencing.
 	Up bool
-	// Complete says that it is in the set. Where it is not, Behind says since when.
+	// Complete is set if the node is in the in-sync set. Otherwise Behind records when and why it left the set.
 	Complete bool
 	Behind   state.OutOfSyncNode
-	// Copy is its newest word on this boot; zero for none.
+	// Copy is the node's latest report on its replica since it booted, or the zero value if there is none.
 	Copy state.Copy
 }
 
-// Node returns a node of the group; the zero Peer for any other.
+// Node returns the named node of the group, or the zero Peer if the group has no such node.
 func (v View) Node(name ids.Node) Peer {
 	for _, p := range v.Nodes {
 		if p.Name == name {
@@ -107,26 +134,34 @@ func (v View) Node(name ids.Node) Peer {
 	return Peer{}
 }
 
-// Cluster is what a Replica may ask of the log and of its copies on other nodes. What writes returns when the entry is
-// committed and View shows it. After an error it may still be committed.
+// Cluster gives a Replica access to the Raft log and to its replicas on other nodes. A method that writes to
+// the log returns once the entry is committed and View reflects it. After an error, the entry may still be
+// committed later.
 type Cluster interface {
+	// View returns the current view.
 	View() View
-	// Exclude takes a node out of the set: only after it may the owner acknowledge a write without that node. It always
-	// writes an entry, which ends every Include that is still on its way. lacks is in bytes, 0 if unknown. If ctx ends first,
-	// the cluster keeps trying, and does not release the group before the node is out.
+	// Exclude removes node n from the in-sync set. The owner may acknowledge a write without that node only
+	// after Exclude has succeeded. Exclude always writes an entry, which invalidates every Include that is
+	// still in flight. why is the reason to show to operators, and lacks is the number of bytes that the node
+	// lacks, or 0 if that is unknown. If ctx ends first, the cluster keeps trying, and does not release the
+	// group until the node has been removed.
 	Exclude(ctx context.Context, n ids.Node, why string, lacks int64) error
-	// Include puts a node into the set. No write may be acknowledged without it any more, and it has to have all earlier
-	// ones: seen is a view from before both were found to be so. It is refused if the set has changed since.
-	// From log format 9 on, a primary that has all data on its own disk again can name itself.
+	// Include adds node n to the in-sync set. The caller must have established two conditions: no write can be
+	// acknowledged without n any more, and n has all earlier writes. seen must be a view that was taken before
+	// both were established. The request is refused if the set has changed since that view. From log format 9
+	// on, a primary that has all data on its own disk again may include itself.
 	Include(ctx context.Context, n ids.Node, seen View) error
-	// SetAttribute sets an attribute of a node, or with "" of the cluster, for good or until that node reboots. A nil
-	// value deletes it.
+	// SetAttribute sets an attribute of node n, or of the cluster if n is "". The attribute is permanent if
+	// forever is set, and otherwise lasts until that node reboots. A nil value deletes the attribute.
 	SetAttribute(ctx context.Context, n ids.Node, name string, forever bool, value *string) error
-	// Ask has the copy on another node Answer, over mutual TLS. The View of each shows then what the other has written.
+	// Ask calls Answerer.Answer on the replica of another node, over mutual TLS. When a replica receives the
+	// request or the response, its View already shows what the sender had written to the log.
 	Ask(ctx context.Context, to ids.Node, args ...string) (string, error)
-	// Command is the command line, to which arguments are added, by which a program of root has this copy Answer.
+	// Command returns a command line with which a program that runs as root can call Answerer.Answer on this
+	// replica. The program appends its arguments.
 	Command() []string
-	// Wake has Tend called soon. Tell makes an event.
+	// Wake causes Tend to be called soon.
 	Wake()
+	// Tell emits an event for the resource's group.
 	Tell(why reason.Reason)
 }

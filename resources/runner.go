@@ -8,13 +8,17 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// defaultTimeout bounds a start or stop whose timeout was given as zero or less.
+// defaultTimeout replaces a start or stop timeout of zero or less.
 const defaultTimeout = time.Minute
 
-// Runner drives one group on one node. It is a state machine: the caller feeds it results and the time, and executes
-// the requests that it returns. Times are readings of one monotonic clock with an arbitrary zero; one that goes
-// backwards is held at the newest reading seen. The start timeout bounds the start of the whole group and the stop
-// timeout its stop. Keep a Runner as long as results may come, since a new one numbers its requests from 1 again. A
+// Runner starts, monitors and stops one group on one node. It is a state machine: the caller passes in results
+// and the current time, and executes the requests that the Runner returns.
+//
+// Times are readings of one monotonic clock with an arbitrary zero. A reading that goes backward is replaced by
+// the latest one seen. The start timeout limits the start of the whole group, and the stop timeout limits its
+// stop.
+//
+// Keep a Runner for as long as results may arrive, because a new Runner numbers its requests from 1 again. A
 // Runner is not safe for concurrent use.
 type Runner struct {
 	group        ids.Group
@@ -26,42 +30,44 @@ type Runner struct {
 	seq                uint64
 	epoch              ids.Epoch
 	phase              Phase
-	undoingStart       bool // the stop under way undoes a failed start
+	undoingStart       bool // the current stop undoes a failed start
 	failure            string
-	failedResource     ids.Resource // whose start failed
-	startTimedOut      bool         // the last start that failed ran into its time
-	startTimeoutFactor int          // how many times the usual time starts have (Lengthen)
-	hasReplacements    bool         // some resource is there twice: as it was, dropped, and as it shall be
-	entries            []*entry     // in group order; dropped ones stay in their old place until they are stopped
+	failedResource     ids.Resource // the resource whose start failed last
+	startTimedOut      bool         // the last failed start ran out of time
+	startTimeoutFactor int          // see SetStartTimeoutFactor
+	hasReplacements    bool         // entries may hold a dropped and a new revision of one resource
+	entries            []*entry     // in group order; dropped entries keep their position until they are stopped
 
-	added        map[ids.Resource]bool // what the group runs without (SetAdded)
-	firstProblem *Problem              // the first problem since the group was complete; nil: it is
+	added        map[ids.Resource]bool // see SetAdded
+	firstProblem *Problem              // the first of the current series of problems, or nil
 
-	// hungMonitors holds monitors that a stop overtook and that were never answered, one per resource. No other monitor of the
-	// resource is begun beside it, also after a new start.
+	// hungMonitors holds, for each resource, the sequence number of a health check that a stop superseded and
+	// that has not returned. No other health check of that resource begins until it returns, even after a new
+	// start.
 	hungMonitors map[ids.Resource]uint64
-	// opsToCancel holds operations that the next stop of their resource is to end.
+	// opsToCancel holds, for each resource, the sequence number of an operation that the next stop must cancel
+	// (see Request.Ends).
 	opsToCancel map[ids.Resource]uint64
 
-	startBy    *time.Duration // end of the start budget, nil while none is running
-	stopBy     *time.Duration // end of the stop budget, nil while none is running
-	expediteBy time.Duration  // a moment by which stops are to be done if they can (Hurry); one that is over is none
-	stepDueAt  *time.Duration // when a step is owed (Update returns no requests)
+	startBy    *time.Duration // deadline of the group's start, or nil if that timeout is not running
+	stopBy     *time.Duration // deadline of the group's stop, or nil if that timeout is not running
+	expediteBy time.Duration  // see ExpediteStop; has no effect once it has passed
+	stepDueAt  *time.Duration // when step must run next, or nil; set by methods that return no requests
 }
 
-// pendingOp is a request that was not answered yet.
+// pendingOp is a request whose result has not arrived yet.
 type pendingOp struct {
 	seq       uint64
 	op        Op
 	deadline  time.Duration
-	limitText string // whose time the deadline is, for people
+	limitText string // names the timeout behind deadline, for messages
 	depth     int
-	overdue   bool          // monitors only: counted as failed; it still keeps other monitors away
-	timeout   time.Duration // the time that it has
+	overdue   bool          // a health check that already counts as failed; it still blocks other checks
+	timeout   time.Duration // the time that the operation was given
 }
 
-// NewRunner returns a runner for a group in PhaseStopped. Specs whose id occurs twice count once.
-// Timeouts of zero or less are taken as one minute.
+// NewRunner returns a Runner for a group in PhaseStopped. If several specs have the same ID, only the first
+// counts. A timeout of zero or less means one minute.
 func NewRunner(group ids.Group, specs []Spec, startTimeout, stopTimeout time.Duration) *Runner {
 	if startTimeout <= 0 {
 		startTimeout = defaultTimeout
@@ -81,32 +87,33 @@ func NewRunner(group ids.Group, specs []Spec, startTimeout, stopTimeout time.Dur
 	return r
 }
 
-// SetParallel has resources started and stopped side by side, at most 64 at a time, instead of one after the other in
-// the order of the list. It holds for what is asked from now on.
+// SetParallel sets whether resources are started and stopped concurrently, at most 64 at a time, instead of one
+// by one in list order. It affects only later requests.
 func (r *Runner) SetParallel(on bool) { r.parallel = on }
 
-// ExtendTimeouts gives starts and stops that begin from now on more time than before; it never takes any away.
+// ExtendTimeouts raises the group's timeouts for starts and stops that begin later. It never lowers them.
 func (r *Runner) ExtendTimeouts(startTimeout, stopTimeout time.Duration) {
 	r.startTimeout, r.stopTimeout = max(r.startTimeout, startTimeout), max(r.stopTimeout, stopTimeout)
 }
 
-// maxScaledStartTimeout is up to where starts are lengthened.
+// maxScaledStartTimeout is the limit up to which SetStartTimeoutFactor extends a timeout.
 const maxScaledStartTimeout = time.Hour
 
-// SetStartTimeoutFactor gives starts that begin from now on n times their time, since an earlier one ran out of it.
+// SetStartTimeoutFactor multiplies the timeouts of later starts by n, up to one hour. The caller uses it after
+// a start has timed out.
 func (r *Runner) SetStartTimeoutFactor(n int) { r.startTimeoutFactor = n }
 
-// scaleStartTimeout is the time that a start has which should have d.
+// scaleStartTimeout applies the start timeout factor to d. The result is never less than d.
 func (r *Runner) scaleStartTimeout(d time.Duration) time.Duration {
 	return max(d, min(d*time.Duration(r.startTimeoutFactor), maxScaledStartTimeout))
 }
 
-// StartTimedOut reports whether the last start that failed had used up its time.
+// StartTimedOut reports whether the last failed start ran out of time.
 func (r *Runner) StartTimedOut() bool { return r.startTimedOut }
 
-// Start begins the start under an epoch and returns the first requests. With adopt, the
-// resources may already run (the daemon was restarted) and the executor takes a present one for its
-// own. From any phase but PhaseStopped and PhaseStartFailed it does nothing and returns nil.
+// Start begins to start the group under the given epoch, and returns the first requests. If adopt is set, the
+// resources may already be running because the daemon was restarted, and the requests ask for them to be taken
+// over. In any phase other than PhaseStopped and PhaseStartFailed, Start does nothing and returns nil.
 func (r *Runner) Start(now time.Duration, epoch ids.Epoch, adopt bool) []Request {
 	r.advanceClock(now)
 	if r.phase != PhaseStopped && r.phase != PhaseStartFailed {
@@ -120,10 +127,12 @@ func (r *Runner) Start(now time.Duration, epoch ids.Epoch, adopt bool) []Request
 	return r.step()
 }
 
-// Stop begins the stop, last resource first, from any phase, and returns the first requests.
-// A start in flight is waited for until its result or its timeout, and then undone. It is idempotent,
-// and from PhaseStopFailed it tries again. It ends in PhaseStopped or PhaseStopFailed, also where it
-// met the undoing of a failed start (Failure keeps what went wrong).
+// Stop begins to stop the group, last resource first, and returns the first requests. It may be called in any
+// phase and is idempotent. In PhaseStopFailed it tries again. If a start is in progress, the Runner waits for
+// its result or its timeout, and then undoes it.
+//
+// The stop ends in PhaseStopped or PhaseStopFailed, even if the Runner was already undoing a failed start.
+// Failure still describes that start.
 func (r *Runner) Stop(now time.Duration) []Request {
 	r.advanceClock(now)
 	r.undoingStart = false
@@ -131,15 +140,16 @@ func (r *Runner) Stop(now time.Duration) []Request {
 		return r.step()
 	}
 	if r.phase == PhaseStopFailed {
-		r.failure = "" // what it says is about to be tried again
+		r.failure = "" // The failed stop is about to be retried.
 	}
 	r.beginStop()
 	return r.step()
 }
 
-// ExpediteStop asks that the stop under way, or the next one, ends by a moment if it can: whatever still runs then costs the
-// machine a reset, which is worse than a killed service. Starts and stops that have more time than that are ended, and
-// the stop begins again. If the moment passes all the same, the stop goes on with the group's own time.
+// ExpediteStop asks that the current or next stop finish by the given time if possible. A resource that is
+// still running then causes the machine to be reset, which is worse than killing the service. Pending starts
+// and stops with later deadlines are cancelled, and the stop begins again. If the time passes anyway, the stop
+// continues with the group's own timeout.
 func (r *Runner) ExpediteStop(now, by time.Duration) []Request {
 	r.advanceClock(now)
 	r.expediteBy = by
@@ -149,7 +159,8 @@ func (r *Runner) ExpediteStop(now, by time.Duration) []Request {
 	return r.step()
 }
 
-// abandonSlowOps ends operations that have more time than a hurried stop.
+// abandonSlowOps abandons pending starts and stops whose deadlines are later than that of an expedited stop,
+// and shortens the delays before retries.
 func (r *Runner) abandonSlowOps() {
 	if r.expediteBy <= r.now {
 		return
@@ -158,16 +169,16 @@ func (r *Runner) abandonSlowOps() {
 		e.stopRetryAt = min(e.stopRetryAt, r.now+minStopRetryDelay)
 		if f := e.op; f != nil && f.op != OpMonitor && f.deadline > r.expediteBy {
 			e.op, e.proof, r.opsToCancel[e.spec.ID] = nil, proofOpen, f.seq
-			if f.op == OpStart { // no stop is proof before it has answered
+			if f.op == OpStart { // No stop counts as verified until this start has returned.
 				e.abandonedStart = f.seq
 			}
 		}
 	}
 }
 
-// MarkUnknown says that nothing is known of what runs, as at the start of a daemon that finds no
-// record: every resource counts as possibly running, and only a verified stop of each changes that.
-// A resting group goes to PhaseStopFailed ("something may still run"); call Stop next.
+// MarkUnknown declares that the state of all resources is unknown, as it is when a daemon starts and finds no
+// record. Every resource then counts as possibly running until it has had a verified stop. A group that is not
+// starting, running or stopping moves to PhaseStopFailed, unless it is empty. The caller should call Stop next.
 func (r *Runner) MarkUnknown(now time.Duration) {
 	r.advanceClock(now)
 	for _, e := range r.entries {
@@ -188,13 +199,14 @@ func (r *Runner) MarkUnknown(now time.Duration) {
 	}
 }
 
-// HandleResult feeds one result and returns what follows. Results that answer no open request are ignored.
+// HandleResult processes one result and returns the requests that follow from it. It ignores a result that
+// matches no outstanding request.
 func (r *Runner) HandleResult(now time.Duration, res Result) []Request {
 	r.advanceClock(now)
 	if res.Seq == 0 || (res.Group != "" && res.Group != r.group) {
 		return nil
 	}
-	for id, seq := range r.hungMonitors { // at most one matches
+	for id, seq := range r.hungMonitors { // At most one entry matches.
 		if seq == res.Seq {
 			delete(r.hungMonitors, id)
 			return r.step()
@@ -218,7 +230,8 @@ func (r *Runner) HandleResult(now time.Duration, res Result) []Request {
 	return nil
 }
 
-// Tick gives up what is overdue and returns what is due: monitors, and whatever an Update owes.
+// Tick abandons overdue operations and returns the requests that are due, including health checks and those
+// that follow from Update or Restart.
 func (r *Runner) Tick(now time.Duration) []Request {
 	r.advanceClock(now)
 	for _, e := range r.entries {
@@ -229,8 +242,8 @@ func (r *Runner) Tick(now time.Duration) []Request {
 	return r.step()
 }
 
-// ScheduleMonitorsWithin makes the monitors of a running group due after d at the latest, because of an event that they may have to see.
-// The requests come from a later Tick.
+// ScheduleMonitorsWithin makes the regular health checks of a running group due after at most d. The caller
+// uses it after an event that may have affected the resources. A later Tick returns the requests.
 func (r *Runner) ScheduleMonitorsWithin(now, d time.Duration) {
 	r.advanceClock(now)
 	for _, e := range r.entries {
@@ -238,11 +251,13 @@ func (r *Runner) ScheduleMonitorsWithin(now, d time.Duration) {
 	}
 }
 
-// Restart stops a running resource ("": every one) and starts it again, under the epoch that the group has, and with it
-// what comes after it in the list, which may stand on it; in a parallel group nothing else. The phase is PhaseStarting
-// until that is done, and a failure ends as one of a start or stop does. It reports whether that was begun: a group
-// that does not run, or a resource that was not started, is left alone. The requests come from the next Tick, which
-// Next calls due at once.
+// Restart stops a running resource and starts it again under the group's current epoch. An empty id restarts
+// every resource. In an ordered group, the resources that follow it are also restarted, because they may depend
+// on it. The group is in PhaseStarting until the restart is complete, and failures are handled as for any start
+// or stop.
+//
+// Restart reports whether it began a restart. It does nothing if the group is neither starting nor running, or
+// if the resource has not been started. The requests come from the next Tick, which is due at once.
 func (r *Runner) Restart(now time.Duration, id ids.Resource) bool {
 	r.advanceClock(now)
 	i := slices.IndexFunc(r.entries, func(e *entry) bool { return (id == "" || e.spec.ID == id) && e.isStarted() && !e.dropped })
@@ -256,7 +271,7 @@ func (r *Runner) Restart(now time.Duration, id ids.Resource) bool {
 	return true
 }
 
-// markForRestart marks an entry to be started again, and those that come after it in an ordered group.
+// markForRestart marks the i-th entry for a restart and, in an ordered group, all started entries after it.
 func (r *Runner) markForRestart(i int) {
 	for j, e := range r.entries {
 		if e.isStarted() && (j == i || (j > i && !r.parallel)) {
@@ -265,11 +280,14 @@ func (r *Runner) markForRestart(i int) {
 	}
 }
 
-// Update changes the list of resources. In a running group dropped resources are stopped first, last one first, then
-// added ones are started in order; the phase is PhaseStarting until that is done, and a failure ends as one of a start
-// or stop does. One with another Rev is stopped as it was and started as it is, and what comes after it in an ordered
-// group is restarted, since it may stand on it; other resources are not touched. In a stopped group only the list
-// changes. The requests come from the next Tick, which Next calls due at once.
+// Update changes the list of resources. In a running group, dropped resources are stopped first, in reverse
+// order, and then new resources are started in order. The group is in PhaseStarting until that is complete, and
+// failures are handled as for any start or stop.
+//
+// If the Rev of a resource has changed, the old revision is stopped and the new one is started. In an ordered
+// group, the resources that follow it are restarted, because they may depend on it. Other resources are not
+// affected. In a stopped group, only the list changes. The requests come from the next Tick, which is due at
+// once.
 func (r *Runner) Update(now time.Duration, specs []Spec) {
 	r.advanceClock(now)
 	r.mergeSpecs(specs)
@@ -287,18 +305,20 @@ func (r *Runner) Update(now time.Duration, specs []Spec) {
 	}
 }
 
-// Phase says where the group stands.
+// Phase returns the current phase of the group.
 func (r *Runner) Phase() Phase { return r.phase }
 
-// Failure is the last start, stop or monitor failure in one sentence that names the resource; empty
-// if there was none since the last Start, or since a Stop tried a failed stop again.
+// Failure describes the last failed start, stop or health check in one sentence that names the resource. It
+// returns "" if nothing has failed since the last Start, or since Stop began to retry a failed stop.
 func (r *Runner) Failure() string { return r.failure }
 
-// FailedResource is the resource whose start was the last one to fail; "" where none has since the last Start.
+// FailedResource returns the resource whose start failed most recently, or "" if no start has failed since the
+// last Start.
 func (r *Runner) FailedResource() ids.Resource { return r.failedResource }
 
-// StopBeganAt is when the time of the stop under way began. That is after whatever the stop has to wait for, and again when a
-// stop that makes progress gets more time. -1: the group is not being stopped.
+// StopBeganAt returns when the timeout of the current stop began, or -1 if the group is not stopping. The
+// timeout begins after the operations that the stop must wait for, and begins again whenever a stop that is
+// making progress gets more time.
 func (r *Runner) StopBeganAt() time.Duration {
 	switch {
 	case r.phase != PhaseStopping:
@@ -309,11 +329,11 @@ func (r *Runner) StopBeganAt() time.Duration {
 	return max(0, *r.stopBy-r.stopTimeout)
 }
 
-// Epoch is the epoch of the last Start, zero before the first.
+// Epoch returns the epoch of the last Start, or zero before the first.
 func (r *Runner) Epoch() ids.Epoch { return r.epoch }
 
-// Resources returns the state of every resource in group order, dropped ones that are not stopped
-// yet included.
+// Resources returns the state of every resource in group order, including dropped resources that have not been
+// stopped yet.
 func (r *Runner) Resources() []ResourceState {
 	out := make([]ResourceState, 0, len(r.entries))
 	dropped := map[ids.Resource]bool{}
@@ -324,15 +344,16 @@ func (r *Runner) Resources() []ResourceState {
 	}
 	for _, e := range r.entries {
 		if !e.dropped && dropped[e.spec.ID] {
-			continue // it is shown as it was until that is stopped
+			continue // The old revision is shown until it has been stopped.
 		}
 		out = append(out, ResourceState{ID: e.spec.ID, State: e.state, Err: e.err})
 	}
 	return out
 }
 
-// MonitorFailures returns the monitor failures since the last call, in group order: each resource
-// once per streak of failures. One whose State is running could not be asked, which is to be told and no more.
+// MonitorFailures returns, in group order, the health check failures that it has not returned before. Each
+// resource appears once per series of consecutive failures. An element whose State is StateRunning describes an
+// inconclusive check, which the caller should report but not act on.
 func (r *Runner) MonitorFailures() []ResourceState {
 	var out []ResourceState
 	for i, e := range r.entries {
@@ -344,7 +365,7 @@ func (r *Runner) MonitorFailures() []ResourceState {
 	return out
 }
 
-// NextTick is the earliest time at which Tick has something to do, or -1 if nothing is scheduled.
+// NextTick returns the earliest time at which Tick has something to do, or -1 if nothing is scheduled.
 func (r *Runner) NextTick() time.Duration {
 	next := time.Duration(-1)
 	consider := func(d time.Duration) {

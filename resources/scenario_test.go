@@ -11,22 +11,28 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// TestScenarios runs the golden stories in testdata/runner. Verbs, each at the time at=DURATION (default:
-// when the last one was) and each answered by the requests that follow and the state:
+// TestScenarios checks the runner against the golden files in testdata/runner. Each command accepts
+// at=DURATION, which defaults to the time of the previous command. Most commands print the resulting requests
+// and the state of the group.
 //
-//	new    [parallel] a runner for the resources named in the input, "NAME [MONITOR] [KEY=VALUE...]", start 10s, stop 8s
-//	       keys: rev, start, stop, patience, deep (DEPTH/INTERVAL[/TIMEOUT])
+//	new [parallel]    create a runner with a start timeout of 10s and a stop timeout of 8s;
+//	                  each input line is a resource: NAME [MONITOR] [KEY=VALUE...]
+//	                  keys: rev, start, stop, patience, deep (DEPTH/INTERVAL[/TIMEOUT])
+//	start [epoch=N] [adopt]
+//	stop
 //	restart id=NAME
-//	start  [epoch=N] [adopt]
-//	stop, tick, unknown
-//	next   a tick at the time that Next gives
-//	done   seq=N [err="..."] [advancing] [certaintyUnsure] [unasked] [patience=DURATION] [settles=DURATION]
-//	hurry  by=DURATION
-//	update with the resources named in the input
-//	added  names the resources that the group runs without; try id=NAME starts one of them
-//	lengthen  n=N: starts have so many times their time from now on; tells whether the last one ran into it
-//	failures  drains the monitor failures
-//	lacks     why the group is not as it should be
+//	update            replace the resources with those in the input
+//	done seq=N [err="..."] [advancing] [unsure] [unasked] [patience=DURATION] [settles=DURATION]
+//	tick
+//	next              call Tick at the time that NextTick returns
+//	unknown           call MarkUnknown
+//	hurry by=DURATION call ExpediteStop
+//	check in=DURATION call ScheduleMonitorsWithin
+//	added             call SetAdded with the resources in the input
+//	try id=NAME       call TryStartAdded
+//	lengthen n=N      call SetStartTimeoutFactor and print StartTimedOut
+//	failures          print MonitorFailures
+//	lacks             print Problem
 func TestScenarios(t *testing.T) {
 	datadriven.Walk(t, "testdata/runner", func(t *testing.T, path string) {
 		var r *Runner

@@ -5,24 +5,26 @@ import (
 	"time"
 )
 
-// A stop that failed is asked for again after a pause of minStopRetryDelay, which doubles up to maxStopRetryDelay.
+// A failed stop is retried after minStopRetryDelay. The delay doubles with each failure, up to
+// maxStopRetryDelay.
 const (
 	minStopRetryDelay = 250 * time.Millisecond
 	maxStopRetryDelay = 10 * time.Second
 )
 
-// maxResultMargin is the largest part of a budget that is kept for the answer of an operation that ran into its timeout; small
-// budgets keep a sixteenth.
+// maxResultMargin is the most that is deducted from an operation's timeout so that its result can arrive before
+// the Runner's own deadline. Short timeouts lose a sixteenth instead.
 const maxResultMargin = 250 * time.Millisecond
 
-// step looks at the state of the group and returns the requests that follow from it. Everything that changes the state
-// calls it last.
+// step returns the requests that follow from the current state of the group. Every method that changes the
+// state either calls it last or leaves it to the next Tick.
 func (r *Runner) step() []Request {
 	reqs := r.stepPhase()
 	r.trackProblem()
 	return reqs
 }
 
+// stepPhase runs the step function of the current phase.
 func (r *Runner) stepPhase() []Request {
 	r.stepDueAt = nil
 	switch r.phase {
@@ -37,8 +39,8 @@ func (r *Runner) stepPhase() []Request {
 	return nil
 }
 
-// stepStart first stops what was dropped or has not started completely, last one first, and then starts the first
-// resource that does not run. One request is out at a time.
+// stepStart first stops the entries that need a stop, in reverse order, and then starts the first resource that
+// is not running. In an ordered group, only one start or stop is in progress at a time.
 func (r *Runner) stepStart() []Request {
 	if r.parallel {
 		return r.stepStartParallel()
@@ -73,8 +75,8 @@ func (r *Runner) stepStart() []Request {
 	return r.finishStart()
 }
 
-// stepStop stops the last resource that may run. A start in flight, or the stop of a dropped
-// resource, is waited for first; the stop budget begins after that.
+// stepStop stops the last resource that may be running. It first waits for a pending start, or for the pending
+// stop of a dropped resource. The stop timeout begins only after that.
 func (r *Runner) stepStop() []Request {
 	if r.parallel {
 		return r.stepStopParallel()
@@ -95,7 +97,7 @@ func (r *Runner) stepStop() []Request {
 	return nil
 }
 
-// finishStop ends a stop: everything is verified.
+// finishStop ends the stop of the group once every resource has had a verified stop.
 func (r *Runner) finishStop() {
 	r.phase = PhaseStopped
 	if r.undoingStart {
@@ -104,20 +106,22 @@ func (r *Runner) finishStop() {
 	r.stopBy, r.undoingStart, r.expediteBy = nil, false, 0
 }
 
-// needsStop says that an entry has to be stopped before the group is as its list says.
+// needsStop reports whether the entry must be stopped before the group can match its specs, because it was
+// dropped, did not start completely or must be restarted.
 func (e *entry) needsStop() bool {
 	return e.mayRun() && !e.isStuck() && (e.dropped || !e.isStarted() || e.restart)
 }
 
-// requestStart asks for the start of one resource.
+// requestStart returns the request to start one resource.
 func (r *Runner) requestStart(e *entry) Request {
 	e.run, e.state, e.err = runPossible, StateStarting, ""
 	return r.newRequest(e, pendingOp{op: OpStart}, "start", *r.startBy, r.scaleStartTimeout(e.spec.StartTimeout),
 		r.scaleStartTimeout(r.startTimeout))
 }
 
-// requestStop asks for the stop of one resource unless something keeps it waiting: an operation under way,
-// or a start that was given up and has not answered.
+// requestStop returns the request to stop one resource. It returns nil if the stop must wait for a pending
+// operation, for an abandoned start or for its retry delay. If the group's stop timeout has expired, it records
+// the failure instead.
 func (r *Runner) requestStop(e *entry) []Request {
 	if r.stopBy == nil {
 		r.stopBy = deadlineAfter(r.now, r.stopTimeout)
@@ -138,7 +142,7 @@ func (r *Runner) requestStop(e *entry) []Request {
 	if e.proof == proofAwaitsStart || r.now < e.stopRetryAt {
 		return nil
 	}
-	if e.op != nil { // a monitor: it may take long, and a stop waits for nothing that can be ended
+	if e.op != nil { // The pending operation is a health check. It may take long, so the stop cancels it instead of waiting.
 		r.hungMonitors[e.spec.ID], r.opsToCancel[e.spec.ID] = e.op.seq, e.op.seq
 	}
 	by := *r.stopBy
@@ -149,15 +153,17 @@ func (r *Runner) requestStop(e *entry) []Request {
 	req := r.newRequest(e, pendingOp{op: OpStop}, "stop", by, e.spec.StopTimeout, r.stopTimeout)
 	if e.op.deadline == r.expediteBy {
 		e.op.limitText = "the node's lease"
-		req.Timeout = e.op.timeout - min(e.op.timeout/8, maxResultMargin) // an answer that is late costs the machine
+		// The margin is larger here, because a late result causes the machine to be reset.
+		req.Timeout = e.op.timeout - min(e.op.timeout/8, maxResultMargin)
 	}
 	req.Ends = r.opsToCancel[e.spec.ID]
 	delete(r.opsToCancel, e.spec.ID)
 	return []Request{req}
 }
 
-// newRequest numbers a request and notes that it is out. It ends with the group's budget or with the resource's own time
-// for such an operation, whichever is first.
+// newRequest numbers an operation, records it as pending and returns its request. The deadline is the earlier
+// of groupDeadline and the expiry of resourceTimeout, if that is positive. opName and groupTimeout are used
+// only in messages.
 func (r *Runner) newRequest(e *entry, op pendingOp, opName string, groupDeadline, resourceTimeout, groupTimeout time.Duration) Request {
 	r.seq++
 	op.seq, op.deadline, op.limitText = r.seq, groupDeadline, fmt.Sprintf("the group's %s timeout of %v", opName, groupTimeout)
@@ -179,12 +185,12 @@ func (r *Runner) newRequest(e *entry, op pendingOp, opName string, groupDeadline
 	}
 }
 
-// applyResult takes in the result of an operation that was still waited for.
+// applyResult processes the result of an operation that has not been abandoned.
 func (r *Runner) applyResult(e *entry, f *pendingOp, res Result) {
 	err := res.Err
 	if f.op == OpStop && err != "" && res.Advancing {
-		// The next step asks again. The budget begins anew for the whole group: what comes after it loses no time by
-		// it.
+		// The next step repeats the stop. The timeout restarts for the whole group, so that the resources that
+		// stop later lose no time.
 		e.proof, e.err, r.stopBy = proofOpen, err, nil
 		return
 	}
@@ -206,7 +212,7 @@ func (r *Runner) applyResult(e *entry, f *pendingOp, res Result) {
 		}
 	case OpStop:
 		if err != "" && e.stopFailures > 0 && f.isNearDeadline(r.now) {
-			err = e.err // the last attempt was cut short, so only an earlier one names the cause
+			err = e.err // The last attempt was cut short, so only an earlier one names the cause.
 		}
 		r.handleStopResult(e, err)
 	case OpMonitor:
@@ -217,12 +223,12 @@ func (r *Runner) applyResult(e *entry, f *pendingOp, res Result) {
 	}
 }
 
-// isNearDeadline reports whether an operation that fails at the given time has probably run out of time. A program that
-// is late is terminated some time before the deadline.
+// isNearDeadline reports whether an operation that fails at the given time has probably run out of time. The
+// test is approximate because a slow program is terminated some time before the deadline.
 func (f *pendingOp) isNearDeadline(now time.Duration) bool { return f.deadline-now <= f.timeout/4 }
 
-// handleStopResult takes in the result of a stop. It is proof only if no start of the resource can have taken effect after the
-// stop looked.
+// handleStopResult processes the result of a stop. A successful stop counts as verified only if no start of the
+// resource can have taken effect after the stop examined it.
 func (r *Runner) handleStopResult(e *entry, err string) {
 	switch {
 	case err != "":
@@ -241,7 +247,8 @@ func (r *Runner) handleStopResult(e *entry, err string) {
 	}
 }
 
-// handleTimeout gives up an operation that was not answered in time.
+// handleTimeout handles an operation whose result has not arrived by its deadline. It abandons a start or a
+// stop.
 func (r *Runner) handleTimeout(e *entry) {
 	f := e.op
 	switch f.op {
@@ -252,18 +259,22 @@ func (r *Runner) handleTimeout(e *entry) {
 		e.op = nil
 		why := "the operation did not finish before " + f.limitText + " expired"
 		if e.stopFailures > 0 {
-			why = e.err // what an earlier try came to says more than that the last one was cut off
+			why = e.err // The error of an earlier attempt is more informative than the timeout.
 		}
 		r.scheduleStopRetry(e, why)
-	case OpMonitor: // no other can be asked beside it: each further span of its time without an answer counts as one
+	case OpMonitor:
+		// No second check may run concurrently, so each further timeout period without a result counts as
+		// another inconclusive check.
 		f.deadline = r.now + f.timeout
 		r.handleMonitorResult(e, f.depth, "the health check did not finish within "+f.limitText, certaintyUnsure)
 		f.overdue = e.state == StateFailed
 	}
 }
 
-// scheduleStopRetry notes why a stop failed. Another one follows after a pause as long as the group's time lasts, since the
-// cause may go away. The pauses grow, and become shorter again towards the end of that time.
+// scheduleStopRetry records a failed stop and schedules another attempt, because the cause may go away.
+// Attempts continue until the group's stop timeout expires. The delays grow at first, and shrink again as that
+// deadline approaches. If the group is not stopping, and is not starting with e as a regular member, the stop
+// fails at once instead.
 func (r *Runner) scheduleStopRetry(e *entry, why string) {
 	e.proof = proofOpen
 	if r.phase != PhaseStopping && (r.phase != PhaseStarting || e.isOnTrial()) {
@@ -278,17 +289,17 @@ func (r *Runner) scheduleStopRetry(e *entry, why string) {
 	e.stopFailures++
 }
 
-// handleStartFailure notes why a start failed and has the group stopped again, unless the group or the resource is to be
-// stopped anyway.
+// handleStartFailure records a failed start and begins to stop the group, unless the group is already stopping,
+// or the resource has been dropped or is on trial.
 func (r *Runner) handleStartFailure(e *entry, why string) {
 	e.err = why
 	if e.mayRun() {
 		e.state = StateFailed
 	}
 	if e.isOnTrial() && (r.phase == PhaseRunning || r.phase == PhaseStarting) {
-		return // the others run on
+		return // The rest of the group keeps running.
 	}
-	if r.phase != PhaseStopFailed { // what may still run is the graver news
+	if r.phase != PhaseStopFailed { // A failed stop is more serious, so its message is kept.
 		r.failure = fmt.Sprintf("resource %s failed to start: %s", e.spec.ID, why)
 		r.failedResource = e.spec.ID
 	}
@@ -298,8 +309,9 @@ func (r *Runner) handleStartFailure(e *entry, why string) {
 	}
 }
 
-// handleStopFailure notes why a stop failed. The group rests until Stop is called again: resources below
-// the failed one are left alone, since it may still stand on them.
+// handleStopFailure records that a stop has finally failed. Unless the resource is on trial, the group moves to
+// PhaseStopFailed and stays there until Stop is called again. The resources that precede the failed one are
+// left running, because it may still depend on them.
 func (r *Runner) handleStopFailure(e *entry, why string) {
 	e.state, e.err = StateFailed, why
 	if r.deferTrialStop(e) {
@@ -310,7 +322,8 @@ func (r *Runner) handleStopFailure(e *entry, why string) {
 	r.startBy, r.stopBy = nil, nil
 }
 
-// beginStop turns to stopping; the stop budget begins with the first stop that can be tried.
+// beginStop moves the group to PhaseStopping. The stop timeout begins with the first stop that can be
+// attempted.
 func (r *Runner) beginStop() {
 	r.phase, r.undoingStart = PhaseStopping, false
 	r.startBy, r.stopBy = nil, nil
@@ -326,7 +339,7 @@ func (r *Runner) beginStop() {
 	}
 }
 
-// Busy reports whether a start or a stop is under way: they go one at a time.
+// Busy reports whether a start or a stop is in progress.
 func (r *Runner) Busy() bool {
 	for _, e := range r.entries {
 		if e.op != nil && e.op.op != OpMonitor {
@@ -336,7 +349,8 @@ func (r *Runner) Busy() bool {
 	return false
 }
 
-// matchesSpecs reports whether the group is as its list says: nothing dropped is left, everything is up.
+// matchesSpecs reports whether the group needs no further start or stop: no dropped entry is waiting for its
+// stop, and every required resource has started.
 func (r *Runner) matchesSpecs() bool {
 	for _, e := range r.entries {
 		if (e.dropped && !e.isStuck()) || (!e.isStarted() && !r.runsWithout(e)) || e.restart {

@@ -1,4 +1,5 @@
-// Package clone runs a service on every node of its group: it makes a resources.Replica of any resource.
+// Package clone runs a service on every node of its group, by wrapping a resources.Resource as a
+// resources.Replica.
 package clone
 
 import (
@@ -15,34 +16,37 @@ import (
 )
 
 const (
-	// minRestartDelay is the time between a failure and the next start. It doubles with each failure up to maxRestartDelay, and
-	// begins anew once the service has been well for calm.
+	// minRestartDelay is the delay between a failure and the next start. The delay doubles with each failure up
+	// to maxRestartDelay, and is reset once the service has been healthy for backoffResetAfter.
 	minRestartDelay, maxRestartDelay, backoffResetAfter = 500 * time.Millisecond, time.Minute, 10 * time.Minute
-	// maxUnsureChecks is how many checks in a row that cannot tell make a failure, as for any resource.
+	// maxUnsureChecks is the number of consecutive inconclusive health checks that count as a failure. It is
+	// the same as for any other resource.
 	maxUnsureChecks = 3
 )
 
-// Clone is this node's copy of a service. The owner of the group has nothing that others have not.
+// Clone is this node's instance of a cloned service. The instance on the group's owner is no different from the
+// others.
 type Clone struct {
 	service resources.Resource
 	running func(context.Context) (bool, error)
 	wake    func()
 
-	conf         state.ResourceConfig // of the newest view
-	started      bool                 // it was started, or taken as it ran, and has not failed since
+	conf         state.ResourceConfig // from the latest view
+	started      bool                 // the service was started or adopted, and has not failed since
 	unsureCount  int
-	failure      error // nil: nothing of a failed service is left to stop
+	failure      error // nil unless a failed service still has to be stopped
 	restartDelay time.Duration
-	changedAt    time.Time // of the last start or failure
+	changedAt    time.Time // time of the last start or failure
 }
 
-// New makes a clone of a service. running says whether that runs, whoever has started it; wake has Tend called.
+// New returns a Clone of service. running reports whether the service is running, regardless of who started it.
+// wake must cause Tend to be called soon.
 func New(service resources.Resource, running func(context.Context) (bool, error), wake func()) *Clone {
 	return &Clone{service: service, running: running, wake: wake}
 }
 
-// Tend starts the service, checks it, or restarts it. A failure is told before anything is done about it, so that
-// groups can leave at once.
+// Tend starts, checks or restarts the service. It reports a failure before it tries to recover, so that groups
+// that depend on the clone can leave the node at once.
 func (c *Clone) Tend(ctx context.Context, v resources.View) resources.ReplicaStatus {
 	c.conf = v.Config
 	switch {
@@ -63,7 +67,8 @@ func (c *Clone) Tend(ctx context.Context, v resources.View) resources.ReplicaSta
 	return c.recordResult(c.start(ctx))
 }
 
-// observe looks at a service that is somebody else's for now. Afterwards it is taken as it is found.
+// observe reports the state of a service that picket may not control at the moment. When picket resumes
+// control, it adopts the service in whatever state it finds it.
 func (c *Clone) observe(ctx context.Context) resources.ReplicaStatus {
 	c.started, c.failure = false, nil
 	if !c.isRunning(ctx) {
@@ -77,7 +82,8 @@ func (c *Clone) isRunning(ctx context.Context) bool {
 	return running && err == nil
 }
 
-// recordResult notes what a start or a check has come to.
+// recordResult converts the result of a start or health check to a status. After a failure it schedules the
+// restart.
 func (c *Clone) recordResult(err error) resources.ReplicaStatus {
 	if err == nil {
 		return resources.ReplicaStatus{Is: state.CopyReady}
@@ -95,7 +101,8 @@ func failedStatus(err error) resources.ReplicaStatus {
 	return resources.ReplicaStatus{Is: state.CopyFailed, Why: err.Error()}
 }
 
-// start starts the service, or takes it as it runs, and sees that it stays.
+// start starts the service, or adopts it if it is running. If the service is a resources.Settler, start also
+// verifies that it stays up.
 func (c *Clone) start(ctx context.Context) error {
 	limited, cancel := context.WithTimeout(ctx, c.conf.StartTimeout)
 	defer cancel()
@@ -113,7 +120,7 @@ func (c *Clone) start(ctx context.Context) error {
 	return nil
 }
 
-// check returns an error for a service that counts as failed.
+// check runs a health check, and returns an error only if the service counts as failed.
 func (c *Clone) check(ctx context.Context) error {
 	var advisedTimeout time.Duration
 	if p, ok := c.service.(resources.MonitorAdvisor); ok {
@@ -137,7 +144,7 @@ func (c *Clone) check(ctx context.Context) error {
 
 // Halt stops the service.
 func (c *Clone) Halt(ctx context.Context) error {
-	if c.conf.StopTimeout > 0 { // none before the first look
+	if c.conf.StopTimeout > 0 { // The timeout is unknown before the first Tend.
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, c.conf.StopTimeout)
 		defer cancel()
@@ -150,19 +157,19 @@ func (c *Clone) Halt(ctx context.Context) error {
 	return err
 }
 
-// Start has nothing to do: a group comes only to a node whose clones are well.
+// Start does nothing, because a group is assigned only to a node whose clones are healthy.
 func (c *Clone) Start(context.Context, ids.Epoch, bool) error { return nil }
 
-// Stop leaves the service running.
+// Stop does nothing. The service keeps running when the group leaves the node.
 func (c *Clone) Stop(context.Context) error { return nil }
 
-// Monitor has nothing to add to Tend.
+// Monitor does nothing, because Tend performs the health checks.
 func (c *Clone) Monitor(context.Context) error { return nil }
 
-// Describe names the service.
+// Describe returns the description of the service.
 func (c *Clone) Describe() string { return c.service.Describe() }
 
-// Answer lets the service answer its programs.
+// Answer forwards a request to the service, if that implements resources.Answerer.
 func (c *Clone) Answer(ctx context.Context, from ids.Node, args []string) (string, int, error) {
 	if a, ok := c.service.(resources.Answerer); ok {
 		return a.Answer(ctx, from, args)
@@ -170,7 +177,7 @@ func (c *Clone) Answer(ctx context.Context, from ids.Node, args []string) (strin
 	return "", 0, fmt.Errorf("%s does not accept requests", c.Describe())
 }
 
-// Close releases what the service's resource keeps open.
+// Close closes the wrapped resource, if that implements io.Closer. The service keeps running.
 func (c *Clone) Close() error {
 	if x, ok := c.service.(io.Closer); ok {
 		return x.Close()

@@ -14,7 +14,7 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// fakeService is one whose answers a test sets. Real ones are cloned in integration/e2e.
+// fakeService is a resource whose results the test controls. The tests in integration/e2e clone real services.
 type fakeService struct {
 	running              bool
 	startErr, monitorErr error
@@ -62,6 +62,7 @@ func runWithFixture(t *testing.T, test func(*fixture)) {
 	})
 }
 
+// expectTend calls Tend, and checks the resulting state and the total numbers of starts and stops.
 func (b *fixture) expectTend(want state.CopyState, starts, stops int) {
 	b.Helper()
 	if c := b.clone.Tend(b.Context(), b.view); c.Is != want || b.starts != starts || b.stops != stops {
@@ -69,20 +70,22 @@ func (b *fixture) expectTend(want state.CopyState, starts, stops int) {
 	}
 }
 
-// waitForWake is how long it takes until the clone asks to be tended.
+// waitForWake waits until the clone asks for a call of Tend, and returns how long that took.
 func (b *fixture) waitForWake() time.Duration {
 	from := time.Now()
 	<-b.woken
 	return time.Since(from)
 }
 
+// TestRestartBackoff checks that the restart delay doubles up to its limit, and is reset after a long healthy
+// period.
 func TestRestartBackoff(t *testing.T) {
 	runWithFixture(t, func(b *fixture) {
 		b.startErr = errors.New("broken")
 		var seconds []float64
 		for i := range 9 {
 			b.expectTend(state.CopyFailed, i+1, i)
-			b.expectTend(state.CopyFailed, i+1, i) // too early
+			b.expectTend(state.CopyFailed, i+1, i) // The restart is not due yet.
 			seconds = append(seconds, b.waitForWake().Seconds())
 		}
 		if want := []float64{0.5, 1, 2, 4, 8, 16, 32, 60, 60}; !slices.Equal(seconds, want) {
@@ -100,6 +103,8 @@ func TestRestartBackoff(t *testing.T) {
 	})
 }
 
+// TestUnsureChecks checks that only the third consecutive inconclusive check is a failure, and that ErrNotAsked
+// does not count.
 func TestUnsureChecks(t *testing.T) {
 	runWithFixture(t, func(b *fixture) {
 		b.expectTend(state.CopyReady, 1, 0)
@@ -112,6 +117,7 @@ func TestUnsureChecks(t *testing.T) {
 	})
 }
 
+// TestNoRestartUntilStopSucceeds checks that a failed service is not started again while it cannot be stopped.
 func TestNoRestartUntilStopSucceeds(t *testing.T) {
 	runWithFixture(t, func(b *fixture) {
 		b.monitorErr, b.stopErr = errors.New("deaf"), errors.New("it hangs")
@@ -125,6 +131,8 @@ func TestNoRestartUntilStopSucceeds(t *testing.T) {
 	})
 }
 
+// TestPassiveModeAndStartOrder checks that a clone is not started in passive mode or before a clone that it
+// awaits.
 func TestPassiveModeAndStartOrder(t *testing.T) {
 	runWithFixture(t, func(b *fixture) {
 		b.view.Passive, b.view.Awaits = true, "systemd:first.service"
@@ -133,7 +141,7 @@ func TestPassiveModeAndStartOrder(t *testing.T) {
 		b.expectTend(state.CopyBusy, 0, 0)
 		b.view.Passive, b.running = true, true
 		b.expectTend(state.CopyReady, 0, 0)
-		b.view.Passive = false // what runs waits for nothing
+		b.view.Passive = false // A running service is adopted without waiting for other clones.
 		b.expectTend(state.CopyReady, 1, 0)
 	})
 }

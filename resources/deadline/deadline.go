@@ -1,4 +1,5 @@
-// Package deadline makes sure that what a grant of the lease allows is done in time, or not at all.
+// Package deadline ensures that an operation that the node's lease permits happens before the lease grant
+// expires, or not at all.
 package deadline
 
 import (
@@ -10,19 +11,21 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Timer has the kernel kill this process if it does not get something done in time. A process may be stopped, or not
-// scheduled, between a look at the clock and the next call, and would then act too late (timer_create(2), SIGKILL). The
-// zero Timer is ready; one goroutine at a time uses it.
+// Timer makes the kernel kill this process if an operation does not finish by its deadline. Checking the clock
+// is not enough, because a process may be stopped or descheduled between the check and the operation, and would
+// then act too late. Timer uses timer_create(2) with SIGKILL.
+//
+// The zero Timer is ready to use. A Timer is not safe for concurrent use.
 type Timer struct {
 	id      int32
 	created bool
 }
 
-// Margin is the least time that must be left for an operation: a garbage collection, or a busy machine, must not cost
-// the process its life.
+// Margin is the minimum time that must remain for an operation to be attempted. It keeps a garbage collection
+// or a busy machine from getting the process killed.
 const Margin = 50 * time.Millisecond
 
-// ErrLate says that only a later grant allows the operation.
+// ErrLate means that too little time remains, so the operation must wait for a later grant of the lease.
 var ErrLate = errors.New("the time allowed by the node's lease has expired")
 
 // sigevent is struct sigevent of <asm-generic/siginfo.h>.
@@ -33,27 +36,29 @@ type sigevent struct {
 	_      [48]byte
 }
 
-// RunBefore calls f, which must be quick, before a reading of CLOCK_BOOTTIME, or not at all.
+// RunBefore calls f, which must be quick, and returns its error. at is a CLOCK_BOOTTIME reading. If no more
+// than Margin remains until then, RunBefore returns ErrLate without calling f. If f has not returned by then,
+// the kernel kills the process.
 func (d *Timer) RunBefore(at time.Duration, f func() error) error {
 	if Now()+Margin >= at {
 		return ErrLate
 	}
 	if !d.created {
-		ev := sigevent{signo: int32(unix.SIGKILL)} // SIGEV_SIGNAL is 0
+		ev := sigevent{signo: int32(unix.SIGKILL)} // notify is SIGEV_SIGNAL, which is 0.
 		if _, _, errno := unix.Syscall(unix.SYS_TIMER_CREATE, unix.CLOCK_BOOTTIME, uintptr(unsafe.Pointer(&ev)),
 			uintptr(unsafe.Pointer(&d.id))); errno != 0 {
 			return fmt.Errorf("cannot create the kernel timer that enforces the lease deadline: %w", errno)
 		}
 		d.created = true
 	}
-	if err := d.set(at); err != nil { // one that is over already fires at once
+	if err := d.set(at); err != nil { // A deadline that has already passed fires at once.
 		return fmt.Errorf("cannot set the kernel timer that enforces the lease deadline: %w", err)
 	}
 	err := f()
 	return errors.Join(err, d.set(0))
 }
 
-// set arms the timer, or disarms it.
+// set arms the timer for the given time, or disarms it if at is 0.
 func (d *Timer) set(at time.Duration) error {
 	var spec struct{ interval, value unix.Timespec }
 	spec.value = unix.NsecToTimespec(int64(at))
@@ -64,18 +69,18 @@ func (d *Timer) set(at time.Duration) error {
 	return nil
 }
 
-// Close gives the timer back to the kernel.
+// Close releases the kernel timer.
 func (d *Timer) Close() {
 	if d.created {
 		_, _, _ = unix.Syscall(unix.SYS_TIMER_DELETE, uintptr(d.id), 0, 0)
 	}
 }
 
-// Now reads CLOCK_BOOTTIME.
+// Now returns the current reading of CLOCK_BOOTTIME.
 func Now() time.Duration {
 	var ts unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &ts); err != nil {
-		panic(fmt.Sprintf("cannot read CLOCK_BOOTTIME: %v", err)) // Linux has it since 2.6.39
+		panic(fmt.Sprintf("cannot read CLOCK_BOOTTIME: %v", err)) // Linux has had this clock since 2.6.39.
 	}
 	return time.Duration(ts.Nano())
 }

@@ -15,17 +15,17 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// stalledChildEnv has the test's own program stop itself while it does what must be in time.
+// stalledChildEnv makes the test binary stop itself with SIGSTOP inside RunBefore.
 const stalledChildEnv = "PICKET_TEST_LATE"
 
 func TestMain(m *testing.M) {
 	if os.Getenv(stalledChildEnv) != "" {
 		var d Timer
 		err := ErrLate
-		for errors.Is(err, ErrLate) { // on a busy machine
+		for errors.Is(err, ErrLate) { // A busy machine may use up the time before the call.
 			err = d.RunBefore(Now()+300*time.Millisecond, func() error {
 				_ = syscall.Kill(os.Getpid(), syscall.SIGSTOP)
-				time.Sleep(time.Hour) // this thread may run on for a moment after the others
+				time.Sleep(time.Hour) // This thread may keep running briefly after the others have stopped.
 				return nil
 			})
 		}
@@ -34,19 +34,21 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// TestStalledProcessIsKilled: a process that is stopped while it does what must be in time is ended by the kernel, and never goes on.
+// TestStalledProcessIsKilled checks that the kernel kills a process that is stopped inside RunBefore, so that
+// it never continues.
 func TestStalledProcessIsKilled(t *testing.T) {
 	ctx := wait.Context(t, time.Minute)
 	cmd := exec.CommandContext(ctx, os.Args[0])
 	cmd.Env = append(os.Environ(), stalledChildEnv+"=1")
-	out, err := cmd.CombinedOutput() // it is never continued
+	out, err := cmd.CombinedOutput() // Nothing sends SIGCONT to the child.
 	var exit *exec.ExitError
 	if ctx.Err() != nil || !errors.As(err, &exit) || exit.Sys().(syscall.WaitStatus).Signal() != unix.SIGKILL {
 		t.Errorf("it ended with %v, not by the kernel's timer:\n%s", err, out)
 	}
 }
 
-// TestRunBefore: what is in time is done, and costs nothing later.
+// TestRunBefore checks that a timely operation runs and leaves the timer disarmed, and that a late one is
+// refused.
 func TestRunBefore(t *testing.T) {
 	var d Timer
 	defer d.Close()

@@ -1,5 +1,9 @@
-// Package kind is what a kind of resource says of itself: how its entry of the cluster file is read, and how the
-// resource is made of that. Package kinds lists the kinds.
+// Package kind defines how a resource type, called a kind, describes itself to picket: how its entry in the
+// cluster configuration is read, and how a resources.Resource is created from the result.
+//
+// To add a resource type, write a package that implements resources.Resource or resources.Replica, export a
+// [Kind] from it, and add that to kinds.All. Package systemd is an example of a plain resource, and package
+// follow is the smallest example of a replicated one.
 package kind
 
 import (
@@ -16,93 +20,124 @@ import (
 	"github.com/picket-ha/picket/resources/process"
 )
 
-// Kind is a kind of resource.
+// Kind describes a resource type. Name, Read, New and Running are required, and the other fields are optional.
 type Kind struct {
-	// Name is the key of the cluster file that says what an entry is.
+	// Name is the key that selects this kind in a resource entry of the cluster configuration, such as
+	// "systemd".
 	Name string
-	// Keys are the others that go with it.
+	// Keys lists the other keys that are specific to this kind. It does not include the keys that all kinds
+	// share, such as monitor.
 	Keys []string
-	// Read reads an entry, and refuses there what is wrong.
+	// Read parses the kind's keys, which e.Own yields, into c, and reports invalid values through e. c already
+	// holds the values of the shared keys.
+	//
+	// Read must set c.ID. A kind without a field of its own in state.ResourceConfig stores its options in
+	// c.Other, using state.NewOther with the kind's Name. A replicated kind also sets c.Copies.
 	Read func(e *clusterfile.Entry, c *state.ResourceConfig)
-	// CheckAll compares all resources of the kind in a file that has no other fault; nil if they cannot conflict.
+	// CheckAll reports conflicts among all resources of this kind, across groups, through f. It is called only
+	// for a file that has no other errors. It may be nil if resources of this kind cannot conflict.
 	CheckAll func(f clusterfile.File, all []Member)
-	// New makes a resource on a node; nothing is started yet.
+	// New creates the resource on a node. It must not start anything, because picket also creates resources
+	// only to examine or describe them.
 	New func(c state.ResourceConfig, on Node) (resources.Resource, error)
-	// Running reports whether what New would make runs on this machine, whoever has started it. An error says why that
-	// cannot be told. It changes nothing.
+	// Running reports whether the configured resource is running on this machine, regardless of who started it.
+	// It returns an error if that cannot be determined. It must not change anything.
 	Running func(ctx context.Context, c state.ResourceConfig, on Node) (bool, error)
-	// Exclusive reports whether the resource does harm on two machines at once, as an address or a disk does. Nil means
-	// no.
+	// Exclusive reports whether running the resource on two machines at once causes harm, as it does for an IP
+	// address or a disk. A nil function means false.
 	Exclusive func(c state.ResourceConfig) bool
-	// Shared reports whether the resource may run on every node, so that a second one is no news. Nil means no.
+	// Shared reports whether the resource may run on every node, so that a second instance is not reported as a
+	// problem. A nil function means false.
 	Shared func(c state.ResourceConfig) bool
-	// Process names the process of what Running has found; empty if that is not known. Nil: there is none.
+	// Process describes the process of an instance that Running has found, or returns "" if that is unknown. It
+	// is nil for kinds that have no process.
 	Process func(ctx context.Context, c state.ResourceConfig, on Node) string
-	// Programs says that Running runs a program.
+	// Programs is set if Running executes an external program.
 	Programs bool
-	// Deep says that the resource has checks of a depth (resources.DeepMonitor), so that a cluster file may ask for them.
+	// Deep is set if the resource implements resources.DeepMonitor. Otherwise a configuration that asks for
+	// deep health checks is rejected.
 	Deep bool
-	// Paced says that the resource is told the time between two checks, and has to be made anew when that changes.
+	// Paced is set if the resource uses its monitor interval, so that New must be called again when the
+	// interval changes. It is unrelated to resources.MonitorAdvisor.
 	Paced bool
-	// Adjusts says that a copy takes other parameters over while it runs. Otherwise it is stopped for them.
+	// Adjusts is set if a running replica can take over changed parameters. Otherwise the replica is halted
+	// before New is called with the new parameters.
 	Adjusts bool
-	// Caveat says what a promoted copy may lack although the log counts it as complete; "" or nil for nothing. It follows
-	// the words "has every write".
+	// Caveat describes what a replica may lack when it is promoted, even though it is in the in-sync set. The
+	// text is shown after the words "has every write". Caveat may be nil or return "" if nothing can be
+	// lacking.
 	Caveat func(c state.ResourceConfig) string
-	// Asks says that the least time of the resource (resources.TimeoutAdvisor) is what its author asks for. Otherwise it is only
-	// usual, and nobody is warned of less.
+	// Asks is set if the timeouts from resources.TimeoutAdvisor are those that the author of the service
+	// requires, so that shorter timeouts cause a warning. Otherwise they are only typical values, and no
+	// warning is given.
 	Asks bool
 }
 
-// Member is a resource of a group, and where it stands in the file.
+// Member is a configured resource, with its group and its position in the cluster configuration file.
 type Member struct {
 	Group ids.Group
 	Conf  *state.ResourceConfig
 	At    clusterfile.Position
 }
 
-// Node is what a resource gets from the node that runs it.
+// Node is the environment that a node provides to a resource.
+//
+// The callbacks from Claim onward, and Previous, are set only when New creates a non-replicated resource in
+// order to run it. They are nil for replicas, for Running and Process, and for a resource that is only examined
+// or described.
 type Node struct {
+	// Name is the name of this node.
 	Name ids.Node
 	Log  *slog.Logger
-	// Shadow says that another cluster manager starts and stops the resources, and picket only watches them.
+	// Shadow is set in shadow mode, in which another cluster manager starts and stops the resources and picket
+	// only observes them.
 	Shadow bool
-	// StateDir is a directory of the node's that outlasts a reboot; "" for none.
+	// StateDir is a local directory whose contents survive a reboot, or "" if there is none.
 	StateDir string
-	// Previous is the resource that this one replaces, which had other parameters; nil for none.
+	// Previous is the resource with older parameters that this one replaces, or nil. It is closed after New has
+	// returned successfully.
 	Previous resources.Resource
-	// Programs runs programs, and Tools is the directory of those that replace Pacemaker's.
+	// Programs returns the supervisor that runs external programs.
 	Programs func() (*process.Supervisor, error)
-	Tools    func() (string, error)
-	// Cluster is given to the one resource of this node that is its copy (state.ReplicationMode); New returns a resources.Replica
-	// then. It is nil where a resource is only made to be examined or described.
+	// Tools returns the directory of the programs that stand in for Pacemaker's tools, which OCF agents call.
+	Tools func() (string, error)
+	// Cluster is set only when New creates this node's replica of a replicated resource (see
+	// state.ReplicationMode). New must then return a resources.Replica, unless the resource is a clone, which
+	// picket wraps itself. Cluster is nil for a resource that is only examined or described.
 	Cluster resources.Cluster
-	// Claim asks the cluster for a disk by its names, which are the same on every node. It returns when this node has
-	// the disk, and an error says who else has it.
+	// Claim asks the cluster for the use of a disk, identified by names that are the same on every node. It
+	// returns nil once the disk is assigned to this node. If someone else has the disk, the error says who.
 	Claim func(ctx context.Context, names []state.Claim) error
-	// KnownNames are the names by which the log knows the disk of the resource; none if nobody has its group.
+	// KnownNames returns the names under which the Raft log records the resource's disk. It returns none if the
+	// resource's group has no owner.
 	KnownNames func() []state.Claim
-	// MayRepair reports whether picket may undo now what others did to the started resource. OnRestored is called each
-	// time.
+	// MayRepair reports whether the started resource may now undo a change that someone else has made to it,
+	// such as the removal of its address. The resource must call OnRestored after each such repair.
 	MayRepair  func() bool
 	OnRestored func(Restored)
-	// GrantedUntil is how long the newest grant of this node's lease allows something that expires to be set or extended, a
-	// reading of CLOCK_BOOTTIME; 0 for not at all. A resource with Extend is told of each grant.
+	// GrantedUntil returns the CLOCK_BOOTTIME reading until which the latest grant of this node's lease allows
+	// the resource to set or extend something that expires, such as the lifetime of an address. It returns 0 if
+	// that is not allowed at all. Package deadline enforces such a limit. If the resource has a method
+	// Extend(), that method is called after each grant.
 	GrantedUntil func() time.Duration
-	// FormerMACs returns, while a resource is prepared, the hardware addresses of the machine that still runs it and gives
-	// it up before it is started here; none if nobody runs it, or that is not known.
+	// FormerMACs may be called while the resource is being prepared (see resources.Preparer). It returns the
+	// hardware addresses of the machine that still runs the resource and will release it before it is started
+	// here. It returns none if no machine runs the resource, or if the addresses are unknown.
 	FormerMACs func(ctx context.Context) []net.HardwareAddr
-	// OnBlocked is told, when a stop begins to end processes that keep it from succeeding, which those are.
+	// OnBlocked must be called when a stop begins to terminate processes that keep it from succeeding. who
+	// describes those processes.
 	OnBlocked func(who string)
 }
 
-// Restored is an address that somebody else had removed from an interface, and that was put back.
+// Restored reports that someone else removed an address from an interface, and that the resource added it
+// again.
 type Restored struct {
-	Interface string // by its own name
-	// Times is how often that has happened within Within, this time included. After Most times it is not put back.
+	Interface string // the interface's primary name
+	// Times is the number of such repairs during the period Within, including this one. After Most repairs, the
+	// address is no longer restored.
 	Times, Most int
 	Within      time.Duration
 }
 
-// Window is Within for people: 10m.
+// Window formats Within for messages, such as "10m".
 func (b Restored) Window() string { return strings.TrimSuffix(b.Within.String(), "0s") }

@@ -1,4 +1,4 @@
-// Package kinds lists the kinds of resources.
+// Package kinds is the registry of resource types.
 package kinds
 
 import (
@@ -16,7 +16,8 @@ import (
 	"github.com/picket-ha/picket/resources/systemd"
 )
 
-// All are the kinds of resources, in the order in which messages name them. A new one is a package and a line here.
+// All lists the resource types in the order in which messages name them. To add a type, write its package and
+// add its Kind here.
 var All = []kind.Kind{
 	ip.Kind,
 	filesystem.Kind,
@@ -28,7 +29,7 @@ var All = []kind.Kind{
 	drbd.Kind,
 }
 
-// Lookup is the kind of a name; false for one that this version does not have.
+// Lookup returns the kind with the given name, and false if this version of picket has no such kind.
 func Lookup(name string) (kind.Kind, bool) {
 	if i := slices.IndexFunc(All, func(k kind.Kind) bool { return k.Name == name }); i >= 0 {
 		return All[i], true
@@ -36,19 +37,20 @@ func Lookup(name string) (kind.Kind, bool) {
 	return kind.Kind{}, false
 }
 
-// HasAdvisedTimeouts reports whether the least time of a resource is what its author asks for.
+// HasAdvisedTimeouts reports whether the minimum timeouts of a resource are those that its author requires,
+// rather than typical values (see kind.Kind.Asks).
 func HasAdvisedTimeouts(c state.ResourceConfig) bool {
 	k, _ := Lookup(c.Kind())
 	return k.Asks
 }
 
-// IsSingleInstance reports whether a resource is one that this version knows, and that runs on one node only.
+// IsSingleInstance reports whether a resource is of a known kind and must run on only one node.
 func IsSingleInstance(c state.ResourceConfig) bool {
 	k, ok := Lookup(c.Kind())
 	return ok && !c.RunsEverywhere() && (k.Shared == nil || !k.Shared(c))
 }
 
-// CanReuse reports whether one resource, made once, serves two configurations.
+// CanReuse reports whether a resource that was created for configuration a can also serve configuration b.
 func CanReuse(a, b state.ResourceConfig) bool {
 	k, _ := Lookup(a.Kind())
 	return state.SameParameters(a, b) && (!k.Paced || a.Monitor == b.Monitor)

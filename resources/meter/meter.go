@@ -1,4 +1,5 @@
-// Package meter tells whether a slow operation makes progress, by a number that the kernel counts: what was written.
+// Package meter detects whether a slow operation is making progress, by sampling a kernel counter such as the
+// number of bytes written.
 package meter
 
 import (
@@ -7,14 +8,15 @@ import (
 )
 
 const (
-	// sampleInterval is the pause between two looks.
+	// sampleInterval is the time between two samples.
 	sampleInterval = 500 * time.Millisecond
-	// stalledAfterSamples is in how many looks a number may stand still before there is no progress: 3 s. Looks are counted
-	// and not time, since a machine that hangs does not look.
+	// stalledAfterSamples is the number of samples without progress, about 3 s, after which an operation counts
+	// as stalled. The meter counts samples rather than time, because it takes no samples while the whole
+	// machine hangs.
 	stalledAfterSamples = 6
 )
 
-// Meter follows a number, from Follow to Close.
+// Meter samples a counter in the background, from Start until Close. It is safe for concurrent use.
 type Meter struct {
 	read func() uint64
 	step uint64
@@ -22,13 +24,14 @@ type Meter struct {
 	once sync.Once
 
 	mu                   sync.Mutex
-	base                 uint64 // guarded by mu
-	samplesSinceBase     int    // guarded by mu: looks since base was read, with that one; 0 before the first
-	samplesSinceProgress int    // guarded by mu: looks since the number had risen by a step, with that one; 0 for never
+	base                 uint64 // guarded by mu; the reading from which the next step is measured
+	samplesSinceBase     int    // guarded by mu; includes the sample that set base; 0 before the first
+	samplesSinceProgress int    // guarded by mu; includes the sample that showed progress; 0 if none has
 }
 
-// Start begins. The number counts as moving if it rises by a step within 3 s: a service that only logs that it waits
-// makes no progress. read may hang: nothing waits for it.
+// Start returns a Meter that samples read. The counter is making progress if it rises by at least step within 3
+// s. The threshold keeps a service that only logs that it is waiting from appearing to make progress. read may
+// block, because no method waits for it.
 func Start(read func() uint64, step uint64) *Meter {
 	m := &Meter{read: read, step: step, quit: make(chan struct{})}
 	go m.run()
@@ -49,7 +52,7 @@ func (m *Meter) run() {
 	}
 }
 
-// addSample takes in one reading.
+// addSample records one reading of the counter.
 func (m *Meter) addSample(n uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -68,12 +71,12 @@ func (m *Meter) addSample(n uint64) {
 	}
 }
 
-// IsProgressing reports whether the number has moved lately.
+// IsProgressing reports whether the counter has risen by a step within the last 3 s.
 func (m *Meter) IsProgressing() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.samplesSinceProgress > 0 && m.samplesSinceProgress <= stalledAfterSamples
 }
 
-// Close ends it.
+// Close stops the sampling. It may be called more than once.
 func (m *Meter) Close() { m.once.Do(func() { close(m.quit) }) }

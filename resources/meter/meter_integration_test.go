@@ -11,7 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestIsSyncing: a process that has a file synced is seen, and one that only runs is not.
+// TestIsSyncing checks that isSyncing detects a process that is syncing a file, and not one that is merely
+// running.
 func TestIsSyncing(t *testing.T) {
 	if _, err := os.ReadFile("/proc/self/syscall"); err != nil {
 		t.Skipf("this kernel does not tell what a process waits in: %v", err)

@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// TestIsProgressing: what rises by a step within the time gets on; what trickles or stands still does not.
+// TestIsProgressing checks that a counter that rises by a step in time counts as progress, and that one that
+// rises slowly or stalls does not.
 func TestIsProgressing(t *testing.T) {
 	const mib = 1 << 20
 	for _, c := range []struct {
@@ -31,7 +32,8 @@ func TestIsProgressing(t *testing.T) {
 	}
 }
 
-// TestBlockedReader: the first reading alone is no movement, and a reader that hangs keeps nobody.
+// TestBlockedReader checks that a meter shows no progress before it has samples, and that a blocked read
+// function does not block its methods.
 func TestBlockedReader(t *testing.T) {
 	hang := make(chan struct{})
 	m := Start(func() uint64 { <-hang; return 1 << 30 }, 1)
@@ -43,6 +45,7 @@ func TestBlockedReader(t *testing.T) {
 	close(hang)
 }
 
+// TestWriteTally checks that the machine's writes count only during a sync, and that the total never falls.
 func TestWriteTally(t *testing.T) {
 	var c writeTally
 	for i, x := range []struct {
@@ -50,10 +53,10 @@ func TestWriteTally(t *testing.T) {
 		waits        bool
 		want         uint64
 	}{
-		{100, 5000, true, 0}, // what was before the stop
+		{100, 5000, true, 0}, // written before the stop began
 		{150, 9000, false, 50},
 		{150, 9500, true, 550},
-		{20, 9500, true, 550}, // one of the processes has ended
+		{20, 9500, true, 550}, // one of the processes has exited
 		{30, 9900, false, 560},
 	} {
 		if c.add(x.own, x.machine, x.waits); c.total != x.want {
@@ -62,7 +65,7 @@ func TestWriteTally(t *testing.T) {
 	}
 }
 
-// TestGrace: more time is given while something moves, and not for ever.
+// TestGrace checks that a stop is extended while it makes progress, but not forever.
 func TestGrace(t *testing.T) {
 	progressing, stalled := &Meter{samplesSinceProgress: 1}, &Meter{}
 	var g Grace

@@ -10,18 +10,20 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// WriteStep is the step for what a service writes. A database that writes its pages reaches it; one that logs that it waits
-// does not.
+// WriteStep is the step, in bytes, to use with WriteCounter. A database that is flushing its pages reaches it,
+// but one that only logs that it is waiting does not.
 const WriteStep = 1 << 20
 
-// maxGrace is for how long after its time a stop is given more because its service writes. One that waits for clients
-// which go on writing would never end.
+// maxGrace limits how long a stop is extended beyond its timeout because the service is writing. Without a
+// limit, the stop of a service that waits for clients that keep writing would never end.
 const maxGrace = 15 * time.Minute
 
-// Grace remembers since when a stop is given more time. It belongs to one service, over all attempts to stop it.
+// Grace tracks how long a stop has been extended beyond its timeout. Use one Grace per service, across all
+// attempts to stop it. The zero value is ready to use.
 type Grace struct{ since time.Time }
 
-// ShouldExtend reports whether a stop whose time is over gets that time again.
+// ShouldExtend reports whether a stop whose timeout has expired should get that time again. That is the case
+// while m shows progress, for up to 15 minutes. A false result resets g.
 func (g *Grace) ShouldExtend(m *Meter) bool {
 	if !m.IsProgressing() || !g.since.IsZero() && time.Since(g.since) > maxGrace {
 		g.since = time.Time{}
@@ -33,12 +35,13 @@ func (g *Grace) ShouldExtend(m *Meter) bool {
 	return true
 }
 
-// Reset forgets it: the stop has ended.
+// Reset forgets earlier extensions. Call it when the stop has ended.
 func (g *Grace) Reset() { g.since = time.Time{} }
 
-// WriteCounter returns a reading for Follow: the bytes that processes have given to disks (write_bytes in /proc/PID/io,
-// proc(5)). While one of them syncs, everything that the machine writes is counted (pgpgout in /proc/vmstat, KiB): what
-// reaches the disk then was counted before.
+// WriteCounter returns a read function for Start that counts the bytes that the given processes have written to
+// disk (write_bytes in /proc/PID/io; see proc(5)). While one of the processes is in a sync call, it also counts
+// everything that the machine writes (pgpgout in /proc/vmstat, in KiB), because write_bytes counted that data
+// earlier and does not rise while it is flushed.
 func WriteCounter(processes func() []int) func() uint64 {
 	var t writeTally
 	return func() uint64 {
@@ -59,11 +62,12 @@ func WriteCounter(processes func() []int) func() uint64 {
 	}
 }
 
-// maxThreads bounds how many threads of a process are looked at.
+// maxThreads limits the number of threads that isSyncing examines per process.
 const maxThreads = 256
 
-// isSyncing reports whether a thread of a process is in a call that writes what is in memory only
-// (/proc/PID/task/TID/syscall begins with the number of the call that it waits in, proc(5)).
+// isSyncing reports whether a thread of the process with the given /proc directory is in a system call that
+// flushes data to disk. /proc/PID/task/TID/syscall begins with the number of the call in which the thread is
+// blocked (see proc(5)).
 func isSyncing(dir string) bool {
 	tasks, err := os.ReadDir(dir + "/task")
 	if err != nil {
@@ -81,10 +85,11 @@ func isSyncing(dir string) bool {
 
 var syncSyscalls = []int64{unix.SYS_FSYNC, unix.SYS_FDATASYNC, unix.SYS_SYNC, unix.SYS_SYNCFS, unix.SYS_MSYNC}
 
-// writeTally adds up what goes to disks for a service.
+// writeTally accumulates the bytes written for one service. processBytes and machineBytes are the previous
+// readings.
 type writeTally struct{ processBytes, machineBytes, total uint64 }
 
-// add takes in one look. A process that has ended takes its count along: that is no step back.
+// add records one sample. The processes' count falls when one of them exits, which does not reduce the total.
 func (t *writeTally) add(own, machine uint64, syncing bool) {
 	if t.machineBytes != 0 {
 		if own > t.processBytes {
@@ -97,11 +102,11 @@ func (t *writeTally) add(own, machine uint64, syncing bool) {
 	t.processBytes, t.machineBytes = own, machine
 }
 
-// parseCounter finds the value of a key in a text of "KEY VALUE" lines.
+// parseCounter returns the value of key in a text of "KEY VALUE" lines, or 0 if it is missing.
 func parseCounter(text, key string) uint64 {
 	for line := range strings.Lines(text) {
 		if w := strings.Fields(line); len(w) == 2 && w[0] == key {
-			n, _ := strconv.ParseUint(w[1], 10, 64) // 0 moves nothing
+			n, _ := strconv.ParseUint(w[1], 10, 64) // A malformed value yields 0, which shows no progress.
 			return n
 		}
 	}

@@ -1,5 +1,6 @@
-// Package follow keeps a group on the node where a leader is that others elect. Each node asks its own service; that
-// the group is on one node only is the log's affair, whatever they say.
+// Package follow implements the follow resource type, which keeps a group on the node where another program,
+// such as Patroni, has elected its leader. Each node checks its own instance of that program. Whatever the
+// instances report, the Raft log ensures that the group runs on only one node.
 package follow
 
 import (
@@ -26,21 +27,22 @@ import (
 	"github.com/picket-ha/picket/resources/script"
 )
 
-// maxTimeouts is how many checks in a row without an answer in time make a failure.
+// maxTimeouts is the number of consecutive timed-out checks that count as a failure.
 const maxTimeouts = 3
 
-// Follower is the check on this node.
+// Follower runs the leader check on this node. It implements resources.Replica.
 type Follower struct {
 	id   ids.Resource
 	opt  options
 	node kind.Node
 
-	client   *http.Client // nil before the first question, and after one that has failed: the CA may be another by then
+	client   *http.Client // reset after a failed request, because the CA file may have changed
 	timeouts int
 }
 
-// Tend asks whether the leader is here. A leader under load may answer late: its last word stands for a while, unless
-// another node says that it leads.
+// Tend checks whether the elected leader is on this node. A leader under load may respond late, so the previous
+// result remains valid after one timeout, and after a second one unless another node reports that it has the
+// leader.
 func (f *Follower) Tend(ctx context.Context, v resources.View) resources.ReplicaStatus {
 	limit := cmp.Or(v.Config.MonitorTimeout, defaultTimeout)
 	ctx, cancel := context.WithTimeout(ctx, limit)
@@ -50,7 +52,7 @@ func (f *Follower) Tend(ctx context.Context, v resources.View) resources.Replica
 		check = f.checkURL
 	}
 	notLeader, err := check(ctx)
-	// A program is ended in the last eighth of its time.
+	// A slow script is terminated during the last eighth of its timeout.
 	if end, _ := ctx.Deadline(); err != nil && time.Until(end) <= limit/8 {
 		isOtherLeader := func(p resources.Peer) bool { return p.Name != v.Self && p.Up && p.Copy.Is == state.CopyReady }
 		f.timeouts++
@@ -68,7 +70,8 @@ func (f *Follower) Tend(ctx context.Context, v resources.View) resources.Replica
 	return resources.ReplicaStatus{Is: state.CopyReady}
 }
 
-// checkURL asks the URL. no says why the leader is not here.
+// checkURL requests the configured URL. notLeader explains why the leader is not on this node, and is empty if
+// it is.
 func (f *Follower) checkURL(ctx context.Context) (notLeader string, err error) {
 	if f.client == nil {
 		if f.client, err = f.newClient(); err != nil {
@@ -79,14 +82,14 @@ func (f *Follower) checkURL(ctx context.Context) (notLeader string, err error) {
 	if err != nil {
 		return "", err
 	}
-	req.Close = true // a kept connection may outlive the listener that clients need
+	req.Close = true // A reused connection may outlive the listener that clients need.
 	resp, err := f.client.Do(req)
 	if err != nil {
 		f.client = nil
 		return "", stableError(err)
 	}
 	defer resp.Body.Close()
-	// Read to its end also where it does not matter, or the server logs a broken pipe five times a second.
+	// Read the body even if it is not needed, or the server logs a broken pipe five times a second.
 	body, err := io.ReadAll(io.LimitReader(resp.Body, process.MaxTail))
 	switch {
 	case resp.StatusCode != http.StatusOK:
@@ -97,7 +100,8 @@ func (f *Follower) checkURL(ctx context.Context) (notLeader string, err error) {
 	return f.checkResponse(string(body)), nil
 }
 
-// newClient makes one that takes no proxy and follows no redirect: both would bring the answer of another machine.
+// newClient returns an HTTP client that uses no proxy and follows no redirects, because either could return the
+// response of another machine.
 func (f *Follower) newClient() (*http.Client, error) {
 	conf := &tls.Config{}
 	if f.opt.CA != "" {
@@ -115,8 +119,8 @@ func (f *Follower) newClient() (*http.Client, error) {
 	}, nil
 }
 
-// stableError is an error without what changes from one question to the next, such as a port or the time: each other text is
-// an entry of the log.
+// stableError strips from err the details that vary between requests, such as a port number or the time. Every
+// new error text causes an entry in the Raft log.
 func stableError(err error) error {
 	if e, ok := errors.AsType[x509.CertificateInvalidError](err); ok && e.Reason == x509.Expired {
 		return errors.New("the server's certificate has expired or is not yet valid")
@@ -133,7 +137,8 @@ func stableError(err error) error {
 	return err
 }
 
-// checkScript asks the script. What that prints is not passed on: it may change with each call.
+// checkScript runs the configured script. Its results are as for checkURL. They omit the script's output, which
+// may differ on every call.
 func (f *Follower) checkScript(ctx context.Context) (notLeader string, err error) {
 	if err := process.CheckProgram(f.opt.Path, script.Dirs()); err != nil {
 		return "", err
@@ -160,6 +165,8 @@ func (f *Follower) checkScript(ctx context.Context) (notLeader string, err error
 	return f.checkResponse(out.Stdout), nil
 }
 
+// checkResponse returns "" if the response contains the expected text, and otherwise the reason why the node is
+// not the leader.
 func (f *Follower) checkResponse(response string) string {
 	if strings.Contains(response, f.opt.Expect) {
 		return ""
@@ -167,7 +174,7 @@ func (f *Follower) checkResponse(response string) string {
 	return "the response to the leader check does not contain '" + f.opt.Expect + "'"
 }
 
-// Examine says what keeps the check from being made on this machine.
+// Examine reports what would keep the check from running on this machine.
 func (f *Follower) Examine(context.Context) *resources.Obstacle {
 	_, err := f.newClient()
 	if f.opt.Path != "" {
@@ -179,7 +186,7 @@ func (f *Follower) Examine(context.Context) *resources.Obstacle {
 	return nil
 }
 
-// Start does nothing: the service is somebody else's.
+// Start does nothing, because picket does not manage the service.
 func (f *Follower) Start(context.Context, ids.Epoch, bool) error { return nil }
 
 // Stop does nothing.
@@ -188,8 +195,8 @@ func (f *Follower) Stop(context.Context) error { return nil }
 // Halt does nothing.
 func (f *Follower) Halt(context.Context) error { return nil }
 
-// Monitor has nothing to add to Tend.
+// Monitor does nothing, because Tend performs the check.
 func (f *Follower) Monitor(context.Context) error { return nil }
 
-// Describe names the check for people.
+// Describe returns a description of the check for use in messages.
 func (f *Follower) Describe() string { return "leader check " + f.opt.String() }

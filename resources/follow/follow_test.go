@@ -29,6 +29,8 @@ func serveLeaderCheck(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
+// TestCheckResults checks the state and reason for each outcome of the leader check, and that the reason is the
+// same when the check is repeated.
 func TestCheckResults(t *testing.T) {
 	plain, closed := httptest.NewServer(http.HandlerFunc(serveLeaderCheck)), httptest.NewServer(nil)
 	defer plain.Close()
@@ -65,7 +67,8 @@ func TestCheckResults(t *testing.T) {
 	}
 }
 
-// A leader that answers late keeps its word for two checks, or for one if another node says that it leads.
+// TestCheckTimeouts checks that the previous result survives two timeouts, or only one if another node reports
+// that it has the leader.
 func TestCheckTimeouts(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(serveLeaderCheck))
 	defer server.Close()

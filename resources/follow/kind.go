@@ -17,7 +17,7 @@ import (
 	"github.com/picket-ha/picket/resources/script"
 )
 
-// Kind is a check that says where a leader is.
+// Kind describes the follow resource type.
 var Kind = kind.Kind{
 	Name: "follow",
 	Keys: []string{"args", "expect", "ca"},
@@ -29,10 +29,10 @@ var Kind = kind.Kind{
 	Running: func(context.Context, state.ResourceConfig, kind.Node) (bool, error) { return false, nil },
 }
 
-// defaultInterval is the time between two checks, and timeout how long one may take, unless the cluster file says otherwise.
+// defaultInterval and defaultTimeout apply to the leader check unless the cluster configuration overrides them.
 const defaultInterval, defaultTimeout = 200 * time.Millisecond, time.Second
 
-// options are those of the cluster file. One of URL and Path is set.
+// options holds the configured settings. Exactly one of URL and Path is set.
 type options struct {
 	URL    string   `json:"url,omitempty"`
 	CA     string   `json:"ca,omitempty"`
@@ -45,7 +45,7 @@ func (o options) String() string {
 	return strings.Join(append([]string{o.URL + o.Path}, o.Args...), " ")
 }
 
-// secretPattern matches an argument, or the query of a URL, that has a secret or announces one.
+// secretPattern matches an argument or URL query that contains a secret, or an option that is followed by one.
 var secretPattern = regexp.MustCompile(`(?i)(password|passwd|secret|token)=|^--?(pass|password|passwd|secret|token)$`)
 
 const (
@@ -53,6 +53,7 @@ const (
 	secretAdvice  = "write a script in /etc/picket/scripts that reads the secret from a file with mode 0600, and set 'follow' to that script"
 )
 
+// readEntry implements kind.Kind.Read.
 func readEntry(e *clusterfile.Entry, res *state.ResourceConfig) {
 	var o options
 	at := map[string]clusterfile.Position{}
@@ -91,7 +92,7 @@ func readEntry(e *clusterfile.Entry, res *state.ResourceConfig) {
 	}
 }
 
-// parseTarget reads what is asked: a URL, or the path of a script.
+// parseTarget parses the value of the follow key, and returns either a URL or the path of a script.
 func parseTarget(e *clusterfile.Entry, f clusterfile.Field, s string) (address, path string) {
 	u, err := url.Parse(s)
 	switch web := err == nil && (u.Scheme == "http" || u.Scheme == "https"); {

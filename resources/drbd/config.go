@@ -9,21 +9,22 @@ import (
 	"strings"
 )
 
-// config is what DRBD's own files say of a resource, with their section 'common'.
+// config is the configuration of a resource in DRBD's own files, including the "common" section.
 type config struct {
 	text    string
-	hosts   []string            // the names of each section 'on', with blanks between them
-	options map[string][]string // every value, in whichever section it stands
+	hosts   []string            // for each "on" section, its host names separated by spaces
+	options map[string][]string // all values of each option, from any section
 }
 
-// The output of dump-xml is not always XML: drbdadm leaves some values as they are. It has an element to a line.
+// The output of dump-xml is not always valid XML, because drbdadm leaves some values unescaped. It has one
+// element per line, so it is parsed with regular expressions.
 var (
 	hostLine      = regexp.MustCompile(`(?m)^\s*<host name="(.*)">$`)
 	optionLine    = regexp.MustCompile(`(?m)^\s*<option name="([^"]*)"(?: value="(.*)")?/>$`)
 	picketHandler = regexp.MustCompile(`^\S*picket\S*( +--socket[ =]\S+)? +drbd +fence-peer *$`)
 )
 
-// parseConfig reads the output of 'drbdadm --dry-run dump-xml'.
+// parseConfig parses the output of "drbdadm --dry-run dump-xml".
 func parseConfig(text string) config {
 	c := config{text: text, options: map[string][]string{}}
 	for _, m := range hostLine.FindAllStringSubmatch(text, -1) {
@@ -35,17 +36,19 @@ func parseConfig(text string) config {
 	return c
 }
 
-// allValuesIn reports whether an option has none but these values, or is not set.
+// allValuesIn reports whether every value of the option is among the given values. It is true for an option
+// that is not set.
 func (c config) allValuesIn(option string, values ...string) bool {
 	return !slices.ContainsFunc(c.options[option], func(v string) bool { return !slices.Contains(values, v) })
 }
 
-// isSetTo reports whether an option is set, and always to one value.
+// isSetTo reports whether the option is set, and has the given value wherever it is set.
 func (c config) isSetTo(option, value string) bool {
 	return len(c.options[option]) > 0 && c.allValuesIn(option, value)
 }
 
-// checkSafety says what has to be changed before no acknowledged write can be lost. program is the path of picket.
+// checkSafety returns an error that lists the changes needed to ensure that no acknowledged write can be lost,
+// or nil if there are none. program is the path of the picket binary.
 func (c config) checkSafety(name string, isV9 bool, program string) error {
 	var fixes []string
 	require := func(ok bool, fix string) {
@@ -65,13 +68,13 @@ func (c config) checkSafety(name string, isV9 bool, program string) error {
 	require(!isV9 || c.isSetTo("auto-promote", "no"), "set options { auto-promote no; }")
 	require(c.allValuesIn("allow-two-primaries", "no"), "remove allow-two-primaries")
 	require(c.allValuesIn("become-primary-on"), "remove become-primary-on")
-	// The other policies may throw away what the log calls complete.
+	// The other split-brain policies may discard the data of a node that is in the in-sync set.
 	require(c.allValuesIn("after-sb-0pri", "disconnect", "discard-zero-changes"), "remove after-sb-0pri")
 	require(c.allValuesIn("after-sb-1pri", "disconnect", "consensus", "discard-secondary"), "remove after-sb-1pri")
 	for _, h := range []string{"after-resync-target", "unfence-peer"} {
 		require(!strings.Contains(strings.Join(c.options[h], " "), "crm-unfence-peer"), "remove the handler "+h)
 	}
-	// A peer is known by its host.
+	// picket identifies a peer by its host name.
 	require(!strings.Contains(c.text, "<host floating="), "replace 'floating' with 'on HOST'")
 	require(!strings.Contains(c.text, "<connection name="), "remove the names of the connections")
 	if len(fixes) > 0 {
@@ -80,11 +83,12 @@ func (c config) checkSafety(name string, isV9 bool, program string) error {
 	return nil
 }
 
-// quorumWarning describes a quorum setting of DRBD 9 that stops the resource when one host is lost, or returns "".
+// quorumWarning describes a DRBD 9 quorum setting that stops the resource when one host is lost. It returns ""
+// if there is none.
 func (c config) quorumWarning(name string) string {
 	for _, option := range []string{"quorum", "quorum-minimum-redundancy"} {
 		for _, value := range c.options[option] {
-			needed, _ := strconv.Atoi(value) // "off" needs none
+			needed, _ := strconv.Atoi(value) // "off" yields 0.
 			switch value {
 			case "majority":
 				needed = len(c.hosts)/2 + 1
@@ -101,7 +105,7 @@ func (c config) quorumWarning(name string) string {
 	return ""
 }
 
-// isLinkTo reports whether a connection of the host self is that to another one.
+// isLinkTo reports whether l, a connection of the host self, leads to the given host.
 func (c config) isLinkTo(l link, self, host string) bool {
 	for _, section := range c.hosts {
 		if names := strings.Fields(section); slices.Contains(names, host) && !slices.Contains(names, self) {

@@ -15,7 +15,7 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// The output of drbd-utils 9.22, shortened. That for DRBD 9 is written from its source.
+// Shortened output of drbd-utils 9.22. The output for DRBD 9 was derived from the source code.
 const (
 	events84 = `exists resource name:r0 role:Primary suspended:no write-ordering:flush
 exists connection name:r0 peer-node-id:0 conn-name:peer connection:Connected role:Secondary congested:no
@@ -51,7 +51,8 @@ exists -
 `
 )
 
-// snapshotFromEvents is what node a sees in a group with b, both in the set, after pairs of words in the events were replaced.
+// snapshotFromEvents returns the snapshot of node a in a group with node b, with both in the in-sync set.
+// change lists old and new strings to replace in events.
 func snapshotFromEvents(t *testing.T, events string, change ...string) snapshot {
 	t.Helper()
 	st, err := parseStatus("r0", strings.NewReplacer(change...).Replace(events))
@@ -65,7 +66,7 @@ func snapshotFromEvents(t *testing.T, events string, change ...string) snapshot 
 	}}
 }
 
-// disconnectedSecondary is a secondary without a connection.
+// disconnectedSecondary returns the snapshot of a secondary that has no connection and the given disk state.
 func disconnectedSecondary(t *testing.T, disk string) snapshot {
 	return snapshotFromEvents(t, events84, "role:Primary", "role:Secondary", "Connected", "Connecting", "Established", "Off",
 		"peer-disk:UpToDate", "peer-disk:DUnknown", " disk:UpToDate", " disk:"+disk)
@@ -99,6 +100,7 @@ func TestParseOrigin(t *testing.T) {
 	}
 }
 
+// TestUnsafeConfig checks that each setting that could lose writes is rejected with its remedy.
 func TestUnsafeConfig(t *testing.T) {
 	with := func(line string) string { return configXML + "<" + line + ">\n" }
 	for text, want := range map[string]string{
@@ -123,6 +125,8 @@ func TestUnsafeConfig(t *testing.T) {
 	}
 }
 
+// TestReplicaStatus checks the reported state, and whether a promotion is forced, for combinations of disk
+// state and view.
 func TestReplicaStatus(t *testing.T) {
 	accepted := func(s *snapshot) { s.view.Accepted = s.view.Version }
 	for _, c := range []struct {
@@ -157,6 +161,7 @@ func TestReplicaStatus(t *testing.T) {
 	}
 }
 
+// TestMayDiscardData checks that each condition for discarding data in a split brain is necessary.
 func TestMayDiscardData(t *testing.T) {
 	for name, modify := range map[string]func(me, owner *resources.Peer){
 		"":                         func(_, _ *resources.Peer) {},
@@ -179,12 +184,12 @@ func TestMayDiscardData(t *testing.T) {
 	}
 }
 
-// fakeCluster notes what is asked of the log.
+// fakeCluster records each Exclude as "-NODE" and each Include as "+NODE".
 type fakeCluster struct {
 	resources.Cluster
 	calls   []string
 	refusal error
-	accepts int // how many exclusions succeed before the refusal
+	accepts int // number of exclusions that succeed before the refusal
 }
 
 func (l *fakeCluster) Exclude(_ context.Context, n ids.Node, _ string, _ int64) error {
@@ -200,6 +205,7 @@ func (l *fakeCluster) Include(_ context.Context, n ids.Node, _ resources.View) e
 	return l.refusal
 }
 
+// TestUpdateInSyncSet checks that a peer enters and leaves the in-sync set according to the primary's status.
 func TestUpdateInSyncSet(t *testing.T) {
 	for _, c := range []struct {
 		name   string
@@ -239,7 +245,8 @@ func TestPrimaryReturnsToTheSet(t *testing.T) {
 	}
 }
 
-// Writes stay suspended until the log has taken an entry, even where the view has the lost peer outside already.
+// TestSuspendedWritesWaitForTheLog checks that writes stay suspended until an entry is committed, even if the
+// view already shows the lost peer outside the in-sync set.
 func TestSuspendedWritesWaitForTheLog(t *testing.T) {
 	s, log := snapshotFromEvents(t, events9), &fakeCluster{refusal: errors.New("no leader")}
 	s.conf.hosts, s.view.Nodes = append(s.conf.hosts, "c"), append(s.view.Nodes, resources.Peer{Name: "c"})
@@ -248,8 +255,8 @@ func TestSuspendedWritesWaitForTheLog(t *testing.T) {
 	}
 }
 
-// b is connected when the status is read, but it may be lost while the exclusion of c waits for the log. Writes must not
-// resume while b is in the set.
+// TestConnectedPeersLeaveTheSetBeforeWritesResume checks that writes do not resume while the connected peer b
+// is in the in-sync set. b may be lost after the status was read, while the exclusion of c waits for the log.
 func TestConnectedPeersLeaveTheSetBeforeWritesResume(t *testing.T) {
 	s, log := snapshotFromEvents(t, events9), &fakeCluster{refusal: errors.New("no leader"), accepts: 1}
 	s.conf.hosts, s.view.Nodes = append(s.conf.hosts, "c"), append(s.view.Nodes, resources.Peer{Name: "c", Complete: true})
@@ -273,7 +280,7 @@ func TestConnectedPeersLeaveTheSetBeforeWritesResume(t *testing.T) {
 	}
 }
 
-// longSuspendedPrimary returns a primary whose handler has had its time.
+// longSuspendedPrimary returns a primary whose fence-peer handler has already had its time to resume writes.
 func longSuspendedPrimary(log *fakeCluster) *replica {
 	return &replica{cluster: log, suspendedSince: time.Now().Add(-commitTimeout), excludedForResume: map[ids.Node]bool{}}
 }
@@ -312,7 +319,8 @@ func TestQuorumSettings(t *testing.T) {
 	}
 }
 
-// DRBD neither writes nor allows a promotion without its quorum.
+// TestLostQuorum checks that a replica is reported as busy without DRBD's own quorum, because DRBD then allows
+// neither writes nor a promotion.
 func TestLostQuorum(t *testing.T) {
 	for _, role := range []string{"Primary", "Secondary"} {
 		s := snapshotFromEvents(t, events9, "role:Primary suspended:fencing", "role:"+role+" suspended:quorum", "vdd disk:UpToDate client:no quorum:yes", "vdd disk:UpToDate client:no quorum:no")

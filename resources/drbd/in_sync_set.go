@@ -11,14 +11,15 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// exitPeerOutdated is the exit code of the handler fence-peer that lets writes go on.
+// exitPeerOutdated is the exit code with which the fence-peer handler lets writes resume.
 const exitPeerOutdated = 4
 
-// excludeOutOfSyncPeers takes the nodes that do not get the writes out of the set. With anyway it also speaks of those that the view has
-// outside: the view may be old, and only an entry shows that this node still is the owner.
+// excludeOutOfSyncPeers removes the nodes that are not receiving writes from the in-sync set. If evenIfExcluded
+// is set, it also writes entries for nodes that the view already shows outside the set. The view may be stale,
+// and only a committed entry proves that this node is still the owner.
 func (r *replica) excludeOutOfSyncPeers(ctx context.Context, s snapshot, evenIfExcluded bool) error {
 	if !s.hasGoodData() && !s.hasUpToDatePeer() {
-		return errors.New("this node does not have up-to-date data") // and must not be the last one in the set
+		return errors.New("this node does not have up-to-date data") // Such a node must not become the only one in the set.
 	}
 	for _, p := range s.otherNodes() {
 		if l := s.linkTo(p.Name); !l.isInSync() && (p.Complete || evenIfExcluded) {
@@ -30,7 +31,8 @@ func (r *replica) excludeOutOfSyncPeers(ctx context.Context, s snapshot, evenIfE
 	return nil
 }
 
-// updateInSyncSet makes the set what the primary sees, and lets writes go on that a handler has left waiting.
+// updateInSyncSet makes the in-sync set match what the primary observes. It also resumes writes that a failed
+// fence-peer handler has left suspended.
 func (r *replica) updateInSyncSet(ctx context.Context, s snapshot) error {
 	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
 	defer cancel()
@@ -42,9 +44,10 @@ func (r *replica) updateInSyncSet(ctx context.Context, s snapshot) error {
 	} else if r.suspendedSince.IsZero() {
 		r.suspendedSince = time.Now()
 	}
-	// The handler usually ends the suspension, and no healthy peer should leave the set for that.
+	// The handler usually ends the suspension, so give it time before healthy peers are removed from the set.
 	due := s.suspendedForFencing && (len(s.peersToExcludeForResume()) == 0 || time.Since(r.suspendedSince) >= commitTimeout)
-	// Any entry on the set also uses up an operator's word, which allows one forced promotion.
+	// Any entry about the set also consumes an operator's acceptance of data loss, which allows only one forced
+	// promotion.
 	if err := r.excludeOutOfSyncPeers(ctx, s, due || s.isLossJustAccepted()); err != nil {
 		return err
 	}
@@ -55,20 +58,23 @@ func (r *replica) updateInSyncSet(ctx context.Context, s snapshot) error {
 		if p.Complete || !s.linkTo(p.Name).isInSync() {
 			delete(r.excludedForResume, p.Name)
 		} else if r.excludedForResume[p.Name] || r.configErr == nil && r.appliedConfig == s.conf.text {
-			_ = r.cluster.Include(ctx, p.Name, s.view) // it is refused after any other entry, and asked for again
+			// An Include is refused after any other entry about the set. The next call retries.
+			_ = r.cluster.Include(ctx, p.Name, s.view)
 		}
 	}
 	return nil
 }
 
-// canRejoinSet reports whether this primary left the in-sync set when it lost its disk, and has an up-to-date disk again. DRBD
-// attaches a disk to a primary only if it has the current data or is resynchronized first.
+// canRejoinSet reports whether this primary left the in-sync set when it lost its disk, and has an up-to-date
+// disk again. DRBD attaches a disk to a primary only if the disk has the current data or is resynchronized
+// first.
 func (s snapshot) canRejoinSet() bool {
 	return s.primary && s.hasGoodData() && !s.view.Node(s.view.Self).Complete && s.view.Format >= 9
 }
 
-// resumeIO lets suspended writes go on. "drbdadm resume-io" ends the suspension for all connections, including one that was
-// lost after s was taken, so the connected peers leave the set first. The next call of keep adds them again.
+// resumeIO resumes suspended writes. "drbdadm resume-io" ends the suspension for all connections, including one
+// that was lost after s was taken, so the connected peers leave the in-sync set first. The next call of
+// updateInSyncSet adds them again.
 func (r *replica) resumeIO(ctx context.Context, s snapshot) error {
 	r.suspendedSince = time.Now()
 	for _, p := range s.peersToExcludeForResume() {
@@ -80,8 +86,8 @@ func (r *replica) resumeIO(ctx context.Context, s snapshot) error {
 	return r.runDrbdadm(ctx, "resume-io")
 }
 
-// peersToExcludeForResume returns the connected peers, which leave the set before writes resume. It returns none if this node may lack
-// data, because such a node must not become the only one in the set.
+// peersToExcludeForResume returns the connected peers, which leave the in-sync set before writes resume. It
+// returns none if this node may lack data, because such a node must not become the only one in the set.
 func (s snapshot) peersToExcludeForResume() []resources.Peer {
 	if !s.hasGoodData() || !s.view.Node(s.view.Self).Complete {
 		return nil
@@ -89,7 +95,8 @@ func (s snapshot) peersToExcludeForResume() []resources.Peer {
 	return slices.DeleteFunc(s.otherNodes(), func(p resources.Peer) bool { return !s.linkTo(p.Name).isInSync() })
 }
 
-// Answer answers DRBD's handlers, by their names. All but fence-peer only have the copy tended.
+// Answer handles a call from a DRBD handler, whose name is the only argument. For fence-peer, it removes the
+// out-of-sync peers from the in-sync set before it lets writes resume. Any other handler only triggers Tend.
 func (r *replica) Answer(ctx context.Context, from ids.Node, args []string) (string, int, error) {
 	defer r.cluster.Wake()
 	if from != "" || !slices.Equal(args, []string{"fence-peer"}) {
@@ -101,7 +108,7 @@ func (r *replica) Answer(ctx context.Context, from ids.Node, args []string) (str
 	if r.shadow || s.view.Owner != s.view.Self {
 		return "", 0, fmt.Errorf("%s is not the active node of group %s", s.view.Self, s.view.Group)
 	}
-	// Whichever peer DRBD asks about, it is among those that are not connected.
+	// The handler does not say which node DRBD has lost, but that node is among those that are not connected.
 	var err error
 	if s.status, err = r.readStatus(ctx); err != nil {
 		return "", 0, err

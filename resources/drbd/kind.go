@@ -1,5 +1,6 @@
-// Package drbd is a DRBD resource, of the kernel's module 8.4 or of 9, run through drbd-utils: a secondary on each node
-// of its group, and the primary on the owner. DESIGN.md has the traps.
+// Package drbd implements the drbd resource type, for versions 8.4 and 9 of the kernel module, using
+// drbd-utils. The resource is the primary on the group's owner and a secondary on the group's other nodes.
+// DESIGN.md explains how it avoids losing acknowledged writes.
 package drbd
 
 import (
@@ -14,7 +15,7 @@ import (
 	"github.com/picket-ha/picket/resources/kind"
 )
 
-// Kind is a DRBD resource.
+// Kind describes the drbd resource type.
 var Kind = kind.Kind{
 	Name:      "drbd",
 	Read:      readEntry,
@@ -35,19 +36,21 @@ var Kind = kind.Kind{
 // monitorInterval is the time between two health checks. It is fixed because DRBD's events trigger a check immediately.
 const monitorInterval = 5 * time.Second
 
-// options are what the cluster file says. All else is in DRBD's own files.
+// options holds the settings from the cluster configuration. All other settings are in DRBD's own files.
 type options struct {
 	Name string `json:"name"`
 }
 
 func resourceID(name string) ids.Resource { return ids.Resource("drbd:" + name) }
 
-// namePattern matches what drbdadm takes for one resource, but for 'all' and 'minor-N'.
+// A valid resource name matches namePattern but not reservedNamePattern. drbdadm gives "all" and "minor-N"
+// special meanings.
 var (
 	namePattern         = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.+-]{0,63}$`)
 	reservedNamePattern = regexp.MustCompile(`^(all|minor-[0-9]+)$`)
 )
 
+// readEntry implements kind.Kind.Read.
 func readEntry(e *clusterfile.Entry, res *state.ResourceConfig) {
 	for f := range e.Own {
 		name, ok := e.Text(f, "drbd", "the name of a DRBD resource, such as r0")

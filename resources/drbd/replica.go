@@ -18,33 +18,37 @@ import (
 )
 
 const (
-	// retryDelay lies between two attempts to attach or to connect, and configReloadInterval between two readings of good files.
+	// retryDelay is the time between two attempts to attach or connect. configReloadInterval is how often
+	// DRBD's files are reread while they are valid.
 	retryDelay           = 3 * time.Second
 	configReloadInterval = time.Minute
-	// connectGrace is what a resource gets to meet its peers before it is promoted without them: DRBD tries every 10 s.
+	// connectGrace is the time that a resource has to connect to its peers before it may be promoted without
+	// them. DRBD tries to connect every 10 s.
 	connectGrace = 15 * time.Second
-	// commitTimeout bounds a wait for the log. Writes stay suspended after it, and the next Tend asks again.
+	// commitTimeout limits a wait for the Raft log. If it expires, writes stay suspended and the next Tend
+	// tries again.
 	commitTimeout = 5 * time.Second
-	// promoteRetryLimit is how long a promotion waits for DRBD to notice that the old primary is dead.
+	// promoteRetryLimit is how long a promotion waits for DRBD to notice that the old primary is dead. It also
+	// limits the retries of emptyActivityLog.
 	promoteRetryLimit = 30 * time.Second
 )
 
-// replica is this node's copy of a DRBD resource.
+// replica is this node's replica of a DRBD resource.
 type replica struct {
 	name    string
 	cluster resources.Cluster
 	shadow  bool
-	conf    atomic.Pointer[config] // Answer reads it, too
+	conf    atomic.Pointer[config] // atomic because Answer also reads it
 
-	configErr                             error  // what is wrong with DRBD's files
-	appliedConfig                         string // the files that the kernel is known to follow
-	adjustErr                             error  // of the last attempt to bring the resource up
+	configErr                             error  // why DRBD's files are unreadable or unsafe
+	appliedConfig                         string // the config text that the kernel is known to use
+	adjustErr                             error  // result of the last "drbdadm adjust"
 	configReadAt, lastAttemptAt, raisedAt time.Time
-	announcedLoss                         uint64 // the loss that was announced last
+	announcedLoss                         uint64 // Behind.Since of the last announced discard
 	stopWatching                          context.CancelFunc
 
 	suspendedSince    time.Time         // when writes were first seen suspended, or the last attempt to resume them
-	excludedForResume map[ids.Node]bool // healthy peers that resume has taken out of the set
+	excludedForResume map[ids.Node]bool // healthy peers that resumeIO has removed from the in-sync set
 }
 
 var (
@@ -65,7 +69,7 @@ func newReplica(c state.ResourceConfig, on kind.Node) (*replica, error) {
 
 func (r *replica) Describe() string { return "DRBD resource " + r.name }
 
-// Close ends the watch. The resource stays as it is.
+// Close stops watching DRBD's events. It does not change the resource.
 func (r *replica) Close() error {
 	if r.stopWatching != nil {
 		r.stopWatching()
@@ -73,7 +77,8 @@ func (r *replica) Close() error {
 	return nil
 }
 
-// Examine looks for the tools, the module, and files that keep every write.
+// Examine checks that drbd-utils and the kernel module are present, and that DRBD's configuration cannot lose
+// writes.
 func (r *replica) Examine(ctx context.Context) *resources.Obstacle {
 	c, err := r.readConfig(ctx)
 	if err != nil {
@@ -89,7 +94,7 @@ func (r *replica) Examine(ctx context.Context) *resources.Obstacle {
 	return nil
 }
 
-// takeSnapshot looks at the kernel, after a view was taken.
+// takeSnapshot reads the kernel's status and combines it with v, which the caller has obtained beforehand.
 func (r *replica) takeSnapshot(ctx context.Context, v resources.View) (s snapshot, err error) {
 	s = snapshot{view: v, conf: *r.conf.Load(), name: r.name, justRaised: time.Since(r.raisedAt) < connectGrace}
 	if s.status, err = r.readStatus(ctx); err != nil || s.disk != diskInconsistent && (v.Founded || !s.hasGoodData()) {
@@ -102,7 +107,8 @@ func (r *replica) takeSnapshot(ctx context.Context, v resources.View) (s snapsho
 	return s, err
 }
 
-// reloadConfig reads DRBD's files, and keeps the hosts of the last ones that could be read.
+// reloadConfig rereads DRBD's files. If they are unreadable, it keeps the previous configuration, whose host
+// list is still needed.
 func (r *replica) reloadConfig(ctx context.Context) {
 	c, err := r.readConfig(ctx)
 	if r.configErr, r.configReadAt = err, time.Now(); c.text != "" {
@@ -110,7 +116,8 @@ func (r *replica) reloadConfig(ctx context.Context) {
 	}
 }
 
-// adjust brings the resource up, and the kernel in line with the files.
+// adjust runs "drbdadm adjust", which brings the resource up and applies DRBD's files to the kernel. up says
+// whether the resource is already up.
 func (r *replica) adjust(ctx context.Context, up bool) error {
 	if r.lastAttemptAt = time.Now(); !up {
 		r.raisedAt, r.appliedConfig = r.lastAttemptAt, ""
@@ -121,7 +128,7 @@ func (r *replica) adjust(ctx context.Context, up bool) error {
 	return r.adjustErr
 }
 
-// Tend keeps the resource up and connected, and on the owner the set.
+// Tend keeps the resource up and connected. On the owner, it also maintains the in-sync set.
 func (r *replica) Tend(ctx context.Context, v resources.View) resources.ReplicaStatus {
 	if r.stopWatching == nil {
 		var watch context.Context
@@ -145,7 +152,8 @@ func (r *replica) Tend(ctx context.Context, v resources.View) resources.ReplicaS
 	return c
 }
 
-// reconcile does what is due, and returns how things are then.
+// reconcile performs the actions that are due, and returns a new snapshot if it has adjusted or connected the
+// resource.
 func (r *replica) reconcile(ctx context.Context, s snapshot) (snapshot, error) {
 	v := s.view
 	if host, err := os.Hostname(); err == nil && host != s.hostName(v.Self) {
@@ -154,14 +162,15 @@ func (r *replica) reconcile(ctx context.Context, s snapshot) (snapshot, error) {
 		}
 	}
 	if v.Owner == v.Self && s.primary {
-		_ = r.updateInSyncSet(ctx, s) // status shows who is in the set, and that writes wait; the next call tries again
+		// The next call retries. Meanwhile, the status shows the in-sync set and that writes are suspended.
+		_ = r.updateInSyncSet(ctx, s)
 	}
 	if v.Passive || r.configErr != nil || time.Since(r.lastAttemptAt) < retryDelay {
 		return s, nil
 	}
 	switch {
 	case !s.up || r.appliedConfig != s.conf.text:
-		_ = r.adjust(ctx, s.up) // it is kept as r.failure
+		_ = r.adjust(ctx, s.up) // The error is kept in r.adjustErr.
 	case len(s.links) < len(s.conf.hosts)-1 || slices.ContainsFunc(s.links, func(l link) bool { return l.connection == "StandAlone" }):
 		r.connect(ctx, s)
 	default:
@@ -170,7 +179,8 @@ func (r *replica) reconcile(ctx context.Context, s snapshot) (snapshot, error) {
 	return r.takeSnapshot(ctx, r.cluster.View())
 }
 
-// connect has DRBD look for its peers again. It gives up by itself only where it cannot reconcile the data.
+// connect makes DRBD connect to its peers again. DRBD stops trying by itself only if it cannot reconcile the
+// data.
 func (r *replica) connect(ctx context.Context, s snapshot) {
 	r.lastAttemptAt = time.Now()
 	args := []string{"connect"}
@@ -183,10 +193,11 @@ func (r *replica) connect(ctx context.Context, s snapshot) {
 					"are discarded"))
 		}
 	}
-	_ = r.runDrbdadm(ctx, args...) // DRBD 9 complains of the connections that are there; the next look shows what came of it
+	// DRBD 9 reports an error for connections that already exist. The next snapshot shows the outcome.
+	_ = r.runDrbdadm(ctx, args...)
 }
 
-// Halt takes a secondary down.
+// Halt takes a secondary down. It fails if the resource is the primary.
 func (r *replica) Halt(ctx context.Context) error {
 	s, err := r.readStatus(ctx)
 	if err != nil || !s.up || r.shadow {
@@ -200,7 +211,7 @@ func (r *replica) Halt(ctx context.Context) error {
 	return err
 }
 
-// Start promotes, and returns once the set has no node that would miss a write.
+// Start promotes the resource. It returns once the in-sync set contains no node that would miss a write.
 func (r *replica) Start(ctx context.Context, _ ids.Epoch, adopt bool) error {
 	if r.shadow {
 		return r.Monitor(ctx)
@@ -233,14 +244,15 @@ func (r *replica) Start(ctx context.Context, _ ids.Epoch, adopt bool) error {
 	return nil
 }
 
-// emptyActivityLog has DRBD 9 forget the extents that it has noted only in memory as a secondary. Writes to those would
-// not be resynchronized after a crash (DESIGN.md). A change of its size empties the log; it is refused during any I/O.
+// emptyActivityLog makes DRBD 9 drop the extents that it recorded only in memory while it was a secondary.
+// Writes to those extents would not be resynchronized after a crash (see DESIGN.md). Changing the size of the
+// activity log empties it, but DRBD refuses the change during any I/O.
 func (r *replica) emptyActivityLog(ctx context.Context, s snapshot) error {
 	size := "101"
 	if slices.Contains(s.conf.options["al-extents"], size) {
 		size = "102"
 	}
-	for begin := time.Now(); ; sleep(ctx, 50*time.Millisecond) { // udev reads a new primary
+	for begin := time.Now(); ; sleep(ctx, 50*time.Millisecond) { // Retry, because udev reads from a new primary.
 		var err error
 		for _, minor := range s.minors {
 			_, refused := runTool(ctx, "drbdsetup", "disk-options", minor, "--al-extents="+size)
@@ -252,7 +264,7 @@ func (r *replica) emptyActivityLog(ctx context.Context, s snapshot) error {
 	}
 }
 
-// promote makes the resource the primary. It tries again while DRBD may still believe in a peer that is dead.
+// promote makes the resource the primary. It retries while DRBD may not yet have noticed that a peer is dead.
 func (r *replica) promote(ctx context.Context) error {
 	for begin := time.Now(); ; sleep(ctx, 200*time.Millisecond) {
 		s, err := r.takeSnapshot(ctx, r.cluster.View())
@@ -274,7 +286,8 @@ func (r *replica) promote(ctx context.Context) error {
 	}
 }
 
-// Stop demotes. It does so with a secondary too: that waits for a promotion which is still under way in the kernel.
+// Stop demotes the resource. It runs the demotion even on a secondary, because that waits for a promotion that
+// is still in progress in the kernel.
 func (r *replica) Stop(ctx context.Context) error {
 	s, err := r.readStatus(ctx)
 	if errors.Is(err, errNoTools) {
@@ -301,8 +314,9 @@ func (r *replica) Stop(ctx context.Context) error {
 	return cmp.Or(refused, fmt.Errorf("%s is still the primary after the demotion", r.name))
 }
 
-// Monitor checks that the resource is the primary and has data. One that lives on the disk of a peer is well: Tend
-// has told the log, and the group moves in order.
+// Monitor checks that the resource is the primary and has access to good data. A primary that is using only a
+// peer's disk counts as healthy: Tend has reported the lost disk to the Raft log, and the group is switched
+// over gracefully.
 func (r *replica) Monitor(ctx context.Context) error {
 	switch s, err := r.readStatus(ctx); {
 	case err != nil:

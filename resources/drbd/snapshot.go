@@ -10,21 +10,24 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// hostAttribute has the host name of a node that is called otherwise in the cluster.
+// hostAttribute is the node attribute that holds a node's host name, if that differs from its name in the
+// cluster.
 const hostAttribute = "drbd-host"
 
-// snapshot is all that a decision rests on. The view is older than the status.
+// snapshot holds all inputs for a decision. The view must be taken before the status.
 type snapshot struct {
 	status
 	view resources.View
 	conf config
 	name string
-	// origin names the data. It is asked for only before the first grant, and of an inconsistent disk.
+	// origin identifies the data by its current UUIDs. It is read only before the first grant, and for an
+	// inconsistent disk.
 	origin string
-	// justRaised says that the resource has just been brought up, and has had no time to connect.
+	// justRaised is set if the resource was brought up so recently that it may not have connected yet.
 	justRaised bool
 }
 
+// hostName returns the name by which DRBD knows a node.
 func (s snapshot) hostName(n ids.Node) string {
 	for _, a := range s.view.Attributes {
 		if a.Node == n && a.Name == hostAttribute {
@@ -34,7 +37,7 @@ func (s snapshot) hostName(n ids.Node) string {
 	return string(n)
 }
 
-// linkTo is the connection to a node; the zero link for none.
+// linkTo returns the connection to a node, or the zero link if there is none.
 func (s snapshot) linkTo(n ids.Node) link {
 	for _, l := range s.links {
 		if s.conf.isLinkTo(l, s.hostName(s.view.Self), s.hostName(n)) {
@@ -44,26 +47,29 @@ func (s snapshot) linkTo(n ids.Node) link {
 	return link{}
 }
 
-// otherNodes are the other nodes of the group.
+// otherNodes returns the nodes of the group other than this one.
 func (s snapshot) otherNodes() []resources.Peer {
 	return slices.DeleteFunc(slices.Clone(s.view.Nodes), func(p resources.Peer) bool { return p.Name == s.view.Self })
 }
 
-// isLossJustAccepted reports whether an operator has just chosen this node's data: no owner has spoken of the set since.
+// isLossJustAccepted reports whether an operator has chosen this node's data by accepting data loss, and no
+// owner has written an entry about the in-sync set since.
 func (s snapshot) isLossJustAccepted() bool {
 	v := s.view
 	return v.Accepted != 0 && v.Accepted == v.Version && v.Node(v.Self).Complete
 }
 
-// needsForcedPromotion reports whether DRBD's own verdict on the disk is to be overruled. The log alone is no reason for that: a disk
-// is marked before the log hears of it. And a disk in the middle of a resync has no data of any moment.
+// needsForcedPromotion reports whether a promotion should override DRBD's own judgment of the disk. Membership
+// in the in-sync set is not enough, because DRBD marks a disk before the Raft log learns of it. A disk in the
+// middle of a resync is never forced, because its data does not correspond to any point in time.
 func (s snapshot) needsForcedPromotion() bool {
 	fresh := s.disk == diskInconsistent && s.origin == justCreatedUUID
 	return s.isLossJustAccepted() && !s.hasUpToDatePeer() && (s.disk == diskOutdated || fresh)
 }
 
-// mayDiscardData reports whether what only this node has is to be given up, if DRBD finds a split brain. It takes an entry of
-// the log against this node, and a primary that has everything on a disk of its own.
+// mayDiscardData reports whether writes that only this node has may be discarded if DRBD detects a split brain.
+// That requires a log entry that has removed this node from the in-sync set, and a primary that has all data on
+// its own disk.
 func (s snapshot) mayDiscardData() bool {
 	v := s.view
 	me, owner := v.Node(v.Self), v.Node(v.Owner)
@@ -71,7 +77,7 @@ func (s snapshot) mayDiscardData() bool {
 		owner.Up && owner.Complete && owner.Copy.Primary && owner.Copy.Is == state.CopyReady
 }
 
-// outOfSyncReason says for people why a peer does not get the writes.
+// outOfSyncReason explains to an operator why the peer is not receiving writes.
 func (l link) outOfSyncReason() string {
 	switch {
 	case l.connection == "":
@@ -82,7 +88,7 @@ func (l link) outOfSyncReason() string {
 	return "the DRBD disk state is " + l.disk
 }
 
-// replicaStatus says how this node's copy is.
+// replicaStatus returns the status of the local replica.
 func (s snapshot) replicaStatus() resources.ReplicaStatus {
 	v := s.view
 	c := resources.ReplicaStatus{Is: state.CopyReady, Primary: s.primary}
@@ -94,7 +100,7 @@ func (s snapshot) replicaStatus() resources.ReplicaStatus {
 			target, remaining = true, max(remaining, l.outOfSyncBytes)
 		}
 	}
-	awaitsPeer := false // a node that may have more recent data has yet to connect
+	awaitsPeer := false // a node that may have newer data has not connected yet
 	for _, p := range s.otherNodes() {
 		l := s.linkTo(p.Name)
 		awaitsPeer = awaitsPeer || !l.isConnected() && (p.Complete || !v.Founded)
@@ -108,7 +114,8 @@ func (s snapshot) replicaStatus() resources.ReplicaStatus {
 	if s.hasGoodData() {
 		c.Origin = s.origin
 	}
-	// Without a word on its data a node is waited for before the first grant; one whose data is not whole is not.
+	// Before the first grant, the cluster waits for a node whose data is unknown (CopyFailed), but not for one
+	// whose data is known to be unusable.
 	unusable := state.CopyBusy
 	if me.Complete {
 		unusable = state.CopyLost

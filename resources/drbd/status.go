@@ -7,17 +7,18 @@ import (
 	"strings"
 )
 
-// The states of a disk that decide something.
+// The disk states that affect decisions.
 const (
 	diskUpToDate     = "UpToDate"
-	diskConsistent   = "Consistent" // it was up to date, and has not met the other side since
+	diskConsistent   = "Consistent" // was up to date, but has not connected to its peer since
 	diskOutdated     = "Outdated"
 	diskInconsistent = "Inconsistent"
-	diskNegotiating  = "Negotiating" // it is being attached
+	diskNegotiating  = "Negotiating" // is being attached
 	diskDiskless     = "Diskless"
 )
 
-// worseDiskState is the lesser of two states of a disk; "" is none yet. What it does not know, such as Failed, is Diskless.
+// worseDiskState returns the worse of two disk states. a is an earlier result, or "" if there is none yet. An
+// unrecognized state, such as Failed, counts as Diskless.
 func worseDiskState(a, b string) string {
 	order := []string{diskDiskless, diskNegotiating, diskInconsistent, diskOutdated, diskConsistent, diskUpToDate}
 	if b == "Attaching" {
@@ -30,10 +31,10 @@ func worseDiskState(a, b string) string {
 	return order[i]
 }
 
-// status is what the kernel says of a resource. Of several volumes the worst counts.
+// status is the kernel's status of a resource. If the resource has several volumes, the worst one counts.
 type status struct {
 	up, primary         bool
-	suspendedForFencing bool // writes wait for the handler fence-peer
+	suspendedForFencing bool // writes are waiting for the fence-peer handler
 	suspendedByUser     bool // an administrator has suspended writes
 	noQuorum            bool // DRBD 9 has lost its own quorum
 	disk                string
@@ -43,33 +44,33 @@ type status struct {
 
 // link is the connection to one peer.
 type link struct {
-	name           string // the host in DRBD 9, "peer" in 8.4
-	id             string // its node-id in DRBD 9, 0 in 8.4
+	name           string // the host name in DRBD 9, "peer" in 8.4
+	id             string // the peer's node-id in DRBD 9, 0 in 8.4
 	connection     string
 	disk           string
 	primary        bool
-	notReplicating bool  // some volume is not replicated as it is written
-	syncTarget     bool  // this node is brought up to date from there
-	outOfSyncBytes int64 // bytes that differ
+	notReplicating bool // at least one volume is not replicated as it is written
+	syncTarget     bool // this node is being resynchronized from the peer
+	outOfSyncBytes int64
 }
 
 func (l link) isConnected() bool { return l.connection == "Connected" }
 
-// isInSync reports whether the peer has every write, and gets each new one before it is acknowledged.
+// isInSync reports whether the peer has every write, and receives each new write before it is acknowledged.
 func (l link) isInSync() bool { return l.isConnected() && l.disk == diskUpToDate && !l.notReplicating }
 
-// isIdle reports whether there is no connection, and none is being made or torn down.
+// isIdle reports whether there is no connection, and none is being established or torn down.
 func (l link) isIdle() bool { return l.connection == "Connecting" || l.connection == "StandAlone" }
 
-// hasGoodData reports whether the local disk has data that DRBD would promote.
+// hasGoodData reports whether DRBD would promote the local disk without --force.
 func (s status) hasGoodData() bool { return s.disk == diskUpToDate || s.disk == diskConsistent }
 
-// hasUpToDatePeer reports whether some peer has good data for this node.
+// hasUpToDatePeer reports whether a connected peer has up-to-date data.
 func (s status) hasUpToDatePeer() bool {
 	return slices.ContainsFunc(s.links, func(l link) bool { return l.isConnected() && l.disk == diskUpToDate })
 }
 
-// parseStatus reads the output of 'drbdsetup events2 --now --statistics'.
+// parseStatus parses the output of "drbdsetup events2 --now --statistics". It fails if the output is truncated.
 func parseStatus(name, text string) (s status, err error) {
 	for line := range strings.Lines(text) {
 		words := strings.Fields(line)
@@ -91,7 +92,8 @@ func parseStatus(name, text string) (s status, err error) {
 	return status{}, fmt.Errorf("drbdsetup reported an incomplete status for %s", name)
 }
 
-// addObject takes in one object of the resource.
+// addObject merges the fields f of one output line, which describes an object of the given type, into the
+// status.
 func (s *status) addObject(object string, f map[string]string) {
 	switch object {
 	case "resource":
@@ -108,12 +110,12 @@ func (s *status) addObject(object string, f map[string]string) {
 		l.disk = worseDiskState(l.disk, f["peer-disk"])
 		l.notReplicating = l.notReplicating || replication != "Established" && !strings.HasPrefix(replication, "Verify")
 		l.syncTarget = l.syncTarget || slices.Contains([]string{"StartingSyncT", "WFBitMapT", "WFSyncUUID", "SyncTarget", "PausedSyncT"}, replication)
-		kib, _ := strconv.ParseInt(f["out-of-sync"], 10, 64) // it is left out where it is 0
+		kib, _ := strconv.ParseInt(f["out-of-sync"], 10, 64) // The field is omitted when it is 0.
 		l.outOfSyncBytes += kib << 10
 	}
 }
 
-// findOrAddLink returns the connection of which a line speaks.
+// findOrAddLink returns the connection that the fields of an output line refer to, and adds it if it is new.
 func (s *status) findOrAddLink(f map[string]string) *link {
 	i := slices.IndexFunc(s.links, func(l link) bool { return l.id == f["peer-node-id"] })
 	if i < 0 {
@@ -125,7 +127,8 @@ func (s *status) findOrAddLink(f map[string]string) *link {
 // justCreatedUUID is the current UUID of metadata that has never had data.
 const justCreatedUUID = "0000000000000004"
 
-// parseOrigin reads the current UUIDs in the output of 'drbdadm get-gi'. Their lowest bit says who is the primary.
+// parseOrigin extracts the current UUIDs from the output of "drbdadm get-gi". It clears their lowest bit, which
+// marks the primary, so that equal data yields equal results.
 func parseOrigin(text string) (string, error) {
 	var all []string
 	for line := range strings.Lines(text) {
@@ -137,5 +140,5 @@ func parseOrigin(text string) (string, error) {
 	if len(all) == 0 {
 		return "", fmt.Errorf("the output of drbdadm get-gi contains no UUID: %.80q", text)
 	}
-	return strings.Join(slices.Compact(all), "+"), nil // DRBD 9 has a line for each peer
+	return strings.Join(slices.Compact(all), "+"), nil // DRBD 9 prints one line per peer.
 }

@@ -25,7 +25,8 @@ var (
 
 const searchPath = "/usr/sbin:/sbin:/usr/local/sbin:/usr/bin:/bin"
 
-// isModuleV9 reports whether the loaded module is DRBD 9 or later.
+// isModuleV9 reports whether the loaded kernel module is DRBD 9 or later. It returns errNoModule if none is
+// loaded.
 func isModuleV9() (isV9 bool, err error) {
 	text, err := os.ReadFile("/proc/drbd")
 	if errors.Is(err, os.ErrNotExist) {
@@ -34,8 +35,8 @@ func isModuleV9() (isV9 bool, err error) {
 	return !strings.HasPrefix(string(text), "version: 8."), err
 }
 
-// checkNoDevices returns nil if /sys/block lists no DRBD device. Without drbd-utils, nothing else shows that no resource is the
-// primary.
+// checkNoDevices returns nil if /sys/block lists no DRBD device. Without drbd-utils, that is the only way to
+// prove that no resource is a primary.
 func checkNoDevices(sysBlock fs.FS) error {
 	devices, err := fs.ReadDir(sysBlock, ".")
 	for _, d := range devices {
@@ -46,7 +47,7 @@ func checkNoDevices(sysBlock fs.FS) error {
 	return err
 }
 
-// findTool returns the path of a program of drbd-utils.
+// findTool returns the path of a drbd-utils program.
 func findTool(name string) (string, error) {
 	for _, dir := range filepath.SplitList(searchPath) {
 		if path := filepath.Join(dir, name); unix.Access(path, unix.X_OK) == nil {
@@ -56,7 +57,7 @@ func findTool(name string) (string, error) {
 	return "", errNoTools
 }
 
-// streamTool runs a program of drbd-utils to its end.
+// streamTool runs a drbd-utils program until it exits, and copies its standard output to out.
 func streamTool(ctx context.Context, out io.Writer, args ...string) error {
 	path, err := findTool(args[0])
 	if err != nil {
@@ -74,20 +75,21 @@ func streamTool(ctx context.Context, out io.Writer, args ...string) error {
 	return nil
 }
 
-// runTool returns what a program of drbd-utils prints.
+// runTool runs a drbd-utils program and returns its standard output.
 func runTool(ctx context.Context, args ...string) (string, error) {
 	var out strings.Builder
 	err := streamTool(ctx, &out, args...)
 	return out.String(), err
 }
 
-// runDrbdadm has drbdadm do something with the resource.
+// runDrbdadm runs drbdadm with the given arguments, followed by the name of the resource.
 func (r *replica) runDrbdadm(ctx context.Context, args ...string) error {
 	_, err := runTool(ctx, append(append([]string{"drbdadm"}, args...), r.name)...)
 	return err
 }
 
-// readStatus asks the kernel. It reads none of DRBD's files, so it works whatever they say.
+// readStatus reads the status of the resource from the kernel. It reads none of DRBD's files, so it works even
+// if they are invalid.
 func (r *replica) readStatus(ctx context.Context) (status, error) {
 	if _, err := isModuleV9(); errors.Is(err, errNoModule) {
 		return status{}, nil
@@ -99,7 +101,8 @@ func (r *replica) readStatus(ctx context.Context) (status, error) {
 	return parseStatus(r.name, text)
 }
 
-// readConfig reads DRBD's files. A config that comes with an error is there, and unsafe.
+// readConfig reads and checks DRBD's files. If they are readable but unsafe, it returns both the config and an
+// error.
 func (r *replica) readConfig(ctx context.Context) (config, error) {
 	if _, err := findTool("drbdadm"); err != nil {
 		return config{}, err
@@ -108,7 +111,7 @@ func (r *replica) readConfig(ctx context.Context) (config, error) {
 	if err != nil {
 		return config{}, err
 	}
-	text, err := runTool(ctx, "drbdadm", "--dry-run", "dump-xml", r.name) // --dry-run merges the section 'common' in
+	text, err := runTool(ctx, "drbdadm", "--dry-run", "dump-xml", r.name) // --dry-run merges in the "common" section.
 	if err != nil {
 		return config{}, err
 	}
@@ -117,7 +120,7 @@ func (r *replica) readConfig(ctx context.Context) (config, error) {
 	return c, c.checkSafety(r.name, isV9, cmp.Or(program, "/usr/bin/picket"))
 }
 
-// wakeWriter is a writer that calls a function for whatever is written.
+// wakeWriter is an io.Writer that calls itself on every write and discards the data.
 type wakeWriter func()
 
 func (w wakeWriter) Write(p []byte) (int, error) {
@@ -125,16 +128,19 @@ func (w wakeWriter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// watchEvents has the copy tended at each change in the kernel, until ctx ends: for some of them DRBD calls no handler.
+// watchEvents triggers Tend at every change in the kernel until ctx ends, because DRBD calls no handler for
+// some changes.
 func (r *replica) watchEvents(ctx context.Context) {
 	for ctx.Err() == nil {
 		if _, err := isModuleV9(); err == nil {
-			_ = streamTool(ctx, wakeWriter(r.cluster.Wake), "drbdsetup", "events2", r.name) // Tend meets the same fault, and tells it
+			// Tend encounters the same error and reports it.
+			_ = streamTool(ctx, wakeWriter(r.cluster.Wake), "drbdsetup", "events2", r.name)
 		}
 		sleep(ctx, retryDelay)
 	}
 }
 
+// sleep waits for d, or until ctx ends.
 func sleep(ctx context.Context, d time.Duration) {
 	select {
 	case <-ctx.Done():

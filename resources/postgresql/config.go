@@ -14,13 +14,14 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// The roles that picket makes: a superuser for root on the same machine, and one for the standbys.
+// The database roles that picket creates: a superuser for root on the same machine, and a replication role for
+// the standbys.
 const (
 	localRole  = "picket"
 	remoteRole = "picket_replication"
 )
 
-// settings are those of configuration files, by name.
+// settings maps the names of PostgreSQL configuration parameters to their values.
 type settings map[string]string
 
 var (
@@ -28,7 +29,7 @@ var (
 	wildcardAddress = regexp.MustCompile(`[*]|(^|[ ,])(0[.]0[.]0[.]0|::)($|[ ,])`)
 )
 
-// parse adds the settings of a file.
+// parse adds the settings from the text of a configuration file to s, and returns s.
 func (s settings) parse(text string) settings {
 	for line := range strings.Lines(text) {
 		if m := settingLine.FindStringSubmatch(line); m != nil {
@@ -38,6 +39,7 @@ func (s settings) parse(text string) settings {
 	return s
 }
 
+// format returns the settings as the text of a configuration file.
 func (s settings) format() string {
 	var b strings.Builder
 	b.WriteString("# Written by picket, which undoes every change.\n")
@@ -47,7 +49,7 @@ func (s settings) format() string {
 	return b.String()
 }
 
-// removeFrom is the text of a file without the lines that set any of these.
+// removeFrom returns the text of a configuration file without the lines that set any parameter in s.
 func (s settings) removeFrom(text string) string {
 	var b strings.Builder
 	for line := range strings.Lines(text) {
@@ -61,7 +63,8 @@ func (s settings) removeFrom(text string) string {
 	return b.String()
 }
 
-// limitDefaults are what a standby needs at least as much of as its primary, with their defaults.
+// limitDefaults lists the parameters that must be at least as high on a standby as on its primary, with their
+// default values.
 var limitDefaults = map[string]int{
 	"max_connections":           100,
 	"max_locks_per_transaction": 64,
@@ -71,16 +74,18 @@ var limitDefaults = map[string]int{
 	"max_worker_processes":      8,
 }
 
-// inheritedSettings are what a standby takes from its primary where its own files say nothing.
+// inheritedSettings lists the parameters that a standby copies from its primary unless its own files set them.
 var inheritedSettings = []string{"shared_preload_libraries", "track_commit_timestamp", "wal_level"}
 
+// parseInt parses a decimal number. It returns 0 if s is not a number.
 func parseInt(s string) int64 {
 	n, _ := strconv.ParseInt(s, 10, 64)
 	return n
 }
 
-// requiredSettings is what picket sets whatever the role. own is what the node's files say, primary and control are what the
-// primary and the data ask for, disk is the size of the file system.
+// requiredSettings returns the settings that picket enforces on both primaries and standbys. own holds the
+// settings from the node's own files. primary and control hold the values that the primary and pg_control
+// require. diskSize is the size of the file system in bytes.
 func requiredSettings(own, primary, control settings, maxLoss, diskSize int64) settings {
 	s := settings{
 		"fsync":                       "on",
@@ -125,12 +130,13 @@ func requiredSettings(own, primary, control settings, maxLoss, diskSize int64) s
 		s["max_slot_wal_keep_size"] = fmt.Sprintf("%dMB", min(max(diskSize/10>>20, 256), 1<<20))
 	}
 	if own["wal_keep_size"] == "" {
-		s["wal_keep_size"] = "128MB" // pg_rewind reads the old primary's WAL from before the takeover
+		s["wal_keep_size"] = "128MB" // pg_rewind reads the old primary's WAL from before the failover.
 	}
 	return s
 }
 
-// formatStandbyNames is the synchronous_standby_names by which a commit waits for all of these.
+// formatStandbyNames returns the value of synchronous_standby_names that makes a commit wait for all the given
+// nodes.
 func formatStandbyNames(nodes []ids.Node) string {
 	if len(nodes) == 0 {
 		return ""
@@ -142,7 +148,8 @@ func formatStandbyNames(nodes []ids.Node) string {
 	return fmt.Sprintf("FIRST %d (%s)", len(nodes), strings.Join(quoted, ", "))
 }
 
-// parseStandbyNames undoes formatStandbyNames. What somebody else has written waits for nobody in particular.
+// parseStandbyNames is the inverse of formatStandbyNames. It returns nil for a value in any other form, because
+// such a value does not guarantee that commits wait for any particular node.
 func parseStandbyNames(setting string) (nodes []ids.Node) {
 	for i, part := range strings.Split(setting, `"`) {
 		if i%2 == 1 {
@@ -157,7 +164,8 @@ func parseStandbyNames(setting string) (nodes []ids.Node) {
 
 var invalidSlotChars = regexp.MustCompile(`[^a-z0-9]`)
 
-// slotName names that of a node. Slots have fewer characters than nodes.
+// slotName returns the name of a node's replication slot. Slot names allow fewer characters than node names, so
+// a name that must be altered gets a checksum to keep it unique.
 func slotName(n ids.Node) string {
 	plain := invalidSlotChars.ReplaceAllString(string(n), "_")
 	if plain == string(n) && len(plain) <= 40 {
@@ -170,13 +178,14 @@ func otherNodes(v resources.View) []resources.Peer {
 	return slices.DeleteFunc(slices.Clone(v.Nodes), func(p resources.Peer) bool { return p.Name == v.Self })
 }
 
-// The ends of the lines of pg_hba.conf and pg_ident.conf that picket has written.
+// The comments that mark the lines that picket has written to pg_hba.conf and pg_ident.conf.
 const (
 	ownRuleMarker    = " # picket"
 	copiedRuleMarker = " # picket: as on the primary"
 )
 
-// ownAccessRules is picket's own lines of each file of rules.
+// ownAccessRules returns the rules that picket itself needs in pg_hba.conf and pg_ident.conf, keyed by file
+// name.
 func ownAccessRules(v resources.View) map[string][]string {
 	hba := []string{"local all " + localRole + " peer map=picket"}
 	for _, p := range otherNodes(v) {
@@ -189,11 +198,13 @@ func ownAccessRules(v resources.View) map[string][]string {
 
 var (
 	ruleLine = regexp.MustCompile(`^(?:[^"#]|"[^"]*")*`)
-	// fileReference finds a rule that names a file, which another node may lack: it would not start then.
+	// fileReference matches a rule that refers to another file. Such a rule is not copied, because a server
+	// that lacks the file would not start.
 	fileReference = regexp.MustCompile(`^include|[ ,]@`)
 )
 
-// parseRules are the clients' lines of such a file, without comments.
+// parseRules returns the rules in the text of pg_hba.conf or pg_ident.conf, without comments. It omits picket's
+// own rules and those that refer to other files.
 func parseRules(text string) (list []string) {
 	for line := range strings.Lines(strings.NewReplacer("\\\r\n", "", "\\\n", "").Replace(text)) {
 		rule := strings.Join(strings.Fields(ruleLine.FindString(line)), " ")
@@ -204,8 +215,9 @@ func parseRules(text string) (list []string) {
 	return list
 }
 
-// mergeRules is such a file with picket's lines first, and last those of the primary that it lacks. With no word of a
-// primary, those stay that it has.
+// mergeRules returns the text of pg_hba.conf or pg_ident.conf with picket's own rules at the beginning, and
+// with the primary's rules that the file lacks at the end. If primary is nil, the rules that were copied
+// earlier are kept.
 func mergeRules(text string, own, primary []string) string {
 	var head, body, tail strings.Builder
 	for _, rule := range own {

@@ -20,22 +20,23 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// Database is this node's copy.
+// Database is this node's replica of a PostgreSQL cluster. It implements resources.Replica.
 type Database struct {
 	diskState
 	cluster     resources.Cluster
 	conn        *pgconn.PgConn
-	reloaded    bool      // the server was told of the files as they are
-	lastProbeAt time.Time // when the monitor last made a connection
-	warnings    string    // what was last said of a copy that works
+	reloaded    bool      // the server has been told to reload its files at least once
+	lastProbeAt time.Time // when Monitor last opened a new connection
+	warnings    string    // the last result of replicaWarnings
 
-	// Of a primary.
+	// The following fields are used on a primary.
 	trackers            map[ids.Node]*standbyTracker
 	primarySnapshot     atomic.Pointer[primarySnapshot]
 	promotionCheckpoint *task[int64] // the first checkpoint after a promotion
-	monitorFailed       bool         // the newest monitor has failed
+	monitorFailed       bool         // the latest health check failed
 
-	// Of a standby. following is the site at the last check, for Answer.
+	// The following fields are used on a standby. standbySnapshot is a copy of the diskState at the last Tend,
+	// for use by Answer.
 	standbySnapshot atomic.Pointer[diskState]
 	standbyState
 }
@@ -55,7 +56,7 @@ func failedStatus(err error) resources.ReplicaStatus {
 	return resources.ReplicaStatus{Is: state.CopyFailed, Why: err.Error()}
 }
 
-// Tend keeps the set on the primary, and a standby elsewhere.
+// Tend maintains the in-sync set on the primary, and keeps a standby running on the other nodes.
 func (d *Database) Tend(ctx context.Context, v resources.View) resources.ReplicaStatus {
 	if c, working := d.pollResync(v); working {
 		return c
@@ -97,11 +98,13 @@ func (d *Database) Tend(ctx context.Context, v resources.View) resources.Replica
 	return c
 }
 
-// reportInitialData says what this node has before the first grant. No two nodes claim the same: only a primary knows that a standby
-// has all.
+// reportInitialData reports which data this node has before the first grant. The origin includes the node's
+// name, so no two nodes report the same origin: only a primary can know that a standby has all its data. If no
+// node has data, the group's first node offers an empty cluster.
 func (d *Database) reportInitialData(ctx context.Context, v resources.View) resources.ReplicaStatus {
 	if !d.node.Shadow {
-		if err := os.Remove(d.recordFile()); err != nil && !errors.Is(err, fs.ErrNotExist) { // of an earlier resource
+		// A record would belong to an earlier resource.
+		if err := os.Remove(d.recordFile()); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return failedStatus(err)
 		}
 	}
@@ -125,17 +128,18 @@ func (d *Database) reportInitialData(ctx context.Context, v resources.View) reso
 	return c
 }
 
-// needsTakeover reports whether this node's data was chosen as it is, by the first grant or by an operator, and no Start has
-// taken it over yet.
+// needsTakeover reports whether this node's data was chosen as it is, by the first grant or by an operator, and
+// Start has not taken it over yet.
 func (d *Database) needsTakeover(v resources.View) bool {
 	return v.Node(v.Self).Complete && d.control.system != "" && !exists(filepath.Join(d.configDir, unfinishedFile)) &&
 		!slices.ContainsFunc(otherNodes(v), func(p resources.Peer) bool { return p.Complete }) &&
 		(d.rec.System == "" || d.dataLossReason() != "" && v.Accepted > d.rec.Accepted)
 }
 
-// recordCheckpoint remembers the newest checkpoint, by which an older copy of the same database is told from this one.
+// recordCheckpoint saves the position of the latest checkpoint in the record, so that an older copy of the same
+// database can be recognized if it replaces this one.
 func (d *Database) recordCheckpoint(ctx context.Context, v resources.View) error {
-	if exists(filepath.Join(d.dataDir, "backup_label")) { // its first start goes back to an earlier one
+	if exists(filepath.Join(d.dataDir, "backup_label")) { // The first start from a backup returns to an earlier checkpoint.
 		return nil
 	}
 	if d.control.checkpoint != d.rec.Checkpoint {
@@ -146,7 +150,7 @@ func (d *Database) recordCheckpoint(ctx context.Context, v resources.View) error
 		if err != nil {
 			return err
 		}
-		if err := errors.Join(f.Sync(), f.Close()); err != nil { // the record must never be ahead
+		if err := errors.Join(f.Sync(), f.Close()); err != nil { // The record must never be ahead of pg_control on disk.
 			return err
 		}
 	}
@@ -166,12 +170,13 @@ const (
 	serverResponsive
 )
 
-// serverStatus is how the server is.
+// serverStatus is the status of the local server at one poll.
 type serverStatus struct {
 	server  serverState
 	primary bool
-	// Of a standby: it has replayed all that it has; it gets WAL; it has slots from its time as a primary; somebody
-	// has paused its replay.
+	// The following fields describe a standby. drained is set if it has replayed all the WAL that it has, and
+	// streaming if it is receiving WAL. hasSlots is set if it has replication slots left from its time as a
+	// primary, and paused if someone has paused its replay. received and replayed are WAL positions.
 	drained, streaming, hasSlots, paused bool
 	received, replayed                   int64
 }
@@ -179,6 +184,8 @@ type serverStatus struct {
 func (st serverStatus) isRunning() bool    { return st.server != serverDown }
 func (st serverStatus) isResponsive() bool { return st.server == serverResponsive }
 
+// queryStatus queries the server for its status. If the query fails, it derives what it can from the process
+// table and the files.
 func (d *Database) queryStatus(ctx context.Context) serverStatus {
 	r, err := d.query(ctx, `select pg_is_in_recovery(), pg_last_wal_receive_lsn() - '0/0', pg_last_wal_replay_lsn() - '0/0',
 		exists (select from pg_stat_activity where backend_type = 'startup'
@@ -201,12 +208,12 @@ func (d *Database) queryStatus(ctx context.Context) serverStatus {
 	}
 }
 
-// configure writes the files of a role, and has a running server read them.
+// configure writes the configuration files for a role, and makes a running server reload them.
 func (d *Database) configure(v resources.View, r roleConfig) error {
 	changed, err := d.writeConfig(v, r)
 	if changed || !d.reloaded {
 		if pid := postmasterPID(d.processes()); pid != 0 {
-			_ = unix.Kill(pid, unix.SIGHUP) // one that has just ended reads them at its start
+			_ = unix.Kill(pid, unix.SIGHUP) // A server that has just exited reads the files when it next starts.
 		}
 		d.reloaded = true
 	}
@@ -216,7 +223,7 @@ func (d *Database) configure(v resources.View, r roleConfig) error {
 	return nil
 }
 
-// Halt stops the standby. A database that is not picket's runs on.
+// Halt stops the standby. It leaves a database running that picket has not taken over.
 func (d *Database) Halt(ctx context.Context) error {
 	_ = d.Close()
 	unknown := errors.Is(d.load(ctx), errRecordUnreadable)
@@ -226,7 +233,7 @@ func (d *Database) Halt(ctx context.Context) error {
 	return d.stopServer(ctx)
 }
 
-// Close ends what goes on in the background. The server runs on.
+// Close stops all background work and closes the connection. The server keeps running.
 func (d *Database) Close() error {
 	d.resetPrimaryState()
 	d.infoTask.stop()
@@ -239,7 +246,7 @@ func (d *Database) Close() error {
 	return nil
 }
 
-// task is work in the background.
+// task is a function that runs in the background. value and err are valid once isDone reports true.
 type task[T any] struct {
 	cancel context.CancelFunc
 	done   chan struct{}
@@ -247,7 +254,7 @@ type task[T any] struct {
 	err    error
 }
 
-// startTask does work, and then has the copy tended.
+// startTask runs work in a new goroutine, and triggers Tend when it returns.
 func startTask[T any](c resources.Cluster, work func(context.Context) (T, error)) *task[T] {
 	ctx, cancel := context.WithCancel(context.Background())
 	t := &task[T]{cancel: cancel, done: make(chan struct{})}
@@ -269,7 +276,7 @@ func (t *task[T]) isDone() bool {
 	}
 }
 
-// stop cancels a task, if there is one, and gives it a moment to end its programs.
+// stop cancels the task and waits briefly for its programs to exit. It does nothing if t is nil.
 func (t *task[T]) stop() {
 	if t != nil {
 		t.cancel()

@@ -9,7 +9,8 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// Examine says what is missing on this node, or else what the takeover of its running database costs.
+// Examine reports what is missing on this node. If nothing is missing, it warns of the effects of taking over a
+// database that is already running.
 func (d *Database) Examine(ctx context.Context) *resources.Obstacle {
 	if !exists(d.programPath("postgres")) || !exists(ctlCluster) {
 		text := fmt.Sprintf("PostgreSQL %d is not installed in the Debian layout: run 'apt install postgresql-%[1]d'", d.Version)
@@ -32,6 +33,7 @@ func (d *Database) Examine(ctx context.Context) *resources.Obstacle {
 	return &resources.Obstacle{Text: strings.Join(notes, "; "), Works: true}
 }
 
+// takeoverNotes lists the effects that taking over the running primary would have.
 func (d *Database) takeoverNotes(ctx context.Context) (notes []string, err error) {
 	restart, err := d.settingsNeedingRestart(ctx)
 	if err != nil {
@@ -59,7 +61,8 @@ func (d *Database) takeoverNotes(ctx context.Context) (notes []string, err error
 	return notes, nil
 }
 
-// settingsNeedingRestart names the settings of the running server that do not allow replication.
+// settingsNeedingRestart returns a comma-separated list of the running server's settings that prevent
+// replication, or "" if there are none.
 func (s *diskState) settingsNeedingRestart(ctx context.Context) (string, error) {
 	r, err := s.psql(ctx, `select string_agg(name, ', ' order by name) from pg_settings where case
 		when name = 'listen_addresses' then setting !~ '`+wildcardAddress.String()+`'

@@ -26,16 +26,17 @@ import (
 	"github.com/picket-ha/picket/resources/kind"
 )
 
-// What picket keeps below /etc/postgresql/VERSION/NAME.
+// The files that picket keeps under /etc/postgresql/VERSION/NAME.
 const (
 	confFile     = "conf.d/zz-picket.conf"
 	passwordFile = "picket.pgpass"
-	// unfinishedFile is there while the data directory is no database. No server starts with its setting.
+	// unfinishedFile exists while the data directory is being replaced and is not a valid database. It sets an
+	// unknown parameter, which keeps the server from starting.
 	unfinishedFile = "conf.d/zz-picket-unfinished.conf"
 	unfinishedText = "picket_has_not_finished_this_copy = on\n"
 )
 
-// instanceConfig is what never changes of a resource.
+// instanceConfig holds the immutable configuration of a resource.
 type instanceConfig struct {
 	options
 	id        ids.Resource
@@ -50,37 +51,45 @@ func newInstanceConfig(c state.ResourceConfig, on kind.Node) (instanceConfig, er
 	return p, err
 }
 
-// Describe names the resource for people.
+// Describe returns a description of the resource for use in messages.
 func (p instanceConfig) Describe() string { return fmt.Sprintf("PostgreSQL %d/%s", p.Version, p.Name) }
 
 func (p instanceConfig) programPath(name string) string {
 	return fmt.Sprintf("/usr/lib/postgresql/%d/bin/%s", p.Version, name)
 }
 
-// diskState is what the files say at one time. Work in the background has a copy of its own.
+// diskState is a snapshot of the instance's configuration files, control data and replica record. Background
+// tasks work on their own copy.
 type diskState struct {
 	instanceConfig
-	localSettings settings // of the node's files, without picket's
-	dataDir       string   // the data directory; "" if the node has no such cluster
+	localSettings settings // from the node's files, excluding confFile
+	dataDir       string   // "" if the node has no such PostgreSQL cluster
 	control       controlData
 	rec           replicaRecord
 }
 
-// replicaRecord is what a node remembers of its copy outside of the data directory, which somebody may empty or swap.
+// replicaRecord is what a node persists about its replica. It is stored outside the data directory, which
+// someone may empty or replace.
 type replicaRecord struct {
-	// System is the identifier of the database; "" until picket has taken this node's over, or made a copy.
-	System     string `json:"system"`
-	Checkpoint int64  `json:"checkpoint"`
-	Accepted   uint64 `json:"accepted"`
-	// Epoch is that of the primary that it has followed last, or has been. Made says which epoch began a timeline.
-	Epoch ids.Epoch           `json:"epoch"`
-	Made  map[int64]ids.Epoch `json:"made"`
-	// Promoted says that the server may be a primary, or about to become one.
+	// System is the database system identifier. It is "" until picket has taken over this node's database or
+	// initialized a replica.
+	System string `json:"system"`
+	// Checkpoint is the latest checkpoint position seen in pg_control.
+	Checkpoint int64 `json:"checkpoint"`
+	// Accepted is the last value of resources.View.Accepted that this node has processed.
+	Accepted uint64 `json:"accepted"`
+	// Epoch is the epoch of the primary that this replica last followed, or in which it was the primary itself.
+	Epoch ids.Epoch `json:"epoch"`
+	// Made maps each timeline to the epoch that created it.
+	Made map[int64]ids.Epoch `json:"made"`
+	// Promoted is set if the server may be a primary, or may be about to become one.
 	Promoted bool `json:"promoted"`
-	// HandingOver says that a demotion has begun that must end with handOver.
-	HandingOver bool     `json:"handing_over,omitempty"`
-	Settings    settings `json:"settings"`
-	// WAL is where pg_wal leads, if it is a link: a copy in place removes that.
+	// HandingOver is set once a demotion has begun that must end with handOver.
+	HandingOver bool `json:"handing_over,omitempty"`
+	// Settings holds the primary's values of limitDefaults and inheritedSettings.
+	Settings settings `json:"settings"`
+	// WAL is the target of pg_wal if that is a symbolic link. It is saved because an in-place reinitialization
+	// deletes the link.
 	WAL string `json:"wal,omitempty"`
 }
 
@@ -93,7 +102,8 @@ func decodeJSON[T any](b []byte) (v T, err error) {
 	return v, err
 }
 
-// updateRecord changes the record, and returns when that is on disk.
+// updateRecord applies change to the record, and returns once the result is on disk. On an error, the record in
+// memory is unchanged.
 func (s *diskState) updateRecord(change func(*replicaRecord)) error {
 	r := s.rec
 	r.Made = maps.Clone(r.Made)
@@ -110,10 +120,12 @@ func (s *diskState) updateRecord(change func(*replicaRecord)) error {
 	return err
 }
 
-// errRecordUnreadable says that the record is there but cannot be read, so that it is unknown whether the server is picket's.
+// errRecordUnreadable means that the record exists but cannot be read, so it is unknown whether picket manages
+// the server.
 var errRecordUnreadable = errors.New("cannot be read")
 
-// load reads the files. Most belong to the user postgres, so no link out of their directory is followed.
+// load reads the record, the configuration files and the control data. Most of these files belong to the user
+// postgres, so load follows no symbolic link that leads out of their directory.
 func (s *diskState) load(ctx context.Context) error {
 	b, err := os.ReadFile(s.recordFile())
 	if s.rec = (replicaRecord{}); err == nil {
@@ -151,7 +163,8 @@ func (s *diskState) load(ctx context.Context) error {
 	return s.readControl(ctx)
 }
 
-// readFileIn reads a file below a directory; "" if it is not there.
+// readFileIn returns the contents of a file under dir, or "" if the file does not exist. It follows no symbolic
+// link that leads out of dir.
 func readFileIn(dir, name string) (string, error) {
 	f, err := os.OpenInRoot(dir, name)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -165,7 +178,7 @@ func readFileIn(dir, name string) (string, error) {
 	return string(b), err
 }
 
-// chownToPostgres makes a file that of the user postgres.
+// chownToPostgres makes the user postgres the owner of a file.
 func chownToPostgres(path string) error {
 	u, err := user.Lookup("postgres")
 	if err != nil {
@@ -174,7 +187,8 @@ func chownToPostgres(path string) error {
 	return os.Lchown(path, int(parseInt(u.Uid)), int(parseInt(u.Gid)))
 }
 
-// writeFileIn gives a file that text, on disk and whole or not at all, and reports whether it had another.
+// writeFileIn atomically and durably replaces a file under dir with one that the user postgres owns, unless the
+// file already has the given text. It reports whether the file needed to change.
 func writeFileIn(dir, name, text string, mode os.FileMode) (bool, error) {
 	path := filepath.Join(dir, name)
 	if old, err := readFileIn(dir, name); err != nil || old == text && exists(path) {
@@ -194,7 +208,7 @@ func writeFileIn(dir, name, text string, mode os.FileMode) (bool, error) {
 	return true, err
 }
 
-// controlData is what pg_controldata says.
+// controlData holds the output of pg_controldata.
 type controlData struct {
 	raw                           []byte
 	system, state                 string
@@ -204,10 +218,11 @@ type controlData struct {
 	limits                        settings
 }
 
-// firstUserOID is the lowest number of what initdb has not made.
+// firstUserOID is the lowest object identifier that initdb does not assign.
 const firstUserOID = 16384
 
-// readControl asks pg_controldata where the file has changed. The server may be writing it.
+// readControl runs pg_controldata if pg_control has changed. It retries after a warning, because the server may
+// have been writing the file.
 func (s *diskState) readControl(ctx context.Context) error {
 	for try := 1; ; try++ {
 		raw, err := readFileIn(s.dataDir, "global/pg_control")
@@ -261,11 +276,12 @@ func parseControl(out string) controlData {
 
 func parseLSN(s string) int64 {
 	var high, low int64
-	_, _ = fmt.Sscanf(s, "%X/%X", &high, &low) // what is none is 0
+	_, _ = fmt.Sscanf(s, "%X/%X", &high, &low) // An invalid position yields 0.
 	return high<<32 | low
 }
 
-// isEmpty reports whether there is nothing but what initdb makes: no database, table or other relation.
+// isEmpty reports whether the data directory contains at most what initdb creates, with no further database,
+// table or other relation.
 func (s *diskState) isEmpty() bool {
 	if s.control.system == "" {
 		list, _ := os.ReadDir(s.dataDir)
@@ -282,10 +298,11 @@ func (s *diskState) isEmpty() bool {
 	return true
 }
 
-// isManaged reports whether the data directory has the database that picket has left there.
+// isManaged reports whether the data directory contains the database that picket has recorded for it.
 func (s *diskState) isManaged() bool { return s.rec.System != "" && s.rec.System == s.control.system }
 
-// dataLossReason says why the data directory is not the copy that picket has left there; "" if it is.
+// dataLossReason explains why the data directory does not contain the replica that picket last recorded. It
+// returns "" if it does.
 func (s *diskState) dataLossReason() string {
 	switch {
 	case exists(filepath.Join(s.configDir, unfinishedFile)):
@@ -300,7 +317,8 @@ func (s *diskState) dataLossReason() string {
 	return ""
 }
 
-// readTimelineHistory is the newest that the data directory knows of, and ends are where its ancestors were left.
+// readTimelineHistory returns the newest timeline that the data directory has a history file for, and the
+// position at which each of its ancestors ended.
 func (s *diskState) readTimelineHistory() (newest int64, ends map[int64]int64) {
 	newest, ends = 1, map[int64]int64{}
 	list, _ := fs.Glob(os.DirFS(s.dataDir), "pg_wal/????????.history")
@@ -318,8 +336,8 @@ func (s *diskState) readTimelineHistory() (newest int64, ends map[int64]int64) {
 	return newest, ends
 }
 
-// timelineAt returns the timeline of the WAL before a position, given the result of site.readTimelineHistory. pg_control would not do,
-// because a standby updates it only at restartpoints.
+// timelineAt returns the timeline of the WAL just before a position, given the results of readTimelineHistory.
+// pg_control is not suitable for this, because a standby updates it only at restartpoints.
 func timelineAt(position, newest int64, ends map[int64]int64) int64 {
 	for timeline, end := range ends {
 		if position <= end {
@@ -329,7 +347,8 @@ func timelineAt(position, newest int64, ends map[int64]int64) int64 {
 	return newest
 }
 
-// diskSpace is the size of the file system of a directory, and how much of it is free.
+// diskSpace returns the total and free bytes of the file system that contains dir, or zeros if they are
+// unknown.
 func diskSpace(dir string) (size, free int64) {
 	var st unix.Statfs_t
 	if unix.Statfs(dir, &st) != nil {
@@ -338,15 +357,16 @@ func diskSpace(dir string) (size, free int64) {
 	return int64(st.Blocks) * int64(st.Bsize), int64(st.Bavail) * int64(st.Bsize)
 }
 
-// roleConfig is what differs between a primary and a standby.
+// roleConfig holds the configuration that differs between a primary and a standby.
 type roleConfig struct {
 	syncStandbys []ids.Node
+	// upstream is the value of primary_conninfo.
 	upstream     string
-	primaryRules map[string][]string // the rules of the primary, by file; nil: as they are
+	primaryRules map[string][]string // by file name; nil keeps the rules copied earlier
 }
 
-// writeConfig brings the files of the server into that role, and reports whether any has changed. It takes out of
-// postgresql.auto.conf what would override picket.
+// writeConfig writes the server's configuration files for a role, and reports whether any of them changed. It
+// removes the settings from postgresql.auto.conf that would override picket's.
 func (s *diskState) writeConfig(v resources.View, r roleConfig) (changed bool, err error) {
 	size, _ := diskSpace(s.dataDir)
 	set := requiredSettings(s.localSettings, s.rec.Settings, s.control.limits, s.MaxLoss, size)
@@ -371,7 +391,7 @@ func (s *diskState) writeConfig(v resources.View, r roleConfig) (changed bool, e
 	return changed, err
 }
 
-// markStandby has every later start of the server be that of a standby.
+// markStandby creates standby.signal, so that the server starts as a standby from now on.
 func (s *diskState) markStandby() error {
 	_, err := writeFileIn(s.dataDir, "standby.signal", "", 0o600)
 	return err

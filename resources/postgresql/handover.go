@@ -14,22 +14,23 @@ import (
 // switchover must lose nothing. So the demotion of a running primary removes from the set every standby that has not received
 // all of its WAL.
 
-// requestReceived asks a standby up to which position it has WAL on disk.
+// requestReceived asks a standby for the position up to which it has WAL on disk.
 const requestReceived = "received"
 
-// walRequestsFormat is the log format from which all nodes answer requestReceived and requestWALDigest.
+// walRequestsFormat is the first log format in which all nodes answer requestReceived and requestWALDigest.
 const walRequestsFormat = 9
 
-// needsHandover reports whether the demotion that is about to begin is that of an asynchronous primary in working order.
-// After a failed monitor it is the beginning of a failover, which needs the standbys as they are.
+// needsHandover reports whether the server that is about to be demoted is a healthy asynchronous primary. After
+// a failed health check, the demotion is the beginning of a failover, which needs the standbys to stay in the
+// in-sync set.
 func (d *Database) needsHandover(v resources.View) bool {
 	return d.MaxLoss > 0 && !d.monitorFailed && v.Format >= walRequestsFormat && v.Owner == v.Self && d.rec.Epoch == v.Epoch &&
 		(d.rec.HandingOver || d.rec.Promoted && d.isRunningPrimary())
 }
 
-// handOver removes the standbys that lack WAL from the in-sync set, after the server has stopped. It cannot fail: the cluster
-// does not release the group until a removal that was asked for has been committed. It uses at most half of the remaining
-// time, because a stop that is late gets the node fenced.
+// handOver removes the standbys that lack WAL from the in-sync set, after the server has stopped. It cannot
+// fail, because the cluster does not release the group until a requested removal has been committed. It uses at
+// most half of the remaining time, because a late stop gets the node fenced.
 func (d *Database) handOver(ctx context.Context, v resources.View) {
 	limit := 2 * queryTimeout
 	if end, ok := ctx.Deadline(); ok {
@@ -45,7 +46,7 @@ func (d *Database) handOver(ctx context.Context, v resources.View) {
 			answer := make(chan int64, 1)
 			answers[p.Name] = answer
 			go func() {
-				out, _ := d.cluster.Ask(ctx, p.Name, requestReceived) // No answer counts as position zero.
+				out, _ := d.cluster.Ask(ctx, p.Name, requestReceived) // A missing response counts as position zero.
 				answer <- parseInt(out)
 			}()
 		}
@@ -60,7 +61,7 @@ func (d *Database) handOver(ctx context.Context, v resources.View) {
 	}
 }
 
-// answerReceived tells the owner how much of its WAL this standby has.
+// answerReceived handles requestReceived from the owner.
 func (d *Database) answerReceived(ctx context.Context, from ids.Node, v resources.View) (string, error) {
 	s := d.standbySnapshot.Load()
 	if s == nil || from != v.Owner || s.rec.Epoch != v.Epoch {

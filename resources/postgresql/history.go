@@ -16,12 +16,13 @@ import (
 // attaches, the last WAL that it has replayed is compared with the primary's. Every record contains a CRC and the position of
 // its predecessor, so equal bytes there show an equal history.
 
-// requestWALDigest asks the primary for the result of walDigest. Its argument is a position.
+// requestWALDigest asks the primary for the result of walDigest. Its argument is a WAL position.
 const requestWALDigest = "wal-digest"
 
-// digestQuery hashes up to 8 kB of WAL before a position, in the file of the newest timeline that has it. A segment that
-// ends at the position may end in padding that a standby has not received, so of that one the page header and the first two
-// record headers are hashed. A primary that has not reached the position gives a result that equals no hash.
+// digestQuery hashes up to 8 kB of WAL before a position, using the file of the newest timeline that contains
+// it. A segment that ends at the position may end in padding that a standby has not received, so for such a
+// segment the query hashes the page header and the first two record headers instead. On a primary that has not
+// reached the position, the result equals no hash.
 const digestQuery = `select case when (case when pg_is_in_recovery() then false else pg_current_wal_flush_lsn() - '0/0' < %[1]d end)
 		then 'not written yet' else encode(sha256(pg_read_binary_file('pg_wal/' || name,
 		case when last = size - 1 then 0 else greatest(0, last - 8191) end,
@@ -31,7 +32,8 @@ const digestQuery = `select case when (case when pg_is_in_recovery() then false 
 	lateral (select max(name collate "C") as name from pg_ls_waldir() w where length(w.name) = 24 and lower(right(w.name, 16)) =
 		lpad(to_hex(segment / (4294967296 / p.size)), 8, '0') || lpad(to_hex(segment %% (4294967296 / p.size)), 8, '0')) f`
 
-// walDigest returns a hash of the server's WAL just before a position, or an empty string if it has no file for that.
+// walDigest returns a hash of the server's WAL just before a position, or "" if the server no longer has that
+// WAL file.
 func (s *diskState) walDigest(ctx context.Context, position int64) (string, error) {
 	c, err := s.connect(ctx)
 	if err != nil {
@@ -45,7 +47,8 @@ func (s *diskState) walDigest(ctx context.Context, position int64) (string, erro
 	return rows[0][0], nil
 }
 
-// historyCheck is the comparison of a standby's WAL before a position with that of the primary of an epoch.
+// historyCheck is a background comparison of the standby's WAL before position with that of the primary of
+// epoch. Its result is true if they differ.
 type historyCheck struct {
 	*task[bool]
 	epoch    ids.Epoch

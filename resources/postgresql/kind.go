@@ -1,5 +1,6 @@
-// Package postgresql keeps a cluster of Debian's PostgreSQL on each node of a group: the primary on the owner, standbys
-// that stream from it on the others. DESIGN.md says why no acknowledged write is lost, and has the traps.
+// Package postgresql implements the postgresql resource type for Debian's PostgreSQL packages. It runs the
+// primary on the group's owner, and streaming standbys on the group's other nodes. DESIGN.md explains why no
+// acknowledged write is lost.
 package postgresql
 
 import (
@@ -19,19 +20,20 @@ import (
 
 const (
 	kindName = "postgresql"
-	// minVersion is the first version that takes another primary without a restart, and can bound a slot.
+	// minVersion is the first PostgreSQL version in which a standby can change its primary without a restart,
+	// and in which the WAL that a slot retains can be limited.
 	minVersion      = 13
 	defaultInterval = 500 * time.Millisecond
 )
 
-// options are what the log keeps of an entry.
+// options holds the settings from the cluster configuration, as stored in the Raft log.
 type options struct {
 	Version int    `json:"version"`
 	Name    string `json:"name"`
 	MaxLoss int64  `json:"max_loss,omitempty"`
 }
 
-// Kind is a cluster of PostgreSQL with a copy on each node.
+// Kind describes the postgresql resource type.
 var Kind = kind.Kind{
 	Name:     kindName,
 	Keys:     []string{"max_loss"},
@@ -51,6 +53,7 @@ var (
 	byteCount   = regexp.MustCompile(`^([0-9]{1,9}) ?(?:([kKMG])i?)?B?$`)
 )
 
+// readEntry implements kind.Kind.Read.
 func readEntry(e *clusterfile.Entry, res *state.ResourceConfig) {
 	const example = "the version and cluster name as shown by pg_lsclusters, such as 15/main"
 	var o options
@@ -84,7 +87,7 @@ func readEntry(e *clusterfile.Entry, res *state.ResourceConfig) {
 	}
 }
 
-// maxLossCaveat is what max_loss lets a standby lack.
+// maxLossCaveat describes what an in-sync standby may lack because of max_loss.
 func maxLossCaveat(c state.ResourceConfig) string {
 	var o options
 	if c.Other.DecodeOptions(&o) != nil || o.MaxLoss == 0 {
@@ -93,7 +96,7 @@ func maxLossCaveat(c state.ResourceConfig) string {
 	return "except for up to " + state.FormatBytes(o.MaxLoss) + " (max_loss)"
 }
 
-// parseBytes reads a size as PostgreSQL does, with 1024 bytes to a kB; -1 for what is none.
+// parseBytes parses a size as PostgreSQL does, with 1024 bytes per kB. It returns -1 if s is invalid.
 func parseBytes(s string) int64 {
 	m := byteCount.FindStringSubmatch(s)
 	if m == nil {
@@ -103,7 +106,8 @@ func parseBytes(s string) int64 {
 	return n << map[string]int{"K": 10, "M": 20, "G": 30}[strings.ToUpper(m[2])]
 }
 
-// Unit is the unit of systemd that runs the same cluster as a resource of this kind; "" for another kind.
+// Unit returns the name of the systemd unit that would run the same PostgreSQL cluster as c, or "" if c is of
+// another kind.
 func Unit(c state.ResourceConfig) string {
 	var o options
 	if c.Kind() != kindName || c.Other.DecodeOptions(&o) != nil {
@@ -114,7 +118,7 @@ func Unit(c state.ResourceConfig) string {
 
 func (o options) unit() string { return fmt.Sprintf("postgresql@%d-%s.service", o.Version, o.Name) }
 
-// isPrimaryRunning reports whether the primary is here, with data.
+// isPrimaryRunning reports whether a primary is running on this node that picket manages or that contains data.
 func isPrimaryRunning(ctx context.Context, c state.ResourceConfig, on kind.Node) (bool, error) {
 	p, err := newInstanceConfig(c, on)
 	if err != nil {

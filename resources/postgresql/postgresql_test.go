@@ -22,6 +22,8 @@ func TestParseBytes(t *testing.T) {
 	}
 }
 
+// TestStandbyAndSlotNames checks that only picket's own form of synchronous_standby_names is recognized, and
+// that similar node names get different slots.
 func TestStandbyAndSlotNames(t *testing.T) {
 	nodes := []ids.Node{"db-1", "db.2"}
 	if got := parseStandbyNames(formatStandbyNames(nodes)); !slices.Equal(got, nodes) {
@@ -45,7 +47,7 @@ func TestReplicaWarnings(t *testing.T) {
 		size, free int64
 		want       string
 	}{
-		{"", serverStatus{}, 0, 0, ""}, // the size is not known
+		{"", serverStatus{}, 0, 0, ""}, // the size is unknown
 		{"", serverStatus{}, 1000 * gib, 2 * gib, ""},
 		{"", serverStatus{}, 1000 * gib, 900 * mib, warnDiskFull},
 		{"", serverStatus{}, 2 * gib, 150 * mib, ""},
@@ -119,6 +121,8 @@ func TestEvaluateStandby(t *testing.T) {
 	}
 }
 
+// FuzzOffer decodes arbitrary input as a primaryInfo and a replicaRecord, and checks that a standby never
+// follows a primary that lacks its writes.
 func FuzzOffer(f *testing.F) {
 	f.Add([]byte(`{"timeline":3,"ends":{"1":5,"2":9},"made":{"2":7},"settings":{"wal_level":"a'b"},"rules":{"pg_hba.conf":["x"]}}`))
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -151,6 +155,8 @@ func TestParseExitCause(t *testing.T) {
 	}
 }
 
+// TestUnreadableProcessTable checks that an unreadable process table is not mistaken for one without the
+// server.
 func TestUnreadableProcessTable(t *testing.T) {
 	root := t.TempDir()
 	if _, err := new(diskState).scanProcesses(root); err != nil {
@@ -175,7 +181,8 @@ func TestTimelineAt(t *testing.T) {
 	}
 }
 
-// The quoted options must survive the configuration file, from which a standby also reads its connection string back.
+// TestConnectionsSetTCPTimeoutOnPrimary checks that the quoted server options survive the configuration file,
+// from which a standby also reads its connection string back.
 func TestConnectionsSetTCPTimeoutOnPrimary(t *testing.T) {
 	o := &primaryInfo{host: "192.0.2.1", Port: "5432"}
 	for _, options := range []string{standbyOptions, resyncOptions} {

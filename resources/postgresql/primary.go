@@ -13,7 +13,7 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// Start promotes this node's copy, or takes it over where it is the primary.
+// Start promotes this node's replica, or adopts it if it is already the primary.
 func (d *Database) Start(ctx context.Context, epoch ids.Epoch, _ bool) error {
 	if d.node.Shadow {
 		return errors.New("picket does not promote replicas in shadow mode")
@@ -40,25 +40,28 @@ func (d *Database) Start(ctx context.Context, epoch ids.Epoch, _ bool) error {
 			return err
 		}
 	}
-	// The server has removed the file, and looks for it only when it starts.
+	// The promotion has removed standby.signal. The server reads the file only when it starts, so it can be
+	// restored now.
 	if err := d.markStandby(); err != nil {
 		return err
 	}
 	if err := d.createRoles(ctx); err != nil {
 		return fmt.Errorf("cannot create picket's database roles: %w", err)
 	}
-	// The checkpoint of a promotion is spread over minutes, and until its end a crash would cost this node a new copy.
+	// The checkpoint after a promotion is spread over minutes. A crash before it completes would force this
+	// node to be reinitialized, so request an immediate one.
 	if disk := d.diskState; d.Version < 16 && d.control.minRecoveryTimeline > d.control.timeline {
 		d.promotionCheckpoint = startTask(d.cluster, func(ctx context.Context) (int64, error) { return disk.checkpoint(ctx, "0") })
 	}
 	if err := d.updateRecord(func(r *replicaRecord) { r.Epoch, r.Promoted = epoch, true }); err != nil {
 		return err
 	}
-	d.tendPrimary(ctx, d.cluster.View()) // what is wrong the next Tend tells
+	d.tendPrimary(ctx, d.cluster.View()) // The next Tend reports any problem.
 	return nil
 }
 
-// takeOver makes the database that is here picket's. One that was a primary is not promoted: it keeps its unlogged tables.
+// takeOver puts the existing local database under picket's management. A database that was a primary is not
+// started as a standby and promoted, so it keeps the contents of its unlogged tables.
 func (d *Database) takeOver(ctx context.Context, v resources.View) error {
 	d.rec = replicaRecord{}
 	restart := !exists(filepath.Join(d.dataDir, "standby.signal")) && (d.control.state == "shut down" || d.control.state == "in production")
@@ -87,11 +90,12 @@ func (d *Database) takeOver(ctx context.Context, v resources.View) error {
 	}
 	return d.updateRecord(func(r *replicaRecord) {
 		r.System, r.Accepted = d.control.system, v.Accepted
-		if v.Version == uint64(v.Epoch) { // This grant made the first set, so no standby has followed picket yet.
+		if v.Version == uint64(v.Epoch) { // This grant created the first in-sync set, so no standby has followed picket yet.
 			return
 		}
-		// The data may come from a backup. A standby can then be further on a timeline of the same number, and PostgreSQL
-		// would let it follow. Claiming every timeline for this epoch gives all standbys a new base backup (offer.divergence).
+		// The data may come from a backup. A standby can then be further along a timeline with the same number,
+		// and PostgreSQL would let it follow. Recording this epoch for every timeline forces all standbys to
+		// take a new base backup (see primaryInfo.divergence).
 		newest, _ := d.readTimelineHistory()
 		r.Made = map[int64]ids.Epoch{}
 		for timeline := range max(newest, d.control.timeline) {
@@ -100,7 +104,7 @@ func (d *Database) takeOver(ctx context.Context, v resources.View) error {
 	})
 }
 
-// awaitStatus waits until the server is as wanted.
+// awaitStatus polls the server until wanted accepts its status. It fails if the server exits or ctx ends first.
 func (d *Database) awaitStatus(ctx context.Context, wanted func(serverStatus) bool) (st serverStatus, err error) {
 	if !pollUntil(ctx, func() bool { st = d.queryStatus(ctx); return !st.isRunning() || wanted(st) }) {
 		return st, errors.New("the server did not finish recovery in time: increase start_timeout")
@@ -111,7 +115,8 @@ func (d *Database) awaitStatus(ctx context.Context, wanted func(serverStatus) bo
 	return st, nil
 }
 
-// promote makes the standby a primary whose first commit already waits for all other nodes of the set.
+// promote turns the standby into a primary. With synchronous replication, even its first commit waits for all
+// other nodes of the in-sync set.
 func (d *Database) promote(ctx context.Context, v resources.View, epoch ids.Epoch, st serverStatus) error {
 	if !v.Node(v.Self).Complete {
 		return fmt.Errorf("%s may lack acknowledged writes", v.Self)
@@ -133,9 +138,10 @@ func (d *Database) promote(ctx context.Context, v resources.View, epoch ids.Epoc
 	var err error
 	if st.isResponsive() {
 		err = d.awaitSyncStandbys(ctx, names)
-		_, _ = d.reconcileSlots(ctx, otherNodes(v)) // they hold the WAL from before the promotion; lead makes those that lack
+		// The slots retain the WAL from before the promotion. tendPrimary creates any that are missing.
+		_, _ = d.reconcileSlots(ctx, otherNodes(v))
 	} else if err = d.markStandby(); err == nil {
-		err = d.startServer(ctx) // only by its start is one that cannot be asked known to have the names
+		err = d.startServer(ctx) // Only a restart guarantees that an unresponsive server has loaded the standby names.
 	}
 	if err != nil {
 		return err
@@ -167,7 +173,8 @@ func (d *Database) promote(ctx context.Context, v resources.View, epoch ids.Epoc
 	return err
 }
 
-// awaitSyncStandbys waits until the server has read that commits are to wait for these.
+// awaitSyncStandbys waits until the server has loaded a configuration in which commits wait for exactly the
+// given nodes.
 func (d *Database) awaitSyncStandbys(ctx context.Context, names []ids.Node) error {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
@@ -181,16 +188,19 @@ func (d *Database) awaitSyncStandbys(ctx context.Context, names []ids.Node) erro
 	return nil
 }
 
-// Stop demotes: it ends a server that is a primary, or may become one. Tend starts it again as a standby. It does not
-// consult the view, which names no owner while a restarted daemon has not read the log.
+// Stop demotes the replica by stopping a server that is a primary or may become one. Tend then starts it again
+// as a standby. The decision to stop does not depend on the view, which names no owner until a restarted daemon
+// has read the log.
 func (d *Database) Stop(ctx context.Context) error { return d.demote(ctx, true) }
 
-// CleanUp is Stop, except that it leaves a database alone that picket has not taken over.
+// CleanUp is like Stop, except that on a node that does not own the group it leaves a database alone that
+// picket has not taken over.
 func (d *Database) CleanUp(ctx context.Context) error {
 	v := d.cluster.View()
 	return d.demote(ctx, v.Owner == v.Self)
 }
 
+// demote implements Stop and CleanUp. If owner is set, it also stops a database that picket has not taken over.
 func (d *Database) demote(ctx context.Context, owner bool) error {
 	if d.node.Shadow {
 		return nil
@@ -202,9 +212,9 @@ func (d *Database) demote(ctx context.Context, owner bool) error {
 	err := d.load(loading)
 	if loadFailed := err != nil; !d.rec.Promoted && !errors.Is(err, errRecordUnreadable) {
 		if !d.isManaged() && !owner && (!loadFailed || d.rec.System == "") {
-			return nil // not the group's database
+			return nil // This is not the group's database.
 		}
-		// After a failed load, the state may be out of date.
+		// A standby need not be stopped. After a failed load, however, the state may be out of date.
 		if !loadFailed && d.isManaged() && d.control.state == "in archive recovery" && !exists(filepath.Join(d.dataDir, "promote")) {
 			return nil
 		}
@@ -212,12 +222,13 @@ func (d *Database) demote(ctx context.Context, owner bool) error {
 	d.disconnect()
 	promotedExternally := !d.rec.Promoted && d.isRunningPrimary()
 	if d.isManaged() {
-		_ = d.markStandby() // picket starts none without it
+		_ = d.markStandby() // An error is harmless, because picket writes the file again before it starts a standby.
 	}
 	v := d.cluster.View()
 	handover := d.needsHandover(v)
 	if handover {
-		_ = d.updateRecord(func(r *replicaRecord) { r.HandingOver = true }) // It matters only if the daemon ends during the stop.
+		// The flag matters only if the daemon exits during the stop.
+		_ = d.updateRecord(func(r *replicaRecord) { r.HandingOver = true })
 	}
 	if err := d.stopServer(ctx); err != nil {
 		return err
@@ -225,19 +236,20 @@ func (d *Database) demote(ctx context.Context, owner bool) error {
 	if handover {
 		d.handOver(ctx, v)
 	}
-	_ = d.updateRecord(func(r *replicaRecord) { // at worst a standby is stopped once more
+	_ = d.updateRecord(func(r *replicaRecord) { // If this fails, a standby is at worst stopped once more.
 		if promotedExternally {
-			r.Epoch = 0 // nothing is known of its timeline
+			r.Epoch = 0 // Nothing is known about the timeline of that promotion.
 		}
 		r.Promoted, r.HandingOver = false, false
 	})
 	return nil
 }
 
-// probeInterval is how often the monitor makes a connection: the one that is kept outlives a postmaster that hangs.
+// probeInterval is how often the health check opens a new connection. The persistent connection keeps working
+// when the postmaster hangs.
 const probeInterval = 5 * time.Second
 
-// Monitor checks that the primary answers.
+// Monitor checks that the server responds and is a primary.
 func (d *Database) Monitor(ctx context.Context) error {
 	err := d.checkPrimary(ctx)
 	if !errors.Is(err, resources.ErrNotAsked) {
@@ -280,7 +292,8 @@ func (d *Database) checkPrimary(ctx context.Context) error {
 	return fmt.Errorf("%w: %w", resources.ErrUnsure, err)
 }
 
-// Checks gives a check the time that a busy server takes for a connection.
+// Checks implements resources.MonitorAdvisor. The timeout allows for the time that a busy server needs to
+// accept a connection.
 func (d *Database) Checks(context.Context) (every, timeout time.Duration) {
 	return defaultInterval, 2 * queryTimeout
 }

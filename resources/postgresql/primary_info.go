@@ -20,14 +20,16 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// primarySnapshot is a primary as it was at its last look, for Answer.
+// primarySnapshot is the state of the primary at its last Tend, for use by Answer.
 type primarySnapshot struct {
 	diskState
 	epoch   ids.Epoch
 	senders map[ids.Node]walSender
 }
 
-// primaryInfo is what a primary tells a standby.
+// primaryInfo is what a primary tells a standby that wants to follow it. Timeline and Ends are the results of
+// readTimelineHistory, Made and Settings are as in replicaRecord, and Rules holds the access rules by file
+// name.
 type primaryInfo struct {
 	Epoch    ids.Epoch           `json:"epoch"`
 	System   string              `json:"system"`
@@ -38,20 +40,22 @@ type primaryInfo struct {
 	Made     map[int64]ids.Epoch `json:"made"`
 	Settings settings            `json:"settings"`
 	Rules    map[string][]string `json:"rules"`
-	// Connected says that the standby which asks gets WAL.
+	// Connected is set if the requesting standby is receiving WAL.
 	Connected bool `json:"connected"`
 
-	// host is the first address at which the standby has found the primary; why says what is wrong if there is none.
+	// host is the first address at which the standby reached the primary. If it reached none, unreachableReason
+	// says why. The standby fills in both.
 	host, unreachableReason string
 }
 
-// The questions of a standby: for an offer, and for the size of the data before it is copied.
+// The requests with which a standby asks for a primaryInfo, and for the size of the data before a resync.
 const (
 	requestPrimaryInfo = "offer"
 	requestSize        = "size"
 )
 
-// Answer answers the other nodes of the group. All questions but requestReceived are for the primary on the owner.
+// Answer handles requests from the other nodes of the group. Only the primary on the owner answers them, except
+// for requestReceived, which is addressed to standbys.
 func (d *Database) Answer(ctx context.Context, from ids.Node, args []string) (string, int, error) {
 	s, v := d.primarySnapshot.Load(), d.cluster.View()
 	switch {
@@ -66,7 +70,8 @@ func (d *Database) Answer(ctx context.Context, from ids.Node, args []string) (st
 		digest, err := s.walDigest(ctx, parseInt(args[1]))
 		return digest, 0, err
 	case slices.Equal(args, []string{requestSize}):
-		// Before version 16 pg_rewind takes the timeline of the last checkpoint for the primary's.
+		// Make a checkpoint first, because before version 16 pg_rewind takes the primary's timeline from its
+		// last checkpoint.
 		size, err := s.checkpoint(ctx, "sum(pg_database_size(oid)) from pg_database")
 		return strconv.FormatInt(size, 10), 0, err
 	}
@@ -98,11 +103,12 @@ func (d *Database) Answer(ctx context.Context, from ids.Node, args []string) (st
 	return string(b), 0, err
 }
 
-// dialTimeout is how long a link may take to show that it leads to the primary. The server's own connection does not
-// heed connect_timeout, so it is given one address.
+// dialTimeout limits the test of whether a link leads to the primary. picket selects a single address because
+// the server's replication connection ignores connect_timeout.
 const dialTimeout = 700 * time.Millisecond
 
-// fetchPrimaryInfo asks the owner for its offer, and with search looks for a link over which it can be streamed from.
+// fetchPrimaryInfo requests the primaryInfo from the owner. If findAddress is set, it also searches for a link
+// over which the standby can stream.
 func fetchPrimaryInfo(ctx context.Context, c resources.Cluster, v resources.View, findAddress bool) (*primaryInfo, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*queryTimeout)
 	defer cancel()
@@ -130,12 +136,13 @@ func fetchPrimaryInfo(ctx context.Context, c resources.Cluster, v resources.View
 	return &o, nil
 }
 
+// probe opens and closes a replication connection to the primary at the given address.
 func (o *primaryInfo) probe(ctx context.Context, a netip.Addr) error {
 	conf, err := pgconn.ParseConfig(fmt.Sprintf("host=%s port=%d user=%s password=none replication=true", a, parseInt(o.Port), remoteRole))
 	if err != nil {
 		return err
 	}
-	dialErr := error(nil) // a link that has not answered is not tried again without TLS
+	dialErr := error(nil) // A link that did not respond is not tried again without TLS.
 	conf.Password, conf.DialFunc = o.Password, func(ctx context.Context, network, addr string) (c net.Conn, err error) {
 		if dialErr == nil {
 			c, dialErr = (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, network, addr)
@@ -158,7 +165,8 @@ const (
 	resyncOptions  = "-ctcp_user_timeout=60s"
 )
 
-// connString returns the connection string with which PostgreSQL's programs reach the primary. Both ends give up a dead link.
+// connString returns the connection string with which PostgreSQL's programs reach the primary. It makes both
+// ends abandon a dead link.
 func (o *primaryInfo) connString(etc, serverOptions string, more ...string) string {
 	return strings.Join(append([]string{
 		fmt.Sprintf("host=%s port=%d user=%s passfile=%s/%s", o.host, parseInt(o.Port), remoteRole, etc, passwordFile),
@@ -167,14 +175,18 @@ func (o *primaryInfo) connString(etc, serverOptions string, more ...string) stri
 	}, more...), " ")
 }
 
-// What keeps a copy from following its primary.
+// The reasons why a standby cannot follow its primary. The primary recognizes them in the standby's status (see
+// unavailableReason).
 const (
 	whyAhead    = "it has writes that the primary has not got"
 	whyDiverged = "it is on a timeline that the primary does not come from"
 )
 
-// divergence says why a copy cannot follow that has replayed a timeline up to a position; "" if it can. Two promotions take the
-// same number if the second has not heard of the first, and PostgreSQL does not tell those timelines apart.
+// divergence explains why a standby that has replayed the given timeline up to position cannot follow the
+// primary, or returns "" if it can. With whyAhead, ahead is the number of WAL bytes that the primary lacks.
+//
+// It also compares the epochs that created the timeline. Two promotions choose the same timeline number if the
+// second does not know of the first, and PostgreSQL cannot distinguish those timelines.
 func (o *primaryInfo) divergence(r replicaRecord, timeline, position int64) (why string, ahead int64) {
 	end, ancestor := o.Ends[timeline]
 	switch creator := o.Made[timeline]; {

@@ -36,8 +36,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// testPair is two real servers on one loopback, one of each address family, and what a log would say of them. The test
-// tends them itself, so that it decides what happens between two steps.
+// testPair consists of two real servers, on the IPv4 and IPv6 loopback addresses, and a fake Raft log. The test
+// calls Tend itself, so it controls what happens between two steps.
 type testPair struct {
 	*testing.T
 	a, b    *testNode
@@ -46,11 +46,12 @@ type testPair struct {
 	mu     sync.Mutex
 	view   resources.View
 	events []string
-	// failIncludes has an Include be committed, and fail. failExcludes has every Exclude fail.
+	// failIncludes makes every Include fail as if its outcome were unknown, and emits an event for the attempt.
+	// failExcludes makes every Exclude fail.
 	failIncludes, failExcludes bool
 }
 
-// testNode is a node of a pair, and its resources.Cluster.
+// testNode is a node of a testPair. It also serves as the node's resources.Cluster.
 type testNode struct {
 	resources.Cluster
 	p    *testPair
@@ -104,7 +105,8 @@ func (m *testNode) Tell(why reason.Reason) {
 	m.p.events = append(m.p.events, why.Text())
 }
 
-// sawEvent reports whether an event since the last one that was found has some words.
+// sawEvent reports whether an event contains the given text. If so, it discards that event and all earlier
+// ones.
 func (p *testPair) sawEvent(words string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -129,7 +131,8 @@ func (p *testPair) sh(script string) {
 
 func (p *testPair) ctx() context.Context { return wait.Context(p, time.Minute) }
 
-// newPair runs the test in namespaces of its own; it returns nil in the run that has only started that one.
+// newPair reruns the test in separate namespaces and sets up a pair there. It returns nil in the parent
+// process.
 func newPair(t *testing.T) *testPair {
 	programs, _ := filepath.Glob("/usr/lib/postgresql/*/bin/pg_rewind")
 	if len(programs) == 0 || os.Getuid() != 0 {
@@ -176,7 +179,7 @@ func (m *testNode) tend() resources.ReplicaStatus {
 	return c
 }
 
-// tendUntil tends those that are up.
+// tendUntil calls Tend on the nodes that are up until ok returns true.
 func (p *testPair) tendUntil(what string, ok func() bool) {
 	p.Helper()
 	wait.Until(p, 90*time.Second, what, func() bool {
@@ -190,6 +193,7 @@ func (p *testPair) tendUntil(what string, ok func() bool) {
 	})
 }
 
+// awaitInSync tends both nodes until both are in the in-sync set and the standby is streaming.
 func (p *testPair) awaitInSync() {
 	p.Helper()
 	p.tendUntil("both have all", func() bool {
@@ -210,7 +214,7 @@ func (m *testNode) sql(sql string) string {
 	return strings.Join(slices.Concat(rows...), " ")
 }
 
-// promote grants the group, and starts it.
+// promote assigns the group to the node and starts it there.
 func (m *testNode) promote() {
 	m.p.Helper()
 	m.p.mu.Lock()
@@ -226,7 +230,7 @@ func (m *testNode) promote() {
 	m.p.must(m.db.Monitor(m.p.ctx()))
 }
 
-// crash kills the server, and leaves the group without an owner.
+// crash kills the server, marks the node as down and leaves the group without an owner.
 func (m *testNode) crash() {
 	wait.Until(m.p, time.Minute, "the server ends", func() bool {
 		list := m.db.processes()
@@ -243,7 +247,8 @@ func (m *testNode) boot() { m.p.updatePeer(m.name, func(p *resources.Peer) { p.U
 
 const localCommit = "set local synchronous_commit = local; "
 
-// The life of two copies, with what a cluster of daemons cannot be made to do at a chosen moment.
+// TestPairLifecycle checks takeover, switchover, crash recovery and resynchronization, with failures at moments
+// that a cluster of real daemons cannot be made to hit.
 func TestPairLifecycle(t *testing.T) {
 	p := newPair(t)
 	if p == nil {
@@ -403,7 +408,8 @@ func TestPairLifecycle(t *testing.T) {
 	b.crash()
 }
 
-// newRunningPair returns a pair in which a is the primary, with one row in the table t, and b is in the set.
+// newRunningPair returns a pair in which a is the primary, with one row in the table t, and b is in the in-sync
+// set.
 func newRunningPair(t *testing.T, maxLoss int64) *testPair {
 	p := newPair(t)
 	if p == nil {
@@ -422,8 +428,9 @@ func newRunningPair(t *testing.T, maxLoss int64) *testPair {
 	return p
 }
 
-// A backup without standby.signal starts on its old timeline, on which the standby is further. If that standby followed
-// as it is, it would acknowledge commits that it never replays.
+// TestRestoredPrimary checks that the standby is reinitialized after the primary is restored from a backup. A
+// backup without standby.signal starts on its old timeline, on which the standby is further along. If the
+// standby followed as it is, it would acknowledge commits that it never replays.
 func TestRestoredPrimary(t *testing.T) {
 	p := newRunningPair(t, 0)
 	if p == nil {
@@ -458,7 +465,8 @@ func TestRestoredPrimary(t *testing.T) {
 	}
 }
 
-// A restored backup that was started by hand has a newer checkpoint than picket's record, and stays on the standby's timeline.
+// TestRestoredPrimaryStartedManually is like TestRestoredPrimary, but an operator has started the backup. It
+// then has a newer checkpoint than picket's record, and stays on the standby's timeline.
 func TestRestoredPrimaryStartedManually(t *testing.T) {
 	p := newRunningPair(t, 0)
 	if p == nil {
@@ -491,7 +499,8 @@ func TestRestoredPrimaryStartedManually(t *testing.T) {
 	}
 }
 
-// A restarted daemon that has read neither the log nor its record must still stop the primary.
+// TestStopWithoutLogOrRecord checks that a restarted daemon stops the primary even if it has read neither the
+// log nor its record.
 func TestStopWithoutLogOrRecord(t *testing.T) {
 	p := newRunningPair(t, 0)
 	if p == nil {
@@ -505,7 +514,8 @@ func TestStopWithoutLogOrRecord(t *testing.T) {
 	}
 }
 
-// With max_loss above 0, a standby that lacks commits when the primary stops must not be promoted.
+// TestSwitchoverLosesNothing checks that, with max_loss above 0, a standby that lacks commits when the primary
+// stops cannot be promoted.
 func TestSwitchoverLosesNothing(t *testing.T) {
 	for _, stalls := range []bool{false, true} {
 		t.Run(fmt.Sprintf("stalls=%t", stalls), func(t *testing.T) {
@@ -538,7 +548,8 @@ func TestSwitchoverLosesNothing(t *testing.T) {
 	}
 }
 
-// The stop of a primary that hangs is part of a failover, so it must leave the standby in the in-sync set.
+// TestHungAsynchronousPrimary checks that stopping a hung primary leaves the standby in the in-sync set,
+// because that stop is part of a failover.
 func TestHungAsynchronousPrimary(t *testing.T) {
 	p := newRunningPair(t, 16<<20)
 	if p == nil {
@@ -556,8 +567,8 @@ func TestHungAsynchronousPrimary(t *testing.T) {
 	}
 }
 
-// A checkpoint terminates the WAL sender of a slot that holds too much WAL, and waits for it to exit. The sender must exit
-// even if its socket is full.
+// TestCheckpointWithFrozenStandby checks that a WAL sender exits even if its socket is full. A checkpoint
+// terminates the sender of a slot that retains too much WAL, and waits for it to exit.
 func TestCheckpointWithFrozenStandby(t *testing.T) {
 	p := newRunningPair(t, 16<<20)
 	if p == nil {
@@ -580,7 +591,7 @@ func TestCheckpointWithFrozenStandby(t *testing.T) {
 	}
 }
 
-// An empty mount point must not take a complete replica out of the in-sync set.
+// TestLateMount checks that an empty mount point does not remove a replica from the in-sync set.
 func TestLateMount(t *testing.T) {
 	p := newRunningPair(t, 0)
 	if p == nil {

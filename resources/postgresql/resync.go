@@ -20,15 +20,17 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// resyncRetryDelay is the pause after a copy has failed.
+// resyncRetryDelay is the delay after a failed rewind or reinitialization.
 const resyncRetryDelay = 30 * time.Second
 
-// tendLostReplica is Tend where the data directory is not the copy that it should be.
+// tendLostReplica is the part of Tend that handles a data directory that does not contain the expected replica,
+// for the reason why. It reinitializes the replica when that is safe.
 func (d *Database) tendLostReplica(ctx context.Context, v resources.View, why string) resources.ReplicaStatus {
 	d.resetPrimaryState()
 	me := v.Node(v.Self)
 	if me.Complete && d.control.system == "" && !exists(filepath.Join(d.configDir, unfinishedFile)) {
-		// A volume that is not mounted yet looks the same. A running primary removes the node from the set anyway.
+		// A volume that is not mounted yet looks the same as lost data, so do not report a loss. A running
+		// primary removes the node from the in-sync set anyway.
 		return failedStatus(fmt.Errorf("%s; if the data directory is on a separate volume, mount that volume", why))
 	}
 	if me.Complete {
@@ -43,9 +45,10 @@ func (d *Database) tendLostReplica(ctx context.Context, v resources.View, why st
 	o, _ := d.pollPrimaryInfo(v, false)
 	switch {
 	case o == nil && v.Owner == "" && d.rec.System == "" && !d.isEmpty() && !exists(filepath.Join(d.configDir, unfinishedFile)):
-		return readyStatus() // The node may have joined again with its old data, which an operator can choose.
+		return readyStatus() // The node may have rejoined with its old data, which an operator can choose.
 	case o == nil && v.Owner == "":
-		return resources.ReplicaStatus{Is: state.CopyLost, Why: why} // An operator can choose this too, but status prefers any other.
+		// An operator can choose this replica too, but the status suggests any other one first.
+		return resources.ReplicaStatus{Is: state.CopyLost, Why: why}
 	case o == nil:
 		return d.notStreamingStatus(o)
 	case d.dataDir == "":
@@ -61,7 +64,7 @@ func (d *Database) tendLostReplica(ctx context.Context, v resources.View, why st
 		return failedStatus(err)
 	}
 	if d.rec.System == "" && d.control.system == o.System && !d.isRunningPrimary() && exists(filepath.Join(d.dataDir, "standby.signal")) &&
-		!exists(filepath.Join(d.configDir, unfinishedFile)) { // a standby from before picket
+		!exists(filepath.Join(d.configDir, unfinishedFile)) { // Adopt a standby that was set up before picket.
 		if err := d.updateRecord(func(r *replicaRecord) { r.System = o.System }); err != nil {
 			return failedStatus(err)
 		}
@@ -73,13 +76,16 @@ func (d *Database) tendLostReplica(ctx context.Context, v resources.View, why st
 	return d.startResync(v, o, why, 0)
 }
 
-// hasForeignData reports whether the data directory has data that picket has not put there as a copy of the primary's.
+// hasForeignData reports whether the data directory contains data that is neither picket's replica of the
+// primary nor an existing standby of the same database.
 func (s *diskState) hasForeignData(o *primaryInfo) bool {
 	return !s.isEmpty() && !(s.isManaged() && s.rec.System == o.System) && !exists(filepath.Join(s.configDir, unfinishedFile)) &&
 		(s.control.system != o.System || !exists(filepath.Join(s.dataDir, "standby.signal")))
 }
 
-// startResync has the copy rewound or made anew in the background, once this node is out of the set.
+// startResync rewinds or reinitializes the replica in the background, after this node has left the in-sync set.
+// It tries a rewind only if why is whyAhead, and not twice in a row. ahead is the number of diverged WAL bytes,
+// for the event.
 func (d *Database) startResync(v resources.View, o *primaryInfo, why string, ahead int64) resources.ReplicaStatus {
 	switch {
 	case v.Node(v.Self).Complete:
@@ -98,7 +104,8 @@ func (d *Database) startResync(v resources.View, o *primaryInfo, why string, ahe
 	return busyStatus(why)
 }
 
-// pollResync tells of a rewind or a copy that is under way. It ends one whose source is not the owner any more.
+// pollResync returns the replica's status and true while a resync is in progress. It cancels a resync if the
+// epoch has changed, the view is passive or this node is in the in-sync set.
 func (d *Database) pollResync(v resources.View) (resources.ReplicaStatus, bool) {
 	if d.resync == nil {
 		return resources.ReplicaStatus{}, false
@@ -117,13 +124,13 @@ func (d *Database) pollResync(v resources.View) (resources.ReplicaStatus, bool) 
 	if d.resyncErr = d.resync.err; stale {
 		d.resyncErr = nil
 	}
-	d.reinitialized = d.reinitialized && d.resync.err == nil // one that failed is made again
+	d.reinitialized = d.reinitialized && d.resync.err == nil // A failed reinitialization may be repeated.
 	d.resync, d.resyncEndedAt = nil, time.Now()
 	d.startedAt, d.startErr, d.lastProgressAt = time.Time{}, nil, time.Time{}
 	return resources.ReplicaStatus{}, false
 }
 
-// resyncJob brings a copy up to date that cannot follow its primary.
+// resyncJob rewinds or reinitializes a replica that cannot follow its primary.
 type resyncJob struct {
 	diskState
 	cluster  resources.Cluster
@@ -133,19 +140,24 @@ type resyncJob struct {
 	progress *atomic.Pointer[string]
 }
 
+// supervisorID returns the ID under which the job's programs run. It differs from the resource's ID, so that
+// the resource's other programs need not wait for them.
 func (m *resyncJob) supervisorID() ids.Resource { return m.id + "/copy" }
 
+// announce emits the event that describes the method and cost of the resync.
 func (m *resyncJob) announce(how, cost string) {
 	m.progress.Store(&how)
 	m.cluster.Tell(reason.New(reason.CopyAnew, "node", string(m.view.Self), "resource", string(m.id), "how", how, "cost", m.why+"; "+cost))
 }
 
+// run stops the server and resynchronizes its data. It uses pg_rewind if rewind is set and that is possible,
+// and otherwise, or if pg_rewind fails, a base backup.
 func (m *resyncJob) run(ctx context.Context, rewind bool, ahead int64) error {
 	programs, err := m.node.Programs()
 	if err != nil {
 		return err
 	}
-	if err := programs.Clear(ctx, m.supervisorID()); err != nil { // of a daemon that was killed
+	if err := programs.Clear(ctx, m.supervisorID()); err != nil { // A daemon that was killed may have left programs running.
 		return err
 	}
 	out, err := m.cluster.Ask(ctx, m.view.Owner, requestSize)
@@ -158,7 +170,8 @@ func (m *resyncJob) run(ctx context.Context, rewind bool, ahead int64) error {
 	if err := m.readControl(ctx); err != nil {
 		return err
 	}
-	// Before version 16 pg_rewind would look at the wrong timeline of a copy that has no checkpoint on its newest.
+	// Before version 16, pg_rewind would use the wrong timeline for a replica that has no checkpoint on its
+	// newest timeline.
 	if c := m.control; rewind && c.rewindable && (m.Version >= 16 || c.minRecoveryTimeline <= c.timeline) {
 		m.announce("by pg_rewind from "+string(m.view.Owner), "the diverged writes ("+state.FormatBytes(ahead)+" of WAL) are discarded, "+
 			"and later changes are copied")
@@ -172,7 +185,9 @@ func (m *resyncJob) run(ctx context.Context, rewind bool, ahead int64) error {
 	return m.reinitialize(ctx, parseInt(out))
 }
 
-// replaceData keeps the data directory from being started until change has ended well. Then it is a copy of the primary.
+// replaceData runs change, which overwrites the data directory. It first verifies that the primary is unchanged
+// and that this node is outside the in-sync set. unfinishedFile keeps the server from starting until change has
+// succeeded and the data has been recorded as a replica of the primary.
 func (m *resyncJob) replaceData(change func() error) error {
 	if v := m.cluster.View(); v.Epoch != m.view.Epoch || v.Node(v.Self).Complete || !v.Node(v.Owner).Complete {
 		return errors.New("the primary has changed")
@@ -208,13 +223,16 @@ func (m *resyncJob) rewind(ctx context.Context) error {
 	})
 }
 
-// reinitialize makes a new copy beside the old one, or in its place where that cannot be. Data of others is moved aside.
+// reinitialize takes a base backup into a directory next to the data directory and swaps the two, or overwrites
+// the data directory if that is impossible. Data that does not belong to this database is moved aside rather
+// than deleted.
 func (m *resyncJob) reinitialize(ctx context.Context, size int64) error {
 	next, old := m.dataDir+".picket-new", m.dataDir+".picket-old"
 	if err := errors.Join(os.RemoveAll(next), os.RemoveAll(old)); err != nil {
 		return err
 	}
-	// A cluster that looks empty may have roles, or tables of single-user mode. It is small, so it is kept too.
+	// A cluster that looks empty may still have roles, or tables created in single-user mode. It is small, so
+	// it is kept too.
 	another := m.control.system != "" && m.control.system != m.primary.System
 	keep := m.hasForeignData(m.primary) || another
 	how, cost := "by a base backup from "+string(m.view.Owner), state.FormatBytes(size)+" are copied"
@@ -245,7 +263,8 @@ func (m *resyncJob) reinitialize(ctx context.Context, size int64) error {
 	return err
 }
 
-// inPlaceReason says why a new copy cannot be made beside the old one; "" if it can.
+// inPlaceReason explains why a base backup of the given size cannot be placed next to the data directory. It
+// returns "" if it can.
 func (m *resyncJob) inPlaceReason(size int64) string {
 	var dir, parent unix.Stat_t
 	wal, _ := os.Readlink(filepath.Join(m.dataDir, "pg_wal"))
@@ -266,7 +285,8 @@ func (m *resyncJob) tablespaces() []string {
 	return list
 }
 
-// reinitializeInPlace empties the old copy as the user postgres, since it follows that user's links.
+// reinitializeInPlace deletes the old data and takes a base backup into the data directory. It deletes as the
+// user postgres, because it follows symbolic links that this user controls.
 func (m *resyncJob) reinitializeInPlace(ctx context.Context, size int64) error {
 	wal, _ := filepath.EvalSymlinks(filepath.Join(m.dataDir, "pg_wal"))
 	if wal != "" && filepath.Dir(wal) != m.dataDir {
@@ -278,7 +298,8 @@ func (m *resyncJob) reinitializeInPlace(ctx context.Context, size int64) error {
 	if m.rec.WAL != "" {
 		dirs, more = append(dirs, m.rec.WAL), []string{"--waldir", m.rec.WAL}
 	}
-	_ = os.Remove(filepath.Join(m.dataDir, "lost+found")) // root's, and pg_basebackup wants nothing there
+	// lost+found belongs to root, and pg_basebackup requires an empty directory.
+	_ = os.Remove(filepath.Join(m.dataDir, "lost+found"))
 	if spaces := m.tablespaces(); len(spaces) > 0 {
 		if _, err := m.runAsPostgres(ctx, m.supervisorID(), append([]string{"/bin/rm", "-rf", "--"}, spaces...)...); err != nil {
 			return err
@@ -292,7 +313,7 @@ func (m *resyncJob) reinitializeInPlace(ctx context.Context, size int64) error {
 	return m.baseBackup(ctx, m.dataDir, size, more...)
 }
 
-// baseBackup fills a directory with a base backup, and tells how far that has come.
+// baseBackup runs pg_basebackup into dir with the additional arguments in more, and reports its progress.
 func (m *resyncJob) baseBackup(ctx context.Context, dir string, size int64, more ...string) error {
 	if err := cmp.Or(os.MkdirAll(filepath.Dir(dir), 0o755), os.MkdirAll(dir, 0o700), chownToPostgres(dir)); err != nil {
 		return err

@@ -22,13 +22,14 @@ import (
 
 const (
 	ctlCluster = "/usr/bin/pg_ctlcluster"
-	// pollInterval is the pause between two looks at what is waited for.
+	// pollInterval is the delay between two tests in pollUntil.
 	pollInterval = 10 * time.Millisecond
-	// idleTimeout is how long a server may do nothing towards its end before it is asked more firmly.
+	// idleTimeout is how long a stopping server may be idle before it receives a stronger signal. It also
+	// limits the wait for a cancelled task.
 	idleTimeout = 2 * time.Second
 )
 
-// pollUntil polls until done, or the end of ctx.
+// pollUntil calls done repeatedly until it returns true or ctx ends. It reports whether done returned true.
 func pollUntil(ctx context.Context, done func() bool) bool {
 	for !done() {
 		select {
@@ -40,7 +41,8 @@ func pollUntil(ctx context.Context, done func() bool) bool {
 	return true
 }
 
-// runJob runs a program, and returns its output. Programs of one lane run one after the other.
+// runJob runs a program and returns its standard output. A nonzero exit code is an error. Jobs with the same
+// j.Resource run one at a time.
 func (p instanceConfig) runJob(ctx context.Context, j process.Job, argv ...string) (string, error) {
 	programs, err := p.node.Programs()
 	if err != nil {
@@ -55,23 +57,25 @@ func (p instanceConfig) runJob(ctx context.Context, j process.Job, argv ...strin
 	return out.Stdout, err
 }
 
-// runAsPostgres runs a program as the user postgres.
+// runAsPostgres is like runJob, but runs the program as the user postgres. lane becomes the job's Resource.
 func (p instanceConfig) runAsPostgres(ctx context.Context, lane ids.Resource, argv ...string) (string, error) {
 	as := []string{"/usr/bin/setpriv", "--reuid=postgres", "--regid=postgres", "--init-groups", "--"}
 	return p.runJob(ctx, process.Job{Resource: lane, Action: filepath.Base(argv[0])}, append(as, argv...)...)
 }
 
-// awaitPidFileScript runs its arguments, and ends when that process has written itself into the file $0, or has ended.
-// pg_ctlcluster itself would sleep for two seconds.
+// awaitPidFileScript is a shell script that runs its arguments in the background. It exits when that process
+// has written its PID to the file $0, or has exited. Left to wait by itself, pg_ctlcluster would sleep for two
+// seconds.
 const awaitPidFileScript = `"$@" & while kill -0 $! 2>/dev/null; do grep -qsx $! "$0" && exit 0; sleep 0.02; done; exit 1`
 
-// startServer starts the server, in the place of whatever is left of one. It does not wait for connections.
+// startServer stops any remaining server processes and starts the server. It does not wait until the server
+// accepts connections.
 func (s *diskState) startServer(ctx context.Context) error {
 	if err := s.stopServer(ctx); err != nil {
 		return err
 	}
 	pidFile := filepath.Join(s.dataDir, "postmaster.pid")
-	_ = os.Remove(pidFile) // after a reboot its number may be that of another process
+	_ = os.Remove(pidFile) // After a reboot, the PID in the file may belong to another process.
 	_, err := s.runJob(ctx, process.Job{Resource: s.id, Action: "pg_ctlcluster", Service: true}, "/bin/sh", "-c", awaitPidFileScript, pidFile,
 		ctlCluster, "--foreground", "--stdlog", strconv.Itoa(s.Version), s.Name, "start")
 	if err != nil {
@@ -80,13 +84,14 @@ func (s *diskState) startServer(ctx context.Context) error {
 	return nil
 }
 
-// exitError is why a server has ended, by its log.
+// exitError returns an error that says that the server is not running, with the cause from its log file if
+// there is one.
 func (p instanceConfig) exitError() error {
 	dir, name := "/var/log/postgresql", fmt.Sprintf("postgresql-%d-%s.log", p.Version, p.Name)
 	var tail []byte
 	if f, err := os.OpenInRoot(dir, name); err == nil {
 		defer f.Close()
-		_, _ = f.Seek(-4096, io.SeekEnd) // a shorter one is read whole
+		_, _ = f.Seek(-4096, io.SeekEnd) // If the file is shorter, the seek fails and the whole file is read.
 		tail, _ = io.ReadAll(f)
 	}
 	cause := parseExitCause(string(tail))
@@ -96,8 +101,9 @@ func (p instanceConfig) exitError() error {
 	return fmt.Errorf("the server is not running%s (see %s/%s)", cause, dir, name)
 }
 
-// parseExitCause finds the cause in the end of a log, or "". What sessions say when they are ended is none, unless nothing else
-// is told; why one was refused is none at all. Debian's log_line_prefix names user@database in the lines of sessions.
+// parseExitCause returns the cause of the server's exit from the end of its log, or "" if it finds none. A
+// message about a terminated session counts only if there is no other cause, and a message about a refused
+// session never counts. Debian's log_line_prefix includes user@database in the lines of sessions.
 func parseExitCause(log string) (cause string) {
 	for line := range strings.Lines(log) {
 		if _, text, ok := strings.Cut(line, "LOG:  "); ok {
@@ -120,23 +126,26 @@ func parseExitCause(log string) (cause string) {
 	return cause
 }
 
-// serverProcess is a process of the server.
+// serverProcess is a process of the server. child is set if its title marks it as a child of the postmaster,
+// and busy if it is running or in uninterruptible sleep.
 type serverProcess struct {
 	pid, parent int
 	child, busy bool
 }
 
-// processes is scan for callers that draw no conclusion about safety from an empty list.
+// processes is like scanProcesses but ignores errors. Callers must draw no conclusion about safety from an
+// empty list.
 func (s *diskState) processes() []serverProcess {
 	list, _ := s.scanProcesses("/proc")
 	return list
 }
 
-// scanProcesses lists the server's processes in the process table at root. It also finds a server that picket did not start, and
-// processes whose postmaster or data directory is gone. If it returns an error, the list may be incomplete.
+// scanProcesses lists the server's processes in the proc file system at root. It also finds a server that
+// picket did not start, and processes whose postmaster or data directory is gone. If it returns an error, the
+// list may be incomplete.
 func (s *diskState) scanProcesses(root string) (list []serverProcess, scanErr error) {
 	note := func(err error) {
-		// A process may end meanwhile, and a security module may hide one that is not this server's.
+		// A process may exit during the scan, and a security module may hide one that is not this server's.
 		if !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, unix.ESRCH) && !errors.Is(err, fs.ErrPermission) {
 			scanErr = cmp.Or(scanErr, err)
 		}
@@ -167,7 +176,7 @@ func (s *diskState) scanProcesses(root string) (list []serverProcess, scanErr er
 		if !matches {
 			continue
 		}
-		namespace, err := os.Readlink(dir + "/ns/pid") // that of a container may have the same paths
+		namespace, err := os.Readlink(dir + "/ns/pid") // A server in a container may use the same paths.
 		if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, unix.ESRCH) && exists(dir) {
 			scanErr = cmp.Or(scanErr, err)
 		}
@@ -181,7 +190,7 @@ func (s *diskState) scanProcesses(root string) (list []serverProcess, scanErr er
 	return list, nil
 }
 
-// postmasterPID is the process that has started the others; 0 for none.
+// postmasterPID returns the PID of the process that started the others, or 0 if there is none.
 func postmasterPID(list []serverProcess) int {
 	for _, p := range list {
 		if !p.child && !slices.ContainsFunc(list, func(o serverProcess) bool { return o.pid == p.parent }) {
@@ -195,15 +204,18 @@ func anyBusy(list []serverProcess) bool {
 	return slices.ContainsFunc(list, func(p serverProcess) bool { return p.busy })
 }
 
-// isRunningPrimary reports whether a primary runs, without asking it.
+// isRunningPrimary reports whether a primary is running, without querying the server.
 func (s *diskState) isRunningPrimary() bool {
 	pidFile, _ := readFileIn(s.dataDir, "postmaster.pid")
 	return s.control.state == "in production" && strings.Contains(pidFile, "\nready") && len(s.processes()) > 0
 }
 
-// stopServer ends the server, and returns nil only when none of its processes is left. A clean end sends the standbys all,
-// and may take half of the time while it computes or writes. One that waits, for a standby or for nothing, is cut short.
-// With max_loss above 0 a standby may then lack acknowledged commits; see handOver.
+// stopServer stops the server, and returns nil only if none of its processes is left. It requests a fast
+// shutdown first, then an immediate shutdown, and finally kills the processes.
+//
+// A clean shutdown sends all WAL to the standbys, and may use half of the available time as long as the server
+// is computing or writing. A shutdown that is idle, for example because it waits for a standby, is cut short.
+// With max_loss above 0, a standby may then lack acknowledged commits; see handOver.
 func (s *diskState) stopServer(ctx context.Context) error {
 	list, err := s.scanProcesses("/proc")
 	if len(list) == 0 {
@@ -236,13 +248,14 @@ func (s *diskState) stopServer(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if strings.Contains(string(cgroup), "/"+s.unit()) { // its ExecStop is yet to come, and would hit the next server
+	// The server ran in a systemd unit, whose pending ExecStop would hit the next server.
+	if strings.Contains(string(cgroup), "/"+s.unit()) {
 		_, _ = s.runJob(ctx, process.Job{Resource: s.id, Action: "systemctl"}, "/bin/systemctl", "stop", s.unit())
 	}
 	return nil
 }
 
-// createCluster makes the cluster on a node that has none.
+// createCluster creates the PostgreSQL cluster on a node that has none.
 func (s *diskState) createCluster(ctx context.Context, port string) error {
 	_, err := s.runJob(ctx, process.Job{Resource: s.id, Action: "pg_createcluster"},
 		"/usr/bin/pg_createcluster", "--start-conf=manual", "--port="+port, strconv.Itoa(s.Version), s.Name)

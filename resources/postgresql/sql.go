@@ -16,16 +16,18 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// sessionOptions keeps the settings of others out of picket's statements, and those out of the server's log.
+// sessionOptions keeps other people's settings from affecting picket's statements, and keeps those statements
+// out of the server's log.
 const sessionOptions = "-c search_path=pg_catalog -c statement_timeout=0 -c default_transaction_read_only=off " +
 	"-c default_transaction_isolation=read\\\\ committed -c log_statement=none -c log_min_duration_statement=-1"
 
-// queryTimeout is how long a question may take that only looks.
+// queryTimeout limits a query that only reads the server's state.
 const queryTimeout = 3 * time.Second
 
 func (s *diskState) port() string { return cmp.Or(s.localSettings["port"], "5432") }
 
-// socket is where the server listens, by its own word: its files may have changed since its start.
+// socket returns the socket directory and port from postmaster.pid. The configuration files may have changed
+// since the server started.
 func (s *diskState) socket() (dir, port string, err error) {
 	text, err := readFileIn(s.dataDir, "postmaster.pid")
 	if lines := strings.Split(text, "\n"); len(lines) > 5 && lines[4] != "" {
@@ -43,7 +45,7 @@ func (s *diskState) connect(ctx context.Context) (*pgconn.PgConn, error) {
 		dir, port, localRole, sessionOptions))
 }
 
-// sqlState is the SQLSTATE of an error of the server; "" for any other.
+// sqlState returns the SQLSTATE code of a server error, or "" for any other error.
 func sqlState(err error) string {
 	if e := (*pgconn.PgError)(nil); errors.As(err, &e) {
 		return e.Code
@@ -51,7 +53,7 @@ func sqlState(err error) string {
 	return ""
 }
 
-// execSQL runs statements, and returns the rows of the last. A null is "".
+// execSQL runs one or more statements and returns the rows of the last one. A NULL value is returned as "".
 func execSQL(ctx context.Context, c *pgconn.PgConn, sql string) (rows [][]string, err error) {
 	results, err := c.Exec(ctx, sql).ReadAll()
 	if err != nil {
@@ -67,7 +69,8 @@ func execSQL(ctx context.Context, c *pgconn.PgConn, sql string) (rows [][]string
 	return rows, nil
 }
 
-// query asks over the connection that is kept. A server that has no role of picket yet is asked by psql.
+// query runs SQL over the persistent connection, reconnecting if necessary. It falls back to psql if the server
+// rejects picket's role, which does not exist at first.
 func (d *Database) query(ctx context.Context, sql string) (rows [][]string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
@@ -91,7 +94,8 @@ func (d *Database) disconnect() {
 	}
 }
 
-// psql asks as the user postgres, whom Debian lets in. The confined daemon cannot become that user.
+// psql runs SQL through psql as the user postgres, whom Debian's default configuration admits. The confined
+// daemon cannot become that user itself.
 func (s *diskState) psql(ctx context.Context, sql string) (rows [][]string, err error) {
 	dir, port, err := s.socket()
 	if err != nil {
@@ -99,14 +103,15 @@ func (s *diskState) psql(ctx context.Context, sql string) (rows [][]string, err 
 	}
 	out, err := s.runAsPostgres(ctx, s.id, s.programPath("psql"), "-XqAtw", "-c", sql,
 		fmt.Sprintf("host='%s' port=%s dbname=postgres options='%s'", dir, port, sessionOptions))
-	// Blank output is lost on the way, so there is always a row, with more fields than any question has.
+	// Blank output is trimmed, so always return at least one row, padded to more fields than any query has.
 	for line := range strings.SplitSeq(strings.TrimSpace(out), "\n") {
 		rows = append(rows, append(strings.Split(line, "|"), make([]string, 8)...))
 	}
 	return rows, err
 }
 
-// checkpoint makes one over a connection of its own, and returns a number that is asked for after it.
+// checkpoint makes a checkpoint over a separate connection, and returns the number that "select selectExpr"
+// yields afterward.
 func (s *diskState) checkpoint(ctx context.Context, selectExpr string) (int64, error) {
 	c, err := s.connect(ctx)
 	if err != nil {
@@ -120,7 +125,8 @@ func (s *diskState) checkpoint(ctx context.Context, selectExpr string) (int64, e
 	return parseInt(r[0][0]), nil
 }
 
-// createRoles makes picket's roles on the primary. Its commits wait for no standby: none could log in yet.
+// createRoles creates picket's database roles on the primary. Its commits do not wait for standbys, because no
+// standby can log in until the roles exist.
 func (d *Database) createRoles(ctx context.Context) error {
 	password, err := d.readPassword()
 	if err == nil && password == "" {
@@ -139,7 +145,7 @@ func (d *Database) createRoles(ctx context.Context) error {
 		grant execute on function pg_ls_dir(text, boolean, boolean), pg_stat_file(text, boolean), pg_read_binary_file(text),
 			pg_read_binary_file(text, bigint, bigint, boolean) to `+remoteRole)
 	if err == nil && d.conn == nil {
-		d.conn, err = d.connect(ctx) // not by psql, whose arguments everybody sees
+		d.conn, err = d.connect(ctx) // Do not set the password through psql, whose arguments all users can see.
 	}
 	if err == nil {
 		_, err = execSQL(ctx, d.conn, local+"alter role "+remoteRole+" login replication password '"+scramVerifier(password)+"'")
@@ -147,11 +153,12 @@ func (d *Database) createRoles(ctx context.Context) error {
 	return err
 }
 
-// scramVerifier is what the server keeps of a password (RFC 5803). The password itself is in no statement.
+// scramVerifier returns the SCRAM-SHA-256 verifier of a password (RFC 5803), so that no statement contains the
+// password itself.
 func scramVerifier(password string) string {
 	const rounds = 4096
 	salt := []byte(rand.Text())
-	key, _ := pbkdf2.Key(sha256.New, password, salt, rounds, sha256.Size) // it refuses only other lengths
+	key, _ := pbkdf2.Key(sha256.New, password, salt, rounds, sha256.Size) // Key fails only for other key lengths.
 	sign := func(text string) []byte {
 		h := hmac.New(sha256.New, key)
 		h.Write([]byte(text))

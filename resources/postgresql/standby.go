@@ -16,30 +16,32 @@ import (
 )
 
 const (
-	// primaryInfoInterval is how often a standby that streams asks for the primary's settings.
+	// primaryInfoInterval is how often a streaming standby requests the primary's settings.
 	primaryInfoInterval = 5 * time.Second
-	// startRetryDelay is the pause after a server did not start, and stalledRecoveryAfter how long one may sleep without taking connections
-	// before it is held to have replayed all.
+	// startRetryDelay is the delay after a failed start of the server. stalledRecoveryAfter is how long a
+	// server may be idle without accepting connections before it is assumed to have replayed all its WAL.
 	startRetryDelay      = 5 * time.Second
 	stalledRecoveryAfter = 5 * time.Second
-	// noWALTimeout is how long a standby may get nothing from a primary that it reaches before it is copied anew.
+	// noWALTimeout is how long a standby may receive nothing from a reachable primary before it is
+	// reinitialized.
 	noWALTimeout = 15 * time.Second
-	// replayPollDelay is the pause between two looks at a standby that commits may be waiting for.
+	// replayPollDelay is the delay between two polls of a standby that is replaying its local WAL. It is short
+	// because commits may be waiting for that standby.
 	replayPollDelay = 50 * time.Millisecond
 )
 
-// standbyState is what a standby keeps from one look to the next.
+// standbyState is the state that a standby keeps across calls of Tend.
 type standbyState struct {
 	infoTask        *task[*primaryInfo]
 	infoRequestedAt time.Time
-	info            *primaryInfo // the newest answer
-	infoErr         error        // why there is none, if the primary was asked
+	info            *primaryInfo // the primary's latest response
+	infoErr         error        // why the latest request failed
 	history         *historyCheck
 
-	startedAt      time.Time // of a server that has not answered since
+	startedAt      time.Time // zero once the server has responded after its start
 	startErr       error
-	lastBusyAt     time.Time // when that was last seen at work
-	lastProgressAt time.Time // when there was last a reason to hope for WAL
+	lastBusyAt     time.Time // when the unresponsive server was last seen busy
+	lastProgressAt time.Time // when there was last a reason to expect WAL
 	lastReplayed   int64
 
 	resync         *task[struct{}]
@@ -48,14 +50,16 @@ type standbyState struct {
 	resyncProgress *atomic.Pointer[string]
 	resyncErr      error
 	resyncEndedAt  time.Time
-	rewound        bool // and has not streamed since
-	reinitialized  bool // since it did not start, and it has not answered since
+	rewound        bool // a rewind was tried, and the standby has not streamed since
+	reinitialized  bool // reinitialized after a failed start, and has not responded since
 
-	// primaryExitErr is why the primary was found gone, for the monitor: by then it may run again, as a standby.
+	// primaryExitErr records why the primary was found to have exited. Monitor needs it because the server may
+	// be running again by then, as a standby.
 	primaryExitErr error
 }
 
-// pollPrimaryInfo returns the newest offer of the owner, or nil, and whether it is new. It never waits: the owner may be dead.
+// pollPrimaryInfo returns the owner's latest primaryInfo, or nil, and whether it has arrived since the last
+// call. It sends requests in the background and never blocks, because the owner may be dead.
 func (d *Database) pollPrimaryInfo(v resources.View, streaming bool) (o *primaryInfo, fresh bool) {
 	if d.infoTask != nil && d.infoTask.isDone() {
 		if err := d.infoTask.err; err != nil && d.infoErr == nil {
@@ -82,7 +86,8 @@ func (d *Database) pollPrimaryInfo(v resources.View, streaming bool) (o *primary
 	return d.info, fresh && d.info != nil
 }
 
-// tendStandby keeps a standby running. It gets WAL only from a promoted owner whose history it was found to share.
+// tendStandby keeps a standby running. The standby receives WAL only from a promoted owner whose history it has
+// been verified to share.
 func (d *Database) tendStandby(ctx context.Context, v resources.View, st serverStatus) resources.ReplicaStatus {
 	if v.Passive {
 		if !st.isResponsive() {
@@ -115,7 +120,7 @@ func (d *Database) tendStandby(ctx context.Context, v resources.View, st serverS
 	} else if d.lastBusyAt.IsZero() || anyBusy(d.processes()) {
 		d.lastBusyAt = time.Now()
 	}
-	// A standby takes no connections while it lacks WAL that only a primary can give.
+	// A standby accepts no connections while it lacks WAL that only a primary can supply.
 	recoveryStalled := st.server == serverUnresponsive && time.Since(d.lastBusyAt) > stalledRecoveryAfter
 	switch {
 	case !st.isResponsive() && !recoveryStalled && d.startErr != nil:
@@ -123,7 +128,7 @@ func (d *Database) tendStandby(ctx context.Context, v resources.View, st serverS
 	case !st.isResponsive() && !recoveryStalled:
 		return busyStatus("the standby is replaying WAL")
 	case st.hasSlots && v.Owner != v.Self:
-		_, _ = d.reconcileSlots(ctx, nil) // nobody uses them, and they would hold WAL
+		_, _ = d.reconcileSlots(ctx, nil) // Slots left from a time as the primary are unused, and would retain WAL.
 	}
 	c := d.attachStandby(v, o, st, recoveryStalled)
 	c.Score = cmp.Or(st.received, d.control.minRecoveryEnd)
@@ -135,8 +140,9 @@ func (d *Database) tendStandby(ctx context.Context, v resources.View, st serverS
 	return c
 }
 
-// handleStartFailure is a standby that does not start. One that lacks the WAL of its own checkpoint never will, and is copied
-// anew, once. For any other cause, such as a wrong setting, a copy would cost hours and mend nothing.
+// handleStartFailure handles a standby that does not start. A standby that lacks the WAL of its own checkpoint
+// can never start, so it is reinitialized, once. For any other cause, such as a wrong setting, a
+// reinitialization could take hours and would fix nothing.
 func (d *Database) handleStartFailure(v resources.View, o *primaryInfo) resources.ReplicaStatus {
 	switch {
 	case o == nil || o.host == "" || v.Node(v.Self).Complete:
@@ -150,7 +156,8 @@ func (d *Database) handleStartFailure(v resources.View, o *primaryInfo) resource
 		d.startErr, d.dataDir))
 }
 
-// applyPrimaryInfo takes over what a standby needs of its primary.
+// applyPrimaryInfo saves the password and settings that a standby needs from its primary. It fails if the two
+// use different ports, unless this node is in the in-sync set.
 func (d *Database) applyPrimaryInfo(v resources.View, o *primaryInfo) error {
 	if o.Port != d.port() && !v.Node(v.Self).Complete {
 		return fmt.Errorf("the standby uses port %s, but the primary uses port %s: run 'pg_conftool %d %s set port %[2]s'",
@@ -163,8 +170,8 @@ func (d *Database) applyPrimaryInfo(v resources.View, o *primaryInfo) error {
 	}))
 }
 
-// configureStandby writes the files of a standby. Its commits are set to wait for everybody, so that none is let through
-// right after a promotion.
+// configureStandby writes the configuration of a standby. It makes commits wait for all other nodes, so that no
+// commit is acknowledged without them just after a promotion.
 func (d *Database) configureStandby(v resources.View, o *primaryInfo) error {
 	var r roleConfig
 	for _, p := range otherNodes(v) {
@@ -184,7 +191,7 @@ func (d *Database) configureStandby(v resources.View, o *primaryInfo) error {
 	return cmp.Or(d.markStandby(), d.configure(v, r))
 }
 
-// needsRestart reports whether a setting that a standby needs waits for one.
+// needsRestart reports whether a changed setting that the standby needs takes effect only after a restart.
 func (d *Database) needsRestart(ctx context.Context) bool {
 	rows, _ := d.query(ctx, "select name from pg_settings where pending_restart")
 	for _, r := range rows {
@@ -195,7 +202,8 @@ func (d *Database) needsRestart(ctx context.Context) bool {
 	return false
 }
 
-// restartStandby starts the standby, and waits a moment for it.
+// restartStandby starts or restarts the standby, and waits up to a second for it to respond. After a failed
+// start, it does nothing until startRetryDelay has passed.
 func (d *Database) restartStandby(ctx context.Context) serverStatus {
 	if !d.startedAt.IsZero() {
 		if d.startErr = cmp.Or(d.startErr, d.exitError()); time.Since(d.startedAt) < startRetryDelay {
@@ -208,7 +216,7 @@ func (d *Database) restartStandby(ctx context.Context) serverStatus {
 		d.startErr = err
 		return serverStatus{}
 	}
-	_ = d.updateRecord(func(r *replicaRecord) { r.Promoted = false }) // at worst a standby is stopped once more
+	_ = d.updateRecord(func(r *replicaRecord) { r.Promoted = false }) // If this fails, a standby is at worst stopped once more.
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	st, err := d.awaitStatus(ctx, serverStatus.isResponsive)
@@ -218,7 +226,8 @@ func (d *Database) restartStandby(ctx context.Context) serverStatus {
 	return st
 }
 
-// attachStandby lets a standby stream from the owner, or has it mended.
+// attachStandby lets the standby stream from the owner once their histories are known to match. It starts a
+// resync if the standby cannot follow.
 func (d *Database) attachStandby(v resources.View, o *primaryInfo, st serverStatus, recoveryStalled bool) resources.ReplicaStatus {
 	attached, complete := d.rec.Epoch == v.Epoch, v.Node(v.Self).Complete
 	if !attached || o == nil || o.host == "" || o.Connected || st.replayed != d.lastReplayed || d.lastProgressAt.IsZero() {
@@ -235,7 +244,7 @@ func (d *Database) attachStandby(v resources.View, o *primaryInfo, st serverStat
 	case attached || o == nil:
 	case recoveryStalled:
 		return d.startResync(v, o, whyAhead, 0)
-	case st.paused && !complete: // it is attached only once it has replayed all
+	case st.paused && !complete: // The standby is attached only after it has replayed all its WAL.
 		return busyStatus(warnReplayPaused)
 	case !st.drained:
 		time.AfterFunc(replayPollDelay, d.cluster.Wake)
@@ -258,13 +267,13 @@ func (d *Database) attachStandby(v resources.View, o *primaryInfo, st serverStat
 			return failedStatus(err)
 		}
 	}
-	if complete { // it has every write, and its primary may be dead
+	if complete { // The standby has every write, and must stay promotable because its primary may be dead.
 		return readyStatus()
 	}
 	return d.notStreamingStatus(o)
 }
 
-// notStreamingStatus is a copy outside of the set that gets no WAL.
+// notStreamingStatus returns the status of a replica that is outside the in-sync set and is not receiving WAL.
 func (d *Database) notStreamingStatus(o *primaryInfo) resources.ReplicaStatus {
 	if o == nil && d.infoErr != nil {
 		return busyStatus("the primary does not respond to the standby: " + d.infoErr.Error())

@@ -14,33 +14,36 @@ import (
 )
 
 const (
-	// ackTimeout is how long commits wait for a standby before it is taken out of the set.
+	// ackTimeout is how long commits wait for a standby before it is removed from the in-sync set.
 	ackTimeout = 3 * time.Second
-	// probation is how long one stays out that was connected, and too slow.
+	// probation is how long a standby stays out of the in-sync set after it was removed for being too slow
+	// while connected.
 	probation = 5 * time.Second
-	// commitTimeout bounds a wait for the cluster's log. It is tried again at the next look.
+	// commitTimeout limits a wait for the Raft log. The next Tend tries again.
 	commitTimeout = 2 * time.Second
 
 	ownSlotsCondition = `slot_name like 'picket\_%' and slot_type = 'physical'`
 )
 
-// walSender is what the primary knows of a standby. Of one that is not connected, flushed is what its slot says.
+// walSender is the primary's status of one standby. If the standby is not connected, flushed is the position of
+// its slot.
 type walSender struct {
 	connected, streaming bool
 	flushed              int64
 }
 
-// standbyTracker follows a standby from one look to the next.
+// standbyTracker tracks the progress of one standby across calls of Tend.
 type standbyTracker struct {
-	// target is where the primary was at since. The standby has to get there within the patience.
-	target    int64
-	since     time.Time
+	// target is the primary's WAL position at the time since. The standby must reach it within ackTimeout.
+	target int64
+	since  time.Time
+	// notBefore is the end of the standby's probation.
 	notBefore time.Time
-	// barrier is a place in the WAL from which on commits wait for it.
+	// barrier determines a WAL position after which all commits wait for the standby.
 	barrier *task[int64]
 }
 
-// unavailableReason says why a node will acknowledge nothing soon; "" if it may.
+// unavailableReason explains why a node cannot be expected to acknowledge WAL soon. It returns "" if it can.
 func unavailableReason(p resources.Peer) string {
 	switch {
 	case !p.Up:
@@ -53,7 +56,9 @@ func unavailableReason(p resources.Peer) string {
 	return ""
 }
 
-// evaluate says why a standby cannot be in the set, or else whether it is close enough to come into it.
+// evaluate updates the tracker with the primary's current WAL position. It returns the reason why the standby
+// cannot be in the in-sync set, if there is one, and whether the standby has caught up far enough to begin
+// joining the set.
 func (w *standbyTracker) evaluate(p resources.Peer, s walSender, position, maxLoss int64, now time.Time) (why string, caughtUp bool) {
 	lag := position - s.flushed
 	if reached := s.connected && (s.flushed >= w.target || maxLoss > 0); reached || w.since.IsZero() {
@@ -75,8 +80,10 @@ func (w *standbyTracker) evaluate(p resources.Peer, s walSender, position, maxLo
 	return why, why == "" && caughtUp && s.streaming && p.Copy.Is == state.CopyReady && !now.Before(w.notBefore)
 }
 
-// tendPrimary keeps the set in the log, and has commits wait for all of it. A name is in force before its node comes into the
-// set, and stays until an entry has taken the node out: also after an Include of which nothing was heard.
+// tendPrimary maintains the in-sync set and makes commits wait for all its members. A node's name is active in
+// synchronous_standby_names before the node joins the set. The name stays there until an Exclude has been
+// committed, even if the node seems never to have joined, because an Include with an unknown outcome may still
+// be committed.
 func (d *Database) tendPrimary(ctx context.Context, v resources.View) resources.ReplicaStatus {
 	peers := otherNodes(v)
 	senders, err := d.reconcileSlots(ctx, peers)
@@ -109,7 +116,7 @@ func (d *Database) tendPrimary(ctx context.Context, v resources.View) resources.
 		switch counts := p.Complete || named; {
 		case counts && why != "":
 			if !d.tryExclude(ctx, p.Name, why, c.Lag[p.Name]) {
-				if named { // else the name would cover up that commits have not waited
+				if named { // Adding a missing name would hide that commits have not waited for the node.
 					names = append(names, p.Name)
 				}
 			} else if s.connected && named && unavailableReason(p) == "" {
@@ -123,7 +130,7 @@ func (d *Database) tendPrimary(ctx context.Context, v resources.View) resources.
 		}
 	}
 	for _, n := range active {
-		if v.Node(n).Name == "" { // it has left the group, and is in no set
+		if v.Node(n).Name == "" { // The node has left the group and is not in the set.
 			d.tryExclude(ctx, n, "the node was removed from the group", 0)
 		}
 	}
@@ -138,16 +145,17 @@ func (d *Database) tendPrimary(ctx context.Context, v resources.View) resources.
 	if err != nil {
 		c.Is, c.Why = state.CopyFailed, err.Error()
 	}
-	if len(toInclude) > 0 { // one at a time: each changes the view
+	if len(toInclude) > 0 { // Include one node at a time, because each Include invalidates the view.
 		ctx, cancel := context.WithTimeout(ctx, commitTimeout)
 		defer cancel()
-		_ = d.cluster.Include(ctx, toInclude[0], v) // the next look tries again
+		_ = d.cluster.Include(ctx, toInclude[0], v) // The next Tend retries.
 	}
 	return c
 }
 
-// hasPassedBarrier reports whether a standby has all that was acknowledged without it. It is the checkpointer that tells backends
-// to wait, so only after a checkpoint that was asked for since is the name known to hold for all of them.
+// hasPassedBarrier reports whether a standby has all commits that were acknowledged without it. It is the
+// checkpointer that tells backends to wait for standbys, so a new name is known to apply to all backends only
+// after a checkpoint that was requested later.
 func (d *Database) hasPassedBarrier(w *standbyTracker, s walSender) bool {
 	if w.barrier == nil {
 		disk := d.diskState
@@ -165,14 +173,15 @@ func (d *Database) hasPassedBarrier(w *standbyTracker, s walSender) bool {
 	return s.streaming && s.flushed >= w.barrier.value
 }
 
-// tryExclude reports whether the log has taken a node out of the set.
+// tryExclude removes a node from the in-sync set, and reports whether the entry was committed.
 func (d *Database) tryExclude(ctx context.Context, n ids.Node, why string, lacks int64) bool {
 	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
 	defer cancel()
 	return d.cluster.Exclude(ctx, n, why, lacks) == nil
 }
 
-// querySyncStandbys are the nodes for which commits wait, by the word of the server, and position is the end of a primary's WAL.
+// querySyncStandbys returns the nodes that commits wait for, according to the server. On a primary, it also
+// returns the position up to which WAL has been flushed.
 func (d *Database) querySyncStandbys(ctx context.Context) (nodes []ids.Node, position int64, err error) {
 	r, err := d.query(ctx, `select current_setting('synchronous_standby_names'),
 		current_setting('synchronous_commit') in ('on', 'remote_apply'),
@@ -186,7 +195,8 @@ func (d *Database) querySyncStandbys(ctx context.Context) (nodes []ids.Node, pos
 	return nodes, parseInt(r[0][2]), nil
 }
 
-// reconcileSlots sees that these nodes and no others have a slot that holds WAL, and says how they use it.
+// reconcileSlots ensures that the given peers, and no other nodes, have a replication slot that retains WAL. It
+// returns the status of the peers that already had one.
 func (d *Database) reconcileSlots(ctx context.Context, peers []resources.Peer) (map[ids.Node]walSender, error) {
 	rows, err := d.query(ctx, `select slot_name, active, wal_status = 'lost' or restart_lsn is null, application_name, state,
 		coalesce(flush_lsn, restart_lsn) - '0/0', flush_lsn is not null
@@ -210,13 +220,13 @@ func (d *Database) reconcileSlots(ctx context.Context, peers []resources.Peer) (
 			_, err = d.query(ctx, "select pg_create_physical_replication_slot('"+slotName(p.Name)+"', true)")
 		}
 	}
-	if err != nil { // the set is kept all the same: a standby without a slot does not connect
+	if err != nil { // The in-sync set can still be maintained, because a standby without a slot does not connect.
 		d.node.Log.Warn("failed to create or drop a replication slot", "code", reason.ReplicaActionFailed, "resource", d.id, "err", err)
 	}
 	return senders, nil
 }
 
-// resetPrimaryState forgets what a primary knows.
+// resetPrimaryState discards the state that is kept for a primary, and stops its background tasks.
 func (d *Database) resetPrimaryState() {
 	d.primarySnapshot.Store(nil)
 	d.promotionCheckpoint.stop()

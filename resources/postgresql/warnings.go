@@ -7,9 +7,11 @@ import (
 )
 
 const (
-	// A file system is almost full below a twentieth of its size, and not before lowSpaceBytes is left.
+	// A file system is almost full when its free space is less than both lowSpaceBytes and 1/lowSpaceDivisor of
+	// its size.
 	lowSpaceBytes, lowSpaceDivisor = 1 << 30, 20
-	// maxReplayBacklog is how much WAL a standby may have received and not replayed.
+	// maxReplayBacklog is the amount of WAL, in bytes, that a standby may have received but not replayed before
+	// it causes a warning.
 	maxReplayBacklog = 1 << 30
 
 	warnReplayPaused = "WAL replay is paused, so a failover would first have to replay the backlog; to resume it, run: " +
@@ -19,8 +21,9 @@ const (
 
 var warnReplayBacklog = "the standby has more than " + state.FormatBytes(maxReplayBacklog) + " of WAL to replay, which would delay a failover"
 
-// replicaWarnings says what will go wrong with a copy that works; "" for nothing. What was said before ends only at half of
-// its cause, so that a number near its limit does not fill the log.
+// replicaWarnings returns the warnings for a working replica, or "" if there are none. size and free describe
+// the file system of the data directory. A warning that appears in previous is cleared only when its value is
+// better than the threshold by a factor of two, so that a value near the threshold does not flood the Raft log.
 func replicaWarnings(previous string, st serverStatus, size, free int64) string {
 	hysteresis := func(why string) int64 {
 		if strings.Contains(previous, why) {

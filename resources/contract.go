@@ -35,7 +35,7 @@ import (
 // context of the earlier call has ended, and the implementation must serialize such calls itself.
 //
 // A service outlives both the Resource value and the daemon. Stop may therefore be called on a value that was
-// never started, and must find out by itself whether the service is running.
+// never started, and must query the system to find out whether the service is running.
 //
 // Errors are shown to operators, so each should state the problem in one sentence.
 type Resource interface {
@@ -174,7 +174,7 @@ type Obstacle struct {
 	// Text states the problem and its remedy in one sentence.
 	Text string
 	// Sure is set if no start can succeed while the condition lasts. It is not set if the finding rests only on
-	// the output of a program, or if the condition may end by itself.
+	// the output of a program, or if the condition may be temporary.
 	Sure bool
 	// Absent is set if something is missing that an earlier resource may provide, such as a network interface,
 	// a disk or a program on a disk.
@@ -294,8 +294,8 @@ type Phase string
 
 // The phases of a group.
 const (
-	// PhaseStopped means that nothing of the group runs on this node. Every resource that was started, or whose
-	// state was unknown, has had a verified stop since.
+	// PhaseStopped means that none of the group's resources runs on this node. Every resource that was started,
+	// or whose state was unknown, has had a verified stop since.
 	PhaseStopped Phase = "stopped"
 	// PhaseStarting means that resources are being started or restarted, or that a changed list of resources is
 	// being applied.

@@ -79,8 +79,8 @@ type View struct {
 	// format or an earlier one.
 	Format int
 	// Owner is the node to which the group was assigned at Epoch, or "" if there is none. The owner's replica
-	// is a primary from the time its Peer.Copy says so until the owner has released the group. Leaving is set
-	// once the owner has been told to release it.
+	// is a primary from the time it reports Primary in Peer.Copy until the owner has released the group.
+	// Leaving is set once the owner has been ordered to release it.
 	Owner   ids.Node
 	Epoch   ids.Epoch
 	Leaving bool

@@ -179,8 +179,7 @@ func (r *replica) reconcile(ctx context.Context, s snapshot) (snapshot, error) {
 	return r.takeSnapshot(ctx, r.cluster.View())
 }
 
-// connect makes DRBD connect to its peers again. DRBD stops trying by itself only if it cannot reconcile the
-// data.
+// connect makes DRBD connect to its peers again. DRBD stops reconnecting only if it cannot reconcile the data.
 func (r *replica) connect(ctx context.Context, s snapshot) {
 	r.lastAttemptAt = time.Now()
 	args := []string{"connect"}

@@ -25,7 +25,7 @@ type Database struct {
 	diskState
 	cluster     resources.Cluster
 	conn        *pgconn.PgConn
-	reloaded    bool      // the server has been told to reload its files at least once
+	reloaded    bool      // configure has signalled any running server at least once
 	lastProbeAt time.Time // when Monitor last opened a new connection
 	warnings    string    // the last result of replicaWarnings
 
@@ -157,7 +157,8 @@ func (d *Database) recordCheckpoint(ctx context.Context, v resources.View) error
 	return d.updateRecord(func(r *replicaRecord) { r.Checkpoint, r.Accepted = max(r.Checkpoint, d.control.checkpoint), v.Accepted })
 }
 
-// serverState says how far the server is available. Each poll determines it anew, so any state can follow any other.
+// serverState describes the availability of the server. Each poll determines it from scratch, so any state can
+// follow any other.
 type serverState uint8
 
 const (

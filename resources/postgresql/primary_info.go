@@ -44,7 +44,7 @@ type primaryInfo struct {
 	Connected bool `json:"connected"`
 
 	// host is the first address at which the standby reached the primary. If it reached none, unreachableReason
-	// says why. The standby fills in both.
+	// holds the cause. The standby fills in both.
 	host, unreachableReason string
 }
 
@@ -142,7 +142,7 @@ func (o *primaryInfo) probe(ctx context.Context, a netip.Addr) error {
 	if err != nil {
 		return err
 	}
-	dialErr := error(nil) // A link that did not respond is not tried again without TLS.
+	dialErr := error(nil) // If a link does not respond, skip the second attempt without TLS.
 	conf.Password, conf.DialFunc = o.Password, func(ctx context.Context, network, addr string) (c net.Conn, err error) {
 		if dialErr == nil {
 			c, dialErr = (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, network, addr)

@@ -64,8 +64,8 @@ func (p instanceConfig) runAsPostgres(ctx context.Context, lane ids.Resource, ar
 }
 
 // awaitPidFileScript is a shell script that runs its arguments in the background. It exits when that process
-// has written its PID to the file $0, or has exited. Left to wait by itself, pg_ctlcluster would sleep for two
-// seconds.
+// has written its PID to the file $0, or has exited. Without --foreground, pg_ctlcluster would do the waiting,
+// and sleep for two seconds.
 const awaitPidFileScript = `"$@" & while kill -0 $! 2>/dev/null; do grep -qsx $! "$0" && exit 0; sleep 0.02; done; exit 1`
 
 // startServer stops any remaining server processes and starts the server. It does not wait until the server

@@ -20,7 +20,7 @@ func BenchmarkStart(b *testing.B) {
 	}
 	for _, way := range []string{"raw", "group", "tree"} {
 		b.Run(way, func(b *testing.B) {
-			places := Places{Root: Root, Tmp: b.TempDir(), Shims: b.TempDir()}
+			places := Directories{Root: Root, Tmp: b.TempDir(), Shims: b.TempDir()}
 			h, err := process.NewSupervisor(process.Options{Dir: b.TempDir(), Space: fmt.Sprintf("b%d-%x", os.Getpid(), time.Now().UnixNano()), NoCgroup: way == "tree"})
 			if err != nil {
 				b.Fatal(err)
@@ -41,7 +41,7 @@ func BenchmarkStart(b *testing.B) {
 				b.StartTimer()
 				if way == "raw" {
 					c := exec.Command(a.path, "start")
-					c.Env = append(a.environment(b.Context(), call{action: "start"}), "OCF_RESKEY_state="+places.Tmp+"/Dummy-bench.state")
+					c.Env = append(a.environment(b.Context(), invocation{action: "start"}), "OCF_RESKEY_state="+places.Tmp+"/Dummy-bench.state")
 					if err := c.Run(); err != nil {
 						b.Fatal(err)
 					}

@@ -35,7 +35,7 @@ func (a *Agent) Examine(ctx context.Context) *resources.Obstacle {
 			Sure: true,
 		}
 	}
-	if _, _, err := a.params(true); err != nil {
+	if _, _, err := a.paramEnv(true); err != nil {
 		return &resources.Obstacle{Text: err.Error(), Sure: true, Absent: errors.Is(err, fs.ErrNotExist)}
 	}
 	if !a.opt.Supervisor.Known(a.opt.ID) {
@@ -43,7 +43,7 @@ func (a *Agent) Examine(ctx context.Context) *resources.Obstacle {
 			return &resources.Obstacle{Text: err.Error(), Absent: true}
 		}
 	}
-	if d := m.Doubts(a.opt.Params); d != "" {
+	if d := m.Mismatches(a.opt.Params); d != "" {
 		return &resources.Obstacle{
 			Text:  fmt.Sprintf("%s: %s; picket passes the configured parameters unchanged", a.name(), d),
 			Works: true,

@@ -7,8 +7,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestFilesystemUsers: a stop of the agent Filesystem ends who uses its directory; what the cluster file says counts for more.
-func TestFilesystemUsers(t *testing.T) {
+// TestFilesystemForceUnmountDefault: a stop of the agent Filesystem ends who uses its directory; what the cluster file says counts for more.
+func TestFilesystemForceUnmountDefault(t *testing.T) {
 	for _, c := range []struct {
 		agent  string
 		params []state.Param
@@ -19,7 +19,7 @@ func TestFilesystemUsers(t *testing.T) {
 		{"apache", nil, nil},
 	} {
 		a := &Agent{opt: Options{Provider: "heartbeat", Agent: c.agent, Params: c.params}}
-		if got, _, err := a.params(false); err != nil || !slices.Equal(got, c.want) {
+		if got, _, err := a.paramEnv(false); err != nil || !slices.Equal(got, c.want) {
 			t.Errorf("%s %v: %v, %v", c.agent, c.params, got, err)
 		}
 	}

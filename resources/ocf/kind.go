@@ -16,23 +16,23 @@ var Kind = kind.Kind{
 	Deep:    true,
 	Paced:   true,
 	Asks:    true,
-	Read:    read,
+	Read:    readConfig,
 	New:     newResource,
-	Running: here,
+	Running: isRunning,
 	// What a node exports it may export all the time: clients come by the address of the group.
 	Shared:   func(c state.ResourceConfig) bool { return c.OCF.Agent == "exportfs" },
 	Programs: true,
 	Caveat:   func(state.ResourceConfig) string { return "according to its agent, but replication may lag" },
 }
 
-// read reads the keys of an agent.
-func read(e *clusterfile.Entry, res *state.ResourceConfig) {
+// readConfig reads the keys of an agent.
+func readConfig(e *clusterfile.Entry, res *state.ResourceConfig) {
 	var o state.OCFResource
 	name := ""
 	for f := range e.Own {
 		switch f.Name {
 		case "ocf":
-			o.Provider, o.Agent = agent(e, f)
+			o.Provider, o.Agent = readAgentName(e, f)
 		case "name":
 			s, ok := e.Text(f, "name", "a name that distinguishes this resource from others with the same agent, such as db2")
 			if err := CheckName(s); ok && err != nil {
@@ -40,7 +40,7 @@ func read(e *clusterfile.Entry, res *state.ResourceConfig) {
 			}
 			name = s
 		case "params":
-			o.Params = params(e, f)
+			o.Params = readParams(e, f)
 		case "promote":
 			if e.Bool(f, "promote") {
 				res.Copies = state.Promoted
@@ -53,10 +53,10 @@ func read(e *clusterfile.Entry, res *state.ResourceConfig) {
 	if err := CheckParams(o.Params); err != nil {
 		e.Fail(e.At, "", "%s", err)
 	}
-	if why, fix := unfit(o, res.Copies == state.Promoted); why != "" {
+	if why, fix := incompatibility(o, res.Copies == state.Promoted); why != "" {
 		e.Fail(e.At, fix, "the agent %s:%s %s", o.Provider, o.Agent, why)
 	}
-	if why := untested(o); why != "" && res.Copies == state.Promoted {
+	if why := untestedWarning(o); why != "" && res.Copies == state.Promoted {
 		e.Warn(e.At, "test switchover and failover before you rely on it", "the agent %s:%s with 'promote: true' %s", o.Provider, o.Agent, why)
 	}
 	if res.Copies == state.Promoted && len(res.Deep) > 0 {
@@ -65,15 +65,15 @@ func read(e *clusterfile.Entry, res *state.ResourceConfig) {
 	res.ID, res.OCF = ID(o.Provider, o.Agent, name), &o
 }
 
-// agent reads PROVIDER:AGENT.
-func agent(e *clusterfile.Entry, f clusterfile.Field) (provider, agent string) {
+// readAgentName reads PROVIDER:AGENT.
+func readAgentName(e *clusterfile.Entry, f clusterfile.Field) (provider, agent string) {
 	s, ok := e.Text(f, "ocf", "PROVIDER:AGENT, such as heartbeat:apache")
 	// Pacemaker's tools write the class before it.
 	if rest := strings.TrimLeft(strings.TrimPrefix(s, "ocf:"), ":"); strings.Contains(rest, ":") {
 		s = rest
 	}
-	provider, agent, two := strings.Cut(s, ":")
-	if ok && !two {
+	provider, agent, hasColon := strings.Cut(s, ":")
+	if ok && !hasColon {
 		fix := "write a provider and an agent, such as heartbeat:apache"
 		switch w := strings.Split(s, "/"); {
 		case CheckName(w[len(w)-1]) != nil:
@@ -93,22 +93,22 @@ func agent(e *clusterfile.Entry, f clusterfile.Field) (provider, agent string) {
 	return provider, agent
 }
 
-// params reads an agent's parameters. A value is text, whatever YAML would make of it; {file: PATH} is a secret in a
+// readParams reads an agent's parameters. A value is text, whatever YAML would make of it; {file: PATH} is a secret in a
 // file of each node.
-func params(e *clusterfile.Entry, f clusterfile.Field) []state.Param {
+func readParams(e *clusterfile.Entry, f clusterfile.Field) []state.Param {
 	var out []state.Param
 	for _, p := range e.Fields(f, "params of "+e.What,
 		"one key per parameter, such as {configfile: /etc/foo.conf, password: {file: /etc/picket/foo}}") {
 		param, name := state.Param{Name: p.Name}, clusterfile.Clip(p.Name)
 		if e.IsMapping(p) {
-			param.File = paramFile(e, p)
+			param.File = readParamFile(e, p)
 		} else if s, ok := e.Text(p, "the parameter '"+name+"'", "its value, or {file: /etc/picket/...} for a secret"); ok {
 			param.Value = s
 		}
 		if err := CheckParam(param); err != nil {
 			e.Fail(p.Key, "", "%s", err)
 		}
-		if param.File == "" && secretName(p.Name) {
+		if param.File == "" && isSecretName(p.Name) {
 			e.Fail(p.Key, "write {file: /etc/picket/"+name+"}, and store the secret in that file on every node with mode 0600",
 				"the parameter '%s' appears to be a secret, which anyone with access to the configuration could read",
 				name)
@@ -118,7 +118,7 @@ func params(e *clusterfile.Entry, f clusterfile.Field) []state.Param {
 	return out
 }
 
-func paramFile(e *clusterfile.Entry, p clusterfile.Field) string {
+func readParamFile(e *clusterfile.Entry, p clusterfile.Field) string {
 	path, name := "", clusterfile.Clip(p.Name)
 	for _, k := range e.Fields(p, "the parameter '"+name+"'", "{file: /etc/picket/...}") {
 		if e.Known(k, "the parameter '"+name+"'", "file") {
@@ -131,8 +131,8 @@ func paramFile(e *clusterfile.Entry, p clusterfile.Field) string {
 	return path
 }
 
-// secretName reports whether a parameter is a secret by its name.
-func secretName(s string) bool {
+// isSecretName reports whether a parameter is a secret by its name.
+func isSecretName(s string) bool {
 	s = strings.ToLower(s)
 	for _, w := range []string{"password", "passwd", "secret", "token"} {
 		if strings.Contains(s, w) && !strings.HasSuffix(s, "file") {
@@ -156,7 +156,7 @@ func newResource(c state.ResourceConfig, on kind.Node) (resources.Resource, erro
 
 // fromConfig is the resource of a configuration; nothing is run yet.
 func fromConfig(c state.ResourceConfig, on kind.Node) (*Agent, error) {
-	h, err := on.Programs()
+	supervisor, err := on.Programs()
 	if err != nil {
 		return nil, err
 	}
@@ -175,10 +175,10 @@ func fromConfig(c state.ResourceConfig, on kind.Node) (*Agent, error) {
 		Params:     c.OCF.Params,
 		Node:       on.Name,
 		Interval:   c.Monitor,
-		Places:     Places{Root: Root, Tmp: Tmp, Shims: tools},
+		Places:     Directories{Root: Root, Tmp: Tmp, Shims: tools},
 		Copies:     c.Copies,
 		Cluster:    on.Cluster,
-		Supervisor: h,
+		Supervisor: supervisor,
 		Logger:     on.Log,
 	})
 }

@@ -15,8 +15,8 @@ import (
 	"github.com/picket-ha/picket/resources/process"
 )
 
-// maxMetadata is the longest metadata that is read, in bytes; the longest of Debian's agents have 60 KB.
-const maxMetadata = 1 << 20
+// maxMetadataBytes is the longest metadata that is read, in bytes; the longest of Debian's agents have 60 KB.
+const maxMetadataBytes = 1 << 20
 
 // Metadata is what an agent says of itself (OCF Resource Agent API 1.1, 4.2), as far as it matters here.
 type Metadata struct {
@@ -50,10 +50,10 @@ type Action struct {
 
 // ParseMetadata reads the XML that an agent prints on meta-data.
 func ParseMetadata(b []byte) (Metadata, error) {
-	if len(b) > maxMetadata {
-		return Metadata{}, fmt.Errorf("the agent's metadata is %d bytes long, but the limit is %d", len(b), maxMetadata)
+	if len(b) > maxMetadataBytes {
+		return Metadata{}, fmt.Errorf("the agent's metadata is %d bytes long, but the limit is %d", len(b), maxMetadataBytes)
 	}
-	type yes string
+	type xmlBool string
 	var x struct {
 		XMLName xml.Name `xml:"resource-agent"`
 		Name    string   `xml:"name,attr"`
@@ -61,8 +61,8 @@ func ParseMetadata(b []byte) (Metadata, error) {
 		Short   string   `xml:"shortdesc"`
 		Params  []struct {
 			Name       string    `xml:"name,attr"`
-			Required   yes       `xml:"required,attr"`
-			Reloadable yes       `xml:"reloadable,attr"`
+			Required   xmlBool   `xml:"required,attr"`
+			Reloadable xmlBool   `xml:"reloadable,attr"`
 			Deprecated *struct{} `xml:"deprecated"`
 			Content    struct {
 				Type    string `xml:"type,attr"`
@@ -87,7 +87,7 @@ func ParseMetadata(b []byte) (Metadata, error) {
 		return Metadata{}, fmt.Errorf("the agent's metadata is not valid OCF XML: %s", process.Clean(err.Error()))
 	}
 	m := Metadata{Name: process.Clean(x.Name), API: process.Clean(x.API), Short: process.Clean(x.Short)}
-	isYes := func(s yes) bool { return s == "1" || s == "true" || s == "yes" }
+	isYes := func(s xmlBool) bool { return s == "1" || s == "true" || s == "yes" }
 	for _, p := range x.Params {
 		out := Parameter{
 			Name:       process.Clean(p.Name),
@@ -107,7 +107,7 @@ func ParseMetadata(b []byte) (Metadata, error) {
 		if err != nil {
 			depth = 0 // advice that cannot be read is none
 		}
-		m.Actions = append(m.Actions, Action{Name: process.Clean(a.Name), Timeout: advice(a.Timeout), Interval: advice(a.Interval), Depth: depth})
+		m.Actions = append(m.Actions, Action{Name: process.Clean(a.Name), Timeout: parseAdvisedDuration(a.Timeout), Interval: parseAdvisedDuration(a.Interval), Depth: depth})
 	}
 	if m.Name == "" || !m.Has("start") || !m.Has("stop") || !m.Has("monitor") {
 		return Metadata{}, errors.New("the agent's metadata does not list the start, stop and monitor actions, " +
@@ -141,7 +141,7 @@ func (m Metadata) Check(params []state.Param) error {
 	if len(errs) == 0 {
 		return nil
 	}
-	if d := m.Doubts(params); d != "" { // perhaps it is there under another name
+	if d := m.Mismatches(params); d != "" { // perhaps it is there under another name
 		errs = append(errs, d)
 	}
 	return errors.New(strings.Join(errs, "; "))
@@ -150,17 +150,17 @@ func (m Metadata) Check(params []state.Param) error {
 // commonParams are parameters that the library of all agents reads (ocf-shellfuncs), whatever their metadata names.
 var commonParams = []string{"trace_ra", "trace_file", "trace_dir"}
 
-// Doubts says what in the parameters does not agree with the metadata; empty if everything does. That is no reason to
+// Mismatches says what in the parameters does not agree with the metadata; empty if everything does. That is no reason to
 // refuse them: metadata has gaps, and the agent itself decides. Values of secret files are not looked at.
-func (m Metadata) Doubts(params []state.Param) string {
+func (m Metadata) Mismatches(params []state.Param) string {
 	var out []string
 	for _, p := range params {
 		known := m.Param(p.Name)
 		switch {
 		case known == nil && !slices.Contains(commonParams, p.Name):
-			out = append(out, fmt.Sprintf("the agent has no parameter '%s' (known parameters: %s)", p.Name, m.names()))
+			out = append(out, fmt.Sprintf("the agent has no parameter '%s' (known parameters: %s)", p.Name, m.paramNames()))
 		case known != nil && p.File == "":
-			if s := known.wrong(p.Value); s != "" {
+			if s := known.describeInvalidValue(p.Value); s != "" {
 				out = append(out, s)
 			}
 		}
@@ -168,8 +168,8 @@ func (m Metadata) Doubts(params []state.Param) string {
 	return strings.Join(out, "; ")
 }
 
-// wrong says what is wrong with a value; empty where nothing is.
-func (p Parameter) wrong(v string) string {
+// describeInvalidValue says what is wrong with a value; empty where nothing is.
+func (p Parameter) describeInvalidValue(v string) string {
 	switch p.Type {
 	case "integer":
 		if _, err := strconv.ParseInt(strings.TrimSpace(v), 10, 64); err != nil && v != p.Default {
@@ -189,7 +189,7 @@ func (p Parameter) wrong(v string) string {
 	return ""
 }
 
-func (m Metadata) names() string {
+func (m Metadata) paramNames() string {
 	var out []string
 	for _, p := range m.Params {
 		if !p.Deprecated {
@@ -202,9 +202,9 @@ func (m Metadata) names() string {
 	return process.Clean(strings.Join(out, ", "))
 }
 
-// advice reads a time as Pacemaker does (crm_get_msec in its lib/common/strings.c): 20, 20s, 100ms, 1.5 min, 2h, of
+// parseAdvisedDuration reads a time as Pacemaker does (crm_get_msec in its lib/common/strings.c): 20, 20s, 100ms, 1.5 min, 2h, of
 // which only the whole part counts and of the unit its begin; 0 where it cannot be read.
-func advice(s string) time.Duration {
+func parseAdvisedDuration(s string) time.Duration {
 	s = strings.ToLower(strings.TrimSpace(s))
 	digits := len(s) - len(strings.TrimLeft(s, "+0123456789"))
 	n, err := strconv.ParseInt(s[:digits], 10, 32)
@@ -212,16 +212,16 @@ func advice(s string) time.Duration {
 		return 0
 	}
 	unit := time.Duration(0)
-	switch word := strings.TrimSpace(strings.TrimLeft(s[digits:], ".0123456789")); {
-	case word == "", strings.HasPrefix(word, "s"):
+	switch suffix := strings.TrimSpace(strings.TrimLeft(s[digits:], ".0123456789")); {
+	case suffix == "", strings.HasPrefix(suffix, "s"):
 		unit = time.Second
-	case strings.HasPrefix(word, "ms"):
+	case strings.HasPrefix(suffix, "ms"):
 		unit = time.Millisecond
-	case strings.HasPrefix(word, "us"):
+	case strings.HasPrefix(suffix, "us"):
 		unit = time.Microsecond
-	case strings.HasPrefix(word, "m"):
+	case strings.HasPrefix(suffix, "m"):
 		unit = time.Minute
-	case strings.HasPrefix(word, "h"):
+	case strings.HasPrefix(suffix, "h"):
 		unit = time.Hour
 	}
 	if unit == 0 || time.Duration(n) > 24*365*time.Hour/unit {

@@ -22,15 +22,15 @@ import (
 
 // These prefixes, followed by the name of the instance, name node attributes.
 const (
-	// faultOf holds the node's replication fault. It survives a reboot, because a restart can erase the evidence.
-	faultOf = "picket-fault-"
-	// binlogEndOf holds the mark of the node's last promotion and the end of its binary log after the demotion.
-	binlogEndOf = "picket-binlog-end-"
+	// faultPrefix holds the node's replication fault. It survives a reboot, because a restart can erase the evidence.
+	faultPrefix = "picket-fault-"
+	// binlogEndPrefix holds the mark of the node's last promotion and the end of its binary log after the demotion.
+	binlogEndPrefix = "picket-binlog-end-"
 )
 
 const (
-	// A replica that is connecting, or receiving the last events, is queried up to settleTries times.
-	settleTries, settlePause = 10, 200 * time.Millisecond
+	// A replica that is connecting, or receiving the last events, is queried up to maxStatusAttempts times.
+	maxStatusAttempts, statusRetryDelay = 10, 200 * time.Millisecond
 	// maxQueryOutput bounds the output of a query, in bytes.
 	maxQueryOutput = 64 << 10
 )
@@ -43,13 +43,13 @@ echo "max_slave_lag: $OCF_RESKEY_max_slave_lag"
 for statement; do $MYSQL $MYSQL_OPTIONS_REPL -e "$statement\G" && exit 0; done
 exit 1`
 
-// runsMySQL reports whether the agent is heartbeat:mysql or heartbeat:mariadb.
-func (a *Agent) runsMySQL() bool {
+// isMySQLAgent reports whether the agent is heartbeat:mysql or heartbeat:mariadb.
+func (a *Agent) isMySQLAgent() bool {
 	return a.opt.Provider == "heartbeat" && (a.opt.Agent == "mysql" || a.opt.Agent == "mariadb")
 }
 
 // usesGTID reports whether the agent is heartbeat:mariadb, which replicates by global transaction ID.
-func (a *Agent) usesGTID() bool { return a.runsMySQL() && a.opt.Agent == "mariadb" }
+func (a *Agent) usesGTID() bool { return a.isMySQLAgent() && a.opt.Agent == "mariadb" }
 
 // sqlRow maps the column names of a query result to their values.
 type sqlRow map[string]string
@@ -84,13 +84,13 @@ func (row sqlRow) binlogPosition(fileColumn, offsetColumn string) []int64 {
 	return []int64{n, row.number(offsetColumn)}
 }
 
-var clientError = regexp.MustCompile(`ERROR \d{4}`)
+var clientErrorPattern = regexp.MustCompile(`ERROR \d{4}`)
 
 // query runs the first of the equivalent statements that the server accepts.
 func (r *replica) query(ctx context.Context, statements ...string) (sqlRow, error) {
-	ctx, cancel := context.WithTimeout(ctx, cmp.Or(r.cluster.View().Config.MonitorTimeout, r.timeout(ctx, "monitor")))
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(r.cluster.View().Config.MonitorTimeout, r.actionTimeout(ctx, "monitor")))
 	defer cancel()
-	j, err := r.job(ctx, call{action: "monitor"})
+	j, err := r.newJob(ctx, invocation{action: "monitor"})
 	if err != nil {
 		return nil, err
 	}
@@ -101,29 +101,29 @@ func (r *replica) query(ctx context.Context, statements ...string) (sqlRow, erro
 	case err != nil:
 		return nil, errors.New("the database client did not finish")
 	case out.Code != 0:
-		return nil, errors.New(cmp.Or(clientError.FindString(out.Stderr), "the database client failed"))
+		return nil, errors.New(cmp.Or(clientErrorPattern.FindString(out.Stderr), "the database client failed"))
 	}
 	return parseRow(out.Stdout), nil
 }
 
-// replicaStatus queries the replica's status until settled accepts it, or the attempts are used up.
-func (r *replica) replicaStatus(ctx context.Context, settled func(sqlRow) bool) (sqlRow, error) {
+// queryReplicaStatus queries the replica's status until settled accepts it, or the attempts are used up.
+func (r *replica) queryReplicaStatus(ctx context.Context, settled func(sqlRow) bool) (sqlRow, error) {
 	for try := 1; ; try++ {
 		status, err := r.query(ctx, "SHOW SLAVE STATUS", "SHOW REPLICA STATUS")
-		if err != nil || try == settleTries || settled(status) {
+		if err != nil || try == maxStatusAttempts || settled(status) {
 			return status, err
 		}
 		select {
 		case <-ctx.Done():
 			return nil, ctx.Err()
-		case <-time.After(settlePause):
+		case <-time.After(statusRetryDelay):
 		}
 	}
 }
 
 // A fault says why a replica does not replicate. The zero value means that it does.
-type fault struct {
-	why string
+type replicationFault struct {
+	reason string
 	// unconfirmed is set if a failure of the primary would look the same. Such a fault must not prevent a failover, so it
 	// counts only after the primary has found itself healthy.
 	unconfirmed bool
@@ -132,59 +132,59 @@ type fault struct {
 // unconfirmedPrefix marks an unconfirmed fault in the attribute.
 const unconfirmedPrefix = "unconfirmed: "
 
-func (f fault) confirmed() bool { return f.why != "" && !f.unconfirmed }
+func (f replicationFault) isConfirmed() bool { return f.reason != "" && !f.unconfirmed }
 
-func (b board) fault(n ids.Node) fault {
-	value, _ := b.attribute(n, faultOf+b.instance, true)
+func (b clusterView) fault(n ids.Node) replicationFault {
+	value, _ := b.attribute(n, faultPrefix+b.instance, true)
 	why, unconfirmed := strings.CutPrefix(value, unconfirmedPrefix)
-	return fault{why, unconfirmed}
+	return replicationFault{why, unconfirmed}
 }
 
-func (r *replica) noteFault(ctx context.Context, f fault) error {
-	k := key{r.opt.Node, faultOf + r.opt.Instance, true}
+func (r *replica) recordFault(ctx context.Context, f replicationFault) error {
+	k := attributeKey{r.opt.Node, faultPrefix + r.opt.Instance, true}
 	switch {
-	case f == r.board().fault(k.node):
+	case f == r.clusterView().fault(k.node):
 		return nil
-	case f.why == "":
-		return r.set(ctx, k, nil)
+	case f.reason == "":
+		return r.setAttribute(ctx, k, nil)
 	case f.unconfirmed:
-		f.why = unconfirmedPrefix + f.why
+		f.reason = unconfirmedPrefix + f.reason
 	}
-	return r.set(ctx, k, &f.why)
+	return r.setAttribute(ctx, k, &f.reason)
 }
 
-// seeStatus ends the description of a fault. The server's error message is not quoted, because it can contain row data.
-const seeStatus = "; see SHOW SLAVE STATUS on that node"
+// seeStatusHint ends the description of a fault. The server's error message is not quoted, because it can contain row data.
+const seeStatusHint = "; see SHOW SLAVE STATUS on that node"
 
 // applierFault returns the fault of a configured replica whose SQL thread does not run.
-func (row sqlRow) applierFault() fault {
+func (row sqlRow) applierFault() replicationFault {
 	switch errno := row.number("Last_Errno"); {
 	case row["Slave_SQL_Running"] != "No":
-		return fault{}
+		return replicationFault{}
 	case errno != 0:
-		return fault{why: fmt.Sprintf("replication has stopped with error %d%s", errno, seeStatus)}
+		return replicationFault{reason: fmt.Sprintf("replication has stopped with error %d%s", errno, seeStatusHint)}
 	}
-	return fault{why: "the replication SQL thread is stopped; run START SLAVE on that node"}
+	return replicationFault{reason: "the replication SQL thread is stopped; run START SLAVE on that node"}
 }
 
 // fault judges the result of SHOW SLAVE STATUS. source is the primary's host name, or "" if that is unknown.
-func (row sqlRow) fault(source string) fault {
+func (row sqlRow) fault(source string) replicationFault {
 	host, configured := row["Master_Host"]
 	switch f := row.applierFault(); {
 	case !configured:
-		return fault{why: "replication is not configured; see docs/how-to/replicated-agents.md, \"MariaDB and MySQL\""}
+		return replicationFault{reason: "replication is not configured; see docs/how-to/replicated-agents.md, \"MariaDB and MySQL\""}
 	case source != "" && host != source:
-		return fault{why: fmt.Sprintf("the replica replicates from %s instead of %s; see docs/how-to/replicated-agents.md, "+
+		return replicationFault{reason: fmt.Sprintf("the replica replicates from %s instead of %s; see docs/how-to/replicated-agents.md, "+
 			`"MariaDB and MySQL"`,
 			process.Clean(host), process.Clean(source))}
-	case f.why != "":
+	case f.reason != "":
 		return f
 	case row["Slave_IO_Running"] != "Yes":
-		return fault{"the replica is not receiving the primary's binary log" + seeStatus, true}
+		return replicationFault{"the replica is not receiving the primary's binary log" + seeStatusHint, true}
 	case row.number("Seconds_Behind_Master") > row.number("max_slave_lag"):
-		return fault{why: fmt.Sprintf("replication lags by more than %d s", row.number("max_slave_lag"))}
+		return replicationFault{reason: fmt.Sprintf("replication lags by more than %d s", row.number("max_slave_lag"))}
 	}
-	return fault{}
+	return replicationFault{}
 }
 
 // isConnecting reports whether the I/O thread is setting up its connection and has not failed yet.
@@ -194,69 +194,69 @@ func (row sqlRow) isConnecting() bool {
 
 // checkReplication records whether this node replicates from the primary of a promotion. The caller has the agent's turn.
 func (r *replica) checkReplication(ctx context.Context, promotion string) error {
-	b := r.board()
+	b := r.clusterView()
 	primary, current := b.primary()
 	switch {
-	case !r.runsMySQL():
-		return r.noteFault(ctx, fault{}) // an earlier resource may have had the same name
+	case !r.isMySQLAgent():
+		return r.recordFault(ctx, replicationFault{}) // an earlier resource may have had the same name
 	case promotion == "" || promotion != current || primary == b.Self:
 		return nil
 	}
 	source := ""
-	if promotion != mark(primary, 0) { // the agent publishes the host name only when it promotes
+	if promotion != promotionID(primary, 0) { // the agent publishes the host name only when it promotes
 		info, _ := b.attribute("", b.instance+"_REPL_INFO", true)
 		source, _, _ = strings.Cut(info, "|")
 	}
-	status, err := r.replicaStatus(ctx, func(row sqlRow) bool { return !row.isConnecting() })
+	status, err := r.queryReplicaStatus(ctx, func(row sqlRow) bool { return !row.isConnecting() })
 	switch {
 	case ctx.Err() != nil:
 		return ctx.Err()
 	case err == nil:
-		return r.noteFault(ctx, status.fault(source))
-	case b.fault(b.Self).confirmed():
+		return r.recordFault(ctx, status.fault(source))
+	case b.fault(b.Self).isConfirmed():
 		return nil
 	}
-	return r.noteFault(ctx, fault{"SHOW SLAVE STATUS fails for the replication user: " + err.Error(), true})
+	return r.recordFault(ctx, replicationFault{"SHOW SLAVE STATUS fails for the replication user: " + err.Error(), true})
 }
 
 // excludeDisconnected removes the replicas from the in-sync set that reported an unconfirmed fault both before and after
 // a successful monitor of the primary.
-func (r *replica) excludeDisconnected(ctx context.Context, before board) (err error) {
-	b := r.board()
+func (r *replica) excludeDisconnected(ctx context.Context, before clusterView) (err error) {
+	b := r.clusterView()
 	for _, p := range b.Nodes {
 		f := b.fault(p.Name)
 		if p.Name == b.Self || !p.Complete || !f.unconfirmed || !before.fault(p.Name).unconfirmed {
 			continue
 		}
 		// The mysql agent reports a server as promoted while its process exists, even if it refuses connections.
-		if _, down := r.query(ctx, "SELECT 1"); down != nil {
-			return down
+		if _, queryErr := r.query(ctx, "SELECT 1"); queryErr != nil {
+			return queryErr
 		}
-		err = errors.Join(err, r.cluster.Exclude(ctx, p.Name, f.why, 0))
+		err = errors.Join(err, r.cluster.Exclude(ctx, p.Name, f.reason, 0))
 	}
 	return err
 }
 
-// noteBinlogEnd publishes the position that the replicas of a demoted primary have to reach. If that fails, they treat
+// recordBinlogEnd publishes the position that the replicas of a demoted primary have to reach. If that fails, they treat
 // the demotion like a crash.
-func (r *replica) noteBinlogEnd(ctx context.Context, promotion string) {
-	if !r.runsMySQL() {
+func (r *replica) recordBinlogEnd(ctx context.Context, promotion string) {
+	if !r.isMySQLAgent() {
 		return
 	}
-	ctx, cancel := part(ctx, 3, time.Hour)
+	ctx, cancel := withTimeoutFraction(ctx, 3, time.Hour)
 	defer cancel()
 	value := ""
 	if row, err := r.query(ctx, "SHOW MASTER STATUS", "SHOW BINARY LOG STATUS"); err == nil && promotion != "" {
 		end := row.binlogPosition("File", "Position")
 		value = fmt.Sprintf("%s|%d %d", promotion, end[0], end[1])
 	}
-	_ = r.note(ctx, binlogEndOf, value)
+	_ = r.setOwnAttribute(ctx, binlogEndPrefix, value)
 }
 
 // binlogEnd returns the position at which a promotion ended, or nil if the primary was not demoted gracefully.
-func (b board) binlogEnd(promotion string) []int64 {
+func (b clusterView) binlogEnd(promotion string) []int64 {
 	node, _, _ := strings.Cut(promotion, " ")
-	value, _ := b.attribute(ids.Node(node), binlogEndOf+b.instance, false)
+	value, _ := b.attribute(ids.Node(node), binlogEndPrefix+b.instance, false)
 	position, ok := strings.CutPrefix(value, promotion+"|")
 	end := make([]int64, 2)
 	if _, err := fmt.Sscan(position, &end[0], &end[1]); !ok || err != nil {
@@ -270,9 +270,9 @@ var errReceiving = errors.New("the replica is still receiving the binary log of 
 // checkHandover records whether this node has everything from a promotion that has ended. It runs before the post-demote
 // notification, at which the agents disconnect the replica and erase its status. The caller has the agent's turn.
 func (r *replica) checkHandover(ctx context.Context, promotion string) error {
-	b := r.board()
+	b := r.clusterView()
 	node, _, _ := strings.Cut(promotion, " ")
-	if !r.runsMySQL() || ids.Node(node) == b.Self || r.released == promotion || b.fault(b.Self).confirmed() {
+	if !r.isMySQLAgent() || ids.Node(node) == b.Self || r.notifiedDemotion == promotion || b.fault(b.Self).isConfirmed() {
 		return nil
 	}
 	end := b.binlogEnd(promotion)
@@ -280,17 +280,17 @@ func (r *replica) checkHandover(ctx context.Context, promotion string) error {
 		return slices.Compare(row.binlogPosition("Master_Log_File", "Read_Master_Log_Pos"), end) < 0
 	}
 	receiving := func(row sqlRow) bool { return behind(row) && row["Slave_IO_Running"] == "Yes" }
-	status, err := r.replicaStatus(ctx, func(row sqlRow) bool { return !receiving(row) })
-	_, successor := r.board().primary()
+	status, err := r.queryReplicaStatus(ctx, func(row sqlRow) bool { return !receiving(row) })
+	_, successor := r.clusterView().primary()
 	switch {
 	case err != nil:
 		return fmt.Errorf("SHOW SLAVE STATUS fails for the replication user: %w", err)
-	case status.applierFault().why != "":
-		return r.noteFault(ctx, status.applierFault())
+	case status.applierFault().reason != "":
+		return r.recordFault(ctx, status.applierFault())
 	case receiving(status) && successor == "":
 		return errReceiving
 	case behind(status):
-		return r.noteFault(ctx, fault{why: "the replica did not receive the last writes of " + node + seeStatus})
+		return r.recordFault(ctx, replicationFault{reason: "the replica did not receive the last writes of " + node + seeStatusHint})
 	}
 	return nil
 }
@@ -298,37 +298,37 @@ func (r *replica) checkHandover(ctx context.Context, promotion string) error {
 // dropStaleFault is called when the primary is gone. It deletes an unconfirmed fault of an in-sync replica, and any fault
 // from before the first start.
 func (r *replica) dropStaleFault(ctx context.Context) error {
-	if b := r.board(); !b.Founded || b.fault(b.Self).unconfirmed && b.Node(b.Self).Complete {
-		return r.noteFault(ctx, fault{})
+	if b := r.clusterView(); !b.Founded || b.fault(b.Self).unconfirmed && b.Node(b.Self).Complete {
+		return r.recordFault(ctx, replicationFault{})
 	}
 	return nil
 }
 
-// keepsPosition reports whether the notifications of demotions and promotions are withheld from the agent. The mysql agent
+// mustPreservePosition reports whether the notifications of demotions and promotions are withheld from the agent. The mysql agent
 // would restart replication at the position of the new promotion, and silently skip the writes that the replica lacks.
-func (r *replica) keepsPosition() bool {
-	return r.runsMySQL() && !r.usesGTID() && r.board().fault(r.opt.Node).why != ""
+func (r *replica) mustPreservePosition() bool {
+	return r.isMySQLAgent() && !r.usesGTID() && r.clusterView().fault(r.opt.Node).reason != ""
 }
 
-// awaitsPrimary reports whether the start of an out-of-sync replica has to wait. The mysql agent erases the replication
+// mustWaitForPrimary reports whether the start of an out-of-sync replica has to wait. The mysql agent erases the replication
 // position when it starts a server while there is no primary.
-func (r *replica) awaitsPrimary() bool {
-	b := r.board()
+func (r *replica) mustWaitForPrimary() bool {
+	b := r.clusterView()
 	primary, _ := b.primary()
-	return r.runsMySQL() && !r.usesGTID() && b.Founded && primary == "" && !b.Node(b.Self).Complete
+	return r.isMySQLAgent() && !r.usesGTID() && b.Founded && primary == "" && !b.Node(b.Self).Complete
 }
 
-// faultReport returns the report of a replica that a fault keeps from being promoted, and whether that is the case.
-func (b board) faultReport() (resources.ReplicaStatus, bool) {
+// faultStatus returns the report of a replica that a fault keeps from being promoted, and whether that is the case.
+func (b clusterView) faultStatus() (resources.ReplicaStatus, bool) {
 	f, complete := b.fault(b.Self), b.Node(b.Self).Complete
 	switch {
-	case f.why == "", complete && (f.unconfirmed || b.Owner == "" && b.Accepted == b.Version):
+	case f.reason == "", complete && (f.unconfirmed || b.Owner == "" && b.Accepted == b.Version):
 		return resources.ReplicaStatus{}, false
 	case complete && b.Owner == "":
 		// No owner can remove it from the in-sync set, and accept-loss is refused for a member. This report removes it.
-		return resources.ReplicaStatus{Is: state.CopyLost, Why: f.why}, true
+		return resources.ReplicaStatus{Is: state.CopyLost, Why: f.reason}, true
 	}
-	return resources.ReplicaStatus{Is: state.CopyFailed, Why: f.why}, true
+	return resources.ReplicaStatus{Is: state.CopyFailed, Why: f.reason}, true
 }
 
 // gtidScore returns a positive score that grows with each transaction in a GTID position such as "0-1-20,1-2-7".
@@ -342,8 +342,8 @@ func gtidScore(position string) int64 {
 	return int64(score)
 }
 
-// gtidReport returns the report of an unpromoted MariaDB server. Its GTID position takes the place of the agent's score.
-func (r *replica) gtidReport(ctx context.Context, b board) resources.ReplicaStatus {
+// gtidStatus returns the report of an unpromoted MariaDB server. Its GTID position takes the place of the agent's score.
+func (r *replica) gtidStatus(ctx context.Context, b clusterView) resources.ReplicaStatus {
 	c := resources.ReplicaStatus{Is: state.CopyReady}
 	if b.Owner != "" {
 		return c
@@ -354,7 +354,7 @@ func (r *replica) gtidReport(ctx context.Context, b board) resources.ReplicaStat
 	}
 	c.Score = gtidScore(row["position"])
 	// The data of the first node with the highest score counts at the first start, once every node has a score.
-	best, most := ids.Node(""), int64(0)
+	best, bestScore := ids.Node(""), int64(0)
 	for _, p := range b.Nodes {
 		if p.Name == b.Self {
 			p.Copy = state.Copy{Is: c.Is, Score: c.Score}
@@ -362,8 +362,8 @@ func (r *replica) gtidReport(ctx context.Context, b board) resources.ReplicaStat
 		if p.Copy.Is != state.CopyReady || p.Copy.Score == 0 {
 			return c
 		}
-		if p.Copy.Score > most {
-			best, most = p.Name, p.Copy.Score
+		if p.Copy.Score > bestScore {
+			best, bestScore = p.Name, p.Copy.Score
 		}
 	}
 	if best == b.Self {

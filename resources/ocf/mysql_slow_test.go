@@ -30,9 +30,9 @@ import (
 )
 
 const (
-	// sqlPatience bounds every operation, and sqlRounds the monitor rounds in which a condition has to come true.
-	sqlPatience = 10 * time.Minute
-	sqlRounds   = 10
+	// sqlTimeout bounds every operation, and sqlRounds the monitor rounds in which a condition has to come true.
+	sqlTimeout = 10 * time.Minute
+	sqlRounds  = 10
 )
 
 // sqlCluster runs two MariaDB servers under one of Debian's agents. It takes the place of the Raft log and the planner,
@@ -62,7 +62,7 @@ func (c *sqlCluster) must(err error) {
 	}
 }
 
-func (c *sqlCluster) ctx() context.Context { return wait.Context(c, sqlPatience) }
+func (c *sqlCluster) ctx() context.Context { return wait.Context(c, sqlTimeout) }
 
 func (c *sqlCluster) commit(change func(v *resources.View)) {
 	c.mu.Lock()
@@ -163,12 +163,12 @@ func newSQLCluster(t *testing.T, agent string) *sqlCluster {
 	if os.Geteuid() != 0 {
 		t.Skip("needs root, because the agents call runuser")
 	}
-	if !apart(t) {
+	if !runInNamespaces(t) {
 		return nil
 	}
-	loopback(t)
+	enableLoopback(t)
 	c := &sqlCluster{T: t}
-	c.view.Config = state.ResourceConfig{Copies: state.Promoted, StartTimeout: sqlPatience, MonitorTimeout: sqlPatience}
+	c.view.Config = state.ResourceConfig{Copies: state.Promoted, StartTimeout: sqlTimeout, MonitorTimeout: sqlTimeout}
 	// The agents replicate from the primary's host name.
 	c.must(os.WriteFile("/run/hosts", []byte("127.0.0.1 localhost\n127.0.0.11 node1\n127.0.0.12 node2\n"), 0o644))
 	c.must(unix.Mount("/run/hosts", "/etc/hosts", "", unix.MS_BIND, ""))
@@ -203,19 +203,19 @@ innodb-buffer-pool-size=16M
 		"--skip-test-db", "--auth-root-authentication-method=normal", "--extra-file=/run/users.sql").CombinedOutput(); err != nil {
 		c.Fatalf("mariadb-install-db: %v: %s", err, out)
 	}
-	params := []state.Param{value("binary", "/usr/sbin/mariadbd"), value("client_binary", "/usr/bin/mariadb"),
-		value("config", n.dir+"/my.cnf"), value("datadir", n.dir+"/data"), value("user", "root"), value("group", "root"),
-		value("log", n.dir+"/log"), value("pid", n.dir+"/pid"), value("socket", n.dir+"/socket"),
-		value("replication_user", "repl"), {Name: "replication_passwd", File: "/run/password"}}
+	params := []state.Param{newParam("binary", "/usr/sbin/mariadbd"), newParam("client_binary", "/usr/bin/mariadb"),
+		newParam("config", n.dir+"/my.cnf"), newParam("datadir", n.dir+"/data"), newParam("user", "root"), newParam("group", "root"),
+		newParam("log", n.dir+"/log"), newParam("pid", n.dir+"/pid"), newParam("socket", n.dir+"/socket"),
+		newParam("replication_user", "repl"), {Name: "replication_passwd", File: "/run/password"}}
 	if agent == "mariadb" {
-		params = append(params, value("node_list", "node1 node2"))
+		params = append(params, newParam("node_list", "node1 node2"))
 	}
-	s := real(c.T)
+	s := newDebianFixture(c.T)
 	// Both nodes share a host name, and the agents read theirs from uname.
-	c.must(proctest.WriteFile(filepath.Join(s.places.Shims, "uname"),
+	c.must(proctest.WriteFile(filepath.Join(s.dirs.Shims, "uname"),
 		[]byte("#!/bin/sh\nif [ \"$1\" = -n ]; then echo $PICKET_NODE; else exec /bin/uname \"$@\"; fi\n"), 0o755))
 	a, err := New(Options{ID: ID("heartbeat", agent, string(n.name)), Provider: "heartbeat", Agent: agent, Instance: "db", Params: params,
-		Node: n.name, Interval: time.Nanosecond, Places: s.places, Copies: state.Promoted, Cluster: n, Supervisor: s.host})
+		Node: n.name, Interval: time.Nanosecond, Places: s.dirs, Copies: state.Promoted, Cluster: n, Supervisor: s.supervisor})
 	c.must(err)
 	n.replica = newReplica(a, n)
 	l, err := net.Listen("unix", n.dir+"/relay")
@@ -240,8 +240,8 @@ func (n *sqlNode) sql(statements string) string {
 	return strings.TrimSpace(string(out))
 }
 
-// tend runs one step of the node's keeper and records the report, as the state machine does.
-func (n *sqlNode) tend() {
+// reconcile runs one step of the node's keeper and records the report, as the state machine does.
+func (n *sqlNode) reconcile() {
 	got := n.replica.Tend(n.c.ctx(), n.View())
 	if was := n.peer().Copy; was.Is != got.Is || was.Why != got.Why {
 		n.c.Logf("%s reports %s %s", n.name, got.Is, got.Why)
@@ -255,14 +255,14 @@ func (n *sqlNode) tend() {
 	})
 }
 
-// until tends both nodes, beginning with n, until the condition holds.
-func (n *sqlNode) until(what string, holds func() bool) {
+// reconcileUntil tends both nodes, beginning with n, until the condition holds.
+func (n *sqlNode) reconcileUntil(what string, holds func() bool) {
 	n.c.Helper()
 	for range sqlRounds {
 		for _, m := range []*sqlNode{n, n.other()} {
 			if m.peer().Up {
-				m.replica.since = m.replica.since.Add(-m.replica.pause) // skip the pause before a restart
-				m.tend()
+				m.replica.lastFailureAt = m.replica.lastFailureAt.Add(-m.replica.restartDelay) // skip the pause before a restart
+				m.reconcile()
 			}
 		}
 		if holds() {
@@ -272,8 +272,8 @@ func (n *sqlNode) until(what string, holds func() bool) {
 	n.c.Fatalf("not after %d rounds of monitors: %s", sqlRounds, what)
 }
 
-// eligible reports whether the planner may give the group to the node.
-func (n *sqlNode) eligible() bool {
+// isEligible reports whether the planner may give the group to the node.
+func (n *sqlNode) isEligible() bool {
 	p := n.peer()
 	return p.Complete && p.Copy.Is == state.CopyReady
 }
@@ -285,7 +285,7 @@ func (n *sqlNode) promote() {
 	if own := n.sql("SELECT @@read_only"); own != "0" {
 		n.c.Fatalf("read_only is %s on the primary %s", own, n.name)
 	}
-	if o := n.other(); o.peer().Up && o.replica.board().role(o.name) != "" && o.sql("SELECT @@read_only") != "1" {
+	if o := n.other(); o.peer().Up && o.replica.clusterView().role(o.name) != "" && o.sql("SELECT @@read_only") != "1" {
 		n.c.Fatalf("%s is writable beside the primary", o.name)
 	}
 }
@@ -295,8 +295,8 @@ func (n *sqlNode) demote() {
 	n.c.Helper()
 	n.c.must(n.replica.Stop(n.c.ctx()))
 	n.c.commit(func(v *resources.View) { v.Owner, v.Epoch = "", 0 })
-	n.tend()
-	n.other().tend()
+	n.reconcile()
+	n.other().reconcile()
 }
 
 func (n *sqlNode) write() {
@@ -312,15 +312,15 @@ func (n *sqlNode) hasAllRows() bool {
 // awaitInSync waits until the replica is in the in-sync set, and checks that it receives a new write.
 func (n *sqlNode) awaitInSync() {
 	n.c.Helper()
-	n.until(string(n.name)+" is in sync", n.eligible)
+	n.reconcileUntil(string(n.name)+" is in sync", n.isEligible)
 	n.other().write()
-	wait.Until(n.c, sqlPatience, string(n.name)+" has all rows", n.hasAllRows)
+	wait.Until(n.c, sqlTimeout, string(n.name)+" has all rows", n.hasAllRows)
 }
 
 // awaitReported waits until the replica has left the in-sync set and both nodes give the reason.
 func (n *sqlNode) awaitReported(why string) {
 	n.c.Helper()
-	n.until(string(n.name)+" is out of sync: "+why, func() bool {
+	n.reconcileUntil(string(n.name)+" is out of sync: "+why, func() bool {
 		p := n.peer()
 		return !p.Complete && p.Copy.Is == state.CopyFailed && strings.Contains(p.Copy.Why, why) && strings.Contains(p.Behind.Why, why)
 	})
@@ -329,8 +329,8 @@ func (n *sqlNode) awaitReported(why string) {
 // takeOver promotes the node as soon as it is eligible, and checks that no row was lost.
 func (n *sqlNode) takeOver() {
 	n.c.Helper()
-	if !n.eligible() {
-		n.other().until(string(n.name)+" can be promoted", n.eligible)
+	if !n.isEligible() {
+		n.other().reconcileUntil(string(n.name)+" can be promoted", n.isEligible)
 	}
 	n.promote()
 	if !n.hasAllRows() {
@@ -341,7 +341,7 @@ func (n *sqlNode) takeOver() {
 // firstStart starts both servers and promotes node1.
 func (c *sqlCluster) firstStart() {
 	c.Helper()
-	c.a.until("a node offers its data", func() bool { return cmp.Or(c.a.peer().Copy.Origin, c.b.peer().Copy.Origin) != "" })
+	c.a.reconcileUntil("a node offers its data", func() bool { return cmp.Or(c.a.peer().Copy.Origin, c.b.peer().Copy.Origin) != "" })
 	if a, b := c.a.peer().Copy.Origin, c.b.peer().Copy.Origin; a == "" || b != "" {
 		c.Fatalf("the origins are %q and %q, want only that of node1", a, b)
 	}
@@ -357,7 +357,7 @@ func (n *sqlNode) breakApplier() (repair func()) {
 	n.sql(fmt.Sprintf("SET sql_log_bin = 0; INSERT INTO app.t VALUES (%d)", id))
 	n.other().write()
 	n.other().write()
-	wait.Until(n.c, sqlPatience, "the SQL thread stops", func() bool { return n.sql("SHOW STATUS LIKE 'Slave_running'") == "Slave_running\tOFF" })
+	wait.Until(n.c, sqlTimeout, "the SQL thread stops", func() bool { return n.sql("SHOW STATUS LIKE 'Slave_running'") == "Slave_running\tOFF" })
 	return func() { n.sql(fmt.Sprintf("SET sql_log_bin = 0; DELETE FROM app.t WHERE id = %d; START SLAVE", id)) }
 }
 
@@ -388,7 +388,7 @@ func testSwitchover(t *testing.T, agent string) {
 	b.takeOver()
 
 	t.Log("switchover back to node1, without a write on node2")
-	a.until("node1 is in sync", a.eligible)
+	a.reconcileUntil("node1 is in sync", a.isEligible)
 	b.demote()
 	a.takeOver()
 	b.awaitInSync()
@@ -401,7 +401,7 @@ func testSwitchover(t *testing.T, agent string) {
 
 	t.Log("restart of the replica, at which the agent deletes its score")
 	c.must(a.replica.Halt(c.ctx()))
-	b.tend()
+	b.reconcile()
 	b.write()
 	a.awaitInSync()
 
@@ -409,13 +409,13 @@ func testSwitchover(t *testing.T, agent string) {
 	pid, err := strconv.Atoi(strings.TrimSpace(readFile(t, b.dir+"/pid")))
 	c.must(err)
 	c.must(unix.Kill(pid, unix.SIGKILL))
-	wait.Until(t, sqlPatience, "the server is gone and the replica has tried to reconnect", func() bool {
+	wait.Until(t, sqlTimeout, "the server is gone and the replica has tried to reconnect", func() bool {
 		out, _ := exec.Command("mariadb", "--no-defaults", "-S", a.dir+"/socket", "-uroot", "-e", `SHOW SLAVE STATUS\G`).Output()
 		return unix.Kill(pid, 0) != nil && strings.Contains(string(out), "Last_IO_Errno: 2003")
 	})
-	a.tend()
-	wants(t, "monitor", b.replica.Monitor(c.ctx()), "(not running)")
-	if !a.eligible() {
+	a.reconcile()
+	checkError(t, "monitor", b.replica.Monitor(c.ctx()), "(not running)")
+	if !a.isEligible() {
 		t.Fatalf("the crash of the primary made the replica ineligible: %+v", a.peer())
 	}
 	b.demote()
@@ -458,7 +458,7 @@ func testBrokenReplication(t *testing.T, agent string) {
 	a.sql("SET sql_log_bin = 0; ALTER USER repl@'%' ACCOUNT LOCK")
 	b.sql("STOP SLAVE; START SLAVE")
 	a.write()
-	b.until("node2 is out of sync", func() bool { return !b.peer().Complete && b.peer().Copy.Is == state.CopyFailed })
+	b.reconcileUntil("node2 is out of sync", func() bool { return !b.peer().Complete && b.peer().Copy.Is == state.CopyFailed })
 	a.sql("SET sql_log_bin = 0; ALTER USER repl@'%' ACCOUNT UNLOCK")
 	if agent == "mysql" { // the mariadb agent fails its monitor, so picket restarts that server
 		b.sql("STOP SLAVE; START SLAVE") // the next automatic attempt would take a minute
@@ -467,10 +467,10 @@ func testBrokenReplication(t *testing.T, agent string) {
 
 	t.Log("the replica is down during a write, and is back while there is no primary")
 	c.must(b.replica.Halt(c.ctx()))
-	a.tend()
+	a.reconcile()
 	a.write()
 	a.demote()
-	b.tend()
+	b.reconcile()
 	a.takeOver()
 	b.awaitInSync()
 

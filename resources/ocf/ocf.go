@@ -25,8 +25,8 @@ import (
 	"github.com/picket-ha/picket/resources/process"
 )
 
-// Places are the directories that agents know.
-type Places struct {
+// Directories are the directories that agents know.
+type Directories struct {
 	Root  string // OCF_ROOT; agents are in resource.d/PROVIDER below it
 	Tmp   string // HA_RSCTMP: agents keep their state of this boot there; made where missing
 	Shims string // the tools in place of Pacemaker's (InstallShims)
@@ -48,7 +48,7 @@ type Options struct {
 	Node     ids.Node
 	// Interval is the time between two monitors, which agents are told.
 	Interval time.Duration
-	Places   Places
+	Places   Directories
 	// Copies says whether other nodes run it too. Cluster has their attributes; without it those are files of this node.
 	Copies  state.ReplicationMode
 	Cluster resources.Cluster
@@ -66,19 +66,19 @@ type Agent struct {
 	path  string
 	epoch atomic.Uint64 // of the last start
 
-	mu       sync.Mutex
-	meta     Metadata // of the agent's file as it was at seen
-	seen     stamp
-	valid    string   // what validate-all has accepted
-	degraded bool     // the last monitor said so
-	notice   []string // what the call under way is told of other nodes
-	tools    tools
+	mu           sync.Mutex
+	meta         Metadata // of the agent's file as it was at seen
+	metaStamp    fileStamp
+	validatedKey string   // what validate-all has accepted
+	degraded     bool     // the last monitor said so
+	notifyEnv    []string // what the call under way is told of other nodes
+	shimState    shimState
 }
 
-// stamp tells whether a file has changed.
-type stamp struct {
-	mod  time.Time
-	size int64
+// fileStamp tells whether a file has changed.
+type fileStamp struct {
+	modTime time.Time
+	size    int64
 }
 
 var (
@@ -126,13 +126,13 @@ func (a *Agent) Start(ctx context.Context, epoch ids.Epoch, adopt bool) error {
 		a.opt.Supervisor.Refused(a.opt.ID)
 		return err
 	}
-	says, look, err := a.statusBefore(ctx)
+	answer, probeErr, err := a.probeBeforeStart(ctx)
 	if err != nil {
 		a.opt.Supervisor.Refused(a.opt.ID)
 		return err
 	}
-	if says == process.Runs && !a.opt.Supervisor.Known(a.opt.ID) {
-		j, err := a.job(ctx, call{action: "monitor", probe: true})
+	if answer == process.Runs && !a.opt.Supervisor.Known(a.opt.ID) {
+		j, err := a.newJob(ctx, invocation{action: "monitor", probe: true})
 		if err == nil {
 			err = a.opt.Supervisor.WrongProcess(ctx, a.opt.ID, j)
 		}
@@ -140,76 +140,76 @@ func (a *Agent) Start(ctx context.Context, epoch ids.Epoch, adopt bool) error {
 			return err
 		}
 	}
-	if adopt && says == process.Runs {
+	if adopt && answer == process.Runs {
 		a.opt.Supervisor.Started(a.opt.ID)
 		return nil
 	}
-	if err := a.opt.Supervisor.Starting(a.opt.ID, look); err != nil {
+	if err := a.opt.Supervisor.Starting(a.opt.ID, probeErr); err != nil {
 		return err
 	}
-	start := call{action: "start", service: true}
-	if says != process.Runs { // else it says so whatever becomes of this start
-		start.up = func(ctx context.Context) bool {
-			says, _ := a.ask(ctx)
-			return says == process.Runs
+	start := invocation{action: "start", startsService: true}
+	if answer != process.Runs { // else it says so whatever becomes of this start
+		start.isUp = func(ctx context.Context) bool {
+			answer, _ := a.probe(ctx)
+			return answer == process.Runs
 		}
 	}
-	out, err := a.call(ctx, start)
+	out, err := a.invoke(ctx, start)
 	if err != nil {
 		return err
 	}
 	if out.Code != codeSuccess {
 		a.opt.Supervisor.NotStarted(a.opt.ID)
-		return a.failed("start", out)
+		return a.actionError("start", out)
 	}
 	a.opt.Supervisor.Started(a.opt.ID)
 	return a.waitRunning(ctx)
 }
 
-// statusBefore asks whether it runs already, with a limit: an agent that hangs would use up the time of the start, and
+// probeBeforeStart asks whether it runs already, with a limit: an agent that hangs would use up the time of the start, and
 // of every other node that tries. look is the error if that was no answer.
-func (a *Agent) statusBefore(ctx context.Context) (says process.Answer, look, err error) {
-	soon, cancel := context.WithTimeout(ctx, a.opt.Supervisor.StatusTimeout(a.opt.ID, minStatusTime))
+func (a *Agent) probeBeforeStart(ctx context.Context) (answer process.Answer, probeErr, err error) {
+	probeCtx, cancel := context.WithTimeout(ctx, a.opt.Supervisor.StatusTimeout(a.opt.ID, minProbeTimeout))
 	defer cancel()
-	if says, look = a.ask(soon); says == process.Gone && a.opt.Supervisor.AskAgain(soon, a.opt.ID) {
-		says, look = a.ask(soon)
+	if answer, probeErr = a.probe(probeCtx); answer == process.Gone && a.opt.Supervisor.AskAgain(probeCtx, a.opt.ID) {
+		answer, probeErr = a.probe(probeCtx)
 	}
-	if says == process.Unsure && soon.Err() != nil && ctx.Err() == nil {
-		err = fmt.Errorf("the resource was not started because picket cannot determine whether it is already running: %w", look)
+	if answer == process.Unsure && probeCtx.Err() != nil && ctx.Err() == nil {
+		err = fmt.Errorf("the resource was not started because picket cannot determine whether it is already running: %w", probeErr)
 	}
-	return says, look, err
+	return answer, probeErr, err
 }
 
 // waitRunning waits, for as long as the start may last, until the agent says that it runs. A start should not end
 // before that (OCF Resource Agent Developer's Guide, start action), but some do.
 func (a *Agent) waitRunning(ctx context.Context) error {
 	w := a.opt.Supervisor.Watch(a.opt.ID)
-	var late error // what it comes to when the time is over
-	for wait := pause; ; wait = min(2*wait, maxPause) {
-		out, err := a.call(ctx, call{action: "monitor"})
+	var notRunningErr error // what it comes to when the time is over
+	for wait := initialPollInterval; ; wait = min(2*wait, maxPollInterval) {
+		out, err := a.invoke(ctx, invocation{action: "monitor"})
 		if err != nil {
-			return cmp.Or(late, err)
+			return cmp.Or(notRunningErr, err)
 		}
-		if runs(out.Code) {
+		if isRunningCode(out.Code) {
 			return nil
 		}
-		late = fmt.Errorf("start succeeded, but %w", a.failed("monitor", out))
-		if _, gone := w.Look(time.Now()); gone || unable(out.Code) {
-			return late
+		notRunningErr = fmt.Errorf("start succeeded, but %w", a.actionError("monitor", out))
+		if _, gone := w.Look(time.Now()); gone || isUnableCode(out.Code) {
+			return notRunningErr
 		}
 		select {
 		case <-ctx.Done():
-			return late
+			return notRunningErr
 		case <-time.After(wait):
 		}
 	}
 }
 
-// minStatusTime is how long an agent may take before a start to say whether its service runs, at least.
-const minStatusTime = 5 * time.Second
+// minProbeTimeout is how long an agent may take before a start to say whether its service runs, at least.
+const minProbeTimeout = 5 * time.Second
 
-// pause is the time between the first two questions whether a service has come up, and maxPause between the last.
-const pause, maxPause = 100 * time.Millisecond, time.Second
+// initialPollInterval is the time between the first two questions whether a service has come up, and maxPollInterval between the last.
+const initialPollInterval, maxPollInterval = 100 * time.Millisecond, time.Second
 
 // checkParams checks the parameters before a start.
 func (a *Agent) checkParams(ctx context.Context) error {
@@ -220,7 +220,7 @@ func (a *Agent) checkParams(ctx context.Context) error {
 	if err := m.Check(a.opt.Params); err != nil {
 		return fmt.Errorf("%s: %w", a.name(), err)
 	}
-	if d := m.Doubts(a.opt.Params); d != "" {
+	if d := m.Mismatches(a.opt.Params); d != "" {
 		a.log.Warn("the parameters do not match the agent's metadata; passing them unchanged", "code", reason.AgentWarning, "why", d)
 	}
 	return a.validate(ctx, m)
@@ -228,76 +228,76 @@ func (a *Agent) checkParams(ctx context.Context) error {
 
 // validate lets the agent itself check the parameters, if it can, and once for the same ones.
 func (a *Agent) validate(ctx context.Context, m Metadata) error {
-	params, _, err := a.params(true)
+	params, _, err := a.paramEnv(true)
 	if err != nil || !m.Has("validate-all") {
 		return err
 	}
 	a.mu.Lock()
-	all := fmt.Sprint(a.seen, params)
-	done := a.valid == all
+	cacheKey := fmt.Sprint(a.metaStamp, params)
+	validated := a.validatedKey == cacheKey
 	a.mu.Unlock()
-	if done {
+	if validated {
 		return nil
 	}
 	if err := linkPrograms(a.opt.Places.Shims); err != nil {
 		a.log.Warn("failed to link helper programs; an agent may not find a program that is installed",
 			"code", reason.AgentWarning, "error", err)
 	}
-	out, err := a.call(ctx, call{action: "validate-all"})
+	out, err := a.invoke(ctx, invocation{action: "validate-all"})
 	if err != nil {
 		return err
 	}
 	if out.Code != codeSuccess && out.Code != codeUnimplemented {
-		return a.failed("validate-all", out)
+		return a.actionError("validate-all", out)
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.valid = all
+	a.validatedKey = cacheKey
 	return nil
 }
 
 // Stop stops. It returns nil only when no process that the agent has started is left, and the agent says that nothing
 // runs, or cannot tell more than the kernel does (process.TakeDown).
 func (a *Agent) Stop(ctx context.Context) error {
-	look, err := a.job(ctx, call{action: "monitor", probe: true})
+	probeJob, err := a.newJob(ctx, invocation{action: "monitor", probe: true})
 	if err != nil {
 		return err
 	}
-	return a.opt.Supervisor.TakeDown(ctx, process.Stopping{Resource: a.opt.ID, Stop: a.stop, Ask: a.ask, Look: look})
+	return a.opt.Supervisor.TakeDown(ctx, process.Stopping{Resource: a.opt.ID, Stop: a.runStopAction, Ask: a.probe, Look: probeJob})
 }
 
-// stop runs the agent's stop. If that cannot be run, or read, the service was not told.
-func (a *Agent) stop(ctx context.Context) error {
-	out, err := a.call(ctx, call{action: "stop", service: true})
+// runStopAction runs the agent's stop. If that cannot be run, or read, the service was not told.
+func (a *Agent) runStopAction(ctx context.Context) error {
+	out, err := a.invoke(ctx, invocation{action: "stop", startsService: true})
 	switch {
 	case err != nil:
 		return err
 	case out.Code == codeSuccess:
 		return nil
-	case unable(out.Code):
-		return process.NotAsked{Err: a.failed("stop", out)}
+	case isUnableCode(out.Code):
+		return process.NotAsked{Err: a.actionError("stop", out)}
 	}
-	return a.failed("stop", out)
+	return a.actionError("stop", out)
 }
 
-// ask asks as a probe does, before a start and after a stop. An agent that lacks what it needs on this node cannot tell
+// probe asks as a probe does, before a start and after a stop. An agent that lacks what it needs on this node cannot tell
 // more.
-func (a *Agent) ask(ctx context.Context) (process.Answer, error) {
+func (a *Agent) probe(ctx context.Context) (process.Answer, error) {
 	if err := process.CheckProgram(a.path, []string{a.dir}); err != nil {
 		return process.NoAnswer, err
 	}
-	out, err := a.call(ctx, call{action: "monitor", probe: true})
+	out, err := a.invoke(ctx, invocation{action: "monitor", probe: true})
 	switch {
 	case err != nil:
 		return process.Unsure, err
 	case out.Code == codeNotRunning:
 		return process.Gone, nil
-	case runs(out.Code):
+	case isRunningCode(out.Code):
 		return process.Runs, fmt.Errorf("%s should be stopped but still reports that it is running", a.name())
-	case unable(out.Code):
-		return process.NoAnswer, a.failed("monitor", out)
+	case isUnableCode(out.Code):
+		return process.NoAnswer, a.actionError("monitor", out)
 	}
-	return process.Unsure, a.failed("monitor", out)
+	return process.Unsure, a.actionError("monitor", out)
 }
 
 // Monitor asks the agent.
@@ -305,48 +305,48 @@ func (a *Agent) Monitor(ctx context.Context) error { return a.MonitorDepth(ctx, 
 
 // MonitorDepth asks the agent for a costlier look: OCF_CHECK_LEVEL, 0 to 100.
 func (a *Agent) MonitorDepth(ctx context.Context, depth int) error {
-	_, err := a.monitor(ctx, call{action: "monitor", depth: depth})
+	_, err := a.runMonitor(ctx, invocation{action: "monitor", depth: depth})
 	return err
 }
 
-// monitor returns the exit code of a monitor, and an error unless that means that the service runs.
-func (a *Agent) monitor(ctx context.Context, c call) (code int, err error) {
-	out, err := a.call(ctx, c)
+// runMonitor returns the exit code of a monitor, and an error unless that means that the service runs.
+func (a *Agent) runMonitor(ctx context.Context, c invocation) (code int, err error) {
+	out, err := a.invoke(ctx, c)
 	if err == nil && (out.Code == codeNotRunning || out.Code == codeError) && !out.Unread() &&
 		a.opt.Supervisor.AskAgain(ctx, a.opt.ID) {
-		out, err = a.call(ctx, c)
+		out, err = a.invoke(ctx, c)
 	}
 	if err != nil {
 		return codeError, a.opt.Supervisor.Unsure(a.opt.ID, err)
 	}
-	return out.Code, a.judge(ctx, out)
+	return out.Code, a.evaluateMonitor(ctx, out)
 }
 
-// judge says what speaks against a service by the outcome of its monitor.
-func (a *Agent) judge(ctx context.Context, out process.Outcome) error {
+// evaluateMonitor says what speaks against a service by the outcome of its monitor.
+func (a *Agent) evaluateMonitor(ctx context.Context, out process.Outcome) error {
 	switch {
 	case out.Unread():
-		return a.opt.Supervisor.Unsure(a.opt.ID, process.NotAsked{Err: a.failed("monitor", out)})
-	case unable(out.Code), out.Code > 128 && !runs(out.Code): // the latter: somebody ended the agent
-		return a.opt.Supervisor.Unsure(a.opt.ID, a.failed("monitor", out))
-	case !runs(out.Code):
-		return a.failed("monitor", out)
+		return a.opt.Supervisor.Unsure(a.opt.ID, process.NotAsked{Err: a.actionError("monitor", out)})
+	case isUnableCode(out.Code), out.Code > 128 && !isRunningCode(out.Code): // the latter: somebody ended the agent
+		return a.opt.Supervisor.Unsure(a.opt.ID, a.actionError("monitor", out))
+	case !isRunningCode(out.Code):
+		return a.actionError("monitor", out)
 	}
-	look, err := a.job(ctx, call{action: "monitor", probe: true})
+	probeJob, err := a.newJob(ctx, invocation{action: "monitor", probe: true})
 	if err == nil {
-		err = a.opt.Supervisor.Follow(ctx, a.opt.ID, look)
+		err = a.opt.Supervisor.Follow(ctx, a.opt.ID, probeJob)
 	}
 	if err != nil {
 		return err
 	}
-	bad := out.Code == codeDegraded || out.Code == codeDegradedPromoted
+	degraded := out.Code == codeDegraded || out.Code == codeDegradedPromoted
 	a.mu.Lock()
-	fresh := bad && !a.degraded
-	a.degraded = bad
+	newlyDegraded := degraded && !a.degraded
+	a.degraded = degraded
 	a.mu.Unlock()
-	if fresh {
+	if newlyDegraded {
 		a.log.Warn("the agent reports that the resource is running but degraded",
-			"code", reason.ResourceDegraded, "why", a.reasonText(out))
+			"code", reason.ResourceDegraded, "why", a.exitReason(out))
 	}
 	return nil
 }
@@ -359,19 +359,19 @@ func (a *Agent) Metadata(ctx context.Context) (Metadata, error) {
 	}
 	if err == nil {
 		a.mu.Lock()
-		now := stamp{st.ModTime(), st.Size()}
-		m, known := a.meta, a.seen == now
+		now := fileStamp{st.ModTime(), st.Size()}
+		m, known := a.meta, a.metaStamp == now
 		a.mu.Unlock()
 		if known {
 			return m, nil
 		}
 	}
-	out, err := a.call(ctx, call{action: "meta-data", bare: true})
+	out, err := a.invoke(ctx, invocation{action: "meta-data", withoutParams: true})
 	if err != nil {
 		return Metadata{}, err
 	}
 	if out.Code != codeSuccess {
-		return Metadata{}, a.failed("meta-data", out)
+		return Metadata{}, a.actionError("meta-data", out)
 	}
 	m, err := ParseMetadata([]byte(out.Stdout))
 	if err != nil {
@@ -379,43 +379,43 @@ func (a *Agent) Metadata(ctx context.Context) (Metadata, error) {
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.meta, a.seen = m, stamp{st.ModTime(), st.Size()}
+	a.meta, a.metaStamp = m, fileStamp{st.ModTime(), st.Size()}
 	return m, nil
 }
 
-// call is one action of an agent.
-type call struct {
-	action   string
-	service  bool // what it leaves is the service
-	probe    bool // a monitor that asks whether it runs here at all
-	bare     bool // without parameters
-	promoted bool // a monitor that expects a primary
-	depth    int
-	up       func(context.Context) bool // process.Job.Up
+// invocation is one action of an agent.
+type invocation struct {
+	action        string
+	startsService bool // what it leaves is the service
+	probe         bool // a monitor that asks whether it runs here at all
+	withoutParams bool // without parameters
+	expectPrimary bool // a monitor that expects a primary
+	depth         int
+	isUp          func(context.Context) bool // process.Job.Up
 }
 
-func (a *Agent) call(ctx context.Context, c call) (process.Outcome, error) {
+func (a *Agent) invoke(ctx context.Context, c invocation) (process.Outcome, error) {
 	if err := process.CheckProgram(a.path, []string{a.dir}); err != nil {
 		return process.Outcome{}, process.NotAsked{Err: err}
 	}
 	if err := os.MkdirAll(a.opt.Places.Tmp, 0o755); err != nil {
 		return process.Outcome{}, fmt.Errorf("cannot create the runtime directory for agents: %w", err)
 	}
-	j, err := a.job(ctx, c)
+	j, err := a.newJob(ctx, c)
 	if err != nil {
 		return process.Outcome{}, err
 	}
 	out, err := a.opt.Supervisor.Run(ctx, j)
 	// What an agent misses in HA_SBIN_DIR people look for where it belongs.
-	out.Stderr = strings.ReplaceAll(out.Stderr, filepath.Join(a.opt.Places.Shims, sbin), "/usr/sbin")
+	out.Stderr = strings.ReplaceAll(out.Stderr, filepath.Join(a.opt.Places.Shims, sbinDir), "/usr/sbin")
 	return out, err
 }
 
-func (a *Agent) job(ctx context.Context, c call) (process.Job, error) {
+func (a *Agent) newJob(ctx context.Context, c invocation) (process.Job, error) {
 	env := a.environment(ctx, c)
 	var hide []string
-	if !c.bare {
-		params, secrets, err := a.params(c.action == "start")
+	if !c.withoutParams {
+		params, secrets, err := a.paramEnv(c.action == "start")
 		if err != nil {
 			return process.Job{}, err
 		}
@@ -424,22 +424,22 @@ func (a *Agent) job(ctx context.Context, c call) (process.Job, error) {
 	j := process.Job{
 		Resource: a.opt.ID,
 		Action:   c.action,
-		Service:  c.service,
+		Service:  c.startsService,
 		Path:     a.path,
 		Args:     []string{c.action},
 		Env:      env,
 		Hide:     hide,
-		Up:       c.up,
+		Up:       c.isUp,
 	}
-	if c.bare {
-		j.Keep = maxMetadata + 1
+	if c.withoutParams {
+		j.Keep = maxMetadataBytes + 1
 	}
 	return j, nil
 }
 
 // environment is what an agent is told beside its parameters (OCF Resource Agent API 1.1, 3.4; Pacemaker's additions
 // that agents of resource-agents read).
-func (a *Agent) environment(ctx context.Context, c call) []string {
+func (a *Agent) environment(ctx context.Context, c invocation) []string {
 	env := process.Environment(a.opt.Node, ids.Epoch(a.epoch.Load()))
 	env[0] = "PATH=" + a.opt.Places.Shims + ":" + process.Path
 	if a.opt.Copies != "" { // crm_mon_no_validation of ocf-shellfuncs has it run what only bash reads
@@ -452,7 +452,7 @@ func (a *Agent) environment(ctx context.Context, c call) []string {
 	meta := map[string]string{"interval": strconv.FormatInt(interval, 10), "name": c.action, "on_node": string(a.opt.Node), "on_node_uuid": string(a.opt.Node)}
 	if interval > 0 && a.opt.Copies == state.Promoted {
 		// Agents that read the role compare it with the names from before Pacemaker 2.1.
-		if meta["role"] = "Slave"; c.promoted {
+		if meta["role"] = "Slave"; c.expectPrimary {
 			meta["role"] = "Master"
 		}
 	}
@@ -467,19 +467,19 @@ func (a *Agent) environment(ctx context.Context, c call) []string {
 	env = append(env, a.cloneEnvironment()...)
 	return append(env, "OCF_RESKEY_crm_feature_set=3.19.0", "OCF_ROOT="+a.opt.Places.Root, "OCF_RA_VERSION_MAJOR=1", "OCF_RA_VERSION_MINOR=1",
 		"OCF_RESOURCE_INSTANCE="+a.opt.Instance, "OCF_RESOURCE_TYPE="+a.opt.Agent, "OCF_RESOURCE_PROVIDER="+a.opt.Provider,
-		"OCF_CHECK_LEVEL="+strconv.Itoa(c.depth), "OCF_OUTPUT_FORMAT=text", "OCF_EXIT_REASON_PREFIX="+reasonPrefix,
-		"HA_RSCTMP="+a.opt.Places.Tmp, "HA_SBIN_DIR="+filepath.Join(a.opt.Places.Shims, sbin),
+		"OCF_CHECK_LEVEL="+strconv.Itoa(c.depth), "OCF_OUTPUT_FORMAT=text", "OCF_EXIT_REASON_PREFIX="+exitReasonPrefix,
+		"HA_RSCTMP="+a.opt.Places.Tmp, "HA_SBIN_DIR="+filepath.Join(a.opt.Places.Shims, sbinDir),
 		"HA_LOGFACILITY=none", "HA_LOGD=no", "HA_debug=0", "HA_cluster_type=picket")
 }
 
-// params are the parameters as variables, and the secrets among them. Without need, a secret that cannot be read is
+// paramEnv are the parameters as variables, and the secrets among them. Without need, a secret that cannot be read is
 // left out: a stop must not fail for it.
-func (a *Agent) params(need bool) (env, secrets []string, err error) {
+func (a *Agent) paramEnv(requireSecrets bool) (env, secrets []string, err error) {
 	for _, p := range a.opt.Params {
 		v := p.Value
 		if p.File != "" {
 			if v, err = readSecret(p.File); err != nil {
-				if need {
+				if requireSecrets {
 					return nil, nil, fmt.Errorf("parameter '%s' of %s: %w", p.Name, a.name(), err)
 				}
 				a.log.Warn("failed to read a secret; running the agent without that parameter",
@@ -507,22 +507,22 @@ func (a *Agent) filesystemWorkaround() []string {
 
 func (a *Agent) name() string { return "ocf:" + a.opt.Provider + ":" + a.opt.Agent }
 
-// failed is the sentence for an exit code that is no success.
-func (a *Agent) failed(action string, out process.Outcome) error {
-	s := fmt.Sprintf("%s: %s exited with code %d (%s)", a.name(), action, out.Code, codeWords(out.Code))
-	w := a.reasonText(out)
+// actionError is the sentence for an exit code that is no success.
+func (a *Agent) actionError(action string, out process.Outcome) error {
+	s := fmt.Sprintf("%s: %s exited with code %d (%s)", a.name(), action, out.Code, describeExitCode(out.Code))
+	w := a.exitReason(out)
 	if w != "" {
 		s += ": " + w
 	}
 	return &process.Failure{Code: out.Code, Said: w, Text: s}
 }
 
-// reasonText is the exit reason that an agent gave, or else its last words.
-func (a *Agent) reasonText(out process.Outcome) string {
+// exitReason is the exit reason that an agent gave, or else its last words.
+func (a *Agent) exitReason(out process.Outcome) string {
 	out.Stdout, out.Stderr = redact.MaskParams(out.Stdout, a.opt.Params), redact.MaskParams(out.Stderr, a.opt.Params)
 	why := ""
 	for l := range strings.Lines(out.Stderr) {
-		if r, ok := strings.CutPrefix(strings.TrimSpace(l), reasonPrefix); ok && strings.TrimSpace(r) != "" {
+		if r, ok := strings.CutPrefix(strings.TrimSpace(l), exitReasonPrefix); ok && strings.TrimSpace(r) != "" {
 			why = process.Clean(r)
 		}
 	}

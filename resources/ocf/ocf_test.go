@@ -19,8 +19,8 @@ import (
 	"github.com/picket-ha/picket/resources/process"
 )
 
-// systemPrograms is the value of programs outside of tests.
-var systemPrograms []string
+// systemProgramDirs is the value of programs outside of tests.
+var systemProgramDirs []string
 
 func TestMain(m *testing.M) {
 	if len(os.Args) > 2 && os.Args[1] == relayArg {
@@ -31,50 +31,52 @@ func TestMain(m *testing.M) {
 		os.Exit(process.Keep())
 	}
 	// Every stage would make hundreds of links to these programs, which few tests need.
-	systemPrograms, programs = programs, nil
+	systemProgramDirs, programDirs = programDirs, nil
 	os.Exit(m.Run())
 }
 
-// stage is an OCF_ROOT of its own.
-type stage struct {
-	t      *testing.T
-	places Places
-	host   *process.Supervisor
-	log    *strings.Builder
-	grace  *proctest.Grace
+// fixture is an OCF_ROOT of its own.
+type fixture struct {
+	t          *testing.T
+	dirs       Directories
+	supervisor *process.Supervisor
+	log        *strings.Builder
+	grace      *proctest.Grace
 }
 
-func newStage(t *testing.T) *stage {
+func newFixture(t *testing.T) *fixture {
 	t.Helper()
 	grace := &proctest.Grace{RealDeadlines: tier.Slow}
 	h, err := process.NewSupervisor(process.Options{ShortenGrace: grace.Shorten, ExtraStatusTime: time.Minute, Dir: t.TempDir(), Space: fmt.Sprintf("t%d-%x", os.Getpid(), time.Now().UnixNano()), NoCgroup: true, Logger: slog.New(slog.NewTextHandler(t.Output(), nil))})
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &stage{t: t, places: Places{Root: t.TempDir(), Tmp: t.TempDir(), Shims: t.TempDir()}, host: h, log: &strings.Builder{}, grace: grace}
-	if err := errors.Join(InstallShims(s.places.Shims), os.MkdirAll(s.dir(), 0o755)); err != nil {
+	s := &fixture{t: t, dirs: Directories{Root: t.TempDir(), Tmp: t.TempDir(), Shims: t.TempDir()}, supervisor: h, log: &strings.Builder{}, grace: grace}
+	if err := errors.Join(InstallShims(s.dirs.Shims), os.MkdirAll(s.providerDir(), 0o755)); err != nil {
 		t.Fatal(err)
 	}
 	return s
 }
 
-// forever is a program that no other test runs with the same arguments: such a one could be the service, started anew.
-func forever(of string) string { return fmt.Sprintf("sleep 1000.%d", crc32.ChecksumIEEE([]byte(of))) }
+// uniqueSleepCommand is a program that no other test runs with the same arguments: such a one could be the service, started anew.
+func uniqueSleepCommand(seed string) string {
+	return fmt.Sprintf("sleep 1000.%d", crc32.ChecksumIEEE([]byte(seed)))
+}
 
-func (s *stage) dir() string { return filepath.Join(s.places.Root, "resource.d", "test") }
+func (s *fixture) providerDir() string { return filepath.Join(s.dirs.Root, "resource.d", "test") }
 
 // D is where the agent of the tests keeps what it does.
-func (s *stage) read(name string) string {
-	b, _ := os.ReadFile(filepath.Join(s.places.Tmp, name))
+func (s *fixture) readFile(name string) string {
+	b, _ := os.ReadFile(filepath.Join(s.dirs.Tmp, name))
 	return strings.TrimSpace(string(b))
 }
 
-// agent installs an agent; its cases replace those of the good one.
-func (s *stage) agent(cases string, params ...state.Param) *Agent {
+// installAgent installs an agent; its cases replace those of the good one.
+func (s *fixture) installAgent(cases string, params ...state.Param) *Agent {
 	s.t.Helper()
-	text := "#!/bin/sh\nD=$HA_RSCTMP\n[ $1 = meta-data ] || echo \"$1 $OCF_RESKEY_CRM_meta_interval $OCF_CHECK_LEVEL\" >>$D/calls\ncase $1 in\n" + cases + good
-	text = strings.ReplaceAll(text, "sleep 1000", forever(s.places.Tmp))
-	if err := proctest.WriteFile(filepath.Join(s.dir(), "Fake"), []byte(text), 0o755); err != nil {
+	text := "#!/bin/sh\nD=$HA_RSCTMP\n[ $1 = meta-data ] || echo \"$1 $OCF_RESKEY_CRM_meta_interval $OCF_CHECK_LEVEL\" >>$D/calls\ncase $1 in\n" + cases + defaultAgentCases
+	text = strings.ReplaceAll(text, "sleep 1000", uniqueSleepCommand(s.dirs.Tmp))
+	if err := proctest.WriteFile(filepath.Join(s.providerDir(), "Fake"), []byte(text), 0o755); err != nil {
 		s.t.Fatal(err)
 	}
 	a, err := New(Options{
@@ -85,8 +87,8 @@ func (s *stage) agent(cases string, params ...state.Param) *Agent {
 		Params:     params,
 		Node:       "node1",
 		Interval:   10 * time.Second,
-		Places:     s.places,
-		Supervisor: s.host,
+		Places:     s.dirs,
+		Supervisor: s.supervisor,
 		Logger:     slog.New(slog.NewTextHandler(s.log, nil)),
 	})
 	if err != nil {
@@ -95,8 +97,8 @@ func (s *stage) agent(cases string, params ...state.Param) *Agent {
 	return a
 }
 
-// good are the cases of an agent that does what it should; the service is deaf to SIGTERM.
-const good = `
+// defaultAgentCases are the cases of an agent that does what it should; the service is deaf to SIGTERM.
+const defaultAgentCases = `
 meta-data) cat <<END
 <?xml version="1.0"?>
 <!DOCTYPE resource-agent SYSTEM "ra-api-1.dtd">
@@ -119,9 +121,9 @@ monitor) [ -e $D/pid ] && kill -0 $(cat $D/pid) 2>/dev/null && exit 0; exit 7 ;;
 esac
 `
 
-var port = state.Param{Name: "port", Value: "8080"}
+var portParam = state.Param{Name: "port", Value: "8080"}
 
-func wants(t *testing.T, what string, err error, text string) {
+func checkError(t *testing.T, what string, err error, text string) {
 	t.Helper()
 	if text == "" && err != nil || text != "" && (err == nil || !strings.Contains(err.Error(), text)) {
 		t.Errorf("%s: %v, want %q", what, err, text)
@@ -131,36 +133,36 @@ func wants(t *testing.T, what string, err error, text string) {
 // A secret comes from a file, goes to the agent, and is shown nowhere: not in an error, a log, or an argument.
 func TestSecret(t *testing.T) {
 	t.Parallel()
-	s := newStage(t)
+	s := newFixture(t)
 	file := filepath.Join(t.TempDir(), "secret")
 	if err := os.WriteFile(file, []byte("canary\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	a := s.agent(`start) echo "$OCF_RESKEY_password" >$D/got; echo "ocf-exit-reason:login with $OCF_RESKEY_password refused" >&2; cat /proc/$$/cmdline | tr '\0' ' ' >$D/argv; exit 1 ;;`,
-		port, state.Param{Name: "password", File: file})
+	a := s.installAgent(`start) echo "$OCF_RESKEY_password" >$D/got; echo "ocf-exit-reason:login with $OCF_RESKEY_password refused" >&2; cat /proc/$$/cmdline | tr '\0' ' ' >$D/argv; exit 1 ;;`,
+		portParam, state.Param{Name: "password", File: file})
 	err := a.Start(wait.Context(s.t, time.Minute), 1, false)
-	wants(t, "start", err, "login with *** refused")
-	if s.read("got") != "canary" || s.read("argv") == "" || strings.Contains(fmt.Sprint(err, s.log, s.read("argv"), a.Describe()), "canary") {
-		t.Errorf("the agent got %q; shown: %v, log %s, arguments %s", s.read("got"), err, s.log, s.read("argv"))
+	checkError(t, "start", err, "login with *** refused")
+	if s.readFile("got") != "canary" || s.readFile("argv") == "" || strings.Contains(fmt.Sprint(err, s.log, s.readFile("argv"), a.Describe()), "canary") {
+		t.Errorf("the agent got %q; shown: %v, log %s, arguments %s", s.readFile("got"), err, s.log, s.readFile("argv"))
 	}
 	if err := os.Chmod(file, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	wants(t, "start", a.Start(wait.Context(s.t, time.Minute), 1, false), "accessible to other users: run 'chmod 0600")
-	wants(t, "a stop goes without", a.Stop(wait.Context(s.t, time.Minute)), "")
+	checkError(t, "start", a.Start(wait.Context(s.t, time.Minute), 1, false), "accessible to other users: run 'chmod 0600")
+	checkError(t, "a stop goes without", a.Stop(wait.Context(s.t, time.Minute)), "")
 }
 
 // Agents outside the directory of their provider are not run, wherever a link leads.
 func TestAllowedDirectory(t *testing.T) {
 	t.Parallel()
-	s := newStage(t)
-	a := s.agent("", port)
+	s := newFixture(t)
+	a := s.installAgent("", portParam)
 	outside := filepath.Join(t.TempDir(), "evil")
 	if err := errors.Join(os.Rename(a.path, outside), os.Symlink(outside, a.path)); err != nil {
 		t.Fatal(err)
 	}
-	wants(t, "start", a.Start(wait.Context(s.t, time.Minute), 1, false), "which is outside")
-	wants(t, "stop of what was never run", a.Stop(wait.Context(s.t, time.Minute)), "")
+	checkError(t, "start", a.Start(wait.Context(s.t, time.Minute), 1, false), "which is outside")
+	checkError(t, "stop of what was never run", a.Stop(wait.Context(s.t, time.Minute)), "")
 	for _, n := range []string{"", "../x", "a/b", ".x", "a b", strings.Repeat("x", 64)} {
 		if _, err := New(Options{Provider: "heartbeat", Agent: n, Instance: "x"}); err == nil {
 			t.Errorf("%q was accepted", n)
@@ -171,14 +173,14 @@ func TestAllowedDirectory(t *testing.T) {
 // The tools in place of Pacemaker's answer for this node, and keep attributes of this boot.
 func TestShims(t *testing.T) {
 	t.Parallel()
-	s := newStage(t)
-	a := s.agent(`start) { crm_node -n; crm_node -l; $HA_SBIN_DIR/crm_node -i
+	s := newFixture(t)
+	a := s.installAgent(`start) { crm_node -n; crm_node -l; $HA_SBIN_DIR/crm_node -i
 crm_attribute -N node1 -n a -l reboot -q -G; echo $?; crm_attribute -n a -G -q -d none; crm_attribute --node=node1 --name=a --lifetime=reboot -v "1 2"; crm_attribute -N x -n a -l reboot --query --quiet; crm_attribute --name a --query
 crm_master -l reboot -v 10; crm_attribute -p -G -q; crm_attribute --promotion -D; crm_master -G; echo $?
 attrd_updater -n b -U 3 -d 5s; attrd_updater -n b -Q; attrd_updater -D -n b; attrd_updater -n b -Q; echo $?
 crm_resource --ban; echo $?; crm_attribute -n ../../x -v evil; crm_attribute -n ../../x -G -q; crm_attribute -G; echo $?; } >$D/said 2>/dev/null ;;
-monitor) exit 0 ;;`, port)
-	wants(t, "start", a.Start(wait.Context(s.t, time.Minute), 1, false), "")
+monitor) exit 0 ;;`, portParam)
+	checkError(t, "start", a.Start(wait.Context(s.t, time.Minute), 1, false), "")
 	want := `node1
 1 node1 member
 1
@@ -192,12 +194,12 @@ name="b" host="node1" value="3"
 105
 1
 64`
-	got := s.read("said")
+	got := s.readFile("said")
 	// A name that leads elsewhere names no file elsewhere.
 	if got != want && got != strings.Replace(want, "\n1\n64", "\n1\nevil\n64", 1) {
 		t.Errorf("they said\n%s\nwant\n%s", got, want)
 	}
-	list, _ := filepath.Glob(filepath.Join(s.places.Tmp, "..", "x"))
+	list, _ := filepath.Glob(filepath.Join(s.dirs.Tmp, "..", "x"))
 	if len(list) > 0 {
 		t.Error("an attribute was written outside its directory")
 	}
@@ -205,33 +207,33 @@ name="b" host="node1" value="3"
 
 // HA_SBIN_DIR has what agents look for there: the system's own programs beside Pacemaker's tools, also one that was
 // installed since.
-func TestSbin(t *testing.T) {
-	was := programs
-	t.Cleanup(func() { programs = was })
-	programs = append([]string{t.TempDir()}, systemPrograms...)
-	s := newStage(t)
-	look := func(name string) string {
+func TestSbinDirLinks(t *testing.T) {
+	was := programDirs
+	t.Cleanup(func() { programDirs = was })
+	programDirs = append([]string{t.TempDir()}, systemProgramDirs...)
+	s := newFixture(t)
+	tryStart := func(name string) string {
 		t.Helper()
-		a := s.agent("start) [ -x $HA_SBIN_DIR/"+name+" ] && [ -x $HA_SBIN_DIR/crm_node ] || exit 5; : >$D/pid ;; stop) rm -f $D/pid ;; monitor) [ -e $D/pid ] || exit 7 ;;", port)
+		a := s.installAgent("start) [ -x $HA_SBIN_DIR/"+name+" ] && [ -x $HA_SBIN_DIR/crm_node ] || exit 5; : >$D/pid ;; stop) rm -f $D/pid ;; monitor) [ -e $D/pid ] || exit 7 ;;", portParam)
 		err := a.Start(wait.Context(s.t, time.Minute), 1, false)
 		if serr := a.Stop(wait.Context(s.t, time.Minute)); serr != nil {
 			t.Error(serr)
 		}
 		return fmt.Sprint(err)
 	}
-	if got := look("sm-notify-of-a-test"); !strings.Contains(got, "start exited with code 5") {
+	if got := tryStart("sm-notify-of-a-test"); !strings.Contains(got, "start exited with code 5") {
 		t.Error(got)
 	}
-	program := filepath.Join(programs[0], "sm-notify-of-a-test")
+	program := filepath.Join(programDirs[0], "sm-notify-of-a-test")
 	if err := proctest.WriteFile(program, []byte("#!/bin/sh\n"), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	if got := look("sm-notify-of-a-test"); got != "<nil>" {
+	if got := tryStart("sm-notify-of-a-test"); got != "<nil>" {
 		t.Error(got)
 	}
 	if list, err := os.ReadDir("/usr/sbin"); err == nil && len(list) > 0 {
 		name := list[0].Name()
-		if to, err := os.Readlink(filepath.Join(s.places.Shims, sbin, name)); err != nil || to != "/usr/sbin/"+name {
+		if to, err := os.Readlink(filepath.Join(s.dirs.Shims, sbinDir, name)); err != nil || to != "/usr/sbin/"+name {
 			t.Errorf("%s leads to %q: %v", name, to, err)
 		}
 	}
@@ -240,10 +242,10 @@ func TestSbin(t *testing.T) {
 // A degraded resource runs; the log says it once.
 func TestDegraded(t *testing.T) {
 	t.Parallel()
-	s := newStage(t)
-	a := s.agent("monitor) echo 'ocf-exit-reason:one disk of two' >&2; exit 190 ;;", port)
+	s := newFixture(t)
+	a := s.installAgent("monitor) echo 'ocf-exit-reason:one disk of two' >&2; exit 190 ;;", portParam)
 	for range 3 {
-		wants(t, "monitor", a.Monitor(wait.Context(s.t, time.Minute)), "")
+		checkError(t, "monitor", a.Monitor(wait.Context(s.t, time.Minute)), "")
 	}
 	if n := strings.Count(s.log.String(), "degraded"); n != 1 || !strings.Contains(s.log.String(), "one disk of two") {
 		t.Errorf("said %d times: %s", n, s.log)
@@ -251,7 +253,7 @@ func TestDegraded(t *testing.T) {
 }
 
 func TestMetadata(t *testing.T) {
-	head := good[strings.Index(good, "<?xml"):strings.Index(good, "END\n;;")]
+	head := defaultAgentCases[strings.Index(defaultAgentCases, "<?xml"):strings.Index(defaultAgentCases, "END\n;;")]
 	m, err := ParseMetadata([]byte(head))
 	if err != nil {
 		t.Fatal(err)
@@ -266,7 +268,7 @@ func TestMetadata(t *testing.T) {
 		}
 	}
 	for s, want := range map[string]time.Duration{"100ms": 100 * time.Millisecond, "2h": 2 * time.Hour, "": 0, "soon": 0, "-1": 0, "5 parsecs": 0, "999999999h": 0} {
-		if got := advice(s); got != want {
+		if got := parseAdvisedDuration(s); got != want {
 			t.Errorf("%q: %v", s, got)
 		}
 	}
@@ -274,7 +276,7 @@ func TestMetadata(t *testing.T) {
 
 // FuzzMetadata: what an agent prints is XML of anybody.
 func FuzzMetadata(f *testing.F) {
-	f.Add([]byte(good[strings.Index(good, "<?xml"):strings.Index(good, "END\n;;")]), "port", "80")
+	f.Add([]byte(defaultAgentCases[strings.Index(defaultAgentCases, "<?xml"):strings.Index(defaultAgentCases, "END\n;;")]), "port", "80")
 	f.Fuzz(func(t *testing.T, b []byte, name, value string) {
 		m, err := ParseMetadata(b)
 		if err != nil {
@@ -299,7 +301,7 @@ func FuzzWords(f *testing.F) {
 		if CheckParam(state.Param{Name: name, File: path}) == nil && strings.ContainsAny(name, "=\x00\n") {
 			t.Errorf("%q", name)
 		}
-		if s := (&Agent{}).reasonText(process.Outcome{Stderr: text}); strings.ContainsAny(s, "\n\x1b") || codeWords(code) == "" {
+		if s := (&Agent{}).exitReason(process.Outcome{Stderr: text}); strings.ContainsAny(s, "\n\x1b") || describeExitCode(code) == "" {
 			t.Errorf("%q", s)
 		}
 	})

@@ -9,16 +9,16 @@ import (
 )
 
 // The calls are those of Debian's agents, of PAF and of SAPHanaSR.
-func TestToolsAskTheCluster(t *testing.T) {
+func TestShimsForwardToCluster(t *testing.T) {
 	t.Parallel()
 	proctest.Need(t, "grep", "sed")
-	p := newPair(t, `promote) { crm_master -Q -l reboot -v 5; crm_master --lifetime forever --node "node2" --quiet --get-value
+	p := newPairFixture(t, `promote) { crm_master -Q -l reboot -v 5; crm_master --lifetime forever --node "node2" --quiet --get-value
 crm_attribute -p -v -INFINITY; crm_attribute --promotion -D -N node2
 crm_attribute --type crm_config --name one_REPL_INFO -s redis_replication -v "a b" -q; crm_attribute -N node2 -n readable -v 1
 attrd_updater --private --lifetime reboot --name lsn --update 3; attrd_updater -p -N node2 -n gtid -Q; attrd_updater -R
 crm_node --partition; crm_resource --resource one --meta --get-parameter notify
 env | grep -E 'meta_(clone|master)_max|notify_(promote|slave|master)_uname' | sort | cut -d_ -f5- | sed 's/$/./'; } >$D/said; echo promote >>$D/did; echo 8 >$D/code ;;`)
-	p.lead()
+	p.promoteNode1()
 	want := `it's set node1 master-one reboot 5
 it's get node2 master-one forever 
 it's set node1 master-one reboot -INFINITY
@@ -34,7 +34,7 @@ master_max=1.
 notify_master_uname= .
 notify_promote_uname=node1.
 notify_slave_uname=node1 node2.`
-	if got := p.read("said"); got != want {
+	if got := p.readFile("said"); got != want {
 		t.Errorf("they said\n%s\nwant\n%s", got, want)
 	}
 }

@@ -19,30 +19,30 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// memoryLog is the log as node1 sees it, with node2 beside it. Its command prints what it is asked.
-type memoryLog struct {
+// fakeCluster is the log as node1 sees it, with node2 beside it. Its command prints what it is asked.
+type fakeCluster struct {
 	mu      sync.Mutex
 	view    resources.View
 	entries []string
 	down    bool
 }
 
-func (l *memoryLog) with(do func(v *resources.View)) {
+func (l *fakeCluster) withView(do func(v *resources.View)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	do(&l.view)
 }
 
-func (l *memoryLog) View() (v resources.View) {
-	l.with(func(now *resources.View) {
+func (l *fakeCluster) View() (v resources.View) {
+	l.withView(func(now *resources.View) {
 		v = *now
 		v.Nodes, v.Attributes = slices.Clone(v.Nodes), slices.Clone(v.Attributes)
 	})
 	return v
 }
 
-func (l *memoryLog) commit(entry string, do func(v *resources.View)) (err error) {
-	l.with(func(v *resources.View) {
+func (l *fakeCluster) commit(entry string, do func(v *resources.View)) (err error) {
+	l.withView(func(v *resources.View) {
 		if l.down {
 			err = errors.New("no majority")
 			return
@@ -53,16 +53,16 @@ func (l *memoryLog) commit(entry string, do func(v *resources.View)) (err error)
 	return err
 }
 
-func (l *memoryLog) Exclude(_ context.Context, n ids.Node, _ string, _ int64) error {
+func (l *fakeCluster) Exclude(_ context.Context, n ids.Node, _ string, _ int64) error {
 	return l.commit("exclude "+string(n), func(v *resources.View) { v.Nodes[1].Complete = false })
 }
 
-func (l *memoryLog) Include(_ context.Context, n ids.Node, _ resources.View) error {
+func (l *fakeCluster) Include(_ context.Context, n ids.Node, _ resources.View) error {
 	return l.commit("include "+string(n), func(v *resources.View) { v.Nodes[1].Complete = true })
 }
 
-func (l *memoryLog) SetAttribute(_ context.Context, n ids.Node, name string, forever bool, value *string) error {
-	if old, ok := (board{View: l.View()}).attribute(n, name, forever); ok == (value != nil) && (!ok || old == *value) {
+func (l *fakeCluster) SetAttribute(_ context.Context, n ids.Node, name string, forever bool, value *string) error {
+	if old, ok := (clusterView{View: l.View()}).attribute(n, name, forever); ok == (value != nil) && (!ok || old == *value) {
 		return nil
 	}
 	return l.commit(string(n)+" "+name, func(v *resources.View) {
@@ -78,13 +78,13 @@ func (l *memoryLog) SetAttribute(_ context.Context, n ids.Node, name string, for
 	})
 }
 
-func (*memoryLog) Ask(context.Context, ids.Node, ...string) (string, error) { return "", nil }
-func (*memoryLog) Command() []string                                        { return []string{"echo", "it's"} }
-func (*memoryLog) Wake()                                                    {}
-func (*memoryLog) Tell(reason.Reason)                                       {}
+func (*fakeCluster) Ask(context.Context, ids.Node, ...string) (string, error) { return "", nil }
+func (*fakeCluster) Command() []string                                        { return []string{"echo", "it's"} }
+func (*fakeCluster) Wake()                                                    {}
+func (*fakeCluster) Tell(reason.Reason)                                       {}
 
-// roles is an agent whose monitor ends with the code in a file.
-const roles = `meta-data) echo '<resource-agent name="Fake"><actions><action name="start"/><action name="stop"/><action name="monitor"/>
+// promotableAgentCases is an agent whose monitor ends with the code in a file.
+const promotableAgentCases = `meta-data) echo '<resource-agent name="Fake"><actions><action name="start"/><action name="stop"/><action name="monitor"/>
 <action name="promote"/><action name="demote"/><action name="notify"/></actions></resource-agent>' ;;
 notify) echo "$OCF_RESKEY_CRM_meta_notify_type-$OCF_RESKEY_CRM_meta_notify_operation" >>$D/did ;;
 monitor) exit $(cat $D/code 2>/dev/null || echo 7) ;;
@@ -93,58 +93,60 @@ promote) echo $1 >>$D/did; echo 8 >$D/code ;;
 stop) echo $1 >>$D/did; rm -f $D/code ;;
 `
 
-type pair struct {
-	*stage
+type pairFixture struct {
+	*fixture
 	*replica
-	log *memoryLog
+	log *fakeCluster
 }
 
-// newPair has both nodes in the set, and the copy of node1 started.
-func newPair(t *testing.T, cases string) *pair {
-	p := &pair{stage: newStage(t), log: &memoryLog{view: resources.View{Self: "node1", Founded: true, Version: 5,
+// newPairFixture has both nodes in the set, and the copy of node1 started.
+func newPairFixture(t *testing.T, cases string) *pairFixture {
+	p := &pairFixture{fixture: newFixture(t), log: &fakeCluster{view: resources.View{Self: "node1", Founded: true, Version: 5,
 		Nodes: []resources.Peer{{Name: "node1", Up: true, Complete: true}, {Name: "node2", Up: true, Complete: true}}}}}
-	a := p.agent(cases + "\n" + roles)
+	a := p.installAgent(cases + "\n" + promotableAgentCases)
 	a.opt.Copies, a.opt.Cluster, a.opt.Interval = state.Promoted, p.log, time.Nanosecond
 	p.replica = newReplica(a, p.log)
-	p.is("node2", roleOf, unpromotedRole)
-	p.tended()
-	p.tended()
-	p.did("start post-start")
+	p.setTestAttribute("node2", rolePrefix, unpromotedRole)
+	p.reconcileOnce()
+	p.reconcileOnce()
+	p.checkActions("start post-start")
 	return p
 }
 
-func (p *pair) is(n ids.Node, of, value string) {
+func (p *pairFixture) setTestAttribute(n ids.Node, prefix, value string) {
 	p.t.Helper()
-	wants(p.t, of, p.log.SetAttribute(p.t.Context(), n, of+"one", false, &value), "")
+	checkError(p.t, prefix, p.log.SetAttribute(p.t.Context(), n, prefix+"one", false, &value), "")
 }
 
-func (p *pair) tended() resources.ReplicaStatus { return p.Tend(p.t.Context(), p.log.View()) }
-
-func (p *pair) owner(n ids.Node, epoch ids.Epoch) {
-	p.log.with(func(v *resources.View) { v.Owner, v.Epoch = n, epoch })
+func (p *pairFixture) reconcileOnce() resources.ReplicaStatus {
+	return p.Tend(p.t.Context(), p.log.View())
 }
 
-// lead promotes node1, and has node2 follow.
-func (p *pair) lead() {
+func (p *pairFixture) setOwner(n ids.Node, epoch ids.Epoch) {
+	p.log.withView(func(v *resources.View) { v.Owner, v.Epoch = n, epoch })
+}
+
+// promoteNode1 promotes node1, and has node2 follow.
+func (p *pairFixture) promoteNode1() {
 	p.t.Helper()
-	p.owner("node1", 7)
-	p.is("node2", followsOf, "node1 7")
-	p.is("node2", scoreOf, "100")
-	wants(p.t, "start", p.Start(p.t.Context(), 7, false), "")
-	p.did("pre-promote promote post-promote")
+	p.setOwner("node1", 7)
+	p.setTestAttribute("node2", followsPrefix, "node1 7")
+	p.setTestAttribute("node2", scorePrefix, "100")
+	checkError(p.t, "start", p.Start(p.t.Context(), 7, false), "")
+	p.checkActions("pre-promote promote post-promote")
 	p.log.entries = nil
 }
 
-// did checks what the agent was told since it was last asked, and wrote what the log was.
-func (p *pair) did(want string) {
+// checkActions checks what the agent was told since it was last asked, and wrote what the log was.
+func (p *pairFixture) checkActions(want string) {
 	p.t.Helper()
-	if got := strings.Join(strings.Fields(p.read("did")), " "); got != want {
+	if got := strings.Join(strings.Fields(p.readFile("did")), " "); got != want {
 		p.t.Errorf("the agent did %q, want %q", got, want)
 	}
-	_ = os.Remove(filepath.Join(p.places.Tmp, "did"))
+	_ = os.Remove(filepath.Join(p.dirs.Tmp, "did"))
 }
 
-func (p *pair) wrote(want ...string) {
+func (p *pairFixture) checkLogEntries(want ...string) {
 	p.t.Helper()
 	if !slices.Equal(p.log.entries, want) {
 		p.t.Errorf("the log has %q, want %q", p.log.entries, want)
@@ -152,60 +154,60 @@ func (p *pair) wrote(want ...string) {
 	p.log.entries = nil
 }
 
-func (p *pair) ends(code int) {
+func (p *pairFixture) setMonitorExitCode(code int) {
 	p.t.Helper()
-	wants(p.t, "code", os.WriteFile(filepath.Join(p.places.Tmp, "code"), []byte(strconv.Itoa(code)), 0o644), "")
+	checkError(p.t, "code", os.WriteFile(filepath.Join(p.dirs.Tmp, "code"), []byte(strconv.Itoa(code)), 0o644), "")
 }
 
-func TestANodeThatWasAwayIsToldOnce(t *testing.T) {
+func TestMissedNotificationsAreSentOnce(t *testing.T) {
 	t.Parallel()
-	p := newPair(t, "")
-	p.owner("node2", 7)
-	p.is("node2", roleOf, "node2 7")
-	p.tended()
+	p := newPairFixture(t, "")
+	p.setOwner("node2", 7)
+	p.setTestAttribute("node2", rolePrefix, "node2 7")
+	p.reconcileOnce()
 	_, _, err := p.Answer(t.Context(), "node2", []string{"post", "", ""})
-	wants(t, "notification", err, "")
-	p.did("post-promote")
+	checkError(t, "notification", err, "")
+	p.checkActions("post-promote")
 
-	p.owner("", 0)
-	p.log.with(func(v *resources.View) { v.Nodes[1].Up = false })
-	p.tended()
-	p.tended()
-	p.did("post-demote post-stop")
+	p.setOwner("", 0)
+	p.log.withView(func(v *resources.View) { v.Nodes[1].Up = false })
+	p.reconcileOnce()
+	p.reconcileOnce()
+	p.checkActions("post-demote post-stop")
 }
 
-func TestTheSetIsLeftBeforeAScoreIs(t *testing.T) {
+func TestExclusionPrecedesScoreRevocation(t *testing.T) {
 	t.Parallel()
-	p := newPair(t, "")
-	p.lead()
-	take := func() error {
+	p := newPairFixture(t, "")
+	p.promoteNode1()
+	revokeScore := func() error {
 		_, _, err := p.Answer(t.Context(), "", []string{"set", "node2", "master-one", "reboot", "-INFINITY"})
 		return err
 	}
 	p.log.down = true
-	wants(t, "without a majority", take(), "no majority")
+	checkError(t, "without a majority", revokeScore(), "no majority")
 	p.log.down = false
-	wants(t, "with one", take(), "")
-	p.tended()
-	p.wrote("exclude node2", "node2 master-one")
-	p.is("node2", scoreOf, "100")
-	p.tended()
-	p.wrote("node2 master-one", "include node2")
+	checkError(t, "with one", revokeScore(), "")
+	p.reconcileOnce()
+	p.checkLogEntries("exclude node2", "node2 master-one")
+	p.setTestAttribute("node2", scorePrefix, "100")
+	p.reconcileOnce()
+	p.checkLogEntries("node2 master-one", "include node2")
 }
 
-func TestAScoreThatWasLeftBehindCountsForNothing(t *testing.T) {
+func TestUnreachableNodeLosesScore(t *testing.T) {
 	t.Parallel()
-	p := newPair(t, "")
-	p.lead()
-	p.log.with(func(v *resources.View) { v.Nodes[1].Up = false })
-	if mon := p.board().crmMon(); !strings.Contains(mon, `<node name="node2" id="2" online="true"`) {
+	p := newPairFixture(t, "")
+	p.promoteNode1()
+	p.log.withView(func(v *resources.View) { v.Nodes[1].Up = false })
+	if mon := p.clusterView().crmMonXML(); !strings.Contains(mon, `<node name="node2" id="2" online="true"`) {
 		t.Errorf("a node of the set is no member:\n%s", mon)
 	}
-	p.tended()
-	p.wrote("exclude node2", "node2 master-one")
-	p.log.with(func(v *resources.View) { v.Nodes[1].Up = true })
-	p.tended()
-	p.wrote()
+	p.reconcileOnce()
+	p.checkLogEntries("exclude node2", "node2 master-one")
+	p.log.withView(func(v *resources.View) { v.Nodes[1].Up = true })
+	p.reconcileOnce()
+	p.checkLogEntries()
 }
 
 func TestDemotion(t *testing.T) {
@@ -217,12 +219,12 @@ func TestDemotion(t *testing.T) {
 		"that does not": {"demote) ;;", "pre-demote pre-stop stop"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			p := newPair(t, c.agent)
-			p.lead()
-			wants(t, "stop", p.Stop(t.Context()), "")
-			p.did(c.did)
-			wants(t, "second stop", p.Stop(t.Context()), "")
-			p.did("")
+			p := newPairFixture(t, c.agent)
+			p.promoteNode1()
+			checkError(t, "stop", p.Stop(t.Context()), "")
+			p.checkActions(c.did)
+			checkError(t, "second stop", p.Stop(t.Context()), "")
+			p.checkActions("")
 		})
 	}
 }
@@ -232,122 +234,122 @@ func TestReplicasInPrePromoteNotification(t *testing.T) {
 	t.Parallel()
 	const agent = `notify) echo "$OCF_RESKEY_CRM_meta_notify_type-$OCF_RESKEY_CRM_meta_notify_operation" >>$D/did
 echo "$OCF_RESKEY_CRM_meta_notify_active_uname" >$D/$OCF_RESKEY_CRM_meta_notify_type-$OCF_RESKEY_CRM_meta_notify_operation ;;`
-	demote := func(p *pair) {
-		p.lead()
-		wants(p.t, "stop", p.Stop(p.t.Context()), "")
-		p.owner("", 0)
+	demote := func(p *pairFixture) {
+		p.promoteNode1()
+		checkError(p.t, "stop", p.Stop(p.t.Context()), "")
+		p.setOwner("", 0)
 	}
 	for name, c := range map[string]struct {
-		before func(*pair)
+		before func(*pairFixture)
 		want   string
 	}{
-		"in-sync peer": {func(*pair) {}, "node1 node2"},
-		"out-of-sync peer": {func(p *pair) {
-			p.log.with(func(v *resources.View) { v.Nodes[1].Complete = false })
+		"in-sync peer": {func(*pairFixture) {}, "node1 node2"},
+		"out-of-sync peer": {func(p *pairFixture) {
+			p.log.withView(func(v *resources.View) { v.Nodes[1].Complete = false })
 		}, "node1"},
 		"last primary": {demote, "node1"},
-		"crashed primary": {func(p *pair) {
-			p.lead()
-			p.ends(codeFailedPromoted)
-			wants(p.t, "monitor", p.Monitor(p.t.Context()), "failed while promoted")
-			wants(p.t, "stop", p.Stop(p.t.Context()), "")
+		"crashed primary": {func(p *pairFixture) {
+			p.promoteNode1()
+			p.setMonitorExitCode(codeFailedPromoted)
+			checkError(p.t, "monitor", p.Monitor(p.t.Context()), "failed while promoted")
+			checkError(p.t, "stop", p.Stop(p.t.Context()), "")
 		}, "node1 node2"},
-		"restarted since the demotion": {func(p *pair) {
+		"restarted since the demotion": {func(p *pairFixture) {
 			demote(p)
-			wants(p.t, "halt", p.Halt(p.t.Context()), "")
-			p.tended()
-			p.tended()
+			checkError(p.t, "halt", p.Halt(p.t.Context()), "")
+			p.reconcileOnce()
+			p.reconcileOnce()
 		}, "node1 node2"},
-		"peer announced a promotion": {func(p *pair) {
+		"peer announced a promotion": {func(p *pairFixture) {
 			demote(p)
 			_, _, err := p.Answer(p.t.Context(), "node2", []string{"pre", "promote", ""})
-			wants(p.t, "notification", err, "")
+			checkError(p.t, "notification", err, "")
 		}, "node1 node2"},
-		"peer was promoted": {func(p *pair) {
+		"peer was promoted": {func(p *pairFixture) {
 			demote(p)
-			p.owner("node2", 8)
-			p.is("node2", roleOf, "node2 8")
-			p.tended()
-			p.is("node2", roleOf, unpromotedRole)
+			p.setOwner("node2", 8)
+			p.setTestAttribute("node2", rolePrefix, "node2 8")
+			p.reconcileOnce()
+			p.setTestAttribute("node2", rolePrefix, unpromotedRole)
 		}, "node1 node2"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			p := newPair(t, agent)
+			p := newPairFixture(t, agent)
 			c.before(p)
-			p.owner("node1", 9)
-			wants(t, "start", p.Start(t.Context(), 9, false), "")
-			if got := p.read("pre-promote"); got != c.want {
+			p.setOwner("node1", 9)
+			checkError(t, "start", p.Start(t.Context(), 9, false), "")
+			if got := p.readFile("pre-promote"); got != c.want {
 				t.Errorf("pre-promote lists %q as active, want %q", got, c.want)
 			}
-			if got := p.read("post-promote"); got != "node1 node2" {
+			if got := p.readFile("post-promote"); got != "node1 node2" {
 				t.Errorf("post-promote lists %q as active, want both nodes", got)
 			}
 		})
 	}
 }
 
-func TestADemotionNeedsNoMajority(t *testing.T) {
+func TestDemotionWithoutQuorum(t *testing.T) {
 	t.Parallel()
-	p := newPair(t, "")
-	p.lead()
+	p := newPairFixture(t, "")
+	p.promoteNode1()
 	p.log.down = true
-	wants(t, "stop", p.Stop(t.Context()), "")
-	if code := p.read("code"); code != "0" {
+	checkError(t, "stop", p.Stop(t.Context()), "")
+	if code := p.readFile("code"); code != "0" {
 		t.Errorf("its monitor ends with %q", code)
 	}
 }
 
-func TestMonitorOfAPrimary(t *testing.T) {
+func TestMonitorPrimary(t *testing.T) {
 	t.Parallel()
-	p := newPair(t, "")
-	p.lead()
+	p := newPairFixture(t, "")
+	p.promoteNode1()
 	for code, want := range map[int]string{8: "", 191: "", 9: "(failed while promoted)", 7: "(not running)"} {
-		p.ends(code)
-		wants(t, fmt.Sprint("code ", code), p.Monitor(t.Context()), want)
+		p.setMonitorExitCode(code)
+		checkError(t, fmt.Sprint("code ", code), p.Monitor(t.Context()), want)
 	}
-	p.ends(190)
-	wants(t, "code 190", p.Monitor(t.Context()), "is not promoted")
-	p.log.with(func(v *resources.View) { v.Nodes[1].Copy.Is = state.CopyReady })
-	wants(t, "after a crash", p.Start(t.Context(), 7, false), "lost writes that the replica on node2 has")
+	p.setMonitorExitCode(190)
+	checkError(t, "code 190", p.Monitor(t.Context()), "is not promoted")
+	p.log.withView(func(v *resources.View) { v.Nodes[1].Copy.Is = state.CopyReady })
+	checkError(t, "after a crash", p.Start(t.Context(), 7, false), "lost writes that the replica on node2 has")
 }
 
-func TestACopyStartsAfterItsClones(t *testing.T) {
+func TestReplicaWaitsForClone(t *testing.T) {
 	t.Parallel()
-	p := newPair(t, "")
-	wants(t, "halt", p.Halt(t.Context()), "")
-	_ = os.Remove(filepath.Join(p.places.Tmp, "did"))
-	p.log.with(func(v *resources.View) { v.Awaits = "ocf:topology" })
+	p := newPairFixture(t, "")
+	checkError(t, "halt", p.Halt(t.Context()), "")
+	_ = os.Remove(filepath.Join(p.dirs.Tmp, "did"))
+	p.log.withView(func(v *resources.View) { v.Awaits = "ocf:topology" })
 	for range 3 {
-		if c := p.tended(); c.Is != state.CopyBusy || c.Why != "the replica is waiting for ocf:topology" {
+		if c := p.reconcileOnce(); c.Is != state.CopyBusy || c.Why != "the replica is waiting for ocf:topology" {
 			t.Errorf("it is %+v", c)
 		}
 	}
-	p.did("")
-	p.log.with(func(v *resources.View) { v.Awaits = "" })
-	p.tended()
-	p.tended()
-	p.did("start post-start")
+	p.checkActions("")
+	p.log.withView(func(v *resources.View) { v.Awaits = "" })
+	p.reconcileOnce()
+	p.reconcileOnce()
+	p.checkActions("start post-start")
 }
 
-func TestThePauseBetweenStartsGrows(t *testing.T) {
+func TestRestartBackoff(t *testing.T) {
 	t.Parallel()
-	p := newPair(t, `start) [ ! -e $D/broken ] || exit 1; echo $1 >>$D/did; echo 0 >$D/code ;;`)
-	wants(t, "break", os.WriteFile(filepath.Join(p.places.Tmp, "broken"), nil, 0o644), "")
-	p.ends(1)
-	for _, want := range []time.Duration{firstPause, 2 * firstPause, 4 * firstPause} {
-		if c := p.tended(); c.Is != state.CopyFailed || p.pause != want {
-			t.Errorf("it is %+v with a pause of %s, want %s", c, p.pause, want)
+	p := newPairFixture(t, `start) [ ! -e $D/broken ] || exit 1; echo $1 >>$D/did; echo 0 >$D/code ;;`)
+	checkError(t, "break", os.WriteFile(filepath.Join(p.dirs.Tmp, "broken"), nil, 0o644), "")
+	p.setMonitorExitCode(1)
+	for _, want := range []time.Duration{minRestartDelay, 2 * minRestartDelay, 4 * minRestartDelay} {
+		if c := p.reconcileOnce(); c.Is != state.CopyFailed || p.restartDelay != want {
+			t.Errorf("it is %+v with a pause of %s, want %s", c, p.restartDelay, want)
 		}
-		p.since = p.since.Add(-p.pause)
+		p.lastFailureAt = p.lastFailureAt.Add(-p.restartDelay)
 	}
 }
 
-func TestWhoIsReady(t *testing.T) {
+func TestUnpromotedStatus(t *testing.T) {
 	score := func(n ids.Node, s string) state.Attribute {
 		return state.Attribute{Node: n, Name: "master-one", Value: s}
 	}
 	runs := func(n ids.Node) state.Attribute {
-		return state.Attribute{Node: n, Name: roleOf + "one", Boot: "b", Value: unpromotedRole}
+		return state.Attribute{Node: n, Name: rolePrefix + "one", Boot: "b", Value: unpromotedRole}
 	}
 	for name, c := range map[string]struct {
 		owner    ids.Node
@@ -363,19 +365,19 @@ func TestWhoIsReady(t *testing.T) {
 		"second of equals":          {has: []state.Attribute{runs("a"), runs("b"), score("a", "5"), score("b", "5")}, want: "ready 5 "},
 		"faster than the other":     {has: []state.Attribute{runs("b"), score("b", "5")}, want: "ready 5 "},
 	} {
-		is := board{resources.View{Self: "b", Owner: c.owner, Version: 5, Accepted: c.accepted, Attributes: c.has,
-			Nodes: []resources.Peer{{Name: "a"}, {Name: "b", Complete: true}}}, "one"}.copy()
-		if got := fmt.Sprint(is.Is, " ", is.Score, " ", is.Origin); got != c.want {
+		status := clusterView{resources.View{Self: "b", Owner: c.owner, Version: 5, Accepted: c.accepted, Attributes: c.has,
+			Nodes: []resources.Peer{{Name: "a"}, {Name: "b", Complete: true}}}, "one"}.unpromotedStatus()
+		if got := fmt.Sprint(status.Is, " ", status.Score, " ", status.Origin); got != c.want {
 			t.Errorf("%s: %q, want %q", name, got, c.want)
 		}
 	}
 }
 
-func TestANumberThatKeepsChangingIsDamped(t *testing.T) {
+func TestAttributeDamping(t *testing.T) {
 	t.Parallel()
-	p := newPair(t, "")
-	p.lead()
-	p.tools.monitors(true)
+	p := newPairFixture(t, "")
+	p.promoteNode1()
+	p.shimState.setRecurringMonitor(true)
 	for n := 1; n <= 100; n++ {
 		_, _, err := p.Answer(t.Context(), "", []string{"set", "node2", "lag", "reboot", strconv.Itoa(n)})
 		got, _, _ := p.Answer(t.Context(), "", []string{"get", "node2", "lag", "reboot", ""})
@@ -383,22 +385,22 @@ func TestANumberThatKeepsChangingIsDamped(t *testing.T) {
 			t.Fatalf("it has set %d, and reads %q: %v", n, got, err)
 		}
 	}
-	p.wrote("node2 lag", "node2 lag", "node2 lag")
+	p.checkLogEntries("node2 lag", "node2 lag", "node2 lag")
 	_, _, err := p.Answer(t.Context(), "", []string{"set", "node2", "lag", "reboot", "0"})
-	wants(t, "0", err, "")
-	p.wrote("node2 lag")
+	checkError(t, "0", err, "")
+	p.checkLogEntries("node2 lag")
 }
 
-func TestAnAgentThatCannotPromoteIsRefused(t *testing.T) {
+func TestExamineRejectsUnpromotableAgent(t *testing.T) {
 	t.Parallel()
-	a := newStage(t).agent("", port)
+	a := newFixture(t).installAgent("", portParam)
 	a.opt.Copies = state.Promoted
 	if o := a.Examine(t.Context()); o == nil || !o.Sure || !strings.Contains(o.Text, "remove 'promote: true'") {
 		t.Errorf("it finds %+v", o)
 	}
 }
 
-func TestUnfitAgents(t *testing.T) {
+func TestIncompatibleAgents(t *testing.T) {
 	for _, c := range []struct {
 		agent, mode string
 		promote     bool
@@ -415,7 +417,7 @@ func TestUnfitAgents(t *testing.T) {
 	} {
 		provider, agent, _ := strings.Cut(c.agent, ":")
 		o := state.OCFResource{Provider: provider, Agent: agent, Params: []state.Param{{Name: "rep_mode", Value: c.mode}}}
-		if why, fix := unfit(o, c.promote); (why == "") != (c.fix == "") || !strings.Contains(fix, c.fix) {
+		if why, fix := incompatibility(o, c.promote); (why == "") != (c.fix == "") || !strings.Contains(fix, c.fix) {
 			t.Errorf("%+v: %q, %q", c, why, fix)
 		}
 	}
@@ -432,15 +434,15 @@ func TestStopBeforeTheLogIsRead(t *testing.T) {
 		"killed":                "kill -9 $$",
 	} {
 		t.Run(name, func(t *testing.T) {
-			p := newPair(t, `monitor) code=$(cat $D/code 2>/dev/null) || exit 7; if [ $code = 80 ]; then `+monitor+`; fi; exit $code ;;`)
-			p.lead()
-			p.ends(80)
-			p.log.with(func(v *resources.View) { *v = resources.View{Self: "node1"} })
+			p := newPairFixture(t, `monitor) code=$(cat $D/code 2>/dev/null) || exit 7; if [ $code = 80 ]; then `+monitor+`; fi; exit $code ;;`)
+			p.promoteNode1()
+			p.setMonitorExitCode(80)
+			p.log.withView(func(v *resources.View) { *v = resources.View{Self: "node1"} })
 			p.log.down = true
 			p.replica = newReplica(p.Agent, p.log)
-			wants(t, "stop", p.Stop(t.Context()), "")
-			if code := p.read("code"); code != "0" {
-				t.Errorf("the service was not demoted: its state is %q, and the agent did %q", code, p.read("did"))
+			checkError(t, "stop", p.Stop(t.Context()), "")
+			if code := p.readFile("code"); code != "0" {
+				t.Errorf("the service was not demoted: its state is %q, and the agent did %q", code, p.readFile("did"))
 			}
 		})
 	}
@@ -450,46 +452,46 @@ func TestStopBeforeTheLogIsRead(t *testing.T) {
 // Tend, but it demotes a primary that runs.
 func TestCleanUpAfterBoot(t *testing.T) {
 	t.Parallel()
-	p := newPair(t, "")
-	p.ends(codeFailedPromoted)
-	wants(t, "remains of a crash", p.CleanUp(t.Context()), "")
-	p.did("")
-	p.ends(8)
-	wants(t, "running primary", p.CleanUp(t.Context()), "")
-	p.did("pre-demote demote")
+	p := newPairFixture(t, "")
+	p.setMonitorExitCode(codeFailedPromoted)
+	checkError(t, "remains of a crash", p.CleanUp(t.Context()), "")
+	p.checkActions("")
+	p.setMonitorExitCode(8)
+	checkError(t, "running primary", p.CleanUp(t.Context()), "")
+	p.checkActions("pre-demote demote")
 }
 
 // Once Tend has found a second primary, a monitor that fails does not show that it is gone.
 func TestCleanUpOfAKnownPrimary(t *testing.T) {
 	t.Parallel()
-	p := newPair(t, "")
-	p.owner("node2", 7)
-	p.ends(8)
-	if c := p.tended(); !c.Primary {
+	p := newPairFixture(t, "")
+	p.setOwner("node2", 7)
+	p.setMonitorExitCode(8)
+	if c := p.reconcileOnce(); !c.Primary {
 		t.Fatalf("the primary was not found: %+v", c)
 	}
-	p.ends(codeError)
-	if wants(t, "cleanup", p.CleanUp(t.Context()), ""); p.read("code") != "0" {
-		t.Errorf("the service was not demoted; the agent did %q", p.read("did"))
+	p.setMonitorExitCode(codeError)
+	if checkError(t, "cleanup", p.CleanUp(t.Context()), ""); p.readFile("code") != "0" {
+		t.Errorf("the service was not demoted; the agent did %q", p.readFile("did"))
 	}
 }
 
 // sg_persist and mpathpersist change an existing score only if a recurring monitor names the role.
 func TestMonitorNamesTheRole(t *testing.T) {
 	t.Parallel()
-	p := newPair(t, `monitor) [ $OCF_RESKEY_CRM_meta_interval = 0 ] || echo "$OCF_RESKEY_CRM_meta_role" >$D/role
+	p := newPairFixture(t, `monitor) [ $OCF_RESKEY_CRM_meta_interval = 0 ] || echo "$OCF_RESKEY_CRM_meta_role" >$D/role
 exit $(cat $D/code 2>/dev/null || echo 7) ;;`)
-	p.is("node1", scoreOf, "100")
-	if p.tended(); p.read("role") != "Slave" {
-		t.Errorf("the role of a replica is %q", p.read("role"))
+	p.setTestAttribute("node1", scorePrefix, "100")
+	if p.reconcileOnce(); p.readFile("role") != "Slave" {
+		t.Errorf("the role of a replica is %q", p.readFile("role"))
 	}
-	p.lead()
-	if wants(t, "monitor", p.Monitor(t.Context()), ""); p.read("role") != "Master" {
-		t.Errorf("the role of the primary is %q", p.read("role"))
+	p.promoteNode1()
+	if checkError(t, "monitor", p.Monitor(t.Context()), ""); p.readFile("role") != "Master" {
+		t.Errorf("the role of the primary is %q", p.readFile("role"))
 	}
 }
 
-func (p *pair) answers(want string, args ...string) {
+func (p *pairFixture) checkAnswer(want string, args ...string) {
 	p.t.Helper()
 	if got, code, err := p.Answer(p.t.Context(), "", args); got != want || code != 0 || err != nil {
 		p.t.Errorf("%q: got %q, exit %d, %v; want %q", args, got, code, err, want)
@@ -499,29 +501,29 @@ func (p *pair) answers(want string, args ...string) {
 // sg_persist and mpathpersist register the node ID as their SCSI reservation key, so no other node may get it.
 func TestNodeIDSurvivesAChangeOfNodes(t *testing.T) {
 	t.Parallel()
-	p := newPair(t, "")
-	p.answers("1\n", "crm_node", "-i")
-	p.is("node2", nodeIDOf, "2")
-	p.log.with(func(v *resources.View) { v.Nodes[1] = resources.Peer{Name: "node0", Up: true} })
-	p.answers("1\n", "crm_node", "-i")
-	p.answers("1 node1 member\n3 node0 member\n", "crm_node", "-l")
+	p := newPairFixture(t, "")
+	p.checkAnswer("1\n", "crm_node", "-i")
+	p.setTestAttribute("node2", nodeIDPrefix, "2")
+	p.log.withView(func(v *resources.View) { v.Nodes[1] = resources.Peer{Name: "node0", Up: true} })
+	p.checkAnswer("1\n", "crm_node", "-i")
+	p.checkAnswer("1 node1 member\n3 node0 member\n", "crm_node", "-l")
 
-	p.log.with(func(v *resources.View) { v.Self = "node0" })
-	p.answers("3\n", "crm_node", "-i")
-	p.log.with(func(v *resources.View) { *v = resources.View{Self: "node0"} }) // a restarted daemon without a leader
-	p.answers("3\n", "crm_node", "-i")
+	p.log.withView(func(v *resources.View) { v.Self = "node0" })
+	p.checkAnswer("3\n", "crm_node", "-i")
+	p.log.withView(func(v *resources.View) { *v = resources.View{Self: "node0"} }) // a restarted daemon without a leader
+	p.checkAnswer("3\n", "crm_node", "-i")
 }
 
 // SAPHana lists the other nodes only if this property names a membership layer that it knows.
 func TestClusterInfrastructure(t *testing.T) {
 	t.Parallel()
-	newPair(t, "").answers("corosync", "get", "", "cluster-infrastructure", "forever", "")
+	newPairFixture(t, "").checkAnswer("corosync", "get", "", "cluster-infrastructure", "forever", "")
 }
 
 func TestUntestedAgents(t *testing.T) {
 	for agent, warns := range map[string]bool{"suse:SAPHana": true, "heartbeat:mysql": true, "heartbeat:redis": false, "site:own": false} {
 		provider, name, _ := strings.Cut(agent, ":")
-		if got := untested(state.OCFResource{Provider: provider, Agent: name}); (got != "") != warns {
+		if got := untestedWarning(state.OCFResource{Provider: provider, Agent: name}); (got != "") != warns {
 			t.Errorf("%s: %q", agent, got)
 		}
 	}

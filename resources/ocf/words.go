@@ -18,11 +18,11 @@ import (
 )
 
 const (
-	// reasonPrefix begins the line in which an agent says why it failed.
-	reasonPrefix = "ocf-exit-reason:"
-	maxParams    = 128
-	maxValue     = 4096     // bytes of a parameter's value
-	maxSecret    = 64 << 10 // bytes of a secret's file
+	// exitReasonPrefix begins the line in which an agent says why it failed.
+	exitReasonPrefix = "ocf-exit-reason:"
+	maxParams        = 128
+	maxValueBytes    = 4096     // bytes of a parameter's value
+	maxSecretBytes   = 64 << 10 // bytes of a secret's file
 )
 
 // The exit codes of OCF Resource Agent API 1.1, and 190 and 191 of Pacemaker.
@@ -37,20 +37,22 @@ const (
 	codeDegradedPromoted = 191
 )
 
-// runs reports whether an exit code of a monitor means that the resource runs.
-func runs(code int) bool {
+// isRunningCode reports whether an exit code of a monitor means that the resource runs.
+func isRunningCode(code int) bool {
 	return slices.Contains([]int{codeSuccess, codeRunningPromoted, codeDegraded, codeDegradedPromoted}, code)
 }
 
-// promoted reports whether it means that the resource runs as the primary.
-func promoted(code int) bool { return code == codeRunningPromoted || code == codeDegradedPromoted }
+// isPromotedCode reports whether it means that the resource runs as the primary.
+func isPromotedCode(code int) bool {
+	return code == codeRunningPromoted || code == codeDegradedPromoted
+}
 
-// unable reports whether an exit code means that an agent cannot do anything on this node, or with these parameters: 2
+// isUnableCode reports whether an exit code means that an agent cannot do anything on this node, or with these parameters: 2
 // to 6 of the standard, and the shell's own for a program that cannot be run.
-func unable(code int) bool { return code >= 2 && code <= 6 || code == 126 || code == 127 }
+func isUnableCode(code int) bool { return code >= 2 && code <= 6 || code == 126 || code == 127 }
 
-// codeWords says what an exit code means.
-func codeWords(code int) string {
+// describeExitCode says what an exit code means.
+func describeExitCode(code int) string {
 	switch code {
 	case codeSuccess, codeRunningPromoted, codeDegraded, codeDegradedPromoted:
 		return "running"
@@ -120,8 +122,8 @@ func CheckParam(p state.Param) error {
 			process.Clean(p.Name))
 	case strings.HasPrefix(p.Name, "CRM_") || p.Name == "crm_feature_set":
 		return fmt.Errorf("the parameter '%s' is set by picket and cannot be configured", p.Name)
-	case len(p.Value) > maxValue || strings.ContainsRune(p.Value, 0):
-		return fmt.Errorf("the value of the parameter '%s' is longer than %d bytes or contains a NUL byte", p.Name, maxValue)
+	case len(p.Value) > maxValueBytes || strings.ContainsRune(p.Value, 0):
+		return fmt.Errorf("the value of the parameter '%s' is longer than %d bytes or contains a NUL byte", p.Name, maxValueBytes)
 	case p.File != "" && p.Value != "":
 		return fmt.Errorf("the parameter '%s' has both a value and a file", p.Name)
 	case p.File != "" && (!filepath.IsAbs(p.File) || filepath.Clean(p.File) != p.File || strings.ContainsRune(p.File, 0)):
@@ -160,12 +162,12 @@ func readSecret(path string) (string, error) {
 	case st.Mode().Perm()&0o077 != 0:
 		return "", fmt.Errorf("%s is accessible to other users: run 'chmod 0600 %s'", path, path)
 	}
-	b, err := io.ReadAll(io.LimitReader(f, maxSecret+1))
+	b, err := io.ReadAll(io.LimitReader(f, maxSecretBytes+1))
 	switch {
 	case err != nil:
 		return "", fmt.Errorf("cannot read the secret: %w", err)
-	case len(b) > maxSecret:
-		return "", fmt.Errorf("%s is longer than %d bytes", path, maxSecret)
+	case len(b) > maxSecretBytes:
+		return "", fmt.Errorf("%s is longer than %d bytes", path, maxSecretBytes)
 	}
 	s := strings.TrimSuffix(strings.TrimSuffix(string(b), "\n"), "\r")
 	if s == "" || strings.ContainsRune(s, 0) {

@@ -8,17 +8,17 @@ import (
 
 // Metadata says that an agent can promote, and not that it must, nor what else it needs. So these are known by name.
 var (
-	// onlyPromoted refuse to start, or serve nobody, unless one of their copies is promoted.
-	onlyPromoted = []string{"heartbeat:conntrackd", "heartbeat:mariadb", "heartbeat:rabbitmq-server-ha",
+	// promoteOnlyAgents refuse to start, or serve nobody, unless one of their copies is promoted.
+	promoteOnlyAgents = []string{"heartbeat:conntrackd", "heartbeat:mariadb", "heartbeat:rabbitmq-server-ha",
 		"suse:SAPHana", "heartbeat:SAPHana", "suse:SAPHanaController", "heartbeat:SAPHanaController", "ovn:ovndb-servers"}
-	// needDLM work on the lock manager of the kernel, which has its members from Corosync.
-	needDLM = []string{"pacemaker:controld", "pacemaker:o2cb", "ocfs2:o2cb", "heartbeat:clvm", "lvm2:clvmd"}
-	// needPacemaker are parts of Pacemaker itself.
-	needPacemaker = []string{"pacemaker:remote", "pacemaker:ClusterMon", "heartbeat:ClusterMon"}
+	// dlmAgents work on the lock manager of the kernel, which has its members from Corosync.
+	dlmAgents = []string{"pacemaker:controld", "pacemaker:o2cb", "ocfs2:o2cb", "heartbeat:clvm", "lvm2:clvmd"}
+	// pacemakerOnlyAgents are parts of Pacemaker itself.
+	pacemakerOnlyAgents = []string{"pacemaker:remote", "pacemaker:ClusterMon", "heartbeat:ClusterMon"}
 )
 
-// unfit says why an agent cannot work as the cluster file has it, and what to do; "" if nothing is known against it.
-func unfit(o state.OCFResource, promote bool) (why, fix string) {
+// incompatibility says why an agent cannot work as the cluster file has it, and what to do; "" if nothing is known against it.
+func incompatibility(o state.OCFResource, promote bool) (why, fix string) {
 	name := o.Provider + ":" + o.Agent
 	replicates := func(p state.Param) bool { return p.Name == "rep_mode" && (p.Value == "sync" || p.Value == "async") }
 	const addPromote = "add 'promote: true'"
@@ -29,23 +29,23 @@ func unfit(o state.OCFResource, promote bool) (why, fix string) {
 	case name == "heartbeat:galera":
 		return "promotes every node, but picket promotes only one",
 			"run Galera's systemd unit with 'clone: true', and add a 'follow:' check that selects one node for the virtual IP"
-	case slices.Contains(needDLM, name):
+	case slices.Contains(dlmAgents, name):
 		return "requires Corosync's distributed lock manager (DLM)", "use the disk on one node at a time, with 'filesystem:' and ext4 or xfs"
-	case slices.Contains(needPacemaker, name):
+	case slices.Contains(pacemakerOnlyAgents, name):
 		return "is part of Pacemaker", "remove the resource"
 	case promote:
 	case name == "heartbeat:pgsql" && slices.ContainsFunc(o.Params, replicates):
 		return "replicates with this rep_mode, so one replica must be promoted", orNative
 	case name == "heartbeat:pgsqlms":
 		return "works only as a promotable resource", orNative
-	case slices.Contains(onlyPromoted, name):
+	case slices.Contains(promoteOnlyAgents, name):
 		return "works only as a promotable resource", addPromote
 	}
 	return "", ""
 }
 
-// untested returns a warning for a well-known promotable agent that picket's tests do not fully cover, or "".
-func untested(o state.OCFResource) string {
+// untestedWarning returns a warning for a well-known promotable agent that picket's tests do not fully cover, or "".
+func untestedWarning(o state.OCFResource) string {
 	const warning = "has not been tested with picket"
 	switch o.Agent {
 	case "SAPHana", "SAPHanaController":

@@ -8,8 +8,8 @@ import (
 	"github.com/picket-ha/picket/resources/process"
 )
 
-// here asks the agent as Pacemaker's probes do, whoever has started its service.
-func here(ctx context.Context, c state.ResourceConfig, on kind.Node) (bool, error) {
+// isRunning asks the agent as Pacemaker's probes do, whoever has started its service.
+func isRunning(ctx context.Context, c state.ResourceConfig, on kind.Node) (bool, error) {
 	a, err := fromConfig(c, on)
 	if err != nil {
 		return false, err
@@ -17,7 +17,7 @@ func here(ctx context.Context, c state.ResourceConfig, on kind.Node) (bool, erro
 	if c.Copies == state.Promoted {
 		return a.isPrimary(ctx)
 	}
-	switch says, err := a.ask(ctx); says {
+	switch answer, err := a.probe(ctx); answer {
 	case process.Runs:
 		return true, nil
 	case process.Gone:
@@ -29,9 +29,9 @@ func here(ctx context.Context, c state.ResourceConfig, on kind.Node) (bool, erro
 
 // isPrimary asks by a probe whether the service is promoted here.
 func (a *Agent) isPrimary(ctx context.Context) (bool, error) {
-	out, err := a.call(ctx, call{action: "monitor", probe: true})
-	if err == nil && !runs(out.Code) && out.Code != codeNotRunning {
-		err = a.failed("monitor", out)
+	out, err := a.invoke(ctx, invocation{action: "monitor", probe: true})
+	if err == nil && !isRunningCode(out.Code) && out.Code != codeNotRunning {
+		err = a.actionError("monitor", out)
 	}
-	return err == nil && promoted(out.Code), err
+	return err == nil && isPromotedCode(out.Code), err
 }

@@ -12,19 +12,19 @@ import (
 // The times come from the metadata, by the same cache as a start.
 func TestLeast(t *testing.T) {
 	t.Parallel()
-	s := newStage(t)
-	a := s.agent("meta-data) exit 1 ;;\n", port)
+	s := newFixture(t)
+	a := s.installAgent("meta-data) exit 1 ;;\n", portParam)
 	if start, stop := a.Least(wait.Context(s.t, time.Minute)); start != 0 || stop != 0 {
 		t.Errorf("without metadata: %v, %v", start, stop)
 	}
-	a = s.agent("", port)
+	a = s.installAgent("", portParam)
 	a.Prepare(wait.Context(s.t, time.Minute))
 	for range 2 {
 		if start, stop := a.Least(wait.Context(s.t, time.Minute)); start != 20*time.Second || stop != time.Minute {
 			t.Errorf("%v, %v", start, stop)
 		}
 	}
-	if err := os.Remove(filepath.Join(s.dir(), "Fake")); err != nil {
+	if err := os.Remove(filepath.Join(s.providerDir(), "Fake")); err != nil {
 		t.Fatal(err)
 	}
 	if start, stop := a.Least(wait.Context(s.t, time.Minute)); start != 0 || stop != 0 {
@@ -33,7 +33,7 @@ func TestLeast(t *testing.T) {
 }
 
 // What Pacemaker's crm_get_msec makes of a text (lib/common/strings.c).
-func TestAdvice(t *testing.T) {
+func TestParseAdvisedDuration(t *testing.T) {
 	for s, want := range map[string]time.Duration{
 		"120s":     120 * time.Second,
 		"120":      120 * time.Second,
@@ -49,7 +49,7 @@ func TestAdvice(t *testing.T) {
 		"soon":     0,
 		"":         0,
 	} {
-		if got := advice(s); got != want {
+		if got := parseAdvisedDuration(s); got != want {
 			t.Errorf("%q: %v, want %v", s, got, want)
 		}
 	}

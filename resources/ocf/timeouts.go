@@ -21,13 +21,13 @@ func (a *Agent) Least(ctx context.Context) (start, stop time.Duration) {
 }
 
 // timeout is the longest time that an agent asks for an action; 0 for none.
-func (m Metadata) timeout(action string) (most time.Duration) {
+func (m Metadata) timeout(action string) (longest time.Duration) {
 	for _, x := range m.Actions {
 		if x.Name == action {
-			most = max(most, x.Timeout)
+			longest = max(longest, x.Timeout)
 		}
 	}
-	return most
+	return longest
 }
 
 // Checks is the longest time that the agent's metadata asks for a monitor, and the shortest interval of those that ask

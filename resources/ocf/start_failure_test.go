@@ -12,7 +12,7 @@ import (
 
 // A start that cannot succeed on this node says why in one sentence, and the stop that follows is a good one: nothing
 // runs, so that there is nothing to fence for.
-func TestNothingWasStarted(t *testing.T) {
+func TestStopSucceedsAfterImpossibleStart(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		cases string
@@ -31,13 +31,13 @@ func TestNothingWasStarted(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := newStage(t)
-			a := s.agent(c.cases, port)
+			s := newFixture(t)
+			a := s.installAgent(c.cases, portParam)
 			if err := os.Chmod(a.path, c.mode); err != nil {
 				t.Fatal(err)
 			}
-			wants(t, "start", a.Start(wait.Context(s.t, time.Minute), 1, false), c.want)
-			wants(t, "stop", a.Stop(wait.Context(s.t, time.Minute)), "")
+			checkError(t, "start", a.Start(wait.Context(s.t, time.Minute), 1, false), c.want)
+			checkError(t, "stop", a.Stop(wait.Context(s.t, time.Minute)), "")
 		})
 	}
 }
@@ -53,14 +53,14 @@ func TestExamine(t *testing.T) {
 		want         string
 		sure, absent bool
 	}{
-		"all well":        {"", 0o755, []state.Param{port}, "", false, false},
-		"no run bit":      {"", 0o644, []state.Param{port}, "is not executable", true, false},
+		"all well":        {"", 0o755, []state.Param{portParam}, "", false, false},
+		"no run bit":      {"", 0o644, []state.Param{portParam}, "is not executable", true, false},
 		"a parameter":     {"", 0o755, nil, "requires the parameter 'port'", true, false},
-		"a secret":        {"", 0o755, []state.Param{port, secret}, "parameter 'password' of ocf:test:Fake: cannot read the secret", true, true},
-		"its own opinion": {"validate-all) exit 5 ;;", 0o755, []state.Param{port}, "validate-all exited with code 5", false, true},
+		"a secret":        {"", 0o755, []state.Param{portParam, secret}, "parameter 'password' of ocf:test:Fake: cannot read the secret", true, true},
+		"its own opinion": {"validate-all) exit 5 ;;", 0o755, []state.Param{portParam}, "validate-all exited with code 5", false, true},
 	} {
-		s := newStage(t)
-		a := s.agent(c.cases, c.params...)
+		s := newFixture(t)
+		a := s.installAgent(c.cases, c.params...)
 		if err := os.Chmod(a.path, c.mode); err != nil {
 			t.Fatal(err)
 		}
@@ -69,7 +69,7 @@ func TestExamine(t *testing.T) {
 			o != nil && (!strings.Contains(o.Text, c.want) || o.Sure != c.sure || o.Absent != c.absent) {
 			t.Errorf("%s: %+v", name, o)
 		}
-		if s.read("pid") != "" {
+		if s.readFile("pid") != "" {
 			t.Errorf("%s: it was started", name)
 		}
 	}

@@ -157,8 +157,8 @@ func (f *Follower) checkScript(ctx context.Context) (notLeader string, err error
 	switch {
 	case err != nil:
 		return "", err
-	case out.Unread():
-		return "", fmt.Errorf("cannot run the leader check: %s", out.Say())
+	case out.IsInterpreterFailure():
+		return "", fmt.Errorf("cannot run the leader check: %s", out.Summary())
 	case out.Code != 0:
 		return fmt.Sprintf("the leader check exited with code %d", out.Code), nil
 	}

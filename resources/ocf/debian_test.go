@@ -152,7 +152,7 @@ func countUnloggedRows(t *testing.T, s *debianFixture) string {
 
 // hasProcesses reports whether the resource has a process that is known to be its own.
 func hasProcesses(t *testing.T, s *debianFixture) bool {
-	list, err := s.supervisor.Left(s.id)
+	list, err := s.supervisor.Processes(s.id)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -378,8 +378,8 @@ func (p agentScenario) run(t *testing.T, name string) string {
 	checkError(t, "stop", a.Stop(wait.Context(s.t, long)), "")
 	checkPresent(false, "after the stop")
 	checkError(t, "second stop", a.Stop(wait.Context(s.t, long)), "")
-	if list, err := s.supervisor.Left(a.opt.ID); err != nil || len(list) > 0 {
-		t.Errorf("left: %s %v", process.Name(list), err)
+	if list, err := s.supervisor.Processes(a.opt.ID); err != nil || len(list) > 0 {
+		t.Errorf("left: %s %v", process.DescribeProcs(list), err)
 	}
 	if t.Failed() {
 		return "failed"

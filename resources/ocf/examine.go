@@ -38,7 +38,7 @@ func (a *Agent) Examine(ctx context.Context) *resources.Obstacle {
 	if _, _, err := a.paramEnv(true); err != nil {
 		return &resources.Obstacle{Text: err.Error(), Sure: true, Absent: errors.Is(err, fs.ErrNotExist)}
 	}
-	if !a.opt.Supervisor.Known(a.opt.ID) {
+	if !a.opt.Supervisor.IsTracked(a.opt.ID) {
 		if err := a.validate(ctx, m); err != nil && ctx.Err() == nil {
 			return &resources.Obstacle{Text: err.Error(), Absent: true}
 		}

@@ -84,17 +84,17 @@ func ParseMetadata(b []byte) (Metadata, error) {
 	d.Strict, d.Entity = false, xml.HTMLEntity
 	d.CharsetReader = func(_ string, in io.Reader) (io.Reader, error) { return in, nil }
 	if err := d.Decode(&x); err != nil {
-		return Metadata{}, fmt.Errorf("the agent's metadata is not valid OCF XML: %s", process.Clean(err.Error()))
+		return Metadata{}, fmt.Errorf("the agent's metadata is not valid OCF XML: %s", process.SanitizeLine(err.Error()))
 	}
-	m := Metadata{Name: process.Clean(x.Name), API: process.Clean(x.API), Short: process.Clean(x.Short)}
+	m := Metadata{Name: process.SanitizeLine(x.Name), API: process.SanitizeLine(x.API), Short: process.SanitizeLine(x.Short)}
 	isYes := func(s xmlBool) bool { return s == "1" || s == "true" || s == "yes" }
 	for _, p := range x.Params {
 		out := Parameter{
-			Name:       process.Clean(p.Name),
+			Name:       process.SanitizeLine(p.Name),
 			Required:   isYes(p.Required),
 			Reloadable: isYes(p.Reloadable),
 			Deprecated: p.Deprecated != nil,
-			Type:       process.Clean(p.Content.Type),
+			Type:       process.SanitizeLine(p.Content.Type),
 			Default:    p.Content.Default,
 		}
 		for _, o := range p.Content.Options {
@@ -107,7 +107,7 @@ func ParseMetadata(b []byte) (Metadata, error) {
 		if err != nil {
 			depth = 0 // advice that cannot be read is none
 		}
-		m.Actions = append(m.Actions, Action{Name: process.Clean(a.Name), Timeout: parseAdvisedDuration(a.Timeout), Interval: parseAdvisedDuration(a.Interval), Depth: depth})
+		m.Actions = append(m.Actions, Action{Name: process.SanitizeLine(a.Name), Timeout: parseAdvisedDuration(a.Timeout), Interval: parseAdvisedDuration(a.Interval), Depth: depth})
 	}
 	if m.Name == "" || !m.Has("start") || !m.Has("stop") || !m.Has("monitor") {
 		return Metadata{}, errors.New("the agent's metadata does not list the start, stop and monitor actions, " +
@@ -173,17 +173,17 @@ func (p Parameter) describeInvalidValue(v string) string {
 	switch p.Type {
 	case "integer":
 		if _, err := strconv.ParseInt(strings.TrimSpace(v), 10, 64); err != nil && v != p.Default {
-			return fmt.Sprintf("the parameter '%s' must be an integer, not '%s'", p.Name, process.Clean(v))
+			return fmt.Sprintf("the parameter '%s' must be an integer, not '%s'", p.Name, process.SanitizeLine(v))
 		}
 	case "boolean":
 		// ocf_is_true of ocf-shellfuncs, and what it takes for false.
 		if !slices.Contains([]string{"yes", "true", "1", "on", "no", "false", "0", "off", "y", "n", "ja", "nein", ""}, strings.ToLower(v)) && v != p.Default {
-			return fmt.Sprintf("the parameter '%s' must be true or false, not '%s'", p.Name, process.Clean(v))
+			return fmt.Sprintf("the parameter '%s' must be true or false, not '%s'", p.Name, process.SanitizeLine(v))
 		}
 	case "select":
 		if len(p.Options) > 0 && !slices.Contains(p.Options, v) && v != p.Default {
 			return fmt.Sprintf("the parameter '%s' must be one of %s, not '%s'",
-				p.Name, process.Clean(strings.Join(p.Options, ", ")), process.Clean(v))
+				p.Name, process.SanitizeLine(strings.Join(p.Options, ", ")), process.SanitizeLine(v))
 		}
 	}
 	return ""
@@ -199,7 +199,7 @@ func (m Metadata) paramNames() string {
 	if len(out) == 0 {
 		return "none"
 	}
-	return process.Clean(strings.Join(out, ", "))
+	return process.SanitizeLine(strings.Join(out, ", "))
 }
 
 // parseAdvisedDuration reads a time as Pacemaker does (crm_get_msec in its lib/common/strings.c): 20, 20s, 100ms, 1.5 min, 2h, of

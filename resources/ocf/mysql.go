@@ -176,7 +176,7 @@ func (row sqlRow) fault(source string) replicationFault {
 	case source != "" && host != source:
 		return replicationFault{reason: fmt.Sprintf("the replica replicates from %s instead of %s; see docs/how-to/replicated-agents.md, "+
 			`"MariaDB and MySQL"`,
-			process.Clean(host), process.Clean(source))}
+			process.SanitizeLine(host), process.SanitizeLine(source))}
 	case f.reason != "":
 		return f
 	case row["Slave_IO_Running"] != "Yes":

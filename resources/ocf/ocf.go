@@ -118,40 +118,40 @@ func (a *Agent) Prepare(ctx context.Context) {
 // With adopt, a service that runs is taken over: its processes live as before, or the agent says so.
 func (a *Agent) Start(ctx context.Context, epoch ids.Epoch, adopt bool) error {
 	a.epoch.Store(uint64(epoch))
-	if adopt && a.opt.Supervisor.Runs(a.opt.ID) {
+	if adopt && a.opt.Supervisor.IsRunning(a.opt.ID) {
 		// Its checks go on: an agent that cannot be asked just now is no reason to end it.
-		return a.opt.Supervisor.Unstopped(a.opt.ID)
+		return a.opt.Supervisor.CheckNotStopping(a.opt.ID)
 	}
 	if err := a.checkParams(ctx); err != nil {
-		a.opt.Supervisor.Refused(a.opt.ID)
+		a.opt.Supervisor.RecordStartRefused(a.opt.ID)
 		return err
 	}
 	answer, probeErr, err := a.probeBeforeStart(ctx)
 	if err != nil {
-		a.opt.Supervisor.Refused(a.opt.ID)
+		a.opt.Supervisor.RecordStartRefused(a.opt.ID)
 		return err
 	}
-	if answer == process.Runs && !a.opt.Supervisor.Known(a.opt.ID) {
+	if answer == process.AnswerRunning && !a.opt.Supervisor.IsTracked(a.opt.ID) {
 		j, err := a.newJob(ctx, invocation{action: "monitor", probe: true})
 		if err == nil {
-			err = a.opt.Supervisor.WrongProcess(ctx, a.opt.ID, j)
+			err = a.opt.Supervisor.CheckStalePIDFile(ctx, a.opt.ID, j)
 		}
 		if err != nil {
 			return err
 		}
 	}
-	if adopt && answer == process.Runs {
-		a.opt.Supervisor.Started(a.opt.ID)
+	if adopt && answer == process.AnswerRunning {
+		a.opt.Supervisor.RecordStarted(a.opt.ID)
 		return nil
 	}
-	if err := a.opt.Supervisor.Starting(a.opt.ID, probeErr); err != nil {
+	if err := a.opt.Supervisor.RecordStarting(a.opt.ID, probeErr); err != nil {
 		return err
 	}
 	start := invocation{action: "start", startsService: true}
-	if answer != process.Runs { // else it says so whatever becomes of this start
+	if answer != process.AnswerRunning { // else it says so whatever becomes of this start
 		start.isUp = func(ctx context.Context) bool {
 			answer, _ := a.probe(ctx)
-			return answer == process.Runs
+			return answer == process.AnswerRunning
 		}
 	}
 	out, err := a.invoke(ctx, start)
@@ -159,10 +159,10 @@ func (a *Agent) Start(ctx context.Context, epoch ids.Epoch, adopt bool) error {
 		return err
 	}
 	if out.Code != codeSuccess {
-		a.opt.Supervisor.NotStarted(a.opt.ID)
+		a.opt.Supervisor.RecordStartFailed(a.opt.ID)
 		return a.actionError("start", out)
 	}
-	a.opt.Supervisor.Started(a.opt.ID)
+	a.opt.Supervisor.RecordStarted(a.opt.ID)
 	return a.waitRunning(ctx)
 }
 
@@ -171,10 +171,10 @@ func (a *Agent) Start(ctx context.Context, epoch ids.Epoch, adopt bool) error {
 func (a *Agent) probeBeforeStart(ctx context.Context) (answer process.Answer, probeErr, err error) {
 	probeCtx, cancel := context.WithTimeout(ctx, a.opt.Supervisor.StatusTimeout(a.opt.ID, minProbeTimeout))
 	defer cancel()
-	if answer, probeErr = a.probe(probeCtx); answer == process.Gone && a.opt.Supervisor.AskAgain(probeCtx, a.opt.ID) {
+	if answer, probeErr = a.probe(probeCtx); answer == process.AnswerStopped && a.opt.Supervisor.ShouldRecheck(probeCtx, a.opt.ID) {
 		answer, probeErr = a.probe(probeCtx)
 	}
-	if answer == process.Unsure && probeCtx.Err() != nil && ctx.Err() == nil {
+	if answer == process.AnswerUnknown && probeCtx.Err() != nil && ctx.Err() == nil {
 		err = fmt.Errorf("the resource was not started because picket cannot determine whether it is already running: %w", probeErr)
 	}
 	return answer, probeErr, err
@@ -194,7 +194,7 @@ func (a *Agent) waitRunning(ctx context.Context) error {
 			return nil
 		}
 		notRunningErr = fmt.Errorf("start succeeded, but %w", a.actionError("monitor", out))
-		if _, gone := w.Look(time.Now()); gone || isUnableCode(out.Code) {
+		if _, gone := w.Poll(time.Now()); gone || isUnableCode(out.Code) {
 			return notRunningErr
 		}
 		select {
@@ -263,7 +263,7 @@ func (a *Agent) Stop(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return a.opt.Supervisor.TakeDown(ctx, process.Stopping{Resource: a.opt.ID, Stop: a.runStopAction, Ask: a.probe, Look: probeJob})
+	return a.opt.Supervisor.StopService(ctx, process.Stopping{Resource: a.opt.ID, Stop: a.runStopAction, Ask: a.probe, Look: probeJob})
 }
 
 // runStopAction runs the agent's stop. If that cannot be run, or read, the service was not told.
@@ -275,7 +275,7 @@ func (a *Agent) runStopAction(ctx context.Context) error {
 	case out.Code == codeSuccess:
 		return nil
 	case isUnableCode(out.Code):
-		return process.NotAsked{Err: a.actionError("stop", out)}
+		return process.NotRunError{Err: a.actionError("stop", out)}
 	}
 	return a.actionError("stop", out)
 }
@@ -284,20 +284,20 @@ func (a *Agent) runStopAction(ctx context.Context) error {
 // more.
 func (a *Agent) probe(ctx context.Context) (process.Answer, error) {
 	if err := process.CheckProgram(a.path, []string{a.dir}); err != nil {
-		return process.NoAnswer, err
+		return process.AnswerUnavailable, err
 	}
 	out, err := a.invoke(ctx, invocation{action: "monitor", probe: true})
 	switch {
 	case err != nil:
-		return process.Unsure, err
+		return process.AnswerUnknown, err
 	case out.Code == codeNotRunning:
-		return process.Gone, nil
+		return process.AnswerStopped, nil
 	case isRunningCode(out.Code):
-		return process.Runs, fmt.Errorf("%s should be stopped but still reports that it is running", a.name())
+		return process.AnswerRunning, fmt.Errorf("%s should be stopped but still reports that it is running", a.name())
 	case isUnableCode(out.Code):
-		return process.NoAnswer, a.actionError("monitor", out)
+		return process.AnswerUnavailable, a.actionError("monitor", out)
 	}
-	return process.Unsure, a.actionError("monitor", out)
+	return process.AnswerUnknown, a.actionError("monitor", out)
 }
 
 // Monitor asks the agent.
@@ -312,12 +312,12 @@ func (a *Agent) MonitorDepth(ctx context.Context, depth int) error {
 // runMonitor returns the exit code of a monitor, and an error unless that means that the service runs.
 func (a *Agent) runMonitor(ctx context.Context, c invocation) (code int, err error) {
 	out, err := a.invoke(ctx, c)
-	if err == nil && (out.Code == codeNotRunning || out.Code == codeError) && !out.Unread() &&
-		a.opt.Supervisor.AskAgain(ctx, a.opt.ID) {
+	if err == nil && (out.Code == codeNotRunning || out.Code == codeError) && !out.IsInterpreterFailure() &&
+		a.opt.Supervisor.ShouldRecheck(ctx, a.opt.ID) {
 		out, err = a.invoke(ctx, c)
 	}
 	if err != nil {
-		return codeError, a.opt.Supervisor.Unsure(a.opt.ID, err)
+		return codeError, a.opt.Supervisor.ClassifyMonitorError(a.opt.ID, err)
 	}
 	return out.Code, a.evaluateMonitor(ctx, out)
 }
@@ -325,16 +325,16 @@ func (a *Agent) runMonitor(ctx context.Context, c invocation) (code int, err err
 // evaluateMonitor says what speaks against a service by the outcome of its monitor.
 func (a *Agent) evaluateMonitor(ctx context.Context, out process.Outcome) error {
 	switch {
-	case out.Unread():
-		return a.opt.Supervisor.Unsure(a.opt.ID, process.NotAsked{Err: a.actionError("monitor", out)})
+	case out.IsInterpreterFailure():
+		return a.opt.Supervisor.ClassifyMonitorError(a.opt.ID, process.NotRunError{Err: a.actionError("monitor", out)})
 	case isUnableCode(out.Code), out.Code > 128 && !isRunningCode(out.Code): // the latter: somebody ended the agent
-		return a.opt.Supervisor.Unsure(a.opt.ID, a.actionError("monitor", out))
+		return a.opt.Supervisor.ClassifyMonitorError(a.opt.ID, a.actionError("monitor", out))
 	case !isRunningCode(out.Code):
 		return a.actionError("monitor", out)
 	}
 	probeJob, err := a.newJob(ctx, invocation{action: "monitor", probe: true})
 	if err == nil {
-		err = a.opt.Supervisor.Follow(ctx, a.opt.ID, probeJob)
+		err = a.opt.Supervisor.VerifyRunning(ctx, a.opt.ID, probeJob)
 	}
 	if err != nil {
 		return err
@@ -396,7 +396,7 @@ type invocation struct {
 
 func (a *Agent) invoke(ctx context.Context, c invocation) (process.Outcome, error) {
 	if err := process.CheckProgram(a.path, []string{a.dir}); err != nil {
-		return process.Outcome{}, process.NotAsked{Err: err}
+		return process.Outcome{}, process.NotRunError{Err: err}
 	}
 	if err := os.MkdirAll(a.opt.Places.Tmp, 0o755); err != nil {
 		return process.Outcome{}, fmt.Errorf("cannot create the runtime directory for agents: %w", err)
@@ -441,7 +441,7 @@ func (a *Agent) newJob(ctx context.Context, c invocation) (process.Job, error) {
 // that agents of resource-agents read).
 func (a *Agent) environment(ctx context.Context, c invocation) []string {
 	env := process.Environment(a.opt.Node, ids.Epoch(a.epoch.Load()))
-	env[0] = "PATH=" + a.opt.Places.Shims + ":" + process.Path
+	env[0] = "PATH=" + a.opt.Places.Shims + ":" + process.SearchPath
 	if a.opt.Copies != "" { // crm_mon_no_validation of ocf-shellfuncs has it run what only bash reads
 		env[slices.Index(env, "SHELL=/bin/sh")] = "SHELL=/bin/bash"
 	}
@@ -523,11 +523,11 @@ func (a *Agent) exitReason(out process.Outcome) string {
 	why := ""
 	for l := range strings.Lines(out.Stderr) {
 		if r, ok := strings.CutPrefix(strings.TrimSpace(l), exitReasonPrefix); ok && strings.TrimSpace(r) != "" {
-			why = process.Clean(r)
+			why = process.SanitizeLine(r)
 		}
 	}
 	if why == "" {
-		why = out.Say()
+		why = out.Summary()
 	}
 	return why
 }

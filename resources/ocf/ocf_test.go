@@ -28,7 +28,7 @@ func TestMain(m *testing.M) {
 	}
 	tempdir.UseShort()
 	if process.IsKeeper(os.Args) {
-		os.Exit(process.Keep())
+		os.Exit(process.RunKeeper())
 	}
 	// Every stage would make hundreds of links to these programs, which few tests need.
 	systemProgramDirs, programDirs = programDirs, nil

@@ -112,15 +112,15 @@ func (r *replica) reconcile(ctx context.Context, v resources.View) resources.Rep
 		return primary
 	case err == nil:
 		return r.reconcileUnpromoted(ctx, v)
-	case v.Passive, !v.Founded && code != codeNotRunning && !r.opt.Supervisor.Known(r.opt.ID): // it may be somebody's primary
+	case v.Passive, !v.Founded && code != codeNotRunning && !r.opt.Supervisor.IsTracked(r.opt.ID): // it may be somebody's primary
 		return resources.ReplicaStatus{Is: state.CopyFailed, Why: err.Error()}
-	case v.Awaits != "" && code == codeNotRunning && !r.opt.Supervisor.Known(r.opt.ID):
+	case v.Awaits != "" && code == codeNotRunning && !r.opt.Supervisor.IsTracked(r.opt.ID):
 		return resources.ReplicaStatus{Is: state.CopyBusy, Why: "the replica is waiting for " + string(v.Awaits)}
 	case code == codeNotRunning && r.mustWaitForPrimary():
 		_ = r.setOwnAttribute(ctx, rolePrefix, "") // the start tries again
 		return resources.ReplicaStatus{Is: state.CopyBusy, Why: "the replica is waiting for a primary so that it keeps its replication position"}
 	case r.lastStatus.Is != state.CopyFailed && r.lastStatus.Why != startingStatus.Why:
-		if code != codeNotRunning || r.opt.Supervisor.Known(r.opt.ID) {
+		if code != codeNotRunning || r.opt.Supervisor.IsTracked(r.opt.ID) {
 			return r.recordFailure(ctx, err)
 		}
 		r.cluster.Wake()
@@ -243,8 +243,8 @@ func (r *replica) monitorAndRecord(ctx context.Context) (code int, err error) {
 
 // recordRunningRole notes the role of a service that runs, whoever has started it. It has the agent's turn.
 func (r *replica) recordRunningRole(ctx context.Context, b clusterView, code int) {
-	if !r.opt.Supervisor.Known(r.opt.ID) {
-		r.opt.Supervisor.Started(r.opt.ID)
+	if !r.opt.Supervisor.IsTracked(r.opt.ID) {
+		r.opt.Supervisor.RecordStarted(r.opt.ID)
 	}
 	switch role := b.role(b.Self); {
 	case !isPromotedCode(code):
@@ -310,7 +310,7 @@ func (r *replica) updateInSyncSet(ctx context.Context, before clusterView) {
 
 // restart starts a copy whose monitor has ended with a code and a failure, after a stop of what may be left of it.
 func (r *replica) restart(ctx context.Context, code int, failure error) error {
-	if code != codeNotRunning || r.opt.Supervisor.Known(r.opt.ID) {
+	if code != codeNotRunning || r.opt.Supervisor.IsTracked(r.opt.ID) {
 		if err := r.stopService(ctx, "start"); err != nil {
 			return fmt.Errorf("%w; stopping the replica also failed: %w", failure, err)
 		}
@@ -419,7 +419,7 @@ func (r *replica) CleanUp(ctx context.Context) error {
 
 // provesNotPromoted reports whether the exit code of a monitor shows that no primary runs. An error or a timeout does not.
 func (r *replica) provesNotPromoted(code int) bool {
-	return code == codeSuccess || code == codeDegraded || code == codeNotRunning && !r.opt.Supervisor.Known(r.opt.ID)
+	return code == codeSuccess || code == codeDegraded || code == codeNotRunning && !r.opt.Supervisor.IsTracked(r.opt.ID)
 }
 
 func (r *replica) demote(ctx context.Context) error {

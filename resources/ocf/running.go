@@ -18,9 +18,9 @@ func isRunning(ctx context.Context, c state.ResourceConfig, on kind.Node) (bool,
 		return a.isPrimary(ctx)
 	}
 	switch answer, err := a.probe(ctx); answer {
-	case process.Runs:
+	case process.AnswerRunning:
 		return true, nil
-	case process.Gone:
+	case process.AnswerStopped:
 		return false, nil
 	default:
 		return false, err

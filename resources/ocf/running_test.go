@@ -12,7 +12,7 @@ func TestProbe(t *testing.T) {
 	t.Parallel()
 	s := newFixture(t)
 	a := s.installAgent("")
-	if answer, err := a.probe(t.Context()); answer != process.Gone {
+	if answer, err := a.probe(t.Context()); answer != process.AnswerStopped {
 		t.Fatalf("it says %v, %v", answer, err)
 	}
 	if calls := s.readFile("calls"); !strings.HasPrefix(calls, "monitor 0 ") || strings.Contains(calls, "\n") {

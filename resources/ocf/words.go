@@ -91,7 +91,7 @@ func CheckName(s string) error {
 	}
 	if !ok {
 		return fmt.Errorf("'%s' is not a valid agent name: use 1 to 63 characters from a-z, A-Z, 0-9, '.', '_', '+', '@' and '-', "+
-			"starting with a letter or digit", process.Clean(s))
+			"starting with a letter or digit", process.SanitizeLine(s))
 	}
 	return nil
 }
@@ -119,7 +119,7 @@ func CheckParam(p state.Param) error {
 	switch {
 	case !ok:
 		return fmt.Errorf("'%s' is not a valid parameter name: use 1 to 63 characters from a-z, A-Z, 0-9 and '_', not starting with a digit",
-			process.Clean(p.Name))
+			process.SanitizeLine(p.Name))
 	case strings.HasPrefix(p.Name, "CRM_") || p.Name == "crm_feature_set":
 		return fmt.Errorf("the parameter '%s' is set by picket and cannot be configured", p.Name)
 	case len(p.Value) > maxValueBytes || strings.ContainsRune(p.Value, 0):

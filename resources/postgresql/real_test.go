@@ -31,7 +31,7 @@ import (
 
 func TestMain(m *testing.M) {
 	if process.IsKeeper(os.Args) {
-		os.Exit(process.Keep())
+		os.Exit(process.RunKeeper())
 	}
 	os.Exit(m.Run())
 }

@@ -157,7 +157,7 @@ func (m *resyncJob) run(ctx context.Context, rewind bool, ahead int64) error {
 	if err != nil {
 		return err
 	}
-	if err := programs.Clear(ctx, m.supervisorID()); err != nil { // A daemon that was killed may have left programs running.
+	if err := programs.TerminateAll(ctx, m.supervisorID()); err != nil { // A daemon that was killed may have left programs running.
 		return err
 	}
 	out, err := m.cluster.Ask(ctx, m.view.Owner, requestSize)

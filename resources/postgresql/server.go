@@ -49,10 +49,10 @@ func (p instanceConfig) runJob(ctx context.Context, j process.Job, argv ...strin
 		return "", err
 	}
 	j.Path, j.Args = argv[0], argv[1:]
-	j.Env = []string{"PATH=" + process.Path, "LC_ALL=C.UTF-8", "PGPASSFILE=" + filepath.Join(p.configDir, passwordFile)}
+	j.Env = []string{"PATH=" + process.SearchPath, "LC_ALL=C.UTF-8", "PGPASSFILE=" + filepath.Join(p.configDir, passwordFile)}
 	out, err := programs.Run(ctx, j)
 	if err == nil && out.Code != 0 {
-		err = fmt.Errorf("%s failed: %s", j.Action, cmp.Or(out.Say(), "exit code "+strconv.Itoa(out.Code)))
+		err = fmt.Errorf("%s failed: %s", j.Action, cmp.Or(out.Summary(), "exit code "+strconv.Itoa(out.Code)))
 	}
 	return out.Stdout, err
 }
@@ -96,7 +96,7 @@ func (p instanceConfig) exitError() error {
 	}
 	cause := parseExitCause(string(tail))
 	if cause != "" {
-		cause = ": " + process.Clean(cause)
+		cause = ": " + process.SanitizeLine(cause)
 	}
 	return fmt.Errorf("the server is not running%s (see %s/%s)", cause, dir, name)
 }

@@ -16,17 +16,17 @@ import (
 	"github.com/picket-ha/picket/consensus/launcher"
 )
 
-// baseFile keeps the control group of all resources for the daemon's next life, wherever that is started.
-const baseFile = "cgroup"
+// baseCgroupFile keeps the control group of all resources for the daemon's next life, wherever that is started.
+const baseCgroupFile = "cgroup"
 
-// findBase makes the control group under which each resource gets its own.
-func findBase(opt Options) (string, error) {
-	kept := filepath.Join(opt.Dir, baseFile)
-	if b, err := os.ReadFile(kept); err == nil {
+// setUpBaseCgroup makes the control group under which each resource gets its own.
+func setUpBaseCgroup(opt Options) (string, error) {
+	recordFile := filepath.Join(opt.Dir, baseCgroupFile)
+	if b, err := os.ReadFile(recordFile); err == nil {
 		base := string(b)
-		list, err := groupProcs(base)
+		list, err := cgroupProcs(base)
 		vacated := err == nil && len(list) == 0 && launcher.InUse() // it may be from before the daemon was confined
-		if !vacated && usable(base) == nil {
+		if !vacated && createCgroup(base) == nil {
 			return base, nil
 		}
 	}
@@ -38,36 +38,36 @@ func findBase(opt Options) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("cannot read the daemon's cgroup: %w", err)
 	}
-	dir, err := ownGroup(string(mounts), string(own))
+	dir, err := ownCgroupDir(string(mounts), string(own))
 	if err != nil {
 		return "", err
 	}
-	base := chooseBase(dir, "picket-"+escape(opt.Space[:min(len(opt.Space), 12)]), launcher.InUse())
-	if err := usable(base); err != nil {
+	base := chooseBaseCgroup(dir, "picket-"+escapeFileName(opt.Space[:min(len(opt.Space), 12)]), launcher.InUse())
+	if err := createCgroup(base); err != nil {
 		return "", err
 	}
-	if err := os.WriteFile(kept, []byte(base), 0o600); err != nil {
+	if err := os.WriteFile(recordFile, []byte(base), 0o600); err != nil {
 		return "", fmt.Errorf("cannot record the cgroup: %w", err)
 	}
 	return base, nil
 }
 
-// chooseBase puts the control group of all resources below that of their own unit where a launcher is used, else below
+// chooseBaseCgroup puts the control group of all resources below that of their own unit where a launcher is used, else below
 // the daemon's; systemd delegates both. Services that still run in the other place keep it there: they were started
 // before the daemon was confined, or while it was.
-func chooseBase(own, name string, launched bool) string {
+func chooseBaseCgroup(own, name string, useLauncher bool) string {
 	base, other := filepath.Join(own, name), filepath.Join(filepath.Dir(own), launcher.ServicesUnit+".service", name)
-	if launched {
+	if useLauncher {
 		base, other = other, base
 	}
-	if list, _ := groupProcs(other); len(list) > 0 {
+	if list, _ := cgroupProcs(other); len(list) > 0 {
 		return other
 	}
 	return base
 }
 
-// usable makes a control group and asks whether processes may be put into it.
-func usable(base string) error {
+// createCgroup makes a control group and asks whether processes may be put into it.
+func createCgroup(base string) error {
 	if err := os.MkdirAll(base, 0o755); err != nil {
 		return fmt.Errorf("cannot create a cgroup: %w", err)
 	}
@@ -77,9 +77,9 @@ func usable(base string) error {
 	return nil
 }
 
-// ownGroup finds the directory of the calling process's control group of version 2, from /proc/self/mountinfo and
+// ownCgroupDir finds the directory of the calling process's control group of version 2, from /proc/self/mountinfo and
 // /proc/self/cgroup (cgroups(7), proc(5)).
-func ownGroup(mountinfo, own string) (string, error) {
+func ownCgroupDir(mountinfo, own string) (string, error) {
 	path := ""
 	for l := range strings.Lines(own) {
 		if p, ok := strings.CutPrefix(strings.TrimRight(l, "\n"), "0::"); ok {
@@ -95,7 +95,7 @@ func ownGroup(mountinfo, own string) (string, error) {
 		if !ok || len(f) < 6 || !strings.HasPrefix(rest, "cgroup2 ") {
 			continue
 		}
-		root, point := unescape(f[3]), unescape(f[4])
+		root, point := unescapeMountField(f[3]), unescapeMountField(f[4])
 		inside, ok := strings.CutPrefix(path, strings.TrimSuffix(root, "/"))
 		if !ok || inside != "" && inside[0] != '/' {
 			continue
@@ -105,16 +105,16 @@ func ownGroup(mountinfo, own string) (string, error) {
 	return "", errors.New("cgroup v2 is not mounted")
 }
 
-// unescape undoes the octal escapes of proc(5).
-func unescape(s string) string {
+// unescapeMountField undoes the octal escapes of proc(5).
+func unescapeMountField(s string) string {
 	for _, e := range [][2]string{{`\040`, " "}, {`\011`, "\t"}, {`\012`, "\n"}, {`\134`, `\`}} {
 		s = strings.ReplaceAll(s, e[0], e[1])
 	}
 	return s
 }
 
-// escape makes one file name of any text, and another one of any other text; of a long one (NAME_MAX is 255) its hash.
-func escape(s string) string {
+// escapeFileName makes one file name of any text, and another one of any other text; of a long one (NAME_MAX is 255) its hash.
+func escapeFileName(s string) string {
 	if len(s) > 80 {
 		return fmt.Sprintf("%x", sha256.Sum256([]byte(s)))
 	}
@@ -130,13 +130,13 @@ func escape(s string) string {
 	return b.String()
 }
 
-func (h *Supervisor) group(r ids.Resource, c class) string {
-	return filepath.Join(h.base, escape(string(r)), string(c))
+func (sv *Supervisor) cgroupDir(r ids.Resource, c jobClass) string {
+	return filepath.Join(sv.baseCgroup, escapeFileName(string(r)), string(c))
 }
 
-// groupProcs lists the processes of a control group and of those below it. One that does not exist has none. Zombies
+// cgroupProcs lists the processes of a control group and of those below it. One that does not exist has none. Zombies
 // are not listed by the kernel.
-func groupProcs(dir string) ([]Proc, error) {
+func cgroupProcs(dir string) ([]Proc, error) {
 	var out []Proc
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		switch {
@@ -163,7 +163,7 @@ func groupProcs(dir string) ([]Proc, error) {
 			}
 			p, ok := readProc(pid)
 			if !ok {
-				p = proc{Proc: Proc{PID: pid, Name: "?"}}
+				p = procStat{Proc: Proc{PID: pid, Name: "?"}}
 			}
 			out = append(out, p.Proc)
 		}
@@ -175,13 +175,13 @@ func groupProcs(dir string) ([]Proc, error) {
 	return out, nil
 }
 
-// forget removes the empty control groups of a resource. What cannot be removed does no harm.
-func (h *Supervisor) forget(r ids.Resource, c class) {
-	if h.base == "" {
+// removeCgroups removes the empty control groups of a resource. What cannot be removed does no harm.
+func (sv *Supervisor) removeCgroups(r ids.Resource, c jobClass) {
+	if sv.baseCgroup == "" {
 		return
 	}
 	var dirs []string
-	_ = filepath.WalkDir(h.group(r, c), func(path string, d fs.DirEntry, err error) error {
+	_ = filepath.WalkDir(sv.cgroupDir(r, c), func(path string, d fs.DirEntry, err error) error {
 		if err == nil && d.IsDir() {
 			dirs = append(dirs, path)
 		}
@@ -190,8 +190,8 @@ func (h *Supervisor) forget(r ids.Resource, c class) {
 	for i := len(dirs) - 1; i >= 0; i-- {
 		_ = os.Remove(dirs[i])
 	}
-	if c == service {
-		_ = os.Remove(h.group(r, keepers))
+	if c == classService {
+		_ = os.Remove(sv.cgroupDir(r, classKeepers))
 	}
-	_ = os.Remove(filepath.Dir(h.group(r, c)))
+	_ = os.Remove(filepath.Dir(sv.cgroupDir(r, c)))
 }

@@ -31,13 +31,13 @@ type history struct {
 	// Files are the pid files that named the service.
 	Files []string `json:"files,omitempty"`
 	// Status says what the answers of the service's own program are worth.
-	Status StatusWorth `json:"speech,omitempty"`
-	// before is how the status before the last start failed, if it did. Only this daemon knows it.
-	before *Failure
-	// refused says that the last start ended before anything was begun. Only this daemon knows it.
-	refused bool
-	// reported says that the service's own program has said that it runs, although it is not Up. Only this daemon knows it.
-	reported bool
+	Status StatusReliability `json:"speech,omitempty"`
+	// statusFailure is how the status before the last start failed, if it did. Only this daemon knows it.
+	statusFailure *Failure
+	// startRefused says that the last start ended before anything was begun. Only this daemon knows it.
+	startRefused bool
+	// reportedRunning says that the service's own program has said that it runs, although it is not Up. Only this daemon knows it.
+	reportedRunning bool
 }
 
 // Failure is an exit code of a program that means that it failed.
@@ -49,9 +49,9 @@ type Failure struct {
 
 func (f *Failure) Error() string { return f.Text }
 
-// same reports whether a program failed in the very same words at another action. Exit codes mean something else for
+// hasSameMessage reports whether a program failed in the very same words at another action. Exit codes mean something else for
 // each action.
-func (f *Failure) same(err error) bool {
+func (f *Failure) hasSameMessage(err error) bool {
 	var o *Failure
 	return f != nil && errors.As(err, &o) && f.Said != "" && f.Said == o.Said
 }
@@ -67,225 +67,227 @@ type knownProc struct {
 	Args    string `json:"args,omitempty"`
 }
 
-func (h *Supervisor) historyPath(r ids.Resource) string {
-	return filepath.Join(h.opt.Dir, escape(string(r))+".past")
+func (sv *Supervisor) historyPath(r ids.Resource) string {
+	return filepath.Join(sv.opt.Dir, escapeFileName(string(r))+".past")
 }
 
-// history reads what is known. What cannot be read counts as a service that may run anywhere.
-func (h *Supervisor) history(r ids.Resource) history {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return h.readHistory(r)
+// loadHistory reads what is known. What cannot be read counts as a service that may run anywhere.
+func (sv *Supervisor) loadHistory(r ids.Resource) history {
+	sv.mu.Lock()
+	defer sv.mu.Unlock()
+	return sv.loadHistoryLocked(r)
 }
 
-func (h *Supervisor) readHistory(r ids.Resource) history {
-	if p := h.notesOn(r).history; p != nil {
-		return *p
+func (sv *Supervisor) loadHistoryLocked(r ids.Resource) history {
+	if hist := sv.stateLocked(r).history; hist != nil {
+		return *hist
 	}
-	var p history
-	b, err := os.ReadFile(h.historyPath(r))
+	var hist history
+	b, err := os.ReadFile(sv.historyPath(r))
 	if err == nil {
-		p, err = parseHistory(b)
+		hist, err = parseHistory(b)
 	}
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		h.log.Warn("failed to read the process record of a resource; assuming that its service may be running",
+		sv.log.Warn("failed to read the process record of a resource; assuming that its service may be running",
 			"code", reason.ProcessTrackingFailed, "resource", r,
 			"error", err)
-		p = history{Up: true}
+		hist = history{Up: true}
 	}
-	h.notesOn(r).history = &p
-	return p
+	sv.stateLocked(r).history = &hist
+	return hist
 }
 
 // parseHistory reads a past. A process that cannot be one of a service is left out.
 func parseHistory(b []byte) (history, error) {
-	var p history
-	if err := json.Unmarshal(b, &p); err != nil {
+	var hist history
+	if err := json.Unmarshal(b, &hist); err != nil {
 		return history{}, err
 	}
-	none := func(x knownProc) bool { return x.PID <= 1 || x.Start == 0 }
-	p.Procs, p.Alike = slices.DeleteFunc(p.Procs, none), slices.DeleteFunc(p.Alike, none)
-	p.Procs, p.Alike = p.Procs[:min(len(p.Procs), maxKnown)], p.Alike[:min(len(p.Alike), maxKnown)]
-	return p, nil
+	isInvalid := func(x knownProc) bool { return x.PID <= 1 || x.Start == 0 }
+	hist.Procs, hist.Alike = slices.DeleteFunc(hist.Procs, isInvalid), slices.DeleteFunc(hist.Alike, isInvalid)
+	hist.Procs, hist.Alike = hist.Procs[:min(len(hist.Procs), maxKnownProcs)], hist.Alike[:min(len(hist.Alike), maxKnownProcs)]
+	return hist, nil
 }
 
-// note writes a history down, before it counts. A zero one leaves no file.
-func (h *Supervisor) note(r ids.Resource, p history) error {
-	path := h.historyPath(r)
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.notesOn(r).searched = false
-	if old := h.readHistory(r); !p.Up && !old.Up {
-		h.notesOn(r).history = &p
+// saveHistory writes a history down, before it counts. A zero one leaves no file.
+func (sv *Supervisor) saveHistory(r ids.Resource, hist history) error {
+	path := sv.historyPath(r)
+	sv.mu.Lock()
+	defer sv.mu.Unlock()
+	sv.stateLocked(r).searched = false
+	if old := sv.loadHistoryLocked(r); !hist.Up && !old.Up {
+		sv.stateLocked(r).history = &hist
 		return nil
 	}
 	var err error
-	if !p.Up {
+	if !hist.Up {
 		if err = os.Remove(path); errors.Is(err, os.ErrNotExist) {
 			err = nil
 		}
 	} else {
 		var b []byte
-		if b, err = json.Marshal(p); err == nil {
+		if b, err = json.Marshal(hist); err == nil {
 			err = atomicfile.WriteUnsynced(path, b, 0o600) // of this boot
 		}
 	}
 	if err != nil {
 		return fmt.Errorf("cannot record that the service is being started: %w", err)
 	}
-	h.notesOn(r).history = &p
+	sv.stateLocked(r).history = &hist
 	return nil
 }
 
-// Known reports whether a service was started on this boot, or taken as it was, and not stopped since; or whether a
+// IsTracked reports whether a service was started on this boot, or taken as it was, and not stopped since; or whether a
 // process of it runs.
-func (h *Supervisor) Known(r ids.Resource) bool {
-	if h.history(r).Up {
+func (sv *Supervisor) IsTracked(r ids.Resource) bool {
+	if sv.loadHistory(r).Up {
 		return true
 	}
-	list, err := h.Left(r)
+	list, err := sv.Processes(r)
 	return err != nil || len(list) > 0
 }
 
-// Starting notes that a start begins: until it has answered, the service may run. If that cannot be written down the
+// RecordStarting notes that a start begins: until it has answered, the service may run. If that cannot be written down the
 // start must not begin. look is the error of the status just before, if that was no answer.
-func (h *Supervisor) Starting(r ids.Resource, look error) error {
-	p := history{Up: true, Unanswered: true}
-	_ = errors.As(look, &p.before) // else nil
-	return h.note(r, p)
+func (sv *Supervisor) RecordStarting(r ids.Resource, statusJob error) error {
+	hist := history{Up: true, Unanswered: true}
+	_ = errors.As(statusJob, &hist.statusFailure) // else nil
+	return sv.saveHistory(r, hist)
 }
 
-// Started notes that a service runs, and which of its processes are in its control group.
-func (h *Supervisor) Started(r ids.Resource) {
-	p := h.history(r)
-	if p.Up && p.SeenAlive {
+// RecordStarted notes that a service runs, and which of its processes are in its control group.
+func (sv *Supervisor) RecordStarted(r ids.Resource) {
+	hist := sv.loadHistory(r)
+	if hist.Up && hist.SeenAlive {
 		return
 	}
-	h.settled(r, history{Up: true, Status: p.Status})
+	sv.recordProcesses(r, history{Up: true, Status: hist.Status})
 }
 
-// settled notes the processes that a service has in its containment now.
-func (h *Supervisor) settled(r ids.Resource, p history) {
-	list, err := h.Left(r)
+// recordProcesses notes the processes that a service has in its containment now.
+func (sv *Supervisor) recordProcesses(r ids.Resource, hist history) {
+	list, err := sv.Processes(r)
 	if err != nil {
-		h.log.Warn("failed to list the processes of a resource", "code", reason.ProcessTrackingFailed, "resource", r, "error", err)
+		sv.log.Warn("failed to list the processes of a resource", "code", reason.ProcessTrackingFailed, "resource", r, "error", err)
 	}
-	p.Procs = knownProcs(list)
-	p.Files = pidFiles(p.Procs, p.Files)
-	if err := h.note(r, p); err != nil {
-		h.log.Warn("failed to save the process record of a resource; assuming that its service may be running outside supervision",
+	hist.Procs = toKnownProcs(list)
+	hist.Files = findPIDFiles(hist.Procs, hist.Files)
+	if err := sv.saveHistory(r, hist); err != nil {
+		sv.log.Warn("failed to save the process record of a resource; assuming that its service may be running outside supervision",
 			"code", reason.ProcessTrackingFailed, "resource", r, "error", err)
 	}
 }
 
-// knownProcs are processes as they are remembered, the main ones first.
-func knownProcs(list []Proc) []knownProc {
+// toKnownProcs are processes as they are remembered, the main ones first.
+func toKnownProcs(list []Proc) []knownProc {
 	var mains, rest []knownProc
 	for _, x := range list {
 		if p, ok := readProc(x.PID); ok && !slices.ContainsFunc(list, func(o Proc) bool { return o.PID == p.parent }) {
-			mains = append(mains, x.known())
+			mains = append(mains, x.toKnown())
 		} else {
 			rest = append(rest, knownProc{PID: x.PID, Start: x.start})
 		}
 	}
 	out := append(mains, rest...)
-	return out[:min(len(out), maxKnown)]
+	return out[:min(len(out), maxKnownProcs)]
 }
 
-// StatusWorth is what the answers of a service's own program are worth.
-type StatusWorth int
+// StatusReliability is what the answers of a service's own program are worth.
+type StatusReliability int
 
 // The values of StatusWorth.
 const (
-	StatusCounts StatusWorth = iota
+	StatusReliable StatusReliability = iota
 	// StatusUnproven: it has never said that the service runs, so that its denial proves nothing.
 	StatusUnproven
-	// StatusWorthless: it says nothing, or the same whatever it is asked.
-	StatusWorthless
+	// StatusMeaningless: it says nothing, or the same whatever it is asked.
+	StatusMeaningless
 )
 
-// SetStatusWorth notes what the answers of a service's own program are worth.
-func (h *Supervisor) SetStatusWorth(r ids.Resource, s StatusWorth) {
-	p := h.history(r)
-	if !p.Up || p.Status == s {
+// SetStatusReliability notes what the answers of a service's own program are worth.
+func (sv *Supervisor) SetStatusReliability(r ids.Resource, s StatusReliability) {
+	hist := sv.loadHistory(r)
+	if !hist.Up || hist.Status == s {
 		return
 	}
-	p.Status = s
-	if err := h.note(r, p); err != nil {
-		h.log.Warn("failed to record whether the status action of a resource is reliable",
+	hist.Status = s
+	if err := sv.saveHistory(r, hist); err != nil {
+		sv.log.Warn("failed to record whether the status action of a resource is reliable",
 			"code", reason.ProcessTrackingFailed, "resource", r, "error", err)
 	}
 }
 
-// StatusWorth is what the answers of a service's own program are worth. started is false if the service was not started
+// StatusReliability is what the answers of a service's own program are worth. started is false if the service was not started
 // on this boot, or stopped since.
-func (h *Supervisor) StatusWorth(r ids.Resource) (s StatusWorth, started bool) {
-	p := h.history(r)
-	return p.Status, p.Up
+func (sv *Supervisor) StatusReliability(r ids.Resource) (s StatusReliability, started bool) {
+	hist := sv.loadHistory(r)
+	return hist.Status, hist.Up
 }
 
-// Lost reports whether the processes that a start has left are gone. A start that left none has lost none.
-func (h *Supervisor) Lost(r ids.Resource) (bool, error) {
-	if len(h.lives(r).Procs) == 0 {
+// HasLostProcesses reports whether the processes that a start has left are gone. A start that left none has lost none.
+func (sv *Supervisor) HasLostProcesses(r ids.Resource) (bool, error) {
+	if len(sv.refreshHistory(r).Procs) == 0 {
 		return false, nil
 	}
-	list, err := h.Left(r)
+	list, err := sv.Processes(r)
 	return len(list) == 0, err
 }
 
-// maxKnown is how many processes of a service are remembered.
-const maxKnown = 64
+// maxKnownProcs is how many processes of a service are remembered.
+const maxKnownProcs = 64
 
-// Refused notes that a start ended before anything was begun.
-func (h *Supervisor) Refused(r ids.Resource) {
-	if !h.history(r).Up {
-		h.ended(r, history{refused: true})
+// RecordStartRefused notes that a start ended before anything was begun.
+func (sv *Supervisor) RecordStartRefused(r ids.Resource) {
+	if !sv.loadHistory(r).Up {
+		sv.recordNotRunning(r, history{startRefused: true})
 	}
 }
 
-// noteReported remembers until the next start or successful stop that a service's own program has said that it runs.
-func (h *Supervisor) noteReported(r ids.Resource) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if p := h.readHistory(r); !p.Up {
-		p.reported = true
-		h.notesOn(r).history = &p
+// recordReportedRunning remembers until the next start or successful stop that a service's own program has said that it runs.
+func (sv *Supervisor) recordReportedRunning(r ids.Resource) {
+	sv.mu.Lock()
+	defer sv.mu.Unlock()
+	if hist := sv.loadHistoryLocked(r); !hist.Up {
+		hist.reportedRunning = true
+		sv.stateLocked(r).history = &hist
 	}
 }
 
-// NotStarted notes that a start has answered, and failed: what it left, if anything, is in its control group.
-func (h *Supervisor) NotStarted(r ids.Resource) { h.ended(r, history{before: h.history(r).before}) }
+// RecordStartFailed notes that a start has answered, and failed: what it left, if anything, is in its control group.
+func (sv *Supervisor) RecordStartFailed(r ids.Resource) {
+	sv.recordNotRunning(r, history{statusFailure: sv.loadHistory(r).statusFailure})
+}
 
-// ended notes that a service does not run.
-func (h *Supervisor) ended(r ids.Resource, p history) {
-	if err := h.note(r, p); err != nil {
-		h.log.Warn("failed to save the process record of a resource; assuming that its service may be running outside supervision",
+// recordNotRunning notes that a service does not run.
+func (sv *Supervisor) recordNotRunning(r ids.Resource, hist history) {
+	if err := sv.saveHistory(r, hist); err != nil {
+		sv.log.Warn("failed to save the process record of a resource; assuming that its service may be running outside supervision",
 			"code", reason.ProcessTrackingFailed, "resource", r, "error", err)
 	}
 }
 
-// lives returns the history after a look at the processes that a start has left.
-func (h *Supervisor) lives(r ids.Resource) history {
-	p := h.history(r)
-	if p.allAlive() {
-		h.mu.Lock()
-		h.notesOn(r).lastWhole = time.Now()
-		h.mu.Unlock()
+// refreshHistory returns the history after a look at the processes that a start has left.
+func (sv *Supervisor) refreshHistory(r ids.Resource) history {
+	hist := sv.loadHistory(r)
+	if hist.mainProcsAlive() {
+		sv.mu.Lock()
+		sv.stateLocked(r).lastAllAlive = time.Now()
+		sv.mu.Unlock()
 	}
-	if p.SeenAlive || len(p.Procs) == 0 {
-		return p
+	if hist.SeenAlive || len(hist.Procs) == 0 {
+		return hist
 	}
-	for _, x := range p.Procs {
-		if alive(x.PID, x.Start) {
-			p.SeenAlive = true
-			if err := h.note(r, p); err != nil {
-				h.log.Warn("failed to record the processes of a service",
+	for _, x := range hist.Procs {
+		if isAlive(x.PID, x.Start) {
+			hist.SeenAlive = true
+			if err := sv.saveHistory(r, hist); err != nil {
+				sv.log.Warn("failed to record the processes of a service",
 					"code", reason.ProcessTrackingFailed, "resource", r, "error", err)
 			}
-			return p
+			return hist
 		}
 	}
-	return p
+	return hist
 }
 
 // Answer is what the own program of a service says of it.
@@ -293,42 +295,42 @@ type Answer int
 
 // The answers.
 const (
-	// Unsure: it does not know, or failed.
-	Unsure Answer = iota
-	// Gone: the service does not run.
-	Gone
-	// Runs: it does.
-	Runs
-	// NoAnswer: the program cannot tell anything: it may not be run, lacks what it needs, or says the same whatever it
+	// AnswerUnknown: it does not know, or failed.
+	AnswerUnknown Answer = iota
+	// AnswerStopped: the service does not run.
+	AnswerStopped
+	// AnswerRunning: it does.
+	AnswerRunning
+	// AnswerUnavailable: the program cannot tell anything: it may not be run, lacks what it needs, or says the same whatever it
 	// is asked.
-	NoAnswer
-	// Dead: it says that the service has died, by an exit code that any failure has, too.
-	Dead
+	AnswerUnavailable
+	// AnswerDead: it says that the service has died, by an exit code that any failure has, too.
+	AnswerDead
 )
 
-// denialUnproven reports whether "it does not run" is no proof: the service's stop has failed, and the kernel never saw
+// isDenialUnproven reports whether "it does not run" is no proof: the service's stop has failed, and the kernel never saw
 // a process of it, so that nothing else can tell. A container that goes on without its daemon looks like that.
-func (p history) denialUnproven(says Answer, why, stop error) bool {
-	if !p.Up || len(p.Procs) > 0 || stop == nil || says != Gone && says != Dead {
+func (hist history) isDenialUnproven(answer Answer, statusErr, stopErr error) bool {
+	if !hist.Up || len(hist.Procs) > 0 || stopErr == nil || answer != AnswerStopped && answer != AnswerDead {
 		return false
 	}
 	var f *Failure
-	return errors.As(why, &f) && f.same(stop) || says == Dead && !p.Unanswered
+	return errors.As(statusErr, &f) && f.hasSameMessage(stopErr) || answer == AnswerDead && !hist.Unanswered
 }
 
-// kernelProves decides, when no process of a service is left and its own program does not say that it is gone, whether
+// absenceProvesStopped decides, when no process of a service is left and its own program does not say that it is gone, whether
 // the missing processes prove that nothing runs. stopped says that the program's stop went well. A credible "it runs"
 // is never overruled: somebody else may have started it.
-func (p history) kernelProves(says Answer, stopped bool) bool {
+func (hist history) absenceProvesStopped(answer Answer, stopSucceeded bool) bool {
 	switch {
-	case says == Gone:
+	case answer == AnswerStopped:
 		return true
-	case says == Runs:
+	case answer == AnswerRunning:
 		return false
-	case p.SeenAlive: // there it ran, and there it is no more
-		return says == NoAnswer || stopped
-	case p.Up: // it was started, and runs elsewhere: through systemd, docker, or as no process at all
-		return says == NoAnswer && stopped
+	case hist.SeenAlive: // there it ran, and there it is no more
+		return answer == AnswerUnavailable || stopSucceeded
+	case hist.Up: // it was started, and runs elsewhere: through systemd, docker, or as no process at all
+		return answer == AnswerUnavailable && stopSucceeded
 	}
-	return says == NoAnswer || stopped || p.refused
+	return answer == AnswerUnavailable || stopSucceeded || hist.startRefused
 }

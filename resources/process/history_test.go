@@ -14,7 +14,7 @@ import (
 )
 
 // What the kernel's silence proves: for each history of a service, and each answer of its own program.
-func TestSilence(t *testing.T) {
+func TestAbsenceProvesStopped(t *testing.T) {
 	never, home, elsewhere := history{}, history{Up: true, SeenAlive: true}, history{Up: true}
 	for _, c := range []struct {
 		name          string
@@ -22,31 +22,31 @@ func TestSilence(t *testing.T) {
 		says          Answer
 		stopped, want bool
 	}{
-		{"never started, gone", never, Gone, false, true},
-		{"never started, the program cannot say", never, NoAnswer, false, true},
-		{"never started, no answer, its stop went well", never, Unsure, true, true},
-		{"never started, no answer, its stop failed", never, Unsure, false, false},
-		{"refused before anything was begun, no answer", history{refused: true}, Unsure, false, true},
-		{"refused, and started by somebody else", history{refused: true}, Runs, true, false},
-		{"started by somebody else", never, Runs, true, false},
-		{"its processes are gone, the program too", home, NoAnswer, false, true},
-		{"its processes are gone, and it runs by an honest status", home, Runs, true, false},
-		{"its processes are gone, stop and status say that it runs", home, Runs, false, false},
-		{"its processes are gone, stop and status fail", home, Unsure, false, false},
-		{"it runs elsewhere", elsewhere, Runs, true, false},
-		{"it ran elsewhere, gone", elsewhere, Gone, false, true},
-		{"it runs elsewhere, the program is gone", elsewhere, NoAnswer, false, false},
-		{"it ran elsewhere, was stopped, and then its program misses something", elsewhere, NoAnswer, true, true},
-		{"it may run elsewhere, no answer", elsewhere, Unsure, true, false},
+		{"never started, gone", never, AnswerStopped, false, true},
+		{"never started, the program cannot say", never, AnswerUnavailable, false, true},
+		{"never started, no answer, its stop went well", never, AnswerUnknown, true, true},
+		{"never started, no answer, its stop failed", never, AnswerUnknown, false, false},
+		{"refused before anything was begun, no answer", history{startRefused: true}, AnswerUnknown, false, true},
+		{"refused, and started by somebody else", history{startRefused: true}, AnswerRunning, true, false},
+		{"started by somebody else", never, AnswerRunning, true, false},
+		{"its processes are gone, the program too", home, AnswerUnavailable, false, true},
+		{"its processes are gone, and it runs by an honest status", home, AnswerRunning, true, false},
+		{"its processes are gone, stop and status say that it runs", home, AnswerRunning, false, false},
+		{"its processes are gone, stop and status fail", home, AnswerUnknown, false, false},
+		{"it runs elsewhere", elsewhere, AnswerRunning, true, false},
+		{"it ran elsewhere, gone", elsewhere, AnswerStopped, false, true},
+		{"it runs elsewhere, the program is gone", elsewhere, AnswerUnavailable, false, false},
+		{"it ran elsewhere, was stopped, and then its program misses something", elsewhere, AnswerUnavailable, true, true},
+		{"it may run elsewhere, no answer", elsewhere, AnswerUnknown, true, false},
 	} {
-		if got := c.was.kernelProves(c.says, c.stopped); got != c.want {
+		if got := c.was.absenceProvesStopped(c.says, c.stopped); got != c.want {
 			t.Errorf("%s: silence proves it %v, want %v", c.name, got, c.want)
 		}
 	}
 }
 
 // When it proves nothing that a service's own program denies that it runs.
-func TestDoubts(t *testing.T) {
+func TestIsDenialUnproven(t *testing.T) {
 	elsewhere, away := history{Up: true}, &Failure{Code: 1, Said: "no daemon"}
 	for _, c := range []struct {
 		name      string
@@ -55,43 +55,43 @@ func TestDoubts(t *testing.T) {
 		why, stop error
 		want      bool
 	}{
-		{"status and stop fail", elsewhere, Dead, away, away, true},
-		{"they fail without a word", elsewhere, Dead, &Failure{Code: 1}, &Failure{Code: 1}, true},
-		{"its stop went well", elsewhere, Dead, away, nil, false},
-		{"it says so plainly", elsewhere, Gone, nil, away, false},
-		{"it says so in other words", elsewhere, Gone, &Failure{Code: 1, Said: "stopped"}, away, false},
-		{"it says so in the words of the stop", elsewhere, Gone, away, away, true},
-		{"its processes were seen, and are gone", history{Up: true, Procs: []knownProc{{PID: 7, Start: 9}}}, Dead, away, away, false},
-		{"never started", history{}, Dead, away, away, false},
-		{"its start was cut off", history{Up: true, Unanswered: true}, Dead, &Failure{Code: 1}, away, false},
-		{"it runs", elsewhere, Runs, nil, away, false},
+		{"status and stop fail", elsewhere, AnswerDead, away, away, true},
+		{"they fail without a word", elsewhere, AnswerDead, &Failure{Code: 1}, &Failure{Code: 1}, true},
+		{"its stop went well", elsewhere, AnswerDead, away, nil, false},
+		{"it says so plainly", elsewhere, AnswerStopped, nil, away, false},
+		{"it says so in other words", elsewhere, AnswerStopped, &Failure{Code: 1, Said: "stopped"}, away, false},
+		{"it says so in the words of the stop", elsewhere, AnswerStopped, away, away, true},
+		{"its processes were seen, and are gone", history{Up: true, Procs: []knownProc{{PID: 7, Start: 9}}}, AnswerDead, away, away, false},
+		{"never started", history{}, AnswerDead, away, away, false},
+		{"its start was cut off", history{Up: true, Unanswered: true}, AnswerDead, &Failure{Code: 1}, away, false},
+		{"it runs", elsewhere, AnswerRunning, nil, away, false},
 	} {
-		if got := c.was.denialUnproven(c.says, c.why, c.stop); got != c.want {
+		if got := c.was.isDenialUnproven(c.says, c.why, c.stop); got != c.want {
 			t.Errorf("%s: %v, want %v", c.name, got, c.want)
 		}
 	}
 }
 
 // What is known of a service outlives the daemon, and ends with its stop.
-func TestPast(t *testing.T) {
+func TestHistorySurvivesRestart(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	life := func() *Supervisor {
-		h, err := NewSupervisor(Options{Dir: dir, Space: fmt.Sprint("past-", os.Getpid()), NoCgroup: true})
+	newDaemon := func() *Supervisor {
+		sv, err := NewSupervisor(Options{Dir: dir, Space: fmt.Sprint("past-", os.Getpid()), NoCgroup: true})
 		if err != nil {
 			t.Fatal(err)
 		}
-		return h
+		return sv
 	}
-	h := life()
-	if h.Known("a") {
+	sv := newDaemon()
+	if sv.IsTracked("a") {
 		t.Error("a service is known that nobody has started")
 	}
-	if err := h.Starting("a", nil); err != nil || !life().history("a").Up {
+	if err := sv.RecordStarting("a", nil); err != nil || !newDaemon().loadHistory("a").Up {
 		t.Errorf("a start that has not answered is not remembered: %v", err)
 	}
-	h.NotStarted("a")
-	if life().Known("a") {
+	sv.RecordStartFailed("a")
+	if newDaemon().IsTracked("a") {
 		t.Error("a start that has failed is remembered as a service")
 	}
 	j := Job{
@@ -101,66 +101,66 @@ func TestPast(t *testing.T) {
 		Path:     "/bin/sh",
 		Args:     []string{"-c", "sleep 1000 >/dev/null 2>&1 & exit 0"},
 	}
-	if out, err := h.Run(wait.Context(t, time.Minute), j); err != nil || out.Code != 0 {
+	if out, err := sv.Run(wait.Context(t, time.Minute), j); err != nil || out.Code != 0 {
 		t.Fatal(out, err)
 	}
-	h.Started("a")
-	if p := life().history("a"); !p.Up || p.SeenAlive || len(p.Procs) != 1 {
+	sv.RecordStarted("a")
+	if p := newDaemon().loadHistory("a"); !p.Up || p.SeenAlive || len(p.Procs) != 1 {
 		t.Errorf("after the start: %+v", p)
 	}
-	look := Job{Resource: "a", Action: "status", Path: "/bin/true", Args: []string{"status"}}
-	if err := life().Follow(wait.Context(t, time.Minute), "a", look); err != nil {
+	statusJob := Job{Resource: "a", Action: "status", Path: "/bin/true", Args: []string{"status"}}
+	if err := newDaemon().VerifyRunning(wait.Context(t, time.Minute), "a", statusJob); err != nil {
 		t.Error(err)
 	}
-	h = life()
-	if p := h.history("a"); !p.SeenAlive {
+	sv = newDaemon()
+	if p := sv.loadHistory("a"); !p.SeenAlive {
 		t.Errorf("after a look: %+v", p)
 	}
 	stop := Stopping{
 		Resource: "a",
-		Stop:     func(context.Context) error { return NotAsked{errors.New("no such program")} },
-		Ask:      func(context.Context) (Answer, error) { return NoAnswer, errors.New("no such program") },
+		Stop:     func(context.Context) error { return NotRunError{errors.New("no such program")} },
+		Ask:      func(context.Context) (Answer, error) { return AnswerUnavailable, errors.New("no such program") },
 	}
-	if err := h.TakeDown(wait.Context(t, time.Minute), stop); err != nil || h.Known("a") || life().Known("a") {
+	if err := sv.StopService(wait.Context(t, time.Minute), stop); err != nil || sv.IsTracked("a") || newDaemon().IsTracked("a") {
 		t.Errorf("after the stop: %v", err)
 	}
-	if err := os.WriteFile(h.historyPath("b"), []byte("{"), 0o600); err != nil || !life().Known("b") {
+	if err := os.WriteFile(sv.historyPath("b"), []byte("{"), 0o600); err != nil || !newDaemon().IsTracked("b") {
 		t.Errorf("a past that cannot be read counts as none: %v", err)
 	}
 	// Nothing of it in its containment, and its program is gone: it may run.
-	h.Started("c")
+	sv.RecordStarted("c")
 	stop.Resource = "c"
-	if err := h.TakeDown(wait.Context(t, time.Minute), stop); err == nil || !life().Known("c") {
+	if err := sv.StopService(wait.Context(t, time.Minute), stop); err == nil || !newDaemon().IsTracked("c") {
 		t.Error("a service that runs elsewhere counts as stopped")
 	}
 }
 
-// FuzzPast: what an earlier life of the daemon knew of a service.
-func FuzzPast(f *testing.F) {
+// FuzzHistory: what an earlier life of the daemon knew of a service.
+func FuzzHistory(f *testing.F) {
 	f.Add([]byte(`{"up":true,"home":[{"pid":7,"start":9},{"pid":1,"start":9}],"lives":true}`))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		p, err := parseHistory(b)
-		if err != nil && (p.Up || p.SeenAlive) || len(p.Procs) > maxKnown ||
+		if err != nil && (p.Up || p.SeenAlive) || len(p.Procs) > maxKnownProcs ||
 			slices.ContainsFunc(p.Procs, func(x knownProc) bool { return x.PID <= 1 || x.Start == 0 }) {
 			t.Errorf("%+v %v", p, err)
 		}
 	})
 }
 
-// FuzzTrail: the trace of a script, with what it printed in between. Nothing of that is lost, and a sentence made of it
+// FuzzTrace: the trace of a script, with what it printed in between. Nothing of that is lost, and a sentence made of it
 // is one clean line.
-func FuzzTrail(f *testing.F) {
+func FuzzTrace(f *testing.F) {
 	f.Add("+ DAEMON=/nope/appd\nhello\n++ hostname\n+ '[' '!' -x /nope/appd ']'\n+ exit 0\n", 0)
 	f.Fuzz(func(t *testing.T, stderr string, code int) {
-		trail, said := follow(stderr)
-		if _, again := follow(said); again != said || len(said) > len(stderr) {
-			t.Errorf("%q, then %q", said, again)
+		trace, message := splitTrace(stderr)
+		if _, again := splitTrace(message); again != message || len(message) > len(stderr) {
+			t.Errorf("%q, then %q", message, again)
 		}
-		if len(trail) > 0 && trail.conclusive(code) && trail.looksAtNothing() &&
-			slices.ContainsFunc(trail, func(l string) bool { return command(l) == "kill" }) {
-			t.Errorf("%q looks at nothing", trail)
+		if len(trace) > 0 && trace.isConclusive(code) && trace.checksNothing() &&
+			slices.ContainsFunc(trace, func(l string) bool { return commandName(l) == "kill" }) {
+			t.Errorf("%q looks at nothing", trace)
 		}
-		if s := trail.Lacks(); strings.ContainsAny(s, "\n\x1b") {
+		if s := trace.CauseSuffix(); strings.ContainsAny(s, "\n\x1b") {
 			t.Errorf("%q", s)
 		}
 	})

@@ -22,13 +22,13 @@ import (
 // behind.
 const keeperName = "picket-keeper"
 
-// firstWord bounds how long a keeper may take to say that its program began.
-const firstWord = 30 * time.Second
+// keeperStartTimeout bounds how long a keeper may take to say that its program began.
+const keeperStartTimeout = 30 * time.Second
 
-// maxOrder bounds an order, in bytes.
-const maxOrder = 4 << 20
+// maxLaunchRequest bounds an order, in bytes.
+const maxLaunchRequest = 4 << 20
 
-func keeperArgs(space string, r ids.Resource, c class) []string {
+func keeperArgs(space string, r ids.Resource, c jobClass) []string {
 	return []string{keeperName, space, string(r), string(c)}
 }
 
@@ -40,66 +40,66 @@ type keeperMessage struct {
 	Err   string `json:"err,omitempty"`
 }
 
-// beginKept starts a job under a keeper. The keeper outlives the daemon, and lives as long as anything that the program
+// startWithKeeper starts a job under a keeper. The keeper outlives the daemon, and lives as long as anything that the program
 // has started: a process that loses its parent becomes the keeper's child (PR_SET_CHILD_SUBREAPER, prctl(2)), in
 // whichever control group it is.
-func (h *Supervisor) beginKept(ctx context.Context, j Job, o order, files [3]*os.File, r *running) error {
-	ordersR, ordersW, err := os.Pipe()
+func (sv *Supervisor) startWithKeeper(ctx context.Context, j Job, req launchRequest, files [3]*os.File, r *execution) error {
+	requestR, requestW, err := os.Pipe()
 	if err != nil {
 		return err
 	}
-	wordsR, wordsW, err := os.Pipe()
+	messagesR, messagesW, err := os.Pipe()
 	if err != nil {
-		_ = ordersR.Close()
-		_ = ordersW.Close()
+		_ = requestR.Close()
+		_ = requestW.Close()
 		return err
 	}
-	var own string
-	if h.base != "" {
-		own = h.group(j.Resource, keepers)
+	var keeperCgroup string
+	if sv.baseCgroup != "" {
+		keeperCgroup = sv.cgroupDir(j.Resource, classKeepers)
 	}
 	// Little memory: a keeper waits, and may do so for years.
 	env := []string{"GOMAXPROCS=1", "GOGC=25"}
-	keeper := launcher.Program{Path: launcher.Self, Args: keeperArgs(h.opt.Space, j.Resource, j.class()), Env: env, Group: own}
-	p, err := launcher.Start(ctx, keeper, files[0], files[1], files[2], ordersR, wordsW)
-	_ = ordersR.Close()
-	_ = wordsW.Close()
+	keeper := launcher.Program{Path: launcher.Self, Args: keeperArgs(sv.opt.Space, j.Resource, j.class()), Env: env, Group: keeperCgroup}
+	p, err := launcher.Start(ctx, keeper, files[0], files[1], files[2], requestR, messagesW)
+	_ = requestR.Close()
+	_ = messagesW.Close()
 	if err != nil {
-		_ = ordersW.Close()
-		_ = wordsR.Close()
+		_ = requestW.Close()
+		_ = messagesR.Close()
 		return fmt.Errorf("cannot start the supervising process: %w", err)
 	}
 	p.Detach() // it reports by itself
-	err = json.NewEncoder(ordersW).Encode(o)
-	words := json.NewDecoder(bufio.NewReader(wordsR))
-	var w keeperMessage
+	err = json.NewEncoder(requestW).Encode(req)
+	messages := json.NewDecoder(bufio.NewReader(messagesR))
+	var first keeperMessage
 	if err == nil {
-		_ = wordsR.SetReadDeadline(time.Now().Add(firstWord))
-		err = words.Decode(&w)
-		_ = wordsR.SetReadDeadline(time.Time{})
+		_ = messagesR.SetReadDeadline(time.Now().Add(keeperStartTimeout))
+		err = messages.Decode(&first)
+		_ = messagesR.SetReadDeadline(time.Time{})
 	}
-	if err == nil && w.Err != "" {
-		err = errors.New(w.Err)
+	if err == nil && first.Err != "" {
+		err = errors.New(first.Err)
 	}
 	if err != nil {
-		_ = ordersW.Close()
-		_ = wordsR.Close()
+		_ = requestW.Close()
+		_ = messagesR.Close()
 		p.Kill()
 		return fmt.Errorf("the supervising process did not start: %w", err)
 	}
-	r.heard = func() { _ = ordersW.Close() }
-	r.follow(w.PID)
+	r.releaseOutput = func() { _ = requestW.Close() }
+	r.setProcess(first.PID)
 	go func() {
-		defer wordsR.Close()
+		defer messagesR.Close()
 		var last keeperMessage
-		if err := words.Decode(&last); err != nil || !last.Ended {
+		if err := messages.Decode(&last); err != nil || !last.Ended {
 			last.Code = 255 // a keeper that was killed says nothing
-			for alive(r.pid, r.start) {
-				time.Sleep(look)
+			for isAlive(r.pid, r.start) {
+				time.Sleep(pollInterval)
 			}
 		}
 		r.code = last.Code
-		r.done(o)
+		r.finish(req)
 	}()
 	return nil
 }
@@ -107,33 +107,33 @@ func (h *Supervisor) beginKept(ctx context.Context, j Job, o order, files [3]*os
 // IsKeeper reports whether a process was started to be a keeper, by its arguments.
 func IsKeeper(args []string) bool { return len(args) == 4 && args[0] == keeperName }
 
-// Keep is the main function of a keeper: it runs one program, reports how that ended, and stays until nothing is left
+// RunKeeper is the main function of a keeper: it runs one program, reports how that ended, and stays until nothing is left
 // of what the program has started. It returns the exit code of the process.
-func Keep() int {
-	orders, words := os.NewFile(3, "orders"), os.NewFile(4, "words")
+func RunKeeper() int {
+	requestPipe, messagePipe := os.NewFile(3, "orders"), os.NewFile(4, "words")
 	unix.CloseOnExec(3)
 	unix.CloseOnExec(4)
-	say := func(w keeperMessage) { _ = json.NewEncoder(words).Encode(w) } // the daemon may have been killed meanwhile
+	send := func(msg keeperMessage) { _ = json.NewEncoder(messagePipe).Encode(msg) } // the daemon may have been killed meanwhile
 	// Ended by nothing but SIGKILL; a handler, unlike an ignored signal, is not inherited (execve(2)).
 	sigs := make(chan os.Signal, 1)
 	signal.Notify(sigs, unix.SIGTERM, unix.SIGINT, unix.SIGHUP, unix.SIGPIPE)
-	var o order
-	if err := json.NewDecoder(io.LimitReader(orders, maxOrder)).Decode(&o); err != nil {
-		say(keeperMessage{Err: "cannot read the request: " + err.Error()})
+	var req launchRequest
+	if err := json.NewDecoder(io.LimitReader(requestPipe, maxLaunchRequest)).Decode(&req); err != nil {
+		send(keeperMessage{Err: "cannot read the request: " + err.Error()})
 		return 1
 	}
 	if err := unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0); err != nil {
-		say(keeperMessage{Err: "cannot become the subreaper for orphaned processes: " + err.Error()})
+		send(keeperMessage{Err: "cannot become the subreaper for orphaned processes: " + err.Error()})
 		return 1
 	}
-	p, err := launch(context.Background(), o, [3]*os.File{os.Stdin, os.Stdout, os.Stderr})
+	p, err := launch(context.Background(), req, [3]*os.File{os.Stdin, os.Stdout, os.Stderr})
 	if err != nil {
-		say(keeperMessage{Err: err.Error()})
+		send(keeperMessage{Err: err.Error()})
 		return 1
 	}
-	leader := p.PID // waited for below, with every other child
-	say(keeperMessage{PID: leader})
-	go listen(orders)
+	programPID := p.PID // waited for below, with every other child
+	send(keeperMessage{PID: programPID})
+	go discardOutputAfterRelease(requestPipe)
 	for {
 		var ws unix.WaitStatus
 		pid, err := unix.Wait4(-1, &ws, 0, nil)
@@ -141,20 +141,20 @@ func Keep() int {
 		case errors.Is(err, unix.EINTR):
 		case err != nil:
 			return 0 // ECHILD: nothing is left
-		case pid == leader:
-			if o.Record != "" {
-				dropRecord(o.Record, leader)
+		case pid == programPID:
+			if req.Record != "" {
+				removeRecord(req.Record, programPID)
 			}
-			say(keeperMessage{Ended: true, Code: launcher.ExitCode(syscall.WaitStatus(ws))})
-			_ = words.Close()
+			send(keeperMessage{Ended: true, Code: launcher.ExitCode(syscall.WaitStatus(ws))})
+			_ = messagePipe.Close()
 		}
 	}
 }
 
-// listen waits until the daemon stops reading the output: it closes its end of the orders, also when it is killed. From
+// discardOutputAfterRelease waits until the daemon stops reading the output: it closes its end of the orders, also when it is killed. From
 // then on the keeper reads the output and drops it, so that the service can go on writing.
-func listen(orders *os.File) {
-	_, _ = io.Copy(io.Discard, orders)
+func discardOutputAfterRelease(requestPipe *os.File) {
+	_, _ = io.Copy(io.Discard, requestPipe)
 	buf := make([]byte, 64<<10)
 	for {
 		// Asked first: a service may have made the open file, which all share, non-blocking.

@@ -38,22 +38,22 @@ echo started`
 		"its keeper is killed":                     {killed: "keeper"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			both(t, func(t *testing.T, opt Options) {
+			forEachContainment(t, func(t *testing.T, opt Options) {
 				f := filepath.Join(t.TempDir(), "f")
 				j := Job{
 					Resource: "script:/etc/init.d/shop",
 					Action:   "start",
 					Service:  true,
-					Path:     script(t, chatter),
+					Path:     writeScript(t, chatter),
 					Args:     []string{"start"},
 					Env:      append(plainEnv, "F="+f, c.wait),
 				}
-				h := host(t, opt)
+				sv := newTestSupervisor(t, opt)
 				if c.killed == "" || c.killed == "keeper" {
-					if out, err := h.Run(wait.Context(t, time.Minute), j); err != nil || out.Stdout != "started" {
+					if out, err := sv.Run(wait.Context(t, time.Minute), j); err != nil || out.Stdout != "started" {
 						t.Fatal(out, err)
 					}
-					h.Started(j.Resource)
+					sv.RecordStarted(j.Resource)
 					if c.killed == "keeper" {
 						killKeeper(t, opt.Space)
 					}
@@ -65,13 +65,13 @@ echo started`
 						t.Fatal(err)
 					}
 					daemon := exec.Command(os.Args[0])
-					daemon.Env = append(os.Environ(), lifeEnv+"="+string(spec))
+					daemon.Env = append(os.Environ(), daemonEnv+"="+string(spec))
 					if err := daemon.Start(); err != nil {
 						t.Fatal(err)
 					}
 					if c.killed == "amid" {
-						for !exists(f + ".began") {
-							time.Sleep(look)
+						for !fileExists(f + ".began") {
+							time.Sleep(pollInterval)
 						}
 						_ = daemon.Process.Kill()
 					}
@@ -80,16 +80,16 @@ echo started`
 				if err := os.WriteFile(f+".go", nil, 0o644); err != nil {
 					t.Fatal(err)
 				}
-				for end := time.Now().Add(time.Minute); !exists(f); time.Sleep(look) {
-					_ = h.Follow(t.Context(), j.Resource, Job{Resource: j.Resource}) // as monitors do
+				for end := time.Now().Add(time.Minute); !fileExists(f); time.Sleep(pollInterval) {
+					_ = sv.VerifyRunning(t.Context(), j.Resource, Job{Resource: j.Resource}) // as monitors do
 					if time.Now().After(end) {
 						t.Fatal("the service still waits for a reader")
 					}
 				}
-				if got := logged(f); got != "good" {
+				if got := readWords(f); got != "good" {
 					t.Errorf("what it wrote went %s", got)
 				}
-				if err := h.Clear(wait.Context(t, time.Minute), j.Resource); err != nil {
+				if err := sv.TerminateAll(wait.Context(t, time.Minute), j.Resource); err != nil {
 					t.Error(err)
 				}
 			})
@@ -105,59 +105,59 @@ func killKeeper(t *testing.T, space string) {
 		t.Fatal(err)
 	}
 	for _, p := range all {
-		if !isKeeper(p.PID, space) {
+		if !isKeeperProcess(p.PID, space) {
 			continue
 		}
 		signalAll([]Proc{p.Proc}, unix.SIGKILL)
-		for alive(p.PID, p.start) {
-			time.Sleep(look)
+		for isAlive(p.PID, p.start) {
+			time.Sleep(pollInterval)
 		}
 	}
 }
 
-func exists(path string) bool {
+func fileExists(path string) bool {
 	_, err := os.Stat(path)
 	return err == nil
 }
 
 // What leaves the control group, as su(1) does for a session of the user, loses its environment and its parent, is
 // found all the same, also when its keeper was killed.
-func TestAnotherControlGroup(t *testing.T) {
+func TestProcessThatLeavesCgroupIsFound(t *testing.T) {
 	t.Parallel()
 	proctest.Need(t, "setsid")
-	both(t, func(t *testing.T, opt Options) {
-		h := host(t, opt)
-		if h.base == "" {
+	forEachContainment(t, func(t *testing.T, opt Options) {
+		sv := newTestSupervisor(t, opt)
+		if sv.baseCgroup == "" {
 			return // there is none to leave
 		}
-		away := filepath.Join(h.base, "user.slice")
+		away := filepath.Join(sv.baseCgroup, "user.slice")
 		if err := os.Mkdir(away, 0o755); err != nil {
 			t.Fatal(err)
 		}
 		for _, killed := range []bool{false, true} {
 			file := filepath.Join(t.TempDir(), "pids")
-			j := Job{Resource: "ocf:heartbeat:mysql", Action: "start", Service: true, Env: plainEnv, Path: script(t,
+			j := Job{Resource: "ocf:heartbeat:mysql", Action: "start", Service: true, Env: plainEnv, Path: writeScript(t,
 				`env -i /bin/sh -c 'echo $$ >`+away+`/cgroup.procs
 					setsid sleep 1000 >/dev/null 2>&1 & echo $! >>`+file+`'`)}
-			if out, err := h.Run(wait.Context(t, time.Minute), j); err != nil || out.Code != 0 {
+			if out, err := sv.Run(wait.Context(t, time.Minute), j); err != nil || out.Code != 0 {
 				t.Fatal(out, err)
 			}
-			h.Started(j.Resource)
-			pid := readPids(t, file)[0]
+			sv.RecordStarted(j.Resource)
+			pid := readPIDs(t, file)[0]
 			if killed {
 				killKeeper(t, opt.Space)
 			}
-			next := host(t, opt)
-			if list, err := next.Left(j.Resource); err != nil || len(list) != 1 || list[0].PID != pid {
+			next := newTestSupervisor(t, opt)
+			if list, err := next.Processes(j.Resource); err != nil || len(list) != 1 || list[0].PID != pid {
 				t.Errorf("left: %v %v, want process %d", list, err, pid)
 			}
-			if err := next.Clear(wait.Context(t, time.Minute), j.Resource); err != nil {
+			if err := next.TerminateAll(wait.Context(t, time.Minute), j.Resource); err != nil {
 				t.Error(err)
 			}
-			if p, ok := readProc(pid); ok && p.runs() {
+			if p, ok := readProc(pid); ok && p.isRunning() {
 				t.Errorf("%v still runs", p)
 			}
-			h.NotStarted(j.Resource)
+			sv.RecordStartFailed(j.Resource)
 		}
 		b, err := os.ReadFile(filepath.Join(away, "cgroup.procs"))
 		if err != nil || strings.TrimSpace(string(b)) != "" {

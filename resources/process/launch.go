@@ -17,25 +17,25 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// gate is a shell that waits until it has been written down that the program runs, and then executes it. If the daemon
+// gateScript is a shell that waits until it has been written down that the program runs, and then executes it. If the daemon
 // is killed in between, the pipe ends and the program never begins, so there is none that nobody knows of. It also
 // undoes the daemon's protection from the OOM killer.
-const gate = `umask 022
+const gateScript = `umask 022
 { echo 0 >/proc/self/oom_score_adj; } 2>/dev/null
 IFS= read -r go <&3 || exit 125
 exec 3<&-
 exec "$0" "$@"`
 
-const shell = "/bin/sh"
+const defaultShell = "/bin/sh"
 
-// errNotBegun says that a program could not be launched. Unlike NotAsked it may pass, and so says nothing of a service.
-var errNotBegun = errors.New("cannot be run")
+// errLaunchFailed says that a program could not be launched. Unlike NotRunError it may pass, and so says nothing of a service.
+var errLaunchFailed = errors.New("cannot be run")
 
 // actionStop is the Job.Action that ends a service.
 const actionStop = "stop"
 
-// order is a program to launch, complete.
-type order struct {
+// launchRequest is a program to launch, complete.
+type launchRequest struct {
 	Path   string   `json:"path"`
 	Args   []string `json:"args"`
 	Env    []string `json:"env"`
@@ -44,8 +44,8 @@ type order struct {
 	Group  string   `json:"group,omitempty"` // the control group to begin it in; empty: its starter's own
 }
 
-// record is what is kept of an operation that is under way.
-type record struct {
+// actionRecord is what is kept of an operation that is under way.
+type actionRecord struct {
 	PID    int    `json:"pid"`
 	Start  uint64 `json:"start"` // of proc(5), in ticks since boot
 	Action string `json:"action"`
@@ -53,21 +53,21 @@ type record struct {
 
 // launch begins a program in a session of its own, with the standard files given (input, output, errors), and writes it
 // down before it does anything.
-func launch(ctx context.Context, o order, files [3]*os.File) (*launcher.Process, error) {
+func launch(ctx context.Context, req launchRequest, files [3]*os.File) (*launcher.Process, error) {
 	in, out, err := os.Pipe()
 	if err != nil {
 		return nil, err
 	}
 	defer in.Close()
 	defer out.Close()
-	argv := append([]string{shell, "-c", gate, o.Path}, o.Args...)
-	p, err := launcher.Start(ctx, launcher.Program{Path: shell, Args: argv, Env: o.Env, Group: o.Group}, files[0], files[1], files[2], in)
+	argv := append([]string{defaultShell, "-c", gateScript, req.Path}, req.Args...)
+	p, err := launcher.Start(ctx, launcher.Program{Path: defaultShell, Args: argv, Env: req.Env, Group: req.Group}, files[0], files[1], files[2], in)
 	if err != nil {
 		return nil, err
 	}
-	if o.Record != "" {
+	if req.Record != "" {
 		// A stop that nobody knows of may be run twice. One that is not run has the service killed.
-		if err := writeRecord(o, p.PID); err != nil && o.Action != actionStop {
+		if err := writeRecord(req, p.PID); err != nil && req.Action != actionStop {
 			_ = out.Close() // the gate ends
 			_, werr := p.Wait()
 			return nil, errors.Join(err, werr)
@@ -80,183 +80,183 @@ func launch(ctx context.Context, o order, files [3]*os.File) (*launcher.Process,
 	return p, nil
 }
 
-// readRecord reads a record. One that names no process of an operation is refused: it would be waited for, and ended.
-func readRecord(b []byte) (record, error) {
-	var r record
+// parseRecord reads a record. One that names no process of an operation is refused: it would be waited for, and ended.
+func parseRecord(b []byte) (actionRecord, error) {
+	var r actionRecord
 	if err := json.Unmarshal(b, &r); err != nil {
-		return record{}, err
+		return actionRecord{}, err
 	}
 	if r.PID <= 1 || r.Start == 0 {
-		return record{}, errors.New("the record contains no process ID")
+		return actionRecord{}, errors.New("the record contains no process ID")
 	}
-	r.Action = Clean(r.Action)
+	r.Action = SanitizeLine(r.Action)
 	return r, nil
 }
 
-func writeRecord(o order, pid int) error {
-	me, ok := readProc(pid)
+func writeRecord(req launchRequest, pid int) error {
+	p, ok := readProc(pid)
 	if !ok {
 		return fmt.Errorf("process %d exited before it ran the program", pid)
 	}
-	b, err := json.Marshal(record{PID: pid, Start: me.start, Action: o.Action})
+	b, err := json.Marshal(actionRecord{PID: pid, Start: p.start, Action: req.Action})
 	if err != nil {
 		return err
 	}
-	if err := atomicfile.WriteUnsynced(o.Record, b, 0o600); err != nil { // of this boot
+	if err := atomicfile.WriteUnsynced(req.Record, b, 0o600); err != nil { // of this boot
 		return fmt.Errorf("cannot record the running action: %w", err)
 	}
 	return nil
 }
 
-// running is a program under way.
-type running struct {
-	pid   int
-	start uint64
-	out   *stream
-	err   *stream
-	ended chan struct{}
-	code  int   // valid once ended is closed
-	lost  error // why there is no code
-	// heard tells the keeper that nobody here reads the output any more; nil if there is no keeper.
-	heard func()
+// execution is a program under way.
+type execution struct {
+	pid     int
+	start   uint64
+	stdout  *outputStream
+	stderr  *outputStream
+	exited  chan struct{}
+	code    int   // valid once ended is closed
+	waitErr error // why there is no code
+	// releaseOutput tells the keeper that nobody here reads the output any more; nil if there is no keeper.
+	releaseOutput func()
 }
 
 // signal reaches the program and what it runs in the foreground: its process group.
-func (r *running) signal(sig unix.Signal) {
-	if alive(r.pid, r.start) {
+func (r *execution) signal(sig unix.Signal) {
+	if isAlive(r.pid, r.start) {
 		_ = unix.Kill(-r.pid, sig)
 	}
 }
 
-func (r *running) output(hide []string) Outcome {
-	out := Outcome{Stdout: r.out.finish(hide), Stderr: r.err.finish(hide)}
-	if r.heard != nil {
-		r.heard()
+func (r *execution) collectOutput(secrets []string) Outcome {
+	out := Outcome{Stdout: r.stdout.finish(secrets), Stderr: r.stderr.finish(secrets)}
+	if r.releaseOutput != nil {
+		r.releaseOutput()
 	}
 	return out
 }
 
-// begin starts a job, in its control group where there are any. What may leave a service has a keeper, too.
-func (h *Supervisor) begin(ctx context.Context, j Job) (*running, error) {
+// startJob starts a job, in its control group where there are any. What may leave a service has a keeper, too.
+func (sv *Supervisor) startJob(ctx context.Context, j Job) (*execution, error) {
 	null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
 	if err != nil {
 		return nil, err
 	}
 	defer null.Close()
-	r := &running{ended: make(chan struct{})}
-	if r.out, err = newStream(j.Keep); err != nil {
+	r := &execution{exited: make(chan struct{})}
+	if r.stdout, err = newOutputStream(j.Keep); err != nil {
 		return nil, err
 	}
-	if r.err, err = newStream(j.Keep); err != nil {
-		r.out.finish(nil)
+	if r.stderr, err = newOutputStream(j.Keep); err != nil {
+		r.stdout.finish(nil)
 		return nil, err
 	}
-	env := append([]string{markSpace + h.opt.Space, markResource + string(j.Resource), markClass + string(j.class())}, j.Env...)
-	o := order{Path: j.Path, Args: j.Args, Env: env, Action: j.Action}
+	env := append([]string{markSpace + sv.opt.Space, markResource + string(j.Resource), markClass + string(j.class())}, j.Env...)
+	req := launchRequest{Path: j.Path, Args: j.Args, Env: env, Action: j.Action}
 	if j.Service {
-		o.Record = h.recordPath(j.Resource)
+		req.Record = sv.recordPath(j.Resource)
 	}
-	if h.base != "" {
-		o.Group = h.group(j.Resource, j.class())
+	if sv.baseCgroup != "" {
+		req.Group = sv.cgroupDir(j.Resource, j.class())
 	}
-	files := [3]*os.File{null, r.out.both, r.err.both}
-	if h.base != "" && !j.Service {
-		err = r.beginAlone(ctx, o, files)
+	files := [3]*os.File{null, r.stdout.childEnd, r.stderr.childEnd}
+	if sv.baseCgroup != "" && !j.Service {
+		err = r.startWithoutKeeper(ctx, req, files)
 	} else {
-		err = h.beginKept(ctx, j, o, files, r)
+		err = sv.startWithKeeper(ctx, j, req, files, r)
 	}
 	if err != nil {
-		said := Clean(r.err.finish(j.Hide))
-		r.out.finish(nil)
-		return nil, withWords(err, said)
+		message := SanitizeLine(r.stderr.finish(j.Hide))
+		r.stdout.finish(nil)
+		return nil, withStderr(err, message)
 	}
 	return r, nil
 }
 
-func withWords(err error, said string) error {
-	if said == "" {
+func withStderr(err error, message string) error {
+	if message == "" {
 		return err
 	}
-	return fmt.Errorf("%w (%s)", err, said)
+	return fmt.Errorf("%w (%s)", err, message)
 }
 
-func (r *running) beginAlone(ctx context.Context, o order, files [3]*os.File) error {
-	p, err := launch(ctx, o, files)
+func (r *execution) startWithoutKeeper(ctx context.Context, req launchRequest, files [3]*os.File) error {
+	p, err := launch(ctx, req, files)
 	if err != nil {
 		return err
 	}
-	r.follow(p.PID)
+	r.setProcess(p.PID)
 	go func() {
-		r.code, r.lost = p.Wait()
-		r.done(o)
+		r.code, r.waitErr = p.Wait()
+		r.finish(req)
 	}()
 	return nil
 }
 
-// follow notes which process is the program.
-func (r *running) follow(pid int) {
+// setProcess notes which process is the program.
+func (r *execution) setProcess(pid int) {
 	r.pid = pid
-	if me, ok := readProc(pid); ok {
-		r.start = me.start
+	if p, ok := readProc(pid); ok {
+		r.start = p.start
 	}
 }
 
-func (r *running) done(o order) {
-	if o.Record != "" {
-		dropRecord(o.Record, r.pid)
+func (r *execution) finish(req launchRequest) {
+	if req.Record != "" {
+		removeRecord(req.Record, r.pid)
 	}
-	close(r.ended)
+	close(r.exited)
 }
 
-func (h *Supervisor) recordPath(r ids.Resource) string {
-	return filepath.Join(h.opt.Dir, escape(string(r))+".json")
+func (sv *Supervisor) recordPath(r ids.Resource) string {
+	return filepath.Join(sv.opt.Dir, escapeFileName(string(r))+".json")
 }
 
-// Unstopped is an error while a stop that an earlier daemon has begun is still running: a service that is being stopped
+// CheckNotStopping is an error while a stop that an earlier daemon has begun is still running: a service that is being stopped
 // cannot be taken over as one that runs.
-func (h *Supervisor) Unstopped(r ids.Resource) error {
-	b, _ := os.ReadFile(h.recordPath(r)) // settle tells of one that cannot be read
-	if rec, err := readRecord(b); err == nil && rec.Action == actionStop && alive(rec.PID, rec.Start) {
+func (sv *Supervisor) CheckNotStopping(r ids.Resource) error {
+	b, _ := os.ReadFile(sv.recordPath(r)) // settle tells of one that cannot be read
+	if rec, err := parseRecord(b); err == nil && rec.Action == actionStop && isAlive(rec.PID, rec.Start) {
 		return errors.New("the resource was being stopped when picket was restarted")
 	}
 	return nil
 }
 
-// settle waits for an operation that an earlier daemon has begun, so that nothing is done twice at once. After half of
+// waitForEarlierAction waits for an operation that an earlier daemon has begun, so that nothing is done twice at once. After half of
 // the time it is ended.
-func (h *Supervisor) settle(ctx context.Context, r ids.Resource) error {
-	path := h.recordPath(r)
+func (sv *Supervisor) waitForEarlierAction(ctx context.Context, r ids.Resource) error {
+	path := sv.recordPath(r)
 	b, err := os.ReadFile(path)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
-	var rec record
+	var rec actionRecord
 	if err == nil {
-		rec, err = readRecord(b)
+		rec, err = parseRecord(b)
 	}
 	if err != nil {
 		return fmt.Errorf("cannot read %s, the record of the running action: %w; make sure that no process of %s is running, "+
 			"then remove the file", path, err, r)
 	}
 	began := time.Now()
-	patience := timeLeft(ctx, time.Hour) / 2
-	var cut, kill time.Time
-	for alive(rec.PID, rec.Start) {
+	waitLimit := timeLeft(ctx, time.Hour) / 2
+	var termAt, killAt time.Time
+	for isAlive(rec.PID, rec.Start) {
 		switch now := time.Now(); {
-		case cut.IsZero():
-			h.log.Warn("waiting for an action that an earlier daemon process started",
+		case termAt.IsZero():
+			sv.log.Warn("waiting for an action that an earlier daemon process started",
 				"code", reason.ActionStillRunning, "resource", r, "action", rec.Action, "pid", rec.PID)
-			cut, kill = began.Add(patience), began.Add(patience+patience/4)
-		case now.After(kill):
+			termAt, killAt = began.Add(waitLimit), began.Add(waitLimit+waitLimit/4)
+		case now.After(killAt):
 			_ = unix.Kill(-rec.PID, unix.SIGKILL)
-		case now.After(cut):
+		case now.After(termAt):
 			_ = unix.Kill(-rec.PID, unix.SIGTERM)
 		}
 		select {
 		case <-ctx.Done():
 			return fmt.Errorf("the %s action of %s, which an earlier daemon process started, is still running (process %d)",
 				rec.Action, r, rec.PID)
-		case <-time.After(look):
+		case <-time.After(pollInterval):
 		}
 	}
 	_, _ = unix.Wait4(rec.PID, nil, unix.WNOHANG, nil)                         // a child of ours where a reload has replaced the daemon in place

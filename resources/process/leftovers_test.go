@@ -32,8 +32,8 @@ func TestLeftovers(t *testing.T) {
 		t.Fatal(err)
 	}
 	const db = ids.Resource("script:/etc/init.d/db")
-	g := proctest.NewGroup(t)
-	defer g.Wait()
+	result := proctest.NewGroup(t)
+	defer result.Wait()
 	for name, c := range map[string]struct {
 		start string // $D is its directory, and main the pid file of its main process
 		crash bool   // the main process is killed before the stop
@@ -73,36 +73,36 @@ func TestLeftovers(t *testing.T) {
 			late:  true,
 		},
 	} {
-		g.Run(name, func(t *testing.T) {
+		result.Run(name, func(t *testing.T) {
 			if c.plain && fs.Type == unix.TMPFS_MAGIC {
 				t.Skip("the files of this test are in memory: nothing is written to a disk there")
 			}
-			bothAtOnce(t, func(t *testing.T, opt Options) {
+			forEachContainmentConcurrently(t, func(t *testing.T, opt Options) {
 				dir, log := t.TempDir(), &testlog.Log{}
 				opt.Logger = slog.New(slog.NewTextHandler(io.MultiWriter(t.Output(), log), nil))
 				grace := &proctest.Grace{RealDeadlines: tier.Slow}
 				opt.ShortenGrace = grace.Shorten
-				h, file := host(t, opt), filepath.Join(dir, "main")
-				path := script(t, "export D="+dir+"\n"+c.start+"\nuntil [ -s $D/main ]; do sleep 0.01; done\n")
+				sv, file := newTestSupervisor(t, opt), filepath.Join(dir, "main")
+				path := writeScript(t, "export D="+dir+"\n"+c.start+"\nuntil [ -s $D/main ]; do sleep 0.01; done\n")
 				start := Job{Resource: db, Service: true, Action: "start", Path: path, Env: plainEnv}
-				if _, err := h.Run(wait.Context(t, time.Minute), start); err != nil {
+				if _, err := sv.Run(wait.Context(t, time.Minute), start); err != nil {
 					t.Fatal(err)
 				}
-				h.Started(db)
+				sv.RecordStarted(db)
 				kill := func(sig unix.Signal) error {
-					pid := pidIn(file)
+					pid := readPIDFile(file)
 					if pid <= 1 || c.plain {
 						return nil
 					}
 					return unix.Kill(pid, sig)
 				}
 				if c.crash {
-					main, _ := readProc(pidIn(file))
+					main, _ := readProc(readPIDFile(file))
 					if err := kill(unix.SIGKILL); err != nil {
 						t.Fatal(err)
 					}
-					for alive(main.PID, main.start) {
-						time.Sleep(look)
+					for isAlive(main.PID, main.start) {
+						time.Sleep(pollInterval)
 					}
 				}
 				down := Stopping{
@@ -110,14 +110,14 @@ func TestLeftovers(t *testing.T) {
 					// It returns at once, and has removed the pid file.
 					Stop: func(context.Context) error { return errors.Join(kill(unix.SIGTERM), os.RemoveAll(file)) },
 					Ask: func(context.Context) (Answer, error) {
-						if p, ok := readProc(pidIn(file)); ok && p.runs() {
-							return Runs, errors.New("it runs")
+						if p, ok := readProc(readPIDFile(file)); ok && p.isRunning() {
+							return AnswerRunning, errors.New("it runs")
 						}
-						return Gone, nil
+						return AnswerStopped, nil
 					},
-					Look: Job{Resource: db, Action: "status", Path: script(t, "exit 3"), Env: plainEnv},
+					Look: Job{Resource: db, Action: "status", Path: writeScript(t, "exit 3"), Env: plainEnv},
 				}
-				stop := func(ctx context.Context) error { return h.TakeDown(ctx, down) }
+				stop := func(ctx context.Context) error { return sv.StopService(ctx, down) }
 				wasAsked := func() bool { return strings.Contains(log.String(), "sending them SIGTERM") }
 				var err error
 				if c.late {
@@ -125,7 +125,7 @@ func TestLeftovers(t *testing.T) {
 				} else {
 					err = stop(wait.Context(t, 10*time.Minute))
 				}
-				left, lerr := h.Left(db)
+				left, lerr := sv.Processes(db)
 				ended, _ := os.ReadFile(filepath.Join(dir, "ended"))
 				if err != nil || lerr != nil || len(left) > 0 || strings.TrimSpace(string(ended)) != c.want {
 					t.Errorf("the stop: %v; left %v %v; it ended %q, want %q", err, left, lerr, ended, c.want)

@@ -12,26 +12,26 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// WrongProcess is to be called if a service's own program says that it runs, and its processes are not known. The error
+// CheckStalePIDFile is to be called if a service's own program says that it runs, and its processes are not known. The error
 // names the process that the program takes for the service, if only a pid file that is older than that process says so:
 // after a crash of the machine the number in it is another's. A stop of the service would end that process.
-func (h *Supervisor) WrongProcess(ctx context.Context, r ids.Resource, look Job) error {
-	soon, cancel := context.WithTimeout(ctx, h.StatusTimeout(r, minStatusTime))
+func (sv *Supervisor) CheckStalePIDFile(ctx context.Context, r ids.Resource, statusJob Job) error {
+	probeCtx, cancel := context.WithTimeout(ctx, sv.StatusTimeout(r, minStatusTime))
 	defer cancel()
-	return h.wrongProcess(r, look, h.probe(soon, look))
+	return sv.stalePIDFileError(r, statusJob, sv.runProbe(probeCtx, statusJob))
 }
 
-func (h *Supervisor) wrongProcess(r ids.Resource, look Job, saw probeResult) error {
-	asked, files := saw.asks()
-	_, old := holders(files, skew())
-	mine, err := h.Left(r)
+func (sv *Supervisor) stalePIDFileError(r ids.Resource, statusJob Job, status probeResult) error {
+	queried, files := status.queriedPIDs()
+	_, stale := classifyPIDFiles(files, clockStepSinceBoot())
+	serviceProcs, err := sv.Processes(r)
 	var others []Proc
-	for pid := range asked {
+	for pid := range queried {
 		p, ok := readProc(pid)
-		if !ok || !p.runs() {
+		if !ok || !p.isRunning() {
 			continue
 		}
-		if err != nil || !old[pid] || slices.Contains(mine, p.Proc) {
+		if err != nil || !stale[pid] || slices.Contains(serviceProcs, p.Proc) {
 			return nil
 		}
 		others = append(others, p.Proc)
@@ -40,14 +40,14 @@ func (h *Supervisor) wrongProcess(r ids.Resource, look Job, saw probeResult) err
 		return nil
 	}
 	return fmt.Errorf("%s mistakes %s for the service because a stale pid file contains its process ID: remove the pid file",
-		look.Path, Name(others))
+		statusJob.Path, DescribeProcs(others))
 }
 
-// skew is by how much the clock was set since the boot, at least: a pid file that was written before that looks older,
+// clockStepSinceBoot is by how much the clock was set since the boot, at least: a pid file that was written before that looks older,
 // or newer, than it is. The kernel makes /dev/zero as it boots (drivers/base/devtmpfs.c), and nothing changes its time.
 // If somebody else has made it, as in a container, the skew comes out too long, which only makes the result less
 // certain.
-func skew() time.Duration {
+func clockStepSinceBoot() time.Duration {
 	st, err := os.Stat("/dev/zero")
 	var up unix.Timespec
 	if err == nil {

@@ -24,20 +24,20 @@ import (
 )
 
 const (
-	// reserve is the part of an operation's time that is kept for ending a program that does not end by itself, an
+	// terminationReserve is the part of an operation's time that is kept for ending a program that does not end by itself, an
 	// eighth of it at most.
-	reserve = 500 * time.Millisecond
-	// polite is how long processes have between SIGTERM and SIGKILL, a quarter of the time left at most.
-	polite = time.Second
-	// look is the pause between two looks at what still runs.
-	look = 10 * time.Millisecond
-	// steady is how many looks have to find nothing while a keeper lives: the keeper ends with the last process that it
+	terminationReserve = 500 * time.Millisecond
+	// sigtermGrace is how long processes have between SIGTERM and SIGKILL, a quarter of the time left at most.
+	sigtermGrace = time.Second
+	// pollInterval is the pause between two looks at what still runs.
+	pollInterval = 10 * time.Millisecond
+	// maxEmptyPolls is how many looks have to find nothing while a keeper lives: the keeper ends with the last process that it
 	// keeps.
-	steady = 50
-	// maxNamed is how many processes one sentence names.
-	maxNamed = 5
-	// maxTries is how often a program is run whose launcher is lost each time.
-	maxTries = 4
+	maxEmptyPolls = 50
+	// maxDescribedProcs is how many processes one sentence names.
+	maxDescribedProcs = 5
+	// maxLaunchAttempts is how often a program is run whose launcher is lost each time.
+	maxLaunchAttempts = 4
 )
 
 // Options of a Host.
@@ -62,17 +62,17 @@ type Options struct {
 
 // Supervisor runs programs of this machine's resources. Safe for use by several goroutines.
 type Supervisor struct {
-	opt  Options
-	log  *slog.Logger
-	base string // the control group of all resources; empty: process trees
-	why  string // why there is no control group
-	// inherited are children of an earlier program of this process (a reload replaces it in place): nobody else reaps
+	opt            Options
+	log            *slog.Logger
+	baseCgroup     string // the control group of all resources; empty: process trees
+	noCgroupReason string // why there is no control group
+	// inheritedKeepers are children of an earlier program of this process (a reload replaces it in place): nobody else reaps
 	// them.
-	inherited []int
+	inheritedKeepers []int
 
-	mu    sync.Mutex
-	notes map[ids.Resource]*notes // guarded by mu
-	reads map[string]bool         // pipes of services that are read here; guarded by mu
+	mu           sync.Mutex
+	states       map[ids.Resource]*resourceState // guarded by mu
+	drainedPipes map[string]bool                 // pipes of services that are read here; guarded by mu
 }
 
 // Job is one program to run.
@@ -115,27 +115,27 @@ func NewSupervisor(opt Options) (*Supervisor, error) {
 	if err := os.MkdirAll(opt.Dir, 0o700); err != nil {
 		return nil, fmt.Errorf("cannot create the directory for running operations: %w", err)
 	}
-	h := &Supervisor{opt: opt, log: opt.Logger, notes: map[ids.Resource]*notes{}, reads: map[string]bool{}}
+	sv := &Supervisor{opt: opt, log: opt.Logger, states: map[ids.Resource]*resourceState{}, drainedPipes: map[string]bool{}}
 	if all, err := allProcs(); err == nil {
 		for _, p := range all {
-			if p.parent == os.Getpid() && isKeeper(p.PID, opt.Space) {
-				h.inherited = append(h.inherited, p.PID)
+			if p.parent == os.Getpid() && isKeeperProcess(p.PID, opt.Space) {
+				sv.inheritedKeepers = append(sv.inheritedKeepers, p.PID)
 			}
 		}
 	}
 	if opt.NoCgroup {
-		h.why = "cgroups are disabled"
-	} else if base, err := findBase(opt); err != nil {
-		h.why = err.Error()
+		sv.noCgroupReason = "cgroups are disabled"
+	} else if base, err := setUpBaseCgroup(opt); err != nil {
+		sv.noCgroupReason = err.Error()
 	} else {
-		h.base = base
+		sv.baseCgroup = base
 	}
-	return h, nil
+	return sv, nil
 }
 
-// Seal keeps the descriptors that this process was given (by systemd: a watchdog's) from the programs of resources,
+// MarkCloseOnExec keeps the descriptors that this process was given (by systemd: a watchdog's) from the programs of resources,
 // whose services would keep them. Call it before anything is run.
-func Seal() error {
+func MarkCloseOnExec() error {
 	if err := unix.CloseRange(3, math.MaxUint32, unix.CLOSE_RANGE_CLOEXEC); err != nil {
 		return fmt.Errorf("cannot prevent agents from inheriting open files: %w", err)
 	}
@@ -143,230 +143,230 @@ func Seal() error {
 }
 
 // Close removes the control group of all resources where none of them has a process left.
-func (h *Supervisor) Close() error {
-	if h.base != "" && unix.Rmdir(h.base) == nil {
-		return os.Remove(filepath.Join(h.opt.Dir, baseFile))
+func (sv *Supervisor) Close() error {
+	if sv.baseCgroup != "" && unix.Rmdir(sv.baseCgroup) == nil {
+		return os.Remove(filepath.Join(sv.opt.Dir, baseCgroupFile))
 	}
 	return nil
 }
 
 // Containment says in a few words how processes are kept together: "control group DIR", or "process tree (WHY)".
-func (h *Supervisor) Containment() string {
-	if h.base != "" {
-		return "control group " + h.base
+func (sv *Supervisor) Containment() string {
+	if sv.baseCgroup != "" {
+		return "control group " + sv.baseCgroup
 	}
-	return "process tree (" + h.why + ")"
+	return "process tree (" + sv.noCgroupReason + ")"
 }
 
 // Run runs one program and waits for its end. The error says in one sentence what kept it from running or from ending
 // in time; an exit code is no error. A program that does not end in time gets SIGTERM for its process group, then
 // SIGKILL. If it does not end even so (it hangs in the kernel), it keeps the resource: nothing is begun beside it.
-func (h *Supervisor) Run(ctx context.Context, j Job) (Outcome, error) {
+func (sv *Supervisor) Run(ctx context.Context, j Job) (Outcome, error) {
 	for try := 1; ; try++ {
 		// With a launcher only a program can be lost that has not begun, or one that leaves nothing: a keeper reports by
 		// itself.
-		out, err := h.run(ctx, j)
-		if !errors.Is(err, launcher.ErrLost) || try == maxTries || ctx.Err() != nil {
+		out, err := sv.runOnce(ctx, j)
+		if !errors.Is(err, launcher.ErrLost) || try == maxLaunchAttempts || ctx.Err() != nil {
 			return out, err
 		}
-		h.log.Warn("running a program again because the connection to the launcher was lost",
+		sv.log.Warn("running a program again because the connection to the launcher was lost",
 			"code", reason.LauncherUnavailable, "resource", j.Resource, "action", j.Action, "why", err)
 	}
 }
 
-func (h *Supervisor) run(ctx context.Context, j Job) (Outcome, error) {
-	lane, done := h.lane(j)
+func (sv *Supervisor) runOnce(ctx context.Context, j Job) (Outcome, error) {
+	slot, done := sv.slotFor(j)
 	defer done()
 	select {
-	case lane <- struct{}{}:
+	case slot <- struct{}{}:
 	case <-ctx.Done():
 		return Outcome{}, fmt.Errorf("an earlier action of %s is still running, so %s was not started", j.Resource, j.Action)
 	}
 	if j.Service {
-		if err := h.settle(ctx, j.Resource); err != nil {
-			<-lane
+		if err := sv.waitForEarlierAction(ctx, j.Resource); err != nil {
+			<-slot
 			return Outcome{}, err
 		}
 	}
 	began := time.Now()
-	soft, cancel := sooner(ctx)
+	runCtx, cancel := withTerminationReserve(ctx)
 	defer cancel()
-	r, err := h.begin(soft, j)
+	r, err := sv.startJob(runCtx, j)
 	if err != nil {
-		<-lane
-		return Outcome{}, fmt.Errorf("%s %w: %w", j.Path, errNotBegun, err)
+		<-slot
+		return Outcome{}, fmt.Errorf("%s %w: %w", j.Path, errLaunchFailed, err)
 	}
-	if j.Up != nil && h.waitForeground(ctx, j, r) {
-		<-lane
-		return r.output(j.Hide), nil
+	if j.Up != nil && sv.detectForegroundStart(ctx, j, r) {
+		<-slot
+		return r.collectOutput(j.Hide), nil
 	}
 	select {
-	case <-r.ended:
+	case <-r.exited:
 		err = nil
-	case <-soft.Done():
+	case <-runCtx.Done():
 		if j.Service && errors.Is(ctx.Err(), context.Canceled) {
 			// Only the daemon ends, not the service's program: the next daemon goes on waiting for it.
 			err = fmt.Errorf("%s continues while picket is stopped", j.Action)
 		} else {
-			err = h.cut(ctx, j, r)
+			err = sv.terminateTimedOut(ctx, j, r)
 		}
 	}
 	if !j.Service {
-		if err := h.clear(ctx, j.Resource, probe); err != nil {
-			h.log.Warn("failed to remove the processes that a health check left behind",
+		if err := sv.terminateClass(ctx, j.Resource, classProbe); err != nil {
+			sv.log.Warn("failed to remove the processes that a health check left behind",
 				"code", reason.ProcessTrackingFailed, "resource", j.Resource, "error", err)
 		}
 	}
-	out := r.output(j.Hide)
+	out := r.collectOutput(j.Hide)
 	select {
-	case <-r.ended:
+	case <-r.exited:
 		out.Code = r.code
 		switch {
-		case err == nil && r.lost != nil:
-			err = fmt.Errorf("the exit status of %s is unknown: %w", j.Action, r.lost)
+		case err == nil && r.waitErr != nil:
+			err = fmt.Errorf("the exit status of %s is unknown: %w", j.Action, r.waitErr)
 		case j.Service:
 		case err == nil:
-			h.noteAnswer(j.Resource, time.Since(began))
-		case errors.Is(soft.Err(), context.DeadlineExceeded):
-			h.noteTimeout(j.Resource, time.Since(began))
+			sv.recordStatusDuration(j.Resource, time.Since(began))
+		case errors.Is(runCtx.Err(), context.DeadlineExceeded):
+			sv.recordStatusTimeout(j.Resource, time.Since(began))
 		}
-		<-lane
+		<-slot
 	default:
-		if !j.Service && !alive(r.pid, r.start) { // only the launcher's word is missing
-			<-lane
+		if !j.Service && !isAlive(r.pid, r.start) { // only the launcher's word is missing
+			<-slot
 			break
 		}
-		go func() { <-r.ended; <-lane }()
+		go func() { <-r.exited; <-slot }()
 	}
 	return out, err
 }
 
-// cut ends a program whose time is over.
-func (h *Supervisor) cut(ctx context.Context, j Job, r *running) error {
-	late := fmt.Errorf("%s timed out", j.Action)
+// terminateTimedOut ends a program whose time is over.
+func (sv *Supervisor) terminateTimedOut(ctx context.Context, j Job, r *execution) error {
+	timeoutErr := fmt.Errorf("%s timed out", j.Action)
 	r.signal(unix.SIGTERM)
-	wait, cancel := context.WithTimeout(ctx, timeLeft(ctx, polite)/4)
+	wait, cancel := context.WithTimeout(ctx, timeLeft(ctx, sigtermGrace)/4)
 	defer cancel()
 	select {
-	case <-r.ended:
-		return late
+	case <-r.exited:
+		return timeoutErr
 	case <-wait.Done():
 	}
 	r.signal(unix.SIGKILL)
 	select {
-	case <-r.ended:
-		return late
+	case <-r.exited:
+		return timeoutErr
 	case <-ctx.Done():
-		return fmt.Errorf("%w and did not exit after SIGKILL (process %d)", late, r.pid)
+		return fmt.Errorf("%w and did not exit after SIGKILL (process %d)", timeoutErr, r.pid)
 	}
 }
 
-// Left lists what still runs of a resource's service: name and pid of each process, empty if there is none.
-func (h *Supervisor) Left(r ids.Resource) ([]Proc, error) { return h.list(r, service) }
+// Processes lists what still runs of a resource's service: name and pid of each process, empty if there is none.
+func (sv *Supervisor) Processes(r ids.Resource) ([]Proc, error) { return sv.listProcs(r, classService) }
 
-// Clear ends every process of a resource: SIGTERM, a moment later SIGKILL. nil is returned only when none is left.
-func (h *Supervisor) Clear(ctx context.Context, r ids.Resource) error {
-	return errors.Join(h.clear(ctx, r, service), h.clear(ctx, r, probe))
+// TerminateAll ends every process of a resource: SIGTERM, a moment later SIGKILL. nil is returned only when none is left.
+func (sv *Supervisor) TerminateAll(ctx context.Context, r ids.Resource) error {
+	return errors.Join(sv.terminateClass(ctx, r, classService), sv.terminateClass(ctx, r, classProbe))
 }
 
-func (h *Supervisor) clear(ctx context.Context, r ids.Resource, c class) error {
+func (sv *Supervisor) terminateClass(ctx context.Context, r ids.Resource, c jobClass) error {
 	began := time.Now()
-	kill := began.Add(timeLeft(ctx, 4*polite) / 4)
-	termed, quiet := false, 0
-	untold := c == service && h.opt.Killed != nil
+	killAt := began.Add(timeLeft(ctx, 4*sigtermGrace) / 4)
+	sentTerm, emptyPolls := false, 0
+	mustNotify := c == classService && sv.opt.Killed != nil
 	for {
-		found, err := h.look(r, c)
+		found, err := sv.scanProcs(r, c)
 		if err != nil {
 			return err
 		}
 		list := found.procs
 		if len(list) > 0 {
-			quiet = 0
-		} else if quiet++; !found.keeperLives || quiet > steady {
-			h.reap()
-			h.forget(r, c)
+			emptyPolls = 0
+		} else if emptyPolls++; !found.keeperAlive || emptyPolls > maxEmptyPolls {
+			sv.reapInheritedKeepers()
+			sv.removeCgroups(r, c)
 			return nil
 		}
 		switch {
 		case len(list) == 0:
-		case !termed && c == service:
-			h.log.Warn("terminating the remaining processes of a resource",
-				"code", reason.StopForced, "resource", r, "processes", Name(list))
+		case !sentTerm && c == classService:
+			sv.log.Warn("terminating the remaining processes of a resource",
+				"code", reason.StopForced, "resource", r, "processes", DescribeProcs(list))
 			signalAll(list, unix.SIGTERM)
-		case c == probe || time.Now().After(kill):
-			if h.kill(r, c, list); untold {
-				h.opt.Killed(r, Name(list))
+		case c == classProbe || time.Now().After(killAt):
+			if sv.killProcs(r, c, list); mustNotify {
+				sv.opt.Killed(r, DescribeProcs(list))
 			}
-			untold = false
+			mustNotify = false
 		}
-		termed = termed || len(list) > 0
+		sentTerm = sentTerm || len(list) > 0
 		select {
 		case <-ctx.Done():
 			if len(list) == 0 {
 				return fmt.Errorf("the last process of %s is still exiting", r)
 			}
-			return fmt.Errorf("processes of %s are still running: %s", r, Name(list))
-		case <-time.After(look):
+			return fmt.Errorf("processes of %s are still running: %s", r, DescribeProcs(list))
+		case <-time.After(pollInterval):
 		}
 	}
 }
 
-// reap waits for the inherited children that have ended.
-func (h *Supervisor) reap() {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.inherited = slices.DeleteFunc(h.inherited, func(pid int) bool {
+// reapInheritedKeepers waits for the inherited children that have ended.
+func (sv *Supervisor) reapInheritedKeepers() {
+	sv.mu.Lock()
+	defer sv.mu.Unlock()
+	sv.inheritedKeepers = slices.DeleteFunc(sv.inheritedKeepers, func(pid int) bool {
 		got, err := unix.Wait4(pid, nil, unix.WNOHANG, nil)
 		return got == pid || err != nil
 	})
 }
 
-// list is what runs of a resource in one class.
-func (h *Supervisor) list(r ids.Resource, c class) ([]Proc, error) {
-	found, err := h.look(r, c)
+// listProcs is what runs of a resource in one class.
+func (sv *Supervisor) listProcs(r ids.Resource, c jobClass) ([]Proc, error) {
+	found, err := sv.scanProcs(r, c)
 	return found.procs, err
 }
 
-// kill sends SIGKILL, to the control group as one where the kernel can.
-func (h *Supervisor) kill(r ids.Resource, c class, list []Proc) {
-	if h.base != "" {
-		_ = os.WriteFile(filepath.Join(h.group(r, c), "cgroup.kill"), []byte("1"), 0)
+// killProcs sends SIGKILL, to the control group as one where the kernel can.
+func (sv *Supervisor) killProcs(r ids.Resource, c jobClass, list []Proc) {
+	if sv.baseCgroup != "" {
+		_ = os.WriteFile(filepath.Join(sv.cgroupDir(r, c), "cgroup.kill"), []byte("1"), 0)
 	}
 	signalAll(list, unix.SIGKILL)
 }
 
-// class tells the service of a resource from the programs that look at it.
-type class string
+// jobClass tells the service of a resource from the programs that look at it.
+type jobClass string
 
 const (
-	service class = "service"
-	probe   class = "probe"
-	// keepers is no class of programs: the control group of the keepers of a resource.
-	keepers class = "keepers"
+	classService jobClass = "service"
+	classProbe   jobClass = "probe"
+	// classKeepers is no class of programs: the control group of the keepers of a resource.
+	classKeepers jobClass = "keepers"
 )
 
-func (j Job) class() class {
+func (j Job) class() jobClass {
 	if j.Service {
-		return service
+		return classService
 	}
-	return probe
+	return classProbe
 }
 
-// sooner is a context that ends a little before ctx, so that there is time to end a program.
-func sooner(ctx context.Context) (context.Context, context.CancelFunc) {
+// withTerminationReserve is a context that ends a little before ctx, so that there is time to end a program.
+func withTerminationReserve(ctx context.Context) (context.Context, context.CancelFunc) {
 	end, ok := ctx.Deadline()
 	if !ok {
 		return context.WithCancel(ctx)
 	}
-	return context.WithDeadline(ctx, end.Add(-min(reserve, time.Until(end)/8)))
+	return context.WithDeadline(ctx, end.Add(-min(terminationReserve, time.Until(end)/8)))
 }
 
 // timeLeft is the time until ctx ends, most at most.
-func timeLeft(ctx context.Context, most time.Duration) time.Duration {
+func timeLeft(ctx context.Context, limit time.Duration) time.Duration {
 	if end, ok := ctx.Deadline(); ok {
-		return max(min(most, time.Until(end)), 0)
+		return max(min(limit, time.Until(end)), 0)
 	}
-	return most
+	return limit
 }
 
 // Proc is a process: its pid, its name (comm of proc(5)) and when it began, in ticks since boot.
@@ -376,13 +376,13 @@ type Proc struct {
 	start uint64
 }
 
-// Name lists processes for a sentence.
-func Name(list []Proc) string {
+// DescribeProcs lists processes for a sentence.
+func DescribeProcs(list []Proc) string {
 	var out []string
-	for _, p := range list[:min(len(list), maxNamed)] {
+	for _, p := range list[:min(len(list), maxDescribedProcs)] {
 		out = append(out, fmt.Sprintf("%s (pid %d)", p.Name, p.PID))
 	}
-	if more := len(list) - maxNamed; more > 0 {
+	if more := len(list) - maxDescribedProcs; more > 0 {
 		out = append(out, fmt.Sprintf("%d more", more))
 	}
 	return strings.Join(out, ", ")

@@ -17,71 +17,71 @@ import (
 	"github.com/picket-ha/picket/resources/internal/proctest"
 )
 
-// bothAtOnce is like both, but runs the subtests concurrently.
-func bothAtOnce(t *testing.T, f func(t *testing.T, opt Options)) {
-	g := proctest.NewGroup(t)
-	defer g.Wait()
-	for _, way := range ways {
-		g.Run(way, func(t *testing.T) { f(t, contained(t, way)) })
+// forEachContainmentConcurrently is like both, but runs the subtests concurrently.
+func forEachContainmentConcurrently(t *testing.T, f func(t *testing.T, opt Options)) {
+	result := proctest.NewGroup(t)
+	defer result.Wait()
+	for _, mode := range containmentModes {
+		result.Run(mode, func(t *testing.T) { f(t, containmentOptions(t, mode)) })
 	}
 }
 
-func init() { ways = append(ways, "group") }
+func init() { containmentModes = append(containmentModes, "group") }
 
 // A start whose program goes on in the background: it lives on, also without the daemon, and is found by the next life
 // however it hides: another session, no parent, no environment, deaf to SIGTERM. Clear ends all of it.
 func TestServiceOutlivesTheDaemon(t *testing.T) {
 	t.Parallel()
 	proctest.Need(t, "setsid")
-	bothAtOnce(t, func(t *testing.T, opt Options) {
+	forEachContainmentConcurrently(t, func(t *testing.T, opt Options) {
 		pids := filepath.Join(t.TempDir(), "pids")
 		body := `trap '' TERM; setsid env -i /bin/sh -c 'trap "" TERM; echo $$ >>` + pids + `; (while :; do sleep 0.05; done) & echo $! >>` + pids + `; while :; do echo chatter; sleep 0.01; done' & exit 0`
-		h := host(t, opt)
-		j := Job{Resource: "script:/etc/init.d/hiding", Action: "start", Service: true, Path: script(t, body), Args: []string{"start"}, Env: plainEnv}
-		out, err := h.Run(wait.Context(t, time.Minute), j)
+		sv := newTestSupervisor(t, opt)
+		j := Job{Resource: "script:/etc/init.d/hiding", Action: "start", Service: true, Path: writeScript(t, body), Args: []string{"start"}, Env: plainEnv}
+		out, err := sv.Run(wait.Context(t, time.Minute), j)
 		if err != nil || out.Code != 0 {
 			t.Fatal(out, err)
 		}
-		for len(readPids(t, pids)) < 2 {
-			time.Sleep(look)
+		for len(readPIDs(t, pids)) < 2 {
+			time.Sleep(pollInterval)
 		}
-		next := host(t, opt) // another life of the daemon
-		if next.base != h.base {
-			t.Errorf("the next life looks in %s, not in %s", next.base, h.base)
+		next := newTestSupervisor(t, opt) // another life of the daemon
+		if next.baseCgroup != sv.baseCgroup {
+			t.Errorf("the next life looks in %s, not in %s", next.baseCgroup, sv.baseCgroup)
 		}
-		list, err := next.Left(j.Resource)
+		list, err := next.Processes(j.Resource)
 		if err != nil || len(list) < 2 {
 			t.Errorf("left: %v %v", list, err)
 		}
-		if other, err := next.Left("script:/etc/init.d/other"); err != nil || len(other) != 0 {
+		if other, err := next.Processes("script:/etc/init.d/other"); err != nil || len(other) != 0 {
 			t.Errorf("of another resource there is left: %v %v", other, err)
 		}
 		// With no time at all it says what there is; with time it ends it.
-		soon, cancel := context.WithCancel(t.Context())
+		probeCtx, cancel := context.WithCancel(t.Context())
 		cancel()
-		if err := next.Clear(soon, j.Resource); err == nil || !strings.Contains(err.Error(), "are still running: ") {
+		if err := next.TerminateAll(probeCtx, j.Resource); err == nil || !strings.Contains(err.Error(), "are still running: ") {
 			t.Errorf("without time: %v", err)
 		}
-		for _, p := range readPids(t, pids) {
+		for _, p := range readPIDs(t, pids) {
 			if _, ok := readProc(p); !ok {
 				t.Errorf("process %d has ended: it was to outlive the daemon's pipes", p)
 			}
 		}
-		if err := next.Clear(wait.Context(t, time.Minute), j.Resource); err != nil {
+		if err := next.TerminateAll(wait.Context(t, time.Minute), j.Resource); err != nil {
 			t.Error(err)
 		}
-		for _, p := range readPids(t, pids) {
+		for _, p := range readPIDs(t, pids) {
 			if x, ok := readProc(p); ok && x.state != 'Z' && x.state != 'X' {
 				t.Errorf("%v still runs", x)
 			}
 		}
-		if list, err := next.Left(j.Resource); err != nil || len(list) != 0 {
+		if list, err := next.Processes(j.Resource); err != nil || len(list) != 0 {
 			t.Errorf("left: %v %v", list, err)
 		}
 	})
 }
 
-func readPids(t *testing.T, file string) []int {
+func readPIDs(t *testing.T, file string) []int {
 	t.Helper()
 	b, err := os.ReadFile(file)
 	if err != nil {
@@ -103,32 +103,32 @@ func readPids(t *testing.T, file string) []int {
 func TestTimeout(t *testing.T) {
 	t.Parallel()
 	proctest.Need(t, "setsid")
-	bothAtOnce(t, func(t *testing.T, opt Options) {
-		h, began := host(t, opt), filepath.Join(t.TempDir(), "began")
-		hang := Job{Resource: "ocf:heartbeat:Hangs", Action: "monitor", Path: script(t, `trap '' TERM; setsid sleep 1000 & echo began >&2; : >`+began+`; while :; do sleep 0.1; done`), Env: plainEnv}
+	forEachContainmentConcurrently(t, func(t *testing.T, opt Options) {
+		sv, began := newTestSupervisor(t, opt), filepath.Join(t.TempDir(), "began")
+		hang := Job{Resource: "ocf:heartbeat:Hangs", Action: "monitor", Path: writeScript(t, `trap '' TERM; setsid sleep 1000 & echo began >&2; : >`+began+`; while :; do sleep 0.1; done`), Env: plainEnv}
 		endless, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		done := make(chan error, 1)
 		go func() {
-			_, err := h.Run(endless, hang)
+			_, err := sv.Run(endless, hang)
 			done <- err
 		}()
-		wait.Until(t, time.Minute, "the program hangs", func() bool { return exists(began) })
-		quick := Job{Resource: "ocf:heartbeat:Quick", Action: "monitor", Path: script(t, "exit 0"), Env: plainEnv}
-		if _, err := h.Run(wait.Context(t, time.Minute), quick); err != nil || len(done) > 0 {
+		wait.Until(t, time.Minute, "the program hangs", func() bool { return fileExists(began) })
+		quick := Job{Resource: "ocf:heartbeat:Quick", Action: "monitor", Path: writeScript(t, "exit 0"), Env: plainEnv}
+		if _, err := sv.Run(wait.Context(t, time.Minute), quick); err != nil || len(done) > 0 {
 			t.Errorf("another resource waited: %v", err)
 		}
 		cancel()
 		<-done
-		if err := h.Clear(wait.Context(t, time.Minute), hang.Resource); err != nil {
+		if err := sv.TerminateAll(wait.Context(t, time.Minute), hang.Resource); err != nil {
 			t.Fatal(err)
 		}
 
-		out, err := h.Run(hurried{Context: wait.Context(t, time.Minute), left: 3 * time.Second}, hang)
+		out, err := sv.Run(nearDeadlineContext{Context: wait.Context(t, time.Minute), left: 3 * time.Second}, hang)
 		if err == nil || err.Error() != "monitor timed out" || out.Stderr != "began" {
 			t.Errorf("%v %+v", err, out)
 		}
-		if list, err := h.list(hang.Resource, probe); err != nil || len(list) != 0 {
+		if list, err := sv.listProcs(hang.Resource, classProbe); err != nil || len(list) != 0 {
 			t.Errorf("left: %v %v", list, err)
 		}
 	})
@@ -138,16 +138,16 @@ func TestTimeout(t *testing.T) {
 // one that hangs is ended first.
 func TestOneOperationAtATime(t *testing.T) {
 	t.Parallel()
-	g := proctest.NewGroup(t)
-	defer g.Wait()
+	result := proctest.NewGroup(t)
+	defer result.Wait()
 	for _, c := range []struct{ name, body string }{
 		{"ends", `echo begin >>$LOG; sleep 0.7; echo end >>$LOG`},
 		{"hangs", `echo begin >>$LOG; [ -e $LOG.hung ] || { trap '' TERM; : >$LOG.hung; while :; do sleep 0.1; done; }; echo end >>$LOG`},
 	} {
-		g.Run(c.name, func(t *testing.T) {
-			bothAtOnce(t, func(t *testing.T, opt Options) {
+		result.Run(c.name, func(t *testing.T) {
+			forEachContainmentConcurrently(t, func(t *testing.T, opt Options) {
 				log := filepath.Join(t.TempDir(), "log")
-				j := Job{Resource: "ocf:heartbeat:Slow", Action: "start", Service: true, Path: script(t, c.body), Env: append(plainEnv, "LOG="+log)}
+				j := Job{Resource: "ocf:heartbeat:Slow", Action: "start", Service: true, Path: writeScript(t, c.body), Env: append(plainEnv, "LOG="+log)}
 				kept := opt
 				kept.Logger = nil
 				spec, err := json.Marshal(map[string]any{"Opt": kept, "Job": j})
@@ -155,25 +155,25 @@ func TestOneOperationAtATime(t *testing.T) {
 					t.Fatal(err)
 				}
 				daemon := exec.Command(os.Args[0])
-				daemon.Env = append(os.Environ(), lifeEnv+"="+string(spec))
+				daemon.Env = append(os.Environ(), daemonEnv+"="+string(spec))
 				if err := daemon.Start(); err != nil {
 					t.Fatal(err)
 				}
-				for logged(log) == "" || c.name == "hangs" && !exists(log+".hung") {
-					time.Sleep(look)
+				for readWords(log) == "" || c.name == "hangs" && !fileExists(log+".hung") {
+					time.Sleep(pollInterval)
 				}
 				_ = daemon.Process.Kill()
 				_ = daemon.Wait()
-				h, ctx := host(t, opt), wait.Context(t, time.Minute)
+				sv, ctx := newTestSupervisor(t, opt), wait.Context(t, time.Minute)
 				if c.name == "hangs" {
-					b, _ := os.ReadFile(h.recordPath(j.Resource))
-					first, err := readRecord(b)
+					b, _ := os.ReadFile(sv.recordPath(j.Resource))
+					first, err := parseRecord(b)
 					if err != nil {
 						t.Fatal(err)
 					}
-					ctx = hurried{ctx, time.Second, func() bool { return alive(first.PID, first.Start) }}
+					ctx = nearDeadlineContext{ctx, time.Second, func() bool { return isAlive(first.PID, first.Start) }}
 				}
-				out, err := h.Run(ctx, j)
+				out, err := sv.Run(ctx, j)
 				if err != nil || out.Code != 0 {
 					t.Fatal(out, err)
 				}
@@ -181,7 +181,7 @@ func TestOneOperationAtATime(t *testing.T) {
 				if c.name == "hangs" {
 					want = "begin begin end"
 				}
-				if got := logged(log); got != want {
+				if got := readWords(log); got != want {
 					t.Errorf("it was %s, want %s", got, want)
 				}
 			})

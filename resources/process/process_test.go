@@ -23,28 +23,28 @@ import (
 	"github.com/picket-ha/picket/resources/internal/proctest"
 )
 
-// lifeEnv makes this binary a daemon that begins one service and is killed by the test.
-const lifeEnv = "PICKET_TEST_LIFE"
+// daemonEnv makes this binary a daemon that begins one service and is killed by the test.
+const daemonEnv = "PICKET_TEST_LIFE"
 
 func TestMain(m *testing.M) {
 	tempdir.UseShort()
 	if IsKeeper(os.Args) {
-		os.Exit(Keep())
+		os.Exit(RunKeeper())
 	}
 	if s := os.Getenv(launcherEnv); s != "" {
 		panic(launcher.Serve(context.Background(), s))
 	}
-	if s := os.Getenv(lifeEnv); s != "" {
-		os.Exit(life(s))
+	if s := os.Getenv(daemonEnv); s != "" {
+		os.Exit(runTestDaemon(s))
 	}
-	if err := Seal(); err != nil {
+	if err := MarkCloseOnExec(); err != nil {
 		panic(err)
 	}
 	os.Exit(m.Run())
 }
 
-// life is a daemon's: it begins a start and never sees its end.
-func life(s string) int {
+// runTestDaemon is a daemon's: it begins a start and never sees its end.
+func runTestDaemon(s string) int {
 	var l struct {
 		Opt Options
 		Job Job
@@ -52,42 +52,42 @@ func life(s string) int {
 	if err := json.Unmarshal([]byte(s), &l); err != nil {
 		panic(err)
 	}
-	h, err := NewSupervisor(l.Opt)
+	sv, err := NewSupervisor(l.Opt)
 	if err != nil {
 		panic(err)
 	}
-	_, err = h.Run(context.Background(), l.Job)
+	_, err = sv.Run(context.Background(), l.Job)
 	fmt.Println("the operation ended", err)
 	return 0
 }
 
-// ways are the kinds of containment that are tested. The integration tier adds control groups.
-var ways = []string{"tree"}
+// containmentModes are the kinds of containment that are tested. The integration tier adds control groups.
+var containmentModes = []string{"tree"}
 
-// both runs a test with each kind of containment, one after the other.
-func both(t *testing.T, f func(t *testing.T, opt Options)) {
-	for _, way := range ways {
-		t.Run(way, func(t *testing.T) { f(t, contained(t, way)) })
+// forEachContainment runs a test with each kind of containment, one after the other.
+func forEachContainment(t *testing.T, f func(t *testing.T, opt Options)) {
+	for _, mode := range containmentModes {
+		t.Run(mode, func(t *testing.T) { f(t, containmentOptions(t, mode)) })
 	}
 }
 
-// spaces counts the spaces that were made.
-var spaces atomic.Int32
+// spaceCount counts the spaces that were made.
+var spaceCount atomic.Int32
 
-// contained returns options for one kind of containment, with a space that no other test has.
-func contained(t *testing.T, way string) Options {
-	space := fmt.Sprintf("%x-%x", os.Getpid(), spaces.Add(1))
-	opt := Options{Dir: t.TempDir(), Space: space, NoCgroup: way == "tree", Logger: slog.New(slog.NewTextHandler(t.Output(), nil))}
+// containmentOptions returns options for one kind of containment, with a space that no other test has.
+func containmentOptions(t *testing.T, mode string) Options {
+	space := fmt.Sprintf("%x-%x", os.Getpid(), spaceCount.Add(1))
+	opt := Options{Dir: t.TempDir(), Space: space, NoCgroup: mode == "tree", Logger: slog.New(slog.NewTextHandler(t.Output(), nil))}
 	if opt.NoCgroup {
 		return opt
 	}
-	h := host(t, opt)
-	if h.base == "" {
-		t.Skip("no control group can be made here: " + h.Containment())
+	sv := newTestSupervisor(t, opt)
+	if sv.baseCgroup == "" {
+		t.Skip("no control group can be made here: " + sv.Containment())
 	}
 	t.Cleanup(func() { // of the services that were not ended, too
 		var dirs []string
-		_ = filepath.WalkDir(h.base, func(path string, d fs.DirEntry, err error) error {
+		_ = filepath.WalkDir(sv.baseCgroup, func(path string, d fs.DirEntry, err error) error {
 			if err == nil && d.IsDir() {
 				dirs = append(dirs, path)
 			}
@@ -97,7 +97,7 @@ func contained(t *testing.T, way string) Options {
 			err := unix.Rmdir(d)
 			for end := time.Now().Add(20 * time.Second); err != nil && time.Now().Before(end); err = unix.Rmdir(d) {
 				_ = os.WriteFile(filepath.Join(d, "cgroup.kill"), []byte("1"), 0) // what a failed test has left
-				time.Sleep(look)
+				time.Sleep(pollInterval)
 			}
 			if err != nil {
 				t.Errorf("the control group %s is left: %v", d, err)
@@ -107,32 +107,32 @@ func contained(t *testing.T, way string) Options {
 	return opt
 }
 
-// hurried is a context whose deadline is always near, but which ends only with its parent. The supervisor then cuts
+// nearDeadlineContext is a context whose deadline is always near, but which ends only with its parent. The supervisor then cuts
 // programs off soon, and still has all the time that it needs to see them end.
-type hurried struct {
+type nearDeadlineContext struct {
 	context.Context
 	left  time.Duration
 	while func() bool // If it is set, the deadline is near only while it reports true.
 }
 
-func (h hurried) Deadline() (time.Time, bool) {
-	if h.while != nil && !h.while() {
-		return h.Context.Deadline()
+func (sv nearDeadlineContext) Deadline() (time.Time, bool) {
+	if sv.while != nil && !sv.while() {
+		return sv.Context.Deadline()
 	}
-	return time.Now().Add(h.left), true
+	return time.Now().Add(sv.left), true
 }
 
-func host(t *testing.T, opt Options) *Supervisor {
+func newTestSupervisor(t *testing.T, opt Options) *Supervisor {
 	t.Helper()
-	h, err := NewSupervisor(opt)
+	sv, err := NewSupervisor(opt)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return h
+	return sv
 }
 
-// script writes a program.
-func script(t *testing.T, text string) string {
+// writeScript writes a program.
+func writeScript(t *testing.T, text string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "agent")
 	if err := proctest.WriteFile(path, []byte("#!/bin/sh\n"+text), 0o755); err != nil {
@@ -145,37 +145,37 @@ var plainEnv = []string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin"}
 
 // A program gets its arguments, a clean environment and ordinary scheduling; its exit code and its output come back.
 func TestRun(t *testing.T) {
-	both(t, func(t *testing.T, opt Options) {
+	forEachContainment(t, func(t *testing.T, opt Options) {
 		t.Setenv("SECRET_OF_THE_DAEMON", "x")
 		t.Setenv("NOTIFY_SOCKET", "/run/x")
-		h := host(t, opt)
+		sv := newTestSupervisor(t, opt)
 		// As the daemon does with all its threads; where this user may not, nothing is to be reset.
 		runtime.LockOSThread()
-		urgent := unix.SchedSetAttr(0, &unix.SchedAttr{Size: unix.SizeofSchedAttr, Policy: unix.SCHED_RR, Priority: 1}, 0) == nil
+		realtime := unix.SchedSetAttr(0, &unix.SchedAttr{Size: unix.SizeofSchedAttr, Policy: unix.SCHED_RR, Priority: 1}, 0) == nil
 		fds := filepath.Join(t.TempDir(), "fds")
 		j := Job{
 			Resource: "script:/etc/init.d/x",
 			Action:   "status",
-			Path:     script(t, `ls /proc/$$/fd >`+fds+`; echo "args: $*"; pwd; umask; env -u _ | sort; cut -d' ' -f41 /proc/$$/stat; echo trouble >&2; exit 7`),
+			Path:     writeScript(t, `ls /proc/$$/fd >`+fds+`; echo "args: $*"; pwd; umask; env -u _ | sort; cut -d' ' -f41 /proc/$$/stat; echo trouble >&2; exit 7`),
 			Args:     []string{"a b", "status"},
 			Env:      append(plainEnv, "X=1"),
 		}
-		out, err := h.Run(wait.Context(t, time.Minute), j)
-		if urgent {
+		out, err := sv.Run(wait.Context(t, time.Minute), j)
+		if realtime {
 			_ = unix.SchedSetAttr(0, &unix.SchedAttr{Size: unix.SizeofSchedAttr}, 0)
 		}
 		runtime.UnlockOSThread()
-		if err != nil || out.Code != 7 || out.Say() != "trouble" {
+		if err != nil || out.Code != 7 || out.Summary() != "trouble" {
 			t.Errorf("%+v %v", out, err)
 		}
 		want := "args: a b status\n/\n0022\n" + strings.Join([]string{"PATH=" + plainEnv[0][5:], "PICKET_CLASS=probe", "PICKET_RESOURCE=script:/etc/init.d/x", "PICKET_SPACE=" + opt.Space, "PWD=/", "X=1"}, "\n") + "\n0"
 		if strings.TrimSpace(out.Stdout) != want {
 			t.Errorf("it saw\n%s\nwant\n%s", out.Stdout, want)
 		}
-		if got := strings.ReplaceAll(logged(fds)+" ", "11 ", ""); got != "0 1 10 2 " { // 10 and 11 are the shell's own
+		if got := strings.ReplaceAll(readWords(fds)+" ", "11 ", ""); got != "0 1 10 2 " { // 10 and 11 are the shell's own
 			t.Errorf("it has these files open: %s", got)
 		}
-		if !urgent {
+		if !realtime {
 			t.Log("SCHED_RR is refused here: that it is not inherited was not shown")
 		}
 	})
@@ -184,35 +184,35 @@ func TestRun(t *testing.T) {
 // What a program writes without end fills neither memory nor anything else, and its last words are kept.
 func TestOutputIsBounded(t *testing.T) {
 	t.Parallel()
-	both(t, func(t *testing.T, opt Options) {
-		h := host(t, opt)
-		j := Job{Resource: "ocf:heartbeat:Talks", Action: "monitor", Path: script(t, `head -c 20000000 /dev/zero | tr '\0' x; echo; echo the end; echo bad >&2; exit 1`), Env: plainEnv}
-		out, err := h.Run(wait.Context(t, time.Minute), j)
-		if err != nil || out.Code != 1 || len(out.Stdout) > MaxTail || !strings.HasSuffix(out.Stdout, "x\nthe end") || out.Say() != "bad" {
+	forEachContainment(t, func(t *testing.T, opt Options) {
+		sv := newTestSupervisor(t, opt)
+		j := Job{Resource: "ocf:heartbeat:Talks", Action: "monitor", Path: writeScript(t, `head -c 20000000 /dev/zero | tr '\0' x; echo; echo the end; echo bad >&2; exit 1`), Env: plainEnv}
+		out, err := sv.Run(wait.Context(t, time.Minute), j)
+		if err != nil || out.Code != 1 || len(out.Stdout) > MaxTail || !strings.HasSuffix(out.Stdout, "x\nthe end") || out.Summary() != "bad" {
 			t.Errorf("%d bytes, code %d, %v", len(out.Stdout), out.Code, err)
 		}
 	})
 }
 
-func logged(file string) string {
+func readWords(file string) string {
 	b, _ := os.ReadFile(file)
 	return strings.Join(strings.Fields(string(b)), " ")
 }
 
 // Secrets are blotted from what a program writes, also one whose begin was dropped.
-func TestHide(t *testing.T) {
-	both(t, func(t *testing.T, opt Options) {
-		h := host(t, opt)
+func TestSecretsAreRedacted(t *testing.T) {
+	forEachContainment(t, func(t *testing.T, opt Options) {
+		sv := newTestSupervisor(t, opt)
 		secret := "canary-of-many-letters\nsecond-canary"
-		j := Job{Resource: "ocf:heartbeat:Tells", Action: "start", Path: script(t, `echo "login $PW" >&2; exec cat /proc/$$/cmdline`), Env: append(plainEnv, "PW="+secret), Hide: []string{secret, ""}}
-		out, err := h.Run(wait.Context(t, time.Minute), j)
+		j := Job{Resource: "ocf:heartbeat:Tells", Action: "start", Path: writeScript(t, `echo "login $PW" >&2; exec cat /proc/$$/cmdline`), Env: append(plainEnv, "PW="+secret), Hide: []string{secret, ""}}
+		out, err := sv.Run(wait.Context(t, time.Minute), j)
 		if err != nil || out.Stderr != "login ***" || strings.Contains(out.Stdout, "canary") || out.Stdout == "" {
 			t.Errorf("%+v %v", out, err)
 		}
 	})
-	var s tail
+	var s tailBuffer
 	fmt.Fprint(&s, strings.Repeat("x", 10), "canary-of-many-letters", strings.Repeat("y", MaxTail-10))
-	if got := s.text([]string{"canary-of-many-letters"}); strings.Contains(got, "letters") {
+	if got := s.redactedText([]string{"canary-of-many-letters"}); strings.Contains(got, "letters") {
 		t.Errorf("the rest of a secret is shown: %.40s", got)
 	}
 }
@@ -263,7 +263,7 @@ func TestCheckProgram(t *testing.T) {
 	}
 }
 
-func TestOwnGroup(t *testing.T) {
+func TestOwnCgroupDir(t *testing.T) {
 	const v2 = "30 23 0:26 / /sys/fs/cgroup rw,nosuid - cgroup2 cgroup2 rw\n"
 	const hybrid = "31 23 0:28 / /sys/fs/cgroup rw - tmpfs tmpfs rw\n41 31 0:38 / /sys/fs/cgroup/unified rw - cgroup2 cgroup2 rw\n"
 	for _, c := range []struct{ mounts, own, want string }{
@@ -273,12 +273,12 @@ func TestOwnGroup(t *testing.T) {
 		{"30 23 0:26 /a /mnt rw - cgroup2 cgroup2 rw\n", "0::/ab\n", ""},
 		{v2, "0::/../x\n", ""}, {v2, "1:cpu:/\n", ""}, {"", "0::/\n", ""},
 	} {
-		got, err := ownGroup(c.mounts, c.own)
+		got, err := ownCgroupDir(c.mounts, c.own)
 		if got != c.want || (err == nil) != (c.want != "") {
 			t.Errorf("%q %q: %q %v", c.mounts, c.own, got, err)
 		}
 	}
-	if a, b := escape("ocf:heartbeat:a_3a"), escape("ocf:heartbeat:a:"); a == b {
+	if a, b := escapeFileName("ocf:heartbeat:a_3a"), escapeFileName("ocf:heartbeat:a:"); a == b {
 		t.Errorf("two resources share %s", a)
 	}
 }
@@ -290,7 +290,7 @@ func TestParseStat(t *testing.T) {
 		t.Fatal(err)
 	}
 	self, ok := parseStat(string(line))
-	if !ok || self.PID != os.Getpid() || self.parent != os.Getppid() || self.start == 0 || !alive(self.PID, self.start) || alive(self.PID, self.start+1) {
+	if !ok || self.PID != os.Getpid() || self.parent != os.Getppid() || self.start == 0 || !isAlive(self.PID, self.start) || isAlive(self.PID, self.start+1) {
 		t.Errorf("%+v %v", self, ok)
 	}
 	odd, ok := parseStat("7 (a) R 1) S 5 6 7" + strings.Repeat(" 0", 15) + " 99 1 2 3")
@@ -311,7 +311,7 @@ func FuzzStat(f *testing.F) {
 func FuzzOwnGroup(f *testing.F) {
 	f.Add("30 23 0:26 / /sys/fs/cgroup rw,nosuid - cgroup2 cgroup2 rw\n", "0::/system.slice/picket.service\n")
 	f.Fuzz(func(t *testing.T, mounts, own string) {
-		if dir, err := ownGroup(mounts, own); err == nil && dir == "" {
+		if dir, err := ownCgroupDir(mounts, own); err == nil && dir == "" {
 			t.Error("no error and no group")
 		}
 	})
@@ -321,7 +321,7 @@ func FuzzOwnGroup(f *testing.F) {
 func FuzzTail(f *testing.F) {
 	f.Add([]byte("a\nb\x1b[31m\n\n"), "b", 3, uint16(1))
 	f.Fuzz(func(t *testing.T, b []byte, secret string, cut int, times uint16) {
-		var s tail
+		var s tailBuffer
 		for range times%2000 + 1 {
 			at := 0
 			if len(b) > 0 {
@@ -330,16 +330,16 @@ func FuzzTail(f *testing.F) {
 			_, _ = s.Write(b[:at])
 			_, _ = s.Write(b[at:])
 		}
-		out := Outcome{Stderr: s.text([]string{secret})}
+		out := Outcome{Stderr: s.redactedText([]string{secret})}
 		if len(s.buf) > MaxTail {
 			t.Errorf("%d bytes are kept", len(s.buf))
 		}
-		for _, w := range secretWords([]string{secret}) {
+		for _, w := range secretVariants([]string{secret}) {
 			if !strings.Contains("***", w) && !strings.Contains(w, "*") && strings.Contains(out.Stderr, w) && !strings.Contains(w, "?") {
 				t.Errorf("%q is shown", w)
 			}
 		}
-		if say := out.Say(); len(say) > maxSaid+3 || strings.ContainsAny(say, "\n\r\x1b\x00") {
+		if say := out.Summary(); len(say) > maxLineLen+3 || strings.ContainsAny(say, "\n\r\x1b\x00") {
 			t.Errorf("%q", say)
 		}
 	})
@@ -349,7 +349,7 @@ func FuzzTail(f *testing.F) {
 func FuzzRecord(f *testing.F) {
 	f.Add([]byte(`{"pid":1,"start":2,"action":"start"}`))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		r, err := readRecord(b)
+		r, err := parseRecord(b)
 		if err == nil && (r.PID <= 1 || r.Start == 0 || slices.Contains([]byte(r.Action), '\n')) {
 			t.Errorf("%+v", r)
 		}

@@ -21,19 +21,19 @@ func CheckPath(path string, dirs []string) error {
 	name := filepath.Base(path)
 	switch {
 	case !filepath.IsAbs(path) || filepath.Clean(path) != path:
-		return fmt.Errorf("'%s' is not a clean absolute path", Clean(path))
+		return fmt.Errorf("'%s' is not a clean absolute path", SanitizeLine(path))
 	case len(path) > 200:
 		return fmt.Errorf("the path is too long (%d bytes): use at most 200 bytes", len(path))
 	case !slices.Contains(dirs, filepath.Dir(path)):
 		return fmt.Errorf("%s is not directly in %s: picket runs programs as root only from those directories",
-			Clean(path), strings.Join(dirs, ", "))
-	case name[0] == '.' || name[0] == '-' || strings.IndexFunc(name, func(r rune) bool { return !plain(r) }) >= 0:
-		return fmt.Errorf("'%s' contains characters other than a-z, A-Z, 0-9, '.', '_', '+', '@' and '-'", Clean(name))
+			SanitizeLine(path), strings.Join(dirs, ", "))
+	case name[0] == '.' || name[0] == '-' || strings.IndexFunc(name, func(r rune) bool { return !isSafeNameRune(r) }) >= 0:
+		return fmt.Errorf("'%s' contains characters other than a-z, A-Z, 0-9, '.', '_', '+', '@' and '-'", SanitizeLine(name))
 	}
 	return nil
 }
 
-func plain(r rune) bool {
+func isSafeNameRune(r rune) bool {
 	return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("._-+@", r)
 }
 

@@ -16,9 +16,9 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// TestSpare: what is ended at the end of a lease is ended in time, and no service loses more than a quarter of an
+// TestKillReserve: what is ended at the end of a lease is ended in time, and no service loses more than a quarter of an
 // ordinary stop for it.
-func TestSpare(t *testing.T) {
+func TestKillReserve(t *testing.T) {
 	const ms = time.Millisecond
 	for _, c := range []struct{ left, slowest, want time.Duration }{
 		{880 * ms, 10 * ms, 220 * ms},
@@ -34,9 +34,9 @@ func TestSpare(t *testing.T) {
 	}
 }
 
-// TestLastRung: where little time is left, a status that denies the service spares its own stop, if the service was
+// TestStopAfterKill: where little time is left, a status that denies the service spares its own stop, if the service was
 // seen to run as processes: one that runs elsewhere is stopped in any case.
-func TestLastRung(t *testing.T) {
+func TestStopAfterKill(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const db = "script:/etc/init.d/db"
 		for _, c := range []struct {
@@ -46,18 +46,18 @@ func TestLastRung(t *testing.T) {
 			says  Answer
 			stops int
 		}{
-			{"the end of a lease", history{Up: true, SeenAlive: true}, brief - time.Millisecond, Gone, 0},
-			{"its status says nothing certain", history{Up: true, SeenAlive: true}, brief - time.Millisecond, Unsure, 1},
-			{"it may run elsewhere", history{Up: true}, brief - time.Millisecond, Gone, 1},
-			{"an ordinary stop", history{Up: true, SeenAlive: true}, time.Minute, Gone, 1},
+			{"the end of a lease", history{Up: true, SeenAlive: true}, shortKillReserve - time.Millisecond, AnswerStopped, 0},
+			{"its status says nothing certain", history{Up: true, SeenAlive: true}, shortKillReserve - time.Millisecond, AnswerUnknown, 1},
+			{"it may run elsewhere", history{Up: true}, shortKillReserve - time.Millisecond, AnswerStopped, 1},
+			{"an ordinary stop", history{Up: true, SeenAlive: true}, time.Minute, AnswerStopped, 1},
 		} {
-			h := host(t, Options{Dir: t.TempDir(), Space: "last", NoCgroup: true})
-			if err := h.note(db, c.was); err != nil {
+			sv := newTestSupervisor(t, Options{Dir: t.TempDir(), Space: "last", NoCgroup: true})
+			if err := sv.saveHistory(db, c.was); err != nil {
 				t.Fatal(err)
 			}
 			ctx, cancel := context.WithTimeout(t.Context(), c.left)
 			stops := 0
-			err := h.stopAgain(ctx, Stopping{
+			err := sv.stopAfterKill(ctx, Stopping{
 				Resource: db,
 				Stop:     func(context.Context) error { stops++; return nil },
 				Ask:      func(context.Context) (Answer, error) { return c.says, nil },
@@ -82,19 +82,19 @@ func TestHangingStatusLeavesTimeToStop(t *testing.T) {
 
 func stopWithHangingStatus(t *testing.T, blocked bool) {
 	const db = "script:/etc/init.d/db"
-	h := host(t, Options{Dir: t.TempDir(), Space: fmt.Sprintf("hanging-%d", os.Getpid()), NoCgroup: true})
-	if err := h.note(db, history{Up: true, SeenAlive: true}); err != nil {
+	sv := newTestSupervisor(t, Options{Dir: t.TempDir(), Space: fmt.Sprintf("hanging-%d", os.Getpid()), NoCgroup: true})
+	if err := sv.saveHistory(db, history{Up: true, SeenAlive: true}); err != nil {
 		t.Fatal(err)
 	}
 	if blocked {
-		lane, done := h.lane(Job{Resource: db})
-		lane <- struct{}{}
+		slot, done := sv.slotFor(Job{Resource: db})
+		slot <- struct{}{}
 		done()
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 12*time.Second)
 	defer cancel()
 	var stops []error
-	err := h.TakeDown(ctx, Stopping{
+	err := sv.StopService(ctx, Stopping{
 		Resource: db,
 		Stop: func(ctx context.Context) error {
 			stops = append(stops, ctx.Err())
@@ -102,64 +102,64 @@ func stopWithHangingStatus(t *testing.T, blocked bool) {
 		},
 		Ask: func(ctx context.Context) (Answer, error) {
 			if len(stops) > 0 {
-				return Gone, nil
+				return AnswerStopped, nil
 			}
 			<-ctx.Done()
-			return Unsure, errors.New("status timed out")
+			return AnswerUnknown, errors.New("status timed out")
 		},
-		Look: Job{Resource: db, Action: "status", Path: script(t, "exec sleep 1000"), Args: []string{"status"}, Env: plainEnv},
+		Look: Job{Resource: db, Action: "status", Path: writeScript(t, "exec sleep 1000"), Args: []string{"status"}, Env: plainEnv},
 	})
 	if err != nil || len(stops) != 1 || stops[0] != nil {
 		t.Errorf("its own stop was begun with %v, want once and in time: %v", stops, err)
 	}
 }
 
-// TestKilledIsTold: whoever asked hears once of a service that had to be killed, and not of one that ended when asked to.
-func TestKilledIsTold(t *testing.T) {
+// TestKilledCallback: whoever asked hears once of a service that had to be killed, and not of one that ended when asked to.
+func TestKilledCallback(t *testing.T) {
 	t.Parallel()
 	for trap, want := range map[string]int{"-": 0, "''": 1} {
 		const db = "script:/etc/init.d/db"
-		told := 0
-		h := host(t, Options{Dir: t.TempDir(), Space: fmt.Sprintf("killed-%d-%d", os.Getpid(), want), NoCgroup: true,
-			Killed: func(ids.Resource, string) { told++ }})
-		start := Job{Resource: db, Action: "start", Service: true, Path: script(t, "trap "+trap+" TERM; sleep 1000 &"), Env: plainEnv}
-		if _, err := h.Run(t.Context(), start); err != nil {
+		calls := 0
+		sv := newTestSupervisor(t, Options{Dir: t.TempDir(), Space: fmt.Sprintf("killed-%d-%d", os.Getpid(), want), NoCgroup: true,
+			Killed: func(ids.Resource, string) { calls++ }})
+		start := Job{Resource: db, Action: "start", Service: true, Path: writeScript(t, "trap "+trap+" TERM; sleep 1000 &"), Env: plainEnv}
+		if _, err := sv.Run(t.Context(), start); err != nil {
 			t.Fatal(err)
 		}
-		if err := h.Clear(t.Context(), db); err != nil || told != want {
-			t.Errorf("with trap %s it was told %d times: %v", trap, told, err)
+		if err := sv.TerminateAll(t.Context(), db); err != nil || calls != want {
+			t.Errorf("with trap %s it was told %d times: %v", trap, calls, err)
 		}
 	}
 }
 
-// TestShortOfDescriptors: a process table that cannot be read is not an empty one. A check cannot tell, and a stop is not
+// TestDescriptorExhaustion: a process table that cannot be read is not an empty one. A check cannot tell, and a stop is not
 // believed.
-func TestShortOfDescriptors(t *testing.T) {
+func TestDescriptorExhaustion(t *testing.T) {
 	const db = "script:/etc/init.d/db"
-	h := host(t, Options{Dir: t.TempDir(), Space: fmt.Sprintf("short-%d", os.Getpid()), NoCgroup: true})
-	start := Job{Resource: db, Action: "start", Service: true, Path: script(t, "sleep 1000 &"), Env: plainEnv}
-	if _, err := h.Run(t.Context(), start); err != nil {
+	sv := newTestSupervisor(t, Options{Dir: t.TempDir(), Space: fmt.Sprintf("short-%d", os.Getpid()), NoCgroup: true})
+	start := Job{Resource: db, Action: "start", Service: true, Path: writeScript(t, "sleep 1000 &"), Env: plainEnv}
+	if _, err := sv.Run(t.Context(), start); err != nil {
 		t.Fatal(err)
 	}
-	h.Started(db)
+	sv.RecordStarted(db)
 	const outside = "script:/etc/init.d/outside"
 	me, _ := readProc(os.Getpid())
-	h.notesOn(outside).history = &history{Up: true, Alike: []knownProc{me.known()}}
+	sv.stateLocked(outside).history = &history{Up: true, Alike: []knownProc{me.toKnown()}}
 	var was unix.Rlimit
 	if err := errors.Join(unix.Getrlimit(unix.RLIMIT_NOFILE, &was), unix.Setrlimit(unix.RLIMIT_NOFILE, &unix.Rlimit{Max: was.Max})); err != nil {
 		t.Fatal(err)
 	}
-	_, err := h.Run(t.Context(), Job{Resource: db, Action: "status", Path: "/bin/true", Env: plainEnv})
-	check := h.Unsure(db, err)
-	_, left := h.Left(db)
-	alike := h.others(outside)
+	_, err := sv.Run(t.Context(), Job{Resource: db, Action: "status", Path: "/bin/true", Env: plainEnv})
+	check := sv.ClassifyMonitorError(db, err)
+	_, left := sv.Processes(db)
+	alike := sv.liveSimilarProcs(outside)
 	if err := unix.Setrlimit(unix.RLIMIT_NOFILE, &was); err != nil {
 		t.Fatal(err)
 	}
 	if !errors.Is(check, resources.ErrNotAsked) || left == nil || len(alike) != 1 {
 		t.Errorf("the check: %v; what is left: %v; what looks like a service: %v", check, left, alike)
 	}
-	if err := h.Clear(t.Context(), db); err != nil {
+	if err := sv.TerminateAll(t.Context(), db); err != nil {
 		t.Error(err)
 	}
 }
@@ -173,24 +173,24 @@ func TestStatusMustDenyAServiceThatItReported(t *testing.T) {
 			stop    error
 			stopped bool
 		}{
-			"denied":                  {Gone, nil, true},
-			"no reply":                {Unsure, nil, false},
-			"stop could not be run":   {Unsure, NotAsked{errors.New("not installed")}, false},
-			"program cannot tell":     {NoAnswer, errors.New("not configured"), false},
-			"stopped and cannot tell": {NoAnswer, nil, true},
+			"denied":                  {AnswerStopped, nil, true},
+			"no reply":                {AnswerUnknown, nil, false},
+			"stop could not be run":   {AnswerUnknown, NotRunError{errors.New("not installed")}, false},
+			"program cannot tell":     {AnswerUnavailable, errors.New("not configured"), false},
+			"stopped and cannot tell": {AnswerUnavailable, nil, true},
 		} {
-			h := host(t, Options{Dir: t.TempDir(), Space: "reported", NoCgroup: true})
+			sv := newTestSupervisor(t, Options{Dir: t.TempDir(), Space: "reported", NoCgroup: true})
 			// A real process would stop virtual time, so the call of Look is made to wait behind another one.
-			lane, done := h.lane(Job{Resource: "script:/etc/init.d/db"})
-			lane <- struct{}{}
+			slot, done := sv.slotFor(Job{Resource: "script:/etc/init.d/db"})
+			slot <- struct{}{}
 			done()
-			says := Runs
+			answer := AnswerRunning
 			for attempt := range 2 {
 				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-				err := h.TakeDown(ctx, Stopping{
+				err := sv.StopService(ctx, Stopping{
 					Resource: "script:/etc/init.d/db",
-					Stop:     func(context.Context) error { says = c.after; return c.stop },
-					Ask:      func(context.Context) (Answer, error) { return says, errors.New("status") },
+					Stop:     func(context.Context) error { answer = c.after; return c.stop },
+					Ask:      func(context.Context) (Answer, error) { return answer, errors.New("status") },
 					Look:     Job{Resource: "script:/etc/init.d/db", Action: "status", Path: "/nonexistent", Args: []string{"status"}},
 				})
 				cancel()

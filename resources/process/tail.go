@@ -13,35 +13,35 @@ import (
 // read and dropped.
 const MaxTail = 16 << 10
 
-// maxSaid is the longest sentence that Say makes of an output, in bytes.
-const maxSaid = 300
+// maxLineLen is the longest sentence that Say makes of an output, in bytes.
+const maxLineLen = 300
 
-// tail keeps the end of a stream.
-type tail struct {
-	most    int // bytes; 0 stands for MaxTail
+// tailBuffer keeps the end of a stream.
+type tailBuffer struct {
+	limit   int // bytes; 0 stands for MaxTail
 	buf     []byte
 	dropped bool
 }
 
-func (t *tail) Write(b []byte) (int, error) {
-	n, most := len(b), t.most
-	if most <= 0 {
-		most = MaxTail
+func (t *tailBuffer) Write(b []byte) (int, error) {
+	n, limit := len(b), t.limit
+	if limit <= 0 {
+		limit = MaxTail
 	}
-	if len(b) > most {
-		b, t.dropped = b[len(b)-most:], true
+	if len(b) > limit {
+		b, t.dropped = b[len(b)-limit:], true
 	}
-	if over := len(t.buf) + len(b) - most; over > 0 {
+	if over := len(t.buf) + len(b) - limit; over > 0 {
 		t.buf, t.dropped = t.buf[:copy(t.buf, t.buf[over:])], true
 	}
 	t.buf = append(t.buf, b...)
 	return n, nil
 }
 
-// text is what is kept, without the secrets. Of a stream whose begin was dropped the first bytes may be the rest of a
+// redactedText is what is kept, without the secrets. Of a stream whose begin was dropped the first bytes may be the rest of a
 // secret: as many as the longest one has are left out.
-func (t *tail) text(hide []string) string {
-	words := secretWords(hide)
+func (t *tailBuffer) redactedText(secrets []string) string {
+	words := secretVariants(secrets)
 	s := string(t.buf)
 	if t.dropped && len(words) > 0 {
 		s = s[min(len(s), len(words[0])):]
@@ -52,11 +52,11 @@ func (t *tail) text(hide []string) string {
 	return strings.ToValidUTF8(s, "?")
 }
 
-// secretWords are the texts to blot, longest first: each secret, and each of its lines, as programs write them.
-func secretWords(hide []string) []string {
+// secretVariants are the texts to blot, longest first: each secret, and each of its lines, as programs write them.
+func secretVariants(secrets []string) []string {
 	var out []string
-	for _, h := range hide {
-		for _, w := range append(strings.Split(h, "\n"), h) {
+	for _, sv := range secrets {
+		for _, w := range append(strings.Split(sv, "\n"), sv) {
 			out = append(out, redact.Variants(strings.TrimSpace(w))...)
 		}
 	}
@@ -75,49 +75,49 @@ var causePatterns = []*regexp.Regexp{
 	regexp.MustCompile(``),
 }
 
-// plainWords is the index of the first pattern that is no sign of a cause.
-const plainWords = 3
+// firstGenericPattern is the index of the first pattern that is no sign of a cause.
+const firstGenericPattern = 3
 
-// hint is a line that says only where to read more.
-var hint = regexp.MustCompile(`(?i)^\W*(see|try|run|check|hint|for (more|details)|more information)\b|for (more )?(details|information)\W*$`)
+// hintPattern is a line that says only where to read more.
+var hintPattern = regexp.MustCompile(`(?i)^\W*(see|try|run|check|hint|for (more|details)|more information)\b|for (more )?(details|information)\W*$`)
 
-// Say is the line of an output that tells most of what went wrong. Of equal ones it is the last, and stderr comes
+// Summary is the line of an output that tells most of what went wrong. Of equal ones it is the last, and stderr comes
 // first. It is one clean line of at most 300 bytes.
-func (o Outcome) Say() string {
-	best, said := len(causePatterns), ""
+func (o Outcome) Summary() string {
+	best, message := len(causePatterns), ""
 	for _, s := range []string{o.Stderr, o.Stdout} {
 		for _, l := range slices.Backward(strings.Split(s, "\n")) {
-			if l = Clean(l); l == "" {
+			if l = SanitizeLine(l); l == "" {
 				continue
 			}
-			w := slices.IndexFunc(causePatterns, func(r *regexp.Regexp) bool { return r.MatchString(l) })
-			if hint.MatchString(l) {
-				w = len(causePatterns) - 1
+			rank := slices.IndexFunc(causePatterns, func(r *regexp.Regexp) bool { return r.MatchString(l) })
+			if hintPattern.MatchString(l) {
+				rank = len(causePatterns) - 1
 			}
-			if w < best {
-				best, said = w, l
+			if rank < best {
+				best, message = rank, l
 			}
 		}
-		if said != "" { // without a sign of a cause, what stands among the errors comes first
-			best = min(best, plainWords)
+		if message != "" { // without a sign of a cause, what stands among the errors comes first
+			best = min(best, firstGenericPattern)
 		}
 	}
-	return said
+	return message
 }
 
-// interpreterGaveUp matches how interpreters say that they gave up a script: dash ("foo: 3: Syntax error: ...") and
+// interpreterErrorPattern matches how interpreters say that they gave up a script: dash ("foo: 3: Syntax error: ...") and
 // bash ("foo: line 3: syntax error ...") end with 2 then, bash with 1 if a variable is not set, and Python with 1.
-var interpreterGaveUp = regexp.MustCompile(`(?im)^[^:\n]+: (line )?\d+: (.*: )?(syntax error|bad substitution|cannot open |` +
+var interpreterErrorPattern = regexp.MustCompile(`(?im)^[^:\n]+: (line )?\d+: (.*: )?(syntax error|bad substitution|cannot open |` +
 	`illegal number|.*numeric argument required|.*parameter not set|.*unbound variable)|^(Traceback |SyntaxError: )`)
 
-// Unread reports whether a shell could not run a program, or an interpreter gave it up. The exit code is theirs then,
+// IsInterpreterFailure reports whether a shell could not run a program, or an interpreter gave it up. The exit code is theirs then,
 // and says nothing of a service.
-func (o Outcome) Unread() bool {
-	return o.Code == 126 || o.Code == 127 || (o.Code == 1 || o.Code == 2) && interpreterGaveUp.MatchString(o.Stderr)
+func (o Outcome) IsInterpreterFailure() bool {
+	return o.Code == 126 || o.Code == 127 || (o.Code == 1 || o.Code == 2) && interpreterErrorPattern.MatchString(o.Stderr)
 }
 
-// Clean makes one printable line of a text of others: no control characters, at most 300 bytes.
-func Clean(s string) string {
+// SanitizeLine makes one printable line of a text of others: no control characters, at most 300 bytes.
+func SanitizeLine(s string) string {
 	s = strings.TrimSpace(strings.Map(func(r rune) rune {
 		switch {
 		case unicode.IsSpace(r):
@@ -127,8 +127,8 @@ func Clean(s string) string {
 		}
 		return r
 	}, s))
-	if len(s) > maxSaid {
-		s = strings.ToValidUTF8(s[:maxSaid], "") + "..."
+	if len(s) > maxLineLen {
+		s = strings.ToValidUTF8(s[:maxLineLen], "") + "..."
 	}
 	return s
 }

@@ -7,31 +7,31 @@ import (
 	"time"
 )
 
-// TestPatienceGrows: a status that was cut off counts with the time that it had, so that the next one has more.
-func TestPatienceGrows(t *testing.T) {
+// TestStatusTimeoutGrows: a status that was cut off counts with the time that it had, so that the next one has more.
+func TestStatusTimeoutGrows(t *testing.T) {
 	t.Parallel()
-	h, err := NewSupervisor(Options{Dir: t.TempDir(), Space: fmt.Sprint("patience-", os.Getpid()), NoCgroup: true})
+	sv, err := NewSupervisor(Options{Dir: t.TempDir(), Space: fmt.Sprint("patience-", os.Getpid()), NoCgroup: true})
 	if err != nil {
 		t.Fatal(err)
 	}
 	const id = "script:/etc/picket/scripts/db"
-	if got := h.StatusTimeout(id, time.Second); got != firstStatusTime {
+	if got := sv.StatusTimeout(id, time.Second); got != firstStatusTime {
 		t.Errorf("nothing is known, and it has %s", got)
 	}
-	if _, err := h.Run(t.Context(), Job{Resource: id, Action: "status", Path: "/bin/true"}); err != nil {
+	if _, err := sv.Run(t.Context(), Job{Resource: id, Action: "status", Path: "/bin/true"}); err != nil {
 		t.Fatal(err)
 	}
-	ctx := hurried{Context: t.Context(), left: 400 * time.Millisecond}
-	if _, err := h.Run(ctx, Job{Resource: id, Action: "status", Path: "/bin/sleep", Args: []string{"60"}}); err == nil {
+	ctx := nearDeadlineContext{Context: t.Context(), left: 400 * time.Millisecond}
+	if _, err := sv.Run(ctx, Job{Resource: id, Action: "status", Path: "/bin/sleep", Args: []string{"60"}}); err == nil {
 		t.Fatal("it ended by itself")
 	}
-	if got := h.StatusTimeout(id, time.Second); got < time.Second+4*300*time.Millisecond || got > time.Second+4*maxCounted {
+	if got := sv.StatusTimeout(id, time.Second); got < time.Second+4*300*time.Millisecond || got > time.Second+4*maxCountedTimeout {
 		t.Errorf("it was cut off after some 0.35 s, and has %s now", got)
 	}
 }
 
-// TestTimeBeforeStop: a status that has hung does not get the time of the stop; one that answers late is not cut off.
-func TestTimeBeforeStop(t *testing.T) {
+// TestStatusTimeoutBeforeStop: a status that has hung does not get the time of the stop; one that answers late is not cut off.
+func TestStatusTimeoutBeforeStop(t *testing.T) {
 	const id = "script:/etc/picket/scripts/db"
 	for _, c := range []struct {
 		what                         string
@@ -41,10 +41,10 @@ func TestTimeBeforeStop(t *testing.T) {
 		{"it answers late", 12 * time.Second, 0, 30 * time.Second, 26 * time.Second},
 		{"the end of a lease", 400 * time.Millisecond, 0, 900 * time.Millisecond, 2800 * time.Millisecond},
 	} {
-		h := host(t, Options{Dir: t.TempDir(), Space: "before", NoCgroup: true})
-		h.noteAnswer(id, c.answered)
-		h.noteTimeout(id, c.cutOff)
-		if got := h.timeBeforeStop(id, c.left); got != c.want {
+		sv := newTestSupervisor(t, Options{Dir: t.TempDir(), Space: "before", NoCgroup: true})
+		sv.recordStatusDuration(id, c.answered)
+		sv.recordStatusTimeout(id, c.cutOff)
+		if got := sv.statusTimeoutBeforeStop(id, c.left); got != c.want {
 			t.Errorf("%s: it has %v of %v, want %v", c.what, got, c.left, c.want)
 		}
 	}

@@ -15,30 +15,30 @@ import (
 )
 
 const (
-	// noAction is an action that no script knows. It shows whether a script pays attention to what it is asked.
-	noAction = "no-such-action"
-	// maxTrace is how much of a script's trace is read, in bytes.
-	maxTrace = 1 << 20
+	// unknownAction is an action that no script knows. It shows whether a script pays attention to what it is asked.
+	unknownAction = "no-such-action"
+	// maxTraceSize is how much of a script's trace is read, in bytes.
+	maxTraceSize = 1 << 20
 )
 
 // Trace is what a shell script did, by the trace of its shell (set -x): one command a line, with one word for all
 // actions.
 type Trace []string
 
-// maxText is how much of a script is read, in bytes.
-const maxText = 1 << 20
+// maxScriptSize is how much of a script is read, in bytes.
+const maxScriptSize = 1 << 20
 
-// ReadText reads a script to see what it does. A file that is longer than any script is an error and is not read: it
+// ReadScript reads a script to see what it does. A file that is longer than any script is an error and is not read: it
 // may be a program with its data behind it, larger than the memory.
-func ReadText(path string) ([]byte, error) {
+func ReadScript(path string) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}
 	defer f.Close()
-	b, err := io.ReadAll(io.LimitReader(f, maxText+1))
-	if err == nil && len(b) > maxText {
-		err = fmt.Errorf("%s is longer than %d bytes", path, maxText)
+	b, err := io.ReadAll(io.LimitReader(f, maxScriptSize+1))
+	if err == nil && len(b) > maxScriptSize {
+		err = fmt.Errorf("%s is longer than %d bytes", path, maxScriptSize)
 	}
 	return b, err
 }
@@ -46,7 +46,7 @@ func ReadText(path string) ([]byte, error) {
 // hidesTrace reports whether a shell script does something that its trace does not show: { ...; } 2>/dev/null drops the
 // trace with the errors. In doubt it is true.
 func hidesTrace(path string) bool {
-	b, err := ReadText(path)
+	b, err := ReadScript(path)
 	if err != nil {
 		return true
 	}
@@ -71,21 +71,21 @@ func hidesTrace(path string) bool {
 	return found
 }
 
-// trace runs a job. If it is a shell's script, its stderr has the trace of its shell; ok is false for any other
+// runWithXtrace runs a job. If it is a shell's script, its stderr has the trace of its shell; ok is false for any other
 // program.
-func (h *Supervisor) trace(ctx context.Context, j Job) (out Outcome, ok bool, err error) {
-	if shell := shellOf(j.Path); len(shell) > 0 {
+func (sv *Supervisor) runWithXtrace(ctx context.Context, j Job) (out Outcome, ok bool, err error) {
+	if shell := scriptShell(j.Path); len(shell) > 0 {
 		j.Args = slices.Concat(shell[1:], []string{"-x", j.Path}, j.Args)
-		j.Path, j.Keep, ok = shell[0], maxTrace, true
+		j.Path, j.Keep, ok = shell[0], maxTraceSize, true
 	}
-	out, err = h.Run(ctx, j)
+	out, err = sv.Run(ctx, j)
 	return out, ok, err
 }
 
-// Traced runs a job as Run does, and returns what its script did; nil if it is no shell's.
-func (h *Supervisor) Traced(ctx context.Context, j Job) (Outcome, Trace, error) {
-	g := h.probe(ctx, j)
-	return g.out, g.commands, g.err
+// RunTraced runs a job as Run does, and returns what its script did; nil if it is no shell's.
+func (sv *Supervisor) RunTraced(ctx context.Context, j Job) (Outcome, Trace, error) {
+	result := sv.runProbe(ctx, j)
+	return result.out, result.commands, result.err
 }
 
 // probeResult is what one run of a program that looks at a service has shown.
@@ -96,78 +96,78 @@ type probeResult struct {
 	err      error
 }
 
-func (h *Supervisor) probe(ctx context.Context, j Job) probeResult {
-	out, ok, err := h.trace(ctx, j)
-	g := probeResult{out: out, err: err}
+func (sv *Supervisor) runProbe(ctx context.Context, j Job) probeResult {
+	out, ok, err := sv.runWithXtrace(ctx, j)
+	result := probeResult{out: out, err: err}
 	if ok {
-		g.trace = out.Stderr
-		g.commands, g.out.Stderr = follow(out.Stderr)
+		result.trace = out.Stderr
+		result.commands, result.out.Stderr = splitTrace(out.Stderr)
 	}
-	return g
+	return result
 }
 
 // IgnoresAction reports whether a script answers the same whatever it is asked, or without a look at anything. Its
 // answer then says nothing of its service: many scripts end with 0 at once if their program is not installed. The job's
 // last argument is an action that changes nothing. In doubt it is false.
-func (h *Supervisor) IgnoresAction(ctx context.Context, j Job) (Trace, bool) {
+func (sv *Supervisor) IgnoresAction(ctx context.Context, j Job) (Trace, bool) {
 	if len(j.Args) == 0 || j.Service {
 		return nil, false
 	}
-	return h.ignoresAction(ctx, j, h.probe(ctx, j))
+	return sv.probeIgnoresAction(ctx, j, sv.runProbe(ctx, j))
 }
 
-func (h *Supervisor) ignoresAction(ctx context.Context, j Job, g probeResult) (Trace, bool) {
-	if g.err != nil {
+func (sv *Supervisor) probeIgnoresAction(ctx context.Context, j Job, result probeResult) (Trace, bool) {
+	if result.err != nil {
 		return nil, false
 	}
-	if g.commands == nil { // of another language: by what it says alone
+	if result.commands == nil { // of another language: by what it says alone
 		if j.Closed {
 			return nil, false
 		}
-		other, err := h.Run(ctx, j.NoAction())
-		return nil, err == nil && other == g.out
+		other, err := sv.Run(ctx, j.WithUnknownAction())
+		return nil, err == nil && other == result.out
 	}
 	if hidesTrace(j.Path) {
 		return nil, false
 	}
-	if g.commands.looksAtNothing() {
-		return g.commands, true
+	if result.commands.checksNothing() {
+		return result.commands, true
 	}
-	if !g.commands.conclusive(g.out.Code) {
+	if !result.commands.isConclusive(result.out.Code) {
 		return nil, false
 	}
 	if j.Closed {
-		return g.commands, false
+		return result.commands, false
 	}
-	other, same, err := h.Traced(ctx, j.NoAction())
-	return g.commands, err == nil && g.out.Code == other.Code && slices.Equal(g.commands, same)
+	other, same, err := sv.RunTraced(ctx, j.WithUnknownAction())
+	return result.commands, err == nil && result.out.Code == other.Code && slices.Equal(result.commands, same)
 }
 
-// looksAtFilesOnly reports whether a shell script has looked at files alone for its answer: a file that says that a
+// checksOnlyFiles reports whether a shell script has looked at files alone for its answer: a file that says that a
 // service runs outlives the service.
-func (g probeResult) looksAtFilesOnly(path string) bool {
-	if g.err != nil || len(g.commands) == 0 || hidesTrace(path) {
+func (result probeResult) checksOnlyFiles(path string) bool {
+	if result.err != nil || len(result.commands) == 0 || hidesTrace(path) {
 		return false
 	}
-	return !slices.ContainsFunc(g.commands, func(l string) bool {
-		c := command(l)
+	return !slices.ContainsFunc(result.commands, func(l string) bool {
+		c := commandName(l)
 		return strings.Contains(l, "/proc/") ||
-			!slices.Contains(idleCommands, c) && !slices.Contains(tests, c) && !slices.Contains(readers, c)
+			!slices.Contains(inertCommands, c) && !slices.Contains(testCommands, c) && !slices.Contains(fileReadCommands, c)
 	})
 }
 
-// NoAction is a job that asks a script for something that no script knows.
-func (j Job) NoAction() Job {
-	j.Args = append(slices.Clone(j.Args[:len(j.Args)-1]), noAction)
+// WithUnknownAction is a job that asks a script for something that no script knows.
+func (j Job) WithUnknownAction() Job {
+	j.Args = append(slices.Clone(j.Args[:len(j.Args)-1]), unknownAction)
 	return j
 }
 
-// IsShell reports whether a script is a shell's.
-func IsShell(path string) bool { return len(shellOf(path)) > 0 }
+// IsShellScript reports whether a script is a shell's.
+func IsShellScript(path string) bool { return len(scriptShell(path)) > 0 }
 
-// shellOf is the shell that a script names in its first line, with its options; empty if it is no shell. A text that
+// scriptShell is the shell that a script names in its first line, with its options; empty if it is no shell. A text that
 // names no interpreter is run by the shell that was to execute it.
-func shellOf(path string) []string {
+func scriptShell(path string) []string {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil
@@ -178,7 +178,7 @@ func shellOf(path string) []string {
 	line, _, _ := strings.Cut(string(head[:n]), "\n")
 	rest, ok := strings.CutPrefix(line, "#!")
 	if !ok && n > 0 && !strings.Contains(string(head[:n]), "\x00") {
-		return []string{shell}
+		return []string{defaultShell}
 	}
 	words := strings.Fields(rest)
 	if !ok || len(words) == 0 || !filepath.IsAbs(words[0]) {
@@ -194,8 +194,8 @@ func shellOf(path string) []string {
 	return words
 }
 
-// follow separates the trace from the rest of what a script has written to stderr.
-func follow(stderr string) (t Trace, said string) {
+// splitTrace separates the trace from the rest of what a script has written to stderr.
+func splitTrace(stderr string) (t Trace, message string) {
 	t = Trace{}
 	var rest strings.Builder
 	for l := range strings.Lines(stderr) {
@@ -204,31 +204,31 @@ func follow(stderr string) (t Trace, said string) {
 			rest.WriteString(l)
 			continue
 		}
-		t = append(t, actions.Replace(strings.TrimSpace(cmd)))
+		t = append(t, actionReplacer.Replace(strings.TrimSpace(cmd)))
 	}
 	return t, rest.String()
 }
 
-// actions replaces the names of all actions by one word.
-var actions = strings.NewReplacer(noAction, "ACTION", "status", "ACTION", "monitor", "ACTION", "start", "ACTION",
+// actionReplacer replaces the names of all actions by one word.
+var actionReplacer = strings.NewReplacer(unknownAction, "ACTION", "status", "ACTION", "monitor", "ACTION", "start", "ACTION",
 	"stop", "ACTION")
 
-// command is the first word of a traced command, without quotes; "=" for an assignment.
-func command(traced string) string {
+// commandName is the first word of a traced command, without quotes; "=" for an assignment.
+func commandName(traced string) string {
 	word, _, _ := strings.Cut(traced, " ")
 	word = strings.Trim(word, "'")
 	if name, _, ok := strings.Cut(word, "="); ok && name != "" &&
-		strings.IndexFunc(name, func(r rune) bool { return !plain(r) }) < 0 {
+		strings.IndexFunc(name, func(r rune) bool { return !isSafeNameRune(r) }) < 0 {
 		return "="
 	}
 	return word
 }
 
 var (
-	tests   = []string{"[", "[[", "test"}
-	readers = []string{"cat", "ls", "head", "read"}
-	// idleCommands look at nothing. The commands of a file that is read in are traced, too.
-	idleCommands = []string{
+	testCommands     = []string{"[", "[[", "test"}
+	fileReadCommands = []string{"cat", "ls", "head", "read"}
+	// inertCommands look at nothing. The commands of a file that is read in are traced, too.
+	inertCommands = []string{
 		"=",
 		"exit",
 		"return",
@@ -249,27 +249,27 @@ var (
 	}
 )
 
-// conclusive reports whether anything can be concluded from a trace: what the script does is not hidden (exec 2>FILE),
+// isConclusive reports whether anything can be concluded from a trace: what the script does is not hidden (exec 2>FILE),
 // nothing that it runs is told the action, and it meant to end well.
-func (t Trace) conclusive(code int) bool {
+func (t Trace) isConclusive(code int) bool {
 	for _, l := range t {
-		c := command(l)
-		if c == "exec" || strings.Contains(l, "ACTION") && !slices.Contains(tests, c) && !slices.Contains(idleCommands, c) {
+		c := commandName(l)
+		if c == "exec" || strings.Contains(l, "ACTION") && !slices.Contains(testCommands, c) && !slices.Contains(inertCommands, c) {
 			return false
 		}
 	}
-	return code != 0 || command(t[len(t)-1]) == "exit"
+	return code != 0 || commandName(t[len(t)-1]) == "exit"
 }
 
-// looksAtNothing reports whether a script looked at nothing before it answered.
-func (t Trace) looksAtNothing() bool {
-	return !slices.ContainsFunc(t, func(l string) bool { return !slices.Contains(idleCommands, command(l)) && !compares(l) })
+// checksNothing reports whether a script looked at nothing before it answered.
+func (t Trace) checksNothing() bool {
+	return !slices.ContainsFunc(t, func(l string) bool { return !slices.Contains(inertCommands, commandName(l)) && !isValueComparison(l) })
 }
 
-// compares reports whether a traced command is a test that looks at no file: it compares what was learned before.
-func compares(traced string) bool {
+// isValueComparison reports whether a traced command is a test that looks at no file: it compares what was learned before.
+func isValueComparison(traced string) bool {
 	words := strings.Fields(strings.ReplaceAll(traced, "'", ""))
-	if !slices.Contains(tests, words[0]) || len(words) > 1 && words[1] == "-a" { // bash's name for -e
+	if !slices.Contains(testCommands, words[0]) || len(words) > 1 && words[1] == "-a" { // bash's name for -e
 		return false
 	}
 	return !slices.ContainsFunc(words, func(w string) bool {
@@ -277,10 +277,10 @@ func compares(traced string) bool {
 	})
 }
 
-// Lacks says what the last test of a script has missed, for the end of a sentence; empty if that is not clear.
-func (t Trace) Lacks() string {
+// CauseSuffix says what the last test of a script has missed, for the end of a sentence; empty if that is not clear.
+func (t Trace) CauseSuffix() string {
 	i := len(t) - 1
-	for i >= 0 && !slices.Contains(tests, command(t[i])) {
+	for i >= 0 && !slices.Contains(testCommands, commandName(t[i])) {
 		i--
 	}
 	if i < 0 {
@@ -296,7 +296,7 @@ func (t Trace) Lacks() string {
 		}
 		st, err := os.Stat(w[i+1])
 		if errors.Is(err, os.ErrNotExist) || err == nil && w[i] == "-x" && st.Mode()&0o111 == 0 {
-			return ": " + Clean(w[i+1]) + " is not installed on this node"
+			return ": " + SanitizeLine(w[i+1]) + " is not installed on this node"
 		}
 	}
 	return ""

@@ -37,12 +37,12 @@ func (s *Script) waitRunning(ctx context.Context, deaf bool) error {
 			deaf = !yes
 		}
 		if deaf {
-			s.opt.Supervisor.SetStatusWorth(s.opt.ID, process.StatusWorthless)
+			s.opt.Supervisor.SetStatusReliability(s.opt.ID, process.StatusMeaningless)
 		}
-		there, gone := w.Look(time.Now())
+		there, gone := w.Poll(time.Now())
 		text, enough := s.scriptText(), deaf || st.denied || s.opt.Style == state.StyleHeartbeat
 		switch {
-		case w.Had() && (gone || deaf && !there):
+		case w.SawProcesses() && (gone || deaf && !there):
 			return fmt.Errorf("the processes that %s start created have exited, and no process of the service is running: %s",
 				s.opt.Path, st.text)
 		case gone && text.begins, deaf && !there && (text.begins || !text.sets):
@@ -52,9 +52,9 @@ func (s *Script) waitRunning(ctx context.Context, deaf bool) error {
 				"code", reason.ScriptStatusUnreliable,
 				"status", st.text)
 			if !deaf {
-				s.opt.Supervisor.SetStatusWorth(s.opt.ID, process.StatusUnproven)
+				s.opt.Supervisor.SetStatusReliability(s.opt.ID, process.StatusUnproven)
 			}
-			s.opt.Supervisor.Started(s.opt.ID)
+			s.opt.Supervisor.RecordStarted(s.opt.ID)
 			return nil
 		}
 		late = fmt.Errorf("%s start succeeded, but the status action reports that the service is not running: %s", s.opt.Path, st.text)
@@ -83,35 +83,35 @@ func (s *Script) statusTells(ctx context.Context, st status) (t process.Trace, y
 	}
 	j := s.job("status", false)
 	t, deaf := s.opt.Supervisor.IgnoresAction(ctx, j)
-	if t != nil || st.running && process.IsShell(s.opt.Path) {
+	if t != nil || st.running && process.IsShellScript(s.opt.Path) {
 		return t, !deaf // a shell's trace that is in doubt speaks for it
 	}
 	if j.Closed {
 		return nil, true
 	}
-	out, err := s.opt.Supervisor.Run(ctx, j.NoAction())
+	out, err := s.opt.Supervisor.Run(ctx, j.WithUnknownAction())
 	return nil, err != nil || out.Code != st.code || out.Stdout != st.out.Stdout || out.Stderr != st.out.Stderr
 }
 
 // ask asks for the status after a stop.
 func (s *Script) ask(ctx context.Context) (process.Answer, error) {
 	if err := process.CheckProgram(s.opt.Path, s.dirs); err != nil {
-		return process.NoAnswer, err
+		return process.AnswerUnavailable, err
 	}
 	if what := s.alwaysRuns(); what != "" {
-		return process.NoAnswer, s.harmful(what)
+		return process.AnswerUnavailable, s.harmful(what)
 	}
-	word, started := s.opt.Supervisor.StatusWorth(s.opt.ID)
-	if started && word == process.StatusWorthless {
-		return process.NoAnswer, fmt.Errorf("%s: %w", s.opt.Path, errTellsNothing)
+	word, started := s.opt.Supervisor.StatusReliability(s.opt.ID)
+	if started && word == process.StatusMeaningless {
+		return process.AnswerUnavailable, fmt.Errorf("%s: %w", s.opt.Path, errTellsNothing)
 	}
 	st, err := s.status(ctx)
 	if err != nil {
-		return process.Unsure, err
+		return process.AnswerUnknown, err
 	}
 	says, err := s.judge(st)
-	if (says == process.Gone || says == process.Dead) && started && word == process.StatusUnproven {
-		return process.NoAnswer, fmt.Errorf("%s: %w: %s", s.opt.Path, errTellsNothing, st.text)
+	if (says == process.AnswerStopped || says == process.AnswerDead) && started && word == process.StatusUnproven {
+		return process.AnswerUnavailable, fmt.Errorf("%s: %w: %s", s.opt.Path, errTellsNothing, st.text)
 	}
 	return says, err
 }
@@ -120,15 +120,15 @@ func (s *Script) ask(ctx context.Context) (process.Answer, error) {
 func (s *Script) judge(st status) (process.Answer, error) {
 	switch {
 	case st.silent:
-		return process.NoAnswer, fmt.Errorf("%s: %w", s.opt.Path, errTellsNothing)
+		return process.AnswerUnavailable, fmt.Errorf("%s: %w", s.opt.Path, errTellsNothing)
 	case st.mute:
-		return process.NoAnswer, fmt.Errorf("%s cannot determine whether the service is running: %s", s.opt.Path, st.text)
+		return process.AnswerUnavailable, fmt.Errorf("%s cannot determine whether the service is running: %s", s.opt.Path, st.text)
 	case st.denied, !st.running && !st.known, st.failed:
-		says := process.Unsure
+		says := process.AnswerUnknown
 		if st.failed && stopped.MatchString(st.out.Stdout+st.out.Stderr) {
-			says = process.Gone
+			says = process.AnswerStopped
 		} else if st.failed {
-			says = process.Dead
+			says = process.AnswerDead
 		}
 		return says, &process.Failure{
 			Code: st.code,
@@ -136,35 +136,35 @@ func (s *Script) judge(st status) (process.Answer, error) {
 			Text: fmt.Sprintf("%s does not report whether the service is running: %s", s.opt.Path, st.text),
 		}
 	case st.running:
-		return process.Runs,
+		return process.AnswerRunning,
 			fmt.Errorf("%s was stopped, but its status action still reports that the service is running: %s", s.opt.Path, st.text)
 	}
-	return process.Gone, nil
+	return process.AnswerStopped, nil
 }
 
 // Monitor asks the script for its status. The kernel decides if that is not credible: it has never told anything, or it
 // says "it runs" whatever it is asked, or because of a file, once the service's processes are gone. A script that
 // cannot be asked, or does not answer, is no dead service while its processes live.
 func (s *Script) Monitor(ctx context.Context) error {
-	word, started := s.opt.Supervisor.StatusWorth(s.opt.ID)
-	if started && word == process.StatusWorthless && s.alwaysRuns() == "" {
+	word, started := s.opt.Supervisor.StatusReliability(s.opt.ID)
+	if started && word == process.StatusMeaningless && s.alwaysRuns() == "" {
 		return s.checkProcesses(errTellsNothing.Error())
 	}
 	st, err := s.confirmedStatus(ctx)
 	switch {
 	case err != nil:
-		return s.opt.Supervisor.Unsure(s.opt.ID, err)
+		return s.opt.Supervisor.ClassifyMonitorError(s.opt.ID, err)
 	case st.running && !st.denied:
-		s.opt.Supervisor.SetStatusWorth(s.opt.ID, process.StatusCounts)
-		return s.opt.Supervisor.Follow(ctx, s.opt.ID, s.job("status", false))
+		s.opt.Supervisor.SetStatusReliability(s.opt.ID, process.StatusReliable)
+		return s.opt.Supervisor.VerifyRunning(ctx, s.opt.ID, s.job("status", false))
 	case started && word == process.StatusUnproven:
 		return s.checkProcesses(st.text)
 	case !st.running && !st.known:
 		err := fmt.Errorf("%s cannot determine whether the service is running: %s", s.opt.Path, st.text)
-		if st.out.Unread() {
-			err = process.NotAsked{Err: err}
+		if st.out.IsInterpreterFailure() {
+			err = process.NotRunError{Err: err}
 		}
-		return s.opt.Supervisor.Unsure(s.opt.ID, err)
+		return s.opt.Supervisor.ClassifyMonitorError(s.opt.ID, err)
 	}
 	return errors.New(st.text)
 }
@@ -172,7 +172,7 @@ func (s *Script) Monitor(ctx context.Context) error {
 // checkProcesses judges a service by its processes. One that never had any has set something, of which the kernel knows
 // no more.
 func (s *Script) checkProcesses(said string) error {
-	lost, err := s.opt.Supervisor.Lost(s.opt.ID)
+	lost, err := s.opt.Supervisor.HasLostProcesses(s.opt.ID)
 	if lost {
 		return fmt.Errorf("no process of the service is left; %s: %s", s.opt.Path, said)
 	}

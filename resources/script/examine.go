@@ -19,7 +19,7 @@ func (s *Script) Examine(ctx context.Context) *resources.Obstacle {
 	if what := s.alwaysRuns(); what != "" {
 		return &resources.Obstacle{Text: s.harmful(what).Error(), Sure: true}
 	}
-	if s.opt.Supervisor.Known(s.opt.ID) {
+	if s.opt.Supervisor.IsTracked(s.opt.ID) {
 		return nil
 	}
 	st, err := s.status(ctx)
@@ -37,9 +37,9 @@ func (s *Script) Examine(ctx context.Context) *resources.Obstacle {
 	switch {
 	case yes || ctx.Err() != nil:
 		return nil
-	case st.running && t.Lacks() != "":
+	case st.running && t.CauseSuffix() != "":
 		return &resources.Obstacle{
-			Text:   fmt.Sprintf("%s exits with code 0 for every action%s", s.opt.Path, t.Lacks()),
+			Text:   fmt.Sprintf("%s exits with code 0 for every action%s", s.opt.Path, t.CauseSuffix()),
 			Absent: true,
 		}
 	}

@@ -32,7 +32,7 @@ func (s *Script) here(ctx context.Context) (bool, error) {
 	if !st.running || st.denied {
 		return false, nil
 	}
-	return s.opt.Supervisor.WrongProcess(ctx, s.opt.ID, s.job("status", false)) == nil, nil
+	return s.opt.Supervisor.CheckStalePIDFile(ctx, s.opt.ID, s.job("status", false)) == nil, nil
 }
 
 // who is what the status says of a service that runs: most name its process.
@@ -45,5 +45,5 @@ func who(ctx context.Context, c state.ResourceConfig, on kind.Node) string {
 	if err != nil || !st.running {
 		return ""
 	}
-	return process.Outcome{Stdout: st.out.Stdout}.Say()
+	return process.Outcome{Stdout: st.out.Stdout}.Summary()
 }

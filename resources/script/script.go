@@ -108,7 +108,7 @@ func StyleOf(path string) string {
 func CheckArgs(style string, args []string) error {
 	switch {
 	case style != state.StyleLSB && style != state.StyleHeartbeat:
-		return clusterfile.Invalid("use lsb or heartbeat", "invalid script style '%s'", process.Clean(style))
+		return clusterfile.Invalid("use lsb or heartbeat", "invalid script style '%s'", process.SanitizeLine(style))
 	case style == state.StyleLSB && len(args) > 0:
 		return clusterfile.Invalid("set 'style: heartbeat' if this is a Heartbeat resource script",
 			"an init script accepts no arguments other than the action")
@@ -116,8 +116,8 @@ func CheckArgs(style string, args []string) error {
 		return clusterfile.Invalid(fmt.Sprintf("use at most %d", maxArgs), "the script has too many arguments (%d)", len(args))
 	}
 	for _, a := range args {
-		if a == "" || len(a) > maxArg || strings.Contains(a, "::") || process.Clean(a) != a {
-			return fmt.Errorf("the argument '%s' must be 1 to %d printable bytes and must not contain '::'", process.Clean(a), maxArg)
+		if a == "" || len(a) > maxArg || strings.Contains(a, "::") || process.SanitizeLine(a) != a {
+			return fmt.Errorf("the argument '%s' must be 1 to %d printable bytes and must not contain '::'", process.SanitizeLine(a), maxArg)
 		}
 	}
 	return nil
@@ -138,17 +138,17 @@ func (s *Script) Describe() string {
 // status counts for nothing: the start is run, and has to do something.
 func (s *Script) Start(ctx context.Context, epoch ids.Epoch, adopt bool) error {
 	s.epoch.Store(uint64(epoch))
-	if adopt && s.opt.Supervisor.Runs(s.opt.ID) {
+	if adopt && s.opt.Supervisor.IsRunning(s.opt.ID) {
 		// Its checks go on: a script that cannot be asked just now is no reason to end it.
-		return s.opt.Supervisor.Unstopped(s.opt.ID)
+		return s.opt.Supervisor.CheckNotStopping(s.opt.ID)
 	}
 	st, err := s.statusBefore(ctx)
 	if err != nil {
-		s.opt.Supervisor.Refused(s.opt.ID)
+		s.opt.Supervisor.RecordStartRefused(s.opt.ID)
 		return err
 	}
-	if st.running && !s.opt.Supervisor.Known(s.opt.ID) {
-		if err := s.opt.Supervisor.WrongProcess(ctx, s.opt.ID, s.job("status", false)); err != nil {
+	if st.running && !s.opt.Supervisor.IsTracked(s.opt.ID) {
+		if err := s.opt.Supervisor.CheckStalePIDFile(ctx, s.opt.ID, s.job("status", false)); err != nil {
 			return err
 		}
 	}
@@ -159,7 +159,7 @@ func (s *Script) Start(ctx context.Context, epoch ids.Epoch, adopt bool) error {
 	if err := s.begin(ctx, st, trail); err != nil {
 		return err
 	}
-	s.opt.Supervisor.Started(s.opt.ID)
+	s.opt.Supervisor.RecordStarted(s.opt.ID)
 	return s.waitRunning(ctx, deaf)
 }
 
@@ -178,15 +178,15 @@ func (s *Script) statusBefore(ctx context.Context) (status, error) {
 // found says whether the service runs already; if not, whether its status tells nothing, and what the script did for it
 // if it is a shell's.
 func (s *Script) found(ctx context.Context, st status, adopt bool) (runs, deaf bool, trail process.Trace) {
-	known := s.opt.Supervisor.Known(s.opt.ID)
-	switch word, started := s.opt.Supervisor.StatusWorth(s.opt.ID); {
-	case started && word == process.StatusWorthless:
+	known := s.opt.Supervisor.IsTracked(s.opt.ID)
+	switch word, started := s.opt.Supervisor.StatusReliability(s.opt.ID); {
+	case started && word == process.StatusMeaningless:
 		return s.checkProcesses(st.text) == nil, true, nil
 	case started && word == process.StatusUnproven && adopt && !st.running:
 		return s.checkProcesses(st.text) == nil, false, nil
 	case !st.running, st.denied && !known:
 		return false, false, nil
-	case !known && s.opt.Supervisor.OnlyOthersRun(s.opt.ID):
+	case !known && s.opt.Supervisor.HasOnlyOtherInstances(s.opt.ID):
 		s.log.Warn("the script's status action reports an instance that picket does not manage; starting the service anyway",
 			"code", reason.ScriptStatusUnreliable,
 			"status", st.text)
@@ -206,22 +206,22 @@ func (s *Script) found(ctx context.Context, st status, adopt bool) (runs, deaf b
 
 // noteRunning notes that the service runs, by its own status.
 func (s *Script) noteRunning() {
-	s.opt.Supervisor.SetStatusWorth(s.opt.ID, process.StatusCounts)
-	s.opt.Supervisor.Started(s.opt.ID)
+	s.opt.Supervisor.SetStatusReliability(s.opt.ID, process.StatusReliable)
+	s.opt.Supervisor.RecordStarted(s.opt.ID)
 }
 
 // begin runs the script's start. st was its status before, and deaf what it did for that, if that is known and told
 // nothing.
 func (s *Script) begin(ctx context.Context, st status, deaf process.Trace) error {
 	_, look := s.judge(st)
-	if err := s.opt.Supervisor.Starting(s.opt.ID, look); err != nil {
+	if err := s.opt.Supervisor.RecordStarting(s.opt.ID, look); err != nil {
 		return err
 	}
 	run := s.opt.Supervisor.Run
 	var did process.Trace
 	if deaf != nil {
 		run = func(ctx context.Context, j process.Job) (out process.Outcome, err error) {
-			out, did, err = s.opt.Supervisor.Traced(ctx, j)
+			out, did, err = s.opt.Supervisor.RunTraced(ctx, j)
 			return out, err
 		}
 	} else if !st.running { // else it says so whatever becomes of this start
@@ -235,11 +235,11 @@ func (s *Script) begin(ctx context.Context, st status, deaf process.Trace) error
 	case err != nil:
 		return err
 	case out.Code != 0:
-		s.opt.Supervisor.NotStarted(s.opt.ID)
+		s.opt.Supervisor.RecordStartFailed(s.opt.ID)
 		return s.failed("start", out)
 	case deaf != nil && slices.Equal(did, deaf):
-		s.opt.Supervisor.NotStarted(s.opt.ID)
-		return fmt.Errorf("%s exits with code %d for every action and starts nothing%s", s.opt.Path, out.Code, deaf.Lacks())
+		s.opt.Supervisor.RecordStartFailed(s.opt.ID)
+		return fmt.Errorf("%s exits with code %d for every action and starts nothing%s", s.opt.Path, out.Code, deaf.CauseSuffix())
 	}
 	return nil
 }
@@ -254,7 +254,7 @@ func (s *Script) up(ctx context.Context) bool {
 // status says that the service does not run, or cannot tell more than the kernel does (process.TakeDown).
 func (s *Script) Stop(ctx context.Context) error {
 	var good bool
-	return s.opt.Supervisor.TakeDown(ctx, process.Stopping{
+	return s.opt.Supervisor.StopService(ctx, process.Stopping{
 		Resource: s.opt.ID,
 		Stop: func(ctx context.Context) error {
 			err := s.stop(ctx)
@@ -264,7 +264,7 @@ func (s *Script) Stop(ctx context.Context) error {
 		Ask: func(ctx context.Context) (process.Answer, error) {
 			says, err := s.ask(ctx)
 			if good && errors.Is(err, errTellsNothing) {
-				return process.Gone, nil // the kernel is asked in any case
+				return process.AnswerStopped, nil // the kernel is asked in any case
 			}
 			return says, err
 		},
@@ -281,8 +281,8 @@ func (s *Script) stop(ctx context.Context) error {
 	switch {
 	case err != nil:
 		return err
-	case out.Unread(), s.opt.Style == state.StyleLSB && lacks(out.Code):
-		return process.NotAsked{Err: s.failed("stop", out)}
+	case out.IsInterpreterFailure(), s.opt.Style == state.StyleLSB && lacks(out.Code):
+		return process.NotRunError{Err: s.failed("stop", out)}
 	case out.Code != 0:
 		return s.failed("stop", out)
 	}
@@ -300,13 +300,13 @@ func (s *Script) failed(action string, out process.Outcome) error {
 		126: " (a program could not be run)",
 		127: " (a program was not found)",
 	}
-	if out.Unread() && out.Code <= 2 {
+	if out.IsInterpreterFailure() && out.Code <= 2 {
 		words[out.Code] = " (the script cannot be read)"
 	}
 	return &process.Failure{
 		Code: out.Code,
-		Said: out.Say(),
-		Text: fmt.Sprintf("%s %s exited with code %d%s%s", s.opt.Path, action, out.Code, words[out.Code], colon(out.Say())),
+		Said: out.Summary(),
+		Text: fmt.Sprintf("%s %s exited with code %d%s%s", s.opt.Path, action, out.Code, words[out.Code], colon(out.Summary())),
 	}
 }
 
@@ -320,10 +320,10 @@ func colon(s string) string {
 func (s *Script) call(ctx context.Context, action string, service bool,
 	run func(context.Context, process.Job) (process.Outcome, error)) (process.Outcome, error) {
 	if err := process.CheckProgram(s.opt.Path, s.dirs); err != nil {
-		return process.Outcome{}, process.NotAsked{Err: err}
+		return process.Outcome{}, process.NotRunError{Err: err}
 	}
 	if what := s.alwaysRuns(); what != "" {
-		return process.Outcome{}, process.NotAsked{Err: s.harmful(what)}
+		return process.Outcome{}, process.NotRunError{Err: s.harmful(what)}
 	}
 	return run(ctx, s.job(action, service))
 }

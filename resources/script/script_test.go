@@ -25,7 +25,7 @@ import (
 func TestMain(m *testing.M) {
 	tempdir.UseShort()
 	if process.IsKeeper(os.Args) {
-		os.Exit(process.Keep())
+		os.Exit(process.RunKeeper())
 	}
 	os.Exit(m.Run())
 }

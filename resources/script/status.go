@@ -42,9 +42,9 @@ func (s *Script) status(ctx context.Context) (status, error) {
 // confirmedStatus asks twice if the status denies a service that the kernel shows to run.
 func (s *Script) confirmedStatus(ctx context.Context) (status, error) {
 	st, err := s.status(ctx)
-	word, _ := s.opt.Supervisor.StatusWorth(s.opt.ID)
-	if denies := st.known && (!st.running || st.denied); err != nil || !denies || word != process.StatusCounts ||
-		!s.opt.Supervisor.AskAgain(ctx, s.opt.ID) {
+	word, _ := s.opt.Supervisor.StatusReliability(s.opt.ID)
+	if denies := st.known && (!st.running || st.denied); err != nil || !denies || word != process.StatusReliable ||
+		!s.opt.Supervisor.ShouldRecheck(ctx, s.opt.ID) {
 		return st, err
 	}
 	return s.status(ctx)
@@ -73,12 +73,12 @@ func byCode(out process.Outcome) status {
 	st := status{
 		out:     out,
 		code:    out.Code,
-		said:    out.Say(),
+		said:    out.Summary(),
 		running: out.Code == 0,
 		known:   out.Code >= 0 && out.Code <= 3,
-		mute:    lacks(out.Code) || out.Unread(),
+		mute:    lacks(out.Code) || out.IsInterpreterFailure(),
 	}
-	if out.Unread() && out.Code <= 2 { // the shell's word, and not the script's
+	if out.IsInterpreterFailure() && out.Code <= 2 { // the shell's word, and not the script's
 		st.known = false
 		words[out.Code] = "the script cannot be read"
 	}
@@ -90,13 +90,13 @@ func byCode(out process.Outcome) status {
 	if w == "" {
 		w = "nonstandard exit code"
 	}
-	st.text = fmt.Sprintf("status %d (%s)%s", out.Code, w, colon(out.Say()))
+	st.text = fmt.Sprintf("status %d (%s)%s", out.Code, w, colon(out.Summary()))
 	return st
 }
 
 // byText judges a status as Heartbeat's ResourceManager did: by what is printed, whatever the exit code.
 func byText(out process.Outcome) status {
-	if out.Unread() { // the shell's words, not the script's
+	if out.IsInterpreterFailure() { // the shell's words, not the script's
 		st := byCode(out)
 		st.running = false
 		return st
@@ -111,7 +111,7 @@ func byText(out process.Outcome) status {
 	st.silent = strings.TrimSpace(out.Stdout) == ""
 	st.failed = st.known && !st.running && out.Code != 0
 	if !st.silent {
-		st.text = "the status action printed '" + process.Outcome{Stdout: out.Stdout}.Say() + "'"
+		st.text = "the status action printed '" + process.Outcome{Stdout: out.Stdout}.Summary() + "'"
 	}
 	return st
 }

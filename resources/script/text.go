@@ -25,7 +25,7 @@ type text struct {
 
 // readText reads a script. In doubt it finds nothing bad.
 func readText(path string) text {
-	b, err := process.ReadText(path)
+	b, err := process.ReadScript(path)
 	if err != nil {
 		return text{begins: true, unsafe: true}
 	}
@@ -49,7 +49,7 @@ func parseText(b []byte) text {
 		if readsArgs.Match(body) {
 			return text{begins: true, unsafe: !refuses.Match(body)}
 		}
-		return text{always: process.Clean(string(acts.Find(body))), begins: true}
+		return text{always: process.SanitizeLine(string(acts.Find(body))), begins: true}
 	}
 	// A text that names no interpreter is run by the shell, too.
 	if bytes.HasPrefix(line, []byte("#!")) && !bytes.Contains(line, []byte("sh")) || bytes.IndexByte(b, 0) >= 0 {
@@ -370,7 +370,7 @@ func printed(n syntax.Node) string {
 	if err := syntax.NewPrinter().Print(&b, n); err != nil {
 		return "a command"
 	}
-	return process.Clean(b.String())
+	return process.SanitizeLine(b.String())
 }
 
 var (

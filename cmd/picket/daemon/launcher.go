@@ -40,7 +40,7 @@ func Launcher(args []string) (code int, ok bool) {
 		return 0, true
 	}
 	backlog.SurviveBrokenPipe()
-	_ = process.Seal() // systemd passes none; old kernels lack the call
+	_ = process.MarkCloseOnExec() // systemd passes none; old kernels lack the call
 	ctx, stop := signal.NotifyContext(context.Background(), unix.SIGTERM, unix.SIGINT)
 	defer stop()
 	if err := launcher.Serve(ctx, args[2]); err != nil {
@@ -94,7 +94,7 @@ func startTransient(name string, args ...string) error {
 	args = append([]string{"--unit=" + name, "--collect", "--no-block",
 		"-p", "DefaultDependencies=no", "-p", "KillMode=process", "-p", "TasksMax=infinity"}, args...)
 	if out, err := exec.CommandContext(ctx, "systemd-run", args...).CombinedOutput(); err != nil {
-		return fmt.Errorf("systemd-run: %w: %s", err, process.Clean(string(out)))
+		return fmt.Errorf("systemd-run: %w: %s", err, process.SanitizeLine(string(out)))
 	}
 	return nil
 }

@@ -20,7 +20,7 @@ func Keeper(args []string) (code int, ok bool) {
 	if !process.IsKeeper(args) {
 		return 0, false
 	}
-	return process.Keep(), true
+	return process.RunKeeper(), true
 }
 
 // programs runs agents and scripts. Most clusters have none, so the supervisor is made on first use.

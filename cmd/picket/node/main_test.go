@@ -25,7 +25,7 @@ var errNoNamespaces error
 // TestMain runs the tests in network and mount namespaces of their own, because they add addresses and routes.
 func TestMain(m *testing.M) {
 	if process.IsKeeper(os.Args) {
-		os.Exit(process.Keep())
+		os.Exit(process.RunKeeper())
 	}
 	if order := os.Getenv(dyingJoin); order != "" {
 		os.Exit(joinAndDie(order))

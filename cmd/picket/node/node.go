@@ -165,7 +165,7 @@ func New(o Options) (n *Node, err error) {
 	if err := readStateFile(o.StateDir, members.PeersFile, &before); err != nil {
 		return nil, err
 	}
-	if err := process.Seal(); err != nil {
+	if err := process.MarkCloseOnExec(); err != nil {
 		o.Logger.Warn("failed to mark inherited file descriptors close-on-exec; services may inherit them",
 			"code", reason.DescriptorsInherited, "err", err)
 	}

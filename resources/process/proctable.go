@@ -20,12 +20,12 @@ const (
 	markClass    = "PICKET_CLASS="
 )
 
-// proc is a process with its place in the tree.
-type proc struct {
+// procStat is a process with its place in the tree.
+type procStat struct {
 	Proc
 	parent, session int
 	state           byte
-	kernel          bool // It is a kernel thread, which has neither arguments nor an environment.
+	isKernelThread  bool // It is a kernel thread, which has neither arguments nor an environment.
 }
 
 // flagKernelThread is PF_KTHREAD of include/linux/sched.h.
@@ -34,36 +34,36 @@ const flagKernelThread = 0x00200000
 // procSet is what one look finds of a resource.
 type procSet struct {
 	procs []Proc
-	// keeperLives says that something runs, or did a moment ago: processes come and go while a table is read.
-	keeperLives bool
+	// keeperAlive says that something runs, or did a moment ago: processes come and go while a table is read.
+	keeperAlive bool
 }
 
-// look finds what runs of a resource in one class. Most of it is in a control group. su(1), and whatever else asks
+// scanProcs finds what runs of a resource in one class. Most of it is in a control group. su(1), and whatever else asks
 // systemd for a scope, leaves that, and is found below its keeper. If the keeper was killed, the processes that a start
 // had left are remembered.
-func (h *Supervisor) look(r ids.Resource, c class) (procSet, error) {
+func (sv *Supervisor) scanProcs(r ids.Resource, c jobClass) (procSet, error) {
 	var found procSet
 	var err error
-	if h.base == "" {
-		found, err = treeProcs(h.opt.Space, r, c)
+	if sv.baseCgroup == "" {
+		found, err = treeProcs(sv.opt.Space, r, c)
 	} else {
-		found.procs, err = groupProcs(h.group(r, c))
+		found.procs, err = cgroupProcs(sv.cgroupDir(r, c))
 	}
-	if err != nil || c != service {
+	if err != nil || c != classService {
 		return found, err
 	}
-	if h.base != "" {
-		if err := h.addStrays(r, &found); err != nil {
+	if sv.baseCgroup != "" {
+		if err := sv.addKeeperDescendants(r, &found); err != nil {
 			return found, err
 		}
 	}
 	var outside []knownProc // with what they have begun since
-	for _, x := range h.history(r).Procs {
+	for _, x := range sv.loadHistory(r).Procs {
 		p, ok, err := findProc(x.PID)
 		if err != nil {
 			return found, err
 		}
-		if ok && p.is(x) && p.runs() && found.add(p.Proc) {
+		if ok && p.matches(x) && p.isRunning() && found.add(p.Proc) {
 			outside = append(outside, x)
 		}
 	}
@@ -74,12 +74,12 @@ func (h *Supervisor) look(r ids.Resource, c class) (procSet, error) {
 	if err != nil {
 		return found, err
 	}
-	for _, p := range below(all, outside) {
+	for _, p := range descendantsOf(all, outside) {
 		x, ok, err := findProc(p.PID)
 		if err != nil {
 			return found, err
 		}
-		if ok && x.is(p) {
+		if ok && x.matches(p) {
 			found.add(x.Proc)
 		}
 	}
@@ -95,13 +95,13 @@ func (f *procSet) add(p Proc) bool {
 	return true
 }
 
-// addStrays adds the descendants of a resource's keepers that are not in its control group.
-func (h *Supervisor) addStrays(r ids.Resource, found *procSet) error {
-	list, err := groupProcs(h.group(r, keepers))
+// addKeeperDescendants adds the descendants of a resource's keepers that are not in its control group.
+func (sv *Supervisor) addKeeperDescendants(r ids.Resource, found *procSet) error {
+	list, err := cgroupProcs(sv.cgroupDir(r, classKeepers))
 	if err != nil || len(list) == 0 {
 		return err
 	}
-	found.keeperLives = true
+	found.keeperAlive = true
 	all, err := allProcs()
 	if err != nil {
 		return err
@@ -113,17 +113,17 @@ func (h *Supervisor) addStrays(r ids.Resource, found *procSet) error {
 		}
 	}
 	ours := map[int]bool{}
-	descend(all, roots, ours)
+	markDescendants(all, roots, ours)
 	for _, p := range all {
-		if ours[p.PID] && p.runs() {
+		if ours[p.PID] && p.isRunning() {
 			found.add(p.Proc)
 		}
 	}
 	return nil
 }
 
-// descend adds to ours all descendants of them and of the roots.
-func descend(all []proc, roots, ours map[int]bool) {
+// markDescendants adds to ours all descendants of them and of the roots.
+func markDescendants(all []procStat, roots, ours map[int]bool) {
 	for more := true; more; {
 		more = false
 		for _, p := range all {
@@ -134,11 +134,11 @@ func descend(all []proc, roots, ours map[int]bool) {
 	}
 }
 
-func (p proc) runs() bool { return p.state != 'Z' && p.state != 'X' }
+func (p procStat) isRunning() bool { return p.state != 'Z' && p.state != 'X' }
 
 // treeProcs lists the processes of a resource without the help of control groups: the descendants of its keepers, and
 // whatever else carries its marks in the environment with which it was begun.
-func treeProcs(space string, r ids.Resource, c class) (procSet, error) {
+func treeProcs(space string, r ids.Resource, c jobClass) (procSet, error) {
 	all, err := allProcs()
 	if err != nil {
 		return procSet{}, err
@@ -149,25 +149,25 @@ func treeProcs(space string, r ids.Resource, c class) (procSet, error) {
 	want := []string{markSpace + space, markResource + string(r), markClass + string(c)}
 	for _, p := range all {
 		switch {
-		case p.PID == 1 || p.PID == self || p.kernel:
-		case isKeeper(p.PID, space, string(r), string(c)):
+		case p.PID == 1 || p.PID == self || p.isKernelThread:
+		case isKeeperProcess(p.PID, space, string(r), string(c)):
 			keepers[p.PID] = true
-		case marked(p.PID, want):
+		case hasEnv(p.PID, want):
 			ours[p.PID] = true
 		}
 	}
-	descend(all, keepers, ours)
-	found := procSet{keeperLives: len(keepers) > 0}
+	markDescendants(all, keepers, ours)
+	found := procSet{keeperAlive: len(keepers) > 0}
 	for _, p := range all {
-		if ours[p.PID] && p.runs() {
+		if ours[p.PID] && p.isRunning() {
 			found.procs = append(found.procs, p.Proc)
 		}
 	}
 	return found, nil
 }
 
-// marked reports whether a process was begun with all those variables (proc(5), environ).
-func marked(pid int, want []string) bool {
+// hasEnv reports whether a process was begun with all those variables (proc(5), environ).
+func hasEnv(pid int, want []string) bool {
 	b, err := readProcFile(pid, "environ")
 	if err != nil || len(b) == 0 {
 		return false
@@ -181,14 +181,14 @@ func marked(pid int, want []string) bool {
 	return true
 }
 
-// isKeeper reports whether a process is a keeper whose arguments begin like that.
-func isKeeper(pid int, args ...string) bool {
+// isKeeperProcess reports whether a process is a keeper whose arguments begin like that.
+func isKeeperProcess(pid int, args ...string) bool {
 	b, err := readProcFile(pid, "cmdline")
 	return err == nil && strings.HasPrefix(string(b), strings.Join(append([]string{keeperName}, args...), "\x00")+"\x00")
 }
 
 // allProcs reads the process table.
-func allProcs() ([]proc, error) {
+func allProcs() ([]procStat, error) {
 	dir, err := os.Open("/proc")
 	if err != nil {
 		return nil, fmt.Errorf("cannot read the process table: %w", err)
@@ -198,7 +198,7 @@ func allProcs() ([]proc, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cannot read the process table: %w", err)
 	}
-	var out []proc
+	var out []procStat
 	for _, n := range names {
 		pid, err := strconv.Atoi(n)
 		if err != nil {
@@ -217,10 +217,10 @@ func allProcs() ([]proc, error) {
 
 // findProc reads one process; it may be gone. The error says that nobody can tell, since this machine or this process is
 // short of something just now.
-func findProc(pid int) (proc, bool, error) {
+func findProc(pid int) (procStat, bool, error) {
 	b, err := readProcFile(pid, "stat")
-	if shortage(err) {
-		return proc{}, false, fmt.Errorf("cannot read the process table: %w", err)
+	if isResourceShortage(err) {
+		return procStat{}, false, fmt.Errorf("cannot read the process table: %w", err)
 	}
 	p, ok := parseStat(string(b))
 	return p, ok, nil
@@ -253,32 +253,32 @@ func readProcFile(pid int, name string) ([]byte, error) {
 	}
 }
 
-// shortage reports whether an error is one of descriptors, memory or processes (open(2), fork(2)).
-func shortage(err error) bool {
-	var no unix.Errno
-	return errors.As(err, &no) && slices.Contains([]unix.Errno{unix.EMFILE, unix.ENFILE, unix.ENOMEM, unix.EAGAIN}, no)
+// isResourceShortage reports whether an error is one of descriptors, memory or processes (open(2), fork(2)).
+func isResourceShortage(err error) bool {
+	var errno unix.Errno
+	return errors.As(err, &errno) && slices.Contains([]unix.Errno{unix.EMFILE, unix.ENFILE, unix.ENOMEM, unix.EAGAIN}, errno)
 }
 
 // readProc is findProc for who does no harm by missing a process.
-func readProc(pid int) (proc, bool) {
+func readProc(pid int) (procStat, bool) {
 	p, ok, _ := findProc(pid)
 	return p, ok
 }
 
 // parseStat reads a line of /proc/PID/stat (proc(5)). The name may hold blanks and parentheses.
-func parseStat(s string) (proc, bool) {
+func parseStat(s string) (procStat, bool) {
 	open, end := strings.IndexByte(s, '('), strings.LastIndexByte(s, ')')
 	if open < 1 || end < open {
-		return proc{}, false
+		return procStat{}, false
 	}
 	pid, err := strconv.Atoi(strings.TrimSpace(s[:open]))
 	f := strings.Fields(s[end+1:])
 	if err != nil || len(f) < 20 || len(f[0]) != 1 {
-		return proc{}, false
+		return procStat{}, false
 	}
-	p := proc{Proc: Proc{PID: pid, Name: Clean(s[open+1 : end])}, state: f[0][0]}
+	p := procStat{Proc: Proc{PID: pid, Name: SanitizeLine(s[open+1 : end])}, state: f[0][0]}
 	flags, err := strconv.ParseUint(f[6], 10, 32)
-	p.kernel = err == nil && flags&flagKernelThread != 0
+	p.isKernelThread = err == nil && flags&flagKernelThread != 0
 	var e1, e2, e3 error
 	p.parent, e1 = strconv.Atoi(f[1])
 	p.session, e2 = strconv.Atoi(f[3])
@@ -286,13 +286,13 @@ func parseStat(s string) (proc, bool) {
 	return p, e1 == nil && e2 == nil && e3 == nil
 }
 
-// alive reports whether that very process still runs: a pid may be another process by now.
-func alive(pid int, start uint64) bool {
+// isAlive reports whether that very process still runs: a pid may be another process by now.
+func isAlive(pid int, start uint64) bool {
 	p, ok, err := findProc(pid)
 	if err != nil {
 		return unix.Kill(pid, 0) == nil // that needs neither descriptor nor memory
 	}
-	return ok && p.start == start && p.runs()
+	return ok && p.start == start && p.isRunning()
 }
 
 // signalAll sends a signal to each process, by pidfd and after a second look.
@@ -305,7 +305,7 @@ func signalAll(list []Proc, sig unix.Signal) {
 		if err != nil {
 			continue
 		}
-		if x, ok := readProc(p.PID); ok && x.start == p.start && p.start != 0 && x.runs() {
+		if x, ok := readProc(p.PID); ok && x.start == p.start && p.start != 0 && x.isRunning() {
 			_ = unix.PidfdSendSignal(fd, sig, nil, 0) // it may have ended meanwhile; the next look tells
 		}
 		unix.Close(fd)

@@ -2,8 +2,8 @@ package process
 
 import "testing"
 
-// TestSay: what a program prints after the cause of its failure does not hide it.
-func TestSay(t *testing.T) {
+// TestSummary: what a program prints after the cause of its failure does not hide it.
+func TestSummary(t *testing.T) {
 	for _, c := range []struct{ stderr, stdout, want string }{
 		{"FATAL: cannot open /srv/ledger.db: Permission denied\n    at Ledger.open (ledger.js:12)\n    at main (main.js:3)\n" +
 			"See 'journalctl -u orders' for details.\n", "[FAILED]\n", "FATAL: cannot open /srv/ledger.db: Permission denied"},
@@ -19,7 +19,7 @@ func TestSay(t *testing.T) {
 		{"\n", "7\n", "7"},
 		{"", "", ""},
 	} {
-		if got := (Outcome{Stderr: c.stderr, Stdout: c.stdout}).Say(); got != c.want {
+		if got := (Outcome{Stderr: c.stderr, Stdout: c.stdout}).Summary(); got != c.want {
 			t.Errorf("%q and %q: %q, want %q", c.stderr, c.stdout, got, c.want)
 		}
 	}

@@ -21,8 +21,8 @@ import (
 // launcherEnv makes this binary a launcher that listens there.
 const launcherEnv = "PICKET_TEST_LAUNCHER"
 
-// launched has launchers start the programs of this process: another one whenever there is none. It returns them.
-func launched(t *testing.T) <-chan *exec.Cmd {
+// useLaunchers has launchers start the programs of this process: another one whenever there is none. It returns them.
+func useLaunchers(t *testing.T) <-chan *exec.Cmd {
 	socket, started := filepath.Join(t.TempDir(), "s"), make(chan *exec.Cmd, 100)
 	start := func() error {
 		cmd := exec.CommandContext(t.Context(), launcher.Self)
@@ -40,12 +40,12 @@ func launched(t *testing.T) <-chan *exec.Cmd {
 
 // A launcher is killed while a program runs. The exit code of a start comes from its keeper; a check is run again.
 func TestLauncherKilled(t *testing.T) {
-	both(t, func(t *testing.T, opt Options) {
+	forEachContainment(t, func(t *testing.T, opt Options) {
 		for _, service := range []bool{true, false} {
-			h, dir := host(t, opt), t.TempDir()
-			launchers := launched(t)
+			sv, dir := newTestSupervisor(t, opt), t.TempDir()
+			launchers := useLaunchers(t)
 			j := Job{Resource: "x", Action: "any", Service: service, Env: plainEnv,
-				Path: script(t, "cd "+dir+"; echo run >>runs; until [ -e go ]; do sleep 0.01; done; echo said; exit 7")}
+				Path: writeScript(t, "cd "+dir+"; echo run >>runs; until [ -e go ]; do sleep 0.01; done; echo said; exit 7")}
 			go func() {
 				for t.Context().Err() == nil {
 					if _, err := os.Stat(dir + "/runs"); err == nil {
@@ -54,21 +54,21 @@ func TestLauncherKilled(t *testing.T) {
 						_ = os.WriteFile(dir+"/go", nil, 0o600)
 						return
 					}
-					time.Sleep(look)
+					time.Sleep(pollInterval)
 				}
 			}()
-			out, err := h.Run(wait.Context(t, time.Minute), j)
+			out, err := sv.Run(wait.Context(t, time.Minute), j)
 			if err != nil || out.Code != 7 || out.Stdout != "said" {
 				t.Errorf("service %t: %+v, %v", service, out, err)
 			}
 			want := 1
-			if !service && h.base != "" { // it has no keeper
+			if !service && sv.baseCgroup != "" { // it has no keeper
 				want = 2
 			}
 			if b, _ := os.ReadFile(dir + "/runs"); strings.Count(string(b), "run") != want {
 				t.Errorf("service %t: it ran %q, want %d times", service, b, want)
 			}
-			if err := h.Clear(context.Background(), j.Resource); err != nil {
+			if err := sv.TerminateAll(context.Background(), j.Resource); err != nil {
 				t.Error(err)
 			}
 		}
@@ -77,12 +77,12 @@ func TestLauncherKilled(t *testing.T) {
 
 // A check that a hung launcher keeps from running is no failure of the service, and does not hold up the next one.
 func TestLauncherHung(t *testing.T) {
-	both(t, func(t *testing.T, opt Options) {
-		h, launchers := host(t, opt), launched(t)
-		j := Job{Resource: "x", Action: "status", Env: plainEnv, Path: script(t, "exit 7")}
+	forEachContainment(t, func(t *testing.T, opt Options) {
+		sv, launchers := newTestSupervisor(t, opt), useLaunchers(t)
+		j := Job{Resource: "x", Action: "status", Env: plainEnv, Path: writeScript(t, "exit 7")}
 		answers := func() {
 			t.Helper()
-			if out, err := h.Run(wait.Context(t, time.Minute), j); err != nil || out.Code != 7 {
+			if out, err := sv.Run(wait.Context(t, time.Minute), j); err != nil || out.Code != 7 {
 				t.Fatalf("%+v, %v", out, err)
 			}
 		}
@@ -93,8 +93,8 @@ func TestLauncherHung(t *testing.T) {
 			p, _ := readProc(l.Pid)
 			return p.state == 'T'
 		})
-		_, err := h.Run(wait.Context(t, time.Second), j)
-		if !errors.Is(h.Unsure(j.Resource, err), resources.ErrNotAsked) {
+		_, err := sv.Run(wait.Context(t, time.Second), j)
+		if !errors.Is(sv.ClassifyMonitorError(j.Resource, err), resources.ErrNotAsked) {
 			t.Errorf("%v", err)
 		}
 		_ = l.Signal(unix.SIGCONT)
@@ -103,12 +103,12 @@ func TestLauncherHung(t *testing.T) {
 }
 
 // Services are looked for where they run, whether the daemon was confined when it started them or not.
-func TestChooseBase(t *testing.T) {
+func TestChooseBaseCgroup(t *testing.T) {
 	slice := t.TempDir()
 	own := filepath.Join(slice, "picket.service")
 	places := map[bool]string{false: own + "/b", true: slice + "/picket-services.service/b"}
 	for launched, want := range places {
-		if got := chooseBase(own, "b", launched); got != want {
+		if got := chooseBaseCgroup(own, "b", launched); got != want {
 			t.Errorf("launched %t: %s, want %s", launched, got, want)
 		}
 		other := places[!launched]
@@ -119,7 +119,7 @@ func TestChooseBase(t *testing.T) {
 			if err := os.WriteFile(other+"/cgroup.procs", []byte(c[0]), 0o644); err != nil {
 				t.Fatal(err)
 			}
-			if got := chooseBase(own, "b", launched); got != c[1] {
+			if got := chooseBaseCgroup(own, "b", launched); got != c[1] {
 				t.Errorf("launched %t, with %q in the other place: %s, want %s", launched, c[0], got, c[1])
 			}
 		}

@@ -12,20 +12,20 @@ import (
 	"github.com/picket-ha/picket/resources/meter"
 )
 
-// TestStopAdvances: a stop that was cut off while its service writes is asked for again, not for ever, and ends nothing
+// TestExtendStopIfWriting: a stop that was cut off while its service writes is asked for again, not for ever, and ends nothing
 // until then.
-func TestStopAdvances(t *testing.T) {
+func TestExtendStopIfWriting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := host(t, Options{Dir: t.TempDir(), Space: "advances", NoCgroup: true})
+		sv := newTestSupervisor(t, Options{Dir: t.TempDir(), Space: "advances", NoCgroup: true})
 		n := uint64(0)
 		m := meter.Start(func() uint64 { n += meter.WriteStep; return n }, meter.WriteStep)
 		defer m.Close()
-		still := meter.Start(func() uint64 { return 7 }, meter.WriteStep)
-		defer still.Close()
+		idleMeter := meter.Start(func() uint64 { return 7 }, meter.WriteStep)
+		defer idleMeter.Close()
 		for !m.IsProgressing() {
-			time.Sleep(look)
+			time.Sleep(pollInterval)
 		}
-		cut, cancel := context.WithCancel(t.Context())
+		expired, cancel := context.WithCancel(t.Context())
 		cancel()
 		late := errors.New("stop timed out")
 		db := ids.Resource("script:/etc/init.d/db")
@@ -35,17 +35,17 @@ func TestStopAdvances(t *testing.T) {
 			m          *meter.Meter
 			failed     error
 		}{
-			{"it stopped", t.Context(), cut, m, nil},
+			{"it stopped", t.Context(), expired, m, nil},
 			{"it failed before its time was over", t.Context(), t.Context(), m, late},
-			{"nothing is written", t.Context(), cut, still, late},
-			{"nobody waits any more", cut, cut, m, late},
+			{"nothing is written", t.Context(), expired, idleMeter, late},
+			{"nobody waits any more", expired, expired, m, late},
 		} {
-			if err := h.advancing(c.ctx, c.first, db, c.m, c.failed); err != nil {
+			if err := sv.extendStopIfWriting(c.ctx, c.first, db, c.m, c.failed); err != nil {
 				t.Errorf("%s: %v", c.why, err)
 			}
 		}
 		for range 2 {
-			if err := h.advancing(t.Context(), cut, db, m, late); !errors.Is(err, resources.ErrAdvancing) ||
+			if err := sv.extendStopIfWriting(t.Context(), expired, db, m, late); !errors.Is(err, resources.ErrAdvancing) ||
 				!errors.Is(err, late) {
 				t.Errorf("while it writes: %v", err)
 			}

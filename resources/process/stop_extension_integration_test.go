@@ -16,8 +16,8 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// TestTakeDownWaits: a service that writes what it has in memory is not killed for it.
-func TestTakeDownWaits(t *testing.T) {
+// TestStopServiceWaitsForWrites: a service that writes what it has in memory is not killed for it.
+func TestStopServiceWaitsForWrites(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	var fs unix.Statfs_t
@@ -27,45 +27,45 @@ func TestTakeDownWaits(t *testing.T) {
 	if fs.Type == unix.TMPFS_MAGIC {
 		t.Skip(dir + " is in memory: nothing is written to a disk there")
 	}
-	bothAtOnce(t, func(t *testing.T, opt Options) {
+	forEachContainmentConcurrently(t, func(t *testing.T, opt Options) {
 		opt.ShortenGrace = func(ctx context.Context) (context.Context, context.CancelFunc) {
-			if exists(filepath.Join(dir, filepath.Base(t.Name())+".done")) {
+			if fileExists(filepath.Join(dir, filepath.Base(t.Name())+".done")) {
 				return context.WithCancel(ctx)
 			}
 			return context.WithTimeout(ctx, 6*time.Second)
 		}
-		h, file := host(t, opt), filepath.Join(dir, filepath.Base(t.Name()))
+		sv, file := newTestSupervisor(t, opt), filepath.Join(dir, filepath.Base(t.Name()))
 		// It writes until it is told that it is done.
-		start := script(
+		start := writeScript(
 			t,
 			": >"+file+"; (while [ ! -e "+file+".done ]; do head -c 2097152 /dev/zero >"+file+"; sleep 0.1; done; rm -f "+file+") &",
 		)
-		stop := script(t, "while [ -e "+file+" ]; do sleep 0.05; done")
+		stop := writeScript(t, "while [ -e "+file+" ]; do sleep 0.05; done")
 		job := func(action, path string) Job {
 			return Job{Resource: "script:/etc/init.d/db", Service: true, Action: action, Path: path, Env: plainEnv}
 		}
-		if _, err := h.Run(wait.Context(t, time.Minute), job("start", start)); err != nil {
+		if _, err := sv.Run(wait.Context(t, time.Minute), job("start", start)); err != nil {
 			t.Fatal(err)
 		}
 		down := Stopping{
 			Resource: "script:/etc/init.d/db",
 			Stop: func(ctx context.Context) error {
-				_, err := h.Run(ctx, job("stop", stop))
+				_, err := sv.Run(ctx, job("stop", stop))
 				return err
 			},
-			Ask:  func(context.Context) (Answer, error) { return Gone, nil },
+			Ask:  func(context.Context) (Answer, error) { return AnswerStopped, nil },
 			Look: job("status", stop),
 		}
-		if err := h.TakeDown(wait.Context(t, time.Minute), down); !errors.Is(err, resources.ErrAdvancing) {
+		if err := sv.StopService(wait.Context(t, time.Minute), down); !errors.Is(err, resources.ErrAdvancing) {
 			t.Fatalf("while it writes: %v", err)
 		}
-		if list, err := h.Left("script:/etc/init.d/db"); err != nil || len(list) == 0 {
+		if list, err := sv.Processes("script:/etc/init.d/db"); err != nil || len(list) == 0 {
 			t.Fatalf("what writes was ended: %v %v", list, err)
 		}
 		if err := os.WriteFile(file+".done", nil, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if err := h.TakeDown(wait.Context(t, time.Minute), down); err != nil {
+		if err := sv.StopService(wait.Context(t, time.Minute), down); err != nil {
 			t.Errorf("once it has written all: %v", err)
 		}
 	})

@@ -6,20 +6,20 @@ import (
 	"testing"
 )
 
-// TestReadText: what is longer than a script is not read, whatever its size.
-func TestReadText(t *testing.T) {
+// TestReadScript: what is longer than a script is not read, whatever its size.
+func TestReadScript(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "script")
 	for _, c := range []struct {
 		size int64
 		ok   bool
-	}{{10, true}, {maxText, true}, {maxText + 1, false}, {1 << 40, false}} {
+	}{{10, true}, {maxScriptSize, true}, {maxScriptSize + 1, false}, {1 << 40, false}} {
 		if err := os.WriteFile(path, []byte("#!/bin/sh\n"), 0o700); err != nil {
 			t.Fatal(err)
 		}
 		if err := os.Truncate(path, c.size); err != nil { // a hole: it takes no room
 			t.Fatal(err)
 		}
-		if b, err := ReadText(path); (err == nil) != c.ok || c.ok && int64(len(b)) != c.size {
+		if b, err := ReadScript(path); (err == nil) != c.ok || c.ok && int64(len(b)) != c.size {
 			t.Errorf("of %d bytes %d are read: %v", c.size, len(b), err)
 		}
 	}

@@ -15,10 +15,10 @@ import (
 )
 
 // Which scripts heed what they are asked.
-func TestDeaf(t *testing.T) {
+func TestIgnoresAction(t *testing.T) {
 	t.Parallel()
 	proctest.Need(t, "bash", "perl")
-	h, err := NewSupervisor(Options{Dir: t.TempDir(), Space: fmt.Sprint("deaf-", os.Getpid()), NoCgroup: true})
+	sv, err := NewSupervisor(Options{Dir: t.TempDir(), Space: fmt.Sprint("deaf-", os.Getpid()), NoCgroup: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -63,15 +63,15 @@ func TestDeaf(t *testing.T) {
 		if err := proctest.WriteFile(path, []byte(c.text), 0o755); err != nil {
 			t.Fatal(err)
 		}
-		trail, deaf := h.IgnoresAction(wait.Context(t, time.Minute),
-			Job{Resource: "x", Action: "status", Path: path, Args: []string{"status"}, Env: []string{"PATH=" + Path}})
-		if deaf != c.deaf || deaf && trail.Lacks() != c.lacks {
-			t.Errorf("%s: deaf %v, lacks %q; it did %q", name, deaf, trail.Lacks(), trail)
+		trace, ignoresAction := sv.IgnoresAction(wait.Context(t, time.Minute),
+			Job{Resource: "x", Action: "status", Path: path, Args: []string{"status"}, Env: []string{"PATH=" + SearchPath}})
+		if ignoresAction != c.deaf || ignoresAction && trace.CauseSuffix() != c.lacks {
+			t.Errorf("%s: deaf %v, lacks %q; it did %q", name, ignoresAction, trace.CauseSuffix(), trace)
 		}
 	}
-	if tr, said := follow("+ a=1\nhello\n++ hostname\n+ [ status = start ]\n"); !slices.Equal(tr,
+	if tr, message := splitTrace("+ a=1\nhello\n++ hostname\n+ [ status = start ]\n"); !slices.Equal(tr,
 		[]string{"a=1", "hostname", "[ ACTION = ACTION ]"}) ||
-		said != "hello\n" {
-		t.Errorf("%q %q", tr, said)
+		message != "hello\n" {
+		t.Errorf("%q %q", tr, message)
 	}
 }

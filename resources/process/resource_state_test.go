@@ -1,0 +1,39 @@
+package process
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"testing"
+
+	"github.com/picket-ha/picket/consensus/ids"
+)
+
+// TestRetain: a daemon that lives for years keeps nothing of resources that are gone, and all of those that may run.
+func TestRetain(t *testing.T) {
+	sv := newTestSupervisor(t, Options{Dir: t.TempDir(), Space: fmt.Sprint("retain-", os.Getpid()), NoCgroup: true})
+	for _, r := range []ids.Resource{"gone", "kept"} {
+		if _, err := sv.Run(t.Context(), Job{Resource: r, Action: "status", Path: "/bin/true", Env: plainEnv}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := sv.RecordStarting("started", nil); err != nil {
+		t.Fatal(err)
+	}
+	_, waited := sv.slotFor(Job{Resource: "waits"})
+	slot, returned := sv.slotFor(Job{Resource: "hangs"})
+	slot <- struct{}{}
+	returned()
+
+	sv.Retain(map[ids.Resource]bool{"kept": true})
+	if got := slices.Sorted(maps.Keys(sv.states)); !slices.Equal(got, []ids.Resource{"hangs", "kept", "started", "waits"}) {
+		t.Errorf("while they are in use: %v", got)
+	}
+	waited()
+	<-slot
+	sv.RecordStartFailed("started")
+	if sv.Retain(nil); len(sv.states) != 0 {
+		t.Errorf("afterwards: %v", sv.states)
+	}
+}

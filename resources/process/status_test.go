@@ -1,0 +1,32 @@
+package process
+
+import (
+	"context"
+	"errors"
+	"testing"
+)
+
+// TestRememberRunning: a service that is known by its program's word alone has not stopped because that word came too late.
+func TestRememberRunning(t *testing.T) {
+	late, runs := errors.New("status timed out"), errors.New("it still reports that the service is running")
+	var answer Answer
+	var err error
+	ask := rememberRunning(func(context.Context) (Answer, error) { return answer, err })
+	for i, c := range []struct {
+		says     Answer
+		err      error
+		want     Answer
+		wantText error
+	}{
+		{AnswerUnknown, late, AnswerUnknown, late},
+		{AnswerRunning, runs, AnswerRunning, runs},
+		{AnswerUnknown, late, AnswerRunning, runs},
+		{AnswerStopped, nil, AnswerStopped, nil},
+		{AnswerUnknown, late, AnswerUnknown, late},
+	} {
+		answer, err = c.says, c.err
+		if got, why := ask(t.Context()); got != c.want || !errors.Is(why, c.wantText) {
+			t.Errorf("answer %d: %v, %v; want %v, %v", i, got, why, c.want, c.wantText)
+		}
+	}
+}

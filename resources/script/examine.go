@@ -16,26 +16,26 @@ func (s *Script) Examine(ctx context.Context) *resources.Obstacle {
 	if err := process.CheckProgram(s.opt.Path, s.dirs); err != nil {
 		return &resources.Obstacle{Text: err.Error(), Sure: true}
 	}
-	if what := s.alwaysRuns(); what != "" {
-		return &resources.Obstacle{Text: s.harmful(what).Error(), Sure: true}
+	if command := s.unconditionalCommand(); command != "" {
+		return &resources.Obstacle{Text: s.unconditionalCommandError(command).Error(), Sure: true}
 	}
 	if s.opt.Supervisor.IsTracked(s.opt.ID) {
 		return nil
 	}
-	st, err := s.status(ctx)
+	st, err := s.runStatusAction(ctx)
 	switch {
 	case ctx.Err() != nil:
 		return nil // its status takes longer than this look may
 	case err != nil:
 		return &resources.Obstacle{Text: err.Error()}
-	case st.mute:
-		return &resources.Obstacle{Text: s.opt.Path + " reports: " + st.text, Absent: true}
+	case st.unavailable:
+		return &resources.Obstacle{Text: s.opt.Path + " reports: " + st.description, Absent: true}
 	case !st.running && !st.silent:
 		return nil // as it should be; whether it ever says anything else a start shows
 	}
-	t, yes := s.statusTells(ctx, st)
+	t, meaningful := s.isStatusMeaningful(ctx, st)
 	switch {
-	case yes || ctx.Err() != nil:
+	case meaningful || ctx.Err() != nil:
 		return nil
 	case st.running && t.CauseSuffix() != "":
 		return &resources.Obstacle{
@@ -45,7 +45,7 @@ func (s *Script) Examine(ctx context.Context) *resources.Obstacle {
 	}
 	return &resources.Obstacle{
 		Text: fmt.Sprintf("the status action of %s is inconclusive (%s), so picket monitors the service's processes instead",
-			s.opt.Path, st.text),
+			s.opt.Path, st.description),
 		Works: true,
 	}
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/picket-ha/picket/resources/internal/proctest"
 )
 
-// foreground is a script whose start becomes its server.
-const foreground = `case $1 in
+// foregroundScript is a script whose start becomes its server.
+const foregroundScript = `case $1 in
 start) echo $$ >$D/pid; exec $D/appd 1000 ;;
 stop) [ -f $D/pid ] && kill $(cat $D/pid) 2>/dev/null; rm -f $D/pid; exit 0 ;;
 status) [ -f $D/pid ] && kill -0 $(cat $D/pid) 2>/dev/null && exit 0; exit 3 ;;
@@ -28,28 +28,28 @@ func TestStartInForeground(t *testing.T) {
 	t.Parallel()
 	g := proctest.NewGroup(t)
 	defer g.Wait()
-	for name, again := range map[string]bool{"the same life": false, "another life of the daemon": true} {
+	for name, restarted := range map[string]bool{"the same life": false, "another life of the daemon": true} {
 		g.Run(name, func(t *testing.T) {
-			s := newStage(t)
-			s.sleeps()
-			sc := s.script(state.StyleLSB, foreground)
-			wants(t, "start", s.grace.ExpireWhen(t, 12*time.Second, func() bool { return s.runs("pid") },
+			s := newFixture(t)
+			s.installAppd()
+			sc := s.installScript(state.StyleLSB, foregroundScript)
+			checkError(t, "start", s.grace.ExpireWhen(t, 12*time.Second, func() bool { return s.isProcessAlive("pid") },
 				func(ctx context.Context) error { return sc.Start(ctx, 1, false) }), "")
-			if !s.runs("pid") {
+			if !s.isProcessAlive("pid") {
 				t.Fatal("the server was ended")
 			}
-			if again {
-				s.life()
-				sc.opt.Supervisor = s.host
-				wants(t, "adoption", sc.Start(wait.Context(t, time.Minute), 1, true), "")
+			if restarted {
+				s.restartDaemon()
+				sc.opt.Supervisor = s.supervisor
+				checkError(t, "adoption", sc.Start(wait.Context(t, time.Minute), 1, true), "")
 			}
-			wants(t, "monitor", sc.Monitor(wait.Context(t, time.Minute)), "")
+			checkError(t, "monitor", sc.Monitor(wait.Context(t, time.Minute)), "")
 			if files, err := filepath.Glob(filepath.Join(s.opt.Dir, "*.json")); err != nil || len(files) > 0 {
 				t.Errorf("it counts as an operation that is under way: %v, %v", files, err)
 			}
 			b, _ := os.ReadFile(filepath.Join(s.dir, "pid"))
-			wants(t, "stop", sc.Stop(wait.Context(t, time.Minute)), "")
-			if err := os.WriteFile(filepath.Join(s.dir, "pid"), b, 0o644); err != nil || s.runs("pid") {
+			checkError(t, "stop", sc.Stop(wait.Context(t, time.Minute)), "")
+			if err := os.WriteFile(filepath.Join(s.dir, "pid"), b, 0o644); err != nil || s.isProcessAlive("pid") {
 				t.Errorf("the server still runs, or %v", err)
 			}
 		})
@@ -59,9 +59,9 @@ func TestStartInForeground(t *testing.T) {
 // TestStartHangs: a start that hangs while its service does not run is ended in its time.
 func TestStartHangs(t *testing.T) {
 	t.Parallel()
-	s := newStage(t)
-	s.sleeps()
-	sc := s.script(state.StyleLSB, "case $1 in\nstart) echo $$ >$D/pid; exec $D/appd 1000 ;;\nstatus) exit 3 ;;\nesac\n")
-	wants(t, "start", sc.Start(wait.Context(t, 4*time.Second), 1, false), "start timed out")
-	wait.Until(t, time.Minute, "the start is ended", func() bool { return !s.runs("pid") })
+	s := newFixture(t)
+	s.installAppd()
+	sc := s.installScript(state.StyleLSB, "case $1 in\nstart) echo $$ >$D/pid; exec $D/appd 1000 ;;\nstatus) exit 3 ;;\nesac\n")
+	checkError(t, "start", sc.Start(wait.Context(t, 4*time.Second), 1, false), "start timed out")
+	wait.Until(t, time.Minute, "the start is ended", func() bool { return !s.isProcessAlive("pid") })
 }

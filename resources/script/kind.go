@@ -13,22 +13,22 @@ import (
 var Kind = kind.Kind{
 	Name:     "script",
 	Keys:     []string{"style", "args"},
-	Read:     read,
+	Read:     readConfig,
 	New:      func(c state.ResourceConfig, on kind.Node) (resources.Resource, error) { return fromConfig(c, on) },
-	Running:  here,
-	Process:  who,
+	Running:  isRunning,
+	Process:  describeProcess,
 	Programs: true,
 }
 
-// read reads the keys of a script.
-func read(e *clusterfile.Entry, res *state.ResourceConfig) {
+// readConfig reads the keys of a script.
+func readConfig(e *clusterfile.Entry, res *state.ResourceConfig) {
 	var s state.ScriptResource
 	for f := range e.Own {
 		switch f.Name {
 		case "script":
 			path, ok := e.Text(f, "script", "the script's path, such as /etc/init.d/foo")
 			if err := CheckPath(path); ok && err != nil {
-				e.Fail(f.Val, otherPath(path), "%s", err)
+				e.Fail(f.Val, suggestPath(path), "%s", err)
 			}
 			s.Path = path
 		case "style":
@@ -52,8 +52,8 @@ func read(e *clusterfile.Entry, res *state.ResourceConfig) {
 	res.ID, res.Script = ID(s.Path, s.Args), &s
 }
 
-// otherPath says how to name a script that stands elsewhere, or is named as service(8) does.
-func otherPath(path string) string {
+// suggestPath says how to name a script that stands elsewhere, or is named as service(8) does.
+func suggestPath(path string) string {
 	name := path[strings.LastIndexByte(path, '/')+1:]
 	switch {
 	case CheckPath("/etc/init.d/"+name) != nil, strings.Contains(path, ".."):
@@ -66,7 +66,7 @@ func otherPath(path string) string {
 
 // fromConfig is the resource of a configuration; nothing is run yet.
 func fromConfig(c state.ResourceConfig, on kind.Node) (*Script, error) {
-	h, err := on.Programs()
+	supervisor, err := on.Programs()
 	if err != nil {
 		return nil, err
 	}
@@ -77,7 +77,7 @@ func fromConfig(c state.ResourceConfig, on kind.Node) (*Script, error) {
 		Args:       c.Script.Args,
 		Node:       on.Name,
 		Shadow:     on.Shadow,
-		Supervisor: h,
+		Supervisor: supervisor,
 		Logger:     on.Log,
 	})
 }

@@ -30,14 +30,14 @@ func Dirs() []string {
 const heartbeatDir = "/etc/ha.d/resource.d"
 
 const (
-	// pause is the time between the first two questions for the status after a start, and maxPause between the last.
-	pause, maxPause = 100 * time.Millisecond, time.Second
-	// minStatusTime is how long a status may take before a start, at least.
-	minStatusTime = 5 * time.Second
-	// minLife is how long the processes of a start have to live if nothing else shows that the service runs.
-	minLife = time.Second
-	// maxArgs is how many arguments a script may have, and maxArg how long one may be, in bytes.
-	maxArgs, maxArg = 32, 256
+	// initialPollInterval is the time between the first two questions for the status after a start, and maxPollInterval between the last.
+	initialPollInterval, maxPollInterval = 100 * time.Millisecond, time.Second
+	// minStatusTimeout is how long a status may take before a start, at least.
+	minStatusTimeout = 5 * time.Second
+	// minProcessLifetime is how long the processes of a start have to live if nothing else shows that the service runs.
+	minProcessLifetime = time.Second
+	// maxArgs is how many arguments a script may have, and maxArgBytes how long one may be, in bytes.
+	maxArgs, maxArgBytes = 32, 256
 )
 
 // Options say which script is run how.
@@ -64,23 +64,23 @@ type Script struct {
 	log   *slog.Logger
 	epoch atomic.Uint64 // of the last start
 
-	mu   sync.Mutex
-	seen stamp // of the script's file, when text was read; guarded by mu
-	text text  // guarded by mu
+	mu            sync.Mutex
+	analysisStamp fileStamp      // of the script's file, when text was read; guarded by mu
+	analysis      scriptAnalysis // guarded by mu
 }
 
-// stamp tells whether a file has changed.
-type stamp struct {
-	mod  time.Time
-	size int64
+// fileStamp tells whether a file has changed.
+type fileStamp struct {
+	modTime time.Time
+	size    int64
 }
 
 var _ resources.Resource = (*Script)(nil)
 
 // New checks the options; nothing is run yet.
-func New(opt Options) (*Script, error) { return build(opt, Dirs()) }
+func New(opt Options) (*Script, error) { return newWithDirs(opt, Dirs()) }
 
-func build(opt Options, dirs []string) (*Script, error) {
+func newWithDirs(opt Options, dirs []string) (*Script, error) {
 	if opt.Logger == nil {
 		opt.Logger = slog.New(slog.DiscardHandler)
 	}
@@ -116,8 +116,8 @@ func CheckArgs(style string, args []string) error {
 		return clusterfile.Invalid(fmt.Sprintf("use at most %d", maxArgs), "the script has too many arguments (%d)", len(args))
 	}
 	for _, a := range args {
-		if a == "" || len(a) > maxArg || strings.Contains(a, "::") || process.SanitizeLine(a) != a {
-			return fmt.Errorf("the argument '%s' must be 1 to %d printable bytes and must not contain '::'", process.SanitizeLine(a), maxArg)
+		if a == "" || len(a) > maxArgBytes || strings.Contains(a, "::") || process.SanitizeLine(a) != a {
+			return fmt.Errorf("the argument '%s' must be 1 to %d printable bytes and must not contain '::'", process.SanitizeLine(a), maxArgBytes)
 		}
 	}
 	return nil
@@ -142,57 +142,57 @@ func (s *Script) Start(ctx context.Context, epoch ids.Epoch, adopt bool) error {
 		// Its checks go on: a script that cannot be asked just now is no reason to end it.
 		return s.opt.Supervisor.CheckNotStopping(s.opt.ID)
 	}
-	st, err := s.statusBefore(ctx)
+	st, err := s.statusBeforeStart(ctx)
 	if err != nil {
 		s.opt.Supervisor.RecordStartRefused(s.opt.ID)
 		return err
 	}
 	if st.running && !s.opt.Supervisor.IsTracked(s.opt.ID) {
-		if err := s.opt.Supervisor.CheckStalePIDFile(ctx, s.opt.ID, s.job("status", false)); err != nil {
+		if err := s.opt.Supervisor.CheckStalePIDFile(ctx, s.opt.ID, s.newJob("status", false)); err != nil {
 			return err
 		}
 	}
-	runs, deaf, trail := s.found(ctx, st, adopt)
+	runs, inconclusive, trace := s.adoptIfRunning(ctx, st, adopt)
 	if runs {
 		return nil
 	}
-	if err := s.begin(ctx, st, trail); err != nil {
+	if err := s.runStartAction(ctx, st, trace); err != nil {
 		return err
 	}
 	s.opt.Supervisor.RecordStarted(s.opt.ID)
-	return s.waitRunning(ctx, deaf)
+	return s.waitRunning(ctx, inconclusive)
 }
 
-// statusBefore asks for the status before a start, with a limit: a script that hangs would use up the time of the
+// statusBeforeStart asks for the status before a start, with a limit: a script that hangs would use up the time of the
 // start, and of every other node that tries.
-func (s *Script) statusBefore(ctx context.Context) (status, error) {
-	look, cancel := context.WithTimeout(ctx, s.opt.Supervisor.StatusTimeout(s.opt.ID, minStatusTime))
+func (s *Script) statusBeforeStart(ctx context.Context) (statusResult, error) {
+	statusCtx, cancel := context.WithTimeout(ctx, s.opt.Supervisor.StatusTimeout(s.opt.ID, minStatusTimeout))
 	defer cancel()
-	st, err := s.confirmedStatus(look)
-	if err != nil && look.Err() != nil && ctx.Err() == nil {
+	st, err := s.confirmedStatus(statusCtx)
+	if err != nil && statusCtx.Err() != nil && ctx.Err() == nil {
 		err = fmt.Errorf("the resource was not started because picket cannot determine whether it is already running: %w", err)
 	}
 	return st, err
 }
 
-// found says whether the service runs already; if not, whether its status tells nothing, and what the script did for it
+// adoptIfRunning says whether the service runs already; if not, whether its status tells nothing, and what the script did for it
 // if it is a shell's.
-func (s *Script) found(ctx context.Context, st status, adopt bool) (runs, deaf bool, trail process.Trace) {
+func (s *Script) adoptIfRunning(ctx context.Context, st statusResult, adopt bool) (running, inconclusive bool, trace process.Trace) {
 	known := s.opt.Supervisor.IsTracked(s.opt.ID)
-	switch word, started := s.opt.Supervisor.StatusReliability(s.opt.ID); {
-	case started && word == process.StatusMeaningless:
-		return s.checkProcesses(st.text) == nil, true, nil
-	case started && word == process.StatusUnproven && adopt && !st.running:
-		return s.checkProcesses(st.text) == nil, false, nil
-	case !st.running, st.denied && !known:
+	switch worth, started := s.opt.Supervisor.StatusReliability(s.opt.ID); {
+	case started && worth == process.StatusMeaningless:
+		return s.checkProcesses(st.description) == nil, true, nil
+	case started && worth == process.StatusUnproven && adopt && !st.running:
+		return s.checkProcesses(st.description) == nil, false, nil
+	case !st.running, st.contradicted && !known:
 		return false, false, nil
 	case !known && s.opt.Supervisor.HasOnlyOtherInstances(s.opt.ID):
 		s.log.Warn("the script's status action reports an instance that picket does not manage; starting the service anyway",
 			"code", reason.ScriptStatusUnreliable,
-			"status", st.text)
+			"status", st.description)
 		return false, false, nil
 	case !known:
-		if t, yes := s.statusTells(ctx, st); !yes {
+		if t, meaningful := s.isStatusMeaningful(ctx, st); !meaningful {
 			return false, true, t
 		}
 	}
@@ -200,98 +200,98 @@ func (s *Script) found(ctx context.Context, st status, adopt bool) (runs, deaf b
 		s.log.Warn("the service is already running and is now managed by picket; make sure that nothing starts it at boot",
 			"code", reason.ResourceAlreadyActive)
 	}
-	s.noteRunning()
+	s.recordRunning()
 	return true, false, nil
 }
 
-// noteRunning notes that the service runs, by its own status.
-func (s *Script) noteRunning() {
+// recordRunning notes that the service runs, by its own status.
+func (s *Script) recordRunning() {
 	s.opt.Supervisor.SetStatusReliability(s.opt.ID, process.StatusReliable)
 	s.opt.Supervisor.RecordStarted(s.opt.ID)
 }
 
-// begin runs the script's start. st was its status before, and deaf what it did for that, if that is known and told
+// runStartAction runs the script's start. st was its status before, and deaf what it did for that, if that is known and told
 // nothing.
-func (s *Script) begin(ctx context.Context, st status, deaf process.Trace) error {
-	_, look := s.judge(st)
-	if err := s.opt.Supervisor.RecordStarting(s.opt.ID, look); err != nil {
+func (s *Script) runStartAction(ctx context.Context, st statusResult, inconclusive process.Trace) error {
+	_, statusErr := s.interpretStatus(st)
+	if err := s.opt.Supervisor.RecordStarting(s.opt.ID, statusErr); err != nil {
 		return err
 	}
 	run := s.opt.Supervisor.Run
-	var did process.Trace
-	if deaf != nil {
+	var startTrace process.Trace
+	if inconclusive != nil {
 		run = func(ctx context.Context, j process.Job) (out process.Outcome, err error) {
-			out, did, err = s.opt.Supervisor.RunTraced(ctx, j)
+			out, startTrace, err = s.opt.Supervisor.RunTraced(ctx, j)
 			return out, err
 		}
 	} else if !st.running { // else it says so whatever becomes of this start
 		run = func(ctx context.Context, j process.Job) (process.Outcome, error) {
-			j.Up = s.up
+			j.Up = s.reportsRunning
 			return s.opt.Supervisor.Run(ctx, j)
 		}
 	}
-	out, err := s.call(ctx, "start", true, run)
+	out, err := s.invoke(ctx, "start", true, run)
 	switch {
 	case err != nil:
 		return err
 	case out.Code != 0:
 		s.opt.Supervisor.RecordStartFailed(s.opt.ID)
-		return s.failed("start", out)
-	case deaf != nil && slices.Equal(did, deaf):
+		return s.actionError("start", out)
+	case inconclusive != nil && slices.Equal(startTrace, inconclusive):
 		s.opt.Supervisor.RecordStartFailed(s.opt.ID)
-		return fmt.Errorf("%s exits with code %d for every action and starts nothing%s", s.opt.Path, out.Code, deaf.CauseSuffix())
+		return fmt.Errorf("%s exits with code %d for every action and starts nothing%s", s.opt.Path, out.Code, inconclusive.CauseSuffix())
 	}
 	return nil
 }
 
-// up reports whether the status says that the service runs.
-func (s *Script) up(ctx context.Context) bool {
-	st, err := s.status(ctx)
-	return err == nil && st.running && !st.denied
+// reportsRunning reports whether the status says that the service runs.
+func (s *Script) reportsRunning(ctx context.Context) bool {
+	st, err := s.runStatusAction(ctx)
+	return err == nil && st.running && !st.contradicted
 }
 
 // Stop runs the script with stop. It returns nil only when no process that the script has started is left, and its
 // status says that the service does not run, or cannot tell more than the kernel does (process.TakeDown).
 func (s *Script) Stop(ctx context.Context) error {
-	var good bool
+	var stopSucceeded bool
 	return s.opt.Supervisor.StopService(ctx, process.Stopping{
 		Resource: s.opt.ID,
 		Stop: func(ctx context.Context) error {
-			err := s.stop(ctx)
-			good = err == nil
+			err := s.runStopAction(ctx)
+			stopSucceeded = err == nil
 			return err
 		},
 		Ask: func(ctx context.Context) (process.Answer, error) {
-			says, err := s.ask(ctx)
-			if good && errors.Is(err, errTellsNothing) {
+			answer, err := s.probeAfterStop(ctx)
+			if stopSucceeded && errors.Is(err, errStatusInconclusive) {
 				return process.AnswerStopped, nil // the kernel is asked in any case
 			}
-			return says, err
+			return answer, err
 		},
-		Look: s.job("status", false),
+		Look: s.newJob("status", false),
 	})
 }
 
-// stop runs the script's stop. If that cannot be run, or read, the service was not told.
-func (s *Script) stop(ctx context.Context) error {
-	if s.alwaysRuns() != "" {
+// runStopAction runs the script's stop. If that cannot be run, or read, the service was not told.
+func (s *Script) runStopAction(ctx context.Context) error {
+	if s.unconditionalCommand() != "" {
 		return nil // it was never started, and would do the same as ever
 	}
-	out, err := s.call(ctx, "stop", true, s.opt.Supervisor.Run)
+	out, err := s.invoke(ctx, "stop", true, s.opt.Supervisor.Run)
 	switch {
 	case err != nil:
 		return err
-	case out.IsInterpreterFailure(), s.opt.Style == state.StyleLSB && lacks(out.Code):
-		return process.NotRunError{Err: s.failed("stop", out)}
+	case out.IsInterpreterFailure(), s.opt.Style == state.StyleLSB && isUnavailableCode(out.Code):
+		return process.NotRunError{Err: s.actionError("stop", out)}
 	case out.Code != 0:
-		return s.failed("stop", out)
+		return s.actionError("stop", out)
 	}
 	return nil
 }
 
-// failed is the sentence for an exit code that is no success (LSB 5.0, 22.2: actions but status).
-func (s *Script) failed(action string, out process.Outcome) error {
-	words := map[int]string{
+// actionError is the sentence for an exit code that is no success (LSB 5.0, 22.2: actions but status).
+func (s *Script) actionError(action string, out process.Outcome) error {
+	meanings := map[int]string{
 		2:   " (invalid arguments)",
 		3:   " (the action is not implemented)",
 		4:   " (insufficient permissions)",
@@ -301,34 +301,34 @@ func (s *Script) failed(action string, out process.Outcome) error {
 		127: " (a program was not found)",
 	}
 	if out.IsInterpreterFailure() && out.Code <= 2 {
-		words[out.Code] = " (the script cannot be read)"
+		meanings[out.Code] = " (the script cannot be read)"
 	}
 	return &process.Failure{
 		Code: out.Code,
 		Said: out.Summary(),
-		Text: fmt.Sprintf("%s %s exited with code %d%s%s", s.opt.Path, action, out.Code, words[out.Code], colon(out.Summary())),
+		Text: fmt.Sprintf("%s %s exited with code %d%s%s", s.opt.Path, action, out.Code, meanings[out.Code], withColon(out.Summary())),
 	}
 }
 
-func colon(s string) string {
+func withColon(s string) string {
 	if s == "" {
 		return ""
 	}
 	return ": " + s
 }
 
-func (s *Script) call(ctx context.Context, action string, service bool,
+func (s *Script) invoke(ctx context.Context, action string, service bool,
 	run func(context.Context, process.Job) (process.Outcome, error)) (process.Outcome, error) {
 	if err := process.CheckProgram(s.opt.Path, s.dirs); err != nil {
 		return process.Outcome{}, process.NotRunError{Err: err}
 	}
-	if what := s.alwaysRuns(); what != "" {
-		return process.Outcome{}, process.NotRunError{Err: s.harmful(what)}
+	if command := s.unconditionalCommand(); command != "" {
+		return process.Outcome{}, process.NotRunError{Err: s.unconditionalCommandError(command)}
 	}
-	return run(ctx, s.job(action, service))
+	return run(ctx, s.newJob(action, service))
 }
 
-func (s *Script) job(action string, service bool) process.Job {
+func (s *Script) newJob(action string, service bool) process.Job {
 	env := append(process.Environment(s.opt.Node, ids.Epoch(s.epoch.Load())),
 		// The init-functions of Debian, of Red Hat and of SUSE would hand the action over to systemd, and the service
 		// would run where nobody here sees it.
@@ -346,7 +346,7 @@ func (s *Script) job(action string, service bool) process.Job {
 		Path:     s.opt.Path,
 		Args:     append(slices.Clone(s.opt.Args), action),
 		Env:      env,
-		Closed:   s.scriptText().unsafe,
+		Closed:   s.currentAnalysis().actsOnUnknownAction,
 	}
 }
 

@@ -17,9 +17,9 @@ import (
 	"github.com/picket-ha/picket/resources/internal/proctest"
 )
 
-// runs reports whether the process whose pid is in a file runs.
-func (s *stage) runs(name string) bool {
-	pid, err := strconv.Atoi(s.read(name))
+// isProcessAlive reports whether the process whose pid is in a file runs.
+func (s *fixture) isProcessAlive(name string) bool {
+	pid, err := strconv.Atoi(s.readFile(name))
 	if err != nil {
 		return false
 	}
@@ -27,12 +27,12 @@ func (s *stage) runs(name string) bool {
 	return err == nil && !strings.Contains(string(b), ") Z ")
 }
 
-// kill ends the process whose pid is in a file.
-func (s *stage) kill(name string) {
+// killProcess ends the process whose pid is in a file.
+func (s *fixture) killProcess(name string) {
 	s.t.Helper()
-	pid, err := strconv.Atoi(s.read(name))
+	pid, err := strconv.Atoi(s.readFile(name))
 	if err != nil || pid <= 1 {
-		s.t.Fatalf("no process is named: %q", s.read(name))
+		s.t.Fatalf("no process is named: %q", s.readFile(name))
 	}
 	if err := unix.Kill(pid, unix.SIGKILL); err != nil {
 		s.t.Fatal(err)
@@ -42,44 +42,44 @@ func (s *stage) kill(name string) {
 func TestLSB(t *testing.T) {
 	t.Parallel()
 	proctest.Need(t, "setsid")
-	s := newStage(t)
-	sc := s.script(state.StyleLSB, lsb)
-	wants(t, "monitor before", sc.Monitor(wait.Context(s.t, time.Minute)), "status 3 (not running): foo is stopped")
-	wants(t, "start", sc.Start(wait.Context(s.t, time.Minute), 42, false), "")
-	if s.read("env") != "42 1" || !s.runs("pid") || s.read("calls") != "status status start status" {
-		t.Errorf("environment %q, calls %q", s.read("env"), s.read("calls"))
+	s := newFixture(t)
+	sc := s.installScript(state.StyleLSB, lsbScript)
+	checkError(t, "monitor before", sc.Monitor(wait.Context(s.t, time.Minute)), "status 3 (not running): foo is stopped")
+	checkError(t, "start", sc.Start(wait.Context(s.t, time.Minute), 42, false), "")
+	if s.readFile("env") != "42 1" || !s.isProcessAlive("pid") || s.readFile("calls") != "status status start status" {
+		t.Errorf("environment %q, calls %q", s.readFile("env"), s.readFile("calls"))
 	}
-	wants(t, "monitor", sc.Monitor(wait.Context(s.t, time.Minute)), "")
+	checkError(t, "monitor", sc.Monitor(wait.Context(s.t, time.Minute)), "")
 	// Another life of the daemon takes it as it is.
-	before := s.read("pid")
-	wants(t, "adoption", sc.Start(wait.Context(s.t, time.Minute), 43, true), "")
-	if s.read("pid") != before || s.log.Len() > 0 {
-		t.Errorf("adopted: %q, then %q; log %s", before, s.read("pid"), s.log)
+	before := s.readFile("pid")
+	checkError(t, "adoption", sc.Start(wait.Context(s.t, time.Minute), 43, true), "")
+	if s.readFile("pid") != before || s.log.Len() > 0 {
+		t.Errorf("adopted: %q, then %q; log %s", before, s.readFile("pid"), s.log)
 	}
-	wants(t, "a start of what runs", sc.Start(wait.Context(s.t, time.Minute), 44, false), "")
+	checkError(t, "a start of what runs", sc.Start(wait.Context(s.t, time.Minute), 44, false), "")
 	if !strings.Contains(s.log.String(), "code=RESOURCE_ALREADY_ACTIVE") {
 		t.Errorf("the log says %q", s.log)
 	}
-	wants(t, "stop", sc.Stop(wait.Context(s.t, time.Minute)), "")
-	wants(t, "monitor after", sc.Monitor(wait.Context(s.t, time.Minute)), "status 3")
-	wants(t, "second stop", sc.Stop(wait.Context(s.t, time.Minute)), "")
+	checkError(t, "stop", sc.Stop(wait.Context(s.t, time.Minute)), "")
+	checkError(t, "monitor after", sc.Monitor(wait.Context(s.t, time.Minute)), "status 3")
+	checkError(t, "second stop", sc.Stop(wait.Context(s.t, time.Minute)), "")
 }
 
 // A stop that succeeds and leaves a process: the process is ended, or the stop has failed.
-func TestNothingRemains(t *testing.T) {
+func TestStopKillsLeftoverProcesses(t *testing.T) {
 	t.Parallel()
 	proctest.Need(t, "setsid")
-	s := newStage(t)
-	sc := s.script(state.StyleLSB, strings.ReplaceAll(lsb, "stop) alive && kill -9 $(cat $D/pid); rm -f $D/pid", "stop) cp $D/pid $D/left; rm -f $D/pid"))
-	wants(t, "start", sc.Start(wait.Context(s.t, time.Minute), 1, false), "")
-	wants(t, "stop", s.grace.Expire(t, 24*time.Second, sc.Stop), "")
-	if s.read("left") == "" || s.runs("left") {
-		t.Errorf("process %s still runs after the stop", s.read("left"))
+	s := newFixture(t)
+	sc := s.installScript(state.StyleLSB, strings.ReplaceAll(lsbScript, "stop) alive && kill -9 $(cat $D/pid); rm -f $D/pid", "stop) cp $D/pid $D/left; rm -f $D/pid"))
+	checkError(t, "start", sc.Start(wait.Context(s.t, time.Minute), 1, false), "")
+	checkError(t, "stop", s.grace.Expire(t, 24*time.Second, sc.Stop), "")
+	if s.readFile("left") == "" || s.isProcessAlive("left") {
+		t.Errorf("process %s still runs after the stop", s.readFile("left"))
 	}
 }
 
 // A stop that fails, that hangs, that says nothing true: its processes are ended, and it is asked once more.
-func TestLadder(t *testing.T) {
+func TestStopEscalation(t *testing.T) {
 	t.Parallel()
 	proctest.Need(t, "setsid")
 	g := proctest.NewGroup(t)
@@ -91,13 +91,13 @@ func TestLadder(t *testing.T) {
 		"never succeeds": {"rm -f $D/foo.unused; touch $D/forever; exit 1", "stop exited with code 1"},
 	} {
 		g.Run(name, func(t *testing.T) {
-			s := newStage(t)
-			text := strings.Replace(lsb, "stop) alive && kill -9 $(cat $D/pid); rm -f $D/pid", "stop) "+c.stop, 1)
+			s := newFixture(t)
+			text := strings.Replace(lsbScript, "stop) alive && kill -9 $(cat $D/pid); rm -f $D/pid", "stop) "+c.stop, 1)
 			text = strings.Replace(text, "status) alive", "status) [ -e $D/forever ] && exit 0; alive", 1)
-			sc := s.script(state.StyleLSB, text)
-			wants(t, "start", sc.Start(wait.Context(s.t, time.Minute), 1, false), "")
-			wants(t, "stop", s.grace.Expire(t, 16*time.Second, sc.Stop), c.want)
-			if s.runs("pid") {
+			sc := s.installScript(state.StyleLSB, text)
+			checkError(t, "start", sc.Start(wait.Context(s.t, time.Minute), 1, false), "")
+			checkError(t, "stop", s.grace.Expire(t, 16*time.Second, sc.Stop), c.want)
+			if s.isProcessAlive("pid") {
 				t.Error("the service still runs")
 			}
 		})
@@ -107,54 +107,54 @@ func TestLadder(t *testing.T) {
 // A start that fails says what the script said; one whose service never comes up is no success.
 func TestStartFails(t *testing.T) {
 	t.Parallel()
-	s := newStage(t)
-	sc := s.script(state.StyleLSB, `case $1 in start) echo "foo: no licence" >&2; exit 6;; status) exit 3;; esac`)
-	wants(t, "start", sc.Start(wait.Context(s.t, time.Minute), 1, false),
+	s := newFixture(t)
+	sc := s.installScript(state.StyleLSB, `case $1 in start) echo "foo: no licence" >&2; exit 6;; status) exit 3;; esac`)
+	checkError(t, "start", sc.Start(wait.Context(s.t, time.Minute), 1, false),
 		"start exited with code 6 (the service is not configured on this node): foo: no licence")
-	sc = s.script(state.StyleLSB, `case $1 in start) exit 0;; status) exit 3;; esac`)
-	wants(t, "start", sc.Start(wait.Context(s.t, time.Minute), 1, false), "start succeeded, but the status action reports that the service is not running: status 3")
-	sc = s.script(state.StyleLSB, `sleep 1000`)
-	wants(t, "start", sc.Start(wait.Context(s.t, 2*time.Second), 1, false), "status timed out")
+	sc = s.installScript(state.StyleLSB, `case $1 in start) exit 0;; status) exit 3;; esac`)
+	checkError(t, "start", sc.Start(wait.Context(s.t, time.Minute), 1, false), "start succeeded, but the status action reports that the service is not running: status 3")
+	sc = s.installScript(state.StyleLSB, `sleep 1000`)
+	checkError(t, "start", sc.Start(wait.Context(s.t, 2*time.Second), 1, false), "status timed out")
 }
 
 // A daemon that restarts takes over a service whose script is broken just then. One that has died is not.
-func TestAdoptedWithoutItsScript(t *testing.T) {
+func TestAdoptionWithBrokenScript(t *testing.T) {
 	t.Parallel()
 	proctest.Need(t, "setsid")
-	s := newStage(t)
-	wants(t, "start", s.script(state.StyleLSB, lsb).Start(wait.Context(s.t, time.Minute), 1, false), "")
-	wants(t, "adoption", s.script(state.StyleLSB, "case $1 ni").Start(wait.Context(s.t, time.Minute), 1, true), "")
-	wants(t, "stop", s.script(state.StyleLSB, lsb).Stop(wait.Context(s.t, time.Minute)), "")
-	wants(t, "adoption of nothing", s.script(state.StyleLSB, "case $1 ni").Start(wait.Context(s.t, time.Minute), 1, true), "Syntax error")
+	s := newFixture(t)
+	checkError(t, "start", s.installScript(state.StyleLSB, lsbScript).Start(wait.Context(s.t, time.Minute), 1, false), "")
+	checkError(t, "adoption", s.installScript(state.StyleLSB, "case $1 ni").Start(wait.Context(s.t, time.Minute), 1, true), "")
+	checkError(t, "stop", s.installScript(state.StyleLSB, lsbScript).Stop(wait.Context(s.t, time.Minute)), "")
+	checkError(t, "adoption of nothing", s.installScript(state.StyleLSB, "case $1 ni").Start(wait.Context(s.t, time.Minute), 1, true), "Syntax error")
 }
 
 // A service whose stop outlives a daemon is not taken for one that runs.
-func TestNotAdoptedWhileItIsStopped(t *testing.T) {
+func TestNoAdoptionDuringStop(t *testing.T) {
 	t.Parallel()
 	proctest.Need(t, "setsid")
-	s := newStage(t)
-	slow := strings.Replace(lsb, "stop) ", "stop) : >$D/stopping; while [ ! -e $D/go ]; do sleep 0.05; done; ", 1)
-	sc := s.script(state.StyleLSB, slow)
-	wants(t, "start", sc.Start(wait.Context(t, time.Minute), 1, false), "")
+	s := newFixture(t)
+	slow := strings.Replace(lsbScript, "stop) ", "stop) : >$D/stopping; while [ ! -e $D/go ]; do sleep 0.05; done; ", 1)
+	sc := s.installScript(state.StyleLSB, slow)
+	checkError(t, "start", sc.Start(wait.Context(t, time.Minute), 1, false), "")
 	stopped := make(chan error)
 	go func() { stopped <- sc.Stop(wait.Context(t, time.Minute)) }()
 	wait.Until(t, time.Minute, "the stop has begun", func() bool { _, err := os.Stat(s.dir + "/stopping"); return err == nil })
-	wants(t, "adoption", sc.Start(wait.Context(t, time.Minute), 1, true), "was being stopped")
-	wants(t, "its end", os.WriteFile(s.dir+"/go", nil, 0o600), "")
-	wants(t, "stop", <-stopped, "")
+	checkError(t, "adoption", sc.Start(wait.Context(t, time.Minute), 1, true), "was being stopped")
+	checkError(t, "its end", os.WriteFile(s.dir+"/go", nil, 0o600), "")
+	checkError(t, "stop", <-stopped, "")
 }
 
 // A full /run is no reason to kill a service: its own stop is run, although that cannot be written down.
-func TestStoppedWithoutARecord(t *testing.T) {
+func TestStopWithoutStateDirectory(t *testing.T) {
 	t.Parallel()
 	proctest.Need(t, "setsid")
-	s := newStage(t)
-	sc := s.script(state.StyleLSB, lsb)
-	wants(t, "start", sc.Start(wait.Context(t, time.Minute), 1, false), "")
-	wants(t, "no room", os.RemoveAll(s.opt.Dir), "")
-	wants(t, "stop", sc.Stop(wait.Context(t, time.Minute)), "")
-	if told := s.tell.String(); !strings.Contains(s.read("calls"), "stop") || strings.Contains(told, "failed; terminating its processes") {
-		t.Errorf("it was asked: %s\n%s", s.read("calls"), told)
+	s := newFixture(t)
+	sc := s.installScript(state.StyleLSB, lsbScript)
+	checkError(t, "start", sc.Start(wait.Context(t, time.Minute), 1, false), "")
+	checkError(t, "no room", os.RemoveAll(s.opt.Dir), "")
+	checkError(t, "stop", sc.Stop(wait.Context(t, time.Minute)), "")
+	if told := s.supervisorLog.String(); !strings.Contains(s.readFile("calls"), "stop") || strings.Contains(told, "failed; terminating its processes") {
+		t.Errorf("it was asked: %s\n%s", s.readFile("calls"), told)
 	}
-	wants(t, "start", sc.Start(wait.Context(t, time.Minute), 2, false), "no such file")
+	checkError(t, "start", sc.Start(wait.Context(t, time.Minute), 2, false), "no such file")
 }

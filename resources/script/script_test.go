@@ -30,37 +30,37 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// stage is a directory of scripts and what they leave.
-type stage struct {
-	t     *testing.T
-	dir   string
-	host  *process.Supervisor
-	opt   process.Options  // of the host
-	log   *strings.Builder // of scripts
-	tell  *strings.Builder // of the host
-	grace *proctest.Grace
+// fixture is a directory of scripts and what they leave.
+type fixture struct {
+	t             *testing.T
+	dir           string
+	supervisor    *process.Supervisor
+	opt           process.Options  // of the host
+	log           *strings.Builder // of scripts
+	supervisorLog *strings.Builder // of the host
+	grace         *proctest.Grace
 }
 
-func newStage(t *testing.T) *stage {
+func newFixture(t *testing.T) *fixture {
 	t.Helper()
-	log, tell, grace := &strings.Builder{}, &strings.Builder{}, &proctest.Grace{RealDeadlines: tier.Slow}
+	log, supervisorLog, grace := &strings.Builder{}, &strings.Builder{}, &proctest.Grace{RealDeadlines: tier.Slow}
 	opt := process.Options{
 		Dir:             t.TempDir(),
 		Space:           fmt.Sprintf("t%d-%x", os.Getpid(), time.Now().UnixNano()),
 		NoCgroup:        true,
 		ShortenGrace:    grace.Shorten,
 		ExtraStatusTime: time.Minute,
-		Logger:          slog.New(slog.NewTextHandler(io.MultiWriter(t.Output(), tell), nil)),
+		Logger:          slog.New(slog.NewTextHandler(io.MultiWriter(t.Output(), supervisorLog), nil)),
 	}
 	h, err := process.NewSupervisor(opt)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &stage{t, t.TempDir(), h, opt, log, tell, grace}
+	return &fixture{t, t.TempDir(), h, opt, log, supervisorLog, grace}
 }
 
-// script installs a script; $D is the stage's directory in it.
-func (s *stage) script(style, text string, args ...string) *Script {
+// installScript installs a script; $D is the stage's directory in it.
+func (s *fixture) installScript(style, text string, args ...string) *Script {
 	s.t.Helper()
 	path := filepath.Join(s.dir, "foo")
 	// No other test runs the same program with the same arguments: such a one could be the service, started anew.
@@ -70,28 +70,28 @@ func (s *stage) script(style, text string, args ...string) *Script {
 	if err := proctest.WriteFile(path, []byte("#!/bin/sh\nD="+s.dir+"\n"+text), 0o755); err != nil {
 		s.t.Fatal(err)
 	}
-	sc, err := build(Options{ID: ID(path, args), Path: path, Style: style, Args: args, Node: "node1", Supervisor: s.host, Logger: slog.New(slog.NewTextHandler(s.log, nil))}, []string{s.dir})
+	sc, err := newWithDirs(Options{ID: ID(path, args), Path: path, Style: style, Args: args, Node: "node1", Supervisor: s.supervisor, Logger: slog.New(slog.NewTextHandler(s.log, nil))}, []string{s.dir})
 	if err != nil {
 		s.t.Fatal(err)
 	}
 	return sc
 }
 
-func (s *stage) read(name string) string {
+func (s *fixture) readFile(name string) string {
 	b, _ := os.ReadFile(filepath.Join(s.dir, name))
 	return strings.Join(strings.Fields(string(b)), " ")
 }
 
-// wants demands an error that holds a text, or none where that is empty.
-func wants(t *testing.T, what string, err error, text string) {
+// checkError demands an error that holds a text, or none where that is empty.
+func checkError(t *testing.T, command string, err error, text string) {
 	t.Helper()
 	if text == "" && err != nil || text != "" && (err == nil || !strings.Contains(err.Error(), text)) {
-		t.Errorf("%s: %v, want %q", what, err, text)
+		t.Errorf("%s: %v, want %q", command, err, text)
 	}
 }
 
-// lsb is an init script that does what LSB asks for, around a daemon that is deaf to SIGTERM.
-const lsb = `alive() { [ -e $D/pid ] && kill -0 $(cat $D/pid) 2>/dev/null; }
+// lsbScript is an init script that does what LSB asks for, around a daemon that is deaf to SIGTERM.
+const lsbScript = `alive() { [ -e $D/pid ] && kill -0 $(cat $D/pid) 2>/dev/null; }
 echo "$*" >>$D/calls
 case "$1" in
 start) alive && exit 0; echo "$PICKET_EPOCH $_SYSTEMCTL_SKIP_REDIRECT" >$D/env; setsid sh -c 'trap "" TERM; while :; do sleep 0.05; done' >/dev/null 2>&1 & echo $! >$D/pid ;;
@@ -102,8 +102,8 @@ esac`
 // Heartbeat's scripts get their arguments first, and what they print decides, whatever their exit code.
 func TestHeartbeat(t *testing.T) {
 	t.Parallel()
-	s := newStage(t)
-	sc := s.script(state.StyleHeartbeat, `echo "$*" >>$D/calls
+	s := newFixture(t)
+	sc := s.installScript(state.StyleHeartbeat, `echo "$*" >>$D/calls
 case "$3" in
 start) echo "$HA_CURHOST $HA_RESOURCEDIR" >$D/env; : >$D/on ;;
 stop) rm $D/on; exit 1 ;;
@@ -112,19 +112,19 @@ esac`, "r0", "a b")
 	if sc.Describe() != "script "+s.dir+"/foo r0 a b" || string(sc.opt.ID) != "script:"+s.dir+"/foo::r0::a b" {
 		t.Error(sc.Describe(), sc.opt.ID)
 	}
-	wants(t, "start", sc.Start(wait.Context(s.t, time.Minute), 1, false), "")
-	if s.read("env") != "node1 /etc/ha.d/resource.d" || s.read("calls") != "r0 a b status r0 a b start r0 a b status" {
-		t.Errorf("%q %q", s.read("env"), s.read("calls"))
+	checkError(t, "start", sc.Start(wait.Context(s.t, time.Minute), 1, false), "")
+	if s.readFile("env") != "node1 /etc/ha.d/resource.d" || s.readFile("calls") != "r0 a b status r0 a b start r0 a b status" {
+		t.Errorf("%q %q", s.readFile("env"), s.readFile("calls"))
 	}
-	wants(t, "monitor", sc.Monitor(wait.Context(s.t, time.Minute)), "")
-	wants(t, "stop that fails but stops", sc.Stop(wait.Context(s.t, time.Minute)), "")
-	if !strings.Contains(s.tell.String(), "its status action reports that it is not running") {
-		t.Errorf("the log says %q", s.tell)
+	checkError(t, "monitor", sc.Monitor(wait.Context(s.t, time.Minute)), "")
+	checkError(t, "stop that fails but stops", sc.Stop(wait.Context(s.t, time.Minute)), "")
+	if !strings.Contains(s.supervisorLog.String(), "its status action reports that it is not running") {
+		t.Errorf("the log says %q", s.supervisorLog)
 	}
 }
 
 // The words of a status, as the patterns of we_own_resource in Heartbeat's ResourceManager take them.
-func TestWords(t *testing.T) {
+func TestParseHeartbeatStatus(t *testing.T) {
 	for _, c := range []struct {
 		out, err string
 		running  bool
@@ -148,7 +148,7 @@ func TestWords(t *testing.T) {
 		{"running", "foo is not running yet", true},
 		{"ok", "", false},
 	} {
-		st := byText(process.Outcome{Stdout: c.out, Stderr: c.err})
+		st := parseHeartbeatStatus(process.Outcome{Stdout: c.out, Stderr: c.err})
 		if st.running != c.running || st.silent != (c.out == "") {
 			t.Errorf("%q, on stderr %q: %+v", c.out, c.err, st)
 		}
@@ -163,19 +163,19 @@ func TestAllowedDirectories(t *testing.T) {
 			t.Errorf("%s was accepted", p)
 		}
 	}
-	s := newStage(t)
-	sc := s.script(state.StyleLSB, lsb)
+	s := newFixture(t)
+	sc := s.installScript(state.StyleLSB, lsbScript)
 	outside := filepath.Join(t.TempDir(), "evil")
 	if err := errors.Join(proctest.WriteFile(outside, []byte("#!/bin/sh\ntouch "+s.dir+"/evil\n"), 0o755), os.Remove(sc.opt.Path), os.Symlink(outside, sc.opt.Path)); err != nil {
 		t.Fatal(err)
 	}
-	wants(t, "start", sc.Start(wait.Context(s.t, time.Minute), 1, false), "which is outside")
-	wants(t, "stop of what was never run", sc.Stop(wait.Context(s.t, time.Minute)), "")
-	wants(t, "monitor", sc.Monitor(wait.Context(s.t, time.Minute)), "which is outside")
+	checkError(t, "start", sc.Start(wait.Context(s.t, time.Minute), 1, false), "which is outside")
+	checkError(t, "stop of what was never run", sc.Stop(wait.Context(s.t, time.Minute)), "")
+	checkError(t, "monitor", sc.Monitor(wait.Context(s.t, time.Minute)), "which is outside")
 	if err := errors.Join(os.Remove(sc.opt.Path), proctest.WriteFile(sc.opt.Path, []byte("#!/bin/sh\ntouch "+s.dir+"/evil\n"), 0o755), unix.Chmod(sc.opt.Path, 0o775)); err != nil {
 		t.Fatal(err)
 	}
-	wants(t, "a script that a group may write", sc.Start(wait.Context(s.t, time.Minute), 1, false), "writable by users other than its owner")
+	checkError(t, "a script that a group may write", sc.Start(wait.Context(s.t, time.Minute), 1, false), "writable by users other than its owner")
 	if _, err := os.Stat(filepath.Join(s.dir, "evil")); err == nil {
 		t.Error("it was run all the same")
 	}
@@ -183,8 +183,8 @@ func TestAllowedDirectories(t *testing.T) {
 	if err := os.Remove(sc.opt.Path); err != nil {
 		t.Fatal(err)
 	}
-	wants(t, "start of nothing", sc.Start(wait.Context(s.t, time.Minute), 1, false), "not installed on this node")
-	wants(t, "stop of nothing", sc.Stop(wait.Context(s.t, time.Minute)), "")
+	checkError(t, "start of nothing", sc.Start(wait.Context(s.t, time.Minute), 1, false), "not installed on this node")
+	checkError(t, "stop of nothing", sc.Stop(wait.Context(s.t, time.Minute)), "")
 }
 
 func TestCheckArgs(t *testing.T) {
@@ -198,7 +198,7 @@ func TestCheckArgs(t *testing.T) {
 		{state.StyleHeartbeat, []string{"a::b"}, "must not contain '::'"}, {state.StyleHeartbeat, []string{""}, "1 to 256"}, {state.StyleHeartbeat, []string{"a\nb"}, "printable"},
 		{state.StyleHeartbeat, make([]string, 33), "at most 32"},
 	} {
-		wants(t, c.style, CheckArgs(c.style, c.args), c.want)
+		checkError(t, c.style, CheckArgs(c.style, c.args), c.want)
 	}
 	if StyleOf("/etc/ha.d/resource.d/x") != state.StyleHeartbeat || StyleOf("/etc/init.d/x") != state.StyleLSB {
 		t.Error("styles by directory")

@@ -8,8 +8,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestHere: what somebody else has started is found by the status alone, and no other action is ever asked for.
-func TestHere(t *testing.T) {
+// TestIsRunning: what somebody else has started is found by the status alone, and no other action is ever asked for.
+func TestIsRunning(t *testing.T) {
 	t.Parallel()
 	const text = `echo "$1" >>$D/asked
 case "$1" in
@@ -18,36 +18,36 @@ esac
 touch $D/touched
 `
 	for _, style := range []string{state.StyleLSB, state.StyleHeartbeat} {
-		s := newStage(t)
-		sc := s.script(style, text)
+		s := newFixture(t)
+		sc := s.installScript(style, text)
 		for _, want := range []bool{false, true} {
 			if want {
 				if err := os.WriteFile(filepath.Join(s.dir, "up"), nil, 0o644); err != nil {
 					t.Fatal(err)
 				}
 			}
-			if got, err := sc.here(t.Context()); got != want || err != nil {
+			if got, err := sc.isRunning(t.Context()); got != want || err != nil {
 				t.Errorf("%s: here is %v, want %v: %v", style, got, want, err)
 			}
 		}
-		if s.read("asked") != "status status status" || // twice where it says that it runs
+		if s.readFile("asked") != "status status status" || // twice where it says that it runs
 			exists(filepath.Join(s.dir, "touched")) {
-			t.Errorf("%s: it was asked for %q", style, s.read("asked"))
+			t.Errorf("%s: it was asked for %q", style, s.readFile("asked"))
 		}
 	}
 }
 
-// TestHereUnsaid: a script that does the same whatever it is asked is never run, and one that says nothing is no
+// TestIsRunningInconclusive: a script that does the same whatever it is asked is never run, and one that says nothing is no
 // answer.
-func TestHereUnsaid(t *testing.T) {
+func TestIsRunningInconclusive(t *testing.T) {
 	t.Parallel()
 	for name, x := range map[string]struct{ style, text string }{
 		"always does harm": {state.StyleLSB, "kill -9 $$\n"},
 		"says nothing":     {state.StyleHeartbeat, "case \"$1\" in\nstart) touch $D/touched ;;\nesac\n"},
 		"unsure":           {state.StyleLSB, "case \"$1\" in\nstatus) exit 4 ;;\nesac\n"},
 	} {
-		s := newStage(t)
-		if got, err := s.script(x.style, x.text).here(t.Context()); got || err == nil {
+		s := newFixture(t)
+		if got, err := s.installScript(x.style, x.text).isRunning(t.Context()); got || err == nil {
 			t.Errorf("%s: here is %v, %v", name, got, err)
 		}
 	}
@@ -58,18 +58,18 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// TestHereShadow: only beside another cluster manager a script that remembers its starts goes by what runs. Elsewhere
+// TestIsRunningInShadowMode: only beside another cluster manager a script that remembers its starts goes by what runs. Elsewhere
 // what it has not started is no second copy.
-func TestHereShadow(t *testing.T) {
+func TestIsRunningInShadowMode(t *testing.T) {
 	t.Parallel()
 	for _, shadow := range []bool{false, true} {
-		s := newStage(t)
-		sc := s.script(state.StyleHeartbeat, `case "$1" in
+		s := newFixture(t)
+		sc := s.installScript(state.StyleHeartbeat, `case "$1" in
 status) if [ -n "$PICKET_SHADOW" ]; then echo running; else echo stopped; fi ;;
 esac
 `)
 		sc.opt.Shadow = shadow
-		if got, err := sc.here(t.Context()); got != shadow || err != nil {
+		if got, err := sc.isRunning(t.Context()); got != shadow || err != nil {
 			t.Errorf("shadow %v: here is %v: %v", shadow, got, err)
 		}
 	}

@@ -12,15 +12,15 @@ import (
 )
 
 // A script that does harm whatever it is asked is never run, and its stop is a good one.
-func TestHarmful(t *testing.T) {
+func TestHarmfulScriptIsNeverRun(t *testing.T) {
 	t.Parallel()
 	for _, style := range []string{state.StyleHeartbeat, state.StyleLSB} {
-		s := newStage(t)
-		sc := s.script(style, ": >$D/done; killall -9 nfsd-of-a-test; exit 0")
+		s := newFixture(t)
+		sc := s.installScript(style, ": >$D/done; killall -9 nfsd-of-a-test; exit 0")
 		const want = "runs the same command for every action"
-		wants(t, "start", sc.Start(wait.Context(s.t, time.Minute), 1, false), want)
-		wants(t, "monitor", sc.Monitor(wait.Context(s.t, time.Minute)), want)
-		wants(t, "stop", sc.Stop(wait.Context(s.t, time.Minute)), "")
+		checkError(t, "start", sc.Start(wait.Context(s.t, time.Minute), 1, false), want)
+		checkError(t, "monitor", sc.Monitor(wait.Context(s.t, time.Minute)), want)
+		checkError(t, "stop", sc.Stop(wait.Context(s.t, time.Minute)), "")
 		o := sc.Examine(wait.Context(s.t, time.Minute))
 		if o == nil || !o.Sure || !strings.Contains(o.Text, "killall -9 nfsd-of-a-test") {
 			t.Errorf("%+v", o)

@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// texts are scripts, and what is seen in them.
-var texts = map[string]struct {
+// analysisCases are scripts, and what is seen in them.
+var analysisCases = map[string]struct {
 	text, always, does string
 }{
 	"killnfsd":       {"#!/bin/sh\nkillall -9 nfsd ; exit 0\n", "killall -9 nfsd", "sets"},
@@ -109,11 +109,11 @@ var texts = map[string]struct {
 }
 
 // What a script does whatever it is asked is seen in its text: it is never run to find out.
-func TestText(t *testing.T) {
-	for name, c := range texts {
-		want := text{c.always, strings.Contains(c.does, "begins"), strings.Contains(c.does, "sets"),
+func TestAnalyzeSource(t *testing.T) {
+	for name, c := range analysisCases {
+		want := scriptAnalysis{c.always, strings.Contains(c.does, "begins"), strings.Contains(c.does, "sets"),
 			strings.Contains(c.does, "wild")}
-		if got := parseText([]byte(c.text)); got != want {
+		if got := analyzeSource([]byte(c.text)); got != want {
 			t.Errorf("%s: %+v", name, got)
 		}
 	}
@@ -121,8 +121,8 @@ func TestText(t *testing.T) {
 	for _, dir := range Dirs() {
 		files, _ := filepath.Glob(filepath.Join(dir, "*"))
 		for _, f := range files {
-			if st, err := os.Stat(f); err == nil && st.Mode().IsRegular() && readText(f).always != "" {
-				t.Errorf("%s: %+v", f, readText(f))
+			if st, err := os.Stat(f); err == nil && st.Mode().IsRegular() && analyzeFile(f).unconditionalCommand != "" {
+				t.Errorf("%s: %+v", f, analyzeFile(f))
 			}
 		}
 	}
@@ -131,8 +131,8 @@ func TestText(t *testing.T) {
 func FuzzText(f *testing.F) {
 	f.Add([]byte("#!/bin/sh\nx() { y; }\ny() { x; }\nx; for a; do kill $a; done; case $1 in a) [[ $x ]];; esac\n"))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if got := parseText(b); len(got.always) > 400 {
-			t.Errorf("%d bytes", len(got.always))
+		if got := analyzeSource(b); len(got.unconditionalCommand) > 400 {
+			t.Errorf("%d bytes", len(got.unconditionalCommand))
 		}
 	})
 }

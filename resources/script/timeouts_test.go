@@ -8,10 +8,10 @@ import (
 
 func TestLeast(t *testing.T) {
 	t.Parallel()
-	s := newStage(t)
+	s := newFixture(t)
 	for _, style := range []string{state.StyleLSB, state.StyleHeartbeat} {
 		text := "### BEGIN INIT INFO\n# Provides: x\n# Default-Start: 2 3 4 5\n### END INIT INFO\n"
-		if start, stop := s.script(style, text).Least(t.Context()); start != Usual || stop != Usual {
+		if start, stop := s.installScript(style, text).Least(t.Context()); start != DefaultTimeout || stop != DefaultTimeout {
 			t.Errorf("%s: %v, %v", style, start, stop)
 		}
 	}

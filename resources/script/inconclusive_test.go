@@ -16,9 +16,9 @@ import (
 	"github.com/picket-ha/picket/resources/internal/proctest"
 )
 
-// TestCannotBeAsked: a script that cannot be read, or gives no answer, says nothing against a service whose processes
+// TestInconclusiveMonitor: a script that cannot be read, or gives no answer, says nothing against a service whose processes
 // live, nor for one whose processes are gone.
-func TestCannotBeAsked(t *testing.T) {
+func TestInconclusiveMonitor(t *testing.T) {
 	t.Parallel()
 	proctest.Need(t, "setsid", "bash")
 	replace := func(old, new string) func(string) string {
@@ -45,15 +45,15 @@ func TestCannotBeAsked(t *testing.T) {
 		"it says that it is dead":    {replace("status) ", "status) exit 2; "), 0o755, nil},
 	} {
 		g.Run(name, func(t *testing.T) {
-			s := newStage(t)
+			s := newFixture(t)
 			if name == "it hangs" {
 				s.opt.ExtraStatusTime = 0
-				s.life()
+				s.restartDaemon()
 			}
-			s.sleeps()
-			sc := s.script(state.StyleLSB, daemon)
-			wants(t, "start", sc.Start(wait.Context(t, time.Minute), 1, false), "")
-			wants(t, "monitor", sc.Monitor(wait.Context(t, time.Minute)), "")
+			s.installAppd()
+			sc := s.installScript(state.StyleLSB, daemonScript)
+			checkError(t, "start", sc.Start(wait.Context(t, time.Minute), 1, false), "")
+			checkError(t, "monitor", sc.Monitor(wait.Context(t, time.Minute)), "")
 			good, err := os.ReadFile(sc.opt.Path)
 			if err != nil {
 				t.Fatal(err)
@@ -73,11 +73,11 @@ func TestCannotBeAsked(t *testing.T) {
 				errors.Is(err, resources.ErrNotAsked) != errors.Is(c.want, resources.ErrNotAsked) {
 				t.Errorf("while it runs: %v, want %v", err, c.want)
 			}
-			if !s.runs("pid") {
+			if !s.isProcessAlive("pid") {
 				t.Error("the service has ended")
 			}
-			s.kill("pid")
-			for s.runs("pid") {
+			s.killProcess("pid")
+			for s.isProcessAlive("pid") {
 				time.Sleep(time.Millisecond)
 			}
 			if err := sc.Monitor(wait.Context(t, limit)); err == nil || errors.Is(err, resources.ErrUnsure) {
@@ -89,7 +89,7 @@ func TestCannotBeAsked(t *testing.T) {
 			if limit = time.Minute; name == "it hangs" && tier.Slow {
 				limit = 20 * time.Second
 			}
-			wants(t, "stop", sc.Stop(wait.Context(t, limit)), "")
+			checkError(t, "stop", sc.Stop(wait.Context(t, limit)), "")
 		})
 	}
 }

@@ -5,10 +5,12 @@ import (
 	"time"
 )
 
-// Usual is the time that systemd gives an init script for a start, and for a stop: TimeoutSec=5min in the units that
+// DefaultTimeout is the time that systemd gives an init script for a start, and for a stop: TimeoutSec=5min in the units that
 // its sysv-generator makes of them (src/sysv-generator/sysv-generator.c). Heartbeat gave its scripts any time.
-const Usual = 5 * time.Minute
+const DefaultTimeout = 5 * time.Minute
 
 // Least is the time that systemd would give the script: neither the header of an init script (LSB 5.0, 22.3) nor
 // Heartbeat can say what it needs.
-func (s *Script) Least(context.Context) (start, stop time.Duration) { return Usual, Usual }
+func (s *Script) Least(context.Context) (start, stop time.Duration) {
+	return DefaultTimeout, DefaultTimeout
+}

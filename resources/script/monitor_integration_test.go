@@ -15,15 +15,15 @@ import (
 	"github.com/picket-ha/picket/resources/internal/proctest"
 )
 
-// mydb is a service without a status.
-const mydb = `echo $1 >>$D/calls
+// noStatusScript is a service without a status.
+const noStatusScript = `echo $1 >>$D/calls
 case $1 in
 start) setsid sleep 1000 >/dev/null 2>&1 & echo $! >$D/pid ;;
 stop) [ -e $D/pid ] && kill -9 $(cat $D/pid); rm -f $D/pid ;;
 `
 
 // A service whose status tells nothing runs as long as its processes do, and no longer.
-func TestJudgedByTheKernel(t *testing.T) {
+func TestInconclusiveStatusUsesProcesses(t *testing.T) {
 	t.Parallel()
 	proctest.Need(t, "setsid")
 	g := proctest.NewGroup(t)
@@ -51,44 +51,44 @@ func TestJudgedByTheKernel(t *testing.T) {
 			if c.status == "perl" {
 				proctest.Need(t, "perl")
 			}
-			s := newStage(t)
-			text := mydb + c.status + "\nesac"
+			s := newFixture(t)
+			text := noStatusScript + c.status + "\nesac"
 			if c.status == "perl" {
-				text = mydb + "esac"
+				text = noStatusScript + "esac"
 			}
-			sc := s.script(c.style, text)
+			sc := s.installScript(c.style, text)
 			if c.status == "perl" {
-				s.perl(sc.opt.Path)
+				s.wrapInPerl(sc.opt.Path)
 			}
-			wants(t, "start", sc.Start(wait.Context(s.t, time.Minute), 1, false), "")
-			if !s.runs("pid") || !strings.Contains(s.log.String(), "monitoring its processes instead") {
+			checkError(t, "start", sc.Start(wait.Context(s.t, time.Minute), 1, false), "")
+			if !s.isProcessAlive("pid") || !strings.Contains(s.log.String(), "monitoring its processes instead") {
 				t.Errorf("nothing runs, or nobody is told: %s", s.log)
 			}
-			wants(t, "monitor", sc.Monitor(wait.Context(s.t, time.Minute)), "")
+			checkError(t, "monitor", sc.Monitor(wait.Context(s.t, time.Minute)), "")
 			// The next life of the daemon takes it as it is.
-			wants(t, "adoption", sc.Start(wait.Context(s.t, time.Minute), 2, true), "")
-			if n := strings.Count(s.read("calls"), "start"); n != 1 {
+			checkError(t, "adoption", sc.Start(wait.Context(s.t, time.Minute), 2, true), "")
+			if n := strings.Count(s.readFile("calls"), "start"); n != 1 {
 				t.Errorf("it was started %d times", n)
 			}
-			s.kill("pid")
-			for s.runs("pid") {
+			s.killProcess("pid")
+			for s.isProcessAlive("pid") {
 				time.Sleep(time.Millisecond)
 			}
 			if err := sc.Monitor(wait.Context(s.t, time.Minute)); err == nil {
 				t.Error("it has died, and its monitor is good")
 			}
-			wants(t, "stop", sc.Stop(wait.Context(s.t, time.Minute)), "")
-			wants(t, "another start", sc.Start(wait.Context(s.t, time.Minute), 3, false), "")
-			wants(t, "its stop", sc.Stop(wait.Context(s.t, time.Minute)), "")
-			if s.runs("pid") {
+			checkError(t, "stop", sc.Stop(wait.Context(s.t, time.Minute)), "")
+			checkError(t, "another start", sc.Start(wait.Context(s.t, time.Minute), 3, false), "")
+			checkError(t, "its stop", sc.Stop(wait.Context(s.t, time.Minute)), "")
+			if s.isProcessAlive("pid") {
 				t.Error("it still runs")
 			}
 		})
 	}
 }
 
-// perl puts a script of that language in the place of a shell's, which it runs for all but a status.
-func (s *stage) perl(path string) {
+// wrapInPerl puts a script of that language in the place of a shell's, which it runs for all but a status.
+func (s *fixture) wrapInPerl(path string) {
 	s.t.Helper()
 	text := "#!/usr/bin/perl\nexec '/bin/sh', '" + path + ".sh', @ARGV if $ARGV[0] =~ /^st(art|op)$/;\n" +
 		"die \"usage: $0 start|stop\\n\" unless @ARGV;\nexit 0;\n"
@@ -134,21 +134,21 @@ func TestWithoutProcesses(t *testing.T) {
 		},
 	} {
 		g.Run(name, func(t *testing.T) {
-			s := newStage(t)
-			sc := s.script(c.style, c.text)
-			wants(t, "start", sc.Start(wait.Context(s.t, time.Minute), 1, false), c.start)
+			s := newFixture(t)
+			sc := s.installScript(c.style, c.text)
+			checkError(t, "start", sc.Start(wait.Context(s.t, time.Minute), 1, false), c.start)
 			if c.start == "" {
-				wants(t, "monitor", sc.Monitor(wait.Context(s.t, time.Minute)), "")
+				checkError(t, "monitor", sc.Monitor(wait.Context(s.t, time.Minute)), "")
 				if err := os.WriteFile(filepath.Join(s.dir, "stuck"), nil, 0o644); err != nil {
 					t.Fatal(err)
 				}
-				wants(t, "a stop that fails", sc.Stop(wait.Context(s.t, time.Minute)), "stop exited with code 1")
+				checkError(t, "a stop that fails", sc.Stop(wait.Context(s.t, time.Minute)), "stop exited with code 1")
 				if err := os.Remove(filepath.Join(s.dir, "stuck")); err != nil {
 					t.Fatal(err)
 				}
 			}
-			wants(t, "stop", sc.Stop(wait.Context(s.t, time.Minute)), "")
-			if s.read("on") != "" {
+			checkError(t, "stop", sc.Stop(wait.Context(s.t, time.Minute)), "")
+			if s.readFile("on") != "" {
 				t.Error("what it has set is still there")
 			}
 		})
@@ -157,7 +157,7 @@ func TestWithoutProcesses(t *testing.T) {
 
 // A service that is ready later than its script returns has the time of the start; one that has died does not use it
 // up.
-func TestReadyLater(t *testing.T) {
+func TestStartWaitsUntilReady(t *testing.T) {
 	t.Parallel()
 	proctest.Need(t, "setsid")
 	const slow = `case $1 in
@@ -173,15 +173,15 @@ esac`
 		"none": {"", "no process of the service is running"},
 	} {
 		g.Run(name, func(t *testing.T) {
-			s := newStage(t)
+			s := newFixture(t)
 			text := strings.Replace("export D\n"+slow, "%", c.end, 1)
 			if c.end == "" {
 				text = strings.Replace(slow, "setsid", "$D/nope", 1)
 			}
-			sc := s.script(state.StyleLSB, text)
+			sc := s.installScript(state.StyleLSB, text)
 			ctx := wait.Context(s.t, 10*time.Minute)
-			wants(t, "start", sc.Start(ctx, 1, false), c.want)
-			wants(t, "stop", sc.Stop(wait.Context(s.t, time.Minute)), "")
+			checkError(t, "start", sc.Start(ctx, 1, false), c.want)
+			checkError(t, "stop", sc.Stop(wait.Context(s.t, time.Minute)), "")
 		})
 	}
 }

@@ -12,14 +12,14 @@ import (
 	"github.com/picket-ha/picket/resources/process"
 )
 
-func TestDenied(t *testing.T) {
+func TestContradictedStatus(t *testing.T) {
 	for text, want := range map[string]bool{"appd [Not Running]": true, "appd is not currently running": true, "appd is running; its spare is not running": false, "ok": false, "": false,
 		"running\nthe debugger is not running": false} {
-		if st := byCode(process.Outcome{Stdout: text}); st.denied != want || !st.running {
+		if st := parseLSBStatus(process.Outcome{Stdout: text}); st.contradicted != want || !st.running {
 			t.Errorf("%q: %+v", text, st)
 		}
 	}
-	if byCode(process.Outcome{Code: 3, Stdout: "not running"}).denied {
+	if parseLSBStatus(process.Outcome{Code: 3, Stdout: "not running"}).contradicted {
 		t.Error("an honest status denies nothing")
 	}
 }
@@ -33,41 +33,41 @@ func TestExamine(t *testing.T) {
 		want string
 		is   resources.Obstacle
 	}{
-		"all well":   {lsb, 0o755, "", resources.Obstacle{}},
-		"no run bit": {lsb, 0o644, "is not executable: run 'chmod +x", resources.Obstacle{Sure: true}},
+		"all well":   {lsbScript, 0o755, "", resources.Obstacle{}},
+		"no run bit": {lsbScript, 0o644, "is not executable: run 'chmod +x", resources.Obstacle{Sure: true}},
 		"not installed": {
-			"[ -x /nope ] || exit 5\n" + lsb,
+			"[ -x /nope ] || exit 5\n" + lsbScript,
 			0o755,
 			"required software is not installed",
 			resources.Obstacle{Absent: true},
 		},
 		"Debian's skeleton": {
-			"[ -x /nope/foo ] || exit 0\n" + lsb,
+			"[ -x /nope/foo ] || exit 0\n" + lsbScript,
 			0o755,
 			"exits with code 0 for every action: /nope/foo is not installed on this node",
 			resources.Obstacle{Absent: true},
 		},
 		"always good": {
-			strings.Replace(lsb, "status) ", "status) exit 0; ", 1),
+			strings.Replace(lsbScript, "status) ", "status) exit 0; ", 1),
 			0o755,
 			"is inconclusive",
 			resources.Obstacle{Works: true},
 		},
 		"no status": {
-			strings.Replace(lsb, "status) ", "stat) ", 1),
+			strings.Replace(lsbScript, "status) ", "stat) ", 1),
 			0o755,
 			"is inconclusive",
 			resources.Obstacle{Works: true},
 		},
 		"it does harm": {
-			"kill -9 $$; " + lsb,
+			"kill -9 $$; " + lsbScript,
 			0o755,
 			"runs the same command for every action, including the periodic 'status': kill -9 $$",
 			resources.Obstacle{Sure: true},
 		},
 	} {
-		s := newStage(t)
-		sc := s.script(state.StyleLSB, c.text)
+		s := newFixture(t)
+		sc := s.installScript(state.StyleLSB, c.text)
 		if err := os.Chmod(sc.opt.Path, c.mode); err != nil {
 			t.Fatal(err)
 		}
@@ -79,7 +79,7 @@ func TestExamine(t *testing.T) {
 			o != nil && (!strings.Contains(o.Text, c.want) || *o != c.is) {
 			t.Errorf("%s: %+v", name, o)
 		}
-		if strings.Contains(s.read("calls"), "start") {
+		if strings.Contains(s.readFile("calls"), "start") {
 			t.Errorf("%s: it was started", name)
 		}
 	}

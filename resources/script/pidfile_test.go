@@ -16,9 +16,9 @@ import (
 	"github.com/picket-ha/picket/resources/internal/proctest"
 )
 
-// TestOldPidFile: a pid file that a crash of the machine has left names another process by now. That one is not the
+// TestStalePidFile: a pid file that a crash of the machine has left names another process by now. That one is not the
 // service: it is not stopped, and not taken for one that runs.
-func TestOldPidFile(t *testing.T) {
+func TestStalePidFile(t *testing.T) {
 	t.Parallel()
 	proctest.Need(t, "setsid")
 	for name, c := range map[string]struct {
@@ -28,9 +28,9 @@ func TestOldPidFile(t *testing.T) {
 		"written before the process began": {10000 * 24 * time.Hour, false},
 		"written after it":                 {0, true},
 	} {
-		s := newStage(t)
-		s.sleeps()
-		sc := s.script(state.StyleLSB, daemon)
+		s := newFixture(t)
+		s.installAppd()
+		sc := s.installScript(state.StyleLSB, daemonScript)
 		other := exec.Command(filepath.Join(s.dir, "appd"), "1000")
 		if err := other.Start(); err != nil {
 			t.Fatal(err)
@@ -44,13 +44,13 @@ func TestOldPidFile(t *testing.T) {
 		if err := os.Chtimes(file, at, at); err != nil {
 			t.Fatal(err)
 		}
-		if is, err := sc.here(wait.Context(t, time.Minute)); is != c.ends || err != nil {
+		if is, err := sc.isRunning(wait.Context(t, time.Minute)); is != c.ends || err != nil {
 			t.Errorf("%s: it is here: %v %v", name, is, err)
 		}
 		if !c.ends {
-			wants(t, name+": start", sc.Start(wait.Context(t, time.Minute), 1, false), "a stale pid file contains its process ID: remove the pid file")
+			checkError(t, name+": start", sc.Start(wait.Context(t, time.Minute), 1, false), "a stale pid file contains its process ID: remove the pid file")
 		}
-		wants(t, name+": stop", sc.Stop(wait.Context(t, time.Minute)), "")
+		checkError(t, name+": stop", sc.Stop(wait.Context(t, time.Minute)), "")
 		if lives := other.Process.Signal(syscall.Signal(0)) == nil; lives == c.ends {
 			t.Errorf("%s: it lives: %v", name, lives)
 		}

@@ -1,0 +1,436 @@
+package script
+
+import (
+	"bytes"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"mvdan.cc/sh/v3/syntax"
+
+	"github.com/picket-ha/picket/resources/process"
+)
+
+// scriptAnalysis is what can be learned from a script's text without running it.
+type scriptAnalysis struct {
+	// unconditionalCommand is a command that it runs whatever it is asked, and that does more than look; empty if there is none.
+	unconditionalCommand string
+	// startsPrograms says that it begins programs of its own, which could go on running. sets says that it changes something
+	// without them.
+	startsPrograms, changesState bool
+	// actsOnUnknownAction says that it may do more than print a message for an action that it does not know.
+	actsOnUnknownAction bool
+}
+
+// analyzeFile reads a script. In doubt it finds nothing bad.
+func analyzeFile(path string) scriptAnalysis {
+	b, err := process.ReadScript(path)
+	if err != nil {
+		return scriptAnalysis{startsPrograms: true, actsOnUnknownAction: true}
+	}
+	return analyzeSource(b)
+}
+
+var (
+	otherLanguageShebang = regexp.MustCompile(`^#!.*\b(perl|python|ruby)`)
+	commentLinePattern   = regexp.MustCompile(`(?m)^\s*#.*$`)
+	// readsArgsPattern matches how a script of these languages reads its arguments, and acts how it changes anything.
+	readsArgsPattern = regexp.MustCompile(`(?i)argv|\bshift\b|opt|argparse|@_|\bimport\s+(fire|click|typer)|require_relative|\$\*`)
+	// usageMessagePattern matches words for an action that is not known.
+	usageMessagePattern = regexp.MustCompile(`(?i)usage|unknown|unrecogni[sz]ed|invalid|unsupported|undefined`)
+	sideEffectPattern   = regexp.MustCompile("(?m)^.*(`|\\b(system|exec\\w*|kill|Popen|subprocess|spawn\\w*)\\b).*$")
+)
+
+func analyzeSource(b []byte) scriptAnalysis {
+	line, _, _ := bytes.Cut(b, []byte("\n"))
+	if otherLanguageShebang.Match(line) {
+		body := commentLinePattern.ReplaceAll(b, nil)
+		if readsArgsPattern.Match(body) {
+			return scriptAnalysis{startsPrograms: true, actsOnUnknownAction: !usageMessagePattern.Match(body)}
+		}
+		return scriptAnalysis{unconditionalCommand: process.SanitizeLine(string(sideEffectPattern.Find(body))), startsPrograms: true}
+	}
+	// A text that names no interpreter is run by the shell, too.
+	if bytes.HasPrefix(line, []byte("#!")) && !bytes.Contains(line, []byte("sh")) || bytes.IndexByte(b, 0) >= 0 {
+		return scriptAnalysis{startsPrograms: true, actsOnUnknownAction: true}
+	}
+	f, err := syntax.NewParser(syntax.Variant(syntax.LangBash)).Parse(bytes.NewReader(b), "")
+	if err != nil || hasNamelessFunction(f) {
+		return scriptAnalysis{startsPrograms: true, actsOnUnknownAction: true}
+	}
+	r := shellAnalyzer{funcs: map[string]*syntax.Stmt{}, argVars: map[string]bool{}, vars: map[string]string{}}
+	r.visitStmts(f.Stmts)
+	out := scriptAnalysis{unconditionalCommand: r.firstDestructive}
+	out.startsPrograms, out.changesState = r.findEffects(f)
+	out.actsOnUnknownAction = r.actsOnUnknownAction(f)
+	if out.unconditionalCommand == "" && !r.dependsOnArgs && !r.loadsOtherCode {
+		out.unconditionalCommand = r.firstSideEffect
+	}
+	return out
+}
+
+// hasNamelessFunction finds "() command", which the parser lets through although only zsh knows it.
+func hasNamelessFunction(f *syntax.File) bool {
+	for n := range syntax.Preorder(f) {
+		if d, ok := n.(*syntax.FuncDecl); ok && d.Name == nil {
+			return true
+		}
+	}
+	return false
+}
+
+// shellAnalyzer follows a shell script from its begin to the place where it first depends on its arguments.
+type shellAnalyzer struct {
+	funcs     map[string]*syntax.Stmt
+	argVars   map[string]bool   // variables that hold an argument of the script
+	vars      map[string]string // variables with a plain value
+	callStack []string          // the functions that are being followed
+	// dependsOnArgs: from here on the script depends on its arguments. ends: it has ended. doubt: it reads in another file,
+	// which may look at them.
+	dependsOnArgs, exited, loadsOtherCode bool
+	firstSideEffect, firstDestructive     string // the first command that changes anything, and the first that ends or stops something
+}
+
+func (r *shellAnalyzer) visitStmts(list []*syntax.Stmt) {
+	for _, s := range list {
+		if r.dependsOnArgs || r.exited || r.firstDestructive != "" {
+			return
+		}
+		r.visitStmt(s)
+	}
+}
+
+// visitConditional follows commands that may be run or not, whatever was asked.
+func (r *shellAnalyzer) visitConditional(list ...*syntax.Stmt) {
+	r.visitStmts(list)
+	r.exited = false
+}
+
+func (r *shellAnalyzer) visitStmt(s *syntax.Stmt) {
+	switch c := s.Cmd.(type) {
+	case *syntax.FuncDecl:
+		r.funcs[c.Name.Value] = c.Body
+	case *syntax.CallExpr:
+		r.visitCall(c)
+	case *syntax.DeclClause:
+		r.recordAssignments(c.Args)
+	case *syntax.Block:
+		r.visitStmts(c.Stmts)
+	case *syntax.Subshell:
+		r.visitConditional(c.Stmts...)
+	case *syntax.TimeClause:
+		if c.Stmt != nil {
+			r.visitStmt(c.Stmt)
+		}
+	case *syntax.BinaryCmd:
+		if r.dependsOnArgs = r.usesArgs(c.X); !r.dependsOnArgs {
+			r.visitConditional(c.X)
+			r.visitConditional(c.Y)
+		}
+	case *syntax.IfClause:
+		for ; c != nil && !r.dependsOnArgs; c = c.Else {
+			if r.dependsOnArgs = slices.ContainsFunc(c.Cond, func(s *syntax.Stmt) bool { return r.usesArgs(s) }); !r.dependsOnArgs {
+				r.visitConditional(c.Cond...)
+				r.visitConditional(c.Then...)
+			}
+		}
+	case *syntax.CaseClause:
+		r.dependsOnArgs = r.usesArgs(c.Word)
+		for _, i := range c.Items {
+			r.visitConditional(i.Stmts...)
+		}
+	case *syntax.WhileClause, *syntax.ForClause:
+		r.dependsOnArgs = r.usesArgs(c)
+	}
+}
+
+// recordAssignments notes variables.
+func (r *shellAnalyzer) recordAssignments(list []*syntax.Assign) {
+	for _, a := range list {
+		if a.Name == nil || a.Value == nil {
+			continue
+		}
+		r.argVars[a.Name.Value] = r.usesArgs(a.Value)
+		r.vars[a.Name.Value] = literalText(a.Value)
+	}
+}
+
+func (r *shellAnalyzer) visitCall(c *syntax.CallExpr) {
+	if len(c.Args) == 0 {
+		r.recordAssignments(c.Assigns)
+		return
+	}
+	name, args := r.commandName(c), c.Args[1:]
+	body := r.funcs[name]
+	depends := slices.ContainsFunc(c.Args, func(w *syntax.Word) bool { return r.usesArgs(w) })
+	switch {
+	case name == "getopts", name == "shift":
+		r.dependsOnArgs = true
+	case name == ".", name == "source", name == "eval":
+		r.loadsOtherCode, r.dependsOnArgs = true, depends
+	case body != nil && !depends && !slices.Contains(r.callStack, name):
+		r.callStack = append(r.callStack, name)
+		r.visitStmt(body)
+		r.callStack = r.callStack[:len(r.callStack)-1]
+	case isReadOnlyCommand(name, args):
+		r.exited = name == "exit" || name == "return"
+	case depends:
+		r.dependsOnArgs = true
+	default:
+		text := formatCommand(c)
+		if r.firstSideEffect == "" {
+			r.firstSideEffect = text
+		}
+		if isDestructiveCommand(name, args) {
+			r.firstDestructive = text
+		}
+		r.exited = name == "exec" && len(args) > 0
+	}
+}
+
+// commandName is the program that a call runs, without its directory; "?" where only the shell knows.
+func (r *shellAnalyzer) commandName(c *syntax.CallExpr) string {
+	w := literalText(c.Args[0])
+	if w == "" {
+		w = "?"
+		if p := soleVariableName(c.Args[0]); p != "" && r.vars[p] != "" {
+			w = r.vars[p]
+		}
+	}
+	return filepath.Base(w)
+}
+
+// usesArgs reports whether something is made of the script's arguments. Those of a function are its own.
+func (r *shellAnalyzer) usesArgs(n syntax.Node) bool {
+	found := false
+	syntax.Walk(n, func(n syntax.Node) bool {
+		switch x := n.(type) {
+		case *syntax.FuncDecl:
+			return false
+		case *syntax.ParamExp:
+			if x.Param != nil {
+				v := x.Param.Value
+				found = found || r.argVars[v] || len(r.callStack) == 0 &&
+					(v == "@" || v == "*" || v == "#" || v != "0" && strings.Trim(v, "0123456789") == "")
+			}
+		case *syntax.ForClause:
+			if i, ok := x.Loop.(*syntax.WordIter); ok && !i.InPos.IsValid() { // for x; do
+				found = true
+			}
+		}
+		return !found
+	})
+	return found
+}
+
+// findEffects reports whether a script begins programs that could go on running (any that is not known to end by itself),
+// and whether it sets anything, if only a file.
+func (r *shellAnalyzer) findEffects(f *syntax.File) (startsPrograms, changesState bool) {
+	syntax.Walk(f, func(n syntax.Node) bool {
+		switch x := n.(type) {
+		case *syntax.Stmt:
+			startsPrograms = startsPrograms || x.Background
+		case *syntax.Redirect:
+			to := literalText(x.Word)
+			changesState = changesState || slices.Contains([]string{">", ">>", "&>", ">|"}, x.Op.String()) &&
+				!strings.HasPrefix(to, "/dev/")
+		case *syntax.FuncDecl:
+			r.funcs[x.Name.Value] = x.Body
+		case *syntax.Assign:
+			if x.Name != nil && x.Value != nil && r.vars[x.Name.Value] == "" {
+				r.vars[x.Name.Value] = literalText(x.Value)
+			}
+		case *syntax.CallExpr:
+			if len(x.Args) == 0 {
+				break
+			}
+			switch name := r.commandName(x); {
+			case r.funcs[name] != nil, isReadOnlyCommand(name, x.Args[1:]):
+			case slices.Contains(stateChangingCommands, name):
+				changesState = true
+			default:
+				startsPrograms = true
+			}
+		}
+		return true
+	})
+	return startsPrograms, changesState
+}
+
+// actsOnUnknownAction reports whether a script may do more than look and print when it is asked for an action that it does not know:
+// in the last branch of what it makes of its arguments, or if nothing shows which that is.
+func (r *shellAnalyzer) actsOnUnknownAction(f *syntax.File) bool {
+	r.callStack = nil
+	hasDispatch, defaultActs := false, false
+	syntax.Walk(f, func(n syntax.Node) bool {
+		switch x := n.(type) {
+		case *syntax.CaseClause:
+			if !r.usesArgs(x.Word) {
+				return true
+			}
+			hasDispatch = true
+			for _, i := range x.Items {
+				if slices.ContainsFunc(i.Patterns, func(w *syntax.Word) bool { return literalText(w) == "*" }) {
+					defaultActs = defaultActs || r.hasSideEffects(i.Stmts, 0)
+				}
+			}
+			return false
+		case *syntax.IfClause:
+			if !slices.ContainsFunc(x.Cond, func(s *syntax.Stmt) bool { return r.usesArgs(s) }) {
+				return true
+			}
+			hasDispatch = true
+			for ; x != nil; x = x.Else {
+				defaultActs = defaultActs || len(x.Cond) == 0 && r.hasSideEffects(x.Then, 0) // else
+			}
+			return false
+		}
+		return true
+	})
+	return defaultActs || !hasDispatch && r.usesArgs(f) || r.actsAfterDispatch(f.Stmts)
+}
+
+// actsAfterDispatch reports whether a script does something after it has looked at its arguments, whatever they are, or passes them
+// to another program.
+func (r *shellAnalyzer) actsAfterDispatch(list []*syntax.Stmt) bool {
+	sawArgs := false
+	for _, s := range list {
+		c, simple := s.Cmd.(*syntax.CallExpr)
+		depends := r.usesArgs(s)
+		if simple && len(c.Args) > 0 && r.funcs[r.commandName(c)] == nil && (sawArgs || depends) && !isReadOnlyCommand(r.commandName(c), c.Args[1:]) {
+			return true
+		}
+		if _, isFunc := s.Cmd.(*syntax.FuncDecl); !isFunc && !(simple && len(c.Args) == 0) { // nor an assignment
+			sawArgs = sawArgs || depends
+		}
+	}
+	return false
+}
+
+// hasSideEffects reports whether commands do more than look and print, functions of the script included.
+func (r *shellAnalyzer) hasSideEffects(list []*syntax.Stmt, depth int) bool {
+	found := depth > 8
+	for _, s := range list {
+		syntax.Walk(s, func(n syntax.Node) bool {
+			if c, ok := n.(*syntax.CallExpr); ok && len(c.Args) > 0 && !found {
+				name := r.commandName(c)
+				if body := r.funcs[name]; body != nil {
+					found = r.hasSideEffects([]*syntax.Stmt{body}, depth+1)
+				} else {
+					found = !isReadOnlyCommand(name, c.Args[1:])
+				}
+			}
+			return !found
+		})
+	}
+	return found
+}
+
+// literalText is a word's text without quotes; empty where the shell makes something of it.
+func literalText(w *syntax.Word) string {
+	var b strings.Builder
+	for _, p := range w.Parts {
+		switch x := p.(type) {
+		case *syntax.Lit:
+			b.WriteString(x.Value)
+		case *syntax.SglQuoted:
+			b.WriteString(x.Value)
+		case *syntax.DblQuoted:
+			s := literalText(&syntax.Word{Parts: x.Parts})
+			if s == "" && len(x.Parts) > 0 {
+				return ""
+			}
+			b.WriteString(s)
+		default:
+			return ""
+		}
+	}
+	return b.String()
+}
+
+// soleVariableName is the variable that a word is, and nothing besides.
+func soleVariableName(w *syntax.Word) string {
+	parts := w.Parts
+	if len(parts) == 1 {
+		if q, ok := parts[0].(*syntax.DblQuoted); ok {
+			parts = q.Parts
+		}
+	}
+	if len(parts) == 1 {
+		if p, ok := parts[0].(*syntax.ParamExp); ok && p.Param != nil {
+			return p.Param.Value
+		}
+	}
+	return ""
+}
+
+func formatCommand(n syntax.Node) string {
+	var b strings.Builder
+	if err := syntax.NewPrinter().Print(&b, n); err != nil {
+		return "a command"
+	}
+	return process.SanitizeLine(b.String())
+}
+
+var (
+	// readOnlyCommands look, print or belong to the shell: they change nothing outside of the script.
+	readOnlyCommands = strings.Fields(`: . [ [[ awk basename break cat cd command continue cut date df dirname echo egrep exit
+		export expr false fgrep fuser getent grep head hash hostname id kill killall let local
+		log_action_begin_msg log_action_end_msg log_daemon_msg log_end_msg log_failure_msg
+		log_progress_msg log_success_msg log_warning_msg logger ls lsof netstat pgrep pidof
+		pidofproc pkill ping popd printf ps pwd pushd read readlink readonly return sed seq
+		service set sleep sort source ss stat status status_of_proc systemctl tail test tr trap
+		true tty type typeset ulimit umask uname unset wait wc which whoami`)
+	// stateChangingCommands change something and end: they start no process, or one that somebody else runs.
+	stateChangingCommands = strings.Fields(`arp arping arptables blockdev brctl bridge chgrp chmod chown conntrack cp cryptsetup
+		dmsetup docker drbdadm drbdsetup ebtables ethtool exportfs fsck fuser getopts ifconfig
+		ifdown ifup initctl install invoke-rc.d ip ip6tables ip6tables-restore iptables iptables-
+		restore ipset ipvsadm iscsiadm kill killall killall5 ln losetup lvchange lvm lxc lxc-start
+		lxc-stop machinectl mail mailx mdadm mkdir mkfifo mknod mktemp modprobe mount mountpoint
+		mv nft pkill podman quotaoff quotaon rc-service renice resize2fs restorecon rm rmdir rmmod
+		route rsync sendmail service setfacl shift swapoff swapon sync sysctl systemctl systemd-
+		run tar tc tee touch truncate tune2fs udevadm umount vgchange vgexport vgimport virsh
+		xfs_quota zfs zpool`)
+)
+
+// isReadOnlyCommand reports whether a command does nothing but look and print, as far as its arguments show.
+func isReadOnlyCommand(name string, args []*syntax.Word) bool {
+	words := literalTexts(args)
+	switch name {
+	case "kill", "killall", "pkill":
+		return slices.Contains(words, "-0")
+	case "fuser":
+		return !slices.ContainsFunc(words, func(w string) bool {
+			return strings.HasPrefix(w, "-") && strings.Contains(w, "k")
+		})
+	case "service", "systemctl":
+		return slices.ContainsFunc(words, func(w string) bool {
+			return slices.Contains([]string{"status", "show", "cat"}, w) || strings.HasPrefix(w, "is-") ||
+				strings.HasPrefix(w, "list-")
+		})
+	case "exec":
+		return len(args) == 0
+	}
+	return slices.Contains(readOnlyCommands, name)
+}
+
+// isDestructiveCommand reports whether a command ends or stops something that runs.
+func isDestructiveCommand(name string, args []*syntax.Word) bool {
+	switch name {
+	case "kill", "killall", "killall5", "pkill", "skill", "fuser", "umount",
+		"reboot", "halt", "poweroff", "shutdown", "telinit":
+		return true
+	}
+	return slices.ContainsFunc(literalTexts(args), func(w string) bool {
+		return slices.Contains([]string{"stop", "restart", "force-reload", "condrestart", "try-restart", "kill"}, w)
+	})
+}
+
+func literalTexts(args []*syntax.Word) []string {
+	out := make([]string, len(args))
+	for i, a := range args {
+		out[i] = literalText(a)
+	}
+	return out
+}

@@ -1,0 +1,6 @@
+package script
+
+// Usual is the former name of [DefaultTimeout].
+//
+// Deprecated: Use [DefaultTimeout] instead.
+const Usual = DefaultTimeout

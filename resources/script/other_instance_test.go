@@ -1,0 +1,69 @@
+//go:build integration
+
+package script
+
+import (
+	"os/exec"
+	"path/filepath"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/integration/wait"
+	"github.com/picket-ha/picket/resources/internal/proctest"
+)
+
+// statusByNameScript is a script whose status finds any process of its service's name.
+const statusByNameScript = `case $1 in
+start) setsid $D/appd 1000 >/dev/null 2>&1 & echo $! >$D/pid; exit 0 ;;
+stop) [ -f $D/pid ] && kill $(cat $D/pid) 2>/dev/null; rm -f $D/pid; exit 0 ;;
+status) ls -l /proc/[0-9]*/exe 2>/dev/null | grep -q " $D/appd\$" && exit 0; exit 3 ;;
+esac
+`
+
+// TestOtherInstanceWithSameName: another instance that ran beside the service does not stand for it once it has died; one that was
+// started since may be it.
+func TestOtherInstanceWithSameName(t *testing.T) {
+	t.Parallel()
+	proctest.Need(t, "setsid", "grep")
+	s := newFixture(t)
+	s.installAppd()
+	sc := s.installScript(state.StyleLSB, statusByNameScript)
+	other := func() *exec.Cmd {
+		cmd := exec.Command(filepath.Join(s.dir, "appd"), "1001")
+		if err := cmd.Start(); err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
+		return cmd
+	}
+	dies := func() {
+		s.killProcess("pid")
+		for s.isProcessAlive("pid") {
+			time.Sleep(time.Millisecond)
+		}
+	}
+	checkError(t, "start", sc.Start(wait.Context(t, time.Minute), 1, false), "")
+	cmd := other()
+	time.Sleep(100 * time.Millisecond) // the begin of a process is known to hundredths of a second
+	checkError(t, "monitor", sc.Monitor(wait.Context(t, time.Minute)), "")
+	dies()
+	checkError(t, "monitor of what has died", sc.Monitor(wait.Context(t, time.Minute)), "already running alongside the service")
+	checkError(t, "stop", sc.Stop(wait.Context(t, time.Minute)), "")
+	checkError(t, "new start", sc.Start(wait.Context(t, time.Minute), 2, false), "")
+	if !s.isProcessAlive("pid") {
+		t.Fatal("the other instance was taken for the service")
+	}
+	checkError(t, "monitor of the new one", sc.Monitor(wait.Context(t, time.Minute)), "")
+	dies()
+	again := other()
+	checkError(t, "monitor of what may have been started by hand", sc.Monitor(wait.Context(t, time.Minute)), "")
+	_ = again.Process.Kill()
+	_ = again.Wait()
+	checkError(t, "monitor once that has ended", sc.Monitor(wait.Context(t, time.Minute)), "already running alongside the service")
+	checkError(t, "stop", sc.Stop(wait.Context(t, time.Minute)), "")
+	if err := cmd.Process.Signal(syscall.Signal(0)); err != nil {
+		t.Errorf("the other instance was ended: %v", err)
+	}
+}

@@ -1,0 +1,208 @@
+//go:build integration
+
+package script
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/integration/wait"
+	"github.com/picket-ha/picket/resources/internal/proctest"
+	"github.com/picket-ha/picket/resources/process"
+)
+
+// databaseScript is a script whose service writes out for a while after SIGTERM, and whose stop does not wait for it.
+const databaseScript = `case $1 in
+start) setsid $D/db >/dev/null 2>&1 </dev/null & echo $! >$D/pid; echo $! >>$D/all
+	until [ "$(cat $D/ready 2>/dev/null)" = $! ]; do sleep 0.05; done ;;
+stop) [ -f $D/pid ] && kill $(cat $D/pid) 2>/dev/null; exit 0 ;;
+restart) $0 stop; while kill -0 $(cat $D/pid) 2>/dev/null; do sleep 0.05; done; $0 start ;;
+status) [ -f $D/pid ] && kill -0 $(cat $D/pid) 2>/dev/null && exit 0; exit 3 ;;
+esac
+`
+
+// installDatabase installs the service beside its script.
+func (s *fixture) installDatabase(text string) *Script {
+	s.t.Helper()
+	db := "#!/bin/bash\ntrap 'end=1' TERM\necho $$ >" + s.dir + "/ready\nwhile [ -z \"$end\" ]; do sleep 0.2; done\n" +
+		"[ -e " + s.dir + "/slow ] && sleep 3\necho good >>" + s.dir + "/ended\n"
+	if err := proctest.WriteFile(filepath.Join(s.dir, "db"), []byte(db), 0o755); err != nil {
+		s.t.Fatal(err)
+	}
+	return s.installScript(state.StyleLSB, text)
+}
+
+// runManually runs the script as an administrator does.
+func (s *fixture) runManually(sc *Script, action string) {
+	s.t.Helper()
+	cmd := exec.Command(sc.opt.Path, action)
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+	if out, err := cmd.CombinedOutput(); err != nil {
+		s.t.Fatalf("%s by hand: %v, %s", action, err, out)
+	}
+}
+
+// TestStopWaitsForExit: a stop ends when its service has ended by itself, however that was started, and whatever its
+// script's stop says of it.
+func TestStopWaitsForExit(t *testing.T) {
+	t.Parallel()
+	proctest.Need(t, "setsid", "bash")
+	restart := func(s *fixture, sc *Script) { s.runManually(sc, "restart") }
+	monitor := func(s *fixture, sc *Script) {
+		checkError(s.t, "monitor", sc.Monitor(wait.Context(s.t, time.Minute)), "")
+	}
+	g := proctest.NewGroup(t)
+	defer g.Wait()
+	for name, c := range map[string]struct {
+		text  string
+		atime bool // it is started at boot, before picket
+		meet  []func(*fixture, *Script)
+		ends  string
+	}{
+		"a stop that returns early": {databaseScript, false, nil, "good"},
+		"a stop that fails": {
+			strings.Replace(databaseScript, "2>/dev/null; exit 0", "2>/dev/null; exit 1", 1), false, nil, "good"},
+		"a stop that removes the pid file": {
+			strings.Replace(databaseScript, "2>/dev/null; exit 0", "2>/dev/null; rm -f $D/pid", 1),
+			false, []func(*fixture, *Script){monitor, restart}, "good good"},
+		"restarted by hand":             {databaseScript, false, []func(*fixture, *Script){monitor, restart}, "good good"},
+		"restarted by hand, and seen":   {databaseScript, false, []func(*fixture, *Script){monitor, restart, monitor}, "good good"},
+		"restarted twice":               {databaseScript, false, []func(*fixture, *Script){monitor, restart, monitor, restart}, "good good good"},
+		"restarted right after a start": {databaseScript, false, []func(*fixture, *Script){restart}, "good good"},
+		"restarted while picket was down": {databaseScript, false, []func(*fixture, *Script){monitor, restart, func(s *fixture, sc *Script) {
+			s.restartDaemon()
+			sc.opt.Supervisor = s.supervisor
+			checkError(s.t, "adoption", sc.Start(wait.Context(s.t, time.Minute), 2, true), "")
+		}}, "good good"},
+		"started at boot": {
+			strings.Replace(databaseScript, "2>/dev/null; exit 0", "2>/dev/null; rm -f $D/pid", 1),
+			true, nil, "good"},
+	} {
+		g.Run(name, func(t *testing.T) {
+			s := newFixture(t)
+			sc := s.installDatabase(c.text)
+			if c.atime {
+				s.runManually(sc, "start")
+			}
+			checkError(t, "start", sc.Start(wait.Context(t, time.Minute), 1, false), "")
+			for _, f := range c.meet {
+				f(s, sc)
+			}
+			// Only this stop tests the waiting, so the service ends at once until now.
+			checkError(t, "slowing it down", os.WriteFile(filepath.Join(s.dir, "slow"), nil, 0o644), "")
+			checkError(t, "stop", sc.Stop(wait.Context(t, 2*time.Minute)), "")
+			if got := s.readFile("ended"); got != c.ends {
+				t.Errorf("its services ended %q, want %q", got, c.ends)
+			}
+		})
+	}
+}
+
+// restartDaemon begins another life of the daemon.
+func (s *fixture) restartDaemon() {
+	s.t.Helper()
+	h, err := process.NewSupervisor(s.opt)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	s.supervisor = h
+}
+
+// TestUnrelatedProcessesAreNotSignaled: what only looks like the service is never signalled.
+func TestUnrelatedProcessesAreNotSignaled(t *testing.T) {
+	t.Parallel()
+	proctest.Need(t, "setsid")
+	s := newFixture(t)
+	s.installAppd()
+	sc := s.installScript(state.StyleLSB, daemonScript)
+	other := func(args ...string) *exec.Cmd {
+		cmd := exec.Command(filepath.Join(s.dir, "appd"), args...)
+		if err := cmd.Start(); err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
+		return cmd
+	}
+	checkError(t, "start", sc.Start(wait.Context(t, time.Minute), 1, false), "")
+	checkError(t, "monitor", sc.Monitor(wait.Context(t, time.Minute)), "")
+	others := []*exec.Cmd{other("1000"), other("1001")}
+	s.killProcess("pid")
+	for s.isProcessAlive("pid") {
+		time.Sleep(time.Millisecond)
+	}
+	checkError(t, "monitor of what has died", sc.Monitor(wait.Context(t, time.Minute)), "(not running)")
+	checkError(t, "stop", sc.Stop(wait.Context(t, time.Minute)), "")
+
+	// Its pid file names another process, whose number is that of the service by chance.
+	checkError(t, "start", sc.Start(wait.Context(t, time.Minute), 2, false), "")
+	checkError(t, "monitor", sc.Monitor(wait.Context(t, time.Minute)), "")
+	s.killProcess("pid")
+	for s.isProcessAlive("pid") {
+		time.Sleep(time.Millisecond)
+	}
+	stranger := exec.Command("/bin/sleep", "1000")
+	if err := stranger.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = stranger.Process.Kill(); _ = stranger.Wait() })
+	file := filepath.Join(s.dir, "pid")
+	if err := os.WriteFile(file, fmt.Appendln(nil, stranger.Process.Pid), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	old := time.Now().Add(-time.Hour)
+	if err := os.Chtimes(file, old, old); err != nil {
+		t.Fatal(err)
+	}
+	checkError(t, "monitor of what has died", sc.Monitor(wait.Context(t, time.Minute)), "which is a different program")
+	for _, cmd := range append(others, stranger) {
+		if err := cmd.Process.Signal(syscall.Signal(0)); err != nil {
+			t.Errorf("%v was ended: %v", cmd.Args, err)
+		}
+	}
+}
+
+// TestLookAlikeProcessBlocksStop: a service that somebody else has started, without anything that shows whose it is, is waited
+// for, and is not ended.
+func TestLookAlikeProcessBlocksStop(t *testing.T) {
+	t.Parallel()
+	proctest.Need(t, "setsid")
+	s := newFixture(t)
+	s.installAppd()
+	// Its status asks the service itself, which only answers whether it is there.
+	sc := s.installScript(state.StyleLSB, `case $1 in
+start) setsid $D/appd 1000 >/dev/null 2>&1 & echo $! >$D/number; : >$D/up ;;
+stop) kill $(cat $D/number) 2>/dev/null; exit 0 ;;
+status) /bin/ls $D/up >/dev/null 2>&1 && /bin/true $$ || exit 3 ;;
+esac
+`)
+	checkError(t, "start", sc.Start(wait.Context(t, time.Minute), 1, false), "")
+	checkError(t, "monitor", sc.Monitor(wait.Context(t, time.Minute)), "")
+	s.killProcess("number")
+	cmd := exec.Command(filepath.Join(s.dir, "appd"), "1000")
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	ended := make(chan error, 1)
+	go func() { ended <- cmd.Wait() }()
+	name := fmt.Sprintf("appd (pid %d)", cmd.Process.Pid)
+	checkError(t, "stop", s.grace.Expire(t, 8*time.Second, sc.Stop), name)
+	checkError(t, "second stop", s.grace.Expire(t, 8*time.Second, sc.Stop), name)
+	select {
+	case err := <-ended:
+		t.Fatalf("it was ended: %v", err)
+	default:
+	}
+	_ = cmd.Process.Kill()
+	<-ended
+	if err := os.Remove(filepath.Join(s.dir, "up")); err != nil {
+		t.Fatal(err)
+	}
+	checkError(t, "stop once it has ended", sc.Stop(wait.Context(t, time.Minute)), "")
+}

@@ -1,0 +1,55 @@
+//go:build integration
+
+package script
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/integration/wait"
+	"github.com/picket-ha/picket/resources/internal/proctest"
+)
+
+// flakyStatusScript is a script whose status misses its service as often as a file says.
+var flakyStatusScript = strings.Replace(daemonScript, "status) ",
+	"status) n=$(cat $D/misses 2>/dev/null || echo 0); [ $n -gt 0 ] && { echo $((n - 1)) >$D/misses; exit 3; }; ", 1)
+
+// TestMonitorRetriesAfterOneMiss: one word against a service whose processes all live is no failure, and one that stays is. Where the
+// processes are gone nothing is asked again.
+func TestMonitorRetriesAfterOneMiss(t *testing.T) {
+	t.Parallel()
+	proctest.Need(t, "setsid")
+	s := newFixture(t)
+	s.installAppd()
+	sc := s.installScript(state.StyleLSB, flakyStatusScript)
+	miss := func(n string) {
+		if err := os.WriteFile(filepath.Join(s.dir, "misses"), []byte(n), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	checkError(t, "start", sc.Start(wait.Context(t, time.Minute), 1, false), "")
+	pid := s.readFile("pid")
+	miss("1")
+	checkError(t, "monitor that misses it once", sc.Monitor(wait.Context(t, time.Minute)), "")
+	miss("1")
+	checkError(t, "adoption", sc.Start(wait.Context(t, time.Minute), 2, true), "")
+	if s.readFile("pid") != pid {
+		t.Error("a service that runs was started again")
+	}
+	miss("2")
+	checkError(t, "monitor that goes on missing it", sc.Monitor(wait.Context(t, time.Minute)), "(not running)")
+	s.killProcess("pid")
+	for s.isProcessAlive("pid") {
+		time.Sleep(time.Millisecond)
+	}
+	miss("1")
+	checkError(t, "monitor of what has died", sc.Monitor(wait.Context(t, time.Minute)), "(not running)")
+	if s.readFile("misses") != "0" {
+		t.Error("the status was not asked")
+	}
+	checkError(t, "stop", sc.Stop(wait.Context(t, time.Minute)), "")
+}

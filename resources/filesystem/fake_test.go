@@ -295,7 +295,7 @@ func (k *fakeReservations) Preempt(_, _ reservation.Key) error {
 }
 func (k *fakeReservations) Reserve(reservation.Key) error { return nil }
 
-func (k *fakeReservations) Look() (l reservation.Look, err error) {
+func (k *fakeReservations) Look() (l reservation.Status, err error) {
 	for _, x := range []reservation.Key{k.mine, k.others} {
 		if x != 0 {
 			l.Keys, l.Holder = append(l.Keys, x), x

@@ -60,7 +60,7 @@ type Options struct {
 	Reserve      bool
 	GrantedUntil func() time.Duration
 	// NotedKeys is where the keys are noted that this machine has registered with NVMe disks.
-	NotedKeys reservation.Notes
+	NotedKeys reservation.KeyFile
 	// OnBlocked receives one sentence when a stop begins to end processes that use the file system; nil discards it.
 	OnBlocked func(string)
 	// Logger receives what was found on the way; nil discards it.

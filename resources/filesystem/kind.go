@@ -41,7 +41,7 @@ var Kind = kind.Kind{
 			Reserve:    c.Filesystem.Reserve,
 		}
 		if on.StateDir != "" {
-			opt.NotedKeys = reservation.Notes(filepath.Join(on.StateDir, "nvme-keys.json"))
+			opt.NotedKeys = reservation.KeyFile(filepath.Join(on.StateDir, "nvme-keys.json"))
 		}
 		if c.Filesystem.ReserveLife > 0 {
 			opt.GrantedUntil = on.GrantedUntil

@@ -32,7 +32,7 @@ func (f *Filesystem) reserve(ctx context.Context, d device, epoch ids.Epoch, mou
 	f.ops.setStep("reserving the disk")
 	if !f.opt.Reserve {
 		if disks, err := f.sys.Disks(d.dev); err == nil && !mounted {
-			return reservation.ReservedBy(disks)
+			return reservation.CheckWritable(disks)
 		}
 		return nil
 	}
@@ -125,10 +125,10 @@ func (f *Filesystem) Twin(ctx context.Context) string {
 
 var _ resources.IdentityReporter = (*Filesystem)(nil)
 
-func (*kernel) Twin(dev devno) string { return reservation.Twin(dev.String()) }
+func (*kernel) Twin(dev devno) string { return reservation.SharedIdentityProblem(dev.String()) }
 
 func (*kernel) Disks(dev devno) ([]reservation.Disk, error) {
-	return reservation.Find("", dev.String())
+	return reservation.FindDisks("", dev.String())
 }
 
-func (*kernel) Reserves(dev devno) (bool, error) { return reservation.Ask(dev.String()) }
+func (*kernel) Reserves(dev devno) (bool, error) { return reservation.CheckSupport(dev.String()) }

@@ -79,7 +79,7 @@ type system interface {
 	// WriteTest writes a block into the file system at a path, syncs it, and leaves nothing behind.
 	WriteTest(point string) error
 	// Disks are the disks below a device, with the ways to reserve them; Reserves asks them whether that can be done,
-	// and lasts when their power fails. Twin is reservation.Twin.
+	// and lasts when their power fails. Twin is reservation.SharedIdentityProblem.
 	Disks(dev devno) ([]reservation.Disk, error)
 	Reserves(dev devno) (lasts bool, err error)
 	Twin(dev devno) string

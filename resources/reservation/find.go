@@ -12,27 +12,27 @@ import (
 // maxLayers is how many devices may lie on one another.
 const maxLayers = 8
 
-// Find lists the disks below a block device, MAJOR:MINOR: a reservation is of whole disks. Root is "" but in tests.
-func Find(root, number string) ([]Disk, error) {
+// FindDisks lists the disks below a block device, MAJOR:MINOR: a reservation is of whole disks. Root is "" but in tests.
+func FindDisks(root, number string) ([]Disk, error) {
 	dir, err := filepath.EvalSymlinks(root + "/sys/dev/block/" + number)
 	if err != nil {
 		return nil, fmt.Errorf("the kernel has no device %s: %w", number, err)
 	}
-	disks, err := below(dir, 0)
+	disks, err := disksBelow(dir, 0)
 	if err == nil && len(disks) == 0 {
 		err = errors.New("no underlying disk was found")
 	}
 	return disks, err
 }
 
-func below(dir string, depth int) ([]Disk, error) {
+func disksBelow(dir string, depth int) ([]Disk, error) {
 	name := strings.ReplaceAll(filepath.Base(dir), "!", "/")
 	has := func(file string) bool { _, err := os.Stat(filepath.Join(dir, file)); return err == nil }
 	switch {
 	case depth > maxLayers:
 		return nil, fmt.Errorf("%s is stacked on too many layers of devices", name)
 	case has("partition"):
-		return below(filepath.Dir(dir), depth+1)
+		return disksBelow(filepath.Dir(dir), depth+1)
 	case has("md"):
 		return nil, fmt.Errorf(
 			"%s is a software RAID device, which writes to its disks even when another node has the file system: "+
@@ -40,7 +40,7 @@ func below(dir string, depth int) ([]Disk, error) {
 			name,
 		)
 	case strings.HasPrefix(name, "sd"), strings.HasPrefix(name, "nvme"):
-		return []Disk{{name, []Path{node{name, strings.HasPrefix(name, "nvme")}}}}, nil
+		return []Disk{{name, []Path{devicePath{name, strings.HasPrefix(name, "nvme")}}}}, nil
 	case !has("dm"):
 		return nil, fmt.Errorf(
 			"%s does not support reservations, which require a SCSI (including iSCSI and Fibre Channel) or NVMe disk: remove 'reserve'",
@@ -57,7 +57,7 @@ func below(dir string, depth int) ([]Disk, error) {
 		if s, err = filepath.EvalSymlinks(s); err != nil {
 			return nil, err
 		}
-		disks, err := below(s, depth+1)
+		disks, err := disksBelow(s, depth+1)
 		if err != nil {
 			return nil, err
 		}
@@ -70,25 +70,25 @@ func below(dir string, depth int) ([]Disk, error) {
 	if !strings.HasPrefix(string(uuid), "mpath-") || len(out) == 0 {
 		return out, nil
 	}
-	many := Disk{Name: name}
+	multipath := Disk{Name: name}
 	for _, d := range out {
-		many.Paths = append(many.Paths, d.Paths...)
+		multipath.Paths = append(multipath.Paths, d.Paths...)
 	}
-	return []Disk{many}, nil
+	return []Disk{multipath}, nil
 }
 
-// Ask asks the disks below a device what they offer; an error says which of them cannot be reserved. Lasts is false
+// CheckSupport asks the disks below a device what they offer; an error says which of them cannot be reserved. Lasts is false
 // where one forgets registrations when its power fails.
-func Ask(number string) (lasts bool, err error) {
-	disks, err := Find("", number)
+func CheckSupport(number string) (persistent bool, err error) {
+	disks, err := FindDisks("", number)
 	if err != nil {
 		return false, err
 	}
-	lasts = true
+	persistent = true
 	for _, d := range disks {
-		var a Abilities
+		var a Capabilities
 		for _, p := range d.Paths {
-			if a, err = p.(node).abilities(); err == nil {
+			if a, err = p.(devicePath).readCapabilities(); err == nil {
 				break
 			}
 		}
@@ -98,7 +98,7 @@ func Ask(number string) (lasts bool, err error) {
 		case !a.Offers:
 			return false, fmt.Errorf("disk %s does not support the reservation type Write Exclusive, Registrants Only", d.Name)
 		}
-		lasts = lasts && a.Lasts
+		persistent = persistent && a.Lasts
 	}
-	return lasts, nil
+	return persistent, nil
 }

@@ -14,121 +14,121 @@ import (
 	"github.com/picket-ha/picket/resources/deadline"
 )
 
-// TestPaths: a path that is dead at the start is registered once it answers, and one of an owner that lost the disk
+// TestRecoveredPathIsRegistered: a path that is dead at the start is registered once it answers, and one of an owner that lost the disk
 // never is.
-func TestPaths(t *testing.T) {
-	m := newModel()
-	one, two := &way{m: m, from: "sdb"}, &way{m: m, from: "sdc", dead: true}
-	h := holdOf(5, one, two)
+func TestRecoveredPathIsRegistered(t *testing.T) {
+	m := newFakeDisk()
+	one, two := &fakePath{disk: m, initiator: "sdb"}, &fakePath{disk: m, initiator: "sdc", dead: true}
+	h := newTestHold(5, one, two)
 	ctx := t.Context()
 	if err := h.Take(ctx); err != nil {
 		t.Fatal(err)
 	}
 	two.dead = false
-	if m.write("sdc") {
+	if m.canWrite("sdc") {
 		t.Fatal("the model lets in who is not registered")
 	}
-	if err := h.Check(ctx); err != nil || !m.write("sdc") {
+	if err := h.Check(ctx); err != nil || !m.canWrite("sdc") {
 		t.Errorf("a path that came back is not registered: %v", err)
 	}
 	one.dead = true
 	if err := h.Check(ctx); err != nil {
 		t.Errorf("one path is dead: %v", err)
 	}
-	three := &way{m: m, from: "sdd"}
-	if err := holdOf(6, &way{m: m, from: "other"}).Take(ctx); err != nil {
+	three := &fakePath{disk: m, initiator: "sdd"}
+	if err := newTestHold(6, &fakePath{disk: m, initiator: "other"}).Take(ctx); err != nil {
 		t.Fatal(err)
 	}
 	h.Find = func() ([]Disk, error) { return []Disk{{"disk", []Path{two, three}}}, nil }
-	if err := h.Check(ctx); !errors.As(err, new(Newer)) || m.write("sdd") || m.write("sdc") {
+	if err := h.Check(ctx); !errors.As(err, new(NewerKeyError)) || m.canWrite("sdd") || m.canWrite("sdc") {
 		t.Errorf("an owner that lost the disk: %v, keys %v", err, m.keys)
 	}
 }
 
-// TestNews: a disk that has news for a path is asked again, whatever it was asked: no path that works is left out.
-func TestNews(t *testing.T) {
-	m := newModel()
-	one, two := &way{m: m, from: "sdb"}, &way{m: m, from: "sdc", news: 2}
-	if err := holdOf(4, &way{m: m, from: "other"}).Take(t.Context()); err != nil {
+// TestUnitAttentionIsRetried: a disk that has news for a path is asked again, whatever it was asked: no path that works is left out.
+func TestUnitAttentionIsRetried(t *testing.T) {
+	m := newFakeDisk()
+	one, two := &fakePath{disk: m, initiator: "sdb"}, &fakePath{disk: m, initiator: "sdc", unitAttentions: 2}
+	if err := newTestHold(4, &fakePath{disk: m, initiator: "other"}).Take(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	steps := 0
-	one.gate = func() { // news come between the look and what follows from it
+	one.beforeCommand = func() { // news come between the look and what follows from it
 		if len(m.keys) == 3 {
 			if steps++; steps == 2 {
-				one.news = 1
+				one.unitAttentions = 1
 			}
 		}
 	}
-	h := holdOf(5, one, two)
-	if err := h.Take(t.Context()); err != nil || !m.write("sdb") || !m.write("sdc") || m.write("other") {
+	h := newTestHold(5, one, two)
+	if err := h.Take(t.Context()); err != nil || !m.canWrite("sdb") || !m.canWrite("sdc") || m.canWrite("other") {
 		t.Errorf("%v, keys %v", err, m.keys)
 	}
-	three := &way{m: m, from: "sdd", news: 1}
+	three := &fakePath{disk: m, initiator: "sdd", unitAttentions: 1}
 	h.Find = func() ([]Disk, error) { return []Disk{{"disk", []Path{one, two, three}}}, nil }
-	if err := h.Check(t.Context()); err != nil || !m.write("sdd") {
+	if err := h.Check(t.Context()); err != nil || !m.canWrite("sdd") {
 		t.Errorf("a new path with news: %v, keys %v", err, m.keys)
 	}
-	two.news = 1
-	if err := ReservedBy([]Disk{{"disk", []Path{two}}}); err != nil {
+	two.unitAttentions = 1
+	if err := CheckWritable([]Disk{{"disk", []Path{two}}}); err != nil {
 		t.Errorf("this machine has the disk: %v", err)
 	}
 }
 
-// TestStubbornPath: a path that answers, and cannot be registered, ends the start: what is written by it would fail.
-func TestStubbornPath(t *testing.T) {
-	m := newModel()
-	two := &way{m: m, from: "sdc"}
-	two.gate = func() { two.news = 1 }
-	if err := holdOf(5, &way{m: m, from: "sdb"}, two).Take(t.Context()); !errors.Is(err, errNews) {
+// TestUnregistrablePathFailsTake: a path that answers, and cannot be registered, ends the start: what is written by it would fail.
+func TestUnregistrablePathFailsTake(t *testing.T) {
+	m := newFakeDisk()
+	two := &fakePath{disk: m, initiator: "sdc"}
+	two.beforeCommand = func() { two.unitAttentions = 1 }
+	if err := newTestHold(5, &fakePath{disk: m, initiator: "sdb"}, two).Take(t.Context()); !errors.Is(err, errUnitAttention) {
 		t.Errorf("got %v, keys %v", err, m.keys)
 	}
 }
 
-// TestTwin: an NVMe disk takes machines with one host identifier for one host. The second of them does not take over
+// TestSharedNVMeHostID: an NVMe disk takes machines with one host identifier for one host. The second of them does not take over
 // from the first, whose writes the disk would go on taking; a machine goes on with what it had itself, also after a
 // restart.
-func TestTwin(t *testing.T) {
-	m := newModel()
-	notes := func(name string) Notes { return Notes(filepath.Join(t.TempDir(), name)) }
+func TestSharedNVMeHostID(t *testing.T) {
+	m := newFakeDisk()
+	notes := func(name string) KeyFile { return KeyFile(filepath.Join(t.TempDir(), name)) }
 	one, two, three := notes("one"), notes("two"), notes("three")
-	take := func(e ids.Epoch, n Notes, host string) error {
-		h := holdOf(e, &way{m: m, from: host, name: "nvme0n1"}, &way{m: m, from: host, name: "nvme1n1"})
+	take := func(e ids.Epoch, n KeyFile, host string) error {
+		h := newTestHold(e, &fakePath{disk: m, initiator: host, name: "nvme0n1"}, &fakePath{disk: m, initiator: host, name: "nvme1n1"})
 		h.NotedKeys = n
 		return h.Take(t.Context())
 	}
 	if err := errors.Join(take(5, one, "image"), take(6, one, "image")); err != nil {
 		t.Fatal(err)
 	}
-	if err := take(7, two, "image"); !errors.Is(err, errTwin) || m.keys["image"] != KeyOf(6) {
+	if err := take(7, two, "image"); !errors.Is(err, errSharedHostID) || m.keys["image"] != KeyOf(6) {
 		t.Errorf("its twin: %v, keys %v", err, m.keys)
 	}
-	if err := take(8, three, "own"); err != nil || m.write("image") {
+	if err := take(8, three, "own"); err != nil || m.canWrite("image") {
 		t.Errorf("another host: %v, keys %v", err, m.keys)
 	}
-	h := holdOf(9, &way{m: m, from: "own", name: "nvme0n1"}) // of an older version, which noted nothing
+	h := newTestHold(9, &fakePath{disk: m, initiator: "own", name: "nvme0n1"}) // of an older version, which noted nothing
 	if h.NotedKeys = notes("new"); h.Adopt(t.Context()) != nil || !h.NotedKeys.has(KeyOf(9)) {
 		t.Errorf("what is mounted is not adopted: keys %v", m.keys)
 	}
 }
 
-// TestNotes: they are bounded, and a file that was damaged notes nothing.
-func TestNotes(t *testing.T) {
-	n := Notes(filepath.Join(t.TempDir(), "keys"))
-	var old []Key // Each add syncs the file, so it starts nearly full.
-	for k := range Key(mostNotes - 1) {
-		old = append(old, k+1)
+// TestKeyFile: they are bounded, and a file that was damaged notes nothing.
+func TestKeyFile(t *testing.T) {
+	n := KeyFile(filepath.Join(t.TempDir(), "keys"))
+	var oldKey []Key // Each add syncs the file, so it starts nearly full.
+	for k := range Key(maxSavedKeys - 1) {
+		oldKey = append(oldKey, k+1)
 	}
-	b, err := json.Marshal(old)
+	b, err := json.Marshal(oldKey)
 	if err := errors.Join(err, os.WriteFile(string(n), b, 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	for k := Key(mostNotes); k <= mostNotes+2; k++ {
+	for k := Key(maxSavedKeys); k <= maxSavedKeys+2; k++ {
 		if err := n.add(k); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if n.has(2) || !n.has(3) || !n.has(mostNotes+2) {
+	if n.has(2) || !n.has(3) || !n.has(maxSavedKeys+2) {
 		t.Error("the newest keys are to be kept")
 	}
 	if err := os.WriteFile(string(n), []byte("[1,2"), 0o600); err != nil {
@@ -137,43 +137,43 @@ func TestNotes(t *testing.T) {
 	if n.has(1) || n.add(4) != nil || !n.has(4) {
 		t.Error("a torn file keeps others from being noted")
 	}
-	if Notes("").add(1) != nil || Notes("").has(1) {
+	if KeyFile("").add(1) != nil || KeyFile("").has(1) {
 		t.Error("without a file nothing is noted")
 	}
 }
 
-// TestLateKey: what a killed start has left registered is taken away by the owner's next check.
-func TestLateKey(t *testing.T) {
-	m := newModel()
-	h := holdOf(6, &way{m: m, from: "b"})
+// TestCheckPreemptsLateKey: what a killed start has left registered is taken away by the owner's next check.
+func TestCheckPreemptsLateKey(t *testing.T) {
+	m := newFakeDisk()
+	h := newTestHold(6, &fakePath{disk: m, initiator: "b"})
 	if err := h.Take(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	if err := m.register("a", 0, KeyOf(5)); err != nil {
 		t.Fatal(err)
 	}
-	if err := h.Check(t.Context()); err != nil || m.write("a") || !m.write("b") {
+	if err := h.Check(t.Context()); err != nil || m.canWrite("a") || !m.canWrite("b") {
 		t.Errorf("%v, keys %v", err, m.keys)
 	}
 }
 
-// TestForeign: a reservation that is not picket's, or not of its type, is left alone.
-func TestForeign(t *testing.T) {
+// TestForeignReservationIsKept: a reservation that is not picket's, or not of its type, is left alone.
+func TestForeignReservationIsKept(t *testing.T) {
 	for name, k := range map[string]Key{"a key of somebody else's": 0xabc, "another type": KeyOf(3)} {
-		m := newModel()
-		m.keys["x"], m.holder, m.other = k, "x", k != 0xabc
-		if err := holdOf(6, &way{m: m, from: "b"}).Take(t.Context()); err == nil || m.keys["x"] != k ||
+		m := newFakeDisk()
+		m.keys["x"], m.holder, m.otherType = k, "x", k != 0xabc
+		if err := newTestHold(6, &fakePath{disk: m, initiator: "b"}).Take(t.Context()); err == nil || m.keys["x"] != k ||
 			len(m.keys) != 1 {
 			t.Errorf("%s: %v, keys %v", name, err, m.keys)
 		}
 	}
 }
 
-// TestGrant: nobody registers without a fresh grant, and again where the grant was over meanwhile.
-func TestGrant(t *testing.T) {
-	m := newModel()
-	w := &way{m: m, from: "a"}
-	h := holdOf(5, w)
+// TestRegistrationNeedsGrant: nobody registers without a fresh grant, and again where the grant was over meanwhile.
+func TestRegistrationNeedsGrant(t *testing.T) {
+	m := newFakeDisk()
+	w := &fakePath{disk: m, initiator: "a"}
+	h := newTestHold(5, w)
 	h.GrantedUntil = func() time.Duration { return 0 }
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
 	defer cancel()
@@ -188,7 +188,7 @@ func TestGrant(t *testing.T) {
 		}
 		return deadline.Now() + time.Hour
 	}
-	w.gate = func() {
+	w.beforeCommand = func() {
 		for asked == 1 && deadline.Now() < late {
 			time.Sleep(time.Millisecond)
 		}
@@ -198,8 +198,8 @@ func TestGrant(t *testing.T) {
 	}
 }
 
-// TestFind: a reservation is of whole disks, by all their paths.
-func TestFind(t *testing.T) {
+// TestFindDisks: a reservation is of whole disks, by all their paths.
+func TestFindDisks(t *testing.T) {
 	root := t.TempDir()
 	dev := func(number, name string, files ...string) {
 		dir := filepath.Join(root, "sys/devices", name)
@@ -233,7 +233,7 @@ func TestFind(t *testing.T) {
 		"253:1": "dm-0(sdb sdc) sdd(sdd)", "254:0": "vda does not support reservations", "253:2": "vda does not support reservations",
 		"9:0": "md0 is a software RAID device", "1:1": "the kernel has no device 1:1",
 	} {
-		disks, err := Find(root, number)
+		disks, err := FindDisks(root, number)
 		var got []string
 		for _, d := range disks {
 			var paths []string
@@ -251,8 +251,8 @@ func TestFind(t *testing.T) {
 	}
 }
 
-// TestInitiator: the disk of an iSCSI session is known by the name that logged in, and no other disk by any.
-func TestInitiator(t *testing.T) {
+// TestReadInitiatorName: the disk of an iSCSI session is known by the name that logged in, and no other disk by any.
+func TestReadInitiatorName(t *testing.T) {
 	root := t.TempDir()
 	dev := root + "/sys/devices/platform/host6/session3/target6:0:0/6:0:0:1/block/sdb"
 	local := root + "/sys/devices/pci0000:00/ata1/host0/target0:0:0/0:0:0:0/block/sda"
@@ -263,7 +263,7 @@ func TestInitiator(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if a, b := initiator(root, "sda"), initiator(root, "sdb"); a != "" || b != "iqn.x:a" {
+	if a, b := readInitiatorName(root, "sda"), readInitiatorName(root, "sdb"); a != "" || b != "iqn.x:a" {
 		t.Errorf("got %q and %q", a, b)
 	}
 }

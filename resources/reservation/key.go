@@ -14,25 +14,25 @@ import (
 type Key uint64
 
 const (
-	prefix    = Key('p')<<56 | Key('k')<<48
+	keyPrefix = Key('p')<<56 | Key('k')<<48
 	epochMask = 1<<48 - 1
 )
 
 // KeyOf is the key of an owner. Epochs are indexes of a log: none of them needs more than 48 bits.
-func KeyOf(e ids.Epoch) Key { return prefix | Key(e)&epochMask }
+func KeyOf(e ids.Epoch) Key { return keyPrefix | Key(e)&epochMask }
 
-// ours reports whether picket made the key.
-func (k Key) ours() bool { return k&^epochMask == prefix && k != prefix }
+// isPicketKey reports whether picket made the key.
+func (k Key) isPicketKey() bool { return k&^epochMask == keyPrefix && k != keyPrefix }
 
 func (k Key) String() string {
-	if k.ours() {
+	if k.isPicketKey() {
 		return fmt.Sprintf("%#x (epoch %d)", uint64(k), uint64(k&epochMask))
 	}
 	return fmt.Sprintf("%#x", uint64(k))
 }
 
-// Look is what a disk says of itself.
-type Look struct {
+// Status is what a disk says of itself.
+type Status struct {
 	// Keys are those that are registered, by whatever machine; one that is registered on several paths may be there as
 	// often.
 	Keys []Key
@@ -46,57 +46,57 @@ type Look struct {
 type step int
 
 const (
-	done step = iota
-	enter
-	preempt
-	reserve
+	stepDone step = iota
+	stepRegister
+	stepPreempt
+	stepReserve
 )
 
-// next decides what the owner of a key does with a disk, and whom it preempts; in says that it has registered. It never
+// nextStep decides what the owner of a key does with a disk, and whom it preempts; in says that it has registered. It never
 // preempts a key that is newer, or not picket's.
-func next(l Look, own Key, in bool) (step, Key, error) {
-	for _, k := range append(slices.Clone(l.Keys), l.Holder) {
+func nextStep(status Status, own Key, registered bool) (step, Key, error) {
+	for _, k := range append(slices.Clone(status.Keys), status.Holder) {
 		switch {
 		case k == 0:
-		case !k.ours():
-			return done, 0, foreign{k}
+		case !k.isPicketKey():
+			return stepDone, 0, foreignKeyError{k}
 		case k > own:
-			return done, 0, Newer{k}
+			return stepDone, 0, NewerKeyError{k}
 		}
 	}
-	if l.Holder != 0 && l.Other {
-		return done, 0, foreign{l.Holder}
+	if status.Holder != 0 && status.Other {
+		return stepDone, 0, foreignKeyError{status.Holder}
 	}
-	if !in || !slices.Contains(l.Keys, own) {
-		return enter, 0, nil
+	if !registered || !slices.Contains(status.Keys, own) {
+		return stepRegister, 0, nil
 	}
-	for _, k := range append([]Key{l.Holder}, l.Keys...) { // whoever preempts the holder has the reservation in one step
+	for _, k := range append([]Key{status.Holder}, status.Keys...) { // whoever preempts the holder has the reservation in one step
 		if k != 0 && k != own {
-			return preempt, k, nil
+			return stepPreempt, k, nil
 		}
 	}
-	if l.Holder == 0 {
-		return reserve, 0, nil
+	if status.Holder == 0 {
+		return stepReserve, 0, nil
 	}
-	return done, 0, nil
+	return stepDone, 0, nil
 }
 
-// Newer is the error of an owner that finds the key of a later one.
-type Newer struct{ Key Key }
+// NewerKeyError is the error of an owner that finds the key of a later one.
+type NewerKeyError struct{ Key Key }
 
-func (e Newer) Error() string {
+func (e NewerKeyError) Error() string {
 	return "a later active node has reserved the disk with the key " + e.Key.String() + ": if that key belongs to a cluster that " +
-		"no longer exists, " + clearing
+		"no longer exists, " + clearKeysAdvice
 }
 
-// foreign is the error where somebody else has registered.
-type foreign struct{ key Key }
+// foreignKeyError is the error where somebody else has registered.
+type foreignKeyError struct{ key Key }
 
-func (e foreign) Error() string {
+func (e foreignKeyError) Error() string {
 	return "a program other than picket has registered the key " + e.key.String() + " with the disk: stop that program or, " +
-		"if the key is stale, " + clearing
+		"if the key is stale, " + clearKeysAdvice
 }
 
-// clearing is how a person takes all keys away.
-const clearing = "unmount the disk on every node and clear its keys (sg_persist --out --register-ignore --param-sark=1 DISK; " +
+// clearKeysAdvice is how a person takes all keys away.
+const clearKeysAdvice = "unmount the disk on every node and clear its keys (sg_persist --out --register-ignore --param-sark=1 DISK; " +
 	"sg_persist --out --clear --param-rk=1 DISK; for NVMe, use nvme resv-register and resv-release)"

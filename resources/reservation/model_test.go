@@ -16,21 +16,21 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// model is a disk with persistent reservations of our type, as SPC-4 5.13 describes them.
-type model struct {
-	keys   map[string]Key // by the way from a machine
-	holder string
-	other  bool
+// fakeDisk is a disk with persistent reservations of our type, as SPC-4 5.13 describes them.
+type fakeDisk struct {
+	keys      map[string]Key // by the way from a machine
+	holder    string
+	otherType bool
 }
 
-func newModel() *model { return &model{keys: map[string]Key{}} }
+func newFakeDisk() *fakeDisk { return &fakeDisk{keys: map[string]Key{}} }
 
-func (m *model) register(from string, old, now Key) error {
+func (m *fakeDisk) register(from string, oldKey, newKey Key) error {
 	switch was := m.keys[from]; {
-	case was != old:
+	case was != oldKey:
 		return ErrConflict
-	case now != 0:
-		m.keys[from] = now
+	case newKey != 0:
+		m.keys[from] = newKey
 	default:
 		delete(m.keys, from)
 		if m.holder == from {
@@ -40,7 +40,7 @@ func (m *model) register(from string, old, now Key) error {
 	return nil
 }
 
-func (m *model) preempt(from string, own, other Key) error {
+func (m *fakeDisk) preempt(from string, own, other Key) error {
 	if own == 0 || m.keys[from] != own {
 		return ErrConflict
 	}
@@ -60,7 +60,7 @@ func (m *model) preempt(from string, own, other Key) error {
 	return nil
 }
 
-func (m *model) reserve(from string, own Key) error {
+func (m *fakeDisk) reserve(from string, own Key) error {
 	if own == 0 || m.keys[from] != own || m.holder != "" && m.holder != from {
 		return ErrConflict
 	}
@@ -68,37 +68,37 @@ func (m *model) reserve(from string, own Key) error {
 	return nil
 }
 
-func (m *model) write(from string) bool { return m.holder == "" || m.keys[from] != 0 }
+func (m *fakeDisk) canWrite(from string) bool { return m.holder == "" || m.keys[from] != 0 }
 
-func (m *model) look() Look {
-	l := Look{Holder: m.keys[m.holder], Other: m.other}
+func (m *fakeDisk) status() Status {
+	status := Status{Holder: m.keys[m.holder], Other: m.otherType}
 	for _, k := range m.keys {
-		l.Keys = append(l.Keys, k)
+		status.Keys = append(status.Keys, k)
 	}
-	slices.Sort(l.Keys)
-	return l
+	slices.Sort(status.Keys)
+	return status
 }
 
-// way is a path from a machine to the model; gate, if any, is passed before each command.
-type way struct {
-	m    *model
-	from string
-	name string // of the device, where that is not from
-	dead bool
-	news int // how many commands the disk answers with news instead, unless it is looked at
-	gate func()
+// fakePath is a path from a machine to the model; gate, if any, is passed before each command.
+type fakePath struct {
+	disk           *fakeDisk
+	initiator      string
+	name           string // of the device, where that is not from
+	dead           bool
+	unitAttentions int // how many commands the disk answers with news instead, unless it is looked at
+	beforeCommand  func()
 }
 
 var (
-	errDead = errors.New("no answer")
-	errNews = errors.New("status 0x2")
+	errDead          = errors.New("no answer")
+	errUnitAttention = errors.New("status 0x2")
 )
 
-func (w *way) Name() string { return cmp.Or(w.name, w.from) }
+func (w *fakePath) Name() string { return cmp.Or(w.name, w.initiator) }
 
-func (w *way) do(f func() error) error {
-	if w.gate != nil {
-		w.gate()
+func (w *fakePath) do(f func() error) error {
+	if w.beforeCommand != nil {
+		w.beforeCommand()
 	}
 	if w.dead {
 		return errDead
@@ -107,36 +107,36 @@ func (w *way) do(f func() error) error {
 }
 
 // change is do for what changes something.
-func (w *way) change(f func() error) error {
+func (w *fakePath) change(f func() error) error {
 	return w.do(func() error {
-		if w.news > 0 {
-			w.news--
-			return errNews
+		if w.unitAttentions > 0 {
+			w.unitAttentions--
+			return errUnitAttention
 		}
 		return f()
 	})
 }
 
-func (w *way) Register(old, now Key) error {
-	return w.change(func() error { return w.m.register(w.from, old, now) })
+func (w *fakePath) Register(oldKey, newKey Key) error {
+	return w.change(func() error { return w.disk.register(w.initiator, oldKey, newKey) })
 }
 
-func (w *way) Preempt(own, other Key) error {
-	return w.change(func() error { return w.m.preempt(w.from, own, other) })
+func (w *fakePath) Preempt(own, other Key) error {
+	return w.change(func() error { return w.disk.preempt(w.initiator, own, other) })
 }
 
-func (w *way) Reserve(own Key) error {
-	return w.change(func() error { return w.m.reserve(w.from, own) })
+func (w *fakePath) Reserve(own Key) error {
+	return w.change(func() error { return w.disk.reserve(w.initiator, own) })
 }
 
-func (w *way) Look() (l Look, err error) {
-	err = w.do(func() error { w.news, l = 0, w.m.look(); return nil })
-	return l, err
+func (w *fakePath) Look() (status Status, err error) {
+	err = w.do(func() error { w.unitAttentions, status = 0, w.disk.status(); return nil })
+	return status, err
 }
 
-func holdOf(e ids.Epoch, ways ...*way) *Hold {
+func newTestHold(e ids.Epoch, paths ...*fakePath) *Hold {
 	d := Disk{Name: "disk"}
-	for _, w := range ways {
+	for _, w := range paths {
 		d.Paths = append(d.Paths, w)
 	}
 	return &Hold{
@@ -148,22 +148,22 @@ func holdOf(e ids.Epoch, ways ...*way) *Hold {
 
 // machine runs one call of a Hold, command by command.
 type machine struct {
-	way     *way
+	path    *fakePath
 	epoch   ids.Epoch // of what it has mounted, or is about to
 	mounted bool
 	hold    *Hold
-	turn    chan bool  // lets one command pass; false kills the process before it
-	at      chan error // errWaits at the next command, or what the call returned
+	proceed chan bool  // lets one command pass; false kills the process before it
+	result  chan error // errWaiting at the next command, or what the call returned
 	busy    bool
 }
 
-var errWaits = errors.New("it waits for its turn")
+var errWaiting = errors.New("it waits for its turn")
 
-func newMachine(m *model, name string) *machine {
-	x := &machine{turn: make(chan bool), at: make(chan error)}
-	x.way = &way{m: m, from: name, gate: func() {
-		x.at <- errWaits
-		if !<-x.turn {
+func newMachine(m *fakeDisk, name string) *machine {
+	x := &machine{proceed: make(chan bool), result: make(chan error)}
+	x.path = &fakePath{disk: m, initiator: name, beforeCommand: func() {
+		x.result <- errWaiting
+		if !<-x.proceed {
 			runtime.Goexit()
 		}
 	}}
@@ -171,13 +171,13 @@ func newMachine(m *model, name string) *machine {
 }
 
 func (x *machine) begin(call func(context.Context) error) error {
-	go func() { x.at <- call(context.Background()) }()
+	go func() { x.result <- call(context.Background()) }()
 	return x.wait()
 }
 
 func (x *machine) wait() error {
-	err := <-x.at
-	x.busy = err == errWaits
+	err := <-x.result
+	x.busy = err == errWaiting
 	return err
 }
 
@@ -185,13 +185,13 @@ func (x *machine) wait() error {
 // stopped, killed and continued between two commands, and also while the disk is mounted nowhere.
 func TestOneWriter(t *testing.T) {
 	property.Check(t, func(t *rapid.T) {
-		m := newModel()
+		m := newFakeDisk()
 		all := []*machine{newMachine(m, "a"), newMachine(m, "b"), newMachine(m, "c")}
 		var newest, granted ids.Epoch = 0, 100
 		defer func() {
 			for _, x := range all {
 				if x.busy {
-					x.turn <- false
+					x.proceed <- false
 				}
 			}
 		}()
@@ -201,7 +201,7 @@ func TestOneWriter(t *testing.T) {
 			case err != nil && !x.mounted: // refused
 			case err != nil: // what is mounted there is lost, and waits for a stop
 			case x.epoch < newest:
-				t.Fatalf("%s has taken the disk with epoch %d after %d", x.way.from, x.epoch, newest)
+				t.Fatalf("%s has taken the disk with epoch %d after %d", x.path.initiator, x.epoch, newest)
 			default:
 				newest, x.mounted = x.epoch, true
 			}
@@ -210,14 +210,14 @@ func TestOneWriter(t *testing.T) {
 			x := rapid.SampledFrom(all).Draw(t, "machine")
 			switch what := rapid.SampledFrom([]string{"go", "go", "go", "go", "start", "kill", "stop", "check"}).Draw(t, "what"); {
 			case what == "go" && x.busy:
-				x.turn <- true
+				x.proceed <- true
 				settle(x, x.wait())
 			case what == "kill" && x.busy:
-				x.turn <- false
+				x.proceed <- false
 				x.busy = false
 			case what == "start" && !x.busy: // a machine that has it mounted adopts it
 				granted++
-				x.epoch, x.hold = granted, holdOf(granted, x.way)
+				x.epoch, x.hold = granted, newTestHold(granted, x.path)
 				if x.mounted {
 					settle(x, x.begin(x.hold.Adopt))
 				} else {
@@ -229,8 +229,8 @@ func TestOneWriter(t *testing.T) {
 				x.mounted = false
 			}
 			for _, x := range all {
-				if x.mounted && x.epoch < newest && m.write(x.way.from) {
-					t.Fatalf("%s writes with epoch %d, and epoch %d has the disk", x.way.from, x.epoch, newest)
+				if x.mounted && x.epoch < newest && m.canWrite(x.path.initiator) {
+					t.Fatalf("%s writes with epoch %d, and epoch %d has the disk", x.path.initiator, x.epoch, newest)
 				}
 			}
 			if newest > 0 && m.holder == "" {

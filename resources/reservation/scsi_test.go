@@ -8,7 +8,7 @@ import (
 	"unsafe"
 )
 
-func bytesOf(t testing.TB, text string) []byte {
+func decodeHex(t testing.TB, text string) []byte {
 	t.Helper()
 	b, err := hex.DecodeString(strings.ReplaceAll(text, " ", ""))
 	if err != nil {
@@ -17,14 +17,14 @@ func bytesOf(t testing.TB, text string) []byte {
 	return b
 }
 
-// TestAnswers reads what disks say, in the formats of SPC-4 and of the NVMe specification.
-func TestAnswers(t *testing.T) {
+// TestParseResponses reads what disks say, in the formats of SPC-4 and of the NVMe specification.
+func TestParseResponses(t *testing.T) {
 	a, b := KeyOf(0x2a), KeyOf(0x2b)
 	keys := func(b []byte) (any, error) { return parseKeys(b) }
-	holder := func(b []byte) (any, error) { var l Look; err := parseHolder(b, &l); return l, err }
-	abilities := func(b []byte) (any, error) { return parseAbilities(b) }
-	report := func(b []byte) (any, error) { return parseReport(b, false) }
-	wide := func(b []byte) (any, error) { return parseReport(b, true) }
+	holder := func(b []byte) (any, error) { var status Status; err := parseHolder(b, &status); return status, err }
+	abilities := func(b []byte) (any, error) { return parseCapabilities(b) }
+	report := func(b []byte) (any, error) { return parseNVMeReport(b, false) }
+	wide := func(b []byte) (any, error) { return parseNVMeReport(b, true) }
 	for _, c := range []struct {
 		name string
 		read func([]byte) (any, error)
@@ -35,24 +35,24 @@ func TestAnswers(t *testing.T) {
 		{"one key on two paths", keys, "00000004 00000010 706b00000000002a 706b00000000002a 0000", []Key{a, a}},
 		{"more keys than there was room for", keys, "00000004 00000018 706b00000000002a", nil},
 		{"half a key", keys, "00000004 00000004 706b0000", nil},
-		{"no reservation", holder, "00000004 00000000", Look{}},
-		{"ours", holder, "00000004 00000010 706b00000000002a 00000000 00 05 0000", Look{Holder: a}},
-		{"of another type", holder, "00000004 00000010 706b00000000002a 00000000 00 01 0000", Look{Holder: a, Other: true}},
+		{"no reservation", holder, "00000004 00000000", Status{}},
+		{"ours", holder, "00000004 00000010 706b00000000002a 00000000 00 05 0000", Status{Holder: a}},
+		{"of another type", holder, "00000004 00000010 706b00000000002a 00000000 00 01 0000", Status{Holder: a, Other: true}},
 		{"a reservation that ends early", holder, "00000004 00000008 706b00000000002a", nil},
-		{"abilities of LIO", abilities, "0008 11 81 ea01 0000", Abilities{Offers: true, Lasts: true}},
-		{"neither our type nor memory", abilities, "0008 10 80 0200 0000", Abilities{}},
-		{"a disk that lists no types", abilities, "0008 01 00 0000 0000", Abilities{Offers: true, Lasts: true}},
+		{"abilities of LIO", abilities, "0008 11 81 ea01 0000", Capabilities{Offers: true, Lasts: true}},
+		{"neither our type nor memory", abilities, "0008 10 80 0200 0000", Capabilities{}},
+		{"a disk that lists no types", abilities, "0008 01 00 0000 0000", Capabilities{Offers: true, Lasts: true}},
 		{"abilities cut short", abilities, "0008 01", nil},
 		{"a namespace of two hosts", report, "07000000 03 0200 0000 00" + strings.Repeat("00", 14) +
 			"0100 01 0000000000 1111111111111111 2a00000000006b700200 00 0000000000 2222222222222222 2b00000000006b70",
-			Look{Keys: []Key{a, b}, Holder: a}},
+			Status{Keys: []Key{a, b}, Holder: a}},
 		{"the same with long identifiers", wide, "07000000 01 0100" + strings.Repeat("00", 57) +
 			"0100 01 0000000000 2b00000000006b70" + strings.Repeat("11", 16) + strings.Repeat("00", 32),
-			Look{Keys: []Key{b}, Holder: b, Other: true}},
+			Status{Keys: []Key{b}, Holder: b, Other: true}},
 		{"a namespace that counts more than it lists", report, "07000000 00 0900" + strings.Repeat("00", 17), nil},
 		{"reserved by nobody", report, "07000000 03 0000" + strings.Repeat("00", 17), nil},
 	} {
-		got, err := c.read(bytesOf(t, c.text))
+		got, err := c.read(decodeHex(t, c.text))
 		if c.want == nil && err == nil || c.want != nil && (err != nil || !reflect.DeepEqual(got, c.want)) {
 			t.Errorf("%s: got %+v, %v; want %+v", c.name, got, err, c.want)
 		}
@@ -64,13 +64,13 @@ func TestAnswers(t *testing.T) {
 			unsafe.Sizeof(nvmeCommand{}),
 		)
 	}
-	if senseKey(bytesOf(t, "70 00 06")) != attention || senseKey(bytesOf(t, "72 05")) != illegal || senseKey(nil) != 0 {
+	if senseKey(decodeHex(t, "70 00 06")) != senseUnitAttention || senseKey(decodeHex(t, "72 05")) != senseIllegalRequest || senseKey(nil) != 0 {
 		t.Error("sense keys are read wrongly")
 	}
 }
 
-// TestRefusal: a conflict is told from other failures, as kernels before and since 6.2 report it.
-func TestRefusal(t *testing.T) {
+// TestStatusError: a conflict is told from other failures, as kernels before and since 6.2 report it.
+func TestStatusError(t *testing.T) {
 	for _, c := range []struct {
 		name     string
 		nvme     bool
@@ -85,31 +85,31 @@ func TestRefusal(t *testing.T) {
 		{"NVMe before 6.2, hosts with identifiers of two lengths", true, 0x4018, false},
 		{"a path that failed", true, 0x10000, false},
 	} {
-		if err := (node{"disk", c.nvme}).refusal(c.status); err == nil || (err == ErrConflict) != c.conflict {
+		if err := (devicePath{"disk", c.nvme}).statusError(c.status); err == nil || (err == ErrConflict) != c.conflict {
 			t.Errorf("%s: %v", c.name, err)
 		}
 	}
-	if err := (node{}).refusal(0); err != nil {
+	if err := (devicePath{}).statusError(0); err != nil {
 		t.Error(err)
 	}
 }
 
 // FuzzAnswers: whatever a disk answers, it is read or refused, and no list is longer than what came.
 func FuzzAnswers(f *testing.F) {
-	f.Add(bytesOf(f, "00000004 00000010 706b00000000002a 706b00000000002a"))
-	f.Add(bytesOf(f, "00000004 00000010 706b00000000002a 00000000 00 05 0000"))
+	f.Add(decodeHex(f, "00000004 00000010 706b00000000002a 706b00000000002a"))
+	f.Add(decodeHex(f, "00000004 00000010 706b00000000002a 00000000 00 05 0000"))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		keys, _ := parseKeys(b)
 		if len(keys)*8 > len(b) {
 			t.Errorf("%d keys in %d bytes", len(keys), len(b))
 		}
-		_ = parseHolder(b, &Look{})
-		_, _ = parseAbilities(b)
+		_ = parseHolder(b, &Status{})
+		_, _ = parseCapabilities(b)
 		_ = senseKey(b)
 		_, _ = additionalSense(b)
 		for _, extended := range []bool{false, true} {
-			if l, _ := parseReport(b, extended); len(l.Keys)*24 > len(b) {
-				t.Errorf("%d hosts in %d bytes", len(l.Keys), len(b))
+			if status, _ := parseNVMeReport(b, extended); len(status.Keys)*24 > len(b) {
+				t.Errorf("%d hosts in %d bytes", len(status.Keys), len(b))
 			}
 		}
 	})
@@ -117,7 +117,7 @@ func FuzzAnswers(f *testing.F) {
 
 func TestAdditionalSense(t *testing.T) {
 	for _, sense := range []string{"70 00 05 00 00 00 00 0a 00 00 00 00 94 01", "72 05 94 01"} {
-		if asc, ascq := additionalSense(bytesOf(t, sense)); asc != 0x94 || ascq != 0x01 {
+		if asc, ascq := additionalSense(decodeHex(t, sense)); asc != 0x94 || ascq != 0x01 {
 			t.Errorf("%s: got %#x/%#x, want 0x94/0x1", sense, asc, ascq)
 		}
 	}

@@ -50,7 +50,7 @@ type store struct {
 
 // New returns the store of a cluster at an address. It opens nothing.
 func New(a Address, cluster string) vote.Store {
-	return &store{address: a, cluster: cluster, lun: &device{name: a.path, lanes: map[string]kit.Lane{}, sendTo: reservation.Send}}
+	return &store{address: a, cluster: cluster, lun: &device{name: a.path, lanes: map[string]kit.Lane{}, sendTo: reservation.SendCommand}}
 }
 
 func (s *store) Offer(ctx context.Context, e vote.Epoch) error {
@@ -220,7 +220,7 @@ func (s *store) wipeAdvice() string { return "erase the disk with: shred -n 0 -z
 // withRemedy gives an error its remedy where it has none. Who shows it names the place.
 func (s *store) withRemedy(err error) error {
 	var remedy string
-	r, refused := errors.AsType[reservation.Refusal](err)
+	r, refused := errors.AsType[reservation.CommandError](err)
 	_, isErrno := errors.AsType[syscall.Errno](err)
 	switch {
 	case err == nil:
@@ -229,7 +229,7 @@ func (s *store) withRemedy(err error) error {
 		remedy = ": use a dedicated LUN for the witness; if no machine needs the data on this one, " + s.wipeAdvice()
 	case r.Key == dataProtect:
 		remedy = ": the disk is write-protected; give this node write access"
-	case r.Conflict():
+	case r.IsConflict():
 		remedy = ": the disk is reserved; use a dedicated LUN for the witness"
 	case refused, isErrno, errors.Is(err, context.DeadlineExceeded):
 		remedy = ": check the storage system and this node's paths to it"

@@ -46,7 +46,7 @@ func (m *fakeDisk) send(_ context.Context, cdb, data []byte, n int) ([]byte, err
 	case m.writeErr != nil:
 		return nil, m.writeErr
 	case !m.skipsCompare && !bytes.Equal(at[:minBlockSize], data[:minBlockSize]):
-		return nil, reservation.Refusal{Status: 2, Key: miscompare}
+		return nil, reservation.CommandError{Status: 2, Key: miscompare}
 	}
 	copy(at, data[minBlockSize:])
 	return nil, nil
@@ -95,8 +95,8 @@ func TestUnusableDiskIsNotModified(t *testing.T) {
 		}},
 		{"another cluster", func(m *fakeDisk) { offered(m, "cd") }},
 		{"even when the comparison fails", func(m *fakeDisk) { m.skipsCompare = true }},
-		{"write-protected", func(m *fakeDisk) { m.writeErr = reservation.Refusal{Status: 2, Key: dataProtect} }},
-		{"reserved", func(m *fakeDisk) { m.writeErr = reservation.Refusal{Status: 0x18} }},
+		{"write-protected", func(m *fakeDisk) { m.writeErr = reservation.CommandError{Status: 2, Key: dataProtect} }},
+		{"reserved", func(m *fakeDisk) { m.writeErr = reservation.CommandError{Status: 0x18} }},
 	} {
 		m := blankDisk()
 		c.spoil(m)
@@ -182,7 +182,7 @@ func (fakeMultipath) checkNotInUse(context.Context) error { return nil }
 
 // An array answers ILLEGAL REQUEST on a path whose controller does not own the LUN, or from which it was unmapped.
 func TestRefusedPathFailsOver(t *testing.T) {
-	for _, refusal := range []reservation.Refusal{{Status: 2, Key: 5, ASC: 0x94, ASCQ: 0x01}, {Status: 2, Key: 5, ASC: 0x25}} {
+	for _, refusal := range []reservation.CommandError{{Status: 2, Key: 5, ASC: 0x94, ASCQ: 0x01}, {Status: 2, Key: 5, ASC: 0x25}} {
 		m := blankDisk()
 		var refusing []string
 		s := m.newStore("ab").(*store)

@@ -43,14 +43,14 @@ func buildCDB(op, flags byte, first uint64, blocks uint32) []byte {
 
 // senseKey is why a disk has refused a command; 0 where it has not.
 func senseKey(err error) byte {
-	r, _ := errors.AsType[reservation.Refusal](err)
+	r, _ := errors.AsType[reservation.CommandError](err)
 	return r.Key
 }
 
 // isUnsupported reports whether the disk, and not only one path to it, has refused a command as unknown.
 func isUnsupported(err error) bool {
-	r, _ := errors.AsType[reservation.Refusal](err)
-	return r.Unsupported()
+	r, _ := errors.AsType[reservation.CommandError](err)
+	return r.IsUnsupported()
 }
 
 // lun is a disk as a store uses it.
@@ -90,7 +90,7 @@ func (d *device) resolvePaths() error {
 		return errors.New("the device maps only part of a disk: " + remedy)
 	}
 	// A command goes to the whole disk, whatever part of it was opened.
-	disks, err := reservation.Find("", number)
+	disks, err := reservation.FindDisks("", number)
 	if err != nil || len(disks) != 1 || disks[0].Name != filepath.Base(sys) || !strings.HasPrefix(disks[0].Paths[0].Name(), "sd") {
 		return errors.New("the device is not a whole SCSI disk, or has no paths left: " + remedy)
 	}

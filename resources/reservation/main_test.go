@@ -19,30 +19,30 @@ func TestMain(m *testing.M) {
 	if len(words) == 0 {
 		os.Exit(m.Run())
 	}
-	if err := takeReal(words[0], words[1:]); err != nil {
+	if err := takeRealDisk(words[0], words[1:]); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
 }
 
-// takeReal takes a disk for an epoch by all paths with the given device numbers.
-func takeReal(epoch string, numbers []string) error {
+// takeRealDisk takes a disk for an epoch by all paths with the given device numbers.
+func takeRealDisk(epoch string, numbers []string) error {
 	e, err := strconv.ParseUint(epoch, 10, 64)
 	if err != nil {
 		return err
 	}
-	many := Disk{Name: "disk"}
+	multipath := Disk{Name: "disk"}
 	for _, number := range numbers {
-		disks, err := Find("", number)
+		disks, err := FindDisks("", number)
 		if err != nil {
 			return err
 		}
-		many.Paths = append(many.Paths, disks[0].Paths...)
+		multipath.Paths = append(multipath.Paths, disks[0].Paths...)
 	}
 	h := &Hold{
 		Key:  KeyOf(ids.Epoch(e)),
 		Log:  slog.New(slog.NewTextHandler(os.Stderr, nil)),
-		Find: func() ([]Disk, error) { return []Disk{many}, nil },
+		Find: func() ([]Disk, error) { return []Disk{multipath}, nil },
 	}
 	return h.Take(context.Background())
 }

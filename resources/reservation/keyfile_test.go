@@ -6,14 +6,14 @@ import (
 	"testing"
 )
 
-// FuzzNotes: whatever is left in the file of keys, the next key is noted, and the file stays small.
-func FuzzNotes(f *testing.F) {
+// FuzzKeyFile: whatever is left in the file of keys, the next key is noted, and the file stays small.
+func FuzzKeyFile(f *testing.F) {
 	f.Add([]byte(`[1,2,3]`))
 	f.Add([]byte(`[1,2,`))
 	f.Add([]byte(`{"a":1}`))
 	f.Add([]byte{})
 	f.Fuzz(func(t *testing.T, text []byte) {
-		n := Notes(filepath.Join(t.TempDir(), "keys.json"))
+		n := KeyFile(filepath.Join(t.TempDir(), "keys.json"))
 		if err := os.WriteFile(string(n), text, 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -23,7 +23,7 @@ func FuzzNotes(f *testing.F) {
 		if err := n.add(8); err != nil || !n.has(8) {
 			t.Errorf("the next key is not noted: %v", err)
 		}
-		if keys, err := n.read(); err != nil || len(keys) > mostNotes {
+		if keys, err := n.read(); err != nil || len(keys) > maxSavedKeys {
 			t.Errorf("%d keys are kept: %v", len(keys), err)
 		}
 	})

@@ -17,21 +17,21 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// hierarchy finds where systemd's cgroups are mounted.
-func hierarchy(root string) (string, error) {
+// cgroupMountPoint finds where systemd's cgroups are mounted.
+func cgroupMountPoint(root string) (string, error) {
 	f, err := os.Open(root + "/proc/self/mountinfo")
 	if err != nil {
 		return "", err
 	}
 	defer f.Close()
-	dir, err := findHierarchy(f)
+	dir, err := parseCgroupMountPoint(f)
 	return root + dir, err
 }
 
-// findHierarchy reads a mount table (proc(5), mountinfo): cgroup2, or systemd's own hierarchy of version 1
+// parseCgroupMountPoint reads a mount table (proc(5), mountinfo): cgroup2, or systemd's own hierarchy of version 1
 // (cgroups(7)). A mount that shows a part of it only, as in a container, is none.
-func findHierarchy(mountinfo io.Reader) (dir string, err error) {
-	own := ""
+func parseCgroupMountPoint(mountinfo io.Reader) (dir string, err error) {
+	legacyDir := ""
 	sc := bufio.NewScanner(mountinfo)
 	sc.Buffer(nil, 1<<20)
 	for sc.Scan() {
@@ -42,7 +42,7 @@ func findHierarchy(mountinfo io.Reader) (dir string, err error) {
 		}
 		switch {
 		case v[0] == "cgroup" && hasOption(v[2], "name=systemd"):
-			own = w[4]
+			legacyDir = w[4]
 		case v[0] == "cgroup2" && dir == "":
 			dir = w[4]
 		}
@@ -50,8 +50,8 @@ func findHierarchy(mountinfo io.Reader) (dir string, err error) {
 	if err := sc.Err(); err != nil {
 		return "", err
 	}
-	if own != "" { // hybrid: processes are in both, and systemd tracks them here
-		dir = own
+	if legacyDir != "" { // hybrid: processes are in both, and systemd tracks them here
+		dir = legacyDir
 	}
 	if dir == "" {
 		return "", errors.New("systemd's cgroup hierarchy is not mounted")
@@ -68,25 +68,25 @@ func hasOption(list, want string) bool {
 	return false
 }
 
-// maxLeft bounds how many processes are listed.
-const maxLeft = 1024
+// maxListedProcesses bounds how many processes are listed.
+const maxListedProcesses = 1024
 
-// processes lists what is in a cgroup and below it. One that is gone holds nothing.
-func (u *Unit) processes(group string) (pids []int, err error) {
-	top, err := hierarchy(u.opt.Root)
+// cgroupProcesses lists what is in a cgroup and below it. One that is gone holds nothing.
+func (u *Unit) cgroupProcesses(group string) (pids []int, err error) {
+	top, err := cgroupMountPoint(u.opt.Root)
 	if err != nil {
 		return nil, err
 	}
 	dir := filepath.Join(top, path.Clean("/"+group))
 	err = filepath.WalkDir(dir, func(p string, d fs.DirEntry, err error) error {
-		if gone(err) {
+		if isCgroupGone(err) {
 			return nil
 		}
 		if err != nil || d.Name() != "cgroup.procs" {
 			return err
 		}
 		b, err := os.ReadFile(p)
-		if gone(err) {
+		if isCgroupGone(err) {
 			return nil
 		}
 		for f := range strings.FieldsSeq(string(b)) {
@@ -94,7 +94,7 @@ func (u *Unit) processes(group string) (pids []int, err error) {
 			if err != nil {
 				return fmt.Errorf("%s contains the invalid entry %q", p, f)
 			}
-			if len(pids) < maxLeft {
+			if len(pids) < maxListedProcesses {
 				pids = append(pids, pid)
 			}
 		}
@@ -103,17 +103,17 @@ func (u *Unit) processes(group string) (pids []int, err error) {
 	return pids, err
 }
 
-func gone(err error) bool {
+func isCgroupGone(err error) bool {
 	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ENODEV) // the latter: a cgroup that is being removed
 }
 
-// kill ends what is in a cgroup (Linux 5.14, cgroup.kill), or else each process of it, never this one's.
-func (u *Unit) kill(group string) {
-	top, err := hierarchy(u.opt.Root)
+// killCgroup ends what is in a cgroup (Linux 5.14, cgroup.kill), or else each process of it, never this one's.
+func (u *Unit) killCgroup(group string) {
+	top, err := cgroupMountPoint(u.opt.Root)
 	if err != nil {
 		return
 	}
-	pids, err := u.processes(group)
+	pids, err := u.cgroupProcesses(group)
 	if err != nil {
 		return
 	}

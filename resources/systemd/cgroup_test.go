@@ -6,22 +6,22 @@ import (
 )
 
 const (
-	unified = "29 22 0:26 / /sys/fs/cgroup rw,nosuid shared:4 - cgroup2 cgroup2 rw,nsdelegate\n"
-	legacy  = "30 29 0:27 / /sys/fs/cgroup/systemd rw,nosuid shared:5 - cgroup cgroup rw,xattr,name=systemd\n"
-	hybrid  = "31 29 0:28 / /sys/fs/cgroup/unified rw,nosuid shared:6 - cgroup2 cgroup2 rw\n"
+	unifiedMount = "29 22 0:26 / /sys/fs/cgroup rw,nosuid shared:4 - cgroup2 cgroup2 rw,nsdelegate\n"
+	legacyMount  = "30 29 0:27 / /sys/fs/cgroup/systemd rw,nosuid shared:5 - cgroup cgroup rw,xattr,name=systemd\n"
+	hybridMount  = "31 29 0:28 / /sys/fs/cgroup/unified rw,nosuid shared:6 - cgroup2 cgroup2 rw\n"
 )
 
-func TestFindHierarchy(t *testing.T) {
+func TestParseCgroupMountPoint(t *testing.T) {
 	for _, c := range []struct{ table, want string }{
-		{unified, "/sys/fs/cgroup"},
-		{"22 1 8:1 / / rw - ext4 /dev/sda1 rw\n" + unified, "/sys/fs/cgroup"},
-		{legacy, "/sys/fs/cgroup/systemd"},
-		{hybrid + legacy, "/sys/fs/cgroup/systemd"},
-		{strings.Replace(unified, " / ", " /docker/x ", 1), ""},
+		{unifiedMount, "/sys/fs/cgroup"},
+		{"22 1 8:1 / / rw - ext4 /dev/sda1 rw\n" + unifiedMount, "/sys/fs/cgroup"},
+		{legacyMount, "/sys/fs/cgroup/systemd"},
+		{hybridMount + legacyMount, "/sys/fs/cgroup/systemd"},
+		{strings.Replace(unifiedMount, " / ", " /docker/x ", 1), ""},
 		{"30 29 0:27 / /sys/fs/cgroup/cpu rw - cgroup cgroup rw,cpu\n", ""},
 		{"", ""},
 	} {
-		got, err := findHierarchy(strings.NewReader(c.table))
+		got, err := parseCgroupMountPoint(strings.NewReader(c.table))
 		if got != c.want || (err != nil) != (c.want == "") {
 			t.Errorf("%q: %q, %v; want %q", c.table, got, err, c.want)
 		}
@@ -31,11 +31,11 @@ func TestFindHierarchy(t *testing.T) {
 // FuzzHierarchy: whatever a mount table holds (whoever may mount writes its words), a place that it names comes back,
 // or an error.
 func FuzzHierarchy(f *testing.F) {
-	for _, s := range []string{unified, legacy, hybrid + legacy, "1 2 3 4 5 - cgroup2 a b\n", " - \n"} {
+	for _, s := range []string{unifiedMount, legacyMount, hybridMount + legacyMount, "1 2 3 4 5 - cgroup2 a b\n", " - \n"} {
 		f.Add(s)
 	}
 	f.Fuzz(func(t *testing.T, s string) {
-		dir, err := findHierarchy(strings.NewReader(s))
+		dir, err := parseCgroupMountPoint(strings.NewReader(s))
 		if err == nil && dir == "" {
 			t.Errorf("%q is neither a place nor an error", s)
 		}

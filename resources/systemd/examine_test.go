@@ -14,19 +14,19 @@ import (
 // What a look beforehand says is what the start says, and it queues no job.
 func TestExamine(t *testing.T) {
 	for want, p := range map[string]Props{
-		"":                                 {ID: web},
-		"is not installed on this node":    {ID: web, LoadState: "not-found"},
-		"is masked: run 'systemctl unmask": {ID: web, LoadState: "masked"},
-		"is enabled at boot":               {ID: web, UnitFileState: "enabled"},
-		"is started by multi-user.target,": {ID: web, PulledBy: []string{"multi-user.target"}},
+		"":                                 {ID: webUnit},
+		"is not installed on this node":    {ID: webUnit, LoadState: "not-found"},
+		"is masked: run 'systemctl unmask": {ID: webUnit, LoadState: "masked"},
+		"is enabled at boot":               {ID: webUnit, UnitFileState: "enabled"},
+		"is started by multi-user.target,": {ID: webUnit, PulledBy: []string{"multi-user.target"}},
 	} {
-		m := newManager(t, p)
-		o := m.unit(t, web).Examine(wait.Context(t, time.Minute))
+		m := newFakeManager(t, p)
+		o := m.newUnit(t, webUnit).Examine(wait.Context(t, time.Minute))
 		if (o == nil) != (want == "") ||
 			o != nil && (!strings.Contains(o.Text, want) || !o.Sure || o.Absent != (p.LoadState == "not-found") || o.Uninstalled != o.Absent) {
 			t.Errorf("%q: %+v", want, o)
 		}
-		if m.called("start "+web) > 0 {
+		if m.countCalls("start "+webUnit) > 0 {
 			t.Errorf("%q: it was started", want)
 		}
 	}
@@ -34,10 +34,10 @@ func TestExamine(t *testing.T) {
 
 // A unit whose file is a link may be on a disk that its group mounts first.
 func TestExamineLinked(t *testing.T) {
-	u := newManager(t, Props{ID: web, LoadState: "not-found"}).unit(t, web)
+	u := newFakeManager(t, Props{ID: webUnit, LoadState: "not-found"}).newUnit(t, webUnit)
 	u.opt.Root = t.TempDir()
 	dir := u.opt.Root + configDir
-	if err := errors.Join(os.MkdirAll(dir, 0o755), os.Symlink("/srv/units/"+web, filepath.Join(dir, web))); err != nil {
+	if err := errors.Join(os.MkdirAll(dir, 0o755), os.Symlink("/srv/units/"+webUnit, filepath.Join(dir, webUnit))); err != nil {
 		t.Fatal(err)
 	}
 	if o := u.Examine(wait.Context(t, time.Minute)); o == nil || !o.Absent || o.Uninstalled {
@@ -47,7 +47,7 @@ func TestExamineLinked(t *testing.T) {
 
 // A clone runs on every node anyway: its unit may be enabled.
 func TestCloneMayBeEnabled(t *testing.T) {
-	u := newManager(t, Props{ID: web, UnitFileState: "enabled"}).unit(t, web)
+	u := newFakeManager(t, Props{ID: webUnit, UnitFileState: "enabled"}).newUnit(t, webUnit)
 	u.opt.Clone = true
 	ctx := wait.Context(t, time.Minute)
 	if o, err := u.Examine(ctx), u.Start(ctx, 0, true); o != nil || err != nil {

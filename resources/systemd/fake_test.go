@@ -12,38 +12,38 @@ import (
 	"time"
 )
 
-// manager is a systemd in memory: units, jobs, and what each call was.
-type manager struct {
+// fakeManager is a systemd in memory: units, jobs, and what each call was.
+type fakeManager struct {
 	mu    sync.Mutex
 	root  string
 	units map[string]*Props
 	// groups are the cgroups of units.
 	groups map[string]string
-	// start and stop say what becomes of a job: a result, or "" for a job that never ends by itself.
-	start, stop string
-	after       string // the state after a start
-	mute        bool   // results are lost on their way
-	stopping    bool
-	killed      bool
-	main        int   // the main process of every unit
-	lose        int   // so many questions end with the connection
-	over        error // the answer to a stop of a unit that has just ended by itself
-	calls       []string
-	jobs        map[string]chan string
-	open        int
-	reloaded    func() // what else a reload does: generators
+	// startResult and stop say what becomes of a job: a result, or "" for a job that never ends by itself.
+	startResult, stopResult string
+	stateAfterStart         string // the state after a start
+	dropResults             bool   // results are lost on their way
+	stopping                bool
+	killed                  bool
+	mainPID                 int   // the main process of every unit
+	failingQueries          int   // so many questions end with the connection
+	stopErr                 error // the answer to a stop of a unit that has just ended by itself
+	calls                   []string
+	jobs                    map[string]chan string
+	openConns               int
+	onReload                func() // what else a reload does: generators
 	// startLimit and stopLimit are the time limits of every unit.
 	startLimit, stopLimit time.Duration
 }
 
-func newManager(t *testing.T, units ...Props) *manager {
-	m := &manager{
-		root:  t.TempDir(),
-		units: map[string]*Props{},
-		start: "done",
-		stop:  "done",
-		after: "active",
-		jobs:  map[string]chan string{},
+func newFakeManager(t *testing.T, units ...Props) *fakeManager {
+	m := &fakeManager{
+		root:            t.TempDir(),
+		units:           map[string]*Props{},
+		startResult:     "done",
+		stopResult:      "done",
+		stateAfterStart: "active",
+		jobs:            map[string]chan string{},
 	}
 	for _, p := range units {
 		if p.LoadState == "" {
@@ -58,17 +58,17 @@ func newManager(t *testing.T, units ...Props) *manager {
 		}
 		m.units[p.ID] = &p
 	}
-	m.file(t, "/proc/self/mountinfo",
+	m.writeFile(t, "/proc/self/mountinfo",
 		"29 22 0:26 / /sys/fs/cgroup rw,nosuid shared:4 - cgroup2 cgroup2 rw,nsdelegate\n")
 	t.Cleanup(func() {
-		if m.open != 0 {
-			t.Errorf("%d connections were not closed", m.open)
+		if m.openConns != 0 {
+			t.Errorf("%d connections were not closed", m.openConns)
 		}
 	})
 	return m
 }
 
-func (m *manager) file(t *testing.T, path, text string) {
+func (m *fakeManager) writeFile(t *testing.T, path, text string) {
 	t.Helper()
 	if err := os.MkdirAll(filepath.Dir(m.root+path), 0o755); err != nil {
 		t.Fatal(err)
@@ -78,12 +78,12 @@ func (m *manager) file(t *testing.T, path, text string) {
 	}
 }
 
-func (m *manager) unit(t *testing.T, name string) *Unit {
+func (m *fakeManager) newUnit(t *testing.T, name string) *Unit {
 	t.Helper()
 	u, err := New(Options{ID: "systemd:x", Unit: name, Root: m.root, Dial: func(context.Context) (Manager, error) {
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		m.open++
+		m.openConns++
 		return m, nil
 	}})
 	if err != nil {
@@ -92,49 +92,51 @@ func (m *manager) unit(t *testing.T, name string) *Unit {
 	return u
 }
 
-func (m *manager) Close() {
+func (m *fakeManager) Close() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.open--
+	m.openConns--
 }
 
-func (m *manager) Unit(_ context.Context, name string) (Props, error) {
+func (m *fakeManager) Unit(_ context.Context, name string) (Props, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.lose--; m.lose >= 0 {
-		return Props{}, errLost
+	if m.failingQueries--; m.failingQueries >= 0 {
+		return Props{}, errNoResponse
 	}
 	if p := m.units[name]; p != nil {
 		return *p, nil
 	}
-	if name == ourTarget {
+	if name == resourcesTarget {
 		return Props{ID: name, LoadState: "loaded", ActiveState: "inactive"}, nil
 	}
 	return Props{ID: name, LoadState: "not-found", ActiveState: "inactive"}, nil
 }
 
-func (m *manager) State(ctx context.Context, name string) (Props, error) { return m.Unit(ctx, name) }
+func (m *fakeManager) State(ctx context.Context, name string) (Props, error) {
+	return m.Unit(ctx, name)
+}
 
-func (m *manager) Service(ctx context.Context, name string, p *Props) (err error) {
+func (m *fakeManager) Service(ctx context.Context, name string, p *Props) (err error) {
 	*p, err = m.Unit(ctx, name)
 	return err
 }
 
-func (m *manager) Group(_ context.Context, name string) (string, int, error) {
+func (m *fakeManager) Group(_ context.Context, name string) (string, int, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.groups[name], m.main, nil
+	return m.groups[name], m.mainPID, nil
 }
 
-func (m *manager) Limits(_ context.Context, name string) (start, stop time.Duration, err error) {
+func (m *fakeManager) Limits(_ context.Context, name string) (start, stop time.Duration, err error) {
 	if m.units[name] == nil {
 		return 0, 0, nil
 	}
 	return m.startLimit, m.stopLimit, nil
 }
 
-// job begins or ends a job as the fake is told to.
-func (m *manager) job(name, result, state string) <-chan string {
+// queueJob begins or ends a job as the fake is told to.
+func (m *fakeManager) queueJob(name, result, state string) <-chan string {
 	c := make(chan string, 1)
 	p := m.units[name]
 	if p == nil { // the target
@@ -147,34 +149,34 @@ func (m *manager) job(name, result, state string) <-chan string {
 		return c
 	}
 	p.ActiveState = state
-	if !m.mute {
+	if !m.dropResults {
 		c <- result
 	}
 	return c
 }
 
-func (m *manager) Start(_ context.Context, name string) (<-chan string, error) {
+func (m *fakeManager) Start(_ context.Context, name string) (<-chan string, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.calls = append(m.calls, "start "+name)
-	return m.job(name, m.start, m.after), nil
+	return m.queueJob(name, m.startResult, m.stateAfterStart), nil
 }
 
-func (m *manager) Stop(_ context.Context, name, mode string) (<-chan string, error) {
+func (m *fakeManager) Stop(_ context.Context, name, mode string) (<-chan string, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.calls = append(m.calls, "stop "+name+" "+mode)
-	if m.over != nil {
+	if m.stopErr != nil {
 		m.units[name].ActiveState = "inactive"
-		return nil, m.over
+		return nil, m.stopErr
 	}
-	if m.stop == "" {
+	if m.stopResult == "" {
 		m.units[name].ActiveState = "deactivating"
 	}
-	return m.job(name, m.stop, "inactive"), nil
+	return m.queueJob(name, m.stopResult, "inactive"), nil
 }
 
-func (m *manager) Kill(_ context.Context, name string) error {
+func (m *fakeManager) Kill(_ context.Context, name string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.calls, m.killed = append(m.calls, "kill "+name), true
@@ -182,7 +184,7 @@ func (m *manager) Kill(_ context.Context, name string) error {
 	return nil
 }
 
-func (m *manager) ResetFailed(_ context.Context, name string) error {
+func (m *fakeManager) ResetFailed(_ context.Context, name string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.calls = append(m.calls, "reset-failed "+name)
@@ -190,12 +192,12 @@ func (m *manager) ResetFailed(_ context.Context, name string) error {
 }
 
 // Reload takes the drop-ins that are there, in the order of their names, and what they say of Restart=.
-func (m *manager) Reload(context.Context) error {
+func (m *fakeManager) Reload(context.Context) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.calls = append(m.calls, "reload")
-	if m.reloaded != nil {
-		m.reloaded()
+	if m.onReload != nil {
+		m.onReload()
 	}
 	for name, p := range m.units {
 		var found []string
@@ -226,9 +228,9 @@ func (m *manager) Reload(context.Context) error {
 	return nil
 }
 
-func (m *manager) Stopping(context.Context) (bool, error) { return m.stopping, nil }
+func (m *fakeManager) Stopping(context.Context) (bool, error) { return m.stopping, nil }
 
-func (m *manager) called(prefix string) int {
+func (m *fakeManager) countCalls(prefix string) int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	n := 0
@@ -240,7 +242,7 @@ func (m *manager) called(prefix string) int {
 	return n
 }
 
-func (m *manager) has(call string) bool {
+func (m *fakeManager) hasCall(call string) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return slices.Contains(m.calls, call)

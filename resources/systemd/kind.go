@@ -20,13 +20,13 @@ var Kind = kind.Kind{
 			if !ok {
 				continue
 			}
-			s = unitName(s)
+			s = withDefaultSuffix(s)
 			e.Refuse(f.Val, CheckUnit(s))
 			res.ID, res.Systemd = ids.Resource("systemd:"+s), &state.SystemdResource{Unit: s}
 		}
 	},
-	Running: here,
-	Process: who,
+	Running: isRunning,
+	Process: describeProcess,
 	New: func(c state.ResourceConfig, on kind.Node) (resources.Resource, error) {
 		return New(Options{ID: c.ID, Unit: c.Systemd.Unit, Clone: c.Copies == state.Cloned, Logger: on.Log})
 	},
@@ -47,8 +47,8 @@ var unitTypes = []string{
 	"scope",
 }
 
-// unitName adds the type as systemctl does: nginx is nginx.service, and so is php8.2-fpm.
-func unitName(s string) string {
+// withDefaultSuffix adds the type as systemctl does: nginx is nginx.service, and so is php8.2-fpm.
+func withDefaultSuffix(s string) string {
 	if s == "" || slices.Contains(unitTypes, s[strings.LastIndexByte(s, '.')+1:]) {
 		return s
 	}

@@ -15,21 +15,21 @@ import (
 
 // runningService is a service that ran once the unit was started: a monitor expects to find it again.
 type runningService struct {
-	name, group string
-	main        int // its main process, 0 for none
-	// lasting says that it counts as active even when it has ended (RemainAfterExit=yes), and has left processes that
+	name, cgroup string
+	mainPID      int // its main process, 0 for none
+	// requiresProcesses says that it counts as active even when it has ended (RemainAfterExit=yes), and has left processes that
 	// do the work. If it left none, as a packet filter does, systemd's word is enough.
-	lasting bool
+	requiresProcesses bool
 }
 
-// minLife is how long a process has to live after a start to count as the service, and not as a helper of the script
+// minProcessLifetime is how long a process has to live after a start to count as the service, and not as a helper of the script
 // that started it.
-const minLife = time.Second
+const minProcessLifetime = time.Second
 
 // waitRunning waits until every service of a started family is active, and notes what runs.
-func (u *Unit) waitRunning(ctx context.Context, m Manager, f family) error {
-	var runs []runningService
-	for i, n := range f.needs() {
+func (u *Unit) waitRunning(ctx context.Context, m Manager, f unitFamily) error {
+	var running []runningService
+	for i, n := range f.requiredServices() {
 		p, err := u.waitActive(ctx, m, n.ID)
 		if err != nil {
 			return err
@@ -45,24 +45,24 @@ func (u *Unit) waitRunning(ctx context.Context, m Manager, f family) error {
 		}
 		if p.ActiveState != "active" {
 			_ = m.Service(ctx, n.ID, &p) // for the sentence only
-			return fmt.Errorf("%s is %s%s", u.title(n.ID), p.ActiveState, p.why())
+			return fmt.Errorf("%s is %s%s", u.describeMember(n.ID), p.ActiveState, p.resultSuffix())
 		}
 		r := runningService{name: n.ID}
-		if r.group, r.main, err = m.Group(ctx, n.ID); err != nil {
+		if r.cgroup, r.mainPID, err = m.Group(ctx, n.ID); err != nil {
 			return fmt.Errorf("cannot query systemd about %s: %w", n.ID, err)
 		}
 		if n.RemainAfterExit {
-			if r.lasting, err = u.hasProcesses(ctx, r); err != nil {
+			if r.requiresProcesses, err = u.hasLastingProcesses(ctx, r); err != nil {
 				return err
 			}
 		}
-		runs = append(runs, r)
+		running = append(running, r)
 	}
-	if f.top.idle && len(runs) == 1 {
+	if f.root.isWrapper && len(running) == 1 {
 		return fmt.Errorf("%s %w, and none of the units that it starts is running: see systemctl list-dependencies %s", u.opt.Unit,
-			errEmpty, u.opt.Unit)
+			errNoOwnProcess, u.opt.Unit)
 	}
-	u.runs = runs
+	u.running = running
 	return nil
 }
 
@@ -83,32 +83,32 @@ func (u *Unit) waitActive(ctx context.Context, m Manager, name string) (Props, e
 		}
 		select {
 		case <-ctx.Done():
-			return p, fmt.Errorf("%s is %s and has not become active", u.title(name), p.ActiveState)
-		case <-time.After(poll):
+			return p, fmt.Errorf("%s is %s and has not become active", u.describeMember(name), p.ActiveState)
+		case <-time.After(pollInterval):
 		}
 	}
 }
 
-// title names a service of the family for the begin of a sentence.
-func (u *Unit) title(name string) string {
+// describeMember names a service of the family for the begin of a sentence.
+func (u *Unit) describeMember(name string) string {
 	if name == u.opt.Unit {
 		return name
 	}
 	return name + ", which " + u.opt.Unit + " starts,"
 }
 
-// hasProcesses reports whether a service has processes that stay. A file beside the drop-in remembers that for the next
+// hasLastingProcesses reports whether a service has processes that stay. A file beside the drop-in remembers that for the next
 // daemon: processes that have ended meanwhile leave no other trace.
-func (u *Unit) hasProcesses(ctx context.Context, r runningService) (bool, error) {
-	known := u.has(u.mark(r.name)[len(u.opt.Root):])
-	for end := time.Now().Add(minLife); ; {
-		pids, err := u.processesOf(r)
+func (u *Unit) hasLastingProcesses(ctx context.Context, r runningService) (bool, error) {
+	known := u.pathExists(u.processMarkerFile(r.name)[len(u.opt.Root):])
+	for end := time.Now().Add(minProcessLifetime); ; {
+		pids, err := u.serviceProcesses(r)
 		if err != nil {
 			return false, fmt.Errorf("cannot list the processes of %s: %w", r.name, err)
 		}
 		if len(pids) == 0 {
 			if known {
-				return false, u.ended(r.name)
+				return false, u.processesExitedError(r.name)
 			}
 			return false, nil
 		}
@@ -116,24 +116,24 @@ func (u *Unit) hasProcesses(ctx context.Context, r runningService) (bool, error)
 			return true, nil
 		}
 		if time.Now().After(end) {
-			_, err := put(u.mark(r.name), r.group+"\n")
+			_, err := writeIfChanged(u.processMarkerFile(r.name), r.cgroup+"\n")
 			return true, err
 		}
 		select {
 		case <-ctx.Done():
 			return false, ctx.Err()
-		case <-time.After(poll / 4):
+		case <-time.After(pollInterval / 4):
 		}
 	}
 }
 
-// processesOf lists the processes of a service, also those in login sessions.
-func (u *Unit) processesOf(r runningService) (pids []int, err error) {
-	for _, g := range append(u.sessions(r.name), r.group) {
+// serviceProcesses lists the processes of a service, also those in login sessions.
+func (u *Unit) serviceProcesses(r runningService) (pids []int, err error) {
+	for _, g := range append(u.recordedSessions(r.name), r.cgroup) {
 		if filepath.Clean("/"+g) == "/" { // a service without processes has no group any more
 			continue
 		}
-		l, err := u.processes(g)
+		l, err := u.cgroupProcesses(g)
 		if err != nil {
 			return nil, err
 		}
@@ -142,48 +142,50 @@ func (u *Unit) processesOf(r runningService) (pids []int, err error) {
 	return pids, nil
 }
 
-// ended is the error for a service that counts as active and has no process.
-func (u *Unit) ended(name string) error {
-	return fmt.Errorf("%s is reported as active (RemainAfterExit=yes), but its processes have exited", u.title(name))
+// processesExitedError is the error for a service that counts as active and has no process.
+func (u *Unit) processesExitedError(name string) error {
+	return fmt.Errorf("%s is reported as active (RemainAfterExit=yes), but its processes have exited", u.describeMember(name))
 }
 
-// mark is the file that remembers that a service left processes; systemd reads *.conf only.
-func (u *Unit) mark(name string) string { return u.runtime(name + ".d/picket-processes") }
+// processMarkerFile is the file that remembers that a service left processes; systemd reads *.conf only.
+func (u *Unit) processMarkerFile(name string) string {
+	return u.runtimePath(name + ".d/picket-processes")
+}
 
-// forget removes what was noted of a family that does not run.
-func (u *Unit) forget(f family) {
-	for _, p := range f.needs() {
-		_ = os.Remove(u.mark(p.ID))
+// clearRunState removes what was noted of a family that does not run.
+func (u *Unit) clearRunState(f unitFamily) {
+	for _, p := range f.requiredServices() {
+		_ = os.Remove(u.processMarkerFile(p.ID))
 		_ = os.Remove(u.sessionsFile(p.ID))
 	}
-	u.runs = nil
+	u.running = nil
 }
 
 // Monitor returns nil while the unit and the services that it needs are active. It waits for one that is being started.
 func (u *Unit) Monitor(ctx context.Context) error {
-	return u.hold(ctx, func(m *reconnecting) error {
-		err := u.watch(ctx, m)
-		if errors.Is(err, errLost) && u.processesAlive() {
+	return u.withLock(ctx, func(m *reconnectingManager) error {
+		err := u.checkActive(ctx, m)
+		if errors.Is(err, errNoResponse) && u.processesAlive() {
 			return fmt.Errorf("%w; the unit's processes are still running: %w", resources.ErrNotAsked, err)
 		}
 		return err
 	})
 }
 
-func (u *Unit) watch(ctx context.Context, m Manager) error {
-	if u.runs == nil {
+func (u *Unit) checkActive(ctx context.Context, m Manager) error {
+	if u.running == nil {
 		p, err := m.Unit(ctx, u.opt.Unit)
 		if err != nil {
 			return fmt.Errorf("cannot query systemd about %s: %w", u.opt.Unit, err)
 		}
-		f, err := u.family(ctx, m, p)
+		f, err := u.loadFamily(ctx, m, p)
 		if err != nil {
 			return err
 		}
 		return u.waitRunning(ctx, m, f)
 	}
 	names := []string{u.opt.Unit}
-	for _, r := range u.runs {
+	for _, r := range u.running {
 		if r.name != u.opt.Unit {
 			names = append(names, r.name)
 		}
@@ -195,16 +197,16 @@ func (u *Unit) watch(ctx context.Context, m Manager) error {
 		}
 		if p.ActiveState != "active" {
 			_ = m.Service(ctx, name, &p) // for the sentence only
-			return fmt.Errorf("%s is %s%s", u.title(name), p.ActiveState, p.why())
+			return fmt.Errorf("%s is %s%s", u.describeMember(name), p.ActiveState, p.resultSuffix())
 		}
 	}
-	u.look(ctx, m)
-	for _, r := range u.runs {
-		if !r.lasting {
+	u.refreshIfDue(ctx, m)
+	for _, r := range u.running {
+		if !r.requiresProcesses {
 			continue
 		}
-		if pids, err := u.processesOf(r); err != nil || len(pids) == 0 {
-			return errors.Join(u.ended(r.name), err)
+		if pids, err := u.serviceProcesses(r); err != nil || len(pids) == 0 {
+			return errors.Join(u.processesExitedError(r.name), err)
 		}
 	}
 	return nil
@@ -213,12 +215,12 @@ func (u *Unit) watch(ctx context.Context, m Manager) error {
 // processesAlive reports whether the kernel shows the processes by which the unit ran when systemd last answered.
 func (u *Unit) processesAlive() bool {
 	found := false
-	for _, r := range u.runs {
-		if r.main == 0 && !r.lasting {
+	for _, r := range u.running {
+		if r.mainPID == 0 && !r.requiresProcesses {
 			continue // it has none
 		}
-		pids, err := u.processesOf(r)
-		if err != nil || len(pids) == 0 || r.main != 0 && !slices.Contains(pids, r.main) {
+		pids, err := u.serviceProcesses(r)
+		if err != nil || len(pids) == 0 || r.mainPID != 0 && !slices.Contains(pids, r.mainPID) {
 			return false
 		}
 		found = true
@@ -226,32 +228,32 @@ func (u *Unit) processesAlive() bool {
 	return found
 }
 
-// look sees, now and then, whether a running unit has another main process. It logs once if something else would start
+// refreshIfDue sees, now and then, whether a running unit has another main process. It logs once if something else would start
 // the unit at the next boot, beside its owner. That alone is no failure: what runs here was granted to this node.
-func (u *Unit) look(ctx context.Context, m Manager) {
-	if time.Since(u.looked) < lookEvery {
+func (u *Unit) refreshIfDue(ctx context.Context, m Manager) {
+	if time.Since(u.lastRefresh) < refreshInterval {
 		return
 	}
-	u.looked = time.Now()
-	for i := range u.runs {
-		if group, main, err := m.Group(ctx, u.runs[i].name); err == nil {
-			u.runs[i].group, u.runs[i].main = group, main
+	u.lastRefresh = time.Now()
+	for i := range u.running {
+		if group, main, err := m.Group(ctx, u.running[i].name); err == nil {
+			u.running[i].cgroup, u.running[i].mainPID = group, main
 		}
 	}
 	p, err := m.Unit(ctx, u.opt.Unit)
 	if err != nil || u.opt.Clone {
 		return
 	}
-	family := map[string]bool{ourTarget: true}
-	for _, r := range u.runs {
-		family[r.name] = true
+	visited := map[string]bool{resourcesTarget: true}
+	for _, r := range u.running {
+		visited[r.name] = true
 	}
-	why, err := u.boots(ctx, m, p, family)
-	if err != nil || (why != nil) == u.warned {
+	source, err := u.findBootAutostart(ctx, m, p, visited)
+	if err != nil || (source != nil) == u.autostartWarned {
 		return
 	}
-	if u.warned = why != nil; u.warned {
-		u.log.Warn("the unit is "+why.how+", so this node would start it independently of the cluster",
-			"code", reason.UnitAutostarts, "unit", u.opt.Unit, "action", why.mend)
+	if u.autostartWarned = source != nil; u.autostartWarned {
+		u.log.Warn("the unit is "+source.description+", so this node would start it independently of the cluster",
+			"code", reason.UnitAutostarts, "unit", u.opt.Unit, "action", source.fixCommand)
 	}
 }

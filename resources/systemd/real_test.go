@@ -21,32 +21,32 @@ import (
 	"github.com/picket-ha/picket/resources/internal/proctest"
 )
 
-// inside names one of machines for the test program that runs beside a systemd of its own.
-const inside = "PICKET_SYSTEMD_INSIDE"
+// machineEnvVar names one of machines for the test program that runs beside a systemd of its own.
+const machineEnvVar = "PICKET_SYSTEMD_INSIDE"
 
 // TestReal runs the scenarios under this machine's systemd, started as pid 1 of namespaces of its own. It takes root.
 func TestReal(t *testing.T) {
-	if name := os.Getenv(inside); name != "" {
-		playInside(t, machines[name])
+	if name := os.Getenv(machineEnvVar); name != "" {
+		runScenarios(t, scenariosByMachine[name])
 		return
 	}
 	g := proctest.NewGroup(t)
 	defer g.Wait()
-	for name := range machines {
+	for name := range scenariosByMachine {
 		if name == "upgrades" && !tier.Slow {
-			continue // It keeps systemd busy for many seconds. TestReexec and TestCutOff cover the same with a fake.
+			continue // It keeps systemd busy for many seconds. TestReexec and TestConnectionLostDuringQuery cover the same with a fake.
 		}
-		g.Run(name, func(t *testing.T) { bootAndPlay(t, name) })
+		g.Run(name, func(t *testing.T) { bootAndRunScenarios(t, name) })
 	}
 }
 
-// bootAndPlay starts a systemd and runs this test again beside it.
-func bootAndPlay(t *testing.T, machine string) {
+// bootAndRunScenarios starts a systemd and runs this test again beside it.
+func bootAndRunScenarios(t *testing.T, machine string) {
 	pid := bootSystemd(t)
 	cmd := exec.Command("nsenter", "-t", fmt.Sprint(pid), "-m", "-p", "-n", "-u", "-i", "-C", "--", "/run/test",
 		"-test.run=^TestReal$", "-test.v", "-test.timeout=5m")
 	cmd.Dir = "/"
-	cmd.Env = []string{inside + "=" + machine, "PATH=/usr/sbin:/usr/bin:/sbin:/bin", "LC_ALL=C", "SYSTEMD_PAGER="}
+	cmd.Env = []string{machineEnvVar + "=" + machine, "PATH=/usr/sbin:/usr/bin:/sbin:/bin", "LC_ALL=C", "SYSTEMD_PAGER="}
 	cmd.Stdout, cmd.Stderr = t.Output(), t.Output()
 	if err := cmd.Run(); err != nil {
 		t.Error(err)
@@ -64,7 +64,7 @@ func bootSystemd(t *testing.T) int {
 			t.Skipf("a systemd in namespaces takes %s: %v", tool, err)
 		}
 	}
-	group, err := ownGroup(t)
+	group, err := createTestCgroup(t)
 	if err != nil {
 		t.Skipf("a systemd in namespaces takes a control group of its own: %v", err)
 	}
@@ -82,9 +82,9 @@ func bootSystemd(t *testing.T) int {
 	}
 	runtime.LockOSThread() // for Pdeathsig
 	t.Cleanup(runtime.UnlockOSThread)
-	var said bytes.Buffer
+	var output bytes.Buffer
 	cmd := exec.Command(script, t.TempDir(), self, unit)
-	cmd.Stdout, cmd.Stderr = &said, &said
+	cmd.Stdout, cmd.Stderr = &output, &output
 	cmd.SysProcAttr = &syscall.SysProcAttr{
 		Cloneflags:  unix.CLONE_NEWPID | unix.CLONE_NEWNS | unix.CLONE_NEWNET | unix.CLONE_NEWUTS | unix.CLONE_NEWIPC,
 		UseCgroupFD: true,
@@ -100,7 +100,7 @@ func bootSystemd(t *testing.T) int {
 		_ = cmd.Process.Kill()
 		<-ended
 		if t.Failed() {
-			t.Logf("systemd said:\n%s", said.String())
+			t.Logf("systemd said:\n%s", output.String())
 		}
 	})
 	socket := fmt.Sprintf("/proc/%d/root/run/systemd/private", cmd.Process.Pid)
@@ -111,7 +111,7 @@ func bootSystemd(t *testing.T) int {
 		select {
 		case err := <-ended:
 			ended <- err
-			t.Skipf("systemd does not run in namespaces here: %v: %s", err, said.String())
+			t.Skipf("systemd does not run in namespaces here: %v: %s", err, output.String())
 		default:
 		}
 		if time.Now().After(end) {
@@ -120,8 +120,8 @@ func bootSystemd(t *testing.T) int {
 	}
 }
 
-// ownGroup makes a control group (cgroup2) below this process's, which goes with the test.
-func ownGroup(t *testing.T) (*os.File, error) {
+// createTestCgroup makes a control group (cgroup2) below this process's, which goes with the test.
+func createTestCgroup(t *testing.T) (*os.File, error) {
 	table, err := os.ReadFile("/proc/self/mountinfo")
 	if err != nil {
 		return nil, err
@@ -145,15 +145,15 @@ func ownGroup(t *testing.T) (*os.File, error) {
 			if err := os.Mkdir(dir, 0o755); err != nil {
 				return nil, err
 			}
-			t.Cleanup(func() { removeGroup(t, dir) })
+			t.Cleanup(func() { removeCgroup(t, dir) })
 			return os.Open(dir)
 		}
 	}
 	return nil, errors.New("cgroup2 is not mounted")
 }
 
-// removeGroup removes a control group once its last process is gone.
-func removeGroup(t *testing.T, dir string) {
+// removeCgroup removes a control group once its last process is gone.
+func removeCgroup(t *testing.T, dir string) {
 	for end := time.Now().Add(10 * time.Second); ; time.Sleep(20 * time.Millisecond) {
 		var dirs []string
 		_ = filepath.WalkDir(dir, func(p string, d os.DirEntry, err error) error {

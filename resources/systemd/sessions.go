@@ -24,8 +24,8 @@ import (
 
 // trackSessions follows the processes of services until end is called, which notes the login sessions that they went
 // to.
-func (u *Unit) trackSessions(ctx context.Context, f family) (end func()) {
-	if !u.has("/run/systemd/seats") { // logind does not run, and pam_systemd does nothing (logind_running, login-util.c)
+func (u *Unit) trackSessions(ctx context.Context, f unitFamily) (stop func()) {
+	if !u.pathExists("/run/systemd/seats") { // logind does not run, and pam_systemd does nothing (logind_running, login-util.c)
 		return func() {}
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -33,27 +33,27 @@ func (u *Unit) trackSessions(ctx context.Context, f family) (end func()) {
 	found := map[string][]string{}
 	go func() {
 		defer close(ended)
-		l := &reconnecting{dial: u.opt.Dial}
+		l := &reconnectingManager{dial: u.opt.Dial}
 		defer l.Close()
 		seen, groups, mains := map[string]map[int]string{}, map[string]string{}, map[string]int{}
-		var ask time.Time
-		for pause := poll / 10; ctx.Err() == nil; {
+		var nextQuery time.Time
+		for pause := pollInterval / 10; ctx.Err() == nil; {
 			now := time.Now()
-			for _, n := range f.needs() {
+			for _, n := range f.requiredServices() {
 				if seen[n.ID] == nil {
 					seen[n.ID] = map[int]string{}
 				}
-				if now.After(ask) {
+				if now.After(nextQuery) {
 					groups[n.ID], mains[n.ID], _ = l.Group(ctx, n.ID)
 				}
-				found[n.ID] = u.follow(groups[n.ID], mains[n.ID], seen[n.ID], found[n.ID])
+				found[n.ID] = u.scanForSessions(groups[n.ID], mains[n.ID], seen[n.ID], found[n.ID])
 			}
-			if now.After(ask) { // less and less often: each answer keeps PID 1 busy
-				ask, pause = now.Add(pause), min(pause*3/2, poll)
+			if now.After(nextQuery) { // less and less often: each answer keeps PID 1 busy
+				nextQuery, pause = now.Add(pause), min(pause*3/2, pollInterval)
 			}
 			select {
 			case <-ctx.Done():
-			case <-time.After(poll / 10):
+			case <-time.After(pollInterval / 10):
 			}
 		}
 	}()
@@ -67,7 +67,7 @@ func (u *Unit) trackSessions(ctx context.Context, f family) (end func()) {
 			u.log.Info("the unit's processes moved to a login session, where picket tracks them; "+
 				"set User= in the unit to keep them in its cgroup",
 				"unit", name, "sessions", fmt.Sprint(sessions))
-			if _, err := put(u.sessionsFile(name), strings.Join(sessions, "\n")+"\n"); err != nil {
+			if _, err := writeIfChanged(u.sessionsFile(name), strings.Join(sessions, "\n")+"\n"); err != nil {
 				u.log.Error("failed to record the login sessions of the unit",
 					"code", reason.ProcessTrackingFailed, "unit", name, "err", err)
 			}
@@ -75,19 +75,19 @@ func (u *Unit) trackSessions(ctx context.Context, f family) (end func()) {
 	}
 }
 
-// follow adds the processes of a group, its main one and all their children to those seen, and the sessions where
+// scanForSessions adds the processes of a group, its main one and all their children to those seen, and the sessions where
 // one of them is. Seen are processes by number, with the time of their start: numbers come again.
-func (u *Unit) follow(group string, main int, seen map[int]string, sessions []string) []string {
+func (u *Unit) scanForSessions(group string, main int, seen map[int]string, sessions []string) []string {
 	var pids []int
 	if filepath.Clean("/"+group) != "/" {
-		pids, _ = u.processes(group)
+		pids, _ = u.cgroupProcesses(group)
 	}
 	if main > 0 {
 		pids = append(pids, main)
 	}
 	for _, pid := range pids {
-		if _, is := seen[pid]; !is {
-			seen[pid] = u.born(pid)
+		if _, known := seen[pid]; !known {
+			seen[pid] = u.processStartTime(pid)
 		}
 	}
 	next := make([]int, 0, len(seen))
@@ -96,10 +96,10 @@ func (u *Unit) follow(group string, main int, seen map[int]string, sessions []st
 	}
 	for ; len(next) > 0; next = next[1:] {
 		pid := next[0]
-		if seen[pid] == "" || u.born(pid) != seen[pid] {
+		if seen[pid] == "" || u.processStartTime(pid) != seen[pid] {
 			continue
 		}
-		if s := u.session(pid); s != "" && !slices.Contains(sessions, s) {
+		if s := u.suSessionCgroup(pid); s != "" && !slices.Contains(sessions, s) {
 			sessions = append(sessions, s)
 		}
 		lists, _ := filepath.Glob(fmt.Sprintf("%s/proc/%d/task/*/children", u.opt.Root, pid))
@@ -107,8 +107,8 @@ func (u *Unit) follow(group string, main int, seen map[int]string, sessions []st
 			b, _ := os.ReadFile(l)
 			for c := range strings.FieldsSeq(string(b)) {
 				child, err := strconv.Atoi(c)
-				if _, is := seen[child]; err == nil && !is {
-					seen[child] = u.born(child)
+				if _, known := seen[child]; err == nil && !known {
+					seen[child] = u.processStartTime(child)
 					next = append(next, child)
 				}
 			}
@@ -117,8 +117,8 @@ func (u *Unit) follow(group string, main int, seen map[int]string, sessions []st
 	return sessions
 }
 
-// born is when a process was started (proc(5), stat, field 22), "" when it is gone.
-func (u *Unit) born(pid int) string {
+// processStartTime is when a process was started (proc(5), stat, field 22), "" when it is gone.
+func (u *Unit) processStartTime(pid int) string {
 	b, err := os.ReadFile(fmt.Sprintf("%s/proc/%d/stat", u.opt.Root, pid))
 	if err != nil {
 		return ""
@@ -130,9 +130,9 @@ func (u *Unit) born(pid int) string {
 	return f[19]
 }
 
-// session is the control group of a process where that is a login session of su or runuser, else "": those of sshd
+// suSessionCgroup is the control group of a process where that is a login session of su or runuser, else "": those of sshd
 // or cron are of people, who log in also while it starts.
-func (u *Unit) session(pid int) string {
+func (u *Unit) suSessionCgroup(pid int) string {
 	name, _ := os.ReadFile(fmt.Sprintf("%s/proc/%d/comm", u.opt.Root, pid))
 	if !slices.Contains([]string{"su", "runuser"}, strings.TrimSpace(string(name))) {
 		return ""
@@ -151,24 +151,24 @@ func (u *Unit) session(pid int) string {
 }
 
 // sessionsFile outlives the daemon; systemd reads *.conf only.
-func (u *Unit) sessionsFile(name string) string { return u.runtime(name + ".d/picket-sessions") }
+func (u *Unit) sessionsFile(name string) string { return u.runtimePath(name + ".d/picket-sessions") }
 
-// sessions are those that were noted when a service was started.
-func (u *Unit) sessions(name string) []string {
+// recordedSessions are those that were noted when a service was started.
+func (u *Unit) recordedSessions(name string) []string {
 	b, _ := os.ReadFile(u.sessionsFile(name))
 	return strings.Fields(string(b))
 }
 
-// emptySessions waits until no process is left in cgroups, or until end. At ask it sends SIGTERM to those that are
+// waitCgroupsEmpty waits until no process is left in cgroups, or until end. At ask it sends SIGTERM to those that are
 // left, as systemd does in a unit.
-func (u *Unit) emptySessions(ctx context.Context, groups []string, ask, end time.Time) error {
-	for asked := false; ; {
+func (u *Unit) waitCgroupsEmpty(ctx context.Context, groups []string, termAt, end time.Time) error {
+	for signaled := false; ; {
 		var left []int
 		for _, g := range groups {
 			if path.Clean("/"+g) == "/" { // none
 				continue
 			}
-			pids, err := u.processes(g)
+			pids, err := u.cgroupProcesses(g)
 			if err != nil {
 				return fmt.Errorf("cannot list the remaining processes of %s: %w", u.opt.Unit, err)
 			}
@@ -176,13 +176,13 @@ func (u *Unit) emptySessions(ctx context.Context, groups []string, ask, end time
 		}
 		now := time.Now()
 		if len(left) == 0 || ctx.Err() != nil || !end.IsZero() && now.After(end) {
-			if len(left) > 0 && ctx.Err() == nil && u.grace.ShouldExtend(u.writes) {
+			if len(left) > 0 && ctx.Err() == nil && u.grace.ShouldExtend(u.writeMeter) {
 				return fmt.Errorf("%w: the unit's processes are writing to disk", resources.ErrAdvancing)
 			}
 			return nil // whatever is left is killed next
 		}
-		if !asked && now.After(ask) {
-			asked = true
+		if !signaled && now.After(termAt) {
+			signaled = true
 			for _, pid := range left {
 				if pid > 1 && pid != os.Getpid() {
 					_ = unix.Kill(pid, unix.SIGTERM)
@@ -191,7 +191,7 @@ func (u *Unit) emptySessions(ctx context.Context, groups []string, ask, end time
 		}
 		select {
 		case <-ctx.Done():
-		case <-time.After(poll / 10):
+		case <-time.After(pollInterval / 10):
 		}
 	}
 }

@@ -15,76 +15,76 @@ import (
 // The modes of a stop (org.freedesktop.systemd1(5), StartUnit).
 const (
 	modeReplace = "replace"
-	// While the machine goes down the unit has a stop job already, which waits for picket's (ourTarget): only this mode
+	// While the machine goes down the unit has a stop job already, which waits for picket's (resourcesTarget): only this mode
 	// lets it go first. What depends on the unit is being stopped as well then.
-	modeIgnore = "ignore-dependencies"
+	modeIgnoreDependencies = "ignore-dependencies"
 )
 
 // Stop stops the unit, and returns nil only when nothing of it runs: systemd says so of it and of all that belongs
 // to it, and their cgroups are empty.
 func (u *Unit) Stop(ctx context.Context) error {
-	err := u.with(ctx, func(m Manager) error {
+	err := u.withConnection(ctx, func(m Manager) error {
 		p, err := m.Unit(ctx, u.opt.Unit)
 		if err != nil {
 			return fmt.Errorf("cannot query systemd about %s: %w", u.opt.Unit, err)
 		}
-		f, err := u.family(ctx, m, p)
+		f, err := u.loadFamily(ctx, m, p)
 		if err != nil {
 			return err
 		}
-		if err := u.addKnown(ctx, m, &f); err != nil {
+		if err := u.addFormerMembers(ctx, m, &f); err != nil {
 			return err
 		}
-		groups, err := u.groups(ctx, m, f, nil)
+		groups, err := u.appendCgroups(ctx, m, f, nil)
 		if err != nil {
 			return err
 		}
-		u.writes = u.follows(groups)
-		defer u.writes.Close()
-		kill := killAt(ctx)
-		if err := u.stopFamily(ctx, m, f, kill); err != nil {
+		u.writeMeter = u.startWriteMeter(groups)
+		defer u.writeMeter.Close()
+		killAt := killTime(ctx)
+		if err := u.stopFamily(ctx, m, f, killAt); err != nil {
 			return err
 		}
 		var sessions []string
-		for _, n := range f.needs() {
-			sessions = append(sessions, u.sessions(n.ID)...)
+		for _, n := range f.requiredServices() {
+			sessions = append(sessions, u.recordedSessions(n.ID)...)
 		}
-		if err := u.emptySessions(ctx, sessions, time.Time{}, kill); err != nil {
+		if err := u.waitCgroupsEmpty(ctx, sessions, time.Time{}, killAt); err != nil {
 			return err
 		}
-		if groups, err = u.groups(ctx, m, f, groups); err != nil { // it may have been starting
+		if groups, err = u.appendCgroups(ctx, m, f, groups); err != nil { // it may have been starting
 			return err
 		}
 		// KillMode=process: systemd has asked the main process alone. KillMode=none: the unit's own program has asked
 		// all.
-		ask, end := time.Time{}, kill
-		if f.top.KillMode == "none" {
-			ask, end = kill, halfway(ctx, kill)
+		termAt, end := time.Time{}, killAt
+		if f.root.KillMode == "none" {
+			termAt, end = killAt, halfwayToDeadline(ctx, killAt)
 		}
-		if err := u.emptySessions(ctx, groups, ask, end); err != nil {
+		if err := u.waitCgroupsEmpty(ctx, groups, termAt, end); err != nil {
 			return err
 		}
 		u.grace.Reset()
-		if err := u.empty(ctx, append(groups, sessions...)...); err != nil {
+		if err := u.killLeftovers(ctx, append(groups, sessions...)...); err != nil {
 			return err
 		}
-		u.forget(f)
+		u.clearRunState(f)
 		return nil
 	})
-	if errors.Is(err, errNone) {
+	if errors.Is(err, errNoSystemd) {
 		return nil
 	}
 	return err
 }
 
-// follows follows what the processes of cgroups write.
-func (u *Unit) follows(groups []string) *meter.Meter {
+// startWriteMeter follows what the processes of cgroups write.
+func (u *Unit) startWriteMeter(groups []string) *meter.Meter {
 	groups = slices.Clone(groups)
 	return meter.Start(meter.WriteCounter(func() []int {
 		var out []int
 		for _, g := range groups {
 			if path.Clean("/"+g) != "/" {
-				pids, _ := u.processes(g) // what cannot be listed moves nothing
+				pids, _ := u.cgroupProcesses(g) // what cannot be listed moves nothing
 				out = append(out, pids...)
 			}
 		}
@@ -92,30 +92,30 @@ func (u *Unit) follows(groups []string) *meter.Meter {
 	}), meter.WriteStep)
 }
 
-// addKnown adds units that ran when the unit was started, and no longer belong to it: its file may have been changed,
+// addFormerMembers adds units that ran when the unit was started, and no longer belong to it: its file may have been changed,
 // masked or removed since.
-func (u *Unit) addKnown(ctx context.Context, m Manager, f *family) error {
-	for _, r := range u.runs {
-		if r.name == u.opt.Unit || slices.ContainsFunc(f.parts, func(p part) bool { return p.ID == r.name }) {
+func (u *Unit) addFormerMembers(ctx context.Context, m Manager, f *unitFamily) error {
+	for _, r := range u.running {
+		if r.name == u.opt.Unit || slices.ContainsFunc(f.parts, func(p familyMember) bool { return p.ID == r.name }) {
 			continue
 		}
 		p, err := m.Unit(ctx, r.name)
 		if err != nil {
 			return fmt.Errorf("cannot query systemd about %s: %w", r.name, err)
 		}
-		f.parts = append(f.parts, part{Props: p, own: true, needed: true})
+		f.parts = append(f.parts, familyMember{Props: p, startedWithRoot: true, required: true})
 	}
 	return nil
 }
 
 // stopFamily stops what runs of a family, all at once: systemd keeps the order.
-func (u *Unit) stopFamily(ctx context.Context, m Manager, f family, kill time.Time) error {
-	busy := f.top.busy()
+func (u *Unit) stopFamily(ctx context.Context, m Manager, f unitFamily, killAt time.Time) error {
+	busy := f.root.isActiveOrPending()
 	var names []string
 	for _, p := range f.parts {
 		// What rests beside a unit that rests may be needed by others: an exporter is part of a web server that
 		// runs elsewhere.
-		if p.busy() && (busy || p.own || p.ActiveState == "deactivating") {
+		if p.isActiveOrPending() && (busy || p.startedWithRoot || p.ActiveState == "deactivating") {
 			names = append(names, p.ID)
 		}
 	}
@@ -127,7 +127,7 @@ func (u *Unit) stopFamily(ctx context.Context, m Manager, f family, kill time.Ti
 	}
 	mode := modeReplace
 	if stopping, err := m.Stopping(ctx); err == nil && stopping {
-		mode = modeIgnore
+		mode = modeIgnoreDependencies
 	}
 	u.stopTriggers(ctx, m, f, mode)
 	done := make([]<-chan string, len(names))
@@ -135,7 +135,7 @@ func (u *Unit) stopFamily(ctx context.Context, m Manager, f family, kill time.Ti
 		var err error
 		if done[i], err = m.Stop(ctx, name, mode); err != nil {
 			// Of a unit whose file is gone systemd refuses the stop once it has ended by itself.
-			if now, serr := m.State(ctx, name); serr != nil || now.busy() {
+			if now, serr := m.State(ctx, name); serr != nil || now.isActiveOrPending() {
 				return fmt.Errorf("cannot stop %s: %w", name, err)
 			}
 		}
@@ -144,11 +144,11 @@ func (u *Unit) stopFamily(ctx context.Context, m Manager, f family, kill time.Ti
 		if done[i] == nil {
 			continue
 		}
-		p, result, err := u.settle(ctx, m, name, done[i], kill)
+		p, result, err := u.waitForJob(ctx, m, name, done[i], killAt)
 		if err != nil {
 			return fmt.Errorf("cannot stop %s: %w", name, err)
 		}
-		if !p.rests() {
+		if !p.isStopped() {
 			return fmt.Errorf("%s is %s after the stop (%s)", name, p.ActiveState, result)
 		}
 	}
@@ -156,10 +156,10 @@ func (u *Unit) stopFamily(ctx context.Context, m Manager, f family, kill time.Ti
 }
 
 // stopTriggers stops sockets, timers and paths that would start the unit again: none was active when picket started it.
-func (u *Unit) stopTriggers(ctx context.Context, m Manager, f family, mode string) {
-	for _, n := range f.needs() {
+func (u *Unit) stopTriggers(ctx context.Context, m Manager, f unitFamily, mode string) {
+	for _, n := range f.requiredServices() {
 		for _, t := range n.Triggers {
-			if p, err := m.State(ctx, t); err != nil || p.rests() {
+			if p, err := m.State(ctx, t); err != nil || p.isStopped() {
 				continue
 			}
 			_, err := m.Stop(ctx, t, mode)
@@ -170,33 +170,33 @@ func (u *Unit) stopTriggers(ctx context.Context, m Manager, f family, mode strin
 	}
 }
 
-// ending is the part of a stop's time that is kept for killing what does not end, a quarter of it at most.
-const ending = 10 * time.Second
+// maxKillReserve is the part of a stop's time that is kept for killing what does not end, a quarter of it at most.
+const maxKillReserve = 10 * time.Second
 
-// halfway is the middle between the time to kill and the end of a stop.
-func halfway(ctx context.Context, kill time.Time) time.Time {
-	by, _ := ctx.Deadline()
-	return kill.Add(by.Sub(kill) / 2)
+// halfwayToDeadline is the middle between the time to kill and the end of a stop.
+func halfwayToDeadline(ctx context.Context, killAt time.Time) time.Time {
+	deadline, _ := ctx.Deadline()
+	return killAt.Add(deadline.Sub(killAt) / 2)
 }
 
-// killAt is when a stop begins to kill.
-func killAt(ctx context.Context) time.Time {
-	by, ok := ctx.Deadline()
+// killTime is when a stop begins to kill.
+func killTime(ctx context.Context) time.Time {
+	deadline, ok := ctx.Deadline()
 	if !ok {
 		return time.Time{}
 	}
-	return by.Add(-min(ending, time.Until(by)/4))
+	return deadline.Add(-min(maxKillReserve, time.Until(deadline)/4))
 }
 
-// rests reports whether systemd runs nothing of the unit, busy whether it does, or is about to.
-func (p Props) rests() bool { return p.ActiveState == "inactive" || p.ActiveState == "failed" }
+// isStopped reports whether systemd runs nothing of the unit, busy whether it does, or is about to.
+func (p Props) isStopped() bool { return p.ActiveState == "inactive" || p.ActiveState == "failed" }
 
-func (p Props) busy() bool { return !p.rests() || p.Job != 0 }
+func (p Props) isActiveOrPending() bool { return !p.isStopped() || p.Job != 0 }
 
-// groups adds the cgroups of a family's services, but for those that rest and are not its own.
-func (u *Unit) groups(ctx context.Context, m Manager, f family, groups []string) ([]string, error) {
-	for _, p := range append([]part{f.top}, f.parts...) {
-		if p.ID != f.top.ID && (!p.service() || !p.own && (!f.top.busy() || !p.busy())) {
+// appendCgroups adds the cgroups of a family's services, but for those that rest and are not its own.
+func (u *Unit) appendCgroups(ctx context.Context, m Manager, f unitFamily, groups []string) ([]string, error) {
+	for _, p := range append([]familyMember{f.root}, f.parts...) {
+		if p.ID != f.root.ID && (!p.isService() || !p.startedWithRoot && (!f.root.isActiveOrPending() || !p.isActiveOrPending())) {
 			continue
 		}
 		g, _, err := m.Group(ctx, p.ID)
@@ -208,16 +208,16 @@ func (u *Unit) groups(ctx context.Context, m Manager, f family, groups []string)
 	return groups, nil
 }
 
-// empty kills what is left in the unit's cgroups when its time is over, until they are empty: those processes use what
+// killLeftovers kills what is left in the unit's cgroups when its time is over, until they are empty: those processes use what
 // another node is about to get.
-func (u *Unit) empty(ctx context.Context, groups ...string) error {
+func (u *Unit) killLeftovers(ctx context.Context, groups ...string) error {
 	slices.Sort(groups)
 	groups = slices.DeleteFunc(slices.Compact(groups), func(g string) bool { return path.Clean("/"+g) == "/" })
-	told := false
+	logged := false
 	for {
 		var left []int
 		for _, g := range groups {
-			pids, err := u.processes(g)
+			pids, err := u.cgroupProcesses(g)
 			if err != nil {
 				return fmt.Errorf("cannot list the remaining processes of %s: %w", u.opt.Unit, err)
 			}
@@ -226,19 +226,19 @@ func (u *Unit) empty(ctx context.Context, groups ...string) error {
 		if len(left) == 0 {
 			return nil
 		}
-		if !told {
-			told = true
+		if !logged {
+			logged = true
 			u.log.Warn("the unit has stopped but left processes behind (KillMode=); killing them", "code", reason.StopForced, "unit",
 				u.opt.Unit, "processes", fmt.Sprint(left))
 		}
 		for _, g := range groups {
-			u.kill(g)
+			u.killCgroup(g)
 		}
 		select {
 		case <-ctx.Done():
 			return fmt.Errorf("%s has stopped but left the processes %v behind (see KillMode= in the unit)", u.opt.Unit,
 				left)
-		case <-time.After(poll / 10):
+		case <-time.After(pollInterval / 10):
 		}
 	}
 }

@@ -22,7 +22,7 @@ import (
 )
 
 // Manager is one connection to systemd (org.freedesktop.systemd1(5)). It is used by one operation and then closed.
-// An error that is errLost says that there was no answer.
+// An error that is errNoResponse says that there was no answer.
 type Manager interface {
 	// Unit loads a unit, if it is not loaded yet, and says how it is, but for what Service and Group say.
 	Unit(ctx context.Context, name string) (Props, error)
@@ -101,23 +101,23 @@ type Unit struct {
 	opt Options
 	log *slog.Logger
 	mu  sync.Mutex // one operation at a time; locked by lock
-	// looked is when the unit file was looked at; warned: it was said that something else may start the unit.
-	looked time.Time
-	warned bool
-	// runs is what ran when the unit was started, or seen for the first time; nil: nothing is known.
-	runs []runningService
-	// writes follows what the unit's processes write during a stop; grace may then give it more time; nil otherwise.
-	writes *meter.Meter
-	// young says that the newest start counted a service as started before its program had said anything.
-	young atomic.Bool
-	grace meter.Grace
+	// lastRefresh is when the unit file was looked at; warned: it was said that something else may start the unit.
+	lastRefresh     time.Time
+	autostartWarned bool
+	// running is what ran when the unit was started, or seen for the first time; nil: nothing is known.
+	running []runningService
+	// writeMeter follows what the unit's processes write during a stop; grace may then give it more time; nil otherwise.
+	writeMeter *meter.Meter
+	// needsSettling says that the newest start counted a service as started before its program had said anything.
+	needsSettling atomic.Bool
+	grace         meter.Grace
 }
 
-// poll is the pause between two looks at a unit whose job's result did not come.
-const poll = 200 * time.Millisecond
+// pollInterval is the pause between two looks at a unit whose job's result did not come.
+const pollInterval = 200 * time.Millisecond
 
-// lookEvery is the pause between two looks at whether a running unit was enabled at boot.
-const lookEvery = time.Minute
+// refreshInterval is the pause between two looks at whether a running unit was enabled at boot.
+const refreshInterval = time.Minute
 
 // New returns the resource.
 func New(o Options) (*Unit, error) {
@@ -167,29 +167,29 @@ func (u *Unit) lock(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return fmt.Errorf("an earlier operation on %s has not finished: %w", u.opt.Unit, ctx.Err())
-		case <-time.After(poll / 20):
+		case <-time.After(pollInterval / 20):
 		}
 	}
 	return nil
 }
 
-// with runs f on a connection of its own.
-func (u *Unit) with(ctx context.Context, f func(Manager) error) error {
-	return u.hold(ctx, func(l *reconnecting) error {
-		if err := l.reach(ctx); err != nil {
+// withConnection runs f on a connection of its own.
+func (u *Unit) withConnection(ctx context.Context, f func(Manager) error) error {
+	return u.withLock(ctx, func(l *reconnectingManager) error {
+		if err := l.connect(ctx); err != nil {
 			return err
 		}
 		return f(l)
 	})
 }
 
-// hold runs f alone.
-func (u *Unit) hold(ctx context.Context, f func(*reconnecting) error) error {
+// withLock runs f alone.
+func (u *Unit) withLock(ctx context.Context, f func(*reconnectingManager) error) error {
 	if err := u.lock(ctx); err != nil {
 		return err
 	}
 	defer u.mu.Unlock()
-	l := &reconnecting{dial: u.opt.Dial}
+	l := &reconnectingManager{dial: u.opt.Dial}
 	defer l.Close()
 	return f(l)
 }
@@ -197,20 +197,20 @@ func (u *Unit) hold(ctx context.Context, f func(*reconnecting) error) error {
 // Start starts the unit. It refuses a unit that something else than picket may start, unless an earlier daemon started
 // it: that one runs by a grant.
 func (u *Unit) Start(ctx context.Context, _ ids.Epoch, adopt bool) error {
-	return u.with(ctx, func(m Manager) error {
-		u.runs = nil
-		u.young.Store(false)
-		f, err := u.load(ctx, m)
+	return u.withConnection(ctx, func(m Manager) error {
+		u.running = nil
+		u.needsSettling.Store(false)
+		f, err := u.loadAndValidate(ctx, m)
 		// What it stands for may be set up on a disk that has just been mounted: generators look again at a reload.
-		if errors.Is(err, errEmpty) {
+		if errors.Is(err, errNoOwnProcess) {
 			if err = m.Reload(ctx); err == nil {
-				f, err = u.load(ctx, m)
+				f, err = u.loadAndValidate(ctx, m)
 			}
 		}
 		if err == nil {
 			f, err = u.installDropIns(ctx, m, f)
 		}
-		if adopt && f.top.ActiveState == "active" && f.top.Job == 0 {
+		if adopt && f.root.ActiveState == "active" && f.root.Job == 0 {
 			if err != nil {
 				u.log.Warn("the unit keeps running, but it could not be started again in its current configuration",
 					"code", reason.UnitNotStartable, "unit", u.opt.Unit, "err", err)
@@ -220,53 +220,53 @@ func (u *Unit) Start(ctx context.Context, _ ids.Epoch, adopt bool) error {
 		if err != nil {
 			return err
 		}
-		if p := f.running(); p != "" {
+		if p := f.firstActiveService(); p != "" {
 			return fmt.Errorf("%s is already running, but this group did not start it (see systemctl status %s)", p, p)
 		}
 		// Also the start limit of systemd: how often to try is the cluster's to decide.
-		if f.top.ActiveState == "failed" {
+		if f.root.ActiveState == "failed" {
 			if err := m.ResetFailed(ctx, u.opt.Unit); err != nil {
 				return fmt.Errorf("cannot reset the failed state of %s: %w", u.opt.Unit, err)
 			}
 		}
-		u.forget(f)
-		chased := u.trackSessions(ctx, f)
+		u.clearRunState(f)
+		stopTracking := u.trackSessions(ctx, f)
 		done, err := m.Start(ctx, u.opt.Unit)
 		if err != nil {
-			chased()
+			stopTracking()
 			return fmt.Errorf("cannot start %s: %w", u.opt.Unit, err)
 		}
-		p, result, err := u.settle(ctx, m, u.opt.Unit, done, time.Time{})
-		chased()
+		p, result, err := u.waitForJob(ctx, m, u.opt.Unit, done, time.Time{})
+		stopTracking()
 		if err != nil {
 			return fmt.Errorf("cannot start %s: %w", u.opt.Unit, err)
 		}
 		if p.ActiveState == "active" && (result == "done" || result == "") {
-			u.young.Store(slices.ContainsFunc(f.needs(), func(p part) bool { return slices.Contains(unready, p.Type) }))
+			u.needsSettling.Store(slices.ContainsFunc(f.requiredServices(), func(p familyMember) bool { return slices.Contains(typesWithoutReadiness, p.Type) }))
 			return u.waitRunning(ctx, m, f)
 		}
 		if now, err := m.Unit(ctx, u.opt.Unit); err == nil { // for the sentence only, as what follows
 			p = now
 		}
 		_ = m.Service(ctx, u.opt.Unit, &p)
-		return u.notStarted(p, result)
+		return u.startError(p, result)
 	})
 }
 
-// unready are the types of services that count as started as soon as a process has been forked (systemd.service(5),
+// typesWithoutReadiness are the types of services that count as started as soon as a process has been forked (systemd.service(5),
 // Type=).
-var unready = []string{"simple", "exec", "idle", "forking"}
+var typesWithoutReadiness = []string{"simple", "exec", "idle", "forking"}
 
 // Settles is when to look whether the service has stayed.
 func (u *Unit) Settles() time.Duration {
-	if u.young.Load() {
-		return minLife
+	if u.needsSettling.Load() {
+		return minProcessLifetime
 	}
 	return 0
 }
 
-// notStarted says what a start came to.
-func (u *Unit) notStarted(p Props, result string) error {
+// startError says what a start came to.
+func (u *Unit) startError(p Props, result string) error {
 	switch {
 	case p.ActiveState == "inactive" && result == "done" && !p.Condition, result == "assert":
 		return fmt.Errorf("%s was not started because a condition of the unit is not met on this node (see systemctl status %s)",
@@ -280,12 +280,12 @@ func (u *Unit) notStarted(p Props, result string) error {
 	case result == "canceled":
 		return fmt.Errorf("%s was not started because another systemd job replaced the start job", u.opt.Unit)
 	}
-	return fmt.Errorf("the state of %s is %s%s: on that node, see journalctl -u %s", u.opt.Unit, p.ActiveState, p.why(),
+	return fmt.Errorf("the state of %s is %s%s: on that node, see journalctl -u %s", u.opt.Unit, p.ActiveState, p.resultSuffix(),
 		u.opt.Unit)
 }
 
-// why says how a service ended, for the middle of a sentence.
-func (p Props) why() string {
+// resultSuffix says how a service ended, for the middle of a sentence.
+func (p Props) resultSuffix() string {
 	if p.Result == "" || p.Result == "success" {
 		return ""
 	}
@@ -295,12 +295,12 @@ func (p Props) why() string {
 	return " (" + p.Result + ")"
 }
 
-// settle waits until the job has ended: its result on the channel, or, where that was lost, a unit without a job.
+// waitForJob waits until the job has ended: its result on the channel, or, where that was lost, a unit without a job.
 // At kill, unless it is zero, what still runs of the unit is killed.
-func (u *Unit) settle(ctx context.Context, m Manager, name string, done <-chan string, kill time.Time) (
+func (u *Unit) waitForJob(ctx context.Context, m Manager, name string, done <-chan string, killAt time.Time) (
 	p Props, result string, err error,
 ) {
-	t := time.NewTicker(poll)
+	t := time.NewTicker(pollInterval)
 	defer t.Stop()
 	for result == "" {
 		select {
@@ -312,16 +312,16 @@ func (u *Unit) settle(ctx context.Context, m Manager, name string, done <-chan s
 			if p.Job == 0 {
 				select {
 				case result = <-done: // it was on its way, and says more
-				case <-time.After(poll):
+				case <-time.After(pollInterval):
 				}
 				p, err = m.State(ctx, name)
 				return p, result, err
 			}
-			if !kill.IsZero() && time.Now().After(kill) {
-				if u.writes != nil && u.grace.ShouldExtend(u.writes) {
+			if !killAt.IsZero() && time.Now().After(killAt) {
+				if u.writeMeter != nil && u.grace.ShouldExtend(u.writeMeter) {
 					return p, "", fmt.Errorf("%w: the unit's processes are writing to disk", resources.ErrAdvancing)
 				}
-				kill = time.Time{}
+				killAt = time.Time{}
 				u.log.Warn("the unit did not stop in time; killing its processes", "code", reason.StopForced, "unit", name)
 				if err := m.Kill(ctx, name); err != nil {
 					u.log.Warn("failed to kill the processes of the unit", "code", reason.KillFailed, "unit", name, "err", err)

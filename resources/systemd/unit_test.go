@@ -17,28 +17,28 @@ import (
 	"github.com/picket-ha/picket/resources/meter"
 )
 
-const web = "web.service"
+const webUnit = "web.service"
 
-func TestNames(t *testing.T) {
+func TestCheckUnit(t *testing.T) {
 	for _, n := range []string{"nginx.service", "postgresql@15-main.service", `dev-disk-by\x2dlabel.service`, "a:b_c.service"} {
 		if err := CheckUnit(n); err != nil {
 			t.Errorf("%s: %v", n, err)
 		}
 	}
-	for n, why := range map[string]string{"nginx": "such as nginx.service", "a.socket": "not a service unit", "a.timer": "not a service unit", "a.target": "not a service unit", ".service": "not a service unit",
+	for n, source := range map[string]string{"nginx": "such as nginx.service", "a.socket": "not a service unit", "a.timer": "not a service unit", "a.target": "not a service unit", ".service": "not a service unit",
 		"a@.service": "template", "@a.service": "template", "a b.service": "not a valid unit name", "../a.service": "not a valid unit name", "a/b.service": "not a valid unit name", "picket.service": "cannot be managed",
 		"systemd-journald.service": "cannot be managed", "dbus.service": "cannot be managed", strings.Repeat("a", 250) + ".service": "255"} {
-		if err := CheckUnit(n); err == nil || !strings.Contains(err.Error(), why) {
-			t.Errorf("%s: %v, want %q", n, err, why)
+		if err := CheckUnit(n); err == nil || !strings.Contains(err.Error(), source) {
+			t.Errorf("%s: %v, want %q", n, err, source)
 		}
 	}
 }
 
-// TestLife starts, watches and stops a unit, and looks at what systemd was asked for.
-func TestLife(t *testing.T) {
+// TestLifecycle starts, watches and stops a unit, and looks at what systemd was asked for.
+func TestLifecycle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := newManager(t, Props{ID: web, Type: "notify", UnitFileState: "disabled"})
-		u, ctx := m.unit(t, web), wait.Context(t, time.Minute)
+		m := newFakeManager(t, Props{ID: webUnit, Type: "notify", UnitFileState: "disabled"})
+		u, ctx := m.newUnit(t, webUnit), wait.Context(t, time.Minute)
 		if err := u.Monitor(ctx); err == nil || err.Error() != "web.service is inactive" {
 			t.Errorf("monitor before the start: %v", err)
 		}
@@ -56,10 +56,10 @@ func TestLife(t *testing.T) {
 				t.Errorf("a second stop: %v", err)
 			}
 		}
-		if n := m.called("reload"); n != 1 {
+		if n := m.countCalls("reload"); n != 1 {
 			t.Errorf("systemd read its files %d times anew, want once: the drop-in stays", n)
 		}
-		if n := m.called("stop web.service replace"); n != 2 {
+		if n := m.countCalls("stop web.service replace"); n != 2 {
 			t.Errorf("%d stops, want 2: what rests is not stopped again", n)
 		}
 		b, err := os.ReadFile(m.root + "/run/systemd/system/web.service.d/~picket.conf")
@@ -71,47 +71,47 @@ func TestLife(t *testing.T) {
 			!strings.Contains(string(b), "\nBefore=picket.service\n") {
 			t.Errorf("the target: %v\n%s", err, b)
 		}
-		if !m.has("start picket-resources.target") {
+		if !m.hasCall("start picket-resources.target") {
 			t.Error("the target is not active: it orders nothing when the machine goes down")
 		}
 	})
 }
 
-// TestRefused: what starts without picket is not started by it.
-func TestRefused(t *testing.T) {
+// TestStartRefused: what starts without picket is not started by it.
+func TestStartRefused(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		units []Props
 		want  string
 	}{{"not installed", nil, "web.service is not installed on this node: install its package"},
-		{"masked", []Props{{ID: web, LoadState: "masked"}}, "web.service is masked: run 'systemctl unmask web.service"},
-		{"broken", []Props{{ID: web, LoadState: "bad-setting", LoadError: "Unit has a bad setting."}}, "systemd cannot load web.service (bad-setting Unit has a bad setting.)"},
-		{"enabled", []Props{{ID: web, UnitFileState: "enabled"}}, "web.service is enabled at boot, so every node would start it independently of the cluster; run on each node: systemctl disable web.service"},
-		{"enabled until the next boot", []Props{{ID: web, UnitFileState: "enabled-runtime"}}, "systemctl disable --runtime web.service"},
-		{"wanted by a target", []Props{{ID: web, UnitFileState: "generated", PulledBy: []string{"multi-user.target"}}}, "web.service is started by multi-user.target"},
-		{"by a socket", []Props{{ID: web, Triggers: []string{"web.socket"}}, {ID: "web.socket", ActiveState: "active"}}, "web.socket starts web.service independently of the cluster; run on each node: systemctl disable --now web.socket"},
-		{"by a timer that is enabled", []Props{{ID: web, Triggers: []string{"web.timer"}}, {ID: "web.timer", UnitFileState: "enabled"}}, "systemctl disable --now web.timer"},
-		{"runs already", []Props{{ID: web, ActiveState: "active"}}, "web.service is already running, but this group did not start it"}} {
+		{"masked", []Props{{ID: webUnit, LoadState: "masked"}}, "web.service is masked: run 'systemctl unmask web.service"},
+		{"broken", []Props{{ID: webUnit, LoadState: "bad-setting", LoadError: "Unit has a bad setting."}}, "systemd cannot load web.service (bad-setting Unit has a bad setting.)"},
+		{"enabled", []Props{{ID: webUnit, UnitFileState: "enabled"}}, "web.service is enabled at boot, so every node would start it independently of the cluster; run on each node: systemctl disable web.service"},
+		{"enabled until the next boot", []Props{{ID: webUnit, UnitFileState: "enabled-runtime"}}, "systemctl disable --runtime web.service"},
+		{"wanted by a target", []Props{{ID: webUnit, UnitFileState: "generated", PulledBy: []string{"multi-user.target"}}}, "web.service is started by multi-user.target"},
+		{"by a socket", []Props{{ID: webUnit, Triggers: []string{"web.socket"}}, {ID: "web.socket", ActiveState: "active"}}, "web.socket starts web.service independently of the cluster; run on each node: systemctl disable --now web.socket"},
+		{"by a timer that is enabled", []Props{{ID: webUnit, Triggers: []string{"web.timer"}}, {ID: "web.timer", UnitFileState: "enabled"}}, "systemctl disable --now web.timer"},
+		{"runs already", []Props{{ID: webUnit, ActiveState: "active"}}, "web.service is already running, but this group did not start it"}} {
 		t.Run(c.name, func(t *testing.T) {
-			m := newManager(t, c.units...)
-			if err := m.unit(t, web).Start(wait.Context(t, time.Minute), 1, false); err == nil ||
+			m := newFakeManager(t, c.units...)
+			if err := m.newUnit(t, webUnit).Start(wait.Context(t, time.Minute), 1, false); err == nil ||
 				!strings.Contains(err.Error(), c.want) {
 				t.Errorf("%v, want %q", err, c.want)
 			}
-			if m.called("start web.service") != 0 {
+			if m.countCalls("start web.service") != 0 {
 				t.Error("it was started all the same")
 			}
 		})
 	}
 	// A socket that rests, and a service that needs it, start nothing.
-	m := newManager(t, Props{ID: web, Triggers: []string{"web.socket"}, PulledBy: []string{"other.service"}},
+	m := newFakeManager(t, Props{ID: webUnit, Triggers: []string{"web.socket"}, PulledBy: []string{"other.service"}},
 		Props{ID: "web.socket"})
-	if err := m.unit(t, web).Start(wait.Context(t, time.Minute), 1, false); err != nil {
+	if err := m.newUnit(t, webUnit).Start(wait.Context(t, time.Minute), 1, false); err != nil {
 		t.Error(err)
 	}
-	alias := newManager(t, Props{ID: "nginx.service"})
-	alias.units[web] = alias.units["nginx.service"]
-	if err := alias.unit(t, web).Start(wait.Context(t, time.Minute), 1, false); err == nil ||
+	alias := newFakeManager(t, Props{ID: "nginx.service"})
+	alias.units[webUnit] = alias.units["nginx.service"]
+	if err := alias.newUnit(t, webUnit).Start(wait.Context(t, time.Minute), 1, false); err == nil ||
 		!strings.Contains(err.Error(), "use nginx.service") {
 		t.Errorf("another name of a unit: %v", err)
 	}
@@ -119,11 +119,11 @@ func TestRefused(t *testing.T) {
 
 // TestAdopt: what an earlier life of the daemon started is taken over as it is.
 func TestAdopt(t *testing.T) {
-	m := newManager(t, Props{ID: web, ActiveState: "active"})
-	if err := m.unit(t, web).Start(wait.Context(t, time.Minute), 1, true); err != nil {
+	m := newFakeManager(t, Props{ID: webUnit, ActiveState: "active"})
+	if err := m.newUnit(t, webUnit).Start(wait.Context(t, time.Minute), 1, true); err != nil {
 		t.Fatal(err)
 	}
-	if m.called("start web.service") != 0 {
+	if m.countCalls("start web.service") != 0 {
 		t.Error("it was started again")
 	}
 }
@@ -135,17 +135,17 @@ func TestStartFails(t *testing.T) {
 		unit                Props
 		want                string
 	}{
-		{"exit status", "failed", "failed", Props{ID: web, Result: "exit-code", Exit: 3}, "the state of web.service is failed (exit status 3): on that node, see journalctl -u web.service"},
-		{"timeout", "failed", "failed", Props{ID: web, Result: "timeout"}, "(timeout)"},
-		{"dependency", "dependency", "inactive", Props{ID: web}, "a dependency failed"},
-		{"canceled", "canceled", "inactive", Props{ID: web}, "another systemd job replaced"},
-		{"oneshot", "done", "inactive", Props{ID: web, Type: "oneshot"}, "RemainAfterExit=yes"},
-		{"ends at once", "done", "failed", Props{ID: web, Result: "signal"}, "(signal)"}} {
+		{"exit status", "failed", "failed", Props{ID: webUnit, Result: "exit-code", Exit: 3}, "the state of web.service is failed (exit status 3): on that node, see journalctl -u web.service"},
+		{"timeout", "failed", "failed", Props{ID: webUnit, Result: "timeout"}, "(timeout)"},
+		{"dependency", "dependency", "inactive", Props{ID: webUnit}, "a dependency failed"},
+		{"canceled", "canceled", "inactive", Props{ID: webUnit}, "another systemd job replaced"},
+		{"oneshot", "done", "inactive", Props{ID: webUnit, Type: "oneshot"}, "RemainAfterExit=yes"},
+		{"ends at once", "done", "failed", Props{ID: webUnit, Result: "signal"}, "(signal)"}} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				m := newManager(t, c.unit)
-				m.start, m.after = c.result, c.after
-				if err := m.unit(t, web).Start(wait.Context(t, time.Minute), 1, false); err == nil ||
+				m := newFakeManager(t, c.unit)
+				m.startResult, m.stateAfterStart = c.result, c.after
+				if err := m.newUnit(t, webUnit).Start(wait.Context(t, time.Minute), 1, false); err == nil ||
 					!strings.Contains(err.Error(), c.want) {
 					t.Errorf("%v, want %q", err, c.want)
 				}
@@ -154,18 +154,18 @@ func TestStartFails(t *testing.T) {
 	}
 	t.Run("after a failure", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			m := newManager(t, Props{ID: web, ActiveState: "failed", Result: "start-limit-hit"})
-			if err := m.unit(t, web).Start(wait.Context(t, time.Minute), 1, false); err != nil ||
-				!m.has("reset-failed web.service") {
-				t.Errorf("%v; the start limit of systemd was reset: %t", err, m.has("reset-failed web.service"))
+			m := newFakeManager(t, Props{ID: webUnit, ActiveState: "failed", Result: "start-limit-hit"})
+			if err := m.newUnit(t, webUnit).Start(wait.Context(t, time.Minute), 1, false); err != nil ||
+				!m.hasCall("reset-failed web.service") {
+				t.Errorf("%v; the start limit of systemd was reset: %t", err, m.hasCall("reset-failed web.service"))
 			}
 		})
 	})
 	t.Run("hangs", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			m := newManager(t, Props{ID: web})
-			m.start = ""
-			if err := m.unit(t, web).Start(wait.Context(t, 300*time.Millisecond), 1, false); err == nil ||
+			m := newFakeManager(t, Props{ID: webUnit})
+			m.startResult = ""
+			if err := m.newUnit(t, webUnit).Start(wait.Context(t, 300*time.Millisecond), 1, false); err == nil ||
 				!strings.Contains(err.Error(), "systemd job has not finished") {
 				t.Error(err)
 			}
@@ -173,12 +173,12 @@ func TestStartFails(t *testing.T) {
 	})
 }
 
-// TestResultLost: a systemd that is executed anew in the middle ends the connection; the unit itself tells then.
-func TestResultLost(t *testing.T) {
+// TestJobResultLost: a systemd that is executed anew in the middle ends the connection; the unit itself tells then.
+func TestJobResultLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := newManager(t, Props{ID: web})
-		m.mute = true
-		u, ctx := m.unit(t, web), wait.Context(t, time.Minute)
+		m := newFakeManager(t, Props{ID: webUnit})
+		m.dropResults = true
+		u, ctx := m.newUnit(t, webUnit), wait.Context(t, time.Minute)
 		if err := u.Start(ctx, 1, false); err != nil {
 			t.Error(err)
 		}
@@ -191,38 +191,38 @@ func TestResultLost(t *testing.T) {
 // TestStopKills: a unit that does not stop is killed before its time is up; one that cannot be is never called stopped.
 func TestStopKills(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := newManager(t, Props{ID: web, ActiveState: "active"})
-		m.stop = ""
-		if err := m.unit(t, web).Stop(wait.Context(t, 4*time.Second)); err != nil || !m.killed {
+		m := newFakeManager(t, Props{ID: webUnit, ActiveState: "active"})
+		m.stopResult = ""
+		if err := m.newUnit(t, webUnit).Stop(wait.Context(t, 4*time.Second)); err != nil || !m.killed {
 			t.Errorf("%v; killed: %t", err, m.killed)
 		}
-		m = newManager(t, Props{ID: web, ActiveState: "active"})
-		m.stop = ""
-		if err := m.unit(t, web).Stop(wait.Context(t, 50*time.Millisecond)); err == nil {
+		m = newFakeManager(t, Props{ID: webUnit, ActiveState: "active"})
+		m.stopResult = ""
+		if err := m.newUnit(t, webUnit).Stop(wait.Context(t, 50*time.Millisecond)); err == nil {
 			t.Error("it is called stopped while its job has not ended")
 		}
-		m = newManager(t, Props{ID: web, ActiveState: "active"})
+		m = newFakeManager(t, Props{ID: webUnit, ActiveState: "active"})
 		m.stopping = true
-		if err := m.unit(t, web).Stop(wait.Context(t, time.Minute)); err != nil ||
-			!m.has("stop web.service ignore-dependencies") {
+		if err := m.newUnit(t, webUnit).Stop(wait.Context(t, time.Minute)); err != nil ||
+			!m.hasCall("stop web.service ignore-dependencies") {
 			t.Errorf("while the machine goes down: %v, %v", err, m.calls)
 		}
 	})
 }
 
-// TestLeftovers: KillMode=process leaves processes behind; a stop is good only when they are gone.
-func TestLeftovers(t *testing.T) {
+// TestStopKillsLeftovers: KillMode=process leaves processes behind; a stop is good only when they are gone.
+func TestStopKillsLeftovers(t *testing.T) {
 	hung := wait.Context(t, time.Minute) // in real time
 	sleeper := exec.CommandContext(hung, "sleep", "600")
 	if err := sleeper.Start(); err != nil {
 		t.Fatal(err)
 	}
 	synctest.Test(t, func(t *testing.T) {
-		m := newManager(t, Props{ID: web, ActiveState: "active"})
-		m.groups = map[string]string{web: "/system.slice/web.service"}
+		m := newFakeManager(t, Props{ID: webUnit, ActiveState: "active"})
+		m.groups = map[string]string{webUnit: "/system.slice/web.service"}
 		procs := "/sys/fs/cgroup/system.slice/web.service/below/cgroup.procs"
-		m.file(t, procs, fmt.Sprintln(sleeper.Process.Pid))
-		u := m.unit(t, web)
+		m.writeFile(t, procs, fmt.Sprintln(sleeper.Process.Pid))
+		u := m.newUnit(t, webUnit)
 		err := u.Stop(wait.Context(t, 500*time.Millisecond))
 		if err == nil ||
 			!strings.Contains(err.Error(), fmt.Sprintf("processes [%d] behind", sleeper.Process.Pid)) {
@@ -231,13 +231,13 @@ func TestLeftovers(t *testing.T) {
 		if _ = sleeper.Wait(); hung.Err() != nil {
 			t.Error("the process that was left lives on")
 		}
-		m.file(t, procs, "")
+		m.writeFile(t, procs, "")
 		if err := u.Stop(wait.Context(t, time.Minute)); err != nil {
 			t.Error(err)
 		}
 		// Neither pid 1 nor this process is ever killed, whatever a cgroup is said to hold.
 		for _, pid := range []int{1, os.Getpid()} {
-			m.file(t, procs, fmt.Sprintln(pid))
+			m.writeFile(t, procs, fmt.Sprintln(pid))
 			if err := u.Stop(wait.Context(t, 200*time.Millisecond)); err == nil {
 				t.Errorf("a unit with process %d in its cgroup is called stopped", pid)
 			}
@@ -245,23 +245,23 @@ func TestLeftovers(t *testing.T) {
 	})
 }
 
-// TestLeftoversEnd: what a stop leaves has the time of the stop to end by itself.
-func TestLeftoversEnd(t *testing.T) {
+// TestStopWaitsForLeftovers: what a stop leaves has the time of the stop to end by itself.
+func TestStopWaitsForLeftovers(t *testing.T) {
 	for mode, text := range map[string]string{
 		"process": `trap "sleep 1; echo good >$0; exit" TERM; echo up >$0; while :; do sleep 0.05; done`,
 		"none":    `trap "echo asked >$0; exit" TERM; echo up >$0; sleep 1; echo good >$0`,
 	} {
 		t.Run(mode, func(t *testing.T) {
 			t.Parallel()
-			m := newManager(t, Props{ID: web, ActiveState: "active", KillMode: mode})
-			m.groups = map[string]string{web: "/system.slice/web.service"}
+			m := newFakeManager(t, Props{ID: webUnit, ActiveState: "active", KillMode: mode})
+			m.groups = map[string]string{webUnit: "/system.slice/web.service"}
 			file := filepath.Join(t.TempDir(), "file")
 			worker := exec.Command("sh", "-c", text, file)
 			if err := worker.Start(); err != nil {
 				t.Fatal(err)
 			}
 			const procs = "/sys/fs/cgroup/system.slice/web.service/cgroup.procs"
-			m.file(t, procs, fmt.Sprintln(worker.Process.Pid))
+			m.writeFile(t, procs, fmt.Sprintln(worker.Process.Pid))
 			ended := make(chan error, 1)
 			go func() {
 				err := worker.Wait()
@@ -270,7 +270,7 @@ func TestLeftoversEnd(t *testing.T) {
 			for b := []byte(nil); len(b) == 0; b, _ = os.ReadFile(file) {
 				time.Sleep(time.Millisecond)
 			}
-			err := errors.Join(m.unit(t, web).Stop(wait.Context(t, time.Minute)), <-ended)
+			err := errors.Join(m.newUnit(t, webUnit).Stop(wait.Context(t, time.Minute)), <-ended)
 			if b, _ := os.ReadFile(file); err != nil || string(b) != "good\n" {
 				t.Errorf("it ended %q: %v", b, err)
 			}
@@ -281,15 +281,15 @@ func TestLeftoversEnd(t *testing.T) {
 // TestMonitorWaits: a unit on its way is waited for, no longer than the monitor may take.
 func TestMonitorWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := newManager(t, Props{ID: web, ActiveState: "activating"})
-		u := m.unit(t, web)
+		m := newFakeManager(t, Props{ID: webUnit, ActiveState: "activating"})
+		u := m.newUnit(t, webUnit)
 		if err := u.Monitor(wait.Context(t, 50*time.Millisecond)); err == nil || !strings.Contains(err.Error(), "activating") {
 			t.Error(err)
 		}
 		time.AfterFunc(100*time.Millisecond, func() {
 			m.mu.Lock()
 			defer m.mu.Unlock()
-			m.units[web].ActiveState = "active"
+			m.units[webUnit].ActiveState = "active"
 		})
 		if err := u.Monitor(wait.Context(t, time.Minute)); err != nil {
 			t.Error(err)
@@ -303,11 +303,11 @@ func TestUnreachable(t *testing.T) {
 		for _, c := range []struct {
 			err  error
 			stop bool
-		}{{errDial, false}, {errNone, true}} {
+		}{{errDial, false}, {errNoSystemd, true}} {
 			u, err := New(
 				Options{
 					ID:   "systemd:x",
-					Unit: web,
+					Unit: webUnit,
 					Root: t.TempDir(),
 					Dial: func(context.Context) (Manager, error) { return nil, c.err },
 				},
@@ -330,9 +330,9 @@ func TestUnreachable(t *testing.T) {
 // wanted.
 func TestEndedBeforeStop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := newManager(t, Props{ID: web, LoadState: "not-found", ActiveState: "active"})
-		m.over = errors.New("Unit web.service not loaded.")
-		if err := m.unit(t, web).Stop(wait.Context(t, time.Minute)); err != nil {
+		m := newFakeManager(t, Props{ID: webUnit, LoadState: "not-found", ActiveState: "active"})
+		m.stopErr = errors.New("Unit web.service not loaded.")
+		if err := m.newUnit(t, webUnit).Stop(wait.Context(t, time.Minute)); err != nil {
 			t.Error(err)
 		}
 	})
@@ -341,7 +341,7 @@ func TestEndedBeforeStop(t *testing.T) {
 // TestReexec: systemd that is executed anew listens to nobody for a moment: that is no failure.
 func TestReexec(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := newManager(t, Props{ID: "nginx.service", ActiveState: "active"})
+		m := newFakeManager(t, Props{ID: "nginx.service", ActiveState: "active"})
 		refuse := 0
 		u, err := New(
 			Options{
@@ -352,7 +352,7 @@ func TestReexec(t *testing.T) {
 					if refuse--; refuse >= 0 {
 						return nil, errDial
 					}
-					m.open++
+					m.openConns++
 					return m, nil
 				},
 			},
@@ -370,15 +370,15 @@ func TestReexec(t *testing.T) {
 	})
 }
 
-// TestOneAtATime: a second operation waits for the first, and not longer than it may.
-func TestOneAtATime(t *testing.T) {
+// TestOperationsAreSerialized: a second operation waits for the first, and not longer than it may.
+func TestOperationsAreSerialized(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := newManager(t, Props{ID: web})
-		m.start = ""
-		u := m.unit(t, web)
+		m := newFakeManager(t, Props{ID: webUnit})
+		m.startResult = ""
+		u := m.newUnit(t, webUnit)
 		first := make(chan error, 1)
 		go func() { first <- u.Start(wait.Context(t, 2*time.Second), 1, false) }()
-		for m.called("start web.service") == 0 {
+		for m.countCalls("start web.service") == 0 {
 			time.Sleep(time.Millisecond)
 		}
 		if err := u.Start(wait.Context(t, 50*time.Millisecond), 1, false); err == nil ||
@@ -388,52 +388,54 @@ func TestOneAtATime(t *testing.T) {
 		if <-first == nil {
 			t.Error("the first start went well, though its job never ended")
 		}
-		if n := m.called("start web.service"); n != 1 {
+		if n := m.countCalls("start web.service"); n != 1 {
 			t.Errorf("started %d times", n)
 		}
 	})
 }
 
-// TestCutOff: systemd that is executed anew ends the connection under the question. It is asked again, also when
+// TestConnectionLostDuringQuery: systemd that is executed anew ends the connection under the question. It is asked again, also when
 // nobody listens for most of the operation's time.
-func TestCutOff(t *testing.T) {
+func TestConnectionLostDuringQuery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := newManager(t, Props{ID: web})
-		u, ctx := m.unit(t, web), wait.Context(t, time.Minute)
+		m := newFakeManager(t, Props{ID: webUnit})
+		u, ctx := m.newUnit(t, webUnit), wait.Context(t, time.Minute)
 		for i, op := range []func() error{func() error { return u.Start(ctx, 1, false) }, func() error { return u.Monitor(ctx) }, func() error { return u.Stop(ctx) }} {
-			m.lose = 3
+			m.failingQueries = 3
 			if err := op(); err != nil {
 				t.Errorf("operation %d: %v", i, err)
 			}
 		}
-		m.units[web].ActiveState = "active"
+		m.units[webUnit].ActiveState = "active"
 		refuse := 20 // dials, far beyond the end that this context names
 		u.opt.Dial = func(context.Context) (Manager, error) {
 			if refuse--; refuse >= 0 {
 				return nil, errDial
 			}
-			m.open++
+			m.openConns++
 			return m, nil
 		}
-		if err := u.Stop(hurried{wait.Context(t, time.Minute)}); err != nil {
+		if err := u.Stop(earlyDeadlineContext{wait.Context(t, time.Minute)}); err != nil {
 			t.Errorf("a stop gave up before its context ended: %v", err)
 		}
 	})
 }
 
-// hurried is a context that names an end long before it ends.
-type hurried struct{ context.Context }
+// earlyDeadlineContext is a context that names an end long before it ends.
+type earlyDeadlineContext struct{ context.Context }
 
-func (hurried) Deadline() (time.Time, bool) { return time.Now().Add(10 * time.Millisecond), true }
+func (earlyDeadlineContext) Deadline() (time.Time, bool) {
+	return time.Now().Add(10 * time.Millisecond), true
+}
 
-// TestSilent: while systemd does not answer at all, a service runs as long as the kernel shows its main process.
-func TestSilent(t *testing.T) {
+// TestMonitorWithUnresponsiveSystemd: while systemd does not answer at all, a service runs as long as the kernel shows its main process.
+func TestMonitorWithUnresponsiveSystemd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := newManager(t, Props{ID: web})
-		m.groups, m.main = map[string]string{web: "/system.slice/web.service"}, 4242
+		m := newFakeManager(t, Props{ID: webUnit})
+		m.groups, m.mainPID = map[string]string{webUnit: "/system.slice/web.service"}, 4242
 		procs := "/sys/fs/cgroup/system.slice/web.service/cgroup.procs"
-		m.file(t, procs, "4242\n4243\n")
-		u := m.unit(t, web)
+		m.writeFile(t, procs, "4242\n4243\n")
+		u := m.newUnit(t, webUnit)
 		if err := u.Start(wait.Context(t, time.Minute), 1, false); err != nil {
 			t.Fatal(err)
 		}
@@ -441,7 +443,7 @@ func TestSilent(t *testing.T) {
 		if err := u.Monitor(wait.Context(t, 100*time.Millisecond)); !errors.Is(err, resources.ErrNotAsked) {
 			t.Error(err)
 		}
-		m.file(t, procs, "4243\n")
+		m.writeFile(t, procs, "4243\n")
 		if err := u.Monitor(wait.Context(t, 100*time.Millisecond)); err == nil || errors.Is(err, resources.ErrUnsure) {
 			t.Error("it is called running without its main process")
 		}
@@ -451,33 +453,33 @@ func TestSilent(t *testing.T) {
 	})
 }
 
-// TestIdle tells programs that do nothing from others.
-func TestIdle(t *testing.T) {
+// TestAreNoOpCommands tells programs that do nothing from others.
+func TestAreNoOpCommands(t *testing.T) {
 	for line, want := range map[string]bool{"/bin/true": true, "/usr/bin/true": true, "/bin/echo ready": true, "/bin/sh -c :": true, "/usr/sbin/nft -f x": false,
 		"/bin/sh -c ./start": false, "": false} {
-		if got := idle([][]string{strings.Fields(line)}); got != want {
+		if got := areNoOpCommands([][]string{strings.Fields(line)}); got != want {
 			t.Errorf("%q: %t", line, got)
 		}
 	}
-	if idle(nil) || idle([][]string{{"/bin/true"}, {"/sbin/blkdeactivate"}}) {
+	if areNoOpCommands(nil) || areNoOpCommands([][]string{{"/bin/true"}, {"/sbin/blkdeactivate"}}) {
 		t.Error("a unit whose work is its stop is called idle")
 	}
 }
 
-// TestStopAdvances: a unit that writes when its time is over is not killed; the stop is asked for again.
-func TestStopAdvances(t *testing.T) {
+// TestStopExtendedWhileWriting: a unit that writes when its time is over is not killed; the stop is asked for again.
+func TestStopExtendedWhileWriting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := newManager(t, Props{ID: web, ActiveState: "active"})
-		u := m.unit(t, web)
+		m := newFakeManager(t, Props{ID: webUnit, ActiveState: "active"})
+		u := m.newUnit(t, webUnit)
 		n := uint64(0)
-		u.writes = meter.Start(func() uint64 { n += meter.WriteStep; return n }, meter.WriteStep)
-		defer u.writes.Close()
-		for !u.writes.IsProgressing() {
-			time.Sleep(poll / 10)
+		u.writeMeter = meter.Start(func() uint64 { n += meter.WriteStep; return n }, meter.WriteStep)
+		defer u.writeMeter.Close()
+		for !u.writeMeter.IsProgressing() {
+			time.Sleep(pollInterval / 10)
 		}
-		m.units[web].Job = 7
+		m.units[webUnit].Job = 7
 		past := time.Now().Add(-time.Second)
-		if _, _, err := u.settle(wait.Context(t, time.Minute), m, web, nil, past); !errors.Is(err, resources.ErrAdvancing) || m.killed {
+		if _, _, err := u.waitForJob(wait.Context(t, time.Minute), m, webUnit, nil, past); !errors.Is(err, resources.ErrAdvancing) || m.killed {
 			t.Errorf("%v; killed: %t", err, m.killed)
 		}
 	})
@@ -486,9 +488,9 @@ func TestStopAdvances(t *testing.T) {
 // TestSettles: where systemd calls a service started as soon as it has forked, it is looked at again before it counts.
 func TestSettles(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		for kind, want := range map[string]time.Duration{"simple": minLife, "exec": minLife, "forking": minLife, "notify": 0, "dbus": 0} {
-			m := newManager(t, Props{ID: web, Type: kind, UnitFileState: "disabled"})
-			u, ctx := m.unit(t, web), wait.Context(t, time.Minute)
+		for kind, want := range map[string]time.Duration{"simple": minProcessLifetime, "exec": minProcessLifetime, "forking": minProcessLifetime, "notify": 0, "dbus": 0} {
+			m := newFakeManager(t, Props{ID: webUnit, Type: kind, UnitFileState: "disabled"})
+			u, ctx := m.newUnit(t, webUnit), wait.Context(t, time.Minute)
 			if err := u.Start(ctx, 1, false); err != nil || u.Settles() != want {
 				t.Errorf("%s: settles after %v, want %v (%v)", kind, u.Settles(), want, err)
 			}

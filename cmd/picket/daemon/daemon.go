@@ -296,7 +296,7 @@ func orderShutdown(log *slog.Logger) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	if err := systemd.Order(ctx); err != nil {
+	if err := systemd.StartResourcesTarget(ctx); err != nil {
 		log.Warn("failed to set the shutdown order; at shutdown, disks may be detached before the services that use them have stopped",
 			"code", reason.SystemdRequestFailed, "err", err)
 	}

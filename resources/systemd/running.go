@@ -9,17 +9,17 @@ import (
 	"github.com/picket-ha/picket/resources/kind"
 )
 
-// here reports whether the unit is active, whoever has started it.
-func here(ctx context.Context, c state.ResourceConfig, _ kind.Node) (bool, error) {
+// isRunning reports whether the unit is active, whoever has started it.
+func isRunning(ctx context.Context, c state.ResourceConfig, _ kind.Node) (bool, error) {
 	m, err := dial(ctx)
 	if err != nil {
 		return false, err
 	}
 	defer m.Close()
-	return active(ctx, m, c.Systemd.Unit)
+	return isUnitActive(ctx, m, c.Systemd.Unit)
 }
 
-func active(ctx context.Context, m Manager, unit string) (bool, error) {
+func isUnitActive(ctx context.Context, m Manager, unit string) (bool, error) {
 	p, err := m.State(ctx, unit)
 	if err != nil {
 		return false, fmt.Errorf("cannot query systemd about %s: %w", unit, err)
@@ -27,8 +27,8 @@ func active(ctx context.Context, m Manager, unit string) (bool, error) {
 	return p.ActiveState == "active" || p.ActiveState == "reloading" || p.ActiveState == "refreshing", nil
 }
 
-// who is the main process of a unit.
-func who(ctx context.Context, c state.ResourceConfig, _ kind.Node) string {
+// describeProcess is the main process of a unit.
+func describeProcess(ctx context.Context, c state.ResourceConfig, _ kind.Node) string {
 	m, err := dial(ctx)
 	if err != nil {
 		return ""

@@ -21,22 +21,22 @@ type scenario struct {
 	run  func(*testing.T)
 }
 
-// machines lists the scenarios by the systemd that they share. Those of one machine run in order, and may depend on
+// scenariosByMachine lists the scenarios by the systemd that they share. Those of one machine run in order, and may depend on
 // what the earlier ones have installed.
-var machines = map[string][]scenario{
-	"wrappers":  {{"a wrapper", wrapper}, {"an instance behind a wrapper", instance}},
-	"refusals":  {{"remedies", remedies}},
-	"processes": {{"an init script", initScript}, {"oneshots", oneshots}, {"a login session", session}},
-	"overrides": {{"an override", override}},
-	"upgrades":  {{"systemd is executed anew", reexecuted}},
+var scenariosByMachine = map[string][]scenario{
+	"wrappers":  {{"a wrapper", testWrapperUnit}, {"an instance behind a wrapper", testInstanceBehindWrapper}},
+	"refusals":  {{"remedies", testSuggestedFixes}},
+	"processes": {{"an init script", testInitScript}, {"oneshots", testOneshots}, {"a login session", testLoginSession}},
+	"overrides": {{"an override", testRestartOverride}},
+	"upgrades":  {{"systemd is executed anew", testDaemonReexec}},
 	"order": {
-		{"a restart by hand", restarted}, {"the order of a shutdown", shutdown},
-		{"a socket that the service needs", socket},
+		{"a restart by hand", testManualRestart}, {"the order of a shutdown", testShutdownOrder},
+		{"a socket that the service needs", testRequiredSocket},
 	},
 }
 
-// playInside runs scenarios under a real systemd, of which this process is the only user.
-func playInside(t *testing.T, list []scenario) {
+// runScenarios runs scenarios under a real systemd, of which this process is the only user.
+func runScenarios(t *testing.T, list []scenario) {
 	sh(t, "systemctl is-system-running --wait || systemctl --failed --no-legend")
 	for _, s := range list {
 		t.Run(s.name, s.run)
@@ -68,7 +68,7 @@ func install(t *testing.T, files map[string]string) {
 	sh(t, "systemctl daemon-reload")
 }
 
-func theUnit(t *testing.T, name string) *Unit {
+func newRealUnit(t *testing.T, name string) *Unit {
 	t.Helper()
 	u, err := New(Options{ID: "systemd:x", Unit: name})
 	if err != nil {
@@ -77,7 +77,7 @@ func theUnit(t *testing.T, name string) *Unit {
 	return u
 }
 
-func started(t *testing.T, u *Unit) {
+func mustStart(t *testing.T, u *Unit) {
 	t.Helper()
 	if err := u.Start(wait.Context(t, time.Minute), 1, false); err != nil {
 		t.Fatal(err)
@@ -87,15 +87,15 @@ func started(t *testing.T, u *Unit) {
 	}
 }
 
-func stopped(t *testing.T, u *Unit) {
+func mustStop(t *testing.T, u *Unit) {
 	t.Helper()
 	if err := u.Stop(wait.Context(t, time.Minute)); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// refusal is what a start says against a unit.
-func refusal(t *testing.T, u *Unit, want string) string {
+// expectStartError is what a start says against a unit.
+func expectStartError(t *testing.T, u *Unit, want string) string {
 	t.Helper()
 	err := u.Start(wait.Context(t, time.Minute), 1, false)
 	if err == nil || !strings.Contains(err.Error(), want) {
@@ -104,8 +104,8 @@ func refusal(t *testing.T, u *Unit, want string) string {
 	return err.Error()
 }
 
-// postgres are the units of Debian's postgresql-common in what matters, with a server that takes its time to stop.
-var postgres = map[string]string{
+// postgresUnitFiles are the units of Debian's postgresql-common in what matters, with a server that takes its time to stop.
+var postgresUnitFiles = map[string]string{
 	"/usr/lib/systemd/system/postgresql.service": `[Service]
 Type=oneshot
 ExecStart=/bin/true
@@ -137,86 +137,86 @@ for c in /etc/postgresql/*/*/postgresql.conf; do
 done
 `}
 
-const server = "postgresql@15-main.service"
+const postgresInstanceUnit = "postgresql@15-main.service"
 
-func wrapper(t *testing.T) {
-	install(t, postgres)
-	u := theUnit(t, "postgresql.service")
-	refusal(t, u, "no unit on this node is part of it")
+func testWrapperUnit(t *testing.T) {
+	install(t, postgresUnitFiles)
+	u := newRealUnit(t, "postgresql.service")
+	expectStartError(t, u, "no unit on this node is part of it")
 	if o := u.Examine(wait.Context(t, time.Minute)); o == nil || !o.Absent {
 		t.Errorf("before the disk with its configuration is mounted: %+v", o)
 	}
 	// The configuration comes with a disk that the group has mounted: nobody has told systemd.
 	sh(t, "mkdir -p /etc/postgresql/15/main && touch /etc/postgresql/15/main/postgresql.conf")
 	for range 2 {
-		started(t, u)
-		if got := sh(t, "systemctl show %s -P ActiveState -P Restart", server); got != "active\nno" &&
+		mustStart(t, u)
+		if got := sh(t, "systemctl show %s -P ActiveState -P Restart", postgresInstanceUnit); got != "active\nno" &&
 			got != "no\nactive" {
 			t.Errorf("the server is %q", got)
 		}
-		stopped(t, u)
-		if got := sh(t, "systemctl show %s -P ActiveState; ps -e | grep -c sleep || true", server); got != "inactive\n0" {
+		mustStop(t, u)
+		if got := sh(t, "systemctl show %s -P ActiveState; ps -e | grep -c sleep || true", postgresInstanceUnit); got != "inactive\n0" {
 			t.Errorf("after the stop the server and its processes: %q", got)
 		}
 	}
-	started(t, u)
-	sh(t, "kill -9 $(cat /run/15-main.pid); while systemctl is-active -q %s; do sleep 0.05; done", server)
+	mustStart(t, u)
+	sh(t, "kill -9 $(cat /run/15-main.pid); while systemctl is-active -q %s; do sleep 0.05; done", postgresInstanceUnit)
 	if err := u.Monitor(wait.Context(t, time.Minute)); err == nil ||
-		!strings.Contains(err.Error(), server+", which postgresql.service starts, is ") {
+		!strings.Contains(err.Error(), postgresInstanceUnit+", which postgresql.service starts, is ") {
 		t.Errorf("with a dead server: %v", err)
 	}
 	// A daemon that knows nothing of the start sees it as well.
-	if err := theUnit(t, "postgresql.service").Monitor(wait.Context(t, time.Minute)); err == nil {
+	if err := newRealUnit(t, "postgresql.service").Monitor(wait.Context(t, time.Minute)); err == nil {
 		t.Error("a second look calls a dead server running")
 	}
-	stopped(t, u)
+	mustStop(t, u)
 	// Started by hand while the wrapper rests: it runs already, and a stop takes it along.
-	sh(t, "systemctl start %s", server)
-	refusal(t, u, server+" is already running")
-	stopped(t, u)
-	if got := sh(t, "systemctl show %s -P ActiveState", server); got != "inactive" {
+	sh(t, "systemctl start %s", postgresInstanceUnit)
+	expectStartError(t, u, postgresInstanceUnit+" is already running")
+	mustStop(t, u)
+	if got := sh(t, "systemctl show %s -P ActiveState", postgresInstanceUnit); got != "inactive" {
 		t.Errorf("the server is %s after the stop", got)
 	}
 }
 
-func instance(t *testing.T) {
-	u := theUnit(t, server)
-	started(t, u)
-	stopped(t, u)
+func testInstanceBehindWrapper(t *testing.T) {
+	u := newRealUnit(t, postgresInstanceUnit)
+	mustStart(t, u)
+	mustStop(t, u)
 	sh(t, "systemctl enable postgresql")
-	follow(t, u, server+" is started by postgresql.service, which is enabled at boot")
-	sh(t, "systemctl enable %s", server)
-	follow(t, theUnit(t, "postgresql.service"), server+" is enabled at boot")
+	applySuggestedFix(t, u, postgresInstanceUnit+" is started by postgresql.service, which is enabled at boot")
+	sh(t, "systemctl enable %s", postgresInstanceUnit)
+	applySuggestedFix(t, newRealUnit(t, "postgresql.service"), postgresInstanceUnit+" is enabled at boot")
 }
 
-// follow runs what the refusal of a start says, after which the unit must start.
-func follow(t *testing.T, u *Unit, want string) {
+// applySuggestedFix runs what the refusal of a start says, after which the unit must start.
+func applySuggestedFix(t *testing.T, u *Unit, want string) {
 	t.Helper()
-	said := refusal(t, u, want)
-	_, command, ok := strings.Cut(said[strings.LastIndex(said, "run on each"):], ": ")
+	output := expectStartError(t, u, want)
+	_, command, ok := strings.Cut(output[strings.LastIndex(output, "run on each"):], ": ")
 	if !ok {
-		t.Fatalf("%q names no command", said)
+		t.Fatalf("%q names no command", output)
 	}
 	t.Logf("%s: %s", u.opt.Unit, command)
 	sh(t, "%s", command)
-	started(t, u)
-	stopped(t, u)
+	mustStart(t, u)
+	mustStop(t, u)
 }
 
-const plain = "[Service]\nExecStart=/bin/sleep 86400\n"
+const sleepUnitFile = "[Service]\nExecStart=/bin/sleep 86400\n"
 
-func remedies(t *testing.T) {
-	const installed = plain + "[Install]\nWantedBy=multi-user.target\nAlias=web-alias.service\n"
+func testSuggestedFixes(t *testing.T) {
+	const installed = sleepUnitFile + "[Install]\nWantedBy=multi-user.target\nAlias=web-alias.service\n"
 	for i, c := range []struct{ name, text, before, want string }{
 		{"enabled", installed, "systemctl enable <u>", "is enabled at boot"},
 		{"enabled until the next boot", installed, "systemctl enable --runtime <u>", "is enabled at boot"},
-		{"by its package", plain, "ln -s ../<u> /usr/lib/systemd/system/multi-user.target.wants/", "is started by multi-user.target"},
-		{"by a target of its own", plain, "mkdir /etc/systemd/system/graphical.target.requires; ln -s ../<u> /etc/systemd/system/graphical.target.requires/", "is enabled at boot"},
-		{"by another name only", plain + "[Install]\nAlias=other-<u>\n", "systemctl enable <u>", "is enabled at boot"},
-		{"by a timer", plain, "printf '[Timer]\nOnBootSec=1d\n[Install]\nWantedBy=timers.target\n' > /etc/systemd/system/<t>; systemctl daemon-reload; systemctl enable --now <t>", "<t> starts <u> independently of the cluster"},
-		{"by a timer of its package", plain, "printf '[Timer]\nOnBootSec=1d\n' > /usr/lib/systemd/system/<t>; ln -s ../<t> /usr/lib/systemd/system/timers.target.wants/; systemctl daemon-reload; systemctl start <t>", "<t> starts <u> independently of the cluster"},
-		{"by a timer that was started by hand", plain, "printf '[Timer]\nOnBootSec=1d\n' > /etc/systemd/system/<t>; systemctl daemon-reload; systemctl start <t>", "<t> starts <u> independently of the cluster"},
-		{"by a service that is enabled", plain, "printf '[Unit]\nWants=<u>\n[Service]\nExecStart=/bin/sleep 1d\n" +
+		{"by its package", sleepUnitFile, "ln -s ../<u> /usr/lib/systemd/system/multi-user.target.wants/", "is started by multi-user.target"},
+		{"by a target of its own", sleepUnitFile, "mkdir /etc/systemd/system/graphical.target.requires; ln -s ../<u> /etc/systemd/system/graphical.target.requires/", "is enabled at boot"},
+		{"by another name only", sleepUnitFile + "[Install]\nAlias=other-<u>\n", "systemctl enable <u>", "is enabled at boot"},
+		{"by a timer", sleepUnitFile, "printf '[Timer]\nOnBootSec=1d\n[Install]\nWantedBy=timers.target\n' > /etc/systemd/system/<t>; systemctl daemon-reload; systemctl enable --now <t>", "<t> starts <u> independently of the cluster"},
+		{"by a timer of its package", sleepUnitFile, "printf '[Timer]\nOnBootSec=1d\n' > /usr/lib/systemd/system/<t>; ln -s ../<t> /usr/lib/systemd/system/timers.target.wants/; systemctl daemon-reload; systemctl start <t>", "<t> starts <u> independently of the cluster"},
+		{"by a timer that was started by hand", sleepUnitFile, "printf '[Timer]\nOnBootSec=1d\n' > /etc/systemd/system/<t>; systemctl daemon-reload; systemctl start <t>", "<t> starts <u> independently of the cluster"},
+		{"by a service that is enabled", sleepUnitFile, "printf '[Unit]\nWants=<u>\n[Service]\nExecStart=/bin/sleep 1d\n" +
 			"[Install]\nWantedBy=multi-user.target\n' > /etc/systemd/system/<h>.service; systemctl daemon-reload; systemctl enable <h>", "is started by <h>.service, which is enabled at boot"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -225,43 +225,43 @@ func remedies(t *testing.T) {
 			install(t, map[string]string{"/usr/lib/systemd/system/" + base + ".service": name.Replace(c.text)})
 			sh(t, "%s", name.Replace(c.before))
 			sh(t, "systemctl daemon-reload")
-			follow(t, theUnit(t, base+".service"), name.Replace(c.want))
+			applySuggestedFix(t, newRealUnit(t, base+".service"), name.Replace(c.want))
 		})
 	}
 	t.Run("masked", func(t *testing.T) {
-		install(t, map[string]string{"/usr/lib/systemd/system/m.service": plain})
-		u := theUnit(t, "m.service")
+		install(t, map[string]string{"/usr/lib/systemd/system/m.service": sleepUnitFile})
+		u := newRealUnit(t, "m.service")
 		for _, how := range []string{"", "--runtime "} {
 			sh(t, "systemctl mask %sm.service", how)
-			said := refusal(t, u, "is masked")
-			sh(t, "%s", strings.TrimSuffix(said[strings.Index(said, "systemctl"):], "'"))
-			started(t, u)
-			stopped(t, u)
+			output := expectStartError(t, u, "is masked")
+			sh(t, "%s", strings.TrimSuffix(output[strings.Index(output, "systemctl"):], "'"))
+			mustStart(t, u)
+			mustStop(t, u)
 		}
 		sh(t, "ln -s /dev/null /usr/lib/systemd/system/n.service; systemctl daemon-reload")
-		refusal(t, theUnit(t, "n.service"), "is masked by its package")
+		expectStartError(t, newRealUnit(t, "n.service"), "is masked by its package")
 	})
 	t.Run("another name", func(t *testing.T) {
 		install(
 			t,
 			map[string]string{
-				"/usr/lib/systemd/system/mariadb.service": plain + "[Install]\nWantedBy=multi-user.target\n" +
+				"/usr/lib/systemd/system/mariadb.service": sleepUnitFile + "[Install]\nWantedBy=multi-user.target\n" +
 					"Alias=mysql.service mysqld.service\n"},
 		)
-		refusal(
+		expectStartError(
 			t,
-			theUnit(t, "mysqld.service"),
+			newRealUnit(t, "mysqld.service"),
 			"mysqld.service is an alias of mariadb.service that exists only while that unit is enabled: use mariadb.service",
 		)
-		install(t, map[string]string{"/usr/lib/systemd/system/tunnel@.service": plain})
-		refusal(t, theUnit(t, "tunnel.service"), "such as tunnel@NAME.service")
+		install(t, map[string]string{"/usr/lib/systemd/system/tunnel@.service": sleepUnitFile})
+		expectStartError(t, newRealUnit(t, "tunnel.service"), "such as tunnel@NAME.service")
 		sh(t, "systemctl enable mariadb")
-		refusal(t, theUnit(t, "mysqld.service"), "use mariadb.service in the cluster configuration")
+		expectStartError(t, newRealUnit(t, "mysqld.service"), "use mariadb.service in the cluster configuration")
 	})
 }
 
-// initScript: what the generator makes of one counts as active when its daemon has died (RemainAfterExit=yes).
-func initScript(t *testing.T) {
+// testInitScript: what the generator makes of one counts as active when its daemon has died (RemainAfterExit=yes).
+func testInitScript(t *testing.T) {
 	script := func(name, start string) {
 		install(t, map[string]string{"/etc/init.d/" + name: `#!/bin/sh
 ### BEGIN INIT INFO
@@ -280,12 +280,12 @@ exit 0
 `})
 	}
 	script("old", "setsid sleep 86400 > /dev/null 2>&1 & echo $! > /run/old.pid")
-	u := theUnit(t, "old.service")
+	u := newRealUnit(t, "old.service")
 	if _, err := exec.LookPath("update-rc.d"); err == nil {
 		sh(t, "update-rc.d old defaults; systemctl daemon-reload")
-		follow(t, u, "old.service is started by")
+		applySuggestedFix(t, u, "old.service is started by")
 	}
-	started(t, u)
+	mustStart(t, u)
 	sh(t, "kill -9 $(cat /run/old.pid); while test -e /proc/$(cat /run/old.pid); do sleep 0.05; done")
 	if got := sh(t, "systemctl is-active old"); got != "active" {
 		t.Errorf("systemd says %s: this test is not needed", got)
@@ -294,68 +294,68 @@ exit 0
 		!strings.Contains(err.Error(), "its processes have exited") {
 		t.Errorf("a daemon that has died: %v", err)
 	}
-	if err := theUnit(t, "old.service").Start(wait.Context(t, time.Minute), 1, true); err == nil {
+	if err := newRealUnit(t, "old.service").Start(wait.Context(t, time.Minute), 1, true); err == nil {
 		t.Error("one that died while picket was restarted is taken over")
 	}
-	stopped(t, u)
+	mustStop(t, u)
 	script("rules", "echo 1 > /run/rules")
-	u = theUnit(t, "rules.service")
-	started(t, u)
-	stopped(t, u)
+	u = newRealUnit(t, "rules.service")
+	mustStart(t, u)
+	mustStop(t, u)
 }
 
-// oneshots: one without a process is as active as systemd says, one that left some runs as long as they do.
-func oneshots(t *testing.T) {
+// testOneshots: one without a process is as active as systemd says, one that left some runs as long as they do.
+func testOneshots(t *testing.T) {
 	const oneshot = "[Service]\nType=oneshot\nRemainAfterExit=yes\n"
 	install(t, map[string]string{
 		"/etc/systemd/system/filter.service": oneshot + "ExecStart=/bin/sh -c 'sleep 0.3 & echo 1 > /run/filter'\n" +
 			"ExecStop=/bin/rm /run/filter\nExecReload=/bin/true\n",
 		"/etc/systemd/system/legacy.service": oneshot + "ExecStart=/bin/sh -c 'sleep 86400 & echo $! > /run/legacy.pid'\n",
 		"/etc/systemd/system/later.service":  oneshot + "ExecStart=/bin/true\nExecStop=/bin/true\n"})
-	u := theUnit(t, "filter.service")
-	started(t, u)
+	u := newRealUnit(t, "filter.service")
+	mustStart(t, u)
 	sh(t, "systemctl reload filter")
 	if err := u.Monitor(wait.Context(t, time.Minute)); err != nil {
 		t.Error(err)
 	}
-	stopped(t, u)
-	u = theUnit(t, "legacy.service")
-	started(t, u)
+	mustStop(t, u)
+	u = newRealUnit(t, "legacy.service")
+	mustStart(t, u)
 	sh(t, "kill -9 $(cat /run/legacy.pid); while test -e /proc/$(cat /run/legacy.pid); do sleep 0.05; done")
 	if err := u.Monitor(wait.Context(t, time.Minute)); err == nil {
 		t.Error("it is called running without a process")
 	}
-	stopped(t, u)
-	refusal(t, theUnit(t, "later.service"), "runs no process of its own")
+	mustStop(t, u)
+	expectStartError(t, newRealUnit(t, "later.service"), "runs no process of its own")
 	install(t, map[string]string{
-		"/etc/systemd/system/nowhere.service": "[Unit]\nConditionPathExists=/nowhere\n" + plain,
+		"/etc/systemd/system/nowhere.service": "[Unit]\nConditionPathExists=/nowhere\n" + sleepUnitFile,
 		"/etc/systemd/system/all.service":     "[Unit]\nWants=once.service main.service\n" + oneshot + "ExecStart=/bin/true\n",
 		"/etc/systemd/system/once.service": "[Unit]\nPartOf=all.service\n[Service]\nType=oneshot\n" +
 			"ExecStart=/bin/sleep 0.2\n",
-		"/etc/systemd/system/main.service":  "[Unit]\nPartOf=all.service\n" + plain,
+		"/etc/systemd/system/main.service":  "[Unit]\nPartOf=all.service\n" + sleepUnitFile,
 		"/etc/systemd/system/loose.service": "[Unit]\nWants=nowhere.service\n" + oneshot + "ExecStart=/bin/true\n"})
-	refusal(t, theUnit(t, "nowhere.service"), "a condition of the unit is not met on this node")
-	refusal(t, theUnit(t, "loose.service"), "would keep running after it stops: use nowhere.service in the cluster configuration")
-	u = theUnit(t, "all.service")
-	started(t, u)
-	stopped(t, u)
+	expectStartError(t, newRealUnit(t, "nowhere.service"), "a condition of the unit is not met on this node")
+	expectStartError(t, newRealUnit(t, "loose.service"), "would keep running after it stops: use nowhere.service in the cluster configuration")
+	u = newRealUnit(t, "all.service")
+	mustStart(t, u)
+	mustStop(t, u)
 	if got := sh(t, "systemctl show main -P ActiveState"); got != "inactive" {
 		t.Errorf("a part of a stopped unit is %s", got)
 	}
 }
 
-// override: whatever an administrator wrote, a service that crashes is not started again behind the cluster's back.
-func override(t *testing.T) {
+// testRestartOverride: whatever an administrator wrote, a service that crashes is not started again behind the cluster's back.
+func testRestartOverride(t *testing.T) {
 	const again = "[Service]\nRestart=always\nRestartSec=0\n"
 	for _, path := range []string{"web.service.d/override.conf", "web.service.d/zz.conf", "web.service.d/zzzz-local.conf", "service.d/zzz.conf", "web-.service.d/zzz.conf"} {
 		name := "web.service"
 		if strings.HasPrefix(path, "web-") {
 			name = "web-1.service"
 		}
-		install(t, map[string]string{"/etc/systemd/system/" + name: plain, "/etc/systemd/system/" + path: again,
+		install(t, map[string]string{"/etc/systemd/system/" + name: sleepUnitFile, "/etc/systemd/system/" + path: again,
 			"/run/systemd/system/" + name + ".d/50-picket.conf": "[Service]\nRestart=no\n"}) // as older versions left it
-		u := theUnit(t, name)
-		started(t, u)
+		u := newRealUnit(t, name)
+		mustStart(t, u)
 		if got := sh(t, "systemctl show %s -P Restart; ls /run/systemd/system/%s.d", name, name); got != "no\n~picket.conf" {
 			t.Errorf("%s: Restart and drop-ins: %q", path, got)
 		}
@@ -363,21 +363,21 @@ func override(t *testing.T) {
 		if err := u.Monitor(wait.Context(t, time.Minute)); err == nil {
 			t.Errorf("%s: it was started again", path)
 		}
-		stopped(t, u)
+		mustStop(t, u)
 		sh(t, "rm /etc/systemd/system/%s", path)
 	}
 	install(t, map[string]string{"/etc/systemd/system/web.service.d/~~.conf": again})
-	refusal(t, theUnit(t, "web.service"), "remove that line from /etc/systemd/system/web.service.d/~~.conf")
+	expectStartError(t, newRealUnit(t, "web.service"), "remove that line from /etc/systemd/system/web.service.d/~~.conf")
 	sh(t, "rm /etc/systemd/system/web.service.d/~~.conf")
-	started(t, theUnit(t, "web.service"))
-	stopped(t, theUnit(t, "web.service"))
+	mustStart(t, newRealUnit(t, "web.service"))
+	mustStop(t, newRealUnit(t, "web.service"))
 }
 
-// reexecuted: systemctl daemon-reexec, as every upgrade of systemd runs it, again and again beside each operation.
-func reexecuted(t *testing.T) {
+// testDaemonReexec: systemctl daemon-reexec, as every upgrade of systemd runs it, again and again beside each operation.
+func testDaemonReexec(t *testing.T) {
 	install(t, map[string]string{"/etc/systemd/system/slow.service": "[Service]\nType=notify\nNotifyAccess=all\n" +
 		"ExecStart=/bin/sh -c 'sleep 1; systemd-notify --ready; exec sleep 86400'\nExecStop=/bin/sleep 1\n"})
-	u := theUnit(t, "slow.service")
+	u := newRealUnit(t, "slow.service")
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan int, 1)
 	go func() {
@@ -389,37 +389,37 @@ func reexecuted(t *testing.T) {
 		ended <- n
 	}()
 	for range 3 {
-		started(t, u)
+		mustStart(t, u)
 		for range 20 {
 			if err := u.Monitor(wait.Context(t, time.Minute)); err != nil {
 				t.Error(err)
 			}
 		}
-		stopped(t, u)
+		mustStop(t, u)
 	}
 	cancel()
 	t.Logf("executed anew %d times", <-ended)
 }
 
-// socket: one that the service needs would start it again after the stop.
-func socket(t *testing.T) {
-	install(t, map[string]string{"/etc/systemd/system/listen.service": "[Unit]\nRequires=listen.socket\n" + plain,
+// testRequiredSocket: one that the service needs would start it again after the stop.
+func testRequiredSocket(t *testing.T) {
+	install(t, map[string]string{"/etc/systemd/system/listen.service": "[Unit]\nRequires=listen.socket\n" + sleepUnitFile,
 		"/etc/systemd/system/listen.socket": "[Socket]\nListenStream=/run/listen\n"})
-	u := theUnit(t, "listen.service")
+	u := newRealUnit(t, "listen.service")
 	for range 2 {
-		started(t, u)
-		stopped(t, u)
+		mustStart(t, u)
+		mustStop(t, u)
 		if got := sh(t, "systemctl show listen.socket -P ActiveState"); got != "inactive" {
 			t.Errorf("the socket is %s after the stop", got)
 		}
 	}
 }
 
-// restarted: systemctl restart, as an upgrade does it, is no failure, and systemctl stop is.
-func restarted(t *testing.T) {
-	install(t, map[string]string{"/etc/systemd/system/again.service": plain + "ExecStop=/bin/sleep 0.5\n"})
-	u := theUnit(t, "again.service")
-	started(t, u)
+// testManualRestart: systemctl restart, as an upgrade does it, is no failure, and systemctl stop is.
+func testManualRestart(t *testing.T) {
+	install(t, map[string]string{"/etc/systemd/system/again.service": sleepUnitFile + "ExecStop=/bin/sleep 0.5\n"})
+	u := newRealUnit(t, "again.service")
+	mustStart(t, u)
 	sh(t, "systemctl restart --no-block again")
 	for range 10 {
 		if err := u.Monitor(wait.Context(t, time.Minute)); err != nil {
@@ -435,12 +435,12 @@ func restarted(t *testing.T) {
 	if err := u.Monitor(wait.Context(t, time.Minute)); err == nil {
 		t.Error("it is called running after systemctl stop")
 	}
-	stopped(t, u)
+	mustStop(t, u)
 }
 
-// shutdown: volumes go when picket has stopped its services. A boot does not wait for them.
-func shutdown(t *testing.T) {
-	noted := func(name, more string) string {
+// testShutdownOrder: volumes go when picket has stopped its services. A boot does not wait for them.
+func testShutdownOrder(t *testing.T) {
+	stopRecordingUnit := func(name, more string) string {
 		return "[Unit]\nDefaultDependencies=no\n" + more + "[Service]\nType=oneshot\nRemainAfterExit=yes\n" +
 			"ExecStop=/bin/sh -c 'echo " + name + " >> /run/stops'\n"
 	}
@@ -463,14 +463,14 @@ func shutdown(t *testing.T) {
 	volumes := []string{"blk-availability.service", "iscsi.service", "iscsid.service", "multipathd.service",
 		"docker.service"}
 	files := map[string]string{"/etc/systemd/system/picket.service": unit.String(),
-		"/etc/systemd/system/data.service": noted("mount", "Before=remote-fs.target\n"),
+		"/etc/systemd/system/data.service": stopRecordingUnit("mount", "Before=remote-fs.target\n"),
 		// A mount of a server that does not answer.
 		"/etc/systemd/system/dead.service": "[Unit]\nBefore=remote-fs.target\n[Service]\nType=oneshot\n" +
 			"ExecStart=/bin/sleep 86400\n",
-		"/etc/systemd/system/backed.service": plain + "ExecStop=/bin/sh -c 'echo unit >> /run/stops'\n",
+		"/etc/systemd/system/backed.service": sleepUnitFile + "ExecStop=/bin/sh -c 'echo unit >> /run/stops'\n",
 	}
 	for _, v := range volumes {
-		files["/etc/systemd/system/"+v] = noted("volume", "")
+		files["/etc/systemd/system/"+v] = stopRecordingUnit("volume", "")
 	}
 	// udev starts these units of drbd-utils, whose stop takes DRBD down. Their ordering is that of versions 9.27 and 9.34.
 	for name, before := range map[string]string{
@@ -478,7 +478,7 @@ func shutdown(t *testing.T) {
 		"drbd-graceful-disconnect.service": "drbd.service resource-agents-deps.target",
 		"drbd-graceful-down.service":       "drbd.service resource-agents-deps.target drbd-graceful-disconnect.service blk-availability.service",
 	} {
-		files["/etc/systemd/system/"+name] = noted(name, "Before="+before+"\n")
+		files["/etc/systemd/system/"+name] = stopRecordingUnit(name, "Before="+before+"\n")
 		volumes = append(volumes, name)
 	}
 	install(t, files)
@@ -486,15 +486,15 @@ func shutdown(t *testing.T) {
 		t,
 		"systemctl stop picket-resources.target; systemctl start --no-block dead.service remote-fs.target; systemctl start picket.service",
 	)
-	if err := Order(wait.Context(t, time.Minute)); err != nil {
+	if err := StartResourcesTarget(wait.Context(t, time.Minute)); err != nil {
 		t.Fatal(err)
 	}
 	if got := sh(t, "systemctl show picket remote-fs.target picket-resources.target -P ActiveState"); got != "active\n\ninactive\n\ninactive" {
 		t.Errorf("while a server does not answer picket, remote-fs.target and the target are %q", got)
 	}
 	sh(t, "systemctl stop dead.service; systemctl start data.service remote-fs.target %s", strings.Join(volumes, " "))
-	u := theUnit(t, "backed.service")
-	started(t, u)
+	u := newRealUnit(t, "backed.service")
+	mustStart(t, u)
 	sh(t, "while ! systemctl is-active -q picket-resources.target; do sleep 0.05; done")
 	// What a shutdown does with all of them, in one transaction.
 	sh(t, "systemctl stop picket.service picket-resources.target remote-fs.target data.service backed.service %s",
@@ -508,8 +508,8 @@ func shutdown(t *testing.T) {
 	}
 }
 
-// session: what su(1) starts is moved to a login session, here by a line of shell in logind's place.
-func session(t *testing.T) {
+// testLoginSession: what su(1) starts is moved to a login session, here by a line of shell in logind's place.
+func testLoginSession(t *testing.T) {
 	sh(t, "mkdir -p /run/systemd/seats") // logind makes it
 	install(t, map[string]string{
 		"/run/su": `#!/bin/sh
@@ -524,27 +524,27 @@ while ! test -s /run/database; do sleep 0.05; done
 		"/etc/systemd/system/oracle.service": "[Service]\nType=oneshot\nRemainAfterExit=yes\nExecStart=/bin/sh -c '/run/su 1; true'\n",
 		"/etc/systemd/system/db2.service":    "[Service]\nType=forking\nExecStart=/run/su 2\n",
 	})
-	u := theUnit(t, "oracle.service")
-	started(t, u)
+	u := newRealUnit(t, "oracle.service")
+	mustStart(t, u)
 	if got := sh(t, "cat /proc/$(cat /run/database)/cgroup"); !strings.Contains(got, "session-c1.scope") {
 		t.Fatalf("the database is in %s", got)
 	}
-	stopped(t, u)
+	mustStop(t, u)
 	if got := sh(t, "cat /run/asked; test -e /proc/$(cat /run/database) && echo runs || true"); got != "asked" {
 		t.Errorf("a database in a session, after the stop: %q", got)
 	}
-	started(t, u)
+	mustStart(t, u)
 	sh(t, "kill -9 $(cat /run/database); while grep -q . /sys/fs/cgroup/user.slice/user-7.slice/session-c1.scope/cgroup.procs; do sleep 0.05; done")
 	if err := u.Monitor(wait.Context(t, time.Minute)); err == nil {
 		t.Error("a dead database in a session is called running")
 	}
-	stopped(t, u)
+	mustStop(t, u)
 	// systemd sees no process and calls the start failed: what was started must not run on.
-	u = theUnit(t, "db2.service")
+	u = newRealUnit(t, "db2.service")
 	if err := u.Start(wait.Context(t, time.Minute), 1, false); err == nil {
 		t.Log("systemd takes a service without processes for active")
 	}
-	stopped(t, u)
+	mustStop(t, u)
 	if got := sh(t, "test -e /proc/$(cat /run/database) && echo runs || true"); got != "" {
 		t.Error("it is called stopped, and its database runs")
 	}

@@ -12,59 +12,59 @@ import (
 
 var errNotInstalled = errors.New("is not installed on this node")
 
-// load loads the unit with all that belongs to it, and refuses one that is not there, or that starts without picket.
-func (u *Unit) load(ctx context.Context, m Manager) (family, error) {
+// loadAndValidate loads the unit with all that belongs to it, and refuses one that is not there, or that starts without picket.
+func (u *Unit) loadAndValidate(ctx context.Context, m Manager) (unitFamily, error) {
 	name := u.opt.Unit
 	p, err := m.Unit(ctx, name)
-	f := family{top: part{Props: p}}
+	f := unitFamily{root: familyMember{Props: p}}
 	if err != nil {
 		return f, fmt.Errorf("cannot query systemd about %s: %w", name, err)
 	}
 	switch {
 	case p.LoadState == "not-found":
-		return f, u.notFound()
+		return f, u.notFoundError()
 	case p.LoadState == "masked":
-		return f, u.masked(p)
+		return f, u.maskedError(p)
 	case p.LoadState != "loaded":
 		return f, fmt.Errorf("systemd cannot load %s (%s): see systemctl status %s", name,
 			strings.TrimSpace(p.LoadState+" "+p.LoadError), name)
 	case p.ID != name:
 		return f, fmt.Errorf("%s is an alias of %s: use %s in the cluster configuration", name, p.ID, p.ID)
 	}
-	if f, err = u.family(ctx, m, p); err != nil {
+	if f, err = u.loadFamily(ctx, m, p); err != nil {
 		return f, err
 	}
-	if err := u.checkParts(f); err != nil {
+	if err := u.checkWrapper(f); err != nil {
 		return f, err
 	}
-	for i, n := range f.needs() {
-		if u.opt.Clone || i > 0 && !f.top.idle {
+	for i, n := range f.requiredServices() {
+		if u.opt.Clone || i > 0 && !f.root.isWrapper {
 			break // a clone, and what helps a service, may run everywhere
 		}
-		if err := u.checkStarters(ctx, m, f, n.Props); err != nil {
+		if err := u.checkNoAutostart(ctx, m, f, n.Props); err != nil {
 			return f, err
 		}
 	}
 	return f, nil
 }
 
-// notFound says what to do about a unit that is not there. An alias (Alias=) is there only while its unit is enabled,
+// notFoundError says what to do about a unit that is not there. An alias (Alias=) is there only while its unit is enabled,
 // which one that the cluster runs must not be.
-func (u *Unit) notFound() error {
+func (u *Unit) notFoundError() error {
 	name := u.opt.Unit
 	for _, dir := range unitDirs {
 		files, _ := filepath.Glob(u.opt.Root + dir + "/*.service")
 		for _, f := range files {
 			b, err := os.ReadFile(f)
 			if err == nil && hasAlias(string(b), name) {
-				is := filepath.Base(f)
+				realName := filepath.Base(f)
 				return fmt.Errorf(
 					"%s is an alias of %s that exists only while that unit is enabled: use %s in the cluster configuration",
-					name, is, is)
+					name, realName, realName)
 			}
 		}
 	}
-	if instance := u.template(name); instance != "" {
+	if instance := u.suggestTemplateInstance(name); instance != "" {
 		return fmt.Errorf("%s is a template on this node: use %s in the cluster configuration", name, instance)
 	}
 	return fmt.Errorf("%s %w: install its package", name, errNotInstalled)
@@ -81,8 +81,8 @@ func hasAlias(text, name string) bool {
 	return false
 }
 
-// masked says what unmasks a unit. One that its package masks is no unit at all.
-func (u *Unit) masked(p Props) error {
+// maskedError says what unmasks a unit. One that its package masks is no unit at all.
+func (u *Unit) maskedError(p Props) error {
 	name := u.opt.Unit
 	for _, dir := range unitDirs {
 		to, err := os.Readlink(u.opt.Root + filepath.Join(dir, name))
@@ -103,40 +103,40 @@ func (u *Unit) masked(p Props) error {
 	return fmt.Errorf("%s is masked: run 'systemctl unmask %s'", name, name)
 }
 
-// checkStarters refuses a unit of the family that starts without picket: it would run on every node that boots.
-func (u *Unit) checkStarters(ctx context.Context, m Manager, f family, p Props) error {
-	family := map[string]bool{ourTarget: true, f.top.ID: true}
-	for _, n := range f.needs() {
-		family[n.ID] = true
+// checkNoAutostart refuses a unit of the family that starts without picket: it would run on every node that boots.
+func (u *Unit) checkNoAutostart(ctx context.Context, m Manager, f unitFamily, p Props) error {
+	visited := map[string]bool{resourcesTarget: true, f.root.ID: true}
+	for _, n := range f.requiredServices() {
+		visited[n.ID] = true
 	}
-	why, err := u.starter(ctx, m, p, family)
-	if err != nil || why == nil {
+	source, err := u.findAutostart(ctx, m, p, visited)
+	if err != nil || source == nil {
 		return err
 	}
-	if why.trigger != "" {
-		return fmt.Errorf("%s starts %s independently of the cluster; run on each node: %s", why.trigger, p.ID, why.mend)
+	if source.trigger != "" {
+		return fmt.Errorf("%s starts %s independently of the cluster; run on each node: %s", source.trigger, p.ID, source.fixCommand)
 	}
-	return fmt.Errorf("%s is %s, so every node would start it independently of the cluster; run on each node: %s", p.ID, why.how, why.mend)
+	return fmt.Errorf("%s is %s, so every node would start it independently of the cluster; run on each node: %s", p.ID, source.description, source.fixCommand)
 }
 
-// starter is how a unit is started without picket, and the command that ends that.
-type starter struct {
-	how, mend string
-	trigger   string // the socket, timer or path that does it
+// autostartSource is how a unit is started without picket, and the command that ends that.
+type autostartSource struct {
+	description, fixCommand string
+	trigger                 string // the socket, timer or path that does it
 }
 
-// starter looks for what starts a unit: what boots does, or a socket, timer or path. Units in passed are not followed.
-func (u *Unit) starter(ctx context.Context, m Manager, p Props, passed map[string]bool) (*starter, error) {
-	if why, err := u.boots(ctx, m, p, passed); err != nil || why != nil {
-		return why, err
+// findAutostart looks for what starts a unit: what boots does, or a socket, timer or path. Units in passed are not followed.
+func (u *Unit) findAutostart(ctx context.Context, m Manager, p Props, visited map[string]bool) (*autostartSource, error) {
+	if source, err := u.findBootAutostart(ctx, m, p, visited); err != nil || source != nil {
+		return source, err
 	}
-	return u.trigger(ctx, m, p)
+	return u.findTrigger(ctx, m, p)
 }
 
-// boots looks for what starts a unit with the machine: a target or a device that wants it, maybe by way of another
+// findBootAutostart looks for what starts a unit with the machine: a target or a device that wants it, maybe by way of another
 // service.
-func (u *Unit) boots(ctx context.Context, m Manager, p Props, passed map[string]bool) (*starter, error) {
-	links := u.links(p.ID)
+func (u *Unit) findBootAutostart(ctx context.Context, m Manager, p Props, visited map[string]bool) (*autostartSource, error) {
+	links := u.findDependencyLinks(p.ID)
 	holders := slices.Clone(p.PulledBy)
 	for _, l := range links {
 		if !l.masked && !slices.Contains(holders, l.holder) {
@@ -144,17 +144,17 @@ func (u *Unit) boots(ctx context.Context, m Manager, p Props, passed map[string]
 		}
 	}
 	for _, h := range holders {
-		if passed[h] {
+		if visited[h] {
 			continue
 		}
 		if strings.HasSuffix(h, ".target") || strings.HasSuffix(h, ".device") {
 			how := "started by " + h
-			if enabled(p) {
+			if isEnabled(p) {
 				how = "enabled at boot"
 			}
-			return &starter{how: how, mend: u.unlink(p, h, links)}, nil
+			return &autostartSource{description: how, fixCommand: u.unlinkCommand(p, h, links)}, nil
 		}
-		passed[h] = true
+		visited[h] = true
 		hp, err := m.Unit(ctx, h)
 		if err != nil {
 			return nil, fmt.Errorf("cannot query systemd about %s, which may start %s: %w", h, p.ID, err)
@@ -162,42 +162,42 @@ func (u *Unit) boots(ctx context.Context, m Manager, p Props, passed map[string]
 		if hp.LoadState != "loaded" {
 			continue
 		}
-		why, err := u.starter(ctx, m, hp, passed)
+		source, err := u.findAutostart(ctx, m, hp, visited)
 		if err != nil {
 			return nil, err
 		}
-		if why != nil {
-			return &starter{how: "started by " + h + ", which is " + why.how, mend: why.mend}, nil
+		if source != nil {
+			return &autostartSource{description: "started by " + h + ", which is " + source.description, fixCommand: source.fixCommand}, nil
 		}
 	}
-	if enabled(p) && len(links) == 0 { // by a name of its own (Alias=), or by what was not seen
-		return &starter{how: "enabled at boot", mend: disable(p)}, nil
+	if isEnabled(p) && len(links) == 0 { // by a name of its own (Alias=), or by what was not seen
+		return &autostartSource{description: "enabled at boot", fixCommand: disableCommand(p)}, nil
 	}
 	return nil, nil
 }
 
-// trigger looks for a socket, timer or path that starts the unit, or will at the next boot.
-func (u *Unit) trigger(ctx context.Context, m Manager, p Props) (*starter, error) {
+// findTrigger looks for a socket, timer or path that starts the unit, or will at the next boot.
+func (u *Unit) findTrigger(ctx context.Context, m Manager, p Props) (*autostartSource, error) {
 	for _, t := range p.Triggers {
 		tp, err := m.Unit(ctx, t)
 		if err != nil {
 			return nil, fmt.Errorf("cannot query systemd about %s, which may start %s: %w", t, p.ID, err)
 		}
-		if tp.LoadState != "loaded" && tp.rests() {
+		if tp.LoadState != "loaded" && tp.isStopped() {
 			continue
 		}
-		why, err := u.starter(ctx, m, tp, map[string]bool{p.ID: true})
+		source, err := u.findAutostart(ctx, m, tp, map[string]bool{p.ID: true})
 		if err != nil {
 			return nil, err
 		}
-		found := &starter{how: "started by " + t, trigger: t}
+		found := &autostartSource{description: "started by " + t, trigger: t}
 		switch {
-		case enabled(tp) || why == nil && !tp.rests():
-			found.mend = strings.Replace(disable(tp), "disable", "disable --now", 1)
-		case why != nil && slices.Contains(p.Requires, t): // masked, it would keep the unit from starting
-			found.mend = why.mend + " && systemctl stop " + t
-		case why != nil:
-			found.mend = "systemctl mask --now " + t
+		case isEnabled(tp) || source == nil && !tp.isStopped():
+			found.fixCommand = strings.Replace(disableCommand(tp), "disable", "disable --now", 1)
+		case source != nil && slices.Contains(p.Requires, t): // masked, it would keep the unit from starting
+			found.fixCommand = source.fixCommand + " && systemctl stop " + t
+		case source != nil:
+			found.fixCommand = "systemctl mask --now " + t
 		default:
 			continue
 		}
@@ -206,12 +206,12 @@ func (u *Unit) trigger(ctx context.Context, m Manager, p Props) (*starter, error
 	return nil, nil
 }
 
-func enabled(p Props) bool {
+func isEnabled(p Props) bool {
 	return p.UnitFileState == "enabled" || p.UnitFileState == "enabled-runtime"
 }
 
-// disable is the command that undoes systemctl enable, or enable --runtime: neither undoes the other.
-func disable(p Props) string {
+// disableCommand is the command that undoes systemctl enable, or enable --runtime: neither undoes the other.
+func disableCommand(p Props) string {
 	if p.UnitFileState == "enabled-runtime" {
 		return "systemctl disable --runtime " + p.ID
 	}
@@ -227,25 +227,25 @@ const (
 var unitDirs = []string{"/run/systemd/generator.early", configDir, runtimeDir, "/run/systemd/generator",
 	"/usr/local/lib/systemd/system", "/usr/lib/systemd/system", "/lib/systemd/system", "/run/systemd/generator.late"}
 
-// link is a file HOLDER.wants/UNIT, or .requires or .upholds, by which the holder pulls the unit in.
-type link struct {
+// dependencyLink is a file HOLDER.wants/UNIT, or .requires or .upholds, by which the holder pulls the unit in.
+type dependencyLink struct {
 	holder, path string
 	dir          string // one of unitDirs
 	masked       bool   // it goes to /dev/null: the holder does not, whatever directories that come later say
 }
 
-// links finds those of a unit, only the first of each holder's.
-func (u *Unit) links(name string) (found []link) {
+// findDependencyLinks finds those of a unit, only the first of each holder's.
+func (u *Unit) findDependencyLinks(name string) (found []dependencyLink) {
 	for _, dir := range unitDirs {
 		for _, kind := range []string{".wants", ".requires", ".upholds"} {
 			paths, _ := filepath.Glob(u.opt.Root + dir + "/*" + kind + "/" + strings.ReplaceAll(name, `\`, `\\`))
 			for _, p := range paths {
-				l := link{
+				l := dependencyLink{
 					holder: strings.TrimSuffix(filepath.Base(filepath.Dir(p)), kind),
 					path:   p[len(u.opt.Root):],
 					dir:    dir,
 				}
-				if slices.ContainsFunc(found, func(o link) bool { return o.holder == l.holder }) {
+				if slices.ContainsFunc(found, func(o dependencyLink) bool { return o.holder == l.holder }) {
 					continue
 				}
 				to, _ := os.Readlink(p)
@@ -257,22 +257,22 @@ func (u *Unit) links(name string) (found []link) {
 	return found
 }
 
-// unlink is the command after which a target does not start the unit any more. It depends on who made the link:
+// unlinkCommand is the command after which a target does not start the unit any more. It depends on who made the link:
 // systemctl enable, a package, or a generator, which makes it again at every reload.
-func (u *Unit) unlink(p Props, target string, links []link) string {
-	i := slices.IndexFunc(links, func(l link) bool { return l.holder == target && !l.masked })
+func (u *Unit) unlinkCommand(p Props, target string, links []dependencyLink) string {
+	i := slices.IndexFunc(links, func(l dependencyLink) bool { return l.holder == target && !l.masked })
 	if i < 0 { // a link of another name of the target, such as default.target
-		i = slices.IndexFunc(links, func(l link) bool { return !l.masked })
+		i = slices.IndexFunc(links, func(l dependencyLink) bool { return !l.masked })
 	}
 	script, byScript := strings.CutPrefix(p.Source, "/etc/init.d/")
 	switch {
-	case i < 0 && enabled(p):
-		return disable(p)
+	case i < 0 && isEnabled(p):
+		return disableCommand(p)
 	case i >= 0 && links[i].dir == configDir:
 		return "systemctl disable " + p.ID
 	case i >= 0 && links[i].dir == runtimeDir:
 		return "systemctl disable --runtime " + p.ID
-	case byScript && u.has("/usr/sbin/update-rc.d"):
+	case byScript && u.pathExists("/usr/sbin/update-rc.d"):
 		return "update-rc.d " + script + " disable && systemctl daemon-reload"
 	case byScript:
 		return "chkconfig " + script + " off && systemctl daemon-reload"
@@ -283,7 +283,7 @@ func (u *Unit) unlink(p Props, target string, links []link) string {
 	return fmt.Sprintf("mkdir -p %s && ln -s /dev/null %s/%s && systemctl daemon-reload", mask, mask, p.ID)
 }
 
-func (u *Unit) has(path string) bool {
+func (u *Unit) pathExists(path string) bool {
 	_, err := os.Stat(u.opt.Root + path)
 	return err == nil
 }

@@ -2,13 +2,13 @@ package systemd
 
 import "testing"
 
-// TestHere: a unit runs here while it is active, and is asked for no more than that.
-func TestHere(t *testing.T) {
-	m := newManager(t, Props{ID: "a.service", ActiveState: "active"}, Props{ID: "b.service", ActiveState: "reloading"},
+// TestIsUnitActive: a unit runs here while it is active, and is asked for no more than that.
+func TestIsUnitActive(t *testing.T) {
+	m := newFakeManager(t, Props{ID: "a.service", ActiveState: "active"}, Props{ID: "b.service", ActiveState: "reloading"},
 		Props{ID: "c.service", ActiveState: "activating"}, Props{ID: "d.service", ActiveState: "failed"})
 	for name, want := range map[string]bool{"a.service": true, "b.service": true, "c.service": false, "d.service": false,
 		"e.service": false} {
-		if got, err := active(t.Context(), m, name); got != want || err != nil {
+		if got, err := isUnitActive(t.Context(), m, name); got != want || err != nil {
 			t.Errorf("%s is active: %v, want %v: %v", name, got, want, err)
 		}
 	}

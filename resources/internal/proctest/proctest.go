@@ -52,14 +52,14 @@ type Grace struct {
 	// RealDeadlines makes operations run against their real timeouts instead. The slow tier sets it.
 	RealDeadlines bool
 
-	over atomic.Pointer[shortening]
+	shorten atomic.Pointer[shortenFunc]
 }
 
-type shortening func(context.Context) (context.Context, context.CancelFunc)
+type shortenFunc func(context.Context) (context.Context, context.CancelFunc)
 
 // Shorten is the value for process.Options.ShortenGrace.
 func (g *Grace) Shorten(ctx context.Context) (context.Context, context.CancelFunc) {
-	if f := g.over.Load(); f != nil {
+	if f := g.shorten.Load(); f != nil {
 		return (*f)(ctx)
 	}
 	return context.WithCancel(ctx)
@@ -74,12 +74,12 @@ func (g *Grace) Expire(t *testing.T, timeout time.Duration, op func(context.Cont
 }
 
 // ExpireWhen is like Expire, but the grace period lasts until over reports true.
-func (g *Grace) ExpireWhen(t *testing.T, timeout time.Duration, over func() bool, op func(context.Context) error) error {
+func (g *Grace) ExpireWhen(t *testing.T, timeout time.Duration, isOver func() bool, op func(context.Context) error) error {
 	return g.run(t, timeout, op, func(ctx context.Context) (context.Context, context.CancelFunc) {
 		ctx, cancel := context.WithCancel(ctx)
 		go func() {
 			defer cancel()
-			for ctx.Err() == nil && !over() {
+			for ctx.Err() == nil && !isOver() {
 				time.Sleep(20 * time.Millisecond)
 			}
 		}()
@@ -87,11 +87,11 @@ func (g *Grace) ExpireWhen(t *testing.T, timeout time.Duration, over func() bool
 	})
 }
 
-func (g *Grace) run(t *testing.T, timeout time.Duration, op func(context.Context) error, f shortening) error {
+func (g *Grace) run(t *testing.T, timeout time.Duration, op func(context.Context) error, f shortenFunc) error {
 	if !g.RealDeadlines {
 		timeout = 2 * time.Minute
-		g.over.Store(&f)
-		defer g.over.Store(nil)
+		g.shorten.Store(&f)
+		defer g.shorten.Store(nil)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()

@@ -13,8 +13,8 @@ import (
 // Bounds of disarming: the kernel stops a device within the close; a duplicate of the descriptor may take a
 // moment to go.
 const (
-	disarmPatience = time.Second
-	disarmPoll     = 10 * time.Millisecond
+	disarmTimeout      = time.Second
+	disarmPollInterval = 10 * time.Millisecond
 )
 
 // Settings is how the device is to be armed.
@@ -27,13 +27,13 @@ type Settings struct {
 // Device is this machine's watchdog as one process holds it. Arm, SetTimeout, Feed and Disarm are called by
 // one goroutine; the others by anybody, and they never wait for the device.
 type Device struct {
-	k    Kernel
-	self int
-	now  func() time.Duration // CLOCK_BOOTTIME
+	kernel  Kernel
+	selfPID int
+	now     func() time.Duration // CLOCK_BOOTTIME
 
-	mu   sync.Mutex
-	h    Handle // nil: not open
-	held Held
+	mu     sync.Mutex
+	handle Handle // nil: not open
+	held   Held
 }
 
 // Held is what is known of a device that is open.
@@ -54,12 +54,12 @@ type Held struct {
 	Writing time.Duration
 }
 
-// MagicClose reports whether it can be disarmed, and whether a close without disarming leaves it armed.
-func (h Held) MagicClose() bool { return h.Options&optMagicClose != 0 }
+// HasMagicClose reports whether it can be disarmed, and whether a close without disarming leaves it armed.
+func (h Held) HasMagicClose() bool { return h.Options&optMagicClose != 0 }
 
 // New makes a device that is not open. now reads CLOCK_BOOTTIME; the kernel's seam is [System] in production.
 func New(k Kernel, now func() time.Duration) *Device {
-	return &Device{k: k, self: os.Getpid(), now: now}
+	return &Device{kernel: k, selfPID: os.Getpid(), now: now}
 }
 
 // Held returns what is known of the open device. It never waits for the device.
@@ -73,45 +73,45 @@ func (d *Device) Held() Held {
 func (d *Device) FD() int {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.h == nil {
+	if d.handle == nil {
 		return -1
 	}
-	return d.h.FD()
+	return d.handle.FD()
 }
 
-// HandOn is FD for a process that replaces this one: no magic character is left that it does not know of. It is called
+// PrepareHandover is FD for a process that replaces this one: no magic character is left that it does not know of. It is called
 // when nobody feeds the device any more.
-func (d *Device) HandOn() int {
+func (d *Device) PrepareHandover() int {
 	if err := d.clearMagic(); err != nil {
 		return -1 // closed with this process, it is disarmed
 	}
 	return d.FD()
 }
 
-// Look lists the machine's devices and chooses, opening none.
-func (d *Device) Look(want string) (Candidate, []Candidate, error) {
-	return d.Best(Settings{Device: want})
+// Select lists the machine's devices and chooses, opening none.
+func (d *Device) Select(want string) (Candidate, []Candidate, error) {
+	return d.SelectFor(Settings{Device: want})
 }
 
-// Best is Look for a device that is to take a timeout.
-func (d *Device) Best(s Settings) (Candidate, []Candidate, error) {
-	list, err := d.k.Look()
+// SelectFor is Look for a device that is to take a timeout.
+func (d *Device) SelectFor(s Settings) (Candidate, []Candidate, error) {
+	list, err := d.kernel.Look()
 	if err != nil {
 		return Candidate{}, nil, err
 	}
 	if h := d.Held(); h.Open {
 		return h.Candidate, list, nil
 	}
-	c, err := choose(s, list, d.self)
+	c, err := chooseForSettings(s, list, d.selfPID)
 	return c, list, err
 }
 
-// Virtual says why this machine counts as virtual, "" for bare metal.
-func (d *Device) Virtual() string { return d.k.Virtual().Why() }
+// VirtualReason says why this machine counts as virtual, "" for bare metal.
+func (d *Device) VirtualReason() string { return d.kernel.Virtual().Reason() }
 
 // Adopt takes over a descriptor that an earlier process of this boot opened, or PID 1 kept. Nothing is fed.
 func (d *Device) Adopt(fd int) error {
-	h, err := d.k.Adopt(fd)
+	h, err := d.kernel.Adopt(fd)
 	if err != nil {
 		return err
 	}
@@ -124,16 +124,16 @@ func (d *Device) Adopt(fd int) error {
 		return fmt.Errorf("cannot read the timeout of the inherited watchdog: %w", err)
 	}
 	c := Candidate{Identity: identity, Options: options, HasOptions: true}
-	if list, err := d.k.Look(); err == nil {
+	if list, err := d.kernel.Look(); err == nil {
 		for _, x := range list {
-			if x.HeldBy(d.self) {
+			if x.HeldBy(d.selfPID) {
 				c = x
 			}
 		}
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.h = h
+	d.handle = h
 	d.held = Held{Open: true, Candidate: c, Options: options, Timeout: time.Duration(got) * time.Second, Fed: d.now()}
 	return nil
 }
@@ -144,7 +144,7 @@ func (d *Device) Adopt(fd int) error {
 // the caller knows what may be running, and disarms it or lets it run out.
 func (d *Device) Arm(s Settings) error {
 	if h := d.Held(); h.Open && h.Timeout == s.Timeout {
-		d.verified()
+		d.markVerified()
 		return d.clearMagic()
 	}
 	if err := d.Open(s); err != nil {
@@ -162,7 +162,7 @@ func (d *Device) Open(s Settings) error {
 	if d.Held().Open {
 		return d.clearMagic()
 	}
-	return d.open(s)
+	return d.chooseAndOpen(s)
 }
 
 // clearMagic takes an earlier magic character back.
@@ -173,28 +173,28 @@ func (d *Device) clearMagic() error {
 	return nil
 }
 
-func (d *Device) verified() {
+func (d *Device) markVerified() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.held.Verified = true
 }
 
-func (d *Device) open(s Settings) error {
-	list, err := d.k.Look()
+func (d *Device) chooseAndOpen(s Settings) error {
+	list, err := d.kernel.Look()
 	if err != nil {
 		return err
 	}
-	c, err := choose(s, list, d.self)
+	c, err := chooseForSettings(s, list, d.selfPID)
 	if err != nil {
 		return err
 	}
-	if err := c.Usable(s.Timeout, d.self); err != nil {
+	if err := c.CheckUsable(s.Timeout, d.selfPID); err != nil {
 		return err
 	}
-	h, err := d.k.Open(c.Path)
+	h, err := d.kernel.Open(c.Path)
 	switch {
 	case errors.Is(err, unix.EBUSY):
-		return busy(c.Path, c.holder())
+		return busyError(c.Path, c.firstHolder())
 	case errors.Is(err, unix.EACCES), errors.Is(err, unix.EPERM):
 		return fmt.Errorf("cannot open %s: %w: the systemd unit must allow the device (DeviceAllow=, which DevicePolicy=closed requires)",
 			c.Path, err)
@@ -202,7 +202,7 @@ func (d *Device) open(s Settings) error {
 		return fmt.Errorf("cannot open %s: %w: check that its driver is loaded and working (see dmesg)", c.Path, err)
 	}
 	d.mu.Lock()
-	d.h, d.held = h, Held{Open: true, Candidate: c, Fed: d.now()}
+	d.handle, d.held = h, Held{Open: true, Candidate: c, Fed: d.now()}
 	d.mu.Unlock()
 	identity, options, err := h.Info()
 	if err != nil {
@@ -228,17 +228,17 @@ func (d *Device) open(s Settings) error {
 // SetTimeout sets the timeout of the open device and reads it back. It counts as a feed, whatever comes of it.
 func (d *Device) SetTimeout(s Settings) error {
 	d.mu.Lock()
-	h, path, options := d.h, d.held.Candidate.Path, d.held.Options
+	h, path, options := d.handle, d.held.Candidate.Path, d.held.Options
 	if h == nil {
 		d.mu.Unlock()
 		return errors.New("the watchdog is not open")
 	}
 	d.held.Verified, d.held.Writing = false, d.now()
 	d.mu.Unlock()
-	err := set(h, path, options, s)
+	err := applyTimeouts(h, path, options, s)
 	pre := time.Duration(0)
 	if err == nil {
-		pre, err = tookPretimeout(h, s.Pretimeout)
+		pre, err = verifyPretimeout(h, s.Pretimeout)
 	}
 	got, rerr := h.Timeout()
 	d.mu.Lock()
@@ -259,9 +259,9 @@ func (d *Device) SetTimeout(s Settings) error {
 	return nil
 }
 
-// set sets pre-timeout and timeout. A pre-timeout that nobody asked for is taken away: with the governor panic
+// applyTimeouts sets pre-timeout and timeout. A pre-timeout that nobody asked for is taken away: with the governor panic
 // it would keep softdog from resetting the machine.
-func set(h Handle, path string, options uint32, s Settings) error {
+func applyTimeouts(h Handle, path string, options uint32, s Settings) error {
 	if options&optSetTimeout == 0 {
 		if now, err := h.Timeout(); err == nil && time.Duration(now)*time.Second == s.Timeout {
 			return nil
@@ -288,9 +288,9 @@ func set(h Handle, path string, options uint32, s Settings) error {
 	return nil
 }
 
-// tookPretimeout is the pre-timeout as read back. One that the driver has rounded is switched off: hpwdt makes 9 s of
+// verifyPretimeout is the pre-timeout as read back. One that the driver has rounded is switched off: hpwdt makes 9 s of
 // any (hpwdt_set_pretimeout), and a machine that is fed every few seconds would panic between two feeds.
-func tookPretimeout(h Handle, want time.Duration) (time.Duration, error) {
+func verifyPretimeout(h Handle, want time.Duration) (time.Duration, error) {
 	if want == 0 {
 		return 0, nil
 	}
@@ -309,7 +309,7 @@ func (d *Device) FeedDisarming() error { return d.write('V') }
 
 func (d *Device) write(b byte) error {
 	d.mu.Lock()
-	h := d.h
+	h := d.handle
 	if h == nil {
 		d.mu.Unlock()
 		return errors.New("cannot feed the watchdog because it is not open")
@@ -337,13 +337,13 @@ func (d *Device) write(b byte) error {
 // nowayout is known not to be set.
 func (d *Device) CanDisarm() bool {
 	h := d.Held()
-	return h.Open && h.MagicClose() && !h.Candidate.Nowayout && !h.Candidate.Unsure
+	return h.Open && h.HasMagicClose() && !h.Candidate.Nowayout && !h.Candidate.Unsure
 }
 
 // Disarm writes V, closes the device and sees that the kernel has stopped it. alone is asked first where it is
 // given: it must see to it that no other process has a duplicate, or the device stays open and unfed. On an
 // error before the close the device is still open and armed.
-func (d *Device) Disarm(alone func() error) error {
+func (d *Device) Disarm(closeDuplicates func() error) error {
 	if h := d.Held(); h.Candidate.Unsure {
 		return fmt.Errorf("%s does not report whether closing it stops the timer, "+
 			"so it stays open and is fed for as long as this process runs", h.Candidate.Path)
@@ -352,30 +352,30 @@ func (d *Device) Disarm(alone func() error) error {
 		return fmt.Errorf("%s cannot be disarmed (nowayout, or a driver without magic close support): "+
 			"it is fed for as long as this process runs, and then resets the machine", d.Held().Candidate.Path)
 	}
-	if alone != nil {
-		if err := alone(); err != nil {
+	if closeDuplicates != nil {
+		if err := closeDuplicates(); err != nil {
 			return err
 		}
 	}
 	d.mu.Lock()
-	h, path, told := d.h, d.held.Candidate.Path, d.held.Candidate.State != ""
+	h, path, reportsState := d.handle, d.held.Candidate.Path, d.held.Candidate.State != ""
 	d.mu.Unlock()
 	if n, err := h.Write([]byte{'V'}); err != nil || n != 1 {
 		return fmt.Errorf("%s could not be disarmed: %w", path, errors.Join(err, unix.EIO))
 	}
 	err := h.Close()
 	d.mu.Lock()
-	d.h, d.held = nil, Held{}
+	d.handle, d.held = nil, Held{}
 	d.mu.Unlock()
 	if err != nil {
 		return fmt.Errorf("%s could not be closed: %w", path, err)
 	}
-	for until := d.now() + disarmPatience; ; time.Sleep(disarmPoll) {
-		switch is := d.k.State(path); {
-		case is == "inactive" || !told && is == "":
+	for until := d.now() + disarmTimeout; ; time.Sleep(disarmPollInterval) {
+		switch state := d.kernel.State(path); {
+		case state == "inactive" || !reportsState && state == "":
 			return nil
 		case d.now() >= until:
-			return fmt.Errorf("%s is still %s after the magic close: it will reset this machine when its timer expires", path, is)
+			return fmt.Errorf("%s is still %s after the magic close: it will reset this machine when its timer expires", path, state)
 		}
 	}
 }

@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// bench is a fake kernel, its clock and a device on it.
-func bench() (*Fake, *Device, *atomic.Int64) {
+// newTestDevice is a fake kernel, its clock and a device on it.
+func newTestDevice() (*Fake, *Device, *atomic.Int64) {
 	var now atomic.Int64
 	now.Store(int64(time.Hour))
 	clock := func() time.Duration { return time.Duration(now.Load()) }
@@ -20,22 +20,22 @@ func bench() (*Fake, *Device, *atomic.Int64) {
 	return f, New(f, clock), &now
 }
 
-var five = Settings{Device: Auto, Timeout: 5 * time.Second}
+var fiveSecondSettings = Settings{Device: Auto, Timeout: 5 * time.Second}
 
-// TestLife: open, set, read back, feed, disarm; arming again is nothing; each step is what the kernel sees.
-func TestLife(t *testing.T) {
-	f, d, now := bench()
-	if d.FD() != -1 || d.Held().Open || d.Feed() == nil || d.Disarm(nil) == nil || d.SetTimeout(five) == nil {
+// TestArmFeedDisarm: open, set, read back, feed, disarm; arming again is nothing; each step is what the kernel sees.
+func TestArmFeedDisarm(t *testing.T) {
+	f, d, now := newTestDevice()
+	if d.FD() != -1 || d.Held().Open || d.Feed() == nil || d.Disarm(nil) == nil || d.SetTimeout(fiveSecondSettings) == nil {
 		t.Fatal("a device that was never opened")
 	}
-	if err := d.Arm(five); err != nil {
+	if err := d.Arm(fiveSecondSettings); err != nil {
 		t.Fatal(err)
 	}
-	if err := d.Arm(five); err != nil {
+	if err := d.Arm(fiveSecondSettings); err != nil {
 		t.Fatal(err)
 	}
 	h := d.Held()
-	if !h.Open || !h.Verified || h.Timeout != 5*time.Second || !h.MagicClose() || !d.CanDisarm() || h.Fed != time.Hour || d.FD() != 3 {
+	if !h.Open || !h.Verified || h.Timeout != 5*time.Second || !h.HasMagicClose() || !d.CanDisarm() || h.Fed != time.Hour || d.FD() != 3 {
 		t.Errorf("armed: %+v", h)
 	}
 	now.Add(int64(4 * time.Second))
@@ -43,15 +43,15 @@ func TestLife(t *testing.T) {
 		t.Fatal(err)
 	}
 	now.Add(int64(4 * time.Second))
-	if f.Dead() || d.Held().Feeds != 2 || d.Held().Fed != time.Hour+4*time.Second {
+	if f.HasReset() || d.Held().Feeds != 2 || d.Held().Fed != time.Hour+4*time.Second {
 		t.Errorf("fed: %+v", d.Held())
 	}
-	alone := 0
-	if err := d.Disarm(func() error { alone++; return nil }); err != nil || alone != 1 {
-		t.Fatal(err, alone)
+	closeCalls := 0
+	if err := d.Disarm(func() error { closeCalls++; return nil }); err != nil || closeCalls != 1 {
+		t.Fatal(err, closeCalls)
 	}
 	now.Add(int64(time.Hour))
-	if f.Dead() || f.Running() || d.Held().Open || d.FD() != -1 {
+	if f.HasReset() || f.Running() || d.Held().Open || d.FD() != -1 {
 		t.Error("it was not disarmed")
 	}
 	if want := []string{"open", "pre 0s", "set 5s", "feed", "feed", "V", "close"}; !slices.Equal(f.Calls(), want) {
@@ -59,23 +59,23 @@ func TestLife(t *testing.T) {
 	}
 }
 
-// TestKilled: a process that ends without disarming leaves the timer running, fed once by the close; with a
+// TestTimerRunsOnAfterKill: a process that ends without disarming leaves the timer running, fed once by the close; with a
 // duplicate in PID 1 it is not fed even that once.
-func TestKilled(t *testing.T) {
+func TestTimerRunsOnAfterKill(t *testing.T) {
 	for _, keep := range []bool{false, true} {
-		f, d, now := bench()
-		if err := d.Arm(five); err != nil {
+		f, d, now := newTestDevice()
+		if err := d.Arm(fiveSecondSettings); err != nil {
 			t.Fatal(err)
 		}
-		f.Keep(keep)
+		f.SetDuplicateHeld(keep)
 		now.Add(int64(4 * time.Second))
 		f.Kill()
 		now.Add(int64(2 * time.Second))
-		if f.Dead() != keep {
-			t.Errorf("duplicate %v: 6 s after the last feed and 2 s after the end dead is %v", keep, f.Dead())
+		if f.HasReset() != keep {
+			t.Errorf("duplicate %v: 6 s after the last feed and 2 s after the end dead is %v", keep, f.HasReset())
 		}
 		now.Add(int64(4 * time.Second))
-		if !f.Dead() {
+		if !f.HasReset() {
 			t.Errorf("duplicate %v: it was never reset", keep)
 		}
 	}
@@ -83,11 +83,11 @@ func TestKilled(t *testing.T) {
 
 // TestAdopt: a successor takes over the descriptor; nothing is fed, set or closed, and the timeout is read back.
 func TestAdopt(t *testing.T) {
-	f, d, now := bench()
+	f, d, now := newTestDevice()
 	if err := d.Adopt(3); err == nil {
 		t.Fatal("a descriptor that is not open was adopted")
 	}
-	if err := d.Arm(five); err != nil {
+	if err := d.Arm(fiveSecondSettings); err != nil {
 		t.Fatal(err)
 	}
 	before := len(f.Calls())
@@ -99,7 +99,7 @@ func TestAdopt(t *testing.T) {
 	if h := next.Held(); !h.Open || h.Timeout != 5*time.Second || h.Verified || h.Fed != time.Hour+time.Second {
 		t.Errorf("adopted: %+v", h)
 	}
-	if err := next.Arm(five); err != nil || !next.Held().Verified || len(f.Calls()) != before {
+	if err := next.Arm(fiveSecondSettings); err != nil || !next.Held().Verified || len(f.Calls()) != before {
 		t.Errorf("arming what is armed did something: %q, %v", f.Calls()[before:], err)
 	}
 	if err := next.Arm(Settings{Timeout: 9 * time.Second}); err != nil || !slices.Equal(f.Calls()[before:], []string{"pre 0s", "set 9s", "feed"}) {
@@ -107,9 +107,9 @@ func TestAdopt(t *testing.T) {
 	}
 }
 
-// TestRefused: every way in which arming fails names the device, the reason and the way out; and what was not
+// TestArmErrors: every way in which arming fails names the device, the reason and the way out; and what was not
 // opened is not left running.
-func TestRefused(t *testing.T) {
+func TestArmErrors(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		spoil func(*Fake, *Settings)
@@ -129,8 +129,8 @@ func TestRefused(t *testing.T) {
 		{"rounds down", func(f *Fake, _ *Settings) { f.Takes = map[int]int{5: 4} }, "set 4s", true},
 		{"no pretimeout", func(f *Fake, s *Settings) { f.Options &^= optPretimeout; s.Pretimeout = time.Second }, "does not support a pre-timeout", true},
 	} {
-		f, d, _ := bench()
-		s := five
+		f, d, _ := newTestDevice()
+		s := fiveSecondSettings
 		c.spoil(f, &s)
 		err := d.Arm(s)
 		if err == nil || !strings.Contains(err.Error(), c.want) {
@@ -147,7 +147,7 @@ func TestRefused(t *testing.T) {
 
 // TestFixedTimeout: a driver that cannot change it may have the right one.
 func TestFixedTimeout(t *testing.T) {
-	f, d, _ := bench()
+	f, d, _ := newTestDevice()
 	f.Options &^= optSetTimeout
 	if err := d.Arm(Settings{Timeout: time.Minute}); err != nil || !d.Held().Verified {
 		t.Error(err)
@@ -156,7 +156,7 @@ func TestFixedTimeout(t *testing.T) {
 
 // TestPretimeout: the one asked for is set after the timeout, which must be longer.
 func TestPretimeout(t *testing.T) {
-	f, d, _ := bench()
+	f, d, _ := newTestDevice()
 	if err := d.Arm(Settings{Timeout: 5 * time.Second, Pretimeout: 2 * time.Second}); err != nil || d.Held().Pretimeout != 2*time.Second {
 		t.Fatal(err)
 	}
@@ -169,11 +169,11 @@ func TestPretimeout(t *testing.T) {
 // for.
 func TestPretimeoutRounded(t *testing.T) {
 	for want, took := range map[time.Duration]time.Duration{2 * time.Second: 0, 9 * time.Second: 9 * time.Second} {
-		f, d, _ := bench()
+		f, d, _ := newTestDevice()
 		f.Early = 9
 		err := d.Arm(Settings{Timeout: 10 * time.Second, Pretimeout: want})
-		if is, _ := d.h.Pretimeout(); err != nil || d.Held().Pretimeout != took || time.Duration(is)*time.Second != took {
-			t.Errorf("%v was asked for, %d s are set: %+v, %v", want, is, d.Held(), err)
+		if seconds, _ := d.handle.Pretimeout(); err != nil || d.Held().Pretimeout != took || time.Duration(seconds)*time.Second != took {
+			t.Errorf("%v was asked for, %d s are set: %+v, %v", want, seconds, d.Held(), err)
 		}
 	}
 }
@@ -181,14 +181,14 @@ func TestPretimeoutRounded(t *testing.T) {
 // TestCannotDisarm: nowayout, a driver without the magic close, a duplicate that does not go: the device stays
 // open, and nothing was written to it.
 func TestCannotDisarm(t *testing.T) {
-	for name, spoil := range map[string]func(*Fake){
+	for name, setup := range map[string]func(*Fake){
 		"nowayout":       func(f *Fake) { f.Candidate.Nowayout = true },
 		"no magic close": func(f *Fake) { f.Options &^= optMagicClose },
 		"a duplicate":    func(*Fake) {},
 	} {
-		f, d, _ := bench()
-		spoil(f)
-		if err := d.Arm(five); err != nil {
+		f, d, _ := newTestDevice()
+		setup(f)
+		if err := d.Arm(fiveSecondSettings); err != nil {
 			t.Fatal(err)
 		}
 		before := len(f.Calls())
@@ -199,13 +199,13 @@ func TestCannotDisarm(t *testing.T) {
 	}
 }
 
-// TestStillActive: a magic close that did not stop the device is told.
-func TestStillActive(t *testing.T) {
-	f, d, now := bench()
-	if err := d.Arm(five); err != nil {
+// TestDisarmReportsActiveDevice: a magic close that did not stop the device is told.
+func TestDisarmReportsActiveDevice(t *testing.T) {
+	f, d, now := newTestDevice()
+	if err := d.Arm(fiveSecondSettings); err != nil {
 		t.Fatal(err)
 	}
-	f.Keep(true) // the close is not the last one
+	f.SetDuplicateHeld(true) // the close is not the last one
 	stop := make(chan struct{})
 	go func() {
 		for {
@@ -225,8 +225,8 @@ func TestStillActive(t *testing.T) {
 
 // TestFeedFails: an error, and a driver that hangs, are seen by others meanwhile.
 func TestFeedFails(t *testing.T) {
-	f, d, now := bench()
-	if err := d.Arm(five); err != nil {
+	f, d, now := newTestDevice()
+	if err := d.Arm(fiveSecondSettings); err != nil {
 		t.Fatal(err)
 	}
 	f.WriteErr = unix.EIO
@@ -249,14 +249,14 @@ func TestFeedFails(t *testing.T) {
 	}
 }
 
-// TestIPMI: ipmi_watchdog names no options, and its time begins with the first write.
-func TestIPMI(t *testing.T) {
+// TestIPMIOptions: ipmi_watchdog names no options, and its time begins with the first write.
+func TestIPMIOptions(t *testing.T) {
 	want := uint32(optSetTimeout | optMagicClose | optPretimeout | optKeepalive)
-	if got := knownOptions("IPMI", 0); got != want {
+	if got := effectiveOptions("IPMI", 0); got != want {
 		t.Errorf("the options of ipmi_watchdog: %#x", got)
 	}
 	for identity, options := range map[string]uint32{"IPMI": optAlarmOnly, "iTCO_wdt": 0} {
-		if got := knownOptions(identity, options); got != options {
+		if got := effectiveOptions(identity, options); got != options {
 			t.Errorf("%s says %#x, taken for %#x", identity, options, got)
 		}
 	}

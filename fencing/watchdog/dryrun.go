@@ -11,49 +11,49 @@ import (
 // DryRun returns a device for a node that changes nothing: it shows what this machine has, and accepts every command
 // without passing it on. A device that others have open, such as sbd of Pacemaker, is shown as free, since it will be
 // free after a takeover.
-func (d *Device) DryRun() *Device { return New(&dryKernel{k: d.k}, d.now) }
+func (d *Device) DryRun() *Device { return New(&dryKernel{real: d.kernel}, d.now) }
 
 // dryKernel passes only reading calls on to the real Kernel.
 type dryKernel struct {
-	k interface {
+	real interface {
 		Look() ([]Candidate, error)
 		Virtual() Virtual
 	}
-	mu      sync.Mutex
-	path    string // of the device that is open; "" for none
-	timeout int
-	early   int // its pre-timeout
+	mu         sync.Mutex
+	openPath   string // of the device that is open; "" for none
+	timeout    int
+	pretimeout int // its pre-timeout
 }
 
 func (p *dryKernel) Look() ([]Candidate, error) {
-	list, err := p.k.Look()
+	list, err := p.real.Look()
 	for i := range list {
 		list[i].State, list[i].Holders = p.State(list[i].Path), nil
 	}
 	return list, err
 }
 
-func (p *dryKernel) Virtual() Virtual { return p.k.Virtual() }
+func (p *dryKernel) Virtual() Virtual { return p.real.Virtual() }
 
 func (p *dryKernel) State(path string) string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if path == p.path {
+	if path == p.openPath {
 		return "active"
 	}
 	return "inactive"
 }
 
 func (p *dryKernel) Open(path string) (Handle, error) {
-	list, err := p.k.Look()
+	list, err := p.real.Look()
 	if err != nil {
 		return nil, err
 	}
 	for _, c := range list {
-		if c.is(path) {
+		if c.hasPath(path) {
 			p.mu.Lock()
 			defer p.mu.Unlock()
-			p.path, p.timeout = c.Path, int(c.Timeout/time.Second)
+			p.openPath, p.timeout = c.Path, int(c.Timeout/time.Second)
 			return dryHandle{p, c}, nil
 		}
 	}
@@ -66,50 +66,50 @@ func (p *dryKernel) Adopt(int) (Handle, error) {
 
 // dryHandle is an open device of a dryKernel.
 type dryHandle struct {
-	p *dryKernel
-	c Candidate
+	kernel    *dryKernel
+	candidate Candidate
 }
 
 // Info says what sysfs does; where that knows no options, those of nearly every driver.
 func (h dryHandle) Info() (string, uint32, error) {
-	if !h.c.HasOptions {
-		return h.c.Identity, optSetTimeout | optMagicClose | optKeepalive, nil
+	if !h.candidate.HasOptions {
+		return h.candidate.Identity, optSetTimeout | optMagicClose | optKeepalive, nil
 	}
-	return h.c.Identity, h.c.Options, nil
+	return h.candidate.Identity, h.candidate.Options, nil
 }
 
 func (h dryHandle) SetTimeout(s int) error {
-	h.p.mu.Lock()
-	defer h.p.mu.Unlock()
-	h.p.timeout = s
+	h.kernel.mu.Lock()
+	defer h.kernel.mu.Unlock()
+	h.kernel.timeout = s
 	return nil
 }
 
 func (h dryHandle) Timeout() (int, error) {
-	h.p.mu.Lock()
-	defer h.p.mu.Unlock()
-	return h.p.timeout, nil
+	h.kernel.mu.Lock()
+	defer h.kernel.mu.Unlock()
+	return h.kernel.timeout, nil
 }
 
 func (h dryHandle) SetPretimeout(s int) error {
-	h.p.mu.Lock()
-	defer h.p.mu.Unlock()
-	h.p.early = s
+	h.kernel.mu.Lock()
+	defer h.kernel.mu.Unlock()
+	h.kernel.pretimeout = s
 	return nil
 }
 
 func (h dryHandle) Pretimeout() (int, error) {
-	h.p.mu.Lock()
-	defer h.p.mu.Unlock()
-	return h.p.early, nil
+	h.kernel.mu.Lock()
+	defer h.kernel.mu.Unlock()
+	return h.kernel.pretimeout, nil
 }
 
 func (h dryHandle) Write(b []byte) (int, error) { return len(b), nil }
 
 func (h dryHandle) Close() error {
-	h.p.mu.Lock()
-	defer h.p.mu.Unlock()
-	h.p.path = ""
+	h.kernel.mu.Lock()
+	defer h.kernel.mu.Unlock()
+	h.kernel.openPath = ""
 	return nil
 }
 

@@ -31,15 +31,15 @@ type Fake struct {
 	// Now is the clock of the machine.
 	Now func() time.Duration
 
-	open       bool
-	dups       int // duplicates of the descriptor that another process holds
-	magic      bool
-	running    bool
-	timeout    int
-	pretimeout int
-	fed        time.Duration
-	opens      int
-	log        []string
+	open         bool
+	duplicates   int // duplicates of the descriptor that another process holds
+	magicWritten bool
+	running      bool
+	timeout      int
+	pretimeout   int
+	lastFed      time.Duration
+	opens        int
+	calls        []string
 }
 
 // NewFake makes a fake of bare metal with a device that knows everything. now is its clock.
@@ -48,26 +48,26 @@ func NewFake(now func() time.Duration) *Fake {
 		Now:       now,
 		Options:   optSetTimeout | optMagicClose | optKeepalive | optPretimeout,
 		timeout:   60,
-		Candidate: Candidate{Path: first, Identity: "iTCO_wdt", Driver: "iTCO_wdt", Bus: "platform", State: "inactive", Timeout: time.Minute},
+		Candidate: Candidate{Path: firstDevicePath, Identity: "iTCO_wdt", Driver: "iTCO_wdt", Bus: "platform", State: "inactive", Timeout: time.Minute},
 	}
 }
 
-// Dead reports whether the watchdog has reset the machine.
-func (f *Fake) Dead() bool {
+// HasReset reports whether the watchdog has reset the machine.
+func (f *Fake) HasReset() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.dead()
+	return f.hasResetLocked()
 }
 
-func (f *Fake) dead() bool {
-	return f.running && f.Now()-f.fed > time.Duration(f.timeout)*time.Second
+func (f *Fake) hasResetLocked() bool {
+	return f.running && f.Now()-f.lastFed > time.Duration(f.timeout)*time.Second
 }
 
 // Calls returns what was done to the device, in order: open, set N, pre N, feed, V, close, unclean.
 func (f *Fake) Calls() []string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return slices.Clone(f.log)
+	return slices.Clone(f.calls)
 }
 
 // Running reports whether the timer runs.
@@ -81,18 +81,18 @@ func (f *Fake) Running() bool {
 func (f *Fake) Kill() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.open && f.dups == 0 {
+	if f.open && f.duplicates == 0 {
 		f.release()
 	}
 }
 
-// Keep makes another process hold a duplicate of the descriptor, or let go of it.
-func (f *Fake) Keep(is bool) {
+// SetDuplicateHeld makes another process hold a duplicate of the descriptor, or let go of it.
+func (f *Fake) SetDuplicateHeld(held bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.dups = 0
-	if is {
-		f.dups = 1
+	f.duplicates = 0
+	if held {
+		f.duplicates = 1
 	}
 }
 
@@ -104,19 +104,19 @@ func (f *Fake) SetHolders(p ...Process) {
 }
 
 func (f *Fake) ping() {
-	if !f.dead() {
-		f.fed = f.Now()
+	if !f.hasResetLocked() {
+		f.lastFed = f.Now()
 	}
 }
 
 // release is watchdog_release().
 func (f *Fake) release() {
 	f.open = false
-	if (f.magic || f.Options&optMagicClose == 0) && !f.Candidate.Nowayout {
-		f.log, f.running = append(f.log, "close"), false
+	if (f.magicWritten || f.Options&optMagicClose == 0) && !f.Candidate.Nowayout {
+		f.calls, f.running = append(f.calls, "close"), false
 		return
 	}
-	f.log = append(f.log, "unclean")
+	f.calls = append(f.calls, "unclean")
 	f.ping()
 }
 
@@ -165,10 +165,10 @@ func (f *Fake) Open(string) (Handle, error) {
 	if f.open {
 		return nil, unix.EBUSY
 	}
-	f.open, f.magic, f.running = true, false, true
+	f.open, f.magicWritten, f.running = true, false, true
 	f.opens++
-	f.log = append(f.log, "open")
-	f.fed = f.Now()
+	f.calls = append(f.calls, "open")
+	f.lastFed = f.Now()
 	return fakeHandle{f}, nil
 }
 
@@ -197,10 +197,10 @@ func (h fakeHandle) SetTimeout(s int) error {
 	if t, ok := h.f.Takes[s]; ok {
 		s = t
 	}
-	if h.f.dead() {
+	if h.f.hasResetLocked() {
 		return unix.EIO
 	}
-	h.f.log = append(h.f.log, "set "+(time.Duration(s)*time.Second).String())
+	h.f.calls = append(h.f.calls, "set "+(time.Duration(s)*time.Second).String())
 	h.f.timeout = s
 	h.f.ping()
 	return nil
@@ -215,7 +215,7 @@ func (h fakeHandle) Timeout() (int, error) {
 func (h fakeHandle) SetPretimeout(s int) error {
 	h.f.mu.Lock()
 	defer h.f.mu.Unlock()
-	h.f.log = append(h.f.log, "pre "+(time.Duration(s)*time.Second).String())
+	h.f.calls = append(h.f.calls, "pre "+(time.Duration(s)*time.Second).String())
 	if h.f.pretimeout = s; s > 0 && h.f.Early > 0 {
 		h.f.pretimeout = h.f.Early
 	}
@@ -240,11 +240,11 @@ func (h fakeHandle) Write(b []byte) (int, error) {
 	if h.f.WriteErr != nil {
 		return 0, h.f.WriteErr
 	}
-	h.f.magic = slices.Contains(b, 'V') // each write takes an earlier V back
-	if h.f.magic {
-		h.f.log = append(h.f.log, "V")
+	h.f.magicWritten = slices.Contains(b, 'V') // each write takes an earlier V back
+	if h.f.magicWritten {
+		h.f.calls = append(h.f.calls, "V")
 	} else {
-		h.f.log = append(h.f.log, "feed")
+		h.f.calls = append(h.f.calls, "feed")
 	}
 	h.f.ping()
 	return len(b), nil
@@ -256,7 +256,7 @@ func (h fakeHandle) Close() error {
 	if h.f.CloseErr != nil {
 		return h.f.CloseErr
 	}
-	if h.f.open && h.f.dups == 0 {
+	if h.f.open && h.f.duplicates == 0 {
 		h.f.release()
 	}
 	return nil

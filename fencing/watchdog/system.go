@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	legacy = "/dev/watchdog" // watchdog0 under its old name
-	first  = "/dev/watchdog0"
+	legacyPath      = "/dev/watchdog" // watchdog0 under its old name
+	firstDevicePath = "/dev/watchdog0"
 	// maxDevices bounds how many devices are looked at.
 	maxDevices = 32
 	// maxHolders bounds how many processes are named for one: a device lets itself be opened once, but a
@@ -62,19 +62,19 @@ func (s System) Look() ([]Candidate, error) {
 	var out []Candidate
 	for _, e := range list {
 		if n, ok := strings.CutPrefix(e.Name(), "watchdog"); ok && allDigits(n) && len(out) < maxDevices {
-			out = append(out, s.candidate(filepath.Join(dir, e.Name()), "/dev/"+e.Name()))
+			out = append(out, s.readCandidate(filepath.Join(dir, e.Name()), "/dev/"+e.Name()))
 		}
 	}
 	slices.SortFunc(out, func(a, b Candidate) int {
-		return number(a.Path) - number(b.Path)
+		return deviceNumber(a.Path) - deviceNumber(b.Path)
 	})
-	if _, err := os.Stat(s.Root + legacy); err == nil && len(out) == 0 {
+	if _, err := os.Stat(s.Root + legacyPath); err == nil && len(out) == 0 {
 		// A driver that is older than the kernel's watchdog core, as ipmi_watchdog: only opening it tells more.
 		out = append(out, s.legacyCandidate())
 	}
 	if len(out) > 0 {
-		s.links(out)
-		s.holders(out)
+		s.addLinks(out)
+		s.addHolders(out)
 	}
 	return out, nil
 }
@@ -83,36 +83,36 @@ func allDigits(s string) bool {
 	return s != "" && strings.Trim(s, "0123456789") == ""
 }
 
-func number(path string) int {
-	n, _ := strconv.Atoi(strings.TrimPrefix(path, legacy))
+func deviceNumber(path string) int {
+	n, _ := strconv.Atoi(strings.TrimPrefix(path, legacyPath))
 	return n
 }
 
-func (s System) candidate(dir, path string) Candidate {
+func (s System) readCandidate(dir, path string) Candidate {
 	c := Candidate{
 		Path:       path,
-		Identity:   text(dir + "/identity"),
-		State:      text(dir + "/state"),
-		BootStatus: text(dir + "/bootstatus"),
-		Timeout:    seconds(dir + "/timeout"),
-		Least:      seconds(dir + "/min_timeout"),
-		Longest:    seconds(dir + "/max_timeout"),
-		Pretimeout: seconds(dir + "/pretimeout"),
-		Nowayout:   text(dir+"/nowayout") == "1",
+		Identity:   readText(dir + "/identity"),
+		State:      readText(dir + "/state"),
+		BootStatus: readText(dir + "/bootstatus"),
+		Timeout:    readSeconds(dir + "/timeout"),
+		Least:      readSeconds(dir + "/min_timeout"),
+		Longest:    readSeconds(dir + "/max_timeout"),
+		Pretimeout: readSeconds(dir + "/pretimeout"),
+		Nowayout:   readText(dir+"/nowayout") == "1",
 	}
 	c.Unsure = c.State == ""
-	if o, err := strconv.ParseUint(text(dir+"/options"), 0, 32); err == nil {
+	if o, err := strconv.ParseUint(readText(dir+"/options"), 0, 32); err == nil {
 		c.Options, c.HasOptions = uint32(o), true
 	}
-	c.Driver, c.Bus = link(dir+"/device/driver"), link(dir+"/device/subsystem")
-	if c.Soft() && text(s.Root+"/sys/module/softdog/parameters/soft_noboot") == "1" {
+	c.Driver, c.Bus = readLinkBase(dir+"/device/driver"), readLinkBase(dir+"/device/subsystem")
+	if c.IsSoftware() && readText(s.Root+"/sys/module/softdog/parameters/soft_noboot") == "1" {
 		c.Harmless = "softdog was loaded with soft_noboot=1 and never resets the machine: reload it without that parameter"
 	}
 	return c
 }
 
-// links fills in the symbolic links of /dev.
-func (s System) links(list []Candidate) {
+// addLinks fills in the symbolic links of /dev.
+func (s System) addLinks(list []Candidate) {
 	dev, err := os.ReadDir(s.Root + "/dev")
 	if err != nil {
 		return
@@ -137,23 +137,23 @@ func (s System) links(list []Candidate) {
 // parameters (drivers/char/ipmi/ipmi_watchdog.c): with action=none it resets nothing, with nowayout it ignores the
 // magic close.
 func (s System) legacyCandidate() Candidate {
-	c := Candidate{Path: legacy, Unsure: true}
+	c := Candidate{Path: legacyPath, Unsure: true}
 	dir := s.Root + "/sys/module/ipmi_watchdog/parameters"
 	if _, err := os.Stat(dir); err != nil {
 		return c
 	}
 	c.Identity, c.Driver = "IPMI", "ipmi_watchdog" // as WDIOC_GETSUPPORT says it
-	if text(dir+"/action") == "none" {
+	if readText(dir+"/action") == "none" {
 		c.Harmless = "ipmi_watchdog was loaded with action=none and never resets the machine: reload it with action=reset"
 	}
-	if no := text(dir + "/nowayout"); no != "" {
-		c.Unsure, c.Nowayout = false, no != "N" && no != "0"
+	if nowayout := readText(dir + "/nowayout"); nowayout != "" {
+		c.Unsure, c.Nowayout = false, nowayout != "N" && nowayout != "0"
 	}
 	return c
 }
 
-// text reads one small file without its newline; "" where it cannot be read.
-func text(path string) string {
+// readText reads one small file without its newline; "" where it cannot be read.
+func readText(path string) string {
 	b, err := os.ReadFile(path)
 	if err != nil || len(b) > 4096 {
 		return ""
@@ -161,16 +161,16 @@ func text(path string) string {
 	return strings.Trim(string(b), " \t\n\x00")
 }
 
-func seconds(path string) time.Duration {
-	n, err := strconv.ParseUint(text(path), 10, 31)
+func readSeconds(path string) time.Duration {
+	n, err := strconv.ParseUint(readText(path), 10, 31)
 	if err != nil {
 		return 0
 	}
 	return time.Duration(n) * time.Second
 }
 
-// link is the last part of where a symbolic link leads.
-func link(path string) string {
+// readLinkBase is the last part of where a symbolic link leads.
+func readLinkBase(path string) string {
 	to, err := os.Readlink(path)
 	if err != nil {
 		return ""
@@ -178,8 +178,8 @@ func link(path string) string {
 	return filepath.Base(to)
 }
 
-// holders fills in who has the devices open, as far as /proc tells this process.
-func (s System) holders(list []Candidate) {
+// addHolders fills in who has the devices open, as far as /proc tells this process.
+func (s System) addHolders(list []Candidate) {
 	procs, err := os.ReadDir(s.Root + "/proc")
 	if err != nil {
 		return
@@ -196,12 +196,12 @@ func (s System) holders(list []Candidate) {
 		}
 		for _, fd := range fds {
 			to, err := os.Readlink(dir + "/fd/" + fd.Name())
-			if err != nil || !strings.HasPrefix(to, legacy) {
+			if err != nil || !strings.HasPrefix(to, legacyPath) {
 				continue
 			}
 			for i := range list {
-				if c := &list[i]; (c.Path == to || to == legacy && c.Path == first) && !c.HeldBy(pid) && len(c.Holders) < maxHolders {
-					c.Holders = append(c.Holders, Process{pid, text(dir + "/comm")})
+				if c := &list[i]; (c.Path == to || to == legacyPath && c.Path == firstDevicePath) && !c.HeldBy(pid) && len(c.Holders) < maxHolders {
+					c.Holders = append(c.Holders, Process{pid, readText(dir + "/comm")})
 				}
 			}
 		}
@@ -214,13 +214,13 @@ func (s System) holders(list []Candidate) {
 // Virtual reads what tells a virtual machine from a bare one.
 func (s System) Virtual() Virtual {
 	v := Virtual{
-		Vendor:     text(s.Root + "/sys/class/dmi/id/sys_vendor"),
-		Product:    text(s.Root + "/sys/class/dmi/id/product_name"),
-		Hypervisor: text(s.Root + "/sys/hypervisor/type"),
-		DeviceTree: text(s.Root + "/proc/device-tree/hypervisor/compatible"),
+		Vendor:     readText(s.Root + "/sys/class/dmi/id/sys_vendor"),
+		Product:    readText(s.Root + "/sys/class/dmi/id/product_name"),
+		Hypervisor: readText(s.Root + "/sys/hypervisor/type"),
+		DeviceTree: readText(s.Root + "/proc/device-tree/hypervisor/compatible"),
 	}
 	if v.DeviceTree == "" {
-		v.DeviceTree = text(s.Root + "/proc/device-tree/ibm,partition-name")
+		v.DeviceTree = readText(s.Root + "/proc/device-tree/ibm,partition-name")
 	}
 	bios, _ := os.ReadFile(s.Root + "/sys/firmware/dmi/entries/0-0/raw")
 	v.Firmware = len(bios) > 0x13 && bios[1] > 0x13 && bios[0x13]&(1<<4) != 0 // its own length is in byte 1
@@ -237,10 +237,10 @@ func (s System) Virtual() Virtual {
 // State reads /sys/class/watchdog/watchdogN/state.
 func (s System) State(path string) string {
 	name := filepath.Base(path)
-	if path == legacy {
-		name = filepath.Base(first)
+	if path == legacyPath {
+		name = filepath.Base(firstDevicePath)
 	}
-	return text(s.Root + "/sys/class/watchdog/" + name + "/state")
+	return readText(s.Root + "/sys/class/watchdog/" + name + "/state")
 }
 
 // Open opens a device, which starts it.
@@ -249,7 +249,7 @@ func (s System) Open(path string) (Handle, error) {
 	if err != nil {
 		return nil, err
 	}
-	return handle(fd), nil
+	return fdHandle(fd), nil
 }
 
 // Adopt takes over a descriptor that is open already, and sees that it is one of a watchdog.
@@ -257,46 +257,46 @@ func (s System) Adopt(fd int) (Handle, error) {
 	if _, err := unix.FcntlInt(uintptr(fd), unix.F_SETFD, unix.FD_CLOEXEC); err != nil {
 		return nil, fmt.Errorf("the inherited descriptor %d is not open: %w", fd, err)
 	}
-	h := handle(fd)
+	h := fdHandle(fd)
 	if _, _, err := h.Info(); err != nil {
 		return nil, fmt.Errorf("the inherited descriptor %d is not a watchdog: %w", fd, err)
 	}
 	return h, nil
 }
 
-// handle is a bare descriptor: an *os.File would be closed when it is collected, and a close is a feed.
-type handle int
+// fdHandle is a bare descriptor: an *os.File would be closed when it is collected, and a close is a feed.
+type fdHandle int
 
-func (h handle) Info() (string, uint32, error) {
+func (h fdHandle) Info() (string, uint32, error) {
 	i, err := unix.IoctlGetWatchdogInfo(int(h))
 	if err != nil {
 		return "", 0, err
 	}
 	id, _, _ := strings.Cut(string(i.Identity[:]), "\x00")
 	id = strings.TrimSpace(id)
-	return id, knownOptions(id, i.Options), nil
+	return id, effectiveOptions(id, i.Options), nil
 }
 
-func (h handle) SetTimeout(s int) error {
+func (h fdHandle) SetTimeout(s int) error {
 	return unix.IoctlSetPointerInt(int(h), unix.WDIOC_SETTIMEOUT, s)
 }
 
-func (h handle) Timeout() (int, error) {
+func (h fdHandle) Timeout() (int, error) {
 	s, err := unix.IoctlGetUint32(int(h), unix.WDIOC_GETTIMEOUT)
 	return int(s), err
 }
 
-func (h handle) SetPretimeout(s int) error {
+func (h fdHandle) SetPretimeout(s int) error {
 	return unix.IoctlSetPointerInt(int(h), unix.WDIOC_SETPRETIMEOUT, s)
 }
 
-func (h handle) Pretimeout() (int, error) {
+func (h fdHandle) Pretimeout() (int, error) {
 	s, err := unix.IoctlGetUint32(int(h), unix.WDIOC_GETPRETIMEOUT)
 	return int(s), err
 }
 
-func (h handle) Write(b []byte) (int, error) { return unix.Write(int(h), b) }
+func (h fdHandle) Write(b []byte) (int, error) { return unix.Write(int(h), b) }
 
-func (h handle) Close() error { return unix.Close(int(h)) }
+func (h fdHandle) Close() error { return unix.Close(int(h)) }
 
-func (h handle) FD() int { return int(h) }
+func (h fdHandle) FD() int { return int(h) }

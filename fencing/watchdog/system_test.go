@@ -13,8 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// lay writes files below a root; a value that begins with -> is a symbolic link.
-func lay(t *testing.T, files map[string]string) System {
+// newTestSystem writes files below a root; a value that begins with -> is a symbolic link.
+func newTestSystem(t *testing.T, files map[string]string) System {
 	t.Helper()
 	root := t.TempDir()
 	for p, v := range files {
@@ -23,7 +23,7 @@ func lay(t *testing.T, files map[string]string) System {
 			t.Fatal(err)
 		}
 		var err error
-		if to, is := strings.CutPrefix(v, "->"); is {
+		if to, isLink := strings.CutPrefix(v, "->"); isLink {
 			err = os.Symlink(to, p)
 		} else {
 			err = os.WriteFile(p, []byte(v+"\n"), 0o644)
@@ -35,20 +35,20 @@ func lay(t *testing.T, files map[string]string) System {
 	return System{root}
 }
 
-const class = "sys/class/watchdog/"
+const sysfsClass = "sys/class/watchdog/"
 
 // TestLook reads two devices as a Debian kernel lays them out, a third without CONFIG_WATCHDOG_SYSFS, and who
 // has them open.
 func TestLook(t *testing.T) {
-	s := lay(t, map[string]string{
-		class + "watchdog0/identity": "Software Watchdog", class + "watchdog0/state": "inactive", class + "watchdog0/timeout": "60",
-		class + "watchdog0/nowayout": "0", class + "watchdog0/max_timeout": "65535", class + "watchdog0/min_timeout": "1", class + "watchdog0/bootstatus": "0",
-		class + "watchdog1/identity": "iTCO_wdt", class + "watchdog1/state": "active", class + "watchdog1/timeout": "30", class + "watchdog1/nowayout": "1",
-		class + "watchdog1/options": "0x8380", class + "watchdog1/pretimeout": "7",
-		class + "watchdog1/device/driver": "->../../../bus/platform/drivers/iTCO_wdt", class + "watchdog1/device/subsystem": "->../../../bus/platform",
-		class + "watchdog10/dev": "250:10",
-		class + "power/x":        "not a device",
-		"dev/watchdog-hw":        "->watchdog1", "dev/watchdog-other": "->/dev/null",
+	s := newTestSystem(t, map[string]string{
+		sysfsClass + "watchdog0/identity": "Software Watchdog", sysfsClass + "watchdog0/state": "inactive", sysfsClass + "watchdog0/timeout": "60",
+		sysfsClass + "watchdog0/nowayout": "0", sysfsClass + "watchdog0/max_timeout": "65535", sysfsClass + "watchdog0/min_timeout": "1", sysfsClass + "watchdog0/bootstatus": "0",
+		sysfsClass + "watchdog1/identity": "iTCO_wdt", sysfsClass + "watchdog1/state": "active", sysfsClass + "watchdog1/timeout": "30", sysfsClass + "watchdog1/nowayout": "1",
+		sysfsClass + "watchdog1/options": "0x8380", sysfsClass + "watchdog1/pretimeout": "7",
+		sysfsClass + "watchdog1/device/driver": "->../../../bus/platform/drivers/iTCO_wdt", sysfsClass + "watchdog1/device/subsystem": "->../../../bus/platform",
+		sysfsClass + "watchdog10/dev": "250:10",
+		sysfsClass + "power/x":        "not a device",
+		"dev/watchdog-hw":             "->watchdog1", "dev/watchdog-other": "->/dev/null",
 		"proc/1/comm":   "systemd",
 		"proc/1/fd/9":   "->/dev/watchdog1",
 		"proc/812/comm": "picket",
@@ -62,11 +62,11 @@ func TestLook(t *testing.T) {
 		t.Fatalf("%d devices, %v", len(list), err)
 	}
 	soft, itco, bare := list[0], list[1], list[2]
-	if soft.Path != "/dev/watchdog0" || !soft.Soft() || soft.Harmless != "" || soft.State != "inactive" || soft.Timeout != time.Minute || soft.Least != time.Second ||
+	if soft.Path != "/dev/watchdog0" || !soft.IsSoftware() || soft.Harmless != "" || soft.State != "inactive" || soft.Timeout != time.Minute || soft.Least != time.Second ||
 		soft.Longest != 65535*time.Second || soft.Nowayout || soft.HasOptions || soft.Driver != "" || !slices.Equal(soft.Holders, []Process{{812, "picket"}}) {
 		t.Errorf("softdog: %+v", soft)
 	}
-	if itco.Path != "/dev/watchdog1" || itco.Soft() || !itco.Nowayout || itco.Options != 0x8380 || !itco.HasOptions || itco.Driver != "iTCO_wdt" || itco.Bus != "platform" ||
+	if itco.Path != "/dev/watchdog1" || itco.IsSoftware() || !itco.Nowayout || itco.Options != 0x8380 || !itco.HasOptions || itco.Driver != "iTCO_wdt" || itco.Bus != "platform" ||
 		itco.Pretimeout != 7*time.Second || !slices.Equal(itco.Holders, []Process{{1, "systemd"}, {812, "picket"}}) {
 		t.Errorf("iTCO: %+v", itco)
 	}
@@ -81,13 +81,13 @@ func TestLook(t *testing.T) {
 	}
 }
 
-// TestLookOld: no directory, nothing; a driver older than the kernel's watchdog core shows its node alone, and
+// TestLookLegacyAndHarmlessDrivers: no directory, nothing; a driver older than the kernel's watchdog core shows its node alone, and
 // modules that were loaded to do nothing are found out.
-func TestLookOld(t *testing.T) {
+func TestLookLegacyAndHarmlessDrivers(t *testing.T) {
 	if list, err := (System{t.TempDir()}).Look(); err != nil || len(list) != 0 {
 		t.Errorf("an empty machine: %v, %v", list, err)
 	}
-	s := lay(t, map[string]string{"dev/watchdog": "", "sys/module/ipmi_watchdog/parameters/action": "none"})
+	s := newTestSystem(t, map[string]string{"dev/watchdog": "", "sys/module/ipmi_watchdog/parameters/action": "none"})
 	if list, err := s.Look(); err != nil || len(list) != 1 || list[0].Path != "/dev/watchdog" || !strings.Contains(list[0].Harmless, "action=none") {
 		t.Errorf("ipmi_watchdog: %+v, %v", list, err)
 	}
@@ -96,16 +96,16 @@ func TestLookOld(t *testing.T) {
 		if param != "" {
 			f["sys/module/ipmi_watchdog/parameters/nowayout"] = param
 		}
-		list, err := lay(t, f).Look()
+		list, err := newTestSystem(t, f).Look()
 		if err != nil || len(list) != 1 || list[0].Nowayout != want.Nowayout ||
 			list[0].Unsure != want.Unsure || list[0].Identity != "IPMI" {
 			t.Errorf("ipmi_watchdog with nowayout=%q: %+v, %v", param, list, err)
 		}
 	}
-	if list, _ := lay(t, map[string]string{"dev/watchdog": ""}).Look(); len(list) != 1 || !list[0].Unsure {
+	if list, _ := newTestSystem(t, map[string]string{"dev/watchdog": ""}).Look(); len(list) != 1 || !list[0].Unsure {
 		t.Errorf("a driver that nobody knows: %+v", list)
 	}
-	s = lay(t, map[string]string{class + "watchdog0/identity": "Software Watchdog", "sys/module/softdog/parameters/soft_noboot": "1"})
+	s = newTestSystem(t, map[string]string{sysfsClass + "watchdog0/identity": "Software Watchdog", "sys/module/softdog/parameters/soft_noboot": "1"})
 	if list, _ := s.Look(); len(list) != 1 || !strings.Contains(list[0].Harmless, "soft_noboot=1") {
 		t.Errorf("softdog that never resets: %+v", list)
 	}
@@ -113,13 +113,13 @@ func TestLookOld(t *testing.T) {
 
 // TestSystemVirtual reads every sign from its file.
 func TestSystemVirtual(t *testing.T) {
-	got := lay(t, map[string]string{"proc/cpuinfo": "processor\t: 0\nflags\t\t: fpu hypervisor\nbugs\t:\n", "sys/class/dmi/id/sys_vendor": "QEMU", "sys/class/dmi/id/product_name": "Q35",
+	got := newTestSystem(t, map[string]string{"proc/cpuinfo": "processor\t: 0\nflags\t\t: fpu hypervisor\nbugs\t:\n", "sys/class/dmi/id/sys_vendor": "QEMU", "sys/class/dmi/id/product_name": "Q35",
 		"sys/hypervisor/type": "xen", "proc/device-tree/hypervisor/compatible": "linux,kvm\x00",
 		"sys/firmware/dmi/entries/0-0/raw": "\x00\x1a" + strings.Repeat("\x00", 17) + "\x1c"}).Virtual()
 	if want := (Virtual{"fpu hypervisor", "QEMU", "Q35", "xen", "linux,kvm", true}); got != want {
 		t.Errorf("%+v, want %+v", got, want)
 	}
-	if got := lay(t, map[string]string{"proc/device-tree/ibm,partition-name": "lpar7\x00"}).Virtual(); got.DeviceTree != "lpar7" {
+	if got := newTestSystem(t, map[string]string{"proc/device-tree/ibm,partition-name": "lpar7\x00"}).Virtual(); got.DeviceTree != "lpar7" {
 		t.Errorf("a partition: %+v", got)
 	}
 }
@@ -133,38 +133,38 @@ func TestReadSystemd(t *testing.T) {
 		}
 	}
 	t.Setenv("PATH", bin+":"+os.Getenv("PATH"))
-	base := map[string]string{"proc/1/comm": "systemd", "proc/self/ns/pid": "->" + firstNamespace}
-	ask := func() Systemd { return lay(t, base).ReadSystemd(context.Background()) }
+	base := map[string]string{"proc/1/comm": "systemd", "proc/self/ns/pid": "->" + initialPIDNamespace}
+	read := func() Systemd { return newTestSystem(t, base).ReadSystemd(context.Background()) }
 
 	if systemctlTimeout != 2*time.Second {
 		t.Errorf("systemctl has %v to answer, want 2s", systemctlTimeout)
 	}
 	setSystemctlTimeout(t, time.Minute)
 	script(`printf 'RuntimeWatchdogUSec=0\nRebootWatchdogUSec=0\nKExecWatchdogUSec=0\n'`)
-	if got := ask(); got.Safe() != nil || !got.Is {
+	if got := read(); got.CheckSettings() != nil || !got.Is {
 		t.Errorf("a systemd that keeps off: %+v", got)
 	}
 	script(`printf 'RuntimeWatchdogUSec=0\nRebootWatchdogUSec=10min\nKExecWatchdogUSec=0\n'`)
-	if got := ask(); got.Safe() == nil || len(got.On) != 1 {
+	if got := read(); got.CheckSettings() == nil || len(got.On) != 1 {
 		t.Errorf("the defaults of systemd: %+v", got)
 	}
 	script("exit 1")
 	synctest.Test(t, func(t *testing.T) { // The clock stands still while systemctl runs, and skips the pauses.
-		if got := ask(); got.Safe() == nil || !strings.Contains(got.Why, "systemctl failed") {
+		if got := read(); got.CheckSettings() == nil || !strings.Contains(got.Why, "systemctl failed") {
 			t.Errorf("a systemctl that fails: %+v", got)
 		}
 	})
 	setSystemctlTimeout(t, 100*time.Millisecond)
 	script("exec sleep 60")
-	if got := ask(); got.Safe() == nil || !strings.Contains(got.Why, "within 100ms") {
+	if got := read(); got.CheckSettings() == nil || !strings.Contains(got.Why, "within 100ms") {
 		t.Errorf("a systemctl that hangs: %+v", got)
 	}
 	base["proc/1/comm"] = "busybox"
-	if got := ask(); got.Safe() != nil || got.Is {
+	if got := read(); got.CheckSettings() != nil || got.Is {
 		t.Errorf("no systemd: %+v", got)
 	}
 	base["proc/self/ns/pid"] = "->pid:[4026532999]"
-	if got := ask(); got.Safe() == nil || !strings.Contains(got.Why, "namespace") {
+	if got := read(); got.CheckSettings() == nil || !strings.Contains(got.Why, "namespace") {
 		t.Errorf("in a container: %+v", got)
 	}
 }
@@ -185,7 +185,7 @@ func TestNotAWatchdog(t *testing.T) {
 	if _, err := (System{}).Adopt(999); err == nil || !strings.Contains(err.Error(), "not open") {
 		t.Errorf("a descriptor that is not open: %v", err)
 	}
-	root := lay(t, map[string]string{"dev/watchdog0": ""})
+	root := newTestSystem(t, map[string]string{"dev/watchdog0": ""})
 	h, err := root.Open("/dev/watchdog0")
 	if err != nil {
 		t.Fatal(err)

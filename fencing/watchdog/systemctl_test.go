@@ -14,8 +14,8 @@ func setSystemctlTimeout(t *testing.T, d time.Duration) {
 	systemctlTimeout = d
 }
 
-// TestSystemctlAgain: systemd that is executed anew answers the second question.
-func TestSystemctlAgain(t *testing.T) {
+// TestSystemctlRetries: systemd that is executed anew answers the second question.
+func TestSystemctlRetries(t *testing.T) {
 	setSystemctlTimeout(t, 10*time.Second) // The pause before the second question is a twentieth of it.
 	dir := t.TempDir()
 	const script = "#!/bin/sh\n[ -e DIR/again ] || { : > DIR/again; echo 'Connection reset by peer' >&2; exit 1; }\necho RuntimeWatchdogUSec=0\n"

@@ -29,19 +29,19 @@ type Systemd struct {
 // settings are the manager's properties on the bus and their names in system.conf. systemd before 243 has the old ones
 // alone; later ones keep ShutdownWatchdogUSec as a hidden name of the second (src/core/dbus-manager.c).
 var (
-	settings = [][2]string{{"RuntimeWatchdogUSec", "RuntimeWatchdogSec"}, {"RebootWatchdogUSec", "RebootWatchdogSec"},
+	managerSettings = [][2]string{{"RuntimeWatchdogUSec", "RuntimeWatchdogSec"}, {"RebootWatchdogUSec", "RebootWatchdogSec"},
 		{"KExecWatchdogUSec", "KExecWatchdogSec"}}
-	oldSettings = [][2]string{settings[0], {"ShutdownWatchdogUSec", "ShutdownWatchdogSec"}}
+	oldManagerSettings = [][2]string{managerSettings[0], {"ShutdownWatchdogUSec", "ShutdownWatchdogSec"}}
 )
 
-// Safe says why systemd may feed a watchdog behind our back; nil where it does not.
-func (s Systemd) Safe() error {
+// CheckSettings says why systemd may feed a watchdog behind our back; nil where it does not.
+func (s Systemd) CheckSettings() error {
 	switch {
 	case s.Why != "":
 		return errors.New("cannot read systemd's watchdog settings: " + s.Why)
 	case len(s.On) > 0:
 		off := "RuntimeWatchdogSec=0, RebootWatchdogSec=0 and KExecWatchdogSec=0"
-		if slices.ContainsFunc(s.On, func(x string) bool { return strings.HasPrefix(x, oldSettings[1][1]) }) {
+		if slices.ContainsFunc(s.On, func(x string) bool { return strings.HasPrefix(x, oldManagerSettings[1][1]) }) {
 			off = "RuntimeWatchdogSec=0 and ShutdownWatchdogSec=0"
 		}
 		return &SettingsError{
@@ -60,8 +60,8 @@ func (e *SettingsError) Error() string { return e.Problem + ": " + e.Remedy }
 
 // ReadSystemd asks PID 1, within a bound.
 func (s System) ReadSystemd(ctx context.Context) Systemd {
-	out := Systemd{Is: text(s.Root+"/proc/1/comm") == "systemd"}
-	if link(s.Root+"/proc/self/ns/pid") != firstNamespace {
+	out := Systemd{Is: readText(s.Root+"/proc/1/comm") == "systemd"}
+	if readLinkBase(s.Root+"/proc/self/ns/pid") != initialPIDNamespace {
 		// The PID 1 of this namespace does not shut the machine down; the one that does cannot be seen.
 		out.Why = "picket is not in the machine's initial PID namespace: run it directly on the host"
 		return out
@@ -74,21 +74,21 @@ func (s System) ReadSystemd(ctx context.Context) Systemd {
 		out.Why, out.Silent = err.Error(), true
 		return out
 	}
-	out.On, out.Why = manager(show)
+	out.On, out.Why = parseManagerSettings(show)
 	return out
 }
 
-// manager judges what systemctl show says of the manager: every setting must be there, and be 0.
-func manager(show string) (on []string, why string) {
+// parseManagerSettings judges what systemctl show says of the manager: every setting must be there, and be 0.
+func parseManagerSettings(show string) (enabled []string, problem string) {
 	props := map[string]string{}
 	for l := range strings.Lines(show) {
 		if k, v, ok := strings.Cut(strings.TrimSpace(l), "="); ok {
 			props[k] = v
 		}
 	}
-	want := settings
-	if _, is := props[settings[1][0]]; !is && props[oldSettings[1][0]] != "" {
-		want = oldSettings
+	want := managerSettings
+	if _, ok := props[managerSettings[1][0]]; !ok && props[oldManagerSettings[1][0]] != "" {
+		want = oldManagerSettings
 	}
 	var missing []string
 	for _, s := range want {
@@ -96,13 +96,13 @@ func manager(show string) (on []string, why string) {
 		case !ok || v == "":
 			missing = append(missing, s[1])
 		case v != "0":
-			on = append(on, s[1]+"="+v)
+			enabled = append(enabled, s[1]+"="+v)
 		}
 	}
 	if len(missing) > 0 {
-		why = "this version of systemd does not report " + strings.Join(missing, ", ")
+		problem = "this version of systemd does not report " + strings.Join(missing, ", ")
 	}
-	return on, why
+	return enabled, problem
 }
 
 // systemctl asks systemd something, within its bound: again where there is no answer, for one that is executed anew
@@ -110,7 +110,7 @@ func manager(show string) (on []string, why string) {
 func systemctl(ctx context.Context, args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, systemctlTimeout)
 	defer cancel()
-	var said error
+	var lastErr error
 	for {
 		cmd := exec.CommandContext(ctx, "systemctl", args...)
 		cmd.Env = append(os.Environ(), "LC_ALL=C", "SYSTEMD_PAGER=", "SYSTEMD_COLORS=0")
@@ -120,8 +120,8 @@ func systemctl(ctx context.Context, args ...string) (string, error) {
 		case err == nil:
 			return string(out[:min(len(out), 4096)]), nil
 		case ctx.Err() == nil:
-			said = err
-		case said == nil:
+			lastErr = err
+		case lastErr == nil:
 			return "", fmt.Errorf("systemctl did not answer within %v", systemctlTimeout)
 		}
 		select {
@@ -131,10 +131,10 @@ func systemctl(ctx context.Context, args ...string) (string, error) {
 				continue
 			}
 		}
-		return "", fmt.Errorf("systemctl failed: %w", said)
+		return "", fmt.Errorf("systemctl failed: %w", lastErr)
 	}
 }
 
-// firstNamespace is what /proc/self/ns/pid leads to in the kernel's first pid namespace (PROC_PID_INIT_INO,
+// initialPIDNamespace is what /proc/self/ns/pid leads to in the kernel's first pid namespace (PROC_PID_INIT_INO,
 // include/linux/proc_ns.h).
-const firstNamespace = "pid:[4026531836]"
+const initialPIDNamespace = "pid:[4026531836]"

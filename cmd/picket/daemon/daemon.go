@@ -243,7 +243,7 @@ func (d *daemon) replace(n *node.Node) {
 	}
 	delete(d.inherited, watchdogFile)
 	if d.watchdogDevice != nil {
-		if fd := d.watchdogDevice.HandOn(); fd >= 0 {
+		if fd := d.watchdogDevice.PrepareHandover(); fd >= 0 {
 			d.inherited[watchdogFile] = fd
 		}
 	}

@@ -148,7 +148,7 @@ func (j *judge) drill() string {
 // needsDrill reports whether only a drill can tell when the device resets the machine, because its driver is not known.
 func (j *judge) needsDrill(path string) bool {
 	for _, c := range j.f.Watchdog.Devices {
-		if times, _ := c.Resets(); c.Path == path {
+		if times, _ := c.TimeoutsUntilReset(); c.Path == path {
 			return times == 0
 		}
 	}
@@ -169,7 +169,7 @@ func (j *judge) explainDoubt(code string) (text, mend string) {
 	case "WATCHDOG_CLOSES":
 		return "the watchdog is disarmed whenever the device is closed, even if the daemon is killed", reason.New(reason.WatchdogCloses, "node", j.f.Daemon.Node).Action()
 	case "WATCHDOG_SYSTEMD":
-		problem, err := "systemd may be feeding the watchdog", j.f.Watchdog.Systemd.Safe()
+		problem, err := "systemd may be feeding the watchdog", j.f.Watchdog.Systemd.CheckSettings()
 		if settings, ok := errors.AsType[*watchdog.SettingsError](err); ok {
 			return settings.Problem, settings.Remedy
 		} else if err != nil {

@@ -80,7 +80,7 @@ func Probe(ctx context.Context, o Options) Facts {
 func watchdogs(ctx context.Context, name string) WatchdogFacts {
 	s := watchdog.System{}
 	list, err := s.Look()
-	w := WatchdogFacts{Devices: list, Name: name, Virtual: s.Virtual().Why(), Systemd: s.ReadSystemd(ctx)}
+	w := WatchdogFacts{Devices: list, Name: name, Virtual: s.Virtual().Reason(), Systemd: s.ReadSystemd(ctx)}
 	if err != nil {
 		w.Why = firstLine(err.Error())
 	}

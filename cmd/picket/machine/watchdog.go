@@ -147,11 +147,11 @@ func (g *WatchdogGuard) Examine(c state.WatchdogConfig) error {
 	case g.watchdog.Device.Held().Open:
 		return nil // it keeps its timeout if it does not take another one
 	}
-	best, _, err := g.watchdog.Device.Best(watchdog.Settings{Device: g.deviceName(&c), Timeout: c.Timeout})
+	best, _, err := g.watchdog.Device.SelectFor(watchdog.Settings{Device: g.deviceName(&c), Timeout: c.Timeout})
 	if err != nil {
 		return err
 	}
-	return best.Usable(c.Timeout, os.Getpid())
+	return best.CheckUsable(c.Timeout, os.Getpid())
 }
 
 // logged is the watchdog that the log has for this boot, or nil.
@@ -323,7 +323,7 @@ func (g *WatchdogGuard) reopenLeft() (bool, error) {
 	if w == nil {
 		return false, nil
 	}
-	_, list, err := g.watchdog.Device.Look(w.Device)
+	_, list, err := g.watchdog.Device.Select(w.Device)
 	i := slices.IndexFunc(list, func(c watchdog.Candidate) bool { return c.Path == w.Device })
 	if err != nil {
 		return false, err
@@ -396,7 +396,7 @@ func (g *WatchdogGuard) dropFromSystemd() error {
 func (g *WatchdogGuard) waitHolder(want bool) bool {
 	path := g.watchdog.Device.Held().Candidate.Path
 	for end := time.Now().Add(systemdTimeout); ; time.Sleep(systemdPoll) {
-		_, list, err := g.watchdog.Device.Look(path)
+		_, list, err := g.watchdog.Device.Select(path)
 		i := slices.IndexFunc(list, func(c watchdog.Candidate) bool { return c.Path == path })
 		if err == nil && i >= 0 && list[i].HeldBy(1) == want {
 			return true

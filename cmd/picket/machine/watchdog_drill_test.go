@@ -42,7 +42,7 @@ func TestDrillMeasures(t *testing.T) {
 			t.Error(what)
 		}
 		start := time.Now()
-		for !k.f.Dead() {
+		for !k.f.HasReset() {
 			if time.Sleep(time.Millisecond); time.Since(start) > 30*time.Second {
 				t.Fatal("the watchdog was fed")
 			}

@@ -36,7 +36,7 @@ func (g *WatchdogGuard) Facts() (*state.Watchdog, string, bool) {
 		return nil, g.lookErr.Error(), true
 	}
 	if !h.Open {
-		if err := g.candidate.Usable(want.Timeout, os.Getpid()); err != nil {
+		if err := g.candidate.CheckUsable(want.Timeout, os.Getpid()); err != nil {
 			return nil, err.Error(), true
 		}
 	}
@@ -61,7 +61,7 @@ func (g *WatchdogGuard) declare(s state.State, asked time.Duration, h watchdog.H
 	}
 	d := g.drill.measured(c)
 	w.Measured = d.ScaledTo(w.Timeout)
-	times, hides := c.Resets()
+	times, hides := c.TimeoutsUntilReset()
 	if hides {
 		d = lease.Drill{}
 	}
@@ -73,21 +73,21 @@ func (g *WatchdogGuard) declare(s state.State, asked time.Duration, h watchdog.H
 // doubts lists why this watchdog proves nothing, sorted.
 func (g *WatchdogGuard) doubts(c watchdog.Candidate, asked time.Duration, h watchdog.Held) []reason.Code {
 	var out []reason.Code
-	if c.Soft() {
+	if c.IsSoftware() {
 		out = append(out, reason.WatchdogSoft)
 	}
-	if g.virtual != "" || c.Emulated() {
+	if g.virtual != "" || c.IsEmulated() {
 		out = append(out, reason.WatchdogVirtual)
 	}
-	if known, magic := c.MagicClose(); (h.Open && !h.MagicClose() || !h.Open && known && !magic) && !c.Nowayout {
+	if known, magic := c.MagicClose(); (h.Open && !h.HasMagicClose() || !h.Open && known && !magic) && !c.Nowayout {
 		out = append(out, reason.WatchdogCloses)
 	}
-	if g.systemd.Safe() != nil {
+	if g.systemd.CheckSettings() != nil {
 		out = append(out, reason.WatchdogSystemd)
 	}
 	// Before it is armed nothing runs, and it is armed with the declared timeout or not at all. While another
 	// timeout is being set nobody knows what the driver will make of it.
-	times, _ := c.Resets()
+	times, _ := c.TimeoutsUntilReset()
 	unknown := times == 0 && g.drill.measured(c) == lease.Drill{}
 	if unknown || g.drill.failed(c) || h.Open && (g.verified == 0 || g.back != nil || g.changing(asked, h)) ||
 		!h.Open && c.State == "active" && c.Timeout != asked {
@@ -154,8 +154,8 @@ func (g *WatchdogGuard) look(ctx context.Context) bool {
 	g.mu.Lock()
 	keeps := g.keptChanges
 	g.mu.Unlock()
-	best, list, err := g.watchdog.Device.Best(want)
-	virtual, systemd := g.watchdog.Device.Virtual(), g.watchdog.Systemd(ctx)
+	best, list, err := g.watchdog.Device.SelectFor(want)
+	virtual, systemd := g.watchdog.Device.VirtualReason(), g.watchdog.Systemd(ctx)
 	d := readDrill(g.dir)
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -283,12 +283,12 @@ func TestGuardKept(t *testing.T) {
 		k := newKennel(t)
 		k.init = watchdog.Systemd{Is: true}
 		k.g.watchdog.Keep = func(int) error {
-			k.f.Keep(true)
+			k.f.SetDuplicateHeld(true)
 			k.f.SetHolders(watchdog.Process{PID: 1, Name: "systemd"}, watchdog.Process{PID: os.Getpid(), Name: "picket"})
 			return nil
 		}
 		k.g.watchdog.Drop = func() error {
-			k.f.Keep(false)
+			k.f.SetDuplicateHeld(false)
 			k.f.SetHolders()
 			return nil
 		}

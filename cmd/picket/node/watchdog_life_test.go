@@ -81,8 +81,8 @@ func TestWatchdogLife(t *testing.T) {
 		x := s.Node(ids.Node(owner.name))
 		return x != nil && x.Up.Gen > gen && owner.running().opt.Watchdog.Device.Held().Feeds > 2
 	})
-	if c := dog.Calls(); !slices.Contains(c, "unclean") || dog.Dead() {
-		t.Errorf("dead %t, calls %q", dog.Dead(), c)
+	if c := dog.Calls(); !slices.Contains(c, "unclean") || dog.HasReset() {
+		t.Errorf("dead %t, calls %q", dog.HasReset(), c)
 	}
 	if got := y.runs("web"); got != owner {
 		t.Errorf("web moved to %s", got.name)

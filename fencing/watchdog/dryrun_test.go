@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// TestPhantom: a phantom is armed, fed and disarmed like the device that it shows, which hears of nothing.
-func TestPhantom(t *testing.T) {
+// TestDryRun: a phantom is armed, fed and disarmed like the device that it shows, which hears of nothing.
+func TestDryRun(t *testing.T) {
 	f := NewFake(func() time.Duration { return 0 })
 	f.SetHolders(Process{7, "sbd"})
 	d := New(f, func() time.Duration { return 0 }).DryRun()

@@ -7,16 +7,16 @@ import (
 )
 
 var (
-	itco  = Candidate{Path: "/dev/watchdog1", Identity: "iTCO_wdt", Driver: "iTCO_wdt", Bus: "platform", Least: 2 * time.Second, Longest: 613 * time.Second}
-	soft  = Candidate{Path: "/dev/watchdog0", Identity: "Software Watchdog"}
-	esb   = Candidate{Path: "/dev/watchdog2", Identity: "i6300ESB timer", Driver: "i6300ESB timer", Bus: "pci"}
-	mute  = Candidate{Path: "/dev/watchdog3", Identity: "Software Watchdog", Harmless: "softdog was loaded with soft_noboot=1 and never resets: load it without"}
-	amt   = Candidate{Path: "/dev/watchdog5", Identity: "iamt_wdt", Driver: "mei_wdt", Bus: "mei", Least: 2 * time.Minute}
-	slow  = Candidate{Path: "/dev/watchdog6", Identity: "W83627HF Watchdog", Least: time.Minute}
-	sp510 = Candidate{Path: "/dev/watchdog4", Identity: "SP5100 TCO timer", Driver: "sp5100-tco", Bus: "platform"}
+	itco          = Candidate{Path: "/dev/watchdog1", Identity: "iTCO_wdt", Driver: "iTCO_wdt", Bus: "platform", Least: 2 * time.Second, Longest: 613 * time.Second}
+	softdog       = Candidate{Path: "/dev/watchdog0", Identity: "Software Watchdog"}
+	esb           = Candidate{Path: "/dev/watchdog2", Identity: "i6300ESB timer", Driver: "i6300ESB timer", Bus: "pci"}
+	noBootSoftdog = Candidate{Path: "/dev/watchdog3", Identity: "Software Watchdog", Harmless: "softdog was loaded with soft_noboot=1 and never resets: load it without"}
+	amt           = Candidate{Path: "/dev/watchdog5", Identity: "iamt_wdt", Driver: "mei_wdt", Bus: "mei", Least: 2 * time.Minute}
+	superIO       = Candidate{Path: "/dev/watchdog6", Identity: "W83627HF Watchdog", Least: time.Minute}
+	sp510         = Candidate{Path: "/dev/watchdog4", Identity: "SP5100 TCO timer", Driver: "sp5100-tco", Bus: "platform"}
 )
 
-func by(c Candidate, p ...Process) Candidate {
+func withHolders(c Candidate, p ...Process) Candidate {
 	c.Holders = p
 	return c
 }
@@ -31,18 +31,18 @@ func TestChoose(t *testing.T) {
 		path, err  string
 	}{
 		{"none", Auto, nil, "", "no watchdog device"},
-		{"softdog alone", Auto, []Candidate{soft}, "/dev/watchdog0", ""},
-		{"hardware before softdog", Auto, []Candidate{soft, itco}, "/dev/watchdog1", ""},
+		{"softdog alone", Auto, []Candidate{softdog}, "/dev/watchdog0", ""},
+		{"hardware before softdog", Auto, []Candidate{softdog, itco}, "/dev/watchdog1", ""},
 		{"hardware before emulated", "", []Candidate{esb, itco}, "/dev/watchdog1", ""},
-		{"emulated before softdog", Auto, []Candidate{soft, esb}, "/dev/watchdog2", ""},
+		{"emulated before softdog", Auto, []Candidate{softdog, esb}, "/dev/watchdog2", ""},
 		{"the first of two", Auto, []Candidate{itco, sp510}, "/dev/watchdog1", ""},
-		{"free before held", Auto, []Candidate{by(itco, systemd), sp510}, "/dev/watchdog4", ""},
-		{"held by this process counts as free", Auto, []Candidate{by(itco, systemd, Process{77, "picket"}), sp510}, "/dev/watchdog1", ""},
-		{"what only sounds an alarm last", Auto, []Candidate{amt, soft}, "/dev/watchdog0", ""},
-		{"harmless last", Auto, []Candidate{mute, soft}, "/dev/watchdog0", ""},
-		{"named", "/dev/watchdog0", []Candidate{soft, itco}, "/dev/watchdog0", ""},
-		{"named by its old name", "/dev/watchdog", []Candidate{soft, itco}, "/dev/watchdog0", ""},
-		{"named and missing", "/dev/watchdog7", []Candidate{soft, itco}, "", "available: /dev/watchdog0 (Software Watchdog); /dev/watchdog1 (iTCO_wdt, platform driver iTCO_wdt)"},
+		{"free before held", Auto, []Candidate{withHolders(itco, systemd), sp510}, "/dev/watchdog4", ""},
+		{"held by this process counts as free", Auto, []Candidate{withHolders(itco, systemd, Process{77, "picket"}), sp510}, "/dev/watchdog1", ""},
+		{"what only sounds an alarm last", Auto, []Candidate{amt, softdog}, "/dev/watchdog0", ""},
+		{"harmless last", Auto, []Candidate{noBootSoftdog, softdog}, "/dev/watchdog0", ""},
+		{"named", "/dev/watchdog0", []Candidate{softdog, itco}, "/dev/watchdog0", ""},
+		{"named by its old name", "/dev/watchdog", []Candidate{softdog, itco}, "/dev/watchdog0", ""},
+		{"named and missing", "/dev/watchdog7", []Candidate{softdog, itco}, "", "available: /dev/watchdog0 (Software Watchdog); /dev/watchdog1 (iTCO_wdt, platform driver iTCO_wdt)"},
 	} {
 		got, err := Choose(c.want, c.list, 77)
 		if got.Path != c.path || (c.err == "") != (err == nil) || err != nil && !strings.Contains(err.Error(), c.err) {
@@ -54,21 +54,21 @@ func TestChoose(t *testing.T) {
 // TestChooseForTimeout: of two that are worth the same one that takes the timeout, but no worse one for its sake.
 func TestChooseForTimeout(t *testing.T) {
 	s := Settings{Device: Auto, Timeout: 5 * time.Second}
-	if c, err := choose(s, []Candidate{slow, sp510}, 77); err != nil || c.Path != sp510.Path {
+	if c, err := chooseForSettings(s, []Candidate{superIO, sp510}, 77); err != nil || c.Path != sp510.Path {
 		t.Errorf("%s, %v", c.Path, err)
 	}
-	if c, err := choose(s, []Candidate{soft, slow}, 77); err != nil || c.Path != slow.Path {
+	if c, err := chooseForSettings(s, []Candidate{softdog, superIO}, 77); err != nil || c.Path != superIO.Path {
 		t.Errorf("%s, %v", c.Path, err)
 	}
 	quick := Candidate{Path: "/dev/watchdog0", Identity: "W83627HF Watchdog"}
-	if c, err := choose(s, []Candidate{quick, sp510}, 77); err != nil || c.Path != sp510.Path {
+	if c, err := chooseForSettings(s, []Candidate{quick, sp510}, 77); err != nil || c.Path != sp510.Path {
 		t.Errorf("one that proves nothing without a drill is taken: %s, %v", c.Path, err)
 	}
 }
 
-// TestResets: after how many timeouts the source of a driver has the machine reset, and 0 where that is up to the
+// TestTimeoutsUntilReset: after how many timeouts the source of a driver has the machine reset, and 0 where that is up to the
 // board.
-func TestResets(t *testing.T) {
+func TestTimeoutsUntilReset(t *testing.T) {
 	for _, c := range []struct {
 		c     Candidate
 		times int
@@ -81,21 +81,21 @@ func TestResets(t *testing.T) {
 		{Candidate{Identity: "SBSA Generic Watchdog", Driver: "sbsa-gwdt"}, 2, true},
 		{Candidate{Identity: "HPE iLO2+ HW Watchdog Timer", Driver: "hpwdt"}, 1, false},
 		{Candidate{Identity: "IPMI", Driver: "ipmi_watchdog"}, 1, false},
-		{slow, 0, false},
+		{superIO, 0, false},
 		{Candidate{Identity: "IT87 WDT"}, 0, false},
 		{Candidate{Identity: "f71869 watchdog", Driver: "f71808e_wdt"}, 0, false},
 	} {
-		if times, hides := c.c.Resets(); times != c.times || hides != c.hides {
+		if times, hides := c.c.TimeoutsUntilReset(); times != c.times || hides != c.hides {
 			t.Errorf("%s: %d, %v", c.c.Describe(), times, hides)
 		}
 	}
-	if lpar := (Candidate{Identity: "pseries-wdt", Driver: "pseries-wdt"}); !lpar.Emulated() {
+	if lpar := (Candidate{Identity: "pseries-wdt", Driver: "pseries-wdt"}); !lpar.IsEmulated() {
 		t.Error("the watchdog of a partition is taken for hardware")
 	}
 }
 
-// TestUsable: what cannot be held is refused before it is opened, with the reason and the way out.
-func TestUsable(t *testing.T) {
+// TestCheckUsable: what cannot be held is refused before it is opened, with the reason and the way out.
+func TestCheckUsable(t *testing.T) {
 	alarm := itco
 	alarm.Options, alarm.HasOptions = optAlarmOnly|optSetTimeout, true
 	onlyMin, onlyMax := itco, itco
@@ -107,7 +107,7 @@ func TestUsable(t *testing.T) {
 		err     string
 	}{
 		{"fine", itco, 5 * time.Second, ""},
-		{"no limits known", soft, 5 * time.Second, ""},
+		{"no limits known", softdog, 5 * time.Second, ""},
 		{"too short", itco, time.Second, "its range is 2s to 10m13s"},
 		{"no maximum", onlyMin, time.Second, "(its minimum is 2s)"},
 		{"no minimum", onlyMax, 700 * time.Second, "(its maximum is 10m13s)"},
@@ -116,12 +116,12 @@ func TestUsable(t *testing.T) {
 		{"zero", itco, 0, "whole number of seconds"},
 		{"alarm only", alarm, 5 * time.Second, "does not reset the machine"},
 		{"alarm only, on a kernel that does not tell", amt, 2 * time.Minute, "does not reset the machine"},
-		{"never resets", mute, 5 * time.Second, "soft_noboot=1"},
-		{"systemd holds it", by(itco, Process{1, "systemd"}), 5 * time.Second, "RuntimeWatchdogSec=0"},
-		{"another holds it", by(itco, Process{412, "watchdogd"}), 5 * time.Second, "process 412 (watchdogd)"},
-		{"this process holds it", by(itco, Process{1, "systemd"}, Process{77, "picket"}), 5 * time.Second, ""},
+		{"never resets", noBootSoftdog, 5 * time.Second, "soft_noboot=1"},
+		{"systemd holds it", withHolders(itco, Process{1, "systemd"}), 5 * time.Second, "RuntimeWatchdogSec=0"},
+		{"another holds it", withHolders(itco, Process{412, "watchdogd"}), 5 * time.Second, "process 412 (watchdogd)"},
+		{"this process holds it", withHolders(itco, Process{1, "systemd"}, Process{77, "picket"}), 5 * time.Second, ""},
 	} {
-		err := c.c.Usable(c.timeout, 77)
+		err := c.c.CheckUsable(c.timeout, 77)
 		if (c.err == "") != (err == nil) || err != nil && !strings.Contains(err.Error(), c.err) {
 			t.Errorf("%s: %v", c.name, err)
 		}
@@ -147,14 +147,14 @@ func TestVirtual(t *testing.T) {
 		{Virtual{Vendor: "Amazon EC2", Product: "c7g.metal"}, ""},
 		{Virtual{Vendor: "Hetzner", Product: "vServer", Firmware: true}, "firmware"},
 	} {
-		if got := c.v.Why(); (c.want == "") != (got == "") || !strings.Contains(got, c.want) {
+		if got := c.v.Reason(); (c.want == "") != (got == "") || !strings.Contains(got, c.want) {
 			t.Errorf("%+v: %q, want %q", c.v, got, c.want)
 		}
 	}
 }
 
-// TestManager: all three settings must be there and 0; the default of RebootWatchdogSec is ten minutes.
-func TestManager(t *testing.T) {
+// TestParseManagerSettings: all three settings must be there and 0; the default of RebootWatchdogSec is ten minutes.
+func TestParseManagerSettings(t *testing.T) {
 	for _, c := range []struct{ show, want string }{
 		{"RuntimeWatchdogUSec=0\nRebootWatchdogUSec=0\nKExecWatchdogUSec=0\n", ""},
 		{"RuntimeWatchdogUSec=0\nRebootWatchdogUSec=10min\nKExecWatchdogUSec=0\n", "(RebootWatchdogSec=10min)"},
@@ -165,8 +165,8 @@ func TestManager(t *testing.T) {
 		{"RuntimeWatchdogUSec=0\nShutdownWatchdogUSec=0\n", ""}, // 242 and older
 		{"RuntimeWatchdogUSec=0\nShutdownWatchdogUSec=10min\n", "set RuntimeWatchdogSec=0 and ShutdownWatchdogSec=0 under"},
 	} {
-		on, why := manager(c.show)
-		err := Systemd{Is: true, On: on, Why: why}.Safe()
+		on, why := parseManagerSettings(c.show)
+		err := Systemd{Is: true, On: on, Why: why}.CheckSettings()
 		if (c.want == "") != (err == nil) || err != nil && !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%q: %v", c.show, err)
 		}

@@ -61,32 +61,34 @@ func (p Process) String() string { return fmt.Sprintf("process %d (%s)", p.PID, 
 // softdogIdentity is what drivers/watchdog/softdog.c calls itself.
 const softdogIdentity = "Software Watchdog"
 
-// alarm reports whether it only raises an alarm: its options say so where they can be read (Linux 6.1), and mei_wdt's
+// isAlarmOnly reports whether it only raises an alarm: its options say so where they can be read (Linux 6.1), and mei_wdt's
 // source (drivers/watchdog/mei_wdt.c).
-func (c Candidate) alarm() bool {
+func (c Candidate) isAlarmOnly() bool {
 	return c.HasOptions && c.Options&optAlarmOnly != 0 || c.Driver == "mei_wdt"
 }
 
-// Soft reports whether it is a timer of the kernel itself: a kernel that hangs is not reset by it.
-func (c Candidate) Soft() bool { return c.Identity == softdogIdentity || c.Driver == "softdog" }
+// IsSoftware reports whether it is a timer of the kernel itself: a kernel that hangs is not reset by it.
+func (c Candidate) IsSoftware() bool { return c.Identity == softdogIdentity || c.Driver == "softdog" }
 
-// MagicClose reports whether the driver knows the magic close, without which any close disarms it; known is false
+// HasMagicClose reports whether the driver knows the magic close, without which any close disarms it; known is false
 // where only opening it can tell.
-func (c Candidate) MagicClose() (known, is bool) { return c.HasOptions, c.Options&optMagicClose != 0 }
-
-// emulated are devices that hypervisors emulate, pseries-wdt that of a partition of IBM Power. They do not reset a
-// machine that is paused.
-var emulated = []string{"i6300esb", "ib700", "xen", "vmware", "virtio", "hyper-v", "diag288", "pseries"}
-
-// Emulated reports whether it is a device known from virtual machines.
-func (c Candidate) Emulated() bool {
-	id := strings.ToLower(c.Identity + " " + c.Driver)
-	return slices.ContainsFunc(emulated, func(s string) bool { return strings.Contains(id, s) })
+func (c Candidate) MagicClose() (known, supported bool) {
+	return c.HasOptions, c.Options&optMagicClose != 0
 }
 
-// is reports whether a path is this device's: its own, or one that leads to it.
-func (c Candidate) is(path string) bool {
-	return c.Path == path || path == legacy && c.Path == first || slices.Contains(c.Links, path)
+// emulatedNames are devices that hypervisors emulate, pseries-wdt that of a partition of IBM Power. They do not reset a
+// machine that is paused.
+var emulatedNames = []string{"i6300esb", "ib700", "xen", "vmware", "virtio", "hyper-v", "diag288", "pseries"}
+
+// IsEmulated reports whether it is a device known from virtual machines.
+func (c Candidate) IsEmulated() bool {
+	id := strings.ToLower(c.Identity + " " + c.Driver)
+	return slices.ContainsFunc(emulatedNames, func(s string) bool { return strings.Contains(id, s) })
+}
+
+// hasPath reports whether a path is this device's: its own, or one that leads to it.
+func (c Candidate) hasPath(path string) bool {
+	return c.Path == path || path == legacyPath && c.Path == firstDevicePath || slices.Contains(c.Links, path)
 }
 
 // Describe names it in one line.
@@ -105,17 +107,17 @@ func (c Candidate) Describe() string {
 	return s
 }
 
-// neverResets is the worth of a device that resets nothing.
-const neverResets = 4
+// rankNeverResets is the worth of a device that resets nothing.
+const rankNeverResets = 4
 
 // rank orders candidates: hardware first, then emulated devices, then software, then those that never reset anything.
 func (c Candidate) rank() int {
 	switch {
-	case c.Harmless != "" || c.alarm():
-		return neverResets
-	case c.Soft():
+	case c.Harmless != "" || c.isAlarmOnly():
+		return rankNeverResets
+	case c.IsSoftware():
 		return 3
-	case c.Emulated():
+	case c.IsEmulated():
 		return 2
 	case c.Identity == "":
 		return 1
@@ -126,18 +128,18 @@ func (c Candidate) rank() int {
 // Choose picks a device: the one named, or with [Auto] the best one that nobody else holds, and among equals
 // the first. self is this process, whose own hold does not count. The error says what is there and what to do.
 func Choose(want string, list []Candidate, self int) (Candidate, error) {
-	return choose(Settings{Device: want}, list, self)
+	return chooseForSettings(Settings{Device: want}, list, self)
 }
 
-// choose is Choose with a known timeout: among equals one that takes it comes first, and then one that counts without a
+// chooseForSettings is Choose with a known timeout: among equals one that takes it comes first, and then one that counts without a
 // drill. 0 is none.
-func choose(s Settings, list []Candidate, self int) (Candidate, error) {
+func chooseForSettings(s Settings, list []Candidate, self int) (Candidate, error) {
 	want := s.Device
 	if want != "" && want != Auto {
-		i := slices.IndexFunc(list, func(c Candidate) bool { return c.is(want) })
+		i := slices.IndexFunc(list, func(c Candidate) bool { return c.hasPath(want) })
 		if i < 0 {
 			return Candidate{}, fmt.Errorf("watchdog %s does not exist on this machine (available: %s): "+
-				"correct 'watchdog' in node.yaml, or load its driver", want, names(list))
+				"correct 'watchdog' in node.yaml, or load its driver", want, describeAll(list))
 		}
 		return list[i], nil
 	}
@@ -147,7 +149,7 @@ func choose(s Settings, list []Candidate, self int) (Candidate, error) {
 	}
 	ranked := slices.Clone(list)
 	slices.SortStableFunc(ranked, func(a, b Candidate) int {
-		return cmp.Or(compareBool(a.busy(self), b.busy(self)), a.rank()-b.rank(), compareBool(!a.takes(s.Timeout), !b.takes(s.Timeout)),
+		return cmp.Or(compareBool(a.isBusy(self), b.isBusy(self)), a.rank()-b.rank(), compareBool(!a.supportsTimeout(s.Timeout), !b.supportsTimeout(s.Timeout)),
 			compareBool(a.needsDrill(), b.needsDrill()))
 	})
 	return ranked[0], nil
@@ -164,13 +166,13 @@ func compareBool(a, b bool) int {
 	return -1
 }
 
-// takes reports whether the device takes a timeout, as far as it tells.
-func (c Candidate) takes(timeout time.Duration) bool {
+// supportsTimeout reports whether the device takes a timeout, as far as it tells.
+func (c Candidate) supportsTimeout(timeout time.Duration) bool {
 	return timeout == 0 || (c.Least == 0 || timeout >= c.Least) && (c.Longest == 0 || timeout <= c.Longest)
 }
 
-// limits describes the timeouts that the driver accepts. A driver may report only one of its limits.
-func (c Candidate) limits() string {
+// describeLimits describes the timeouts that the driver accepts. A driver may report only one of its limits.
+func (c Candidate) describeLimits() string {
 	switch {
 	case c.Longest == 0:
 		return fmt.Sprintf("its minimum is %v", c.Least)
@@ -180,8 +182,8 @@ func (c Candidate) limits() string {
 	return fmt.Sprintf("its range is %v to %v", c.Least, c.Longest)
 }
 
-// busy reports whether others have it open and this process has not: PID 1 may keep a duplicate of ours.
-func (c Candidate) busy(self int) bool {
+// isBusy reports whether others have it open and this process has not: PID 1 may keep a duplicate of ours.
+func (c Candidate) isBusy(self int) bool {
 	return len(c.Holders) > 0 && !c.HeldBy(self)
 }
 
@@ -190,15 +192,15 @@ func (c Candidate) HeldBy(pid int) bool {
 	return slices.ContainsFunc(c.Holders, func(p Process) bool { return p.PID == pid })
 }
 
-// holder is the one to name: the lowest process, PID 0 for none.
-func (c Candidate) holder() Process {
+// firstHolder is the one to name: the lowest process, PID 0 for none.
+func (c Candidate) firstHolder() Process {
 	if len(c.Holders) == 0 {
 		return Process{}
 	}
 	return c.Holders[0]
 }
 
-func names(list []Candidate) string {
+func describeAll(list []Candidate) string {
 	if len(list) == 0 {
 		return "none"
 	}
@@ -209,26 +211,26 @@ func names(list []Candidate) string {
 	return strings.Join(out, "; ")
 }
 
-// Usable says why a device cannot be held by this process with that timeout; nil when it can.
-func (c Candidate) Usable(timeout time.Duration, self int) error {
+// CheckUsable says why a device cannot be held by this process with that timeout; nil when it can.
+func (c Candidate) CheckUsable(timeout time.Duration, self int) error {
 	switch {
 	case c.Harmless != "":
 		return fmt.Errorf("%s cannot be used for fencing: %s", c.Describe(), c.Harmless)
-	case c.alarm():
+	case c.isAlarmOnly():
 		return fmt.Errorf("%s cannot be used for fencing: it only raises an alarm and does not reset the machine", c.Describe())
-	case c.busy(self):
-		return busy(c.Path, c.holder())
+	case c.isBusy(self):
+		return busyError(c.Path, c.firstHolder())
 	case timeout <= 0 || timeout%time.Second != 0:
 		return fmt.Errorf("a watchdog timeout of %v is invalid: it must be a whole number of seconds and at least 1s", timeout)
-	case !c.takes(timeout):
+	case !c.supportsTimeout(timeout):
 		return fmt.Errorf("%s does not support a timeout of %v (%s): choose another timing profile or another device",
-			c.Describe(), timeout, c.limits())
+			c.Describe(), timeout, c.describeLimits())
 	}
 	return nil
 }
 
-// busy explains a device that somebody else has open. systemd is PID 1's usual name.
-func busy(path string, p Process) error {
+// busyError explains a device that somebody else has open. systemd is PID 1's usual name.
+func busyError(path string, p Process) error {
 	switch {
 	case p.PID == 1:
 		return fmt.Errorf("%s is held by PID 1 (%s) because of systemd's RuntimeWatchdogSec=: set RuntimeWatchdogSec=0, "+
@@ -251,11 +253,11 @@ type Virtual struct {
 	Firmware bool
 }
 
-// vendors of virtual machines in DMI (systemd's detect-virt knows the same).
-var vendors = []string{"kubevirt", "qemu", "kvm", "vmware", "innotek", "virtualbox", "xen", "bochs", "parallels", "bhyve", "openstack", "google compute engine", "virtual machine", "apple virtualization"}
+// virtualVendors of virtual machines in DMI (systemd's detect-virt knows the same).
+var virtualVendors = []string{"kubevirt", "qemu", "kvm", "vmware", "innotek", "virtualbox", "xen", "bochs", "parallels", "bhyve", "openstack", "google compute engine", "virtual machine", "apple virtualization"}
 
-// Why says it in a few words; "" means bare metal.
-func (v Virtual) Why() string {
+// Reason says it in a few words; "" means bare metal.
+func (v Virtual) Reason() string {
 	if slices.Contains(strings.Fields(v.CPUFlags), "hypervisor") {
 		return "the processor reports a hypervisor"
 	}
@@ -272,7 +274,7 @@ func (v Virtual) Why() string {
 	if strings.Contains(dmi, "amazon ec2") && !strings.Contains(dmi, ".metal") { // it rents out whole machines, too
 		return "DMI identifies the machine as " + strings.TrimSpace(v.Vendor+" "+v.Product)
 	}
-	for _, s := range vendors {
+	for _, s := range virtualVendors {
 		if strings.Contains(dmi, s) {
 			return "DMI identifies the machine as " + strings.TrimSpace(v.Vendor+" "+v.Product)
 		}
@@ -280,9 +282,9 @@ func (v Virtual) Why() string {
 	return ""
 }
 
-// knownOptions returns what a driver can do. ipmi_watchdog names no options at all, and knows all of these
+// effectiveOptions returns what a driver can do. ipmi_watchdog names no options at all, and knows all of these
 // (drivers/char/ipmi/ipmi_watchdog.c: ipmi_ioctl, ipmi_write).
-func knownOptions(identity string, options uint32) uint32 {
+func effectiveOptions(identity string, options uint32) uint32 {
 	if identity == "IPMI" && options == 0 {
 		return optSetTimeout | optMagicClose | optPretimeout | optKeepalive
 	}

@@ -2,16 +2,16 @@ package watchdog
 
 import "strings"
 
-// driver says when the hardware resets a machine that is not fed, by the driver's source.
-type driver struct {
-	is string // part of its identity or of its name, in lower case
-	// times is how many timeouts pass at most from the last feed to the reset.
-	times int
-	// hides says that a drill cannot show the longest time: it depends on how the kernel hangs.
-	hides bool
+// driverTiming says when the hardware resets a machine that is not fed, by the driver's source.
+type driverTiming struct {
+	nameFragment string // part of its identity or of its name, in lower case
+	// timeouts is how many timeouts pass at most from the last feed to the reset.
+	timeouts int
+	// hidesWorstCase says that a drill cannot show the longest time: it depends on how the kernel hangs.
+	hidesWorstCase bool
 }
 
-// drivers are those of drivers/watchdog and drivers/char/ipmi of the Linux kernel that were read for this. Times:
+// knownDrivers are those of drivers/watchdog and drivers/char/ipmi of the Linux kernel that were read for this. Times:
 //
 //   - iTCO_wdt programs the whole timeout from TCO version 2 on, and the chipset resets at the second expiry unless
 //     the firmware does it at the first (TCO_EN of its SMIs).
@@ -24,7 +24,7 @@ type driver struct {
 // Super I/O chips (w83627hf_wdt, it87_wdt, f71808e_wdt) are not among them: their timer only moves a pin, and which one
 // resets the machine, if any, is the board's affair ("hope the BIOS does the right thing", w83627hf_init). it87_wdt can
 // also be loaded with testmode=1, which nobody can read, and then resets nothing.
-var drivers = []driver{
+var knownDrivers = []driverTiming{
 	{"itco_wdt", 2, false},
 	{"wdat_wdt", 2, false},
 	{"sbsa", 2, true},
@@ -34,19 +34,19 @@ var drivers = []driver{
 	{"ipmi", 1, false},
 }
 
-// Resets says how many timeouts the device takes at most from the last feed to the reset, as far as its driver is
+// TimeoutsUntilReset says how many timeouts the device takes at most from the last feed to the reset, as far as its driver is
 // known: 0 means that only a drill can tell. hides says that a drill cannot show less.
-func (c Candidate) Resets() (times int, hides bool) {
-	if c.Soft() || c.Emulated() {
+func (c Candidate) TimeoutsUntilReset() (timeouts int, hidesWorstCase bool) {
+	if c.IsSoftware() || c.IsEmulated() {
 		return 1, false
 	}
 	id := strings.ToLower(c.Identity + " " + c.Driver)
-	for _, k := range drivers {
-		if strings.Contains(id, k.is) {
+	for _, k := range knownDrivers {
+		if strings.Contains(id, k.nameFragment) {
 			if c.mayDelayFeed() {
-				return k.times + 1, k.hides
+				return k.timeouts + 1, k.hidesWorstCase
 			}
-			return k.times, k.hides
+			return k.timeouts, k.hidesWorstCase
 		}
 	}
 	return 0, false
@@ -58,6 +58,6 @@ func (c Candidate) mayDelayFeed() bool { return c.Identity == "wdat_wdt" && c.Lo
 
 // needsDrill reports whether only a drill can tell when it resets the machine, and if it does.
 func (c Candidate) needsDrill() bool {
-	times, _ := c.Resets()
-	return times == 0
+	timeouts, _ := c.TimeoutsUntilReset()
+	return timeouts == 0
 }

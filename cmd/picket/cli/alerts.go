@@ -14,20 +14,20 @@ import (
 // maxAlerts is how many messages are listed, the newest.
 const maxAlerts = 10
 
-func (r *runner) alerts() *cobra.Command {
-	c := query(r, &cobra.Command{
+func (r *runner) alertsCommand() *cobra.Command {
+	c := queryCommand(r, &cobra.Command{
 		Use:     "alerts",
 		GroupID: "look",
 		Short:   "List alert targets and recent alerts",
 		Long: `Lists the targets under 'alerts:' in the cluster configuration, each with the delivery status
 of its latest alert, followed by the most recent alerts. To test the targets, run
 "picket alerts test".`,
-		Args:                       onlySubcommands,
+		Args:                       rejectUnknownSubcommand,
 		SuggestionsMinimumDistance: 2,
 	}, func(ctx context.Context, _ []string) (control.Alerts, error) {
 		return r.client().Alerts(ctx)
 	}, renderAlerts)
-	c.AddCommand(r.verbs("alerts")...)
+	c.AddCommand(r.verbCommands("alerts")...)
 	return c
 }
 
@@ -37,12 +37,12 @@ func renderAlerts(a control.Alerts) string {
 	}
 	var b strings.Builder
 	for _, t := range a.Targets {
-		about := t.Severity + " and above"
+		description := t.Severity + " and above"
 		if t.Severity == "critical" {
-			about = "critical only"
+			description = "critical only"
 		}
 		if len(t.Groups) > 0 {
-			about += ", for " + strings.Join(t.Groups, ", ")
+			description += ", for " + strings.Join(t.Groups, ", ")
 		}
 		last := map[string]string{"": "no alert sent yet", "waits": "PENDING", "given-up": "DELIVERY FAILED"}[t.State]
 		if t.State == "sent" {
@@ -52,9 +52,9 @@ func renderAlerts(a control.Alerts) string {
 			last += ": " + t.Text
 		}
 		if strings.HasPrefix(t.Target, "rcd:") {
-			about, last = "runs on each node when another node's status changes", ""
+			description, last = "runs on each node when another node's status changes", ""
 		}
-		b.WriteString(plain(fmt.Sprintf("%s (%s) %s", t.Target, about, last)) + "\n")
+		b.WriteString(sanitizeLine(fmt.Sprintf("%s (%s) %s", t.Target, description, last)) + "\n")
 	}
 	list := slices.Clone(a.Messages)
 	slices.Reverse(list)
@@ -66,7 +66,7 @@ func renderAlerts(a control.Alerts) string {
 		b.WriteString("\n")
 		for _, i := range m.Items {
 			over := map[bool]string{true: "resolved: "}[i.Kind == "over"]
-			b.WriteString("  " + plain(fmt.Sprintf("%s%s [%s]", over, i.Text, i.Code)) + "\n")
+			b.WriteString("  " + sanitizeLine(fmt.Sprintf("%s%s [%s]", over, i.Text, i.Code)) + "\n")
 		}
 		if m.More > 0 {
 			fmt.Fprintf(&b, "  and %d more\n", m.More)
@@ -79,7 +79,7 @@ func renderAlerts(a control.Alerts) string {
 			if d.Text != "" {
 				line += ": " + d.Text
 			}
-			b.WriteString("  " + plain(line) + "\n")
+			b.WriteString("  " + sanitizeLine(line) + "\n")
 		}
 	}
 	return b.String()

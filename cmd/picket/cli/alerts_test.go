@@ -7,18 +7,18 @@ import (
 )
 
 // Alerts has a text that would clear a terminal, and one that would be a line of its own.
-func (b *backend) Alerts(context.Context) (control.Alerts, error) {
+func (b *fakeBackend) Alerts(context.Context) (control.Alerts, error) {
 	if b.state == control.StateOK {
 		return control.Alerts{}, nil
 	}
 	return control.Alerts{
-		Targets: []control.AlertTarget{{Target: "mail:ann@example.org", Severity: "warning", State: "sent", At: at(0)},
+		Targets: []control.AlertTarget{{Target: "mail:ann@example.org", Severity: "warning", State: "sent", At: testTime(0)},
 			{Target: "webhook:https://example.org/hook", Severity: "critical", Groups: []string{"web"}, State: "given-up", Text: "it answers\n500"},
 			{Target: "rcd:/etc/ha.d/rc.d", Severity: "warning"}},
 		Messages: []control.AlertMessage{{
 			Number:     4201,
 			Thread:     4180,
-			Time:       at(0),
+			Time:       testTime(0),
 			Well:       true,
 			More:       2,
 			Items:      []control.AlertItem{{Kind: "over", Code: "NODE_FENCED", Text: "node2 \x1b[2Jwas fenced"}},

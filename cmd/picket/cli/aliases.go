@@ -31,9 +31,9 @@ func addAliases(c *cobra.Command) {
 	}
 }
 
-// switchover returns "picket group move" as a top-level command.
-func (r *runner) switchover() *cobra.Command {
-	commands := r.verbs("group")
+// switchoverCommand returns "picket group move" as a top-level command.
+func (r *runner) switchoverCommand() *cobra.Command {
+	commands := r.verbCommands("group")
 	c := commands[slices.IndexFunc(commands, func(c *cobra.Command) bool { return c.Name() == "move" })]
 	c.Use = "switchover" + c.Use[len("move"):]
 	c.GroupID = "act"
@@ -45,7 +45,7 @@ func (r *runner) switchover() *cobra.Command {
 		err := move(cmd, args)
 		var e *control.Error
 		if errors.As(err, &e) && (e.Class == control.ClassUsage || e.Class == control.ClassRefused) &&
-			namesOnlyNode(r.statusAtHand(cmd.Context()), args[0]) {
+			namesOnlyNode(r.quickStatus(cmd.Context()), args[0]) {
 			node := args[0]
 			return commandError{&control.Error{
 				Class: e.Class,

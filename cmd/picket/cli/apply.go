@@ -20,7 +20,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-func (r *runner) apply() *cobra.Command {
+func (r *runner) applyCommand() *cobra.Command {
 	var dryRun, asJSON, force bool
 	var revision uint64
 	c := &cobra.Command{
@@ -48,23 +48,23 @@ A resource that is already running outside the cluster is adopted on the node wh
 If it runs on more than one node, or on a node where its group is not allowed, the
 configuration is refused unless you use --force.`,
 		Example: "  picket apply --dry-run cluster.yaml && picket apply cluster.yaml",
-		Args:    exactly("FILE"),
+		Args:    exactArgs("FILE"),
 		RunE: runE(func(cmd *cobra.Command, args []string) error {
 			err := r.applyFile(cmd, args[0], control.Operation{DryRun: dryRun, Force: force, Revision: revision}, asJSON)
-			if err == nil && !asJSON && r.screen() {
-				r.answer("\n" + afterApply(dryRun))
+			if err == nil && !asJSON && r.stdoutIsTerminal() {
+				r.printText("\n" + hintAfterApply(dryRun))
 			}
 			return err
 		}),
 	}
 	c.Flags().BoolVar(&dryRun, "dry-run", false, "check the file against the running cluster without applying it")
-	forceFlag(c, &force)
+	addForceFlag(c, &force)
 	c.Flags().Uint64Var(&revision, "revision", 0, "apply only if `N` is the current revision (see picket config show)")
-	jsonFlag(c, &asJSON)
+	addJSONFlag(c, &asJSON)
 	return c
 }
 
-func forceFlag(c *cobra.Command, v *bool) {
+func addForceFlag(c *cobra.Command, v *bool) {
 	c.Flags().BoolVar(v, "force", false, "apply even if no node can run one of the groups, or a resource is running where it is not allowed")
 }
 
@@ -75,37 +75,37 @@ func (r *runner) applyFile(cmd *cobra.Command, file string, op control.Operation
 		return err
 	}
 	for _, s := range secrets {
-		r.unwritten = append(r.unwritten, s.Path)
+		r.pendingPasswordFiles = append(r.pendingPasswordFiles, s.Path)
 	}
 	dryRun := op.DryRun
-	if err := r.warnIfOlder(cmd, fileLabel(file), clean, dryRun || op.Force); err != nil {
+	if err := r.warnIfOutdated(cmd, fileLabel(file), clean, dryRun || op.Force); err != nil {
 		return err
 	}
 	check := op
 	check.Kind, check.File, check.Text, check.DryRun = operate.ApplyCheck, fileLabel(file), clean.Config.Source, true
 	if dryRun {
 		for _, s := range secrets {
-			r.say("note: the password for fence device %s of %s would be moved to %s", s.Device, s.Node, s.Path)
+			r.notef("note: the password for fence device %s of %s would be moved to %s", s.Device, s.Node, s.Path)
 		}
-		a, err := r.send(cmd, check)
+		a, err := r.sendOperation(cmd, check)
 		if err != nil {
 			return err
 		}
-		return r.answerChanges(a, asJSON)
+		return r.printChanges(a, asJSON)
 	}
 	if len(secrets) > 0 { // nothing is written for a file that the cluster refuses
-		if _, err := r.send(cmd, check); err != nil {
+		if _, err := r.sendOperation(cmd, check); err != nil {
 			return err
 		}
 	}
-	undo, err := r.storePasswords(secrets)
+	undo, err := r.writePasswordFiles(secrets)
 	if err != nil {
 		return err
 	}
-	r.unwritten = nil
+	r.pendingPasswordFiles = nil
 	op = check
 	op.Kind, op.DryRun = operate.Apply, false
-	a, err := r.send(cmd, op)
+	a, err := r.sendOperation(cmd, op)
 	if err != nil {
 		var e *control.Error
 		if !errors.As(err, &e) || e.Class != control.ClassUnknown { // else it may be in force
@@ -113,20 +113,20 @@ func (r *runner) applyFile(cmd *cobra.Command, file string, op control.Operation
 		}
 		return err
 	}
-	return r.answerChanges(a, asJSON)
+	return r.printChanges(a, asJSON)
 }
 
-// answerChanges prints what an apply changes, and the steps that follow.
-func (r *runner) answerChanges(a control.Answer, asJSON bool) error {
+// printChanges prints what an apply changes, and the steps that follow.
+func (r *runner) printChanges(a control.Answer, asJSON bool) error {
 	if asJSON {
-		return r.json(a)
+		return r.printJSON(a)
 	}
-	r.answer(printable(a.Text))
+	r.printText(sanitize(a.Text))
 	for _, c := range a.Changes {
-		r.answer("  " + printable(c))
+		r.printText("  " + sanitize(c))
 	}
 	if len(a.Steps) > 0 {
-		r.answer("planned steps:\n" + renderSteps(a.Steps))
+		r.printText("planned steps:\n" + renderSteps(a.Steps))
 	}
 	return nil
 }
@@ -139,8 +139,8 @@ func fileLabel(file string) string {
 	return file
 }
 
-// readCluster reads and parses a cluster file and says its warnings.
-func (r *runner) readCluster(file string) (config.Cluster, error) {
+// readClusterConfig reads and parses a cluster file and says its warnings.
+func (r *runner) readClusterConfig(file string) (config.Cluster, error) {
 	if fi, err := os.Stat(file); file != "-" && err == nil && fi.IsDir() {
 		return config.Cluster{}, control.Usage("cannot read the cluster configuration: %s is a directory", file)
 	}
@@ -150,11 +150,11 @@ func (r *runner) readCluster(file string) (config.Cluster, error) {
 	}
 	c, err := config.ParseCluster(fileLabel(file), data)
 	if err != nil {
-		fmt.Fprintln(r.err, err)
-		return c, exitWith(control.ExitUsage)
+		fmt.Fprintln(r.stderr, err)
+		return c, exitCode(control.ExitUsage)
 	}
 	for _, w := range c.Warnings {
-		r.warn(w)
+		r.warnOnce(w)
 	}
 	return c, nil
 }
@@ -162,7 +162,7 @@ func (r *runner) readCluster(file string) (config.Cluster, error) {
 // readWithoutPasswords reads a cluster file in the form in which it is applied: with the names of files, which it
 // returns and does not write, in the place of passwords.
 func (r *runner) readWithoutPasswords(file string) (config.Cluster, []config.PasswordFile, error) {
-	c, err := r.readCluster(file)
+	c, err := r.readClusterConfig(file)
 	if err != nil {
 		return c, nil, err
 	}
@@ -177,21 +177,21 @@ func (r *runner) readWithoutPasswords(file string) (config.Cluster, []config.Pas
 	return clean, secrets, nil
 }
 
-// storePasswords writes each password to its file, mode 0600, and returns how to take that back. A
+// writePasswordFiles writes each password to its file, mode 0600, and returns how to take that back. A
 // file that is there with another content is not replaced: it may be the one that works.
-func (r *runner) storePasswords(files []config.PasswordFile) (undo func(), err error) {
-	var made []string
+func (r *runner) writePasswordFiles(files []config.PasswordFile) (undo func(), err error) {
+	var created []string
 	undo = func() {
-		for _, p := range made {
+		for _, p := range created {
 			if err := os.Remove(p); err == nil {
-				r.say("note: removed the new password file %s", p)
+				r.notef("note: removed the new password file %s", p)
 			}
 		}
 	}
 	for _, f := range files {
-		have, err := os.ReadFile(f.Path)
+		existing, err := os.ReadFile(f.Path)
 		switch {
-		case err == nil && bytes.Equal(bytes.TrimRight(have, "\r\n"), []byte(f.Password)):
+		case err == nil && bytes.Equal(bytes.TrimRight(existing, "\r\n"), []byte(f.Password)):
 		case err == nil:
 			undo()
 			return nil, control.Refused("", fmt.Sprintf("%s already exists, and its password differs from the one given with %s for %s",
@@ -206,9 +206,9 @@ func (r *runner) storePasswords(files []config.PasswordFile) (undo func(), err e
 				return nil, control.Refused("", fmt.Sprintf("cannot write the password file for %s: %v", f.Node, err),
 					"run the command as root, or use "+f.Is+" instead of "+f.Was)
 			}
-			made = append(made, f.Path)
+			created = append(created, f.Path)
 		}
-		r.say("warning: the password for fence device %s of %s was saved in %s (mode 0600); copy that file to the other nodes, and use %s instead of %s in your configuration",
+		r.notef("warning: the password for fence device %s of %s was saved in %s (mode 0600); copy that file to the other nodes, and use %s instead of %s in your configuration",
 			f.Device, f.Node, f.Path, f.Is, f.Was)
 	}
 	return undo, nil
@@ -217,23 +217,23 @@ func (r *runner) storePasswords(files []config.PasswordFile) (undo func(), err e
 // compareTimeout bounds the comparison with the file in force, which only serves a warning.
 const compareTimeout = 2 * time.Second
 
-// warnIfOlder warns of what a file would remove because it was copied before somebody added it. A person at a terminal
+// warnIfOutdated warns of what a file would remove because it was copied before somebody added it. A person at a terminal
 // is asked, unless decided; a script goes on.
-func (r *runner) warnIfOlder(cmd *cobra.Command, file string, c config.Cluster, decided bool) error {
-	lost, inForce := r.lostSinceCopy(cmd, c)
+func (r *runner) warnIfOutdated(cmd *cobra.Command, file string, c config.Cluster, skipPrompt bool) error {
+	lost, currentRevision := r.findMissedAdditions(cmd, c)
 	for _, l := range lost {
 		by := ""
 		if l.Added.By != "" {
 			by = " by " + l.Added.By
 		}
-		r.say("warning: %s does not contain %s, which was added %s ago%s (revision %d); the file may be an outdated copy", file, l.Thing,
-			sinceAt(l.Added.At, r.now()), by, l.Added.Revision)
+		r.notef("warning: %s does not contain %s, which was added %s ago%s (revision %d); the file may be an outdated copy", file, l.Thing,
+			formatSince(l.Added.At, r.now()), by, l.Added.Revision)
 	}
 	if len(lost) == 0 {
 		return nil
 	}
-	r.say("To see the current configuration, run 'picket config show'. To restore it later, run: picket config rollback %d", inForce)
-	if decided || !r.terminal() {
+	r.notef("To see the current configuration, run 'picket config show'. To restore it later, run: picket config rollback %d", currentRevision)
+	if skipPrompt || !r.stdinIsTerminal() {
 		return nil
 	}
 	a, _ := r.prompt("Apply it anyway? (yes/no) ")
@@ -243,17 +243,17 @@ func (r *runner) warnIfOlder(cmd *cobra.Command, file string, c config.Cluster, 
 	return nil
 }
 
-// lostSinceCopy finds what the cluster files have got since c was copied from one of them, and returns the revision in
+// findMissedAdditions finds what the cluster files have got since c was copied from one of them, and returns the revision in
 // force. Without an answer of the daemon it finds nothing.
-func (r *runner) lostSinceCopy(cmd *cobra.Command, c config.Cluster) ([]config.Lost, uint64) {
+func (r *runner) findMissedAdditions(cmd *cobra.Command, c config.Cluster) ([]config.Lost, uint64) {
 	ctx, cancel := context.WithTimeout(cmd.Context(), compareTimeout)
 	defer cancel()
-	now, err := r.client().Config(ctx, 0)
-	if err != nil || now.Source == "" || now.Source == c.Config.Source {
+	current, err := r.client().Config(ctx, 0)
+	if err != nil || current.Source == "" || current.Source == c.Config.Source {
 		return nil, 0
 	}
-	is, err := config.ParseStored("", []byte(now.Source))
-	if err != nil || len(config.Missing(&is.Config, &c.Config)) == 0 {
+	parsed, err := config.ParseStored("", []byte(current.Source))
+	if err != nil || len(config.Missing(&parsed.Config, &c.Config)) == 0 {
 		return nil, 0
 	}
 	list, err := r.client().ConfigHistory(ctx)
@@ -268,5 +268,5 @@ func (r *runner) lostSinceCopy(cmd *cobra.Command, c config.Cluster) ([]config.L
 		}
 		versions = append(versions, config.Version{Revision: h.Revision, At: h.Applied, By: h.By, Source: t.Source})
 	}
-	return config.Older(versions, c), now.Revision
+	return config.Older(versions, c), current.Revision
 }

@@ -10,10 +10,10 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 )
 
-// TestOlderCopy: whoever applies a file from before somebody added a group reads so before it is applied. A person is
+// TestApplyOutdatedFile: whoever applies a file from before somebody added a group reads so before it is applied. A person is
 // asked, a script goes on.
-func TestOlderCopy(t *testing.T) {
-	b, sock := serveCanned(t, control.StateOK)
+func TestApplyOutdatedFile(t *testing.T) {
+	b, sock := serveFakeDaemon(t, control.StateOK)
 	file := filepath.Join(t.TempDir(), "mine.yaml")
 	if err := os.WriteFile(file, []byte(cannedConfigs()[0].Source), 0o600); err != nil {
 		t.Fatal(err)
@@ -30,16 +30,16 @@ func TestOlderCopy(t *testing.T) {
 		{"--force", "", true, 0, true},
 	} {
 		b.lastOp.Store(&control.Operation{})
-		var out, talk bytes.Buffer
-		r := newRunner(strings.NewReader(c.typed), &out, &talk, testHooks())
-		r.terminal = func() bool { return c.person }
+		var out, stderr bytes.Buffer
+		r := newRunner(strings.NewReader(c.typed), &out, &stderr, testHooks())
+		r.stdinIsTerminal = func() bool { return c.person }
 		code := r.run(t.Context(), strings.Fields("--socket "+sock+" apply "+file+" "+c.args))
 		if applied := b.lastOp.Load().Kind == "apply"; code != c.code || applied != c.applied {
-			t.Errorf("%+v: exit %d, applied %v: %s", c, code, applied, talk.String())
+			t.Errorf("%+v: exit %d, applied %v: %s", c, code, applied, stderr.String())
 		}
 		for _, w := range []string{"does not contain group web", "by root(uid 0) (revision 6)", "picket config rollback 7"} {
-			if !strings.Contains(talk.String(), w) {
-				t.Errorf("%+v: %q is missing from %q", c, w, talk.String())
+			if !strings.Contains(stderr.String(), w) {
+				t.Errorf("%+v: %q is missing from %q", c, w, stderr.String())
 			}
 		}
 	}

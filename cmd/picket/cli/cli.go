@@ -58,43 +58,43 @@ func Run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 
 // runner is one command line being carried out.
 type runner struct {
-	in       io.Reader
-	lines    *bufio.Reader // reads in, for prompts
-	out, err io.Writer
-	hooks    Hooks
-	paths    config.Paths
-	args     []string // as they were given
-	warned   map[string]bool
-	// unwritten are the password files that this apply is about to write: no warning says that they are missing.
-	unwritten []string
+	stdin          io.Reader
+	promptReader   *bufio.Reader // reads in, for prompts
+	stdout, stderr io.Writer
+	hooks          Hooks
+	paths          config.Paths
+	args           []string // as they were given
+	warned         map[string]bool
+	// pendingPasswordFiles are the password files that this apply is about to write: no warning says that they are missing.
+	pendingPasswordFiles []string
 	// ctx ends when somebody interrupts the command. serving says that this is the daemon, which then stops in order.
-	ctx     context.Context
-	serving atomic.Bool
-	grace   time.Duration // interruptGrace, but for tests
-	colour  colourFlag
+	ctx         context.Context
+	isDaemon    atomic.Bool
+	gracePeriod time.Duration // interruptGrace, but for tests
+	colorMode   colorFlag
 	// Tests replace these: the clock for ages, whether stdin and stdout are terminals, and the environment.
-	now      func() time.Time
-	terminal func() bool
-	screen   func() bool
-	env      func(string) string
-	// examine looks at this machine.
-	examine func(context.Context, doctor.Options) doctor.Report
+	now              func() time.Time
+	stdinIsTerminal  func() bool
+	stdoutIsTerminal func() bool
+	getenv           func(string) string
+	// runDoctor looks at this machine.
+	runDoctor func(context.Context, doctor.Options) doctor.Report
 }
 
 func newRunner(stdin io.Reader, stdout, stderr io.Writer, hooks Hooks) *runner {
 	return &runner{
-		in:       stdin,
-		lines:    bufio.NewReader(io.LimitReader(stdin, 4096)),
-		out:      stdout,
-		err:      stderr,
-		hooks:    hooks,
-		now:      time.Now,
-		examine:  doctor.Examine,
-		grace:    interruptGrace,
-		colour:   "auto",
-		terminal: func() bool { return isTerminal(stdin) },
-		screen:   func() bool { return isTerminal(stdout) },
-		env:      os.Getenv,
+		stdin:            stdin,
+		promptReader:     bufio.NewReader(io.LimitReader(stdin, 4096)),
+		stdout:           stdout,
+		stderr:           stderr,
+		hooks:            hooks,
+		now:              time.Now,
+		runDoctor:        doctor.Examine,
+		gracePeriod:      interruptGrace,
+		colorMode:        "auto",
+		stdinIsTerminal:  func() bool { return isTerminal(stdin) },
+		stdoutIsTerminal: func() bool { return isTerminal(stdout) },
+		getenv:           os.Getenv,
 	}
 }
 
@@ -107,50 +107,50 @@ func (r commandError) Error() string { return r.err.Error() }
 // Unwrap gives the wrapped error.
 func (r commandError) Unwrap() error { return r.err }
 
-// exitWith ends a command with an exit code and no message.
-type exitWith int
+// exitCode ends a command with an exit code and no message.
+type exitCode int
 
 // Error names the code; it is never shown.
-func (e exitWith) Error() string { return fmt.Sprintf("exit %d", int(e)) }
+func (e exitCode) Error() string { return fmt.Sprintf("exit %d", int(e)) }
 
 func (r *runner) run(ctx context.Context, args []string) int {
 	r.ctx = ctx
-	return r.interruptible(func() int { return r.execute(args) })
+	return r.runInterruptible(func() int { return r.execute(args) })
 }
 
 func (r *runner) execute(args []string) int {
-	root := r.root()
+	root := r.rootCommand()
 	if args == nil {
 		args = []string{} // cobra would take os.Args
 	}
-	if completing(args) {
-		r.completions(root)
+	if isCompletionRequest(args) {
+		r.registerCompletions(root)
 	}
 	r.args = args
 	root.SetArgs(args)
-	root.SetIn(r.in)
-	root.SetOut(r.out)
-	root.SetErr(r.err)
+	root.SetIn(r.stdin)
+	root.SetOut(r.stdout)
+	root.SetErr(r.stderr)
 	cmd, err := root.ExecuteContextC(r.ctx)
-	var done commandError
-	var code exitWith
+	var cmdErr commandError
+	var code exitCode
 	switch {
 	case err == nil:
 		return control.ExitOK
 	case errors.As(err, &code):
 		return int(code)
-	case errors.As(err, &done):
-		if code, ok := r.interrupted(done.err); ok {
+	case errors.As(err, &cmdErr):
+		if code, ok := r.interruptExitCode(cmdErr.err); ok {
 			return code
 		}
-		r.printError("picket: " + printable(strings.TrimSpace(done.err.Error()+"\n"+suggest(cmd, args))))
-		return control.ExitCode(done.err)
+		r.printError("picket: " + sanitize(strings.TrimSpace(cmdErr.err.Error()+"\n"+findSuggestion(cmd, args))))
+		return control.ExitCode(cmdErr.err)
 	}
-	fmt.Fprintf(r.err, "picket: %s\n", printable(usageMessage(cmd, args, err)))
+	fmt.Fprintf(r.stderr, "picket: %s\n", sanitize(usageMessage(cmd, args, err)))
 	return control.ExitUsage
 }
 
-func (r *runner) root() *cobra.Command {
+func (r *runner) rootCommand() *cobra.Command {
 	var showVersion bool
 	root := &cobra.Command{
 		Use:   "picket",
@@ -170,13 +170,13 @@ To troubleshoot a problem, run these commands in order:
   picket switchover web --to node2`,
 		SilenceErrors: true,
 		SilenceUsage:  true,
-		Args:          onlySubcommands,
+		Args:          rejectUnknownSubcommand,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if showVersion {
 				r.printVersion()
 				return nil
 			}
-			return needSubcommand(cmd, args)
+			return requireSubcommand(cmd, args)
 		},
 
 		SuggestionsMinimumDistance: 2,
@@ -189,22 +189,22 @@ To troubleshoot a problem, run these commands in order:
 	f.StringVar(&r.paths.ConfigPath, "config", config.DefaultConfigPath, "node configuration `FILE`")
 	f.StringVar(&r.paths.StateDir, "state-dir", config.DefaultStateDir, "`DIR` that holds the keys, certificates and Raft log")
 	f.StringVar(&r.paths.Socket, "socket", config.DefaultSocket, "`PATH` of the daemon's control socket")
-	f.Var(&r.colour, "color", "`WHEN` to use colors: always, never or auto")
+	f.Var(&r.colorMode, "color", "`WHEN` to use colors: always, never or auto")
 	root.AddGroup(&cobra.Group{ID: "look", Title: "Inspection commands:"}, &cobra.Group{ID: "act", Title: "Management commands:"}, &cobra.Group{ID: "setup", Title: "Setup commands:"})
-	root.AddCommand(r.status(), r.why(), r.events(), r.alerts(), r.explain(), r.shadow(), r.metrics(), r.doctor(), r.support())
-	root.AddCommand(r.apply(), r.config(), r.simulate(), r.reload(), r.debug(), r.web(), r.replica(), r.drbd(), r.switchover())
-	root.AddCommand(r.initCluster(), r.join(), r.daemon(), r.importing(), r.witness(), r.version())
-	root.AddCommand(r.verbs("")...)
+	root.AddCommand(r.statusCommand(), r.whyCommand(), r.eventsCommand(), r.alertsCommand(), r.explainCommand(), r.shadowCommand(), r.metricsCommand(), r.doctorCommand(), r.supportCommand())
+	root.AddCommand(r.applyCommand(), r.configCommand(), r.simulateCommand(), r.reloadCommand(), r.debugCommand(), r.webCommand(), r.replicaCommand(), r.drbdCommand(), r.switchoverCommand())
+	root.AddCommand(r.initCommand(), r.joinCommand(), r.daemonCommand(), r.importCommand(), r.witnessCommand(), r.versionCommand())
+	root.AddCommand(r.verbCommands("")...)
 	root.AddCommand(
-		parentCommand("group", "act", "Start, stop, restart, move, ban or clean up a resource group", r.verbs("group")...),
-		parentCommand("node", "act", "Set a node to standby, maintenance or online, or remove it", r.verbs("node")...),
-		parentCommand("key", "act", "Rotate the heartbeat key", r.verbs("key")...),
-		parentCommand("ca", "act", "Rotate the cluster's certificate authority (CA)", r.verbs("ca")...),
-		parentCommand("upgrade", "act", "Finalize a rolling upgrade", r.verbs("upgrade")...),
-		parentCommand("token", "setup", "Create, list or revoke join tokens", r.verbs("token")...))
-	root.SetUsageFunc(usage)
+		parentCommand("group", "act", "Start, stop, restart, move, ban or clean up a resource group", r.verbCommands("group")...),
+		parentCommand("node", "act", "Set a node to standby, maintenance or online, or remove it", r.verbCommands("node")...),
+		parentCommand("key", "act", "Rotate the heartbeat key", r.verbCommands("key")...),
+		parentCommand("ca", "act", "Rotate the cluster's certificate authority (CA)", r.verbCommands("ca")...),
+		parentCommand("upgrade", "act", "Finalize a rolling upgrade", r.verbCommands("upgrade")...),
+		parentCommand("token", "setup", "Create, list or revoke join tokens", r.verbCommands("token")...))
+	root.SetUsageFunc(printUsage)
 	addAliases(root)
-	reflow(root)
+	reflowHelp(root)
 	return root
 }
 
@@ -212,7 +212,7 @@ To troubleshoot a problem, run these commands in order:
 func runE(f func(cmd *cobra.Command, args []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		err := f(cmd, args)
-		var code exitWith
+		var code exitCode
 		if err == nil || errors.As(err, &code) {
 			return err
 		}
@@ -220,25 +220,25 @@ func runE(f func(cmd *cobra.Command, args []string) error) func(*cobra.Command, 
 	}
 }
 
-func onlySubcommands(cmd *cobra.Command, args []string) error {
+func rejectUnknownSubcommand(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
 	}
-	err := unknownCommand(cmd, args[0])
+	err := unknownCommandError(cmd, args[0])
 	if s := cmd.SuggestionsFor(args[0]); len(s) > 0 {
 		return fmt.Errorf("%w; did you mean '%s'?", err, s[0])
 	}
 	return err
 }
 
-func unknownCommand(parent *cobra.Command, name string) error {
+func unknownCommandError(parent *cobra.Command, name string) error {
 	return fmt.Errorf("unknown command '%s' for '%s'", name, parent.CommandPath())
 }
 
-func needSubcommand(cmd *cobra.Command, _ []string) error {
+func requireSubcommand(cmd *cobra.Command, _ []string) error {
 	cmd.SetOut(cmd.ErrOrStderr())
 	_ = cmd.Help()
-	return exitWith(control.ExitUsage)
+	return exitCode(control.ExitUsage)
 }
 
 // parentCommand makes a command that only holds others.
@@ -247,16 +247,16 @@ func parentCommand(use, group, short string, children ...*cobra.Command) *cobra.
 		Use:                        use,
 		GroupID:                    group,
 		Short:                      short,
-		Args:                       onlySubcommands,
-		RunE:                       needSubcommand,
+		Args:                       rejectUnknownSubcommand,
+		RunE:                       requireSubcommand,
 		SuggestionsMinimumDistance: 2,
 	}
 	c.AddCommand(children...)
 	return c
 }
 
-// exactly accepts one argument for each name, which the error messages use.
-func exactly(names ...string) cobra.PositionalArgs {
+// exactArgs accepts one argument for each name, which the error messages use.
+func exactArgs(names ...string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		switch {
 		case len(args) < len(names):
@@ -268,19 +268,19 @@ func exactly(names ...string) cobra.PositionalArgs {
 	}
 }
 
-// query makes a command that asks the daemon one thing and shows the answer, as text or with --json.
-func query[T any](r *runner, c *cobra.Command, ask func(ctx context.Context, args []string) (T, error), render func(T) string) *cobra.Command {
+// queryCommand makes a command that asks the daemon one thing and shows the answer, as text or with --json.
+func queryCommand[T any](r *runner, c *cobra.Command, fetch func(ctx context.Context, args []string) (T, error), render func(T) string) *cobra.Command {
 	var asJSON bool
 	c.RunE = runE(func(cmd *cobra.Command, args []string) error {
-		ctx, cancel := timed(cmd)
+		ctx, cancel := requestContext(cmd)
 		defer cancel()
-		v, err := ask(ctx, args)
+		v, err := fetch(ctx, args)
 		if err != nil {
 			return err
 		}
-		return r.print(asJSON, v, render(v))
+		return r.printResult(asJSON, v, render(v))
 	})
-	jsonFlag(c, &asJSON)
+	addJSONFlag(c, &asJSON)
 	return c
 }
 
@@ -295,39 +295,39 @@ func (r *runner) client() *control.Client {
 // requestTimeout is a little more than the daemon's own limit for a request.
 const requestTimeout = 70 * time.Second
 
-func timed(cmd *cobra.Command) (context.Context, context.CancelFunc) {
+func requestContext(cmd *cobra.Command) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(cmd.Context(), requestTimeout)
 }
 
-// say writes one line to stderr.
-func (r *runner) say(format string, args ...any) {
-	fmt.Fprintln(r.err, printable(fmt.Sprintf(format, args...)))
+// notef writes one line to stderr.
+func (r *runner) notef(format string, args ...any) {
+	fmt.Fprintln(r.stderr, sanitize(fmt.Sprintf(format, args...)))
 }
 
 // prompt asks a person for one line.
 func (r *runner) prompt(question string) (string, error) {
-	fmt.Fprint(r.err, question)
-	line, err := await(r.ctx, func() (string, error) { return r.lines.ReadString('\n') })
+	fmt.Fprint(r.stderr, question)
+	line, err := await(r.ctx, func() (string, error) { return r.promptReader.ReadString('\n') })
 	if line != "" {
 		err = nil // the end of the input ends a line, too
 	}
 	return strings.TrimSpace(line), err
 }
 
-// answer writes text to stdout, with its marks as colours where there are any.
-func (r *runner) answer(s string) {
+// printText writes text to stdout, with its marks as colours where there are any.
+func (r *runner) printText(s string) {
 	if s != "" && !strings.HasSuffix(s, "\n") {
 		s += "\n"
 	}
-	io.WriteString(r.out, paint(fit(s, r.width()), r.palette()))
+	io.WriteString(r.stdout, colorize(fitToWidth(s, r.outputWidth()), r.selectPalette()))
 }
 
-func (r *runner) version() *cobra.Command {
+func (r *runner) versionCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:     "version",
 		GroupID: "setup",
 		Short:   "Print the version",
-		Args:    exactly(),
+		Args:    exactArgs(),
 		RunE: runE(func(*cobra.Command, []string) error {
 			r.printVersion()
 			return nil
@@ -336,27 +336,27 @@ func (r *runner) version() *cobra.Command {
 }
 
 func (r *runner) printVersion() {
-	r.answer(fmt.Sprintf("picket %s (%s, %s/%s)", r.hooks.Version, runtime.Version(), runtime.GOOS, runtime.GOARCH))
+	r.printText(fmt.Sprintf("picket %s (%s, %s/%s)", r.hooks.Version, runtime.Version(), runtime.GOOS, runtime.GOARCH))
 }
 
-// print answers with v: in JSON, or rendered.
-func (r *runner) print(asJSON bool, v any, text string) error {
+// printResult answers with v: in JSON, or rendered.
+func (r *runner) printResult(asJSON bool, v any, text string) error {
 	if asJSON {
-		return r.json(v)
+		return r.printJSON(v)
 	}
-	r.answer(text)
+	r.printText(text)
 	return nil
 }
 
-func (r *runner) json(v any) error {
+func (r *runner) printJSON(v any) error {
 	b, err := json.MarshalIndent(v, "", "  ")
 	if err != nil {
 		return err
 	}
-	r.answer(string(b))
+	r.printText(string(b))
 	return nil
 }
 
-func jsonFlag(cmd *cobra.Command, v *bool) {
+func addJSONFlag(cmd *cobra.Command, v *bool) {
 	cmd.Flags().BoolVar(v, "json", false, "print JSON (a stable format to which fields are only added)")
 }

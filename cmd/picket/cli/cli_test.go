@@ -35,7 +35,7 @@ var update = flag.Bool("update", false, "rewrite the golden files and scripts")
 func TestMain(m *testing.M) {
 	tempdir.UseShort()
 	completeTimeout = time.Minute // a machine that is busy is no fault of what is tested
-	slowStatus = time.Hour
+	slowStatusDelay = time.Hour
 	testscript.Main(m, map[string]func(){"picket": func() {
 		os.Exit(Run(context.Background(), os.Args[1:], os.Stdin, os.Stdout, os.Stderr, testHooks()))
 	}})
@@ -56,7 +56,7 @@ func testHooks() Hooks {
 				JoinCommand: "picket join 192.168.60.11 --token T --name NODE --link eth0=ADDRESS",
 			}, nil
 		},
-		EndShadow: endShadow,
+		EndShadow: fakeEndShadow,
 		Join: func(_ context.Context, o config.JoinOptions) (config.JoinResult, error) {
 			return config.JoinResult{Cluster: "prod", ClusterID: "0123456789abcdef", Notes: []string{fmt.Sprintf("addrs %v token %d bytes", o.Addrs, len(o.Token))}}, nil
 		},
@@ -64,8 +64,8 @@ func testHooks() Hooks {
 			if p.StateDir != config.DefaultStateDir {
 				return []control.SavedDecision{}, nil
 			}
-			return []control.SavedDecision{{File: "/var/lib/picket/decisions/000000000017.json", Time: at(0), Node: "node3", Term: 4, Index: 41, Version: "v0.1.0", Do: []string{"grant/web: grant to node1/a/4 [PREFERRED_NODE node=node1]"}},
-				{File: "/var/lib/picket/decisions/000000000018.json", Time: at(0), Index: 42, Missed: 2, Do: []string{}}, {File: "/var/lib/picket/decisions/000000000019.json", Broken: "torn", Do: []string{}}}, nil
+			return []control.SavedDecision{{File: "/var/lib/picket/decisions/000000000017.json", Time: testTime(0), Node: "node3", Term: 4, Index: 41, Version: "v0.1.0", Do: []string{"grant/web: grant to node1/a/4 [PREFERRED_NODE node=node1]"}},
+				{File: "/var/lib/picket/decisions/000000000018.json", Time: testTime(0), Index: 42, Missed: 2, Do: []string{}}, {File: "/var/lib/picket/decisions/000000000019.json", Broken: "torn", Do: []string{}}}, nil
 		},
 		Replay: func(_ config.Paths, file string) (control.Replay, error) {
 			if file == "missing.json" {
@@ -73,7 +73,7 @@ func testHooks() Hooks {
 			}
 			p := control.Replay{
 				File:    file,
-				Time:    at(0),
+				Time:    testTime(0),
 				Node:    "node3",
 				Term:    4,
 				Index:   41,
@@ -98,8 +98,8 @@ func testHooks() Hooks {
 	}
 }
 
-// backend answers from canned data and records operations.
-type backend struct {
+// fakeBackend answers from canned data and records operations.
+type fakeBackend struct {
 	*control.EventLog
 	state       string
 	lastOp      atomic.Pointer[control.Operation]
@@ -108,9 +108,9 @@ type backend struct {
 	ops         []string // every operation: kind, group, resource and node
 }
 
-var _ control.Backend = (*backend)(nil)
+var _ control.Backend = (*fakeBackend)(nil)
 
-func (b *backend) Status(context.Context) (control.Status, error) {
+func (b *fakeBackend) Status(context.Context) (control.Status, error) {
 	b.statusCalls.Add(1)
 	s := cannedStatus()
 	s.State = b.state
@@ -124,7 +124,7 @@ func (b *backend) Status(context.Context) (control.Status, error) {
 		s.Source = control.SourceLeader
 	}
 	if b.state == "odd names" {
-		s.Groups[0].Resources = []control.ResourceStatus{{ID: "ip:192.168.60.200", State: "running"}, {ID: oddName, State: "running"},
+		s.Groups[0].Resources = []control.ResourceStatus{{ID: "ip:192.168.60.200", State: "running"}, {ID: shellUnsafeName, State: "running"},
 			{ID: "ip:a\tb\nc"}}
 	}
 	if b.state == control.StateOK {
@@ -133,24 +133,24 @@ func (b *backend) Status(context.Context) (control.Status, error) {
 	return s, nil
 }
 
-func (b *backend) Why(_ context.Context, s string) (control.Explanation, error) {
+func (b *fakeBackend) Why(_ context.Context, s string) (control.Explanation, error) {
 	if s != "web" {
 		return control.Explanation{}, control.Usage("'%s' is neither a group nor a node: groups are db, web; nodes are node1, node2, node3", s)
 	}
 	return cannedWhy(), nil
 }
-func (b *backend) Local(context.Context) (control.Local, error) {
+func (b *fakeBackend) Local(context.Context) (control.Local, error) {
 	return control.Local{Node: "node1", Version: "v0.0.0-test", UUID: true}, nil
 }
 
-func (b *backend) Metrics(context.Context) ([]byte, error) {
+func (b *fakeBackend) Metrics(context.Context) ([]byte, error) {
 	return []byte("# TYPE picket_leader gauge\npicket_leader 1\n"), nil
 }
 
-func (b *backend) FenceHistory(context.Context) ([]control.FenceRecord, error) {
+func (b *fakeBackend) FenceHistory(context.Context) ([]control.FenceRecord, error) {
 	return append(cannedFences(), cannedDrills()...), nil
 }
-func (b *backend) Config(_ context.Context, rev uint64) (control.ConfigText, error) {
+func (b *fakeBackend) Config(_ context.Context, rev uint64) (control.ConfigText, error) {
 	for _, t := range cannedConfigs() {
 		if rev == t.Revision || rev == 0 && t.Revision == 7 {
 			return t, nil
@@ -159,9 +159,9 @@ func (b *backend) Config(_ context.Context, rev uint64) (control.ConfigText, err
 	return control.ConfigText{}, control.Refused("REFUSED_UNKNOWN", fmt.Sprintf("revision %d is not known", rev), "to list the stored revisions, run: picket config history")
 }
 
-func (b *backend) Shadow(context.Context) (control.Shadow, error) { return cannedShadow(), nil }
+func (b *fakeBackend) Shadow(context.Context) (control.Shadow, error) { return cannedShadow(), nil }
 
-func (b *backend) ConfigHistory(context.Context) ([]control.ConfigRevision, error) {
+func (b *fakeBackend) ConfigHistory(context.Context) ([]control.ConfigRevision, error) {
 	var list []control.ConfigRevision
 	for _, t := range cannedConfigs() {
 		list = append(list, control.ConfigRevision{Revision: t.Revision, Applied: t.Applied, By: t.By, Summary: []string{"group web is new"}, Bytes: len(t.Source), InForce: t.Revision == 7})
@@ -169,7 +169,7 @@ func (b *backend) ConfigHistory(context.Context) ([]control.ConfigRevision, erro
 	return list, nil
 }
 
-func (b *backend) Simulate(_ context.Context, q control.SimulateQuery) (control.Forecast, error) {
+func (b *fakeBackend) Simulate(_ context.Context, q control.SimulateQuery) (control.Forecast, error) {
 	if q.Lose[0] == "nobody" {
 		return control.Forecast{}, control.Usage("%q is not a node of this cluster", q.Lose[0])
 	}
@@ -194,16 +194,16 @@ func (b *backend) Simulate(_ context.Context, q control.SimulateQuery) (control.
 // cannedConfigs are the remembered cluster files, the last one in force.
 func cannedConfigs() []control.ConfigText {
 	group := "cluster: prod\nnodes:\n  node1: {}\ngroups:\n  web:\n    nodes: [node1]\n    resources:\n      - ip: 10.0.0.9/24\n        interface: eth0\n"
-	return []control.ConfigText{{Source: "cluster: prod\nnodes:\n  node1: {}\n", Revision: 5, Applied: at(0), By: "ann(uid 0)"},
-		{Source: strings.Replace(group, "10.0.0.9", "10.0.0.8", 1), Revision: 6, Applied: at(0), By: "root(uid 0)"},
-		{Source: group + "# mine\n", Revision: 7, Applied: at(0), By: "root(uid 0)"}}
+	return []control.ConfigText{{Source: "cluster: prod\nnodes:\n  node1: {}\n", Revision: 5, Applied: testTime(0), By: "ann(uid 0)"},
+		{Source: strings.Replace(group, "10.0.0.9", "10.0.0.8", 1), Revision: 6, Applied: testTime(0), By: "root(uid 0)"},
+		{Source: group + "# mine\n", Revision: 7, Applied: testTime(0), By: "root(uid 0)"}}
 }
 
-func (b *backend) Check(op control.Operation) *control.Error { return operate.Check(op) }
+func (b *fakeBackend) Check(op control.Operation) *control.Error { return operate.Check(op) }
 
-func (b *backend) ForOperators(string) bool { return false }
+func (b *fakeBackend) ForOperators(string) bool { return false }
 
-func (b *backend) Operate(_ context.Context, op control.Operation) (control.Answer, error) {
+func (b *fakeBackend) Operate(_ context.Context, op control.Operation) (control.Answer, error) {
 	b.lastOp.Store(&op)
 	b.mu.Lock()
 	b.ops = append(b.ops, fmt.Sprintf("%s %s %s %s", op.Kind, op.Group, op.Resource, op.To))
@@ -222,20 +222,20 @@ func (b *backend) Operate(_ context.Context, op control.Operation) (control.Answ
 	case op.Kind == "config-rollback":
 		return control.Answer{Text: fmt.Sprintf("back to %d from %d, dry %t", op.Target, op.Revision, op.DryRun), Changes: []string{"group web is removed: it is stopped first"}}, nil
 	case op.Kind == operate.WebToken:
-		return control.Answer{Text: "made", Token: "tok-" + op.For.String(), Expires: at(0)}, nil
+		return control.Answer{Text: "made", Token: "tok-" + op.For.String(), Expires: testTime(0)}, nil
 	case op.Kind == "token-create":
-		return control.Answer{Text: "made", Token: "tok", JoinCommand: "picket join 192.168.60.11 --token tok", Expires: at(0)}, nil
+		return control.Answer{Text: "made", Token: "tok", JoinCommand: "picket join 192.168.60.11 --token tok", Expires: testTime(0)}, nil
 	case op.Kind == "apply" || op.Kind == "apply-check":
 		return control.Answer{Text: op.Kind + " ok", Changes: []string{"group web: new"}, Steps: []control.Step{{Kind: "grant", Node: "node1", Group: "web", Code: "PREFERRED_NODE", Text: "group web is granted to node1"}}, Warnings: []string{"mind the gap"}}, nil
 	}
 	return control.Answer{Text: fmt.Sprintf("%s node=%s group=%s to=%s reason=%q confirm=%s for=%v by %s", op.Kind, op.Node, op.Group, op.To, op.Reason, op.Confirm, op.For, op.Operator)}, nil
 }
 
-// startDaemon serves a backend on path.
-func startDaemon(path, state string) (*backend, func() error, error) {
-	b := &backend{EventLog: control.NewEventLog(16), state: state}
-	b.Append(control.Event{Time: at(0), Kind: "fence", Node: "node2", Code: "PROVEN_OFF", Text: "node2 is fenced: ipmi-1 confirmed that its power is off", Args: []control.Arg{{Key: "node", Value: "node2"}}})
-	b.Append(control.Event{Time: at(1), Kind: "group", Node: "node1", Group: "web", Text: "started\x1b[2J"})
+// startFakeDaemon serves a backend on path.
+func startFakeDaemon(path, state string) (*fakeBackend, func() error, error) {
+	b := &fakeBackend{EventLog: control.NewEventLog(16), state: state}
+	b.Append(control.Event{Time: testTime(0), Kind: "fence", Node: "node2", Code: "PROVEN_OFF", Text: "node2 is fenced: ipmi-1 confirmed that its power is off", Args: []control.Arg{{Key: "node", Value: "node2"}}})
+	b.Append(control.Event{Time: testTime(1), Kind: "group", Node: "node1", Group: "web", Text: "started\x1b[2J"})
 	ln, err := control.Listen(path, "root", slog.New(slog.DiscardHandler))
 	if err != nil {
 		return nil, nil, err
@@ -250,11 +250,11 @@ func startDaemon(path, state string) (*backend, func() error, error) {
 	}, nil
 }
 
-// serveCanned serves a backend until the test ends, and returns the path of its socket.
-func serveCanned(t *testing.T, state string) (*backend, string) {
+// serveFakeDaemon serves a backend until the test ends, and returns the path of its socket.
+func serveFakeDaemon(t *testing.T, state string) (*fakeBackend, string) {
 	t.Helper()
 	sock := filepath.Join(t.TempDir(), "p.sock")
-	b, stop, err := startDaemon(sock, state)
+	b, stop, err := startFakeDaemon(sock, state)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -279,7 +279,7 @@ func TestScripts(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Chdir(t.TempDir()) // and back in the end
-	testscript.RunT(serial{t}, testscript.Params{
+	testscript.RunT(serialT{t}, testscript.Params{
 		Dir:           dir,
 		UpdateScripts: *update,
 		Setup: func(e *testscript.Env) error {
@@ -288,16 +288,16 @@ func TestScripts(t *testing.T) {
 		},
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
 			"daemon": func(ts *testscript.TestScript, _ bool, args []string) {
-				_, stop, err := startDaemon(ts.Getenv("SOCK"), append(args, control.StateOK)[0])
+				_, stop, err := startFakeDaemon(ts.Getenv("SOCK"), append(args, control.StateOK)[0])
 				ts.Check(err)
 				ts.Defer(func() { ts.Check(stop()) })
 			},
-			"exits": exits,
+			"exits": exitsCommand,
 		},
 	})
 }
 
-func exits(ts *testscript.TestScript, _ bool, args []string) {
+func exitsCommand(ts *testscript.TestScript, _ bool, args []string) {
 	stdin := ""
 	if file, ok := strings.CutPrefix(args[len(args)-1], "<"); ok {
 		stdin, args = ts.ReadFile(file), args[:len(args)-1]
@@ -305,7 +305,7 @@ func exits(ts *testscript.TestScript, _ bool, args []string) {
 	want, args := args[0], args[1:]
 	ts.Check(os.Chdir(ts.MkAbs(".")))
 	r := newRunner(strings.NewReader(stdin), ts.Stdout(), ts.Stderr(), testHooks())
-	r.env = ts.Getenv
+	r.getenv = ts.Getenv
 	node := filepath.Join(ts.Getenv("WORK"), "etc", "node.yaml")
 	got := r.run(context.Background(), append([]string{"--socket", ts.Getenv("SOCK"), "--config", node}, args...))
 	if strconv.Itoa(got) != want {
@@ -313,18 +313,18 @@ func exits(ts *testscript.TestScript, _ bool, args []string) {
 	}
 }
 
-// serial runs scripts one after the other.
-type serial struct{ *testing.T }
+// serialT runs scripts one after the other.
+type serialT struct{ *testing.T }
 
-func (serial) Parallel() {}
+func (serialT) Parallel() {}
 
-func (serial) Verbose() bool { return testing.Verbose() }
+func (serialT) Verbose() bool { return testing.Verbose() }
 
-func (s serial) Run(name string, f func(testscript.T)) {
-	s.T.Run(name, func(t *testing.T) { f(serial{t}) })
+func (s serialT) Run(name string, f func(testscript.T)) {
+	s.T.Run(name, func(t *testing.T) { f(serialT{t}) })
 }
 
-func golden(t *testing.T, name, got string) {
+func checkGolden(t *testing.T, name, got string) {
 	t.Helper()
 	path := filepath.Join("testdata", name)
 	if *update {
@@ -341,11 +341,11 @@ func golden(t *testing.T, name, got string) {
 	}
 }
 
-// checkShape holds every rendering to plain ASCII and 80 columns.
-func checkShape(t *testing.T, s string) {
+// checkConsoleText holds every rendering to plain ASCII and 80 columns.
+func checkConsoleText(t *testing.T, s string) {
 	t.Helper()
 	for _, l := range strings.Split(s, "\n") {
-		if len(l) > width {
+		if len(l) > defaultWidth {
 			t.Errorf("%d columns: %s", len(l), l)
 		}
 		if strings.TrimRight(l, " ") != l {
@@ -359,10 +359,10 @@ func checkShape(t *testing.T, s string) {
 	}
 }
 
-func at(sec int) time.Time { return time.Date(2026, 3, 4, 3, 0, sec, 0, time.UTC) }
+func testTime(sec int) time.Time { return time.Date(2026, 3, 4, 3, 0, sec, 0, time.UTC) }
 
 func TestRenderStatus(t *testing.T) {
-	now := at(0).Add(400 * time.Millisecond)
+	now := testTime(0).Add(400 * time.Millisecond)
 	healthy := cannedStatus()
 	healthy.State, healthy.Conditions, healthy.Troubles = control.StateOK, nil, nil
 	healthy.Nodes[1] = healthy.Nodes[0]
@@ -375,7 +375,7 @@ func TestRenderStatus(t *testing.T) {
 	alone.Conditions = []control.Condition{{
 		Code:     "NO_QUORUM",
 		Severity: "critical",
-		Since:    at(-41),
+		Since:    testTime(-41),
 		Text:     "no quorum: 1 of 3 voters can be reached",
 		Action:   "bring back enough of the missing nodes to restore quorum",
 	}}
@@ -401,17 +401,17 @@ func TestRenderStatus(t *testing.T) {
 	hostile.Cluster, hostile.Groups[0].Reason.Text, hostile.Nodes[0].Name = "p\x1b]0;x\a", "a\nb\tc\u202e", ""
 	for name, s := range map[string]control.Status{"healthy": healthy, "degraded": cannedStatus(), "no_quorum": alone, "many": many, "hostile": hostile, "empty": {}} {
 		t.Run(name, func(t *testing.T) {
-			got := paint(fit(renderStatus(s, now, false), width), nil)
-			checkShape(t, got)
-			golden(t, "status_"+name+".txt", got)
+			got := colorize(fitToWidth(renderStatus(s, now, false), defaultWidth), nil)
+			checkConsoleText(t, got)
+			checkGolden(t, "status_"+name+".txt", got)
 		})
 	}
 	js, _ := json.MarshalIndent(cannedStatus(), "", "  ")
-	golden(t, "status.json", string(js)+"\n")
+	checkGolden(t, "status.json", string(js)+"\n")
 }
 
 func TestRenderOthers(t *testing.T) {
-	now := at(60)
+	now := testTime(60)
 	for name, got := range map[string]string{
 		"why.txt":      renderWhy(cannedWhy(), now),
 		"why_node.txt": renderWhy(control.Explanation{Subject: "node3", Kind: "node", Verdict: "node3 is a witness", Code: "NODE_WITNESS"}, now),
@@ -421,16 +421,16 @@ func TestRenderOthers(t *testing.T) {
 		"devices.txt":  renderDevices(cannedStatus().Nodes),
 		"explain.txt":  renderCode(reason.Explain(reason.FenceUnproven)),
 	} {
-		got = paint(fit(got, width), nil)
-		checkShape(t, got)
-		golden(t, name, got)
+		got = colorize(fitToWidth(got, defaultWidth), nil)
+		checkConsoleText(t, got)
+		checkGolden(t, name, got)
 	}
-	checkShape(t, fit(renderCodes(reason.All()), width))
+	checkConsoleText(t, fitToWidth(renderCodes(reason.All()), defaultWidth))
 	for _, c := range []struct {
 		d    time.Duration
 		want string
 	}{{-1, "?"}, {0, "0.0s"}, {400 * time.Millisecond, "0.4s"}, {12 * time.Second, "12s"}, {90 * time.Second, "1m"}, {3 * time.Hour, "3h"}, {72 * time.Hour, "3d"}} {
-		if got := age(c.d); got != c.want {
+		if got := formatAge(c.d); got != c.want {
 			t.Errorf("age(%v) = %s, want %s", c.d, got, c.want)
 		}
 	}
@@ -459,13 +459,13 @@ func TestHelp(t *testing.T) {
 			walk(k)
 		}
 	}
-	walk(r.root())
-	golden(t, "help.txt", all.String())
+	walk(r.rootCommand())
+	checkGolden(t, "help.txt", all.String())
 }
 
 // TestConfirmAtTerminal types at the prompts of fence confirm.
 func TestConfirmAtTerminal(t *testing.T) {
-	b, sock := serveCanned(t, control.StateOK)
+	b, sock := serveFakeDaemon(t, control.StateOK)
 	for _, c := range []struct {
 		name, typed, flags string
 		exit               int
@@ -482,7 +482,7 @@ func TestConfirmAtTerminal(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			var out, errs bytes.Buffer
 			r := newRunner(strings.NewReader(c.typed), &out, &errs, Hooks{})
-			r.terminal = func() bool { return true }
+			r.stdinIsTerminal = func() bool { return true }
 			args := append([]string{"--socket", sock, "fence", "confirm", "node2"}, strings.Fields(c.flags)...)
 			b.lastOp.Store(nil)
 			if exit := r.run(context.Background(), args); exit != c.exit || !strings.Contains(out.String()+errs.String(), c.out) {
@@ -495,16 +495,16 @@ func TestConfirmAtTerminal(t *testing.T) {
 	}
 }
 
-// TestFollowEnds shows that an interrupt ends events --follow and status --watch with exit code 0.
-func TestFollowEnds(t *testing.T) {
+// TestFollowEndsOnInterrupt shows that an interrupt ends events --follow and status --watch with exit code 0.
+func TestFollowEndsOnInterrupt(t *testing.T) {
 	sock := filepath.Join(t.TempDir(), "p.sock")
-	_, stop, err := startDaemon(sock, control.StateOK)
+	_, stop, err := startFakeDaemon(sock, control.StateOK)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, args := range []string{"events --follow", "events --follow --json", "status --watch --every 100ms"} {
 		ctx, cancel := context.WithCancel(context.Background())
-		w := &cancelAfter{lines: 3, cancel: cancel}
+		w := &cancelingWriter{lines: 3, cancel: cancel}
 		if exit := Run(ctx, append([]string{"--socket", sock}, strings.Fields(args)...), nil, w, &bytes.Buffer{}, Hooks{}); exit != 0 {
 			t.Errorf("%s: exit %d", args, exit)
 		}
@@ -517,8 +517,8 @@ func TestFollowEnds(t *testing.T) {
 
 // TestStatusOfHungDaemon: the kernel accepts connections for a daemon that hangs. Whoever waits is told.
 func TestStatusOfHungDaemon(t *testing.T) {
-	defer func(d time.Duration) { slowStatus = d }(slowStatus)
-	slowStatus = time.Millisecond
+	defer func(d time.Duration) { slowStatusDelay = d }(slowStatusDelay)
+	slowStatusDelay = time.Millisecond
 	sock := filepath.Join(t.TempDir(), "p.sock")
 	l, err := net.Listen("unix", sock)
 	if err != nil {
@@ -527,21 +527,21 @@ func TestStatusOfHungDaemon(t *testing.T) {
 	defer l.Close()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	var said bytes.Buffer
-	interrupts := io.MultiWriter(&said, &cancelAfter{cancel: cancel})
+	var stderr bytes.Buffer
+	interrupts := io.MultiWriter(&stderr, &cancelingWriter{cancel: cancel})
 	Run(ctx, []string{"--socket", sock, "status"}, nil, io.Discard, interrupts, Hooks{})
-	if first, _, _ := strings.Cut(said.String(), "\n"); !strings.Contains(first, "may be hung") {
-		t.Errorf("it said: %s", &said)
+	if first, _, _ := strings.Cut(stderr.String(), "\n"); !strings.Contains(first, "may be hung") {
+		t.Errorf("it said: %s", &stderr)
 	}
 }
 
-// cancelAfter cancels when it has seen some lines; events has two canned ones, so a timer helps it.
-type cancelAfter struct {
+// cancelingWriter cancels when it has seen some lines; events has two canned ones, so a timer helps it.
+type cancelingWriter struct {
 	lines  int
 	cancel func()
 }
 
-func (c *cancelAfter) Write(p []byte) (int, error) {
+func (c *cancelingWriter) Write(p []byte) (int, error) {
 	if c.lines -= bytes.Count(p, []byte("\n")); c.lines <= 1 {
 		c.cancel()
 	}
@@ -560,7 +560,7 @@ func cannedStatus() control.Status {
 		Revision:  7,
 		Quorum:    control.Quorum{Voters: 3, Reachable: 2, OK: true},
 		State:     control.StateDegraded,
-		AsOf:      at(0),
+		AsOf:      testTime(0),
 		Source:    control.SourceLog,
 		AgeMS:     120,
 		Version:   "v0.1.0",
@@ -569,7 +569,7 @@ func cannedStatus() control.Status {
 				Code:     "FENCE_UNPROVEN",
 				Severity: "critical",
 				Subject:  "node2",
-				Since:    at(-41),
+				Since:    testTime(-41),
 				Text:     "node2 is unreachable, and fencing is not confirmed: ipmi-1 is not responding; failover is blocked for web",
 				Action:   "check the fence device and the power of node2; only if you have verified that node2 has no power, run: picket fence confirm node2",
 			},
@@ -582,7 +582,7 @@ func cannedStatus() control.Status {
 				State:     "online",
 				Mode:      "active",
 				Voter:     true,
-				Since:     at(-3 * 86400),
+				Since:     testTime(-3 * 86400),
 				Source:    control.SourceLocal,
 				TickAgeMS: &tick,
 				Links: []control.LinkStatus{
@@ -590,7 +590,7 @@ func cannedStatus() control.Status {
 					{Peer: "node3", Interface: "eth1", State: "up", AgeMS: 40},
 				},
 				Fence: []control.FenceStatus{
-					{Device: "ipmi-1", Level: 1, State: "ok", Checked: at(-12), AgeMS: 12_400, By: "node3"},
+					{Device: "ipmi-1", Level: 1, State: "ok", Checked: testTime(-12), AgeMS: 12_400, By: "node3"},
 				},
 				Watchdog: &control.WatchdogStatus{
 					Device:     "/dev/watchdog0",
@@ -601,7 +601,7 @@ func cannedStatus() control.Status {
 					Doubts:     []control.ReasonText{},
 					LongestS:   6,
 					MeasuredS:  5.24,
-					Drilled:    at(0),
+					Drilled:    testTime(0),
 					BoundS:     20.02,
 					BoundSum:   "1.001 x (3 x 6s + 2s)",
 				},
@@ -612,7 +612,7 @@ func cannedStatus() control.Status {
 				State:  "lost",
 				Mode:   "standby",
 				Voter:  true,
-				Since:  at(-41),
+				Since:  testTime(-41),
 				AgeMS:  41_400,
 				Source: control.SourceLog,
 				Behind: &behind,
@@ -625,11 +625,11 @@ func cannedStatus() control.Status {
 						Device:  "ipmi-1",
 						Level:   1,
 						State:   "failed",
-						Checked: at(-2),
+						Checked: testTime(-2),
 						AgeMS:   2_400,
 						By:      "node3",
 						Text:    "the BMC does not answer",
-						Cut:     at(-86400),
+						Cut:     testTime(-86400),
 						CutMS:   4200,
 					},
 					{Device: "ipmi-2", Level: 2, State: "unproven", AgeMS: -1, Untested: true},
@@ -654,7 +654,7 @@ func cannedStatus() control.Status {
 		},
 		Lately: []control.Happening{
 			{
-				Time:   at(-10800),
+				Time:   testTime(-10800),
 				Group:  "db",
 				Node:   "node1",
 				Count:  3,
@@ -662,7 +662,7 @@ func cannedStatus() control.Status {
 				Text:   "db failed and recovered on node1: port 5432 refused the connection on node1",
 			},
 			{
-				Time:  at(-21600),
+				Time:  testTime(-21600),
 				Group: "web",
 				Node:  "node2",
 				Count: 1,
@@ -686,7 +686,7 @@ func cannedStatus() control.Status {
 				State:     "held",
 				Owner:     "node2",
 				Epoch:     4102,
-				Since:     at(-41),
+				Since:     testTime(-41),
 				AgeMS:     120,
 				Source:    control.SourceLog,
 				Reason:    control.ReasonText{Code: "WAITS_FOR_FENCE", Text: "picket is waiting for confirmation that node2 is off", Action: "if you have cut the power of node2 yourself, run: picket fence confirm node2"},
@@ -705,7 +705,7 @@ func cannedWhy() control.Explanation {
 		Verdict: "picket is waiting for confirmation that node2 is off",
 		Code:    "WAITS_FOR_FENCE",
 		Action:  "if you have cut the power of node2 yourself, run: picket fence confirm node2",
-		AsOf:    at(59),
+		AsOf:    testTime(59),
 		Source:  control.SourceLeader,
 		Lines: []control.WhyLine{
 			{Name: "node1", Verdict: "eligible", Code: "ONLY_CANDIDATE", Text: "node1 is the only node that may own it now", Source: "leader", AgeMS: 120},
@@ -724,7 +724,7 @@ func cannedFences() []control.FenceRecord {
 			Code:   "LOST_LEASE",
 			Text:   "node2 is the active node of web but has not renewed its lease for 6.6s",
 			State:  "open",
-			Opened: at(0),
+			Opened: testTime(0),
 			Attempts: []control.FenceAttempt{{Device: "ipmi-1", Level: 1, Executor: "node3", Outcome: "failed", Text: "the BMC does not answer", TookMS: 5003},
 				{Device: "ipmi-1", Level: 1, Executor: "node1", Outcome: "running"}},
 		},
@@ -734,8 +734,8 @@ func cannedFences() []control.FenceRecord {
 			Code:         "OPERATOR_FENCE",
 			Text:         "an operator asked for it: hangs",
 			State:        "confirmed",
-			Opened:       at(-7200),
-			Closed:       at(-7199),
+			Opened:       testTime(-7200),
+			Closed:       testTime(-7199),
 			Attempts:     []control.FenceAttempt{{Device: "ipmi-1", Level: 1, Executor: "node3", Outcome: "off", TookMS: 412}},
 			Evidence:     "power-off",
 			EvidenceText: "node1 is fenced: ipmi-1 confirmed that its power is off",
@@ -748,8 +748,8 @@ func cannedFences() []control.FenceRecord {
 			Code:         "LOST_SILENT",
 			Text:         "node2 has not sent a heartbeat on any link or renewed its lease for 1s",
 			State:        "confirmed",
-			Opened:       at(-9000),
-			Closed:       at(-8981),
+			Opened:       testTime(-9000),
+			Closed:       testTime(-8981),
 			Attempts:     []control.FenceAttempt{{Device: "ipmi-1", Level: 1, Executor: "node3", Outcome: "failed", Text: "the BMC does not answer", TookMS: 5003}},
 			BoundS:       20.02,
 			BoundSum:     "1.001 x (3 x 6s + 2s)",

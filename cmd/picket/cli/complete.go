@@ -26,32 +26,32 @@ type completion struct{ text, description string }
 // completers list the values of the placeholders (words in capitals) in a command's Use line and in a flag's help. A
 // flag's own name, in capitals, goes before its placeholder. Nothing is offered for a placeholder that is not here.
 var completers = map[string]func(r *runner, cmd *cobra.Command, args []string) []completion{
-	"NODE":     (*runner).offerNodes,
-	"NODES":    (*runner).offerNodes,
-	"GROUP":    (*runner).offerGroups,
-	"RESOURCE": (*runner).offerResources,
-	"DEVICE":   (*runner).offerDevices,
-	"REV":      (*runner).offerRevisions,
-	"REPLAY":   (*runner).offerDecisions,
-	"REVISION": (*runner).offerRevisions,
-	"CODE":     offerCodes,
-	"IF=ADDR":  func(*runner, *cobra.Command, []string) []completion { return offerLinks(true) },
-	"NIC":      func(*runner, *cobra.Command, []string) []completion { return offerLinks(false) },
-	"TIME":     fixedWords("10m", "30m", "1h", "2h", "8h", "24h"),
-	"EVERY":    fixedWords("500ms", "1s", "2s", "5s", "10s"),
-	"LEVEL":    fixedWords("debug", "info", "warn", "error"),
-	"ROLE":     fixedWords("member", "witness"),
-	"COLOR":    fixedWords(colourWords...),
+	"NODE":     (*runner).completeNodes,
+	"NODES":    (*runner).completeNodes,
+	"GROUP":    (*runner).completeGroups,
+	"RESOURCE": (*runner).completeResources,
+	"DEVICE":   (*runner).completeDevices,
+	"REV":      (*runner).completeRevisions,
+	"REPLAY":   (*runner).completeDecisions,
+	"REVISION": (*runner).completeRevisions,
+	"CODE":     completeReasonCodes,
+	"IF=ADDR":  func(*runner, *cobra.Command, []string) []completion { return completeLinks(true) },
+	"NIC":      func(*runner, *cobra.Command, []string) []completion { return completeLinks(false) },
+	"TIME":     completeWords("10m", "30m", "1h", "2h", "8h", "24h"),
+	"EVERY":    completeWords("500ms", "1s", "2s", "5s", "10s"),
+	"LEVEL":    completeWords("debug", "info", "warn", "error"),
+	"ROLE":     completeWords("member", "witness"),
+	"COLOR":    completeWords(colorModes...),
 	"WATCHDOG": func(*runner, *cobra.Command, []string) []completion {
 		found, _ := filepath.Glob("/dev/watchdog*")
-		return fixedWords(append(found, "auto", "off")...)(nil, nil, nil)
+		return completeWords(append(found, "auto", "off")...)(nil, nil, nil)
 	},
 }
 
-// typedByHand are flags that exist so that a person types a name once more: they are never completed.
-var typedByHand = []string{"confirm", "yes-i-mean"}
+// confirmationFlags are flags that exist so that a person types a name once more: they are never completed.
+var confirmationFlags = []string{"confirm", "yes-i-mean"}
 
-func fixedWords(words ...string) func(*runner, *cobra.Command, []string) []completion {
+func completeWords(words ...string) func(*runner, *cobra.Command, []string) []completion {
 	return func(*runner, *cobra.Command, []string) []completion {
 		var out []completion
 		for _, w := range words {
@@ -61,106 +61,106 @@ func fixedWords(words ...string) func(*runner, *cobra.Command, []string) []compl
 	}
 }
 
-// completing reports whether a shell asks for completions.
-func completing(args []string) bool {
+// isCompletionRequest reports whether a shell asks for completions.
+func isCompletionRequest(args []string) bool {
 	return len(args) > 0 && (args[0] == cobra.ShellCompRequestCmd || args[0] == cobra.ShellCompNoDescRequestCmd)
 }
 
-// completions adds completion to a command and to those below it.
-func (r *runner) completions(c *cobra.Command) {
-	places := argumentWords(c)
+// registerCompletions adds completion to a command and to those below it.
+func (r *runner) registerCompletions(c *cobra.Command) {
+	placeholders := argumentPlaceholders(c)
 	if c.ValidArgsFunction == nil && c.Use != "picket" {
 		c.ValidArgsFunction = func(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
-			if len(args) >= len(places) {
+			if len(args) >= len(placeholders) {
 				return nil, cobra.ShellCompDirectiveNoFileComp
 			}
-			return r.complete(places[len(args)], cmd, args, typed)
+			return r.completePlaceholders(placeholders[len(args)], cmd, args, typed)
 		}
 	}
-	flag := func(f *pflag.Flag) {
+	registerFlag := func(f *pflag.Flag) {
 		word, _ := pflag.UnquoteUsage(f)
 		if name := strings.ToUpper(f.Name); completers[name] != nil {
 			word = name
 		}
-		if slices.Contains(typedByHand, f.Name) {
+		if slices.Contains(confirmationFlags, f.Name) {
 			word = ""
 		}
 		values := func(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
-			return r.complete([]string{word}, cmd, args, typed)
+			return r.completePlaceholders([]string{word}, cmd, args, typed)
 		}
 		_ = c.RegisterFlagCompletionFunc(f.Name, values)
 	}
-	c.LocalNonPersistentFlags().VisitAll(flag)
-	c.PersistentFlags().VisitAll(flag)
+	c.LocalNonPersistentFlags().VisitAll(registerFlag)
+	c.PersistentFlags().VisitAll(registerFlag)
 	for _, sub := range c.Commands() {
-		r.completions(sub)
+		r.registerCompletions(sub)
 	}
 }
 
-// argumentWords reads the placeholders of each argument from a command's Use line: of "diff [REV [REV] | FILE]" the
+// argumentPlaceholders reads the placeholders of each argument from a command's Use line: of "diff [REV [REV] | FILE]" the
 // first is REV or FILE, the second REV.
-func argumentWords(c *cobra.Command) (places [][]string) {
-	at, value := 0, false
+func argumentPlaceholders(c *cobra.Command) (placeholders [][]string) {
+	position, isFlagValue := 0, false
 	for _, t := range strings.Fields(c.Use)[1:] {
 		word := strings.Trim(t, "[].")
 		switch {
 		case t == "|":
-			at, value = 0, false
+			position, isFlagValue = 0, false
 		case strings.HasPrefix(word, "-"):
-			value = !strings.HasSuffix(t, "]") // the next word is the flag's
-		case value:
-			value = false
+			isFlagValue = !strings.HasSuffix(t, "]") // the next word is the flag's
+		case isFlagValue:
+			isFlagValue = false
 		default:
-			if at == len(places) {
-				places = append(places, nil)
+			if position == len(placeholders) {
+				placeholders = append(placeholders, nil)
 			}
-			places[at] = append(places[at], strings.Split(word, "|")...)
-			at++
+			placeholders[position] = append(placeholders[position], strings.Split(word, "|")...)
+			position++
 		}
 	}
-	return places
+	return placeholders
 }
 
-// complete lists the values of some placeholders that begin with what is typed. A word in small letters is its own
+// completePlaceholders lists the values of some placeholders that begin with what is typed. A word in small letters is its own
 // value.
-func (r *runner) complete(words []string, cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
+func (r *runner) completePlaceholders(placeholders []string, cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
 	var out []string
 	before, last := "", typed
-	then := cobra.ShellCompDirectiveNoFileComp
-	for _, w := range words {
+	directive := cobra.ShellCompDirectiveNoFileComp
+	for _, w := range placeholders {
 		var list []completion
-		switch give := completers[w]; {
+		switch completer := completers[w]; {
 		case w == "FILE" || w == "PATH":
-			then = cobra.ShellCompDirectiveDefault
+			directive = cobra.ShellCompDirectiveDefault
 		case w == "DIR":
-			then = cobra.ShellCompDirectiveFilterDirs
+			directive = cobra.ShellCompDirectiveFilterDirs
 		case w == "NODES": // separated by commas
 			i := strings.LastIndexByte(typed, ',') + 1
 			before, last = typed[:i], typed[i:]
-			list = slices.DeleteFunc(give(r, cmd, args), func(o completion) bool {
+			list = slices.DeleteFunc(completer(r, cmd, args), func(o completion) bool {
 				return slices.Contains(strings.Split(before, ","), o.text)
 			})
-		case give != nil:
-			list = give(r, cmd, args)
+		case completer != nil:
+			list = completer(r, cmd, args)
 		case w == strings.ToLower(w) && w != "string" && w != "duration":
 			list = []completion{{text: w}}
 		}
 		for _, o := range list {
 			// Completions reach the shell as lines, so a value with a line break would come as two.
-			if o.text != "" && strings.HasPrefix(o.text, last) && printable(o.text) == o.text &&
+			if o.text != "" && strings.HasPrefix(o.text, last) && sanitize(o.text) == o.text &&
 				!strings.ContainsAny(o.text, "\t\n") {
-				out = append(out, cobra.CompletionWithDesc(before+o.text, plain(o.description)))
+				out = append(out, cobra.CompletionWithDesc(before+o.text, sanitizeLine(o.description)))
 			}
 		}
 	}
-	return out, then
+	return out, directive
 }
 
-// askQuickly asks the daemon, and takes no answer for an empty one.
-func askQuickly[T any](cmd *cobra.Command, ask func(context.Context) (T, error)) T {
+// fetchForCompletion asks the daemon, and takes no answer for an empty one.
+func fetchForCompletion[T any](cmd *cobra.Command, fetch func(context.Context) (T, error)) T {
 	ctx, cancel := context.WithTimeout(cmd.Context(), completeTimeout)
 	defer cancel()
-	answer, err := ask(ctx)
+	answer, err := fetch(ctx)
 	if err != nil {
 		var none T
 		return none
@@ -168,32 +168,32 @@ func askQuickly[T any](cmd *cobra.Command, ask func(context.Context) (T, error))
 	return answer
 }
 
-func (r *runner) offerNodes(cmd *cobra.Command, _ []string) (out []completion) {
-	s := askQuickly(cmd, r.client().Status)
+func (r *runner) completeNodes(cmd *cobra.Command, _ []string) (out []completion) {
+	s := fetchForCompletion(cmd, r.client().Status)
 	for _, n := range s.Nodes {
-		about := n.Role + ", " + n.State
+		description := n.Role + ", " + n.State
 		if n.Mode != "" && n.Mode != "active" {
-			about += ", " + n.Mode
+			description += ", " + n.Mode
 		}
-		out = append(out, completion{n.Name, about})
+		out = append(out, completion{n.Name, description})
 	}
 	return out
 }
 
-func (r *runner) offerGroups(cmd *cobra.Command, _ []string) (out []completion) {
-	for _, g := range askQuickly(cmd, r.client().Status).Groups {
-		about := g.State
+func (r *runner) completeGroups(cmd *cobra.Command, _ []string) (out []completion) {
+	for _, g := range fetchForCompletion(cmd, r.client().Status).Groups {
+		description := g.State
 		if g.Owner != "" {
-			about += " on " + g.Owner
+			description += " on " + g.Owner
 		}
-		out = append(out, completion{g.Name, about})
+		out = append(out, completion{g.Name, description})
 	}
 	return out
 }
 
-// offerResources are those of the group that the command names.
-func (r *runner) offerResources(cmd *cobra.Command, args []string) (out []completion) {
-	for _, g := range askQuickly(cmd, r.client().Status).Groups {
+// completeResources are those of the group that the command names.
+func (r *runner) completeResources(cmd *cobra.Command, args []string) (out []completion) {
+	for _, g := range fetchForCompletion(cmd, r.client().Status).Groups {
 		for _, x := range g.Resources {
 			if len(args) == 0 || args[0] == g.Name {
 				out = append(out, completion{x.ID, x.State})
@@ -203,9 +203,9 @@ func (r *runner) offerResources(cmd *cobra.Command, args []string) (out []comple
 	return out
 }
 
-// offerDevices are the fence devices of the node that the command names.
-func (r *runner) offerDevices(cmd *cobra.Command, args []string) (out []completion) {
-	for _, n := range askQuickly(cmd, r.client().Status).Nodes {
+// completeDevices are the fence devices of the node that the command names.
+func (r *runner) completeDevices(cmd *cobra.Command, args []string) (out []completion) {
+	for _, n := range fetchForCompletion(cmd, r.client().Status).Nodes {
 		for _, f := range n.Fence {
 			if len(args) == 0 || args[0] == n.Name {
 				out = append(out, completion{f.Device, fmt.Sprintf("for %s, %s", n.Name, f.State)})
@@ -215,19 +215,19 @@ func (r *runner) offerDevices(cmd *cobra.Command, args []string) (out []completi
 	return out
 }
 
-func (r *runner) offerRevisions(cmd *cobra.Command, _ []string) (out []completion) {
-	list := askQuickly(cmd, r.client().ConfigHistory)
+func (r *runner) completeRevisions(cmd *cobra.Command, _ []string) (out []completion) {
+	list := fetchForCompletion(cmd, r.client().ConfigHistory)
 	for _, c := range slices.Backward(list) {
-		about := strings.Join(c.Summary, "; ")
+		description := strings.Join(c.Summary, "; ")
 		if c.InForce {
-			about = "current; " + about
+			description = "current; " + description
 		}
-		out = append(out, completion{fmt.Sprint(c.Revision), control.Cut(about, 80)})
+		out = append(out, completion{fmt.Sprint(c.Revision), control.Cut(description, 80)})
 	}
 	return out
 }
 
-func (r *runner) offerDecisions(*cobra.Command, []string) (out []completion) {
+func (r *runner) completeDecisions(*cobra.Command, []string) (out []completion) {
 	list, _ := r.hooks.Decisions(r.paths)
 	for _, d := range list {
 		out = append(out, completion{filepath.Base(d.File), control.Cut(strings.Join(d.Do, "; "), 80)})
@@ -235,15 +235,15 @@ func (r *runner) offerDecisions(*cobra.Command, []string) (out []completion) {
 	return out
 }
 
-func offerCodes(*runner, *cobra.Command, []string) (out []completion) {
+func completeReasonCodes(*runner, *cobra.Command, []string) (out []completion) {
 	for _, e := range reason.All() {
-		out = append(out, completion{string(e.Code), upperArguments(e.Text)})
+		out = append(out, completion{string(e.Code), upperPlaceholders(e.Text)})
 	}
 	return out
 }
 
-// offerLinks are this machine's NICs that may carry heartbeats, with their addresses or without.
-func offerLinks(addresses bool) (out []completion) {
+// completeLinks are this machine's NICs that may carry heartbeats, with their addresses or without.
+func completeLinks(withAddresses bool) (out []completion) {
 	nics, _ := net.Interfaces()
 	for _, n := range nics {
 		list, _ := n.Addrs()
@@ -252,7 +252,7 @@ func offerLinks(addresses bool) (out []completion) {
 			if err != nil || p.Addr().IsLoopback() || p.Addr().IsLinkLocalUnicast() {
 				continue
 			}
-			if !addresses {
+			if !withAddresses {
 				out = append(out, completion{n.Name, a.String()})
 				break
 			}

@@ -17,9 +17,9 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// TestShells types commands at real shells, with the Tab key in the place of names, and looks at what reaches the
+// TestCompletionInShells types commands at real shells, with the Tab key in the place of names, and looks at what reaches the
 // daemon.
-func TestShells(t *testing.T) {
+func TestCompletionInShells(t *testing.T) {
 	exe, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
@@ -45,12 +45,12 @@ func TestShells(t *testing.T) {
 			if err := os.Symlink(exe, filepath.Join(dir, "picket")); err != nil { // the command of TestMain
 				t.Fatal(err)
 			}
-			b, stop, err := startDaemon(filepath.Join(dir, "s"), "odd names")
+			b, stop, err := startFakeDaemon(filepath.Join(dir, "s"), "odd names")
 			if err != nil {
 				t.Fatal(err)
 			}
 			defer stop()
-			said := interactive(t, dir, shell, c.args,
+			output := runInteractiveShell(t, dir, shell, c.args,
 				c.setup+"\n",
 				"picket --socket s group move w\t --to node3\t\n",
 				"picket --socket s group restart web --resource ip\t\n",
@@ -59,12 +59,12 @@ func TestShells(t *testing.T) {
 			want := []string{
 				"group-move web  node3",
 				"group-restart web ip:192.168.60.200 ",
-				"group-restart web " + oddName + " ",
+				"group-restart web " + shellUnsafeName + " ",
 			}
 			b.mu.Lock()
 			defer b.mu.Unlock()
 			if !slices.Equal(b.ops, want) {
-				t.Errorf("it came to %q, want %q:\n%s", b.ops, want, said)
+				t.Errorf("it came to %q, want %q:\n%s", b.ops, want, output)
 			}
 			if _, err := os.Stat(filepath.Join(dir, "obeyed")); err == nil {
 				t.Error("the shell obeyed a name")
@@ -73,8 +73,8 @@ func TestShells(t *testing.T) {
 	}
 }
 
-// interactive types lines at a shell on a terminal of its own, and returns what that showed.
-func interactive(t *testing.T, dir, shell string, args []string, lines ...string) string {
+// runInteractiveShell types lines at a shell on a terminal of its own, and returns what that showed.
+func runInteractiveShell(t *testing.T, dir, shell string, args []string, lines ...string) string {
 	t.Helper()
 	ptm, pts := terminal.Open(t)
 	cmd := exec.CommandContext(wait.Context(t, 5*time.Minute), shell, args...)
@@ -90,7 +90,7 @@ func interactive(t *testing.T, dir, shell string, args []string, lines ...string
 	for _, l := range lines {
 		io.WriteString(ptm, l)
 	}
-	said, _ := io.ReadAll(ptm) // until the shell has ended: EIO
+	output, _ := io.ReadAll(ptm) // until the shell has ended: EIO
 	_ = cmd.Wait()
-	return string(said)
+	return string(output)
 }

@@ -13,16 +13,16 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// oddName is the name of a resource that a shell would obey.
-const oddName = "script:/opt/a b$(touch obeyed)`touch obeyed`;touch obeyed"
+// shellUnsafeName is the name of a resource that a shell would obey.
+const shellUnsafeName = "script:/opt/a b$(touch obeyed)`touch obeyed`;touch obeyed"
 
-// completed asks for completions as a shell does; what is offered stands before the tab of its description.
-func completed(t *testing.T, line ...string) []string {
+// requestCompletions asks for completions as a shell does; what is offered stands before the tab of its description.
+func requestCompletions(t *testing.T, line ...string) []string {
 	t.Helper()
-	var out, talk bytes.Buffer
+	var out, stderr bytes.Buffer
 	args := append([]string{cobra.ShellCompRequestCmd}, line...)
-	if code := Run(t.Context(), args, strings.NewReader(""), &out, &talk, testHooks()); code != 0 {
-		t.Fatalf("%q: exit %d: %s", line, code, talk.String())
+	if code := Run(t.Context(), args, strings.NewReader(""), &out, &stderr, testHooks()); code != 0 {
+		t.Fatalf("%q: exit %d: %s", line, code, stderr.String())
 	}
 	var words []string
 	for _, l := range strings.Split(strings.TrimSpace(out.String()), "\n") {
@@ -34,7 +34,7 @@ func completed(t *testing.T, line ...string) []string {
 
 // TestComplete: the last word of each list is the directive: 4 for no files, 0 for files, 16 for directories.
 func TestComplete(t *testing.T) {
-	_, sock := serveCanned(t, "odd names")
+	_, sock := serveFakeDaemon(t, "odd names")
 	for _, c := range []struct{ line, want string }{
 		{"why |", "web db node1 node2 node3 :4"},
 		{"why web |", ":4"},
@@ -64,7 +64,7 @@ func TestComplete(t *testing.T) {
 		{"help grou|", "group :4"},
 	} {
 		line := append([]string{"--socket", sock}, strings.Split(strings.TrimSuffix(c.line, "|"), " ")...)
-		if got := strings.Join(completed(t, line...), " "); got != c.want {
+		if got := strings.Join(requestCompletions(t, line...), " "); got != c.want {
 			t.Errorf("%s: %q, want %q", c.line, got, c.want)
 		}
 	}
@@ -72,8 +72,8 @@ func TestComplete(t *testing.T) {
 
 // TestCompleteEveryVerb: a verb completes what it is of, without a word about it anywhere else.
 func TestCompleteEveryVerb(t *testing.T) {
-	_, sock := serveCanned(t, control.StateOK)
-	of := map[string]string{"node": "node1", "group": "web"}
+	_, sock := serveFakeDaemon(t, control.StateOK)
+	exampleNames := map[string]string{"node": "node1", "group": "web"}
 	for _, v := range operate.Verbs() {
 		if v.Line == nil || v.Object == "" || v.Object == "text" || v.Object == "address" {
 			continue
@@ -83,18 +83,18 @@ func TestCompleteEveryVerb(t *testing.T) {
 			line = append(line, v.Line.Parent)
 		}
 		line = append(line, strings.Fields(v.Line.Use)[0], "")
-		if got := completed(t, line...); !slices.Contains(got, of[v.Object]) {
+		if got := requestCompletions(t, line...); !slices.Contains(got, exampleNames[v.Object]) {
 			t.Errorf("%s is of a %s, and completes %q", v.Kind, v.Object, got)
 		}
 	}
 }
 
-// TestCompleteAlone: without a daemon there are still reason codes, and no word of complaint.
-func TestCompleteAlone(t *testing.T) {
-	if got := completed(t, "--socket", "/nowhere", "group", "move", ""); len(got) != 1 || got[0] != ":4" {
+// TestCompleteWithoutDaemon: without a daemon there are still reason codes, and no word of complaint.
+func TestCompleteWithoutDaemon(t *testing.T) {
+	if got := requestCompletions(t, "--socket", "/nowhere", "group", "move", ""); len(got) != 1 || got[0] != ":4" {
 		t.Errorf("%q", got)
 	}
-	if got := completed(t, "--socket", "/nowhere", "explain", ""); len(got) != len(reason.All())+1 {
+	if got := requestCompletions(t, "--socket", "/nowhere", "explain", ""); len(got) != len(reason.All())+1 {
 		t.Errorf("%d of %d codes", len(got)-1, len(reason.All()))
 	}
 }

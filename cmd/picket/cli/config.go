@@ -15,21 +15,21 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-func (r *runner) config() *cobra.Command {
+func (r *runner) configCommand() *cobra.Command {
 	return parentCommand("config", "look", "Show, validate, compare or roll back the cluster configuration",
-		r.configNew(), r.configShow(), r.configValidate(), r.configHistory(), r.configDiff(), r.configRollback())
+		r.configNewCommand(), r.configShowCommand(), r.configValidateCommand(), r.configHistoryCommand(), r.configDiffCommand(), r.configRollbackCommand())
 }
 
-func (r *runner) configShow() *cobra.Command {
+func (r *runner) configShowCommand() *cobra.Command {
 	var asJSON bool
 	c := &cobra.Command{
 		Use:   "show [REV]",
 		Short: "Print the current cluster configuration or an earlier revision",
 		Args:  cobra.MaximumNArgs(1),
 		RunE: runE(func(cmd *cobra.Command, args []string) error {
-			ctx, cancel := timed(cmd)
+			ctx, cancel := requestContext(cmd)
 			defer cancel()
-			rev, err := revision(append(args, "0")[0])
+			rev, err := parseRevision(append(args, "0")[0])
 			if err != nil {
 				return err
 			}
@@ -38,46 +38,46 @@ func (r *runner) configShow() *cobra.Command {
 				return err
 			}
 			if asJSON {
-				return r.json(t)
+				return r.printJSON(t)
 			}
 			if t.Revision == 0 && t.Source == "" {
-				r.say("No cluster configuration has been applied yet. Write one and run: picket apply FILE")
+				r.notef("No cluster configuration has been applied yet. Write one and run: picket apply FILE")
 				return nil
 			}
-			r.say("%s", configTalk(t))
-			r.answer(printableLines(t.Source))
+			r.notef("%s", revisionHeader(t))
+			r.printText(sanitizeLines(t.Source))
 			return nil
 		}),
 	}
-	jsonFlag(c, &asJSON)
+	addJSONFlag(c, &asJSON)
 	return c
 }
 
-func (r *runner) configValidate() *cobra.Command {
+func (r *runner) configValidateCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "validate FILE",
 		Short: "Validate a cluster configuration locally, without a daemon",
-		Args:  exactly("FILE"),
+		Args:  exactArgs("FILE"),
 		RunE: runE(func(_ *cobra.Command, args []string) error {
-			c, err := r.readCluster(args[0])
+			c, err := r.readClusterConfig(args[0])
 			if err != nil {
 				return err
 			}
-			r.answer(fmt.Sprintf("%s is valid: cluster %s, %s, %s, timing %s", fileLabel(args[0]), c.Config.Cluster,
-				count(len(c.Config.Nodes), "node"), count(len(c.Config.Groups), "group"), c.Config.Timing.Profile))
+			r.printText(fmt.Sprintf("%s is valid: cluster %s, %s, %s, timing %s", fileLabel(args[0]), c.Config.Cluster,
+				pluralize(len(c.Config.Nodes), "node"), pluralize(len(c.Config.Groups), "group"), c.Config.Timing.Profile))
 			return nil
 		}),
 	}
 }
 
-func (r *runner) configHistory() *cobra.Command {
-	return query(r, &cobra.Command{
+func (r *runner) configHistoryCommand() *cobra.Command {
+	return queryCommand(r, &cobra.Command{
 		Use:   "history",
 		Short: "List the stored revisions of the cluster configuration, newest first",
 		Long: fmt.Sprintf(`The cluster stores the last %d revisions of its configuration (fewer if they are very large),
 and records who applied each one, when, and what changed. You can show, compare and roll back
 to any stored revision.`, state.MaxHistory),
-		Args: exactly(),
+		Args: exactArgs(),
 	}, func(ctx context.Context, _ []string) ([]control.ConfigRevision, error) {
 		return r.client().ConfigHistory(ctx)
 	}, renderHistory)
@@ -97,21 +97,21 @@ func renderHistory(list []control.ConfigRevision) string {
 		if !h.Applied.IsZero() {
 			when = h.Applied.UTC().Format(utcSeconds)
 		}
-		what := plain(strings.Join(h.Summary, "; "))
+		what := sanitizeLine(strings.Join(h.Summary, "; "))
 		if what == "" {
 			what = "no functional changes"
 		}
 		rows = append(rows, []string{rev, when, orDash(h.By), what})
 	}
 	var b strings.Builder
-	table(&b, []string{"revision", "applied", "by", "changes (* current revision)"}, rows)
+	writeTable(&b, []string{"revision", "applied", "by", "changes (* current revision)"}, rows)
 	if list[0].LastKnown {
-		b.WriteString(lastKnown + "\n")
+		b.WriteString(lastKnownNotice + "\n")
 	}
 	return b.String()
 }
 
-func (r *runner) configRollback() *cobra.Command {
+func (r *runner) configRollbackCommand() *cobra.Command {
 	var asJSON, dryRun, force bool
 	var base uint64
 	c := &cobra.Command{
@@ -123,14 +123,14 @@ configuration is rolled back. Standby nodes, manual moves and stopped groups are
 
 The rollback is refused if someone else applies a configuration at the same time.`,
 		Example: "  picket config history\n  picket config diff 26\n  picket config rollback 26",
-		Args:    exactly("REV"),
+		Args:    exactArgs("REV"),
 		RunE: runE(func(cmd *cobra.Command, args []string) error {
-			rev, err := revision(args[0])
+			rev, err := parseRevision(args[0])
 			if err != nil {
 				return err
 			}
 			if base == 0 {
-				ctx, cancel := timed(cmd)
+				ctx, cancel := requestContext(cmd)
 				defer cancel()
 				t, err := r.client().Config(ctx, 0)
 				if err != nil {
@@ -138,22 +138,22 @@ The rollback is refused if someone else applies a configuration at the same time
 				}
 				base = t.Revision
 			}
-			a, err := r.send(cmd,
+			a, err := r.sendOperation(cmd,
 				control.Operation{Kind: operate.Rollback, Target: rev, Revision: base, DryRun: dryRun, Force: force})
 			if err != nil {
 				return err
 			}
-			return r.answerChanges(a, asJSON)
+			return r.printChanges(a, asJSON)
 		}),
 	}
 	c.Flags().BoolVar(&dryRun, "dry-run", false, "show what would change without applying it")
-	forceFlag(c, &force)
+	addForceFlag(c, &force)
 	c.Flags().Uint64Var(&base, "revision", 0, "roll back only if `N` is the current revision (default: the revision when the command starts)")
-	jsonFlag(c, &asJSON)
+	addJSONFlag(c, &asJSON)
 	return c
 }
 
-// configDiff is the answer of `picket config diff --json`.
+// configDiffCommand is the answer of `picket config diff --json`.
 type configDiff struct {
 	// From and To name what is compared: "revision 26", or a file.
 	From string `json:"from"`
@@ -164,7 +164,7 @@ type configDiff struct {
 	Changes []string `json:"changes"`
 }
 
-func (r *runner) configDiff() *cobra.Command {
+func (r *runner) configDiffCommand() *cobra.Command {
 	var asJSON bool
 	c := &cobra.Command{
 		Use:   "diff [REV [REV] | FILE]",
@@ -178,46 +178,46 @@ Exit codes: 0 whether or not there are differences, 2 invalid usage, 4 refused.`
 		Example: "  picket config diff\n  picket config diff 26 31\n  picket config diff cluster.yaml",
 		Args:    cobra.MaximumNArgs(2),
 		RunE: runE(func(cmd *cobra.Command, args []string) error {
-			from, to, err := r.compared(cmd, args)
+			from, to, err := r.loadDiffSides(cmd, args)
 			if err != nil {
 				return err
 			}
 			d := configDiff{From: from.label, To: to.label, Diff: udiff.Unified(from.label, to.label, from.text, to.text), Changes: []string{}}
 			if d.Changes, err = changesBetween(from, to); err != nil {
-				r.say("note: cannot summarize the changes: %s", err)
+				r.notef("note: cannot summarize the changes: %s", err)
 			}
 			if asJSON {
-				return r.json(d)
+				return r.printJSON(d)
 			}
 			if d.Diff == "" {
-				r.answer(fmt.Sprintf("no difference between %s and %s", d.From, d.To))
+				r.printText(fmt.Sprintf("no difference between %s and %s", d.From, d.To))
 			}
-			r.answer(printableLines(d.Diff))
+			r.printText(sanitizeLines(d.Diff))
 			for _, x := range d.Changes {
-				r.answer("  " + printable(x))
+				r.printText("  " + sanitize(x))
 			}
 			return nil
 		}),
 	}
-	jsonFlag(c, &asJSON)
+	addJSONFlag(c, &asJSON)
 	return c
 }
 
-// side is one of two compared texts.
-type side struct{ label, text string }
+// diffSide is one of two compared texts.
+type diffSide struct{ label, text string }
 
-// compared fetches the two texts of a diff.
-func (r *runner) compared(cmd *cobra.Command, args []string) (from, to side, err error) {
+// loadDiffSides fetches the two texts of a diff.
+func (r *runner) loadDiffSides(cmd *cobra.Command, args []string) (from, to diffSide, err error) {
 	if len(args) == 1 {
 		if _, err := strconv.ParseUint(args[0], 10, 64); err != nil {
-			return r.comparedFile(cmd, args[0])
+			return r.loadFileDiffSides(cmd, args[0])
 		}
 	}
-	ctx, cancel := timed(cmd)
+	ctx, cancel := requestContext(cmd)
 	defer cancel()
 	var revs [2]uint64 // 0 is the one in force
 	for i, a := range args {
-		if revs[i], err = revision(a); err != nil {
+		if revs[i], err = parseRevision(a); err != nil {
 			return from, to, err
 		}
 	}
@@ -231,30 +231,30 @@ func (r *runner) compared(cmd *cobra.Command, args []string) (from, to side, err
 		}
 		revs[0] = list[len(list)-2].Revision
 	}
-	for i, s := range []*side{&from, &to} {
+	for i, s := range []*diffSide{&from, &to} {
 		t, err := r.client().Config(ctx, revs[i])
 		if err != nil {
 			return from, to, err
 		}
-		*s = side{fmt.Sprintf("revision %d", t.Revision), t.Source}
+		*s = diffSide{fmt.Sprintf("revision %d", t.Revision), t.Source}
 	}
 	return from, to, nil
 }
 
-// comparedFile compares the one in force with a file.
-func (r *runner) comparedFile(cmd *cobra.Command, file string) (from, to side, err error) {
+// loadFileDiffSides compares the one in force with a file.
+func (r *runner) loadFileDiffSides(cmd *cobra.Command, file string) (from, to diffSide, err error) {
 	c, _, err := r.readWithoutPasswords(file)
 	if err != nil {
 		return from, to, err
 	}
-	ctx, cancel := timed(cmd)
+	ctx, cancel := requestContext(cmd)
 	defer cancel()
 	t, err := r.client().Config(ctx, 0)
-	return side{fmt.Sprintf("revision %d", t.Revision), t.Source}, side{fileLabel(file), c.Config.Source}, err
+	return diffSide{fmt.Sprintf("revision %d", t.Revision), t.Source}, diffSide{fileLabel(file), c.Config.Source}, err
 }
 
 // changesBetween says in sentences what changes between two texts.
-func changesBetween(from, to side) ([]string, error) {
+func changesBetween(from, to diffSide) ([]string, error) {
 	b, err := config.ParseStored(to.label, []byte(to.text))
 	if err != nil {
 		return []string{}, err
@@ -270,8 +270,8 @@ func changesBetween(from, to side) ([]string, error) {
 	return append([]string{}, state.Changes(old, &b.Config)...), nil
 }
 
-// revision reads the number of a revision.
-func revision(s string) (uint64, error) {
+// parseRevision reads the number of a revision.
+func parseRevision(s string) (uint64, error) {
 	n, err := strconv.ParseUint(s, 10, 64)
 	if err != nil {
 		return 0, control.Usage("invalid revision '%s': use a number from 'picket config history'", s)
@@ -279,9 +279,9 @@ func revision(s string) (uint64, error) {
 	return n, nil
 }
 
-const lastKnown = "not confirmed by a leader: this is the last revision known to this node"
+const lastKnownNotice = "not confirmed by a leader: this is the last revision known to this node"
 
-func configTalk(t control.ConfigText) string {
+func revisionHeader(t control.ConfigText) string {
 	s := fmt.Sprintf("# revision %d", t.Revision)
 	if !t.Applied.IsZero() {
 		s += ", applied " + t.Applied.UTC().Format(utcSeconds)
@@ -290,14 +290,14 @@ func configTalk(t control.ConfigText) string {
 		s += " by " + t.By
 	}
 	if t.LastKnown {
-		s += "; " + lastKnown
+		s += "; " + lastKnownNotice
 	}
 	return s
 }
 
-func count(n int, what string) string {
+func pluralize(n int, noun string) string {
 	if n == 1 {
-		return "1 " + what
+		return "1 " + noun
 	}
-	return fmt.Sprintf("%d %ss", n, what)
+	return fmt.Sprintf("%d %ss", n, noun)
 }

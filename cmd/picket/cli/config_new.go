@@ -13,7 +13,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 )
 
-func (r *runner) configNew() *cobra.Command {
+func (r *runner) configNewCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "new ADDRESS [UNIT]",
 		Short: "Generate a starter configuration with a virtual IP and a service",
@@ -28,7 +28,7 @@ or a web server.`,
 		Example: "  picket config new 192.168.60.200 haproxy >cluster.yaml",
 		Args:    cobra.RangeArgs(1, 2),
 		RunE: runE(func(cmd *cobra.Command, args []string) error {
-			s, err := r.askStatus(cmd.Context())
+			s, err := r.fetchStatus(cmd.Context())
 			if err != nil {
 				return err
 			}
@@ -36,20 +36,20 @@ or a web server.`,
 				return control.Refused("", "this cluster already has a configuration, and applying a new one would remove its groups",
 					"edit the existing configuration instead: picket config show >cluster.yaml")
 			}
-			nets, err := subnets()
+			nets, err := localSubnets()
 			if err != nil {
 				return err
 			}
-			text, err := firstFile(s, nets, args[0], append(args, "")[1])
+			text, err := starterConfig(s, nets, args[0], append(args, "")[1])
 			if err != nil {
 				return err
 			}
-			r.answer(text)
+			r.printText(text)
 			switch {
-			case r.screen():
-				r.say("\nNext: to save this configuration, rerun the command with >cluster.yaml at the end.")
-			case r.terminal():
-				r.say("Next: review the file, then apply it:\n\n  picket apply cluster.yaml")
+			case r.stdoutIsTerminal():
+				r.notef("\nNext: to save this configuration, rerun the command with >cluster.yaml at the end.")
+			case r.stdinIsTerminal():
+				r.notef("Next: review the file, then apply it:\n\n  picket apply cluster.yaml")
 			}
 			return nil
 		}),
@@ -62,7 +62,7 @@ type subnet struct {
 	netip.Prefix
 }
 
-func subnets() ([]subnet, error) {
+func localSubnets() ([]subnet, error) {
 	nics, err := net.Interfaces()
 	if err != nil {
 		return nil, fmt.Errorf("list the network interfaces: %w", err)
@@ -82,8 +82,8 @@ func subnets() ([]subnet, error) {
 	return out, nil
 }
 
-// firstFile is examples/load-balancer.yaml for the cluster that is there. unit may be "".
-func firstFile(s control.Status, nets []subnet, address, unit string) (string, error) {
+// starterConfig is examples/load-balancer.yaml for the cluster that is there. unit may be "".
+func starterConfig(s control.Status, nets []subnet, address, unit string) (string, error) {
 	bare, _, _ := strings.Cut(address, "/") // the prefix length is the subnet's
 	addr, err := netip.ParseAddr(bare)
 	if err != nil {
@@ -91,11 +91,11 @@ func firstFile(s control.Status, nets []subnet, address, unit string) (string, e
 	}
 	at := slices.IndexFunc(nets, func(n subnet) bool { return n.Contains(addr) })
 	if at < 0 {
-		var have []string
+		var available []string
 		for _, n := range nets {
-			have = append(have, fmt.Sprintf("%s (%s)", n.Masked(), n.nic))
+			available = append(available, fmt.Sprintf("%s (%s)", n.Masked(), n.nic))
 		}
-		return "", control.Usage("%s is not in any subnet of this machine: choose an unused address in %s", addr, strings.Join(have, " or "))
+		return "", control.Usage("%s is not in any subnet of this machine: choose an unused address in %s", addr, strings.Join(available, " or "))
 	}
 	if slices.ContainsFunc(nets, func(n subnet) bool { return n.Addr() == addr }) {
 		return "", control.Usage("%s is this machine's own address: choose an unused address in %s", addr, nets[at].Masked())

@@ -11,11 +11,11 @@ import (
 	"github.com/picket-ha/picket/consensus/atomicfile"
 )
 
-func (r *runner) debug() *cobra.Command {
-	return parentCommand("debug", "look", "Debug the daemon (for picket developers)", r.debugProfile())
+func (r *runner) debugCommand() *cobra.Command {
+	return parentCommand("debug", "look", "Debug the daemon (for picket developers)", r.debugProfileCommand())
 }
 
-func (r *runner) debugProfile() *cobra.Command {
+func (r *runner) debugProfileCommand() *cobra.Command {
 	var length time.Duration
 	var output string
 	c := &cobra.Command{
@@ -24,7 +24,7 @@ func (r *runner) debugProfile() *cobra.Command {
 		Long: `Collects a CPU profile (cpu) or a memory profile (heap) from this node's daemon and writes it
 to a file for "go tool pprof". The daemon keeps running normally. This command requires root.`,
 		Example: "  picket debug profile cpu --for 30s\n  go tool pprof -top picket-cpu.pprof",
-		Args:    exactly("cpu|heap"),
+		Args:    exactArgs("cpu|heap"),
 		RunE: runE(func(cmd *cobra.Command, args []string) error {
 			kind := args[0]
 			seconds := int(length / time.Second)
@@ -38,7 +38,7 @@ to a file for "go tool pprof". The daemon keeps running normally. This command r
 			case output == "":
 				output = "picket-" + kind + ".pprof"
 			}
-			ctx, cancel := timed(cmd)
+			ctx, cancel := requestContext(cmd)
 			defer cancel()
 			b, err := r.client().Profile(ctx, kind, seconds)
 			if err != nil {
@@ -51,7 +51,7 @@ to a file for "go tool pprof". The daemon keeps running normally. This command r
 			if err := write(output, b, 0o600); err != nil {
 				return fmt.Errorf("write the profile: %w", err)
 			}
-			r.answer(output)
+			r.printText(output)
 			return nil
 		}),
 	}
@@ -60,7 +60,7 @@ to a file for "go tool pprof". The daemon keeps running normally. This command r
 	return c
 }
 
-func (r *runner) metrics() *cobra.Command {
+func (r *runner) metricsCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:     "metrics",
 		GroupID: "look",
@@ -71,15 +71,15 @@ metric has a HELP line that gives its unit. To collect the metrics with Promethe
 "metrics: 127.0.0.1:6941" in node.yaml and run "picket reload", or write them to a file for
 node_exporter's textfile collector.`,
 		Example: "  picket metrics > /var/lib/prometheus/node-exporter/picket.prom",
-		Args:    exactly(),
+		Args:    exactArgs(),
 		RunE: runE(func(cmd *cobra.Command, _ []string) error {
-			ctx, cancel := timed(cmd)
+			ctx, cancel := requestContext(cmd)
 			defer cancel()
 			b, err := r.client().Metrics(ctx)
 			if err != nil {
 				return err
 			}
-			_, err = r.out.Write(b)
+			_, err = r.stdout.Write(b)
 			return err
 		}),
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/doctor"
 )
 
-func (r *runner) doctor() *cobra.Command {
+func (r *runner) doctorCommand() *cobra.Command {
 	var asJSON bool
 	c := &cobra.Command{
 		Use:     "doctor [--json]",
@@ -29,19 +29,19 @@ changes nothing, except that it creates and removes a temporary file in the stat
 measure disk latency. Run it as root on every node.
 
 Exit codes: 0 no check failed (there may be warnings), 1 at least one check failed.`,
-		Args: exactly(),
+		Args: exactArgs(),
 		RunE: runE(func(cmd *cobra.Command, _ []string) error {
-			rep := r.examine(cmd.Context(), doctor.Options{Paths: r.paths, Version: r.hooks.Version})
-			if err := r.print(asJSON, rep, renderDoctor(rep)); err != nil {
+			rep := r.runDoctor(cmd.Context(), doctor.Options{Paths: r.paths, Version: r.hooks.Version})
+			if err := r.printResult(asJSON, rep, renderDoctor(rep)); err != nil {
 				return err
 			}
 			if rep.Worst() == doctor.Bad {
-				return exitWith(control.ExitDegraded)
+				return exitCode(control.ExitDegraded)
 			}
 			return nil
 		}),
 	}
-	jsonFlag(c, &asJSON)
+	addJSONFlag(c, &asJSON)
 	return c
 }
 
@@ -55,9 +55,9 @@ func renderDoctor(rep doctor.Report) string {
 				continue
 			}
 			count[l]++
-			b.WriteString(hanging(graded(l, fmt.Sprintf("%-9s", l)), plain(f.Text+" ["+f.Check+"]")))
+			b.WriteString(hangingLine(markLevel(l, fmt.Sprintf("%-9s", l)), sanitizeLine(f.Text+" ["+f.Check+"]")))
 			if f.Mend != "" {
-				b.WriteString(hanging("         fix: ", plain(f.Mend)))
+				b.WriteString(hangingLine("         fix: ", sanitizeLine(f.Mend)))
 			}
 		}
 	}
@@ -68,20 +68,20 @@ func renderDoctor(rep doctor.Report) string {
 	return b.String() + "\n"
 }
 
-// graded marks a finding's level.
-func graded(l doctor.Level, s string) string {
+// markLevel marks a finding's level.
+func markLevel(l doctor.Level, s string) string {
 	switch l {
 	case doctor.Bad:
 		return critical(s)
 	case doctor.Warn:
 		return warning(s)
 	case doctor.OK:
-		return well(s)
+		return healthy(s)
 	}
 	return s
 }
 
-func (r *runner) support() *cobra.Command {
+func (r *runner) supportCommand() *cobra.Command {
 	var output string
 	c := &cobra.Command{
 		Use:     "support [--output FILE]",
@@ -97,16 +97,16 @@ earlier cluster configuration refers to, anything that looks like a secret, and 
 It reports what it removed and which secrets it cannot detect, so review the bundle before you
 share it. If the daemon does not respond, the bundle lists what is missing. Run the command as
 root on every node.`,
-		Args: exactly(),
+		Args: exactArgs(),
 		RunE: runE(func(cmd *cobra.Command, _ []string) error {
 			o := doctor.Options{Paths: r.paths, Version: r.hooks.Version}
 			if output == "-" {
-				if r.out == io.Writer(os.Stdout) && isTerminal(os.Stdout) {
+				if r.stdout == io.Writer(os.Stdout) && isTerminal(os.Stdout) {
 					return control.Usage("refusing to write a tar.gz file to a terminal: use --output FILE")
 				}
-				done, err := doctor.Support(cmd.Context(), o, r.out)
+				redaction, err := doctor.Support(cmd.Context(), o, r.stdout)
 				if err == nil {
-					r.sayRedaction(done)
+					r.reportRedaction(redaction)
 				}
 				return err
 			}
@@ -117,12 +117,12 @@ root on every node.`,
 			if err != nil {
 				return control.Usage("cannot create the output file: %v; choose another with --output FILE", err)
 			}
-			done, err := doctor.Support(cmd.Context(), o, f)
+			redaction, err := doctor.Support(cmd.Context(), o, f)
 			if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
 				return errors.Join(err, os.Remove(output))
 			}
-			r.answer(output)
-			r.sayRedaction(done)
+			r.printText(output)
+			r.reportRedaction(redaction)
 			return nil
 		}),
 	}
@@ -131,12 +131,12 @@ root on every node.`,
 	return c
 }
 
-// sayRedaction tells what a bundle's README tells, and what only the one who made it is to know.
-func (r *runner) sayRedaction(done doctor.Redaction) {
-	for line := range strings.Lines(done.String()) {
-		r.say("%s", printable(strings.TrimSuffix(line, "\n")))
+// reportRedaction tells what a bundle's README tells, and what only the one who made it is to know.
+func (r *runner) reportRedaction(redaction doctor.Redaction) {
+	for line := range strings.Lines(redaction.String()) {
+		r.notef("%s", sanitize(strings.TrimSuffix(line, "\n")))
 	}
-	for _, place := range done.Short {
-		r.say("warning: the secret in %s is too short to be removed automatically; check the bundle for it manually", printable(place))
+	for _, location := range redaction.Short {
+		r.notef("warning: the secret in %s is too short to be removed automatically; check the bundle for it manually", sanitize(location))
 	}
 }

@@ -12,16 +12,16 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/doctor"
 )
 
-// TestDoctorVerb: the worst comes first with its remedy, fits the console, obeys no terminal code, and decides
+// TestDoctorCommand: the worst comes first with its remedy, fits the console, obeys no terminal code, and decides
 // the exit code.
-func TestDoctorVerb(t *testing.T) {
+func TestDoctorCommand(t *testing.T) {
 	warn := doctor.Finding{Check: "clock", Level: doctor.Warn, Text: "the clock is not synchronised", Mend: "run chrony"}
 	bad := doctor.Finding{Check: "tcp", Subject: "node2:eth0", Level: doctor.Bad, Text: "TCP port 6940 of node2 cannot be reached\x1b[2J", Mend: "open it " + strings.Repeat("on both nodes ", 9)}
 	fine := doctor.Finding{Check: "disk", Level: doctor.OK, Text: "the disk is fine"}
 	run := func(args []string, f ...doctor.Finding) (int, string) {
-		var out, talk bytes.Buffer
-		r := newRunner(strings.NewReader(""), &out, &talk, testHooks())
-		r.examine = func(_ context.Context, o doctor.Options) doctor.Report {
+		var out, stderr bytes.Buffer
+		r := newRunner(strings.NewReader(""), &out, &stderr, testHooks())
+		r.runDoctor = func(_ context.Context, o doctor.Options) doctor.Report {
 			return doctor.Report{Version: o.Version, Daemon: true, Findings: f}
 		}
 		return r.run(context.Background(), append([]string{"doctor"}, args...)), out.String()
@@ -36,7 +36,7 @@ func TestDoctorVerb(t *testing.T) {
 		t.Errorf("%s", text)
 	}
 	for _, l := range lines {
-		if len(l) > width || strings.ContainsRune(l, '\x1b') {
+		if len(l) > defaultWidth || strings.ContainsRune(l, '\x1b') {
 			t.Errorf("line %q", l)
 		}
 	}
@@ -50,26 +50,26 @@ func TestDoctorVerb(t *testing.T) {
 	}
 }
 
-// TestSupportVerb: the file is for its owner alone, is named, and is never one that was there.
-func TestSupportVerb(t *testing.T) {
+// TestSupportCommand: the file is for its owner alone, is named, and is never one that was there.
+func TestSupportCommand(t *testing.T) {
 	dir := t.TempDir()
 	path := dir + "/bundle.tar.gz"
 	args := []string{"--config", dir + "/node.yaml", "--state-dir", dir + "/lib", "--socket", dir + "/s", "support", "--output", path}
-	var out, talk bytes.Buffer
-	if code := Run(context.Background(), args, strings.NewReader(""), &out, &talk, testHooks()); code != control.ExitOK {
-		t.Fatalf("exit %d: %s", code, talk.String())
+	var out, stderr bytes.Buffer
+	if code := Run(context.Background(), args, strings.NewReader(""), &out, &stderr, testHooks()); code != control.ExitOK {
+		t.Fatalf("exit %d: %s", code, stderr.String())
 	}
 	fi, err := os.Stat(path)
 	if err != nil || fi.Mode().Perm() != 0o600 || fi.Size() == 0 || strings.TrimSpace(out.String()) != path {
 		t.Errorf("%v, %v, %q", fi, err, out.String())
 	}
 	for _, want := range []string{"NOT searched for", dir + "/lib/pki: no such file", "Review it before you share it"} {
-		if !strings.Contains(talk.String(), want) {
-			t.Errorf("it does not say %q: %s", want, talk.String())
+		if !strings.Contains(stderr.String(), want) {
+			t.Errorf("it does not say %q: %s", want, stderr.String())
 		}
 	}
-	if code := Run(context.Background(), args, strings.NewReader(""), &out, &talk, testHooks()); code != control.ExitUsage || !strings.Contains(talk.String(), "choose another with --output") {
-		t.Errorf("over an existing file: exit %d: %s", code, talk.String())
+	if code := Run(context.Background(), args, strings.NewReader(""), &out, &stderr, testHooks()); code != control.ExitUsage || !strings.Contains(stderr.String(), "choose another with --output") {
+		t.Errorf("over an existing file: exit %d: %s", code, stderr.String())
 	}
 	if again, err := os.Stat(path); err != nil || again.Size() != fi.Size() {
 		t.Errorf("the existing file was touched: %v", err)

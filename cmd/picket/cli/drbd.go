@@ -6,11 +6,11 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// peerOutdated is the exit code of fence-peer that lets writes go on.
-const peerOutdated = 4
+// exitPeerOutdated is the exit code of fence-peer that lets writes go on.
+const exitPeerOutdated = 4
 
-// drbd has the handlers of DRBD. The kernel acts on the exit codes 3 to 7 of fence-peer, so no fault may end in one.
-func (r *runner) drbd() *cobra.Command {
+// drbdCommand has the handlers of DRBD. The kernel acts on the exit codes 3 to 7 of fence-peer, so no fault may end in one.
+func (r *runner) drbdCommand() *cobra.Command {
 	c := &cobra.Command{Use: "drbd", Short: "Run DRBD handlers", Hidden: true}
 	for _, handler := range []string{"fence-peer", "after-resync-target"} {
 		c.AddCommand(&cobra.Command{
@@ -20,15 +20,15 @@ func (r *runner) drbd() *cobra.Command {
 			RunE: runE(func(cmd *cobra.Command, _ []string) error {
 				name := os.Getenv("DRBD_RESOURCE")
 				if name == "" {
-					r.say("DRBD_RESOURCE is not set: this command must be called from the 'handlers' section of a DRBD resource")
-					return exitWith(1)
+					r.notef("DRBD_RESOURCE is not set: this command must be called from the 'handlers' section of a DRBD resource")
+					return exitCode(1)
 				}
-				err := r.askCopy(cmd, "drbd:"+name, []string{handler})
-				if err == nil || err == exitWith(peerOutdated) {
+				err := r.callReplica(cmd, "drbd:"+name, []string{handler})
+				if err == nil || err == exitCode(exitPeerOutdated) {
 					return err
 				}
-				r.say("%v", err)
-				return exitWith(1)
+				r.notef("%v", err)
+				return exitCode(1)
 			}),
 		})
 	}

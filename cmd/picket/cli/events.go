@@ -16,7 +16,7 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-func (r *runner) events() *cobra.Command {
+func (r *runner) eventsCommand() *cobra.Command {
 	var asJSON, follow, all bool
 	var since string
 	c := &cobra.Command{
@@ -28,16 +28,16 @@ from while this node was down. Times are printed in UTC. A time that you specify
 is in this machine's time zone. Unless you use --all, attempts that fail for the same reason
 are combined into one line, as are identical events for several groups.`,
 		Example: "  picket events --since yesterday\n  picket events --since 03:00\n  picket events --since 2h --follow",
-		Args:    exactly(),
+		Args:    exactArgs(),
 		RunE: runE(func(cmd *cobra.Command, _ []string) error {
 			show := func(e control.Event) error {
 				if !asJSON {
-					r.answer(renderEvent(e))
+					r.printText(renderEvent(e))
 					return nil
 				}
 				b, err := json.Marshal(e)
 				if err == nil {
-					r.answer(string(b))
+					r.printText(string(b))
 				}
 				return err
 			}
@@ -46,7 +46,7 @@ are combined into one line, as are identical events for several groups.`,
 				return err
 			}
 			if folded := !asJSON && !all; folded || !from.IsZero() {
-				err = r.eventsFrom(cmd.Context(), seq, from, follow, folded, show)
+				err = r.showSortedEvents(cmd.Context(), seq, from, follow, folded, show)
 			} else {
 				err = r.client().Events(cmd.Context(), seq, follow, show)
 			}
@@ -75,9 +75,9 @@ func parseSince(s string, now time.Time) (seq uint64, from time.Time, err error)
 	return 0, from, err
 }
 
-// eventsFrom shows the events after a number or from a time on, sorted by time because this node may have learned of some of them late.
+// showSortedEvents shows the events after a number or from a time on, sorted by time because this node may have learned of some of them late.
 // With follow it then shows new ones as they come.
-func (r *runner) eventsFrom(ctx context.Context, seq uint64, from time.Time, follow, folded bool, show func(control.Event) error) error {
+func (r *runner) showSortedEvents(ctx context.Context, seq uint64, from time.Time, follow, folded bool, show func(control.Event) error) error {
 	var list []control.Event
 	if err := r.client().Events(ctx, seq, false, func(e control.Event) error {
 		if seq = max(seq, e.Seq); !e.Time.Before(from) {
@@ -105,7 +105,7 @@ func (r *runner) eventsFrom(ctx context.Context, seq uint64, from time.Time, fol
 			return show(e)
 		})
 	case len(list) == 0 && !from.IsZero():
-		r.say("no events since %s", from.Format("2006-01-02 15:04 MST"))
+		r.notef("no events since %s", from.Format("2006-01-02 15:04 MST"))
 	}
 	return nil
 }
@@ -115,9 +115,9 @@ func renderEvent(e control.Event) string {
 	if e.Group != "" {
 		where = strings.Trim(e.Node+"/"+e.Group, "/")
 	}
-	text := map[bool]string{true: "(shadow) "}[e.Shadow] + plain(e.Text)
+	text := map[bool]string{true: "(shadow) "}[e.Shadow] + sanitizeLine(e.Text)
 	if e.Code != "" {
-		text += " " + code(e.Code)
+		text += " " + formatCode(e.Code)
 	}
 	switch reason.Explain(reason.Code(e.Code)).Severity {
 	case reason.Critical:
@@ -133,8 +133,8 @@ func renderEvent(e control.Event) string {
 var timeLayouts = []string{time.RFC3339, "2006-01-02 15:04:05 MST", "2006-01-02T15:04:05", "2006-01-02T15:04",
 	"2006-01-02 15:04:05", "2006-01-02 15:04", "2006-01-02", "2.1.2006 15:04", "2.1.2006", "15:04:05", "15:04"}
 
-// ago is a duration that may have days and weeks, which time.ParseDuration does not know.
-var ago = regexp.MustCompile(`^(?:(\d{1,3})w)?(?:(\d{1,4})d)?((?:\d{1,6}(?:h|m|s|min))*)$`)
+// relativeTimePattern is a duration that may have days and weeks, which time.ParseDuration does not know.
+var relativeTimePattern = regexp.MustCompile(`^(?:(\d{1,3})w)?(?:(\d{1,4})d)?((?:\d{1,6}(?:h|m|s|min))*)$`)
 
 // parseTime reads a time in the past: yesterday, 2h, 3d, 03:00, 2026-12-20, "2026-12-20 03:00", or RFC 3339 as events
 // have it.
@@ -151,7 +151,7 @@ func parseTime(s string, now time.Time) (time.Time, error) {
 		return midnight(1), nil
 	}
 	short := strings.ReplaceAll(strings.TrimPrefix(strings.TrimSuffix(strings.ToLower(text), " ago"), "-"), " ", "")
-	if m := ago.FindStringSubmatch(short); m != nil && short != "" {
+	if m := relativeTimePattern.FindStringSubmatch(short); m != nil && short != "" {
 		weeks, _ := strconv.Atoi(m[1])
 		days, _ := strconv.Atoi(m[2])
 		d, err := time.ParseDuration("0s" + strings.ReplaceAll(m[3], "min", "m"))

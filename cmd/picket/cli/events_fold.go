@@ -12,39 +12,41 @@ import (
 )
 
 // foldEvents makes one event of the tries that fail for one cause, and of what happens alike to many groups.
-func foldEvents(list []control.Event) []control.Event { return foldGroups(foldTries(list)) }
+func foldEvents(list []control.Event) []control.Event {
+	return foldGroupEvents(foldFailedAttempts(list))
+}
 
-// foldTries keeps the first try that fails for a cause whole, and counts the further ones there. A try that succeeds or
+// foldFailedAttempts keeps the first try that fails for a cause whole, and counts the further ones there. A try that succeeds or
 // fails otherwise stays, and so does whatever an operator did meanwhile.
-func foldTries(list []control.Event) (out []control.Event) {
+func foldFailedAttempts(list []control.Event) (out []control.Event) {
 	type series struct {
 		first, tries int
 		last         time.Time
 	}
 	var all []*series
 	open := map[string]map[string]*series{} // by subject and cause
-	try := map[string][]int{}               // the events of the try that is under way, by subject
+	attempt := map[string][]int{}           // the events of the try that is under way, by subject
 	dropped := make([]bool, len(list))
 	for i, e := range list {
 		subject := cmp.Or(e.Group, e.Kind+" "+e.Node)
 		switch s := open[subject][e.Cause]; {
 		case e.Tries():
-			try[subject] = []int{i}
+			attempt[subject] = []int{i}
 		case e.Failed() && s != nil:
-			for _, j := range append(try[subject], i) {
+			for _, j := range append(attempt[subject], i) {
 				dropped[j] = true
 			}
-			s.tries, s.last, try[subject] = s.tries+1, e.Time, nil
+			s.tries, s.last, attempt[subject] = s.tries+1, e.Time, nil
 		case e.Failed() && e.Cause != "":
 			if open[subject] == nil {
 				open[subject] = map[string]*series{}
 			}
 			all = append(all, &series{first: i, tries: 1})
-			open[subject][e.Cause], try[subject] = all[len(all)-1], nil
+			open[subject][e.Cause], attempt[subject] = all[len(all)-1], nil
 		case e.Code == string(reason.GroupRuns) || e.Kind == "fence":
-			open[subject], try[subject] = nil, nil
-		case e.Kind == "resource" && try[subject] != nil:
-			try[subject] = append(try[subject], i)
+			open[subject], attempt[subject] = nil, nil
+		case e.Kind == "resource" && attempt[subject] != nil:
+			attempt[subject] = append(attempt[subject], i)
 		}
 	}
 	list = slices.Clone(list)
@@ -61,11 +63,11 @@ func foldTries(list []control.Event) (out []control.Event) {
 	return out
 }
 
-// atOnce is how far apart the events of two groups may be that are taken as one.
-const atOnce = 10 * time.Second
+// batchWindow is how far apart the events of two groups may be that are taken as one.
+const batchWindow = 10 * time.Second
 
-// foldGroups keeps the first of many groups to which the same happens at once, and names the others there.
-func foldGroups(list []control.Event) (out []control.Event) {
+// foldGroupEvents keeps the first of many groups to which the same happens at once, and names the others there.
+func foldGroupEvents(list []control.Event) (out []control.Event) {
 	newest := map[string]int{}          // by cause, the first event of its newest batch
 	batches := make([][]int, len(list)) // by its first event
 	for i, e := range list {
@@ -73,7 +75,7 @@ func foldGroups(list []control.Event) (out []control.Event) {
 			clear(newest) // what follows has a cause of its own
 		}
 		first, ok := newest[e.Cause]
-		if batch := batches[first]; !ok || e.Cause == "" || e.Group == "" || e.Time.Sub(list[batch[len(batch)-1]].Time) > atOnce ||
+		if batch := batches[first]; !ok || e.Cause == "" || e.Group == "" || e.Time.Sub(list[batch[len(batch)-1]].Time) > batchWindow ||
 			slices.ContainsFunc(batch, func(j int) bool { return list[j].Group == e.Group }) {
 			first, newest[e.Cause] = i, i
 		}
@@ -81,7 +83,7 @@ func foldGroups(list []control.Event) (out []control.Event) {
 	}
 	dropped := make([]bool, len(list))
 	for i, e := range list {
-		if len(batches[i]) > maxAlike {
+		if len(batches[i]) > maxSimilarGroups {
 			var others []string
 			for _, j := range batches[i][1:] {
 				others, dropped[j] = append(others, list[j].Group), true

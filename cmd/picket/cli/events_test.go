@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// TestMoment: a moment is read as people type it, in the zone of the machine.
-func TestMoment(t *testing.T) {
+// TestParseTime: a moment is read as people type it, in the zone of the machine.
+func TestParseTime(t *testing.T) {
 	zone := time.FixedZone("CET", 3600)
 	now := time.Date(2026, 3, 2, 8, 30, 0, 0, zone)
 	for s, want := range map[string]string{

@@ -10,7 +10,7 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-func (r *runner) explain() *cobra.Command {
+func (r *runner) explainCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:     "explain [CODE]",
 		GroupID: "look",
@@ -19,14 +19,14 @@ func (r *runner) explain() *cobra.Command {
 		Args:    cobra.MaximumNArgs(1),
 		RunE: runE(func(_ *cobra.Command, args []string) error {
 			if len(args) == 0 {
-				r.answer(renderCodes(reason.All()))
+				r.printText(renderCodes(reason.All()))
 				return nil
 			}
 			code := strings.ToUpper(strings.Trim(strings.ReplaceAll(args[0], "-", "_"), "[] "))
 			var near []string
 			for _, e := range reason.All() {
 				if string(e.Code) == code {
-					r.answer(renderCode(e))
+					r.printText(renderCode(e))
 					return nil
 				}
 				if code != "" && strings.Contains(string(e.Code), code) {
@@ -41,7 +41,7 @@ func (r *runner) explain() *cobra.Command {
 	}
 }
 
-func severity(s reason.Severity) string {
+func severityText(s reason.Severity) string {
 	switch s {
 	case reason.Critical:
 		return critical("critical") + ": a service is blocked, stopped or at risk"
@@ -53,14 +53,14 @@ func severity(s reason.Severity) string {
 
 func renderCode(e reason.Entry) string {
 	var b strings.Builder
-	labelled(&b, "code", string(e.Code))
-	labelled(&b, "severity", severity(e.Severity))
-	labelled(&b, "meaning", upperArguments(e.Text))
-	action := upperArguments(e.Action)
+	writeLabeled(&b, "code", string(e.Code))
+	writeLabeled(&b, "severity", severityText(e.Severity))
+	writeLabeled(&b, "meaning", upperPlaceholders(e.Text))
+	action := upperPlaceholders(e.Action)
 	if action == "" {
 		action = "no action is needed"
 	}
-	labelled(&b, "action", action)
+	writeLabeled(&b, "action", action)
 	return b.String()
 }
 
@@ -68,15 +68,15 @@ func renderCodes(all []reason.Entry) string {
 	var b strings.Builder
 	var rows [][]string
 	for _, e := range all {
-		rows = append(rows, []string{string(e.Code), upperArguments(e.Text)})
+		rows = append(rows, []string{string(e.Code), upperPlaceholders(e.Text)})
 	}
 	sort.Slice(rows, func(i, j int) bool { return rows[i][0] < rows[j][0] })
-	table(&b, []string{"code", "meaning"}, rows)
+	writeTable(&b, []string{"code", "meaning"}, rows)
 	return b.String()
 }
 
-// upperArguments replaces the placeholders of a catalogue text, such as {node}, by NODE.
-func upperArguments(s string) string {
+// upperPlaceholders replaces the placeholders of a catalogue text, such as {node}, by NODE.
+func upperPlaceholders(s string) string {
 	var b strings.Builder
 	for {
 		i := strings.IndexByte(s, '{')

@@ -11,11 +11,11 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 )
 
-func (r *runner) fenceDevices() *cobra.Command {
-	return query(r, &cobra.Command{
+func (r *runner) fenceDevicesCommand() *cobra.Command {
+	return queryCommand(r, &cobra.Command{
 		Use:   "devices",
 		Short: "List each node's fence devices and watchdog",
-		Args:  exactly(),
+		Args:  exactArgs(),
 	}, func(ctx context.Context, _ []string) ([]control.NodeStatus, error) {
 		s, err := r.client().Status(ctx)
 		return s.Nodes, err
@@ -30,19 +30,19 @@ func renderDevices(nodes []control.NodeStatus) string {
 		for _, f := range n.Fence {
 			what := fmt.Sprintf("level %d", f.Level)
 			if f.AgeMS >= 0 {
-				what += ", checked " + ageMS(f.AgeMS) + " ago"
+				what += ", checked " + formatAgeMS(f.AgeMS) + " ago"
 				if f.By != "" {
-					what += " by " + plain(f.By)
+					what += " by " + sanitizeLine(f.By)
 				}
 			}
 			if f.Text != "" {
-				what += ": " + plain(f.Text)
+				what += ": " + sanitizeLine(f.Text)
 			}
-			what += cutText(n.Name, f)
+			what += lastPowerOffText(n.Name, f)
 			rows, name = append(rows, []string{name, orDash(f.Device), deviceState(f), what}), ""
 		}
 		if w := n.Watchdog; w != nil {
-			state := well("ok")
+			state := healthy("ok")
 			if !w.Admissible {
 				state = warning("CANNOT FENCE")
 			}
@@ -57,29 +57,29 @@ func renderDevices(nodes []control.NodeStatus) string {
 		}
 	}
 	var b strings.Builder
-	table(&b, []string{"node", "device", "state", "what"}, rows)
+	writeTable(&b, []string{"node", "device", "state", "what"}, rows)
 	return b.String()
 }
 
-// cutText says when a fence device was last seen to cut its node's power.
-func cutText(node string, f control.FenceStatus) string {
+// lastPowerOffText says when a fence device was last seen to cut its node's power.
+func lastPowerOffText(node string, f control.FenceStatus) string {
 	switch {
 	case !f.Cut.IsZero():
 		return fmt.Sprintf("; powered the node off on %s in %.1f s", f.Cut.UTC().Format("2006-01-02"), float64(f.CutMS)/1000)
 	case f.Untested:
-		return "; UNTESTED, has never powered the node off; run: picket fence drill " + plain(node)
+		return "; UNTESTED, has never powered the node off; run: picket fence drill " + sanitizeLine(node)
 	}
 	return ""
 }
 
 // watchdogText describes a watchdog: the device, its bound, what a drill measured, and why it may not count as proof.
 func watchdogText(w control.WatchdogStatus) string {
-	s := fmt.Sprintf("%s (%s), timeout %g s", plain(w.Device), plain(w.Identity), w.TimeoutS)
+	s := fmt.Sprintf("%s (%s), timeout %g s", sanitizeLine(w.Device), sanitizeLine(w.Identity), w.TimeoutS)
 	if w.Armed {
 		s += ", armed"
 	}
 	if w.BoundS > 0 {
-		s += fmt.Sprintf("; node counts as down %.1f s after its last lease renewal, %s", w.BoundS, plain(w.BoundSum))
+		s += fmt.Sprintf("; node counts as down %.1f s after its last lease renewal, %s", w.BoundS, sanitizeLine(w.BoundSum))
 	}
 	if w.MeasuredS > 0 {
 		s += fmt.Sprintf("; reset took %.2f s in the drill", w.MeasuredS)
@@ -90,16 +90,16 @@ func watchdogText(w control.WatchdogStatus) string {
 		s += "; never tested in a drill"
 	}
 	for _, d := range w.Doubts {
-		s += "; " + plain(d.Text) + " " + code(d.Code)
+		s += "; " + sanitizeLine(d.Text) + " " + formatCode(d.Code)
 	}
 	return s
 }
 
-func (r *runner) fenceHistory() *cobra.Command {
-	return query(r, &cobra.Command{
+func (r *runner) fenceHistoryCommand() *cobra.Command {
+	return queryCommand(r, &cobra.Command{
 		Use:   "history",
 		Short: "List fencing operations with their cause, method and result",
-		Args:  exactly(),
+		Args:  exactArgs(),
 	}, func(ctx context.Context, _ []string) ([]control.FenceRecord, error) {
 		return r.client().FenceHistory(ctx)
 	}, func(list []control.FenceRecord) string {
@@ -116,40 +116,40 @@ func renderFences(list []control.FenceRecord, now time.Time) string {
 		if i > 0 {
 			b.WriteString("\n")
 		}
-		labelled(&b, "fence", fmt.Sprintf("%d of %s, %s", f.Intent, plain(f.Node), strings.ToUpper(plain(f.State))))
-		when := sinceAt(f.Opened, now) + " ago"
+		writeLabeled(&b, "fence", fmt.Sprintf("%d of %s, %s", f.Intent, sanitizeLine(f.Node), strings.ToUpper(sanitizeLine(f.State))))
+		when := formatSince(f.Opened, now) + " ago"
 		if !f.Opened.IsZero() {
 			when = f.Opened.UTC().Format(utcMillis) + " (" + when + ")"
 		}
 		if !f.Closed.IsZero() && !f.Opened.IsZero() {
-			when += ", took " + age(f.Closed.Sub(f.Opened))
+			when += ", took " + formatAge(f.Closed.Sub(f.Opened))
 		}
-		labelled(&b, "when", when)
-		labelled(&b, "why", plain(f.Text)+" "+code(f.Code))
+		writeLabeled(&b, "when", when)
+		writeLabeled(&b, "why", sanitizeLine(f.Text)+" "+formatCode(f.Code))
 		for _, a := range f.Attempts {
-			s := fmt.Sprintf("%s level %d from %s: %s", plain(a.Device), a.Level, plain(a.Executor), plain(a.Outcome))
+			s := fmt.Sprintf("%s level %d from %s: %s", sanitizeLine(a.Device), a.Level, sanitizeLine(a.Executor), sanitizeLine(a.Outcome))
 			if a.TookMS > 0 {
 				s += fmt.Sprintf(" in %d ms", a.TookMS)
 			}
 			if a.Text != "" {
-				s += ": " + plain(a.Text)
+				s += ": " + sanitizeLine(a.Text)
 			}
-			labelled(&b, "attempt", s)
+			writeLabeled(&b, "attempt", s)
 		}
 		if f.BoundS > 0 {
-			labelled(&b, "watchdog", fmt.Sprintf("counts as down %.1f s after its last lease renewal (Raft log entry %d): %s", f.BoundS, f.BoundTick, plain(f.BoundSum)))
+			writeLabeled(&b, "watchdog", fmt.Sprintf("counts as down %.1f s after its last lease renewal (Raft log entry %d): %s", f.BoundS, f.BoundTick, sanitizeLine(f.BoundSum)))
 		}
 		if f.Evidence != "" {
-			labelled(&b, "proof", strings.TrimRight(plain(f.Evidence)+": "+plain(f.EvidenceText), ": "))
+			writeLabeled(&b, "proof", strings.TrimRight(sanitizeLine(f.Evidence)+": "+sanitizeLine(f.EvidenceText), ": "))
 		}
 		if d := f.Drill; d != nil {
-			labelled(&b, "drill", plain(d.Text))
+			writeLabeled(&b, "drill", sanitizeLine(d.Text))
 			if d.Action != "" {
-				labelled(&b, "", "-> "+plain(d.Action))
+				writeLabeled(&b, "", "-> "+sanitizeLine(d.Action))
 			}
 		}
 		if f.Operator != "" {
-			labelled(&b, "operator", strings.TrimRight(plain(f.Operator)+": "+plain(f.Reason), ": "))
+			writeLabeled(&b, "operator", strings.TrimRight(sanitizeLine(f.Operator)+": "+sanitizeLine(f.Reason), ": "))
 		}
 	}
 	return b.String()

@@ -16,15 +16,15 @@ import (
 )
 
 const (
-	// drillPoll is the pause between two looks at a drill that is under way.
-	drillPoll = 250 * time.Millisecond
-	// settleTimeout is how long a node that is back may take until it can be drilled again.
-	settleTimeout = time.Minute
-	// drillPatience is how long this node's daemon may give no answer during a drill.
-	drillPatience = 30 * time.Second
+	// drillPollInterval is the pause between two looks at a drill that is under way.
+	drillPollInterval = 250 * time.Millisecond
+	// rejoinTimeout is how long a node that is back may take until it can be drilled again.
+	rejoinTimeout = time.Minute
+	// drillStatusTimeout is how long this node's daemon may give no answer during a drill.
+	drillStatusTimeout = 30 * time.Second
 )
 
-func (r *runner) fenceDrill() *cobra.Command {
+func (r *runner) fenceDrillCommand() *cobra.Command {
 	var asJSON bool
 	var device, confirm string
 	c := &cobra.Command{
@@ -44,54 +44,54 @@ Exit codes: 0 every device powered the node off and the node returned, 1 a test 
 		Example: `  picket node standby node2
   picket fence drill node2
   picket node online node2`,
-		Args: exactly("NODE"),
+		Args: exactArgs("NODE"),
 		RunE: runE(func(cmd *cobra.Command, args []string) error {
-			list, err := r.drill(cmd, args[0], device, confirm, !asJSON)
+			list, err := r.runDrills(cmd, args[0], device, confirm, !asJSON)
 			if asJSON && len(list) > 0 {
-				if bad := r.json(list); bad != nil {
-					return bad
+				if jsonErr := r.printJSON(list); jsonErr != nil {
+					return jsonErr
 				}
 			}
 			failed := func(d control.Drill) bool { return d.State != control.DrillOK }
 			if err == nil && slices.ContainsFunc(list, failed) {
-				return exitWith(control.ExitDegraded)
+				return exitCode(control.ExitDegraded)
 			}
 			return err
 		}),
 	}
 	c.Flags().StringVar(&device, "device", "", "test only this fence `DEVICE` and the others on its level")
 	c.Flags().StringVar(&confirm, "confirm", "", "confirm by repeating the `NODE` name instead of typing it at the prompt")
-	jsonFlag(c, &asJSON)
+	addJSONFlag(c, &asJSON)
 	return c
 }
 
-// drill drills the fence devices of a node, level by level, and returns what each came to. It ends with the first that
+// runDrills drills the fence devices of a node, level by level, and returns what each came to. It ends with the first that
 // fails: a node that is not back cannot be drilled again.
-func (r *runner) drill(cmd *cobra.Command, node, device, confirm string, print bool) ([]control.Drill, error) {
-	ctx, cancel := timed(cmd)
+func (r *runner) runDrills(cmd *cobra.Command, node, device, confirm string, print bool) ([]control.Drill, error) {
+	ctx, cancel := requestContext(cmd)
 	defer cancel()
 	s, err := r.client().Status(ctx)
 	if err != nil {
 		return nil, err
 	}
-	devices, err := drillDevices(s, node, device)
+	devices, err := selectDrillDevices(s, node, device)
 	if err != nil {
 		return nil, err
 	}
 	op := control.Operation{Kind: operate.FenceDrill, Node: node, Confirm: confirm}
 	warning := fmt.Sprintf("%s will be powered off by %s.", node, strings.Join(devices, ", then by "))
-	if err := r.ask(operate.Question{Warning: warning, Flags: "you must confirm with --confirm " + node}, &op); err != nil {
+	if err := r.askConfirmation(operate.Question{Warning: warning, Flags: "you must confirm with --confirm " + node}, &op); err != nil {
 		return nil, err
 	}
 	var out []control.Drill
 	for i, d := range devices {
 		if i > 0 {
-			if err := r.waitUntilBack(cmd.Context(), node); err != nil {
+			if err := r.waitForRejoin(cmd.Context(), node); err != nil {
 				return out, err
 			}
 		}
 		op.Device = d
-		x, err := r.drillOne(cmd, op)
+		x, err := r.runDrill(cmd, op)
 		if err != nil {
 			var e *control.Error
 			if len(devices) == 1 || !errors.As(err, &e) || e.Code != string(reason.FenceDeviceFailed) {
@@ -105,18 +105,18 @@ func (r *runner) drill(cmd *cobra.Command, node, device, confirm string, print b
 				Text:    e.Text,
 				Action:  e.Action,
 			})
-			r.say("%s", e)
+			r.notef("%s", e)
 			continue
 		}
 		if out = append(out, x); print {
-			r.answer(printable(x.Text))
+			r.printText(sanitize(x.Text))
 		}
 		if x.State != control.DrillOK {
 			if x.Action != "" {
-				r.say("%s", x.Action)
+				r.notef("%s", x.Action)
 			}
 			if left := devices[i+1:]; len(left) > 0 {
-				r.say("not tested: %s", strings.Join(left, ", "))
+				r.notef("not tested: %s", strings.Join(left, ", "))
 			}
 			break
 		}
@@ -124,17 +124,17 @@ func (r *runner) drill(cmd *cobra.Command, node, device, confirm string, print b
 	return out, nil
 }
 
-// drillOne drills one fence device, and returns what it came to.
-func (r *runner) drillOne(cmd *cobra.Command, op control.Operation) (control.Drill, error) {
-	a, err := r.send(cmd, op)
+// runDrill drills one fence device, and returns what it came to.
+func (r *runner) runDrill(cmd *cobra.Command, op control.Operation) (control.Drill, error) {
+	a, err := r.sendOperation(cmd, op)
 	if err != nil {
 		return control.Drill{}, err
 	}
 	return r.watchDrill(cmd.Context(), a.Index, op.Node, op.Device)
 }
 
-// drillDevices lists one fence device of each level of a node, or the one that is named.
-func drillDevices(s control.Status, node, device string) ([]string, error) {
+// selectDrillDevices lists one fence device of each level of a node, or the one that is named.
+func selectDrillDevices(s control.Status, node, device string) ([]string, error) {
 	i := slices.IndexFunc(s.Nodes, func(n control.NodeStatus) bool { return n.Name == node })
 	switch {
 	case i < 0:
@@ -163,48 +163,48 @@ func drillDevices(s control.Status, node, device string) ([]string, error) {
 // watchDrill prints the progress of a drill until it has ended. An interrupt does not end the drill, and the error says
 // so.
 func (r *runner) watchDrill(ctx context.Context, fence uint64, node, device string) (control.Drill, error) {
-	said, heard := "", time.Now()
+	lastText, lastSeen := "", time.Now()
 	for {
-		one, cancel := context.WithTimeout(ctx, 5*time.Second)
-		list, err := r.client().FenceHistory(one)
+		reqCtx, cancel := context.WithTimeout(ctx, 5*time.Second)
+		list, err := r.client().FenceHistory(reqCtx)
 		cancel()
 		i := slices.IndexFunc(list, func(f control.FenceRecord) bool { return f.Intent == fence && f.Drill != nil })
 		if i >= 0 {
 			d := *list[i].Drill
-			if heard = time.Now(); d.State != control.DrillRunning {
+			if lastSeen = time.Now(); d.State != control.DrillRunning {
 				return d, nil
 			}
-			if d.Text != said {
-				r.say("%s", d.Text)
-				said = d.Text
+			if d.Text != lastText {
+				r.notef("%s", d.Text)
+				lastText = d.Text
 			}
 		}
-		goesOn := &control.Error{
+		stillRunning := &control.Error{
 			Class:  control.ClassUnknown,
 			Action: "to see the result, run: picket fence history",
 			Text: fmt.Sprintf("the drill of fence device %s of %s continues in the background: %s will be powered off and on again",
 				device, node, node),
 		}
-		if time.Since(heard) > drillPatience {
+		if time.Since(lastSeen) > drillStatusTimeout {
 			if err == nil {
 				err = errors.New("the drill does not appear in this node's Raft log")
 			}
-			goesOn.Text += "; " + err.Error()
-			return control.Drill{}, goesOn
+			stillRunning.Text += "; " + err.Error()
+			return control.Drill{}, stillRunning
 		}
 		select {
 		case <-ctx.Done():
-			return control.Drill{}, goesOn
-		case <-time.After(drillPoll):
+			return control.Drill{}, stillRunning
+		case <-time.After(drillPollInterval):
 		}
 	}
 }
 
-// waitUntilBack waits until a node is online and votes again after a drill.
-func (r *runner) waitUntilBack(ctx context.Context, node string) error {
-	for end := time.Now().Add(settleTimeout); ; {
-		one, cancel := context.WithTimeout(ctx, 5*time.Second)
-		s, err := r.client().Status(one)
+// waitForRejoin waits until a node is online and votes again after a drill.
+func (r *runner) waitForRejoin(ctx context.Context, node string) error {
+	for end := time.Now().Add(rejoinTimeout); ; {
+		reqCtx, cancel := context.WithTimeout(ctx, 5*time.Second)
+		s, err := r.client().Status(reqCtx)
 		cancel()
 		if err == nil && slices.ContainsFunc(s.Nodes, func(n control.NodeStatus) bool {
 			return n.Name == node && n.State == "online" && n.Voter
@@ -218,7 +218,7 @@ func (r *runner) waitUntilBack(ctx context.Context, node string) error {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-time.After(drillPoll):
+		case <-time.After(drillPollInterval):
 		}
 	}
 }

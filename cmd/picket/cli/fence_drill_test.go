@@ -17,8 +17,8 @@ func cannedDrills() []control.FenceRecord {
 			Node:     "node2",
 			Code:     "OPERATOR_FENCE",
 			State:    "confirmed",
-			Opened:   at(0),
-			Closed:   at(5),
+			Opened:   testTime(0),
+			Closed:   testTime(5),
 			Text:     "an operator asked for it: drill of " + device,
 			Operator: "root(uid 0)",
 			Drill:    &control.Drill{Node: "node2", Devices: []string{device}, State: state, Text: text, Action: action},
@@ -34,15 +34,15 @@ func cannedDrills() []control.FenceRecord {
 
 // TestInterruptedDrill: a drill does not end with its command, and the command says so.
 func TestInterruptedDrill(t *testing.T) {
-	_, sock := serveCanned(t, control.StateOK)
-	ctx, signal, _ := interrupting(t)
-	talk := &listener{words: "it boots", said: make(chan struct{})}
-	r := newRunner(strings.NewReader(""), io.Discard, talk, testHooks())
-	go func() { <-talk.said; signal(syscall.SIGINT) }()
+	_, sock := serveFakeDaemon(t, control.StateOK)
+	ctx, signal, _ := newInterruptContext(t)
+	stderr := &notifyingWriter{trigger: "it boots", seen: make(chan struct{})}
+	r := newRunner(strings.NewReader(""), io.Discard, stderr, testHooks())
+	go func() { <-stderr.seen; signal(syscall.SIGINT) }()
 	code := r.run(ctx, strings.Fields("--socket "+sock+" fence drill node2 --device slow --confirm node2"))
-	said := talk.String()
-	if code != 130 || !strings.Contains(said, "slow of node2 continues in the background") ||
-		!strings.Contains(said, "run: picket fence history") {
-		t.Errorf("exit %d: %s", code, said)
+	output := stderr.String()
+	if code != 130 || !strings.Contains(output, "slow of node2 continues in the background") ||
+		!strings.Contains(output, "run: picket fence history") {
+		t.Errorf("exit %d: %s", code, output)
 	}
 }

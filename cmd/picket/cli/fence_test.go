@@ -10,8 +10,8 @@ import (
 )
 
 // A person who pastes picket fence hears what it costs, and types the node's name. A script is asked nothing.
-func TestFenceAsksWhoeverSitsThere(t *testing.T) {
-	b, sock := serveCanned(t, control.StateOK)
+func TestFencePromptsOnlyAtTerminal(t *testing.T) {
+	b, sock := serveFakeDaemon(t, control.StateOK)
 	const costs = "node1 will be powered off immediately."
 	for _, c := range []struct {
 		name, args, typed string
@@ -32,7 +32,7 @@ func TestFenceAsksWhoeverSitsThere(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			var out, errs bytes.Buffer
 			r := newRunner(strings.NewReader(c.typed), &out, &errs, Hooks{})
-			r.terminal = func() bool { return c.person }
+			r.stdinIsTerminal = func() bool { return c.person }
 			b.lastOp.Store(nil)
 			exit := r.run(context.Background(), append([]string{"--socket", sock, "fence"}, strings.Fields(c.args)...))
 			if exit != c.exit || !strings.Contains(errs.String(), c.says) || c.says == "" && errs.Len() > 0 {

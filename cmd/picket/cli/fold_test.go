@@ -18,8 +18,8 @@ import (
 	"github.com/picket-ha/picket/integration/terminal"
 )
 
-// crowded is a cluster in which 20 groups are held and 57 run.
-func crowded() control.Status {
+// crowdedStatus is a cluster in which 20 groups are held and 57 run.
+func crowdedStatus() control.Status {
 	s := cannedStatus()
 	held, runs := s.Groups[1], s.Groups[0]
 	if held.State != "held" {
@@ -41,20 +41,20 @@ func crowded() control.Status {
 
 // Groups that stand alike are one row, those in trouble first, and --all has a row for each.
 func TestManyGroups(t *testing.T) {
-	got := paint(fit(renderStatus(crowded(), at(1), false), width), nil)
-	checkShape(t, got)
-	golden(t, "status_crowded.txt", got)
-	if n := strings.Count(paint(fit(renderStatus(crowded(), at(1), true), width), nil), "\napp-"); n != 77 {
+	got := colorize(fitToWidth(renderStatus(crowdedStatus(), testTime(1), false), defaultWidth), nil)
+	checkConsoleText(t, got)
+	checkGolden(t, "status_crowded.txt", got)
+	if n := strings.Count(colorize(fitToWidth(renderStatus(crowdedStatus(), testTime(1), true), defaultWidth), nil), "\napp-"); n != 77 {
 		t.Errorf("--all has %d rows", n)
 	}
 }
 
 // On every terminal the same words are shown, no line is too long, and a wider one needs no more lines.
-func TestWidths(t *testing.T) {
-	text := renderStatus(crowded(), at(1), false)
-	words, before := strings.Fields(paint(fit(text, width), nil)), 1000
+func TestTerminalWidths(t *testing.T) {
+	text := renderStatus(crowdedStatus(), testTime(1), false)
+	words, before := strings.Fields(colorize(fitToWidth(text, defaultWidth), nil)), 1000
 	for n := 60; n <= maxWidth; n += 20 {
-		lines := strings.Split(paint(fit(text, n), nil), "\n")
+		lines := strings.Split(colorize(fitToWidth(text, n), nil), "\n")
 		longest := len(slices.MaxFunc(lines, func(a, b string) int { return len(a) - len(b) }))
 		if longest > n || longest < n-20 || len(lines) > before || !slices.Equal(strings.Fields(strings.Join(lines, " ")), words) {
 			t.Errorf("%d columns, %d lines after %d:\n%s", n, len(lines), before, strings.Join(lines, "\n"))
@@ -66,7 +66,7 @@ func TestWidths(t *testing.T) {
 // --watch fits into its terminal with the trouble on top, and leaves the scrollback alone.
 func TestWatchOnTerminal(t *testing.T) {
 	sock := filepath.Join(t.TempDir(), "p.sock")
-	_, stop, err := startDaemon(sock, control.StateDegraded)
+	_, stop, err := startFakeDaemon(sock, control.StateDegraded)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -78,11 +78,11 @@ func TestWatchOnTerminal(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	r := newRunner(strings.NewReader(""), screen, io.Discard, Hooks{})
-	r.env = func(string) string { return "" }
+	r.getenv = func(string) string { return "" }
 	done := make(chan int, 1)
 	go func() { done <- r.run(ctx, []string{"--socket", sock, "status", "--watch", "--every", "100ms"}) }()
 	shown := ""
-	for buf := make([]byte, 4096); !strings.HasSuffix(shown, firstScreen); {
+	for buf := make([]byte, 4096); !strings.HasSuffix(shown, leaveAltScreen); {
 		n, err := keys.Read(buf)
 		if err != nil {
 			t.Fatal(err)
@@ -91,7 +91,7 @@ func TestWatchOnTerminal(t *testing.T) {
 			cancel()
 		}
 	}
-	if exit := <-done; exit != 0 || !strings.HasPrefix(shown, secondScreen) || strings.Contains(shown, "\x1b[3J") {
+	if exit := <-done; exit != 0 || !strings.HasPrefix(shown, enterAltScreen) || strings.Contains(shown, "\x1b[3J") {
 		t.Errorf("exit %d: %q", exit, shown)
 	}
 	frame := strings.Split(strings.Split(shown, clearScreen)[1], "\r\n")
@@ -105,7 +105,7 @@ func TestFoldEvents(t *testing.T) {
 	second := 0
 	add := func(kind, subject string, step state.Step, why reason.Reason, format string, args ...any) {
 		e := control.EventOf(kind, why)
-		e.Time, e.Node, e.Step = at(0).Add(time.Duration(second)*time.Second), subject, string(step)
+		e.Time, e.Node, e.Step = testTime(0).Add(time.Duration(second)*time.Second), subject, string(step)
 		e.Text = fmt.Sprintf(format, args...)
 		if kind == "group" || kind == "resource" {
 			e.Node, e.Group = "", subject
@@ -140,5 +140,5 @@ func TestFoldEvents(t *testing.T) {
 	for _, e := range foldEvents(list) {
 		got = append(got, e.Text)
 	}
-	golden(t, "events_folded.txt", strings.Join(got, "\n")+"\n")
+	checkGolden(t, "events_folded.txt", strings.Join(got, "\n")+"\n")
 }

@@ -8,9 +8,9 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// usage is cobra's own usage with lines that fit a terminal. It is no template: with text/template the linker has to
+// printUsage is cobra's own usage with lines that fit a terminal. It is no template: with text/template the linker has to
 // keep every exported method of every package, 3.4 MB of a program that the daemon locks in memory.
-func usage(c *cobra.Command) error {
+func printUsage(c *cobra.Command) error {
 	var b strings.Builder
 	b.WriteString("Usage:")
 	if c.Runnable() {
@@ -26,13 +26,13 @@ func usage(c *cobra.Command) error {
 		b.WriteString("\n\nExamples:\n" + c.Example)
 	}
 	if c.HasAvailableSubCommands() {
-		listCommands(&b, c)
+		writeCommandList(&b, c)
 	}
 	if c.HasAvailableLocalFlags() {
-		b.WriteString("\n\nFlags:\n" + strings.TrimRight(c.LocalFlags().FlagUsagesWrapped(width), " \n"))
+		b.WriteString("\n\nFlags:\n" + strings.TrimRight(c.LocalFlags().FlagUsagesWrapped(defaultWidth), " \n"))
 	}
 	if c.HasAvailableInheritedFlags() {
-		b.WriteString("\n\nGlobal Flags:\n" + strings.TrimRight(c.InheritedFlags().FlagUsagesWrapped(width), " \n"))
+		b.WriteString("\n\nGlobal Flags:\n" + strings.TrimRight(c.InheritedFlags().FlagUsagesWrapped(defaultWidth), " \n"))
 	}
 	if c.HasAvailableSubCommands() {
 		fmt.Fprintf(&b, "\n\nUse %q for more information about a command.", c.CommandPath()+" [command] --help")
@@ -41,12 +41,12 @@ func usage(c *cobra.Command) error {
 	return nil
 }
 
-// listCommands lists the commands below one, by group where there are groups.
-func listCommands(b *strings.Builder, c *cobra.Command) {
-	list := func(title string, of func(*cobra.Command) bool) {
+// writeCommandList lists the commands below one, by group where there are groups.
+func writeCommandList(b *strings.Builder, c *cobra.Command) {
+	list := func(title string, include func(*cobra.Command) bool) {
 		b.WriteString("\n\n" + title)
 		for _, sub := range c.Commands() {
-			if of(sub) && (sub.IsAvailableCommand() || sub.Name() == "help") {
+			if include(sub) && (sub.IsAvailableCommand() || sub.Name() == "help") {
 				fmt.Fprintf(b, "\n  %-*s %s", sub.NamePadding(), sub.Name(), sub.Short)
 			}
 		}
@@ -63,23 +63,23 @@ func listCommands(b *strings.Builder, c *cobra.Command) {
 	}
 }
 
-// reflow fits the long help of a command and its children to width. Paragraphs whose lines begin with
+// reflowHelp fits the long help of a command and its children to width. Paragraphs whose lines begin with
 // a blank are left as they are.
-func reflow(c *cobra.Command) {
+func reflowHelp(c *cobra.Command) {
 	var out []string
 	for _, p := range strings.Split(c.Long, "\n\n") {
 		if !strings.HasPrefix(p, " ") && !strings.Contains(p, "\n ") {
-			p = strings.Join(wrap(p, width), "\n")
+			p = strings.Join(wrap(p, defaultWidth), "\n")
 		}
 		out = append(out, p)
 	}
 	c.Long = strings.TrimSpace(strings.Join(out, "\n\n"))
 	for _, k := range c.Commands() {
-		reflow(k)
+		reflowHelp(k)
 	}
 }
 
 // Commands is the tree of all commands, with their help, for who writes a manual of them.
 func Commands() *cobra.Command {
-	return newRunner(strings.NewReader(""), io.Discard, io.Discard, Hooks{}).root()
+	return newRunner(strings.NewReader(""), io.Discard, io.Discard, Hooks{}).rootCommand()
 }

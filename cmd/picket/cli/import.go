@@ -16,55 +16,55 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-func (r *runner) importing() *cobra.Command {
+func (r *runner) importCommand() *cobra.Command {
 	const short = "Convert another cluster manager's configuration to a picket configuration"
-	return parentCommand("import", "setup", short, r.importHeartbeat(), r.importKeepalived(), r.importPacemaker())
+	return parentCommand("import", "setup", short, r.importHeartbeatCommand(), r.importKeepalivedCommand(), r.importPacemakerCommand())
 }
 
-// showImport shows what an importer made: the cluster file on stdout, all else on stderr. The exit code says whether
+// printImportResult shows what an importer made: the cluster file on stdout, all else on stderr. The exit code says whether
 // the file can take the place of the old configuration as it is.
-func (r *runner) showImport(res convert.Result) error {
-	fmt.Fprint(r.err, printable(renderFindings(res.Findings)))
+func (r *runner) printImportResult(res convert.Result) error {
+	fmt.Fprint(r.stderr, sanitize(renderFindings(res.Findings)))
 	file := res.ClusterFile()
-	r.answer(file)
-	fmt.Fprint(r.err, printable(renderNext(res.MigrationSteps())))
-	err := r.verdict(res, file)
+	r.printText(file)
+	fmt.Fprint(r.stderr, sanitize(renderMigrationSteps(res.MigrationSteps())))
+	err := r.printImportVerdict(res, file)
 	if len(res.Unserved) > 0 {
-		r.say("%s must keep running, because the cluster configuration does not manage this replicated data: %s.",
+		r.notef("%s must keep running, because the cluster configuration does not manage this replicated data: %s.",
 			res.Manager, convert.JoinAnd(res.Unserved))
-		return exitWith(control.ExitUnserved)
+		return exitCode(control.ExitUnserved)
 	}
 	if s := res.FencingWarning(); s != "" {
-		r.say("warning: %s", s)
+		r.notef("warning: %s", s)
 	}
 	return err
 }
 
-// verdict says whether the cluster file can take the place of the old configuration.
-func (r *runner) verdict(res convert.Result, file string) error {
+// printImportVerdict says whether the cluster file can take the place of the old configuration.
+func (r *runner) printImportVerdict(res convert.Result, file string) error {
 	if _, err := config.ParseCluster("cluster configuration", []byte(file)); err != nil {
-		fmt.Fprintf(r.err, "\nThe cluster configuration on stdout is incomplete. Fix these errors before you apply it:\n%s\n",
-			printable(err.Error()))
-		return exitWith(control.ExitDegraded)
+		fmt.Fprintf(r.stderr, "\nThe cluster configuration on stdout is incomplete. Fix these errors before you apply it:\n%s\n",
+			sanitize(err.Error()))
+		return exitCode(control.ExitDegraded)
 	}
 	if res.HasLosses() {
-		fmt.Fprintf(r.err, "\nThe cluster configuration on stdout is valid, but it does not do everything that %s "+
+		fmt.Fprintf(r.stderr, "\nThe cluster configuration on stdout is valid, but it does not do everything that %s "+
 			"did.\nSee \"Missing from the cluster configuration\" above.\n",
 			res.Manager)
-		return exitWith(control.ExitDegraded)
+		return exitCode(control.ExitDegraded)
 	}
-	r.say("\nThe cluster configuration on stdout can be applied. Review it first.")
+	r.notef("\nThe cluster configuration on stdout can be applied. Review it first.")
 	return nil
 }
 
-// importError shows the places that an importer could not read.
-func (r *runner) importError(err error) error {
-	fmt.Fprintln(r.err, printable(err.Error()))
-	return exitWith(control.ExitUsage)
+// printImportError shows the places that an importer could not read.
+func (r *runner) printImportError(err error) error {
+	fmt.Fprintln(r.stderr, sanitize(err.Error()))
+	return exitCode(control.ExitUsage)
 }
 
-// renderNext numbers what is to be done next.
-func renderNext(steps []string) string {
+// renderMigrationSteps numbers what is to be done next.
+func renderMigrationSteps(steps []string) string {
 	var b strings.Builder
 	b.WriteString("\nMigration steps:\n")
 	indent := 3
@@ -72,7 +72,7 @@ func renderNext(steps []string) string {
 		indent = 4
 	}
 	for i, s := range steps {
-		for k, l := range wrap(s, width-2-indent) {
+		for k, l := range wrap(s, defaultWidth-2-indent) {
 			number := ""
 			if k == 0 {
 				number = fmt.Sprintf("%d.", i+1)
@@ -98,12 +98,12 @@ func renderFindings(list []convert.Finding) string {
 			}
 			b.WriteString(title[f.Grade] + "\n")
 		}
-		for k, l := range wrap(f.Sentence(), width-19) {
-			place := ""
+		for k, l := range wrap(f.Sentence(), defaultWidth-19) {
+			location := ""
 			if k == 0 {
-				place = f.Location()
+				location = f.Location()
 			}
-			fmt.Fprintf(&b, "  %-16s %s\n", place, l)
+			fmt.Fprintf(&b, "  %-16s %s\n", location, l)
 		}
 	}
 	return b.String()
@@ -127,9 +127,9 @@ func checkImportFlags(cluster, nic string, bits int) error {
 	return nil
 }
 
-// readPlain reads at most limit bytes of a plain file, without waiting for whoever writes to a pipe. fix is what to do
+// readRegularFile reads at most limit bytes of a plain file, without waiting for whoever writes to a pipe. fix is what to do
 // where it cannot be opened.
-func readPlain(path string, limit int64, fix string) ([]byte, fs.FileMode, error) {
+func readRegularFile(path string, limit int64, fix string) ([]byte, fs.FileMode, error) {
 	h, err := os.OpenFile(path, os.O_RDONLY|unix.O_NONBLOCK, 0)
 	if err != nil {
 		return nil, 0, control.Usage("%v: %s", err, fix)

@@ -13,7 +13,7 @@ import (
 // TestImportCaptured: every import makes the same cluster file of a captured text, and names the lines of that text.
 func TestImportCaptured(t *testing.T) {
 	dir := t.TempDir()
-	run := func(manager, name, text string) (out, said string) {
+	run := func(manager, name, text string) (out, stderr string) {
 		t.Helper()
 		arg := filepath.Join(dir, name)
 		for path, text := range map[string]string{arg: text, filepath.Join(dir, "ha.cf"): "node a b\nbcast eth0\n"} {
@@ -44,9 +44,9 @@ func TestImportCaptured(t *testing.T) {
 			"5": "A wrote:\n\n> ```\n> " + strings.ReplaceAll(c.text, "\n", "\n> ") + "```\n",
 			"4": "\nTASK [read] ***\n\nchanged: [a] => {\"rc\": 0, \"stdout\": " + string(packed) + "}\n",
 		} {
-			got, said := run(c.manager, c.name, text)
-			if got != want || want == "" || !strings.Contains(said, "  "+c.place+line+" ") {
-				t.Errorf("%q gives, without line %s:\n%s%s", text, line, got, said)
+			got, stderr := run(c.manager, c.name, text)
+			if got != want || want == "" || !strings.Contains(stderr, "  "+c.place+line+" ") {
+				t.Errorf("%q gives, without line %s:\n%s%s", text, line, got, stderr)
 			}
 		}
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/convert/heartbeat"
 )
 
-func (r *runner) importHeartbeat() *cobra.Command {
+func (r *runner) importHeartbeatCommand() *cobra.Command {
 	var o heartbeat.Options
 	c := &cobra.Command{
 		Use:   "heartbeat DIR",
@@ -34,12 +34,12 @@ Exit codes:
   4  Pacemaker manages the cluster. Use 'picket import pacemaker'.
   6  It does not manage some replicated data, so Heartbeat must keep running.`,
 		Example: "  picket import heartbeat /etc/ha.d > cluster.yaml",
-		Args:    exactly("DIR"),
+		Args:    exactArgs("DIR"),
 		RunE: runE(func(_ *cobra.Command, args []string) error {
 			if err := checkImportFlags(o.Cluster, o.Interface, o.Bits); err != nil {
 				return err
 			}
-			return r.heartbeat(args[0], o)
+			return r.convertHeartbeat(args[0], o)
 		}),
 	}
 	c.Flags().SortFlags = false
@@ -49,8 +49,8 @@ Exit codes:
 	return c
 }
 
-func (r *runner) heartbeat(dir string, o heartbeat.Options) error {
-	files, err := readHeartbeat(dir)
+func (r *runner) convertHeartbeat(dir string, o heartbeat.Options) error {
+	files, err := readHeartbeatFiles(dir)
 	if err != nil {
 		return err
 	}
@@ -60,16 +60,16 @@ func (r *runner) heartbeat(dir string, o heartbeat.Options) error {
 	case errors.As(err, &pacemaker):
 		return control.Refused("", err.Error(), "")
 	case err != nil:
-		return r.importError(err)
+		return r.printImportError(err)
 	}
-	return r.showImport(res)
+	return r.printImportResult(res)
 }
 
-// maxScripts is how many files of resource.d are looked at, and maxScript how long one may be, in bytes.
-const maxScripts, maxScript = 500, 1 << 17
+// maxScripts is how many files of resource.d are looked at, and maxScriptSize how long one may be, in bytes.
+const maxScripts, maxScriptSize = 500, 1 << 17
 
-// actualName is the name that a file got on the way: in other letters, or with the .txt that Notepad adds.
-func actualName(dir, name string) string {
+// findFileName is the name that a file got on the way: in other letters, or with the .txt that Notepad adds.
+func findFileName(dir, name string) string {
 	entries, _ := os.ReadDir(dir)
 	for _, e := range entries {
 		if n := strings.ToLower(e.Name()); n == name || n == name+".txt" {
@@ -79,21 +79,21 @@ func actualName(dir, name string) string {
 	return name
 }
 
-// readHeartbeat reads the files of a directory; one that is not there stays nil.
-func readHeartbeat(dir string) (heartbeat.Files, error) {
+// readHeartbeatFiles reads the files of a directory; one that is not there stays nil.
+func readHeartbeatFiles(dir string) (heartbeat.Files, error) {
 	var f heartbeat.Files
 	if fi, err := os.Stat(dir); err != nil || !fi.IsDir() {
 		return f, control.Usage("%s is not a readable directory; specify the directory that contains ha.cf", dir)
 	}
-	read := func(name string) (text []byte, open bool, err error) {
+	read := func(name string) (text []byte, exposed bool, err error) {
 		path := filepath.Join(dir, name)
 		if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
-			path = filepath.Join(dir, actualName(dir, name))
+			path = filepath.Join(dir, findFileName(dir, name))
 		}
 		if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
 			return nil, false, nil
 		}
-		text, mode, err := readPlain(path, heartbeat.MaxFile+1, "run the command as root, or import a readable copy")
+		text, mode, err := readRegularFile(path, heartbeat.MaxFile+1, "run the command as root, or import a readable copy")
 		return text, mode.Perm()&0o077 != 0, err
 	}
 	var err error
@@ -112,7 +112,7 @@ func readHeartbeat(dir string) (heartbeat.Files, error) {
 	}
 	for _, e := range scripts[:min(len(scripts), maxScripts)] {
 		f.Scripts[e.Name()] = nil // what cannot be read is there all the same
-		if fi, err := e.Info(); err == nil && fi.Size() <= maxScript {
+		if fi, err := e.Info(); err == nil && fi.Size() <= maxScriptSize {
 			f.Scripts[e.Name()], _, _ = read(filepath.Join("resource.d", e.Name()))
 		}
 	}

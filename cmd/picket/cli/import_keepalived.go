@@ -14,7 +14,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/convert/keepalived"
 )
 
-func (r *runner) importKeepalived() *cobra.Command {
+func (r *runner) importKeepalivedCommand() *cobra.Command {
 	var o keepalived.Options
 	c := &cobra.Command{
 		Use:   "keepalived FILE...",
@@ -35,7 +35,7 @@ Exit codes:
 		Example: "  picket import keepalived node1/keepalived.conf node2/keepalived.conf > cluster.yaml\n" +
 			"  picket import keepalived lb1=/tmp/a.conf lb2=/tmp/b.conf > cluster.yaml",
 		Args: func(cmd *cobra.Command, args []string) error {
-			return exactly("FILE")(cmd, args[:min(len(args), 1)])
+			return exactArgs("FILE")(cmd, args[:min(len(args), 1)])
 		},
 		ValidArgsFunction: func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
 			return nil, cobra.ShellCompDirectiveDefault // as many files as there are nodes
@@ -44,7 +44,7 @@ Exit codes:
 			if err := checkImportFlags(o.Cluster, o.Interface, 0); err != nil {
 				return err
 			}
-			return r.keepalived(args, o)
+			return r.convertKeepalived(args, o)
 		}),
 	}
 	c.Flags().StringVar(&o.Cluster, "cluster", "", "cluster `NAME` (default: picket)")
@@ -52,10 +52,10 @@ Exit codes:
 	return c
 }
 
-func (r *runner) keepalived(args []string, o keepalived.Options) error {
+func (r *runner) convertKeepalived(args []string, o keepalived.Options) error {
 	var sources []keepalived.Source
 	for _, a := range args {
-		s, err := readKeepalived(a)
+		s, err := readKeepalivedSource(a)
 		if err != nil {
 			return err
 		}
@@ -66,17 +66,17 @@ func (r *runner) keepalived(args []string, o keepalived.Options) error {
 	}
 	res, err := keepalived.Import(sources, o)
 	if err != nil {
-		return r.importError(err)
+		return r.printImportError(err)
 	}
-	return r.showImport(res)
+	return r.printImportResult(res)
 }
 
-// maxBeside is how many files are read beside a keepalived.conf, and maxCalled how long one may be, in bytes.
-const maxBeside, maxCalled = 200, 1 << 17
+// maxReferencedFiles is how many files are read beside a keepalived.conf, and maxReferencedFileSize how long one may be, in bytes.
+const maxReferencedFiles, maxReferencedFileSize = 200, 1 << 17
 
-// readKeepalived reads [NODE=]FILE, and what it includes and calls as far as that lies in its directory or below. Links
+// readKeepalivedSource reads [NODE=]FILE, and what it includes and calls as far as that lies in its directory or below. Links
 // that lead out of there are not followed.
-func readKeepalived(arg string) (keepalived.Source, error) {
+func readKeepalivedSource(arg string) (keepalived.Source, error) {
 	s := keepalived.Source{Path: arg, Beside: map[string][]byte{}}
 	if _, err := os.Stat(arg); err != nil {
 		if node, file, ok := strings.Cut(arg, "="); ok && !strings.Contains(node, "/") {
@@ -92,14 +92,14 @@ func readKeepalived(arg string) (keepalived.Source, error) {
 	}
 	defer root.Close()
 	const fix = "specify a node's keepalived.conf; if it is not readable, run the command as root or import a copy"
-	if s.Text, _, err = readPlain(s.Path, keepalived.MaxFile+1, fix); err != nil {
+	if s.Text, _, err = readRegularFile(s.Path, keepalived.MaxFile+1, fix); err != nil {
 		return s, err
 	}
-	return s, readIncluded(root, s)
+	return s, readReferencedFiles(root, s)
 }
 
-// readIncluded reads what the text of a source, and what that names in turn, wants from its directory.
-func readIncluded(root *os.Root, s keepalived.Source) error {
+// readReferencedFiles reads what the text of a source, and what that names in turn, wants from its directory.
+func readReferencedFiles(root *os.Root, s keepalived.Source) error {
 	for todo := [][]byte{s.Text}; len(todo) > 0; todo = todo[1:] {
 		for _, pattern := range keepalived.ReferencedFiles(todo[0]) {
 			names, err := fs.Glob(root.FS(), pattern)
@@ -108,11 +108,11 @@ func readIncluded(root *os.Root, s keepalived.Source) error {
 			}
 			slices.Sort(names)
 			for _, name := range names {
-				if _, had := s.Beside[name]; had || len(s.Beside) >= maxBeside {
+				if _, had := s.Beside[name]; had || len(s.Beside) >= maxReferencedFiles {
 					continue
 				}
 				fi, err := root.Stat(name)
-				if err != nil || !fi.Mode().IsRegular() || fi.Size() > maxCalled {
+				if err != nil || !fi.Mode().IsRegular() || fi.Size() > maxReferencedFileSize {
 					continue
 				}
 				if text, err := root.ReadFile(name); err == nil {

@@ -36,7 +36,7 @@ func TestImportKeepalived(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	run := func(args ...string) (code int, out, said string) {
+	run := func(args ...string) (code int, out, stderr string) {
 		var o, e bytes.Buffer
 		code = Run(context.Background(), append([]string{"import", "keepalived"}, args...), strings.NewReader(""), &o, &e, Hooks{})
 		return code, o.String(), e.String()
@@ -54,19 +54,19 @@ func TestImportKeepalived(t *testing.T) {
 		{[]string{dir + "/lb1/conf.d/gone.conf"}, 2, "specify a node's keepalived.conf"},
 		{nil, 2, "FILE"},
 	} {
-		code, out, said := run(x.args...)
-		if code != x.code || !strings.Contains(out+said, x.want) {
-			t.Errorf("%q: exit %d, without %q:\n%s%s", x.args, code, x.want, out, said)
+		code, out, stderr := run(x.args...)
+		if code != x.code || !strings.Contains(out+stderr, x.want) {
+			t.Errorf("%q: exit %d, without %q:\n%s%s", x.args, code, x.want, out, stderr)
 		}
 		if strings.Contains(out, "10.0.0.99") {
 			t.Errorf("%q: a file outside of its directory was read", x.args)
 		}
-		if code == 1 && !strings.Contains(said, "outside.conf was not found") {
-			t.Errorf("%q: the file that was not read is not named:\n%s", x.args, said)
+		if code == 1 && !strings.Contains(stderr, "outside.conf was not found") {
+			t.Errorf("%q: the file that was not read is not named:\n%s", x.args, stderr)
 		}
 	}
 	write("lb1/keepalived.conf", strings.Replace(conf, "include ../outside.conf\n", "", 1))
-	if code, out, said := run(dir + "/lb1"); code != 0 {
-		t.Errorf("with all that it includes: exit %d:\n%s%s", code, out, said)
+	if code, out, stderr := run(dir + "/lb1"); code != 0 {
+		t.Errorf("with all that it includes: exit %d:\n%s%s", code, out, stderr)
 	}
 }

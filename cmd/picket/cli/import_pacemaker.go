@@ -7,7 +7,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/convert/pacemaker"
 )
 
-func (r *runner) importPacemaker() *cobra.Command {
+func (r *runner) importPacemakerCommand() *cobra.Command {
 	var o pacemaker.Options
 	c := &cobra.Command{
 		Use:   "pacemaker FILE",
@@ -30,7 +30,7 @@ Exit codes:
   2  The input cannot be read.
   6  It does not manage some replicated data, so Pacemaker must keep running.`,
 		Example: "  cibadmin -Q | picket import pacemaker - > cluster.yaml",
-		Args:    exactly("FILE"),
+		Args:    exactArgs("FILE"),
 		RunE: runE(func(_ *cobra.Command, args []string) error {
 			if err := checkImportFlags(o.Cluster, o.Interface, o.Bits); err != nil {
 				return err
@@ -41,9 +41,9 @@ Exit codes:
 			}
 			res, err := pacemaker.Import(text, o)
 			if err != nil {
-				return r.importError(err)
+				return r.printImportError(err)
 			}
-			return r.showImport(res)
+			return r.printImportResult(res)
 		}),
 	}
 	c.Flags().SortFlags = false

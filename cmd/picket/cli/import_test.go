@@ -38,17 +38,17 @@ func TestImportWithoutFence(t *testing.T) {
 		if x.manager != "heartbeat" {
 			dir = filepath.Join(dir, x.file)
 		}
-		var out, said bytes.Buffer
-		code := Run(context.Background(), []string{"import", x.manager, dir}, strings.NewReader(""), &out, &said, Hooks{})
-		_, steps, _ := strings.Cut(strings.Join(strings.Fields(said.String()), " "), "Migration steps")
+		var out, stderr bytes.Buffer
+		code := Run(context.Background(), []string{"import", x.manager, dir}, strings.NewReader(""), &out, &stderr, Hooks{})
+		_, steps, _ := strings.Cut(strings.Join(strings.Fields(stderr.String()), " "), "Migration steps")
 		const words = "do not fail over automatically"
 		if code != x.code || strings.HasSuffix(steps, words) != x.warns || strings.Contains(steps, words+": add") != x.warns ||
 			strings.Contains(steps, "proof: expiry") != x.expiry {
-			t.Errorf("%s %q: exit %d:\n%s", x.manager, x.text, code, &said)
+			t.Errorf("%s %q: exit %d:\n%s", x.manager, x.text, code, &stderr)
 		}
 		if x.expiry {
-			mended := strings.ReplaceAll(out.String(), "    resources:", "    proof: expiry\n    resources:")
-			if _, err := config.ParseCluster("mended", []byte(mended)); err != nil {
+			fixed := strings.ReplaceAll(out.String(), "    resources:", "    proof: expiry\n    resources:")
+			if _, err := config.ParseCluster("mended", []byte(fixed)); err != nil {
 				t.Error(err)
 			}
 		}

@@ -23,8 +23,8 @@ type Interrupt struct {
 // Error names the signal.
 func (i Interrupt) Error() string { return "terminated by signal: " + i.Signal.String() }
 
-// code is the exit status that a shell shows of a process that the signal ended.
-func (i Interrupt) code() int { return 128 + int(i.Signal) }
+// exitStatus is the exit status that a shell shows of a process that the signal ended.
+func (i Interrupt) exitStatus() int { return 128 + int(i.Signal) }
 
 // Interruptible returns a context that ends with the first SIGINT or SIGTERM, an Interrupt being its cause.
 func Interruptible(parent context.Context) context.Context {
@@ -42,7 +42,7 @@ func Interruptible(parent context.Context) context.Context {
 // on with the next command of a loop after an exit code, whatever that is, and not after a ctrl-C that killed.
 func Exit(ctx context.Context, code int) {
 	var i Interrupt
-	if errors.As(context.Cause(ctx), &i) && code == i.code() {
+	if errors.As(context.Cause(ctx), &i) && code == i.exitStatus() {
 		i.Release()
 		if syscall.Kill(os.Getpid(), i.Signal) == nil {
 			time.Sleep(time.Second) // it is delivered to any thread; process 1 of a container may never get it
@@ -54,9 +54,9 @@ func Exit(ctx context.Context, code int) {
 // interruptGrace is how long a command may take to end in order after a signal, as one does that removes what it wrote.
 const interruptGrace = 2 * time.Second
 
-// interruptible runs a command line, and abandons it a moment after ctx has ended, whatever it waits for. Only the
+// runInterruptible runs a command line, and abandons it a moment after ctx has ended, whatever it waits for. Only the
 // daemon may take longer, because it stops the services first.
-func (r *runner) interruptible(f func() int) int {
+func (r *runner) runInterruptible(f func() int) int {
 	done := make(chan int, 1)
 	go func() { done <- f() }()
 	select {
@@ -68,43 +68,43 @@ func (r *runner) interruptible(f func() int) int {
 	if !errors.As(context.Cause(r.ctx), &i) {
 		return <-done
 	}
-	if !r.serving.Load() {
+	if !r.isDaemon.Load() {
 		i.Release()
 		select {
 		case code := <-done:
 			return code
-		case <-time.After(r.grace):
+		case <-time.After(r.gracePeriod):
 		}
 	}
-	if !r.serving.Load() {
-		return i.code()
+	if !r.isDaemon.Load() {
+		return i.exitStatus()
 	}
 	return <-done
 }
 
-// interrupted returns the exit code of a command that a signal ended with err, if one did.
-func (r *runner) interrupted(err error) (int, bool) {
+// interruptExitCode returns the exit code of a command that a signal ended with err, if one did.
+func (r *runner) interruptExitCode(err error) (int, bool) {
 	var i Interrupt
-	if r.serving.Load() || !errors.As(context.Cause(r.ctx), &i) {
+	if r.isDaemon.Load() || !errors.As(context.Cause(r.ctx), &i) {
 		return 0, false
 	}
 	var e *control.Error
 	if errors.As(err, &e) && e.Class == control.ClassUnknown {
-		r.say("picket: %s", e)
+		r.notef("picket: %s", e)
 	}
-	return i.code(), true
+	return i.exitStatus(), true
 }
 
 // printError says why a command failed. A daemon does not wait for long until somebody reads that: it has to end so
 // that it is started again.
 func (r *runner) printError(text string) {
 	ctx := context.Background()
-	if r.serving.Load() {
+	if r.isDaemon.Load() {
 		var cancel func()
 		ctx, cancel = context.WithTimeout(ctx, time.Second)
 		defer cancel()
 	}
-	_, _ = await(ctx, func() (int, error) { return fmt.Fprintln(r.err, text) })
+	_, _ = await(ctx, func() (int, error) { return fmt.Fprintln(r.stderr, text) })
 }
 
 // await runs f, and stops waiting for it when ctx ends: f may read from a terminal or a pipe that never answers.
@@ -130,7 +130,7 @@ func await[T any](ctx context.Context, f func() (T, error)) (T, error) {
 // readFile reads at most limit bytes of a file, or of stdin for "-". Either may be a pipe that nobody writes to.
 func (r *runner) readFile(file string, limit int64) ([]byte, error) {
 	return await(r.ctx, func() ([]byte, error) {
-		in := r.in
+		in := r.stdin
 		if file != "-" {
 			f, err := os.Open(file)
 			if err != nil {

@@ -15,23 +15,23 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/config"
 )
 
-// interrupting returns a context, and a function that ends it as a signal does.
-func interrupting(t *testing.T) (ctx context.Context, signal func(syscall.Signal), released *bool) {
+// newInterruptContext returns a context, and a function that ends it as a signal does.
+func newInterruptContext(t *testing.T) (ctx context.Context, signal func(syscall.Signal), released *bool) {
 	ctx, cancel := context.WithCancelCause(t.Context())
 	released = new(bool)
 	return ctx, func(s syscall.Signal) { cancel(Interrupt{Signal: s, Release: func() { *released = true }}) }, released
 }
 
-// listener is a writer that says when something was written that holds its words.
-type listener struct {
-	words string
-	said  chan struct{}
+// notifyingWriter is a writer that says when something was written that holds its words.
+type notifyingWriter struct {
+	trigger string
+	seen    chan struct{}
 	bytes.Buffer
 }
 
-func (w *listener) Write(b []byte) (int, error) {
-	if bytes.Contains(b, []byte(w.words)) {
-		close(w.said)
+func (w *notifyingWriter) Write(b []byte) (int, error) {
+	if bytes.Contains(b, []byte(w.trigger)) {
+		close(w.seen)
 	}
 	return w.Buffer.Write(b)
 }
@@ -44,13 +44,13 @@ func TestInterruptedInput(t *testing.T) {
 	for _, args := range []string{"apply -", "apply " + fifo, "config validate " + fifo, "config diff -", "join 192.0.2.1 --name a --link eth0=192.0.2.2 --token-file -",
 		"join 192.0.2.1 --name a --link eth0=192.0.2.2 --token-file " + fifo} {
 		t.Run(args, func(t *testing.T) {
-			ctx, signal, released := interrupting(t)
+			ctx, signal, released := newInterruptContext(t)
 			in, w := io.Pipe() // nobody writes to it
 			defer w.Close()
 			time.AfterFunc(20*time.Millisecond, func() { signal(syscall.SIGTERM) })
-			var out, talk bytes.Buffer
-			if code := Run(ctx, strings.Fields(args), in, &out, &talk, testHooks()); code != 143 || out.Len()+talk.Len() > 0 {
-				t.Errorf("exit %d, said %q %q", code, out.String(), talk.String())
+			var out, stderr bytes.Buffer
+			if code := Run(ctx, strings.Fields(args), in, &out, &stderr, testHooks()); code != 143 || out.Len()+stderr.Len() > 0 {
+				t.Errorf("exit %d, said %q %q", code, out.String(), stderr.String())
 			}
 			if !*released {
 				t.Error("a second signal would not end it at once")
@@ -59,14 +59,14 @@ func TestInterruptedInput(t *testing.T) {
 	}
 }
 
-func TestInterruptedQuestion(t *testing.T) {
-	ctx, signal, _ := interrupting(t)
+func TestInterruptedPrompt(t *testing.T) {
+	ctx, signal, _ := newInterruptContext(t)
 	in, w := io.Pipe()
 	defer w.Close()
-	talk := &listener{words: "to confirm: ", said: make(chan struct{})}
-	r := newRunner(in, io.Discard, talk, testHooks())
-	r.terminal = func() bool { return true }
-	go func() { <-talk.said; signal(syscall.SIGINT) }()
+	stderr := &notifyingWriter{trigger: "to confirm: ", seen: make(chan struct{})}
+	r := newRunner(in, io.Discard, stderr, testHooks())
+	r.stdinIsTerminal = func() bool { return true }
+	go func() { <-stderr.seen; signal(syscall.SIGINT) }()
 	if code := r.run(ctx, []string{"fence", "confirm", "node1"}); code != 130 {
 		t.Errorf("exit %d", code)
 	}
@@ -74,11 +74,11 @@ func TestInterruptedQuestion(t *testing.T) {
 
 // Whoever reads the answer has stopped to read: nothing that looks at a context is waited for.
 func TestInterruptedOutput(t *testing.T) {
-	ctx, signal, _ := interrupting(t)
+	ctx, signal, _ := newInterruptContext(t)
 	out, w := io.Pipe()
 	defer out.Close()
 	r := newRunner(strings.NewReader(""), w, io.Discard, testHooks())
-	r.grace = time.Millisecond
+	r.gracePeriod = time.Millisecond
 	go func() { _, _ = out.Read(make([]byte, 1)); signal(syscall.SIGTERM) }()
 	if code := r.run(ctx, []string{"explain"}); code != 143 {
 		t.Errorf("exit %d", code)
@@ -87,7 +87,7 @@ func TestInterruptedOutput(t *testing.T) {
 
 // The daemon stops what runs, however long that takes, and ends with its own code.
 func TestInterruptedDaemon(t *testing.T) {
-	ctx, signal, released := interrupting(t)
+	ctx, signal, released := newInterruptContext(t)
 	hooks, stopped := testHooks(), false
 	hooks.Daemon = func(ctx context.Context, _ config.DaemonOptions) error {
 		signal(syscall.SIGTERM)
@@ -97,7 +97,7 @@ func TestInterruptedDaemon(t *testing.T) {
 		return nil
 	}
 	r := newRunner(strings.NewReader(""), io.Discard, io.Discard, hooks)
-	r.grace = time.Millisecond
+	r.gracePeriod = time.Millisecond
 	if code := r.run(ctx, []string{"daemon"}); code != 0 || !stopped || *released {
 		t.Errorf("exit %d, stopped %v, released %v", code, stopped, *released)
 	}
@@ -110,7 +110,7 @@ func TestInterruptible(t *testing.T) {
 	}
 	<-ctx.Done()
 	var i Interrupt
-	if !errors.As(context.Cause(ctx), &i) || i.Signal != syscall.SIGTERM || i.code() != 143 {
+	if !errors.As(context.Cause(ctx), &i) || i.Signal != syscall.SIGTERM || i.exitStatus() != 143 {
 		t.Errorf("ended by %v", context.Cause(ctx))
 	}
 	i.Release()

@@ -16,10 +16,10 @@ import (
 	"github.com/picket-ha/picket/integration/terminal"
 )
 
-// TestInvitation: a person is shown a command without the token, and the token once, on a line of its own. JSON is the
+// TestJoinInstructions: a person is shown a command without the token, and the token once, on a line of its own. JSON is the
 // same for all.
-func TestInvitation(t *testing.T) {
-	_, sock := serveCanned(t, control.StateOK)
+func TestJoinInstructions(t *testing.T) {
+	_, sock := serveFakeDaemon(t, control.StateOK)
 	for args, want := range map[string]string{
 		"init --name node1 --link eth0=192.168.60.11": `(?m)^  picket join 192.168.60.11\n\n.*:\n\nT\n\z`,
 		"token create":        `^Run this command on the next node.*\n\n  picket join 192.168.60.11\n\n.*:\n\ntok\n$`,
@@ -27,17 +27,17 @@ func TestInvitation(t *testing.T) {
 	} {
 		var out bytes.Buffer
 		r := newRunner(strings.NewReader(""), &out, io.Discard, testHooks())
-		r.screen, r.env = func() bool { return true }, func(string) string { return "" }
+		r.stdoutIsTerminal, r.getenv = func() bool { return true }, func(string) string { return "" }
 		if code := r.run(t.Context(), strings.Fields("--socket "+sock+" "+args)); code != 0 || !regexp.MustCompile(want).Match(out.Bytes()) {
 			t.Errorf("%s: exit %d:\n%s", args, code, &out)
 		}
 	}
 }
 
-const joinLine = "join 10.0.0.1 --name node2 --link eth0=10.0.0.2 "
+const joinArgs = "join 10.0.0.1 --name node2 --link eth0=10.0.0.2 "
 
-// joinTaking is a join that notes its token.
-func joinTaking(token *string) Hooks {
+// tokenRecordingHooks is a join that notes its token.
+func tokenRecordingHooks(token *string) Hooks {
 	return Hooks{Join: func(_ context.Context, o config.JoinOptions) (config.JoinResult, error) {
 		*token = o.Token
 		return config.JoinResult{}, nil
@@ -52,10 +52,10 @@ func TestTokenFromScripts(t *testing.T) {
 		{"--token-file -", "picket join 10.0.0.1 --token picket1.a.b --name NAME --link eth0=ADDRESS\n"},
 	} {
 		var token string
-		var said bytes.Buffer
-		code := Run(t.Context(), strings.Fields(joinLine+c.flags), strings.NewReader(c.stdin), io.Discard, &said, joinTaking(&token))
-		if code != 0 || token != "picket1.a.b" || strings.Contains(said.String(), "output of ps") != (c.stdin == "") || strings.Contains(said.String(), token) {
-			t.Errorf("%q: exit %d, token %q: %s", c, code, token, &said)
+		var stderr bytes.Buffer
+		code := Run(t.Context(), strings.Fields(joinArgs+c.flags), strings.NewReader(c.stdin), io.Discard, &stderr, tokenRecordingHooks(&token))
+		if code != 0 || token != "picket1.a.b" || strings.Contains(stderr.String(), "output of ps") != (c.stdin == "") || strings.Contains(stderr.String(), token) {
+			t.Errorf("%q: exit %d, token %q: %s", c, code, token, &stderr)
 		}
 	}
 }
@@ -76,11 +76,11 @@ func TestTokenAtTerminal(t *testing.T) {
 			mode, err := unix.IoctlGetTermios(int(screen.Fd()), unix.TCGETS)
 			return err == nil && mode.Lflag&unix.ECHO != 0
 		}
-		ctx, signal, _ := interrupting(t)
+		ctx, signal, _ := newInterruptContext(t)
 		var token string
 		code := make(chan int, 1)
 		go func() {
-			code <- Run(ctx, strings.Fields(joinLine+c.flags), screen, io.Discard, screen, joinTaking(&token))
+			code <- Run(ctx, strings.Fields(joinArgs+c.flags), screen, io.Discard, screen, tokenRecordingHooks(&token))
 		}()
 		shown := ""
 		readUntil := func(text string) {

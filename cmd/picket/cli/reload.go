@@ -16,7 +16,7 @@ import (
 // restartTimeout bounds the wait for the new process, and then for its announcement.
 const restartTimeout = 15 * time.Second
 
-func (r *runner) reload() *cobra.Command {
+func (r *runner) reloadCommand() *cobra.Command {
 	var asJSON, unitsOnly bool
 	c := &cobra.Command{
 		Use:     "reload",
@@ -38,20 +38,20 @@ of a picket that was installed without a package.
 Exit codes: 0 the new daemon is running, 1 the daemon did not come back or did not rejoin the
 cluster, 2 the node configuration is invalid, 3 no daemon, or this node runs groups and has no
 quorum, or it cannot transfer its leadership, 4 refused.`,
-		Args: exactly(),
+		Args: exactArgs(),
 		RunE: runE(func(cmd *cobra.Command, _ []string) error {
-			err := r.renewUnits(cmd.Context(), unitsOnly)
+			err := r.updateUnits(cmd.Context(), unitsOnly)
 			if unitsOnly {
 				return err
 			}
 			if err != nil { // the daemon runs under an older unit, too
-				r.say("warning: %v", err)
+				r.notef("warning: %v", err)
 			}
 			before, err := r.client().Status(cmd.Context())
 			if err != nil {
 				return err
 			}
-			a, err := r.send(cmd, control.Operation{Kind: operate.Reload})
+			a, err := r.sendOperation(cmd, control.Operation{Kind: operate.Reload})
 			if err != nil {
 				return err
 			}
@@ -60,75 +60,75 @@ quorum, or it cannot transfer its leadership, 4 refused.`,
 				return err
 			}
 			if asJSON {
-				return r.json(a)
+				return r.printJSON(a)
 			}
-			r.answer(printable(a.Text))
-			if !announced(before, after) {
+			r.printText(sanitize(a.Text))
+			if !hasNewIncarnation(before, after) {
 				if before.State == control.StateNoQuorum {
-					r.say("The new daemon is running. This node had no quorum before the reload; to see whether it has now, run: picket status")
+					r.notef("The new daemon is running. This node had no quorum before the reload; to see whether it has now, run: picket status")
 					return nil
 				}
-				r.say("The new daemon has not announced itself yet, because that requires quorum. See: picket status")
-				return exitWith(control.ExitDegraded)
+				r.notef("The new daemon has not announced itself yet, because that requires quorum. See: picket status")
+				return exitCode(control.ExitDegraded)
 			}
 			if u := after.Upgrade; u != nil {
-				r.say("note: %s; %s", u.Text, u.Action)
+				r.notef("note: %s; %s", u.Text, u.Action)
 			}
 			return nil
 		}),
 	}
-	jsonFlag(c, &asJSON)
+	addJSONFlag(c, &asJSON)
 	c.Flags().BoolVar(&unitsOnly, "units-only", false, "for package scripts: remove unit files that override the packaged units, without reloading the daemon")
 	_ = c.Flags().MarkHidden("units-only")
 	return c
 }
 
-// renewUnits leaves the machine's units alone where the command is meant for a daemon with paths of its own.
-func (r *runner) renewUnits(ctx context.Context, installed bool) error {
+// updateUnits leaves the machine's units alone where the command is meant for a daemon with paths of its own.
+func (r *runner) updateUnits(ctx context.Context, installed bool) error {
 	if r.hooks.Units == nil || r.paths.Socket != config.DefaultSocket {
 		return nil
 	}
 	notes, err := r.hooks.Units(ctx, installed)
 	for _, note := range notes {
-		r.say("note: %s", note)
+		r.notef("note: %s", note)
 	}
 	return err
 }
 
-// ownNode is the answering node's line of a status.
-func ownNode(s control.Status) control.NodeStatus {
+// localNodeStatus is the answering node's line of a status.
+func localNodeStatus(s control.Status) control.NodeStatus {
 	if i := slices.IndexFunc(s.Nodes, func(n control.NodeStatus) bool { return n.Name == s.Node }); i >= 0 {
 		return s.Nodes[i]
 	}
 	return control.NodeStatus{}
 }
 
-// announced reports whether the answering node has announced a new process to the cluster between two statuses.
-func announced(before, after control.Status) bool {
-	i := ownNode(after).Incarnation
-	return i != "" && i != ownNode(before).Incarnation
+// hasNewIncarnation reports whether the answering node has announced a new process to the cluster between two statuses.
+func hasNewIncarnation(before, after control.Status) bool {
+	i := localNodeStatus(after).Incarnation
+	return i != "" && i != localNodeStatus(before).Incarnation
 }
 
 // waitForRestart waits for the process that takes over, and then, for as long again, for its announcement. An
 // announcement requires quorum, so it is not expected from a node that had none.
 func (r *runner) waitForRestart(ctx context.Context, before control.Status) (control.Status, error) {
-	var there *control.Status
+	var restarted *control.Status
 	for end := time.Now().Add(restartTimeout); ; {
-		one, cancel := context.WithTimeout(ctx, 2*time.Second)
-		s, err := r.client().Status(one)
+		reqCtx, cancel := context.WithTimeout(ctx, 2*time.Second)
+		s, err := r.client().Status(reqCtx)
 		cancel()
 		if err == nil && !s.Started.Equal(before.Started) {
-			if there == nil {
+			if restarted == nil {
 				end = time.Now().Add(restartTimeout)
 			}
-			there = &s
-			if announced(before, s) || before.State == control.StateNoQuorum {
+			restarted = &s
+			if hasNewIncarnation(before, s) || before.State == control.StateNoQuorum {
 				return s, nil
 			}
 		}
 		if time.Now().After(end) {
-			if there != nil {
-				return *there, nil
+			if restarted != nil {
+				return *restarted, nil
 			}
 			return control.Status{}, fmt.Errorf("the daemon was replaced but has not responded within %v; check its log on this node: journalctl -u picket",
 				restartTimeout)

@@ -10,7 +10,7 @@ import (
 
 // TestReloadWithoutQuorum checks that a reload succeeds although the new daemon cannot announce itself.
 func TestReloadWithoutQuorum(t *testing.T) {
-	b, sock := serveCanned(t, control.StateNoQuorum)
+	b, sock := serveFakeDaemon(t, control.StateNoQuorum)
 	var out bytes.Buffer
 	if exit := Run(t.Context(), []string{"--socket", sock, "reload"}, nil, &out, &out, Hooks{}); exit != 0 {
 		t.Errorf("exit %d: %s", exit, &out)

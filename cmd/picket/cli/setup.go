@@ -30,7 +30,7 @@ type nodeFlags struct {
 	confirmed []netip.Addr
 }
 
-func (n *nodeFlags) add(c *cobra.Command) {
+func (n *nodeFlags) register(c *cobra.Command) {
 	f := c.Flags()
 	f.SortFlags = false
 	f.StringVar(&n.name, "name", "", "this node's `NAME`, unique in the cluster (default: the host name)")
@@ -43,23 +43,23 @@ func (n *nodeFlags) add(c *cobra.Command) {
 	f.BoolVar(&n.noStart, "no-start", false, "do not install, enable or start the systemd unit")
 }
 
-// shortName is the name of a node for that of a host.
-func shortName(host string) string {
+// nodeNameFromHost is the name of a node for that of a host.
+func nodeNameFromHost(host string) string {
 	name, _, _ := strings.Cut(strings.ToLower(host), ".")
 	return name
 }
 
-// check returns the links that were given, or a usage error.
-func (n *nodeFlags) check() ([]config.Link, error) {
+// validate returns the links that were given, or a usage error.
+func (n *nodeFlags) validate() ([]config.Link, error) {
 	if n.name == "" {
 		h, err := os.Hostname()
 		if err != nil {
 			return nil, control.Usage("cannot read the host name (%v): specify the node name with --name", err)
 		}
-		n.name = shortName(h)
+		n.name = nodeNameFromHost(h)
 	}
 	if err := ids.CheckName("node name", n.name); err != nil {
-		if short := shortName(n.name); ids.CheckName("node name", short) == nil {
+		if short := nodeNameFromHost(n.name); ids.CheckName("node name", short) == nil {
 			return nil, control.Usage("%s: use --name %s", err, short)
 		}
 		return nil, control.Usage("%s (--name)", err)
@@ -89,25 +89,25 @@ func (n *nodeFlags) check() ([]config.Link, error) {
 
 // suggestLinks adds the corrected command to an error about links that do not fit this machine.
 func (r *runner) suggestLinks(err error) error {
-	var wrong *config.LinksError
-	if !errors.As(err, &wrong) {
+	var linksErr *config.LinksError
+	if !errors.As(err, &linksErr) {
 		return err
 	}
-	if wrong.Right == nil {
-		return control.Usage("%s", wrong.Text)
+	if linksErr.Right == nil {
+		return control.Usage("%s", linksErr.Text)
 	}
 	args := slices.Clone(r.args)
 	for i, a := range args {
-		for j, l := range wrong.Given {
+		for j, l := range linksErr.Given {
 			if rest, ok := strings.CutSuffix(a, l.String()); ok && (rest == "" || rest == "--link=") {
-				args[i] = rest + wrong.Right[j].String()
+				args[i] = rest + linksErr.Right[j].String()
 			}
 		}
 	}
-	return control.Usage("%s\nRun: picket %s", wrong.Text, withoutToken(strings.Join(args, " ")))
+	return control.Usage("%s\nRun: picket %s", linksErr.Text, withoutToken(strings.Join(args, " ")))
 }
 
-func (r *runner) initCluster() *cobra.Command {
+func (r *runner) initCommand() *cobra.Command {
 	var n nodeFlags
 	var cluster, witness string
 	var shadow bool
@@ -127,9 +127,9 @@ With --shadow, the cluster makes decisions but does not act on them. It runs alo
 Pacemaker, keepalived or Heartbeat, and "picket shadow" reports where picket would have decided
 differently.`,
 		Example: "  picket init --cluster demo\n  picket init --name node1 --cluster prod --link eth0=192.168.60.11 --link eth1=10.10.10.11",
-		Args:    exactly(),
+		Args:    exactArgs(),
 		RunE: runE(func(cmd *cobra.Command, _ []string) error {
-			links, err := n.check()
+			links, err := n.validate()
 			if err != nil {
 				return err
 			}
@@ -158,21 +158,21 @@ differently.`,
 			if address != "" {
 				res.Notes = append(res.Notes, survives)
 			}
-			r.answer(renderInit(cluster, n.name, shadow, r.screen(), res))
-			if !r.screen() { // Scripts parse the join command on stdout, so it must keep its --token flag.
-				r.say("note: to keep the token out of the output of ps, replace the token flag with '--token-file -' and pass the token, or all of the output above, on stdin")
+			r.printText(renderInit(cluster, n.name, shadow, r.stdoutIsTerminal(), res))
+			if !r.stdoutIsTerminal() { // Scripts parse the join command on stdout, so it must keep its --token flag.
+				r.notef("note: to keep the token out of the output of ps, replace the token flag with '--token-file -' and pass the token, or all of the output above, on stdin")
 			}
 			return nil
 		}),
 	}
-	n.add(c)
+	n.register(c)
 	c.Flags().StringVar(&cluster, "cluster", "picket", "cluster `NAME`, which must match the cluster configuration")
 	c.Flags().StringVar(&witness, "witness", "", "witness `ADDRESS` for a two-node cluster, as in picket witness use")
 	c.Flags().BoolVar(&shadow, "shadow", false, "create a shadow cluster, which only observes another cluster manager")
 	return c
 }
 
-func (r *runner) join() *cobra.Command {
+func (r *runner) joinCommand() *cobra.Command {
 	var n nodeFlags
 	var token, tokenFile, role string
 	c := &cobra.Command{
@@ -193,9 +193,9 @@ revokes the token, unless the error tells you to try again.
 A witness node (--role witness) votes but never runs a group. A cluster of two nodes and a
 witness tolerates the failure of any one of the three.`,
 		Example: "  picket join 192.168.60.11\n  picket join 192.168.60.11,10.10.10.11 --token-file - --name node2 --link eth0=192.168.60.12 --link eth1=10.10.10.12",
-		Args:    exactly("ADDRESS"),
+		Args:    exactArgs("ADDRESS"),
 		RunE: runE(func(cmd *cobra.Command, args []string) error {
-			links, err := n.check()
+			links, err := n.validate()
 			if err != nil {
 				return err
 			}
@@ -224,21 +224,21 @@ witness tolerates the failure of any one of the three.`,
 			if err != nil {
 				return r.suggestLinks(err)
 			}
-			r.answer(renderJoin(n.name, role, res))
-			if r.screen() {
-				r.answer("\n" + r.afterJoin(cmd, res, !n.noStart))
+			r.printText(renderJoin(n.name, role, res))
+			if r.stdoutIsTerminal() {
+				r.printText("\n" + r.hintAfterJoin(cmd, res, !n.noStart))
 			}
 			return nil
 		}),
 	}
-	n.add(c)
+	n.register(c)
 	c.Flags().StringVar(&token, "token", "", "the join `TOKEN` (other users of this machine can see it in the output of ps)")
 	c.Flags().StringVar(&tokenFile, "token-file", "", "read the token from `FILE` ('-' for stdin)")
 	c.Flags().StringVar(&role, "role", config.RoleMember, "member (votes and can run groups) or witness (only votes)")
 	return c
 }
 
-func (r *runner) daemon() *cobra.Command {
+func (r *runner) daemonCommand() *cobra.Command {
 	var level string
 	var check bool
 	var kinds int
@@ -252,7 +252,7 @@ the node is not fenced. SIGHUP reloads the daemon in place, like "picket reload"
 
 With --check, the command validates all files that the daemon reads at startup, reports any
 errors, and exits.`,
-		Args: exactly(),
+		Args: exactArgs(),
 		RunE: runE(func(cmd *cobra.Command, _ []string) error {
 			switch level {
 			case "", "debug", "info", "warn", "error":
@@ -264,10 +264,10 @@ errors, and exits.`,
 				if err != nil {
 					return control.Usage("%s", err)
 				}
-				r.answer(printable(v))
+				r.printText(sanitize(v))
 				return nil
 			}
-			r.serving.Store(true)
+			r.isDaemon.Store(true)
 			return r.hooks.Daemon(cmd.Context(), config.DaemonOptions{Paths: r.paths, LogLevel: level})
 		}),
 	}
@@ -287,35 +287,35 @@ func renderInit(cluster, node string, shadow, terminal bool, res config.InitResu
 		b.WriteString(shadowNotice)
 	}
 	b.WriteString("\n")
-	fmt.Fprintf(&b, "cluster id      %s\nCA fingerprint  %s\n", printable(res.ClusterID), printable(res.Fingerprint))
+	fmt.Fprintf(&b, "cluster id      %s\nCA fingerprint  %s\n", sanitize(res.ClusterID), sanitize(res.Fingerprint))
 	if terminal { // what to type next stands last
-		notes(&b, res.Notes)
-		return b.String() + "\n" + renderInvitation(res.JoinCommand)
+		writeNotes(&b, res.Notes)
+		return b.String() + "\n" + renderJoinInstructions(res.JoinCommand)
 	}
-	fmt.Fprintf(&b, "\nRun this command on the next node, with that node's name and addresses:\n\n  %s\n", printable(res.JoinCommand))
-	notes(&b, res.Notes)
+	fmt.Fprintf(&b, "\nRun this command on the next node, with that node's name and addresses:\n\n  %s\n", sanitize(res.JoinCommand))
+	writeNotes(&b, res.Notes)
 	return b.String()
 }
 
 func renderJoin(node, role string, res config.JoinResult) string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s has joined cluster %s as a %s.\n", node, printable(res.Cluster), role)
+	fmt.Fprintf(&b, "%s has joined cluster %s as a %s.\n", node, sanitize(res.Cluster), role)
 	if res.Shadow {
 		b.WriteString(shadowNotice)
 	}
-	fmt.Fprintf(&b, "\ncluster id      %s\n", printable(res.ClusterID))
+	fmt.Fprintf(&b, "\ncluster id      %s\n", sanitize(res.ClusterID))
 	if !res.Voter {
 		b.WriteString("vote            pending until the daemon is running and has caught up\n")
 	}
-	notes(&b, res.Notes)
+	writeNotes(&b, res.Notes)
 	return b.String()
 }
 
-func notes(b *strings.Builder, notes []string) {
+func writeNotes(b *strings.Builder, notes []string) {
 	if len(notes) > 0 {
 		b.WriteString("\n")
 	}
 	for _, n := range notes {
-		b.WriteString(printable(n) + "\n")
+		b.WriteString(sanitize(n) + "\n")
 	}
 }

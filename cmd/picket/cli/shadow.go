@@ -21,8 +21,8 @@ import (
 // maxShadowRecords is how many records are listed; the others are in the answer with --json.
 const maxShadowRecords = 40
 
-func (r *runner) shadow() *cobra.Command {
-	c := query(r, &cobra.Command{
+func (r *runner) shadowCommand() *cobra.Command {
+	c := queryCommand(r, &cobra.Command{
 		Use:     "shadow [--json]",
 		GroupID: "look",
 		Short:   "Compare another cluster manager's actions with picket's decisions",
@@ -30,30 +30,30 @@ func (r *runner) shadow() *cobra.Command {
 while Pacemaker, keepalived or Heartbeat runs the services on the same machines. This command
 shows where each service is running. For each incident it lists what the other cluster manager
 did, what picket would have done and why, and how long the service was down.`,
-		Args: exactly(),
+		Args: exactArgs(),
 	}, func(ctx context.Context, _ []string) (control.Shadow, error) {
 		return r.client().Shadow(ctx)
 	}, func(s control.Shadow) string {
 		return renderShadow(s, r.now())
 	})
-	c.AddCommand(r.shadowEnd())
+	c.AddCommand(r.shadowEndCommand())
 	return c
 }
 
 // renderShadow shows the totals, where the groups are, and the records, the newest first.
 func renderShadow(s control.Shadow, now time.Time) string {
 	var b strings.Builder
-	labelled(&b, "cluster", orDash(s.Cluster)+" (shadow cluster: picket makes decisions but does not act on them)")
+	writeLabeled(&b, "cluster", orDash(s.Cluster)+" (shadow cluster: picket makes decisions but does not act on them)")
 	days := int(now.Sub(s.Since).Hours() / 24)
-	labelled(&b, "sum", fmt.Sprintf("%s, %s, %s", count(days, "day"), count(s.Decisions, "decision"),
-		count(s.Differences, "difference")))
+	writeLabeled(&b, "sum", fmt.Sprintf("%s, %s, %s", pluralize(days, "day"), pluralize(s.Decisions, "decision"),
+		pluralize(s.Differences, "difference")))
 	if len(s.Groups) > 0 {
 		var rows [][]string
 		for _, g := range s.Groups {
-			rows = append(rows, []string{orDash(g.Group), orDash(strings.Join(g.On, ", ")), orDash(g.Picket), plain(g.Text)})
+			rows = append(rows, []string{orDash(g.Group), orDash(strings.Join(g.On, ", ")), orDash(g.Picket), sanitizeLine(g.Text)})
 		}
 		b.WriteString("\n")
-		table(&b, []string{"group", "runs on", "picket", ""}, rows)
+		writeTable(&b, []string{"group", "runs on", "picket", ""}, rows)
 	}
 	var rows [][]string
 	for _, x := range slices.Backward(s.Records) {
@@ -67,7 +67,7 @@ func renderShadow(s control.Shadow, now time.Time) string {
 		return b.String()
 	}
 	b.WriteString("\n")
-	table(&b, []string{"when (UTC)", "what", "same", "down", "picket", "details"}, rows)
+	writeTable(&b, []string{"when (UTC)", "what", "same", "down", "picket", "details"}, rows)
 	if more := len(s.Records) - len(rows); more > 0 {
 		fmt.Fprintf(&b, "%d older records are not shown; see: picket shadow --json\n", more)
 	}
@@ -80,7 +80,7 @@ func shadowRow(x control.ShadowRecord) []string {
 		same = "yes"
 	}
 	if x.Kind == control.ShadowMove {
-		down, own = ageMS(x.OtherDownMS), ageMS(x.PicketDownMS)
+		down, own = formatAgeMS(x.OtherDownMS), formatAgeMS(x.PicketDownMS)
 	}
 	text := "the other manager " + x.Other + "; picket " + x.Picket
 	if x.Why != "" {
@@ -89,10 +89,10 @@ func shadowRow(x control.ShadowRecord) []string {
 	if x.Times > 1 {
 		text += fmt.Sprintf(" (%d times)", x.Times)
 	}
-	return []string{x.Time.UTC().Format("01-02 15:04:05"), orDash(x.Group + x.Node), same, down, own, plain(text)}
+	return []string{x.Time.UTC().Format("01-02 15:04:05"), orDash(x.Group + x.Node), same, down, own, sanitizeLine(text)}
 }
 
-func (r *runner) shadowEnd() *cobra.Command {
+func (r *runner) shadowEndCommand() *cobra.Command {
 	var remove, yes bool
 	c := &cobra.Command{
 		Use:   "end [FILE] [--remove]",
@@ -107,7 +107,7 @@ be converted to a real one, because its Raft log records fencing that never took
   picket shadow end --remove         then on every node`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 1 {
-				return exactly("FILE")(cmd, args)
+				return exactArgs("FILE")(cmd, args)
 			}
 			return nil
 		},
@@ -128,7 +128,7 @@ be converted to a real one, because its Raft log records fencing that never took
 
 // saveClusterFile writes the cluster file in force, and says how to go on.
 func (r *runner) saveClusterFile(cmd *cobra.Command, path string) error {
-	ctx, cancel := timed(cmd)
+	ctx, cancel := requestContext(cmd)
 	defer cancel()
 	if _, err := r.client().Shadow(ctx); err != nil { // whether it is one
 		return err
@@ -155,23 +155,23 @@ func (r *runner) saveClusterFile(cmd *cobra.Command, path string) error {
 			return control.Refused("", err.Error(), "specify a different FILE")
 		}
 	}
-	r.answer(fmt.Sprintf(`Saved the cluster configuration to %s (revision %d). Nothing else was changed.
+	r.printText(fmt.Sprintf(`Saved the cluster configuration to %s (revision %d). Nothing else was changed.
 
 To let picket manage the services, follow these steps (about a minute of downtime):
   1. on every node:      picket shadow end --remove
   2. on every node:      stop the other cluster manager and disable it at boot
   3. on the first node:  picket init, without --shadow; on the others: picket join
-  4. on the first node:  picket apply %s`, printable(path), t.Revision, printable(path)))
+  4. on the first node:  picket apply %s`, sanitize(path), t.Revision, sanitize(path)))
 	return nil
 }
 
 // removeShadow removes the shadow cluster's node from this machine, after a confirmation.
 func (r *runner) removeShadow(cmd *cobra.Command, yes bool) error {
 	if !yes {
-		if !r.terminal() {
+		if !r.stdinIsTerminal() {
 			return control.Usage("--remove requires --yes when stdin is not a terminal")
 		}
-		r.say("This stops picket on this machine and deletes the shadow cluster's keys, Raft log and recorded differences from %s. To keep the differences, first save the output of 'picket shadow --json'. Services are not affected.",
+		r.notef("This stops picket on this machine and deletes the shadow cluster's keys, Raft log and recorded differences from %s. To keep the differences, first save the output of 'picket shadow --json'. Services are not affected.",
 			r.paths.StateDir)
 		if a, _ := r.prompt("Type yes to continue: "); a != "yes" {
 			return control.Refused("", "nothing was removed", "")
@@ -182,7 +182,7 @@ func (r *runner) removeShadow(cmd *cobra.Command, yes bool) error {
 		return control.Refused("", err.Error(), "")
 	}
 	for _, n := range notes {
-		r.answer(printable(n))
+		r.printText(sanitize(n))
 	}
 	return nil
 }

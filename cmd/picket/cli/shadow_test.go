@@ -13,7 +13,7 @@ import (
 func cannedShadow() control.Shadow {
 	return control.Shadow{
 		Cluster:     "prod",
-		Since:       at(-3 * 86400),
+		Since:       testTime(-3 * 86400),
 		Decisions:   4,
 		Differences: 3,
 		Groups: []control.ShadowGroup{{Group: "db", On: []string{}, Text: "the group may be running on node3, where picket is not responding"},
@@ -21,7 +21,7 @@ func cannedShadow() control.Shadow {
 		Records: []control.ShadowRecord{
 			{
 				ID:           "web@1",
-				Time:         at(-7200),
+				Time:         testTime(-7200),
 				Kind:         control.ShadowMove,
 				Group:        "web",
 				Other:        "moved it from node1 to node2",
@@ -33,7 +33,7 @@ func cannedShadow() control.Shadow {
 			},
 			{
 				ID:     "web@2",
-				Time:   at(-3600),
+				Time:   testTime(-3600),
 				Kind:   control.ShadowMove,
 				Group:  "web",
 				Other:  "left it on node1",
@@ -43,7 +43,7 @@ func cannedShadow() control.Shadow {
 			},
 			{
 				ID:     "web@3 twice",
-				Time:   at(-1800),
+				Time:   testTime(-1800),
 				Kind:   control.ShadowTwice,
 				Group:  "web",
 				Times:  1,
@@ -52,7 +52,7 @@ func cannedShadow() control.Shadow {
 			},
 			{
 				ID:     "fence-7",
-				Time:   at(-60),
+				Time:   testTime(-60),
 				Kind:   control.ShadowFence,
 				Node:   "node1",
 				Other:  "left it running",
@@ -64,25 +64,25 @@ func cannedShadow() control.Shadow {
 }
 
 func TestRenderShadow(t *testing.T) {
-	quiet := control.Shadow{Cluster: "p\x1b]0;x\a", Since: at(0)}
+	quiet := control.Shadow{Cluster: "p\x1b]0;x\a", Since: testTime(0)}
 	e := cannedWhy()
 	e.Shadow = true
 	s := cannedStatus()
 	s.Shadow = true
 	for name, got := range map[string]string{
-		"shadow.txt":        renderShadow(cannedShadow(), at(60)),
-		"shadow_quiet.txt":  renderShadow(quiet, at(60)),
-		"shadow_why.txt":    renderWhy(e, at(60)),
-		"shadow_status.txt": renderStatus(s, at(60), false),
+		"shadow.txt":        renderShadow(cannedShadow(), testTime(60)),
+		"shadow_quiet.txt":  renderShadow(quiet, testTime(60)),
+		"shadow_why.txt":    renderWhy(e, testTime(60)),
+		"shadow_status.txt": renderStatus(s, testTime(60), false),
 	} {
-		got = paint(fit(got, width), nil)
-		checkShape(t, got)
-		golden(t, name, got)
+		got = colorize(fitToWidth(got, defaultWidth), nil)
+		checkConsoleText(t, got)
+		checkGolden(t, name, got)
 	}
 }
 
-// endShadow stands in for setup.EndShadow.
-func endShadow(_ context.Context, p config.Paths) ([]string, error) {
+// fakeEndShadow stands in for setup.EndShadow.
+func fakeEndShadow(_ context.Context, p config.Paths) ([]string, error) {
 	if p.StateDir == "/real" {
 		return nil, fmt.Errorf("this machine is a node of prod, which is no shadow cluster: nothing was removed")
 	}

@@ -11,8 +11,8 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 )
 
-func (r *runner) simulate() *cobra.Command {
-	var asJSON, given, none, list bool
+func (r *runner) simulateCommand() *cobra.Command {
+	var asJSON, assumeProof, assumeNoProof, list bool
 	var lose []string
 	var replay string
 	c := &cobra.Command{
@@ -31,55 +31,55 @@ this version of picket reaches the same result. It needs no daemon and works on 
 Exit codes: 0 every running group would be running again afterward, or the replay gives the
 same result; 1 otherwise.`,
 		Example: "  picket simulate --lose node1\n  picket simulate --lose node1,node2 --no-proof\n  picket simulate --list\n  picket simulate --replay 000000000017.json",
-		Args:    exactly(),
+		Args:    exactArgs(),
 		RunE: runE(func(cmd *cobra.Command, _ []string) error {
 			switch {
 			case list && replay == "" && len(lose) == 0:
-				return r.decisions(asJSON)
+				return r.listDecisions(asJSON)
 			case replay != "" && !list && len(lose) == 0:
-				return r.replay(replay, asJSON)
+				return r.replayDecision(replay, asJSON)
 			case list || replay != "":
 				return control.Usage("use exactly one of --lose, --list and --replay")
 			}
 			q := control.SimulateQuery{Lose: lose, Proof: control.ProofChecked}
 			switch {
-			case given && none:
+			case assumeProof && assumeNoProof:
 				return control.Usage("--proof and --no-proof cannot be used together")
-			case given:
+			case assumeProof:
 				q.Proof = control.ProofGiven
-			case none:
+			case assumeNoProof:
 				q.Proof = control.ProofNone
 			}
-			ctx, cancel := timed(cmd)
+			ctx, cancel := requestContext(cmd)
 			defer cancel()
 			f, err := r.client().Simulate(ctx, q)
 			if err != nil {
 				return err
 			}
-			if err := r.print(asJSON, f, renderForecast(f)); err != nil {
+			if err := r.printResult(asJSON, f, renderForecast(f)); err != nil {
 				return err
 			}
 			if len(f.Down) > 0 {
-				return exitWith(control.ExitDegraded)
+				return exitCode(control.ExitDegraded)
 			}
 			return nil
 		}),
 	}
 	c.Flags().StringSliceVar(&lose, "lose", nil, "comma-separated list of `NODES` that fail")
-	c.Flags().BoolVar(&given, "proof", false, "assume that their fence devices respond and confirm that the nodes are off")
-	c.Flags().BoolVar(&none, "no-proof", false, "assume that none of their fence devices respond, as when a node and its BMC lose power together")
+	c.Flags().BoolVar(&assumeProof, "proof", false, "assume that their fence devices respond and confirm that the nodes are off")
+	c.Flags().BoolVar(&assumeNoProof, "no-proof", false, "assume that none of their fence devices respond, as when a node and its BMC lose power together")
 	c.Flags().BoolVar(&list, "list", false, "list the decisions saved on this machine")
 	c.Flags().StringVar(&replay, "replay", "", "replay the decision saved in `FILE`")
-	jsonFlag(c, &asJSON)
+	addJSONFlag(c, &asJSON)
 	return c
 }
 
-func (r *runner) decisions(asJSON bool) error {
+func (r *runner) listDecisions(asJSON bool) error {
 	list, err := r.hooks.Decisions(r.paths)
 	if err != nil {
 		return err
 	}
-	return r.print(asJSON, list, renderDecisions(list))
+	return r.printResult(asJSON, list, renderDecisions(list))
 }
 
 func renderDecisions(list []control.SavedDecision) string {
@@ -88,10 +88,10 @@ func renderDecisions(list []control.SavedDecision) string {
 	}
 	var rows [][]string
 	for _, d := range list {
-		what := plain(strings.Join(d.Do, "; "))
+		what := sanitizeLine(strings.Join(d.Do, "; "))
 		switch {
 		case d.Broken != "":
-			what = "UNREADABLE: " + plain(d.Broken)
+			what = "UNREADABLE: " + sanitizeLine(d.Broken)
 		case what == "":
 			what = "nothing to do"
 		}
@@ -102,56 +102,56 @@ func renderDecisions(list []control.SavedDecision) string {
 		if !d.Time.IsZero() {
 			when = d.Time.UTC().Format(utcMillis)
 		}
-		rows = append(rows, []string{plain(filepath.Base(d.File)), when, fmt.Sprint(d.Index), what})
+		rows = append(rows, []string{sanitizeLine(filepath.Base(d.File)), when, fmt.Sprint(d.Index), what})
 	}
 	var b strings.Builder
-	table(&b, []string{"file", "when", "index", "decided"}, rows)
+	writeTable(&b, []string{"file", "when", "index", "decided"}, rows)
 	return b.String()
 }
 
-func (r *runner) replay(file string, asJSON bool) error {
+func (r *runner) replayDecision(file string, asJSON bool) error {
 	p, err := r.hooks.Replay(r.paths, file)
 	if err != nil {
 		return err
 	}
-	if err := r.print(asJSON, p, renderReplay(p)); err != nil {
+	if err := r.printResult(asJSON, p, renderReplay(p)); err != nil {
 		return err
 	}
 	if !p.Same {
-		return exitWith(control.ExitDegraded)
+		return exitCode(control.ExitDegraded)
 	}
 	return nil
 }
 
 func renderReplay(p control.Replay) string {
 	var b strings.Builder
-	labelled(&b, "decision", fmt.Sprintf("made by %s, leader in term %d, at index %d", orDash(p.Node), p.Term, p.Index))
-	labelled(&b, "when", p.Time.UTC().Format(utcMillis))
+	writeLabeled(&b, "decision", fmt.Sprintf("made by %s, leader in term %d, at index %d", orDash(p.Node), p.Term, p.Index))
+	writeLabeled(&b, "when", p.Time.UTC().Format(utcMillis))
 	if p.Same {
-		labelled(&b, "outcome", fmt.Sprintf("same result: version %s makes the same decision as version %s did", orDash(p.Here), orDash(p.Version)))
+		writeLabeled(&b, "outcome", fmt.Sprintf("same result: version %s makes the same decision as version %s did", orDash(p.Here), orDash(p.Version)))
 	} else {
-		labelled(&b, "outcome", fmt.Sprintf("DIFFERENT RESULT: version %s does not make the same decision as version %s did", orDash(p.Here), orDash(p.Version)))
-		b.WriteString("\n" + printableLines(udiff.Unified("then", "now", strings.Join(p.Then, "\n")+"\n", strings.Join(p.Now, "\n")+"\n")))
+		writeLabeled(&b, "outcome", fmt.Sprintf("DIFFERENT RESULT: version %s does not make the same decision as version %s did", orDash(p.Here), orDash(p.Version)))
+		b.WriteString("\n" + sanitizeLines(udiff.Unified("then", "now", strings.Join(p.Then, "\n")+"\n", strings.Join(p.Now, "\n")+"\n")))
 	}
 	b.WriteString("\n")
 	if len(p.Do) == 0 {
-		labelled(&b, "do", "nothing")
+		writeLabeled(&b, "do", "nothing")
 	}
 	for _, d := range p.Do {
-		labelled(&b, "do", plain(d))
+		writeLabeled(&b, "do", sanitizeLine(d))
 	}
 	rows := func(list []control.ReplayLine, head string) {
 		var rows [][]string
 		for _, l := range list {
 			name := orDash(l.Name)
 			if l.Node != "" {
-				name = "  " + plain(l.Node)
+				name = "  " + sanitizeLine(l.Node)
 			}
-			rows = append(rows, []string{name, orDash(l.State), strings.TrimSpace(plain(l.Reason.Text) + " " + code(l.Reason.Code))})
+			rows = append(rows, []string{name, orDash(l.State), strings.TrimSpace(sanitizeLine(l.Reason.Text) + " " + formatCode(l.Reason.Code))})
 		}
 		if len(rows) > 0 {
 			b.WriteString("\n")
-			table(&b, []string{head, "state", "why"}, rows)
+			writeTable(&b, []string{head, "state", "why"}, rows)
 		}
 	}
 	rows(p.Nodes, "node")
@@ -163,16 +163,16 @@ func renderReplay(p control.Replay) string {
 func renderSteps(steps []control.Step) string {
 	var b strings.Builder
 	for i, s := range steps {
-		b.WriteString(hanging(fmt.Sprintf("%3d. ", i+1), plain(s.Text)+" "+code(s.Code)))
+		b.WriteString(hangingLine(fmt.Sprintf("%3d. ", i+1), sanitizeLine(s.Text)+" "+formatCode(s.Code)))
 	}
 	return b.String()
 }
 
 func renderForecast(f control.Forecast) string {
 	var b strings.Builder
-	enough := "enough"
+	quorumVerdict := "enough"
 	if !f.Quorum.OK {
-		enough = "NO QUORUM"
+		quorumVerdict = "NO QUORUM"
 	}
 	proof := "fence devices behave as in their latest check"
 	switch f.Proof {
@@ -181,32 +181,32 @@ func renderForecast(f control.Forecast) string {
 	case control.ProofNone:
 		proof = "none of their fence devices respond"
 	}
-	labelled(&b, "if", plain(strings.Join(f.Lose, ", "))+" failed now; "+proof)
-	labelled(&b, "quorum",
+	writeLabeled(&b, "if", sanitizeLine(strings.Join(f.Lose, ", "))+" failed now; "+proof)
+	writeLabeled(&b, "quorum",
 		fmt.Sprintf("%d voters, %d reachable now, %d left, %d needed: %s", f.Quorum.Voters, f.Quorum.Reachable,
-			f.Quorum.Left, f.Quorum.Needed, enough))
+			f.Quorum.Left, f.Quorum.Needed, quorumVerdict))
 	switch {
 	case !f.Settled:
-		labelled(&b, "outcome", "the cluster does not reach a stable state within the simulated number of steps")
+		writeLabeled(&b, "outcome", "the cluster does not reach a stable state within the simulated number of steps")
 	case len(f.Down) == 0:
-		labelled(&b, "outcome", well("every running group would be running again"))
+		writeLabeled(&b, "outcome", healthy("every running group would be running again"))
 	default:
-		labelled(&b, "outcome", critical("WOULD BE DOWN: "+plain(strings.Join(f.Down, ", "))))
+		writeLabeled(&b, "outcome", critical("WOULD BE DOWN: "+sanitizeLine(strings.Join(f.Down, ", "))))
 	}
-	labelled(&b, "seen", fmt.Sprintf("by the leader %s, at index %d", orDash(f.Node), f.Index))
+	writeLabeled(&b, "seen", fmt.Sprintf("by the leader %s, at index %d", orDash(f.Node), f.Index))
 	b.WriteString("\n" + renderSteps(f.Steps))
 	if len(f.Groups) == 0 {
 		return b.String()
 	}
 	var rows [][]string
 	for _, g := range f.Groups {
-		why := plain(g.Reason.Text) + " " + code(g.Reason.Code)
+		why := sanitizeLine(g.Reason.Text) + " " + formatCode(g.Reason.Code)
 		if g.Reason.Action != "" && g.State != "running" {
-			why += " -> " + plain(g.Reason.Action)
+			why += " -> " + sanitizeLine(g.Reason.Action)
 		}
 		rows = append(rows, []string{orDash(g.Name), orDash(g.Before), orDash(g.Owner), groupState(g.State), why})
 	}
 	b.WriteString("\n")
-	table(&b, []string{"group", "now", "then", "state", "why"}, rows)
+	writeTable(&b, []string{"group", "now", "then", "state", "why"}, rows)
 	return b.String()
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 )
 
-func (r *runner) status() *cobra.Command {
+func (r *runner) statusCommand() *cobra.Command {
 	var asJSON, watch, check, all bool
 	var every time.Duration
 	c := &cobra.Command{
@@ -28,28 +28,28 @@ information comes from and how old it is. To look up a [CODE], run "picket expla
 The exit code is 0 if the cluster is healthy, 1 if it is degraded, and 3 if the daemon is not
 running or there is no quorum or leader. With --check, it is 5 if a group that should be
 running is down or does not respond to its health check.`,
-		Args: exactly(),
+		Args: exactArgs(),
 		RunE: runE(func(cmd *cobra.Command, _ []string) error {
 			if watch {
-				return r.watch(cmd.Context(), asJSON, all, every)
+				return r.watchStatus(cmd.Context(), asJSON, all, every)
 			}
-			s, err := r.askStatus(cmd.Context())
+			s, err := r.fetchStatus(cmd.Context())
 			if err != nil {
 				return err
 			}
-			if err := r.print(asJSON, s, renderStatus(s, r.now(), all)); err != nil {
+			if err := r.printResult(asJSON, s, renderStatus(s, r.now(), all)); err != nil {
 				return err
 			}
-			if !asJSON && r.screen() {
-				r.answer(r.afterStatus(cmd.Context(), s))
+			if !asJSON && r.stdoutIsTerminal() {
+				r.printText(r.hintAfterStatus(cmd.Context(), s))
 			}
 			if check && !s.Leaderless() && s.Unserved() {
-				return exitWith(control.ExitDown)
+				return exitCode(control.ExitDown)
 			}
-			return statusExit(s)
+			return statusExitError(s)
 		}),
 	}
-	jsonFlag(c, &asJSON)
+	addJSONFlag(c, &asJSON)
 	c.Flags().BoolVar(&all, "all", false, "list every group, virtual IP and resource individually")
 	c.Flags().BoolVar(&check, "check", false, "exit with code 5 if a group that should be running is down or not responding")
 	c.Flags().BoolVar(&watch, "watch", false, "refresh the status until interrupted")
@@ -57,11 +57,11 @@ running is down or does not respond to its health check.`,
 	return c
 }
 
-// slowStatus is how long a daemon may take for its status before the person who waits is told.
-var slowStatus = 5 * time.Second
+// slowStatusDelay is how long a daemon may take for its status before the person who waits is told.
+var slowStatusDelay = 5 * time.Second
 
-// askStatus goes on waiting after it has said that the daemon is slow: on a machine that swaps the answer still comes.
-func (r *runner) askStatus(ctx context.Context) (s control.Status, err error) {
+// fetchStatus goes on waiting after it has said that the daemon is slow: on a machine that swaps the answer still comes.
+func (r *runner) fetchStatus(ctx context.Context) (s control.Status, err error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	done := make(chan struct{})
@@ -71,9 +71,9 @@ func (r *runner) askStatus(ctx context.Context) (s control.Status, err error) {
 	}()
 	select {
 	case <-done:
-	case <-time.After(slowStatus):
-		r.say("picket: the daemon on this node has not responded for %v and may be hung; still waiting\n"+
-			"  -> run picket status on another node, or check the daemon on this node: systemctl status picket", slowStatus)
+	case <-time.After(slowStatusDelay):
+		r.notef("picket: the daemon on this node has not responded for %v and may be hung; still waiting\n"+
+			"  -> run picket status on another node, or check the daemon on this node: systemctl status picket", slowStatusDelay)
 		<-done
 	}
 	return s, err
@@ -90,40 +90,40 @@ func clipRows(text string, rows int) string {
 	return strings.Join(lines[:n], "\n") + "\n" + faint(fmt.Sprintf("%d more lines (run picket status to see them)", len(lines)-n))
 }
 
-func statusExit(s control.Status) error {
+func statusExitError(s control.Status) error {
 	switch {
 	case s.State == control.StateOK:
 		return nil
 	case s.Leaderless():
-		return exitWith(control.ExitUnavailable)
+		return exitCode(control.ExitUnavailable)
 	}
-	return exitWith(control.ExitDegraded)
+	return exitCode(control.ExitDegraded)
 }
 
 // What a terminal is told by watch (ctlseqs of xterm). Its second screen has no scrollback, and gives way to the first
 // one again; a console without one is only cleared.
-const secondScreen, firstScreen, clearScreen = "\x1b[?1049h", "\x1b[?1049l", "\x1b[H\x1b[2J"
+const enterAltScreen, leaveAltScreen, clearScreen = "\x1b[?1049h", "\x1b[?1049l", "\x1b[H\x1b[2J"
 
-// watch shows status until ctx ends, also while no daemon answers.
-func (r *runner) watch(ctx context.Context, asJSON, all bool, every time.Duration) error {
+// watchStatus shows status until ctx ends, also while no daemon answers.
+func (r *runner) watchStatus(ctx context.Context, asJSON, all bool, every time.Duration) error {
 	tick := time.NewTicker(max(every, 100*time.Millisecond))
 	defer tick.Stop()
-	onScreen := !asJSON && r.screen()
+	onScreen := !asJSON && r.stdoutIsTerminal()
 	if onScreen {
-		io.WriteString(r.out, secondScreen)
-		defer io.WriteString(r.out, firstScreen)
+		io.WriteString(r.stdout, enterAltScreen)
+		defer io.WriteString(r.stdout, leaveAltScreen)
 	}
 	for {
-		s, err := r.askStatus(ctx)
+		s, err := r.fetchStatus(ctx)
 		if onScreen { // only now: the last look stays in sight while the daemon is asked
-			io.WriteString(r.out, clearScreen)
+			io.WriteString(r.stdout, clearScreen)
 		}
 		if err == nil {
-			_, rows := sizeOf(r.out)
-			err = r.print(asJSON, s, clipRows(fit(renderStatus(s, r.now(), all), r.width()), rows))
+			_, rows := terminalSize(r.stdout)
+			err = r.printResult(asJSON, s, clipRows(fitToWidth(renderStatus(s, r.now(), all), r.outputWidth()), rows))
 		}
 		if err != nil && ctx.Err() == nil {
-			r.say("picket: %s", err)
+			r.notef("picket: %s", err)
 		}
 		select {
 		case <-ctx.Done():
@@ -131,7 +131,7 @@ func (r *runner) watch(ctx context.Context, asJSON, all bool, every time.Duratio
 		case <-tick.C:
 		}
 		if !asJSON && !onScreen {
-			r.answer("\n")
+			r.printText("\n")
 		}
 	}
 }

@@ -35,11 +35,11 @@ func resourceLines(groups []control.GroupStatus, all bool) string {
 		if len(items) == 0 {
 			return
 		}
-		text := plain(strings.Join(items, separator))
+		text := sanitizeLine(strings.Join(items, separator))
 		if more := len(items) - maxResources; more > 1 && !all {
-			text = plain(strings.Join(items[:maxResources], separator)) + fmt.Sprintf(" and %d more (picket status --all)", more)
+			text = sanitizeLine(strings.Join(items[:maxResources], separator)) + fmt.Sprintf(" and %d more (picket status --all)", more)
 		}
-		b.WriteString(hanging("  "+label+strings.Repeat(" ", len("virtual IP  ")-columns(label)), text))
+		b.WriteString(hangingLine("  "+label+strings.Repeat(" ", len("virtual IP  ")-displayWidth(label)), text))
 	}
 	line(faint("virtual IP"), addresses, ", ")
 	line(faint("resources"), others, ", ")

@@ -26,11 +26,11 @@ func TestGroupResources(t *testing.T) {
 	render := func(all bool) string {
 		var b strings.Builder
 		renderGroups(&b, s, all)
-		text := paint(fit(b.String(), width), nil)
-		checkShape(t, text)
+		text := colorize(fitToWidth(b.String(), defaultWidth), nil)
+		checkConsoleText(t, text)
 		return text
 	}
-	golden(t, "status_resources.txt", render(false))
+	checkGolden(t, "status_resources.txt", render(false))
 	if n := strings.Count(render(true), "2001:db8:"); n != 200 {
 		t.Errorf("--all lists %d of 200 addresses", n)
 	}

@@ -11,14 +11,14 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// maxAlso is how many conditions are listed below the first.
-const maxAlso = 8
+// maxConditions is how many conditions are listed below the first.
+const maxConditions = 8
 
 // maxHeadlines is how many causes stand on top.
 const maxHeadlines = 4
 
-// actWords begin what to do.
-var actWords = map[string]string{
+// actionPrefixes begin what to do.
+var actionPrefixes = map[string]string{
 	control.ActNow:  critical("ACT NOW") + ": ",
 	control.ActSoon: warning("ACT SOON") + ": ",
 }
@@ -26,36 +26,36 @@ var actWords = map[string]string{
 // renderHeadline says a cause, and whether somebody must act. The command that can destroy data stands last, and is
 // faint.
 func renderHeadline(b *strings.Builder, h control.Headline, now time.Time) {
-	grade := map[string]func(string) string{control.ActNow: critical, control.ActWait: warning, control.ActSoon: warning}[h.Act]
-	if grade == nil {
-		grade = bold
+	mark := map[string]func(string) string{control.ActNow: critical, control.ActWait: warning, control.ActSoon: warning}[h.Act]
+	if mark == nil {
+		mark = bold
 	}
-	text, detail := grade(plain(h.Text)), plain(h.Detail)
+	text, detail := mark(sanitizeLine(h.Text)), sanitizeLine(h.Detail)
 	for _, c := range h.Codes {
-		detail += " " + code(c)
+		detail += " " + formatCode(c)
 	}
 	if !h.Since.IsZero() && len(h.Codes) > 0 {
-		detail += faint(" for " + sinceAt(h.Since, now))
+		detail += faint(" for " + formatSince(h.Since, now))
 	} else if !h.Since.IsZero() {
-		detail += faint(" (" + sinceAt(h.Since, now) + " ago)")
+		detail += faint(" (" + formatSince(h.Since, now) + " ago)")
 	}
 	if h.Detail == "" {
 		text, detail = text+detail, ""
 	} else if !headline.CauseInText(h) {
 		text, detail = text+": "+detail, ""
 	}
-	b.WriteString(hanging("", text))
+	b.WriteString(hangingLine("", text))
 	switch {
 	case h.Act == control.ActWait:
-		b.WriteString(hanging(".. ", strings.TrimSuffix(bold("picket is handling this")+"; "+plain(h.Action), "; ")))
+		b.WriteString(hangingLine(".. ", strings.TrimSuffix(bold("picket is handling this")+"; "+sanitizeLine(h.Action), "; ")))
 	case h.Action != "":
-		b.WriteString(hanging("-> ", actWords[h.Act]+bold(plain(h.Action))))
+		b.WriteString(hangingLine("-> ", actionPrefixes[h.Act]+bold(sanitizeLine(h.Action))))
 	}
 	if detail != "" {
-		b.WriteString(hanging("   ", "cause: "+detail))
+		b.WriteString(hangingLine("   ", "cause: "+detail))
 	}
 	if h.Risky != "" {
-		b.WriteString(hanging("   ", faint(headline.LastResort+plain(h.Risky))))
+		b.WriteString(hangingLine("   ", faint(headline.LastResort+sanitizeLine(h.Risky))))
 	}
 }
 
@@ -78,9 +78,9 @@ func renderHeadlines(b *strings.Builder, list []control.Headline, now time.Time,
 		}
 		text := fmt.Sprintf("%d more not shown", len(more))
 		if len(groups) > 0 {
-			text += ", affecting " + plain(headline.List(groups, maxListed))
+			text += ", affecting " + sanitizeLine(headline.List(groups, maxListedGroups))
 		}
-		b.WriteString(hanging("", text+"; run: picket status --all"))
+		b.WriteString(hangingLine("", text+"; run: picket status --all"))
 	}
 	b.WriteString("\n")
 }
@@ -92,36 +92,36 @@ func renderStatus(s control.Status, now time.Time, all bool) string {
 	if len(s.Headlines) == 0 { // the daemon is older
 		headline.Add(&s)
 	}
-	renderShadowed(&b, s.Shadow)
+	renderShadowBanner(&b, s.Shadow)
 	renderHeadlines(&b, s.Headlines, now, all)
-	labelled(&b, "cluster", fmt.Sprintf("%s, quorum %d/%d, leader %s, term %d, index %d, revision %d", orDash(s.Cluster),
+	writeLabeled(&b, "cluster", fmt.Sprintf("%s, quorum %d/%d, leader %s, term %d, index %d, revision %d", orDash(s.Cluster),
 		s.Quorum.Reachable, s.Quorum.Voters, orDash(s.Leader), s.Term, s.Index, s.Revision))
-	labelled(&b, "source", sourceLine(s.Node, s.Source, s.AgeMS, s.AsOf, now))
-	labelled(&b, "state", stateWord(s))
+	writeLabeled(&b, "source", sourceLine(s.Node, s.Source, s.AgeMS, s.AsOf, now))
+	writeLabeled(&b, "state", clusterStateText(s))
 	renderConditions(&b, s, now)
 	if s.Brief.Survives != "" {
-		labelled(&b, "survives", plain(s.Brief.Survives))
+		writeLabeled(&b, "survives", sanitizeLine(s.Brief.Survives))
 	}
 	if s.Witness != nil {
-		labelled(&b, "witness", plain(s.Witness.Text))
+		writeLabeled(&b, "witness", sanitizeLine(s.Witness.Text))
 	}
 	if u := s.Upgrade; u != nil {
-		labelled(&b, "upgrade", plain(u.Text+"; "+u.Action))
+		writeLabeled(&b, "upgrade", sanitizeLine(u.Text+"; "+u.Action))
 	}
-	lately := slices.DeleteFunc(slices.Clone(s.Brief.Lately), func(h control.Happening) bool { return h.Told })
-	for i, h := range lately {
-		if i == maxLately {
-			labelled(&b, "", fmt.Sprintf("%d more; see picket events or picket status --json", len(lately)-maxLately))
+	recent := slices.DeleteFunc(slices.Clone(s.Brief.Lately), func(h control.Happening) bool { return h.Told })
+	for i, h := range recent {
+		if i == maxRecentEvents {
+			writeLabeled(&b, "", fmt.Sprintf("%d more; see picket events or picket status --json", len(recent)-maxRecentEvents))
 			break
 		}
-		labelled(&b, map[bool]string{true: "recent"}[i == 0], pastEvent(h, now))
+		writeLabeled(&b, map[bool]string{true: "recent"}[i == 0], recentEventText(h, now))
 	}
 	if s.State == control.StateOK { // while something is wrong these would only distract
-		if t := untested(s.Nodes); t != "" && !s.Shadow {
-			labelled(&b, "untested", t)
+		if t := untestedDevicesText(s.Nodes); t != "" && !s.Shadow {
+			writeLabeled(&b, "untested", t)
 		}
 		if s.Agents != "" {
-			labelled(&b, "agents", plain(s.Agents))
+			writeLabeled(&b, "agents", sanitizeLine(s.Agents))
 		}
 	}
 	if len(s.Nodes) > 0 {
@@ -132,49 +132,49 @@ func renderStatus(s control.Status, now time.Time, all bool) string {
 		b.WriteString("\n")
 		renderGroups(&b, s, all)
 	}
-	renderCopies(&b, copiesToShow(s.Groups, all))
+	renderReplicas(&b, replicasToShow(s.Groups, all))
 	return b.String()
 }
 
-// renderShadowed says first that nothing of what follows is done.
-func renderShadowed(b *strings.Builder, is bool) {
-	if is {
-		labelled(b, "SHADOW",
+// renderShadowBanner says first that nothing of what follows is done.
+func renderShadowBanner(b *strings.Builder, shadow bool) {
+	if shadow {
+		writeLabeled(b, "SHADOW",
 			"picket is in shadow mode and changes nothing. This output shows what it would have done. To see what is actually running, run: picket shadow")
 		b.WriteString("\n")
 	}
 }
 
-// untested names the fence devices that were never seen to cut the power: a note, and no fault.
-func untested(nodes []control.NodeStatus) string {
-	var of []string
+// untestedDevicesText names the fence devices that were never seen to cut the power: a note, and no fault.
+func untestedDevicesText(nodes []control.NodeStatus) string {
+	var names []string
 	for _, n := range nodes {
 		if slices.ContainsFunc(n.Fence, func(f control.FenceStatus) bool { return f.Untested }) {
-			of = append(of, plain(n.Name))
+			names = append(names, sanitizeLine(n.Name))
 		}
 	}
-	if len(of) == 0 {
+	if len(names) == 0 {
 		return ""
 	}
-	return "fence devices of " + strings.Join(of, ", ") + "; to test one, run: picket fence drill NODE"
+	return "fence devices of " + strings.Join(names, ", ") + "; to test one, run: picket fence drill NODE"
 }
 
-// maxLately is how many past events are listed.
-const maxLately = 5
+// maxRecentEvents is how many past events are listed.
+const maxRecentEvents = 5
 
-// pastEvent says what happened to a service, how long ago, and how long it was not served.
-func pastEvent(h control.Happening, now time.Time) string {
-	when := sinceAt(h.Time, now) + " ago"
+// recentEventText says what happened to a service, how long ago, and how long it was not served.
+func recentEventText(h control.Happening, now time.Time) string {
+	when := formatSince(h.Time, now) + " ago"
 	if down := headline.Down(h.Newest()); down != "" {
 		when += ", down for " + down
 	}
-	return plain(h.Text) + faint(" ("+when+headline.Recurrence(h)+")")
+	return sanitizeLine(h.Text) + faint(" ("+when+headline.Recurrence(h)+")")
 }
 
-func stateWord(s control.Status) string {
+func clusterStateText(s control.Status) string {
 	switch s.State {
 	case control.StateOK:
-		return well("OK")
+		return healthy("OK")
 	case control.StateNoQuorum:
 		return critical("NO QUORUM")
 	}
@@ -185,7 +185,7 @@ func stateWord(s control.Status) string {
 func renderConditions(b *strings.Builder, s control.Status, now time.Time) {
 	list := slices.DeleteFunc(slices.Clone(s.Brief.Conditions), func(c control.Condition) bool { return c.Told })
 	line := func(c control.Condition) string {
-		t := plain(c.Text) + " " + code(c.Code)
+		t := sanitizeLine(c.Text) + " " + formatCode(c.Code)
 		switch c.Severity {
 		case "critical":
 			t = critical(t)
@@ -193,31 +193,31 @@ func renderConditions(b *strings.Builder, s control.Status, now time.Time) {
 			t = warning(t)
 		}
 		if !c.Since.IsZero() {
-			t += faint(" for " + sinceAt(c.Since, now))
+			t += faint(" for " + formatSince(c.Since, now))
 		}
 		return t
 	}
 	if len(list) == 0 {
 		if s.State == control.StateOK && len(s.Brief.Conditions) == 0 && len(s.Troubles) == 0 {
-			labelled(b, "status", reason.New(reason.AllWell).Text()+" "+code(string(reason.AllWell)))
+			writeLabeled(b, "status", reason.New(reason.AllWell).Text()+" "+formatCode(string(reason.AllWell)))
 		}
 		return
 	}
 	also := list
 	if len(s.Headlines[0].Codes) == 0 { // it is a note, and the only thing to say
-		labelled(b, "note", line(list[0]))
+		writeLabeled(b, "note", line(list[0]))
 		if also = list[1:]; list[0].Action != "" {
-			labelled(b, "action", plain(list[0].Action))
+			writeLabeled(b, "action", sanitizeLine(list[0].Action))
 		}
 	}
 	for i, c := range also {
-		if i == maxAlso {
-			labelled(b, "also", fmt.Sprintf("%d more conditions; see picket status --json", len(also)-maxAlso))
+		if i == maxConditions {
+			writeLabeled(b, "also", fmt.Sprintf("%d more conditions; see picket status --json", len(also)-maxConditions))
 			break
 		}
-		labelled(b, "also", line(c))
+		writeLabeled(b, "also", line(c))
 		if c.Action != "" {
-			labelled(b, "", "-> "+plain(c.Action))
+			writeLabeled(b, "", "-> "+sanitizeLine(c.Action))
 		}
 	}
 }
@@ -230,11 +230,11 @@ func sourceLine(node, source string, ms int64, asOf, now time.Time) string {
 	case source == control.SourceLog && ms < 0:
 		s = "the local Raft log (no contact with a leader)"
 	case source == control.SourceLog:
-		s = "the local Raft log (last heartbeat from the leader " + ageMS(ms) + " ago)"
+		s = "the local Raft log (last heartbeat from the leader " + formatAgeMS(ms) + " ago)"
 	case source == control.SourceStale && ms < 0:
 		s = warning("STALE: a leader that no quorum has confirmed")
 	case source == control.SourceStale:
-		s = warning("STALE: the local Raft log (last entry " + ageMS(ms) + " ago)")
+		s = warning("STALE: the local Raft log (last entry " + formatAgeMS(ms) + " ago)")
 	case source != control.SourceLeader:
 		s = "unknown"
 	}
@@ -242,7 +242,7 @@ func sourceLine(node, source string, ms int64, asOf, now time.Time) string {
 		return s
 	}
 	if node != "" {
-		return s + faint(", read on "+plain(node)+" "+sinceAt(asOf, now)+" ago")
+		return s + faint(", read on "+sanitizeLine(node)+" "+formatSince(asOf, now)+" ago")
 	}
-	return s + faint(", read "+sinceAt(asOf, now)+" ago")
+	return s + faint(", read "+formatSince(asOf, now)+" ago")
 }

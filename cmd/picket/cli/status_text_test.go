@@ -20,7 +20,7 @@ func TestSourceLine(t *testing.T) {
 		{control.SourceStale, 60_000, "STALE: the local Raft log (last entry 1m ago)"},
 		{control.SourceStale, -1, "STALE: a leader that no quorum has confirmed"},
 	} {
-		if got := paint(sourceLine("node1", c.source, c.ms, at(0), at(2)), nil); got != c.want+", read on node1 2.0s ago" {
+		if got := colorize(sourceLine("node1", c.source, c.ms, testTime(0), testTime(2)), nil); got != c.want+", read on node1 2.0s ago" {
 			t.Errorf("%s, %d ms: %q", c.source, c.ms, got)
 		}
 	}
@@ -35,7 +35,7 @@ func TestPastFailureIsANote(t *testing.T) {
 		Conditions: []control.Condition{{Code: "FAILED_HERE", Severity: "info", Subject: "web", Text: "group web failed on node1"}},
 	}
 	const want = "state    OK\nnote     web is running on node2; earlier, group web failed on node1 [FAILED_HERE]\n"
-	if got := paint(fit(renderStatus(s, at(0), false), maxWidth), nil); !strings.Contains(got, want) {
+	if got := colorize(fitToWidth(renderStatus(s, testTime(0), false), maxWidth), nil); !strings.Contains(got, want) {
 		t.Errorf("got:\n%s\nwant it to contain:\n%s", got, want)
 	}
 }

@@ -80,8 +80,8 @@ var suggestions = []suggestion{
 		"To print the version, run:\n  picket --version"},
 }
 
-// suggest returns the advice for a command line that failed in cmd, or "" if there is none.
-func suggest(cmd *cobra.Command, args []string) string {
+// findSuggestion returns the advice for a command line that failed in cmd, or "" if there is none.
+func findSuggestion(cmd *cobra.Command, args []string) string {
 	// The parser keeps the arguments that precede an unknown flag.
 	var words []string
 	if positional := cmd.Flags().Args(); len(positional) > 0 {
@@ -106,13 +106,13 @@ func suggest(cmd *cobra.Command, args []string) string {
 
 // usageMessage returns the text to print for a command line that cobra rejected with err.
 func usageMessage(cmd *cobra.Command, args []string, err error) string {
-	advice := suggest(cmd, args)
+	advice := findSuggestion(cmd, args)
 	if advice == "" {
 		return strings.TrimSpace(err.Error()) + "\nSee: " + cmd.CommandPath() + " --help"
 	}
 	// Cobra reports an unknown flag first, even if the flag follows an unknown command.
 	if positional := cmd.Flags().Args(); len(positional) > 0 && cmd.HasSubCommands() && cmd.ValidateArgs(positional) != nil {
-		err = unknownCommand(cmd, positional[0])
+		err = unknownCommandError(cmd, positional[0])
 	}
 	return err.Error() + "\n" + advice
 }

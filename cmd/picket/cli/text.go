@@ -14,12 +14,12 @@ const (
 	utcMillis  = "2006-01-02T15:04:05.000Z"
 )
 
-// width is the widest line where there is no terminal to ask, in columns: a console at 3 a.m. has 80. Lines that are
+// defaultWidth is the widest line where there is no terminal to ask, in columns: a console at 3 a.m. has 80. Lines that are
 // longer than maxWidth are hard to follow.
-const width, minWidth, maxWidth = 80, 40, 200
+const defaultWidth, minWidth, maxWidth = 80, 40, 200
 
-// printable replaces what a terminal might obey; newlines stay.
-func printable(s string) string {
+// sanitize replaces what a terminal might obey; newlines stay.
+func sanitize(s string) string {
 	return strings.Map(func(r rune) rune {
 		if r < ' ' && r != '\n' && r != '\t' || r >= 0x7f && r < 0xa0 || r == utf8.RuneError || r == 0x2028 || r == 0x2029 || r == 0x202e {
 			return '?'
@@ -28,13 +28,13 @@ func printable(s string) string {
 	}, s)
 }
 
-func printableLines(s string) string { return printable(strings.ReplaceAll(s, "\r\n", "\n")) }
+func sanitizeLines(s string) string { return sanitize(strings.ReplaceAll(s, "\r\n", "\n")) }
 
-// plain is printable on one line.
-func plain(s string) string { return strings.Join(strings.Fields(printable(s)), " ") }
+// sanitizeLine is printable on one line.
+func sanitizeLine(s string) string { return strings.Join(strings.Fields(sanitize(s)), " ") }
 
-// age renders a duration in at most four columns: 0.4s 12s 3m 5h 12d. Negative is unknown.
-func age(d time.Duration) string {
+// formatAge renders a duration in at most four columns: 0.4s 12s 3m 5h 12d. Negative is unknown.
+func formatAge(d time.Duration) string {
 	switch {
 	case d < 0:
 		return "?"
@@ -50,49 +50,49 @@ func age(d time.Duration) string {
 	return fmt.Sprintf("%dd", int(d.Hours())/24)
 }
 
-// ageMS renders an age in milliseconds; -1 is never.
-func ageMS(ms int64) string {
+// formatAgeMS renders an age in milliseconds; -1 is never.
+func formatAgeMS(ms int64) string {
 	if ms < 0 {
 		return "never"
 	}
-	return age(time.Duration(ms) * time.Millisecond)
+	return formatAge(time.Duration(ms) * time.Millisecond)
 }
 
-// sinceAt renders how long ago t was, "-" for the zero time. A t in the future (clocks differ) is 0.0s.
-func sinceAt(t, now time.Time) string {
+// formatSince renders how long ago t was, "-" for the zero time. A t in the future (clocks differ) is 0.0s.
+func formatSince(t, now time.Time) string {
 	if t.IsZero() {
 		return "-"
 	}
-	return age(max(now.Sub(t), 0))
+	return formatAge(max(now.Sub(t), 0))
 }
 
 func orDash(s string) string {
-	if s = plain(s); s == "" {
+	if s = sanitizeLine(s); s == "" {
 		return "-"
 	}
 	return s
 }
 
-func code(c string) string {
+func formatCode(c string) string {
 	if c == "" {
 		return ""
 	}
-	return "[" + plain(c) + "]"
+	return "[" + sanitizeLine(c) + "]"
 }
 
-// hanging is a line whose text fit breaks to the width of the terminal.
-func hanging(head, text string) string { return head + string(rune(markHang)) + text + "\n" }
+// hangingLine is a line whose text fit breaks to the width of the terminal.
+func hangingLine(head, text string) string { return head + string(rune(markHang)) + text + "\n" }
 
-// labelled writes "label    text".
-func labelled(b *strings.Builder, label, text string) {
-	b.WriteString(hanging(fmt.Sprintf("%-9s", label), text))
+// writeLabeled writes "label    text".
+func writeLabeled(b *strings.Builder, label, text string) {
+	b.WriteString(hangingLine(fmt.Sprintf("%-9s", label), text))
 }
 
-// minText is how many columns a text needs beside its head. With less it goes on below that, a little indented.
-const minText = 20
+// minTextWidth is how many columns a text needs beside its head. With less it goes on below that, a little indented.
+const minTextWidth = 20
 
-// fit breaks the hanging lines of a text to n columns.
-func fit(text string, n int) string {
+// fitToWidth breaks the hanging lines of a text to n columns.
+func fitToWidth(text string, n int) string {
 	var b strings.Builder
 	for line := range strings.Lines(text) {
 		head, rest, hangs := strings.Cut(line, string(rune(markHang)))
@@ -100,8 +100,8 @@ func fit(text string, n int) string {
 			b.WriteString(line)
 			continue
 		}
-		indent := columns(head)
-		if rest = strings.TrimSpace(rest); n-indent < minText && indent+columns(rest) > n {
+		indent := displayWidth(head)
+		if rest = strings.TrimSpace(rest); n-indent < minTextWidth && indent+displayWidth(rest) > n {
 			if head = strings.TrimRight(head, " "); head != "" {
 				b.WriteString(head + "\n")
 			}
@@ -123,7 +123,7 @@ func wrap(text string, n int) []string {
 		switch {
 		case line == "":
 			line = w
-		case columns(line)+1+columns(w) <= n:
+		case displayWidth(line)+1+displayWidth(w) <= n:
 			line += " " + w
 		default:
 			lines = append(lines, line)
@@ -136,8 +136,8 @@ func wrap(text string, n int) []string {
 	return lines
 }
 
-// maxCommand is how many words a command may have that stays on one line.
-const maxCommand = 8
+// maxCommandWords is how many words a command may have that stays on one line.
+const maxCommandWords = 8
 
 // commandNames tell a command in a text ("picket status") from a sentence about picket.
 var commandNames = []string{"alerts", "apply", "config", "doctor", "events", "explain", "fence", "group", "join", "node", "reload",
@@ -151,11 +151,11 @@ func joinCommands(words []string, n int) []string {
 		w, end := words[i], i
 		if strings.TrimLeft(w, "(") == "picket" && i+1 < len(words) &&
 			slices.Contains(commandNames, strings.TrimRight(words[i+1], ",;:.)")) {
-			for end+1 < len(words) && end-i+1 < maxCommand && !strings.ContainsAny(words[end][len(words[end])-1:], ",;:.)") {
+			for end+1 < len(words) && end-i+1 < maxCommandWords && !strings.ContainsAny(words[end][len(words[end])-1:], ",;:.)") {
 				end++
 			}
 		}
-		if all := strings.Join(words[i:end+1], " "); end > i && columns(all) <= n {
+		if all := strings.Join(words[i:end+1], " "); end > i && displayWidth(all) <= n {
 			w, i = all, end
 		}
 		out = append(out, w)
@@ -163,21 +163,21 @@ func joinCommands(words []string, n int) []string {
 	return out
 }
 
-// table renders rows under heads; columns are as wide as their widest cell, two blanks apart, and the last one hangs.
-func table(b *strings.Builder, heads []string, rows [][]string) {
-	rows = append([][]string{heads}, rows...)
-	last := len(heads) - 1
+// writeTable renders rows under heads; columns are as wide as their widest cell, two blanks apart, and the last one hangs.
+func writeTable(b *strings.Builder, headings []string, rows [][]string) {
+	rows = append([][]string{headings}, rows...)
+	last := len(headings) - 1
 	w := make([]int, last)
 	for _, r := range rows {
 		for i := range w {
-			w[i] = max(w[i], columns(r[i]))
+			w[i] = max(w[i], displayWidth(r[i]))
 		}
 	}
 	for _, r := range rows {
 		line := ""
 		for i := range w {
-			line += r[i] + strings.Repeat(" ", w[i]-columns(r[i])+2)
+			line += r[i] + strings.Repeat(" ", w[i]-displayWidth(r[i])+2)
 		}
-		b.WriteString(hanging(line, r[last]))
+		b.WriteString(hangingLine(line, r[last]))
 	}
 }

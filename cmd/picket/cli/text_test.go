@@ -18,10 +18,10 @@ func TestWrapLeavesCommandsWhole(t *testing.T) {
 	}
 }
 
-// TestFitting: on a small screen the first lines stay, and the last one says how many are missing.
-func TestFitting(t *testing.T) {
+// TestClipRows: on a small screen the first lines stay, and the last one says how many are missing.
+func TestClipRows(t *testing.T) {
 	for rows, want := range map[int]string{0: "a\nb\nc\nd\n", 6: "a\nb\nc\nd\n", 5: "a\nb\n2 more lines (run picket status to see them)"} {
-		if got := paint(clipRows("a\nb\nc\nd\n", rows), nil); got != want {
+		if got := colorize(clipRows("a\nb\nc\nd\n", rows), nil); got != want {
 			t.Errorf("%d rows: %q, want %q", rows, got, want)
 		}
 	}

@@ -15,23 +15,23 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/operate"
 )
 
-// verbs makes the commands of the verbs under another command.
-func (r *runner) verbs(under string) []*cobra.Command {
+// verbCommands makes the commands of the verbs under another command.
+func (r *runner) verbCommands(parent string) []*cobra.Command {
 	var out []*cobra.Command
 	for _, v := range operate.Verbs() {
-		if v.Line != nil && v.Line.Parent == under {
-			out = append(out, r.verb(v))
+		if v.Line != nil && v.Line.Parent == parent {
+			out = append(out, r.verbCommand(v))
 		}
 	}
 	return out
 }
 
-// verb makes the command of one verb: it fills an operation, sends it, and prints the answer.
-func (r *runner) verb(v operate.Verb) *cobra.Command {
+// verbCommand makes the command of one verb: it fills an operation, sends it, and prints the answer.
+func (r *runner) verbCommand(v operate.Verb) *cobra.Command {
 	l := v.Line
 	op := control.Operation{Kind: v.Kind}
 	var asJSON bool
-	var typed func() error
+	var finishFlags func() error
 	var names []string
 	if v.Object != "" {
 		names = strings.Fields(l.Use)[1:2]
@@ -41,7 +41,7 @@ func (r *runner) verb(v operate.Verb) *cobra.Command {
 		Short:   l.Short,
 		Long:    l.Long,
 		Example: l.Example,
-		Args:    exactly(names...),
+		Args:    exactArgs(names...),
 		RunE: runE(func(cmd *cobra.Command, args []string) error {
 			switch v.Object {
 			case "node":
@@ -53,22 +53,22 @@ func (r *runner) verb(v operate.Verb) *cobra.Command {
 			case "text":
 				op.Text = strings.ToLower(strings.TrimSpace(args[0]))
 			}
-			if typed != nil {
-				if err := typed(); err != nil {
+			if finishFlags != nil {
+				if err := finishFlags(); err != nil {
 					return err
 				}
 			}
 			if l.Ask != nil {
-				if err := r.ask(l.Ask(op), &op); err != nil {
+				if err := r.askConfirmation(l.Ask(op), &op); err != nil {
 					return err
 				}
 			}
 			if l.Consequences != nil {
-				if err := r.confirmWarning(cmd, l.Consequences, op); err != nil {
+				if err := r.confirmConsequences(cmd, l.Consequences, op); err != nil {
 					return err
 				}
 			}
-			a, err := r.send(cmd, op)
+			a, err := r.sendOperation(cmd, op)
 			if err != nil {
 				return err
 			}
@@ -76,46 +76,46 @@ func (r *runner) verb(v operate.Verb) *cobra.Command {
 			if l.Show != nil {
 				text, note = l.Show(a)
 			}
-			if a.JoinCommand != "" && r.screen() {
-				text = renderInvitation(a.JoinCommand)
+			if a.JoinCommand != "" && r.stdoutIsTerminal() {
+				text = renderJoinInstructions(a.JoinCommand)
 			}
-			if err := r.print(asJSON, a, printable(text)); err != nil {
+			if err := r.printResult(asJSON, a, sanitize(text)); err != nil {
 				return err
 			}
 			if note != "" && !asJSON {
-				r.say("%s", note)
+				r.notef("%s", note)
 			}
 			return nil
 		}),
 	}
 	if l.Flags != nil {
-		typed = l.Flags(c.Flags(), &op)
+		finishFlags = l.Flags(c.Flags(), &op)
 	}
 	if l.Show != nil {
-		jsonFlag(c, &asJSON)
+		addJSONFlag(c, &asJSON)
 	}
 	if l.Parent == "" {
 		c.GroupID = "act"
-		c.AddCommand(r.verbs(c.Name())...)
+		c.AddCommand(r.verbCommands(c.Name())...)
 	}
 	if v.Kind == "fence" {
-		c.AddCommand(r.fenceDevices(), r.fenceHistory(), r.fenceDrill())
+		c.AddCommand(r.fenceDevicesCommand(), r.fenceHistoryCommand(), r.fenceDrillCommand())
 	}
 	return c
 }
 
-// ask fills what the flags did not give by asking a person at a terminal. Nothing is ever
+// askConfirmation fills what the flags did not give by asking a person at a terminal. Nothing is ever
 // assumed: without a terminal the flags are wanted.
-func (r *runner) ask(q operate.Question, op *control.Operation) error {
+func (r *runner) askConfirmation(q operate.Question, op *control.Operation) error {
 	if q.Warning == "" {
 		return nil
 	}
-	if (op.Confirm == "" || (q.Reason != "" && op.Reason == "")) && !r.terminal() {
+	if (op.Confirm == "" || (q.Reason != "" && op.Reason == "")) && !r.stdinIsTerminal() {
 		return control.Usage("stdin is not a terminal, so %s", q.Flags)
 	}
 	if op.Confirm == "" {
 		op.Typed = true
-		r.say("%s", q.Warning)
+		r.notef("%s", q.Warning)
 		name, err := r.prompt("Type the node's name to confirm: ")
 		if err != nil {
 			return control.Refused("", "canceled: no confirmation was given", "")
@@ -138,21 +138,21 @@ func (r *runner) ask(q operate.Question, op *control.Operation) error {
 	return nil
 }
 
-// newID makes the id of one command, by which the daemon tells a repeat from a second command.
-func newID() string {
+// newOperationID makes the id of one command, by which the daemon tells a repeat from a second command.
+func newOperationID() string {
 	var b [12]byte
 	rand.Read(b[:]) // never fails (crypto/rand)
 	return hex.EncodeToString(b[:])
 }
 
-// send has the daemon carry out one operation, and prints warnings and notes to stderr.
-func (r *runner) send(cmd *cobra.Command, op control.Operation) (control.Answer, error) {
+// sendOperation has the daemon carry out one operation, and prints warnings and notes to stderr.
+func (r *runner) sendOperation(cmd *cobra.Command, op control.Operation) (control.Answer, error) {
 	if err := operate.Check(op); err != nil {
 		return control.Answer{}, err
 	}
-	ctx, cancel := timed(cmd)
+	ctx, cancel := requestContext(cmd)
 	defer cancel()
-	op.ID = newID()
+	op.ID = newOperationID()
 	a, err := r.client().Operate(ctx, op)
 	if err != nil && op.Typed && strings.Contains(err.Error(), `"typed"`) { // the daemon that still runs is older
 		op.Typed = false
@@ -166,44 +166,44 @@ func (r *runner) send(cmd *cobra.Command, op control.Operation) (control.Answer,
 		return a, err
 	}
 	for _, w := range a.Warnings {
-		r.warn(w)
+		r.warnOnce(w)
 	}
 	for _, w := range a.Notes {
-		r.say("note: %s", w)
+		r.notef("note: %s", w)
 	}
 	return a, nil
 }
 
-// warn prints each warning once: the daemon repeats those that were found here before.
-func (r *runner) warn(w string) {
+// warnOnce prints each warning once: the daemon repeats those that were found here before.
+func (r *runner) warnOnce(w string) {
 	if r.warned == nil {
 		r.warned = map[string]bool{}
 	}
-	if !r.warned[w] && !slices.ContainsFunc(r.unwritten, func(p string) bool { return strings.Contains(w, p) }) {
+	if !r.warned[w] && !slices.ContainsFunc(r.pendingPasswordFiles, func(p string) bool { return strings.Contains(w, p) }) {
 		r.warned[w] = true
-		r.say("warning: %s", w)
+		r.notef("warning: %s", w)
 	}
 }
 
-// warningTimeout bounds the wait for status before a warning: whoever has to cut a machine's power may be in a hurry.
-const warningTimeout = 3 * time.Second
+// quickQueryTimeout bounds the wait for status before a warning: whoever has to cut a machine's power may be in a hurry.
+const quickQueryTimeout = 3 * time.Second
 
-// confirmWarning warns a person at a terminal of what a command does to services, and asks for the node's name. Scripts
+// confirmConsequences warns a person at a terminal of what a command does to services, and asks for the node's name. Scripts
 // are not asked, but a name that they give has to be the right one.
-func (r *runner) confirmWarning(cmd *cobra.Command, warning func(control.Status, control.Operation) string, op control.Operation) error {
-	if op.Confirm == "" && !r.terminal() {
+func (r *runner) confirmConsequences(cmd *cobra.Command, warning func(control.Status, control.Operation) string, op control.Operation) error {
+	if op.Confirm == "" && !r.stdinIsTerminal() {
 		return nil
 	}
 	var s control.Status
 	if op.Confirm == "" {
-		s = r.statusAtHand(cmd.Context()) // without an answer the name is asked for all the same
+		s = r.quickStatus(cmd.Context()) // without an answer the name is asked for all the same
 	}
-	return r.ask(operate.Question{Warning: warning(s, op)}, &op)
+	return r.askConfirmation(operate.Question{Warning: warning(s, op)}, &op)
 }
 
-// statusAtHand is the status if it comes soon, and otherwise an empty one.
-func (r *runner) statusAtHand(ctx context.Context) control.Status {
-	ctx, cancel := context.WithTimeout(ctx, warningTimeout)
+// quickStatus is the status if it comes soon, and otherwise an empty one.
+func (r *runner) quickStatus(ctx context.Context) control.Status {
+	ctx, cancel := context.WithTimeout(ctx, quickQueryTimeout)
 	defer cancel()
 	s, _ := r.client().Status(ctx)
 	return s

@@ -15,7 +15,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/web"
 )
 
-func (r *runner) web() *cobra.Command {
+func (r *runner) webCommand() *cobra.Command {
 	var port int
 	var token, ca bool
 	ttl := operate.DefaultWebTTL
@@ -32,16 +32,16 @@ A node whose node.yaml has "web: ADDRESS" also serves the web UI to the network 
 --token creates a login that is valid on all such nodes, and --ca prints the CA certificate
 that a browser needs in order to trust them.`,
 		Example: "  picket web\n  picket web --token --for 2h\n  picket web --ca > picket-ca.pem",
-		Args:    exactly(),
+		Args:    exactArgs(),
 		RunE: runE(func(cmd *cobra.Command, _ []string) error {
 			if port < 0 || port > 65535 {
 				return control.Usage("invalid --port %d: use 1 to 65535, or 0 for any free port", port)
 			}
 			switch {
 			case ca:
-				return r.browserCA()
+				return r.printBrowserCA()
 			case token:
-				return r.webToken(cmd, ttl)
+				return r.printWebLogin(cmd, ttl)
 			}
 			return r.serveWeb(cmd, port)
 		}),
@@ -52,41 +52,41 @@ that a browser needs in order to trust them.`,
 	c.Flags().BoolVar(&ca, "ca", false, "print the CA certificate to import into a browser")
 	c.MarkFlagsMutuallyExclusive("port", "token", "ca")
 	c.MarkFlagsMutuallyExclusive("port", "for")
-	c.AddCommand(r.verbs("web")...)
+	c.AddCommand(r.verbCommands("web")...)
 	return c
 }
 
-// browserCA prints the certificate that a browser is to believe.
-func (r *runner) browserCA() error {
+// printBrowserCA prints the certificate that a browser is to believe.
+func (r *runner) printBrowserCA() error {
 	b, err := r.hooks.BrowserCA(r.paths)
 	if err != nil {
 		return err
 	}
-	r.answer(string(b))
-	r.say("Import this certificate as an authority for websites. It is valid only for IP addresses and names under .picket.")
+	r.printText(string(b))
+	r.notef("Import this certificate as an authority for websites. It is valid only for IP addresses and names under .picket.")
 	return nil
 }
 
-// webToken prints where to look at the page, with a login in the address.
-func (r *runner) webToken(cmd *cobra.Command, ttl time.Duration) error {
+// printWebLogin prints where to look at the page, with a login in the address.
+func (r *runner) printWebLogin(cmd *cobra.Command, ttl time.Duration) error {
 	n, err := config.ReadNode(r.paths.ConfigPath)
 	if err != nil {
 		return err
 	}
-	a, err := r.send(cmd, control.Operation{Kind: operate.WebToken, For: ttl})
+	a, err := r.sendOperation(cmd, control.Operation{Kind: operate.WebToken, For: ttl})
 	if err != nil {
 		return err
 	}
 	if !n.Web.IsValid() {
-		r.answer(a.Token)
-		r.say("This node does not serve the web UI. Add 'web: %s' to %s, then run: picket reload", n.Links[0].Addr, r.paths.ConfigPath)
+		r.printText(a.Token)
+		r.notef("This node does not serve the web UI. Add 'web: %s' to %s, then run: picket reload", n.Links[0].Addr, r.paths.ConfigPath)
 		return nil
 	}
-	r.answer(n.Page() + "#" + a.Token)
-	r.say("Anyone who has this URL can view the cluster until %s, on every node that serves the web UI.",
+	r.printText(n.Page() + "#" + a.Token)
+	r.notef("Anyone who has this URL can view the cluster until %s, on every node that serves the web UI.",
 		a.Expires.UTC().Format(time.RFC3339))
 	if a.TokenID != "" {
-		r.say("To revoke the login earlier, run: picket web revoke %s", a.TokenID)
+		r.notef("To revoke the login earlier, run: picket web revoke %s", a.TokenID)
 	}
 	return nil
 }
@@ -98,15 +98,15 @@ func (r *runner) serveWeb(cmd *cobra.Command, port int) error {
 	case errors.As(err, &e) && e.Class == control.ClassRefused:
 		return err // who may not read now will not be let in later
 	case err != nil:
-		r.say("picket: %s", err)
+		r.notef("picket: %s", err)
 	}
-	log := slog.New(slog.NewTextHandler(r.err, &slog.HandlerOptions{Level: slog.LevelWarn}))
-	at, serve, err := web.Local(ctx, r.client(), port, log)
+	log := slog.New(slog.NewTextHandler(r.stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
+	address, serve, err := web.Local(ctx, r.client(), port, log)
 	if err != nil {
 		return control.Usage("cannot serve the web UI: %s; choose a different --port", err)
 	}
-	r.answer(at)
-	u, err := url.Parse(at)
+	r.printText(address)
+	u, err := url.Parse(address)
 	if err != nil {
 		return err
 	}
@@ -114,8 +114,8 @@ func (r *runner) serveWeb(cmd *cobra.Command, port int) error {
 	if err != nil {
 		host = "NODE"
 	}
-	r.say("Open this URL in a browser on this machine. From another machine, first run: ssh -L %s:127.0.0.1:%[1]s %s", u.Port(), host)
-	r.say("The web UI is read-only. Press Ctrl-C to stop it.")
+	r.notef("Open this URL in a browser on this machine. From another machine, first run: ssh -L %s:127.0.0.1:%[1]s %s", u.Port(), host)
+	r.notef("The web UI is read-only. Press Ctrl-C to stop it.")
 	if err := serve(); ctx.Err() == nil {
 		return err
 	}

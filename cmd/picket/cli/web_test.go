@@ -18,23 +18,23 @@ import (
 // streams included, and ends with ctrl-C.
 func TestWeb(t *testing.T) {
 	sock := filepath.Join(t.TempDir(), "p.sock")
-	_, stop, err := startDaemon(sock, control.StateOK)
+	_, stop, err := startFakeDaemon(sock, control.StateOK)
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, signal, _ := interrupting(t)
+	ctx, signal, _ := newInterruptContext(t)
 	r, w := io.Pipe()
-	var talk bytes.Buffer
+	var stderr bytes.Buffer
 	code := make(chan int, 1)
 	go func() {
-		code <- Run(ctx, []string{"--socket", sock, "web"}, strings.NewReader(""), w, &talk, testHooks())
+		code <- Run(ctx, []string{"--socket", sock, "web"}, strings.NewReader(""), w, &stderr, testHooks())
 	}()
 	line, err := bufio.NewReader(r).ReadString('\n')
 	if err != nil {
 		t.Fatal(err)
 	}
 	address, token, _ := strings.Cut(strings.TrimSpace(line), "/#")
-	ask := func(path string, header map[string]string) *http.Response {
+	get := func(path string, header map[string]string) *http.Response {
 		t.Helper()
 		req, err := http.NewRequestWithContext(t.Context(), "GET", address+path, nil)
 		if err != nil {
@@ -50,31 +50,31 @@ func TestWeb(t *testing.T) {
 		t.Cleanup(func() { res.Body.Close() })
 		return res
 	}
-	res := ask("/login", map[string]string{"Authorization": "Bearer " + token})
+	res := get("/login", map[string]string{"Authorization": "Bearer " + token})
 	var got struct{ Half string }
 	if err := json.NewDecoder(res.Body).Decode(&got); err != nil || len(res.Cookies()) != 1 {
 		t.Fatalf("the login is answered %s: %v", res.Status, err)
 	}
 	in := map[string]string{"X-Picket": got.Half, "Cookie": res.Cookies()[0].Name + "=" + res.Cookies()[0].Value}
 	var s control.Status
-	if err := json.NewDecoder(ask("/v1/status", in).Body).Decode(&s); err != nil || s.Cluster != "prod" {
+	if err := json.NewDecoder(get("/v1/status", in).Body).Decode(&s); err != nil || s.Cluster != "prod" {
 		t.Errorf("status is of cluster %q: %v", s.Cluster, err)
 	}
-	if b, _ := io.ReadAll(ask("/v1/why?subject=nobody", in).Body); !bytes.Contains(b, []byte("neither a group nor a node")) {
+	if b, _ := io.ReadAll(get("/v1/why?subject=nobody", in).Body); !bytes.Contains(b, []byte("neither a group nor a node")) {
 		t.Errorf("a refusal comes as %s", b)
 	}
-	events := bufio.NewScanner(ask("/v1/events?follow=1", in).Body)
+	events := bufio.NewScanner(get("/v1/events?follow=1", in).Body)
 	if !events.Scan() || !strings.Contains(events.Text(), "PROVEN_OFF") {
 		t.Errorf("the first event is %q: %v", events.Text(), events.Err())
 	}
 	if err := stop(); err != nil {
 		t.Error(err)
 	}
-	if b, _ := io.ReadAll(ask("/v1/status", in).Body); !bytes.Contains(b, []byte("the daemon is not running on this node")) {
+	if b, _ := io.ReadAll(get("/v1/status", in).Body); !bytes.Contains(b, []byte("the daemon is not running on this node")) {
 		t.Errorf("without a daemon the answer is %s", b)
 	}
 	signal(syscall.SIGINT)
-	if c := <-code; c != 0 || !strings.Contains(talk.String(), "ssh -L") {
-		t.Errorf("exit %d, said %q", c, talk.String())
+	if c := <-code; c != 0 || !strings.Contains(stderr.String(), "ssh -L") {
+		t.Errorf("exit %d, said %q", c, stderr.String())
 	}
 }

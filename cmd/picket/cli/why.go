@@ -11,8 +11,8 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/status/headline"
 )
 
-func (r *runner) why() *cobra.Command {
-	return query(r, &cobra.Command{
+func (r *runner) whyCommand() *cobra.Command {
+	return queryCommand(r, &cobra.Command{
 		Use:     "why GROUP|NODE",
 		GroupID: "look",
 		Short:   "Explain the placement of a resource group or the state of a node",
@@ -20,7 +20,7 @@ func (r *runner) why() *cobra.Command {
 chosen, eligible or excluded, and why. For a node, shows its state, whether it can run each
 group, its warnings and its links. Each line gives the source and the age of its information.`,
 		Example: "  picket why web\n  picket why node2",
-		Args:    exactly("GROUP or NODE"),
+		Args:    exactArgs("GROUP or NODE"),
 	}, func(ctx context.Context, args []string) (control.Explanation, error) {
 		return r.client().Why(ctx, args[0])
 	}, func(e control.Explanation) string {
@@ -30,16 +30,16 @@ group, its warnings and its links. Each line gives the source and the age of its
 
 func renderWhy(e control.Explanation, now time.Time) string {
 	var b strings.Builder
-	renderShadowed(&b, e.Shadow)
+	renderShadowBanner(&b, e.Shadow)
 	if e.Trouble != nil {
 		renderHeadlines(&b, []control.Headline{headline.Of(&control.Status{}, *e.Trouble)}, now, true)
 	}
-	labelled(&b, plain(e.Kind), plain(e.Subject))
-	labelled(&b, "verdict", plain(e.Verdict)+" "+code(e.Code))
+	writeLabeled(&b, sanitizeLine(e.Kind), sanitizeLine(e.Subject))
+	writeLabeled(&b, "verdict", sanitizeLine(e.Verdict)+" "+formatCode(e.Code))
 	if e.Action != "" {
-		labelled(&b, "action", plain(e.Action))
+		writeLabeled(&b, "action", sanitizeLine(e.Action))
 	}
-	labelled(&b, "source", sourceLine("", e.Source, e.AgeMS, e.AsOf, now))
+	writeLabeled(&b, "source", sourceLine("", e.Source, e.AgeMS, e.AsOf, now))
 	if len(e.Lines) > 0 {
 		head := "node"
 		if e.Kind == "node" {
@@ -49,25 +49,25 @@ func renderWhy(e control.Explanation, now time.Time) string {
 		for _, l := range e.Lines {
 			from := orDash(l.Source)
 			if l.AgeMS >= 0 && l.Source != "" {
-				from += " " + ageMS(l.AgeMS)
+				from += " " + formatAgeMS(l.AgeMS)
 			}
 			verdict := orDash(l.Verdict)
 			if l.Verdict == "chosen" {
-				verdict = well(verdict)
+				verdict = healthy(verdict)
 			}
-			rows = append(rows, []string{orDash(l.Name), verdict, faint(from), strings.TrimSpace(plain(l.Text) + " " + code(l.Code))})
+			rows = append(rows, []string{orDash(l.Name), verdict, faint(from), strings.TrimSpace(sanitizeLine(l.Text) + " " + formatCode(l.Code))})
 		}
 		b.WriteString("\n")
-		table(&b, []string{head, "verdict", "source", "reason"}, rows)
+		writeTable(&b, []string{head, "verdict", "source", "reason"}, rows)
 	}
-	renderCopies(&b, e.Copies)
+	renderReplicas(&b, e.Copies)
 	if len(e.Parts) > 0 {
 		var rows [][]string
 		for _, l := range e.Parts {
-			rows = append(rows, []string{orDash(l.Name), orDash(l.Verdict), plain(l.Text)})
+			rows = append(rows, []string{orDash(l.Name), orDash(l.Verdict), sanitizeLine(l.Text)})
 		}
 		b.WriteString("\n")
-		table(&b, []string{"resource on the previous node", "verdict", "reason"}, rows)
+		writeTable(&b, []string{"resource on the previous node", "verdict", "reason"}, rows)
 	}
 	return b.String()
 }

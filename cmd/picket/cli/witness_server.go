@@ -22,12 +22,12 @@ import (
 	"github.com/picket-ha/picket/consensus/vote/witness"
 )
 
-// witnessDir gives a command of the witness's machine its own --state-dir in place of a node's.
-func witnessDir(c *cobra.Command) *string {
+// addWitnessDirFlag gives a command of the witness's machine its own --state-dir in place of a node's.
+func addWitnessDirFlag(c *cobra.Command) *string {
 	return c.Flags().String("state-dir", witnessd.DefaultDir, "`DIR` that holds the witness server's key and votes")
 }
 
-func (r *runner) witnessServe() *cobra.Command {
+func (r *runner) witnessServeCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "serve [--listen ADDRESS] [--page ADDRESS]",
 		Short: "Run the witness server (normally started by systemd)",
@@ -39,14 +39,14 @@ nodes can reach.
 With --page, the server also publishes the output of "picket witness list" and Prometheus
 metrics (/metrics) over plain HTTP, without authentication.`,
 		Example: "  picket witness serve --page 127.0.0.1:6944",
-		Args:    exactly(),
+		Args:    exactArgs(),
 	}
-	dir := witnessDir(c)
+	dir := addWitnessDirFlag(c)
 	listen := c.Flags().String("listen", fmt.Sprint(":", witness.DefaultPort), "`ADDRESS` on which to listen for nodes, such as 192.168.60.13:6943")
 	page := c.Flags().String("page", "", "`ADDRESS` on which to serve the status page and metrics (default: disabled)")
 	c.RunE = runE(func(cmd *cobra.Command, _ []string) error {
-		r.serving.Store(true)
-		log := slog.New(slog.NewTextHandler(r.err, nil))
+		r.isDaemon.Store(true)
+		log := slog.New(slog.NewTextHandler(r.stderr, nil))
 		w, err := witnessd.Open(*dir, log)
 		if err != nil {
 			return err
@@ -63,7 +63,7 @@ metrics (/metrics) over plain HTTP, without authentication.`,
 			if err != nil {
 				return err
 			}
-			go w.ServePage(cmd.Context(), ln, func(l witnessd.List) string { return paint(fit(renderWitness(l, r.now()), maxWidth), nil) })
+			go w.ServePage(cmd.Context(), ln, func(l witnessd.List) string { return colorize(fitToWidth(renderWitness(l, r.now()), maxWidth), nil) })
 		}
 		return w.Serve(cmd.Context(), nodes, func() {
 			log.Info("witness server started", "address", nodes.Addr(), "clusters", len(w.List().Clusters))
@@ -85,7 +85,7 @@ func listenTCP(address, flag string) (net.Listener, error) {
 	return ln, nil
 }
 
-func (r *runner) witnessAdd() *cobra.Command {
+func (r *runner) witnessAddCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "add NAME [--host HOST[:PORT]]",
 		Short: "Add a cluster to this witness server",
@@ -96,9 +96,9 @@ used, adding the same name again invalidates it and prints a new one.
 On first use, this command also generates the server's key, and enables and starts
 picket-witness.service.`,
 		Example: "  picket witness add shop\n  picket witness add branch-12 --host vote.example.org:443",
-		Args:    exactly("NAME"),
+		Args:    exactArgs("NAME"),
 	}
-	dir := witnessDir(c)
+	dir := addWitnessDirFlag(c)
 	host := c.Flags().String("host", "", "`HOST[:PORT]` at which the nodes reach this machine (default: its first address)")
 	c.RunE = runE(func(cmd *cobra.Command, args []string) error {
 		if err := ids.CheckName("name", args[0]); err != nil {
@@ -111,23 +111,23 @@ picket-witness.service.`,
 				return control.Usage("%s (--host)", err)
 			}
 		}
-		ctx, cancel := timed(cmd)
+		ctx, cancel := requestContext(cmd)
 		defer cancel()
 		reply, notes, err := r.addToWitness(ctx, *dir, witnessd.Order{Add: args[0]})
 		if err != nil {
 			return err
 		}
 		for _, n := range notes {
-			r.say("%s", n)
+			r.notef("%s", n)
 		}
 		a := reply.Address
 		a.Host, a.Port = cmp.Or(at.Host, a.Host), cmp.Or(at.Port, a.Port)
-		r.say("Run the following command on one node of the cluster. Both nodes must be able to reach TCP\nport %d of %s. If they reach this machine at a different address, use that address instead.\n", a.Port, a.Host)
+		r.notef("Run the following command on one node of the cluster. Both nodes must be able to reach TCP\nport %d of %s. If they reach this machine at a different address, use that address instead.\n", a.Port, a.Host)
 		line := a.FullString()
 		if strings.Contains(line, "[") { // a pattern to a shell
 			line = "'" + line + "'"
 		}
-		r.answer("picket witness use " + line)
+		r.printText("picket witness use " + line)
 		return nil
 	})
 	return c
@@ -152,7 +152,7 @@ func (r *runner) addToWitness(ctx context.Context, dir string, o witnessd.Order)
 		}
 		start = "picket witness serve"
 	}
-	w, err := witnessd.Open(dir, slog.New(slog.NewTextHandler(r.err, nil)))
+	w, err := witnessd.Open(dir, slog.New(slog.NewTextHandler(r.stderr, nil)))
 	if err != nil {
 		return reply, nil, err
 	}
@@ -161,7 +161,7 @@ func (r *runner) addToWitness(ctx context.Context, dir string, o witnessd.Order)
 	return reply, []string{"The witness server is not running yet. Start it with: " + start}, err
 }
 
-func (r *runner) witnessRemove() *cobra.Command {
+func (r *runner) witnessRemoveCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "remove NAME [--force]",
 		Short: "Remove a cluster from this witness server",
@@ -169,27 +169,27 @@ func (r *runner) witnessRemove() *cobra.Command {
 cluster's nodes has contacted the server within the last minute, or is using the witness vote to
 run without its peer. If you use --force while both nodes are connected to each other, the
 cluster keeps running but cannot tolerate a node failure until it has another witness.`,
-		Args: exactly("NAME"),
+		Args: exactArgs("NAME"),
 	}
-	dir := witnessDir(c)
+	dir := addWitnessDirFlag(c)
 	force := c.Flags().Bool("force", false, "remove the cluster even if it depends on this witness")
 	c.RunE = runE(func(cmd *cobra.Command, args []string) error {
 		if err := ids.CheckName("name", args[0]); err != nil {
 			return control.Usage("%s", err)
 		}
-		ctx, cancel := timed(cmd)
+		ctx, cancel := requestContext(cmd)
 		defer cancel()
 		if _, err := witnessd.Send(ctx, *dir, witnessd.Order{Remove: args[0], Force: *force}); err != nil {
 			return err
 		}
-		r.answer(args[0] + " was removed from this witness server.")
+		r.printText(args[0] + " was removed from this witness server.")
 		return nil
 	})
 	return c
 }
 
-func (r *runner) witnessList() *cobra.Command {
-	return r.listsWitness(&cobra.Command{
+func (r *runner) witnessListCommand() *cobra.Command {
+	return r.addWitnessListAction(&cobra.Command{
 		Use:   "list",
 		Short: "List the clusters that use this witness server",
 		Long: `Lists each cluster with its state, when its nodes last contacted the server, and which node, if
@@ -203,24 +203,24 @@ the server cannot write to its disk.
   awaited    the server has just started and no node has contacted it yet
   unused     no cluster has run the command that "picket witness add" printed
   damaged    the cluster's file is unreadable; remove and re-add the cluster`,
-		Args: exactly(),
+		Args: exactArgs(),
 	})
 }
 
-// listsWitness has a command show the list.
-func (r *runner) listsWitness(c *cobra.Command) *cobra.Command {
+// addWitnessListAction has a command show the list.
+func (r *runner) addWitnessListAction(c *cobra.Command) *cobra.Command {
 	var asJSON bool
-	jsonFlag(c, &asJSON)
-	dir := witnessDir(c)
+	addJSONFlag(c, &asJSON)
+	dir := addWitnessDirFlag(c)
 	c.RunE = runE(func(cmd *cobra.Command, _ []string) error {
 		ctx, cancel := context.WithTimeout(cmd.Context(), 10*time.Second) // the list is in its memory
 		defer cancel()
 		reply, err := witnessd.Send(ctx, *dir, witnessd.Order{})
 		if err == nil {
-			err = r.print(asJSON, reply.List, renderWitness(reply.List, r.now()))
+			err = r.printResult(asJSON, reply.List, renderWitness(reply.List, r.now()))
 		}
 		if err == nil && !reply.List.Fine() {
-			return exitWith(control.ExitDegraded)
+			return exitCode(control.ExitDegraded)
 		}
 		return err
 	})
@@ -230,7 +230,7 @@ func (r *runner) listsWitness(c *cobra.Command) *cobra.Command {
 func renderWitness(l witnessd.List, now time.Time) string {
 	var b strings.Builder
 	if l.Trouble != "" {
-		b.WriteString(hanging(critical("CANNOT VOTE")+" ", plain(l.Trouble)) + "\n")
+		b.WriteString(hangingLine(critical("CANNOT VOTE")+" ", sanitizeLine(l.Trouble)) + "\n")
 	}
 	if len(l.Clusters) == 0 {
 		return b.String() + "No cluster uses this witness server. To add one, run: picket witness add NAME\n"
@@ -243,30 +243,30 @@ func renderWitness(l witnessd.List, now time.Time) string {
 			}
 		}
 	}
-	table(&b, []string{"CLUSTER", "STATE", "VOTE HELD BY", "LAST CONTACT"}, rows)
+	writeTable(&b, []string{"CLUSTER", "STATE", "VOTE HELD BY", "LAST CONTACT"}, rows)
 	return b.String()
 }
 
 func witnessRow(c witnessd.Cluster, now time.Time) []string {
-	state, alone := string(c.State), "-"
+	state, voteHolder := string(c.State), "-"
 	if c.State.Bad() {
 		state = critical(state)
 	} else if c.State != witnessd.Ready {
 		state = warning(state)
 	}
 	if c.Alone != nil {
-		alone = fmt.Sprintf("%s, %s ago", plain(string(c.Alone.Node)), sinceAt(c.Alone.At, now))
+		voteHolder = fmt.Sprintf("%s, %s ago", sanitizeLine(string(c.Alone.Node)), formatSince(c.Alone.At, now))
 	}
 	var nodes []string
 	for _, n := range c.Nodes {
-		heard := plain(n.Name) + " " + ageMS(n.HeardMS)
+		lastSeen := sanitizeLine(n.Name) + " " + formatAgeMS(n.HeardMS)
 		if n.HeardMS < 0 {
-			heard = plain(n.Name) + " none since startup"
+			lastSeen = sanitizeLine(n.Name) + " none since startup"
 		}
 		if n.Missed {
-			heard += " (missed)"
+			lastSeen += " (missed)"
 		}
-		nodes = append(nodes, heard)
+		nodes = append(nodes, lastSeen)
 	}
-	return []string{c.Name, state, alone, orDash(strings.Join(nodes, ", "))}
+	return []string{c.Name, state, voteHolder, orDash(strings.Join(nodes, ", "))}
 }

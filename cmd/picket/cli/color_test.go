@@ -11,24 +11,24 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 )
 
-var escapes = regexp.MustCompile("\x1b\\[[0-9;]*m")
+var colorEscapePattern = regexp.MustCompile("\x1b\\[[0-9;]*m")
 
-// TestPaint: colours add nothing but themselves, end with their line, and nobody's text brings any.
-func TestPaint(t *testing.T) {
+// TestColorize: colours add nothing but themselves, end with their line, and nobody's text brings any.
+func TestColorize(t *testing.T) {
 	hostile := cannedStatus()
 	hostile.Groups[0].Reason.Text = "\x01red\x05 \x1b[31mred"
 	hostile.Conditions[0].Text = "\x02a\nb"
-	for _, s := range []string{renderStatus(hostile, at(1), false), renderWhy(cannedWhy(), at(60)), renderDevices(hostile.Nodes),
+	for _, s := range []string{renderStatus(hostile, testTime(1), false), renderWhy(cannedWhy(), testTime(60)), renderDevices(hostile.Nodes),
 		renderEvent(control.Event{Code: "FENCE_UNPROVEN", Text: "\x01\x1b[1m"})} {
-		s = fit(s, width)
-		plain := paint(s, nil)
-		for _, p := range []palette{colours, consoleColours} {
-			painted := paint(s, p)
-			if escapes.ReplaceAllString(painted, "") != plain || !escapes.MatchString(painted) {
+		s = fitToWidth(s, defaultWidth)
+		plain := colorize(s, nil)
+		for _, p := range []palette{colors256, consoleColors} {
+			painted := colorize(s, p)
+			if colorEscapePattern.ReplaceAllString(painted, "") != plain || !colorEscapePattern.MatchString(painted) {
 				t.Errorf("colours change the text:\n%q\n%q", painted, plain)
 			}
 			for _, l := range strings.Split(painted, "\n") {
-				codes := escapes.FindAllString(l, -1)
+				codes := colorEscapePattern.FindAllString(l, -1)
 				for i, c := range codes {
 					if (i%2 == 1) != (c == "\x1b[0m") || len(codes)%2 == 1 {
 						t.Fatalf("a colour does not end with its line: %q", l)
@@ -42,11 +42,11 @@ func TestPaint(t *testing.T) {
 	}
 }
 
-// TestReadable computes the contrast of every colour on white and on black, as WCAG 2.1 defines it. It asks 3 of what
+// TestColorContrast computes the contrast of every colour on white and on black, as WCAG 2.1 defines it. It asks 3 of what
 // is large or bold, and 4.5 of the rest.
-func TestReadable(t *testing.T) {
+func TestColorContrast(t *testing.T) {
 	linear := func(v int) float64 { return math.Pow((float64(v)/255+0.055)/1.055, 2.4) }
-	for mark, sgr := range colours {
+	for mark, sgr := range colors256 {
 		if sgr == "1" {
 			continue // bold, in the terminal's own colour
 		}
@@ -55,26 +55,26 @@ func TestReadable(t *testing.T) {
 		if err != nil || n < 16 || n > 255 {
 			t.Fatalf("mark %d: %s is none of the colours that are the same everywhere", mark, sgr)
 		}
-		var light float64
+		var luminance float64
 		if n >= 232 {
-			light = linear(8 + 10*(n-232))
+			luminance = linear(8 + 10*(n-232))
 		} else {
 			step := []int{0, 95, 135, 175, 215, 255}
-			light = 0.2126*linear(step[(n-16)/36]) + 0.7152*linear(step[(n-16)/6%6]) + 0.0722*linear(step[(n-16)%6])
+			luminance = 0.2126*linear(step[(n-16)/36]) + 0.7152*linear(step[(n-16)/6%6]) + 0.0722*linear(step[(n-16)%6])
 		}
 		want := 4.4
 		if strings.HasPrefix(sgr, "1;") {
 			want = 3
 		}
-		if black, white := (light+0.05)/0.05, 1.05/(light+0.05); black < want || white < want {
+		if black, white := (luminance+0.05)/0.05, 1.05/(luminance+0.05); black < want || white < want {
 			t.Errorf("mark %d: contrast %.1f on black, %.1f on white", mark, black, white)
 		}
 	}
 }
 
-// TestWhenColours runs status as on a terminal and elsewhere.
-func TestWhenColours(t *testing.T) {
-	_, sock := serveCanned(t, control.StateOK)
+// TestColorSelection runs status as on a terminal and elsewhere.
+func TestColorSelection(t *testing.T) {
+	_, sock := serveFakeDaemon(t, control.StateOK)
 	for _, c := range []struct {
 		name     string
 		env      map[string]string
@@ -94,10 +94,10 @@ func TestWhenColours(t *testing.T) {
 		{"--color never", map[string]string{"CLICOLOR_FORCE": "1"}, true, []string{"--color=never"}, ""},
 		{"JSON", nil, true, []string{"--json", "--color=always"}, ""},
 	} {
-		var out, talk bytes.Buffer
-		r := newRunner(strings.NewReader(""), &out, &talk, Hooks{})
-		r.screen = func() bool { return c.terminal }
-		r.env = func(name string) string {
+		var out, stderr bytes.Buffer
+		r := newRunner(strings.NewReader(""), &out, &stderr, Hooks{})
+		r.stdoutIsTerminal = func() bool { return c.terminal }
+		r.getenv = func(name string) string {
 			if v, ok := c.env[name]; ok || name != "TERM" {
 				return v
 			}
@@ -106,12 +106,12 @@ func TestWhenColours(t *testing.T) {
 		r.run(t.Context(), append([]string{"--socket", sock, "status"}, c.args...))
 		if want := "\x1b[" + c.want + "mOK\x1b[0m"; c.want != "" && !strings.Contains(out.String(), want) ||
 			c.want == "" && strings.Contains(out.String(), "\x1b") || out.Len() == 0 {
-			t.Errorf("%s: want %q: %q %s", c.name, c.want, out.String(), talk.String())
+			t.Errorf("%s: want %q: %q %s", c.name, c.want, out.String(), stderr.String())
 		}
 	}
-	var out, talk bytes.Buffer
-	if code := Run(t.Context(), []string{"status", "--color", "pink"}, strings.NewReader(""), &out, &talk, Hooks{}); code != 2 ||
-		!strings.Contains(talk.String(), "it is auto, always, never") {
-		t.Errorf("exit %d: %s", code, talk.String())
+	var out, stderr bytes.Buffer
+	if code := Run(t.Context(), []string{"status", "--color", "pink"}, strings.NewReader(""), &out, &stderr, Hooks{}); code != 2 ||
+		!strings.Contains(stderr.String(), "it is auto, always, never") {
+		t.Errorf("exit %d: %s", code, stderr.String())
 	}
 }

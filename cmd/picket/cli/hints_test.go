@@ -11,7 +11,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 )
 
-func threeMembers() control.Status {
+func threeMemberStatus() control.Status {
 	s := control.Status{Cluster: "demo", State: control.StateOK}
 	for _, name := range []string{"node1", "node2", "node3"} {
 		s.Nodes = append(s.Nodes, control.NodeStatus{Name: name, Role: "member"})
@@ -19,22 +19,22 @@ func threeMembers() control.Status {
 	return s
 }
 
-// TestFirstFile: for the machines of docs/tutorials/quick-start.md it is the example. What cannot be used is refused with the reason.
-func TestFirstFile(t *testing.T) {
+// TestStarterConfig: for the machines of docs/tutorials/quick-start.md it is the example. What cannot be used is refused with the reason.
+func TestStarterConfig(t *testing.T) {
 	example, err := os.ReadFile("../../../examples/load-balancer.yaml")
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := threeMembers()
+	s := threeMemberStatus()
 	s.Nodes = append(s.Nodes, control.NodeStatus{Name: "far", Role: "witness"})
 	nets := []subnet{{"eth1", netip.MustParsePrefix("10.10.10.11/24")}, {"eth0", netip.MustParsePrefix("192.168.60.11/24")}}
 	for _, args := range [][2]string{{"192.168.60.200", "haproxy"}, {"192.168.60.200/24", "haproxy.service"}} {
-		got, err := firstFile(s, nets, args[0], args[1])
+		got, err := starterConfig(s, nets, args[0], args[1])
 		if err != nil || !strings.HasSuffix(string(example), "s.\n"+got) {
 			t.Errorf("%q: %v:\n%s", args, err, got)
 		}
 	}
-	if got, err := firstFile(s, nets, "10.10.10.9", ""); err != nil || !strings.HasSuffix(got, "ip: 10.10.10.9/24\n        interface: eth1\n") {
+	if got, err := starterConfig(s, nets, "10.10.10.9", ""); err != nil || !strings.HasSuffix(got, "ip: 10.10.10.9/24\n        interface: eth1\n") {
 		t.Errorf("an address alone: %v:\n%s", err, got)
 	}
 	for args, want := range map[[2]string]string{
@@ -43,19 +43,19 @@ func TestFirstFile(t *testing.T) {
 		{"192.168.60.11", ""}:            "this machine's own",
 		{"192.168.60.200", "postgresql"}: "stores data",
 	} {
-		if _, err := firstFile(s, nets, args[0], args[1]); control.ExitCode(err) != control.ExitUsage || !strings.Contains(err.Error(), want) {
+		if _, err := starterConfig(s, nets, args[0], args[1]); control.ExitCode(err) != control.ExitUsage || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v", args, err)
 		}
 	}
 }
 
-// TestNextAtTerminalsOnly: what scripts read has no next step, and a join makes no token for them.
-func TestNextAtTerminalsOnly(t *testing.T) {
-	b, sock := serveCanned(t, "led")
+// TestHintsOnlyAtTerminal: what scripts read has no next step, and a join makes no token for them.
+func TestHintsOnlyAtTerminal(t *testing.T) {
+	b, sock := serveFakeDaemon(t, "led")
 	for _, screen := range []bool{false, true} {
 		var out bytes.Buffer
 		r := newRunner(strings.NewReader("cluster: prod\nnodes: {node1: {}}\n"), &out, io.Discard, testHooks())
-		r.screen = func() bool { return screen }
+		r.stdoutIsTerminal = func() bool { return screen }
 		if code := r.run(t.Context(), strings.Fields("--socket "+sock+" apply --force -")); code != 0 || strings.Contains(out.String(), "picket status") != screen {
 			t.Errorf("apply, at a terminal %t: exit %d:\n%s", screen, code, &out)
 		}
@@ -66,20 +66,20 @@ func TestNextAtTerminalsOnly(t *testing.T) {
 	}
 }
 
-// TestAfterStatus: a new cluster is told what it lacks, and an old one nothing.
-func TestAfterStatus(t *testing.T) {
-	_, sock := serveCanned(t, control.StateOK) // it has had several files
+// TestHintAfterStatus: a new cluster is told what it lacks, and an old one nothing.
+func TestHintAfterStatus(t *testing.T) {
+	_, sock := serveFakeDaemon(t, control.StateOK) // it has had several files
 	r := newRunner(strings.NewReader(""), io.Discard, io.Discard, Hooks{})
 	r.paths.Socket = sock
-	s := threeMembers()
-	if got := r.afterStatus(t.Context(), s); !strings.Contains(got, "picket config new") {
+	s := threeMemberStatus()
+	if got := r.hintAfterStatus(t.Context(), s); !strings.Contains(got, "picket config new") {
 		t.Errorf("without a file: %q", got)
 	}
-	if got := r.afterStatus(t.Context(), control.Status{Nodes: s.Nodes[:2]}); !strings.Contains(got, "picket token create") {
+	if got := r.hintAfterStatus(t.Context(), control.Status{Nodes: s.Nodes[:2]}); !strings.Contains(got, "picket token create") {
 		t.Errorf("with two nodes: %q", got)
 	}
 	s.Revision, s.Survives, s.Groups = 9, &control.Promise{AnyOne: true}, []control.GroupStatus{{Name: "web", State: "running"}}
-	if got := r.afterStatus(t.Context(), s); got != "" {
+	if got := r.hintAfterStatus(t.Context(), s); got != "" {
 		t.Errorf("an old cluster: %q", got)
 	}
 }

@@ -26,7 +26,7 @@ var statusMutants = []mutant{
 	{"status: a correct fence is called contradicted", []sourceEdit{
 		{"plan/fence_status.go", "if ff.SinceProof < 2*timingOf(s).Dead {", "if false {"}}, 0, caughtByStatus},
 	{"status: a dead link is said to carry heartbeats", []sourceEdit{
-		{statusDir + "check_reasons.go", "case l.State == heartbeat.LinkUp:", "case true:"}}, 0, caughtByStatus},
+		{statusDir + "why.go", "case l.State == heartbeat.LinkUp:", "case true:"}}, 0, caughtByStatus},
 	{"status: an outdated definition is reported as an outage", []sourceEdit{
 		{"plan/trouble.go", "gv.State == \"unmanaged\" && activity.checksOldDefinition(&s, g)", "false"}}, 0, caughtByStatus},
 }

@@ -83,7 +83,7 @@ func comment(l string) (text, rest string) {
 }
 
 func typographic(r rune) bool {
-	_, _, ok := plaintext.Meant(r)
+	_, _, ok := plaintext.ASCIIEquivalent(r)
 	return ok
 }
 
@@ -127,11 +127,11 @@ func (t *typographyReader) line(number int, l string) string {
 	text, rest := comment(l)
 	rest = strings.ReplaceAll(rest, "\ufeff", "")
 	begin := strings.IndexFunc(text, func(r rune) bool {
-		ascii, _, ok := plaintext.Meant(r)
+		ascii, _, ok := plaintext.ASCIIEquivalent(r)
 		return r != ' ' && !(ok && strings.TrimSpace(ascii) == "")
 	})
 	if begin < 0 {
-		return plaintext.Plain(text) + rest
+		return plaintext.ReplaceTypography(text) + rest
 	}
 	if strings.ContainsRune(text[:begin], '\u3000') { // two columns wide: what it stands for is open
 		t.failAt(number, 1, "indent with ordinary spaces", "the line is indented with an ideographic space (U+3000)")
@@ -190,7 +190,7 @@ func (t *typographyReader) reportFirst(number, column int, text string, part []i
 		return false
 	}
 	r, _ := utf8.DecodeRuneInString(text[part[0]+i:])
-	ascii, name, _ := plaintext.Meant(r)
+	ascii, name, _ := plaintext.ASCIIEquivalent(r)
 	if ascii = strings.TrimSpace(ascii); ascii == "" {
 		ascii = "a blank"
 	}
@@ -201,7 +201,7 @@ func (t *typographyReader) reportFirst(number, column int, text string, part []i
 // ascii replaces the typographic characters of a text, and remembers them for the warnings.
 func (t *typographyReader) ascii(number, column int, text string) string {
 	for _, r := range text {
-		if ascii, name, ok := plaintext.Meant(r); ok {
+		if ascii, name, ok := plaintext.ASCIIEquivalent(r); ok {
 			if t.counts[r]++; t.counts[r] == 1 {
 				as := map[string]string{"": "ignored", " ": "read as a space"}[ascii]
 				if as == "" {
@@ -213,7 +213,7 @@ func (t *typographyReader) ascii(number, column int, text string) string {
 		}
 		column++
 	}
-	return plaintext.Plain(text)
+	return plaintext.ReplaceTypography(text)
 }
 
 // margin is the indentation of a line, with the dashes of a list.

@@ -54,7 +54,7 @@ func (l *Log) Read(file, name string, data []byte) (Text, bool) {
 	}
 	l.sourceLines[file] = numbers
 	exact := strings.Join(lines, "\n")
-	return Text{Lines: strings.Split(plaintext.Plain(exact), "\n"), Exact: exact}, true
+	return Text{Lines: strings.Split(plaintext.ReplaceTypography(exact), "\n"), Exact: exact}, true
 }
 
 // SourceLine translates a 1-based line number of a [Text] into the line number in the user's file.

@@ -57,7 +57,7 @@ func Decode(b []byte) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	text = unixLines(strings.TrimRight(text, "\x1a")) // Ctrl-Z ended the texts of DOS
+	text = normalizeLineEndings(strings.TrimRight(text, "\x1a")) // Ctrl-Z ended the texts of DOS
 	if i := strings.IndexByte(text, 0); i >= 0 {
 		return "", errorAt(text, i, "the file contains a NUL byte, so it is damaged or is not a text file", "restore or recreate it")
 	}
@@ -77,11 +77,11 @@ func Decode(b []byte) (string, error) {
 	return out.String(), err
 }
 
-func errorAt(text string, i int, what, fix string) error {
+func errorAt(text string, i int, problem, fix string) error {
 	before := text[:i]
 	begin := strings.LastIndexByte(before, '\n') + 1
 	line, col := 1+strings.Count(before, "\n"), 1+utf8.RuneCountInString(before[begin:])
-	return &Error{Line: line, Col: col, Text: what, Fix: fix}
+	return &Error{Line: line, Col: col, Text: problem, Fix: fix}
 }
 
 // decodeUnicode takes the byte-order mark away, and reads UTF-16 with or without one. Without one it is known by its
@@ -125,8 +125,8 @@ func decodeUTF16(b []byte, order binary.ByteOrder) (string, error) {
 	return strings.TrimLeft(text, "\ufeff"), nil
 }
 
-// unixLines ends the lines as Unix does. A carriage return alone ends one only where nothing else does.
-func unixLines(s string) string {
+// normalizeLineEndings ends the lines as Unix does. A carriage return alone ends one only where nothing else does.
+func normalizeLineEndings(s string) string {
 	if !strings.Contains(s, "\r") {
 		return s
 	}

@@ -9,8 +9,8 @@ import (
 	"unicode/utf8"
 )
 
-// utf16of is a text as Notepad saves it under "Unicode".
-func utf16of(s string, order binary.AppendByteOrder) []byte {
+// encodeUTF16 is a text as Notepad saves it under "Unicode".
+func encodeUTF16(s string, order binary.AppendByteOrder) []byte {
 	var b []byte
 	for _, u := range utf16.Encode([]rune(s)) {
 		b = order.AppendUint16(b, u)
@@ -30,10 +30,10 @@ func TestDecode(t *testing.T) {
 		"converted twice":         strings.ReplaceAll(text, "\n", "\r\r\n"),
 		"old Mac":                 strings.ReplaceAll(text, "\n", "\r"),
 		"DOS":                     dos + "\x1a",
-		"UTF-16LE":                string(utf16of("\ufeff"+dos, binary.LittleEndian)),
-		"UTF-16BE":                string(utf16of("\ufeff"+text, binary.BigEndian)),
-		"UTF-16LE without a mark": string(utf16of(text, binary.LittleEndian)),
-		"UTF-16BE without a mark": string(utf16of(text, binary.BigEndian)),
+		"UTF-16LE":                string(encodeUTF16("\ufeff"+dos, binary.LittleEndian)),
+		"UTF-16BE":                string(encodeUTF16("\ufeff"+text, binary.BigEndian)),
+		"UTF-16LE without a mark": string(encodeUTF16(text, binary.LittleEndian)),
+		"UTF-16BE without a mark": string(encodeUTF16(text, binary.BigEndian)),
 	} {
 		if got, err := Decode([]byte(b)); got != text || err != nil {
 			t.Errorf("%s: %q, %v", name, got, err)
@@ -44,12 +44,12 @@ func TestDecode(t *testing.T) {
 	}
 }
 
-// TestNoText: each is named, with its place where it has one.
-func TestNoText(t *testing.T) {
-	const itself, mixed = "; use a plain text file encoded as UTF-8", "the file mixes UTF-16 with another encoding; recreate it and save it as UTF-8"
+// TestDecodeErrors: each is named, with its place where it has one.
+func TestDecodeErrors(t *testing.T) {
+	const usePlainText, mixed = "; use a plain text file encoded as UTF-8", "the file mixes UTF-16 with another encoding; recreate it and save it as UTF-8"
 	for b, want := range map[string]string{
-		"PK\x03\x04\x14\x00":     "the file is not plain text: it is a word processor document or a ZIP archive" + itself,
-		"\x1f\x8b\x08\x00":       "the file is not plain text: it is compressed with gzip" + itself,
+		"PK\x03\x04\x14\x00":     "the file is not plain text: it is a word processor document or a ZIP archive" + usePlainText,
+		"\x1f\x8b\x08\x00":       "the file is not plain text: it is compressed with gzip" + usePlainText,
 		"\xff\xfe\x00\x00n\x00":  "the file is encoded as UTF-32; save it as UTF-8",
 		"\xff\xfen\x00\n":        mixed,
 		"\xff\xfe\x00\xd8n\x00":  mixed,
@@ -60,7 +60,7 @@ func TestNoText(t *testing.T) {
 		if err == nil || err.Error() != want {
 			t.Errorf("%q: %v", b, err)
 		}
-		if page := strings.Contains(want, "legacy encoding"); page != (text != "") {
+		if legacy := strings.Contains(want, "legacy encoding"); legacy != (text != "") {
 			t.Errorf("%q comes with %q", b, text)
 		}
 	}
@@ -71,20 +71,20 @@ func TestNoText(t *testing.T) {
 	}
 }
 
-func TestPlain(t *testing.T) {
+func TestReplaceTypography(t *testing.T) {
 	for s, want := range map[string]string{
 		"deadtime\u00a030": "deadtime 30", "\u201ceth0\u201d": `"eth0"`, "\u2019x\u2018": "'x'",
 		"\u2013H": "-H", "\u2014name": "--name", "a\u200bb\ufeff": "ab", "\uff4e\uff4f\uff44\uff45\uff1a": "node:",
 		"a\u3000b\u2003c": "a b c", "\u00e9t\u00e9": "\u00e9t\u00e9", "plain": "plain",
 	} {
-		if got := Plain(s); got != want {
+		if got := ReplaceTypography(s); got != want {
 			t.Errorf("%q: %q, not %q", s, got, want)
 		}
 	}
-	if a, name, ok := Meant('\u00a0'); a != " " || name != "a no-break space (U+00A0)" || !ok {
+	if a, name, ok := ASCIIEquivalent('\u00a0'); a != " " || name != "a no-break space (U+00A0)" || !ok {
 		t.Errorf("%q %q %v", a, name, ok)
 	}
-	if _, _, ok := Meant('\u00e9'); ok {
+	if _, _, ok := ASCIIEquivalent('\u00e9'); ok {
 		t.Error("a letter of French stands for itself")
 	}
 }
@@ -103,7 +103,7 @@ func FuzzDecode(f *testing.F) {
 		if !utf8.ValidString(text) || strings.ContainsRune(text, 0) {
 			t.Fatalf("%q is no text", text)
 		}
-		if p := Plain(text); Plain(p) != p {
+		if p := ReplaceTypography(text); ReplaceTypography(p) != p {
 			t.Fatalf("%q is not plain", p)
 		}
 		if err == nil && !strings.HasPrefix(text, "\ufeff") && !strings.HasSuffix(text, "\x1a") {

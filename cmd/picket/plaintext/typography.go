@@ -26,9 +26,9 @@ var typographic = map[rune]struct{ ascii, name string }{
 	'\u2236': {":", "a ratio sign"}, '\u3001': {",", "an ideographic comma"}, '\u3002': {".", "an ideographic full stop"},
 }
 
-// Meant is the ASCII in whose place a character is typed, "" where nobody sees it, and the character's name with its
+// ASCIIEquivalent is the ASCII in whose place a character is typed, "" where nobody sees it, and the character's name with its
 // article. It is not ok of characters that stand for themselves.
-func Meant(r rune) (ascii, name string, ok bool) {
+func ASCIIEquivalent(r rune) (ascii, name string, ok bool) {
 	if m, known := typographic[r]; known {
 		return m.ascii, fmt.Sprintf("%s (U+%04X)", m.name, r), true
 	}
@@ -41,14 +41,14 @@ func Meant(r rune) (ascii, name string, ok bool) {
 	return "", "", false
 }
 
-// Plain is a text with every such character as it was meant. Whatever stands for itself is left as it is.
-func Plain(s string) string {
+// ReplaceTypography is a text with every such character as it was meant. Whatever stands for itself is left as it is.
+func ReplaceTypography(s string) string {
 	if strings.IndexFunc(s, func(r rune) bool { return r > unicode.MaxASCII }) < 0 {
 		return s
 	}
 	var b strings.Builder
 	for _, r := range s {
-		if ascii, _, ok := Meant(r); ok {
+		if ascii, _, ok := ASCIIEquivalent(r); ok {
 			b.WriteString(ascii)
 		} else {
 			b.WriteRune(r)

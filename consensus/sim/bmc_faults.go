@@ -2,17 +2,17 @@ package sim
 
 import "time"
 
-// minHibernationTime is what it takes at least to write the memory to the disk and to read it again.
+// minHibernationTime is the minimum time needed to write a machine's memory to disk and to read it back.
 const minHibernationTime = 10 * time.Second
 
-// isWritingImage reports whether a machine that hibernates still writes its memory: its power is on, and without it the image is
-// worth nothing. That takes three seconds at least (core, imageLeast).
+// isWritingImage reports whether a hibernating machine is still writing its memory to disk, which takes at
+// least three seconds. Its power is on during that time, and a power-off destroys the image.
 func (m *machine) isWritingImage() bool {
 	return m.power == hibernated && m.w.now-m.frozenAt < 3*time.Second
 }
 
-// hibernate switches a machine off whose memory is kept on its disk. Its BMC reads off, and any power that comes back
-// wakes it as it was, with the same boot.
+// hibernate saves the machine's memory to disk and switches the machine off. Its BMC then reports off, and the
+// next power-on resumes the same boot.
 func (m *machine) hibernate() {
 	if !m.isOn() || m.frozen {
 		return
@@ -24,7 +24,7 @@ func (m *machine) hibernate() {
 	m.watchdog.armed = false
 }
 
-// resumeFromImage wakes a machine from its image.
+// resumeFromImage wakes a hibernated machine and runs the events that became due while it was off.
 func (m *machine) resumeFromImage() {
 	m.w.tracef("%s resumes from its image (%s)", m.name, m.boot)
 	m.w.stats.Woken++
@@ -39,7 +39,7 @@ func (m *machine) resumeFromImage() {
 	}
 }
 
-// restartBMC lets a BMC answer nothing for a while, and then call its machine off until it has looked.
+// restartBMC makes a machine's BMC unreachable for a while, and stale afterward.
 func (w *World) restartBMC(m *machine) {
 	downtime := w.randomDuration(seenOnValidity, time.Minute)
 	w.tracef("fault: the BMC of %s restarts, which takes %v", m.name, downtime)
@@ -50,10 +50,12 @@ func (w *World) restartBMC(m *machine) {
 	})
 }
 
-// makeBMCStale is a BMC that is back from a restart: every check has failed meanwhile.
+// makeBMCStale simulates a BMC that has just restarted: it reports its machine as off until it detects the real
+// power state. Every process treats the BMC as having failed its checks during the restart.
 func (w *World) makeBMCStale(m *machine) {
 	w.tracef("fault: the BMC of %s has not yet detected that it is running", m.name)
-	m.bmc.stale, m.bmc.lieMode = true, "" // one that lies of the status and of the command is believed (fencing/DESIGN.md)
+	// A BMC that lies about both its status and the command cannot be detected (see fencing/DESIGN.md).
+	m.bmc.stale, m.bmc.lieMode = true, ""
 	for _, o := range w.machines {
 		if o.proc != nil {
 			delete(o.proc.lastSeenOn, &m.bmc)
@@ -64,13 +66,14 @@ func (w *World) makeBMCStale(m *machine) {
 	w.after(w.randomDuration(time.Second, time.Minute), func() { m.bmc.stale = false })
 }
 
-// injectBMCFault is something that a fence has to tell from an honest "off".
+// injectBMCFault creates a random situation in which a BMC reports off, and a fence must work out whether that
+// is proof.
 func (w *World) injectBMCFault() {
 	m, d := w.randomOwner(), w.randomFaultDuration()
 	switch w.rng.IntN(6) {
 	case 0:
 		if (m.proc == nil || m.proc.paused) && len(m.running) > 0 {
-			return // nothing resets it when it wakes (docs/safety.md, and the story bmc-hibernated-alone)
+			return // Nothing would reset the machine when it resumes. See docs/safety.md and the scenario bmc-hibernated-alone.
 		}
 		m.hibernate()
 		w.after(d, func() { m.powerOn(time.Second) })
@@ -79,7 +82,7 @@ func (w *World) injectBMCFault() {
 		m.bmc.refusesWhenOff = true
 	case 2:
 		w.restartBMC(m)
-	default: // the owner is cut off just then
+	default: // The owner is isolated just when its BMC becomes stale.
 		w.makeBMCStale(m)
 		w.tracef("fault: %s is cut off for %v", m.name, d)
 		m.setNIC(0, nic{outCut: true, inCut: true})

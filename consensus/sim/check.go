@@ -13,22 +13,22 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// processAudit is what the world notes of one process, to judge its starts and stops by a book-keeping of its
-// own. All times are on the machine's clock.
+// processAudit is the simulator's own record of one process's leases and grants, against which its starts and
+// stops are checked. All times are on the machine's clock.
 type processAudit struct {
 	startedAt        time.Duration
-	renewalSentAt    map[uint64]time.Duration // renewal -> sent
-	grantedRenewalAt time.Duration            // sending time of the newest granted renewal
-	hasLeaseGrant    bool                     // one was granted
-	announced        bool                     // its own NodeUp was applied here
+	renewalSentAt    map[uint64]time.Duration // by renewal number
+	grantedRenewalAt time.Duration            // when the newest granted renewal was sent
+	hasLeaseGrant    bool                     // whether any renewal has been granted
+	announced        bool                     // whether the process has applied its own NodeUp
 	grantAppliedAt   map[ids.Epoch]time.Duration
-	stopRequested    map[ids.Group]bool // a stop was asked for since the last start
+	stopRequested    map[ids.Group]bool // whether a stop was requested since the group's last start
 
-	// explainedIndex is the index of the newest state whose every answer was looked at.
+	// explainedIndex is the index of the newest state for which checkReasons has checked a fresh plan.
 	explainedIndex uint64
 }
 
-// auditSend notes when a renewal leaves, and when it is granted.
+// auditSend records outgoing renewals and lease grants, and checks the lease grants.
 func (w *World) auditSend(p *process, a core.Send) {
 	if r := a.Msg.Renewed; r != nil && p.raft.st.LeasesByRounds() {
 		w.checkLeaseGrant(p, *r)
@@ -41,8 +41,8 @@ func (w *World) auditSend(p *process, a core.Send) {
 	}
 }
 
-// checkLeaseGrant finds a renewal that is granted although it was sent when the boot's intent was committed already: the bound
-// of its watchdog counts from there (rule 10).
+// checkLeaseGrant reports a violation if a renewal is granted although it was sent after a fence intent for its
+// boot was committed. The watchdog bound is measured from that intent (rule 10).
 func (w *World) checkLeaseGrant(p *process, r core.Renewed) {
 	for _, f := range w.ledger.head.Fences {
 		if f.Target.Node == r.Inc.Node && f.Target.Boot == r.Inc.Boot &&
@@ -52,7 +52,8 @@ func (w *World) checkLeaseGrant(p *process, r core.Renewed) {
 	}
 }
 
-// auditEvent notes what the process has just learned, before it acts on it.
+// auditEvent updates the audit with an event that the core has just received. It must be called before the
+// resulting actions are executed.
 func (w *World) auditEvent(p *process, ev core.Event) {
 	switch e := ev.(type) {
 	case core.Received:
@@ -68,6 +69,8 @@ func (w *World) auditEvent(p *process, ev core.Event) {
 	}
 }
 
+// auditState records whether st contains the process's announcement, and when the process first saw each grant
+// to its boot.
 func (w *World) auditState(p *process, st state.State) {
 	n := st.Node(p.m.name)
 	p.audit.announced = n != nil && n.Up.Boot == p.m.boot && n.Session == p.session
@@ -81,8 +84,9 @@ func (w *World) auditState(p *process, st state.State) {
 	}
 }
 
-// checkRunRequest judges a start when it is asked for: own NodeUp applied, a lease that comes of a renewal sent
-// after the grant was applied, and that does not end within the stop budget (rules 3, 6 and 7).
+// checkRunRequest checks a start at the moment at which the core requests it (rules 3, 6 and 7). The process
+// must have applied its own NodeUp, and must hold an unexpired lease from a renewal that it sent after it
+// applied the grant. checkRunRequest also records stop requests for checkLeaseExpiry.
 func (w *World) checkRunRequest(p *process, a core.Run) {
 	g := a.Request.Group
 	if p.audit.stopRequested == nil {
@@ -110,10 +114,11 @@ func (w *World) checkRunRequest(p *process, a core.Run) {
 	w.checkWatchdogArmed(p, g)
 }
 
-// leaseSlack is how long after its lease a group may run until its stop is asked for.
+// leaseSlack is how long after the end of its lease a process may take to request the stop of a group.
 const leaseSlack = 100 * time.Millisecond
 
-// checkLeaseExpiry finds what runs on a node after its lease without a stop under way (rule 6).
+// checkLeaseExpiry reports a violation if a resource is still running after its lease has ended and no stop has
+// been requested (rule 6).
 func (w *World) checkLeaseExpiry(p *process) {
 	if p.dead {
 		return
@@ -131,6 +136,8 @@ func (w *World) checkLeaseExpiry(p *process) {
 	}
 }
 
+// runningResources returns the IDs of the resources that run on the machine, sorted so that iteration is
+// deterministic.
 func (m *machine) runningResources() []ids.Resource {
 	if len(m.running) == 0 {
 		return nil
@@ -140,7 +147,8 @@ func (m *machine) runningResources() []ids.Resource {
 	return out
 }
 
-// checkStart judges a start when it takes effect: by the truth, and by the committed log.
+// checkStart checks a start at the moment at which it takes effect, against what runs on the other machines and
+// against the committed log. cur is the resource's existing instance on this machine, if any.
 func (w *World) checkStart(p *process, a core.Run, cur *runningResource) {
 	for _, o := range w.machines {
 		if o != p.m && o.isOn() && o.running[a.Request.Resource] != nil {
@@ -159,7 +167,8 @@ func (w *World) checkStart(p *process, a core.Run, cur *runningResource) {
 	}
 }
 
-// fireTrap sets off what a story has laid for the next entry of a kind, or for the next lease that is granted.
+// fireTrap schedules and removes the callback that is registered in World.traps for the given kind of event, if
+// there is one.
 func (w *World) fireTrap(kind string) {
 	if then := w.traps[kind]; then != nil {
 		delete(w.traps, kind)
@@ -167,7 +176,9 @@ func (w *World) fireTrap(kind string) {
 	}
 }
 
-// checkEntry judges a committed entry against the invariants and against the truth.
+// checkEntry checks a newly committed entry against the invariants of the state machine and against the actual
+// state of the machines. old and st are the states before and after the entry. It also updates the statistics
+// and fires traps.
 func (w *World) checkEntry(old, st state.State, index uint64, e state.Entry, r state.Result) {
 	for _, v := range append(state.Check(st), state.CheckStep(old, st, e.Cmd)...) {
 		w.violationf("[%d] %T: %s: %s", index, e.Cmd, v.Rule, v.Text)
@@ -234,14 +245,15 @@ func (w *World) checkEntry(old, st state.State, index uint64, e state.Entry, r s
 	}
 }
 
-// checkNotMarkedForFencing finds a boot that goes on after its intent (rule 10).
+// checkNotMarkedForFencing reports a violation if boot b was already marked for fencing when it did what the
+// last argument describes (rule 10).
 func (w *World) checkNotMarkedForFencing(old state.State, index uint64, n ids.Node, b ids.Boot, what string) {
 	if old.IsMarkedForFencing(n, b) {
 		w.violationf("[%d] rule 10: boot %s is marked for fencing and %s", index, b, what)
 	}
 }
 
-// checkReleased holds an owner to its word: nothing of the group runs there.
+// checkReleased checks that nothing of a group still runs on an owner that has reported it as stopped.
 func (w *World) checkReleased(old state.State, index uint64, name ids.Group, inc ids.Incarnation) {
 	m := w.machine(inc.Node)
 	if !m.isOn() || m.boot != inc.Boot {
@@ -254,11 +266,11 @@ func (w *World) checkReleased(old state.State, index uint64, name ids.Group, inc
 	}
 }
 
-// checkPowerPermission judges the word that lets a command go (rule 15): the intent and the attempt are
-// committed, and a quorum round that began after the question has confirmed a leader.
+// checkPowerPermission checks the leader's permission to send a power command (rule 15). The intent and the
+// attempt must be committed, and a quorum round that began after the request must have confirmed a leader.
 func (w *World) checkPowerPermission(p *process, at *attempt) {
 	if at.a.N == 0 && at.a.Op == fencing.OpOn {
-		return // who is cut off from all others gives back what a fence took, and what runs notices nothing
+		return // A node without quorum may restore the power that a fence cut. A power-on does not affect a running machine.
 	}
 	f := w.ledger.head.Fence(at.a.Fence)
 	ok := false
@@ -284,8 +296,8 @@ func (w *World) checkPowerPermission(p *process, at *attempt) {
 	w.violationf("%s may send power %s to %s and no leader was confirmed by a quorum since it asked", p.m.name, at.a.Op, at.a.Node)
 }
 
-// checkPowerOff judges a power-off at the moment it happens: it must hit the boot that was condemned, or
-// at least nobody who owns something.
+// checkPowerOff checks a power-off at the moment at which it takes effect. It must hit the fenced boot, or else
+// a later boot of the same machine that owns no group or is marked for fencing too.
 func (w *World) checkPowerOff(at *attempt, target *machine) {
 	w.stats.PowerOffs++
 	f := w.ledger.head.Fence(at.a.Fence)
@@ -293,7 +305,7 @@ func (w *World) checkPowerOff(at *attempt, target *machine) {
 	case f == nil:
 		w.violationf("%s is powered off by %s without an intent", target.name, at.p.m.name)
 	case target.name != f.Target.Node:
-		if target.isOn() || target.power == resetting { // one that is off already is told all the same, and loses nothing
+		if target.isOn() || target.power == resetting { // Commanding a machine that is already off does no harm.
 			w.violationf("%s is powered off for %s", target.name, f.Target.Node)
 		}
 	case target.isOn() && target.boot != f.Target.Boot:

@@ -12,11 +12,11 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// groupName names group i.
+// groupName returns the name of the i-th group. There are four names.
 func groupName(i int) ids.Group { return ids.Group([]string{"db", "web", "mail", "ftp"}[i%4]) }
 
-// baseConfig is the cluster file of the world: every group has two addresses and may run on every member,
-// group i preferring member i.
+// baseConfig returns the cluster configuration that follows from the world's options. Each regular group has
+// two addresses and may run on every member, and group i prefers member i.
 func (w *World) baseConfig() state.Config {
 	c := state.Config{Cluster: "sim", Timing: w.timing()}
 	var members []ids.Node
@@ -73,7 +73,7 @@ func (w *World) baseConfig() state.Config {
 	w.addPolicies(&c)
 	w.addExtraGroups(&c, members)
 	w.addAddressExpiry(&c)
-	// The groups of a configuration are in order of their names.
+	// A configuration must list its groups sorted by name.
 	for i := range c.Groups {
 		for j := i + 1; j < len(c.Groups); j++ {
 			if c.Groups[j].Name < c.Groups[i].Name {
@@ -84,8 +84,8 @@ func (w *World) baseConfig() state.Config {
 	return c
 }
 
-// daemonVersion is what a process of a machine declares: the first one of each in a world that is being upgraded knows format
-// 1 only.
+// daemonVersion returns the version that the machine's current process announces. With Options.Older, the first
+// process on each machine supports only log format 1.
 func (w *World) daemonVersion(m *machine) string {
 	if w.opt.Older && m.starts == 1 {
 		return "sim"
@@ -93,7 +93,8 @@ func (w *World) daemonVersion(m *machine) string {
 	return state.VersionWithFormat("sim")
 }
 
-// finalizeUpgrade is the operator who ends an upgrade soon after the last node has the new version, and repeats what was lost.
+// finalizeUpgrade simulates an operator who finalizes an upgrade soon after the last node has the new version,
+// and who repeats the command if it is lost.
 func (w *World) finalizeUpgrade() {
 	w.after(w.randomDuration(0, 2*time.Second), func() {
 		if to := w.ledger.head.NextFormat(); to != 0 {
@@ -103,7 +104,8 @@ func (w *World) finalizeUpgrade() {
 	})
 }
 
-// bootstrapLog writes the beginning of the log on the disks: who is admitted, and the configuration.
+// bootstrapLog writes the initial Raft log, which admits the nodes and sets the configuration, to the machines'
+// disks. With Options.Grow, only the first machine receives it.
 func (w *World) bootstrapLog() {
 	w.ledger = ledger{digests: map[uint64]string{}}
 	var conf []core.Server
@@ -148,7 +150,7 @@ func (w *World) bootstrapLog() {
 	}
 }
 
-// joinCommands is a token, and the join of a machine by it.
+// joinCommands returns the commands that create a join token and admit the machine with it.
 func (m *machine) joinCommands() (state.TokenMint, state.NodeAdmit) {
 	hash := strings.Repeat(fmt.Sprintf("%02x", (m.index+1+4*m.joins)%256), 32)
 	a := state.NodeAdmit{Name: m.name, Role: m.role, TokenHash: hash}

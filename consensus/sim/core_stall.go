@@ -7,19 +7,21 @@ import (
 	"github.com/picket-ha/picket/heartbeat"
 )
 
-// coreStall is a core that stands still while everything beside it in its process goes on: raft, heartbeats, what was begun.
+// coreStall is the state of a core whose event loop is blocked. The rest of the process keeps running: Raft,
+// heartbeats and operations in progress.
 type coreStall struct {
 	active   bool
-	since    time.Duration // virtual time
-	clock    time.Duration // the same, own clock
+	since    time.Duration // start of the stall, in virtual time
+	clock    time.Duration // start of the stall, on the machine's clock
 	queued   []core.Event
 	detector core.StallDetector
 }
 
-// maxRestartDelay is how long it takes at most until a daemon is back that the service manager has ended.
+// maxRestartDelay is the longest time that the service manager takes to restart a daemon that it has killed.
 const maxRestartDelay = 600 * time.Millisecond
 
-// stallCore lets the core stand still for a while. Where the unit watches the daemon it is ended, once that takes too long.
+// stallCore blocks the core for d. If supervised is set and d exceeds core.MaxStall, the service manager's
+// watchdog kills and restarts the daemon instead.
 func (p *process) stallCore(d time.Duration, supervised bool) {
 	w := p.m.w
 	if p.stall.active || p.dead || p.paused || p.m.frozen {
@@ -42,7 +44,7 @@ func (p *process) stallCore(d time.Duration, supervised bool) {
 	w.after(d, p.resumeCore)
 }
 
-// resumeCore ends that: the core first notices how late it is, then everything that waited comes at once.
+// resumeCore ends a stall. The core first learns how long it was delayed, and then receives all queued events.
 func (p *process) resumeCore() {
 	if p.dead || !p.stall.active {
 		return
@@ -60,7 +62,8 @@ func (p *process) resumeCore() {
 	}
 }
 
-// queueIfStalled keeps an event for a core that stands still. Only beats are lost, as the driver loses them.
+// queueIfStalled queues ev and returns true if the core is stalled. As in the driver, only heartbeats are
+// dropped when the queue is full.
 func (p *process) queueIfStalled(ev core.Event) bool {
 	if !p.stall.active {
 		return false
@@ -71,13 +74,15 @@ func (p *process) queueIfStalled(ev core.Event) bool {
 	return true
 }
 
-// isTooStalledToLead reports whether this process must not lead: its writes hang, or its core stands still (rule 21).
+// isTooStalledToLead reports whether the disk or the core has been blocked for so long that the process must
+// not act as leader (rule 21).
 func (p *process) isTooStalledToLead() bool {
 	w := p.m.w
 	return p.m.exceedsDiskStall() || p.stall.active && p.stall.detector.IsStalled(w.timing(), w.now, w.now-p.stall.since)
 }
 
-// currentHeartbeat is what heartbeats carry: of a core that stands still the last that it made, as the driver has it.
+// currentHeartbeat returns the heartbeat that the process would send now. As in the driver, a stalled core's
+// heartbeat keeps the content from before the stall, and loses its list of silent nodes after one second.
 func (p *process) currentHeartbeat() heartbeat.Beat {
 	if !p.stall.active {
 		return p.core.Heartbeat(p.m.clock())
@@ -89,7 +94,8 @@ func (p *process) currentHeartbeat() heartbeat.Beat {
 	return b
 }
 
-// injectStallFault has a core stand still, mostly the leader's, or nobody take what a machine logs.
+// injectStallFault stalls a core or blocks a daemon's log output. It picks the leader more often than other
+// nodes.
 func (w *World) injectStallFault() {
 	m := w.randomMachine()
 	if l := w.leader(); l != nil && w.chance(50) {
@@ -100,8 +106,9 @@ func (w *World) injectStallFault() {
 	case w.chance(30):
 		m.blockLogOutput(d)
 	case p == nil:
-	case w.gentle: // a core that owns something is back in time where the unit watches it; one that does not may stay away
-		w.forbidLeaseLoss = len(w.machines) > 2 || w.canReachStore(w.randomOtherMachine(m), defaultStore) // or else two of three voters fail
+	case w.gentle: // An owner must be supervised so that it returns in time. An idle node may stall for any length of time.
+		// Without the store, two of the three voters would be unavailable.
+		w.forbidLeaseLoss = len(w.machines) > 2 || w.canReachStore(w.randomOtherMachine(m), defaultStore)
 		p.stallCore(d, len(w.ledger.head.OwnedGroups(m.name, m.boot)) > 0)
 		w.run(d + 2*w.timing().LostTimeout())
 		w.forbidLeaseLoss = false

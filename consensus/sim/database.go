@@ -27,12 +27,13 @@ const (
 
 // write is one transaction.
 type write struct {
-	id    int       // unique in a world
-	pos   int       // its index in every history that contains it
-	epoch ids.Epoch // of the primary that accepted it
+	id    int       // unique within a world
+	pos   int       // index of the write in every history that contains it
+	epoch ids.Epoch // epoch of the primary that accepted the write
 }
 
-// history is the sequence of writes in a database. Histories share memory; see upTo.
+// history is the sequence of writes in a database. Histories share their backing arrays, so use upTo before
+// appending.
 type history []write
 
 func (h history) contains(w write) bool { return w.pos < len(h) && h[w.pos].id == w.id }
@@ -57,15 +58,17 @@ func (h history) commonPrefix(other history) history {
 // database is one machine's data disk and the server that runs on it. Like a real server, it outlives the daemon.
 type database struct {
 	data history
-	// damage says why the disk does not hold what picket left there, or is empty. damagedAt is the log index at that time.
+	// damage describes why the disk no longer holds the data that picket left there, and is empty if the disk
+	// is intact. damagedAt is the log index at the time of the damage.
 	damage    string
 	damagedAt uint64
 	unmounted bool
 	hung      bool // Every access to the disk blocks.
-	stalled   bool // It receives nothing, although the network works.
-	// unlabelled says that the system disk was replaced, so the node does not know which epochs wrote its data.
+	stalled   bool // The server receives no writes, although the network works.
+	// unlabelled is set if the system disk was replaced, so that the node does not know which epochs wrote its
+	// data.
 	unlabelled bool
-	// lastInSyncAt is when the committed log last had the node in the in-sync set.
+	// lastInSyncAt is the last time at which the committed log had the node in the in-sync set.
 	lastInSyncAt time.Duration
 
 	dbServer
@@ -75,18 +78,18 @@ type database struct {
 type dbServer struct {
 	running  bool
 	upstream *primary // The primary that it follows, or nil.
-	copying  bool     // It receives a new copy, and is incomplete until that ends.
+	copying  bool     // The replica is being reinitialized, and is incomplete until that ends.
 	primary  *primary // Set while it is the primary.
 }
 
-// primary is one period in which a machine accepts writes.
+// primary represents one period during which a machine accepts writes.
 type primary struct {
 	m      *machine
 	epoch  ids.Epoch
 	byHand bool // An operator promoted it, so its writes do not count.
 	// reportedAt is the log index of its node's first report that it is a primary, or zero.
 	reportedAt uint64
-	// data is all that it has accepted. Its own disk has the same, unless that has failed.
+	// data holds all accepted writes. The primary's own disk has the same writes, unless it has failed.
 	data     history
 	answered int // The writes before this position need no acknowledgement.
 	peers    map[ids.Node]*standby
@@ -94,10 +97,10 @@ type primary struct {
 
 // standby is what a primary knows about another node.
 type standby struct {
-	awaited    bool          // Acknowledgements wait for it.
-	barrier    int           // The length of the history when they began to wait.
+	awaited    bool          // Acknowledgements wait for this standby.
+	barrier    int           // The length of the history when awaited was set.
 	received   int           // The number of writes that it has confirmed.
-	caughtUpAt time.Duration // When it was last connected and had received everything older than one round.
+	caughtUpAt time.Duration // The last time at which it was connected and had every write from earlier rounds.
 }
 
 func (p *primary) standby(n ids.Node) *standby {
@@ -107,7 +110,7 @@ func (p *primary) standby(n ids.Node) *standby {
 	return p.peers[n]
 }
 
-// addDatabase adds the database to the first group.
+// addDatabase adds the database to the first group if Options.Replicas is set.
 func (w *World) addDatabase(c *state.Config) {
 	if w.opt.Replicas {
 		c.Groups[0].Resources = slices.Insert(c.Groups[0].Resources, 0, state.ResourceConfig{
@@ -138,13 +141,14 @@ func (p *primary) storesOn(m *machine) bool {
 	return m.db.damage == "" && (m == p.m || s != nil && s.awaited)
 }
 
-// isStreamingTo reports whether a machine receives the writes of a primary now.
+// isStreamingTo reports whether m is currently receiving the primary's writes.
 func (p *primary) isStreamingTo(m *machine) bool {
 	db := &m.db
 	return db.upstream == p && !db.stalled && !db.hung && !m.frozen && m.w.canConnect(p.m, m)
 }
 
-// shipWrites sends some writes to every standby, and lets a primary whose disk was replaced copy the data back from one.
+// shipWrites sends some writes to every connected standby. It also lets a primary whose disk was replaced copy
+// the data back from a standby.
 func (p *primary) shipWrites() {
 	w := p.m.w
 	for _, m := range w.machines {
@@ -185,7 +189,8 @@ func (p *primary) acknowledge() {
 	}
 }
 
-// acceptWrite takes a new write from a client.
+// acceptWrite accepts a new write with a probability of 80%, unless all clients are waiting for an
+// acknowledgement.
 func (p *primary) acceptWrite() {
 	w := p.m.w
 	if len(p.data)-p.answered >= maxUnacknowledged || !w.chance(80) {
@@ -224,7 +229,7 @@ func (m *machine) endPrimary() {
 	}
 }
 
-// stopDatabase ends a machine's server.
+// stopDatabase stops the machine's database server.
 func (m *machine) stopDatabase() {
 	m.endPrimary()
 	m.db.dbServer = dbServer{}

@@ -11,16 +11,17 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// clients is what the clients of the database know. The checks in this file compare it with the disks, and never rely on
-// the in-sync set.
+// clients records what the clients of the database have been told. The checks in this file compare that with
+// the disks, and never rely on the in-sync set.
 type clients struct {
 	written int
 	// mustSurvive lists the acknowledged writes that must survive, oldest first.
 	mustSurvive []acknowledgement
 	// lastAcknowledgedAt is the time of the newest acknowledgement.
 	lastAcknowledgedAt time.Duration
-	// switchover is the epoch of a primary that was demoted in good order, and drained says that its release was
-	// committed while its disk was intact. Until the next promotion, even asynchronous replication may then lose nothing.
+	// switchover is the epoch of a primary that demotedBy has demoted gracefully. drained is set if the release
+	// of that epoch was committed while the primary's disk was intact. Even asynchronous replication may then
+	// lose no write until the next promotion.
 	switchover ids.Epoch
 	demotedBy  *process
 	drained    bool
@@ -41,12 +42,13 @@ func (w *World) missingWrites(m *machine) []acknowledgement {
 	return slices.DeleteFunc(slices.Clone(w.clients.mustSurvive), func(a acknowledgement) bool { return m.db.data.contains(a.write) })
 }
 
-// forgiveMissingWrites gives up the acknowledged writes that a machine lacks.
+// forgiveMissingWrites stops requiring the acknowledged writes that m lacks to survive.
 func (w *World) forgiveMissingWrites(m *machine) {
 	w.clients.mustSurvive = slices.DeleteFunc(w.clients.mustSurvive, func(a acknowledgement) bool { return !m.db.data.contains(a.write) })
 }
 
-// checkPromotion judges a promotion at the moment at which it takes effect.
+// checkPromotion checks a promotion at the moment at which it takes effect. There must be no other primary, and
+// no acknowledged write may be missing, except after a failover with asynchronous replication.
 func (w *World) checkPromotion(p *process) {
 	m := p.m
 	w.stats.Promotions++
@@ -76,7 +78,8 @@ func reportsPrimary(s *state.State, m *machine) bool {
 	return c != nil && c.Boot == m.boot && c.Primary && at != 0 && at <= s.Index
 }
 
-// checkReplicaEntry judges a committed entry that was not refused.
+// checkReplicaEntry checks a committed entry that was not refused, and updates the records on which the other
+// database checks depend.
 func (w *World) checkReplicaEntry(old state.State, index uint64, cmd state.Command) {
 	if x := old.Replica(dataResource); x != nil {
 		for _, n := range x.Complete {
@@ -101,12 +104,13 @@ func (w *World) checkReplicaEntry(old state.State, index uint64, cmd state.Comma
 	}
 }
 
-// checkStatedLoss compares what an accept-loss gives up with the cost that its number stood for.
+// checkStatedLoss checks that an accept-loss discards no write that is older than the loss that picket
+// described to the operator.
 func (w *World) checkStatedLoss(old state.State, index uint64, m *machine) {
 	named, lost := old.Replica(dataResource).OutOfSyncRecord(m.name), w.missingWrites(m)
 	_, cost := old.DataLoss(dataResource, m.name)
 	if !strings.Contains(cost, "written since") || len(lost) == 0 || w.opt.Async {
-		return // The cost has no date, or the date does not cover the permitted lag.
+		return // The description names no point in time, or that point does not cover the permitted lag.
 	}
 	if c := old.Copy(dataResource, m.name); m.db.damage != "" && (c == nil || c.Is != state.CopyLost) {
 		return // The node has not reported the damage yet, so nobody could have known.
@@ -117,8 +121,9 @@ func (w *World) checkStatedLoss(old state.State, index uint64, m *machine) {
 	}
 }
 
-// checkAcceptLossAdvice judges the node that status recommends for accept-loss. If the replica on another node lacks fewer
-// acknowledged writes, status must at least name that node, and must recommend it if the log shows that it is better.
+// checkAcceptLossAdvice checks the node that status recommends for accept-loss. If the replica on another node
+// lacks fewer acknowledged writes, status must at least name that node, and must recommend it if the log shows
+// that it is better.
 func (w *World) checkAcceptLossAdvice(p *process, why reason.Reason, advised *machine) {
 	s := &p.raft.st
 	reported := func(m *machine) bool {
@@ -127,7 +132,7 @@ func (w *World) checkAcceptLossAdvice(p *process, why reason.Reason, advised *ma
 			(c.Is == state.CopyLost) == (m.db.damage != "") && c.Is != state.CopyFailed && c.Is != state.CopyStopped
 	}
 	if !s.FormatEnabled(9) || s.Index != w.ledger.head.Index || advised.db.damage != "" && !reported(advised) {
-		return // Status cannot know better.
+		return // Status does not have the information to give better advice.
 	}
 	for _, o := range w.machines {
 		if o.role != state.Member || o.db.damage != "" || !reported(o) || slices.Contains(s.Replica(dataResource).Complete, o.name) ||
@@ -142,12 +147,13 @@ func (w *World) checkAcceptLossAdvice(p *process, why reason.Reason, advised *ma
 	}
 }
 
-// isDatabaseServed reports whether clients get their writes acknowledged.
+// isDatabaseServed reports whether a write was acknowledged within the last two seconds.
 func (w *World) isDatabaseServed() bool {
 	return w.clients.lastAcknowledgedAt != 0 && w.now-w.clients.lastAcknowledgedAt < 2*time.Second
 }
 
-// databaseProblem says why the database is not served with all its replicas in sync, or returns an empty string.
+// databaseProblem returns an empty string if the database is served and all of its replicas are in sync.
+// Otherwise it describes the problem.
 func (w *World) databaseProblem() string {
 	if !w.opt.Replicas {
 		return ""

@@ -15,7 +15,7 @@ func (w *World) randomMember() *machine {
 	}
 }
 
-// injectDatabaseFault does one random thing to a replica.
+// injectDatabaseFault injects a random fault into a random replica.
 func (w *World) injectDatabaseFault() {
 	m, d := w.randomMember(), w.randomFaultDuration()
 	w.stats.DataFaults++
@@ -56,8 +56,8 @@ func (m *machine) hangDataDisk(d time.Duration) {
 	m.w.after(d, func() { m.db.hung = false })
 }
 
-// loseDataDisk destroys a data disk. A synchronous primary goes on with the disks of its standbys, and gets a new one
-// after the given time. Any other server starts again with an empty disk at once.
+// loseDataDisk destroys the machine's data disk. A synchronous primary continues with the disks of its
+// standbys, and gets a new disk after replacedAfter. Any other server restarts immediately with an empty disk.
 func (m *machine) loseDataDisk(replacedAfter time.Duration) {
 	m.w.tracef("fault: %s loses its data disk", m.name)
 	p := m.db.primary

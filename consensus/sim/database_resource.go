@@ -15,7 +15,8 @@ import (
 // standbyTimeout is how long writes wait for a standby before it is removed from the in-sync set.
 const standbyTimeout = 3 * time.Second
 
-// reconcileDatabase is Replica.Tend. It returns the state of the replica and at most one change of the in-sync set.
+// reconcileDatabase simulates resources.Replica.Tend. It returns the status of the replica and at most one
+// change of the in-sync set.
 func (m *machine) reconcileDatabase(plan core.ReplicaPlan) (resources.ReplicaStatus, *inSyncChange) {
 	db, v := &m.db, plan.View
 	if db.unmounted {
@@ -23,7 +24,7 @@ func (m *machine) reconcileDatabase(plan core.ReplicaPlan) (resources.ReplicaSta
 	}
 	db.running = db.running || !v.Passive
 	if db.damage != "" && db.primary == nil && v.Node(v.Self).Complete && v.Accepted > db.damagedAt {
-		db.damage = "" // An operator has chosen this data as it is.
+		db.damage = "" // An operator has accepted this data with accept-loss.
 	}
 	if db.primary == nil && !v.Passive {
 		m.followPrimary(v)
@@ -84,7 +85,7 @@ func (m *machine) followPrimary(v resources.View) {
 	db.upstream, db.unlabelled = p, false
 }
 
-// inSyncChange is an entry about the in-sync set, and what the primary does once it has taken effect.
+// inSyncChange is a command that changes the in-sync set, together with the primary's reaction to its commit.
 type inSyncChange struct {
 	cmd      state.ReplicaSet
 	onCommit func()
@@ -118,7 +119,8 @@ func (p *primary) nextInSyncChange(plan core.ReplicaPlan) *inSyncChange {
 	return nil
 }
 
-// promote is Replica.Start. It returns why the promotion failed, or an empty string.
+// promote simulates resources.Replica.Start. It returns the reason why the promotion failed, or an empty string
+// on success.
 func (p *process) promote(a core.Run) string {
 	m, db := p.m, &p.m.db
 	plan := p.keeper.plan()
@@ -146,8 +148,8 @@ func (p *process) promote(a core.Run) string {
 	return ""
 }
 
-// demote is Replica.Stop. An asynchronous primary sends what it can, and removes the standbys that lack the rest from the
-// in-sync set without waiting for the log.
+// demote simulates resources.Replica.Stop. An asynchronous primary sends as many writes as it can, and requests
+// the removal of the standbys that lack the rest from the in-sync set, without waiting for the commit.
 func (p *process) demote() {
 	w, plan := p.m.w, p.keeper.plan()
 	if primary := p.m.db.primary; primary != nil && !primary.byHand && plan.View.Epoch == primary.epoch && plan.View.Format >= 9 {

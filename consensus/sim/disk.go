@@ -7,25 +7,26 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// diskFaults is how the disk under a machine's state directory behaves.
+// diskFaults holds the current faults of the disk that contains a machine's state directory.
 type diskFaults struct {
 	full          bool          // every write fails
-	failNextWrite bool          // the next write fails
-	stallStart    time.Duration // a stall: no write ends from then on
-	stallEnd      time.Duration // until then
+	failNextWrite bool          // only the next write fails
+	stallStart    time.Duration // start of the period in which no write completes
+	stallEnd      time.Duration // end of that period
 }
 
-// startRetryDelay is how long after a start that failed the service manager tries again.
+// startRetryDelay is how long the service manager waits before it retries a failed start of the daemon.
 const startRetryDelay = 5 * time.Second
 
 func (m *machine) isDiskStalled() bool { return m.w.now < m.diskFaults.stallEnd }
 
-// exceedsDiskStall reports whether a leader on this machine has fallen silent: its writes hang for too long (rule 21).
+// exceedsDiskStall reports whether the machine's writes have been blocked for so long that a leader must stop
+// sending Raft messages (rule 21).
 func (m *machine) exceedsDiskStall() bool {
 	return m.isDiskStalled() && m.w.now-m.diskFaults.stallStart > m.w.timing().DiskStall
 }
 
-// whenDiskReady does something that comes after a write: at once, or when the disk goes on.
+// whenDiskReady calls do immediately, or at the end of the stall if the disk is stalled.
 func (p *process) whenDiskReady(do func()) {
 	if !p.m.isDiskStalled() {
 		do()
@@ -34,8 +35,8 @@ func (p *process) whenDiskReady(do func()) {
 	p.after(p.m.diskFaults.stallEnd-p.m.w.now+time.Millisecond, func() { p.whenDiskReady(do) })
 }
 
-// tryWrite reports whether a write of the store succeeds. One that fails ends the process before raft
-// sees it (rule 17); the service manager starts it again.
+// tryWrite reports whether a write to the Raft store succeeds. A failed write ends the process before Raft sees
+// the error (rule 17), and the service manager restarts it later.
 func (p *process) tryWrite() bool {
 	m := p.m
 	if !m.diskFaults.full && !m.diskFaults.failNextWrite {
@@ -52,7 +53,7 @@ func (p *process) tryWrite() bool {
 	return false
 }
 
-// injectDiskFault is something that disks do.
+// injectDiskFault makes the disk of a machine, often the leader's, fill up, fail one write or stall.
 func (w *World) injectDiskFault() {
 	m, d := w.randomMachine(), w.randomFaultDuration()
 	if p := w.leader(); p != nil && w.chance(40) {
@@ -71,8 +72,9 @@ func (w *World) injectDiskFault() {
 	}
 }
 
-// applyRandomConfig puts another cluster file into force, made of the world's own: a group less, a resource less
-// in one group, or in another one, or with other parameters, another order of preference. The whole file comes back later, and in the end.
+// applyRandomConfig applies a random variation of the base configuration: it removes a group, removes a
+// resource, moves a resource to another group, changes a resource's parameters, or reverses a group's node
+// preference. The base configuration is applied again after a random time, and at the end of the run.
 func (w *World) applyRandomConfig() {
 	c := w.baseConfig()
 	i := w.rng.IntN(len(c.Groups))
@@ -99,7 +101,8 @@ func (w *World) applyRandomConfig() {
 	w.after(w.randomFaultDuration(), func() { w.applyConfig(w.baseConfig()) })
 }
 
-// moveLastResource makes the last resource of a group another one's.
+// moveLastResource moves the last resource of group number from to another group, unless it is the only
+// resource.
 func moveLastResource(c *state.Config, from int, to *state.GroupConfig) {
 	g := &c.Groups[from]
 	if last := len(g.Resources) - 1; to != g && last > 0 {
@@ -108,11 +111,13 @@ func moveLastResource(c *state.Config, from int, to *state.GroupConfig) {
 	}
 }
 
+// applyConfig submits a cluster configuration as an operator would.
 func (w *World) applyConfig(c state.Config) {
 	w.runCommand(state.ConfigSet{Base: w.ledger.head.Revision, Config: c, Operator: "root"})
 }
 
-// hasBaseConfig reports whether the world's own cluster file is in force, as far as reconfigure changes it.
+// hasBaseConfig reports whether the active configuration equals baseConfig in every field that the simulator's
+// faults change.
 func (w *World) hasBaseConfig() bool {
 	same := func(a, b state.NodeConfig) bool {
 		return slices.EqualFunc(a.Fence, b.Fence, func(x, y state.FenceDevice) bool { return *x.IPMI == *y.IPMI })

@@ -10,11 +10,11 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// expiringAddresses are those of a machine that its kernel removes unless a grant extends them.
+// expiringAddresses tracks the addresses that a machine's kernel removes unless a lease grant extends them.
 type expiringAddresses struct {
-	extendUntil map[ids.Group]time.Duration // up to when the newest grant lets them be extended, own clock
+	extendUntil map[ids.Group]time.Duration // deadline for extensions under the newest lease grant, on the machine's clock
 	lifetime    map[ids.Resource]time.Duration
-	generation  map[ids.Resource]int // rises with every extension: an older end is void
+	generation  map[ids.Resource]int // incremented by each extension, which cancels the earlier expiry timer
 	expired     map[ids.Resource]*runningResource
 }
 
@@ -23,11 +23,12 @@ func newExpiringAddresses() expiringAddresses {
 		map[ids.Resource]*runningResource{}}
 }
 
-// maxKernelDelay is how much later than its end the kernel may notice it.
+// maxKernelDelay is the longest time by which the kernel may be late in removing an expired address.
 const maxKernelDelay = time.Second
 
-// addAddressExpiry gives the addresses of all groups that hold nothing else but reserved disks a lifetime, once the log knows
-// such, and takes the fence devices away.
+// addAddressExpiry applies Options.Expiry to c. Once log format 7 is enabled, it gives a lifetime to the
+// resources of every group that consists only of addresses and reserved disks. With Options.NoFence, it also
+// removes all fence devices.
 func (w *World) addAddressExpiry(c *state.Config) {
 	if !w.opt.Expiry {
 		return
@@ -63,15 +64,17 @@ func (w *World) addAddressExpiry(c *state.Config) {
 	}
 }
 
-// handleFormatRaised applies the cluster file anew once the log knows more: until then it could not say all.
+// handleFormatRaised applies the base configuration again after the log format was raised, because earlier
+// formats cannot store address lifetimes.
 func (w *World) handleFormatRaised() {
 	if w.opt.Expiry && w.ledger.head.FormatEnabled(7) {
 		w.after(w.randomDuration(0, 3*time.Second), func() { w.applyConfig(w.baseConfig()) })
 	}
 }
 
-// extendAddresses is what the product does with a new grant: at some moment before its time is over, and not at all afterwards,
-// since its process would be killed.
+// extendAddresses extends the addresses of the given groups, as the daemon does for a new lease grant. The
+// extension happens at a random moment before the deadline. It never happens afterward, because the kernel
+// would kill the real process at the deadline.
 func (p *process) extendAddresses(a core.ExtendAddresses) {
 	m, w := p.m, p.m.w
 	for _, g := range a.Groups {
@@ -95,7 +98,8 @@ func (p *process) extendAddresses(a core.ExtendAddresses) {
 	})
 }
 
-// extendAddress gives an address its whole lifetime, and reports whether that was still in time.
+// extendAddress restarts the lifetime of an address, and restores the address if it had expired. It returns
+// false and does nothing if the deadline until has passed. A resource without a lifetime needs no extension.
 func (m *machine) extendAddress(r ids.Resource, run *runningResource, until time.Duration) bool {
 	w, life := m.w, m.addrs.lifetime[r]
 	if life == 0 {
@@ -132,8 +136,10 @@ func (m *machine) extendAddress(r ids.Resource, run *runningResource, until time
 	return true
 }
 
-// reserveDisk is what a disk does when an owner takes it: it refuses whoever had it before, and this one where a later
-// owner has come. What is mounted without a reservation it refuses while it has one.
+// reserveDisk simulates the persistent reservation of a shared disk during a start. The disk accepts the new
+// owner's key and rejects the previous owner from then on. The start fails if a later epoch holds the disk, or
+// if the resource does not use reservations and another node has one. reserveDisk returns the reason for a
+// failure, or an empty string.
 func (p *process) reserveDisk(a core.Run) string {
 	w, disk := p.m.w, diskNumber(a.Resource)
 	if disk == 0 {
@@ -161,13 +167,14 @@ func (p *process) reserveDisk(a core.Run) string {
 	return ""
 }
 
-// reservationHolder is whose key a disk has.
+// reservationHolder identifies the owner whose key is registered on a disk.
 type reservationHolder struct {
 	node  ids.Node
 	epoch ids.Epoch
 }
 
-// startWithinExtensionWindow lets a start wait for a grant that lets its address be set.
+// startWithinExtensionWindow delays the start of an expiring resource until a lease grant permits an extension.
+// It then calls do and passes the result to done. If the start times out first, done receives an error text.
 func (p *process) startWithinExtensionWindow(a core.Run, do func() string, done func(string)) {
 	life := a.Resource.Lifetime()
 	end := p.m.clock() + a.Request.Timeout
@@ -193,7 +200,8 @@ func (p *process) startWithinExtensionWindow(a core.Run, do func() string, done 
 	try()
 }
 
-// checkLapsed holds the end of an ownership without a word of its owner against the truth: nothing of it is there.
+// checkLapsed checks a Lapsed entry, which ends an ownership without a report from the owner. No resource of
+// the group may still run there, except on a reserved disk.
 func (w *World) checkLapsed(old state.State, index uint64, name ids.Group) {
 	w.stats.ByExpiry++
 	g := old.Group(name)

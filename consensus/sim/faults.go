@@ -9,15 +9,17 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// randomMachine is one machine.
+// randomMachine returns a random machine.
 func (w *World) randomMachine() *machine { return w.machines[w.rng.IntN(len(w.machines))] }
 
-// randomOtherMachine is one machine that is not m.
+// randomOtherMachine returns a random machine other than m. With two machines the result is always m's peer,
+// but the call still draws a random number.
 func (w *World) randomOtherMachine(m *machine) *machine {
 	return w.machines[(m.index+1+w.rng.IntN(len(w.machines)-1))%len(w.machines)]
 }
 
-// injectRandomEvent does one random thing of the run's class.
+// injectRandomEvent runs one random operator command, or injects one random fault that the world's options and
+// class allow.
 func (w *World) injectRandomEvent() {
 	if w.chance(15) {
 		w.runRoutineCommand()
@@ -98,7 +100,7 @@ func (w *World) injectRandomEvent() {
 	}
 }
 
-// injectSingleNICFault cuts one NIC of one node, after the last one healed.
+// injectSingleNICFault repairs all NICs, lets the cluster notice that, and then breaks one NIC of one node.
 func (w *World) injectSingleNICFault() {
 	for _, m := range w.machines {
 		for i := range m.nics {
@@ -112,7 +114,8 @@ func (w *World) injectSingleNICFault() {
 	m.setNIC(i, n)
 }
 
-// injectGentleFault is something that a cluster must ride out without a fence.
+// injectGentleFault injects a short fault that the cluster must tolerate without fencing, and runs the world
+// until it is over.
 func (w *World) injectGentleFault() {
 	t := w.timing()
 	m := w.randomMachine()
@@ -123,7 +126,7 @@ func (w *World) injectGentleFault() {
 		o := w.randomOtherMachine(m)
 		d := w.randomDuration(t.Dead/2, t.Dead+t.Dead/2)
 		if len(w.machines) == 2 {
-			d = w.randomDuration(0, t.Dead-3*t.Interval) // no third one hears them
+			d = w.randomDuration(0, t.Dead-3*t.Interval) // No third node receives their heartbeats.
 		}
 		w.tracef("fault: %s and %s cannot reach each other for %v", m.name, o.name, d)
 		w.setBlocked(m.name, o.name, true)
@@ -146,12 +149,12 @@ func (w *World) injectGentleFault() {
 	}
 }
 
-// pauseIdleNodes stops every node that owns nothing, for longer than a silent node is waited for, and lets
-// them go on together: whoever speaks first after that has heard nobody for long.
+// pauseIdleNodes pauses every daemon that owns no group, often for longer than the dead timeout, and resumes
+// them at about the same time. The first one to resume has then received no heartbeat for a long time.
 func (w *World) pauseIdleNodes() {
 	t := w.timing()
 	if len(w.machines) == 2 {
-		w.run(t.Lease) // for what is being granted: the third vote commits that without its receiver
+		w.run(t.Lease) // Let pending grants arrive: with the witness vote, a grant can be committed without its recipient.
 	}
 	d := w.randomDuration(t.Dead/2, min(3*t.Dead, t.Lease-t.StopBudget-t.Renew-t.Retry))
 	for _, m := range w.machines {
@@ -162,6 +165,7 @@ func (w *World) pauseIdleNodes() {
 	w.run(d + t.LostTimeout())
 }
 
+// pauseFor pauses the machine's daemon for d, as SIGSTOP and SIGCONT would.
 func (w *World) pauseFor(m *machine, d time.Duration) {
 	p := m.proc
 	if p == nil || p.paused || m.power == hibernated {
@@ -172,7 +176,8 @@ func (w *World) pauseFor(m *machine, d time.Duration) {
 	w.after(d, p.resume)
 }
 
-// randomFaultDuration is how long a fault lasts.
+// randomFaultDuration returns a random duration between 100 ms and 90 s, with short, medium and long faults
+// equally likely.
 func (w *World) randomFaultDuration() time.Duration {
 	switch w.rng.IntN(3) {
 	case 0:
@@ -183,6 +188,7 @@ func (w *World) randomFaultDuration() time.Duration {
 	return w.randomDuration(10*time.Second, 90*time.Second)
 }
 
+// injectNetworkFault causes a temporary partition, packet loss or loss of carrier.
 func (w *World) injectNetworkFault() {
 	m, d := w.randomMachine(), w.randomFaultDuration()
 	o := w.randomOtherMachine(m)
@@ -228,12 +234,13 @@ func (w *World) injectNetworkFault() {
 	w.after(d, func() { w.tracef("heal: network of %s", m.name); undo() })
 }
 
+// injectProcessFault temporarily kills, pauses or gracefully stops a daemon, or freezes its machine.
 func (w *World) injectProcessFault() {
 	m, d := w.randomMachine(), w.randomFaultDuration()
 	switch w.rng.IntN(5) {
 	case 0:
 		if p := w.leader(); p != nil {
-			m = p.m // the leader is the most interesting one
+			m = p.m // Killing the leader is the most revealing case.
 		}
 		fallthrough
 	case 1:
@@ -257,6 +264,7 @@ func (w *World) injectProcessFault() {
 	}
 }
 
+// injectPowerFault powers off or reboots a machine, or makes its BMC misbehave for a while.
 func (w *World) injectPowerFault() {
 	m, d := w.randomMachine(), w.randomFaultDuration()
 	b := &m.bmc
@@ -300,6 +308,8 @@ func (w *World) injectPowerFault() {
 	}
 }
 
+// injectServiceFault makes one operation of a group fail, hang or finish late on one machine for a while, and
+// then runs an operator command.
 func (w *World) injectServiceFault() {
 	m, d := w.randomMachine(), w.randomFaultDuration()
 	g := groupName(w.rng.IntN(w.opt.Groups))
@@ -311,7 +321,7 @@ func (w *World) injectServiceFault() {
 	w.runRoutineCommand()
 }
 
-// runRoutineCommand is an ordinary day at the console.
+// runRoutineCommand runs a random everyday operator command, such as a move, a standby or a restart of picket.
 func (w *World) runRoutineCommand() {
 	m := w.randomMachine()
 	g := groupName(w.rng.IntN(w.opt.Groups))
@@ -340,18 +350,18 @@ func (w *World) runRoutineCommand() {
 		if n := w.ledger.head.Node(m.name); n != nil && !w.gentle && n.Up.Gen != 0 {
 			cmd := state.FenceIntent{Target: n.Up, Operator: "root", Reason: reason.New(reason.OperatorFence, "why", "drill")}
 			if nc := w.ledger.head.Config.Node(m.name); n.Standby && nc != nil && len(nc.Fence) > 0 {
-				cmd.Drill = nc.Fence[0].ID // refused where anything depends on the node
+				cmd.Drill = nc.Fence[0].ID // The drill is refused if anything depends on the node.
 			}
 			w.runCommand(cmd)
 		}
 	}
 }
 
-// terminate has the service manager stop the daemon: what starts it again waits for its end.
+// terminate asks the service manager to stop the daemon. A later start waits until the process has exited.
 func (p *process) terminate() {
 	p.terminating = true
 	p.deliver(p.shutdown)
 }
 
-// shutdown is SIGTERM.
+// shutdown delivers SIGTERM to the core.
 func (p *process) shutdown() { p.step(core.Shutdown{}) }

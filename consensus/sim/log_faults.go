@@ -9,14 +9,15 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// injectLogFault keeps the log from a node that is heard as well as ever: TCP to it is blocked, or its disk hangs.
+// injectLogFault prevents a node from storing the Raft log while its heartbeats continue. It either blocks TCP
+// to the node or stalls its disk.
 func (w *World) injectLogFault() {
 	w.stats.LogFaults++
 	m, d := w.randomMachine(), w.randomFaultDuration()
 	if p := w.leader(); p != nil && p.m == m && w.chance(70) {
-		m = w.randomOtherMachine(m) // an idle follower is what nobody notices
+		m = w.randomOtherMachine(m) // The fault is hardest to detect on an idle follower.
 	}
-	if w.chance(60) { // somebody wants a group there, of all nodes
+	if w.chance(60) { // An operator tries to move a group to the affected node.
 		g := groupName(w.rng.IntN(w.opt.Groups))
 		w.after(w.randomDuration(0, d), func() { w.runCommand(state.Move{Group: g, To: m.name, Operator: "root"}) })
 	}
@@ -29,14 +30,16 @@ func (w *World) injectLogFault() {
 	w.after(d, func() { w.tracef("heal: TCP to %s", m.name); m.tcpBlocked = false })
 }
 
-// stallDisk lets every write to a disk wait.
+// stallDisk blocks every write to the machine's disk for d.
 func (w *World) stallDisk(m *machine, d time.Duration) {
 	w.tracef("fault: the disk of %s hangs for %v", m.name, d)
 	m.diskFaults.stallStart, m.diskFaults.stallEnd = w.now, max(m.diskFaults.stallEnd, w.now+d)
 }
 
-// reportResponsiveness tells the core of a leader who has not answered it for as long as a silent node is waited for, as the
-// driver does. A node whose disk hangs answers raft's heartbeats, which this model does not send beside entries.
+// reportResponsiveness tells the core which peers have recently answered Raft messages and, on the leader,
+// which followers have not answered for the dead timeout, as the driver does. A reachable follower whose disk
+// is stalled does not count as unresponsive: it would still answer real Raft heartbeats, which this model does
+// not send separately from entries.
 func (s *raftServer) reportResponsiveness() {
 	w := s.p.m.w
 	var unresponsive, responsive []ids.Node
@@ -62,7 +65,7 @@ func (s *raftServer) reportResponsiveness() {
 	}
 }
 
-// logStallTime is for how long a machine has lacked committed entries and stored none, in truth.
+// logStallTime returns how long a machine has lacked committed entries without storing any.
 func (w *World) logStallTime(m *machine) time.Duration {
 	last := m.disk.snapIndex + uint64(len(m.disk.log))
 	if last >= uint64(len(w.ledger.entries)) {
@@ -71,8 +74,9 @@ func (w *World) logStallTime(m *machine) time.Duration {
 	return w.now - max(w.ledger.committedAt[last], m.lastStoredAt)
 }
 
-// checkGranteeStoresLog judges a grant when a leader asks for it: nothing is given to a node that does not store the log. The
-// leader must have been able to know: it ran all the time, and has led for as long.
+// checkGranteeStoresLog checks that a leader does not propose a grant to a node that has stopped storing the
+// log. It counts only the time during which the leader was leading and running without interruption, and so
+// could have noticed.
 func (w *World) checkGranteeStoresLog(p *process, cmd state.Command) {
 	g, ok := cmd.(state.Grant)
 	if !ok || g.To.Node == p.m.name {

@@ -9,23 +9,25 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// Mistake is a kind of mistake that people make with a group whose nodes and network are well.
+// Mistake is a kind of administrative mistake that affects one group in an otherwise healthy cluster.
 type Mistake int
 
-// The mistakes. The kernel of a node can tell of the first three that nothing runs, so they cost nobody its power.
+// These are the mistakes that RunMistake can inject. With the first three, a node's kernel can confirm that
+// nothing is running, so no node needs to be fenced.
 const (
-	MissingProgram Mistake = iota // its program is not installed on some nodes, or on all
-	FalseStatus                   // its status says that it does not run, while it does
-	BadAddition                   // a resource is added to it that does not start anywhere
-	NeverStops                    // it cannot be stopped, on any node
+	MissingProgram Mistake = iota // The group's program is not installed on some or all nodes.
+	FalseStatus                   // The health check fails although the group is running.
+	BadAddition                   // A resource that cannot start anywhere is added to the group.
+	NeverStops                    // The group cannot be stopped on any node.
 	numMistakes
 )
 
-// mistakeGroup is the group that somebody has made a mistake with; the other ones are well.
+// mistakeGroup is the group that a Mistake affects.
 const mistakeGroup = ids.Group("db")
 
-// RunMistake runs a healthy cluster in which somebody makes one mistake with one group, and operators work. No other
-// group may lose its service by it, and no more nodes their power than the one that a stop may cost.
+// RunMistake runs a healthy cluster in which one group is affected by a mistake while operators move groups
+// around. The result contains a violation if another group loses its service or a node is fenced. NeverStops
+// may cause one fence.
 func RunMistake(seed uint64, kind Mistake) Result {
 	w := newWorld(seed, Options{Groups: 3, Class: ClassNone, Witness: seed%4 == 1, Failback: seed%4 == 2})
 	w.start()
@@ -44,7 +46,7 @@ func RunMistake(seed uint64, kind Mistake) Result {
 	return w.result()
 }
 
-// injectMistake makes the mistake and returns the nodes on which it shows.
+// injectMistake introduces the mistake and returns the nodes that it affects.
 func (w *World) injectMistake(kind Mistake) []ids.Node {
 	var nodes []ids.Node
 	fault := map[Mistake]string{MissingProgram: "start ", FalseStatus: "monitor ", NeverStops: "stop "}[kind] + string(
@@ -71,7 +73,8 @@ func (w *World) injectMistake(kind Mistake) []ids.Node {
 	return nodes
 }
 
-// randomMove is what operators do all day: with the mistaken group most of the time.
+// randomMove returns a command that moves a group to a random member. Except with BadAddition, it usually picks
+// mistakeGroup.
 func (w *World) randomMove(kind Mistake) state.Command {
 	to := w.randomMachine()
 	for to.role != state.Member {
@@ -83,7 +86,9 @@ func (w *World) randomMove(kind Mistake) state.Command {
 	return state.Move{Group: groupName(1), To: to.name, Operator: "root"}
 }
 
-// checkMistake is what must be true however long the mistake stands.
+// checkMistake checks the conditions that must hold for however long the mistake persists. nodes are the
+// affected nodes, and before holds the groups' earlier epochs. For MissingProgram, it then installs the program
+// and checks that the group recovers automatically.
 func (w *World) checkMistake(kind Mistake, nodes []ids.Node, before map[ids.Group]ids.Epoch) {
 	st, most := w.ledger.head, 0
 	if kind == NeverStops {
@@ -111,7 +116,7 @@ func (w *World) checkMistake(kind Mistake, nodes []ids.Node, before map[ids.Grou
 		m.opFaults = map[string]string{}
 	}
 	w.tracef("the program is installed")
-	for range 70 { // the longest pause and one round
+	for range 70 { // This covers the longest retry delay plus one round of starts.
 		if w.run(5 * time.Second); w.isHealthy() {
 			return
 		}

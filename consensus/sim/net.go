@@ -9,25 +9,26 @@ import (
 	"github.com/picket-ha/picket/heartbeat"
 )
 
-// link is one direction between two nodes on one NIC.
+// link identifies one direction between two nodes on one NIC.
 type link struct {
 	from, to ids.Node
 	nic      int
 }
 
-// netConfig is how the networks behave at large.
+// netConfig holds the settings that apply to all links.
 type netConfig struct {
 	delay, jitter time.Duration
-	loss          int // percent of packets
+	loss          int // percentage of lost packets
 }
 
-// canSend reports whether a packet gets from one machine to another on a NIC.
+// canSend reports whether a packet can travel from a to b on NIC i, apart from random loss.
 func (w *World) canSend(a, b *machine, i int) bool {
 	return a.isOn() && b.isOn() && !a.nics[i].outCut && !b.nics[i].inCut && !a.nics[i].noCarrier && !b.nics[i].noCarrier &&
 		!w.blocked[link{a.name, b.name, i}]
 }
 
-// canConnect reports whether a connection between two machines can live: a NIC on which both directions work.
+// canConnect reports whether a TCP connection between two machines works. That requires a NIC on which both
+// directions are open.
 func (w *World) canConnect(a, b *machine) bool {
 	if a.tcpBlocked || b.tcpBlocked {
 		return false
@@ -42,8 +43,9 @@ func (w *World) canConnect(a, b *machine) bool {
 
 func (w *World) randomLatency() time.Duration { return w.net.delay + w.randomDuration(0, w.net.jitter) }
 
-// setPaths tells the detector which links exist: every NIC towards every other admitted node, or,
-// before the log says who that is, towards those that joining told of.
+// setPaths tells the core which heartbeat paths exist. There is a path on every NIC to every other admitted
+// node, except for those in machine.noPathTo. Until the log lists the nodes, all machines count as admitted,
+// because a real node learns of them when it joins.
 func (p *process) setPaths() {
 	var paths []heartbeat.Path
 	var names []ids.Node
@@ -65,7 +67,7 @@ func (p *process) setPaths() {
 
 func nicName(i int) string { return [...]string{"eth0", "eth1"}[i] }
 
-// sendHeartbeats sends one heartbeat per NIC per peer.
+// sendHeartbeats sends one heartbeat to each peer on each NIC.
 func (p *process) sendHeartbeats() {
 	w := p.m.w
 	for _, to := range p.heartbeatPaths {
@@ -91,19 +93,20 @@ func (p *process) sendHeartbeats() {
 	}
 }
 
-// sendTCP carries something to another node's process, over any link on which both directions work. It is
-// lost where there is none, and where the process at the other end ends.
+// sendTCP runs do in the process of machine to, after the network latency. The message is lost if the machines
+// cannot connect, or if the receiving process ends first.
 func (w *World) sendTCP(from, to *machine, do func(q *process)) {
 	if !w.canConnect(from, to) || to.proc == nil {
 		return
 	}
 	d := w.randomLatency()
 	if w.chance(w.net.loss) {
-		d += w.randomDuration(200*time.Millisecond, 600*time.Millisecond) // retransmission
+		d += w.randomDuration(200*time.Millisecond, 600*time.Millisecond) // A lost packet is retransmitted.
 	}
 	w.deliverTCP(from, to, d, do)
 }
 
+// deliverTCP is like sendTCP with a fixed delay d. It draws no random number.
 func (w *World) deliverTCP(from, to *machine, d time.Duration, do func(q *process)) {
 	q := to.proc
 	w.after(d, func() {
@@ -113,7 +116,7 @@ func (w *World) deliverTCP(from, to *machine, d time.Duration, do func(q *proces
 	})
 }
 
-// send is a message of the core to a node, this one included.
+// send delivers a message of the core to a node, which may be the sender itself.
 func (p *process) send(a core.Send) {
 	w := p.m.w
 	w.auditSend(p, a)
@@ -127,15 +130,16 @@ func (p *process) send(a core.Send) {
 	}
 	from := p.m.name
 	arrive := func(q *process) { q.step(core.Received{From: from, Msg: a.Msg}) }
-	if a.Msg.Checksum != nil || a.Msg.Cleanup != nil { // Like the next case, it draws no random number.
+	if a.Msg.Checksum != nil || a.Msg.Cleanup != nil { // As in the next case, the delivery draws no random number.
 		if w.canConnect(p.m, to) {
 			w.deliverTCP(p.m, to, w.net.delay, arrive)
 		}
 		return
 	}
 	if len(a.Msg.Cleans) > 0 {
-		// Every boot says that. So that the stories keep the course that they were chosen for, its way draws no random
-		// number, and it is lost in the first boot, which has nothing to stop.
+		// Every boot sends this message. Its delivery draws no random number, so that the scenarios keep the
+		// course of events for which they were chosen. It is dropped in the first boot, which has nothing to
+		// stop.
 		if p.m.boots > 1 {
 			w.deliverTCP(p.m, to, w.net.delay, arrive)
 		}
@@ -145,7 +149,7 @@ func (p *process) send(a core.Send) {
 		w.sendTCP(p.m, to, arrive)
 		return
 	}
-	// What cannot be delivered is passed on by another node, some time later (rule 20).
+	// After a delay, a third node relays a message that cannot be delivered directly (rule 20).
 	p.after(w.randomDuration(time.Millisecond, 2*time.Second), func() {
 		for _, x := range w.machines {
 			if x != p.m && x != to && w.canConnect(p.m, x) {
@@ -157,7 +161,8 @@ func (p *process) send(a core.Send) {
 	})
 }
 
-// probePeers looks whose kernel refuses connections: the machine answers and no daemon listens.
+// probePeers tells the core which peers refuse connections, which means that the machine is up but its daemon
+// is not listening.
 func (p *process) probePeers() {
 	w := p.m.w
 	for _, o := range w.machines {
@@ -172,7 +177,7 @@ func (p *process) probePeers() {
 	}
 }
 
-// setNIC changes one interface. A pulled cable takes the carrier at both the NIC and its links.
+// setNIC replaces the faults of NIC i, and notifies the core if the carrier has changed.
 func (m *machine) setNIC(i int, n nic) {
 	was := m.nics[i]
 	m.nics[i] = n
@@ -182,7 +187,7 @@ func (m *machine) setNIC(i int, n nic) {
 	}
 }
 
-// setBlocked cuts or opens one direction between two nodes on every NIC.
+// setBlocked blocks or unblocks the traffic from a to b on every NIC.
 func (w *World) setBlocked(a, b ids.Node, blocked bool) {
 	for i := range w.machine(a).nics {
 		if blocked {

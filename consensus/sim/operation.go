@@ -7,23 +7,23 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// operation is one of a resource that a process has begun.
+// operation is a start, stop or health check of a resource that a process has begun.
 type operation struct {
 	p        *process
 	run      core.Run
 	mode     string
-	finished bool // it has answered, and does nothing any more
+	finished bool // whether the result has been reported, after which the operation has no effect
 }
 
-// opID names an operation of a process.
+// opID identifies an operation within a process.
 type opID struct{ serial, seq uint64 }
 
-// beginOp notes an operation, and first ends the one that it is to end, as the driver does. What is late minds nothing: it
-// takes effect all the same.
+// beginOp registers an operation. As in the driver, it first cancels the earlier operation that the request
+// names. An operation in the fault mode "late" ignores the cancellation and still takes effect.
 func (p *process) beginOp(a core.Run, mode string) *operation {
 	if old := p.ops[opID{a.Serial, a.Request.Ends}]; old != nil && old.mode != "late" {
 		if old.run.Request.Op == resources.OpStart && old.mode == "" && p.m.w.chance(50) && p.mayMount(old.run) {
-			p.applyOp(old.run) // it had got that far
+			p.applyOp(old.run) // The start had taken effect before it was canceled.
 		}
 		p.after(0, func() { old.finish(fmt.Sprintf("%s of %s was ended", old.run.Request.Op, old.run.Request.Resource)) })
 	}
@@ -32,7 +32,7 @@ func (p *process) beginOp(a core.Run, mode string) *operation {
 	return op
 }
 
-// finish tells the core how it went, once.
+// finish reports the operation's result to the core. An empty err means success. Later calls have no effect.
 func (op *operation) finish(err string) {
 	if op.finished {
 		return

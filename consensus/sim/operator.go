@@ -16,7 +16,7 @@ import (
 // With Options.Operator, an operator reads status every few seconds and runs the commands that it prints. The operator
 // never lies: a machine that is declared to be off is off.
 
-// The commands that the operator recognizes in advice.
+// These patterns match the commands that the operator recognizes in advice.
 var (
 	acceptLossAdvice = regexp.MustCompile(`picket group accept-loss \S+ --node (\S+) --loss (\d+)`)
 	overruleAdvice   = regexp.MustCompile(`picket witness overrule (\w+)`)
@@ -41,7 +41,8 @@ func (p *process) statusConditions() []plan.Condition {
 	return plan.VoteConditions(v.Vote, p.m.name, other, !slices.Contains(p.currentHeartbeat().Silent, other))
 }
 
-// runOperator is one visit of the operator.
+// runOperator simulates one visit of the operator and schedules the next. The operator follows the advice of
+// status, reinstalls nodes whose log has forked, and switches overruled machines back on.
 func (w *World) runOperator() {
 	if w.unattended {
 		return
@@ -87,15 +88,16 @@ func (w *World) followAdvice(p *process) {
 	}
 }
 
-// shouldAcceptLoss reports whether the operator stops waiting for the nodes that have every write. Once the faults have ended, that
-// happens only if their data is gone, so that a cluster which waits without need is noticed.
+// shouldAcceptLoss reports whether the operator stops waiting for the nodes that have every write. Once the
+// faults have ended, that happens only if their data is gone, so that a cluster that waits needlessly is
+// detected.
 func (w *World) shouldAcceptLoss(why reason.Reason) bool {
 	x := w.ledger.head.Replica(dataResource)
 	return why.Code == reason.DataUnknown || !w.healed && w.chance(30) ||
 		!slices.ContainsFunc(x.Complete, func(n ids.Node) bool { return w.machine(n).db.damage == "" })
 }
 
-// confirmOff is picket fence confirm.
+// confirmOff simulates "picket fence confirm" for m, provided that m is really off.
 func (w *World) confirmOff(m *machine) {
 	for _, f := range w.ledger.head.Fences {
 		if f.Open() && f.Target.Node == m.name && m.isOff() {
@@ -104,7 +106,8 @@ func (w *World) confirmOff(m *machine) {
 	}
 }
 
-// overruleNode is picket witness overrule. The operator unplugs the other machine first.
+// overruleNode simulates "picket witness overrule" on p, provided that the other machine is off. The operator
+// unplugs that machine first.
 func (w *World) overruleNode(p *process, other *machine) {
 	if !other.isOff() {
 		return
@@ -112,7 +115,7 @@ func (w *World) overruleNode(p *process, other *machine) {
 	w.tracef("operator: on %s, overrules %s", p.m.name, other.name)
 	w.stats.Overruled++
 	other.overruled, other.keptUnplugged = true, true
-	w.overruleWarned = true // The command itself states the hazard.
+	w.overruleWarned = true // The command itself warns of the hazard.
 	p.step(core.Overrule{Operator: "root", Why: "it is dark"})
 }
 
@@ -128,7 +131,8 @@ func (w *World) maySwitchOn(m *machine) bool {
 	return !w.overruleWarned || w.leader() != nil || o.isOff() && o.overruled && !o.keptUnplugged || w.lastElected != o && o.keptUnplugged
 }
 
-// runUnpromptedCommand is a command that no advice has asked for, and that the manual permits at any time.
+// runUnpromptedCommand runs a random command that status has not recommended, but that the manual permits at
+// any time. It may instead break a machine for a while.
 func (w *World) runUnpromptedCommand() {
 	m := w.randomMember()
 	switch w.rng.IntN(7) {
@@ -154,14 +158,15 @@ func (w *World) runUnpromptedCommand() {
 	}
 }
 
-// changeWitness is picket witness use.
+// changeWitness simulates "picket witness use" with a random address. It does nothing in a three-node world.
 func (w *World) changeWitness() {
 	if w.opt.Pair != "" {
 		w.runCommand(state.WitnessSet{Address: []string{defaultStore, alternateStore, w.opt.Pair}[w.rng.IntN(3)], Operator: "root"})
 	}
 }
 
-// acceptAnyLoss is picket group accept-loss for a node of the operator's choice, with the number that the command names.
+// acceptAnyLoss simulates "picket group accept-loss" for a node that the operator has chosen, with the loss
+// number that the command asks for.
 func (w *World) acceptAnyLoss(m *machine) {
 	p := w.leader()
 	if p == nil {
@@ -178,7 +183,8 @@ func (w *World) acceptAnyLoss(m *machine) {
 	}
 }
 
-// switchOverByHand is picket group unmanage, a switchover with the database's own tools, and picket group manage --force.
+// switchOverByHand simulates "picket group unmanage", a switchover with the database's own tools, and "picket
+// group manage --force".
 func (w *World) switchOverByHand(to *machine) {
 	w.runCommand(state.GroupManage{Group: dataGroup, Unmanaged: true, Operator: "root"})
 	w.after(w.randomDuration(time.Second, 3*time.Second), func() {
@@ -201,16 +207,18 @@ func (w *World) reinstall(m *machine) {
 		return
 	}
 	if !m.forked && len(voters(w.leader().raft.conf)) < len(w.machines) {
-		return // The manual says that no further loss is survived until the last node that was replaced has its vote.
+		return // The manual says that the cluster tolerates no further failure until the last replaced node is a voter again.
 	}
 	w.tracef("operator: reinstalls %s", m.name)
 	m.reinstalling, m.forked = true, false
 	m.powerOff("it is being reinstalled")
 	index := w.ledger.head.Index
-	w.after(w.randomDuration(5*time.Second, 10*time.Second), func() { w.rejoin(m, index) }) // Join refuses a node that was just heard.
+	// A join is refused if the node has recently sent heartbeats.
+	w.after(w.randomDuration(5*time.Second, 10*time.Second), func() { w.rejoin(m, index) })
 }
 
-// rejoin is picket join under an old name, repeated until it succeeds. The old node was admitted before the given index.
+// rejoin simulates "picket join" under the node's old name, and repeats it until it succeeds. The old node was
+// admitted at or before the given log index.
 func (w *World) rejoin(m *machine, index uint64) {
 	st, p := w.ledger.head, w.leader()
 	switch n := st.Node(m.name); {

@@ -7,7 +7,8 @@ import (
 	"github.com/picket-ha/picket/fencing"
 )
 
-// clearDeviceFaults makes a fence device do as it says, at once. What its outlet is switched to stays.
+// clearDeviceFaults makes b a fast and honest fence device of the machine. The state of its outlet is
+// preserved.
 func (m *machine) clearDeviceFaults(b *bmc) {
 	tried := b.foundOn
 	if tried == nil {
@@ -16,7 +17,7 @@ func (m *machine) clearDeviceFaults(b *bmc) {
 	*b = bmc{m: m, guid: m.uuid, latency: 20 * time.Millisecond, foundOn: tried, outlet: b.outlet, outletOff: b.outletOff, virtual: b.virtual}
 }
 
-// fenceDevices are the fence devices of a machine.
+// fenceDevices returns the machine's BMC or, with Options.Outlets, its two outlets.
 func (m *machine) fenceDevices() []*bmc {
 	if m.secondOutlet.outlet == 0 {
 		return []*bmc{&m.bmc}
@@ -31,6 +32,7 @@ func (b *bmc) id() string {
 	return deviceID
 }
 
+// secondOutletConfig derives the configuration of a machine's second outlet from that of the first.
 func secondOutletConfig(d state.FenceDevice) state.FenceDevice {
 	o := *d.IPMI
 	o.Host += "-2"
@@ -38,12 +40,13 @@ func secondOutletConfig(d state.FenceDevice) state.FenceDevice {
 	return d
 }
 
-// areOutletsOff reports whether a machine with two power supplies has no power at either.
+// areOutletsOff reports whether the machine has two power supplies and both of their outlets are off.
 func (m *machine) areOutletsOff() bool {
 	return m.secondOutlet.outlet != 0 && m.bmc.outletOff && m.secondOutlet.outletOff
 }
 
-// switchOutlet turns an outlet, and reports whether the machine feels it: it dies with the last one, and boots with the first.
+// switchOutlet applies the attempt's command to the outlet. It reports whether the machine is affected, which
+// is the case if the last outlet goes off or the first comes on.
 func (b *bmc) switchOutlet(at *attempt) bool {
 	was := b.m.areOutletsOff()
 	b.outletOff = at.a.Op == fencing.OpOff

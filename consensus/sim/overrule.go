@@ -62,8 +62,10 @@ func (w *World) switchBranch(s *raftServer) {
 	}
 }
 
-// checkOldLog judges a server that begins to lead without all committed entries. After an overrule this cannot be
-// prevented, because the overruled node cannot know of it. The run then ends, and passes only if status was warning.
+// checkOldLog handles a server that becomes leader without having all committed entries. That is normally a
+// violation. If the server leads because of an overrule, its log becomes the branch that counts. If the server
+// is itself the overruled node, it cannot know that, so the run ends, and passes only if status was warning of
+// the hazard.
 func (w *World) checkOldLog(s *raftServer) {
 	m := s.p.m
 	switch {
@@ -78,13 +80,15 @@ func (w *World) checkOldLog(s *raftServer) {
 	}
 }
 
-// canLeadPeer reports whether a machine leads, or can at once, and can reach the other one.
+// canLeadPeer reports whether a machine holds the witness vote, is running normally and can reach its peer, so
+// that it leads or can do so immediately.
 func (m *machine) canLeadPeer() bool {
 	p := m.proc
 	return p != nil && !p.paused && !m.frozen && !p.stall.active && !m.isDiskStalled() && p.raft.holdsWitnessVote() && m.w.canConnect(m, m.w.randomOtherMachine(m))
 }
 
-// trackOverrule notes whether status warns of an overruled node, and when that node has caught up.
+// trackOverrule records whether status warns of an overruled node, and clears machine.overruled when that node
+// has caught up.
 func (w *World) trackOverrule(p *process) {
 	if !w.opt.Operator || len(w.machines) != 2 {
 		return
@@ -99,8 +103,8 @@ func (w *World) trackOverrule(p *process) {
 	}
 }
 
-// exitIfForked reports whether a leader's log contradicts what this server has applied, and then ends the process for good, as
-// package raftnode does.
+// exitIfForked reports whether the leader's log contradicts what this server has applied. If it does, the
+// process exits and does not restart, as in package raftnode.
 func (s *raftServer) exitIfForked(leader *raftStorage) bool {
 	index := min(s.applied, leader.snapIndex+uint64(len(leader.log)))
 	own, _ := s.storage.termOf(index)

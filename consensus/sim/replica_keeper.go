@@ -10,19 +10,19 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// replicaCommitTimeout is how long a replica waits for a log entry.
+// replicaCommitTimeout is how long a replica waits for a command to be committed.
 const replicaCommitTimeout = 2 * time.Second
 
-// replicaKeeper checks a process's replica and reports it, as cmd/picket/replicas does. All decisions are those of
-// core.ReplicaPlan.
+// replicaKeeper checks a process's replica and reports its status, as cmd/picket/replicas does.
+// core.ReplicaPlan makes all of the decisions.
 type replicaKeeper struct {
 	p         *process
 	busy      bool // A check is in progress.
-	checkDue  bool // Another one is due.
+	checkDue  bool // Another check has been requested.
 	leaving   bool
 	lastToken uint64
 	waiting   map[uint64]func(ok bool)
-	// pendingIncludes lists the Includes that may still be committed.
+	// pendingIncludes lists the additions to the in-sync set that may still be committed.
 	pendingIncludes []state.ReplicaSet
 }
 
@@ -80,7 +80,8 @@ func (k *replicaKeeper) finishCheck() {
 	}
 }
 
-// reconcile does what is due with the replica.
+// reconcile stops, demotes or maintains the replica, as the plan requires. It returns the replica's status and
+// at most one change of the in-sync set.
 func (k *replicaKeeper) reconcile(plan core.ReplicaPlan) (resources.ReplicaStatus, *inSyncChange) {
 	m := k.p.m
 	if plan.MustStop() && m.db.primary == nil {
@@ -99,7 +100,7 @@ func (k *replicaKeeper) reconcile(plan core.ReplicaPlan) (resources.ReplicaStatu
 	return m.reconcileDatabase(plan)
 }
 
-// commitAll commits changes one after the other.
+// commitAll submits the changes in order, waits for the outcome of each, and then calls done.
 func (k *replicaKeeper) commitAll(changes []inSyncChange, done func()) {
 	if len(changes) == 0 {
 		done()
@@ -113,7 +114,8 @@ func (k *replicaKeeper) commitAll(changes []inSyncChange, done func()) {
 	})
 }
 
-// commit is driver.CommitReplica.
+// commit simulates driver.Driver.CommitReplica. It calls done with the outcome, or with false if there is none
+// within the given time.
 func (k *replicaKeeper) commit(cmd state.Command, within time.Duration, done func(ok bool)) {
 	k.lastToken++
 	token, after := k.lastToken, k.p.raft.st.Index
@@ -130,7 +132,7 @@ func (k *replicaKeeper) commit(cmd state.Command, within time.Duration, done fun
 	})
 }
 
-// isIncluding reports whether an Include of a node may still be committed.
+// isIncluding reports whether an addition of node n to the in-sync set may still be committed.
 func (k *replicaKeeper) isIncluding(n ids.Node) bool {
 	return slices.ContainsFunc(k.plan().OpenIncludes(k.pendingIncludes), func(cmd state.ReplicaSet) bool { return cmd.Node == n })
 }
@@ -149,7 +151,7 @@ func (k *replicaKeeper) stopForShutdown() {
 	}
 }
 
-// reportByCall is the remote call by which replicas reach the leader before log format 9.
+// reportByCall simulates the remote call by which replica reports reach the leader before log format 9.
 func (p *process) reportByCall(a core.ReportByCall) {
 	w := p.m.w
 	e, err := state.Decode(a.Entry)

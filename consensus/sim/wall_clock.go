@@ -2,15 +2,16 @@ package sim
 
 import "time"
 
-// wallClockOffsets are what a calendar may be off by until NTP sets it.
+// wallClockOffsets lists the errors that a wall clock may have until NTP corrects it.
 var wallClockOffsets = []time.Duration{0, 0, 0, time.Hour, -time.Hour, 24 * time.Hour, -24 * time.Hour, 10 * 365 * 24 * time.Hour,
 	-20 * 365 * 24 * time.Hour}
 
-// wallClockJumpInterval is for how long a calendar goes right, or as wrong as it is.
+// wallClockJumpInterval is how long a wall clock keeps one offset.
 const wallClockJumpInterval = 7 * time.Second
 
-// wallClock is what a machine has for the date. Nothing may follow from it: so it takes no part in the world's chance, and
-// the same seed with other calendars has the same story (TestWallClocksHaveNoEffect).
+// wallClock returns the machine's time of day. No decision may depend on it. The offset is therefore derived
+// without the world's random number generator, so that TestWallClocksHaveNoEffect can require the same trace
+// from a seed with and without jumps.
 func (m *machine) wallClock() time.Duration {
 	if !m.w.wallClocksJump {
 		return m.w.now + m.w.wallOffsets[m.name]

@@ -6,15 +6,16 @@ import (
 	"github.com/picket-ha/picket/consensus/lease"
 )
 
-// watchdogKind is what a watchdog does as hardware, and what its driver is known for.
+// watchdogKind describes how a watchdog's hardware behaves, and what picket knows about that.
 type watchdogKind struct {
-	// actualTimeouts is how many of its timeouts pass before it strikes. One that strikes at its second expiry is told by its
-	// driver, or by a drill that was made with another timeout.
+	// actualTimeouts is the number of timeouts that pass before the device resets the machine, and
+	// knownTimeouts is the number that its driver is known to take. If the driver's number is too low, picket
+	// learns the truth from drill, which was measured with a different timeout.
 	actualTimeouts, knownTimeouts int
 	drill                         lease.Drill
 }
 
-// watchdogKind makes the watchdogs of a world. Twice ones strike at their second expiry.
+// watchdogKind returns the kind of watchdog that Options.Twice and Options.Drilled select.
 func (o Options) watchdogKind() watchdogKind {
 	switch {
 	case o.Twice && o.Drilled:
@@ -25,19 +26,22 @@ func (o Options) watchdogKind() watchdogKind {
 	return watchdogKind{1, 1, lease.Drill{}}
 }
 
-// nominalResetTime is how long the device runs from a feed on, margin not counted; longest with all of it.
+// nominalResetTime returns the time from a feed to the reset without the margin, and maxResetTime returns it
+// with the full margin.
 func (d *watchdogDevice) nominalResetTime() time.Duration {
 	return time.Duration(d.kind.actualTimeouts) * d.timeout
 }
 func (d *watchdogDevice) maxResetTime() time.Duration { return d.nominalResetTime() + d.margin() }
 
-// declaredResetTime is what the device's owner says of it: Tw*.
+// declaredResetTime returns Tw*, the longest time from a feed to the reset, as picket computes it for the
+// timeout tw.
 func (d *watchdogDevice) declaredResetTime(tw time.Duration) time.Duration {
 	return lease.MaxResetDelay(tw, d.margin(), d.kind.knownTimeouts, d.kind.drill)
 }
 
-// forceReboot is `systemctl reboot --force` on a machine that hangs in it: PID 1 closes what it keeps and ends the
-// daemon, whose device is closed last and fed so, and what was started runs on until the machine reboots at last.
+// forceReboot simulates a "systemctl reboot --force" that hangs for hangTime. PID 1 closes its copy of the
+// watchdog descriptor and kills the daemon, so the daemon's close is the last one and feeds the device.
+// Resources keep running until the machine finally reboots.
 func (m *machine) forceReboot(hangTime time.Duration) {
 	if !m.isOn() || m.frozen {
 		return

@@ -11,13 +11,13 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// workQueue is a processor or a disk that does one thing after the other (Options.Effort). Without effort it takes no
-// time.
+// workQueue models a processor or disk that handles one task at a time. Each task takes Options.Effort, so the
+// queue is never busy if that is zero.
 type workQueue struct{ busyUntil time.Duration }
 
 func (e *workQueue) isBusy(w *World) bool { return w.now < e.busyUntil }
 
-// add takes in one more thing to do, and returns how long it takes from now.
+// add queues one task and returns the time from now until it completes.
 func (e *workQueue) add(w *World) time.Duration {
 	if w.opt.Effort == 0 {
 		return 0
@@ -26,13 +26,13 @@ func (e *workQueue) add(w *World) time.Duration {
 	return e.busyUntil - w.now
 }
 
-// whenIdle does something in the process when all that is to be done is done.
+// whenIdle runs do in process p when the tasks that are currently queued have completed.
 func (e *workQueue) whenIdle(p *process, do func()) {
 	p.m.w.after(e.busyUntil-p.m.w.now, func() { p.deliver(do) })
 }
 
-// afterWrite does something that comes after a write of its own. What is to be written while the disk is busy is written
-// together.
+// afterWrite runs do after one disk write has completed. Writes that are requested while the disk is busy are
+// combined into one batch.
 func (p *process) afterWrite(do func()) {
 	w, m := p.m.w, p.m
 	if w.opt.Effort == 0 {
@@ -49,7 +49,7 @@ func (p *process) afterWrite(do func()) {
 	w.after(m.batchEnd-w.now, func() { p.deliver(func() { p.whenDiskReady(do) }) })
 }
 
-// addExtraGroups adds Options.Many groups.
+// addExtraGroups adds Options.Many groups, each of which has one address.
 func (w *World) addExtraGroups(c *state.Config, members []ids.Node) {
 	for i := range w.opt.Many {
 		addr := netip.AddrFrom4([4]byte{10, 0, byte(i / 250), byte(1 + i%250)})
@@ -75,7 +75,8 @@ func (w *World) addExtraGroups(c *state.Config, members []ids.Node) {
 	}
 }
 
-// checkLeaseLoss is a lease that was lost, in a world where only work can have cost it, or while only another node may lose its.
+// checkLeaseLoss reports a lost lease as a violation if no lease may be lost: when load is the only disturbance
+// (Options.Effort), or while World.forbidLeaseLoss is set.
 func (w *World) checkLeaseLoss(p *process, what string) {
 	if w.opt.Effort > 0 || w.forbidLeaseLoss {
 		w.violationf("LEASE: %s: %s", p.m.name, what)

@@ -333,7 +333,7 @@ func (r *Runner) beginStop() {
 		if e.proof == proofAwaitsStart {
 			e.proof = proofOpen
 		}
-		if e.adopt { // it may have been running all along, whether its turn had come or not
+		if e.adopt { // It may have been running all along, even if its start was never requested.
 			e.markMayRun()
 		}
 	}

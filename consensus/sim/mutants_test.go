@@ -68,7 +68,7 @@ var safetyMutants = []mutant{
 		{"plan/placement.go", "case x.node.Role != state.Member:", "case false:"}}, 16, ""},
 	{"an interrupted adoption stops only the resources that it had reached", []sourceEdit{
 		{"core/owner_stop.go", "\tif l.leftover {\n\t\tl.runner.MarkUnknown(o.now)", "\tif l.leftover && l.runner.Phase() == resources.PhaseStopped {\n\t\tl.runner.MarkUnknown(o.now)"},
-		{"../resources/step.go", "if e.adopt { // it may", "if false { // it may"}}, 512, ""},
+		{"../resources/step.go", "if e.adopt { // It may", "if false { // It may"}}, 512, ""},
 	{"a leader does not count its own new boot as proof of a reboot", []sourceEdit{
 		{"core/leader_facts.go", "if fe.Target.Node == d.opt.Self && d.inc.Gen != 0 {", "if false {"}}, 1, ""},
 	{"a stale lease is not reset when nothing is running", []sourceEdit{

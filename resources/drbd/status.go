@@ -109,7 +109,8 @@ func (s *status) addObject(object string, f map[string]string) {
 		l, replication := s.findOrAddLink(f), f["replication"]
 		l.disk = worseDiskState(l.disk, f["peer-disk"])
 		l.notReplicating = l.notReplicating || replication != "Established" && !strings.HasPrefix(replication, "Verify")
-		l.syncTarget = l.syncTarget || slices.Contains([]string{"StartingSyncT", "WFBitMapT", "WFSyncUUID", "SyncTarget", "PausedSyncT"}, replication)
+		l.syncTarget = l.syncTarget ||
+			slices.Contains([]string{"StartingSyncT", "WFBitMapT", "WFSyncUUID", "SyncTarget", "PausedSyncT"}, replication)
 		kib, _ := strconv.ParseInt(f["out-of-sync"], 10, 64) // The field is omitted when it is 0.
 		l.outOfSyncBytes += kib << 10
 	}

@@ -56,7 +56,8 @@ func (f *Follower) Tend(ctx context.Context, v resources.View) resources.Replica
 	if end, _ := ctx.Deadline(); err != nil && time.Until(end) <= limit/8 {
 		isOtherLeader := func(p resources.Peer) bool { return p.Name != v.Self && p.Up && p.Copy.Is == state.CopyReady }
 		f.timeouts++
-		if last := v.Node(v.Self).Copy; f.timeouts < maxTimeouts && last.Is != "" && (f.timeouts == 1 || !slices.ContainsFunc(v.Nodes, isOtherLeader)) {
+		if last := v.Node(v.Self).Copy; f.timeouts < maxTimeouts && last.Is != "" &&
+			(f.timeouts == 1 || !slices.ContainsFunc(v.Nodes, isOtherLeader)) {
 			return resources.ReplicaStatus{Is: last.Is, Why: last.Why}
 		}
 		return resources.ReplicaStatus{Is: state.CopyFailed, Why: fmt.Sprintf("the leader check did not respond within %v", limit)}

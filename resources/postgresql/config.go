@@ -224,7 +224,8 @@ func mergeRules(text string, own, primary []string) string {
 		head.WriteString(rule + ownRuleMarker + "\n")
 	}
 	for line := range strings.Lines(text) {
-		if bare := strings.TrimSpace(line); !strings.HasSuffix(bare, ownRuleMarker) && (primary == nil || !strings.HasSuffix(bare, copiedRuleMarker)) {
+		if bare := strings.TrimSpace(line); !strings.HasSuffix(bare, ownRuleMarker) &&
+			(primary == nil || !strings.HasSuffix(bare, copiedRuleMarker)) {
 			body.WriteString(strings.TrimSuffix(line, "\n") + "\n")
 		}
 	}

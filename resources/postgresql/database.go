@@ -110,7 +110,7 @@ func (d *Database) reportInitialData(ctx context.Context, v resources.View) reso
 	}
 	c := readyStatus()
 	switch isBusy := func(p resources.Peer) bool { return p.Copy.Is == state.CopyBusy }; {
-	case exists(filepath.Join(d.configDir, unfinishedFile)):
+	case d.isUnfinished():
 		return busyStatus(d.dataLossReason())
 	case d.control.system != "" && !d.isEmpty():
 		c.Primary = d.isRunningPrimary()
@@ -131,7 +131,7 @@ func (d *Database) reportInitialData(ctx context.Context, v resources.View) reso
 // needsTakeover reports whether this node's data was chosen as it is, by the first grant or by an operator, and
 // Start has not taken it over yet.
 func (d *Database) needsTakeover(v resources.View) bool {
-	return v.Node(v.Self).Complete && d.control.system != "" && !exists(filepath.Join(d.configDir, unfinishedFile)) &&
+	return v.Node(v.Self).Complete && d.control.system != "" && !d.isUnfinished() &&
 		!slices.ContainsFunc(otherNodes(v), func(p resources.Peer) bool { return p.Complete }) &&
 		(d.rec.System == "" || d.dataLossReason() != "" && v.Accepted > d.rec.Accepted)
 }

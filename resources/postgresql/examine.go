@@ -3,7 +3,6 @@ package postgresql
 import (
 	"context"
 	"fmt"
-	"os"
 	"strings"
 
 	"github.com/picket-ha/picket/resources"
@@ -72,9 +71,4 @@ func (s *diskState) settingsNeedingRestart(ctx context.Context) (string, error) 
 		return "", err
 	}
 	return r[0][0], nil
-}
-
-func exists(path string) bool {
-	_, err := os.Lstat(path)
-	return err == nil
 }

@@ -75,7 +75,10 @@ func (d *Database) Answer(ctx context.Context, from ids.Node, args []string) (st
 		size, err := s.checkpoint(ctx, "sum(pg_database_size(oid)) from pg_database")
 		return strconv.FormatInt(size, 10), 0, err
 	}
-	o := primaryInfo{Epoch: s.epoch, System: s.rec.System, Made: s.rec.Made, Connected: s.senders[from].connected, Rules: map[string][]string{}}
+	o := primaryInfo{
+		Epoch: s.epoch, System: s.rec.System, Made: s.rec.Made,
+		Connected: s.senders[from].connected, Rules: map[string][]string{},
+	}
 	o.Timeline, o.Ends = s.readTimelineHistory()
 	mine, err := readFileIn(s.configDir, confFile)
 	if err == nil {

@@ -28,13 +28,13 @@ const resyncRetryDelay = 30 * time.Second
 func (d *Database) tendLostReplica(ctx context.Context, v resources.View, why string) resources.ReplicaStatus {
 	d.resetPrimaryState()
 	me := v.Node(v.Self)
-	if me.Complete && d.control.system == "" && !exists(filepath.Join(d.configDir, unfinishedFile)) {
+	if me.Complete && d.control.system == "" && !d.isUnfinished() {
 		// A volume that is not mounted yet looks the same as lost data, so do not report a loss. A running
 		// primary removes the node from the in-sync set anyway.
 		return failedStatus(fmt.Errorf("%s; if the data directory is on a separate volume, mount that volume", why))
 	}
 	if me.Complete {
-		if d.control.system != "" && !exists(filepath.Join(d.configDir, unfinishedFile)) {
+		if d.control.system != "" && !d.isUnfinished() {
 			why += "; if no other node has an in-sync replica and you want to use this data, remove " + d.recordFile()
 		}
 		return resources.ReplicaStatus{Is: state.CopyLost, Why: why}
@@ -44,7 +44,7 @@ func (d *Database) tendLostReplica(ctx context.Context, v resources.View, why st
 	}
 	o, _ := d.pollPrimaryInfo(v, false)
 	switch {
-	case o == nil && v.Owner == "" && d.rec.System == "" && !d.isEmpty() && !exists(filepath.Join(d.configDir, unfinishedFile)):
+	case o == nil && v.Owner == "" && d.rec.System == "" && !d.isEmpty() && !d.isUnfinished():
 		return readyStatus() // The node may have rejoined with its old data, which an operator can choose.
 	case o == nil && v.Owner == "":
 		// An operator can choose this replica too, but the status suggests any other one first.
@@ -64,7 +64,7 @@ func (d *Database) tendLostReplica(ctx context.Context, v resources.View, why st
 		return failedStatus(err)
 	}
 	if d.rec.System == "" && d.control.system == o.System && !d.isRunningPrimary() && exists(filepath.Join(d.dataDir, "standby.signal")) &&
-		!exists(filepath.Join(d.configDir, unfinishedFile)) { // Adopt a standby that was set up before picket.
+		!d.isUnfinished() { // Adopt a standby that was set up before picket.
 		if err := d.updateRecord(func(r *replicaRecord) { r.System = o.System }); err != nil {
 			return failedStatus(err)
 		}
@@ -79,7 +79,7 @@ func (d *Database) tendLostReplica(ctx context.Context, v resources.View, why st
 // hasForeignData reports whether the data directory contains data that is neither picket's replica of the
 // primary nor an existing standby of the same database.
 func (s *diskState) hasForeignData(o *primaryInfo) bool {
-	return !s.isEmpty() && !(s.isManaged() && s.rec.System == o.System) && !exists(filepath.Join(s.configDir, unfinishedFile)) &&
+	return !s.isEmpty() && !(s.isManaged() && s.rec.System == o.System) && !s.isUnfinished() &&
 		(s.control.system != o.System || !exists(filepath.Join(s.dataDir, "standby.signal")))
 }
 
@@ -210,11 +210,6 @@ func (m *resyncJob) replaceData(change func() error) error {
 	return removeFileIn(m.configDir, unfinishedFile)
 }
 
-func removeFileIn(dir, name string) error {
-	path := filepath.Join(dir, name)
-	return cmp.Or(os.Remove(path), atomicfile.SyncDir(filepath.Dir(path)))
-}
-
 func (m *resyncJob) rewind(ctx context.Context) error {
 	return m.replaceData(func() error {
 		_, err := m.runAsPostgres(ctx, m.supervisorID(), m.programPath("pg_rewind"), "--no-ensure-shutdown", "--target-pgdata", m.dataDir,
@@ -330,19 +325,8 @@ func (m *resyncJob) baseBackup(ctx context.Context, dir string, size int64, more
 			}
 		}
 	}()
-	_, err := m.runAsPostgres(ctx, m.supervisorID(), append([]string{m.programPath("pg_basebackup"), "--pgdata", dir, "--dbname", m.primary.connString(m.configDir, resyncOptions),
+	_, err := m.runAsPostgres(ctx, m.supervisorID(), append([]string{m.programPath("pg_basebackup"), "--pgdata", dir,
+		"--dbname", m.primary.connString(m.configDir, resyncOptions),
 		"--slot", slotName(m.view.Self), "--checkpoint=fast", "--no-password", "--no-manifest"}, more...)...)
 	return err
-}
-
-func dirSize(dir string) (sum int64) {
-	_ = filepath.WalkDir(dir, func(_ string, e fs.DirEntry, err error) error {
-		if err == nil {
-			if info, err := e.Info(); err == nil {
-				sum += info.Size()
-			}
-		}
-		return nil
-	})
-	return sum
 }

@@ -181,7 +181,10 @@ func (s *diskState) scanProcesses(root string) (list []serverProcess, scanErr er
 			scanErr = cmp.Or(scanErr, err)
 		}
 		if namespace == ownNamespace {
-			list = append(list, serverProcess{int(parseInt(e.Name())), int(parseInt(f[1])), strings.HasPrefix(string(title), "postgres: "), f[0] == "R" || f[0] == "D"})
+			list = append(list, serverProcess{
+				pid: int(parseInt(e.Name())), parent: int(parseInt(f[1])),
+				child: strings.HasPrefix(string(title), "postgres: "), busy: f[0] == "R" || f[0] == "D",
+			})
 		}
 	}
 	if scanErr != nil {

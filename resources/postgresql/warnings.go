@@ -19,7 +19,8 @@ const (
 	warnDiskFull = "the file system of the data directory is almost full, and PostgreSQL shuts down when it cannot write WAL"
 )
 
-var warnReplayBacklog = "the standby has more than " + state.FormatBytes(maxReplayBacklog) + " of WAL to replay, which would delay a failover"
+var warnReplayBacklog = "the standby has more than " + state.FormatBytes(maxReplayBacklog) +
+	" of WAL to replay, which would delay a failover"
 
 // replicaWarnings returns the warnings for a working replica, or "" if there are none. size and free describe
 // the file system of the data directory. A warning that appears in previous is cleared only when its value is

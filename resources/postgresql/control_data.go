@@ -1,0 +1,114 @@
+package postgresql
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+)
+
+// controlData holds the output of pg_controldata.
+type controlData struct {
+	raw                           []byte
+	system, state                 string
+	checkpoint, minRecoveryEnd    int64
+	timeline, minRecoveryTimeline int64
+	rewindable, hadUserObjects    bool
+	limits                        settings
+}
+
+// firstUserOID is the lowest object identifier that initdb does not assign.
+const firstUserOID = 16384
+
+// readControl runs pg_controldata if pg_control has changed. It retries after a warning, because the server may
+// have been writing the file.
+func (s *diskState) readControl(ctx context.Context) error {
+	for try := 1; ; try++ {
+		raw, err := readFileIn(s.dataDir, "global/pg_control")
+		if err != nil || raw == "" {
+			s.control = controlData{}
+			return err
+		}
+		if bytes.Equal([]byte(raw), s.control.raw) {
+			return nil
+		}
+		out, err := s.runAsPostgres(ctx, s.id, s.programPath("pg_controldata"), s.dataDir)
+		if err != nil {
+			return err
+		}
+		if !strings.Contains(out, "WARNING") {
+			s.control = parseControl(out)
+			s.control.raw = []byte(raw)
+			return nil
+		}
+		if try == 3 {
+			return fmt.Errorf("%s/global/pg_control is damaged or belongs to another PostgreSQL version: "+
+				"to reinitialize the replica, empty %[1]s", s.dataDir)
+		}
+	}
+}
+
+func parseControl(out string) controlData {
+	f := map[string]string{}
+	for line := range strings.Lines(out) {
+		name, value, _ := strings.Cut(line, ":")
+		f[name] = strings.TrimSpace(value)
+	}
+	return controlData{
+		system:              f["Database system identifier"],
+		state:               f["Database cluster state"],
+		checkpoint:          parseLSN(f["Latest checkpoint location"]),
+		minRecoveryEnd:      parseLSN(f["Minimum recovery ending location"]),
+		timeline:            parseInt(f["Latest checkpoint's TimeLineID"]),
+		minRecoveryTimeline: parseInt(f["Min recovery ending loc's timeline"]),
+		rewindable:          f["wal_log_hints setting"] == "on" || parseInt(f["Data page checksum version"]) != 0,
+		hadUserObjects:      parseInt(f["Latest checkpoint's NextOID"]) >= firstUserOID,
+		limits: settings{
+			"max_connections":           f["max_connections setting"],
+			"max_locks_per_transaction": f["max_locks_per_xact setting"],
+			"max_prepared_transactions": f["max_prepared_xacts setting"],
+			"max_wal_senders":           f["max_wal_senders setting"],
+			"max_worker_processes":      f["max_worker_processes setting"],
+		},
+	}
+}
+
+func parseLSN(s string) int64 {
+	var high, low int64
+	_, _ = fmt.Sscanf(s, "%X/%X", &high, &low) // An invalid position yields 0.
+	return high<<32 | low
+}
+
+// readTimelineHistory returns the newest timeline that the data directory has a history file for, and the
+// position at which each of its ancestors ended.
+func (s *diskState) readTimelineHistory() (newest int64, ends map[int64]int64) {
+	newest, ends = 1, map[int64]int64{}
+	list, _ := fs.Glob(os.DirFS(s.dataDir), "pg_wal/????????.history")
+	if len(list) == 0 {
+		return newest, ends
+	}
+	name := filepath.Base(list[len(list)-1])
+	newest, _ = strconv.ParseInt(name[:8], 16, 64)
+	text, _ := readFileIn(filepath.Join(s.dataDir, "pg_wal"), name)
+	for line := range strings.Lines(text) {
+		if f := strings.Fields(line); len(f) >= 2 && parseInt(f[0]) > 0 {
+			ends[parseInt(f[0])] = parseLSN(f[1])
+		}
+	}
+	return newest, ends
+}
+
+// timelineAt returns the timeline of the WAL just before a position, given the results of readTimelineHistory.
+// pg_control is not suitable for this, because a standby updates it only at restartpoints.
+func timelineAt(position, newest int64, ends map[int64]int64) int64 {
+	for timeline, end := range ends {
+		if position <= end {
+			newest = min(newest, timeline)
+		}
+	}
+	return newest
+}

@@ -1,0 +1,69 @@
+package postgresql
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"reflect"
+
+	"github.com/picket-ha/picket/consensus/atomicfile"
+	"github.com/picket-ha/picket/consensus/ids"
+)
+
+// replicaRecord is what a node persists about its replica. It is stored outside the data directory, which
+// someone may empty or replace.
+type replicaRecord struct {
+	// System is the database system identifier. It is "" until picket has taken over this node's database or
+	// initialized a replica.
+	System string `json:"system"`
+	// Checkpoint is the latest checkpoint position seen in pg_control.
+	Checkpoint int64 `json:"checkpoint"`
+	// Accepted is the last value of resources.View.Accepted that this node has processed.
+	Accepted uint64 `json:"accepted"`
+	// Epoch is the epoch of the primary that this replica last followed, or in which it was the primary itself.
+	Epoch ids.Epoch `json:"epoch"`
+	// Made maps each timeline to the epoch that created it.
+	Made map[int64]ids.Epoch `json:"made"`
+	// Promoted is set if the server may be a primary, or may be about to become one.
+	Promoted bool `json:"promoted"`
+	// HandingOver is set once a demotion has begun that must end with handOver.
+	HandingOver bool `json:"handing_over,omitempty"`
+	// Settings holds the primary's values of limitDefaults and inheritedSettings.
+	Settings settings `json:"settings"`
+	// WAL is the target of pg_wal if that is a symbolic link. It is saved because an in-place reinitialization
+	// deletes the link.
+	WAL string `json:"wal,omitempty"`
+}
+
+func (p instanceConfig) recordFile() string {
+	return filepath.Join(p.node.StateDir, fmt.Sprintf("postgresql-%d-%s.json", p.Version, p.Name))
+}
+
+func decodeJSON[T any](b []byte) (v T, err error) {
+	err = json.Unmarshal(b, &v)
+	return v, err
+}
+
+// updateRecord applies change to the record, and returns once the result is on disk. On an error, the record in
+// memory is unchanged.
+func (s *diskState) updateRecord(change func(*replicaRecord)) error {
+	r := s.rec
+	r.Made = maps.Clone(r.Made)
+	if change(&r); reflect.DeepEqual(r, s.rec) {
+		return nil
+	}
+	b, err := json.Marshal(r)
+	if err == nil {
+		err = atomicfile.Write(s.recordFile(), b, 0o600)
+	}
+	if err == nil {
+		s.rec = r
+	}
+	return err
+}
+
+// errRecordUnreadable means that the record exists but cannot be read, so it is unknown whether picket manages
+// the server.
+var errRecordUnreadable = errors.New("cannot be read")

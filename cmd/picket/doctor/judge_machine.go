@@ -95,7 +95,7 @@ func (j *judge) unit() {
 		j.say("", Warn, "picket.service is not enabled ("+s+"), so the daemon does not start at boot", "systemctl enable picket")
 	}
 	for _, path := range u.Files.Kept {
-		text, remedy := u.Files.Hides(path)
+		text, remedy := u.Files.DescribeOverride(path)
 		j.say(path, Warn, text, remedy)
 	}
 	switch changes := strings.Join(u.Files.Changes(), ", "); {

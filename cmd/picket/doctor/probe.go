@@ -313,7 +313,7 @@ func unit(ctx context.Context) UnitFacts {
 	}
 	u := UnitFacts{Props: properties(out), Needrestart: needrestart("")}
 	if self, err := os.Executable(); err == nil {
-		u.Files, _ = unitfiles.Look("", self) // a file that this user may not read makes no finding
+		u.Files, _ = unitfiles.NewPlan("", self) // a file that this user may not read makes no finding
 	}
 	if strings.Contains(u.Props["Environment"], "PICKET_CONFINED=1") {
 		out, err := systemctl(ctx, "show", "picket-launcher.service", "-p", "LoadState,"+strings.Join(serviceLimits, ","))

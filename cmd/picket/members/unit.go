@@ -102,7 +102,7 @@ func lookAtUnits() (plan unitfiles.Plan, self string, err error) {
 	if self, err = os.Executable(); err != nil {
 		return plan, "", fmt.Errorf("find the picket binary: %w", err)
 	}
-	if plan, err = unitfiles.Look("", self); err != nil {
+	if plan, err = unitfiles.NewPlan("", self); err != nil {
 		return plan, "", fmt.Errorf("read the systemd unit: %w", err)
 	}
 	return plan, self, nil
@@ -110,7 +110,7 @@ func lookAtUnits() (plan unitfiles.Plan, self string, err error) {
 
 func keptUnits(plan unitfiles.Plan) (notes []string) {
 	for _, path := range plan.Kept {
-		text, remedy := plan.Hides(path)
+		text, remedy := plan.DescribeOverride(path)
 		notes = append(notes, text+"; "+remedy)
 	}
 	return notes

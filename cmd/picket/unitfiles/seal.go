@@ -17,8 +17,8 @@ func seal(text string) string {
 
 func digest(text string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(text))) }
 
-// unsealed are the digests of every picket.service that init and join have written without a seal, oldest first.
-var unsealed = []string{
+// legacyDigests are the digests of every picket.service that init and join have written without a seal, oldest first.
+var legacyDigests = []string{
 	"0bd6d598ca19444b34b0b7e1c3bf7f7b666afa315f34bc47033d0c80863e46ff",
 	"25250ba2d1dfda2d6d98d581ccdfdced4b2c3165e4cfe25165483258106133c4",
 	"59090716274a3de124b811660d94538320803ad05e5e7b8d786e8ca1378b5574",
@@ -30,25 +30,25 @@ var unsealed = []string{
 	"1d7affbae6f2fe0d8a1c7c61648140c5dc02ad7e639dbfb1bf03526b184d99bc",
 }
 
-// unedited reports whether a file is as some version of picket has written it.
-func unedited(text string) bool {
+// isUnedited reports whether a file is as some version of picket has written it.
+func isUnedited(text string) bool {
 	if _, rest, _ := strings.Cut(text, "\n"); seal(rest) == text {
 		return true
 	}
-	program := programOf(text)
+	program := execStartPath(text)
 	if program == "" {
 		return false
 	}
 	// There and back, or a path that was edited in one line only would pass.
 	original := strings.ReplaceAll(text, "="+program+" ", "="+packaging.Program+" ")
-	return strings.ReplaceAll(original, packaging.Program, program) == text && slices.Contains(unsealed, digest(original))
+	return strings.ReplaceAll(original, packaging.Program, program) == text && slices.Contains(legacyDigests, digest(original))
 }
 
-var execStart = regexp.MustCompile(`(?m)^ExecStart=[-+!]*(/\S+) daemon\b`)
+var execStartPattern = regexp.MustCompile(`(?m)^ExecStart=[-+!]*(/\S+) daemon\b`)
 
-// programOf is the path that a picket.service starts, or "".
-func programOf(unit string) string {
-	if m := execStart.FindStringSubmatch(unit); m != nil {
+// execStartPath is the path that a picket.service starts, or "".
+func execStartPath(unit string) string {
+	if m := execStartPattern.FindStringSubmatch(unit); m != nil {
 		return m[1]
 	}
 	return ""

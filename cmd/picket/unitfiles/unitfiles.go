@@ -20,8 +20,8 @@ import (
 )
 
 const (
-	service = "picket.service"
-	copyDir = "/etc/systemd/system"
+	serviceUnit = "picket.service"
+	copyDir     = "/etc/systemd/system"
 	// needrestartCopy is written even if needrestart is not installed, because it may be later. The package's file has
 	// another name: dpkg asks questions about a file that is there already.
 	needrestartCopy = "/etc/needrestart/conf.d/picket-unpackaged.conf"
@@ -47,8 +47,8 @@ type Plan struct {
 	remove []string
 }
 
-// Look makes the plan for the program at self. root is "" except in tests.
-func Look(root, self string) (Plan, error) {
+// NewPlan makes the plan for the program at self. root is "" except in tests.
+func NewPlan(root, self string) (Plan, error) {
 	p := Plan{write: map[string]string{}, relink: map[string]string{}}
 	found := map[string]string{} // path: text
 	for _, dir := range searchPath {
@@ -62,12 +62,12 @@ func Look(root, self string) (Plan, error) {
 
 	loaded := false
 	for _, dir := range searchPath {
-		text, there := found[filepath.Join(root, dir, service)]
-		program := programOf(text)
-		if there && !loaded {
+		text, exists := found[filepath.Join(root, dir, serviceUnit)]
+		program := execStartPath(text)
+		if exists && !loaded {
 			loaded, p.Runs, p.Ours = true, program, sameFile(program, self)
 		}
-		if dir != copyDir && p.Packaged == "" && sameFile(program, self) && holds(found, root+dir, packaging.Units(program)) {
+		if dir != copyDir && p.Packaged == "" && sameFile(program, self) && hasUnits(found, root+dir, packaging.Units(program)) {
 			p.Packaged = dir
 		}
 	}
@@ -84,9 +84,9 @@ func Look(root, self string) (Plan, error) {
 		}
 	}
 	for path, text := range copies {
-		old, there := found[path]
+		old, exists := found[path]
 		_, err := os.Lstat(path) // a symbolic link masks the unit, or leads to the administrator's own
-		if errors.Is(err, fs.ErrNotExist) || there && old != text && unedited(old) {
+		if errors.Is(err, fs.ErrNotExist) || exists && old != text && isUnedited(old) {
 			p.write[path] = text
 		}
 	}
@@ -94,7 +94,7 @@ func Look(root, self string) (Plan, error) {
 		_, isUnit := units[filepath.Base(path)]
 		dir := filepath.Dir(path)[len(root):]
 		switch {
-		case (dir == copyDir && packaging.IsUnit(path) || path == root+needrestartCopy) && unedited(found[path]):
+		case (dir == copyDir && packaging.IsUnit(path) || path == root+needrestartCopy) && isUnedited(found[path]):
 			if copies[path] == "" {
 				p.remove = append(p.remove, path)
 			}
@@ -111,9 +111,9 @@ func Look(root, self string) (Plan, error) {
 			continue
 		}
 		_, err = os.Lstat(root + target)
-		lost := errors.Is(err, fs.ErrNotExist)
-		p.Ours = p.Ours || lost && (!loaded || p.Packaged != "")
-		if p.Packaged != "" && (lost || slices.Contains(p.remove, root+target)) {
+		dangling := errors.Is(err, fs.ErrNotExist)
+		p.Ours = p.Ours || dangling && (!loaded || p.Packaged != "")
+		if p.Packaged != "" && (dangling || slices.Contains(p.remove, root+target)) {
 			p.relink[link] = filepath.Join(p.Packaged, filepath.Base(target))
 		}
 	}
@@ -137,12 +137,12 @@ func (p Plan) Apply() error {
 		}
 	}
 	for link, target := range p.relink {
-		next := filepath.Join(filepath.Dir(link), "."+filepath.Base(link)) // systemd passes over hidden files
-		_ = os.Remove(next)
-		if err := os.Symlink(target, next); err != nil {
+		tmp := filepath.Join(filepath.Dir(link), "."+filepath.Base(link)) // systemd passes over hidden files
+		_ = os.Remove(tmp)
+		if err := os.Symlink(target, tmp); err != nil {
 			return err
 		}
-		if err := os.Rename(next, link); err != nil {
+		if err := os.Rename(tmp, link); err != nil {
 			return err
 		}
 		if err := atomicfile.SyncDir(filepath.Dir(link)); err != nil {
@@ -157,8 +157,8 @@ func (p Plan) Apply() error {
 	return nil
 }
 
-// Hides says what is wrong with a file of Kept, and what to do about it.
-func (p Plan) Hides(path string) (text, remedy string) {
+// DescribeOverride says what is wrong with a file of Kept, and what to do about it.
+func (p Plan) DescribeOverride(path string) (text, remedy string) {
 	name := filepath.Base(path)
 	hidden := "the unit built into this picket binary"
 	if p.Packaged != "" {
@@ -187,9 +187,9 @@ func readFiles(into map[string]string, pattern string) error {
 	return nil
 }
 
-// holds reports whether a directory has exactly these units. Those of an older `make install` start the same path, but
+// hasUnits reports whether a directory has exactly these units. Those of an older `make install` start the same path, but
 // are another version's.
-func holds(found map[string]string, dir string, units map[string]string) bool {
+func hasUnits(found map[string]string, dir string, units map[string]string) bool {
 	for name, text := range units {
 		if found[filepath.Join(dir, name)] != text {
 			return false

@@ -17,8 +17,8 @@ func TestCopiesWithoutASeal(t *testing.T) {
 	if err != nil {
 		t.Skipf("needs git and the history up to %s: %v", last, err)
 	}
-	if n := len(strings.Fields(string(commits))); n != len(unsealed) {
-		t.Errorf("%d versions, %d digests", n, len(unsealed))
+	if n := len(strings.Fields(string(commits))); n != len(legacyDigests) {
+		t.Errorf("%d versions, %d digests", n, len(legacyDigests))
 	}
 	for commit := range strings.FieldsSeq(string(commits)) {
 		unit, err := exec.Command("git", "show", commit+":packaging/picket.service").Output()
@@ -27,7 +27,7 @@ func TestCopiesWithoutASeal(t *testing.T) {
 		}
 		for _, program := range []string{"/usr/bin/picket", "/usr/local/bin/picket", "/picket", "/srv/usr/bin/picket"} {
 			text := strings.ReplaceAll(string(unit), packaging.Program, program)
-			if !unedited(text) {
+			if !isUnedited(text) {
 				t.Errorf("%s, %s: taken for edited", commit, program)
 			}
 			edits := []string{text + "# mine\n", strings.Replace(text, " daemon\n", " daemon --socket /run/s\n", 1)}
@@ -35,7 +35,7 @@ func TestCopiesWithoutASeal(t *testing.T) {
 				edits = append(edits, strings.Replace(text, "ExecStart="+program, "ExecStart=/opt/wrapper", 1))
 			}
 			for i, edited := range edits {
-				if unedited(edited) {
+				if isUnedited(edited) {
 					t.Errorf("%s, %s: edit %d would be lost", commit, program, i)
 				}
 			}

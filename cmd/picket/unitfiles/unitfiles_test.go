@@ -12,50 +12,52 @@ import (
 )
 
 const (
-	vendor  = "/usr/lib/systemd/system"
-	copied  = copyDir + "/" + service
-	enabled = copyDir + "/multi-user.target.wants/" + service
-	older   = "[Service]\nExecStart=/usr/bin/picket daemon\n"
+	vendorDir  = "/usr/lib/systemd/system"
+	copiedUnit = copyDir + "/" + serviceUnit
+	enableLink = copyDir + "/multi-user.target.wants/" + serviceUnit
+	olderUnit  = "[Service]\nExecStart=/usr/bin/picket daemon\n"
 )
 
-// tree is the root directory of a machine that has picket at self.
-type tree struct {
+// testMachine is the root directory of a machine that has picket at self.
+type testMachine struct {
 	*testing.T
 	root, self string
 }
 
-func newTree(t *testing.T) tree {
+func newTestMachine(t *testing.T) testMachine {
 	root := t.TempDir()
-	m := tree{t, root, root + "/usr/bin/picket"}
-	m.put("/usr/bin/picket", "")
+	m := testMachine{t, root, root + "/usr/bin/picket"}
+	m.writeFile("/usr/bin/picket", "")
 	return m
 }
 
-func (m tree) put(path, text string) {
+func (m testMachine) writeFile(path, text string) {
 	m.Helper()
 	if err := errors.Join(os.MkdirAll(filepath.Dir(m.root+path), 0o755), os.WriteFile(m.root+path, []byte(text), 0o644)); err != nil {
 		m.Fatal(err)
 	}
 }
 
-func (m tree) link(path, target string) {
+func (m testMachine) symlink(path, target string) {
 	m.Helper()
 	if err := errors.Join(os.MkdirAll(filepath.Dir(m.root+path), 0o755), os.Symlink(target, m.root+path)); err != nil {
 		m.Fatal(err)
 	}
 }
 
-func (m tree) installPackage() {
+func (m testMachine) installPackage() {
 	for name, text := range packaging.Units(m.self) {
-		m.put(vendor+"/"+name, text)
+		m.writeFile(vendorDir+"/"+name, text)
 	}
 }
 
-// unit is the copy of an older version, for this machine's program.
-func (m tree) unit() string { return seal(strings.ReplaceAll(older, packaging.Program, m.self)) }
+// olderCopy is the copy of an older version, for this machine's program.
+func (m testMachine) olderCopy() string {
+	return seal(strings.ReplaceAll(olderUnit, packaging.Program, m.self))
+}
 
-// has wants a file's text, or a link's target; "" where there is neither.
-func (m tree) has(path, want string) {
+// expectFile wants a file's text, or a link's target; "" where there is neither.
+func (m testMachine) expectFile(path, want string) {
 	m.Helper()
 	got, err := os.Readlink(m.root + path)
 	if err != nil {
@@ -67,14 +69,14 @@ func (m tree) has(path, want string) {
 	}
 }
 
-// renew carries a plan out, and sees that nothing is left to do.
-func (m tree) renew() Plan {
+// applyPlan carries a plan out, and sees that nothing is left to do.
+func (m testMachine) applyPlan() Plan {
 	m.Helper()
-	p, err := Look(m.root, m.self)
+	p, err := NewPlan(m.root, m.self)
 	if err == nil {
 		err = p.Apply()
 	}
-	again, errAgain := Look(m.root, m.self)
+	again, errAgain := NewPlan(m.root, m.self)
 	if err != nil || errAgain != nil || len(again.Changes()) > 0 {
 		m.Fatalf("%v, %v; left to do: %q", err, errAgain, again.Changes())
 	}
@@ -82,116 +84,116 @@ func (m tree) renew() Plan {
 }
 
 func TestPackageNeedsNoCopy(t *testing.T) {
-	m := newTree(t)
+	m := newTestMachine(t)
 	m.installPackage()
-	if p := m.renew(); p.Packaged != vendor || !p.Ours || len(p.Changes())+len(p.Kept) > 0 {
+	if p := m.applyPlan(); p.Packaged != vendorDir || !p.Ours || len(p.Changes())+len(p.Kept) > 0 {
 		t.Errorf("%+v", p)
 	}
 }
 
-func TestCopiesComeAndGo(t *testing.T) {
-	m := newTree(t)
-	if p := m.renew(); p.Ours {
+func TestCopiesAreWrittenUpdatedAndRemoved(t *testing.T) {
+	m := newTestMachine(t)
+	if p := m.applyPlan(); p.Ours {
 		t.Error("a machine without a unit is taken for this program's")
 	}
 	for name, text := range packaging.Units(m.self) {
-		m.has(copyDir+"/"+name, seal(text))
+		m.expectFile(copyDir+"/"+name, seal(text))
 	}
-	m.has(needrestartCopy, seal(packaging.Needrestart))
-	m.link(enabled, copied)
+	m.expectFile(needrestartCopy, seal(packaging.Needrestart))
+	m.symlink(enableLink, copiedUnit)
 
 	// What another version wrote is renewed, or removed where this one has no such unit.
-	m.put(copied, m.unit())
-	m.put(copyDir+"/picket-gone.socket", seal("[Socket]\n"))
-	m.put(copyDir+"/picket-exporter.service", "[Service]\n")
-	m.put(copied+".bak", m.unit())
-	if p := m.renew(); !p.Ours || len(p.Kept) > 0 {
+	m.writeFile(copiedUnit, m.olderCopy())
+	m.writeFile(copyDir+"/picket-gone.socket", seal("[Socket]\n"))
+	m.writeFile(copyDir+"/picket-exporter.service", "[Service]\n")
+	m.writeFile(copiedUnit+".bak", m.olderCopy())
+	if p := m.applyPlan(); !p.Ours || len(p.Kept) > 0 {
 		t.Errorf("%+v", p)
 	}
-	m.has(copied, seal(packaging.Units(m.self)[service]))
-	m.has(copyDir+"/picket-gone.socket", "")
-	m.has(enabled, copied)
+	m.expectFile(copiedUnit, seal(packaging.Units(m.self)[serviceUnit]))
+	m.expectFile(copyDir+"/picket-gone.socket", "")
+	m.expectFile(enableLink, copiedUnit)
 
 	m.installPackage()
-	m.renew()
+	m.applyPlan()
 	for name := range packaging.Units(m.self) {
-		m.has(copyDir+"/"+name, "")
+		m.expectFile(copyDir+"/"+name, "")
 	}
-	m.has(needrestartCopy, "")
-	m.has(enabled, vendor+"/"+service)
-	m.has(copied+".bak", m.unit())
-	m.has(copyDir+"/picket-exporter.service", "[Service]\n")
+	m.expectFile(needrestartCopy, "")
+	m.expectFile(enableLink, vendorDir+"/"+serviceUnit)
+	m.expectFile(copiedUnit+".bak", m.olderCopy())
+	m.expectFile(copyDir+"/picket-exporter.service", "[Service]\n")
 }
 
 // A program that is copied over that of `make install` must not run under the older unit.
-func TestUnitOfAnotherVersionIsNoPackage(t *testing.T) {
-	m := newTree(t)
-	m.put(vendor+"/"+service, strings.ReplaceAll(older, packaging.Program, m.self))
-	if p := m.renew(); p.Packaged != "" || !p.Ours {
+func TestUnitOfAnotherVersionIsOverridden(t *testing.T) {
+	m := newTestMachine(t)
+	m.writeFile(vendorDir+"/"+serviceUnit, strings.ReplaceAll(olderUnit, packaging.Program, m.self))
+	if p := m.applyPlan(); p.Packaged != "" || !p.Ours {
 		t.Errorf("%+v", p)
 	}
-	m.has(copied, seal(packaging.Units(m.self)[service]))
+	m.expectFile(copiedUnit, seal(packaging.Units(m.self)[serviceUnit]))
 }
 
 func TestAnotherProgramsUnit(t *testing.T) {
-	m := newTree(t)
-	m.put(copied, m.unit())
-	m.put("/root/picket", "")
-	if p, err := Look(m.root, m.root+"/root/picket"); err != nil || p.Ours || p.Runs != m.self {
+	m := newTestMachine(t)
+	m.writeFile(copiedUnit, m.olderCopy())
+	m.writeFile("/root/picket", "")
+	if p, err := NewPlan(m.root, m.root+"/root/picket"); err != nil || p.Ours || p.Runs != m.self {
 		t.Errorf("%+v: %v", p, err)
 	}
 }
 
-func TestPathOfALinkStays(t *testing.T) {
-	m := newTree(t)
-	m.link("/opt/current", m.self)
-	m.put(copied, seal(strings.ReplaceAll(older, packaging.Program, m.root+"/opt/current")))
-	m.renew()
-	m.has(copied, seal(packaging.Units(m.root + "/opt/current")[service]))
+func TestSymlinkedProgramPathIsKept(t *testing.T) {
+	m := newTestMachine(t)
+	m.symlink("/opt/current", m.self)
+	m.writeFile(copiedUnit, seal(strings.ReplaceAll(olderUnit, packaging.Program, m.root+"/opt/current")))
+	m.applyPlan()
+	m.expectFile(copiedUnit, seal(packaging.Units(m.root + "/opt/current")[serviceUnit]))
 }
 
 func TestEditedCopyIsKept(t *testing.T) {
 	for _, packaged := range []bool{false, true} {
-		m := newTree(t)
+		m := newTestMachine(t)
 		if packaged {
 			m.installPackage()
 		}
-		edited := m.unit() + "Nice=0\n"
-		m.put(copied, edited)
-		m.link(enabled, copied)
-		if p := m.renew(); !slices.Equal(p.Kept, []string{m.root + copied}) {
+		edited := m.olderCopy() + "Nice=0\n"
+		m.writeFile(copiedUnit, edited)
+		m.symlink(enableLink, copiedUnit)
+		if p := m.applyPlan(); !slices.Equal(p.Kept, []string{m.root + copiedUnit}) {
 			t.Errorf("packaged %v: %+v", packaged, p)
 		}
-		m.has(copied, edited)
-		m.has(enabled, copied)
+		m.expectFile(copiedUnit, edited)
+		m.expectFile(enableLink, copiedUnit)
 
 		// The remedy moves it away.
-		if err := os.Remove(m.root + copied); err != nil {
+		if err := os.Remove(m.root + copiedUnit); err != nil {
 			t.Fatal(err)
 		}
-		if p := m.renew(); !p.Ours {
+		if p := m.applyPlan(); !p.Ours {
 			t.Errorf("packaged %v: a reload would leave the link without its file", packaged)
 		}
-		if target, err := os.Readlink(m.root + enabled); err != nil || !sameFile(m.root+target, m.root+target) {
+		if target, err := os.Readlink(m.root + enableLink); err != nil || !sameFile(m.root+target, m.root+target) {
 			t.Errorf("packaged %v: enabled by a link to %s, which is not there: %v", packaged, target, err)
 		}
 	}
 }
 
-func TestUnitOfMakeInstallHidesThePackages(t *testing.T) {
-	m := newTree(t)
+func TestMakeInstallUnitOverridesPackage(t *testing.T) {
+	m := newTestMachine(t)
 	m.installPackage()
-	m.put("/usr/local/lib/systemd/system/"+service, older)
-	if p := m.renew(); len(p.Kept) != 1 || len(p.Changes()) > 0 {
+	m.writeFile("/usr/local/lib/systemd/system/"+serviceUnit, olderUnit)
+	if p := m.applyPlan(); len(p.Kept) != 1 || len(p.Changes()) > 0 {
 		t.Errorf("%+v", p)
 	}
 }
 
-func TestMaskStays(t *testing.T) {
-	m := newTree(t)
-	m.link(copied, "/dev/null")
-	m.renew()
+func TestMaskIsKept(t *testing.T) {
+	m := newTestMachine(t)
+	m.symlink(copiedUnit, "/dev/null")
+	m.applyPlan()
 	m.installPackage()
-	m.renew()
-	m.has(copied, "/dev/null")
+	m.applyPlan()
+	m.expectFile(copiedUnit, "/dev/null")
 }

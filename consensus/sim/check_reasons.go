@@ -7,9 +7,8 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// checkReasons holds a leader to its answers: in every state of every run, whatever an operator may ask of a
-// group, a node or the cluster has an answer: a state, a code of the catalogue, and a sentence without an
-// empty place in it. "Unknown" is not an answer.
+// checkReasons checks that the leader can explain every group, node and condition in its current state. Each
+// explanation must have a state, a reason code from the catalogue, and a message without unfilled placeholders.
 func (w *World) checkReasons(p *process) {
 	if p.dead {
 		return
@@ -23,7 +22,8 @@ func (w *World) checkReasons(p *process) {
 		return
 	}
 	p.audit.explainedIndex = v.State.Index
-	// The leader's own plan may be older than the newest entries; nobody may be missing from a new one.
+	// The leader's cached plan may predate the newest entries, so only a fresh plan must cover every group and
+	// node.
 	now := plan.Decide(v.State, v.Facts)
 	w.checkPlanReasons(p, now)
 	named := map[string]bool{}
@@ -53,7 +53,7 @@ func (w *World) checkPlanReasons(p *process, pl plan.Plan) {
 		}
 	}
 	for _, n := range pl.Nodes {
-		if n.State != "online" || !n.Reason.IsZero() { // that a node is online needs no reason
+		if n.State != "online" || !n.Reason.IsZero() { // An online node needs no reason.
 			w.checkReason(p, "node "+string(n.Name), n.State, n.Reason)
 		}
 	}

@@ -2,21 +2,22 @@ package sim
 
 import "time"
 
-// What a hypervisor says of a virtual machine is read by its fence agent: "off" also of one that was migrated to another
-// host, and of one that is suspended, which goes on later as it was (docs/reference/fence-devices.md). Such a device takes every command
-// for what it calls off, and does nothing.
+// A hypervisor's fence agent also reports off for a virtual machine that was migrated to another host, and for
+// one that is suspended and will later resume unchanged (see docs/reference/fence-devices.md). For such a
+// machine, the agent accepts every command and does nothing.
 
-// isVMAbsent reports whether the machine is not there, as its hypervisor sees it, and may run all the same, or go on.
+// isVMAbsent reports whether the hypervisor considers the virtual machine off, although it is running elsewhere
+// or can resume.
 func (b *bmc) isVMAbsent() bool { return b.virtual && (b.migrated || b.m.savedByHypervisor) }
 
-// migrateVM migrates a virtual machine to a host of which its fence device knows nothing, and back.
+// migrateVM moves a virtual machine for d to a host that its fence device does not know.
 func (w *World) migrateVM(m *machine, d time.Duration) {
 	w.tracef("fault: %s runs on another host for %v", m.name, d)
 	m.bmc.migrated = true
 	w.after(d, func() { m.bmc.migrated = false })
 }
 
-// suspendVM suspends a virtual machine, memory and all, and resumes it later. It notices nothing but its clock.
+// suspendVM suspends a virtual machine with its memory for d. The guest notices only the jump of its clock.
 func (w *World) suspendVM(m *machine, d time.Duration) {
 	if !m.isOn() || m.frozen {
 		return

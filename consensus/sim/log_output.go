@@ -6,14 +6,14 @@ import (
 	"github.com/picket-ha/picket/consensus/backlog"
 )
 
-// logOutput is what a process logs: a line for each event, as at the level debug.
+// logOutput simulates the log output of a process, which writes one line for each event, as at the debug level.
 type logOutput struct {
 	lines             backlog.Lines[struct{}]
 	logged, accounted int
 	blocked           bool
 }
 
-// blockLogOutput has nobody take what the machine's daemon logs, for a while.
+// blockLogOutput stops reading the daemon's log output for d.
 func (m *machine) blockLogOutput(d time.Duration) {
 	p := m.proc
 	if p == nil || p.log.blocked {
@@ -38,7 +38,8 @@ func (p *process) logLine() {
 	}
 }
 
-// writeLog writes as long as somebody reads. Each line comes out or is counted, and no more wait than have room.
+// writeLog drains the buffered log lines unless the output is blocked. It checks that every line is either
+// written or counted as lost, and that the buffer stays within its limit.
 func (p *process) writeLog() {
 	for n := 0; !p.log.blocked; n++ {
 		_, lost, ok := p.log.lines.Next()

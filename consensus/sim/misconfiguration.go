@@ -8,21 +8,22 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// What people get wrong in the ways to a node: a netmask, so that no path leads to a peer, and a fence device, which is
-// corrected while a fence is open.
+// This file injects configuration mistakes that affect how a node is reached: a wrong netmask that leaves no
+// path to a peer, and a wrong fence device address that is corrected while a fence is open.
 
-// Hosts of fence devices that are no node's: nobody answers at the first, and at the second a spare machine that never
-// has power, whatever it is told.
+// These fence device hosts belong to no node. hostUnreachable never answers. hostSpare is the BMC of a spare
+// machine that stays off whatever command it receives.
 const (
 	hostUnreachable = "nobody"
 	hostSpare       = "spare"
 )
 
-// deviceHosts is how the cluster file has the fence device of a node, where that is not as it should be.
+// deviceHosts maps a node to the wrong host that is configured for its fence device. An empty host means that
+// the configuration is correct.
 type deviceHosts map[ids.Node]string
 
-// applyDeviceHosts changes the fence devices of a configuration. Where no machine can read its UUID, the operator vouches for
-// all that are right.
+// applyDeviceHosts writes the wrong hosts from World.deviceHosts into c. With Options.NoUUID, it marks the
+// correctly configured devices as trusted.
 func (w *World) applyDeviceHosts(c *state.Config) {
 	for i := range c.Nodes {
 		o := c.Nodes[i].Fence[0].IPMI
@@ -32,7 +33,8 @@ func (w *World) applyDeviceHosts(c *state.Config) {
 	}
 }
 
-// setDeviceHost gives the fence device of a node another host, or its own with "".
+// setDeviceHost applies a configuration in which the fence device of node n has the given host. An empty host
+// restores the correct one.
 func (w *World) setDeviceHost(n ids.Node, host string) {
 	if w.deviceHosts == nil {
 		w.deviceHosts = deviceHosts{}
@@ -41,7 +43,7 @@ func (w *World) setDeviceHost(n ids.Node, host string) {
 	w.applyConfig(w.baseConfig())
 }
 
-// deviceFor is the fence device that an attempt leads to.
+// deviceFor returns the fence device that an attempt really reaches.
 func (w *World) deviceFor(a core.Power) *bmc {
 	switch a.Device.IPMI.Host {
 	case hostUnreachable:
@@ -57,7 +59,7 @@ func (w *World) deviceFor(a core.Power) *bmc {
 	return &w.machine(a.Node).bmc
 }
 
-// setNoPath takes every path from a machine to a node away, or gives them back. What the node sends comes in all the same.
+// setNoPath removes or restores all of the machine's paths to node n. Packets from n still arrive.
 func (m *machine) setNoPath(n ids.Node, missing bool) {
 	if m.noPathTo = slices.DeleteFunc(m.noPathTo, func(o ids.Node) bool { return o == n }); missing {
 		m.noPathTo = append(m.noPathTo, n)
@@ -67,7 +69,8 @@ func (m *machine) setNoPath(n ids.Node, missing bool) {
 	}
 }
 
-// injectMisconfiguration is one of these mistakes; it is corrected later.
+// injectMisconfiguration removes the paths to a peer or misconfigures a fence device, and corrects the mistake
+// later.
 func (w *World) injectMisconfiguration() {
 	m, d := w.randomMachine(), w.randomFaultDuration()
 	o := w.randomOtherMachine(m)
@@ -81,12 +84,12 @@ func (w *World) injectMisconfiguration() {
 	w.tracef("fault: the fence device of %s is configured to be %s for %v", m.name, host, d)
 	w.setDeviceHost(m.name, host)
 	w.after(d, func() { w.setDeviceHost(m.name, "") })
-	if w.chance(50) { // the moment at which it matters
+	if w.chance(50) { // Make the cluster need the device while it is misconfigured.
 		w.after(w.randomDuration(0, d), func() { m.powerOff("power cut"); m.powerOn(w.randomDuration(0, d)) })
 	}
 }
 
-// readUUID is what a machine can read of its identity.
+// readUUID returns the DMI UUID that the machine can read, which is empty with Options.NoUUID.
 func (m *machine) readUUID() string {
 	if m.w.opt.NoUUID {
 		return ""

@@ -9,13 +9,14 @@ import (
 	"github.com/picket-ha/picket/consensus/vote"
 )
 
-// The addresses of the stores of a world.
+// These are the addresses of the simulated witness stores.
 const (
 	defaultStore   = "nfs:filer:/votes"
 	alternateStore = "s3:https://store/votes"
 )
 
-// PairOptions are SeedOptions for two machines whose third vote lies at an address. Their faults come closer together.
+// PairOptions is like SeedOptions for a pair, which is a two-node cluster whose witness vote is stored at the
+// given address. The period of faults is shorter.
 func PairOptions(seed uint64, address string) Options {
 	o := SeedOptions(seed)
 	o.Pair, o.Witness, o.Older, o.Relay, o.Ways, o.NoUUID = address, false, false, false, false, false
@@ -25,10 +26,11 @@ func PairOptions(seed uint64, address string) Options {
 	return o
 }
 
-// holdsWitnessVote reports whether the third vote of this server's configuration is its own.
+// holdsWitnessVote reports whether this server holds the witness vote that its Raft configuration names.
 func (s *raftServer) holdsWitnessVote() bool { return s.p.m.heldVotes.Has(s.vote) }
 
-// isQuorum reports whether that many nodes are one, this server among them.
+// isQuorum reports whether the given number of nodes, which includes this server, is a quorum. The witness vote
+// counts if this server holds it.
 func (s *raftServer) isQuorum(nodes int) bool {
 	all := len(voters(s.conf))
 	if s.vote.Epoch != 0 {
@@ -40,7 +42,9 @@ func (s *raftServer) isQuorum(nodes int) bool {
 	return 2*nodes > all
 }
 
-// setHeldVotes takes in which votes a node has. It stands for election at once, and as a leader goes on with what waited.
+// setHeldVotes records which witness votes the node holds. If they include the current vote, a follower stands
+// for election without waiting for its timeout, and a leader completes the commits and rounds that were waiting
+// for its peer.
 func (p *process) setHeldVotes(a core.Hold) {
 	w, s := p.m.w, p.raft
 	p.m.heldVotes = a
@@ -61,7 +65,7 @@ func (p *process) setHeldVotes(a core.Hold) {
 	})
 }
 
-// changeVote is member for the third vote.
+// changeVote replaces the witness vote in the Raft configuration. It is the counterpart of changeMembership.
 func (s *raftServer) changeVote(a core.ChangeVote) {
 	w := s.p.m.w
 	done := func(bool, bool) { s.p.step(core.VoteChanged{}) }
@@ -78,7 +82,7 @@ func (s *raftServer) changeVote(a core.ChangeVote) {
 	s.append(entry{servers: s.conf, vote: a.To}, done)
 }
 
-// checkLeader judges who begins to lead: it has all that was ever committed.
+// checkLeader checks that a new leader has every entry that was ever committed, and records the election.
 func (w *World) checkLeader(s *raftServer) {
 	if !s.hasAllCommitted() {
 		w.checkOldLog(s)
@@ -86,21 +90,21 @@ func (w *World) checkLeader(s *raftServer) {
 	w.electedAt, w.lastElected = w.now, s.p.m
 }
 
-// hasAllCommitted reports whether a server has every entry that was committed anywhere.
+// hasAllCommitted reports whether the server has every entry that was committed on any node.
 func (s *raftServer) hasAllCommitted() bool {
 	all := s.p.m.w.ledger.entries
 	term, ok := s.storage.termOf(uint64(len(all)))
 	return len(all) == 0 || ok && term == all[len(all)-1].term
 }
 
-// checkRound judges a round that has confirmed a leader: no later one was elected before it began.
+// checkRound checks that no later leader had been elected when a successful quorum round began.
 func (w *World) checkRound(s *raftServer, r *quorumRound) {
 	if r.term < w.maxTerm && w.electedAt < r.startedAt {
 		w.violationf("TWO SIDES CONTINUE: %s is confirmed in term %d, after term %d began", s.p.m.name, r.term, w.maxTerm)
 	}
 }
 
-// randomVotePlace is one that is in use, or may be.
+// randomVotePlace returns a location for a witness vote, which is usually the one that is in use.
 func (w *World) randomVotePlace() vote.Place {
 	if p := w.randomMachine().proc; p != nil && p.raft.vote.Place.IsStore() && w.chance(80) {
 		return p.raft.vote.Place
@@ -108,7 +112,8 @@ func (w *World) randomVotePlace() vote.Place {
 	return []vote.Place{defaultStore, alternateStore, vote.InBMC("node1"), vote.InBMC("node2")}[w.rng.IntN(4)]
 }
 
-// injectStoreFault is something that a store does.
+// injectStoreFault makes a witness store unavailable, slow, unreachable from one node or full for a while, or
+// erases it.
 func (w *World) injectStoreFault() {
 	p, d := w.randomVotePlace(), w.randomFaultDuration()
 	s := w.store(p)
@@ -136,7 +141,7 @@ func (w *World) injectStoreFault() {
 	}
 }
 
-// partitionPair cuts the cables between the two for a while.
+// partitionPair blocks all traffic between the first two machines for d.
 func (w *World) partitionPair(d time.Duration) {
 	a, b := w.machines[0].name, w.machines[1].name
 	w.tracef("fault: %s and %s cannot reach each other for %v", a, b, d)
@@ -149,13 +154,13 @@ func (w *World) partitionPair(d time.Duration) {
 	})
 }
 
-// injectPairFault is something that is worst for two.
+// injectPairFault injects a random fault of the kinds that are hardest on a two-node cluster.
 func (w *World) injectPairFault() {
 	d := w.randomFaultDuration()
 	switch w.rng.IntN(6) {
 	case 0, 1:
 		w.injectStoreFault()
-	case 2: // both ask a slow store, which loses what it has just then
+	case 2: // Both nodes race for the vote at a slow store, which may be erased during the race.
 		s := w.store(w.randomVotePlace())
 		s.extraDelay = w.randomDuration(100*time.Millisecond, time.Second)
 		w.after(d, func() { s.extraDelay = 0 })
@@ -163,7 +168,7 @@ func (w *World) injectPairFault() {
 			w.after(w.randomDuration(w.timing().Dead, 4*time.Second), s.erase)
 		}
 		w.partitionPair(d)
-	case 3: // the cables are cut while the vote is being replaced
+	case 3: // The nodes are partitioned while the vote is being replaced.
 		w.traps["core.ChangeVote"] = func() {
 			w.after(w.randomDuration(0, 4*time.Millisecond)*time.Duration(w.rng.IntN(2)), func() { w.partitionPair(d) })
 		}
@@ -180,7 +185,8 @@ func (w *World) injectPairFault() {
 	}
 }
 
-// randomWitnessAddress is where an operator wants the vote.
+// randomWitnessAddress returns the address for an operator's witness command. Unless the world allows changes
+// of the witness, that is always Options.Pair.
 func (w *World) randomWitnessAddress() string {
 	if !w.opt.Changes || w.opt.NoFence {
 		return w.opt.Pair
@@ -188,8 +194,9 @@ func (w *World) randomWitnessAddress() string {
 	return []string{defaultStore, alternateStore, vote.BMC, ""}[w.rng.IntN(4)]
 }
 
-// overruleIfSafe is an operator who finds one machine dark and the other waiting. He leaves it dark until all is mended, and
-// does not overrule one that went on alone. The operator of Options.Operator has no such limits.
+// overruleIfSafe simulates a cautious operator who finds one machine off and its peer waiting for the vote. The
+// operator overrules that machine and keeps it off until all faults have ended, but never overrules a machine
+// that has committed entries alone. The operator of Options.Operator has no such limits.
 func (w *World) overruleIfSafe() {
 	m := w.randomMachine()
 	o, p := w.randomOtherMachine(m), m.proc
@@ -202,7 +209,7 @@ func (w *World) overruleIfSafe() {
 	p.step(core.Overrule{Operator: "root", Why: "it is dark"})
 }
 
-// addOrRemoveThirdNode has a third machine join as a witness, or leave for good.
+// addOrRemoveThirdNode adds a witness node to a pair, or removes it permanently if it has already joined.
 func (w *World) addOrRemoveThirdNode() {
 	st := w.ledger.head
 	switch {
@@ -225,7 +232,7 @@ func (w *World) addOrRemoveThirdNode() {
 	}
 }
 
-// admit repeats a join until the log has it.
+// admit repeats the join commands for m until the log has admitted it.
 func (w *World) admit(m *machine) {
 	if w.ledger.head.Node(m.name) != nil {
 		return
@@ -240,7 +247,7 @@ func (w *World) admit(m *machine) {
 	})
 }
 
-// healStores ends their faults.
+// healStores ends the faults of all witness stores.
 func (w *World) healStores() {
 	delete(w.traps, "core.ChangeVote")
 	for _, s := range w.stores {
@@ -248,7 +255,9 @@ func (w *World) healStores() {
 	}
 }
 
-// isWitnessVoteReady reports whether two machines have a third vote again that either could take, in truth.
+// isWitnessVoteReady reports whether a pair has a witness vote that is offered at the configured address and
+// that either node could claim. If a third node has joined, there must instead be three voters and no witness
+// vote. The result is always true without Options.Pair.
 func (w *World) isWitnessVoteReady() bool {
 	p := w.leader()
 	if w.opt.Pair == "" || p == nil {

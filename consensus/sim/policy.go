@@ -8,15 +8,16 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// Kinds of Options.Policies.
+// These are the values of Options.Policies.
 const (
 	noPolicies        = iota
-	colocatedPolicies // the second group runs with the first and after it, the third never beside the first
-	chainedPolicies   // each group comes after the one before, and a node owns at most two
-	numPolicyKinds    // how many there are
+	colocatedPolicies // The second group runs with and after the first, and the third runs apart from the first.
+	chainedPolicies   // Each group starts after the previous one, and a node owns at most two groups.
+	numPolicyKinds
 )
 
-// addPolicies adds the world's policies to its groups, which are still in the order of their making.
+// addPolicies adds the world's placement constraints and failure limits to c. The groups must still be in the
+// order in which they were created.
 func (w *World) addPolicies(c *state.Config) {
 	for i := range c.Groups {
 		g := &c.Groups[i]
@@ -44,7 +45,7 @@ func (w *World) addPolicies(c *state.Config) {
 	}
 }
 
-// removeGroup takes a group out of a configuration, and out of what others say of it.
+// removeGroup removes the i-th group from c, along with all constraints that refer to it.
 func removeGroup(c *state.Config, i int) {
 	name := c.Groups[i].Name
 	c.Groups = slices.Delete(c.Groups, i, i+1)
@@ -57,7 +58,7 @@ func removeGroup(c *state.Config, i int) {
 	}
 }
 
-// checkGrantPolicies judges a grant by the policies, from the state that it was committed on.
+// checkGrantPolicies checks a grant against the placement constraints, in the state to which it was applied.
 func (w *World) checkGrantPolicies(old state.State, index uint64, cmd state.Grant) {
 	gc := old.Config.Group(cmd.Group)
 	owns := 0
@@ -81,7 +82,8 @@ func (w *World) checkGrantPolicies(old state.State, index uint64, cmd state.Gran
 	}
 }
 
-// checkRevokeOrder judges the order of planned stops where nothing dies: what comes after a group has stopped before it.
+// checkRevokeOrder checks that a group is revoked only after the groups that are ordered after it have stopped.
+// It applies only to gentle worlds, in which no node fails.
 func (w *World) checkRevokeOrder(old state.State, index uint64, name ids.Group) {
 	if !w.gentle {
 		return
@@ -96,7 +98,8 @@ func (w *World) checkRevokeOrder(old state.State, index uint64, name ids.Group) 
 	}
 }
 
-// checkStopOrder judges the order of stops as they happen, where all of them are planned.
+// checkStopOrder checks, when a resource stops, that no group that is ordered after its group is still running.
+// It applies only if World.onlyPlannedStops is set.
 func (w *World) checkStopOrder(m *machine, name ids.Group) {
 	if !w.onlyPlannedStops {
 		return
@@ -112,7 +115,8 @@ func (w *World) checkStopOrder(m *machine, name ids.Group) {
 	}
 }
 
-// runTimedOverride is something that an operator wants for a while. It ends by itself.
+// runTimedOverride runs a random operator command that expires automatically, such as a temporary standby or
+// ban.
 func (w *World) runTimedOverride(n ids.Node, g ids.Group) {
 	d := w.randomDuration(2*time.Second, 30*time.Second)
 	w.runCommand([]state.Command{
@@ -124,7 +128,7 @@ func (w *World) runTimedOverride(n ids.Node, g ids.Group) {
 	}[w.rng.IntN(5)])
 }
 
-// exceedsFenceLimit reports whether a node is to be quarantined.
+// exceedsFenceLimit reports whether a node has been fenced often enough to be quarantined.
 func (w *World) exceedsFenceLimit(n ids.Node) bool {
 	_, _, is := w.ledger.head.ExceedsFenceLimit(n)
 	return is

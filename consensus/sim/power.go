@@ -12,27 +12,29 @@ import (
 	"github.com/picket-ha/picket/fencing"
 )
 
-// bmc is the fence device of one machine. It lives while its cord does.
+// bmc is a simulated fence device: a BMC, a hypervisor or a PDU outlet. It works only while its machine is
+// plugged in.
 type bmc struct {
-	m               *machine
-	guid            string        // what it calls itself
-	wiredTo         *machine      // which machine it really switches; nil is its own
-	latency         time.Duration // of one answer
-	effectDelay     time.Duration // between a command's answer and its effect
-	dead            bool
-	lieMode         string            // "": honest; "ok": it answers and does nothing; "off": its status lies too
-	falselyOff      bool              // it claims to be off although it is not
-	stale           bool              // the same, since it has been restarted: until its machine is switched, or it has looked
-	refusesWhenOff  bool              // it refuses to switch off what it shows as off, as Dell's do
-	foundOn         map[uint64]bool   // fences whose command found the machine on
-	unreachableFrom map[ids.Node]bool // nodes that cannot reach it
-	outlet          int               // it switches one of two power supplies; 0: the machine whole
-	outletOff       bool              // that outlet is off
-	virtual         bool              // it is a hypervisor's, and its machine may be on another one by now
-	migrated        bool              // it is
+	m           *machine
+	guid        string        // identity that the device reports
+	wiredTo     *machine      // machine that the device really switches, or nil for m
+	latency     time.Duration // round-trip time of one request
+	effectDelay time.Duration // time from accepting a command to its effect
+	dead        bool
+	// "ok" acknowledges commands but ignores them, "off" also reports off afterward, and "" is honest
+	lieMode         string
+	falselyOff      bool            // reports off because of the lie mode "off"
+	stale           bool            // reports off after a restart, until it executes a command or detects the real state
+	refusesWhenOff  bool            // refuses a power-off while it reports off, as Dell's BMCs do
+	foundOn         map[uint64]bool // fences whose power-off command found the machine on
+	unreachableFrom map[ids.Node]bool
+	outlet          int // power supply that it switches (1 or 2), or 0 for the whole machine
+	outletOff       bool
+	virtual         bool // whether the device is a hypervisor
+	migrated        bool // whether the virtual machine has moved to another host
 }
 
-// bmcSessionLifetime is how long a session of a BMC outlives its last packet (IPMI 2.0 section 6.12.15).
+// bmcSessionLifetime is how long a BMC session outlives its last packet (IPMI 2.0, section 6.12.15).
 const bmcSessionLifetime = 60 * time.Second
 
 func (b *bmc) target() *machine {
@@ -46,6 +48,7 @@ func (b *bmc) isReachableFrom(from *machine) bool {
 	return !b.dead && b.m.pluggedIn && !b.unreachableFrom[from.name]
 }
 
+// reportsOn returns the power state that the device reports, which may be wrong.
 func (b *bmc) reportsOn() bool {
 	if b.outlet != 0 {
 		return !b.outletOff
@@ -57,47 +60,49 @@ func (b *bmc) reportsOn() bool {
 	return (t.isOn() || t.isWritingImage() || t.power == resetting && t.w.now >= t.powerDipEnd) && !b.falselyOff && !b.stale
 }
 
-// attemptID names one attempt.
+// attemptID identifies one attempt of a fence.
 type attemptID struct {
 	fence uint64
 	n     int
 }
 
-// attempt is one power attempt as the driver runs it: log in, read the identity, read the power, ask
-// the gate, send, read back twice.
+// attempt simulates one power attempt as the driver runs it. The attempt logs in, verifies the identity, reads
+// the power state, requests the leader's permission, sends the command, and reads the state back, twice for a
+// power-off.
 type attempt struct {
 	p                 *process
 	a                 core.Power
 	b                 *bmc
-	startedAt         time.Duration // own clock
-	requestSeq        int           // the question under way
+	startedAt         time.Duration // on the machine's clock
+	requestSeq        int           // number of the outstanding request
 	token             uint64
-	permissionAskedAt time.Duration // virtual time of the gate's question
-	lastAnswerAt      time.Duration // virtual time of the session's last answer
+	permissionAskedAt time.Duration // in virtual time
+	lastAnswerAt      time.Duration // the session's last answer, in virtual time
 	offReadings       int
-	commandSentAt     time.Duration // own clock, of the newest command that the BMC took
-	agreed            bool          // it refused the command, because the machine is off
-	was               bool          // it read off before any command
+	commandSentAt     time.Duration // when the device answered the newest command, on the machine's clock
+	agreed            bool          // whether the device refused the command because the machine is already off
+	was               bool          // whether the device has reported off since before any command
 	done              bool
 	report            fencing.Report
 }
 
-// startPowerAttempt begins an attempt.
+// startPowerAttempt begins the attempt that the core has requested.
 func (p *process) startPowerAttempt(a core.Power) {
 	w := p.m.w
 	at := &attempt{p: p, a: a, b: w.deviceFor(a), startedAt: p.m.clock()}
 	at.report = fencing.Report{Op: a.Op, Identity: fencing.IdentityUnproven}
 	p.attempts[attemptID{a.Fence, a.N}] = at
-	p.after(a.Deadline+loginTime, at.expire) // from the leader's word on it has its deadline
+	p.after(a.Deadline+loginTime, at.expire) // The leader's permission sets the final deadline.
 	at.request(func() {}, at.login)
 }
 
-// loginTime is what an attempt has beside its deadline, for the login (consensus/driver).
+// loginTime is the time that consensus/driver allows for the login, in addition to the attempt's deadline.
 const loginTime = 5 * time.Second
 
 func (at *attempt) expire() { at.finish(fencing.OutcomeExpired, "the deadline came first") }
 
-// request is one question to the BMC; without an answer within four seconds the attempt has failed.
+// request simulates one request to the device. It calls do when the request arrives there, and then when the
+// answer arrives at the process. The attempt fails if there is no answer within four seconds.
 func (at *attempt) request(do func(), then func()) {
 	at.requestSeq++
 	n, w, b := at.requestSeq, at.p.m.w, at.b
@@ -125,7 +130,7 @@ func (at *attempt) request(do func(), then func()) {
 	})
 }
 
-// login judges the identity; to another machine nothing is ever sent.
+// login verifies the device's identity. No command is ever sent to the device of another machine.
 func (at *attempt) login() {
 	at.report.Login = at.p.m.clock() - at.startedAt
 	at.report.GUID = at.b.guid
@@ -145,10 +150,12 @@ func (at *attempt) login() {
 	at.readPower(true)
 }
 
-// settleTime is how long a machine is given to go off whose status said so before the command (fencing/ipmi).
+// settleTime is how long a machine is given to power off after a command, if its device already reported off
+// before the command (see fencing/ipmi).
 const settleTime = 4500 * time.Millisecond
 
-// readPower reads the power state: first to see what it was before any command, then until it is proven.
+// readPower reads the power state. With first set, it records the state before any command and then requests
+// permission to send one. Otherwise it polls until the requested state is confirmed.
 func (at *attempt) readPower(first bool) {
 	on := false
 	at.request(func() { on = at.b.reportsOn() }, func() {
@@ -169,7 +176,7 @@ func (at *attempt) readPower(first bool) {
 				return
 			}
 			if !at.knows() && !at.a.Ran {
-				at.p.after(time.Second, func() { at.readPower(true) }) // the machine may be booting
+				at.p.after(time.Second, func() { at.readPower(true) }) // The machine may be booting.
 				return
 			}
 			back, ok := at.p.lastNoAnswer[at.b]
@@ -191,8 +198,9 @@ func (at *attempt) readPower(first bool) {
 	})
 }
 
-// isOffUncertain reports whether an "off" says nothing yet: it was there before the command, the BMC was not seen on lately,
-// and the machine has not had the time to go off since.
+// isOffUncertain reports whether an off reading proves nothing yet. That is the case if the device reported off
+// before the command, has not reported on recently, and settleTime has not passed since the command. A device
+// that refused the command because the machine is off is exempt.
 func (at *attempt) isOffUncertain() bool {
 	p, now := at.p, at.p.m.clock()
 	seen, ok := p.lastSeenOn[at.b]
@@ -200,7 +208,9 @@ func (at *attempt) isOffUncertain() bool {
 		(at.commandSentAt == 0 || now-at.commandSentAt < settleTime)
 }
 
-// knows reports whether a BMC that refuses to switch off what it calls off has looked: it was not restarted lately.
+// knows reports whether the device can be assumed to know its machine's real power state. A device that
+// reported off before any command might have just restarted, so it must have reported on within seenOnValidity,
+// or have answered every check for awakeFor.
 func (at *attempt) knows() bool {
 	p := at.p
 	seen, ok := p.lastSeenOn[at.b]
@@ -208,13 +218,15 @@ func (at *attempt) knows() bool {
 	return !at.was || ok && p.m.clock()-seen < seenOnValidity || awake && p.m.clock()-since >= awakeFor
 }
 
-// awakeFor is for how long a BMC has answered that knows its machine's state.
+// awakeFor is how long a device must have answered every check before it is assumed to know its machine's power
+// state.
 const awakeFor = 90 * time.Second
 
-// seenOnValidity is for how long a BMC that was seen on is known to follow its machine: it takes longer to restart.
+// seenOnValidity is how long after an on reading a device is known to track its machine's power state. A
+// restart of the device takes longer than that.
 const seenOnValidity = 30 * time.Second
 
-// requestPermission asks the core immediately before the command.
+// requestPermission asks the core for the leader's permission, immediately before the command is sent.
 func (at *attempt) requestPermission() {
 	if at.done {
 		return
@@ -245,7 +257,7 @@ func (p *process) handlePermission(a core.GateAnswer) {
 	}
 }
 
-// sortedAttempts is in order of fence and number.
+// sortedAttempts returns the process's attempts, sorted by fence and attempt number.
 func (p *process) sortedAttempts() []*attempt {
 	var out []*attempt
 	for _, at := range p.attempts {
@@ -258,8 +270,8 @@ func (p *process) sortedAttempts() []*attempt {
 	return out
 }
 
-// sendCommand sends the power command. It takes effect even if the sender dies meanwhile, as long as the
-// BMC's session lives.
+// sendCommand sends the power command. The command takes effect even if the sender dies in the meantime,
+// provided that the BMC session has not expired.
 func (at *attempt) sendCommand() {
 	if at.done {
 		return
@@ -282,7 +294,7 @@ func (at *attempt) sendCommand() {
 		}
 		act := b.effectDelay
 		if b.stale {
-			act = w.randomDuration(0, 4*time.Second) // as long as its power button has to be held
+			act = w.randomDuration(0, 4*time.Second) // The BMC has to hold the power button down.
 		}
 		w.after(act, func() { at.applyCommand(session) })
 	}, func() {
@@ -295,7 +307,8 @@ func (at *attempt) sendCommand() {
 	})
 }
 
-// applyCommand is the command's effect.
+// applyCommand makes the power command take effect, and checks the result. session is the time of the session's
+// last answer before the command.
 func (at *attempt) applyCommand(session time.Duration) {
 	w, b := at.p.m.w, at.b
 	if !b.isReachableFrom(at.p.m) || w.now-session > bmcSessionLifetime || b.isVMAbsent() {
@@ -326,8 +339,8 @@ func (at *attempt) applyCommand(session time.Duration) {
 	target.powerOff(fmt.Sprintf("its BMC received the command from %s", at.p.m.name))
 }
 
-// hasLostPowerOffResult reports whether nobody knows what a command of a fence did, since who sent it was restarted: by the log it may
-// have switched the machine off.
+// hasLostPowerOffResult reports whether a fence sent a power-off whose result is unknown, for example because
+// the sender was restarted. According to the log, that command may have powered the machine off.
 func (w *World) hasLostPowerOffResult(fence uint64) bool {
 	for _, f := range w.ledger.head.Fences {
 		for _, a := range f.Attempts {
@@ -339,15 +352,17 @@ func (w *World) hasLostPowerOffResult(fence uint64) bool {
 	return false
 }
 
-// isRestoringPowerWithoutQuorum is hasLostPowerOffResult for a node without a majority that gives power back (rule 15): its log has a power-off that
-// began, and no leader is left to write how that ended. The fence must in truth be open: then nobody has taken over.
+// isRestoringPowerWithoutQuorum is the counterpart of hasLostPowerOffResult for a node that restores power
+// without quorum (rule 15). The node's log contains a power-off that has begun, and no leader is left to record
+// its result. The fence must still be open in the committed log, which guarantees that no failover has
+// happened.
 func (w *World) isRestoringPowerWithoutQuorum(at *attempt) bool {
 	f, truth := at.p.raft.st.Fence(at.a.Fence), w.ledger.head.Fence(at.a.Fence)
 	return at.a.N == 0 && f != nil && truth != nil && truth.Open() &&
 		slices.ContainsFunc(f.Attempts, func(a state.Attempt) bool { return a.Op == fencing.OpOff && a.End == 0 })
 }
 
-// finish reports, once.
+// finish reports the attempt's outcome to the core. Later calls have no effect.
 func (at *attempt) finish(o fencing.Outcome, detail string) {
 	if at.done {
 		return
@@ -360,10 +375,10 @@ func (at *attempt) finish(o fencing.Outcome, detail string) {
 	at.p.step(core.PowerDone{Fence: at.a.Fence, N: at.a.N, Report: at.report})
 }
 
-// deviceRecheckDelay is when a device is checked again that has failed.
+// deviceRecheckDelay is the time after which a fence device that failed its check is checked again.
 const deviceRecheckDelay = 5 * time.Second
 
-// checkDevices looks at every fence device that this node may have to use.
+// checkDevices checks the fence devices of all other machines and reports the results to the core.
 func (p *process) checkDevices() {
 	for _, o := range p.m.w.machines {
 		for _, b := range o.fenceDevices() {

@@ -9,7 +9,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// appendMsg is a leader's word to one follower; with snap it replaces everything.
+// appendMsg is an AppendEntries request or, if snap is set, a snapshot that replaces the follower's log.
 type appendMsg struct {
 	from      ids.Node
 	term      uint64
@@ -19,10 +19,11 @@ type appendMsg struct {
 	commit    uint64
 	round     uint64
 	snap      *raftStorage
-	log       raftStorage // The leader's whole log, which stands for the search backwards to a common entry.
+	log       raftStorage // The leader's whole log, which replaces the backward search for a common entry.
 }
 
-// heartbeatIfDue sends heartbeats while a write hangs, until that is too long.
+// heartbeatIfDue replicates to all followers if the heartbeat interval has passed. A leader whose disk is
+// stalled keeps doing so until the stall exceeds the limit of rule 21.
 func (s *raftServer) heartbeatIfDue() {
 	if w := s.p.m.w; w.now-s.lastHeartbeatAt >= w.timing().RaftHeartbeat/4 {
 		s.lastHeartbeatAt = w.now
@@ -30,7 +31,8 @@ func (s *raftServer) heartbeatIfDue() {
 	}
 }
 
-// replicate sends every follower what it lacks, as far as the leader knows.
+// replicate sends each follower the entries that it lacks, as far as the leader knows. It sends nothing if the
+// process is too stalled to lead.
 func (s *raftServer) replicate() {
 	if s.p.isTooStalledToLead() {
 		return
@@ -42,7 +44,7 @@ func (s *raftServer) replicate() {
 	}
 }
 
-// maxBatch bounds the entries of one message.
+// maxBatch is the maximum number of entries in one message.
 const maxBatch = 64
 
 func (s *raftServer) sendAppend(to ids.Node) {
@@ -76,14 +78,15 @@ func (s *raftServer) sendAppend(to ids.Node) {
 			})
 		}
 		if len(msg.entries) == 0 && msg.snap == nil && msg.term == q.raft.storage.term {
-			handle() // a heartbeat writes nothing
+			handle() // A heartbeat needs no disk write.
 			return
 		}
 		q.afterWrite(handle)
 	})
 }
 
-// handleAppend is the follower's side: terms, log matching, and the commit index.
+// handleAppend processes an appendMsg on the follower. On success, match is the last index that is known to
+// match the leader's log. On failure, hint is the index from which the leader should retry.
 func (s *raftServer) handleAppend(m appendMsg) (ok bool, match, hint uint64) {
 	w := s.p.m.w
 	last, _ := s.lastEntry()
@@ -109,7 +112,7 @@ func (s *raftServer) handleAppend(m appendMsg) (ok bool, match, hint uint64) {
 	}
 	if t, have := s.termAt(m.prevIndex); m.prevIndex < s.storage.snapIndex || !have || t != m.prevTerm {
 		if m.prevIndex < s.storage.snapIndex {
-			return true, s.storage.snapIndex, 0 // all of it is committed here
+			return true, s.storage.snapIndex, 0 // Everything up to the snapshot is committed.
 		}
 		return false, 0, min(last, m.prevIndex-1)
 	}
@@ -136,10 +139,11 @@ func (s *raftServer) handleAppend(m appendMsg) (ok bool, match, hint uint64) {
 	return true, match, 0
 }
 
-// installSnapshot replaces the whole log and state by a snapshot.
+// installSnapshot replaces the log and the state with a snapshot, unless the snapshot is outdated. It returns
+// the index up to which the log now matches the leader's.
 func (s *raftServer) installSnapshot(d *raftStorage) uint64 {
 	w := s.p.m.w
-	if d.snapIndex <= s.commit { // A forked log is found by the next entries.
+	if d.snapIndex <= s.commit { // If the log has forked, the next entries reveal that.
 		return s.commit
 	}
 	st, err := state.DecodeState(d.snapState)
@@ -159,7 +163,7 @@ func (s *raftServer) installSnapshot(d *raftStorage) uint64 {
 	return d.snapIndex
 }
 
-// handleAppendResponse is what a follower said.
+// handleAppendResponse processes a follower's response to m on the leader.
 func (s *raftServer) handleAppendResponse(from ids.Node, m appendMsg, ok bool, match, hint, term uint64) {
 	switch {
 	case term > s.storage.term:
@@ -185,7 +189,8 @@ func (s *raftServer) handleAppendResponse(from ids.Node, m appendMsg, ok bool, m
 	s.advanceCommit()
 }
 
-// advanceCommit commits what a majority of the voters has stored, if it is of this term.
+// advanceCommit commits the newest entry that a quorum has stored, provided that it belongs to the current
+// term. The witness vote counts as a second copy of its holder's log.
 func (s *raftServer) advanceCommit() {
 	vs := voters(s.conf)
 	if s.role != leaderRole || len(vs) == 0 {
@@ -209,7 +214,8 @@ func (s *raftServer) advanceCommit() {
 	s.applyCommitted()
 }
 
-// applyCommitted hands committed entries to the state machine and to the core, in order, each once.
+// applyCommitted passes each newly committed entry to the state machine and the core, in order. It takes a
+// snapshot when enough entries have accumulated.
 func (s *raftServer) applyCommitted() {
 	w := s.p.m.w
 	for s.applied < s.commit && !s.p.dead {
@@ -250,7 +256,7 @@ func (s *raftServer) applyEntry(e entry) {
 	}
 }
 
-// compact takes a snapshot of what is applied and keeps a short tail of the log out of it.
+// compact takes a snapshot of the applied state and removes the applied entries from the log.
 func (s *raftServer) compact() {
 	t, ok := s.termAt(s.applied)
 	b, err := state.EncodeState(s.st)
@@ -268,7 +274,8 @@ func (s *raftServer) compact() {
 	s.storage.snapIndex, s.storage.snapTerm, s.storage.snapState = s.applied, t, b
 }
 
-// ledger is the one true log: what was committed anywhere, and the state that follows from it.
+// ledger is the authoritative log of a world. It holds every entry that was committed on any node, and the
+// resulting state.
 type ledger struct {
 	entries     []entry // entries[i].index == i+1
 	head        state.State
@@ -276,8 +283,8 @@ type ledger struct {
 	committedAt []time.Duration
 }
 
-// commit takes in an entry that some node knows to be committed. Two nodes that disagree about an
-// index would be a fault of the raft model.
+// commit records an entry that some node knows to be committed, and checks the entry if it is new. If two nodes
+// disagree about an index, the Raft model itself is faulty.
 func (l *ledger) commit(w *World, e entry) {
 	if n := uint64(len(l.entries)); e.index <= n {
 		if o := l.entries[e.index-1]; o.term != e.term || string(o.cmd) != string(e.cmd) {
@@ -306,7 +313,7 @@ func (l *ledger) commit(w *World, e entry) {
 	w.checkEntry(old, st, e.index, en, r)
 }
 
-// checkState checks that equal logs gave equal states.
+// checkState checks that a node's state equals the ledger's state at the same index.
 func (l *ledger) checkState(w *World, n ids.Node, st state.State) {
 	if got := st.Digest(); got != l.digests[st.Index] && !w.corrupted {
 		w.violationf("the state of %s at %d differs from the result of replaying the log", n, st.Index)

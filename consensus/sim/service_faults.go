@@ -5,9 +5,11 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// Services that give trouble for less than they may: nothing of it may cost a machine its power, or restart what runs.
+// This file injects service faults that stay within the configured tolerances. They must not cause a node to be
+// fenced or a running resource to be restarted.
 
-// injectTransientServiceFault has a stop fail for half of its time at most, or one check have no answer.
+// injectTransientServiceFault either makes one health check time out, or moves a group and makes its stop fail
+// for at most half of the stop timeout.
 func (w *World) injectTransientServiceFault() {
 	g := groupName(w.rng.IntN(w.opt.Groups))
 	if w.chance(50) {
@@ -28,7 +30,8 @@ func (w *World) injectTransientServiceFault() {
 	w.after(d, func() { delete(m.opFaults, what) })
 }
 
-// consumeHang reports whether an operation has no answer in its time; one that has none once has the next time.
+// consumeHang reports whether an operation in the given fault mode times out. The mode "once" is cleared, so
+// that the next health check succeeds.
 func (m *machine) consumeHang(mode string, group ids.Group) bool {
 	if mode == "once" {
 		delete(m.opFaults, "monitor "+string(group))
@@ -36,7 +39,8 @@ func (m *machine) consumeHang(mode string, group ids.Group) bool {
 	return mode == "once" || mode == "hang"
 }
 
-// checkMonitorFailure finds what is restarted although it runs, where nothing but single checks had no answer.
+// checkMonitorFailure reports a violation if a running resource is logged as failed in a gentle world, where
+// only isolated health checks time out.
 func (w *World) checkMonitorFailure(index uint64, cmd state.MonitorFailed) {
 	m := w.machine(cmd.Inc.Node)
 	if w.gentle && m.isOn() && m.boot == cmd.Inc.Boot && m.running[cmd.Resource] != nil {

@@ -12,17 +12,18 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// A shared disk has many names, all of which lead to it on every node; each group of a world with Disks has one.
+// deviceNameFormats lists the different names under which every node sees the same shared disk. With
+// Options.Disks, each group has one such disk.
 var deviceNameFormats = []string{
 	"/dev/vd%c", "/dev/vg/%c", "/dev/mapper/vg-%c", "/dev/disk/by-id/wwn-%c", "UUID=%c", "LABEL=%c",
 }
 
-// deviceName is one of the names of a disk, which are counted from 1.
+// deviceName returns the name of a disk in the format with the given index. Disks are numbered from 1.
 func deviceName(disk, name int) string {
 	return fmt.Sprintf(deviceNameFormats[name%len(deviceNameFormats)], rune('a'+disk-1))
 }
 
-// diskNumber is the disk that a name leads to, 0 for what is none.
+// diskNumber returns the number of the shared disk that a resource uses, or 0 if it uses none.
 func diskNumber(r state.ResourceConfig) int {
 	if r.Device() == "" {
 		return 0
@@ -30,7 +31,7 @@ func diskNumber(r state.ResourceConfig) int {
 	return int(r.Device()[len(r.Device())-1]-'a') + 1
 }
 
-// filesystemResource is the file system of a disk at a mount point.
+// filesystemResource returns the configuration of a file system that mounts device at mount.
 func filesystemResource(mount, device string) state.ResourceConfig {
 	return state.ResourceConfig{
 		ID:         ids.Resource("filesystem:" + mount),
@@ -39,15 +40,15 @@ func filesystemResource(mount, device string) state.ResourceConfig {
 	}
 }
 
-// pendingClaim is a file system that is about to be mounted, or looked at, and asks for its disk.
+// pendingClaim is a start or health check of a file system that is waiting for its disk claim.
 type pendingClaim struct {
 	a    core.Run
 	why  string
 	then func(why string)
 }
 
-// claimDisk asks for the disk of an operation, as the driver does. then gets "" once the log has given it, or why it has
-// not.
+// claimDisk asks the core to claim the disk of an operation, as the driver does. It calls then with an empty
+// string once the log has assigned the disk, or with the reason for a refusal or timeout.
 func (p *process) claimDisk(a core.Run, timeout time.Duration, then func(why string)) {
 	p.lastToken++
 	t := p.lastToken
@@ -57,7 +58,7 @@ func (p *process) claimDisk(a core.Run, timeout time.Duration, then func(why str
 	p.after(timeout, func() { p.finishClaim(t, false) })
 }
 
-// diskIdentity is what every node finds the device of a resource to be.
+// diskIdentity returns the identity of a resource's disk, which is the same on every node.
 func diskIdentity(r state.ResourceConfig) state.Disk {
 	disk := fmt.Sprint(diskNumber(r))
 	return state.Disk{
@@ -67,7 +68,8 @@ func diskIdentity(r state.ResourceConfig) state.Disk {
 	}
 }
 
-// identifyDisks finds the disks of a group before it starts; now and then one is not there yet.
+// identifyDisks reports the identities of a group's disks before the group starts. It randomly omits disks, as
+// if they had not appeared yet.
 func (p *process) identifyDisks(a core.IdentifyDisks) {
 	seen := core.DisksIdentified{Serial: a.Serial, Group: a.Group}
 	for _, r := range a.Resources {
@@ -99,7 +101,8 @@ func (p *process) handleDiskAnswer(a core.DiskAnswer) {
 	}
 }
 
-// mayMount reports whether a start can have got past the claim of its disk.
+// mayMount reports whether a start can have got past its disk claim, because it needs none or the log has
+// assigned the disk.
 func (p *process) mayMount(a core.Run) bool {
 	if diskNumber(a.Resource) == 0 || !p.raft.st.FormatEnabled(7) {
 		return true
@@ -112,7 +115,9 @@ func (p *process) mayMount(a core.Run) bool {
 	return has != nil && has.Waits == ""
 }
 
-// checkMounted finds a disk that is mounted on two nodes. On one node the kernel refuses the second mount.
+// checkMounted reports a violation if the disk of a starting resource is mounted on another node. If the disk
+// is already mounted on the same node, the kernel refuses the second mount, and checkMounted returns the error
+// text.
 func (w *World) checkMounted(p *process, a core.Run) string {
 	disk := diskNumber(a.Resource)
 	for _, m := range w.machines {
@@ -130,19 +135,22 @@ func (w *World) checkMounted(p *process, a core.Run) string {
 	return ""
 }
 
-// withDisk runs an operation of a resource once its disk was asked for.
+// withDisk runs do and passes its result to answer, after claiming the resource's disk if the operation
+// requires that.
 func (p *process) withDisk(a core.Run, do func() string, answer func(err string)) {
 	switch {
 	case diskNumber(a.Resource) == 0 || a.Request.Op == resources.OpStop:
 		answer(do())
-	case a.Request.Op == resources.OpMonitor: // it tells of a disk that was mounted before that was asked for
+	case a.Request.Op == resources.OpMonitor:
+		// A health check claims a disk that was mounted before claims existed, and runs whatever the outcome.
 		p.claimDisk(a, 500*time.Millisecond, func(string) { answer(do()) })
 	default:
 		p.withClaim(a, answer, func() { answer(do()) })
 	}
 }
 
-// withClaim goes on with a start once the log has given it the disk, if it has one.
+// withClaim calls then once the log has assigned the resource's disk, or immediately if there is no disk. If
+// the claim fails, it calls refused instead.
 func (p *process) withClaim(a core.Run, refused func(err string), then func()) {
 	if diskNumber(a.Resource) == 0 {
 		then()
@@ -157,7 +165,7 @@ func (p *process) withClaim(a core.Run, refused func(err string), then func()) {
 	})
 }
 
-// addSharedDisks gives every group a disk of its own, by one of its names.
+// addSharedDisks gives every group its own shared disk if Options.Disks is set.
 func (w *World) addSharedDisks(c *state.Config) {
 	if !w.opt.Disks {
 		return
@@ -168,8 +176,8 @@ func (w *World) addSharedDisks(c *state.Config) {
 	}
 }
 
-// areAllMountsClaimed reports whether disks may change hands: each was mounted since claims count, or has been claimed after
-// that.
+// areAllMountsClaimed reports whether disks can safely be reassigned. The log format must support claims, and
+// every mounted disk must have been claimed, either at its start or later.
 func (w *World) areAllMountsClaimed() bool {
 	st := w.ledger.head
 	for _, m := range w.machines {
@@ -184,8 +192,8 @@ func (w *World) areAllMountsClaimed() bool {
 	return st.FormatEnabled(7)
 }
 
-// reassignDisks puts a cluster file into force that gives disks to other groups, mount points and names: what one apply can
-// do.
+// reassignDisks applies a configuration that gives a disk a different group, mount point or device name in a
+// single step. It restores the base configuration later.
 func (w *World) reassignDisks() {
 	if !w.areAllMountsClaimed() {
 		return
@@ -196,23 +204,23 @@ func (w *World) reassignDisks() {
 	last := len(g.Resources) - 1
 	disk := diskNumber(g.Resources[last])
 	if disk == 0 {
-		return // the world has groups without one
+		return // Extra groups have no disk.
 	}
 	switch w.rng.IntN(4) {
-	case 0: // it goes to another group
+	case 0: // The disk moves to another group.
 		g.Resources = slices.Clone(g.Resources[:last])
 		to.Resources = append(slices.Clone(to.Resources), filesystemResource("/srv/given", deviceName(disk, name)))
-	case 1: // the group is renamed, and its mount point with it
+	case 1: // The group and its mount point are renamed.
 		g.Resources = append(slices.Clone(g.Resources[:last]), filesystemResource("/srv/renamed", deviceName(disk, name)))
 		renameGroup(&c, i, "a"+g.Name)
-	case 2: // two groups exchange their disks, each keeping its mount point
+	case 2: // Two groups exchange their disks and keep their mount points.
 		other := len(to.Resources) - 1
 		a, b := g.Resources[last].Device(), to.Resources[other].Device()
 		if i != (i+1)%len(c.Groups) && b != "" {
 			g.Resources[last] = filesystemResource(g.Resources[last].Filesystem.Mount, b)
 			to.Resources[other] = filesystemResource(to.Resources[other].Filesystem.Mount, a)
 		}
-	case 3: // two groups are to have it, which no check of the file can see
+	case 3: // Two groups get the same disk, which validation of the configuration cannot detect.
 		to.Resources = append(slices.Clone(to.Resources), filesystemResource("/srv/twice", deviceName(disk, name)))
 	}
 	w.stats.Remounted++
@@ -220,7 +228,7 @@ func (w *World) reassignDisks() {
 	w.after(w.randomFaultDuration(), func() { w.applyConfig(w.baseConfig()) })
 }
 
-// renameGroup gives a group another name, also where others speak of it.
+// renameGroup renames the i-th group, updates the constraints that refer to it, and sorts the groups again.
 func renameGroup(c *state.Config, i int, name ids.Group) {
 	old := c.Groups[i].Name
 	c.Groups[i].Name = name

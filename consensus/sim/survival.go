@@ -8,8 +8,8 @@ import (
 	"github.com/picket-ha/picket/consensus/vote"
 )
 
-// ReplicaOptions derives a world with a replicated database and an operator from a seed. Pair is the address of the
-// witness vote of two nodes, or empty for three nodes.
+// ReplicaOptions derives the options for a world with a replicated database and an operator from a seed. pair
+// is the address of the witness vote of a two-node cluster, or empty for three nodes.
 func ReplicaOptions(seed uint64, pair string) Options {
 	o := Options{
 		Replicas: true,
@@ -37,13 +37,13 @@ func ReplicaOptions(seed uint64, pair string) Options {
 const (
 	// survivalTimeout is how long a cluster may take to serve again after a machine has died.
 	survivalTimeout = 150 * time.Second
-	// voteWindow is the time around the replacement of the witness vote in which the manual says that two nodes do not survive
-	// a death: two round trips and a write.
+	// voteWindow is the time around the replacement of the witness vote during which, as the manual says, a
+	// two-node cluster does not tolerate a node failure. It covers two round trips and a write.
 	voteWindow = 20 * time.Millisecond
 )
 
-// checkSurvival takes a cluster at rest through a few everyday events, and then destroys one machine. Without the help of
-// an operator, the database must be served if a quorum and a complete replica are left.
+// checkSurvival takes a healthy cluster through a few routine events, and then destroys one machine. If a
+// quorum and a complete replica are left, the database must be served again without an operator's help.
 func (w *World) checkSurvival() {
 	w.tracef("---- no operator from here on ----")
 	w.unattended = true
@@ -74,7 +74,7 @@ func (w *World) checkSurvival() {
 	}
 }
 
-// injectRoutineEvent is something that a cluster should take in its stride.
+// injectRoutineEvent causes a random event that a cluster should handle without an operator.
 func (w *World) injectRoutineEvent() {
 	m := w.randomMember()
 	switch w.rng.IntN(7) {

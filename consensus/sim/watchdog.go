@@ -10,27 +10,30 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// watchdogDevice is the watchdog of one machine: a timer of its own, in real time, behind the kernel's watchdog core
-// (drivers/watchdog/watchdog_dev.c): opening starts and feeds it, setting the timeout feeds it, a close without
-// the magic character feeds it and leaves it running, one with it stops it unless the driver has nowayout.
+// watchdogDevice simulates a machine's watchdog: an independent real-time timer behind the kernel's watchdog
+// core (drivers/watchdog/watchdog_dev.c).
+//
+// Opening the device starts and feeds it, and setting the timeout feeds it. A close without the magic character
+// feeds it and leaves it running. A close with the magic character stops it, unless the driver has nowayout
+// set.
 type watchdogDevice struct {
 	m          *machine
 	kind       watchdogKind
 	present    bool
 	nowayout   bool
-	soft       bool          // it stands still with its machine: emulated, or made of software
-	heldByPID1 bool          // PID 1 is given a duplicate of the descriptor and keeps it
-	handedOver bool          // the process hands it on to the next one, which takes its place
-	broken     bool          // it cannot be opened
-	repairedAt time.Duration // virtual time since which it can again
+	soft       bool          // emulated or implemented in software, so it stops while the machine is frozen
+	heldByPID1 bool          // whether PID 1 holds a duplicate of the descriptor
+	handedOver bool          // whether the process is passing the descriptor to its replacement
+	broken     bool          // whether opening the device fails
+	repairedAt time.Duration // virtual time at which it was last repaired
 
-	timeout       time.Duration // what is set
+	timeout       time.Duration
 	armed         bool
 	open          bool
-	onNextWrite   func() // stories: what happens right after the next writing, once
-	generation    int    // rises with every feeding and stop: an older timer is void
+	onNextWrite   func() // called once, right after the next write; set by scenarios
+	generation    int    // incremented by every feed and stop, which cancels the earlier timer
 	due           time.Duration
-	frozenPeriods [][2]time.Duration // from when to when a soft one stood still with its machine
+	frozenPeriods [][2]time.Duration // start and end of each period during which a soft device was stopped
 }
 
 func (d *watchdogDevice) repair() {
@@ -39,13 +42,13 @@ func (d *watchdogDevice) repair() {
 	}
 }
 
-// defaultWatchdogTimeout is the timeout of a driver that nobody has set.
+// defaultWatchdogTimeout is the driver's timeout until a process sets another.
 const defaultWatchdogTimeout = 60 * time.Second
 
-// longWatchdogTimeout is the timeout of the one watchdog that takes longer (Options.Longer).
+// longWatchdogTimeout is the timeout of the node that Options.Longer names.
 const longWatchdogTimeout = 10 * time.Second
 
-// kinds of feeding
+// These are the ways in which a watchdog can be fed.
 const (
 	byOpening = "opening"
 	bySetting = "setting the timeout"
@@ -53,7 +56,7 @@ const (
 	byClosing = "closing"
 )
 
-// resetForBoot is the device as a boot finds it.
+// resetForBoot puts the device into its state at the start of a boot.
 func (d *watchdogDevice) resetForBoot() {
 	d.armed = false
 	d.open = false
@@ -63,10 +66,10 @@ func (d *watchdogDevice) resetForBoot() {
 	d.generation++
 }
 
-// margin is what the hardware may take longer than its timeout.
+// margin returns how much longer than its timeout the hardware may take to reset the machine.
 func (d *watchdogDevice) margin() time.Duration { return d.m.w.timing().WatchdogMargin }
 
-// feed starts the timer anew. It runs for the timeout and up to the margin longer.
+// feed restarts the timer, which runs for the nominal reset time plus a random part of the margin.
 func (d *watchdogDevice) feed(how string) {
 	w := d.m.w
 	w.checkFeed(d, how)
@@ -84,6 +87,7 @@ func (d *watchdogDevice) feed(how string) {
 	}
 }
 
+// startTimer resets the machine after span, unless the device is fed or stopped first.
 func (d *watchdogDevice) startTimer(span time.Duration) {
 	w := d.m.w
 	d.generation++
@@ -97,7 +101,8 @@ func (d *watchdogDevice) startTimer(span time.Duration) {
 	})
 }
 
-// frozen is the machine standing still: a device that stands still with it goes on where it stood.
+// resumeAfterFreeze is called when the machine thaws from a freeze that began at since. A soft device continues
+// with the time that it had left.
 func (d *watchdogDevice) resumeAfterFreeze(since time.Duration) {
 	if d.soft {
 		d.frozenPeriods = append(d.frozenPeriods, [2]time.Duration{since, d.m.w.now})
@@ -107,7 +112,8 @@ func (d *watchdogDevice) resumeAfterFreeze(since time.Duration) {
 	}
 }
 
-// elapsedSince is how much of the time since then the device has counted.
+// elapsedSince returns how much time the device has counted since the given moment. For a soft device, this
+// excludes the periods during which the machine was frozen.
 func (d *watchdogDevice) elapsedSince(since time.Duration) time.Duration {
 	now, frozen := d.m.w.now, d.frozenPeriods
 	if d.soft && d.m.frozen {
@@ -131,7 +137,8 @@ func (d *watchdogDevice) tryOpen() bool {
 	return true
 }
 
-// closeOnExit is the end of the process: the kernel closes what it held, unless PID 1 holds it as well.
+// closeOnExit closes the descriptor of an exiting process, which feeds an armed device. It has no effect if PID
+// 1 or the next process also holds the descriptor.
 func (d *watchdogDevice) closeOnExit() {
 	if !d.open || d.heldByPID1 || d.handedOver {
 		return
@@ -142,7 +149,7 @@ func (d *watchdogDevice) closeOnExit() {
 	}
 }
 
-// disarm is the magic close.
+// disarm performs the magic close. It returns false if the driver has nowayout set.
 func (d *watchdogDevice) disarm() bool {
 	if d.nowayout {
 		return false
@@ -152,19 +159,19 @@ func (d *watchdogDevice) disarm() bool {
 	return true
 }
 
-// watchdogLoop is the driver's side of the watchdog in one process: one loop that does one thing after the other, and asks
-// lease.Feeder before every write. After a pause of the process it may go on before anything else does.
+// watchdogLoop simulates the driver's watchdog goroutine in one process. It runs one task at a time, and
+// consults lease.Feeder before it feeds the device. After a pause, it resumes before the rest of the process.
 type watchdogLoop struct {
 	p            *process
 	device       *watchdogDevice
 	feeder       lease.Feeder
 	queue        []func(done func())
-	deferred     []func()      // what it would have done while the process stood still
-	lastFreeFeed time.Duration // its last turn to feed freely
-	retryRelax   bool          // the last relax could not get at a device that is armed
+	deferred     []func()      // steps that became due while the process was paused
+	lastFreeFeed time.Duration // when feedFreely last ran
+	retryRelax   bool          // whether the last relax failed to open an armed device
 }
 
-// enqueue puts something into the loop; it ends with done.
+// enqueue adds a task to the loop. The task must call done to let the next one start.
 func (r *watchdogLoop) enqueue(task func(done func())) {
 	r.queue = append(r.queue, task)
 	if len(r.queue) == 1 {
@@ -178,7 +185,8 @@ func (r *watchdogLoop) finishTask() {
 	}
 }
 
-// afterRandomDelay goes on in the loop some time later, at the earliest when the process runs.
+// afterRandomDelay continues a task after a random delay of up to most. If the process is paused at that time,
+// the task continues when the process resumes.
 func (r *watchdogLoop) afterRandomDelay(most time.Duration, do func()) {
 	r.p.m.afterInBoot(r.p.m.w.randomDuration(0, most), func() {
 		switch {
@@ -191,7 +199,7 @@ func (r *watchdogLoop) afterRandomDelay(most time.Duration, do func()) {
 	})
 }
 
-// resume goes on after a pause.
+// resume continues the loop after a pause of the process.
 func (r *watchdogLoop) resume() {
 	todo := r.deferred
 	r.deferred = nil
@@ -201,11 +209,11 @@ func (r *watchdogLoop) resume() {
 		}
 	}
 	if !r.p.dead && r.p.m.w.now-r.lastFreeFeed >= freeFeedInterval {
-		r.feedFreely() // a timer that ran out meanwhile fires at once
+		r.feedFreely() // A timer that expired during the pause fires immediately.
 	}
 }
 
-// freeFeedInterval is how often a watchdog that guards nothing is fed, where it cannot be disarmed.
+// freeFeedInterval is the interval for feeding a watchdog that guards nothing but cannot be disarmed.
 const freeFeedInterval = 500 * time.Millisecond
 
 func newWatchdogLoop(p *process) *watchdogLoop {
@@ -216,7 +224,8 @@ func newWatchdogLoop(p *process) *watchdogLoop {
 	return r
 }
 
-// inheritsDescriptor reports whether the process before this one handed the descriptor on, or left it with PID 1.
+// inheritsDescriptor reports whether the previous process passed on the descriptor of an armed device, directly
+// or through PID 1.
 func (r *watchdogLoop) inheritsDescriptor() bool {
 	return (r.device.heldByPID1 || r.device.handedOver) && r.device.open && r.device.armed
 }
@@ -229,7 +238,8 @@ func (r *watchdogLoop) start() {
 	r.p.every(freeFeedInterval, r.feedFreely)
 }
 
-// feedFreely is the turn to feed a watchdog that guards nothing.
+// feedFreely runs periodically. It retries a failed relax, and feeds the device without a lease grant if the
+// feeder permits that.
 func (r *watchdogLoop) feedFreely() {
 	r.lastFreeFeed = r.p.m.w.now
 	if len(r.queue) == 0 && r.retryRelax {
@@ -241,7 +251,7 @@ func (r *watchdogLoop) feedFreely() {
 	}
 }
 
-// configuredTimeout is the timeout that the configuration asks for.
+// configuredTimeout returns the timeout that the cluster configuration specifies for this node.
 func (r *watchdogLoop) configuredTimeout() time.Duration {
 	if r.p.m.name == r.p.m.w.opt.Longer {
 		return longWatchdogTimeout
@@ -268,7 +278,8 @@ func (r *watchdogLoop) factsEvent() core.WatchdogFacts {
 	return core.WatchdogFacts{Facts: r.facts()}
 }
 
-// hold opens, sets, reads back and answers, with the process perhaps standing still between any two of these.
+// hold opens the device, sets its timeout, switches the feeder to lease grants only, and reports the result to
+// the core. The process may be paused between these steps.
 func (r *watchdogLoop) hold(a core.WatchdogHold, done func()) {
 	r.retryRelax = false
 	answer := func(e core.WatchdogReady) {
@@ -297,8 +308,9 @@ func (r *watchdogLoop) hold(a core.WatchdogHold, done func()) {
 	})
 }
 
-// feed feeds for a grant: the feeder is asked, then comes the write, then the reading; the process may stand
-// still before each of them.
+// feed feeds the device for a lease grant whose renewal was sent at the given time. It consults the feeder,
+// writes to the device and then reads the clock. The process may be paused before the check, and between the
+// check and the write.
 func (r *watchdogLoop) feed(sent time.Duration, done func()) {
 	r.afterRandomDelay(2*time.Millisecond, func() {
 		if !r.feeder.MayFeed(sent) || !r.device.open {
@@ -313,7 +325,8 @@ func (r *watchdogLoop) feed(sent time.Duration, done func()) {
 	})
 }
 
-// relax disarms, or feeds freely where that cannot be. A device that cannot be opened is tried again.
+// relax disarms the device, or switches to feeding it freely if it cannot be disarmed. If the device cannot be
+// opened, feedFreely tries again.
 func (r *watchdogLoop) relax(done func()) {
 	r.retryRelax = false
 	r.afterRandomDelay(5*time.Millisecond, func() {
@@ -335,34 +348,39 @@ func (r *watchdogLoop) relax(done func()) {
 	})
 }
 
-// renewalID names one renewal.
+// renewalID identifies one lease renewal.
 type renewalID struct {
 	inc ids.Incarnation
 	k   uint64
 }
 
-// renewalHistory is what the world notes of the renewals and watchdogs of all machines, in real time.
+// renewalHistory is the simulator's own record of the renewals of all machines, in virtual time. The watchdog
+// checks rely on it.
 type renewalHistory struct {
-	sentAt        map[renewalID]time.Duration // renewal -> first sent
-	newestGranted map[ids.Boot]time.Duration  // boot -> newest sending of a renewal that was granted
-	confirmedDown map[ids.Boot]bool           // a watchdog's bound was taken for its death, and it lives with nothing running
+	sentAt        map[renewalID]time.Duration
+	newestGranted map[ids.Boot]time.Duration // when each boot sent its newest granted renewal
+	// boots that a watchdog bound has confirmed down, but that are still up and must start nothing
+	confirmedDown map[ids.Boot]bool
 }
 
-// recordLeaseGrant notes the tick of a renewal.
+// recordLeaseGrant records that renewal k of an incarnation was granted.
 func (w *World) recordLeaseGrant(inc ids.Incarnation, k uint64) {
 	if at, ok := w.renewals.sentAt[renewalID{inc, k}]; ok {
 		w.renewals.newestGranted[inc.Boot] = max(w.renewals.newestGranted[inc.Boot], at)
 	}
 }
 
-// isGuarded reports whether the log counts on the watchdog of the boot that runs on a machine, and something runs.
+// isGuarded reports whether resources are running on the machine and the log relies on the watchdog of its
+// current boot.
 func (w *World) isGuarded(m *machine) bool {
 	n := w.ledger.head.Node(m.name)
 	return m.isOn() && len(m.running) > 0 && n != nil && n.Up.Boot == m.boot && n.Guard != nil && w.renewals.newestGranted[m.boot] != 0
 }
 
-// checkFeed is S6: with something running, the last feeding comes at most one longest time after the sending of
-// the newest granted renewal, and a close one later.
+// checkFeed checks a feed against the proof of the watchdog bound (see consensus/DESIGN.md). While resources
+// are running, a feed must happen within Tw* of the sending of the newest granted renewal, or within 2 Tw* if a
+// close causes it. A process must not open the device before its own first lease grant, and must not set the
+// timeout.
 func (w *World) checkFeed(d *watchdogDevice, how string) {
 	if !w.isGuarded(d.m) {
 		return
@@ -382,7 +400,8 @@ func (w *World) checkFeed(d *watchdogDevice, how string) {
 	}
 }
 
-// checkWatchdogBound is S6: whatever the log counts the watchdog of is dead in time.
+// checkWatchdogBound checks that a guarded machine runs nothing later than 3 Tw* after it sent its newest
+// granted renewal, or 2 Tw* if PID 1 holds the descriptor.
 func (w *World) checkWatchdogBound(m *machine) {
 	if !w.isGuarded(m) {
 		return
@@ -396,8 +415,8 @@ func (w *World) checkWatchdogBound(m *machine) {
 	}
 }
 
-// checkWatchdogArmed judges a start: its watchdog is fed by grants only, and its lease comes of a renewal that was sent
-// since that is so (rule 7).
+// checkWatchdogArmed checks a start on a node with a watchdog. The watchdog must be fed only on lease grants,
+// and the lease must come from a renewal that was sent after that became true (rule 7).
 func (w *World) checkWatchdogArmed(p *process, g ids.Group) {
 	if !w.opt.Watchdog {
 		return
@@ -410,10 +429,11 @@ func (w *World) checkWatchdogArmed(p *process, g ids.Group) {
 	}
 }
 
-// checkWatchdogReset judges a reset by a watchdog: one that guards nothing strikes nobody whose daemon can feed it.
+// checkWatchdogReset checks a reset by a watchdog. It must not happen in a gentle world, nor on a machine that
+// runs nothing and whose daemon could have fed the device.
 func (w *World) checkWatchdogReset(m *machine) {
 	w.stats.Struck++
-	if w.gentle && (m.proc != nil || !m.watchdog.nowayout) { // a daemon that stops cleanly cannot stop that one
+	if w.gentle && (m.proc != nil || !m.watchdog.nowayout) { // A daemon that exits cleanly cannot disarm a device with nowayout.
 		w.violationf("%s is reset by its watchdog, needlessly", m.name)
 	}
 	if p := m.proc; p != nil && !p.paused && !m.frozen && !m.watchdog.broken && p.watchdog.feeder.Mode() != lease.ModeGranted &&
@@ -422,7 +442,8 @@ func (w *World) checkWatchdogReset(m *machine) {
 	}
 }
 
-// checkWatchdogProof judges a proof by a watchdog: the machine is dead, or runs nothing and never will again.
+// checkWatchdogProof checks a fence that was confirmed by the watchdog bound. The boot must have ended, or must
+// run nothing and never start anything again.
 func (w *World) checkWatchdogProof(index uint64, f *state.Fence) {
 	w.stats.ByWatchdog++
 	m := w.machine(f.Target.Node)
@@ -435,7 +456,8 @@ func (w *World) checkWatchdogProof(index uint64, f *state.Fence) {
 	}
 }
 
-// monitorWatchdogBound looks at a machine in real time, whatever its daemon does.
+// monitorWatchdogBound calls checkWatchdogBound every 100 ms for the current boot, regardless of the state of
+// its daemon.
 func (w *World) monitorWatchdogBound(m *machine) {
 	cycle := m.powerCycle
 	var check func()
@@ -448,8 +470,8 @@ func (w *World) monitorWatchdogBound(m *machine) {
 	w.after(100*time.Millisecond, check)
 }
 
-// suspend lets a machine sleep: nothing runs, the clock of boots goes on and the raw one stands; the hardware's
-// timer goes on, as with a firmware that leaves it running.
+// suspend puts the machine to sleep for d. Nothing runs, CLOCK_BOOTTIME keeps counting, and the raw clock
+// stops. A hardware watchdog keeps running, as it does with some firmware.
 func (m *machine) suspend(d time.Duration) {
 	if !m.isOn() || m.frozen {
 		return
@@ -461,7 +483,7 @@ func (m *machine) suspend(d time.Duration) {
 	w.after(d, m.thaw)
 }
 
-// reload is another process in place of the daemon, with the watchdog's descriptor.
+// reload replaces the daemon with a new process that inherits the watchdog descriptor.
 func (m *machine) reload() {
 	if m.proc == nil || m.proc.paused || m.frozen {
 		return
@@ -473,7 +495,7 @@ func (m *machine) reload() {
 	m.watchdog.handedOver = false
 }
 
-// randomOwner is a machine that runs something, or any.
+// randomOwner returns a random machine on which resources are running, or any machine if there is none.
 func (w *World) randomOwner() *machine {
 	var own []*machine
 	for _, m := range w.machines {
@@ -487,7 +509,7 @@ func (w *World) randomOwner() *machine {
 	return own[w.rng.IntN(len(own))]
 }
 
-// injectWatchdogFault is something that only a watchdog, or the lease that feeds it, answers.
+// injectWatchdogFault injects a random fault that exercises the watchdog or the lease that feeds it.
 func (w *World) injectWatchdogFault() {
 	m, d := w.randomOwner(), w.randomFaultDuration()
 	switch w.rng.IntN(11) {
@@ -517,7 +539,7 @@ func (w *World) injectWatchdogFault() {
 			m.setNIC(1, nic{})
 		})
 	case 7:
-		if !m.watchdog.soft { // a sleeping software watchdog proves nothing, and is not asked to
+		if !m.watchdog.soft { // A software watchdog stops during a suspend, so it proves nothing and is not relied on.
 			m.suspend(w.randomDuration(time.Second, 20*time.Second))
 		}
 	case 8:
@@ -533,7 +555,7 @@ func (w *World) injectWatchdogFault() {
 	}
 }
 
-// killRepeatedly kills the daemon some times in a row; each time it is started again at once.
+// killRepeatedly kills the daemon the given number of times, and restarts it within a second each time.
 func (w *World) killRepeatedly(m *machine, times int) {
 	if times == 0 {
 		return
@@ -544,7 +566,8 @@ func (w *World) killRepeatedly(m *machine, times int) {
 	w.after(w.randomDuration(time.Second, 4*time.Second), func() { w.killRepeatedly(m, times-1) })
 }
 
-// pauseRepeatedly stops and continues the daemon in turn: short pauses in which nothing can be fed.
+// pauseRepeatedly pauses and resumes the daemon the given number of times. The watchdog cannot be fed during
+// the pauses, each of which lasts for at most longest.
 func (w *World) pauseRepeatedly(m *machine, times int, longest time.Duration) {
 	if times == 0 {
 		return
@@ -554,14 +577,15 @@ func (w *World) pauseRepeatedly(m *machine, times int, longest time.Duration) {
 	w.after(d+w.randomDuration(time.Millisecond, 500*time.Millisecond), func() { w.pauseRepeatedly(m, times-1, longest) })
 }
 
-// rawClock is CLOCK_MONOTONIC_RAW: within the bound on rates, whatever slews the other clock, and without sleep.
+// rawClock returns the machine's CLOCK_MONOTONIC_RAW. Its rate error stays within the assumed bound even if the
+// other clock is slewed, and it stops during a suspend.
 func (m *machine) rawClock() time.Duration {
 	d := m.w.now - m.bootTime - m.suspendedTotal
 	return m.clockAtBoot/2 + d + time.Duration(int64(d)/1000*m.rawPPM/1000)
 }
 
-// checkWatchdogWait judges the wait behind a proof by a watchdog: it is not longer than the time since the newest renewal of the
-// boot that was ever granted was sent, beyond what the waiting clock may be too fast.
+// checkWatchdogWait checks the waiting time that a watchdog confirmation claims. Apart from the permitted clock
+// error, it must not exceed the time since the fenced boot sent its newest granted renewal.
 func (w *World) checkWatchdogWait(index uint64, f *state.Fence, waited time.Duration) {
 	if at, ok := w.renewals.newestGranted[f.Target.Boot]; ok && w.now-at < waited-waited/lease.Rho-time.Millisecond {
 		w.violationf("[%d] %s was waited for %v, and its newest lease is %v old", index, f.Target, waited, w.now-at)

@@ -10,24 +10,27 @@ import (
 	"github.com/picket-ha/picket/consensus/vote"
 )
 
-// witnessStore is a place for third votes: a share, a bucket, a disk or a witness machine, or the event log of a BMC.
+// witnessStore simulates a location for witness votes: a file share, a bucket, a disk, a witness server or the
+// event log of a BMC.
 type witnessStore struct {
 	offers          map[vote.Epoch]bool
 	claims          map[vote.Epoch]vote.Claim
-	extraDelay      time.Duration // how much longer a request may take, on its way there or back
+	extraDelay      time.Duration // maximum additional latency in each direction
 	unavailable     bool
 	full            bool
-	unreachableFrom ids.Node // who does not reach it
+	unreachableFrom ids.Node
 }
 
 const (
-	// storeLatency is what a store takes for one request, and bmcLoginTime what a BMC takes before the first.
+	// storeLatency is the maximum one-way latency of a healthy store. bmcLoginTime is the time that a BMC needs
+	// before the first request.
 	storeLatency = 10 * time.Millisecond
 	bmcLoginTime = 100 * time.Millisecond
-	// storeJobTimeout bounds a job (cmd/picket/machine).
+	// storeJobTimeout limits the duration of a job, as in cmd/picket/machine.
 	storeJobTimeout = 5 * time.Second
 )
 
+// store returns the witness store at a location, and creates it on first use.
 func (w *World) store(p vote.Place) *witnessStore {
 	if w.stores[p] == nil {
 		w.stores[p] = &witnessStore{}
@@ -40,8 +43,8 @@ func (s *witnessStore) erase() {
 	s.offers, s.claims = map[vote.Epoch]bool{}, map[vote.Epoch]vote.Claim{}
 }
 
-// canReachStore reports whether a machine gets an answer at a place. Stores are on the first network; a machine needs none
-// for its own BMC.
+// canReachStore reports whether the store at p would answer m. Stores are attached to the first network, and a
+// machine needs no network to reach its own BMC.
 func (w *World) canReachStore(m *machine, p vote.Place) bool {
 	s := w.store(p)
 	if host := w.machine(p.BMCNode()); host != nil {
@@ -50,15 +53,18 @@ func (w *World) canReachStore(m *machine, p vote.Place) bool {
 	return p.BMCNode() == "" && !s.unavailable && s.unreachableFrom != m.name && m.nics[0] == nic{loss: m.nics[0].loss}
 }
 
-// storeJob is one job, done by the product's own vote.RunJob. That is run anew whenever an answer has come, with the answers
-// so far, up to the first request that has none.
+// storeJob runs one job against a witness store, using the real vote.Do.
+//
+// vote.Do makes blocking calls, which a single-threaded simulation cannot wait for. storeJob therefore runs it
+// again from the beginning whenever an answer arrives. It replays the earlier answers, and sends the first
+// request that has no answer yet.
 type storeJob struct {
 	p           *process
 	a           core.Consult
 	answers     []storeAnswer
 	replayed    int
 	next        func(*witnessStore) storeAnswer
-	nextIsClaim bool // the next request is a claim
+	nextIsClaim bool
 	finished    bool
 }
 
@@ -73,6 +79,8 @@ var (
 	errFull    = errors.New("the store is full")
 )
 
+// request returns the recorded answer to the next request. If there is none, it remembers f as the request to
+// send and returns errPending.
 func (c *storeJob) request(f func(*witnessStore) storeAnswer) storeAnswer {
 	if c.replayed++; c.replayed <= len(c.answers) {
 		return c.answers[c.replayed-1]
@@ -126,7 +134,8 @@ func (c *storeJob) Check(context.Context) error { return c.write(func(*witnessSt
 
 func (c *storeJob) Close() {}
 
-// startStoreJob begins a job. A node whose log hangs takes no vote.
+// startStoreJob begins the job that the core has requested. A node whose disk or core is stalled does not take
+// the vote.
 func (p *process) startStoreJob(a core.Consult) {
 	c := &storeJob{p: p, a: a}
 	if a.Job == vote.JobTake && (p.m.isDiskStalled() || p.isTooStalledToLead()) {
@@ -148,7 +157,8 @@ func (c *storeJob) finish(e core.Consulted) {
 	}
 }
 
-// advance sends the next request. It takes effect although its sender has died or given up meanwhile.
+// advance sends the job's next request, or finishes the job if there is none. A request takes effect even if
+// its sender has died or timed out in the meantime.
 func (c *storeJob) advance() {
 	if c.finished {
 		return
@@ -180,7 +190,7 @@ func (c *storeJob) advance() {
 	})
 }
 
-// canReachAnyBMC reports whether any BMC answers a machine over the network.
+// canReachAnyBMC reports whether m can reach any BMC over the network.
 func (w *World) canReachAnyBMC(m *machine) bool {
 	for _, o := range w.machines {
 		if o.bmc.isReachableFrom(m) {

@@ -101,7 +101,7 @@ func (r *runner) serveWeb(cmd *cobra.Command, port int) error {
 		r.notef("picket: %s", err)
 	}
 	log := slog.New(slog.NewTextHandler(r.stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
-	address, serve, err := web.Local(ctx, r.client(), port, log)
+	address, serve, err := web.ListenLocal(ctx, r.client(), port, log)
 	if err != nil {
 		return control.Usage("cannot serve the web UI: %s; choose a different --port", err)
 	}

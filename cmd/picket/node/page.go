@@ -60,13 +60,13 @@ func (n *Node) servePage() {
 	site := &web.Site{
 		Keys:   n.webKeys,
 		Admit:  n.logins.Admit,
-		API:    web.Shared(api.Handler()),
+		API:    web.CacheAndLimit(api.Handler()),
 		Names:  []string{pki.DNSName(n.self)},
 		Secure: true,
 		Log:    n.log,
 		Now:    n.opt.Now,
 		Tell:   func(l web.Login) { n.tell(loginReason(n.self, l)) },
-		Others: &web.Others{Self: string(n.self), Ask: n.askPages},
+		Others: &web.PeerCache{Self: string(n.self), Ask: n.askPages},
 	}
 	at := []netip.Addr{netip.AddrFrom4([4]byte{127, 0, 0, 1})}
 	for _, l := range n.conf.Links {
@@ -79,7 +79,7 @@ func (n *Node) servePage() {
 	issuer := func() uint32 { return n.trust.Authority.CA().Generation }
 	n.keepListening("web", n.conf.Web, func(ctx context.Context, ln net.Listener) error {
 		<-n.logins.Ready()
-		return web.Daemon(ctx, ln, site, cert, issuer)
+		return web.ServeHTTPS(ctx, ln, site, cert, issuer)
 	})
 }
 
@@ -98,13 +98,13 @@ func (n *Node) answerPage(context.Context, cluster.Call) ([]byte, error) {
 }
 
 // askPages asks all other nodes where they serve the page.
-func (n *Node) askPages(ctx context.Context) []web.Other {
+func (n *Node) askPages(ctx context.Context) []web.Peer {
 	ctx, cancel := context.WithTimeout(ctx, callPageTimeout)
 	defer cancel()
-	var out []web.Other
+	var out []web.Peer
 	for _, a := range cluster.AskAll(ctx, cluster.Others(n.cluster.State(), n.self), n.calls.CallIdempotent, callPage, nil) {
 		at, ok := readPages(a.Body)
-		out = append(out, web.Other{Node: string(a.From), At: at, Silent: a.Err != nil || !ok})
+		out = append(out, web.Peer{Node: string(a.From), At: at, Silent: a.Err != nil || !ok})
 	}
 	return out
 }

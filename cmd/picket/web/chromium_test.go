@@ -27,14 +27,14 @@ type chromium struct {
 	t  testing.TB
 	in io.Writer
 
-	mu     sync.Mutex
-	id     int
-	wait   map[int]chan message
-	events []message
-	gone   error
+	mu      sync.Mutex
+	lastID  int
+	pending map[int]chan cdpMessage
+	events  []cdpMessage
+	exitErr error
 }
 
-type message struct {
+type cdpMessage struct {
 	ID      int             `json:"id,omitempty"`
 	Session string          `json:"sessionId,omitempty"`
 	Method  string          `json:"method,omitempty"`
@@ -45,8 +45,8 @@ type message struct {
 	} `json:"error,omitempty"`
 }
 
-// patience is for a machine on which everything else runs, too.
-const patience = time.Minute
+// browserTimeout is for a machine on which everything else runs, too.
+const browserTimeout = time.Minute
 
 // startChromium starts one with a home of its own, a directory of the test; a machine without it skips the test.
 func startChromium(t testing.TB, home string) *chromium {
@@ -79,11 +79,11 @@ func startChromium(t testing.TB, home string) *chromium {
 	}
 	theirIn.Close()
 	theirOut.Close()
-	c := &chromium{t: t, in: in, wait: map[int]chan message{}}
+	c := &chromium{t: t, in: in, pending: map[int]chan cdpMessage{}}
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		c.read(out)
+		c.readMessages(out)
 	}()
 	t.Cleanup(func() {
 		in.Close()
@@ -91,32 +91,32 @@ func startChromium(t testing.TB, home string) *chromium {
 		_ = cmd.Wait()
 		out.Close()
 		<-done
-		wait.Until(t, patience, "the browser leaves its files alone", func() bool { return os.RemoveAll(home) == nil })
+		wait.Until(t, browserTimeout, "the browser leaves its files alone", func() bool { return os.RemoveAll(home) == nil })
 	})
 	return c
 }
 
-func (c *chromium) read(out io.Reader) {
+func (c *chromium) readMessages(out io.Reader) {
 	r := bufio.NewReader(out)
 	for {
 		b, err := r.ReadBytes(0)
-		var m message
+		var m cdpMessage
 		if err == nil {
 			err = json.Unmarshal(b[:len(b)-1], &m)
 		}
 		c.mu.Lock()
 		switch {
 		case err != nil:
-			c.gone = errors.Join(errors.New("the browser has ended"), err)
-			for _, w := range c.wait {
+			c.exitErr = errors.Join(errors.New("the browser has ended"), err)
+			for _, w := range c.pending {
 				close(w)
 			}
-			c.wait = nil
+			c.pending = nil
 			c.mu.Unlock()
 			return
-		case m.ID != 0 && c.wait[m.ID] != nil:
-			c.wait[m.ID] <- m
-			delete(c.wait, m.ID)
+		case m.ID != 0 && c.pending[m.ID] != nil:
+			c.pending[m.ID] <- m
+			delete(c.pending, m.ID)
 		case m.Method != "":
 			c.events = append(c.events, m)
 		}
@@ -131,14 +131,14 @@ func (c *chromium) call(session, method string, params any, into any) error {
 		return err
 	}
 	c.mu.Lock()
-	if c.gone != nil {
+	if c.exitErr != nil {
 		c.mu.Unlock()
-		return c.gone
+		return c.exitErr
 	}
-	c.id++
-	m := message{ID: c.id, Session: session, Method: method, Params: p}
-	answer := make(chan message, 1)
-	c.wait[m.ID] = answer
+	c.lastID++
+	m := cdpMessage{ID: c.lastID, Session: session, Method: method, Params: p}
+	answer := make(chan cdpMessage, 1)
+	c.pending[m.ID] = answer
 	b, _ := json.Marshal(m)
 	_, err = c.in.Write(append(b, 0))
 	c.mu.Unlock()
@@ -149,15 +149,15 @@ func (c *chromium) call(session, method string, params any, into any) error {
 	case a, ok := <-answer:
 		switch {
 		case !ok:
-			return c.gone
+			return c.exitErr
 		case a.Error != nil:
 			return fmt.Errorf("%s: %s", method, a.Error.Message)
 		case into != nil:
 			return json.Unmarshal(a.Result, into)
 		}
 		return nil
-	case <-time.After(patience):
-		return fmt.Errorf("%s: no answer within %v", method, patience)
+	case <-time.After(browserTimeout):
+		return fmt.Errorf("%s: no answer within %v", method, browserTimeout)
 	}
 }
 
@@ -167,44 +167,44 @@ type tab struct {
 	session string
 }
 
-type with map[string]any
+type cdpParams map[string]any
 
-func (c *chromium) open(url string) *tab {
+func (c *chromium) openTab(url string) *tab {
 	c.t.Helper()
 	var made struct {
 		TargetID  string `json:"targetId"`
 		SessionID string `json:"sessionId"`
 	}
-	c.must("", "Target.createTarget", with{"url": "about:blank"}, &made)
-	c.must("", "Target.attachToTarget", with{"targetId": made.TargetID, "flatten": true}, &made)
+	c.mustCall("", "Target.createTarget", cdpParams{"url": "about:blank"}, &made)
+	c.mustCall("", "Target.attachToTarget", cdpParams{"targetId": made.TargetID, "flatten": true}, &made)
 	p := &tab{c, made.SessionID}
 	for _, domain := range []string{"Page", "Runtime", "Network", "Log"} {
-		p.do(domain+".enable", nil, nil)
+		p.send(domain+".enable", nil, nil)
 	}
-	p.do("Page.navigate", with{"url": url}, nil)
+	p.send("Page.navigate", cdpParams{"url": url}, nil)
 	return p
 }
 
-func (c *chromium) must(session, method string, params with, into any) {
+func (c *chromium) mustCall(session, method string, params cdpParams, into any) {
 	c.t.Helper()
 	if params == nil {
-		params = with{}
+		params = cdpParams{}
 	}
 	if err := c.call(session, method, params, into); err != nil {
 		c.t.Fatal(err)
 	}
 }
 
-func (p *tab) do(method string, params with, into any) {
+func (p *tab) send(method string, params cdpParams, into any) {
 	p.t.Helper()
-	p.must(p.session, method, params, into)
+	p.mustCall(p.session, method, params, into)
 }
 
-// look makes the window that wide, in a light or dark scheme.
-func (p *tab) look(width, height int, scheme string) {
+// emulate makes the window that wide, in a light or dark scheme.
+func (p *tab) emulate(width, height int, scheme string) {
 	p.t.Helper()
-	p.do("Emulation.setDeviceMetricsOverride", with{"width": width, "height": height, "deviceScaleFactor": 1, "mobile": width < 600}, nil)
-	p.do("Emulation.setEmulatedMedia", with{"features": []with{{"name": "prefers-color-scheme", "value": scheme}}}, nil)
+	p.send("Emulation.setDeviceMetricsOverride", cdpParams{"width": width, "height": height, "deviceScaleFactor": 1, "mobile": width < 600}, nil)
+	p.send("Emulation.setEmulatedMedia", cdpParams{"features": []cdpParams{{"name": "prefers-color-scheme", "value": scheme}}}, nil)
 }
 
 // eval runs an expression in the page. into gets its value, which may be that of a promise.
@@ -220,7 +220,7 @@ func (p *tab) eval(js string, into any) error {
 			} `json:"exception"`
 		} `json:"exceptionDetails"`
 	}
-	err := p.call(p.session, "Runtime.evaluate", with{"expression": js, "awaitPromise": true, "returnByValue": true}, &got)
+	err := p.call(p.session, "Runtime.evaluate", cdpParams{"expression": js, "awaitPromise": true, "returnByValue": true}, &got)
 	switch {
 	case err != nil:
 		return err
@@ -232,8 +232,8 @@ func (p *tab) eval(js string, into any) error {
 	return json.Unmarshal(got.Result.Value, into)
 }
 
-// until waits for an expression to hold.
-func (p *tab) until(what, js string) {
+// waitFor waits for an expression to hold.
+func (p *tab) waitFor(what, js string) {
 	p.t.Helper()
 	var last error
 	for began := time.Now(); ; time.Sleep(20 * time.Millisecond) {
@@ -241,16 +241,16 @@ func (p *tab) until(what, js string) {
 		if last = p.eval("Boolean("+js+")", &holds); holds {
 			return
 		}
-		if time.Since(began) > patience {
+		if time.Since(began) > browserTimeout {
 			var text string
 			_ = p.eval("document.body.innerText", &text)
-			p.t.Fatalf("not within %v: %s (%v); the page says:\n%s\n%s", patience, what, last, text, p.told())
+			p.t.Fatalf("not within %v: %s (%v); the page says:\n%s\n%s", browserTimeout, what, last, text, p.consoleMessages())
 		}
 	}
 }
 
-// told are the errors and warnings of the page.
-func (p *tab) told() string {
+// consoleMessages are the errors and warnings of the page.
+func (p *tab) consoleMessages() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	out := ""
@@ -262,22 +262,22 @@ func (p *tab) told() string {
 	return out
 }
 
-// shot writes a picture of the whole page into the directory PICKET_SHOTS, where there is one: to look at it.
-func (p *tab) shot(name string) {
+// saveScreenshot writes a picture of the whole page into the directory PICKET_SHOTS, where there is one: to look at it.
+func (p *tab) saveScreenshot(name string) {
 	p.t.Helper()
 	if dir := os.Getenv("PICKET_SHOTS"); dir != "" {
-		p.capture(filepath.Join(dir, name+".png"), with{})
+		p.capture(filepath.Join(dir, name+".png"), cdpParams{})
 	}
 }
 
 // capture writes a PNG image of the page. params are those of Page.captureScreenshot.
-func (p *tab) capture(file string, params with) {
+func (p *tab) capture(file string, params cdpParams) {
 	p.t.Helper()
 	var got struct {
 		Data string `json:"data"`
 	}
 	params["captureBeyondViewport"] = true
-	p.do("Page.captureScreenshot", params, &got)
+	p.send("Page.captureScreenshot", params, &got)
 	b, err := base64.StdEncoding.DecodeString(got.Data)
 	if err == nil {
 		err = os.WriteFile(file, b, 0o644)

@@ -24,8 +24,8 @@ import (
 
 const cockpitWS = "/usr/lib/cockpit/cockpit-ws"
 
-// pack lays the package out as `make install` does, with another socket.
-func pack(t testing.TB, dir, socket string) {
+// installCockpitPackage lays the package out as `make install` does, with another socket.
+func installCockpitPackage(t testing.TB, dir, socket string) {
 	t.Helper()
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		t.Fatal(err)
@@ -46,11 +46,11 @@ func pack(t testing.TB, dir, socket string) {
 }
 
 // Operate and Check make the scene do what the buttons of the Cockpit page ask for.
-func (s *scene) Operate(_ context.Context, op control.Operation) (control.Answer, error) {
+func (s *fakeCluster) Operate(_ context.Context, op control.Operation) (control.Answer, error) {
 	if op.Group == "db" {
 		return control.Answer{}, control.Refused("REFUSED", "db is not to be touched", "ask its owner")
 	}
-	s.change(func(x *control.Status) {
+	s.update(func(x *control.Status) {
 		for i := range x.Groups {
 			if g := &x.Groups[i]; g.Name == op.Group {
 				g.Owner = op.To
@@ -60,9 +60,9 @@ func (s *scene) Operate(_ context.Context, op control.Operation) (control.Answer
 	return control.Answer{Text: op.Group + " moves to " + op.To}, nil
 }
 
-func (s *scene) Check(control.Operation) *control.Error { return nil }
+func (s *fakeCluster) Check(control.Operation) *control.Error { return nil }
 
-func (s *scene) ForOperators(string) bool { return false }
+func (s *fakeCluster) ForOperators(string) bool { return false }
 
 // TestCockpit shows the page in a real Cockpit, whose own bridge speaks to the control socket, and moves a group there.
 func TestCockpit(t *testing.T) {
@@ -76,8 +76,8 @@ func TestCockpit(t *testing.T) {
 	}
 	defer os.RemoveAll(run)
 	socket := filepath.Join(run, "p.sock")
-	pack(t, filepath.Join(home, "cockpit", "picket"), socket)
-	s := healthy(3, 3)
+	installCockpitPackage(t, filepath.Join(home, "cockpit", "picket"), socket)
+	s := healthyCluster(3, 3)
 	ln, err := control.Listen(socket, "root", slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
@@ -86,16 +86,16 @@ func TestCockpit(t *testing.T) {
 	served := make(chan error, 1)
 	go func() { served <- srv.Serve(ln) }()
 	defer func() {
-		if err := errors.Join(srv.Close(wait.Context(t, patience)), <-served); err != nil {
+		if err := errors.Join(srv.Close(wait.Context(t, browserTimeout)), <-served); err != nil {
 			t.Error(err)
 		}
 	}()
 
 	port := freeport.Find(t)
-	var said bytes.Buffer
+	var output bytes.Buffer
 	cmd := exec.Command(cockpitWS, "--no-tls", "--address=127.0.0.1", fmt.Sprint("--port=", port), "--local-session=cockpit-bridge")
 	cmd.Env = append(os.Environ(), "XDG_DATA_HOME="+home, "XDG_CONFIG_HOME="+home, "XDG_RUNTIME_DIR="+run, "HOME="+home)
-	cmd.Stdout, cmd.Stderr = &said, &said
+	cmd.Stdout, cmd.Stderr = &output, &output
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
@@ -104,11 +104,11 @@ func TestCockpit(t *testing.T) {
 		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)
 		_ = cmd.Wait()
 		if t.Failed() {
-			t.Logf("Cockpit said: %s", &said)
+			t.Logf("Cockpit said: %s", &output)
 		}
 	}()
 	address := fmt.Sprintf("http://127.0.0.1:%d/cockpit/@localhost/picket/index.html", port)
-	wait.Until(t, patience, "Cockpit serves the page", func() bool {
+	wait.Until(t, browserTimeout, "Cockpit serves the page", func() bool {
 		res, err := http.Get(address)
 		if err != nil {
 			return false
@@ -118,24 +118,24 @@ func TestCockpit(t *testing.T) {
 		return res.StatusCode == http.StatusOK
 	})
 	c := startChromium(t, home)
-	p := c.cluster(address)
-	p.fits("cockpit")
+	p := c.openExpanded(address)
+	p.checkLayout("cockpit")
 	press := func(in, name string) {
 		t.Helper()
-		p.until(name+" can be pressed", `(() => { const b = [...document.querySelectorAll("`+in+` button")].find((b) => b.innerText === "`+name+`");
+		p.waitFor(name+" can be pressed", `(() => { const b = [...document.querySelectorAll("`+in+` button")].find((b) => b.innerText === "`+name+`");
 			b?.click(); return b })()`)
 	}
 	press("#groups .open", "Move") // of db, the first
-	p.shot("cockpit-question")
+	p.saveScreenshot("cockpit-question")
 	press("dialog", "Move")
-	p.until("a refusal is told in the daemon's words", `document.querySelector("dialog").innerText.includes("The operation was not performed. db is not to be touched; ask its owner")`)
+	p.waitFor("a refusal is told in the daemon's words", `document.querySelector("dialog").innerText.includes("The operation was not performed. db is not to be touched; ask its owner")`)
 	press("dialog", "Close")
-	p.until("another group is opened", `(() => { const all = document.querySelectorAll("#groups .toggle"); all[0].click(); all[2].click(); return true })()`)
-	p.until("only that group is open", `document.querySelector("#groups .open .toggle")?.innerText === "web"`)
+	p.waitFor("another group is opened", `(() => { const all = document.querySelectorAll("#groups .toggle"); all[0].click(); all[2].click(); return true })()`)
+	p.waitFor("only that group is open", `document.querySelector("#groups .open .toggle")?.innerText === "web"`)
 	press("#groups .open", "Move")
-	p.until("a node is chosen", `(() => { const s = document.querySelector("dialog select"); s.value = "node3"; return s.value === "node3" })()`)
+	p.waitFor("a node is chosen", `(() => { const s = document.querySelector("dialog select"); s.value = "node3"; return s.value === "node3" })()`)
 	press("dialog", "Move")
-	p.until("the answer is told", `document.querySelector("dialog").innerText.includes("web moves to node3")`)
-	p.until("the page shows it", `[...document.querySelectorAll("#groups .summary")].some((s) => s.cells[0].innerText === "web" && s.cells[2].innerText === "node3")`)
-	p.until("the event comes by itself", `document.querySelector(".events .row").innerText.includes("group-move by root")`)
+	p.waitFor("the answer is told", `document.querySelector("dialog").innerText.includes("web moves to node3")`)
+	p.waitFor("the page shows it", `[...document.querySelectorAll("#groups .summary")].some((s) => s.cells[0].innerText === "web" && s.cells[2].innerText === "node3")`)
+	p.waitFor("the event comes by itself", `document.querySelector(".events .row").innerText.includes("group-move by root")`)
 }

@@ -23,8 +23,8 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// believing starts a browser that has imported the CA of a new cluster.
-func believing(t *testing.T) (*chromium, pki.CA) {
+// startTrustingBrowser starts a browser that has imported the CA of a new cluster.
+func startTrustingBrowser(t *testing.T) (*chromium, pki.CA) {
 	t.Helper()
 	certutil, err := exec.LookPath("certutil")
 	if err != nil {
@@ -54,17 +54,17 @@ func believing(t *testing.T) (*chromium, pki.CA) {
 	return startChromium(t, home), ca
 }
 
-// serveHTTPS serves a site as a node does, until stop.
-func serveHTTPS(t *testing.T, ca pki.CA, s *Site, at netip.AddrPort) (stop func()) {
-	s.Secure, s.API = true, Shared(s.API)
-	ctx, cancel := context.WithCancel(wait.Context(t, 10*patience))
+// startHTTPSServer serves a site as a node does, until stop.
+func startHTTPSServer(t *testing.T, ca pki.CA, s *Site, at netip.AddrPort) (stop func()) {
+	s.Secure, s.API = true, CacheAndLimit(s.API)
+	ctx, cancel := context.WithCancel(wait.Context(t, 10*browserTimeout))
 	ln, err := net.Listen("tcp", at.String())
 	if err != nil {
 		t.Fatal(err)
 	}
 	done := make(chan error, 1)
 	go func() {
-		done <- Daemon(ctx, ln, s, func(now time.Time) (tls.Certificate, error) {
+		done <- ServeHTTPS(ctx, ln, s, func(now time.Time) (tls.Certificate, error) {
 			return ca.WebUICert("node1", []netip.Addr{at.Addr()}, now)
 		}, func() uint32 { return ca.Generation })
 	}()
@@ -75,7 +75,7 @@ func serveHTTPS(t *testing.T, ca pki.CA, s *Site, at netip.AddrPort) (stop func(
 		}
 	})
 	t.Cleanup(stop)
-	wait.Until(t, patience, "the page is served", func() bool {
+	wait.Until(t, browserTimeout, "the page is served", func() bool {
 		c, err := net.Dial("tcp", at.String())
 		return err == nil && c.Close() == nil
 	})
@@ -85,28 +85,28 @@ func serveHTTPS(t *testing.T, ca pki.CA, s *Site, at netip.AddrPort) (stop func(
 // TestPageHTTPS: a real browser that has imported the cluster's CA shows the page without a warning, logs in by the
 // token in the address, and does not believe the CA for a site of the world.
 func TestPageHTTPS(t *testing.T) {
-	c, ca := believing(t)
-	s := site(healthy(3, 3), t)
+	c, ca := startTrustingBrowser(t)
+	s := newTestSite(healthyCluster(3, 3), t)
 	at := netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), freeport.Find(t))
-	serveHTTPS(t, ca, s, at)
+	startHTTPSServer(t, ca, s, at)
 	address := "https://" + at.String() + "/"
-	p := c.cluster(address + "#" + s.Keys.Token(time.Now().Add(time.Hour)))
-	p.stays(address)
-	p.do("Page.navigate", with{"url": strings.Replace(address, "127.0.0.1", "localhost", 1)}, nil)
-	p.until("a name that the certificate does not have is refused", `document.body.innerText.includes("ERR_CERT")`)
+	p := c.openExpanded(address + "#" + s.Keys.Token(time.Now().Add(time.Hour)))
+	p.checkNoForeignRequestsOrErrors(address)
+	p.send("Page.navigate", cdpParams{"url": strings.Replace(address, "127.0.0.1", "localhost", 1)}, nil)
+	p.waitFor("a name that the certificate does not have is refused", `document.body.innerText.includes("ERR_CERT")`)
 }
 
-// TestPageElsewhere: when its node dies, the page leads to that of another node with the same login: where it is open,
+// TestPageLinksToOtherNodes: when its node dies, the page leads to that of another node with the same login: where it is open,
 // and where it is opened only then, be it that the node refuses or that it says nothing.
-func TestPageElsewhere(t *testing.T) {
-	c, ca := believing(t)
+func TestPageLinksToOtherNodes(t *testing.T) {
+	c, ca := startTrustingBrowser(t)
 	first := netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), freeport.Find(t))
 	second := netip.AddrPortFrom(netip.MustParseAddr("127.0.0.2"), freeport.Find(t))
-	after := broken(3, 3)
+	after := degradedCluster(3, 3)
 	after.status.Node = "node3"
-	a, b := site(healthy(3, 3), t), site(after, t)
-	a.Others = &Others{Self: "node1", Ask: func(context.Context) []Other {
-		return []Other{{Node: "node2"}, {Node: "node3", At: []netip.AddrPort{second}}}
+	a, b := newTestSite(healthyCluster(3, 3), t), newTestSite(after, t)
+	a.Others = &PeerCache{Self: "node1", Ask: func(context.Context) []Peer {
+		return []Peer{{Node: "node2"}, {Node: "node3", At: []netip.AddrPort{second}}}
 	}}
 	var carried atomic.Int32
 	b.Tell = func(l Login) {
@@ -114,36 +114,36 @@ func TestPageElsewhere(t *testing.T) {
 			carried.Add(1)
 		}
 	}
-	die := serveHTTPS(t, ca, a, first)
-	serveHTTPS(t, ca, b, second)
+	stopFirst := startHTTPSServer(t, ca, a, first)
+	startHTTPSServer(t, ca, b, second)
 	address := "https://" + first.String() + "/"
-	p := c.loaded(address + "#" + a.Keys.Token(time.Now().Add(time.Hour)))
-	p.until("the way is prepared", `localStorage.getItem("picket elsewhere")`)
-	p.run(`navigator.serviceWorker.ready.then(() => true)`)
-	die()
+	p := c.openLoaded(address + "#" + a.Keys.Token(time.Now().Add(time.Hour)))
+	p.waitFor("the way is prepared", `localStorage.getItem("picket elsewhere")`)
+	p.mustEval(`navigator.serviceWorker.ready.then(() => true)`)
+	stopFirst()
 
-	goOn := func(name string, logins int32) {
+	followLink := func(name string, logins int32) {
 		t.Helper()
-		p.until("the death is told", `document.querySelector(".silent")?.innerText.includes("node1 is not responding")`)
-		p.says("h1", "node1 is not responding") // and not that all is well
-		p.says(".silent a", "node3")
-		p.fits(name)
-		p.run(`document.querySelector(".silent a").click()`)
-		p.until("the other node shows the cluster", `document.querySelector(".seen")?.innerText.includes("Served by node3") && !location.href.includes("#")`)
+		p.waitFor("the death is told", `document.querySelector(".silent")?.innerText.includes("node1 is not responding")`)
+		p.expectTexts("h1", "node1 is not responding") // and not that all is well
+		p.expectTexts(".silent a", "node3")
+		p.checkLayout(name)
+		p.mustEval(`document.querySelector(".silent a").click()`)
+		p.waitFor("the other node shows the cluster", `document.querySelector(".seen")?.innerText.includes("Served by node3") && !location.href.includes("#")`)
 		if got := carried.Load(); got != logins {
 			t.Errorf("%s: %d logins were carried, want %d", name, got, logins)
 		}
-		p.run(`localStorage.clear()`) // so that the next time proves something
-		p.do("Page.close", nil, nil)
+		p.mustEval(`localStorage.clear()`) // so that the next time proves something
+		p.send("Page.close", nil, nil)
 	}
-	goOn("gone", 1)
-	p = c.open(address)
-	goOn("gone-reopened", 2)
-	mute, err := net.Listen("tcp", first.String())
+	followLink("gone", 1)
+	p = c.openTab(address)
+	followLink("gone-reopened", 2)
+	unresponsive, err := net.Listen("tcp", first.String())
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer mute.Close()
-	p = c.open(address)
-	goOn("gone-mute", 3)
+	defer unresponsive.Close()
+	p = c.openTab(address)
+	followLink("gone-mute", 3)
 }

@@ -10,9 +10,9 @@ import (
 	"time"
 )
 
-// Local serves the page on loopback for the one who started it, with a token of its own, until ctx ends. port 0 takes a
+// ListenLocal serves the page on loopback for the one who started it, with a token of its own, until ctx ends. port 0 takes a
 // free one. url is where to open it.
-func Local(ctx context.Context, api http.Handler, port int, log *slog.Logger) (url string, serve func() error, err error) {
+func ListenLocal(ctx context.Context, api http.Handler, port int, log *slog.Logger) (url string, serve func() error, err error) {
 	ln, err := net.Listen("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(port)))
 	if err != nil {
 		return "", nil, err
@@ -21,7 +21,7 @@ func Local(ctx context.Context, api http.Handler, port int, log *slog.Logger) (u
 	_, _ = rand.Read(secret) // it never fails
 	keys := Keys(func() []Key { return []Key{{ID: 1, Secret: secret}} })
 	site := &Site{Keys: keys, API: api, Names: []string{"localhost"}, Log: log}
-	srv := server(site, log)
+	srv := newHTTPServer(site, log)
 	context.AfterFunc(ctx, func() { srv.Close() })
 	serve = func() error {
 		err := srv.Serve(ln)
@@ -35,18 +35,18 @@ func Local(ctx context.Context, api http.Handler, port int, log *slog.Logger) (u
 
 // Bounds of a request.
 const (
-	timeout   = 5 * time.Second // to send one, and for a part of its answer
-	maxHeader = 8 << 10         // bytes
+	ioTimeout      = 5 * time.Second // to send one, and for a part of its answer
+	maxHeaderBytes = 8 << 10         // bytes
 )
 
-func server(h http.Handler, log *slog.Logger) *http.Server {
+func newHTTPServer(h http.Handler, log *slog.Logger) *http.Server {
 	return &http.Server{
 		Handler:           h,
-		ReadHeaderTimeout: timeout,
-		ReadTimeout:       timeout,
-		WriteTimeout:      2 * timeout,
-		IdleTimeout:       12 * timeout,
-		MaxHeaderBytes:    maxHeader,
+		ReadHeaderTimeout: ioTimeout,
+		ReadTimeout:       ioTimeout,
+		WriteTimeout:      2 * ioTimeout,
+		IdleTimeout:       12 * ioTimeout,
+		MaxHeaderBytes:    maxHeaderBytes,
 		ErrorLog:          slog.NewLogLogger(log.Handler(), slog.LevelDebug),
 	}
 }

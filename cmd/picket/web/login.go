@@ -29,42 +29,42 @@ type Login struct {
 // So many logins are told at once, and then one in each pause. A stranger who never stops thus needs half a year to
 // fill a node's events, and hides no good login.
 const (
-	loginsAtOnce   = 20
-	loginsPause    = 10 * time.Minute
-	refusalsAtOnce = 3
-	refusalsPause  = time.Hour
+	loginReportBurst      = 20
+	loginReportInterval   = 10 * time.Minute
+	refusalReportBurst    = 3
+	refusalReportInterval = time.Hour
 )
 
-// allowance lets a few things be told at once, then one in each pause, and counts the others.
-type allowance struct {
-	mu     sync.Mutex
-	whole  time.Time // when all that was used is back
-	untold int
+// reportLimiter lets a few things be told at once, then one in each pause, and counts the others.
+type reportLimiter struct {
+	mu         sync.Mutex
+	refilledAt time.Time // when all that was used is back
+	suppressed int
 }
 
-// take reports whether one more may be told now, and how many were not since the last.
-func (a *allowance) take(now time.Time, atOnce int, pause time.Duration) (untold int, ok bool) {
+// allow reports whether one more may be told now, and how many were not since the last.
+func (a *reportLimiter) allow(now time.Time, burst int, interval time.Duration) (suppressed int, ok bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	all := time.Duration(atOnce) * pause
-	if a.whole.Before(now) || a.whole.Sub(now) > all { // the latter where the clock was set back
-		a.whole = now
+	window := time.Duration(burst) * interval
+	if a.refilledAt.Before(now) || a.refilledAt.Sub(now) > window { // the latter where the clock was set back
+		a.refilledAt = now
 	}
-	if a.whole.Add(pause).Sub(now) > all {
-		a.untold++
+	if a.refilledAt.Add(interval).Sub(now) > window {
+		a.suppressed++
 		return 0, false
 	}
-	a.whole = a.whole.Add(pause)
-	untold, a.untold = a.untold, 0
-	return untold, true
+	a.refilledAt = a.refilledAt.Add(interval)
+	suppressed, a.suppressed = a.suppressed, 0
+	return suppressed, true
 }
 
-func (s *Site) tell(l Login) {
+func (s *Site) reportLogin(l Login) {
 	var ok bool
 	if l.Refused {
-		l.Untold, ok = s.refusals.take(s.now(), refusalsAtOnce, refusalsPause)
+		l.Untold, ok = s.refusalReports.allow(s.now(), refusalReportBurst, refusalReportInterval)
 	} else {
-		l.Untold, ok = s.logins.take(s.now(), loginsAtOnce, loginsPause)
+		l.Untold, ok = s.loginReports.allow(s.now(), loginReportBurst, loginReportInterval)
 	}
 	switch {
 	case !ok:
@@ -90,7 +90,7 @@ func (s *Site) cookieName(r *http.Request) string {
 	return "picket-" + port
 }
 
-func (s *Site) cookie(r *http.Request) string {
+func (s *Site) sessionCookie(r *http.Request) string {
 	c, err := r.Cookie(s.cookieName(r))
 	if err != nil {
 		return ""
@@ -102,61 +102,61 @@ func (s *Site) newCookie(name, value string, end time.Time) *http.Cookie {
 	return &http.Cookie{Name: name, Value: value, Path: "/", Expires: end, Secure: s.Secure, HttpOnly: true, SameSite: http.SameSiteStrictMode}
 }
 
-// login takes a token or a pass, and gives both halves of a login.
-func (s *Site) login(w http.ResponseWriter, r *http.Request) {
+// handleLogin takes a token or a pass, and gives both halves of a login.
+func (s *Site) handleLogin(w http.ResponseWriter, r *http.Request) {
 	token, _ := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
-	from, carried := addressOf(r.RemoteAddr), strings.Contains(token, passJoint)
-	cookie, page, g, ok := s.Keys.login(token, client(from), s.now())
+	from, carried := parseHostIP(r.RemoteAddr), strings.Contains(token, passSeparator)
+	cookie, page, g, ok := s.Keys.newSession(token, clientKey(from), s.now())
 	l := Login{From: from, Carried: carried, Until: g.Until}
 	if ok && s.Admit != nil {
 		l.ID = g.ID
 		l.By, ok = s.Admit(g)
 	}
 	l.Refused = !ok
-	s.tell(l)
+	s.reportLogin(l)
 	switch {
 	case !ok && carried:
-		refuse(w, http.StatusUnauthorized, "Your login has expired or was revoked, or your computer's IP address has changed.", "log in again")
+		writeRefusal(w, http.StatusUnauthorized, "Your login has expired or was revoked, or your computer's IP address has changed.", "log in again")
 	case !ok:
-		refuse(w, http.StatusUnauthorized, "This token is not valid for this cluster, has expired or was revoked.", "create a new login link with picket web")
+		writeRefusal(w, http.StatusUnauthorized, "This token is not valid for this cluster, has expired or was revoked.", "create a new login link with picket web")
 	default:
 		http.SetCookie(w, s.newCookie(s.cookieName(r), cookie, g.Until))
-		answer(w, map[string]any{"half": page, "until": g.Until})
+		writeJSON(w, map[string]any{"half": page, "until": g.Until})
 	}
 }
 
-// loggedIn returns the login of a request, and whether it counts now.
-func (s *Site) loggedIn(r *http.Request) (claim, bool) {
-	c, ok := s.Keys.admits(s.cookie(r), r.Header.Get(sessionHeader), s.now())
+// authenticate returns the login of a request, and whether it counts now.
+func (s *Site) authenticate(r *http.Request) (claim, bool) {
+	c, ok := s.Keys.verifySession(s.sessionCookie(r), r.Header.Get(sessionHeader), s.now())
 	if ok && s.Admit != nil {
 		_, ok = s.Admit(c.grant())
 	}
 	return c, ok
 }
 
-// recheckEvery is how often the login of an answer that goes on is looked at.
-const recheckEvery = time.Second
+// loginRecheckInterval is how often the login of an answer that goes on is looked at.
+const loginRecheckInterval = time.Second
 
-// whileLoggedIn answers a request of the API, and ends the answer with its login: a stream of events has no other end.
-func (s *Site) whileLoggedIn(w http.ResponseWriter, r *http.Request) {
+// serveAPIWhileLoggedIn answers a request of the API, and ends the answer with its login: a stream of events has no other end.
+func (s *Site) serveAPIWhileLoggedIn(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithCancel(r.Context())
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer cancel()
 	wg.Go(func() {
 		defer cancel()
-		for ok := true; ok; _, ok = s.loggedIn(r) {
+		for ok := true; ok; _, ok = s.authenticate(r) {
 			select {
 			case <-ctx.Done():
 				return
-			case <-time.After(recheckEvery):
+			case <-time.After(loginRecheckInterval):
 			}
 		}
 	})
 	s.API.ServeHTTP(w, r.Clone(ctx))
 }
 
-func answer(w http.ResponseWriter, v any) {
+func writeJSON(w http.ResponseWriter, v any) {
 	w.Header().Set("Content-Type", "application/json")
 	_ = json.NewEncoder(w).Encode(v)
 }

@@ -10,15 +10,15 @@ import (
 	"time"
 )
 
-// TestLoginsAreTold: each login is told with where it came from. A stranger who never stops is told of once in an hour,
+// TestLoginReporting: each login is told with where it came from. A stranger who never stops is told of once in an hour,
 // with a count, and hides no good login.
-func TestLoginsAreTold(t *testing.T) {
-	s := site(healthy(3, 3), t)
+func TestLoginReporting(t *testing.T) {
+	s := newTestSite(healthyCluster(3, 3), t)
 	now := time.Date(2026, 3, 1, 3, 0, 0, 0, time.UTC)
 	s.Now = func() time.Time { return now }
-	var told []Login
-	s.Tell = func(l Login) { l.Until = l.Until.UTC(); told = append(told, l) }
-	stranger, user := &visitor{t: t, site: s, from: "192.0.2.7:4000"}, &visitor{t: t, site: s, from: "[2001:db8::5]:4000"}
+	var reported []Login
+	s.Tell = func(l Login) { l.Until = l.Until.UTC(); reported = append(reported, l) }
+	stranger, user := &testClient{t: t, site: s, remoteAddr: "192.0.2.7:4000"}, &testClient{t: t, site: s, remoteAddr: "[2001:db8::5]:4000"}
 	for range 30 {
 		stranger.login("wrong")
 		now = now.Add(time.Minute)
@@ -31,36 +31,36 @@ func TestLoginsAreTold(t *testing.T) {
 	refused := Login{From: netip.MustParseAddr("192.0.2.7"), Refused: true}
 	counted := refused
 	counted.Untold = 27
-	if want := []Login{refused, refused, refused, {From: netip.MustParseAddr("2001:db8::5"), Until: end}, counted}; !slices.Equal(told, want) {
-		t.Errorf("told\n%v, want\n%v", told, want)
+	if want := []Login{refused, refused, refused, {From: netip.MustParseAddr("2001:db8::5"), Until: end}, counted}; !slices.Equal(reported, want) {
+		t.Errorf("told\n%v, want\n%v", reported, want)
 	}
-	told, now = nil, now.AddDate(-1, 0, 0)
-	if stranger.login("wrong"); len(told) != 1 {
-		t.Errorf("after the clock was set back, told %v", told)
+	reported, now = nil, now.AddDate(-1, 0, 0)
+	if stranger.login("wrong"); len(reported) != 1 {
+		t.Errorf("after the clock was set back, told %v", reported)
 	}
-	told = nil
-	for range 2 * loginsAtOnce {
+	reported = nil
+	for range 2 * loginReportBurst {
 		user.login(s.Keys.Token(end))
 	}
-	if len(told) != loginsAtOnce {
-		t.Errorf("%d good logins at once are told", len(told))
+	if len(reported) != loginReportBurst {
+		t.Errorf("%d good logins at once are told", len(reported))
 	}
 }
 
 // TestPass: a pass makes a login at another node only with both its halves, from the client that it was given to, and
 // no longer than the login that it came from.
 func TestPass(t *testing.T) {
-	a, b := site(healthy(3, 3), t), site(healthy(3, 3), t)
+	a, b := newTestSite(healthyCluster(3, 3), t), newTestSite(healthyCluster(3, 3), t)
 	now := time.Date(2026, 3, 1, 3, 0, 0, 0, time.UTC)
 	a.Now = func() time.Time { return now }
 	b.Now = a.Now
-	a.Others = &Others{Self: "node1", Ask: func(context.Context) []Other { return nil }}
+	a.Others = &PeerCache{Self: "node1", Ask: func(context.Context) []Peer { return nil }}
 	const from = "192.0.2.7:4000"
 	token := a.Keys.Token(now.Add(time.Hour))
 	pass := func() (cookie, half string) {
-		v := &visitor{t: t, site: a, from: from}
+		v := &testClient{t: t, site: a, remoteAddr: from}
 		v.login(token)
-		res := v.ask("GET", "/elsewhere")
+		res := v.request("GET", "/elsewhere")
 		var got struct{ Half string }
 		if err := json.NewDecoder(res.Body).Decode(&got); err != nil || len(res.Cookies()) != 1 {
 			t.Fatalf("%s with cookies %v: %v", res.Status, res.Cookies(), err)
@@ -76,65 +76,65 @@ func TestPass(t *testing.T) {
 	}
 	cookie, half := pass()
 	_, other := pass()
-	there := &visitor{t: t, site: b, from: "192.0.2.7:4001"}
+	atOtherNode := &testClient{t: t, site: b, remoteAddr: "192.0.2.7:4001"}
 	for name, bad := range map[string]string{"the cookie": cookie, "the other half": half, "the cookie twice": cookie + "." + cookie,
 		"the other half twice": half + "." + half, "one half and nothing": half + ".", "halves of two": cookie + "." + other} {
-		if code := there.login(bad); code != http.StatusUnauthorized {
+		if code := atOtherNode.login(bad); code != http.StatusUnauthorized {
 			t.Errorf("%s: answered %d", name, code)
 		}
 	}
-	if res := (&visitor{t: t, site: b, from: from, cookie: "picket-8080=" + cookie, half: half}).ask("GET", "/v1/status"); res.StatusCode != http.StatusUnauthorized {
+	if res := (&testClient{t: t, site: b, remoteAddr: from, cookie: "picket-8080=" + cookie, half: half}).request("GET", "/v1/status"); res.StatusCode != http.StatusUnauthorized {
 		t.Errorf("a pass is taken for a login: %d", res.StatusCode)
 	}
-	whole := cookie + "." + half
-	if code := (&visitor{t: t, site: b, from: "192.0.2.8:4000"}).login(whole); code != http.StatusUnauthorized {
+	fullPass := cookie + "." + half
+	if code := (&testClient{t: t, site: b, remoteAddr: "192.0.2.8:4000"}).login(fullPass); code != http.StatusUnauthorized {
 		t.Errorf("from another client: answered %d", code)
 	}
 	now = now.Add(59 * time.Minute)
-	if there.login(whole); there.ask("GET", "/v1/status").StatusCode != http.StatusOK {
+	if atOtherNode.login(fullPass); atOtherNode.request("GET", "/v1/status").StatusCode != http.StatusOK {
 		t.Fatal("a good pass opens nothing")
 	}
 	keys := b.Keys
 	next := Key{ID: 2, Secret: []byte("the next one")}
 	b.Keys = func() []Key { return []Key{next, keys()[0]} }
-	if code := there.login(whole); code != http.StatusOK {
+	if code := atOtherNode.login(fullPass); code != http.StatusOK {
 		t.Errorf("during a rotation: answered %d", code)
 	}
 	b.Keys = func() []Key { return []Key{next} }
-	if code, res := there.login(whole), there.ask("GET", "/v1/status"); code != http.StatusUnauthorized || res.StatusCode != code {
+	if code, res := atOtherNode.login(fullPass), atOtherNode.request("GET", "/v1/status"); code != http.StatusUnauthorized || res.StatusCode != code {
 		t.Errorf("after a rotation: the pass is answered %d, its login %d", code, res.StatusCode)
 	}
 	b.Keys, now = keys, now.Add(time.Minute)
-	if code, res := there.login(whole), there.ask("GET", "/v1/status"); code != http.StatusUnauthorized || res.StatusCode != code {
+	if code, res := atOtherNode.login(fullPass), atOtherNode.request("GET", "/v1/status"); code != http.StatusUnauthorized || res.StatusCode != code {
 		t.Errorf("after the end of the first login: the pass is answered %d, its login %d", code, res.StatusCode)
 	}
 }
 
-// TestOthers: of a node's addresses the browser is given the one beside that by which it came. A node that is silent
+// TestPeerLinks: of a node's addresses the browser is given the one beside that by which it came. A node that is silent
 // keeps its address; one that has ceased to serve the page, or is no more in the cluster, is not offered.
-func TestOthers(t *testing.T) {
+func TestPeerLinks(t *testing.T) {
 	at := func(list ...string) (out []netip.AddrPort) {
 		for _, a := range list {
 			out = append(out, netip.MustParseAddrPort(a))
 		}
 		return out
 	}
-	says := []Other{{Node: "node2", At: at("10.10.10.12:443", "192.168.61.12:443", "192.168.60.12:443")},
+	peers := []Peer{{Node: "node2", At: at("10.10.10.12:443", "192.168.61.12:443", "192.168.60.12:443")},
 		{Node: "node3", At: at("[fd00::13]:6942")}, {Node: "node4", At: at("10.0.0.4:1")}, {Node: "node5", Silent: true}}
-	s := site(healthy(3, 3), t)
-	s.Others = &Others{Self: "node1", Ask: func(context.Context) []Other { return says }}
-	v := &visitor{t: t, site: s}
+	s := newTestSite(healthyCluster(3, 3), t)
+	s.Others = &PeerCache{Self: "node1", Ask: func(context.Context) []Peer { return peers }}
+	v := &testClient{t: t, site: s}
 	v.login(s.Keys.Token(time.Now().Add(time.Hour)))
-	offers := func(host string, want ...place) {
+	expectLinks := func(host string, want ...peerLink) {
 		t.Helper()
-		s.Others.asked = time.Time{}
-		var got struct{ Others []place }
-		if err := json.NewDecoder(v.ask("GET", "/elsewhere", "Host", host).Body).Decode(&got); err != nil || !slices.Equal(got.Others, want) {
+		s.Others.fetchedAt = time.Time{}
+		var got struct{ Others []peerLink }
+		if err := json.NewDecoder(v.request("GET", "/elsewhere", "Host", host).Body).Decode(&got); err != nil || !slices.Equal(got.Others, want) {
 			t.Errorf("at %s: %v, want %v (%v)", host, got.Others, want, err)
 		}
 	}
-	offers("192.168.60.11:8080", place{Node: "node2", URL: "https://192.168.60.12:443/"},
-		place{Node: "node3", URL: "https://[fd00::13]:6942/"}, place{Node: "node4", URL: "https://10.0.0.4:1/"})
-	says = []Other{{Node: "node2", Silent: true}, {Node: "node3"}}
-	offers("node1.picket:8080", place{Node: "node2", URL: "https://10.10.10.12:443/", Silent: true})
+	expectLinks("192.168.60.11:8080", peerLink{Node: "node2", URL: "https://192.168.60.12:443/"},
+		peerLink{Node: "node3", URL: "https://[fd00::13]:6942/"}, peerLink{Node: "node4", URL: "https://10.0.0.4:1/"})
+	peers = []Peer{{Node: "node2", Silent: true}, {Node: "node3"}}
+	expectLinks("node1.picket:8080", peerLink{Node: "node2", URL: "https://10.10.10.12:443/", Silent: true})
 }

@@ -19,10 +19,10 @@ import (
 )
 
 // serveLocal serves a cluster as picket web does, until stop.
-func serveLocal(t testing.TB, s *scene) (address string, stop func()) {
+func serveLocal(t testing.TB, s *fakeCluster) (address string, stop func()) {
 	t.Helper()
-	ctx, stop := context.WithCancel(wait.Context(t, 10*patience))
-	address, serve, err := Local(ctx, s.handler(t).Handler(), 0, slog.New(slog.DiscardHandler))
+	ctx, stop := context.WithCancel(wait.Context(t, 10*browserTimeout))
+	address, serve, err := ListenLocal(ctx, s.newControlServer(t).Handler(), 0, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -30,23 +30,23 @@ func serveLocal(t testing.TB, s *scene) (address string, stop func()) {
 	return address, stop
 }
 
-// hostile is what somebody may write who wants a text to be more than that.
-var hostile = []string{`<img src=x onerror="window.pwned=1">`, `<script>window.pwned=1</script>`, `javascript:window.pwned=1`,
+// hostileTexts is what somebody may write who wants a text to be more than that.
+var hostileTexts = []string{`<img src=x onerror="window.pwned=1">`, `<script>window.pwned=1</script>`, `javascript:window.pwned=1`,
 	`"><svg onload=window.pwned=1>`, `https://evil.example/x`, "a\u202egnp.exe", `{{constructor.constructor('window.pwned=1')()}}`,
 	strings.Repeat("W", 200)}
 
-// poisoned has such texts wherever the cluster hands on what others wrote.
-func poisoned() *scene {
-	s := broken(3, 12)
+// hostileCluster has such texts wherever the cluster hands on what others wrote.
+func hostileCluster() *fakeCluster {
+	s := degradedCluster(3, 12)
 	x := &s.status
 	n := 0
-	next := func() string { n++; return hostile[n%len(hostile)] }
+	next := func() string { n++; return hostileTexts[n%len(hostileTexts)] }
 	x.Cluster, x.Version = next(), next()
 	for i := range x.Groups {
 		g := &x.Groups[i]
 		g.Name, g.Owner, g.Reason.Text, g.Reason.Code = next()+g.Name, next(), next(), next()
 		g.Addresses = []string{next()}
-		s.Append(ran(time.Now().Add(-time.Hour), g.Name, next()))
+		s.Append(groupRunsEvent(time.Now().Add(-time.Hour), g.Name, next()))
 		s.Append(groupEvent(time.Now().Add(-time.Minute), g.Name, reason.MonitorFailed))
 		g.Resources = append(g.Resources, control.ResourceStatus{ID: next(), Kind: next(), State: "failed", Text: next()})
 	}
@@ -55,7 +55,7 @@ func poisoned() *scene {
 		d.Name, d.Version, d.State = next()+d.Name, next(), next()
 		d.Links[0].Addr, d.Links[0].Interface, d.Fence[0].Text = next(), next(), next()
 	}
-	for range hostile {
+	for range hostileTexts {
 		x.Troubles = append(x.Troubles, control.Trouble{Groups: []string{next()}, State: next(), Text: next(), Action: next(), Code: next()})
 		x.Conditions = append(x.Conditions, control.Condition{Severity: next(), Subject: next(), Text: next(), Action: next(), Code: next()})
 		x.Headlines = append(x.Headlines, control.Headline{Act: next(), Text: next(), Detail: next(), Action: next(), Risky: next()})
@@ -66,26 +66,26 @@ func poisoned() *scene {
 	return s
 }
 
-// loaded loads a page that has logged in.
-func (c *chromium) loaded(address string) *tab {
+// openLoaded loads a page that has logged in.
+func (c *chromium) openLoaded(address string) *tab {
 	c.t.Helper()
-	p := c.open(address)
-	p.until("the state is told", `document.querySelector(".fences") && document.querySelector(".events .row")`)
+	p := c.openTab(address)
+	p.waitFor("the state is told", `document.querySelector(".fences") && document.querySelector(".events .row")`)
 	return p
 }
 
-// cluster is loaded, and opens some of the rows.
-func (c *chromium) cluster(address string) *tab {
+// openExpanded is loaded, and opens some of the rows.
+func (c *chromium) openExpanded(address string) *tab {
 	c.t.Helper()
-	p := c.loaded(address)
-	p.run(`document.querySelectorAll(":is(#groups, #nodes) .fold .toggle").forEach((x) => x.click())`)
-	p.until("what was folded is there", `!document.querySelector(":is(#groups, #nodes) .fold:not(:has(+ .member))")`)
-	p.run(`document.querySelectorAll("main > section").forEach((x) => x.querySelector(".row:not(.fold) .toggle, label input")?.click())`)
-	p.until("what was opened is told", `document.querySelector(".explained .row") && document.querySelector(".forecast li")`)
+	p := c.openLoaded(address)
+	p.mustEval(`document.querySelectorAll(":is(#groups, #nodes) .fold .toggle").forEach((x) => x.click())`)
+	p.waitFor("what was folded is there", `!document.querySelector(":is(#groups, #nodes) .fold:not(:has(+ .member))")`)
+	p.mustEval(`document.querySelectorAll("main > section").forEach((x) => x.querySelector(".row:not(.fold) .toggle, label input")?.click())`)
+	p.waitFor("what was opened is told", `document.querySelector(".explained .row") && document.querySelector(".forecast li")`)
 	return p
 }
 
-func (p *tab) run(js string) {
+func (p *tab) mustEval(js string) {
 	p.t.Helper()
 	if err := p.eval(js, nil); err != nil {
 		p.t.Fatal(err)
@@ -101,23 +101,23 @@ func (p *tab) texts(selector string) (out []string) {
 	return out
 }
 
-// says fails unless the elements of a selector begin with these texts, and there are no more.
-func (p *tab) says(selector string, want ...string) {
+// expectTexts fails unless the elements of a selector begin with these texts, and there are no more.
+func (p *tab) expectTexts(selector string, want ...string) {
 	p.t.Helper()
 	if got := p.texts(selector); !slices.EqualFunc(got, want, strings.HasPrefix) {
 		p.t.Errorf("%s says\n%q, want\n%q", selector, got, want)
 	}
 }
 
-// fits fails where the page is wider than the window.
-func (p *tab) fits(name string) {
+// checkLayout fails where the page is wider than the window.
+func (p *tab) checkLayout(name string) {
 	p.t.Helper()
 	for _, width := range []int{360, 1200} {
 		for _, scheme := range []string{"light", "dark"} {
-			p.look(width, 800, scheme)
-			var is int
-			if err := p.eval(`document.scrollingElement.scrollWidth`, &is); err != nil || is > width {
-				p.t.Errorf("%s: the page is %d wide in a window of %d (%v)", name, is, width, err)
+			p.emulate(width, 800, scheme)
+			var actual int
+			if err := p.eval(`document.scrollingElement.scrollWidth`, &actual); err != nil || actual > width {
+				p.t.Errorf("%s: the page is %d wide in a window of %d (%v)", name, actual, width, err)
 			}
 			var wrapped []string
 			const js = `[...document.querySelectorAll("section > table > thead th")].filter((x) => x.offsetHeight > 40).map((x) => x.innerText)`
@@ -127,23 +127,23 @@ func (p *tab) fits(name string) {
 			var text, back string
 			_ = p.eval(`getComputedStyle(document.body).color`, &text)
 			_ = p.eval(`getComputedStyle(document.body).backgroundColor`, &back)
-			if dark := light(text) > light(back); dark != (scheme == "dark") {
+			if dark := brightness(text) > brightness(back); dark != (scheme == "dark") {
 				p.t.Errorf("%s: %s on %s in the %s scheme", name, text, back, scheme)
 			}
-			p.shot(fmt.Sprintf("%s-%d-%s", name, width, scheme))
+			p.saveScreenshot(fmt.Sprintf("%s-%d-%s", name, width, scheme))
 		}
 	}
 }
 
-// light is how light a colour is, as a sum of its parts.
-func light(rgb string) int {
+// brightness is how light a colour is, as a sum of its parts.
+func brightness(rgb string) int {
 	var r, g, b int
 	_, _ = fmt.Sscanf(rgb, "rgb(%d, %d, %d)", &r, &g, &b)
 	return r + g + b
 }
 
-// stays fails where the page asked anybody but its own server, or had something to complain of.
-func (p *tab) stays(address string) {
+// checkNoForeignRequestsOrErrors fails where the page asked anybody but its own server, or had something to complain of.
+func (p *tab) checkNoForeignRequestsOrErrors(address string) {
 	p.t.Helper()
 	own, err := url.Parse(address)
 	if err != nil {
@@ -151,87 +151,87 @@ func (p *tab) stays(address string) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	asked := 0
+	requests := 0
 	for _, e := range p.events {
-		var what struct {
+		var params struct {
 			Request struct{ URL string }
 			Entry   struct{ Level, Text string }
 		}
-		if e.Session != p.session || json.Unmarshal(e.Params, &what) != nil {
+		if e.Session != p.session || json.Unmarshal(e.Params, &params) != nil {
 			continue
 		}
 		switch e.Method {
 		case "Network.requestWillBeSent":
-			asked++
-			if u, err := url.Parse(what.Request.URL); err != nil || u.Host != own.Host {
-				p.t.Errorf("the page asked for %s", what.Request.URL)
+			requests++
+			if u, err := url.Parse(params.Request.URL); err != nil || u.Host != own.Host {
+				p.t.Errorf("the page asked for %s", params.Request.URL)
 			}
 		case "Runtime.exceptionThrown", "Log.entryAdded":
 			p.t.Errorf("the page complains: %s", e.Params)
 		}
 	}
-	if asked < 10 {
-		p.t.Errorf("only %d requests were seen: the test is blind", asked)
+	if requests < 10 {
+		p.t.Errorf("only %d requests were seen: the test is blind", requests)
 	}
 }
 
 // TestPage looks at the page in a browser: 3 and 100 groups, on a phone and on a desk, light and dark; it asks nobody
 // else, and nothing that others wrote becomes more than text.
 func TestPage(t *testing.T) {
-	c, shadow := startChromium(t, t.TempDir()), healthy(3, 3)
+	c, shadow := startChromium(t, t.TempDir()), healthyCluster(3, 3)
 	shadow.status.Shadow = true
-	for name, s := range map[string]*scene{"well": shadow, "down": broken(3, 3), "many": broken(16, 100), "hostile": poisoned()} {
+	for name, s := range map[string]*fakeCluster{"well": shadow, "down": degradedCluster(3, 3), "many": degradedCluster(16, 100), "hostile": hostileCluster()} {
 		address, stop := serveLocal(t, s)
-		p := c.cluster(address)
-		p.fits(name)
-		var left struct {
+		p := c.openExpanded(address)
+		p.checkLayout(name)
+		var result struct {
 			Pwned, Foreign int
 			Address, Said  string
 		}
 		err := p.eval(`({pwned: window.pwned || 0, address: location.href, said: document.body.innerText,
-			foreign: document.querySelectorAll("#page :is(img, script, svg, iframe, object, embed, style, link, a:not([href^='#']))").length})`, &left)
+			foreign: document.querySelectorAll("#page :is(img, script, svg, iframe, object, embed, style, link, a:not([href^='#']))").length})`, &result)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if left.Pwned != 0 || left.Foreign != 0 {
-			t.Errorf("%s: a text became markup: %d elements, script ran: %v", name, left.Foreign, left.Pwned == 1)
+		if result.Pwned != 0 || result.Foreign != 0 {
+			t.Errorf("%s: a text became markup: %d elements, script ran: %v", name, result.Foreign, result.Pwned == 1)
 		}
-		if strings.Contains(left.Address, "#") {
-			t.Errorf("%s: the token stays in the address: %s", name, left.Address)
+		if strings.Contains(result.Address, "#") {
+			t.Errorf("%s: the token stays in the address: %s", name, result.Address)
 		}
-		if name == "well" && !strings.Contains(left.Said, "shadow mode") {
-			t.Errorf("a shadow cluster does not say that it is one: %s", left.Said)
+		if name == "well" && !strings.Contains(result.Said, "shadow mode") {
+			t.Errorf("a shadow cluster does not say that it is one: %s", result.Said)
 		}
-		if name == "hostile" && !strings.Contains(left.Said, hostile[1]) {
-			t.Errorf("a text is not shown as it is: %s", left.Said)
+		if name == "hostile" && !strings.Contains(result.Said, hostileTexts[1]) {
+			t.Errorf("a text is not shown as it is: %s", result.Said)
 		}
-		p.stays(address)
-		p.do("Page.close", nil, nil)
+		p.checkNoForeignRequestsOrErrors(address)
+		p.send("Page.close", nil, nil)
 		stop()
 	}
 }
 
-// TestPageLives: a change of the cluster is seen without being asked for, what somebody has opened stays open, and a
+// TestPageUpdatesLive: a change of the cluster is seen without being asked for, what somebody has opened stays open, and a
 // node that does not answer any more is told, with the age of what is shown.
-func TestPageLives(t *testing.T) {
+func TestPageUpdatesLive(t *testing.T) {
 	c := startChromium(t, t.TempDir())
-	s := healthy(3, 100)
+	s := healthyCluster(3, 100)
 	address, stop := serveLocal(t, s)
-	p := c.cluster(address)
-	s.change(func(x *control.Status) {
+	p := c.openExpanded(address)
+	s.update(func(x *control.Status) {
 		x.State = control.StateDegraded
 		x.Groups[99].State = "failed"
 		x.Headlines = []control.Headline{{Act: control.ActNow, Text: "customer-100 is DOWN", Detail: "port 80 is in use", Action: "end who uses it"}}
 	}, "customer-100 failed on node1")
-	p.until("the trouble is the headline", `document.querySelector("h1").innerText.includes("customer-100 is DOWN")`)
-	p.until("its remedy is told", `document.querySelector(".todo").innerText.includes("end who uses it")`)
-	p.until("the group comes first", `document.querySelector("#groups .summary").innerText.includes("customer-100")`)
-	p.until("the event is told", `document.querySelector(".events .row").innerText.includes("customer-100 failed on node1")`)
-	p.until("the title tells it, too", `document.title.includes("customer-100 is DOWN")`)
-	p.until("what was opened is open", `document.querySelector("#groups .fold.open ~ .member.open .explained")`)
-	p.until("a group is found", `(() => { const i = document.querySelector("#groups input"); i.value = "customer-42"; i.dispatchEvent(new Event("input"));
+	p.waitFor("the trouble is the headline", `document.querySelector("h1").innerText.includes("customer-100 is DOWN")`)
+	p.waitFor("its remedy is told", `document.querySelector(".todo").innerText.includes("end who uses it")`)
+	p.waitFor("the group comes first", `document.querySelector("#groups .summary").innerText.includes("customer-100")`)
+	p.waitFor("the event is told", `document.querySelector(".events .row").innerText.includes("customer-100 failed on node1")`)
+	p.waitFor("the title tells it, too", `document.title.includes("customer-100 is DOWN")`)
+	p.waitFor("what was opened is open", `document.querySelector("#groups .fold.open ~ .member.open .explained")`)
+	p.waitFor("a group is found", `(() => { const i = document.querySelector("#groups input"); i.value = "customer-42"; i.dispatchEvent(new Event("input"));
 		return document.querySelectorAll("#groups > table > .row").length === 1 })()`)
 	stop()
-	p.until("the silence is told", `document.querySelector(".silent")?.innerText.includes("node1 is not responding")`)
-	p.shot("silent")
+	p.waitFor("the silence is told", `document.querySelector(".silent")?.innerText.includes("node1 is not responding")`)
+	p.saveScreenshot("silent")
 }

@@ -9,11 +9,11 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// alarming matches phrases that would make a reader think that a healthy cluster has failed.
-var alarming = regexp.MustCompile(`(?i)\bprove[ns]?\b|\bdead\b|\bdeath\b|\bdies\b|\bcondemn`)
+// alarmingPhrases matches phrases that would make a reader think that a healthy cluster has failed.
+var alarmingPhrases = regexp.MustCompile(`(?i)\bprove[ns]?\b|\bdead\b|\bdeath\b|\bdies\b|\bcondemn`)
 
-// scriptLiterals calls f for each string literal in the scripts of the web UI and of its Cockpit page.
-func scriptLiterals(t *testing.T, f func(file, literal string)) {
+// forEachScriptLiteral calls f for each string literal in the scripts of the web UI and of its Cockpit page.
+func forEachScriptLiteral(t *testing.T, f func(file, literal string)) {
 	t.Helper()
 	token := regexp.MustCompile(`"((?:[^"\\\n]|\\.)*)"|// .*`)
 	for _, pattern := range []string{"page/*.js", "page/cockpit/*.js"} {
@@ -35,8 +35,8 @@ func scriptLiterals(t *testing.T, f func(file, literal string)) {
 
 // TestScriptsAvoidAlarmingPhrases covers the text of the page itself without a browser. TestHealthyPage checks a rendered page.
 func TestScriptsAvoidAlarmingPhrases(t *testing.T) {
-	scriptLiterals(t, func(file, literal string) {
-		if literal != "dead" && alarming.MatchString(literal) { // "dead" is the API's value for the state of a link.
+	forEachScriptLiteral(t, func(file, literal string) {
+		if literal != "dead" && alarmingPhrases.MatchString(literal) { // "dead" is the API's value for the state of a link.
 			t.Errorf("%s contains %q", file, literal)
 		}
 	})
@@ -49,7 +49,7 @@ func TestScriptsUseKnownReasonCodes(t *testing.T) {
 		known[string(e.Code)] = true
 	}
 	code := regexp.MustCompile(`^[A-Z][A-Z_]+$`)
-	scriptLiterals(t, func(file, literal string) {
+	forEachScriptLiteral(t, func(file, literal string) {
 		if code.MatchString(literal) && !known[literal] {
 			t.Errorf("%s uses the unknown reason code %s", file, literal)
 		}

@@ -17,7 +17,7 @@ import (
 )
 
 //go:embed page/*.html page/*.css page/*.js page/*.svg
-var files embed.FS
+var pageFS embed.FS
 
 // pageFiles are the files of the page, by their whole path: no other path is ever looked for.
 var pageFiles = map[string]string{
@@ -42,8 +42,8 @@ var pageFiles = map[string]string{
 // a browser.
 var apiPaths = []string{"/v1/status", "/v1/why", "/v1/fence-history", "/v1/simulate", "/v1/events"}
 
-// policy has the browser run, load and connect to nothing but this page's own files: https://www.w3.org/TR/CSP3/
-const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
+// contentSecurityPolicy has the browser run, load and connect to nothing but this page's own files: https://www.w3.org/TR/CSP3/
+const contentSecurityPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 
 // Site serves the page, and what it asks for to those who have logged in.
 type Site struct {
@@ -63,11 +63,11 @@ type Site struct {
 	// Tell is told of logins, good and refused, at a pace. Unless given, they go to Log.
 	Tell func(Login)
 	// Others are the other nodes that serve the page; nil where there are none.
-	Others *Others
+	Others *PeerCache
 
-	// loginPace slows down requests without a login.
-	loginPace        pacer
-	logins, refusals allowance
+	// anonymousLimiter slows down requests without a login.
+	anonymousLimiter             rateLimiter
+	loginReports, refusalReports reportLimiter
 }
 
 // sessionHeader carries the page's half of a login. A page of another origin cannot send it.
@@ -75,43 +75,43 @@ const sessionHeader = "X-Picket"
 
 // ServeHTTP checks a request and answers it.
 func (s *Site) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	for k, v := range map[string]string{"Content-Security-Policy": policy, "X-Content-Type-Options": "nosniff",
+	for k, v := range map[string]string{"Content-Security-Policy": contentSecurityPolicy, "X-Content-Type-Options": "nosniff",
 		"Cache-Control": "no-store", "Referrer-Policy": "no-referrer", "X-Frame-Options": "DENY",
 		"Cross-Origin-Opener-Policy": "same-origin", "Cross-Origin-Resource-Policy": "same-origin"} {
 		w.Header().Set(k, v)
 	}
-	kind, file := pageFiles[r.URL.Path]
-	login, loggedIn := s.loggedIn(r)
+	contentType, isFile := pageFiles[r.URL.Path]
+	login, loggedIn := s.authenticate(r)
 	if !loggedIn {
-		s.loginPace.wait()
+		s.anonymousLimiter.wait()
 	}
 	switch {
 	case !s.isKnownHost(r.Host):
-		refuse(w, http.StatusMisdirectedRequest, "this picket node does not serve the web UI under the requested host name",
+		writeRefusal(w, http.StatusMisdirectedRequest, "this picket node does not serve the web UI under the requested host name",
 			"use the node's IP address or the name "+strings.Join(s.Names, " or "))
 	case r.Method != http.MethodGet:
 		w.Header().Set("Allow", http.MethodGet)
-		refuse(w, http.StatusMethodNotAllowed, "the web UI is read-only and accepts only GET requests", "use the picket command to make changes")
-	case file:
-		s.file(w, r.URL.Path, kind)
+		writeRefusal(w, http.StatusMethodNotAllowed, "the web UI is read-only and accepts only GET requests", "use the picket command to make changes")
+	case isFile:
+		s.serveFile(w, r.URL.Path, contentType)
 	case !s.isSameOrigin(r):
-		refuse(w, http.StatusForbidden, "cross-site requests are not allowed", "open the web UI directly")
+		writeRefusal(w, http.StatusForbidden, "cross-site requests are not allowed", "open the web UI directly")
 	case r.URL.Path == "/login":
-		s.login(w, r)
+		s.handleLogin(w, r)
 	case !slices.Contains(apiPaths, r.URL.Path) && r.URL.Path != "/elsewhere":
-		refuse(w, http.StatusNotFound, "page not found", "open the web UI at /")
+		writeRefusal(w, http.StatusNotFound, "page not found", "open the web UI at /")
 	case !loggedIn:
-		refuse(w, http.StatusUnauthorized, "you are not logged in, or your login has expired or was revoked", "log in with a link from picket web")
+		writeRefusal(w, http.StatusUnauthorized, "you are not logged in, or your login has expired or was revoked", "log in with a link from picket web")
 	case r.URL.Path == "/elsewhere":
-		s.elsewhere(w, r, login)
+		s.handleElsewhere(w, r, login)
 	default:
 		// The request has been read whole. A deadline that stays would end whatever takes longer (control/DESIGN.md).
 		_ = http.NewResponseController(w).SetReadDeadline(time.Time{})
-		s.whileLoggedIn(w, r)
+		s.serveAPIWhileLoggedIn(w, r)
 	}
 }
 
-func refuse(w http.ResponseWriter, status int, text, action string) {
+func writeRefusal(w http.ResponseWriter, status int, text, action string) {
 	control.WriteError(w, status, control.Refused("", text, action))
 }
 
@@ -147,15 +147,15 @@ func (s *Site) isSameOrigin(r *http.Request) bool {
 	return err == nil && u.Host == r.Host
 }
 
-func (s *Site) file(w http.ResponseWriter, path, kind string) {
+func (s *Site) serveFile(w http.ResponseWriter, path, contentType string) {
 	if path == "/" {
 		path = "/index.html"
 	}
-	b, err := files.ReadFile("page" + path)
+	b, err := pageFS.ReadFile("page" + path)
 	if err != nil {
-		refuse(w, http.StatusNotFound, err.Error(), "")
+		writeRefusal(w, http.StatusNotFound, err.Error(), "")
 		return
 	}
-	w.Header().Set("Content-Type", kind)
+	w.Header().Set("Content-Type", contentType)
 	_, _ = w.Write(b)
 }

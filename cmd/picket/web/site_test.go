@@ -12,29 +12,29 @@ import (
 	"time"
 )
 
-var secret = []byte("thirty-two bytes that nobody has")
+var testSecret = []byte("thirty-two bytes that nobody has")
 
-func site(s *scene, t testing.TB) *Site {
+func newTestSite(s *fakeCluster, t testing.TB) *Site {
 	return &Site{
-		Keys:  func() []Key { return []Key{{ID: 1, Secret: secret}} },
-		API:   s.handler(t).Handler(),
+		Keys:  func() []Key { return []Key{{ID: 1, Secret: testSecret}} },
+		API:   s.newControlServer(t).Handler(),
 		Names: []string{"node1.picket"},
 		Log:   slog.New(slog.DiscardHandler),
 	}
 }
 
-// visitor is a browser, as far as its requests go.
-type visitor struct {
+// testClient is a browser, as far as its requests go.
+type testClient struct {
 	t            testing.TB
 	site         *Site
 	cookie, half string
-	from         string // ADDRESS:PORT, where it matters
+	remoteAddr   string // ADDRESS:PORT, where it matters
 }
 
-func (v *visitor) ask(method, path string, header ...string) *http.Response {
+func (v *testClient) request(method, path string, header ...string) *http.Response {
 	r := httptest.NewRequest(method, "http://127.0.0.1:8080/", nil)
 	r.URL.Path, r.URL.RawQuery, _ = strings.Cut(path, "?")
-	r.RemoteAddr = cmp.Or(v.from, r.RemoteAddr)
+	r.RemoteAddr = cmp.Or(v.remoteAddr, r.RemoteAddr)
 	if v.cookie != "" {
 		r.Header.Set("Cookie", v.cookie)
 	}
@@ -50,9 +50,9 @@ func (v *visitor) ask(method, path string, header ...string) *http.Response {
 	return w.Result()
 }
 
-func (v *visitor) login(token string) int {
+func (v *testClient) login(token string) int {
 	v.t.Helper()
-	res := v.ask("GET", "/login", "Authorization", "Bearer "+token)
+	res := v.request("GET", "/login", "Authorization", "Bearer "+token)
 	if res.StatusCode != http.StatusOK {
 		return res.StatusCode
 	}
@@ -71,15 +71,15 @@ func (v *visitor) login(token string) int {
 // TestGuards: who has not logged in, another site, another host's name, a change and a path that is none of the page's
 // are refused, with a sentence that says why.
 func TestGuards(t *testing.T) {
-	s := site(healthy(3, 3), t)
-	in := &visitor{t: t, site: s}
+	s := newTestSite(healthyCluster(3, 3), t)
+	in := &testClient{t: t, site: s}
 	if code := in.login(s.Keys.Token(time.Now().Add(time.Hour))); code != http.StatusOK {
 		t.Fatalf("a good token is answered %d", code)
 	}
-	out := &visitor{t: t, site: s}
+	out := &testClient{t: t, site: s}
 	for _, c := range []struct {
 		name   string
-		who    *visitor
+		who    *testClient
 		method string
 		path   string
 		header []string
@@ -91,8 +91,8 @@ func TestGuards(t *testing.T) {
 		{"status", in, "GET", "/v1/status", nil, 200},
 		{"why", in, "GET", "/v1/why?subject=web", nil, 200},
 		{"a forecast", in, "GET", "/v1/simulate?lose=node1", nil, 200},
-		{"the cookie alone", &visitor{t: t, site: s, cookie: in.cookie}, "GET", "/v1/status", nil, 401},
-		{"the other half alone", &visitor{t: t, site: s, half: in.half}, "GET", "/v1/status", nil, 401},
+		{"the cookie alone", &testClient{t: t, site: s, cookie: in.cookie}, "GET", "/v1/status", nil, 401},
+		{"the other half alone", &testClient{t: t, site: s, half: in.half}, "GET", "/v1/status", nil, 401},
 		{"another site's name", in, "GET", "/v1/status", []string{"Host", "evil.example:8080"}, 421},
 		{"another site's name for the page", in, "GET", "/", []string{"Host", "127.0.0.1.evil.example"}, 421},
 		{"its own name", in, "GET", "/v1/status", []string{"Host", "NODE1.picket"}, 401}, // the cookie is of another port
@@ -118,12 +118,12 @@ func TestGuards(t *testing.T) {
 		{"a way around a name", in, "GET", "/v1/status/../config", nil, 404},
 		{"a directory", in, "GET", "/cockpit/", nil, 404},
 	} {
-		res := c.who.ask(c.method, c.path, c.header...)
+		res := c.who.request(c.method, c.path, c.header...)
 		body, _ := io.ReadAll(res.Body)
 		if res.StatusCode != c.want {
 			t.Errorf("%s: %s %s is answered %d, want %d: %.200s", c.name, c.method, c.path, res.StatusCode, c.want, body)
 		}
-		if csp := res.Header.Get("Content-Security-Policy"); csp != policy || res.Header.Get("Cache-Control") != "no-store" {
+		if csp := res.Header.Get("Content-Security-Policy"); csp != contentSecurityPolicy || res.Header.Get("Cache-Control") != "no-store" {
 			t.Errorf("%s: policy %q, cache %q", c.name, csp, res.Header.Get("Cache-Control"))
 		}
 		if want := `{"error":{"class":"refused"`; c.want >= 400 && !strings.HasPrefix(string(body), want) {
@@ -135,11 +135,11 @@ func TestGuards(t *testing.T) {
 // TestTokens: a token opens the page until its end and no longer, each half of a login is good for itself only, and
 // with the key goes whatever it signed.
 func TestTokens(t *testing.T) {
-	s := site(healthy(3, 3), t)
+	s := newTestSite(healthyCluster(3, 3), t)
 	now := time.Date(2026, 3, 1, 3, 0, 0, 0, time.UTC)
 	s.Now = func() time.Time { return now }
 	token := s.Keys.Token(now.Add(time.Hour))
-	v := &visitor{t: t, site: s}
+	v := &testClient{t: t, site: s}
 	for _, bad := range []string{"", "x", token[:len(token)-1], token + "A", strings.Repeat("A", len(token)),
 		(Keys(func() []Key { return []Key{{ID: 1, Secret: []byte("another")}} })).Token(now.Add(time.Hour))} {
 		if code := v.login(bad); code != http.StatusUnauthorized {
@@ -158,29 +158,29 @@ func TestTokens(t *testing.T) {
 	if code := v.login(token); code != http.StatusOK {
 		t.Fatalf("a good token is answered %d", code)
 	}
-	if code := (&visitor{t: t, site: s}).login(v.half); code != http.StatusUnauthorized {
+	if code := (&testClient{t: t, site: s}).login(v.half); code != http.StatusUnauthorized {
 		t.Errorf("half of a login is taken for a token: %d", code)
 	}
 	again := *v
 	if again.login(token); again.half == v.half {
 		t.Error("two logins are the same")
 	}
-	mixed := &visitor{t: t, site: s, cookie: again.cookie, half: v.half}
-	if res := mixed.ask("GET", "/v1/status"); res.StatusCode != http.StatusUnauthorized {
+	mixed := &testClient{t: t, site: s, cookie: again.cookie, half: v.half}
+	if res := mixed.request("GET", "/v1/status"); res.StatusCode != http.StatusUnauthorized {
 		t.Errorf("halves of two logins are answered %d", res.StatusCode)
 	}
 	keys := s.Keys
 	s.Keys = func() []Key { return []Key{{ID: 2, Secret: []byte("the next one")}, keys()[0]} } // a rotation is under way
-	if res := v.ask("GET", "/v1/status"); res.StatusCode != http.StatusOK {
+	if res := v.request("GET", "/v1/status"); res.StatusCode != http.StatusOK {
 		t.Errorf("with a second key: answered %d", res.StatusCode)
 	}
 	s.Keys = func() []Key { return []Key{{ID: 2, Secret: []byte("the next one")}} }
-	if res := v.ask("GET", "/v1/status"); res.StatusCode != http.StatusUnauthorized {
+	if res := v.request("GET", "/v1/status"); res.StatusCode != http.StatusUnauthorized {
 		t.Errorf("without its key: answered %d", res.StatusCode)
 	}
 	s.Keys = keys
 	now = now.Add(time.Hour)
-	if res := v.ask("GET", "/v1/status"); res.StatusCode != http.StatusUnauthorized {
+	if res := v.request("GET", "/v1/status"); res.StatusCode != http.StatusUnauthorized {
 		t.Errorf("after its end: answered %d", res.StatusCode)
 	}
 	if code := v.login(token); code != http.StatusUnauthorized {
@@ -195,9 +195,9 @@ func btoi(b bool) int {
 	return 0
 }
 
-// TestWorkerKeepsAll: a file that the service worker does not keep would be missed only when the node is dead.
-func TestWorkerKeepsAll(t *testing.T) {
-	b, err := files.ReadFile("page/worker.js")
+// TestServiceWorkerCachesAllFiles: a file that the service worker does not keep would be missed only when the node is dead.
+func TestServiceWorkerCachesAllFiles(t *testing.T) {
+	b, err := pageFS.ReadFile("page/worker.js")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -19,26 +19,26 @@ import (
 
 var screenshot = flag.String("screenshot", "", "write the manual's screenshot of the web UI to this `file`")
 
-// logged returns an event that comes from the Raft log. args are pairs of keys and values.
-func logged(at time.Time, kind string, code reason.Code, args ...string) control.Event {
+// raftLogEvent returns an event that comes from the Raft log. args are pairs of keys and values.
+func raftLogEvent(at time.Time, kind string, code reason.Code, args ...string) control.Event {
 	e := control.EventOf(kind, reason.New(code, args...))
 	e.Time, e.Index = at, 1
 	return e
 }
 
 func groupEvent(at time.Time, group string, code reason.Code, args ...string) control.Event {
-	e := logged(at, "group", code, append(args, "group", group)...)
+	e := raftLogEvent(at, "group", code, append(args, "group", group)...)
 	e.Group = group
 	return e
 }
 
 func nodeEvent(at time.Time, kind, node string, code reason.Code, args ...string) control.Event {
-	e := logged(at, kind, code, append(args, "node", node)...)
+	e := raftLogEvent(at, kind, code, append(args, "node", node)...)
 	e.Node = node
 	return e
 }
 
-func ran(at time.Time, group, node string) control.Event {
+func groupRunsEvent(at time.Time, group, node string) control.Event {
 	return groupEvent(at, group, reason.GroupRuns, "node", node)
 }
 
@@ -75,13 +75,13 @@ func (p *tab) availability(events []control.Event, status control.Status, group 
 }
 
 func TestAvailability(t *testing.T) {
-	p := startChromium(t, t.TempDir()).show(healthy(3, 1))
+	p := startChromium(t, t.TempDir()).openCluster(healthyCluster(3, 1))
 	origin := time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC)
 	at := func(seconds int) time.Time { return origin.Add(time.Duration(seconds) * time.Second) }
 	event := func(seconds int, code reason.Code, args ...string) control.Event {
 		return groupEvent(at(seconds), "web", code, args...)
 	}
-	runs := func(seconds int, node string) control.Event { return ran(at(seconds), "web", node) }
+	runs := func(seconds int, node string) control.Event { return groupRunsEvent(at(seconds), "web", node) }
 	lost := func(seconds int, node string) control.Event {
 		return nodeEvent(at(seconds), "fence", node, reason.LostSilent, "age", "2s")
 	}
@@ -245,22 +245,22 @@ func TestAvailability(t *testing.T) {
 	}
 }
 
-// recovered is a healthy cluster that was set up 50 minutes ago and has since had a switchover and a failover.
-func recovered() *scene {
-	s := healthy(3, 2)
+// recoveredCluster is a healthy cluster that was set up 50 minutes ago and has since had a switchover and a failover.
+func recoveredCluster() *fakeCluster {
+	s := healthyCluster(3, 2)
 	now := time.Now()
 	ago := func(minutes, ms int) time.Time {
 		return now.Add(time.Duration(ms)*time.Millisecond - time.Duration(minutes)*time.Minute)
 	}
 	s.EventLog, s.status.Lately = control.NewEventLog(100), nil
 	for _, e := range []control.Event{
-		ran(ago(50, 0), "web", "node1"),
-		ran(ago(50, 0), "db", "node3"),
+		groupRunsEvent(ago(50, 0), "web", "node1"),
+		groupRunsEvent(ago(50, 0), "db", "node3"),
 		groupEvent(ago(35, 0), "db", reason.Moved, "node", "node2", "stop_within", "30s"),
 		groupEvent(ago(35, 400), "db", reason.Moved, "node", "node2", "down", "400ms"),
-		ran(ago(35, 1200), "db", "node2"),
+		groupRunsEvent(ago(35, 1200), "db", "node2"),
 		nodeEvent(ago(18, 1000), "fence", "node1", reason.LostSilent, "age", "1s"),
-		ran(ago(18, 3600), "web", "node3"),
+		groupRunsEvent(ago(18, 3600), "web", "node3"),
 	} {
 		s.History(e)
 	}
@@ -276,42 +276,42 @@ func recovered() *scene {
 
 // TestTimeline checks that the page draws the history to scale, states it as text, and follows the selected range.
 func TestTimeline(t *testing.T) {
-	p := startChromium(t, t.TempDir()).show(recovered())
-	p.until("all events have arrived", `document.querySelectorAll(".incidents .row").length === 2`)
-	p.says(".incidents .row", "web ▼ Failover from node1 to node3 3.6 s", "db ◆ Switchover from node3 to node2 1.2 s")
-	p.says(".availability > .row > .summary > :not(:last-child)", "web", "99.88", "3.6 s", "db", "99.96", "1.2 s")
-	p.fits("timeline")
-	p.until("the failover is drawn 18 minutes before the end of the hour, and is wide enough to see", `(() => {
+	p := startChromium(t, t.TempDir()).openCluster(recoveredCluster())
+	p.waitFor("all events have arrived", `document.querySelectorAll(".incidents .row").length === 2`)
+	p.expectTexts(".incidents .row", "web ▼ Failover from node1 to node3 3.6 s", "db ◆ Switchover from node3 to node2 1.2 s")
+	p.expectTexts(".availability > .row > .summary > :not(:last-child)", "web", "99.88", "3.6 s", "db", "99.96", "1.2 s")
+	p.checkLayout("timeline")
+	p.waitFor("the failover is drawn 18 minutes before the end of the hour, and is wide enough to see", `(() => {
 		const [bar, down] = [".bar", ".bar .down"].map((x) => document.querySelector(x).getBoundingClientRect());
 		return Math.abs((down.left - bar.left) / bar.width - 0.7) < 0.05 && down.width >= 3 })()`)
 	if *screenshot != "" {
-		p.look(1100, 800, "light")
+		p.emulate(1100, 800, "light")
 		var height float64
 		if err := p.eval(`document.querySelector("#timeline").getBoundingClientRect().bottom + 16`, &height); err != nil {
 			t.Fatal(err)
 		}
-		p.capture(*screenshot, with{"clip": with{"x": 0, "y": 0, "width": 1100, "height": height, "scale": 1}})
+		p.capture(*screenshot, cdpParams{"clip": cdpParams{"x": 0, "y": 0, "width": 1100, "height": height, "scale": 1}})
 	}
-	p.run(`document.querySelector(".availability .toggle").click()`)
-	p.until("the row expands", `document.querySelector(".periods")`)
-	p.says(".periods td:first-of-type", "Up on node3", "Down", "Up on node1", "Unknown")
-	p.fits("timeline-expanded")
-	p.run(`{ const s = document.querySelector("#timeline select"); s.selectedIndex = 0; s.dispatchEvent(new Event("change")) }`)
-	p.until("the last five minutes have no incidents", `!document.querySelector(".incidents, .marker")`)
-	p.says(".periods td:first-of-type", "Up on node3")
-	p.says(".availability > .row > .summary > td:first-of-type", "100%", "100%")
+	p.mustEval(`document.querySelector(".availability .toggle").click()`)
+	p.waitFor("the row expands", `document.querySelector(".periods")`)
+	p.expectTexts(".periods td:first-of-type", "Up on node3", "Down", "Up on node1", "Unknown")
+	p.checkLayout("timeline-expanded")
+	p.mustEval(`{ const s = document.querySelector("#timeline select"); s.selectedIndex = 0; s.dispatchEvent(new Event("change")) }`)
+	p.waitFor("the last five minutes have no incidents", `!document.querySelector(".incidents, .marker")`)
+	p.expectTexts(".periods td:first-of-type", "Up on node3")
+	p.expectTexts(".availability > .row > .summary > td:first-of-type", "100%", "100%")
 }
 
 // TestHealthyPage expands every row of a healthy cluster that has a watchdog, an unfenceable node and a past fencing operation.
 func TestHealthyPage(t *testing.T) {
-	s := recovered()
+	s := recoveredCluster()
 	s.status.Nodes[2].Fence = nil
-	p := startChromium(t, t.TempDir()).show(s)
-	p.says("#groups .summary", "db ✓ running node2 192.168.60.101 postgresql:17/main", "web ✓ running node3 192.168.60.100 systemd:haproxy")
-	p.run(`document.querySelectorAll(".toggle").forEach((x) => x.click())`)
-	p.until("every row is expanded", `!document.querySelector("[aria-expanded=false]") && document.querySelectorAll(".explained").length === 5`)
-	if text := p.texts("body")[0]; alarming.MatchString(text) {
-		t.Errorf("the page of a healthy cluster contains %q: %s", alarming.FindAllString(text, -1), text)
+	p := startChromium(t, t.TempDir()).openCluster(s)
+	p.expectTexts("#groups .summary", "db ✓ running node2 192.168.60.101 postgresql:17/main", "web ✓ running node3 192.168.60.100 systemd:haproxy")
+	p.mustEval(`document.querySelectorAll(".toggle").forEach((x) => x.click())`)
+	p.waitFor("every row is expanded", `!document.querySelector("[aria-expanded=false]") && document.querySelectorAll(".explained").length === 5`)
+	if text := p.texts("body")[0]; alarmingPhrases.MatchString(text) {
+		t.Errorf("the page of a healthy cluster contains %q: %s", alarmingPhrases.FindAllString(text, -1), text)
 	}
-	p.fits("healthy-expanded")
+	p.checkLayout("healthy-expanded")
 }

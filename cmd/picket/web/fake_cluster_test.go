@@ -12,8 +12,8 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 )
 
-// scene is a cluster that is what a test says. Of a backend it has what the page asks for.
-type scene struct {
+// fakeCluster is a cluster that is what a test says. Of a backend it has what the page asks for.
+type fakeCluster struct {
 	control.Backend
 	*control.EventLog
 	mu     sync.Mutex
@@ -21,7 +21,7 @@ type scene struct {
 	fences []control.FenceRecord
 }
 
-func (s *scene) Status(context.Context) (control.Status, error) {
+func (s *fakeCluster) Status(context.Context) (control.Status, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	out := s.status
@@ -29,13 +29,15 @@ func (s *scene) Status(context.Context) (control.Status, error) {
 	return out, nil
 }
 
-func (s *scene) Events(ctx context.Context, since uint64, follow bool, emit func(control.Event) error) error {
+func (s *fakeCluster) Events(ctx context.Context, since uint64, follow bool, emit func(control.Event) error) error {
 	return s.EventLog.Events(ctx, since, follow, emit)
 }
 
-func (s *scene) FenceHistory(context.Context) ([]control.FenceRecord, error) { return s.fences, nil }
+func (s *fakeCluster) FenceHistory(context.Context) ([]control.FenceRecord, error) {
+	return s.fences, nil
+}
 
-func (s *scene) Why(_ context.Context, subject string) (control.Explanation, error) {
+func (s *fakeCluster) Why(_ context.Context, subject string) (control.Explanation, error) {
 	return control.Explanation{
 		Subject: subject,
 		Kind:    "group",
@@ -48,7 +50,7 @@ func (s *scene) Why(_ context.Context, subject string) (control.Explanation, err
 	}, nil
 }
 
-func (s *scene) Simulate(_ context.Context, q control.SimulateQuery) (control.Forecast, error) {
+func (s *fakeCluster) Simulate(_ context.Context, q control.SimulateQuery) (control.Forecast, error) {
 	lost := strings.Join(q.Lose, " and ")
 	return control.Forecast{
 		Lose:   q.Lose,
@@ -61,18 +63,18 @@ func (s *scene) Simulate(_ context.Context, q control.SimulateQuery) (control.Fo
 	}, nil
 }
 
-// handler answers as the control socket does.
-func (s *scene) handler(t testing.TB) *control.Server {
+// newControlServer answers as the control socket does.
+func (s *fakeCluster) newControlServer(t testing.TB) *control.Server {
 	srv := control.NewServer(s, slog.New(slog.DiscardHandler), control.Options{})
 	t.Cleanup(func() { _ = srv.Close(context.Background()) })
 	return srv
 }
 
-// healthy is a cluster in which all is well.
-func healthy(nodes, groups int) *scene {
+// healthyCluster is a cluster in which all is well.
+func healthyCluster(nodes, groups int) *fakeCluster {
 	now := time.Now()
 	ago := func(d time.Duration) time.Time { return now.Add(-d) }
-	s := &scene{EventLog: control.NewEventLog(1000)}
+	s := &fakeCluster{EventLog: control.NewEventLog(1000)}
 	s.status = control.Status{
 		Cluster:   "prod",
 		Node:      "node1",

@@ -11,8 +11,8 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 )
 
-// change changes the cluster and tells it as an event.
-func (s *scene) change(f func(*control.Status), text string) {
+// update changes the cluster and tells it as an event.
+func (s *fakeCluster) update(f func(*control.Status), text string) {
 	s.mu.Lock()
 	f(&s.status)
 	s.status.Index++
@@ -20,9 +20,9 @@ func (s *scene) change(f func(*control.Status), text string) {
 	s.Append(control.Event{Time: time.Now(), Kind: "group", Text: text})
 }
 
-// broken is a cluster whose node2 has lost its power together with its BMC.
-func broken(nodes, groups int) *scene {
-	s := healthy(nodes, groups)
+// degradedCluster is a cluster whose node2 has lost its power together with its BMC.
+func degradedCluster(nodes, groups int) *fakeCluster {
+	s := healthyCluster(nodes, groups)
 	const why = "node2 does not answer on any link; fencing of node2 is not confirmed: BMC at 10.20.30.102:623 does not answer; check -H and -p, the cable, and that IPMI over LAN is enabled"
 	const do = "check the fence device and the power of node2; if you are sure that node2 has no power: picket fence confirm node2"
 	x := &s.status
@@ -91,9 +91,9 @@ func broken(nodes, groups int) *scene {
 	return s
 }
 
-// alone is a cluster as its last node sees it.
-func alone() *scene {
-	s := healthy(3, 6)
+// clusterWithoutQuorum is a cluster as its last node sees it.
+func clusterWithoutQuorum() *fakeCluster {
+	s := healthyCluster(3, 6)
 	x := &s.status
 	x.State, x.Source, x.Leader, x.Survives = control.StateNoQuorum, control.SourceStale, "", nil
 	x.Quorum = control.Quorum{Voters: 3, Reachable: 1}

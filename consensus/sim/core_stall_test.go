@@ -8,9 +8,10 @@ import (
 	"github.com/picket-ha/picket/integration/tier"
 )
 
-// TestCoreStalls has the core of one node stand still in a healthy cluster, for any time. While another node's does,
-// no owner loses its lease. Without a service manager that watches, the services of a node are lost with its core. The
-// log says what each costs.
+// TestCoreStalls checks the effect of stalling one node's core in a healthy cluster for various durations. A
+// stall of an idle leader must not stop any service, and must cause an election exactly if it exceeds
+// disk_stall. A stall of an owner may cost its services only if no service manager supervises the daemon. The
+// test logs the cost of each case.
 func TestCoreStalls(t *testing.T) {
 	profiles, spans := []string{"default"}, []time.Duration{200 * time.Millisecond, 4 * time.Second}
 	if tier.Slow {
@@ -33,7 +34,7 @@ func checkCoreStall(t *testing.T, profile, who string, supervised bool, d time.D
 	w := newWorld(1, Options{Groups: 2, Profile: profile})
 	w.hideLinkEvents = true
 	w.start()
-	w.run(140 * time.Second) // the leadership has gone to who owns nothing
+	w.run(140 * time.Second) // By then the leadership has moved to an idle node.
 	p := w.leader()
 	if who == "owner" {
 		p = w.machine(w.ledger.head.Groups[0].Owner.Node).proc

@@ -11,7 +11,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// corrupt changes the state of a node behind the log's back, in memory and in its snapshot.
+// corrupt changes the node's state without a log entry, both in memory and in its snapshot.
 func (m *machine) corrupt() {
 	m.w.tracef("fault: the state of %s is corrupted", m.name)
 	m.w.corrupted = true
@@ -43,12 +43,14 @@ func divergedWorld(t *testing.T, seed uint64) *World {
 	return w
 }
 
+// TestDivergenceBlocksFailover checks that a divergence survives a restart of the daemon, and that it prevents
+// fences and grants when the owner fails.
 func TestDivergenceBlocksFailover(t *testing.T) {
 	for seed := range uint64(3) {
 		w := divergedWorld(t, seed)
 		before := w.stats
 		w.machines[2].kill()
-		w.machines[2].startDaemon() // It reads the same snapshot.
+		w.machines[2].startDaemon() // The new process restores the corrupted snapshot.
 		w.run(10 * time.Second)
 		w.machines[0].setBroken(true)
 		w.run(30 * time.Second)
@@ -59,6 +61,8 @@ func TestDivergenceBlocksFailover(t *testing.T) {
 	}
 }
 
+// TestDivergenceBlocksGrants checks that no group is granted while the states differ, even if its owner is put
+// on standby.
 func TestDivergenceBlocksGrants(t *testing.T) {
 	w := divergedWorld(t, 1)
 	before := w.stats.Grants
@@ -70,7 +74,8 @@ func TestDivergenceBlocksGrants(t *testing.T) {
 	w.reportViolations(t, 1)
 }
 
-// This is the recovery that the manual describes.
+// TestDivergenceEndsWithRejoin checks the recovery that the manual describes: the diverged node is shut down,
+// reinstalled and joined again, after which failover works.
 func TestDivergenceEndsWithRejoin(t *testing.T) {
 	for seed := range uint64(3) {
 		w := divergedWorld(t, seed)

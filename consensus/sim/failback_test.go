@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// A group stays on its working node until the preferred node has reported on its network, however long that takes.
+// TestFailbackWaitsForTheNetwork checks that a group does not fail back until the preferred node has reported
+// its connectivity, however long that takes.
 func TestFailbackWaitsForTheNetwork(t *testing.T) {
 	w := newSettledWorld(t, 1, Options{Groups: 1, Failback: true, Inspects: true})
 	preferred := w.machines[0]

@@ -12,8 +12,8 @@ import (
 	"github.com/picket-ha/picket/integration/tier"
 )
 
-// reportConnectivity has a daemon say what its machine sees of the clients' network: the carrier of the NIC with the service
-// addresses, and the ping nodes that it reaches.
+// reportConnectivity tells the daemon what its machine can reach on the client network: the carrier of the
+// service NIC, and the given ping nodes.
 func (m *machine) reportConnectivity(pings ...string) {
 	if m.proc == nil || m.role != state.Member {
 		return
@@ -30,9 +30,10 @@ func (m *machine) reportConnectivity(pings ...string) {
 	m.proc.deliver(func() { m.proc.step(r) })
 }
 
-// TestFlappingNodeLimitsMoves has something come and go on the preferred node, for minutes, with a leader that changes every
-// minute or never. The group leaves each time that it has to, but returns only after the node was well for longer and
-// longer: so the longer the fault stays away, the more often it may be back, and no more often than that.
+// TestFlappingNodeLimitsMoves checks that a fault that comes and goes on the preferred node does not make a
+// group move back and forth indefinitely, whether the leader changes every minute or never. The group leaves
+// whenever it must, but the node has to be healthy for twice as long before each further failback. The length
+// of the healthy periods therefore limits the number of moves.
 func TestFlappingNodeLimitsMoves(t *testing.T) {
 	const long = 8 * time.Minute
 	faults := map[string]func(m *machine, bad bool){
@@ -48,7 +49,7 @@ func TestFlappingNodeLimitsMoves(t *testing.T) {
 		"disk": func(m *machine, bad bool) {
 			m.proc.deliver(func() { m.proc.step(core.DiskSpace{Short: bad, Full: bad}) })
 		},
-		"gateway": nil, // see below
+		"gateway": nil, // The loop below simulates this fault.
 	}
 	// The default tier covers each fault, each pause and both kinds of leadership. The slow tier covers every combination.
 	sample := []string{"carrier7s true", "port50s false", "machine15s false", "disk7s false", "gateway15s true"}
@@ -89,7 +90,7 @@ func TestFlappingNodeLimitsMoves(t *testing.T) {
 							w.randomOtherMachine(m).proc.raft.campaign(true)
 						}
 					}
-					most := 1 // it leaves, and then once more for each time that it was back
+					most := 1 // The group leaves once, and each failback adds two moves.
 					for hold := 10 * time.Second; hold <= pause; hold *= 2 {
 						most += 2
 					}
@@ -105,8 +106,8 @@ func TestFlappingNodeLimitsMoves(t *testing.T) {
 	}
 }
 
-// TestLinkFaultAttribution cuts links of two members and a witness: the group leaves its owner only where somebody can say whose
-// fault it is.
+// TestLinkFaultAttribution breaks links between two members and a witness node. It checks that the group leaves
+// its owner only if a third node can show that the owner's NIC is at fault.
 func TestLinkFaultAttribution(t *testing.T) {
 	for name, cut := range map[string]func(w *World){
 		"a dead switch": func(w *World) {
@@ -157,8 +158,9 @@ func TestLinkFaultAttribution(t *testing.T) {
 	}
 }
 
-// TestFaultyNICStaysAvoided breaks the service NIC of the preferred node and then powers off the third node, which had
-// shown whose NIC is at fault. The healthy node must not share the blame: a group that is placed afterwards goes there.
+// TestFaultyNICStaysAvoided checks that the blame for a broken service NIC stays with its node after the third
+// node, which showed whose NIC is at fault, has been powered off. A group that is placed afterward must go to
+// the healthy node.
 func TestFaultyNICStaysAvoided(t *testing.T) {
 	for name, fault := range map[string]nic{
 		"receives nothing": {inCut: true},

@@ -13,12 +13,12 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// outcome is what something came to, foretold or true.
+// outcome is the predicted or actual result of an event.
 type outcome struct {
-	// groups says of each group how and where it is at the end, and why.
+	// groups holds the final state, node and reason of each group.
 	groups map[ids.Group]groupOutcome
-	// notes are lines on fences, and on what the loss of a node costs; acts one for each resource that was stopped or
-	// started.
+	// notes describes the fences and the groups that did not survive. actions has one line for each resource
+	// that was stopped or started.
 	notes, actions []string
 	steps          []plan.Step
 }
@@ -34,7 +34,7 @@ func predictedOutcome(r plan.Forecast) outcome {
 	for _, g := range r.Groups {
 		out.groups[g.Name] = groupOutcome{g.State, r.Owners[g.Name], g.Reason.Code}
 		if !r.Quorum && g.Reason.Code != reason.NoQuorum {
-			out.groups[g.Name] = groupOutcome{} // nobody owned it, and nobody is left to say why
+			out.groups[g.Name] = groupOutcome{} // The group had no owner, and no leader is left to give a reason.
 		}
 	}
 	proof := map[ids.Node]string{}
@@ -43,7 +43,7 @@ func predictedOutcome(r plan.Forecast) outcome {
 		case plan.StepCondemn:
 			proof[x.Node] = "not proven dead"
 		case plan.StepProof:
-			if x.Group == "" { // else its addresses have expired, and it is not fenced
+			if x.Group == "" { // A proof for a single group is address expiry, which fences no node.
 				proof[x.Node] = string(x.Reason.Code)
 			}
 		}
@@ -55,7 +55,7 @@ func predictedOutcome(r plan.Forecast) outcome {
 	return out
 }
 
-// actualOutcome is what the log and the machines say at the end.
+// actualOutcome reads the outcome of the event from the log and the machines.
 func (s *forecastCase) actualOutcome() outcome {
 	out, w := outcome{groups: map[ids.Group]groupOutcome{}}, s.w
 	var down []ids.Group
@@ -89,14 +89,15 @@ func (s *forecastCase) actualOutcome() outcome {
 	return out
 }
 
-// actualGroupOutcome is how a group is at the end, by the leader's word where there is one, and where it really runs.
+// actualGroupOutcome returns the group's state and reason according to the leader p, if there is one, and the
+// node on which the group really runs.
 func (s *forecastCase) actualGroupOutcome(g *state.Group, p *process) groupOutcome {
 	out, m := groupOutcome{}, s.w.machine(g.Owner.Node)
 	switch {
 	case p != nil:
 		now, named := p.core.View(), func(x plan.GroupView) bool { return x.Name == g.Name }
 		views := now.Plan.Groups
-		if !slices.ContainsFunc(views, named) { // its own plan may be older than the newest entries
+		if !slices.ContainsFunc(views, named) { // The cached plan may predate the newest entries.
 			views = plan.Decide(now.State, now.Facts).Groups
 		}
 		v := views[slices.IndexFunc(views, named)]
@@ -112,8 +113,8 @@ func (s *forecastCase) actualGroupOutcome(g *state.Group, p *process) groupOutco
 	return out
 }
 
-// isGroupServed reports whether a group really runs where the log says: whole, but for one that nobody is to touch, which
-// stays as it was.
+// isGroupServed reports whether all of a group's resources are running on its owner. For an unmanaged group,
+// which picket leaves as it is, one running resource is enough.
 func (w *World) isGroupServed(g *state.Group) bool {
 	m := w.machine(g.Owner.Node)
 	if !w.ledger.head.IsUnmanaged(g) || m == nil {
@@ -122,7 +123,7 @@ func (w *World) isGroupServed(g *state.Group) bool {
 	return slices.ContainsFunc(m.runningResources(), func(r ids.Resource) bool { return m.running[r].group == g.Name })
 }
 
-// recordSeen remembers what was seen.
+// recordSeen adds always to the coverage list, and adds what as well if also is set.
 func (s *forecastCase) recordSeen(always string, also bool, what string) {
 	if s.seen = append(s.seen, always); also {
 		s.seen = append(s.seen, what)
@@ -135,7 +136,8 @@ func (o *outcome) addFences(how map[ids.Node]string) {
 	}
 }
 
-// addSurvival adds what the line "survives" says of the loss of a node.
+// addSurvival adds a note that lists the groups that do not survive the loss of a node, as the "survives" line
+// of status does.
 func (o *outcome) addSurvival(down []ids.Group) {
 	o.notes = append(o.notes, fmt.Sprintf("not survived by %v", down))
 }
@@ -147,7 +149,7 @@ type resourceAction struct {
 	verb     string
 }
 
-// addActions adds a line for each resource that anything happens to, in order.
+// addActions adds one line for each affected resource, which lists its starts and stops in order.
 func (o *outcome) addActions(acts []resourceAction) {
 	slices.SortStableFunc(acts, func(a, b resourceAction) int { return cmp.Compare(a.resource, b.resource) })
 	for i, a := range acts {
@@ -158,8 +160,7 @@ func (o *outcome) addActions(acts []resourceAction) {
 	}
 }
 
-// predictedActions reads from the steps which resources are stopped and started, on which node, in the words that people
-// read.
+// predictedActions extracts the starts and stops from the text of a forecast's steps, which is what users read.
 func predictedActions(steps []plan.Step) (out []resourceAction) {
 	for _, x := range steps {
 		if x.Kind != plan.StepStart && x.Kind != plan.StepStop && x.Kind != plan.StepChange {
@@ -178,7 +179,7 @@ func predictedActions(steps []plan.Step) (out []resourceAction) {
 	return out
 }
 
-// actualActions reads from the world's story what really was stopped and started.
+// actualActions extracts the starts and stops since the event from the trace.
 func (s *forecastCase) actualActions() (out []resourceAction) {
 	for _, l := range s.w.trace[s.traceStart:] {
 		f := strings.Fields(l)
@@ -192,9 +193,9 @@ func (s *forecastCase) actualActions() (out []resourceAction) {
 	return out
 }
 
-// diff says how what was foretold differs from what is, or nothing. Where several groups stop, it is by chance which
-// of them has stopped first: then a group may stay elsewhere for a moment on its way, and may come to rest at any of
-// the places that the forecast names for that.
+// diff describes how the predicted outcome o differs from the actual one, or returns an empty string if they
+// agree. If several groups stop, the order in which they finish is a matter of chance. A group may then run on
+// another node briefly, and may end up on any of the nodes that the forecast names as possible.
 func (o outcome) diff(actual outcome) string {
 	stops, open := 0, map[ids.Group]string{}
 	for _, x := range o.steps {
@@ -207,7 +208,8 @@ func (o outcome) diff(actual outcome) string {
 	}
 	same := maps.EqualFunc(o.groups, actual.groups, func(a, b groupOutcome) bool {
 		return a == b ||
-			(stops > 1 && a.state == "running" && a.state == b.state && a.owner == b.owner) // who else could have had it then
+			// The reason depends on which other nodes were eligible at that moment.
+			(stops > 1 && a.state == "running" && a.state == b.state && a.owner == b.owner)
 	})
 	if slices.Equal(o.notes, actual.notes) && same &&
 		(slices.Equal(o.actions, actual.actions) || stops > 1 || (stops > 0 && slices.Equal(withoutTransientActions(o.actions), withoutTransientActions(actual.actions)))) {
@@ -229,8 +231,9 @@ func (o outcome) diff(actual outcome) string {
 	return text + o.String() + "truth:\n" + actual.String()
 }
 
-// withoutTransientActions leaves out what was started only to be stopped: a group may be given a resource in the moment before it has
-// to move. And a group after one that is about to start may stop for that, or not.
+// withoutTransientActions removes a start that is directly followed by a stop on the same node, and the
+// reverse. A group may start a new resource just before it has to move, and a group that is ordered after a
+// starting group may or may not be stopped for it.
 func withoutTransientActions(acts []string) (out []string) {
 	for _, l := range acts {
 		for _, n := range []string{"node1", "node2", "node3"} {

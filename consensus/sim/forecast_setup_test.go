@@ -15,7 +15,8 @@ import (
 	"github.com/picket-ha/picket/consensus/vote"
 )
 
-// newForecastCase makes a random cluster with a random file and things that last, and waits until nothing happens any more.
+// newForecastCase creates a random cluster, usually with a random configuration and some lasting conditions,
+// and runs it until it is stable. If pair is set, the cluster has two nodes.
 func newForecastCase(seed uint64, pair bool) *forecastCase {
 	o := SeedOptions(seed*8 + seed%3)
 	if pair {
@@ -44,8 +45,9 @@ func newForecastCase(seed uint64, pair bool) *forecastCase {
 	return s
 }
 
-// clearUnknownStartFaults ends the faults of starts that the log does not know of: a forecast takes what has not failed yet to succeed,
-// and what a new file corrects or brings, too.
+// clearUnknownStartFaults removes the start faults that the log has not recorded, because a forecast assumes
+// that a start succeeds unless it has already failed. If newConfig is set, it removes all start faults, because
+// a forecast also assumes that a new configuration corrects them.
 func (s *forecastCase) clearUnknownStartFaults(newConfig bool) {
 	for _, m := range s.w.machines {
 		maps.DeleteFunc(m.opFaults, func(what, _ string) bool {
@@ -58,7 +60,8 @@ func (s *forecastCase) clearUnknownStartFaults(newConfig bool) {
 	}
 }
 
-// waitForDeviceChecks waits until the leader has heard of everybody what fence devices can do: they are looked at every 10 s.
+// waitForDeviceChecks runs the world until the leader has every node's results for the fence devices, which are
+// checked every 10 s.
 func (s *forecastCase) waitForDeviceChecks() {
 	s.w.run(16 * time.Second)
 	s.waitUntilStable()
@@ -66,7 +69,7 @@ func (s *forecastCase) waitForDeviceChecks() {
 
 var pingNodes = []string{"dns", "gw"}
 
-// reportConnectivity tells the daemons what their machines see of the clients' network.
+// reportConnectivity tells each member's daemon what its machine can reach on the client network.
 func (s *forecastCase) reportConnectivity() {
 	for _, m := range s.w.machines {
 		if r := s.connectivity[m.name]; m.proc != nil && m.role == state.Member {
@@ -78,7 +81,7 @@ func (s *forecastCase) reportConnectivity() {
 	}
 }
 
-// restartNodes brings back what died, and waits until it has its place again.
+// restartNodes starts all machines and daemons that are down, and waits until the cluster is stable again.
 func (s *forecastCase) restartNodes() {
 	for _, m := range s.w.machines {
 		m.noAutostart, m.pluggedIn = false, true
@@ -90,26 +93,26 @@ func (s *forecastCase) restartNodes() {
 	s.waitForDeviceChecks()
 }
 
-// addLastingCondition is something that lasts: a fence device that does not work, an order of an operator, a part of the network
-// that is gone.
+// addLastingCondition introduces a random condition that persists, such as a broken fence device, an operator's
+// override or a partial network failure.
 func (s *forecastCase) addLastingCondition() {
 	w := s.w
 	m, g := w.randomMachine(), groupName(w.rng.IntN(w.opt.Groups))
 	switch w.rng.IntN(20) {
-	case 13: // one link, in one direction or both
+	case 13: // One NIC fails in one or both directions.
 		dir := w.rng.IntN(3)
 		w.tracef("scene: heartbeats do not pass on one NIC of %s (%d)", m.name, dir)
 		m.setNIC(w.rng.IntN(2), nic{inCut: dir != 1, outCut: dir != 2})
-	case 14: // between two nodes alone
+	case 14: // One link fails between two nodes only.
 		o := w.randomOtherMachine(m)
 		w.tracef("scene: %s does not hear %s on eth0", o.name, m.name)
 		w.blocked[link{m.name, o.name, 0}] = true
 	case 15:
 		s.flapNIC(m)
-	case 16: // a voter is missing
+	case 16: // A voter is missing.
 		m.noAutostart = true
 		m.powerOff("and stays off")
-	case 17: // it is heard, and stores nothing
+	case 17: // A node sends heartbeats but does not receive the log.
 		w.tracef("scene: TCP to %s is blocked", m.name)
 		m.tcpBlocked = true
 	case 0:
@@ -141,13 +144,14 @@ func (s *forecastCase) addLastingCondition() {
 		s.connectivity[m.name] = core.Connectivity{Missing: pingNodes, Up: []string{"eth0"}}
 	case 12:
 		s.connectivity[m.name] = core.Connectivity{Missing: pingNodes, Down: []string{"eth0"}}
-	default: // what the group needs is not there, and shows when it is to start
+	default: // The group cannot start on the node, which the move reveals.
 		m.opFaults["start "+string(g)] = "fail"
 		w.runCommand(state.Move{Group: g, To: m.name, Operator: "root"})
 	}
 }
 
-// flapNIC lets a NIC come and go, and leaves it as it is by then.
+// flapNIC reports the machine's service NIC as down and up several times. It ends either up or in its previous
+// state.
 func (s *forecastCase) flapNIC(m *machine) {
 	was, up := s.connectivity[m.name], core.Connectivity{Up: []string{"eth0"}, Reached: pingNodes}
 	for range 1 + s.w.rng.IntN(6) {
@@ -163,9 +167,7 @@ func (s *forecastCase) flapNIC(m *machine) {
 	}
 }
 
-// waitUntilStable waits until neither the ownership of groups nor a fence has changed for a while: longer where a fence is open,
-// since its devices are tried again and again, and a watchdog may prove it; and until no power command is on its way
-// that keeps groups from a node. A node that a group had to leave has to be well for a while before that goes back.
+// waitUntilStable runs the world until no group and no fence has changed for requiredStableTime.
 func (s *forecastCase) waitUntilStable() {
 	const step = 2 * time.Second
 	last, stableFor := "", time.Duration(0)
@@ -184,7 +186,12 @@ func (s *forecastCase) waitUntilStable() {
 	s.w.violationf("the cluster does not come to rest: %s", last)
 }
 
-// requiredStableTime is for how long nothing may have happened before nothing more will.
+// requiredStableTime returns how long the cluster must remain unchanged before no further change is expected.
+// The time is longer in three cases:
+//
+//   - A fence is open, so its devices are being retried, and a watchdog bound may still confirm it.
+//   - A pending power-off keeps groups away from a node.
+//   - A group may fail back to a node that it had to leave, once that node has been healthy for long enough.
 func (s *forecastCase) requiredStableTime() time.Duration {
 	out, st := 8*time.Second, &s.w.ledger.head
 	if slices.ContainsFunc(s.w.ledger.head.Fences, func(f state.Fence) bool { return f.Open() }) {
@@ -203,7 +210,7 @@ func (s *forecastCase) requiredStableTime() time.Duration {
 	return out
 }
 
-// fingerprint is what must not change any more.
+// fingerprint summarizes the state of the groups and fences, so that waitUntilStable can detect changes.
 func (s *forecastCase) fingerprint() string {
 	var b strings.Builder
 	for _, g := range s.w.ledger.head.Groups {
@@ -215,7 +222,8 @@ func (s *forecastCase) fingerprint() string {
 	return b.String()
 }
 
-// randomConfig is the world's own cluster file with other preferences, fewer groups or resources, and policies.
+// randomConfig returns a valid variation of the base configuration, with random node preferences and
+// constraints, and possibly fewer groups, resources or fence devices.
 func (s *forecastCase) randomConfig() state.Config {
 	w := s.w
 	for {
@@ -242,7 +250,7 @@ func (s *forecastCase) randomConfig() state.Config {
 	}
 }
 
-// pingConfig are the ping nodes of a cluster file.
+// pingConfig returns the connectivity settings for pingNodes.
 func pingConfig() *state.Connectivity {
 	c := &state.Connectivity{Interval: 200 * time.Millisecond, Timeout: 600 * time.Millisecond, Damping: state.DefaultDamping}
 	for i, n := range pingNodes {
@@ -262,7 +270,7 @@ func (w *World) randomizeGroup(c *state.Config, i int) {
 	if w.chance(25) {
 		g.Resources = g.Resources[w.rng.IntN(2):]
 	}
-	if w.chance(10) && !w.opt.Reserved { // a disk refuses a group that was granted before its last owner's
+	if w.chance(10) && !w.opt.Reserved { // A reserved disk rejects a group whose epoch is older than that of its last owner.
 		moveLastResource(c, i, &c.Groups[w.rng.IntN(len(c.Groups))])
 	}
 	g.With, g.Apart, g.After = nil, nil, nil
@@ -275,7 +283,7 @@ func (w *World) randomizeGroup(c *state.Config, i int) {
 		case 0:
 			g.With = slices.Concat(g.With, o)
 		case 1:
-			if k < i { // of two that give way to each other, who stops first decides which of them stays
+			if k < i { // If two groups yielded to each other, the order of their stops would decide which one stays.
 				g.Apart = slices.Concat(g.Apart, o)
 			}
 		case 2:

@@ -18,10 +18,13 @@ import (
 	"github.com/picket-ha/picket/integration/tier"
 )
 
-// TestForecast lets the leaders of random clusters at rest foretell what the loss of nodes, or another cluster file,
-// would come to. Then it really happens, and both must be the same: who runs what at the end and why, what is stopped
-// and started where, in order, who is fenced and by what proof, and whether the promise holds. It plays one scene of
-// three machines and one of two for every seedsPerForecastCase of -seeds, with three forecasts each: -seeds 6700 is for 2,000 of either.
+// TestForecast checks forecasts against reality. The leader of a random, stable cluster predicts the effect of
+// losing nodes or of applying a new configuration, and the event then really happens. The two must agree on
+// where each group ends up and why, on the order of each resource's stops and starts, on which nodes are fenced
+// and with what proof, and on which groups survive.
+//
+// For every seedsPerForecastCase of -seeds, the test runs one three-node and one two-node case with three
+// forecasts each. For example, -seeds 6700 gives about 2,000 forecasts of each kind.
 func TestForecast(t *testing.T) {
 	n := *seedCount
 	if !tier.Slow && !isFlagSet("seeds") {
@@ -66,7 +69,7 @@ func TestForecast(t *testing.T) {
 	}
 }
 
-// TestForecastRegressions plays the scenes in which a forecast once differed from what happened.
+// TestForecastRegressions checks the cases in which a forecast once differed from reality.
 func TestForecastRegressions(t *testing.T) {
 	for _, c := range []struct {
 		seed uint64
@@ -81,10 +84,10 @@ func TestForecastRegressions(t *testing.T) {
 	}
 }
 
-// seedsPerForecastCase is how many seeds of TestSeeds cost as much as a scene here, about.
+// seedsPerForecastCase is the approximate cost of one forecast case, measured in seeds of TestSeeds.
 const seedsPerForecastCase = 10
 
-// What happens to a cluster at rest.
+// These are the events whose effect is predicted.
 const (
 	eventNodeDies    = "a node dies"
 	eventPowerLoss   = "a node and its BMC lose their power"
@@ -92,27 +95,31 @@ const (
 	eventNewConfig   = "another cluster file"
 )
 
-// forecastCase is a cluster at rest, and what happens to it next.
+// forecastCase is a stable cluster together with the event that happens to it next.
 type forecastCase struct {
 	w         *World
 	seed      uint64
 	event     string
 	lost      []ids.Node
 	newConfig state.Config
-	// before, lines and entries are the state, the story and the log before it happened.
+	// before is the state before the event. traceStart and logStart are the lengths of the trace and the log at
+	// that time.
 	before               state.State
 	traceStart, logStart int
-	// served are the groups that ran before; promised says that the leader made a promise for the node that dies.
-	served           []ids.Group
+	// served lists the groups that were running before the event.
+	served []ids.Group
+	// hasSurvivalClaim is set if the leader predicted which groups would survive the loss of the node.
 	hasSurvivalClaim bool
 	seen             []string
 	compared         int
-	// connectivity is what each machine sees of its clients' network; pings says that the cluster file names ping nodes.
+	// connectivity holds what each machine can reach on the client network.
 	connectivity map[ids.Node]core.Connectivity
+	// hasPingNodes is set if the configuration names ping nodes.
 	hasPingNodes bool
 }
 
-// run lets one thing after the other happen, each foretold, and says where the two differ.
+// run predicts and triggers up to three events in turn. It returns the first difference between a forecast and
+// reality, or the world's violations, or an empty string.
 func (s *forecastCase) run() string {
 	for i := range 3 {
 		if i > 0 {
@@ -170,7 +177,8 @@ func (s *forecastCase) predict(st state.State, f plan.Facts) outcome {
 	return out
 }
 
-// predictNewConfig picks a file that the cluster accepts, and says what it would come to.
+// predictNewConfig picks a random configuration that the cluster accepts, and returns the forecast for applying
+// it.
 func (s *forecastCase) predictNewConfig(st state.State, f plan.Facts) plan.Forecast {
 	for range 50 {
 		s.newConfig = s.randomConfig()
@@ -184,7 +192,7 @@ func (s *forecastCase) predictNewConfig(st state.State, f plan.Facts) plan.Forec
 
 func (s *forecastCase) triggerEvent() {
 	for _, m := range s.w.machines {
-		m.noAutostart = true // a forecast ends before a node is back
+		m.noAutostart = true // A forecast does not cover the return of a node.
 	}
 	if len(s.lost) == 0 {
 		s.w.applyConfig(s.newConfig)
@@ -196,7 +204,7 @@ func (s *forecastCase) triggerEvent() {
 	}
 }
 
-// relevantTrace is the story of what differed, or all of it.
+// relevantTrace returns the trace since the latest event, or the whole trace with -tell.
 func (s *forecastCase) relevantTrace() []string {
 	if *printTrace {
 		return s.w.trace

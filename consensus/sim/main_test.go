@@ -9,7 +9,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	debug.SetGCPercent(1600) // A world keeps little memory and allocates much.
+	debug.SetGCPercent(1600) // A world allocates much but retains little.
 	m.Run()
 }
 

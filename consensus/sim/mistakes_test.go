@@ -2,8 +2,8 @@ package sim
 
 import "testing"
 
-// TestMistakes: a mistake with one group never costs another one its service, nor a node its power, but for the one
-// that a stop which fails may cost.
+// TestMistakes checks that a mistake with one group never interrupts another group, and causes no fence except
+// for the one that a failed stop requires.
 func TestMistakes(t *testing.T) {
 	fences := 0
 	for seed := uint64(1); seed <= uint64(max(1, *seedCount/50)); seed++ {

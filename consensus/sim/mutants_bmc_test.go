@@ -1,6 +1,6 @@
 package sim
 
-// What a BMC says and what it is told (docs/concepts/fencing.md), each rule taken out.
+// bmcMutants each remove a rule about BMC readings and commands (see docs/concepts/fencing.md).
 var bmcMutants = []mutant{
 	{"no power-off command is sent if the device already reports off", []sourceEdit{
 		{"sim/power.go", "		case first:\n", "		case first && (on || !off):\n"},

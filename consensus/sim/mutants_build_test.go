@@ -11,14 +11,15 @@ import (
 	"strings"
 )
 
-// All mutants are built into one program. A function that a mutant changes is in it twice, as it is and as the mutant
-// has it, and the environment says which of the two is called: to build one program per mutant took longer than to
-// run them.
+// All mutants are compiled into one test binary, because building one binary per mutant takes longer than
+// running them. The binary contains the original of each mutated function and one variant per mutant, and an
+// environment variable selects which of them is called.
 
-// mutantEnv holds the number of the mutant that a program is, from 1. Without it the program is the product.
+// mutantEnv is the environment variable that holds the number of the active mutant, starting at 1. If it is
+// unset or 0, the original code runs.
 const mutantEnv = "PICKET_SIM_MUTANT"
 
-// selectorSource is a file that each changed package gets beside its own.
+// selectorSource is the template of a file that is added to each mutated package to read mutantEnv.
 const selectorSource = `package %s
 
 import (
@@ -29,23 +30,23 @@ import (
 var mutantOn, _ = strconv.Atoi(os.Getenv("` + mutantEnv + `"))
 `
 
-// mutatedFile is a source file with what the mutants make of its functions.
+// mutatedFile is a source file together with the mutants' variants of its functions.
 type mutatedFile struct {
 	text     string
-	cases    map[string]string // by function, those of the switch that it begins with
-	variants string            // the changed functions
+	cases    map[string]string // by function, the cases of the switch that dispatches to its variants
+	variants string            // source text of the variants
 }
 
-// sourceFunc is one of a file, and where it stands in the text.
+// sourceFunc is a function declaration together with the text of its file.
 type sourceFunc struct {
 	*ast.FuncDecl
 	text string
 }
 
-// textOf returns the text of a node. Positions of a file that was parsed alone count from 1.
+// textOf returns the source text of n. The file was parsed alone, so its positions start at 1.
 func (f sourceFunc) textOf(n ast.Node) string { return f.text[n.Pos()-1 : n.End()-1] }
 
-// parseFunctions finds a file's functions, by receiver and name, and returns what is left of the text without them.
+// parseFunctions returns the functions of a file, keyed by receiver and name, and the remaining text.
 func parseFunctions(text string) (found map[string]sourceFunc, rest string, err error) {
 	file, err := parser.ParseFile(token.NewFileSet(), "", text, parser.SkipObjectResolution)
 	if err != nil {
@@ -67,7 +68,8 @@ func parseFunctions(text string) (found map[string]sourceFunc, rest string, err 
 	return found, rest + text[last-1:], nil
 }
 
-// forwardingCall calls the function that has the same receiver and parameters and another name.
+// forwardingCall returns statements that call the function with the given name, passing on f's receiver and
+// parameters, and return its results.
 func (f sourceFunc) forwardingCall(name string) (string, error) {
 	names := func(l *ast.FieldList) (list []string, err error) {
 		for _, x := range l.List {
@@ -96,7 +98,7 @@ func (f sourceFunc) forwardingCall(name string) (string, error) {
 	return "return " + name, err
 }
 
-// add takes over the functions in which a mutant's text differs.
+// add records a variant of every function that differs in text, which is the file as mutant n has it.
 func (m *mutatedFile) add(n int, text string) error {
 	original, rest, err := parseFunctions(m.text)
 	if err != nil {
@@ -124,7 +126,7 @@ func (m *mutatedFile) add(n int, text string) error {
 	return nil
 }
 
-// source is the file with all mutants in it.
+// source returns the text of the file with all variants and the switches that select them.
 func (m *mutatedFile) source() (string, error) {
 	original, _, err := parseFunctions(m.text)
 	if err != nil {
@@ -139,7 +141,8 @@ func (m *mutatedFile) source() (string, error) {
 	return text + m.variants, nil
 }
 
-// writeOverlay writes the sources of all mutants into dir, and the file that tells the go tool to build with them.
+// writeOverlay writes the mutated sources into dir, and returns the path of the file to pass to the go
+// command's -overlay flag. It fails unless the old text of every edit occurs exactly once.
 func writeOverlay(dir string, list []mutant) (string, error) {
 	files, replace := map[string]*mutatedFile{}, map[string]string{}
 	for i, m := range list {

@@ -1,6 +1,6 @@
 package sim
 
-// What keeps one disk from two nodes (consensus/DESIGN.md, rule 4), each taken out.
+// diskMutants each remove a rule that keeps a disk from being mounted on two nodes (rule 4).
 var diskMutants = []mutant{
 	{"disks are reserved by mount point only, not by their identity", []sourceEdit{
 		{"state/reserve.go", "\tcase !s.FormatEnabled(7):", "	case true:"},

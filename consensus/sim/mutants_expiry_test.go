@@ -1,6 +1,6 @@
 package sim
 
-// Rules about addresses that expire (consensus/DESIGN.md, "Address expiry"), each taken out.
+// expiryMutants each remove a rule of address expiry (see "Address expiry" in consensus/DESIGN.md).
 var expiryMutants = []mutant{
 	{"the expiry wait allows neither for the last extension nor for the kernel's delay", []sourceEdit{
 		{"lease/expiry.go", "x := ExtensionWindow(lifetime) + lifetime + maxKernelDelay", "x := lifetime"}}, 64, ""},

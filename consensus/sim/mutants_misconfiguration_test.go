@@ -2,12 +2,12 @@ package sim
 
 import "slices"
 
-// allMutants is what TestMutants runs.
+// allMutants lists the mutants that TestMutants runs.
 var allMutants = slices.Concat(safetyMutants, replicaMutants, divergenceMutants, watchdogMutants, bmcMutants, powerMutants, misconfigurationMutants, diskMutants, expiryMutants,
 	stallMutants, timeWindowMutants, serviceMutants, pairMutants, statusMutants)
 
-// Rules about the ways to a node, each taken out: voters without a path, fence devices that are corrected while a fence
-// is open, machines that cannot read their UUID.
+// misconfigurationMutants each remove a rule about voters without a path to a node, fence devices that are
+// corrected while a fence is open, or machines that cannot read their UUID.
 var misconfigurationMutants = []mutant{
 	{"a voter without a path to a node is assumed to receive its heartbeats", []sourceEdit{
 		{"core/peers_paths.go", "p.hasExceeded(p.now-ageOrStart(p.noPathSince, n, p.now), p.timing.Dead) &&", "false &&"}}, 1, ""},

@@ -1,9 +1,10 @@
 package sim
 
-// caughtByPairs is the pkg of mutants that the worlds of two machines must notice, in as many of each way as seeds says.
+// caughtByPairs is the mutant.pkg value for mutants that the two-node tests must detect. mutant.seeds is the
+// number of worlds for each type of witness.
 const caughtByPairs = "sim/."
 
-// Rule 25, each part taken out, and what makes two machines go on.
+// pairMutants each remove a part of rule 25, or a rule that keeps a two-node cluster available.
 var pairMutants = []mutant{
 	{"two nodes: a node takes the vote without reading back the first claim", []sourceEdit{
 		{"vote/vote.go", "\t\treturn StoredState{}, err\n\t}\n\treturn Read(ctx, s, e)", "\t\treturn StoredState{}, err\n\t}\n\treturn StoredState{Offered: true, Claim: c}, nil"}}, 400, caughtByPairs},

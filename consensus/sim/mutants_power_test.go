@@ -1,6 +1,6 @@
 package sim
 
-// How machines are switched off and on, each rule taken out. Short worlds must notice (TestPower), or a story.
+// powerMutants each remove a rule about powering machines off and on. TestPower or a scenario must detect them.
 var powerMutants = []mutant{
 	{"a power-on may overlap with the power-off of another fence", []sourceEdit{
 		{"state/power.go", "if !s.FormatEnabled(8) {\n\t\treturn \"\"", "if true {\n		return \"\""},

@@ -1,10 +1,11 @@
 package sim
 
-// caughtByReplicas is the pkg of mutants that TestReplicas must notice, in as many random worlds of each size as seeds says. No
-// scripted scenario counts for them. Those whose name says so are looked for with two nodes only.
+// caughtByReplicas is the mutant.pkg value for mutants that TestReplicas must detect within mutant.seeds random
+// worlds of each size. Scripted scenarios do not count. A mutant whose name starts with "replicas on two nodes"
+// runs only in two-node worlds.
 const caughtByReplicas = "sim/../sim"
 
-// Each of these takes out a rule about replicas or about overruling a node.
+// replicaMutants each remove a rule about replicas or about overruling a node.
 var replicaMutants = []mutant{
 	{"replicas: a node outside the in-sync set is promoted", []sourceEdit{
 		{"state/replicas.go", "func (s *State) MissingWrites(g *GroupConfig, n ids.Node) (ids.Resource, *OutOfSyncNode) {", "func (s *State) MissingWrites(g *GroupConfig, n ids.Node) (ids.Resource, *OutOfSyncNode) {\n\tif s.Group(g.Name).LastEpoch != 0 {\n\t\treturn \"\", nil\n\t}"},
@@ -33,7 +34,7 @@ var replicaMutants = []mutant{
 		{"state/cmd_grant.go", "case g.Why.Code == reason.Moved &&", "case false &&"}}, 1000, caughtByReplicas},
 }
 
-// Each of these takes out a consequence of divergence.
+// divergenceMutants each remove one of the leader's reactions to diverged states.
 var divergenceMutants = []mutant{
 	{"divergence: nodes are still fenced while the states differ", []sourceEdit{
 		{"plan/divergence.go", "	if len(f.Diverged) == 0 {\n		return ops", "	if true {\n		return ops"}}, 1, caughtByDivergence},
@@ -41,5 +42,5 @@ var divergenceMutants = []mutant{
 		{"plan/placement.go", "if why := f.divergenceReason(); !why.IsZero() {", "if why := f.divergenceReason(); false {"}}, 1, caughtByDivergence},
 }
 
-// caughtByDivergence is the pkg of mutants that the tests with a corrupted node must notice.
+// caughtByDivergence is the mutant.pkg value for mutants that the tests with a corrupted node must detect.
 const caughtByDivergence = "./sim/."

@@ -1,6 +1,7 @@
 package sim
 
-// What spares a machine, or a service, that gives trouble for a moment, taken out.
+// serviceMutants each remove a rule that keeps a brief service problem from causing a fence, a reset or a
+// restart.
 var serviceMutants = []mutant{
 	{"a failed stop is not retried within the stop timeout", []sourceEdit{
 		{"../resources/step.go", "if r.phase != PhaseStopping && (r.phase != PhaseStarting || e.isOnTrial()) {", "if true {"}}, 64, ""},

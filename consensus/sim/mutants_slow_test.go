@@ -17,8 +17,9 @@ import (
 
 var mutantFilter = flag.String("mutant", "", "only the mutants whose name holds this text")
 
-// knownSeeds names the seeds that noticed a mutant when this was written, where the search takes long. They are tried first; as the product
-// changes they may see nothing any more, which costs time and nothing else. The log of TestMutants names the new ones.
+// knownSeeds maps the names of mutants that take a long search to a seed that has detected them. That seed is
+// tried first. If a change to picket makes it ineffective, the search only takes longer, and the log of
+// TestMutants shows a new seed.
 var knownSeeds = map[string]uint64{
 	"an interrupted adoption stops only the resources that it had reached":                 277,
 	"a power-on may overlap with the power-off of another fence":                           186,
@@ -38,8 +39,8 @@ var knownSeeds = map[string]uint64{
 	"replicas on two nodes: the leader writes a void vote without confirming that its peer is alive": 135,
 }
 
-// TestMutants takes one safety rule after the other out of the product and demands that the seeds or
-// the stories notice, which see nothing in the product as it is.
+// TestMutants removes one rule at a time from the production code, and checks that the tests detect each
+// removal. The same tests must pass without a mutant.
 func TestMutants(t *testing.T) {
 	dir := t.TempDir()
 	list := slices.DeleteFunc(slices.Clone(allMutants), func(m mutant) bool { return !strings.Contains(m.name, *mutantFilter) })
@@ -53,7 +54,7 @@ func TestMutants(t *testing.T) {
 			if programs[m.pkg], err = buildTestProgram(dir, files, m.dir()); err != nil {
 				t.Fatal(err)
 			}
-			// What fails without a mutant would pass for one that was caught.
+			// A test that fails without any mutant would make every mutant look detected.
 			product := mutant{pkg: m.pkg, seeds: 1}
 			if how, err := product.run(0, programs[m.pkg]); how != "" || err != nil {
 				t.Fatalf("the tests of %s fail with every rule in its place: %s %v", m.dir(), how, err)
@@ -62,7 +63,7 @@ func TestMutants(t *testing.T) {
 	}
 	for i, m := range list {
 		t.Run(m.name, func(t *testing.T) {
-			t.Parallel() // a simulation uses one processor
+			t.Parallel() // Each simulation uses only one processor.
 			switch how, err := m.run(i+1, programs[m.pkg]); {
 			case err != nil:
 				t.Error(err)
@@ -75,10 +76,11 @@ func TestMutants(t *testing.T) {
 	}
 }
 
-// dir is the package whose tests must notice.
+// dir returns the directory of the package whose tests must detect the mutant.
 func (m mutant) dir() string { return filepath.Join("..", cmp.Or(m.pkg, "sim")) }
 
-// run runs the tests that must notice the mutant. It returns by what it was caught, or nothing.
+// run runs the tests that must detect the mutant, which is number n in the test binary program. It returns the
+// first failure, or an empty string if the mutant was not detected.
 func (m mutant) run(n int, program string) (string, error) {
 	tries := [][]string{{"-test.run", "TestScenarios"}, {"-test.run", "TestSeeds", "-seeds", fmt.Sprint(m.seeds), "-stop", "1"}}
 	switch seed := knownSeeds[m.name]; {
@@ -119,7 +121,8 @@ func (m mutant) run(n int, program string) (string, error) {
 	return "", nil
 }
 
-// runProgram runs a program as the mutant.
+// runProgram runs the test binary with mutant n enabled. It returns the first failure, or an empty string if
+// the tests pass.
 func (m mutant) runProgram(n int, program string, args ...string) (string, error) {
 	cmd := exec.Command(program, append(args, "-test.failfast", "-test.timeout", "10m")...)
 	cmd.Dir = m.dir()
@@ -133,7 +136,8 @@ func (m mutant) runProgram(n int, program string, args ...string) (string, error
 
 var seedLine = regexp.MustCompile(`((?:seed|world) \d+) \(`)
 
-// firstFailure finds the first thing that was noticed.
+// firstFailure extracts the first violation from test output or, if there is none, the first failed test. It
+// returns an error if the output contains neither.
 func firstFailure(out string) (string, error) {
 	seed := ""
 	for line := range strings.Lines(out) {
@@ -152,7 +156,8 @@ func firstFailure(out string) (string, error) {
 	return "", fmt.Errorf("it failed in another way:\n%.2000s", out)
 }
 
-// buildTestProgram builds the tests of a package, seen from this one, with all mutants. They are the tests of the default tier.
+// buildTestProgram compiles the default-tier tests of pkg with all mutants, and returns the path of the binary.
+// pkg is relative to this package.
 func buildTestProgram(dir, overlay, pkg string) (string, error) {
 	program := filepath.Join(dir, filepath.Base(pkg)+".test")
 	out, err := exec.Command("go", "test", "-c", "-vet=off", "-overlay", overlay, "-o", program, pkg).CombinedOutput()

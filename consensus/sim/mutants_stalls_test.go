@@ -1,6 +1,7 @@
 package sim
 
-// What keeps a cluster going while a core stands still, or nobody takes what is logged, each taken out.
+// stallMutants each remove a rule that keeps the cluster working while a core is stalled or its log output is
+// blocked.
 var stallMutants = []mutant{
 	{"a leader whose core is stalled keeps sending Raft messages", []sourceEdit{
 		{"core/stall.go", "return running > bound", "return false"}}, 120, ""},

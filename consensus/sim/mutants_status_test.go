@@ -1,6 +1,6 @@
 package sim
 
-// caughtByStatus is the pkg of mutants that TestStatus must notice.
+// caughtByStatus is the mutant.pkg value for mutants that TestStatus must detect.
 const caughtByStatus = "./sim/../sim"
 
 const statusDir = "../cmd/picket/status/"

@@ -2,21 +2,26 @@ package sim
 
 import "testing"
 
-// sourceEdit is one textual replacement in a source file below consensus/; the text must be there once.
+// sourceEdit is one textual replacement in a source file, whose path is relative to consensus/. The old text
+// must occur exactly once.
 type sourceEdit struct{ file, old, new string }
 
-// mutant is the product with one safety rule taken out.
+// mutant describes a variant of the production code from which one rule has been removed. Its name states the
+// resulting faulty behavior.
 type mutant struct {
 	name  string
 	edits []sourceEdit
-	seeds int // how many seeds may be needed beside the stories; 0: only the stories of watchdogs run
-	// pkg is another package below consensus/ whose own tests must notice, where the rule does not show in what
-	// happens, only in what might.
+	seeds int // number of seeds to try after the scenarios; with 0, only the watchdog scenarios run
+	// pkg selects the tests that must detect the mutant. If it is empty, they are TestScenarios and TestSeeds.
+	// It may instead name another package below consensus/, whose own tests are used for a rule that does not
+	// visibly affect simulated runs. The caughtBy constants are different spellings of this package's path,
+	// each of which selects other tests in it.
 	pkg string
 }
 
-// The rules that were taken out. Where two packages hold the same rule (the planner does not ask, and the
-// state machine refuses), both are broken: what is tested is that the simulator sees it.
+// safetyMutants each remove a rule about ownership, leases, fencing or failure detection. If two packages
+// enforce the same rule, for example the planner and the state machine, the mutant removes it from both,
+// because the aim is to test the simulator's own checks.
 var safetyMutants = []mutant{
 	{"a group that has an owner is granted again", []sourceEdit{
 		{"state/cmd_grant.go", "	if g.Epoch != 0 {\n		return refuse(reason.RefusedOwned", "	if false {\n		return refuse(reason.RefusedOwned"},
@@ -108,10 +113,11 @@ var safetyMutants = []mutant{
 		{"plan/fence.go", "why.IsZero() || isBootUnmanaged(s, inc)", "why.IsZero()"}}, 32, ""},
 }
 
-// caughtByPower is the pkg of mutants that TestPower must notice, in as many short worlds as seeds says.
+// caughtByPower is the mutant.pkg value for mutants that TestPower must detect within mutant.seeds worlds.
 const caughtByPower = "./sim"
 
-// TestMutantsFollowTheSource: each mutant still finds the text that it changes.
+// TestMutantsFollowTheSource checks that every mutant still applies to the current source. Unlike TestMutants,
+// it runs in the default tier.
 func TestMutantsFollowTheSource(t *testing.T) {
 	if _, err := writeOverlay(t.TempDir(), allMutants); err != nil {
 		t.Fatal(err)

@@ -1,6 +1,7 @@
 package sim
 
-// The rules of the watchdog and of its bound, each taken out (consensus/DESIGN.md).
+// watchdogMutants each remove a rule about the watchdog or its bound (see "The watchdog bound" in
+// consensus/DESIGN.md).
 var watchdogMutants = []mutant{
 	{"the watchdog bound omits the delay between a renewal and its feed", []sourceEdit{
 		{"lease/bound.go", "		return 2\n	}\n	return 3\n", "		return 1\n	}\n	return 2\n"}}, 0, ""},

@@ -9,7 +9,9 @@ import (
 	"github.com/picket-ha/picket/consensus/vote"
 )
 
-// The leader makes the witness vote unavailable before it replaces it. It must not do so just after the other node has died.
+// TestPairsSurviveDeathWhileTheVoteMoves checks that the service continues if the idle node dies during a
+// change of witness. The leader voids the vote before it replaces it, and must not do so just after its peer
+// has died.
 func TestPairsSurviveDeathWhileTheVoteMoves(t *testing.T) {
 	for wait := time.Second; wait < 2500*time.Millisecond; wait += 300 * time.Millisecond {
 		w := newSettledWorld(t, 1, Options{Pair: defaultStore, Profile: "default"})
@@ -23,7 +25,8 @@ func TestPairsSurviveDeathWhileTheVoteMoves(t *testing.T) {
 	}
 }
 
-// The offer in the BMC of an overruled node cannot be withdrawn while that has no power. A reboot must not end the attempts.
+// TestPairsWithdrawOfferAfterReboot checks that the offer in an overruled node's BMC is withdrawn once that BMC
+// answers again, even if the survivor has rebooted in the meantime.
 func TestPairsWithdrawOfferAfterReboot(t *testing.T) {
 	w := newSettledWorld(t, 1, Options{Pair: vote.BMC, Profile: "default"})
 	a, b := w.machines[0], w.machines[1]
@@ -52,7 +55,8 @@ func TestPairsWithdrawOfferAfterReboot(t *testing.T) {
 	w.reportViolations(t, 1)
 }
 
-// The log gives the vote to a node, which dies and is overruled. When it returns, it must not hold that vote as well.
+// TestPairsOverruleAssignedVote checks that a node that the log has assigned the vote to, and that then dies
+// and is overruled, does not use that vote when it returns.
 func TestPairsOverruleAssignedVote(t *testing.T) {
 	w := newSettledWorld(t, 1, Options{Pair: defaultStore})
 	a, b := w.machines[0], w.machines[1]
@@ -88,7 +92,8 @@ func overruleHolder(t *testing.T) (w *World, survivor, overruled *machine) {
 	return w, survivor, overruled
 }
 
-// The claim of an overruled node stays in a store that the survivor cannot reach. The vote must be replaced without that store.
+// TestPairsReplaceOverruledVoteWithoutStore checks that an overruled vote is replaced even if the survivor
+// cannot reach the store that holds the overruled node's claim.
 func TestPairsReplaceOverruledVoteWithoutStore(t *testing.T) {
 	w, survivor, overruled := overruleHolder(t)
 	old := survivor.proc.raft.vote
@@ -100,7 +105,8 @@ func TestPairsReplaceOverruledVoteWithoutStore(t *testing.T) {
 	w.reportViolations(t, 1)
 }
 
-// The survivor is cut off just before it replaces the vote. The overruled node knows of the overrule, and must not use its claim.
+// TestPairsOverruledNodeIgnoresItsClaim checks that a node that knows that it was overruled does not use its
+// claim, even if the survivor is cut off just before it replaces the vote.
 func TestPairsOverruledNodeIgnoresItsClaim(t *testing.T) {
 	w, survivor, overruled := overruleHolder(t)
 	old := survivor.proc.raft.vote

@@ -15,7 +15,8 @@ import (
 	"github.com/picket-ha/picket/consensus/vote"
 )
 
-// componentFailure is one thing that fails, or is mended, in a world whose group runs on its first machine.
+// componentFailure is a failure that can be switched on and off in a world whose group runs on the first
+// machine.
 type componentFailure struct {
 	name string
 	set  func(w *World, broken bool)
@@ -24,7 +25,7 @@ type componentFailure struct {
 const (
 	witnessFailure   = "witness"
 	sitePowerFailure = "site power"
-	// siteOutageTime is for how long that lasts.
+	// siteOutageTime is the duration of a site-wide power failure.
 	siteOutageTime = 20 * time.Second
 )
 
@@ -79,7 +80,8 @@ func (m *machine) setIsolated(cut bool) {
 	}
 }
 
-// measureOutage lets a world go on, and returns for how long its clients were not served, and whether they are in the end.
+// measureOutage runs the world for span. It returns the total time during which the group was not served, and
+// whether it is served at the end.
 func (w *World) measureOutage(span time.Duration) (outage time.Duration, served bool) {
 	const step = 100 * time.Millisecond
 	for end := w.now + span; w.now < end; {
@@ -91,11 +93,13 @@ func (w *World) measureOutage(span time.Duration) (outage time.Duration, served 
 	return outage, served
 }
 
-// describeOutcome plays failures that come at once, and says what becomes of the service. Where it waits, each is mended by itself.
+// describeOutcome simulates the listed failures simultaneously, and returns the text for a cell of the failure
+// table. That is the longest outage or, if the service stays down, the repair that it waits for, which is found
+// by repairing each failure separately.
 func describeOutcome(t *testing.T, o Options, list []componentFailure) string {
 	span := time.Minute
 	if slices.ContainsFunc(list, func(f componentFailure) bool { return f.name == sitePowerFailure }) {
-		span = 3 * time.Minute // a BMC that is just back is not believed at once
+		span = 3 * time.Minute // A BMC that has just restarted is not trusted immediately.
 	}
 	play := func(seed uint64, repaired []componentFailure) (time.Duration, bool) {
 		w := newSettledWorld(t, seed, o)
@@ -157,8 +161,9 @@ func describeOutcome(t *testing.T, o Options, list []componentFailure) string {
 
 var tableRows = flag.Int("rows", byTier(1, 0), "how many rows TestTableOfFailures plays; 0 means all")
 
-// TestTableOfFailures plays each failure and each pair against each way of two machines, and holds the manual's table
-// against that. The default tier plays only the first row; the slow tier and -rewrite play all of them.
+// TestTableOfFailures checks the failure table in the manual by simulating each failure and each pair of
+// failures with each type of witness. The default tier checks only the first row. The slow tier checks all
+// rows, and -rewrite regenerates them.
 func TestTableOfFailures(t *testing.T) {
 	const page, head = "../../docs/evidence/two-machines.md", "| Failure | Witness node | Witness server or storage | BMCs only |\n|---|---|---|---|\n"
 	var rows [][]componentFailure
@@ -216,11 +221,12 @@ func TestTableOfFailures(t *testing.T) {
 	}
 }
 
-// isRewriting is the flag of the stories.
+// isRewriting reports whether the -rewrite flag of the datadriven package is set.
 func isRewriting() bool { return flag.Lookup("rewrite").Value.String() == "true" }
 
-// TestFailuresAtAnyTime plays short worlds of each way, in which one to three failures of the table come and are mended at
-// any moment, beside what is worst for two. It judges as TestSeeds does, and in the end the service runs again.
+// TestFailuresAtAnyTime checks short worlds with each type of witness, in which one to three failures from the
+// table or from injectPairFault begin and end at random times. The usual invariants must hold, and the service
+// must be running again at the end.
 func TestFailuresAtAnyTime(t *testing.T) {
 	for _, name := range []string{"node", "store", "bmc"} {
 		if *witnessTypeFlag != "" && *witnessTypeFlag != name {

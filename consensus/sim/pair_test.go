@@ -21,7 +21,8 @@ var (
 	witnessTypeFlag = flag.String("way", "", "only this way of two machines: node, store or bmc")
 )
 
-// forEachSeed runs f for n seeds, on all processors, until it returns false too often.
+// forEachSeed calls f for n seeds in parallel, starting at -from. It stops early when f has returned false as
+// often as -stop allows.
 func forEachSeed(n int, f func(seed uint64) bool) {
 	var next, bad atomic.Int64
 	var wg sync.WaitGroup
@@ -37,7 +38,8 @@ func forEachSeed(n int, f func(seed uint64) bool) {
 	wg.Wait()
 }
 
-// TestPairs is TestSeeds for two machines with a third vote. In the end either can take it again.
+// TestPairs is like TestSeeds for two-node clusters with a witness vote. It also checks that either node could
+// claim the vote at the end.
 func TestPairs(t *testing.T) {
 	for _, w := range [][2]string{{"store", defaultStore}, {"bmc", vote.BMC}} {
 		if *witnessTypeFlag != "" && *witnessTypeFlag != w[0] {
@@ -65,15 +67,15 @@ func TestPairs(t *testing.T) {
 	}
 }
 
-// TestRegressionPairs runs every world again that once found something.
+// TestRegressionPairs checks the two-node worlds that have revealed bugs in the past.
 func TestRegressionPairs(t *testing.T) {
 	for seed, address := range map[uint64]string{
-		2260: defaultStore, // a node that went on alone with a disk that hung asked for its next vote without a pause
-		929:  vote.BMC,     // the core of the leader stood still, and the owner took the vote too late for its lease
-		281:  vote.BMC,     // the daemon of a node that was alone was started anew, and led too late for its watchdog
-		1341: defaultStore, // a node that was overruled went on by its own claim before it had listened
-		641:  vote.BMC,     // the same, after an earlier standstill had made it patient
-		1193: vote.BMC,     // the same, and the leader's daemon was started anew
+		2260: defaultStore, // A node that continued alone with a stalled disk requested its next vote in a busy loop.
+		929:  vote.BMC,     // The leader's core stalled, and the owner took the vote too late to keep its lease.
+		281:  vote.BMC,     // The daemon of a lone node restarted, and became leader too late to feed its watchdog.
+		1341: defaultStore, // An overruled node used its own claim before it had listened for its peer.
+		641:  vote.BMC,     // The leader's core stalled after an earlier stall had raised its stall limit.
+		1193: vote.BMC,     // The leader's core stalled, and its daemon was restarted.
 	} {
 		if r := Run(seed, PairOptions(seed, address)); len(r.Violations) > 0 {
 			t.Errorf("world %d:\n%s", seed, strings.Join(r.Story, "\n"))
@@ -81,7 +83,7 @@ func TestRegressionPairs(t *testing.T) {
 	}
 }
 
-// newSettledWorld is a world of two that has come to rest, with its one group on node1.
+// newSettledWorld returns a healthy, stable world whose only group runs on node1.
 func newSettledWorld(t *testing.T, seed uint64, o Options) *World {
 	t.Helper()
 	o.Groups, o.Sound = 1, true
@@ -98,6 +100,8 @@ func newSettledWorld(t *testing.T, seed uint64, o Options) *World {
 	return w
 }
 
+// reportViolations fails the test with the trace if the world has violations. It returns true if there are
+// none.
 func (w *World) reportViolations(t *testing.T, seed uint64) bool {
 	t.Helper()
 	if len(w.violations) > 0 {
@@ -106,7 +110,8 @@ func (w *World) reportViolations(t *testing.T, seed uint64) bool {
 	return len(w.violations) == 0
 }
 
-// TestPairsDoNotNeedTheirStore: whatever it does, nothing stops and nobody is elected while both live.
+// TestPairsDoNotNeedTheirStore checks that faults of the witness store cause no restart and no election while
+// both nodes are healthy.
 func TestPairsDoNotNeedTheirStore(t *testing.T) {
 	forEachSeed(max(1, *pairRuns/10), func(seed uint64) bool {
 		w := newSettledWorld(t, seed*2, Options{Pair: []string{defaultStore, vote.BMC}[seed%2]})
@@ -124,7 +129,8 @@ func TestPairsDoNotNeedTheirStore(t *testing.T) {
 	})
 }
 
-// TestPairsRollback sets the disk of a node back while it is off, and boots it with the cables to the other one cut.
+// TestPairsRollback checks that a node whose disk was rolled back while it was off does not become leader when
+// it boots without contact with its peer.
 func TestPairsRollback(t *testing.T) {
 	for _, before := range []string{"an earlier vote", "its own claim", "the end of a gift"} {
 		for seed, address := range []string{defaultStore, vote.BMC} {
@@ -161,7 +167,8 @@ func TestPairsRollback(t *testing.T) {
 	}
 }
 
-// shutDownWhileStoresHang stops a node in order just when every store hangs.
+// shutDownWhileStoresHang gracefully stops a node's daemon while no witness store answers, so that the log has
+// to assign the vote to the remaining node.
 func (w *World) shutDownWhileStoresHang(leaves *machine) {
 	for _, p := range vote.Places(w.opt.Pair, []ids.Node{"node1", "node2"}) {
 		w.store(p).extraDelay = time.Hour
@@ -170,7 +177,8 @@ func (w *World) shutDownWhileStoresHang(leaves *machine) {
 	w.run(30 * time.Second)
 }
 
-// TestPairsKeepServing plays what must cost no service. Each scene returns for how long it may pause after it.
+// TestPairsKeepServing checks situations in which a two-node cluster must keep its service. Each scenario
+// returns the longest outage that is allowed after it.
 func TestPairsKeepServing(t *testing.T) {
 	for name, scenario := range map[string]func(w *World, owner, standby *machine) (pause time.Duration){
 		"the standby leaves while the witness hangs": func(w *World, _, standby *machine) time.Duration {
@@ -199,7 +207,7 @@ func TestPairsKeepServing(t *testing.T) {
 			return time.Minute
 		},
 	} {
-		seeds := []uint64{0, 5} // one with a store and one with the BMCs, with different leaders
+		seeds := []uint64{0, 5} // One seed uses a store and the other the BMCs, with different leaders.
 		if *pairRuns >= 100 {
 			seeds = []uint64{0, 1, 2, 3, 4, 5, 6, 7}
 		}

@@ -16,9 +16,9 @@ import (
 
 var powerRuns = flag.Int("short", byTier(10, 150), "how many short worlds TestPower plays")
 
-// TestPower plays short worlds in which machines lose their power, or are cut off, while their fence devices are slow, away or
-// just back. Nobody switches anything off or on by hand. Two owners are a violation as everywhere; and in the end every
-// machine runs that has power: none is left off for nothing.
+// TestPower checks short worlds in which machines lose power or are isolated while their fence devices are
+// slow, unreachable or freshly restarted. No operator switches anything on or off. Besides the usual
+// invariants, every machine that has power must be running at the end.
 func TestPower(t *testing.T) {
 	var mu sync.Mutex
 	var wg sync.WaitGroup
@@ -53,8 +53,8 @@ func TestPower(t *testing.T) {
 	}
 }
 
-// runPowerWorld plays one. A virtual machine whose fence lost the answer to its command is held until a person has looked: it may
-// be off, suspended, or on another host by now.
+// runPowerWorld runs one world of TestPower. A virtual machine may stay off if its fence lost the answer to a
+// command: it may be off, suspended or on another host, so an operator has to check.
 func runPowerWorld(seed uint64) *World {
 	w := newWorld(seed, Options{Groups: 1 + int(seed%2), Outlets: seed%3 == 0, Virtual: seed%6 == 1, Witness: seed%7 == 0, BMC: true,
 		Profile: []string{"default", "default", "fast"}[seed%5%3]})
@@ -84,7 +84,7 @@ func runPowerWorld(seed uint64) *World {
 	return w
 }
 
-// areAllNodesUp reports whether every machine runs and is up by the log.
+// areAllNodesUp reports whether every machine is running and has announced its current boot in the log.
 func (w *World) areAllNodesUp() bool {
 	for _, m := range w.machines {
 		if n := w.ledger.head.Node(m.name); !m.isOn() || n == nil || n.Up.Boot != m.boot {
@@ -94,8 +94,9 @@ func (w *World) areAllNodesUp() bool {
 	return true
 }
 
-// cannotRestorePower reports whether two machines were hit late and nobody who runs can help: he has begun anew and found no majority,
-// without which a log says nothing, or has no word on machines with two power supplies (consensus/DESIGN.md, rule 15).
+// cannotRestorePower reports whether no running node is allowed to power the others on, which can happen after
+// delayed power-offs have hit two machines (rule 15). Either the remaining node has rebooted and cannot trust
+// its log without quorum, or there is no leader and the machines have two power supplies.
 func (w *World) cannotRestorePower() bool {
 	if w.opt.Outlets && w.leader() == nil {
 		return true
@@ -119,7 +120,8 @@ func (w *World) describeNode(n ids.Node) string {
 	return "no leader"
 }
 
-// healPowerFaults ends what holds a machine and its fence devices up. Its power comes back as its board has it: it boots.
+// healPowerFaults repairs the machine's NICs and fence devices, and resumes its daemon. It does not power the
+// machine on, and a stale BMC stays stale.
 func (m *machine) healPowerFaults() {
 	for i := range m.nics {
 		m.setNIC(i, nic{})
@@ -134,7 +136,8 @@ func (m *machine) healPowerFaults() {
 	}
 }
 
-// injectOutage takes power, or the way to a machine, away, and troubles its fence devices.
+// injectOutage unplugs, isolates, pauses or resets a machine, usually an owner, and may make one of its fence
+// devices misbehave as well.
 func (w *World) injectOutage() {
 	m := w.randomMachine()
 	if g := w.ledger.head.Groups; len(g) > 0 && w.chance(80) {
@@ -153,20 +156,21 @@ func (w *World) injectOutage() {
 		w.after(d, func() { b.dead = false })
 	case 2:
 		if b.stale {
-			break // one that lies of the status and of the command is believed (fencing/DESIGN.md)
+			break // A device that lies about both its status and the command cannot be detected (see fencing/DESIGN.md).
 		}
 		w.tracef("fault: a fence device of %s says OK and does nothing for %v", m.name, d)
 		b.lieMode = "ok"
 		w.after(d, func() { b.lieMode = "" })
 	}
 	d := w.randomDuration(time.Second, 40*time.Second)
-	// One that is migrated, or suspended, while its fence strikes passes for dead (docs/safety.md).
+	// A virtual machine that is migrated or suspended during a power-off is mistaken for dead (see
+	// docs/safety.md), so avoid that case.
 	if w.opt.Virtual && w.chance(60) && w.ledger.head.PowerConflict(m.name, fencing.OpOn) == "" {
 		if w.chance(40) {
 			w.suspendVM(m, d)
 			return
 		}
-		w.migrateVM(m, 5*time.Minute) // and it is lost while it runs there
+		w.migrateVM(m, 5*time.Minute) // The fault below hits the machine while it runs on the other host.
 	}
 	switch w.rng.IntN(4) {
 	case 0:
@@ -196,8 +200,9 @@ func (w *World) injectOutage() {
 	}
 }
 
-// raceOutletPowerOn has a machine with two power supplies fenced, and back by the second, since the outlet of the first cannot be
-// switched for a while. It is given a group, and is lost again at about the moment at which that outlet can.
+// raceOutletPowerOn makes the power-on of one fence race with the power-off of the next. A machine with two
+// power supplies is fenced, and returns through its second outlet because the first is temporarily unreachable.
+// It is then granted a group, and fails again at about the time at which the first outlet recovers.
 func (w *World) raceOutletPowerOn() {
 	m := w.machines[0]
 	cut := func(is bool) {
@@ -219,7 +224,8 @@ func (w *World) raceOutletPowerOn() {
 		w.tracef("heal: the first outlet of %s can be switched again", m.name)
 		m.bmc.dead = false
 	})
-	m.secondOutlet.effectDelay = w.randomDuration(5*time.Second, 14*time.Second) // many have a delay set for switching off
+	// Many PDUs are configured with a power-off delay.
+	m.secondOutlet.effectDelay = w.randomDuration(5*time.Second, 14*time.Second)
 	w.pauseFor(m, w.randomDuration(20*time.Second, 60*time.Second))
 	w.run(20 * time.Second)
 }

@@ -13,8 +13,8 @@ import (
 
 var replicaRuns = flag.Int("runs", byTier(6, 300), "how many worlds TestReplicas runs for each kind of cluster")
 
-// replicaWorldOptions returns the options for a seed and a number of nodes. Two nodes keep their witness vote in a store or in
-// their BMCs, by turns.
+// replicaWorldOptions returns the options for a seed and a number of nodes. Two-node worlds alternate between a
+// witness store and the BMCs.
 func replicaWorldOptions(seed uint64, nodes int) Options {
 	if nodes == 3 {
 		return ReplicaOptions(seed, "")
@@ -22,7 +22,8 @@ func replicaWorldOptions(seed uint64, nodes int) Options {
 	return ReplicaOptions(seed, []string{defaultStore, vote.BMC}[seed/2%2])
 }
 
-// TestReplicas runs random faults and operator commands against a replicated database.
+// TestReplicas checks that random faults and operator commands never give a replicated database two primaries
+// or make it lose acknowledged writes unexpectedly.
 func TestReplicas(t *testing.T) {
 	for _, nodes := range []int{3, 2} {
 		t.Run(fmt.Sprintf("%d-nodes", nodes), func(t *testing.T) {

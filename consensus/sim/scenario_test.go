@@ -15,35 +15,65 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestScenarios runs the golden stories in testdata. Every verb is answered by what happened since the
-// last one; go test -rewrite writes the answers anew. The verbs:
+// TestScenarios checks the scripted scenarios in testdata/scenarios against their golden output. The output of
+// a command is the trace since the previous command, and the -rewrite flag regenerates it.
 //
-//	cluster [watchdog [soft] [any] [kept] [nowayout] [twice [drilled]] [latest] [longer=NODE]]
-//	        [fast-clock=NODE]   a watchdog in each machine; a clock that is slewed by 8 %
-//	cluster expiry [nofence] [latest]   addresses that expire, as late as they may
-//	cluster [nouuid] [witness] [failback] [profile=P] [groups=N] [leader=NODE] [for=5s] [stop=1s]  power everything on
+// A scenario begins with the cluster command, which powers all machines on and runs them for a while. Most of
+// its arguments set the field of Options with the same name:
+//
+//	cluster [witness] [failback] [grow] [nouuid] [disks] [profile=P] [groups=N] [stop=1s]
+//	        [watchdog [soft] [any] [kept] [nowayout] [twice [drilled]] [longer=NODE]]
+//	        [expiry [nofence]] [latest]
+//	        [quarantine]       enable quarantine with its default limits
+//	        [fast-clock=NODE]  make the node's clock run 8% fast
+//	        [leader=NODE]      elect the node afterward
+//	        [for=5s]           time to run
+//
+// These commands advance and inspect the simulation:
+//
 //	tick D                     let time pass
-//	status                     what the leader's plan says, and what really runs where
-//	cut node=N [nic=eth0] [dir=in|out|both|cable]   without nic: every NIC
-//	block from=A to=B          one direction, every NIC; heal [node=N] ends cuts and blocks
-//	power node=N off|on|reboot    plug node=N in|out     the cord feeds the BMC too
-//	kill|start|pause|resume|freeze|thaw|leave|reload node=N      the daemon, or with freeze the machine
-//	latency D                  every packet takes that long
-//	cluster disks              each group has a shared disk; remount group=G to=G as=DEVICE gives it to another one
-//	                           under another mount point and name, and remount alone gives it back
-//	trap entry=Lease pause=NODE   and trap feed pause=NODE: right after it has fed its watchdog
-//	suspend node=N for=D       stutter node=N: stops and continues in turn      watchdog node=N dead|works
+//	status                     print the leader's plan and what really runs where
+//
+// These commands inject faults:
+//
+//	cut node=N [nic=eth0] [dir=in|out|both|cable]  break one NIC, or all of them
+//	block from=A to=B          block one direction on every NIC
+//	heal [node=N]              end the node's cuts, or all cuts and blocks
+//	latency D                  set the latency of every packet
+//	tcp node=N off|on          block or unblock everything except heartbeats
+//	deaf node=N to=N [off]     remove or restore the paths to a peer
+//	power node=N off|on|reboot switch or reset the machine
+//	plug node=N in|out         connect or disconnect both the machine and its BMC
+//	freeze|thaw node=N         pause or resume the whole machine
+//	suspend node=N for=D       put the machine to sleep
+//	hibernate node=N           hibernate; the next power-on resumes the boot
+//	reboot node=N hangs=D      begin a forced reboot that hangs
+//	kill|start|pause|resume|leave|reload node=N    control the daemon
+//	stutter node=N             pause and resume the daemon repeatedly
+//	disk node=N hangs=D        stall all disk writes
+//	calendar node=N off=D      set the error of the wall clock
+//	watchdog node=N dead|works break or repair the watchdog
 //	bmc node=N honest|dead|slow|late|ok|off|wrong|stale|refuses|dips
-//	hibernate node=N           it goes on as it was when it is powered on
+//	device node=N [nobody|spare]  misconfigure or correct the fence device
 //	fault node=N op=start|stop|monitor group=G mode=fail|hang|late|slow|advance|none
-//	deaf node=N to=N [off]     no path leads there from it       device node=N [nobody|spare]   its fence device is configured so
-//	standby|online node=N    move group=G to=N    group group=G stop|start    cleanup group=G    manage|unmanage group=G
-//	fence|confirm node=N     an operator's fence, with drill=DEVICE a drill of that, and his word that it is off
-//	trap entry=FenceIntent kill=leader|NODE   once, when such an entry is committed; or standby=NODE,
-//	                           or leave=leader|NODE
-//	tcp node=N off|on         nothing but heartbeats reaches it; disk node=N hangs=D: no write ends for so long
-//	calendar node=N off=D    its calendar is wrong by that; cluster quarantine has nodes quarantined as by default
-//	elect node=N             it becomes the leader, if a majority can vote for it
+//	elect node=N               make the node the leader, if a quorum can vote for it
+//
+// These commands act as an operator:
+//
+//	standby|online node=N
+//	move group=G to=N
+//	group group=G stop|start
+//	cleanup|manage|unmanage group=G
+//	fence node=N [drill=DEVICE]
+//	confirm node=N             confirm manually that the node is off
+//	give group=G to=G          move the group's last resource to another group
+//	remount [group=G to=G as=DEVICE]  move a disk to another group, or move it back
+//
+// The trap command acts once, right after an entry of the given type is committed. The type Lease stands for a
+// lease grant, and "feed" for a write to the node's watchdog:
+//
+//	trap entry=TYPE kill=leader|NODE | leave=leader|NODE | pause=NODE | standby=NODE
+//	trap feed pause=NODE
 func TestScenarios(t *testing.T) {
 	datadriven.Walk(t, "testdata/scenarios", func(t *testing.T, path string) {
 		s := &scenarioRunner{}
@@ -52,7 +82,8 @@ func TestScenarios(t *testing.T) {
 				t.Fatalf("%s: a story begins with cluster", path)
 			}
 			s.runCommand(t, d)
-			if strings.Contains(path, "violation") { // a hole that the manual tells of: shown, and not a find
+			// The scenario demonstrates a limit that the manual documents, so its violations are expected.
+			if strings.Contains(path, "violation") {
 				return strings.ReplaceAll(s.takeOutput(), "VIOLATION", "HOLE")
 			}
 			if len(s.w.violations) > 0 {
@@ -63,6 +94,7 @@ func TestScenarios(t *testing.T) {
 	})
 }
 
+// scenarioRunner executes the commands of one scenario file.
 type scenarioRunner struct {
 	w          *World
 	printed    int
@@ -83,7 +115,8 @@ func (s *scenarioRunner) parseDuration(t *testing.T, text string) time.Duration 
 	return d
 }
 
-// takeOutput is what happened since the last time, with times to a tenth of a second.
+// takeOutput returns the trace since the previous call, with times rounded to a tenth of a second, followed by
+// any status text.
 func (s *scenarioRunner) takeOutput() string {
 	var b strings.Builder
 	for _, l := range s.w.trace[s.printed:] {
@@ -259,7 +292,8 @@ func (s *scenarioRunner) setTrap(entry, who, what string, do func(*machine)) {
 	}
 }
 
-// setPauseTrap stops a daemon right after an entry, or after it has fed its watchdog.
+// setPauseTrap arranges for a daemon to be paused right after an entry is committed, or right after it feeds
+// its watchdog.
 func (s *scenarioRunner) setPauseTrap(d *datadriven.TestData, m *machine) {
 	stop := func() {
 		s.w.tracef("trap: picket on %s stands still", m.name)
@@ -321,7 +355,7 @@ func (s *scenarioRunner) runNodeCommand(d *datadriven.TestData, m *machine) bool
 		m.forceReboot(span)
 	case "hibernate":
 		m.hibernate()
-		m.frozenAt -= 3 * time.Second // its memory is on its disk
+		m.frozenAt -= 3 * time.Second // Skip the time needed to write the image.
 	case "stutter":
 		s.w.pauseRepeatedly(m, 20, 2500*time.Millisecond)
 	case "watchdog":
@@ -377,7 +411,7 @@ func (s *scenarioRunner) runOperatorCommand(d *datadriven.TestData) bool {
 	return true
 }
 
-// renderStatus is the leader's word, and the truth beside it.
+// renderStatus returns the leader's view of the cluster, followed by the actual state of the machines.
 func (w *World) renderStatus() string {
 	var b strings.Builder
 	p := w.leader()

@@ -9,11 +9,12 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestClusterShutdown stops all nodes within a while, at once or one after the other, in any order, with services that
-// take long to stop. All of them end in order: nobody is fenced, no machine resets itself, nothing is left running, and
-// every daemon says so.
+// TestClusterShutdown checks that all nodes can be shut down at once or in any order, even if services are slow
+// to stop. No node may be fenced or reset itself, nothing may be left running, and every daemon must report a
+// clean exit.
 func TestClusterShutdown(t *testing.T) {
-	// Every third one of the first twenty seeds covers each profile, each number of groups, a witness and a watchdog.
+	// Every third one of the first twenty seeds is enough to cover each profile, each number of groups, a
+	// witness and a watchdog.
 	for seed := uint64(0); seed < uint64(byTier(20, 40)); seed += uint64(byTier(3, 1)) {
 		w := newWorld(
 			seed,

@@ -21,8 +21,9 @@ var (
 	printTrace    = flag.Bool("tell", false, "print the whole story of every seed")
 )
 
-// TestSeeds runs a range of seeds, on as many processors as there are, and prints what it saw. Each
-// world is a single goroutine: the seeds are independent of each other.
+// TestSeeds checks the invariants in a range of random worlds, and prints their combined statistics. The worlds
+// are independent and each uses one goroutine, so they run in parallel. A large range also fails if it never
+// exercised one of the important situations.
 func TestSeeds(t *testing.T) {
 	n := *seedCount
 	if v, err := strconv.Atoi(os.Getenv("PICKET_SIM_SEEDS")); err == nil && v > 0 {
@@ -70,15 +71,15 @@ func TestSeeds(t *testing.T) {
 	}
 }
 
-// regressionSeeds once found something; what, stands beside each.
+// regressionSeeds lists the seeds that have revealed bugs.
 var regressionSeeds = []uint64{
-	366,   // a machine that was switched off was back before the log had read that: it passed for another one
-	128,   // a lease that was lost with two groups was never given again: the streak of renewals did not end
-	2784,  // a resource that was added to a running group was not started again with it
-	10549, // the leader left between powering a node off and on, and took the majority along
+	366,   // A fenced machine was back before the log had its off reading, and was mistaken for another machine.
+	128,   // A lease that was lost with two groups was never granted again, because the run of renewals did not end.
+	2784,  // A resource that was added to a running group was not restarted with the group.
+	10549, // The leader shut down between powering a node off and on, which cost the cluster its quorum.
 }
 
-// TestRegressionSeeds runs every seed again that ever found something.
+// TestRegressionSeeds checks the seeds in regressionSeeds.
 func TestRegressionSeeds(t *testing.T) {
 	for _, seed := range regressionSeeds {
 		if r := Run(seed, SeedOptions(seed)); len(r.Violations) > 0 {
@@ -87,7 +88,8 @@ func TestRegressionSeeds(t *testing.T) {
 	}
 }
 
-// reportSeed tells a run's story, of a long one the end, and after it every violation.
+// reportSeed prints the trace of a run followed by its violations, and fails the test if there are any. Without
+// -tell, it prints only the last 400 lines of the trace.
 func reportSeed(t *testing.T, seed uint64, r Result) {
 	trace := r.Story
 	if len(trace) > 400 && !*printTrace {
@@ -112,8 +114,8 @@ func addStats(a, b Stats) Stats {
 	return a
 }
 
-// TestSameSeedSameTrace runs seeds twice: everything that happened must be the same. The slow tier covers every class,
-// the default tier ClassPower, ClassService and ClassAll.
+// TestSameSeedSameTrace checks that running a seed twice gives identical results. The slow tier covers every
+// class, and the default tier covers ClassPower, ClassService and ClassAll.
 func TestSameSeedSameTrace(t *testing.T) {
 	for seed := uint64(byTier(6, 1)); seed <= uint64(numClasses); seed++ {
 		a, b := Run(seed, SeedOptions(seed)), Run(seed, SeedOptions(seed))
@@ -128,8 +130,8 @@ func TestSameSeedSameTrace(t *testing.T) {
 	}
 }
 
-// TestEarlyTicks lets time pass for each core 40 times a second: whatever it then does before the moment at which it wanted
-// to be woken is a wait that it has forgotten to tell of.
+// TestEarlyTicks checks that the core announces all of its waits. It sends each core 40 ticks per second, and
+// any action before the requested wake time is a violation.
 func TestEarlyTicks(t *testing.T) {
 	for seed := *firstSeed; seed < *firstSeed+uint64(*seedCount/byTier(48, 16)); seed++ {
 		o := SeedOptions(seed)

@@ -52,7 +52,8 @@ func (a *statusAnswer) checkAdvice() {
 	}
 }
 
-// tryCommand runs a command on a copy of the leader's state, and returns what is wrong with recommending it, or "".
+// tryCommand applies a recommended command to a copy of the leader's state. It returns what is wrong with the
+// recommendation, or an empty string.
 func (a *statusAnswer) tryCommand(action, verb, object string, node ids.Node) string {
 	const operator = "root"
 	v := a.author.core.View()

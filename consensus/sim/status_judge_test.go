@@ -35,7 +35,7 @@ type statusJudge struct {
 	nodes map[*process]*statusNode
 	epoch time.Time // The wall clock at virtual time 0.
 
-	traceLen         int // The length of the story at the last step.
+	traceLen         int // The length of the trace at the last step.
 	recorded, judged time.Duration
 	pending          bool            // The world has changed since the last check.
 	reportedRules    map[string]bool // Each rule is reported once.
@@ -97,7 +97,7 @@ func (j *statusJudge) stepped() {
 	}
 	j.pending = j.pending || changed
 	if len(w.q) > 0 && w.q[0].at == w.now || !j.pending && w.now-j.judged < judgeInterval {
-		return // Nobody can ask in the middle of an instant.
+		return // A request cannot arrive between two events of the same instant.
 	}
 	j.truth.record(w)
 	j.pending, j.judged = false, w.now
@@ -153,7 +153,7 @@ func (j *statusJudge) check(n *statusNode) {
 	}
 }
 
-// violationf reports the first violation of a rule.
+// violationf records a violation of the named rule, unless one has been recorded already.
 func (a *statusAnswer) violationf(rule, format string, args ...any) {
 	if a.reportedRules[rule] {
 		return
@@ -167,7 +167,8 @@ func (a *statusAnswer) violationf(rule, format string, args ...any) {
 		rule, a.asked.Self(), a.w.now.Seconds(), fmt.Sprintf(format, args...), a.State, headlines))
 }
 
-// observedFor returns how much of a fact's age the author has had for learning of it.
+// observedFor returns how long the author has been able to observe a fact that is currently true. It excludes
+// time before the author's last pause or election, and before the end of any packet loss.
 func (a *statusAnswer) observedFor(t *timeline) time.Duration {
 	p, now := a.author, a.w.now
 	age := min(t.age(now), now-p.runningSince, a.truth.responsive.get(p.m.name).age(now), a.truth.lossless.age(now))
@@ -276,7 +277,8 @@ func (a *statusAnswer) checkNodes() {
 	}
 }
 
-// Present-tense claims in sentences. The first submatch is a node, or a group followed by a node.
+// These patterns match present-tense claims in messages. The submatches are a node, a group, or a group
+// followed by a node.
 var (
 	claimsSilent = regexp.MustCompile(`(node\d) (?:does not answer(?: on|$)|is unreachable|is not reachable|was fenced and has not rejoined|` +
 		`has not sent a heartbeat)|no heartbeat of (node\d)|no heartbeats are arriving from (node\d)|` +
@@ -285,7 +287,8 @@ var (
 	claimsRunning = regexp.MustCompile(`\b(db|web|mail|ftp) (?:is|are) running again`)
 )
 
-// The judge must keep recognizing the catalogue's claims when they are reworded.
+// TestJudgeRecognizesClaims checks that the judge's patterns still match the messages in the reason catalogue,
+// which may be reworded.
 func TestJudgeRecognizesClaims(t *testing.T) {
 	for _, code := range []reason.Code{reason.LostSilent, reason.LostDaemon, reason.VoterDown, reason.NodeFenced} {
 		r := reason.New(code, "node", "node1")

@@ -17,12 +17,14 @@ import (
 
 var statusSeeds = flag.Int("status-seeds", byTier(4, 200), "how many random worlds TestStatus runs")
 
-// statusScenario is a scenario for the status judge. It begins when db runs on node1 and node3 leads.
+// statusScenario is a scripted scenario for the status judge. It begins with db running on node1 and with node3
+// as the leader.
 type statusScenario struct {
 	name    string
 	options Options
 	play    func(w *World, node1 *machine)
-	// mustSee lists what the judge must have seen, so that a scene cannot pass by missing its situation.
+	// mustSee lists what the judge must have seen, so that a scenario cannot pass without reaching its intended
+	// situation.
 	mustSee []reason.Code
 }
 
@@ -98,8 +100,8 @@ var statusScenarios = []statusScenario{
 	}, []reason.Code{reason.WaitsForSilence}},
 }
 
-// TestStatus checks that status, why and the reported downtime are true on every node, in fixed scenes and in random
-// worlds.
+// TestStatus checks that status, why and the reported downtime are true on every node, in scripted scenarios
+// and in random worlds.
 func TestStatus(t *testing.T) {
 	for _, scenario := range statusScenarios {
 		t.Run(scenario.name, func(t *testing.T) {
@@ -144,7 +146,8 @@ func statusOptions(seed uint64) Options {
 	}
 }
 
-// runJudged plays a world under the status judge, and returns what the judge has seen.
+// runJudged runs play under the status judge, reports the violations, and returns the counts of what the judge
+// has seen.
 func runJudged(t *testing.T, w *World, play func(*World)) (seen map[string]int) {
 	synctest.Test(t, func(*testing.T) {
 		j := newStatusJudge(w)

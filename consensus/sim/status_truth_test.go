@@ -65,19 +65,21 @@ type direction struct{ from, to ids.Node }
 
 // groundTruth is the history of a world, taken from its machines and its network and never from picket's reports.
 type groundTruth struct {
-	// down: no running machine has all resources of the group.
+	// down records when no running machine has all resources of the group.
 	down timelines[ids.Group]
-	// doubtful: the group is down, is being taken down, or its node has a fault that others cannot distinguish from a crash.
+	// doubtful records when the group is down or being stopped, or its node has a fault that other nodes cannot
+	// distinguish from a crash.
 	doubtful timelines[ids.Group]
-	// unwanted: an operator has stopped the group.
+	// unwanted records when an operator has stopped the group.
 	unwanted timelines[ids.Group]
-	// responsive: the daemon answers requests.
+	// responsive records when the daemon answers requests.
 	responsive timelines[ids.Node]
-	// audible: every heartbeat arrives. inaudible: none does. Neither holds while packets are lost at random.
+	// audible records when every heartbeat arrives, and inaudible when none can. A working link is neither
+	// while packets are lost at random.
 	audible, inaudible timelines[direction]
-	// isolated: the daemon reaches no other node, neither directly nor through a relay.
+	// isolated records when the daemon reaches no other node, either directly or through a relay.
 	isolated timelines[ids.Node]
-	// lossless: no packets are lost at random.
+	// lossless records when no packets are lost at random.
 	lossless timeline
 }
 

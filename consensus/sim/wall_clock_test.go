@@ -5,12 +5,13 @@ import (
 	"testing"
 )
 
-// TestWallClocksHaveNoEffect: the same world with calendars that jump and with right ones has one story.
+// TestWallClocksHaveNoEffect checks that a world produces the same trace with jumping wall clocks as with
+// correct ones.
 func TestWallClocksHaveNoEffect(t *testing.T) {
 	for seed := *firstSeed; seed < *firstSeed+uint64(*seedCount/byTier(24, 8)); seed++ {
 		o := SeedOptions(seed)
 		if o.Older {
-			continue // before format 8 calendars decide
+			continue // Before log format 8, decisions do depend on wall clocks.
 		}
 		got := Run(seed, o)
 		o.Sound = true

@@ -9,11 +9,12 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestManyGroups: hundreds of groups come up at once on one node, move to another, and are taken over when that one
-// dies, on machines on which each write and each operation takes its time. Where nothing else is wrong nobody loses its
-// lease.
+// TestManyGroups checks that load alone does not cost a node its lease. A hundred groups start on one node,
+// move to another, and fail over when that node dies, on machines with slow disk writes and resource
+// operations.
 func TestManyGroups(t *testing.T) {
-	const many, effort = 100, 50 * time.Millisecond // without a pace, five seconds of nothing but starts or stops: longer than a lease
+	// Without pacing, the starts or stops would occupy a node for five seconds, which is longer than a lease.
+	const many, effort = 100, 50 * time.Millisecond
 	for seed := range uint64(2) {
 		w := newWorld(seed, Options{Many: many, Effort: effort, Profile: "default", Stop: 20 * time.Second})
 		w.gentle = true
@@ -45,7 +46,7 @@ func TestManyGroups(t *testing.T) {
 		w.run(time.Second)
 		w.gentle = false
 		w.machine(next).powerOff("a cut")
-		w.machine(next).powerOn(10 * time.Second) // what was off before its fence is switched on by people
+		w.machine(next).powerOn(10 * time.Second) // picket does not power on a machine that was off before its fence.
 		w.run(5 * time.Second)
 		settle("all are taken over")
 		t.Logf("seed %d: %v in all, %d entries", seed, w.now, w.stats.Entries)

@@ -17,8 +17,8 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// demoHold is for how long the demonstration watches a held group before it frees it.
-const demoHold = 4 * time.Second
+// heldGroupWait is for how long the demonstration watches a held group before it frees it.
+const heldGroupWait = 4 * time.Second
 
 // demoOptions are the flags of the demonstration.
 type demoOptions struct {
@@ -27,7 +27,7 @@ type demoOptions struct {
 	keep        bool
 }
 
-func demoCmd(f *flags) *cobra.Command {
+func demoCmd(f *globalFlags) *cobra.Command {
 	var o demoOptions
 	var keys []string
 	for _, s := range cluster.Scenes() {
@@ -42,7 +42,7 @@ removes everything that it created.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			for _, k := range o.only {
 				if !slices.Contains(keys, k) {
-					return usage(cmd, fmt.Errorf("unknown scenario %q; use one of: %s", k, strings.Join(keys, ", ")))
+					return usageError(cmd, fmt.Errorf("unknown scenario %q; use one of: %s", k, strings.Join(keys, ", ")))
 				}
 			}
 			if cmd.Flags().Changed("dir") {
@@ -54,7 +54,7 @@ removes everything that it created.`,
 			if o.picket == "" {
 				return errors.New("cannot find the picket binary next to picket-lab or in PATH; run make build, or specify it with --picket")
 			}
-			return demo(cmd.Context(), o)
+			return runDemo(cmd.Context(), o)
 		},
 	}
 	c.Flags().StringVar(&o.picket, "picket", "", "path of the picket binary (default: next to picket-lab, or in PATH)")
@@ -63,31 +63,31 @@ removes everything that it created.`,
 	return c
 }
 
-// demo plays the scenes. Whatever happens, the lab is ended; its directory stays only when there is
+// runDemo plays the scenes. Whatever happens, the lab is ended; its directory stays only when there is
 // something in it to look at.
-func demo(ctx context.Context, o demoOptions) error {
-	sh := &show{w: os.Stdout}
-	made := ""
+func runDemo(ctx context.Context, o demoOptions) error {
+	printer := &demoPrinter{w: os.Stdout}
+	tempDir := ""
 	if o.dir == "" {
 		d, err := os.MkdirTemp("", "picket-demo-")
 		if err != nil {
 			return fmt.Errorf("cannot create a directory for the lab: %w", err)
 		}
-		made, o.dir = d, filepath.Join(d, "lab")
+		tempDir, o.dir = d, filepath.Join(d, "lab")
 	}
 	begin := time.Now()
-	sh.intro()
-	c, err := cluster.Form(ctx, cluster.Options{Lab: netlab.Options{Dir: o.dir, Picket: o.picket}, Ran: sh.ran})
+	printer.printIntro()
+	c, err := cluster.Form(ctx, cluster.Options{Lab: netlab.Options{Dir: o.dir, Picket: o.picket}, Ran: printer.printCommand})
 	if err != nil {
 		if ctx.Err() != nil {
-			return errors.Join(errors.New("interrupted"), clearUp(made, o.dir))
+			return errors.Join(errors.New("interrupted"), removeLabFiles(tempDir, o.dir))
 		}
 		return fmt.Errorf("cannot create the cluster (the lab's files are in %s): %w", o.dir, err)
 	}
-	sh.formed(ctx, c, time.Since(begin))
-	held, err := demoScenes(ctx, c, o, sh)
+	printer.printClusterReady(ctx, c, time.Since(begin))
+	passed, err := runScenarios(ctx, c, o, printer)
 	logs := ""
-	if !held {
+	if !passed {
 		logs = c.Logs(20)
 	}
 	if cerr := c.Lab.Close(); cerr != nil && err == nil {
@@ -95,53 +95,53 @@ func demo(ctx context.Context, o demoOptions) error {
 	}
 	switch {
 	case ctx.Err() != nil:
-		return errors.Join(errors.New("interrupted"), clearUp(made, o.dir))
-	case !held:
-		sh.line("")
-		sh.raw(logs)
-		sh.line("The lab's files are kept in " + o.dir)
+		return errors.Join(errors.New("interrupted"), removeLabFiles(tempDir, o.dir))
+	case !passed:
+		printer.printLine("")
+		printer.printRaw(logs)
+		printer.printLine("The lab's files are kept in " + o.dir)
 	case o.keep:
-		sh.line("The lab's files are kept in " + o.dir)
+		printer.printLine("The lab's files are kept in " + o.dir)
 	default:
-		err = errors.Join(err, clearUp(made, o.dir))
+		err = errors.Join(err, removeLabFiles(tempDir, o.dir))
 	}
 	if err != nil {
 		return err
 	}
-	if !held {
+	if !passed {
 		return exitCode(1)
 	}
 	return nil
 }
 
-func clearUp(made, dir string) error {
+func removeLabFiles(tempDir, dir string) error {
 	if err := netlab.Remove(dir); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
-	if made != "" {
-		return os.Remove(made)
+	if tempDir != "" {
+		return os.Remove(tempDir)
 	}
 	return nil
 }
 
-// demoScenes plays the scenes and judges the whole run.
-func demoScenes(ctx context.Context, c *cluster.Cluster, o demoOptions, sh *show) (bool, error) {
+// runScenarios plays the scenes and judges the whole run.
+func runScenarios(ctx context.Context, c *cluster.Cluster, o demoOptions, printer *demoPrinter) (bool, error) {
 	var results []cluster.Result
-	held := true
+	passed := true
 	began := time.Now()
 	for i, s := range cluster.Scenes() {
 		if len(o.only) > 0 && !slices.Contains(o.only, s.Key) {
 			continue
 		}
-		sh.scene(i+1, s)
-		st := &cluster.Stage{C: c, Tell: sh.tell, Hold: demoHold}
+		printer.printScenarioHeading(i+1, s)
+		st := &cluster.Stage{C: c, Tell: printer.printStep, Hold: heldGroupWait}
 		r, err := st.Play(ctx, s)
 		if ctx.Err() != nil {
 			return false, nil
 		}
-		sh.verdict(r)
+		printer.printVerdict(r)
 		results = append(results, r)
-		held = held && r.OK()
+		passed = passed && r.OK()
 		if err != nil {
 			break // the cluster is not well: what follows would prove nothing
 		}
@@ -151,9 +151,9 @@ func demoScenes(ctx context.Context, c *cluster.Cluster, o demoOptions, sh *show
 		return false, err
 	}
 	rep := check.Run(h, check.Options{Require: []check.Stream{check.StreamARP, check.StreamWriter, check.StreamLock, check.StreamPower, check.StreamBMC}})
-	sh.tables(results)
-	sh.judge(rep, time.Since(began))
-	held = held && rep.OK()
-	sh.end(held)
-	return held, nil
+	printer.printTables(results)
+	printer.printObserverReport(rep, time.Since(began))
+	passed = passed && rep.OK()
+	printer.printConclusion(passed)
+	return passed, nil
 }

@@ -34,7 +34,7 @@ func TestDemo(t *testing.T) {
 		}
 		return cmd, out, tmp
 	}
-	empty := func(dir, text string) {
+	checkEmpty := func(dir, text string) {
 		left, err := os.ReadDir(dir)
 		if err != nil || len(left) != 0 {
 			t.Errorf("left behind: %v, %v\n%s", left, err, text)
@@ -48,8 +48,8 @@ func TestDemo(t *testing.T) {
 	if err != nil || !strings.Contains(out.String(), "All checks passed.") {
 		t.Errorf("%v\n%s", err, out)
 	}
-	plainText(t, out.String())
-	empty(tmp, out.String())
+	checkConsoleText(t, out.String())
+	checkEmpty(tmp, out.String())
 
 	cmd, out, tmp = start()
 	deadline := time.Now().Add(20 * time.Second)
@@ -65,7 +65,7 @@ func TestDemo(t *testing.T) {
 	if err := cmd.Wait(); err == nil || !strings.Contains(out.String(), "interrupted") {
 		t.Errorf("an interrupted demonstration: %v\n%s", err, out)
 	}
-	empty(tmp, out.String())
+	checkEmpty(tmp, out.String())
 
 	cmd, out, _ = start("--scene", "no-such")
 	if _ = cmd.Wait(); cmd.ProcessState.ExitCode() != 2 {

@@ -10,8 +10,8 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// plainText fails on anything that a terminal of 80 columns in plain ASCII would not show.
-func plainText(t *testing.T, text string) {
+// checkConsoleText fails on anything that a terminal of 80 columns in plain ASCII would not show.
+func checkConsoleText(t *testing.T, text string) {
 	t.Helper()
 	for _, l := range strings.Split(text, "\n") {
 		if len(l) > demoWidth || strings.TrimRight(l, " ") != l {
@@ -28,26 +28,26 @@ func plainText(t *testing.T, text string) {
 
 func TestDemoText(t *testing.T) {
 	var b strings.Builder
-	s := &show{w: &b}
-	s.intro()
-	s.ran("node1", []string{"picket", "join", "--token", "picket1.secret.secret", "--name", "node2"}, netlab.Output{})
+	s := &demoPrinter{w: &b}
+	s.printIntro()
+	s.printCommand("node1", []string{"picket", "join", "--token", "picket1.secret.secret", "--name", "node2"}, netlab.Output{})
 	var results []cluster.Result
 	for i, sc := range cluster.Scenes() {
-		s.scene(i+1, sc)
+		s.printScenarioHeading(i+1, sc)
 		for _, k := range []string{cluster.TellDid, cluster.TellAnswer, cluster.TellEvent, cluster.TellExplain, cluster.TellClient, cluster.TellCheck} {
-			s.tell(k, "a line of "+k+" that is long enough to be wrapped, since nobody knows how long a reason may be \u00fc", 12345*time.Millisecond)
+			s.printStep(k, "a line of "+k+" that is long enough to be wrapped, since nobody knows how long a reason may be \u00fc", 12345*time.Millisecond)
 		}
 		r := cluster.Result{Key: sc.Key, Did: "HELD until confirmed", Fenced: "yes: power-off", Outage: 12345 * time.Millisecond, Checks: []cluster.Check{{OK: true}}}
 		if sc.Key == "cord" {
 			r.Held = 11 * time.Second
 		}
-		s.verdict(r)
+		s.printVerdict(r)
 		results = append(results, r)
 	}
-	s.tables(results)
-	s.judge(check.Report{MaxOwners: 1, Observations: 4211}, time.Minute)
-	s.end(true)
-	plainText(t, b.String())
+	s.printTables(results)
+	s.printObserverReport(check.Report{MaxOwners: 1, Observations: 4211}, time.Minute)
+	s.printConclusion(true)
+	checkConsoleText(t, b.String())
 	for _, want := range []string{"owners at any time: at most 1 (4211 observations)", "NOT measured in this run", "1741 dual", "held, then 1345 ms", "TOKEN", "make packages"} {
 		if !strings.Contains(b.String(), want) {
 			t.Errorf("no %q in the text", want)
@@ -57,9 +57,9 @@ func TestDemoText(t *testing.T) {
 		t.Error("the token is shown")
 	}
 	b.Reset()
-	s.tell(cluster.TellBroken, "the group moved", 0)
-	s.verdict(cluster.Result{})
-	s.end(false)
+	s.printStep(cluster.TellBroken, "the group moved", 0)
+	s.printVerdict(cluster.Result{})
+	s.printConclusion(false)
 	if strings.Count(b.String(), "FAILED") < 3 {
 		t.Errorf("a broken expectation is not told aloud: %s", b.String())
 	}

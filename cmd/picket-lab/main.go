@@ -18,7 +18,7 @@ func main() {
 	netlab.Reexec() // this binary is also the lab's supervisor, pid 1 and agent
 	ctx, cancel := signal.NotifyContext(context.Background(), unix.SIGINT, unix.SIGTERM)
 	defer cancel()
-	err := newRoot().ExecuteContext(ctx)
+	err := newRootCmd().ExecuteContext(ctx)
 	var code exitCode
 	switch {
 	case errors.As(err, &code):

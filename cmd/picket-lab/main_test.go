@@ -23,7 +23,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-func lab(t *testing.T, dir, stdin string, args ...string) (stdout, stderr string, code int) {
+func runPicketLab(t *testing.T, dir, stdin string, args ...string) (stdout, stderr string, code int) {
 	t.Helper()
 	cmd := exec.Command("/proc/self/exe", append([]string{"--dir", dir}, args...)...)
 	cmd.Env = append(os.Environ(), "PICKET_LAB_TEST_MAIN=1")
@@ -38,16 +38,16 @@ func lab(t *testing.T, dir, stdin string, args ...string) (stdout, stderr string
 	return out.String(), errs.String(), cmd.ProcessState.ExitCode()
 }
 
-func TestVerbs(t *testing.T) {
+func TestCommands(t *testing.T) {
 	dir := t.TempDir() + "/lab"
-	_, errs, code := lab(t, dir, "", "up", "--nodes", "2", "--witness", "node2", "--watch", "192.168.60.200", "--picket", "/bin/true", "-v")
+	_, errs, code := runPicketLab(t, dir, "", "up", "--nodes", "2", "--witness", "node2", "--watch", "192.168.60.200", "--picket", "/bin/true", "-v")
 	if strings.Contains(errs, netlab.ErrUnsupported.Error()) {
 		t.Skipf("needs namespaces, ip and nft: %s", errs)
 	}
 	if code != 0 || !strings.Contains(errs, "[node1] ip addr add 192.168.60.11/24") {
 		t.Fatalf("up: code %d, %s", code, errs)
 	}
-	defer lab(t, dir, "", "down")
+	defer runPicketLab(t, dir, "", "down")
 	for _, c := range []struct {
 		args  string
 		stdin string
@@ -89,7 +89,7 @@ func TestVerbs(t *testing.T) {
 		{"down", "", 0, ""},
 		{"status", "", 1, "no lab is running in"},
 	} {
-		out, errs, code := lab(t, dir, c.stdin, strings.Fields(c.args)...)
+		out, errs, code := runPicketLab(t, dir, c.stdin, strings.Fields(c.args)...)
 		if code != c.code || !strings.Contains(out+errs, c.out) {
 			t.Errorf("picket-lab %s: code %d (want %d), want %q in:\n%s%s", c.args, code, c.code, c.out, out, errs)
 		}

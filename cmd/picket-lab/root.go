@@ -10,27 +10,27 @@ import (
 	"github.com/picket-ha/picket/integration/netlab"
 )
 
-// codeUsage is the exit code for a command line that makes no sense.
-const codeUsage = exitCode(2)
+// exitUsage is the exit code for a command line that makes no sense.
+const exitUsage = exitCode(2)
 
-// flags are common to all verbs.
-type flags struct {
+// globalFlags are common to all verbs.
+type globalFlags struct {
 	dir     string
 	verbose bool
 }
 
-// echo is where ip and nft commands go, or nil.
-func (f *flags) echo() io.Writer {
+// echoWriter is where ip and nft commands go, or nil.
+func (f *globalFlags) echoWriter() io.Writer {
 	if f.verbose {
 		return os.Stderr
 	}
 	return nil
 }
 
-func (f *flags) open() (*netlab.Lab, error) { return netlab.Open(f.dir, f.echo()) }
+func (f *globalFlags) openLab() (*netlab.Lab, error) { return netlab.Open(f.dir, f.echoWriter()) }
 
-func newRoot() *cobra.Command {
-	f := &flags{}
+func newRootCmd() *cobra.Command {
+	f := &globalFlags{}
 	root := &cobra.Command{
 		Use:   "picket-lab",
 		Short: "Run a simulated picket cluster on one machine and inject failures",
@@ -46,14 +46,14 @@ namespaces and directory.`,
 	}
 	root.Args = func(c *cobra.Command, a []string) error {
 		if err := cobra.NoArgs(c, a); err != nil {
-			return usage(c, err)
+			return usageError(c, err)
 		}
 		return nil
 	}
 	root.RunE = func(c *cobra.Command, _ []string) error { return c.Help() }
 	root.PersistentFlags().StringVar(&f.dir, "dir", netlab.DefaultDir(), "lab directory")
 	root.PersistentFlags().BoolVarP(&f.verbose, "verbose", "v", false, "print every ip and nft command and the namespace that it runs in")
-	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error { return usage(c, err) })
+	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error { return usageError(c, err) })
 	for _, c := range []*cobra.Command{
 		upCmd(f), downCmd(f), statusCmd(f), cutCmd(f), healCmd(f), powerCmd(f),
 		nodeCmd(f, "plug", "Reconnect a node's power cable, which starts the node and its BMC", (*netlab.Lab).Plug),
@@ -68,7 +68,7 @@ namespaces and directory.`,
 		if args := c.Args; args != nil {
 			c.Args = func(cmd *cobra.Command, a []string) error {
 				if err := args(cmd, a); err != nil {
-					return usage(cmd, err)
+					return usageError(cmd, err)
 				}
 				return nil
 			}
@@ -78,8 +78,8 @@ namespaces and directory.`,
 	return root
 }
 
-// usage prints what is wrong with a command line and how it should look.
-func usage(c *cobra.Command, err error) error {
+// usageError prints what is wrong with a command line and how it should look.
+func usageError(c *cobra.Command, err error) error {
 	fmt.Fprintf(os.Stderr, "picket-lab: %v\nusage: %s\n", err, c.UseLine())
-	return codeUsage
+	return exitUsage
 }

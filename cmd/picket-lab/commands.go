@@ -23,7 +23,7 @@ import (
 	"github.com/picket-ha/picket/integration/netlab"
 )
 
-func upCmd(f *flags) *cobra.Command {
+func upCmd(f *globalFlags) *cobra.Command {
 	var nodes int
 	var witness, picket string
 	var rootless, foreground bool
@@ -31,14 +31,14 @@ func upCmd(f *flags) *cobra.Command {
 	c := &cobra.Command{
 		Use: "up", Short: "Start a lab, which runs until you run picket-lab down", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			o := netlab.Options{Dir: f.dir, Witness: witness, SingleNIC: single, Own: own, Rootless: rootless, Detach: !foreground, Echo: f.echo()}
+			o := netlab.Options{Dir: f.dir, Witness: witness, SingleNIC: single, Own: own, Rootless: rootless, Detach: !foreground, Echo: f.echoWriter()}
 			for i := range nodes {
 				o.Nodes = append(o.Nodes, fmt.Sprintf("node%d", i+1))
 			}
 			for _, v := range vips {
 				a, err := netip.ParseAddr(v)
 				if err != nil {
-					return usage(cmd, fmt.Errorf("--watch requires an IP address: %w", err))
+					return usageError(cmd, fmt.Errorf("--watch requires an IP address: %w", err))
 				}
 				o.VIPs = append(o.VIPs, a)
 			}
@@ -87,12 +87,12 @@ func findPicket() string {
 	return p
 }
 
-func downCmd(f *flags) *cobra.Command {
+func downCmd(f *globalFlags) *cobra.Command {
 	var keep bool
 	c := &cobra.Command{
 		Use: "down", Short: "Stop the lab and remove its directory", Args: cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
-			l, err := f.open()
+			l, err := f.openLab()
 			if err != nil {
 				// A lab that was killed leaves its files.
 				if !keep && netlab.Remove(f.dir) == nil {
@@ -111,12 +111,12 @@ func downCmd(f *flags) *cobra.Command {
 	return c
 }
 
-func statusCmd(f *flags) *cobra.Command {
+func statusCmd(f *globalFlags) *cobra.Command {
 	var asJSON bool
 	c := &cobra.Command{
 		Use: "status", Short: "Show the state of the lab's nodes, links and BMCs (not the cluster status)", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			l, err := f.open()
+			l, err := f.openLab()
 			if err != nil {
 				return err
 			}
@@ -167,7 +167,7 @@ func printStatus(w io.Writer, s netlab.Status) error {
 	return t.Flush()
 }
 
-func cutCmd(f *flags) *cobra.Command {
+func cutCmd(f *globalFlags) *cobra.Command {
 	var direction, peer, what string
 	var carrier bool
 	var amount, loss, twice int
@@ -189,13 +189,13 @@ have only one fault at a time.
   jitter    delay each frame by 0 to --amount ms, which reorders frames; also drop --loss percent
             and duplicate --twice percent of them, using the random seed --seed`,
 		RunE: func(cmd *cobra.Command, a []string) error {
-			l, err := f.open()
+			l, err := f.openLab()
 			if err != nil {
 				return err
 			}
 			if carrier {
 				if direction != string(netlab.Both) {
-					return usage(cmd, errors.New("--carrier always cuts both directions; omit --direction"))
+					return usageError(cmd, errors.New("--carrier always cuts both directions; omit --direction"))
 				}
 				return l.CutCarrier(cmd.Context(), a[0], a[1])
 			}
@@ -213,11 +213,11 @@ have only one fault at a time.
 	return c
 }
 
-func healCmd(f *flags) *cobra.Command {
+func healCmd(f *globalFlags) *cobra.Command {
 	return &cobra.Command{
 		Use: "heal [NODE [LINK]]", Short: "Restore one link, all links of a node, or all links", Args: cobra.MaximumNArgs(2),
 		RunE: func(cmd *cobra.Command, a []string) error {
-			l, err := f.open()
+			l, err := f.openLab()
 			if err != nil {
 				return err
 			}
@@ -227,11 +227,11 @@ func healCmd(f *flags) *cobra.Command {
 	}
 }
 
-func powerCmd(f *flags) *cobra.Command {
+func powerCmd(f *globalFlags) *cobra.Command {
 	return &cobra.Command{
 		Use: "power NODE on|off|plug|unplug", Short: "Power a node on or off; its BMC keeps running unless you unplug the node", Args: cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, a []string) error {
-			l, err := f.open()
+			l, err := f.openLab()
 			if err != nil {
 				return err
 			}
@@ -243,17 +243,17 @@ func powerCmd(f *flags) *cobra.Command {
 			case "unplug":
 				return l.Unplug(cmd.Context(), a[0])
 			}
-			return usage(cmd, fmt.Errorf("unknown power action %q; use on, off, plug or unplug", a[1]))
+			return usageError(cmd, fmt.Errorf("unknown power action %q; use on, off, plug or unplug", a[1]))
 		},
 	}
 }
 
 // nodeCmd is a verb with one node and nothing else.
-func nodeCmd(f *flags, verb, short string, do func(*netlab.Lab, context.Context, string) error) *cobra.Command {
+func nodeCmd(f *globalFlags, verb, short string, do func(*netlab.Lab, context.Context, string) error) *cobra.Command {
 	return &cobra.Command{
 		Use: verb + " NODE", Short: short, Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, a []string) error {
-			l, err := f.open()
+			l, err := f.openLab()
 			if err != nil {
 				return err
 			}
@@ -262,7 +262,7 @@ func nodeCmd(f *flags, verb, short string, do func(*netlab.Lab, context.Context,
 	}
 }
 
-func bmcCmd(f *flags) *cobra.Command {
+func bmcCmd(f *globalFlags) *cobra.Command {
 	var slow time.Duration
 	c := &cobra.Command{
 		Use: "bmc NODE ok|dead|slow|lie-ok|lie-off|stale-off|refuse-off|wrong-guid|no-guid|fail-guid|reject-login", Short: "Inject or clear a fault in a node's BMC", Args: cobra.ExactArgs(2),
@@ -286,9 +286,9 @@ func bmcCmd(f *flags) *cobra.Command {
 				"no-guid": {NoGUID: true}, "fail-guid": {FailGUID: true}, "reject-login": {RejectLogin: true},
 			}[a[1]]
 			if !ok {
-				return usage(cmd, fmt.Errorf("unknown BMC fault %q", a[1]))
+				return usageError(cmd, fmt.Errorf("unknown BMC fault %q", a[1]))
 			}
-			l, err := f.open()
+			l, err := f.openLab()
 			if err != nil {
 				return err
 			}
@@ -299,11 +299,11 @@ func bmcCmd(f *flags) *cobra.Command {
 	return c
 }
 
-func execCmd(f *flags) *cobra.Command {
+func execCmd(f *globalFlags) *cobra.Command {
 	c := &cobra.Command{
 		Use: "exec NODE CMD [ARG...]", Short: "Run a command on a node, or on the client", Args: cobra.MinimumNArgs(2),
 		RunE: func(cmd *cobra.Command, a []string) error {
-			l, err := f.open()
+			l, err := f.openLab()
 			if err != nil {
 				return err
 			}
@@ -329,11 +329,11 @@ func execCmd(f *flags) *cobra.Command {
 	return c
 }
 
-func psCmd(f *flags) *cobra.Command {
+func psCmd(f *globalFlags) *cobra.Command {
 	return &cobra.Command{
 		Use: "ps NODE", Short: "List a node's processes", Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, a []string) error {
-			l, err := f.open()
+			l, err := f.openLab()
 			if err != nil {
 				return err
 			}
@@ -351,15 +351,15 @@ func psCmd(f *flags) *cobra.Command {
 	}
 }
 
-func watchCmd(f *flags) *cobra.Command {
+func watchCmd(f *globalFlags) *cobra.Command {
 	return &cobra.Command{
 		Use: "watch ADDRESS", Short: "Start monitoring a virtual IP with the observers", Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, a []string) error {
 			vip, err := netip.ParseAddr(a[0])
 			if err != nil {
-				return usage(cmd, fmt.Errorf("watch requires an IP address: %w", err))
+				return usageError(cmd, fmt.Errorf("watch requires an IP address: %w", err))
 			}
-			l, err := f.open()
+			l, err := f.openLab()
 			if err != nil {
 				return err
 			}
@@ -368,11 +368,11 @@ func watchCmd(f *flags) *cobra.Command {
 	}
 }
 
-func checkCmd(f *flags) *cobra.Command {
+func checkCmd(f *globalFlags) *cobra.Command {
 	return &cobra.Command{
 		Use: "check", Short: "Check the observers' records for split brain", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			l, err := f.open()
+			l, err := f.openLab()
 			if err != nil {
 				return err
 			}
@@ -392,12 +392,12 @@ func checkCmd(f *flags) *cobra.Command {
 	}
 }
 
-func outageCmd(f *flags) *cobra.Command {
+func outageCmd(f *globalFlags) *cobra.Command {
 	var last time.Duration
 	c := &cobra.Command{
 		Use: "outage ADDRESS", Short: "Show the longest outage that a client saw", Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, a []string) error {
-			l, err := f.open()
+			l, err := f.openLab()
 			if err != nil {
 				return err
 			}

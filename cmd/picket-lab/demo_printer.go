@@ -1,0 +1,168 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/picket-ha/picket/integration/check"
+	"github.com/picket-ha/picket/integration/netlab"
+	"github.com/picket-ha/picket/integration/netlab/cluster"
+)
+
+// demoWidth is the width of the demonstration's text, in columns.
+const demoWidth = 80
+
+// demoPrinter tells the demonstration, as plain ASCII of at most demoWidth columns.
+type demoPrinter struct {
+	w        io.Writer
+	lastKind string // what the newest line belongs to
+}
+
+func (s *demoPrinter) printRaw(text string) { fmt.Fprint(s.w, toASCII(text)) }
+
+func (s *demoPrinter) printLine(text string) {
+	fmt.Fprintln(s.w, strings.TrimRight(toASCII(text), " "))
+}
+
+// printParagraph prints text wrapped, its first line behind head, the others indented as far.
+func (s *demoPrinter) printParagraph(head, text string) {
+	indent := strings.Repeat(" ", len(head))
+	cur := ""
+	for _, word := range strings.Fields(text) {
+		if cur != "" && len(head)+len(cur)+1+len(word) > demoWidth {
+			s.printLine(head + cur)
+			head, cur = indent, ""
+		}
+		if cur != "" {
+			cur += " "
+		}
+		cur += word
+	}
+	s.printLine(head + cur)
+}
+
+// toASCII replaces what a plain terminal might not show.
+func toASCII(text string) string {
+	return strings.Map(func(r rune) rune {
+		if r == '\n' || (r >= 32 && r < 127) {
+			return r
+		}
+		return '?'
+	}, text)
+}
+
+func (s *demoPrinter) printIntro() {
+	s.printLine("picket demo: three nodes keep a virtual IP running on exactly one node.")
+	s.printLine("")
+	s.printParagraph("", `Each node is a real picket daemon with its own network interfaces, running in Linux namespaces on this machine. Each node has a simulated BMC that speaks IPMI 2.0 and really stops and starts the node. A client on the public network polls the virtual IP 200 times a second. Observers that are independent of picket check that two nodes never have the address at the same time (split brain).`)
+	s.printLine("")
+	s.printRaw(`   client .250      observer .251
+        |                 |
+  ------+-----+-----------+----+--------------+------  192.168.60.0/24 (eth0)
+              |                |              |
+            node1            node2          node3       VIP: 192.168.60.200
+              |                |              |
+        ------+----------------+--------------+------  10.10.10.0/24 (eth1)
+         BMC .101         BMC .102       BMC .103       10.20.30.0/24 (mgmt0)
+
+`)
+	s.printLine("Creating the cluster:")
+}
+
+// printCommand shows a command that formed the cluster, without its secrets and the longest of its words.
+func (s *demoPrinter) printCommand(node string, argv []string, out netlab.Output) {
+	var words []string
+	for i, a := range argv {
+		if i > 0 && argv[i-1] == "--token" {
+			a = "TOKEN"
+		}
+		words = append(words, a)
+	}
+	s.printParagraph(fmt.Sprintf("  [%s] ", node), strings.Join(words, " "))
+	if out.Code != 0 {
+		s.printParagraph("          ", out.Stderr)
+	}
+}
+
+func (s *demoPrinter) printClusterReady(ctx context.Context, c *cluster.Cluster, took time.Duration) {
+	s.printLine(fmt.Sprintf("  The cluster was ready in %.1f s. Output of picket status:", took.Seconds()))
+	s.printLine("")
+	out, err := c.Ask(ctx, c.Nodes[0], "status")
+	if err != nil {
+		return // the first scene will say what is wrong
+	}
+	for _, l := range strings.Split(strings.TrimSpace(out.Stdout), "\n") {
+		s.printLine(l)
+	}
+}
+
+func (s *demoPrinter) printScenarioHeading(n int, sc cluster.Scene) {
+	s.lastKind = ""
+	head := fmt.Sprintf("== %d. %s ", n, sc.Title)
+	s.printLine("")
+	s.printLine(head + strings.Repeat("=", max(0, demoWidth-len(head))))
+}
+
+// printStep shows a line of a scene as it is played.
+func (s *demoPrinter) printStep(kind, text string, since time.Duration) {
+	head := ""
+	switch kind {
+	case cluster.TellDid:
+		head = "  action   "
+	case cluster.TellAnswer:
+		head = "             "
+		if text == "" {
+			return
+		}
+	case cluster.TellEvent:
+		head = fmt.Sprintf("  %+8.3f s ", since.Seconds())
+	case cluster.TellExplain:
+		head = "           "
+	case cluster.TellClient:
+		head = "  client   "
+	case cluster.TellCheck:
+		head = "  ok       "
+	case cluster.TellBroken:
+		head = "  FAILED   "
+	}
+	if kind == cluster.TellEvent && s.lastKind != cluster.TellEvent {
+		s.printLine("  cluster events, with the time since the fault:")
+	}
+	s.lastKind = kind
+	s.printParagraph(head, text)
+}
+
+func (s *demoPrinter) printVerdict(r cluster.Result) {
+	if r.OK() {
+		s.printLine(fmt.Sprintf("  result   passed (%d checks)", len(r.Checks)))
+		return
+	}
+	s.printLine("  result   FAILED")
+}
+
+func (s *demoPrinter) printObserverReport(r check.Report, took time.Duration) {
+	s.printLine("")
+	s.printParagraph("", fmt.Sprintf("Independent observers (an ARP prober, a writer and a lock check on every node, and the power and BMC records) monitored the cluster for %.0f s:", took.Seconds()))
+	s.printLine("  " + r.Summary())
+	var b strings.Builder
+	if !r.OK() && r.Write(&b) == nil {
+		s.printRaw(b.String())
+	}
+}
+
+func (s *demoPrinter) printConclusion(passed bool) {
+	s.printLine("")
+	if passed {
+		s.printLine("All checks passed.")
+		s.printLine("")
+		s.printLine("To build a cluster of your own, you need three virtual machines:")
+		s.printLine("  run make packages (deb and rpm), then follow docs/tutorials/quick-start.md")
+		s.printLine("To migrate from Pacemaker, Heartbeat or keepalived: docs/how-to/migrate.md")
+		s.printLine("To cause your own failures in this simulated cluster: docs/reference/lab.md")
+		return
+	}
+	s.printLine("Some checks failed. See the lines marked FAILED and the observers' report.")
+}

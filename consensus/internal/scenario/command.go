@@ -14,26 +14,70 @@ import (
 	"github.com/picket-ha/picket/fencing"
 )
 
-// ParseCommand reads one command. Where an argument is absent, it takes what fits the state: the newest
-// incarnation, the epoch of the group, the revision, the next attempt. F is a fence's index, or a node
-// for its newest fence.
+// ParseCommand parses one line of a scenario as a state machine command. An omitted argument defaults to the
+// value that fits s, such as the node's newest incarnation, the group's epoch, the current revision or the next
+// attempt number.
 //
-//	admit N ROLE [IF=ADDR]... [tok=X key=X]  remove N                 up N boot=B [session=S] [uuid=U] [start=C] [DOG]
-//	watchdog N [DOG]                       DOG: tw=D [longest=D] [dev=D] [doubt=CODE,CODE] [held] [armed]
-//	leave N [done]                         standby N [off] [for=D]  tick N [k=K] ...
-//	quarantine|clear N                     renumber N=ADDRESS...
-//	maintenance N [for=D]                  unmanage|manage G [for=D]
-//	ban G N [for=D]                        unban G [N]              expire ENTRY
-//	intent N why=CODE [op=NAME] [drill=D]  begin F [n=N] exec=N dev=D [on] [for=D]
-//	end F N OUTCOME [guid=U] [detail=T]    confirm F off=N [apart=D waited=D] | reboot=B | human=NAME [reason=T] | waited=D [tick=I]
-//	grant G N [rev=R]                      started|released|startfailed|stopfailed G [by=INC] [e=EPOCH]
-//	revoke G [e=EPOCH] [for=D] why=CODE    monitor G RESOURCE       want G stopped|started
-//	settled G [at=INDEX]                   restart G [RESOURCE]
-//	lapse G why=CODE                       lapsed G waited=D [at=INDEX]
-//	disk G RESOURCE DEVICE NAME[~][,NAME[~]]...    what its owner finds a device to be; ~: others share it
-//	released G told                        an owner repeats why it was revoked
-//	move G [N] [for=D]                     cleanup G                mint X [ttl=MS]    note TEXT
-//	key offer|use|drop [id=N] [sealed=X] [held=N,N]
+// In the syntax below, N is a node, G a group and D a duration. F is the index of a fence, or a node name that
+// stands for the node's newest fence. See ParseIncarnation for INC and ParseResource for RESOURCE.
+//
+// Commands for nodes and the cluster:
+//
+//	admit N ROLE [IF=ADDR]... [tok=X key=X]
+//	remove N
+//	up N boot=B [session=S] [uuid=U] [start=C] [newest] [WATCHDOG]
+//	watchdog N [WATCHDOG]
+//	leave N [done]
+//	links N [IF=ADDR]...
+//	renumber N=ADDRESS...
+//	standby N [off] [for=D]
+//	maintenance N [for=D]
+//	quarantine|clear N
+//	tick N... [k=K]
+//	mint X [ttl=MS]
+//	endtoken X
+//	key offer|use|drop [id=NUMBER] [sealed=X] [held=N,N]
+//	ca X [generation=NUMBER]
+//	raise [to=FORMAT]
+//	expire ENTRY
+//	note TEXT
+//
+// WATCHDOG stands for:
+//
+//	tw=D [longest=D] [dev=PATH] [doubt=CODE,CODE] [held] [armed]
+//
+// Commands for fences:
+//
+//	intent N why=CODE [op=NAME] [drill=DEVICE]
+//	begin F [n=ATTEMPT] exec=N dev=DEVICE [on] [for=D]
+//	end F ATTEMPT OUTCOME [guid=U] [detail=TEXT]
+//	confirm F off=ATTEMPT [apart=D waited=D]
+//	confirm F reboot=B
+//	confirm F human=NAME [reason=TEXT]
+//	confirm F waited=D [tick=INDEX]
+//
+// Commands for groups:
+//
+//	grant G N [rev=R]
+//	started|released|startfailed|stopfailed G [by=INC] [e=EPOCH]
+//	released G told
+//	revoke G [e=EPOCH] [for=D] why=CODE
+//	monitor|added G RESOURCE
+//	settled G [at=INDEX]
+//	lapse G why=CODE
+//	lapsed G waited=D [at=INDEX]
+//	disk G RESOURCE DEVICE NAME[~][,NAME[~]]...
+//	want G stopped|started
+//	restart G [RESOURCE]
+//	move G [N] [for=D]
+//	unmanage|manage G [for=D]
+//	ban G N [for=D]
+//	unban G [N]
+//	cleanup G
+//
+// With "told", the release repeats the reason for which the group was revoked. The disk command lists the names
+// by which the owner has identified a device, and "~" marks a name that other devices share. See
+// parseReplicaCommand for the commands for replicas.
 func ParseCommand(s state.State, text string) (state.Command, error) {
 	l := ParseLine(text)
 	cmd := parseNodeCommand(s, &l)
@@ -55,7 +99,7 @@ func ParseCommand(s state.State, text string) (state.Command, error) {
 	return cmd, nil
 }
 
-// Hash is the stored form of the token that a story calls x.
+// Hash returns the stand-in for the hash of a token, key or certificate that a scenario calls x.
 func Hash(x string) string { return fmt.Sprintf("%064x", x) }
 
 func parseNodeCommand(s state.State, l *Line) state.Command {
@@ -288,7 +332,7 @@ func parseGroupCommand(s state.State, l *Line) state.Command {
 	return nil
 }
 
-// parseWatchdog reads a declaration; without tw= there is none.
+// parseWatchdog parses a watchdog declaration. It returns nil if the line has no tw argument.
 func parseWatchdog(l *Line) *state.Watchdog {
 	if l.Args["tw"] == "" {
 		return nil
@@ -304,7 +348,7 @@ func parseWatchdog(l *Line) *state.Watchdog {
 	return w
 }
 
-// parseLinks reads ethN=ADDRESS in the order of their names.
+// parseLinks parses the arguments of the form ethN=ADDRESS, in a fixed order of interface names.
 func parseLinks(l *Line) []state.LinkAddr {
 	var out []state.LinkAddr
 	for _, k := range []string{"eth0", "eth1", "eth2", "eth0123456789abcdef"} {

@@ -8,7 +8,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// FormatState renders a state, one line for each node, group, fence and attempt, token and note.
+// FormatState renders a state for golden files, with one line for each node, group, replicated resource, fence,
+// attempt, token, key, revision and note.
 func FormatState(s state.State) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "index %d revision %d\n", s.Index, s.Revision)
@@ -73,7 +74,8 @@ func FormatState(s state.State) string {
 	return b.String()
 }
 
-// formatWatchdog renders what was declared, and behind a slash what counts of it: since which index, and longest.
+// formatWatchdog renders a declared watchdog. If g is not nil, a slash follows with the values that count as
+// evidence: the log index since which they count, and the longest reset time.
 func formatWatchdog(w *state.Watchdog, g *state.Guard) string {
 	out := fmt.Sprintf("%s,%v,%v", w.Device, w.Timeout, w.Longest)
 	if w.Held {

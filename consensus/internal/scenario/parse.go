@@ -1,5 +1,5 @@
-// Package scenario reads the short lines in which the golden stories of the deciding core are told, and
-// renders states for them. Only tests import it.
+// Package scenario parses the one-line commands and configurations in which test scenarios for the consensus
+// packages are written, and renders states for their golden output. Only tests import it.
 package scenario
 
 import (
@@ -15,15 +15,17 @@ import (
 	"github.com/picket-ha/picket/fencing"
 )
 
-// Line is one line of a story: words, and key=value arguments.
+// Line is one parsed line of a scenario.
 type Line struct {
+	// Words holds the fields that are not arguments, in order.
 	Words []string
-	Args  map[string]string
-	// Bad is the first argument that could not be read.
+	// Args holds the arguments of the form key=value.
+	Args map[string]string
+	// Bad is the error for the most recent argument that Uint or Duration could not parse, or nil.
 	Bad error
 }
 
-// ParseLine cuts a line into words and arguments. An underscore in a value stands for a blank.
+// ParseLine splits a line into words and key=value arguments. An underscore in a value stands for a space.
 func ParseLine(s string) Line {
 	l := Line{Args: map[string]string{}}
 	for _, f := range strings.Fields(s) {
@@ -36,7 +38,7 @@ func ParseLine(s string) Line {
 	return l
 }
 
-// Word returns the i-th word, or "".
+// Word returns the word at index i, or an empty string if there is none.
 func (l *Line) Word(i int) string {
 	if i >= len(l.Words) {
 		return ""
@@ -44,7 +46,7 @@ func (l *Line) Word(i int) string {
 	return l.Words[i]
 }
 
-// HasWord reports whether a word after the first is in the line.
+// HasWord reports whether w is one of the words after the first.
 func (l *Line) HasWord(w string) bool {
 	for _, x := range l.Words[1:] {
 		if x == w {
@@ -54,7 +56,7 @@ func (l *Line) HasWord(w string) bool {
 	return false
 }
 
-// Uint returns a number, or def where the argument is absent.
+// Uint returns the argument key as a number, or def if it is absent. An invalid value sets l.Bad.
 func (l *Line) Uint(key string, def uint64) uint64 {
 	s, ok := l.Args[key]
 	if !ok {
@@ -67,7 +69,7 @@ func (l *Line) Uint(key string, def uint64) uint64 {
 	return n
 }
 
-// Duration returns a duration, or def where the argument is absent.
+// Duration returns the argument key as a duration, or def if it is absent. An invalid value sets l.Bad.
 func (l *Line) Duration(key string, def time.Duration) time.Duration {
 	s, ok := l.Args[key]
 	if !ok {
@@ -80,7 +82,8 @@ func (l *Line) Duration(key string, def time.Duration) time.Duration {
 	return d
 }
 
-// ParseIncarnation reads an incarnation: NODE is the newest one the state knows, NODE/BOOT/GEN is exactly that one.
+// ParseIncarnation parses an incarnation. NODE stands for the node's newest incarnation in s, and NODE/BOOT/GEN
+// for exactly that incarnation.
 func ParseIncarnation(s state.State, w string) ids.Incarnation {
 	p := strings.Split(w, "/")
 	if len(p) == 3 {
@@ -93,7 +96,8 @@ func ParseIncarnation(s state.State, w string) ids.Incarnation {
 	return ids.Incarnation{Node: ids.Node(w)}
 }
 
-// UUID is the machine uuid written as one number, or "" for none.
+// UUID expands a short number into a machine UUID. It returns an empty string for "" and "none", and returns
+// text of more than 12 characters unchanged.
 func UUID(n string) string {
 	if n == "" || n == "none" {
 		return ""
@@ -104,10 +108,17 @@ func UUID(n string) string {
 	return "8f3a5c1e-0d2b-4e6f-9a7c-" + strings.Repeat("0", 12-len(n)) + n
 }
 
-// ParseResource reads ip1 as the address 10.9.0.1, /srv@/dev/vdb as the file system of that device (UUID:1 for UUID=1), and
-// data1, clone1 and leader1 as resources with a copy on each node, and any other word as a resource that holds data.
+// ParseResource parses the short form of a resource:
+//
+//   - ip1 is the address 10.9.0.1 on eth0, and ip1' is the same address on eth1.
+//   - /srv@/dev/vdb is the file system of that device, mounted at /srv. Write UUID:1 for the device UUID=1.
+//   - data1, clone1 and leader1 are replicated resources that are promoted, cloned and followed, respectively.
+//   - Any other word is a generic resource that holds data.
+//
+// The suffix ^ makes a resource eligible for failover by expiry: an address gets a lifetime, a file system gets
+// a disk reservation, and any other resource may run twice.
 func ParseResource(w string) state.ResourceConfig {
-	if w, ok := strings.CutSuffix(w, "^"); ok { // it ends by itself, its disk refuses it, or it may run twice
+	if w, ok := strings.CutSuffix(w, "^"); ok {
 		r := ParseResource(w)
 		switch {
 		case r.IP != nil:
@@ -150,7 +161,8 @@ func ParseResource(w string) state.ResourceConfig {
 	return state.ResourceConfig{ID: ids.Resource("disk:" + w), Monitor: 5 * time.Second}
 }
 
-// parseFailurePolicies reads how failures of a group are answered.
+// parseFailurePolicies sets the group's reactions to failures from the restarts, onstopfail and onfail
+// arguments.
 func parseFailurePolicies(g *state.GroupConfig, l *Line) {
 	if n, window, ok := strings.Cut(l.Args["restarts"], "/"); ok {
 		count, _ := strconv.Atoi(n)
@@ -165,7 +177,8 @@ func parseFailurePolicies(g *state.GroupConfig, l *Line) {
 	}
 }
 
-// ParseConfig reads a cluster configuration, one node, group, timing or flag a line:
+// ParseConfig parses a cluster configuration. Each line describes one node, one group or one cluster-wide
+// setting:
 //
 //	node NAME [DEVICE[@LEVEL]]... [trusted] [watchdog | watchdog=D] [max=N]
 //	group NAME NODE,NODE RESOURCE,RESOURCE [stopped] [failback] [noping] [start=D] [stop=D] [with=G,G] [apart=G,G] [after=G,G]
@@ -174,7 +187,7 @@ func parseFailurePolicies(g *state.GroupConfig, l *Line) {
 //	quarantine [fences=N in=D]
 //	single
 //	evidence any
-//	ping NAME,NAME [damping=D]            the ping nodes
+//	ping NAME,NAME [damping=D]
 func ParseConfig(text string) (state.Config, error) {
 	c := state.Config{Cluster: "prod"}
 	c.Timing, _ = state.Profile("default")
@@ -231,7 +244,7 @@ func ParseConfig(text string) (state.Config, error) {
 	return c, nil
 }
 
-// parseGroupList reads the names of groups in an argument.
+// parseGroupList parses the comma-separated group names in the argument key.
 func parseGroupList(l Line, key string) []ids.Group {
 	var out []ids.Group
 	for _, n := range splitList(l.Args[key]) {
@@ -240,7 +253,7 @@ func parseGroupList(l Line, key string) []ids.Group {
 	return out
 }
 
-// parseConnectivity reads ping nodes; the n-th has the address 10.9.9.n.
+// parseConnectivity parses a list of ping nodes. The n-th node gets the address 10.9.9.n.
 func parseConnectivity(l Line) *state.Connectivity {
 	c := &state.Connectivity{
 		Interval: 200 * time.Millisecond,
@@ -253,6 +266,7 @@ func parseConnectivity(l Line) *state.Connectivity {
 	return c
 }
 
+// splitList splits a comma-separated list. Both "" and "-" are the empty list.
 func splitList(s string) []string {
 	if s == "" || s == "-" {
 		return nil
@@ -294,7 +308,7 @@ func parseNodeConfig(l Line) state.NodeConfig {
 	return n
 }
 
-// parseReport reads the outcome of a power attempt.
+// parseReport parses the outcome of a power attempt.
 func parseReport(l *Line) fencing.Report {
 	r := fencing.Report{
 		Op:       fencing.OpOff,
@@ -319,7 +333,8 @@ func parseReport(l *Line) fencing.Report {
 	return r
 }
 
-// parseReason reads CODE as a reason.
+// parseReason parses the argument why=CODE, together with the optional group and cause arguments. It returns
+// the zero Reason if there is no why argument.
 func parseReason(l Line) reason.Reason {
 	if c := l.Args["why"]; c != "" {
 		r := reason.New(reason.Code(strings.ReplaceAll(c, " ", "_")))

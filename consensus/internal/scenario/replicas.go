@@ -9,15 +9,17 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// replicationModes are the words of resources with a copy on each node, by how they begin.
+// replicationModes maps the prefix of a replicated resource's name to its replication mode.
 var replicationModes = map[string]state.ReplicationMode{"data": state.Promoted, "clone": state.Cloned, "leader": state.Followed}
 
-// parseReplicaCommand reads what is said of copies. R is a resource such as data1.
+// parseReplicaCommand parses the commands for replicated resources, and returns nil for any other line. R is a
+// resource such as data1. An attribute command without a value deletes the attribute.
 //
-//	copy R N STATE [primary] [origin=X] [score=N] [offset=N] [after=EPOCH] [cause=TEXT] [boot=B]
-//	include R N [v=VERSION] | exclude R N [bytes=N] [cause=TEXT]     both: [by=INC] [e=EPOCH]
-//	accept G N [loss=N]
-//	attribute N|- NAME [VALUE] by=INC [boot=B]                       without a value it is deleted
+//	copy R N STATE [primary] [origin=X] [score=NUMBER] [offset=NUMBER] [after=EPOCH] [cause=TEXT] [boot=B]
+//	include R N [v=VERSION] [by=INC] [e=EPOCH]
+//	exclude R N [bytes=NUMBER] [cause=TEXT] [by=INC] [e=EPOCH]
+//	accept G N [loss=NUMBER]
+//	attribute N|- NAME [VALUE] by=INC [boot=B]
 func parseReplicaCommand(s state.State, l *Line) state.Command {
 	r, n := ParseResource(l.Word(1)).ID, ids.Node(l.Word(2))
 	g := cmp.Or(s.Group(s.GroupOf(r)), &state.Group{})

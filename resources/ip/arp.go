@@ -14,9 +14,9 @@ import (
 // arpProtocol is ARP, for IPv4 (RFC 826, RFC 5227).
 type arpProtocol struct{}
 
-func (arpProtocol) name() string                                  { return "an ARP" }
-func (arpProtocol) etherType() ethernet.EtherType                 { return ethernet.EtherTypeARP }
-func (arpProtocol) groups(netip.Addr) ([]net.HardwareAddr, error) { return nil, nil }
+func (arpProtocol) description() string                                    { return "an ARP" }
+func (arpProtocol) etherType() ethernet.EtherType                          { return ethernet.EtherTypeARP }
+func (arpProtocol) multicastGroups(netip.Addr) ([]net.HardwareAddr, error) { return nil, nil }
 
 // Where the protocol addresses of an ARP packet over Ethernet are in a frame (RFC 826).
 const (
@@ -29,35 +29,35 @@ func (arpProtocol) filter() []bpf.Instruction {
 	return []bpf.Instruction{bpf.RetConstant{Val: 1 << 16}}
 }
 
-func (arpProtocol) addresses(b []byte) []netip.Addr {
+func (arpProtocol) mentionedAddrs(b []byte) []netip.Addr {
 	if len(b) < offARPTarget+4 {
 		return nil
 	}
 	return []netip.Addr{netip.AddrFrom4([4]byte(b[offARPSender:])), netip.AddrFrom4([4]byte(b[offARPTarget:]))}
 }
 
-func (arpProtocol) probe(own net.HardwareAddr, a netip.Addr) (frame, error) {
+func (arpProtocol) probeFrame(own net.HardwareAddr, a netip.Addr) (frame, error) {
 	// A request with sender address zero, so that no neighbour's cache is touched (RFC 5227 1.1).
-	return encode(arp.OperationRequest, own, netip.IPv4Unspecified(), make(net.HardwareAddr, 6), a)
+	return encodeARP(arp.OperationRequest, own, netip.IPv4Unspecified(), make(net.HardwareAddr, 6), a)
 }
 
-// announcement has both forms, since hosts differ in which they accept: a request with target hardware address zero
+// announcementFrames has both forms, since hosts differ in which they accept: a request with target hardware address zero
 // (RFC 5227 2.3), and a reply. The reply's target is our own hardware address: Linux takes one with a broadcast target
 // for unsolicited and ignores it for a second after the entry last changed (locktime, arp(7)).
-func (arpProtocol) announcement(own net.HardwareAddr, a netip.Addr, _ bool) ([]frame, error) {
-	request, err := encode(arp.OperationRequest, own, a, make(net.HardwareAddr, 6), a)
+func (arpProtocol) announcementFrames(own net.HardwareAddr, a netip.Addr, _ bool) ([]frame, error) {
+	request, err := encodeARP(arp.OperationRequest, own, a, make(net.HardwareAddr, 6), a)
 	if err != nil {
 		return nil, err
 	}
-	reply, err := encode(arp.OperationReply, own, a, own, a)
+	reply, err := encodeARP(arp.OperationReply, own, a, own, a)
 	if err != nil {
 		return nil, err
 	}
 	return []frame{request, reply}, nil
 }
 
-// conflict: whoever has the address, or probes for it too (RFC 5227 2.1.1).
-func (arpProtocol) conflict(b []byte, own net.HardwareAddr, addr netip.Addr) net.HardwareAddr {
+// conflictingMAC: whoever has the address, or probes for it too (RFC 5227 2.1.1).
+func (arpProtocol) conflictingMAC(b []byte, own net.HardwareAddr, addr netip.Addr) net.HardwareAddr {
 	var f ethernet.Frame
 	var p arp.Packet
 	if f.UnmarshalBinary(b) != nil || f.EtherType != ethernet.EtherTypeARP || p.UnmarshalBinary(f.Payload) != nil {
@@ -73,8 +73,8 @@ func (arpProtocol) conflict(b []byte, own net.HardwareAddr, addr netip.Addr) net
 	return p.SenderHardwareAddr
 }
 
-// mayBeLate is false for an answer to our question: that names no sender as its target (RFC 826).
-func (arpProtocol) mayBeLate(b []byte) bool {
+// mayBeStale is false for an answer to our question: that names no sender as its target (RFC 826).
+func (arpProtocol) mayBeStale(b []byte) bool {
 	for _, at := range []int{offARPSender, offARPTarget} {
 		if len(b) < at+4 || bytes.Equal(b[at:at+4], make([]byte, 4)) {
 			return false
@@ -83,8 +83,8 @@ func (arpProtocol) mayBeLate(b []byte) bool {
 	return true
 }
 
-// encode makes a broadcast ethernet frame with an ARP packet (RFC 826).
-func encode(op arp.Operation, hw net.HardwareAddr, ip netip.Addr, thw net.HardwareAddr, tip netip.Addr) (frame, error) {
+// encodeARP makes a broadcast ethernet frame with an ARP packet (RFC 826).
+func encodeARP(op arp.Operation, hw net.HardwareAddr, ip netip.Addr, thw net.HardwareAddr, tip netip.Addr) (frame, error) {
 	p, err := arp.NewPacket(op, hw, ip, thw, tip)
 	if err != nil {
 		return frame{}, fmt.Errorf("cannot build an ARP packet: %w", err)

@@ -11,7 +11,7 @@ import (
 )
 
 // A list that is shared never began before it was asked for, and many who ask at once cost two.
-func TestCensus(t *testing.T) {
+func TestAddressCacheSharesLists(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var reads, state atomic.Int64
 		c := addressCache{}
@@ -21,20 +21,20 @@ func TestCensus(t *testing.T) {
 			time.Sleep(10 * time.Millisecond)
 			return map[netip.Addr][]ifAddr{netip.MustParseAddr("10.0.0.1"): make([]ifAddr, v)}, nil
 		}
-		ask := func(age time.Duration) int {
-			l, err := c.get(age)
+		query := func(maxAge time.Duration) int {
+			l, err := c.get(maxAge)
 			if err != nil {
 				t.Error(err)
 			}
 			return len(l[netip.MustParseAddr("10.0.0.1")])
 		}
-		go ask(0)
+		go query(0)
 		time.Sleep(5 * time.Millisecond)
 		state.Store(7) // the list under way does not know
 		var wg sync.WaitGroup
 		for range 100 {
 			wg.Go(func() {
-				if n := ask(0); n != 7 {
+				if n := query(0); n != 7 {
 					t.Errorf("told %d, which was so before the question", n)
 				}
 			})
@@ -44,11 +44,11 @@ func TestCensus(t *testing.T) {
 			t.Errorf("101 questions cost %d lists, want 2", n)
 		}
 		state.Store(8)
-		if n := ask(time.Second); n != 7 || reads.Load() != 2 {
+		if n := query(time.Second); n != 7 || reads.Load() != 2 {
 			t.Errorf("told %d after %d lists: one of a moment ago was good enough", n, reads.Load())
 		}
 		time.Sleep(2 * time.Second)
-		if n := ask(time.Second); n != 8 || reads.Load() != 3 {
+		if n := query(time.Second); n != 8 || reads.Load() != 3 {
 			t.Errorf("told %d after %d lists: the last one was too old", n, reads.Load())
 		}
 		time.Sleep(time.Millisecond)
@@ -56,7 +56,7 @@ func TestCensus(t *testing.T) {
 		if _, err := c.get(0); err == nil {
 			t.Error("an error is not told")
 		}
-		if n := ask(time.Second); n != 8 {
+		if n := query(time.Second); n != 8 {
 			t.Errorf("after an error the last good list says %d", n)
 		}
 	})
@@ -64,17 +64,17 @@ func TestCensus(t *testing.T) {
 
 // Who asks for a long list waits a little for others that want one, too, and all of them get one that began after they
 // asked.
-func TestLongListsGather(t *testing.T) {
+func TestExpensiveQueriesAreBatched(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var reads atomic.Int64
-		c := sharedQuery[int64]{expensive: func(int64) bool { return true }}
+		c := sharedQuery[int64]{isExpensive: func(int64) bool { return true }}
 		c.read = func() (int64, error) { return reads.Add(1), nil }
 		if n, _ := c.get(0); n != 1 {
 			t.Fatalf("the first list is number %d", n)
 		}
 		var wg sync.WaitGroup
 		for range 3 {
-			time.Sleep(gatherFor / 4)
+			time.Sleep(batchDelay / 4)
 			wg.Go(func() {
 				if n, _ := c.get(0); n != 2 {
 					t.Errorf("told list %d", n)
@@ -91,10 +91,10 @@ func BenchmarkFind(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	defer s.close()
+	defer s.unref()
 	b.RunParallel(func(pb *testing.PB) {
 		for pb.Next() {
-			if _, err := s.find(0, netip.MustParseAddr("127.0.0.1")); err != nil {
+			if _, err := s.findAddrs(0, netip.MustParseAddr("127.0.0.1")); err != nil {
 				b.Error(err)
 			}
 		}

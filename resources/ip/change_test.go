@@ -11,10 +11,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestChange: what many want of the kernel at once each of them gets, with its own answer.
-func TestChange(t *testing.T) {
+// TestConcurrentChanges: what many want of the kernel at once each of them gets, with its own answer.
+func TestConcurrentChanges(t *testing.T) {
 	l := newLab(t)
-	s := l.n1.address(Options{}).ns
+	s := l.n1.newAddress(Options{}).ns
 	eth, err := s.link("eth0", 0)
 	if err != nil {
 		t.Fatal(err)
@@ -39,7 +39,7 @@ func TestChange(t *testing.T) {
 		if i%2 == 1 {
 			return s.remove(eth.index, addr(i))
 		}
-		if err := s.change(setRequest(eth.index, addr(i), addrConfig{}), addrConfig{}); !errors.Is(err, unix.EEXIST) {
+		if err := s.applyChange(newAddRequest(eth.index, addr(i), addrConfig{}), addrConfig{}); !errors.Is(err, unix.EEXIST) {
 			return errors.Join(errors.New("set twice"), err)
 		}
 		return nil
@@ -55,11 +55,11 @@ func TestChange(t *testing.T) {
 	}
 }
 
-// TestListWhileOthersStart: a list is whole however many addresses are set and removed meanwhile. One that each change
+// TestListDuringChanges: a list is whole however many addresses are set and removed meanwhile. One that each change
 // interrupts fails a stop, which has to verify that its address is gone.
-func TestListWhileOthersStart(t *testing.T) {
+func TestListDuringChanges(t *testing.T) {
 	l := newLab(t)
-	s := l.n1.address(Options{}).ns
+	s := l.n1.newAddress(Options{}).ns
 	eth, err := s.link("eth0", 0)
 	if err != nil {
 		t.Fatal(err)
@@ -80,7 +80,7 @@ func TestListWhileOthersStart(t *testing.T) {
 				if err := errors.Join(s.add(eth, p, addrConfig{}), s.remove(eth.index, p)); err != nil {
 					t.Error(err)
 				}
-				if found, err := s.find(0, p.Addr()); err != nil || len(found) > 0 {
+				if found, err := s.findAddrs(0, p.Addr()); err != nil || len(found) > 0 {
 					t.Errorf("%s after it was removed: %v, %v", p, found, err)
 				}
 			}

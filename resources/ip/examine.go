@@ -19,7 +19,7 @@ func (a *Address) Examine(context.Context) *resources.Obstacle {
 	if a.closed {
 		return nil
 	}
-	l, err := a.iface(0)
+	l, err := a.usableLink(0)
 	if err != nil {
 		missing := errors.Is(err, errNoLink)
 		text := err.Error()
@@ -32,13 +32,13 @@ func (a *Address) Examine(context.Context) *resources.Obstacle {
 	if err := a.checkBridgePort(l); err != nil {
 		return &resources.Obstacle{Text: err.Error(), Sure: true}
 	}
-	found, err := a.ns.find(0, a.opt.Prefix.Addr())
+	found, err := a.ns.findAddrs(0, a.opt.Prefix.Addr())
 	if err != nil || a.opt.Prefix.Addr().Is6() {
 		return nil
 	}
 	for _, f := range found {
 		if f.index != l.index && a.isForeign(f) {
-			return &resources.Obstacle{Text: a.elsewhereText(f), Sure: true}
+			return &resources.Obstacle{Text: a.wrongInterfaceMessage(f), Sure: true}
 		}
 	}
 	return nil
@@ -65,18 +65,18 @@ func (a *Address) checkBridgePort(l link) error {
 			}
 		}
 	}
-	of := m.Attrs().Name
+	masterName := m.Attrs().Name
 	return fmt.Errorf("%s is a port of %s, so an address on it would be unreachable: set 'interface: %s' in the cluster configuration",
-		l.name, of, of)
+		l.name, masterName, masterName)
 }
 
-// elsewhereText is the sentence for an address that this machine has on another interface.
-func (a *Address) elsewhereText(f ifAddr) string {
+// wrongInterfaceMessage is the sentence for an address that this machine has on another interface.
+func (a *Address) wrongInterfaceMessage(f ifAddr) string {
 	return fmt.Sprintf(
 		"%s is on interface %s of this node but is configured for %s: remove the address, "+
 			"or correct 'interface' in the cluster configuration",
 		a.opt.Prefix.Addr(),
-		a.ns.name(f.index),
+		a.ns.linkName(f.index),
 		a.opt.Interface,
 	)
 }

@@ -13,29 +13,29 @@ import (
 // An address with a lifetime is removed by the kernel unless a grant of this node's lease extends it (consensus/DESIGN.md,
 // "Address expiry"): whatever becomes of this process, nobody extends it then.
 
-// grantEvery is the pause between two looks for a newer grant.
-const grantEvery = 2 * time.Millisecond
+// grantPollInterval is the pause between two looks for a newer grant.
+const grantPollInterval = 2 * time.Millisecond
 
 // withLifetime adds the lifetime of the address, if it has one, and the time until which the newest grant allows it to
 // be set or extended.
-func (a *Address) withLifetime(how addrConfig) addrConfig {
-	if how.lifetime = a.opt.Lifetime; how.lifetime > 0 && a.opt.GrantedUntil != nil {
-		how.before = a.opt.GrantedUntil()
+func (a *Address) withLifetime(config addrConfig) addrConfig {
+	if config.lifetime = a.opt.Lifetime; config.lifetime > 0 && a.opt.GrantedUntil != nil {
+		config.notAfter = a.opt.GrantedUntil()
 	}
-	return how
+	return config
 }
 
-// put sets or extends the address. An expiring one waits for a grant that allows it.
-func (a *Address) put(ctx context.Context, l link, how addrConfig) error {
+// addWhenGranted sets or extends the address. An expiring one waits for a grant that allows it.
+func (a *Address) addWhenGranted(ctx context.Context, l link, config addrConfig) error {
 	for {
-		err := a.ns.add(l, a.opt.Prefix, a.withLifetime(how))
+		err := a.ns.add(l, a.opt.Prefix, a.withLifetime(config))
 		if !errors.Is(err, deadline.ErrLate) {
 			return err
 		}
 		select {
 		case <-ctx.Done():
 			return fmt.Errorf("cannot add %s to %s because this node's lease was not renewed in time: %w", a.opt.Prefix, l.name, ctx.Err())
-		case <-time.After(grantEvery):
+		case <-time.After(grantPollInterval):
 		}
 	}
 }
@@ -54,44 +54,44 @@ func (a *Address) Extend() {
 	a.announcerMu.Lock()
 	defer a.announcerMu.Unlock()
 	if a.announcer != nil && a.opt.Lifetime > 0 {
-		signal(a.announcer.extendNow)
+		notify(a.announcer.extendNow)
 	}
 }
 
-// expired reports whether the address has expired for want of a grant. That is no failure: the next grant brings it
+// isExpired reports whether the address has expired for want of a grant. That is no failure: the next grant brings it
 // back, unless another node has it by then.
-func (v *announcer) expired() bool {
-	a := v.a
-	return a.opt.Lifetime > 0 && time.Since(v.extended) >= a.opt.Lifetime
+func (v *announcer) isExpired() bool {
+	a := v.addr
+	return a.opt.Lifetime > 0 && time.Since(v.extendedAt) >= a.opt.Lifetime
 }
 
-// extend gives the address its whole lifetime again, and reports whether it was gone meanwhile. A grant that is too old
+// extendLifetime gives the address its whole lifetime again, and reports whether it was gone meanwhile. A grant that is too old
 // by now extends nothing; the next one will.
-func (v *announcer) extend() (back bool) {
-	a, was, now := v.a, v.expired(), time.Now()
-	how, err := a.currentConfig(v.link)
+func (v *announcer) extendLifetime() (restored bool) {
+	a, wasExpired, now := v.addr, v.isExpired(), time.Now()
+	config, err := a.currentConfig(v.link)
 	if err == nil {
-		how.replace = true
-		err = a.ns.add(v.link, a.opt.Prefix, a.withLifetime(how))
+		config.replace = true
+		err = a.ns.add(v.link, a.opt.Prefix, a.withLifetime(config))
 	}
 	switch {
 	case err == nil:
-		v.extended = now
-		return was
+		v.extendedAt = now
+		return wasExpired
 	case !errors.Is(err, deadline.ErrLate):
 		a.log.Warn("failed to extend the lifetime of the virtual IP; it will expire", "code", reason.VIPUpdateFailed, "error", err)
 	}
 	return false
 }
 
-// renew gives an address that is already there its lifetime.
-func (a *Address) renew(ctx context.Context, l link) error {
-	how, err := a.currentConfig(l)
+// applyLifetime gives an address that is already there its lifetime.
+func (a *Address) applyLifetime(ctx context.Context, l link) error {
+	config, err := a.currentConfig(l)
 	if err != nil {
 		return err
 	}
-	how.replace = true
-	return a.put(ctx, l, how)
+	config.replace = true
+	return a.addWhenGranted(ctx, l, config)
 }
 
 // currentConfig is how the address is to be set beside the other addresses that the node has now.

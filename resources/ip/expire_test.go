@@ -14,17 +14,17 @@ import (
 	"github.com/picket-ha/picket/resources/internal/proctest"
 )
 
-// leased is a node's lease as an address sees it.
-type leased struct{ until atomic.Int64 }
+// fakeLease is a node's lease as an address sees it.
+type fakeLease struct{ until atomic.Int64 }
 
 // grant gives a grant that lasts until lapse is called. With a short one the kernel would kill the test program
 // whenever that is not scheduled in time (see deadline.Timer).
-func (l *leased) grant() { l.until.Store(int64(deadline.Now() + time.Hour)) }
+func (l *fakeLease) grant() { l.until.Store(int64(deadline.Now() + time.Hour)) }
 
-// lapse ends the grant.
-func (l *leased) lapse() { l.until.Store(int64(deadline.Now())) }
+// expire ends the grant.
+func (l *fakeLease) expire() { l.until.Store(int64(deadline.Now())) }
 
-func (l *leased) options(o Options) Options {
+func (l *fakeLease) options(o Options) Options {
 	o.Lifetime, o.GrantedUntil = 2*time.Second, func() time.Duration { return time.Duration(l.until.Load()) }
 	return o
 }
@@ -37,18 +37,18 @@ func TestExpires(t *testing.T) {
 	defer g.Wait()
 	for name, prefix := range map[string]string{"IPv4": "192.168.60.200/24", "IPv6": "fd00:60::200/64"} {
 		g.Run(name, func(t *testing.T) {
-			l, grants := newLab(t), &leased{}
-			l.n1.addr("eth0", ownAddr, "")
+			l, grants := newLab(t), &fakeLease{}
+			l.n1.addAddr("eth0", ownAddr, "")
 			p := netip.MustParsePrefix(prefix)
-			a := l.n1.address(grants.options(Options{Prefix: p, DAD: DADOff}))
-			there := func() bool {
-				found, err := a.ns.find(0, p.Addr())
+			a := l.n1.newAddress(grants.options(Options{Prefix: p, DAD: DADOff}))
+			hasAddress := func() bool {
+				found, err := a.ns.findAddrs(0, p.Addr())
 				l.n1.must(err)
 				return len(found) > 0
 			}
 			short, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 			defer cancel()
-			if err := a.Start(short, 1, false); err == nil || there() {
+			if err := a.Start(short, 1, false); err == nil || hasAddress() {
 				t.Fatalf("it was set without a grant: %v, %v", err, l.n1.addrs("eth0"))
 			}
 			grants.grant()
@@ -59,27 +59,27 @@ func TestExpires(t *testing.T) {
 				a.Extend()
 				l.n1.must(a.Monitor(t.Context()))
 			}
-			grants.lapse()
-			gone := func() bool { return !there() }
-			wait.Until(t, time.Second, "it is there as long as it is extended", there)
+			grants.expire()
+			gone := func() bool { return !hasAddress() }
+			wait.Until(t, time.Second, "it is there as long as it is extended", hasAddress)
 			wait.Until(t, 20*time.Second, "it ends with its lifetime", gone)
 			l.n1.must(a.Monitor(t.Context())) // no failure of this node
-			if there() {
+			if hasAddress() {
 				t.Error("a monitor has put it back without a grant")
 			}
 			a.Extend()
 			pause(50 * time.Millisecond)
-			if there() {
+			if hasAddress() {
 				t.Error("an old grant has brought it back")
 			}
 			grants.grant()
 			a.Extend()
-			wait.Until(t, 20*time.Second, "a new grant brings it back", there)
+			wait.Until(t, 20*time.Second, "a new grant brings it back", hasAddress)
 			l.n1.must(a.Stop(t.Context()))
 			grants.grant()
 			a.Extend()
 			pause(50 * time.Millisecond)
-			if there() {
+			if hasAddress() {
 				t.Error("it was extended after its stop")
 			}
 		})
@@ -89,11 +89,11 @@ func TestExpires(t *testing.T) {
 // TestExpiresOnceAdopted: an address that was set for ever is given a lifetime by who takes it over.
 func TestExpiresOnceAdopted(t *testing.T) {
 	t.Parallel()
-	l, grants := newLab(t), &leased{}
+	l, grants := newLab(t), &fakeLease{}
 	p := netip.MustParsePrefix("192.168.60.200/24")
-	l.n1.must(l.n1.address(Options{Prefix: p, DAD: DADOff}).Start(t.Context(), 1, false))
+	l.n1.must(l.n1.newAddress(Options{Prefix: p, DAD: DADOff}).Start(t.Context(), 1, false))
 	grants.grant()
-	l.n1.must(l.n1.address(grants.options(Options{Prefix: p, DAD: DADOff})).Start(t.Context(), 1, true))
-	grants.lapse()
-	wait.Until(t, 20*time.Second, "it ends", func() bool { return !l.n1.has("eth0", p.String()) })
+	l.n1.must(l.n1.newAddress(grants.options(Options{Prefix: p, DAD: DADOff})).Start(t.Context(), 1, true))
+	grants.expire()
+	wait.Until(t, 20*time.Second, "it ends", func() bool { return !l.n1.hasAddr("eth0", p.String()) })
 }

@@ -51,14 +51,14 @@ const (
 	DADOff DAD = "off"
 )
 
-// A new IPv6 address is looked at every servedEvery, for servedWait at most, until it is served.
+// A new IPv6 address is looked at every localRoutePollInterval, for localRouteTimeout at most, until it is served.
 const (
-	servedEvery = 200 * time.Microsecond
-	servedWait  = time.Second
+	localRoutePollInterval = 200 * time.Microsecond
+	localRouteTimeout      = time.Second
 )
 
-// settleEvery is the pause between two looks at an address that the kernel still asks for.
-const settleEvery = 10 * time.Millisecond
+// dadPollInterval is the pause between two looks at an address that the kernel still asks for.
+const dadPollInterval = 10 * time.Millisecond
 
 // Options describes one service address.
 type Options struct {
@@ -106,17 +106,17 @@ type Address struct {
 	log *slog.Logger
 	ns  *namespace
 
-	mu         sync.Mutex // serialises Start, Stop, Monitor and Close
-	closed     bool
-	foreign    map[int]bool   // indexes of interfaces on which Start found somebody else's address
-	background sync.WaitGroup // goroutines of announcers, until their sockets are closed
-	removals   recentEvents   // when others removed the address; used by the announcer, like reorders
-	reorders   recentEvents   // when it was set behind the node's own addresses
+	mu            sync.Mutex // serialises Start, Stop, Monitor and Close
+	closed        bool
+	foreignIfaces map[int]bool   // indexes of interfaces on which Start found somebody else's address
+	background    sync.WaitGroup // goroutines of announcers, until their sockets are closed
+	removals      repairLimiter  // when others removed the address; used by the announcer, like reorders
+	reorders      repairLimiter  // when it was set behind the node's own addresses
 
 	announcerMu sync.Mutex   // guards the fields below for callers that must not wait for a Stop
 	announcer   *announcer   // nil while the address is not announced
 	ownIfaces   map[int]bool // indexes of interfaces on which this process has set or taken the address
-	index       int          // the index of the interface that has it
+	ifindex     int          // the index of the interface that has it
 	ifname      string       // that one's own name, where Options has another
 	foreignLeft bool         // the newest stop has left an address that others had set
 
@@ -132,7 +132,7 @@ var (
 
 // New checks the options and opens the netlink socket; nothing is configured yet. Close frees it.
 func New(opt Options) (*Address, error) {
-	if err := check(&opt); err != nil {
+	if err := validateOptions(&opt); err != nil {
 		return nil, err
 	}
 	s, err := openNamespace()
@@ -140,15 +140,15 @@ func New(opt Options) (*Address, error) {
 		return nil, fmt.Errorf("address %s: %w", opt.Prefix.Addr(), err)
 	}
 	log := opt.Logger.With("resource", string(opt.ID), "address", opt.Prefix.String(), "interface", opt.Interface)
-	a := &Address{opt: opt, log: log, ns: s, ownIfaces: map[int]bool{}, foreign: map[int]bool{}}
+	a := &Address{opt: opt, log: log, ns: s, ownIfaces: map[int]bool{}, foreignIfaces: map[int]bool{}}
 	s.register(a)
 	return a, nil
 }
 
-func check(opt *Options) error {
+func validateOptions(opt *Options) error {
 	p := opt.Prefix
 	a := p.Addr()
-	why, _ := notOneMachine(p)
+	why, _ := nonHostReason(p)
 	switch {
 	case !p.IsValid():
 		return errors.New("the virtual IP is missing or invalid: write it as 192.168.60.200/24")
@@ -211,8 +211,8 @@ func (a *Address) Close() error {
 	a.stopAnnouncing()
 	a.cancelPreparation()
 	a.background.Wait()
-	a.ns.forget(a)
-	return a.ns.close()
+	a.ns.unregister(a)
+	return a.ns.unref()
 }
 
 // Start adds the address to its interface and announces it. Before that it asks whether another machine has the address
@@ -228,14 +228,14 @@ func (a *Address) Start(ctx context.Context, _ ids.Epoch, adopt bool) error {
 		return errClosed
 	}
 	a.stopAnnouncing()
-	l, err := a.link()
+	l, err := a.linkForStart()
 	if err != nil {
 		if !adopt {
-			a.noteForeign(l)
+			a.recordForeignInterfaces(l)
 		}
 		return err
 	}
-	present, err := a.present(l, adopt)
+	present, err := a.adoptExisting(l, adopt)
 	if err != nil {
 		return err
 	}
@@ -244,12 +244,12 @@ func (a *Address) Start(ctx context.Context, _ ids.Epoch, adopt bool) error {
 		return err
 	}
 	if !present {
-		err = a.add(ctx, v, l)
+		err = a.probeAndAdd(ctx, v, l)
 	}
 	if present && a.opt.Lifetime > 0 { // whoever set it may have set it for ever
-		err = a.renew(ctx, l)
+		err = a.applyLifetime(ctx, l)
 	}
-	v.extended = time.Now()
+	v.extendedAt = time.Now()
 	if err == nil {
 		if err = v.announce(); err != nil && !present {
 			err = errors.Join(err, a.remove(l.index, a.opt.Prefix.Bits()))
@@ -259,10 +259,10 @@ func (a *Address) Start(ctx context.Context, _ ids.Epoch, adopt bool) error {
 		v.close()
 		return err
 	}
-	a.claim(l)
-	v.run()
+	a.markOwned(l)
+	v.start()
 	if present {
-		signal(v.checkNow) // another life of the daemon, or an administrator, may have set it otherwise
+		notify(v.checkNow) // another life of the daemon, or an administrator, may have set it otherwise
 	}
 	a.announcerMu.Lock()
 	a.announcer = v
@@ -270,61 +270,61 @@ func (a *Address) Start(ctx context.Context, _ ids.Epoch, adopt bool) error {
 	return nil
 }
 
-// claim notes that this process has the address on that interface.
-func (a *Address) claim(l link) {
+// markOwned notes that this process has the address on that interface.
+func (a *Address) markOwned(l link) {
 	a.announcerMu.Lock()
 	defer a.announcerMu.Unlock()
-	a.ownIfaces[l.index], a.index, a.ifname = true, l.index, l.name
+	a.ownIfaces[l.index], a.ifindex, a.ifname = true, l.index, l.name
 }
 
-// add probes for the address, unless Prepare has just done so, and adds it.
-func (a *Address) add(ctx context.Context, v *announcer, l link) error {
-	if free, former := a.prepared(ctx); !free {
-		v.askedBefore = former
+// probeAndAdd probes for the address, unless Prepare has just done so, and adds it.
+func (a *Address) probeAndAdd(ctx context.Context, v *announcer, l link) error {
+	if free, former := a.awaitPreparation(ctx); !free {
+		v.preparedFormerMACs = former
 		if err := v.probe(ctx, a.opt.ProbeWait); err != nil {
 			return err
 		}
 	}
-	return a.set(ctx, v, l)
+	return a.addAndWait(ctx, v, l)
 }
 
-// set adds the address, and returns when it is served.
-func (a *Address) set(ctx context.Context, v *announcer, l link) error {
+// addAndWait adds the address, and returns when it is served.
+func (a *Address) addAndWait(ctx context.Context, v *announcer, l link) error {
 	if err := ctx.Err(); err != nil {
 		return fmt.Errorf("%s was not added to %s: %w", a.opt.Prefix, l.name, err)
 	}
 	if a.opt.Prefix.Addr().Is4() {
-		a.promote(l.name)
+		a.enablePromoteSecondaries(l.name)
 	}
-	all, err := a.ns.cache.get(shareFor)
+	all, err := a.ns.cache.get(sharedResultMaxAge)
 	if err != nil {
 		return fmt.Errorf("cannot list the addresses of this node: %w", err)
 	}
-	how := a.configFor(l, all)
-	a.claim(l)
-	if err := a.put(ctx, l, how); err != nil {
+	config := a.configFor(l, all)
+	a.markOwned(l)
+	if err := a.addWhenGranted(ctx, l, config); err != nil {
 		return err
 	}
-	if how.kernelDAD {
-		if err := a.settle(ctx, v, l); err != nil {
+	if config.kernelDAD {
+		if err := a.waitForKernelDAD(ctx, v, l); err != nil {
 			return errors.Join(err, a.remove(l.index, a.opt.Prefix.Bits()))
 		}
 	}
-	a.served(ctx, l)
+	a.waitForLocalRoute(ctx, l)
 	return nil
 }
 
-// served waits until the kernel delivers packets to a new IPv6 address. It makes the route for that in a work queue
+// waitForLocalRoute waits until the kernel delivers packets to a new IPv6 address. It makes the route for that in a work queue
 // after it has answered, some 50 us later, or 100 ms while another holds the configuration lock. What clients send
-// after an earlier announcement would be lost. After servedWait the start goes on: announcements are repeated.
-func (a *Address) served(ctx context.Context, l link) {
+// after an earlier announcement would be lost. After localRouteTimeout the start goes on: announcements are repeated.
+func (a *Address) waitForLocalRoute(ctx context.Context, l link) {
 	addr := a.opt.Prefix.Addr()
 	if addr.Is4() {
 		return
 	}
-	t := time.NewTicker(servedEvery)
+	t := time.NewTicker(localRoutePollInterval)
 	defer t.Stop()
-	for end := time.Now().Add(servedWait); !a.ns.local(l, addr) && time.Now().Before(end); {
+	for end := time.Now().Add(localRouteTimeout); !a.ns.hasLocalRoute(l, addr) && time.Now().Before(end); {
 		select {
 		case <-ctx.Done():
 			return
@@ -333,13 +333,13 @@ func (a *Address) served(ctx context.Context, l link) {
 	}
 }
 
-// settle waits until the kernel has asked for duplicates of the new address. If it found one, picket asks too, to learn
+// waitForKernelDAD waits until the kernel has asked for duplicates of the new address. If it found one, picket asks too, to learn
 // whose it is.
-func (a *Address) settle(ctx context.Context, v *announcer, l link) error {
-	t := time.NewTicker(settleEvery)
+func (a *Address) waitForKernelDAD(ctx context.Context, v *announcer, l link) error {
+	t := time.NewTicker(dadPollInterval)
 	defer t.Stop()
 	for {
-		found, err := a.ns.find(0, a.opt.Prefix.Addr())
+		found, err := a.ns.findAddrs(0, a.opt.Prefix.Addr())
 		if err != nil {
 			return err
 		}
@@ -347,7 +347,7 @@ func (a *Address) settle(ctx context.Context, v *announcer, l link) error {
 		switch {
 		case i < 0:
 			return fmt.Errorf("%s was removed from %s by another program during duplicate address detection", a.opt.Prefix, l.name)
-		case found[i].usable():
+		case found[i].isUsable():
 			return nil
 		case found[i].flags&unix.IFA_F_DADFAILED != 0:
 			if err := v.probe(ctx, DefaultProbeWait); err != nil {
@@ -364,35 +364,35 @@ func (a *Address) settle(ctx context.Context, v *announcer, l link) error {
 	}
 }
 
-// noteForeign remembers, after a start that could not use its interface, where else this node has the address: the
+// recordForeignInterfaces remembers, after a start that could not use its interface, where else this node has the address: the
 // cluster file may name the wrong interface for an address that this machine has had all along. l has index 0 if there
 // is no such interface.
-func (a *Address) noteForeign(l link) {
-	found, err := a.ns.find(0, a.opt.Prefix.Addr())
+func (a *Address) recordForeignInterfaces(l link) {
+	found, err := a.ns.findAddrs(0, a.opt.Prefix.Addr())
 	if err != nil {
 		return // the stop will say so
 	}
-	clear(a.foreign)
+	clear(a.foreignIfaces)
 	for _, f := range found {
-		a.foreign[f.index] = f.index != l.index && !a.isOurs(f)
+		a.foreignIfaces[f.index] = f.index != l.index && !a.isOurs(f)
 	}
 }
 
-// present reports whether the address is on the interface already and may be taken as it is.
-func (a *Address) present(l link, adopt bool) (bool, error) {
-	found, err := a.ns.find(0, a.opt.Prefix.Addr())
+// adoptExisting reports whether the address is on the interface already and may be taken as it is.
+func (a *Address) adoptExisting(l link, adopt bool) (bool, error) {
+	found, err := a.ns.findAddrs(0, a.opt.Prefix.Addr())
 	if err != nil {
 		return false, err
 	}
-	clear(a.foreign)
-	have, set := false, false // whether it is there, and whether picket has set it
+	clear(a.foreignIfaces)
+	exists, ours := false, false // whether it is there, and whether picket has set it
 	for _, f := range found {
 		switch {
 		case f.index != l.index:
-			a.foreign[f.index] = !a.isOurs(f)
-			return false, errors.New(a.elsewhereText(f))
+			a.foreignIfaces[f.index] = !a.isOurs(f)
+			return false, errors.New(a.wrongInterfaceMessage(f))
 		case !adopt && !a.isOurs(f) && a.isMachineAddress(f):
-			a.foreign[f.index] = true
+			a.foreignIfaces[f.index] = true
 			return false, fmt.Errorf("%[1]s is already on interface %[2]s of this node, but picket did not add it: "+
 				"remove it (ip addr del %[1]s dev %[2]s) and delete it from this node's network configuration, "+
 				"or correct the address in the cluster configuration",
@@ -403,24 +403,24 @@ func (a *Address) present(l link, adopt bool) (bool, error) {
 			if err := a.remove(f.index, f.bits); err != nil {
 				return false, err
 			}
-		case !f.usable():
+		case !f.isUsable():
 			a.log.Warn("the virtual IP is present but has not passed duplicate address detection; adding it again",
 				"code", reason.VIPReconfigured)
 			if err := a.remove(f.index, f.bits); err != nil {
 				return false, err
 			}
 		default:
-			have, set = true, adopt || a.isOurs(f)
+			exists, ours = true, adopt || a.isOurs(f)
 		}
 	}
-	if have {
-		if !set {
+	if exists {
+		if !ours {
 			a.log.Warn("the virtual IP is already on the interface and is now managed by picket; make sure that nothing else configures it at boot",
 				"code", reason.ResourceAlreadyActive)
 		}
-		a.claim(l)
+		a.markOwned(l)
 	}
-	return have, nil
+	return exists, nil
 }
 
 // isMachineAddress reports whether an address is the machine's own: its interface has no other of that family. To
@@ -442,7 +442,7 @@ func (a *Address) isMachineAddress(f ifAddr) bool {
 }
 
 // Monitor checks that the interface exists and is up, and that it has the address and serves it. One that somebody else
-// has removed is put back (keep.go). A lost carrier is no failure of the address: only the leader knows whether another
+// has removed is put back (repair.go). A lost carrier is no failure of the address: only the leader knows whether another
 // node is better off.
 func (a *Address) Monitor(ctx context.Context) error {
 	a.mu.Lock()
@@ -450,20 +450,20 @@ func (a *Address) Monitor(ctx context.Context) error {
 	if a.closed {
 		return errClosed
 	}
-	age := a.ns.cache.monitorAge()
-	l, err := a.iface(age)
+	maxAge := a.ns.cache.monitorMaxAge()
+	l, err := a.usableLink(maxAge)
 	if err != nil {
 		return err
 	}
-	if age > 0 && a.checkAddress(l, age) == nil {
+	if maxAge > 0 && a.checkAddress(l, maxAge) == nil {
 		return nil
 	}
-	return a.askAnnouncer(ctx, a.checkAddress(l, 0)) // the address may be younger than the list
+	return a.checkViaAnnouncer(ctx, a.checkAddress(l, 0)) // the address may be younger than the list
 }
 
 // checkAddress says what is wrong with the address on its interface. The list it uses is at most as old as age.
-func (a *Address) checkAddress(l link, age time.Duration) error {
-	found, err := a.ns.find(age, a.opt.Prefix.Addr())
+func (a *Address) checkAddress(l link, maxAge time.Duration) error {
+	found, err := a.ns.findAddrs(maxAge, a.opt.Prefix.Addr())
 	if err != nil {
 		return err
 	}
@@ -490,7 +490,7 @@ func (a *Address) Announce() {
 	a.announcerMu.Lock()
 	defer a.announcerMu.Unlock()
 	if a.announcer != nil {
-		signal(a.announcer.announceNow)
+		notify(a.announcer.announceNow)
 	}
 }
 
@@ -515,11 +515,11 @@ func (a *Address) stopAnnouncing() {
 	}
 }
 
-// link looks the interface up and says what keeps an address from being started on it.
-func (a *Address) link() (link, error) {
-	l, err := a.iface(linkAge)
+// linkForStart looks the interface up and says what keeps an address from being started on it.
+func (a *Address) linkForStart() (link, error) {
+	l, err := a.usableLink(startLinkMaxAge)
 	if err != nil || !l.carrier {
-		l, err = a.iface(0) // it may just have come back
+		l, err = a.usableLink(0) // it may just have come back
 	}
 	switch {
 	case err != nil:
@@ -530,9 +530,9 @@ func (a *Address) link() (link, error) {
 	return l, a.checkBridgePort(l)
 }
 
-// iface looks the interface up and says what keeps it from having the address. The answer is at most as old as age.
-func (a *Address) iface(age time.Duration) (link, error) {
-	l, err := a.ns.link(a.opt.Interface, age)
+// usableLink looks the interface up and says what keeps it from having the address. The answer is at most as old as age.
+func (a *Address) usableLink(maxAge time.Duration) (link, error) {
+	l, err := a.ns.link(a.opt.Interface, maxAge)
 	switch {
 	case err != nil:
 		return link{}, err
@@ -540,7 +540,7 @@ func (a *Address) iface(age time.Duration) (link, error) {
 		return l, fmt.Errorf("%s is down", l.name)
 	}
 	if a.opt.Prefix.Addr().Is6() {
-		if err := a.ns.noIPv6(l.name); err != nil {
+		if err := a.ns.checkIPv6Enabled(l.name); err != nil {
 			return l, err
 		}
 	}
@@ -572,7 +572,7 @@ func (a *Address) isOurs(f ifAddr) bool {
 
 // isForeign reports whether an address is certainly somebody else's: it lacks our label although that would have fit.
 func (a *Address) isForeign(f ifAddr) bool {
-	return !a.isOurs(f) && f.addr.Is4() && len(a.ns.name(f.index))+1+len(a.opt.Label) <= maxLabel
+	return !a.isOurs(f) && f.addr.Is4() && len(a.ns.linkName(f.index))+1+len(a.opt.Label) <= maxLabel
 }
 
 var errClosed = errors.New("the resource is closed")

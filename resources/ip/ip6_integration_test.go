@@ -28,13 +28,13 @@ import (
 func newLab6(t testing.TB) *lab {
 	t.Helper()
 	l := newLab(t)
-	l.n1.addr6("eth0", "fd00:60::11/64", unix.IFA_F_NODAD)
-	l.n2.addr6("eth0", "fd00:60::12/64", unix.IFA_F_NODAD)
-	l.client.addr6("eth0", "fd00:60::9/64", unix.IFA_F_NODAD)
+	l.n1.addAddr6("eth0", "fd00:60::11/64", unix.IFA_F_NODAD)
+	l.n2.addAddr6("eth0", "fd00:60::12/64", unix.IFA_F_NODAD)
+	l.client.addAddr6("eth0", "fd00:60::9/64", unix.IFA_F_NODAD)
 	return l
 }
 
-func (r *testNode) addr6(name, cidr string, flags int) {
+func (r *testNode) addAddr6(name, cidr string, flags int) {
 	r.t.Helper()
 	a, err := netlink.ParseAddr(cidr)
 	r.must(err)
@@ -66,53 +66,53 @@ func (r *testNode) addrs6(name string) []string {
 // sysctl sets a value of the node's network.
 func (r *testNode) sysctl(path, value string) {
 	r.t.Helper()
-	r.in(func() error { return os.WriteFile("/proc/sys/net/"+path, []byte(value), 0o644) })
+	r.runInside(func() error { return os.WriteFile("/proc/sys/net/"+path, []byte(value), 0o644) })
 }
 
-func (r *testNode) address6(opt Options) *Address {
+func (r *testNode) newAddress6(opt Options) *Address {
 	r.t.Helper()
 	if !opt.Prefix.IsValid() {
 		opt.Prefix = netip.PrefixFrom(vip6, 64)
 	}
-	return r.address(opt)
+	return r.newAddress(opt)
 }
 
-// nd is one neighbour discovery message as an observer read it off the wire, byte by byte.
-type nd struct {
-	at                   time.Time
-	ethTo, ethFrom       net.HardwareAddr
-	from, to, target     netip.Addr
-	kind, hop            byte
-	router, ask, replace bool // flags of an advertisement: R, S, O
-	option               byte // type of the only option, 0 where there is none
-	hw                   net.HardwareAddr
-	sum                  bool // the checksum is right
+// ndpMessage is one neighbour discovery message as an observer read it off the wire, byte by byte.
+type ndpMessage struct {
+	at                          time.Time
+	ethTo, ethFrom              net.HardwareAddr
+	from, to, target            netip.Addr
+	icmpType, hopLimit          byte
+	router, solicited, override bool // flags of an advertisement: R, S, O
+	option                      byte // type of the only option, 0 where there is none
+	hw                          net.HardwareAddr
+	checksumOK                  bool // the checksum is right
 }
 
-func readND(b []byte) (nd, bool) {
+func parseNDPMessage(b []byte) (ndpMessage, bool) {
 	if len(b) < 54+24 || b[20] != 58 || (b[54] != 135 && b[54] != 136) {
-		return nd{}, false
+		return ndpMessage{}, false
 	}
 	addr := func(i int) netip.Addr { return netip.AddrFrom16([16]byte(b[i : i+16])) }
-	m := nd{
-		at:      time.Now(),
-		ethTo:   bytes.Clone(b[:6]),
-		ethFrom: bytes.Clone(b[6:12]),
-		hop:     b[21],
-		from:    addr(22),
-		to:      addr(38),
-		kind:    b[54],
-		target:  addr(62),
+	m := ndpMessage{
+		at:       time.Now(),
+		ethTo:    bytes.Clone(b[:6]),
+		ethFrom:  bytes.Clone(b[6:12]),
+		hopLimit: b[21],
+		from:     addr(22),
+		to:       addr(38),
+		icmpType: b[54],
+		target:   addr(62),
 	}
-	m.router, m.ask, m.replace = b[58]&0x80 != 0, b[58]&0x40 != 0, b[58]&0x20 != 0
+	m.router, m.solicited, m.override = b[58]&0x80 != 0, b[58]&0x40 != 0, b[58]&0x20 != 0
 	end := 54 + int(binary.BigEndian.Uint16(b[18:]))
 	if end > len(b) {
-		return nd{}, false
+		return ndpMessage{}, false
 	}
 	if end == 54+32 && b[79] == 1 {
 		m.option, m.hw = b[78], bytes.Clone(b[80:86])
 	}
-	m.sum = checksum(b[22:54], b[54:end]) == 0
+	m.checksumOK = checksum(b[22:54], b[54:end]) == 0
 	return m, true
 }
 
@@ -130,17 +130,17 @@ func checksum(addrs, msg []byte) uint16 {
 	return ^uint16(sum)
 }
 
-type observer6 struct {
+type ndpObserver struct {
 	mu   sync.Mutex
-	list []nd
+	list []ndpMessage
 }
 
-// observe6 reads what reaches a node's interface from one hardware address about the service address.
-func (r *testNode) observe6(name string, from net.HardwareAddr) *observer6 {
+// observeNDP reads what reaches a node's interface from one hardware address about the service address.
+func (r *testNode) observeNDP(name string, from net.HardwareAddr) *ndpObserver {
 	r.t.Helper()
-	o := &observer6{}
+	o := &ndpObserver{}
 	var conn *packet.Conn
-	r.in(func() (err error) {
+	r.runInside(func() (err error) {
 		l := r.dev(name).Attrs()
 		conn, err = packet.Listen(&net.Interface{Index: l.Index, Name: name, HardwareAddr: l.HardwareAddr}, packet.Raw, unix.ETH_P_IPV6, nil)
 		if err == nil {
@@ -158,7 +158,7 @@ func (r *testNode) observe6(name string, from net.HardwareAddr) *observer6 {
 			if err != nil {
 				return
 			}
-			if m, ok := readND(buf[:n]); ok && m.target == vip6 && bytes.Equal(m.ethFrom, from) {
+			if m, ok := parseNDPMessage(buf[:n]); ok && m.target == vip6 && bytes.Equal(m.ethFrom, from) {
 				o.mu.Lock()
 				o.list = append(o.list, m)
 				o.mu.Unlock()
@@ -168,20 +168,20 @@ func (r *testNode) observe6(name string, from net.HardwareAddr) *observer6 {
 	return o
 }
 
-// heard returns the messages of one kind: 135 solicitations, 136 advertisements to all nodes.
-func (o *observer6) heard(kind byte) []nd {
+// messages returns the messages of one kind: 135 solicitations, 136 advertisements to all nodes.
+func (o *ndpObserver) messages(kind byte) []ndpMessage {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	var out []nd
+	var out []ndpMessage
 	for _, m := range o.list {
-		if m.kind == kind && (kind == 135 || m.to == netip.MustParseAddr("ff02::1")) {
+		if m.icmpType == kind && (kind == 135 || m.to == netip.MustParseAddr("ff02::1")) {
 			out = append(out, m)
 		}
 	}
 	return out
 }
 
-func neighbour6(r *testNode) net.HardwareAddr {
+func cachedMAC6(r *testNode) net.HardwareAddr {
 	list, err := r.nl.NeighList(r.dev("eth0").Attrs().Index, netlink.FAMILY_V6)
 	r.must(err)
 	for _, n := range list {
@@ -192,14 +192,14 @@ func neighbour6(r *testNode) net.HardwareAddr {
 	return nil
 }
 
-// echo6 answers datagrams to the service address, whether the node has it already or not. It is bound
+// serveName6 answers datagrams to the service address, whether the node has it already or not. It is bound
 // to that address: from a socket bound to none the answers would come from the node's own.
-func echo6(r *testNode, name string) {
+func serveName6(r *testNode, name string) {
 	var c net.PacketConn
 	free := net.ListenConfig{Control: func(_, _ string, raw syscall.RawConn) error {
 		return raw.Control(func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.IPPROTO_IPV6, unix.IPV6_FREEBIND, 1) })
 	}}
-	r.in(func() (err error) {
+	r.runInside(func() (err error) {
 		c, err = free.ListenPacket(context.Background(), "udp6", "["+vip6.String()+"]:7007")
 		return err
 	})
@@ -218,13 +218,13 @@ func echo6(r *testNode, name string) {
 	}()
 }
 
-// ask6 sends one datagram to the service address and returns who answers within 300 ms.
-func ask6(r *testNode) string { return ask6Within(r, 300*time.Millisecond) }
+// queryName6 sends one datagram to the service address and returns who answers within 300 ms.
+func queryName6(r *testNode) string { return queryName6Within(r, 300*time.Millisecond) }
 
-// ask6Within is like ask6, with another timeout.
-func ask6Within(r *testNode, timeout time.Duration) string {
+// queryName6Within is like ask6, with another timeout.
+func queryName6Within(r *testNode, timeout time.Duration) string {
 	var c net.Conn
-	r.in(func() (err error) { c, err = net.Dial("udp6", "["+vip6.String()+"]:7007"); return err })
+	r.runInside(func() (err error) { c, err = net.Dial("udp6", "["+vip6.String()+"]:7007"); return err })
 	defer c.Close()
 	_ = c.SetDeadline(time.Now().Add(timeout))
 	buf := make([]byte, 64)
@@ -235,36 +235,36 @@ func ask6Within(r *testNode, timeout time.Duration) string {
 	return string(buf[:n])
 }
 
-// TestTakeover6 moves an IPv6 address between two nodes: the client's neighbour cache must follow at
+// TestFailover6 moves an IPv6 address between two nodes: the client's neighbour cache must follow at
 // once without the client sending anything, and the address must be served at once.
-func TestTakeover6(t *testing.T) {
+func TestFailover6(t *testing.T) {
 	t.Parallel()
 	for _, policy := range []DAD{DADProbe, DADOff} {
 		t.Run(string(policy), func(t *testing.T) {
 			l := newLab6(t)
-			echo6(l.n1, "n1")
-			echo6(l.n2, "n2")
-			from, to := l.n1.address6(Options{DAD: policy}), l.n2.address6(Options{DAD: policy})
+			serveName6(l.n1, "n1")
+			serveName6(l.n2, "n2")
+			from, to := l.n1.newAddress6(Options{DAD: policy}), l.n2.newAddress6(Options{DAD: policy})
 			nodes := map[*Address]*testNode{from: l.n1, to: l.n2}
 			names := map[*Address]string{from: "n1", to: "n2"}
-			start(t, from)
-			wait.Until(t, 5*time.Second, "an answer of n1", func() bool { return ask6(l.client) == "n1" })
+			mustStart(t, from)
+			wait.Until(t, 5*time.Second, "an answer of n1", func() bool { return queryName6(l.client) == "n1" })
 			for range 4 {
-				stop(t, from)
+				mustStop(t, from)
 				if got := nodes[from].addrs6("eth0"); len(got) != 0 {
 					t.Fatalf("after the stop %s has %q", names[from], got)
 				}
-				start(t, to)
+				mustStart(t, to)
 				began := time.Now()
 				if d := cmp.Diff([]string{"fd00:60::200/64 deprecated"}, nodes[to].addrs6("eth0")); d != "" {
 					t.Error(d)
 				}
-				wait.Until(t, 5*time.Second, "the new neighbour", func() bool { return bytes.Equal(neighbour6(l.client), nodes[to].mac("eth0")) })
+				wait.Until(t, 5*time.Second, "the new neighbour", func() bool { return bytes.Equal(cachedMAC6(l.client), nodes[to].mac("eth0")) })
 				t.Logf("the client's neighbour moved to %s %v after the start returned", names[to], time.Since(began))
 				if d := time.Since(began); tier.Slow && d > 500*time.Millisecond {
 					t.Errorf("the burst did not move it: %v", d)
 				}
-				if got := ask6Within(l.client, time.Minute); got != names[to] {
+				if got := queryName6Within(l.client, time.Minute); got != names[to] {
 					t.Fatalf("%q answers, not %s", got, names[to])
 				}
 				if err := to.Monitor(t.Context()); err != nil {
@@ -276,24 +276,24 @@ func TestTakeover6(t *testing.T) {
 	}
 }
 
-// TestServedAtOnce: the first packet that a client sends after the start returned is answered, however
+// TestStartWaitsForLocalRoute: the first packet that a client sends after the start returned is answered, however
 // slow the kernel is in making the address's route. (Without the wait, one start in three returned before.)
-func TestServedAtOnce(t *testing.T) {
+func TestStartWaitsForLocalRoute(t *testing.T) {
 	l := newLab6(t)
-	echo6(l.n1, "n1")
-	a := l.n1.address6(Options{DAD: DADOff})
+	serveName6(l.n1, "n1")
+	a := l.n1.newAddress6(Options{DAD: DADOff})
 	for i := range 100 {
-		start(t, a)
-		if !a.ns.local(l.n1.link(a), vip6) {
+		mustStart(t, a)
+		if !a.ns.hasLocalRoute(l.n1.link(a), vip6) {
 			t.Fatalf("start %d returned before the address was served", i)
 		}
-		stop(t, a)
-		if a.ns.local(l.n1.link(a), vip6) {
+		mustStop(t, a)
+		if a.ns.hasLocalRoute(l.n1.link(a), vip6) {
 			t.Fatalf("stop %d left a route", i)
 		}
 	}
-	start(t, a)
-	if got := ask6Within(l.client, time.Minute); got != "n1" {
+	mustStart(t, a)
+	if got := queryName6Within(l.client, time.Minute); got != "n1" {
 		t.Errorf("%q answers", got)
 	}
 }
@@ -313,9 +313,9 @@ func TestConflict6(t *testing.T) {
 	for _, policy := range []DAD{DADProbe, DADKernel} {
 		t.Run(string(policy), func(t *testing.T) {
 			l := newLab6(t)
-			l.n2.addr6("eth0", "fd00:60::200/64", unix.IFA_F_NODAD)
-			o := l.client.observe6("eth0", l.n1.mac("eth0"))
-			a := l.n1.address6(Options{DAD: policy, ProbeWait: time.Hour}) // The answer must end the wait.
+			l.n2.addAddr6("eth0", "fd00:60::200/64", unix.IFA_F_NODAD)
+			o := l.client.observeNDP("eth0", l.n1.mac("eth0"))
+			a := l.n1.newAddress6(Options{DAD: policy, ProbeWait: time.Hour}) // The answer must end the wait.
 			ctx := wait.Context(t, time.Minute)
 			wantErr(t, a.Start(ctx, 1, false), "fd00:60::200 is already in use by "+l.n2.mac("eth0").String()+" on eth0")
 			if ctx.Err() != nil {
@@ -324,24 +324,24 @@ func TestConflict6(t *testing.T) {
 			if got := l.n1.addrs6("eth0"); len(got) != 0 {
 				t.Fatalf("left behind: %q", got)
 			}
-			wait.Until(t, 5*time.Second, "the probe", func() bool { return len(o.heard(135)) > 0 })
-			if got := o.heard(136); len(got) != 0 {
+			wait.Until(t, 5*time.Second, "the probe", func() bool { return len(o.messages(135)) > 0 })
+			if got := o.messages(136); len(got) != 0 {
 				t.Errorf("advertised: %+v", got)
 			}
-			stop(t, a)
+			mustStop(t, a)
 			wantErr(t, a.Monitor(t.Context()), "fd00:60::200/64 is no longer on eth0")
 		})
 	}
 }
 
-// TestConflictOff: without a question a duplicate goes unseen; that is what `off` means.
-func TestConflictOff(t *testing.T) {
+// TestDADOff: without a question a duplicate goes unseen; that is what `off` means.
+func TestDADOff(t *testing.T) {
 	l := newLab6(t)
-	l.n2.addr6("eth0", "fd00:60::200/64", unix.IFA_F_NODAD)
-	o := l.client.observe6("eth0", l.n1.mac("eth0"))
-	start(t, l.n1.address6(Options{DAD: DADOff}))
-	wait.Until(t, 5*time.Second, "the announcements", func() bool { return len(o.heard(136)) >= 3 })
-	if got := o.heard(135); len(got) != 0 {
+	l.n2.addAddr6("eth0", "fd00:60::200/64", unix.IFA_F_NODAD)
+	o := l.client.observeNDP("eth0", l.n1.mac("eth0"))
+	mustStart(t, l.n1.newAddress6(Options{DAD: DADOff}))
+	wait.Until(t, 5*time.Second, "the announcements", func() bool { return len(o.messages(136)) >= 3 })
+	if got := o.messages(135); len(got) != 0 {
 		t.Errorf("asked: %+v", got)
 	}
 }
@@ -350,8 +350,8 @@ func TestConflictOff(t *testing.T) {
 func TestKernelDAD(t *testing.T) {
 	t.Parallel()
 	l := newLab6(t)
-	echo6(l.n1, "n1")
-	a := l.n1.address6(Options{DAD: DADKernel})
+	serveName6(l.n1, "n1")
+	a := l.n1.newAddress6(Options{DAD: DADKernel})
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	gaveUp := make(chan error, 1)
@@ -365,28 +365,28 @@ func TestKernelDAD(t *testing.T) {
 		t.Errorf("left behind: %q", got)
 	}
 	began := time.Now()
-	start(t, a)
+	mustStart(t, a)
 	t.Logf("the kernel's detection took %v", time.Since(began))
 	if d := cmp.Diff([]string{"fd00:60::200/64 deprecated"}, l.n1.addrs6("eth0")); d != "" {
 		t.Error(d)
 	}
-	if got := ask6Within(l.client, time.Minute); got != "n1" {
+	if got := queryName6Within(l.client, time.Minute); got != "n1" {
 		t.Errorf("%q answers", got)
 	}
 }
 
-// TestAskedAgain: whoever did not hear the first question answers the next one.
-func TestAskedAgain(t *testing.T) {
+// TestProbeRetransmits: whoever did not hear the first question answers the next one.
+func TestProbeRetransmits(t *testing.T) {
 	t.Parallel()
 	l := newLab6(t)
-	o, o6 := l.client.observe("eth0"), l.client.observe6("eth0", l.n1.mac("eth0"))
-	a, a6 := l.n1.address(Options{ProbeWait: 5 * time.Second}), l.n1.address6(Options{ProbeWait: 5 * time.Second})
+	o, o6 := l.client.observeARP("eth0"), l.client.observeNDP("eth0", l.n1.mac("eth0"))
+	a, a6 := l.n1.newAddress(Options{ProbeWait: 5 * time.Second}), l.n1.newAddress6(Options{ProbeWait: 5 * time.Second})
 	res, res6 := make(chan error), make(chan error)
 	go func() { res <- a.Start(t.Context(), 1, false) }()
 	go func() { res6 <- a6.Start(t.Context(), 1, false) }()
-	wait.Until(t, 5*time.Second, "the probes", func() bool { return len(o.from(l.n1.mac("eth0"))) > 0 && len(o6.heard(135)) > 0 })
-	l.n2.addr("eth0", "192.168.60.200/24", "") // neither says anything by itself
-	l.n2.addr6("eth0", "fd00:60::200/64", unix.IFA_F_NODAD)
+	wait.Until(t, 5*time.Second, "the probes", func() bool { return len(o.packetsFrom(l.n1.mac("eth0"))) > 0 && len(o6.messages(135)) > 0 })
+	l.n2.addAddr("eth0", "192.168.60.200/24", "") // neither says anything by itself
+	l.n2.addAddr6("eth0", "fd00:60::200/64", unix.IFA_F_NODAD)
 	wantErr(t, <-res, "192.168.60.200 is already in use by "+l.n2.mac("eth0").String()+" on eth0")
 	wantErr(t, <-res6, "fd00:60::200 is already in use by "+l.n2.mac("eth0").String()+" on eth0")
 }
@@ -403,19 +403,19 @@ func TestProbeRace(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			l := newLab6(t)
 			l.n2.sysctl("ipv6/conf/eth0/router_solicitation_delay", c.delay)
-			a := l.n1.address6(Options{ProbeWait: 5 * time.Second})
-			o := l.client.observe6("eth0", l.n1.mac("eth0"))
+			a := l.n1.newAddress6(Options{ProbeWait: 5 * time.Second})
+			o := l.client.observeNDP("eth0", l.n1.mac("eth0"))
 			res := make(chan error)
 			go func() { res <- a.Start(t.Context(), 1, false) }()
-			wait.Until(t, 5*time.Second, "the probe", func() bool { return len(o.heard(135)) > 0 })
-			l.n1.in(func() error { // a veth hears every group: whether the card was told of this one is asked for
+			wait.Until(t, 5*time.Second, "the probe", func() bool { return len(o.messages(135)) > 0 })
+			l.n1.runInside(func() error { // a veth hears every group: whether the card was told of this one is asked for
 				b, err := os.ReadFile("/proc/thread-self/net/dev_mcast")
 				if !strings.Contains(string(b), "3333ff000200") {
 					t.Errorf("the solicited-node group was not joined:\n%s", b)
 				}
 				return err
 			})
-			l.n2.addr6("eth0", "fd00:60::200/64", 0) // the kernel of n2 asks
+			l.n2.addAddr6("eth0", "fd00:60::200/64", 0) // the kernel of n2 asks
 			if c.taken {
 				wantErr(t, <-res, "fd00:60::200 is already in use by "+l.n2.mac("eth0").String()+" on eth0")
 				return
@@ -436,22 +436,22 @@ func TestAnnouncements6(t *testing.T) {
 	t.Parallel()
 	l := newLab6(t)
 	hw := l.n1.mac("eth0")
-	o := l.client.observe6("eth0", hw)
-	a := l.n1.address6(Options{Refresh: 150 * time.Millisecond})
-	start(t, a)
-	wait.Until(t, 5*time.Second, "6 announcements", func() bool { return len(o.heard(136)) >= 6 })
-	asked := o.heard(135)
+	o := l.client.observeNDP("eth0", hw)
+	a := l.n1.newAddress6(Options{Refresh: 150 * time.Millisecond})
+	mustStart(t, a)
+	wait.Until(t, 5*time.Second, "6 announcements", func() bool { return len(o.messages(136)) >= 6 })
+	asked := o.messages(135)
 	if len(asked) != 1 {
 		t.Fatalf("%d solicitations: %+v", len(asked), asked)
 	}
 	if p := asked[0]; !p.from.IsUnspecified() || p.to != netip.MustParseAddr("ff02::1:ff00:200") || p.ethTo.String() != "33:33:ff:00:02:00" ||
-		p.hop != 255 || p.option != 0 || !p.sum || !asked[0].at.Before(o.heard(136)[0].at) {
+		p.hopLimit != 255 || p.option != 0 || !p.checksumOK || !asked[0].at.Before(o.messages(136)[0].at) {
 		t.Errorf("probe: %+v", p)
 	}
-	list := o.heard(136)
+	list := o.messages(136)
 	for i, m := range list[:6] {
-		if m.from != vip6 || m.ethTo.String() != "33:33:00:00:00:01" || m.hop != 255 || m.router || m.ask || !m.replace ||
-			m.option != 2 || !bytes.Equal(m.hw, hw) || !m.sum {
+		if m.from != vip6 || m.ethTo.String() != "33:33:00:00:00:01" || m.hopLimit != 255 || m.router || m.solicited || !m.override ||
+			m.option != 2 || !bytes.Equal(m.hw, hw) || !m.checksumOK {
 			t.Errorf("announcement %d: %+v", i, m)
 		}
 	}
@@ -459,12 +459,12 @@ func TestAnnouncements6(t *testing.T) {
 		t.Errorf("the burst took %v, not about 200 ms", d)
 	}
 	l.n1.sysctl("ipv6/conf/eth0/forwarding", "1")
-	wait.Until(t, 5*time.Second, "an announcement as a router", func() bool { n := o.heard(136); return n[len(n)-1].router })
-	stop(t, a)
-	n := len(o.heard(136))
+	wait.Until(t, 5*time.Second, "an announcement as a router", func() bool { n := o.messages(136); return n[len(n)-1].router })
+	mustStop(t, a)
+	n := len(o.messages(136))
 	a.Announce() // not started: nothing
 	pause(400 * time.Millisecond)
-	if got := len(o.heard(136)); got != n {
+	if got := len(o.messages(136)); got != n {
 		t.Errorf("%d messages after the stop", got-n)
 	}
 }
@@ -474,19 +474,19 @@ func TestAnnouncements6(t *testing.T) {
 func TestSource(t *testing.T) {
 	from := func(r *testNode) string {
 		var c net.Conn
-		r.in(func() (err error) { c, err = net.Dial("udp6", "[fd00:60::209]:9"); return err })
+		r.runInside(func() (err error) { c, err = net.Dial("udp6", "[fd00:60::209]:9"); return err })
 		defer c.Close()
 		return c.LocalAddr().(*net.UDPAddr).IP.String()
 	}
 	l := newLab6(t)
-	a := l.n1.address6(Options{DAD: DADOff})
-	start(t, a)
+	a := l.n1.newAddress6(Options{DAD: DADOff})
+	mustStart(t, a)
 	if got := from(l.n1); got != "fd00:60::11" {
 		t.Errorf("the node speaks from %s", got)
 	}
-	stop(t, a)
-	b := l.n1.address6(Options{DAD: DADOff, Source: true})
-	start(t, b)
+	mustStop(t, a)
+	b := l.n1.newAddress6(Options{DAD: DADOff, Source: true})
+	mustStart(t, b)
 	if got := from(l.n1); got != "fd00:60::200" { // the longest match wins now (rule 8)
 		t.Errorf("with source: true the node speaks from %s", got)
 	}
@@ -500,9 +500,9 @@ func TestSource(t *testing.T) {
 func TestDuplicateAtMonitor(t *testing.T) {
 	t.Parallel()
 	l := newLab6(t)
-	l.n2.addr6("eth0", "fd00:60::200/64", unix.IFA_F_NODAD)
-	l.n1.addr6("eth0", "fd00:60::200/64", 0)
-	a := l.n1.address6(Options{})
+	l.n2.addAddr6("eth0", "fd00:60::200/64", unix.IFA_F_NODAD)
+	l.n1.addAddr6("eth0", "fd00:60::200/64", 0)
+	a := l.n1.newAddress6(Options{})
 	want := "fd00:60::200/64 on eth0 is unusable because another machine has the address (duplicate address detection failed)"
 	wait.Until(t, 5*time.Second, "the duplicate", func() bool { err := a.Monitor(t.Context()); return err != nil && err.Error() == want })
 	other, _ := netlink.ParseAddr("fd00:60::200/64")
@@ -518,39 +518,39 @@ func TestDuplicateAtMonitor(t *testing.T) {
 	}
 }
 
-// TestDisabled: an interface without IPv6 is one clear sentence, at the start and at the monitor.
-func TestDisabled(t *testing.T) {
+// TestIPv6Disabled: an interface without IPv6 is one clear sentence, at the start and at the monitor.
+func TestIPv6Disabled(t *testing.T) {
 	l := newLab6(t)
-	a := l.n1.address6(Options{})
-	start(t, a)
+	a := l.n1.newAddress6(Options{})
+	mustStart(t, a)
 	l.n1.sysctl("ipv6/conf/eth0/disable_ipv6", "1") // the kernel drops every address
 	want := "IPv6 is disabled on eth0: enable it with: sysctl -w net.ipv6.conf.eth0.disable_ipv6=0"
 	wantErr(t, a.Monitor(t.Context()), want)
-	stop(t, a)
+	mustStop(t, a)
 	wantErr(t, a.Start(t.Context(), 1, false), want)
 	l.n1.sysctl("ipv6/conf/eth0/disable_ipv6", "0")
-	start(t, a)
+	mustStart(t, a)
 }
 
-// TestPresent6: what is there is adopted, and set anew where its prefix length differs; /128 is a length
+// TestAdoptExisting6: what is there is adopted, and set anew where its prefix length differs; /128 is a length
 // as any other, and taking the address away keeps the node's own with its network.
-func TestPresent6(t *testing.T) {
+func TestAdoptExisting6(t *testing.T) {
 	t.Parallel()
 	l := newLab6(t)
-	echo6(l.n1, "n1")
-	l.n1.addr6("eth0", "fd00:60::200/64", unix.IFA_F_NODAD)
-	var log notes
-	a := l.n1.address6(Options{Prefix: netip.PrefixFrom(vip6, 128), Logger: log.logger()})
-	start(t, a)
+	serveName6(l.n1, "n1")
+	l.n1.addAddr6("eth0", "fd00:60::200/64", unix.IFA_F_NODAD)
+	var log logBuffer
+	a := l.n1.newAddress6(Options{Prefix: netip.PrefixFrom(vip6, 128), Logger: log.logger()})
+	mustStart(t, a)
 	if d := cmp.Diff([]string{"fd00:60::200/128 deprecated"}, l.n1.addrs6("eth0")); d != "" {
 		t.Error(d)
 	}
 	if !strings.Contains(log.String(), "different prefix length") {
 		t.Errorf("log:\n%s", log.String())
 	}
-	wait.Until(t, 5*time.Second, "an answer", func() bool { return ask6(l.client) == "n1" })
+	wait.Until(t, 5*time.Second, "an answer", func() bool { return queryName6(l.client) == "n1" })
 	l.n1.must(a.Start(t.Context(), 1, true))
-	stop(t, a)
+	mustStop(t, a)
 	if got := l.n1.addrs6("eth0"); len(got) != 0 {
 		t.Errorf("left behind: %q", got)
 	}
@@ -559,18 +559,18 @@ func TestPresent6(t *testing.T) {
 // Where a network manager keeps the route of the subnet, a service address is served by that, and leaves none behind.
 func TestNoRouteIsLeft6(t *testing.T) {
 	l := newLab(t)
-	l.client.addr6("eth0", "fd00:60::9/64", unix.IFA_F_NODAD)
-	l.n1.addr6("eth0", "fd00:60::11/64", unix.IFA_F_NODAD|unix.IFA_F_NOPREFIXROUTE)
+	l.client.addAddr6("eth0", "fd00:60::9/64", unix.IFA_F_NODAD)
+	l.n1.addAddr6("eth0", "fd00:60::11/64", unix.IFA_F_NODAD|unix.IFA_F_NOPREFIXROUTE)
 	subnet, err := netlink.ParseIPNet("fd00:60::/64")
 	l.n1.must(err)
 	route := &netlink.Route{LinkIndex: l.n1.dev("eth0").Attrs().Index, Dst: subnet, Priority: 100}
 	l.n1.must(l.n1.nl.RouteAdd(route))
 
-	a := l.n1.address(Options{Prefix: netip.PrefixFrom(vip6, 64)})
-	start(t, a)
-	echo6(l.n1, "n1")
-	wait.Until(t, 5*time.Second, "the service", func() bool { return ask6(l.client) == "n1" })
-	stop(t, a)
+	a := l.n1.newAddress(Options{Prefix: netip.PrefixFrom(vip6, 64)})
+	mustStart(t, a)
+	serveName6(l.n1, "n1")
+	wait.Until(t, 5*time.Second, "the service", func() bool { return queryName6(l.client) == "n1" })
+	mustStop(t, a)
 	left, err := l.n1.nl.RouteListFiltered(netlink.FAMILY_V6, route, netlink.RT_FILTER_DST)
 	if err != nil || len(left) != 1 || left[0].Priority != 100 {
 		t.Errorf("the routes after the stop: %v, %v", left, err)

@@ -18,7 +18,7 @@ func TestNeighbourMessages(t *testing.T) {
 	advert := func(target netip.Addr, hw net.HardwareAddr) ndp.Message {
 		return &ndp.NeighborAdvertisement{TargetAddress: target, Options: []ndp.Option{&ndp.LinkLayerAddress{Direction: ndp.Target, Addr: hw}}}
 	}
-	ask := func(target netip.Addr) ndp.Message { return &ndp.NeighborSolicitation{TargetAddress: target} }
+	solicit := func(target netip.Addr) ndp.Message { return &ndp.NeighborSolicitation{TargetAddress: target} }
 	for _, c := range []struct {
 		name string
 		hw   net.HardwareAddr
@@ -28,12 +28,12 @@ func TestNeighbourMessages(t *testing.T) {
 	}{
 		{"advertisement", other, vip6, advert(vip6, other), other},
 		{"advertised by a proxy", other, stranger, advert(vip6, third), third},
-		{"the owner asks for somebody", other, vip6, ask(stranger), other},
-		{"competing probe", other, nobody, ask(vip6), other},
-		{"probe for another address", other, nobody, ask(stranger), nil},
-		{"somebody asks for it", other, stranger, ask(vip6), nil},
+		{"the owner asks for somebody", other, vip6, solicit(stranger), other},
+		{"competing probe", other, nobody, solicit(vip6), other},
+		{"probe for another address", other, nobody, solicit(stranger), nil},
+		{"somebody asks for it", other, stranger, solicit(vip6), nil},
 		{"advertisement of another", other, stranger, advert(stranger, other), nil},
-		{"our own probe comes back", own, nobody, ask(vip6), nil},
+		{"our own probe comes back", own, nobody, solicit(vip6), nil},
 		{"our own advertisement comes back", own, vip6, advert(vip6, own), nil},
 		{"a router", other, stranger, &ndp.RouterAdvertisement{}, nil},
 	} {
@@ -41,16 +41,16 @@ func TestNeighbourMessages(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := (ndpProtocol{}).conflict(f.data, own, vip6); !bytes.Equal(got, c.want) {
+		if got := (ndpProtocol{}).conflictingMAC(f.data, own, vip6); !bytes.Equal(got, c.want) {
 			t.Errorf("%s: %s, not %s", c.name, got, c.want)
 		}
 		for n := range f.data {
-			if got := (ndpProtocol{}).conflict(f.data[:n], own, vip6); n < 54+24 && got != nil {
+			if got := (ndpProtocol{}).conflictingMAC(f.data[:n], own, vip6); n < 54+24 && got != nil {
 				t.Errorf("%s cut to %d bytes: %s", c.name, n, got)
 			}
 		}
 		f.data[21] = 254 // it was forwarded: it is nobody's neighbour
-		if got := (ndpProtocol{}).conflict(f.data, own, vip6); got != nil {
+		if got := (ndpProtocol{}).conflictingMAC(f.data, own, vip6); got != nil {
 			t.Errorf("%s, forwarded: %s", c.name, got)
 		}
 	}

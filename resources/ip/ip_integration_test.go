@@ -22,14 +22,14 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-func start(t *testing.T, a *Address) {
+func mustStart(t *testing.T, a *Address) {
 	t.Helper()
 	if err := a.Start(t.Context(), 1, false); err != nil {
 		t.Fatalf("start: %v", err)
 	}
 }
 
-func stop(t *testing.T, a *Address) {
+func mustStop(t *testing.T, a *Address) {
 	t.Helper()
 	if err := a.Stop(t.Context()); err != nil {
 		t.Fatalf("stop: %v", err)
@@ -43,8 +43,8 @@ func wantErr(t *testing.T, err error, want string) {
 	}
 }
 
-// neighbour is the hardware address a node has for the service address, nil where it has none.
-func neighbour(r *testNode) net.HardwareAddr {
+// cachedMAC is the hardware address a node has for the service address, nil where it has none.
+func cachedMAC(r *testNode) net.HardwareAddr {
 	list, err := r.nl.NeighList(r.dev("eth0").Attrs().Index, netlink.FAMILY_V4)
 	r.must(err)
 	for _, n := range list {
@@ -55,10 +55,10 @@ func neighbour(r *testNode) net.HardwareAddr {
 	return nil
 }
 
-// echo answers datagrams on a node; it returns its name for itself.
-func echo(r *testNode, name string) {
+// serveName answers datagrams on a node; it returns its name for itself.
+func serveName(r *testNode, name string) {
 	var c net.PacketConn
-	r.in(func() (err error) { c, err = net.ListenPacket("udp4", "0.0.0.0:7007"); return err })
+	r.runInside(func() (err error) { c, err = net.ListenPacket("udp4", "0.0.0.0:7007"); return err })
 	done := make(chan struct{})
 	r.t.Cleanup(func() { c.Close(); <-done })
 	go func() {
@@ -74,35 +74,35 @@ func echo(r *testNode, name string) {
 	}()
 }
 
-// TestTakeover moves the address between two nodes: the client's neighbour cache must follow at once
+// TestFailover moves the address between two nodes: the client's neighbour cache must follow at once
 // without the client sending anything, also right after an earlier move (locktime).
-func TestTakeover(t *testing.T) {
+func TestFailover(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	echo(l.n1, "n1")
-	echo(l.n2, "n2")
-	a1, a2 := l.n1.address(Options{Refresh: -1}), l.n2.address(Options{Refresh: -1}) // Only the burst can move it.
-	start(t, a1)
-	wait.Until(t, 5*time.Second, "an answer of n1", func() bool { return ask(l.client) == "n1" })
-	if got := neighbour(l.client); !bytes.Equal(got, l.n1.mac("eth0")) {
+	serveName(l.n1, "n1")
+	serveName(l.n2, "n2")
+	a1, a2 := l.n1.newAddress(Options{Refresh: -1}), l.n2.newAddress(Options{Refresh: -1}) // Only the burst can move it.
+	mustStart(t, a1)
+	wait.Until(t, 5*time.Second, "an answer of n1", func() bool { return queryName(l.client) == "n1" })
+	if got := cachedMAC(l.client); !bytes.Equal(got, l.n1.mac("eth0")) {
 		t.Fatalf("the client has %s for %s", got, vip)
 	}
 	from, to := a1, a2
 	nodes := map[*Address]*testNode{a1: l.n1, a2: l.n2}
 	names := map[*Address]string{a1: "n1", a2: "n2"}
 	for range 4 {
-		stop(t, from)
+		mustStop(t, from)
 		if got := nodes[from].addrs("eth0"); len(got) != 0 {
 			t.Fatalf("after the stop %s has %q", names[from], got)
 		}
-		start(t, to)
+		mustStart(t, to)
 		began := time.Now()
-		wait.Until(t, 5*time.Second, "the new neighbour", func() bool { return bytes.Equal(neighbour(l.client), nodes[to].mac("eth0")) })
+		wait.Until(t, 5*time.Second, "the new neighbour", func() bool { return bytes.Equal(cachedMAC(l.client), nodes[to].mac("eth0")) })
 		t.Logf("the client's neighbour moved to %s %v after the start returned", names[to], time.Since(began))
 		if d := time.Since(began); tier.Slow && d > 500*time.Millisecond {
 			t.Errorf("the burst did not move it: %v", d)
 		}
-		if got := askWithin(l.client, time.Minute); got != names[to] {
+		if got := queryNameWithin(l.client, time.Minute); got != names[to] {
 			t.Fatalf("%q answers, not %s", got, names[to])
 		}
 		if err := to.Monitor(t.Context()); err != nil {
@@ -115,9 +115,9 @@ func TestTakeover(t *testing.T) {
 func TestConflict(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.n2.addr("eth0", "192.168.60.200/24", "")
-	o := l.client.observe("eth0")
-	a := l.n1.address(Options{ProbeWait: time.Hour}) // The answer must end the wait.
+	l.n2.addAddr("eth0", "192.168.60.200/24", "")
+	o := l.client.observeARP("eth0")
+	a := l.n1.newAddress(Options{ProbeWait: time.Hour}) // The answer must end the wait.
 	ctx := wait.Context(t, time.Minute)
 	err := a.Start(ctx, 1, false)
 	wantErr(t, err, "192.168.60.200 is already in use by "+l.n2.mac("eth0").String()+" on eth0")
@@ -127,14 +127,14 @@ func TestConflict(t *testing.T) {
 	if got := l.n1.addrs("eth0"); len(got) != 0 {
 		t.Fatalf("left behind: %q", got)
 	}
-	wait.Until(t, 5*time.Second, "the probe", func() bool { return len(o.from(l.n1.mac("eth0"))) > 0 })
-	for _, h := range o.from(l.n1.mac("eth0")) {
-		if h.Operation != arp.OperationRequest || h.SenderIP != none || h.TargetIP != vip || !bytes.Equal(h.TargetHardwareAddr, zero) {
+	wait.Until(t, 5*time.Second, "the probe", func() bool { return len(o.packetsFrom(l.n1.mac("eth0"))) > 0 })
+	for _, h := range o.packetsFrom(l.n1.mac("eth0")) {
+		if h.Operation != arp.OperationRequest || h.SenderIP != unspecifiedIP || h.TargetIP != vip || !bytes.Equal(h.TargetHardwareAddr, zeroMAC) {
 			t.Errorf("sent, beside a probe: %+v", h)
 		}
 	}
-	stop(t, a)
-	if got := ask(l.client); got != "" {
+	mustStop(t, a)
+	if got := queryName(l.client); got != "" {
 		t.Logf("%s answers", got)
 	}
 	if err := a.Monitor(t.Context()); err == nil || err.Error() != "192.168.60.200/24 is no longer on eth0" {
@@ -142,16 +142,16 @@ func TestConflict(t *testing.T) {
 	}
 }
 
-// TestProbeFirst sees that nothing is configured while the probe waits, and that a start whose time is
+// TestNothingConfiguredDuringProbe sees that nothing is configured while the probe waits, and that a start whose time is
 // up configures nothing.
-func TestProbeFirst(t *testing.T) {
+func TestNothingConfiguredDuringProbe(t *testing.T) {
 	l := newLab(t)
-	o := l.client.observe("eth0")
-	a := l.n1.address(Options{ProbeWait: time.Minute})
+	o := l.client.observeARP("eth0")
+	a := l.n1.newAddress(Options{ProbeWait: time.Minute})
 	ctx, cancel := context.WithCancel(t.Context())
 	res := make(chan error)
 	go func() { res <- a.Start(ctx, 1, false) }()
-	wait.Until(t, 5*time.Second, "the probe", func() bool { return len(o.from(l.n1.mac("eth0"))) > 0 })
+	wait.Until(t, 5*time.Second, "the probe", func() bool { return len(o.packetsFrom(l.n1.mac("eth0"))) > 0 })
 	if got := l.n1.addrs("eth0"); len(got) != 0 {
 		t.Errorf("configured before the probe ended: %q", got)
 	}
@@ -169,35 +169,37 @@ func TestProbeFirst(t *testing.T) {
 func TestAnnouncements(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	o := l.client.observe("eth0")
+	o := l.client.observeARP("eth0")
 	hw := l.n1.mac("eth0")
-	a := l.n1.address(Options{Refresh: 150 * time.Millisecond})
-	start(t, a)
-	wait.Until(t, 5*time.Second, "6 pairs", func() bool { return len(o.from(hw)) >= 13 })
-	list := o.from(hw)
-	if p := list[0]; p.SenderIP != none || p.TargetIP != vip {
+	a := l.n1.newAddress(Options{Refresh: 150 * time.Millisecond})
+	mustStart(t, a)
+	wait.Until(t, 5*time.Second, "6 pairs", func() bool { return len(o.packetsFrom(hw)) >= 13 })
+	list := o.packetsFrom(hw)
+	if p := list[0]; p.SenderIP != unspecifiedIP || p.TargetIP != vip {
 		t.Errorf("the first packet is no probe: %+v", p)
 	}
 	for i, h := range list[1:13] {
-		want, target := arp.OperationRequest, zero
+		want, target := arp.OperationRequest, zeroMAC
 		if i%2 == 1 {
 			want, target = arp.OperationReply, hw
 		}
 		if h.Operation != want || !bytes.Equal(h.TargetHardwareAddr, target) || h.SenderIP != vip || h.TargetIP != vip ||
-			!bytes.Equal(h.eth, ethernet.Broadcast) {
-			t.Errorf("packet %d is wrong: to %s %+v", i, h.eth, h.Packet)
+			!bytes.Equal(h.ethTo, ethernet.Broadcast) {
+			t.Errorf("packet %d is wrong: to %s %+v", i, h.ethTo, h.Packet)
 		}
 	}
 	if d := list[5].at.Sub(list[1].at); tier.Slow && (d < 150*time.Millisecond || d > 600*time.Millisecond) {
 		t.Errorf("the burst took %v, not about 200 ms", d)
 	}
-	stop(t, a)
-	l.n1.addr("eth0", ownAddr, "")
-	reached(l.n1, "192.168.60.9") // Its ARP request shows that the observer has read all earlier packets.
+	mustStop(t, a)
+	l.n1.addAddr("eth0", ownAddr, "")
+	canConnect(l.n1, "192.168.60.9") // Its ARP request shows that the observer has read all earlier packets.
 	wait.Until(t, time.Minute, "the ARP request", func() bool {
-		return slices.ContainsFunc(o.from(hw), func(h heard) bool { return h.TargetIP != vip })
+		return slices.ContainsFunc(o.packetsFrom(hw), func(h arpPacket) bool { return h.TargetIP != vip })
 	})
-	announced := func() int { return len(slices.DeleteFunc(o.from(hw), func(h heard) bool { return h.TargetIP != vip })) }
+	announced := func() int {
+		return len(slices.DeleteFunc(o.packetsFrom(hw), func(h arpPacket) bool { return h.TargetIP != vip }))
+	}
 	n := announced()
 	a.Announce() // not started: nothing
 	pause(400 * time.Millisecond)
@@ -209,38 +211,38 @@ func TestAnnouncements(t *testing.T) {
 func TestAnnounceAgain(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	o := l.client.observe("eth0")
+	o := l.client.observeARP("eth0")
 	hw := l.n1.mac("eth0")
-	a := l.n1.address(Options{Refresh: -1, ProbeWait: -1})
-	start(t, a)
-	wait.Until(t, 5*time.Second, "the first burst", func() bool { return len(o.from(hw)) == 6 })
+	a := l.n1.newAddress(Options{Refresh: -1, ProbeWait: -1})
+	mustStart(t, a)
+	wait.Until(t, 5*time.Second, "the first burst", func() bool { return len(o.packetsFrom(hw)) == 6 })
 	a.Announce()
-	wait.Until(t, 5*time.Second, "the second burst", func() bool { return len(o.from(hw)) == 12 })
+	wait.Until(t, 5*time.Second, "the second burst", func() bool { return len(o.packetsFrom(hw)) == 12 })
 	pause(300 * time.Millisecond)
-	if got := len(o.from(hw)); got != 12 {
+	if got := len(o.packetsFrom(hw)); got != 12 {
 		t.Errorf("%d packets without refresh, not 12", got)
 	}
 }
 
-// TestLinkMadeAnew: announcements follow an interface that vanished and came back with another index.
-func TestLinkMadeAnew(t *testing.T) {
+// TestLinkRecreated: announcements follow an interface that vanished and came back with another index.
+func TestLinkRecreated(t *testing.T) {
 	l := newLab(t)
-	var log notes
-	a := l.n1.address(Options{Refresh: 20 * time.Millisecond, Logger: log.logger()})
-	start(t, a)
+	var log logBuffer
+	a := l.n1.newAddress(Options{Refresh: 20 * time.Millisecond, Logger: log.logger()})
+	mustStart(t, a)
 	l.n1.must(l.n1.nl.LinkDel(l.n1.dev("eth0")))
 	wait.Until(t, 5*time.Second, "a word in the log", func() bool { return strings.Contains(log.String(), "failed to announce") })
 	wantErr(t, a.Monitor(t.Context()), "eth0 does not exist on this node")
 	l.n1.plug(l.sw, "eth0", "p1")
-	o := l.client.observe("eth0")
-	wait.Until(t, 5*time.Second, "announcements from the new interface", func() bool { return len(o.from(l.n1.mac("eth0"))) > 2 })
+	o := l.client.observeARP("eth0")
+	wait.Until(t, 5*time.Second, "announcements from the new interface", func() bool { return len(o.packetsFrom(l.n1.mac("eth0"))) > 2 })
 	if n := strings.Count(log.String(), "failed to announce"); n > 2 {
 		t.Errorf("logged %d times:\n%s", n, log.String())
 	}
 }
 
-// TestPresent: what an earlier life of the daemon has left is taken, and removed by the stop.
-func TestPresent(t *testing.T) {
+// TestAdoptExisting: what an earlier life of the daemon has left is taken, and removed by the stop.
+func TestAdoptExisting(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		name, cidr, label string
@@ -254,10 +256,10 @@ func TestPresent(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			l := newLab(t)
-			o := l.client.observe("eth0")
-			l.n1.addr("eth0", c.cidr, c.label)
-			var log notes
-			a := l.n1.address(Options{Logger: log.logger()})
+			o := l.client.observeARP("eth0")
+			l.n1.addAddr("eth0", c.cidr, c.label)
+			var log logBuffer
+			a := l.n1.newAddress(Options{Logger: log.logger()})
 			if err := a.Start(t.Context(), 1, c.adopt); err != nil {
 				t.Fatal(err)
 			}
@@ -267,9 +269,9 @@ func TestPresent(t *testing.T) {
 			if got := log.String(); (c.log == "" && strings.Contains(got, "WARN")) || !strings.Contains(got, c.log) {
 				t.Errorf("log:\n%s", got)
 			}
-			wait.Until(t, 5*time.Second, "announcements", func() bool { return len(o.from(l.n1.mac("eth0"))) > 4 })
-			start(t, a) // a second start changes nothing
-			stop(t, a)
+			wait.Until(t, 5*time.Second, "announcements", func() bool { return len(o.packetsFrom(l.n1.mac("eth0"))) > 4 })
+			mustStart(t, a) // a second start changes nothing
+			mustStop(t, a)
 			if got := l.n1.addrs("eth0"); len(got) != 0 {
 				t.Errorf("left behind: %q", got)
 			}
@@ -277,17 +279,17 @@ func TestPresent(t *testing.T) {
 	}
 }
 
-// TestSomebodyElses: an address that picket did not set is neither taken by a start nor removed by the stop after it,
+// TestMachineAddressIsKept: an address that picket did not set is neither taken by a start nor removed by the stop after it,
 // whatever its prefix length, and named until it is gone.
-func TestSomebodyElses(t *testing.T) {
+func TestMachineAddressIsKept(t *testing.T) {
 	for _, cidr := range []string{"192.168.60.200/24", "192.168.60.200/32"} {
 		l := newLab(t)
-		l.n1.addr("eth0", cidr, "")
-		a := l.n1.address(Options{ProbeWait: -1})
+		l.n1.addAddr("eth0", cidr, "")
+		a := l.n1.newAddress(Options{ProbeWait: -1})
 		if err := a.Start(t.Context(), 1, false); err == nil || !strings.HasPrefix(err.Error(), cidr+" is already on interface eth0 of this node") {
 			t.Fatal(err)
 		}
-		stop(t, a)
+		mustStop(t, a)
 		l.n1.must(a.StopOwn(t.Context(), true))
 		if d := cmp.Diff([]string{cidr + " eth0"}, l.n1.addrs("eth0")); d != "" {
 			t.Error(d)
@@ -297,12 +299,12 @@ func TestSomebodyElses(t *testing.T) {
 		}
 		addr, _ := netlink.ParseAddr(cidr)
 		l.n1.must(l.n1.nl.AddrDel(l.n1.dev("eth0"), addr))
-		start(t, a)
-		stop(t, a)
+		mustStart(t, a)
+		mustStop(t, a)
 		if got := a.Others(t.Context(), true); got != "" {
 			t.Errorf("%q", got)
 		}
-		l.n1.addr("eth0", cidr, "eth0:picket") // of a life that nobody knows of
+		l.n1.addAddr("eth0", cidr, "eth0:picket") // of a life that nobody knows of
 		l.n1.must(a.StopOwn(t.Context(), false))
 		if got := l.n1.addrs("eth0"); len(got) != 0 {
 			t.Errorf("left behind: %q", got)
@@ -310,22 +312,22 @@ func TestSomebodyElses(t *testing.T) {
 	}
 }
 
-// TestConfiguredBeside: a service address that the network's configuration sets beside the machine's own serves the
+// TestPreconfiguredVIPIsAdopted: a service address that the network's configuration sets beside the machine's own serves the
 // group, and goes with it.
-func TestConfiguredBeside(t *testing.T) {
+func TestPreconfiguredVIPIsAdopted(t *testing.T) {
 	l := newLab(t)
-	l.n1.addr("eth0", "192.168.60.11/24", "")
-	l.n1.addr("eth0", "192.168.60.200/24", "")
-	var log notes
-	a := l.n1.address(Options{ProbeWait: -1, Logger: log.logger()})
+	l.n1.addAddr("eth0", "192.168.60.11/24", "")
+	l.n1.addAddr("eth0", "192.168.60.200/24", "")
+	var log logBuffer
+	a := l.n1.newAddress(Options{ProbeWait: -1, Logger: log.logger()})
 	if got := a.Others(t.Context(), true); got != "" {
 		t.Errorf("in the way: %s", got)
 	}
-	start(t, a)
+	mustStart(t, a)
 	if !strings.Contains(log.String(), "code=RESOURCE_ALREADY_ACTIVE") {
 		t.Errorf("log:\n%s", log.String())
 	}
-	stop(t, a)
+	mustStop(t, a)
 	if d := cmp.Diff([]string{"192.168.60.11/24 eth0"}, l.n1.addrs("eth0")); d != "" {
 		t.Error(d)
 	}
@@ -333,8 +335,8 @@ func TestConfiguredBeside(t *testing.T) {
 
 func TestLabel(t *testing.T) {
 	l := newLab(t)
-	a := l.n1.address(Options{Label: "longer-than-fits", ProbeWait: -1})
-	start(t, a)
+	a := l.n1.newAddress(Options{Label: "longer-than-fits", ProbeWait: -1})
+	mustStart(t, a)
 	if d := cmp.Diff([]string{"192.168.60.200/24 eth0"}, l.n1.addrs("eth0")); d != "" {
 		t.Error(d)
 	}
@@ -343,7 +345,7 @@ func TestLabel(t *testing.T) {
 // TestLinkFailures names what is wrong with the link, in Start and Monitor alike.
 func TestLinkFailures(t *testing.T) {
 	l := newLab(t)
-	a := l.n1.address(Options{ProbeWait: -1})
+	a := l.n1.newAddress(Options{ProbeWait: -1})
 	both := func(want string) {
 		t.Helper()
 		wantErr(t, a.Monitor(t.Context()), want)
@@ -365,14 +367,14 @@ func TestLinkFailures(t *testing.T) {
 // by who knows of a better node.
 func TestCarrierLost(t *testing.T) {
 	l := newLab(t)
-	a := l.n1.address(Options{ProbeWait: -1})
-	start(t, a)
+	a := l.n1.newAddress(Options{ProbeWait: -1})
+	mustStart(t, a)
 	l.sw.down("p1")
 	wait.Until(t, 5*time.Second, "no carrier", func() bool { return l.n1.dev("eth0").Attrs().RawFlags&unix.IFF_LOWER_UP == 0 })
 	if err := a.Monitor(t.Context()); err != nil {
 		t.Error(err)
 	}
-	stop(t, a)
+	mustStop(t, a)
 }
 
 // TestOtherInterface: an address that somebody else has set elsewhere on this node is refused by name, and a stop
@@ -381,30 +383,30 @@ func TestOtherInterface(t *testing.T) {
 	l := newLab(t)
 	l.n1.plug(l.sw, "eth1", "p1b")
 	wait.Until(t, 5*time.Second, "carrier", func() bool { return l.n1.dev("eth1").Attrs().OperState == netlink.OperUp })
-	l.n1.addr("eth1", "192.168.60.200/24", "")
-	a := l.n1.address(Options{ProbeWait: -1})
-	stop(t, a)
+	l.n1.addAddr("eth1", "192.168.60.200/24", "")
+	a := l.n1.newAddress(Options{ProbeWait: -1})
+	mustStop(t, a)
 	wantErr(t, a.Start(t.Context(), 1, false),
 		"192.168.60.200 is on interface eth1 of this node but is configured for eth0: remove the address, or correct 'interface' in the cluster configuration")
-	stop(t, a)
+	mustStop(t, a)
 	if d := cmp.Diff([]string{"192.168.60.200/24 eth1"}, l.n1.addrs("eth1")); d != "" {
 		t.Errorf("a foreign address was touched: %s", d)
 	}
 	addr, _ := netlink.ParseAddr("192.168.60.200/24")
 	l.n1.must(l.n1.nl.AddrDel(l.n1.dev("eth1"), addr))
-	l.n1.addr("eth1", "192.168.60.200/24", "eth1:picket") // ours, of before a change of the interface
-	stop(t, a)
+	l.n1.addAddr("eth1", "192.168.60.200/24", "eth1:picket") // ours, of before a change of the interface
+	mustStop(t, a)
 	if got := l.n1.addrs("eth1"); len(got) != 0 {
 		t.Errorf("left behind: %q", got)
 	}
 }
 
-// TestStillElsewhere: where the name of a NIC leaves no room for the label, nobody can tell whose an address is.
-func TestStillElsewhere(t *testing.T) {
+// TestStopFailsOnUnlabeledAddress: where the name of a NIC leaves no room for the label, nobody can tell whose an address is.
+func TestStopFailsOnUnlabeledAddress(t *testing.T) {
 	l := newLab(t)
 	l.n1.plug(l.sw, "enp129s0f0np1", "p1b")
-	l.n1.addr("enp129s0f0np1", "192.168.60.200/24", "")
-	a := l.n1.address(Options{ProbeWait: -1})
+	l.n1.addAddr("enp129s0f0np1", "192.168.60.200/24", "")
+	a := l.n1.newAddress(Options{ProbeWait: -1})
 	wantErr(t, a.Stop(t.Context()),
 		"192.168.60.200 is still on enp129s0f0np1: remove it with: ip addr del 192.168.60.200/24 dev enp129s0f0np1")
 }
@@ -412,32 +414,32 @@ func TestStillElsewhere(t *testing.T) {
 // TestSecondaries: removing the first address of a subnet must keep the others.
 func TestSecondaries(t *testing.T) {
 	l := newLab(t)
-	first := l.n1.address(Options{ProbeWait: -1})
-	second := l.n1.address(Options{ProbeWait: -1, Prefix: netip.MustParsePrefix("192.168.60.201/24")})
-	start(t, first)
-	start(t, second)
-	stop(t, first)
+	first := l.n1.newAddress(Options{ProbeWait: -1})
+	second := l.n1.newAddress(Options{ProbeWait: -1, Prefix: netip.MustParsePrefix("192.168.60.201/24")})
+	mustStart(t, first)
+	mustStart(t, second)
+	mustStop(t, first)
 	if err := second.Monitor(t.Context()); err != nil {
 		t.Error(err)
 	}
-	stop(t, second)
+	mustStop(t, second)
 }
 
 // TestLoopback: an interface that speaks no ARP carries an address without probe and announcement.
 func TestLoopback(t *testing.T) {
 	r := newTestNode(t)
 	r.up("lo")
-	a := r.address(Options{Interface: "lo", Refresh: 10 * time.Millisecond})
-	start(t, a)
+	a := r.newAddress(Options{Interface: "lo", Refresh: 10 * time.Millisecond})
+	mustStart(t, a)
 	if err := a.Monitor(t.Context()); err != nil {
 		t.Error(err)
 	}
-	stop(t, a)
+	mustStop(t, a)
 }
 
 func TestClosed(t *testing.T) {
 	r := newTestNode(t)
-	a := r.address(Options{})
+	a := r.newAddress(Options{})
 	if err := a.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -450,25 +452,25 @@ func TestClosed(t *testing.T) {
 // TestStartLatency prints what a start costs beside the wait for the probe.
 func TestStartLatency(t *testing.T) {
 	l := newLab(t)
-	a := l.n1.address(Options{ProbeWait: -1})
-	var took, gone []time.Duration
+	a := l.n1.newAddress(Options{ProbeWait: -1})
+	var starts, stops []time.Duration
 	for range 100 {
 		began := time.Now()
-		start(t, a)
-		took = append(took, time.Since(began))
+		mustStart(t, a)
+		starts = append(starts, time.Since(began))
 		began = time.Now()
-		stop(t, a)
-		gone = append(gone, time.Since(began))
+		mustStop(t, a)
+		stops = append(stops, time.Since(began))
 	}
-	slices.Sort(took)
-	slices.Sort(gone)
-	t.Logf("start without probe wait: p50 %v p99 %v; stop: p50 %v p99 %v", took[50], took[98], gone[50], gone[98])
+	slices.Sort(starts)
+	slices.Sort(stops)
+	t.Logf("start without probe wait: p50 %v p99 %v; stop: p50 %v p99 %v", starts[50], starts[98], stops[50], stops[98])
 }
 
 // BenchmarkStart measures a start, without the wait for the probe, and a stop.
 func BenchmarkStart(b *testing.B) {
 	l := newLab(b)
-	a := l.n1.address(Options{ProbeWait: -1})
+	a := l.n1.newAddress(Options{ProbeWait: -1})
 	for b.Loop() {
 		if err := a.Start(context.Background(), 1, false); err != nil {
 			b.Fatal(err)
@@ -479,13 +481,13 @@ func BenchmarkStart(b *testing.B) {
 	}
 }
 
-// ask sends one datagram to the service address and returns who answers within 300 ms.
-func ask(r *testNode) string { return askWithin(r, 300*time.Millisecond) }
+// queryName sends one datagram to the service address and returns who answers within 300 ms.
+func queryName(r *testNode) string { return queryNameWithin(r, 300*time.Millisecond) }
 
-// askWithin is like ask, with another timeout.
-func askWithin(r *testNode, timeout time.Duration) string {
+// queryNameWithin is like ask, with another timeout.
+func queryNameWithin(r *testNode, timeout time.Duration) string {
 	var c net.Conn
-	r.in(func() (err error) { c, err = net.Dial("udp4", vip.String()+":7007"); return err })
+	r.runInside(func() (err error) { c, err = net.Dial("udp4", vip.String()+":7007"); return err })
 	defer c.Close()
 	_ = c.SetDeadline(time.Now().Add(timeout))
 	buf := make([]byte, 64)

@@ -11,9 +11,9 @@ import (
 )
 
 var (
-	vip  = netip.MustParseAddr("192.168.60.200")
-	none = netip.IPv4Unspecified()
-	zero = make(net.HardwareAddr, 6)
+	vip           = netip.MustParseAddr("192.168.60.200")
+	unspecifiedIP = netip.IPv4Unspecified()
+	zeroMAC       = make(net.HardwareAddr, 6)
 )
 
 func TestOptions(t *testing.T) {
@@ -73,25 +73,25 @@ func TestConflictPackets(t *testing.T) {
 		ip, to netip.Addr
 		want   net.HardwareAddr
 	}{
-		{"reply", arp.OperationReply, other, vip, none, other},
+		{"reply", arp.OperationReply, other, vip, unspecifiedIP, other},
 		{"announcement", arp.OperationRequest, other, vip, vip, other},
 		{"the owner asks for somebody", arp.OperationRequest, other, vip, third, other},
-		{"competing probe", arp.OperationRequest, other, none, vip, other},
-		{"probe for another address", arp.OperationRequest, other, none, third, nil},
+		{"competing probe", arp.OperationRequest, other, unspecifiedIP, vip, other},
+		{"probe for another address", arp.OperationRequest, other, unspecifiedIP, third, nil},
 		{"somebody asks for it", arp.OperationRequest, other, third, vip, nil},
-		{"our own probe comes back", arp.OperationRequest, own, none, vip, nil},
+		{"our own probe comes back", arp.OperationRequest, own, unspecifiedIP, vip, nil},
 		{"our own address comes back", arp.OperationReply, own, vip, vip, nil},
 	} {
-		f, err := encode(c.op, c.hw, c.ip, zero, c.to)
+		f, err := encodeARP(c.op, c.hw, c.ip, zeroMAC, c.to)
 		if err != nil {
 			t.Fatal(err)
 		}
 		frame := f.data
-		if got := (arpProtocol{}).conflict(frame, own, vip); !bytes.Equal(got, c.want) {
+		if got := (arpProtocol{}).conflictingMAC(frame, own, vip); !bytes.Equal(got, c.want) {
 			t.Errorf("%s: %s, not %s", c.name, got, c.want)
 		}
 		for n := range frame[:41] {
-			if got := (arpProtocol{}).conflict(frame[:n], own, vip); got != nil {
+			if got := (arpProtocol{}).conflictingMAC(frame[:n], own, vip); got != nil {
 				t.Errorf("%s cut to %d bytes: %s", c.name, n, got)
 			}
 		}
@@ -100,9 +100,9 @@ func TestConflictPackets(t *testing.T) {
 
 func FuzzConflict(f *testing.F) {
 	own := net.HardwareAddr{2, 0, 0, 0, 0, 1}
-	frame, _ := encode(arp.OperationReply, net.HardwareAddr{2, 0, 0, 0, 0, 2}, vip, zero, none)
+	frame, _ := encodeARP(arp.OperationReply, net.HardwareAddr{2, 0, 0, 0, 0, 2}, vip, zeroMAC, unspecifiedIP)
 	f.Add(frame.data)
 	f.Fuzz(func(t *testing.T, b []byte) {
-		heeded(t, arpProtocol{}, b, own, vip)
+		checkConflictInvariants(t, arpProtocol{}, b, own, vip)
 	})
 }

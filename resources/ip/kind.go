@@ -16,8 +16,8 @@ import (
 var Kind = kind.Kind{
 	Name:      "ip",
 	Keys:      []string{"interface", "dad", "probe_wait", "refresh", "source"},
-	Read:      read,
-	Running:   here,
+	Read:      parseEntry,
+	Running:   isPresent,
 	Exclusive: func(state.ResourceConfig) bool { return true },
 	New: func(c state.ResourceConfig, on kind.Node) (resources.Resource, error) {
 		return New(Options{
@@ -38,19 +38,19 @@ var Kind = kind.Kind{
 	},
 }
 
-// read reads the keys of a service address.
-func read(e *clusterfile.Entry, res *state.ResourceConfig) {
+// parseEntry reads the keys of a service address.
+func parseEntry(e *clusterfile.Entry, res *state.ResourceConfig) {
 	ip := state.IPResource{ProbeWait: DefaultProbeWait, Refresh: DefaultRefresh}
 	for f := range e.Own {
 		switch f.Name {
 		case "ip":
-			ip.Prefix = prefix(e, f)
+			ip.Prefix = parsePrefix(e, f)
 		case "interface":
 			ip.Interface = e.Interface(f)
 		case "probe_wait":
 			ip.ProbeWait = e.Duration(f, "probe_wait", DefaultProbeWait, time.Millisecond, 5*time.Second)
 		case "dad":
-			ip.DAD = dad(e, f)
+			ip.DAD = parseDAD(e, f)
 		case "source":
 			ip.Source = e.Bool(f, "source")
 		case "refresh":
@@ -64,13 +64,13 @@ func read(e *clusterfile.Entry, res *state.ResourceConfig) {
 		e.Fail(e.At, "add the network interface for the address, such as 'interface: eth0'", "the virtual IP %s has no interface", ip.Prefix)
 		return
 	case ip.Prefix.Addr().Is4():
-		ipv4Only(e, ip)
+		rejectIPv6Options(e, ip)
 	}
 	res.ID, res.IP = ids.Resource("ip:"+ip.Prefix.Addr().String()), &ip
 }
 
-// dad reads who asks for duplicates of an address; empty stands for probe, the default.
-func dad(e *clusterfile.Entry, f clusterfile.Field) string {
+// parseDAD reads who asks for duplicates of an address; empty stands for probe, the default.
+func parseDAD(e *clusterfile.Entry, f clusterfile.Field) string {
 	s, ok := e.Text(f, "dad", "probe, kernel or off")
 	switch {
 	case !ok, s == "probe":
@@ -86,8 +86,8 @@ func dad(e *clusterfile.Entry, f clusterfile.Field) string {
 	return ""
 }
 
-// ipv4Only refuses what only IPv6 addresses know.
-func ipv4Only(e *clusterfile.Entry, ip state.IPResource) {
+// rejectIPv6Options refuses what only IPv6 addresses know.
+func rejectIPv6Options(e *clusterfile.Entry, ip state.IPResource) {
 	if ip.DAD == "kernel" {
 		e.Fail(e.At, "write 'dad: probe'", "the kernel does not perform duplicate address detection for IPv4 addresses such as %s", ip.Prefix)
 	}
@@ -97,8 +97,8 @@ func ipv4Only(e *clusterfile.Entry, ip state.IPResource) {
 	}
 }
 
-// prefix reads ADDRESS/LENGTH and refuses what cannot be one machine's address on a network.
-func prefix(e *clusterfile.Entry, f clusterfile.Field) netip.Prefix {
+// parsePrefix reads ADDRESS/LENGTH and refuses what cannot be one machine's address on a network.
+func parsePrefix(e *clusterfile.Entry, f clusterfile.Field) netip.Prefix {
 	s, ok := e.Text(f, "ip", "ADDRESS/LENGTH, such as 192.168.60.200/24")
 	if !ok {
 		return netip.Prefix{}
@@ -120,7 +120,7 @@ func prefix(e *clusterfile.Entry, f clusterfile.Field) netip.Prefix {
 		return bad(clusterfile.SuggestPrefixFix(s), "'%s' is not an IP address with a prefix length", clusterfile.Clip(s))
 	}
 	a := p.Addr()
-	why, fix := notOneMachine(p)
+	why, fix := nonHostReason(p)
 	if p.Bits() == 0 && why == "" {
 		return bad("use the prefix length of the network, such as "+a.String()+map[bool]string{true: "/24", false: "/64"}[a.Is4()],
 			"the prefix length of %s is 0, but must be from 1 to %d", p, a.BitLen())
@@ -131,9 +131,9 @@ func prefix(e *clusterfile.Entry, f clusterfile.Field) netip.Prefix {
 	return p
 }
 
-// notOneMachine says why a prefix's address cannot be that of one machine on its network, and how to
+// nonHostReason says why a prefix's address cannot be that of one machine on its network, and how to
 // mend it; empty where it can.
-func notOneMachine(p netip.Prefix) (why, fix string) {
+func nonHostReason(p netip.Prefix) (why, fix string) {
 	a := p.Addr()
 	b := a.AsSlice()
 	switch {

@@ -32,8 +32,8 @@ type testNode struct {
 	nl *netlink.Handle
 }
 
-// in runs f on a thread of the namespace.
-func (r *testNode) in(f func() error) { r.t.Helper(); r.must(r.do(f)) }
+// runInside runs f on a thread of the namespace.
+func (r *testNode) runInside(f func() error) { r.t.Helper(); r.must(r.do(f)) }
 
 func (r *testNode) must(err error) {
 	r.t.Helper()
@@ -49,7 +49,7 @@ func (r *testNode) dev(name string) netlink.Link {
 	return l
 }
 
-func (r *testNode) addr(name, cidr, label string) {
+func (r *testNode) addAddr(name, cidr, label string) {
 	r.t.Helper()
 	a, err := netlink.ParseAddr(cidr)
 	r.must(err)
@@ -109,16 +109,16 @@ func newLab(t testing.TB) *lab {
 	l.n1.plug(l.sw, "eth0", "p1")
 	l.n2.plug(l.sw, "eth0", "p2")
 	l.client.plug(l.sw, "eth0", "p9")
-	l.client.addr("eth0", "192.168.60.9/24", "")
+	l.client.addAddr("eth0", "192.168.60.9/24", "")
 	for _, r := range []*testNode{l.n1, l.n2, l.client} {
 		wait.Until(t, 5*time.Second, "carrier", func() bool { return r.dev("eth0").Attrs().RawFlags&unix.IFF_LOWER_UP != 0 })
 	}
-	forwarding(t, l.sw, "p1", "p2", "p9")
+	waitForForwarding(t, l.sw, "p1", "p2", "p9")
 	return l
 }
 
-// forwarding waits for ports of a bridge, which learn before they forward.
-func forwarding(t testing.TB, sw *testNode, ports ...string) {
+// waitForForwarding waits for ports of a bridge, which learn before they forward.
+func waitForForwarding(t testing.TB, sw *testNode, ports ...string) {
 	t.Helper()
 	for _, p := range ports {
 		wait.Until(t, 5*time.Second, "forwarding port", func() bool {
@@ -128,8 +128,8 @@ func forwarding(t testing.TB, sw *testNode, ports ...string) {
 	}
 }
 
-// address makes an Address on the node and closes it at the end of the test.
-func (r *testNode) address(opt Options) *Address {
+// newAddress makes an Address on the node and closes it at the end of the test.
+func (r *testNode) newAddress(opt Options) *Address {
 	r.t.Helper()
 	if !opt.Prefix.IsValid() {
 		opt.Prefix = netip.MustParsePrefix("192.168.60.200/24")
@@ -139,31 +139,31 @@ func (r *testNode) address(opt Options) *Address {
 	}
 	opt.ID = "ip:192.168.60.200"
 	var a *Address
-	r.in(func() (err error) { a, err = New(opt); return err })
+	r.runInside(func() (err error) { a, err = New(opt); return err })
 	r.t.Cleanup(func() { r.must(a.Close()) })
 	return a
 }
 
 func pause(d time.Duration) { <-time.After(d) }
 
-// heard is one ARP packet as an observer on the wire saw it.
-type heard struct {
-	at  time.Time
-	eth net.HardwareAddr
+// arpPacket is one ARP packet as an observer on the wire saw it.
+type arpPacket struct {
+	at    time.Time
+	ethTo net.HardwareAddr
 	arp.Packet
 }
 
-// observer collects the ARP packets that reach an interface.
-type observer struct {
+// arpObserver collects the ARP packets that reach an interface.
+type arpObserver struct {
 	mu   sync.Mutex
-	list []heard
+	list []arpPacket
 }
 
-func (r *testNode) observe(name string) *observer {
+func (r *testNode) observeARP(name string) *arpObserver {
 	r.t.Helper()
-	o := &observer{}
+	o := &arpObserver{}
 	var conn *packet.Conn
-	r.in(func() (err error) {
+	r.runInside(func() (err error) {
 		l := r.dev(name).Attrs()
 		conn, err = packet.Listen(&net.Interface{Index: l.Index, Name: name, HardwareAddr: l.HardwareAddr}, packet.Raw, unix.ETH_P_ARP, nil)
 		return err
@@ -179,11 +179,11 @@ func (r *testNode) observe(name string) *observer {
 				return
 			}
 			var f ethernet.Frame
-			h := heard{at: time.Now()}
+			h := arpPacket{at: time.Now()}
 			if f.UnmarshalBinary(buf[:n]) != nil || h.UnmarshalBinary(f.Payload) != nil {
 				continue
 			}
-			h.eth = f.Destination
+			h.ethTo = f.Destination
 			o.mu.Lock()
 			o.list = append(o.list, h)
 			o.mu.Unlock()
@@ -192,11 +192,11 @@ func (r *testNode) observe(name string) *observer {
 	return o
 }
 
-// from returns what was heard from a hardware address.
-func (o *observer) from(hw net.HardwareAddr) []heard {
+// packetsFrom returns what was heard from a hardware address.
+func (o *arpObserver) packetsFrom(hw net.HardwareAddr) []arpPacket {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	var out []heard
+	var out []arpPacket
 	for _, h := range o.list {
 		if bytes.Equal(h.SenderHardwareAddr, hw) {
 			out = append(out, h)
@@ -205,22 +205,22 @@ func (o *observer) from(hw net.HardwareAddr) []heard {
 	return out
 }
 
-// notes is a logger that keeps what is written.
-type notes struct {
+// logBuffer is a logger that keeps what is written.
+type logBuffer struct {
 	mu  sync.Mutex
 	buf bytes.Buffer
 }
 
-func (n *notes) Write(b []byte) (int, error) {
+func (n *logBuffer) Write(b []byte) (int, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.buf.Write(b)
 }
 
-func (n *notes) String() string {
+func (n *logBuffer) String() string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.buf.String()
 }
 
-func (n *notes) logger() *slog.Logger { return slog.New(slog.NewTextHandler(n, nil)) }
+func (n *logBuffer) logger() *slog.Logger { return slog.New(slog.NewTextHandler(n, nil)) }

@@ -26,11 +26,11 @@ var errNoLink = errors.New("does not exist on this node")
 // where another holds the configuration lock (rtnl).
 const netlinkTimeout = 5 * time.Second
 
-// maxLinks bounds the names of interfaces of which answers are kept.
-const maxLinks = 64
+// maxCachedLinks bounds the names of interfaces of which answers are kept.
+const maxCachedLinks = 64
 
-// dumpTries bounds how often an address list is asked for anew that changed while it was read.
-const dumpTries = 8
+// maxDumpAttempts bounds how often an address list is asked for anew that changed while it was read.
+const maxDumpAttempts = 8
 
 // namespace is one network namespace: its netlink handle, and the namespace itself, so that sockets opened later belong
 // to it too. All addresses of a namespace share one.
@@ -38,26 +38,26 @@ type namespace struct {
 	nl     *netlink.Handle
 	handle netns.NsHandle
 	key    string // of spaces
-	users  int    // guarded by namespacesMu
+	refs   int    // guarded by namespacesMu
 	cache  addressCache
 
 	// changeMu is held while addresses are changed or listed: the kernel interrupts a list with each change, and one
 	// that a thousand starts interrupt time and again would never end.
 	changeMu sync.Mutex
-	changer  changer
+	writer   addrWriter
 
 	linksMu sync.Mutex
 	links   map[string]*sharedQuery[link]
 
-	promotedMu sync.Mutex
-	promoted   map[string]time.Time // interfaces, and when promote_secondaries was set or found so
+	promotedMu       sync.Mutex
+	promoteCheckedAt map[string]time.Time // interfaces, and when promote_secondaries was set or found so
 
 	socketsMu sync.Mutex
 	sockets   map[socketKey]*sharedSocket
 
-	servedMu sync.Mutex
-	served   []*Address // not closed yet
-	byAddr   map[netip.Addr]int
+	vipsMu    sync.Mutex
+	vips      []*Address // not closed yet
+	vipCounts map[netip.Addr]int
 }
 
 // namespaces are those in use, by the identity of their namespace.
@@ -75,23 +75,23 @@ type link struct {
 	up      bool
 	carrier bool
 	master  int // the index of the bridge, bond or VRF that it belongs to
-	// neighbours says that it is an ethernet whose hosts are found by ARP and neighbour discovery.
-	neighbours bool
+	// hasNeighbors says that it is an ethernet whose hosts are found by ARP and neighbour discovery.
+	hasNeighbors bool
 }
 
 // ifAddr is an address on an interface.
 type ifAddr struct {
-	addr  netip.Addr
-	bits  int
-	label string
-	flags int // IFA_F_... (rtnetlink(7))
-	index int
-	nth   int // its position in the kernel's list
+	addr     netip.Addr
+	bits     int
+	label    string
+	flags    int // IFA_F_... (rtnetlink(7))
+	index    int
+	position int // its position in the kernel's list
 }
 
-// usable reports whether the kernel serves the address: an IPv6 address is not served while duplicate
+// isUsable reports whether the kernel serves the address: an IPv6 address is not served while duplicate
 // address detection goes on, nor after it failed.
-func (f ifAddr) usable() bool { return f.flags&(unix.IFA_F_TENTATIVE|unix.IFA_F_DADFAILED) == 0 }
+func (f ifAddr) isUsable() bool { return f.flags&(unix.IFA_F_TENTATIVE|unix.IFA_F_DADFAILED) == 0 }
 
 // openNamespace takes the network namespace of the calling thread. close gives it back.
 func openNamespace() (*namespace, error) {
@@ -105,7 +105,7 @@ func openNamespace() (*namespace, error) {
 	defer namespacesMu.Unlock()
 	key := ns.UniqueId()
 	if s := namespaces[key]; s != nil {
-		s.users++
+		s.refs++
 		return s, ns.Close()
 	}
 	h, err := netlink.NewHandle(unix.NETLINK_ROUTE)
@@ -118,43 +118,43 @@ func openNamespace() (*namespace, error) {
 		ns.Close()
 		return nil, fmt.Errorf("cannot set the netlink timeout: %w", err)
 	}
-	s := &namespace{nl: h, handle: ns, key: key, users: 1}
-	if err := s.changer.open(); err != nil {
-		return nil, errors.Join(err, s.end())
+	s := &namespace{nl: h, handle: ns, key: key, refs: 1}
+	if err := s.writer.open(); err != nil {
+		return nil, errors.Join(err, s.closeHandles())
 	}
-	s.cache.read, s.cache.expensive = s.addresses, isLong
+	s.cache.read, s.cache.isExpensive = s.listAddrs, isLongList
 	namespaces[key] = s
 	return s, nil
 }
 
-func (s *namespace) close() error {
+func (s *namespace) unref() error {
 	namespacesMu.Lock()
 	defer namespacesMu.Unlock()
-	if s.users--; s.users > 0 {
+	if s.refs--; s.refs > 0 {
 		return nil
 	}
 	delete(namespaces, s.key)
-	return s.end()
+	return s.closeHandles()
 }
 
-// end closes what openNamespace has opened.
-func (s *namespace) end() error {
+// closeHandles closes what openNamespace has opened.
+func (s *namespace) closeHandles() error {
 	s.nl.Close()
-	s.changer.close()
+	s.writer.close()
 	return s.handle.Close()
 }
 
-// inside calls f on a thread that is in the namespace. In a daemon every thread is, and nothing is
+// runInside calls f on a thread that is in the namespace. In a daemon every thread is, and nothing is
 // switched; tests that hold several namespaces in one process need CAP_SYS_ADMIN for the switch.
-func (s *namespace) inside(f func() error) error {
+func (s *namespace) runInside(f func() error) error {
 	runtime.LockOSThread()
-	here, err := netns.Get()
+	original, err := netns.Get()
 	if err != nil {
 		runtime.UnlockOSThread()
 		return fmt.Errorf("cannot open the network namespace: %w", err)
 	}
-	defer here.Close()
-	if here.Equal(s.handle) {
+	defer original.Close()
+	if original.Equal(s.handle) {
 		defer runtime.UnlockOSThread()
 		return f()
 	}
@@ -163,9 +163,9 @@ func (s *namespace) inside(f func() error) error {
 		return fmt.Errorf("cannot enter the network namespace of the address: %w", err)
 	}
 	err = f()
-	if back := netns.Set(here); back != nil {
+	if restoreErr := netns.Set(original); restoreErr != nil {
 		// The thread stays locked: it must not serve other goroutines, and ends with this one.
-		return errors.Join(err, fmt.Errorf("cannot return to the original network namespace: %w", back))
+		return errors.Join(err, fmt.Errorf("cannot return to the original network namespace: %w", restoreErr))
 	}
 	runtime.UnlockOSThread()
 	return err
@@ -173,22 +173,22 @@ func (s *namespace) inside(f func() error) error {
 
 // link looks an interface up by its name, or an alternative one (ip-link(8), property). The answer is at most as old as
 // age.
-func (s *namespace) link(name string, age time.Duration) (link, error) {
+func (s *namespace) link(name string, maxAge time.Duration) (link, error) {
 	s.linksMu.Lock()
 	a := s.links[name]
 	if a == nil {
-		if s.links == nil || len(s.links) >= maxLinks {
+		if s.links == nil || len(s.links) >= maxCachedLinks {
 			s.links = map[string]*sharedQuery[link]{}
 		}
-		a = &sharedQuery[link]{read: func() (link, error) { return s.lookUp(name) }}
+		a = &sharedQuery[link]{read: func() (link, error) { return s.queryLink(name) }}
 		s.links[name] = a
 	}
 	s.linksMu.Unlock()
-	return a.get(age)
+	return a.get(maxAge)
 }
 
-func (s *namespace) lookUp(name string) (link, error) {
-	defer pending.add(time.Now())()
+func (s *namespace) queryLink(name string) (link, error) {
+	defer pending.begin(time.Now())()
 	nl, err := s.nl.LinkByName(name)
 	var missing netlink.LinkNotFoundError
 	switch {
@@ -199,13 +199,13 @@ func (s *namespace) lookUp(name string) (link, error) {
 	}
 	at := nl.Attrs()
 	return link{
-		name:       at.Name,
-		index:      at.Index,
-		hw:         at.HardwareAddr,
-		up:         at.RawFlags&unix.IFF_UP != 0,
-		carrier:    at.RawFlags&unix.IFF_LOWER_UP != 0,
-		master:     at.MasterIndex,
-		neighbours: at.RawFlags&(unix.IFF_NOARP|unix.IFF_LOOPBACK) == 0 && len(at.HardwareAddr) == 6,
+		name:         at.Name,
+		index:        at.Index,
+		hw:           at.HardwareAddr,
+		up:           at.RawFlags&unix.IFF_UP != 0,
+		carrier:      at.RawFlags&unix.IFF_LOWER_UP != 0,
+		master:       at.MasterIndex,
+		hasNeighbors: at.RawFlags&(unix.IFF_NOARP|unix.IFF_LOOPBACK) == 0 && len(at.HardwareAddr) == 6,
 	}, nil
 }
 
@@ -221,9 +221,9 @@ func (s *namespace) isOwnMAC(hw net.HardwareAddr) bool {
 	})
 }
 
-// find lists where any of the given addresses is configured, on all interfaces. The list is at most as old as age.
-func (s *namespace) find(age time.Duration, want ...netip.Addr) ([]ifAddr, error) {
-	all, err := s.cache.get(age)
+// findAddrs lists where any of the given addresses is configured, on all interfaces. The list is at most as old as age.
+func (s *namespace) findAddrs(maxAge time.Duration, want ...netip.Addr) ([]ifAddr, error) {
+	all, err := s.cache.get(maxAge)
 	if err != nil {
 		return nil, fmt.Errorf("cannot list the addresses of this node: %w", err)
 	}
@@ -234,14 +234,14 @@ func (s *namespace) find(age time.Duration, want ...netip.Addr) ([]ifAddr, error
 	return out, nil
 }
 
-// addresses asks the kernel for all addresses of the namespace. It answers no smaller question (rtnetlink(7)).
-func (s *namespace) addresses() (map[netip.Addr][]ifAddr, error) {
-	defer pending.add(time.Now())()
+// listAddrs asks the kernel for all addresses of the namespace. It answers no smaller question (rtnetlink(7)).
+func (s *namespace) listAddrs() (map[netip.Addr][]ifAddr, error) {
+	defer pending.begin(time.Now())()
 	s.changeMu.Lock()
 	defer s.changeMu.Unlock()
 	var list []netlink.Addr
 	var err error
-	for range dumpTries {
+	for range maxDumpAttempts {
 		if list, err = s.nl.AddrList(nil, netlink.FAMILY_ALL); !errors.Is(err, netlink.ErrDumpInterrupted) {
 			break
 		}
@@ -257,13 +257,13 @@ func (s *namespace) addresses() (map[netip.Addr][]ifAddr, error) {
 		}
 		addr = addr.Unmap()
 		bits, _ := a.Mask.Size()
-		out[addr] = append(out[addr], ifAddr{addr: addr, bits: bits, label: a.Label, flags: a.Flags, index: a.LinkIndex, nth: i})
+		out[addr] = append(out[addr], ifAddr{addr: addr, bits: bits, label: a.Label, flags: a.Flags, index: a.LinkIndex, position: i})
 	}
 	return out, nil
 }
 
-// name is the name of an interface, or "interface 7" where it vanished meanwhile.
-func (s *namespace) name(index int) string {
+// linkName is the name of an interface, or "interface 7" where it vanished meanwhile.
+func (s *namespace) linkName(index int) string {
 	l, err := s.nl.LinkByIndex(index)
 	if err != nil {
 		return fmt.Sprintf("interface %d", index)
@@ -283,28 +283,28 @@ type addrConfig struct {
 	deprecated bool
 	// noRoute adds no route to the subnet (IFA_F_NOPREFIXROUTE): another address has it.
 	noRoute bool
-	// lastRoute gives the route to the subnet the last metric. IPv4.
-	lastRoute bool
+	// lowPriorityRoute gives the route to the subnet the last metric. IPv4.
+	lowPriorityRoute bool
 	// lifetime is the time after which the kernel removes the address, in whole seconds; 0: never. Such an address is
 	// set before a reading of CLOCK_BOOTTIME, or not at all. replace extends one that is there.
-	lifetime, before time.Duration
-	replace          bool
+	lifetime, notAfter time.Duration
+	replace            bool
 }
 
-// change has the kernel set or remove an address.
-func (s *namespace) change(r *nl.NetlinkRequest, how addrConfig) error {
-	defer pending.add(time.Now())()
+// applyChange has the kernel set or remove an address.
+func (s *namespace) applyChange(r *nl.NetlinkRequest, config addrConfig) error {
+	defer pending.begin(time.Now())()
 	s.changeMu.Lock()
 	defer s.changeMu.Unlock()
-	if how.lifetime > 0 {
-		return s.changer.doBefore(how.before, r)
+	if config.lifetime > 0 {
+		return s.writer.executeBefore(config.notAfter, r)
 	}
-	return s.changer.do(r)
+	return s.writer.execute(r)
 }
 
 // add configures an address; that it is there already is success.
-func (s *namespace) add(l link, p netip.Prefix, how addrConfig) error {
-	err := s.change(setRequest(l.index, p, how), how)
+func (s *namespace) add(l link, p netip.Prefix, config addrConfig) error {
+	err := s.applyChange(newAddRequest(l.index, p, config), config)
 	switch {
 	case err == nil, errors.Is(err, unix.EEXIST):
 		return nil
@@ -314,29 +314,29 @@ func (s *namespace) add(l link, p netip.Prefix, how addrConfig) error {
 	return fmt.Errorf("cannot add %s to %s: %w", p, l.name, err)
 }
 
-// local reports whether the kernel takes packets to the address for itself. The interface is named, so
+// hasLocalRoute reports whether the kernel takes packets to the address for itself. The interface is named, so
 // that the routes of its VRF are asked where it has one.
-func (s *namespace) local(l link, a netip.Addr) bool {
+func (s *namespace) hasLocalRoute(l link, a netip.Addr) bool {
 	routes, err := s.nl.RouteGetWithOptions(a.AsSlice(), &netlink.RouteGetOptions{OifIndex: l.index})
 	return err == nil && len(routes) > 0 && routes[0].Type == unix.RTN_LOCAL
 }
 
 // remove deletes an address; that it, or its interface, is not there is success.
 func (s *namespace) remove(index int, p netip.Prefix) error {
-	err := s.change(request(unix.RTM_DELADDR, unix.NLM_F_ACK, index, p), addrConfig{})
+	err := s.applyChange(newAddrRequest(unix.RTM_DELADDR, unix.NLM_F_ACK, index, p), addrConfig{})
 	switch {
 	case err == nil, errors.Is(err, unix.EADDRNOTAVAIL), errors.Is(err, unix.ENODEV):
 		return nil
 	case errors.Is(err, unix.EPERM):
-		return fmt.Errorf("cannot remove %s from %s: %w: picket must run as root or with CAP_NET_ADMIN", p, s.name(index), err)
+		return fmt.Errorf("cannot remove %s from %s: %w: picket must run as root or with CAP_NET_ADMIN", p, s.linkName(index), err)
 	}
-	return fmt.Errorf("cannot remove %s from %s: %w", p, s.name(index), err)
+	return fmt.Errorf("cannot remove %s from %s: %w", p, s.linkName(index), err)
 }
 
-// noIPv6 says why an interface takes no IPv6 address, or nil.
-func (s *namespace) noIPv6(name string) error {
-	set := "net.ipv6.conf." + strings.ReplaceAll(name, ".", "/") + ".disable_ipv6"
-	return s.inside(func() error {
+// checkIPv6Enabled says why an interface takes no IPv6 address, or nil.
+func (s *namespace) checkIPv6Enabled(name string) error {
+	sysctl := "net.ipv6.conf." + strings.ReplaceAll(name, ".", "/") + ".disable_ipv6"
+	return s.runInside(func() error {
 		off, err := os.ReadFile("/proc/sys/net/ipv6/conf/" + name + "/disable_ipv6")
 		switch {
 		case errors.Is(err, os.ErrNotExist):
@@ -345,45 +345,45 @@ func (s *namespace) noIPv6(name string) error {
 		case err != nil:
 			return fmt.Errorf("cannot determine whether IPv6 is enabled on %s: %w", name, err)
 		case strings.TrimSpace(string(off)) != "0":
-			return fmt.Errorf("IPv6 is disabled on %s: enable it with: sysctl -w %s=0", name, set)
+			return fmt.Errorf("IPv6 is disabled on %s: enable it with: sysctl -w %s=0", name, sysctl)
 		}
 		return nil
 	})
 }
 
-// router reports whether the node forwards IPv6 packets that come in by an interface: its neighbours
+// isRouter reports whether the node forwards IPv6 packets that come in by an interface: its neighbours
 // are told in each advertisement, and stop using a router that says it is none (RFC 4861 7.2.5).
-func (s *namespace) router(name string) bool {
-	is := false
-	_ = s.inside(func() error {
+func (s *namespace) isRouter(name string) bool {
+	forwarding := false
+	_ = s.runInside(func() error {
 		b, err := os.ReadFile("/proc/sys/net/ipv6/conf/" + name + "/forwarding")
-		is = err == nil && strings.TrimSpace(string(b)) != "0"
+		forwarding = err == nil && strings.TrimSpace(string(b)) != "0"
 		return nil
 	})
-	return is
+	return forwarding
 }
 
-// promote sets promote_secondaries of an interface and reports whether that changed it. It looks again after shareFor.
-func (s *namespace) promote(name string) (changed bool, err error) {
+// enablePromoteSecondaries sets promote_secondaries of an interface and reports whether that changed it. It looks again after sharedResultMaxAge.
+func (s *namespace) enablePromoteSecondaries(name string) (changed bool, err error) {
 	file := "/proc/sys/net/ipv4/conf/" + name + "/promote_secondaries"
 	s.promotedMu.Lock()
 	defer s.promotedMu.Unlock()
-	if time.Since(s.promoted[name]) < shareFor {
+	if time.Since(s.promoteCheckedAt[name]) < sharedResultMaxAge {
 		return false, nil
 	}
-	err = s.inside(func() error {
-		now, err := os.ReadFile(file)
-		if err != nil || strings.TrimSpace(string(now)) != "0" {
+	err = s.runInside(func() error {
+		value, err := os.ReadFile(file)
+		if err != nil || strings.TrimSpace(string(value)) != "0" {
 			return err
 		}
 		changed = true
 		return os.WriteFile(file, []byte("1\n"), 0o644)
 	})
 	if err == nil {
-		if s.promoted == nil || len(s.promoted) >= maxLinks {
-			s.promoted = map[string]time.Time{}
+		if s.promoteCheckedAt == nil || len(s.promoteCheckedAt) >= maxCachedLinks {
+			s.promoteCheckedAt = map[string]time.Time{}
 		}
-		s.promoted[name] = time.Now()
+		s.promoteCheckedAt[name] = time.Now()
 	}
 	return changed && err == nil, err
 }

@@ -15,13 +15,13 @@ import (
 // connection from a service address breaks when the group moves. A service address is added later, and so comes after
 // it, until the node's own is taken off and set again.
 
-// secondary reports whether the kernel has another address for the subnet, from which connections leave.
-func (f ifAddr) secondary() bool { return f.flags&unix.IFA_F_SECONDARY != 0 }
+// isSecondary reports whether the kernel has another address for the subnet, from which connections leave.
+func (f ifAddr) isSecondary() bool { return f.flags&unix.IFA_F_SECONDARY != 0 }
 
 func (f ifAddr) prefix() netip.Prefix { return netip.PrefixFrom(f.addr, f.bits) }
 
-// byLink sorts the IPv4 addresses of the node by interface, in the kernel's order.
-func byLink(all map[netip.Addr][]ifAddr) map[int][]ifAddr {
+// ipv4AddrsByLink sorts the IPv4 addresses of the node by interface, in the kernel's order.
+func ipv4AddrsByLink(all map[netip.Addr][]ifAddr) map[int][]ifAddr {
 	out := map[int][]ifAddr{}
 	for _, same := range all {
 		for _, f := range same {
@@ -31,23 +31,23 @@ func byLink(all map[netip.Addr][]ifAddr) map[int][]ifAddr {
 		}
 	}
 	for _, list := range out {
-		slices.SortFunc(list, func(a, b ifAddr) int { return cmp.Compare(a.nth, b.nth) })
+		slices.SortFunc(list, func(a, b ifAddr) int { return cmp.Compare(a.position, b.position) })
 	}
 	return out
 }
 
-// beforeOwn lists the service addresses of one interface from which the node's own traffic would leave: those before
+// vipsUsedAsSource lists the service addresses of one interface from which the node's own traffic would leave: those before
 // the first of its own addresses, or the first of a subnet that has one of them.
-func (s *namespace) beforeOwn(list []ifAddr) []ifAddr {
+func (s *namespace) vipsUsedAsSource(list []ifAddr) []ifAddr {
 	var out []ifAddr
-	first, second := false, map[netip.Prefix]bool{} // of the node's own addresses that come later
+	ownPrimaryFollows, ownSecondaryFollows := false, map[netip.Prefix]bool{} // of the node's own addresses that come later
 	for _, f := range slices.Backward(list) {
-		switch own := !s.isServiceAddress(f.addr); {
-		case own && f.secondary():
-			second[f.prefix().Masked()] = true
+		switch own := !s.isVIP(f.addr); {
+		case own && f.isSecondary():
+			ownSecondaryFollows[f.prefix().Masked()] = true
 		case own:
-			first = true
-		case !f.secondary() && (first || second[f.prefix().Masked()]):
+			ownPrimaryFollows = true
+		case !f.isSecondary() && (ownPrimaryFollows || ownSecondaryFollows[f.prefix().Masked()]):
 			out = append(out, f)
 		}
 	}
@@ -62,51 +62,51 @@ func (s *namespace) beforeOwn(list []ifAddr) []ifAddr {
 // leave it behind (check_cleanup_prefix_route in net/ipv6/addrconf.c).
 func (a *Address) configFor(l link, all map[netip.Addr][]ifAddr) addrConfig {
 	p := a.opt.Prefix
-	how := addrConfig{label: a.label(l), kernelDAD: a.opt.DAD == DADKernel, deprecated: !a.opt.Source}
+	config := addrConfig{label: a.label(l), kernelDAD: a.opt.DAD == DADKernel, deprecated: !a.opt.Source}
 	if p.IsSingleIP() {
-		return how
+		return config
 	}
 	for _, same := range all {
 		for _, f := range same {
 			if p.Addr().Is6() {
 				managed := f.index == l.index && f.prefix().Masked() == p.Masked() && f.flags&unix.IFA_F_NOPREFIXROUTE != 0
-				how.noRoute = how.noRoute || managed && !a.ns.isServiceAddress(f.addr)
+				config.noRoute = config.noRoute || managed && !a.ns.isVIP(f.addr)
 				continue
 			}
 			larger := f.index == l.index && f.bits < p.Bits() && f.prefix().Contains(p.Addr())
-			beside := f.index != l.index && f.prefix().Masked() == p.Masked()
-			if (larger || beside) && !a.ns.isServiceAddress(f.addr) {
-				how.noRoute, how.lastRoute = how.noRoute || larger, how.lastRoute || beside
+			onOtherLink := f.index != l.index && f.prefix().Masked() == p.Masked()
+			if (larger || onOtherLink) && !a.ns.isVIP(f.addr) {
+				config.noRoute, config.lowPriorityRoute = config.noRoute || larger, config.lowPriorityRoute || onOtherLink
 			}
 		}
 	}
-	return how
+	return config
 }
 
-// setAnew sets an IPv4 address again, and so behind all others. It stays on the interface as a /32 meanwhile: no packet
+// readd sets an IPv4 address again, and so behind all others. It stays on the interface as a /32 meanwhile: no packet
 // to it is lost, and no route that names it. For some microseconds the kernel has no route to the subnet.
-func (s *namespace) setAnew(l link, p netip.Prefix, how addrConfig) error {
-	spare := netip.PrefixFrom(p.Addr(), 32)
-	if p == spare {
-		spare = netip.PrefixFrom(p.Addr(), 31)
+func (s *namespace) readd(l link, p netip.Prefix, config addrConfig) error {
+	placeholder := netip.PrefixFrom(p.Addr(), 32)
+	if p == placeholder {
+		placeholder = netip.PrefixFrom(p.Addr(), 31)
 	}
-	if err := s.add(l, spare, addrConfig{label: how.label, noRoute: true, lifetime: how.lifetime, before: how.before}); err != nil {
+	if err := s.add(l, placeholder, addrConfig{label: config.label, noRoute: true, lifetime: config.lifetime, notAfter: config.notAfter}); err != nil {
 		return err
 	}
 	if err := s.remove(l.index, p); err != nil {
 		return err
 	}
-	if err := s.add(l, p, how); err != nil {
+	if err := s.add(l, p, config); err != nil {
 		return err
 	}
-	return s.remove(l.index, spare)
+	return s.remove(l.index, placeholder)
 }
 
-// promote makes the kernel keep the other addresses of a subnet when the first one is removed
+// enablePromoteSecondaries makes the kernel keep the other addresses of a subnet when the first one is removed
 // (promote_secondaries in Documentation/networking/ip-sysctl.rst): otherwise the removal of one
 // service address takes others down with it. systemd sets it everywhere; a bare system does not.
-func (a *Address) promote(name string) bool {
-	changed, err := a.ns.promote(name)
+func (a *Address) enablePromoteSecondaries(name string) bool {
+	changed, err := a.ns.enablePromoteSecondaries(name)
 	switch {
 	case err != nil:
 		a.log.Warn("failed to set promote_secondaries; removing this address may remove other addresses in its subnet",
@@ -120,34 +120,34 @@ func (a *Address) promote(name string) bool {
 
 // register notes a service address of this process. All other addresses count as the node's own.
 func (s *namespace) register(a *Address) {
-	s.servedMu.Lock()
-	defer s.servedMu.Unlock()
-	s.served = append(s.served, a)
-	if s.byAddr == nil {
-		s.byAddr = map[netip.Addr]int{}
+	s.vipsMu.Lock()
+	defer s.vipsMu.Unlock()
+	s.vips = append(s.vips, a)
+	if s.vipCounts == nil {
+		s.vipCounts = map[netip.Addr]int{}
 	}
-	s.byAddr[a.opt.Prefix.Addr()]++
+	s.vipCounts[a.opt.Prefix.Addr()]++
 }
 
-func (s *namespace) forget(a *Address) {
-	s.servedMu.Lock()
-	defer s.servedMu.Unlock()
-	s.served = slices.DeleteFunc(s.served, func(o *Address) bool { return o == a })
+func (s *namespace) unregister(a *Address) {
+	s.vipsMu.Lock()
+	defer s.vipsMu.Unlock()
+	s.vips = slices.DeleteFunc(s.vips, func(o *Address) bool { return o == a })
 	addr := a.opt.Prefix.Addr()
-	if s.byAddr[addr]--; s.byAddr[addr] == 0 {
-		delete(s.byAddr, addr)
+	if s.vipCounts[addr]--; s.vipCounts[addr] == 0 {
+		delete(s.vipCounts, addr)
 	}
 }
 
-func (s *namespace) services() []*Address {
-	s.servedMu.Lock()
-	defer s.servedMu.Unlock()
-	return slices.Clone(s.served)
+func (s *namespace) registeredVIPs() []*Address {
+	s.vipsMu.Lock()
+	defer s.vipsMu.Unlock()
+	return slices.Clone(s.vips)
 }
 
-// isServiceAddress reports whether an address is one that some group has, here or elsewhere.
-func (s *namespace) isServiceAddress(a netip.Addr) bool {
-	s.servedMu.Lock()
-	defer s.servedMu.Unlock()
-	return s.byAddr[a] > 0
+// isVIP reports whether an address is one that some group has, here or elsewhere.
+func (s *namespace) isVIP(a netip.Addr) bool {
+	s.vipsMu.Lock()
+	defer s.vipsMu.Unlock()
+	return s.vipCounts[a] > 0
 }

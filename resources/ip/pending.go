@@ -11,43 +11,43 @@ import (
 
 // pendingQueries are the questions that the kernel has not answered yet, and when each was asked.
 type pendingQueries struct {
-	mu     sync.Mutex
-	newest uint64
-	asked  map[uint64]time.Time
+	mu        sync.Mutex
+	lastID    uint64
+	startedAt map[uint64]time.Time
 }
 
 // pending are those about addresses and interfaces.
 var pending pendingQueries
 
-// add notes that the kernel is asked, until the returned function is called.
-func (d *pendingQueries) add(now time.Time) (answered func()) {
+// begin notes that the kernel is asked, until the returned function is called.
+func (d *pendingQueries) begin(now time.Time) (answered func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.asked == nil {
-		d.asked = map[uint64]time.Time{}
+	if d.startedAt == nil {
+		d.startedAt = map[uint64]time.Time{}
 	}
-	d.newest++
-	n := d.newest
-	d.asked[n] = now
+	d.lastID++
+	n := d.lastID
+	d.startedAt[n] = now
 	return func() {
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		delete(d.asked, n)
+		delete(d.startedAt, n)
 	}
 }
 
-// oldest is the age of the oldest question, 0 if there is none.
-func (d *pendingQueries) oldest(now time.Time) (age time.Duration) {
+// oldestAge is the age of the oldest question, 0 if there is none.
+func (d *pendingQueries) oldestAge(now time.Time) (maxAge time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for _, at := range d.asked {
-		age = max(age, now.Sub(at))
+	for _, at := range d.startedAt {
+		maxAge = max(maxAge, now.Sub(at))
 	}
-	return age
+	return maxAge
 }
 
-// HeldLimit is how long an answer may take before it is reported: the kernel gives it within microseconds.
-const HeldLimit = netlinkTimeout
+// NetlinkStallLimit is how long an answer may take before it is reported: the kernel gives it within microseconds.
+const NetlinkStallLimit = netlinkTimeout
 
-// Held is for how long the kernel has not answered the oldest question about addresses and interfaces.
-func Held() time.Duration { return pending.oldest(time.Now()) }
+// NetlinkStall is for how long the kernel has not answered the oldest question about addresses and interfaces.
+func NetlinkStall() time.Duration { return pending.oldestAge(time.Now()) }

@@ -5,19 +5,19 @@ import (
 	"time"
 )
 
-// TestHeld: the oldest question that has no answer counts.
-func TestHeld(t *testing.T) {
+// TestPendingQueries: the oldest question that has no answer counts.
+func TestPendingQueries(t *testing.T) {
 	var d pendingQueries
 	now := time.Now()
 	expect := func(what string, want time.Duration) {
 		t.Helper()
-		if age := d.oldest(now.Add(time.Minute)); age != want {
-			t.Errorf("%s: %v, want %v", what, age, want)
+		if maxAge := d.oldestAge(now.Add(time.Minute)); maxAge != want {
+			t.Errorf("%s: %v, want %v", what, maxAge, want)
 		}
 	}
 	expect("nothing was asked", 0)
-	first := d.add(now)
-	second := d.add(now.Add(50 * time.Second))
+	first := d.begin(now)
+	second := d.begin(now.Add(50 * time.Second))
 	expect("two questions", time.Minute)
 	first()
 	expect("the older one has its answer", 10*time.Second)

@@ -7,27 +7,27 @@ import (
 	"time"
 )
 
-// fresh is how long the result of a Prepare counts after it stopped listening. A later start asks again.
-const fresh = 250 * time.Millisecond
+// preparationMaxAge is how long the result of a Prepare counts after it stopped listening. A later start asks again.
+const preparationMaxAge = 250 * time.Millisecond
 
 // preparation is a probe that began before its start. After it has found nobody it listens for whoever announces the
 // address, until the start uses its result or its time is over.
 type preparation struct {
-	answered chan struct{} // closed when there is an answer
-	stop     context.CancelFunc
-	former   []net.HardwareAddr // of the machine that gives the address up; set before answered is closed
+	done       chan struct{} // closed when there is an answer
+	cancel     context.CancelFunc
+	formerMACs []net.HardwareAddr // of the machine that gives the address up; set before answered is closed
 
-	mu       sync.Mutex
-	err      error
-	listener *listener // nil if nobody has to be listened for
-	until    time.Time // when it stopped listening; zero while it listens
+	mu        sync.Mutex
+	err       error
+	listener  *listener // nil if nobody has to be listened for
+	stoppedAt time.Time // when it stopped listening; zero while it listens
 }
 
 // Prepare begins the duplicate-address probe in the background, while the former owner still serves the address or this
 // node waits for its lease. The probe configures nothing and claims nothing. A Start soon after uses a good result;
 // otherwise it asks again itself. Prepare never blocks, and ends with its context.
 func (a *Address) Prepare(ctx context.Context) {
-	p := &preparation{answered: make(chan struct{})}
+	p := &preparation{done: make(chan struct{})}
 	a.mu.Lock()
 	if a.closed {
 		a.mu.Unlock()
@@ -35,32 +35,32 @@ func (a *Address) Prepare(ctx context.Context) {
 	}
 	a.background.Add(1)
 	a.mu.Unlock()
-	ctx, p.stop = context.WithCancel(ctx)
+	ctx, p.cancel = context.WithCancel(ctx)
 	if !a.beginPreparation(p) {
-		p.stop()
+		p.cancel()
 		a.background.Done()
 		return
 	}
 	go func() {
 		defer a.background.Done()
-		defer p.stop()
-		v, err := a.ready()
+		defer p.cancel()
+		v, err := a.newProber()
 		if err != nil {
-			p.answer(nil, err)
+			p.setResult(nil, err)
 			return
 		}
 		defer v.close() // closing a packet socket takes some ten milliseconds: nobody waits for it
 		if a.opt.FormerMACs != nil {
-			v.former = a.opt.FormerMACs(ctx)
-			p.former = v.former
+			v.formerMACs = a.opt.FormerMACs(ctx)
+			p.formerMACs = v.formerMACs
 		}
 		v.probeAndListen(ctx, p)
 	}()
 }
 
-// ready makes an announcer, if the interface may have the address.
-func (a *Address) ready() (*announcer, error) {
-	l, err := a.link()
+// newProber makes an announcer, if the interface may have the address.
+func (a *Address) newProber() (*announcer, error) {
+	l, err := a.linkForStart()
 	if err != nil {
 		return nil, err
 	}
@@ -73,11 +73,11 @@ func (a *Address) beginPreparation(p *preparation) bool {
 	defer a.preparationMu.Unlock()
 	if o := a.preparation; o != nil {
 		select {
-		case <-o.answered:
-			if o.good() {
+		case <-o.done:
+			if o.isAddressFree() {
 				return false
 			}
-			o.stop()
+			o.cancel()
 		default:
 			return false
 		}
@@ -88,53 +88,53 @@ func (a *Address) beginPreparation(p *preparation) bool {
 
 // probeAndListen probes, and then listens for whoever has the address until the context ends.
 func (v *announcer) probeAndListen(ctx context.Context, p *preparation) {
-	if v.skipsProbe(v.a.opt.ProbeWait) {
-		p.answer(nil, nil)
+	if v.skipsProbe(v.addr.opt.ProbeWait) {
+		p.setResult(nil, nil)
 		return
 	}
 	e, stop, err := v.startListening()
 	if err != nil {
-		p.answer(nil, err)
+		p.setResult(nil, err)
 		return
 	}
 	defer stop()
-	if err = v.probeWith(ctx, e, v.a.opt.ProbeWait); err == nil {
-		v.socket.resetHeard(e)
+	if err = v.probeWith(ctx, e, v.addr.opt.ProbeWait); err == nil {
+		v.socket.resetConflict(e)
 	}
-	if p.answer(e, err); err != nil {
+	if p.setResult(e, err); err != nil {
 		return
 	}
 	<-ctx.Done()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.until = time.Now()
+	p.stoppedAt = time.Now()
 }
 
-func (p *preparation) answer(e *listener, err error) {
+func (p *preparation) setResult(e *listener, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.listener, p.err = e, err
-	close(p.answered)
+	close(p.done)
 }
 
-// good reports whether nobody had the address, nor announced it since.
-func (p *preparation) good() bool {
+// isAddressFree reports whether nobody had the address, nor announced it since.
+func (p *preparation) isAddressFree() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.err == nil && (p.listener == nil || !p.listener.heard.Load()) && (p.until.IsZero() || time.Since(p.until) < fresh)
+	return p.err == nil && (p.listener == nil || !p.listener.sawConflict.Load()) && (p.stoppedAt.IsZero() || time.Since(p.stoppedAt) < preparationMaxAge)
 }
 
-// prepared waits for the newest Prepare, if there is one, and reports whether nobody has the address. former is the
+// awaitPreparation waits for the newest Prepare, if there is one, and reports whether nobody has the address. former is the
 // machine that had it when Prepare asked.
-func (a *Address) prepared(ctx context.Context) (free bool, former []net.HardwareAddr) {
+func (a *Address) awaitPreparation(ctx context.Context) (free bool, former []net.HardwareAddr) {
 	p := a.takePreparation()
 	if p == nil {
 		return false, nil
 	}
-	defer p.stop()
+	defer p.cancel()
 	select {
-	case <-p.answered:
-		return p.good(), p.former
+	case <-p.done:
+		return p.isAddressFree(), p.formerMACs
 	case <-ctx.Done():
 		return false, nil
 	}
@@ -144,7 +144,7 @@ func (a *Address) prepared(ctx context.Context) (free bool, former []net.Hardwar
 // heard while this node had the address says nothing to the next start.
 func (a *Address) cancelPreparation() {
 	if p := a.takePreparation(); p != nil {
-		p.stop()
+		p.cancel()
 	}
 }
 

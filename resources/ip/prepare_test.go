@@ -14,26 +14,26 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-func probes(l *lab, o *observer) int {
+func countProbes(l *lab, o *arpObserver) int {
 	n := 0
-	for _, h := range o.from(l.n1.mac("eth0")) {
-		if h.Operation == arp.OperationRequest && h.SenderIP == none && h.TargetIP == vip {
+	for _, h := range o.packetsFrom(l.n1.mac("eth0")) {
+		if h.Operation == arp.OperationRequest && h.SenderIP == unspecifiedIP && h.TargetIP == vip {
 			n++
 		}
 	}
 	return n
 }
 
-// taken starts an address in a way that fails if it has to ask by itself.
-func taken(t *testing.T, a *Address) {
+// startWithoutProbe starts an address in a way that fails if it has to ask by itself.
+func startWithoutProbe(t *testing.T, a *Address) {
 	t.Helper()
 	a.opt.ProbeWait = time.Hour
-	start(t, a)
+	mustStart(t, a)
 	a.opt.ProbeWait = DefaultProbeWait
 }
 
-// inUse checks that a start names the machine that has the address. The probe waits for as long as the reply takes.
-func inUse(t *testing.T, a *Address, by net.HardwareAddr) {
+// checkStartConflicts checks that a start names the machine that has the address. The probe waits for as long as the reply takes.
+func checkStartConflicts(t *testing.T, a *Address, by net.HardwareAddr) {
 	t.Helper()
 	if a.opt.ProbeWait != time.Hour { // A preparation may still be reading it.
 		a.opt.ProbeWait = time.Hour
@@ -45,77 +45,77 @@ func inUse(t *testing.T, a *Address, by net.HardwareAddr) {
 func TestProbeWithStarvedReader(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.n2.addr("eth0", "192.168.60.200/24", "")
-	a := l.n1.address(Options{})
-	v, err := a.ready()
+	l.n2.addAddr("eth0", "192.168.60.200/24", "")
+	a := l.n1.newAddress(Options{})
+	v, err := a.newProber()
 	l.n1.must(err)
 	defer v.close()
 	shared := v.socket
 	defer func() { v.socket = shared }()
 	v.socket = &sharedSocket{protocol: shared.protocol, link: shared.link, isOwnMAC: shared.isOwnMAC,
 		listeners: map[netip.Addr]map[*listener]bool{}}
-	l.n1.must(a.ns.inside(v.socket.open))
+	l.n1.must(a.ns.runInside(v.socket.open))
 	defer v.socket.conn.Close()
-	wantErr(t, v.probe(t.Context(), 2*probeGap), "192.168.60.200 is already in use by "+l.n2.mac("eth0").String()+" on eth0")
+	wantErr(t, v.probe(t.Context(), 2*probeRetransmitInterval), "192.168.60.200 is already in use by "+l.n2.mac("eth0").String()+" on eth0")
 }
 
 // TestPrepare sees a Start take the answer of a Prepare, and nothing configured by the Prepare alone.
 func TestPrepare(t *testing.T) {
 	l := newLab(t)
-	o := l.client.observe("eth0")
-	a := l.n1.address(Options{})
+	o := l.client.observeARP("eth0")
+	a := l.n1.newAddress(Options{})
 	a.Prepare(t.Context())
-	<-a.preparation.answered
-	wait.Until(t, 5*time.Second, "the probe of the preparation", func() bool { return probes(l, o) > 0 })
+	<-a.preparation.done
+	wait.Until(t, 5*time.Second, "the probe of the preparation", func() bool { return countProbes(l, o) > 0 })
 	if got := l.n1.addrs("eth0"); len(got) != 0 {
-		t.Fatalf("a preparation configured %q, after %d questions", got, probes(l, o))
+		t.Fatalf("a preparation configured %q, after %d questions", got, countProbes(l, o))
 	}
-	taken(t, a)
-	stop(t, a)
+	startWithoutProbe(t, a)
+	mustStop(t, a)
 	a.background.Wait()
-	n := probes(l, o)
-	start(t, a)
-	wait.Until(t, 5*time.Second, "the probe of a start without a preparation", func() bool { return probes(l, o) == n+1 })
+	n := countProbes(l, o)
+	mustStart(t, a)
+	wait.Until(t, 5*time.Second, "the probe of a start without a preparation", func() bool { return countProbes(l, o) == n+1 })
 }
 
 // TestPrepareStale sees that a start asks again when nobody has listened for a while.
 func TestPrepareStale(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	o := l.client.observe("eth0")
-	a := l.n1.address(Options{})
+	o := l.client.observeARP("eth0")
+	a := l.n1.newAddress(Options{})
 	ctx, end := context.WithCancel(t.Context())
 	a.Prepare(ctx)
-	<-a.preparation.answered
-	pause(2 * fresh)
-	if !a.preparation.good() {
+	<-a.preparation.done
+	pause(2 * preparationMaxAge)
+	if !a.preparation.isAddressFree() {
 		t.Error("a preparation that listens is old")
 	}
 	end()
 	a.background.Wait()
-	pause(fresh)
-	start(t, a)
-	wait.Until(t, 5*time.Second, "the second probe", func() bool { return probes(l, o) == 2 })
+	pause(preparationMaxAge)
+	mustStart(t, a)
+	wait.Until(t, 5*time.Second, "the second probe", func() bool { return countProbes(l, o) == 2 })
 }
 
 // TestPrepareLate prepares after the start, as a busy node may: the next start asks for itself, and finds who has taken
 // the address in between without a word.
 func TestPrepareLate(t *testing.T) {
 	l := newLab(t)
-	a := l.n1.address(Options{})
-	start(t, a)
+	a := l.n1.newAddress(Options{})
+	mustStart(t, a)
 	a.Prepare(t.Context())
-	<-a.preparation.answered
-	stop(t, a)
-	l.n2.addr("eth0", "192.168.60.200/24", "")
-	inUse(t, a, l.n2.mac("eth0"))
+	<-a.preparation.done
+	mustStop(t, a)
+	l.n2.addAddr("eth0", "192.168.60.200/24", "")
+	checkStartConflicts(t, a, l.n2.mac("eth0"))
 }
 
 // TestPrepareConflict sees that a start after a conflict asks by itself, and that it names the other.
 func TestPrepareConflict(t *testing.T) {
 	l := newLab(t)
-	l.n2.addr("eth0", "192.168.60.200/24", "")
-	a := l.n1.address(Options{ProbeWait: time.Hour})
+	l.n2.addAddr("eth0", "192.168.60.200/24", "")
+	a := l.n1.newAddress(Options{ProbeWait: time.Hour})
 	a.Prepare(t.Context())
 	wantErr(t, a.Start(t.Context(), 1, false), "192.168.60.200 is already in use by "+l.n2.mac("eth0").String()+" on eth0")
 	if got := l.n1.addrs("eth0"); len(got) != 0 {
@@ -123,44 +123,44 @@ func TestPrepareConflict(t *testing.T) {
 	}
 }
 
-// TestPreparePlanned prepares while the other node still has the address: its answers are expected, those of anybody
+// TestPrepareDuringSwitchover prepares while the other node still has the address: its answers are expected, those of anybody
 // else are a conflict, also of one who comes between the question and the start.
-func TestPreparePlanned(t *testing.T) {
+func TestPrepareDuringSwitchover(t *testing.T) {
 	t.Parallel()
 	for _, p := range []string{"192.168.60.200/24", "fd00:60::200/64"} {
-		for _, who := range []string{"nobody", "from the beginning", "at the last moment"} {
-			t.Run(p+", a stranger: "+who, func(t *testing.T) { planned(t, netip.MustParsePrefix(p), who) })
+		for _, mac := range []string{"nobody", "from the beginning", "at the last moment"} {
+			t.Run(p+", a stranger: "+mac, func(t *testing.T) { testPreparedSwitchover(t, netip.MustParsePrefix(p), mac) })
 		}
 	}
 }
 
-func planned(t *testing.T, p netip.Prefix, who string) {
+func testPreparedSwitchover(t *testing.T, p netip.Prefix, mac string) {
 	l := newLab6(t)
-	owner, stranger := l.n2.address(Options{Prefix: p}), l.client.address(Options{Prefix: p, DAD: DADOff})
-	start(t, owner)
-	a := l.n1.address(Options{Prefix: p, FormerMACs: func(context.Context) []net.HardwareAddr {
+	owner, stranger := l.n2.newAddress(Options{Prefix: p}), l.client.newAddress(Options{Prefix: p, DAD: DADOff})
+	mustStart(t, owner)
+	a := l.n1.newAddress(Options{Prefix: p, FormerMACs: func(context.Context) []net.HardwareAddr {
 		return []net.HardwareAddr{l.n2.mac("eth0")}
 	}})
-	if who == "from the beginning" {
-		start(t, stranger)
+	if mac == "from the beginning" {
+		mustStart(t, stranger)
 		a.opt.ProbeWait = time.Hour // The stranger's reply ends the wait.
 	}
 	a.Prepare(t.Context())
 	asked := a.preparation
-	<-asked.answered
-	if got := asked.good(); got != (who != "from the beginning") {
+	<-asked.done
+	if got := asked.isAddressFree(); got != (mac != "from the beginning") {
 		t.Fatalf("the preparation found nobody else: %v", got)
 	}
-	stop(t, owner)
-	if who == "nobody" {
-		taken(t, a)
+	mustStop(t, owner)
+	if mac == "nobody" {
+		startWithoutProbe(t, a)
 		return
 	}
-	if who == "at the last moment" {
-		start(t, stranger)
-		wait.Until(t, 5*time.Second, "the stranger's word", func() bool { return !asked.good() })
+	if mac == "at the last moment" {
+		mustStart(t, stranger)
+		wait.Until(t, 5*time.Second, "the stranger's word", func() bool { return !asked.isAddressFree() })
 	}
-	inUse(t, a, l.client.mac("eth0"))
+	checkStartConflicts(t, a, l.client.mac("eth0"))
 }
 
 // TestPrepareAnsweredLate: the former owner's answer to the question of a preparation may come while the start asks
@@ -170,33 +170,33 @@ func TestPrepareAnsweredLate(t *testing.T) {
 	for name, keeps := range map[string]bool{"it has given the address up": false, "it still has it": true} {
 		t.Run(name, func(t *testing.T) {
 			l := newLab(t)
-			o, was := l.n2.observe("eth0"), l.n2.mac("eth0")
-			owner, stranger := l.n2.address(Options{}), l.client.address(Options{DAD: DADOff})
-			a := l.n1.address(Options{
+			o, formerMAC := l.n2.observeARP("eth0"), l.n2.mac("eth0")
+			owner, stranger := l.n2.newAddress(Options{}), l.client.newAddress(Options{DAD: DADOff})
+			a := l.n1.newAddress(Options{
 				ProbeWait:  500 * time.Millisecond,
-				FormerMACs: func(context.Context) []net.HardwareAddr { return []net.HardwareAddr{was} },
+				FormerMACs: func(context.Context) []net.HardwareAddr { return []net.HardwareAddr{formerMAC} },
 			})
-			start(t, stranger) // so that the start has to ask again
+			mustStart(t, stranger) // so that the start has to ask again
 			a.Prepare(t.Context())
-			if <-a.preparation.answered; a.preparation.good() {
+			if <-a.preparation.done; a.preparation.isAddressFree() {
 				t.Fatal("the preparation has not found the stranger")
 			}
 			a.background.Wait()
-			stop(t, stranger)
+			mustStop(t, stranger)
 			if keeps {
-				start(t, owner)
-				wantErr(t, a.Start(t.Context(), 1, false), "192.168.60.200 is already in use by "+was.String()+" on eth0")
+				mustStart(t, owner)
+				wantErr(t, a.Start(t.Context(), 1, false), "192.168.60.200 is already in use by "+formerMAC.String()+" on eth0")
 				return
 			}
-			v, err := owner.ready()
+			v, err := owner.newProber()
 			l.n2.must(err)
 			defer v.close()
-			answer, err := encode(arp.OperationReply, was, vip, l.n1.mac("eth0"), none)
+			answer, err := encodeARP(arp.OperationReply, formerMAC, vip, l.n1.mac("eth0"), unspecifiedIP)
 			l.n2.must(err)
-			wait.Until(t, 5*time.Second, "the first question", func() bool { return probes(l, o) > 0 })
-			n, started := probes(l, o), make(chan error)
+			wait.Until(t, 5*time.Second, "the first question", func() bool { return countProbes(l, o) > 0 })
+			n, started := countProbes(l, o), make(chan error)
 			go func() { started <- a.Start(t.Context(), 1, false) }()
-			wait.Until(t, 5*time.Second, "the question of the start", func() bool { return probes(l, o) > n })
+			wait.Until(t, 5*time.Second, "the question of the start", func() bool { return countProbes(l, o) > n })
 			l.n2.must(v.socket.write(answer))
 			if err := <-started; err != nil {
 				t.Error(err)

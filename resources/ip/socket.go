@@ -26,7 +26,7 @@ type sharedSocket struct {
 	conn     *packet.Conn
 	quit     chan struct{} // closed before the socket is
 	done     chan struct{} // closed when nobody reads any more
-	users    int           // guarded by the namespace's socketsMu
+	refs     int           // guarded by the namespace's socketsMu
 
 	// readMu is held from the receipt of a frame until its listeners have it. It is locked before mu.
 	readMu sync.Mutex
@@ -34,72 +34,74 @@ type sharedSocket struct {
 
 	mu        sync.Mutex
 	listeners map[netip.Addr]map[*listener]bool
-	next      time.Time // when the next repeated announcement may be sent
+	nextSlot  time.Time // when the next repeated announcement may be sent
 }
 
 // socketKey tells sockets of a namespace apart. An interface that was recreated, or changed its hardware address, gets
 // another one.
 type socketKey struct {
-	index int
-	hw    string
-	kind  string
+	index    int
+	hw       string
+	protocol string
 }
 
 // listener collects replies for one probe.
 type listener struct {
-	replies chan reply
-	heard   atomic.Bool // somebody has replied since the last probe was judged
-	former  []net.HardwareAddr
+	replies     chan reply
+	sawConflict atomic.Bool // somebody has replied since the last probe was judged
+	formerMACs  []net.HardwareAddr
 }
 
 // reply is a frame of somebody who has the address.
 type reply struct {
-	who  net.HardwareAddr
-	late bool // it may be older than the question
+	mac        net.HardwareAddr
+	mayBeStale bool // it may be older than the question
 }
 
-// readRetry is the pause after an error of the socket.
-const readRetry = 20 * time.Millisecond
+// readRetryDelay is the pause after an error of the socket.
+const readRetryDelay = 20 * time.Millisecond
 
 // receiveBuffer is the socket's buffer in bytes, as far as the kernel allows (socket(7)): many may reply at once when a
 // thousand addresses are probed.
 const receiveBuffer = 1 << 20
 
-func socketKeyOf(l link, s protocol) socketKey { return socketKey{l.index, string(l.hw), s.name()} }
+func socketKeyOf(l link, s protocol) socketKey {
+	return socketKey{l.index, string(l.hw), s.description()}
+}
 
-// socket returns the socket on an interface for one more user; release gives it back.
-func (s *namespace) socket(l link, sp protocol) (*sharedSocket, error) {
+// acquireSocket returns the socket on an interface for one more user; release gives it back.
+func (s *namespace) acquireSocket(l link, sp protocol) (*sharedSocket, error) {
 	s.socketsMu.Lock()
 	defer s.socketsMu.Unlock()
 	if w := s.sockets[socketKeyOf(l, sp)]; w != nil {
-		w.users++
+		w.refs++
 		return w, nil
 	}
 	w := &sharedSocket{
 		protocol:  sp,
 		link:      l,
 		isOwnMAC:  s.isOwnMAC,
-		users:     1,
+		refs:      1,
 		listeners: map[netip.Addr]map[*listener]bool{},
 		quit:      make(chan struct{}),
 		done:      make(chan struct{}),
 	}
-	if err := s.inside(w.open); err != nil {
+	if err := s.runInside(w.open); err != nil {
 		return nil, err
 	}
 	if s.sockets == nil {
 		s.sockets = map[socketKey]*sharedSocket{}
 	}
 	s.sockets[socketKeyOf(l, sp)] = w
-	go w.read()
+	go w.readLoop()
 	return w, nil
 }
 
-// release closes the socket with its last user, which takes some ten milliseconds.
-func (s *namespace) release(w *sharedSocket) {
+// releaseSocket closes the socket with its last user, which takes some ten milliseconds.
+func (s *namespace) releaseSocket(w *sharedSocket) {
 	s.socketsMu.Lock()
-	w.users--
-	last := w.users == 0
+	w.refs--
+	last := w.refs == 0
 	if last {
 		delete(s.sockets, socketKeyOf(w.link, w.protocol))
 	}
@@ -114,16 +116,16 @@ func (s *namespace) release(w *sharedSocket) {
 // open binds the socket to the interface, with a filter that drops everything. arp.Dial and ndp.Listen cannot be used:
 // they refuse an interface that has no address of the family yet.
 func (w *sharedSocket) open() error {
-	deaf, err := bpf.Assemble([]bpf.Instruction{bpf.RetConstant{Val: 0}})
+	dropAll, err := bpf.Assemble([]bpf.Instruction{bpf.RetConstant{Val: 0}})
 	if err != nil {
-		return fmt.Errorf("cannot build the filter for %s socket: %w", w.protocol.name(), err)
+		return fmt.Errorf("cannot build the filter for %s socket: %w", w.protocol.description(), err)
 	}
-	w.conn, err = packet.Listen(&net.Interface{Index: w.link.index, Name: w.link.name, HardwareAddr: w.link.hw}, packet.Raw, int(w.protocol.etherType()), &packet.Config{Filter: deaf})
+	w.conn, err = packet.Listen(&net.Interface{Index: w.link.index, Name: w.link.name, HardwareAddr: w.link.hw}, packet.Raw, int(w.protocol.etherType()), &packet.Config{Filter: dropAll})
 	if errors.Is(err, unix.EPERM) {
-		return fmt.Errorf("cannot open %s socket on %s: %w: picket must run as root or with CAP_NET_RAW", w.protocol.name(), w.link.name, err)
+		return fmt.Errorf("cannot open %s socket on %s: %w: picket must run as root or with CAP_NET_RAW", w.protocol.description(), w.link.name, err)
 	}
 	if err != nil {
-		return fmt.Errorf("cannot open %s socket on %s: %w", w.protocol.name(), w.link.name, err)
+		return fmt.Errorf("cannot open %s socket on %s: %w", w.protocol.description(), w.link.name, err)
 	}
 	if c, err := w.conn.SyscallConn(); err == nil {
 		_ = c.Control(func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_RCVBUF, receiveBuffer) })
@@ -136,8 +138,8 @@ func (w *sharedSocket) write(f frame) error {
 	return err
 }
 
-// reserveTurn returns how long to wait before a repeated announcement, and reserves that moment; 0 for now.
-func (w *sharedSocket) reserveTurn() time.Duration {
+// reserveSlot returns how long to wait before a repeated announcement, and reserves that moment; 0 for now.
+func (w *sharedSocket) reserveSlot() time.Duration {
 	if w == nil {
 		return 0
 	}
@@ -145,17 +147,17 @@ func (w *sharedSocket) reserveTurn() time.Duration {
 	defer w.mu.Unlock()
 	now := time.Now()
 	at := now
-	if w.next.After(now) {
-		at = w.next
+	if w.nextSlot.After(now) {
+		at = w.nextSlot
 	}
-	w.next = at.Add(announceGap)
+	w.nextSlot = at.Add(minAnnounceSpacing)
 	return at.Sub(now)
 }
 
 // listen collects replies of whoever has an address, until the returned function is called. Those of the machine with
 // the former hardware addresses are left out.
 func (w *sharedSocket) listen(addr netip.Addr, former []net.HardwareAddr) (*listener, func(), error) {
-	groups, err := w.protocol.groups(addr)
+	groups, err := w.protocol.multicastGroups(addr)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -166,7 +168,7 @@ func (w *sharedSocket) listen(addr netip.Addr, former []net.HardwareAddr) (*list
 			return nil, nil, fmt.Errorf("cannot listen on %s: %w", w.link.name, err)
 		}
 	}
-	e := &listener{replies: make(chan reply, 1), former: former}
+	e := &listener{replies: make(chan reply, 1), formerMACs: former}
 	if w.listeners[addr] == nil {
 		w.listeners[addr] = map[*listener]bool{}
 	}
@@ -182,11 +184,11 @@ func (w *sharedSocket) listen(addr netip.Addr, former []net.HardwareAddr) (*list
 	return e, stop, nil
 }
 
-// resetHeard notes that a probe has judged what was heard so far.
-func (w *sharedSocket) resetHeard(e *listener) {
+// resetConflict notes that a probe has judged what was heard so far.
+func (w *sharedSocket) resetConflict(e *listener) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	e.heard.Store(len(e.replies) > 0)
+	e.sawConflict.Store(len(e.replies) > 0)
 }
 
 func (w *sharedSocket) removeListener(addr netip.Addr, e *listener, groups []net.HardwareAddr) {
@@ -213,8 +215,8 @@ func (w *sharedSocket) setFilter(f []bpf.Instruction) error {
 	return w.conn.SetBPF(raw)
 }
 
-// read gives each frame to those who wait for an address that it names, until the socket is closed.
-func (w *sharedSocket) read() {
+// readLoop gives each frame to those who wait for an address that it names, until the socket is closed.
+func (w *sharedSocket) readLoop() {
 	defer close(w.done)
 	for {
 		if w.awaitFrame() == nil {
@@ -223,7 +225,7 @@ func (w *sharedSocket) read() {
 		select {
 		case <-w.quit:
 			return
-		case <-time.After(readRetry): // the interface is down, or gone: packet(7) says so once, and it may come back
+		case <-time.After(readRetryDelay): // the interface is down, or gone: packet(7) says so once, and it may come back
 		}
 	}
 }
@@ -274,28 +276,28 @@ func (w *sharedSocket) receive(fd uintptr) error {
 func (w *sharedSocket) handleFrame(b []byte) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for _, addr := range w.protocol.addresses(b) {
+	for _, addr := range w.protocol.mentionedAddrs(b) {
 		if len(w.listeners[addr]) == 0 {
 			continue
 		}
-		who := w.protocol.conflict(b, w.link.hw, addr)
-		if who == nil {
+		mac := w.protocol.conflictingMAC(b, w.link.hw, addr)
+		if mac == nil {
 			continue
 		}
-		own := sync.OnceValue(func() bool { return w.isOwnMAC(who) }) // of a thousand expected answers none asks the kernel
+		own := sync.OnceValue(func() bool { return w.isOwnMAC(mac) }) // of a thousand expected answers none asks the kernel
 		for e := range w.listeners[addr] {
-			if hasMAC(e.former, who) || own() {
+			if hasMAC(e.formerMACs, mac) || own() {
 				continue
 			}
-			e.heard.Store(true)
+			e.sawConflict.Store(true)
 			select {
-			case e.replies <- reply{who, w.protocol.mayBeLate(b)}:
+			case e.replies <- reply{mac, w.protocol.mayBeStale(b)}:
 			default: // one reply is enough
 			}
 		}
 	}
 }
 
-func hasMAC(list []net.HardwareAddr, who net.HardwareAddr) bool {
-	return slices.ContainsFunc(list, func(hw net.HardwareAddr) bool { return bytes.Equal(hw, who) })
+func hasMAC(list []net.HardwareAddr, mac net.HardwareAddr) bool {
+	return slices.ContainsFunc(list, func(hw net.HardwareAddr) bool { return bytes.Equal(hw, mac) })
 }

@@ -11,20 +11,20 @@ import (
 	"github.com/mdlayher/ndp"
 )
 
-// TestSubjects: whatever conflict would take for a conflict of an address names that address, by which the shared
+// TestConflictsMentionAddress: whatever conflict would take for a conflict of an address names that address, by which the shared
 // socket finds who waits.
-func TestSubjects(t *testing.T) {
+func TestConflictsMentionAddress(t *testing.T) {
 	own, foreign := net.HardwareAddr{2, 0, 0, 0, 0, 1}, net.HardwareAddr{2, 0, 0, 0, 0, 2}
 	for _, x := range []struct {
 		speech              protocol
 		addr, other, nobody netip.Addr
-		say                 func(from, about netip.Addr, ask bool) (frame, error)
+		say                 func(from, about netip.Addr, isRequest bool) (frame, error)
 	}{
-		{arpProtocol{}, netip.MustParseAddr("192.168.60.200"), netip.MustParseAddr("192.168.60.201"), netip.IPv4Unspecified(), func(from, about netip.Addr, ask bool) (frame, error) {
-			return encode(map[bool]arp.Operation{true: arp.OperationRequest, false: arp.OperationReply}[ask], foreign, from, make(net.HardwareAddr, 6), about)
+		{arpProtocol{}, netip.MustParseAddr("192.168.60.200"), netip.MustParseAddr("192.168.60.201"), netip.IPv4Unspecified(), func(from, about netip.Addr, isRequest bool) (frame, error) {
+			return encodeARP(map[bool]arp.Operation{true: arp.OperationRequest, false: arp.OperationReply}[isRequest], foreign, from, make(net.HardwareAddr, 6), about)
 		}},
-		{ndpProtocol{}, netip.MustParseAddr("fd00:60::200"), netip.MustParseAddr("fd00:60::201"), netip.IPv6Unspecified(), func(from, about netip.Addr, ask bool) (frame, error) {
-			if ask {
+		{ndpProtocol{}, netip.MustParseAddr("fd00:60::200"), netip.MustParseAddr("fd00:60::201"), netip.IPv6Unspecified(), func(from, about netip.Addr, isRequest bool) (frame, error) {
+			if isRequest {
 				return ndpProtocol{}.encode(foreign, from, allNodes, &ndp.NeighborSolicitation{TargetAddress: about})
 			}
 			return ndpProtocol{}.encode(foreign, from, allNodes, &ndp.NeighborAdvertisement{TargetAddress: about})
@@ -33,65 +33,65 @@ func TestSubjects(t *testing.T) {
 		conflicts := 0
 		for _, from := range []netip.Addr{x.addr, x.other, x.nobody} {
 			for _, about := range []netip.Addr{x.addr, x.other} {
-				for _, ask := range []bool{true, false} {
-					f, err := x.say(from, about, ask)
+				for _, isRequest := range []bool{true, false} {
+					f, err := x.say(from, about, isRequest)
 					if err != nil {
 						t.Fatal(err)
 					}
-					named := slices.Contains(x.speech.addresses(f.data), x.addr)
-					if x.speech.conflict(f.data, own, x.addr) != nil {
+					named := slices.Contains(x.speech.mentionedAddrs(f.data), x.addr)
+					if x.speech.conflictingMAC(f.data, own, x.addr) != nil {
 						conflicts++
 						if !named {
-							t.Errorf("%s about %s (question: %t) is a conflict of %s that nobody hears of", from, about, ask, x.addr)
+							t.Errorf("%s about %s (question: %t) is a conflict of %s that nobody hears of", from, about, isRequest, x.addr)
 						}
 					}
 				}
 			}
 		}
 		if conflicts < 4 {
-			t.Errorf("%s: only %d conflicts were tried", x.speech.name(), conflicts)
+			t.Errorf("%s: only %d conflicts were tried", x.speech.description(), conflicts)
 		}
 		for n := range 80 {
-			x.speech.addresses(make([]byte, n)) // a frame that was cut short names nobody, and ends nothing
+			x.speech.mentionedAddrs(make([]byte, n)) // a frame that was cut short names nobody, and ends nothing
 		}
 	}
 }
 
-// heeded holds a frame of anybody to what is made of it: a conflict names a machine, and is given to whoever waits for
+// checkConflictInvariants holds a frame of anybody to what is made of it: a conflict names a machine, and is given to whoever waits for
 // the address.
-func heeded(t *testing.T, sp protocol, b []byte, own net.HardwareAddr, addr netip.Addr) {
+func checkConflictInvariants(t *testing.T, sp protocol, b []byte, own net.HardwareAddr, addr netip.Addr) {
 	t.Helper()
-	who, named := sp.conflict(b, own, addr), slices.Contains(sp.addresses(b), addr)
-	if who != nil && (len(who) != 6 || !named) {
-		t.Errorf("%x has %s; it is among the subjects: %t", who, addr, named)
+	mac, named := sp.conflictingMAC(b, own, addr), slices.Contains(sp.mentionedAddrs(b), addr)
+	if mac != nil && (len(mac) != 6 || !named) {
+		t.Errorf("%x has %s; it is among the subjects: %t", mac, addr, named)
 	}
 }
 
 func FuzzNeighbourMessages(f *testing.F) {
 	own, other := net.HardwareAddr{2, 0, 0, 0, 0, 1}, net.HardwareAddr{2, 0, 0, 0, 0, 2}
-	q, _ := ndpProtocol{}.probe(other, vip6)
+	q, _ := ndpProtocol{}.probeFrame(other, vip6)
 	f.Add(q.data)
-	a, _ := ndpProtocol{}.announcement(other, vip6, true)
+	a, _ := ndpProtocol{}.announcementFrames(other, vip6, true)
 	f.Add(a[0].data)
 	f.Fuzz(func(t *testing.T, b []byte) {
-		heeded(t, ndpProtocol{}, b, own, vip6)
+		checkConflictInvariants(t, ndpProtocol{}, b, own, vip6)
 	})
 }
 
-// TestTurns: what is repeated on one interface keeps its distance, and who is alone waits for nobody.
-func TestTurns(t *testing.T) {
+// TestReserveSlot: what is repeated on one interface keeps its distance, and who is alone waits for nobody.
+func TestReserveSlot(t *testing.T) {
 	w := &sharedSocket{}
-	if d := w.reserveTurn(); d != 0 {
+	if d := w.reserveSlot(); d != 0 {
 		t.Errorf("the first waits for %s", d)
 	}
 	far := time.Now().Add(time.Hour)
-	w.next = far
+	w.nextSlot = far
 	for i := range 3 {
-		if d, next := w.reserveTurn(), far.Add(time.Duration(i+1)*announceGap); d <= 0 || !w.next.Equal(next) {
-			t.Errorf("number %d waits for %s, and the next one until %s, not %s", i, d, w.next, next)
+		if d, next := w.reserveSlot(), far.Add(time.Duration(i+1)*minAnnounceSpacing); d <= 0 || !w.nextSlot.Equal(next) {
+			t.Errorf("number %d waits for %s, and the next one until %s, not %s", i, d, w.nextSlot, next)
 		}
 	}
-	if d := (*sharedSocket)(nil).reserveTurn(); d != 0 {
+	if d := (*sharedSocket)(nil).reserveSlot(); d != 0 {
 		t.Errorf("without neighbours it waits for %s", d)
 	}
 }

@@ -25,7 +25,7 @@ func (a *Address) Stop(_ context.Context) error {
 			return err
 		}
 	}
-	found, err := a.ns.find(0, a.opt.Prefix.Addr())
+	found, err := a.ns.findAddrs(0, a.opt.Prefix.Addr())
 	if err != nil {
 		return fmt.Errorf("cannot verify that the address was removed: %w", err)
 	}
@@ -38,27 +38,27 @@ func (a *Address) Stop(_ context.Context) error {
 		return err
 	}
 	for _, f := range found {
-		if (f.index != l.index || a.foreign[f.index]) && !a.isOurs(f) {
+		if (f.index != l.index || a.foreignIfaces[f.index]) && !a.isOurs(f) {
 			continue
 		}
 		if err := a.remove(f.index, f.bits); err != nil {
 			return err
 		}
 	}
-	left, err := a.ns.find(0, a.opt.Prefix.Addr())
+	remaining, err := a.ns.findAddrs(0, a.opt.Prefix.Addr())
 	if err != nil {
 		return fmt.Errorf("cannot verify that the address was removed: %w", err)
 	}
-	for _, f := range left {
-		if a.foreign[f.index] && !a.isOurs(f) || f.index != l.index && a.isForeign(f) {
+	for _, f := range remaining {
+		if a.foreignIfaces[f.index] && !a.isOurs(f) || f.index != l.index && a.isForeign(f) {
 			a.log.Warn("leaving the address in place because picket did not add it",
-				"code", reason.ForeignResourceKept, "on", a.ns.name(f.index))
+				"code", reason.ForeignResourceKept, "on", a.ns.linkName(f.index))
 			continue
 		}
 		return fmt.Errorf("%s is still on %s: remove it with: ip addr del %s/%d dev %s",
-			a.opt.Prefix.Addr(), a.ns.name(f.index), a.opt.Prefix.Addr(), f.bits, a.ns.name(f.index))
+			a.opt.Prefix.Addr(), a.ns.linkName(f.index), a.opt.Prefix.Addr(), f.bits, a.ns.linkName(f.index))
 	}
-	a.clearOwned(len(left) > 0)
+	a.clearOwned(len(remaining) > 0)
 	return nil
 }
 
@@ -70,7 +70,7 @@ func (a *Address) StopOwn(context.Context, bool) error {
 		return errClosed
 	}
 	a.cancelPreparation()
-	found, err := a.ns.find(0, a.opt.Prefix.Addr())
+	found, err := a.ns.findAddrs(0, a.opt.Prefix.Addr())
 	left := 0
 	for _, f := range found {
 		if a.isOurs(f) {
@@ -94,26 +94,26 @@ func (a *Address) Others(context.Context, bool) string {
 	if !left {
 		return ""
 	}
-	found, err := a.ns.find(servedAge, a.opt.Prefix.Addr())
+	found, err := a.ns.findAddrs(presenceMaxAge, a.opt.Prefix.Addr())
 	if err != nil {
 		return ""
 	}
-	l, _ := a.ns.link(a.opt.Interface, servedAge) // without one any interface is another
+	l, _ := a.ns.link(a.opt.Interface, presenceMaxAge) // without one any interface is another
 	i := slices.IndexFunc(found, func(f ifAddr) bool {
-		return f.index != loopback && (f.index != l.index || a.isMachineAddress(f))
+		return f.index != loopbackIndex && (f.index != l.index || a.isMachineAddress(f))
 	})
 	if i < 0 {
 		return ""
 	}
-	return fmt.Sprintf("%s is on %s", found[i].prefix(), a.ns.name(found[i].index))
+	return fmt.Sprintf("%s is on %s", found[i].prefix(), a.ns.linkName(found[i].index))
 }
 
 // ownIndex is the index of the interface on which this process has set or taken the address, 0 for none.
 func (a *Address) ownIndex() int {
 	a.announcerMu.Lock()
 	defer a.announcerMu.Unlock()
-	if a.ownIfaces[a.index] {
-		return a.index
+	if a.ownIfaces[a.ifindex] {
+		return a.ifindex
 	}
 	return 0
 }

@@ -238,7 +238,7 @@ func (c *ClientNetwork) watch(ctx context.Context, wg *sync.WaitGroup, nics []st
 	done := make(chan struct{})
 	wg.Go(func() {
 		defer close(done)
-		opt := linkmon.Options{Interfaces: nics, Logger: c.log, OnEvent: c.watcher.changed, OnTouch: ip.Changed}
+		opt := linkmon.Options{Interfaces: nics, Logger: c.log, OnEvent: c.watcher.changed, OnTouch: ip.NotifyNetworkChange}
 		err := linkmon.Run(ctx, opt)
 		if err != nil {
 			c.log.Error("failed to monitor the interfaces that carry virtual IPs", "code", reason.NetworkWatchFailed, "err", err)

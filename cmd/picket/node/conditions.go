@@ -49,7 +49,7 @@ func (n *Node) hangs() []plan.Condition {
 		why := reason.New(reason.DiskHangs, "node", string(n.self), "dir", n.opt.StateDir, "age", d.Round(time.Second).String())
 		out = append(out, plan.Condition{Subject: string(n.self), Reason: why})
 	}
-	if d := ip.Held(); d >= ip.HeldLimit {
+	if d := ip.NetlinkStall(); d >= ip.NetlinkStallLimit {
 		why := reason.New(reason.NetworkHangs, "node", string(n.self), "age", d.Round(time.Second).String())
 		out = append(out, plan.Condition{Subject: string(n.self), Reason: why})
 	}

@@ -115,7 +115,7 @@ func (r *Reports) own() Report {
 		DrilledMS:  r.Drilled(),
 		Shut:       ShutPeers(r.Ways()),
 	}
-	if ip.Held() < ip.HeldLimit { // else the report would hang as well
+	if ip.NetlinkStall() < ip.NetlinkStallLimit { // else the report would hang as well
 		out.MTU = MTUs(r.NICs)
 	}
 	for _, k := range ring.Keys {

@@ -19,23 +19,23 @@ func BenchmarkThousand(b *testing.B) {
 	var all []*Address
 	for i := range 1000 {
 		p := netip.PrefixFrom(netip.AddrFrom4([4]byte{10, 77, byte(1 + i/250), byte(1 + i%250)}), 32)
-		all = append(all, l.n1.address(Options{Prefix: p}))
+		all = append(all, l.n1.newAddress(Options{Prefix: p}))
 	}
 	steps := []struct {
 		name string
 		do   func(context.Context, *Address) error
 		took time.Duration
 	}{
-		{name: "prepare", do: func(ctx context.Context, a *Address) error { a.Prepare(ctx); <-a.preparation.answered; return nil }},
+		{name: "prepare", do: func(ctx context.Context, a *Address) error { a.Prepare(ctx); <-a.preparation.done; return nil }},
 		{name: "start", do: func(ctx context.Context, a *Address) error { return a.Start(ctx, 1, false) }},
 		{name: "monitor", do: func(ctx context.Context, a *Address) error { return a.Monitor(ctx) }},
 		{name: "stop", do: func(ctx context.Context, a *Address) error { return a.Stop(ctx) }},
 	}
 	for b.Loop() {
 		for i := range steps {
-			before := used(b)
-			sideBySide(b, all, steps[i].do)
-			steps[i].took += used(b) - before
+			before := cpuTime(b)
+			runConcurrently(b, all, steps[i].do)
+			steps[i].took += cpuTime(b) - before
 		}
 	}
 	for _, s := range steps {
@@ -43,7 +43,7 @@ func BenchmarkThousand(b *testing.B) {
 	}
 }
 
-func sideBySide(b *testing.B, all []*Address, do func(context.Context, *Address) error) {
+func runConcurrently(b *testing.B, all []*Address, do func(context.Context, *Address) error) {
 	next := make(chan *Address)
 	var wg sync.WaitGroup
 	for range 64 {
@@ -62,8 +62,8 @@ func sideBySide(b *testing.B, all []*Address, do func(context.Context, *Address)
 	wg.Wait()
 }
 
-// used is the processor time of this process.
-func used(b *testing.B) time.Duration {
+// cpuTime is the processor time of this process.
+func cpuTime(b *testing.B) time.Duration {
 	var r unix.Rusage
 	if err := unix.Getrusage(unix.RUSAGE_SELF, &r); err != nil {
 		b.Fatal(err)

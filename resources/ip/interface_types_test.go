@@ -11,26 +11,26 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// make adds an interface, or skips the test where the kernel has none of its kind.
-func (r *testNode) make(l netlink.Link) {
+// addLink adds an interface, or skips the test where the kernel has none of its kind.
+func (r *testNode) addLink(l netlink.Link) {
 	r.t.Helper()
 	if err := r.nl.LinkAdd(l); err != nil {
 		r.t.Skipf("this kernel makes no %s: %v", l.Type(), err)
 	}
 }
 
-func (r *testNode) alias(name, other string) {
+func (r *testNode) addAltName(name, other string) {
 	r.t.Helper()
 	r.must(r.nl.LinkAddAltName(r.dev(name), other))
 }
 
 // On every kind of interface, by whichever of its names, an address starts, is watched, comes back, and moves.
-func TestKinds(t *testing.T) {
+func TestInterfaceTypes(t *testing.T) {
 	t.Parallel()
 	vlan := func(name string) func(r *testNode) {
 		return func(r *testNode) {
 			on := netlink.LinkAttrs{Name: name, ParentIndex: r.dev("eth0").Attrs().Index}
-			r.make(&netlink.Vlan{LinkAttrs: on, VlanId: 60})
+			r.addLink(&netlink.Vlan{LinkAttrs: on, VlanId: 60})
 			r.up(name)
 		}
 	}
@@ -39,24 +39,24 @@ func TestKinds(t *testing.T) {
 		make     func(r *testNode) // on both nodes
 		far      func(r *testNode) // at the client, where it needs another way
 	}{
-		{name: "alternative name", on: "svc0", make: func(r *testNode) { r.alias("eth0", "svc0") }},
-		{name: "former name", on: "eth0", make: func(r *testNode) { r.rename("eth0", "lan0"); r.alias("lan0", "eth0") }},
+		{name: "alternative name", on: "svc0", make: func(r *testNode) { r.addAltName("eth0", "svc0") }},
+		{name: "former name", on: "eth0", make: func(r *testNode) { r.rename("eth0", "lan0"); r.addAltName("lan0", "eth0") }},
 		{name: "bridge", on: "br0", make: func(r *testNode) {
-			r.make(&netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: "br0"}})
+			r.addLink(&netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: "br0"}})
 			r.must(r.nl.LinkSetMaster(r.dev("eth0"), r.dev("br0")))
 			r.up("br0")
 		}},
 		{name: "bond", on: "bond0", make: func(r *testNode) {
 			b := netlink.NewLinkBond(netlink.LinkAttrs{Name: "bond0"})
 			b.Mode, b.Miimon = netlink.BOND_MODE_ACTIVE_BACKUP, 10
-			r.make(b)
+			r.addLink(b)
 			r.down("eth0")
 			r.must(r.nl.LinkSetMaster(r.dev("eth0"), r.dev("bond0")))
 			r.up("bond0")
 		}},
 		{name: "macvlan", on: "svc0", make: func(r *testNode) {
 			on := netlink.LinkAttrs{Name: "svc0", ParentIndex: r.dev("eth0").Attrs().Index}
-			r.make(&netlink.Macvlan{LinkAttrs: on, Mode: netlink.MACVLAN_MODE_BRIDGE})
+			r.addLink(&netlink.Macvlan{LinkAttrs: on, Mode: netlink.MACVLAN_MODE_BRIDGE})
 			r.up("svc0")
 		}},
 		{name: "VLAN", on: "eth0.60", make: vlan("eth0.60"), far: vlan("eth0.60")},
@@ -67,25 +67,25 @@ func TestKinds(t *testing.T) {
 			c.make(l.n1)
 			c.make(l.n2)
 			if c.far != nil {
-				l.client.take("eth0", "192.168.60.9/24")
+				l.client.removeAddr("eth0", "192.168.60.9/24")
 				c.far(l.client)
-				l.client.addr(c.on, "192.168.60.9/24", "")
+				l.client.addAddr(c.on, "192.168.60.9/24", "")
 			}
 			for _, r := range []*testNode{l.n1, l.n2} {
 				wait.Until(t, 5*time.Second, "carrier", func() bool { return r.dev(c.on).Attrs().OperState == netlink.OperUp })
-				serve(r)
-				a := r.address(Options{Interface: c.on})
+				serveTCP(r)
+				a := r.newAddress(Options{Interface: c.on})
 				if o := a.Examine(t.Context()); o != nil {
 					t.Errorf("examined: %+v", o)
 				}
-				start(t, a)
-				wait.Until(t, 5*time.Second, "a connection", func() bool { return reached(l.client, "192.168.60.200") })
-				r.take(c.on, "192.168.60.200/24")
+				mustStart(t, a)
+				wait.Until(t, 5*time.Second, "a connection", func() bool { return canConnect(l.client, "192.168.60.200") })
+				r.removeAddr(c.on, "192.168.60.200/24")
 				if err := a.Monitor(t.Context()); err != nil {
 					t.Error(err)
 				}
-				wait.Until(t, 5*time.Second, "a connection", func() bool { return reached(l.client, "192.168.60.200") })
-				stop(t, a)
+				wait.Until(t, 5*time.Second, "a connection", func() bool { return canConnect(l.client, "192.168.60.200") })
+				mustStop(t, a)
 				if got := r.addrs(c.on); len(got) != 0 {
 					t.Errorf("left behind: %q", got)
 				}
@@ -97,33 +97,33 @@ func TestKinds(t *testing.T) {
 // A dummy interface has no neighbours: an address on it is for programs of the node, or routed to it.
 func TestDummy(t *testing.T) {
 	r := newTestNode(t)
-	r.make(&netlink.Dummy{LinkAttrs: netlink.LinkAttrs{Name: "svc0"}})
+	r.addLink(&netlink.Dummy{LinkAttrs: netlink.LinkAttrs{Name: "svc0"}})
 	r.up("svc0")
-	a := r.address(Options{Interface: "svc0"})
-	start(t, a)
-	r.take("svc0", "192.168.60.200/24")
-	if err := a.Monitor(t.Context()); err != nil || !r.has("svc0", "192.168.60.200/24") {
+	a := r.newAddress(Options{Interface: "svc0"})
+	mustStart(t, a)
+	r.removeAddr("svc0", "192.168.60.200/24")
+	if err := a.Monitor(t.Context()); err != nil || !r.hasAddr("svc0", "192.168.60.200/24") {
 		t.Errorf("%v: %q", err, r.addrs("svc0"))
 	}
-	stop(t, a)
+	mustStop(t, a)
 }
 
 // A port of a bridge never hears who answers its questions: a start says so, unless the bridge knows the way.
 func TestBridgePort(t *testing.T) {
 	l := newLab(t)
-	l.n1.make(&netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: "br0"}})
+	l.n1.addLink(&netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: "br0"}})
 	l.n1.must(l.n1.nl.LinkSetMaster(l.n1.dev("eth0"), l.n1.dev("br0")))
 	l.n1.up("br0")
 	const want = "eth0 is a port of br0, so an address on it would be unreachable: set 'interface: br0' in the cluster configuration"
-	a := l.n1.address(Options{})
+	a := l.n1.newAddress(Options{})
 	wantErr(t, a.Start(t.Context(), 1, false), want)
-	stop(t, a)
+	mustStop(t, a)
 	if o := a.Examine(t.Context()); o == nil || o.Text != want || !o.Sure {
 		t.Errorf("examined: %+v", o)
 	}
-	l.n1.addr("br0", ownAddr, "")
-	serve(l.n1)
-	start(t, a)
-	wait.Until(t, 5*time.Second, "a connection", func() bool { return reached(l.client, "192.168.60.200") })
-	stop(t, a)
+	l.n1.addAddr("br0", ownAddr, "")
+	serveTCP(l.n1)
+	mustStart(t, a)
+	wait.Until(t, 5*time.Second, "a connection", func() bool { return canConnect(l.client, "192.168.60.200") })
+	mustStop(t, a)
 }

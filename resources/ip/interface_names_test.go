@@ -25,26 +25,26 @@ func TestAlternativeName(t *testing.T) {
 		l := newLab(t)
 		l.n1.must(l.n1.nl.LinkAddAltName(l.n1.dev("eth0"), "svc0"))
 		opt := Options{ProbeWait: -1, Interface: "svc0", Prefix: netip.MustParsePrefix(p), DAD: DADOff}
-		a := l.n1.address(opt)
+		a := l.n1.newAddress(opt)
 		for range 2 {
-			start(t, a)
+			mustStart(t, a)
 			if err := a.Monitor(t.Context()); err != nil {
 				t.Error(err)
 			}
-			stop(t, a)
+			mustStop(t, a)
 			if got := l.n1.addrs("eth0"); slices.ContainsFunc(got,
 				func(s string) bool { return netip.MustParsePrefix(p).Addr().String() == s[:len(p)-3] }) {
 				t.Errorf("left behind: %q", got)
 			}
 		}
 		// Another life of the daemon finds it there.
-		start(t, a)
-		next := l.n1.address(opt)
+		mustStart(t, a)
+		next := l.n1.newAddress(opt)
 		if err := next.Start(t.Context(), 2, true); err != nil {
 			t.Error(err)
 		}
-		stop(t, next)
-		stop(t, a)
+		mustStop(t, next)
+		mustStop(t, a)
 	}
 }
 
@@ -53,11 +53,11 @@ func TestAlternativeName(t *testing.T) {
 func TestRenamed(t *testing.T) {
 	for _, p := range []string{"192.168.60.200/24", "fd00:60::200/64"} {
 		l := newLab(t)
-		a := l.n1.address(Options{ProbeWait: -1, Prefix: netip.MustParsePrefix(p), DAD: DADOff})
-		start(t, a)
+		a := l.n1.newAddress(Options{ProbeWait: -1, Prefix: netip.MustParsePrefix(p), DAD: DADOff})
+		mustStart(t, a)
 		l.n1.rename("eth0", "lan0")
 		wantErr(t, a.Monitor(t.Context()), "eth0 does not exist on this node")
-		stop(t, a)
+		mustStop(t, a)
 		addrs, err := l.n1.nl.AddrList(l.n1.dev("lan0"), netlink.FAMILY_ALL)
 		l.n1.must(err)
 		for _, x := range addrs {
@@ -72,10 +72,10 @@ func TestRenamed(t *testing.T) {
 // fails for the interface, and the stop leaves the machine's address alone.
 func TestMistypedInterface(t *testing.T) {
 	l := newLab(t)
-	l.n1.addr("eth0", "192.168.60.200/24", "")
-	a := l.n1.address(Options{ProbeWait: -1, Interface: "eno1"})
+	l.n1.addAddr("eth0", "192.168.60.200/24", "")
+	a := l.n1.newAddress(Options{ProbeWait: -1, Interface: "eno1"})
 	wantErr(t, a.Start(t.Context(), 1, false), "eno1 does not exist on this node")
-	stop(t, a)
+	mustStop(t, a)
 	if got := l.n1.addrs("eth0"); !slices.Contains(got, "192.168.60.200/24 eth0") {
 		t.Errorf("the machine's own address is gone: %q", got)
 	}
@@ -85,23 +85,23 @@ func TestMistypedInterface(t *testing.T) {
 func TestExamine(t *testing.T) {
 	l := newLab(t)
 	l.n1.plug(l.sw, "eth1", "p1b")
-	look := func(opt Options, want string, sure bool) {
+	check := func(opt Options, want string, sure bool) {
 		t.Helper()
 		opt.ProbeWait = -1
-		o := l.n1.address(opt).Examine(t.Context())
+		o := l.n1.newAddress(opt).Examine(t.Context())
 		if (o == nil) != (want == "") || o != nil && (!strings.Contains(o.Text, want) || o.Sure != sure) {
 			t.Errorf("%+v, want %q", o, want)
 		}
 	}
-	look(Options{}, "", false)
-	look(Options{Interface: "eno1"}, "eno1 does not exist on this node: correct 'interface'", true)
-	a := l.n1.address(Options{ProbeWait: -1})
-	start(t, a)
-	look(Options{}, "", false)
-	look(Options{Interface: "eth1"}, "", false) // it is about to change its interface, by picket's own doing
-	stop(t, a)
-	l.n1.addr("eth0", "192.168.60.200/24", "")
-	look(Options{Interface: "eth1"}, "is on interface eth0 of this node but is configured for eth1", true)
+	check(Options{}, "", false)
+	check(Options{Interface: "eno1"}, "eno1 does not exist on this node: correct 'interface'", true)
+	a := l.n1.newAddress(Options{ProbeWait: -1})
+	mustStart(t, a)
+	check(Options{}, "", false)
+	check(Options{Interface: "eth1"}, "", false) // it is about to change its interface, by picket's own doing
+	mustStop(t, a)
+	l.n1.addAddr("eth0", "192.168.60.200/24", "")
+	check(Options{Interface: "eth1"}, "is on interface eth0 of this node but is configured for eth1", true)
 	l.n1.down("eth1")
-	look(Options{Interface: "eth1"}, "eth1 is down", false)
+	check(Options{Interface: "eth1"}, "eth1 is down", false)
 }

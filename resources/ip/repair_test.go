@@ -28,8 +28,8 @@ import (
 
 const ownAddr = "192.168.60.11/24"
 
-// follow has the kernel's events of a node's interfaces answered as the daemon does.
-func (r *testNode) follow(names ...string) {
+// watchLinks has the kernel's events of a node's interfaces answered as the daemon does.
+func (r *testNode) watchLinks(names ...string) {
 	r.t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
@@ -41,7 +41,7 @@ func (r *testNode) follow(names ...string) {
 				Interfaces: names,
 				Logger:     slog.New(slog.DiscardHandler),
 				OnEvent:    func(linkmon.Event) {},
-				OnTouch:    Changed,
+				OnTouch:    NotifyNetworkChange,
 			})
 		}
 		done <- err
@@ -54,15 +54,15 @@ func (r *testNode) follow(names ...string) {
 	})
 }
 
-func (r *testNode) take(name, cidr string) {
+func (r *testNode) removeAddr(name, cidr string) {
 	r.t.Helper()
 	a, err := netlink.ParseAddr(cidr)
 	r.must(err)
 	r.must(r.nl.AddrDel(r.dev(name), a))
 }
 
-// flush takes an address that picket may be setting anew just then, so that it is away already.
-func (r *testNode) flush(name, cidr string) {
+// removeAddrIfPresent takes an address that picket may be setting anew just then, so that it is away already.
+func (r *testNode) removeAddrIfPresent(name, cidr string) {
 	r.t.Helper()
 	a, err := netlink.ParseAddr(cidr)
 	r.must(err)
@@ -71,15 +71,15 @@ func (r *testNode) flush(name, cidr string) {
 	}
 }
 
-func (r *testNode) has(name, addr string) bool {
+func (r *testNode) hasAddr(name, addr string) bool {
 	return slices.ContainsFunc(r.addrs(name), func(s string) bool { return strings.HasPrefix(s, addr+" ") })
 }
 
-// leavesFrom is the address from which a connection of the node reaches the client.
-func leavesFrom(r, client *testNode, to string) string {
+// sourceAddr is the address from which a connection of the node reaches the client.
+func sourceAddr(r, client *testNode, to string) string {
 	r.t.Helper()
 	var far net.PacketConn
-	client.in(func() (err error) { far, err = net.ListenPacket("udp4", to+":0"); return err })
+	client.runInside(func() (err error) { far, err = net.ListenPacket("udp4", to+":0"); return err })
 	defer far.Close()
 	send := func() error {
 		near, err := net.Dial("udp4", far.LocalAddr().String())
@@ -91,7 +91,7 @@ func leavesFrom(r, client *testNode, to string) string {
 	}
 	buf, last := make([]byte, 8), error(nil)
 	for range 10 { // there may be no way for a moment, and a datagram may be lost while it is new
-		r.in(func() error { last = send(); return nil })
+		r.runInside(func() error { last = send(); return nil })
 		_ = far.SetReadDeadline(time.Now().Add(time.Second))
 		if _, from, err := far.ReadFrom(buf); last == nil && err == nil {
 			return from.(*net.UDPAddr).IP.String()
@@ -100,10 +100,10 @@ func leavesFrom(r, client *testNode, to string) string {
 	return fmt.Sprint("nowhere: ", last)
 }
 
-// serve accepts connections on a node, and reached reports whether the client gets one to an address.
-func serve(r *testNode) {
+// serveTCP accepts connections on a node, and reached reports whether the client gets one to an address.
+func serveTCP(r *testNode) {
 	var ln net.Listener
-	r.in(func() (err error) { ln, err = net.Listen("tcp4", "0.0.0.0:7008"); return err })
+	r.runInside(func() (err error) { ln, err = net.Listen("tcp4", "0.0.0.0:7008"); return err })
 	done := make(chan struct{})
 	r.t.Cleanup(func() { ln.Close(); <-done })
 	go func() {
@@ -118,8 +118,8 @@ func serve(r *testNode) {
 	}()
 }
 
-func reached(client *testNode, addr string) (yes bool) {
-	client.in(func() error {
+func canConnect(client *testNode, addr string) (yes bool) {
+	client.runInside(func() error {
 		c, err := net.DialTimeout("tcp4", addr+":7008", 3*time.Second)
 		if yes = err == nil; yes {
 			c.Close()
@@ -131,33 +131,33 @@ func reached(client *testNode, addr string) (yes bool) {
 
 // An address that somebody removes is back at once, and clients reach it; the owner hears of it. Nothing comes back
 // after a stop.
-func TestPutBack(t *testing.T) {
+func TestRestore(t *testing.T) {
 	for _, c := range []struct{ name, prefix string }{{"IPv4", "192.168.60.200/24"}, {"IPv6", "fd00:60::200/64"}} {
 		t.Run(c.name, func(t *testing.T) {
 			l := newLab(t)
-			told := make(chan kind.Restored, 20)
-			a := l.n1.address(Options{Prefix: netip.MustParsePrefix(c.prefix), OnRestored: func(b kind.Restored) { told <- b }})
-			l.n1.follow("eth0")
-			start(t, a)
-			there := func() bool {
+			restored := make(chan kind.Restored, 20)
+			a := l.n1.newAddress(Options{Prefix: netip.MustParsePrefix(c.prefix), OnRestored: func(b kind.Restored) { restored <- b }})
+			l.n1.watchLinks("eth0")
+			mustStart(t, a)
+			hasAddress := func() bool {
 				list, err := l.n1.nl.AddrList(l.n1.dev("eth0"), netlink.FAMILY_ALL)
 				l.n1.must(err)
 				return slices.ContainsFunc(list, func(x netlink.Addr) bool { return x.IPNet.String() == c.prefix })
 			}
 			for n := 1; n <= 2; n++ {
-				l.n1.take("eth0", c.prefix)
-				if b := <-told; b.Times != n || b.Interface != "eth0" || !there() {
-					t.Fatalf("%+v, there: %v", b, there())
+				l.n1.removeAddr("eth0", c.prefix)
+				if b := <-restored; b.Times != n || b.Interface != "eth0" || !hasAddress() {
+					t.Fatalf("%+v, there: %v", b, hasAddress())
 				}
 			}
 			if err := a.Monitor(t.Context()); err != nil {
 				t.Error(err)
 			}
-			stop(t, a)
-			Changed()
-			l.n1.addr("eth0", ownAddr, "") // an event that is certain to be told
+			mustStop(t, a)
+			NotifyNetworkChange()
+			l.n1.addAddr("eth0", ownAddr, "") // an event that is certain to be told
 			pause(50 * time.Millisecond)
-			if there() {
+			if hasAddress() {
 				t.Error("put back after the stop")
 			}
 			wantErr(t, a.Monitor(t.Context()), c.prefix+" is no longer on eth0")
@@ -166,37 +166,37 @@ func TestPutBack(t *testing.T) {
 }
 
 // Whoever has said that nobody is to touch the group finds things as he left them.
-func TestHandsOff(t *testing.T) {
+func TestNoRestoreWhileUnmanaged(t *testing.T) {
 	l := newLab(t)
 	var may atomic.Bool
-	a := l.n1.address(Options{ProbeWait: -1, MayRepair: may.Load})
-	start(t, a)
-	l.n1.take("eth0", "192.168.60.200/24")
+	a := l.n1.newAddress(Options{ProbeWait: -1, MayRepair: may.Load})
+	mustStart(t, a)
+	l.n1.removeAddr("eth0", "192.168.60.200/24")
 	wantErr(t, a.Monitor(t.Context()), "192.168.60.200/24 is no longer on eth0")
-	if l.n1.has("eth0", "192.168.60.200/24") {
+	if l.n1.hasAddr("eth0", "192.168.60.200/24") {
 		t.Error("it was put back")
 	}
 	may.Store(true)
-	if err := a.Monitor(t.Context()); err != nil || !l.n1.has("eth0", "192.168.60.200/24") {
+	if err := a.Monitor(t.Context()); err != nil || !l.n1.hasAddr("eth0", "192.168.60.200/24") {
 		t.Errorf("afterwards: %v", err)
 	}
-	stop(t, a)
+	mustStop(t, a)
 }
 
 // Without an event the next monitor puts it back, and neighbours are told anew.
-func TestMonitorPutsBack(t *testing.T) {
+func TestMonitorRestores(t *testing.T) {
 	l := newLab(t)
-	o := l.client.observe("eth0")
-	a := l.n1.address(Options{ProbeWait: -1, Refresh: -1})
-	start(t, a)
-	spoken := func() int { return len(o.from(l.n1.mac("eth0"))) }
-	wait.Until(t, 5*time.Second, "the announcements of the start", func() bool { return spoken() == 2*burstPairs })
-	l.n1.take("eth0", "192.168.60.200/24")
-	if err := a.Monitor(t.Context()); err != nil || !l.n1.has("eth0", "192.168.60.200/24") {
+	o := l.client.observeARP("eth0")
+	a := l.n1.newAddress(Options{ProbeWait: -1, Refresh: -1})
+	mustStart(t, a)
+	sent := func() int { return len(o.packetsFrom(l.n1.mac("eth0"))) }
+	wait.Until(t, 5*time.Second, "the announcements of the start", func() bool { return sent() == 2*burstCount })
+	l.n1.removeAddr("eth0", "192.168.60.200/24")
+	if err := a.Monitor(t.Context()); err != nil || !l.n1.hasAddr("eth0", "192.168.60.200/24") {
 		t.Fatalf("%v: %q", err, l.n1.addrs("eth0"))
 	}
-	wait.Until(t, 5*time.Second, "new announcements", func() bool { return spoken() == 4*burstPairs })
-	stop(t, a)
+	wait.Until(t, 5*time.Second, "new announcements", func() bool { return sent() == 4*burstCount })
+	mustStop(t, a)
 }
 
 // ip(8) flushes in rounds, until it finds nothing: that is one removal.
@@ -205,65 +205,65 @@ func TestFlush(t *testing.T) {
 		t.Skipf("needs ip(8): %v", err)
 	}
 	l := newLab(t)
-	var told atomic.Int64
-	a := l.n1.address(Options{DAD: DADOff, OnRestored: func(kind.Restored) { told.Add(1) }})
-	l.n1.follow("eth0")
-	start(t, a)
-	l.n1.in(func() error {
+	var restored atomic.Int64
+	a := l.n1.newAddress(Options{DAD: DADOff, OnRestored: func(kind.Restored) { restored.Add(1) }})
+	l.n1.watchLinks("eth0")
+	mustStart(t, a)
+	l.n1.runInside(func() error {
 		return exec.Command("ip", "address", "flush", "dev", "eth0").Run()
 	})
-	wait.Until(t, 5*time.Second, "the address", func() bool { return told.Load() > 0 && l.n1.has("eth0", "192.168.60.200/24") })
-	if n := told.Load(); n > 2 { // a busy machine may need a second round
+	wait.Until(t, 5*time.Second, "the address", func() bool { return restored.Load() > 0 && l.n1.hasAddr("eth0", "192.168.60.200/24") })
+	if n := restored.Load(); n > 2 { // a busy machine may need a second round
 		t.Errorf("put back %d times", n)
 	}
-	stop(t, a)
+	mustStop(t, a)
 }
 
 // Whoever removes it again and again means it: then the monitor fails.
-func TestFight(t *testing.T) {
+func TestRestoreLimit(t *testing.T) {
 	l := newLab(t)
-	a := l.n1.address(Options{ProbeWait: -1})
-	start(t, a)
-	for range backMost {
-		l.n1.take("eth0", "192.168.60.200/24")
+	a := l.n1.newAddress(Options{ProbeWait: -1})
+	mustStart(t, a)
+	for range maxRepairs {
+		l.n1.removeAddr("eth0", "192.168.60.200/24")
 		if err := a.Monitor(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 	}
-	l.n1.take("eth0", "192.168.60.200/24")
+	l.n1.removeAddr("eth0", "192.168.60.200/24")
 	wantErr(t, a.Monitor(t.Context()), "192.168.60.200/24 is no longer on eth0: another program removed it more than 10 times within 10m, so picket has stopped restoring it")
-	stop(t, a)
+	mustStop(t, a)
 }
 
 // Another machine that has taken the address meanwhile keeps it.
-func TestTakenMeanwhile(t *testing.T) {
+func TestNoRestoreAfterConflict(t *testing.T) {
 	l := newLab(t)
-	a := l.n1.address(Options{})
-	start(t, a)
-	l.n1.take("eth0", "192.168.60.200/24")
-	l.n2.addr("eth0", "192.168.60.200/24", "")
+	a := l.n1.newAddress(Options{})
+	mustStart(t, a)
+	l.n1.removeAddr("eth0", "192.168.60.200/24")
+	l.n2.addAddr("eth0", "192.168.60.200/24", "")
 	wantErr(t, a.Monitor(wait.Context(t, time.Minute)), "192.168.60.200 is already in use by "+l.n2.mac("eth0").String()+" on eth0")
 }
 
 // An interface that vanishes and comes back, as when its driver is loaded anew.
 func TestInterfaceReturns(t *testing.T) {
 	l := newLab(t)
-	a := l.n1.address(Options{ProbeWait: -1})
-	l.n1.follow("eth0")
-	start(t, a)
+	a := l.n1.newAddress(Options{ProbeWait: -1})
+	l.n1.watchLinks("eth0")
+	mustStart(t, a)
 	l.n1.must(l.n1.nl.LinkDel(l.n1.dev("eth0")))
 	wantErr(t, a.Monitor(t.Context()), "eth0 does not exist on this node")
 	l.n1.plug(l.sw, "eth0", "p1")
-	wait.Until(t, 5*time.Second, "the address on the new interface", func() bool { return l.n1.has("eth0", "192.168.60.200/24") })
+	wait.Until(t, 5*time.Second, "the address on the new interface", func() bool { return l.n1.hasAddr("eth0", "192.168.60.200/24") })
 	wait.Until(t, 5*time.Second, "a good monitor", func() bool { return a.Monitor(t.Context()) == nil })
-	stop(t, a)
+	mustStop(t, a)
 	if got := l.n1.addrs("eth0"); len(got) != 0 {
 		t.Errorf("left behind: %q", got)
 	}
 }
 
 // What the node sends by itself leaves from its own address, whatever is flushed and set again, in whichever order.
-func TestOwnTraffic(t *testing.T) {
+func TestSourceAddress(t *testing.T) {
 	for _, c := range []struct{ name, own, service string }{
 		{"as the network", ownAddr, "192.168.60.200/24"},
 		{"a host address", ownAddr, "192.168.60.200/32"},
@@ -272,29 +272,29 @@ func TestOwnTraffic(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			l := newLab(t)
 			own, _, _ := strings.Cut(c.own, "/")
-			l.n1.addr("eth0", c.own, "")
-			l.n1.addr("eth0", "192.168.60.21/32", "") // another service address, of another program
-			a := l.n1.address(Options{ProbeWait: -1, Prefix: netip.MustParsePrefix(c.service)})
-			l.n1.follow("eth0")
-			start(t, a)
+			l.n1.addAddr("eth0", c.own, "")
+			l.n1.addAddr("eth0", "192.168.60.21/32", "") // another service address, of another program
+			a := l.n1.newAddress(Options{ProbeWait: -1, Prefix: netip.MustParsePrefix(c.service)})
+			l.n1.watchLinks("eth0")
+			mustStart(t, a)
 			check := func(when string) {
 				t.Helper()
-				wait.Until(t, 5*time.Second, when, func() bool { return leavesFrom(l.n1, l.client, "192.168.60.9") == own })
-				serves := func() bool { return l.n1.has("eth0", c.service) && reached(l.client, "192.168.60.200") }
+				wait.Until(t, 5*time.Second, when, func() bool { return sourceAddr(l.n1, l.client, "192.168.60.9") == own })
+				serves := func() bool { return l.n1.hasAddr("eth0", c.service) && canConnect(l.client, "192.168.60.200") }
 				wait.Until(t, 5*time.Second, when+", the service", serves)
 			}
-			serve(l.n1)
+			serveTCP(l.n1)
 			check("at first")
-			l.n1.take("eth0", c.own) // its own alone, as systemd-networkd at a carrier change
-			l.n1.addr("eth0", c.own, "")
+			l.n1.removeAddr("eth0", c.own) // its own alone, as systemd-networkd at a carrier change
+			l.n1.addAddr("eth0", c.own, "")
 			check("after its own was set again")
-			l.n1.take("eth0", c.own) // all of them, as ifdown and ifup
-			l.n1.flush("eth0", c.service)
-			wait.Until(t, 5*time.Second, "the service address", func() bool { return l.n1.has("eth0", c.service) })
-			l.n1.addr("eth0", c.own, "")
+			l.n1.removeAddr("eth0", c.own) // all of them, as ifdown and ifup
+			l.n1.removeAddrIfPresent("eth0", c.service)
+			wait.Until(t, 5*time.Second, "the service address", func() bool { return l.n1.hasAddr("eth0", c.service) })
+			l.n1.addAddr("eth0", c.own, "")
 			check("after all were flushed")
-			stop(t, a)
-			if l.n1.has("eth0", c.service) || !l.n1.has("eth0", c.own) {
+			mustStop(t, a)
+			if l.n1.hasAddr("eth0", c.service) || !l.n1.hasAddr("eth0", c.own) {
 				t.Errorf("after the stop: %q", l.n1.addrs("eth0"))
 			}
 		})
@@ -303,70 +303,70 @@ func TestOwnTraffic(t *testing.T) {
 
 // A service address on an interface of its own beside the node's, on one segment: the node's traffic goes by the
 // node's.
-func TestOwnTrafficBeside(t *testing.T) {
+func TestSourceAddressWithSecondInterface(t *testing.T) {
 	l := newLab(t)
 	l.n1.plug(l.sw, "eth1", "p1b")
-	forwarding(t, l.sw, "p1b")
-	l.n1.addr("eth0", ownAddr, "")
-	a := l.n1.address(Options{Interface: "eth1"})
-	start(t, a)
-	serve(l.n1)
-	l.n1.take("eth0", ownAddr)
-	wait.Until(t, 5*time.Second, "a connection by the way that is left", func() bool { return reached(l.client, "192.168.60.200") })
-	l.n1.addr("eth0", ownAddr, "")
-	if got := leavesFrom(l.n1, l.client, "192.168.60.9"); got != "192.168.60.11" {
+	waitForForwarding(t, l.sw, "p1b")
+	l.n1.addAddr("eth0", ownAddr, "")
+	a := l.n1.newAddress(Options{Interface: "eth1"})
+	mustStart(t, a)
+	serveTCP(l.n1)
+	l.n1.removeAddr("eth0", ownAddr)
+	wait.Until(t, 5*time.Second, "a connection by the way that is left", func() bool { return canConnect(l.client, "192.168.60.200") })
+	l.n1.addAddr("eth0", ownAddr, "")
+	if got := sourceAddr(l.n1, l.client, "192.168.60.9"); got != "192.168.60.11" {
 		t.Errorf("from %s", got)
 	}
-	wait.Until(t, 5*time.Second, "a connection", func() bool { return reached(l.client, "192.168.60.200") })
-	stop(t, a)
+	wait.Until(t, 5*time.Second, "a connection", func() bool { return canConnect(l.client, "192.168.60.200") })
+	mustStop(t, a)
 }
 
 // Two service addresses on an interface without one of its own stay as they are, and serve.
 func TestNoOwnAddress(t *testing.T) {
 	l := newLab(t)
-	first := l.n1.address(Options{ProbeWait: -1})
-	second := l.n1.address(Options{ProbeWait: -1, Prefix: netip.MustParsePrefix("192.168.60.201/24")})
-	l.n1.follow("eth0")
-	start(t, first)
-	start(t, second)
-	echo(l.n1, "n1")
-	wait.Until(t, 5*time.Second, "an answer", func() bool { return ask(l.client) == "n1" })
-	Changed()
+	first := l.n1.newAddress(Options{ProbeWait: -1})
+	second := l.n1.newAddress(Options{ProbeWait: -1, Prefix: netip.MustParsePrefix("192.168.60.201/24")})
+	l.n1.watchLinks("eth0")
+	mustStart(t, first)
+	mustStart(t, second)
+	serveName(l.n1, "n1")
+	wait.Until(t, 5*time.Second, "an answer", func() bool { return queryName(l.client) == "n1" })
+	NotifyNetworkChange()
 	pause(20 * time.Millisecond)
 	if got := l.n1.addrs("eth0"); !slices.Equal(got, []string{"192.168.60.200/24 eth0:picket", "192.168.60.201/24 eth0:picket"}) {
 		t.Errorf("%q", got)
 	}
-	l.n1.addr("eth0", ownAddr, "")
+	l.n1.addAddr("eth0", ownAddr, "")
 	wait.Until(t, 5*time.Second, "the node's own in front", func() bool { return l.n1.addrs("eth0")[0] == ownAddr+" eth0" })
-	if got := leavesFrom(l.n1, l.client, "192.168.60.9"); got != "192.168.60.11" {
+	if got := sourceAddr(l.n1, l.client, "192.168.60.9"); got != "192.168.60.11" {
 		t.Errorf("from %s", got)
 	}
 }
 
 // The machine answers its own question on its other interface (arp_ignore 0): that is no other machine.
-func TestOwnAnswer(t *testing.T) {
+func TestProbeIgnoresOwnReply(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.n1.plug(l.sw, "eth1", "p1b")
-	l.n1.addr("eth1", "192.168.60.200/24", "")
-	forwarding(t, l.sw, "p1b")
-	a := l.n1.address(Options{})
+	l.n1.addAddr("eth1", "192.168.60.200/24", "")
+	waitForForwarding(t, l.sw, "p1b")
+	a := l.n1.newAddress(Options{})
 	probe := func(wait time.Duration) error {
-		link, err := a.link()
+		link, err := a.linkForStart()
 		l.n1.must(err)
 		v, err := newAnnouncer(a, link)
 		l.n1.must(err)
 		defer v.close()
 		return v.probe(t.Context(), wait)
 	}
-	o := l.client.observe("eth0")
+	o := l.client.observeARP("eth0")
 	if err := probe(2 * time.Second); err != nil {
 		t.Error(err)
 	}
-	if len(o.from(l.n1.mac("eth0"))) == 0 {
+	if len(o.packetsFrom(l.n1.mac("eth0"))) == 0 {
 		t.Error("nothing was asked")
 	}
-	l.n2.addr("eth0", "192.168.60.200/24", "")
+	l.n2.addAddr("eth0", "192.168.60.200/24", "")
 	wantErr(t, probe(time.Minute), "192.168.60.200 is already in use by "+l.n2.mac("eth0").String()+" on eth0")
 }
 
@@ -375,16 +375,16 @@ func TestLateAnnouncement(t *testing.T) {
 	t.Parallel()
 	for _, p := range []string{"192.168.60.200/24", "fd00:60::200/64"} {
 		l := newLab(t)
-		o, o6 := l.client.observe("eth0"), l.client.observe6("eth0", l.n1.mac("eth0"))
+		o, o6 := l.client.observeARP("eth0"), l.client.observeNDP("eth0", l.n1.mac("eth0"))
 		opt := Options{Prefix: netip.MustParsePrefix(p), ProbeWait: 500 * time.Millisecond}
-		a, was := l.n1.address(opt), l.n2.address(opt)
-		link, err := was.link()
+		a, former := l.n1.newAddress(opt), l.n2.newAddress(opt)
+		link, err := former.linkForStart()
 		l.n2.must(err)
-		v, err := newAnnouncer(was, link)
+		v, err := newAnnouncer(former, link)
 		l.n2.must(err)
 		res := make(chan error)
 		go func() { res <- a.Start(t.Context(), 1, false) }()
-		asked := func() bool { return len(o.from(l.n1.mac("eth0")))+len(o6.heard(135)) > 0 }
+		asked := func() bool { return len(o.packetsFrom(l.n1.mac("eth0")))+len(o6.messages(135)) > 0 }
 		wait.Until(t, 5*time.Second, "the probe", asked)
 		l.n2.must(v.announce())
 		if err := <-res; err != nil {

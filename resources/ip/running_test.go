@@ -11,9 +11,9 @@ import (
 	"github.com/picket-ha/picket/resources/kind"
 )
 
-// TestHere: an address is found on whichever NIC and with whatever prefix length another program has set it, but not on
+// TestIsPresent: an address is found on whichever NIC and with whatever prefix length another program has set it, but not on
 // lo.
-func TestHere(t *testing.T) {
+func TestIsPresent(t *testing.T) {
 	a, b := testns.New(t), testns.New(t)
 	testns.Veth(t, a, "eth0", "10.0.0.1/24", b, "eth0", "10.0.0.2/24")
 	a.AddrAdd(t, "eth0", "10.0.0.200/32")
@@ -21,7 +21,7 @@ func TestHere(t *testing.T) {
 	err := a.Do(func() error {
 		for addr, want := range map[string]bool{"10.0.0.200/24": true, "10.0.0.201/24": false, "10.0.0.2/24": false} {
 			c := state.ResourceConfig{IP: &state.IPResource{Prefix: netip.MustParsePrefix(addr), Interface: "eth7"}}
-			if got, err := here(t.Context(), c, kind.Node{}); got != want || err != nil {
+			if got, err := isPresent(t.Context(), c, kind.Node{}); got != want || err != nil {
 				t.Errorf("%s is here: %v, want %v: %v", addr, got, want, err)
 			}
 		}

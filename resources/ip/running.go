@@ -1,0 +1,43 @@
+package ip
+
+import (
+	"context"
+	"net/netip"
+	"time"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/resources/kind"
+)
+
+// loopbackIndex is the index of lo in every network namespace (LOOPBACK_IFINDEX, include/net/flow.h).
+const loopbackIndex = 1
+
+// presenceMaxAge is how long one list of the machine's addresses is used for all that are looked for.
+const presenceMaxAge = 20 * time.Millisecond
+
+var presentAddrs = sharedQuery[map[netip.Addr]bool]{read: listPresentAddrs}
+
+// isPresent reports whether the machine serves the address, whoever has set it, on whichever NIC and with whatever prefix
+// length: keepalived sets /32 unless told otherwise. One on lo is no service: the servers behind a load balancer have
+// it there all the time.
+func isPresent(_ context.Context, c state.ResourceConfig, _ kind.Node) (bool, error) {
+	all, err := presentAddrs.get(presenceMaxAge)
+	return all[c.IP.Prefix.Addr()], err
+}
+
+func listPresentAddrs() (map[netip.Addr]bool, error) {
+	list, err := netlink.AddrList(nil, netlink.FAMILY_ALL)
+	if err != nil {
+		return nil, err
+	}
+	out := map[netip.Addr]bool{}
+	for _, a := range list {
+		if ip, ok := netip.AddrFromSlice(a.IP); ok && a.LinkIndex != loopbackIndex && a.Flags&unix.IFA_F_DADFAILED == 0 {
+			out[ip.Unmap()] = true
+		}
+	}
+	return out, nil
+}

@@ -21,55 +21,58 @@ import (
 )
 
 const (
-	// MaxBody is the largest body of a call or of its answer, in bytes: a whole cluster file, escaped, on its way to the
-	// leader.
+	// MaxBody is the maximum size in bytes of a call's request or response body. It must fit a whole cluster
+	// configuration, escaped, that is being forwarded to the leader.
 	MaxBody = 8 << 20
-	// maxCalls is how many inbound calls run at once; more are answered with CodeBusy.
+	// maxCalls is the maximum number of concurrent inbound calls. Further calls fail with CodeBusy.
 	maxCalls   = 128
 	maxMethod  = 64
 	callPrefix = "/call/"
-	// hedgeDelay is how long CallIdempotent waits for one link before it asks over the next.
+	// hedgeDelay is how long CallIdempotent waits for one link before it also sends the request over the next.
 	hedgeDelay = 100 * time.Millisecond
-	// hedgeLoserGrace is how long a request may still take that another link has outrun.
+	// hedgeLoserGrace is how long a hedged request may keep running after another link has responded.
 	hedgeLoserGrace = time.Second
-	// statusRemote marks an answer that is a RemoteError. Any other status is not from our handler.
+	// statusRemote is the HTTP status of a response whose body is a RemoteError. Any other error status did not
+	// come from a handler.
 	statusRemote = http.StatusUnprocessableEntity
 )
 
-// Codes that the server itself puts in a RemoteError. Handlers use codes of their own.
+// These are the RemoteError codes that the server itself produces. Handlers define their own codes.
 const (
-	// CodeInternal stands for a handler's error that is not a RemoteError.
+	// CodeInternal means that the handler returned an error that is not a RemoteError.
 	CodeInternal = "INTERNAL"
-	// CodeBusy means the handler did not run: too many calls, or the rate limit.
+	// CodeBusy means that the handler did not run, because of the concurrency limit or the rate limit.
 	CodeBusy = "BUSY"
-	// CodeTooLarge means the handler did not run, or its answer was over the limit.
+	// CodeTooLarge means that the request exceeded the size limit, so the handler did not run, or that the
+	// handler's response exceeded it.
 	CodeTooLarge = "TOO_LARGE"
 )
 
-// Handler answers one call. from is the node whose certificate the connection showed. A *RemoteError
-// reaches the caller as it is; any other error as CodeInternal with its text.
+// Handler handles one call. from is the node whose certificate authenticated the connection. A *RemoteError
+// reaches the caller unchanged. Any other error reaches it as a RemoteError with CodeInternal and the error's
+// text.
 type Handler func(ctx context.Context, from ids.Node, method string, body []byte) ([]byte, error)
 
-// RemoteError is an answer of the remote handler that says no: the call was delivered and answered.
+// RemoteError is an error response from the remote node. It means that the call was delivered and answered.
 type RemoteError struct {
 	Code string `json:"code"`
 	Msg  string `json:"msg"`
 }
 
-// Error returns the remote's sentence.
+// Error returns the remote node's message.
 func (e *RemoteError) Error() string { return e.Msg }
 
-// CallError is a call that got no answer.
+// CallError is the error of a call that received no response.
 type CallError struct {
 	To     ids.Node
 	Method string
-	// MayHaveRun is false where the request was certainly not delivered, so that any call may be
-	// repeated; where it is true the handler may have run, or may still.
+	// MayHaveRun is false if the request was certainly not delivered, in which case any call may be retried. If
+	// it is true, the handler may have run or may still run.
 	MayHaveRun bool
 	Err        error
 }
 
-// Error names the call and the cause.
+// Error describes the call and the cause of its failure.
 func (e *CallError) Error() string {
 	return fmt.Sprintf("call %s on %s: %v", e.Method, e.To, e.Err)
 }
@@ -77,24 +80,26 @@ func (e *CallError) Error() string {
 // Unwrap returns the cause.
 func (e *CallError) Unwrap() error { return e.Err }
 
-// Server serves one of the request protocols until Close.
+// Server serves calls or join requests until it is closed.
 type Server struct {
 	http *http.Server
 	done chan struct{}
 }
 
-// Close closes the listener and the connections, and waits until no handler runs any more; a
-// handler's context ends at once.
+// Close closes the listener and the connections, which cancels the handlers' contexts, and waits for all
+// handlers to return.
 func (s *Server) Close() error {
 	err := s.http.Close()
 	<-s.done
 	return err
 }
 
+// connKey is the context key for the connection on which a request arrived.
 type connKey struct{}
 
-// serve runs a server on one of the mesh's protocols: HTTP/2 for calls (RFC 9113), and HTTP/1.1 (RFC 9112), which is less to get wrong,
-// where strangers may speak.
+// serve starts an HTTP server on one of the mesh's protocols. Calls use HTTP/2 (RFC 9113). Joins use HTTP/1.1
+// (RFC 9112), because unauthenticated clients can reach them and the simpler protocol leaves less room for
+// bugs.
 func (m *Mesh) serve(alpn string, h http.Handler, readTimeout time.Duration) (*Server, error) {
 	ln, err := m.Accept(alpn)
 	if err != nil {
@@ -130,7 +135,7 @@ func (m *Mesh) serve(alpn string, h http.Handler, readTimeout time.Duration) (*S
 	}}
 	go func() {
 		defer close(s.done)
-		_ = s.http.Serve(ln) // always ErrServerClosed or the listener's end
+		_ = s.http.Serve(ln) // Serve returns only when the server or the listener is closed.
 		_ = s.http.Close()
 		for running.Load() > 0 {
 			<-idle
@@ -139,7 +144,7 @@ func (m *Mesh) serve(alpn string, h http.Handler, readTimeout time.Duration) (*S
 	return s, nil
 }
 
-// ServeCalls answers calls of admitted peers with h. At most 128 run at once.
+// ServeCalls serves calls from admitted peers with h. At most 128 calls run concurrently.
 func ServeCalls(m *Mesh, h Handler) (*Server, error) {
 	slots := make(chan struct{}, maxCalls)
 	return m.serve(ALPNCall, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -150,7 +155,8 @@ func ServeCalls(m *Mesh, h Handler) (*Server, error) {
 			return
 		}
 		isAskCall := method == m.opts.AskMethod && m.mayConnect(conn.peer, conn.keyHash)
-		if !isAskCall && (!m.isAdmitted(conn.peer) || !m.hasAdmittedKey(conn)) { // it was when it connected
+		// The peer may have lost its admission since it connected.
+		if !isAskCall && (!m.isAdmitted(conn.peer) || !m.hasAdmittedKey(conn)) {
 			conn.abort()
 			return
 		}
@@ -171,7 +177,8 @@ func ServeCalls(m *Mesh, h Handler) (*Server, error) {
 	}), 10*time.Second)
 }
 
-// isValidMethod allows a-z, 0-9, '-', '_' and '/': what our own code calls.
+// isValidMethod reports whether s is a well-formed method name. It allows only the characters that picket's own
+// methods use: a-z, 0-9, '-', '_' and '/'.
 func isValidMethod(s string) bool {
 	if s == "" || len(s) > maxMethod {
 		return false
@@ -184,6 +191,7 @@ func isValidMethod(s string) bool {
 	return !strings.Contains(s, "//") && s[0] != '/'
 }
 
+// readBody reads a request body. A body of more than limit bytes yields a RemoteError with CodeTooLarge.
 func readBody(w http.ResponseWriter, r *http.Request, limit int64) ([]byte, error) {
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, limit))
 	var tooLarge *http.MaxBytesError
@@ -196,6 +204,8 @@ func readBody(w http.ResponseWriter, r *http.Request, limit int64) ([]byte, erro
 	return body, nil
 }
 
+// writeResponse sends out, or err encoded as a RemoteError. If out is longer than limit, it sends CodeTooLarge
+// instead.
 func writeResponse(w http.ResponseWriter, out []byte, err error, limit int) {
 	if err == nil && len(out) > limit {
 		err = &RemoteError{CodeTooLarge, fmt.Sprintf("the answer is larger than %d bytes", limit)}
@@ -215,19 +225,22 @@ func writeResponse(w http.ResponseWriter, out []byte, err error, limit int) {
 	w.Header().Set("Content-Type", "application/octet-stream")
 	w.Header().Set("Content-Length", strconv.Itoa(len(out)))
 	w.WriteHeader(status)
-	_, _ = w.Write(out) // a caller that went away has its own error
+	_, _ = w.Write(out) // A caller that has disconnected sees its own error.
 }
 
-// Caller makes calls over kept connections: HTTP/2 (RFC 9113), so that calls to one peer share one per link, and a call that is given up
-// costs no connection. It is safe for concurrent use.
+// Caller makes calls over persistent connections. It uses HTTP/2 (RFC 9113), so that calls to a peer share one
+// connection per link and canceling a call does not close the connection. It is safe for concurrent use.
 type Caller struct {
 	m    *Mesh
 	http *http.Transport
 }
 
-// NewCaller returns a caller over m. Close it before m. It ends no idle connection by itself (net/http would begin a new one every
-// IdleConnTimeout, idle or not); the other side does after a minute, and the checks of the links (health.go) keep most of them in use.
-// A handshake costs more than any call: on machines that have no time left, handshakes take the rest.
+// NewCaller returns a Caller that uses m. Close it before closing m.
+//
+// The Caller never closes idle connections by itself, because with an IdleConnTimeout net/http would open a new
+// connection after each such period, whether or not the old one was idle. The server closes a connection that
+// has been idle for a minute, but the checks of Watch keep most connections in use. Reuse matters because a
+// handshake costs more than any call, and on an overloaded machine handshakes consume the remaining CPU time.
 func NewCaller(m *Mesh) *Caller {
 	c := &Caller{m: m}
 	var protocols http.Protocols
@@ -236,14 +249,14 @@ func NewCaller(m *Mesh) *Caller {
 		Protocols:              &protocols,
 		DialContext:            c.dial,
 		DisableCompression:     true,
-		MaxConnsPerHost:        1, // who comes while it is dialled waits for it
+		MaxConnsPerHost:        1, // Calls that arrive during a dial wait for that connection.
 		MaxResponseHeaderBytes: 8 << 10,
 	}
 	return c
 }
 
-// dial turns the URL's host into a peer. The port is no port: 80 means any link, 1000+i link i only,
-// which gives each link a pool of its own.
+// dial connects to the peer that the host part of addr names. The port part selects a link instead of a TCP
+// port: 80 means any link, and 1000+i means only link i. This gives each link its own connection pool.
 func (c *Caller) dial(ctx context.Context, _, addr string) (net.Conn, error) {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
@@ -259,9 +272,9 @@ func (c *Caller) dial(ctx context.Context, _, addr string) (net.Conn, error) {
 	return c.m.Dial(ctx, ids.Node(host), ALPNCall)
 }
 
-// Call sends one request and returns the answer. The error is a *RemoteError where the handler said
-// no, else a *CallError that says whether the request may have been delivered. It is never repeated
-// here. Without a deadline in ctx a call may last as long as the connection lives.
+// Call sends one request and returns the response. It never retries. The error is a *RemoteError if the remote
+// node responded with an error, and otherwise a *CallError, which reports whether the request may have been
+// delivered. If ctx has no deadline, the call may block for as long as the connection is open.
 func (c *Caller) Call(ctx context.Context, to ids.Node, method string, body []byte) ([]byte, error) {
 	return c.call(ctx, to, string(to), method, body)
 }
@@ -277,7 +290,7 @@ func (c *Caller) call(ctx context.Context, to ids.Node, host, method string, bod
 	if len(body) > MaxBody {
 		return fail(fmt.Errorf("the request is larger than %d bytes", MaxBody))
 	}
-	// A handler cannot have run before the whole header was written.
+	// The handler cannot have run before the whole header has been written.
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{WroteHeaders: func() { sent.Store(true) }})
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+host+callPrefix+method, bytes.NewReader(body))
 	if err != nil {
@@ -295,6 +308,8 @@ func (c *Caller) call(ctx context.Context, to ids.Node, host, method string, bod
 	return out, err
 }
 
+// readResponse reads a response of at most limit bytes and closes its body. It returns an error response as a
+// *RemoteError.
 func readResponse(resp *http.Response, limit int64) ([]byte, error) {
 	defer resp.Body.Close()
 	out, err := io.ReadAll(io.LimitReader(resp.Body, limit+1))
@@ -317,10 +332,13 @@ func readResponse(resp *http.Response, limit int64) ([]byte, error) {
 	return nil, fmt.Errorf("unexpected HTTP status %d: the peer runs a different version of picket", resp.StatusCode)
 }
 
-// CallIdempotent is Call for requests that may run twice. When the best link has not answered within
-// 100 ms, or fails, the same request also goes over the next link, and the first answer counts; a
-// silent link is then suspect. Where there is no connection yet the next link waits longer, up to a second while the handshake goes on: it
-// may need one as well. What is outrun may still end within a second.
+// CallIdempotent is like Call, but hedges the request across links, so the handler may run more than once.
+//
+// If the best link fails or has not responded within 100 ms, the request is also sent over the next link, and
+// the first response is returned. If that response did not come over the best link, the best link is passed to
+// Suspect. A link that has no connection yet gets more time, up to a second while its handshake makes progress,
+// because the next link may need a handshake as well. Requests that lose the race may keep running for another
+// second.
 func (c *Caller) CallIdempotent(ctx context.Context, to ids.Node, method string, body []byte) ([]byte, error) {
 	links, _ := c.m.LinksTo(to)
 	if len(links) < 2 {
@@ -335,7 +353,7 @@ func (c *Caller) CallIdempotent(ctx context.Context, to ids.Node, method string,
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	started, inFlight := 0, 0
-	var lastStart time.Time // when the newest request was made
+	var lastStart time.Time // when the latest request was started
 	requestCtx, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	stop := context.AfterFunc(ctx, func() { cancel(context.Cause(ctx)) })
 	defer func() {

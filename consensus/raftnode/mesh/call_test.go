@@ -11,7 +11,8 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// TestCallsShareAConnection: calls that come together, and calls that are given up, cost one handshake in all.
+// TestCallsShareAConnection checks that concurrent calls, including canceled ones, need only one handshake in
+// total.
 func TestCallsShareAConnection(t *testing.T) {
 	withNetwork(t, func(t *testing.T, network *memnet.Network) {
 		l := newLab(t, network, nil)
@@ -53,7 +54,8 @@ func TestCallsShareAConnection(t *testing.T) {
 	})
 }
 
-// TestCallsAfterLostConnections: connections may die at any point of any number of calls, and there is always a next one.
+// TestCallsAfterLostConnections checks that calls succeed again after connections are dropped at arbitrary
+// points during concurrent calls.
 func TestCallsAfterLostConnections(t *testing.T) {
 	withNetwork(t, func(t *testing.T, network *memnet.Network) {
 		l := newLab(t, network, nil)
@@ -78,7 +80,8 @@ func TestCallsAfterLostConnections(t *testing.T) {
 			}
 			all.Wait()
 			if _, err := c.Call(wait.Context(t, 5*time.Second), "node2", "quick", nil); err != nil {
-				if _, err = c.Call(wait.Context(t, 5*time.Second), "node2", "quick", nil); err != nil { // the other side's kill may have been on its way
+				// The other side's reset may still have been in flight.
+				if _, err = c.Call(wait.Context(t, 5*time.Second), "node2", "quick", nil); err != nil {
 					t.Fatalf("round %d: %v", i, err)
 				}
 			}
@@ -86,7 +89,8 @@ func TestCallsAfterLostConnections(t *testing.T) {
 	})
 }
 
-// A node that is shut out can ask why, and nothing else.
+// TestRejectedNodeMayOnlyCallAskMethod checks that a node that is not admitted can call AskMethod, but can
+// neither call another method nor open a Raft connection.
 func TestRejectedNodeMayOnlyCallAskMethod(t *testing.T) {
 	withNetwork(t, func(t *testing.T, network *memnet.Network) {
 		l := newLab(t, network, func(o *Options) {
@@ -120,7 +124,7 @@ func TestRejectedNodeMayOnlyCallAskMethod(t *testing.T) {
 			}
 		}()
 		conn, err := a.Dial(t.Context(), "node2", ALPNRaft)
-		if err == nil { // With TLS 1.3 a client learns of a refusal when it reads.
+		if err == nil { // In TLS 1.3, a client learns of a rejection only when it reads.
 			defer conn.Close()
 			_, err = conn.Read(make([]byte, 1))
 		}

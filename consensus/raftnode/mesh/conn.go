@@ -7,29 +7,30 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// Conn is one authenticated connection of the mesh. It does not show its TLS: net/http would take it for a
-// web browser's, and offer it HTTP/1.1 alone.
+// Conn is an authenticated mesh connection. It hides the underlying *tls.Conn, because net/http would otherwise
+// treat it as a browser's connection and offer only HTTP/1.1.
 type Conn struct {
 	net.Conn
 	alpn      string
 	raw       socket
 	mesh      *Mesh
 	peer      ids.Node // "" on a join connection
-	keyHash   string   // hash of the key that the peer has shown
+	keyHash   string   // pki.KeyHash of the peer's certificate
 	link      string
 	closeOnce sync.Once
-	// leavePending gives back the place of an inbound connection; nil for one that was dialled.
+	// leavePending removes an inbound connection from its pendingSet. It is nil for an outbound connection.
 	leavePending func()
 }
 
-// Peer is the node that the handshake proved; "" where a joining node shows no certificate.
+// Peer returns the node that the handshake authenticated. It returns "" for a join connection, whose client
+// presents no certificate.
 func (c *Conn) Peer() ids.Node { return c.peer }
 
-// Link is the name of the local link that the connection runs over.
+// Link returns the name of the local link that carries the connection.
 func (c *Conn) Link() string { return c.link }
 
-// Read reads what the peer sent. Where the wire swallowed what was sent before, the link is tried last
-// from then on.
+// Read reads from the peer. If the kernel timed out the connection because the peer did not acknowledge data,
+// the link is tried last until a check clears it.
 func (c *Conn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
 	if err != nil {
@@ -38,7 +39,7 @@ func (c *Conn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// Write sends to the peer; see Read.
+// Write writes to the peer. It handles a kernel timeout in the same way as Read.
 func (c *Conn) Write(b []byte) (int, error) {
 	n, err := c.Conn.Write(b)
 	if err != nil {
@@ -47,8 +48,8 @@ func (c *Conn) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// Close closes the socket at once. No TLS close alert is sent: sending it may block for seconds on a
-// dead link, and both protocols on top know the length of what they read.
+// Close closes the socket immediately. It sends no TLS close alert, because that can block for seconds on a
+// dead link. The alert is not needed, since both protocols on top know the length of each message.
 func (c *Conn) Close() error {
 	var err error = net.ErrClosed
 	c.closeOnce.Do(func() {
@@ -61,14 +62,14 @@ func (c *Conn) Close() error {
 	return err
 }
 
-// abort closes the socket and throws away what it has not sent, so that readers and writers on both
-// sides fail now.
+// abort resets the connection and discards unsent data, so that readers and writers on both sides fail
+// immediately.
 func (c *Conn) abort() {
-	_ = c.raw.SetLinger(0) // fails only on a socket that is closed already
+	_ = c.raw.SetLinger(0) // This fails only if the socket is already closed.
 	_ = c.Close()
 }
 
-// PeerOf returns the peer and the local link of a connection that this package made.
+// PeerOf returns the peer and the local link of c. ok is false if c is not a mesh connection.
 func PeerOf(c net.Conn) (peer ids.Node, link string, ok bool) {
 	mc, ok := c.(*Conn)
 	if !ok {
@@ -77,7 +78,7 @@ func PeerOf(c net.Conn) (peer ids.Node, link string, ok bool) {
 	return mc.peer, mc.link, true
 }
 
-// protocolListener is the listener of one protocol.
+// protocolListener is the net.Listener for one ALPN protocol.
 type protocolListener struct {
 	alpn       string
 	addr       net.Addr
@@ -99,7 +100,7 @@ func (s *protocolListener) Accept() (net.Conn, error) {
 	}
 }
 
-// Close stops accepting this protocol; connections that were accepted live on.
+// Close stops accepting connections for this protocol. Connections that Accept has already returned stay open.
 func (s *protocolListener) Close() error {
 	s.closeOnce.Do(func() {
 		close(s.done)
@@ -116,5 +117,5 @@ func (s *protocolListener) Close() error {
 	return nil
 }
 
-// Addr is the first link's address; a mesh listens on several.
+// Addr returns the address of the first link, although the mesh listens on every link.
 func (s *protocolListener) Addr() net.Addr { return s.addr }

@@ -17,20 +17,21 @@ import (
 )
 
 const (
-	// handshakeGrace is the head start that a link keeps once TCP is connected and only TLS is left: the
-	// wire is good then, and a second handshake would only cost processor time.
+	// handshakeGrace is the head start that a link gets once TCP is connected and only the TLS handshake
+	// remains. The network works at that point, so a second handshake would only waste CPU time.
 	handshakeGrace = 250 * time.Millisecond
-	// maxHeadStart is the longest head start. It lasts while the peer's kernel acknowledges what was sent: then the peer is busy, on
-	// all of its links.
+	// maxHeadStart is the longest head start that a link can get. The head start is extended while the peer's
+	// kernel acknowledges what was sent, because the peer is then merely busy and would be equally slow on its
+	// other links.
 	maxHeadStart = time.Second
 )
 
-// pathsLocked returns the ways to a peer at its known addresses.
+// pathsLocked returns the paths to a peer's known addresses. The caller must hold m.mu.
 func (m *Mesh) pathsLocked(peer ids.Node) []path { return m.pathsTo(peer, m.peers[peer]) }
 
-// pathsTo returns the ways to a peer: each of its addresses from the NIC whose subnet it lies
-// in. Only where no NIC shares a subnet with the peer at all (a witness behind a router) every NIC
-// of the same address family is tried.
+// pathsTo pairs each of a peer's addresses with the local link whose subnet contains it. Only if no link shares
+// a subnet with the peer, as with a witness node behind a router, does it pair each address with every link of
+// the same address family.
 func (m *Mesh) pathsTo(peer ids.Node, links []PeerLink) []path {
 	var sameSubnet, routed []path
 	for _, l := range m.links {
@@ -57,13 +58,15 @@ func (m *Mesh) pathsTo(peer ids.Node, links []PeerLink) []path {
 	return routed
 }
 
-// sortedPaths returns the ways to a peer, best first: up, unknown, then dead or suspect as a last resort.
+// sortedPaths returns the paths to a peer, best first: up, unknown, and then dead, suspect or faulty paths as a
+// last resort.
 func (m *Mesh) sortedPaths(peer ids.Node) []path {
 	ps, _ := m.rankPaths(peer)
 	return ps
 }
 
-// rankPaths returns the ways to a peer, best first, and how many of them are not dead or suspect.
+// rankPaths returns the paths to a peer, best first, and the number of them that are not dead, suspect or
+// faulty.
 func (m *Mesh) rankPaths(peer ids.Node) ([]path, int) {
 	now := time.Now()
 	m.mu.Lock()
@@ -82,7 +85,7 @@ func (m *Mesh) rankPaths(peer ids.Node) ([]path, int) {
 		if suspect[p] {
 			rank[p] = RankDead
 		}
-		if bad[p] { // heartbeats may pass on it: TCP does not
+		if bad[p] { // TCP fails on this path, even if heartbeats get through.
 			rank[p] = rankBad
 		}
 	}
@@ -94,8 +97,8 @@ func (m *Mesh) rankPaths(peer ids.Node) ([]path, int) {
 	return ps, alive
 }
 
-// LinksTo returns the names of the links that lead to a peer, best first, and how many of them are
-// neither dead nor suspect.
+// LinksTo returns the names of the links that lead to a peer, best first, and the number of them that are not
+// dead, suspect or faulty.
 func (m *Mesh) LinksTo(peer ids.Node) (links []string, alive int) {
 	ps, n := m.rankPaths(peer)
 	for i, p := range ps {
@@ -109,14 +112,15 @@ func (m *Mesh) LinksTo(peer ids.Node) (links []string, alive int) {
 	return links, alive
 }
 
-// Dial connects to a peer with one of the mutual protocols over the best link that answers. Each
-// link gets a head start of Stagger before the next is tried beside it; a path has DialTimeout to connect and then HandshakeTimeout, and all
-// of it ends with ctx. Errors wrap ErrUnknownPeer, ErrNotAdmitted, ErrClosed, or the socket's and TLS's.
+// Dial connects to a peer with one of the mutually authenticated protocols, over the best link that responds.
+// Each link gets a head start of Options.Stagger before the next one is tried in parallel. Each path has
+// DialTimeout to connect and then HandshakeTimeout to authenticate, and ctx bounds the whole call. The error
+// wraps ErrUnknownPeer, ErrNotAdmitted, ErrClosed, or the socket and TLS errors.
 func (m *Mesh) Dial(ctx context.Context, peer ids.Node, alpn string) (net.Conn, error) {
 	return m.dial(ctx, peer, alpn, m.sortedPaths(peer))
 }
 
-// DialLink is Dial over one link and no other.
+// DialLink is like Dial, but uses only the given link.
 func (m *Mesh) DialLink(ctx context.Context, peer ids.Node, link, alpn string) (net.Conn, error) {
 	ps := slices.DeleteFunc(m.sortedPaths(peer), func(p path) bool { return p.link != link })
 	return m.dial(ctx, peer, alpn, ps)
@@ -136,7 +140,7 @@ func (m *Mesh) dial(ctx context.Context, peer ids.Node, alpn string, ps []path) 
 	return c, nil
 }
 
-// dialPaths returns the first connection over one of the paths that authenticates.
+// dialPaths returns the first connection over any of the paths that authenticates.
 func (m *Mesh) dialPaths(ctx context.Context, ps []path, alpn string) (*Conn, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -153,21 +157,22 @@ func (m *Mesh) dialPaths(ctx context.Context, ps []path, alpn string) (*Conn, er
 	return c, nil
 }
 
-// dialEvent is news of one attempt of a race.
+// dialEvent reports the progress or the result of one attempt in racePaths.
 type dialEvent struct {
 	conn      *Conn
 	err       error
-	connected bool // TCP is up, TLS goes on
+	connected bool // TCP is connected and the TLS handshake is in progress
 }
 
-// racePaths starts the paths in order, each Stagger after the one before or as soon as that failed, and
-// returns the first connection that authenticated. A handshake on a wire that works keeps its head start longer.
+// racePaths dials the paths in order and returns the first connection that authenticates. It starts each
+// attempt Options.Stagger after the previous one, or as soon as an attempt fails. An attempt whose handshake is
+// making progress keeps its head start for longer.
 func (m *Mesh) racePaths(ctx context.Context, cancel func(), ps []path, alpn string) (*Conn, error) {
 	events := make(chan dialEvent, 2*len(ps))
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	started, inFlight := 0, 0
-	var lastStart time.Time // when the newest path was started
+	var lastStart time.Time // when the latest attempt was started
 	var errs []error
 	for {
 		if inFlight == 0 && started == len(ps) {
@@ -207,7 +212,8 @@ func (m *Mesh) racePaths(ctx context.Context, cancel func(), ps []path, alpn str
 	}
 }
 
-// closeRaceLosers closes the connections of attempts that lost the race.
+// closeRaceLosers waits for the attempts that are still in flight, in the background if the mesh is open, and
+// closes any connections that they establish.
 func (m *Mesh) closeRaceLosers(events chan dialEvent, inFlight int) {
 	if inFlight == 0 {
 		return
@@ -227,7 +233,7 @@ func (m *Mesh) closeRaceLosers(events chan dialEvent, inFlight int) {
 	}
 }
 
-// attemptPath dials one path; it always sends one step that is not `connected`.
+// attemptPath dials one path. It always ends by sending exactly one event in which connected is false.
 func (m *Mesh) attemptPath(ctx context.Context, p path, alpn string, events chan<- dialEvent) {
 	c, err := m.connect(ctx, p, alpn, func() { events <- dialEvent{connected: true} })
 	if err != nil {
@@ -237,6 +243,8 @@ func (m *Mesh) attemptPath(ctx context.Context, p path, alpn string, events chan
 	events <- dialEvent{conn: c}
 }
 
+// connect establishes and registers an authenticated connection over one path. It calls onConnected between the
+// TCP connect and the TLS handshake.
 func (m *Mesh) connect(ctx context.Context, p path, alpn string, onConnected func()) (*Conn, error) {
 	i := slices.IndexFunc(m.opts.Links, func(l Link) bool { return l.Name == p.link })
 	dialCtx, cancel := context.WithTimeout(ctx, m.opts.DialTimeout)
@@ -249,7 +257,8 @@ func (m *Mesh) connect(ctx context.Context, p path, alpn string, onConnected fun
 	onConnected()
 	m.trackHandshake(raw, path{peer: p.peer, link: p.link})
 	defer m.untrackHandshake(raw)
-	// A handshake that is given up has cost both sides its work, and is begun anew at once: with a short limit two busy machines do nothing else.
+	// The handshake has its own, longer timeout. An abandoned handshake wastes the work of both sides and is
+	// retried at once, so with a short timeout two busy machines would do nothing else.
 	handshakeCtx, cancel := context.WithTimeout(ctx, m.opts.HandshakeTimeout)
 	defer cancel()
 	id := m.creds.Load().id
@@ -283,7 +292,8 @@ func (m *Mesh) connect(ctx context.Context, p path, alpn string, onConnected fun
 	return c, nil
 }
 
-// recordDial remembers how a connect ended, for Refused and Lived. A race that was won elsewhere says nothing.
+// recordDial records the result of a TCP connect for Refused and SinceKernelResponse. It ignores a connect that
+// was canceled, for example because another path won the race.
 func (m *Mesh) recordDial(ctx context.Context, p path, err error) {
 	if err != nil && errors.Is(ctx.Err(), context.Canceled) {
 		return
@@ -300,7 +310,8 @@ func (m *Mesh) recordDial(ctx context.Context, p path, err error) {
 	m.dialResults[p] = o
 }
 
-// SinceKernelResponse returns how long ago the peer's kernel last took a connection, or refused it, on any link; below zero: never.
+// SinceKernelResponse returns how long ago the peer's kernel last accepted or refused a connection on any link.
+// The result is negative if it never has.
 func (m *Mesh) SinceKernelResponse(peer ids.Node) time.Duration {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -313,9 +324,9 @@ func (m *Mesh) SinceKernelResponse(peer ids.Node) time.Duration {
 	return age
 }
 
-// Refused reports whether, as far as the dials of the last 3 s tell, the peer's kernel answers and
-// nobody listens: at least one link refused, none connected, and no connection is open. Links that
-// did not answer at all are left out. age is how old the newest refusal is.
+// Refused reports whether the dials of the last 3 s show that the peer's kernel is up but nothing is listening:
+// at least one link was refused, none connected, and no connection is open. Links that did not respond at all
+// are ignored. age is the time since the latest refusal.
 func (m *Mesh) Refused(peer ids.Node) (refused bool, age time.Duration) {
 	now := time.Now()
 	m.mu.Lock()
@@ -338,8 +349,9 @@ func (m *Mesh) Refused(peer ids.Node) (refused bool, age time.Duration) {
 	return refused, age
 }
 
-// Probe makes a bare TCP connect to the peer on every link at once and reports whether at least one
-// was refused and none connected. It feeds Refused. The error wraps ErrUnknownPeer.
+// Probe attempts a plain TCP connection to the peer on all links in parallel, and reports whether at least one
+// was refused and none connected. It records the results for Refused. The error wraps ErrUnknownPeer or
+// ErrClosed.
 func (m *Mesh) Probe(ctx context.Context, peer ids.Node) (refused bool, err error) {
 	list, err := m.ProbeLinks(ctx, peer)
 	for _, a := range list {
@@ -351,16 +363,17 @@ func (m *Mesh) Probe(ctx context.Context, peer ids.Node) (refused bool, err erro
 	return refused, err
 }
 
-// ProbeResult is what the kernel at the other end of one link made of a bare TCP connect, just now.
+// ProbeResult is the result of a plain TCP connect to a peer over one link.
 type ProbeResult struct {
-	Link string // this node's name of it
-	// Connected: it took the connection, as it does for a daemon that hangs or is stopped, too. Refused: nothing
-	// listens there, but the machine is up. Neither: no answer.
+	Link string // name of the local link
+	// Connected means that the peer's kernel accepted the connection, which it also does for a daemon that is
+	// hung or stopped. Refused means that the machine is up but nothing is listening. If both are false, there
+	// was no response.
 	Connected, Refused bool
 }
 
-// ProbeLinks makes a bare TCP connect to the peer on every link at once and reports what became of each. It feeds
-// Refused. The error wraps ErrUnknownPeer.
+// ProbeLinks attempts a plain TCP connection to the peer on all links in parallel and returns the results,
+// sorted by link. It also records them for Refused. The error wraps ErrUnknownPeer or ErrClosed.
 func (m *Mesh) ProbeLinks(ctx context.Context, peer ids.Node) ([]ProbeResult, error) {
 	ps := m.sortedPaths(peer)
 	if len(ps) == 0 {

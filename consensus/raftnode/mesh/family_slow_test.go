@@ -14,14 +14,14 @@ import (
 	"github.com/picket-ha/picket/integration/testns"
 )
 
-// TestFamilies runs the tests of this package again in a network namespace of their own, all of them on real sockets
-// and in real time: with IPv4 on both links, with IPv6 on both links, and with one link of each version.
+// TestFamilies reruns this package's tests in a separate network namespace, on real sockets and in real time:
+// with IPv4 on both links, with IPv6 on both links, and with one link of each family.
 func TestFamilies(t *testing.T) {
 	for _, f := range []string{"44", "66", "46"} {
-		// In real time, a slow machine does not reach the rate limit of joins.
+		// In real time, a slow machine does not reach the rate limit for joins.
 		skip := "^TestFamilies$|^Fuzz|^TestJoinRateIsLimited$"
 		if f != "44" {
-			skip += "|Strangers" // they have addresses in 127.0.0.0/8
+			skip += "|Strangers" // These tests use addresses in 127.0.0.0/8.
 		}
 		cmd := exec.Command(os.Args[0], "-test.v", "-test.timeout=5m", "-test.skip="+skip)
 		cmd.Env = append(os.Environ(), familyEnv+"="+f)

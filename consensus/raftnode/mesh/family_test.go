@@ -14,11 +14,11 @@ import (
 	"github.com/picket-ha/picket/consensus/raftnode/internal/memnet"
 )
 
-// familyEnv is set by TestFamilies. It names the IP versions of the lab's two links: 44, 66, or 46 for one of each.
-// Without it both links use IPv4.
+// familyEnv is the environment variable through which TestFamilies selects the IP versions of the lab's two
+// links: 44, 66, or 46 for one of each. If it is unset, both links use IPv4.
 const familyEnv = "PICKET_MESH_FAMILY"
 
-// linkAddr is a node's address on a link: 127.78.LINK.NODE, or fd00:78:LINK::NODE.
+// linkAddr returns a node's address on a link, 127.78.LINK.NODE or fd00:78:LINK::NODE, and its prefix length.
 func linkAddr(link, node int) (netip.Addr, int) {
 	if f := os.Getenv(familyEnv); f != "" && f[link] == '6' {
 		return netip.MustParseAddr(fmt.Sprintf("fd00:78:%d::%d", link, node)), 64
@@ -36,7 +36,7 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// setUpLoopback brings up the loopback of a fresh namespace with the lab's IPv6 addresses.
+// setUpLoopback brings up the loopback interface of a new network namespace and adds the lab's IPv6 addresses.
 func setUpLoopback() error {
 	lo, err := netlink.LinkByName("lo")
 	if err != nil {

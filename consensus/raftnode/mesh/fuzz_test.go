@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// FuzzAnswer is what a peer answers to a call: never more than the limit, and an error for whatever is
-// no answer.
+// FuzzAnswer checks that readResponse never returns more than its limit, and returns an error for anything but
+// a successful response.
 func FuzzAnswer(f *testing.F) {
 	f.Add(http.StatusOK, []byte("fine"))
 	f.Add(statusRemote, []byte(`{"code":"BUSY","msg":"wait"}`))
@@ -24,8 +24,8 @@ func FuzzAnswer(f *testing.F) {
 	})
 }
 
-// FuzzRequest is what comes before a handler sees it: the method in the path, and the body. The same
-// reader takes a join request in, of which nobody is known.
+// FuzzRequest checks the validation of a request's method and body before they reach a handler. Unauthenticated
+// join requests go through the same readBody.
 func FuzzRequest(f *testing.F) {
 	f.Add("relay/node2", []byte("{}"))
 	f.Add("//", []byte{})

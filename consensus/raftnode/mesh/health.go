@@ -17,81 +17,85 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// TCP is what the mesh knows of TCP on one link to a peer.
+// TCP is the state of TCP connectivity over one link to a peer.
 type TCP string
 
-// The states of TCP on a link.
+// These are the states of TCP on a link.
 const (
-	// TCPUnknown: it was not tried yet.
+	// TCPUnknown means that no check has had a conclusive result yet.
 	TCPUnknown TCP = ""
-	// TCPOK: a request and an answer of several full segments each have passed.
+	// TCPOK means that a request and a response of several full segments each got through.
 	TCPOK TCP = "ok"
-	// TCPBlocked: a connection does not come about, and nobody says why.
+	// TCPBlocked means that a connection cannot be established, although the peer does not refuse it.
 	TCPBlocked TCP = "blocked"
-	// TCPRefused: the peer's kernel says that nobody listens.
+	// TCPRefused means that the peer's kernel reports that nothing is listening.
 	TCPRefused TCP = "refused"
-	// TCPStuck: a connection comes about, and then what is sent over it is lost: packets of a usual length, where short
-	// ones pass.
+	// TCPStuck means that a connection can be established but then loses data: short packets get through and
+	// full-sized ones do not.
 	TCPStuck TCP = "stuck"
 )
 
-// PathStatus is the state of TCP on one link to a peer.
+// PathStatus is the state of TCP over one link to a peer.
 type PathStatus struct {
 	Peer ids.Node
 	Link string
-	At   netip.Addr // the peer's, on that link
+	At   netip.Addr // the peer's address on that link
 	TCP  TCP
-	// OK is when the way last worked; zero: never.
+	// OK is the time of the last successful check, or zero if there was none.
 	OK time.Time
 }
 
 const (
-	// checkMethod is the call by which a way is checked: the server answers with the body itself. An
-	// older server does not know it and says so, which is an answer too.
+	// checkMethod is the method that checks a path. The server echoes the body. An older server responds that
+	// it does not know the method, which also shows that the path works.
 	checkMethod = "check"
-	// checkSize is more than three segments, in bytes.
+	// checkSize is the size in bytes of a check's body, which spans more than three segments.
 	checkSize = 4 << 10
-	// firstCheckDelay is how long a way is known before its first check: a daemon that starts, and those that greet it, have handshakes to do
-	// that matter more.
+	// firstCheckDelay is the delay before the first check of a new path. A daemon that has just started, and
+	// the peers that connect to it, have more important handshakes to complete.
 	firstCheckDelay = 3 * time.Second
-	// healthyCheckInterval is the time between two checks of a way that works. Where nothing passes any more the kernel notices within
-	// 3 s, by the keepalive probes of the connection that the checks keep open (SetUserTimeout), and wakes nobody until then. So a check
-	// finds only that large packets are lost on a link that nothing large is sent over.
+	// healthyCheckInterval is the time between checks of a working path. It can be long, because the kernel
+	// detects a total loss of connectivity within 3 s, without waking the process, through keepalive probes on
+	// the connection that the checks keep open (see SetUserTimeout). A check is needed only to detect the loss
+	// of large packets on a link that otherwise carries none.
 	healthyCheckInterval = 30 * time.Second
-	// slowRetryInterval and fastRetryInterval are the times between two checks of a way that nobody needs now, and of one that is out of order.
+	// fastRetryInterval is the initial backoff after a failed check. slowRetryInterval is the maximum backoff,
+	// and also the time between checks of a path on which the peer refuses connections.
 	slowRetryInterval = 5 * time.Second
 	fastRetryInterval = time.Second
-	// slowScanInterval and fastScanInterval are the pauses between two looks at which ways are due: the shorter one where some way is out of
-	// order or has begun to fail, and after CheckSoon, CheckBad and a dead connection: what has just ended must be known to
-	// have ended, or a check would still use it.
+	// slowScanInterval and fastScanInterval are the pauses between Watch's scans for due checks. The fast one
+	// applies while a path is faulty or has begun to fail, and after CheckSoon, CheckBad or a connection
+	// timeout. Watch does not scan immediately in those cases, because a check could still pick a connection
+	// that has just died.
 	slowScanInterval = time.Second
 	fastScanInterval = 250 * time.Millisecond
-	// checkTimeout bounds one check. A connection over which nothing passes dies after Options.DeadAfter.
+	// checkTimeout bounds one check. A connection that carries nothing fails after Options.DeadAfter.
 	checkTimeout = 1500 * time.Millisecond
-	// failureThreshold is how many checks in a row must fail before a way is out of order: one may be the
-	// fault of a busy machine.
+	// failureThreshold is the number of consecutive failed checks that mark a path as faulty. A single failure
+	// may be caused by a busy machine.
 	failureThreshold = 2
 )
 
-// pathHealth is what is known of TCP on one path.
+// pathHealth holds the check results and the check schedule of one path.
 type pathHealth struct {
 	state     TCP
-	lastOK    time.Time     // when it last worked
-	failures  int           // checks in a row that failed
-	backoff   time.Duration // until the next check of one that fails
-	nextCheck time.Time     // when to check again
+	lastOK    time.Time     // time of the last successful check
+	failures  int           // consecutive failed checks
+	backoff   time.Duration // current delay between failing checks
+	nextCheck time.Time
 	checking  bool
-	// recordTimeout: the kernel gave a connection up, or checks have no answer. That demotes the link; what is wrong with it is
-	// for the next checks to say.
+	// timedOut means that the kernel timed out a connection or that checks get no response. This demotes the
+	// link, and leaves it to later checks to determine the cause.
 	timedOut bool
 }
 
-// isFaulty says that the way is tried last, however well heartbeats pass on it.
+// isFaulty reports whether the path must be tried last, even if heartbeats get through on it. A nil pathHealth
+// is not faulty.
 func (w *pathHealth) isFaulty() bool {
 	return w != nil && (w.timedOut || w.state == TCPBlocked || w.state == TCPStuck)
 }
 
-// Ways returns the state of TCP on every link to every known peer.
+// Ways returns the state of TCP on every path, that is, on every link to every known peer.
 func (m *Mesh) Ways() []PathStatus {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -108,7 +112,7 @@ func (m *Mesh) Ways() []PathStatus {
 	return out
 }
 
-// healthLocked returns the record of a path, made if there is none.
+// healthLocked returns the record of a path, creating it if necessary. The caller must hold m.mu.
 func (m *Mesh) healthLocked(p path) *pathHealth {
 	w := m.health[p]
 	if w == nil {
@@ -118,8 +122,8 @@ func (m *Mesh) healthLocked(p path) *pathHealth {
 	return w
 }
 
-// recordTimeout notes that a connection died because what was sent on it was not acknowledged within
-// DeadAfter, while heartbeats may well pass: that link is tried last until a check of it succeeds.
+// recordTimeout demotes a link if err shows that a connection failed because its data was not acknowledged
+// within DeadAfter. Heartbeats may still get through on such a link. It is tried last until a check clears it.
 func (m *Mesh) recordTimeout(peer ids.Node, link string, err error) {
 	if peer == "" || !errors.Is(err, syscall.ETIMEDOUT) {
 		return
@@ -137,7 +141,7 @@ func (m *Mesh) recordTimeout(peer ids.Node, link string, err error) {
 	}
 }
 
-// wakeWatcher has Watch look soon.
+// wakeWatcher makes Watch scan for due checks soon.
 func (m *Mesh) wakeWatcher() {
 	select {
 	case m.checkWake <- struct{}{}:
@@ -145,13 +149,15 @@ func (m *Mesh) wakeWatcher() {
 	}
 }
 
-// CheckSoon checks TCP on a link to a peer at the next opportunity, for example because heartbeats are not heard on it any more.
+// CheckSoon schedules a TCP check of a link to a peer as soon as possible, for example because heartbeats have
+// stopped arriving on it.
 func (m *Mesh) CheckSoon(peer ids.Node, link string) {
 	m.expediteChecks(peer, link, func(*pathHealth) bool { return true })
 }
 
-// CheckBad is CheckSoon for a link on which TCP was out of order, for example because heartbeats are heard on it again. One that was
-// not is checked when its time comes: the peer may have started just now, and each check costs it a handshake.
+// CheckBad is like CheckSoon, but applies only if TCP is considered faulty on the link. Call it when heartbeats
+// resume on a link, for example. A link that is not faulty keeps its schedule, because the peer may have just
+// started and each check costs it a handshake.
 func (m *Mesh) CheckBad(peer ids.Node, link string) {
 	m.expediteChecks(peer, link, (*pathHealth).isFaulty)
 }
@@ -167,7 +173,8 @@ func (m *Mesh) expediteChecks(peer ids.Node, link string, match func(*pathHealth
 	}
 }
 
-// recordCheck takes in the outcome of a check and reports whether the state is news.
+// recordCheck records the result of a check, schedules the next one, and reports whether the path's state has
+// changed.
 func (m *Mesh) recordCheck(p path, result TCP) (changed bool) {
 	now := time.Now()
 	m.mu.Lock()
@@ -184,7 +191,8 @@ func (m *Mesh) recordCheck(p path, result TCP) (changed bool) {
 		}
 		return w.state != prev
 	}
-	// Each check costs a handshake: on a machine that is short of processors, those of many would keep all of them from ending.
+	// Back off, because each check costs a handshake. On a machine that is short of CPU time, many concurrent
+	// handshakes would prevent any of them from finishing.
 	w.backoff = min(max(fastRetryInterval, 2*w.backoff), slowRetryInterval)
 	w.nextCheck = now.Add(w.backoff)
 	if w.failures = min(w.failures+1, failureThreshold); w.failures == failureThreshold {
@@ -195,8 +203,8 @@ func (m *Mesh) recordCheck(p path, result TCP) (changed bool) {
 	return w.state != prev
 }
 
-// dropIfStuck closes what is open over a way on which large packets are lost, if there is a better one: small ones
-// pass, and the next large one would hold up everything behind it.
+// dropIfStuck closes the connections over a path that loses large packets, provided that a better link exists.
+// Small packets still get through, but the next large one would block everything behind it.
 func (m *Mesh) dropIfStuck(p path) {
 	m.mu.Lock()
 	stuck := m.health[p] != nil && m.health[p].state == TCPStuck
@@ -206,8 +214,8 @@ func (m *Mesh) dropIfStuck(p path) {
 	}
 }
 
-// startDueChecks returns the paths to check now and marks them as being checked. Links that heartbeats call dead
-// are checked at the slower pace.
+// startDueChecks returns the paths whose check is due and marks them as being checked. It sets a provisional
+// time for the next check, later for a link that heartbeats consider dead, which recordCheck replaces.
 func (m *Mesh) startDueChecks(now time.Time) []path {
 	m.mu.Lock()
 	var all []path
@@ -232,9 +240,10 @@ func (m *Mesh) startDueChecks(now time.Time) []path {
 	return out
 }
 
-// Watch checks TCP on every link to every admitted peer until ctx ends: a request of several segments
-// over that link and no other, every 30 s, and more often when it has begun to fail. What it finds is in Ways,
-// and the order of dialling follows it. news, when not nil, is called after a state changed.
+// Watch checks TCP on every link to every admitted peer until ctx ends or the mesh is closed. A check is a
+// request of several segments over one specific link. It runs every 30 s, and more often once the link has
+// begun to fail. The results are available from Mesh.Ways and affect the dialing order. If onChange is not nil,
+// it is called after a path's state has changed.
 func (c *Caller) Watch(ctx context.Context, onChange func()) {
 	var next time.Time
 	scanTimer := time.NewTimer(0)
@@ -261,7 +270,7 @@ func (c *Caller) Watch(ctx context.Context, onChange func()) {
 					onChange()
 				}
 			}) {
-				c.m.recordCheck(p, TCPRefused) // nothing is known of a node that is not admitted
+				c.m.recordCheck(p, TCPRefused) // A node that is not admitted cannot be checked.
 			}
 		}
 		next = now.Add(c.m.nextScanDelay(now))
@@ -269,8 +278,8 @@ func (c *Caller) Watch(ctx context.Context, onChange func()) {
 	}
 }
 
-// nextScanDelay is how long Watch may wait. Where all is well it looks at full seconds, as other loops of the daemon do: one
-// wake-up does for all.
+// nextScanDelay returns how long Watch may sleep. While all paths are healthy, it aligns scans to whole
+// seconds, as other loops in the daemon do, so that one wake-up serves them all.
 func (m *Mesh) nextScanDelay(now time.Time) time.Duration {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -282,7 +291,8 @@ func (m *Mesh) nextScanDelay(now time.Time) time.Duration {
 	return slowScanInterval - time.Duration(now.UnixNano())%slowScanInterval
 }
 
-// checkPath makes one request over one path. TCPUnknown: there was no answer, and the wire is not to blame as far as can be seen from here.
+// checkPath sends one request over a path and classifies the result. TCPUnknown means that there was no
+// response, but no sign of a network fault either.
 func (c *Caller) checkPath(ctx context.Context, p path) TCP {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
@@ -300,16 +310,16 @@ func (c *Caller) checkPath(ctx context.Context, p path) TCP {
 		return TCPRefused
 	case isDialError(err), errors.Is(err, context.DeadlineExceeded) && c.m.dialUnansweredSince(p, began):
 		return TCPBlocked
-	case errors.Is(err, syscall.ETIMEDOUT), blackholed.Load(): // the kernel gave up, or would soon
+	case errors.Is(err, syscall.ETIMEDOUT), blackholed.Load(): // The kernel timed out the connection, or soon would.
 		return TCPStuck
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, os.ErrDeadlineExceeded):
-		return TCPUnknown // a daemon that is busy, or stopped, while its kernel takes everything in
+		return TCPUnknown // The daemon is busy or stopped, but its kernel acknowledges the data.
 	}
-	return TCPRefused // the other side, or this one, ended it: no word about the wire
+	return TCPRefused // One side closed the connection, which does not indicate a network fault.
 }
 
-// dialUnansweredSince reports whether a connect over a path has had no answer since then. A check that comes while a call makes one
-// waits for that, and may have no time left for its own.
+// dialUnansweredSince reports whether a TCP connect over the path has ended without a response after the given
+// time. A check that starts while a call is dialing waits for that dial, and may have no time left for its own.
 func (m *Mesh) dialUnansweredSince(p path, since time.Time) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -317,7 +327,7 @@ func (m *Mesh) dialUnansweredSince(p path, since time.Time) bool {
 	return ok && o.at.After(since) && !o.connected && !o.refused
 }
 
-// isDialError says that the error came before the TCP connection stood.
+// isDialError reports whether err occurred before the TCP connection was established.
 func isDialError(err error) bool {
 	var op *net.OpError
 	return errors.As(err, &op) && op.Op == "dial" || strings.Contains(err.Error(), "dial tcp")

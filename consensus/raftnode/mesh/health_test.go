@@ -32,8 +32,8 @@ func startWatch(t *testing.T, m *Mesh) {
 	t.Cleanup(func() { cancel(); <-done; c.Close() })
 }
 
-// Every link is checked with more than one segment, without any handler's help, and a link whose
-// connections come about and carry nothing is dialled last, whatever heartbeats say of it.
+// TestUnresponsiveLinkIsRankedLast checks that Watch checks every link without involving the handler, and that
+// a link whose connections are accepted but never answered is dialed last, regardless of heartbeats.
 func TestUnresponsiveLinkIsRankedLast(t *testing.T) {
 	withNetwork(t, func(t *testing.T, network *memnet.Network) {
 		l := newLab(t, network, nil)
@@ -52,7 +52,7 @@ func TestUnresponsiveLinkIsRankedLast(t *testing.T) {
 		}
 		srv.Close()
 		b.Close()
-		unresponsive, err := l.listen(l.addr("node2", 0)) // its kernel accepts, and nobody speaks
+		unresponsive, err := l.listen(l.addr("node2", 0)) // The kernel accepts connections, but nothing responds.
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -76,7 +76,8 @@ func TestUnresponsiveLinkIsRankedLast(t *testing.T) {
 	})
 }
 
-// What the kernel calls a time-out of an open connection counts at once, and a check mends it.
+// TestConnectionTimeoutDemotesLink checks that a kernel timeout on an open connection demotes its link
+// immediately, and that a successful check restores it.
 func TestConnectionTimeoutDemotesLink(t *testing.T) {
 	withNetwork(t, func(t *testing.T, network *memnet.Network) {
 		l := newLab(t, network, nil)
@@ -99,8 +100,9 @@ func TestConnectionTimeoutDemotesLink(t *testing.T) {
 	})
 }
 
-// What is open over a link on which large packets are lost is closed, so that the next large one goes another way;
-// where there is no other, small ones still pass, and it stays.
+// TestStuckPathDropsConnections checks that connections over a link that loses large packets are closed, so
+// that the next large packet takes another link. If there is no other link, they stay open, because small
+// packets still get through.
 func TestStuckPathDropsConnections(t *testing.T) {
 	withNetwork(t, func(t *testing.T, network *memnet.Network) {
 		l := newLab(t, network, nil)
@@ -147,7 +149,8 @@ func TestStuckPathDropsConnections(t *testing.T) {
 	})
 }
 
-// One failed check is not enough, two in a row are.
+// TestFailureThreshold checks that a path's state changes after two consecutive failed checks, but not after
+// one.
 func TestFailureThreshold(t *testing.T) {
 	withNetwork(t, func(t *testing.T, network *memnet.Network) {
 		l := newLab(t, network, nil)
@@ -168,14 +171,14 @@ func TestFailureThreshold(t *testing.T) {
 	})
 }
 
-// A peer whose kernel takes everything in while its daemon is slow is spared a second handshake, for a second: it would be as slow on the
-// other link.
+// TestBusyPeerDelaysSecondHandshake checks that the second link is not dialed for a second while the peer's
+// kernel acknowledges data and only its daemon is slow. The daemon would be just as slow on the other link.
 func TestBusyPeerDelaysSecondHandshake(t *testing.T) {
 	withNetwork(t, func(t *testing.T, network *memnet.Network) {
 		l := newLab(t, network, nil)
 		a := l.peers["node1"]
 		l.peers["node2"].Close()
-		secondLinkDialled := make(chan time.Time, 8) // when the second link was dialled
+		secondLinkDialled := make(chan time.Time, 8)
 		for i := range 2 {
 			unresponsive, err := l.listen(l.addr("node2", i))
 			if err != nil {
@@ -228,8 +231,8 @@ func TestBusyPeerDelaysSecondHandshake(t *testing.T) {
 	})
 }
 
-// blackhole listens on an address and never takes a connection: once the queue is full the kernel answers nobody, as a
-// firewall does that drops.
+// blackhole makes connects to an address go unanswered, as behind a firewall that drops packets. On real
+// sockets, it listens without accepting and fills the accept queue, after which the kernel stops responding.
 func (l *lab) blackhole(t *testing.T, at netip.AddrPort) {
 	t.Helper()
 	if l.net != nil {
@@ -261,8 +264,9 @@ func (l *lab) blackhole(t *testing.T, at netip.AddrPort) {
 	t.Fatal("its queue has no end")
 }
 
-// A link that swallows every connection is called blocked also while others use it: a check that comes while one of
-// theirs is being made waits for that, and has little time left for its own.
+// TestBlockedWhileOthersDial checks that a link that drops all connects is reported as blocked even while other
+// calls use it. A check that starts during another call's dial waits for that dial, and has little time left
+// for its own.
 func TestBlockedWhileOthersDial(t *testing.T) {
 	withNetwork(t, func(t *testing.T, network *memnet.Network) {
 		l := newLab(t, network, nil)

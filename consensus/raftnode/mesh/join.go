@@ -20,24 +20,24 @@ import (
 )
 
 const (
-	// MaxJoinBody is the largest join request or answer, in bytes.
+	// MaxJoinBody is the maximum size in bytes of a join request or response.
 	MaxJoinBody        = 64 << 10
 	joinPath           = "/join"
 	maxConcurrentJoins = 4
 	joinBurst          = 10
-	joinRefillInterval = 200 * time.Millisecond // one more request is allowed after each of these
+	joinRefillInterval = 200 * time.Millisecond // time to earn one more request
 	joinTimeout        = 15 * time.Second
 	joinDialTimeout    = 3 * time.Second
-	maxJoinAddrs       = 16 // addresses tried by JoinCall
+	maxJoinAddrs       = 16 // addresses that JoinCall accepts
 )
 
-// JoinHandler answers one join request of a node that is not yet a member: nobody has authenticated
-// it but the secret in its body. A *RemoteError reaches the joining node as it is.
+// JoinHandler handles a join request from a node that is not yet a member. The connection does not authenticate
+// that node; only the secret in the body does. A *RemoteError reaches the joining node unchanged.
 type JoinHandler func(ctx context.Context, remote netip.AddrPort, body []byte) ([]byte, error)
 
-// ServeJoin answers join requests with h: at most 4 at once and 5 a second (10 in a burst), so that
-// guessing a secret is hopeless and a flood costs little. Only a request that has arrived whole counts.
-// A handler has 15 s.
+// ServeJoin serves join requests with h. It allows 4 concurrent requests and 5 requests per second, with bursts
+// of 10, so that guessing a secret is infeasible and a flood is cheap to handle. A request counts against these
+// limits only once it has arrived completely. The handler's context ends after 15 s.
 func ServeJoin(m *Mesh, h JoinHandler) (*Server, error) {
 	slots := make(chan struct{}, maxConcurrentJoins)
 	rate := &tokenBucket{tokens: joinBurst, lastRefill: time.Now()}
@@ -73,13 +73,15 @@ func ServeJoin(m *Mesh, h JoinHandler) (*Server, error) {
 	}), 5*time.Second)
 }
 
-// tokenBucket is a token bucket: joinBurst at most, one more every joinRefillInterval.
+// tokenBucket limits the rate of joins. It holds at most joinBurst tokens and gains one every
+// joinRefillInterval.
 type tokenBucket struct {
 	mu         sync.Mutex
 	tokens     int
 	lastRefill time.Time
 }
 
+// allow consumes a token, and reports whether one was available.
 func (b *tokenBucket) allow(now time.Time) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -94,27 +96,34 @@ func (b *tokenBucket) allow(now time.Time) bool {
 	return true
 }
 
-// Errors of JoinCall; test with errors.Is. A wrong cluster is pki.ErrWrongCluster.
+// JoinCall returns these errors, which callers test with errors.Is. It reports a node of another cluster as
+// pki.ErrWrongCluster.
 var (
-	// ErrUnreachable means no address accepted a connection.
+	// ErrUnreachable means that no address accepted a connection.
 	ErrUnreachable = errors.New("no cluster node is reachable")
-	// ErrNotPicket means something answered that is not a picket node.
+	// ErrNotPicket means that a host accepted the connection but did not complete a picket handshake.
 	ErrNotPicket = errors.New("the remote host is not a picket node")
-	// ErrJoinUnknown means the request was sent and no answer came: the join may have been carried out.
+	// ErrJoinUnknown means that the request was sent but no response arrived, so the join may have taken
+	// effect.
 	ErrJoinUnknown = errors.New("the connection was lost before the response arrived")
 )
 
-// JoinCall sends a join request to the first of the addresses that proves to be a node of the cluster
-// whose CA the token pins, and returns the answer. Each failure is one sentence: nothing reachable
-// (ErrUnreachable), not picket (ErrNotPicket), another cluster (pki.ErrWrongCluster), an answer that
-// never came (ErrJoinUnknown; not tried again elsewhere, a token works once), or what the cluster
-// said (*RemoteError). now is compared with the certificates that the node shows, before anything is
-// sent (*pki.ClockError); zero leaves that out.
+// JoinCall sends a join request to the first address that proves to be a node of the cluster whose CA the token
+// pins, and returns the response. The error is one of the following:
+//   - ErrUnreachable, if no address accepts a connection.
+//   - ErrNotPicket, if the host is not a picket node.
+//   - pki.ErrWrongCluster, if the node belongs to another cluster.
+//   - *pki.ClockError, if the node's certificate is not valid at now. This is checked before the request is
+//     sent. A zero now skips the check.
+//   - ErrJoinUnknown, if no response arrives. The request is not retried at another address, because a token
+//     works only once.
+//   - *RemoteError, if the cluster rejects the request.
 func JoinCall(ctx context.Context, addrs []netip.AddrPort, token pki.Token, body []byte, now time.Time) ([]byte, error) {
 	return callJoinEndpoint(ctx, dialJoin, addrs, pki.PinConfig(token.CA, ALPNJoin), body, now)
 }
 
-// JoinCallWithIdentity is JoinCall for a machine that has joined once. It believes whom its identity believes.
+// JoinCallWithIdentity is like JoinCall, but for a machine that has joined before. It verifies the server with
+// id instead of a token.
 func JoinCallWithIdentity(ctx context.Context, addrs []netip.AddrPort, id *pki.Identity, body []byte) ([]byte, error) {
 	return callJoinEndpoint(ctx, dialJoin, addrs, id.OpenConfig(ALPNJoin), body, time.Time{})
 }
@@ -127,6 +136,7 @@ func dialJoin(ctx context.Context, to netip.AddrPort) (net.Conn, error) {
 	return d.DialContext(ctx, "tcp", to.String())
 }
 
+// callJoinEndpoint implements JoinCall with the given dialer and TLS configuration.
 func callJoinEndpoint(ctx context.Context, dial dialFunc, addrs []netip.AddrPort, conf *tls.Config, body []byte,
 	now time.Time) ([]byte, error) {
 	if len(addrs) == 0 || len(addrs) > maxJoinAddrs {
@@ -160,6 +170,7 @@ func callJoinEndpoint(ctx context.Context, dial dialFunc, addrs []netip.AddrPort
 		ErrUnreachable, strings.Join(dialErrors, "; "), addrs[0].Port())
 }
 
+// connectJoin connects to an address and completes the TLS handshake for a join.
 func connectJoin(ctx context.Context, dial dialFunc, to netip.AddrPort, conf *tls.Config) (*tls.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, joinDialTimeout)
 	defer cancel()
@@ -179,7 +190,7 @@ func connectJoin(ctx context.Context, dial dialFunc, to netip.AddrPort, conf *tl
 	return nil, fmt.Errorf("%w, or it is too busy to respond: %w", ErrNotPicket, err)
 }
 
-// sendJoinRequest makes the one request of a join connection.
+// sendJoinRequest sends the only request of a join connection, reads the response and closes the connection.
 func sendJoinRequest(ctx context.Context, conn *tls.Conn, to netip.AddrPort, body []byte) ([]byte, error) {
 	defer conn.NetConn().Close()
 	ctx, cancel := context.WithTimeout(ctx, 2*joinTimeout)

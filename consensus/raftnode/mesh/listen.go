@@ -17,7 +17,8 @@ import (
 const (
 	retryMin = 100 * time.Millisecond
 	retryMax = 2 * time.Second
-	// nicPollInterval is how often a link looks at its NIC though nobody called Recheck: the kernel's news may have been lost.
+	// nicPollInterval is how often a link checks its NIC without a call to Recheck, in case a kernel
+	// notification was lost.
 	nicPollInterval = time.Minute
 	warnPeriod      = 10 * time.Second
 )
@@ -25,7 +26,7 @@ const (
 // errStarting is a link's status before its first attempt to listen.
 var errStarting = errors.New("not listening yet")
 
-// localLink is one local link with the state of its listener.
+// localLink is a configured link together with the state of its listener.
 type localLink struct {
 	Link
 	wake chan struct{}
@@ -37,6 +38,7 @@ type localLink struct {
 	refreshedAt time.Time
 }
 
+// status returns nil if the link is listening, and otherwise the reason why it is not.
 func (l *localLink) status() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -46,7 +48,7 @@ func (l *localLink) status() error {
 	return l.err
 }
 
-// setStatus records whether the link listens and reports whether that is news.
+// setStatus records the result of an attempt to listen, and reports whether the status has changed.
 func (l *localLink) setStatus(err error) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -56,7 +58,7 @@ func (l *localLink) setStatus(err error) bool {
 	return changed
 }
 
-// refreshNIC refreshes what is known of the NIC; 0 where it does not exist.
+// refreshNIC updates the cached subnet and returns the NIC's index, or 0 if the lookup fails.
 func (l *localLink) refreshNIC() int {
 	index, subnet, err := lookupNIC(l.Link)
 	if err != nil {
@@ -68,8 +70,8 @@ func (l *localLink) refreshNIC() int {
 	return index
 }
 
-// currentSubnet returns the subnet of the link's address; invalid while the NIC does not carry it. The kernel
-// is asked at most every retryMin.
+// currentSubnet returns the subnet of the link's address. The result is invalid while the NIC does not have
+// that address, in which case the kernel is queried again at most once per retryMin.
 func (l *localLink) currentSubnet() netip.Prefix {
 	l.mu.Lock()
 	stale := !l.subnet.IsValid() && time.Since(l.refreshedAt) > retryMin
@@ -82,7 +84,7 @@ func (l *localLink) currentSubnet() netip.Prefix {
 	return l.subnet
 }
 
-// Listen has every link listen from now on. It returns when each has tried it once.
+// Listen starts listening on every link. It returns once each link has made its first attempt.
 func (m *Mesh) Listen() {
 	for _, l := range m.links {
 		tried := make(chan struct{})
@@ -94,7 +96,8 @@ func (m *Mesh) Listen() {
 	}
 }
 
-// serveLink listens on one link until Close: never on another address, never giving up.
+// serveLink listens on one link until the mesh is closed. It retries indefinitely and never falls back to
+// another address. It calls tried after each attempt to listen.
 func (m *Mesh) serveLink(l *localLink, tried func()) {
 	wait := retryMin
 	for m.ctx.Err() == nil {
@@ -119,6 +122,7 @@ func (m *Mesh) serveLink(l *localLink, tried func()) {
 	}
 }
 
+// sleepUntilWoken waits for d to pass, for a call to Recheck, or for the mesh to close.
 func (m *Mesh) sleepUntilWoken(l *localLink, d time.Duration) {
 	t := time.NewTimer(d)
 	defer t.Stop()
@@ -129,7 +133,8 @@ func (m *Mesh) sleepUntilWoken(l *localLink, d time.Duration) {
 	}
 }
 
-// acceptLoop accepts until the listener fails, the NIC is replaced by another of the same name, or Close.
+// acceptLoop accepts connections until the listener is closed, the NIC disappears or is replaced by another of
+// the same name, or the mesh is closed.
 func (m *Mesh) acceptLoop(l *localLink, ln net.Listener, index int) {
 	done := make(chan struct{})
 	var wg sync.WaitGroup
@@ -159,7 +164,8 @@ func (m *Mesh) acceptLoop(l *localLink, ln net.Listener, index int) {
 			if m.ctx.Err() != nil || errors.Is(err, net.ErrClosed) {
 				return
 			}
-			// Out of file descriptors, or a peer that reset before accept: the listener is still good.
+			// The process is out of file descriptors, or the peer reset the connection before it was accepted.
+			// The listener is still usable.
 			m.warnThrottled("failed to accept a connection", reason.ConnectionFailed, "link", l.Name, "error", err)
 			m.sleepUntilWoken(l, retryMin)
 			continue
@@ -168,8 +174,8 @@ func (m *Mesh) acceptLoop(l *localLink, ln net.Listener, index int) {
 	}
 }
 
-// handleInbound starts the handshake of an inbound connection. Strangers have a lobby of their own, so that a flood from
-// outside displaces no peer.
+// handleInbound starts the handshake of an inbound connection. Connections from unknown addresses have their
+// own pendingSet, so that a flood from outside the cluster cannot evict a peer.
 func (m *Mesh) handleInbound(l *localLink, raw socket) {
 	from := addrOf(raw.RemoteAddr())
 	m.mu.Lock()
@@ -191,7 +197,7 @@ func (m *Mesh) handleInbound(l *localLink, raw socket) {
 		c := &Conn{raw: raw, mesh: m, link: l.Name, leavePending: func() { pending.remove(entry) }}
 		if err := m.serverHandshake(ctx, c, slots); err != nil {
 			raw.Close()
-			if !pending.remove(entry) { // it has made room for another
+			if !pending.remove(entry) { // The connection was evicted, which has already been counted.
 				return
 			}
 			m.counts.failed.Add(1)
@@ -213,12 +219,14 @@ func (m *Mesh) handleInbound(l *localLink, raw socket) {
 	}
 }
 
-// isEarlyClose is true for connections that ended before they said anything: probes and port checks.
+// isEarlyClose reports whether a handshake failed only because the connection was closed, as probes and port
+// checks do without sending anything.
 func isEarlyClose(err error) bool {
 	return errors.Is(err, net.ErrClosed) || err.Error() == "EOF"
 }
 
-// serverHandshake completes an inbound connection. Where turns are given, it computes only while it has one.
+// serverHandshake authenticates and registers an inbound connection. If slots is not nil, the handshake uses
+// the CPU only while it holds one of the slots.
 func (m *Mesh) serverHandshake(ctx context.Context, c *Conn, slots chan struct{}) error {
 	if err := c.raw.SetUserTimeout(m.opts.DeadAfter); err != nil {
 		return err
@@ -246,7 +254,8 @@ func (m *Mesh) serverHandshake(ctx context.Context, c *Conn, slots chan struct{}
 	return m.register(c)
 }
 
-// deliver hands a connection to the listener of its protocol, or closes it.
+// deliver passes a connection to the listener of its protocol. It closes the connection if there is no listener
+// or the listener does not accept it in time.
 func (m *Mesh) deliver(c *Conn) {
 	m.mu.Lock()
 	s := m.listeners[c.alpn]
@@ -260,7 +269,7 @@ func (m *Mesh) deliver(c *Conn) {
 	select {
 	case s.queue <- c:
 		select {
-		case <-s.done: // closed meanwhile: nobody reads the queue any more
+		case <-s.done: // The listener was closed meanwhile, so nothing reads the queue.
 			c.Close()
 		default:
 		}
@@ -274,7 +283,8 @@ func (m *Mesh) deliver(c *Conn) {
 	}
 }
 
-// warnThrottled logs a warning that outsiders can cause, at most every 10 s.
+// warnThrottled logs a warning that hosts outside the cluster can trigger. It logs at most one such warning
+// every 10 s.
 func (m *Mesh) warnThrottled(msg string, reasonCode reason.Code, args ...any) {
 	if ok, skipped := m.warnLimiter.allow(time.Now(), warnPeriod); ok {
 		m.log.With(args...).Warn(msg, "code", reasonCode, "more_since", skipped)

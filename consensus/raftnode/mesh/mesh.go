@@ -18,13 +18,13 @@ import (
 )
 
 const (
-	maxConnsPerPeer = 128             // inbound and outbound together
-	acceptQueueLen  = 16              // accepted connections that wait for Accept
-	dialResultTTL   = 3 * time.Second // how long the outcome of a dial counts as knowledge
-	suspectDuration = time.Second     // how long a link that did not answer is tried last
+	maxConnsPerPeer = 128             // inbound and outbound combined
+	acceptQueueLen  = 16              // authenticated connections waiting for Accept
+	dialResultTTL   = 3 * time.Second // how long Refused uses the result of a dial
+	suspectDuration = time.Second     // how long a suspect link is tried last
 )
 
-// Mesh holds the listeners and all connections of one node. It is safe for concurrent use.
+// Mesh holds the listeners and connections of one node. It is safe for concurrent use.
 type Mesh struct {
 	opts  Options
 	log   *slog.Logger
@@ -37,7 +37,7 @@ type Mesh struct {
 	wg     sync.WaitGroup
 
 	pendingPeers, pendingStrangers pendingSet
-	handshakeSlots                 chan struct{} // of strangers' handshakes
+	handshakeSlots                 chan struct{} // semaphore for handshakes from unknown addresses
 	counts                         counters
 	warnLimiter                    logLimiter
 
@@ -46,45 +46,47 @@ type Mesh struct {
 	peers         map[ids.Node][]PeerLink
 	peerAddrs     map[netip.Addr]bool
 	conns         map[*Conn]struct{}
-	handshakes    map[socket]path // dialled, and not authenticated yet; the address is left out
+	handshakes    map[socket]path // outbound handshakes in progress; path.to is unset
 	connCount     map[ids.Node]int
 	listeners     map[string]*protocolListener
 	dialResults   map[path]dialResult
 	suspectUntil  map[path]time.Time
-	investigating map[path]bool // a suspicion is looked into; the address is left out
+	investigating map[path]bool // links that Suspect is examining; path.to is unset
 	health        map[path]*pathHealth
-	checkWake     chan struct{} // a way is to be checked at once
+	checkWake     chan struct{} // signals to Watch that a check is due
 }
 
-// path is one way to a peer: the local link's name and the peer's address.
+// path is a route to a peer, identified by the name of the local link and the peer's address.
 type path struct {
 	peer ids.Node
 	link string
 	to   netip.AddrPort
 }
 
+// dialResult is the result of the latest TCP connect over a path.
 type dialResult struct {
 	at           time.Time
-	refused      bool // ECONNREFUSED: a kernel answered, nobody listens
+	refused      bool // ECONNREFUSED: the kernel is up but nothing is listening
 	connected    bool
-	lastResponse time.Time // when the kernel last answered in one of these ways
+	lastResponse time.Time // when a connect was last accepted or refused
 }
 
 type counters struct {
 	accepted, evicted, failed, dialled, dropped atomic.Uint64
 }
 
-// Stats are counters since New.
+// Stats holds counters that start at zero in New.
 type Stats struct {
 	Accepted uint64 // inbound connections that authenticated
-	Busy     uint64 // inbound connections closed to make room in a lobby
+	Busy     uint64 // unauthenticated inbound connections evicted to admit newer ones
 	Failed   uint64 // inbound handshakes that failed
 	Dialled  uint64 // outbound connections that authenticated
 	Dropped  uint64 // connections closed by DropLink
 }
 
-// New checks the options and starts to listen on every link. A NIC or address that does not exist
-// yet is not an error: the link keeps trying, on that NIC and address only, and says so once.
+// New validates the options and, unless ListenLater is set, starts listening on every link. A NIC or address
+// that does not exist yet is not an error. The link logs the problem once and keeps retrying on the same NIC
+// and address.
 func New(o Options) (*Mesh, error) {
 	if err := o.validate(); err != nil {
 		return nil, err
@@ -105,7 +107,8 @@ func New(o Options) (*Mesh, error) {
 	return m, nil
 }
 
-// credentials is what this node shows in handshakes.
+// credentials holds the identity that this node presents in handshakes and the server configuration derived
+// from it.
 type credentials struct {
 	id     *pki.Identity
 	server *tls.Config
@@ -116,12 +119,13 @@ func (m *Mesh) storeCredentials(id *pki.Identity) {
 	m.creds.Store(&credentials{id, id.ServerConfig([]string{ALPNRaft, ALPNCall}, []string{ALPNJoin}, m.mayConnect)})
 }
 
-// mayConnect reports whether an inbound handshake of a node may complete.
+// mayConnect reports whether an inbound handshake from the node with the given key hash may complete.
 func (m *Mesh) mayConnect(n ids.Node, key string) bool {
 	return m.opts.Admitted == nil || m.opts.Admitted(n, key) || m.opts.MayAsk != nil && m.opts.MayAsk(n, key)
 }
 
-// SetIdentity takes over a renewed certificate: handshakes from now on show it, connections live on.
+// SetIdentity installs a renewed certificate. Later handshakes present it, and existing connections stay open.
+// It fails if the certificate belongs to another node or cluster.
 func (m *Mesh) SetIdentity(id *pki.Identity) error {
 	if id.Node != m.opts.Self || id.ClusterID() != m.creds.Load().id.ClusterID() {
 		return fmt.Errorf("mesh: the new certificate is for node %s instead of %s, or for another cluster", id.Node, m.opts.Self)
@@ -130,17 +134,18 @@ func (m *Mesh) SetIdentity(id *pki.Identity) error {
 	return nil
 }
 
-// reportForeignCluster passes on that a handshake failed because the other side is of another cluster.
+// reportForeignCluster calls OnStranger if a handshake failed because the other side belongs to another
+// cluster.
 func (m *Mesh) reportForeignCluster(at netip.AddrPort, err error) {
 	if m.opts.OnStranger != nil && errors.Is(err, pki.ErrWrongCluster) {
 		m.opts.OnStranger(at)
 	}
 }
 
-// Self is the name of this node.
+// Self returns the name of this node.
 func (m *Mesh) Self() ids.Node { return m.opts.Self }
 
-// Close closes every listener and connection and waits for all goroutines of the mesh.
+// Close closes all listeners and connections and waits for the mesh's goroutines to exit.
 func (m *Mesh) Close() error {
 	m.mu.Lock()
 	m.closed = true
@@ -164,7 +169,7 @@ func (m *Mesh) Close() error {
 	return nil
 }
 
-// spawn runs f in a goroutine that Close waits for; false after Close.
+// spawn runs f in a goroutine that Close waits for. If the mesh is closed, it returns false without running f.
 func (m *Mesh) spawn(f func()) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -175,8 +180,9 @@ func (m *Mesh) spawn(f func()) bool {
 	return true
 }
 
-// SetPeers replaces the known peers and their addresses. It is called at start and whenever the log
-// changes them. Connections to a node that is no longer there are closed. At most 64 peers are kept.
+// SetPeers replaces the known peers and their addresses. Call it at startup and whenever the Raft log changes
+// them. It closes the connections of nodes that are no longer admitted or whose key has changed. It keeps at
+// most 64 peers.
 func (m *Mesh) SetPeers(peers map[ids.Node][]PeerLink) {
 	m.mu.Lock()
 	m.peers, m.peerAddrs = map[ids.Node][]PeerLink{}, map[netip.Addr]bool{}
@@ -218,15 +224,14 @@ func (m *Mesh) isKnownPeer(n ids.Node) bool {
 
 func (m *Mesh) isAdmitted(n ids.Node) bool { return m.opts.Admitted == nil || m.opts.Admitted(n, "") }
 
-// hasAdmittedKey reports whether the machine at the other end is still the node that it was: another one may have taken its
-// name.
+// hasAdmittedKey reports whether the key that c's peer presented is still admitted. Another machine may have
+// joined under the same name since the handshake.
 func (m *Mesh) hasAdmittedKey(c *Conn) bool {
 	return m.opts.Admitted == nil || c.keyHash == "" || m.opts.Admitted(c.peer, c.keyHash)
 }
 
-// Accept returns the listener of one protocol. Until it is called, and after the listener is closed,
-// connections for that protocol are closed after their handshake. A protocol has one listener at a
-// time.
+// Accept returns the listener for one protocol. A protocol can have only one listener at a time. While it has
+// none, its connections are closed after the handshake.
 func (m *Mesh) Accept(alpn string) (net.Listener, error) {
 	if alpn != ALPNRaft && alpn != ALPNCall && alpn != ALPNJoin {
 		return nil, fmt.Errorf("mesh: unknown protocol %q", alpn)
@@ -252,14 +257,15 @@ func (m *Mesh) Accept(alpn string) (net.Listener, error) {
 	return s, nil
 }
 
-// register makes a connection known, so that DropLink and Close reach it.
+// register tracks a connection so that DropLink and Close can close it. It fails if the mesh is closed or the
+// peer has too many connections.
 func (m *Mesh) register(c *Conn) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.closed {
 		return ErrClosed
 	}
-	if c.peer != "" && m.connCount[c.peer] >= maxConnsPerPeer { // those of joins are bounded by the lobbies
+	if c.peer != "" && m.connCount[c.peer] >= maxConnsPerPeer { // The pending sets bound join connections.
 		return fmt.Errorf("%s already has %d open connections", c.peer, maxConnsPerPeer)
 	}
 	m.conns[c] = struct{}{}
@@ -267,7 +273,7 @@ func (m *Mesh) register(c *Conn) error {
 	return nil
 }
 
-// hasConn reports whether a connection of a protocol exists over a path.
+// hasConn reports whether a connection with the given protocol is open to target's peer over target's link.
 func (m *Mesh) hasConn(target path, alpn string) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -291,7 +297,8 @@ func (m *Mesh) unregister(c *Conn) {
 	}
 }
 
-// abortConns kills the connections that pick chooses, and returns how many. pick is called unlocked.
+// abortConns aborts the connections that satisfy match and returns their number. It calls match without holding
+// m.mu.
 func (m *Mesh) abortConns(match func(*Conn) bool) int {
 	m.mu.Lock()
 	all := make([]*Conn, 0, len(m.conns))
@@ -309,8 +316,8 @@ func (m *Mesh) abortConns(match func(*Conn) bool) int {
 	return n
 }
 
-// DropLink closes, now, every connection to and from peer that runs over the link, so that whoever
-// used one dials again over another link. Called when heartbeats say that the link died.
+// DropLink immediately closes all connections to and from peer over the link, so that their users redial over
+// another link. Call it when heartbeats show that the link is dead.
 func (m *Mesh) DropLink(peer ids.Node, link string) {
 	n := m.abortConns(func(c *Conn) bool { return c.peer == peer && c.link == link })
 	if n > 0 {
@@ -319,8 +326,8 @@ func (m *Mesh) DropLink(peer ids.Node, link string) {
 	}
 }
 
-// Recheck makes every link look at its NIC again now, for example after a netlink event. Without it
-// links look once a minute.
+// Recheck makes every link check its NIC now, for example after a netlink event. Otherwise, links check once a
+// minute.
 func (m *Mesh) Recheck() {
 	for _, l := range m.links {
 		select {
@@ -330,7 +337,8 @@ func (m *Mesh) Recheck() {
 	}
 }
 
-// Listening returns, for each link by name, nil where it listens, or why it does not yet.
+// Listening returns the status of each link by name: nil if the link is listening, and otherwise the reason why
+// it is not.
 func (m *Mesh) Listening() map[string]error {
 	out := map[string]error{}
 	for _, l := range m.links {
@@ -345,14 +353,15 @@ func (m *Mesh) Stats() Stats {
 		Dialled: m.counts.dialled.Load(), Dropped: m.counts.dropped.Load()}
 }
 
-// logLimiter lets one message per period through and counts the rest.
+// logLimiter allows one log message per period and counts the suppressed ones.
 type logLimiter struct {
 	mu      sync.Mutex
 	next    time.Time
 	skipped int
 }
 
-// allow reports whether to speak now, and how many were left out since the last time.
+// allow reports whether a message may be logged now and, if so, how many were suppressed since the previous
+// one.
 func (l *logLimiter) allow(now time.Time, period time.Duration) (bool, int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

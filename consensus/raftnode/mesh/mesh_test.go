@@ -25,7 +25,7 @@ type testNode struct {
 	ranks [2]atomic.Int64
 }
 
-// lab is two nodes with two links each, addressed by linkAddr.
+// lab is a test cluster of two nodes with two links each, at the addresses that linkAddr returns.
 type lab struct {
 	net       *memnet.Network // nil for real sockets
 	ca        pki.CA
@@ -51,7 +51,7 @@ func newTestIdentity(t *testing.T, ca pki.CA, name ids.Node) *pki.Identity {
 	return id
 }
 
-// newTCPLab makes a lab on real sockets, whose timeouts only end a test that hangs.
+// newTCPLab returns a lab on real sockets. Its timeouts are so long that they expire only if the test hangs.
 func newTCPLab(t *testing.T) *lab {
 	t.Helper()
 	return newLab(t, nil, func(o *Options) {
@@ -59,7 +59,8 @@ func newTCPLab(t *testing.T) *lab {
 	})
 }
 
-// newLab makes a lab on the given network, or on real sockets if that is nil.
+// newLab returns a lab on the given network, or on real sockets if network is nil. If tune is not nil, it
+// adjusts each node's options.
 func newLab(t *testing.T, network *memnet.Network, tune func(*Options)) *lab {
 	t.Helper()
 	ca, err := pki.NewCluster("lab", time.Now())
@@ -103,7 +104,7 @@ func (l *lab) addr(n ids.Node, link int) netip.AddrPort {
 	return netip.AddrPortFrom(l.peerLinks[n][link].Addr, l.port)
 }
 
-// dialFrom makes a bare TCP connection from the given address.
+// dialFrom opens a plain TCP connection from the given address.
 func (l *lab) dialFrom(ctx context.Context, from netip.Addr, to netip.AddrPort) (net.Conn, error) {
 	if l.net != nil {
 		return l.net.Dial(ctx, from, to)
@@ -112,7 +113,7 @@ func (l *lab) dialFrom(ctx context.Context, from netip.Addr, to netip.AddrPort) 
 	return d.DialContext(ctx, "tcp", to.String())
 }
 
-// dial makes a bare TCP connection as a machine that is not a peer.
+// dial opens a plain TCP connection from an address that belongs to no peer.
 func (l *lab) dial(ctx context.Context, to netip.AddrPort) (net.Conn, error) {
 	if l.net != nil {
 		return l.net.Dial(ctx, netip.AddrFrom4([4]byte{127, 0, 0, 1}), to)
@@ -120,7 +121,7 @@ func (l *lab) dial(ctx context.Context, to netip.AddrPort) (net.Conn, error) {
 	return dialJoin(ctx, to)
 }
 
-// listen makes a bare TCP listener.
+// listen returns a plain TCP listener.
 func (l *lab) listen(at netip.AddrPort) (net.Listener, error) {
 	if l.net != nil {
 		return l.net.Listen(at)
@@ -128,7 +129,7 @@ func (l *lab) listen(at netip.AddrPort) (net.Listener, error) {
 	return net.Listen("tcp", at.String())
 }
 
-// join is JoinCall to the first link of node1, over the lab's network.
+// join sends a join request to node1's first link over the lab's network.
 func (l *lab) join(ctx context.Context, body string) ([]byte, error) {
 	conf := pki.PinConfig(l.ca.Fingerprint(), ALPNJoin)
 	return callJoinEndpoint(ctx, l.dial, []netip.AddrPort{l.addr("node1", 0)}, conf, []byte(body), time.Time{})
@@ -176,7 +177,7 @@ func TestDialPrefersLiveLinksAndDropLinkCloses(t *testing.T) {
 		if err != nil || linkOf(t, c2) != "b" {
 			t.Errorf("redial: %v", err)
 		}
-		a.ranks[1].Store(int64(RankDead)) // all dead: still tried, as a last resort
+		a.ranks[1].Store(int64(RankDead)) // Dead links are still tried as a last resort.
 		if c, err := a.Dial(wait.Context(t, 5*time.Second), "node2", ALPNRaft); err != nil {
 			t.Error(err)
 		} else {
@@ -218,7 +219,7 @@ func TestHandshakeRejections(t *testing.T) {
 			_, err = c.Read(make([]byte, 1))
 			var ne net.Error
 			if errors.As(err, &ne) && ne.Timeout() {
-				return nil // let in: the server just has nothing to say
+				return nil // The server accepted the connection and has nothing to send.
 			}
 			return err
 		}
@@ -275,7 +276,8 @@ func TestRefusedMeansDaemonDead(t *testing.T) {
 	}
 }
 
-// TestListenLater: a daemon that is not ready passes for one that is being started.
+// TestListenLater checks that connections are refused until Listen is called, so that a daemon that is not
+// ready looks like one that is still starting.
 func TestListenLater(t *testing.T) {
 	l := newTCPLab(t)
 	a, b := l.peers["node1"], l.peers["node2"]
@@ -300,7 +302,7 @@ func TestHandshakesAreBounded(t *testing.T) {
 	withNetwork(t, func(t *testing.T, network *memnet.Network) {
 		l := newLab(t, network, func(o *Options) { o.MaxStrangers = 2; o.HandshakeTimeout = 500 * time.Millisecond })
 		a := l.peers["node1"]
-		for range 6 { // 127.0.0.1 is no peer's address
+		for range 6 { // These come from 127.0.0.1, which belongs to no peer.
 			c, err := l.dial(t.Context(), l.addr("node1", 0))
 			if err != nil {
 				t.Fatal(err)
@@ -308,7 +310,7 @@ func TestHandshakesAreBounded(t *testing.T) {
 			defer c.Close()
 		}
 		wait.Until(t, 10*time.Second, "four closed, two timed out", func() bool { s := a.Stats(); return s.Busy == 4 && s.Failed == 2 })
-		ln, err := a.Accept(ALPNCall) // and peers come in all the same
+		ln, err := a.Accept(ALPNCall) // Peers can still connect.
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -406,12 +408,13 @@ func TestCalls(t *testing.T) {
 			t.Errorf("dropped: %v", err)
 		}
 		close(block)
-		if out, err := c.Call(wait.Context(t, 5*time.Second), "node2", "echo", nil); err != nil { // redials
+		if out, err := c.Call(wait.Context(t, 5*time.Second), "node2", "echo", nil); err != nil { // This call redials.
 			t.Errorf("%q %v", out, err)
 		}
 		srv.Close()
 		b.Close()
-		// The first call may find a kept connection that is about to end, and then cannot tell.
+		// The first call may pick a pooled connection that is about to close, and then cannot tell whether it
+		// was delivered.
 		wait.Until(t, 10*time.Second, "calls know that they were not delivered", func() bool {
 			_, err := c.Call(wait.Context(t, 5*time.Second), "node2", "echo", nil)
 			return errors.As(err, &ce) && !ce.MayHaveRun
@@ -437,7 +440,7 @@ func TestJoin(t *testing.T) {
 		t.Fatal(err)
 	}
 	unusedAddr := netip.AddrPortFrom(netip.MustParseAddr("127.78.9.9"), l.port)
-	from := "127.0.0.1" // the source that the kernel chooses on loopback
+	from := "127.0.0.1" // the source address that the kernel chooses on loopback
 	if l.addr("node1", 0).Addr().Is6() {
 		from = l.addr("node1", 0).Addr().String()
 	}

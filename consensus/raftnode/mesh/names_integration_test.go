@@ -9,7 +9,7 @@ import (
 	"github.com/picket-ha/picket/integration/testns"
 )
 
-// A link may name its NIC by another of its names.
+// TestAlternativeInterfaceName checks that a link can refer to its NIC by an alternative name.
 func TestAlternativeInterfaceName(t *testing.T) {
 	ns := testns.New(t)
 	lo, err := ns.Link.LinkByName("lo")

@@ -1,6 +1,6 @@
-// Package mesh carries every byte that two picket nodes exchange over TCP: one listener per link
-// address, TLS 1.3 on all of it, streams told apart by their ALPN protocol (RFC 7301). There is no
-// plaintext mode.
+// Package mesh carries all TCP traffic between picket nodes. It listens on the address of each link, uses TLS
+// 1.3 for every connection, and distinguishes streams by their ALPN protocol (RFC 7301). There is no plaintext
+// mode.
 package mesh
 
 import (
@@ -14,96 +14,106 @@ import (
 	"github.com/picket-ha/picket/consensus/raftnode/pki"
 )
 
-// ALPN protocols of the one TCP port. Raft and Call need a certificate on both sides; Join shows the
-// server's only.
+// These ALPN protocols share one TCP port. ALPNRaft and ALPNCall require a certificate from both sides. With
+// ALPNJoin, only the server presents one.
 const (
 	ALPNRaft = "picket-raft/1"
 	ALPNCall = "picket-call/1"
 	ALPNJoin = "picket-join/1"
 )
 
-// DefaultPort is picket's port, for TCP and UDP.
+// DefaultPort is picket's default port for both TCP and UDP.
 const DefaultPort uint16 = 6940
 
-// Rank is what the heartbeat detector thinks of a link to a peer; dialling goes in this order.
+// Rank is the heartbeat detector's assessment of a link to a peer. Links are dialed in order of rank.
 type Rank int
 
-// The ranks, best first.
+// The ranks are listed from best to worst.
 const (
 	RankUp Rank = iota
 	RankUnknown
 	RankDead
-	rankBad // TCP itself failed there
+	rankBad // TCP itself has failed on the link
 )
 
-// Link is one local NIC with the address picket uses on it.
+// Link is a local NIC together with the address that picket uses on it.
 type Link struct {
-	// Interface is the NIC; sockets are bound to it with SO_BINDTODEVICE (socket(7)).
+	// Interface is the name of the NIC. Sockets are bound to it with SO_BINDTODEVICE (see socket(7)).
 	Interface string
 	// Addr is the address to listen on and to dial from. It need not exist yet.
 	Addr netip.Addr
-	// Bits is the length of the NIC's subnet prefix. 0: ask the kernel, which is right outside tests.
+	// Bits is the prefix length of the NIC's subnet. If it is 0, as it should be outside tests, the mesh
+	// queries the kernel.
 	Bits int
-	// Name is how LinkUp, DropLink and logs name the link; Interface where it is empty.
+	// Name identifies the link in LinkUp, DropLink and log messages. It defaults to Interface.
 	Name string
 }
 
-// PeerLink is one address of a peer. Interface is the peer's own name for the NIC and is only shown.
+// PeerLink is one address of a peer. Interface is the peer's name for the NIC and is used only for display.
 type PeerLink struct {
 	Interface string
 	Addr      netip.Addr
-	// Port is the peer's port; 0 means the mesh's own.
+	// Port is the peer's port. Zero means Options.Port.
 	Port uint16
 }
 
-// Options is what New needs. Zero durations and counts take the defaults written beside them.
+// Options configures a Mesh. A zero duration or count selects the default that the field's comment gives.
 type Options struct {
 	Self     ids.Node
 	Identity *pki.Identity
 	Links    []Link
-	Port     uint16 // DefaultPort; the same on every link
+	Port     uint16 // the same on every link; defaults to DefaultPort
 	Logger   *slog.Logger
 
-	// LinkUp says what heartbeats think of the link to a peer. It must be quick and may be called from
-	// several goroutines. nil: every link is RankUnknown.
+	// LinkUp returns the rank that heartbeats give to a link to a peer. It must return quickly and be safe for
+	// concurrent use. If it is nil, every link has RankUnknown.
 	LinkUp func(peer ids.Node, link string) Rank
-	// Admitted says whether a node may speak to us, by its name and the hash of its certificate's key
-	// (pki.KeyHash; "" where only the name is known yet). Asked at each handshake, inbound and outbound.
-	// nil admits every holder of a certificate of the cluster.
+	// Admitted reports whether a node may communicate with this one. keyHash is the pki.KeyHash of the node's
+	// certificate, or "" if only its name is known so far. Admitted is called for every inbound and outbound
+	// handshake. If it is nil, every holder of a cluster certificate is admitted.
 	Admitted func(n ids.Node, keyHash string) bool
-	// MayAsk says whether a node that Admitted refuses may still call AskMethod, by which it learns why. It gets no other
-	// call and no Raft connection. Optional.
+	// MayAsk reports whether a node that Admitted rejects may still call AskMethod, through which it learns why
+	// it was rejected. Such a node can make no other call and gets no Raft connection. MayAsk is optional.
 	MayAsk    func(n ids.Node, keyHash string) bool
 	AskMethod string
-	// Known says whose certificate counts whichever CA signed it (pki.Identity.WithKnownKeys). Optional.
+	// Known identifies the nodes whose certificates are accepted regardless of which CA signed them (see
+	// pki.Identity.WithKnownKeys). It is optional.
 	Known pki.KnownKeyFunc
 
-	// OnStranger hears that a node of another cluster answers at an address of a peer, or has shown its certificate from
-	// one. It must not block. Optional.
+	// OnStranger is called with the remote address when a handshake, inbound or outbound, fails because the
+	// other side belongs to another cluster. It must not block. It is optional.
 	OnStranger func(at netip.AddrPort)
-	// ListenLater leaves it to the caller when to call Listen. Until then the kernel refuses connections.
+	// ListenLater stops New from calling Listen. The kernel refuses connections until the caller does so.
 	ListenLater bool
 	// Network replaces the kernel's TCP sockets in tests of this module. It is nil in production.
 	Network testNetwork
 
-	DialTimeout      time.Duration // 1 s: until TCP stands on one path; the handshake has HandshakeTimeout then
-	Stagger          time.Duration // 50 ms: head start of a link before the next is tried beside it
-	HandshakeTimeout time.Duration // 4 s: TLS on both sides, inbound from accept on; a machine that is short of processors needs seconds
-	DeadAfter        time.Duration // 1 s: TCP_USER_TIMEOUT and keepalive (tcp(7))
-	MaxPeers         int           // 64: connections from addresses of known peers that have neither proven a node nor asked to join
-	MaxStrangers     int           // 256: the same from all other addresses together
+	// DialTimeout bounds the TCP connect on one path, not including the handshake. The default is 1 s.
+	DialTimeout time.Duration
+	// Stagger is the head start that a link gets before the next one is dialed in parallel. The default is 50
+	// ms.
+	Stagger time.Duration
+	// HandshakeTimeout bounds the TLS handshake on both sides, counted from accept for an inbound connection.
+	// The default is 4 s, because a machine that is short of CPU time needs seconds.
+	HandshakeTimeout time.Duration
+	DeadAfter        time.Duration // DeadAfter sets TCP_USER_TIMEOUT and the keepalive interval (see tcp(7)). The default is 1 s.
+	// MaxPeers limits the connections from addresses of known peers that have neither authenticated nor sent a
+	// join request. The default is 64.
+	MaxPeers     int
+	MaxStrangers int // MaxStrangers is the same limit for all other addresses combined. The default is 256.
 }
 
-// Errors; test with errors.Is.
+// Callers test for these errors with errors.Is.
 var (
-	// ErrUnknownPeer means SetPeers never named that node, so there is no address to dial.
+	// ErrUnknownPeer means that SetPeers has provided no address at which the node can be dialed.
 	ErrUnknownPeer = errors.New("the node has no known address")
-	// ErrNotAdmitted means the node holds a good certificate and is not a member.
+	// ErrNotAdmitted means that Options.Admitted rejects the node or its key, even if its certificate is valid.
 	ErrNotAdmitted = errors.New("the node is not admitted to the cluster")
-	// ErrClosed means the mesh was closed.
+	// ErrClosed means that the mesh has been closed.
 	ErrClosed = errors.New("the mesh is closed")
 )
 
+// validate checks the options and fills in the defaults.
 func (o *Options) validate() error {
 	if o.Identity == nil {
 		return errors.New("mesh: no identity given")
@@ -160,5 +170,5 @@ func (o *Options) setDefaults() {
 
 const (
 	maxLinks = 8
-	maxPeers = 64 // nodes given to SetPeers
+	maxPeers = 64 // nodes that SetPeers keeps
 )

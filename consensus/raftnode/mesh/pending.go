@@ -8,22 +8,24 @@ import (
 	"sync"
 )
 
-// pendingSet bounds the inbound connections that have neither proven a node nor sent a whole join request. A newcomer is
-// never turned away, or those who say nothing would keep everybody out: another connection makes room for it.
+// pendingSet bounds the number of inbound connections that have neither authenticated nor sent a complete join
+// request. When it is full, it evicts an existing connection instead of rejecting the new one, because idle
+// connections could otherwise lock everyone out.
 type pendingSet struct {
 	capacity int
 	mu       sync.Mutex
-	conns    []*pendingConn // the oldest first
+	conns    []*pendingConn // oldest first
 }
 
-// pendingConn is one connection in a lobby.
+// pendingConn is a connection in a pendingSet.
 type pendingConn struct {
 	from netip.AddrPort
-	// close closes the connection, whatever it waits for.
+	// close closes the connection and interrupts whatever it is waiting for.
 	close func()
 }
 
-// add adds a guest. Where that is one too many, it takes out and returns the oldest of the address that has most.
+// add inserts conn. If that exceeds the capacity, it removes and returns the oldest connection of the source
+// address that has the most connections.
 func (l *pendingSet) add(conn *pendingConn) (evicted *pendingConn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -45,7 +47,7 @@ func (l *pendingSet) add(conn *pendingConn) (evicted *pendingConn) {
 	return evicted
 }
 
-// remove takes a guest out, and reports whether it was still there.
+// remove deletes conn and reports whether it was still in the set.
 func (l *pendingSet) remove(conn *pendingConn) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -56,19 +58,19 @@ func (l *pendingSet) remove(conn *pendingConn) bool {
 	return i >= 0
 }
 
-// maxStrangerHandshakes is how many handshakes of strangers are computed at once.
+// maxStrangerHandshakes is the number of handshakes from unknown addresses that may use the CPU concurrently.
 const maxStrangerHandshakes = 16
 
-// throttledConn is a connection whose handshake takes turns with others at the processors. It has a turn from the arrival
-// of bytes until it waits for more, so one that says nothing has none.
+// throttledConn limits how many handshakes use the CPU concurrently. It holds a slot from the arrival of data
+// until the next Read, so an idle client holds none.
 type throttledConn struct {
 	net.Conn
 	ctx     context.Context
-	slots   chan struct{} // nil once the handshake is over
+	slots   chan struct{} // nil for a peer, and after the handshake
 	hasSlot bool
 }
 
-// Read waits for bytes, and then for a turn.
+// Read releases the slot, waits for data, and then waits for a slot.
 func (c *throttledConn) Read(b []byte) (int, error) {
 	c.releaseSlot()
 	n, err := c.Conn.Read(b)
@@ -91,7 +93,7 @@ func (c *throttledConn) releaseSlot() {
 	}
 }
 
-// stopThrottling ends the taking of turns.
+// stopThrottling releases the slot and lets later reads proceed without one.
 func (c *throttledConn) stopThrottling() {
 	c.releaseSlot()
 	c.slots = nil

@@ -18,11 +18,12 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// TestSilentStrangers: hundreds of connections that stop at any point before a whole request keep out neither a machine
-// that joins nor a peer, whether they come from its own address or from others. None of their handshakes times out.
+// TestSilentStrangers checks that a flood of connections that stall at any point before a complete request
+// locks out neither a joining machine nor a peer, even if the flood comes from the same address. The stalled
+// handshakes never time out in this test.
 func TestSilentStrangers(t *testing.T) {
-	// The crowd must overflow both lobbies. Each stranger costs a TLS handshake, so only the slow tier has lobbies of
-	// the default size.
+	// The flood must overflow both pending sets. Each connection costs a TLS handshake, so only the slow tier
+	// uses the default capacities.
 	floodSize, maxPeers, maxStrangers := 50, 8, 2*maxStrangerHandshakes
 	if tier.Slow {
 		floodSize, maxPeers, maxStrangers = 400, 0, 0
@@ -76,7 +77,8 @@ func TestSilentStrangers(t *testing.T) {
 	}
 }
 
-// TestReconnectingStrangers: those who connect again as soon as they are closed only displace each other.
+// TestReconnectingStrangers checks that clients that reconnect as soon as they are evicted only evict each
+// other.
 func TestReconnectingStrangers(t *testing.T) {
 	withNetwork(t, func(t *testing.T, network *memnet.Network) {
 		l := newFloodLab(t, network, 0, 0)
@@ -103,13 +105,13 @@ func TestReconnectingStrangers(t *testing.T) {
 	})
 }
 
-// floodLab is a lab whose node1 answers joins and takes the connections of peers.
+// floodLab is a lab in which node1 serves joins and accepts call connections from peers.
 type floodLab struct {
 	*lab
 	calls net.Listener
 }
 
-// newFloodLab makes a lab with lobbies of the given sizes; zero selects the default.
+// newFloodLab returns a floodLab whose pending sets have the given capacities. Zero selects the default.
 func newFloodLab(t *testing.T, network *memnet.Network, maxPeers, maxStrangers int) floodLab {
 	t.Helper()
 	l := newLab(t, network, func(o *Options) {
@@ -130,7 +132,8 @@ func newFloodLab(t *testing.T, network *memnet.Network, maxPeers, maxStrangers i
 	return floodLab{l, calls}
 }
 
-// checkJoinAndPeerConnect demands that a join and a peer come through at the first try, over the link of the strangers.
+// checkJoinAndPeerConnect checks that a join and a peer's dial both succeed on the first attempt over the
+// flooded link.
 func (l floodLab) checkJoinAndPeerConnect(t *testing.T) {
 	t.Helper()
 	ctx := wait.Context(t, time.Minute)

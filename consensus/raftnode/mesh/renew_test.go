@@ -14,8 +14,8 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// TestRenewedIdentity: a connection outlives the certificate it was made with, handshakes from then on show
-// the new one, and a peer that has an old one is still let in.
+// TestRenewedIdentity checks that existing connections survive a certificate renewal, that later handshakes
+// present the new certificate, and that a peer with an older certificate is still accepted.
 func TestRenewedIdentity(t *testing.T) {
 	withNetwork(t, func(t *testing.T, network *memnet.Network) {
 		l := newLab(t, network, nil)
@@ -50,7 +50,7 @@ func TestRenewedIdentity(t *testing.T) {
 		}
 		out, in := pair()
 		old := peerKeyHash(out)
-		next := newTestIdentity(t, l.ca, "node2") // of another key, to tell them apart
+		next := newTestIdentity(t, l.ca, "node2") // A different key makes the two certificates distinguishable.
 		if err := b.SetIdentity(next); err != nil {
 			t.Fatal(err)
 		}
@@ -76,7 +76,8 @@ func TestRenewedIdentity(t *testing.T) {
 	})
 }
 
-// TestSameNameWithOtherKeyIsRejected: a good certificate of the right name with another key is refused in both directions.
+// TestSameNameWithOtherKeyIsRejected checks that a valid certificate with the right name but another key is
+// rejected in both directions.
 func TestSameNameWithOtherKeyIsRejected(t *testing.T) {
 	withNetwork(t, func(t *testing.T, network *memnet.Network) {
 		var key atomic.Value
@@ -104,7 +105,7 @@ func TestSameNameWithOtherKeyIsRejected(t *testing.T) {
 		}
 		before := a.Stats()
 		c, err := b.Dial(wait.Context(t, 5*time.Second), "node1", ALPNCall)
-		if err == nil { // TLS 1.3: the client learns of it with its first read
+		if err == nil { // In TLS 1.3, a client learns of a rejection only when it reads.
 			defer c.Close()
 			_ = c.SetReadDeadline(time.Now().Add(2 * time.Second))
 			if _, err = c.Read(make([]byte, 1)); err == nil {

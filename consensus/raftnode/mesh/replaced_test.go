@@ -11,8 +11,8 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// TestReplacedMachine: another machine joins under a node's name, and the others read its removal and the new admission
-// in one go. The old machine's connection is closed, and nobody answers it.
+// TestReplacedMachine checks that a machine's calls are no longer served after another machine has joined under
+// its name, even if the peer applies the removal and the new admission in one step.
 func TestReplacedMachine(t *testing.T) {
 	withNetwork(t, func(t *testing.T, network *memnet.Network) {
 		var key atomic.Value
@@ -33,7 +33,7 @@ func TestReplacedMachine(t *testing.T) {
 		if out, err := old.Call(wait.Context(t, 5*time.Second), "node1", "x", nil); err != nil || string(out) != "node2" {
 			t.Fatalf("%q, %v", out, err)
 		}
-		key.Store(newTestIdentity(t, l.ca, "node2").KeyHash) // of the new machine
+		key.Store(newTestIdentity(t, l.ca, "node2").KeyHash) // the new machine's key
 		l.peers["node1"].SetPeers(l.peerLinks)
 		if out, err := old.Call(wait.Context(t, 5*time.Second), "node1", "x", nil); err == nil {
 			t.Errorf("the replaced machine was answered: %q", out)

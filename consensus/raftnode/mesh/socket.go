@@ -14,9 +14,9 @@ import (
 	"github.com/picket-ha/picket/consensus/netif"
 )
 
-// maxSegmentSize is the most that one TCP segment carries, in bytes: with the headers of IPv6 and TCP it passes every path of
-// IPv6 (1280 bytes, RFC 8200 section 5). A path that is narrower than its NICs say and does not tell so, as behind a
-// new tunnel, loses all larger ones.
+// maxSegmentSize is the maximum payload of a TCP segment in bytes. With the IPv6 and TCP headers, a segment
+// fits the minimum IPv6 MTU of 1280 bytes (RFC 8200, section 5). A path whose MTU is smaller than that of its
+// NICs and that does not report this, such as a new tunnel, would silently drop larger segments.
 const maxSegmentSize = 1280 - 40 - 20
 
 // testNetwork is an in-memory replacement for the kernel's TCP. Its connections implement socket.
@@ -25,7 +25,7 @@ type testNetwork interface {
 	Dial(ctx context.Context, from netip.Addr, to netip.AddrPort) (net.Conn, error)
 }
 
-// socket is a TCP connection with the options that the mesh uses.
+// socket is a TCP connection that supports the socket options that the mesh uses.
 type socket interface {
 	net.Conn
 	SetLinger(sec int) error
@@ -36,7 +36,7 @@ type socket interface {
 // kernelSocket implements socket for a real connection.
 type kernelSocket struct{ *net.TCPConn }
 
-// asSocket converts a connection of the kernel or of a testNetwork.
+// asSocket converts a connection from the kernel or from a testNetwork to a socket.
 func asSocket(c net.Conn) socket {
 	if t, ok := c.(*net.TCPConn); ok {
 		return kernelSocket{t}
@@ -44,8 +44,9 @@ func asSocket(c net.Conn) socket {
 	return c.(socket)
 }
 
-// bindToDevice returns a net.Dialer or net.ListenConfig hook that binds the socket to a NIC before it is
-// bound or connected: an address that moved to another NIC must fail, not silently use that one.
+// bindToDevice returns a Control hook for net.Dialer or net.ListenConfig that binds the socket to a NIC before
+// bind or connect, and limits its segment size. If the address has moved to another NIC, the socket must fail
+// instead of silently using that NIC.
 func bindToDevice(iface string) func(network, address string, c syscall.RawConn) error {
 	return func(network, address string, c syscall.RawConn) error {
 		var serr error
@@ -59,10 +60,10 @@ func bindToDevice(iface string) func(network, address string, c syscall.RawConn)
 	}
 }
 
-// limitSegmentSize keeps the segments of a connection short, in both directions: TCP_MAXSEG of a socket that is not
-// connected yet bounds what it sends and what it asks the other side to send, and connections inherit it from the
-// socket that listens (tcp_connect_init, tcp_make_synack and tcp_parse_options in net/ipv4 of Linux). One end that has
-// it is enough.
+// limitSegmentSize limits a connection's segments to maxSegmentSize in both directions. On an unconnected
+// socket, TCP_MAXSEG bounds both what the socket sends and the MSS that it advertises, and accepted connections
+// inherit it from the listener (see tcp_connect_init, tcp_make_synack and tcp_parse_options in Linux's
+// net/ipv4). It is therefore enough for one end to set it.
 func limitSegmentSize(_, _ string, c syscall.RawConn) error {
 	var serr error
 	err := c.Control(func(fd uintptr) {
@@ -74,9 +75,10 @@ func limitSegmentSize(_, _ string, c syscall.RawConn) error {
 	return nil
 }
 
-// SetUserTimeout makes a half-open connection die: unacknowledged data after dead (TCP_USER_TIMEOUT, RFC 5482),
-// an idle connection after keepalive probes that go unanswered for about as long. Keepalive counts in
-// whole seconds, so an idle connection lives at least 2 s.
+// SetUserTimeout makes the kernel close a half-open connection. The connection fails when data stays
+// unacknowledged for timeout (TCP_USER_TIMEOUT, RFC 5482) or, if it is idle, when keepalive probes go
+// unanswered for about as long. Keepalive times are whole seconds, so an idle connection survives for at least
+// 2 s.
 func (c kernelSocket) SetUserTimeout(timeout time.Duration) error {
 	secs := max(timeout.Round(time.Second), time.Second)
 	if err := c.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: secs, Interval: secs, Count: 2}); err != nil {
@@ -96,7 +98,7 @@ func (c kernelSocket) SetUserTimeout(timeout time.Duration) error {
 	return nil
 }
 
-// TCPInfo asks the kernel about a connection (TCP_INFO, tcp(7)).
+// TCPInfo returns the kernel's statistics for the connection (TCP_INFO in tcp(7)).
 func (c kernelSocket) TCPInfo() (info *unix.TCPInfo, err error) {
 	raw, err := c.SyscallConn()
 	if err != nil {
@@ -119,7 +121,7 @@ func (m *Mesh) dialTCP(ctx context.Context, l Link, to netip.AddrPort) (socket, 
 		d := net.Dialer{
 			LocalAddr: net.TCPAddrFromAddrPort(netip.AddrPortFrom(l.Addr, 0)),
 			Control:   bindToDevice(l.Interface),
-			KeepAlive: -1, // SetUserTimeout sets it
+			KeepAlive: -1, // SetUserTimeout configures keepalive.
 		}
 		c, err = d.DialContext(ctx, tcpNetwork(l.Addr), to.String())
 	}
@@ -156,8 +158,8 @@ func (m *Mesh) listenTCP(l Link) (net.Listener, int, error) {
 	return ln, index, nil
 }
 
-// tcpNetwork names TCP with the address's family, so that Go never makes a dual-stack socket
-// (IPV6_V6ONLY, ipv6(7)): what listens on an IPv6 address takes no IPv4 connection.
+// tcpNetwork returns "tcp4" or "tcp6" according to the address family, so that Go never creates a dual-stack
+// socket (see IPV6_V6ONLY in ipv6(7)). A listener on an IPv6 address then accepts no IPv4 connections.
 func tcpNetwork(a netip.Addr) string {
 	if a.Is4() || a.Is4In6() {
 		return "tcp4"
@@ -165,8 +167,8 @@ func tcpNetwork(a netip.Addr) string {
 	return "tcp6"
 }
 
-// lookupNIC looks up a link's interface: its index, and the subnet of the link's address on it (invalid
-// where the NIC does not carry the address now).
+// lookupNIC returns the index of a link's interface and the subnet of the link's address on it. The subnet is
+// invalid if the NIC does not currently have that address.
 func lookupNIC(l Link) (index int, subnet netip.Prefix, err error) {
 	i, err := netif.ByName(l.Interface)
 	if err != nil {
@@ -183,7 +185,7 @@ func lookupNIC(l Link) (index int, subnet netip.Prefix, err error) {
 	if err != nil {
 		return 0, netip.Prefix{}, fmt.Errorf("addresses of interface %s: %w", l.Interface, err)
 	}
-	if p.Addr() != l.Addr.Unmap() { // peers are not told apart by a loopback's subnet
+	if p.Addr() != l.Addr.Unmap() { // The subnet of a loopback interface does not distinguish peers.
 		return i.Index, netip.Prefix{}, nil
 	}
 	return i.Index, p.Masked(), nil

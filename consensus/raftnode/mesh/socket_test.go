@@ -10,8 +10,8 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// Segments are short in both directions, whichever end asks for it: a node of a version that does not is helped as
-// well.
+// TestSegmentSizeIsLimited checks that segments are limited in both directions if either end sets the limit,
+// which also covers a peer that runs an older version without it.
 func TestSegmentSizeIsLimited(t *testing.T) {
 	l := newTCPLab(t)
 	a, b := l.peers["node1"], l.peers["node2"]
@@ -66,8 +66,8 @@ func TestSegmentSizeIsLimited(t *testing.T) {
 	checkSegmentSize("an older node that listens", accepted)
 }
 
-// The kernel's TCP_INFO must show that a peer acknowledges a handshake which its daemon does not answer. The tests in
-// virtual time assume this of their network.
+// TestKernelAcknowledgesForBusyPeer checks that TCP_INFO shows the peer's kernel acknowledging a handshake to
+// which its daemon does not respond. The tests in virtual time assume this of their network.
 func TestKernelAcknowledgesForBusyPeer(t *testing.T) {
 	l := newTCPLab(t)
 	a := l.peers["node1"]

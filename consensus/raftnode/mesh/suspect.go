@@ -8,16 +8,18 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// ackTimeout is how long a kernel may take to acknowledge what arrived: Linux delays that by 40 ms on a local network (TCP_DELACK_MIN,
-// include/net/tcp.h), and a virtual machine may have to wait for a processor.
+// ackTimeout is how long a peer's kernel may take to acknowledge data. Linux delays acknowledgments by 40 ms on
+// a local network (TCP_DELACK_MIN in include/net/tcp.h), and a virtual machine may also have to wait for a CPU.
 const ackTimeout = 60 * time.Millisecond
 
-// Suspect tries the link to peer last for the next second, and closes its connections, so that whoever used one dials again over
-// another link, if the wire swallows what is sent on them. Called by a user of the mesh that saw another link answer while this one was
-// silent: that is known long before heartbeats call the link dead.
+// Suspect ranks a link to peer last for the next second. If the link turns out to be dropping packets, Suspect
+// also closes its connections, so that their users redial over another link. Call it when another link has
+// responded and this one has not, which is known long before heartbeats declare the link dead.
 //
-// A peer that is short of processors answers late on every link, and closing its connections would give it handshakes to do on top.
-// Its kernel tells the two apart: it acknowledges what arrives whatever its programs do. Suspect does not wait for that.
+// A peer that is short of CPU time responds late on every link, and closing its connections would add
+// handshakes to its load. TCP acknowledgments distinguish the two cases, because the peer's kernel sends them
+// regardless of what its processes are doing. Suspect checks for them in the background and returns
+// immediately.
 func (m *Mesh) Suspect(peer ids.Node, link string) {
 	now, target := time.Now(), path{peer: peer, link: link}
 	m.mu.Lock()
@@ -43,8 +45,8 @@ func (m *Mesh) Suspect(peer ids.Node, link string) {
 	})
 }
 
-// isBlackholed reports whether a connection over the link has had something on its way for ackTimeout of which the peer's kernel acknowledged
-// no byte.
+// isBlackholed reports whether a connection over the link has data in flight of which the peer's kernel
+// acknowledges nothing within ackTimeout. It blocks for that long if any data is in flight.
 func (m *Mesh) isBlackholed(target path) bool {
 	before := m.socketsWithUnackedData(target)
 	if len(before) == 0 {
@@ -62,7 +64,8 @@ func (m *Mesh) isBlackholed(target path) bool {
 	return len(after) > 0
 }
 
-// socketsWithUnackedData returns the connections over a link on which something is on its way, each with the number of bytes that were acknowledged so far.
+// socketsWithUnackedData returns the sockets on a link that have data in flight, each with the number of bytes
+// acknowledged so far.
 func (m *Mesh) socketsWithUnackedData(target path) map[socket]uint64 {
 	m.mu.Lock()
 	var list []socket
@@ -79,14 +82,15 @@ func (m *Mesh) socketsWithUnackedData(target path) map[socket]uint64 {
 	m.mu.Unlock()
 	out := map[socket]uint64{}
 	for _, c := range list {
-		if i, err := c.TCPInfo(); err == nil && i.Unacked > 0 { // an error: it was closed just now
+		if i, err := c.TCPInfo(); err == nil && i.Unacked > 0 { // An error means that the socket has just been closed.
 			out[c] = i.Bytes_acked
 		}
 	}
 	return out
 }
 
-// trackHandshake notes a connection whose handshake begins, shaken that it ended.
+// trackHandshake records an outbound socket whose handshake is starting. The caller must call untrackHandshake
+// when the handshake ends.
 func (m *Mesh) trackHandshake(c socket, target path) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -99,8 +103,8 @@ func (m *Mesh) untrackHandshake(c socket) {
 	delete(m.handshakes, c)
 }
 
-// isHandshakeProgressing reports whether a handshake that this node began over a path goes on, and the peer's kernel has everything that was sent for it
-// or acknowledged something just now.
+// isHandshakeProgressing reports whether an outbound handshake is in progress on a link, and the peer's kernel
+// has either acknowledged all of its data or sent an acknowledgment very recently.
 func (m *Mesh) isHandshakeProgressing(target path) bool {
 	m.mu.Lock()
 	var list []socket

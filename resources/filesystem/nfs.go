@@ -28,7 +28,7 @@ func IsRemote(fsType string) bool { return fsType == "nfs" || fsType == "nfs4" }
 
 // parseExport splits SERVER:/PATH, where SERVER is a name, an IPv4 address, or an IPv6 address in brackets.
 func parseExport(d string) (server, path string, ok bool) {
-	if rest, is := strings.CutPrefix(d, "["); is {
+	if rest, bracketed := strings.CutPrefix(d, "["); bracketed {
 		server, path, ok = strings.Cut(rest, "]:")
 		a, err := netip.ParseAddr(server)
 		return server, path, ok && err == nil && a.Is6() && strings.HasPrefix(path, "/")
@@ -39,12 +39,12 @@ func parseExport(d string) (server, path string, ok bool) {
 
 // CheckSource says in one sentence why a device does not go with a type; nil if it does.
 func CheckSource(device, fsType string) error {
-	_, _, is := parseExport(device)
+	_, _, isExport := parseExport(device)
 	switch {
-	case IsRemote(fsType) && !is:
+	case IsRemote(fsType) && !isExport:
 		return clusterfile.Invalid("write the device as 192.168.60.5:/export, or set 'type' to the file system on the disk",
 			"a file system of type %s requires a server export, but the device is %.80q", fsType, device)
-	case !IsRemote(fsType) && is:
+	case !IsRemote(fsType) && isExport:
 		return clusterfile.Invalid("set 'type: nfs', or specify a block device",
 			"device %.80q is an NFS export", device)
 	}

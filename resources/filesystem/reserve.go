@@ -13,7 +13,7 @@ import (
 
 // CheckReserve says why a file system cannot be reserved; nil if it may.
 func CheckReserve(device, fsType string) error {
-	if _, _, is := parseExport(device); is || IsRemote(fsType) {
+	if _, _, isExport := parseExport(device); isExport || IsRemote(fsType) {
 		return clusterfile.Invalid("remove 'reserve'", "a network file system has no disk to reserve")
 	}
 	return nil

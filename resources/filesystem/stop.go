@@ -96,8 +96,8 @@ func (f *Filesystem) stop(ctx context.Context) error {
 	if !unmounted && f.getMounted().dev != (devno{}) { // somebody has unmounted it: lazily, where its users are still there
 		s.detached, s.devs = true, []devno{f.getMounted().dev}
 	}
-	for dev, is := range isExport {
-		if !is {
+	for dev, export := range isExport {
+		if !export {
 			continue
 		}
 		if err := f.waitForOtherNamespaces(ctx, dev); err != nil {
@@ -369,7 +369,7 @@ func (s *stopState) waitForRelease(ctx context.Context, dev devno, node string, 
 			if !s.detached {
 				who, shown = findUser()
 			} else if len(s.holders)+len(s.kernelUses) == 0 { // a mount namespace keeps it without any process that uses it
-				if namespace, is := findUser(); is {
+				if namespace, found := findUser(); found {
 					who = namespace
 				}
 			}

@@ -14,11 +14,13 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// browserDomain is the only domain that BrowserCA vouches for: DNSName lies in it.
+// browserDomain is the only DNS domain for which the BrowserCA certificate is valid. Every DNSName is within
+// it.
 const browserDomain = "picket"
 
-// WebUICert makes a key and a certificate with which a node serves its page to browsers, at these addresses and as DNSName.
-// It proves no node to another: for that it lacks the right to be a client's.
+// WebUICert generates a key and a certificate with which a node serves the web UI at the given addresses and
+// under its DNSName. The certificate lacks the client authentication usage, so it cannot authenticate one node
+// to another.
 func (c CA) WebUICert(name ids.Node, addrs []netip.Addr, now time.Time) (tls.Certificate, error) {
 	ca, key, err := c.parseSigner()
 	if err != nil {
@@ -32,7 +34,7 @@ func (c CA) WebUICert(name ids.Node, addrs []netip.Addr, now time.Time) (tls.Cer
 	if err != nil {
 		return tls.Certificate{}, err
 	}
-	if now.Before(ca.NotBefore) { // as in SignNode
+	if now.Before(ca.NotBefore) { // The local clock is wrong; see SignNode.
 		now = ca.NotBefore.Add(backdate)
 	}
 	tmpl := &x509.Certificate{
@@ -56,15 +58,16 @@ func (c CA) WebUICert(name ids.Node, addrs []netip.Addr, now time.Time) (tls.Cer
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: leafKey, Leaf: leaf}, err
 }
 
-// BrowserCA is the CA's certificate for browsers, in PEM: the same name and key, but believed for IP addresses and names
-// below "picket" only (RFC 5280, 4.2.1.10). Every node has the CA's key. Whoever takes one over must not be believed when he
-// says to an administrator's browser that he is somebody's bank.
+// BrowserCA returns, in PEM, a variant of the CA certificate for browsers to trust. It has the same name and
+// key, but a name constraint (RFC 5280, section 4.2.1.10) limits it to IP addresses and to names under
+// "picket". Every node has the CA key, so without the constraint an attacker who compromised a node could
+// impersonate any website to an administrator's browser.
 func (c CA) BrowserCA() ([]byte, error) {
 	ca, key, err := c.parseSigner()
 	if err != nil {
 		return nil, err
 	}
-	serial, err := newSerial() // browsers refuse two certificates of one issuer and serial
+	serial, err := newSerial() // Browsers reject two certificates with the same issuer and serial number.
 	if err != nil {
 		return nil, err
 	}
@@ -89,6 +92,7 @@ func (c CA) BrowserCA() ([]byte, error) {
 	return encodeCert(der), nil
 }
 
+// parseSigner returns the CA's parsed certificate and private key.
 func (c CA) parseSigner() (*x509.Certificate, *ecdsa.PrivateKey, error) {
 	ca, err := ParseCACert(c.Cert)
 	if err != nil {

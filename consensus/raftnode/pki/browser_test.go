@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// TestWebUICert: a browser that has the cluster's CA believes a node at its addresses and name, nobody believes the CA for
-// another domain, and no node takes the page's certificate for one of a node.
+// TestWebUICert checks that a browser that trusts BrowserCA accepts a node at its addresses and name but
+// accepts no other domain, and that the web UI certificate is not valid as a node certificate.
 func TestWebUICert(t *testing.T) {
 	now := time.Now()
 	ca, err := NewCluster("prod", now)
@@ -47,7 +47,7 @@ func TestWebUICert(t *testing.T) {
 	if name, err := verifyLeaf(cert.Leaf, own, nodes); err == nil {
 		t.Errorf("the certificate of the page proves node %s", name)
 	}
-	// Whoever has the CA's key can sign whatever he likes: browsers must not believe it.
+	// Anyone with the CA key can sign a certificate for any name, which browsers must reject.
 	forged := *cert.Leaf
 	forged.DNSNames, forged.IPAddresses = []string{"bank.example"}, nil
 	der, err := x509.CreateCertificate(rand.Reader, &x509.Certificate{SerialNumber: forged.SerialNumber, DNSNames: forged.DNSNames,

@@ -1,9 +1,9 @@
-// Package pki makes and checks the identities of a picket cluster: its certificate authority,
-// one certificate per node, join tokens, the heartbeat key, and the files they live in.
+// Package pki creates, verifies and stores the credentials of a picket cluster: its certificate authority (CA),
+// one certificate per node, join tokens and heartbeat keys.
 //
-// Everything is TLS 1.3 with ECDSA P-256. Validity periods are written but not enforced during a
-// handshake (see Identity): a cluster must neither stop because a year went by nor because the
-// clock of a machine is wrong. Who may speak is decided by membership, which the log holds.
+// All connections use TLS 1.3 with ECDSA P-256. Certificates have validity periods, but handshakes do not
+// enforce them (see Identity), because neither an expired certificate nor a wrong clock may stop a cluster.
+// Access is controlled by the membership in the Raft log instead.
 package pki
 
 import (
@@ -24,46 +24,46 @@ import (
 )
 
 const (
-	// CALife is the life of the cluster CA. Browsers have to be given each new one, so it is long.
+	// CALife is the lifetime of the cluster CA. It is long because each new CA has to be installed in browsers.
 	CALife = 30 * 365 * 24 * time.Hour
-	// NodeLife is the life SignNode gives a node certificate where 0 is asked: one year.
+	// NodeLife is the default lifetime of a node certificate.
 	NodeLife = 365 * 24 * time.Hour
-	// backdate is subtracted from every NotBefore, so that a node whose clock is behind the signer's
-	// does not look at a certificate from its future.
+	// backdate is subtracted from every NotBefore, so that a new certificate is already valid for a node whose
+	// clock is behind the signer's.
 	backdate = time.Hour
-	// maxPEM is the largest PEM input parsed, in bytes.
+	// maxPEM is the maximum size in bytes of PEM input.
 	maxPEM = 64 << 10
 )
 
-// Roles of a node, as written in its certificate (subject OU).
+// These are the roles of a node, as recorded in the organizational unit (OU) of its certificate's subject.
 const (
 	RoleMember  = "member"
 	RoleWitness = "witness"
 )
 
-// Fingerprint is the SHA-256 of the DER form of the CA certificate. It is what a join token pins.
+// Fingerprint is the SHA-256 of the DER encoding of a CA certificate. A join token pins it.
 type Fingerprint [sha256.Size]byte
 
-// String renders a fingerprint in lower-case hex.
+// String returns the fingerprint in lower-case hex.
 func (f Fingerprint) String() string { return hex.EncodeToString(f[:]) }
 
 // CA is a cluster's certificate authority with its private key.
 type CA struct {
-	// Cert is the certificate, Key the PKCS #8 private key (RFC 5958), both in PEM.
+	// Cert is the certificate and Key is the PKCS #8 private key (RFC 5958), both in PEM.
 	Cert, Key []byte
-	// ClusterID is the hex of the first 16 bytes of the SHA-256 of the first CA's public key (PKIX DER): 32
-	// characters that no other cluster has, whatever its name.
+	// ClusterID identifies the cluster uniquely, regardless of its name. It consists of 32 hex digits: the
+	// first 16 bytes of the SHA-256 of the public key (PKIX DER) of the cluster's first CA.
 	ClusterID string
-	// Generation is how many CAs the cluster had before this one (successor.go).
+	// Generation is the number of CAs that the cluster had before this one (see Successor).
 	Generation uint32
 	// Name is the cluster's name.
 	Name string
-	// Shadow says that it is a shadow cluster's (shadow.go).
+	// Shadow reports whether the CA belongs to a shadow cluster (see NewShadow).
 	Shadow bool
 }
 
-// NewCluster makes the certificate authority of a new cluster. The name must satisfy ids.CheckName;
-// now is the wall clock and only dates the certificate.
+// NewCluster creates the CA of a new cluster. The name must satisfy ids.CheckName. now is the wall-clock time
+// and is used only for the certificate's validity period.
 func NewCluster(name string, now time.Time) (CA, error) {
 	return newCA(pkix.Name{CommonName: name, Organization: []string{"picket cluster"}}, now, now.Add(CALife))
 }
@@ -79,7 +79,7 @@ func newCA(subject pkix.Name, created, notAfter time.Time) (CA, error) {
 	return selfSignCA(subject, key, created, notAfter)
 }
 
-// selfSignCA makes the certificate of a CA that has a key.
+// selfSignCA creates a CA with a self-signed certificate for an existing key.
 func selfSignCA(subject pkix.Name, key *ecdsa.PrivateKey, created, notAfter time.Time) (CA, error) {
 	serial, err := newSerial()
 	if err != nil {
@@ -106,7 +106,7 @@ func selfSignCA(subject pkix.Name, key *ecdsa.PrivateKey, created, notAfter time
 	return ParseCA(encodeCert(der), keyPEM)
 }
 
-// ParseCA reads a CA from its two PEM texts and checks that the key belongs to the certificate.
+// ParseCA parses a CA's PEM certificate and key, and checks that they match.
 func ParseCA(certPEM, keyPEM []byte) (CA, error) {
 	cert, err := ParseCACert(certPEM)
 	if err != nil {
@@ -130,7 +130,7 @@ func ParseCA(certPEM, keyPEM []byte) (CA, error) {
 	}, nil
 }
 
-// ParseCACert reads a CA certificate in PEM.
+// ParseCACert parses a PEM certificate and checks that it is a CA certificate.
 func ParseCACert(certPEM []byte) (*x509.Certificate, error) {
 	cert, err := parseCert(certPEM)
 	if err != nil {
@@ -142,7 +142,7 @@ func ParseCACert(certPEM []byte) (*x509.Certificate, error) {
 	return cert, nil
 }
 
-// ClusterID returns the cluster id that belongs to a CA certificate.
+// ClusterID returns the ID of the cluster to which a CA certificate belongs.
 func ClusterID(ca *x509.Certificate) string {
 	if id, _ := parseLineage(ca); id != "" {
 		return id
@@ -154,8 +154,7 @@ func ClusterID(ca *x509.Certificate) string {
 // FingerprintOf returns the fingerprint of a CA certificate.
 func FingerprintOf(ca *x509.Certificate) Fingerprint { return sha256.Sum256(ca.Raw) }
 
-// Fingerprint returns the SHA-256 of the CA certificate's DER form. It is zero for a CA that was
-// not made by NewCluster or ParseCA.
+// Fingerprint returns the fingerprint of the CA's certificate, or zero if c.Cert is not a valid CA certificate.
 func (c CA) Fingerprint() Fingerprint {
 	cert, err := ParseCACert(c.Cert)
 	if err != nil {
@@ -164,8 +163,8 @@ func (c CA) Fingerprint() Fingerprint {
 	return FingerprintOf(cert)
 }
 
-// NewNodeKey makes a node's private key (PKCS #8 PEM) and a certificate signing request (RFC 2986,
-// PEM) with the node's name. The key never leaves the node; the request may.
+// NewNodeKey generates a node's private key (PKCS #8) and a certificate signing request (RFC 2986) for its
+// name, both in PEM. The key must never leave the node; the request may.
 func NewNodeKey(name ids.Node) (keyPEM, csrPEM []byte, err error) {
 	if err := ids.CheckName("node name", string(name)); err != nil {
 		return nil, nil, err
@@ -181,8 +180,8 @@ func NewNodeKey(name ids.Node) (keyPEM, csrPEM []byte, err error) {
 	return keyPEM, csrPEM, err
 }
 
-// NewCSR makes a certificate signing request (RFC 2986, PEM) for a key that exists: to repeat a join, or
-// to renew a certificate. The request is signed by the key, which proves that the asker has it.
+// NewCSR creates a PEM certificate signing request (RFC 2986) for an existing key, in order to retry a join or
+// renew a certificate. The key signs the request, which proves that the requester has it.
 func NewCSR(keyPEM []byte, name ids.Node) ([]byte, error) {
 	key, err := parseKey(keyPEM)
 	if err != nil {
@@ -196,8 +195,8 @@ func NewCSR(keyPEM []byte, name ids.Node) ([]byte, error) {
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: der}), nil
 }
 
-// KeyHash is the hex SHA-256 of a certificate's public key (PKIX DER): it stays the same when the
-// certificate is renewed, and another machine's is another.
+// KeyHash returns the hex SHA-256 of a certificate's public key (PKIX DER). It identifies a machine, and does
+// not change when the certificate is renewed.
 func KeyHash(cert *x509.Certificate) string { return hashKey(cert.RawSubjectPublicKeyInfo) }
 
 func hashKey(spki []byte) string {
@@ -205,7 +204,7 @@ func hashKey(spki []byte) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// KeyHashPEM is KeyHash of a certificate in PEM.
+// KeyHashPEM returns the KeyHash of a PEM certificate.
 func KeyHashPEM(certPEM []byte) (string, error) {
 	cert, err := parseCert(certPEM)
 	if err != nil {
@@ -214,9 +213,9 @@ func KeyHashPEM(certPEM []byte) (string, error) {
 	return KeyHash(cert), nil
 }
 
-// SignNode signs a node's request and returns its certificate in PEM. Only the public key is taken
-// from the request: name and role are the caller's, and a request made for another name is refused.
-// life 0 means NodeLife.
+// SignNode signs a node's certificate request and returns the certificate in PEM. It takes only the public key
+// from the request. The caller supplies the name and role, and a request for another name is rejected. A life
+// of 0 means NodeLife.
 func (c CA) SignNode(csrPEM []byte, name ids.Node, role string, now time.Time, life time.Duration) ([]byte, error) {
 	if err := ids.CheckName("node name", string(name)); err != nil {
 		return nil, err
@@ -246,11 +245,11 @@ func (c CA) SignNode(csrPEM []byte, name ids.Node, role string, now time.Time, l
 	if life <= 0 {
 		life = NodeLife
 	}
-	if now.Before(ca.NotBefore) { // the clock of this node is wrong; the certificate must work all the same
+	if now.Before(ca.NotBefore) { // The local clock is wrong, but the certificate must still work.
 		now = ca.NotBefore.Add(backdate)
 	}
 	from := now
-	if now.After(ca.NotAfter) { // and after the end of the CA: verifyLeaf needs a moment in which both are valid
+	if now.After(ca.NotAfter) { // The CA has expired, but verifyLeaf needs an instant at which both certificates are valid.
 		from = ca.NotAfter
 	}
 	tmpl := &x509.Certificate{
@@ -271,7 +270,7 @@ func (c CA) SignNode(csrPEM []byte, name ids.Node, role string, now time.Time, l
 	return encodeCert(der), nil
 }
 
-// DNSName is the subject alternative name that a node's certificate carries: NODE.picket.
+// DNSName returns the subject alternative name in a node's certificate: NODE.picket.
 func DNSName(n ids.Node) string { return string(n) + ".picket" }
 
 func newSerial() (*big.Int, error) {
@@ -294,7 +293,7 @@ func encodeKey(key *ecdsa.PrivateKey) ([]byte, error) {
 	return pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), nil
 }
 
-// decodePEM returns the DER of the first block of a PEM text, which must be of the type wanted.
+// decodePEM returns the DER bytes of the first block of a PEM text. The block must have the type want.
 func decodePEM(text []byte, want string) ([]byte, error) {
 	if len(text) > maxPEM {
 		return nil, fmt.Errorf("is %d bytes long, but the limit is %d", len(text), maxPEM)

@@ -6,17 +6,18 @@ import (
 	"time"
 )
 
-// ClockError says that a machine's clock and a certificate do not go together. A running cluster does not
-// care (see Identity); a machine that is only about to join can still be put right.
+// ClockError reports that this machine's clock is outside the validity period of a certificate. A running
+// cluster ignores such a mismatch (see Identity), but a machine that is about to join can still have its clock
+// corrected.
 type ClockError struct {
-	// Node is whose certificate it is; Now the machine's clock.
+	// Node is the node that the certificate belongs to, and Now is the time on this machine's clock.
 	Node string
 	Now  time.Time
-	// From and Until are the certificate's validity.
+	// From and Until are the certificate's validity period.
 	From, Until time.Time
 }
 
-// Error says by how much, and how to mend it.
+// Error describes the size of the mismatch and how to fix it.
 func (e *ClockError) Error() string {
 	now := e.Now.UTC().Format(time.RFC3339)
 	if e.Now.Before(e.From) {
@@ -27,8 +28,9 @@ func (e *ClockError) Error() string {
 		now, e.Now.Sub(e.Until).Round(time.Second), e.Node, e.Node)
 }
 
-// CheckClock compares a clock with the server's own certificate, the first of its chain; a *ClockError says that it
-// is not valid by it. That renews itself, also after the end of the CA.
+// CheckClock returns a *ClockError if the server's own certificate, the first in chain, is not valid at now. It
+// does not check the CA certificate, because node certificates are renewed automatically even after the CA has
+// expired.
 func CheckClock(chain []*x509.Certificate, now time.Time) error {
 	for _, c := range chain[:min(len(chain), 1)] {
 		if now.Before(c.NotBefore) || now.After(c.NotAfter) {

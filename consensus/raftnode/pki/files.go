@@ -14,8 +14,8 @@ import (
 	"github.com/picket-ha/picket/consensus/atomicfile"
 )
 
-// Names of the files in a node's key directory. CACertFile and NodeCertFile are public, the others
-// are secrets: 0600 in a directory of 0700.
+// These are the names of the files in a node's key directory. CACertFile and NodeCertFile are public. The
+// others are secrets with mode 0600. The directory has mode 0700.
 const (
 	CACertFile    = "ca.pem"
 	CAKeyFile     = "ca.key"
@@ -28,7 +28,7 @@ const (
 // HeartbeatKeyLen is the length of the heartbeat key in bytes.
 const HeartbeatKeyLen = 32
 
-// NewHeartbeatKey makes the cluster's key for sealed heartbeats: 32 random bytes.
+// NewHeartbeatKey generates a random key for sealing the cluster's heartbeats.
 func NewHeartbeatKey() ([HeartbeatKeyLen]byte, error) {
 	var k [HeartbeatKeyLen]byte
 	if _, err := rand.Read(k[:]); err != nil {
@@ -50,8 +50,8 @@ func SaveCA(dir string, ca CA) error {
 	return writeFile(dir, CACertFile, ca.Cert, 0o644)
 }
 
-// LoadCA reads the CA with its key from a key directory. The error wraps fs.ErrNotExist where this
-// node holds no CA key.
+// LoadCA reads the CA and its key from a key directory. The error wraps fs.ErrNotExist if this node has no CA
+// key.
 func LoadCA(dir string) (CA, error) {
 	key, err := ReadSecret(dir, CAKeyFile)
 	if err != nil {
@@ -79,8 +79,9 @@ func SaveNode(dir string, certPEM, keyPEM, caPEM []byte) error {
 	return writeFile(dir, CACertFile, caPEM, 0o644)
 }
 
-// SaveNodeCert replaces a node's certificate by a renewed one of the same key. A crash leaves either, with its CA: so
-// the old one gets its CA into its own file before CACertFile changes.
+// SaveNodeCert replaces a node's certificate with a renewed one for the same key. A crash leaves either the old
+// or the new certificate, together with the matching CA. To ensure that, if the CA changes, the old CA
+// certificate is appended to NodeCertFile before CACertFile is replaced.
 func SaveNodeCert(dir string, old, next *Identity) error {
 	if old.Fingerprint() != next.Fingerprint() {
 		if err := writeFile(dir, NodeCertFile, slices.Concat(old.PEM(), encodeCert(old.CA.Raw)), 0o644); err != nil {
@@ -93,8 +94,8 @@ func SaveNodeCert(dir string, old, next *Identity) error {
 	return writeFile(dir, NodeCertFile, next.PEM(), 0o644)
 }
 
-// splitCACert splits the text of a file into its first block and the certificate of the CA that belongs to it: the one
-// that follows there, or else CACertFile.
+// splitCACert returns the first PEM block of a file's contents and the CA certificate that belongs to it. That
+// is the second block if there is one, and otherwise the contents of CACertFile.
 func splitCACert(dir string, text []byte) (first, ca []byte, err error) {
 	if first, ca = cutPEM(text); ca == nil {
 		ca, err = readPublic(dir, CACertFile)
@@ -123,8 +124,8 @@ func LoadNode(dir string) (*Identity, error) {
 	return id, nil
 }
 
-// WriteSecret writes a secret file, 0600, into a directory that is made with 0700 where it is
-// missing. The file appears whole or not at all and is on disk when WriteSecret returns.
+// WriteSecret atomically writes a file with mode 0600, creating the directory with mode 0700 if necessary. The
+// file is durable when WriteSecret returns.
 func WriteSecret(dir, name string, data []byte) error {
 	return writeFile(dir, name, data, 0o600)
 }
@@ -143,9 +144,9 @@ func writeFile(dir, name string, data []byte, mode os.FileMode) error {
 	return nil
 }
 
-// ReadSecret reads a secret file of at most 64 KiB. It refuses a symlink, anything that is not a
-// regular file, a file or directory that group or others may read, and an owner who is neither this
-// user nor root; the error names the file and the command that mends it.
+// ReadSecret reads a secret file of at most 64 KiB. It rejects a symbolic link, anything other than a regular
+// file, a file or directory that is accessible to group or others, and an owner other than the current user or
+// root. The error names the file and, for a wrong mode or owner, the command that fixes it.
 func ReadSecret(dir, name string) ([]byte, error) {
 	if err := checkKeyDir(dir); err != nil {
 		return nil, err
@@ -172,7 +173,7 @@ func ReadSecret(dir, name string) ([]byte, error) {
 	return readLimited(f, path)
 }
 
-// checkKeyDir refuses a key directory that is a symlink or open to group or others.
+// checkKeyDir rejects a key directory that is a symbolic link or has an unsafe mode or owner.
 func checkKeyDir(dir string) error {
 	st, err := os.Lstat(dir)
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// fuzzCA is made once: a fuzzer must not make a cluster for each input.
+// fuzzCA is created only once, so that the fuzzer does not create a cluster for each input.
 var fuzzCA = sync.OnceValues(func() (CA, error) { return NewCluster("prod", time.Now()) })
 
 func fuzzSeeds(f *testing.F) (ca CA, key, csr, cert []byte) {
@@ -31,8 +31,9 @@ func fuzzSeeds(f *testing.F) (ca CA, key, csr, cert []byte) {
 	return ca, key, csr, cert
 }
 
-// FuzzSignNode is what a node that has not joined yet sends: nobody knows it but by its token, and its
-// request is read before that is looked at. What is signed names the node it was signed for.
+// FuzzSignNode checks that a certificate issued for an arbitrary request names the intended node and is not a
+// CA certificate. The request comes from a node that has not joined yet, and is parsed before that node's token
+// is checked.
 func FuzzSignNode(f *testing.F) {
 	ca, _, csr, cert := fuzzSeeds(f)
 	f.Add(csr, "node1", RoleMember)
@@ -52,7 +53,8 @@ func FuzzSignNode(f *testing.F) {
 	})
 }
 
-// FuzzPeerCert is the certificate that anybody may show in a handshake.
+// FuzzPeerCert checks that, of the certificates that anyone can present in a handshake, Verify accepts only the
+// one that the CA signed.
 func FuzzPeerCert(f *testing.F) {
 	ca, key, _, cert := fuzzSeeds(f)
 	id, err := NewIdentity(cert, key, ca.Cert)
@@ -75,7 +77,7 @@ func FuzzPeerCert(f *testing.F) {
 	})
 }
 
-// FuzzPEM reads what lies in the key directory, and what a join brings.
+// FuzzPEM checks the parsers for the files in the key directory and for the data that a join returns.
 func FuzzPEM(f *testing.F) {
 	ca, key, csr, cert := fuzzSeeds(f)
 	f.Add(cert, key)
@@ -100,7 +102,8 @@ func FuzzPEM(f *testing.F) {
 	})
 }
 
-// FuzzRing is the file of heartbeat keys, and the same as it comes out of the log.
+// FuzzRing checks that every valid ring survives SaveRing and LoadRing. The same JSON form is used in the key
+// file and in the Raft log.
 func FuzzRing(f *testing.F) {
 	b, err := json.Marshal(FirstRing([HeartbeatKeyLen]byte{1}))
 	if err != nil {
@@ -108,7 +111,7 @@ func FuzzRing(f *testing.F) {
 	}
 	f.Add(b)
 	f.Add([]byte(`{"keys":[{},{}]}`))
-	dir := filepath.Join(f.TempDir(), "keys") // of the mode that keys need
+	dir := filepath.Join(f.TempDir(), "keys") // A key directory needs mode 0700.
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		f.Fatal(err)
 	}

@@ -14,30 +14,29 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// Errors of a handshake; test with errors.Is.
+// A handshake can fail with these errors, which callers test with errors.Is.
 var (
-	// ErrWrongCluster means the certificate was not signed by this cluster's CA.
+	// ErrWrongCluster means that the certificate was not signed by this cluster's CA.
 	ErrWrongCluster = errors.New("the certificate does not belong to this cluster")
-	// ErrWrongName means a good certificate of this cluster was shown for another node's name.
+	// ErrWrongName means that the certificate belongs to this cluster, but not to the expected node.
 	ErrWrongName = errors.New("the certificate is for a different node")
-	// ErrNoCert means the peer showed no certificate at all.
+	// ErrNoCert means that the peer presented no certificate.
 	ErrNoCert = errors.New("the peer presented no certificate")
 )
 
-// Identity is what a node proves itself with: its certificate and key, and the CA it trusts.
-// It is immutable and safe for concurrent use.
+// Identity holds the certificate and key with which a node authenticates itself, and the CA that it trusts. It
+// is immutable and safe for concurrent use.
 //
-// Handshakes check signature, name, key usage and protocol version, and do not check the validity
-// period: an expired certificate, or a clock that is wrong, would otherwise stop consensus on every
-// node within minutes, and a cluster that cannot agree cannot fail over. Expires is there for a
-// warning long before.
+// Handshakes check the signature, name, key usage and protocol version, but not the validity period. Otherwise,
+// an expired certificate or a wrong clock would stop consensus on every node within minutes, and a cluster
+// without consensus cannot fail over. Callers use Expires to warn well before the certificate expires.
 type Identity struct {
-	// Node is the name and Role the role the certificate was signed for.
+	// Node and Role are the name and role for which the certificate was issued.
 	Node ids.Node
 	Role string
 	// From and Expires are the certificate's NotBefore and NotAfter.
 	From, Expires time.Time
-	// KeyHash is KeyHash of the certificate.
+	// KeyHash is the hash of the certificate's public key, as computed by the function KeyHash.
 	KeyHash string
 	// CA is the certificate of the cluster's CA.
 	CA *x509.Certificate
@@ -47,13 +46,15 @@ type Identity struct {
 	known KnownKeyFunc
 
 	mu       sync.Mutex
-	verified map[[sha256.Size]byte]ids.Node // certificates that Verify found to be this cluster's, by their digest
+	verified map[[sha256.Size]byte]ids.Node // verified caches the certificates that Verify has accepted, by their SHA-256.
 }
 
-// maxVerified bounds Identity.verified. A cluster has a few nodes, each with a new certificate now and then.
+// maxVerified bounds the size of Identity.verified. A cluster has only a few nodes, and their certificates
+// rarely change.
 const maxVerified = 64
 
-// NewIdentity checks that the three PEM texts belong together and returns the identity.
+// NewIdentity returns the identity for a PEM certificate, key and CA certificate, after checking that they
+// belong together.
 func NewIdentity(certPEM, keyPEM, caPEM []byte) (*Identity, error) {
 	ca, err := ParseCACert(caPEM)
 	if err != nil {
@@ -72,7 +73,7 @@ func NewIdentity(certPEM, keyPEM, caPEM []byte) (*Identity, error) {
 	}
 	id := &Identity{CA: ca, roots: x509.NewCertPool(), From: leaf.NotBefore, Expires: leaf.NotAfter, KeyHash: KeyHash(leaf)}
 	id.roots.AddCert(ca)
-	// The CA travels in the chain so that a joining node, which knows only a fingerprint, can find it.
+	// The chain includes the CA certificate, because a joining node knows only its fingerprint.
 	id.cert = tls.Certificate{Certificate: [][]byte{leaf.Raw, ca.Raw}, PrivateKey: key, Leaf: leaf}
 	name, err := id.Verify(leaf)
 	if err != nil {
@@ -82,12 +83,13 @@ func NewIdentity(certPEM, keyPEM, caPEM []byte) (*Identity, error) {
 	return id, nil
 }
 
-// KnownKeyFunc reports whether the log has admitted a node with exactly that key (KeyHash).
+// KnownKeyFunc reports whether the Raft log has admitted the node with exactly the given KeyHash.
 type KnownKeyFunc func(n ids.Node, keyHash string) bool
 
-// WithKnownKeys returns an identity that also believes a certificate of another CA if its node and key are known. So nodes
-// understand each other while the CA is replaced, and one that was away then can get the new one. No signature of that
-// certificate counts: the handshake proves that the peer has the key.
+// WithKnownKeys returns a copy of the identity that also accepts a certificate from another CA if known accepts
+// its node and key. This lets nodes communicate while the CA is being replaced, and lets a node that was down
+// at the time fetch the new CA. The signature of such a certificate is ignored; the handshake proves that the
+// peer has the key.
 func (id *Identity) WithKnownKeys(known KnownKeyFunc) *Identity {
 	return &Identity{Node: id.Node, Role: id.Role, From: id.From, Expires: id.Expires, KeyHash: id.KeyHash, CA: id.CA,
 		cert: id.cert, roots: id.roots, known: known}
@@ -98,8 +100,9 @@ func (id *Identity) PEM() []byte {
 	return encodeCert(id.cert.Certificate[0])
 }
 
-// VerifyKeyOwner checks that a certificate of this cluster was sent by whoever has its key, which has signed the
-// request, and returns its node and the hash of its key.
+// VerifyKeyOwner checks that a certificate belongs to this cluster and that the certificate request is signed
+// by the same key, which shows that the request comes from the key's owner. It returns the node's name and
+// KeyHash.
 func (id *Identity) VerifyKeyOwner(certPEM, csrPEM []byte) (ids.Node, string, error) {
 	leaf, err := parseCert(certPEM)
 	if err != nil {
@@ -119,16 +122,17 @@ func (id *Identity) VerifyKeyOwner(certPEM, csrPEM []byte) (ids.Node, string, er
 	return name, KeyHash(leaf), nil
 }
 
-// ClusterID returns the id of the cluster this identity belongs to.
+// ClusterID returns the ID of the cluster to which the identity belongs.
 func (id *Identity) ClusterID() string { return ClusterID(id.CA) }
 
 // Fingerprint returns the fingerprint of the cluster's CA.
 func (id *Identity) Fingerprint() Fingerprint { return FingerprintOf(id.CA) }
 
-// Verify checks a peer's certificate against this cluster's CA and returns the node it names. Errors
-// wrap ErrWrongCluster or ErrWrongName. The answer depends on the two certificates only, so that a yes is
-// remembered: half the work of a handshake was to find it again, and where many come at once (a node that
-// starts among busy ones) that counts.
+// Verify checks a peer's certificate against this cluster's CA and returns the node that it names. The error
+// wraps ErrWrongCluster or ErrWrongName.
+//
+// Verify caches successful results, which depend only on the two certificates. Verification is half the work of
+// a handshake, which matters when many arrive at once, such as when a node starts among busy peers.
 func (id *Identity) Verify(leaf *x509.Certificate) (ids.Node, error) {
 	sum := sha256.Sum256(leaf.Raw)
 	id.mu.Lock()
@@ -140,7 +144,7 @@ func (id *Identity) Verify(leaf *x509.Certificate) (ids.Node, error) {
 	name, err := verifyLeaf(leaf, id.CA, id.roots)
 	if err != nil {
 		if name := ids.Node(leaf.Subject.CommonName); id.known != nil && id.known(name, KeyHash(leaf)) {
-			return name, nil // not remembered: the node may be removed
+			return name, nil // This result is not cached, because the node may be removed.
 		}
 		return "", err
 	}
@@ -153,8 +157,9 @@ func (id *Identity) Verify(leaf *x509.Certificate) (ids.Node, error) {
 	return name, nil
 }
 
-// verifyLeaf checks signature, key usage and the agreement of CN and SAN, at a moment inside the
-// validity of both certificates instead of now.
+// verifyLeaf checks a node certificate's signature and key usages, and that its common name matches its subject
+// alternative name. It verifies the chain at an instant at which both certificates are valid, instead of at the
+// current time.
 func verifyLeaf(leaf, ca *x509.Certificate, roots *x509.CertPool) (ids.Node, error) {
 	at := leaf.NotBefore
 	if ca.NotBefore.After(at) {
@@ -192,16 +197,16 @@ func roleOf(leaf *x509.Certificate) string {
 	return RoleMember
 }
 
-// ClientConfig returns the TLS configuration for a connection to one peer with one ALPN protocol
-// (RFC 7301). The server must prove to be exactly that peer and must agree on the protocol.
+// ClientConfig returns the TLS configuration for connecting to a peer with one ALPN protocol (RFC 7301). The
+// server must authenticate as exactly that peer and must agree on the protocol.
 func (id *Identity) ClientConfig(peer ids.Node, alpn string) *tls.Config {
 	return &tls.Config{
 		MinVersion:   tls.VersionTLS13,
 		ServerName:   clusterDNSName(peer, id.CA),
 		NextProtos:   []string{alpn},
 		Certificates: []tls.Certificate{id.cert},
-		// The library's own check cannot leave out the validity period; VerifyConnection does the whole
-		// check in its place, and it runs on every handshake.
+		// The standard verification cannot skip the validity period. VerifyConnection replaces it entirely, and
+		// runs on every handshake.
 		InsecureSkipVerify:     true,
 		SessionTicketsDisabled: true,
 		VerifyConnection: func(cs tls.ConnectionState) error {
@@ -220,8 +225,8 @@ func (id *Identity) ClientConfig(peer ids.Node, alpn string) *tls.Config {
 	}
 }
 
-// AnyPeerConfig is ClientConfig for an address at which any other node of the cluster may answer. PeerName says which
-// one did.
+// AnyPeerConfig is like ClientConfig, but accepts any other node of the cluster as the server. Use PeerName to
+// find out which node responded.
 func (id *Identity) AnyPeerConfig(alpn string) *tls.Config {
 	conf := clientConfigWithVerifier(alpn, func(cs tls.ConnectionState) error {
 		got, err := id.PeerName(cs)
@@ -234,9 +239,10 @@ func (id *Identity) AnyPeerConfig(alpn string) *tls.Config {
 	return conf
 }
 
-// ServerConfig returns the TLS configuration of a listener. A client that asks for one of the mutual
-// protocols must show a certificate of this cluster whose node and key admitted accepts (nil accepts all);
-// one that asks for an open protocol shows none and gets the server's chain with the CA in it.
+// ServerConfig returns the TLS configuration for a listener. A client that requests one of the mutual protocols
+// must present a certificate of this cluster whose node and key are accepted by admitted; a nil admitted
+// accepts all. A client that requests one of the open protocols presents no certificate, and receives the
+// server's chain, including the CA certificate.
 func (id *Identity) ServerConfig(mutual, open []string, admitted func(n ids.Node, keyHash string) bool) *tls.Config {
 	mutualConf := &tls.Config{
 		MinVersion:             tls.VersionTLS13,
@@ -267,8 +273,8 @@ func (id *Identity) ServerConfig(mutual, open []string, admitted func(n ids.Node
 	}
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13,
-		// One protocol per hello: a client that offers an open one beside a mutual one gets the mutual
-		// rules, so no choice of protocols avoids them.
+		// A client skips authentication only if it offers exactly one protocol and that protocol is open. It
+		// therefore cannot reach a mutual protocol by also offering an open one.
 		GetConfigForClient: func(h *tls.ClientHelloInfo) (*tls.Config, error) {
 			if len(h.SupportedProtos) == 1 && slices.Contains(open, h.SupportedProtos[0]) {
 				return openConf, nil
@@ -278,8 +284,8 @@ func (id *Identity) ServerConfig(mutual, open []string, admitted func(n ids.Node
 	}
 }
 
-// PeerName returns the node that a finished handshake proved. Errors wrap ErrNoCert, ErrWrongCluster
-// or ErrWrongName.
+// PeerName returns the node that a completed handshake authenticated. The error wraps ErrNoCert,
+// ErrWrongCluster or ErrWrongName.
 func (id *Identity) PeerName(cs tls.ConnectionState) (ids.Node, error) {
 	if len(cs.PeerCertificates) == 0 {
 		return "", ErrNoCert
@@ -287,6 +293,7 @@ func (id *Identity) PeerName(cs tls.ConnectionState) (ids.Node, error) {
 	return id.Verify(cs.PeerCertificates[0])
 }
 
+// checkALPN checks that a connection uses at least TLS 1.3 and one of the wanted protocols.
 func checkALPN(cs tls.ConnectionState, want ...string) error {
 	if cs.Version < tls.VersionTLS13 {
 		return errors.New("the peer uses a TLS version older than 1.3")
@@ -298,15 +305,16 @@ func checkALPN(cs tls.ConnectionState, want ...string) error {
 	return nil
 }
 
-// PinConfig returns the TLS configuration of a node that has not joined yet and knows the cluster
-// only by the fingerprint of its CA. It shows no certificate. The server's chain must hold the CA
-// with that fingerprint, and that CA must have signed the server's certificate; otherwise the
-// handshake ends with ErrWrongCluster.
+// PinConfig returns the TLS configuration for a node that has not joined yet and knows only the fingerprint of
+// the cluster's CA. The client presents no certificate. The server's chain must contain the CA with that
+// fingerprint, and that CA must have signed the server's certificate. Otherwise, the handshake fails with
+// ErrWrongCluster.
 func PinConfig(pin Fingerprint, alpn string) *tls.Config {
 	return clientConfigWithVerifier(alpn, func(cs tls.ConnectionState) error { return verifyPin(cs.PeerCertificates, pin) })
 }
 
-// OpenConfig returns the TLS configuration for an open protocol with any node of the cluster. It shows no certificate.
+// OpenConfig returns the TLS configuration for connecting to any node of the cluster with an open protocol, in
+// which the client presents no certificate.
 func (id *Identity) OpenConfig(alpn string) *tls.Config {
 	return clientConfigWithVerifier(alpn, func(cs tls.ConnectionState) error {
 		_, err := id.PeerName(cs)
@@ -318,7 +326,7 @@ func clientConfigWithVerifier(alpn string, verify func(tls.ConnectionState) erro
 	return &tls.Config{
 		MinVersion:             tls.VersionTLS13,
 		NextProtos:             []string{alpn},
-		InsecureSkipVerify:     true, // verify does it
+		InsecureSkipVerify:     true, // VerifyConnection verifies the server instead.
 		SessionTicketsDisabled: true,
 		VerifyConnection: func(cs tls.ConnectionState) error {
 			if err := checkALPN(cs, alpn); err != nil {
@@ -329,6 +337,8 @@ func clientConfigWithVerifier(alpn string, verify func(tls.ConnectionState) erro
 	}
 }
 
+// verifyPin checks that chain contains the CA with the fingerprint pin, and that this CA signed the first
+// certificate.
 func verifyPin(chain []*x509.Certificate, pin Fingerprint) error {
 	if len(chain) == 0 {
 		return ErrNoCert

@@ -40,8 +40,8 @@ func testIdentity(t testing.TB, ca CA, name ids.Node, at time.Time, life time.Du
 	return id
 }
 
-// runHandshake runs a handshake over loopback TCP and returns both sides' errors; the client also reads once, since
-// in TLS 1.3 it learns of a refused certificate only then.
+// runHandshake performs a handshake over loopback TCP and returns the errors of both sides. The client also
+// reads once, because in TLS 1.3 it learns only then that its certificate was rejected.
 func runHandshake(t testing.TB, server, client *tls.Config) (serr, cerr error) {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -134,7 +134,7 @@ func TestHandshakes(t *testing.T) {
 func TestPinRequiresSignatureByPinnedCA(t *testing.T) {
 	ca, other := testCA(t), testCA(t)
 	id := testIdentity(t, other, "node1", time.Now(), 0)
-	// A server that shows the right CA beside a certificate that CA never signed.
+	// The server presents the pinned CA together with a certificate that this CA did not sign.
 	c, err := ParseCACert(ca.Cert)
 	if err != nil {
 		t.Fatal(err)
@@ -181,7 +181,7 @@ func TestTokens(t *testing.T) {
 			t.Errorf("%q: %v", same, err)
 		}
 	}
-	for i := len(tokenPrefix) + 1; i < len(tok.Text); i++ { // every mistyped letter is noticed
+	for i := len(tokenPrefix) + 1; i < len(tok.Text); i++ { // Every mistyped character must be detected.
 		if tok.Text[i] == '.' {
 			continue
 		}
@@ -271,8 +271,8 @@ func TestFiles(t *testing.T) {
 	refuse("key of another", "does not match")
 }
 
-// TestVerifyCache: a certificate that was found good stays good; one with the same name and key, signed by another CA or altered, is
-// not taken for it; what is remembered is bounded.
+// TestVerifyCache checks that an accepted certificate stays accepted, that a certificate from another CA or an
+// altered one does not match the cached entry, and that the cache is bounded.
 func TestVerifyCache(t *testing.T) {
 	ca, other := testCA(t), testCA(t)
 	now := time.Now()
@@ -287,7 +287,7 @@ func TestVerifyCache(t *testing.T) {
 		}
 		forged := *good
 		forged.Raw, forged.Signature = slices.Clone(good.Raw), slices.Clone(good.Signature)
-		forged.Raw[len(forged.Raw)-1] ^= 1 // the signature stands last in both
+		forged.Raw[len(forged.Raw)-1] ^= 1 // The signature is at the end of Raw.
 		forged.Signature[len(forged.Signature)-1] ^= 1
 		if _, err := id.Verify(&forged); !errors.Is(err, ErrWrongCluster) {
 			t.Errorf("an altered one: %v", err)
@@ -303,7 +303,7 @@ func TestVerifyCache(t *testing.T) {
 	}
 }
 
-// BenchmarkHandshake is one mutual handshake, both sides.
+// BenchmarkHandshake measures both sides of a mutual handshake.
 func BenchmarkHandshake(b *testing.B) {
 	ca, err := NewCluster("prod", time.Now())
 	if err != nil {

@@ -13,23 +13,26 @@ import (
 	"golang.org/x/crypto/chacha20poly1305"
 )
 
-// MaxRing is the most heartbeat keys in a ring: two while a rotation is under way.
+// MaxRing is the maximum number of keys in a Ring. A ring has two keys during a rotation.
 const MaxRing = 2
 
-// Ring is the heartbeat keys of a node. The first seals, all open. It must not be logged.
+// Ring holds a node's heartbeat keys. The first key seals outgoing heartbeats, and any key can open incoming
+// ones. A Ring must not be logged.
 type Ring struct {
-	// Changed is the log index of the rotation step that the ring comes from; 0 is the ring of init.
+	// Changed is the Raft log index of the rotation step that produced the ring, or 0 for the cluster's initial
+	// ring.
 	Changed uint64    `json:"changed"`
 	Keys    []RingKey `json:"keys"`
 }
 
-// RingKey is one heartbeat key with the id that packets name it by. The key of init has id 1.
+// RingKey is a heartbeat key together with the ID by which packets refer to it. The cluster's initial key has
+// ID 1.
 type RingKey struct {
 	ID     uint32 `json:"id"`
 	Secret []byte `json:"secret"` // HeartbeatKeyLen bytes
 }
 
-// Check refuses a ring that cannot be used.
+// Check returns an error if the ring is not usable.
 func (r Ring) Check() error {
 	if len(r.Keys) == 0 || len(r.Keys) > MaxRing {
 		return fmt.Errorf("the heartbeat key ring contains %d keys, but must contain 1 to %d", len(r.Keys), MaxRing)
@@ -42,7 +45,7 @@ func (r Ring) Check() error {
 	return nil
 }
 
-// Key returns the secret of a key, nil where the ring does not hold it.
+// Key returns the secret of the key with the given ID, or nil if the ring has no such key.
 func (r Ring) Key(id uint32) []byte {
 	for _, k := range r.Keys {
 		if k.ID == id {
@@ -52,7 +55,7 @@ func (r Ring) Key(id uint32) []byte {
 	return nil
 }
 
-// SealingKeyID is the id of the key that seals; 0 for an empty ring.
+// SealingKeyID returns the ID of the key that seals outgoing heartbeats, or 0 if the ring is empty.
 func (r Ring) SealingKeyID() uint32 {
 	if len(r.Keys) == 0 {
 		return 0
@@ -60,13 +63,13 @@ func (r Ring) SealingKeyID() uint32 {
 	return r.Keys[0].ID
 }
 
-// FirstRing is the ring of a new cluster.
+// FirstRing returns the initial ring of a new cluster.
 func FirstRing(key [HeartbeatKeyLen]byte) Ring {
 	return Ring{Keys: []RingKey{{ID: 1, Secret: key[:]}}}
 }
 
-// SaveRing writes the ring into a key directory, whole or not at all. A ring that was never rotated is the
-// 32 bytes of its only key, as SaveHeartbeatKey writes them.
+// SaveRing atomically writes the ring to a key directory. A ring that has never been rotated is stored as the
+// 32 bytes of its only key, as by SaveHeartbeatKey. Any other ring is stored as JSON.
 func SaveRing(dir string, r Ring) error {
 	if err := r.Check(); err != nil {
 		return err
@@ -81,7 +84,7 @@ func SaveRing(dir string, r Ring) error {
 	return WriteSecret(dir, HeartbeatFile, b)
 }
 
-// ParseRing reads the JSON of a ring, and checks it.
+// ParseRing decodes a ring from JSON and validates it.
 func ParseRing(b []byte) (Ring, error) {
 	var r Ring
 	if err := json.Unmarshal(b, &r); err != nil {
@@ -90,7 +93,7 @@ func ParseRing(b []byte) (Ring, error) {
 	return r, r.Check()
 }
 
-// LoadRing reads what SaveRing or SaveHeartbeatKey wrote.
+// LoadRing reads a ring that SaveRing or SaveHeartbeatKey wrote.
 func LoadRing(dir string) (Ring, error) {
 	b, err := ReadSecret(dir, HeartbeatFile)
 	if err != nil {
@@ -106,9 +109,9 @@ func LoadRing(dir string) (Ring, error) {
 	return r, nil
 }
 
-// Seal encrypts a secret of the cluster so that it may lie in the replicated log: XChaCha20-Poly1305
-// (draft-irtf-cfrg-xchacha-03) with a key derived from the CA's private key by HKDF-SHA-256 (RFC 5869).
-// Every node has that key, and nobody else. label says what the secret is and must be given to Unseal.
+// Seal encrypts a cluster secret so that it can be stored in the Raft log. It uses XChaCha20-Poly1305
+// (draft-irtf-cfrg-xchacha-03) with a key that HKDF-SHA-256 (RFC 5869) derives from the CA's private key, which
+// only the cluster's nodes have. label describes the secret, and the same label must be passed to Unseal.
 func (c CA) Seal(label string, secret []byte) ([]byte, error) {
 	aead, err := c.sealingAEAD()
 	if err != nil {
@@ -121,7 +124,7 @@ func (c CA) Seal(label string, secret []byte) ([]byte, error) {
 	return aead.Seal(out, out, secret, []byte(label)), nil
 }
 
-// Unseal opens what Seal made under the same CA with the same label.
+// Unseal decrypts a secret that Seal encrypted with the same CA and label.
 func (c CA) Unseal(label string, sealed []byte) ([]byte, error) {
 	aead, err := c.sealingAEAD()
 	if err != nil {

@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// TestRing: a ring survives its file, in the form of init and in the later one, and a broken one is refused.
+// TestRing checks that a ring survives saving and loading in both the raw and the JSON format, and that invalid
+// rings are rejected.
 func TestRing(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "pki")
 	key, err := NewHeartbeatKey()
@@ -45,7 +46,8 @@ func TestRing(t *testing.T) {
 	}
 }
 
-// TestSeal: only the cluster's own CA opens what it sealed, and only under the same label.
+// TestSeal checks that a sealed secret can be opened only with the same CA and the same label, and only if it
+// is unmodified.
 func TestSeal(t *testing.T) {
 	ca, err := NewCluster("prod", time.Now())
 	if err != nil {

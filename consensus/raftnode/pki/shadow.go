@@ -9,30 +9,34 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// A shadow cluster decides like any other and touches nothing: what it "proves" dead may live. So none of its nodes may
-// ever be taken for a node of a real cluster, and none of them may believe that it is one. What says so is the subject of
-// the CA's certificate. Every node has that, no node can change it alone (the node certificates name their issuer by it,
-// and would not be this cluster's any more), and a version of picket that does not know shadow clusters refuses to join
-// one: it expects other names in the certificates of nodes (clusterDNSName).
+// A shadow cluster makes decisions like any other cluster but does not act on them, so a node that it considers
+// fenced may still be running. Its nodes must therefore never be mistaken for nodes of a real cluster, either
+// by others or by themselves.
+//
+// The marker is in the subject of the CA certificate, which every node has. A single node cannot remove it,
+// because node certificates name their issuer by that subject and would no longer belong to the cluster. A
+// version of picket that predates shadow clusters refuses to join one, because it expects other names in node
+// certificates (see clusterDNSName).
 
 // shadowUnit is the organizational unit in the subject of a shadow cluster's CA.
 const shadowUnit = "shadow"
 
-// NewShadow is NewCluster for a shadow cluster.
+// NewShadow is like NewCluster, but creates the CA of a shadow cluster.
 func NewShadow(name string, now time.Time) (CA, error) {
 	return newCA(pkix.Name{CommonName: name, Organization: []string{"picket cluster"},
 		OrganizationalUnit: []string{shadowUnit}}, now, now.Add(CALife))
 }
 
-// IsShadow reports whether a CA certificate is a shadow cluster's.
+// IsShadow reports whether a CA certificate belongs to a shadow cluster.
 func IsShadow(ca *x509.Certificate) bool {
 	return slices.Contains(ca.Subject.OrganizationalUnit, shadowUnit)
 }
 
-// ClusterCreatedAt is when a cluster was made, by its CA's certificate.
+// ClusterCreatedAt returns the time at which the cluster was created, according to its CA certificate.
 func ClusterCreatedAt(ca *x509.Certificate) time.Time { return ca.NotBefore.Add(backdate) }
 
-// clusterDNSName is the subject alternative name of a node in the cluster of a CA: NODE.shadow.picket in a shadow cluster.
+// clusterDNSName returns a node's subject alternative name in the cluster of the given CA. It is
+// NODE.shadow.picket in a shadow cluster, and NODE.picket otherwise.
 func clusterDNSName(n ids.Node, ca *x509.Certificate) string {
 	if IsShadow(ca) {
 		return DNSName(n + "." + shadowUnit)

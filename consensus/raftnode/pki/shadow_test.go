@@ -9,7 +9,7 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// signedIdentity makes a node of a cluster; the CA is what the node believes to be its cluster's.
+// signedIdentity builds an identity for node1 whose certificate is issued by signer and which trusts trustedCA.
 func signedIdentity(t *testing.T, signer CA, trustedCA []byte) (*Identity, error) {
 	t.Helper()
 	key, csr, err := NewNodeKey("node1")
@@ -23,8 +23,8 @@ func signedIdentity(t *testing.T, signer CA, trustedCA []byte) (*Identity, error
 	return NewIdentity(cert, key, trustedCA)
 }
 
-// TestShadowMarkCannotBeRemoved: the mark is in what every node reads, and cannot be taken off on one of them, not even by somebody who
-// has the key of the CA and signs its certificate anew without it.
+// TestShadowMarkCannotBeRemoved checks that every node sees the shadow marker, and that it cannot be removed on
+// a single node, even by using the CA key to sign a new CA certificate without it.
 func TestShadowMarkCannotBeRemoved(t *testing.T) {
 	shadow, err := NewShadow("prod", time.Now())
 	if err != nil {
@@ -72,7 +72,8 @@ func TestShadowMarkCannotBeRemoved(t *testing.T) {
 	}
 }
 
-// TestShadowNames: what older versions check of a node's certificate.
+// TestShadowNames checks the subject alternative names of real and shadow nodes, by which older versions tell
+// them apart.
 func TestShadowNames(t *testing.T) {
 	for name, make := range map[string]func(string, time.Time) (CA, error){"node1.picket": NewCluster,
 		"node1.shadow.picket": NewShadow} {

@@ -15,11 +15,12 @@ import (
 	"time"
 )
 
-// A CA that replaces another has a new key and stays the same cluster's. So the subject of its certificate has the
-// cluster's id and its own generation, as the serial number ID-GENERATION (RFC 5280, 4.1.2.6).
+// A successor CA has a new key but belongs to the same cluster, so the cluster ID cannot be derived from its
+// key. The subject of its certificate therefore records the cluster ID and the CA's generation in the serial
+// number attribute, as ID-GENERATION (RFC 5280, section 4.1.2.6).
 
-// Successor makes a CA of that generation, to replace this one. It begins when this one began: that is when the
-// cluster was made, whatever this machine's clock says.
+// Successor creates a CA of the given generation to replace c. Its validity starts at the same time as c's,
+// which is when the cluster was created, regardless of this machine's clock.
 func (c CA) Successor(generation uint32, now time.Time) (CA, error) {
 	old, err := ParseCACert(c.Cert)
 	if err != nil {
@@ -37,7 +38,8 @@ func (c CA) Successor(generation uint32, now time.Time) (CA, error) {
 	return newCA(subject, ClusterCreatedAt(old), now.Add(CALife))
 }
 
-// parseLineage returns what the subject of a successor says. The CA of init has generation 0, and names no id.
+// parseLineage returns the cluster ID and generation in the subject of a successor CA. For a cluster's first
+// CA, it returns "" and 0.
 func parseLineage(ca *x509.Certificate) (clusterID string, generation uint32) {
 	id, number, _ := strings.Cut(ca.Subject.SerialNumber, "-")
 	n, err := strconv.ParseUint(number, 10, 32)
@@ -47,16 +49,17 @@ func parseLineage(ca *x509.Certificate) (clusterID string, generation uint32) {
 	return id, uint32(n)
 }
 
-// Bundle is the CA in one text: the key, then the certificate. It is as secret as the key.
+// Bundle returns the CA's key followed by its certificate, in PEM. The result is as secret as the key.
 func (c CA) Bundle() []byte { return slices.Concat(c.Key, c.Cert) }
 
-// ParseBundle reads what Bundle made.
+// ParseBundle parses the output of Bundle.
 func ParseBundle(text []byte) (CA, error) {
 	key, cert := cutPEM(text)
 	return ParseCA(cert, key)
 }
 
-// cutPEM returns the first block of a PEM text, and what follows it: nil if that is no block.
+// cutPEM splits a PEM text after its first block. If no second block follows, it returns the whole text and
+// nil.
 func cutPEM(text []byte) (first, rest []byte) {
 	_, rest = pem.Decode(text)
 	if next, _ := pem.Decode(rest); next == nil || len(rest) == len(text) {
@@ -65,10 +68,11 @@ func cutPEM(text []byte) (first, rest []byte) {
 	return text[:len(text)-len(rest)], rest
 }
 
-// ReplaceCA makes a CA the one of a key directory. One file changes at once, so that a crash leaves either.
+// ReplaceCA replaces the CA in a key directory. It writes the key and the certificate atomically to a single
+// file, so that a crash leaves either the old or the new CA.
 func ReplaceCA(dir string, ca CA) error { return WriteSecret(dir, CAKeyFile, ca.Bundle()) }
 
-// SaveOffered writes the CAs that may become the cluster's.
+// SaveOffered stores the candidate CAs, any of which may become the cluster's CA.
 func SaveOffered(dir string, list []CA) error {
 	var text []byte
 	for _, ca := range list {
@@ -77,7 +81,7 @@ func SaveOffered(dir string, list []CA) error {
 	return WriteSecret(dir, CAOfferedFile, text)
 }
 
-// LoadOffered reads what SaveOffered wrote. Without that file there are none.
+// LoadOffered reads the CAs that SaveOffered stored. It returns none if the file does not exist.
 func LoadOffered(dir string) ([]CA, error) {
 	text, err := ReadSecret(dir, CAOfferedFile)
 	if errors.Is(err, fs.ErrNotExist) {

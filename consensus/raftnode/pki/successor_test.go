@@ -13,7 +13,7 @@ import (
 
 var clusterCreated = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
-// caAndSuccessor are the CA of init and its successor.
+// caAndSuccessor returns a cluster's first CA and its successor.
 func caAndSuccessor(t *testing.T) (old, next CA) {
 	t.Helper()
 	old, err := NewCluster("prod", clusterCreated)
@@ -26,7 +26,7 @@ func caAndSuccessor(t *testing.T) (old, next CA) {
 	return old, next
 }
 
-// identitySignedBy is the identity of node1 with that key.
+// identitySignedBy returns an identity for node1 with the given key and a certificate from ca.
 func identitySignedBy(t *testing.T, ca CA, key []byte, now time.Time) *Identity {
 	t.Helper()
 	csr, err := NewCSR(key, "node1")
@@ -76,7 +76,8 @@ func TestSuccessor(t *testing.T) {
 	}
 }
 
-// TestKnownKey: of another CA's certificates only that of a known key counts, and only while it is known.
+// TestKnownKey checks that a certificate from another CA is accepted only if its key is known, and only for as
+// long as it remains known.
 func TestKnownKey(t *testing.T) {
 	old, next := caAndSuccessor(t)
 	away, forged := identitySignedBy(t, old, newTestKey(t), clusterCreated), identitySignedBy(t, old, newTestKey(t), clusterCreated)
@@ -96,7 +97,7 @@ func TestKnownKey(t *testing.T) {
 	}
 }
 
-// TestReplaceSurvivesCrash loads the key directory as each step of a replacement leaves it.
+// TestReplaceSurvivesCrash checks that the key directory can be loaded after each step of a CA replacement.
 func TestReplaceSurvivesCrash(t *testing.T) {
 	old, next := caAndSuccessor(t)
 	dir, key := filepath.Join(t.TempDir(), "pki"), newTestKey(t)
@@ -123,7 +124,7 @@ func TestReplaceSurvivesCrash(t *testing.T) {
 	}
 	checkLoads("replaced", next, old)
 
-	// A directory in its place stops the renewal at the CA's certificate.
+	// A directory in place of CACertFile makes the renewal fail at that step.
 	public := filepath.Join(dir, CACertFile)
 	if err := errors.Join(os.Remove(public), os.MkdirAll(filepath.Join(public, "x"), 0o700)); err != nil {
 		t.Fatal(err)
@@ -142,7 +143,8 @@ func TestReplaceSurvivesCrash(t *testing.T) {
 	checkLoads("renewed", next, next)
 }
 
-// TestExpiredCAStillSigns: years after the end of the CA it still signs, and a machine still joins.
+// TestExpiredCAStillSigns checks that a CA still issues certificates, and that a machine can still join, years
+// after the CA has expired.
 func TestExpiredCAStillSigns(t *testing.T) {
 	ca, _ := caAndSuccessor(t)
 	now := clusterCreated.AddDate(35, 0, 0)

@@ -13,36 +13,38 @@ import (
 
 const (
 	tokenPrefix = "picket1"
-	secretLen   = 20 // bytes; 160 random bits
-	checksumLen = 3  // bytes of checksum behind the fingerprint: 35 bytes are 56 characters exactly
+	secretLen   = 20 // bytes, for 160 random bits
+	checksumLen = 3  // bytes after the fingerprint; the 35 bytes encode to exactly 56 characters
 )
 
-// tokenAlphabet is RFC 4648 base32 in lower case: a token survives being read aloud, upper-cased
-// or split over two lines.
+// tokenAlphabet is lower-case base32 (RFC 4648), so that a token survives being read aloud, converted to upper
+// case or split across lines.
 var tokenAlphabet = base32.NewEncoding("abcdefghijklmnopqrstuvwxyz234567").WithPadding(base32.NoPadding)
 
-// Token is a join token: a secret to show, and the fingerprint of the CA to show it to.
+// Token is a join token. It contains a secret that authenticates the joining node, and the CA fingerprint that
+// authenticates the cluster.
 type Token struct {
-	// Text is what the operator copies: picket1.SECRET.FINGERPRINT in base32, 97 characters.
+	// Text is the 97-character form that the operator copies: picket1.SECRET.FINGERPRINT, in base32.
 	Text string
-	// Secret is the 20-byte secret. It is never stored; Hash is.
+	// Secret is the 20-byte secret. The cluster never stores it.
 	Secret []byte
-	// Hash is the hex SHA-256 of the secret, the only form the cluster keeps.
+	// Hash is the hex SHA-256 of the secret, which is the only form that the cluster stores.
 	Hash string
 	// CA is the fingerprint of the cluster's CA.
 	CA Fingerprint
-	// Expires is when the cluster stops accepting it. It is not part of the text: zero after ParseToken.
+	// Expires is when the cluster stops accepting the token. It is not part of Text, so ParseToken leaves it
+	// zero.
 	Expires time.Time
 }
 
-// HashSecret returns the stored form of a token's secret: hex SHA-256.
+// HashSecret returns the hex SHA-256 of a token's secret, which is its stored form.
 func HashSecret(secret []byte) string {
 	sum := sha256.Sum256(secret)
 	return hex.EncodeToString(sum[:])
 }
 
-// NewToken makes a join token for the cluster with that CA. ttl is 1 minute to 30 days; now is the
-// wall clock of the cluster's side, which alone decides about expiry.
+// NewToken generates a join token for the cluster with the given CA. ttl must be between 1 minute and 30 days.
+// now is the wall-clock time of the cluster, whose clock alone determines expiry.
 func NewToken(ca Fingerprint, ttl time.Duration, now time.Time) (Token, error) {
 	if ttl < time.Minute || ttl > 30*24*time.Hour {
 		return Token{}, fmt.Errorf("invalid join token lifetime %v: use 1m to 720h", ttl)
@@ -57,8 +59,8 @@ func NewToken(ca Fingerprint, ttl time.Duration, now time.Time) (Token, error) {
 	return Token{Text: text, Secret: secret, Hash: HashSecret(secret), CA: ca, Expires: now.Add(ttl)}, nil
 }
 
-// ParseToken reads a token's text. Blanks and line ends inside, and upper case, are forgiven. Every
-// single mistyped character is found by the checksum, save one in 16 million.
+// ParseToken parses the text of a token. It ignores whitespace, including line breaks, and letter case. The
+// checksum misses only one typing error in 16 million.
 func ParseToken(text string) (Token, error) {
 	if len(text) > 1024 {
 		return Token{}, fmt.Errorf("the join token is %d characters long, but it must be 97", len(text))

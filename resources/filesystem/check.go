@@ -20,29 +20,35 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// The policies of Options.Fsck.
+// These are the values of Options.Fsck.
 const (
-	FsckOff   = "off"   // also "": the kernel replays the journal, and nothing else is done
-	FsckPreen = "preen" // fsck.TYPE -p before each mount: what can be repaired without asking is
+	FsckOff = "off" // FsckOff runs no check; the kernel only replays the journal. The empty string means the same.
+	// FsckPreen runs fsck.TYPE -p before each mount, which repairs whatever is safe to repair without
+	// confirmation.
+	FsckPreen = "preen"
 )
 
-// Depths of MonitorDepth, those of the OCF agent Filesystem (OCF_CHECK_LEVEL).
+// These are the depths that MonitorDepth distinguishes. They match the OCF_CHECK_LEVEL values of the OCF agent
+// Filesystem.
 const (
-	DepthRead  = 10
+	// DepthRead reads a block from the device, as Monitor always does.
+	DepthRead = 10
+	// DepthWrite also writes a block to the file system.
 	DepthWrite = 20
 )
 
 const (
 	blockLen = 4096
-	// maxFsckOutput is how much of fsck's output is kept, in bytes from its end.
+	// maxFsckOutput is the number of bytes kept from the end of fsck's output.
 	maxFsckOutput      = 400
 	devicePollInterval = 100 * time.Millisecond
 )
 
-// preenableTypes are the types that have a check which repairs by itself. fsck.xfs and fsck.btrfs do nothing, by design.
+// preenableTypes are the file system types whose fsck can repair automatically. By design, fsck.xfs and
+// fsck.btrfs do nothing.
 var preenableTypes = []string{"ext2", "ext3", "ext4"}
 
-// CheckFsck says in one sentence why a policy cannot be used for a type; nil if it can.
+// CheckFsck returns an error if policy is invalid or cannot be used with the file system type.
 func CheckFsck(policy, fsType string) error {
 	switch {
 	case policy == "" || policy == FsckOff:
@@ -56,8 +62,9 @@ func CheckFsck(policy, fsType string) error {
 	return nil
 }
 
-// waitForDevice waits for the device, for Options.DeviceWait at most, and no longer than half of the time that is left: the
-// next node may have it.
+// waitForDevice waits for the configured device to appear, and returns its number and resolved path. It waits
+// at most Options.DeviceWait, and at most half of the time left in ctx, because another node may have the
+// device and can be tried next.
 func (f *Filesystem) waitForDevice(ctx context.Context) (devno, string, error) {
 	wait := f.opt.DeviceWait
 	if end, ok := ctx.Deadline(); ok {
@@ -76,8 +83,8 @@ func (f *Filesystem) waitForDevice(ctx context.Context) (devno, string, error) {
 	}
 }
 
-// runFsck runs the check that Options.Fsck asks for. It waits for the program even after its time is over: nothing is
-// mounted beside it.
+// runFsck runs the check that Options.Fsck requests, unless the mount is read-only. It waits for the program to
+// exit even after ctx ends, so that nothing is mounted while fsck runs.
 func (f *Filesystem) runFsck(ctx context.Context, node string) error {
 	if f.opt.Fsck != FsckPreen || f.flags&unix.MS_RDONLY != 0 {
 		return nil
@@ -93,7 +100,9 @@ func (f *Filesystem) runFsck(ctx context.Context, node string) error {
 		return fmt.Errorf("fsck of %s was interrupted: %w", f.opt.Device, err)
 	case err != nil:
 		return fmt.Errorf("cannot run fsck.%s: %w; install e2fsprogs, or set 'fsck: off'", f.opt.Type, err)
-	case code&^3 != 0: // 1 repaired, 2 repaired and a reboot is wanted, which is for / only (fsck(8))
+	case code&^3 != 0:
+		// Exit code 1 means that errors were repaired. Code 2 also requests a reboot, which matters only for
+		// the root file system (fsck(8)).
 		return fmt.Errorf("fsck of %s found errors that it cannot repair automatically (exit %d: %s): "+
 			"run fsck manually while no node has the file system mounted", f.opt.Device, code, output)
 	case code != 0:
@@ -122,7 +131,7 @@ func (*kernel) Fsck(ctx context.Context, fsType, node string) (int, string, erro
 	return code, output.String(), err
 }
 
-// tailBuffer keeps the end of what is written to it.
+// tailBuffer is an io.Writer that keeps the last maxFsckOutput bytes.
 type tailBuffer struct{ buf []byte }
 
 func (t *tailBuffer) Write(p []byte) (int, error) {
@@ -133,7 +142,7 @@ func (t *tailBuffer) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// String is one printable line.
+// String returns the contents as a single line of printable ASCII.
 func (t *tailBuffer) String() string {
 	return strings.Join(strings.Fields(strings.Map(func(r rune) rune {
 		if r < ' ' || r > '~' {
@@ -143,8 +152,9 @@ func (t *tailBuffer) String() string {
 	}, string(bytes.ToValidUTF8(t.buf, nil)))), " ")
 }
 
-// MonitorDepth is a more thorough Monitor: from DepthWrite on, a block is written to the file system, synced and
-// removed again. A full file system is logged and is no failure: it would be as full on the next node.
+// MonitorDepth is like Monitor, but at DepthWrite or above it also writes a block to the file system, syncs it
+// and removes it, unless the mount is read-only. A full file system is logged but is not a failure, because it
+// would be just as full on another node.
 func (f *Filesystem) MonitorDepth(ctx context.Context, depth int) error {
 	ctx, cancel := withMonitorDeadline(ctx)
 	defer cancel()
@@ -164,7 +174,8 @@ func (f *Filesystem) MonitorDepth(ctx context.Context, depth int) error {
 	})
 }
 
-// alignedBlock is a block whose address is a multiple of its length, as O_DIRECT wants it.
+// alignedBlock returns a buffer of blockLen bytes whose address is a multiple of blockLen, as O_DIRECT
+// requires.
 func alignedBlock() []byte {
 	b := make([]byte, 2*blockLen)
 	skip := (blockLen - int(uintptr(unsafe.Pointer(&b[0]))%blockLen)) % blockLen
@@ -174,7 +185,7 @@ func alignedBlock() []byte {
 func (*kernel) ReadTest(node string) error {
 	fd, err := unix.Open(node, unix.O_RDONLY|unix.O_DIRECT|unix.O_CLOEXEC, 0)
 	if errors.Is(err, unix.EINVAL) {
-		return nil // a device without direct access: what it says would come from memory
+		return nil // The device does not support direct I/O, and a buffered read would only test the page cache.
 	}
 	if err != nil {
 		return err
@@ -187,7 +198,7 @@ func (*kernel) ReadTest(node string) error {
 }
 
 func (*kernel) WriteTest(point string) error {
-	// A file without a name leaves nothing behind, whatever happens in between.
+	// An unnamed file leaves nothing behind, even if the test is interrupted.
 	fd, err := unix.Open(point, unix.O_TMPFILE|unix.O_WRONLY|unix.O_CLOEXEC, 0o600)
 	if errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.EISDIR) {
 		name := filepath.Join(point, ".picket-write-test")

@@ -9,14 +9,15 @@ import (
 	"github.com/picket-ha/picket/resources/kind"
 )
 
-// groupFilesystem is a file system of a group.
+// groupFilesystem is a configured file system together with its group.
 type groupFilesystem struct {
 	*kind.Member
 	*state.FilesystemResource
 }
 
-// conflictCandidates are the first two file systems with something in common, of two groups if there are two. That is enough to
-// find one that conflicts with a third, however many there are.
+// conflictCandidates holds up to two of the file systems that have a device or directory in common: the first
+// one, and the first one from a different group. Two are enough to find a conflict with any later file system,
+// no matter how many there are.
 type conflictCandidates []*groupFilesystem
 
 func (u conflictCandidates) add(d *groupFilesystem) conflictCandidates {
@@ -26,7 +27,8 @@ func (u conflictCandidates) add(d *groupFilesystem) conflictCandidates {
 	return u
 }
 
-// preferOtherGroup returns one of another group, or else any.
+// preferOtherGroup returns a candidate that is not in group g if there is one, and otherwise any candidate. It
+// returns nil if there are none.
 func (u conflictCandidates) preferOtherGroup(g ids.Group) *groupFilesystem {
 	for _, d := range u {
 		if d.Group != g {
@@ -39,11 +41,13 @@ func (u conflictCandidates) preferOtherGroup(g ids.Group) *groupFilesystem {
 	return nil
 }
 
-// checkConflicts compares the file systems of all groups: one device is mounted once, and what lies inside another one is
-// started after it, in the same group. Each is compared with those before it.
+// checkConflicts validates the file systems of all groups against each other. A device may be mounted only
+// once, and a file system whose mount point is inside another's must be in the same group and start later. Each
+// file system is compared with those that precede it in the configuration.
 func checkConflicts(f clusterfile.File, all []kind.Member) {
 	exclusive, shared := map[string]conflictCandidates{}, map[string]conflictCandidates{}
-	mounts, below := map[string]conflictCandidates{}, map[string]conflictCandidates{} // by mount point, and by each directory above one
+	// The map mounts is keyed by mount point, and below by each ancestor directory of a mount point.
+	mounts, below := map[string]conflictCandidates{}, map[string]conflictCandidates{}
 	for i := range all {
 		a := &groupFilesystem{&all[i], all[i].Conf.Filesystem}
 		claims := a.Conf.Claims()
@@ -76,8 +80,9 @@ func checkConflicts(f clusterfile.File, all []kind.Member) {
 	}
 }
 
-// reportConflict refuses a file system that conflicts with one before it: that has the same device, is of another group
-// and contains it, or lies inside it.
+// reportConflict reports a configuration error if a conflicts with an earlier file system: same uses the same
+// device, above belongs to another group and contains a's mount point, and inside is mounted under a's mount
+// point. Each of the three may be nil.
 func reportConflict(f clusterfile.File, a, same, above, inside *groupFilesystem) {
 	b := above
 	if b == nil && inside != nil && inside.Group != a.Group {

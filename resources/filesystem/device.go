@@ -13,11 +13,12 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// claimRefreshTimeout is how long a monitor waits for the cluster to take note of what is mounted.
+// claimRefreshTimeout is how long a health check waits for the cluster to record the claim for the mounted
+// device.
 const claimRefreshTimeout = 500 * time.Millisecond
 
-// mountedDevice is what a start has mounted. From then on that device is meant, wherever its name in the cluster file
-// leads by now.
+// mountedDevice is the device that a start mounted, with its claims. Later operations use this device, even if
+// the configured name has come to refer to another one.
 type mountedDevice struct {
 	device
 	claims []state.Claim
@@ -35,8 +36,9 @@ func (f *Filesystem) getMounted() mountedDevice {
 	return f.current
 }
 
-// chooseDevice decides which of several devices with one name is meant: the one that is mounted on the mount point already. If
-// none is, nobody can tell: the newest is often a snapshot or a copy.
+// chooseDevice selects among d and the duplicates that have the same name. If there are no duplicates, it
+// returns d. Otherwise it returns the device that is already mounted on the mount point, or an error if none
+// is: the newest device is often a snapshot or a copy, so guessing is unsafe.
 func (f *Filesystem) chooseDevice(table []mount, d device, duplicates []device) (device, error) {
 	if len(duplicates) == 0 {
 		return d, nil
@@ -61,7 +63,8 @@ func (f *Filesystem) ambiguityMessage(d device, duplicates []device) string {
 		f.opt.Device, d.node, strings.Join(names, ", "))
 }
 
-// claimInCluster has the cluster's log give the device to the owner of the group, by names that are the same on every node.
+// claimInCluster asks the cluster to assign the device to the group's active node in the Raft log, under names
+// that are the same on every node.
 func (f *Filesystem) claimInCluster(ctx context.Context, o mountedDevice) error {
 	if f.opt.Claim == nil || len(o.claims) == 0 {
 		return nil
@@ -69,7 +72,8 @@ func (f *Filesystem) claimInCluster(ctx context.Context, o mountedDevice) error 
 	return f.opt.Claim(ctx, o.claims)
 }
 
-// refreshClaim tells the cluster what is mounted, if it does not know that yet.
+// refreshClaim repeats the claim for the mounted device, in case the cluster has not recorded it yet. A claim
+// that times out is logged once.
 func (f *Filesystem) refreshClaim(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, claimRefreshTimeout)
 	defer cancel()
@@ -77,7 +81,7 @@ func (f *Filesystem) refreshClaim(ctx context.Context) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if err != nil && ctx.Err() == nil {
-		return // the group is to stop
+		return // The claim was rejected, so the group is about to be stopped.
 	}
 	if err != nil && !f.claimWarningLogged {
 		f.log.Warn("the cluster has not granted this node's claim to the mounted disk", "code", reason.DiskNotClaimed, "why", err)
@@ -85,12 +89,12 @@ func (f *Filesystem) refreshClaim(ctx context.Context) {
 	f.claimWarningLogged = err != nil
 }
 
-// deviceClaims are the claims of a device with the file system on it. A copy has the UUID of the original. If the hardware or
-// the volume identifies the device, the UUID is therefore shared: it decides only about a device of which nothing else
-// is known.
+// deviceClaims returns the claims for a device and the file system on it. A copy of a disk has the same UUID as
+// the original, so the UUID claim is marked as shared if the hardware or volume name identifies the device. The
+// UUID then causes a conflict only with a device that has no other identity.
 func (f *Filesystem) deviceClaims(d devno, head deviceHead) []state.Claim {
 	claims, uuid := f.sys.Names(d)
-	for i := range claims { // a reservation is of the whole disk
+	for i := range claims { // A reservation covers the whole disk.
 		claims[i].Shared = claims[i].Shared && !f.opt.Reserve
 	}
 	if onDisk := head.uuid(); onDisk != "" {
@@ -104,8 +108,9 @@ func (f *Filesystem) deviceClaims(d devno, head deviceHead) []state.Claim {
 	return append([]state.Claim{uuidClaim}, claims...)
 }
 
-// DeviceClaims are the claims of a device that something else than this package is about to mount, by any of its names
-// (CheckDevice); none if there is no such device. A disk that does not answer is an error when ctx ends.
+// DeviceClaims returns the claims for a device that something outside this package is about to mount. The
+// device may be given in any form that CheckDevice accepts. DeviceClaims returns no claims if the device does
+// not exist, and an error if the disk has not responded when ctx ends.
 func DeviceClaims(ctx context.Context, device string) ([]state.Claim, error) {
 	done := make(chan []state.Claim, 1)
 	go func() {
@@ -115,7 +120,7 @@ func DeviceClaims(ctx context.Context, device string) ([]state.Claim, error) {
 			done <- nil
 			return
 		}
-		head, _ := f.sys.Head(node) // who mounts it says what is wrong with it
+		head, _ := f.sys.Head(node) // Whatever mounts the device will report a read error.
 		done <- f.deviceClaims(dev, head)
 	}()
 	select {
@@ -126,7 +131,8 @@ func DeviceClaims(ctx context.Context, device string) ([]state.Claim, error) {
 	}
 }
 
-// currentDevice is the device that this process has mounted, or else the one that the name leads to.
+// currentDevice returns the device that this process mounted, or otherwise the device that the configured name
+// refers to.
 func (f *Filesystem) currentDevice(table []mount) (device, error) {
 	if o := f.getMounted(); o.dev != (devno{}) {
 		if dev, _, err := f.sys.Device(o.node); err != nil || dev != o.dev {
@@ -142,16 +148,19 @@ func (f *Filesystem) currentDevice(table []mount) (device, error) {
 	return f.chooseDevice(table, device{dev, node}, f.sys.Alike(path, dev))
 }
 
-// deviceToRelease is the block device that a stop has to free, as far as that can be told now; zero if there is none. Of several
-// with one name, of which none is on the mount point, one that others have mounted was never ours; one that is in use
-// without being in the mount table may be.
+// deviceToRelease returns the block device that a stop must release, as far as that can be determined, or the
+// zero device if there is none.
+//
+// If several devices have the configured name and none is on the mount point, a device that is mounted
+// elsewhere was never the group's. One that is in use without appearing in the mount table may be, so it is
+// returned.
 func (f *Filesystem) deviceToRelease(table []mount) device {
 	if f.isRemote() {
 		return device{}
 	}
 	if o := f.getMounted(); o.dev != (devno{}) {
 		if dev, _, err := f.sys.Device(o.node); err != nil || dev != o.dev {
-			return device{} // it has another name by now, or none: the mount table knows it
+			return device{} // The device was renamed or removed. The stop finds it through the mount table.
 		}
 		return o.device
 	}

@@ -16,11 +16,12 @@ import (
 
 var _ resources.Examiner = (*Filesystem)(nil)
 
-// Examine looks whether the device is there, the kernel knows the type, and the mount point can be one. It opens no
-// device: another node may have it mounted. A mount point that is missing is made by the start.
+// Examine implements resources.Examiner. It checks that the device exists, that the kernel supports the type,
+// and that the mount point is usable. It does not open the device, which another node may have mounted. A
+// missing mount point is not an obstacle, because Start creates it.
 func (f *Filesystem) Examine(ctx context.Context) *resources.Obstacle {
 	found := make(chan *resources.Obstacle, 1)
-	go func() { found <- f.findObstacle() }() // a dead disk may keep it
+	go func() { found <- f.findObstacle() }() // A dead disk may block this goroutine indefinitely.
 	select {
 	case o := <-found:
 		return o
@@ -29,6 +30,7 @@ func (f *Filesystem) Examine(ctx context.Context) *resources.Obstacle {
 	}
 }
 
+// findObstacle performs the checks of Examine. It may block on a dead disk.
 func (f *Filesystem) findObstacle() *resources.Obstacle {
 	if st, err := os.Stat(f.opt.Mount); err == nil {
 		if resolved, err := filepath.EvalSymlinks(f.opt.Mount); err == nil && resolved != f.opt.Mount {
@@ -48,14 +50,14 @@ func (f *Filesystem) findObstacle() *resources.Obstacle {
 		}
 	}
 	if f.isRemote() {
-		return nil // whether the server answers now says little about the start
+		return nil // Whether the server responds now says little about a later start.
 	}
 	dev, _, err := f.sys.Device(devicePath(f.opt.Device))
 	switch {
 	case err == nil:
 		table, err := f.sys.Mounts()
 		if err != nil {
-			return nil // the start says so
+			return nil // Start reports this error.
 		}
 		if _, err = f.currentDevice(table); err != nil {
 			return &resources.Obstacle{Text: err.Error(), Sure: true}
@@ -79,8 +81,8 @@ func (f *Filesystem) findObstacle() *resources.Obstacle {
 	return &resources.Obstacle{Text: fmt.Sprintf("cannot use device %s: %v", f.opt.Device, err), Sure: true}
 }
 
-// fstabObstacle says that a line of fstab(5) mounts the device, or anything on the mount point, at each boot: also while
-// another node has it.
+// fstabObstacle returns a warning if a line of fstab, the contents of fstab(5), mounts the device, or anything
+// else on the mount point, at boot. That mount would happen even while the group is active on another node.
 func (f *Filesystem) fstabObstacle(fstab string) *resources.Obstacle {
 	for line := range strings.Lines(fstab) {
 		w := strings.Fields(line)
@@ -101,8 +103,8 @@ func (f *Filesystem) symlinkMessage(resolved string) string {
 		resolved, resolved)
 }
 
-// kernelSupportsType reports whether the kernel has a file system of a type, or a module for it (modprobe.d(5): alias fs-TYPE).
-// Where that cannot be told it does.
+// kernelSupportsType reports whether the kernel supports the file system type or has a module for it (an alias
+// fs-TYPE, see modprobe.d(5)). It returns true if that cannot be determined.
 func kernelSupportsType(fsType string) bool {
 	text, err := os.ReadFile("/proc/filesystems")
 	if err != nil {

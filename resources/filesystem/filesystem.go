@@ -1,5 +1,6 @@
-// Package filesystem mounts a file system of a disk that nodes share, watches it and unmounts it again,
-// with mount(2) and umount2(2) and no program. Linux only.
+// Package filesystem implements the file system resource, which mounts, monitors and unmounts a file system on
+// a shared disk or an NFS export. It calls mount(2) and umount2(2) directly instead of running mount(8), and it
+// works only on Linux.
 package filesystem
 
 import (
@@ -22,53 +23,57 @@ import (
 )
 
 const (
-	// DefaultDeviceWait is Options.DeviceWait where that is 0.
+	// DefaultDeviceWait is used when Options.DeviceWait is zero.
 	DefaultDeviceWait = 3 * time.Second
-	// defaultMonitorTimeout bounds the look at a mounted file system in a monitor without an earlier deadline.
+	// defaultMonitorTimeout bounds a health check whose context has no deadline.
 	defaultMonitorTimeout = 5 * time.Second
-	// replyMargin is the part of the time that is kept for the answer, an eighth of it at most.
+	// replyMargin is how long before its caller's deadline an operation's own context ends, so that the
+	// operation can return its error. The margin is at most an eighth of the available time.
 	replyMargin = 100 * time.Millisecond
 )
 
-// Options say what is mounted where.
+// Options configures a Filesystem.
 type Options struct {
-	// ID is the resource's id in logs.
+	// ID identifies the resource in logs.
 	ID ids.Resource
-	// Mount is the mount point, an absolute path without symbolic links (CheckMount). It is made, mode 0755,
-	// where it does not exist.
+	// Mount is the mount point, an absolute path without symbolic links (see CheckMount). Start creates it with
+	// mode 0755 if it does not exist.
 	Mount string
-	// Device is a path below /dev, or UUID=... or LABEL=..., or SERVER:/PATH of an NFS server (CheckDevice,
-	// CheckSource).
+	// Device is a path under /dev, UUID=..., LABEL=..., or an NFS export in the form SERVER:/PATH (see
+	// CheckDevice and CheckSource).
 	Device string
-	// Type is the file system's, as in /proc/filesystems (CheckType).
+	// Type is the file system type as listed in /proc/filesystems (see CheckType).
 	Type string
-	// Flags are options in the words of mount(8), with commas between them (ParseOptions).
+	// Flags is a comma-separated list of mount(8) options (see ParseOptions).
 	Flags string
-	// DeviceWait is how long a start waits for a device that is not there yet (udev, iSCSI); 0 stands for 3 s. Never
-	// more than half of the start's time.
+	// DeviceWait is how long Start waits for a device that udev or iSCSI has not provided yet. Zero means
+	// DefaultDeviceWait. Start never waits for more than half of its timeout.
 	DeviceWait time.Duration
-	// Fsck is FsckOff, also where it is empty, or FsckPreen.
+	// Fsck is FsckOff or FsckPreen. Empty means FsckOff.
 	Fsck string
-	// Claim is called with the names of the device, which are the same on every node, before it is mounted, and with
-	// each monitor. It returns when the cluster gives the disk to this node. An error says who has it. Nil asks nobody.
+	// Claim asks the cluster to assign the disk to this node. It receives names for the device that are the
+	// same on every node, and it is called before each mount and during each health check. It returns nil once
+	// the disk is assigned, or an error that names the current owner. If Claim is nil, the disk is not claimed.
 	Claim func(ctx context.Context, names []state.Claim) error
-	// Known are the names by which the cluster's log knows the disk of the group's owner; nil, or no names, if nobody
-	// has it.
+	// Known returns the names that the Raft log records for the disk on the group's active node, or none if the
+	// group has no active node. Known may be nil.
 	Known func() []state.Claim
-	// Reserve has the disk refuse all other machines (resources/reservation). GrantedUntil is how long the newest grant of the
-	// lease allows this one to register with it, a reading of CLOCK_BOOTTIME; nil if that needs no grant.
-	Reserve      bool
+	// Reserve makes the disk reject writes from all other machines (see package resources/reservation).
+	Reserve bool
+	// GrantedUntil returns the CLOCK_BOOTTIME reading until which the latest lease grant allows this machine to
+	// register with the disk. It is nil if registering requires no grant.
 	GrantedUntil func() time.Duration
-	// NotedKeys is where the keys are noted that this machine has registered with NVMe disks.
+	// NotedKeys is the file that records the keys that this machine has registered with NVMe disks.
 	NotedKeys reservation.KeyFile
-	// OnBlocked receives one sentence when a stop begins to end processes that use the file system; nil discards it.
+	// OnBlocked, if not nil, is called with a description of the file system's users when a stop begins to
+	// terminate them.
 	OnBlocked func(string)
-	// Logger receives what was found on the way; nil discards it.
+	// Logger receives warnings and progress messages. If it is nil, they are discarded.
 	Logger *slog.Logger
 }
 
-// Filesystem is one file system; it implements resources.Resource. Its calls belong to the mount
-// namespace of the process.
+// Filesystem is a file system resource. It implements resources.Resource and operates in the mount namespace of
+// the process.
 type Filesystem struct {
 	opt   Options
 	flags uintptr
@@ -76,39 +81,45 @@ type Filesystem struct {
 	log   *slog.Logger
 	sys   system
 
-	// ops lets one start or stop run at a time. A call that hangs in the kernel keeps it: nothing else is begun, even
-	// after its caller has given up. A resource that replaces this one shares it (Again).
+	// ops runs one start or stop at a time. An operation that hangs in the kernel blocks all later ones, even
+	// after its caller has given up. A replacement created by WithOptions shares the runner.
 	ops *opRunner
-	// checks does the same for checks of a mounted file system, so that one that hangs holds up no stop.
+	// checks does the same for health checks. It is separate so that a hung health check cannot delay a stop.
 	checks *opRunner
 
-	mu      sync.Mutex
-	refused mount         // what was found on the mount point and is somebody else's, as long as it is there; guarded by mu
-	current mountedDevice // zero while nothing is mounted, or if an earlier process mounted it; guarded by mu
-	// claimWarningLogged says that the log has not accepted the claim of what is mounted, and that this was logged; guarded by
-	// mu
+	mu sync.Mutex
+	// refused is a mount that was found on the mount point and does not belong to the group. It applies for as
+	// long as that mount exists. It is guarded by mu.
+	refused mount
+	// current is the device that this process mounted or adopted. It is zero if nothing is mounted, or if an
+	// earlier process mounted the device and it has not been adopted. It is guarded by mu.
+	current mountedDevice
+	// claimWarningLogged is set while the cluster has not accepted the claim for the mounted device, so that
+	// the warning is logged only once. It is guarded by mu.
 	claimWarningLogged bool
-	// hold is what keeps others from the disk; nil without Reserve, and while nothing is mounted. Guarded by mu.
+	// hold is the reservation that keeps other machines from writing to the disk. It is nil unless
+	// Options.Reserve is set and the file system is mounted. It is guarded by mu.
 	hold *reservation.Hold
-	// renamedDisks are disks that a stop has unmounted under another name than the configured one, with the path to check
-	// them by. They have to be free before a stop is done, also the next one. Only the operation in the lane uses it.
+	// renamedDisks holds the disks that a stop found on the mount point under a name other than the configured
+	// one, with the path through which to check each. These disks must be released before that stop, or a retry
+	// of it, can succeed. Only the operation running in ops accesses the map.
 	renamedDisks map[devno]string
 }
 
-// It is no resources.HolderReporter: an error of Stop names who is in the way already, and another look at all processes,
-// outside of the lane, may hang on the disk that does not answer.
+// Filesystem deliberately does not implement resources.HolderReporter. The error from Stop already names the
+// holders, and another scan of all processes, outside the opRunner, could hang on an unresponsive disk.
 var (
 	_ resources.Resource    = (*Filesystem)(nil)
 	_ resources.DeepMonitor = (*Filesystem)(nil)
 )
 
-// New checks the options; nothing is touched yet.
+// New validates opt and returns the resource. It does not access the device or the mount point.
 func New(opt Options) (*Filesystem, error) {
 	return newFilesystem(opt, &kernel{}, newOpRunner(), newOpRunner())
 }
 
-// WithOptions returns a resource with other options for the same id. An operation of the old one that hangs
-// in the kernel keeps the new one waiting too.
+// WithOptions returns a replacement for f that has the same ID but different options. An operation of f that
+// hangs in the kernel also blocks the replacement.
 func (f *Filesystem) WithOptions(opt Options) (*Filesystem, error) {
 	next, err := newFilesystem(opt, f.sys, f.ops, f.checks)
 	if err == nil && opt.Device == f.opt.Device && opt.Mount == f.opt.Mount {
@@ -132,39 +143,44 @@ func newFilesystem(opt Options, sys system, ops, checks *opRunner) (*Filesystem,
 	return &Filesystem{opt: opt, flags: flags, data: data, log: log, sys: sys, ops: ops, checks: checks}, nil
 }
 
-// Describe names the resource: "file system /webdata (/dev/vdb, ext4)".
+// Describe returns a description such as "file system /webdata (/dev/vdb, ext4)".
 func (f *Filesystem) Describe() string {
 	return fmt.Sprintf("file system %s (%s, %s)", f.opt.Mount, f.opt.Device, f.opt.Type)
 }
 
-// Start mounts the device. It is an error if the device is missing, used by anything else on this node, or carries
-// another kind of file system, or if something else is mounted at, or below, the mount point. A mount that is exactly
-// right already is taken over; that is logged unless adopt is set. The kernel replays the journal of an ext file
-// system. The epoch is the key with which the disk is reserved, if it is.
+// Start mounts the device. It fails if the device is missing, is in use on this node or contains a different
+// type of file system, or if something else is mounted at or below the mount point. For an ext file system, the
+// kernel replays the journal.
+//
+// If the device is already mounted correctly, Start adopts the mount, and logs a warning unless adopt is set.
+// If Options.Reserve is set, the reservation key is derived from epoch.
 func (f *Filesystem) Start(ctx context.Context, epoch ids.Epoch, adopt bool) error {
 	return f.ops.run(ctx, "mount of "+f.opt.Device+" on "+f.opt.Mount, func(ctx context.Context) error { return f.start(ctx, epoch, adopt) })
 }
 
-// Stop unmounts what lies below the mount point, then the file system, then other views of it, and ends the processes
-// that use them: SIGTERM, a moment later SIGKILL. If others come again and again, the path is taken away from them (a
-// lazy unmount). It returns nil only when the mount table does not show the file system and nothing on this machine
-// uses the device. An error names what uses it, or says that the kernel still writes (resources.ErrAdvancing). Nothing
-// mounted is success.
+// Stop unmounts the file system, its bind mounts and everything mounted on top of them. It terminates the
+// processes that use them, first with SIGTERM and shortly afterward with SIGKILL. If new processes keep
+// appearing, it unmounts lazily so that they can no longer reach the file system.
+//
+// Stop returns nil only when the mount table no longer lists the file system and nothing on this machine uses
+// the device, which includes the case that nothing was mounted. An error either names the remaining users or
+// wraps resources.ErrAdvancing, if the kernel is still writing data.
 func (f *Filesystem) Stop(ctx context.Context) error { return f.runStop(ctx, f.stop) }
 
-// runStop runs a stop in the lane, and marks an error if the stop makes progress.
+// runStop runs stop in f.ops and wraps its error in resources.ErrAdvancing if the stop is still making
+// progress.
 func (f *Filesystem) runStop(ctx context.Context, stop func(context.Context) error) error {
 	m := meter.Start(f.bytesWritten, 1)
 	defer m.Close()
 	return f.markIfAdvancing(ctx, f.ops.run(ctx, "unmount of "+f.opt.Mount, stop), m)
 }
 
-// Monitor checks that the device is mounted at the mount point, that the kernel has not turned it read-only after an
-// error, that its root directory can be opened and its size be asked for, and that a block of the disk can be read,
-// past the page cache.
+// Monitor checks that the device is mounted on the mount point, that the kernel has not made it read-only after
+// an error, that statfs(2) succeeds, that its root directory can be opened, and that a block can be read from
+// the disk, bypassing the page cache.
 func (f *Filesystem) Monitor(ctx context.Context) error { return f.MonitorDepth(ctx, 0) }
 
-// withMonitorDeadline gives a look at the file system an end where it has none.
+// withMonitorDeadline applies defaultMonitorTimeout to ctx if it has no deadline.
 func withMonitorDeadline(ctx context.Context) (context.Context, context.CancelFunc) {
 	if _, ok := ctx.Deadline(); ok {
 		return ctx, func() {}
@@ -202,7 +218,8 @@ func (f *Filesystem) start(ctx context.Context, epoch ids.Epoch, adopt bool) err
 	return f.claimAndMount(ctx, d, epoch)
 }
 
-// checkUnused refuses a device that is mounted elsewhere, and a mount point with a mount below it.
+// checkUnused returns an error if the device is mounted elsewhere or if something is mounted below the mount
+// point.
 func (f *Filesystem) checkUnused(table []mount, d device) error {
 	for _, m := range table {
 		switch {
@@ -216,8 +233,8 @@ func (f *Filesystem) checkUnused(table []mount, d device) error {
 	return nil
 }
 
-// claimAndMount claims the device in the cluster, looks at it once more, since another node may have had it until then, and
-// mounts it.
+// claimAndMount claims the device in the cluster, reserves it if configured, and mounts it. It inspects the
+// device again after the claim, because another node may have written to it until then.
 func (f *Filesystem) claimAndMount(ctx context.Context, d device, epoch ids.Epoch) error {
 	head, err := f.inspectDevice(d.node)
 	if err != nil {
@@ -252,7 +269,8 @@ func (f *Filesystem) claimAndMount(ctx context.Context, d device, epoch ids.Epoc
 	return f.verifyMount(table, d.dev)
 }
 
-// adoptMount decides about what is on the mount point already.
+// adoptMount handles a start that finds the mount at already on the mount point. It adopts a healthy mount of
+// d, provided that the disk can be claimed and, if configured, reserved. Otherwise it returns an error.
 func (f *Filesystem) adoptMount(ctx context.Context, at mount, d device, epoch ids.Epoch, adopt bool) error {
 	if !at.isOfDevice(d.dev) || f.isRefused(at) {
 		f.setRefused(at)
@@ -281,7 +299,8 @@ func (f *Filesystem) adoptMount(ctx context.Context, at mount, d device, epoch i
 	return nil
 }
 
-// prepareMountPoint makes sure that the mount point is a directory that no symbolic link leads away from.
+// prepareMountPoint creates the mount point if necessary and checks that it is a directory whose path contains
+// no symbolic link.
 func (f *Filesystem) prepareMountPoint() error {
 	p, err := f.sys.Place(f.opt.Mount)
 	switch {
@@ -298,8 +317,8 @@ func (f *Filesystem) prepareMountPoint() error {
 	return nil
 }
 
-// inspectDevice claims the device for a moment, which fails while anything on this machine has it, and looks
-// at what is on it.
+// inspectDevice briefly opens the device exclusively, which fails while anything on this machine uses it, and
+// checks that its contents match the configuration.
 func (f *Filesystem) inspectDevice(node string) (deviceHead, error) {
 	f.ops.setStep("open(2) of the device")
 	head, err := f.sys.Claim(node)
@@ -327,7 +346,8 @@ func (f *Filesystem) inspectDevice(node string) (deviceHead, error) {
 	return head, nil
 }
 
-// verifyMount says what is wrong with the file system as the table shows it.
+// verifyMount returns an error unless table shows dev mounted on the mount point, in full and without a failure
+// that made it unwritable.
 func (f *Filesystem) verifyMount(table []mount, dev devno) error {
 	at := topMount(table, f.opt.Mount)
 	switch {
@@ -382,14 +402,16 @@ func (f *Filesystem) setRefused(m mount) {
 	f.refused = m
 }
 
-// isRefused compares the device as well: the kernel reuses the id of a mount.
+// isRefused reports whether m is the mount recorded in f.refused. It also compares the device number, because
+// the kernel reuses mount IDs.
 func (f *Filesystem) isRefused(m mount) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.refused.id != 0 && f.refused.id == m.id && f.refused.deviceNumber() == m.deviceNumber()
 }
 
-// mountHint says what an error of mount(2) means for a block device, where that is not plain.
+// mountHint returns a suffix that explains an error from mount(2) on a block device, or "" if it has no
+// explanation.
 func mountHint(err error) string {
 	switch {
 	case errors.Is(err, unix.ENODEV):
@@ -410,21 +432,23 @@ func mountHint(err error) string {
 	return ""
 }
 
-// opRunner runs one operation at a time, each in a goroutine of its own that may outlive its caller: a system call on a
-// dead disk cannot be interrupted.
+// opRunner runs one operation at a time. Each operation runs in its own goroutine, which may outlive the caller
+// because a system call on a dead disk cannot be interrupted.
 type opRunner struct {
+	// sem holds a token while an operation runs.
 	sem       chan struct{}
 	mu        sync.Mutex
-	operation string // the operation that runs
-	step      string // the system call that it is in
-	// stepStart is when that call began.
+	operation string // description of the running operation
+	step      string // its current step, usually a system call
+	// stepStart is the time of the last call to setStep.
 	stepStart time.Time
 }
 
 func newOpRunner() *opRunner { return &opRunner{sem: make(chan struct{}, 1)} }
 
-// run calls op when the lane is free. op gets a little less time than the caller has, so that it can say itself what
-// held it up.
+// run waits for the previous operation to finish and then calls op. If ctx ends first, run returns an error
+// that names the blocked operation and step. The deadline of op is slightly earlier than that of ctx, so that
+// op can report the cause of a delay itself.
 func (l *opRunner) run(ctx context.Context, operation string, op func(context.Context) error) error {
 	select {
 	case l.sem <- struct{}{}:
@@ -453,15 +477,15 @@ func (l *opRunner) run(ctx context.Context, operation string, op func(context.Co
 	}
 }
 
-// setStep notes the next system call.
+// setStep records the step that the running operation is about to begin.
 func (l *opRunner) setStep(step string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.step, l.stepStart = step, time.Now()
 }
 
-// isFlushing reports whether the lane is in a call that writes data from memory to the disk: one that is refused returns at
-// once.
+// isFlushing reports whether the operation is in a system call that flushes data to the disk. The call must
+// have lasted longer than replyMargin, because one that the kernel rejects returns immediately.
 func (l *opRunner) isFlushing() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

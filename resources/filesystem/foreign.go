@@ -12,9 +12,11 @@ import (
 
 var _ resources.OwnStopper = (*Filesystem)(nil)
 
-// foreignMountPredicate recognises what others have mounted on the mount point. This process knows what it has mounted itself; for
-// the mounts of an earlier one the log's names of the disk decide. A mount that nothing proves foreign counts as ours:
-// another node is to get the disk after the stop.
+// foreignMountPredicate returns a function that reports whether a mount on the mount point belongs to something
+// other than the group. If this process mounted the device, the function compares against that device. For a
+// mount left by an earlier process, it compares against the disk's names in the Raft log. A mount counts as the
+// group's unless there is evidence to the contrary, because another node will take over the disk after the
+// stop.
 func (f *Filesystem) foreignMountPredicate(table []mount) func(mount) bool {
 	o := f.getMounted()
 	return func(m mount) bool {
@@ -26,13 +28,13 @@ func (f *Filesystem) foreignMountPredicate(table []mount) func(mount) bool {
 		case f.isRefused(m), m.fsType != f.opt.Type, isSystemDevice(table, m.dev):
 			return true
 		}
-		same, known := f.compareWithLog(m.deviceNumber(), deviceHead{}) // it is not read: the disk may be dead
+		same, known := f.compareWithLog(m.deviceNumber(), deviceHead{}) // Do not read the disk, which may be dead.
 		return known && !same
 	}
 }
 
-// compareWithLog compares a device with the disk that the log knows: by hardware if both have such a name, else by the UUID.
-// known is false if there is nothing to compare.
+// compareWithLog reports whether d is the disk that the Raft log records for the group. It compares hardware
+// names if both sides have one, and otherwise UUIDs. The result known is false if there is nothing to compare.
 func (f *Filesystem) compareWithLog(d devno, head deviceHead) (same, known bool) {
 	if f.opt.Known == nil {
 		return false, false
@@ -44,7 +46,8 @@ func (f *Filesystem) compareWithLog(d devno, head deviceHead) (same, known bool)
 	return compareClaims(a, b, true)
 }
 
-// compareClaims looks for a name that two devices share, among their UUIDs or among all others.
+// compareClaims reports whether a and b have a name in common. It considers only UUID claims if byUUID is set,
+// and otherwise only the other exclusive claims. The result known is false if either list has no such claim.
 func compareClaims(a, b []state.Claim, byUUID bool) (same, known bool) {
 	fsType := func(list []state.Claim) (out []state.Claim) {
 		for _, c := range list {
@@ -60,8 +63,9 @@ func compareClaims(a, b []state.Claim, byUUID bool) (same, known bool) {
 	}), len(a) > 0 && len(b) > 0
 }
 
-// StopOwn unmounts what is on the mount point if it certainly belongs to the group: the very disk that the log knows,
-// by its hardware, or on a node of the group the device that the cluster file names.
+// StopOwn implements resources.OwnStopper. It unmounts the file system on the mount point only if it certainly
+// belongs to the group. That is the case if its hardware name matches the disk in the Raft log or, on one of
+// the group's nodes (listed is set), if it is the configured device and the Raft log does not contradict that.
 func (f *Filesystem) StopOwn(ctx context.Context, listed bool) error {
 	return f.runStop(ctx, func(ctx context.Context) error {
 		table, err := f.sys.Mounts()
@@ -83,7 +87,7 @@ func (f *Filesystem) StopOwn(ctx context.Context, listed bool) error {
 	})
 }
 
-// belongsToGroup reports whether a mount on the mount point certainly belongs to the group.
+// belongsToGroup reports whether at, the mount on the mount point, certainly belongs to the group.
 func (f *Filesystem) belongsToGroup(table []mount, at mount, listed bool) bool {
 	if f.isRemote() {
 		return listed && f.matchesExport(at)
@@ -97,7 +101,7 @@ func (f *Filesystem) belongsToGroup(table []mount, at mount, listed bool) bool {
 		}
 	}
 	if !listed {
-		return false // a UUID alone shows nothing there: a copy has it, too
+		return false // On a node outside the group a UUID alone proves nothing, because a copy of the disk has the same one.
 	}
 	head, _ := f.sys.Head(at.source)
 	if same, known := f.compareWithLog(at.deviceNumber(), head); known && !same {
@@ -112,8 +116,8 @@ func (f *Filesystem) belongsToGroup(table []mount, at mount, listed bool) bool {
 	return err == nil && at.isOfDevice(d.dev)
 }
 
-// Others names what is mounted at the mount point, and on a node of the group what else would keep the file system from
-// being mounted.
+// Others implements resources.OwnStopper. It describes the mount on the mount point or, on one of the group's
+// nodes, any other mount that would prevent a start. It returns "" if there is none.
 func (f *Filesystem) Others(_ context.Context, listed bool) string {
 	table, err := f.sys.Mounts()
 	if err != nil {

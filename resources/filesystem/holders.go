@@ -11,13 +11,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// holderSearch is what to look for in a process.
+// holderSearch determines whether a process uses a set of mounts, which are identified by their mount points
+// and device numbers.
 type holderSearch struct {
 	points         []string
-	coveredDevs    map[string]devno // the file system in which a mount point lies, by the point
+	coveredDevs    map[string]devno // coveredDevs maps each mount point to the device of the file system that contains it.
 	devs           []devno
 	mountNamespace string          // mount namespace of this process
-	socketInodes   map[string]bool // inodes of unix sockets bound below the mount points
+	socketInodes   map[string]bool // inodes of the Unix sockets bound under the mount points
 }
 
 func newHolderSearch(points []string, devs []devno) *holderSearch {
@@ -34,7 +35,7 @@ func newHolderSearch(points []string, devs []devno) *holderSearch {
 	if f, err := os.Open("/proc/net/unix"); err == nil {
 		defer f.Close()
 		for sc := bufio.NewScanner(f); sc.Scan(); {
-			// Num RefCount Protocol Flags Type St Inode Path
+			// The columns are Num, RefCount, Protocol, Flags, Type, St, Inode and Path.
 			if w := strings.Fields(sc.Text()); len(w) >= 8 && s.isUnderMountPoint(w[7]) {
 				s.socketInodes[w[6]] = true
 			}
@@ -43,7 +44,7 @@ func newHolderSearch(points []string, devs []devno) *holderSearch {
 	return s
 }
 
-// listPIDs lists the ids of all processes that are seen from here.
+// listPIDs returns the IDs of all processes that are visible in /proc.
 func listPIDs() []int {
 	list, _ := os.ReadDir("/proc")
 	var out []int
@@ -67,8 +68,8 @@ func (s *holderSearch) isUnderMountPoint(path string) bool {
 	return slices.ContainsFunc(s.points, func(p string) bool { return isWithin(path, p) })
 }
 
-// containsFile reports whether a file of that path and file system is on the mounts. A file in the directory that became a mount
-// point has the same path, and is hidden by the mount.
+// containsFile reports whether the file with the given path and device is on one of the mounts. The path alone
+// is not enough: a file in the directory that a mount covers also has a path under the mount point.
 func (s *holderSearch) containsFile(path string, dev devno) bool {
 	innermost := ""
 	for _, p := range s.points {
@@ -80,12 +81,13 @@ func (s *holderSearch) containsFile(path string, dev devno) bool {
 	return innermost != "" && !(ok && hidden == dev)
 }
 
-// usageBy says how a process uses the mounts: cwd, root, exe, file, socket or map; empty if it does not. Paths mean
-// something in our own mount namespace only; numbers of file systems everywhere.
+// usageBy returns how a process uses the mounts: "cwd", "root", "exe", "file", "socket" or "map". It returns ""
+// if the process does not use them. Paths are comparable only within picket's own mount namespace, whereas
+// device numbers are valid in all namespaces.
 func (s *holderSearch) usageBy(pid int) string {
 	dir := "/proc/" + strconv.Itoa(pid)
 	ns, err := os.Readlink(dir + "/ns/mnt")
-	if err != nil { // a kernel thread has one too; it is gone, or another user's
+	if err != nil { // Even kernel threads have this link, so the process has exited or belongs to another user.
 		return ""
 	}
 	sameNamespace := ns == s.mountNamespace
@@ -113,9 +115,10 @@ func (s *holderSearch) usageBy(pid int) string {
 	return ""
 }
 
-// linkPointsToMount reports whether one of the links of /proc leads onto the mounts.
+// linkPointsToMount reports whether the link l in /proc refers to a file on one of the mounts.
 func (s *holderSearch) linkPointsToMount(l string, sameNamespace bool) bool {
-	// The link may lead to a filer that is away, such as that of a third vote: it is not asked.
+	// The link may lead to an unreachable file server, such as that of a witness store. AT_STATX_DONT_SYNC
+	// avoids contacting the server.
 	var st unix.Statx_t
 	err := unix.Statx(unix.AT_FDCWD, l, unix.AT_STATX_DONT_SYNC, 0, &st)
 	dev := devno{st.Dev_major, st.Dev_minor}
@@ -127,7 +130,8 @@ func (s *holderSearch) linkPointsToMount(l string, sameNamespace bool) bool {
 	return err == nil && slices.Contains(s.devs, dev)
 }
 
-// hasMappedFile reports whether a process has files of the mounts in its memory (proc_pid_maps(5)).
+// hasMappedFile reports whether the maps file of a process (proc_pid_maps(5)) lists a file on one of the
+// mounts.
 func (s *holderSearch) hasMappedFile(maps string, sameNamespace bool) bool {
 	f, err := os.Open(maps)
 	if err != nil {

@@ -16,7 +16,7 @@ import (
 	"github.com/picket-ha/picket/resources/reservation"
 )
 
-// Kind is a file system.
+// Kind describes the "filesystem" resource kind.
 var Kind = kind.Kind{
 	Name:      "filesystem",
 	Keys:      []string{"device", "type", "options", "fsck", "device_wait", "reserve"},
@@ -46,14 +46,15 @@ var Kind = kind.Kind{
 		if c.Filesystem.ReserveLife > 0 {
 			opt.GrantedUntil = on.GrantedUntil
 		}
-		if before, ok := on.Previous.(*Filesystem); ok { // a call of it that hangs in the kernel holds for both
+		// A hung operation of the previous resource must also block its replacement.
+		if before, ok := on.Previous.(*Filesystem); ok {
 			return before.WithOptions(opt)
 		}
 		return New(opt)
 	},
 }
 
-// parseEntry reads the keys of a file system.
+// parseEntry parses and validates a file system entry of the cluster configuration.
 func parseEntry(e *clusterfile.Entry, res *state.ResourceConfig) {
 	var fs state.FilesystemResource
 	var fsck, reserve clusterfile.Position
@@ -115,10 +116,11 @@ func parseEntry(e *clusterfile.Entry, res *state.ResourceConfig) {
 	res.ID, res.Filesystem = ids.Resource("filesystem:"+fs.Mount), &fs
 }
 
-// commonTypes are types that nobody means as the name of a mount point.
+// commonTypes are file system types that a user would not intend as the name of a mount point.
 var commonTypes = []string{"ext2", "ext3", "ext4", "xfs", "btrfs", "f2fs", "jfs", "vfat", "gfs2", "ocfs2", "nfs", "nfs4"}
 
-// SuggestKey names the key that a value belongs to which is no mount point: "type" or "device"; "" for any other.
+// SuggestKey returns the configuration key that value probably belongs to when it was given as a mount point by
+// mistake: "type" or "device". It returns "" for any other value.
 func SuggestKey(value string) string {
 	switch {
 	case slices.Contains(commonTypes, value):
@@ -129,19 +131,21 @@ func SuggestKey(value string) string {
 	return ""
 }
 
-// cleanPath takes off what changes nothing of an absolute path: slashes that are too many, "/./".
+// cleanPath removes redundant slashes and "." elements from an absolute path or from the path of an NFS export.
+// It returns any other string, and any path that contains "..", unchanged.
 func cleanPath(s string) string {
 	if strings.HasPrefix(s, "/") && !strings.HasPrefix(s, "//") && !strings.Contains(s, "..") {
 		return path.Clean(s)
 	}
 	if server, dir, ok := strings.Cut(s, ":/"); ok && !strings.Contains(server, "/") &&
-		!strings.Contains(dir, "..") { // NFS
+		!strings.Contains(dir, "..") { // NFS export
 		return server + ":" + path.Clean("/"+dir)
 	}
 	return s
 }
 
-// suggestPath says how to write what is no mount point or no device, where the right one can be told; check judges it.
+// suggestPath returns advice for correcting s, an invalid value of the key "filesystem" or "device", or "" if
+// it cannot guess the intended value. It suggests only values that check accepts.
 func suggestPath(key, s string, check func(string) error) string {
 	candidates := []string{strings.NewReplacer(`"`, "", "'", "").Replace(s)}
 	switch {

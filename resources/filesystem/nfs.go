@@ -16,17 +16,17 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// A file system of a server differs from one of a disk in what can be asked: there is no device to claim, and none that
-// other nodes could have written behind the cache of this one. Who may use it at the same time the server says, not the
-// cluster; picket mounts it on one node.
+// An NFS file system allows fewer checks than one on a disk. There is no device to open exclusively, and no
+// block device cache that another node's writes could make stale. The server, not the cluster, controls
+// concurrent access. picket mounts the file system on one node.
 
-// nfsVersions are tried in this order where the options name none, as mount.nfs(8) does.
+// nfsVersions are tried in this order if the options specify no version, as mount.nfs(8) does.
 var nfsVersions = []string{"4.2", "4.1", "4.0", "3"}
 
-// IsRemote reports whether a type lies on a server.
+// IsRemote reports whether fsType is an NFS file system type.
 func IsRemote(fsType string) bool { return fsType == "nfs" || fsType == "nfs4" }
 
-// parseExport splits SERVER:/PATH, where SERVER is a name, an IPv4 address, or an IPv6 address in brackets.
+// parseExport splits SERVER:/PATH, where SERVER is a host name, an IPv4 address or an IPv6 address in brackets.
 func parseExport(d string) (server, path string, ok bool) {
 	if rest, bracketed := strings.CutPrefix(d, "["); bracketed {
 		server, path, ok = strings.Cut(rest, "]:")
@@ -37,7 +37,8 @@ func parseExport(d string) (server, path string, ok bool) {
 	return server, path, ok && server != "" && !strings.ContainsAny(server, "/@+_") && strings.HasPrefix(path, "/")
 }
 
-// CheckSource says in one sentence why a device does not go with a type; nil if it does.
+// CheckSource returns an error if device does not match the file system type. An NFS type requires an export,
+// and any other type requires a block device.
 func CheckSource(device, fsType string) error {
 	_, _, isExport := parseExport(device)
 	switch {
@@ -53,7 +54,7 @@ func CheckSource(device, fsType string) error {
 
 func (f *Filesystem) isRemote() bool { return IsRemote(f.opt.Type) }
 
-// startRemote mounts what a server exports.
+// startRemote mounts the NFS export, or adopts an existing mount of it.
 func (f *Filesystem) startRemote(ctx context.Context, adopt bool) error {
 	f.setRefused(mount{})
 	table, err := f.sys.Mounts()
@@ -87,7 +88,8 @@ func (f *Filesystem) startRemote(ctx context.Context, adopt bool) error {
 	return f.verifyRemoteMount(table)
 }
 
-// mountRemote finds the server's address, which the kernel wants to be told (nfs(5)), and a version that both speak.
+// mountRemote resolves the server's address, which the kernel requires as an option (nfs(5)), claims the export
+// and mounts it. Unless the options specify a version, it tries nfsVersions until both sides support one.
 func (f *Filesystem) mountRemote(ctx context.Context) error {
 	server, _, _ := parseExport(f.opt.Device)
 	f.ops.setStep("resolving " + server)
@@ -130,7 +132,8 @@ func (f *Filesystem) mountRemote(ctx context.Context) error {
 	return nil
 }
 
-// remoteMountHint says what an error of mount(2) means for a server's file system, where that is not plain.
+// remoteMountHint returns a suffix that explains an error from mount(2) on an NFS export, or "" if it has no
+// explanation.
 func remoteMountHint(err error) string {
 	switch {
 	case errors.Is(err, unix.ENODEV):
@@ -149,12 +152,13 @@ func remoteMountHint(err error) string {
 	return ""
 }
 
-// matchesExport reports whether a mount is of our server and path.
+// matchesExport reports whether m is a mount of the configured server and path.
 func (f *Filesystem) matchesExport(m mount) bool {
 	return IsRemote(m.fsType) && m.source == f.opt.Device
 }
 
-// verifyRemoteMount says what is wrong with the file system as the table shows it.
+// verifyRemoteMount returns an error unless table shows the export mounted on the mount point, and writable if
+// it is configured to be.
 func (f *Filesystem) verifyRemoteMount(table []mount) error {
 	at := topMount(table, f.opt.Mount)
 	switch {
@@ -183,8 +187,8 @@ func (f *Filesystem) monitorRemote(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// waitForOtherNamespaces verifies that no other mount namespace of this machine (a container) still shows what a stop has unmounted: it
-// would be written from here.
+// waitForOtherNamespaces waits until no other mount namespace on this machine, such as a container's, has the
+// unmounted file system dev. Until then this node could still write to it.
 func (f *Filesystem) waitForOtherNamespaces(ctx context.Context, dev devno) error {
 	for {
 		f.ops.setStep("searching other mount namespaces")

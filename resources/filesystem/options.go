@@ -10,11 +10,11 @@ import (
 )
 
 const (
-	maxPath    = 255  // bytes of a mount point or device
-	maxOptions = 1024 // bytes; the kernel takes a page less one
+	maxPath    = 255  // maximum length of a mount point or device, in bytes
+	maxOptions = 1024 // in bytes; the kernel's limit is one byte less than a page
 )
 
-// flagChange is what one option word does to the flags of mount(2).
+// flagChange is the effect of one mount option on the flags of mount(2).
 type flagChange struct {
 	set   uintptr
 	clear uintptr
@@ -37,7 +37,8 @@ var flagOptions = map[string]flagChange{
 	"silent": {set: unix.MS_SILENT}, "loud": {clear: unix.MS_SILENT},
 	"iversion": {set: unix.MS_I_VERSION}, "noiversion": {clear: unix.MS_I_VERSION},
 	"mand": {set: unix.MS_MANDLOCK}, "nomand": {clear: unix.MS_MANDLOCK},
-	// Who may mount it is nothing to picket; what mount(8) adds for them holds for root as well.
+	// picket ignores which users may mount the file system, but the restrictions that mount(8) adds for these
+	// options also apply to root.
 	"user": {set: userMountFlags}, "users": {set: userMountFlags}, "owner": {set: ownerMountFlags}, "group": {set: ownerMountFlags},
 }
 
@@ -46,12 +47,13 @@ const (
 	userMountFlags  = ownerMountFlags | unix.MS_NOEXEC
 )
 
-// ignoredOptions are words that mean something to mount(8), systemd or the boot, and nothing to a mount that
-// picket does: they are taken and left out, so that a line of fstab(5) can be copied.
+// ignoredOptions matter only to mount(8), systemd or the boot process. They are accepted and dropped, so that
+// the options can be copied from a line of fstab(5).
 var ignoredOptions = []string{"auto", "noauto", "_netdev", "nofail", "nouser", "nousers", "noowner", "nogroup", "bootwait",
 	"nobootwait"}
 
-// rejectedOptions are words that would not mount a device, or do so for somebody else.
+// rejectedOptions maps unsupported options to advice for the user. These options would do something other than
+// mount a whole device, or would change the ownership or permissions of its files.
 var rejectedOptions = map[string]string{
 	"remount": "picket always creates a new mount", "bind": "picket mounts only devices", "rbind": "picket mounts only devices", "move": "picket mounts only devices",
 	"loop": "specify a block device", "offset": "specify a block device", "sizelimit": "specify a block device",
@@ -62,9 +64,9 @@ var rejectedOptions = map[string]string{
 
 const setOwnerAdvice = "mount the file system manually once and run chown(1) and chmod(1), whose changes are stored on the disk"
 
-// ParseOptions turns a comma-separated list of options in the words of mount(8) into the flags and the
-// data of mount(2). Words that it does not know go to the file system, as mount(8) does it. The error
-// says in one sentence which word cannot be used.
+// ParseOptions converts a comma-separated list of mount(8) options into the flags and data arguments of
+// mount(2). Like mount(8), it passes unknown options to the file system in data. An error names the option that
+// cannot be used.
 func ParseOptions(s string) (mountFlags uintptr, data string, err error) {
 	if len(s) > maxOptions {
 		return 0, "", fmt.Errorf("the mount options are too long (%d bytes): use at most %d bytes", len(s), maxOptions)
@@ -97,7 +99,7 @@ func ParseOptions(s string) (mountFlags uintptr, data string, err error) {
 	return mountFlags, strings.Join(rest, ","), nil
 }
 
-// splitOptions splits options at their commas, but for those in quotation marks: a label of SELinux may hold some.
+// splitOptions splits s at the commas outside quotation marks. A quoted SELinux context may contain commas.
 func splitOptions(s string) []string {
 	var out []string
 	from, quoted := 0, false
@@ -112,20 +114,21 @@ func splitOptions(s string) []string {
 	return append(out, s[from:])
 }
 
-// isQuotedSELinuxContext reports whether a word is a label of SELinux in quotation marks, which the kernel takes off
-// (security/selinux).
+// isQuotedSELinuxContext reports whether an option is an SELinux context in quotation marks. The kernel removes
+// the quotation marks itself (security/selinux).
 func isQuotedSELinuxContext(name, value string) bool {
 	return strings.HasSuffix(name, "context") && len(value) > 2 && value[0] == '"' && value[len(value)-1] == '"' &&
 		strings.Count(value, `"`) == 2
 }
 
-// systemDirs are directories that a machine needs for itself: nothing is mounted over them.
+// systemDirs are directories that the operating system needs. They cannot be mount points, but their
+// subdirectories can, except in systemTrees.
 var systemDirs = []string{"/", "/bin", "/boot", "/dev", "/etc", "/home", "/lib", "/lib32", "/lib64", "/opt", "/proc", "/root", "/run", "/sbin", "/sys", "/tmp", "/usr", "/var"}
 
-// systemTrees are directories with all below them.
+// systemTrees are directories that cannot be or contain a mount point.
 var systemTrees = []string{"/boot", "/dev", "/etc", "/proc", "/run/picket", "/sys", "/var/lib/picket"}
 
-// CheckMount says in one sentence why a path cannot be a mount point; nil if it can.
+// CheckMount returns an error if p cannot be used as a mount point.
 func CheckMount(p string) error {
 	switch {
 	case !strings.HasPrefix(p, "/") || path.Clean(p) != p:
@@ -139,8 +142,8 @@ func CheckMount(p string) error {
 	return nil
 }
 
-// CheckDevice says in one sentence why a text cannot name a device; nil if it can: a path below
-// /dev, UUID=... or LABEL=..., or what a server exports, SERVER:/PATH.
+// CheckDevice returns an error unless d is a valid device name: a path under /dev, UUID=..., LABEL=..., or an
+// NFS export in the form SERVER:/PATH.
 func CheckDevice(d string) error {
 	if _, p, ok := parseExport(d); ok && len(d) <= maxPath && hasOnlySafeChars(strings.NewReplacer("[", "", "]", "").Replace(d)) && path.Clean(p) == p {
 		return nil
@@ -160,7 +163,7 @@ func CheckDevice(d string) error {
 	return nil
 }
 
-// CheckType says in one sentence why a text cannot be the type of a file system on a device.
+// CheckType returns an error unless t could be the type of a file system on a block device or an NFS server.
 func CheckType(t string) error {
 	switch {
 	case t == "" || len(t) > 32 || strings.IndexFunc(t, func(r rune) bool { return !(r >= 'a' && r <= 'z' || r >= '0' && r <= '9' || r == '_') }) >= 0:
@@ -181,15 +184,16 @@ func hasOnlySafeChars(s string) bool {
 	}) < 0
 }
 
-// isWithin reports whether p is dir or lies below it.
+// isWithin reports whether p is dir or a path under it.
 func isWithin(p, dir string) bool {
 	return p == dir || strings.HasPrefix(p, strings.TrimSuffix(dir, "/")+"/")
 }
 
-// deviceTags are the ways to name a device by what is on it; udev keeps the links.
+// deviceTags are the prefixes that identify a device by its contents, with the directories in which udev
+// maintains the corresponding links.
 var deviceTags = []struct{ prefix, dir string }{{"UUID=", "/dev/disk/by-uuid/"}, {"LABEL=", "/dev/disk/by-label/"}}
 
-// devicePath is the path under which a device is looked for.
+// devicePath converts UUID=... or LABEL=... to the path of the udev link. It returns any other name unchanged.
 func devicePath(d string) string {
 	for _, tag := range deviceTags {
 		if v, ok := strings.CutPrefix(d, tag.prefix); ok {

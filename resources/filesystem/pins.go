@@ -16,12 +16,12 @@ import (
 	"github.com/picket-ha/picket/consensus/launcher"
 )
 
-// kernelUse uses a file system without being a process: a swap file on it, a loop device of a file of it, or an export by the
-// kernel's NFS server.
+// kernelUse is something other than a process that keeps a file system busy: a swap file on it, a loop device
+// backed by one of its files, or an export by the kernel's NFS server.
 type kernelUse struct {
-	kind string // swap, loop or export
-	name string // the file, the device with its file, or the directory
-	node string // loop only: the device
+	kind string // "swap", "loop" or "export"
+	name string // swap file, loop device and backing file, or exported directory
+	node string // device path, for a loop device only
 }
 
 func (p kernelUse) String() string {
@@ -34,8 +34,8 @@ func (p kernelUse) String() string {
 	return "an NFS export of " + p.name + " (remove it with exportfs -u)"
 }
 
-// parseSwapFiles reads /proc/swaps (proc_swaps(5)): the files of a swap space below the points. Octal escapes as in
-// mountinfo.
+// parseSwapFiles returns the swap files under any of points, given the contents of /proc/swaps (proc_swaps(5)).
+// The paths have octal escapes, as in mountinfo.
 func parseSwapFiles(text string, points []string) []kernelUse {
 	var out []kernelUse
 	for line := range strings.Lines(text) {
@@ -50,7 +50,8 @@ func parseSwapFiles(text string, points []string) []kernelUse {
 	return out
 }
 
-// parseExports reads the table of the kernel's NFS server (/proc/fs/nfsd/exports): a path and its clients per line.
+// parseExports returns the NFS exports at or under any of points, given the contents of /proc/fs/nfsd/exports.
+// Each line has a path and its clients.
 func parseExports(text string, points []string) []kernelUse {
 	var out []kernelUse
 	for line := range strings.Lines(text) {
@@ -102,7 +103,8 @@ func (k *kernel) Unpin(p kernelUse) error {
 		}
 		return nil
 	case "loop":
-		// Only where nobody has it: else LOOP_CLR_FD would take it from its user at its last close.
+		// The exclusive open fails while the loop device is in use. Without it, LOOP_CLR_FD would detach the
+		// device from its user at the last close.
 		fd, err := unix.Open(p.node, unix.O_RDONLY|unix.O_EXCL|unix.O_CLOEXEC, 0)
 		if err != nil {
 			return err
@@ -113,7 +115,8 @@ func (k *kernel) Unpin(p kernelUse) error {
 	return errors.New("picket cannot remove this kind of use")
 }
 
-// parseCgroup is the cgroup of a process in the unified hierarchy (cgroups(7)): the path behind "0::".
+// parseCgroup returns the path in the unified hierarchy, which follows "0::", from the contents of
+// /proc/PID/cgroup (cgroups(7)).
 func parseCgroup(text string) string {
 	for line := range strings.Lines(text) {
 		if p, ok := strings.CutPrefix(strings.TrimSuffix(line, "\n"), "0::"); ok {
@@ -123,8 +126,8 @@ func parseCgroup(text string) string {
 	return ""
 }
 
-// cgroupProtectionReason says why a cgroup must not be killed as a whole; empty if it may be. own is picket's, first that of process
-// 1.
+// cgroupProtectionReason returns the reason why the cgroup group must not be killed as a whole, or "" if it may
+// be. The other arguments are the cgroups of picket and of process 1.
 func cgroupProtectionReason(group, picketGroup, initGroup string) string {
 	contains := func(inner string) bool { return inner == group || strings.HasPrefix(inner, group+"/") }
 	switch {
@@ -155,18 +158,18 @@ func (*kernel) KillGroup(pid int, points []string, devs []devno) (string, error)
 	if err != nil {
 		return "", err
 	}
-	// The number may be another process by now: look again, as before every signal.
+	// The PID may have been reused, so check the process again, as before every signal.
 	if newHolderSearch(points, devs).usageBy(pid) == "" || read(strconv.Itoa(pid)) != group {
 		return "", unix.ESRCH
 	}
-	// cgroup.kill (Linux 5.14) ends all at once, those that are just being forked as well.
+	// cgroup.kill (Linux 5.14) kills all processes at once, including those that are being forked.
 	if err := os.WriteFile(filepath.Join(root, group, "cgroup.kill"), []byte("1"), 0); err != nil {
 		return "", err
 	}
 	return group, nil
 }
 
-// cgroupRoot is where the unified hierarchy is mounted: not always on /sys/fs/cgroup.
+// cgroupRoot returns the mount point of the unified cgroup hierarchy, which is not always /sys/fs/cgroup.
 func cgroupRoot() (string, error) {
 	text, err := os.Open("/proc/self/mountinfo")
 	if err != nil {
@@ -181,7 +184,8 @@ func cgroupRoot() (string, error) {
 	return "", errors.New("the unified cgroup hierarchy is not mounted")
 }
 
-// describeUsers lists holders and pins in one sentence.
+// describeUsers formats holders and kernel uses as a comma-separated list that names at most maxListedUsers of
+// them.
 func describeUsers(list []holder, kernelUses []kernelUse) string {
 	var names []string
 	for _, h := range list {

@@ -11,7 +11,8 @@ import (
 	"github.com/picket-ha/picket/resources/reservation"
 )
 
-// CheckReserve says why a file system cannot be reserved; nil if it may.
+// CheckReserve returns an error if a file system with the given device and type has no disk that could be
+// reserved.
 func CheckReserve(device, fsType string) error {
 	if _, _, isExport := parseExport(device); isExport || IsRemote(fsType) {
 		return clusterfile.Invalid("remove 'reserve'", "a network file system has no disk to reserve")
@@ -26,8 +27,12 @@ func checkReserveOption(opt Options) error {
 	return CheckReserve(opt.Device, opt.Type)
 }
 
-// reserve has the disks below a device refuse all other machines. One that is mounted here already must have refused
-// them all the time: this machine does not know what another owner wrote meanwhile.
+// reserve makes the disks under d reject writes from all other machines. If the device is already mounted, the
+// reservation must have been held without interruption, because this machine would not know what another node
+// wrote in the meantime.
+//
+// Without Options.Reserve, it only checks, before a new mount, that picket has not reserved the disks for
+// another machine.
 func (f *Filesystem) reserve(ctx context.Context, d device, epoch ids.Epoch, mounted bool) error {
 	f.ops.setStep("reserving the disk")
 	if !f.opt.Reserve {
@@ -57,7 +62,7 @@ func (f *Filesystem) reserve(ctx context.Context, d device, epoch ids.Epoch, mou
 	return nil
 }
 
-// checkReservation checks that the disk still refuses all others.
+// checkReservation checks that this machine still holds the reservation, if it took one.
 func (f *Filesystem) checkReservation(ctx context.Context) error {
 	f.mu.Lock()
 	h := f.hold
@@ -72,19 +77,20 @@ func (f *Filesystem) checkReservation(ctx context.Context) error {
 	return nil
 }
 
-// setHold notes the reservation. The one before ends, and the disk stays reserved: a machine that was taken over from,
-// and wakes up while the disk is mounted nowhere, would write to it.
+// setHold records h as the current reservation and closes the previous one. Closing leaves the disk reserved.
+// Otherwise a former active node that resumes while the disk is not mounted anywhere could write to it.
 func (f *Filesystem) setHold(h *reservation.Hold) {
 	f.mu.Lock()
 	old := f.hold
 	f.hold = h
 	f.mu.Unlock()
 	if old != nil {
-		go old.Close() // a look that hangs on a dead disk keeps it
+		go old.Close() // Close blocks while a check hangs on a dead disk.
 	}
 }
 
-// reservationObstacle says why the disk cannot be reserved, or that it forgets reservations.
+// reservationObstacle returns an obstacle if Options.Reserve is set and the disk either cannot be reserved or
+// loses its reservations in a power failure.
 func (f *Filesystem) reservationObstacle(dev devno) *resources.Obstacle {
 	if !f.opt.Reserve {
 		return nil
@@ -102,13 +108,15 @@ func (f *Filesystem) reservationObstacle(dev devno) *resources.Obstacle {
 	return nil
 }
 
-// Twin says what is wrong if another machine says the same: the disk would take both for one.
+// Twin implements resources.IdentityReporter. It returns a warning that applies if another machine returns the
+// same text, in which case the disk could not distinguish the two machines. It returns "" if Options.Reserve is
+// not set or the identity cannot be determined.
 func (f *Filesystem) Twin(ctx context.Context) string {
 	if !f.opt.Reserve {
 		return ""
 	}
 	found := make(chan string, 1)
-	go func() { // a dead disk may keep it
+	go func() { // A dead disk may block this goroutine indefinitely.
 		text := ""
 		if dev, _, err := f.sys.Device(devicePath(f.opt.Device)); err == nil {
 			text = f.sys.Twin(dev)

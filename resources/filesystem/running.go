@@ -7,8 +7,8 @@ import (
 	"github.com/picket-ha/picket/resources/kind"
 )
 
-// isMounted reports whether the file system is mounted, whoever has done it. It reads the mount table only: the disk may be
-// another machine's, or hang.
+// isMounted reports whether the file system is mounted, regardless of who mounted it. It does not read the
+// disk, which may belong to another machine or may hang.
 func isMounted(_ context.Context, c state.ResourceConfig, _ kind.Node) (bool, error) {
 	k := &kernel{}
 	table, err := k.Mounts()
@@ -23,5 +23,5 @@ func isMounted(_ context.Context, c state.ResourceConfig, _ kind.Node) (bool, er
 		return IsRemote(at.fsType), nil
 	}
 	dev, _, err := k.Device(devicePath(c.Filesystem.Device))
-	return err != nil || at.isOfDevice(dev), nil // a device whose link in /dev is gone is known by its mount point
+	return err != nil || at.isOfDevice(dev), nil // If the device's link in /dev is gone, the mount point alone identifies it.
 }

@@ -8,9 +8,9 @@ import (
 	"strings"
 )
 
-// Stacked names what keeps a device from having a file system of its own, so that it was named by mistake: another
-// device built on it, swap space, or partitions that are in use themselves (an open(2) of the whole disk fails with
-// EBUSY then).
+// Stacked implements system. It looks for a device built on dev, for swap space, and for partitions of dev that
+// are in use, which make an exclusive open(2) of the whole disk fail with EBUSY. Any of these means that dev
+// cannot hold a file system of its own and was configured by mistake.
 func (k *kernel) Stacked(dev devno) string {
 	if list, _ := os.ReadDir(fmt.Sprintf("/sys/dev/block/%s/holders", dev)); len(list) > 0 {
 		return list[0].Name()
@@ -37,7 +37,7 @@ func (k *kernel) Stacked(dev devno) string {
 	return ""
 }
 
-// swapDevices are the block devices that this machine swaps to (proc_swaps(5)).
+// swapDevices returns the block devices that are in use as swap space (proc_swaps(5)).
 func swapDevices() []devno {
 	text, _ := os.ReadFile("/proc/swaps")
 	var out []devno

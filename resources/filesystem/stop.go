@@ -15,36 +15,39 @@ import (
 )
 
 const (
-	// termGracePeriod is how long processes have between SIGTERM and SIGKILL, at most a quarter of what the stop may take. It
-	// is short, since a stop after a lost lease has 0.5 s in all in the fast profile. What needs longer to end well has
-	// to be a resource of the group itself, after the file system.
-	termGracePeriod = 300 * time.Millisecond
-	// unmountRetryInterval is the pause between two attempts to unmount, and holderScanInterval between two looks at who uses the
+	// termGracePeriod is the time between SIGTERM and SIGKILL, further limited to a quarter of the stop's
+	// timeout. It is short because, in the fast timing profile, a stop after a lost lease has only 0.5 s in
+	// total. A program that needs longer to shut down cleanly must be a resource of the group, listed after the
 	// file system.
+	termGracePeriod = 300 * time.Millisecond
+	// unmountRetryInterval is the time between attempts to unmount, and holderScanInterval the time between
+	// scans for processes that use the file system.
 	unmountRetryInterval = 10 * time.Millisecond
 	holderScanInterval   = 150 * time.Millisecond
-	// searchLead is how long before the end of a stop, at most, the search for other mounts of a busy device begins.
+	// searchLead is the longest time before a stop's deadline at which the search for other mounts of a busy
+	// device begins.
 	searchLead = 2 * time.Second
-	// maxRespawns is how often new processes may come in the place of killed ones, also after their cgroup was killed,
-	// before the path is taken away from them.
+	// maxRespawns is the number of scans that must find new processes in place of killed ones, despite attempts
+	// to kill their cgroup, before the file system is unmounted lazily.
 	maxRespawns = 3
-	// maxListedUsers is how many processes one sentence names.
+	// maxListedUsers is the maximum number of users that a message names.
 	maxListedUsers = 5
-	// What the lane is in while the kernel writes what is in memory only.
+	// stepUnmount and stepSync are the opRunner steps in which the kernel flushes cached data.
 	stepUnmount = "umount2(2)"
 	stepSync    = "syncfs(2)"
 )
 
-// holder is a process that keeps a file system from being unmounted.
+// holder is a process that prevents a file system from being unmounted.
 type holder struct {
 	pid   int
 	name  string
-	usage string // cwd, root, exe, file, map or socket
+	usage string // "cwd", "root", "exe", "file", "map" or "socket"
 }
 
 func (h holder) String() string { return fmt.Sprintf("%s (pid %d, %s)", h.name, h.pid, h.usage) }
 
-// stop tries to get rid of the file system, until ctx ends.
+// stop implements Stop. It keeps trying to unmount the file system and release its disks until it succeeds or
+// ctx ends.
 func (f *Filesystem) stop(ctx context.Context) error {
 	initialTable, err := f.sys.Mounts()
 	if err != nil {
@@ -53,12 +56,13 @@ func (f *Filesystem) stop(ctx context.Context) error {
 	d := f.deviceToRelease(initialTable)
 	dev, node := d.dev, d.node
 	s := stopState{f: f, began: time.Now()}
-	disks := map[devno]string{} // what must be free at the end, with the path to ask by
+	disks := map[devno]string{} // These disks must be released in the end. The values are the paths through which to check them.
 	if dev != (devno{}) {
 		disks[dev] = node
 	}
 	maps.Copy(disks, f.renamedDisks)
-	unmounted, seen, isExport := len(f.renamedDisks) > 0, map[int]bool{}, map[devno]bool{} // shown: of a server
+	// isExport is true for the device numbers of mounts of the configured NFS export.
+	unmounted, seen, isExport := len(f.renamedDisks) > 0, map[int]bool{}, map[devno]bool{}
 	for {
 		table, err := f.sys.Mounts()
 		if err != nil {
@@ -72,13 +76,15 @@ func (f *Filesystem) stop(ctx context.Context) error {
 					"code", reason.ForeignResourceKept, "point", m.point, "source", m.source)
 			}
 			if !s.detached && isSystemDevice(table, dev) {
-				delete(disks, dev) // the system's own disk, named by mistake: it is in use, and never was ours
+				// The configuration names the system's own disk by mistake. That disk stays in use and never
+				// belonged to the group.
+				delete(disks, dev)
 			}
 			break
 		}
 		for _, m := range t.ours {
 			isExport[m.dev] = isExport[m.dev] || f.matchesExport(m)
-			// A disk may have another name than when it was mounted, or none.
+			// The disk may have been renamed or removed since it was mounted.
 			if m.point == f.opt.Mount && disks[m.dev] == "" && m.dev.major != 0 && !isSystemDevice(table, m.dev) {
 				disks[m.dev] = m.source
 				if f.renamedDisks == nil {
@@ -93,7 +99,8 @@ func (f *Filesystem) stop(ctx context.Context) error {
 			return err
 		}
 	}
-	if !unmounted && f.getMounted().dev != (devno{}) { // somebody has unmounted it: lazily, where its users are still there
+	// Something else has unmounted the file system. If it did so lazily, processes may still be using it.
+	if !unmounted && f.getMounted().dev != (devno{}) {
 		s.detached, s.devs = true, []devno{f.getMounted().dev}
 	}
 	for dev, export := range isExport {
@@ -115,36 +122,41 @@ func (f *Filesystem) stop(ctx context.Context) error {
 	return nil
 }
 
-// stopState is the state of one stop.
+// stopState is the state of a single stop.
 type stopState struct {
 	f            *Filesystem
 	began        time.Time
 	sentSIGTERM  bool
-	syncedRemote bool // data of a server's file system that was in memory only was sent
+	syncedRemote bool // whether the cached data of an NFS file system has been flushed
 	lastScan     time.Time
-	killRounds   int // looks at which SIGKILL was sent
+	killRounds   int // number of scans that were followed by SIGKILL
 	holders      []holder
 	kernelUses   []kernelUse
-	respawns     int // looks that found others than those that were killed before
-	// canVerifyRelease says that each of the mounts has a disk that can be checked at the end for other users. lazy says that
-	// the stop waits for that now.
+	respawns     int // number of scans after a SIGKILL that found new holders
+	// canVerifyRelease is set if every mount has a disk that can be checked for remaining users at the end,
+	// which a lazy unmount requires. detached is set after a lazy unmount, while the stop waits for the disk to
+	// be released.
 	canVerifyRelease, detached bool
-	devs                       []devno // the numbers of the file systems, by which users without a path are found
+	// devs holds the device numbers of the detached file systems. They identify the remaining users, which can
+	// no longer be found by path.
+	devs []devno
 }
 
-// tryUnmount tries to unmount everything once, and then ends those who use it. It returns nil if the mount table has to be
-// read again.
+// tryUnmount makes one attempt to unmount everything in t, and evicts the users if a mount is busy. A nil
+// result means that the caller must read the mount table again.
 func (s *stopState) tryUnmount(ctx context.Context, t unmountPlan) error {
 	busy := ""
 	if s.f.isRemote() && !s.syncedRemote && hasMountPoint(t.ours, s.f.opt.Mount) {
-		// What goes to a server is counted by mount: while umount2(2) sends it, nobody could see that it gets on.
+		// The NFS client counts sent bytes per mount, so progress would be invisible while umount2(2) flushes
+		// the data. Flush it first.
 		s.syncedRemote = true
 		s.sync()
 	}
 	for _, m := range slices.Concat(t.ours, t.strays) {
 		s.f.ops.setStep(stepUnmount)
 		switch err := s.f.sys.Unmount(m.point); {
-		case err == nil, errors.Is(err, unix.EINVAL), errors.Is(err, unix.ENOENT): // gone; the table is read again
+		case err == nil, errors.Is(err, unix.EINVAL), errors.Is(err, unix.ENOENT):
+			// The mount is gone. The caller reads the table again.
 		case errors.Is(err, unix.EBUSY):
 			if busy == "" {
 				busy = m.point
@@ -181,9 +193,9 @@ func (s *stopState) tryUnmount(ctx context.Context, t unmountPlan) error {
 	}
 }
 
-// detach takes the path away from processes that come again faster than they can be killed: whoever starts now finds no
-// file system, and those that are left are killed by free. The stop is not done before the disk is free: until then it
-// is written, whatever the mount table says.
+// detach lazily unmounts a file system whose users respawn faster than they can be killed. New processes can no
+// longer reach the file system, and waitForRelease kills the remaining ones. The stop is not complete until the
+// disk is released, because it can still be written even though the mount table no longer lists it.
 func (s *stopState) detach(t unmountPlan) error {
 	for _, m := range t.ours {
 		s.f.log.Warn("unmounting lazily because new processes keep using the file system; the stop waits until they have released the disk",
@@ -197,8 +209,9 @@ func (s *stopState) detach(t unmountPlan) error {
 	return nil
 }
 
-// evictUsers ends those who use the file system: SIGTERM to each process once, SIGKILL after a moment, and if others come in
-// their place the cgroup that they come from. Swap files and loop devices go together with the SIGKILL.
+// evictUsers advances the eviction of the file system's users. The first call sends SIGTERM and flushes the
+// file system. Once the grace period is over, later calls send SIGKILL and release swap files and loop devices.
+// If holders remain after that, it tries to kill their whole cgroup.
 func (s *stopState) evictUsers(ctx context.Context, t unmountPlan) error {
 	now := time.Now()
 	killAt := s.began.Add(termGracePeriod)
@@ -223,7 +236,8 @@ func (s *stopState) evictUsers(ctx context.Context, t unmountPlan) error {
 	}) {
 		s.respawns++
 	}
-	if s.lastScan = now; ctx.Err() == nil || len(list)+len(kernelUses) > 0 { // else the look was cut short, and who was seen before is named
+	// If the scan was cut short and found nothing, keep the previous result for the error message.
+	if s.lastScan = now; ctx.Err() == nil || len(list)+len(kernelUses) > 0 {
 		s.holders, s.kernelUses = list, kernelUses
 	}
 	if !s.sentSIGTERM && len(list)+len(s.kernelUses) > 0 && s.f.opt.OnBlocked != nil {
@@ -239,7 +253,7 @@ func (s *stopState) evictUsers(ctx context.Context, t unmountPlan) error {
 		return err
 	}
 	if !s.sentSIGTERM && hasMountPoint(t.ours, s.f.opt.Mount) {
-		// What is in memory only is written now: should the stop fail, the machine is reset.
+		// Flush cached data now, because the machine is reset if the stop fails.
 		s.sync()
 	}
 	s.sentSIGTERM = true
@@ -254,21 +268,22 @@ func (s *stopState) sync() {
 	}
 }
 
-// signalHolders ends the holders that were seen last.
+// signalHolders sends sig to the holders from the last scan, except process 1 and picket itself. After the
+// first round of SIGKILL, it first tries to kill each holder's cgroup.
 func (s *stopState) signalHolders(sig unix.Signal, points []string, devs []devno) error {
 	for _, h := range s.holders {
 		if h.pid == 1 {
 			continue
 		}
 		if h.pid == os.Getpid() {
-			if h.usage == "cwd" { // anything else is named at the end
+			if h.usage == "cwd" { // Any other use by picket itself is reported in the final error.
 				if err := s.f.sys.Leave(); err != nil {
 					return fmt.Errorf("cannot unmount %s because it is picket's working directory: %w", s.f.opt.Mount, err)
 				}
 			}
 			continue
 		}
-		if s.killRounds > 1 { // they were killed at the last look: these are new ones, or cannot die
+		if s.killRounds > 1 { // The holders were killed after the previous scan, so these are new or cannot be killed.
 			group, err := s.f.sys.KillGroup(h.pid, points, devs)
 			if err == nil {
 				s.f.log.Warn("killed a whole cgroup because its processes keep blocking the unmount",
@@ -287,7 +302,8 @@ func (s *stopState) signalHolders(sig unix.Signal, points []string, devs []devno
 	return nil
 }
 
-// releaseKernelUses ends swap files and loop devices on the file system.
+// releaseKernelUses disables the swap files and detaches the loop devices on the file system. It logs those
+// uses that it cannot release.
 func (s *stopState) releaseKernelUses() {
 	for _, p := range s.kernelUses {
 		s.f.ops.setStep("removing " + p.String())
@@ -310,9 +326,10 @@ func (s *stopState) describeUsers() string {
 	return "held by " + describeUsers(s.holders, s.kernelUses)
 }
 
-// scheduleUserSearch returns a function like system.Elsewhere for the moment when ctx ends. Reading the mount tables of all
-// processes can take longer than replyMargin on a busy machine, and the stop would then blame the disk instead of naming
-// the namespace. So the search is also run in the background shortly before the deadline, unless cancel is called.
+// scheduleUserSearch returns a function, findUser, to call in place of system.Elsewhere when ctx ends. On a
+// busy machine, reading the mount tables of all processes can take longer than replyMargin, and the stop would
+// then blame the disk instead of naming the namespace. The search therefore also runs in the background shortly
+// before the deadline, unless cancel is called.
 func (f *Filesystem) scheduleUserSearch(ctx context.Context, dev devno) (findUser func() (string, bool), cancel func()) {
 	found := make(chan string, 1)
 	cancel = func() {}
@@ -335,15 +352,16 @@ func (f *Filesystem) scheduleUserSearch(ctx context.Context, dev devno) (findUse
 	}, cancel
 }
 
-// waitForRelease verifies that nothing on this machine has the device any more: a mount namespace that was made while the file
-// system was mounted (a container) may still show it, and the disk would be written from here.
+// waitForRelease waits until nothing on this machine uses the device. A mount namespace that was created while
+// the file system was mounted, such as a container's, may still have it, and could write to the disk. The
+// argument unmounted tells whether this stop or an earlier attempt found anything to unmount.
 func (s *stopState) waitForRelease(ctx context.Context, dev devno, node string, unmounted bool) error {
 	f := s.f
 	findUser, cancel := f.scheduleUserSearch(ctx, dev)
 	defer cancel()
 	for {
 		f.ops.setStep("open(2) of the device")
-		if s.detached { // the table proves nothing then: only an exclusive open of the disk does
+		if s.detached { // After a lazy unmount, only a successful exclusive open proves that the disk is released.
 			if _, err := f.sys.Claim(node); err == nil {
 				return nil
 			}
@@ -351,7 +369,8 @@ func (s *stopState) waitForRelease(ctx context.Context, dev devno, node string, 
 			return nil
 		}
 		if other := f.sys.Stacked(dev); !unmounted && other != "" {
-			// Named by mistake: a file system on it could not be mounted as long as that has it.
+			// The device was configured by mistake. No file system on it could have been mounted while it is
+			// used in this way.
 			f.log.Warn("leaving the device alone because it is part of another device and was never mounted by picket",
 				"code", reason.ForeignResourceKept, "other", other)
 			return nil
@@ -368,7 +387,8 @@ func (s *stopState) waitForRelease(ctx context.Context, dev devno, node string, 
 			shown := s.detached
 			if !s.detached {
 				who, shown = findUser()
-			} else if len(s.holders)+len(s.kernelUses) == 0 { // a mount namespace keeps it without any process that uses it
+			} else if len(s.holders)+len(s.kernelUses) == 0 {
+				// No process uses the disk, but a mount namespace may still hold it.
 				if namespace, found := findUser(); found {
 					who = namespace
 				}

@@ -10,13 +10,14 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// device is a block device of this machine: its number, and a path that leads to it now.
+// device is a local block device: its number and a path that currently refers to it.
 type device struct {
 	dev  devno
 	node string
 }
 
-// uuid is that of the file system found, as blkid(8) writes it; "" where it is of a kind that is not known here.
+// uuid returns the UUID of the file system in the format of blkid(8). It returns "" if the type is not
+// recognized or the UUID is zero.
 func (c deviceHead) uuid() string {
 	at := map[string]int{"ext": extSuper + 0x68, "xfs": 32, "btrfs": btrfsSuper + 0x20}[c.fsType()]
 	if at == 0 || len(c.data) < at+16 || !slices.ContainsFunc(c.data[at:at+16], func(b byte) bool { return b != 0 }) {
@@ -26,10 +27,11 @@ func (c deviceHead) uuid() string {
 	return strings.Join([]string{h[:8], h[8:12], h[12:16], h[16:20], h[20:]}, "-")
 }
 
-// sysfs reads what the kernel and udev know of block devices, below root. It opens no device.
+// sysfs reads the information that the kernel and udev keep about block devices. All paths are relative to
+// root, which is empty except in tests. It never opens a device.
 type sysfs struct{ root string }
 
-// deviceDir is the directory of a device in sysfs, "" for one that is not there.
+// deviceDir returns the sysfs directory of a device, or "" if the device does not exist.
 func (s sysfs) deviceDir(d devno) string {
 	dir, err := filepath.EvalSymlinks(s.root + "/sys/dev/block/" + d.String())
 	if err != nil {
@@ -38,18 +40,23 @@ func (s sysfs) deviceDir(d devno) string {
 	return dir
 }
 
+// readTrimmed returns the contents of the file at the joined path without surrounding white space, or "" if it
+// cannot be read.
 func readTrimmed(path ...string) string {
 	b, _ := os.ReadFile(filepath.Join(path...))
 	return strings.TrimSpace(string(b))
 }
 
-// claims are the names of a device that do not depend on the node, the cable or a link: those of its disk, its
-// partition, its volume, and, shared, those of the devices below it. So whoever has a part of a disk keeps others from
-// the whole.
+// claims returns the names of a device that do not depend on the node, the cabling or a udev link: exclusive
+// claims for its disk, partition or volume, and shared claims for the devices that it is built on. A group that
+// uses part of a disk therefore conflicts with a group that uses the whole disk.
 func (s sysfs) claims(d devno) []state.Claim { return s.collectClaims(s.deviceDir(d), false, 0) }
 
+// maxLayers bounds the recursion through stacked devices.
 const maxLayers = 8
 
+// collectClaims returns the claims for the device in the sysfs directory dir, marked as shared if shared is
+// set, followed by shared claims for the devices that it is built on.
 func (s sysfs) collectClaims(dir string, shared bool, depth int) []state.Claim {
 	if dir == "" || depth > maxLayers {
 		return nil
@@ -64,12 +71,13 @@ func (s sysfs) collectClaims(dir string, shared bool, depth int) []state.Claim {
 			claim("disk "+name, shared)
 			return out
 		}
-	case ofPart && strings.HasPrefix(part, "part") && strings.HasPrefix(rest, "mpath-"): // by kpartx(8)
+	case ofPart && strings.HasPrefix(part, "part") && strings.HasPrefix(rest, "mpath-"):
+		// This is a partition that kpartx(8) created on a multipath device.
 		if name := normalizeWWID(rest[len("mpath-"):]); name != "" {
 			claim("disk "+name+" partition "+part[len("part"):], shared)
 		}
 	case dmUUID != "":
-		if strings.HasPrefix(dmUUID, "CRYPT-") { // its last part is a name that each node gives it
+		if strings.HasPrefix(dmUUID, "CRYPT-") { // The last component is a name that each node chooses itself.
 			dmUUID = dmUUID[:strings.LastIndexByte(dmUUID, '-')]
 		}
 		claim("volume "+dmUUID, shared)
@@ -93,7 +101,8 @@ func (s sysfs) collectClaims(dir string, shared bool, depth int) []state.Claim {
 	return out
 }
 
-// relatedDevices are the devices that a device is built on (slaves), or that are built on it (holders).
+// relatedDevices returns the devices that the device in dir is built on, if relation is "slaves", or that are
+// built on it, if relation is "holders".
 func (s sysfs) relatedDevices(dir, relation string) (out []devno) {
 	list, _ := filepath.Glob(filepath.Join(dir, relation, "*", "dev"))
 	for _, f := range list {
@@ -104,7 +113,7 @@ func (s sysfs) relatedDevices(dir, relation string) (out []devno) {
 	return out
 }
 
-// readWWID is the name that a disk has in the whole world, "" where it has none.
+// readWWID returns the normalized worldwide identifier of the disk in dir, or "" if it has none.
 func (s sysfs) readWWID(dir string) string {
 	for _, f := range []string{"wwid", "device/wwid"} {
 		if name := normalizeWWID(readTrimmed(dir, f)); name != "" {
@@ -114,11 +123,13 @@ func (s sysfs) readWWID(dir string) string {
 	return ""
 }
 
-// normalizeWWID brings the names that the kernel and multipath give to a disk to one form. Names that are not unique are
-// dropped: T10 names hold a serial number that a hypervisor counts from 0, and so does the EUI of its NVMe disks.
+// normalizeWWID converts the disk identifiers used by the kernel and by multipath to a common form. It returns
+// "" for an identifier that may not be unique: a T10 identifier can contain a serial number that a hypervisor
+// counts up from 0, and so can the EUI of a virtual NVMe disk.
 func normalizeWWID(name string) string {
 	name = strings.ToLower(name)
-	if len(name) > 16 && strings.Trim(name, "0123456789abcdef") == "" { // as scsi_id(8) writes it: the type first
+	// In the format of scsi_id(8), the first digit is the type.
+	if len(name) > 16 && strings.Trim(name, "0123456789abcdef") == "" {
 		name = map[byte]string{'2': "eui.", '3': "naa."}[name[0]] + name[1:]
 	}
 	for _, prefix := range []string{"naa.5", "naa.6", "eui.", "uuid."} {
@@ -129,8 +140,9 @@ func normalizeWWID(name string) string {
 	return ""
 }
 
-// duplicates are the other devices that have the same name, such as a UUID or a label: udev links the one that came last.
-// The layers of one disk, and the paths to it, count as one device.
+// duplicates returns the devices other than d that have the same udev link as path, such as a UUID or a label.
+// udev points such a link at the device that appeared last. The layers of one disk, and multiple paths to it,
+// count as a single device.
 func (s sysfs) duplicates(path string, d devno) []device {
 	link, ok := strings.CutPrefix(path, "/dev/")
 	if !ok {
@@ -155,7 +167,7 @@ func (s sysfs) duplicates(path string, d devno) []device {
 	return out
 }
 
-// exclusiveName is the first name of a device that is not shared.
+// exclusiveName returns the name in the device's first claim if that claim is exclusive, and otherwise "".
 func (s sysfs) exclusiveName(d devno) string {
 	if all := s.claims(d); len(all) > 0 && !all[0].Shared {
 		return all[0].What
@@ -163,7 +175,7 @@ func (s sysfs) exclusiveName(d devno) string {
 	return ""
 }
 
-// underliesAny reports whether one of some devices is built on a device.
+// underliesAny reports whether any device in above is built on d, directly or indirectly.
 func (s sysfs) underliesAny(d devno, above []devno, depth int) bool {
 	for _, h := range s.relatedDevices(s.deviceDir(d), "holders") {
 		if slices.Contains(above, h) || depth < maxLayers && s.underliesAny(h, above, depth+1) {
@@ -173,7 +185,7 @@ func (s sysfs) underliesAny(d devno, above []devno, depth int) bool {
 	return false
 }
 
-// nodePath is a path to a device.
+// nodePath returns the path of the device under /dev.
 func (s sysfs) nodePath(d devno) string {
 	dir := s.deviceDir(d)
 	if name := readTrimmed(dir, "dm/name"); name != "" {
@@ -182,7 +194,7 @@ func (s sysfs) nodePath(d devno) string {
 	return "/dev/" + filepath.Base(dir)
 }
 
-// uuid is that of what is on a device, as udev has read it.
+// uuid returns the UUID of the file system on the device as recorded by udev, or "" if there is none.
 func (s sysfs) uuid(d devno) string {
 	for line := range strings.Lines(readTrimmed(s.root, "/run/udev/data/b"+d.String())) {
 		if v, ok := strings.CutPrefix(strings.TrimSpace(line), "E:ID_FS_UUID="); ok {

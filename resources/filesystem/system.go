@@ -18,102 +18,118 @@ import (
 	"github.com/picket-ha/picket/resources/reservation"
 )
 
-// system is the interface to the kernel. All of it may hang on a dead disk, so it is called from a lane only.
+// system is the interface to the kernel, which tests replace. Any method may hang on a dead disk, so starts,
+// stops and health checks call them through an opRunner.
 type system interface {
-	// Mounts is the mount table of this process.
+	// Mounts returns the mount table of this process.
 	Mounts() ([]mount, error)
-	// Device resolves a path to a block device: its number, and the path without symbolic links. A path
-	// that does not exist is os.ErrNotExist.
+	// Device resolves path to a block device, and returns its number and its path without symbolic links. The
+	// error wraps os.ErrNotExist if path does not exist.
 	Device(path string) (devno, string, error)
-	// Alike lists the other devices that have the same name by what is on them, or by their hardware.
+	// Alike returns the devices other than dev to which the udev link path also applies, because of their
+	// contents or their hardware.
 	Alike(path string, dev devno) []device
-	// Names are the claims of a device by its hardware, and the UUID of what is on it as udev knows it.
+	// Names returns the hardware and volume claims for a device, and the UUID of its file system as recorded by
+	// udev.
 	Names(dev devno) ([]state.Claim, string)
-	// Head reads the begin of a device, whoever has it.
+	// Head reads the first bytes of a device, even if it is in use.
 	Head(node string) (deviceHead, error)
-	// Place sees that a directory exists, and makes it where it does not.
+	// Place creates the mount point directory if it does not exist, and describes it.
 	Place(path string) (mountPointInfo, error)
-	// Claim opens the device exclusively for a moment (open(2), O_EXCL on a block device; EBUSY if anything on this
-	// machine has it), drops its page cache, and reads its begin.
+	// Claim briefly opens the device exclusively, drops its page cache and reads its first bytes. It fails with
+	// EBUSY if anything on this machine uses the device (see O_EXCL in open(2)). It is unrelated to claims in
+	// the Raft log.
 	Claim(node string) (deviceHead, error)
-	// InUse reports whether anything on this machine has the device.
+	// InUse reports whether anything on this machine uses the device.
 	InUse(node string) bool
-	// Stacked names what uses the device as something else than a file system (device mapper, RAID, swap, partitions);
-	// empty where nothing does.
+	// Stacked describes what uses the device other than as a file system: the device mapper, RAID, swap or one
+	// of its partitions. It returns "" if nothing does.
 	Stacked(dev devno) string
-	// Elsewhere says for people what has the device, and whether a process of another mount namespace shows it.
+	// Elsewhere describes, for an error message, what uses the device. The result shown reports whether it was
+	// found mounted in another mount namespace. Otherwise the description only lists likely causes.
 	Elsewhere(dev devno) (who string, shown bool)
-	// Shown names a process of another mount namespace that shows a file system of that number; empty where none does.
+	// Shown describes a process in another mount namespace in which the file system dev is mounted. It returns
+	// "" if there is none.
 	Shown(dev devno) string
-	// Resolve gives an address of a server.
+	// Resolve returns an IP address of the server.
 	Resolve(ctx context.Context, server string) (netip.Addr, error)
+	// Mount calls mount(2).
 	Mount(node, point, kind string, flags uintptr, data string) error
-	// Unmount is umount2(2), never forced.
+	// Unmount calls umount2(2), never with MNT_FORCE.
 	Unmount(point string) error
-	// Detach is the lazy one (MNT_DETACH): the path is free at once, the disk when its last user has ended.
+	// Detach unmounts lazily (MNT_DETACH). The path is released immediately, but the disk only when its last
+	// user is gone.
 	Detach(point string) error
-	// Sync writes the file system at a path (syncfs(2)).
+	// Sync flushes the file system at point with syncfs(2).
 	Sync(point string) error
-	// Written counts the bytes that a device was given; without a number it is the one at the path. Sent counts those
-	// that went to the server of a mount. 0 where that is not known.
+	// Written returns the number of bytes written to a device, or 0 if that is unknown. If dev is zero, it uses
+	// the device at path.
 	Written(dev devno, path string) uint64
+	// Sent returns the number of bytes written to the server of the NFS mount at point, or 0 if that is
+	// unknown.
 	Sent(point string) uint64
-	// Probe asks the file system for its size and opens its root directory.
+	// Probe calls statfs(2) on the file system and opens its root directory.
 	Probe(point string) error
-	// Holders lists the processes that use the mounts at those paths or the file systems of those numbers.
+	// Holders returns the processes that use the mounts at points or the file systems with the numbers devs. If
+	// ctx ends, it returns those found so far.
 	Holders(ctx context.Context, points []string, devs []devno) ([]holder, error)
-	// Signal signals a process that is still a holder; others are left alone (ESRCH).
+	// Signal sends sig to a process if it is still a holder. Otherwise it returns ESRCH.
 	Signal(pid int, sig unix.Signal, points []string, devs []devno) error
-	// KillGroup ends the whole cgroup of a process that is still a holder and names it; an error where that would reach
-	// others (process 1, picket, the root, a slice).
+	// KillGroup kills the whole cgroup of a process that is still a holder, and returns the cgroup's path. It
+	// refuses the root cgroup, a slice, and a cgroup that contains process 1 or picket.
 	KillGroup(pid int, points []string, devs []devno) (string, error)
-	// Pins lists what keeps the mounts at those paths without being a process.
+	// Pins returns the swap files, loop devices and NFS exports that keep the mounts at points busy.
 	Pins(points []string) []kernelUse
-	// Unpin ends a swap space, or detaches a loop device that nobody uses.
+	// Unpin disables a swap file or detaches an unused loop device. It returns an error for an NFS export.
 	Unpin(p kernelUse) error
-	// Fsck runs fsck.KIND -p on a device until it ends or ctx does, and returns its exit code and the end of what it
-	// said.
+	// Fsck runs fsck.TYPE -p on a device until it exits or ctx ends, and returns its exit code and the end of
+	// its output.
 	Fsck(ctx context.Context, kind, node string) (code int, said string, err error)
-	// ReadTest reads a block of a device past the page cache.
+	// ReadTest reads a block from a device, bypassing the page cache.
 	ReadTest(node string) error
-	// WriteTest writes a block into the file system at a path, syncs it, and leaves nothing behind.
+	// WriteTest writes a block to a temporary file in the file system at point, syncs it and removes the file.
 	WriteTest(point string) error
-	// Disks are the disks below a device, with the ways to reserve them; Reserves asks them whether that can be done,
-	// and lasts when their power fails. Twin is reservation.SharedIdentityProblem.
+	// Disks returns the physical disks under a device, with the paths through which to reserve them.
 	Disks(dev devno) ([]reservation.Disk, error)
+	// Reserves returns an error if the disks under a device cannot be reserved. The result lasts reports
+	// whether their reservations survive a power failure.
 	Reserves(dev devno) (lasts bool, err error)
+	// Twin returns the warning that applies if another machine presents the same identity to the disks under a
+	// device.
 	Twin(dev devno) string
-	// Leave takes the process's own working directory away to the root directory.
+	// Leave changes the working directory of this process to the root directory.
 	Leave() error
 }
 
-// mountPointInfo is a mount point as it was found.
+// mountPointInfo describes a mount point directory.
 type mountPointInfo struct {
-	path    string // without symbolic links
+	path    string // with symbolic links resolved
 	created bool
 	empty   bool
 }
 
-// deviceHead is what was read from the begin of a device.
+// deviceHead holds the first bytes of a device and its write protection state.
 type deviceHead struct {
 	readOnly bool
-	data     []byte // its first bytes, headLen of them or fewer
+	data     []byte // at most headLen bytes
 }
 
 const (
 	headLen = btrfsSuper + 4096
-	// The super block of ext2, ext3 and ext4 (Documentation/filesystems/ext4/super.rst).
+	// These are offsets for the superblock of ext2, ext3 and ext4 (Documentation/filesystems/ext4/super.rst).
 	extSuper = 1024
 	extMagic = extSuper + 0x38
 	extState = extSuper + 0x3A
-	extError = 2 // of s_state: the kernel has met errors
-	// The super block of btrfs (btrfs(5); struct btrfs_super_block): its magic, and on how many devices it lies.
+	extError = 2 // bit in s_state: the kernel has detected errors
+	// These are the offsets of the btrfs superblock, its magic number and its device count (btrfs(5), struct
+	// btrfs_super_block).
 	btrfsSuper   = 64 << 10
 	btrfsMagic   = btrfsSuper + 0x40
 	btrfsDevices = btrfsSuper + 0x88
 )
 
-// fsType names the kind of file system found, "" where it is none that is known here.
+// fsType returns the family of the file system on the device: "ext", "xfs" or "btrfs". It returns "" for
+// anything else.
 func (c deviceHead) fsType() string {
 	switch {
 	case len(c.data) >= extState+2 && binary.LittleEndian.Uint16(c.data[extMagic:]) == 0xEF53:
@@ -126,16 +142,17 @@ func (c deviceHead) fsType() string {
 	return ""
 }
 
-// isMultiDevice reports whether the file system lies on other devices, too.
+// isMultiDevice reports whether the device is part of a btrfs file system that spans several devices.
 func (c deviceHead) isMultiDevice() bool {
 	return c.fsType() == "btrfs" && binary.LittleEndian.Uint64(c.data[btrfsDevices:]) > 1
 }
 
+// hasRecordedErrors reports whether the kernel has marked an ext file system as having errors.
 func (c deviceHead) hasRecordedErrors() bool {
 	return c.fsType() == "ext" && binary.LittleEndian.Uint16(c.data[extState:])&extError != 0
 }
 
-// kernel implements system.
+// kernel implements system with real system calls.
 type kernel struct{}
 
 func (*kernel) Mounts() ([]mount, error) {
@@ -190,7 +207,8 @@ func (*kernel) Head(node string) (deviceHead, error) {
 		return deviceHead{}, err
 	}
 	defer unix.Close(fd)
-	// Another node may write to it until it is ours: nothing of it may stay in the page cache for who mounts it next.
+	// Another node may write to the disk until it is assigned to this one, so no page may stay cached for a
+	// later mount.
 	dropCache := func() { _ = unix.Fadvise(fd, 0, headLen, unix.FADV_DONTNEED) }
 	dropCache()
 	defer dropCache()
@@ -237,7 +255,8 @@ func (*kernel) Claim(node string) (deviceHead, error) {
 	if err != nil {
 		return deviceHead{}, fmt.Errorf("cannot determine whether the device is write-protected: %w", err)
 	}
-	// Another node has written to the disk since: a page that somebody's open descriptor kept here is old.
+	// Another node may have written to the disk, so any pages that an open descriptor has kept in the cache are
+	// stale.
 	if err := unix.IoctlSetInt(fd, unix.BLKFLSBUF, 0); err != nil {
 		return deviceHead{}, fmt.Errorf("cannot discard the cached blocks of the device: %w", err)
 	}
@@ -255,8 +274,9 @@ func (*kernel) InUse(node string) bool {
 	if err == nil {
 		unix.Close(fd)
 	}
-	// A lack of descriptors or memory ends the call before the claim, and so proves nothing. With an error of the disk,
-	// which comes after the claim, nobody else had it.
+	// A lack of descriptors or memory fails the call before the kernel tests for exclusive access, so it proves
+	// nothing and counts as in use. A disk error occurs after that test, and so means that nothing else had the
+	// device.
 	return err == unix.EBUSY || err == unix.EMFILE || err == unix.ENFILE || err == unix.ENOMEM
 }
 
@@ -338,7 +358,7 @@ func (*kernel) Signal(pid int, sig unix.Signal, points []string, devs []devno) e
 		return err
 	}
 	defer unix.Close(fd)
-	// The descriptor is of whoever has the number now: look again before it is signalled.
+	// The descriptor refers to whichever process has the PID now, so check that it is still a holder.
 	if newHolderSearch(points, devs).usageBy(pid) == "" {
 		return unix.ESRCH
 	}

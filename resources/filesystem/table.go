@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// devno is a device number as the kernel writes it in mountinfo, for example 8:21.
+// devno is a device number, which mountinfo writes as MAJOR:MINOR, for example 8:21.
 type devno struct{ major, minor uint32 }
 
 func (d devno) String() string { return fmt.Sprintf("%d:%d", d.major, d.minor) }
@@ -15,20 +15,21 @@ func (d devno) String() string { return fmt.Sprintf("%d:%d", d.major, d.minor) }
 // mount is one line of /proc/PID/mountinfo (proc_pid_mountinfo(5)).
 type mount struct {
 	id        int
-	parent    int   // the mount that it stands on
-	dev       devno // of the super block
+	parent    int   // ID of the parent mount
+	dev       devno // of the superblock
 	root      string
 	point     string
-	opts      []string // of this mount
+	opts      []string // per-mount options
 	fsType    string
 	source    string
-	superOpts []string // of the super block
-	// sourceDev is the number of the source where the super block's own is that of no device (btrfs).
+	superOpts []string // of the superblock
+	// sourceDev is the number of the source device if the superblock has an anonymous device number, as with
+	// btrfs. Otherwise it is zero.
 	sourceDev devno
 }
 
-// parseMounts reads a mount table. A line that cannot be read is an error: what is not understood
-// might be the line that matters.
+// parseMounts parses a mount table in mountinfo format. A malformed line is an error and is not skipped,
+// because it might be the line that matters.
 func parseMounts(text string) ([]mount, error) {
 	var out []mount
 	for line := range strings.Lines(text) {
@@ -59,7 +60,7 @@ func parseMounts(text string) ([]mount, error) {
 	return out, nil
 }
 
-// parseDevno reads MAJOR:MINOR in the given base.
+// parseDevno parses MAJOR:MINOR in the given base.
 func parseDevno(s string, base int) (devno, bool) {
 	a, b, ok := strings.Cut(s, ":")
 	major, err1 := strconv.ParseUint(a, base, 32)
@@ -67,7 +68,7 @@ func parseDevno(s string, base int) (devno, bool) {
 	return devno{uint32(major), uint32(minor)}, ok && err1 == nil && err2 == nil
 }
 
-// unescape undoes the octal escapes of blanks, backslashes and # in mountinfo.
+// unescape decodes the octal escapes that mountinfo uses for white space, backslashes and '#'.
 func unescape(s string) string {
 	if !strings.ContainsRune(s, '\\') {
 		return s
@@ -86,7 +87,8 @@ func unescape(s string) string {
 	return b.String()
 }
 
-// topMount is the mount that is seen at a path: of several there the last one. Nil if the path is none.
+// topMount returns the mount that is visible at point, which is the last one if several are stacked there. It
+// returns nil if point is not a mount point.
 func topMount(table []mount, point string) *mount {
 	for i := len(table) - 1; i >= 0; i-- {
 		if table[i].point == point {
@@ -96,7 +98,8 @@ func topMount(table []mount, point string) *mount {
 	return nil
 }
 
-// enclosingMount is the mount in which a mount point lies, whatever is stacked on it.
+// enclosingMount returns the mount that contains the directory point, skipping all mounts stacked on point
+// itself. It returns nil if there is none.
 func enclosingMount(table []mount, point string) *mount {
 	at := topMount(table, point)
 	for range table {
@@ -111,8 +114,9 @@ func enclosingMount(table []mount, point string) *mount {
 	return nil
 }
 
-// unwritableOption is what the table says of a file system that the kernel no longer writes; empty if it does. ro in the super
-// block's options is errors=remount-ro; since Linux 6.15 ext4 says emergency_ro and shutdown instead.
+// unwritableOption returns the option that shows that the file system is not writable, or "" if it is writable.
+// With errors=remount-ro, an error adds "ro" to the superblock's options. Since Linux 6.15, ext4 reports
+// "emergency_ro" or "shutdown" instead.
 func (m mount) unwritableOption() string {
 	for _, w := range []string{"shutdown", "emergency_ro", "ro"} {
 		if slices.Contains(m.superOpts, w) {
@@ -125,12 +129,13 @@ func (m mount) unwritableOption() string {
 	return ""
 }
 
-// isOfDevice reports whether a mount shows the device.
+// isOfDevice reports whether m is a mount of dev. It is false if dev is zero.
 func (m mount) isOfDevice(dev devno) bool {
 	return dev != (devno{}) && (m.dev == dev || m.sourceDev == dev)
 }
 
-// deviceNumber is that of the device that a mount shows; zero for none.
+// deviceNumber returns the number of the mounted device: sourceDev if it is set, and otherwise the superblock's
+// number.
 func (m mount) deviceNumber() devno {
 	if m.sourceDev != (devno{}) {
 		return m.sourceDev
@@ -138,7 +143,8 @@ func (m mount) deviceNumber() devno {
 	return m.dev
 }
 
-// isSystemDevice reports whether a device carries the running system itself: a cluster file that names it is wrong.
+// isSystemDevice reports whether dev is mounted on a system directory. A configuration that names such a device
+// is mistaken.
 func isSystemDevice(table []mount, dev devno) bool {
 	return slices.ContainsFunc(table, func(m mount) bool {
 		return m.isOfDevice(dev) &&
@@ -146,26 +152,27 @@ func isSystemDevice(table []mount, dev devno) bool {
 	})
 }
 
-// unmountPlan is what a stop has to unmount.
+// unmountPlan classifies the mounts that are relevant to a stop.
 type unmountPlan struct {
-	// ours are the mounts at and below the mount point and the other views (bind mounts) of the same file
-	// system, in the order in which they can go.
+	// ours holds the group's mount on the mount point, bind mounts of the same file system, and everything
+	// mounted on top of them, in an order in which they can be unmounted.
 	ours []mount
-	// strays are mounts of the device although it is not on the mount point. They are unmounted if nobody uses them; no
-	// process is ended for them.
+	// strays holds the mounts of the device elsewhere while it is not on the mount point. They are unmounted if
+	// they are unused, but no process is terminated for them.
 	strays []mount
-	// foreign are mounts that are not touched, because they were never ours.
+	// foreign holds the mounts that are left in place because they never belonged to the group.
 	foreign []mount
-	// devs are the file systems whose users count as users of ours.
+	// devs holds the file systems whose users all count as users of the mounts in ours.
 	devs []devno
 }
 
-// planUnmount decides what a stop unmounts. dev is the device's number, zero if there is no such device; foreign reports
-// whether others have mounted what is on the mount point. Whatever is mounted on a mount of ours goes with it, whoever
-// mounted it; what only lies below the same path is left.
+// planUnmount decides what a stop unmounts. The argument dev is the device's number, or zero if the device does
+// not exist, and isForeign reports whether a mount on the mount point belongs to something other than the
+// group. Anything mounted on top of one of the group's mounts is unmounted with it, regardless of who mounted
+// it. A mount that is merely under the same path is left in place.
 func planUnmount(table []mount, point string, dev devno, isForeign func(mount) bool) unmountPlan {
 	var t unmountPlan
-	var at *mount // ours on the mount point
+	var at *mount // the group's mount on the mount point
 	byID := map[int]mount{}
 	for i, m := range table {
 		byID[m.id] = m
@@ -173,7 +180,7 @@ func planUnmount(table []mount, point string, dev devno, isForeign func(mount) b
 			at = &table[i]
 		}
 	}
-	isOurFilesystem := func(m mount) bool { // of our file system
+	isOurFilesystem := func(m mount) bool {
 		return m.isOfDevice(dev) && !isSystemDevice(table, dev) ||
 			at != nil && (m.id == at.id || (at.dev.major != 0 || IsRemote(at.fsType)) && m.dev == at.dev && !isSystemDevice(table, at.dev))
 	}
@@ -190,7 +197,7 @@ func planUnmount(table []mount, point string, dev devno, isForeign func(mount) b
 		}
 		return false
 	}
-	for _, m := range slices.Backward(table) { // a mount comes after the one it stands on
+	for _, m := range slices.Backward(table) { // The table lists a mount after its parent.
 		switch {
 		case at != nil && m.point != "/" && isOnOurFilesystem(m):
 			t.ours = append(t.ours, m)
@@ -204,8 +211,9 @@ func planUnmount(table []mount, point string, dev devno, isForeign func(mount) b
 	return t
 }
 
-// exclusiveDevices are the file systems whose users count as users of those mounts. Of a file system that is also mounted
-// elsewhere (a bind mount of /, a second proc) the other users have nothing to do with ours.
+// exclusiveDevices returns the device numbers of the file systems that are mounted only in ours. If a file
+// system is also mounted elsewhere, as with a bind mount of / or a second mount of proc, its other users have
+// nothing to do with the group.
 func exclusiveDevices(table, ours []mount) []devno {
 	var devs []devno
 	for _, m := range ours {
@@ -219,8 +227,9 @@ func exclusiveDevices(table, ours []mount) []devno {
 	return devs
 }
 
-// retainOurs remembers what an earlier look of the same stop has recognised as ours: another view of the file system stays
-// ours when the mount point is free.
+// retainOurs moves the strays that an earlier plan of the same stop classified as ours back into t.ours, and
+// records all of t.ours in seen. A bind mount thus still belongs to the group after the mount point itself has
+// been unmounted.
 func (t *unmountPlan) retainOurs(table []mount, seen map[int]bool) {
 	var rest []mount
 	for _, m := range t.strays {

@@ -6,15 +6,18 @@ import (
 )
 
 const (
-	// mountTimeout is what the OCF agent Filesystem asks for in its metadata, for a mount and for an unmount.
+	// mountTimeout is the timeout that the OCF agent Filesystem recommends in its metadata, for both mounting
+	// and unmounting.
 	mountTimeout = time.Minute
-	// fsckTimeout is the time for a start that may check the whole file system; systemd-fsck has no limit at all.
+	// fsckTimeout is the timeout for a start that may check the whole file system. For comparison, systemd-fsck
+	// has no limit at all.
 	fsckTimeout = 30 * time.Minute
 )
 
-// Least is the time that a mount and an unmount need. Writing may take longer, and then gets more time (ErrAdvancing).
+// Least implements resources.TimeoutAdvisor. It returns the minimum timeouts for mounting and unmounting. A
+// stop that needs longer to flush data is given more time (see resources.ErrAdvancing).
 func (f *Filesystem) Least(context.Context) (start, stop time.Duration) {
-	start = max(mountTimeout, 2*f.opt.DeviceWait) // which has at most half of it
+	start = max(mountTimeout, 2*f.opt.DeviceWait) // The wait for the device may use only half of the start timeout.
 	if f.opt.Fsck == FsckPreen {
 		start = max(start, fsckTimeout)
 	}

@@ -13,16 +13,18 @@ import (
 	"github.com/picket-ha/picket/resources/meter"
 )
 
-// What is written back is what a stop may have to wait for longer than anybody foresaw: the machine's memory holds more
-// than a slow disk takes in a minute. As long as the disk takes it, the stop has not failed.
+// A stop may have to wait for writeback much longer than any timeout foresees, because the page cache can hold
+// more data than a slow disk accepts in a minute. The stop has not failed as long as the disk keeps accepting
+// data.
 
-// writebackError is an error of a stop that only the kernel holds up, because it writes.
+// writebackError wraps the error of a stop that no process or mount is known to block, so that the kernel's
+// writeback may be the only cause of the delay.
 type writebackError struct{ error }
 
 func (p writebackError) Unwrap() error { return p.error }
 
-// markIfAdvancing marks the error of a stop that ran out of time while its disk was being written, and nobody but the kernel
-// used it.
+// markIfAdvancing wraps err in resources.ErrAdvancing if the stop timed out waiting only for the kernel, and m
+// shows that data is still being written. Otherwise it returns err unchanged.
 func (f *Filesystem) markIfAdvancing(ctx context.Context, err error, m *meter.Meter) error {
 	var p writebackError
 	if err == nil || !errors.As(err, &p) && (ctx.Err() == nil || !f.ops.isFlushing()) || !m.IsProgressing() {
@@ -31,7 +33,7 @@ func (f *Filesystem) markIfAdvancing(ctx context.Context, err error, m *meter.Me
 	return fmt.Errorf("%w: the data written to %s is still being flushed to the disk: %w", resources.ErrAdvancing, f.opt.Mount, err)
 }
 
-// bytesWritten counts the bytes that went to the disk, or the server, of the file system.
+// bytesWritten returns the number of bytes written so far to the file system's disk or NFS server.
 func (f *Filesystem) bytesWritten() uint64 {
 	if f.isRemote() {
 		return f.sys.Sent(f.opt.Mount)
@@ -39,28 +41,31 @@ func (f *Filesystem) bytesWritten() uint64 {
 	return f.sys.Written(f.getMounted().dev, devicePath(f.opt.Device))
 }
 
-// isWaitingOnlyForKernel reports whether the processes that used the file system were told to end, and no others came. They go
-// as soon as the kernel lets them, which may write for them, or for the stop itself, until then.
+// isWaitingOnlyForKernel reports whether all processes that use the file system have been signaled and no new
+// ones have replaced them. Such processes exit as soon as the kernel allows it, and until then the kernel may
+// be writing data for them or for the stop itself. The result is false if a holder is process 1 or picket,
+// which are never signaled, or if a kernel use remains after repeated attempts to release it.
 func (s *stopState) isWaitingOnlyForKernel() bool {
 	return s.respawns == 0 && (s.killRounds <= 1 || len(s.kernelUses) == 0) &&
 		!slices.ContainsFunc(s.holders, func(h holder) bool { return h.pid == 1 || h.pid == os.Getpid() })
 }
 
-// Written reads the sectors, of 512 bytes whatever the disk has, that a device or a partition was given
-// (Documentation/block/stat.rst).
+// Written implements system. It reads the count of written sectors of the device or partition from sysfs. These
+// sectors are always 512 bytes, regardless of the disk's sector size (Documentation/block/stat.rst).
 func (k *kernel) Written(d devno, path string) uint64 {
 	if d == (devno{}) {
-		d, _, _ = k.Device(path) // without one nothing is found below
+		d, _, _ = k.Device(path) // On error d stays zero, and the read below fails.
 	}
 	b, err := os.ReadFile(fmt.Sprintf("/sys/dev/block/%d:%d/stat", d.major, d.minor))
 	if w := strings.Fields(string(b)); err == nil && len(w) > 6 {
-		n, _ := strconv.ParseUint(w[6], 10, 64) // 0 moves nothing
+		n, _ := strconv.ParseUint(w[6], 10, 64) // On error n is 0, which shows no progress.
 		return n * 512
 	}
 	return 0
 }
 
-// Sent reads the bytes that the NFS client has written to the server of a mount (nfs_show_stats in fs/nfs/super.c).
+// Sent implements system. It reads the NFS client's statistics for the mount (nfs_show_stats in
+// fs/nfs/super.c).
 func (*kernel) Sent(point string) uint64 {
 	b, err := os.ReadFile("/proc/self/mountstats")
 	if err != nil {
@@ -69,7 +74,9 @@ func (*kernel) Sent(point string) uint64 {
 	return parseNFSBytesSent(string(b), point)
 }
 
-// parseNFSBytesSent finds the bytes in the text of mountstats: the sixth number after "bytes:" is what went to the server.
+// parseNFSBytesSent returns the number of bytes written to the server for the mount at point, given the
+// contents of /proc/self/mountstats. That is the sixth number after "bytes:". It returns 0 if the mount has no
+// such line.
 func parseNFSBytesSent(stats, point string) uint64 {
 	inMount := false
 	for line := range strings.Lines(stats) {

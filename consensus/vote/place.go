@@ -7,25 +7,29 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// BMC is the address of a witness that is the event log of either node's BMC.
+// BMC is the witness address that selects the event logs of the nodes' BMCs as the store.
 const BMC = "bmc"
 
-// Place is where a vote lies: at the address of the witness, in the BMC of one node, or in no store.
+// Place is the location of a vote. It is one of the following:
+//   - The address of a witness store.
+//   - The BMC of one node (see InBMC).
+//   - A direct assignment to one node by the Raft log (see GivenTo).
+//   - Nowhere.
 type Place string
 
-// Nowhere is the place of a vote that only a person can give.
+// Nowhere is the place of a vote that is in no store, so that only an operator can give it to a node.
 const Nowhere Place = ""
 
-// InBMC is the event log of a node's BMC.
+// InBMC returns the place that denotes the event log of a node's BMC.
 func InBMC(n ids.Node) Place { return Place(BMC + ":" + n) }
 
-// givenPrefix begins the place of a vote that a node which leaves has given to the other one.
+// givenPrefix starts the place of a vote that a departing node has handed to the remaining node.
 const givenPrefix = "given:"
 
-// GivenTo is the place of a vote that the log itself gives to a node.
+// GivenTo returns the place of a vote that the Raft log assigns directly to a node.
 func GivenTo(n ids.Node) Place { return Place(givenPrefix + n) }
 
-// Recipient is the node that the log gives the vote to; "" for any other place.
+// Recipient returns the node to which the Raft log assigns the vote, or "" if p is not the result of GivenTo.
 func (p Place) Recipient() ids.Node {
 	if n, ok := strings.CutPrefix(string(p), givenPrefix); ok {
 		return ids.Node(n)
@@ -33,10 +37,10 @@ func (p Place) Recipient() ids.Node {
 	return ""
 }
 
-// IsStore reports whether the place is a store.
+// IsStore reports whether p denotes a witness store, which includes a BMC.
 func (p Place) IsStore() bool { return p != Nowhere && p.Recipient() == "" }
 
-// BMCNode is the node in whose BMC a place is; "" for any other place.
+// BMCNode returns the node whose BMC p denotes, or "" if p is not the result of InBMC.
 func (p Place) BMCNode() ids.Node {
 	if n, ok := strings.CutPrefix(string(p), BMC+":"); ok {
 		return ids.Node(n)
@@ -44,7 +48,7 @@ func (p Place) BMCNode() ids.Node {
 	return ""
 }
 
-// Describe is the place in words for people.
+// Describe returns a description of p for use in messages. It omits secrets.
 func (p Place) Describe() string {
 	if n := p.BMCNode(); n != "" {
 		return "the BMC of " + string(n)
@@ -55,7 +59,8 @@ func (p Place) Describe() string {
 	return RedactAddress(string(p))
 }
 
-// RedactAddress is the address of a witness without the code by which a witness machine lets a cluster in.
+// RedactAddress returns a witness address without the secret code that gives a cluster access to a witness
+// server. It returns other kinds of address unchanged.
 func RedactAddress(address string) string {
 	if i := strings.LastIndexByte(address, '/'); strings.HasPrefix(address, "picket:") && i >= 0 {
 		return address[:i]
@@ -63,7 +68,8 @@ func RedactAddress(address string) string {
 	return address
 }
 
-// Places lists where the vote of two nodes may lie, by the address of their witness.
+// Places returns the places in which a pair of nodes with the given witness address may store their vote. It
+// returns nil if there is no witness or pair does not have two nodes.
 func Places(address string, pair []ids.Node) []Place {
 	switch {
 	case address == "" || len(pair) != 2:
@@ -74,50 +80,52 @@ func Places(address string, pair []ids.Node) []Place {
 	return []Place{Place(address)}
 }
 
-// Vote is the third vote as raft's configuration names it. The zero Vote is none.
+// Vote identifies a witness vote in the Raft configuration. The zero Vote means that there is none.
 type Vote struct {
 	Epoch Epoch `json:"epoch"`
 	Place Place `json:"place,omitempty"`
 }
 
-// Job is what a node asks of a store.
+// Job is an operation that a node performs on a store (see RunJob).
 type Job string
 
-// The jobs.
+// These are the jobs. JobTake calls Take, JobOffer calls Store.Offer, and JobWithdraw calls Store.Withdraw.
 const (
-	JobLook     Job = "look" // of a Vote without an epoch only whether the store could be used
+	JobLook     Job = "look" // JobLook reads the vote and checks that the store is usable. For epoch 0, it only checks the store.
 	JobTake     Job = "take"
 	JobOffer    Job = "offer"
 	JobWithdraw Job = "withdraw"
 )
 
-// Obstacle is why a node cannot use a place.
+// Obstacle records why a node cannot use a place.
 type Obstacle struct {
 	Node  ids.Node `json:"node"`
 	Place Place    `json:"place"`
 	Why   string   `json:"why"`
-	// Offer says that it answers, and fails when a vote is offered.
+	// Offer means that the store responds, but that offering a vote fails.
 	Offer bool `json:"offer,omitempty"`
 }
 
-// Status is what a node knows of the third vote.
+// Status is a node's view of the witness vote.
 type Status struct {
 	Vote
-	// Read says that the store has answered, and Note what it said last.
+	// Read reports whether the store has responded, and Note is the state that it last returned.
 	Read bool        `json:"read,omitempty"`
 	Note StoredState `json:"note,omitzero"`
-	// Holder is who has claimed it, "" for nobody that is known. Held says that this node uses it.
+	// Holder is the node that has claimed the vote, or "" if none is known. Held reports whether this node is
+	// using the vote.
 	Holder ids.Node `json:"holder,omitempty"`
 	Held   bool     `json:"held,omitempty"`
-	// Returns says that both are there, and the next vote is about to be offered, or given to the one that stays.
+	// Returns reports whether both nodes are present and the vote is about to be replaced, either by a new
+	// offer or by a vote that is given to the node that remains.
 	Returns bool `json:"returns,omitempty"`
-	// Overruled is the node that an operator has overruled, until it has caught up.
+	// Overruled is the node that an operator has overruled, until that node has caught up.
 	Overruled ids.Node `json:"overruled,omitempty"`
-	// Obstacles are of every place that may be used.
+	// Obstacles lists the problems with all places that may be used, not only the current one.
 	Obstacles []Obstacle `json:"obstacles,omitempty"`
 }
 
-// IsAvailableTo reports whether a node has the vote, or could take it now. A nil Standing serves nobody.
+// IsAvailableTo reports whether a node holds the vote or could take it now. It returns false if s is nil.
 func (s *Status) IsAvailableTo(n ids.Node) bool {
 	switch {
 	case s == nil || s.Epoch == 0:
@@ -128,15 +136,16 @@ func (s *Status) IsAvailableTo(n ids.Node) bool {
 	return s.Place.IsStore() && (!s.Read || s.Note.IsFree()) && s.ObstacleReason(n) == ""
 }
 
-// WillBeAvailableTo is Serves for a node that can wait a moment.
+// WillBeAvailableTo is like IsAvailableTo, but also returns true if the vote is about to be replaced. It suits
+// a node that can wait briefly.
 func (s *Status) WillBeAvailableTo(n ids.Node) bool {
 	return s.IsAvailableTo(n) || s.IsVoter() && s.Returns
 }
 
-// IsVoter reports whether there is a third vote among the voters.
+// IsVoter reports whether the Raft configuration includes a witness vote. It returns false if s is nil.
 func (s *Status) IsVoter() bool { return s != nil && s.Epoch != 0 }
 
-// ObstacleReason says why a node cannot use the place of the vote; "" where it can.
+// ObstacleReason returns the reason why a node cannot use the vote's current place, or "" if it can.
 func (s *Status) ObstacleReason(n ids.Node) string {
 	if i := slices.IndexFunc(s.Obstacles, func(o Obstacle) bool { return o.Node == n && o.Place == s.Place }); i >= 0 {
 		return s.Obstacles[i].Why

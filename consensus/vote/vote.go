@@ -1,5 +1,10 @@
-// Package vote is the third vote of two nodes: one that lies in a store, and that either node can take, once and for
-// good. Who has it is a majority by itself. This package is pure; the stores are in the packages below it.
+// Package vote defines the witness vote, which breaks ties in a two-node cluster. The vote is kept in a store
+// outside the cluster, from which either node can take it, once and irrevocably. The node that holds the vote
+// has quorum by itself.
+//
+// The leader first writes an offer to the store. A node takes the vote by writing a claim, and the first claim
+// wins. The protocol is described under "The witness vote" in consensus/DESIGN.md. This package performs no I/O
+// of its own; its subpackages implement the stores.
 package vote
 
 import (
@@ -11,19 +16,19 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// Epoch names one vote. No two are alike in a cluster, and later ones are greater.
+// Epoch identifies a vote. Epochs are unique within a cluster, and later votes have greater epochs.
 type Epoch uint64
 
-// serialBits is the part of an epoch that counts the votes of one term.
+// serialBits is the number of low bits in an Epoch that number the votes within one Raft term.
 const serialBits = 24
 
-// NewEpoch is the epoch of the nth vote that the leader of a term offers, from 1.
+// NewEpoch returns the epoch of the nth vote, counting from 1, that the leader of a term offers.
 func NewEpoch(term, n uint64) Epoch { return Epoch(term<<serialBits | n%(1<<serialBits)) }
 
-// String is the term and the number: 7.2.
+// String formats the epoch as the term and the serial number, such as "7.2".
 func (e Epoch) String() string { return fmt.Sprintf("%d.%d", e>>serialBits, e%(1<<serialBits)) }
 
-// ParseEpoch reads what String wrote.
+// ParseEpoch parses the output of Epoch.String.
 func ParseEpoch(s string) (Epoch, error) {
 	a, b, _ := strings.Cut(s, ".")
 	term, err1 := strconv.ParseUint(a, 10, 64-serialBits)
@@ -34,51 +39,57 @@ func ParseEpoch(s string) (Epoch, error) {
 	return 0, fmt.Errorf("%.40q is not a valid vote epoch", s)
 }
 
-// Claim is a node's word that it goes on alone. The zero Claim is none.
+// Claim is a node's record that it is taking the vote in order to continue without its peer. The zero Claim
+// means that there is none.
 type Claim struct {
 	By ids.Node `json:"by"`
-	// Entry is an entry that its log had then.
+	// Entry is the index of an entry that the node's Raft log contained at the time of the claim.
 	Entry uint64 `json:"entry"`
 }
 
-// Store keeps, for each epoch of one cluster, an offer and at most one claim. Each call returns when its context ends,
-// and may take effect later all the same. Calls come one at a time. An error says in one line where, why and what to
-// do, and never holds a secret.
+// Store holds an offer and at most one claim for each epoch of one cluster.
+//
+// Callers must not call its methods concurrently. Each call returns when its context ends, but may still take
+// effect later. An error is a single line that states what failed, why, and what to do. It never contains a
+// secret.
 type Store interface {
-	// Offer writes the offer, and fails where the store would let a second claim replace the first. It may be repeated,
-	// and touches no claim.
+	// Offer writes the offer. It fails if the store would let a second claim replace the first. It is
+	// idempotent and does not affect claims.
 	Offer(ctx context.Context, e Epoch) error
-	// Offered reports whether the offer is there now. It does not answer from a cache.
+	// Offered reports whether the offer currently exists. It must not use a cached result.
 	Offered(ctx context.Context, e Epoch) (bool, error)
-	// Claim writes the claim unless there is one, which is no error. Only Claimed says who was first.
+	// Claim writes the claim unless one already exists, which is not an error. Only Claimed reveals which claim
+	// came first.
 	Claim(ctx context.Context, e Epoch, c Claim) error
-	// Claimed returns the first claim, once it outlasts a loss of the store's power. A store that loses a claim has
-	// lost the offer before, or with it.
+	// Claimed returns the first claim, or the zero Claim if there is none. It returns a claim only once the
+	// claim would survive a power loss of the store. A store that loses a claim must have lost the offer
+	// earlier or at the same time.
 	Claimed(ctx context.Context, e Epoch) (Claim, error)
-	// Withdraw takes the offer away. It may be repeated.
+	// Withdraw removes the offer. It is idempotent.
 	Withdraw(ctx context.Context, e Epoch) error
-	// Check says why this node could not write a claim now; nil where it could.
+	// Check returns nil if this node could write a claim now, and otherwise the reason why it could not.
 	Check(ctx context.Context) error
-	// Close gives up what the store keeps open. It does not block.
+	// Close releases the store's connections and other resources. It does not block.
 	Close()
 }
 
-// StoredState is what a store says of one vote.
+// StoredState is the state of one vote as read from a store.
 type StoredState struct {
 	Offered bool  `json:"offered,omitempty"`
 	Claim   Claim `json:"claim,omitzero"`
 }
 
-// IsFree reports whether the vote can be taken.
+// IsFree reports whether the vote is offered and unclaimed, so that it can be taken.
 func (n StoredState) IsFree() bool { return n.Offered && n.Claim.By == "" }
 
-// IsHeldBy reports whether the vote is that of a node whose log ends at an entry. A log that ends before its own claim was
-// set back.
+// IsHeldBy reports whether the vote belongs to the given node, whose Raft log ends at lastIndex. If the log
+// ends before the entry in the node's own claim, it has been rolled back, and the node does not hold the vote.
 func (n StoredState) IsHeldBy(node ids.Node, lastIndex uint64) bool {
 	return n.Offered && n.Claim.By == node && lastIndex >= n.Claim.Entry
 }
 
-// Read reads a vote. The offer is read last: a claim that was written after the store was emptied is not the first.
+// Read returns the state of a vote. It reads the offer last, because a claim that was written after the store
+// lost its contents is not necessarily the first.
 func Read(ctx context.Context, s Store, e Epoch) (StoredState, error) {
 	c, err := s.Claimed(ctx, e)
 	if err != nil {
@@ -91,7 +102,8 @@ func Read(ctx context.Context, s Store, e Epoch) (StoredState, error) {
 	return StoredState{Offered: offered, Claim: c}, nil
 }
 
-// Take claims a vote that is free, and returns how it stands then.
+// Take claims a vote if it is free, and returns the resulting state. The other node may have been first, so the
+// caller must check the result with IsHeldBy.
 func Take(ctx context.Context, s Store, e Epoch, c Claim) (StoredState, error) {
 	n, err := Read(ctx, s, e)
 	if err != nil || !n.IsFree() {
@@ -103,14 +115,15 @@ func Take(ctx context.Context, s Store, e Epoch, c Claim) (StoredState, error) {
 	return Read(ctx, s, e)
 }
 
-// Outcome is what came of a job. Read says that Note is of now; Err may say all the same that a claim could not be written.
+// Outcome is the result of a job. Read reports whether Note was read during the job. Even if it was, Err may
+// report that a claim could not be written.
 type Outcome struct {
 	Read bool
 	Note StoredState
 	Err  string
 }
 
-// RunJob does a job. c is the claim of JobTake.
+// RunJob performs a job on the vote with epoch e. Only JobTake uses the claim c.
 func RunJob(ctx context.Context, s Store, job Job, e Epoch, c Claim) (out Outcome) {
 	var err error
 	switch job {

@@ -8,11 +8,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// BenchmarkStart compares a mount by picket, which looks at the disk, the mount table and whoever else may have the
-// device first, with the bare system call. Each begins with nothing mounted.
+// BenchmarkStart compares Start, which first inspects the disk, the mount table and other users of the device,
+// with a bare mount(2). Each iteration begins with nothing mounted.
 func BenchmarkStart(b *testing.B) {
 	r, node, point := newLoopExt4(b, "")
-	if err := r.Start(b.Context(), 1, false); err != nil { // makes the mount point
+	if err := r.Start(b.Context(), 1, false); err != nil { // This creates the mount point.
 		b.Fatal(err)
 	}
 	for _, way := range []string{"raw", "picket"} {

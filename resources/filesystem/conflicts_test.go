@@ -8,7 +8,8 @@ import (
 	"github.com/picket-ha/picket/resources/kind"
 )
 
-// However many file systems use one thing, another one is compared with few.
+// TestConflictCandidatesAreBounded checks that at most two candidates are kept, no matter how many file systems
+// are added.
 func TestConflictCandidatesAreBounded(t *testing.T) {
 	var mounted conflictCandidates
 	for i := range 5000 {

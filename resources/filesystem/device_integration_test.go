@@ -10,7 +10,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestRealDeviceClaims: the UUID that mkfs was given is found where each type keeps it.
+// TestRealDeviceClaims checks that the UUID passed to mkfs is found in the superblock of each file system type.
 func TestRealDeviceClaims(t *testing.T) {
 	const uuid = "0f1e2d3c-4b5a-6978-8796-a5b4c3d2e1f0"
 	for fsType, args := range map[string][]string{
@@ -31,8 +31,8 @@ func TestRealDeviceClaims(t *testing.T) {
 	}
 }
 
-// TestReadHeadDropsCache: what was read of a disk that another node may still write to is not what somebody mounts later,
-// also where a process has kept the device open.
+// TestReadHeadDropsCache checks that reading the start of a disk leaves no pages cached, even if a process
+// keeps the device open. Another node may still write to the disk, and a later mount must not see stale data.
 func TestReadHeadDropsCache(t *testing.T) {
 	_, node, point := newLoopExt4(t, "")
 	kept, err := os.Open(node)

@@ -16,7 +16,7 @@ const byUUID = "/dev/disk/by-uuid/1"
 
 var vdc = devno{254, 32}
 
-// startByUUID is a machine whose disk is mounted by its UUID.
+// startByUUID returns a fake machine and a started resource whose device is configured by UUID.
 func startByUUID(t *testing.T) (*fakeSystem, *Filesystem) {
 	f := newFakeSystem()
 	f.links[byUUID] = "/dev/vdb"
@@ -27,15 +27,15 @@ func startByUUID(t *testing.T) (*fakeSystem, *Filesystem) {
 	return f, r
 }
 
-// attachSnapshot brings a snapshot with the same UUID, to which udev moves the link.
+// attachSnapshot adds a snapshot with the same UUID and moves the udev link to it.
 func (f *fakeSystem) attachSnapshot() {
 	f.devices["/dev/vdc"] = vdc
 	f.links[byUUID] = "/dev/vdc"
 	f.duplicates = map[string][]device{byUUID: {{vdb, "/dev/vdb"}}}
 }
 
-// TestSnapshotAttached: a snapshot that is attached to the owner takes the link away, and changes nothing of what is
-// mounted: neither a monitor nor a stop takes it for the disk.
+// TestSnapshotAttached checks that neither Monitor nor Stop mistakes a snapshot for the mounted disk after the
+// snapshot has taken over the udev link, and that a new start rejects the ambiguity.
 func TestSnapshotAttached(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, r := startByUUID(t)
@@ -60,8 +60,8 @@ func TestSnapshotAttached(t *testing.T) {
 	})
 }
 
-// TestSnapshotAndRestart: a restarted daemon takes over what is mounted, wherever the link leads by now, and its stop
-// sets that free.
+// TestSnapshotAndRestart checks that a restarted daemon adopts and later releases the mounted disk, even if the
+// udev link now points to a snapshot.
 func TestSnapshotAndRestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, _ := startByUUID(t)
@@ -82,8 +82,9 @@ func TestSnapshotAndRestart(t *testing.T) {
 	})
 }
 
-// TestStopWithDuplicateDevices: of two disks with one name, of which none is on the mount point, a stop leaves alone what
-// others have mounted, and insists on what somebody uses unseen.
+// TestStopWithDuplicateDevices checks a stop with two disks that have the same name, neither of which is on the
+// mount point. The stop ignores a disk that is mounted elsewhere, but fails if one is in use outside the mount
+// table.
 func TestStopWithDuplicateDevices(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeSystem()
@@ -100,7 +101,8 @@ func TestStopWithDuplicateDevices(t *testing.T) {
 	})
 }
 
-// TestMonitorRemovedDisk: a disk that is pulled out fails the monitor, also where another one has its name now.
+// TestMonitorRemovedDisk checks that Monitor fails after the disk is removed, even if another disk has taken
+// over its name.
 func TestMonitorRemovedDisk(t *testing.T) {
 	f, r := startByUUID(t)
 	delete(f.devices, "/dev/vdb")
@@ -110,8 +112,8 @@ func TestMonitorRemovedDisk(t *testing.T) {
 	}
 }
 
-// TestStartClaimsDisk: nothing is mounted, nor checked by fsck, before the cluster has given the disk; then it is looked at
-// anew, since another node may have written to it until that moment.
+// TestStartClaimsDisk checks that neither fsck nor mount runs before the cluster grants the claim. It also
+// checks that the disk is then inspected again, because another node may have written to it until that moment.
 func TestStartClaimsDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeSystem()
@@ -133,7 +135,7 @@ func TestStartClaimsDisk(t *testing.T) {
 			t.Errorf("mounted, or checked %d times, without the cluster's word", f.fsckRuns)
 		}
 		uuid := state.ClaimUUID("30313233-3435-3637-3839-616263646566")
-		uuid.Shared = true // a copy of disk 7 has it, too
+		uuid.Shared = true // A copy of disk 7 has the same UUID.
 		want := []state.Claim{uuid, {What: "disk 7"}}
 		if !slices.Equal(claimed, want) {
 			t.Errorf("claimed %v, want %v", claimed, want)
@@ -152,7 +154,8 @@ func TestStartClaimsDisk(t *testing.T) {
 	})
 }
 
-// TestClaimsOfDevicesWithSameUUID: two devices with one UUID are one disk unless both say otherwise by themselves.
+// TestClaimsOfDevicesWithSameUUID checks that two devices with the same UUID conflict unless each has a
+// distinct hardware name.
 func TestClaimsOfDevicesWithSameUUID(t *testing.T) {
 	disk := func(names ...state.Claim) []state.Claim {
 		f := newFakeSystem()
@@ -170,7 +173,7 @@ func TestClaimsOfDevicesWithSameUUID(t *testing.T) {
 		{disk(lun7), disk(lun7), true},
 		{disk(lun7), disk(), true},
 		{disk(), disk(), true},
-		{disk(lun7), disk(onLUN7), true}, // it lies on the disk, and has no name of its own
+		{disk(lun7), disk(onLUN7), true}, // The second device is on the disk and has no name of its own.
 	} {
 		same := slices.ContainsFunc(c.a, func(x state.Claim) bool { return slices.ContainsFunc(c.b, x.ConflictsWith) })
 		if same != c.same {

@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// What a look beforehand says: a device that is not there may be on another node, and a mount point that is missing is
-// made.
+// TestExamine checks the obstacles that Examine reports. A missing device may exist on another node, and a
+// missing mount point is not an obstacle because Start creates it.
 func TestExamine(t *testing.T) {
 	dir, err := filepath.EvalSymlinks(t.TempDir())
 	if err != nil {

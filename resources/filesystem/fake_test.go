@@ -19,44 +19,47 @@ import (
 	"github.com/picket-ha/picket/resources/reservation"
 )
 
-// fakeSystem is a machine with one disk, /dev/vdb, number 254:16.
+// fakeSystem implements system for a simulated machine with a root disk, /dev/vda, and a data disk, /dev/vdb
+// (254:16).
 type fakeSystem struct {
-	mu               sync.Mutex
-	table            []mount
-	lastID           int
-	links            map[string]string // paths of devices to their nodes
-	devices          map[string]devno
-	inUse            map[string]bool // claimed by something that is not in the table
-	stacked          string
-	head             deviceHead
-	mountPoint       mountPointInfo
-	mountErr         error
-	holders          []holder // of everything
-	ignoresSIGTERM   map[int]bool
-	signals          []string
-	synced           int
-	changedDir       bool
-	hang             map[string]chan struct{} // calls that wait until the channel is closed
-	calls            []string
-	kernelUses       []kernelUse
-	released         []kernelUse
-	cgroups          map[int]string // cgroups that may be killed, by pid
-	busyPoint        string         // the one mount point that the holders use; all where it is empty
-	respawn          bool           // a killed holder is followed by another
-	unkillablePID    int            // a process that not even SIGKILL ends
-	detached         bool           // lazily: who starts anew finds nothing, and who has it keeps the disk
-	fsckCode         int            // what fsck ends with
+	mu             sync.Mutex
+	table          []mount
+	lastID         int
+	links          map[string]string // device node for each symbolic link
+	devices        map[string]devno
+	inUse          map[string]bool // devices in use by something outside the mount table
+	stacked        string
+	head           deviceHead
+	mountPoint     mountPointInfo
+	mountErr       error
+	holders        []holder // holders of every mount
+	ignoresSIGTERM map[int]bool
+	signals        []string
+	synced         int
+	changedDir     bool
+	hang           map[string]chan struct{} // calls that block until the channel is closed
+	calls          []string
+	kernelUses     []kernelUse
+	released       []kernelUse
+	cgroups        map[int]string // cgroups that may be killed, by PID
+	busyPoint      string         // the only busy mount point; empty means all
+	respawn        bool           // whether each killed holder is replaced
+	unkillablePID  int            // a process that survives SIGKILL
+	// detached is set by a lazy unmount. Holders then stop respawning, but the remaining ones keep the disk
+	// busy.
+	detached         bool
+	fsckCode         int // exit code of fsck
 	fsckRuns         int
 	readErr          error
 	writeErr         error
-	otherNamespace   string           // who else shows a server's file system
-	mountData        []string         // of each mount(2)
-	mountErrByOption map[string]error // mounts whose data holds a word
+	otherNamespace   string           // result of Shown
+	mountData        []string         // data argument of each mount(2)
+	mountErrByOption map[string]error // errors for mounts whose data contains the key
 	duplicates       map[string][]device
 	claims           []state.Claim
 	bytesWritten     func() uint64 // bytes written to the disk so far
 	identityWarning  string
-	reservations     *fakeReservations // what is registered with the disk; nil for one that knows no reservations
+	reservations     *fakeReservations // nil if the disk does not support reservations
 }
 
 var vdb = devno{254, 16}
@@ -78,7 +81,7 @@ func newFakeSystem() *fakeSystem {
 	return f
 }
 
-// addMount mounts a node.
+// addMount adds a mount of node on point to the table and returns it.
 func (f *fakeSystem) addMount(node, point string, opts ...string) *mount {
 	f.lastID++
 	on := mount{}
@@ -91,6 +94,7 @@ func (f *fakeSystem) addMount(node, point string, opts ...string) *mount {
 	return &f.table[len(f.table)-1]
 }
 
+// enter records a call, blocks if the call is set to hang, and locks f. It returns the function that unlocks f.
 func (f *fakeSystem) enter(call string) func() {
 	f.mu.Lock()
 	wait := f.hang[call]
@@ -270,7 +274,8 @@ func (f *fakeSystem) Fsck(ctx context.Context, _, _ string) (int, string, error)
 func (f *fakeSystem) ReadTest(string) error  { defer f.enter("read")(); return f.readErr }
 func (f *fakeSystem) WriteTest(string) error { defer f.enter("write")(); return f.writeErr }
 
-// fakeReservations are the reservations of a disk with one path: whoever asks is this machine.
+// fakeReservations simulates the reservations of a disk with a single path. All requests come from this
+// machine.
 type fakeReservations struct {
 	f            *fakeSystem
 	mine, others reservation.Key
@@ -325,7 +330,8 @@ func (f *fakeSystem) Leave() error {
 	return nil
 }
 
-// newTestFilesystem is the resource of most tests, on a fake.
+// newTestFilesystem returns a resource that mounts /dev/vdb on /webdata in f. If change is not nil, it adjusts
+// the options first.
 func newTestFilesystem(t *testing.T, f *fakeSystem, change func(*Options)) *Filesystem {
 	t.Helper()
 	opt := Options{ID: "filesystem:/webdata", Mount: "/webdata", Device: "/dev/vdb", Type: "ext4"}
@@ -339,17 +345,18 @@ func newTestFilesystem(t *testing.T, f *fakeSystem, change func(*Options)) *File
 	return r
 }
 
-// within gives a context of that time.
+// timeoutContext returns a context that ends after d or with the test.
 func timeoutContext(t *testing.T, d time.Duration) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), d)
 	t.Cleanup(cancel)
 	return ctx
 }
 
-// testTimeout bounds what is to succeed: a busy machine's disk may take seconds for an unmount.
+// testTimeout bounds operations that are expected to succeed. On a busy machine, an unmount can take seconds.
 const testTimeout = 30 * time.Second
 
-// checkStopBlocked checks the error of a stop that cannot succeed and has the time d, which must be virtual.
+// checkStopBlocked checks that a stop with the timeout d fails with an error that contains want. The stop uses
+// up its timeout, so d should be virtual time.
 func checkStopBlocked(t *testing.T, r *Filesystem, d time.Duration, want string) {
 	t.Helper()
 	checkError(t, r.Stop(timeoutContext(t, d)), want)

@@ -20,7 +20,7 @@ func mountPoints(list []mount) []string {
 	return out
 }
 
-// checkError fails unless err holds the words; "" stands for success.
+// checkError fails the test unless err contains want. An empty want requires a nil error.
 func checkError(t *testing.T, err error, want string) {
 	t.Helper()
 	switch {
@@ -107,13 +107,14 @@ func TestParseMounts(t *testing.T) {
 	}
 }
 
-// TestStart: what is refused, with nothing mounted; what is taken; and that a stop follows cleanly.
+// TestStart checks which situations Start accepts, that a rejected start leaves the mount table unchanged, and
+// that a subsequent stop behaves correctly.
 func TestStart(t *testing.T) {
 	for name, x := range map[string]struct {
 		set  func(f *fakeSystem)
 		opt  func(o *Options)
 		err  string
-		stop string // what the stop after it says
+		stop string // expected error of the subsequent stop
 	}{
 		"fine":                   {},
 		"by uuid":                {set: func(f *fakeSystem) { f.links["/dev/disk/by-uuid/1-2"] = "/dev/vdb" }, opt: func(o *Options) { o.Device = "UUID=1-2" }},
@@ -167,7 +168,8 @@ func TestStart(t *testing.T) {
 	}
 }
 
-// TestStartWithRecordedErrors: a file system that is marked as damaged is mounted, and said.
+// TestStartWithRecordedErrors checks that a file system that is marked as having errors is recognized and is
+// still mounted.
 func TestStartWithRecordedErrors(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeSystem()
@@ -179,7 +181,7 @@ func TestStartWithRecordedErrors(t *testing.T) {
 	})
 }
 
-// TestMonitor: each way in which the file system is no longer what was started.
+// TestMonitor checks that Monitor detects each way in which the mount can differ from what was started.
 func TestMonitor(t *testing.T) {
 	for name, x := range map[string]struct {
 		set func(f *fakeSystem, at *mount)
@@ -207,7 +209,7 @@ func TestMonitor(t *testing.T) {
 
 func neverForeign(mount) bool { return false }
 
-// TestPlanUnmount: what a stop unmounts, in which order, and whose users it may end.
+// TestPlanUnmount checks which mounts a stop unmounts, in which order, and whose users it may terminate.
 func TestPlanUnmount(t *testing.T) {
 	f := newFakeSystem()
 	f.devices["/dev/vdc"], f.devices["proc"] = devno{254, 32}, devno{0, 21}
@@ -225,7 +227,7 @@ func TestPlanUnmount(t *testing.T) {
 	if diff := cmp.Diff([]devno{vdb, {254, 32}}, d.devs, cmp.AllowUnexported(devno{})); diff != "" {
 		t.Errorf("whose users are ended (not those of / and proc): %s", diff)
 	}
-	// The disk was renamed since: what is on the mount point is what counts.
+	// If the disk has been renamed, the mount on the mount point identifies the file system.
 	if d := planUnmount(f.table, "/webdata", devno{}, neverForeign); len(d.ours) != 6 {
 		t.Errorf("without a device: %v", mountPoints(d.ours))
 	}
@@ -239,7 +241,8 @@ func TestPlanUnmount(t *testing.T) {
 	}
 }
 
-// TestStopSignalsHolders: SIGTERM, then SIGKILL, in the budget; never process 1, never picket itself.
+// TestStopSignalsHolders checks that a stop sends SIGTERM and then SIGKILL within its timeout, and never
+// signals process 1 or picket itself.
 func TestStopSignalsHolders(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeSystem()
@@ -275,7 +278,8 @@ func TestStopSignalsHolders(t *testing.T) {
 	})
 }
 
-// TestStrayMount: the disk mounted somewhere else goes when nobody uses it, and nobody is ended for it.
+// TestStrayMount checks that a mount of the disk in another location is unmounted if it is unused, and that no
+// process is terminated for it.
 func TestStrayMount(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeSystem()
@@ -294,8 +298,8 @@ func TestStrayMount(t *testing.T) {
 	})
 }
 
-// TestStopBusyBindMount: another view of the file system is in use, by a process that does not heed SIGTERM, while the mount
-// point itself can go at once: the view is ours all the same, and its user is ended.
+// TestStopBusyBindMount checks that a bind mount still belongs to the group after the mount point itself has
+// been unmounted, so that a process that uses it and ignores SIGTERM is killed.
 func TestStopBusyBindMount(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeSystem()
@@ -313,7 +317,8 @@ func TestStopBusyBindMount(t *testing.T) {
 	})
 }
 
-// TestStopFailsWhileMountedInOtherNamespace: unmounted here, but a container still has it: that is no success.
+// TestStopFailsWhileMountedInOtherNamespace checks that a stop fails as long as a container still has the file
+// system mounted.
 func TestStopFailsWhileMountedInOtherNamespace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeSystem()
@@ -326,7 +331,7 @@ func TestStopFailsWhileMountedInOtherNamespace(t *testing.T) {
 	})
 }
 
-// slowSearch is a machine that is so busy that the search of all mount namespaces takes longer than replyMargin.
+// slowSearch simulates a machine so busy that searching all mount namespaces takes longer than replyMargin.
 type slowSearch struct{ system }
 
 func (s slowSearch) Elsewhere(dev devno) (string, bool) {
@@ -345,8 +350,8 @@ func TestStopNamesNamespaceOnBusyMachine(t *testing.T) {
 	checkStopBlocked(t, r, 3*time.Second, "mounted in the mount namespace of box, pid 77")
 }
 
-// TestStopRenamedDevice: the disk is mounted and has another name by now, or none: it is unmounted all the same, and
-// must be free under the name that it was mounted by.
+// TestStopRenamedDevice checks that a mounted disk is unmounted even if it has been renamed or removed, and
+// that it must be released under the name by which it was mounted.
 func TestStopRenamedDevice(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeSystem()
@@ -357,7 +362,7 @@ func TestStopRenamedDevice(t *testing.T) {
 		stuck := make(chan struct{})
 		f.hang["unmount /webdata"] = stuck
 		checkError(t, r.Stop(timeoutContext(t, 50*time.Millisecond)), "is blocked in the kernel")
-		close(stuck) // it is unmounted behind the back of the next stop, which asks for the disk all the same
+		close(stuck) // The unmount completes outside the next stop, which must still check the disk.
 		checkStopBlocked(t, r, 80*time.Millisecond, "device /dev/vdc is not mounted but is still in use")
 		f.inUse["/dev/vdc"] = false
 		checkError(t, r.Stop(timeoutContext(t, time.Second)), "")
@@ -367,7 +372,7 @@ func TestStopRenamedDevice(t *testing.T) {
 		if len(f.table) != 1 {
 			t.Errorf("left: %v", mountPoints(f.table))
 		}
-		// A directory of the machine's own disk, bound there: the group never had that.
+		// A directory of the system disk that is bind-mounted there never belonged to the group.
 		f.addMount("/dev/vda", "/webdata").root = "/srv"
 		checkError(t, r.Stop(timeoutContext(t, time.Second)), "")
 		if diff := cmp.Diff([]string{"/", "/webdata"}, mountPoints(f.table)); diff != "" {
@@ -376,8 +381,9 @@ func TestStopRenamedDevice(t *testing.T) {
 	})
 }
 
-// TestBlockedOperations: a mount that hangs is told in time, and nothing is begun beside it; when it returns, the stop
-// takes it down. A hung look keeps no stop away.
+// TestBlockedOperations checks that a hung mount is reported by the deadline, that no other operation begins
+// while it hangs, and that a stop unmounts the file system after the mount returns. It also checks that a hung
+// health check does not block a stop.
 func TestBlockedOperations(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeSystem()
@@ -410,7 +416,7 @@ func TestBlockedOperations(t *testing.T) {
 	})
 }
 
-// TestNoMountAfterDeadline: a start whose time is over before its mount does not mount.
+// TestNoMountAfterDeadline checks that a start that times out before calling mount(2) does not mount later.
 func TestNoMountAfterDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeSystem()

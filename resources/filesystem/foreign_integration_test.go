@@ -14,8 +14,9 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// TestRealStopAfterExternalLazyUnmount: somebody has unmounted the group's file system lazily, and a process goes on writing to it: the stop
-// ends that, or the next owner's would be the second one.
+// TestRealStopAfterExternalLazyUnmount checks that a stop terminates a process that still has a file open after
+// something else has unmounted the file system lazily. Otherwise the next active node would become a second
+// writer.
 func TestRealStopAfterExternalLazyUnmount(t *testing.T) {
 	r, node, point := newLoopExt4(t, "")
 	checkError(t, r.Start(timeoutContext(t, testTimeout), 1, false), "")
@@ -30,8 +31,8 @@ func TestRealStopAfterExternalLazyUnmount(t *testing.T) {
 	wait.Until(t, testTimeout, "its user has ended", func() bool { return user.Process.Signal(syscall.Signal(0)) != nil })
 }
 
-// TestRealForeignMount: the same with real disks: one that the administrator has mounted by hand in the place of the group's
-// stays, with its user, through a stop and a start that is refused.
+// TestRealForeignMount checks, with real disks, that a disk that an administrator mounted in place of the
+// group's stays mounted through stops and a rejected start, and that its user keeps running.
 func TestRealForeignMount(t *testing.T) {
 	r, _, point := newLoopExt4(t, "")
 	_, theirs, _ := newLoopExt4(t, "")
@@ -56,7 +57,8 @@ func TestRealForeignMount(t *testing.T) {
 	}
 }
 
-// TestRealCoveredDirectory: a shell in the directory that became the mount point has its path, and nothing of the file system.
+// TestRealCoveredDirectory checks that a stop does not terminate a shell in the directory that the mount
+// covers. The shell has the same path but does not use the file system.
 func TestRealCoveredDirectory(t *testing.T) {
 	r, _, point := newLoopExt4(t, "")
 	if err := os.Mkdir(point, 0o755); err != nil {
@@ -66,14 +68,15 @@ func TestRealCoveredDirectory(t *testing.T) {
 	checkError(t, r.Start(timeoutContext(t, testTimeout), 1, false), "")
 	startProcess(t, point, "sh", "-c", "echo; exec sleep 60")
 	checkError(t, r.Stop(timeoutContext(t, testTimeout)), "")
-	time.Sleep(50 * time.Millisecond) // it would be dead, and waited for
+	time.Sleep(50 * time.Millisecond) // Allow time for the shell to be reaped if it was killed.
 	if err := shell.Process.Signal(syscall.Signal(0)); err != nil {
 		t.Errorf("a process that did not use the file system was ended: %v", err)
 	}
 }
 
-// TestRealStopOwn: a disk of this machine under the name and on the mount point of the group's, with a process on it.
-// It stays on a node that is none of the group's, and on one that is where the group's disk has another UUID.
+// TestRealStopOwn checks StopOwn with a busy local disk that has the configured name and mount point. The disk
+// stays mounted on a node outside the group, and on one of the group's nodes if the group's disk has a
+// different UUID.
 func TestRealStopOwn(t *testing.T) {
 	r, node, point := newLoopExt4(t, "")
 	var known []state.Claim

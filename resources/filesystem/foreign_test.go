@@ -9,8 +9,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestStopOwn: on a node that has not run the group on this boot only what is shown to be the group's own is unmounted,
-// and whatever stays is named.
+// TestStopOwn checks that StopOwn unmounts only what demonstrably belongs to the group, and that Others
+// describes whatever remains.
 func TestStopOwn(t *testing.T) {
 	lun := func(names ...string) (out []state.Claim) {
 		for _, n := range names {
@@ -22,7 +22,7 @@ func TestStopOwn(t *testing.T) {
 	const theirs = "/dev/vdb (ext4) is mounted on /webdata"
 	for name, x := range map[string]struct {
 		set        func(f *fakeSystem)
-		has, known []state.Claim // of /dev/vdb here, and of the disk that the log knows
+		has, known []state.Claim // claims of the local /dev/vdb and of the disk in the Raft log
 		listed     bool
 		gone       bool
 		left       string
@@ -74,7 +74,7 @@ func TestStopOwn(t *testing.T) {
 				if got := r.Others(t.Context(), x.listed); got != x.left {
 					t.Errorf("left alone is %q, want %q", got, x.left)
 				}
-				if x.listed && !x.gone { // nor is it taken for the group's, or mounted over
+				if x.listed && !x.gone { // A start must neither adopt the mount nor mount over it.
 					if err := r.Start(timeoutContext(t, testTimeout), 1, false); err == nil || len(f.table) != len(before) {
 						t.Errorf("started on top of it: %v, %v", err, mountPoints(f.table))
 					}
@@ -84,8 +84,8 @@ func TestStopOwn(t *testing.T) {
 	}
 }
 
-// TestStopLeavesForeignMounts: a stop of what was started here takes down what stands on it, and nothing that only lies in the
-// same place.
+// TestStopLeavesForeignMounts checks that a stop unmounts whatever is mounted on top of the group's file
+// system, but nothing that is merely at or under the same path.
 func TestStopLeavesForeignMounts(t *testing.T) {
 	for name, x := range map[string]struct {
 		set  func(f *fakeSystem)
@@ -124,7 +124,8 @@ func TestStopLeavesForeignMounts(t *testing.T) {
 	}
 }
 
-// TestFstabObstacle: which lines of fstab(5) would mount the group's disk, or another one in its place.
+// TestFstabObstacle checks which lines of fstab(5) are reported as mounting the group's disk, or another disk
+// on its mount point.
 func TestFstabObstacle(t *testing.T) {
 	r := newTestFilesystem(t, newFakeSystem(), func(o *Options) { o.Device = "UUID=1-2" })
 	for line, found := range map[string]bool{

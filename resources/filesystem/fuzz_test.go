@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// FuzzDisk: what is read of a disk before it is mounted.
+// FuzzDisk checks the parsing of a disk's first bytes, which are read before it is mounted.
 func FuzzDisk(f *testing.F) {
 	f.Add(newFakeSystem().head.data)
 	f.Add([]byte("XFSB"))
@@ -20,8 +20,8 @@ func FuzzDisk(f *testing.F) {
 	})
 }
 
-// FuzzMountTable: any user may mount something of an odd name somewhere. A table that is read is never
-// taken down beyond what belongs to the mount point or the device.
+// FuzzMountTable checks that planUnmount selects only mounts that belong to the mount point or the device, for
+// any table that parses. Any user can create mounts with unusual names.
 func FuzzMountTable(f *testing.F) {
 	f.Add("36 35 98:0 /mnt1 /mnt2 rw,noatime master:1 - ext3 /dev/root rw,errors=continue\n", 0)
 	f.Add("22 1 254:0 / / rw - ext4 /dev/vda rw\n23 22 254:16 / /webdata rw - ext4 /dev/vdb rw\n24 23 0:5 / /webdata/a\\040b rw - proc none rw\n", 23)
@@ -31,11 +31,13 @@ func FuzzMountTable(f *testing.F) {
 		for _, m := range table {
 			byID[m.id] = true
 		}
-		if err != nil || len(byID) < len(table) { // the kernel gives each id once
+		if err != nil || len(byID) < len(table) { // The kernel's mount IDs are unique.
 			return
 		}
 		d := planUnmount(table, "/webdata", vdb, func(m mount) bool { return m.id == foreign })
-		ours := func(m mount) bool { // of the disk, on the mount point, or standing on one of ours
+		// A mount may be selected if it is of the disk, is on the mount point, or is on top of another selected
+		// mount.
+		ours := func(m mount) bool {
 			return m.isOfDevice(vdb) || m.point == "/webdata" && m.id != foreign ||
 				slices.ContainsFunc(table, func(x mount) bool { return x.point == "/webdata" && x.id != foreign && x.dev == m.dev }) ||
 				slices.ContainsFunc(d.ours, func(x mount) bool { return x.id == m.parent })
@@ -51,8 +53,8 @@ func FuzzMountTable(f *testing.F) {
 	})
 }
 
-// FuzzPins: the kernel's tables of swap and exports hold names that users chose. Only what lies below the mount point
-// is ended.
+// FuzzPins checks that only swap files and exports under the mount point are selected, and that the root cgroup
+// and cgroups outside the namespace are never killed. The kernel's tables contain names that users choose.
 func FuzzPins(f *testing.F) {
 	f.Add("/webdata/swap file 1 0 -3\n/a\\040b file 1 0 -2\n")
 	f.Add("# Version 1.1\n/webdata/pub\t*(ro)\n")

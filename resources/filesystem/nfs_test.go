@@ -11,8 +11,8 @@ import (
 
 func useNFS(o *Options) { o.Device, o.Type = "192.168.60.5:/export", "nfs" }
 
-// TestRemote: a server's file system is mounted by the newest version that both speak, with the server's address; it is
-// watched, and a stop is done when no other mount namespace shows it.
+// TestRemote checks that an NFS export is mounted with the server's address and the newest common version, that
+// it is monitored, and that a stop succeeds only when no other mount namespace has it.
 func TestRemote(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeSystem()
@@ -25,21 +25,21 @@ func TestRemote(t *testing.T) {
 			t.Errorf("mount(2) was given %q", f.mountData)
 		}
 		checkError(t, r.Monitor(timeoutContext(t, time.Second)), "")
-		checkError(t, r.Start(timeoutContext(t, time.Second), 1, true), "") // another life of the daemon
+		checkError(t, r.Start(timeoutContext(t, time.Second), 1, true), "") // as after a restart of the daemon
 		f.otherNamespace = "mounted on /webdata in the mount namespace of box, pid 77"
 		checkStopBlocked(t, r, 100*time.Millisecond, "namespace of box")
 		f.otherNamespace = ""
 		f.addMount("192.168.60.6:/export", "/webdata").fsType = "nfs4"
 		checkError(t, r.Monitor(timeoutContext(t, time.Second)), "192.168.60.6:/export is mounted instead of 192.168.60.5:/export")
 		checkError(t, r.Start(timeoutContext(t, time.Second), 1, false), "192.168.60.6:/export is already mounted on /webdata")
-		checkError(t, r.Stop(timeoutContext(t, time.Second)), "") // what a start refused was never ours
+		checkError(t, r.Stop(timeoutContext(t, time.Second)), "") // A mount that the start rejected never belonged to the group.
 		if topMount(f.table, "/webdata") == nil {
 			t.Error("somebody else's mount is gone")
 		}
 	})
 }
 
-// TestRemoteVersion: a version in the options is the only one that is tried.
+// TestRemoteVersion checks that only the NFS version in the options is tried, if one is given.
 func TestRemoteVersion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeSystem()

@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// mountOptions lists the options of what is mounted on a path.
+// mountOptions returns the per-mount and superblock options of the mount at point.
 func mountOptions(t *testing.T, point string) []string {
 	t.Helper()
 	table, err := (&kernel{}).Mounts()
@@ -24,8 +24,8 @@ func mountOptions(t *testing.T, point string) []string {
 	return append(slices.Clone(at.opts), at.superOpts...)
 }
 
-// TestOptionsMatchMountCommand: what picket mounts with some options has the same ones in the kernel's table as what mount(8) mounts
-// with them.
+// TestOptionsMatchMountCommand checks that, given the same options, picket and mount(8) produce the same
+// options in the kernel's mount table.
 func TestOptionsMatchMountCommand(t *testing.T) {
 	if _, err := exec.LookPath("mount"); err != nil {
 		t.Skip("needs mount(8)")
@@ -35,7 +35,7 @@ func TestOptionsMatchMountCommand(t *testing.T) {
 		"defaults", "noatime,X-mount.mkdir", "noatime,x-systemd.automount,nofail", "iversion", "user,noauto", "users,exec", "group,suid",
 		"usrquota,grpquota", "user_xattr,acl,errors=remount-ro,barrier=1", "ro,noexec,nodiratime", "lazytime,nosymfollow,sync",
 	} {
-		t.Run(fmt.Sprint(i), func(t *testing.T) { // the name becomes part of the mount point
+		t.Run(fmt.Sprint(i), func(t *testing.T) { // The subtest's name becomes part of the mount point.
 			r, node, point := newLoopExt4(t, o)
 			if err := r.Start(timeoutContext(t, testTimeout), 1, false); err != nil {
 				t.Fatal(err)

@@ -15,8 +15,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestRealTypes: every type that the kernel has and whose mkfs is here: mounted, watched by reading and writing,
-// refused under another type's name, unmounted, and free.
+// TestRealTypes checks each file system type that this machine can create and mount. The file system must
+// mount, pass read and write health checks, be released by a stop, and be rejected when configured as another
+// type.
 func TestRealTypes(t *testing.T) {
 	for fsType, x := range map[string]struct {
 		size         int64
@@ -66,7 +67,8 @@ func TestRealTypes(t *testing.T) {
 	}
 }
 
-// TestRealFsck: a real e2fsck: nothing to do, something that it repairs, something that it leaves to a person.
+// TestRealFsck checks a real e2fsck on a clean file system, on damage that it can repair, and on damage that
+// requires manual repair.
 func TestRealFsck(t *testing.T) {
 	r, node, point := newLoopExt4(t, "")
 	r.opt.Fsck = FsckPreen
@@ -83,7 +85,7 @@ func TestRealFsck(t *testing.T) {
 			}
 		}
 	}
-	damage("ssv state 2", "ssv free_blocks_count 1") // "errors were noted": checked whole, counts are mended
+	damage("ssv state 2", "ssv free_blocks_count 1") // The error flag forces a full check, which corrects the count.
 	checkError(t, r.Start(timeoutContext(t, testTimeout), 2, false), "")
 	if c, err := r.sys.Claim(node); err == nil {
 		t.Errorf("claimed while it is mounted: %v", c.fsType())
@@ -92,26 +94,27 @@ func TestRealFsck(t *testing.T) {
 	if c, err := r.sys.Claim(node); err != nil || c.hasRecordedErrors() {
 		t.Errorf("fsck left the mark of an error: %v", err)
 	}
-	damage("ssv state 2", "clri <2>") // the root directory is gone: that is for a person
+	damage("ssv state 2", "clri <2>") // A missing root directory requires manual repair.
 	checkError(t, r.Start(timeoutContext(t, testTimeout), 3, false), "cannot repair automatically")
 	if procMountsContains(t, point) {
 		t.Error("it was mounted")
 	}
 }
 
-// alwaysBusy has a user at every attempt to unmount, as happens by luck where enough of them come again.
+// alwaysBusy fails every unmount with EBUSY, as happens by chance when enough holders respawn.
 type alwaysBusy struct{ system }
 
 func (alwaysBusy) Unmount(string) error { return unix.EBUSY }
 
-// TestRealLazyUnmount: processes that others start again, which are no users themselves, and are in picket's own cgroup.
+// TestRealLazyUnmount checks that a stop unmounts lazily when holders keep respawning. Their parents are not
+// holders, and their cgroup cannot be killed because it is picket's own.
 func TestRealLazyUnmount(t *testing.T) {
 	r, node, point := newLoopExt4(t, "")
 	checkError(t, r.Start(timeoutContext(t, testTimeout), 1, false), "")
 	if err := os.WriteFile(filepath.Join(point, "file"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	for range 12 { // while one is ended the others come back
+	for range 12 { // While one holder is killed, the others respawn.
 		startProcess(t, "/", "sh", "-c", "echo; while :; do (exec sleep 1000 <"+point+"/file) 2>/dev/null || sleep 0.01; done")
 	}
 	for r.currentUsers(timeoutContext(t, testTimeout)) == "" {
@@ -129,7 +132,8 @@ func TestRealLazyUnmount(t *testing.T) {
 	}
 }
 
-// TestRealLoop: a loop device of a file on it is named, and detached.
+// TestRealLoop checks that a loop device backed by a file on the file system is reported, and is detached once
+// it is unused.
 func TestRealLoop(t *testing.T) {
 	r, _, point := newLoopExt4(t, "")
 	checkError(t, r.Start(timeoutContext(t, testTimeout), 1, false), "")
@@ -146,7 +150,7 @@ func TestRealLoop(t *testing.T) {
 	if got := r.currentUsers(timeoutContext(t, testTimeout)); !strings.Contains(got, "the loop device "+inner+" of "+file) {
 		t.Errorf("%q", got)
 	}
-	fd, err := unix.Open(inner, unix.O_RDONLY|unix.O_EXCL|unix.O_CLOEXEC, 0) // somebody uses it: it is left
+	fd, err := unix.Open(inner, unix.O_RDONLY|unix.O_EXCL|unix.O_CLOEXEC, 0) // A loop device that is in use must be left alone.
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -155,8 +159,8 @@ func TestRealLoop(t *testing.T) {
 	checkError(t, r.Stop(timeoutContext(t, testTimeout)), "")
 }
 
-// TestRealCgroup: the cgroup of a user of the file system is ended as a whole, with a process that is no user itself;
-// that of a process that uses nothing is left alone, and so is picket's own.
+// TestRealCgroup checks that KillGroup kills a holder's whole cgroup, including a process that is not a holder.
+// It must refuse a process that is not a holder, and picket's own cgroup.
 func TestRealCgroup(t *testing.T) {
 	r, _, point := newLoopExt4(t, "")
 	root, err := cgroupRoot()

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// currentUsers says who uses the file system now.
+// currentUsers describes the current users of the file system.
 func (f *Filesystem) currentUsers(ctx context.Context) string {
 	points := []string{f.opt.Mount}
 	list, err := f.sys.Holders(ctx, points, nil)
@@ -21,8 +21,8 @@ func (f *Filesystem) currentUsers(ctx context.Context) string {
 	return describeUsers(list, f.sys.Pins(points))
 }
 
-// TestCgroupProtectionReason: which cgroups may be ended as a whole: never one with process 1, with picket, a slice or the root in
-// it.
+// TestCgroupProtectionReason checks that the root cgroup, slices, and cgroups that contain process 1 or picket
+// are never killed.
 func TestCgroupProtectionReason(t *testing.T) {
 	const own, first = "/system.slice/picket.service", "/init.scope"
 	for group, want := range map[string]string{
@@ -45,7 +45,8 @@ func TestCgroupProtectionReason(t *testing.T) {
 	}
 }
 
-// TestParseSwapFilesAndExports: swap files and NFS exports below the mount points, by the kernel's tables.
+// TestParseSwapFilesAndExports checks that the swap files and NFS exports under the mount points are found in
+// the kernel's tables.
 func TestParseSwapFilesAndExports(t *testing.T) {
 	points := []string{"/webdata", "/srv/a b"}
 	text := "Filename\t\t\t\tType\t\tSize\t\tUsed\t\tPriority\n/dev/sda2 partition 1 0 -2\n/webdata/swap file 1 0 -3\n/srv/a\\040b/s file 1 0 -4\n/webdataother/s file 1 0 -5\n/webdata/x partition 1 0 0\n"
@@ -58,8 +59,8 @@ func TestParseSwapFilesAndExports(t *testing.T) {
 	}
 }
 
-// TestStopReleasesKernelUses: the stop says once who is in its way, ends a swap file and a loop device at the rung of SIGKILL, and
-// names what it does not end.
+// TestStopReleasesKernelUses checks that a stop reports its blockers once, releases a swap file and a loop
+// device when it escalates to SIGKILL, and names an NFS export that it cannot release.
 func TestStopReleasesKernelUses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeSystem()
@@ -89,7 +90,8 @@ func TestStopReleasesKernelUses(t *testing.T) {
 	})
 }
 
-// TestStopRespawningHolders: holders that come again after each SIGKILL end with their cgroup, and not before that.
+// TestStopRespawningHolders checks that a stop kills the cgroup of respawning holders only after SIGKILL has
+// failed, and unmounts lazily if the cgroup cannot be killed.
 func TestStopRespawningHolders(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeSystem()
@@ -99,24 +101,25 @@ func TestStopRespawningHolders(t *testing.T) {
 		if d := cmp.Diff([]string{"100 SIGTERM", "101 SIGKILL"}, f.signals); d != "" {
 			t.Error(d)
 		}
-		f.addMount("/dev/vdb", "/webdata") // in no cgroup that may be killed: they lose the path
+		f.addMount("/dev/vdb", "/webdata") // Without a cgroup that may be killed, the stop unmounts lazily.
 		f.holders, f.respawn, f.cgroups = []holder{{200, "worker", "file"}}, true, map[int]string{}
 		checkError(t, newTestFilesystem(t, f, nil).Stop(timeoutContext(t, testTimeout)), "")
 		if !f.detached || len(f.holders) > 0 {
 			t.Errorf("lazily: %t, holders left: %v", f.detached, f.holders)
 		}
-		f.addMount("/dev/vdb", "/webdata") // one of them cannot die and keeps the disk: the stop fails, and fails again when it is repeated
+		// One holder survives SIGKILL and keeps the disk busy, so the stop and its retry both fail.
+		f.addMount("/dev/vdb", "/webdata")
 		f.holders, f.respawn, f.unkillablePID = []holder{{200, "worker", "file"}, {300, "stuck", "file"}}, true, 300
 		checkStopBlocked(t, newTestFilesystem(t, f, nil), 3*time.Second, "device /dev/vdb is not mounted but is still in use on this node (held by stuck (pid 300, file)): release the device")
 		checkStopBlocked(t, newTestFilesystem(t, f, nil), 300*time.Millisecond, "in use on this node")
-		f.addMount("/dev/vdb", "/webdata") // alone it is nothing that a lazy unmount would help against
+		f.addMount("/dev/vdb", "/webdata") // A lazy unmount would not help against an unkillable holder alone.
 		f.detached = false
 		checkStopBlocked(t, newTestFilesystem(t, f, nil), 2*time.Second, "still in use: held by stuck (pid 300, file)")
 	})
 }
 
-// TestNoLazyUnmountWithoutVerification: where not every mount has a disk that can be asked at the end, the path stays. The system's own disk
-// is left alone with all who use it.
+// TestNoLazyUnmountWithoutVerification checks that a stop does not unmount lazily unless every mount has a disk
+// whose release can be verified. It also checks that the system disk and its users are left alone.
 func TestNoLazyUnmountWithoutVerification(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for what, add := range map[string]func(*fakeSystem){
@@ -135,7 +138,7 @@ func TestNoLazyUnmountWithoutVerification(t *testing.T) {
 	})
 }
 
-// TestFsck: when the check runs, and what its end means.
+// TestFsck checks when fsck runs and how its exit code is interpreted.
 func TestFsck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for policy, fsType := range map[string]string{"preen": "xfs", "force": "ext4"} {
@@ -161,7 +164,7 @@ func TestFsck(t *testing.T) {
 				t.Error("what is mounted was checked")
 			}
 		}
-		f := newFakeSystem() // one that does not come to its end
+		f := newFakeSystem() // Now fsck hangs.
 		slow := make(chan struct{})
 		f.hang["fsck"] = slow
 		r := newTestFilesystem(t, f, func(o *Options) { o.Fsck = FsckPreen })
@@ -175,8 +178,8 @@ func TestFsck(t *testing.T) {
 	})
 }
 
-// TestDeviceWait: a device that comes late is waited for, one that does not come is given up early enough for another
-// node.
+// TestDeviceWait checks that Start waits for a late device, and gives up on a missing one early enough for
+// another node to try.
 func TestDeviceWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeSystem()
@@ -199,8 +202,8 @@ func TestDeviceWait(t *testing.T) {
 	})
 }
 
-// TestMonitorReadAndWriteErrors: a disk that cannot be read fails the monitor; one that cannot be written the deep one, unless it is
-// only full.
+// TestMonitorReadAndWriteErrors checks that a read error fails every health check, and that a write error fails
+// only one at DepthWrite, unless the file system is merely full.
 func TestMonitorReadAndWriteErrors(t *testing.T) {
 	f := newFakeSystem()
 	f.addMount("/dev/vdb", "/webdata")

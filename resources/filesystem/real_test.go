@@ -18,7 +18,8 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// procMountsContains asks the kernel, not the product.
+// procMountsContains reports whether /proc/self/mounts contains what, followed by a space. It is independent of
+// the code under test.
 func procMountsContains(t *testing.T, what string) bool {
 	t.Helper()
 	b, err := os.ReadFile("/proc/self/mounts")
@@ -28,7 +29,7 @@ func procMountsContains(t *testing.T, what string) bool {
 	return strings.Contains(string(b), what+" ")
 }
 
-// errNoMountNamespace says why the tests have no mount table of their own.
+// errNoMountNamespace is the reason why the tests have no private mount namespace, or nil if they have one.
 var errNoMountNamespace = errors.New("needs root, for a mount table of its own")
 
 func TestMain(m *testing.M) {
@@ -38,8 +39,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// attemptLimiter is a system that gives up on a stop once that has found the device in use, or has gone through SIGTERM and
-// SIGKILL and looked for users once more.
+// attemptLimiter is a system that cancels a stop once the stop finds the device in use, or has sent SIGTERM and
+// SIGKILL and scanned for holders once more.
 type attemptLimiter struct {
 	system
 	scans  int
@@ -62,8 +63,8 @@ func (a *attemptLimiter) Holders(ctx context.Context, points []string, devs []de
 	return list, err
 }
 
-// checkStopFails checks the error of a stop that cannot succeed. The stop ends after its attempts instead of at a deadline,
-// which a slow disk could use up first.
+// checkStopFails checks that a stop fails with an error that contains want. The stop ends after a fixed number
+// of attempts instead of at a deadline, which a slow disk could use up first.
 func checkStopFails(t *testing.T, r *Filesystem, want string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
@@ -74,13 +75,15 @@ func checkStopFails(t *testing.T, r *Filesystem, want string) {
 	checkError(t, r.stop(ctx), want)
 }
 
-// newLoopExt4 makes a small ext4 on a loop device that ends with the test, and a resource for it.
+// newLoopExt4 creates a small ext4 file system on a loop device, and returns a resource for it with its device
+// path and mount point. The device is detached when the test ends.
 func newLoopExt4(t testing.TB, options string) (r *Filesystem, node, point string) {
 	t.Helper()
 	return newLoopFilesystem(t, "ext4", 8<<20, []string{"-q", "-F"}, options)
 }
 
-// newLoopFilesystem does that for any type whose mkfs is here.
+// newLoopFilesystem is like newLoopExt4 for any file system type. It skips the test if the type's mkfs is not
+// installed.
 func newLoopFilesystem(t testing.TB, fsType string, size int64, args []string, options string) (r *Filesystem, node, point string) {
 	t.Helper()
 	if errNoMountNamespace != nil {
@@ -123,7 +126,8 @@ func newLoopFilesystem(t testing.TB, fsType string, size int64, args []string, o
 	return r, node, point
 }
 
-// startProcess starts a process that ends with the test.
+// startProcess starts a command in dir and waits for its first byte of output. The process is killed when the
+// test ends.
 func startProcess(t *testing.T, dir, name string, args ...string) *exec.Cmd {
 	t.Helper()
 	cmd := exec.Command(name, args...)
@@ -136,7 +140,7 @@ func startProcess(t *testing.T, dir, name string, args ...string) *exec.Cmd {
 		t.Fatal(err)
 	}
 	done := make(chan struct{})
-	if _, err := out.Read(make([]byte, 1)); err != nil { // it says when it is ready
+	if _, err := out.Read(make([]byte, 1)); err != nil { // The process prints a line when it is ready.
 		t.Fatal(err)
 	}
 	go func() { _ = cmd.Wait(); close(done) }()
@@ -144,7 +148,8 @@ func startProcess(t *testing.T, dir, name string, args ...string) *exec.Cmd {
 	return cmd
 }
 
-// TestRealLifecycle: mounted, seen, adopted by another life, taken down, and the disk is free.
+// TestRealLifecycle checks that a file system is mounted, monitored, adopted by a restarted daemon and
+// unmounted, and that the disk is then released.
 func TestRealLifecycle(t *testing.T) {
 	r, node, point := newLoopExt4(t, "noatime,data=ordered,x-comment")
 	checkError(t, r.Monitor(timeoutContext(t, testTimeout)), "is not mounted")
@@ -157,7 +162,7 @@ func TestRealLifecycle(t *testing.T) {
 	if err := os.WriteFile(point+"/page", []byte("hello"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	next, err := New(r.opt) // a killed daemon's successor
+	next, err := New(r.opt) // as after a restart of the daemon
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -177,7 +182,7 @@ func TestRealLifecycle(t *testing.T) {
 	checkError(t, r.Stop(timeoutContext(t, testTimeout)), "")
 }
 
-// TestRealRefusals: what only the kernel can tell.
+// TestRealRefusals checks the start failures that only a real kernel can produce.
 func TestRealRefusals(t *testing.T) {
 	r, node, point := newLoopExt4(t, "")
 	other := r.opt
@@ -223,7 +228,8 @@ func TestRealRefusals(t *testing.T) {
 	checkError(t, second.Start(timeoutContext(t, testTimeout), 1, false), "not a block device")
 }
 
-// TestRealHolders: each way to hold a file system, by processes that heed SIGTERM and that do not.
+// TestRealHolders checks that a stop handles each way of holding a file system, whether or not the holder exits
+// on SIGTERM.
 func TestRealHolders(t *testing.T) {
 	for name, script := range map[string]string{
 		"cwd":      "echo; exec sleep 60",
@@ -282,8 +288,8 @@ func TestRealHolders(t *testing.T) {
 	})
 }
 
-// TestRealNested: what lies below and other views go too, deepest first; a user of the machine's own /proc is
-// not ended although /proc is mounted below.
+// TestRealNested checks that a stop also unmounts nested mounts and bind mounts. A user of the machine's /proc
+// must survive, although /proc is also mounted under the mount point.
 func TestRealNested(t *testing.T) {
 	r, _, point := newLoopExt4(t, "")
 	checkError(t, r.Start(timeoutContext(t, testTimeout), 1, false), "")
@@ -313,7 +319,7 @@ func TestRealNested(t *testing.T) {
 	}
 }
 
-// TestRealNamespace: a private copy of the mount table keeps the disk in use after it is unmounted here.
+// TestRealNamespace checks that a stop fails while another mount namespace keeps the unmounted disk in use.
 func TestRealNamespace(t *testing.T) {
 	r, _, point := newLoopExt4(t, "")
 	checkError(t, r.Start(timeoutContext(t, testTimeout), 1, false), "")
@@ -326,7 +332,8 @@ func TestRealNamespace(t *testing.T) {
 	checkError(t, r.Stop(timeoutContext(t, testTimeout)), "")
 }
 
-// TestRealReadOnly: the kernel meets an error and stops writing: the monitor says so, a stop still works.
+// TestRealReadOnly checks that Monitor fails after the kernel makes the file system read-only because of an
+// error, and that Stop still succeeds.
 func TestRealReadOnly(t *testing.T) {
 	r, node, _ := newLoopExt4(t, "errors=remount-ro")
 	checkError(t, r.Start(timeoutContext(t, testTimeout), 1, false), "")

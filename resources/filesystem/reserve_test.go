@@ -12,8 +12,9 @@ import (
 
 func enableReserve(o *Options) { o.Reserve = true }
 
-// TestReserve: the disk refuses the owner before when it is checked and mounted, and goes on refusing it when it is
-// unmounted; a restarted daemon goes on with it, and a newer owner is seen.
+// TestReserve checks that the previous active node is preempted before fsck and mount run, and that the disk
+// stays reserved after a stop. It also checks that a restarted daemon adopts the reservation, and that a
+// reservation by a later active node is detected.
 func TestReserve(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakeSystem()
@@ -49,7 +50,7 @@ func TestReserve(t *testing.T) {
 	})
 }
 
-// TestTwin: only a disk that is reserved minds two machines that it takes for one.
+// TestTwin checks that Twin returns a warning only for a disk that is to be reserved.
 func TestTwin(t *testing.T) {
 	f := newFakeSystem()
 	f.identityWarning = "both are one"
@@ -58,7 +59,8 @@ func TestTwin(t *testing.T) {
 	}
 }
 
-// TestReserveRefused: nothing is mounted that could not be reserved, and a cluster file is told so before.
+// TestReserveRefused checks that a disk that cannot be reserved is not mounted, and that the problem is
+// reported as an obstacle in advance.
 func TestReserveRefused(t *testing.T) {
 	for name, c := range map[string]struct {
 		others reservation.Key

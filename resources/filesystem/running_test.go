@@ -9,7 +9,7 @@ import (
 	"github.com/picket-ha/picket/resources/kind"
 )
 
-// TestIsMounted: a file system is found by the mount table.
+// TestIsMounted checks that isMounted finds a file system through the mount table exactly while it is mounted.
 func TestIsMounted(t *testing.T) {
 	r, node, point := newLoopExt4(t, "")
 	isRunning := func(device string) bool {

@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The cluster file names a whole disk whose partition is in use on this node: the start fails, nothing is touched, and
-// the stop is a good one.
+// TestWholeDisk checks a configuration that names a whole disk whose partition is in use on this node. The
+// start must fail, and the stop must succeed without unmounting the partition.
 func TestWholeDisk(t *testing.T) {
 	if errNoMountNamespace != nil {
 		t.Skip(errNoMountNamespace)
@@ -36,7 +36,7 @@ func TestWholeDisk(t *testing.T) {
 	disk := strings.TrimSpace(string(out))
 	t.Cleanup(func() {
 		_ = unix.Unmount(point, unix.MNT_DETACH)
-		_ = exec.Command("delpart", disk, "1").Run() // it would outlive the device's use
+		_ = exec.Command("delpart", disk, "1").Run() // The partition would otherwise outlive the loop device's attachment.
 		if out, err := exec.Command("losetup", "-d", disk).CombinedOutput(); err != nil {
 			t.Errorf("%v: %s", err, out)
 		}
@@ -49,7 +49,7 @@ func TestWholeDisk(t *testing.T) {
 	if err != nil || !ok {
 		t.Fatalf("its partition: %q %v", text, err)
 	}
-	part := filepath.Join(dir, "part") // without udev there is no node for it
+	part := filepath.Join(dir, "part") // Without udev, the partition has no device node.
 	if err := unix.Mknod(part, unix.S_IFBLK|0o600, int(unix.Mkdev(number.major, number.minor))); err != nil {
 		t.Skip("needs to make device nodes: ", err)
 	}

@@ -9,11 +9,12 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// newFakeSysfs is a tree as the kernel and udev keep it, with a device a line:
+// newFakeSysfs builds a sysfs and udev tree in a temporary directory. Each line describes one device:
 //
 //	NUMBER PATH [FILE=TEXT]... [on=NUMBER,NUMBER] [is=LINK,LINK]
 //
-// Slashes of PATH make a partition lie below its disk; an underscore in a text stands for a blank.
+// A slash in PATH places a partition under its disk. An underscore in TEXT represents a space. "on" lists the
+// devices that this one is built on, and "is" lists its udev links.
 func newFakeSysfs(t *testing.T, lines string) sysfs {
 	t.Helper()
 	s := sysfs{t.TempDir()}
@@ -80,7 +81,7 @@ const testDevices = `
 254:32 vdc           is=disk/by-label/data
 `
 
-// TestSysfsClaims: a device has the same names on every node, whatever leads to it.
+// TestSysfsClaims checks that a device's claims do not depend on the node or on the path to the device.
 func TestSysfsClaims(t *testing.T) {
 	s := newFakeSysfs(t, testDevices)
 	for d, want := range map[devno]string{
@@ -88,7 +89,7 @@ func TestSysfsClaims(t *testing.T) {
 		{8, 17}:  "disk naa.6001405aa1234567 partition 1, disk naa.6001405aa1234567~",
 		{253, 0}: "disk naa.6001405aa1234567",
 		{253, 1}: "disk naa.6001405aa1234567 partition 1, disk naa.6001405aa1234567~",
-		{8, 32}:  "", // two machines of one hypervisor have it
+		{8, 32}:  "", // Two guests of one hypervisor can have this identifier.
 		{8, 48}:  "disk naa.5000c500a0b1c2d3",
 		{253, 2}: "volume LVM-abc, disk naa.5000c500a0b1c2d3~",
 		{253, 4}: "volume CRYPT-LUKS2-77, volume LVM-abc~, disk naa.5000c500a0b1c2d3~",
@@ -117,7 +118,8 @@ func formatClaims(claims []state.Claim) string {
 	return strings.Join(out, ", ")
 }
 
-// TestSysfsDuplicates: a snapshot is another device of the same name; the paths to a disk and its layers are none.
+// TestSysfsDuplicates checks that a snapshot counts as a duplicate, whereas other paths to the same disk and
+// its layers do not.
 func TestSysfsDuplicates(t *testing.T) {
 	s := newFakeSysfs(t, testDevices)
 	for _, c := range []struct {

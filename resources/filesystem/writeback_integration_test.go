@@ -8,7 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestBytesWritten reads the kernel's count of a real device, where this machine has one.
+// TestBytesWritten checks that the kernel's write counter can be read for a real device, if this machine has
+// one.
 func TestBytesWritten(t *testing.T) {
 	var st unix.Stat_t
 	if err := unix.Stat("/", &st); err != nil {

@@ -13,7 +13,8 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// TestStopAdvancesOnSlowDisk: a disk that takes a megabyte a second is given more than was in memory when the stop came.
+// TestStopAdvancesOnSlowDisk checks that a stop reports resources.ErrAdvancing while 20 MiB are flushed to a
+// disk throttled to 1 MiB/s, and succeeds once the throttle is lifted.
 func TestStopAdvancesOnSlowDisk(t *testing.T) {
 	const throttle = "/sys/fs/cgroup/blkio/blkio.throttle.write_bps_device"
 	r, node, point := newLoopFilesystem(t, "ext4", 64<<20, []string{"-q", "-F"}, "noatime")

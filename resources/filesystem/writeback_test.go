@@ -11,7 +11,8 @@ import (
 	"github.com/picket-ha/picket/resources/meter"
 )
 
-// TestStopReportsAdvancing: an unmount that is not done in its time has failed only where the disk takes nothing any more.
+// TestStopReportsAdvancing checks that a stop that times out reports resources.ErrAdvancing only if it waits
+// for nothing but the kernel and the disk is still accepting writes.
 func TestStopReportsAdvancing(t *testing.T) {
 	for _, c := range []struct {
 		name      string
@@ -42,16 +43,18 @@ func TestStopReportsAdvancing(t *testing.T) {
 				ctx, cancel := context.WithCancel(t.Context())
 				defer cancel()
 				samples, bytes := 0, uint64(0)
-				f.bytesWritten = func() uint64 { // by the meter alone
+				f.bytesWritten = func() uint64 { // Only the meter calls this function.
 					if samples++; samples == 4 {
-						cancel() // the time is over
+						cancel() // Simulate the timeout.
 					}
 					bytes += c.rise
 					return bytes
 				}
 				r := newTestFilesystem(t, f, nil)
 				stop := r.Stop
-				if c.hang == "" { // it has a moment less than its caller, and says by itself what is in its way
+				// Bypass the opRunner so that the stop returns its own error, as the earlier deadline would
+				// normally allow it to.
+				if c.hang == "" {
 					stop = func(ctx context.Context) error {
 						m := meter.Start(r.bytesWritten, 1)
 						defer m.Close()
@@ -68,7 +71,8 @@ func TestStopReportsAdvancing(t *testing.T) {
 	}
 }
 
-// TestIsWaitingOnlyForKernel: what a container still shows does not go by itself, however much it writes.
+// TestIsWaitingOnlyForKernel checks that a stop does not count as waiting for the kernel if holders respawn or
+// if picket itself is a holder.
 func TestIsWaitingOnlyForKernel(t *testing.T) {
 	s := stopState{holders: []holder{{pid: 31}}, respawns: 1}
 	if s.isWaitingOnlyForKernel() {

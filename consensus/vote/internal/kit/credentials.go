@@ -10,13 +10,13 @@ import (
 	"syscall"
 )
 
-// DefaultCredentialsFile is the file of credentials where an address names none.
+// DefaultCredentialsFile is the credentials file for an address that does not name one.
 const DefaultCredentialsFile = "/etc/picket/witness.credentials"
 
-// Credentials are the lines KEY=value of a file, by their keys in lower case.
+// Credentials holds the KEY=value lines of a credentials file, indexed by lower-case key.
 type Credentials map[string]string
 
-// Get returns the value of the first of these keys that has one.
+// Get returns the first non-empty value of the given keys.
 func (c Credentials) Get(keys ...string) (value string) {
 	for _, key := range keys {
 		value = cmp.Or(value, c[key])
@@ -24,9 +24,11 @@ func (c Credentials) Get(keys ...string) (value string) {
 	return value
 }
 
-// ReadCredentials reads a file that only root may read; lines says what belongs there. Errors hold nothing of it.
+// ReadCredentials reads a credentials file. It must be a regular file that is owned by root or the current user
+// and is inaccessible to others. expectedLines describes the required contents for error messages. Errors never
+// include the file's contents.
 func ReadCredentials(path, expectedLines string) (Credentials, error) {
-	// O_NONBLOCK: a pipe that nobody writes must not hang its reader.
+	// With O_NONBLOCK, a named pipe that has no writer does not block the open.
 	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
 	if err != nil {
 		return nil, fmt.Errorf("%w: create the file on each node with mode 600 and the lines %s", err, expectedLines)
@@ -55,7 +57,8 @@ func ReadCredentials(path, expectedLines string) (Credentials, error) {
 	return c, nil
 }
 
-// parseCredentials takes the section [default] of a text with several.
+// parseCredentials parses the contents of a credentials file. If there are several sections, it returns the
+// section [default].
 func parseCredentials(text string) (Credentials, error) {
 	if strings.Contains(text, "\x00") {
 		return nil, errors.New("the file is UTF-16 or binary: save it as UTF-8")

@@ -5,14 +5,15 @@ import (
 	"fmt"
 )
 
-// Lane runs calls into the kernel that nothing can interrupt, one at a time. However long one hangs, it costs one
+// Lane serializes system calls that cannot be interrupted. However long a call hangs, the lane ties up only one
 // thread.
 type Lane chan struct{}
 
-// NewLane returns a lane that is free.
+// NewLane returns an idle Lane.
 func NewLane() Lane { return make(Lane, 1) }
 
-// Run waits for the lane and for f, but not beyond the end of the context: f then goes on by itself.
+// Run waits until the lane is idle, calls f and returns its result. If ctx ends first, Run returns an error. A
+// call of f that has already started then continues in the background and keeps the lane busy.
 func Run[T any](ctx context.Context, l Lane, f func() (T, error)) (T, error) {
 	var zero, result T
 	if err := ctx.Err(); err != nil {

@@ -1,4 +1,4 @@
-// Package kit has what the stores on shares, buckets and disks have in common.
+// Package kit contains helpers that the share, s3 and disk stores have in common.
 package kit
 
 import (
@@ -16,19 +16,19 @@ import (
 	"github.com/picket-ha/picket/consensus/vote"
 )
 
-// DirName is the name of what holds the votes of a cluster.
+// DirName returns the name of the directory or object prefix that holds a cluster's votes.
 func DirName(cluster string) string { return "picket-" + cluster }
 
-// OfferName is the name of an offer in Dir.
+// OfferName returns the name of an offer within DirName.
 func OfferName(e vote.Epoch) string { return "offer-" + e.String() }
 
-// ClaimName is the name of a claim in Dir.
+// ClaimName returns the name of a claim within DirName.
 func ClaimName(e vote.Epoch) string { return "claim-" + e.String() }
 
-// FormatClaim is a claim as one word, which can name a file: node1.41.
+// FormatClaim formats a claim as a single word that is valid as a file name, such as "node1.41".
 func FormatClaim(c vote.Claim) string { return fmt.Sprintf("%s.%d", c.By, c.Entry) }
 
-// ParseClaim reads what FormatClaim wrote.
+// ParseClaim parses the output of FormatClaim, and reports whether s has exactly that format.
 func ParseClaim(s string) (vote.Claim, bool) {
 	node, number, _ := strings.Cut(s, ".")
 	entry, err := strconv.ParseUint(number, 10, 64)
@@ -39,7 +39,8 @@ func ParseClaim(s string) (vote.Claim, bool) {
 	return c, true
 }
 
-// TrimPasted takes away what comes with a copy: a byte order mark, blanks, and one pair of quotes.
+// TrimPasted removes common artifacts of copying and pasting: a byte order mark, surrounding whitespace and one
+// pair of quotes.
 func TrimPasted(s string) string {
 	s = strings.TrimSpace(strings.TrimPrefix(s, "\ufeff"))
 	if len(s) > 1 && (s[0] == '"' || s[0] == '\'') && s[len(s)-1] == s[0] {
@@ -48,12 +49,14 @@ func TrimPasted(s string) string {
 	return s
 }
 
-// IsPrintable reports whether a text can stand in one line of a message.
+// IsPrintable reports whether s is valid UTF-8 without control characters, so that it can appear in a one-line
+// message.
 func IsPrintable(s string) bool {
 	return utf8.ValidString(s) && !strings.ContainsFunc(s, unicode.IsControl)
 }
 
-// ParseOptions reads what follows the ? of an address. Its errors repeat no value, which may be a secret.
+// ParseOptions parses the query part of an address, which may contain only the known options. Its errors never
+// include a value, because that may be a secret.
 func ParseOptions(query string, known ...string) (url.Values, error) {
 	options, err := url.ParseQuery(query)
 	if err != nil {
@@ -72,7 +75,8 @@ func ParseOptions(query string, known ...string) (url.Values, error) {
 	return options, nil
 }
 
-// FormatOptions is options as they end an address.
+// FormatOptions formats options as the query part of an address, including the "?". It returns "" if there are
+// none.
 func FormatOptions(options url.Values) string {
 	if len(options) == 0 {
 		return ""

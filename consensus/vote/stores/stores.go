@@ -1,4 +1,4 @@
-// Package stores lists the kinds of places where a third vote may lie.
+// Package stores parses witness addresses and creates the matching kind of vote.Store.
 package stores
 
 import (
@@ -22,25 +22,27 @@ import (
 	"github.com/picket-ha/picket/fencing/device"
 )
 
-// Options says for whom a store is made.
+// Options describes the node and the cluster for which a store is created.
 type Options struct {
 	Self ids.Node
-	// Witness has the cluster's id, too.
+	// Witness configures the client of a witness server. Its Cluster field is the cluster ID for every kind of
+	// store.
 	Witness witness.Options
-	// Pair are the two nodes, by name, and State says where their BMCs are. Patience is that of sel.Options.
+	// Pair lists the two nodes, sorted by name, and State provides the addresses of their BMCs. Patience is
+	// passed on as sel.Options.Patience.
 	Pair     []ids.Node
 	State    state.State
 	Patience time.Duration
 	Log      *slog.Logger
 }
 
-// Parse returns an address as it goes into the log.
+// Parse validates a witness address and returns the canonical form that is stored in the Raft log.
 func Parse(address string) (string, error) {
 	text, _, err := parseAddress(address, Options{})
 	return text, err
 }
 
-// New makes the store of a place. It opens nothing.
+// New returns the store for a place. It performs no I/O.
 func New(p vote.Place, opts Options) (vote.Store, error) {
 	if p.BMCNode() == "" {
 		_, s, err := parseAddress(string(p), opts)
@@ -53,6 +55,8 @@ func New(p vote.Place, opts Options) (vote.Store, error) {
 	return sel.New(o), nil
 }
 
+// parseAddress returns the canonical form of an address and a store for it. The store is nil for vote.BMC,
+// which does not identify a single BMC.
 func parseAddress(address string, opts Options) (text string, s vote.Store, err error) {
 	address = strings.Trim(address, " \t\r\n\"'")
 	kind, _, _ := strings.Cut(address, ":")
@@ -79,7 +83,7 @@ func parseAddress(address string, opts Options) (text string, s vote.Store, err 
 		"s3:https://HOST/BUCKET, disk:/dev/disk/by-id/NAME, or the picket:... address that 'picket witness add' prints", address)
 }
 
-// selOptions says where the BMC of a node is: its first fence device that speaks IPMI.
+// selOptions returns the options of the store in a node's BMC, which is the node's first IPMI fence device.
 func selOptions(host ids.Node, opts Options) (sel.Options, error) {
 	find := func(n ids.Node) *state.IPMIOpts {
 		if nc := opts.State.Config.Node(n); nc != nil {
@@ -103,13 +107,14 @@ func selOptions(host ids.Node, opts Options) (sel.Options, error) {
 		Other:    find(opts.Pair[1-hostIndex]),
 		Patience: opts.Patience,
 		Use: device.Params{Node: host, Log: opts.Log, Dial: func(ctx context.Context, network, addr string) (net.Conn, error) {
-			c, _, err := opts.Witness.Names.Dial(ctx, network, addr) // checks of the fence device keep its address
+			c, _, err := opts.Witness.Names.Dial(ctx, network, addr) // The checks of the fence device already cache its address.
 			return c, err
 		}},
 	}, nil
 }
 
-// ConfigKey is what the store of a place is made from, besides its address: one that was made from something else is made anew.
+// ConfigKey returns a string that summarizes the settings of a place's store other than its address. When the
+// key changes, the caller must create the store again.
 func ConfigKey(p vote.Place, opts Options) string {
 	if p.BMCNode() == "" {
 		return ""
@@ -118,7 +123,8 @@ func ConfigKey(p vote.Place, opts Options) string {
 	return fmt.Sprint(o.Nodes, o.UUID, o.BMC, o.Other, o.Patience, err)
 }
 
-// DescribeTolerance says in one sentence what two nodes survive with a witness, and what not.
+// DescribeTolerance returns a message that explains which failures a two-node cluster with the given witness
+// address tolerates.
 func DescribeTolerance(address string) string {
 	switch address {
 	case "":

@@ -14,19 +14,21 @@ import (
 )
 
 const (
-	// minBlockSize is what every disk has in a block.
+	// minBlockSize is the smallest block size of any disk. An encoded voteBlock must fit in it.
 	minBlockSize = 512
 	headerFormat = "picket vote 1\ncluster %s\nwrite %d\nforgotten %s\n"
 )
 
 var errForeignData = errors.New("the disk is not blank and contains no witness vote that this version of picket can read")
 
-// voteBlock is what the first block of the disk says, in text.
+// voteBlock is the decoded content of the disk's first block, which is stored as text.
 type voteBlock struct {
-	cluster string // "" for a blank one
-	// writeCount counts, so that no content comes twice: a command that is late finds nothing that it could match.
+	cluster string // "" if the block is blank
+	// writeCount increases with each write, so that the block never has the same content twice and a delayed
+	// COMPARE AND WRITE cannot match.
 	writeCount uint64
-	// forgotten is the latest epoch that had to make room. None up to it is offered again: it may have had a claim.
+	// forgotten is the highest epoch that was evicted to free space. An evicted vote may have had a claim, so
+	// no epoch up to this one can be offered as a new vote.
 	forgotten vote.Epoch
 	votes     map[vote.Epoch]vote.StoredState
 }
@@ -46,7 +48,8 @@ func (b voteBlock) encode() []byte {
 	return fmt.Appendf(text, "crc32 %08x\n", crc32.ChecksumIEEE(text))
 }
 
-// parseBlock takes only what text would write again, byte for byte.
+// parseBlock decodes the first block. It accepts only a blank block, or content that encode reproduces byte for
+// byte.
 func parseBlock(raw []byte) (voteBlock, error) {
 	b := voteBlock{votes: map[vote.Epoch]vote.StoredState{}}
 	if raw = bytes.TrimRight(raw, "\x00"); len(raw) == 0 {
@@ -69,8 +72,8 @@ func parseBlock(raw []byte) (voteBlock, error) {
 	return b, nil
 }
 
-// set notes how a vote stands, and forgets others until all fit: the oldest that was withdrawn, else the oldest that
-// is free, else the oldest.
+// set records the state of a vote and evicts other votes until the block fits. It evicts withdrawn votes first,
+// then free ones, and then the rest, in each case starting with the oldest.
 func (b *voteBlock) set(e vote.Epoch, n vote.StoredState) {
 	b.writeCount++
 	b.votes[e] = n

@@ -1,4 +1,5 @@
-// Package disk keeps the third vote in the first block of a SCSI disk of its own, which only COMPARE AND WRITE changes.
+// Package disk stores the witness vote in the first block of a dedicated SCSI disk. It modifies the block only
+// with COMPARE AND WRITE.
 package disk
 
 import (
@@ -17,10 +18,10 @@ import (
 	"github.com/picket-ha/picket/resources/reservation"
 )
 
-// Address is a disk, by a name that it has on both nodes.
+// Address identifies a disk by a device path that is the same on both nodes.
 type Address struct{ path string }
 
-// Parse reads disk:/dev/disk/by-id/NAME.
+// Parse parses an address of the form disk:/dev/disk/by-id/NAME or disk:/dev/mapper/NAME.
 func Parse(address string) (Address, error) {
 	scheme, name, _ := strings.Cut(kit.TrimPasted(address), ":")
 	name = path.Clean(strings.TrimSpace(name))
@@ -34,21 +35,23 @@ func Parse(address string) (Address, error) {
 	return Address{name}, nil
 }
 
-// String is the address in its usual spelling.
+// String returns the canonical form of the address.
 func (a Address) String() string { return "disk:" + a.path }
 
-// blankMargin is how much of each end of a disk must be blank: there lie the marks of file systems, RAID, LVM and DRBD.
+// blankMargin is the number of bytes at each end of an unused disk that must be blank. File systems, RAID, LVM
+// and DRBD keep their signatures there.
 const blankMargin = 1 << 20
 
+// store implements vote.Store on a SCSI disk.
 type store struct {
 	address    Address
 	cluster    string
 	lun        lun
-	blockSize  int // of a block
+	blockSize  int // in bytes
 	blockCount uint64
 }
 
-// New returns the store of a cluster at an address. It opens nothing.
+// New returns the store for a cluster at an address. It performs no I/O.
 func New(a Address, cluster string) vote.Store {
 	return &store{address: a, cluster: cluster, lun: &device{name: a.path, lanes: map[string]kit.Lane{}, sendTo: reservation.SendCommand}}
 }
@@ -84,7 +87,8 @@ func (s *store) Claim(ctx context.Context, e vote.Epoch, c vote.Claim) error {
 func (s *store) Claimed(ctx context.Context, e vote.Epoch) (vote.Claim, error) {
 	b, _, err := s.loadVoteBlock(ctx)
 	if b.votes[e].Claim.By != "" {
-		// A disk may show a write that is still in its cache. One without a cache need not know the command.
+		// The claim may still be only in the disk's write cache. A disk without a cache need not support the
+		// command.
 		if _, err := s.lun.send(ctx, []byte{synchronizeCache, 8: 1, 9: 0}, nil, 0); err != nil && !isUnsupported(err) {
 			return vote.Claim{}, s.withRemedy(err)
 		}
@@ -108,7 +112,7 @@ func (s *store) check(ctx context.Context) error {
 	if err != nil && !errors.Is(err, errForeignData) {
 		return err
 	}
-	// Of a disk that is in use, nobody is told how to wipe it.
+	// Report a disk that is in use first, so that the error never advises wiping it.
 	if busy := s.lun.checkNotInUse(ctx); busy != nil {
 		return busy
 	}
@@ -118,7 +122,8 @@ func (s *store) check(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	// The second block is blank. This compares it with what it is not, and would write what it is.
+	// The second block is blank, so this comparison must fail. If the disk writes anyway, it only replaces
+	// zeros with zeros.
 	blank, other := make([]byte, s.blockSize), make([]byte, s.blockSize)
 	other[s.blockSize-1] = 1
 	written, err := s.compareAndSwap(ctx, 1, other, blank)
@@ -129,7 +134,8 @@ func (s *store) check(ctx context.Context) error {
 	return err
 }
 
-// checkBlank sees that nothing lies behind a first block that is blank, as that of ext4 is.
+// checkBlank checks that both ends of the disk are blank. A blank first block is not enough, because ext4, for
+// example, leaves it blank.
 func (s *store) checkBlank(ctx context.Context) error {
 	end, step := min(uint64(blankMargin/s.blockSize), s.blockCount), uint64(64<<10/s.blockSize)
 	for _, from := range []uint64{1, max(1, s.blockCount-end)} {
@@ -154,7 +160,8 @@ func (s *store) readBlocks(ctx context.Context, first, blocks uint64) ([]byte, e
 	return raw, err
 }
 
-// loadVoteBlock reads the first block, and returns it also as it lies there.
+// loadVoteBlock refreshes the disk's paths and capacity, and returns the first block in both decoded and raw
+// form.
 func (s *store) loadVoteBlock(ctx context.Context) (b voteBlock, raw []byte, err error) {
 	if err := s.lun.resolvePaths(); err != nil {
 		return b, nil, err
@@ -177,7 +184,8 @@ func (s *store) loadVoteBlock(ctx context.Context) (b voteBlock, raw []byte, err
 	return b, raw, err
 }
 
-// updateVote edits the note of one vote, and starts over where the other node has written in between.
+// updateVote applies edit to the state of one vote and writes the result, if it differs. It retries if the
+// other node has written in the meantime.
 func (s *store) updateVote(ctx context.Context, e vote.Epoch, edit func(voteBlock, *vote.StoredState) error) error {
 	for range 8 {
 		b, old, err := s.loadVoteBlock(ctx)
@@ -200,7 +208,8 @@ func (s *store) updateVote(ctx context.Context, e vote.Epoch, edit func(voteBloc
 		"make sure that nothing else writes to the disk and that no cache is in the path")
 }
 
-// compareAndSwap writes a block if it is as expected. A disk that has no write cache may refuse FUA.
+// compareAndSwap writes next to a block if the block equals old, and reports whether it did. If the disk
+// rejects the FUA bit, as one without a write cache may, it retries without the bit.
 func (s *store) compareAndSwap(ctx context.Context, lba uint64, old, next []byte) (written bool, err error) {
 	for _, flags := range []byte{fua, 0} {
 		_, err = s.lun.send(ctx, buildCDB(compareAndWrite, flags, lba, 1), slices.Concat(old, next), 0)
@@ -217,7 +226,8 @@ func (s *store) compareAndSwap(ctx context.Context, lba uint64, old, next []byte
 
 func (s *store) wipeAdvice() string { return "erase the disk with: shred -n 0 -z " + s.address.path }
 
-// withRemedy gives an error its remedy where it has none. Who shows it names the place.
+// withRemedy appends advice to an error that does not have any yet. It omits the store's address, which the
+// code that displays the error adds.
 func (s *store) withRemedy(err error) error {
 	var remedy string
 	r, refused := errors.AsType[reservation.CommandError](err)

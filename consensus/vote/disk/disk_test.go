@@ -17,12 +17,13 @@ import (
 	"github.com/picket-ha/picket/resources/reservation"
 )
 
-// fakeDisk is a disk that can have the faults which the real one of integration/vmlab/stores has not.
+// fakeDisk is an in-memory disk. It can inject faults that the real target in integration/vmlab/stores does not
+// have.
 type fakeDisk struct {
 	mu           sync.Mutex
 	data         []byte
-	skipsCompare bool  // it writes without a comparison
-	writeErr     error // of each write
+	skipsCompare bool  // write even if the comparison fails
+	writeErr     error // returned by every write, if set
 }
 
 func blankDisk() *fakeDisk { return &fakeDisk{data: make([]byte, 3<<20)} }
@@ -109,7 +110,8 @@ func TestUnusableDiskIsNotModified(t *testing.T) {
 	}
 }
 
-// TestFullBlock: offers that nobody withdraws do not push a claim out, and one that has gone is not offered again.
+// TestFullBlock checks that offers that are never withdrawn do not evict a claim, and that an evicted vote
+// cannot be offered again.
 func TestFullBlock(t *testing.T) {
 	s, ctx := blankDisk().newStore(strings.Repeat("a", 64)), t.Context()
 	c := vote.Claim{By: ids.Node(strings.Repeat("n", ids.MaxName)), Entry: 1 << 63}
@@ -134,7 +136,7 @@ func TestFullBlock(t *testing.T) {
 	wantError(t, s.Offer(ctx, 1), "not older than 0.1")
 }
 
-// TestBlockFormatIsStable pins what lies on people's disks.
+// TestBlockFormatIsStable checks that the block format on existing disks remains readable.
 func TestBlockFormatIsStable(t *testing.T) {
 	b, err := parseBlock([]byte("picket vote 1\ncluster ab\nwrite 9\nforgotten 2.1\n3.1 withdrawn node1.41\n3.2 offered -\ncrc32 36ca14f0\n\x00\x00"))
 	if got := fmt.Sprint(b, err); got != "{ab 9 33554433 map[50331649:{false {node1 41}} 50331650:{true { 0}}]} <nil>" {
@@ -142,7 +144,7 @@ func TestBlockFormatIsStable(t *testing.T) {
 	}
 }
 
-// scriptedDisk is a disk that says what it was told to.
+// scriptedDisk is a disk that returns fixed responses and accepts every write.
 type scriptedDisk struct {
 	fakeDisk
 	capacity []byte
@@ -157,7 +159,8 @@ func (p *scriptedDisk) send(_ context.Context, cdb, _ []byte, n int) ([]byte, er
 	return answer, nil
 }
 
-// FuzzDisk: whatever a disk answers, only a block that picket would write offers a vote.
+// FuzzDisk checks that, whatever a disk returns, a vote counts as offered only if the block is one that picket
+// would write.
 func FuzzDisk(f *testing.F) {
 	capacity := []byte{6: 8, 10: 2, 11: 0}
 	f.Add(capacity, voteBlock{cluster: "ab", votes: map[vote.Epoch]vote.StoredState{1: {Offered: true}}}.encode())
@@ -174,13 +177,15 @@ func FuzzDisk(f *testing.F) {
 	})
 }
 
-// fakeMultipath is a disk with two paths, of which some refuse every command.
+// fakeMultipath is a device with fixed paths that is never in use.
 type fakeMultipath struct{ *device }
 
 func (fakeMultipath) resolvePaths() error                 { return nil }
 func (fakeMultipath) checkNotInUse(context.Context) error { return nil }
 
-// An array answers ILLEGAL REQUEST on a path whose controller does not own the LUN, or from which it was unmapped.
+// TestRefusedPathFailsOver checks that a command fails over to the other path when one path returns ILLEGAL
+// REQUEST. A storage array does that on a path whose controller does not own the LUN, or from which the LUN was
+// unmapped.
 func TestRefusedPathFailsOver(t *testing.T) {
 	for _, refusal := range []reservation.CommandError{{Status: 2, Key: 5, ASC: 0x94, ASCQ: 0x01}, {Status: 2, Key: 5, ASC: 0x25}} {
 		m := blankDisk()

@@ -17,7 +17,7 @@ import (
 	"github.com/picket-ha/picket/resources/reservation"
 )
 
-// Commands of SBC-3, and their bit that forces a write to the medium.
+// These are SBC-3 operation codes, and the FUA (force unit access) bit, which forces a write to the medium.
 const (
 	read16           = 0x88
 	compareAndWrite  = 0x89
@@ -26,48 +26,51 @@ const (
 	fua              = 0x08
 )
 
-// Sense keys of SPC-4.
+// These are SPC-4 sense keys.
 const (
 	dataProtect = 0x7
 	miscompare  = 0xe
 )
 
-// pathTimeout is how long a path is waited for while there is another to try.
+// pathTimeout is how long a command waits for one path while another path remains to be tried.
 const pathTimeout = 250 * time.Millisecond
 
-// buildCDB is the 16 bytes of a command for a number of blocks. COMPARE AND WRITE has but the last byte of that number.
+// buildCDB returns a 16-byte command descriptor block for a range of blocks. COMPARE AND WRITE uses only the
+// last byte of the block count.
 func buildCDB(op, flags byte, first uint64, blocks uint32) []byte {
 	cdb := binary.BigEndian.AppendUint64([]byte{op, flags}, first)
 	return append(binary.BigEndian.AppendUint32(cdb, blocks), 0, 0)
 }
 
-// senseKey is why a disk has refused a command; 0 where it has not.
+// senseKey returns the sense key with which the disk rejected a command, or 0 if err is not such a rejection.
 func senseKey(err error) byte {
 	r, _ := errors.AsType[reservation.CommandError](err)
 	return r.Key
 }
 
-// isUnsupported reports whether the disk, and not only one path to it, has refused a command as unknown.
+// isUnsupported reports whether the disk itself, and not merely one path to it, rejected a command as
+// unsupported.
 func isUnsupported(err error) bool {
 	r, _ := errors.AsType[reservation.CommandError](err)
 	return r.IsUnsupported()
 }
 
-// lun is a disk as a store uses it.
+// lun is the store's interface to a SCSI logical unit.
 type lun interface {
-	// resolvePaths looks where the disk is now.
+	// resolvePaths looks up the current paths to the disk.
 	resolvePaths() error
-	// checkNotInUse fails where something on this machine has the disk in use.
+	// checkNotInUse returns an error if anything on this machine is using the disk.
 	checkNotInUse(ctx context.Context) error
-	// send gives it a command with data, or with room for an answer.
+	// send issues a command that either transfers data to the disk or reads a response of up to responseLen
+	// bytes.
 	send(ctx context.Context, cdb, data []byte, room int) ([]byte, error)
 }
 
-// device is a lun of this machine, by all its paths.
+// device implements lun for a local block device, using all of its paths.
 type device struct {
 	name         string
 	paths        []string
-	lastGoodPath string // the path that answered last
+	lastGoodPath string // the path that responded most recently
 	lanes        map[string]kit.Lane
 	// sendTo sends a command on one path.
 	sendTo func(path string, cdb, data []byte, room int) ([]byte, error)
@@ -89,7 +92,7 @@ func (d *device) resolvePaths() error {
 	if err == nil && !strings.HasPrefix(string(uuid), "mpath-") {
 		return errors.New("the device maps only part of a disk: " + remedy)
 	}
-	// A command goes to the whole disk, whatever part of it was opened.
+	// A SCSI command addresses the whole disk, even if only part of the disk was opened.
 	disks, err := reservation.FindDisks("", number)
 	if err != nil || len(disks) != 1 || disks[0].Name != filepath.Base(sys) || !strings.HasPrefix(disks[0].Paths[0].Name(), "sd") {
 		return errors.New("the device is not a whole SCSI disk, or has no paths left: " + remedy)
@@ -123,7 +126,8 @@ func (d *device) checkNotInUse(ctx context.Context) error {
 	return err
 }
 
-// send tries the paths in turn: SG_IO on a multipath device takes one path, and stays with it when it is dead.
+// send tries each path in turn, starting with the last good one. It does not use the multipath device, because
+// SG_IO there picks one path and does not fail over if that path is dead.
 func (d *device) send(ctx context.Context, cdb, data []byte, responseLen int) (response []byte, err error) {
 	first := max(0, slices.Index(d.paths, d.lastGoodPath))
 	for i, name := range slices.Concat(d.paths[first:], d.paths[:first]) {

@@ -1,4 +1,4 @@
-// Package votetest holds a store to the contract of vote.Store.
+// Package votetest checks that an implementation satisfies the contract of vote.Store.
 package votetest
 
 import (
@@ -10,11 +10,11 @@ import (
 	"github.com/picket-ha/picket/consensus/vote"
 )
 
-// Nodes are the two that use a store here.
+// Nodes are the two nodes that use the store under test.
 var Nodes = [2]ids.Node{"node1", "node2"}
 
-// Contract plays a store that is empty. open makes it for one of Nodes, anew at each call, as after a reboot. Both
-// race for that many votes.
+// Contract tests an initially empty store against the contract of vote.Store. open must return a new client for
+// the given node on each call, as after a reboot. races is the number of votes for which the two nodes compete.
 func Contract(t *testing.T, races int, open func(ids.Node) vote.Store) {
 	t.Helper()
 	ctx := t.Context()
@@ -69,7 +69,7 @@ func Contract(t *testing.T, races int, open func(ids.Node) vote.Store) {
 	}
 }
 
-// raceForVote has both take one vote at once. Exactly one has it then.
+// raceForVote has both nodes take a vote concurrently, and checks that exactly one of them gets it.
 func raceForVote(ctx context.Context, t *testing.T, e vote.Epoch, stores ...vote.Store) {
 	t.Helper()
 	var won [2]bool
@@ -78,7 +78,7 @@ func raceForVote(ctx context.Context, t *testing.T, e vote.Epoch, stores ...vote
 		wg.Go(func() {
 			n, err := vote.Take(ctx, s, e, vote.Claim{By: Nodes[i], Entry: 7})
 			if err != nil {
-				t.Logf("%s, vote %s: %v", Nodes[i], e, err) // who loses may meet a claim that is being written
+				t.Logf("%s, vote %s: %v", Nodes[i], e, err) // The loser may see a claim that is still being written.
 			}
 			won[i] = n.IsHeldBy(Nodes[i], 7)
 		})

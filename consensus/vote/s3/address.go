@@ -14,24 +14,26 @@ import (
 	"github.com/picket-ha/picket/consensus/vote/internal/kit"
 )
 
-// Address is a prefix in a bucket.
+// Address identifies a prefix in an S3 bucket.
 type Address struct {
 	canonical string
-	baseURL   string // the URL of the prefix
+	baseURL   string // URL of the prefix
 	region    string
 	options   url.Values
 }
 
 var (
-	// plainPathPattern are the names that every server signs as they are written.
+	// plainPathPattern matches the paths that need no escaping, so that every server signs them exactly as
+	// written.
 	plainPathPattern = regexp.MustCompile(`^[\w./-]*$`)
-	// awsHostPattern finds the bucket, if any, and the region in a host name of AWS.
+	// awsHostPattern extracts the bucket, if any, and the region from an AWS host name.
 	awsHostPattern   = regexp.MustCompile(`^(.+\.)?s3[.-](?:dualstack\.)?([a-z]+(?:-[a-z]+)+-\d+)\.amazonaws\.com(?:\.cn)?$`)
 	regionPattern    = regexp.MustCompile(`^[\w-]*$`)
 	authorityPattern = regexp.MustCompile(`^([\w.-]+|\[[[:xdigit:]:.]+\])(:\d+)?$`)
 )
 
-// Parse reads s3:https://host[:port]/bucket[/prefix], and s3://bucket[/prefix]?region=REGION for AWS.
+// Parse parses an address of the form s3:https://host[:port]/bucket[/prefix] or, for AWS,
+// s3://bucket[/prefix]?region=REGION.
 func Parse(address string) (Address, error) {
 	a, err := parse(kit.TrimPasted(address))
 	if err != nil {
@@ -76,7 +78,7 @@ func parse(s string) (a Address, err error) {
 			endpoint += ".cn"
 		}
 		if a.baseURL = "https://" + host + "." + endpoint + prefix; strings.Contains(host, ".") {
-			a.baseURL = "https://" + endpoint + "/" + host + prefix // AWS's certificate covers one label
+			a.baseURL = "https://" + endpoint + "/" + host + prefix // AWS's wildcard certificate covers only one label.
 		}
 	case u.Scheme != "https" && (u.Scheme != "http" || !ip.IsLoopback()):
 		return a, errors.New("without TLS, an attacker on the network could give the witness vote to both nodes: use https, " +
@@ -90,5 +92,5 @@ func parse(s string) (a Address, err error) {
 	return a, nil
 }
 
-// String is the address in its usual spelling.
+// String returns the canonical form of the address.
 func (a Address) String() string { return a.canonical }

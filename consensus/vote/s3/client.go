@@ -25,20 +25,22 @@ import (
 	"github.com/picket-ha/picket/consensus/vote/internal/kit"
 )
 
-// rateLimitPause is the pause after status 429. Cloudflare R2 allows one write per second to an object.
+// rateLimitPause is the delay before a retry after status 429. Cloudflare R2 allows one write per second to an
+// object.
 const rateLimitPause = 1050 * time.Millisecond
 
 // client sends signed requests for the objects of one cluster.
 type client struct {
 	address Address
-	baseURL string // the URL that the names of objects follow
-	// transport is no http.Client, which would follow a redirect to whatever host it names.
+	baseURL string // URL to which object names are appended
+	// transport is used directly, because an http.Client would follow redirects to arbitrary hosts.
 	transport *http.Transport
-	caPEM     []byte        // what transport trusts
-	clockSkew time.Duration // the server's clock less ours
+	caPEM     []byte        // CA certificates that transport trusts
+	clockSkew time.Duration // server time minus local time
 }
 
-// response is what a server said. Code and Region are those of an error.
+// response is a server's response. Code and Region are decoded from the XML body of an error, and a region
+// header overrides Region.
 type response struct {
 	status       int
 	body         string
@@ -49,6 +51,7 @@ func (c *client) credentialsFile() string {
 	return cmp.Or(c.address.options.Get("credentials"), kit.DefaultCredentialsFile)
 }
 
+// loadCredentials reads the access key from the credentials file.
 func (c *client) loadCredentials() (key credentials.Credentials, err error) {
 	const lines = "aws_access_key_id=KEY and aws_secret_access_key=SECRET"
 	file, err := kit.ReadCredentials(c.credentialsFile(), lines)
@@ -64,7 +67,7 @@ func (c *client) loadCredentials() (key credentials.Credentials, err error) {
 	return key, nil
 }
 
-// ensureTransport makes the transport, and makes it anew when the file of certificates has changed.
+// ensureTransport creates the transport, and replaces it when the CA file has changed.
 func (c *client) ensureTransport() (err error) {
 	var ca []byte
 	file := c.address.options.Get("ca")
@@ -84,7 +87,8 @@ func (c *client) ensureTransport() (err error) {
 		}
 	}
 	c.Close()
-	// The looks at the vote keep one connection open, so that a claim needs neither DNS nor a handshake.
+	// Periodic reads of the vote keep one connection open, so that a claim needs neither a DNS lookup nor a
+	// handshake.
 	c.caPEM, c.transport = ca, &http.Transport{
 		Proxy:               http.ProxyFromEnvironment,
 		TLSClientConfig:     config,
@@ -97,18 +101,20 @@ func (c *client) ensureTransport() (err error) {
 
 func (c *client) Close() {
 	if c.transport != nil {
-		go c.transport.CloseIdleConnections() // the last words of TLS may have to wait
+		go c.transport.CloseIdleConnections() // Sending the TLS close alert can block.
 	}
 }
 
-// sendWithRetry asks until the answer is one that does not call for the same request again. With once, a PUT replaces nothing.
+// sendWithRetry sends a request up to five times, for as long as the response indicates a transient failure or
+// the estimate of the clock skew has changed after a failure. If ifAbsent is true, a PUT does not replace an
+// existing object.
 func (c *client) sendWithRetry(ctx context.Context, method, name, body string, ifAbsent bool) (a response, err error) {
 	for try := range 5 {
 		skew := c.clockSkew
 		if a, err = c.sendOnce(ctx, method, name, body, ifAbsent); err != nil {
 			return a, err
 		}
-		// 409 is AWS's answer to a conditional write that meets another write.
+		// AWS returns 409 if a conditional write collides with another write.
 		retry := a.status == http.StatusConflict || a.status == http.StatusInternalServerError || a.status == http.StatusServiceUnavailable
 		pause := time.Duration(try) * 25 * time.Millisecond
 		if a.status == http.StatusTooManyRequests {
@@ -126,6 +132,7 @@ func (c *client) sendWithRetry(ctx context.Context, method, name, body string, i
 	return a, nil
 }
 
+// sendOnce signs and sends a single request, and updates the estimate of the clock skew from the response.
 func (c *client) sendOnce(ctx context.Context, method, name, body string, ifAbsent bool) (a response, err error) {
 	key, err := c.loadCredentials()
 	if err != nil {
@@ -139,12 +146,13 @@ func (c *client) sendOnce(ctx context.Context, method, name, body string, ifAbse
 		return a, err
 	}
 	req.Header.Set("Cache-Control", "no-cache, no-store")
-	req.Header["Idempotency-Key"] = nil // not sent: it lets net/http repeat a request whose connection was closed
+	// A nil header is not sent, but lets net/http retry the request if its connection was closed.
+	req.Header["Idempotency-Key"] = nil
 	if ifAbsent {
 		req.Header.Set("If-None-Match", "*")
 	}
 	if method == http.MethodPut {
-		// A bucket with Object Lock and a default retention period refuses a PUT without a checksum.
+		// A bucket with Object Lock and a default retention period rejects a PUT without a checksum.
 		sum := md5.Sum([]byte(body))
 		req.Header.Set("Content-MD5", base64.StdEncoding.EncodeToString(sum[:]))
 	}
@@ -175,18 +183,19 @@ func (c *client) sendOnce(ctx context.Context, method, name, body string, ifAbse
 	if age := resp.Header.Get("Age"); age != "" && age != "0" {
 		return a, errors.New("a cache responded instead of the server: use the address of the server itself")
 	}
-	// A signature is good for 15 minutes around the server's time.
+	// A signature is valid only within 15 minutes of the server's time.
 	if date, err := http.ParseTime(resp.Header.Get("Date")); err == nil && (time.Until(date)-c.clockSkew).Abs() > time.Minute {
 		c.clockSkew = time.Until(date)
 	}
 	if resp.StatusCode >= 300 {
-		_ = xml.Unmarshal(raw, &a) // what is no error of S3 has no code
+		_ = xml.Unmarshal(raw, &a) // A body that is not an S3 error leaves Code empty.
 	}
 	a.status, a.body, a.Region = resp.StatusCode, string(raw), cmp.Or(resp.Header.Get("X-Amz-Bucket-Region"), a.Region)
 	return a, nil
 }
 
-// responseError is the error for an answer that was not expected. It leaves out the server's text, which may repeat the key.
+// responseError returns the error for an unexpected response, with advice. It omits the server's message, which
+// may contain the access key.
 func (c *client) responseError(method string, a response) error {
 	remedy := "check that the address belongs to an S3 server, and read the server's log"
 	switch {

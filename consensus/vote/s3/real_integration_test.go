@@ -24,14 +24,14 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// realServer is a real one, in the test's own network.
+// realServer is a real S3 server that runs in the test's own network namespace.
 type realServer struct {
 	argv    []string
 	address string
 	cmd     *exec.Cmd
 }
 
-// newRealServer prepares minio, or weed of SeaweedFS.
+// newRealServer prepares the configuration for program, which is minio or SeaweedFS's weed.
 func newRealServer(t *testing.T, program string) *realServer {
 	dir, credentials := t.TempDir(), "/votes/p?credentials="+writeTempFile(t, testCredentials)
 	if filepath.Base(program) == "weed" {
@@ -40,7 +40,7 @@ func newRealServer(t *testing.T, program string) *realServer {
 		return &realServer{address: "s3:http://127.0.0.1:8333" + credentials, argv: []string{program, "server", "-dir=" + dir, "-ip=127.0.0.1",
 			"-master.volumeSizeLimitMB=8", "-volume.max=50", "-s3", "-s3.config=" + config}}
 	}
-	certSource := httptest.NewTLSServer(nil) // of a certificate for loopback
+	certSource := httptest.NewTLSServer(nil) // started only to obtain a certificate for loopback
 	certSource.Close()
 	key, err := x509.MarshalPKCS8PrivateKey(certSource.TLS.Certificates[0].PrivateKey)
 	must(t, err)
@@ -50,7 +50,7 @@ func newRealServer(t *testing.T, program string) *realServer {
 		argv: []string{program, "server", "--address=127.0.0.1:9000", "--certs-dir=" + dir, t.TempDir()}}
 }
 
-// start returns when the server has the bucket, and stores objects.
+// start launches the server, creates the bucket, and waits until objects can be stored.
 func (r *realServer) start(t *testing.T) {
 	r.cmd = exec.Command(r.argv[0], r.argv[1:]...)
 	r.cmd.Dir = t.TempDir()
@@ -73,7 +73,8 @@ func (r *realServer) kill() {
 	_ = r.cmd.Wait()
 }
 
-// forEachServer runs a test for each of the programs that a variable lists, as PATH lists directories.
+// forEachServer runs test against each server program that an environment variable lists, in the format of
+// PATH.
 func forEachServer(t *testing.T, variable string, test func(*testing.T, *realServer)) {
 	if os.Getenv(variable) == "" {
 		t.Skipf("%s names no minio or weed; Debian has neither", variable)
@@ -112,7 +113,7 @@ func TestRealServers(t *testing.T) {
 		slices.Sort(took)
 		t.Logf("Take: median %s, longest %s", took[5], took[10])
 
-		// kill -9 follows a claim at once.
+		// Kill the server immediately after a claim.
 		r.kill()
 		wantError(t, b.Claim(t.Context(), e, testClaim), "check that the server is running")
 		r.start(t)

@@ -1,4 +1,4 @@
-// Package s3 keeps the third vote in a bucket of a server that speaks S3 and honours If-None-Match.
+// Package s3 stores the witness vote in a bucket on an S3-compatible server that honors If-None-Match on PUT.
 package s3
 
 import (
@@ -17,34 +17,38 @@ import (
 	"github.com/picket-ha/picket/consensus/vote/internal/kit"
 )
 
-// How long Check believes what it has seen: a PUT that is refused for its condition alone shows the key's right and
-// stores nothing; only one that is stored shows that there is room.
+// These durations are how long Check reuses its results. A PUT that fails only its precondition shows that the
+// access key has write permission, and stores nothing. Only a PUT that succeeds shows that the bucket has
+// space.
 const (
 	permissionCheckTTL = time.Minute
 	spaceCheckTTL      = time.Hour
 )
 
-// raceProbeCount is how many come before the first offer. They run at once, since a server may let each loser wait a second.
+// raceProbeCount is the number of times that checkConcurrentPuts runs before the first offer. The runs are
+// concurrent, because a server may delay each losing PUT by a second.
 const raceProbeCount = 8
 
-// probeObject is the object on which conditions are tried.
+// probeObject is the name of the object on which conditional writes are tested.
 const probeObject = "probe"
 
 const noConditionalPutAdvice = "a witness requires a server that supports If-None-Match on PUT: upgrade the server, or use another witness store"
 
+// store implements vote.Store in a bucket.
 type store struct {
 	client
 	raceChecked                         bool
 	checkedCredentials                  credentials.Credentials
-	permissionCheckedAt, spaceCheckedAt time.Time // when that key has shown each
+	permissionCheckedAt, spaceCheckedAt time.Time // when each check last succeeded
 }
 
-// New returns the store of a cluster at an address. It opens nothing.
+// New returns the store for a cluster at an address. It performs no I/O.
 func New(a Address, cluster string) vote.Store {
 	return &store{client: client{address: a, baseURL: a.baseURL + "/" + kit.DirName(cluster) + "/"}}
 }
 
-// put reports whether the server has stored the object.
+// put writes an object and reports whether the server stored it. If ifAbsent is true, an existing object is
+// left unchanged, which is not an error. An error discards the cached results of Check.
 func (s *store) put(ctx context.Context, name, body string, ifAbsent bool) (bool, error) {
 	a, err := s.sendWithRetry(ctx, http.MethodPut, name, body, ifAbsent)
 	if err == nil && a.status != http.StatusOK && (!ifAbsent || a.status != http.StatusPreconditionFailed) {
@@ -56,7 +60,8 @@ func (s *store) put(ctx context.Context, name, body string, ifAbsent bool) (bool
 	return a.status == http.StatusOK, err
 }
 
-// get believes that an object is missing only where the server says just that: a proxy has a 404, too.
+// get reads an object. It treats the object as missing only if the server returns NoSuchKey, because a plain
+// 404 could come from a proxy.
 func (s *store) get(ctx context.Context, name string) (body string, found bool, err error) {
 	a, err := s.sendWithRetry(ctx, http.MethodGet, name, "", false)
 	if err == nil && a.status != http.StatusOK && a.Code != "NoSuchKey" {
@@ -65,7 +70,7 @@ func (s *store) get(ctx context.Context, name string) (body string, found bool, 
 	return a.body, err == nil && a.status == http.StatusOK, err
 }
 
-// checkConditionalPut sees that the server refuses to replace an object.
+// checkConditionalPut checks that the server rejects a conditional PUT of an existing object.
 func (s *store) checkConditionalPut(ctx context.Context) error {
 	for _, body := range []string{"first\n", "second\n"} {
 		if stored, err := s.put(ctx, probeObject, body, true); err != nil || !stored {
@@ -75,7 +80,8 @@ func (s *store) checkConditionalPut(ctx context.Context) error {
 	return errors.New("the server lets a second claim replace the first: " + noConditionalPutAdvice)
 }
 
-// checkConcurrentPuts sees that of two PUTs at once one is stored. Some servers look first and write later, with no lock around both.
+// checkConcurrentPuts checks that the server does not store both of two concurrent conditional PUTs. Some
+// servers test the condition and then write, without holding a lock across both steps.
 func (s *store) checkConcurrentPuts(ctx context.Context) error {
 	name := probeObject + "-" + rand.Text()
 	var stored [2]bool
@@ -89,7 +95,8 @@ func (s *store) checkConcurrentPuts(ctx context.Context) error {
 	return err
 }
 
-// runConcurrently runs f n times, each with a copy of the store that shares its connections, and returns the first error.
+// runConcurrently runs n concurrent calls of f and returns the first error. Each call gets a copy of the store
+// that shares its connections.
 func (s *store) runConcurrently(n int, f func(s *store, i int) error) error {
 	errs := make([]error, n)
 	var wg sync.WaitGroup

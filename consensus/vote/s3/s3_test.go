@@ -92,12 +92,12 @@ func TestParse(t *testing.T) {
 	}
 }
 
-// fakeBucket is a server that can have the faults which no real one is at hand for.
+// fakeBucket is an in-memory S3 server. It can inject faults for which no real server is available.
 type fakeBucket struct {
 	mu      sync.Mutex
 	objects map[string]string
 	puts    int
-	// fault may answer in its place.
+	// fault, if set, sees each request first and returns true if it has handled the request.
 	fault func(http.ResponseWriter, *http.Request) bool
 }
 
@@ -143,7 +143,8 @@ func startFakeBucket(t *testing.T, fault func(http.ResponseWriter, *http.Request
 	return b, "s3:" + server.URL + "/b?credentials=" + writeTempFile(t, testCredentials) + "&ca=" + ca
 }
 
-// TestContract has a server whose clock is a day ahead, and which answers each first write of a name with a conflict.
+// TestContract checks the store contract against a server whose clock is a day ahead and which answers the
+// first write of each object with a conflict.
 func TestContract(t *testing.T) {
 	var seen sync.Map
 	_, address := startFakeBucket(t, func(w http.ResponseWriter, r *http.Request) bool {
@@ -221,7 +222,8 @@ func TestCallEndsWithItsContext(t *testing.T) {
 	wantError(t, newTestStore(t, address).Claim(ctx, 1, testClaim), "canceled")
 }
 
-// Amazon S3 refuses a PUT without a checksum in a bucket that has Object Lock and a default retention period.
+// TestBucketWithObjectLock checks the store contract against a server that rejects a PUT without a checksum, as
+// Amazon S3 does in a bucket with Object Lock and a default retention period.
 func TestBucketWithObjectLock(t *testing.T) {
 	_, address := startFakeBucket(t, func(w http.ResponseWriter, r *http.Request) bool {
 		return r.Method == http.MethodPut && r.Header.Get("Content-MD5") == "" && writeS3Error(w, http.StatusBadRequest, "InvalidRequest")
@@ -262,8 +264,9 @@ func openInMemory(t *testing.T, fault func(http.ResponseWriter, *http.Request) b
 	}
 }
 
-// Cloudflare R2 allows one write per second to an object, and answers further ones with 429. This server also counts the
-// writes that their condition refuses, which is the worst case.
+// TestOneWritePerSecond checks that the store works with a server that, like Cloudflare R2, allows one write
+// per second to an object and answers further ones with 429. The server also counts writes that fail their
+// precondition, which is the worst case.
 func TestOneWritePerSecond(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var mu sync.Mutex
@@ -280,7 +283,7 @@ func TestOneWritePerSecond(t *testing.T) {
 			written[r.URL.Path] = time.Now()
 			return false
 		})
-		// The daemon allows this long for a job at a store, and three times as long for the first offer.
+		// The daemon allows this much time for a store job, and three times as much for the first offer.
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
 		must(t, openStore("node1").Offer(ctx, 1))

@@ -1,5 +1,5 @@
-// Package witness keeps the votes of a cluster at a machine that runs `picket witness serve`. It is the side of the
-// nodes, and what both sides say; the server is cmd/picket/witnessd.
+// Package witness stores the witness vote on a machine that runs "picket witness serve". It contains the client
+// and the wire protocol. The server is in cmd/picket/witnessd.
 package witness
 
 import (
@@ -19,33 +19,34 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// DefaultPort is the TCP port of a witness.
+// DefaultPort is the default TCP port of a witness server.
 const DefaultPort = 6943
 
-// Fingerprint names the key of a witness.
+// Fingerprint identifies the public key of a witness server.
 type Fingerprint [20]byte
 
-// FingerprintOf is the beginning of the SHA-256 of a certificate's public key.
+// FingerprintOf returns the first 20 bytes of the SHA-256 of a certificate's public key.
 func FingerprintOf(cert *x509.Certificate) Fingerprint {
 	sum := sha256.Sum256(cert.RawSubjectPublicKeyInfo)
 	return Fingerprint(sum[:])
 }
 
-// Token gives an entry of a witness to the first cluster that shows it.
+// Token is the secret that binds an entry on a witness server to the first cluster that presents it.
 type Token [16]byte
 
-// Address says where the votes of a cluster lie.
+// Address identifies a witness server and a cluster's entry on it.
 type Address struct {
-	// Host is a name or an IP address.
+	// Host is a host name or an IP address.
 	Host string
 	Port uint16
-	// Name is the cluster's entry there.
+	// Name is the name of the cluster's entry on the server.
 	Name   string
 	Server Fingerprint
 	Token  Token
 }
 
-// checksumLen bytes of checksum tell a typing error from a witness that was replaced.
+// checksumLen is the length in bytes of the checksum in an address, which distinguishes a typing error from a
+// server whose key has changed.
 const checksumLen = 4
 
 var (
@@ -53,7 +54,8 @@ var (
 	hostNamePattern = regexp.MustCompile(`^([a-z0-9_-]{1,63}\.)*[0-9_-]*[a-z][a-z0-9_-]*\.?$`)
 )
 
-// Parse reads picket:HOST[:PORT]/NAME/CODE. Quotes, upper case, and the blanks and line ends of a paste are forgiven.
+// Parse parses an address of the form picket:HOST[:PORT]/NAME/CODE. It ignores surrounding quotes, letter case,
+// and any whitespace or line breaks that pasting introduced.
 func Parse(address string) (Address, error) {
 	a, err := parse(address)
 	if err != nil {
@@ -84,7 +86,7 @@ func parse(text string) (a Address, err error) {
 	return a, ids.CheckName("name", a.Name)
 }
 
-// ParseHost reads HOST or HOST:PORT, and returns the port that is given where the text has none.
+// ParseHost parses HOST or HOST:PORT. If text has no port, it returns the given port.
 func ParseHost(text string, port uint16) (string, uint16, error) {
 	host, digits, err := net.SplitHostPort(text)
 	if err != nil {
@@ -105,6 +107,8 @@ func ParseHost(text string, port uint16) (string, uint16, error) {
 	return host, port, nil
 }
 
+// code returns the CODE part of the address before encoding: the server's fingerprint, the token and a
+// checksum.
 func (a Address) code() []byte {
 	sum := sha256.Sum256(slices.Concat(a.Server[:], a.Token[:], []byte(a.Name)))
 	return slices.Concat(a.Server[:], a.Token[:], sum[:checksumLen])
@@ -112,10 +116,10 @@ func (a Address) code() []byte {
 
 func (a Address) hostPort() string { return net.JoinHostPort(a.Host, strconv.Itoa(int(a.Port))) }
 
-// String is the address without its code, to be shown.
+// String returns the address without its secret code, for display.
 func (a Address) String() string {
 	return "picket:" + strings.TrimSuffix(a.hostPort(), ":"+strconv.Itoa(DefaultPort)) + "/" + a.Name
 }
 
-// FullString is the address as Parse reads it.
+// FullString returns the address including its secret code, in the form that Parse accepts.
 func (a Address) FullString() string { return a.String() + "/" + codeEncoding.EncodeToString(a.code()) }

@@ -16,42 +16,46 @@ import (
 	"github.com/picket-ha/picket/fencing/names"
 )
 
-// Options say who asks. The functions are called for each request.
+// Options identifies the cluster and the node that use a witness server. Its functions are called whenever a
+// request needs them, so their results may change.
 type Options struct {
-	// Cluster is the cluster's id.
+	// Cluster is the cluster ID.
 	Cluster string
-	// Identity is this node's.
+	// Identity returns this node's identity.
 	Identity func() *pki.Identity
-	// Keys are the pki.KeyHash of all nodes that the log has admitted; none while the node has not read it.
+	// Keys returns the pki.KeyHash of every node that the Raft log has admitted. It returns none until this
+	// node has read the log.
 	Keys func() []string
-	// Index is an entry of the log that Keys has applied. The witness takes no list that is older than its own. Where
-	// it is nil, the last list counts.
+	// Index returns the index of a Raft log entry that the result of Keys reflects. The server ignores a key
+	// list that is older than the one that it has. If Index is nil, the list that arrives last applies.
 	Index func() uint64
-	// Names remembers where a witness that is given by name was. It may be nil.
+	// Names caches the IP address of a server that is given by host name. It may be nil.
 	Names *names.Cache
 }
 
-// A connection that was not used for rest is given up unless it answers within patience: a router between may have
-// forgotten it without a word, and a claim has about a second.
+// A connection that has been idle for idleThreshold is replaced unless it responds within idleConnTimeout. A
+// router may have silently dropped its state, and a claim has only about a second to complete.
 const idleThreshold, idleConnTimeout = 2 * time.Second, 300 * time.Millisecond
 
 var errKeyMismatch = errors.New("the witness's key does not match the address: if the witness was reinstalled, " +
 	"run picket witness add on the witness host, then run the command that it prints on this node")
 
+// store implements vote.Store as the client of a witness server.
 type store struct {
 	addr Address
 	opts Options
 	conn atomic.Pointer[serverConn]
 }
 
-// serverConn is a connection to the witness.
+// serverConn is a connection to the witness server.
 type serverConn struct {
 	Conn
 	tcp      net.Conn
 	lastUsed time.Time
 }
 
-// New makes the store of one cluster. It connects at the first call, and keeps the connection.
+// New returns the store for a cluster at an address. The store connects on its first call and keeps the
+// connection open.
 func New(addr Address, opt Options) vote.Store { return &store{addr: addr, opts: opt} }
 
 func (s *store) Offer(ctx context.Context, e vote.Epoch) error {
@@ -93,7 +97,7 @@ func (s *store) Close() {
 func (s *store) call(ctx context.Context, req Request) (vote.StoredState, error) {
 	req.Name, req.Token, req.Cluster = s.addr.Name, s.addr.Token[:], s.opts.Cluster
 	if s.opts.Index != nil {
-		req.Index = s.opts.Index() // before the keys: an old list must never bear a new index
+		req.Index = s.opts.Index() // Read the index before the keys, so that an old key list never carries a new index.
 	}
 	req.Keys = s.opts.Keys()
 	a, err := s.sendWithReconnect(ctx, req)
@@ -119,7 +123,8 @@ func replaceUnprintable(r rune) rune {
 	return r
 }
 
-// sendWithReconnect asks over the connection that is kept, and over a new one where that fails.
+// sendWithReconnect sends a request over the existing connection, and retries over a new connection if there is
+// none or it fails.
 func (s *store) sendWithReconnect(ctx context.Context, req Request) (Response, error) {
 	if l := s.conn.Load(); l != nil {
 		firstTryCtx := ctx
@@ -140,7 +145,8 @@ func (s *store) sendWithReconnect(ctx context.Context, req Request) (Response, e
 	return s.roundTrip(ctx, l, req)
 }
 
-// roundTrip drops the connection after any trouble, so that a late answer is never taken for that of the next request.
+// roundTrip sends a request and reads the response. It closes the connection after any error, so that a late
+// response is never mistaken for that of the next request.
 func (s *store) roundTrip(ctx context.Context, l *serverConn, req Request) (a Response, err error) {
 	stop := context.AfterFunc(ctx, func() { _ = l.tcp.Close() })
 	if err = l.Send(req); err == nil {
@@ -166,7 +172,7 @@ func (s *store) connect(ctx context.Context) (*serverConn, error) {
 		return nil, err
 	}
 	config := id.ClientConfig(id.Node, Protocol)
-	config.ServerName = "" // the witness is known by its key alone
+	config.ServerName = "" // The server is identified only by its key.
 	config.VerifyConnection = func(cs tls.ConnectionState) error {
 		if FingerprintOf(cs.PeerCertificates[0]) != s.addr.Server {
 			return errKeyMismatch

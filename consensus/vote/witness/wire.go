@@ -8,16 +8,18 @@ import (
 	"github.com/picket-ha/picket/consensus/vote"
 )
 
-// Protocol is what node and witness speak within TLS 1.3 (ALPN): a line of JSON asks, and one answers.
+// Protocol is the ALPN name of the witness protocol, which runs over TLS 1.3. Each request and each response is
+// one line of JSON.
 const Protocol = "picket-witness/1"
 
-// MaxLine bounds a request and an answer, in bytes.
+// MaxLine is the maximum size in bytes of a request or response.
 const MaxLine = 4096
 
-// Op is what a request asks for.
+// Op is the operation that a request performs.
 type Op string
 
-// Each of these may be repeated.
+// These are the operations, all of which are idempotent. OpLook reads a vote. Each of the others corresponds to
+// the vote.Store method of the same name.
 const (
 	OpLook     Op = "look"
 	OpCheck    Op = "check"
@@ -26,12 +28,13 @@ const (
 	OpWithdraw Op = "withdraw"
 )
 
-// Request is one call. Each says all about its cluster, so that it does not matter which one arrives first.
+// Request is a request to the witness server. Every request describes its cluster in full, so it does not
+// matter which one arrives first.
 type Request struct {
 	Name    string `json:"name"`
 	Token   []byte `json:"token"`
 	Cluster string `json:"cluster"`
-	// Keys are those of the cluster's nodes, as of the entry Index of its log.
+	// Keys holds the key hashes of the cluster's nodes as of the Raft log entry Index.
 	Keys  []string `json:"keys,omitempty"`
 	Index uint64   `json:"index,omitempty"`
 
@@ -40,25 +43,25 @@ type Request struct {
 	Claim vote.Claim `json:"claim,omitzero"`
 }
 
-// Response is how the vote stands after a request, or why that has failed.
+// Response contains the state of the vote after a request, or the reason why the request failed.
 type Response struct {
 	Note  vote.StoredState `json:"note,omitzero"`
 	Error string           `json:"error,omitempty"`
 }
 
-// Conn carries requests and answers.
+// Conn sends and receives requests and responses.
 type Conn struct {
 	r *bufio.Reader
 	w io.Writer
 }
 
-// NewConn speaks over a stream.
+// NewConn returns a Conn that uses the stream rw.
 func NewConn(rw io.ReadWriter) Conn { return Conn{bufio.NewReaderSize(rw, MaxLine), rw} }
 
-// Send writes one line.
+// Send writes v as one line of JSON.
 func (c Conn) Send(v any) error { return json.NewEncoder(c.w).Encode(v) }
 
-// Receive reads one line, and fails for one beyond MaxLine.
+// Receive decodes one line of JSON into v. It fails if the line is longer than MaxLine.
 func (c Conn) Receive(v any) error {
 	line, err := c.r.ReadSlice('\n')
 	if err != nil {

@@ -14,7 +14,8 @@ import (
 	"github.com/picket-ha/picket/integration/bmcsim"
 )
 
-// The command that the error for a full log recommends saves the log and makes room.
+// TestFullRemedy checks that the command that the error for a full log recommends saves the log and frees its
+// space.
 func TestFullRemedy(t *testing.T) {
 	if _, err := exec.LookPath("ipmitool"); err != nil {
 		t.Skip("needs ipmitool to do what the remedy says")

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// inBubble runs a test in virtual time.
+// inBubble runs a test in a synctest bubble, in virtual time.
 func inBubble(t *testing.T, test func(*testing.T)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -21,13 +21,13 @@ func inBubble(t *testing.T, test func(*testing.T)) {
 	})
 }
 
-// memSocket is the UDP socket of a simulated BMC in a synctest bubble, where a goroutine that reads a real socket would
-// stop the clock. Each client is connected by a net.Pipe, which keeps the boundaries of datagrams.
+// memSocket is the UDP socket of a simulated BMC in a synctest bubble, where a goroutine that reads a real
+// socket would stop the clock. Each client is connected by a net.Pipe, which preserves datagram boundaries.
 type memSocket struct {
 	requests chan datagram
-	replies  sync.Map // a client's port to its chan []byte
+	replies  sync.Map // maps a client's port to its chan []byte
 	ports    atomic.Int32
-	ctx      context.Context // ends with Close
+	ctx      context.Context // canceled by Close
 	cancel   func()
 }
 
@@ -41,7 +41,7 @@ func newMemSocket() *memSocket {
 	return &memSocket{requests: make(chan datagram, 64), ctx: ctx, cancel: cancel}
 }
 
-// enqueue drops the value if the queue is full, as UDP does.
+// enqueue adds v to the queue, or drops it if the queue is full, as UDP does.
 func enqueue[T any](queue chan T, v T) {
 	select {
 	case queue <- v:
@@ -49,7 +49,7 @@ func enqueue[T any](queue chan T, v T) {
 	}
 }
 
-// dial connects a client to this socket, whatever the address.
+// dial connects a client to this socket, regardless of the address.
 func (s *memSocket) dial(context.Context, string, string) (net.Conn, error) {
 	client, server := net.Pipe()
 	from := &net.UDPAddr{IP: net.IPv4(127, 0, 0, 1), Port: int(s.ports.Add(1))}

@@ -13,7 +13,8 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// vmOptions returns the options of node1 in its machine of integration/vmlab, whose TestEventLog runs these tests there.
+// vmOptions returns node1's options inside its virtual machine, where TestEventLog in integration/vmlab runs
+// these tests. It skips the test anywhere else.
 func vmOptions(t *testing.T) Options {
 	addr := os.Getenv("PICKET_VM_BMC")
 	if addr == "" {
@@ -24,7 +25,8 @@ func vmOptions(t *testing.T) Options {
 	return o
 }
 
-// node1 has no password, so all that it does goes through the kernel. node2 comes over LAN.
+// TestInMachine checks the store contract with one node on each kind of connection. node1 has no password, so
+// it uses only the kernel's IPMI device. node2 connects over the LAN.
 func TestInMachine(t *testing.T) {
 	lan := vmOptions(t)
 	local := lan
@@ -43,6 +45,8 @@ func TestInMachine(t *testing.T) {
 	}
 }
 
+// TestInMachineWithoutCables checks that a node without network connectivity claims the vote through its own
+// BMC only after Options.Patience.
 func TestInMachineWithoutCables(t *testing.T) {
 	o := vmOptions(t)
 	s := storeFactory(o)(node1)
@@ -57,7 +61,7 @@ func TestInMachineWithoutCables(t *testing.T) {
 	}
 }
 
-// The BMC has lost its power since the machine was without cables.
+// TestInMachineLater checks that the claim of TestInMachineWithoutCables has survived a power loss of the BMC.
 func TestInMachineLater(t *testing.T) {
 	for _, n := range votetest.Nodes {
 		s := storeFactory(vmOptions(t))(n)

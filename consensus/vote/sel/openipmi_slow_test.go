@@ -18,7 +18,8 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// OpenIPMI's BMC keeps the contract, and a claim when it is killed.
+// TestOpenIPMI checks that OpenIPMI's simulated BMC satisfies the store contract and keeps a claim when it is
+// killed.
 func TestOpenIPMI(t *testing.T) {
 	if _, err := exec.LookPath("ipmi_sim"); err != nil {
 		t.Skip("needs ipmi_sim (apt install openipmi)")

@@ -8,21 +8,25 @@ import (
 	"github.com/picket-ha/picket/fencing/ipmi"
 )
 
-// maxAttempts bounds how often a call begins again because the log changed under it.
+// maxAttempts bounds how often an operation restarts because the event log changed while it was running.
 const maxAttempts = 4
 
-// errEntryMoved says that an entry is not where it was: the log was cleared, wrapped around or renumbered.
+// errEntryMoved means that an entry is no longer under its ID, because the log was cleared, wrapped around or
+// was renumbered.
 var errEntryMoved = errors.New("an event log entry has moved")
 
-// logReader remembers how far a log was read, also where a context ended meanwhile.
+// logReader reads an event log incrementally. It keeps its position between calls, even if a call's context
+// ended.
 type logReader struct {
-	log     *ipmi.EventLog
-	last    ipmi.Record // zero if none was read
+	log  *ipmi.EventLog
+	last ipmi.Record // last entry read; zero if none
+	// entries holds the entries of recordType that have been read, oldest first.
 	entries []linkedEntry
 }
 
-// readVote reads to the end of the log, and says how a vote stands. That its offer is in its place afterwards shows that
-// nothing behind it was lost or passed over.
+// readVote reads to the end of the log and returns the state of a vote. It then verifies that the offer is
+// still in place, which shows that no later entry was lost or skipped. If an entry has moved, it reads the
+// whole log again.
 func (r *logReader) readVote(ctx context.Context, k voteKey) (voteState, error) {
 	for range maxAttempts {
 		err := r.readNewEntries(ctx)
@@ -45,7 +49,8 @@ func (r *logReader) readVote(ctx context.Context, k voteKey) (voteState, error) 
 		r.log)
 }
 
-// readNewEntries reads what follows the last entry that was read. Ids say nothing of the order: each entry names the next.
+// readNewEntries reads the entries that follow the last one read. IDs do not reflect the order, so it follows
+// the next ID that comes with each entry.
 func (r *logReader) readNewEntries(ctx context.Context) (err error) {
 	id, fromStart := uint16(ipmi.FirstEntryID), r.last == ipmi.Record{}
 	if !fromStart {
@@ -56,11 +61,11 @@ func (r *logReader) readNewEntries(ctx context.Context) (err error) {
 	for n := 0; id != ipmi.LastEntryID; n++ {
 		e, next, err := r.log.Entry(ctx, id)
 		switch {
-		case fromStart && n == 0 && errors.Is(err, ipmi.ErrNoEntry): // it is empty
+		case fromStart && n == 0 && errors.Is(err, ipmi.ErrNoEntry): // The log is empty.
 			return nil
 		case err != nil:
 			return err
-		case n == ipmi.LastEntryID: // its entries name each other in a ring
+		case n == ipmi.LastEntryID: // The next IDs form a cycle.
 			return errEntryMoved
 		case bodyOf(e)[0] == recordType:
 			r.entries = append(r.entries, linkedEntry{r.last, e})
@@ -70,7 +75,7 @@ func (r *logReader) readNewEntries(ctx context.Context) (err error) {
 	return nil
 }
 
-// verifyEntry sees that an entry is where it was, and returns the id of the next.
+// verifyEntry checks that an entry is still stored under the same ID, and returns the ID of the next entry.
 func (r *logReader) verifyEntry(ctx context.Context, expected ipmi.Record) (uint16, error) {
 	e, next, err := r.log.Entry(ctx, expected.ID())
 	if err == nil && e != expected {

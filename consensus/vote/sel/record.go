@@ -9,23 +9,26 @@ import (
 	"github.com/picket-ha/picket/fencing/ipmi"
 )
 
-// recordType is an OEM type without a timestamp, whose thirteen bytes the BMC leaves alone: a kind, a key and a value.
+// recordType is an OEM record type without a timestamp, whose 13 data bytes the BMC stores unchanged. They hold
+// a kind, a key and a value.
 const recordType = 0xea
 
-// recordKind is what a record says. Those of a node are the next letter for the second one.
+// recordKind identifies the meaning of a record. For claims and probes, the first node uses the constant and
+// the second node uses the next letter.
 type recordKind byte
 
 const (
-	kindOffer      recordKind = 'O' // its value is the digest of the entry that it has to follow
+	// kindOffer marks an offer. Its value is the digest of the entry that must immediately precede it.
+	kindOffer      recordKind = 'O'
 	kindWithdrawal recordKind = 'W'
-	kindClaim      recordKind = 'A' // of a node; its value is the entry of the claim
-	kindProbe      recordKind = 'X' // of a node, to see that the BMC keeps what it writes; its value is random
+	kindClaim      recordKind = 'A' // kindClaim marks a node's claim. Its value is vote.Claim.Entry.
+	kindProbe      recordKind = 'X' // kindProbe marks a node's test of whether the BMC stores its entries. Its value is random.
 )
 
-// maxValue is the most that five bytes hold.
+// maxValue is the largest value that fits in a record's five value bytes.
 const maxValue = 1<<40 - 1
 
-// voteKey stands for a cluster and an epoch.
+// voteKey is a truncated hash that identifies a cluster and an epoch.
 type voteKey [7]byte
 
 func keyOf(cluster string, e vote.Epoch) voteKey {
@@ -33,7 +36,7 @@ func keyOf(cluster string, e vote.Epoch) voteKey {
 	return voteKey(sum[:])
 }
 
-// recordBody is an entry without its id, which the BMC chooses and may change.
+// recordBody is an entry without its ID, which the BMC assigns and may change.
 type recordBody [14]byte
 
 func bodyOf(r ipmi.Record) recordBody { return recordBody(r[2:]) }
@@ -53,21 +56,22 @@ func (b recordBody) digest() uint64 {
 	return binary.BigEndian.Uint64(sum[:]) & maxValue
 }
 
-// linkedEntry is an entry of recordType, and the one that it followed: zero if it was the oldest.
+// linkedEntry is an entry of recordType together with the entry that preceded it. prev is zero for the oldest
+// entry in the log.
 type linkedEntry struct{ prev, entry ipmi.Record }
 
-// voteState is what a log says of one vote.
+// voteState is the state of one vote according to an event log.
 type voteState struct {
-	offer     *linkedEntry // nil if there is none, and then there is no claim
-	claim     *recordBody  // the first
+	offer     *linkedEntry // nil if there is no valid offer, in which case claim is nil too
+	claim     *recordBody  // the first claim after the offer
 	withdrawn bool
-	used      bool // a claim or a withdrawal is there, with the offer or without
+	used      bool // the log has a claim or a withdrawal, with or without an offer
 }
 
 func (v voteState) isOffered() bool { return v.offer != nil && !v.withdrawn }
 
-// evaluateVote reads a vote. An offer counts only in the place that it was written for: a copy that is stored later could
-// outlast the first claim.
+// evaluateVote derives the state of a vote from the entries. An offer is valid only directly after the entry
+// that it names, because a duplicate that is stored later could outlive the first claim.
 func evaluateVote(entries []linkedEntry, k voteKey) (v voteState) {
 	for _, m := range entries {
 		b := bodyOf(m.entry)

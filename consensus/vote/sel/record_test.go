@@ -6,7 +6,8 @@ import (
 	"github.com/picket-ha/picket/fencing/ipmi"
 )
 
-// Each byte appends an entry to a log. However many of the oldest it loses, a vote that was taken is nobody else's.
+// FuzzLog checks that a vote that was taken never becomes available to another node, however many of its oldest
+// entries the log loses. Each input byte appends one entry.
 func FuzzLog(f *testing.F) {
 	f.Add([]byte{0, 1, 2, 3, 4})
 	f.Add([]byte{0, 1, 1, 3, 0, 1, 2, 5, 255})
@@ -23,7 +24,8 @@ func FuzzLog(f *testing.F) {
 		}
 		var offer recordBody
 		for i, c := range script[:min(len(script), 64)] {
-			if c%6 == 1 && offer == (recordBody{}) && !from(0).used { // as Offer does; the later ones are copies
+			// Create the offer as Offer does. Later offers are duplicates of it.
+			if c%6 == 1 && offer == (recordBody{}) && !from(0).used {
 				offer = newBody(kindOffer, k, log[i].digest())
 			}
 			v := uint64(i)

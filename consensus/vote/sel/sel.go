@@ -1,5 +1,6 @@
-// Package sel keeps the third vote in the event log of a BMC. That log only appends, in one order, so the first claim
-// in it wins. Nothing is ever deleted or cleared. DESIGN.md says what is asked of a BMC, and which do it.
+// Package sel stores the witness vote in the system event log (SEL) of a BMC. The log is append-only and
+// totally ordered, so the first claim in it wins. This package never deletes entries or clears the log.
+// DESIGN.md lists the requirements on a BMC and which models are known to meet them.
 package sel
 
 import (
@@ -19,50 +20,56 @@ import (
 )
 
 const (
-	// minFreeEntries is the room, in entries, below which Check fails: a machine that dies writes some of its own.
+	// minFreeEntries is the free space below which Check fails. A failing machine logs events of its own, which
+	// must leave space for a claim.
 	minFreeEntries = 8
-	// readBackInterval is the pause between two looks for an entry that was acknowledged.
+	// readBackInterval is the pause between attempts to read back an entry that the BMC has acknowledged.
 	readBackInterval = 50 * time.Millisecond
-	// maxAttemptGap is how far apart two claims may be whose waits add up to Patience.
+	// maxAttemptGap is the longest gap between two calls of Claim whose waits still accumulate toward
+	// Options.Patience.
 	maxAttemptGap = 10 * time.Second
 
 	remedyFull         = "save and clear the log with: ipmitool sel list >FILE && ipmitool sel clear"
 	remedyOtherWitness = "switch to another witness with: picket witness use ADDRESS"
 )
 
-// Options say whose log it is, and who uses it.
+// Options identifies the BMC that stores the vote and the node that uses it.
 type Options struct {
 	Cluster string
-	// Nodes are sorted: a claim names its node by its position.
+	// Nodes must be sorted, because a claim identifies its node by position.
 	Nodes [2]ids.Node
-	// Host is the node whose BMC has the vote, and UUID is its machine's.
+	// Self is this node. Host is the node whose BMC stores the vote, and UUID is the system UUID of Host's
+	// machine.
 	Self, Host ids.Node
 	UUID       string
 	BMC        state.IPMIOpts
-	// Other is the other node's BMC, or nil. It is never logged in to.
+	// Other is the BMC of the node that is not Host, or nil. The store only tests whether it is reachable, and
+	// never logs in.
 	Other *state.IPMIOpts
-	// Patience is how long Host holds back a claim through its kernel while neither BMC answers over LAN. The waits of
-	// calls that follow each other add up.
+	// Patience is how long Host delays a claim through its local IPMI device while neither BMC responds over
+	// the LAN. The waits of consecutive calls accumulate.
 	Patience time.Duration
-	// Use gives Log and Dial.
+	// Use provides Log and Dial for the connections to the BMCs.
 	Use device.Params
 }
 
+// store implements vote.Store in a BMC's event log.
 type store struct {
 	logReader
 	opts             Options
 	bmcs             []*ipmi.Device
-	readBackAttempts int // for an entry that was acknowledged
+	readBackAttempts int // reads that may be needed to find an acknowledged entry
 
-	overwrites        bool       // the log took an entry while it was full
-	unconfirmedWrites int        // entries in a row that were acknowledged and not found
-	lastWritten       recordBody // the newest of them
-	backoffUntil      time.Time  // nothing but a claim is written before then
+	overwrites        bool       // the log accepted an entry while it was full
+	unconfirmedWrites int        // consecutive entries that were acknowledged but not found
+	lastWritten       recordBody // the most recently acknowledged entry
+	backoffUntil      time.Time  // only claims are written before this time
 
-	lanWaitStart, lanWaitEnd time.Time // for an answer over LAN
+	lanWaitStart, lanWaitEnd time.Time // first start and latest end of consecutive waits in awaitLAN
 }
 
-// New makes the store. It opens nothing. One that is kept knows how far it has read, and which logins were refused.
+// New returns a store without performing any I/O. Callers should reuse it, because it remembers how far it has
+// read the log and which logins were refused.
 func New(o Options) vote.Store {
 	o.Use.Node, o.Use.UUID = o.Host, func() string { return o.UUID }
 	s := &store{opts: o, readBackAttempts: 40, bmcs: []*ipmi.Device{ipmi.New(o.BMC, o.Use)}}
@@ -98,7 +105,7 @@ func (s *store) Offer(ctx context.Context, e vote.Epoch) error {
 			return err
 		case v.used:
 			return fmt.Errorf("the event log of %s records vote %s as already used; the next vote will be offered instead", s.log, e)
-		case s.last == ipmi.Record{}: // an offer follows something
+		case s.last == ipmi.Record{}: // An offer needs a preceding entry.
 			err = s.writeProbe(ctx)
 		default:
 			err = s.writeWithBackoff(ctx, newBody(kindOffer, s.key(e), bodyOf(s.last).digest()))
@@ -137,7 +144,8 @@ func (s *store) Claim(ctx context.Context, e vote.Epoch, c vote.Claim) error {
 	return s.write(ctx, newBody(kindClaim+recordKind(nodeIndex), s.key(e), c.Entry))
 }
 
-// awaitLAN lets the other node be first where this one has lost all its cables.
+// awaitLAN waits until a BMC responds over the LAN or Options.Patience has elapsed. If this node has lost all
+// network connectivity, the other node can therefore claim the vote first.
 func (s *store) awaitLAN(ctx context.Context) error {
 	if time.Since(s.lanWaitEnd) > maxAttemptGap {
 		s.lanWaitStart = time.Now()
@@ -148,7 +156,7 @@ func (s *store) awaitLAN(ctx context.Context) error {
 	for _, b := range s.bmcs {
 		go func() { reachable <- b.IsReachable(waitCtx) }()
 	}
-	if <-reachable { // none says no before the time is up
+	if <-reachable { // IsReachable returns false only after the deadline.
 		s.lanWaitEnd = time.Time{}
 		return nil
 	}
@@ -160,8 +168,9 @@ func (s *store) awaitLAN(ctx context.Context) error {
 	return nil
 }
 
-// Check has each node write one entry of its own in a log: what a BMC takes from its machine it may refuse over LAN.
-// Whether a log overwrites shows only when it is full.
+// Check verifies that the log is readable and has space. Each node also writes one probe to the log, because a
+// BMC may accept entries from its own machine but reject them over the LAN. A full log gets another probe,
+// because that is the only way to find out whether it overwrites old entries.
 func (s *store) Check(ctx context.Context) error {
 	if _, err := s.readVote(ctx, s.key(0)); err != nil {
 		return err
@@ -177,7 +186,7 @@ func (s *store) Check(ctx context.Context) error {
 	switch {
 	case free == 0 && !s.overwrites:
 		if err = s.writeProbe(ctx); err == nil {
-			free, err = s.log.FreeEntries(ctx) // it may have been cleared meanwhile
+			free, err = s.log.FreeEntries(ctx) // The log may have been cleared meanwhile.
 			s.overwrites = err == nil && free < minFreeEntries
 		}
 		return err
@@ -197,7 +206,8 @@ func (s *store) writeProbe(ctx context.Context) error {
 	return s.writeWithBackoff(ctx, newBody(s.ownProbeKind(), s.key(0), rand.Uint64N(maxValue)))
 }
 
-// writeWithBackoff pauses after entries that were not found: a BMC that stores them garbled would be filled with them.
+// writeWithBackoff is like write, but fails without writing for a while after entries could not be read back.
+// The log of a BMC that corrupts entries would otherwise fill up with them.
 func (s *store) writeWithBackoff(ctx context.Context, b recordBody) error {
 	if !s.confirmLastWrite() && time.Now().Before(s.backoffUntil) {
 		return s.entryMissingError()
@@ -205,7 +215,7 @@ func (s *store) writeWithBackoff(ctx context.Context, b recordBody) error {
 	return s.write(ctx, b)
 }
 
-// write appends an entry and reads it back.
+// write appends an entry and verifies it by reading it back.
 func (s *store) write(ctx context.Context, b recordBody) error {
 	switch err := s.log.Add(ctx, b.record()); {
 	case errors.Is(err, ipmi.ErrFull):
@@ -216,7 +226,7 @@ func (s *store) write(ctx context.Context, b recordBody) error {
 		return err
 	}
 	s.lastWritten = b
-	if s.unconfirmedWrites++; s.unconfirmedWrites > 1 { // one may have met a clearing
+	if s.unconfirmedWrites++; s.unconfirmedWrites > 1 { // A single entry may have been lost because the log was cleared.
 		s.backoffUntil = time.Now().Add(call.LoginBackoff(s.unconfirmedWrites - 1))
 	}
 	for range s.readBackAttempts {
@@ -233,7 +243,8 @@ func (s *store) write(ctx context.Context, b recordBody) error {
 	return s.entryMissingError()
 }
 
-// confirmLastWrite reports whether the newest entry that was written has been read, and ends the pause then.
+// confirmLastWrite reports whether the most recently written entry has been read back. If so, it ends the
+// backoff.
 func (s *store) confirmLastWrite() bool {
 	found := slices.ContainsFunc(s.entries, func(m linkedEntry) bool { return bodyOf(m.entry) == s.lastWritten })
 	if found {

@@ -31,20 +31,21 @@ var (
 	whenFullModes  = map[string]bmcsim.WhenFull{"refuse": bmcsim.Refuse, "wrap": bmcsim.Wrap, "reuse": bmcsim.Reuse, "renumber": bmcsim.Renumber}
 )
 
-// poweredOnChassis is a machine that stays on.
+// poweredOnChassis is a machine that is always on.
 type poweredOnChassis struct{}
 
 func (poweredOnChassis) On() bool        { return true }
 func (poweredOnChassis) PowerOff() error { return nil }
 func (poweredOnChassis) PowerOn() error  { return nil }
 
-// fixture is a BMC, and the options of its stores. Their Host is neither node: this computer's own BMC is never asked.
+// fixture is a simulated BMC together with the options for its stores. Their Host is neither of the two nodes,
+// so the tests never access the real BMC of the machine that runs them.
 type fixture struct {
 	*bmcsim.BMC
 	t    *testing.T
 	log  *bmcsim.Log
 	opts Options
-	// commands counts those about the log. at is called once, before the command of that number.
+	// commands counts the event log commands. hook is called once, before command number hookAt.
 	commands, hookAt atomic.Int64
 	hook             atomic.Pointer[func()]
 }
@@ -64,7 +65,7 @@ func startBMC(t *testing.T, l *bmcsim.Log) *fixture {
 	return b
 }
 
-// startBMCOn starts a BMC on a socket, or on a UDP port of the loopback interface if that is nil.
+// startBMCOn starts a BMC on socket, or on a loopback UDP port if socket is nil.
 func startBMCOn(t *testing.T, l *bmcsim.Log, socket net.PacketConn) *fixture {
 	b := &fixture{t: t, log: l}
 	l.Before = func() {
@@ -89,7 +90,7 @@ func (b *fixture) open(n ids.Node) vote.Store {
 	return s
 }
 
-// beforeCommand has f called before the nth command from here.
+// beforeCommand arranges for f to be called before the nth event log command from now.
 func (b *fixture) beforeCommand(n int, f func()) {
 	b.hook.Store(&f)
 	b.hookAt.Store(b.commands.Load() + int64(n))
@@ -116,6 +117,7 @@ func wantState(t *testing.T, s vote.Store, want vote.StoredState) {
 	}
 }
 
+// tryTake attempts to take the vote with claim c, and reports whether c's node then holds it.
 func tryTake(t *testing.T, s vote.Store, c vote.Claim) bool {
 	n, _ := vote.Take(t.Context(), s, epoch, c)
 	return n.IsHeldBy(c.By, c.Entry)
@@ -147,7 +149,8 @@ func TestContract(t *testing.T) {
 	}
 }
 
-// One node has the vote. Whenever in the other's Take the log is cleared or moves on, that one does not get it.
+// TestLogChangeDuringTakeNeverGrantsTwice checks that a second node never gets a vote that the first one holds,
+// at whichever point of its Take the log is cleared or receives new events.
 func TestLogChangeDuringTakeNeverGrantsTwice(t *testing.T) {
 	const capacity = 12
 	for name, whenFull := range whenFullModes {
@@ -155,22 +158,24 @@ func TestLogChangeDuringTakeNeverGrantsTwice(t *testing.T) {
 			inBubble(t, func(t *testing.T) {
 				b := startBMC(t, &bmcsim.Log{Capacity: capacity, WhenFull: whenFull})
 				first, second := b.open(node1), b.open(node2).(*store)
-				for events := range capacity + 1 { // 0: it is cleared
+				for events := range capacity + 1 { // With 0 events, the log is cleared instead.
 					if !tier.Slow && events > 1 && events != capacity-4 && events != capacity {
-						continue // each case costs thousands of encrypted commands
+						continue // Each case costs thousands of encrypted commands.
 					}
 					for n, reached := 1, true; reached; n++ {
 						b.log.Clear()
 						b.log.Fill(capacity - 4)
 						must(t, first.Offer(t.Context(), epoch))
-						if second.logReader = (logReader{log: second.log}); n%2 == events%2 { // else it has just booted
+						// Otherwise, the second node starts as if it had just booted.
+						if second.logReader = (logReader{log: second.log}); n%2 == events%2 {
 							wantState(t, second, vote.StoredState{Offered: true})
 						}
 						b.log.Fill(1)
 						if !tryTake(t, first, claim1) {
 							t.Fatal("the first did not get it")
 						}
-						b.log.Add(newBody(kindClaim+1, second.key(epoch), claim2.Entry).record()) // it lost a race
+						// The second node has lost a race.
+						b.log.Add(newBody(kindClaim+1, second.key(epoch), claim2.Entry).record())
 						b.beforeCommand(n, func() {
 							if events == 0 {
 								b.log.Clear()
@@ -189,7 +194,8 @@ func TestLogChangeDuringTakeNeverGrantsTwice(t *testing.T) {
 	}
 }
 
-// The log is cleared during a Take, and filled again up to the same ids. Nobody gets the vote.
+// TestLogClearedDuringTake checks that neither node gets the vote if the log is cleared during a Take and
+// refilled up to the same IDs.
 func TestLogClearedDuringTake(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		b := startBMC(t, &bmcsim.Log{})
@@ -215,7 +221,8 @@ func TestLogClearedDuringTake(t *testing.T) {
 	})
 }
 
-// A copy of the offer is stored behind the claim, and is still there when the claim is gone.
+// TestLateDuplicateOffer checks that a duplicate of the offer that is stored after the claim does not free the
+// vote once the claim has been overwritten.
 func TestLateDuplicateOffer(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		b := startBMC(t, &bmcsim.Log{Capacity: 8, WhenFull: bmcsim.Wrap})
@@ -239,7 +246,8 @@ func TestLateDuplicateOffer(t *testing.T) {
 	})
 }
 
-// A node that has read on knows what one does that has just booted.
+// TestDisplacedOfferIsIgnored checks that an offer that has lost its position is ignored, both by a node that
+// reads incrementally and by one that has just booted.
 func TestDisplacedOfferIsIgnored(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		b := startBMC(t, &bmcsim.Log{Capacity: 4, WhenFull: bmcsim.Wrap})
@@ -310,7 +318,7 @@ func TestClustersAreIsolated(t *testing.T) {
 	})
 }
 
-// What is in logs today has to be read by every later version.
+// TestGoldenRecord pins the record format, because every later version must be able to read existing logs.
 func TestGoldenRecord(t *testing.T) {
 	b := newBody(kindClaim+1, keyOf("c0ffee", vote.NewEpoch(7, 2)), 0x0102030405)
 	if got, want := fmt.Sprintf("%x %x", b, b.digest()), "ea42a2c4c8111ad39a0102030405 d90719100e"; got != want {
@@ -324,7 +332,7 @@ func TestFullLog(t *testing.T) {
 	})
 }
 
-// fillLog checks a store while its log fills up, and returns the error of Check for the full log.
+// fillLog tests a store while its log fills up, and returns the error that Check reports for the full log.
 func fillLog(t *testing.T, start func(*testing.T, *bmcsim.Log) *fixture) (*fixture, vote.Store, error) {
 	ctx := t.Context()
 	b := start(t, &bmcsim.Log{Capacity: 40})
@@ -458,7 +466,8 @@ func TestSessions(t *testing.T) {
 	})
 }
 
-// The answer to an entry is lost, and it is sent again.
+// TestLostResponse checks that the first claim still wins if the response to an added entry is lost and the
+// request is sent again.
 func TestLostResponse(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		b := startBMC(t, &bmcsim.Log{})
@@ -467,7 +476,7 @@ func TestLostResponse(t *testing.T) {
 		b.beforeCommand(2, func() { b.SetFaults(bmcsim.Faults{DropResponses: 1}) })
 		s := b.open(node1)
 		err := s.Offer(t.Context(), epoch)
-		if err != nil { // a BMC may drop a packet whose number it has seen
+		if err != nil { // A BMC may drop a packet whose sequence number it has already seen.
 			t.Log(err)
 			must(t, s.Offer(t.Context(), epoch))
 		}
@@ -545,8 +554,9 @@ func storeFactory(o Options) func(ids.Node) vote.Store {
 	}
 }
 
-// Some BMCs end their log with a next ID of 0 instead of FFFFh, and some send 0 at random. Since 0 also means the first
-// entry, a reader that follows it starts again.
+// TestZeroAsNextID checks that the store works with BMCs that end their log with a next ID of 0 instead of
+// FFFFh, or that return 0 sporadically. ID 0 also denotes the first entry, so a reader that followed it would
+// start over.
 func TestZeroAsNextID(t *testing.T) {
 	read := map[uint16]bool{}
 	for name, zero := range map[string]func(id uint16, last bool) bool{
@@ -564,7 +574,8 @@ func TestZeroAsNextID(t *testing.T) {
 	}
 }
 
-// A 0 in the middle of the log must not pass for its end, because a claim or a withdrawal may follow.
+// TestZeroDoesNotHideEntries checks that a next ID of 0 in the middle of the log is not treated as its end,
+// because a claim or a withdrawal may follow.
 func TestZeroDoesNotHideEntries(t *testing.T) {
 	inBubble(t, func(t *testing.T) {
 		var broken atomic.Bool

@@ -14,21 +14,22 @@ import (
 	"github.com/picket-ha/picket/consensus/vote/internal/kit"
 )
 
-// Address is a directory on a filer.
+// Address identifies a directory on an NFS or SMB server.
 type Address struct {
 	smb     bool
-	host    string // "" for what is mounted already
+	host    string // "" for a share that is already mounted
 	port    string
 	path    string
 	options url.Values
 }
 
-// nfsVersions are tried in this order. 4.2 has nothing that a vote needs.
+// nfsVersions lists the NFS versions to try, in order. Version 4.2 adds nothing that the store needs.
 var nfsVersions = []string{"4.1", "3", "4.0"}
 
 var remotePattern = regexp.MustCompile(`^(\[[^]]+\]|[\w.-]+)(?::(\d*))?(/.*)?$`)
 
-// Parse reads nfs:filer:/export/dir, smb://filer/share/dir, and nfs:/mnt/dir for what is mounted.
+// Parse parses an address of the form nfs:filer:/export/dir or smb://filer/share/dir, or nfs:/mnt/dir for a
+// share that is already mounted.
 func Parse(address string) (Address, error) {
 	a, err := parse(kit.TrimPasted(address))
 	if err != nil {
@@ -88,7 +89,7 @@ func parse(s string) (a Address, err error) {
 	return a, nil
 }
 
-// String is the address in its usual spelling.
+// String returns the canonical form of the address.
 func (a Address) String() string {
 	scheme, server := "nfs:", a.host
 	if a.smb {

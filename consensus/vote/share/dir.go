@@ -10,8 +10,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// clusterDir is the directory of a cluster. It holds words that are written once, each whole or not at all: on NFS as a
-// symbolic link, on SMB as the only name in a directory. DESIGN.md says why none of them is a file.
+// clusterDir is a cluster's directory on the share. It holds named values, each of which is written once and
+// atomically. On NFS, a value is the target of a symbolic link. On SMB, it is the name of the only entry in a
+// subdirectory. DESIGN.md explains why values are not stored in files.
 type clusterDir struct {
 	path string
 	smb  bool
@@ -19,21 +20,23 @@ type clusterDir struct {
 
 func (d clusterDir) join(name string) string { return d.path + "/" + name }
 
-// listUncached asks the filer what a directory holds. The kernel would answer a look for one name from memory.
+// listUncached lists a directory as the server currently has it. The store finds names by listing, because the
+// kernel would answer a lookup of a single name from its cache.
 func listUncached(path string) ([]string, error) {
 	f, err := os.OpenFile(path, os.O_RDONLY|unix.O_DIRECTORY, 0)
 	if err != nil {
 		return nil, err
 	}
 	defer f.Close()
-	// NFS keeps a listing while the times of the directory stay, and two changes may have the same time.
+	// NFS caches a listing for as long as the directory's timestamps are unchanged, and two changes can have
+	// the same timestamp.
 	if err := unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED); err != nil {
 		return nil, err
 	}
 	return f.Readdirnames(0)
 }
 
-// listOrCreate lists the directory, which it makes where there is none.
+// listOrCreate lists the directory, creating it first if it does not exist.
 func (d clusterDir) listOrCreate() ([]string, error) {
 	if names, err := listUncached(d.path); !errors.Is(err, fs.ErrNotExist) {
 		return names, err
@@ -46,7 +49,7 @@ func (d clusterDir) listOrCreate() ([]string, error) {
 
 func ensureDir(path string) error { return ignoreError(os.Mkdir(path, 0o755), fs.ErrExist) }
 
-// ignoreError is err, but nil for the one that is expected.
+// ignoreError returns nil if err matches expected, and err otherwise.
 func ignoreError(err, expected error) error {
 	if errors.Is(err, expected) {
 		return nil
@@ -54,7 +57,7 @@ func ignoreError(err, expected error) error {
 	return err
 }
 
-// putIfAbsent writes a word under a name, unless the filer has that name.
+// putIfAbsent stores a value under a name, unless that name already exists on the server.
 func (d clusterDir) putIfAbsent(name, value string) error {
 	if !d.smb {
 		return ignoreError(os.Symlink(value, d.join(name)), fs.ErrExist)
@@ -65,19 +68,21 @@ func (d clusterDir) putIfAbsent(name, value string) error {
 	}
 	err := ensureDir(d.join(draft) + "/" + value)
 	if err == nil {
-		// The kernel does not pass NOREPLACE on. What decides is that no filer replaces a directory that holds something.
+		// The kernel does not pass RENAME_NOREPLACE to the server. The rename is exclusive because no server
+		// replaces a directory that is not empty.
 		if err = unix.Renameat2(unix.AT_FDCWD, d.join(draft), unix.AT_FDCWD, d.join(name), unix.RENAME_NOREPLACE); err == nil {
 			return nil
 		}
 	}
-	_ = d.remove(draft, value) // one that stays is in nobody's way
+	_ = d.remove(draft, value) // A leftover draft is harmless.
 	if names, _ := listUncached(d.path); slices.Contains(names, name) {
-		return nil // filers have many errors for a name that is taken
+		return nil // Servers report an existing name with many different errors.
 	}
 	return err
 }
 
-// get reads the word under a name. It is "" where something else has the name.
+// get returns the value stored under a name. It returns "" if the name exists but putIfAbsent did not create
+// it.
 func (d clusterDir) get(name string) (string, error) {
 	if !d.smb {
 		value, err := os.Readlink(d.join(name))
@@ -90,15 +95,15 @@ func (d clusterDir) get(name string) (string, error) {
 	return names[0], err
 }
 
-// remove undoes put.
+// remove deletes a value that putIfAbsent stored.
 func (d clusterDir) remove(name, value string) error {
 	if d.smb {
-		_ = unix.Rmdir(d.join(name) + "/" + value) // the next call tells
+		_ = unix.Rmdir(d.join(name) + "/" + value) // If this fails, so does the Remove below.
 	}
 	return os.Remove(d.join(name))
 }
 
-// flush has the filer put a word on its disks: it may show one before that.
+// flush makes the server write a value to stable storage. A server may expose a value before it has done so.
 func (d clusterDir) flush(name, value string) error {
 	if !d.smb {
 		return unix.Utimes(d.path, nil)
@@ -115,7 +120,8 @@ func (d clusterDir) flush(name, value string) error {
 	return f.Sync()
 }
 
-// checkWriteOnce does all that a claim needs under a name of no meaning, and sees that a second word does not replace the first.
+// checkWriteOnce performs all steps of a claim under a random name, and checks that a second value does not
+// replace the first.
 func (d clusterDir) checkWriteOnce() error {
 	name := "probe-" + rand.Text()
 	if _, err := d.listOrCreate(); err != nil {

@@ -16,13 +16,15 @@ import (
 	"github.com/picket-ha/picket/consensus/vote/internal/kit"
 )
 
-// The options of picket's own mounts: nothing is cached or shared with the machine's other mounts, and a request ends.
+// These are the options of picket's own mounts. They disable caching, share no state with the machine's other
+// mounts, and make requests time out.
 const (
 	nfsOptions = "soft timeo=20 retrans=1 lookupcache=none actimeo=0 nosharecache nolock"
 	smbOptions = "soft echo_interval=5 cache=none actimeo=0 nolease nohandlecache nosharesock"
 )
 
-// openRoot returns the directory of the address, and whether it lies on an SMB share.
+// openRoot opens the directory that the address names, mounting the share if necessary, and reports whether it
+// is on an SMB share.
 func (a Address) openRoot(ctx context.Context) (dir *os.File, smb bool, err error) {
 	if a.host != "" {
 		dir, err = a.mount(ctx)
@@ -42,7 +44,7 @@ func (a Address) openRoot(ctx context.Context) (dir *os.File, smb bool, err erro
 	return nil, false, err
 }
 
-// mount tries each address of the filer, and each version of NFS.
+// mount mounts the share, trying each of the server's IP addresses and each NFS version.
 func (a Address) mount(ctx context.Context) (*os.File, error) {
 	fsType, versions := "nfs", nfsVersions
 	options := append(strings.Fields(nfsOptions), "source="+a.host+":"+a.path)
@@ -71,7 +73,8 @@ func (a Address) mount(ctx context.Context) (*os.File, error) {
 			if err == nil {
 				return dir, nil
 			}
-			// That a filer lacks a version says less than why it refuses another.
+			// An unsupported version is less informative than the reason why the server rejects another
+			// version.
 			if mountErr == nil || errors.Is(mountErr, unix.EPROTONOSUPPORT) {
 				mountErr = err
 			}
@@ -83,8 +86,8 @@ func (a Address) mount(ctx context.Context) (*os.File, error) {
 	return nil, mountErr
 }
 
-// transportOptions returns the mount options for one IP address of the filer. The NFS client refuses an address whose family
-// differs from that of the option proto.
+// transportOptions returns the mount options for one IP address of the server. The NFS client rejects an
+// address whose family differs from that of the proto option.
 func (a Address) transportOptions(ip string) []string {
 	switch {
 	case a.smb:
@@ -95,13 +98,15 @@ func (a Address) transportOptions(ip string) []string {
 	return []string{"proto=tcp", "addr=" + ip}
 }
 
-// loginOptions is the options that say who mounts an SMB share, from a file as mount.cifs(8) reads it.
+// loginOptions returns the mount options that authenticate to an SMB share. It reads them from a credentials
+// file in the format of mount.cifs(8).
 func (a Address) loginOptions() ([]string, error) {
 	const lines = "username=NAME and password=SECRET"
 	file := a.credentialsFile()
 	c, err := kit.ReadCredentials(file, lines)
 	if err != nil {
-		return nil, errors.New(err.Error()) // it has its remedy, and its errno is not the filer's
+		// Drop the errno, which withRemedy would attribute to the server. The message already contains advice.
+		return nil, errors.New(err.Error())
 	}
 	user, password, domain := c.Get("username", "user"), c.Get("password", "pass"), c.Get("domain", "dom", "workgroup")
 	if d, u, ok := strings.Cut(strings.ReplaceAll(user, `\`, "/"), "/"); ok {
@@ -121,7 +126,8 @@ func (a Address) credentialsFile() string {
 	return cmp.Or(a.options.Get("credentials"), kit.DefaultCredentialsFile)
 }
 
-// mountDetached makes a mount that has no mount point, and ends with its descriptor (fsmount(2)).
+// mountDetached creates a mount that has no mount point and that lasts until its descriptor is closed (see
+// fsmount(2)).
 func mountDetached(fsType string, options []string) (*os.File, error) {
 	fs, err := unix.Fsopen(fsType, unix.FSOPEN_CLOEXEC)
 	if err != nil {
@@ -150,8 +156,9 @@ func mountDetached(fsType string, options []string) (*os.File, error) {
 	return os.NewFile(uintptr(fd), fsType), nil
 }
 
-// startMountKeeper has a shell hold a mount until a little after the file that it returns is closed, by whatever end of this
-// process. Who lets go of a mount last waits for the filer, and that must not be a daemon which restarts.
+// startMountKeeper starts a shell that holds the mount open until two seconds after the returned file is
+// closed, which also happens however this process ends. The last process to release a mount blocks on the
+// server, and that must not be a daemon that is restarting.
 func startMountKeeper(mount *os.File) (*os.File, error) {
 	r, w, err := os.Pipe()
 	if err != nil {

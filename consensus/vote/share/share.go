@@ -1,4 +1,4 @@
-// Package share keeps the third vote in a directory of an NFS or SMB share.
+// Package share stores the witness vote in a directory on an NFS or SMB share.
 package share
 
 import (
@@ -15,44 +15,46 @@ import (
 	"github.com/picket-ha/picket/consensus/vote/internal/kit"
 )
 
-// writeCheckTTL is how long Check believes a write that went well.
+// writeCheckTTL is how long Check reuses the result of a successful write test.
 const writeCheckTTL = time.Minute
 
 const remedyUnreachable = "check that the file server is running and reachable from this node"
 
+// store implements vote.Store on a file share.
 type store struct {
 	address  Address
 	cluster  string
 	openRoot func(context.Context) (root *os.File, smb bool, err error)
-	// claimMount has the calls of vote.Take, tending the others: those remove names, for which a filer of NFS 4 makes them
-	// wait after its restart.
+	// claimMount serves the calls that vote.Take makes, and maintenanceMount serves the others. The others
+	// remove names, which an NFSv4 server blocks during its grace period after a restart, and they must not
+	// delay a claim.
 	claimMount, maintenanceMount *mount
 }
 
-// mount is one way to the share. Its fields belong to the call that has the lane.
+// mount is one independent mount of the share. Only the call that occupies lane may access the other fields.
 type mount struct {
 	lane         kit.Lane
 	root         *os.File
-	keeper       *os.File // of outlive
+	keeper       *os.File // returned by startMountKeeper
 	smb          bool
 	failed       bool
 	checkedAt    time.Time
-	flushedEpoch vote.Epoch // the last whose claim was put on the filer's disks
+	flushedEpoch vote.Epoch // the latest epoch whose claim was flushed
 }
 
-// New returns the store of a cluster at an address. It opens nothing.
+// New returns the store for a cluster at an address. It performs no I/O.
 func New(a Address, cluster string) vote.Store {
 	return &store{a, cluster, a.openRoot, &mount{lane: kit.NewLane()}, &mount{lane: kit.NewLane()}}
 }
 
 func (m *mount) close() {
-	m.root.Close() // either may be nil
+	m.root.Close() // Close is safe on a nil *os.File.
 	m.keeper.Close()
 	m.root, m.keeper, m.checkedAt, m.flushedEpoch = nil, nil, time.Time{}, 0
 }
 
-// withDir runs f on the directory of the cluster. After a failure the share is mounted anew: its address, its password or
-// the export may have changed.
+// withDir runs f on the cluster's directory, in m's lane. After a failure, the next call mounts the share
+// again, because the server's address, the password or the export may have changed.
 func withDir[T any](ctx context.Context, s *store, m *mount, f func(clusterDir) (T, error)) (T, error) {
 	result, err := kit.Run(ctx, m.lane, func() (result T, err error) {
 		defer func() { m.failed = err != nil }()
@@ -65,7 +67,7 @@ func withDir[T any](ctx context.Context, s *store, m *mount, f func(clusterDir) 
 			}
 		}
 		if s.address.host == "" {
-			// Who holds a mount of the machine keeps it from being unmounted.
+			// An open descriptor would prevent the machine's own mount from being unmounted.
 			defer func() { m.root.Close(); m.root = nil }()
 		} else if m.keeper == nil {
 			if m.keeper, err = startMountKeeper(m.root); err != nil {
@@ -80,6 +82,7 @@ func withDir[T any](ctx context.Context, s *store, m *mount, f func(clusterDir) 
 	return result, s.withRemedy(err)
 }
 
+// run is withDir for a function that returns only an error.
 func (s *store) run(ctx context.Context, m *mount, f func(clusterDir) error) error {
 	_, err := withDir(ctx, s, m, func(d clusterDir) (struct{}, error) { return struct{}{}, f(d) })
 	return err
@@ -130,7 +133,8 @@ func (s *store) Claimed(ctx context.Context, e vote.Epoch) (vote.Claim, error) {
 
 func (s *store) Withdraw(ctx context.Context, e vote.Epoch) error {
 	return s.run(ctx, s.maintenanceMount, func(d clusterDir) error {
-		// The kernel may remember that there was no such name, and then does not ask the filer. A listing teaches it.
+		// If the kernel has cached that the name does not exist, it does not send the removal to the server.
+		// Listing the directory refreshes that cache.
 		if names, err := d.listOrCreate(); err != nil || !slices.Contains(names, kit.OfferName(e)) {
 			return err
 		}
@@ -143,7 +147,7 @@ func (s *store) Check(ctx context.Context) error {
 		if _, err := d.listOrCreate(); err != nil || time.Since(s.maintenanceMount.checkedAt) < writeCheckTTL {
 			return err
 		}
-		s.maintenanceMount.checkedAt = time.Now() // a failure clears it
+		s.maintenanceMount.checkedAt = time.Now() // After a failure, mount.close resets this.
 		return d.checkWriteOnce()
 	})
 }
@@ -158,7 +162,8 @@ func (s *store) Close() {
 	}
 }
 
-// withRemedy gives an error its remedy. Who shows it names the place.
+// withRemedy appends advice to a system error or a timeout. It omits the store's address, which the code that
+// displays the error adds.
 func (s *store) withRemedy(err error) error {
 	if err == nil {
 		return nil
@@ -169,7 +174,7 @@ func (s *store) withRemedy(err error) error {
 	}
 	_, mounting := errors.AsType[*os.SyscallError](err)
 	if errno != 0 && !mounting {
-		err = errno // its path is that of a descriptor
+		err = errno // The path in the error is under /proc/self/fd and would only confuse.
 	}
 	remedy := remedyUnreachable + "; see dmesg for details"
 	switch denied := errno == unix.EACCES || errno == unix.EPERM || errno == unix.EROFS; {

@@ -55,7 +55,7 @@ func TestParse(t *testing.T) {
 	}
 }
 
-// newLocalStore is a store in a directory of this machine, used in the way of one kind of share.
+// newLocalStore returns a store in a local directory that uses the SMB or the NFS layout.
 func newLocalStore(path string, smb bool) vote.Store {
 	s := New(Address{path: path, smb: smb}, "ab").(*store)
 	s.openRoot = func(context.Context) (*os.File, bool, error) {
@@ -65,7 +65,8 @@ func newLocalStore(path string, smb bool) vote.Store {
 	return s
 }
 
-// The real ones are in integration/vmlab/stores.
+// TestContract checks the store contract for both layouts in a local directory. The tests against real servers
+// are in integration/vmlab/stores.
 func TestContract(t *testing.T) {
 	for _, smb := range []bool{false, true} {
 		root := t.TempDir()

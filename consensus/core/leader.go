@@ -69,14 +69,13 @@ type leader struct {
 
 func newLeader(s *shared, p *peers, x *executor, r *connectivityTracker, v *witnessVoter, c *checksums) *leader {
 	d := &leader{shared: s, peers: p, exec: x, connectivity: r, witness: v, checksums: c, times: newEntryTimes(), startedAt: s.now, leaderSeenAt: s.now}
+	d.termState = newTermState() // A message can arrive before the first Leadership event.
 	d.queue = newProposalQueue(s, d.admitRevoke)
 	return d
 }
 
-// resetTerm discards the state of the previous term, so that none of its facts, proposals or verifications is
-// trusted. If this node is the leader, it requests a Barrier, before which nothing is decided (rule 20).
-func (d *leader) resetTerm() {
-	d.termState = termState{
+func newTermState() termState {
+	return termState{
 		pendingRenewals:  map[ids.Node]Renew{},
 		activity:         map[ids.Node]activityReport{},
 		cleanups:         map[ids.Node]cleanupReport{},
@@ -87,6 +86,12 @@ func (d *leader) resetTerm() {
 		permittedAt:      map[attemptKey]time.Duration{},
 		attemptBeganAt:   map[attemptKey]time.Duration{},
 	}
+}
+
+// resetTerm discards the state of the previous term, so that none of its facts, proposals or verifications is
+// trusted. If this node is the leader, it requests a Barrier, before which nothing is decided (rule 20).
+func (d *leader) resetTerm() {
+	d.termState = newTermState()
 	d.queue.resetTerm()
 	d.requestReplan()
 	d.plan = plan.Plan{}

@@ -47,6 +47,8 @@ func (o *owner) stepStop(l *localGroup, phase resources.Phase) {
 		l.state = localReleased
 		o.requestRecord()
 		o.reports.enqueueSince("group/"+string(l.name), l.stopBeganAt, state.Released{Group: l.name, Inc: o.inc, Epoch: l.epoch, Why: l.stopReason})
+		// A stop that follows a failed adoption does not pass through beginStop, which normally clears this flag.
+		l.leftover = false
 	case resources.PhaseStopFailed:
 		o.reports.enqueue(
 			"stopfailed/"+string(l.name),

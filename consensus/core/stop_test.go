@@ -1,6 +1,7 @@
 package core
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -100,4 +101,36 @@ func TestExpeditedStopAvoidsReset(t *testing.T) {
 	d := b.takeTrace()
 	wantCount(t, "resets", countLines(d, "SelfReset"), 0)
 	wantCount(t, "releases", min(1, countLines(d, "report Released")), 1)
+}
+
+// TestReleaseAfterFailedAdoption checks that a group can be granted to a node again after a restarted daemon has
+// failed to adopt it, has failed to roll it back, and has later stopped it.
+func TestReleaseAfterFailedAdoption(t *testing.T) {
+	s := clusterState(t, "up n1 boot=a uuid=1", "up n3 boot=c", "grant web n1", "started web")
+	g := s.Group("web")
+	b := newTestNode(t, "n1", s, Options{HasRecord: true,
+		Record: []RunEntry{{Group: "web", Epoch: g.Epoch, Held: g.Held, Start: 2 * secs, Stop: 2 * secs}}})
+	b.becomeFollower()
+	b.advance(300*time.Millisecond, "n3")
+	b.commitReports()
+	runUntil := func(want state.Phase) {
+		t.Helper()
+		for range 60 {
+			b.advance(250*time.Millisecond, "n3")
+			actions := slices.Clone(b.actions)
+			b.commitReports()
+			b.actions = append(b.actions, actions...)
+			b.grantRenewals()
+			if b.s.Group("web").Phase == want {
+				return
+			}
+		}
+		t.Fatalf("the group is in phase %q, want %q", b.s.Group("web").Phase, want)
+	}
+	b.runErr = "busy"
+	runUntil(state.PhaseStopFailed)
+	b.runErr = ""
+	runUntil("")
+	b.commit("grant web n1")
+	runUntil(state.PhaseStarted)
 }

@@ -165,3 +165,14 @@ func TestGrantWaitsForFirstCleanupReport(t *testing.T) {
 		wantCount(t, "grants", countLines(b.takeTrace(), "propose Grant"), 1)
 	})
 }
+
+// TestCleanupReportBeforeLeadership checks that a report that arrives before the node has learned anything about
+// the leader is harmless.
+func TestCleanupReportBeforeLeadership(t *testing.T) {
+	b := newTestNode(t, "n1", clusterState(t), Options{HasRecord: true})
+	b.step(Received{From: "n2", Msg: Message{Cleans: []ids.Group{"web"}}})
+	b.becomeLeader()
+	if got := b.c.lead.groupsInCleanup("n2"); got != nil {
+		t.Errorf("the new leader trusts a report from before its term: %v", got)
+	}
+}

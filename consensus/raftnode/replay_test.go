@@ -39,3 +39,28 @@ func TestReplayed(t *testing.T) {
 		}
 	})
 }
+
+// TestOpenWithNoCommandAfterSnapshotGap checks that a node starts if an installed snapshot has left a gap in its
+// log and only Raft's own entries follow the gap.
+func TestOpenWithNoCommandAfterSnapshotGap(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
+		c, m := buildStore(t, 5)
+		c.start(m)
+		c.propose("last")
+		if err := m.node.Snapshot(wait.Context(t, 5*time.Second)); err != nil {
+			t.Fatal(err)
+		}
+		gap := m.node.AppliedIndex()
+		c.stop(m)
+		c.start(m)
+		c.waitForLeader() // The election appends an entry that is not a command.
+		if err := m.node.store.DeleteRange(gap, gap); err != nil {
+			t.Fatal(err)
+		}
+		c.stop(m)
+		c.start(m)
+		if !m.node.Replayed() {
+			t.Error("the node waits for commands that its snapshot contains")
+		}
+	})
+}

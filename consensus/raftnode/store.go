@@ -116,7 +116,8 @@ func (s *store) LastIndex() (i uint64, err error) {
 	return i, err
 }
 
-// lastCommandIndex returns the index of the latest command at or before index, or 0 if the log has none.
+// lastCommandIndex returns the index of the latest command at or before index, or 0 if the log has none. The
+// search ends at a gap: checkLog accepts a gap only where a snapshot has replaced the entries.
 func (s *store) lastCommandIndex(index uint64) (uint64, error) {
 	first, err := s.FirstIndex()
 	for ; err == nil && first != 0 && index >= first; index-- {
@@ -124,6 +125,9 @@ func (s *store) lastCommandIndex(index uint64) (uint64, error) {
 		if err = s.GetLog(index, &l); err == nil && l.Type == raft.LogCommand {
 			return index, nil
 		}
+	}
+	if errors.Is(err, raft.ErrLogNotFound) {
+		return 0, nil
 	}
 	return 0, err
 }

@@ -416,7 +416,9 @@ func TestCopiedOrRestoredStoreIsRefused(t *testing.T) {
 
 		c.tuneOptions = func(o *Options) { o.MachineID = "another machine" }
 		refuse("another machine")
-		refuse("leave the original unchanged")
+		if err := c.open(m); err == nil || !strings.Contains(err.Error(), "leave the original unchanged") {
+			t.Errorf("the error does not explain how to use a clone: %v", err)
+		}
 		c.tuneOptions = nil
 
 		if err := os.Remove(filepath.Join(orig, identityName)); err != nil {

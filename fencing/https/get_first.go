@@ -10,9 +10,8 @@ import (
 const staggerDelay = 300 * time.Millisecond
 
 // GetFirst requests path from interchangeable servers, starting the requests in order with a short delay. It
-// returns the first successful response together with that server's client, and closes the other clients.
-// Without a success, it returns the result from the earliest server in the list that has finished, as soon as
-// that result is a status below 500 or all servers have finished.
+// returns the first response with a status below 500 together with that server's client, and closes the other
+// clients. If every server fails, it returns the result from the first server in the list.
 func GetFirst(ctx context.Context, clients []*Client, path string) (*Client, Response, error) {
 	type result struct {
 		i   int
@@ -44,7 +43,7 @@ func GetFirst(ctx context.Context, clients []*Client, path string) (*Client, Res
 			continue
 		case s := <-results:
 			finished++
-			if best.i < 0 || s.i < best.i || s.err == nil && s.a.OK() {
+			if best.i < 0 || s.i < best.i || s.err == nil && s.a.Status < 500 {
 				best = s
 			}
 		}

@@ -50,7 +50,9 @@ func (im *importer) convertKind(r *resource) convert.Resource {
 		return im.DRBD("", r.line, r.params.take("1"))
 	case r.class == "heartbeat":
 		var args []string
-		for _, p := range r.params { // the parameters are named 1, 2, and so on
+		// The parameters are named 1, 2, and so on, but are sorted as text, which puts 10 before 2.
+		slices.SortStableFunc(r.params, func(a, b nameValue) int { return len(a.name) - len(b.name) })
+		for _, p := range r.params {
 			args = append(args, p.value)
 		}
 		r.params.markUsed()

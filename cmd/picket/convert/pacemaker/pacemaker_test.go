@@ -154,3 +154,14 @@ func FuzzImport(f *testing.F) {
 		converttest.CheckPrintable(t, r, err)
 	})
 }
+
+// TestHeartbeatScriptKeepsArgumentOrder checks that positional parameters are ordered by number, not as text.
+func TestHeartbeatScriptKeepsArgumentOrder(t *testing.T) {
+	r, err := Import([]byte("node a\nnode b\nprimitive app heartbeat:app params 1=a 2=b 3=c 4=d 5=e 6=f 7=g 8=h 9=i 10=j\n"), Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if want := "[a, b, c, d, e, f, g, h, i, j]"; !strings.Contains(r.ClusterFile(), want) {
+		t.Errorf("the arguments are not %s:\n%s", want, r.ClusterFile())
+	}
+}

@@ -117,8 +117,8 @@ func TestForecastProperties(t *testing.T) {
 				t.Fatalf("%+v", x)
 			}
 			proven[x.Node] = proven[x.Node] || x.Kind == plan.StepProof
-			if x.Kind == plan.StepPower && a.Proof == plan.ProofNone && strings.Contains(x.Text, "read back") && slices.Contains(a.Lost, x.Node) {
-				t.Fatalf("a device that is dead answers: %s", x.Text)
+			if x.Kind == plan.StepPower && a.Proof == plan.ProofNone && x.Reason.IsZero() && slices.Contains(a.Lost, x.Node) {
+				t.Fatalf("an unreachable fence device succeeded: %s", x.Text)
 			}
 		}
 		for g, n := range r.Owners {

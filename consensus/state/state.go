@@ -254,7 +254,7 @@ type Failure struct {
 	// instead. Each of them is removed by an Expire entry; see [PendingExpiry].
 	Times  []int64  `json:"times,omitempty"`
 	Recent []uint64 `json:"recent,omitempty"`
-	// Start is set if a start failed. The node is then excluded until a cleanup.
+	// Start is set if a start failed. The node is then excluded until a cleanup, or until the planner retries it.
 	Start bool `json:"start,omitempty"`
 	// Barred is set if the group failed more often than GroupConfig.Restarts allows, or could not be restarted
 	// in place. The node is then excluded for the duration of the window. Away is set if the group left the

@@ -73,6 +73,7 @@ func (d *Timer) set(at time.Duration) error {
 func (d *Timer) Close() {
 	if d.created {
 		_, _, _ = unix.Syscall(unix.SYS_TIMER_DELETE, uintptr(d.id), 0, 0)
+		d.created = false // The kernel may give the ID to another timer.
 	}
 }
 

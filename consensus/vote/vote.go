@@ -114,37 +114,3 @@ func Take(ctx context.Context, s Store, e Epoch, c Claim) (StoredState, error) {
 	}
 	return Read(ctx, s, e)
 }
-
-// Outcome is the result of a job. Read reports whether Note was read during the job. Even if it was, Err may
-// report that a claim could not be written.
-type Outcome struct {
-	Read bool
-	Note StoredState
-	Err  string
-}
-
-// RunJob performs a job on the vote with epoch e. Only JobTake uses the claim c.
-func RunJob(ctx context.Context, s Store, job Job, e Epoch, c Claim) (out Outcome) {
-	var err error
-	switch job {
-	case JobLook:
-		if e != 0 {
-			out.Note, err = Read(ctx, s, e)
-			out.Read = err == nil
-		}
-		if err == nil {
-			err = s.Check(ctx)
-		}
-	case JobTake:
-		out.Note, err = Take(ctx, s, e, c)
-		out.Read = err == nil
-	case JobOffer:
-		err = s.Offer(ctx, e)
-	case JobWithdraw:
-		err = s.Withdraw(ctx, e)
-	}
-	if err != nil {
-		out.Err = err.Error()
-	}
-	return out
-}

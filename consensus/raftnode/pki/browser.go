@@ -91,16 +91,3 @@ func (c CA) BrowserCA() ([]byte, error) {
 	}
 	return encodeCert(der), nil
 }
-
-// parseSigner returns the CA's parsed certificate and private key.
-func (c CA) parseSigner() (*x509.Certificate, *ecdsa.PrivateKey, error) {
-	ca, err := ParseCACert(c.Cert)
-	if err != nil {
-		return nil, nil, err
-	}
-	key, err := parseKey(c.Key)
-	if err != nil {
-		return nil, nil, fmt.Errorf("the CA key: %w", err)
-	}
-	return ca, key, nil
-}

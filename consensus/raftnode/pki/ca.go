@@ -230,13 +230,9 @@ func (c CA) SignNode(csrPEM []byte, name ids.Node, role string, now time.Time, l
 	if csr.Subject.CommonName != string(name) {
 		return nil, fmt.Errorf("the certificate request is for %q, not for %q", csr.Subject.CommonName, name)
 	}
-	ca, err := ParseCACert(c.Cert)
+	ca, key, err := c.parseSigner()
 	if err != nil {
 		return nil, err
-	}
-	key, err := parseKey(c.Key)
-	if err != nil {
-		return nil, fmt.Errorf("the CA key: %w", err)
 	}
 	serial, err := newSerial()
 	if err != nil {
@@ -268,6 +264,19 @@ func (c CA) SignNode(csrPEM []byte, name ids.Node, role string, now time.Time, l
 		return nil, fmt.Errorf("sign the certificate of node %s: %w", name, err)
 	}
 	return encodeCert(der), nil
+}
+
+// parseSigner returns the CA's parsed certificate and private key.
+func (c CA) parseSigner() (*x509.Certificate, *ecdsa.PrivateKey, error) {
+	ca, err := ParseCACert(c.Cert)
+	if err != nil {
+		return nil, nil, err
+	}
+	key, err := parseKey(c.Key)
+	if err != nil {
+		return nil, nil, fmt.Errorf("the CA key: %w", err)
+	}
+	return ca, key, nil
 }
 
 // DNSName returns the subject alternative name in a node's certificate: NODE.picket.

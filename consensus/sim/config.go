@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 	"time"
 
@@ -158,4 +159,65 @@ func (m *machine) joinCommands() (state.TokenMint, state.NodeAdmit) {
 		a.Links = append(a.Links, state.LinkAddr{Interface: nicName(k), Addr: fmt.Sprintf("10.0.%d.%d", k, m.index+1)})
 	}
 	return state.TokenMint{Hash: hash, Expires: 1 << 50, By: "root"}, a
+}
+
+// applyRandomConfig applies a random variation of the base configuration: it removes a group, removes a
+// resource, moves a resource to another group, changes a resource's parameters, or reverses a group's node
+// preference. The base configuration is applied again after a random time, and at the end of the run.
+func (w *World) applyRandomConfig() {
+	c := w.baseConfig()
+	i := w.rng.IntN(len(c.Groups))
+	g := &c.Groups[i]
+	switch w.rng.IntN(6) {
+	case 0:
+		removeGroup(&c, i)
+	case 1:
+		g.Resources = g.Resources[:1]
+	case 2:
+		g.Resources = g.Resources[1:]
+	case 3:
+		slices.Reverse(g.Nodes)
+		g.Failback = !g.Failback
+	case 4:
+		moveLastResource(&c, i, &c.Groups[(i+1)%len(c.Groups)])
+	case 5:
+		g.Resources = slices.Clone(g.Resources)
+		ip := *g.Resources[0].IP
+		ip.Interface += "x"
+		g.Resources[0].IP = &ip
+	}
+	w.applyConfig(c)
+	w.after(w.randomFaultDuration(), func() { w.applyConfig(w.baseConfig()) })
+}
+
+// moveLastResource moves the last resource of group number from to another group, unless it is the only
+// resource.
+func moveLastResource(c *state.Config, from int, to *state.GroupConfig) {
+	g := &c.Groups[from]
+	if last := len(g.Resources) - 1; to != g && last > 0 {
+		to.Resources = append(slices.Clone(to.Resources), g.Resources[last])
+		g.Resources = g.Resources[:last]
+	}
+}
+
+// applyConfig submits a cluster configuration as an operator would.
+func (w *World) applyConfig(c state.Config) {
+	w.runCommand(state.ConfigSet{Base: w.ledger.head.Revision, Config: c, Operator: "root"})
+}
+
+// hasBaseConfig reports whether the active configuration equals baseConfig in every field that the simulator's
+// faults change.
+func (w *World) hasBaseConfig() bool {
+	same := func(a, b state.NodeConfig) bool {
+		return slices.EqualFunc(a.Fence, b.Fence, func(x, y state.FenceDevice) bool { return *x.IPMI == *y.IPMI })
+	}
+	if !slices.EqualFunc(w.ledger.head.Config.Nodes, w.baseConfig().Nodes, same) {
+		return false
+	}
+	return slices.EqualFunc(w.ledger.head.Config.Groups, w.baseConfig().Groups, func(a, b state.GroupConfig) bool {
+		return a.Name == b.Name && a.Failback == b.Failback && slices.Equal(a.Nodes, b.Nodes) &&
+			slices.EqualFunc(a.Resources, b.Resources, func(x, y state.ResourceConfig) bool {
+				return x.ID == y.ID && x.Device() == y.Device() && x.Lifetime() == y.Lifetime()
+			})
+	})
 }

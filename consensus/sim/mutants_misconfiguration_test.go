@@ -1,11 +1,5 @@
 package sim
 
-import "slices"
-
-// allMutants lists the mutants that TestMutants runs.
-var allMutants = slices.Concat(safetyMutants, replicaMutants, divergenceMutants, watchdogMutants, bmcMutants, powerMutants, misconfigurationMutants, diskMutants, expiryMutants,
-	stallMutants, timeWindowMutants, serviceMutants, pairMutants, statusMutants)
-
 // misconfigurationMutants each remove a rule about voters without a path to a node, fence devices that are
 // corrected while a fence is open, or machines that cannot read their UUID.
 var misconfigurationMutants = []mutant{

@@ -1,6 +1,9 @@
 package sim
 
-import "testing"
+import (
+	"slices"
+	"testing"
+)
 
 // sourceEdit is one textual replacement in a source file, whose path is relative to consensus/. The old text
 // must occur exactly once.
@@ -123,3 +126,7 @@ func TestMutantsFollowTheSource(t *testing.T) {
 		t.Fatal(err)
 	}
 }
+
+// allMutants lists the mutants that TestMutants runs.
+var allMutants = slices.Concat(safetyMutants, replicaMutants, divergenceMutants, watchdogMutants, bmcMutants, powerMutants, misconfigurationMutants, diskMutants, expiryMutants,
+	stallMutants, timeWindowMutants, serviceMutants, pairMutants, statusMutants)

@@ -1,9 +1,12 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
+	"time"
 
 	"github.com/picket-ha/picket/consensus/core"
+	"github.com/picket-ha/picket/consensus/ids"
 	"github.com/picket-ha/picket/resources"
 )
 
@@ -52,4 +55,114 @@ func (op *operation) finish(err string) {
 			Unsure:    op.mode == "hang" || op.mode == "once",
 		},
 	})
+}
+
+// runningResource describes a resource that is running on a machine.
+type runningResource struct {
+	group         ids.Group
+	epoch         ids.Epoch
+	disk          int  // number of the shared disk that it has mounted, or 0
+	claimsEnabled bool // whether the log format had disk claims when it started
+	// reserved is set if the disk rejects this mount once another owner has registered.
+	reserved bool
+}
+
+// resourceBehavior holds the settings that apply to all resource operations.
+type resourceBehavior struct {
+	maxDuration      time.Duration
+	startFailPercent int // percentage of starts that fail
+}
+
+// runOp simulates one resource operation, including its duration and any fault that is set in machine.opFaults.
+func (p *process) runOp(a core.Run) {
+	w, m := p.m.w, p.m
+	w.checkRunRequest(p, a)
+	took := w.randomDuration(time.Millisecond, w.resourceBehavior.maxDuration) + m.cpuQueue.add(w)
+	mode := cmp.Or(m.opFaults[string(a.Request.Op)+" "+string(a.Request.Resource)],
+		m.opFaults[string(a.Request.Op)+" "+string(a.Request.Group)])
+	if a.Request.Op == resources.OpStart && w.chance(w.resourceBehavior.startFailPercent) {
+		mode = "fail"
+	}
+	if a.Request.Op == resources.OpStop && mode == "fail" && m.running[a.Request.Resource] == nil && m.db.primary == nil {
+		mode = "" // The kernel can tell that nothing is running, even if the stop script fails.
+	}
+	op := p.beginOp(a, mode)
+	answer := func(d time.Duration, err string) { p.after(d, func() { op.finish(err) }) }
+	if m.consumeHang(mode, a.Request.Group) {
+		answer(a.Request.Timeout, fmt.Sprintf("%s of %s hung", a.Request.Op, a.Request.Resource))
+		return
+	}
+	switch mode {
+	case "fail":
+		answer(took, fmt.Sprintf("%s of %s fails in this scenario", a.Request.Op, a.Request.Resource))
+		return
+	case "advance": // The operation times out but makes progress, and every 32nd attempt succeeds.
+		if m.advancingStops++; m.advancingStops%32 != 0 {
+			answer(a.Request.Timeout, "what was written is on its way to the disk")
+			return
+		}
+	case "slow": // The operation succeeds after most of its timeout.
+		took = a.Request.Timeout * 3 / 4
+	case "late": // The operation takes effect and answers long after its timeout.
+		took = a.Request.Timeout + took*20
+	}
+	p.after(took, func() {
+		if op.finished {
+			return
+		}
+		do, done := func() string { return p.applyOp(a) }, func(err string) { answer(0, err) }
+		if a.Request.Op == resources.OpStart && a.Resource.Lifetime() > 0 {
+			p.withClaim(a, done, func() { p.startWithinExtensionWindow(a, do, done) })
+			return
+		}
+		p.withDisk(a, do, done)
+	})
+}
+
+// applyOp makes an operation take effect on the machine. It returns the reason for a failure, or an empty
+// string.
+func (p *process) applyOp(a core.Run) string {
+	m, r := p.m, a.Request
+	cur := m.running[r.Resource]
+	switch r.Op {
+	case resources.OpStart:
+		if cur != nil && !r.Adopt {
+			return fmt.Sprintf("%s is present already", r.Resource)
+		}
+		if why := p.reserveDisk(a); why != "" {
+			return why
+		}
+		if why := p.m.w.checkMounted(p, a); why != "" {
+			return why
+		}
+		if r.Resource == dataResource {
+			if why := p.promote(a); why != "" {
+				return why
+			}
+		}
+		p.m.w.checkStart(p, a, cur)
+		m.running[r.Resource] = &runningResource{r.Group, r.Epoch, diskNumber(a.Resource), p.raft.st.FormatEnabled(7), a.Resource.Filesystem != nil && a.Resource.Lifetime() > 0}
+		if cur == nil {
+			m.w.stats.Starts++
+			m.w.tracef("%s: %s runs (epoch %d)", m.name, r.Resource, r.Epoch)
+		} else {
+			m.w.tracef("%s: %s is taken over as it runs (epoch %d)", m.name, r.Resource, r.Epoch)
+		}
+	case resources.OpStop:
+		if cur != nil {
+			m.w.tracef("%s: %s stops", m.name, r.Resource)
+			m.w.checkStopOrder(m, r.Group)
+		}
+		if r.Resource == dataResource {
+			p.demote()
+		}
+		delete(m.running, r.Resource)
+		delete(m.addrs.expired, r.Resource)
+	case resources.OpMonitor:
+		// An expired address is not a failure, because the next lease grant restores it.
+		if cur == nil && m.addrs.expired[r.Resource] == nil {
+			return fmt.Sprintf("%s is not there", r.Resource)
+		}
+	}
+	return ""
 }

@@ -18,7 +18,7 @@ const (
 	hibernated
 )
 
-// reportsOn reports whether a machine has booted and has not been switched off, reset or hibernated since.
+// isOn reports whether a machine has booted and has not been switched off, reset or hibernated since.
 func (m *machine) isOn() bool { return m.power == poweredOn }
 
 // isOff reports whether a machine has no power, and no memory image from which it could resume.

@@ -15,7 +15,7 @@ import (
 	"testing"
 )
 
-var mutantFilter = flag.String("mutant", "", "only the mutants whose name holds this text")
+var mutantFilter = flag.String("mutant", "", "run only the mutants whose name contains this text")
 
 // knownSeeds maps the names of mutants that take a long search to a seed that has detected them. That seed is
 // tried first. If a change to picket makes it ineffective, the search only takes longer, and the log of

@@ -1,6 +1,7 @@
 package sim
 
-// What counts for a while, and against whom (state/expiry.go), each rule taken out.
+// timeWindowMutants each remove a rule about how long a failure, a crash or an off reading counts, and against
+// which node (see state/expiry.go).
 var timeWindowMutants = []mutant{
 	{"the restart window is measured with the wall clock", []sourceEdit{
 		{"state/failure.go", "\tif c.formatEnabled(8) {\n\t\tf.Recent", "	if false {\n		f.Recent"},

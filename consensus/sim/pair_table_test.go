@@ -159,7 +159,7 @@ func describeOutcome(t *testing.T, o Options, list []componentFailure) string {
 	return fmt.Sprintf("%d s", (worst+time.Second-1)/time.Second)
 }
 
-var tableRows = flag.Int("rows", byTier(1, 0), "how many rows TestTableOfFailures plays; 0 means all")
+var tableRows = flag.Int("rows", byTier(1, 0), "how many rows TestTableOfFailures checks; 0 means all")
 
 // TestTableOfFailures checks the failure table in the manual by simulating each failure and each pair of
 // failures with each type of witness. The default tier checks only the first row. The slow tier checks all

@@ -17,8 +17,8 @@ import (
 )
 
 var (
-	pairRuns        = flag.Int("pairs", byTier(10, 100), "how many worlds TestPairs plays of each way")
-	witnessTypeFlag = flag.String("way", "", "only this way of two machines: node, store or bmc")
+	pairRuns        = flag.Int("pairs", byTier(10, 100), "how many worlds TestPairs runs for each type of witness")
+	witnessTypeFlag = flag.String("way", "", "run only this type of witness: node, store or bmc")
 )
 
 // forEachSeed calls f for n seeds in parallel, starting at -from. It stops early when f has returned false as

@@ -14,7 +14,7 @@ import (
 	"github.com/picket-ha/picket/fencing"
 )
 
-var powerRuns = flag.Int("short", byTier(10, 150), "how many short worlds TestPower plays")
+var powerRuns = flag.Int("short", byTier(10, 150), "how many short worlds TestPower runs")
 
 // TestPower checks short worlds in which machines lose power or are isolated while their fence devices are
 // slow, unreachable or freshly restarted. No operator switches anything on or off. Besides the usual

@@ -79,7 +79,7 @@ func TestScenarios(t *testing.T) {
 		s := &scenarioRunner{}
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			if s.w == nil && d.Cmd != "cluster" {
-				t.Fatalf("%s: a story begins with cluster", path)
+				t.Fatalf("%s: a scenario must begin with the cluster command", path)
 			}
 			s.runCommand(t, d)
 			// The scenario demonstrates a limit that the manual documents, so its violations are expected.
@@ -147,7 +147,7 @@ func (s *scenarioRunner) runCommand(t *testing.T, d *datadriven.TestData) {
 	case "power":
 		switch {
 		case d.HasArg("off"):
-			m.powerOff("the story says so")
+			m.powerOff("the scenario says so")
 		case d.HasArg("on"):
 			m.powerOn(time.Second)
 		default:

@@ -16,9 +16,9 @@ import (
 var (
 	seedCount     = flag.Int("seeds", byTier(50, 1000), "how many seeds TestSeeds runs; PICKET_SIM_SEEDS overrides the default")
 	firstSeed     = flag.Uint64("from", 1, "the first seed of TestSeeds")
-	maxFailures   = flag.Int("stop", 5, "TestSeeds ends after this many bad seeds")
-	faultDuration = flag.Duration("span", 0, "simulated time under faults of each seed of TestSeeds; 0: as Run has it")
-	printTrace    = flag.Bool("tell", false, "print the whole story of every seed")
+	maxFailures   = flag.Int("stop", 5, "stop after this many failed seeds")
+	faultDuration = flag.Duration("span", 0, "simulated time during which TestSeeds injects faults; 0 selects the default of Run")
+	printTrace    = flag.Bool("tell", false, "print the whole trace of every seed")
 )
 
 // TestSeeds checks the invariants in a range of random worlds, and prints their combined statistics. The worlds

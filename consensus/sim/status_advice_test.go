@@ -15,7 +15,7 @@ import (
 var recommendedCommand = regexp.MustCompile(`picket (fence confirm|node online|node clear|group start|group cleanup|group manage|group unban) ` +
 	`([a-z]\w+)(?: --node (\w+))?`)
 
-// checkAcceptLossAdvice checks every command that the leader recommends. The state machine must accept the command, and the
+// checkAdvice checks every command that the leader recommends. The state machine must accept the command, and the
 // command must change the plan.
 func (a *statusAnswer) checkAdvice() {
 	if !a.author.core.ViewWithCachedPlan().Leading {

@@ -384,7 +384,7 @@ func (a *statusAnswer) checkDowntime() {
 	}
 }
 
-// checkReasons compares the explanation of every group and node with the status.
+// checkWhy compares the explanation of every group and node with the status.
 func (a *statusAnswer) checkWhy() {
 	if a.Source != control.SourceLeader {
 		return

@@ -253,7 +253,8 @@ func (w *World) checkNotMarkedForFencing(old state.State, index uint64, n ids.No
 	}
 }
 
-// checkReleased checks that nothing of a group still runs on an owner that has reported it as stopped.
+// checkReleased checks that none of a group's resources is still running on an owner that has reported the
+// group as stopped.
 func (w *World) checkReleased(old state.State, index uint64, name ids.Group, inc ids.Incarnation) {
 	m := w.machine(inc.Node)
 	if !m.isOn() || m.boot != inc.Boot {

@@ -11,8 +11,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// clients records what the clients of the database have been told. The checks in this file compare that with
-// the disks, and never rely on the in-sync set.
+// clients records the acknowledgements that the clients of the database have received. The checks in this file
+// compare them with the disks, and never rely on the in-sync set.
 type clients struct {
 	written int
 	// mustSurvive lists the acknowledged writes that must survive, oldest first.

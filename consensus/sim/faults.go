@@ -115,7 +115,7 @@ func (w *World) injectSingleNICFault() {
 }
 
 // injectGentleFault injects a short fault that the cluster must tolerate without fencing, and runs the world
-// until it is over.
+// until the fault has ended.
 func (w *World) injectGentleFault() {
 	t := w.timing()
 	m := w.randomMachine()

@@ -30,10 +30,10 @@ func (m *machine) reportConnectivity(pings ...string) {
 	m.proc.deliver(func() { m.proc.step(r) })
 }
 
-// TestFlappingNodeLimitsMoves checks that a fault that comes and goes on the preferred node does not make a
-// group move back and forth indefinitely, whether the leader changes every minute or never. The group leaves
-// whenever it must, but the node has to be healthy for twice as long before each further failback. The length
-// of the healthy periods therefore limits the number of moves.
+// TestFlappingNodeLimitsMoves checks that an intermittent fault of the preferred node does not make a group
+// move back and forth indefinitely, whether the leader changes every minute or never. The group leaves whenever
+// it must, but the node has to be healthy for twice as long before each further failback. The length of the
+// healthy periods therefore limits the number of moves.
 func TestFlappingNodeLimitsMoves(t *testing.T) {
 	const long = 8 * time.Minute
 	faults := map[string]func(m *machine, bad bool){

@@ -149,7 +149,7 @@ type resourceAction struct {
 	verb     string
 }
 
-// addActions adds one line for each affected resource, which lists its starts and stops in order.
+// addActions adds one line for each affected resource, which lists its starts and stops chronologically.
 func (o *outcome) addActions(acts []resourceAction) {
 	slices.SortStableFunc(acts, func(a, b resourceAction) int { return cmp.Compare(a.resource, b.resource) })
 	for i, a := range acts {

@@ -17,8 +17,8 @@ type mutant struct {
 	seeds int // number of seeds to try after the scenarios; with 0, only the watchdog scenarios run
 	// pkg selects the tests that must detect the mutant. If it is empty, they are TestScenarios and TestSeeds.
 	// It may instead name another package below consensus/, whose own tests are used for a rule that does not
-	// visibly affect simulated runs. The caughtBy constants are different spellings of this package's path,
-	// each of which selects other tests in it.
+	// visibly affect simulated runs. Constants such as caughtByPairs are different spellings of this package's
+	// path, each of which selects other tests in it.
 	pkg string
 }
 

@@ -120,8 +120,9 @@ func (s *raftServer) exitIfForked(leader *raftStorage) bool {
 	return true
 }
 
-// noteDiscardedJoin notices a reinstalled node that was told to continue alone before it had received its own admission. Its
-// log then takes it for the old node with a restored disk, and the refusal tells the operator to join it again.
+// noteDiscardedJoin detects a reinstalled node that an overrule made continue alone before it had received its
+// own admission. Its log then mistakes it for the old node with a restored disk and refuses its announcement.
+// The refusal tells the operator to join the node again.
 func (w *World) noteDiscardedJoin(cmd state.Command, refusal reason.Reason) {
 	if up, ok := cmd.(state.NodeUp); ok && refusal.Code == reason.RefusedRestored && w.stats.Forks > 0 {
 		m := w.machine(up.Node)

@@ -27,10 +27,10 @@ type Caller struct {
 
 // NewCaller returns a Caller that uses m. Close it before closing m.
 //
-// The Caller never closes idle connections by itself, because with an IdleConnTimeout net/http would open a new
-// connection after each such period, whether or not the old one was idle. The server closes a connection that
-// has been idle for a minute, but the checks of Watch keep most connections in use. Reuse matters because a
-// handshake costs more than any call, and on an overloaded machine handshakes consume the remaining CPU time.
+// The Caller has no idle timeout, because with an IdleConnTimeout net/http would open a new connection after
+// each such period, whether or not the old one was idle. The server closes a connection that has been idle for
+// a minute, but the checks of Watch keep most connections in use. Reuse matters because a handshake costs more
+// than any call, and on an overloaded machine handshakes consume the remaining CPU time.
 func NewCaller(m *Mesh) *Caller {
 	c := &Caller{m: m}
 	var protocols http.Protocols

@@ -10,8 +10,8 @@ import (
 )
 
 // A shadow cluster makes decisions like any other cluster but does not act on them, so a node that it considers
-// fenced may still be running. Its nodes must therefore never be mistaken for nodes of a real cluster, either
-// by others or by themselves.
+// fenced may still be running. Its nodes must therefore never be accepted as nodes of a real cluster, and must
+// never assume that they belong to one.
 //
 // The marker is in the subject of the CA certificate, which every node has. A single node cannot remove it,
 // because node certificates name their issuer by that subject and would no longer belong to the cluster. A

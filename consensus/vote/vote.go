@@ -1,6 +1,6 @@
 // Package vote defines the witness vote, which breaks ties in a two-node cluster. The vote is kept in a store
 // outside the cluster, from which either node can take it, once and irrevocably. The node that holds the vote
-// has quorum by itself.
+// has quorum without its peer.
 //
 // The leader first writes an offer to the store. A node takes the vote by writing a claim, and the first claim
 // wins. The protocol is described under "The witness vote" in consensus/DESIGN.md. This package performs no I/O

@@ -24,10 +24,10 @@ type mountedDevice struct {
 	claims []state.Claim
 }
 
-func (f *Filesystem) setMounted(o mountedDevice) {
+func (f *Filesystem) setMounted(mounted mountedDevice) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.current = o
+	f.current = mounted
 }
 
 func (f *Filesystem) getMounted() mountedDevice {
@@ -65,11 +65,11 @@ func (f *Filesystem) ambiguityMessage(d device, duplicates []device) string {
 
 // claimInCluster asks the cluster to assign the device to the group's active node in the Raft log, under names
 // that are the same on every node.
-func (f *Filesystem) claimInCluster(ctx context.Context, o mountedDevice) error {
-	if f.opt.Claim == nil || len(o.claims) == 0 {
+func (f *Filesystem) claimInCluster(ctx context.Context, mounted mountedDevice) error {
+	if f.opt.Claim == nil || len(mounted.claims) == 0 {
 		return nil
 	}
-	return f.opt.Claim(ctx, o.claims)
+	return f.opt.Claim(ctx, mounted.claims)
 }
 
 // refreshClaim repeats the claim for the mounted device, in case the cluster has not recorded it yet. A claim

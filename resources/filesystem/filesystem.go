@@ -240,9 +240,9 @@ func (f *Filesystem) claimAndMount(ctx context.Context, d device, epoch ids.Epoc
 	if err != nil {
 		return err
 	}
-	o := mountedDevice{d, f.deviceClaims(d.dev, head)}
+	mounted := mountedDevice{d, f.deviceClaims(d.dev, head)}
 	f.ops.setStep("waiting for the Raft log")
-	if err := f.claimInCluster(ctx, o); err != nil {
+	if err := f.claimInCluster(ctx, mounted); err != nil {
 		return fmt.Errorf("%s was not mounted: %w", f.opt.Device, err)
 	}
 	if err := f.reserve(ctx, d, epoch, false); err != nil {
@@ -261,7 +261,7 @@ func (f *Filesystem) claimAndMount(ctx context.Context, d device, epoch ids.Epoc
 	if err := f.sys.Mount(d.node, f.opt.Mount, f.opt.Type, f.flags, f.data); err != nil {
 		return fmt.Errorf("mount of %s on %s as %s failed: %w%s", f.opt.Device, f.opt.Mount, f.opt.Type, err, mountHint(err))
 	}
-	f.setMounted(o)
+	f.setMounted(mounted)
 	table, err := f.sys.Mounts()
 	if err != nil {
 		return fmt.Errorf("cannot verify that %s is mounted: %w", f.opt.Mount, err)
@@ -284,14 +284,14 @@ func (f *Filesystem) adoptMount(ctx context.Context, at mount, d device, epoch i
 	if err != nil {
 		return fmt.Errorf("cannot read device %s of %s: %w; see dmesg", d.node, f.opt.Mount, err)
 	}
-	o := mountedDevice{d, f.deviceClaims(d.dev, head)}
-	if err := f.claimInCluster(ctx, o); err != nil {
+	mounted := mountedDevice{d, f.deviceClaims(d.dev, head)}
+	if err := f.claimInCluster(ctx, mounted); err != nil {
 		return fmt.Errorf("%s is already mounted on %s, but the disk could not be claimed for this group: %w", f.opt.Device, f.opt.Mount, err)
 	}
 	if err := f.reserve(ctx, d, epoch, true); err != nil {
 		return fmt.Errorf("%s is already mounted on %s, but the disk may belong to another node: %w", f.opt.Device, f.opt.Mount, err)
 	}
-	f.setMounted(o)
+	f.setMounted(mounted)
 	if !adopt {
 		f.log.Warn("the file system is already mounted and is now managed by picket; make sure that /etc/fstab does not mount it at boot",
 			"code", reason.ResourceAlreadyActive)

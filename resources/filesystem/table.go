@@ -217,10 +217,10 @@ func planUnmount(table []mount, point string, dev devno, isForeign func(mount) b
 func exclusiveDevices(table, ours []mount) []devno {
 	var devs []devno
 	for _, m := range ours {
-		findUser := slices.ContainsFunc(table, func(x mount) bool {
+		mountedElsewhere := slices.ContainsFunc(table, func(x mount) bool {
 			return x.dev == m.dev && !slices.ContainsFunc(ours, func(o mount) bool { return o.id == x.id })
 		})
-		if !findUser && !slices.Contains(devs, m.dev) {
+		if !mountedElsewhere && !slices.Contains(devs, m.dev) {
 			devs = append(devs, m.dev)
 		}
 	}

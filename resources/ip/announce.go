@@ -13,43 +13,46 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// A burst repeats the announcement, so that one lost frame, or a switch port that is still learning, does not leave
-// clients with the old hardware address until the next refresh.
+// An announcement is repeated burstCount times, burstInterval apart. Otherwise a single lost frame, or a switch
+// port that is still learning, would leave clients with the old hardware address until the next refresh.
 const (
 	burstCount    = 3
 	burstInterval = 100 * time.Millisecond
-	// minAnnounceSpacing is the least time between two repeated announcements on an interface. Each frame is a broadcast,
-	// which every machine of the network looks at: those of a thousand addresses would delay the last ones that start.
+	// minAnnounceSpacing is the minimum time between two repeated announcements on an interface. Every machine
+	// on the network processes each of these broadcasts, so the repeats for a thousand addresses would
+	// otherwise delay the addresses that start last.
 	minAnnounceSpacing = time.Millisecond
-	// probeRetransmitInterval is RetransTimer of RFC 4861 10 and within PROBE_MIN and PROBE_MAX of RFC 5227 1.1.
+	// probeRetransmitInterval is the time between probes. It equals RetransTimer (RFC 4861 10) and is between
+	// PROBE_MIN and PROBE_MAX (RFC 5227 1.1).
 	probeRetransmitInterval = time.Second
-	// staleReplyWindow is how long announcements of a former owner may still be on their way.
+	// staleReplyWindow is how long frames from the previous active node may still be in transit.
 	staleReplyWindow = 40 * time.Millisecond
 )
 
-// announcer announces one address and looks after it. Until run it is used by one goroutine, then by the one that run
-// starts.
+// announcer probes for, announces and repairs one virtual IP. Until start is called, it is used only by the
+// goroutine that created it. Afterward it belongs to its background goroutine.
 type announcer struct {
-	addr            *Address
-	protocol        protocol
-	link            link
-	socket          *sharedSocket // nil on an interface without neighbours
+	addr     *Address
+	protocol protocol
+	link     link
+	socket   *sharedSocket // nil on an interface without neighbors
+	// announceNow requests a burst of announcements.
 	announceNow     chan struct{}
-	checkNow        chan struct{}   // somebody may have changed the address
-	extendNow       chan struct{}   // a new grant allows the address to be extended
-	monitorRequests chan chan error // a monitor asks how the address is
-	ctx             context.Context // ends with the address's time on this node
+	checkNow        chan struct{}   // checkNow requests a check, because something may have changed the address.
+	extendNow       chan struct{}   // extendNow signals that a new lease grant allows the address to be extended.
+	monitorRequests chan chan error // monitorRequests carries health check requests, each with the channel for its result.
+	ctx             context.Context // ctx ends when the announcer is stopped or closed.
 	cancel          context.CancelFunc
-	done            chan struct{} // closed when nothing will be sent or set any more
-	startedAt       time.Time     // when the address was there, and announcing began
-	failing         bool          // the last announcement failed and that was logged
-	// extendedAt is when an expiring address was last given its whole lifetime, or earlier.
+	done            chan struct{} // done is closed once the background goroutine will neither send nor configure anything more.
+	startedAt       time.Time     // startedAt is when announcing began. The address was configured by then.
+	failing         bool          // failing is set if the last announcement failed, which has been logged.
+	// extendedAt is when the lifetime of an expiring address was last reset, or slightly earlier.
 	extendedAt time.Time
-	// formerMACs are the hardware addresses of the machine that still has the address and gives it up. Its answers are no
-	// conflict.
+	// formerMACs holds the hardware addresses of the node that still has the address and is about to release
+	// it. Its replies are not conflicts.
 	formerMACs []net.HardwareAddr
-	// preparedFormerMACs are those of a machine that had the address when a preparation asked. Its answer to that question may
-	// still be on its way.
+	// preparedFormerMACs holds the hardware addresses of the node that had the address when Prepare probed for
+	// it. Its reply to that probe may still be in transit.
 	preparedFormerMACs []net.HardwareAddr
 }
 
@@ -70,7 +73,8 @@ func newAnnouncer(a *Address, l link) (*announcer, error) {
 	return v, nil
 }
 
-// openSocket takes a share of the interface's packet socket.
+// openSocket switches the announcer to l and acquires a reference to that interface's shared packet socket, if
+// the interface has neighbors.
 func (v *announcer) openSocket(l link) error {
 	v.releaseSocket()
 	v.link = l
@@ -98,9 +102,9 @@ func (v *announcer) releaseSocket() {
 	}
 }
 
-// probe asks who has the address (RFC 5227 1.1, RFC 4862 5.4.2) and waits for an answer, or for another machine that
-// probes for it too. During a wait of seconds it asks again each second, since a frame may be lost. A wait below zero
-// skips the probe.
+// probe checks whether another machine has the address or is also probing for it (RFC 5227 1.1, RFC 4862
+// 5.4.2), and returns an error if so. It waits up to wait for a reply, and repeats the request every second
+// because a frame may be lost. A negative wait skips the probe.
 func (v *announcer) probe(ctx context.Context, wait time.Duration) error {
 	if v.skipsProbe(wait) {
 		return nil
@@ -113,10 +117,10 @@ func (v *announcer) probe(ctx context.Context, wait time.Duration) error {
 	return v.probeWith(ctx, e, wait)
 }
 
-// skipsProbe reports whether nobody is to be asked, or no neighbour could answer.
+// skipsProbe reports whether probing is disabled or the interface has no neighbors that could reply.
 func (v *announcer) skipsProbe(wait time.Duration) bool { return v.socket == nil || wait < 0 }
 
-// startListening collects replies of whoever has the address, until the returned function is called.
+// startListening collects conflicting replies for the address until the returned function is called.
 func (v *announcer) startListening() (*listener, func(), error) {
 	e, stop, err := v.socket.listen(v.addr.opt.Prefix.Addr(), v.formerMACs)
 	if err != nil {
@@ -125,7 +129,7 @@ func (v *announcer) startListening() (*listener, func(), error) {
 	return e, stop, err
 }
 
-// probeWith asks once who has the address, with a listener that is already collecting replies.
+// probeWith is like probe, but uses a listener that is already collecting replies.
 func (v *announcer) probeWith(ctx context.Context, e *listener, wait time.Duration) error {
 	addr := v.addr.opt.Prefix.Addr()
 	request, err := v.protocol.probeFrame(v.link.hw, addr)
@@ -134,8 +138,9 @@ func (v *announcer) probeWith(ctx context.Context, e *listener, wait time.Durati
 	}
 	resp, err := v.waitReply(ctx, e, request, wait)
 	if err == nil && v.mayBeStale(resp) {
-		// The last word of the former owner may come late, as through the queue of a macvlan. Whoever really
-		// has the address answers again; two questions are sent, since one frame may be lost.
+		// The previous active node's last frame may arrive late, for example through the queue of a macvlan. A
+		// machine that really has the address replies again. The request is sent twice because one frame may be
+		// lost.
 		if resp, err = v.skipStaleReplies(ctx, e); err == nil && resp.mac == nil {
 			if err = v.socket.write(request); err == nil {
 				resp, err = v.waitReply(ctx, e, request, wait)
@@ -148,7 +153,7 @@ func (v *announcer) probeWith(ctx context.Context, e *listener, wait time.Durati
 	case err != nil:
 		return fmt.Errorf("cannot check whether %s is already in use on %s: %w", addr, v.link.name, err)
 	case resp.mac != nil:
-		at := "" // which says more to people than the MAC
+		at := "" // An IP address is more helpful to the reader than the MAC address alone.
 		if known := slices.DeleteFunc(netif.AddrsForMAC(resp.mac.String()), func(a string) bool { return a == addr.String() }); len(known) > 0 {
 			at = " (the machine at " + known[0] + ")"
 		}
@@ -157,7 +162,8 @@ func (v *announcer) probeWith(ctx context.Context, e *listener, wait time.Durati
 	return nil
 }
 
-// waitReply repeats the question each second until somebody replies or the wait is over.
+// waitReply sends request every probeRetransmitInterval until a reply arrives or wait has elapsed. It returns
+// the zero reply if none arrived.
 func (v *announcer) waitReply(ctx context.Context, e *listener, request frame, wait time.Duration) (reply, error) {
 	for end := time.Now().Add(wait); ; {
 		if err := v.socket.write(request); err != nil {
@@ -188,12 +194,13 @@ func (v *announcer) waitReply(ctx context.Context, e *listener, request frame, w
 	}
 }
 
-// mayBeStale reports whether a reply may be older than the question.
+// mayBeStale reports whether a reply may have been sent before the probe.
 func (v *announcer) mayBeStale(resp reply) bool {
 	return resp.mayBeStale || hasMAC(v.preparedFormerMACs, resp.mac)
 }
 
-// skipStaleReplies ignores for a moment replies that may be older than the question, and returns the first that is not.
+// skipStaleReplies discards possibly stale replies for staleReplyWindow. It returns the first other reply, or
+// the zero reply if there is none.
 func (v *announcer) skipStaleReplies(ctx context.Context, e *listener) (reply, error) {
 	timer := time.NewTimer(staleReplyWindow)
 	defer timer.Stop()
@@ -211,7 +218,7 @@ func (v *announcer) skipStaleReplies(ctx context.Context, e *listener) (reply, e
 	}
 }
 
-// announce sends the announcement once, in all the forms that neighbours accept.
+// announce sends one announcement in each of the forms that neighbors accept.
 func (v *announcer) announce() error {
 	if v.socket == nil {
 		return nil
@@ -231,8 +238,9 @@ func (v *announcer) announce() error {
 	return nil
 }
 
-// start starts the background goroutine: the rest of the first burst, then the refreshes. The socket is released after
-// done is closed, since closing it takes some 10 ms. A stop does not wait for that; Close does.
+// start starts the background goroutine, which sends the rest of the first burst and then the periodic
+// refreshes. The goroutine releases the socket only after closing done, because closing a packet socket takes
+// about 10 ms. Stop does not wait for the release, but Close does.
 func (v *announcer) start() {
 	v.startedAt = time.Now()
 	v.addr.background.Add(1)
@@ -244,20 +252,22 @@ func (v *announcer) start() {
 	}()
 }
 
-// notify wakes the background goroutine for one of its tasks.
+// notify wakes the background goroutine through c without blocking.
 func notify(c chan struct{}) {
 	select {
 	case c <- struct{}{}:
-	default: // it is asked for already
+	default: // A request is already pending.
 	}
 }
 
-// stop returns when nothing will be sent or set any more.
+// stop ends the background goroutine. After stop returns, the announcer neither sends nor configures anything.
 func (v *announcer) stop() {
 	v.cancel()
 	<-v.done
 }
 
+// loop is the body of the background goroutine. It sends bursts and periodic refreshes and serves requests to
+// check or extend the address. Whenever it restores the address, it begins a new burst.
 func (v *announcer) loop() {
 	timer := time.NewTimer(burstInterval)
 	defer timer.Stop()
@@ -308,8 +318,8 @@ func (v *announcer) loop() {
 	}
 }
 
-// refresh sends one announcement, on a new socket if the interface was recreated or changed its hardware address. It
-// logs once when that begins to fail, and once when it works again.
+// refresh sends one announcement, through a new socket if the interface was recreated or its hardware address
+// changed. It logs once when announcements begin to fail and once when they recover.
 func (v *announcer) refresh() {
 	err := v.updateLink(sharedResultMaxAge)
 	if err == nil {
@@ -324,7 +334,8 @@ func (v *announcer) refresh() {
 	v.failing = err != nil
 }
 
-// updateLink looks the interface up again, since it may have been recreated. The answer is at most as old as age.
+// updateLink looks up the interface again, since it may have been recreated, and switches sockets if necessary.
+// It accepts a cached result up to maxAge old.
 func (v *announcer) updateLink(maxAge time.Duration) error {
 	l, err := v.addr.ns.link(v.addr.opt.Interface, maxAge)
 	if err != nil {
@@ -334,7 +345,7 @@ func (v *announcer) updateLink(maxAge time.Duration) error {
 		if l.name != v.link.name {
 			v.addr.markOwned(l)
 		}
-		v.link = l // it may have lost or found its carrier, too
+		v.link = l // The carrier state may have changed too.
 		return nil
 	}
 	return v.openSocket(l)

@@ -11,20 +11,21 @@ import (
 	"golang.org/x/net/bpf"
 )
 
-// arpProtocol is ARP, for IPv4 (RFC 826, RFC 5227).
+// arpProtocol implements protocol for IPv4 with ARP (RFC 826, RFC 5227).
 type arpProtocol struct{}
 
 func (arpProtocol) description() string                                    { return "an ARP" }
 func (arpProtocol) etherType() ethernet.EtherType                          { return ethernet.EtherTypeARP }
 func (arpProtocol) multicastGroups(netip.Addr) ([]net.HardwareAddr, error) { return nil, nil }
 
-// Where the protocol addresses of an ARP packet over Ethernet are in a frame (RFC 826).
+// These are the offsets of the sender and target IP addresses in an Ethernet frame that carries an ARP packet
+// (RFC 826).
 const (
 	offARPSender = 14 + 14
 	offARPTarget = 14 + 24
 )
 
-// filter lets in all: the socket is given nothing but ARP.
+// filter accepts every frame, because the socket receives only ARP.
 func (arpProtocol) filter() []bpf.Instruction {
 	return []bpf.Instruction{bpf.RetConstant{Val: 1 << 16}}
 }
@@ -37,13 +38,14 @@ func (arpProtocol) mentionedAddrs(b []byte) []netip.Addr {
 }
 
 func (arpProtocol) probeFrame(own net.HardwareAddr, a netip.Addr) (frame, error) {
-	// A request with sender address zero, so that no neighbour's cache is touched (RFC 5227 1.1).
+	// The sender address is zero so that the request does not update any neighbor's cache (RFC 5227 1.1).
 	return encodeARP(arp.OperationRequest, own, netip.IPv4Unspecified(), make(net.HardwareAddr, 6), a)
 }
 
-// announcementFrames has both forms, since hosts differ in which they accept: a request with target hardware address zero
-// (RFC 5227 2.3), and a reply. The reply's target is our own hardware address: Linux takes one with a broadcast target
-// for unsolicited and ignores it for a second after the entry last changed (locktime, arp(7)).
+// announcementFrames returns both a request with a zero target hardware address (RFC 5227 2.3) and a reply,
+// because hosts differ in which form they accept. The reply's target is this node's own hardware address. Linux
+// treats a reply with a broadcast target as unsolicited, and ignores it for one second after the cache entry
+// last changed (locktime in arp(7)).
 func (arpProtocol) announcementFrames(own net.HardwareAddr, a netip.Addr, _ bool) ([]frame, error) {
 	request, err := encodeARP(arp.OperationRequest, own, a, make(net.HardwareAddr, 6), a)
 	if err != nil {
@@ -56,7 +58,7 @@ func (arpProtocol) announcementFrames(own net.HardwareAddr, a netip.Addr, _ bool
 	return []frame{request, reply}, nil
 }
 
-// conflictingMAC: whoever has the address, or probes for it too (RFC 5227 2.1.1).
+// conflictingMAC returns the sender of a packet that is sent from addr or probes for it (RFC 5227 2.1.1).
 func (arpProtocol) conflictingMAC(b []byte, own net.HardwareAddr, addr netip.Addr) net.HardwareAddr {
 	var f ethernet.Frame
 	var p arp.Packet
@@ -73,7 +75,8 @@ func (arpProtocol) conflictingMAC(b []byte, own net.HardwareAddr, addr netip.Add
 	return p.SenderHardwareAddr
 }
 
-// mayBeStale is false for an answer to our question: that names no sender as its target (RFC 826).
+// mayBeStale returns false if the sender or target IP address is zero. Such a packet is another machine's probe
+// or a reply to a probe, whose target is the probe's zero sender address (RFC 826).
 func (arpProtocol) mayBeStale(b []byte) bool {
 	for _, at := range []int{offARPSender, offARPTarget} {
 		if len(b) < at+4 || bytes.Equal(b[at:at+4], make([]byte, 4)) {
@@ -83,7 +86,7 @@ func (arpProtocol) mayBeStale(b []byte) bool {
 	return true
 }
 
-// encodeARP makes a broadcast ethernet frame with an ARP packet (RFC 826).
+// encodeARP builds a broadcast Ethernet frame that contains an ARP packet (RFC 826).
 func encodeARP(op arp.Operation, hw net.HardwareAddr, ip netip.Addr, thw net.HardwareAddr, tip netip.Addr) (frame, error) {
 	p, err := arp.NewPacket(op, hw, ip, thw, tip)
 	if err != nil {

@@ -6,36 +6,38 @@ import (
 	"time"
 )
 
-// addressCache shares the list of all addresses of the node between those who ask for one of them. The kernel gives
-// only the whole list: a thousand addresses that each ask for it would read a million entries.
+// addressCache shares the list of all of the node's addresses among callers that each need only one. The kernel
+// returns only the whole list, so a thousand addresses that each requested it would read a million entries.
 type addressCache struct {
 	sharedQuery[map[netip.Addr][]ifAddr]
 }
 
-// sharedQuery shares one answer of the kernel between those who ask the same.
+// sharedQuery shares the result of a kernel query among concurrent callers and caches it.
 type sharedQuery[T any] struct {
 	read func() (T, error)
-	// isExpensive, if set, reports whether another answer like the newest will be expensive. Then the query waits a
-	// little for others who want it, too.
+	// isExpensive, if set, reports from the latest result whether the next query will be expensive. Such a
+	// query is delayed by batchDelay so that more callers can share it.
 	isExpensive func(T) bool
 
 	mu       sync.Mutex
-	last     *queryResult[T] // the newest that succeeded
-	inFlight *queryResult[T] // under way
+	last     *queryResult[T] // latest successful query
+	inFlight *queryResult[T] // query in progress, or nil
 }
 
-// A list of longListThreshold is shared by monitors for sharedResultMaxAge: each of a thousand monitors would otherwise read it anew,
-// which takes milliseconds of a processor. A shorter one is read for everybody who asks.
+// Health checks share a list of at least longListThreshold addresses for up to sharedResultMaxAge. Otherwise
+// each of a thousand health checks would read it again, at a cost of milliseconds of CPU time. A shorter list
+// is read for every caller.
 const (
 	longListThreshold  = 100
 	sharedResultMaxAge = 50 * time.Millisecond
-	// batchDelay is how long a query for a long list waits for others who want it.
+	// batchDelay is how long a query for a long list waits for more callers.
 	batchDelay = 3 * time.Millisecond
-	// startLinkMaxAge is how old the state of an interface may be for a start.
+	// startLinkMaxAge is the maximum age of the interface state that a start uses.
 	startLinkMaxAge = 5 * time.Millisecond
 )
 
-// monitorMaxAge is how old a list a monitor may use; 0 where it is cheap to ask again.
+// monitorMaxAge returns the maximum age of the address list that a health check may use. It is 0 if the list is
+// cheap to read again.
 func (c *addressCache) monitorMaxAge() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -47,7 +49,7 @@ func (c *addressCache) monitorMaxAge() time.Duration {
 
 func isLongList(list map[netip.Addr][]ifAddr) bool { return len(list) >= longListThreshold }
 
-// queryResult is one answer. It is never changed.
+// queryResult is the result of one query. It is immutable once done is closed.
 type queryResult[T any] struct {
 	startedAt time.Time
 	done      chan struct{}
@@ -55,8 +57,8 @@ type queryResult[T any] struct {
 	err       error
 }
 
-// get returns an answer that the kernel began to give after the call, or at most age before it. Callers that come while
-// another answer is being given wait for that, and then share the next one.
+// get returns the result of a query that began after the call, or at most maxAge before it. Callers that arrive
+// during a query that began too early wait for it to finish, and then share the next one.
 func (c *sharedQuery[T]) get(maxAge time.Duration) (T, error) {
 	calledAt := time.Now()
 	isFresh := func(n *queryResult[T]) bool {
@@ -87,7 +89,7 @@ func (c *sharedQuery[T]) get(maxAge time.Duration) (T, error) {
 	}
 }
 
-// run asks the kernel and wakes those who wait for the answer.
+// run executes the query and wakes the callers that wait for n.
 func (c *sharedQuery[T]) run(n *queryResult[T]) {
 	n.startedAt = time.Now()
 	n.value, n.err = c.read()

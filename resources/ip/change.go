@@ -14,14 +14,14 @@ import (
 	"github.com/picket-ha/picket/resources/deadline"
 )
 
-// addrWriter sets and removes addresses. It makes the requests itself, since the netlink library cannot give an address's
-// route a metric.
+// addrWriter adds and removes addresses. It builds the netlink requests itself, because the netlink library
+// cannot set the metric of an address's route.
 type addrWriter struct {
 	sockets  map[int]*nl.SocketHandle
 	deadline deadline.Timer
 }
 
-// open opens the socket in the namespace of the calling thread.
+// open opens the netlink socket in the network namespace of the calling thread.
 func (c *addrWriter) open() error {
 	s, err := nl.GetNetlinkSocketAt(netns.None(), netns.None(), unix.NETLINK_ROUTE)
 	if err != nil {
@@ -39,17 +39,18 @@ func (c *addrWriter) close() {
 	}
 }
 
-// execute sends a request and returns the kernel's answer.
+// execute sends a request and returns the kernel's result.
 func (c *addrWriter) execute(r *nl.NetlinkRequest) error {
 	r.Sockets = c.sockets
 	_, err := r.Execute(unix.NETLINK_ROUTE, 0)
 	return err
 }
 
-// executeBefore sends a request before a reading of CLOCK_BOOTTIME, or fails with deadline.ErrLate. A thread that waits in
-// the kernel for the lock of the network configuration cannot be stopped, not even by SIGKILL: its request would take
-// effect whenever the lock is free. So a harmless request waits for the lock first. It removes an address from
-// interface 0, which never exists.
+// executeBefore sends a request before the given CLOCK_BOOTTIME reading, or fails with deadline.ErrLate.
+//
+// A thread that waits in the kernel for the network configuration lock cannot be stopped, even by SIGKILL, and
+// its request would take effect whenever the lock is released. executeBefore therefore first waits for the lock
+// with a harmless request, which removes an address from the nonexistent interface 0.
 func (c *addrWriter) executeBefore(before time.Duration, r *nl.NetlinkRequest) error {
 	if deadline.Now()+deadline.Margin >= before {
 		return deadline.ErrLate
@@ -61,7 +62,8 @@ func (c *addrWriter) executeBefore(before time.Duration, r *nl.NetlinkRequest) e
 	return c.deadline.RunBefore(before, func() error { return c.execute(r) })
 }
 
-// newAddrRequest is a message about an address of an interface (rtnetlink(7)).
+// newAddrRequest builds a netlink message about the address p on the interface with the given index
+// (rtnetlink(7)).
 func newAddrRequest(msgType, flags, index int, p netip.Prefix) *nl.NetlinkRequest {
 	family := unix.AF_INET
 	if p.Addr().Is6() {
@@ -76,13 +78,13 @@ func newAddrRequest(msgType, flags, index int, p netip.Prefix) *nl.NetlinkReques
 	return r
 }
 
-// lowestPriorityMetric is the metric of a route that every other route to the same subnet precedes.
+// lowestPriorityMetric is a route metric high enough that other routes to the same subnet take precedence.
 const lowestPriorityMetric = 1 << 20
 
-// infiniteLifetime is the lifetime of an address that does not expire (RFC 4861 4.6.2).
+// infiniteLifetime is the lifetime of an address that never expires (RFC 4861 4.6.2).
 const infiniteLifetime = 1<<32 - 1
 
-// newAddRequest is the message that sets an address.
+// newAddRequest builds the netlink message that adds or replaces an address.
 func newAddRequest(index int, p netip.Prefix, config addrConfig) *nl.NetlinkRequest {
 	mode := unix.NLM_F_EXCL
 	if config.replace {
@@ -98,7 +100,7 @@ func newAddRequest(index int, p netip.Prefix, config addrConfig) *nl.NetlinkRequ
 			flags |= unix.IFA_F_NODAD
 		}
 	} else {
-		if p.Bits() < 31 { // RFC 3021
+		if p.Bits() < 31 { // /31 and /32 networks have no broadcast address (RFC 3021).
 			broadcast := p.Addr().As4()
 			for i, m := range net.CIDRMask(p.Bits(), 32) {
 				broadcast[i] |= ^m

@@ -11,8 +11,9 @@ import (
 
 var _ resources.Examiner = (*Address)(nil)
 
-// Examine looks at the interface, and whether this machine has the address elsewhere. It does not ask whether another
-// machine has it: until the start that may be its owner.
+// Examine implements resources.Examiner. It checks the interface, and whether this machine has the address on
+// another interface. It does not probe the network, because until the start the address may legitimately be on
+// the active node.
 func (a *Address) Examine(context.Context) *resources.Obstacle {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -44,8 +45,9 @@ func (a *Address) Examine(context.Context) *resources.Obstacle {
 	return nil
 }
 
-// checkBridgePort refuses a port of a bridge or bond, which takes what comes in: the port never hears the answers to
-// its own ARP questions. It works only if the bridge has an address in the same subnet.
+// checkBridgePort returns an error if l is a port of a bridge, bond or team. The master device takes all
+// incoming frames, so the port never receives the replies to its own ARP requests. An address on a port works,
+// and is accepted, only if the master has an address in the same subnet.
 func (a *Address) checkBridgePort(l link) error {
 	if l.master == 0 {
 		return nil
@@ -70,7 +72,8 @@ func (a *Address) checkBridgePort(l link) error {
 		l.name, masterName, masterName)
 }
 
-// wrongInterfaceMessage is the sentence for an address that this machine has on another interface.
+// wrongInterfaceMessage returns the error text for an address that this machine has on another interface than
+// the configured one.
 func (a *Address) wrongInterfaceMessage(f ifAddr) string {
 	return fmt.Sprintf(
 		"%s is on interface %s of this node but is configured for %s: remove the address, "+

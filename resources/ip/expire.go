@@ -10,14 +10,15 @@ import (
 	"github.com/picket-ha/picket/resources/deadline"
 )
 
-// An address with a lifetime is removed by the kernel unless a grant of this node's lease extends it (consensus/DESIGN.md,
-// "Address expiry"): whatever becomes of this process, nobody extends it then.
+// The kernel removes an address that has a lifetime unless this node extends it, which requires a lease grant
+// (see "Address expiry" in consensus/DESIGN.md). Without grants the address therefore expires, regardless of
+// what happens to this process.
 
-// grantPollInterval is the pause between two looks for a newer grant.
+// grantPollInterval is the time between checks for a newer lease grant.
 const grantPollInterval = 2 * time.Millisecond
 
-// withLifetime adds the lifetime of the address, if it has one, and the time until which the newest grant allows it to
-// be set or extended.
+// withLifetime returns config with the address's lifetime, if it has one, and with the deadline until which the
+// latest lease grant allows the address to be added or extended.
 func (a *Address) withLifetime(config addrConfig) addrConfig {
 	if config.lifetime = a.opt.Lifetime; config.lifetime > 0 && a.opt.GrantedUntil != nil {
 		config.notAfter = a.opt.GrantedUntil()
@@ -25,7 +26,8 @@ func (a *Address) withLifetime(config addrConfig) addrConfig {
 	return config
 }
 
-// addWhenGranted sets or extends the address. An expiring one waits for a grant that allows it.
+// addWhenGranted adds or extends the address. If the address has a lifetime, it waits until a lease grant
+// allows that.
 func (a *Address) addWhenGranted(ctx context.Context, l link, config addrConfig) error {
 	for {
 		err := a.ns.add(l, a.opt.Prefix, a.withLifetime(config))
@@ -40,8 +42,8 @@ func (a *Address) addWhenGranted(ctx context.Context, l link, config addrConfig)
 	}
 }
 
-// expiredHint explains why another machine may still have an address that should have expired there. It is empty for an
-// address that does not expire.
+// expiredHint returns a suffix for a conflict error that explains why another machine may still have an address
+// that should have expired. It returns "" if the address has no lifetime.
 func (a *Address) expiredHint() string {
 	if a.opt.Lifetime == 0 {
 		return ""
@@ -49,7 +51,8 @@ func (a *Address) expiredHint() string {
 	return "; if that machine is the previous active node, its kernel is hung and has not removed the address: power that machine off"
 }
 
-// Extend says that a new grant allows the address to be extended. It does not wait for that.
+// Extend signals that a new lease grant allows the address's lifetime to be extended. The extension happens in
+// the background.
 func (a *Address) Extend() {
 	a.announcerMu.Lock()
 	defer a.announcerMu.Unlock()
@@ -58,15 +61,15 @@ func (a *Address) Extend() {
 	}
 }
 
-// isExpired reports whether the address has expired for want of a grant. That is no failure: the next grant brings it
-// back, unless another node has it by then.
+// isExpired reports whether the address has outlived its lifetime because no lease grant extended it. That is
+// not a failure: the next grant restores the address, unless the group has moved to another node by then.
 func (v *announcer) isExpired() bool {
 	a := v.addr
 	return a.opt.Lifetime > 0 && time.Since(v.extendedAt) >= a.opt.Lifetime
 }
 
-// extendLifetime gives the address its whole lifetime again, and reports whether it was gone meanwhile. A grant that is too old
-// by now extends nothing; the next one will.
+// extendLifetime resets the lifetime of the address, and reports whether that restored an expired address. If
+// the latest grant is already too old, it does nothing and leaves the extension to the next grant.
 func (v *announcer) extendLifetime() (restored bool) {
 	a, wasExpired, now := v.addr, v.isExpired(), time.Now()
 	config, err := a.currentConfig(v.link)
@@ -84,7 +87,7 @@ func (v *announcer) extendLifetime() (restored bool) {
 	return false
 }
 
-// applyLifetime gives an address that is already there its lifetime.
+// applyLifetime sets the configured lifetime on an address that is already present.
 func (a *Address) applyLifetime(ctx context.Context, l link) error {
 	config, err := a.currentConfig(l)
 	if err != nil {
@@ -94,7 +97,7 @@ func (a *Address) applyLifetime(ctx context.Context, l link) error {
 	return a.addWhenGranted(ctx, l, config)
 }
 
-// currentConfig is how the address is to be set beside the other addresses that the node has now.
+// currentConfig returns the configuration for the address, given the other addresses that the node has now.
 func (a *Address) currentConfig(l link) (addrConfig, error) {
 	all, err := a.ns.cache.get(a.opt.Lifetime)
 	if err != nil {

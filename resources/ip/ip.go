@@ -1,6 +1,6 @@
-// Package ip implements the service address: an IPv4 or IPv6 address that a node adds to one of its interfaces,
-// announces by gratuitous ARP or unsolicited neighbour advertisements, watches and removes again. It uses netlink
-// (rtnetlink(7)) and AF_PACKET (packet(7)) and starts no program.
+// Package ip implements the virtual IP (VIP) resource: an IPv4 or IPv6 address that a node adds to one of its
+// interfaces, announces with gratuitous ARP or unsolicited neighbor advertisements, monitors and removes. It
+// uses netlink (rtnetlink(7)) and AF_PACKET sockets (packet(7)), and runs no external programs.
 package ip
 
 import (
@@ -23,104 +23,122 @@ import (
 	"github.com/picket-ha/picket/resources/kind"
 )
 
-// Defaults of Options.
+// These are the defaults for Options.
 const (
-	// DefaultProbeWait is how long the duplicate-address probe waits for an answer. RFC 5227 1.1 asks
-	// for 1 to 2 s and three probes, RFC 4862 5.4 for 1 s, which no failover can afford.
+	// DefaultProbeWait is how long the duplicate address probe waits for a reply. RFC 5227 1.1 specifies three
+	// probes 1 to 2 s apart, and RFC 4862 5.4 a wait of 1 s, which is too slow for a failover.
 	DefaultProbeWait = 40 * time.Millisecond
-	// DefaultRefresh is the time between two periodic announcements.
+	// DefaultRefresh is the time between periodic announcements.
 	DefaultRefresh = 10 * time.Second
-	// DefaultLabel is what follows the interface's name in the label of an address of ours.
+	// DefaultLabel follows the interface name in the label of an address that picket adds.
 	DefaultLabel = "picket"
 )
 
-// maxLabel is the longest address label in bytes (IFNAMSIZ less the final zero, netdevice(7)).
+// maxLabel is the maximum length of an address label in bytes: IFNAMSIZ minus the terminating NUL
+// (netdevice(7)).
 const maxLabel = 15
 
-// DAD is who asks, before an address is used, whether another machine has it.
+// DAD is a duplicate address detection policy. It selects how to check, before an address is used, that no
+// other machine has it.
 type DAD string
 
-// The policies. The kernel's "optimistic" detection (RFC 4429) is none of them: it announces an address
-// without the override flag, so that neighbours go on sending to the node that had it before.
+// These are the supported policies. The kernel's optimistic detection (RFC 4429) is deliberately not among
+// them: it announces the address without the override flag, so neighbors keep sending to the previous node.
 const (
-	// DADProbe: picket asks and waits ProbeWait; then the address is usable at once.
+	// DADProbe makes picket send a probe and wait for Options.ProbeWait, after which the address is usable
+	// immediately.
 	DADProbe DAD = "probe"
-	// DADKernel: the kernel asks (RFC 4862 5.4), and a start waits for the end of that, 1 to 2 s. IPv6.
+	// DADKernel leaves the detection to the kernel (RFC 4862 5.4). Start waits for it to finish, which takes 1
+	// to 2 s. It applies only to IPv6.
 	DADKernel DAD = "kernel"
-	// DADOff: nobody asks.
+	// DADOff disables the detection.
 	DADOff DAD = "off"
 )
 
-// A new IPv6 address is looked at every localRoutePollInterval, for localRouteTimeout at most, until it is served.
+// After adding an IPv6 address, picket polls for its local route every localRoutePollInterval, for at most
+// localRouteTimeout.
 const (
 	localRoutePollInterval = 200 * time.Microsecond
 	localRouteTimeout      = time.Second
 )
 
-// dadPollInterval is the pause between two looks at an address that the kernel still asks for.
+// dadPollInterval is the time between checks on an address whose duplicate address detection the kernel has not
+// finished.
 const dadPollInterval = 10 * time.Millisecond
 
-// Options describes one service address.
+// Options configures a virtual IP.
 type Options struct {
-	// ID names the resource in log lines.
+	// ID identifies the resource in logs.
 	ID ids.Resource
-	// Prefix is the address with its prefix length, for example 192.168.60.200/24 or
-	// fd00:60::200/64.
+	// Prefix is the address with its prefix length, for example 192.168.60.200/24 or fd00:60::200/64.
 	Prefix netip.Prefix
-	// Interface is the name of the interface that carries it, at most 15 bytes.
+	// Interface is the name of the interface that gets the address. It is at most 15 bytes long.
 	Interface string
-	// DAD is who asks for duplicates; empty means DADProbe.
+	// DAD is the duplicate address detection policy. Empty means DADProbe.
 	DAD DAD
-	// Source lets the kernel choose an IPv6 address as the source of what this node sends by itself.
-	// Without it the address is deprecated (RFC 4862 5.5.4), which takes nothing from its service, and
-	// connections that the node opens do not break when the address moves away. IPv6 only.
+	// Source allows the kernel to choose the address as the source of the node's outgoing connections. It
+	// applies only to IPv6. By default the address is marked as deprecated (RFC 4862 5.5.4), which does not
+	// affect incoming traffic, so that the node's own connections do not break when the address moves.
 	Source bool
-	// ProbeWait is how long a start waits for somebody who has the address already: zero means
-	// DefaultProbeWait, less than zero no probe at all.
+	// ProbeWait is how long Start waits for a reply from a machine that already has the address. Zero means
+	// DefaultProbeWait, and a negative value disables the probe.
 	ProbeWait time.Duration
-	// Refresh is the time between periodic announcements: zero means DefaultRefresh, less than zero none.
+	// Refresh is the time between periodic announcements. Zero means DefaultRefresh, and a negative value
+	// disables them.
 	Refresh time.Duration
-	// Lifetime, in whole seconds, is after how long the kernel removes the address unless a grant extends it; zero:
-	// never. GrantedUntil says up to when the newest grant lets it be set or extended, a reading of CLOCK_BOOTTIME.
-	Lifetime     time.Duration
+	// Lifetime is the time, in whole seconds, after which the kernel removes the address unless a lease grant
+	// extends it. Zero means that the address never expires.
+	Lifetime time.Duration
+	// GrantedUntil returns the CLOCK_BOOTTIME reading until which the latest lease grant allows an address with
+	// a Lifetime to be added or extended.
 	GrantedUntil func() time.Duration
-	// MayRepair, if set, is asked before anything is mended that others did to a started address. It must not call the
-	// Address.
+	// MayRepair, if set, reports whether picket may currently undo changes that other programs made to a
+	// started address. It must not call methods of the Address.
 	MayRepair func() bool
-	// OnRestored, if set, hears of each time that the address was put back. It must not call the Address.
+	// OnRestored, if set, is called each time the address is restored after another program removed it. It must
+	// not call methods of the Address.
 	OnRestored func(kind.Restored)
-	// FormerMACs, if set, is asked by Prepare for the hardware addresses of the machine that still has the address, and
-	// gives it up before this one starts it; none where no machine has it, or it is not known.
+	// FormerMACs, if set, is called by Prepare. It returns the hardware addresses of the node that still has
+	// the address and will release it before this node starts it, or none if there is no such node or it is
+	// unknown.
 	FormerMACs func(context.Context) []net.HardwareAddr
-	// Logger receives what happens in the background; nil discards it.
+	// Logger receives warnings and reports of background activity. If it is nil, they are discarded.
 	Logger *slog.Logger
-	// Label follows INTERFACE: in the label of the address (ip-address(8)), DefaultLabel where empty.
-	// A label that would be longer than 15 bytes in all is left away.
+	// Label follows "INTERFACE:" in the label of the address (ip-address(8)). Empty means DefaultLabel. If the
+	// whole label would exceed 15 bytes, the address gets no label.
 	Label string
 }
 
-// Address is a service address; it implements resources.Resource. All of its netlink and packet
-// sockets live in the network namespace of the thread that called New.
+// Address is a virtual IP resource. It implements resources.Resource. All of its netlink and packet sockets
+// belong to the network namespace of the thread that called New.
 type Address struct {
 	opt Options
 	log *slog.Logger
 	ns  *namespace
 
-	mu            sync.Mutex // serialises Start, Stop, Monitor and Close
-	closed        bool
-	foreignIfaces map[int]bool   // indexes of interfaces on which Start found somebody else's address
-	background    sync.WaitGroup // goroutines of announcers, until their sockets are closed
-	removals      repairLimiter  // when others removed the address; used by the announcer, like reorders
-	reorders      repairLimiter  // when it was set behind the node's own addresses
+	mu     sync.Mutex // serializes Start, Stop, Monitor and Close
+	closed bool
+	// foreignIfaces is true for the index of each interface on which Start found the address configured by
+	// something other than picket.
+	foreignIfaces map[int]bool
+	// background counts the goroutines of announcers and preparations until they have released their sockets.
+	background sync.WaitGroup
+	removals   repairLimiter // removals limits how often a removed address is restored. Only the announcer uses it.
+	// reorders limits how often the address is moved behind the node's own addresses. Only the announcer uses
+	// it.
+	reorders repairLimiter
 
-	announcerMu sync.Mutex   // guards the fields below for callers that must not wait for a Stop
-	announcer   *announcer   // nil while the address is not announced
-	ownIfaces   map[int]bool // indexes of interfaces on which this process has set or taken the address
-	ifindex     int          // the index of the interface that has it
-	ifname      string       // that one's own name, where Options has another
-	foreignLeft bool         // the newest stop has left an address that others had set
+	// announcerMu guards the fields in this block. It is separate from mu for callers that must not wait for a
+	// Stop.
+	announcerMu sync.Mutex
+	announcer   *announcer // nil while the address is not started
+	// ownIfaces holds the indexes of the interfaces on which this process has added or adopted the address.
+	ownIfaces   map[int]bool
+	ifindex     int    // index of the interface that has the address
+	ifname      string // ifname is the primary name of that interface. Options.Interface may be an alternative name.
+	foreignLeft bool   // foreignLeft is set if the last stop left an address in place that picket did not add.
 
-	preparation   *preparation // the newest Prepare, used by the next Start
+	preparation   *preparation // the latest Prepare, for use by the next Start
 	preparationMu sync.Mutex
 }
 
@@ -130,7 +148,8 @@ var (
 	_ resources.OwnStopper = (*Address)(nil)
 )
 
-// New checks the options and opens the netlink socket; nothing is configured yet. Close frees it.
+// New validates opt and opens the netlink sockets, but does not configure anything. The caller must call Close
+// to release them.
 func New(opt Options) (*Address, error) {
 	if err := validateOptions(&opt); err != nil {
 		return nil, err
@@ -145,6 +164,7 @@ func New(opt Options) (*Address, error) {
 	return a, nil
 }
 
+// validateOptions checks opt and fills in its defaults.
 func validateOptions(opt *Options) error {
 	p := opt.Prefix
 	a := p.Addr()
@@ -194,13 +214,13 @@ func validateOptions(opt *Options) error {
 	return nil
 }
 
-// Describe names the resource: "address 192.168.60.200/24 on eth0".
+// Describe returns a description such as "address 192.168.60.200/24 on eth0".
 func (a *Address) Describe() string {
 	return fmt.Sprintf("address %s on %s", a.opt.Prefix, a.opt.Interface)
 }
 
-// Close ends the announcements and frees the sockets. It leaves the address where it is: a daemon
-// that restarts adopts it. Later calls on the Address fail; a second Close does nothing.
+// Close stops the announcements and releases the sockets. It leaves the address in place, so that a restarted
+// daemon can adopt it. After Close, Start, Stop and Monitor fail, and another Close does nothing.
 func (a *Address) Close() error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -215,12 +235,17 @@ func (a *Address) Close() error {
 	return a.ns.unref()
 }
 
-// Start adds the address to its interface and announces it. Before that it asks whether another machine has the address
-// (an ARP probe, RFC 5227 2.1.1, or a neighbour solicitation, RFC 4862 5.4) and waits ProbeWait for an answer, or lets
-// the kernel ask (DAD). A conflict is an error that names the other's hardware address, and nothing is configured then.
-// An address that is on the interface already is taken over; that is logged unless adopt is set or picket set it. The
-// machine's own address is refused, since a stop would remove it. The first announcements are sent before Start
-// returns. The epoch plays no part: neither protocol carries a fencing token.
+// Start adds the address to its interface and announces it. The first announcements are sent before Start
+// returns.
+//
+// Start first checks that no other machine has the address. Depending on Options.DAD, it either sends an ARP
+// probe (RFC 5227 2.1.1) or a neighbor solicitation (RFC 4862 5.4) and waits for Options.ProbeWait, or leaves
+// the check to the kernel. On a conflict it returns an error that names the other machine's hardware address,
+// and leaves nothing configured.
+//
+// If the address is already on the interface, Start adopts it, and logs a warning unless adopt is set or picket
+// added the address. Start rejects the machine's own address, because a stop would remove it. The epoch is
+// ignored, because neither protocol carries a fencing token.
 func (a *Address) Start(ctx context.Context, _ ids.Epoch, adopt bool) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -246,7 +271,7 @@ func (a *Address) Start(ctx context.Context, _ ids.Epoch, adopt bool) error {
 	if !present {
 		err = a.probeAndAdd(ctx, v, l)
 	}
-	if present && a.opt.Lifetime > 0 { // whoever set it may have set it for ever
+	if present && a.opt.Lifetime > 0 { // The existing address may have an infinite lifetime.
 		err = a.applyLifetime(ctx, l)
 	}
 	v.extendedAt = time.Now()
@@ -262,7 +287,7 @@ func (a *Address) Start(ctx context.Context, _ ids.Epoch, adopt bool) error {
 	a.markOwned(l)
 	v.start()
 	if present {
-		notify(v.checkNow) // another life of the daemon, or an administrator, may have set it otherwise
+		notify(v.checkNow) // An earlier daemon process or an administrator may have configured it differently.
 	}
 	a.announcerMu.Lock()
 	a.announcer = v
@@ -270,14 +295,14 @@ func (a *Address) Start(ctx context.Context, _ ids.Epoch, adopt bool) error {
 	return nil
 }
 
-// markOwned notes that this process has the address on that interface.
+// markOwned records that this process has added or adopted the address on l.
 func (a *Address) markOwned(l link) {
 	a.announcerMu.Lock()
 	defer a.announcerMu.Unlock()
 	a.ownIfaces[l.index], a.ifindex, a.ifname = true, l.index, l.name
 }
 
-// probeAndAdd probes for the address, unless Prepare has just done so, and adds it.
+// probeAndAdd probes for the address, unless a recent Prepare found it free, and then adds it.
 func (a *Address) probeAndAdd(ctx context.Context, v *announcer, l link) error {
 	if free, former := a.awaitPreparation(ctx); !free {
 		v.preparedFormerMACs = former
@@ -288,7 +313,7 @@ func (a *Address) probeAndAdd(ctx context.Context, v *announcer, l link) error {
 	return a.addAndWait(ctx, v, l)
 }
 
-// addAndWait adds the address, and returns when it is served.
+// addAndWait adds the address and waits until the kernel accepts packets for it.
 func (a *Address) addAndWait(ctx context.Context, v *announcer, l link) error {
 	if err := ctx.Err(); err != nil {
 		return fmt.Errorf("%s was not added to %s: %w", a.opt.Prefix, l.name, err)
@@ -314,9 +339,10 @@ func (a *Address) addAndWait(ctx context.Context, v *announcer, l link) error {
 	return nil
 }
 
-// waitForLocalRoute waits until the kernel delivers packets to a new IPv6 address. It makes the route for that in a work queue
-// after it has answered, some 50 us later, or 100 ms while another holds the configuration lock. What clients send
-// after an earlier announcement would be lost. After localRouteTimeout the start goes on: announcements are repeated.
+// waitForLocalRoute waits until the kernel delivers packets to a new IPv6 address. The kernel creates the local
+// route in a work queue after it has acknowledged the request: about 50 us later, or 100 ms later while
+// something else holds the configuration lock. If the address were announced earlier, clients' first packets
+// would be lost. After localRouteTimeout the start continues anyway, since announcements are repeated.
 func (a *Address) waitForLocalRoute(ctx context.Context, l link) {
 	addr := a.opt.Prefix.Addr()
 	if addr.Is4() {
@@ -333,8 +359,8 @@ func (a *Address) waitForLocalRoute(ctx context.Context, l link) {
 	}
 }
 
-// waitForKernelDAD waits until the kernel has asked for duplicates of the new address. If it found one, picket asks too, to learn
-// whose it is.
+// waitForKernelDAD waits until the kernel has finished duplicate address detection for the new address. If the
+// kernel found a duplicate, picket sends its own probe to identify the other machine.
 func (a *Address) waitForKernelDAD(ctx context.Context, v *announcer, l link) error {
 	t := time.NewTicker(dadPollInterval)
 	defer t.Stop()
@@ -364,13 +390,13 @@ func (a *Address) waitForKernelDAD(ctx context.Context, v *announcer, l link) er
 	}
 }
 
-// recordForeignInterfaces remembers, after a start that could not use its interface, where else this node has the address: the
-// cluster file may name the wrong interface for an address that this machine has had all along. l has index 0 if there
-// is no such interface.
+// recordForeignInterfaces records, after a start that could not use its interface, on which other interfaces
+// this node has the address without picket having added it. The configuration may name the wrong interface for
+// an address that the machine has always had. The index of l is 0 if the configured interface does not exist.
 func (a *Address) recordForeignInterfaces(l link) {
 	found, err := a.ns.findAddrs(0, a.opt.Prefix.Addr())
 	if err != nil {
-		return // the stop will say so
+		return // Stop reports this error.
 	}
 	clear(a.foreignIfaces)
 	for _, f := range found {
@@ -378,14 +404,17 @@ func (a *Address) recordForeignInterfaces(l link) {
 	}
 }
 
-// adoptExisting reports whether the address is on the interface already and may be taken as it is.
+// adoptExisting reports whether the address is already on l and can be used as it is, and if so marks it as
+// owned. It removes an address that has the wrong prefix length or has not passed duplicate address detection,
+// so that the caller adds it again. It returns an error if the address is on another interface or is the
+// machine's own.
 func (a *Address) adoptExisting(l link, adopt bool) (bool, error) {
 	found, err := a.ns.findAddrs(0, a.opt.Prefix.Addr())
 	if err != nil {
 		return false, err
 	}
 	clear(a.foreignIfaces)
-	exists, ours := false, false // whether it is there, and whether picket has set it
+	exists, ours := false, false // ours is set if picket added the address.
 	for _, f := range found {
 		switch {
 		case f.index != l.index:
@@ -423,8 +452,9 @@ func (a *Address) adoptExisting(l link, adopt bool) (bool, error) {
 	return exists, nil
 }
 
-// isMachineAddress reports whether an address is the machine's own: its interface has no other of that family. To
-// remove it would cut the machine off.
+// isMachineAddress reports whether f is the machine's own address, meaning that its interface has no other
+// address of that family apart from link-local ones. Removing it would disconnect the machine. The result is
+// also true if the addresses cannot be listed.
 func (a *Address) isMachineAddress(f ifAddr) bool {
 	all, err := a.ns.cache.get(0)
 	if err != nil {
@@ -441,9 +471,9 @@ func (a *Address) isMachineAddress(f ifAddr) bool {
 	return true
 }
 
-// Monitor checks that the interface exists and is up, and that it has the address and serves it. One that somebody else
-// has removed is put back (repair.go). A lost carrier is no failure of the address: only the leader knows whether another
-// node is better off.
+// Monitor checks that the interface exists and is up, and that it has the address in a usable state. If another
+// program has removed the address, Monitor restores it (see repair.go). A lost carrier is not a failure of the
+// address, because only the leader knows whether another node has better connectivity.
 func (a *Address) Monitor(ctx context.Context) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -458,10 +488,11 @@ func (a *Address) Monitor(ctx context.Context) error {
 	if maxAge > 0 && a.checkAddress(l, maxAge) == nil {
 		return nil
 	}
-	return a.checkViaAnnouncer(ctx, a.checkAddress(l, 0)) // the address may be younger than the list
+	return a.checkViaAnnouncer(ctx, a.checkAddress(l, 0)) // The address may be newer than the cached list.
 }
 
-// checkAddress says what is wrong with the address on its interface. The list it uses is at most as old as age.
+// checkAddress returns an error if the address is missing from l or has failed duplicate address detection. It
+// accepts a cached address list up to maxAge old.
 func (a *Address) checkAddress(l link, maxAge time.Duration) error {
 	found, err := a.ns.findAddrs(maxAge, a.opt.Prefix.Addr())
 	if err != nil {
@@ -484,8 +515,8 @@ func (a *Address) duplicateError(l link) error {
 		a.opt.Prefix, l.name)
 }
 
-// Announce sends a burst of announcements in the background, as after a partition healed or a link came back. It never
-// blocks, and does nothing while the address is not started.
+// Announce sends a burst of announcements in the background, which is needed after a partition heals or a link
+// comes back. It never blocks, and it does nothing unless the address is started.
 func (a *Address) Announce() {
 	a.announcerMu.Lock()
 	defer a.announcerMu.Unlock()
@@ -494,7 +525,7 @@ func (a *Address) Announce() {
 	}
 }
 
-// AnnounceOn announces if the address is on that interface, by the interface's own name or the one in Options.
+// AnnounceOn calls Announce if name is the primary or the configured name of the address's interface.
 func (a *Address) AnnounceOn(name string) {
 	a.announcerMu.Lock()
 	on := a.ifname
@@ -504,7 +535,7 @@ func (a *Address) AnnounceOn(name string) {
 	}
 }
 
-// stopAnnouncing ends the announcements: nothing is sent after it returns.
+// stopAnnouncing stops the announcer, if there is one. Nothing is sent after it returns.
 func (a *Address) stopAnnouncing() {
 	a.announcerMu.Lock()
 	v := a.announcer
@@ -515,11 +546,11 @@ func (a *Address) stopAnnouncing() {
 	}
 }
 
-// linkForStart looks the interface up and says what keeps an address from being started on it.
+// linkForStart is like usableLink, but also requires a carrier and rejects a bridge port.
 func (a *Address) linkForStart() (link, error) {
 	l, err := a.usableLink(startLinkMaxAge)
 	if err != nil || !l.carrier {
-		l, err = a.usableLink(0) // it may just have come back
+		l, err = a.usableLink(0) // The link may have just come back.
 	}
 	switch {
 	case err != nil:
@@ -530,7 +561,8 @@ func (a *Address) linkForStart() (link, error) {
 	return l, a.checkBridgePort(l)
 }
 
-// usableLink looks the interface up and says what keeps it from having the address. The answer is at most as old as age.
+// usableLink looks up the configured interface. It returns an error if the interface is missing or down, or if
+// the address is IPv6 and IPv6 is disabled on it. It accepts a cached result up to maxAge old.
 func (a *Address) usableLink(maxAge time.Duration) (link, error) {
 	l, err := a.ns.link(a.opt.Interface, maxAge)
 	switch {
@@ -547,12 +579,14 @@ func (a *Address) usableLink(maxAge time.Duration) (link, error) {
 	return l, nil
 }
 
-// remove deletes the address from one interface; that it was not there is success.
+// remove deletes the address with the prefix length bits from one interface. It succeeds if the address is
+// already absent.
 func (a *Address) remove(index, bits int) error {
 	return a.ns.remove(index, netip.PrefixFrom(a.opt.Prefix.Addr(), bits))
 }
 
-// label is the address label, or empty where it would not fit. IPv6 addresses have none.
+// label returns the label for the address on l. It returns "" if the label would be too long, and for IPv6
+// addresses, which have no labels.
 func (a *Address) label(l link) string {
 	if a.opt.Prefix.Addr().Is6() {
 		return ""
@@ -563,14 +597,16 @@ func (a *Address) label(l link) string {
 	return ""
 }
 
-// isOurs reports whether picket set an address, on whichever interface: this process did, or it has our label.
+// isOurs reports whether picket added f, on any interface: either this process added or adopted it, or it has
+// picket's label.
 func (a *Address) isOurs(f ifAddr) bool {
 	a.announcerMu.Lock()
 	defer a.announcerMu.Unlock()
 	return a.ownIfaces[f.index] || strings.HasSuffix(f.label, ":"+a.opt.Label)
 }
 
-// isForeign reports whether an address is certainly somebody else's: it lacks our label although that would have fit.
+// isForeign reports whether f certainly was not added by picket: it is an IPv4 address without picket's label,
+// although the label would have fit.
 func (a *Address) isForeign(f ifAddr) bool {
 	return !a.isOurs(f) && f.addr.Is4() && len(a.ns.linkName(f.index))+1+len(a.opt.Label) <= maxLabel
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/picket-ha/picket/resources/kind"
 )
 
-// Kind is a service address.
+// Kind describes the "ip" resource kind, a virtual IP.
 var Kind = kind.Kind{
 	Name:      "ip",
 	Keys:      []string{"interface", "dad", "probe_wait", "refresh", "source"},
@@ -38,7 +38,7 @@ var Kind = kind.Kind{
 	},
 }
 
-// parseEntry reads the keys of a service address.
+// parseEntry parses and validates a virtual IP entry of the cluster configuration.
 func parseEntry(e *clusterfile.Entry, res *state.ResourceConfig) {
 	ip := state.IPResource{ProbeWait: DefaultProbeWait, Refresh: DefaultRefresh}
 	for f := range e.Own {
@@ -69,7 +69,7 @@ func parseEntry(e *clusterfile.Entry, res *state.ResourceConfig) {
 	res.ID, res.IP = ids.Resource("ip:"+ip.Prefix.Addr().String()), &ip
 }
 
-// parseDAD reads who asks for duplicates of an address; empty stands for probe, the default.
+// parseDAD parses the duplicate address detection policy. It returns "" for the default, probe.
 func parseDAD(e *clusterfile.Entry, f clusterfile.Field) string {
 	s, ok := e.Text(f, "dad", "probe, kernel or off")
 	switch {
@@ -86,7 +86,7 @@ func parseDAD(e *clusterfile.Entry, f clusterfile.Field) string {
 	return ""
 }
 
-// rejectIPv6Options refuses what only IPv6 addresses know.
+// rejectIPv6Options reports an error for each IPv6-only option that is set on an IPv4 address.
 func rejectIPv6Options(e *clusterfile.Entry, ip state.IPResource) {
 	if ip.DAD == "kernel" {
 		e.Fail(e.At, "write 'dad: probe'", "the kernel does not perform duplicate address detection for IPv4 addresses such as %s", ip.Prefix)
@@ -97,7 +97,7 @@ func rejectIPv6Options(e *clusterfile.Entry, ip state.IPResource) {
 	}
 }
 
-// parsePrefix reads ADDRESS/LENGTH and refuses what cannot be one machine's address on a network.
+// parsePrefix parses ADDRESS/LENGTH and rejects anything that is not a host address on a network.
 func parsePrefix(e *clusterfile.Entry, f clusterfile.Field) netip.Prefix {
 	s, ok := e.Text(f, "ip", "ADDRESS/LENGTH, such as 192.168.60.200/24")
 	if !ok {
@@ -131,8 +131,8 @@ func parsePrefix(e *clusterfile.Entry, f clusterfile.Field) netip.Prefix {
 	return p
 }
 
-// nonHostReason says why a prefix's address cannot be that of one machine on its network, and how to
-// mend it; empty where it can.
+// nonHostReason returns the reason why the address of p cannot be a host address on its network, and possibly a
+// suggested fix. Both are empty for a valid host address.
 func nonHostReason(p netip.Prefix) (why, fix string) {
 	a := p.Addr()
 	b := a.AsSlice()
@@ -152,7 +152,7 @@ func nonHostReason(p netip.Prefix) (why, fix string) {
 		fix = `use a global or unique local address, such as "fd00:60::200/64"`
 		return fmt.Sprintf("%s is a link-local address, whose network exists on every interface", a), fix
 	}
-	// Of /31 and /32, /127 and /128 every address is a machine's (RFC 3021, RFC 6164).
+	// In /31, /32, /127 and /128 networks, every address is a host address (RFC 3021, RFC 6164).
 	if p.Bits() >= a.BitLen()-1 {
 		return "", ""
 	}

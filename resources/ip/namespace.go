@@ -19,83 +19,85 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// errNoLink says that there is no interface of a name.
+// errNoLink indicates that no interface has the requested name.
 var errNoLink = errors.New("does not exist on this node")
 
-// netlinkTimeout bounds one netlink exchange. The kernel answers within microseconds; it only waits
-// where another holds the configuration lock (rtnl).
+// netlinkTimeout bounds one netlink exchange. The kernel normally responds within microseconds, and blocks only
+// while something else holds the network configuration lock (rtnl).
 const netlinkTimeout = 5 * time.Second
 
-// maxCachedLinks bounds the names of interfaces of which answers are kept.
+// maxCachedLinks bounds the number of interface names for which results are cached.
 const maxCachedLinks = 64
 
-// maxDumpAttempts bounds how often an address list is asked for anew that changed while it was read.
+// maxDumpAttempts bounds the attempts to read an address list that keeps changing during the dump.
 const maxDumpAttempts = 8
 
-// namespace is one network namespace: its netlink handle, and the namespace itself, so that sockets opened later belong
-// to it too. All addresses of a namespace share one.
+// namespace holds the state that all virtual IPs in one network namespace share. Besides the netlink sockets,
+// it keeps a handle for the namespace itself, so that sockets opened later belong to it too.
 type namespace struct {
 	nl     *netlink.Handle
 	handle netns.NsHandle
-	key    string // of spaces
+	key    string // key in namespaces
 	refs   int    // guarded by namespacesMu
 	cache  addressCache
 
-	// changeMu is held while addresses are changed or listed: the kernel interrupts a list with each change, and one
-	// that a thousand starts interrupt time and again would never end.
+	// changeMu is held while addresses are changed or listed. The kernel interrupts a dump on every change, so
+	// a dump that competes with a thousand starts might never complete.
 	changeMu sync.Mutex
 	writer   addrWriter
 
 	linksMu sync.Mutex
 	links   map[string]*sharedQuery[link]
 
-	promotedMu       sync.Mutex
-	promoteCheckedAt map[string]time.Time // interfaces, and when promote_secondaries was set or found so
+	promotedMu sync.Mutex
+	// promoteCheckedAt records, by interface name, when promote_secondaries was last enabled or found enabled.
+	promoteCheckedAt map[string]time.Time
 
 	socketsMu sync.Mutex
 	sockets   map[socketKey]*sharedSocket
 
-	vipsMu    sync.Mutex
-	vips      []*Address // not closed yet
+	vipsMu sync.Mutex
+	vips   []*Address // the Addresses that have not been closed
+	// vipCounts holds the number of entries in vips for each address.
 	vipCounts map[netip.Addr]int
 }
 
-// namespaces are those in use, by the identity of their namespace.
 var (
 	namespacesMu sync.Mutex
-	// namespaces are those in use, by their identity.
+	// namespaces holds the namespaces in use, keyed by their unique ID. It is guarded by namespacesMu.
 	namespaces = map[string]*namespace{}
 )
 
-// link is what is needed of an interface.
+// link holds the attributes of a network interface that this package needs.
 type link struct {
-	name    string // the interface's own, whatever name it was looked up by
+	name    string // primary name, even if it was looked up by an alternative one
 	index   int
 	hw      net.HardwareAddr
 	up      bool
 	carrier bool
-	master  int // the index of the bridge, bond or VRF that it belongs to
-	// hasNeighbors says that it is an ethernet whose hosts are found by ARP and neighbour discovery.
+	master  int // index of the bridge, bond or VRF that it belongs to, or 0
+	// hasNeighbors is set for an Ethernet interface that uses ARP and neighbor discovery.
 	hasNeighbors bool
 }
 
-// ifAddr is an address on an interface.
+// ifAddr is an address that is configured on an interface.
 type ifAddr struct {
 	addr     netip.Addr
 	bits     int
 	label    string
-	flags    int // IFA_F_... (rtnetlink(7))
+	flags    int // IFA_F_* flags (rtnetlink(7))
 	index    int
-	position int // its position in the kernel's list
+	position int // position in the kernel's list
 }
 
-// isUsable reports whether the kernel serves the address: an IPv6 address is not served while duplicate
-// address detection goes on, nor after it failed.
+// isUsable reports whether the kernel accepts packets for the address. It does not for an IPv6 address whose
+// duplicate address detection is in progress or has failed.
 func (f ifAddr) isUsable() bool { return f.flags&(unix.IFA_F_TENTATIVE|unix.IFA_F_DADFAILED) == 0 }
 
-// openNamespace takes the network namespace of the calling thread. close gives it back.
+// openNamespace returns a reference to the network namespace of the calling thread. The caller must release it
+// with unref.
 func openNamespace() (*namespace, error) {
-	runtime.LockOSThread() // the handle and the namespace must be those of one thread
+	runtime.LockOSThread() // The netlink handle and the namespace must come from the same thread.
 	defer runtime.UnlockOSThread()
 	ns, err := netns.Get()
 	if err != nil {
@@ -127,6 +129,7 @@ func openNamespace() (*namespace, error) {
 	return s, nil
 }
 
+// unref releases one reference to s, and closes its handles if that was the last one.
 func (s *namespace) unref() error {
 	namespacesMu.Lock()
 	defer namespacesMu.Unlock()
@@ -137,15 +140,15 @@ func (s *namespace) unref() error {
 	return s.closeHandles()
 }
 
-// closeHandles closes what openNamespace has opened.
+// closeHandles closes the sockets and the namespace handle that openNamespace opened.
 func (s *namespace) closeHandles() error {
 	s.nl.Close()
 	s.writer.close()
 	return s.handle.Close()
 }
 
-// runInside calls f on a thread that is in the namespace. In a daemon every thread is, and nothing is
-// switched; tests that hold several namespaces in one process need CAP_SYS_ADMIN for the switch.
+// runInside calls f on a thread that is in the namespace. In the daemon every thread already is, so no switch
+// occurs. Tests that use several namespaces in one process need CAP_SYS_ADMIN for the switch.
 func (s *namespace) runInside(f func() error) error {
 	runtime.LockOSThread()
 	original, err := netns.Get()
@@ -164,15 +167,15 @@ func (s *namespace) runInside(f func() error) error {
 	}
 	err = f()
 	if restoreErr := netns.Set(original); restoreErr != nil {
-		// The thread stays locked: it must not serve other goroutines, and ends with this one.
+		// Leave the thread locked, so that it runs no other goroutine and exits with this one.
 		return errors.Join(err, fmt.Errorf("cannot return to the original network namespace: %w", restoreErr))
 	}
 	runtime.UnlockOSThread()
 	return err
 }
 
-// link looks an interface up by its name, or an alternative one (ip-link(8), property). The answer is at most as old as
-// age.
+// link looks up an interface by its primary or an alternative name (see "property" in ip-link(8)). It accepts a
+// cached result up to maxAge old.
 func (s *namespace) link(name string, maxAge time.Duration) (link, error) {
 	s.linksMu.Lock()
 	a := s.links[name]
@@ -209,8 +212,9 @@ func (s *namespace) queryLink(name string) (link, error) {
 	}, nil
 }
 
-// isOwnMAC reports whether an interface of this machine has the hardware address: with two on one segment, Linux
-// answers on either for all of its addresses (arp_ignore 0), and with proxy_arp for those beyond the other.
+// isOwnMAC reports whether an interface of this machine has the hardware address hw. A machine with two
+// interfaces on one segment can answer its own probe: Linux replies on either interface for all of its
+// addresses (arp_ignore 0) and, with proxy_arp, for the addresses reachable through the other interface.
 func (s *namespace) isOwnMAC(hw net.HardwareAddr) bool {
 	links, err := s.nl.LinkList()
 	if err != nil && !errors.Is(err, netlink.ErrDumpInterrupted) {
@@ -221,7 +225,8 @@ func (s *namespace) isOwnMAC(hw net.HardwareAddr) bool {
 	})
 }
 
-// findAddrs lists where any of the given addresses is configured, on all interfaces. The list is at most as old as age.
+// findAddrs returns every occurrence of the given addresses on any interface. It accepts a cached list up to
+// maxAge old.
 func (s *namespace) findAddrs(maxAge time.Duration, want ...netip.Addr) ([]ifAddr, error) {
 	all, err := s.cache.get(maxAge)
 	if err != nil {
@@ -234,7 +239,8 @@ func (s *namespace) findAddrs(maxAge time.Duration, want ...netip.Addr) ([]ifAdd
 	return out, nil
 }
 
-// listAddrs asks the kernel for all addresses of the namespace. It answers no smaller question (rtnetlink(7)).
+// listAddrs reads all addresses of the namespace from the kernel, which offers no narrower query
+// (rtnetlink(7)).
 func (s *namespace) listAddrs() (map[netip.Addr][]ifAddr, error) {
 	defer pending.begin(time.Now())()
 	s.changeMu.Lock()
@@ -262,7 +268,8 @@ func (s *namespace) listAddrs() (map[netip.Addr][]ifAddr, error) {
 	return out, nil
 }
 
-// linkName is the name of an interface, or "interface 7" where it vanished meanwhile.
+// linkName returns the name of an interface, or a placeholder such as "interface 7" if the lookup fails because
+// the interface has vanished.
 func (s *namespace) linkName(index int) string {
 	l, err := s.nl.LinkByIndex(index)
 	if err != nil {
@@ -271,27 +278,29 @@ func (s *namespace) linkName(index int) string {
 	return l.Attrs().Name
 }
 
-// addrConfig is how an address is configured.
+// addrConfig holds the settings with which an address is added.
 type addrConfig struct {
-	label string // IPv4
-	// kernelDAD leaves duplicate address detection to the kernel; otherwise the address is usable at once
-	// (IFA_F_NODAD). IPv6.
+	label string // IPv4 only
+	// kernelDAD leaves duplicate address detection to the kernel. Otherwise the address is usable immediately
+	// (IFA_F_NODAD). It applies only to IPv6.
 	kernelDAD bool
-	// deprecated gives the address a preferred lifetime of zero (RFC 4862 5.5.4): it is served as any other, and the
-	// node's own traffic does not leave from it while there is another (RFC 6724 5, rule 3). IPv6; of IPv4 the first
-	// address of a subnet is used.
+	// deprecated sets the preferred lifetime to zero (RFC 4862 5.5.4). The address receives traffic as usual,
+	// but is not chosen as a source while another address is available (RFC 6724 5, rule 3). It applies only to
+	// IPv6; for IPv4, the kernel uses the first address of the subnet.
 	deprecated bool
-	// noRoute adds no route to the subnet (IFA_F_NOPREFIXROUTE): another address has it.
+	// noRoute omits the route to the subnet (IFA_F_NOPREFIXROUTE), because another address provides it.
 	noRoute bool
-	// lowPriorityRoute gives the route to the subnet the last metric. IPv4.
+	// lowPriorityRoute gives the route to the subnet the metric lowestPriorityMetric. It applies only to IPv4.
 	lowPriorityRoute bool
-	// lifetime is the time after which the kernel removes the address, in whole seconds; 0: never. Such an address is
-	// set before a reading of CLOCK_BOOTTIME, or not at all. replace extends one that is there.
+	// lifetime is the time, in whole seconds, after which the kernel removes the address. Zero means never. An
+	// address with a lifetime is added before the CLOCK_BOOTTIME reading notAfter or not at all.
 	lifetime, notAfter time.Duration
-	replace            bool
+	// replace updates an existing address, which resets its lifetime.
+	replace bool
 }
 
-// applyChange has the kernel set or remove an address.
+// applyChange sends a request that adds or removes an address. It enforces config.notAfter if the address has a
+// lifetime.
 func (s *namespace) applyChange(r *nl.NetlinkRequest, config addrConfig) error {
 	defer pending.begin(time.Now())()
 	s.changeMu.Lock()
@@ -302,7 +311,7 @@ func (s *namespace) applyChange(r *nl.NetlinkRequest, config addrConfig) error {
 	return s.writer.execute(r)
 }
 
-// add configures an address; that it is there already is success.
+// add adds an address to l. It succeeds if the address is already present.
 func (s *namespace) add(l link, p netip.Prefix, config addrConfig) error {
 	err := s.applyChange(newAddRequest(l.index, p, config), config)
 	switch {
@@ -314,14 +323,14 @@ func (s *namespace) add(l link, p netip.Prefix, config addrConfig) error {
 	return fmt.Errorf("cannot add %s to %s: %w", p, l.name, err)
 }
 
-// hasLocalRoute reports whether the kernel takes packets to the address for itself. The interface is named, so
-// that the routes of its VRF are asked where it has one.
+// hasLocalRoute reports whether the kernel delivers packets for a locally. The query names the interface, so
+// that the routes of its VRF are used if it has one.
 func (s *namespace) hasLocalRoute(l link, a netip.Addr) bool {
 	routes, err := s.nl.RouteGetWithOptions(a.AsSlice(), &netlink.RouteGetOptions{OifIndex: l.index})
 	return err == nil && len(routes) > 0 && routes[0].Type == unix.RTN_LOCAL
 }
 
-// remove deletes an address; that it, or its interface, is not there is success.
+// remove deletes an address. It succeeds if the address or its interface does not exist.
 func (s *namespace) remove(index int, p netip.Prefix) error {
 	err := s.applyChange(newAddrRequest(unix.RTM_DELADDR, unix.NLM_F_ACK, index, p), addrConfig{})
 	switch {
@@ -333,7 +342,7 @@ func (s *namespace) remove(index int, p netip.Prefix) error {
 	return fmt.Errorf("cannot remove %s from %s: %w", p, s.linkName(index), err)
 }
 
-// checkIPv6Enabled says why an interface takes no IPv6 address, or nil.
+// checkIPv6Enabled returns an error if the interface cannot have IPv6 addresses.
 func (s *namespace) checkIPv6Enabled(name string) error {
 	sysctl := "net.ipv6.conf." + strings.ReplaceAll(name, ".", "/") + ".disable_ipv6"
 	return s.runInside(func() error {
@@ -351,8 +360,9 @@ func (s *namespace) checkIPv6Enabled(name string) error {
 	})
 }
 
-// isRouter reports whether the node forwards IPv6 packets that come in by an interface: its neighbours
-// are told in each advertisement, and stop using a router that says it is none (RFC 4861 7.2.5).
+// isRouter reports whether the node forwards IPv6 packets that arrive on the interface. Every neighbor
+// advertisement must state this correctly, because neighbors stop using a router that advertises itself without
+// the router flag (RFC 4861 7.2.5).
 func (s *namespace) isRouter(name string) bool {
 	forwarding := false
 	_ = s.runInside(func() error {
@@ -363,7 +373,8 @@ func (s *namespace) isRouter(name string) bool {
 	return forwarding
 }
 
-// enablePromoteSecondaries sets promote_secondaries of an interface and reports whether that changed it. It looks again after sharedResultMaxAge.
+// enablePromoteSecondaries enables promote_secondaries on an interface and reports whether that changed the
+// setting. It skips the check if it succeeded within sharedResultMaxAge.
 func (s *namespace) enablePromoteSecondaries(name string) (changed bool, err error) {
 	file := "/proc/sys/net/ipv4/conf/" + name + "/promote_secondaries"
 	s.promotedMu.Lock()

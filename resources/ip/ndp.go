@@ -13,31 +13,34 @@ import (
 	"golang.org/x/net/ipv6"
 )
 
-// ndpProtocol is neighbour discovery (RFC 4861) and duplicate address detection (RFC 4862 5.4), for IPv6.
+// ndpProtocol implements protocol for IPv6 with neighbor discovery (RFC 4861) and duplicate address detection
+// (RFC 4862 5.4).
 type ndpProtocol struct{}
 
-// Layout of a neighbour discovery message in an ethernet frame. Its header has no extensions: Linux
-// and others drop what comes with a fragment header (RFC 6980), and nobody sends another.
+// These constants describe a neighbor discovery message in an Ethernet frame. They assume that there are no
+// IPv6 extension headers: Linux and other systems drop such messages with a fragment header (RFC 6980), and no
+// other extension header is used in practice.
 const (
-	offEtherType  = 12           // of the ethernet header
-	offIPv6       = 14           // the IPv6 header (RFC 8200 3)
-	offNextHeader = offIPv6 + 6  // its next header
-	offICMPv6     = offIPv6 + 40 // the message (RFC 4443 2.1)
-	// hopLimit shows that a message was not forwarded: receivers drop any other (RFC 4861 7.1).
+	offEtherType  = 12           // in the Ethernet header
+	offIPv6       = 14           // IPv6 header (RFC 8200 3)
+	offNextHeader = offIPv6 + 6  // Next Header field
+	offICMPv6     = offIPv6 + 40 // ICMPv6 message (RFC 4443 2.1)
+	// hopLimit proves that a message was not forwarded. Receivers drop messages with any other hop limit (RFC
+	// 4861 7.1).
 	hopLimit   = 255
 	protoICMP6 = 58
 )
 
-// allNodes is ff02::1, which every IPv6 host hears (RFC 4291 2.7.1).
+// allNodes is the multicast group that every IPv6 host joins (RFC 4291 2.7.1).
 var allNodes = netip.MustParseAddr("ff02::1")
 
 func (ndpProtocol) description() string           { return "a neighbor discovery" }
 func (ndpProtocol) etherType() ethernet.EtherType { return ethernet.EtherTypeIPv6 }
 
-// filter lets in neighbour solicitations and advertisements. Without it the socket would be given
-// every IPv6 packet of the interface.
+// filter accepts only neighbor solicitations and advertisements. Without it, the socket would receive every
+// IPv6 packet on the interface.
 func (ndpProtocol) filter() []bpf.Instruction {
-	const no = 3 // instructions to the last one
+	const no = 3 // The jump skips no+1 instructions to reach the last one, which drops the frame.
 	return []bpf.Instruction{
 		bpf.LoadAbsolute{Off: offNextHeader, Size: 1},
 		bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: protoICMP6, SkipTrue: no + 1},
@@ -49,8 +52,8 @@ func (ndpProtocol) filter() []bpf.Instruction {
 	}
 }
 
-// mentionedAddrs are the sender and the address that the message is about, which follows its first 8 bytes (RFC 4861 4.3 and
-// 4.4).
+// mentionedAddrs returns the source address and the target address, which follows the first 8 bytes of the
+// message (RFC 4861 4.3 and 4.4).
 func (ndpProtocol) mentionedAddrs(b []byte) []netip.Addr {
 	if len(b) < offICMPv6+24 {
 		return nil
@@ -58,8 +61,8 @@ func (ndpProtocol) mentionedAddrs(b []byte) []netip.Addr {
 	return []netip.Addr{netip.AddrFrom16([16]byte(b[offIPv6+8:])), netip.AddrFrom16([16]byte(b[offICMPv6+8:]))}
 }
 
-// multicastGroups is the address's solicited-node group: another host that is about to take the address asks
-// there (RFC 4862 5.4.3). Answers come to ff02::1, which the kernel has joined.
+// multicastGroups returns the solicited-node group of addr, to which another host that is about to use the
+// address sends its probe (RFC 4862 5.4.3). Replies go to ff02::1, which the kernel has already joined.
 func (ndpProtocol) multicastGroups(addr netip.Addr) ([]net.HardwareAddr, error) {
 	g, err := ndp.SolicitedNodeMulticast(addr)
 	if err != nil {
@@ -68,14 +71,14 @@ func (ndpProtocol) multicastGroups(addr netip.Addr) ([]net.HardwareAddr, error) 
 	return []net.HardwareAddr{multicastMAC(g)}, nil
 }
 
-// multicastMAC is the ethernet address of an IPv6 multicast group (RFC 2464 7).
+// multicastMAC returns the Ethernet address of an IPv6 multicast group (RFC 2464 7).
 func multicastMAC(group netip.Addr) net.HardwareAddr {
 	b := group.As16()
 	return net.HardwareAddr{0x33, 0x33, b[12], b[13], b[14], b[15]}
 }
 
-// probeFrame is a neighbour solicitation from the unspecified address (RFC 4862 5.4.2): it gives no
-// link-layer address, so that no neighbour's cache is touched.
+// probeFrame returns a neighbor solicitation from the unspecified address (RFC 4862 5.4.2). It has no
+// link-layer address option, so that it does not update any neighbor's cache.
 func (s ndpProtocol) probeFrame(own net.HardwareAddr, addr netip.Addr) (frame, error) {
 	to, err := ndp.SolicitedNodeMulticast(addr)
 	if err != nil {
@@ -84,8 +87,8 @@ func (s ndpProtocol) probeFrame(own net.HardwareAddr, addr netip.Addr) (frame, e
 	return s.encode(own, netip.IPv6Unspecified(), to, &ndp.NeighborSolicitation{TargetAddress: addr})
 }
 
-// announcementFrames is an unsolicited neighbour advertisement to all nodes, with the override flag, so that
-// a neighbour replaces the hardware address it has (RFC 4861 7.2.6).
+// announcementFrames returns an unsolicited neighbor advertisement to all nodes. Its override flag makes
+// neighbors replace the hardware address that they have cached (RFC 4861 7.2.6).
 func (s ndpProtocol) announcementFrames(own net.HardwareAddr, addr netip.Addr, router bool) ([]frame, error) {
 	f, err := s.encode(own, addr, allNodes, &ndp.NeighborAdvertisement{
 		Router:        router,
@@ -96,8 +99,9 @@ func (s ndpProtocol) announcementFrames(own net.HardwareAddr, addr netip.Addr, r
 	return []frame{f}, err
 }
 
-// conflictingMAC: whoever advertises the address or speaks from it, or asks for it from the unspecified
-// address as we do (RFC 4862 5.4.3 and 5.4.4). The checksum is not looked at: the ethernet's has been.
+// conflictingMAC returns the hardware address of a host that advertises addr, sends from it, or probes for it
+// from the unspecified address (RFC 4862 5.4.3 and 5.4.4). It does not verify the ICMPv6 checksum, because the
+// Ethernet checksum has already been verified.
 func (ndpProtocol) conflictingMAC(b []byte, own net.HardwareAddr, addr netip.Addr) net.HardwareAddr {
 	if len(b) < offICMPv6+4 || binary.BigEndian.Uint16(b[offEtherType:]) != uint16(ethernet.EtherTypeIPv6) ||
 		b[offIPv6]>>4 != 6 || b[offNextHeader] != protoICMP6 || b[offNextHeader+1] != hopLimit || b[offICMPv6+1] != 0 {
@@ -119,7 +123,8 @@ func (ndpProtocol) conflictingMAC(b []byte, own net.HardwareAddr, addr netip.Add
 			return nil
 		}
 		for _, o := range m.Options {
-			// A proxy or a load balancer answers with another's address: that one has it.
+			// A proxy or load balancer replies with the hardware address of the machine that really has the
+			// address.
 			if l, ok := o.(*ndp.LinkLayerAddress); ok && l.Direction == ndp.Target {
 				mac = l.Addr
 			}
@@ -132,18 +137,18 @@ func (ndpProtocol) conflictingMAC(b []byte, own net.HardwareAddr, addr netip.Add
 		return nil
 	}
 	if bytes.Equal(mac, own) || bytes.Equal(b[6:12], own) {
-		return nil // a switch gives us back what we sent
+		return nil // A switch has reflected this node's own frame.
 	}
 	return mac
 }
 
-// mayBeStale is true for all but another machine's question without a sender: an answer to one looks like an
-// announcement (RFC 4861 7.2.4).
+// mayBeStale returns true for every message except another machine's probe, which has no source address. A
+// reply to a probe cannot be distinguished from an announcement (RFC 4861 7.2.4).
 func (ndpProtocol) mayBeStale(b []byte) bool {
 	return len(b) >= offICMPv6 && !bytes.Equal(b[offIPv6+8:offIPv6+24], make([]byte, 16))
 }
 
-// encode puts a message into an ethernet frame to a multicast group.
+// encode builds an Ethernet frame that carries m to the multicast group to.
 func (s ndpProtocol) encode(own net.HardwareAddr, from, to netip.Addr, m ndp.Message) (frame, error) {
 	body, err := ndp.MarshalMessageChecksum(m, from, to)
 	if err != nil {

@@ -10,17 +10,19 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// What a node sends by itself leaves from the first address of the subnet on its way, or of the interface
-// (fib_add_ifaddr in net/ipv4/fib_frontend.c, inet_select_addr in net/ipv4/devinet.c). That must be the node's own: a
-// connection from a service address breaks when the group moves. A service address is added later, and so comes after
-// it, until the node's own is taken off and set again.
+// The kernel takes the source of a node's outgoing IPv4 traffic from the first address of the route's subnet,
+// or of the interface (fib_add_ifaddr in net/ipv4/fib_frontend.c, inet_select_addr in net/ipv4/devinet.c). That
+// must be the node's own address, because a connection from a virtual IP breaks when the group moves. A virtual
+// IP is added later and so normally comes second, but the order is reversed when the node's own address is
+// removed and added again.
 
-// isSecondary reports whether the kernel has another address for the subnet, from which connections leave.
+// isSecondary reports whether another address in the same subnet precedes f, and is therefore used as the
+// source of outgoing connections.
 func (f ifAddr) isSecondary() bool { return f.flags&unix.IFA_F_SECONDARY != 0 }
 
 func (f ifAddr) prefix() netip.Prefix { return netip.PrefixFrom(f.addr, f.bits) }
 
-// ipv4AddrsByLink sorts the IPv4 addresses of the node by interface, in the kernel's order.
+// ipv4AddrsByLink groups the node's IPv4 addresses by interface index, in the kernel's order.
 func ipv4AddrsByLink(all map[netip.Addr][]ifAddr) map[int][]ifAddr {
 	out := map[int][]ifAddr{}
 	for _, same := range all {
@@ -36,11 +38,13 @@ func ipv4AddrsByLink(all map[netip.Addr][]ifAddr) map[int][]ifAddr {
 	return out
 }
 
-// vipsUsedAsSource lists the service addresses of one interface from which the node's own traffic would leave: those before
-// the first of its own addresses, or the first of a subnet that has one of them.
+// vipsUsedAsSource returns the virtual IPs in list, the addresses of one interface, that the node's outgoing
+// traffic would use as its source. These are the primary addresses that precede a primary address of the node's
+// own, or whose subnet has one of the node's own addresses as a secondary.
 func (s *namespace) vipsUsedAsSource(list []ifAddr) []ifAddr {
 	var out []ifAddr
-	ownPrimaryFollows, ownSecondaryFollows := false, map[netip.Prefix]bool{} // of the node's own addresses that come later
+	// Both describe the node's own addresses later in the list.
+	ownPrimaryFollows, ownSecondaryFollows := false, map[netip.Prefix]bool{}
 	for _, f := range slices.Backward(list) {
 		switch own := !s.isVIP(f.addr); {
 		case own && f.isSecondary():
@@ -54,12 +58,16 @@ func (s *namespace) vipsUsedAsSource(list []ifAddr) []ifAddr {
 	return out
 }
 
-// configFor is how the address is to be set on an interface. If the node has an address of its own in a larger subnet
-// there, as 10.1.0.5/16 beside a service address 10.1.0.200/24, the service address gets no route: that of the smaller
-// subnet would win. If another interface has an address in the same subnet, its route comes first as long as it is up.
+// configFor returns the configuration for the address on l, given all addresses of the node.
 //
-// Where a network manager keeps the route of an IPv6 subnet itself, the service address gets none either: the kernel would
-// leave it behind (check_cleanup_prefix_route in net/ipv6/addrconf.c).
+// If the node has its own address in a larger subnet on l, such as 10.1.0.5/16 alongside the virtual IP
+// 10.1.0.200/24, the virtual IP gets no route, because the more specific route would win. If another interface
+// has an address in the same subnet, the virtual IP's route gets a low priority, so that the other interface is
+// preferred as long as it is up.
+//
+// If a network manager maintains the route of an IPv6 subnet itself, the virtual IP also gets no route, because
+// the kernel would leave that route behind when the address is removed (check_cleanup_prefix_route in
+// net/ipv6/addrconf.c).
 func (a *Address) configFor(l link, all map[netip.Addr][]ifAddr) addrConfig {
 	p := a.opt.Prefix
 	config := addrConfig{label: a.label(l), kernelDAD: a.opt.DAD == DADKernel, deprecated: !a.opt.Source}
@@ -83,8 +91,9 @@ func (a *Address) configFor(l link, all map[netip.Addr][]ifAddr) addrConfig {
 	return config
 }
 
-// readd sets an IPv4 address again, and so behind all others. It stays on the interface as a /32 meanwhile: no packet
-// to it is lost, and no route that names it. For some microseconds the kernel has no route to the subnet.
+// readd removes an IPv4 address and adds it again, which places it after all others. In between, the address
+// stays on the interface as a /32 (or a /31, if p is a /32), so that neither packets to it nor routes that
+// refer to it are lost. For a few microseconds, the kernel has no route to the subnet.
 func (s *namespace) readd(l link, p netip.Prefix, config addrConfig) error {
 	placeholder := netip.PrefixFrom(p.Addr(), 32)
 	if p == placeholder {
@@ -102,9 +111,10 @@ func (s *namespace) readd(l link, p netip.Prefix, config addrConfig) error {
 	return s.remove(l.index, placeholder)
 }
 
-// enablePromoteSecondaries makes the kernel keep the other addresses of a subnet when the first one is removed
-// (promote_secondaries in Documentation/networking/ip-sysctl.rst): otherwise the removal of one
-// service address takes others down with it. systemd sets it everywhere; a bare system does not.
+// enablePromoteSecondaries makes the kernel keep the other addresses of a subnet when its first address is
+// removed (promote_secondaries in Documentation/networking/ip-sysctl.rst), and reports whether the setting is
+// in effect. Without it, removing one virtual IP can remove other addresses. systemd enables it on all
+// interfaces, but it is off by default on other systems.
 func (a *Address) enablePromoteSecondaries(name string) bool {
 	changed, err := a.ns.enablePromoteSecondaries(name)
 	switch {
@@ -118,7 +128,7 @@ func (a *Address) enablePromoteSecondaries(name string) bool {
 	return err == nil
 }
 
-// register notes a service address of this process. All other addresses count as the node's own.
+// register records a as a virtual IP of this process. All unregistered addresses count as the node's own.
 func (s *namespace) register(a *Address) {
 	s.vipsMu.Lock()
 	defer s.vipsMu.Unlock()
@@ -145,7 +155,7 @@ func (s *namespace) registeredVIPs() []*Address {
 	return slices.Clone(s.vips)
 }
 
-// isVIP reports whether an address is one that some group has, here or elsewhere.
+// isVIP reports whether a is a registered virtual IP, regardless of the node on which its group runs.
 func (s *namespace) isVIP(a netip.Addr) bool {
 	s.vipsMu.Lock()
 	defer s.vipsMu.Unlock()

@@ -5,21 +5,22 @@ import (
 	"time"
 )
 
-// The kernel sets, removes and lists addresses under one lock (rtnl_lock in net/core/rtnetlink.c), which a network
-// driver may hold for minutes. Under the same lock it removes those whose lifetime is over (check_lifetime in
-// net/ipv4/devinet.c, addrconf_verify_work in net/ipv6/addrconf.c): until it is free they stay, and are answered for.
+// The kernel adds, removes and lists addresses under a single lock (rtnl_lock in net/core/rtnetlink.c), which a
+// network driver may hold for minutes. It removes expired addresses under the same lock (check_lifetime in
+// net/ipv4/devinet.c, addrconf_verify_work in net/ipv6/addrconf.c). Until the lock is released, those addresses
+// remain and the kernel keeps answering for them.
 
-// pendingQueries are the questions that the kernel has not answered yet, and when each was asked.
+// pendingQueries tracks the start times of the requests that the kernel has not answered yet.
 type pendingQueries struct {
 	mu        sync.Mutex
 	lastID    uint64
 	startedAt map[uint64]time.Time
 }
 
-// pending are those about addresses and interfaces.
+// pending tracks this process's netlink requests about addresses and interfaces.
 var pending pendingQueries
 
-// begin notes that the kernel is asked, until the returned function is called.
+// begin records a request that started at now. The request is pending until the returned function is called.
 func (d *pendingQueries) begin(now time.Time) (answered func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -36,7 +37,7 @@ func (d *pendingQueries) begin(now time.Time) (answered func()) {
 	}
 }
 
-// oldestAge is the age of the oldest question, 0 if there is none.
+// oldestAge returns the age of the oldest pending request, or 0 if there is none.
 func (d *pendingQueries) oldestAge(now time.Time) (maxAge time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -46,8 +47,10 @@ func (d *pendingQueries) oldestAge(now time.Time) (maxAge time.Duration) {
 	return maxAge
 }
 
-// NetlinkStallLimit is how long an answer may take before it is reported: the kernel gives it within microseconds.
+// NetlinkStallLimit is the value of NetlinkStall at which the stall should be reported. The kernel normally
+// responds within microseconds.
 const NetlinkStallLimit = netlinkTimeout
 
-// NetlinkStall is for how long the kernel has not answered the oldest question about addresses and interfaces.
+// NetlinkStall returns how long the oldest pending netlink request about addresses or interfaces has been
+// waiting for the kernel, or 0 if there is none.
 func NetlinkStall() time.Duration { return pending.oldestAge(time.Now()) }

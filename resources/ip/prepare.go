@@ -7,25 +7,29 @@ import (
 	"time"
 )
 
-// preparationMaxAge is how long the result of a Prepare counts after it stopped listening. A later start asks again.
+// preparationMaxAge is how long the result of Prepare remains valid after it has stopped listening. A later
+// start probes again.
 const preparationMaxAge = 250 * time.Millisecond
 
-// preparation is a probe that began before its start. After it has found nobody it listens for whoever announces the
-// address, until the start uses its result or its time is over.
+// preparation is a probe that runs ahead of a start. If it finds no conflict, it keeps listening for machines
+// that announce the address, until the start uses its result or its context ends.
 type preparation struct {
-	done       chan struct{} // closed when there is an answer
-	cancel     context.CancelFunc
-	formerMACs []net.HardwareAddr // of the machine that gives the address up; set before answered is closed
+	done   chan struct{} // closed when the probe has a result
+	cancel context.CancelFunc
+	// formerMACs holds the hardware addresses of the node that is about to release the address. It is set
+	// before done is closed.
+	formerMACs []net.HardwareAddr
 
 	mu        sync.Mutex
 	err       error
-	listener  *listener // nil if nobody has to be listened for
+	listener  *listener // nil if the probe was skipped or could not begin
 	stoppedAt time.Time // when it stopped listening; zero while it listens
 }
 
-// Prepare begins the duplicate-address probe in the background, while the former owner still serves the address or this
-// node waits for its lease. The probe configures nothing and claims nothing. A Start soon after uses a good result;
-// otherwise it asks again itself. Prepare never blocks, and ends with its context.
+// Prepare implements resources.Preparer. It begins the duplicate address probe in the background, while the
+// previous active node still has the address or this node waits for its lease. The probe neither configures nor
+// announces the address. A Start shortly afterward skips its own probe if this one found the address free.
+// Prepare does not wait for the probe, which ends with ctx.
 func (a *Address) Prepare(ctx context.Context) {
 	p := &preparation{done: make(chan struct{})}
 	a.mu.Lock()
@@ -49,7 +53,7 @@ func (a *Address) Prepare(ctx context.Context) {
 			p.setResult(nil, err)
 			return
 		}
-		defer v.close() // closing a packet socket takes some ten milliseconds: nobody waits for it
+		defer v.close() // Closing a packet socket takes about 10 ms, for which Start does not wait.
 		if a.opt.FormerMACs != nil {
 			v.formerMACs = a.opt.FormerMACs(ctx)
 			p.formerMACs = v.formerMACs
@@ -58,7 +62,7 @@ func (a *Address) Prepare(ctx context.Context) {
 	}()
 }
 
-// newProber makes an announcer, if the interface may have the address.
+// newProber returns an announcer for probing, or an error if the address cannot be started on its interface.
 func (a *Address) newProber() (*announcer, error) {
 	l, err := a.linkForStart()
 	if err != nil {
@@ -67,7 +71,8 @@ func (a *Address) newProber() (*announcer, error) {
 	return newAnnouncer(a, l)
 }
 
-// beginPreparation makes p the newest probe, unless the one before it is under way or has a good result.
+// beginPreparation makes p the current preparation and returns true, unless the previous one is still probing
+// or still shows the address as free.
 func (a *Address) beginPreparation(p *preparation) bool {
 	a.preparationMu.Lock()
 	defer a.preparationMu.Unlock()
@@ -86,7 +91,8 @@ func (a *Address) beginPreparation(p *preparation) bool {
 	return true
 }
 
-// probeAndListen probes, and then listens for whoever has the address until the context ends.
+// probeAndListen probes for the address and sets the result of p. If the address is free, it keeps listening
+// for conflicts until ctx ends.
 func (v *announcer) probeAndListen(ctx context.Context, p *preparation) {
 	if v.skipsProbe(v.addr.opt.ProbeWait) {
 		p.setResult(nil, nil)
@@ -117,15 +123,17 @@ func (p *preparation) setResult(e *listener, err error) {
 	close(p.done)
 }
 
-// isAddressFree reports whether nobody had the address, nor announced it since.
+// isAddressFree reports whether the probe found no conflict, no machine has announced the address since, and
+// that result is still recent.
 func (p *preparation) isAddressFree() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.err == nil && (p.listener == nil || !p.listener.sawConflict.Load()) && (p.stoppedAt.IsZero() || time.Since(p.stoppedAt) < preparationMaxAge)
 }
 
-// awaitPreparation waits for the newest Prepare, if there is one, and reports whether nobody has the address. former is the
-// machine that had it when Prepare asked.
+// awaitPreparation consumes the current preparation, if there is one, waits for its result and reports whether
+// the address is free. It also returns the hardware addresses of the node that had the address when Prepare
+// probed.
 func (a *Address) awaitPreparation(ctx context.Context) (free bool, former []net.HardwareAddr) {
 	p := a.takePreparation()
 	if p == nil {
@@ -140,8 +148,8 @@ func (a *Address) awaitPreparation(ctx context.Context) (free bool, former []net
 	}
 }
 
-// cancelPreparation ends a preparation that no start has used. Under load it may have begun after its start: what it
-// heard while this node had the address says nothing to the next start.
+// cancelPreparation discards a preparation that no start has used. Under load, a preparation may begin after
+// its start, and what it observed while this node had the address is not valid for the next start.
 func (a *Address) cancelPreparation() {
 	if p := a.takePreparation(); p != nil {
 		p.cancel()

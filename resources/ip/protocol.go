@@ -9,32 +9,35 @@ import (
 	"golang.org/x/net/bpf"
 )
 
-// protocol makes and reads the frames by which an address is probed for and announced: ARP for IPv4 (arp.go), neighbour
-// discovery for IPv6 (ndp.go).
+// protocol builds and parses the frames that probe for and announce an address. It is implemented by ARP for
+// IPv4 (arp.go) and by neighbor discovery for IPv6 (ndp.go).
 type protocol interface {
-	// description is the protocol's name, for errors.
+	// description returns the protocol's name with its indefinite article, for error messages.
 	description() string
-	// etherType is what frames of the protocol carry (packet(7)).
+	// etherType returns the EtherType of the protocol's frames (packet(7)).
 	etherType() ethernet.EtherType
-	// filter lets in the frames that conflict may use and, as far as it can tell, no others.
+	// filter returns a BPF program that accepts all frames that may be conflicts, and as few others as
+	// possible.
 	filter() []bpf.Instruction
-	// mentionedAddrs are those that a frame is about: conflict is asked for no other.
+	// mentionedAddrs returns the IP addresses that a frame refers to. conflictingMAC is called only for these.
 	mentionedAddrs(frame []byte) []netip.Addr
-	// multicastGroups are the ethernet multicast addresses to join while a probe waits.
+	// multicastGroups returns the Ethernet multicast addresses to join while probing for addr.
 	multicastGroups(addr netip.Addr) ([]net.HardwareAddr, error)
-	// probeFrame is the question whether somebody has the address. It claims nothing.
+	// probeFrame returns a frame that asks whether any machine has addr, without claiming the address.
 	probeFrame(own net.HardwareAddr, addr netip.Addr) (frame, error)
-	// announcementFrames makes the neighbours send to own from now on. router says that this node forwards packets, which
-	// IPv6 neighbours must not be told wrongly.
+	// announcementFrames returns the frames that make neighbors send traffic for addr to the hardware address
+	// own. The argument router tells whether this node forwards packets, which IPv6 advertisements must state
+	// correctly.
 	announcementFrames(own net.HardwareAddr, addr netip.Addr, router bool) ([]frame, error)
-	// conflictingMAC returns the hardware address of another host that has the address or is about to take it, or nil. A
-	// frame that it cannot read is no conflict.
+	// conflictingMAC returns the hardware address of another host if the frame shows that it has addr or is
+	// about to use it, and otherwise nil. A malformed frame is not a conflict.
 	conflictingMAC(frame []byte, own net.HardwareAddr, addr netip.Addr) net.HardwareAddr
-	// mayBeStale reports whether a conflict may be the last announcement of the former owner, and no answer.
+	// mayBeStale reports whether a conflicting frame could be the previous active node's last announcement
+	// instead of a reply to the probe.
 	mayBeStale(frame []byte) bool
 }
 
-// protocolOf chooses by the address's family.
+// protocolOf returns the protocol for the family of addr.
 func protocolOf(addr netip.Addr) protocol {
 	if addr.Is4() {
 		return arpProtocol{}
@@ -42,7 +45,7 @@ func protocolOf(addr netip.Addr) protocol {
 	return ndpProtocol{}
 }
 
-// frame is one ethernet frame and where it goes.
+// frame is an encoded Ethernet frame with its destination address.
 type frame struct {
 	to   net.HardwareAddr
 	data []byte

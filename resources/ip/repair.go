@@ -14,17 +14,19 @@ import (
 	"github.com/picket-ha/picket/resources/kind"
 )
 
-// How often within a time an address that others remove is put back. Past that its monitor fails: somebody means it,
-// and a group that is restarted or moved gets a person's attention.
+// An address that other programs remove is restored at most maxRepairs times within repairWindow. After that
+// its health check fails, because the removal is evidently deliberate, and a restart or move of the group will
+// draw an administrator's attention.
 const (
 	maxRepairs   = 10
 	repairWindow = 10 * time.Minute
 )
 
-// repairLimiter are the times of what happened within repairWindow.
+// repairLimiter holds the times of the repairs within the last repairWindow.
 type repairLimiter []time.Time
 
-// allow notes one more, unless there were maxRepairs already.
+// allow reports whether fewer than maxRepairs repairs happened within repairWindow, and if so records another
+// one at now.
 func (t *repairLimiter) allow(now time.Time) bool {
 	*t = slices.DeleteFunc(*t, func(at time.Time) bool { return now.Sub(at) >= repairWindow })
 	if len(*t) >= maxRepairs {
@@ -34,24 +36,25 @@ func (t *repairLimiter) allow(now time.Time) bool {
 	return true
 }
 
-// NotifyNetworkChange says that addresses or interfaces of this machine have changed. Each started address that was removed is put
-// back, in the background.
+// NotifyNetworkChange reports that this machine's addresses or interfaces have changed. It restores, in the
+// background, every started address that has been removed.
 func NotifyNetworkChange() {
 	namespacesMu.Lock()
 	defer namespacesMu.Unlock()
 	for _, s := range namespaces {
-		s.refs++ // review gives it back
+		s.refs++ // checkAll releases this reference.
 		go s.checkAll()
 	}
 }
 
-// checkAll has those started addresses checked that are not where they belong.
+// checkAll triggers a check of each started address that is missing from its interface or precedes the node's
+// own addresses. It releases one reference to s.
 func (s *namespace) checkAll() {
 	defer func() { _ = s.unref() }()
 	listedAt := time.Now()
 	all, err := s.cache.get(0)
 	if err != nil {
-		return // the monitors say so
+		return // The health checks report this error.
 	}
 	misordered := map[netip.Addr]bool{}
 	for _, list := range ipv4AddrsByLink(all) {
@@ -66,7 +69,7 @@ func (s *namespace) checkAll() {
 	}
 }
 
-// triggerCheck has the address checked in the background, if it is started.
+// triggerCheck asks the announcer to check the address in the background, if the address is started.
 func (a *Address) triggerCheck() {
 	a.announcerMu.Lock()
 	defer a.announcerMu.Unlock()
@@ -75,8 +78,9 @@ func (a *Address) triggerCheck() {
 	}
 }
 
-// isInPlace reports whether the address is in a list that was read at since, where it was set. Of one that was set later
-// the list says nothing.
+// isInPlace reports whether found, which comes from a list read at since, shows the address on the interface to
+// which it was added. It also returns true if the address is not started or was started after since, because
+// the list then says nothing about it.
 func (a *Address) isInPlace(found []ifAddr, since time.Time) bool {
 	a.announcerMu.Lock()
 	defer a.announcerMu.Unlock()
@@ -85,8 +89,8 @@ func (a *Address) isInPlace(found []ifAddr, since time.Time) bool {
 	})
 }
 
-// checkViaAnnouncer has the announcer check a started address, and returns how it is then. If the address is not started,
-// the answer is otherwise.
+// checkViaAnnouncer asks the announcer to check and repair the address, and returns the result. It returns
+// fallback if the address is not started or ctx ends first.
 func (a *Address) checkViaAnnouncer(ctx context.Context, fallback error) error {
 	a.announcerMu.Lock()
 	v := a.announcer
@@ -108,9 +112,11 @@ func (a *Address) checkViaAnnouncer(ctx context.Context, fallback error) error {
 	}
 }
 
-// checkAndRepair puts the address back if somebody else has removed it, and behind the node's own addresses. back says that it
-// was gone and has to be announced anew. Only the announcer's goroutine calls it. A stop ends that goroutine before it
-// removes the address, so nothing is put back after a stop was asked for.
+// checkAndRepair restores the address if another program has removed it, and keeps it behind the node's own
+// addresses. The result restored means that the address was missing and must be announced again.
+//
+// Only the announcer's goroutine calls checkAndRepair. A stop ends that goroutine before it removes the
+// address, so the address is never restored after a stop.
 func (v *announcer) checkAndRepair() (restored bool, err error) {
 	a := v.addr
 	if err := v.updateLink(0); err != nil {
@@ -143,17 +149,19 @@ func (v *announcer) checkAndRepair() (restored bool, err error) {
 	return v.restoreAddress(l)
 }
 
-// restoreAddress sets the address again, unless another machine has it by now, or it is removed time and again.
+// restoreAddress adds the address again, unless another machine has taken it or it has been removed too often.
 func (v *announcer) restoreAddress(l link) (bool, error) {
 	a := v.addr
 	if !a.removals.allow(time.Now()) {
 		return false, fmt.Errorf("%s is no longer on %s: another program removed it more than %d times within %s, "+
 			"so picket has stopped restoring it", a.opt.Prefix, l.name, maxRepairs, kind.Restored{Within: repairWindow}.Window())
 	}
-	// ip addr flush looks at the interface again, up to ten times (ip(8), -loops), and must not find the address.
+	// "ip addr flush" rescans the interface up to ten times (see -loops in ip(8)). The delay keeps it from
+	// finding the address again.
 	flushDelay := time.NewTimer(DefaultProbeWait)
 	defer flushDelay.Stop()
-	// It was this node's a moment ago, so a short probe is enough. Without a carrier nobody would hear it.
+	// This node had the address a moment ago, so a short probe is enough. Without a carrier, no machine would
+	// receive the probe.
 	if l.carrier {
 		if err := v.probe(v.ctx, min(a.opt.ProbeWait, DefaultProbeWait)); err != nil {
 			return false, err
@@ -174,12 +182,12 @@ func (v *announcer) restoreAddress(l link) (bool, error) {
 	return true, nil
 }
 
-// moveBehindOwnAddresses sets the address anew if the node's own traffic would leave from it although the node has an address of its
-// own there. The address is served all the time.
+// moveBehindOwnAddresses adds the address again if the node's outgoing traffic would use it as the source
+// although the node has its own address on l. The address stays reachable throughout.
 func (v *announcer) moveBehindOwnAddresses(l link, current ifAddr) {
 	a := v.addr
 	if !current.addr.Is4() || current.isSecondary() {
-		return // another address of the subnet is before it
+		return // Only a primary IPv4 address can need reordering.
 	}
 	all, err := a.ns.cache.get(0)
 	if err != nil {
@@ -191,7 +199,7 @@ func (v *announcer) moveBehindOwnAddresses(l link, current ifAddr) {
 	if !first && config.noRoute == (current.flags&unix.IFA_F_NOPREFIXROUTE != 0) || !a.reorders.allow(time.Now()) {
 		return
 	}
-	// Without promote_secondaries the node's own address would go with it.
+	// Without promote_secondaries, removing the virtual IP would also remove the node's own address.
 	if !a.enablePromoteSecondaries(l.name) {
 		return
 	}

@@ -12,17 +12,18 @@ import (
 	"github.com/picket-ha/picket/resources/kind"
 )
 
-// loopbackIndex is the index of lo in every network namespace (LOOPBACK_IFINDEX, include/net/flow.h).
+// loopbackIndex is the interface index of lo in every network namespace (LOOPBACK_IFINDEX in
+// include/net/flow.h).
 const loopbackIndex = 1
 
-// presenceMaxAge is how long one list of the machine's addresses is used for all that are looked for.
+// presenceMaxAge is how long one list of the machine's addresses is reused for presence checks.
 const presenceMaxAge = 20 * time.Millisecond
 
 var presentAddrs = sharedQuery[map[netip.Addr]bool]{read: listPresentAddrs}
 
-// isPresent reports whether the machine serves the address, whoever has set it, on whichever NIC and with whatever prefix
-// length: keepalived sets /32 unless told otherwise. One on lo is no service: the servers behind a load balancer have
-// it there all the time.
+// isPresent reports whether this machine has the address, regardless of who added it, on which interface and
+// with which prefix length (keepalived uses /32 by default). An address on lo does not count, because the
+// servers behind a load balancer have it there permanently.
 func isPresent(_ context.Context, c state.ResourceConfig, _ kind.Node) (bool, error) {
 	all, err := presentAddrs.get(presenceMaxAge)
 	return all[c.IP.Prefix.Addr()], err

@@ -16,60 +16,65 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// sharedSocket is the packet socket that all addresses of a family share on an interface, to send and, while any of
-// them probes, to receive. With a socket for each, the kernel ran a thousand filters for every frame, and a killed
-// process took more than ten seconds to end: each close waits for a grace period of RCU.
+// sharedSocket is the packet socket that all virtual IPs of one address family share on an interface. It
+// receives frames only while one of them is probing. With one socket per address, the kernel would run a
+// thousand filters for every frame, and a killed process would take more than ten seconds to exit, because each
+// close waits for an RCU grace period.
 type sharedSocket struct {
 	protocol protocol
 	link     link
-	isOwnMAC func(net.HardwareAddr) bool // an interface of this machine has it
+	isOwnMAC func(net.HardwareAddr) bool // reports whether a local interface has the address
 	conn     *packet.Conn
-	quit     chan struct{} // closed before the socket is
-	done     chan struct{} // closed when nobody reads any more
-	refs     int           // guarded by the namespace's socketsMu
+	quit     chan struct{} // closed just before the socket is closed
+	done     chan struct{} // closed when readLoop has returned
+	refs     int           // guarded by namespace.socketsMu
 
-	// readMu is held from the receipt of a frame until its listeners have it. It is locked before mu.
+	// readMu guards buf, and is held from the receipt of a frame until it has been delivered to the listeners.
+	// It must be acquired before mu.
 	readMu sync.Mutex
 	buf    [512]byte
 
 	mu        sync.Mutex
 	listeners map[netip.Addr]map[*listener]bool
-	nextSlot  time.Time // when the next repeated announcement may be sent
+	nextSlot  time.Time // earliest time for the next repeated announcement
 }
 
-// socketKey tells sockets of a namespace apart. An interface that was recreated, or changed its hardware address, gets
-// another one.
+// socketKey identifies a shared socket within a namespace. An interface gets a new key when it is recreated or
+// its hardware address changes.
 type socketKey struct {
 	index    int
 	hw       string
 	protocol string
 }
 
-// listener collects replies for one probe.
+// listener collects the replies for one probe.
 type listener struct {
-	replies     chan reply
-	sawConflict atomic.Bool // somebody has replied since the last probe was judged
-	formerMACs  []net.HardwareAddr
+	replies chan reply
+	// sawConflict is set when a conflicting frame arrives, and reset after a probe has found the address free.
+	sawConflict atomic.Bool
+	// formerMACs holds the hardware addresses whose frames are ignored.
+	formerMACs []net.HardwareAddr
 }
 
-// reply is a frame of somebody who has the address.
+// reply describes a frame from another machine that has the address or is probing for it.
 type reply struct {
 	mac        net.HardwareAddr
-	mayBeStale bool // it may be older than the question
+	mayBeStale bool // the frame may have been sent before the probe
 }
 
-// readRetryDelay is the pause after an error of the socket.
+// readRetryDelay is the delay before reading again after a socket error.
 const readRetryDelay = 20 * time.Millisecond
 
-// receiveBuffer is the socket's buffer in bytes, as far as the kernel allows (socket(7)): many may reply at once when a
-// thousand addresses are probed.
+// receiveBuffer is the requested size of the socket's receive buffer in bytes, which the kernel may limit
+// (socket(7)). When a thousand addresses are probed, many replies can arrive at once.
 const receiveBuffer = 1 << 20
 
 func socketKeyOf(l link, s protocol) socketKey {
 	return socketKey{l.index, string(l.hw), s.description()}
 }
 
-// acquireSocket returns the socket on an interface for one more user; release gives it back.
+// acquireSocket returns a reference to the shared socket for a protocol on l, and opens the socket if
+// necessary. The caller must release it with releaseSocket.
 func (s *namespace) acquireSocket(l link, sp protocol) (*sharedSocket, error) {
 	s.socketsMu.Lock()
 	defer s.socketsMu.Unlock()
@@ -97,7 +102,7 @@ func (s *namespace) acquireSocket(l link, sp protocol) (*sharedSocket, error) {
 	return w, nil
 }
 
-// releaseSocket closes the socket with its last user, which takes some ten milliseconds.
+// releaseSocket releases a reference to w. Releasing the last one closes the socket, which takes about 10 ms.
 func (s *namespace) releaseSocket(w *sharedSocket) {
 	s.socketsMu.Lock()
 	w.refs--
@@ -108,13 +113,13 @@ func (s *namespace) releaseSocket(w *sharedSocket) {
 	s.socketsMu.Unlock()
 	if last {
 		close(w.quit)
-		_ = w.conn.Close() // nothing depends on it
+		_ = w.conn.Close() // Nothing depends on the result.
 		<-w.done
 	}
 }
 
-// open binds the socket to the interface, with a filter that drops everything. arp.Dial and ndp.Listen cannot be used:
-// they refuse an interface that has no address of the family yet.
+// open binds the socket to the interface, with a filter that drops everything. It cannot use arp.Dial or
+// ndp.Listen, because they reject an interface that has no address of the family yet.
 func (w *sharedSocket) open() error {
 	dropAll, err := bpf.Assemble([]bpf.Instruction{bpf.RetConstant{Val: 0}})
 	if err != nil {
@@ -138,7 +143,8 @@ func (w *sharedSocket) write(f frame) error {
 	return err
 }
 
-// reserveSlot returns how long to wait before a repeated announcement, and reserves that moment; 0 for now.
+// reserveSlot reserves the next free time for a repeated announcement and returns how long to wait for it. It
+// returns 0 if w is nil.
 func (w *sharedSocket) reserveSlot() time.Duration {
 	if w == nil {
 		return 0
@@ -154,8 +160,8 @@ func (w *sharedSocket) reserveSlot() time.Duration {
 	return at.Sub(now)
 }
 
-// listen collects replies of whoever has an address, until the returned function is called. Those of the machine with
-// the former hardware addresses are left out.
+// listen collects conflicting frames for addr until the returned function is called. It ignores frames from the
+// hardware addresses in former.
 func (w *sharedSocket) listen(addr netip.Addr, former []net.HardwareAddr) (*listener, func(), error) {
 	groups, err := w.protocol.multicastGroups(addr)
 	if err != nil {
@@ -184,7 +190,8 @@ func (w *sharedSocket) listen(addr netip.Addr, former []net.HardwareAddr) (*list
 	return e, stop, nil
 }
 
-// resetConflict notes that a probe has judged what was heard so far.
+// resetConflict clears e.sawConflict after a probe has evaluated the replies so far, unless an unread reply is
+// waiting.
 func (w *sharedSocket) resetConflict(e *listener) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -195,18 +202,18 @@ func (w *sharedSocket) removeListener(addr netip.Addr, e *listener, groups []net
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, g := range groups {
-		_ = w.conn.LeaveGroup(g) // it was not joined, or the interface is gone
+		_ = w.conn.LeaveGroup(g) // An error means that the group was not joined or that the interface is gone.
 	}
 	if delete(w.listeners[addr], e); len(w.listeners[addr]) == 0 {
 		delete(w.listeners, addr)
 	}
 	if len(w.listeners) == 0 {
-		// If this fails, frames are read for nothing.
+		// If this fails, the only cost is that unwanted frames are read.
 		_ = w.setFilter([]bpf.Instruction{bpf.RetConstant{Val: 0}})
 	}
 }
 
-// setFilter decides which frames the socket receives.
+// setFilter installs the BPF program that selects the frames that the socket receives.
 func (w *sharedSocket) setFilter(f []bpf.Instruction) error {
 	raw, err := bpf.Assemble(f)
 	if err != nil {
@@ -215,7 +222,7 @@ func (w *sharedSocket) setFilter(f []bpf.Instruction) error {
 	return w.conn.SetBPF(raw)
 }
 
-// readLoop gives each frame to those who wait for an address that it names, until the socket is closed.
+// readLoop delivers each frame to the listeners for the addresses that it mentions, until the socket is closed.
 func (w *sharedSocket) readLoop() {
 	defer close(w.done)
 	for {
@@ -225,12 +232,14 @@ func (w *sharedSocket) readLoop() {
 		select {
 		case <-w.quit:
 			return
-		case <-time.After(readRetryDelay): // the interface is down, or gone: packet(7) says so once, and it may come back
+		case <-time.After(readRetryDelay):
+			// The interface is down or gone. The socket reports that once (packet(7)), and the interface may
+			// come back.
 		}
 	}
 }
 
-// awaitFrame waits for a frame and handles it.
+// awaitFrame waits for one frame and handles it.
 func (w *sharedSocket) awaitFrame() error {
 	c, err := w.conn.SyscallConn()
 	if err != nil {
@@ -244,10 +253,11 @@ func (w *sharedSocket) awaitFrame() error {
 	return errors.Join(err, received)
 }
 
-// maxDrained bounds drain, so that a flood of frames cannot hold up a start.
+// maxDrained bounds the number of frames that drain handles, so that a flood cannot delay a start.
 const maxDrained = 4096
 
-// drain handles the frames that have arrived. On a busy machine read may not have run since.
+// drain handles the frames that have already arrived. On a busy machine, readLoop may not have run since their
+// arrival.
 func (w *sharedSocket) drain() {
 	c, err := w.conn.SyscallConn()
 	if err != nil {
@@ -262,7 +272,7 @@ func (w *sharedSocket) drain() {
 	})
 }
 
-// receive handles one frame without waiting. It returns EAGAIN if there is none.
+// receive handles one frame without blocking. It returns EAGAIN if there is none.
 func (w *sharedSocket) receive(fd uintptr) error {
 	w.readMu.Lock()
 	defer w.readMu.Unlock()
@@ -284,7 +294,9 @@ func (w *sharedSocket) handleFrame(b []byte) {
 		if mac == nil {
 			continue
 		}
-		own := sync.OnceValue(func() bool { return w.isOwnMAC(mac) }) // of a thousand expected answers none asks the kernel
+		// Evaluate this lazily, so that a thousand expected replies from the previous active node cause no
+		// kernel query.
+		own := sync.OnceValue(func() bool { return w.isOwnMAC(mac) })
 		for e := range w.listeners[addr] {
 			if hasMAC(e.formerMACs, mac) || own() {
 				continue
@@ -292,7 +304,7 @@ func (w *sharedSocket) handleFrame(b []byte) {
 			e.sawConflict.Store(true)
 			select {
 			case e.replies <- reply{mac, w.protocol.mayBeStale(b)}:
-			default: // one reply is enough
+			default: // One reply is enough.
 			}
 		}
 	}

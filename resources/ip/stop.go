@@ -9,9 +9,12 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// Stop ends the announcements, removes the address and verifies that no interface of this node has it any more. An
-// address or interface that does not exist is success. An address that picket has set is removed from whichever
-// interface it is on by now. Somebody else's is left. On another interface, an address that may be either is an error.
+// Stop ends the announcements, removes the address and verifies that no interface of this node still has it. It
+// succeeds if the address or the interface does not exist.
+//
+// An address that picket added is removed from whichever interface it is on now. One that is known to have been
+// added by something else is left in place. If the address is on another interface and its origin cannot be
+// determined, Stop returns an error.
 func (a *Address) Stop(_ context.Context) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -20,7 +23,7 @@ func (a *Address) Stop(_ context.Context) error {
 	}
 	a.stopAnnouncing()
 	a.cancelPreparation()
-	if at := a.ownIndex(); at != 0 { // where it is as a rule: then one list is enough
+	if at := a.ownIndex(); at != 0 { // The address is normally still here, in which case one address list is enough.
 		if err := a.remove(at, a.opt.Prefix.Bits()); err != nil {
 			return err
 		}
@@ -62,7 +65,9 @@ func (a *Address) Stop(_ context.Context) error {
 	return nil
 }
 
-// StopOwn removes the address if it has our label: no earlier process has set any other one on this boot.
+// StopOwn implements resources.OwnStopper. It removes the address only if it has picket's label or this process
+// added it. The group has not run on this node since boot, so no earlier process can have added an unlabeled
+// address.
 func (a *Address) StopOwn(context.Context, bool) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -85,8 +90,9 @@ func (a *Address) StopOwn(context.Context, bool) error {
 	return err
 }
 
-// Others names an interface that has the address and keeps a start from it. An address on lo does not count: the
-// servers behind a load balancer have it there all the time. The addresses are listed only if the stop has left one.
+// Others implements resources.OwnStopper. It describes an interface that has the address and thereby prevents a
+// start, or returns "" if there is none. An address on lo does not count, because the servers behind a load
+// balancer have it there permanently. Others queries the kernel only if the last stop left an address in place.
 func (a *Address) Others(context.Context, bool) string {
 	a.announcerMu.Lock()
 	left := a.foreignLeft
@@ -98,7 +104,7 @@ func (a *Address) Others(context.Context, bool) string {
 	if err != nil {
 		return ""
 	}
-	l, _ := a.ns.link(a.opt.Interface, presenceMaxAge) // without one any interface is another
+	l, _ := a.ns.link(a.opt.Interface, presenceMaxAge) // On error the index is 0, so every interface counts as another one.
 	i := slices.IndexFunc(found, func(f ifAddr) bool {
 		return f.index != loopbackIndex && (f.index != l.index || a.isMachineAddress(f))
 	})
@@ -108,7 +114,8 @@ func (a *Address) Others(context.Context, bool) string {
 	return fmt.Sprintf("%s is on %s", found[i].prefix(), a.ns.linkName(found[i].index))
 }
 
-// ownIndex is the index of the interface on which this process has set or taken the address, 0 for none.
+// ownIndex returns the index of the interface on which this process added or adopted the address, or 0 if there
+// is none.
 func (a *Address) ownIndex() int {
 	a.announcerMu.Lock()
 	defer a.announcerMu.Unlock()
@@ -118,7 +125,8 @@ func (a *Address) ownIndex() int {
 	return 0
 }
 
-// clearOwned notes that nothing is left of what this process has set, and whether others have the address here.
+// clearOwned records that no address added by this process remains. The argument others tells whether the node
+// still has the address because something else added it.
 func (a *Address) clearOwned(others bool) {
 	a.announcerMu.Lock()
 	defer a.announcerMu.Unlock()

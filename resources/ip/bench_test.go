@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// BenchmarkThousand starts, monitors and stops a thousand addresses, 64 at a time as a parallel group does, and reports
-// the processor time that each of them costs in microseconds.
+// BenchmarkThousand prepares, starts, monitors and stops a thousand addresses, 64 at a time as a parallel group
+// does. It reports the CPU time of each step per address in microseconds.
 func BenchmarkThousand(b *testing.B) {
 	l := newLab(b)
 	var all []*Address
@@ -62,7 +62,7 @@ func runConcurrently(b *testing.B, all []*Address, do func(context.Context, *Add
 	wg.Wait()
 }
 
-// cpuTime is the processor time of this process.
+// cpuTime returns the CPU time that this process has used.
 func cpuTime(b *testing.B) time.Duration {
 	var r unix.Rusage
 	if err := unix.Getrusage(unix.RUSAGE_SELF, &r); err != nil {

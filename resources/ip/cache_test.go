@@ -10,14 +10,15 @@ import (
 	"time"
 )
 
-// A list that is shared never began before it was asked for, and many who ask at once cost two.
+// TestAddressCacheSharesLists checks that a shared list is never older than the caller allows, and that many
+// concurrent callers cause only two reads.
 func TestAddressCacheSharesLists(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var reads, state atomic.Int64
 		c := addressCache{}
 		c.read = func() (map[netip.Addr][]ifAddr, error) {
 			reads.Add(1)
-			v := state.Load() // as it is when the kernel begins
+			v := state.Load() // the state when the dump begins
 			time.Sleep(10 * time.Millisecond)
 			return map[netip.Addr][]ifAddr{netip.MustParseAddr("10.0.0.1"): make([]ifAddr, v)}, nil
 		}
@@ -30,7 +31,7 @@ func TestAddressCacheSharesLists(t *testing.T) {
 		}
 		go query(0)
 		time.Sleep(5 * time.Millisecond)
-		state.Store(7) // the list under way does not know
+		state.Store(7) // The dump in progress does not see this change.
 		var wg sync.WaitGroup
 		for range 100 {
 			wg.Go(func() {
@@ -62,8 +63,8 @@ func TestAddressCacheSharesLists(t *testing.T) {
 	})
 }
 
-// Who asks for a long list waits a little for others that want one, too, and all of them get one that began after they
-// asked.
+// TestExpensiveQueriesAreBatched checks that an expensive query waits for more callers, and that all of them
+// get a result that began after their call.
 func TestExpensiveQueriesAreBatched(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var reads atomic.Int64
@@ -85,7 +86,7 @@ func TestExpensiveQueriesAreBatched(t *testing.T) {
 	})
 }
 
-// BenchmarkFind is what one of a thousand addresses costs, alone and when all ask at once.
+// BenchmarkFind measures the cost of looking up one address while other goroutines do the same.
 func BenchmarkFind(b *testing.B) {
 	s, err := openNamespace()
 	if err != nil {

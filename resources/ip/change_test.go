@@ -11,7 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestConcurrentChanges: what many want of the kernel at once each of them gets, with its own answer.
+// TestConcurrentChanges checks that each of many concurrent address changes takes effect and gets its own
+// result.
 func TestConcurrentChanges(t *testing.T) {
 	l := newLab(t)
 	s := l.n1.newAddress(Options{}).ns
@@ -35,7 +36,7 @@ func TestConcurrentChanges(t *testing.T) {
 		wg.Wait()
 	}
 	all(func(i int) error { return s.add(eth, addr(i), addrConfig{label: "eth0:picket"}) })
-	all(func(i int) error { // every second one is there: the answer is that one's
+	all(func(i int) error { // Remove the odd addresses and add the even ones again, which must fail with EEXIST.
 		if i%2 == 1 {
 			return s.remove(eth.index, addr(i))
 		}
@@ -55,8 +56,8 @@ func TestConcurrentChanges(t *testing.T) {
 	}
 }
 
-// TestListDuringChanges: a list is whole however many addresses are set and removed meanwhile. One that each change
-// interrupts fails a stop, which has to verify that its address is gone.
+// TestListDuringChanges checks that listing addresses succeeds while many are added and removed. A dump that is
+// interrupted by every change would fail a stop, which must verify that its address is gone.
 func TestListDuringChanges(t *testing.T) {
 	l := newLab(t)
 	s := l.n1.newAddress(Options{}).ns
@@ -67,7 +68,7 @@ func TestListDuringChanges(t *testing.T) {
 	addr := func(i int) netip.Prefix {
 		return netip.PrefixFrom(netip.AddrFrom4([4]byte{10, 77, byte(1 + i/250), byte(1 + i%250)}), 32)
 	}
-	for i := range 500 { // a list takes several packets
+	for i := range 500 { // With this many addresses, a dump spans several packets.
 		if err := s.add(eth, addr(i), addrConfig{}); err != nil {
 			t.Fatal(err)
 		}

@@ -14,11 +14,11 @@ import (
 	"github.com/picket-ha/picket/resources/internal/proctest"
 )
 
-// fakeLease is a node's lease as an address sees it.
+// fakeLease simulates a node's lease for an expiring address.
 type fakeLease struct{ until atomic.Int64 }
 
-// grant gives a grant that lasts until lapse is called. With a short one the kernel would kill the test program
-// whenever that is not scheduled in time (see deadline.Timer).
+// grant issues a grant that lasts until expire is called. With a short grant, the kernel would kill the test
+// process whenever it was not scheduled in time (see deadline.Timer).
 func (l *fakeLease) grant() { l.until.Store(int64(deadline.Now() + time.Hour)) }
 
 // expire ends the grant.
@@ -29,8 +29,8 @@ func (l *fakeLease) options(o Options) Options {
 	return o
 }
 
-// TestExpires: an address is there for as long as grants extend it, and its kernel removes it after the last one. The
-// next grant brings it back, as long as it is started.
+// TestExpires checks that an address remains as long as grants extend it, and that the kernel removes it after
+// the last one. A new grant restores it, unless it has been stopped.
 func TestExpires(t *testing.T) {
 	t.Parallel()
 	g := proctest.NewGroup(t)
@@ -53,7 +53,7 @@ func TestExpires(t *testing.T) {
 			}
 			grants.grant()
 			l.n1.must(a.Start(t.Context(), 1, false))
-			for range 16 { // twice its lifetime
+			for range 16 { // twice the lifetime in total
 				pause(250 * time.Millisecond)
 				grants.grant()
 				a.Extend()
@@ -63,7 +63,7 @@ func TestExpires(t *testing.T) {
 			gone := func() bool { return !hasAddress() }
 			wait.Until(t, time.Second, "it is there as long as it is extended", hasAddress)
 			wait.Until(t, 20*time.Second, "it ends with its lifetime", gone)
-			l.n1.must(a.Monitor(t.Context())) // no failure of this node
+			l.n1.must(a.Monitor(t.Context())) // Expiry is not a failure.
 			if hasAddress() {
 				t.Error("a monitor has put it back without a grant")
 			}
@@ -86,7 +86,8 @@ func TestExpires(t *testing.T) {
 	}
 }
 
-// TestExpiresOnceAdopted: an address that was set for ever is given a lifetime by who takes it over.
+// TestExpiresOnceAdopted checks that an address with an infinite lifetime gets the configured lifetime when it
+// is adopted.
 func TestExpiresOnceAdopted(t *testing.T) {
 	t.Parallel()
 	l, grants := newLab(t), &fakeLease{}

@@ -11,7 +11,7 @@ import (
 	"github.com/vishvananda/netlink"
 )
 
-// rename gives an interface another name, as udev does; the kernel wants it down for that.
+// rename renames an interface, as udev does. The kernel requires the interface to be down for that.
 func (r *testNode) rename(from, to string) {
 	r.t.Helper()
 	r.down(from)
@@ -19,7 +19,8 @@ func (r *testNode) rename(from, to string) {
 	r.up(to)
 }
 
-// An interface has one name of its own and any number of others: the address is set, watched and removed by each.
+// TestAlternativeName checks that an address can be started, monitored, adopted and stopped through an
+// alternative name of its interface.
 func TestAlternativeName(t *testing.T) {
 	for _, p := range []string{"192.168.60.200/24", "fd00:60::200/64"} {
 		l := newLab(t)
@@ -37,7 +38,7 @@ func TestAlternativeName(t *testing.T) {
 				t.Errorf("left behind: %q", got)
 			}
 		}
-		// Another life of the daemon finds it there.
+		// A restarted daemon adopts the address.
 		mustStart(t, a)
 		next := l.n1.newAddress(opt)
 		if err := next.Start(t.Context(), 2, true); err != nil {
@@ -48,8 +49,7 @@ func TestAlternativeName(t *testing.T) {
 	}
 }
 
-// An interface that gets another name while the address is on it: the monitor says so, and the stop finds the address
-// all the same.
+// TestRenamed checks that after the interface is renamed, Monitor fails and Stop still removes the address.
 func TestRenamed(t *testing.T) {
 	for _, p := range []string{"192.168.60.200/24", "fd00:60::200/64"} {
 		l := newLab(t)
@@ -68,8 +68,8 @@ func TestRenamed(t *testing.T) {
 	}
 }
 
-// The cluster file names an interface that is not there, for an address that this machine has always had: the start
-// fails for the interface, and the stop leaves the machine's address alone.
+// TestMistypedInterface checks a configuration that names a nonexistent interface for an address that the
+// machine has always had. Start must fail because of the interface, and Stop must leave the address in place.
 func TestMistypedInterface(t *testing.T) {
 	l := newLab(t)
 	l.n1.addAddr("eth0", "192.168.60.200/24", "")
@@ -81,7 +81,8 @@ func TestMistypedInterface(t *testing.T) {
 	}
 }
 
-// What a look beforehand says is what the start says; an address that is where it belongs is fine.
+// TestExamine checks that Examine reports the same problems as Start, and accepts an address that picket has
+// already started.
 func TestExamine(t *testing.T) {
 	l := newLab(t)
 	l.n1.plug(l.sw, "eth1", "p1b")
@@ -98,7 +99,7 @@ func TestExamine(t *testing.T) {
 	a := l.n1.newAddress(Options{ProbeWait: -1})
 	mustStart(t, a)
 	check(Options{}, "", false)
-	check(Options{Interface: "eth1"}, "", false) // it is about to change its interface, by picket's own doing
+	check(Options{Interface: "eth1"}, "", false) // picket added the address and is about to move it to another interface.
 	mustStop(t, a)
 	l.n1.addAddr("eth0", "192.168.60.200/24", "")
 	check(Options{Interface: "eth1"}, "is on interface eth0 of this node but is configured for eth1", true)

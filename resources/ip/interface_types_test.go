@@ -11,7 +11,7 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// addLink adds an interface, or skips the test where the kernel has none of its kind.
+// addLink adds an interface, or skips the test if the kernel does not support its type.
 func (r *testNode) addLink(l netlink.Link) {
 	r.t.Helper()
 	if err := r.nl.LinkAdd(l); err != nil {
@@ -24,7 +24,8 @@ func (r *testNode) addAltName(name, other string) {
 	r.must(r.nl.LinkAddAltName(r.dev(name), other))
 }
 
-// On every kind of interface, by whichever of its names, an address starts, is watched, comes back, and moves.
+// TestInterfaceTypes checks that an address can be started, monitored, restored and moved on each type of
+// interface, and by an alternative interface name.
 func TestInterfaceTypes(t *testing.T) {
 	t.Parallel()
 	vlan := func(name string) func(r *testNode) {
@@ -36,8 +37,8 @@ func TestInterfaceTypes(t *testing.T) {
 	}
 	for _, c := range []struct {
 		name, on string
-		make     func(r *testNode) // on both nodes
-		far      func(r *testNode) // at the client, where it needs another way
+		make     func(r *testNode) // sets up the interface on each node
+		far      func(r *testNode) // sets up the client, if it needs a matching interface
 	}{
 		{name: "alternative name", on: "svc0", make: func(r *testNode) { r.addAltName("eth0", "svc0") }},
 		{name: "former name", on: "eth0", make: func(r *testNode) { r.rename("eth0", "lan0"); r.addAltName("lan0", "eth0") }},
@@ -94,7 +95,8 @@ func TestInterfaceTypes(t *testing.T) {
 	}
 }
 
-// A dummy interface has no neighbours: an address on it is for programs of the node, or routed to it.
+// TestDummy checks an address on a dummy interface, which has no neighbors. Such an address is for local
+// programs or for routed traffic.
 func TestDummy(t *testing.T) {
 	r := newTestNode(t)
 	r.addLink(&netlink.Dummy{LinkAttrs: netlink.LinkAttrs{Name: "svc0"}})
@@ -108,7 +110,8 @@ func TestDummy(t *testing.T) {
 	mustStop(t, a)
 }
 
-// A port of a bridge never hears who answers its questions: a start says so, unless the bridge knows the way.
+// TestBridgePort checks that Start and Examine reject a bridge port, which never receives ARP replies, and that
+// Start accepts it once the bridge has an address in the subnet.
 func TestBridgePort(t *testing.T) {
 	l := newLab(t)
 	l.n1.addLink(&netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: "br0"}})

@@ -24,7 +24,8 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// newLab6 is the lab with IPv6 addresses: the nodes have .11 and .12, the client .9 of fd00:60::/64.
+// newLab6 is like newLab, but also assigns IPv6 addresses in fd00:60::/64: ::11 and ::12 to the nodes, and ::9
+// to the client.
 func newLab6(t testing.TB) *lab {
 	t.Helper()
 	l := newLab(t)
@@ -42,7 +43,7 @@ func (r *testNode) addAddr6(name, cidr string, flags int) {
 	r.must(r.nl.AddrAdd(r.dev(name), a))
 }
 
-// addrs6 lists where the service address is on an interface, with what the kernel says of it.
+// addrs6 returns the IPv6 virtual IPs on an interface, each followed by its flags.
 func (r *testNode) addrs6(name string) []string {
 	r.t.Helper()
 	list, err := r.nl.AddrList(r.dev(name), netlink.FAMILY_V6)
@@ -63,7 +64,7 @@ func (r *testNode) addrs6(name string) []string {
 	return out
 }
 
-// sysctl sets a value of the node's network.
+// sysctl writes a setting under /proc/sys/net in the node's namespace.
 func (r *testNode) sysctl(path, value string) {
 	r.t.Helper()
 	r.runInside(func() error { return os.WriteFile("/proc/sys/net/"+path, []byte(value), 0o644) })
@@ -77,16 +78,16 @@ func (r *testNode) newAddress6(opt Options) *Address {
 	return r.newAddress(opt)
 }
 
-// ndpMessage is one neighbour discovery message as an observer read it off the wire, byte by byte.
+// ndpMessage is a captured neighbor discovery message, decoded independently of the code under test.
 type ndpMessage struct {
 	at                          time.Time
 	ethTo, ethFrom              net.HardwareAddr
 	from, to, target            netip.Addr
 	icmpType, hopLimit          byte
-	router, solicited, override bool // flags of an advertisement: R, S, O
-	option                      byte // type of the only option, 0 where there is none
+	router, solicited, override bool // R, S and O flags of an advertisement
+	option                      byte // type of the only option, or 0 if there is none
 	hw                          net.HardwareAddr
-	checksumOK                  bool // the checksum is right
+	checksumOK                  bool
 }
 
 func parseNDPMessage(b []byte) (ndpMessage, bool) {
@@ -116,7 +117,8 @@ func parseNDPMessage(b []byte) (ndpMessage, bool) {
 	return m, true
 }
 
-// checksum is RFC 8200 8.1 over the addresses and the message; 0 when it is right.
+// checksum computes the checksum of RFC 8200 8.1 over the addresses and the message. The result is 0 for a
+// valid message.
 func checksum(addrs, msg []byte) uint16 {
 	var sum uint32
 	for _, part := range [][]byte{addrs, {0, 0, byte(len(msg) >> 8), byte(len(msg)), 0, 0, 0, 58}, msg} {
@@ -135,7 +137,8 @@ type ndpObserver struct {
 	list []ndpMessage
 }
 
-// observeNDP reads what reaches a node's interface from one hardware address about the service address.
+// observeNDP captures the neighbor discovery messages about the virtual IP that reach an interface from the
+// hardware address from.
 func (r *testNode) observeNDP(name string, from net.HardwareAddr) *ndpObserver {
 	r.t.Helper()
 	o := &ndpObserver{}
@@ -144,7 +147,7 @@ func (r *testNode) observeNDP(name string, from net.HardwareAddr) *ndpObserver {
 		l := r.dev(name).Attrs()
 		conn, err = packet.Listen(&net.Interface{Index: l.Index, Name: name, HardwareAddr: l.HardwareAddr}, packet.Raw, unix.ETH_P_IPV6, nil)
 		if err == nil {
-			err = conn.SetPromiscuous(true) // solicited-node groups are not this host's
+			err = conn.SetPromiscuous(true) // This host has not joined the solicited-node group.
 		}
 		return err
 	})
@@ -168,7 +171,8 @@ func (r *testNode) observeNDP(name string, from net.HardwareAddr) *ndpObserver {
 	return o
 }
 
-// messages returns the messages of one kind: 135 solicitations, 136 advertisements to all nodes.
+// messages returns the captured messages of one ICMPv6 type: 135 for solicitations, or 136 for advertisements
+// to all nodes.
 func (o *ndpObserver) messages(kind byte) []ndpMessage {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -192,8 +196,8 @@ func cachedMAC6(r *testNode) net.HardwareAddr {
 	return nil
 }
 
-// serveName6 answers datagrams to the service address, whether the node has it already or not. It is bound
-// to that address: from a socket bound to none the answers would come from the node's own.
+// serveName6 replies with name to datagrams for the IPv6 virtual IP. It binds to that address even if the node
+// does not have it yet, because an unbound socket would reply from the node's own address.
 func serveName6(r *testNode, name string) {
 	var c net.PacketConn
 	free := net.ListenConfig{Control: func(_, _ string, raw syscall.RawConn) error {
@@ -218,10 +222,11 @@ func serveName6(r *testNode, name string) {
 	}()
 }
 
-// queryName6 sends one datagram to the service address and returns who answers within 300 ms.
+// queryName6 sends one datagram to the IPv6 virtual IP, and returns the name of the node that replies within
+// 300 ms, or "".
 func queryName6(r *testNode) string { return queryName6Within(r, 300*time.Millisecond) }
 
-// queryName6Within is like ask6, with another timeout.
+// queryName6Within is like queryName6 with the given timeout.
 func queryName6Within(r *testNode, timeout time.Duration) string {
 	var c net.Conn
 	r.runInside(func() (err error) { c, err = net.Dial("udp6", "["+vip6.String()+"]:7007"); return err })
@@ -235,8 +240,8 @@ func queryName6Within(r *testNode, timeout time.Duration) string {
 	return string(buf[:n])
 }
 
-// TestFailover6 moves an IPv6 address between two nodes: the client's neighbour cache must follow at
-// once without the client sending anything, and the address must be served at once.
+// TestFailover6 checks that when an IPv6 address moves between two nodes, the client's neighbor cache follows
+// immediately without the client sending anything, and that the address is reachable immediately.
 func TestFailover6(t *testing.T) {
 	t.Parallel()
 	for _, policy := range []DAD{DADProbe, DADOff} {
@@ -276,8 +281,8 @@ func TestFailover6(t *testing.T) {
 	}
 }
 
-// TestStartWaitsForLocalRoute: the first packet that a client sends after the start returned is answered, however
-// slow the kernel is in making the address's route. (Without the wait, one start in three returned before.)
+// TestStartWaitsForLocalRoute checks that the first packet after Start returns is answered, however slowly the
+// kernel creates the local route. Without the wait, about one start in three returns too early.
 func TestStartWaitsForLocalRoute(t *testing.T) {
 	l := newLab6(t)
 	serveName6(l.n1, "n1")
@@ -298,7 +303,7 @@ func TestStartWaitsForLocalRoute(t *testing.T) {
 	}
 }
 
-// link is the resource's interface as the node has it.
+// link returns the current state of eth0 in the namespace of a.
 func (r *testNode) link(a *Address) link {
 	r.t.Helper()
 	l, err := a.ns.link("eth0", 0)
@@ -306,8 +311,8 @@ func (r *testNode) link(a *Address) link {
 	return l
 }
 
-// TestConflict6: the holder of the address is named by its MAC under either policy, nothing is left
-// behind, and what was sent claimed nothing.
+// TestConflict6 checks, for both detection policies, that a conflict names the other machine's hardware
+// address, leaves nothing configured and sends no advertisement.
 func TestConflict6(t *testing.T) {
 	t.Parallel()
 	for _, policy := range []DAD{DADProbe, DADKernel} {
@@ -315,7 +320,7 @@ func TestConflict6(t *testing.T) {
 			l := newLab6(t)
 			l.n2.addAddr6("eth0", "fd00:60::200/64", unix.IFA_F_NODAD)
 			o := l.client.observeNDP("eth0", l.n1.mac("eth0"))
-			a := l.n1.newAddress6(Options{DAD: policy, ProbeWait: time.Hour}) // The answer must end the wait.
+			a := l.n1.newAddress6(Options{DAD: policy, ProbeWait: time.Hour}) // The reply must end the wait.
 			ctx := wait.Context(t, time.Minute)
 			wantErr(t, a.Start(ctx, 1, false), "fd00:60::200 is already in use by "+l.n2.mac("eth0").String()+" on eth0")
 			if ctx.Err() != nil {
@@ -334,7 +339,7 @@ func TestConflict6(t *testing.T) {
 	}
 }
 
-// TestDADOff: without a question a duplicate goes unseen; that is what `off` means.
+// TestDADOff checks that with DADOff no probe is sent and a duplicate goes undetected.
 func TestDADOff(t *testing.T) {
 	l := newLab6(t)
 	l.n2.addAddr6("eth0", "fd00:60::200/64", unix.IFA_F_NODAD)
@@ -346,7 +351,8 @@ func TestDADOff(t *testing.T) {
 	}
 }
 
-// TestKernelDAD: the start returns when the kernel has asked, not before, and gives up with its time.
+// TestKernelDAD checks that Start returns only after the kernel has finished duplicate address detection, and
+// that it gives up when its context ends.
 func TestKernelDAD(t *testing.T) {
 	t.Parallel()
 	l := newLab6(t)
@@ -375,7 +381,7 @@ func TestKernelDAD(t *testing.T) {
 	}
 }
 
-// TestProbeRetransmits: whoever did not hear the first question answers the next one.
+// TestProbeRetransmits checks that a machine that missed the first probe is detected by the next one.
 func TestProbeRetransmits(t *testing.T) {
 	t.Parallel()
 	l := newLab6(t)
@@ -385,15 +391,16 @@ func TestProbeRetransmits(t *testing.T) {
 	go func() { res <- a.Start(t.Context(), 1, false) }()
 	go func() { res6 <- a6.Start(t.Context(), 1, false) }()
 	wait.Until(t, 5*time.Second, "the probes", func() bool { return len(o.packetsFrom(l.n1.mac("eth0"))) > 0 && len(o6.messages(135)) > 0 })
-	l.n2.addAddr("eth0", "192.168.60.200/24", "") // neither says anything by itself
+	l.n2.addAddr("eth0", "192.168.60.200/24", "") // Neither address is announced.
 	l.n2.addAddr6("eth0", "fd00:60::200/64", unix.IFA_F_NODAD)
 	wantErr(t, <-res, "192.168.60.200 is already in use by "+l.n2.mac("eth0").String()+" on eth0")
 	wantErr(t, <-res6, "fd00:60::200 is already in use by "+l.n2.mac("eth0").String()+" on eth0")
 }
 
-// TestProbeRace: another host that asks for the address at the same time is a conflict too; its
-// question goes to a group that this host hears only because the probe joined it. A host that has not asked yet when
-// it hears this one's question gives way. The kernel asks after a random part of router_solicitation_delay seconds.
+// TestProbeRace checks that another host that probes for the address at the same time is a conflict. Its probe
+// goes to a multicast group that this host receives only because it joined the group for its own probe. A host
+// that has not yet probed when it receives this host's probe gives up instead. The kernel probes after a random
+// fraction of router_solicitation_delay seconds.
 func TestProbeRace(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -408,14 +415,14 @@ func TestProbeRace(t *testing.T) {
 			res := make(chan error)
 			go func() { res <- a.Start(t.Context(), 1, false) }()
 			wait.Until(t, 5*time.Second, "the probe", func() bool { return len(o.messages(135)) > 0 })
-			l.n1.runInside(func() error { // a veth hears every group: whether the card was told of this one is asked for
+			l.n1.runInside(func() error { // A veth receives every group, so check explicitly that this one was joined.
 				b, err := os.ReadFile("/proc/thread-self/net/dev_mcast")
 				if !strings.Contains(string(b), "3333ff000200") {
 					t.Errorf("the solicited-node group was not joined:\n%s", b)
 				}
 				return err
 			})
-			l.n2.addAddr6("eth0", "fd00:60::200/64", 0) // the kernel of n2 asks
+			l.n2.addAddr6("eth0", "fd00:60::200/64", 0) // The kernel of n2 probes for the address.
 			if c.taken {
 				wantErr(t, <-res, "fd00:60::200 is already in use by "+l.n2.mac("eth0").String()+" on eth0")
 				return
@@ -430,8 +437,8 @@ func TestProbeRace(t *testing.T) {
 	}
 }
 
-// TestAnnouncements6 looks at every byte on the wire that matters: the probe of RFC 4862 5.4.2, the
-// unsolicited advertisements of RFC 4861 7.2.6, a burst, refreshes, nothing after the stop.
+// TestAnnouncements6 checks the frames on the wire: the probe (RFC 4862 5.4.2), the burst and the refreshes of
+// unsolicited advertisements (RFC 4861 7.2.6), and that nothing is sent after the stop.
 func TestAnnouncements6(t *testing.T) {
 	t.Parallel()
 	l := newLab6(t)
@@ -462,15 +469,15 @@ func TestAnnouncements6(t *testing.T) {
 	wait.Until(t, 5*time.Second, "an announcement as a router", func() bool { n := o.messages(136); return n[len(n)-1].router })
 	mustStop(t, a)
 	n := len(o.messages(136))
-	a.Announce() // not started: nothing
+	a.Announce() // This does nothing, because the address is stopped.
 	pause(400 * time.Millisecond)
 	if got := len(o.messages(136)); got != n {
 		t.Errorf("%d messages after the stop", got-n)
 	}
 }
 
-// TestSource: what the node sends by itself comes from its own address unless the configuration says
-// otherwise (RFC 6724 5, rule 3).
+// TestSource checks that the node's outgoing traffic uses its own address unless Options.Source is set (RFC
+// 6724 5, rule 3).
 func TestSource(t *testing.T) {
 	from := func(r *testNode) string {
 		var c net.Conn
@@ -487,7 +494,7 @@ func TestSource(t *testing.T) {
 	mustStop(t, a)
 	b := l.n1.newAddress6(Options{DAD: DADOff, Source: true})
 	mustStart(t, b)
-	if got := from(l.n1); got != "fd00:60::200" { // the longest match wins now (rule 8)
+	if got := from(l.n1); got != "fd00:60::200" { // Now the longest matching prefix wins (rule 8).
 		t.Errorf("with source: true the node speaks from %s", got)
 	}
 	if d := cmp.Diff([]string{"fd00:60::200/64"}, l.n1.addrs6("eth0")); d != "" {
@@ -495,8 +502,8 @@ func TestSource(t *testing.T) {
 	}
 }
 
-// TestDuplicateAtMonitor: an address that the kernel calls a duplicate is on the interface and served
-// by nobody: the monitor says so, and a start sets it anew once it is free.
+// TestDuplicateAtMonitor checks that Monitor reports an address that is on the interface but failed the
+// kernel's duplicate address detection, and that Start adds it again once it is free.
 func TestDuplicateAtMonitor(t *testing.T) {
 	t.Parallel()
 	l := newLab6(t)
@@ -518,12 +525,13 @@ func TestDuplicateAtMonitor(t *testing.T) {
 	}
 }
 
-// TestIPv6Disabled: an interface without IPv6 is one clear sentence, at the start and at the monitor.
+// TestIPv6Disabled checks that Start and Monitor return the same clear error for an interface on which IPv6 is
+// disabled.
 func TestIPv6Disabled(t *testing.T) {
 	l := newLab6(t)
 	a := l.n1.newAddress6(Options{})
 	mustStart(t, a)
-	l.n1.sysctl("ipv6/conf/eth0/disable_ipv6", "1") // the kernel drops every address
+	l.n1.sysctl("ipv6/conf/eth0/disable_ipv6", "1") // The kernel removes all IPv6 addresses.
 	want := "IPv6 is disabled on eth0: enable it with: sysctl -w net.ipv6.conf.eth0.disable_ipv6=0"
 	wantErr(t, a.Monitor(t.Context()), want)
 	mustStop(t, a)
@@ -532,8 +540,8 @@ func TestIPv6Disabled(t *testing.T) {
 	mustStart(t, a)
 }
 
-// TestAdoptExisting6: what is there is adopted, and set anew where its prefix length differs; /128 is a length
-// as any other, and taking the address away keeps the node's own with its network.
+// TestAdoptExisting6 checks that an existing IPv6 address is added again if its prefix length differs and is
+// otherwise adopted, and that a /128 address is served and removed like any other.
 func TestAdoptExisting6(t *testing.T) {
 	t.Parallel()
 	l := newLab6(t)
@@ -556,7 +564,8 @@ func TestAdoptExisting6(t *testing.T) {
 	}
 }
 
-// Where a network manager keeps the route of the subnet, a service address is served by that, and leaves none behind.
+// TestNoRouteIsLeft6 checks that a virtual IP uses the subnet route that a network manager maintains, and
+// leaves no route of its own behind.
 func TestNoRouteIsLeft6(t *testing.T) {
 	l := newLab(t)
 	l.client.addAddr6("eth0", "fd00:60::9/64", unix.IFA_F_NODAD)

@@ -11,7 +11,7 @@ import (
 
 var vip6 = netip.MustParseAddr("fd00:60::200")
 
-// TestNeighbourMessages covers which messages are a conflict and which are not.
+// TestNeighbourMessages checks which neighbor discovery messages count as conflicts.
 func TestNeighbourMessages(t *testing.T) {
 	own, other, third := net.HardwareAddr{2, 0, 0, 0, 0, 1}, net.HardwareAddr{2, 0, 0, 0, 0, 2}, net.HardwareAddr{2, 0, 0, 0, 0, 3}
 	nobody, stranger := netip.IPv6Unspecified(), netip.MustParseAddr("fd00:60::7")
@@ -49,7 +49,7 @@ func TestNeighbourMessages(t *testing.T) {
 				t.Errorf("%s cut to %d bytes: %s", c.name, n, got)
 			}
 		}
-		f.data[21] = 254 // it was forwarded: it is nobody's neighbour
+		f.data[21] = 254 // A forwarded message does not come from a neighbor.
 		if got := (ndpProtocol{}).conflictingMAC(f.data, own, vip6); got != nil {
 			t.Errorf("%s, forwarded: %s", c.name, got)
 		}

@@ -43,7 +43,7 @@ func wantErr(t *testing.T, err error, want string) {
 	}
 }
 
-// cachedMAC is the hardware address a node has for the service address, nil where it has none.
+// cachedMAC returns the hardware address that a node's neighbor cache has for the IPv4 virtual IP, or nil.
 func cachedMAC(r *testNode) net.HardwareAddr {
 	list, err := r.nl.NeighList(r.dev("eth0").Attrs().Index, netlink.FAMILY_V4)
 	r.must(err)
@@ -55,7 +55,7 @@ func cachedMAC(r *testNode) net.HardwareAddr {
 	return nil
 }
 
-// serveName answers datagrams on a node; it returns its name for itself.
+// serveName makes a node reply to every datagram on UDP port 7007 with name.
 func serveName(r *testNode, name string) {
 	var c net.PacketConn
 	r.runInside(func() (err error) { c, err = net.ListenPacket("udp4", "0.0.0.0:7007"); return err })
@@ -74,14 +74,15 @@ func serveName(r *testNode, name string) {
 	}()
 }
 
-// TestFailover moves the address between two nodes: the client's neighbour cache must follow at once
-// without the client sending anything, also right after an earlier move (locktime).
+// TestFailover checks that when the address moves between two nodes, the client's neighbor cache follows
+// immediately without the client sending anything, even within the locktime of an earlier move.
 func TestFailover(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	serveName(l.n1, "n1")
 	serveName(l.n2, "n2")
-	a1, a2 := l.n1.newAddress(Options{Refresh: -1}), l.n2.newAddress(Options{Refresh: -1}) // Only the burst can move it.
+	// Only the initial burst can update the cache.
+	a1, a2 := l.n1.newAddress(Options{Refresh: -1}), l.n2.newAddress(Options{Refresh: -1})
 	mustStart(t, a1)
 	wait.Until(t, 5*time.Second, "an answer of n1", func() bool { return queryName(l.client) == "n1" })
 	if got := cachedMAC(l.client); !bytes.Equal(got, l.n1.mac("eth0")) {
@@ -117,7 +118,7 @@ func TestConflict(t *testing.T) {
 	l := newLab(t)
 	l.n2.addAddr("eth0", "192.168.60.200/24", "")
 	o := l.client.observeARP("eth0")
-	a := l.n1.newAddress(Options{ProbeWait: time.Hour}) // The answer must end the wait.
+	a := l.n1.newAddress(Options{ProbeWait: time.Hour}) // The reply must end the wait.
 	ctx := wait.Context(t, time.Minute)
 	err := a.Start(ctx, 1, false)
 	wantErr(t, err, "192.168.60.200 is already in use by "+l.n2.mac("eth0").String()+" on eth0")
@@ -142,8 +143,8 @@ func TestConflict(t *testing.T) {
 	}
 }
 
-// TestNothingConfiguredDuringProbe sees that nothing is configured while the probe waits, and that a start whose time is
-// up configures nothing.
+// TestNothingConfiguredDuringProbe checks that the address is added neither while the probe waits nor after the
+// start is canceled.
 func TestNothingConfiguredDuringProbe(t *testing.T) {
 	l := newLab(t)
 	o := l.client.observeARP("eth0")
@@ -164,8 +165,8 @@ func TestNothingConfiguredDuringProbe(t *testing.T) {
 	}
 }
 
-// TestAnnouncements looks at what is on the wire: both forms with the right targets, a burst at once,
-// refreshes, another burst when asked, nothing after the stop.
+// TestAnnouncements checks the frames on the wire: both ARP forms with the correct targets, an immediate burst,
+// the refreshes, and that nothing is sent after the stop.
 func TestAnnouncements(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
@@ -193,7 +194,7 @@ func TestAnnouncements(t *testing.T) {
 	}
 	mustStop(t, a)
 	l.n1.addAddr("eth0", ownAddr, "")
-	canConnect(l.n1, "192.168.60.9") // Its ARP request shows that the observer has read all earlier packets.
+	canConnect(l.n1, "192.168.60.9") // The resulting ARP request shows that the observer has read all earlier packets.
 	wait.Until(t, time.Minute, "the ARP request", func() bool {
 		return slices.ContainsFunc(o.packetsFrom(hw), func(h arpPacket) bool { return h.TargetIP != vip })
 	})
@@ -201,7 +202,7 @@ func TestAnnouncements(t *testing.T) {
 		return len(slices.DeleteFunc(o.packetsFrom(hw), func(h arpPacket) bool { return h.TargetIP != vip }))
 	}
 	n := announced()
-	a.Announce() // not started: nothing
+	a.Announce() // This does nothing, because the address is stopped.
 	pause(400 * time.Millisecond)
 	if got := announced(); got != n {
 		t.Errorf("%d packets after the stop", got-n)
@@ -224,7 +225,8 @@ func TestAnnounceAgain(t *testing.T) {
 	}
 }
 
-// TestLinkRecreated: announcements follow an interface that vanished and came back with another index.
+// TestLinkRecreated checks that announcements resume on an interface that was deleted and recreated with
+// another index.
 func TestLinkRecreated(t *testing.T) {
 	l := newLab(t)
 	var log logBuffer
@@ -241,7 +243,8 @@ func TestLinkRecreated(t *testing.T) {
 	}
 }
 
-// TestAdoptExisting: what an earlier life of the daemon has left is taken, and removed by the stop.
+// TestAdoptExisting checks that an address left by an earlier daemon process is adopted, and is removed by the
+// stop.
 func TestAdoptExisting(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
@@ -270,7 +273,7 @@ func TestAdoptExisting(t *testing.T) {
 				t.Errorf("log:\n%s", got)
 			}
 			wait.Until(t, 5*time.Second, "announcements", func() bool { return len(o.packetsFrom(l.n1.mac("eth0"))) > 4 })
-			mustStart(t, a) // a second start changes nothing
+			mustStart(t, a) // A second start changes nothing.
 			mustStop(t, a)
 			if got := l.n1.addrs("eth0"); len(got) != 0 {
 				t.Errorf("left behind: %q", got)
@@ -279,8 +282,8 @@ func TestAdoptExisting(t *testing.T) {
 	}
 }
 
-// TestMachineAddressIsKept: an address that picket did not set is neither taken by a start nor removed by the stop after it,
-// whatever its prefix length, and named until it is gone.
+// TestMachineAddressIsKept checks that an interface's only address, which picket did not add, is neither
+// adopted by Start nor removed by Stop, whatever its prefix length. Others must report it until it is gone.
 func TestMachineAddressIsKept(t *testing.T) {
 	for _, cidr := range []string{"192.168.60.200/24", "192.168.60.200/32"} {
 		l := newLab(t)
@@ -304,7 +307,7 @@ func TestMachineAddressIsKept(t *testing.T) {
 		if got := a.Others(t.Context(), true); got != "" {
 			t.Errorf("%q", got)
 		}
-		l.n1.addAddr("eth0", cidr, "eth0:picket") // of a life that nobody knows of
+		l.n1.addAddr("eth0", cidr, "eth0:picket") // as if left by an unknown earlier process
 		l.n1.must(a.StopOwn(t.Context(), false))
 		if got := l.n1.addrs("eth0"); len(got) != 0 {
 			t.Errorf("left behind: %q", got)
@@ -312,8 +315,8 @@ func TestMachineAddressIsKept(t *testing.T) {
 	}
 }
 
-// TestPreconfiguredVIPIsAdopted: a service address that the network's configuration sets beside the machine's own serves the
-// group, and goes with it.
+// TestPreconfiguredVIPIsAdopted checks that a virtual IP that the network configuration added alongside the
+// machine's own address is adopted, and is removed by the stop.
 func TestPreconfiguredVIPIsAdopted(t *testing.T) {
 	l := newLab(t)
 	l.n1.addAddr("eth0", "192.168.60.11/24", "")
@@ -342,7 +345,7 @@ func TestLabel(t *testing.T) {
 	}
 }
 
-// TestLinkFailures names what is wrong with the link, in Start and Monitor alike.
+// TestLinkFailures checks the errors that Start and Monitor return for an unusable interface.
 func TestLinkFailures(t *testing.T) {
 	l := newLab(t)
 	a := l.n1.newAddress(Options{ProbeWait: -1})
@@ -363,8 +366,8 @@ func TestLinkFailures(t *testing.T) {
 	both("eth0 does not exist on this node")
 }
 
-// TestCarrierLost: an address whose NIC has lost its carrier is still there, and no failure: that it must move is said
-// by who knows of a better node.
+// TestCarrierLost checks that a lost carrier does not fail the health check. The leader, which knows whether a
+// better node exists, decides whether the address moves.
 func TestCarrierLost(t *testing.T) {
 	l := newLab(t)
 	a := l.n1.newAddress(Options{ProbeWait: -1})
@@ -377,8 +380,8 @@ func TestCarrierLost(t *testing.T) {
 	mustStop(t, a)
 }
 
-// TestOtherInterface: an address that somebody else has set elsewhere on this node is refused by name, and a stop
-// leaves it there; one that may be ours is not called gone.
+// TestOtherInterface checks that Start names another interface on which something else has added the address,
+// and that Stop leaves it there. Stop must remove such an address if it has picket's label.
 func TestOtherInterface(t *testing.T) {
 	l := newLab(t)
 	l.n1.plug(l.sw, "eth1", "p1b")
@@ -394,14 +397,15 @@ func TestOtherInterface(t *testing.T) {
 	}
 	addr, _ := netlink.ParseAddr("192.168.60.200/24")
 	l.n1.must(l.n1.nl.AddrDel(l.n1.dev("eth1"), addr))
-	l.n1.addAddr("eth1", "192.168.60.200/24", "eth1:picket") // ours, of before a change of the interface
+	l.n1.addAddr("eth1", "192.168.60.200/24", "eth1:picket") // as if picket added it before the configured interface changed
 	mustStop(t, a)
 	if got := l.n1.addrs("eth1"); len(got) != 0 {
 		t.Errorf("left behind: %q", got)
 	}
 }
 
-// TestStopFailsOnUnlabeledAddress: where the name of a NIC leaves no room for the label, nobody can tell whose an address is.
+// TestStopFailsOnUnlabeledAddress checks that Stop fails if the address is on another interface whose name is
+// too long for a label, so that its origin is unknown.
 func TestStopFailsOnUnlabeledAddress(t *testing.T) {
 	l := newLab(t)
 	l.n1.plug(l.sw, "enp129s0f0np1", "p1b")
@@ -411,7 +415,7 @@ func TestStopFailsOnUnlabeledAddress(t *testing.T) {
 		"192.168.60.200 is still on enp129s0f0np1: remove it with: ip addr del 192.168.60.200/24 dev enp129s0f0np1")
 }
 
-// TestSecondaries: removing the first address of a subnet must keep the others.
+// TestSecondaries checks that removing the first address of a subnet keeps the others.
 func TestSecondaries(t *testing.T) {
 	l := newLab(t)
 	first := l.n1.newAddress(Options{ProbeWait: -1})
@@ -425,7 +429,8 @@ func TestSecondaries(t *testing.T) {
 	mustStop(t, second)
 }
 
-// TestLoopback: an interface that speaks no ARP carries an address without probe and announcement.
+// TestLoopback checks that an address works on an interface without ARP, where it is neither probed nor
+// announced.
 func TestLoopback(t *testing.T) {
 	r := newTestNode(t)
 	r.up("lo")
@@ -449,7 +454,7 @@ func TestClosed(t *testing.T) {
 	}
 }
 
-// TestStartLatency prints what a start costs beside the wait for the probe.
+// TestStartLatency logs the duration of a start, excluding the probe wait, and of a stop.
 func TestStartLatency(t *testing.T) {
 	l := newLab(t)
 	a := l.n1.newAddress(Options{ProbeWait: -1})
@@ -467,7 +472,7 @@ func TestStartLatency(t *testing.T) {
 	t.Logf("start without probe wait: p50 %v p99 %v; stop: p50 %v p99 %v", starts[50], starts[98], stops[50], stops[98])
 }
 
-// BenchmarkStart measures a start, without the wait for the probe, and a stop.
+// BenchmarkStart measures a start, excluding the probe wait, followed by a stop.
 func BenchmarkStart(b *testing.B) {
 	l := newLab(b)
 	a := l.n1.newAddress(Options{ProbeWait: -1})
@@ -481,10 +486,11 @@ func BenchmarkStart(b *testing.B) {
 	}
 }
 
-// queryName sends one datagram to the service address and returns who answers within 300 ms.
+// queryName sends one datagram to the IPv4 virtual IP, and returns the name of the node that replies within 300
+// ms, or "".
 func queryName(r *testNode) string { return queryNameWithin(r, 300*time.Millisecond) }
 
-// queryNameWithin is like ask, with another timeout.
+// queryNameWithin is like queryName with the given timeout.
 func queryNameWithin(r *testNode, timeout time.Duration) string {
 	var c net.Conn
 	r.runInside(func() (err error) { c, err = net.Dial("udp4", vip.String()+":7007"); return err })

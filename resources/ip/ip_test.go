@@ -43,7 +43,8 @@ func TestOptions(t *testing.T) {
 	}
 }
 
-// TestPolicyOptions covers what only one family knows.
+// TestPolicyOptions checks that New rejects IPv6-only options for an IPv4 address, and an unsupported detection
+// policy.
 func TestPolicyOptions(t *testing.T) {
 	v4, v6 := netip.MustParsePrefix("192.168.60.200/24"), netip.MustParsePrefix("fd00:60::200/64")
 	for _, c := range []struct {
@@ -61,7 +62,7 @@ func TestPolicyOptions(t *testing.T) {
 	}
 }
 
-// TestConflictPackets covers which packets are a conflict (RFC 5227 2.1.1) and which are not.
+// TestConflictPackets checks which ARP packets count as conflicts (RFC 5227 2.1.1).
 func TestConflictPackets(t *testing.T) {
 	own := net.HardwareAddr{2, 0, 0, 0, 0, 1}
 	other := net.HardwareAddr{2, 0, 0, 0, 0, 2}

@@ -24,7 +24,7 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// testNode is one network namespace of a test.
+// testNode is a network namespace that represents one machine in a test.
 type testNode struct {
 	t  testing.TB
 	do func(func() error) error
@@ -32,7 +32,7 @@ type testNode struct {
 	nl *netlink.Handle
 }
 
-// runInside runs f on a thread of the namespace.
+// runInside runs f on a thread in the namespace, and fails the test if f returns an error.
 func (r *testNode) runInside(f func() error) { r.t.Helper(); r.must(r.do(f)) }
 
 func (r *testNode) must(err error) {
@@ -59,12 +59,12 @@ func (r *testNode) addAddr(name, cidr, label string) {
 
 func TestMain(m *testing.M) {
 	if os.Geteuid() != 0 {
-		_ = testns.Program(unix.CLONE_NEWNET | unix.CLONE_NEWNS) // where that cannot be each test says so
+		_ = testns.Program(unix.CLONE_NEWNET | unix.CLONE_NEWNS) // If this fails, each test reports the problem itself.
 	}
 	goleak.VerifyTestMain(m)
 }
 
-// newTestNode makes an empty network namespace that ends with the test.
+// newTestNode creates an empty network namespace that is deleted when the test ends.
 func newTestNode(t testing.TB) *testNode {
 	t.Helper()
 	n := testns.New(t)
@@ -74,7 +74,7 @@ func newTestNode(t testing.TB) *testNode {
 func (r *testNode) up(name string)   { r.t.Helper(); r.must(r.nl.LinkSetUp(r.dev(name))) }
 func (r *testNode) down(name string) { r.t.Helper(); r.must(r.nl.LinkSetDown(r.dev(name))) }
 
-// addrs lists the IPv4 addresses of an interface as the kernel has them.
+// addrs returns the IPv4 addresses of an interface with their labels, in the kernel's order.
 func (r *testNode) addrs(name string) []string {
 	r.t.Helper()
 	list, err := r.nl.AddrList(r.dev(name), netlink.FAMILY_V4)
@@ -88,7 +88,7 @@ func (r *testNode) addrs(name string) []string {
 
 func (r *testNode) mac(name string) net.HardwareAddr { return r.dev(name).Attrs().HardwareAddr }
 
-// plug makes NAME on the node, with its other end PORT on the bridge of the switch.
+// plug creates a veth pair with the end name on the node and the end port on the bridge of sw.
 func (r *testNode) plug(sw *testNode, name, port string) {
 	r.t.Helper()
 	v := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: port}, PeerName: name, PeerNamespace: netlink.NsFd(int(r.ns))}
@@ -98,7 +98,8 @@ func (r *testNode) plug(sw *testNode, name, port string) {
 	r.up(name)
 }
 
-// lab is two nodes and a client on one bridge; the nodes' eth0 has no address, the client's has .9.
+// lab is a test network of two nodes and a client on one bridge. The nodes' eth0 has no address, and the
+// client's has 192.168.60.9.
 type lab struct{ sw, n1, n2, client *testNode }
 
 func newLab(t testing.TB) *lab {
@@ -117,7 +118,7 @@ func newLab(t testing.TB) *lab {
 	return l
 }
 
-// waitForForwarding waits for ports of a bridge, which learn before they forward.
+// waitForForwarding waits until the bridge ports are up, since a new port does not forward frames immediately.
 func waitForForwarding(t testing.TB, sw *testNode, ports ...string) {
 	t.Helper()
 	for _, p := range ports {
@@ -128,7 +129,8 @@ func waitForForwarding(t testing.TB, sw *testNode, ports ...string) {
 	}
 }
 
-// newAddress makes an Address on the node and closes it at the end of the test.
+// newAddress creates an Address on the node, by default 192.168.60.200/24 on eth0, and closes it when the test
+// ends.
 func (r *testNode) newAddress(opt Options) *Address {
 	r.t.Helper()
 	if !opt.Prefix.IsValid() {
@@ -146,14 +148,14 @@ func (r *testNode) newAddress(opt Options) *Address {
 
 func pause(d time.Duration) { <-time.After(d) }
 
-// arpPacket is one ARP packet as an observer on the wire saw it.
+// arpPacket is a captured ARP packet.
 type arpPacket struct {
 	at    time.Time
 	ethTo net.HardwareAddr
 	arp.Packet
 }
 
-// arpObserver collects the ARP packets that reach an interface.
+// arpObserver captures the ARP packets that reach an interface.
 type arpObserver struct {
 	mu   sync.Mutex
 	list []arpPacket
@@ -192,7 +194,7 @@ func (r *testNode) observeARP(name string) *arpObserver {
 	return o
 }
 
-// packetsFrom returns what was heard from a hardware address.
+// packetsFrom returns the captured packets whose sender is hw.
 func (o *arpObserver) packetsFrom(hw net.HardwareAddr) []arpPacket {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -205,7 +207,7 @@ func (o *arpObserver) packetsFrom(hw net.HardwareAddr) []arpPacket {
 	return out
 }
 
-// logBuffer is a logger that keeps what is written.
+// logBuffer collects log output. It is safe for concurrent use.
 type logBuffer struct {
 	mu  sync.Mutex
 	buf bytes.Buffer

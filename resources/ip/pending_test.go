@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// TestPendingQueries: the oldest question that has no answer counts.
+// TestPendingQueries checks that oldestAge returns the age of the oldest unanswered request.
 func TestPendingQueries(t *testing.T) {
 	var d pendingQueries
 	now := time.Now()

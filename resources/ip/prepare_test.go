@@ -24,7 +24,8 @@ func countProbes(l *lab, o *arpObserver) int {
 	return n
 }
 
-// startWithoutProbe starts an address in a way that fails if it has to ask by itself.
+// startWithoutProbe starts a with a probe wait of an hour, so that the test hangs unless the start uses the
+// result of Prepare.
 func startWithoutProbe(t *testing.T, a *Address) {
 	t.Helper()
 	a.opt.ProbeWait = time.Hour
@@ -32,10 +33,11 @@ func startWithoutProbe(t *testing.T, a *Address) {
 	a.opt.ProbeWait = DefaultProbeWait
 }
 
-// checkStartConflicts checks that a start names the machine that has the address. The probe waits for as long as the reply takes.
+// checkStartConflicts checks that Start fails and names the hardware address by. The probe waits as long as the
+// reply takes.
 func checkStartConflicts(t *testing.T, a *Address, by net.HardwareAddr) {
 	t.Helper()
-	if a.opt.ProbeWait != time.Hour { // A preparation may still be reading it.
+	if a.opt.ProbeWait != time.Hour { // Avoid the write if possible, because a preparation may still be reading the field.
 		a.opt.ProbeWait = time.Hour
 	}
 	wantErr(t, a.Start(wait.Context(t, time.Minute), 1, false), a.opt.Prefix.Addr().String()+" is already in use by "+by.String()+" on eth0")
@@ -59,7 +61,7 @@ func TestProbeWithStarvedReader(t *testing.T) {
 	wantErr(t, v.probe(t.Context(), 2*probeRetransmitInterval), "192.168.60.200 is already in use by "+l.n2.mac("eth0").String()+" on eth0")
 }
 
-// TestPrepare sees a Start take the answer of a Prepare, and nothing configured by the Prepare alone.
+// TestPrepare checks that Prepare configures nothing and that Start uses its result.
 func TestPrepare(t *testing.T) {
 	l := newLab(t)
 	o := l.client.observeARP("eth0")
@@ -78,7 +80,8 @@ func TestPrepare(t *testing.T) {
 	wait.Until(t, 5*time.Second, "the probe of a start without a preparation", func() bool { return countProbes(l, o) == n+1 })
 }
 
-// TestPrepareStale sees that a start asks again when nobody has listened for a while.
+// TestPrepareStale checks that Start probes again if the preparation stopped listening more than
+// preparationMaxAge ago.
 func TestPrepareStale(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
@@ -98,8 +101,8 @@ func TestPrepareStale(t *testing.T) {
 	wait.Until(t, 5*time.Second, "the second probe", func() bool { return countProbes(l, o) == 2 })
 }
 
-// TestPrepareLate prepares after the start, as a busy node may: the next start asks for itself, and finds who has taken
-// the address in between without a word.
+// TestPrepareLate checks that a Prepare that runs after its Start, as can happen on a busy node, is discarded.
+// The next Start must probe again and detect a machine that has silently taken the address.
 func TestPrepareLate(t *testing.T) {
 	l := newLab(t)
 	a := l.n1.newAddress(Options{})
@@ -111,7 +114,8 @@ func TestPrepareLate(t *testing.T) {
 	checkStartConflicts(t, a, l.n2.mac("eth0"))
 }
 
-// TestPrepareConflict sees that a start after a conflict asks by itself, and that it names the other.
+// TestPrepareConflict checks that after Prepare finds a conflict, Start probes again and names the other
+// machine.
 func TestPrepareConflict(t *testing.T) {
 	l := newLab(t)
 	l.n2.addAddr("eth0", "192.168.60.200/24", "")
@@ -123,8 +127,9 @@ func TestPrepareConflict(t *testing.T) {
 	}
 }
 
-// TestPrepareDuringSwitchover prepares while the other node still has the address: its answers are expected, those of anybody
-// else are a conflict, also of one who comes between the question and the start.
+// TestPrepareDuringSwitchover checks a Prepare that runs while the other node still has the address. That
+// node's replies are expected. Any other machine is a conflict, even one that appears between the probe and the
+// start.
 func TestPrepareDuringSwitchover(t *testing.T) {
 	t.Parallel()
 	for _, p := range []string{"192.168.60.200/24", "fd00:60::200/64"} {
@@ -143,7 +148,7 @@ func testPreparedSwitchover(t *testing.T, p netip.Prefix, mac string) {
 	}})
 	if mac == "from the beginning" {
 		mustStart(t, stranger)
-		a.opt.ProbeWait = time.Hour // The stranger's reply ends the wait.
+		a.opt.ProbeWait = time.Hour // The third machine's reply ends the wait.
 	}
 	a.Prepare(t.Context())
 	asked := a.preparation
@@ -163,8 +168,8 @@ func testPreparedSwitchover(t *testing.T, p netip.Prefix, mac string) {
 	checkStartConflicts(t, a, l.client.mac("eth0"))
 }
 
-// TestPrepareAnsweredLate: the former owner's answer to the question of a preparation may come while the start asks
-// again. It is a conflict only if the former owner answers once more.
+// TestPrepareAnsweredLate checks that the previous active node's late reply to the probe of Prepare, which
+// arrives during the probe of Start, is a conflict only if that node replies again.
 func TestPrepareAnsweredLate(t *testing.T) {
 	t.Parallel()
 	for name, keeps := range map[string]bool{"it has given the address up": false, "it still has it": true} {
@@ -176,7 +181,7 @@ func TestPrepareAnsweredLate(t *testing.T) {
 				ProbeWait:  500 * time.Millisecond,
 				FormerMACs: func(context.Context) []net.HardwareAddr { return []net.HardwareAddr{formerMAC} },
 			})
-			mustStart(t, stranger) // so that the start has to ask again
+			mustStart(t, stranger) // This forces Start to probe again.
 			a.Prepare(t.Context())
 			if <-a.preparation.done; a.preparation.isAddressFree() {
 				t.Fatal("the preparation has not found the stranger")

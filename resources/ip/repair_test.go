@@ -28,13 +28,13 @@ import (
 
 const ownAddr = "192.168.60.11/24"
 
-// watchLinks has the kernel's events of a node's interfaces answered as the daemon does.
+// watchLinks calls NotifyNetworkChange on kernel events for the named interfaces, as the daemon does.
 func (r *testNode) watchLinks(names ...string) {
 	r.t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() {
-		runtime.LockOSThread() // never unlocked: the thread ends with this goroutine
+		runtime.LockOSThread() // It is never unlocked, so the thread exits with this goroutine.
 		err := netns.Set(r.ns)
 		if err == nil {
 			err = linkmon.Run(ctx, linkmon.Options{
@@ -61,7 +61,8 @@ func (r *testNode) removeAddr(name, cidr string) {
 	r.must(r.nl.AddrDel(r.dev(name), a))
 }
 
-// removeAddrIfPresent takes an address that picket may be setting anew just then, so that it is away already.
+// removeAddrIfPresent is like removeAddr, but tolerates a missing address, which picket may be adding again at
+// that moment.
 func (r *testNode) removeAddrIfPresent(name, cidr string) {
 	r.t.Helper()
 	a, err := netlink.ParseAddr(cidr)
@@ -75,7 +76,7 @@ func (r *testNode) hasAddr(name, addr string) bool {
 	return slices.ContainsFunc(r.addrs(name), func(s string) bool { return strings.HasPrefix(s, addr+" ") })
 }
 
-// sourceAddr is the address from which a connection of the node reaches the client.
+// sourceAddr returns the source address of a datagram that r sends to the client's address to.
 func sourceAddr(r, client *testNode, to string) string {
 	r.t.Helper()
 	var far net.PacketConn
@@ -90,7 +91,7 @@ func sourceAddr(r, client *testNode, to string) string {
 		return err
 	}
 	buf, last := make([]byte, 8), error(nil)
-	for range 10 { // there may be no way for a moment, and a datagram may be lost while it is new
+	for range 10 { // The route may be missing for a moment, and a datagram may be lost while it is new.
 		r.runInside(func() error { last = send(); return nil })
 		_ = far.SetReadDeadline(time.Now().Add(time.Second))
 		if _, from, err := far.ReadFrom(buf); last == nil && err == nil {
@@ -100,7 +101,7 @@ func sourceAddr(r, client *testNode, to string) string {
 	return fmt.Sprint("nowhere: ", last)
 }
 
-// serveTCP accepts connections on a node, and reached reports whether the client gets one to an address.
+// serveTCP makes a node accept connections on TCP port 7008.
 func serveTCP(r *testNode) {
 	var ln net.Listener
 	r.runInside(func() (err error) { ln, err = net.Listen("tcp4", "0.0.0.0:7008"); return err })
@@ -118,6 +119,7 @@ func serveTCP(r *testNode) {
 	}()
 }
 
+// canConnect reports whether client can connect to serveTCP at addr.
 func canConnect(client *testNode, addr string) (yes bool) {
 	client.runInside(func() error {
 		c, err := net.DialTimeout("tcp4", addr+":7008", 3*time.Second)
@@ -129,8 +131,8 @@ func canConnect(client *testNode, addr string) (yes bool) {
 	return yes
 }
 
-// An address that somebody removes is back at once, and clients reach it; the owner hears of it. Nothing comes back
-// after a stop.
+// TestRestore checks that an address that another program removes is restored and reported to OnRestored, and
+// that it is not restored after a stop.
 func TestRestore(t *testing.T) {
 	for _, c := range []struct{ name, prefix string }{{"IPv4", "192.168.60.200/24"}, {"IPv6", "fd00:60::200/64"}} {
 		t.Run(c.name, func(t *testing.T) {
@@ -155,7 +157,7 @@ func TestRestore(t *testing.T) {
 			}
 			mustStop(t, a)
 			NotifyNetworkChange()
-			l.n1.addAddr("eth0", ownAddr, "") // an event that is certain to be told
+			l.n1.addAddr("eth0", ownAddr, "") // This change is certain to produce an event.
 			pause(50 * time.Millisecond)
 			if hasAddress() {
 				t.Error("put back after the stop")
@@ -165,7 +167,7 @@ func TestRestore(t *testing.T) {
 	}
 }
 
-// Whoever has said that nobody is to touch the group finds things as he left them.
+// TestNoRestoreWhileUnmanaged checks that a removed address is not restored while MayRepair returns false.
 func TestNoRestoreWhileUnmanaged(t *testing.T) {
 	l := newLab(t)
 	var may atomic.Bool
@@ -183,7 +185,8 @@ func TestNoRestoreWhileUnmanaged(t *testing.T) {
 	mustStop(t, a)
 }
 
-// Without an event the next monitor puts it back, and neighbours are told anew.
+// TestMonitorRestores checks that without a kernel event, the next health check restores the address and
+// announces it again.
 func TestMonitorRestores(t *testing.T) {
 	l := newLab(t)
 	o := l.client.observeARP("eth0")
@@ -199,7 +202,8 @@ func TestMonitorRestores(t *testing.T) {
 	mustStop(t, a)
 }
 
-// ip(8) flushes in rounds, until it finds nothing: that is one removal.
+// TestFlush checks that "ip address flush", which repeats until it finds no address, counts as a single
+// removal.
 func TestFlush(t *testing.T) {
 	if _, err := exec.LookPath("ip"); err != nil {
 		t.Skipf("needs ip(8): %v", err)
@@ -213,13 +217,13 @@ func TestFlush(t *testing.T) {
 		return exec.Command("ip", "address", "flush", "dev", "eth0").Run()
 	})
 	wait.Until(t, 5*time.Second, "the address", func() bool { return restored.Load() > 0 && l.n1.hasAddr("eth0", "192.168.60.200/24") })
-	if n := restored.Load(); n > 2 { // a busy machine may need a second round
+	if n := restored.Load(); n > 2 { // A busy machine may need a second round.
 		t.Errorf("put back %d times", n)
 	}
 	mustStop(t, a)
 }
 
-// Whoever removes it again and again means it: then the monitor fails.
+// TestRestoreLimit checks that Monitor fails once the address has been removed more than maxRepairs times.
 func TestRestoreLimit(t *testing.T) {
 	l := newLab(t)
 	a := l.n1.newAddress(Options{ProbeWait: -1})
@@ -235,7 +239,7 @@ func TestRestoreLimit(t *testing.T) {
 	mustStop(t, a)
 }
 
-// Another machine that has taken the address meanwhile keeps it.
+// TestNoRestoreAfterConflict checks that a removed address is not restored if another machine has taken it.
 func TestNoRestoreAfterConflict(t *testing.T) {
 	l := newLab(t)
 	a := l.n1.newAddress(Options{})
@@ -245,7 +249,8 @@ func TestNoRestoreAfterConflict(t *testing.T) {
 	wantErr(t, a.Monitor(wait.Context(t, time.Minute)), "192.168.60.200 is already in use by "+l.n2.mac("eth0").String()+" on eth0")
 }
 
-// An interface that vanishes and comes back, as when its driver is loaded anew.
+// TestInterfaceReturns checks that the address is restored on an interface that vanishes and returns, as when
+// its driver is reloaded.
 func TestInterfaceReturns(t *testing.T) {
 	l := newLab(t)
 	a := l.n1.newAddress(Options{ProbeWait: -1})
@@ -262,7 +267,8 @@ func TestInterfaceReturns(t *testing.T) {
 	}
 }
 
-// What the node sends by itself leaves from its own address, whatever is flushed and set again, in whichever order.
+// TestSourceAddress checks that the node's outgoing traffic uses its own address, in whichever order addresses
+// are removed and added again.
 func TestSourceAddress(t *testing.T) {
 	for _, c := range []struct{ name, own, service string }{
 		{"as the network", ownAddr, "192.168.60.200/24"},
@@ -273,7 +279,7 @@ func TestSourceAddress(t *testing.T) {
 			l := newLab(t)
 			own, _, _ := strings.Cut(c.own, "/")
 			l.n1.addAddr("eth0", c.own, "")
-			l.n1.addAddr("eth0", "192.168.60.21/32", "") // another service address, of another program
+			l.n1.addAddr("eth0", "192.168.60.21/32", "") // a virtual IP of another program
 			a := l.n1.newAddress(Options{ProbeWait: -1, Prefix: netip.MustParsePrefix(c.service)})
 			l.n1.watchLinks("eth0")
 			mustStart(t, a)
@@ -285,10 +291,10 @@ func TestSourceAddress(t *testing.T) {
 			}
 			serveTCP(l.n1)
 			check("at first")
-			l.n1.removeAddr("eth0", c.own) // its own alone, as systemd-networkd at a carrier change
+			l.n1.removeAddr("eth0", c.own) // Remove only the node's own address, as systemd-networkd does on a carrier change.
 			l.n1.addAddr("eth0", c.own, "")
 			check("after its own was set again")
-			l.n1.removeAddr("eth0", c.own) // all of them, as ifdown and ifup
+			l.n1.removeAddr("eth0", c.own) // Remove both addresses, as ifdown does.
 			l.n1.removeAddrIfPresent("eth0", c.service)
 			wait.Until(t, 5*time.Second, "the service address", func() bool { return l.n1.hasAddr("eth0", c.service) })
 			l.n1.addAddr("eth0", c.own, "")
@@ -301,8 +307,8 @@ func TestSourceAddress(t *testing.T) {
 	}
 }
 
-// A service address on an interface of its own beside the node's, on one segment: the node's traffic goes by the
-// node's.
+// TestSourceAddressWithSecondInterface checks that the node's outgoing traffic uses its own address when the
+// virtual IP is on a second interface on the same segment.
 func TestSourceAddressWithSecondInterface(t *testing.T) {
 	l := newLab(t)
 	l.n1.plug(l.sw, "eth1", "p1b")
@@ -321,7 +327,8 @@ func TestSourceAddressWithSecondInterface(t *testing.T) {
 	mustStop(t, a)
 }
 
-// Two service addresses on an interface without one of its own stay as they are, and serve.
+// TestNoOwnAddress checks that two virtual IPs on an interface without an address of the node's own stay in
+// order and are reachable, and that an own address that is added later ends up first.
 func TestNoOwnAddress(t *testing.T) {
 	l := newLab(t)
 	first := l.n1.newAddress(Options{ProbeWait: -1})
@@ -343,7 +350,8 @@ func TestNoOwnAddress(t *testing.T) {
 	}
 }
 
-// The machine answers its own question on its other interface (arp_ignore 0): that is no other machine.
+// TestProbeIgnoresOwnReply checks that a reply from this machine's other interface (arp_ignore 0) is not a
+// conflict.
 func TestProbeIgnoresOwnReply(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
@@ -370,7 +378,8 @@ func TestProbeIgnoresOwnReply(t *testing.T) {
 	wantErr(t, probe(time.Minute), "192.168.60.200 is already in use by "+l.n2.mac("eth0").String()+" on eth0")
 }
 
-// Who has given the address up may be heard of late: he does not answer, and the address is free.
+// TestLateAnnouncement checks that a late announcement from a node that has released the address is not a
+// conflict, because that node does not reply to the next probe.
 func TestLateAnnouncement(t *testing.T) {
 	t.Parallel()
 	for _, p := range []string{"192.168.60.200/24", "fd00:60::200/64"} {

@@ -11,8 +11,8 @@ import (
 	"github.com/picket-ha/picket/resources/kind"
 )
 
-// TestIsPresent: an address is found on whichever NIC and with whatever prefix length another program has set it, but not on
-// lo.
+// TestIsPresent checks that an address added by another program is found on any interface except lo, and with
+// any prefix length.
 func TestIsPresent(t *testing.T) {
 	a, b := testns.New(t), testns.New(t)
 	testns.Veth(t, a, "eth0", "10.0.0.1/24", b, "eth0", "10.0.0.2/24")

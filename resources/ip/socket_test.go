@@ -11,8 +11,8 @@ import (
 	"github.com/mdlayher/ndp"
 )
 
-// TestConflictsMentionAddress: whatever conflict would take for a conflict of an address names that address, by which the shared
-// socket finds who waits.
+// TestConflictsMentionAddress checks that mentionedAddrs includes the address of every frame that
+// conflictingMAC treats as a conflict. The shared socket relies on this to find the listeners.
 func TestConflictsMentionAddress(t *testing.T) {
 	own, foreign := net.HardwareAddr{2, 0, 0, 0, 0, 1}, net.HardwareAddr{2, 0, 0, 0, 0, 2}
 	for _, x := range []struct {
@@ -52,13 +52,13 @@ func TestConflictsMentionAddress(t *testing.T) {
 			t.Errorf("%s: only %d conflicts were tried", x.speech.description(), conflicts)
 		}
 		for n := range 80 {
-			x.speech.mentionedAddrs(make([]byte, n)) // a frame that was cut short names nobody, and ends nothing
+			x.speech.mentionedAddrs(make([]byte, n)) // A truncated frame must not cause a panic.
 		}
 	}
 }
 
-// checkConflictInvariants holds a frame of anybody to what is made of it: a conflict names a machine, and is given to whoever waits for
-// the address.
+// checkConflictInvariants checks that if the arbitrary frame b is a conflict, it yields a valid hardware
+// address and mentions addr, so that it reaches the listeners.
 func checkConflictInvariants(t *testing.T, sp protocol, b []byte, own net.HardwareAddr, addr netip.Addr) {
 	t.Helper()
 	mac, named := sp.conflictingMAC(b, own, addr), slices.Contains(sp.mentionedAddrs(b), addr)
@@ -78,7 +78,8 @@ func FuzzNeighbourMessages(f *testing.F) {
 	})
 }
 
-// TestReserveSlot: what is repeated on one interface keeps its distance, and who is alone waits for nobody.
+// TestReserveSlot checks that repeated announcements on one interface are minAnnounceSpacing apart, and that
+// the first one does not wait.
 func TestReserveSlot(t *testing.T) {
 	w := &sharedSocket{}
 	if d := w.reserveSlot(); d != 0 {

@@ -245,7 +245,7 @@ func (r *runner) warnIfOutdated(cmd *cobra.Command, file string, c config.Cluste
 
 // findMissedAdditions finds what the cluster files have got since c was copied from one of them, and returns the revision in
 // force. Without an answer of the daemon it finds nothing.
-func (r *runner) findMissedAdditions(cmd *cobra.Command, c config.Cluster) ([]config.Lost, uint64) {
+func (r *runner) findMissedAdditions(cmd *cobra.Command, c config.Cluster) ([]config.MissedAddition, uint64) {
 	ctx, cancel := context.WithTimeout(cmd.Context(), compareTimeout)
 	defer cancel()
 	current, err := r.client().Config(ctx, 0)
@@ -253,7 +253,7 @@ func (r *runner) findMissedAdditions(cmd *cobra.Command, c config.Cluster) ([]co
 		return nil, 0
 	}
 	parsed, err := config.ParseStored("", []byte(current.Source))
-	if err != nil || len(config.Missing(&parsed.Config, &c.Config)) == 0 {
+	if err != nil || len(config.MissingItems(&parsed.Config, &c.Config)) == 0 {
 		return nil, 0
 	}
 	list, err := r.client().ConfigHistory(ctx)
@@ -268,5 +268,5 @@ func (r *runner) findMissedAdditions(cmd *cobra.Command, c config.Cluster) ([]co
 		}
 		versions = append(versions, config.Version{Revision: h.Revision, At: h.Applied, By: h.By, Source: t.Source})
 	}
-	return config.Older(versions, c), current.Revision
+	return config.FindMissedAdditions(versions, c), current.Revision
 }

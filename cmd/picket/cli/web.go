@@ -82,7 +82,7 @@ func (r *runner) printWebLogin(cmd *cobra.Command, ttl time.Duration) error {
 		r.notef("This node does not serve the web UI. Add 'web: %s' to %s, then run: picket reload", n.Links[0].Addr, r.paths.ConfigPath)
 		return nil
 	}
-	r.printText(n.Page() + "#" + a.Token)
+	r.printText(n.WebURL() + "#" + a.Token)
 	r.notef("Anyone who has this URL can view the cluster until %s, on every node that serves the web UI.",
 		a.Expires.UTC().Format(time.RFC3339))
 	if a.TokenID != "" {

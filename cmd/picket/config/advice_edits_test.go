@@ -11,12 +11,12 @@ func splitLines(text string) []string {
 	return slices.Collect(strings.FieldsFuncSeq(text, func(r rune) bool { return r == '\n' }))
 }
 
-func parseLine(line string) (parts, bool) {
-	m := partsOfLine.FindStringSubmatch(line)
+func parseLine(line string) (lineParts, bool) {
+	m := linePartsPattern.FindStringSubmatch(line)
 	if m == nil {
-		return parts{}, false
+		return lineParts{}, false
 	}
-	return parts{m[1], m[2], m[3], m[4]}, true
+	return lineParts{m[1], m[2], m[3], m[4]}, true
 }
 
 func indentOf(line string) int { return len(line) - len(strings.TrimLeft(line, " ")) }
@@ -40,26 +40,26 @@ func mappingStart(lines []string, i int) int {
 	return i
 }
 
-func spliced(lines []string, from, to int, with ...string) []string {
+func splice(lines []string, from, to int, with ...string) []string {
 	return slices.Concat(lines[:from], with, lines[to:])
 }
 
 func withKey(lines []string, i int, key string) []string {
 	p, _ := parseLine(lines[i])
 	p.key = key
-	return spliced(lines, i, i+1, p.String())
+	return splice(lines, i, i+1, p.String())
 }
 
 // withPair replaces the key of line i and its value.
 func withPair(lines []string, i int, pair string) []string {
 	column := keyColumn(lines[i])
-	return spliced(lines, i, blockEnd(lines, i, column), lines[i][:column]+strings.TrimSpace(pair))
+	return splice(lines, i, blockEnd(lines, i, column), lines[i][:column]+strings.TrimSpace(pair))
 }
 
 // withoutKey removes the key of line i and its value. The next key of a list entry inherits the dash.
 func withoutKey(lines []string, i int) []string {
 	column := keyColumn(lines[i])
-	out := spliced(lines, i, blockEnd(lines, i, column))
+	out := splice(lines, i, blockEnd(lines, i, column))
 	if i < len(out) && indentOf(out[i]) == column {
 		out[i] = lines[i][:column] + out[i][column:]
 	}
@@ -70,19 +70,19 @@ func withoutKey(lines []string, i int) []string {
 func withSibling(lines []string, i int, line string) []string {
 	column := keyColumn(lines[i])
 	end := blockEnd(lines, i, column-1)
-	return spliced(lines, end, end, strings.Repeat(" ", column)+line)
+	return splice(lines, end, end, strings.Repeat(" ", column)+line)
 }
 
 // withChild adds a line to the value of the key of line i.
 func withChild(lines []string, i int, line string) []string {
-	return spliced(lines, i+1, i+1, strings.Repeat(" ", keyColumn(lines[i])+2)+line)
+	return splice(lines, i+1, i+1, strings.Repeat(" ", keyColumn(lines[i])+2)+line)
 }
 
 // withEntry replaces the list entry that contains line i.
 func withEntry(lines []string, i int, entry string) []string {
 	for column := indentOf(lines[i]) + 1; i >= 0; i-- {
 		if indent := indentOf(lines[i]); indent < column && indent < keyColumn(lines[i]) {
-			return spliced(lines, i, blockEnd(lines, i, indent), lines[i][:indent]+entry)
+			return splice(lines, i, blockEnd(lines, i, indent), lines[i][:indent]+entry)
 		}
 		column = min(column, indentOf(lines[i]))
 	}
@@ -99,5 +99,5 @@ func withWord(lines []string, i, column int, word string) []string {
 	if colon := strings.Index(rest+" ", ": "); colon >= 0 && colon < end {
 		end = colon
 	}
-	return spliced(lines, i, i+1, before+word+rest[end:])
+	return splice(lines, i, i+1, before+word+rest[end:])
 }

@@ -51,11 +51,11 @@ func timingSpecimen() specimen {
 	timing, heartbeat := timingKeys(&c.Config.Timing)
 	body := []string{"timing:", "  profile: default"}
 	for _, key := range slices.Sorted(maps.Keys(timing)) {
-		body = append(body, "  "+key+": "+short(*timing[key]))
+		body = append(body, "  "+key+": "+formatDuration(*timing[key]))
 	}
 	body = append(body, "heartbeat:")
 	for _, key := range slices.Sorted(maps.Keys(heartbeat)) {
-		body = append(body, "  "+key+": "+short(*heartbeat[key]))
+		body = append(body, "  "+key+": "+formatDuration(*heartbeat[key]))
 	}
 	return clusterSpecimen(specimenNodes, 0, body...)
 }
@@ -113,14 +113,14 @@ func specimens() []specimen {
 	}
 }
 
-// shapeKeys returns every key below a shape.
-func shapeKeys(s *shape) []string {
+// schemaKeys returns every key below a shape.
+func schemaKeys(s *schema) []string {
 	out := slices.Clone(s.keys)
-	for _, below := range s.below {
-		out = append(out, shapeKeys(below)...)
+	for _, below := range s.children {
+		out = append(out, schemaKeys(below)...)
 	}
-	if s.each != nil {
-		out = append(out, shapeKeys(s.each)...)
+	if s.anyKey != nil {
+		out = append(out, schemaKeys(s.anyKey)...)
 	}
 	return out
 }
@@ -139,25 +139,25 @@ func strayLines(t *testing.T) (out []string) {
 			}
 		}
 	}
-	for _, key := range slices.Concat(shapeKeys(clusterShape), shapeKeys(nodeFileShape)) {
+	for _, key := range slices.Concat(schemaKeys(clusterSchema), schemaKeys(nodeFileSchema)) {
 		value, ok := values[key]
 		if !ok {
 			t.Errorf("no specimen has the key %s", key)
 		}
 		out = append(out, strings.TrimSpace(key+": "+value))
 	}
-	for _, s := range synonyms {
+	for _, s := range keySynonyms {
 		for _, word := range s.words {
 			out = append(out, strings.TrimSpace(word+": "+values[s.key]), word+": curl -f http://localhost/")
 		}
 	}
-	for _, s := range settings {
+	for _, s := range foreignSettings {
 		out = append(out, s.words[0]+": 1")
 	}
-	for _, key := range slices.Concat(topKeys.later, nodeKeys.later, groupKeys.later) {
+	for _, key := range slices.Concat(topKeys.planned, nodeKeys.planned, groupKeys.planned) {
 		out = append(out, key+"s: 1")
 	}
-	for _, k := range []keys{topKeys, nodeKeys, groupKeys, alertKeys} {
+	for _, k := range []keySet{topKeys, nodeKeys, groupKeys, alertKeys} {
 		for key := range k.hints {
 			out = append(out, key+": true")
 		}
@@ -177,8 +177,8 @@ func misspellings(w string) []string {
 	return []string{w[:len(w)-1], w + "s", w[:len(w)-2] + w[len(w)-1:] + w[len(w)-2:len(w)-1], strings.ToUpper(w), strings.ReplaceAll(w, "_", "-")}
 }
 
-// mistakes calls visit with each variant of the specimen that has one mistake.
-func (s specimen) mistakes(stray []string, visit func(what string, lines []string)) {
+// forEachMistake calls visit with each variant of the specimen that has one mistake.
+func (s specimen) forEachMistake(stray []string, visit func(what string, lines []string)) {
 	lines := splitLines(s.head + s.body + s.tail)
 	first := len(splitLines(s.head))
 	seen := map[int]bool{}
@@ -188,7 +188,7 @@ func (s specimen) mistakes(stray []string, visit func(what string, lines []strin
 			continue
 		}
 		keys := misspellings(p.key)
-		for _, syn := range synonyms {
+		for _, syn := range keySynonyms {
 			if syn.key == p.key {
 				keys = append(keys, syn.words...)
 			}

@@ -14,19 +14,19 @@ import (
 )
 
 var (
-	// proposal finds the words after which a message says what to type. The group matches if that is only an example.
-	proposal = regexp.MustCompile(`\b(?:did you mean|write(?: the unit:| it as)?|use|add|give it|(such as|for example|as in)) `)
-	// literal matches one thing to type, which is quoted text, a bracketed value, ipmitool options or a single word. The last group
+	// proposalPattern finds the words after which a message says what to type. The group matches if that is only an example.
+	proposalPattern = regexp.MustCompile(`\b(?:did you mean|write(?: the unit:| it as)?|use|add|give it|(such as|for example|as in)) `)
+	// literalPattern matches one thing to type, which is quoted text, a bracketed value, ipmitool options or a single word. The last group
 	// is what joins it to the next one.
-	literal = regexp.MustCompile(`^(?:'([^']+)'|([\[{].*?[\]}])|(-I lanplus [^,;]*)|([^\s,;']*[^\s,;:'?.]))` +
+	literalPattern = regexp.MustCompile(`^(?:'([^']+)'|([\[{].*?[\]}])|(-I lanplus [^,;]*)|([^\s,;']*[^\s,;:'?.]))` +
 		`(?: \([^)]*\))?(?:(, or |, | or | and )|[?.]?$|[;:] | (?:if|to|on|in|for|under|below|there|where|instead|beside)\b)`)
-	// placeholder matches text that cannot be typed as it is.
-	placeholder = regexp.MustCompile(`\.\.\.|(?:ADDRESS|AGENT|FILE|HOST|NAME|PORT|USER|VMID)\b|://$`)
-	// elsewhere matches messages about a key whose counterpart belongs in another part of the file.
-	elsewhere = regexp.MustCompile(`is not allowed in|is a setting of`)
-	removal   = regexp.MustCompile(`\bremove (?:(?:the key )?'(\w+)'(?:$|;)|(?:it|this line|the line|the key|the level)\b)`)
-	// closest matches advice that applies after a word has been replaced.
-	closest = regexp.MustCompile(`^the closest \w+ is '([^']+)', but`)
+	// placeholderPattern matches text that cannot be typed as it is.
+	placeholderPattern = regexp.MustCompile(`\.\.\.|(?:ADDRESS|AGENT|FILE|HOST|NAME|PORT|USER|VMID)\b|://$`)
+	// misplacedKeyPattern matches messages about a key whose counterpart belongs in another part of the file.
+	misplacedKeyPattern = regexp.MustCompile(`is not allowed in|is a setting of`)
+	removalPattern      = regexp.MustCompile(`\bremove (?:(?:the key )?'(\w+)'(?:$|;)|(?:it|this line|the line|the key|the level)\b)`)
+	// closestWordPattern matches advice that applies after a word has been replaced.
+	closestWordPattern = regexp.MustCompile(`^the closest \w+ is '([^']+)', but`)
 
 	// proseWords follow "write" or "use" without being something to type.
 	proseWords = strings.Fields("a an and another both each it one or remove sha256 the version")
@@ -35,20 +35,20 @@ var (
 // suggestion is text that a message proposes. Its pieces belong together.
 type suggestion struct {
 	pieces []string
-	// example is set for an illustration, or for one of several valid values. Other keys of the file may rule it out.
-	example bool
+	// isExample is set for an illustration, or for one of several valid values. Other keys of the file may rule it out.
+	isExample bool
 }
 
-func suggestions(message string) (out []suggestion) {
-	for _, at := range proposal.FindAllStringSubmatchIndex(message, -1) {
+func extractSuggestions(message string) (out []suggestion) {
+	for _, at := range proposalPattern.FindAllStringSubmatchIndex(message, -1) {
 		rest, joint := message[at[1]:], ""
-		for m := literal.FindStringSubmatch(rest); m != nil && !slices.Contains(proseWords, m[4]); m = literal.FindStringSubmatch(rest) {
+		for m := literalPattern.FindStringSubmatch(rest); m != nil && !slices.Contains(proseWords, m[4]); m = literalPattern.FindStringSubmatch(rest) {
 			text := m[1] + m[2] + m[3] + m[4]
 			if joint == " and " {
 				out[len(out)-1].pieces = append(out[len(out)-1].pieces, text)
 			} else {
 				listed := (joint != "" || m[5] != "" && m[5] != " and ") && !strings.Contains(message[at[0]:at[1]], "unit")
-				out = append(out, suggestion{[]string{text}, at[2] >= 0 || listed || elsewhere.MatchString(message)})
+				out = append(out, suggestion{[]string{text}, at[2] >= 0 || listed || misplacedKeyPattern.MatchString(message)})
 			}
 			if rest, joint = rest[len(m[0]):], m[5]; joint == "" {
 				break
@@ -58,9 +58,9 @@ func suggestions(message string) (out []suggestion) {
 	return out
 }
 
-// readings returns the files that result from typing text at a column of line i. Prose leaves open whether a snippet replaces
+// possibleEdits returns the files that result from typing text at a column of line i. Prose leaves open whether a snippet replaces
 // something or is added, so there are several.
-func readings(lines []string, i, column int, text string) (out [][]string) {
+func possibleEdits(lines []string, i, column int, text string) (out [][]string) {
 	if i >= len(lines) {
 		return nil
 	}
@@ -89,12 +89,12 @@ func readings(lines []string, i, column int, text string) (out [][]string) {
 	return out
 }
 
-func (s suggestion) typed(lines []string, i, column int) [][]string {
+func (s suggestion) apply(lines []string, i, column int) [][]string {
 	edits := [][]string{lines}
 	for _, text := range s.pieces {
 		var next [][]string
 		for _, e := range edits {
-			next = append(next, readings(e, i, column, text)...)
+			next = append(next, possibleEdits(e, i, column, text)...)
 		}
 		edits = next
 	}
@@ -108,15 +108,15 @@ func (s specimen) diags(lines []string) []Diag {
 	return nil
 }
 
-// adviceJudge follows advice and counts the outcomes.
-type adviceJudge struct {
+// adviceChecker follows advice and counts the outcomes.
+type adviceChecker struct {
 	specimens []specimen
 	examples  map[string]bool
 	count     map[string]int
 }
 
-// validExample reports whether an example can be typed into any specimen. A plain value must fit the given key.
-func (j *adviceJudge) validExample(key string, x suggestion) bool {
+// isValidExample reports whether an example can be typed into any specimen. A plain value must fit the given key.
+func (j *adviceChecker) isValidExample(key string, x suggestion) bool {
 	if _, isPair := parseLine(x.pieces[0]); isPair || strings.HasPrefix(x.pieces[0], "- ") {
 		key = ""
 	}
@@ -126,7 +126,7 @@ func (j *adviceJudge) validExample(key string, x suggestion) bool {
 			lines := splitLines(s.head + s.body + s.tail)
 			for i, l := range lines {
 				if p, _ := parseLine(l); (key == "" || p.key == key) &&
-					slices.ContainsFunc(x.typed(lines, i, len(l)-len(p.value())+1), func(e []string) bool { return s.diags(e) == nil }) {
+					slices.ContainsFunc(x.apply(lines, i, len(l)-len(p.value())+1), func(e []string) bool { return s.diags(e) == nil }) {
 					return true
 				}
 			}
@@ -138,7 +138,7 @@ func (j *adviceJudge) validExample(key string, x suggestion) bool {
 
 // check follows each piece of advice for a file separately, and returns those that fail. The file must become valid. If it has
 // several errors, the advice must remove one and add none. An example only has to be valid in some specimen.
-func (j *adviceJudge) check(s specimen, lines []string) (failures []string) {
+func (j *adviceChecker) check(s specimen, lines []string) (failures []string) {
 	diags := s.diags(lines)
 	improves := func(edited []string) bool {
 		after := s.diags(edited)
@@ -147,55 +147,55 @@ func (j *adviceJudge) check(s specimen, lines []string) (failures []string) {
 		})
 	}
 	for _, d := range diags {
-		i, before := d.Line-1, j.count[followed]
+		i, before := d.Line-1, j.count[countFollowed]
 		judge := func(what string, works bool) {
-			if j.count[followed]++; !works {
+			if j.count[countFollowed]++; !works {
 				failures = append(failures, fmt.Sprintf("%s fails: %s", what, d.Head()))
 			}
 		}
-		if m := closest.FindStringSubmatch(d.Fix); m != nil {
+		if m := closestWordPattern.FindStringSubmatch(d.Fix); m != nil {
 			j.count["corrections withdrawn"]++
 			failures = append(failures, j.check(s, withWord(lines, i, d.Column, m[1]))...)
 			continue
 		}
 		if len(d.Right) > 0 {
-			judge("pasting", improves(spliced(lines, i, i+len(d.Right), d.Right...)))
+			judge("pasting", improves(splice(lines, i, i+len(d.Right), d.Right...)))
 			continue
 		}
-		if m := removal.FindStringSubmatch(d.Fix); m != nil {
+		if m := removalPattern.FindStringSubmatch(d.Fix); m != nil {
 			named := slices.IndexFunc(lines, func(l string) bool { p, _ := parseLine(l); return m[1] != "" && p.key == m[1] })
 			judge("removing", improves(withoutKey(lines, i)) || named >= 0 && improves(withoutKey(lines, named)))
 		}
-		for _, x := range suggestions(d.Head()) {
+		for _, x := range extractSuggestions(d.Head()) {
 			here, _ := parseLine(lines[i])
 			switch {
-			case slices.ContainsFunc(x.pieces, placeholder.MatchString):
+			case slices.ContainsFunc(x.pieces, placeholderPattern.MatchString):
 				j.count["suggestions with a placeholder"]++
 			case strings.HasPrefix(d.Fix, "did you mean"):
 				judge(fmt.Sprintf("typing %q", x.pieces), improves(withWord(lines, i, d.Column, x.pieces[0])))
 			default:
 				judge(fmt.Sprintf("typing %q", x.pieces),
-					x.example && j.validExample(here.key, x) || slices.ContainsFunc(x.typed(lines, i, d.Column), improves))
+					x.isExample && j.isValidExample(here.key, x) || slices.ContainsFunc(x.apply(lines, i, d.Column), improves))
 			}
 		}
-		if j.count[followed] == before {
+		if j.count[countFollowed] == before {
 			j.count["messages without text to type"]++
 		}
 	}
 	return failures
 }
 
-const followed = "suggestions followed"
+const countFollowed = "suggestions followed"
 
 // TestAdvice misspells, misplaces, omits and mistypes every key of both files. It then types each spelling, value or snippet that
 // the message proposes, and requires a valid file. The unit tier checks a sample of the mistakes.
 func TestAdvice(t *testing.T) {
 	t.Parallel()
 	const sampleEvery = 23
-	j := &adviceJudge{specimens(), map[string]bool{}, map[string]int{}}
+	j := &adviceChecker{specimens(), map[string]bool{}, map[string]int{}}
 	stray, n := strayLines(t), 0
 	for _, s := range j.specimens {
-		s.mistakes(stray, func(what string, lines []string) {
+		s.forEachMistake(stray, func(what string, lines []string) {
 			if n++; !tier.Slow && n%sampleEvery != 0 {
 				return
 			}
@@ -208,7 +208,7 @@ func TestAdvice(t *testing.T) {
 	for _, what := range slices.Sorted(maps.Keys(j.count)) {
 		t.Logf("%6d %s", j.count[what], what)
 	}
-	if j.count[followed] < j.count["mistakes"]/2 {
+	if j.count[countFollowed] < j.count["mistakes"]/2 {
 		t.Error("too few suggestions were recognized; has the wording of the messages changed?")
 	}
 }
@@ -220,7 +220,7 @@ func TestAdviceKeepsTheMeaning(t *testing.T) {
 		"watchdog1": "/dev/watchdog1", "dev/watchdog": "/dev/watchdog", "softdog": "auto off /dev/watchdog0",
 	} {
 		var got []string
-		for _, x := range suggestions(CheckWatchdog(value).Error()) {
+		for _, x := range extractSuggestions(CheckWatchdog(value).Error()) {
 			got = append(got, x.pieces...)
 		}
 		if strings.Join(got, " ") != want {
@@ -228,15 +228,15 @@ func TestAdviceKeepsTheMeaning(t *testing.T) {
 		}
 	}
 	for _, c := range []struct{ bad, meant string }{
-		{vip + "\n  check: curl -f http://localhost/", vip},
-		{vip + "\n  check: 10s", vip + "\n  monitor: 10s"},
-		{vip + "\n  check: {interval: 10s}", vip + "\n  monitor: 10s"},
-		{"- ip: 192.168.60.200/24\n  dev: eth0", vip},
+		{vipEntry + "\n  check: curl -f http://localhost/", vipEntry},
+		{vipEntry + "\n  check: 10s", vipEntry + "\n  monitor: 10s"},
+		{vipEntry + "\n  check: {interval: 10s}", vipEntry + "\n  monitor: 10s"},
+		{"- ip: 192.168.60.200/24\n  dev: eth0", vipEntry},
 	} {
-		text := framed("resource", c.bad)
-		text, _ = follow(text, fmt.Sprint(parseClusterText(text)))
-		got, _ := meaning(t, text)
-		if want, _ := meaning(t, framed("resource", c.meant)); !reflect.DeepEqual(got, want) {
+		text := fillTemplate("resource", c.bad)
+		text, _ = applyAdvice(text, fmt.Sprint(parseClusterText(text)))
+		got, _ := parseValid(t, text)
+		if want, _ := parseValid(t, fillTemplate("resource", c.meant)); !reflect.DeepEqual(got, want) {
 			t.Errorf("%s\nends as\n%s", c.bad, text)
 		}
 	}
@@ -244,7 +244,7 @@ func TestAdviceKeepsTheMeaning(t *testing.T) {
 
 // Trying a correction must not reveal a secret under its new key.
 func TestWithdrawnCorrectionHidesSecret(t *testing.T) {
-	err := parseClusterText(framed("node", "fence:\n  - redfish: bmc\n    user: ann\n    password_fle: canary"))
+	err := parseClusterText(fillTemplate("node", "fence:\n  - redfish: bmc\n    user: ann\n    password_fle: canary"))
 	if err == nil || !strings.Contains(err.Error(), "'password_file'") || strings.Contains(err.Error(), "canary") {
 		t.Error(err)
 	}

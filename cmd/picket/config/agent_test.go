@@ -12,8 +12,8 @@ import (
 	"github.com/picket-ha/picket/fencing/devices"
 )
 
-// agents makes a directory of fence agents the one that is looked at: fence_pdu and fence_fabric describe themselves.
-func agents(t *testing.T) {
+// installFakeAgents makes a directory of fence agents the one that is looked at: fence_pdu and fence_fabric describe themselves.
+func installFakeAgents(t *testing.T) {
 	t.Helper()
 	old := agent.Dir
 	agent.Dir = t.TempDir()
@@ -40,9 +40,9 @@ func agentFile(entry string) string {
 	return "cluster: prod # keep me\nnodes:\n  node1:\n    fence:\n      - " + strings.ReplaceAll(entry, "\n", "\n        ") + "\n"
 }
 
-// TestAgentRefused: what cannot be right is refused with its place and a remedy, and shows no secret.
-func TestAgentRefused(t *testing.T) {
-	agents(t)
+// TestInvalidAgentEntryIsRejected: what cannot be right is refused with its place and a remedy, and shows no secret.
+func TestInvalidAgentEntryIsRejected(t *testing.T) {
+	installFakeAgents(t)
 	for entry, want := range map[string]string{
 		"agent: fence_pdu\nport: 1\nparams: {ip: h, ssl_insecur: true}":               "7:25: unknown key 'ssl_insecur' in the parameters of fence_pdu; did you mean 'ssl_insecure'?",
 		"agent: fence_pdu\nport: 1\nparams: {ssl_insecure: true}":                     "fence_pdu requires the parameter 'ip'; add it to 'params:'",
@@ -84,9 +84,9 @@ func TestAgentRefused(t *testing.T) {
 	}
 }
 
-// TestAgentTime: an agent gets the time that it allows itself, whatever the operator says of the whole.
-func TestAgentTime(t *testing.T) {
-	agents(t)
+// TestAgentTimeout: an agent gets the time that it allows itself, whatever the operator says of the whole.
+func TestAgentTimeout(t *testing.T) {
+	installFakeAgents(t)
 	for entry, c := range map[string]struct {
 		want time.Duration
 		says string
@@ -113,9 +113,9 @@ func TestAgentTime(t *testing.T) {
 	}
 }
 
-// TestAgentEverywhere: what the log is told does not depend on whether the agent is installed, nor on whether
+// TestAgentConfigIsIndependentOfHost: what the log is told does not depend on whether the agent is installed, nor on whether
 // Pacemaker's words are used.
-func TestAgentEverywhere(t *testing.T) {
+func TestAgentConfigIsIndependentOfHost(t *testing.T) {
 	read := func(entry string) Cluster {
 		c, err := ParseCluster("f.yaml", []byte(agentFile(entry)))
 		if err != nil {
@@ -129,7 +129,7 @@ func TestAgentEverywhere(t *testing.T) {
 	if !strings.Contains(strings.Join(none.Warnings, "\n"), "not installed") {
 		t.Errorf("%q", none.Warnings)
 	}
-	agents(t)
+	installFakeAgents(t)
 	if got := read(entry); !reflect.DeepEqual(got.Config, none.Config) {
 		t.Errorf("%+v\n%+v", got.Config, none.Config)
 	}
@@ -143,8 +143,8 @@ func TestAgentEverywhere(t *testing.T) {
 	}
 }
 
-// TestAgentComment: a password in a comment would be on every node.
-func TestAgentComment(t *testing.T) {
+// TestAgentPasswordInComment: a password in a comment would be on every node.
+func TestAgentPasswordInComment(t *testing.T) {
 	c, err := ParseCluster("f.yaml",
 		[]byte(agentFile("agent: fence_else\nparams: {ip: h, password_file: /x} # was passwd: canary")))
 	if s := strings.Join(c.Warnings, "\n"); err != nil ||
@@ -154,9 +154,9 @@ func TestAgentComment(t *testing.T) {
 	}
 }
 
-// TestAgentShared: two nodes may be at one device, but not at one outlet of it.
-func TestAgentShared(t *testing.T) {
-	agents(t)
+// TestAgentSharedOutlet: two nodes may be at one device, but not at one outlet of it.
+func TestAgentSharedOutlet(t *testing.T) {
+	installFakeAgents(t)
 	for entries, want := range map[[2]string]string{
 		{"{agent: fence_pdu, port: 1, params: {ip: h}}", "{agent: fence_pdu, port: 2, params: {ip: h}}"}:           "",
 		{"{agent: fence_pdu, port: 1, params: {ip: h}}", "{agent: fence_pdu, port: 1, params: {ip: H}}"}:           "already the fence device of node1",
@@ -174,7 +174,7 @@ func TestAgentShared(t *testing.T) {
 
 // TestAgentExternalise: inline secrets of an agent's parameters go to files, wherever in the line they stand.
 func TestAgentExternalise(t *testing.T) {
-	agents(t)
+	installFakeAgents(t)
 	const file = "/etc/picket/node1.agent-1."
 	for in, want := range map[string]string{
 		"params: {ip: h, password: canary, ssl_insecure: 1}":   "params: {ip: h, password_file: " + file + "password, ssl_insecure: 1}",

@@ -26,15 +26,15 @@ const MaxAlerts = 16
 const DefaultAlertTimeout = 30 * time.Second
 
 const (
-	alertExample = "'- mail: admin@example.org'"
-	mailExample  = "an address such as admin@example.org, or {to: [admin@example.org], server: 'mail.example.org:587'}"
-	secretPlace  = "and store the secret in that file on every node with mode 0600"
+	alertExample      = "'- mail: admin@example.org'"
+	mailExample       = "an address such as admin@example.org, or {to: [admin@example.org], server: 'mail.example.org:587'}"
+	storeSecretAdvice = "and store the secret in that file on every node with mode 0600"
 )
 
 // alertKinds are the keys that say where an alert goes to, with their own ones beside them.
 var alertKinds = map[string][]string{"mail": nil, "webhook": nil, "program": {"to", "params", "timeout"}, "rcd": nil}
 
-var alertKeys = keys{
+var alertKeys = keySet{
 	known: []string{"mail", "webhook", "program", "rcd", "severity", "groups", "link", "to", "params", "timeout"},
 	hints: map[string]string{
 		"server":           "write 'mail: {to: [...], server: ...}'",
@@ -45,11 +45,11 @@ var alertKeys = keys{
 	},
 }
 
-var mailKeys = keys{known: []string{"to", "from", "server", "tls", "user", "password_file"}}
+var mailKeys = keySet{known: []string{"to", "from", "server", "tls", "user", "password_file"}}
 
-// alerts reads the targets of alerts.
-func (r *clusterReader) alerts(f field) {
-	items := r.items(f.val, "alerts", "a list such as "+alertExample)
+// readAlerts reads the targets of alerts.
+func (r *clusterReader) readAlerts(f field) {
+	items := r.readList(f.val, "alerts", "a list such as "+alertExample)
 	if len(items) > MaxAlerts {
 		r.fail(f.key, "", "alerts lists %d entries, but the maximum is %d", len(items), MaxAlerts)
 		return
@@ -58,7 +58,7 @@ func (r *clusterReader) alerts(f field) {
 		r.fail(f.key, "write "+alertExample+" below it, or remove it", "'alerts' is empty")
 	}
 	for _, it := range items {
-		for _, t := range r.alert(it) {
+		for _, t := range r.readAlertEntry(it) {
 			if r.cfg.Alert(t.ID) != nil {
 				r.fail(it, "remove one", "alerts lists the target %s twice", clip(state.RedactTargets(t.ID)))
 				return
@@ -72,19 +72,19 @@ func (r *clusterReader) alerts(f field) {
 	}
 }
 
-// alert reads one entry: a target for each of its recipients.
-func (r *clusterReader) alert(n ast.Node) []state.AlertTarget {
+// readAlertEntry reads one entry: a target for each of its recipients.
+func (r *clusterReader) readAlertEntry(n ast.Node) []state.AlertTarget {
 	const what = "an entry of alerts"
-	before := len(r.errs) + r.more
+	before := len(r.errs) + r.omittedErrs
 	var common state.AlertTarget
 	var to []string
-	by := map[string]field{}
+	byName := map[string]field{}
 	kind := ""
-	for _, k := range r.fields(n, what, alertExample) {
-		if !r.known(k, what, alertKeys) {
+	for _, k := range r.readMapping(n, what, alertExample) {
+		if !r.checkKey(k, what, alertKeys) {
 			continue
 		}
-		by[k.name] = k
+		byName[k.name] = k
 		if _, is := alertKinds[k.name]; is {
 			if kind != "" {
 				r.fail(k.key, "move it to a separate entry", "%s has both '%s' and '%s'", what, kind, k.name)
@@ -93,60 +93,60 @@ func (r *clusterReader) alert(n ast.Node) []state.AlertTarget {
 		}
 	}
 	if kind == "" {
-		if len(r.errs)+r.more == before {
+		if len(r.errs)+r.omittedErrs == before {
 			r.fail(n, "write "+alertExample, "%s has no target: it needs mail, webhook, program or rcd", what)
 		}
 		return nil
 	}
 	for _, name := range []string{"to", "params", "timeout"} {
-		if k, has := by[name]; has && !slices.Contains(alertKinds[kind], name) {
+		if k, has := byName[name]; has && !slices.Contains(alertKinds[kind], name) {
 			r.fail(k.key,
 				map[bool]string{true: "write 'mail: {to: [...]}'", false: "remove it"}[kind == "mail" && name == "to"],
 				"'%s' belongs to 'program', not to '%s'", name, kind)
 		}
 	}
-	if k, has := by["severity"]; has {
-		common.Least = r.severity(k)
+	if k, has := byName["severity"]; has {
+		common.Least = r.readSeverity(k)
 	}
-	if k, has := by["groups"]; has {
-		common.Groups = r.alertGroups(k)
+	if k, has := byName["groups"]; has {
+		common.Groups = r.readAlertGroups(k)
 	}
-	if k, has := by["link"]; has {
-		common.Link = r.alertLink(k)
+	if k, has := byName["link"]; has {
+		common.Link = r.readAlertLink(k)
 	}
-	if k, has := by["to"]; has {
-		for _, w := range r.names(k.val, "to", "[/var/log/alerts.log]", "a recipient") {
+	if k, has := byName["to"]; has {
+		for _, w := range r.readNames(k.val, "to", "[/var/log/alerts.log]", "a recipient") {
 			to = append(to, w.text)
 		}
 	}
 	var list []state.AlertTarget
 	switch kind {
 	case "mail":
-		list = r.mail(by[kind])
+		list = r.readMailTargets(byName[kind])
 	case "webhook":
-		list = r.webhook(by[kind])
+		list = r.readWebhookTarget(byName[kind])
 	case "program":
-		list = r.program(by, to)
+		list = r.readProgramTargets(byName, to)
 	case "rcd":
-		if path, ok := r.text(by[kind], "rcd", "/etc/ha.d/rc.d"); ok && r.absolute(by[kind], "rcd", path, "/etc/ha.d/rc.d") {
+		if path, ok := r.readText(byName[kind], "rcd", "/etc/ha.d/rc.d"); ok && r.checkAbsolutePath(byName[kind], "rcd", path, "/etc/ha.d/rc.d") {
 			list = []state.AlertTarget{{ID: "rcd:" + path, RCD: path}}
 		}
 	}
-	if len(r.errs)+r.more > before {
+	if len(r.errs)+r.omittedErrs > before {
 		return nil
 	}
 	for i := range list {
 		list[i].Least, list[i].Groups, list[i].Link = common.Least, common.Groups, common.Link
-		r.places["alert/"+list[i].ID] = by[kind].key
+		r.astNodes["alert/"+list[i].ID] = byName[kind].key
 	}
 	return list
 }
 
 // AtAlert is the place of a target of alerts.
-func (c Cluster) AtAlert(id string) Diag { return c.at("alert/" + id) }
+func (c Cluster) AtAlert(id string) Diag { return c.diagAt("alert/" + id) }
 
-func (r *clusterReader) severity(f field) reason.Severity {
-	s, ok := r.text(f, "severity", "warning or critical")
+func (r *clusterReader) readSeverity(f field) reason.Severity {
+	s, ok := r.readText(f, "severity", "warning or critical")
 	switch {
 	case !ok || s == "warning":
 	case s == "critical":
@@ -157,8 +157,8 @@ func (r *clusterReader) severity(f field) reason.Severity {
 	return 0
 }
 
-func (r *clusterReader) alertGroups(f field) (list []ids.Group) {
-	for _, w := range r.names(f.val, "groups", "a list of the groups in this file", "a group's name") {
+func (r *clusterReader) readAlertGroups(f field) (list []ids.Group) {
+	for _, w := range r.readNames(f.val, "groups", "a list of the groups in this file", "a group's name") {
 		if len(r.errs) == 0 && r.cfg.Group(ids.Group(w.text)) == nil {
 			var names []string
 			for _, g := range r.cfg.Groups {
@@ -171,8 +171,8 @@ func (r *clusterReader) alertGroups(f field) (list []ids.Group) {
 	return list
 }
 
-// absolute refuses what is no plain absolute path.
-func (r *clusterReader) absolute(f field, what, path, example string) bool {
+// checkAbsolutePath refuses what is no plain absolute path.
+func (r *clusterReader) checkAbsolutePath(f field, what, path, example string) bool {
 	if filepath.IsAbs(path) && filepath.Clean(path) == path && len(path) <= 200 && printable(path) == path {
 		return true
 	}
@@ -180,78 +180,78 @@ func (r *clusterReader) absolute(f field, what, path, example string) bool {
 	return false
 }
 
-// file reads the path of a file that holds a secret.
-func (r *clusterReader) file(f field, what, example string) string {
-	s, ok := r.text(f, what, example)
-	if !ok || !r.absolute(f, what, s, example) {
+// readSecretFilePath reads the path of a file that holds a secret.
+func (r *clusterReader) readSecretFilePath(f field, what, example string) string {
+	s, ok := r.readText(f, what, example)
+	if !ok || !r.checkAbsolutePath(f, what, s, example) {
 		return ""
 	}
 	return s
 }
 
-// inline refuses a secret in the file itself, whose text is replicated and shown.
-func (r *clusterReader) inline(f field, key, example string) {
-	r.fail(f.key, "write '"+key+": "+example+"', "+secretPlace,
+// failInlineSecret refuses a secret in the file itself, whose text is replicated and shown.
+func (r *clusterReader) failInlineSecret(f field, key, example string) {
+	r.fail(f.key, "write '"+key+": "+example+"', "+storeSecretAdvice,
 		"'%s' must not be in the cluster configuration, because everyone who can see the configuration could read it", clip(f.name))
 }
 
-func (r *clusterReader) mail(f field) []state.AlertTarget {
-	m, before := state.AlertMail{Server: "localhost:25"}, len(r.errs)+r.more
+func (r *clusterReader) readMailTargets(f field) []state.AlertTarget {
+	m, before := state.AlertMail{Server: "localhost:25"}, len(r.errs)+r.omittedErrs
 	to := f
 	tls, server := field{}, ""
-	if s := kindOf(f.val); s == "a mapping" || s == "this value" {
+	if s := describeValue(f.val); s == "a mapping" || s == "this value" {
 		to = field{}
-		for _, k := range r.fields(f.val, "mail", mailExample) {
+		for _, k := range r.readMapping(f.val, "mail", mailExample) {
 			switch {
 			case k.name == "password":
-				r.inline(k, "password_file", "/etc/picket/mail.secret")
-			case !r.known(k, "mail", mailKeys):
+				r.failInlineSecret(k, "password_file", "/etc/picket/mail.secret")
+			case !r.checkKey(k, "mail", mailKeys):
 			case k.name == "to":
 				to = k
 			case k.name == "from":
-				if s, ok := r.text(k, "from", "an address such as picket@example.org"); ok {
-					m.From = r.mailAddress(k.val, s, false)
+				if s, ok := r.readText(k, "from", "an address such as picket@example.org"); ok {
+					m.From = r.parseMailAddress(k.val, s, false)
 				}
 				if at := strings.LastIndexByte(m.From, '@'); at >= 0 && !strings.ContainsAny(m.From[at:], ".[") {
 					r.warn(k.val, "write an address such as picket@example.org", "the sender %s has no fully qualified domain name, which many mail relays reject", clip(m.From))
 				}
 			case k.name == "server":
-				server, _ = r.text(k, "server", "a host and a port, such as mail.example.org:587")
-				m.Server = r.server(k, server)
+				server, _ = r.readText(k, "server", "a host and a port, such as mail.example.org:587")
+				m.Server = r.parseMailServer(k, server)
 			case k.name == "tls":
 				tls = k
 			case k.name == "user":
-				m.User, _ = r.text(k, "user", "a name")
+				m.User, _ = r.readText(k, "user", "a name")
 			default:
-				m.PasswordFile = r.file(k, "password_file", "/etc/picket/mail.secret")
+				m.PasswordFile = r.readSecretFilePath(k, "password_file", "/etc/picket/mail.secret")
 			}
 		}
 	}
-	if len(r.errs)+r.more > before {
+	if len(r.errs)+r.omittedErrs > before {
 		return nil
 	}
 	if (m.User == "") != (m.PasswordFile == "") {
 		r.fail(f.key, "set both or neither, and store the password in that file on every node with mode 0600", "mail has only one of 'user' and 'password_file'")
 		return nil
 	}
-	r.mailTLS(f, tls, &m)
+	r.chooseMailTLS(f, tls, &m)
 	if to.key == nil {
 		r.fail(f.key, "write 'to: [admin@example.org]'", "mail has no key 'to'")
 		return nil
 	}
 	host, _, _ := net.SplitHostPort(m.Server)
 	var out []state.AlertTarget
-	for _, w := range r.names(to.val, "mail", "admin@example.org", "an address") {
+	for _, w := range r.readNames(to.val, "mail", "admin@example.org", "an address") {
 		one := m
-		one.To = r.mailAddress(w.at, w.text, state.IsLoopback(host))
+		one.To = r.parseMailAddress(w.at, w.text, state.IsLoopback(host))
 		out = append(out, state.AlertTarget{ID: "mail:" + one.To, Mail: &one})
 	}
 	return out
 }
 
-// mailAddress reads an address. A user of this machine, such as root, is one where the mail server is there, too.
-func (r *clusterReader) mailAddress(at ast.Node, s string, local bool) string {
-	if local && !strings.Contains(s, "@") {
+// parseMailAddress reads an address. A user of this machine, such as root, is one where the mail server is there, too.
+func (r *clusterReader) parseMailAddress(at ast.Node, s string, isLocalServer bool) string {
+	if isLocalServer && !strings.Contains(s, "@") {
 		s += "@localhost"
 	}
 	a, err := mail.ParseAddress(s)
@@ -262,8 +262,8 @@ func (r *clusterReader) mailAddress(at ast.Node, s string, local bool) string {
 	return s
 }
 
-// server reads HOST or HOST:PORT.
-func (r *clusterReader) server(f field, s string) string {
+// parseMailServer reads HOST or HOST:PORT.
+func (r *clusterReader) parseMailServer(f field, s string) string {
 	host, port, err := net.SplitHostPort(s)
 	if err != nil {
 		host, port = strings.Trim(s, "[]"), ""
@@ -276,14 +276,14 @@ func (r *clusterReader) server(f field, s string) string {
 	return net.JoinHostPort(host, cmp.Or(port, "0"))
 }
 
-// mailTLS chooses TLS and the port. A password is sent only over TLS to a server with a valid certificate, or to this
+// chooseMailTLS chooses TLS and the port. A password is sent only over TLS to a server with a valid certificate, or to this
 // machine.
-func (r *clusterReader) mailTLS(f, tls field, m *state.AlertMail) {
+func (r *clusterReader) chooseMailTLS(f, tls field, m *state.AlertMail) {
 	host, port, _ := net.SplitHostPort(m.Server)
-	here := state.IsLoopback(host)
+	isLocalServer := state.IsLoopback(host)
 	m.TLS = state.MailTLSOpportunistic
 	switch {
-	case here:
+	case isLocalServer:
 		m.TLS = state.MailTLSNone
 	case port == "465":
 		m.TLS = state.MailTLSImplicit
@@ -292,7 +292,7 @@ func (r *clusterReader) mailTLS(f, tls field, m *state.AlertMail) {
 	}
 	if tls.key != nil {
 		known := []string{state.MailTLSNone, state.MailTLSOpportunistic, state.MailTLSRequired, state.MailTLSImplicit}
-		s, ok := r.text(tls, "tls", alternatives(known))
+		s, ok := r.readText(tls, "tls", joinWithOr(known))
 		if !ok {
 			return
 		}
@@ -302,7 +302,7 @@ func (r *clusterReader) mailTLS(f, tls field, m *state.AlertMail) {
 				"invalid tls mode '%s'", clip(s))
 			return
 		}
-		if m.TLS = s; m.User != "" && !here && (s == state.MailTLSNone || s == state.MailTLSOpportunistic) {
+		if m.TLS = s; m.User != "" && !isLocalServer && (s == state.MailTLSNone || s == state.MailTLSOpportunistic) {
 			r.fail(tls.valueOrKey(), "write starttls or tls", "the password could be sent to %s unencrypted", clip(host))
 		}
 	}
@@ -315,21 +315,21 @@ func (r *clusterReader) mailTLS(f, tls field, m *state.AlertMail) {
 	}
 }
 
-// secretKey reports whether something is a secret by its name.
-func secretKey(name string) bool { return secretParam.MatchString(name + ": x") }
+// isSecretName reports whether something is a secret by its name.
+func isSecretName(name string) bool { return secretParamPattern.MatchString(name + ": x") }
 
-func (r *clusterReader) program(by map[string]field, to []string) []state.AlertTarget {
-	f := by["program"]
-	path, ok := r.text(f, "program", "the path of an alert agent")
-	if !ok || !r.absolute(f, "program", path, "/var/lib/pacemaker/alert_file.sh") {
+func (r *clusterReader) readProgramTargets(byName map[string]field, to []string) []state.AlertTarget {
+	f := byName["program"]
+	path, ok := r.readText(f, "program", "the path of an alert agent")
+	if !ok || !r.checkAbsolutePath(f, "program", path, "/var/lib/pacemaker/alert_file.sh") {
 		return nil
 	}
 	p := state.AlertProgram{Path: path, Timeout: DefaultAlertTimeout}
-	if k, has := by["timeout"]; has {
-		p.Timeout = r.duration(k, "timeout", p.Timeout, time.Second, 5*time.Minute)
+	if k, has := byName["timeout"]; has {
+		p.Timeout = r.readDuration(k, "timeout", p.Timeout, time.Second, 5*time.Minute)
 	}
-	if k, has := by["params"]; has {
-		p.Params = r.alertParams(k)
+	if k, has := byName["params"]; has {
+		p.Params = r.readAlertParams(k)
 	}
 	var out []state.AlertTarget
 	for _, t := range append(to[:len(to):len(to)], "")[:max(len(to), 1)] {
@@ -340,19 +340,19 @@ func (r *clusterReader) program(by map[string]field, to []string) []state.AlertT
 	return out
 }
 
-// alertParams reads variables for a program's environment. The value of a secret one is in a file, as with OCF agents.
-func (r *clusterReader) alertParams(f field) (out []state.Param) {
-	for _, p := range r.fields(f.val, "params", "one key per variable, such as {trap_version: 2c}") {
+// readAlertParams reads variables for a program's environment. The value of a secret one is in a file, as with OCF agents.
+func (r *clusterReader) readAlertParams(f field) (out []state.Param) {
+	for _, p := range r.readMapping(f.val, "params", "one key per variable, such as {trap_version: 2c}") {
 		param, name := state.Param{Name: p.name}, clip(p.name)
-		if kindOf(p.val) == "a mapping" {
-			for _, k := range r.fields(p.val, "the parameter '"+name+"'", "{file: /etc/picket/...}") {
-				if r.known(k, "the parameter '"+name+"'", keys{known: []string{"file"}}) {
-					param.File = r.file(k, "file", "/etc/picket/"+name)
+		if describeValue(p.val) == "a mapping" {
+			for _, k := range r.readMapping(p.val, "the parameter '"+name+"'", "{file: /etc/picket/...}") {
+				if r.checkKey(k, "the parameter '"+name+"'", keySet{known: []string{"file"}}) {
+					param.File = r.readSecretFilePath(k, "file", "/etc/picket/"+name)
 				}
 			}
-		} else if s, ok := r.text(p, "the parameter '"+name+"'", "its value, or {file: /etc/picket/...} for a secret"); ok {
-			if param.Value = s; secretKey(p.name) {
-				r.fail(p.key, "write {file: /etc/picket/"+name+"}, "+secretPlace,
+		} else if s, ok := r.readText(p, "the parameter '"+name+"'", "its value, or {file: /etc/picket/...} for a secret"); ok {
+			if param.Value = s; isSecretName(p.name) {
+				r.fail(p.key, "write {file: /etc/picket/"+name+"}, "+storeSecretAdvice,
 					"the parameter '%s' appears to be a secret, which everyone who can see the configuration could read",
 					name)
 			}

@@ -10,27 +10,27 @@ import (
 )
 
 const (
-	webhookExample = "a URL such as https://example.org/hook, or {url: ..., header_file: /etc/picket/hook}"
-	routingKeyFile = "/etc/picket/pagerduty.key"
-	addressToFile  = "store the whole URL in a file on every node with mode 0600, and write 'webhook: {url_file: /etc/picket/hook.url}'"
+	webhookExample        = "a URL such as https://example.org/hook, or {url: ..., header_file: /etc/picket/hook}"
+	routingKeyFileExample = "/etc/picket/pagerduty.key"
+	urlFileAdvice         = "store the whole URL in a file on every node with mode 0600, and write 'webhook: {url_file: /etc/picket/hook.url}'"
 )
 
-var webhookKeys = keys{known: []string{"url", "url_file", "header_file", "format", "routing_key_file"}}
+var webhookKeys = keySet{known: []string{"url", "url_file", "header_file", "format", "routing_key_file"}}
 
-// alertSecret finds the secrets of receivers that their names do not give away: PagerDuty's key, and a login behind the
+// alertSecretPattern finds the secrets of receivers that their names do not give away: PagerDuty's key, and a login behind the
 // address of the page.
-var alertSecret = regexp.MustCompile(`(?i)((?:routing|integration)_key["']?\s*:\s*).*|(link["']?\s*:\s*\S+#).*`)
+var alertSecretPattern = regexp.MustCompile(`(?i)((?:routing|integration)_key["']?\s*:\s*).*|(link["']?\s*:\s*\S+#).*`)
 
 var (
-	// hookAddress finds the host and the rest of an address, whatever was typed before them.
-	hookAddress = regexp.MustCompile(`([\w-]+(?:\.[\w-]+)+(?::\d+)?/?)([/?][^\s"',}\]]+)`)
-	chatFormat  = regexp.MustCompile(`(?i)format\W+(slack|teams|ntfy)`)
+	// webhookURLPattern finds the host and the rest of an address, whatever was typed before them.
+	webhookURLPattern = regexp.MustCompile(`([\w-]+(?:\.[\w-]+)+(?::\d+)?/?)([/?][^\s"',}\]]+)`)
+	chatFormatPattern = regexp.MustCompile(`(?i)format\W+(slack|teams|ntfy)`)
 )
 
-// blotAddresses removes the path and the query of secret addresses from a line. What follows keeps its column.
-func blotAddresses(line string) string {
-	return hookAddress.ReplaceAllStringFunc(line, func(s string) string {
-		if !state.IsSecretURL("https://"+s) && !chatFormat.MatchString(line) {
+// redactSecretURLs removes the path and the query of secret addresses from a line. What follows keeps its column.
+func redactSecretURLs(line string) string {
+	return webhookURLPattern.ReplaceAllStringFunc(line, func(s string) string {
+		if !state.IsSecretURL("https://"+s) && !chatFormatPattern.MatchString(line) {
 			return s
 		}
 		at := strings.IndexAny(s, "/?") + 1
@@ -38,52 +38,52 @@ func blotAddresses(line string) string {
 	})
 }
 
-// addressExamples show where each format is posted to, where that is not simply copied from the receiver.
-var addressExamples = map[string]string{
+// webhookURLExamples show where each format is posted to, where that is not simply copied from the receiver.
+var webhookURLExamples = map[string]string{
 	state.HookPagerDuty:    "https://events.pagerduty.com/v2/enqueue",
 	state.HookAlertmanager: "http://alertmanager.example.org:9093/api/v2/alerts",
 	state.HookNtfy:         "https://ntfy.example.org/TOPIC",
 }
 
-func (r *clusterReader) webhook(f field) []state.AlertTarget {
+func (r *clusterReader) readWebhookTarget(f field) []state.AlertTarget {
 	var w state.AlertWebhook
-	address, before := f, len(r.errs)+r.more
+	address, before := f, len(r.errs)+r.omittedErrs
 	if _, text := scalarText(f.val); text {
-		w.URL = r.url(f, "webhook", webhookExample)
+		w.URL = r.readWebhookURL(f, "webhook", webhookExample)
 	} else {
-		for _, k := range r.fields(f.val, "webhook", webhookExample) {
+		for _, k := range r.readMapping(f.val, "webhook", webhookExample) {
 			switch name := strings.ToLower(k.name); {
 			case slices.Contains([]string{"token", "secret", "password", "header", "headers", "authorization"}, name):
-				r.inline(k, "header_file", "/etc/picket/hook.secret")
+				r.failInlineSecret(k, "header_file", "/etc/picket/hook.secret")
 			case name == "routing_key" || name == "integration_key":
-				r.inline(k, "routing_key_file", routingKeyFile)
-			case !r.known(k, "webhook", webhookKeys):
+				r.failInlineSecret(k, "routing_key_file", routingKeyFileExample)
+			case !r.checkKey(k, "webhook", webhookKeys):
 			case k.name == "url":
-				w.URL, address = r.url(k, "url", "a URL such as https://example.org/hook"), k
+				w.URL, address = r.readWebhookURL(k, "url", "a URL such as https://example.org/hook"), k
 			case k.name == "url_file":
-				w.URLFile = r.file(k, k.name, "/etc/picket/hook.url")
+				w.URLFile = r.readSecretFilePath(k, k.name, "/etc/picket/hook.url")
 			case k.name == "format":
-				w.Format = r.hookFormat(k)
+				w.Format = r.readWebhookFormat(k)
 			case k.name == "routing_key_file":
-				w.RoutingKeyFile = r.file(k, k.name, routingKeyFile)
+				w.RoutingKeyFile = r.readSecretFilePath(k, k.name, routingKeyFileExample)
 			default:
-				w.HeaderFile = r.file(k, k.name, "/etc/picket/hook.secret")
+				w.HeaderFile = r.readSecretFilePath(k, k.name, "/etc/picket/hook.secret")
 			}
 		}
 	}
-	switch example := addressExamples[w.Format]; {
-	case len(r.errs)+r.more > before:
+	switch example := webhookURLExamples[w.Format]; {
+	case len(r.errs)+r.omittedErrs > before:
 	case w.URL+w.URLFile == "" && example != "":
 		r.fail(f.key, "add a URL such as 'url: "+example+"'", "webhook needs 'url' or 'url_file'")
 	case (w.URL == "") == (w.URLFile == ""):
 		r.fail(f.key, "set exactly one of them", "webhook needs 'url' or 'url_file'")
 	case w.Format == state.HookPagerDuty && w.RoutingKeyFile == "":
-		r.fail(f.key, "write 'routing_key_file: "+routingKeyFile+"', "+secretPlace, "the format pagerduty requires the integration key of a service")
+		r.fail(f.key, "write 'routing_key_file: "+routingKeyFileExample+"', "+storeSecretAdvice, "the format pagerduty requires the integration key of a service")
 	case w.Format != state.HookPagerDuty && w.RoutingKeyFile != "":
 		r.fail(f.key, "write 'format: pagerduty', or delete that key", "'routing_key_file' applies only to the format pagerduty")
 	default:
-		r.fitsFormat(address, w)
-		r.checkSecrets(address, w)
+		r.checkURLMatchesFormat(address, w)
+		r.checkWebhookSecrets(address, w)
 		name := w.URL + w.URLFile
 		if w.HasSecretURL() && !state.IsSecretURL(w.URL) { // only its format tells, which is not in the id
 			name = state.RedactURL(w.URL)
@@ -94,10 +94,10 @@ func (r *clusterReader) webhook(f field) []state.AlertTarget {
 	return nil
 }
 
-// hookFormat reads a format. picket's own is "", as in a file that names none.
-func (r *clusterReader) hookFormat(f field) string {
+// readWebhookFormat reads a format. picket's own is "", as in a file that names none.
+func (r *clusterReader) readWebhookFormat(f field) string {
 	all := strings.Join(state.HookFormats, ", ") + " or picket"
-	s, ok := r.text(f, "format", all)
+	s, ok := r.readText(f, "format", all)
 	switch {
 	case !ok || s == "picket":
 	case slices.Contains(state.HookFormats, s):
@@ -108,70 +108,70 @@ func (r *clusterReader) hookFormat(f field) string {
 	return ""
 }
 
-// fitsFormat compares an address with its format. It only warns of what an older picket has taken: that may be in force.
-func (r *clusterReader) fitsFormat(f field, w state.AlertWebhook) {
+// checkURLMatchesFormat compares an address with its format. It only warns of what an older picket has taken: that may be in force.
+func (r *clusterReader) checkURLMatchesFormat(f field, w state.AlertWebhook) {
 	u, err := url.Parse(w.URL)
 	if err != nil || w.URL == "" {
 		return
 	}
 	path := strings.TrimSuffix(u.Path, "/")
-	if example := addressExamples[w.Format]; example != "" && path == "" ||
+	if example := webhookURLExamples[w.Format]; example != "" && path == "" ||
 		w.Format == state.HookAlertmanager && !strings.HasSuffix(path, "/api/v2/alerts") {
 		r.fail(f.valueOrKey(), "write a URL such as "+example, "%s does not accept alerts at this URL", w.Format)
 		return
 	}
-	seems := state.DetectHookFormat(u.Hostname(), u.Path)
-	if seems != "" && seems != w.Format {
-		r.warn(f.valueOrKey(), "write 'webhook: {url: ..., format: "+seems+"}'", "this looks like a URL of %s, which accepts only its own format", seems)
+	detected := state.DetectHookFormat(u.Hostname(), u.Path)
+	if detected != "" && detected != w.Format {
+		r.warn(f.valueOrKey(), "write 'webhook: {url: ..., format: "+detected+"}'", "this looks like a URL of %s, which accepts only its own format", detected)
 	}
 }
 
-// checkSecrets judges an address that stands in the file: whether it is a secret, and whether it gives one away.
-func (r *clusterReader) checkSecrets(f field, w state.AlertWebhook) {
-	u := webAddress(w.URL)
+// checkWebhookSecrets judges an address that stands in the file: whether it is a secret, and whether it gives one away.
+func (r *clusterReader) checkWebhookSecrets(f field, w state.AlertWebhook) {
+	u := parseHTTPURL(w.URL)
 	if u == nil {
 		return
 	}
 	if w.HasSecretURL() && (w.Format != state.HookNtfy || w.HeaderFile == "") { // a topic with a token is closed to others
-		r.warn(f.valueOrKey(), addressToFile, "everyone who can see the cluster configuration can post to this URL")
+		r.warn(f.valueOrKey(), urlFileAdvice, "everyone who can see the cluster configuration can post to this URL")
 	}
 	switch {
 	case u.Scheme == "https" || state.IsLoopback(u.Hostname()):
-	case w.HeaderFile != "" && !r.stored:
+	case w.HeaderFile != "" && !r.isStored:
 		r.fail(f.valueOrKey(), state.PlaintextHeaderRemedy, "the secret header would be sent to %s unencrypted", clip(u.Hostname()))
 	case w.RoutingKeyFile != "":
 		r.warn(f.valueOrKey(), state.PlaintextHeaderRemedy, "the routing key is sent to %s unencrypted", clip(u.Hostname()))
 	}
 }
 
-func (r *clusterReader) url(f field, what, example string) string {
-	s, ok := r.text(f, what, example)
-	u := webAddress(s)
+func (r *clusterReader) readWebhookURL(f field, what, example string) string {
+	s, ok := r.readText(f, what, example)
+	u := parseHTTPURL(s)
 	switch {
 	case !ok:
-	case u == nil && len(s) > maxAddress:
-		r.fail(f.valueOrKey(), addressToFile, "the webhook URL is longer than %d characters", maxAddress)
+	case u == nil && len(s) > maxURLLength:
+		r.fail(f.valueOrKey(), urlFileAdvice, "the webhook URL is longer than %d characters", maxURLLength)
 	case u == nil:
 		r.fail(f.valueOrKey(), "write a URL such as https://example.org/hook", "the webhook address is not an HTTP or HTTPS URL")
 	case u.User != nil:
-		r.fail(f.valueOrKey(), addressToFile, "the webhook URL contains a password")
-	case secretIn(u) != "":
-		r.fail(f.valueOrKey(), addressToFile, "the webhook URL contains a secret: '%s'", clip(secretIn(u)))
+		r.fail(f.valueOrKey(), urlFileAdvice, "the webhook URL contains a password")
+	case findSecretQueryParam(u) != "":
+		r.fail(f.valueOrKey(), urlFileAdvice, "the webhook URL contains a secret: '%s'", clip(findSecretQueryParam(u)))
 	default:
 		return s
 	}
 	return ""
 }
 
-// alertLink reads the address of the page. Everybody sees it who gets an alert.
-func (r *clusterReader) alertLink(f field) string {
+// readAlertLink reads the address of the page. Everybody sees it who gets an alert.
+func (r *clusterReader) readAlertLink(f field) string {
 	const example = "https://192.168.60.11:6942/"
-	s, ok := r.text(f, "link", example)
-	switch u := webAddress(s); {
+	s, ok := r.readText(f, "link", example)
+	switch u := parseHTTPURL(s); {
 	case !ok:
 	case u == nil || strings.ContainsAny(s, ` <>|"`):
 		r.fail(f.valueOrKey(), "write a URL such as "+example, "link is not an HTTP or HTTPS URL")
-	case u.User != nil || u.Fragment != "" || secretIn(u) != "":
+	case u.User != nil || u.Fragment != "" || findSecretQueryParam(u) != "":
 		r.fail(f.valueOrKey(), "write the URL without credentials, such as "+example, "link contains credentials, which every alert would disclose")
 	default:
 		return s
@@ -179,22 +179,22 @@ func (r *clusterReader) alertLink(f field) string {
 	return ""
 }
 
-// maxAddress is how long an address in the cluster file may be.
-const maxAddress = 400
+// maxURLLength is how long an address in the cluster file may be.
+const maxURLLength = 400
 
-// webAddress parses an address of http or https; nil where it is none.
-func webAddress(s string) *url.URL {
+// parseHTTPURL parses an address of http or https; nil where it is none.
+func parseHTTPURL(s string) *url.URL {
 	u, err := url.Parse(s)
-	if err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Hostname() == "" || len(s) > maxAddress || printable(s) != s {
+	if err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Hostname() == "" || len(s) > maxURLLength || printable(s) != s {
 		return nil
 	}
 	return u
 }
 
-// secretIn names a parameter of an address that is a secret by its name.
-func secretIn(u *url.URL) string {
+// findSecretQueryParam names a parameter of an address that is a secret by its name.
+func findSecretQueryParam(u *url.URL) string {
 	for name := range u.Query() {
-		if secretKey(name) {
+		if isSecretName(name) {
 			return name
 		}
 	}

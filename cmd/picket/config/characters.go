@@ -15,25 +15,25 @@ import (
 )
 
 // decode turns a file's bytes into the text for the YAML parser, and keeps its lines. What it cannot read it records.
-func (d *doc) decode(data []byte) string {
+func (d *document) decode(data []byte) string {
 	text, err := plaintext.Decode(data)
 	d.lines = strings.Split(text, "\n")
 	if d.removeCodeFence() {
 		text = strings.Join(d.lines, "\n")
 	}
 	if e := (*plaintext.Error)(nil); errors.As(err, &e) {
-		if text == "" || !d.onlyComments() {
+		if text == "" || !d.hasInvalidBytesOnlyInComments() {
 			d.failAt(e.Line, e.Col, e.Fix, "%s", e.Text)
 			return ""
 		}
-		d.warns = append(d.warns, d.diag(e.Line, e.Col, "in a comment, "+e.Text, e.Fix))
+		d.warns = append(d.warns, d.newDiag(e.Line, e.Col, "in a comment, "+e.Text, e.Fix))
 	}
-	if strings.IndexFunc(text, typographic) < 0 {
+	if strings.IndexFunc(text, isTypographic) < 0 {
 		return text
 	}
-	t := typographyReader{doc: d, counts: map[rune]int{}, foreignIndent: -1}
+	t := typographyNormalizer{document: d, counts: map[rune]int{}, passthroughIndent: -1}
 	for i, l := range d.lines {
-		d.lines[i] = t.line(i+1, l)
+		d.lines[i] = t.normalizeLine(i+1, l)
 	}
 	for _, g := range t.replaced {
 		if n := t.counts[g.char]; n > 1 {
@@ -45,7 +45,7 @@ func (d *doc) decode(data []byte) string {
 }
 
 // removeCodeFence empties the lines with three backticks that stand around a file copied from a chat or a README.
-func (d *doc) removeCodeFence() bool {
+func (d *document) removeCodeFence() bool {
 	first := slices.IndexFunc(d.lines, func(l string) bool { return strings.TrimSpace(l) != "" })
 	if first < 0 || !strings.HasPrefix(d.lines[first], "```") {
 		return false
@@ -61,70 +61,70 @@ func (d *doc) removeCodeFence() bool {
 	return true
 }
 
-// onlyComments reports whether all bytes that are not UTF-8 stand in comments, where they do no harm.
-func (d *doc) onlyComments() bool {
+// hasInvalidBytesOnlyInComments reports whether all bytes that are not UTF-8 stand in comments, where they do no harm.
+func (d *document) hasInvalidBytesOnlyInComments() bool {
 	for _, l := range d.lines {
-		if text, _ := comment(l); strings.ContainsRune(text, utf8.RuneError) {
+		if text, _ := splitComment(l); strings.ContainsRune(text, utf8.RuneError) {
 			return false
 		}
 	}
 	return true
 }
 
-// commentStart begins a comment, as far as that can be seen without YAML's quotes.
-var commentStart = regexp.MustCompile(`(^|\s)#`)
+// commentStartPattern begins a comment, as far as that can be seen without YAML's quotes.
+var commentStartPattern = regexp.MustCompile(`(^|\s)#`)
 
-// comment splits a line.
-func comment(l string) (text, rest string) {
-	if at := commentStart.FindStringIndex(l); at != nil {
+// splitComment splits a line.
+func splitComment(l string) (text, rest string) {
+	if at := commentStartPattern.FindStringIndex(l); at != nil {
 		return l[:at[0]], l[at[0]:]
 	}
 	return l, ""
 }
 
-func typographic(r rune) bool {
+func isTypographic(r rune) bool {
 	_, _, ok := plaintext.ASCIIEquivalent(r)
 	return ok
 }
 
-// typographyReader replaces characters that word processors, web pages and input methods put in the place of ASCII.
+// typographyNormalizer replaces characters that word processors, web pages and input methods put in the place of ASCII.
 // YAML's own signs and the values of picket's keys are ASCII, so their meaning is clear. Values that picket only passes
 // on (params, args) may hold any character: they stay as they are, with a warning where YAML's signs may be meant. A
 // password with such a character is refused: a wrong one would show at the first fence only, or lock the BMC.
-type typographyReader struct {
-	*doc
-	foreignIndent int // the indentation of params or args, when the line is below them; else -1
-	counts        map[rune]int
-	replaced      []replacement
+type typographyNormalizer struct {
+	*document
+	passthroughIndent int // the indentation of params or args, when the line is below them; else -1
+	counts            map[rune]int
+	replaced          []replacementWarning
 }
 
-// replacement is the warning about the first place where a character was replaced.
-type replacement struct {
+// replacementWarning is the warning about the first place where a character was replaced.
+type replacementWarning struct {
 	Diag
 	char rune
 }
 
 const (
-	quotes = "\u2018\u2019\u201a\u201b\u201c\u201d\u201e\u201f\u00ab\u00bb"
-	dashes = "\\-\u2010-\u2014\u2212"
+	typographicQuotes = "\u2018\u2019\u201a\u201b\u201c\u201d\u201e\u201f\u00ab\u00bb"
+	dashCharacters    = "\\-\u2010-\u2014\u2212"
 )
 
 var (
-	foreignKeys  = regexp.MustCompile(`(^|[\s{,])(params|args)["']?\s*[:\x{ff1a}]`)
-	wideColonKey = regexp.MustCompile(`^[\w\-]+\x{ff1a}`)
-	// ambiguousSign finds characters in params and args that may stand for YAML's signs: a quote that begins a value, commas
+	passthroughKeyPattern = regexp.MustCompile(`(^|[\s{,])(params|args)["']?\s*[:\x{ff1a}]`)
+	wideColonKeyPattern   = regexp.MustCompile(`^[\w\-]+\x{ff1a}`)
+	// ambiguousPunctuationPattern finds characters in params and args that may stand for YAML's signs: a quote that begins a value, commas
 	// and colons within brackets.
-	ambiguousSign = regexp.MustCompile(`(?:^|[:,[{\-]\s+|[[{,])[` + quotes + `]|[[{].*[\x{ff0c}\x{ff1a}\x{3001}]`)
-	// secret is an option string to the end of its inline password.
-	secret   = regexp.MustCompile(`ipmitool.*[^\w` + dashes + `][` + dashes + `]P\s*(?:"[^"]*"|'[^']*'|\S*)`)
-	password = regexp.MustCompile(`P\s*(?:"[^"]*"|'[^']*'|\S*)$`)
-	// wideColon is a full-width colon behind a key, which needs no blank after it.
-	wideColon = regexp.MustCompile(`(^(?:- )?|[{,]\s*)([\w\-]+)\x{ff1a}(\S)`)
-	bullet    = regexp.MustCompile(`^(\s*)[\x{2010}-\x{2014}\x{2212}](\s)`)
+	ambiguousPunctuationPattern = regexp.MustCompile(`(?:^|[:,[{\-]\s+|[[{,])[` + typographicQuotes + `]|[[{].*[\x{ff0c}\x{ff1a}\x{3001}]`)
+	// ipmiPasswordPattern is an option string to the end of its inline password.
+	ipmiPasswordPattern     = regexp.MustCompile(`ipmitool.*[^\w` + dashCharacters + `][` + dashCharacters + `]P\s*(?:"[^"]*"|'[^']*'|\S*)`)
+	trailingPasswordPattern = regexp.MustCompile(`P\s*(?:"[^"]*"|'[^']*'|\S*)$`)
+	// wideColonPattern is a full-width colon behind a key, which needs no blank after it.
+	wideColonPattern         = regexp.MustCompile(`(^(?:- )?|[{,]\s*)([\w\-]+)\x{ff1a}(\S)`)
+	typographicBulletPattern = regexp.MustCompile(`^(\s*)[\x{2010}-\x{2014}\x{2212}](\s)`)
 )
 
-func (t *typographyReader) line(number int, l string) string {
-	text, rest := comment(l)
+func (t *typographyNormalizer) normalizeLine(number int, l string) string {
+	text, rest := splitComment(l)
 	rest = strings.ReplaceAll(rest, "\ufeff", "")
 	begin := strings.IndexFunc(text, func(r rune) bool {
 		ascii, _, ok := plaintext.ASCIIEquivalent(r)
@@ -136,34 +136,34 @@ func (t *typographyReader) line(number int, l string) string {
 	if strings.ContainsRune(text[:begin], '\u3000') { // two columns wide: what it stands for is open
 		t.failAt(number, 1, "indent with ordinary spaces", "the line is indented with an ideographic space (U+3000)")
 	}
-	indent := t.ascii(number, 1, text[:begin])
+	indent := t.replaceWithASCII(number, 1, text[:begin])
 	column := 1 + utf8.RuneCountInString(text[:begin])
 	text = text[begin:]
-	entry := strings.HasPrefix(text, "-")
-	if len(indent) < t.foreignIndent || len(indent) == t.foreignIndent && !entry {
-		t.foreignIndent = -1
+	isListEntry := strings.HasPrefix(text, "-")
+	if len(indent) < t.passthroughIndent || len(indent) == t.passthroughIndent && !isListEntry {
+		t.passthroughIndent = -1
 	}
-	free := t.foreignIndent >= 0
-	if foreignKeys.MatchString(text) {
-		if t.foreignIndent, free = len(indent), true; entry {
-			t.foreignIndent += 2
+	passthrough := t.passthroughIndent >= 0
+	if passthroughKeyPattern.MatchString(text) {
+		if t.passthroughIndent, passthrough = len(indent), true; isListEntry {
+			t.passthroughIndent += 2
 		}
 	}
-	if strings.IndexFunc(text, typographic) < 0 {
+	if strings.IndexFunc(text, isTypographic) < 0 {
 		return indent + text + rest
 	}
-	if free {
-		if at := wideColonKey.FindStringIndex(text); at != nil {
-			t.reportFirst(number, column, text, at, report{"write %s if that is what you meant", "%s follows a key", t.failAt})
-		} else if at := ambiguousSign.FindStringIndex(text); at != nil {
-			t.reportFirst(number, column, text, at, report{
+	if passthrough {
+		if at := wideColonKeyPattern.FindStringIndex(text); at != nil {
+			t.reportFirstTypographic(number, column, text, at, characterReport{"write %s if that is what you meant", "%s follows a key", t.failAt})
+		} else if at := ambiguousPunctuationPattern.FindStringIndex(text); at != nil {
+			t.reportFirstTypographic(number, column, text, at, characterReport{
 				"write %s if that is what you meant, or enclose the whole value in ASCII quotes", "%s was left unchanged", t.warnAt})
 		}
 		return indent + text + rest
 	}
-	if at := secret.FindStringIndex(text); at != nil {
-		at[0] = password.FindStringIndex(text[:at[1]])[0]
-		if t.reportFirst(number, column, text, at, report{
+	if at := ipmiPasswordPattern.FindStringIndex(text); at != nil {
+		at[0] = trailingPasswordPattern.FindStringIndex(text[:at[1]])[0]
+		if t.reportFirstTypographic(number, column, text, at, characterReport{
 			"retype it with %s if that is what you meant, or store it in a file with mode 0600 and use -f FILE",
 			"the password contains %s, which may have been pasted by mistake", t.failAt}) {
 			return indent + text + rest
@@ -172,20 +172,20 @@ func (t *typographyReader) line(number int, l string) string {
 	if strings.Contains(text, "ipmitool") { // it has no long options
 		text = strings.ReplaceAll(text, "\u2014", "\u2013")
 	}
-	text = bullet.ReplaceAllString(text, "$1\u2013$2")
-	return indent + t.ascii(number, column, wideColon.ReplaceAllString(text, "$1$2\uff1a $3")) + rest
+	text = typographicBulletPattern.ReplaceAllString(text, "$1\u2013$2")
+	return indent + t.replaceWithASCII(number, column, wideColonPattern.ReplaceAllString(text, "$1$2\uff1a $3")) + rest
 }
 
-// report is a finding about a character that may be meant as it is. fix has a verb for the ASCII, what for the
+// characterReport is a finding about a character that may be meant as it is. fix has a verb for the ASCII, what for the
 // character's name.
-type report struct {
-	fix, what string
-	fail      func(line, col int, fix, format string, args ...any)
+type characterReport struct {
+	fixFormat, textFormat string
+	record                func(line, col int, fix, format string, args ...any)
 }
 
-// reportFirst reports the first typographic character in a part of a text, if there is one.
-func (t *typographyReader) reportFirst(number, column int, text string, part []int, as report) bool {
-	i := strings.IndexFunc(text[part[0]:part[1]], typographic)
+// reportFirstTypographic reports the first typographic character in a part of a text, if there is one.
+func (t *typographyNormalizer) reportFirstTypographic(number, column int, text string, part []int, report characterReport) bool {
+	i := strings.IndexFunc(text[part[0]:part[1]], isTypographic)
 	if i < 0 {
 		return false
 	}
@@ -194,21 +194,21 @@ func (t *typographyReader) reportFirst(number, column int, text string, part []i
 	if ascii = strings.TrimSpace(ascii); ascii == "" {
 		ascii = "a blank"
 	}
-	as.fail(number, column+utf8.RuneCountInString(text[:part[0]+i]), fmt.Sprintf(as.fix, ascii), as.what, name)
+	report.record(number, column+utf8.RuneCountInString(text[:part[0]+i]), fmt.Sprintf(report.fixFormat, ascii), report.textFormat, name)
 	return true
 }
 
-// ascii replaces the typographic characters of a text, and remembers them for the warnings.
-func (t *typographyReader) ascii(number, column int, text string) string {
+// replaceWithASCII replaces the typographic characters of a text, and remembers them for the warnings.
+func (t *typographyNormalizer) replaceWithASCII(number, column int, text string) string {
 	for _, r := range text {
 		if ascii, name, ok := plaintext.ASCIIEquivalent(r); ok {
 			if t.counts[r]++; t.counts[r] == 1 {
-				as := map[string]string{"": "ignored", " ": "read as a space"}[ascii]
-				if as == "" {
-					as = "read as " + ascii
+				treatment := map[string]string{"": "ignored", " ": "read as a space"}[ascii]
+				if treatment == "" {
+					treatment = "read as " + ascii
 				}
 				t.replaced = append(t.replaced,
-					replacement{Diag{File: t.file, Line: number, Column: column, Text: name + " was " + as}, r})
+					replacementWarning{Diag{File: t.file, Line: number, Column: column, Text: name + " was " + treatment}, r})
 			}
 		}
 		column++
@@ -216,52 +216,52 @@ func (t *typographyReader) ascii(number, column int, text string) string {
 	return plaintext.ReplaceTypography(text)
 }
 
-// margin is the indentation of a line, with the dashes of a list.
-var margin = regexp.MustCompile(`^[ \t]*(?:-[ \t]+)*`)
+// marginPattern is the indentation of a line, with the dashes of a list.
+var marginPattern = regexp.MustCompile(`^[ \t]*(?:-[ \t]+)*`)
 
-// readTabs replaces tabs in the margin, which YAML forbids, by the blanks that an editor shows for them: 2, 4 or 8. It
+// expandMarginTabs replaces tabs in the margin, which YAML forbids, by the blanks that an editor shows for them: 2, 4 or 8. It
 // does so where all widths that make a valid file (validate says so) mean the same. Where none does, but all give the
 // same structure, that one is taken, so that its real errors are reported. Otherwise checkLines refuses the tabs.
-func (d *doc) readTabs(text string, validate func(string) (any, error)) string {
+func (d *document) expandMarginTabs(text string, validate func(string) (any, error)) string {
 	first := slices.IndexFunc(d.lines, func(l string) bool {
-		return strings.Contains(margin.FindString(l), "\t") && strings.TrimSpace(l) != ""
+		return strings.Contains(marginPattern.FindString(l), "\t") && strings.TrimSpace(l) != ""
 	})
 	if first < 0 {
 		return text
 	}
-	shapes, right := map[string][]string{}, []string(nil)
-	var means any
+	byOutline, chosen := map[string][]string{}, []string(nil)
+	var chosenValue any
 	for _, width := range []int{2, 4, 8} {
-		try := &doc{file: d.file}
+		try := &document{file: d.file}
 		for _, l := range d.lines {
-			m := margin.FindString(l)
+			m := marginPattern.FindString(l)
 			try.lines = append(try.lines, expandTabs(m, width)+l[len(m):])
 		}
 		whole := strings.Join(try.lines, "\n")
 		if root := try.parseTree(whole); len(try.errs) == 0 {
-			shapes[outline(root)] = try.lines
+			byOutline[outlineTree(root)] = try.lines
 		}
 		if v, err := validate(whole); err == nil {
-			if right != nil && !reflect.DeepEqual(v, means) {
+			if chosen != nil && !reflect.DeepEqual(v, chosenValue) {
 				return text
 			}
-			if right == nil {
-				right, means = try.lines, v
+			if chosen == nil {
+				chosen, chosenValue = try.lines, v
 			}
 		}
 	}
-	if right == nil && len(shapes) == 1 {
-		for _, lines := range shapes {
-			right = lines
+	if chosen == nil && len(byOutline) == 1 {
+		for _, lines := range byOutline {
+			chosen = lines
 		}
 	}
-	if right == nil {
+	if chosen == nil {
 		return text
 	}
 	d.warns = append(d.warns,
-		d.diag(first+1, 1, "this line is indented with tabs, which YAML forbids; they were read as spaces", ""))
-	d.lines = right
-	return strings.Join(right, "\n")
+		d.newDiag(first+1, 1, "this line is indented with tabs, which YAML forbids; they were read as spaces", ""))
+	d.lines = chosen
+	return strings.Join(chosen, "\n")
 }
 
 // expandTabs gives a tab the blanks to the next column that is a multiple of width.
@@ -277,10 +277,10 @@ func expandTabs(s string, width int) string {
 	return b.String()
 }
 
-// outline is the content of a tree without positions, to compare two of them. checkTokens has bounded its depth.
-func outline(n ast.Node) string {
+// outlineTree is the content of a tree without positions, to compare two of them. checkTokens has bounded its depth.
+func outlineTree(n ast.Node) string {
 	var b strings.Builder
-	pair := func(v *ast.MappingValueNode) { b.WriteString(outline(v.Key) + ": " + outline(v.Value) + ", ") }
+	pair := func(v *ast.MappingValueNode) { b.WriteString(outlineTree(v.Key) + ": " + outlineTree(v.Value) + ", ") }
 	switch v := n.(type) {
 	case nil:
 	case *ast.MappingNode:
@@ -296,7 +296,7 @@ func outline(n ast.Node) string {
 	case *ast.SequenceNode:
 		b.WriteString("[")
 		for _, x := range v.Values {
-			b.WriteString(outline(x) + ", ")
+			b.WriteString(outlineTree(x) + ", ")
 		}
 		b.WriteString("]")
 	default:

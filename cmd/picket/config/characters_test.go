@@ -9,7 +9,7 @@ import (
 	"unicode/utf16"
 )
 
-func utf16of(s string, order binary.AppendByteOrder) []byte {
+func encodeUTF16(s string, order binary.AppendByteOrder) []byte {
 	var b []byte
 	for _, u := range utf16.Encode([]rune(s)) {
 		b = order.AppendUint16(b, u)
@@ -17,14 +17,14 @@ func utf16of(s string, order binary.AppendByteOrder) []byte {
 	return b
 }
 
-// TestSavedFiles: a file means the same however an editor saves it, and the cluster keeps its text in UTF-8.
-func TestSavedFiles(t *testing.T) {
-	text := framed("resource", "# \u00fcber den Dienst \u2013 \u201eweb\u201c\n"+vip)
-	want, _ := meaning(t, text)
+// TestFileEncodings: a file means the same however an editor saves it, and the cluster keeps its text in UTF-8.
+func TestFileEncodings(t *testing.T) {
+	text := fillTemplate("resource", "# \u00fcber den Dienst \u2013 \u201eweb\u201c\n"+vipEntry)
+	want, _ := parseValid(t, text)
 	dos := strings.ReplaceAll(text, "\n", "\r\n")
 	for name, data := range map[string][]byte{
 		"mark": []byte("\ufeff" + text), "Windows": []byte("\ufeff" + dos), "old Mac": []byte(strings.ReplaceAll(text, "\n", "\r")),
-		"UTF-16LE": utf16of("\ufeff"+dos, binary.LittleEndian), "UTF-16BE": utf16of("\ufeff"+text, binary.BigEndian),
+		"UTF-16LE": encodeUTF16("\ufeff"+dos, binary.LittleEndian), "UTF-16BE": encodeUTF16("\ufeff"+text, binary.BigEndian),
 	} {
 		c, err := ParseCluster("c.yaml", data)
 		if err != nil || c.Config.Source != text {
@@ -53,43 +53,43 @@ func TestSavedFiles(t *testing.T) {
 	}
 	n, err1 := ParseNode("node.yaml", good)
 	m, err2 := ParseNode("node.yaml",
-		utf16of("\ufeff"+strings.ReplaceAll(string(good), "\n", "\r\n"), binary.LittleEndian))
+		encodeUTF16("\ufeff"+strings.ReplaceAll(string(good), "\n", "\r\n"), binary.LittleEndian))
 	if err1 != nil || err2 != nil || !reflect.DeepEqual(n, m) {
 		t.Errorf("node file: %v %v\n%+v\n%+v", err1, err2, n, m)
 	}
 }
 
-// TestMeant: what has one meaning is read so, and what was not ASCII is told.
-func TestMeant(t *testing.T) {
+// TestUnambiguousSpellingsAreAccepted: what has one meaning is read so, and what was not ASCII is told.
+func TestUnambiguousSpellingsAreAccepted(t *testing.T) {
 	const disk = "- filesystem: /data\n  device: /dev/vdb\n  type: ext4"
 	for _, c := range []struct{ place, typed, same, told string }{
 		{
-			"resource", "-\u00a0ip:\u00a0192.168.60.200/24\n\u00a0\u00a0interface: eth0", vip,
+			"resource", "-\u00a0ip:\u00a0192.168.60.200/24\n\u00a0\u00a0interface: eth0", vipEntry,
 			"a no-break space (U+00A0) was read as a space, 4 times",
 		},
-		{"resource", "- ip\uff1a192.168.60.200/24\n  interface\uff1a eth0", vip, "(U+FF1A) was read as :, 2 times"},
+		{"resource", "- ip\uff1a192.168.60.200/24\n  interface\uff1a eth0", vipEntry, "(U+FF1A) was read as :, 2 times"},
 		{
-			"resource", "\u2013 ip: 192.168.60.200/24\n  interface: \u201ceth0\u201d", vip,
+			"resource", "\u2013 ip: 192.168.60.200/24\n  interface: \u201ceth0\u201d", vipEntry,
 			"an en dash (U+2013) was read as -",
 		},
 		{
-			"resource", "- ip: 192.168.60.200/\uff12\uff14\n  interface: \u201aeth0\u2018", vip,
+			"resource", "- ip: 192.168.60.200/\uff12\uff14\n  interface: \u201aeth0\u2018", vipEntry,
 			"a full-width character (U+FF12) was read as 2",
 		},
 		{
-			"resource", "- {ip: 192.168.60.200/24\uff0cinterface: eth0\uff5d", vip,
+			"resource", "- {ip: 192.168.60.200/24\uff0cinterface: eth0\uff5d", vipEntry,
 			"a full-width character (U+FF0C) was read as ,",
 		},
 		{
-			"resource", "- ip: 192.168.60.200/24\u200b\n  interface: eth0\u00a0", vip,
+			"resource", "- ip: 192.168.60.200/24\u200b\n  interface: eth0\u00a0", vipEntry,
 			"a zero-width space (U+200B) was ignored",
 		},
 		{"resource", "- ip: fd00\uff1a60\uff1a\uff1a200/64\n  interface: eth0", "- ip: fd00:60::200/64\n  interface: eth0", "was read as :"},
 		{"group", "start\u200b_timeout: 30s", "start_timeout: 30s", "was ignored"},
-		{"resource", "- ip: 192.168.60.200/255.255.255.0\n  interface: eth0", vip, ""},
-		{"resource", "- ip: 192.168.60.200 255.255.255.0\n  interface: eth0", vip, ""},
+		{"resource", "- ip: 192.168.60.200/255.255.255.0\n  interface: eth0", vipEntry, ""},
+		{"resource", "- ip: 192.168.60.200 255.255.255.0\n  interface: eth0", vipEntry, ""},
 		{"resource", "- ip: '[fd00:60::200]/64'\n  interface: eth0", "- ip: fd00:60::200/64\n  interface: eth0", ""},
-		{"resource", "- ip:\t192.168.60.200/24\t\n  interface:\teth0", vip, ""},
+		{"resource", "- ip:\t192.168.60.200/24\t\n  interface:\teth0", vipEntry, ""},
 		{"resource", strings.Replace(disk, "/data", "/data/", 1), disk, ""},
 		{
 			"resource", "- filesystem: /data\n  device: nas:/export/\n  type: nfs",
@@ -129,31 +129,31 @@ func TestMeant(t *testing.T) {
 		},
 	} {
 		t.Run(c.typed, func(t *testing.T) {
-			got, told := meaning(t, framed(c.place, c.typed))
-			want, base := meaning(t, framed(c.place, c.same))
+			got, warnings := parseValid(t, fillTemplate(c.place, c.typed))
+			want, base := parseValid(t, fillTemplate(c.place, c.same))
 			if !reflect.DeepEqual(got, want) {
 				t.Errorf("got %+v\nwant %+v", got, want)
 			}
-			if all := strings.Join(told, "\n"); !strings.Contains(all, c.told) ||
-				c.told == "" && len(told) != len(base) {
+			if all := strings.Join(warnings, "\n"); !strings.Contains(all, c.told) ||
+				c.told == "" && len(warnings) != len(base) {
 				t.Errorf("told %q, want %q", all, c.told)
 			}
 		})
 	}
-	text := strings.Replace(framed("group", "failback: true"), "[node1, node2]", "[node1\uff0cnode2]", 1)
-	if got, _ := meaning(t, text); len(got.Groups[0].Nodes) != 2 {
+	text := strings.Replace(fillTemplate("group", "failback: true"), "[node1, node2]", "[node1\uff0cnode2]", 1)
+	if got, _ := parseValid(t, text); len(got.Groups[0].Nodes) != 2 {
 		t.Errorf("%+v", got.Groups[0])
 	}
 	for _, list := range []string{"node1 node2", "node1, node2", "[node1 node2]", "\n    - node1\n    - node2"} {
-		text := strings.Replace(framed("group", "failback: true"), "[node1, node2]", list, 1)
-		if got, _ := meaning(t, text); len(got.Groups[0].Nodes) != 2 {
+		text := strings.Replace(fillTemplate("group", "failback: true"), "[node1, node2]", list, 1)
+		if got, _ := parseValid(t, text); len(got.Groups[0].Nodes) != 2 {
 			t.Errorf("%s: %+v", list, got.Groups[0])
 		}
 	}
 }
 
-// TestEither: what may be meant in two ways is refused, with its name, its place and what to write.
-func TestEither(t *testing.T) {
+// TestAmbiguousCharactersAreRejected: what may be meant in two ways is refused, with its name, its place and what to write.
+func TestAmbiguousCharactersAreRejected(t *testing.T) {
 	for _, c := range []struct{ place, typed, says string }{
 		{
 			"resource", "- ocf: heartbeat:MailTo\n  params:\n    subject\uff1a down",
@@ -181,7 +181,7 @@ func TestEither(t *testing.T) {
 			":9:57: the password contains an en dash",
 		},
 	} {
-		_, err := ParseCluster("c.yaml", []byte(framed(c.place, c.typed)))
+		_, err := ParseCluster("c.yaml", []byte(fillTemplate(c.place, c.typed)))
 		if err == nil || !strings.Contains(err.Error(), c.says) || strings.Contains(err.Error(), "canary") ||
 			strings.Contains(err.Error(), "ary -C") {
 			t.Errorf("%s: %v", c.typed, err)
@@ -192,15 +192,15 @@ func TestEither(t *testing.T) {
 // TestTabs: tabs are read as an editor shows them, where its width changes nothing.
 func TestTabs(t *testing.T) {
 	const blanks = "cluster: prod\nnodes:\n  node1:\n    fence:\n      - watchdog: {}\ngroups:\n  web:\n    nodes: [node1]\n    resources:\n      - ip: 10.0.0.1/24\n        interface: eth0\n"
-	want, base := meaning(t, blanks)
+	want, base := parseValid(t, blanks)
 	for name, text := range map[string]string{
 		"all":   "cluster: prod\nnodes:\n\tnode1:\n\t\tfence:\n\t\t\t- watchdog: {}\ngroups:\n\tweb:\n\t\tnodes: [node1]\n\t\tresources:\n\t\t\t- ip: 10.0.0.1/24\n\t\t\t  interface: eth0\n",
 		"one":   strings.Replace(blanks, "- ip", "-\tip", 1),
 		"mixed": strings.NewReplacer("    nodes:", "\tnodes:", "    resources:\n", "\tresources:\n").Replace(blanks),
 	} {
-		got, told := meaning(t, text)
-		if !reflect.DeepEqual(got, want) || len(told) != len(base)+1 {
-			t.Errorf("%s: %+v, told %q", name, got, told)
+		got, warnings := parseValid(t, text)
+		if !reflect.DeepEqual(got, want) || len(warnings) != len(base)+1 {
+			t.Errorf("%s: %+v, told %q", name, got, warnings)
 		}
 	}
 	_, err := ParseCluster("c.yaml", []byte("cluster: prod\nnodes:\n  node1:\n\tfoo: 1\n"))

@@ -21,13 +21,13 @@ const (
 	MaxNodes     = state.MaxNodes
 	MaxGroups    = 256
 	MaxResources = 64 // of one group
-	// MaxInAll is how many resources all groups together may have, and MaxNamed how many names stand in their policies:
+	// MaxTotalResources is how many resources all groups together may have, and MaxConstraintRefs how many names stand in their policies:
 	// what three machines carry while all groups start at once (docs/evidence/bench.md). The log takes more,
 	// since older versions wrote it.
-	MaxInAll   = 1024
-	MaxNamed   = 16384
-	MaxDevices = 8 // fence devices of one node
-	MaxLevel   = 8
+	MaxTotalResources = 1024
+	MaxConstraintRefs = 16384
+	MaxDevices        = 8 // fence devices of one node
+	MaxLevel          = 8
 )
 
 // Cluster is what a cluster file says.
@@ -39,9 +39,9 @@ type Cluster struct {
 	// Warnings are findings that do not refuse the file, FILE:LINE:COLUMN: text each.
 	Warnings []string
 
-	name      string              // of the file
-	positions map[string]position // by the keys of clusterReader.places
-	unset     map[ids.Group]unsetTimes
+	fileName      string              // of the file
+	positions     map[string]position // by the keys of clusterReader.astNodes
+	unsetTimeouts map[ids.Group]unsetTimeouts
 }
 
 // Secret is one inline password. It never prints.
@@ -51,7 +51,7 @@ type Secret struct {
 	Password string
 	// Line and Column are where the text begins that holds it.
 	Line, Column int
-	in           device.InlineSecret
+	inline       device.InlineSecret
 }
 
 // String hides the password from %v and %s.
@@ -67,15 +67,15 @@ func (s Secret) LogValue() slog.Value { return slog.StringValue(s.String()) }
 func (s Secret) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
 
 var (
-	topKeys = keys{
-		known: []string{"cluster", "timing", "heartbeat", "single_node", "watchdog_evidence", "quarantine", "connectivity", "nodes", "groups", "alerts"},
-		later: []string{"port"},
-		hints: map[string]string{"watchdog": "a watchdog is a fencing method, so write 'fence: [{watchdog: {}}]' under the node"},
+	topKeys = keySet{
+		known:   []string{"cluster", "timing", "heartbeat", "single_node", "watchdog_evidence", "quarantine", "connectivity", "nodes", "groups", "alerts"},
+		planned: []string{"port"},
+		hints:   map[string]string{"watchdog": "a watchdog is a fencing method, so write 'fence: [{watchdog: {}}]' under the node"},
 	}
-	nodeKeys = keys{
-		known: []string{"fence", "max_groups"},
-		later: []string{"role", "mode"},
-		hints: map[string]string{"watchdog": "write 'fence: [{watchdog: {}}]'", "ipmitool": "write 'fence: [{ipmitool: ...}]'"},
+	nodeKeys = keySet{
+		known:   []string{"fence", "max_groups"},
+		planned: []string{"role", "mode"},
+		hints:   map[string]string{"watchdog": "write 'fence: [{watchdog: {}}]'", "ipmitool": "write 'fence: [{ipmitool: ...}]'"},
 	}
 )
 
@@ -94,12 +94,12 @@ func ParseStored(name string, data []byte) (Cluster, error) {
 func parseCluster(name string, data []byte, stored bool) (Cluster, error) {
 	r := readCluster(name, data, stored)
 	if len(r.errs) > 0 {
-		read := func(text string) *doc { return readCluster(name, []byte(text), stored).doc }
-		r.explain(clusterShape, read)
+		read := func(text string) *document { return readCluster(name, []byte(text), stored).document }
+		r.explainLayoutErrors(clusterSchema, read)
 		r.verifyCorrections(read)
 		return Cluster{}, r.err()
 	}
-	out := Cluster{Config: r.cfg, Secrets: r.secrets, name: name, positions: r.positions(), unset: r.unset}
+	out := Cluster{Config: r.cfg, Secrets: r.secrets, fileName: name, positions: r.collectPositions(), unsetTimeouts: r.unsetTimeouts}
 	sortByPosition(r.warns)
 	for _, w := range r.warns {
 		out.Warnings = append(out.Warnings, w.Head())
@@ -110,15 +110,15 @@ func parseCluster(name string, data []byte, stored bool) (Cluster, error) {
 // readCluster returns the reader of a file when it is done, with the configuration or the errors.
 func readCluster(name string, data []byte, stored bool) *clusterReader {
 	r := &clusterReader{
-		doc:      &doc{file: name},
-		places:   map[string]ast.Node{},
-		unset:    map[ids.Group]unsetTimes{},
-		maxInAll: MaxInAll,
-		maxNamed: MaxNamed,
-		stored:   stored,
+		document:          &document{file: name},
+		astNodes:          map[string]ast.Node{},
+		unsetTimeouts:     map[ids.Group]unsetTimeouts{},
+		maxTotalResources: MaxTotalResources,
+		maxConstraintRefs: MaxConstraintRefs,
+		isStored:          stored,
 	}
 	if stored {
-		r.maxInAll, r.maxNamed = MaxGroups*MaxResources, 3*MaxGroups*MaxGroups
+		r.maxTotalResources, r.maxConstraintRefs = MaxGroups*MaxResources, 3*MaxGroups*MaxGroups
 	}
 	text, root := r.parse(data, state.MaxConfigSource, func(text string) (any, error) {
 		try := readCluster(name, []byte(text), stored)
@@ -128,34 +128,34 @@ func readCluster(name string, data []byte, stored bool) *clusterReader {
 	if len(r.errs) > 0 {
 		return r
 	}
-	r.top(root)
+	r.readTopLevel(root)
 	if len(r.errs) == 0 {
 		r.applyExpiry()
 	}
 	if len(r.errs) == 0 {
-		r.compare()
-		r.warnOfPasswordsInComments()
-		r.warnOfSecrets(root)
+		r.crossCheck()
+		r.warnPasswordsInComments()
+		r.warnInlineSecrets(root)
 	}
 	if len(r.errs) == 0 {
-		r.checkAccepted()
+		r.checkStateMachineAccepts()
 	}
 	r.cfg.Source = text
 	return r
 }
 
-// checkAccepted runs the check that an apply has to pass, so that nothing is valid here and refused there.
-func (r *clusterReader) checkAccepted() {
+// checkStateMachineAccepts runs the check that an apply has to pass, so that nothing is valid here and refused there.
+func (r *clusterReader) checkStateMachineAccepts() {
 	err := state.CheckConfig(&r.cfg)
 	if err == nil {
 		return
 	}
 	var at ast.Node
 	longest := ""
-	for _, key := range slices.Sorted(maps.Keys(r.places)) {
+	for _, key := range slices.Sorted(maps.Keys(r.astNodes)) {
 		kind, name, _ := strings.Cut(key, "/")
 		if (kind == "id" || kind == "node") && len(name) > len(longest) && strings.Contains(err.Error(), " "+name) {
-			at, longest = r.places[key], name
+			at, longest = r.astNodes[key], name
 		}
 	}
 	r.fail(at, "", "%s", err)
@@ -163,24 +163,24 @@ func (r *clusterReader) checkAccepted() {
 
 // clusterReader gathers a state.Config from a document.
 type clusterReader struct {
-	*doc
+	*document
 	cfg     state.Config
 	secrets []Secret
-	// places are the nodes of the tree for later messages, by "node/NAME", "id/RESOURCE" and the like.
-	places map[string]ast.Node
-	// timingPlaces are the same for the values of timing and heartbeat, by key.
-	timingPlaces map[string]ast.Node
-	// unknownKey says that the resource has an unknown key. It may be a misspelt required one, so no missing key is
+	// astNodes are the nodes of the tree for later messages, by "node/NAME", "id/RESOURCE" and the like.
+	astNodes map[string]ast.Node
+	// timingASTNodes are the same for the values of timing and heartbeat, by key.
+	timingASTNodes map[string]ast.Node
+	// hasUnknownKey says that the resource has an unknown key. It may be a misspelt required one, so no missing key is
 	// reported.
-	unknownKey bool
+	hasUnknownKey bool
 	// nodeRefs lists the nodes that groups name, in file order.
 	nodeRefs []nodeRef
-	// unset says which times the file leaves open.
-	unset map[ids.Group]unsetTimes
-	// inAll counts the resources of all groups, named the groups that policies name. Both have a maximum.
-	inAll, named, maxInAll, maxNamed int
-	// stored says that the file is in force, or was.
-	stored bool
+	// unsetTimeouts says which times the file leaves open.
+	unsetTimeouts map[ids.Group]unsetTimeouts
+	// totalResources counts the resources of all groups, named the groups that policies name. Both have a maximum.
+	totalResources, constraintRefs, maxTotalResources, maxConstraintRefs int
+	// isStored says that the file is in force, or was.
+	isStored bool
 }
 
 type nodeRef struct {
@@ -189,11 +189,11 @@ type nodeRef struct {
 	at    ast.Node
 }
 
-func (r *clusterReader) top(root ast.Node) {
-	fields := r.fields(root, "the cluster configuration", "keys such as 'cluster: prod'")
+func (r *clusterReader) readTopLevel(root ast.Node) {
+	fields := r.readMapping(root, "the cluster configuration", "keys such as 'cluster: prod'")
 	byName := map[string]field{}
 	for _, f := range fields {
-		if r.known(f, "the cluster configuration", topKeys) {
+		if r.checkKey(f, "the cluster configuration", topKeys) {
 			byName[f.name] = f
 		}
 	}
@@ -204,37 +204,37 @@ func (r *clusterReader) top(root ast.Node) {
 		}
 	}
 	if f, ok := byName["cluster"]; ok {
-		r.cfg.Cluster = r.name(f, "the cluster's name", "a name such as prod")
+		r.cfg.Cluster = r.readName(f, "the cluster's name", "a name such as prod")
 	}
 	if f, ok := byName["single_node"]; ok {
-		if s, ok := r.text(f, "single_node", "accepted"); ok && s != "accepted" {
+		if s, ok := r.readText(f, "single_node", "accepted"); ok && s != "accepted" {
 			r.fail(f.val, "write 'single_node: accepted', or remove the line", "single_node is '%s', but the only valid value is accepted", clip(s))
 		}
 		r.cfg.SingleNode = true
 	}
 	if f, ok := byName["watchdog_evidence"]; ok {
-		r.watchdogEvidence(f)
+		r.readWatchdogEvidence(f)
 	}
 	if f, ok := byName["connectivity"]; ok {
-		r.connectivity(f)
+		r.readConnectivity(f)
 	}
 	if f, ok := byName["quarantine"]; ok {
-		r.cfg.Quarantine = r.quarantine(f)
+		r.cfg.Quarantine = r.readQuarantine(f)
 	}
-	r.timing(byName)
+	r.readTiming(byName)
 	if f, ok := byName["nodes"]; ok {
-		r.nodes(f)
+		r.readNodes(f)
 	}
 	if f, ok := byName["groups"]; ok {
-		r.groups(f)
+		r.readGroups(f)
 	}
 	if f, ok := byName["alerts"]; ok {
-		r.alerts(f)
+		r.readAlerts(f)
 	}
 }
 
-func (r *clusterReader) name(f field, what, example string) string {
-	s, ok := r.text(f, what, example)
+func (r *clusterReader) readName(f field, what, example string) string {
+	s, ok := r.readText(f, what, example)
 	if !ok {
 		return ""
 	}
@@ -244,8 +244,8 @@ func (r *clusterReader) name(f field, what, example string) string {
 	return s
 }
 
-// outdented refuses keys of a node or group that stand beside its name and not below it.
-func (r *clusterReader) outdented(fields []field, inner keys) bool {
+// rejectOutdentedKeys refuses keys of a node or group that stand beside its name and not below it.
+func (r *clusterReader) rejectOutdentedKeys(fields []field, inner keySet) bool {
 	name := ""
 	for _, f := range fields {
 		_, list := f.val.(*ast.SequenceNode)
@@ -260,11 +260,11 @@ func (r *clusterReader) outdented(fields []field, inner keys) bool {
 	return false
 }
 
-// keyName checks a mapping key that is a name.
-func (r *clusterReader) keyName(f field, what string) bool {
-	if is := kindByKeys(f.val); is != "" && !strings.HasPrefix(what, is) {
-		r.fail(f.key, "indent it and its contents so that it is under '"+is+"s:'",
-			"%s has the keys of a %s", clip(f.name), is)
+// checkNameKey checks a mapping key that is a name.
+func (r *clusterReader) checkNameKey(f field, what string) bool {
+	if kind := guessKindFromKeys(f.val); kind != "" && !strings.HasPrefix(what, kind) {
+		r.fail(f.key, "indent it and its contents so that it is under '"+kind+"s:'",
+			"%s has the keys of a %s", clip(f.name), kind)
 		return false
 	}
 	return r.checkName(f.key, "", what, f.name)
@@ -279,23 +279,23 @@ func timingKeys(t *state.Timing) (timing, heartbeat map[string]*time.Duration) {
 		map[string]*time.Duration{"interval": &t.Interval, "warn": &t.Warn, "dead": &t.Dead, "initial_dead": &t.InitialDead}
 }
 
-func (r *clusterReader) timing(top map[string]field) {
+func (r *clusterReader) readTiming(top map[string]field) {
 	t, hasTiming := top["timing"]
-	h, hasHeart := top["heartbeat"]
+	h, hasHeartbeat := top["heartbeat"]
 	profile, fields := "default", []field(nil)
 	at := map[string]ast.Node{}
-	r.timingPlaces = at
+	r.timingASTNodes = at
 	before := len(r.errs)
 	if hasTiming {
 		at[""] = t.key
 		if s, ok := scalarText(t.val); ok && !isNull(t.val) {
 			profile, at["profile"] = s, t.val
 		} else {
-			fields = r.fields(t.valueOrKey(), "timing", "a profile ("+state.ProfileNames+"), or keys such as {profile: fast, drain: 2s}")
+			fields = r.readMapping(t.valueOrKey(), "timing", "a profile ("+state.ProfileNames+"), or keys such as {profile: fast, drain: 2s}")
 		}
 		for _, f := range fields {
 			if f.name == "profile" {
-				profile, _ = r.text(f, "the timing profile", state.ProfileNames)
+				profile, _ = r.readText(f, "the timing profile", state.ProfileNames)
 				at["profile"] = f.valueOrKey()
 			}
 		}
@@ -307,10 +307,10 @@ func (r *clusterReader) timing(top map[string]field) {
 	}
 	r.cfg.Timing = base
 	tk, hk := timingKeys(&r.cfg.Timing)
-	r.durations(fields, "timing", tk, at)
-	if hasHeart {
+	r.readDurations(fields, "timing", tk, at)
+	if hasHeartbeat {
 		at["heartbeat"] = h.key
-		r.durations(r.fields(h.val, "heartbeat", "keys such as {interval: 200ms, dead: 1s}"), "heartbeat", hk, at)
+		r.readDurations(r.readMapping(h.val, "heartbeat", "keys such as {interval: 200ms, dead: 1s}"), "heartbeat", hk, at)
 	}
 	if r.cfg.Timing != base {
 		r.cfg.Timing.Profile = "custom"
@@ -319,12 +319,12 @@ func (r *clusterReader) timing(top map[string]field) {
 		return
 	}
 	if err := state.CheckTiming(r.cfg.Timing); err != nil {
-		r.fail(timingPlace(err.Error(), at), "change one of the two values, or replace your custom values with a profile such as 'timing: fast'", "%s", err)
+		r.fail(findValueInMessage(err.Error(), at), "change one of the two values, or replace your custom values with a profile such as 'timing: fast'", "%s", err)
 	}
 }
 
-// durations reads the keys of m from fields and notes their places in at.
-func (r *clusterReader) durations(fields []field, what string, m map[string]*time.Duration, at map[string]ast.Node) {
+// readDurations reads the keys of m from fields and notes their places in at.
+func (r *clusterReader) readDurations(fields []field, what string, m map[string]*time.Duration, at map[string]ast.Node) {
 	names := []string{"profile"}
 	if what == "heartbeat" {
 		names = nil
@@ -335,7 +335,7 @@ func (r *clusterReader) durations(fields []field, what string, m map[string]*tim
 	}
 	sort.Strings(rest)
 	for _, f := range fields {
-		if !r.known(f, what, keys{known: append(names, rest...)}) || f.name == "profile" {
+		if !r.checkKey(f, what, keySet{known: append(names, rest...)}) || f.name == "profile" {
 			continue
 		}
 		lo := time.Millisecond
@@ -343,17 +343,17 @@ func (r *clusterReader) durations(fields []field, what string, m map[string]*tim
 			lo = 0
 		}
 		if f.name == "watchdog" {
-			*m[f.name] = r.watchdogSeconds(f, "timing watchdog", *m[f.name])
+			*m[f.name] = r.readWatchdogSeconds(f, "timing watchdog", *m[f.name])
 		} else {
-			*m[f.name] = r.duration(f, what+" "+f.name, *m[f.name], lo, time.Hour)
+			*m[f.name] = r.readDuration(f, what+" "+f.name, *m[f.name], lo, time.Hour)
 		}
 		at[f.name] = f.valueOrKey()
 	}
 }
 
-// timingPlace is the place to show for an inequality that does not hold: a value that the message names and the file
+// findValueInMessage is the place to show for an inequality that does not hold: a value that the message names and the file
 // gives, or else the section.
-func timingPlace(msg string, at map[string]ast.Node) ast.Node {
+func findValueInMessage(msg string, at map[string]ast.Node) ast.Node {
 	spaced := strings.ReplaceAll(msg, "_", " ")
 	var names []string
 	for n := range at {
@@ -377,15 +377,15 @@ func timingPlace(msg string, at map[string]ast.Node) ast.Node {
 	return nil
 }
 
-func (r *clusterReader) nodes(f field) {
+func (r *clusterReader) readNodes(f field) {
 	const example = "one key per node, such as 'node1: {fence: [...]}'"
 	var fields []field
-	if onlyText(f.val) { // names alone: of nodes that have nothing
-		for _, w := range r.names(f.val, "nodes", example, "a node's name") {
+	if isTextOrTextList(f.val) { // names alone: of nodes that have nothing
+		for _, w := range r.readNames(f.val, "nodes", example, "a node's name") {
 			fields = append(fields, field{name: w.text, key: w.at})
 		}
 	} else {
-		fields = r.fields(f.val, "nodes", example)
+		fields = r.readMapping(f.val, "nodes", example)
 	}
 	if len(fields) == 0 && len(r.errs) == 0 {
 		r.fail(f.key, "list every node that can run a group", "'nodes' is empty")
@@ -394,23 +394,23 @@ func (r *clusterReader) nodes(f field) {
 		r.fail(f.key, "", "'nodes' lists %d nodes, but the maximum is %d", len(fields), MaxNodes)
 		return
 	}
-	if r.outdented(fields, nodeKeys) {
+	if r.rejectOutdentedKeys(fields, nodeKeys) {
 		return
 	}
 	for _, n := range fields {
-		if !r.keyName(n, "node name") {
+		if !r.checkNameKey(n, "node name") {
 			continue
 		}
 		node := state.NodeConfig{Name: ids.Node(n.name)}
-		r.places["node/"+n.name] = n.key
+		r.astNodes["node/"+n.name] = n.key
 		what := "node " + n.name
-		for _, k := range r.fields(n.val, what, "{} or a mapping such as {max_groups: 2}") {
+		for _, k := range r.readMapping(n.val, what, "{} or a mapping such as {max_groups: 2}") {
 			switch {
-			case !r.known(k, what, nodeKeys):
+			case !r.checkKey(k, what, nodeKeys):
 			case k.name == "fence":
-				node.Fence, node.Watchdog = r.fence(node.Name, k)
+				node.Fence, node.Watchdog = r.readFenceList(node.Name, k)
 			case k.name == "max_groups":
-				node.MaxGroups = r.integer(k, "max_groups of "+what, 1, MaxGroups)
+				node.MaxGroups = r.readInt(k, "max_groups of "+what, 1, MaxGroups)
 			}
 		}
 		r.cfg.Nodes = append(r.cfg.Nodes, node)
@@ -418,17 +418,17 @@ func (r *clusterReader) nodes(f field) {
 	sort.Slice(r.cfg.Nodes, func(i, j int) bool { return r.cfg.Nodes[i].Name < r.cfg.Nodes[j].Name })
 }
 
-// quarantine reads "3 in 1h", or off.
-func (r *clusterReader) quarantine(f field) *state.Limit {
+// readQuarantine reads "3 in 1h", or off.
+func (r *clusterReader) readQuarantine(f field) *state.Limit {
 	const form = "'3 in 1h' (a number of fences within a period), or off"
-	s, ok := r.text(f, "quarantine", form)
+	s, ok := r.readText(f, "quarantine", form)
 	if !ok {
 		return nil
 	}
 	if s == "off" {
 		return &state.Limit{}
 	}
-	n, d, ok := parseLimit(s)
+	n, d, ok := parseRateLimit(s)
 	if !ok || n < 1 || n > state.MaxQuarantineCount || d < time.Minute || d > 30*24*time.Hour {
 		r.fail(f.val, "write "+form, "quarantine is '%s', but must be 1 to %d fences within 1m to 720h", clip(s), state.MaxQuarantineCount)
 		return nil
@@ -440,24 +440,24 @@ type position struct{ line, column int }
 
 // AtResource is the place of a resource in the file, for a finding about it; without line and column where it is not
 // known.
-func (c Cluster) AtResource(r ids.Resource) Diag { return c.at("id/" + string(r)) }
+func (c Cluster) AtResource(r ids.Resource) Diag { return c.diagAt("id/" + string(r)) }
 
 // AtFence is the place of a fence device of a node.
 func (c Cluster) AtFence(n ids.Node, device string) Diag {
-	return c.at("fence/" + string(n) + "/" + device)
+	return c.diagAt("fence/" + string(n) + "/" + device)
 }
 
 // AtWatchdog is the place of the watchdog of a node.
-func (c Cluster) AtWatchdog(n ids.Node) Diag { return c.at("watchdog/" + string(n)) }
+func (c Cluster) AtWatchdog(n ids.Node) Diag { return c.diagAt("watchdog/" + string(n)) }
 
-func (c Cluster) at(key string) Diag {
+func (c Cluster) diagAt(key string) Diag {
 	s := c.positions[key]
-	return Diag{File: c.name, Line: s.line, Column: s.column}
+	return Diag{File: c.fileName, Line: s.line, Column: s.column}
 }
 
-func (r *clusterReader) positions() map[string]position {
-	out := make(map[string]position, len(r.places))
-	for k, n := range r.places {
+func (r *clusterReader) collectPositions() map[string]position {
+	out := make(map[string]position, len(r.astNodes))
+	for k, n := range r.astNodes {
 		line, column := positionOf(n)
 		out[k] = position{line, column}
 	}

@@ -23,7 +23,7 @@ func TestBigInputs(t *testing.T) {
 		"brackets": fill("["), "braces": fill("{a: "), "dashes": fill("- "), "questions": fill("? "),
 		"lines": fill("\n"), "comments": fill("# x\n"), "keys": fill("a: 1\n"), "items": fill("- a\n"),
 		"flow lines": append([]byte("cluster: ["), fill("a,\n")...), "quotes": fill("\"\n"), "text": fill("word\n"),
-		"blocks": fill("a: |\n  x\n"), "nested": []byte(stairs()),
+		"blocks": fill("a: |\n  x\n"), "nested": []byte(deeplyNestedFile()),
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -38,8 +38,8 @@ func TestBigInputs(t *testing.T) {
 	}
 }
 
-// stairs is a file in which each line is indented one blank deeper.
-func stairs() string {
+// deeplyNestedFile is a file in which each line is indented one blank deeper.
+func deeplyNestedFile() string {
 	var b strings.Builder
 	for i := range 1000 {
 		b.WriteString(strings.Repeat(" ", i) + "a:\n")

@@ -18,8 +18,8 @@ import (
 
 var update = flag.Bool("update", false, "rewrite the golden files")
 
-// golden compares got with FILE.golden.
-func golden(t *testing.T, file, got string) {
+// checkGolden compares got with FILE.golden.
+func checkGolden(t *testing.T, file, got string) {
 	t.Helper()
 	path := file + ".golden"
 	if *update {
@@ -36,7 +36,7 @@ func golden(t *testing.T, file, got string) {
 	}
 }
 
-func files(t testing.TB, pattern string) []string {
+func globFiles(t testing.TB, pattern string) []string {
 	t.Helper()
 	fs, err := filepath.Glob(pattern)
 	if err != nil || len(fs) == 0 {
@@ -48,7 +48,7 @@ func files(t testing.TB, pattern string) []string {
 // TestClusterFiles reads every file of testdata/cluster: good ones must give their golden config and
 // warnings, bad ones their golden errors, and none may show a password.
 func TestClusterFiles(t *testing.T) {
-	for _, f := range files(t, "testdata/cluster/*.yaml") {
+	for _, f := range globFiles(t, "testdata/cluster/*.yaml") {
 		t.Run(filepath.Base(f), func(t *testing.T) {
 			data, err := os.ReadFile(f)
 			if err != nil {
@@ -76,13 +76,13 @@ func TestClusterFiles(t *testing.T) {
 			if strings.Contains(got, "canary") {
 				t.Errorf("a password is shown:\n%s", got)
 			}
-			golden(t, f, got)
+			checkGolden(t, f, got)
 		})
 	}
 }
 
 func TestNodeFiles(t *testing.T) {
-	for _, f := range files(t, "testdata/node/*.yaml") {
+	for _, f := range globFiles(t, "testdata/node/*.yaml") {
 		t.Run(filepath.Base(f), func(t *testing.T) {
 			n, err := ReadNode(f)
 			got := fmt.Sprintf("%+v\n", n)
@@ -92,7 +92,7 @@ func TestNodeFiles(t *testing.T) {
 			if (err != nil) != strings.HasPrefix(filepath.Base(f), "bad_") {
 				t.Errorf("error %v does not fit the file's name", err)
 			}
-			golden(t, f, strings.ReplaceAll(got, filepath.Dir(f)+"/", ""))
+			checkGolden(t, f, strings.ReplaceAll(got, filepath.Dir(f)+"/", ""))
 		})
 	}
 }
@@ -265,17 +265,17 @@ func TestExternalise(t *testing.T) {
 }
 
 func FuzzParseCluster(f *testing.F) {
-	for _, p := range files(f, "testdata/cluster/*.yaml") {
+	for _, p := range globFiles(f, "testdata/cluster/*.yaml") {
 		data, _ := os.ReadFile(p)
 		f.Add(data)
 	}
-	for _, p := range append(files(f, "../../../examples/*.yaml"), "testdata/blocks.yaml") {
+	for _, p := range append(globFiles(f, "../../../examples/*.yaml"), "testdata/blocks.yaml") {
 		data, _ := os.ReadFile(p)
 		f.Add(data)
 	}
 	for _, typed := range []string{"-\u00a0ip\uff1a10.0.0.1/24\n\tinterface: \u201ceth0\u201d", "- script: /etc/init.d/x\n  args: \u201ca",
 		"- ip: [fd00::1]/64; x: @y", "- {systemd: a\uff0cb"} {
-		f.Add([]byte(framed("resource", typed)))
+		f.Add([]byte(fillTemplate("resource", typed)))
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
 		c, err := ParseCluster("fuzz.yaml", data)
@@ -300,7 +300,7 @@ func FuzzParseCluster(f *testing.F) {
 }
 
 func FuzzParseNode(f *testing.F) {
-	for _, p := range files(f, "testdata/node/*.yaml") {
+	for _, p := range globFiles(f, "testdata/node/*.yaml") {
 		data, _ := os.ReadFile(p)
 		f.Add(data)
 	}

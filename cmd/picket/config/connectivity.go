@@ -24,34 +24,34 @@ const (
 )
 
 var (
-	connectivityKeys = keys{known: []string{"ping", "interface", "interval", "timeout", "damping"}}
-	pingKeys         = keys{known: []string{"name", "any"}}
+	connectivityKeys = keySet{known: []string{"ping", "interface", "interval", "timeout", "damping"}}
+	pingKeys         = keySet{known: []string{"name", "any"}}
 )
 
-// connectivity reads the ping nodes.
-func (r *clusterReader) connectivity(f field) {
+// readConnectivity reads the ping nodes.
+func (r *clusterReader) readConnectivity(f field) {
 	c := &state.Connectivity{Interval: DefaultPingInterval, Timeout: DefaultPingTimeout, Damping: state.DefaultDamping}
-	before := len(r.errs) + r.more
+	before := len(r.errs) + r.omittedErrs
 	at := map[string]ast.Node{"": f.key}
-	for _, k := range r.fields(f.val, "connectivity", "{"+pingExample+"}") {
-		if !r.known(k, "connectivity", connectivityKeys) {
+	for _, k := range r.readMapping(f.val, "connectivity", "{"+pingExample+"}") {
+		if !r.checkKey(k, "connectivity", connectivityKeys) {
 			continue
 		}
 		at[k.name] = k.valueOrKey()
 		switch k.name {
 		case "ping":
-			c.Targets = r.pingTargets(k)
+			c.Targets = r.readPingTargets(k)
 		case "interface":
-			c.Interface = r.interfaceName(k)
+			c.Interface = r.readInterfaceName(k)
 		case "interval":
-			c.Interval = r.duration(k, "connectivity interval", DefaultPingInterval, state.MinPingInterval, state.MaxPingInterval)
+			c.Interval = r.readDuration(k, "connectivity interval", DefaultPingInterval, state.MinPingInterval, state.MaxPingInterval)
 		case "timeout":
-			c.Timeout = r.duration(k, "connectivity timeout", DefaultPingTimeout, 2*state.MinPingInterval, state.MaxPingTimeout)
+			c.Timeout = r.readDuration(k, "connectivity timeout", DefaultPingTimeout, 2*state.MinPingInterval, state.MaxPingTimeout)
 		case "damping":
-			c.Damping = r.duration(k, "connectivity damping", state.DefaultDamping, 0, state.MaxDamping)
+			c.Damping = r.readDuration(k, "connectivity damping", state.DefaultDamping, 0, state.MaxDamping)
 		}
 	}
-	if len(r.errs)+r.more > before {
+	if len(r.errs)+r.omittedErrs > before {
 		return
 	}
 	if at["ping"] == nil {
@@ -59,17 +59,17 @@ func (r *clusterReader) connectivity(f field) {
 		return
 	}
 	if err := state.CheckConnectivity(c); err != nil {
-		r.fail(timingPlace(err.Error(), at), "", "%s", err)
+		r.fail(findValueInMessage(err.Error(), at), "", "%s", err)
 		return
 	}
-	r.places["connectivity"], r.cfg.Connectivity = at["ping"], c
+	r.astNodes["connectivity"], r.cfg.Connectivity = at["ping"], c
 }
 
-func (r *clusterReader) pingTargets(f field) []state.PingTarget {
+func (r *clusterReader) readPingTargets(f field) []state.PingTarget {
 	const example = "[192.168.60.1], or [{name: gw, any: [192.168.60.1, 192.168.60.2]}] if any one of several hosts is enough"
 	items := []ast.Node{f.val}
 	if _, ok := scalarText(f.val); !ok || isNull(f.val) {
-		items = r.items(f.val, "ping", example)
+		items = r.readList(f.val, "ping", example)
 	}
 	if len(items) == 0 && (isNull(f.val) || f.val.Type() == ast.SequenceType) {
 		r.fail(f.valueOrKey(), "write "+example, "'ping' is empty")
@@ -84,12 +84,12 @@ func (r *clusterReader) pingTargets(f field) []state.PingTarget {
 	}
 	for _, it := range items {
 		if _, text := scalarText(it); text && !isNull(it) {
-			for _, w := range r.names(it, "ping", example, "an address") {
-				if a, ok := r.pingAddr(it, w.text); ok {
+			for _, w := range r.readNames(it, "ping", example, "an address") {
+				if a, ok := r.parsePingAddr(it, w.text); ok {
 					add(it, state.PingTarget{Name: a.String(), Addrs: []netip.Addr{a}})
 				}
 			}
-		} else if t, ok := r.pingGroup(it); ok {
+		} else if t, ok := r.readPingGroup(it); ok {
 			add(it, t)
 		}
 	}
@@ -100,30 +100,30 @@ func (r *clusterReader) pingTargets(f field) []state.PingTarget {
 	return out
 }
 
-// pingGroup reads a ping node of several addresses, of which any will do.
-func (r *clusterReader) pingGroup(n ast.Node) (state.PingTarget, bool) {
-	before := len(r.errs) + r.more
+// readPingGroup reads a ping node of several addresses, of which any will do.
+func (r *clusterReader) readPingGroup(n ast.Node) (state.PingTarget, bool) {
+	before := len(r.errs) + r.omittedErrs
 	var t state.PingTarget
-	for _, k := range r.fields(n, "a ping target", pingGroupExample) {
-		if !r.known(k, "a ping target", pingKeys) {
+	for _, k := range r.readMapping(n, "a ping target", pingGroupExample) {
+		if !r.checkKey(k, "a ping target", pingKeys) {
 			continue
 		}
 		if k.name == "name" {
-			t.Name = r.name(k, "ping target", "a name such as gw")
+			t.Name = r.readName(k, "ping target", "a name such as gw")
 			continue
 		}
-		items := r.names(k.val, "any", "[192.168.60.1, 192.168.60.2]", "an address")
+		items := r.readNames(k.val, "any", "[192.168.60.1, 192.168.60.2]", "an address")
 		if len(items) > state.MaxPingAddrs {
 			r.fail(k.key, "", "'any' lists %d addresses, but the maximum is %d", len(items), state.MaxPingAddrs)
 			continue
 		}
 		for _, it := range items {
-			if a, ok := r.pingAddr(it.at, it.text); ok {
+			if a, ok := r.parsePingAddr(it.at, it.text); ok {
 				t.Addrs = append(t.Addrs, a)
 			}
 		}
 	}
-	if len(r.errs)+r.more > before {
+	if len(r.errs)+r.omittedErrs > before {
 		return t, false
 	}
 	if t.Name == "" || len(t.Addrs) == 0 {
@@ -133,7 +133,7 @@ func (r *clusterReader) pingGroup(n ast.Node) (state.PingTarget, bool) {
 	return t, true
 }
 
-func (r *clusterReader) pingAddr(n ast.Node, s string) (netip.Addr, bool) {
+func (r *clusterReader) parsePingAddr(n ast.Node, s string) (netip.Addr, bool) {
 	a, err := netip.ParseAddr(clusterfile.NormalizeAddr(s))
 	if err != nil || a.Zone() != "" {
 		const advice = "write an address such as 192.168.60.1 or \"fd00:60::1\"; host names are not supported, because DNS may be unavailable during a network failure"
@@ -143,8 +143,8 @@ func (r *clusterReader) pingAddr(n ast.Node, s string) (netip.Addr, bool) {
 	return a, true
 }
 
-// checkPingServices refuses a ping node that is a service address: the group's owner would always reach it.
-func (r *clusterReader) checkPingServices() {
+// checkPingTargetsAreNotVIPs refuses a ping node that is a service address: the group's owner would always reach it.
+func (r *clusterReader) checkPingTargetsAreNotVIPs() {
 	c := r.cfg.Connectivity
 	if c == nil {
 		return
@@ -153,7 +153,7 @@ func (r *clusterReader) checkPingServices() {
 		for _, res := range g.Resources {
 			for _, t := range c.Targets {
 				if res.IP != nil && slices.Contains(t.Addrs, res.IP.Prefix.Addr()) {
-					r.fail(r.places["connectivity"],
+					r.fail(r.astNodes["connectivity"],
 						"ping a machine outside this cluster, such as the clients' gateway",
 						"ping target %s is a virtual IP of group %s, so the group's node can always reach it", t.Name,
 						g.Name)

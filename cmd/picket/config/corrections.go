@@ -10,44 +10,46 @@ import (
 
 // correction proposes replacements for one word of a file. They are shown only after verifyCorrections has tried them.
 type correction struct {
-	// what names the word in a message: "key", "name" or "value".
-	what       string
+	// wordKind names the word in a message: "key", "name" or "value".
+	wordKind   string
 	word       string
 	candidates []string
-	// advice is the text for the candidates that are left, with %s in their place.
-	advice string
+	// adviceFormat is the text for the candidates that are left, with %s in their place.
+	adviceFormat string
 }
 
 const didYouMean = "did you mean '%s'?"
 
-func (c *correction) fix() string { return fmt.Sprintf(c.advice, alternatives(c.candidates)) }
+func (c *correction) formatAdvice() string {
+	return fmt.Sprintf(c.adviceFormat, joinWithOr(c.candidates))
+}
 
-// alternatives lists words as "a, b or c".
-func alternatives(words []string) string {
+// joinWithOr lists words as "a, b or c".
+func joinWithOr(words []string) string {
 	if len(words) < 2 {
 		return strings.Join(words, "")
 	}
 	return strings.Join(words[:len(words)-1], ", ") + " or " + words[len(words)-1]
 }
 
-// failCorrecting records an error at a node, with a correction as its advice.
-func (d *doc) failCorrecting(n ast.Node, c correction, format string, args ...any) {
+// failWithCorrection records an error at a node, with a correction as its advice.
+func (d *document) failWithCorrection(n ast.Node, c correction, format string, args ...any) {
 	before := len(d.errs)
-	d.failEdit(n, func(code string) string {
+	d.failWithEdit(n, func(code string) string {
 		if right := replaceWord(code, c.word, c.candidates[0]); right != code && len(c.candidates) == 1 {
 			return right
 		}
 		return ""
-	}, c.fix(), format, args...)
+	}, c.formatAdvice(), format, args...)
 	if len(d.errs) > before {
 		d.errs[before].correction = &c
 	}
 }
 
 // failMisspelled records an error for a word that is not one of known. The advice is the closest known word, or otherwise fix.
-func (d *doc) failMisspelled(n ast.Node, what, word string, known []string, fix, format string, args ...any) {
-	if meant := nearest(word, known); meant != "" {
-		d.failCorrecting(n, correction{what, word, []string{meant}, didYouMean}, format, args...)
+func (d *document) failMisspelled(n ast.Node, wordKind, word string, known []string, fix, format string, args ...any) {
+	if intended := closestWord(word, known); intended != "" {
+		d.failWithCorrection(n, correction{wordKind, word, []string{intended}, didYouMean}, format, args...)
 		return
 	}
 	d.fail(n, fix, format, args...)
@@ -56,7 +58,7 @@ func (d *doc) failMisspelled(n ast.Node, what, word string, known []string, fix,
 // verifyCorrections applies the proposed corrections, reads the result, and withdraws each candidate that causes a new error.
 // If no candidate is left, the advice explains what else would be wrong. All errors are corrected together, so the file is read
 // once per alternative and not once per error.
-func (d *doc) verifyCorrections(read func(text string) *doc) {
+func (d *document) verifyCorrections(read func(text string) *document) {
 	rounds := 0
 	for _, g := range d.errs {
 		if g.correction != nil {
@@ -65,11 +67,11 @@ func (d *doc) verifyCorrections(read func(text string) *doc) {
 	}
 	accepted, obstacles := map[int][]string{}, map[int]Diag{}
 	for round := range rounds {
-		then := read(strings.Join(d.corrected(round), "\n"))
-		if then.unparsed {
+		reread := read(strings.Join(d.applyCorrections(round), "\n"))
+		if reread.parseFailed {
 			return
 		}
-		blamed := d.blame(then.errs)
+		blamed := d.attributeErrors(reread.errs)
 		for i, g := range d.errs {
 			if g.correction == nil || round >= len(g.correction.candidates) {
 				continue
@@ -86,15 +88,15 @@ func (d *doc) verifyCorrections(read func(text string) *doc) {
 		case g.correction == nil:
 		case len(accepted[i]) > 0:
 			g.correction.candidates = accepted[i]
-			g.Fix = g.correction.fix()
+			g.Fix = g.correction.formatAdvice()
 		default:
-			g.Fix, g.Right = d.insufficient(*g, obstacles[i]), nil
+			g.Fix, g.Right = d.explainWithdrawnCorrection(*g, obstacles[i]), nil
 		}
 	}
 }
 
-// corrected returns the lines of the file with all proposed lines in place, and with the nth candidate of each correction.
-func (d *doc) corrected(n int) []string {
+// applyCorrections returns the lines of the file with all proposed lines in place, and with the nth candidate of each correction.
+func (d *document) applyCorrections(n int) []string {
 	lines := slices.Clone(d.lines)
 	errs := slices.Clone(d.errs)
 	sortByPosition(errs)
@@ -128,20 +130,20 @@ func replaceWord(s, old, with string) string {
 	return s
 }
 
-// blame assigns each new error of the corrected file to the corrections that may have caused it, by their index in d.errs. An error
+// attributeErrors assigns each new error of the corrected file to the corrections that may have caused it, by their index in d.errs. An error
 // within the value of a corrected key counts against that key. Otherwise it counts against the corrections in the same mapping, or
 // else against the keys that it mentions.
-func (d *doc) blame(after []Diag) map[int]Diag {
+func (d *document) attributeErrors(after []Diag) map[int]Diag {
 	blamed := map[int]Diag{}
 	for _, e := range after {
 		if slices.ContainsFunc(d.errs, func(g Diag) bool { return g.Line == e.Line && g.Text == e.Text }) {
 			continue
 		}
 		mentions := func(key, _ int) bool {
-			m := keyLine.FindStringSubmatch(d.line(key))
+			m := keyLinePattern.FindStringSubmatch(d.line(key))
 			return m != nil && slices.Contains(strings.Fields(e.Text), m[2])
 		}
-		for _, related := range []func(key, line int) bool{d.isWithin, d.isBeside, mentions} {
+		for _, related := range []func(key, line int) bool{d.isWithin, d.isSiblingOrParent, mentions} {
 			found := false
 			for i, g := range d.errs {
 				if g.correction != nil && related(g.Line, e.Line) {
@@ -159,9 +161,9 @@ func (d *doc) blame(after []Diag) map[int]Diag {
 	return blamed
 }
 
-// depth is the column of the key on a line, or -1 for a line without content.
-func (d *doc) depth(line int) int {
-	code, _ := comment(d.line(line))
+// keyDepth is the column of the key on a line, or -1 for a line without content.
+func (d *document) keyDepth(line int) int {
+	code, _ := splitComment(d.line(line))
 	if strings.TrimSpace(code) == "" {
 		return -1
 	}
@@ -169,29 +171,29 @@ func (d *doc) depth(line int) int {
 }
 
 // isWithin reports whether a line holds the key on another line, or part of its value.
-func (d *doc) isWithin(key, line int) bool {
+func (d *document) isWithin(key, line int) bool {
 	for l := key + 1; l <= line; l++ {
-		if depth := d.depth(l); depth >= 0 && depth <= d.depth(key) {
+		if depth := d.keyDepth(l); depth >= 0 && depth <= d.keyDepth(key) {
 			return false
 		}
 	}
 	return line >= key
 }
 
-// isBeside reports whether a line holds the parent of the key on another line, or a key at the same depth below that parent.
-func (d *doc) isBeside(key, line int) bool {
+// isSiblingOrParent reports whether a line holds the parent of the key on another line, or a key at the same depth below that parent.
+func (d *document) isSiblingOrParent(key, line int) bool {
 	parent := key
-	for parent > 0 && (d.depth(parent) < 0 || d.depth(parent) >= d.depth(key)) {
+	for parent > 0 && (d.keyDepth(parent) < 0 || d.keyDepth(parent) >= d.keyDepth(key)) {
 		parent--
 	}
-	return line == parent || d.depth(line) == d.depth(key) && (parent == 0 || d.isWithin(parent, line))
+	return line == parent || d.keyDepth(line) == d.keyDepth(key) && (parent == 0 || d.isWithin(parent, line))
 }
 
-// insufficient is the advice for a correction that would only lead to another error.
-func (d *doc) insufficient(g, obstacle Diag) string {
-	fix := fmt.Sprintf("the closest %s is '%s', but the file would still be invalid with it", g.correction.what, g.correction.candidates[0])
+// explainWithdrawnCorrection is the advice for a correction that would only lead to another error.
+func (d *document) explainWithdrawnCorrection(g, obstacle Diag) string {
+	fix := fmt.Sprintf("the closest %s is '%s', but the file would still be invalid with it", g.correction.wordKind, g.correction.candidates[0])
 	// Under its new key, the message could quote a value that is hidden now.
-	if !d.mayShow(g.Line, d.line(g.Line)) || !d.mayShow(obstacle.Line, d.line(obstacle.Line)) {
+	if !d.canShow(g.Line, d.line(g.Line)) || !d.canShow(obstacle.Line, d.line(obstacle.Line)) {
 		return fix
 	}
 	if fix += ": " + obstacle.Text; obstacle.Fix != "" && obstacle.correction == nil {

@@ -44,7 +44,7 @@ func (d Diag) Head() string {
 
 // String is Head with, below it, the source line, a marker under the column, and the lines as they should be.
 func (d Diag) String() string {
-	out := d.Head() + d.marked()
+	out := d.Head() + d.formatSourceLine()
 	switch n := len(d.Right); {
 	case n == 1:
 		out += fmt.Sprintf("\nreplace line %d with:", d.Line)
@@ -54,7 +54,7 @@ func (d Diag) String() string {
 	return strings.Join(append([]string{out}, d.Right...), "\n")
 }
 
-func (d Diag) marked() string {
+func (d Diag) formatSourceLine() string {
 	if d.Source == "" || d.Line == 0 {
 		return ""
 	}
@@ -99,92 +99,92 @@ func (e *Errors) Short() string {
 	return strings.Join(out, "\n")
 }
 
-// passwordOption finds an inline password of an ipmitool option string; everything behind it on the
+// passwordOptionPattern finds an inline password of an ipmitool option string; everything behind it on the
 // line is blotted out, because a quoted password may hold blanks.
-var passwordOption = regexp.MustCompile(`(^|[^A-Za-z0-9])[` + dashes + `]P.*`)
+var passwordOptionPattern = regexp.MustCompile(`(^|[^A-Za-z0-9])[` + dashCharacters + `]P.*`)
 
-// mistypedPassword finds the same where the option's hyphen, or the blank before it, was mistyped.
-var mistypedPassword = regexp.MustCompile(`(ipmitool.*?\s\S*)P["'\s].*`)
+// mistypedPasswordPattern finds the same where the option's hyphen, or the blank before it, was mistyped.
+var mistypedPasswordPattern = regexp.MustCompile(`(ipmitool.*?\s\S*)P["'\s].*`)
 
-// urlPassword finds the password of a URL, up to the last @ of the line.
-var urlPassword = regexp.MustCompile(`(://[^\s/:@]*:).*@`)
+// urlPasswordPattern finds the password of a URL, up to the last @ of the line.
+var urlPasswordPattern = regexp.MustCompile(`(://[^\s/:@]*:).*@`)
 
-// vrrpPassword finds the password of keepalived, whose files have no colons.
-var vrrpPassword = regexp.MustCompile(`(?i)(auth[_-]pass\W+).*`)
+// vrrpPasswordPattern finds the password of keepalived, whose files have no colons.
+var vrrpPasswordPattern = regexp.MustCompile(`(?i)(auth[_-]pass\W+).*`)
 
-// lastPassword finds a line that ends in -P: the password stands on the next one.
-var lastPassword = regexp.MustCompile(`[` + dashes + `]P[\s\p{Zs}]*$`)
+// danglingPasswordOptionPattern finds a line that ends in -P: the password stands on the next one.
+var danglingPasswordOptionPattern = regexp.MustCompile(`[` + dashCharacters + `]P[\s\p{Zs}]*$`)
 
-// blot removes everything from a source line that may be a password. prev is the line above: a folded scalar may
+// redactLine removes everything from a source line that may be a password. prev is the line above: a folded scalar may
 // break between -P and its value.
-func blot(line, prev string) string {
-	line = urlPassword.ReplaceAllString(mistypedPassword.ReplaceAllString(line, "${1}P ***"), "${1}***@")
-	line = vrrpPassword.ReplaceAllString(line, "${1}***")
-	line = blotAddresses(alertSecret.ReplaceAllString(line, "${1}${2}***"))
-	if lastPassword.MatchString(prev) {
+func redactLine(line, prev string) string {
+	line = urlPasswordPattern.ReplaceAllString(mistypedPasswordPattern.ReplaceAllString(line, "${1}P ***"), "${1}***@")
+	line = vrrpPasswordPattern.ReplaceAllString(line, "${1}***")
+	line = redactSecretURLs(alertSecretPattern.ReplaceAllString(line, "${1}${2}***"))
+	if danglingPasswordOptionPattern.MatchString(prev) {
 		return "***"
 	}
-	return printable(secretParam.ReplaceAllString(passwordOption.ReplaceAllString(line, "${1}-P ***"), "${1}***"))
+	return printable(secretParamPattern.ReplaceAllString(passwordOptionPattern.ReplaceAllString(line, "${1}-P ***"), "${1}***"))
 }
 
-// redactedClip prepares a word of the file for a message: with a missing quote it can be a whole line with a password.
-func redactedClip(s string) string { return clip(blot(s, "")) }
+// redactAndClip prepares a word of the file for a message: with a missing quote it can be a whole line with a password.
+func redactAndClip(s string) string { return clip(redactLine(s, "")) }
 
-// secretParam finds a parameter that is a secret by its name, with its value; what follows on the line is blotted out
+// secretParamPattern finds a parameter that is a secret by its name, with its value; what follows on the line is blotted out
 // with it. The name of a secret's file stays.
-var secretParam = regexp.MustCompile(`(?i)([A-Za-z0-9_-]*(?:password|passwd|secret|token|community|access_key|api_?key|authorization|headers?\b)[A-Za-z0-9_-]*["']?\s*[:=\x{ff1a}]\s*)[^\s{].*`)
+var secretParamPattern = regexp.MustCompile(`(?i)([A-Za-z0-9_-]*(?:password|passwd|secret|token|community|access_key|api_?key|authorization|headers?\b)[A-Za-z0-9_-]*["']?\s*[:=\x{ff1a}]\s*)[^\s{].*`)
 
-// diag makes a finding at a place. The source line is blotted.
-func (d *doc) diag(line, col int, text, fix string) Diag {
+// newDiag makes a finding at a place. The source line is blotted.
+func (d *document) newDiag(line, col int, text, fix string) Diag {
 	g := Diag{File: d.file, Line: line, Column: max(col, 1), Text: text, Fix: fix}
-	if src := blot(d.line(line), d.line(line-1)); d.line(line) != "" && len(src) <= maxShown {
+	if src := redactLine(d.line(line), d.line(line-1)); d.line(line) != "" && len(src) <= maxShownLineLength {
 		g.Source = src
 	}
 	return g
 }
 
-// maxShown is the length of the longest line that a message shows.
-const maxShown = 200
+// maxShownLineLength is the length of the longest line that a message shows.
+const maxShownLineLength = 200
 
 // line is the line with a number, or "" if there is none.
-func (d *doc) line(number int) string {
+func (d *document) line(number int) string {
 	if number < 1 || number > len(d.lines) {
 		return ""
 	}
 	return d.lines[number-1]
 }
 
-// mayShow reports whether a text for a line can be shown as it is.
-func (d *doc) mayShow(line int, text string) bool {
-	return len(text) <= maxShown && blot(text, d.line(line-1)) == text
+// canShow reports whether a text for a line can be shown as it is.
+func (d *document) canShow(line int, text string) bool {
+	return len(text) <= maxShownLineLength && redactLine(text, d.line(line-1)) == text
 }
 
-// shown is Diag.Right for one line.
-func (d *doc) shown(line int, text string) []string {
-	if !d.mayShow(line, text) {
+// replacementLines is Diag.Right for one line.
+func (d *document) replacementLines(line int, text string) []string {
+	if !d.canShow(line, text) {
 		return nil
 	}
 	return []string{text}
 }
 
-// failEdit records an error at a node, with its line as edit mends it. edit gets the line from the node on, without a
+// failWithEdit records an error at a node, with its line as edit mends it. edit gets the line from the node on, without a
 // comment, and returns "" where it cannot mend it.
-func (d *doc) failEdit(n ast.Node, edit func(string) string, fix, format string, args ...any) {
+func (d *document) failWithEdit(n ast.Node, edit func(string) string, fix, format string, args ...any) {
 	line, col := positionOf(n)
-	g := d.diag(line, col, fmt.Sprintf(format, args...), fix)
+	g := d.newDiag(line, col, fmt.Sprintf(format, args...), fix)
 	if g.Source != "" && g.Source == d.line(line) { // else it holds a secret, which another key may not show to be one
 		l := []rune(g.Source)
 		at := min(g.Column-1, len(l))
-		code, rest := comment(string(l[at:]))
+		code, rest := splitComment(string(l[at:]))
 		if right := edit(code); right != "" {
-			g.Right = d.shown(line, string(l[:at])+right+rest)
+			g.Right = d.replacementLines(line, string(l[:at])+right+rest)
 		}
 	}
-	d.record(g)
+	d.recordError(g)
 }
 
-// replacing is the edit that writes one text in the place of another.
-func replacing(old, right string) func(string) string {
+// replacePrefixEdit is the edit that writes one text in the place of another.
+func replacePrefixEdit(old, right string) func(string) string {
 	return func(s string) string {
 		if rest, ok := strings.CutPrefix(s, old); ok {
 			return right + rest
@@ -194,40 +194,40 @@ func replacing(old, right string) func(string) string {
 }
 
 // fail records an error at a node, fix may be "".
-func (d *doc) fail(n ast.Node, fix, format string, args ...any) {
+func (d *document) fail(n ast.Node, fix, format string, args ...any) {
 	line, col := positionOf(n)
 	d.failAt(line, col, fix, format, args...)
 }
 
-func (d *doc) failAt(line, col int, fix, format string, args ...any) {
+func (d *document) failAt(line, col int, fix, format string, args ...any) {
 	if len(d.errs) >= maxErrors { // making a finding takes time
-		d.more++
+		d.omittedErrs++
 		return
 	}
-	d.record(d.diag(line, col, fmt.Sprintf(format, args...), fix))
+	d.recordError(d.newDiag(line, col, fmt.Sprintf(format, args...), fix))
 }
 
-func (d *doc) record(g Diag) {
+func (d *document) recordError(g Diag) {
 	if len(d.errs) >= maxErrors {
-		d.more++
+		d.omittedErrs++
 		return
 	}
 	d.errs = append(d.errs, g)
 }
 
-func (d *doc) warn(n ast.Node, fix, format string, args ...any) {
+func (d *document) warn(n ast.Node, fix, format string, args ...any) {
 	line, col := positionOf(n)
 	d.warnAt(line, col, fix, format, args...)
 }
 
-func (d *doc) warnAt(line, col int, fix, format string, args ...any) {
+func (d *document) warnAt(line, col int, fix, format string, args ...any) {
 	if len(d.warns) < maxErrors {
-		d.warns = append(d.warns, d.diag(line, col, fmt.Sprintf(format, args...), fix))
+		d.warns = append(d.warns, d.newDiag(line, col, fmt.Sprintf(format, args...), fix))
 	}
 }
 
 // err returns everything found, sorted by place, or nil.
-func (d *doc) err() error {
+func (d *document) err() error {
 	if len(d.errs) == 0 {
 		return nil
 	}
@@ -241,7 +241,7 @@ func (d *doc) err() error {
 			d.errs[i].Right = nil // each would undo the other
 		}
 	}
-	return &Errors{Diags: d.errs, More: d.more}
+	return &Errors{Diags: d.errs, More: d.omittedErrs}
 }
 
 func sortByPosition(ds []Diag) {

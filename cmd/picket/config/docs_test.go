@@ -32,8 +32,8 @@ func referenceText(t *testing.T, pages ...string) string {
 	return strings.Join(words, " ")
 }
 
-// table returns the rows of a page of the docs by their first cell, cells trimmed.
-func table(t *testing.T, page string) map[string][]string {
+// readTable returns the rows of a page of the docs by their first cell, cells trimmed.
+func readTable(t *testing.T, page string) map[string][]string {
 	t.Helper()
 	out := map[string][]string{}
 	for _, l := range strings.Split(readPage(t, page), "\n") {
@@ -52,8 +52,8 @@ func table(t *testing.T, page string) map[string][]string {
 // TestTimingDocument checks the values of each timing profile, and the watchdog bounds that follow from them, against
 // docs/reference/cluster-configuration.md and docs/timing.md.
 func TestTimingDocument(t *testing.T) {
-	rows := table(t, "reference/cluster-configuration.md")
-	guide := table(t, "timing.md")
+	rows := readTable(t, "reference/cluster-configuration.md")
+	guide := readTable(t, "timing.md")
 	for i, name := range state.Profiles {
 		p, err := state.Profile(name)
 		if err != nil {

@@ -10,18 +10,18 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// byExpiry is the value of a group's key 'proof'.
-const byExpiry = "expiry"
+// proofExpiry is the value of a group's key 'proof'.
+const proofExpiry = "expiry"
 
-// proof reads what allows a takeover of a group beside the proven death of its owner.
-func (r *clusterReader) proof(what string, g ids.Group, f field) {
-	s, ok := r.text(f, "proof of "+what, byExpiry)
-	if ok && s != byExpiry {
+// readProof reads what allows a takeover of a group beside the proven death of its owner.
+func (r *clusterReader) readProof(what string, g ids.Group, f field) {
+	s, ok := r.readText(f, "proof of "+what, proofExpiry)
+	if ok && s != proofExpiry {
 		r.fail(f.val, "write 'proof: expiry', or remove the line to require fencing before failover",
 			"proof of %s is '%s', but the only valid value is expiry", what, clip(s))
 		return
 	}
-	r.places["proof/"+string(g)] = f.key
+	r.astNodes["proof/"+string(g)] = f.key
 }
 
 // applyExpiry gives the addresses and reservations of groups with 'proof: expiry' their lifetime, and refuses resources
@@ -29,15 +29,15 @@ func (r *clusterReader) proof(what string, g ids.Group, f field) {
 func (r *clusterReader) applyExpiry() {
 	for i := range r.cfg.Groups {
 		g := &r.cfg.Groups[i]
-		at := r.places["proof/"+string(g.Name)]
-		if _, lapses := g.ExpiresAfter(); at == nil || lapses { // clones alone need no proof
+		at := r.astNodes["proof/"+string(g.Name)]
+		if _, expires := g.ExpiresAfter(); at == nil || expires { // clones alone need no proof
 			continue
 		}
 		reserved := slices.ContainsFunc(g.Resources, func(res state.ResourceConfig) bool {
 			return res.Filesystem != nil && res.Filesystem.Reserve
 		})
-		var twice, data []string
-		lasting := 0
+		var overlapping, stateful []string
+		expiring := 0
 		g.Resources = slices.Clone(g.Resources)
 		for j := range g.Resources {
 			res := &g.Resources[j]
@@ -49,92 +49,94 @@ func (r *clusterReader) applyExpiry() {
 			case res.IP != nil:
 				ip := *res.IP
 				ip.Lifetime = r.cfg.Timing.AddressLifetime()
-				res.IP, lasting = &ip, lasting+1
+				res.IP, expiring = &ip, expiring+1
 			case res.Filesystem != nil && res.Filesystem.Reserve:
 				fs := *res.Filesystem
 				fs.ReserveLife = r.cfg.Timing.AddressLifetime()
-				res.Filesystem, lasting = &fs, lasting+1
-			case res.Filesystem != nil || isDisk(res) || !reserved && holdsData(res):
-				r.refuseTwice(g.Name, res)
+				res.Filesystem, expiring = &fs, expiring+1
+			case res.Filesystem != nil || usesDiskDirectly(res) || !reserved && storesData(res):
+				r.failUnsafeOverlap(g.Name, res)
 			default:
 				res.Twice = true
-				if holdsData(res) {
-					data = append(data, string(res.ID))
+				if storesData(res) {
+					stateful = append(stateful, string(res.ID))
 				}
-				twice = append(twice, string(res.ID))
+				overlapping = append(overlapping, string(res.ID))
 			}
 		}
-		if lasting == 0 {
+		if expiring == 0 {
 			r.fail(at, "remove the line, or add the virtual IP that clients use",
 				"group %s has 'proof: expiry', but no virtual IP that could expire", g.Name)
 			continue
 		}
 		r.warn(at, "",
 			"group %s has 'proof: expiry', so a paused virtual machine keeps the group's virtual IPs for up to %s after it resumes%s",
-			g.Name, r.cfg.Timing.AddressLifetime(), mayRunTwice(twice, data, reserved))
-		r.warnOfLease(g.Name)
+			g.Name, r.cfg.Timing.AddressLifetime(), describeOverlap(overlapping, stateful, reserved))
+		r.warnLeaseOutlastsAddresses(g.Name)
 	}
 }
 
-// warnOfLease says that a long lease does not keep addresses that expire.
-func (r *clusterReader) warnOfLease(g ids.Group) {
+// warnLeaseOutlastsAddresses says that a long lease does not keep addresses that expire.
+func (r *clusterReader) warnLeaseOutlastsAddresses(g ids.Group) {
 	t := r.cfg.Timing
-	if at := r.timingPlaces["lease"]; at != nil && t.Lease > 2*t.AddressLifetime() {
+	if at := r.timingASTNodes["lease"]; at != nil && t.Lease > 2*t.AddressLifetime() {
 		r.warn(at, "to keep them longer, increase 'grant_latency' under 'timing', which delays failover by the same amount",
 			"the lease is %s, but without quorum the virtual IPs of group %s expire after %s", t.Lease, g, t.AddressLifetime())
 	}
 }
 
-// refuseTwice refuses a resource that two nodes must never have.
-func (r *clusterReader) refuseTwice(g ids.Group, res *state.ResourceConfig) {
+// failUnsafeOverlap refuses a resource that two nodes must never have.
+func (r *clusterReader) failUnsafeOverlap(g ids.Group, res *state.ResourceConfig) {
 	fix := "move it to a group without 'proof', which fails over only after fencing"
 	if res.Filesystem != nil && !strings.Contains(res.Filesystem.Device, ":/") {
 		fix = "add 'reserve: true' if its disk supports persistent reservations (SCSI, NVMe), or " + fix
 	}
-	r.fail(r.places["id/"+string(res.ID)], fix,
+	r.fail(r.astNodes["id/"+string(res.ID)], fix,
 		"group %s has 'proof: expiry', but %s stores data that would be destroyed if it ran on two nodes", g, res.ID)
 }
 
-// mayRunTwice says what the group's services may not do while two nodes run them.
-func mayRunTwice(twice, data []string, reserved bool) string {
-	if len(twice) == 0 {
+// describeOverlap says what the group's services may not do while two nodes run them.
+func describeOverlap(overlapping, stateful []string, reserved bool) string {
+	if len(overlapping) == 0 {
 		return ""
 	}
 	list := func(l []string) string { return clip(strings.Join(l, ", ")) }
-	but := "must not write to shared storage"
+	restriction := "must not write to shared storage"
 	if reserved {
-		but = "must not write to shared storage other than the group's reserved file system"
+		restriction = "must not write to shared storage other than the group's reserved file system"
 	}
-	if len(data) > 0 {
-		but = "all data of " + list(data) + " must be stored on the group's reserved file system"
+	if len(stateful) > 0 {
+		restriction = "all data of " + list(stateful) + " must be stored on the group's reserved file system"
 	}
-	return fmt.Sprintf("; %s may briefly run on two nodes at once, and %s", list(twice), but)
+	return fmt.Sprintf("; %s may briefly run on two nodes at once, and %s", list(overlapping), restriction)
 }
 
-// ownDisks are programs that use disks, addresses or virtual machines directly: a reservation of the group's file
+// directDiskPrograms are programs that use disks, addresses or virtual machines directly: a reservation of the group's file
 // system does not keep an old owner from those.
-var ownDisks = []string{
+var directDiskPrograms = []string{
 	"filesystem", "lvm", "zfs", "drbd", "mdraid", "raid", "iscsi", "scst", "tgt", "virtualdomain", "libvirt", "qemu", "vdo",
 }
 
-// databases are programs that hold data, as their units, scripts and agents are called.
-var databases = []string{
+// statefulPrograms are programs that hold data, as their units, scripts and agents are called.
+var statefulPrograms = []string{
 	"postgres", "pgsql", "mysql", "mariadb", "galera", "oracle", "oralsnr", "db2", "sybase", "informix", "sap", "mongod",
 	"redis", "valkey", "etcd", "consul", "influx", "clickhouse", "elasticsearch", "opensearch", "cassandra", "couchdb", "neo4j",
 	"rabbitmq", "kafka", "zookeeper", "minio", "slapd", "openldap", "nfs", "exportfs", "samba", "smb", "dovecot", "cyrus",
 	"postfix", "exim", "gitlab", "prometheus", "victoria",
 }
 
-// holdsData reports whether a resource is known to write what outlives it.
-func holdsData(r *state.ResourceConfig) bool {
-	return r.Filesystem != nil || isDisk(r) || programIs(r, databases)
+// storesData reports whether a resource is known to write what outlives it.
+func storesData(r *state.ResourceConfig) bool {
+	return r.Filesystem != nil || usesDiskDirectly(r) || hasProgramPrefix(r, statefulPrograms)
 }
 
-// isDisk reports whether a resource is known to have a disk, or more than that, of its own.
-func isDisk(r *state.ResourceConfig) bool { return r.Device() != "" || programIs(r, ownDisks) }
+// usesDiskDirectly reports whether a resource is known to have a disk, or more than that, of its own.
+func usesDiskDirectly(r *state.ResourceConfig) bool {
+	return r.Device() != "" || hasProgramPrefix(r, directDiskPrograms)
+}
 
-// programIs reports whether the program of a resource has one of some names.
-func programIs(r *state.ResourceConfig, names []string) bool {
+// hasProgramPrefix reports whether the program of a resource has one of some names.
+func hasProgramPrefix(r *state.ResourceConfig, prefixes []string) bool {
 	name := ""
 	switch {
 	case r.Systemd != nil:
@@ -145,5 +147,5 @@ func programIs(r *state.ResourceConfig, names []string) bool {
 		name = r.OCF.Agent
 	}
 	name = strings.ToLower(name)
-	return slices.ContainsFunc(names, func(s string) bool { return strings.HasPrefix(name, s) })
+	return slices.ContainsFunc(prefixes, func(s string) bool { return strings.HasPrefix(name, s) })
 }

@@ -39,20 +39,20 @@ func TestProofByReservation(t *testing.T) {
 			text += "    proof: expiry\n"
 		}
 		got, err := ParseCluster("c.yaml", []byte(text))
-		said := strings.Join(got.Warnings, "\n")
+		output := strings.Join(got.Warnings, "\n")
 		if err != nil {
-			said = err.Error()
+			output = err.Error()
 		}
-		if !strings.Contains(said, c.want) || c.want == "" && err != nil {
-			t.Errorf("%s: want %q, got %s", c.name, c.want, said)
+		if !strings.Contains(output, c.want) || c.want == "" && err != nil {
+			t.Errorf("%s: want %q, got %s", c.name, c.want, output)
 		}
 		if err != nil || len(got.Config.Groups) == 0 {
 			continue
 		}
 		g := got.Config.Groups[0]
-		life, lapses := g.ExpiresAfter()
-		if lapses != c.proof || c.proof && life != got.Config.Timing.AddressLifetime() {
-			t.Errorf("%s: it lapses after %v: %v", c.name, life, lapses)
+		life, expires := g.ExpiresAfter()
+		if expires != c.proof || c.proof && life != got.Config.Timing.AddressLifetime() {
+			t.Errorf("%s: it lapses after %v: %v", c.name, life, expires)
 		}
 		if format, _ := state.RequiredFormat(&got.Config); format < 6 {
 			t.Errorf("%s: it belongs to format %d", c.name, format)
@@ -60,16 +60,16 @@ func TestProofByReservation(t *testing.T) {
 	}
 }
 
-// TestLongLeaseKeepsNoAddress: who sets a long lease is told that it does not keep an address that expires, and what does.
-func TestLongLeaseKeepsNoAddress(t *testing.T) {
+// TestLongLeaseWarnsOfAddressExpiry: who sets a long lease is told that it does not keep an address that expires, and what does.
+func TestLongLeaseWarnsOfAddressExpiry(t *testing.T) {
 	for timing, want := range map[string]bool{"default": false, "{lease: 30s}": true, "{lease: 30s, grant_latency: 15s}": false} {
 		got, err := ParseCluster("c.yaml", []byte("cluster: prod\ntiming: "+timing+"\nnodes: {node1: , node2: }\ngroups:\n"+
 			"  web: {nodes: [node1, node2], proof: expiry, resources: [{ip: 10.0.0.9/24, interface: eth0}]}\n"))
 		if err != nil {
 			t.Fatal(err)
 		}
-		if said := strings.Join(got.Warnings, "\n"); strings.Contains(said, "'grant_latency'") != want {
-			t.Errorf("%s: %s", timing, said)
+		if output := strings.Join(got.Warnings, "\n"); strings.Contains(output, "'grant_latency'") != want {
+			t.Errorf("%s: %s", timing, output)
 		}
 	}
 }

@@ -19,8 +19,8 @@ func ipmiExample(n ids.Node) string {
 	return fmt.Sprintf("'- ipmitool: -I lanplus -H ITS-BMC -U admin -f /etc/picket/%s.bmc'", n)
 }
 
-// deviceNames are the keys that say what a fence device is.
-var deviceNames = func() (names []string) {
+// deviceKindNames are the keys that say what a fence device is.
+var deviceKindNames = func() (names []string) {
 	for _, k := range devices.All {
 		names = append(names, k.Name)
 	}
@@ -28,8 +28,8 @@ var deviceNames = func() (names []string) {
 }()
 
 // fenceKeys are those of an entry of a fence list.
-var fenceKeys = func() keys {
-	k := keys{known: append(slices.Clone(deviceNames), "watchdog")}
+var fenceKeys = func() keySet {
+	k := keySet{known: append(slices.Clone(deviceKindNames), "watchdog")}
 	for _, x := range devices.All {
 		for _, key := range x.Keys {
 			if !slices.Contains(k.known, key) {
@@ -41,18 +41,18 @@ var fenceKeys = func() keys {
 	return k
 }()
 
-// fence reads how one node is proven dead: its fence devices, and its watchdog. Ids and levels follow the
+// readFenceList reads how one node is proven dead: its fence devices, and its watchdog. Ids and levels follow the
 // order of the devices in the file, so that neither a level given later nor a watchdog renames one.
-func (r *clusterReader) fence(node ids.Node, f field) ([]state.FenceDevice, *state.WatchdogConfig) {
+func (r *clusterReader) readFenceList(node ids.Node, f field) ([]state.FenceDevice, *state.WatchdogConfig) {
 	what := "fence of " + string(node)
 	if s, ok := scalarText(f.val); ok && (strings.HasPrefix(s, "-") || strings.HasPrefix(s, "ipmitool")) {
 		r.fail(f.val, "write '- ipmitool: ' before the options, on a line of its own", "%s must be a list", what)
 		return nil, nil
 	}
-	items := r.items(f.val, what, "one entry per fence device, such as "+ipmiExample(node))
+	items := r.readList(f.val, what, "one entry per fence device, such as "+ipmiExample(node))
 	devices := 0
 	for _, it := range items {
-		if !slices.Contains(keysOf(it), "watchdog") {
+		if !slices.Contains(mappingKeys(it), "watchdog") {
 			devices++
 		}
 	}
@@ -62,23 +62,23 @@ func (r *clusterReader) fence(node ids.Node, f field) ([]state.FenceDevice, *sta
 		return nil, nil
 	}
 	var out []state.FenceDevice
-	var dog *state.WatchdogConfig
+	var watchdog *state.WatchdogConfig
 	levels, nth := 0, 0
-	for _, it := range r.withoutStrayEntries(items) {
+	for _, it := range r.rejectStrayEntries(items) {
 		if s, ok := scalarText(it); ok && strings.HasPrefix(s, "-") {
 			r.fail(it, "write 'ipmitool: ' before it", "a fence device of %s has no key", node)
 			continue
 		}
-		if w, is := r.watchdogEntry(node, it); is {
-			if dog != nil {
+		if w, is := r.readWatchdogEntry(node, it); is {
+			if watchdog != nil {
 				r.fail(it, "remove one of them; a node uses only one watchdog, which node.yaml selects",
 					"%s lists a watchdog twice", what)
 			}
-			dog = w
+			watchdog = w
 			continue
 		}
 		nth++
-		dev, hasLevel, ok := r.device(node, nth, it)
+		dev, hasLevel, ok := r.readFenceDevice(node, nth, it)
 		if !ok {
 			continue
 		}
@@ -87,7 +87,7 @@ func (r *clusterReader) fence(node ids.Node, f field) ([]state.FenceDevice, *sta
 		} else {
 			dev.Level = nth
 		}
-		r.places["fence/"+string(node)+"/"+dev.ID] = it
+		r.astNodes["fence/"+string(node)+"/"+dev.ID] = it
 		out = append(out, dev)
 	}
 	if levels > 0 && levels < len(out) {
@@ -95,36 +95,36 @@ func (r *clusterReader) fence(node ids.Node, f field) ([]state.FenceDevice, *sta
 			"%s sets a level for some fence devices but not for others", what)
 	}
 	sort.SliceStable(out, func(i, j int) bool { return out[i].Level < out[j].Level })
-	return out, dog
+	return out, watchdog
 }
 
-// device reads an entry of a fence list, the nth that is no watchdog.
-func (r *clusterReader) device(name ids.Node, nth int, n ast.Node) (dev state.FenceDevice, hasLevel, ok bool) {
-	what, before := "a fence device of "+string(name), len(r.errs)+r.more
-	kind, own, known := devices.All[0], keysOf(n), fenceKeys
-	if i := slices.IndexFunc(devices.All, func(k device.Kind) bool { return slices.Contains(own, k.Name) }); i >= 0 {
+// readFenceDevice reads an entry of a fence list, the nth that is no watchdog.
+func (r *clusterReader) readFenceDevice(name ids.Node, nth int, n ast.Node) (dev state.FenceDevice, hasLevel, ok bool) {
+	what, before := "a fence device of "+string(name), len(r.errs)+r.omittedErrs
+	kind, entryKeys, known := devices.All[0], mappingKeys(n), fenceKeys
+	if i := slices.IndexFunc(devices.All, func(k device.Kind) bool { return slices.Contains(entryKeys, k.Name) }); i >= 0 {
 		kind = devices.All[i]
-		known.fitting = slices.Concat([]string{kind.Name}, kind.Keys, []string{"level"})
+		known.suggestable = slices.Concat([]string{kind.Name}, kind.Keys, []string{"level"})
 	}
 	dev.ID = fmt.Sprintf("%s-%d", kind.ID, nth)
-	e := r.kindEntry(what, n, r.fields(n, what, ipmiExample(name)), append([]string{kind.Name}, kind.Keys...), func(f field) {
+	e := r.newKindEntry(what, n, r.readMapping(n, what, ipmiExample(name)), append([]string{kind.Name}, kind.Keys...), func(f field) {
 		switch {
-		case !r.known(f, what, known):
+		case !r.checkKey(f, what, known):
 		case f.name == "level":
-			dev.Level, hasLevel = r.integer(f, "level", 1, MaxLevel), true
+			dev.Level, hasLevel = r.readInt(f, "level", 1, MaxLevel), true
 		default:
-			r.foreignKey(what, f, kind.Name)
+			r.failKeyOfOtherKind(what, f, kind.Name)
 		}
 	})
-	in := kind.Read(e, name, &dev)
-	if len(r.errs)+r.more > before {
+	inline := kind.Read(e, name, &dev)
+	if len(r.errs)+r.omittedErrs > before {
 		return dev, hasLevel, false
 	}
 	if dev.Kind() == "" {
 		r.fail(n, "write "+ipmiExample(name), "%s does not specify its kind", what)
 		return dev, hasLevel, false
 	}
-	for _, x := range append([]device.InlineSecret{in}, in.More...) {
+	for _, x := range append([]device.InlineSecret{inline}, inline.More...) {
 		if x.Password != "" {
 			line, col := positionOf(toNode(x.At))
 			r.secrets = append(r.secrets, Secret{
@@ -133,7 +133,7 @@ func (r *clusterReader) device(name ids.Node, nth int, n ast.Node) (dev state.Fe
 				Password: x.Password,
 				Line:     line,
 				Column:   col,
-				in:       x,
+				inline:   x,
 			})
 		}
 	}

@@ -19,98 +19,98 @@ const (
 	DefaultMonitor      = 5 * time.Second
 )
 
-const keepStopped = "to keep a group stopped, give it 'start: false'"
+const keepStoppedAdvice = "to keep a group stopped, give it 'start: false'"
 
-var groupKeys = keys{
+var groupKeys = keySet{
 	known: []string{"nodes", "failback", "start_timeout", "stop_timeout", "connectivity", "resources", "with", "apart", "after",
 		"parallel", "restarts", "on_stop_fail", "proof", "start", "beside"},
-	later: []string{"failure_limit", "managed"},
-	hints: map[string]string{"stopped": keepStopped, "disabled": keepStopped, "clone": cloneHint, "follow": followHint},
+	planned: []string{"failure_limit", "managed"},
+	hints:   map[string]string{"stopped": keepStoppedAdvice, "disabled": keepStoppedAdvice, "clone": cloneHint, "follow": followHint},
 }
 
-func (r *clusterReader) groups(f field) {
-	fields := r.fields(f.val, "groups", "one key per group, such as 'web: {nodes: [node1, node2], resources: [...]}'")
+func (r *clusterReader) readGroups(f field) {
+	fields := r.readMapping(f.val, "groups", "one key per group, such as 'web: {nodes: [node1, node2], resources: [...]}'")
 	if len(fields) > MaxGroups {
 		r.fail(f.key, "", "'groups' lists %d groups, but the maximum is %d", len(fields), MaxGroups)
 		return
 	}
-	if r.outdented(fields, groupKeys) {
+	if r.rejectOutdentedKeys(fields, groupKeys) {
 		return
 	}
 	for _, g := range fields {
-		if r.keyName(g, "group name") {
-			r.group(g)
+		if r.checkNameKey(g, "group name") {
+			r.readGroup(g)
 		}
 	}
 	sort.Slice(r.cfg.Groups, func(i, j int) bool { return r.cfg.Groups[i].Name < r.cfg.Groups[j].Name })
-	if r.inAll > r.maxInAll {
+	if r.totalResources > r.maxTotalResources {
 		r.fail(f.key, "remove resources that are not needed, or split the cluster in two",
-			"the groups have %d resources in total, but the maximum is %d", r.inAll, r.maxInAll)
+			"the groups have %d resources in total, but the maximum is %d", r.totalResources, r.maxTotalResources)
 	}
-	if r.named > r.maxNamed {
+	if r.constraintRefs > r.maxConstraintRefs {
 		r.fail(f.key, "only one group of each pair needs to list the other under 'apart'",
-			"'with', 'apart' and 'after' list %d groups in total, but the maximum is %d", r.named, r.maxNamed)
+			"'with', 'apart' and 'after' list %d groups in total, but the maximum is %d", r.constraintRefs, r.maxConstraintRefs)
 	}
 }
 
-func (r *clusterReader) group(f field) {
+func (r *clusterReader) readGroup(f field) {
 	what := "group " + f.name
 	g := state.GroupConfig{Name: ids.Group(f.name), StartTimeout: DefaultStartTimeout, StopTimeout: DefaultStopTimeout}
 	seen := map[string]bool{}
-	before := len(r.errs) + r.more
-	for _, k := range r.fields(f.val, what, "a mapping with the keys 'nodes' and 'resources'") {
-		if !r.known(k, what, groupKeys) {
+	before := len(r.errs) + r.omittedErrs
+	for _, k := range r.readMapping(f.val, what, "a mapping with the keys 'nodes' and 'resources'") {
+		if !r.checkKey(k, what, groupKeys) {
 			continue
 		}
 		seen[k.name] = true
 		switch k.name {
 		case "nodes":
-			g.Nodes = r.groupNodes(g.Name, k)
+			g.Nodes = r.readGroupNodes(g.Name, k)
 		case "start":
-			g.Stopped = !r.boolean(k, "start of "+what)
+			g.Stopped = !r.readBool(k, "start of "+what)
 		case "failback":
-			g.Failback = r.boolean(k, "failback of "+what)
+			g.Failback = r.readBool(k, "failback of "+what)
 		case "start_timeout":
-			g.StartTimeout = r.duration(k, "start_timeout of "+what, DefaultStartTimeout, time.Second, time.Hour)
+			g.StartTimeout = r.readDuration(k, "start_timeout of "+what, DefaultStartTimeout, time.Second, time.Hour)
 		case "stop_timeout":
-			g.StopTimeout = r.duration(k, "stop_timeout of "+what, DefaultStopTimeout, time.Second, time.Hour)
+			g.StopTimeout = r.readDuration(k, "stop_timeout of "+what, DefaultStopTimeout, time.Second, time.Hour)
 		case "parallel":
-			g.Parallel = r.boolean(k, "parallel of "+what)
+			g.Parallel = r.readBool(k, "parallel of "+what)
 		case "connectivity":
-			if s, ok := r.text(k, "connectivity of "+what, state.ConnectivityIgnore); ok && s != state.ConnectivityIgnore {
+			if s, ok := r.readText(k, "connectivity of "+what, state.ConnectivityIgnore); ok && s != state.ConnectivityIgnore {
 				r.fail(k.val, "write 'connectivity: ignore', or remove the line to let the ping targets affect placement",
 					"connectivity of %s is '%s', but the only valid value is ignore", what, clip(s))
 			}
 			g.Connectivity = state.ConnectivityIgnore
 		case "restarts":
-			g.Restarts = r.limit("restarts of "+what, k, state.MaxRestarts, state.MaxRestartWindow)
+			g.Restarts = r.readRateLimit("restarts of "+what, k, state.MaxRestarts, state.MaxRestartWindow)
 		case "on_stop_fail":
-			g.OnStopFail = r.onStopFail(what, k)
+			g.OnStopFail = r.readOnStopFail(what, k)
 		case "proof":
-			r.proof(what, g.Name, k)
+			r.readProof(what, g.Name, k)
 		case "resources":
-			g.Resources = r.resources(what, k)
+			g.Resources = r.readResources(what, k)
 		case "with", "apart", "after", "beside":
-			r.policy(&g, k)
+			r.readConstraint(&g, k)
 		}
 	}
-	if len(r.errs)+r.more == before {
+	if len(r.errs)+r.omittedErrs == before {
 		if !seen["nodes"] {
-			r.fail(f.key, "add 'nodes: "+r.allNodes()+"' in order of preference", "%s has no key 'nodes'", what)
+			r.fail(f.key, "add 'nodes: "+r.formatAllNodes()+"' in order of preference", "%s has no key 'nodes'", what)
 		}
 		if !seen["resources"] {
 			r.fail(f.key, "add its resources, for example 'resources: [{ip: 192.168.60.200/24, interface: eth0}]'", "%s has no key 'resources'", what)
 		}
 	}
-	r.budgets(f.key, &g, seen)
-	if len(g.Nodes) == 1 && len(r.errs)+r.more == before {
+	r.deriveGroupTimeouts(f.key, &g, seen)
+	if len(g.Nodes) == 1 && len(r.errs)+r.omittedErrs == before {
 		r.warn(f.key, "", "%s can run only on %s, so it cannot fail over", what, g.Nodes[0])
 	}
 	r.cfg.Groups = append(r.cfg.Groups, g)
 }
 
-// allNodes is the list of a group that may run on each node of the file.
-func (r *clusterReader) allNodes() string {
+// formatAllNodes is the list of a group that may run on each node of the file.
+func (r *clusterReader) formatAllNodes() string {
 	var names []string
 	for _, n := range r.cfg.Nodes {
 		names = append(names, string(n.Name))
@@ -121,15 +121,15 @@ func (r *clusterReader) allNodes() string {
 	return "[" + strings.Join(names, ", ") + "]"
 }
 
-func (r *clusterReader) groupNodes(group ids.Group, f field) []ids.Node {
+func (r *clusterReader) readGroupNodes(group ids.Group, f field) []ids.Node {
 	what := "nodes of group " + string(group)
-	items := r.names(f.val, what, r.allNodes()+" in order of preference", "a node's name")
+	items := r.readNames(f.val, what, r.formatAllNodes()+" in order of preference", "a node's name")
 	if len(items) > MaxNodes {
 		r.fail(f.key, "", "%s lists %d nodes, but the maximum is %d", what, len(items), MaxNodes)
 		return nil
 	}
 	if len(items) == 0 && (isNull(f.val) || f.val.Type() == ast.SequenceType) {
-		r.fail(f.valueOrKey(), "write "+r.allNodes()+" in order of preference", "%s is empty, so no node can run the group", what)
+		r.fail(f.valueOrKey(), "write "+r.formatAllNodes()+" in order of preference", "%s is empty, so no node can run the group", what)
 	}
 	var out []ids.Node
 	seen := map[ids.Node]bool{}
@@ -149,15 +149,15 @@ func (r *clusterReader) groupNodes(group ids.Group, f field) []ids.Node {
 	return out
 }
 
-// policy reads with, apart, after or beside of a group: a list of groups, or a single one.
-func (r *clusterReader) policy(g *state.GroupConfig, f field) {
+// readConstraint reads with, apart, after or beside of a group: a list of groups, or a single one.
+func (r *clusterReader) readConstraint(g *state.GroupConfig, f field) {
 	what := f.name + " of group " + string(g.Name)
-	items := r.names(f.val, what, "a list of other groups in this file", "a group's name")
+	items := r.readNames(f.val, what, "a list of other groups in this file", "a group's name")
 	if len(items) > MaxGroups {
 		r.fail(f.key, "", "%s lists %d groups, but the maximum is %d", what, len(items), MaxGroups)
 		return
 	}
-	if r.named += len(items); r.named > r.maxNamed {
+	if r.constraintRefs += len(items); r.constraintRefs > r.maxConstraintRefs {
 		return // only counted
 	}
 	var out []ids.Group
@@ -174,7 +174,7 @@ func (r *clusterReader) policy(g *state.GroupConfig, f field) {
 		out = append(out, ids.Group(it.text))
 	}
 	slices.Sort(out)
-	r.places[f.name+"/"+string(g.Name)] = f.key
+	r.astNodes[f.name+"/"+string(g.Name)] = f.key
 	switch f.name {
 	case "with":
 		g.With = out
@@ -187,9 +187,9 @@ func (r *clusterReader) policy(g *state.GroupConfig, f field) {
 	}
 }
 
-// checkPolicies refuses policies between groups that contradict each other.
-func (r *clusterReader) checkPolicies() {
+// checkConstraints refuses policies between groups that contradict each other.
+func (r *clusterReader) checkConstraints() {
 	if err := state.CheckPolicies(&r.cfg); err != nil {
-		r.fail(r.places[err.Key+"/"+string(err.Group)], "", "%s", err)
+		r.fail(r.astNodes[err.Key+"/"+string(err.Group)], "", "%s", err)
 	}
 }

@@ -31,9 +31,9 @@ func (t Thing) String() string {
 	return fmt.Sprintf("resource %s of group %s", t.Resource, t.Group)
 }
 
-// Missing lists the groups that from has and to lacks, and the resources of groups that both have. A resource in whose
+// MissingItems lists the groups that from has and to lacks, and the resources of groups that both have. A resource in whose
 // place there is another of its kind was changed, and is not missing.
-func Missing(from, to *state.Config) (out []Thing) {
+func MissingItems(from, to *state.Config) (out []Thing) {
 	for i := range from.Groups {
 		g := &from.Groups[i]
 		other := to.Group(g.Name)
@@ -42,7 +42,7 @@ func Missing(from, to *state.Config) (out []Thing) {
 			continue
 		}
 		for _, r := range g.Resources {
-			of := func(list []state.ResourceConfig) (n int) {
+			countSameKind := func(list []state.ResourceConfig) (n int) {
 				for _, o := range list {
 					if o.Kind() == r.Kind() {
 						n++
@@ -50,7 +50,7 @@ func Missing(from, to *state.Config) (out []Thing) {
 				}
 				return n
 			}
-			if of(other.Resources) < of(g.Resources) && !slices.ContainsFunc(other.Resources, func(o state.ResourceConfig) bool { return o.ID == r.ID }) {
+			if countSameKind(other.Resources) < countSameKind(g.Resources) && !slices.ContainsFunc(other.Resources, func(o state.ResourceConfig) bool { return o.ID == r.ID }) {
 				out = append(out, Thing{g.Name, r.ID})
 			}
 		}
@@ -58,40 +58,40 @@ func Missing(from, to *state.Config) (out []Thing) {
 	return out
 }
 
-// Lost is something that a file removes because it was copied before that was added.
-type Lost struct {
+// MissedAddition is something that a file removes because it was copied before that was added.
+type MissedAddition struct {
 	Thing
 	Added Version // that brought it
 }
 
-// Older finds what a file lacks only because it was copied from an old version: things that were added later, while the
+// FindMissedAdditions finds what a file lacks only because it was copied from an old version: things that were added later, while the
 // file has none of the lines that were added with them or since. versions has the oldest first; the last one is in
 // force.
-func Older(versions []Version, c Cluster) (out []Lost) {
+func FindMissedAdditions(versions []Version, c Cluster) (out []MissedAddition) {
 	if len(versions) < 2 {
 		return nil
 	}
-	conf := func(v Version) *state.Config {
+	parse := func(v Version) *state.Config {
 		x, err := ParseStored("", []byte(v.Source))
 		if err != nil {
 			return &state.Config{}
 		}
 		return &x.Config
 	}
-	now := versions[len(versions)-1]
-	missing := Missing(conf(now), &c.Config)
+	current := versions[len(versions)-1]
+	missing := MissingItems(parse(current), &c.Config)
 	for i := len(versions) - 2; i >= 0 && len(missing) > 0; i-- {
 		if versions[i].Source == "" {
 			break // its text is not kept
 		}
-		before := conf(versions[i])
-		known := !unrelated(versions[i].Source, now.Source, c.Config.Source)
+		before := parse(versions[i])
+		sawChanges := !lacksNewLines(versions[i].Source, current.Source, c.Config.Source)
 		missing = slices.DeleteFunc(missing, func(t Thing) bool {
 			g := before.Group(t.Group)
 			has := g != nil && (t.Resource == "" ||
 				slices.ContainsFunc(g.Resources, func(r state.ResourceConfig) bool { return r.ID == t.Resource }))
-			if !has && !known {
-				out = append(out, Lost{t, versions[i+1]})
+			if !has && !sawChanges {
+				out = append(out, MissedAddition{t, versions[i+1]})
 			}
 			return !has
 		})
@@ -99,8 +99,8 @@ func Older(versions []Version, c Cluster) (out []Lost) {
 	return out
 }
 
-// unrelated reports whether text has none of the lines that came between the versions before and now.
-func unrelated(before, now, text string) bool {
+// lacksNewLines reports whether text has none of the lines that came between the versions before and now.
+func lacksNewLines(before, current, text string) bool {
 	lines := func(s string) map[string]bool {
 		out := map[string]bool{}
 		for l := range strings.Lines(s) {
@@ -108,9 +108,9 @@ func unrelated(before, now, text string) bool {
 		}
 		return out
 	}
-	old, is := lines(before), lines(text)
-	for l := range lines(now) {
-		if !old[l] && is[l] {
+	old, present := lines(before), lines(text)
+	for l := range lines(current) {
+		if !old[l] && present[l] {
 			return false
 		}
 	}

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// TestOlder: a file that lacks what came since it was copied is told from one of which something was taken out.
-func TestOlder(t *testing.T) {
+// TestFindMissedAdditions: a file that lacks what came since it was copied is told from one of which something was taken out.
+func TestFindMissedAdditions(t *testing.T) {
 	file := func(groups ...string) string {
 		s := "cluster: prod\nnodes: {node1: {fence: []}, node2: {fence: []}}\ngroups:\n"
 		for i, g := range groups {
@@ -44,7 +44,7 @@ func TestOlder(t *testing.T) {
 			t.Fatalf("%s: %v", name, err)
 		}
 		var got []string
-		for _, l := range Older(list, f) {
+		for _, l := range FindMissedAdditions(list, f) {
 			got = append(got, fmt.Sprintf("%s of %d", l.Thing, l.Added.Revision))
 		}
 		if fmt.Sprint(got) != c.want {

@@ -17,7 +17,7 @@ import (
 var clip, printable = clusterfile.Clip, clusterfile.Printable
 
 // fileAdapter gives the packages of resources and fence devices access to a doc, through the interface that they know.
-type fileAdapter struct{ *doc }
+type fileAdapter struct{ *document }
 
 var _ clusterfile.File = fileAdapter{}
 
@@ -47,28 +47,28 @@ func (v fileAdapter) Warn(at clusterfile.Position, fix, format string, args ...a
 }
 
 func (v fileAdapter) Text(f clusterfile.Field, what, example string) (string, bool) {
-	return v.text(fromField(f), what, example)
+	return v.readText(fromField(f), what, example)
 }
 
 func (v fileAdapter) Bool(f clusterfile.Field, what string) bool {
-	return v.boolean(fromField(f), what)
+	return v.readBool(fromField(f), what)
 }
 
 func (v fileAdapter) Duration(f clusterfile.Field, what string, def, lo, hi time.Duration) time.Duration {
-	return v.duration(fromField(f), what, def, lo, hi)
+	return v.readDuration(fromField(f), what, def, lo, hi)
 }
 
-func (v fileAdapter) Interface(f clusterfile.Field) string { return v.interfaceName(fromField(f)) }
+func (v fileAdapter) Interface(f clusterfile.Field) string { return v.readInterfaceName(fromField(f)) }
 
 func (v fileAdapter) Texts(f clusterfile.Field, what, example, each string) (texts []string) {
 	items := []ast.Node{toNode(f.Val)}
 	if one, ok := scalarText(items[0]); !ok || strings.ContainsAny(one, " ,") {
-		items = v.items(items[0], what, example)
+		items = v.readList(items[0], what, example)
 	}
 	for _, it := range items {
 		s, ok := scalarText(it)
 		if !ok {
-			v.fail(it, "enclose it in quotes", "%s must be a single line of text, not %s", each, kindOf(it))
+			v.fail(it, "enclose it in quotes", "%s must be a single line of text, not %s", each, describeValue(it))
 		}
 		texts = append(texts, s)
 	}
@@ -76,28 +76,30 @@ func (v fileAdapter) Texts(f clusterfile.Field, what, example, each string) (tex
 }
 
 func (v fileAdapter) Fields(f clusterfile.Field, what, example string) (list []clusterfile.Field) {
-	for _, k := range v.fields(toNode(f.Val), what, example) {
+	for _, k := range v.readMapping(toNode(f.Val), what, example) {
 		list = append(list, toField(k))
 	}
 	return list
 }
 
-func (v fileAdapter) IsMapping(f clusterfile.Field) bool { return kindOf(toNode(f.Val)) == "a mapping" }
-
-func (v fileAdapter) Known(f clusterfile.Field, what string, known ...string) bool {
-	return v.known(fromField(f), what, keys{known: known})
+func (v fileAdapter) IsMapping(f clusterfile.Field) bool {
+	return describeValue(toNode(f.Val)) == "a mapping"
 }
 
-// kindEntry is an entry for the package of its kind, which reads the keys in own; other reads each of the other keys.
-func (r *clusterReader) kindEntry(what string, n ast.Node, all []field, own []string,
+func (v fileAdapter) Known(f clusterfile.Field, what string, known ...string) bool {
+	return v.checkKey(fromField(f), what, keySet{known: known})
+}
+
+// newKindEntry is an entry for the package of its kind, which reads the keys in own; other reads each of the other keys.
+func (r *clusterReader) newKindEntry(what string, n ast.Node, all []field, own []string,
 	other func(field)) *clusterfile.Entry {
-	before := len(r.errs) + r.more
+	before := len(r.errs) + r.omittedErrs
 	return &clusterfile.Entry{
-		File:   fileAdapter{r.doc},
+		File:   fileAdapter{r.document},
 		What:   what,
 		At:     n,
-		Unsure: r.unknownKey,
-		Bad:    func() bool { return len(r.errs)+r.more > before },
+		Unsure: r.hasUnknownKey,
+		Bad:    func() bool { return len(r.errs)+r.omittedErrs > before },
 		Own: func(yield func(clusterfile.Field) bool) {
 			for _, f := range all {
 				if !slices.Contains(own, f.name) {
@@ -110,36 +112,36 @@ func (r *clusterReader) kindEntry(what string, n ast.Node, all []field, own []st
 	}
 }
 
-// foreignKey refuses a key that belongs to another kind.
-func (r *clusterReader) foreignKey(what string, f field, kind string) {
+// failKeyOfOtherKind refuses a key that belongs to another kind.
+func (r *clusterReader) failKeyOfOtherKind(what string, f field, kind string) {
 	r.fail(f.key, "remove it, or move it to a separate entry", "'%s' is not allowed in %s of kind '%s'", f.name, what, kind)
 }
 
-// compareResources lets each kind compare its resources across all groups.
-func (r *clusterReader) compareResources() {
+// crossCheckResourceKinds lets each kind compare its resources across all groups.
+func (r *clusterReader) crossCheckResourceKinds() {
 	all := map[string][]kind.Member{}
 	for _, g := range r.cfg.Groups {
 		for i := range g.Resources {
 			c := &g.Resources[i]
-			all[c.Kind()] = append(all[c.Kind()], kind.Member{Group: g.Name, Conf: c, At: r.places["id/"+string(c.ID)]})
+			all[c.Kind()] = append(all[c.Kind()], kind.Member{Group: g.Name, Conf: c, At: r.astNodes["id/"+string(c.ID)]})
 		}
 	}
 	for _, k := range kinds.All {
 		if k.CheckAll != nil {
-			k.CheckAll(fileAdapter{r.doc}, all[k.Name])
+			k.CheckAll(fileAdapter{r.document}, all[k.Name])
 		}
 	}
 	for _, m := range all[postgresql.Kind.Name] {
 		for _, unit := range []string{postgresql.Unit(*m.Conf), "postgresql.service"} {
-			if at := r.places["id/systemd:"+unit]; at != nil {
+			if at := r.astNodes["id/systemd:"+unit]; at != nil {
 				r.fail(at, "remove this entry, because picket starts the server itself", "%s would start and stop the server of %s", unit, m.Conf.ID)
 			}
 		}
 	}
 }
 
-// kindNames are the keys that say what a resource is; it has exactly one of them.
-var kindNames = func() (names []string) {
+// resourceKindNames are the keys that say what a resource is; it has exactly one of them.
+var resourceKindNames = func() (names []string) {
 	for _, k := range kinds.All {
 		names = append(names, k.Name)
 	}
@@ -147,10 +149,10 @@ var kindNames = func() (names []string) {
 }()
 
 // resourceKeys are those of all kinds, and those that every resource has.
-var resourceKeys = func() (k keys) {
+var resourceKeys = func() (k keySet) {
 	for _, x := range kinds.All {
 		k.known = append(append(k.known, x.Name), x.Keys...)
 	}
-	k.known = append(k.known, operationKeys...)
+	k.known = append(k.known, commonResourceKeys...)
 	return k
 }()

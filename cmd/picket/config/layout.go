@@ -12,77 +12,77 @@ import (
 // where they belong, so a refused file is read once more, by its keys, and its columns only decide between places that
 // have the same key. layout_advice.go tells what differs.
 
-// row is a line that holds a key, or an entry of a list.
-type row struct {
+// layoutRow is a line that holds a key, or an entry of a list.
+type layoutRow struct {
 	number int
 	// indent counts the blanks before it, and width the columns of its dash with the blanks after that: 0 without a dash.
-	indent, width int
-	tab, glued    bool // a tab is in its margin; no blank follows its dash
+	indent, dashWidth   int
+	hasTab, isDashGlued bool // a tab is in its margin; no blank follows its dash
 	// text is all that follows the margin. key and value are its parts, where it may be a key, and colon is what
 	// stands between them. value includes a comment.
 	text, key, colon, value string
 
 	// What it turned out to be.
-	in    *block
-	entry *row   // the first row of its entry, in a list
-	plain bool   // it is an entry of plain text
-	below *block // what follows it, if it has no value
-	right int    // the indentation that it should have
+	block       *layoutBlock
+	entry       *layoutRow   // the first row of its entry, in a list
+	isPlainText bool         // it is an entry of plain text
+	child       *layoutBlock // what follows it, if it has no value
+	wantIndent  int          // the indentation that it should have
 }
 
-// column is where its key begins.
-func (r *row) column() int { return r.indent + r.width }
+// keyColumn is where its key begins.
+func (r *layoutRow) keyColumn() int { return r.indent + r.dashWidth }
 
-// bare is the value without a comment.
-func (r *row) bare() string {
-	v, _ := comment(r.value)
+// valueWithoutComment is the value without a comment.
+func (r *layoutRow) valueWithoutComment() string {
+	v, _ := splitComment(r.value)
 	return strings.TrimSpace(v)
 }
 
-// sound reports whether it is a key as YAML wants it.
-func (r *row) sound() bool {
+// isWellFormedKey reports whether it is a key as YAML wants it.
+func (r *layoutRow) isWellFormedKey() bool {
 	colon := strings.TrimLeft(r.colon, " \t")
 	return strings.HasPrefix(colon, ":") && (len(colon) > 1 || r.value == "")
 }
 
 var (
-	rowMargin = regexp.MustCompile(`^([ \t]*)(-[ \t]*)?`)
-	rowKey    = regexp.MustCompile(`^(["']?\w[\w.-]*["']?)([ \t]*[:=;][ \t]*|[ \t]+|$)(.*)$`)
+	rowMarginPattern = regexp.MustCompile(`^([ \t]*)(-[ \t]*)?`)
+	rowKeyPattern    = regexp.MustCompile(`^(["']?\w[\w.-]*["']?)([ \t]*[:=;][ \t]*|[ \t]+|$)(.*)$`)
 )
 
 // scanRows splits the lines that say something. It returns nothing for a text that is not made of such rows.
-func scanRows(lines []string) (rows []*row) {
+func scanRows(lines []string) (rows []*layoutRow) {
 	open := 0 // brackets of an earlier line
 	for i, l := range lines {
-		code, _ := comment(l)
+		code, _ := splitComment(l)
 		if code = strings.TrimSpace(code); code == "" || code == "---" {
 			continue
 		}
 		if open > 0 {
-			open += bracketsOpened(code)
+			open += countOpenBrackets(code)
 			continue
 		}
-		m := rowMargin.FindStringSubmatch(l)
-		r := &row{
-			number: i + 1,
-			indent: len(expandTabs(m[1], 2)),
-			width:  len(expandTabs(m[2], 2)),
-			tab:    strings.Contains(m[0], "\t"),
-			text:   strings.TrimRight(l[len(m[0]):], " \t"),
+		m := rowMarginPattern.FindStringSubmatch(l)
+		r := &layoutRow{
+			number:    i + 1,
+			indent:    len(expandTabs(m[1], 2)),
+			dashWidth: len(expandTabs(m[2], 2)),
+			hasTab:    strings.Contains(m[0], "\t"),
+			text:      strings.TrimRight(l[len(m[0]):], " \t"),
 		}
-		if code == "-" || r.indent > maxIndent || r.width > maxIndent {
+		if code == "-" || r.indent > maxIndent || r.dashWidth > maxIndent {
 			return nil
 		}
-		if r.glued = r.width == 1; r.glued {
-			r.width = 2
+		if r.isDashGlued = r.dashWidth == 1; r.isDashGlued {
+			r.dashWidth = 2
 		}
 		begins := r.text
-		if k := rowKey.FindStringSubmatch(r.text); k != nil {
+		if k := rowKeyPattern.FindStringSubmatch(r.text); k != nil {
 			r.key, r.colon, r.value = strings.Trim(k[1], `"'`), k[2], k[3]
 			begins = r.value
 		}
 		if strings.HasPrefix(begins, "[") || strings.HasPrefix(begins, "{") {
-			open = max(bracketsOpened(code), 0)
+			open = max(countOpenBrackets(code), 0)
 		}
 		rows = append(rows, r)
 	}
@@ -92,39 +92,39 @@ func scanRows(lines []string) (rows []*row) {
 	return rows
 }
 
-var inQuotes = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|'[^']*'`)
+var quotedTextPattern = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|'[^']*'`)
 
-// bracketsOpened is how many more brackets a text opens than it closes.
-func bracketsOpened(s string) int {
-	s = inQuotes.ReplaceAllString(s, "")
+// countOpenBrackets is how many more brackets a text opens than it closes.
+func countOpenBrackets(s string) int {
+	s = quotedTextPattern.ReplaceAllString(s, "")
 	return strings.Count(s, "[") + strings.Count(s, "{") - strings.Count(s, "]") - strings.Count(s, "}")
 }
 
-// block is a mapping, or a list with the keys of all its entries.
-type block struct {
-	*shape
-	parent *row // nil for the file as a whole
-	rows   []*row
-	seen   []string // the keys of the mapping, or of the newest entry
+// layoutBlock is a mapping, or a list with the keys of all its entries.
+type layoutBlock struct {
+	*schema
+	parent   *layoutRow // nil for the file as a whole
+	rows     []*layoutRow
+	seenKeys []string // the keys of the mapping, or of the newest entry
 	// dashless says that it is a list in a form that needs no dash: one entry, or text that goes on over lines.
-	dashless bool
-	arranged map[int]arrangement // by the column of its parent's key
+	dashless     bool
+	arrangements map[int]arrangement // by the column of its parent's key
 }
 
-// readLayout finds the block of each row. A row that fits nowhere is left out, with what stands below it: the
+// assignBlocks finds the block of each row. A row that fits nowhere is left out, with what stands below it: the
 // reader has a message for it.
-func readLayout(rows []*row, top *shape) *block {
-	open := []*block{{shape: top}}
+func assignBlocks(rows []*layoutRow, top *schema) *layoutBlock {
+	open := []*layoutBlock{{schema: top}}
 	for i := 0; i < len(rows); i++ {
 		r, later := rows[i], rows[i+1:]
-		at := choose(open, r, later)
+		at := chooseBlock(open, r, later)
 		if at < 0 {
 			for _, b := range open {
-				if b.list && r.width > 0 && b.distance(r) == 0 {
-					b.seen = nil // the entry above it has ended
+				if b.isList && r.dashWidth > 0 && b.columnDistance(r) == 0 {
+					b.seenKeys = nil // the entry above it has ended
 				}
 			}
-			for i+1 < len(rows) && (rows[i+1].indent > r.indent || rows[i+1].indent == r.column() && rows[i+1].width > r.width) {
+			for i+1 < len(rows) && (rows[i+1].indent > r.indent || rows[i+1].indent == r.keyColumn() && rows[i+1].dashWidth > r.dashWidth) {
 				i++
 			}
 			continue
@@ -132,12 +132,12 @@ func readLayout(rows []*row, top *shape) *block {
 		open = open[:at+1]
 		open[at].add(r, later)
 		switch {
-		case r.plain:
-		case r.bare() == "":
-			r.below = &block{shape: open[at].after(r.key), parent: r}
-			open = append(open, r.below)
+		case r.isPlainText:
+		case r.valueWithoutComment() == "":
+			r.child = &layoutBlock{schema: open[at].childSchema(r.key), parent: r}
+			open = append(open, r.child)
 		case strings.ContainsAny(r.value[:1], "|>"):
-			for i+1 < len(rows) && rows[i+1].indent > r.column() {
+			for i+1 < len(rows) && rows[i+1].indent > r.keyColumn() {
 				i++
 			}
 		}
@@ -145,194 +145,194 @@ func readLayout(rows []*row, top *shape) *block {
 	return open[0]
 }
 
-// choose returns which of the open blocks a row belongs to, or -1.
-func choose(open []*block, r *row, later []*row) int {
+// chooseBlock returns which of the open blocks a row belongs to, or -1.
+func chooseBlock(open []*layoutBlock, r *layoutRow, later []*layoutRow) int {
 	if last := open[len(open)-1]; len(last.rows) == 0 && slices.Contains(last.keys, r.key) {
 		return len(open) - 1 // the key above it waits for its value
 	}
 	best, least, fitting := -1, math.MaxInt, 0
 	for i, b := range slices.Backward(open) {
-		amid := best >= 0 && len(later) > 0 && open[best].distance(later[0]) == 0 // of a deeper block that takes it
-		if b.distance(r) == 0 && b.claims(r) && !amid {
+		insideDeeperBlock := best >= 0 && len(later) > 0 && open[best].columnDistance(later[0]) == 0 // of a deeper block that takes it
+		if b.columnDistance(r) == 0 && b.defersToReader(r) && !insideDeeperBlock {
 			return -1
 		}
-		if doubt, fits := b.fits(r, later); fits {
-			if doubt == 0 {
+		if penalty, fits := b.canHold(r, later); fits {
+			if penalty == 0 {
 				fitting++
 			}
-			if d := b.distance(r) + doubt; d < least {
+			if d := b.columnDistance(r) + penalty; d < least {
 				best, least = i, d
 			}
 		}
 	}
-	if r.tab && fitting > 1 {
+	if r.hasTab && fitting > 1 {
 		return -1 // how wide the tab is would decide
 	}
 	return best
 }
 
-// claims reports whether the reader has the better message for a row in the column of this block: its key is there
+// defersToReader reports whether the reader has the better message for a row in the column of this block: its key is there
 // already, or is a slip for one that may be.
-func (b *block) claims(r *row) bool {
+func (b *layoutBlock) defersToReader(r *layoutRow) bool {
 	switch {
-	case r.key == "" || !r.sound():
+	case r.key == "" || !r.isWellFormedKey():
 		return false
-	case slices.Contains(b.seen, r.key):
-		return r.width == 0 && !slices.Contains(b.heads, r.key)
+	case slices.Contains(b.seenKeys, r.key):
+		return r.dashWidth == 0 && !slices.Contains(b.kindKeys, r.key)
 	}
-	meant := cmp.Or(synonym(r.key, b.keys), nearest(r.key, b.keys))
-	return keyHomes[r.key] == "" && meant != "" && meant != r.key && (b.list || !slices.Contains(b.seen, meant))
+	intended := cmp.Or(resolveSynonym(r.key, b.keys), closestWord(r.key, b.keys))
+	return misplacedKeyAdvice[r.key] == "" && intended != "" && intended != r.key && (b.isList || !slices.Contains(b.seenKeys, intended))
 }
 
-// distance is by how many columns a row misses a block.
-func (b *block) distance(r *row) int {
+// columnDistance is by how many columns a row misses a block.
+func (b *layoutBlock) columnDistance(r *layoutRow) int {
 	switch {
 	case len(b.rows) > 0:
-		first, last := b.rows[0].column()-r.column(), b.rows[len(b.rows)-1].column()-r.column()
+		first, last := b.rows[0].keyColumn()-r.keyColumn(), b.rows[len(b.rows)-1].keyColumn()-r.keyColumn()
 		return min(max(first, -first), max(last, -last))
 	case b.parent == nil:
 		return 0
 	}
-	return max(b.parent.column()+1-r.column(), 0)
+	return max(b.parent.keyColumn()+1-r.keyColumn(), 0)
 }
 
-// unlikely outweighs any distance: a block takes such a row only if no other one does.
-const unlikely = 4 * maxIndent
+// unlikelyPenalty outweighs any distance: a block takes such a row only if no other one does.
+const unlikelyPenalty = 4 * maxIndent
 
-// fits reports whether a row may belong to a block, and how much speaks against it apart from its column.
-func (b *block) fits(r *row, later []*row) (doubt int, ok bool) {
-	if r.width > 0 && !b.list && len(b.rows) > 0 && b.rows[0].width == 0 {
-		doubt = 1
+// canHold reports whether a row may belong to a block, and how much speaks against it apart from its column.
+func (b *layoutBlock) canHold(r *layoutRow, later []*layoutRow) (penalty int, ok bool) {
+	if r.dashWidth > 0 && !b.isList && len(b.rows) > 0 && b.rows[0].dashWidth == 0 {
+		penalty = 1
 	}
 	switch {
 	case slices.Contains(b.keys, r.key):
-		return doubt, b.list || !slices.Contains(b.seen, r.key)
-	case b.texts && r.sound():
+		return penalty, b.isList || !slices.Contains(b.seenKeys, r.key)
+	case b.allowsText && r.isWellFormedKey():
 		return 0, false
-	case b.texts && r.width == 0:
-		return unlikely / 2, r.column() > b.parent.column() && r.bare() == "" || b.distance(r) == 0
-	case b.texts:
+	case b.allowsText && r.dashWidth == 0:
+		return unlikelyPenalty / 2, r.keyColumn() > b.parent.keyColumn() && r.valueWithoutComment() == "" || b.columnDistance(r) == 0
+	case b.allowsText:
 		return 0, true
-	case b.each == nil || r.key == "":
+	case b.anyKey == nil || r.key == "":
 		return 0, false
-	case b.names:
-		return b.fitsAsName(r, later, doubt)
+	case b.hasNameKeys:
+		return b.canHoldName(r, later, penalty)
 	}
 	// Any word may be a parameter, so here the column has to say it.
-	if r.column() <= b.parent.column() || doubt > 0 || r.bare() == "" && (len(later) == 0 || later[0].key != "file") {
-		doubt = unlikely
+	if r.keyColumn() <= b.parent.keyColumn() || penalty > 0 || r.valueWithoutComment() == "" && (len(later) == 0 || later[0].key != "file") {
+		penalty = unlikelyPenalty
 	}
-	return doubt, (r.column() >= b.parent.column()-2 || r.tab) &&
-		(r.sound() || b.distance(r) <= 2 && r.bare() != "" && !strings.Contains(r.value, "="))
+	return penalty, (r.keyColumn() >= b.parent.keyColumn()-2 || r.hasTab) &&
+		(r.isWellFormedKey() || b.columnDistance(r) <= 2 && r.valueWithoutComment() != "" && !strings.Contains(r.value, "="))
 }
 
-// fitsAsName is fits for the names of nodes and groups. Any word may be one, so what it holds has to say it.
-func (b *block) fitsAsName(r *row, later []*row, doubt int) (int, bool) {
-	value, next := r.bare(), &row{}
+// canHoldName is fits for the names of nodes and groups. Any word may be one, so what it holds has to say it.
+func (b *layoutBlock) canHoldName(r *layoutRow, later []*layoutRow, penalty int) (int, bool) {
+	value, next := r.valueWithoutComment(), &layoutRow{}
 	if len(later) > 0 {
 		next = later[0]
 	}
-	if value == "" && slices.Contains(b.each.keys, next.key) && !slices.Contains(b.each.keys, r.key) {
-		return doubt, true
+	if value == "" && slices.Contains(b.anyKey.keys, next.key) && !slices.Contains(b.anyKey.keys, r.key) {
+		return penalty, true
 	}
-	if keyHomes[r.key] != "" {
-		doubt = unlikely
+	if misplacedKeyAdvice[r.key] != "" {
+		penalty = unlikelyPenalty
 	}
 	if inner, braces := strings.CutPrefix(value, "{"); braces {
 		key, _, _ := strings.Cut(inner, ":")
-		return doubt, b.distance(r) == 0 || inner == "}" || slices.Contains(b.each.keys, strings.TrimSpace(key))
+		return penalty, b.columnDistance(r) == 0 || inner == "}" || slices.Contains(b.anyKey.keys, strings.TrimSpace(key))
 	}
-	return doubt, value == "" && (r.sound() || r.width == 0) && (b.distance(r) == 0 || next.indent <= r.indent)
+	return penalty, value == "" && (r.isWellFormedKey() || r.dashWidth == 0) && (b.columnDistance(r) == 0 || next.indent <= r.indent)
 }
 
 // add makes a row part of a block.
-func (b *block) add(r *row, later []*row) {
-	r.in, r.plain = b, b.texts && !slices.Contains(b.keys, r.key)
-	if b.list {
-		if b.begins(r, later) {
-			r.entry, b.seen = r, nil
+func (b *layoutBlock) add(r *layoutRow, later []*layoutRow) {
+	r.block, r.isPlainText = b, b.allowsText && !slices.Contains(b.keys, r.key)
+	if b.isList {
+		if b.startsEntry(r, later) {
+			r.entry, b.seenKeys = r, nil
 		} else {
 			r.entry = b.rows[len(b.rows)-1].entry
 		}
 	}
 	b.rows = append(b.rows, r)
-	if !r.plain && b.each == nil {
-		b.seen = append(b.seen, r.key)
+	if !r.isPlainText && b.anyKey == nil {
+		b.seenKeys = append(b.seenKeys, r.key)
 	}
 }
 
-// begins reports whether a row begins an entry of a list.
-func (b *block) begins(r *row, later []*row) bool {
-	head := func(key string) bool { return slices.Contains(b.heads, key) }
-	headed := slices.ContainsFunc(b.seen, head)
+// startsEntry reports whether a row begins an entry of a list.
+func (b *layoutBlock) startsEntry(r *layoutRow, later []*layoutRow) bool {
+	isKindKey := func(key string) bool { return slices.Contains(b.kindKeys, key) }
+	hasKindKey := slices.ContainsFunc(b.seenKeys, isKindKey)
 	switch {
-	case r.plain || len(b.seen) == 0 || slices.Contains(b.seen, r.key):
+	case r.isPlainText || len(b.seenKeys) == 0 || slices.Contains(b.seenKeys, r.key):
 		return true
-	case head(r.key):
-		return headed || r.width > 0
-	case r.width == 0:
+	case isKindKey(r.key):
+		return hasKindKey || r.dashWidth > 0
+	case r.dashWidth == 0:
 		return false
 	}
 	for _, l := range later { // the dash is right if the entry says further down what it is
-		if l.width > 0 || l.indent != r.column() {
+		if l.dashWidth > 0 || l.indent != r.keyColumn() {
 			break
 		}
-		if head(l.key) {
+		if isKindKey(l.key) {
 			return true
 		}
 	}
-	return !headed
+	return !hasKindKey
 }
 
 // offsets say how far behind the column of its block a row begins, and its key.
-func (r *row) offsets() (begin, key int) {
-	if r.entry == nil || r.in.dashless {
+func (r *layoutRow) offsets() (begin, key int) {
+	if r.entry == nil || r.block.dashless {
 		return 0, 0
 	}
-	if key = cmp.Or(r.entry.width, 2); r.entry != r {
+	if key = cmp.Or(r.entry.dashWidth, 2); r.entry != r {
 		begin = key
 	}
 	return begin, key
 }
 
-// lacksDash and strayDash report what is wrong with a row's dash.
-func (r *row) lacksDash() bool { return r.entry == r && r.width == 0 && !r.in.dashless }
-func (r *row) strayDash() bool { return r.entry != r && r.width > 0 }
+// lacksDash and hasStrayDash report what is wrong with a row's dash.
+func (r *layoutRow) lacksDash() bool    { return r.entry == r && r.dashWidth == 0 && !r.block.dashless }
+func (r *layoutRow) hasStrayDash() bool { return r.entry != r && r.dashWidth > 0 }
 
 // arrangement is a column for a block, and what speaks against it there and below.
 type arrangement struct{ column, cost int }
 
 const (
-	// slipCost is that of a row that has to move. All other costs only break ties.
-	slipCost = 1000
-	// maxColumns bounds how many of the columns that its rows have are tried for a block.
-	maxColumns = 8
+	// misplacedRowCost is that of a row that has to move. All other costs only break ties.
+	misplacedRowCost = 1000
+	// maxCandidateColumns bounds how many of the columns that its rows have are tried for a block.
+	maxCandidateColumns = 8
 )
 
 // arrange finds the column of a block, right of its parent's key, that takes the fewest slips to explain.
-func (b *block) arrange(parent int) arrangement {
+func (b *layoutBlock) arrange(parent int) arrangement {
 	if b == nil || len(b.rows) == 0 {
 		return arrangement{}
 	}
-	if a, known := b.arranged[parent]; known {
+	if a, known := b.arrangements[parent]; known {
 		return a
 	}
-	if b.arranged == nil {
-		b.arranged = map[int]arrangement{}
-		b.dashless = b.list && !slices.ContainsFunc(b.rows, func(r *row) bool {
-			return r.width > 0 && !(r.plain && r.glued) || !r.plain && (r.entry != b.rows[0] || r.indent != b.rows[0].indent)
+	if b.arrangements == nil {
+		b.arrangements = map[int]arrangement{}
+		b.dashless = b.isList && !slices.ContainsFunc(b.rows, func(r *layoutRow) bool {
+			return r.dashWidth > 0 && !(r.isPlainText && r.isDashGlued) || !r.isPlainText && (r.entry != b.rows[0] || r.indent != b.rows[0].indent)
 		})
 	}
 	moved := 0 // its parent, by so many columns
 	if b.parent != nil {
-		moved = parent - b.parent.column()
+		moved = parent - b.parent.keyColumn()
 	}
 	columns := []int{parent + 2}
 	for _, r := range b.rows {
 		begin, key := r.offsets()
-		for _, c := range []int{r.indent - begin, r.indent - begin + moved, r.column() - key} {
-			beside := c == parent && b.list && !b.dashless // YAML lets dashes stand in the column of their key
-			if c >= 0 && (c > parent || beside) && len(columns) < maxColumns && !slices.Contains(columns, c) {
+		for _, c := range []int{r.indent - begin, r.indent - begin + moved, r.keyColumn() - key} {
+			beside := c == parent && b.isList && !b.dashless // YAML lets dashes stand in the column of their key
+			if c >= 0 && (c > parent || beside) && len(columns) < maxCandidateColumns && !slices.Contains(columns, c) {
 				columns = append(columns, c)
 			}
 		}
@@ -343,37 +343,37 @@ func (b *block) arrange(parent int) arrangement {
 			best = arrangement{c, cost}
 		}
 	}
-	b.arranged[parent] = best
+	b.arrangements[parent] = best
 	return best
 }
 
 // costAt is the cost of a block in a column. Rows that move as far as their parent, or the beginning of their entry,
 // were shifted with that in one slip.
-func (b *block) costAt(column, moved int) int {
-	cost, along := 0, 0
+func (b *layoutBlock) costAt(column, moved int) int {
+	cost, shiftCost := 0, 0
 	for _, r := range b.rows {
 		begin, key := r.offsets()
 		switch by := column + begin - r.indent; {
-		case by == 0 || r.tab || r.lacksDash() || r.strayDash():
+		case by == 0 || r.hasTab || r.lacksDash() || r.hasStrayDash():
 		case by == moved || begin > 0 && by == column-r.entry.indent:
-			along = 1
+			shiftCost = 1
 		default:
-			cost += slipCost
+			cost += misplacedRowCost
 		}
-		cost += r.below.arrange(column + key).cost
+		cost += r.child.arrange(column + key).cost
 	}
-	return cost + along
+	return cost + shiftCost
 }
 
-// place gives each row the indentation that it should have.
-func (b *block) place(parent int) {
+// assignIndents gives each row the indentation that it should have.
+func (b *layoutBlock) assignIndents(parent int) {
 	if b == nil {
 		return
 	}
 	column := b.arrange(parent).column
 	for _, r := range b.rows {
 		begin, key := r.offsets()
-		r.right = column + begin
-		r.below.place(column + key)
+		r.wantIndent = column + begin
+		r.child.assignIndents(column + key)
 	}
 }

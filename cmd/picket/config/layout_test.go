@@ -17,7 +17,7 @@ func TestGoodLayout(t *testing.T) {
 		"cluster: prod\nnodes: [node1]\ngroups:\n  alerts:\n    nodes: [\n  node1]\n    resources:\n    -   interface: eth0\n        ip: 10.0.0.1/24\n" +
 			"    - ocf: heartbeat:Route\n      params:\n        device: eth0\n        ip: a\n      start_timeout: 9s\n    start_timeout: 20s\n",
 	}
-	for _, f := range slices.Concat(files(t, "testdata/cluster/good_*.yaml"), files(t, "../../../examples/*.yaml")) {
+	for _, f := range slices.Concat(globFiles(t, "testdata/cluster/good_*.yaml"), globFiles(t, "../../../examples/*.yaml")) {
 		b, err := os.ReadFile(f)
 		if err != nil {
 			t.Fatal(err)
@@ -30,9 +30,9 @@ func TestGoodLayout(t *testing.T) {
 			t.Fatal(err)
 		}
 		rows := scanRows(strings.Split(c.Config.Source, "\n"))
-		readLayout(rows, clusterShape).place(-2)
+		assignBlocks(rows, clusterSchema).assignIndents(-2)
 		for _, r := range rows {
-			if what, _ := r.fault(); what != "" {
+			if what, _ := r.describeFault(); what != "" {
 				t.Errorf("line %d: %s\n%s", r.number, what, text)
 			}
 		}
@@ -62,7 +62,7 @@ func TestPastedRemedies(t *testing.T) {
 		{"resource", "- filesystem: ext4\n  device: /dev/vdb\n  mountpoint: /data", "ext4 is a type; write 'type: ext4'", disk},
 		{"resource", "- filesystem: /dev/vdb\n  directory: /data\n  fstype: ext4", "/dev/vdb is a device", disk},
 		{"resource", "- device: /dev/vdb\n  directory: /data\n  fstype: ext4", "write 'filesystem'", disk},
-		{"resource", "- vip:\n    ip: 192.168.60.200/24\n    interface: eth0", "'vip' looks like a name", vip},
+		{"resource", "- vip:\n    ip: 192.168.60.200/24\n    interface: eth0", "'vip' looks like a name", vipEntry},
 		{"resource", "- nginx.service", "write 'systemd: nginx.service'", "- systemd: nginx"},
 		{"resource", "- ocf: heartbeat:apache\n  params:\n    configfile=/x\n    port=80", "a colon is missing", apache},
 		{"resource", "- ocf: heartbeat:apache\n  params:\n    - configfile: /x\n    - port: 80", "belongs under 'params'", apache},
@@ -73,7 +73,7 @@ func TestPastedRemedies(t *testing.T) {
 		{"group", "state MASTER\nauth_pass canary", "'state' is a setting of keepalived", ""},
 		{"group", "auth_pass: canary", "is a setting of keepalived", ""},
 	} {
-		text := framed(c.place, c.bad)
+		text := fillTemplate(c.place, c.bad)
 		_, err := ParseCluster("c.yaml", []byte(text))
 		if err == nil || !strings.Contains(err.Error(), c.says) {
 			t.Errorf("%s\nwant %q, got %v", c.bad, c.says, err)
@@ -85,11 +85,11 @@ func TestPastedRemedies(t *testing.T) {
 			if strings.Contains(err.Error(), "canary") {
 				t.Errorf("a password is shown: %v", err)
 			}
-			text, _ = follow(text, err.Error())
+			text, _ = applyAdvice(text, err.Error())
 			_, err = ParseCluster("c.yaml", []byte(text))
 		}
-		got, _ := meaning(t, text)
-		if want, _ := meaning(t, framed(c.place, c.meant)); !reflect.DeepEqual(got, want) {
+		got, _ := parseValid(t, text)
+		if want, _ := parseValid(t, fillTemplate(c.place, c.meant)); !reflect.DeepEqual(got, want) {
 			t.Errorf("%s\nends as\n%s", c.bad, text)
 		}
 	}
@@ -107,7 +107,7 @@ func TestNothingToPaste(t *testing.T) {
 		{"group", "stopped: true", "'start: false'"},
 		{"node", "fence:\n  - watchdog: {}\n    ipmitool: -I lanplus -H h -U u -P canary", "write '- ' before it, and indent the line by 6 spaces"},
 	} {
-		_, err := ParseCluster("c.yaml", []byte(framed(c.place, c.bad)))
+		_, err := ParseCluster("c.yaml", []byte(fillTemplate(c.place, c.bad)))
 		if err == nil || !strings.Contains(err.Error(), c.says) || strings.Contains(err.Error(), " with:") ||
 			strings.Contains(err.Error(), "canary") {
 			t.Errorf("%s\nwant %q, got %v", c.bad, c.says, err)
@@ -119,10 +119,10 @@ func TestNothingToPaste(t *testing.T) {
 func TestShiftedBlocks(t *testing.T) {
 	t.Parallel()
 	depth := func(l string) int { return len(l) - len(strings.TrimLeft(l, " ")) }
-	for _, s := range samples(t) {
+	for _, s := range loadSamples(t) {
 		for i, first := range s.lines {
 			for k, by := range []int{-2, -1, 1, 2} {
-				if !sampled(i+k) || !partsOfLine.MatchString(first) || depth(first)+by < 0 {
+				if !isSampled(i+k) || !linePartsPattern.MatchString(first) || depth(first)+by < 0 {
 					continue
 				}
 				lines := slices.Clone(s.lines)
@@ -130,7 +130,7 @@ func TestShiftedBlocks(t *testing.T) {
 				for j := i; j == i || j < len(lines) && depth(lines[j]) > depth(first); j++ {
 					lines[j], moved = strings.Repeat(" ", depth(lines[j])+by)+strings.TrimLeft(lines[j], " "), append(moved, j+1)
 				}
-				if got, err := s.judge(strings.Join(lines, "\n"), moved...); got != mended && got != sameResult {
+				if got, err := s.classify(strings.Join(lines, "\n"), moved...); got != outcomeCorrected && got != outcomeUnchanged {
 					t.Errorf("%s, lines %v by %d: %s\n%v", s.name, moved, by, got, err)
 				}
 			}
@@ -139,8 +139,8 @@ func TestShiftedBlocks(t *testing.T) {
 }
 
 // A fault of layout does not hide the others, and the node file is read in the same way.
-func TestLayoutBesideOthers(t *testing.T) {
-	_, err := ParseCluster("c.yaml", []byte(framed("resource", "- ip: 192.168.60.200/24\n  interface eth0\n  refresh: soon")))
+func TestLayoutErrorDoesNotHideOthers(t *testing.T) {
+	_, err := ParseCluster("c.yaml", []byte(fillTemplate("resource", "- ip: 192.168.60.200/24\n  interface eth0\n  refresh: soon")))
 	var all *Errors
 	if !errors.As(err, &all) || len(all.Diags) != 2 || all.Diags[0].Line != 16 || all.Diags[1].Line != 17 {
 		t.Error(err)
@@ -149,7 +149,7 @@ func TestLayoutBesideOthers(t *testing.T) {
 	if _, err = ParseNode("c.yaml", []byte(node)); err == nil {
 		t.Fatal("it was accepted")
 	}
-	text, _ := follow(node, err.Error())
+	text, _ := applyAdvice(node, err.Error())
 	if n, err := ParseNode("c.yaml", []byte(text)); err != nil || n.Name != "node1" || len(n.Links) != 1 {
 		t.Errorf("%+v, %v", n, err)
 	}

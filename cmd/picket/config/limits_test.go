@@ -11,14 +11,14 @@ import (
 	"github.com/picket-ha/picket/fencing/ipmi"
 )
 
-// atLimits writes a cluster file with as much as the reference allows: nodes, groups, resources of each.
-func atLimits(nodes, groups, resources int) string {
-	return file(nodes, groups, resources, func(g, r int) string {
+// clusterFileWithVIPs writes a cluster file with as much as the reference allows: nodes, groups, resources of each.
+func clusterFileWithVIPs(nodes, groups, resources int) string {
+	return buildClusterFile(nodes, groups, resources, func(g, r int) string {
 		return fmt.Sprintf("ip: 10.%d.%d.1/8\n        interface: eth0", g, r)
 	})
 }
 
-func file(nodes, groups, resources int, resource func(g, r int) string) string {
+func buildClusterFile(nodes, groups, resources int, resource func(g, r int) string) string {
 	var b strings.Builder
 	b.WriteString("cluster: demo\nnodes:\n")
 	for i := range nodes {
@@ -34,9 +34,9 @@ func file(nodes, groups, resources int, resource func(g, r int) string) string {
 	return b.String()
 }
 
-// apart writes a cluster file in which policies name n groups.
-func apart(n int) string {
-	text := atLimits(2, MaxGroups, 1)
+// clusterFileWithConstraintRefs writes a cluster file in which policies name n groups.
+func clusterFileWithConstraintRefs(n int) string {
+	text := clusterFileWithVIPs(2, MaxGroups, 1)
 	for g := 0; n > 0; g++ {
 		var names []string
 		for i := 0; i < g && n > 0; i++ {
@@ -49,8 +49,8 @@ func apart(n int) string {
 	return text
 }
 
-// list writes n entries with commas between them.
-func list(n int, entry string) string {
+// numberedList writes n entries with commas between them.
+func numberedList(n int, entry string) string {
 	var all []string
 	for i := range n {
 		all = append(all, strings.ReplaceAll(entry, "#", fmt.Sprint(i+1)))
@@ -58,27 +58,27 @@ func list(n int, entry string) string {
 	return strings.Join(all, ", ")
 }
 
-// limits are those of a cluster file: what the reference says, the greatest number, and a file with n of them.
+// documentedLimits are those of a cluster file: what the reference says, the greatest number, and a file with n of them.
 // Of a resource, a group, a node and the top level the lines are put into a frame.
-var limits = []struct {
+var documentedLimits = []struct {
 	says  string
 	most  int
 	place string
 	lines func(n int) string
 }{
-	{"mapping of 1 to %d [nodes]", MaxNodes, "", func(n int) string { return atLimits(n, 1, 1) }},
-	{"mapping of up to %d [resource groups]", MaxGroups, "", func(n int) string { return atLimits(2, n, 1) }},
-	{"list of 1 to %d [resources]", MaxResources, "", func(n int) string { return atLimits(2, 1, n) }},
-	{"up to %d resources in total", MaxInAll, "", func(n int) string {
-		text := atLimits(2, n/32, 32)
+	{"mapping of 1 to %d [nodes]", MaxNodes, "", func(n int) string { return clusterFileWithVIPs(n, 1, 1) }},
+	{"mapping of up to %d [resource groups]", MaxGroups, "", func(n int) string { return clusterFileWithVIPs(2, n, 1) }},
+	{"list of 1 to %d [resources]", MaxResources, "", func(n int) string { return clusterFileWithVIPs(2, 1, n) }},
+	{"up to %d resources in total", MaxTotalResources, "", func(n int) string {
+		text := clusterFileWithVIPs(2, n/32, 32)
 		if rest := n % 32; rest > 0 {
-			text += "  rest: {nodes: [node0, node1], resources: [" + list(rest, "{ip: 10.255.#.1/8, interface: eth0}") + "]}\n"
+			text += "  rest: {nodes: [node0, node1], resources: [" + numberedList(rest, "{ip: 10.255.#.1/8, interface: eth0}") + "]}\n"
 		}
 		return text
 	}},
-	{"up to %d names in total", MaxNamed, "", func(n int) string { return apart(n) }},
+	{"up to %d names in total", MaxConstraintRefs, "", func(n int) string { return clusterFileWithConstraintRefs(n) }},
 	{"list of up to %d [fence devices]", MaxDevices, "node", func(n int) string {
-		return "fence: [" + list(n, "{ipmitool: -I lanplus -H 10.9.9.# -U a -f /f}") + ", {watchdog: {}}]"
+		return "fence: [" + numberedList(n, "{ipmitool: -I lanplus -H 10.9.9.# -U a -f /f}") + ", {watchdog: {}}]"
 	}},
 	{"fencing level, from 1 to %d.", MaxLevel, "node", func(n int) string {
 		return fmt.Sprintf("fence: [{ipmitool: -I lanplus -H 10.9.9.9 -U a -f /f, level: %d}]", n)
@@ -91,7 +91,7 @@ var limits = []struct {
 		return fmt.Sprintf("max_groups: %d", n)
 	}},
 	{"up to %d deep checks", state.MaxDeepMonitors, "resource", func(n int) string {
-		return "- {ocf: 'heartbeat:x', monitor: {depth: [" + list(n, "{depth: #}") + "]}}"
+		return "- {ocf: 'heartbeat:x', monitor: {depth: [" + numberedList(n, "{depth: #}") + "]}}"
 	}},
 	{"`OCF_CHECK_LEVEL`, from 1 to %d.", state.MaxMonitorDepth, "resource", func(n int) string {
 		return fmt.Sprintf("- {ocf: 'heartbeat:x', monitor: {depth: [{depth: %d}]}}", n)
@@ -107,10 +107,10 @@ var limits = []struct {
 	}},
 	{"TIME can be 1m to %dh", 720, "top", func(n int) string { return fmt.Sprintf("quarantine: 1 in %dh", n) }},
 	{"1 to %d hosts", state.MaxPingTargets, "top", func(n int) string {
-		return "connectivity: {ping: [" + list(n, "10.9.9.#") + "]}"
+		return "connectivity: {ping: [" + numberedList(n, "10.9.9.#") + "]}"
 	}},
 	{"with up to %d addresses", state.MaxPingAddrs, "top", func(n int) string {
-		return "connectivity: {ping: [{name: gw, any: [" + list(n, "10.9.9.#") + "]}]}"
+		return "connectivity: {ping: [{name: gw, any: [" + numberedList(n, "10.9.9.#") + "]}]}"
 	}},
 	{"pings to one address, from 50ms to %ds", int(state.MaxPingInterval / time.Second), "top", func(n int) string {
 		return fmt.Sprintf("connectivity: {ping: 10.9.9.9, interval: %ds, timeout: 1m}", n)
@@ -136,7 +136,7 @@ var limits = []struct {
 	{"consist of 1 to %d lowercase letters", ids.MaxName, "", func(n int) string {
 		return "cluster: " + strings.Repeat("c", n) + "\nnodes: {node1: {}}\n"
 	}},
-	{"network interface, of 1 to %d bytes", maxInterface, "resource", func(n int) string {
+	{"network interface, of 1 to %d bytes", maxInterfaceLength, "resource", func(n int) string {
 		return "- {ip: 10.9.9.9/24, interface: " + strings.Repeat("e", n) + "}"
 	}},
 	{"file can be up to %d MiB", state.MaxConfigSource >> 20, "", func(n int) string {
@@ -147,7 +147,7 @@ var limits = []struct {
 		text := "cluster: demo\nnodes: {node1: {}}\n" + strings.Repeat("# "+strings.Repeat("x", 1000)+"\n", 1040)
 		return text + "#" + strings.Repeat("x", size-len(text)-1)
 	}},
-	{"lines of up to %d KiB", maxLine >> 10, "", func(n int) string {
+	{"lines of up to %d KiB", maxLineLength >> 10, "", func(n int) string {
 		return "cluster: demo\nnodes: {node1: {}}\n#" + strings.Repeat("x", n<<10-1) + "\n"
 	}},
 }
@@ -156,7 +156,7 @@ var limits = []struct {
 // refused, at its place.
 func TestLimits(t *testing.T) {
 	docs := referenceText(t, "cluster-configuration.md", "resources.md", "fence-devices.md")
-	for _, l := range limits {
+	for _, l := range documentedLimits {
 		says := fmt.Sprintf(l.says, l.most)
 		t.Run(says, func(t *testing.T) {
 			if !strings.Contains(docs, says) {
@@ -165,7 +165,7 @@ func TestLimits(t *testing.T) {
 			for n := max(l.most-1, 1); n <= l.most+1; n++ {
 				text := l.lines(n)
 				if l.place != "" {
-					text = framed(l.place, text)
+					text = fillTemplate(l.place, text)
 				}
 				c, err := ParseCluster("c.yaml", []byte(text))
 				if n > l.most {
@@ -186,7 +186,7 @@ func TestLimits(t *testing.T) {
 
 // TestStoredFiles: what an older version put into force is read, however much it has in all.
 func TestStoredFiles(t *testing.T) {
-	for _, text := range []string{atLimits(2, 32, MaxResources), apart(MaxNamed + 1)} {
+	for _, text := range []string{clusterFileWithVIPs(2, 32, MaxResources), clusterFileWithConstraintRefs(MaxConstraintRefs + 1)} {
 		if _, err := ParseCluster("c.yaml", []byte(text)); err == nil {
 			t.Error("a new file is accepted")
 		}
@@ -201,7 +201,7 @@ func TestNodeFileLimits(t *testing.T) {
 	docs := referenceText(t, "node-configuration.md")
 	node := func(links, size int) error {
 		text := "cluster: prod\ncluster_id: 0123456789abcdef\nname: node1\nlinks: [" +
-			list(links, "{interface: eth#, address: 10.9.9.#}") + "]\n"
+			numberedList(links, "{interface: eth#, address: 10.9.9.#}") + "]\n"
 		for len(text)+1000 < size {
 			text += "# " + strings.Repeat("x", 500) + "\n"
 		}
@@ -227,7 +227,7 @@ func TestNodeFileLimits(t *testing.T) {
 
 // TestAllLimits: a file that is at the limits in all that it has is taken, as an entry of the log too.
 func TestAllLimits(t *testing.T) {
-	c, err := ParseCluster("c.yaml", []byte(atLimits(MaxNodes, MaxGroups, MaxInAll/MaxGroups)))
+	c, err := ParseCluster("c.yaml", []byte(clusterFileWithVIPs(MaxNodes, MaxGroups, MaxTotalResources/MaxGroups)))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -237,16 +237,16 @@ func TestAllLimits(t *testing.T) {
 	if b, err := state.Encode(state.Entry{Cmd: state.ConfigSet{Config: c.Config, Operator: "root"}}); err != nil {
 		t.Errorf("%d bytes: %v", len(b), err)
 	}
-	twice := framed("resource", "- {ocf: 'heartbeat:x', monitor: {depth: [{depth: 1}, {depth: 1}]}}")
+	twice := fillTemplate("resource", "- {ocf: 'heartbeat:x', monitor: {depth: [{depth: 1}, {depth: 1}]}}")
 	if _, err := ParseCluster("c.yaml", []byte(twice)); err == nil ||
 		!strings.Contains(err.Error(), "two checks of depth 1") {
 		t.Errorf("two checks of one depth: %v", err)
 	}
 }
 
-// TestReadingGrowsWithTheFile: eight times the resources take about eight times the work, whatever they are. It is
+// TestParsingCostIsLinear: eight times the resources take about eight times the work, whatever they are. It is
 // counted in pieces of memory, and in those with which each resource is compared.
-func TestReadingGrowsWithTheFile(t *testing.T) {
+func TestParsingCostIsLinear(t *testing.T) {
 	for name, resource := range map[string]func(g, r int) string{
 		"partitions": func(g, r int) string {
 			return fmt.Sprintf("{filesystem: /m%d/%d, device: /dev/sda%d, type: ext4}", g, r, g*64+r+1)
@@ -257,14 +257,14 @@ func TestReadingGrowsWithTheFile(t *testing.T) {
 		},
 	} {
 		work := func(groups int) float64 {
-			text := []byte(file(2, groups, 64, resource))
+			text := []byte(buildClusterFile(2, groups, 64, resource))
 			return testing.AllocsPerRun(1, func() { _, _ = ParseCluster("c.yaml", text) })
 		}
 		if few, many := work(2), work(16); many > 12*few {
 			t.Errorf("%s: %v for 128, %v for 1024", name, few, many)
 		}
 	}
-	var all claimants
+	var all claimantSample
 	for i := range 5000 {
 		g := ids.Group(fmt.Sprint(i / 10))
 		all = all.add(claimant{g, &state.ResourceConfig{}, state.Claim{Shared: i%2 == 0}})
@@ -274,16 +274,16 @@ func TestReadingGrowsWithTheFile(t *testing.T) {
 	}
 }
 
-// TestDisksSeeAll: however many use a disk, the one of another group is found.
-func TestDisksSeeAll(t *testing.T) {
+// TestDiskConflictAmongManyPartitions: however many use a disk, the one of another group is found.
+func TestDiskConflictAmongManyPartitions(t *testing.T) {
 	fs := func(g, r int) string {
 		return map[bool]string{true: "{filesystem: /x, device: /dev/sdb, type: ext4}",
 			false: fmt.Sprintf("{filesystem: /m%d/%d, device: /dev/sdb%d, type: ext4}", g, r, g*4+r+1)}[g == 3 && r == 0]
 	}
-	if _, err := ParseCluster("c.yaml", []byte(file(2, 3, 4, fs))); err != nil {
+	if _, err := ParseCluster("c.yaml", []byte(buildClusterFile(2, 3, 4, fs))); err != nil {
 		t.Error(err)
 	}
-	_, err := ParseCluster("c.yaml", []byte(file(2, 4, 4, fs)))
+	_, err := ParseCluster("c.yaml", []byte(buildClusterFile(2, 4, 4, fs)))
 	if err == nil ||
 		!strings.Contains(err.Error(),
 			"/dev/sdb of /x (group g3) is the same as, or is stored on, the device /dev/sdb1 of /m0/0 (group g0)") {

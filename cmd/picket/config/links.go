@@ -10,8 +10,8 @@ import (
 // MaxLinks is the largest number of links of one node.
 const MaxLinks = 8
 
-// maxInterface is the longest interface name (IFNAMSIZ less its NUL: netdevice(7)).
-const maxInterface = 15
+// maxInterfaceLength is the longest interface name (IFNAMSIZ less its NUL: netdevice(7)).
+const maxInterfaceLength = 15
 
 // Link is one NIC that carries heartbeats, and this node's address on it.
 type Link struct {
@@ -103,10 +103,10 @@ func checkLink(l Link) error {
 	return nil
 }
 
-// linkLocal says why an address of fe80::/10 is refused. Which cable a peer is on is told by the subnet
+// explainLinkLocal says why an address of fe80::/10 is refused. Which cable a peer is on is told by the subnet
 // of its address, and fe80::/64 is on every cable (RFC 4291 2.5.6); and the other nodes could not write
 // it down: its zone is the name of a NIC of the machine that uses it (RFC 4007 11).
-func linkLocal(a netip.Addr) string {
+func explainLinkLocal(a netip.Addr) string {
 	if !a.IsLinkLocalUnicast() {
 		return fmt.Sprintf("%s has a zone, which only link-local addresses need: write %s", a, a.WithZone(""))
 	}
@@ -120,8 +120,8 @@ func CheckInterface(name string) error {
 	switch {
 	case name == "":
 		return fmt.Errorf("the interface name is empty: specify an interface such as eth0")
-	case len(name) > maxInterface:
-		return fmt.Errorf("interface name %q is %d bytes long, but the kernel allows only %d", clip(name), len(name), maxInterface)
+	case len(name) > maxInterfaceLength:
+		return fmt.Errorf("interface name %q is %d bytes long, but the kernel allows only %d", clip(name), len(name), maxInterfaceLength)
 	case name == "." || name == "..":
 		return fmt.Errorf("interface name %q is not allowed", name)
 	}
@@ -150,7 +150,7 @@ func ParseJoinAddrs(s string, port int) ([]netip.AddrPort, error) {
 		if p == "" {
 			return nil, fmt.Errorf("%q contains an empty address: write ADDRESS[,ADDRESS...], for example 192.168.60.11,10.10.10.11", clip(s))
 		}
-		ap, err := joinAddr(p, uint16(port))
+		ap, err := parseJoinAddr(p, uint16(port))
 		if err != nil {
 			return nil, err
 		}
@@ -159,7 +159,7 @@ func ParseJoinAddrs(s string, port int) ([]netip.AddrPort, error) {
 	return out, nil
 }
 
-func joinAddr(s string, port uint16) (netip.AddrPort, error) {
+func parseJoinAddr(s string, port uint16) (netip.AddrPort, error) {
 	bare := s
 	if in, ok := strings.CutPrefix(s, "["); ok && strings.HasSuffix(in, "]") && strings.Contains(in, ":") {
 		bare = strings.TrimSuffix(in, "]")

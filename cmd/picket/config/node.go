@@ -62,16 +62,16 @@ const (
 // logLevels are the accepted log levels.
 var logLevels = []string{"debug", "info", "warn", "error"}
 
-// unixGroup is what groupadd(8) accepts by default.
-var unixGroup = regexp.MustCompile(`^[a-z_][a-z0-9_-]{0,31}$`)
+// unixGroupPattern is what groupadd(8) accepts by default.
+var unixGroupPattern = regexp.MustCompile(`^[a-z_][a-z0-9_-]{0,31}$`)
 
-// watchdogPath is a watchdog as udev names it, or a link to one that a rule made.
-var watchdogPath = regexp.MustCompile(`^/dev/[A-Za-z0-9][A-Za-z0-9_./-]{0,63}$`)
+// watchdogPathPattern is a watchdog as udev names it, or a link to one that a rule made.
+var watchdogPathPattern = regexp.MustCompile(`^/dev/[A-Za-z0-9][A-Za-z0-9_./-]{0,63}$`)
 
-// watchdogName is the kernel's name for a watchdog without its full path.
-var watchdogName = regexp.MustCompile(`^(dev/)?watchdog[0-9]*$`)
+// watchdogNamePattern is the kernel's name for a watchdog without its full path.
+var watchdogNamePattern = regexp.MustCompile(`^(dev/)?watchdog[0-9]*$`)
 
-var nodeFileKeys = keys{
+var nodeFileKeys = keySet{
 	known: []string{"cluster", "cluster_id", "name", "role", "links", "port", "group", "operators", "log_level",
 		"realtime", "watchdog", "metrics", "web", "peers"},
 }
@@ -80,13 +80,13 @@ var nodeFileKeys = keys{
 var nodeFileExamples = map[string]string{
 	"cluster": "the cluster's name, such as prod", "cluster_id": "the cluster ID that the other nodes have",
 	"name": "this node's name, such as node1", "role": "member or witness", "group": "a Unix group, such as " + DefaultGroup,
-	"operators": "a Unix group, such as " + DefaultOperators, "log_level": alternatives(logLevels), "realtime": "auto or off",
+	"operators": "a Unix group, such as " + DefaultOperators, "log_level": joinWithOr(logLevels), "realtime": "auto or off",
 	"watchdog": "auto, off or a device such as /dev/watchdog0", "metrics": "an address and a port, such as 127.0.0.1:6941",
 	"web": "an address of this node, such as 192.168.60.11", "interface": "the name of a network interface, such as eth0",
 	"address": "an address of this node, such as 192.168.60.11",
 }
 
-var linkKeys = keys{known: []string{"interface", "address"}}
+var linkKeys = keySet{known: []string{"interface", "address"}}
 
 // ReadNode reads and parses the local node file. A file that is not there is an error for which
 // errors.Is(err, os.ErrNotExist) holds, and which says what to do.
@@ -113,8 +113,8 @@ func ReadNode(path string) (Node, error) {
 func ParseNode(name string, data []byte) (Node, error) {
 	n, d := readNode(name, data)
 	if len(d.errs) > 0 {
-		read := func(text string) *doc { _, then := readNode(name, []byte(text)); return then }
-		d.explain(nodeFileShape, read)
+		read := func(text string) *document { _, reread := readNode(name, []byte(text)); return reread }
+		d.explainLayoutErrors(nodeFileSchema, read)
 		d.verifyCorrections(read)
 		return Node{}, d.err()
 	}
@@ -122,8 +122,8 @@ func ParseNode(name string, data []byte) (Node, error) {
 }
 
 // readNode returns what a node file says, and the doc with its errors.
-func readNode(name string, data []byte) (Node, *doc) {
-	d := &doc{file: name, nodeFile: true}
+func readNode(name string, data []byte) (Node, *document) {
+	d := &document{file: name, isNodeFile: true}
 	_, root := d.parse(data, MaxNodeFile, func(text string) (any, error) {
 		n, try := readNode(name, []byte(text))
 		return n, try.err()
@@ -141,12 +141,12 @@ func readNode(name string, data []byte) (Node, *doc) {
 		Watchdog:  WatchdogAuto,
 	}
 	seen := map[string]bool{}
-	for _, f := range d.fields(root, "the node configuration", "keys such as 'name: node1'") {
-		if !d.known(f, "the node configuration", nodeFileKeys) {
+	for _, f := range d.readMapping(root, "the node configuration", "keys such as 'name: node1'") {
+		if !d.checkKey(f, "the node configuration", nodeFileKeys) {
 			continue
 		}
 		seen[f.name] = true
-		d.nodeField(&n, f)
+		d.readNodeField(&n, f)
 	}
 	for _, need := range []string{"cluster", "cluster_id", "name", "links"} {
 		if !seen[need] && len(d.errs) == 0 {
@@ -156,20 +156,20 @@ func readNode(name string, data []byte) (Node, *doc) {
 	return n, d
 }
 
-func (d *doc) nodeField(n *Node, f field) {
+func (d *document) readNodeField(n *Node, f field) {
 	if f.name == "links" {
-		n.Links = d.links(f)
+		n.Links = d.readLinks(f)
 		return
 	}
 	if f.name == "peers" {
-		n.Peers = d.peers(f)
+		n.Peers = d.readPeers(f)
 		return
 	}
 	if f.name == "port" {
-		n.Port = d.integer(f, "port", 1, 65535)
+		n.Port = d.readInt(f, "port", 1, 65535)
 		return
 	}
-	s, ok := d.text(f, f.name, nodeFileExamples[f.name])
+	s, ok := d.readText(f, f.name, nodeFileExamples[f.name])
 	if !ok {
 		return
 	}
@@ -177,7 +177,7 @@ func (d *doc) nodeField(n *Node, f field) {
 	case "metrics":
 		n.Metrics, _ = netip.ParseAddrPort(s)
 	case "web":
-		n.Web, _ = parseWeb(s)
+		n.Web, _ = parseWebAddr(s)
 	default:
 		*map[string]*string{
 			"cluster":    &n.Cluster,
@@ -212,7 +212,7 @@ func checkNodeValue(key, s string) error {
 			return fmt.Errorf("invalid role '%s': use member or witness", clip(s))
 		}
 	case "group", "operators":
-		if !unixGroup.MatchString(s) {
+		if !unixGroupPattern.MatchString(s) {
 			return fmt.Errorf(key+" '%s' is not a valid Unix group name", clip(s))
 		}
 	case "metrics":
@@ -220,7 +220,7 @@ func checkNodeValue(key, s string) error {
 			return fmt.Errorf("invalid metrics address '%s': write an address of this node with a port, such as 127.0.0.1:%d", clip(s), DefaultMetricsPort)
 		}
 	case "web":
-		if _, err := parseWeb(s); err != nil {
+		if _, err := parseWebAddr(s); err != nil {
 			return fmt.Errorf("invalid web address '%s': write an address of this node, such as 192.168.60.11, or ADDRESS:PORT (the default port is %d)",
 				clip(s), DefaultWebPort)
 		}
@@ -241,8 +241,8 @@ func checkNodeValue(key, s string) error {
 	return nil
 }
 
-// Page is the address at which the node serves the page, "" where it does not.
-func (n Node) Page() string {
+// WebURL is the address at which the node serves the page, "" where it does not.
+func (n Node) WebURL() string {
 	at := n.Web
 	if !at.IsValid() {
 		return ""
@@ -253,8 +253,8 @@ func (n Node) Page() string {
 	return "https://" + at.String() + "/"
 }
 
-// parseWeb reads ADDRESS or ADDRESS:PORT.
-func parseWeb(s string) (netip.AddrPort, error) {
+// parseWebAddr reads ADDRESS or ADDRESS:PORT.
+func parseWebAddr(s string) (netip.AddrPort, error) {
 	if a, err := netip.ParseAddr(strings.Trim(s, "[]")); err == nil {
 		s = netip.AddrPortFrom(a, DefaultWebPort).String()
 	}
@@ -265,10 +265,10 @@ func parseWeb(s string) (netip.AddrPort, error) {
 	return a, err
 }
 
-func (d *doc) links(f field) []Link {
+func (d *document) readLinks(f field) []Link {
 	var out []Link
 	before := len(d.errs)
-	items := d.items(f.val, "links", "one entry per network interface, such as '- {interface: eth0, address: 192.168.60.11}'")
+	items := d.readList(f.val, "links", "one entry per network interface, such as '- {interface: eth0, address: 192.168.60.11}'")
 	if len(items) > MaxLinks {
 		d.fail(f.key, "", "there are %d links, but the maximum is %d", len(items), MaxLinks)
 		return nil
@@ -282,16 +282,16 @@ func (d *doc) links(f field) []Link {
 				continue
 			}
 		}
-		for _, k := range d.fields(it, "a link", "{interface: eth0, address: 192.168.60.11}") {
-			if !d.known(k, "a link", linkKeys) {
+		for _, k := range d.readMapping(it, "a link", "{interface: eth0, address: 192.168.60.11}") {
+			if !d.checkKey(k, "a link", linkKeys) {
 				continue
 			}
-			s, ok := d.text(k, k.name, nodeFileExamples[k.name])
+			s, ok := d.readText(k, k.name, nodeFileExamples[k.name])
 			if !ok {
 				continue
 			}
 			if k.name == "interface" {
-				l.Interface = d.interfaceName(k)
+				l.Interface = d.readInterfaceName(k)
 				continue
 			}
 			a, err := netip.ParseAddr(clusterfile.NormalizeAddr(s))
@@ -322,16 +322,16 @@ func (d *doc) links(f field) []Link {
 // CheckWatchdog reports what is wrong with a choice of watchdog, or nil. Whether the machine has such a
 // device is not looked at: a driver may be loaded later.
 func CheckWatchdog(s string) error {
-	if s == WatchdogAuto || s == WatchdogOff || watchdogPath.MatchString(s) {
+	if s == WatchdogAuto || s == WatchdogOff || watchdogPathPattern.MatchString(s) {
 		return nil
 	}
 	fix := "use auto, off or a device such as /dev/watchdog0"
 	switch word := strings.ToLower(s); {
 	case slices.Contains(wordsForOff, word):
 		fix = "write " + WatchdogOff
-	case slices.Contains(wordsForOn, word), nearest(word, []string{WatchdogAuto}) != "":
+	case slices.Contains(wordsForOn, word), closestWord(word, []string{WatchdogAuto}) != "":
 		fix = "write " + WatchdogAuto
-	case watchdogName.MatchString(word):
+	case watchdogNamePattern.MatchString(word):
 		fix = "write /dev/" + filepath.Base(word)
 	}
 	return fmt.Errorf("invalid watchdog '%s': %s", clip(s), fix)

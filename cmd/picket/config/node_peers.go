@@ -13,12 +13,12 @@ import (
 // maxPeers is the largest number of addresses under the key peers.
 const maxPeers = 64
 
-// peers reads the key peers of the node configuration: a list of addresses, or a single one.
-func (d *doc) peers(f field) []netip.Addr {
+// readPeers reads the key peers of the node configuration: a list of addresses, or a single one.
+func (d *document) readPeers(f field) []netip.Addr {
 	const example = "the address of another node, such as 192.168.60.12"
 	items := []ast.Node{f.val}
 	if _, single := scalarText(f.val); !single || isNull(f.val) {
-		items = d.items(f.val, "peers", example)
+		items = d.readList(f.val, "peers", example)
 	}
 	if len(items) > maxPeers {
 		d.fail(f.key, "keep one address of each node", "peers has %d addresses, but the maximum is %d", len(items), maxPeers)
@@ -28,7 +28,7 @@ func (d *doc) peers(f field) []netip.Addr {
 	for _, item := range items {
 		s, ok := scalarText(item)
 		if !ok {
-			d.fail(item, "write "+example, "an entry of peers must be an IP address, not %s", kindOf(item))
+			d.fail(item, "write "+example, "an entry of peers must be an IP address, not %s", describeValue(item))
 			continue
 		}
 		a, err := netip.ParseAddr(clusterfile.NormalizeAddr(s))
@@ -50,7 +50,7 @@ func CheckPeer(a netip.Addr) error {
 	case !a.IsValid():
 		return errors.New("the address is missing")
 	case a.Is6() && (a.IsLinkLocalUnicast() || a.Zone() != ""):
-		return errors.New(linkLocal(a))
+		return errors.New(explainLinkLocal(a))
 	case a.IsUnspecified() || a.IsMulticast() || a == netip.AddrFrom4([4]byte{255, 255, 255, 255}):
 		return fmt.Errorf("%s is not a unicast address", a)
 	}

@@ -35,16 +35,16 @@ type Paths struct {
 	Socket     string // the control socket, DefaultSocket
 }
 
-// Anew tells an operator how to join this machine again from scratch, under its old name.
-func (p Paths) Anew(node string) string {
+// RejoinInstructions tells an operator how to join this machine again from scratch, under its old name.
+func (p Paths) RejoinInstructions(node string) string {
 	return fmt.Sprintf("on %s, run systemctl stop picket, move %s and %s away, and join it again as %s; to get the join command, run picket token create on another node",
 		node, p.StateDir, p.ConfigPath, node)
 }
 
 // The events of earlier daemons, in the state directory: the newest in one file, those before in another.
 const (
-	EventsFile = "events.ndjson"
-	EventsOld  = "events.old.ndjson"
+	EventsFile    = "events.ndjson"
+	OldEventsFile = "events.old.ndjson"
 )
 
 // InitOptions are what `picket init` was asked for. Name, Cluster and Links have been checked.

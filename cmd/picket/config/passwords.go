@@ -51,16 +51,16 @@ func Externalise(name string, c Cluster, dir string) (Cluster, []PasswordFile, e
 	}
 	var files []PasswordFile
 	// From the end, so that of two on one line the first stays where it was found.
-	for _, s := range slices.Backward(byPosition(c.Secrets)) {
-		f := fileOf(s, dir)
+	for _, s := range slices.Backward(sortedSecrets(c.Secrets)) {
+		f := passwordFileFor(s, dir)
 		files = append(files, f)
-		if err := replaceInline(lines, s, f); err != nil {
+		if err := replaceInlinePassword(lines, s, f); err != nil {
 			return Cluster{}, nil, fmt.Errorf("%s:%d:%d: the inline password of %s cannot be moved to a file: %w; write it to %s yourself (mode 0600) and use %s instead of %s",
 				name, s.Line, s.Column, s.Node, err, f.Path, f.Is, f.Was)
 		}
 		dev := want.Node(s.Node).Device(s.Device)
-		if s.in.File != nil {
-			s.in.File(dev, f.Path)
+		if s.inline.File != nil {
+			s.inline.File(dev, f.Path)
 			continue
 		}
 		opts := *dev.IPMI
@@ -76,7 +76,7 @@ func Externalise(name string, c Cluster, dir string) (Cluster, []PasswordFile, e
 	return got, files, nil
 }
 
-func byPosition(list []Secret) []Secret {
+func sortedSecrets(list []Secret) []Secret {
 	list = slices.Clone(list)
 	slices.SortStableFunc(list, func(a, b Secret) int {
 		return cmp.Or(cmp.Compare(a.Line, b.Line), cmp.Compare(a.Column, b.Column))
@@ -84,14 +84,14 @@ func byPosition(list []Secret) []Secret {
 	return list
 }
 
-func fileOf(s Secret, dir string) PasswordFile {
+func passwordFileFor(s Secret, dir string) PasswordFile {
 	f := PasswordFile{
 		Path:     filepath.Join(dir, fmt.Sprintf("%s.%s.", s.Node, s.Device)),
 		Node:     s.Node,
 		Device:   s.Device,
 		Password: s.Password,
 	}
-	if k := s.in.Key; k != "" {
+	if k := s.inline.Key; k != "" {
 		f.Path += k
 		f.Was, f.Is = k+":", k+"_file: "+f.Path
 	} else {
@@ -102,66 +102,66 @@ func fileOf(s Secret, dir string) PasswordFile {
 }
 
 var (
-	errShape = errors.New("it is quoted or folded in an unsupported way")
-	// inlinePassword matches -P and its value as ipmitool users write them: apart, attached or quoted.
-	inlinePassword = regexp.MustCompile(`(^|\s)-P\s*("[^"]*"|'[^']*'|\S+)`)
-	// yamlScalar matches a quoted value at the begin of a text.
-	yamlScalar = regexp.MustCompile(`^("(?:[^"\\]|\\.)*"|'(?:[^']|'')*')`)
+	errUnsupportedQuoting = errors.New("it is quoted or folded in an unsupported way")
+	// inlinePasswordPattern matches -P and its value as ipmitool users write them: apart, attached or quoted.
+	inlinePasswordPattern = regexp.MustCompile(`(^|\s)-P\s*("[^"]*"|'[^']*'|\S+)`)
+	// quotedScalarPattern matches a quoted value at the begin of a text.
+	quotedScalarPattern = regexp.MustCompile(`^("(?:[^"\\]|\\.)*"|'(?:[^']|'')*')`)
 )
 
-// replaceInline exchanges a password for the name of its file, in the line that holds it. Whether it hit the right
+// replaceInlinePassword exchanges a password for the name of its file, in the line that holds it. Whether it hit the right
 // thing is decided by the caller, who reads the result again.
-func replaceInline(lines []string, s Secret, f PasswordFile) error {
-	text := s.in.Text
+func replaceInlinePassword(lines []string, s Secret, f PasswordFile) error {
+	text := s.inline.Text
 	if text == "" || s.Line < 1 || s.Line > len(lines) {
-		return errShape
+		return errUnsupportedQuoting
 	}
 	line := lines[s.Line-1]
-	if s.in.Key != "" {
-		return replaceValue(lines, s, f)
+	if s.inline.Key != "" {
+		return replacePasswordKey(lines, s, f)
 	}
 	if strings.Count(line, text) != 1 {
-		return errShape
+		return errUnsupportedQuoting
 	}
-	hits := inlinePassword.FindAllStringSubmatchIndex(text, -1)
+	hits := inlinePasswordPattern.FindAllStringSubmatchIndex(text, -1)
 	if len(hits) != 1 {
-		return errShape
+		return errUnsupportedQuoting
 	}
 	h := hits[0]
 	lines[s.Line-1] = strings.Replace(line, text, text[:h[0]]+text[h[2]:h[3]]+f.Is+text[h[1]:], 1)
 	return nil
 }
 
-// replaceValue exchanges 'KEY: VALUE' for 'KEY_file: PATH'.
-func replaceValue(lines []string, s Secret, f PasswordFile) error {
+// replacePasswordKey exchanges 'KEY: VALUE' for 'KEY_file: PATH'.
+func replacePasswordKey(lines []string, s Secret, f PasswordFile) error {
 	line := []rune(lines[s.Line-1])
 	if s.Column < 1 || s.Column > len(line) {
-		return errShape
+		return errUnsupportedQuoting
 	}
 	before, rest := string(line[:s.Column-1]), string(line[s.Column-1:])
-	key := regexp.MustCompile(`["']?` + regexp.QuoteMeta(s.in.Key) + `["']?\s*:\s*$`).FindStringIndex(before)
+	key := regexp.MustCompile(`["']?` + regexp.QuoteMeta(s.inline.Key) + `["']?\s*:\s*$`).FindStringIndex(before)
 	if key == nil {
-		return errShape
+		return errUnsupportedQuoting
 	}
-	value := yamlScalar.FindString(rest)
-	if value == "" && strings.HasPrefix(rest, s.in.Text) {
-		value = s.in.Text
+	value := quotedScalarPattern.FindString(rest)
+	if value == "" && strings.HasPrefix(rest, s.inline.Text) {
+		value = s.inline.Text
 	}
 	if value == "" {
-		return errShape
+		return errUnsupportedQuoting
 	}
 	lines[s.Line-1] = before[:key[0]] + f.Is + rest[len(value):]
 	return nil
 }
 
-// commentedPassword finds an inline password inside a comment, of an option string or of a fence agent's parameters.
-var commentedPassword = regexp.MustCompile(`#.*((ipmitool|-H\s).*\s-P\s*\S|\bpassw(or)?d\s*[:=]\s*\S)`)
+// commentedPasswordPattern finds an inline password inside a comment, of an option string or of a fence agent's parameters.
+var commentedPasswordPattern = regexp.MustCompile(`#.*((ipmitool|-H\s).*\s-P\s*\S|\bpassw(or)?d\s*[:=]\s*\S)`)
 
-// warnOfPasswordsInComments warns of passwords in comments: the file's text is replicated and shown whole.
-func (d *doc) warnOfPasswordsInComments() {
+// warnPasswordsInComments warns of passwords in comments: the file's text is replicated and shown whole.
+func (d *document) warnPasswordsInComments() {
 	for i, l := range d.lines {
-		if commentedPassword.MatchString(l) && len(d.warns) < maxErrors {
-			d.warns = append(d.warns, d.diag(i+1, strings.Index(l, "#")+1,
+		if commentedPasswordPattern.MatchString(l) && len(d.warns) < maxErrors {
+			d.warns = append(d.warns, d.newDiag(i+1, strings.Index(l, "#")+1,
 				"this comment appears to contain a password, and the file is copied to every node with its comments", "remove it"))
 		}
 	}

@@ -15,68 +15,68 @@ import (
 )
 
 const (
-	ipExample = "'- {ip: 192.168.60.200/24, interface: eth0}'"
-	fsExample = "'- {filesystem: /webdata, device: /dev/vdb, type: ext4}'"
+	ipResourceExample         = "'- {ip: 192.168.60.200/24, interface: eth0}'"
+	filesystemResourceExample = "'- {filesystem: /webdata, device: /dev/vdb, type: ext4}'"
 )
 
-func (r *clusterReader) resources(what string, f field) []state.ResourceConfig {
-	items := r.items(f.val, "resources of "+what, "one entry per resource, such as "+ipExample)
+func (r *clusterReader) readResources(what string, f field) []state.ResourceConfig {
+	items := r.readList(f.val, "resources of "+what, "one entry per resource, such as "+ipResourceExample)
 	if len(items) > MaxResources {
 		r.fail(f.key, "", "%s lists %d resources, but the maximum is %d", what, len(items), MaxResources)
 		return nil
 	}
 	if len(items) == 0 && (isNull(f.val) || f.val.Type() == ast.SequenceType) {
-		r.fail(f.valueOrKey(), "write an entry such as "+ipExample, "%s has no resources", what)
+		r.fail(f.valueOrKey(), "write an entry such as "+ipResourceExample, "%s has no resources", what)
 	}
-	if r.inAll += len(items); r.inAll > r.maxInAll {
+	if r.totalResources += len(items); r.totalResources > r.maxTotalResources {
 		return nil // only counted
 	}
 	var out []state.ResourceConfig
-	for _, it := range r.withoutStrayEntries(items) {
-		if res, ok := r.resource("a resource of "+what, it); ok {
-			if first := r.places["id/"+string(res.ID)]; first != nil {
+	for _, it := range r.rejectStrayEntries(items) {
+		if res, ok := r.readResource("a resource of "+what, it); ok {
+			if first := r.astNodes["id/"+string(res.ID)]; first != nil {
 				line, _ := positionOf(first)
 				r.fail(it, "a resource can appear only once, in one group", "resource %s appears twice (first on line %d)", res.ID, line)
 				continue
 			}
-			r.places["id/"+string(res.ID)] = it
+			r.astNodes["id/"+string(res.ID)] = it
 			out = append(out, res)
 		}
 	}
 	return out
 }
 
-func (r *clusterReader) resource(what string, n ast.Node) (state.ResourceConfig, bool) {
-	before := len(r.errs) + r.more
+func (r *clusterReader) readResource(what string, n ast.Node) (state.ResourceConfig, bool) {
+	before := len(r.errs) + r.omittedErrs
 	var res state.ResourceConfig
-	var own []field
+	var kindFields []field
 	var clone *field
 	kind, mixed := "", false
 	known := resourceKeys
-	for _, key := range keysOf(n) {
+	for _, key := range mappingKeys(n) {
 		if k, ok := kinds.Lookup(key); ok {
-			known.fitting = slices.Concat([]string{k.Name}, k.Keys, operationKeys)
+			known.suggestable = slices.Concat([]string{k.Name}, k.Keys, commonResourceKeys)
 		}
 	}
-	if slices.Contains(keysOf(n), "ocf") {
-		known.other = "if it is a parameter of the agent, move it under 'params:'"
+	if slices.Contains(mappingKeys(n), "ocf") {
+		known.fallbackAdvice = "if it is a parameter of the agent, move it under 'params:'"
 	}
 	if s, _ := scalarText(n); strings.HasSuffix(s, ".service") && !strings.ContainsAny(s, " :=;") {
-		r.failEdit(n, replacing(s, "systemd: "+s), writeAdvice("systemd", s), "%s does not specify its kind", what)
+		r.failWithEdit(n, replacePrefixEdit(s, "systemd: "+s), adviceToWrite("systemd", s), "%s does not specify its kind", what)
 		return res, false
 	}
-	fields := r.fields(n, what, ipExample+" or "+fsExample)
-	if r.mountPointElsewhere(fields) {
+	fields := r.readMapping(n, what, ipResourceExample+" or "+filesystemResourceExample)
+	if r.rejectMisusedFilesystemKey(fields) {
 		return res, false
 	}
 	for _, f := range fields {
 		switch {
-		case !r.known(f, what, known):
+		case !r.checkKey(f, what, known):
 		case f.name == "clone":
 			clone = &f
-		case r.operation(what, f, &res):
+		case r.readCommonResourceKey(what, f, &res):
 		default:
-			if slices.Contains(kindNames, f.name) {
+			if slices.Contains(resourceKindNames, f.name) {
 				if kind != "" {
 					r.fail(f.key, "split it into two entries", "%s has two kinds, '%s' and '%s'", what, kind, f.name)
 					mixed = true
@@ -87,107 +87,109 @@ func (r *clusterReader) resource(what string, n ast.Node) (state.ResourceConfig,
 					mixed = true
 				}
 			}
-			own = append(own, f)
+			kindFields = append(kindFields, f)
 		}
 	}
-	r.unknownKey = len(r.errs)+r.more > before
+	r.hasUnknownKey = len(r.errs)+r.omittedErrs > before
 	k, ok := kinds.Lookup(kind)
 	switch {
 	case mixed:
 	case ok:
-		e := r.kindEntry(what, n, own, append([]string{kind}, k.Keys...), func(f field) { r.foreignKey(what, f, kind) })
+		e := r.newKindEntry(what, n, kindFields, append([]string{kind}, k.Keys...), func(f field) { r.failKeyOfOtherKind(what, f, kind) })
 		k.Read(e, &res)
 		if !e.Bad() && len(res.Deep) > 0 && !k.Deep {
 			r.fail(n, "remove 'depth' from its monitor", "%s is of kind '%s', which does not support deep health checks", what, kind)
 		}
 		if !e.Bad() && clone != nil {
-			r.clone(*clone, &res)
+			r.readClone(*clone, &res)
 		}
 		if !e.Bad() && res.RunsEverywhere() {
-			r.refuseIdleKeys(fields, &res)
+			r.rejectIneffectiveKeys(fields, &res)
 		}
-	case len(r.errs)+r.more == before:
-		r.fail(n, "write "+ipExample+" or "+fsExample, "%s does not specify its kind with one of the keys %s", what,
-			strings.Join(kindNames, ", "))
+	case len(r.errs)+r.omittedErrs == before:
+		r.fail(n, "write "+ipResourceExample+" or "+filesystemResourceExample, "%s does not specify its kind with one of the keys %s", what,
+			strings.Join(resourceKindNames, ", "))
 	}
-	return res, len(r.errs)+r.more == before
+	return res, len(r.errs)+r.omittedErrs == before
 }
 
-// mountPointElsewhere refuses a file system whose key 'filesystem' holds its type or its device, as in other programs,
+// rejectMisusedFilesystemKey refuses a file system whose key 'filesystem' holds its type or its device, as in other programs,
 // and reports whether it is one.
-func (r *clusterReader) mountPointElsewhere(fields []field) bool {
+func (r *clusterReader) rejectMisusedFilesystemKey(fields []field) bool {
 	i := slices.IndexFunc(fields, func(f field) bool { return f.name == "filesystem" })
 	if i < 0 {
 		return false
 	}
 	value, _ := scalarText(fields[i].val)
-	is := filesystem.SuggestKey(value)
-	if is == "" {
+	meantKey := filesystem.SuggestKey(value)
+	if meantKey == "" {
 		return false
 	}
-	what := fmt.Sprintf("'filesystem' must be the mount point, but %s is a %s", clip(value), is)
-	j := slices.IndexFunc(fields, func(f field) bool { return f.name != "filesystem" && synonym(f.name, kindNames) == "filesystem" })
+	problem := fmt.Sprintf("'filesystem' must be the mount point, but %s is a %s", clip(value), meantKey)
+	j := slices.IndexFunc(fields, func(f field) bool {
+		return f.name != "filesystem" && resolveSynonym(f.name, resourceKindNames) == "filesystem"
+	})
 	switch {
-	case slices.ContainsFunc(fields, func(f field) bool { return f.name == is }):
-		r.fail(fields[i].val, "write the mount point, such as 'filesystem: /webdata'", "%s", what)
+	case slices.ContainsFunc(fields, func(f field) bool { return f.name == meantKey }):
+		r.fail(fields[i].val, "write the mount point, such as 'filesystem: /webdata'", "%s", problem)
 	case j < 0:
-		r.fail(fields[i].val, writeAdvice(is, value)+" and the mount point, such as 'filesystem: /webdata'", "%s", what)
+		r.fail(fields[i].val, adviceToWrite(meantKey, value)+" and the mount point, such as 'filesystem: /webdata'", "%s", problem)
 	default:
-		r.failEdit(fields[i].key, replacing("filesystem", is), writeAdvice(is, value), "%s", what)
+		r.failWithEdit(fields[i].key, replacePrefixEdit("filesystem", meantKey), adviceToWrite(meantKey, value), "%s", problem)
 		mount, _ := scalarText(fields[j].val)
-		r.failEdit(fields[j].key, replacing(fields[j].name, "filesystem"), writeAdvice("filesystem", mount),
+		r.failWithEdit(fields[j].key, replacePrefixEdit(fields[j].name, "filesystem"), adviceToWrite("filesystem", mount),
 			"'%s' is not a key of a file system", fields[j].name)
 	}
 	return true
 }
 
-// minMonitor is the shortest time between two checks.
-const minMonitor = 200 * time.Millisecond
+// minMonitorInterval is the shortest time between two checks.
+const minMonitorInterval = 200 * time.Millisecond
 
-// operationKeys are the keys that every kind of resource has.
-var operationKeys = []string{"monitor", "start_timeout", "stop_timeout", "on_fail", "clone"}
+// commonResourceKeys are the keys that every kind of resource has.
+var commonResourceKeys = []string{"monitor", "start_timeout", "stop_timeout", "on_fail", "clone"}
 
-const onFailWords = "restart, move, stop, fence or ignore"
+const onFailChoices = "restart, move, stop, fence or ignore"
 
 // monitorKeys are those of a monitor, and of each of its checks in depth.
-var monitorKeys = keys{known: []string{"interval", "timeout", "depth"}}
+var monitorKeys = keySet{known: []string{"interval", "timeout", "depth"}}
 
 const monitorExample = "{interval: 10s, timeout: 5s}"
 
-// operation reads a key that every kind of resource has, and reports whether it is one.
-func (r *clusterReader) operation(what string, f field, res *state.ResourceConfig) bool {
+// readCommonResourceKey reads a key that every kind of resource has, and reports whether it is one.
+func (r *clusterReader) readCommonResourceKey(what string, f field, res *state.ResourceConfig) bool {
 	switch f.name {
 	case "monitor":
-		r.monitor("monitor of "+what, f, res)
+		r.readMonitor("monitor of "+what, f, res)
 	case "start_timeout":
-		res.StartTimeout = r.duration(f, "start_timeout of "+what, 0, 100*time.Millisecond, time.Hour)
+		res.StartTimeout = r.readDuration(f, "start_timeout of "+what, 0, 100*time.Millisecond, time.Hour)
 	case "stop_timeout":
-		res.StopTimeout = r.duration(f, "stop_timeout of "+what, 0, 100*time.Millisecond, time.Hour)
+		res.StopTimeout = r.readDuration(f, "stop_timeout of "+what, 0, 100*time.Millisecond, time.Hour)
 	case "on_fail":
-		res.OnFail = r.onFail(f)
+		res.OnFail = r.readOnFail(f)
 	default:
 		return false
 	}
 	return true
 }
 
-// onFail reads the answer to a failed monitor; empty stands for restart, the default.
-func (r *clusterReader) onFail(f field) string {
-	s, ok := r.text(f, "on_fail", onFailWords)
+// readOnFail reads the answer to a failed monitor; empty stands for restart, the default.
+func (r *clusterReader) readOnFail(f field) string {
+	s, ok := r.readText(f, "on_fail", onFailChoices)
 	switch {
 	case !ok, s == state.OnFailRestart:
 	case s == state.OnFailMove, s == state.OnFailStop, s == state.OnFailFence, s == state.OnFailIgnore:
 		return s
 	default:
-		r.fail(f.val, "use "+onFailWords, "invalid on_fail action '%s'", clip(s))
+		r.fail(f.val, "use "+onFailChoices, "invalid on_fail action '%s'", clip(s))
 	}
 	return ""
 }
 
-// onStopFail reads what to do when a stop fails. Without the key the planner decides.
-func (r *clusterReader) onStopFail(what string, f field) string {
+// readOnStopFail reads what to do when a stop fails. Without the key the planner decides.
+func (r *clusterReader) readOnStopFail(what string, f field) string {
 	const words = state.OnStopFailFence + " or " + state.OnStopFailBlock
-	s, ok := r.text(f, "on_stop_fail of "+what, words)
+	s, ok := r.readText(f, "on_stop_fail of "+what, words)
 	if ok && s != state.OnStopFailFence && s != state.OnStopFailBlock {
 		r.fail(f.val, "use "+words+", or remove the line to fence the node only if another node can take over, and only once",
 			"on_stop_fail of %s has the invalid value '%s'", what, clip(s))
@@ -195,69 +197,69 @@ func (r *clusterReader) onStopFail(what string, f field) string {
 	return s
 }
 
-// limit reads "COUNT in WINDOW", or off for none at all.
-func (r *clusterReader) limit(what string, f field, most int, longest time.Duration) *state.Limit {
+// readRateLimit reads "COUNT in WINDOW", or off for none at all.
+func (r *clusterReader) readRateLimit(what string, f field, maxCount int, maxWindow time.Duration) *state.Limit {
 	example := "'3 in 10m', or off"
-	s, ok := r.text(f, what, example)
+	s, ok := r.readText(f, what, example)
 	if !ok {
 		return nil
 	}
 	if s == "off" {
 		return &state.Limit{Window: time.Minute}
 	}
-	n, d, ok := parseLimit(s)
-	if !ok || n < 0 || n > most || d < time.Second || d > longest {
-		r.fail(f.val, "write "+example, "%s is '%s', but must be a count from 0 to %d within a period of 1s to %s", what, clip(s), most, short(longest))
+	n, d, ok := parseRateLimit(s)
+	if !ok || n < 0 || n > maxCount || d < time.Second || d > maxWindow {
+		r.fail(f.val, "write "+example, "%s is '%s', but must be a count from 0 to %d within a period of 1s to %s", what, clip(s), maxCount, formatDuration(maxWindow))
 		return nil
 	}
 	return &state.Limit{Count: n, Window: d}
 }
 
-func (r *clusterReader) monitor(what string, f field, res *state.ResourceConfig) {
+func (r *clusterReader) readMonitor(what string, f field, res *state.ResourceConfig) {
 	var fields []field
 	if _, ok := scalarText(f.val); ok && !isNull(f.val) { // the interval alone
 		fields = []field{{name: "interval", key: f.key, val: f.val}}
 	} else {
-		fields = r.fields(f.val, "monitor", monitorExample)
+		fields = r.readMapping(f.val, "monitor", monitorExample)
 	}
 	for _, k := range fields {
-		if !r.known(k, what, monitorKeys) {
+		if !r.checkKey(k, what, monitorKeys) {
 			continue
 		}
 		switch k.name {
 		case "interval":
-			res.Monitor = r.duration(k, "monitor interval", DefaultMonitor, minMonitor, time.Hour)
+			res.Monitor = r.readDuration(k, "monitor interval", DefaultMonitor, minMonitorInterval, time.Hour)
 		case "timeout":
-			res.MonitorTimeout = r.duration(k, "monitor timeout", 0, 100*time.Millisecond, time.Hour)
+			res.MonitorTimeout = r.readDuration(k, "monitor timeout", 0, 100*time.Millisecond, time.Hour)
 		case "depth":
-			res.Deep = r.depths(what, k)
+			res.Deep = r.readDeepMonitors(what, k)
 		}
 	}
 }
 
-// depths reads checks of a depth, shallowest first.
-func (r *clusterReader) depths(what string, f field) []state.DeepMonitor {
+// readDeepMonitors reads checks of a depth, shallowest first.
+func (r *clusterReader) readDeepMonitors(what string, f field) []state.DeepMonitor {
 	const (
 		entry   = "{depth: 10, interval: 1m, timeout: 40s}"
 		example = "[" + entry + "]"
 	)
 	var out []state.DeepMonitor
-	for _, it := range r.items(f.val, "depth of "+what, example) {
-		d, before := state.DeepMonitor{Interval: time.Minute}, len(r.errs)+r.more
-		for _, k := range r.fields(it, "depth of "+what, entry) {
-			if !r.known(k, "depth of "+what, monitorKeys) {
+	for _, it := range r.readList(f.val, "depth of "+what, example) {
+		d, before := state.DeepMonitor{Interval: time.Minute}, len(r.errs)+r.omittedErrs
+		for _, k := range r.readMapping(it, "depth of "+what, entry) {
+			if !r.checkKey(k, "depth of "+what, monitorKeys) {
 				continue
 			}
 			switch k.name {
 			case "depth":
-				d.Depth = r.integer(k, "depth of "+what, 1, state.MaxMonitorDepth)
+				d.Depth = r.readInt(k, "depth of "+what, 1, state.MaxMonitorDepth)
 			case "interval":
-				d.Interval = r.duration(k, "interval of a deep check in the "+what, time.Minute, 200*time.Millisecond, time.Hour)
+				d.Interval = r.readDuration(k, "interval of a deep check in the "+what, time.Minute, 200*time.Millisecond, time.Hour)
 			case "timeout":
-				d.Timeout = r.duration(k, "timeout of a deep check in the "+what, 0, 100*time.Millisecond, time.Hour)
+				d.Timeout = r.readDuration(k, "timeout of a deep check in the "+what, 0, 100*time.Millisecond, time.Hour)
 			}
 		}
-		if len(r.errs)+r.more > before {
+		if len(r.errs)+r.omittedErrs > before {
 			return nil
 		}
 		if d.Depth == 0 {

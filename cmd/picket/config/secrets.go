@@ -31,16 +31,16 @@ type SecretValue struct {
 	at ast.Node
 }
 
-// ipmiFile finds the password file among the options of ipmitool.
-var ipmiFile = regexp.MustCompile(`(?:^|\s)-f\s*(?:["'](/[^"']+)|(/\S+))`)
+// ipmiPasswordFilePattern finds the password file among the options of ipmitool.
+var ipmiPasswordFilePattern = regexp.MustCompile(`(?:^|\s)-f\s*(?:["'](/[^"']+)|(/\S+))`)
 
 // SecretsOf lists the secrets of a cluster file or a node file. It goes by names and shapes, so it reads a file that
 // this version or this machine would refuse, too, and a kind that it has never heard of.
 func SecretsOf(text string) (s Secrets) {
 	_, s.Files = redact.FindByPattern(text) // those in comments are among them
-	d := &doc{}
+	d := &document{}
 	if _, root := d.parse([]byte(text), state.MaxConfigSource, func(string) (any, error) { return nil, nil }); root != nil {
-		s.walk(d, root, nil)
+		s.collect(d, root, nil)
 	}
 	if c, err := ParseStored("", []byte(text)); err == nil {
 		for _, n := range c.Config.Nodes {
@@ -59,11 +59,11 @@ func SecretsOf(text string) (s Secrets) {
 	return s
 }
 
-func (s *Secrets) walk(d *doc, n ast.Node, keys []string) {
+func (s *Secrets) collect(d *document, n ast.Node, keys []string) {
 	switch n := n.(type) {
 	case *ast.MappingNode, *ast.MappingValueNode:
-		for _, f := range d.fields(n, "", "") {
-			s.walk(d, f.val, append(slices.Clone(keys), f.name))
+		for _, f := range d.readMapping(n, "", "") {
+			s.collect(d, f.val, append(slices.Clone(keys), f.name))
 		}
 	case *ast.SequenceNode:
 		var words []string
@@ -71,19 +71,19 @@ func (s *Secrets) walk(d *doc, n ast.Node, keys []string) {
 			if text, ok := scalarText(item); ok {
 				words = append(words, text)
 			} else {
-				s.walk(d, item, keys)
+				s.collect(d, item, keys)
 			}
 		}
-		s.scalar(n, keys, strings.Join(words, " ")) // an option and its value are two arguments
+		s.collectScalar(n, keys, strings.Join(words, " ")) // an option and its value are two arguments
 	case *ast.LiteralNode:
-		s.scalar(n, keys, n.Value.Value)
+		s.collectScalar(n, keys, n.Value.Value)
 	default:
 		text, _ := scalarText(n)
-		s.scalar(n, keys, text)
+		s.collectScalar(n, keys, text)
 	}
 }
 
-func (s *Secrets) scalar(n ast.Node, keys []string, text string) {
+func (s *Secrets) collectScalar(n ast.Node, keys []string, text string) {
 	if len(keys) == 0 || text == "" {
 		return
 	}
@@ -98,7 +98,7 @@ func (s *Secrets) scalar(n ast.Node, keys []string, text string) {
 	default:
 		found, files := redact.FindByPattern(text)
 		s.Files = append(s.Files, files...)
-		if m := ipmiFile.FindStringSubmatch(text); m != nil && name == "ipmitool" {
+		if m := ipmiPasswordFilePattern.FindStringSubmatch(text); m != nil && name == "ipmitool" {
 			s.Files = append(s.Files, m[1]+m[2])
 		}
 		for _, m := range found {
@@ -109,13 +109,13 @@ func (s *Secrets) scalar(n ast.Node, keys []string, text string) {
 	}
 }
 
-// warnOfSecrets warns of what seems to be a secret among the values that picket passes on to other programs.
-func (r *clusterReader) warnOfSecrets(root ast.Node) {
-	if r.stored {
+// warnInlineSecrets warns of what seems to be a secret among the values that picket passes on to other programs.
+func (r *clusterReader) warnInlineSecrets(root ast.Node) {
+	if r.isStored {
 		return // nobody reads its warnings
 	}
 	var s Secrets
-	s.walk(r.doc, root, nil)
+	s.collect(r.document, root, nil)
 	for _, v := range slices.CompactFunc(s.Values, func(a, b SecretValue) bool { return a.at == b.at }) {
 		name := v.Keys[len(v.Keys)-1]
 		fix := "have the program read it from a file of mode 0600"

@@ -10,9 +10,9 @@ import (
 	"github.com/picket-ha/picket/resources/kinds"
 )
 
-// TestEveryKeyIsJudged: whoever adds a kind or a key says here whether it can hold or name a secret. If it can, SecretsOf
+// TestEveryKeyIsClassifiedForSecrets: whoever adds a kind or a key says here whether it can hold or name a secret. If it can, SecretsOf
 // has to find the file /canary, or the value canary, in each example; TestSupport of package node gets one, too.
-func TestEveryKeyIsJudged(t *testing.T) {
+func TestEveryKeyIsClassifiedForSecrets(t *testing.T) {
 	harmless := strings.Fields(`identity port timeout user ca_file fingerprint insecure token agent redfish proxmox
 		ip interface dad probe_wait refresh source filesystem device type fsck device_wait reserve systemd script style ocf name promote
 		drbd postgresql max_loss program rcd severity groups link to from server tls format
@@ -53,8 +53,8 @@ func TestEveryKeyIsJudged(t *testing.T) {
 	}
 }
 
-// TestSecretAddresses: one in the file is taken with a warning, and is not repeated by that, by an error, or by its id.
-func TestSecretAddresses(t *testing.T) {
+// TestSecretWebhookURLs: one in the file is taken with a warning, and is not repeated by that, by an error, or by its id.
+func TestSecretWebhookURLs(t *testing.T) {
 	for address, secret := range map[string]bool{
 		"https://hooks.slack.com/triggers/canary":                                true,
 		"https://a.webhook.office.com/webhookb2/canary":                          true,
@@ -68,26 +68,26 @@ func TestSecretAddresses(t *testing.T) {
 		"{url: 'http://canary.example.org/api/v2/alerts', format: alertmanager}": false,
 	} {
 		entry := "\n  - webhook: " + address
-		c, err := ParseCluster("c.yaml", []byte(framed("top", "alerts:"+entry)))
+		c, err := ParseCluster("c.yaml", []byte(fillTemplate("top", "alerts:"+entry)))
 		if err != nil {
 			t.Fatal(err)
 		}
-		said := strings.Join(c.Warnings, "\n")
-		if strings.Contains(said, "can post to this URL") != secret {
-			t.Errorf("%s: %s", address, said)
+		output := strings.Join(c.Warnings, "\n")
+		if strings.Contains(output, "can post to this URL") != secret {
+			t.Errorf("%s: %s", address, output)
 		}
-		_, twice := ParseCluster("c.yaml", []byte(framed("top", "alerts:"+entry+entry)))
+		_, twice := ParseCluster("c.yaml", []byte(fillTemplate("top", "alerts:"+entry+entry)))
 		shown := state.RedactTargets(c.Config.Alerts[0].ID)
-		if twice == nil || strings.Contains(said+shown+twice.Error(), "canary") == secret || state.RedactTargets(shown) != shown {
+		if twice == nil || strings.Contains(output+shown+twice.Error(), "canary") == secret || state.RedactTargets(shown) != shown {
 			t.Errorf("%s: %s: %v", address, shown, twice)
 		}
 	}
 }
 
-// TestHeaderInClear: it is refused in a new file, either remedy works, and a file that is in force is still read.
-func TestHeaderInClear(t *testing.T) {
+// TestSecretHeaderOverHTTP: it is refused in a new file, either remedy works, and a file that is in force is still read.
+func TestSecretHeaderOverHTTP(t *testing.T) {
 	file := func(address string) []byte {
-		return []byte(framed("top", "alerts:\n  - webhook: {url: '"+address+"', header_file: /etc/picket/hook}"))
+		return []byte(fillTemplate("top", "alerts:\n  - webhook: {url: '"+address+"', header_file: /etc/picket/hook}"))
 	}
 	_, err := ParseCluster("c.yaml", file("HTTP://example.org/hook"))
 	if err == nil || !strings.Contains(err.Error(), "c.yaml:3:20: the secret header would be sent to example.org unencrypted; use an https address") {
@@ -103,8 +103,8 @@ func TestHeaderInClear(t *testing.T) {
 	}
 }
 
-// TestSecretsOfPrograms: what seems to be a secret among a resource's values is warned of, and the remedy ends that.
-func TestSecretsOfPrograms(t *testing.T) {
+// TestSecretsInResourceValues: what seems to be a secret among a resource's values is warned of, and the remedy ends that.
+func TestSecretsInResourceValues(t *testing.T) {
 	for resource, advice := range map[string]string{
 		"- {ocf: 'heartbeat:Filesystem', params: {options: 'ro,password=canary'}}":        "write {file: /etc/picket/options}",
 		"- {ocf: 'heartbeat:Filesystem', params: {options: {file: /etc/picket/options}}}": "",
@@ -112,10 +112,10 @@ func TestSecretsOfPrograms(t *testing.T) {
 		"- {script: /etc/ha.d/resource.d/db, args: [--password, canary]}":                 "read it from a file",
 		"- {script: /etc/ha.d/resource.d/db, args: [--password-file, /etc/db, -P, 3306]}": "",
 	} {
-		_, warnings := meaning(t, framed("resource", resource))
-		said := strings.Join(warnings, "\n")
-		if strings.Contains(said, "appears to contain a secret") != (advice != "") || !strings.Contains(said, advice) || strings.Contains(said, "canary") {
-			t.Errorf("%s: %s", resource, said)
+		_, warnings := parseValid(t, fillTemplate("resource", resource))
+		output := strings.Join(warnings, "\n")
+		if strings.Contains(output, "appears to contain a secret") != (advice != "") || !strings.Contains(output, advice) || strings.Contains(output, "canary") {
+			t.Errorf("%s: %s", resource, output)
 		}
 	}
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// Least is the shortest time that a resource needs for a start and for a stop; zero where that is not known.
-type Least struct {
+// RequiredTimes is the shortest time that a resource needs for a start and for a stop; zero where that is not known.
+type RequiredTimes struct {
 	Start time.Duration `json:"start,omitempty"`
 	Stop  time.Duration `json:"stop,omitempty"`
 	// Interval is the time between two checks.
@@ -21,51 +21,51 @@ type Least struct {
 	Asked bool `json:"asked,omitempty"`
 }
 
-// unsetTimes says which times of a group the file leaves open, and of which resources the time between two checks.
-type unsetTimes struct {
+// unsetTimeouts says which times of a group the file leaves open, and of which resources the time between two checks.
+type unsetTimeouts struct {
 	start, stop bool
 	monitor     []ids.Resource
 }
 
-// Allow sets the times that the file leaves open to what the resources need. Times in the file stay as they are; a
+// ApplyRequiredTimes sets the times that the file leaves open to what the resources need. Times in the file stay as they are; a
 // warning names those that are shorter than the resource's own metadata asks for.
-func (c *Cluster) Allow(least map[ids.Resource]Least) (warnings []string) {
+func (c *Cluster) ApplyRequiredTimes(required map[ids.Resource]RequiredTimes) (warnings []string) {
 	for i := range c.Config.Groups {
 		g := &c.Config.Groups[i]
-		if o := c.unset[g.Name]; o.start || o.stop || len(o.monitor) > 0 {
+		if o := c.unsetTimeouts[g.Name]; o.start || o.stop || len(o.monitor) > 0 {
 			g.Resources = append([]state.ResourceConfig(nil), g.Resources...)
-			addTimes(g, o, least)
+			fillUnsetTimeouts(g, o, required)
 		}
 		for _, r := range g.Resources {
-			if l := least[r.ID]; l.Asked {
-				warnings = append(warnings, c.tooShort(r, "start_timeout", firstSet(r.StartTimeout, g.StartTimeout), l.Start)...)
-				warnings = append(warnings, c.tooShort(r, "stop_timeout", firstSet(r.StopTimeout, g.StopTimeout), l.Stop)...)
+			if l := required[r.ID]; l.Asked {
+				warnings = append(warnings, c.warnIfTooShort(r, "start_timeout", effectiveTimeout(r.StartTimeout, g.StartTimeout), l.Start)...)
+				warnings = append(warnings, c.warnIfTooShort(r, "stop_timeout", effectiveTimeout(r.StopTimeout, g.StopTimeout), l.Stop)...)
 			}
 		}
 	}
 	return warnings
 }
 
-func firstSet(d, group time.Duration) time.Duration {
+func effectiveTimeout(d, group time.Duration) time.Duration {
 	if d > 0 {
 		return d
 	}
 	return group
 }
 
-func (c *Cluster) tooShort(r state.ResourceConfig, key string, have, need time.Duration) []string {
+func (c *Cluster) warnIfTooShort(r state.ResourceConfig, key string, have, need time.Duration) []string {
 	if have >= need {
 		return nil
 	}
 	at := c.AtResource(r.ID)
 	at.Text = fmt.Sprintf("the %s of %s is %s, but the agent recommends at least %s; an operation that exceeds the timeout is killed",
-		key, r.ID, short(have), short(need))
-	at.Fix = "remove the key, or write '" + key + ": " + short(withMargin(need)) + "'"
+		key, r.ID, formatDuration(have), formatDuration(need))
+	at.Fix = "remove the key, or write '" + key + ": " + formatDuration(addKillMargin(need)) + "'"
 	return []string{at.Head()}
 }
 
-// addTimes sets the open times of one group and of its resources.
-func addTimes(g *state.GroupConfig, o unsetTimes, least map[ids.Resource]Least) {
+// fillUnsetTimeouts sets the open times of one group and of its resources.
+func fillUnsetTimeouts(g *state.GroupConfig, unset unsetTimeouts, required map[ids.Resource]RequiredTimes) {
 	add := func(sum *time.Duration, d time.Duration) {
 		if g.Parallel {
 			*sum = max(*sum, d)
@@ -74,44 +74,44 @@ func addTimes(g *state.GroupConfig, o unsetTimes, least map[ids.Resource]Least) 
 		}
 	}
 	var start, stop time.Duration
-	asked := Least{}
+	filled := RequiredTimes{}
 	for i := range g.Resources {
 		r := &g.Resources[i]
-		l := least[r.ID]
-		if o.start && r.StartTimeout == 0 {
+		l := required[r.ID]
+		if unset.start && r.StartTimeout == 0 {
 			r.StartTimeout = min(l.Start, state.MaxTimeout)
-			asked.Start += r.StartTimeout
+			filled.Start += r.StartTimeout
 		}
-		if o.stop && r.StopTimeout == 0 {
-			r.StopTimeout = min(withMargin(l.Stop), state.MaxTimeout)
-			asked.Stop += r.StopTimeout
+		if unset.stop && r.StopTimeout == 0 {
+			r.StopTimeout = min(addKillMargin(l.Stop), state.MaxTimeout)
+			filled.Stop += r.StopTimeout
 		}
-		if l.Interval > 0 && slices.Contains(o.monitor, r.ID) {
-			r.Monitor = min(max(l.Interval, minMonitor), state.MaxTimeout)
+		if l.Interval > 0 && slices.Contains(unset.monitor, r.ID) {
+			r.Monitor = min(max(l.Interval, minMonitorInterval), state.MaxTimeout)
 		}
 		add(&start, r.StartTimeout)
 		add(&stop, r.StopTimeout)
 	}
-	if asked.Start > 0 {
+	if filled.Start > 0 {
 		g.StartTimeout = max(g.StartTimeout, min(start+DefaultStartTimeout, state.MaxTimeout))
 	}
-	if asked.Stop > 0 {
+	if filled.Stop > 0 {
 		g.StopTimeout = max(g.StopTimeout, min(stop+DefaultStopTimeout, state.MaxTimeout))
 	}
 }
 
-// withMargin makes a stop_timeout of the time that a stop needs: the last quarter is for killing (resources/process,
+// addKillMargin makes a stop_timeout of the time that a stop needs: the last quarter is for killing (resources/process,
 // TakeDown).
-func withMargin(d time.Duration) time.Duration {
+func addKillMargin(d time.Duration) time.Duration {
 	return (d*4/3 + time.Second - 1).Truncate(time.Second)
 }
 
-// Unroomy takes the margin away again that Allow has added to a stop_timeout.
-func Unroomy(d time.Duration) time.Duration { return d * 3 / 4 }
+// RemoveKillMargin takes the margin away again that Allow has added to a stop_timeout.
+func RemoveKillMargin(d time.Duration) time.Duration { return d * 3 / 4 }
 
-// budgets sets the timeouts that a group does not name to the sum of its resources' ones, or to the longest for a
+// deriveGroupTimeouts sets the timeouts that a group does not name to the sum of its resources' ones, or to the longest for a
 // parallel group. Nodes that do not know log format 8 refuse a stop_timeout below twice the longest check.
-func (r *clusterReader) budgets(at ast.Node, g *state.GroupConfig, seen map[string]bool) {
+func (r *clusterReader) deriveGroupTimeouts(at ast.Node, g *state.GroupConfig, seen map[string]bool) {
 	add := func(sum *time.Duration, d time.Duration) {
 		if g.Parallel {
 			*sum = max(*sum, d)
@@ -120,11 +120,11 @@ func (r *clusterReader) budgets(at ast.Node, g *state.GroupConfig, seen map[stri
 		}
 	}
 	var start, stop, check time.Duration
-	o := unsetTimes{start: !seen["start_timeout"], stop: !seen["stop_timeout"]}
+	unset := unsetTimeouts{start: !seen["start_timeout"], stop: !seen["stop_timeout"]}
 	for i := range g.Resources {
 		res := &g.Resources[i]
 		if res.Monitor == 0 {
-			res.Monitor, o.monitor = DefaultMonitor, append(o.monitor, res.ID)
+			res.Monitor, unset.monitor = DefaultMonitor, append(unset.monitor, res.ID)
 		}
 		add(&start, res.StartTimeout)
 		add(&stop, res.StopTimeout)
@@ -133,21 +133,21 @@ func (r *clusterReader) budgets(at ast.Node, g *state.GroupConfig, seen map[stri
 			check = max(check, d.Timeout)
 		}
 	}
-	r.unset[g.Name] = o
+	r.unsetTimeouts[g.Name] = unset
 	if !seen["start_timeout"] {
 		g.StartTimeout = max(g.StartTimeout, min(start, time.Hour))
 	}
 	if !seen["stop_timeout"] {
 		g.StopTimeout = max(g.StopTimeout, min(max(stop, 2*check), time.Hour))
 	}
-	short := func(key string, have, need time.Duration, why string) {
+	failIfTooShort := func(key string, have, need time.Duration, why string) {
 		if have < need {
 			r.fail(at, "write '"+key+": "+need.String()+"', or remove the key to derive it from the timeouts of the resources",
 				"group %s has a %s of %v, which is too short for %s", g.Name, key, have, why)
 		}
 	}
 	for _, res := range g.Resources {
-		short("start_timeout", g.StartTimeout, res.StartTimeout, "a start of "+string(res.ID)+" of up to "+res.StartTimeout.String())
-		short("stop_timeout", g.StopTimeout, res.StopTimeout, "a stop of "+string(res.ID)+" of up to "+res.StopTimeout.String())
+		failIfTooShort("start_timeout", g.StartTimeout, res.StartTimeout, "a start of "+string(res.ID)+" of up to "+res.StartTimeout.String())
+		failIfTooShort("stop_timeout", g.StopTimeout, res.StopTimeout, "a stop of "+string(res.ID)+" of up to "+res.StopTimeout.String())
 	}
 }

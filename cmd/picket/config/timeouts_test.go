@@ -11,10 +11,10 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestAllow: times that a file leaves open come from what its resources ask for; those of a person stand.
-func TestAllow(t *testing.T) {
+// TestApplyRequiredTimes: times that a file leaves open come from what its resources ask for; those of a person stand.
+func TestApplyRequiredTimes(t *testing.T) {
 	pg, fs := ids.Resource("ocf:heartbeat:pgsql"), ids.Resource("filesystem:/data")
-	least := map[ids.Resource]Least{
+	required := map[ids.Resource]RequiredTimes{
 		pg: {Start: 120 * time.Second, Stop: 120 * time.Second, Interval: 30 * time.Second, Asked: true},
 		fs: {Start: time.Minute, Stop: time.Minute},
 	}
@@ -56,7 +56,7 @@ func TestAllow(t *testing.T) {
 			t.Fatalf("%s: %v", c.name, err)
 		}
 		before := f.Config.Groups[0].Resources[0]
-		warns := f.Allow(least)
+		warns := f.ApplyRequiredTimes(required)
 		g := f.Config.Groups[0]
 		if g.StartTimeout != c.start || g.StopTimeout != c.stop || g.Resources[0].StopTimeout != c.pgStop {
 			t.Errorf("%s: the group has %v and %v, its database %v to stop", c.name, g.StartTimeout, g.StopTimeout,
@@ -77,23 +77,23 @@ func TestAllow(t *testing.T) {
 	}
 }
 
-// TestAllowBounds: whatever is asked for, the result is one that can be applied.
-func TestAllowBounds(t *testing.T) {
+// TestApplyRequiredTimesStaysInBounds: whatever is asked for, the result is one that can be applied.
+func TestApplyRequiredTimesStaysInBounds(t *testing.T) {
 	text := "cluster: demo\nnodes: {node1: {}, node2: {}}\ngroups:\n  db:\n    nodes: [node1, node2]\n    resources:\n"
-	least := map[ids.Resource]Least{}
+	required := map[ids.Resource]RequiredTimes{}
 	for i := range MaxResources {
 		name := fmt.Sprint("d", i)
 		text += "      - {ocf: 'heartbeat:Dummy', name: " + name + "}\n"
-		least[ids.Resource("ocf:heartbeat:Dummy:"+name)] = Least{Start: 50 * time.Minute, Stop: time.Hour, Asked: true}
+		required[ids.Resource("ocf:heartbeat:Dummy:"+name)] = RequiredTimes{Start: 50 * time.Minute, Stop: time.Hour, Asked: true}
 	}
 	f, err := ParseCluster("c.yaml", []byte(text))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !slices.ContainsFunc(f.Config.Groups[0].Resources, func(r state.ResourceConfig) bool { return least[r.ID].Asked }) {
+	if !slices.ContainsFunc(f.Config.Groups[0].Resources, func(r state.ResourceConfig) bool { return required[r.ID].Asked }) {
 		t.Fatalf("the test knows no id: %s", f.Config.Groups[0].Resources[0].ID)
 	}
-	f.Allow(least)
+	f.ApplyRequiredTimes(required)
 	if err := state.CheckConfig(&f.Config); err != nil {
 		t.Error(err)
 	}

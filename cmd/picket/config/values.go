@@ -19,8 +19,8 @@ type field struct {
 	name string
 	key  ast.Node
 	val  ast.Node
-	// beside are all keys of its mapping, with their lines.
-	beside map[string]int
+	// siblingLines are all keys of its mapping, with their lines.
+	siblingLines map[string]int
 }
 
 // valueOrKey is the place for a message about a field's value: the key where there is no value.
@@ -39,21 +39,21 @@ func isNull(n ast.Node) bool {
 	return ok
 }
 
-// keys are the keys that a mapping may have.
-type keys struct {
-	known []string
-	later []string // planned, and refused with a message that says so
-	// fitting are the known keys that may be suggested, such as those of an entry's kind. If it is nil, all may be.
-	fitting []string
+// keySet are the keys that a mapping may have.
+type keySet struct {
+	known   []string
+	planned []string // planned, and refused with a message that says so
+	// suggestable are the known keys that may be suggested, such as those of an entry's kind. If it is nil, all may be.
+	suggestable []string
 	// hints are what to write for keys that belong elsewhere.
 	hints map[string]string
-	// other is the advice for a key that resembles none of them.
-	other string
+	// fallbackAdvice is the advice for a key that resembles none of them.
+	fallbackAdvice string
 }
 
-// fields returns a mapping's keys in file order; an empty value gives none. Anything else than a
+// readMapping returns a mapping's keys in file order; an empty value gives none. Anything else than a
 // mapping, and a key given twice, is an error.
-func (d *doc) fields(n ast.Node, what, example string) []field {
+func (d *document) readMapping(n ast.Node, what, example string) []field {
 	if isNull(n) {
 		return nil
 	}
@@ -65,16 +65,16 @@ func (d *doc) fields(n ast.Node, what, example string) []field {
 		values = []*ast.MappingValueNode{m}
 	default:
 		if s, ok := n.(*ast.SequenceNode); ok && len(s.Values) == 0 {
-			d.failCorrecting(n, correction{"value", "[]", []string{"{}"}, "write %s"}, "%s must be a mapping of keys to values, not a list", what)
+			d.failWithCorrection(n, correction{"value", "[]", []string{"{}"}, "write %s"}, "%s must be a mapping of keys to values, not a list", what)
 			return nil
-		} else if ok && s.IsFlowStyle && !slices.ContainsFunc(s.Values, notPair) {
-			d.failEdit(n, enclosing("{}"), "replace [ and ] with { and }", "%s must be a mapping of keys to values, not a list", what)
-			return nil
-		}
-		if line, _ := positionOf(n); d.failHint(d.likelyCause(line)) {
+		} else if ok && s.IsFlowStyle && !slices.ContainsFunc(s.Values, isNotSinglePair) {
+			d.failWithEdit(n, replaceBracketsEdit("{}"), "replace [ and ] with { and }", "%s must be a mapping of keys to values, not a list", what)
 			return nil
 		}
-		d.fail(n, cmp.Or(listFix(n), "write "+example), "%s must be a mapping of keys to values, not %s", what, kindOf(n))
+		if line, _ := positionOf(n); d.failWithHint(d.diagnoseLine(line)) {
+			return nil
+		}
+		d.fail(n, cmp.Or(adviceForNamedList(n), "write "+example), "%s must be a mapping of keys to values, not %s", what, describeValue(n))
 		return nil
 	}
 	var out []field
@@ -88,7 +88,7 @@ func (d *doc) fields(n ast.Node, what, example string) []field {
 		line, _ := positionOf(v.Key)
 		if first, dup := seen[name]; dup {
 			fix := "merge the two into one"
-			if first != line && d.line(first) == d.line(line) && d.removal(field{key: v.Key, val: v.Value}) == removeThisLine {
+			if first != line && d.line(first) == d.line(line) && d.adviceToRemove(field{key: v.Key, val: v.Value}) == removeThisLine {
 				fix = removeThisLine
 			}
 			d.fail(v.Key, fix, "key '%s' appears twice in %s (first on line %d)",
@@ -96,84 +96,84 @@ func (d *doc) fields(n ast.Node, what, example string) []field {
 			continue
 		}
 		seen[name] = line
-		out = append(out, field{name: name, key: v.Key, val: v.Value, beside: seen})
+		out = append(out, field{name: name, key: v.Key, val: v.Value, siblingLines: seen})
 	}
 	return out
 }
 
-// known reports whether the field's key is one of k.known, and records an error when it is not.
-func (d *doc) known(f field, what string, k keys) bool {
+// checkKey reports whether the field's key is one of k.known, and records an error when it is not.
+func (d *document) checkKey(f field, what string, k keySet) bool {
 	for _, n := range k.known {
 		if f.name == n {
 			return true
 		}
 	}
-	for _, n := range k.later {
+	for _, n := range k.planned {
 		if f.name == n {
 			d.fail(f.key, "remove it", "'%s' in %s is not supported by this version of picket", n, what)
 			return false
 		}
 	}
 	if h := k.hints[f.name]; h != "" {
-		d.fail(f.key, h, "'%s' is not allowed in %s", redactedClip(f.name), what)
+		d.fail(f.key, h, "'%s' is not allowed in %s", redactAndClip(f.name), what)
 		return false
 	}
 	if s, dash := strings.CutPrefix(f.name, "-"); dash && slices.Contains(k.known, s) {
 		d.fail(f.key, "write '- "+s+"'", "a space is missing after the dash")
 		return false
 	}
-	fitting := k.known
-	if k.fitting != nil {
-		fitting = k.fitting
+	suggestable := k.known
+	if k.suggestable != nil {
+		suggestable = k.suggestable
 	}
-	unknown := fmt.Sprintf("unknown key '%s' in %s", redactedClip(f.name), what)
-	setting, kind, meant := settingOf(f.name), kindByKeys(f.val), synonym(f.name, fitting)
+	unknown := fmt.Sprintf("unknown key '%s' in %s", redactAndClip(f.name), what)
+	setting, kind, intended := findForeignSetting(f.name), guessKindFromKeys(f.val), resolveSynonym(f.name, suggestable)
 	switch {
-	case !d.nodeFile && isCustomCheck(f):
-		d.fail(f.key, d.removal(f)+": "+noCustomChecks, "%s", unknown)
-	case meant != "":
-		d.failRename(f, meant, "write '%s' instead", unknown)
-	case setting != nil && d.nodeFile:
-		d.fail(f.key, d.removal(f), "'%s' is a setting of %s, not a key of %s", f.name, setting.of, what)
+	case !d.isNodeFile && isCustomCheck(f):
+		d.fail(f.key, d.adviceToRemove(f)+": "+noCustomChecksAdvice, "%s", unknown)
+	case intended != "":
+		d.failMisnamedKey(f, intended, "write '%s' instead", unknown)
+	case setting != nil && d.isNodeFile:
+		d.fail(f.key, d.adviceToRemove(f), "'%s' is a setting of %s, not a key of %s", f.name, setting.product, what)
 	case setting != nil:
-		d.fail(f.key, d.removal(f)+": "+setting.here, "'%s' is a setting of %s, not a key of %s", f.name, setting.of, what)
-	case kind != "" && !d.nodeFile:
+		d.fail(f.key, d.adviceToRemove(f)+": "+setting.advice, "'%s' is a setting of %s, not a key of %s", f.name, setting.product, what)
+	case kind != "" && !d.isNodeFile:
 		d.fail(f.key, "if it is a "+kind+", indent it and its contents so that it is under '"+kind+"s:'", "%s", unknown)
-	case d.home(f.name) != "":
-		d.fail(f.key, d.home(f.name), "'%s' is not allowed in %s", f.name, what)
-	case nearest(f.name, fitting) != "":
-		d.failRename(f, nearest(f.name, fitting), didYouMean, unknown)
+	case d.adviceForMisplacedKey(f.name) != "":
+		d.fail(f.key, d.adviceForMisplacedKey(f.name), "'%s' is not allowed in %s", f.name, what)
+	case closestWord(f.name, suggestable) != "":
+		d.failMisnamedKey(f, closestWord(f.name, suggestable), didYouMean, unknown)
 	default:
-		d.fail(f.key, cmp.Or(k.other, "the valid keys are "+strings.Join(fitting, ", ")), "%s", unknown)
+		d.fail(f.key, cmp.Or(k.fallbackAdvice, "the valid keys are "+strings.Join(suggestable, ", ")), "%s", unknown)
 	}
 	return false
 }
 
-// failRename records an error at a key that is probably meant to be another one.
-func (d *doc) failRename(f field, key, advice, text string) {
-	if line, has := f.beside[key]; has {
+// failMisnamedKey records an error at a key that is probably meant to be another one.
+func (d *document) failMisnamedKey(f field, key, advice, text string) {
+	if line, has := f.siblingLines[key]; has {
 		d.fail(f.key, fmt.Sprintf("if it means '%s', keep only one of the two; the other is on line %d", key, line), "%s", text)
 		return
 	}
-	d.failCorrecting(f.key, correction{"key", f.name, []string{key}, advice}, "%s", text)
+	d.failWithCorrection(f.key, correction{"key", f.name, []string{key}, advice}, "%s", text)
 }
 
 const removeThisLine = "remove this line"
 
-// removal is the advice to take a key out with its value.
-func (d *doc) removal(f field) string {
+// adviceToRemove is the advice to take a key out with its value.
+func (d *document) adviceToRemove(f field) string {
 	line, col := positionOf(f.key)
-	code, _ := comment(d.line(line))
+	code, _ := splitComment(d.line(line))
 	if at, _ := positionOf(f.val); isNull(f.val) || at == line {
-		if len(code)-len(strings.TrimLeft(code, " ")) == col-1 && bracketsOpened(code) == 0 && !d.goesOn(line) {
+		if len(code)-len(strings.TrimLeft(code, " ")) == col-1 && countOpenBrackets(code) == 0 && !d.continuesOnNextLine(line) {
 			return removeThisLine
 		}
 	}
 	return "remove the key and its value"
 }
 
-// items returns a sequence's entries; an empty value gives none, and a mapping is one entry.
-func (d *doc) items(n ast.Node, what, example string) []ast.Node {
+// readList returns a sequence's entries; an empty value gives none, and a mapping is one entry.
+func (d *document) readList(n ast.Node, what, example string) []ast.Node {
 	if isNull(n) {
 		return nil
 	}
@@ -181,31 +181,31 @@ func (d *doc) items(n ast.Node, what, example string) []ast.Node {
 	case *ast.SequenceNode:
 		return s.Values
 	case *ast.MappingNode, *ast.MappingValueNode: // one entry without its dash
-		if meantAsList(n) {
-			d.failEdit(n, enclosing("[]"), "replace { and } with [ and ]", "%s must be a list, not a mapping", what)
+		if isMeantAsList(n) {
+			d.failWithEdit(n, replaceBracketsEdit("[]"), "replace { and } with [ and ]", "%s must be a list, not a mapping", what)
 			return nil
 		}
 		return []ast.Node{n}
 	}
-	d.fail(n, "write "+example, "%s must be a list, not %s", what, kindOf(n))
+	d.fail(n, "write "+example, "%s must be a list, not %s", what, describeValue(n))
 	return nil
 }
 
-// text returns a scalar on one line as it is written.
-func (d *doc) text(f field, what, example string) (string, bool) {
+// readText returns a scalar on one line as it is written.
+func (d *document) readText(f field, what, example string) (string, bool) {
 	if isNull(f.val) {
 		d.fail(f.key, "write "+example, "%s has no value", what)
 		return "", false
 	}
 	s, ok := scalarText(f.val)
 	if !ok {
-		d.fail(f.val, "write "+example, "%s must be a single line of text, not %s", what, kindOf(f.val))
+		d.fail(f.val, "write "+example, "%s must be a single line of text, not %s", what, describeValue(f.val))
 	}
 	return s, ok
 }
 
-// boolean accepts true and false alone: words such as on and yes are text in YAML 1.2.
-func (d *doc) boolean(f field, what string) bool {
+// readBool accepts true and false alone: words such as on and yes are text in YAML 1.2.
+func (d *document) readBool(f field, what string) bool {
 	if b, ok := f.val.(*ast.BoolNode); ok {
 		return b.Value
 	}
@@ -214,8 +214,8 @@ func (d *doc) boolean(f field, what string) bool {
 	case word == "true" || word == "false": // in quotes, or in capitals
 		return word == "true"
 	case slices.Contains(wordsForOn, word), slices.Contains(wordsForOff, word):
-		meant := strconv.FormatBool(slices.Contains(wordsForOn, word))
-		d.failCorrecting(f.val, correction{"value", s, []string{meant}, "write %s"}, "%s must be true or false", what)
+		intended := strconv.FormatBool(slices.Contains(wordsForOn, word))
+		d.failWithCorrection(f.val, correction{"value", s, []string{intended}, "write %s"}, "%s must be true or false", what)
 	default:
 		d.fail(f.valueOrKey(), "write true or false", "%s must be true or false", what)
 	}
@@ -228,41 +228,41 @@ var (
 	wordsForOff = []string{"off", "no", "n", "false", "disabled", "disable", "none", "never"}
 )
 
-// duration accepts a Go duration ("200ms", "1m30s") from lo to hi; on error it returns def.
-func (d *doc) duration(f field, what string, def, lo, hi time.Duration) time.Duration {
-	example := "a duration with its unit, such as " + short(exampleDuration(def, lo, hi))
-	s, ok := d.text(f, what, example)
+// readDuration accepts a Go duration ("200ms", "1m30s") from lo to hi; on error it returns def.
+func (d *document) readDuration(f field, what string, def, lo, hi time.Duration) time.Duration {
+	example := "a duration with its unit, such as " + formatDuration(exampleDuration(def, lo, hi))
+	s, ok := d.readText(f, what, example)
 	if !ok {
 		return def
 	}
 	v, err := time.ParseDuration(s)
 	if err != nil {
-		advice, readings := durationReadings(s)
-		c := correction{what: "value", word: s, advice: advice}
+		advice, readings := guessDurations(s)
+		c := correction{wordKind: "value", word: s, adviceFormat: advice}
 		for _, r := range readings {
 			if v, _ = time.ParseDuration(r); v >= lo && v <= hi {
 				c.candidates = append(c.candidates, r)
 			}
 		}
 		if len(c.candidates) > 0 {
-			d.failCorrecting(f.val, c, "%s: '%s' is not a duration", what, clip(s))
+			d.failWithCorrection(f.val, c, "%s: '%s' is not a duration", what, clip(s))
 			return def
 		}
 		if len(readings) != 1 {
-			d.fail(f.val, "write "+example, "%s: '%s' is not a duration from %s to %s", what, clip(s), short(lo), short(hi))
+			d.fail(f.val, "write "+example, "%s: '%s' is not a duration from %s to %s", what, clip(s), formatDuration(lo), formatDuration(hi))
 			return def
 		}
 	}
 	if v < lo || v > hi {
-		d.fail(f.valueOrKey(), "", "%s is %s, but must be between %s and %s", what, short(v), short(lo), short(hi))
+		d.fail(f.valueOrKey(), "", "%s is %s, but must be between %s and %s", what, formatDuration(v), formatDuration(lo), formatDuration(hi))
 		return def
 	}
 	return v
 }
 
 var (
-	quantity = regexp.MustCompile(`^([0-9]+(?:[.,][0-9]+)?)\s*([a-z]*)$`)
-	units    = map[string]time.Duration{"ms": time.Millisecond, "msec": time.Millisecond, "millisecond": time.Millisecond,
+	quantityPattern = regexp.MustCompile(`^([0-9]+(?:[.,][0-9]+)?)\s*([a-z]*)$`)
+	durationUnits   = map[string]time.Duration{"ms": time.Millisecond, "msec": time.Millisecond, "millisecond": time.Millisecond,
 		"s": time.Second, "sec": time.Second, "second": time.Second, "m": time.Minute, "min": time.Minute,
 		"minute": time.Minute, "h": time.Hour, "hr": time.Hour, "hour": time.Hour, "d": 24 * time.Hour, "day": 24 * time.Hour}
 )
@@ -275,9 +275,9 @@ func exampleDuration(def, lo, hi time.Duration) time.Duration {
 	return min(max(10*time.Second, lo), hi)
 }
 
-// durationReadings returns the durations that an invalid one may mean, and the advice with which to propose them.
-func durationReadings(s string) (advice string, readings []string) {
-	m := quantity.FindStringSubmatch(strings.ToLower(strings.TrimSpace(s)))
+// guessDurations returns the durations that an invalid one may mean, and the advice with which to propose them.
+func guessDurations(s string) (advice string, readings []string) {
+	m := quantityPattern.FindStringSubmatch(strings.ToLower(strings.TrimSpace(s)))
 	if m == nil {
 		return "", nil
 	}
@@ -289,18 +289,18 @@ func durationReadings(s string) (advice string, readings []string) {
 	if m[2] == "" {
 		return "write the unit: %s", []string{n + "s", n + "ms", n + "m"}
 	}
-	unit, ok := units[m[2]]
+	unit, ok := durationUnits[m[2]]
 	if !ok {
-		unit, ok = units[strings.TrimSuffix(m[2], "s")]
+		unit, ok = durationUnits[strings.TrimSuffix(m[2], "s")]
 	}
 	if !ok {
 		return "", nil
 	}
-	return "write %s", []string{short(time.Duration(v * float64(unit)))}
+	return "write %s", []string{formatDuration(time.Duration(v * float64(unit)))}
 }
 
-// short renders a duration without trailing zero units: 30s, not 30.000s or 0h0m30s.
-func short(d time.Duration) string {
+// formatDuration renders a duration without trailing zero units: 30s, not 30.000s or 0h0m30s.
+func formatDuration(d time.Duration) string {
 	s := d.String()
 	if strings.HasSuffix(s, "m0s") {
 		s = s[:len(s)-2]
@@ -311,9 +311,9 @@ func short(d time.Duration) string {
 	return s
 }
 
-// integer accepts a decimal whole number from lo to hi; on error it returns lo.
-func (d *doc) integer(f field, what string, lo, hi int) int {
-	s, ok := d.text(f, what, strconv.Itoa(lo))
+// readInt accepts a decimal whole number from lo to hi; on error it returns lo.
+func (d *document) readInt(f field, what string, lo, hi int) int {
+	s, ok := d.readText(f, what, strconv.Itoa(lo))
 	if !ok {
 		return lo
 	}
@@ -338,7 +338,7 @@ func scalarText(n ast.Node) (string, bool) {
 	return "", false
 }
 
-func kindOf(n ast.Node) string {
+func describeValue(n ast.Node) string {
 	switch n.(type) {
 	case *ast.MappingNode, *ast.MappingValueNode:
 		return "a mapping"
@@ -350,33 +350,33 @@ func kindOf(n ast.Node) string {
 		return "nothing"
 	}
 	if s, ok := scalarText(n); ok {
-		return "'" + clip(blot(s, "")) + "'"
+		return "'" + clip(redactLine(s, "")) + "'"
 	}
 	return "this value"
 }
 
-// name is one of several names or addresses, with its place.
-type name struct {
+// listedName is one of several names or addresses, with its place.
+type listedName struct {
 	text string
 	at   ast.Node
 }
 
-// names reads a list of names or addresses, which hold neither blanks nor commas: [a, b], "a, b", or a alone.
-func (d *doc) names(n ast.Node, what, example, each string) []name {
+// readNames reads a list of names or addresses, which hold neither blanks nor commas: [a, b], "a, b", or a alone.
+func (d *document) readNames(n ast.Node, what, example, each string) []listedName {
 	items := []ast.Node{n}
 	if _, ok := scalarText(n); !ok || isNull(n) {
-		items = d.items(n, what, example)
+		items = d.readList(n, what, example)
 	}
-	var out []name
+	var out []listedName
 	for _, it := range items {
 		s, ok := scalarText(it)
-		if own := strings.Join(keysOf(it), ", "); it == n && own != "" && redactedClip(own) == own &&
-			!slices.ContainsFunc(pairs(it), func(p *ast.MappingValueNode) bool { return !isNull(p.Value) }) {
+		if own := strings.Join(mappingKeys(it), ", "); it == n && own != "" && redactAndClip(own) == own &&
+			!slices.ContainsFunc(mappingPairs(it), func(p *ast.MappingValueNode) bool { return !isNull(p.Value) }) {
 			d.fail(it, "write ["+own+"] instead", "%s must be a list, not a mapping", what)
 			continue
 		}
 		if !ok || isNull(it) {
-			d.fail(it, "write "+example, "%s: expected %s, not %s", what, each, kindOf(it))
+			d.fail(it, "write "+example, "%s: expected %s, not %s", what, each, describeValue(it))
 			continue
 		}
 		parts := strings.FieldsFunc(s, func(r rune) bool { return r == ',' || r == ' ' })
@@ -384,14 +384,14 @@ func (d *doc) names(n ast.Node, what, example, each string) []name {
 			parts = []string{s}
 		}
 		for _, p := range parts {
-			out = append(out, name{p, it})
+			out = append(out, listedName{p, it})
 		}
 	}
 	return out
 }
 
 // checkName refuses what is no name of a node, group or cluster, with the name that was probably meant.
-func (d *doc) checkName(n ast.Node, in, what, s string) bool {
+func (d *document) checkName(n ast.Node, prefix, what, s string) bool {
 	err := ids.CheckName(what, s)
 	if err == nil {
 		return true
@@ -400,31 +400,31 @@ func (d *doc) checkName(n ast.Node, in, what, s string) bool {
 	if strings.HasPrefix(what, "node") {
 		advice += " if that is the name that picket status shows"
 	}
-	if meant := validName(what, s); meant != "" {
-		d.failCorrecting(n, correction{"name", s, []string{meant}, advice}, "%s%s", in, err)
+	if intended := closestValidName(what, s); intended != "" {
+		d.failWithCorrection(n, correction{"name", s, []string{intended}, advice}, "%s%s", prefix, err)
 	} else {
-		d.fail(n, "", "%s%s", in, err)
+		d.fail(n, "", "%s%s", prefix, err)
 	}
 	return false
 }
 
-var noName = regexp.MustCompile(`[^a-z0-9]+`)
+var invalidNameCharsPattern = regexp.MustCompile(`[^a-z0-9]+`)
 
-// validName returns the valid name that is closest to s, or "".
-func validName(what, s string) string {
+// closestValidName returns the valid name that is closest to s, or "".
+func closestValidName(what, s string) string {
 	if strings.HasPrefix(what, "node") { // nodes have the first part of their machine's name
 		s, _, _ = strings.Cut(s, ".")
 	}
-	s = strings.Trim(noName.ReplaceAllString(strings.ToLower(s), "-"), "-")
+	s = strings.Trim(invalidNameCharsPattern.ReplaceAllString(strings.ToLower(s), "-"), "-")
 	if ids.CheckName(what, s) != nil {
 		return ""
 	}
 	return s
 }
 
-// interfaceName reads the name of a NIC.
-func (d *doc) interfaceName(f field) string {
-	s, ok := d.text(f, "interface", "the name of a network interface, such as eth0")
+// readInterfaceName reads the name of a NIC.
+func (d *document) readInterfaceName(f field) string {
+	s, ok := d.readText(f, "interface", "the name of a network interface, such as eth0")
 	if !ok {
 		return ""
 	}
@@ -439,8 +439,8 @@ func (d *doc) interfaceName(f field) string {
 	return s
 }
 
-// parseLimit reads "COUNT in WINDOW".
-func parseLimit(s string) (count int, window time.Duration, ok bool) {
+// parseRateLimit reads "COUNT in WINDOW".
+func parseRateLimit(s string) (count int, window time.Duration, ok bool) {
 	w := strings.Fields(s)
 	if len(w) != 3 || w[1] != "in" {
 		return 0, 0, false

@@ -13,20 +13,20 @@ import (
 
 const watchdogExample = "'- watchdog: {}', or '- watchdog: {timeout: 10s}'"
 
-// watchdogEntry reads an entry of a fence list that has the key watchdog; is reports whether it has.
-func (r *clusterReader) watchdogEntry(node ids.Node, n ast.Node) (w *state.WatchdogConfig, is bool) {
+// readWatchdogEntry reads an entry of a fence list that has the key watchdog; is reports whether it has.
+func (r *clusterReader) readWatchdogEntry(node ids.Node, n ast.Node) (w *state.WatchdogConfig, isWatchdog bool) {
 	if s, ok := scalarText(n); ok && s == "watchdog" {
 		r.fail(n, "write "+watchdogExample, "the watchdog entry of %s needs a colon", node)
 		return &state.WatchdogConfig{}, true
 	}
-	if !slices.Contains(keysOf(n), "watchdog") {
+	if !slices.Contains(mappingKeys(n), "watchdog") {
 		return nil, false
 	}
 	w = &state.WatchdogConfig{}
-	for _, f := range r.fields(n, "a watchdog of "+string(node), watchdogExample) {
+	for _, f := range r.readMapping(n, "a watchdog of "+string(node), watchdogExample) {
 		switch f.name {
 		case "watchdog":
-			r.watchdogOptions(node, f, w)
+			r.readWatchdogOptions(node, f, w)
 		case "level":
 			r.fail(f.key, "remove the level",
 				"the watchdog of %s cannot have a level, because it runs in parallel with all levels and the first to confirm the node down wins",
@@ -35,7 +35,7 @@ func (r *clusterReader) watchdogEntry(node ids.Node, n ast.Node) (w *state.Watch
 			r.fail(f.key, "split it into two entries, each starting with '- '",
 				"'%s' and 'watchdog' of %s are in the same entry", f.name, node)
 		default:
-			r.known(f, "a watchdog entry of "+string(node), keys{
+			r.checkKey(f, "a watchdog entry of "+string(node), keySet{
 				known: []string{"watchdog"},
 				hints: map[string]string{
 					"timeout": "write '- watchdog: {timeout: 10s}'", "pretimeout": "write '- watchdog: {pretimeout: 2s}'"},
@@ -45,30 +45,30 @@ func (r *clusterReader) watchdogEntry(node ids.Node, n ast.Node) (w *state.Watch
 	return w, true
 }
 
-var watchdogKeys = keys{known: []string{"timeout", "pretimeout"}}
+var watchdogKeys = keySet{known: []string{"timeout", "pretimeout"}}
 
 var watchdogExamples = map[string]time.Duration{"timeout": 10 * time.Second, "pretimeout": 2 * time.Second}
 
-// watchdogOptions reads what stands behind `watchdog:`; nothing is the same as {}.
-func (r *clusterReader) watchdogOptions(node ids.Node, f field, w *state.WatchdogConfig) {
+// readWatchdogOptions reads what stands behind `watchdog:`; nothing is the same as {}.
+func (r *clusterReader) readWatchdogOptions(node ids.Node, f field, w *state.WatchdogConfig) {
 	what := "watchdog of " + string(node)
-	r.places["watchdog/"+string(node)] = f.key
+	r.astNodes["watchdog/"+string(node)] = f.key
 	if s, _ := scalarText(f.val); slices.Contains(wordsForOff, strings.ToLower(s)) {
 		r.fail(f.val, "remove it; a node without this entry uses no watchdog", "the %s cannot be set to '%s'", what, clip(s))
 		return
 	}
-	for _, k := range r.fields(f.val, "the "+what, "{}, or {timeout: 10s}") {
+	for _, k := range r.readMapping(f.val, "the "+what, "{}, or {timeout: 10s}") {
 		if k.name == "device" {
 			r.fail(k.key,
 				"remove it, and set 'watchdog' in "+DefaultConfigPath+" on "+string(node)+" to the path of the device",
 				"the watchdog device of %s belongs in its node configuration, not in the cluster configuration", node)
 			continue
 		}
-		if !r.known(k, "the "+what, watchdogKeys) {
+		if !r.checkKey(k, "the "+what, watchdogKeys) {
 			continue
 		}
-		v := r.watchdogSeconds(k, what+": "+k.name, watchdogExamples[k.name])
-		if r.places["watchdog/"+string(node)+"/"+k.name] = k.valueOrKey(); k.name == "timeout" {
+		v := r.readWatchdogSeconds(k, what+": "+k.name, watchdogExamples[k.name])
+		if r.astNodes["watchdog/"+string(node)+"/"+k.name] = k.valueOrKey(); k.name == "timeout" {
 			w.Timeout = v
 		} else {
 			w.Pretimeout = v
@@ -76,24 +76,24 @@ func (r *clusterReader) watchdogOptions(node ids.Node, f field, w *state.Watchdo
 	}
 }
 
-// watchdogSeconds reads whole seconds: drivers take no fractions (WDIOC_SETTIMEOUT).
-func (r *clusterReader) watchdogSeconds(f field, what string, def time.Duration) time.Duration {
-	before := len(r.errs) + r.more
-	v := r.duration(f, what, def, time.Second, state.MaxWatchdogTimeout)
-	if len(r.errs)+r.more > before {
+// readWatchdogSeconds reads whole seconds: drivers take no fractions (WDIOC_SETTIMEOUT).
+func (r *clusterReader) readWatchdogSeconds(f field, what string, def time.Duration) time.Duration {
+	before := len(r.errs) + r.omittedErrs
+	v := r.readDuration(f, what, def, time.Second, state.MaxWatchdogTimeout)
+	if len(r.errs)+r.omittedErrs > before {
 		return def
 	}
 	if v%time.Second != 0 {
 		up := v.Truncate(time.Second) + time.Second
 		written, _ := scalarText(f.val)
-		r.failCorrecting(f.val, correction{"value", written, []string{short(up)}, "write %s"}, "%s is %s, but must be a whole number of seconds", what, short(v))
+		r.failWithCorrection(f.val, correction{"value", written, []string{formatDuration(up)}, "write %s"}, "%s is %s, but must be a whole number of seconds", what, formatDuration(v))
 		return def
 	}
 	return v
 }
 
-func (r *clusterReader) watchdogEvidence(f field) {
-	s, ok := r.text(f, "watchdog_evidence", state.EvidenceAny)
+func (r *clusterReader) readWatchdogEvidence(f field) {
+	s, ok := r.readText(f, "watchdog_evidence", state.EvidenceAny)
 	if !ok {
 		return
 	}
@@ -115,14 +115,14 @@ func (r *clusterReader) checkWatchdogs() {
 		if n.Watchdog == nil {
 			continue
 		}
-		at := r.places["watchdog/"+string(n.Name)]
+		at := r.astNodes["watchdog/"+string(n.Name)]
 		tw := r.cfg.WatchdogTimeout(n.Name)
-		if own := r.places["watchdog/"+string(n.Name)+"/timeout"]; own != nil {
+		if own := r.astNodes["watchdog/"+string(n.Name)+"/timeout"]; own != nil {
 			at = own
-		} else if r.timingPlaces["watchdog"] != nil {
-			at = r.timingPlaces["watchdog"]
-		} else if r.timingPlaces["lease"] != nil {
-			at = r.timingPlaces["lease"]
+		} else if r.timingASTNodes["watchdog"] != nil {
+			at = r.timingASTNodes["watchdog"]
+		} else if r.timingASTNodes["lease"] != nil {
+			at = r.timingASTNodes["lease"]
 		}
 		if err := state.CheckWatchdogTiming(r.cfg.Timing, n.Name, tw); err != nil {
 			r.fail(at,
@@ -131,16 +131,16 @@ func (r *clusterReader) checkWatchdogs() {
 			continue
 		}
 		if p := n.Watchdog.Pretimeout; p >= tw {
-			r.fail(r.places["watchdog/"+string(n.Name)+"/pretimeout"], "",
-				"the pretimeout of %s is %s, but must be less than the timeout of %s", n.Name, short(p), short(tw))
+			r.fail(r.astNodes["watchdog/"+string(n.Name)+"/pretimeout"], "",
+				"the pretimeout of %s is %s, but must be less than the timeout of %s", n.Name, formatDuration(p), formatDuration(tw))
 		}
 		if len(n.Fence) > 0 {
 			continue
 		}
 		w := r.cfg.WatchdogBound(n.Name, false)
-		r.warn(r.places["watchdog/"+string(n.Name)],
+		r.warn(r.astNodes["watchdog/"+string(n.Name)],
 			"for faster failover, also give the node a fence device: "+ipmiExample(n.Name),
 			"%s can be fenced only by its watchdog, so failover takes up to %s; if the watchdog is not usable (run picket doctor on %s), failover requires manual confirmation",
-			n.Name, short(w.Round(100*time.Millisecond)), n.Name)
+			n.Name, formatDuration(w.Round(100*time.Millisecond)), n.Name)
 	}
 }

@@ -14,34 +14,34 @@ import (
 	"github.com/goccy/go-yaml/token"
 )
 
-// doc is one YAML file being read. It collects findings instead of stopping at the first.
-type doc struct {
-	file  string
-	lines []string
-	errs  []Diag
-	warns []Diag
-	more  int
-	// unparsed says that the errors kept the text from becoming a tree.
-	unparsed bool
-	// nodeFile is set for a node configuration.
-	nodeFile bool
+// document is one YAML file being read. It collects findings instead of stopping at the first.
+type document struct {
+	file        string
+	lines       []string
+	errs        []Diag
+	warns       []Diag
+	omittedErrs int
+	// parseFailed says that the errors kept the text from becoming a tree.
+	parseFailed bool
+	// isNodeFile is set for a node configuration.
+	isNodeFile bool
 }
 
 // Bounds on the text, checked before the parser runs: it recurses once per nesting level, and a Go
 // stack that overflows cannot be recovered from; and its time grows with the square of the keys of one
 // mapping (0.3 s for 10,000). No file that keeps to the limits of docs/reference/cluster-configuration.md comes near them.
 const (
-	maxKeys   = 1024    // of one mapping
-	maxLine   = 8 << 10 // bytes of one line
-	maxIndent = 64      // leading blanks of one line
-	maxFlow   = 8       // [ and { inside each other
-	maxMarks  = 8       // "- " and "? " on one line
+	maxMappingKeys    = 1024    // of one mapping
+	maxLineLength     = 8 << 10 // bytes of one line
+	maxIndent         = 64      // leading blanks of one line
+	maxFlowDepth      = 8       // [ and { inside each other
+	maxEntriesPerLine = 8       // "- " and "? " on one line
 )
 
 // parse returns a file's text and the root of its tree, which is nil where errors were recorded or the file is empty.
 // validate reads a text as a whole file of this kind.
-func (d *doc) parse(data []byte, limit int, validate func(string) (any, error)) (text string, root ast.Node) {
-	defer func() { d.unparsed = len(d.errs) > 0 }()
+func (d *document) parse(data []byte, limit int, validate func(string) (any, error)) (text string, root ast.Node) {
+	defer func() { d.parseFailed = len(d.errs) > 0 }()
 	if len(data) <= 2*limit+4 { // UTF-16 takes twice the room
 		text = d.decode(data)
 	}
@@ -52,12 +52,12 @@ func (d *doc) parse(data []byte, limit int, validate func(string) (any, error)) 
 		d.failAt(0, 0, "", "the file is larger than the maximum of %d bytes", limit)
 		return "", nil
 	}
-	text = d.readTabs(text, validate)
+	text = d.expandMarginTabs(text, validate)
 	return text, d.parseTree(text)
 }
 
 // parseTree checks the bounds and returns the root node, or nil.
-func (d *doc) parseTree(text string) (root ast.Node) {
+func (d *document) parseTree(text string) (root ast.Node) {
 	if !d.checkLines() {
 		return nil
 	}
@@ -74,7 +74,7 @@ func (d *doc) parseTree(text string) (root ast.Node) {
 	}
 	f, err := parser.Parse(tokens, 0, parser.AllowDuplicateMapKey())
 	if err != nil {
-		d.syntax(err, tokens)
+		d.failSyntax(err, tokens)
 		return nil
 	}
 	var bodies []*ast.DocumentNode
@@ -94,21 +94,21 @@ func (d *doc) parseTree(text string) (root ast.Node) {
 }
 
 // checkLines checks the shape of lines.
-func (d *doc) checkLines() bool {
+func (d *document) checkLines() bool {
 	for i, l := range d.lines {
 		trimmed := strings.TrimLeft(l, " ")
 		indent := len(l) - len(trimmed)
 		switch {
-		case foreignComment.MatchString(l):
+		case foreignCommentPattern.MatchString(l):
 			d.failAt(i+1, indent+1, "write '# ' before it", "a YAML comment must start with '#'")
-		case len(l) > maxLine:
-			d.failAt(i+1, 1, "", "the line is %d bytes long, but the maximum is %d", len(l), maxLine)
+		case len(l) > maxLineLength:
+			d.failAt(i+1, 1, "", "the line is %d bytes long, but the maximum is %d", len(l), maxLineLength)
 		case strings.HasPrefix(trimmed, "\t") && strings.TrimSpace(l) != "":
 			d.failAt(i+1, indent+1, "indent with spaces", "a tab is used for indentation, which YAML forbids")
 		case indent > maxIndent && trimmed != "":
 			d.failAt(i+1, indent+1, "", "the line is indented by %d spaces, but the maximum is %d", indent, maxIndent)
 		}
-		if at := strings.IndexFunc(l, control); at >= 0 {
+		if at := strings.IndexFunc(l, isControlChar); at >= 0 {
 			r, _ := utf8.DecodeRuneInString(l[at:])
 			fix := "remove it"
 			if strings.ContainsRune("\v\f\r\u0085\u2028\u2029", r) {
@@ -123,19 +123,19 @@ func (d *doc) checkLines() bool {
 	return len(d.errs) == 0
 }
 
-// foreignComment is a comment in the style of other languages.
-var foreignComment = regexp.MustCompile(`^\s*(?://|;)(?:\s|$)`)
+// foreignCommentPattern is a comment in the style of other languages.
+var foreignCommentPattern = regexp.MustCompile(`^\s*(?://|;)(?:\s|$)`)
 
-// control reports whether a character is invisible.
-func control(r rune) bool {
+// isControlChar reports whether a character is invisible.
+func isControlChar(r rune) bool {
 	return r < ' ' && r != '\t' || r >= 0x7f && r < 0xa0 || r == 0xfeff || r == 0x2028 || r == 0x2029
 }
 
 // checkTokens refuses what nests too deeply, before anything recurses over it, and what picket's files
 // never need: anchors, aliases, merge keys, tags and directives.
-func (d *doc) checkTokens(tokens token.Tokens) bool {
+func (d *document) checkTokens(tokens token.Tokens) bool {
 	depth, marks, line := 0, 0, 0
-	var open mappings
+	var open keyCounter
 	bad := func(t *token.Token, fix, text string) {
 		d.failAt(t.Position.Line, t.Position.Column, fix, "%s", text)
 	}
@@ -145,21 +145,21 @@ func (d *doc) checkTokens(tokens token.Tokens) bool {
 		}
 		switch t.Type {
 		case token.MappingStartType, token.SequenceStartType:
-			if depth++; depth > maxFlow {
-				bad(t, "", fmt.Sprintf("brackets are nested more than %d deep", maxFlow))
+			if depth++; depth > maxFlowDepth {
+				bad(t, "", fmt.Sprintf("brackets are nested more than %d deep", maxFlowDepth))
 				return false
 			}
 		case token.MappingEndType, token.SequenceEndType:
 			depth = max(depth-1, 0)
 		case token.SequenceEntryType, token.MappingKeyType:
-			open.entry(t)
-			if marks++; marks > maxMarks {
-				bad(t, "", fmt.Sprintf("more than %d list entries begin on one line", maxMarks))
+			open.startListEntry(t)
+			if marks++; marks > maxEntriesPerLine {
+				bad(t, "", fmt.Sprintf("more than %d list entries begin on one line", maxEntriesPerLine))
 				return false
 			}
 		case token.MappingValueType:
-			if open.key(t) > maxKeys {
-				bad(t, "", fmt.Sprintf("a mapping has more than %d keys", maxKeys))
+			if open.countKey(t) > maxMappingKeys {
+				bad(t, "", fmt.Sprintf("a mapping has more than %d keys", maxMappingKeys))
 				return false
 			}
 		case token.AnchorType, token.AliasType, token.MergeKeyType:
@@ -176,12 +176,12 @@ func (d *doc) checkTokens(tokens token.Tokens) bool {
 	return len(d.errs) == 0
 }
 
-// mappings counts the keys of the mappings around a token. Keys in one column are of one mapping; within brackets that
+// keyCounter counts the keys of the mappings around a token. Keys in one column are of one mapping; within brackets that
 // counts some together, which is harmless since a line is short.
-type mappings []struct{ column, keys int }
+type keyCounter []struct{ column, keys int }
 
-// key counts a key by its colon, and returns how many its mapping has so far.
-func (m *mappings) key(colon *token.Token) int {
+// countKey counts a key by its colon, and returns how many its mapping has so far.
+func (m *keyCounter) countKey(colon *token.Token) int {
 	column := colon.Position.Column
 	if colon.Prev != nil && colon.Prev.Position.Line == colon.Position.Line {
 		column = colon.Prev.Position.Column
@@ -197,36 +197,36 @@ func (m *mappings) key(colon *token.Token) int {
 	return top.keys
 }
 
-// entry ends the mappings that are deeper than the dash of a list entry.
-func (m *mappings) entry(dash *token.Token) {
+// startListEntry ends the mappings that are deeper than the dash of a list entry.
+func (m *keyCounter) startListEntry(dash *token.Token) {
 	for len(*m) > 0 && (*m)[len(*m)-1].column > dash.Position.Column {
 		*m = (*m)[:len(*m)-1]
 	}
 }
 
-// syntax records an error of the parser: as a common mistake with its remedy where it is one.
-func (d *doc) syntax(err error, tokens token.Tokens) {
+// failSyntax records an error of the parser: as a common mistake with its remedy where it is one.
+func (d *document) failSyntax(err error, tokens token.Tokens) {
 	if d.failUnclosed(tokens) {
 		return
 	}
 	var y yaml.Error
 	if !errors.As(err, &y) || y.GetToken() == nil || y.GetToken().Position == nil {
-		d.failAt(0, 0, "", "not valid YAML: %s", blot(clip(err.Error()), ""))
+		d.failAt(0, 0, "", "not valid YAML: %s", redactLine(clip(err.Error()), ""))
 		return
 	}
 	p := y.GetToken().Position
-	for _, h := range []hint{d.likelyCause(p.Line), d.likelyCause(p.Line + 1), d.likelyCause(p.Line - 1)} {
-		if d.failHint(h) {
+	for _, h := range []syntaxHint{d.diagnoseLine(p.Line), d.diagnoseLine(p.Line + 1), d.diagnoseLine(p.Line - 1)} {
+		if d.failWithHint(h) {
 			return
 		}
 	}
 	d.failAt(p.Line, p.Column, "check the indentation and the quotes here and on the line above", "not valid YAML: %s",
-		blot(clip(y.GetMessage()), ""))
+		redactLine(clip(y.GetMessage()), ""))
 }
 
 // failUnclosed looks for a quote or a bracket that has no end, and reports whether there is one. The parser takes the
 // lines that follow for a part of the value, and stumbles there.
-func (d *doc) failUnclosed(tokens token.Tokens) bool {
+func (d *document) failUnclosed(tokens token.Tokens) bool {
 	var open []*token.Token
 	for _, t := range tokens {
 		switch t.Type {
@@ -235,43 +235,43 @@ func (d *doc) failUnclosed(tokens token.Tokens) bool {
 		case token.MappingEndType, token.SequenceEndType:
 			open = open[:max(len(open)-1, 0)]
 		case token.DoubleQuoteType, token.SingleQuoteType, token.InvalidType:
-			if from := d.from(t); from != "" && strings.ContainsAny(from[:1], `"'`) && !strings.Contains(from[1:], from[:1]) {
-				d.failToClose(t, from[:1], len(open) == 0)
+			if from := d.restOfLine(t); from != "" && strings.ContainsAny(from[:1], `"'`) && !strings.Contains(from[1:], from[:1]) {
+				d.failMissingCloser(t, from[:1], len(open) == 0)
 				return true
 			}
 		}
 	}
 	if len(open) > 0 {
 		t := open[len(open)-1]
-		d.failToClose(t, map[string]string{"{": "}", "[": "]"}[t.Value], len(open) == 1)
+		d.failMissingCloser(t, map[string]string{"{": "}", "[": "]"}[t.Value], len(open) == 1)
 	}
 	return len(open) > 0
 }
 
-// from is the line of a token from there on.
-func (d *doc) from(t *token.Token) string {
+// restOfLine is the line of a token from there on.
+func (d *document) restOfLine(t *token.Token) string {
 	l := []rune(d.line(t.Position.Line))
 	return string(l[min(max(t.Position.Column-1, 0), len(l)):])
 }
 
-// failToClose reports what lacks its end. Where it is alone, the end of its line is proposed.
-func (d *doc) failToClose(t *token.Token, end string, alone bool) {
-	g := d.diag(t.Position.Line, t.Position.Column, "the value that starts here is not closed: "+end+" is missing",
+// failMissingCloser reports what lacks its end. Where it is alone, the end of its line is proposed.
+func (d *document) failMissingCloser(t *token.Token, end string, isOutermost bool) {
+	g := d.newDiag(t.Position.Line, t.Position.Column, "the value that starts here is not closed: "+end+" is missing",
 		"write "+end+" where the value ends")
-	if alone && d.from(t) != "" {
-		code, rest := comment(d.line(g.Line))
-		if code = strings.TrimRight(code, " "); !strings.HasSuffix(code, ",") && !d.goesOn(g.Line) {
-			g.Right = d.shown(g.Line, code+end+rest)
+	if isOutermost && d.restOfLine(t) != "" {
+		code, rest := splitComment(d.line(g.Line))
+		if code = strings.TrimRight(code, " "); !strings.HasSuffix(code, ",") && !d.continuesOnNextLine(g.Line) {
+			g.Right = d.replacementLines(g.Line, code+end+rest)
 		}
 	}
-	d.record(g)
+	d.recordError(g)
 }
 
-// goesOn reports whether the line after one looks like more of its value, and not like a key or an entry.
-func (d *doc) goesOn(number int) bool {
+// continuesOnNextLine reports whether the line after one looks like more of its value, and not like a key or an entry.
+func (d *document) continuesOnNextLine(number int) bool {
 	for _, l := range d.lines[min(number, len(d.lines)):] {
-		if code, _ := comment(l); strings.TrimSpace(code) != "" {
-			return !keyLine.MatchString(strings.TrimRight(code, " ")) && !strings.HasPrefix(strings.TrimSpace(code), "- ")
+		if code, _ := splitComment(l); strings.TrimSpace(code) != "" {
+			return !keyLinePattern.MatchString(strings.TrimRight(code, " ")) && !strings.HasPrefix(strings.TrimSpace(code), "- ")
 		}
 	}
 	return false

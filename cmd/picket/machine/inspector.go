@@ -150,7 +150,7 @@ func (e *Inspector) Twin(ctx context.Context, c state.ResourceConfig) string {
 
 // LeastTimes returns the least times that a resource needs on this machine for its start, its stop and between two
 // checks; false if it names none.
-func (e *Inspector) LeastTimes(ctx context.Context, c state.ResourceConfig) (l config.Least, ok bool) {
+func (e *Inspector) LeastTimes(ctx context.Context, c state.ResourceConfig) (l config.RequiredTimes, ok bool) {
 	x, done, err := e.look(c)
 	if err != nil {
 		return l, false

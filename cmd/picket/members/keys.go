@@ -96,7 +96,7 @@ func (ks *Keys) ringOf(r state.KeyRing, have pki.Ring) (pki.Ring, error) {
 			}
 		}
 		if secret == nil {
-			return out, fmt.Errorf("heartbeat key %d is missing on this node: %s", k.ID, ks.Paths.Anew(string(ks.Self())))
+			return out, fmt.Errorf("heartbeat key %d is missing on this node: %s", k.ID, ks.Paths.RejoinInstructions(string(ks.Self())))
 		}
 		if key := (pki.RingKey{ID: k.ID, Secret: secret}); k.ID == r.Use {
 			out.Keys = slices.Insert(out.Keys, 0, key)

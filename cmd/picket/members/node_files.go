@@ -28,7 +28,7 @@ func LoadFiles(p config.Paths) (f NodeFiles, err error) {
 	if f.ID, err = pki.LoadNode(dir); errors.Is(err, fs.ErrNotExist) {
 		if _, gone := os.Stat(dir); gone != nil {
 			return f, fmt.Errorf("%s, which holds the keys of %s, is missing: if its file system is not mounted, mount it; if the keys are lost, %s",
-				dir, f.Conf.Name, p.Anew(f.Conf.Name))
+				dir, f.Conf.Name, p.RejoinInstructions(f.Conf.Name))
 		}
 	}
 	if err != nil {

@@ -42,7 +42,7 @@ func (s *stage) removeLeftovers() error {
 		return err
 	}
 	left, err := filepath.Glob(filepath.Join(s.paths.StateDir, stagePrefix+"*"))
-	for _, name := range []string{PKIDir, PeersFile, TimingFile, foundFile, config.EventsFile, config.EventsOld} {
+	for _, name := range []string{PKIDir, PeersFile, TimingFile, foundFile, config.EventsFile, config.OldEventsFile} {
 		left = append(left, filepath.Join(s.paths.StateDir, name))
 	}
 	for _, path := range left {

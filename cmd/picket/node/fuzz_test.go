@@ -35,7 +35,7 @@ func FuzzRecords(f *testing.F) {
 				t.Fatal(err)
 			}
 		}
-		for _, name := range []string{"seen.json", members.PeersFile, members.TimingFile, config.EventsFile, config.EventsOld} {
+		for _, name := range []string{"seen.json", members.PeersFile, members.TimingFile, config.EventsFile, config.OldEventsFile} {
 			if err := os.WriteFile(filepath.Join(dir, name), b, 0o600); err != nil {
 				t.Fatal(err)
 			}

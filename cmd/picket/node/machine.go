@@ -46,7 +46,7 @@ type resourceInspector interface {
 	Examine(ctx context.Context, c state.ResourceConfig) *resources.Obstacle
 	Twin(ctx context.Context, c state.ResourceConfig) string
 	Running(ctx context.Context, c state.ResourceConfig) (bool, error)
-	LeastTimes(ctx context.Context, c state.ResourceConfig) (config.Least, bool)
+	LeastTimes(ctx context.Context, c state.ResourceConfig) (config.RequiredTimes, bool)
 	Agent(ctx context.Context, c state.ResourceConfig) (ocf.Metadata, error)
 	Containment() string
 	Replica(c state.ResourceConfig, cluster resources.Cluster) (resources.Replica, error)

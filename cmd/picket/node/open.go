@@ -134,7 +134,7 @@ func (n *Node) openLog() error {
 		Mesh:        n.mesh,
 		FSM:         n.replica,
 		HoldVotes:   true,
-		Anew:        n.opt.Anew(string(n.self)),
+		Anew:        n.opt.RejoinInstructions(string(n.self)),
 		StandsStill: n.driver.IsStalled,
 		Logger:      slog.New(cluster.Quieter{Handler: n.log.Handler()}),
 		Fatal:       n.Fatal,
@@ -254,7 +254,7 @@ func (n *Node) openStatus() error {
 	if err != nil {
 		host = string(n.self)
 	}
-	sender := send.Sender{Host: host, Canonical: net.DefaultResolver.LookupCNAME, Page: n.conf.Page(), Run: n.program, Now: time.Now}
+	sender := send.Sender{Host: host, Canonical: net.DefaultResolver.LookupCNAME, Page: n.conf.WebURL(), Run: n.program, Now: time.Now}
 	n.examiner = operate.NewExaminer(operate.ExaminerOptions{
 		Cluster:   n.cluster,
 		Resources: n.inspector,

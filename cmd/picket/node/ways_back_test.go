@@ -38,7 +38,7 @@ func TestWaysBack(t *testing.T) {
 		}
 		var says string
 		eventually(t, patience, "the others say why it does not start", func() bool {
-			if err := b.tryStart(); err == nil || !strings.Contains(err.Error(), b.paths.Anew(b.name)) {
+			if err := b.tryStart(); err == nil || !strings.Contains(err.Error(), b.paths.RejoinInstructions(b.name)) {
 				t.Fatalf("%s: no way back in %v", name, err)
 			}
 			s, err := y.leading().cli.Status(t.Context())

@@ -32,7 +32,7 @@ type ExaminerOptions struct {
 	Resources interface {
 		Examine(ctx context.Context, c state.ResourceConfig) *resources.Obstacle
 		Twin(ctx context.Context, c state.ResourceConfig) string
-		LeastTimes(ctx context.Context, c state.ResourceConfig) (config.Least, bool)
+		LeastTimes(ctx context.Context, c state.ResourceConfig) (config.RequiredTimes, bool)
 		Running(ctx context.Context, c state.ResourceConfig) (bool, error)
 	}
 	// Alerts says what may keep alerts of this node from arriving, by target.
@@ -440,7 +440,7 @@ func (r *Examiner) File(ctx context.Context, c *config.Cluster, s state.State, o
 	said := r.askAll(ctx, s, asked)
 	v := said.judge(*c, s.Config)
 	running := said.running(*c, s, unknown, &v)
-	v.warnings = append(v.warnings, c.Allow(said.least(c.Config, s.Config))...)
+	v.warnings = append(v.warnings, c.ApplyRequiredTimes(said.least(c.Config, s.Config))...)
 	for _, name := range slices.Sorted(maps.Keys(asked)) {
 		if len(asked[name].Resources) == maxExamined {
 			v.notes = append(v.notes, fmt.Sprintf("only the first %[2]d resources were checked on %[1]s", name, maxExamined))

@@ -62,9 +62,9 @@ type answer struct {
 	Twins map[ids.Resource]string `json:"twins,omitempty"`
 	Fence map[string]string       `json:"fence,omitempty"`
 	// Names are host names that only name servers know, and Servers are the name servers of the node.
-	Names   []string                      `json:"names,omitempty"`
-	Servers []netip.Addr                  `json:"servers,omitempty"`
-	Times   map[ids.Resource]config.Least `json:"times,omitempty"`
+	Names   []string                              `json:"names,omitempty"`
+	Servers []netip.Addr                          `json:"servers,omitempty"`
+	Times   map[ids.Resource]config.RequiredTimes `json:"times,omitempty"`
 	// Running says whether each of them runs. Those for which that is unknown are left out.
 	Running map[ids.Resource]bool `json:"running,omitempty"`
 	// Alerts is what may keep alerts from arriving, by target.

@@ -318,7 +318,7 @@ func (without) Twin(_ context.Context, c state.ResourceConfig) string {
 
 func (without) Running(context.Context, state.ResourceConfig) (bool, error) { return false, nil }
 
-func (without) LeastTimes(context.Context, state.ResourceConfig) (l config.Least, ok bool) {
+func (without) LeastTimes(context.Context, state.ResourceConfig) (l config.RequiredTimes, ok bool) {
 	return l, false
 }
 

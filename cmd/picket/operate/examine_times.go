@@ -11,9 +11,9 @@ import (
 )
 
 // times returns the least times that resources need on this machine.
-func (r *Examiner) times(ctx context.Context, list []state.ResourceConfig) map[ids.Resource]config.Least {
+func (r *Examiner) times(ctx context.Context, list []state.ResourceConfig) map[ids.Resource]config.RequiredTimes {
 	var mu sync.Mutex
-	out := map[ids.Resource]config.Least{}
+	out := map[ids.Resource]config.RequiredTimes{}
 	each(list, func(x state.ResourceConfig) {
 		if l, ok := r.Resources.LeastTimes(ctx, x); ok {
 			mu.Lock()
@@ -26,12 +26,12 @@ func (r *Examiner) times(ctx context.Context, list []state.ResourceConfig) map[i
 
 // least returns the longest time that any node asks for. If a node does not answer, the times do not get shorter
 // than those in force, because it may be the node that has the agent.
-func (e nodeAnswers) least(c, old state.Config) map[ids.Resource]config.Least {
-	out := map[ids.Resource]config.Least{}
+func (e nodeAnswers) least(c, old state.Config) map[ids.Resource]config.RequiredTimes {
+	out := map[ids.Resource]config.RequiredTimes{}
 	for _, a := range e.answers {
 		for id, l := range a.Times {
 			have := out[id]
-			out[id] = config.Least{
+			out[id] = config.RequiredTimes{
 				Start:    max(have.Start, l.Start),
 				Stop:     max(have.Stop, l.Stop),
 				Interval: max(have.Interval, l.Interval),
@@ -48,7 +48,7 @@ func (e nodeAnswers) least(c, old state.Config) map[ids.Resource]config.Least {
 			if r.IP == nil &&
 				slices.ContainsFunc(g.Resources, func(o state.ResourceConfig) bool { return state.SameParameters(o, r) }) {
 				l := out[r.ID]
-				l.Start, l.Stop = max(l.Start, r.StartTimeout), max(l.Stop, config.Unroomy(r.StopTimeout))
+				l.Start, l.Stop = max(l.Start, r.StartTimeout), max(l.Stop, config.RemoveKillMargin(r.StopTimeout))
 				if l.Interval == 0 {
 					l.Interval = r.Monitor
 				}

@@ -25,7 +25,7 @@ func TestLeast(t *testing.T) {
 		}
 	}
 	says := func(d time.Duration) answer {
-		return answer{Times: map[ids.Resource]config.Least{db: {Stop: d}}}
+		return answer{Times: map[ids.Resource]config.RequiredTimes{db: {Stop: d}}}
 	}
 	for _, c := range []struct {
 		name    string

@@ -47,7 +47,7 @@ func removed(s *state.State) (out []removal) {
 		if err1 != nil || err2 != nil {
 			continue // its text is no longer kept
 		}
-		gone := slices.DeleteFunc(config.Missing(&from.Config, &to.Config), func(t config.Thing) bool {
+		gone := slices.DeleteFunc(config.MissingItems(&from.Config, &to.Config), func(t config.Thing) bool {
 			g := s.Config.Group(t.Group)
 			back := g != nil && (t.Resource == "" ||
 				slices.ContainsFunc(g.Resources, func(r state.ResourceConfig) bool { return r.ID == t.Resource }))

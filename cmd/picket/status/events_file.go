@@ -44,7 +44,7 @@ func (c *EventsFile) Load(f func(control.Event)) {
 	if info, err := os.Stat(filepath.Join(c.Dir, config.EventsFile)); err == nil {
 		c.lastRan = info.ModTime()
 	}
-	for _, name := range []string{config.EventsOld, config.EventsFile} {
+	for _, name := range []string{config.OldEventsFile, config.EventsFile} {
 		b, err := os.ReadFile(filepath.Join(c.Dir, name))
 		if err != nil {
 			if !errors.Is(err, fs.ErrNotExist) {
@@ -145,7 +145,7 @@ func (c *EventsFile) add(lines []byte) error {
 	}
 	path := filepath.Join(c.Dir, config.EventsFile)
 	if c.size > maxEventsFile {
-		if err := os.Rename(path, filepath.Join(c.Dir, config.EventsOld)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := os.Rename(path, filepath.Join(c.Dir, config.OldEventsFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 		c.size = 0

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// synonyms are what other programs and people call picket's keys. The first key that fits is meant.
-var synonyms = []struct {
+// keySynonyms are what other programs and people call picket's keys. The first key that fits is meant.
+var keySynonyms = []struct {
 	key   string
 	words []string
 }{
@@ -45,32 +45,32 @@ var synonyms = []struct {
 	{"stop_timeout", []string{"stop_time"}},
 }
 
-const noCustomChecks = "picket has no key for a custom health check, because it checks each resource according to its kind; " +
+const noCustomChecksAdvice = "picket has no key for a custom health check, because it checks each resource according to its kind; " +
 	"the 'monitor' key of a resource only sets the interval and the timeout"
 
 // isCustomCheck reports whether a key defines a health check of its own, as in other programs, rather than its timing.
 func isCustomCheck(f field) bool {
-	if !slices.Contains([]string{"check", "checks", "health_check", "healthcheck"}, spelled(f.name)) {
+	if !slices.Contains([]string{"check", "checks", "health_check", "healthcheck"}, normalizeKey(f.name)) {
 		return false
 	}
 	if s, ok := scalarText(f.val); ok {
 		_, err := time.ParseDuration(s)
-		return err != nil && !quantity.MatchString(s)
+		return err != nil && !quantityPattern.MatchString(s)
 	}
-	return !slices.ContainsFunc(keysOf(f.val), func(k string) bool { return slices.Contains(monitorKeys.known, k) }) ||
-		slices.ContainsFunc(keysOf(f.val), func(k string) bool { return nearest(k, monitorKeys.known) == "" })
+	return !slices.ContainsFunc(mappingKeys(f.val), func(k string) bool { return slices.Contains(monitorKeys.known, k) }) ||
+		slices.ContainsFunc(mappingKeys(f.val), func(k string) bool { return closestWord(k, monitorKeys.known) == "" })
 }
 
-// spelled is a word as picket would spell a key.
-func spelled(word string) string { return strings.ReplaceAll(strings.ToLower(word), "-", "_") }
+// normalizeKey is a word as picket would spell a key.
+func normalizeKey(word string) string { return strings.ReplaceAll(strings.ToLower(word), "-", "_") }
 
-// synonym returns the key of known that a word stands for, or "".
-func synonym(word string, known []string) string {
-	word = spelled(word)
+// resolveSynonym returns the key of known that a word stands for, or "".
+func resolveSynonym(word string, known []string) string {
+	word = normalizeKey(word)
 	if slices.Contains(known, word) {
 		return word
 	}
-	for _, s := range synonyms {
+	for _, s := range keySynonyms {
 		if slices.Contains(s.words, word) && slices.Contains(known, s.key) {
 			return s.key
 		}
@@ -78,15 +78,15 @@ func synonym(word string, known []string) string {
 	return ""
 }
 
-// setting is one of another cluster manager that no key of picket takes as it stands, and what does its work here.
-type setting struct {
-	of    string
-	words []string
-	here  string
+// foreignSetting is one of another cluster manager that no key of picket takes as it stands, and what does its work here.
+type foreignSetting struct {
+	product string
+	words   []string
+	advice  string
 }
 
-var settings = []setting{
-	{"Pacemaker", []string{"target_role"}, keepStopped},
+var foreignSettings = []foreignSetting{
+	{"Pacemaker", []string{"target_role"}, keepStoppedAdvice},
 	{"Pacemaker", []string{"meta", "meta_attributes"}, "a group accepts keys such as 'start: false', 'failback: true' or 'restarts: 3 in 10m'"},
 	{"Pacemaker", []string{"is_managed", "maintenance_mode"}, "use the command picket group unmanage GROUP instead"},
 	{"Pacemaker", []string{"resource_stickiness", "stickiness"}, "a group stays on its node unless it has 'failback: true'"},
@@ -106,14 +106,14 @@ var settings = []setting{
 	{"keepalived", []string{"track_script", "vrrp_script", "track_process", "notify_master", "notify_backup", "notify_fault"},
 		"a service is a resource of the group, such as '- systemd: haproxy.service', which picket starts, checks and stops"},
 	{"keepalived", []string{"track_interface"}, "a group automatically leaves a node if the interface of its virtual IP loses carrier"},
-	{"keepalived", []string{"vrrp_instance"}, "a virtual IP is a resource of a group, such as " + ipExample},
+	{"keepalived", []string{"vrrp_instance"}, "a virtual IP is a resource of a group, such as " + ipResourceExample},
 }
 
-// settingOf returns the setting that a word is, or nil.
-func settingOf(word string) *setting {
-	word = spelled(word)
-	if i := slices.IndexFunc(settings, func(s setting) bool { return slices.Contains(s.words, word) }); i >= 0 {
-		return &settings[i]
+// findForeignSetting returns the setting that a word is, or nil.
+func findForeignSetting(word string) *foreignSetting {
+	word = normalizeKey(word)
+	if i := slices.IndexFunc(foreignSettings, func(s foreignSetting) bool { return slices.Contains(s.words, word) }); i >= 0 {
+		return &foreignSettings[i]
 	}
 	return nil
 }

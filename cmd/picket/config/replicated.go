@@ -15,48 +15,48 @@ const (
 	promoteHint = "to promote an OCF resource, give it 'promote: true'; DRBD and PostgreSQL have their own kinds, as in '- drbd: r0' or '- postgresql: 15/main'"
 )
 
-// ownAddresses are programs that put an address on a NIC.
-var ownAddresses = []string{"ipaddr", "ipv6addr"}
+// addressPrograms are programs that put an address on a NIC.
+var addressPrograms = []string{"ipaddr", "ipv6addr"}
 
-// oneAtATime are programs that take a disk for one node. The daemons that serve or use such disks may run everywhere.
-var oneAtATime = []string{"filesystem", "lvm", "zfs", "drbd", "mdraid", "raid", "virtualdomain", "vdo"}
+// exclusiveDiskPrograms are programs that take a disk for one node. The daemons that serve or use such disks may run everywhere.
+var exclusiveDiskPrograms = []string{"filesystem", "lvm", "zfs", "drbd", "mdraid", "raid", "virtualdomain", "vdo"}
 
-// clone reads the key that has a service run on every node of its group.
-func (r *clusterReader) clone(f field, res *state.ResourceConfig) {
+// readClone reads the key that has a service run on every node of its group.
+func (r *clusterReader) readClone(f field, res *state.ResourceConfig) {
 	shared := strings.Contains(res.Device(), ":/") || strings.HasPrefix(res.Device(), "//")
 	switch {
-	case !r.boolean(f, "clone"), res.Copies == state.Promoted && res.OCF != nil:
-	case res.IP != nil || programIs(res, ownAddresses):
-		r.fail(f.key, r.removal(f)+"; to keep the virtual IP on a node where a service is healthy, "+cloneHint, "a virtual IP runs on one node and cannot be a clone")
+	case !r.readBool(f, "clone"), res.Copies == state.Promoted && res.OCF != nil:
+	case res.IP != nil || hasProgramPrefix(res, addressPrograms):
+		r.fail(f.key, r.adviceToRemove(f)+"; to keep the virtual IP on a node where a service is healthy, "+cloneHint, "a virtual IP runs on one node and cannot be a clone")
 	case res.Copies != "":
-		r.fail(f.key, r.removal(f), "%s already runs on every node of its group without 'clone'", res.ID)
+		r.fail(f.key, r.adviceToRemove(f), "%s already runs on every node of its group without 'clone'", res.ID)
 	case res.Filesystem != nil && shared:
 		r.fail(f.key, "mount it through /etc/fstab, or clone 'ocf: heartbeat:Filesystem'", "a resource of kind 'filesystem' cannot be a clone")
-	case res.Systemd == nil && programIs(res, oneAtATime) && !shared:
-		r.fail(f.key, r.removal(f), "%s cannot be a clone, because using it on two nodes would destroy its data", res.ID)
+	case res.Systemd == nil && hasProgramPrefix(res, exclusiveDiskPrograms) && !shared:
+		r.fail(f.key, r.adviceToRemove(f), "%s cannot be a clone, because using it on two nodes would destroy its data", res.ID)
 	default:
 		res.Copies = state.Cloned
 	}
 }
 
-// refuseIdleKeys refuses the keys that would have no effect on a clone, or on a check of where a leader is.
-func (r *clusterReader) refuseIdleKeys(fields []field, res *state.ResourceConfig) {
-	does := "a failed clone is always restarted, and groups leave its node if another node can run them"
+// rejectIneffectiveKeys refuses the keys that would have no effect on a clone, or on a check of where a leader is.
+func (r *clusterReader) rejectIneffectiveKeys(fields []field, res *state.ResourceConfig) {
+	explanation := "a failed clone is always restarted, and groups leave its node if another node can run them"
 	if res.Copies == state.Followed {
-		does = "picket only polls it to find the node on which the group should run"
+		explanation = "picket only polls it to find the node on which the group should run"
 	}
 	for _, f := range fields {
 		switch {
 		case f.name == "on_fail", res.Copies == state.Followed && strings.HasSuffix(f.name, "_timeout"):
-			r.fail(f.key, r.removal(f), "'%s' has no effect on %s: %s", f.name, res.ID, does)
+			r.fail(f.key, r.adviceToRemove(f), "'%s' has no effect on %s: %s", f.name, res.ID, explanation)
 		case f.name == "monitor" && len(res.Deep) > 0:
 			r.fail(f.key, "remove 'depth' from its monitor", "%s is a clone, which does not support deep health checks", res.ID)
 		}
 	}
 }
 
-// checkCopies compares what the groups say of resources with a copy on each node.
-func (r *clusterReader) checkCopies() {
+// checkReplicatedResources compares what the groups say of resources with a copy on each node.
+func (r *clusterReader) checkReplicatedResources() {
 	count := 0
 	for i := range r.cfg.Groups {
 		g := &r.cfg.Groups[i]
@@ -65,27 +65,27 @@ func (r *clusterReader) checkCopies() {
 				continue
 			}
 			if count++; count == state.MaxReplicas+1 {
-				r.fail(r.places["id/"+string(res.ID)], "let systemd run the services that no group needs, or split the cluster in two",
+				r.fail(r.astNodes["id/"+string(res.ID)], "let systemd run the services that no group needs, or split the cluster in two",
 					"more than %d resources are replicated, cloned or followed", state.MaxReplicas)
 			}
 		}
 		r.checkPromotedFirst(g)
-		r.checkBeside(g)
-		allowForDRBD(g)
+		r.checkBesideConstraints(g)
+		extendMonitorTimeoutsForDRBD(g)
 	}
 }
 
-// drbdStall is how long DRBD may hold up its device until it gives a silent peer up: by its defaults 10.5 s for a cut
+// maxDRBDStall is how long DRBD may hold up its device until it gives a silent peer up: by its defaults 10.5 s for a cut
 // cable (ping-int, ping-timeout), and 42 s for a disk of the peer that hangs (ko-count times timeout).
-const drbdStall = time.Minute
+const maxDRBDStall = time.Minute
 
-// allowForDRBD gives that time to the checks of the file systems above it: a cut cable is no failure of theirs.
-func allowForDRBD(g *state.GroupConfig) {
-	above := false
+// extendMonitorTimeoutsForDRBD gives that time to the checks of the file systems above it: a cut cable is no failure of theirs.
+func extendMonitorTimeoutsForDRBD(g *state.GroupConfig) {
+	afterDRBD := false
 	for i := range g.Resources {
 		res := &g.Resources[i]
-		if above = above || res.Kind() == "drbd"; above && res.Filesystem != nil && res.MonitorTimeout == 0 {
-			res.MonitorTimeout = drbdStall
+		if afterDRBD = afterDRBD || res.Kind() == "drbd"; afterDRBD && res.Filesystem != nil && res.MonitorTimeout == 0 {
+			res.MonitorTimeout = maxDRBDStall
 		}
 	}
 }
@@ -98,7 +98,7 @@ func (r *clusterReader) checkPromotedFirst(g *state.GroupConfig) {
 		return
 	}
 	promoted, other := g.Resources[first].ID, g.Resources[plain].ID
-	at := r.places["id/"+string(promoted)]
+	at := r.astNodes["id/"+string(promoted)]
 	onDRBD := func(res state.ResourceConfig) bool { return strings.HasPrefix(res.Device(), "/dev/drbd") }
 	switch disk := slices.IndexFunc(g.Resources[:first], onDRBD); {
 	case g.Parallel:
@@ -110,9 +110,9 @@ func (r *clusterReader) checkPromotedFirst(g *state.GroupConfig) {
 	}
 }
 
-// checkBeside sees that the clones which a group needs are on all of its nodes.
-func (r *clusterReader) checkBeside(g *state.GroupConfig) {
-	at := r.places["beside/"+string(g.Name)]
+// checkBesideConstraints sees that the clones which a group needs are on all of its nodes.
+func (r *clusterReader) checkBesideConstraints(g *state.GroupConfig) {
+	at := r.astNodes["beside/"+string(g.Name)]
 	for _, name := range g.Beside {
 		switch o := r.cfg.Group(name); {
 		case o == nil:

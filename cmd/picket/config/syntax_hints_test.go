@@ -9,8 +9,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// frame is a cluster file with a place for lines of a kind; a line of the text that begins with the mark takes them.
-const frame = `cluster: prod
+// clusterTemplate is a cluster file with a place for lines of a kind; a line of the text that begins with the mark takes them.
+const clusterTemplate = `cluster: prod
 #top
 nodes:
   node1:
@@ -27,15 +27,15 @@ groups:
 #resource
 `
 
-// framed puts lines into the frame, at the depth of their place.
-func framed(place, lines string) string {
+// fillTemplate puts lines into the frame, at the depth of their place.
+func fillTemplate(place, lines string) string {
 	indent := map[string]string{"top": "", "node": "    ", "group": "    ", "resource": "      "}[place]
 	lines = strings.TrimSuffix(indent+strings.ReplaceAll(lines, "\n", "\n"+indent), "\n"+indent)
-	return strings.Replace(frame, "#"+place, lines, 1)
+	return strings.Replace(clusterTemplate, "#"+place, lines, 1)
 }
 
-// meaning is what a file says, without its text.
-func meaning(t *testing.T, text string) (state.Config, []string) {
+// parseValid is what a file says, without its text.
+func parseValid(t *testing.T, text string) (state.Config, []string) {
 	t.Helper()
 	c, err := ParseCluster("c.yaml", []byte(text))
 	if err != nil {
@@ -45,7 +45,7 @@ func meaning(t *testing.T, text string) (state.Config, []string) {
 	return c.Config, c.Warnings
 }
 
-const vip = "- ip: 192.168.60.200/24\n  interface: eth0"
+const vipEntry = "- ip: 192.168.60.200/24\n  interface: eth0"
 
 // TestRemedies follows the advice of each message. The message has to hold it word for word, and the file that comes of
 // it has to be right, and to mean what was meant.
@@ -54,30 +54,30 @@ func TestRemedies(t *testing.T) {
 		// The shape of the file.
 		{
 			"resource", "- ip: 192.168.60.200/24\n  interface:eth0", "a space is missing after the colon",
-			"'interface: eth0'", vip, vip,
+			"'interface: eth0'", vipEntry, vipEntry,
 		},
 		{
 			"resource", "- ip:192.168.60.200/24\n  interface: eth0", "a space is missing after the colon",
-			"'ip: 192.168.60.200/24'", vip, vip,
+			"'ip: 192.168.60.200/24'", vipEntry, vipEntry,
 		},
 		{
 			"resource", "- ip 192.168.60.200/24\n  interface: eth0", "a colon is missing after 'ip'",
-			"'ip: 192.168.60.200/24'", vip, vip,
+			"'ip: 192.168.60.200/24'", vipEntry, vipEntry,
 		},
 		{
 			"resource", "- ip: 192.168.60.200/24\n  interface eth0", "a colon is missing after 'interface'",
-			"'interface: eth0'", vip, vip,
+			"'interface: eth0'", vipEntry, vipEntry,
 		},
 		{
 			"resource", "- systemd=nginx.service", "a colon is missing after 'systemd'", "'systemd: nginx.service'",
 			"- systemd: nginx.service", "- systemd: nginx.service",
 		},
-		{"resource", "-ip: 192.168.60.200/24\n interface: eth0", "a space is missing after the dash", "'- '", vip, vip},
-		{"resource", "- ip: 192.168.60.200/24\n interface: eth0", "belongs to the entry 'ip'", "8 spaces", vip, vip},
-		{"resource", "- ip: 192.168.60.200/24\n    interface: eth0", "belongs to the entry 'ip'", "8 spaces", vip, vip},
+		{"resource", "-ip: 192.168.60.200/24\n interface: eth0", "a space is missing after the dash", "'- '", vipEntry, vipEntry},
+		{"resource", "- ip: 192.168.60.200/24\n interface: eth0", "belongs to the entry 'ip'", "8 spaces", vipEntry, vipEntry},
+		{"resource", "- ip: 192.168.60.200/24\n    interface: eth0", "belongs to the entry 'ip'", "8 spaces", vipEntry, vipEntry},
 		{
 			"resource", "- ip: 192.168.60.200/24\n- interface: eth0", "belongs to the entry 'ip'",
-			"remove the dash, and indent the line by 8 spaces", vip, vip,
+			"remove the dash, and indent the line by 8 spaces", vipEntry, vipEntry,
 		},
 		{
 			"resource", "- ip: [fd00:60::200]/64\n  interface: eth0", "the IPv6 address is in brackets",
@@ -86,34 +86,34 @@ func TestRemedies(t *testing.T) {
 		},
 		{
 			"resource", "- ip: \"192.168.60.200\"/24\n  interface: eth0", "the quotes enclose only part of the value",
-			`'ip: "192.168.60.200/24"'`, "- ip: \"192.168.60.200/24\"\n  interface: eth0", vip,
+			`'ip: "192.168.60.200/24"'`, "- ip: \"192.168.60.200/24\"\n  interface: eth0", vipEntry,
 		},
 		{
 			"resource", "- \"ip: 192.168.60.200/24\"\n  interface: eth0", "the quotes enclose the key",
-			`'ip: "192.168.60.200/24"'`, "- ip: \"192.168.60.200/24\"\n  interface: eth0", vip,
+			`'ip: "192.168.60.200/24"'`, "- ip: \"192.168.60.200/24\"\n  interface: eth0", vipEntry,
 		},
 		{
 			"resource", "- ip: 192.168.60.200/24; interface: eth0", "is on the same line as",
-			"'interface: eth0' on a line of its own, below 'ip'", vip, vip,
+			"'interface: eth0' on a line of its own, below 'ip'", vipEntry, vipEntry,
 		},
 		{
 			"resource", "- ip: 192.168.60.200/24 interface: eth0", "is on the same line as",
-			"'interface: eth0' on a line of its own, below 'ip'", vip, vip,
+			"'interface: eth0' on a line of its own, below 'ip'", vipEntry, vipEntry,
 		},
 		{
 			"resource", "- {ip: 192.168.60.200/24, interface: eth0}}", "has no opening bracket", "remove it",
-			"- {ip: 192.168.60.200/24, interface: eth0}", vip,
+			"- {ip: 192.168.60.200/24, interface: eth0}", vipEntry,
 		},
-		{"resource", "// the address\n" + vip, "a YAML comment", "'# ' before it", "# // the address\n" + vip, vip},
+		{"resource", "// the address\n" + vipEntry, "a YAML comment", "'# ' before it", "# // the address\n" + vipEntry, vipEntry},
 		{
 			"resource", "- ip: 192.168.60.200/24 ; theirs\n  interface: eth0", "not an IP address",
 			"write 192.168.60.200/24, and start the comment with '#'", "- ip: 192.168.60.200/24 #; theirs\n  interface: eth0",
-			vip,
+			vipEntry,
 		},
 		{
 			"resource", "- ip: 192.168.60.200/24/eth0\n  monitor: 9s", "not an IP address",
-			"write 'ip: 192.168.60.200/24', and 'interface: eth0' on the next line", vip + "\n  monitor: 9s",
-			vip + "\n  monitor: {interval: 9s}",
+			"write 'ip: 192.168.60.200/24', and 'interface: eth0' on the next line", vipEntry + "\n  monitor: 9s",
+			vipEntry + "\n  monitor: {interval: 9s}",
 		},
 		{
 			"resource", "- systemd: [nginx, ntp]", "only one 'systemd'", "entry for each",
@@ -134,7 +134,7 @@ func TestRemedies(t *testing.T) {
 		},
 		{
 			"resource", "- {ip: 192.168.60.200/24, interface: eth0", "} is missing", "write }",
-			"- {ip: 192.168.60.200/24, interface: eth0}", vip,
+			"- {ip: 192.168.60.200/24, interface: eth0}", vipEntry,
 		},
 		{
 			"resource", "- ocf: heartbeat:MailTo\n  params:\n    subject: web: failover", "special meaning in YAML",
@@ -156,21 +156,21 @@ func TestRemedies(t *testing.T) {
 			"resource", "- service: nginx", "unknown key 'service'", "write 'systemd'", "- systemd: nginx",
 			"- systemd: nginx.service",
 		},
-		{"resource", "- vip: 192.168.60.200/24\n  interface: eth0", "unknown key 'vip'", "write 'ip'", vip, vip},
-		{"resource", "- ip: 192.168.60.200/24\n  nic: eth0", "unknown key 'nic'", "write 'interface'", vip, vip},
+		{"resource", "- vip: 192.168.60.200/24\n  interface: eth0", "unknown key 'vip'", "write 'ip'", vipEntry, vipEntry},
+		{"resource", "- ip: 192.168.60.200/24\n  nic: eth0", "unknown key 'nic'", "write 'interface'", vipEntry, vipEntry},
 		{
 			"group", "start-timeout: 30s", "unknown key 'start-timeout'", "write 'start_timeout'", "start_timeout: 30s",
 			"start_timeout: 30s",
 		},
-		{"resource", "- ip: 192.168.60.200/24\n  interface: eth0:0", "contains ':'", "write eth0", vip, vip},
-		{"resource", "- ip: 192.168.60.200\n  interface: eth0", "no prefix length", "192.168.60.200/24", vip, vip},
+		{"resource", "- ip: 192.168.60.200/24\n  interface: eth0:0", "contains ':'", "write eth0", vipEntry, vipEntry},
+		{"resource", "- ip: 192.168.60.200\n  interface: eth0", "no prefix length", "192.168.60.200/24", vipEntry, vipEntry},
 		{
 			"resource", "- ip: 192.168.060.200/24\n  interface: eth0", "not an IP address", "write 192.168.60.200/24",
-			vip, vip,
+			vipEntry, vipEntry,
 		},
 		{
 			"resource", "- ip: 192.168.60.200/24,\n  interface: eth0", "not an IP address", "write 192.168.60.200/24",
-			vip, vip,
+			vipEntry, vipEntry,
 		},
 		{
 			"resource", "- ip: \"::ffff:192.168.60.200/112\"\n  interface: eth0", "in IPv6 form", "192.168.60.200/16",
@@ -248,7 +248,7 @@ func TestRemedies(t *testing.T) {
 		},
 	} {
 		t.Run(c.bad, func(t *testing.T) {
-			_, err := ParseCluster("c.yaml", []byte(framed(c.place, c.bad)))
+			_, err := ParseCluster("c.yaml", []byte(fillTemplate(c.place, c.bad)))
 			var all *Errors
 			if !errors.As(err, &all) || !strings.Contains(all.Short(), c.says) ||
 				!strings.Contains(all.Short(), c.advice) {
@@ -257,20 +257,20 @@ func TestRemedies(t *testing.T) {
 			if len(all.Diags) > 1 {
 				t.Errorf("more than one message: %v", err)
 			}
-			got, _ := meaning(t, framed(c.place, c.good))
-			if want, _ := meaning(t, framed(c.place, c.meant)); !reflect.DeepEqual(got, want) {
+			got, _ := parseValid(t, fillTemplate(c.place, c.good))
+			if want, _ := parseValid(t, fillTemplate(c.place, c.meant)); !reflect.DeepEqual(got, want) {
 				t.Errorf("got %+v\nwant %+v", got, want)
 			}
 		})
 	}
 }
 
-// TestLists: what has names is written with keys, and people write lists of it.
-func TestLists(t *testing.T) {
+// TestListInsteadOfMapping: what has names is written with keys, and people write lists of it.
+func TestListInsteadOfMapping(t *testing.T) {
 	const head, group = "cluster: prod\nnodes: {node1: {}, node2: {}}\ngroups:\n", "    nodes: [node1]\n    resources: [{systemd: db}]\n"
-	want, _ := meaning(t, head+"  web:\n"+group)
+	want, _ := parseValid(t, head+"  web:\n"+group)
 	for _, list := range []string{"[node1, node2]", "node1, node2", "\n  - node1\n  - node2"} {
-		if got, _ := meaning(t, strings.Replace(head, "{node1: {}, node2: {}}", list, 1)+"  web:\n"+group); !reflect.DeepEqual(got,
+		if got, _ := parseValid(t, strings.Replace(head, "{node1: {}, node2: {}}", list, 1)+"  web:\n"+group); !reflect.DeepEqual(got,
 			want) {
 			t.Errorf("%s: %+v", list, got)
 		}
@@ -291,7 +291,7 @@ func TestLists(t *testing.T) {
 			!strings.Contains(err.Error(), c.advice) {
 			t.Errorf("%s: %v", c.bad, err)
 		}
-		if got, _ := meaning(t, head+c.good); len(got.Groups) != 1 || got.Groups[0].Name != "web" {
+		if got, _ := parseValid(t, head+c.good); len(got.Groups) != 1 || got.Groups[0].Name != "web" {
 			t.Errorf("%s: %+v", c.good, got.Groups)
 		}
 	}
@@ -318,24 +318,24 @@ func TestLinkRemedies(t *testing.T) {
 	}
 }
 
-// TestOwnNodes: advice names the nodes that there are.
-func TestOwnNodes(t *testing.T) {
+// TestAdviceNamesDefinedNodes: advice names the nodes that there are.
+func TestAdviceNamesDefinedNodes(t *testing.T) {
 	const text = "cluster: prod\nnodes: {alpha: {}, beta: {}}\ngroups: {web: {resources: [{systemd: db}]}}\n"
 	_, err := ParseCluster("c.yaml", []byte(text))
 	if err == nil || !strings.Contains(err.Error(), "add 'nodes: [alpha, beta]'") {
 		t.Error(err)
 	}
-	meaning(t, strings.Replace(text, "web: {", "web: {nodes: [alpha, beta], ", 1))
+	parseValid(t, strings.Replace(text, "web: {", "web: {nodes: [alpha, beta], ", 1))
 }
 
-// TestNames: a name in capitals, or a host's whole name, is answered with the name.
-func TestNames(t *testing.T) {
+// TestInvalidNameSuggestions: a name in capitals, or a host's whole name, is answered with the name.
+func TestInvalidNameSuggestions(t *testing.T) {
 	for bad, good := range map[string]string{"Node1": "node1", "node1.example.org": "node1", "Web_1": "web-1", "n\u00f6de": "n-de"} {
 		_, err := ParseCluster("c.yaml", []byte("cluster: prod\nnodes: {"+bad+": {}}\n"))
 		if err == nil || !strings.Contains(err.Error(), "write "+good) || strings.Contains(err.Error(), "'\u00c3'") {
 			t.Errorf("%s: %v", bad, err)
 		}
-		meaning(t, "cluster: prod\nnodes: {"+good+": {}}\n")
+		parseValid(t, "cluster: prod\nnodes: {"+good+": {}}\n")
 	}
 }
 
@@ -352,13 +352,13 @@ func TestHintsHideSecrets(t *testing.T) {
 		for i := range text {
 			for _, typed := range []string{"", ":", "; ", "\"", "[", "}", "\t", "\u201c", "\uff1a", "\n", ": x"} {
 				for _, rest := range []string{string(text[i:]), string(text[i+1:])} {
-					spoilt := string(text[:i]) + typed + rest
-					if !strings.Contains(spoilt, c.mark) {
+					damaged := string(text[:i]) + typed + rest
+					if !strings.Contains(damaged, c.mark) {
 						continue
 					}
-					_, err := ParseCluster("c.yaml", []byte(framed(c.place, spoilt)))
+					_, err := ParseCluster("c.yaml", []byte(fillTemplate(c.place, damaged)))
 					if err != nil && strings.Contains(err.Error(), "canary") {
-						t.Errorf("%s\n%v", spoilt, err)
+						t.Errorf("%s\n%v", damaged, err)
 					}
 				}
 			}

@@ -1,0 +1,275 @@
+package config
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"reflect"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/integration/tier"
+)
+
+var damageSeed = flag.Uint64("damage-seed", 1, "the seed by which TestTwoTypos chooses")
+
+// lineParts is a line of a good file: its indentation, "- " or nothing, its key, and what follows the colon.
+type lineParts struct{ indent, dash, key, rest string }
+
+var linePartsPattern = regexp.MustCompile(`^( *)(- )?([\w.-]+):( .*|)$`)
+
+func (p lineParts) String() string { return p.indent + p.dash + p.key + ":" + p.rest }
+
+// value is the rest without its comment.
+func (p lineParts) value() string {
+	v, _ := splitComment(p.rest)
+	return strings.TrimSpace(v)
+}
+
+// typo is a mistake in one line. It returns what stands there instead, or "" where it cannot be made.
+type typo struct {
+	name string
+	make func(p lineParts) string
+}
+
+func textIf(can bool, text string) string {
+	if can {
+		return text
+	}
+	return ""
+}
+
+func indentTypo(by int) typo {
+	return typo{fmt.Sprintf("indent %+d", by), func(p lineParts) string {
+		return textIf(len(p.indent)+by >= 0, strings.Repeat(" ", max(len(p.indent)+by, 0))+strings.TrimLeft(p.String(), " "))
+	}}
+}
+
+// foreignSpellings are keys as Pacemaker, keepalived and habit spell them.
+var foreignSpellings = map[string]string{
+	"ip": "virtual_ipaddress", "interface": "nic", "type": "fstype", "filesystem": "directory", "fence": "stonith",
+	"systemd": "service", "with": "colocation", "after": "order", "cluster": "cluster-name", "params": "instance_attributes",
+	"resources": "primitives", "ping": "host_list", "start_timeout": "start-timeout", "on_fail": "on-fail",
+}
+
+var typos = []typo{
+	indentTypo(1), indentTypo(2), indentTypo(4), indentTypo(-1), indentTypo(-2), indentTypo(-4),
+	{"a tab for the indent", func(p lineParts) string { return textIf(p.indent != "", "\t"+p.String()[len(p.indent):]) }},
+	{"a tab more", func(p lineParts) string { return "\t" + p.String() }},
+	{"no colon", func(p lineParts) string { return p.indent + p.dash + p.key + p.rest }},
+	{"= for the colon", func(p lineParts) string { return textIf(p.value() != "", p.indent+p.dash+p.key+" ="+p.rest) }},
+	{"; for the colon", func(p lineParts) string { return p.indent + p.dash + p.key + ";" + p.rest }},
+	{"no blank after the colon", func(p lineParts) string {
+		return textIf(p.value() != "", p.indent+p.dash+p.key+":"+strings.TrimLeft(p.rest, " "))
+	}},
+	{"no blank after the dash", func(p lineParts) string { return textIf(p.dash != "", p.indent+"-"+p.key+":"+p.rest) }},
+	{"no dash", func(p lineParts) string { return textIf(p.dash != "", p.indent+p.key+":"+p.rest) }},
+	{"a blank for the dash", func(p lineParts) string { return textIf(p.dash != "", p.indent+"  "+p.key+":"+p.rest) }},
+	{"a dash before the key", func(p lineParts) string { return textIf(p.dash == "", p.indent+"- "+p.key+":"+p.rest) }},
+	{"a dash in the indent", func(p lineParts) string {
+		return textIf(p.dash == "" && p.indent != "", strings.TrimPrefix(p.indent, "  ")+"- "+p.key+":"+p.rest)
+	}},
+	{"braces for a list", func(p lineParts) string {
+		return textIf(isFlatCollection(p.value(), "[]"), strings.NewReplacer("[", "{", "]", "}").Replace(p.String()))
+	}},
+	{"brackets for a mapping", func(p lineParts) string {
+		return textIf(isFlatCollection(p.value(), "{}"), strings.NewReplacer("{", "[", "}", "]").Replace(p.String()))
+	}},
+	{"no closing bracket", func(p lineParts) string {
+		v := p.value()
+		return textIf(isFlatCollection(v, "[]") || isFlatCollection(v, "{}"), strings.Replace(p.String(), v, v[:max(len(v)-1, 0)], 1))
+	}},
+	{"no closing quote", func(p lineParts) string {
+		v := p.value()
+		return textIf(v != "" && !strings.ContainsAny(v, `"'[{`), strings.Replace(p.String(), ": "+v, `: "`+v, 1))
+	}},
+	{"another word", func(p lineParts) string {
+		return textIf(foreignSpellings[p.key] != "", p.indent+p.dash+foreignSpellings[p.key]+":"+p.rest)
+	}},
+	{"letters swapped", func(p lineParts) string {
+		k := p.key
+		if misplacedKeyAdvice[k] == "" || len(k) < 5 {
+			return ""
+		}
+		return p.indent + p.dash + k[:2] + k[3:4] + k[2:3] + k[4:] + ":" + p.rest
+	}},
+	{"twice", func(p lineParts) string { return textIf(p.value() != "" && p.dash == "", p.String()+"\n"+p.String()) }},
+}
+
+// isFlatCollection reports whether a value stands in a pair of brackets, and holds no others.
+func isFlatCollection(v, pair string) bool {
+	return len(v) >= 2 && v[0] == pair[0] && v[len(v)-1] == pair[1] && !strings.ContainsAny(v[1:len(v)-1], "[]{}")
+}
+
+// sample is a good file.
+type sample struct {
+	name   string
+	lines  []string
+	config state.Config
+}
+
+func loadSamples(t *testing.T) (out []sample) {
+	for _, f := range append(globFiles(t, "../../../examples/*.yaml"), "testdata/blocks.yaml") {
+		b, err := os.ReadFile(f)
+		if err != nil {
+			t.Fatal(err)
+		}
+		c, _ := parseValid(t, string(b))
+		out = append(out, sample{filepath.Base(f), strings.Split(string(b), "\n"), c})
+	}
+	return out
+}
+
+// applyTo makes a slip in the line with an index, and reports whether it can be made there.
+func (s typo) applyTo(lines []string, i int) bool {
+	m := linePartsPattern.FindStringSubmatch(lines[i])
+	if m == nil {
+		return false
+	}
+	text := s.make(lineParts{m[1], m[2], m[3], m[4]})
+	if text != "" {
+		lines[i] = text
+	}
+	return text != ""
+}
+
+var (
+	replaceLinesPattern = regexp.MustCompile(`(?m)^replace lines? (\d+)(?: to (\d+))? with:\n`)
+	removeLinePattern   = regexp.MustCompile(`(?m)^c\.yaml:(\d+):.*; remove this line`)
+)
+
+// applyAdvice does what a message prints, to the letter: it pastes lines, and removes them. It reports whether there was
+// anything to do.
+func applyAdvice(text, message string) (string, bool) {
+	lines := strings.Split(text, "\n")
+	for _, m := range replaceLinesPattern.FindAllStringSubmatchIndex(message, -1) {
+		first, _ := strconv.Atoi(message[m[2]:m[3]])
+		last := first
+		if m[4] >= 0 {
+			last, _ = strconv.Atoi(message[m[4]:m[5]])
+		}
+		copy(lines[first-1:last], strings.Split(message[m[1]:], "\n"))
+	}
+	for _, m := range slices.Backward(removeLinePattern.FindAllStringSubmatch(message, -1)) {
+		n, _ := strconv.Atoi(m[1])
+		lines = slices.Delete(lines, n-1, n)
+	}
+	edited := strings.Join(lines, "\n")
+	return edited, edited != text
+}
+
+// outcome is what became of a damaged file.
+type outcome string
+
+const (
+	outcomeUnchanged    outcome = "read as it was meant"
+	outcomeCorrected    outcome = "right line, and mended by its remedy"
+	outcomeAdviceOnly   outcome = "right line, remedy in words"
+	outcomeOtherMeaning outcome = "a valid file that says something else"
+	outcomeWrongLine    outcome = "WRONG LINE"
+	outcomeAdviceFails  outcome = "REMEDY FAILS"
+)
+
+// classify reads a damaged file. at are the lines that a message may name.
+func (s sample) classify(text string, at ...int) (outcome, error) {
+	read := func(text string) (bool, error) {
+		c, err := ParseCluster("c.yaml", []byte(text))
+		c.Config.Source = ""
+		return reflect.DeepEqual(c.Config, s.config), err
+	}
+	same, err := read(text)
+	var all *Errors
+	switch {
+	case same:
+		return outcomeUnchanged, nil
+	case !errors.As(err, &all):
+		return outcomeOtherMeaning, err
+	case slices.ContainsFunc(all.Diags, func(d Diag) bool { return !slices.Contains(at, d.Line) }):
+		return outcomeWrongLine, err
+	}
+	text, did := applyAdvice(text, err.Error())
+	if !did {
+		return outcomeAdviceOnly, err
+	}
+	if text == strings.Join(s.lines, "\n") {
+		return outcomeCorrected, err // to the byte
+	}
+	if same, again := read(text); !same {
+		return outcomeAdviceFails, errors.Join(err, again)
+	}
+	return outcomeCorrected, err
+}
+
+// isSampled reports whether case n of an exhaustive test runs: every case in the slow tier, and otherwise one in five.
+func isSampled(n int) bool { return tier.Slow || n%5 == 0 }
+
+// TestEveryTypo makes every slip in every line of the examples. The file means the same, or every message names that
+// line, and the file means the same once the printed remedy is followed. -v counts the outcomes.
+func TestEveryTypo(t *testing.T) {
+	t.Parallel()
+	count := map[outcome]int{}
+	for _, s := range loadSamples(t) {
+		for i := range s.lines {
+			for k, x := range typos {
+				lines := slices.Clone(s.lines)
+				if !isSampled(i+k) || !x.applyTo(lines, i) {
+					continue
+				}
+				got, err := s.classify(strings.Join(lines, "\n"), i+1, i+1+strings.Count(lines[i], "\n"))
+				count[got]++
+				if got != outcomeUnchanged && got != outcomeCorrected {
+					t.Errorf("%s:%d, %s: %s\n%s\n%v", s.name, i+1, x.name, got, lines[i], err)
+				}
+			}
+		}
+	}
+	for _, o := range slices.Sorted(maps.Keys(count)) {
+		t.Logf("%5d %s", count[o], o)
+	}
+}
+
+// TestTwoTypos makes two slips in a file. Following the remedies, again and again, ends in a file that means the same or
+// at a message without lines to paste: never in a file that says something else.
+func TestTwoTypos(t *testing.T) {
+	t.Parallel()
+	random, all := rand.New(rand.NewPCG(*damageSeed, 0)), loadSamples(t)
+	const runs = 500
+	recovered := 0
+	for n := 0; n < runs; {
+		s := all[random.IntN(len(all))]
+		lines := slices.Clone(s.lines)
+		i, j := random.IntN(len(lines)), random.IntN(len(lines))
+		if i == j || !typos[random.IntN(len(typos))].applyTo(lines, i) || !typos[random.IntN(len(typos))].applyTo(lines, j) {
+			continue
+		}
+		n++
+		text := strings.Join(lines, "\n")
+		for did, round := true, 0; did; round++ {
+			c, err := ParseCluster("c.yaml", []byte(text))
+			if c.Config.Source = ""; err == nil && reflect.DeepEqual(c.Config, s.config) {
+				recovered++
+				break
+			}
+			if err == nil && round == 0 {
+				break // the slips made another valid file
+			}
+			if err == nil || round > 4 {
+				t.Errorf("%s with\n%d: %s\n%d: %s\nends as\n%s\n%v", s.name, i+1, lines[i], j+1, lines[j], text, err)
+				break
+			}
+			text, did = applyAdvice(text, err.Error())
+		}
+	}
+	t.Logf("%d of %d files were mended by pasting alone", recovered, runs)
+	if recovered < runs*9/10 {
+		t.Errorf("only %d of %d files were mended by pasting alone", recovered, runs)
+	}
+}

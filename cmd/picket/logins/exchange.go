@@ -18,48 +18,48 @@ import (
 )
 
 const (
-	// callLogins sends a node this one's list, and is answered with what both know.
-	callLogins  = "logins"
-	callTimeout = time.Second
-	// lookEvery is the time between two looks at the makers' rights, and between two tries to reach a node.
-	lookEvery = 5 * time.Second
+	// exchangeMethod sends a node this one's list, and is answered with what both know.
+	exchangeMethod  = "logins"
+	exchangeTimeout = time.Second
+	// pollInterval is the time between two looks at the makers' rights, and between two tries to reach a node.
+	pollInterval = 5 * time.Second
 )
 
-// Follow keeps the list until ctx ends.
-func (r *Register) Follow(ctx context.Context) error {
+// Run keeps the list until ctx ends.
+func (r *Registry) Run(ctx context.Context) error {
 	r.exchange(ctx)
 	close(r.ready)
-	kept := 1 // the version that was read
-	return cluster.When(ctx, r.woken, func(bool) time.Duration {
-		r.sweep()
-		r.watchRights(ctx)
+	savedVersion := 1 // the version that was read
+	return cluster.When(ctx, r.wake, func(bool) time.Duration {
+		r.pruneObsolete()
+		r.checkMemberships(ctx)
 		r.exchange(ctx)
-		if _, version := r.all(); version != kept && r.keep() {
-			kept = version
+		if _, version := r.snapshot(); version != savedVersion && r.save() {
+			savedVersion = version
 		}
-		return lookEvery
+		return pollInterval
 	})
 }
 
 // Ready is closed once the other nodes have been asked what was revoked while this one was away.
-func (r *Register) Ready() <-chan struct{} { return r.ready }
+func (r *Registry) Ready() <-chan struct{} { return r.ready }
 
 // exchange sends the list to each node that has not confirmed it, and takes in their answers. It says which nodes do not
 // have it, as warnings for who has ended a login.
-func (r *Register) exchange(ctx context.Context) (warnings []string) {
-	list, version := r.all()
+func (r *Registry) exchange(ctx context.Context) (warnings []string) {
+	list, version := r.snapshot()
 	nodes := r.Others()
 	r.mu.Lock()
-	nodes = slices.DeleteFunc(nodes, func(n ids.Node) bool { return r.has[n] >= version })
+	nodes = slices.DeleteFunc(nodes, func(n ids.Node) bool { return r.ackedVersions[n] >= version })
 	r.mu.Unlock()
 	if len(nodes) == 0 {
 		return nil
 	}
 	body, _ := json.Marshal(list) // strings and numbers cannot fail
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	ctx, cancel := context.WithTimeout(ctx, exchangeTimeout)
 	defer cancel()
-	for _, a := range cluster.AskAll(ctx, nodes, r.Call, callLogins, body) {
-		theirs, err := readRecords(a.Body)
+	for _, a := range cluster.AskAll(ctx, nodes, r.Call, exchangeMethod, body) {
+		theirs, err := decodeRecords(a.Body)
 		var remote *mesh.RemoteError
 		switch {
 		case errors.As(a.Err, &remote) && remote.Code == cluster.CodeUnknownMethod:
@@ -67,45 +67,45 @@ func (r *Register) exchange(ctx context.Context) (warnings []string) {
 		case a.Err != nil || err != nil:
 			warnings = append(warnings, fmt.Sprintf("%s did not respond; if it serves the web UI, it accepts the login until another node notifies it", a.From))
 		default:
-			r.learn(theirs...)
+			r.mergeRecords(theirs...)
 			r.mu.Lock()
-			r.has[a.From] = max(r.has[a.From], version)
+			r.ackedVersions[a.From] = max(r.ackedVersions[a.From], version)
 			r.mu.Unlock()
 		}
 	}
 	return warnings
 }
 
-// answer takes in the list of another node.
-func (r *Register) answer(_ context.Context, c cluster.Call) ([]byte, error) {
-	theirs, err := readRecords(c.Body)
+// handleExchange takes in the list of another node.
+func (r *Registry) handleExchange(_ context.Context, c cluster.Call) ([]byte, error) {
+	theirs, err := decodeRecords(c.Body)
 	if err != nil {
 		return nil, err
 	}
-	_, before := r.all()
-	r.learn(theirs...)
-	list, version := r.all()
+	_, before := r.snapshot()
+	r.mergeRecords(theirs...)
+	list, version := r.snapshot()
 	if version != before {
-		r.keep()
+		r.save()
 	}
 	return json.Marshal(list)
 }
 
-// keep writes the list down, and reports whether it did.
-func (r *Register) keep() bool {
-	r.disk.Lock()
-	defer r.disk.Unlock()
-	list, _ := r.all()
+// save writes the list down, and reports whether it did.
+func (r *Registry) save() bool {
+	r.saveMu.Lock()
+	defer r.saveMu.Unlock()
+	list, _ := r.snapshot()
 	return r.Keep(list)
 }
 
 // load reads the list that was kept. One that is damaged keeps no node from starting: the others have it, too.
-func (r *Register) load() {
+func (r *Registry) load() {
 	path := filepath.Join(r.Dir, File)
 	b, err := os.ReadFile(path)
 	var list []record
 	if err == nil {
-		list, err = readRecords(b)
+		list, err = decodeRecords(b)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		r.Log.Warn("failed to read the list of web UI logins; it will be copied from the other nodes",

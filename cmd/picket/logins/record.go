@@ -25,17 +25,17 @@ type record struct {
 	Ended string `json:"ended,omitempty"`
 }
 
-func recordOf(g web.Grant) record { return record{ID: g.ID, Key: g.Key, Until: g.Until.Unix()} }
+func newRecord(g web.Grant) record { return record{ID: g.ID, Key: g.Key, Until: g.Until.Unix()} }
 
-// readRecords reads what a node keeps, and sends to the others.
-func readRecords(b []byte) (list []record, err error) {
+// decodeRecords reads what a node keeps, and sends to the others.
+func decodeRecords(b []byte) (list []record, err error) {
 	err = json.Unmarshal(b, &list)
 	return list, err
 }
 
-func (r record) end() time.Time { return time.Unix(r.Until, 0).UTC() }
+func (r record) expiry() time.Time { return time.Unix(r.Until, 0).UTC() }
 
-func (r record) maker() string {
+func (r record) creator() string {
 	if r.By == "" {
 		return "an unknown user"
 	}
@@ -53,25 +53,25 @@ func merge(a, b record) record {
 	return a
 }
 
-// keepEnded is how long after its time an ended login is remembered: a clock may be late, or be set back.
-const keepEnded = 24 * time.Hour
+// endedRetention is how long after its time an ended login is remembered: a clock may be late, or be set back.
+const endedRetention = 24 * time.Hour
 
-// over says why a login need not be remembered, or "". Each node finds that by its own clock and keys, and tells no
+// obsoleteReason says why a login need not be remembered, or "". Each node finds that by its own clock and keys, and tells no
 // other: a wrong clock must not end the logins of all.
-func (r record) over(now time.Time, oldestKey uint32) string {
+func (r record) obsoleteReason(now time.Time, oldestKey uint32) string {
 	switch {
 	case r.Key < oldestKey:
 		return "the cluster key was rotated"
-	case r.Ended == "" && !now.Before(r.end()), now.After(r.end().Add(keepEnded)):
+	case r.Ended == "" && !now.Before(r.expiry()), now.After(r.expiry().Add(endedRetention)):
 		return "it has expired"
 	}
 	return ""
 }
 
-func (r record) made() reason.Reason {
-	return reason.New(reason.PageLoginMade, "login", r.ID, "by", r.maker(), "until", r.end().Format(time.RFC3339))
+func (r record) createdEvent() reason.Reason {
+	return reason.New(reason.PageLoginMade, "login", r.ID, "by", r.creator(), "until", r.expiry().Format(time.RFC3339))
 }
 
-func (r record) ended(why string) reason.Reason {
-	return reason.New(reason.PageLoginEnded, "login", r.ID, "by", r.maker(), "why", why)
+func (r record) endedEvent(why string) reason.Reason {
+	return reason.New(reason.PageLoginEnded, "login", r.ID, "by", r.creator(), "why", why)
 }

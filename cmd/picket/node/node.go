@@ -132,7 +132,7 @@ type Node struct {
 	// Reload makes this node ready to be replaced in place.
 	Reload     *Reloader
 	fileKeeper *fileKeeper
-	logins     *logins.Register
+	logins     *logins.Registry
 	operations *operate.Operations
 	shadow     *shadow.Comparison // nil: this is no shadow cluster
 }
@@ -294,7 +294,7 @@ func (n *Node) follow(events <-chan *control.Event) {
 	run("certificate", func(ctx context.Context) error { return n.trust.Certificate.Follow(ctx, n.opt.CheckCertificate) })
 	run("CA", n.trust.Authority.Follow)
 	run("standing", n.trust.Standing.Follow)
-	run("web UI logins", n.logins.Follow)
+	run("web UI logins", n.logins.Run)
 	run("votes", n.trust.Votes.Await)
 	run("leaderless", n.leaderless.Follow)
 	run("status tracking", n.status.Follow)

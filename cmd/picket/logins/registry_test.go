@@ -22,28 +22,28 @@ import (
 
 const root, alice, bob = "root(uid 0)", "alice(uid 1000)", "bob(uid 1001)"
 
-// nodes are three registers that call each other directly. One that is not in calls is away.
-type nodes struct {
-	t     *testing.T
-	now   time.Time
-	key   uint32
-	dir   string
-	calls map[ids.Node]cluster.Calls
-	told  map[ids.Node]*[]string
+// testCluster are three registers that call each other directly. One that is not in calls is away.
+type testCluster struct {
+	t      *testing.T
+	now    time.Time
+	key    uint32
+	dir    string
+	calls  map[ids.Node]cluster.Calls
+	events map[ids.Node]*[]string
 }
 
-func newNodes(t *testing.T) (c *nodes, n1, n2, n3 *Register) {
-	c = &nodes{t: t, now: time.Date(2026, 3, 1, 3, 0, 0, 0, time.UTC), key: 1, dir: t.TempDir(),
-		calls: map[ids.Node]cluster.Calls{}, told: map[ids.Node]*[]string{}}
+func newTestCluster(t *testing.T) (c *testCluster, n1, n2, n3 *Registry) {
+	c = &testCluster{t: t, now: time.Date(2026, 3, 1, 3, 0, 0, 0, time.UTC), key: 1, dir: t.TempDir(),
+		calls: map[ids.Node]cluster.Calls{}, events: map[ids.Node]*[]string{}}
 	return c, c.start("n1"), c.start("n2"), c.start("n3")
 }
 
-func (c *nodes) start(name ids.Node) *Register {
-	dir, told := filepath.Join(c.dir, string(name)), new([]string)
+func (c *testCluster) start(name ids.Node) *Registry {
+	dir, events := filepath.Join(c.dir, string(name)), new([]string)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		c.t.Fatal(err)
 	}
-	c.calls[name], c.told[name] = cluster.Calls{}, told
+	c.calls[name], c.events[name] = cluster.Calls{}, events
 	return New(Options{
 		Self:      name,
 		Log:       slog.New(slog.DiscardHandler),
@@ -64,11 +64,11 @@ func (c *nodes) start(name ids.Node) *Register {
 			b, err := json.Marshal(v)
 			return err == nil && os.WriteFile(filepath.Join(dir, File), b, 0o600) == nil
 		},
-		Tell: func(r reason.Reason) { *told = append(*told, r.Text()) },
+		Tell: func(r reason.Reason) { *events = append(*events, r.Text()) },
 	}, c.calls[name])
 }
 
-func (c *nodes) login(r *Register, by string, ttl time.Duration) web.Grant {
+func (c *testCluster) login(r *Registry, by string, ttl time.Duration) web.Grant {
 	c.t.Helper()
 	a, err := r.Make(c.t.Context(), by, ttl)
 	if err != nil {
@@ -77,7 +77,7 @@ func (c *nodes) login(r *Register, by string, ttl time.Duration) web.Grant {
 	return web.Grant{ID: a.TokenID, Key: c.key, Until: a.Expires}
 }
 
-func (c *nodes) opens(g web.Grant, want bool, at ...*Register) {
+func (c *testCluster) checkAdmitted(g web.Grant, want bool, at ...*Registry) {
 	c.t.Helper()
 	for _, r := range at {
 		if _, ok := r.Admit(g); ok != want {
@@ -86,17 +86,17 @@ func (c *nodes) opens(g web.Grant, want bool, at ...*Register) {
 	}
 }
 
-func (c *nodes) hasTold(n ids.Node, want ...string) {
+func (c *testCluster) checkEvents(n ids.Node, want ...string) {
 	c.t.Helper()
-	if got := *c.told[n]; !slices.EqualFunc(got, want, strings.Contains) {
+	if got := *c.events[n]; !slices.EqualFunc(got, want, strings.Contains) {
 		c.t.Errorf("%s has told %q, want %q", n, got, want)
 	}
-	*c.told[n] = nil
+	*c.events[n] = nil
 }
 
 // TestRevoke: who revokes is told which nodes have not heard. They learn it from any other, and keep it over a restart.
 func TestRevoke(t *testing.T) {
-	c, n1, n2, n3 := newNodes(t)
+	c, n1, n2, n3 := newTestCluster(t)
 	g, other := c.login(n1, root, time.Hour), c.login(n1, root, time.Hour)
 	c.calls["n1"], c.calls["n3"] = nil, cluster.Calls{} // one is dead, one has an older version
 	if _, err := n2.Revoke(t.Context(), alice, g.ID); control.ExitCode(err) != control.ExitRefused {
@@ -109,30 +109,30 @@ func TestRevoke(t *testing.T) {
 	if want := []string{"n1 did not respond", "n3 runs an older version"}; err != nil || !slices.EqualFunc(a.Warnings, want, strings.HasPrefix) {
 		t.Errorf("%q, %v", a.Warnings, err)
 	}
-	c.hasTold("n2", "created by root(uid 0) on n1", "created by", "created by root(uid 0) on n1, has ended: revoked by root(uid 0) on n2")
+	c.checkEvents("n2", "created by root(uid 0) on n1", "created by", "created by root(uid 0) on n1, has ended: revoked by root(uid 0) on n2")
 	n2 = c.start("n2")
-	c.opens(g, false, n2)
-	c.hasTold("n2")
+	c.checkAdmitted(g, false, n2)
+	c.checkEvents("n2")
 	if err := os.WriteFile(filepath.Join(n3.Dir, File), []byte("[{"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	n1, n3 = c.start("n1"), c.start("n3")
 	n1.exchange(t.Context())
 	n3.exchange(t.Context())
-	c.opens(g, false, n1, n2, n3)
-	c.opens(other, true, n1, n2, n3)
+	c.checkAdmitted(g, false, n1, n2, n3)
+	c.checkAdmitted(other, true, n1, n2, n3)
 	if list := n3.List(t.Context()).Tokens; len(list) != 1 || list[0] != (control.Token{ID: other.ID, By: "root(uid 0) on n1", Expires: other.Until}) {
 		t.Errorf("the list is %v", list)
 	}
 }
 
-// TestUnlisted: a login of version 0.1.0 counts, is listed once it was used, and ends together with all that a page of
+// TestUnlistedLogin: a login of version 0.1.0 counts, is listed once it was used, and ends together with all that a page of
 // that version has made of it.
-func TestUnlisted(t *testing.T) {
-	c, n1, n2, _ := newNodes(t)
-	of := func(id string) web.Grant { return web.Grant{ID: id, Key: 1, Until: c.now.Add(time.Hour)} }
-	c.opens(of("0000000a"), true, n1)
-	c.opens(of("0000000b"), true, n1)
+func TestUnlistedLogin(t *testing.T) {
+	c, n1, n2, _ := newTestCluster(t)
+	grant := func(id string) web.Grant { return web.Grant{ID: id, Key: 1, Until: c.now.Add(time.Hour)} }
+	c.checkAdmitted(grant("0000000a"), true, n1)
+	c.checkAdmitted(grant("0000000b"), true, n1)
 	if list := n2.List(t.Context()).Tokens; len(list) != 2 || list[0].By != "an unknown user" {
 		t.Fatalf("the list is %v", list)
 	}
@@ -140,30 +140,30 @@ func TestUnlisted(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, id := range []string{"0000000a", "0000000b", "0000000c"} {
-		c.opens(of(id), false, n1, n2)
+		c.checkAdmitted(grant(id), false, n1, n2)
 	}
 }
 
-// TestEnds: time and a new key end logins with an event, and a clock that is set back revives none that was revoked.
-func TestEnds(t *testing.T) {
-	c, n1, n2, _ := newNodes(t)
+// TestExpiryAndKeyRotation: time and a new key end logins with an event, and a clock that is set back revives none that was revoked.
+func TestExpiryAndKeyRotation(t *testing.T) {
+	c, n1, n2, _ := newTestCluster(t)
 	revoked := c.login(n1, root, time.Minute)
 	c.login(n1, root, time.Hour)
 	c.login(n1, root, 48*time.Hour)
 	if _, err := n1.Revoke(t.Context(), root, revoked.ID); err != nil {
 		t.Fatal(err)
 	}
-	c.hasTold("n2", "was created", "was created", "was created", "revoked")
+	c.checkEvents("n2", "was created", "was created", "was created", "revoked")
 	c.now = c.now.Add(time.Hour)
-	n2.sweep()
+	n2.pruneObsolete()
 	n2.exchange(t.Context())
-	c.hasTold("n2", "has ended: it has expired")
+	c.checkEvents("n2", "has ended: it has expired")
 	c.now = c.now.Add(-time.Hour)
-	c.opens(revoked, false, n2)
+	c.checkAdmitted(revoked, false, n2)
 	c.key++
-	n2.sweep()
-	c.hasTold("n2", "has ended: the cluster key was rotated")
-	if list, _ := n2.all(); len(list) != 0 {
+	n2.pruneObsolete()
+	c.checkEvents("n2", "has ended: the cluster key was rotated")
+	if list, _ := n2.snapshot(); len(list) != 0 {
 		t.Errorf("%v is left", list)
 	}
 }
@@ -173,7 +173,7 @@ func FuzzRecords(f *testing.F) {
 	f.Add([]byte(`[{"id":"0a","key":1,"until":9,"by":"a(uid 1)","node":"n1","watchers":["n2","n1"]},{"id":"0a","ended":"x"}]`))
 	f.Add([]byte(`[null,{}]`))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		list, err := readRecords(b)
+		list, err := decodeRecords(b)
 		if err != nil || len(list) < 2 {
 			return
 		}

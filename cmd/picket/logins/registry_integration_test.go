@@ -14,13 +14,13 @@ import (
 	"github.com/picket-ha/picket/integration/testns"
 )
 
-// TestRights has a user database of its own, which it changes as gpasswd and userdel do.
-func TestRights(t *testing.T) {
+// TestLoginEndsWithGroupMembership has a user database of its own, which it changes as gpasswd and userdel do.
+func TestLoginEndsWithGroupMembership(t *testing.T) {
 	if !testns.Apart(t, unix.CLONE_NEWNS) {
 		return
 	}
 	dir := t.TempDir()
-	database := func(members string, users ...string) {
+	writeUserDB := func(members string, users ...string) {
 		t.Helper()
 		passwd := "root:x:0:0::/root:/bin/sh\n"
 		for _, u := range users {
@@ -33,38 +33,38 @@ func TestRights(t *testing.T) {
 		}
 	}
 	both := []string{"alice:x:1000", "bob:x:1001"}
-	database("alice,bob", both...)
+	writeUserDB("alice,bob", both...)
 	for _, name := range []string{"passwd", "group"} {
 		if err := unix.Mount(filepath.Join(dir, name), "/etc/"+name, "", unix.MS_BIND, ""); err != nil {
 			t.Fatal(err)
 		}
 	}
-	c, n1, n2, n3 := newNodes(t)
+	c, n1, n2, n3 := newTestCluster(t)
 	n3.Operators = "root" // neither is an operator there
-	look := func(at ...*Register) {
+	poll := func(at ...*Registry) {
 		for _, r := range at {
-			r.watchRights(t.Context())
+			r.checkMemberships(t.Context())
 			r.exchange(t.Context())
 		}
 	}
 	ofAlice, ofBob, ofRoot := c.login(n1, alice, 8*time.Hour), c.login(n1, bob, 9*time.Hour), c.login(n1, root, 10*time.Hour)
-	c.hasTold("n3", "created by alice(uid 1000) on n1", "created by bob", "created by root")
-	look(n1, n2, n3)
-	c.opens(ofAlice, true, n1, n2, n3)
+	c.checkEvents("n3", "created by alice(uid 1000) on n1", "created by bob", "created by root")
+	poll(n1, n2, n3)
+	c.checkAdmitted(ofAlice, true, n1, n2, n3)
 
-	database("bob", both...)
+	writeUserDB("bob", both...)
 	path := os.Getenv("PATH")
 	t.Setenv("PATH", dir) // nobody can be asked
-	look(n1)
-	c.opens(ofAlice, true, n1)
+	poll(n1)
+	c.checkAdmitted(ofAlice, true, n1)
 	t.Setenv("PATH", path)
-	look(n1)
-	c.opens(ofAlice, false, n1, n2, n3)
-	c.opens(ofBob, true, n1, n2, n3)
-	c.hasTold("n3", "has ended: alice is no longer a member of the Unix group oncall on n1")
+	poll(n1)
+	c.checkAdmitted(ofAlice, false, n1, n2, n3)
+	c.checkAdmitted(ofBob, true, n1, n2, n3)
+	c.checkEvents("n3", "has ended: alice is no longer a member of the Unix group oncall on n1")
 
 	late := c.login(n1, alice, 8*time.Hour) // from a shell that still has the group
-	if !late.Until.Equal(c.now.Add(unwatchedLife)) {
+	if !late.Until.Equal(c.now.Add(maxUnwatchedTTL)) {
 		t.Errorf("a login of somebody who is no member lasts until %v", late.Until)
 	}
 	if _, err := n2.Revoke(t.Context(), alice, late.ID); err != nil {
@@ -72,10 +72,10 @@ func TestRights(t *testing.T) {
 	}
 
 	c.calls["n1"] = nil
-	look(n2, n3)
-	c.opens(ofBob, true, n2, n3)
-	database("bob", both[0])
-	look(c.start("n2"))
-	c.opens(ofBob, false, n3)
-	c.opens(ofRoot, true, n3)
+	poll(n2, n3)
+	c.checkAdmitted(ofBob, true, n2, n3)
+	writeUserDB("bob", both[0])
+	poll(c.start("n2"))
+	c.checkAdmitted(ofBob, false, n3)
+	c.checkAdmitted(ofRoot, true, n3)
 }

@@ -25,10 +25,10 @@ import (
 const File = "logins.json"
 
 const (
-	// maxPerMaker bounds the logins that are remembered of one user on one node.
-	maxPerMaker = 1024
-	// unwatchedLife is the longest life of a login whose maker's loss of rights no node could see.
-	unwatchedLife = time.Hour
+	// maxPerCreator bounds the logins that are remembered of one user on one node.
+	maxPerCreator = 1024
+	// maxUnwatchedTTL is the longest life of a login whose maker's loss of rights no node could see.
+	maxUnwatchedTTL = time.Hour
 )
 
 // Options is what New needs.
@@ -49,43 +49,43 @@ type Options struct {
 	Tell func(reason.Reason)
 }
 
-// Register is this node's list of logins.
-type Register struct {
+// Registry is this node's list of logins.
+type Registry struct {
 	Options
-	woken chan struct{}
-	ready chan struct{} // closed when the others have been asked once
-	disk  sync.Mutex    // an older list must not be written over a newer one
+	wake   chan struct{}
+	ready  chan struct{} // closed when the others have been asked once
+	saveMu sync.Mutex    // an older list must not be written over a newer one
 
-	mu      sync.Mutex
-	records map[string]record
-	version int              // rises with each change
-	has     map[ids.Node]int // the version that each node has confirmed
+	mu            sync.Mutex
+	records       map[string]record
+	version       int              // rises with each change
+	ackedVersions map[ids.Node]int // the version that each node has confirmed
 }
 
 // New reads the list that was kept, and registers the answer to other nodes.
-func New(o Options, calls cluster.Calls) *Register {
-	r := &Register{
-		Options: o,
-		woken:   make(chan struct{}, 1),
-		ready:   make(chan struct{}),
-		records: map[string]record{},
-		version: 1,
-		has:     map[ids.Node]int{},
+func New(o Options, calls cluster.Calls) *Registry {
+	r := &Registry{
+		Options:       o,
+		wake:          make(chan struct{}, 1),
+		ready:         make(chan struct{}),
+		records:       map[string]record{},
+		version:       1,
+		ackedVersions: map[ids.Node]int{},
 	}
 	r.load()
-	calls.On(callLogins, r.answer)
+	calls.On(exchangeMethod, r.handleExchange)
 	return r
 }
 
 // Make makes a login for an operator of this node, and tells the nodes that can be reached.
-func (r *Register) Make(ctx context.Context, by string, ttl time.Duration) (control.Answer, error) {
+func (r *Registry) Make(ctx context.Context, by string, ttl time.Duration) (control.Answer, error) {
 	a := control.Answer{Text: "anyone who has the token can view the web UI"}
 	var watchers []ids.Node
-	if user, watched := userOf(by); watched {
-		if is, err := control.InGroup(ctx, user, r.Operators); is || err != nil {
+	if user, watched := parseUser(by); watched {
+		if isMember, err := control.InGroup(ctx, user, r.Operators); isMember || err != nil {
 			watchers = []ids.Node{r.Self}
-		} else if ttl > unwatchedLife { // a shell that has outlived the membership, or a unit with SupplementaryGroups=
-			ttl = unwatchedLife
+		} else if ttl > maxUnwatchedTTL { // a shell that has outlived the membership, or a unit with SupplementaryGroups=
+			ttl = maxUnwatchedTTL
 			a.Warnings = []string{fmt.Sprintf("the login is limited to %v, because this process has the Unix group %s but its user %s is not a member of it", ttl, r.Operators, user)}
 		}
 	}
@@ -93,28 +93,28 @@ func (r *Register) Make(ctx context.Context, by string, ttl time.Duration) (cont
 	if token == "" {
 		return control.Answer{}, control.Unavailable("", "this node has no key for signing the login", "try again in a moment")
 	}
-	made := recordOf(grant)
-	made.By, made.Node, made.Watchers = by, r.Self, watchers
-	if r.count(made) >= maxPerMaker {
-		return control.Answer{}, control.Refused("", fmt.Sprintf("%s already has %d unexpired logins", made.maker(), maxPerMaker),
+	created := newRecord(grant)
+	created.By, created.Node, created.Watchers = by, r.Self, watchers
+	if r.countByCreator(created) >= maxPerCreator {
+		return control.Answer{}, control.Refused("", fmt.Sprintf("%s already has %d unexpired logins", created.creator(), maxPerCreator),
 			"use one of them, or end all logins by running this as root: picket key rotate")
 	}
-	r.learn(made)
+	r.mergeRecords(created)
 	r.exchange(ctx)
-	cluster.Poke(r.woken) // Follow writes it down: a disk that hangs must not keep people from looking
-	a.Token, a.TokenID, a.Expires = token, made.ID, made.end()
+	cluster.Poke(r.wake) // Follow writes it down: a disk that hangs must not keep people from looking
+	a.Token, a.TokenID, a.Expires = token, created.ID, created.expiry()
 	return a, nil
 }
 
 // List lists the logins that work, as far as this node and those that it reaches know.
-func (r *Register) List(ctx context.Context) control.Answer {
+func (r *Registry) List(ctx context.Context) control.Answer {
 	r.exchange(ctx)
-	r.sweep()
+	r.pruneObsolete()
 	var a control.Answer
-	list, _ := r.all()
+	list, _ := r.snapshot()
 	for _, x := range list {
 		if x.Ended == "" {
-			a.Tokens = append(a.Tokens, control.Token{ID: x.ID, By: x.maker(), Expires: x.end()})
+			a.Tokens = append(a.Tokens, control.Token{ID: x.ID, By: x.creator(), Expires: x.expiry()})
 		}
 	}
 	a.Text = fmt.Sprintf("web UI logins: %d", len(a.Tokens))
@@ -122,22 +122,22 @@ func (r *Register) List(ctx context.Context) control.Answer {
 }
 
 // Revoke ends a login: root any, an operator those that were made under the same name.
-func (r *Register) Revoke(ctx context.Context, by, id string) (control.Answer, error) {
-	list, _ := r.all()
+func (r *Registry) Revoke(ctx context.Context, by, id string) (control.Answer, error) {
+	list, _ := r.snapshot()
 	at := slices.IndexFunc(list, func(x record) bool { return x.ID == id })
 	if at < 0 {
 		return control.Answer{}, control.Refused("", "this node has no record of login "+id, "to list the logins, run 'picket web list'; to end all of them, run 'picket key rotate'")
 	}
 	x := list[at]
-	maker, _ := userOf(x.By)
-	if user, notRoot := userOf(by); notRoot && user != maker {
-		return control.Answer{}, control.Refused("", fmt.Sprintf("login %s was created by %s, and only root can revoke another user's login", id, x.maker()),
+	creator, _ := parseUser(x.By)
+	if user, notRoot := parseUser(by); notRoot && user != creator {
+		return control.Answer{}, control.Refused("", fmt.Sprintf("login %s was created by %s, and only root can revoke another user's login", id, x.creator()),
 			"run the command as root, for example with sudo")
 	}
 	x.Ended = cmp.Or(x.Ended, "revoked by "+by+" on "+string(r.Self))
-	r.learn(x)
-	a := control.Answer{Text: fmt.Sprintf("login %s of %s is no longer valid", id, x.maker()), Warnings: r.exchange(ctx)}
-	if !r.keep() {
+	r.mergeRecords(x)
+	a := control.Answer{Text: fmt.Sprintf("login %s of %s is no longer valid", id, x.creator()), Warnings: r.exchange(ctx)}
+	if !r.save() {
 		a.Warnings = append(a.Warnings, "this node could not save the revocation, so after a restart it must learn of it from another node; check this node's log")
 	}
 	return a, nil
@@ -145,11 +145,11 @@ func (r *Register) Revoke(ctx context.Context, by, id string) (control.Answer, e
 
 // Admit reports whether a login whose signature is good still opens the page, and who made it. One that is not on the
 // list is put there: its maker runs an older version, or has not been heard since.
-func (r *Register) Admit(g web.Grant) (by string, ok bool) {
+func (r *Registry) Admit(g web.Grant) (by string, ok bool) {
 	r.mu.Lock()
 	x, known := r.records[g.ID]
 	if !known {
-		x = recordOf(g)
+		x = newRecord(g)
 	}
 	if x.By == "" {
 		// The page of version 0.1.0 gives each browser a new ID, and keeps nothing of the token but its end.
@@ -160,85 +160,85 @@ func (r *Register) Admit(g web.Grant) (by string, ok bool) {
 		}
 	}
 	r.mu.Unlock()
-	if x.By == "" && (known || r.count(x) < maxPerMaker) {
-		r.learn(x)
+	if x.By == "" && (known || r.countByCreator(x) < maxPerCreator) {
+		r.mergeRecords(x)
 	}
-	return x.maker(), x.Ended == ""
+	return x.creator(), x.Ended == ""
 }
 
-// learn adds what is new, with an event for each login that was made or has ended.
-func (r *Register) learn(list ...record) {
-	now, key := r.Now(), r.oldestKey()
+// mergeRecords adds what is new, with an event for each login that was made or has ended.
+func (r *Registry) mergeRecords(list ...record) {
+	now, key := r.Now(), r.oldestKeyID()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, x := range list {
 		old, known := r.records[x.ID]
 		x = merge(x, old)
-		if x.over(now, key) != "" || known && reflect.DeepEqual(x, old) {
+		if x.obsoleteReason(now, key) != "" || known && reflect.DeepEqual(x, old) {
 			continue
 		}
 		r.records[x.ID] = x
 		r.version++
 		if x.By != "" && old.By == "" {
-			r.Tell(x.made())
+			r.Tell(x.createdEvent())
 		}
 		if x.Ended != "" && old.Ended == "" {
-			r.Tell(x.ended(x.Ended))
+			r.Tell(x.endedEvent(x.Ended))
 		}
 	}
 }
 
-// sweep forgets the logins that cannot open anything any more.
-func (r *Register) sweep() {
-	now, key := r.Now(), r.oldestKey()
+// pruneObsolete forgets the logins that cannot open anything any more.
+func (r *Registry) pruneObsolete() {
+	now, key := r.Now(), r.oldestKeyID()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for id, x := range r.records {
-		if why := x.over(now, key); why != "" {
+		if why := x.obsoleteReason(now, key); why != "" {
 			delete(r.records, id)
 			r.version++
 			if x.Ended == "" {
-				r.Tell(x.ended(why))
+				r.Tell(x.endedEvent(why))
 			}
 		}
 	}
 }
 
-// watchRights ends the logins of users who were operators of this machine and are no more. Where the user database does
+// checkMemberships ends the logins of users who were operators of this machine and are no more. Where the user database does
 // not answer, all stays as it is.
-func (r *Register) watchRights(ctx context.Context) {
-	list, _ := r.all()
+func (r *Registry) checkMemberships(ctx context.Context) {
+	list, _ := r.snapshot()
 	byUser := map[string][]record{}
 	for _, x := range list {
-		if user, watched := userOf(x.By); watched && x.Ended == "" {
+		if user, watched := parseUser(x.By); watched && x.Ended == "" {
 			byUser[user] = append(byUser[user], x)
 		}
 	}
-	for user, made := range byUser {
-		is, err := control.InGroup(ctx, user, r.Operators)
+	for user, records := range byUser {
+		isMember, err := control.InGroup(ctx, user, r.Operators)
 		if err != nil {
 			r.Log.Debug("cannot look up the Unix groups of a user", "user", user, "err", err)
 			continue
 		}
-		for _, x := range made {
-			if is {
+		for _, x := range records {
+			if isMember {
 				x.Watchers = []ids.Node{r.Self}
 			} else if slices.Contains(x.Watchers, r.Self) {
 				x.Ended = fmt.Sprintf("%s is no longer a member of the Unix group %s on %s", user, r.Operators, r.Self)
 			}
-			r.learn(x)
+			r.mergeRecords(x)
 		}
 	}
 }
 
-// userOf takes the user's name out of "alice(uid 1000)", and reports whether that is one who can lose rights: any but root.
-func userOf(by string) (name string, notRoot bool) {
+// parseUser takes the user's name out of "alice(uid 1000)", and reports whether that is one who can lose rights: any but root.
+func parseUser(by string) (name string, notRoot bool) {
 	name, uid, ok := strings.Cut(by, "(uid ")
 	return name, ok && uid != "0)"
 }
 
-// all lists the records, those first that end first, and their version.
-func (r *Register) all() ([]record, int) {
+// snapshot lists the records, those first that end first, and their version.
+func (r *Registry) snapshot() ([]record, int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.SortedFunc(maps.Values(r.records), func(a, b record) int {
@@ -246,20 +246,20 @@ func (r *Register) all() ([]record, int) {
 	}), r.version
 }
 
-// count is how many records have the maker of this one.
-func (r *Register) count(of record) (n int) {
+// countByCreator is how many records have the maker of this one.
+func (r *Registry) countByCreator(like record) (n int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, x := range r.records {
-		if x.By == of.By && x.Node == of.Node {
+		if x.By == like.By && x.Node == like.Node {
 			n++
 		}
 	}
 	return n
 }
 
-// oldestKey is the lowest ID of the keys that count. A rotation gives the new key a higher one.
-func (r *Register) oldestKey() uint32 {
+// oldestKeyID is the lowest ID of the keys that count. A rotation gives the new key a higher one.
+func (r *Registry) oldestKeyID() uint32 {
 	keys := r.Keys()
 	if len(keys) == 0 {
 		return 0

@@ -104,7 +104,7 @@ root on every node.`,
 				if r.stdout == io.Writer(os.Stdout) && isTerminal(os.Stdout) {
 					return control.Usage("refusing to write a tar.gz file to a terminal: use --output FILE")
 				}
-				redaction, err := doctor.Support(cmd.Context(), o, r.stdout)
+				redaction, err := doctor.WriteSupportBundle(cmd.Context(), o, r.stdout)
 				if err == nil {
 					r.reportRedaction(redaction)
 				}
@@ -117,7 +117,7 @@ root on every node.`,
 			if err != nil {
 				return control.Usage("cannot create the output file: %v; choose another with --output FILE", err)
 			}
-			redaction, err := doctor.Support(cmd.Context(), o, f)
+			redaction, err := doctor.WriteSupportBundle(cmd.Context(), o, f)
 			if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
 				return errors.Join(err, os.Remove(output))
 			}

@@ -47,14 +47,14 @@ type Report struct {
 func (r Report) Worst() Level {
 	worst := OK
 	for _, f := range r.Findings {
-		if rank(f.Level) > rank(worst) {
+		if levelRank(f.Level) > levelRank(worst) {
 			worst = f.Level
 		}
 	}
 	return worst
 }
 
-func rank(l Level) int { return map[Level]int{OK: 0, Skipped: 1, Warn: 2, Bad: 3}[l] }
+func levelRank(l Level) int { return map[Level]int{OK: 0, Skipped: 1, Warn: 2, Bad: 3}[l] }
 
 // Facts is what Probe found. A nil pointer, or a Why beside it, says that it could not be looked at.
 type Facts struct {

@@ -11,130 +11,130 @@ import (
 
 // Thresholds of the judgement.
 const (
-	skewWarn   = time.Second     // logs of two nodes can hardly be read side by side
-	skewBad    = 2 * time.Minute // certificates of a fresh join are not valid yet
-	certSoon   = 30 * 24 * time.Hour
-	rxDelayMax = 1000 // microseconds
-	freeWarn   = 512 << 20
-	freeBad    = 64 << 20
-	fsyncWarn  = 50 * time.Millisecond
-	fsyncBad   = 500 * time.Millisecond
+	skewWarnThreshold      = time.Second     // logs of two nodes can hardly be read side by side
+	skewBadThreshold       = 2 * time.Minute // certificates of a fresh join are not valid yet
+	certExpiryWarning      = 30 * 24 * time.Hour
+	maxRxDelayMicros       = 1000 // microseconds
+	freeSpaceWarnThreshold = 512 << 20
+	freeSpaceBadThreshold  = 64 << 20
+	fsyncWarnThreshold     = 50 * time.Millisecond
+	fsyncBadThreshold      = 500 * time.Millisecond
 )
 
 // checks are all checks, in the order of the report.
 var checks = []struct {
 	name string
-	run  func(*judge)
+	run  func(*checker)
 }{
-	{"daemon", (*judge).daemon},
-	{"node-file", (*judge).nodeFile},
-	{"links", (*judge).links},
-	{"single-points", (*judge).singlePoints},
-	{"link-beats", (*judge).heartbeats},
-	{"tcp", (*judge).tcp},
-	{"firewall", (*judge).firewall},
-	{"offload", (*judge).offload},
-	{"rp-filter", (*judge).rpFilter},
-	{"mtu", (*judge).mtu},
-	{"addresses", (*judge).addresses},
-	{"places", (*judge).places},
-	{"ping", (*judge).ping},
-	{"clock", (*judge).clock},
-	{"skew", (*judge).skew},
-	{"certificate", (*judge).certificate},
-	{"realtime", (*judge).realtime},
-	{"unit", (*judge).unit},
-	{"sleep", (*judge).sleep},
-	{"uuid", (*judge).uuid},
-	{"fence-devices", (*judge).fence},
-	{"passwords", (*judge).passwords},
-	{"bmc-network", (*judge).bmcNetwork},
-	{"watchdog", (*judge).watchdog},
-	{"watchdog-evidence", (*judge).watchdogEvidence},
-	{"disk", (*judge).disk},
-	{"fsync", (*judge).fsync},
-	{"reservations", (*judge).reservations},
-	{"versions", (*judge).versions},
-	{"quorum", (*judge).quorum},
+	{"daemon", (*checker).checkDaemon},
+	{"node-file", (*checker).checkNodeFile},
+	{"links", (*checker).checkLinks},
+	{"single-points", (*checker).checkSinglePointsOfFailure},
+	{"link-beats", (*checker).checkHeartbeats},
+	{"tcp", (*checker).checkTCP},
+	{"firewall", (*checker).checkFirewall},
+	{"offload", (*checker).checkOffload},
+	{"rp-filter", (*checker).checkRPFilter},
+	{"mtu", (*checker).checkMTU},
+	{"addresses", (*checker).checkNetworkManagers},
+	{"places", (*checker).checkResourceConflicts},
+	{"ping", (*checker).checkPingTargets},
+	{"clock", (*checker).checkClock},
+	{"skew", (*checker).checkClockSkew},
+	{"certificate", (*checker).checkCertificate},
+	{"realtime", (*checker).checkRealtime},
+	{"unit", (*checker).checkUnit},
+	{"sleep", (*checker).checkSleep},
+	{"uuid", (*checker).checkUUID},
+	{"fence-devices", (*checker).checkFenceDevices},
+	{"passwords", (*checker).checkPasswords},
+	{"bmc-network", (*checker).checkBMCNetwork},
+	{"watchdog", (*checker).checkWatchdog},
+	{"watchdog-evidence", (*checker).checkWatchdogEvidence},
+	{"disk", (*checker).checkDisk},
+	{"fsync", (*checker).checkFsync},
+	{"reservations", (*checker).checkReservations},
+	{"versions", (*checker).checkVersions},
+	{"quorum", (*checker).checkQuorum},
 }
 
 // Judge says what the facts mean. It is pure: the same facts give the same findings.
 func Judge(f Facts) []Finding {
-	j := &judge{f: f}
+	j := &checker{facts: f}
 	for _, c := range checks {
-		j.check = c.name
+		j.currentCheck = c.name
 		c.run(j)
 	}
-	return j.out
+	return j.findings
 }
 
-type judge struct {
-	f     Facts
-	check string // the one that runs
-	out   []Finding
+type checker struct {
+	facts        Facts
+	currentCheck string // the one that runs
+	findings     []Finding
 }
 
-func (j *judge) say(subject string, l Level, text, mend string) {
-	j.out = append(j.out, Finding{Check: j.check, Subject: subject, Level: l, Text: text, Mend: mend})
+func (j *checker) report(subject string, l Level, text, remedy string) {
+	j.findings = append(j.findings, Finding{Check: j.currentCheck, Subject: subject, Level: l, Text: text, Mend: remedy})
 }
 
-func (j *judge) ok(text string) { j.say("", OK, text, "") }
+func (j *checker) reportOK(text string) { j.report("", OK, text, "") }
 
-func (j *judge) skip(why string) { j.say("", Skipped, why, "") }
+func (j *checker) reportSkipped(why string) { j.report("", Skipped, why, "") }
 
-// fine says ok, unless the check has found something already.
-func (j *judge) fine(text string) {
-	if !slices.ContainsFunc(j.out, func(f Finding) bool { return f.Check == j.check }) {
-		j.ok(text)
+// reportOKIfNoFindings says ok, unless the check has found something already.
+func (j *checker) reportOKIfNoFindings(text string) {
+	if !slices.ContainsFunc(j.findings, func(f Finding) bool { return f.Check == j.currentCheck }) {
+		j.reportOK(text)
 	}
 }
 
-// skipNodes reports that the check could not cover some nodes, which also keeps fine from reporting success.
-func (j *judge) skipNodes(what string, nodes []string, why string) {
+// reportSkippedNodes reports that the check could not cover some nodes, which also keeps fine from reporting success.
+func (j *checker) reportSkippedNodes(what string, nodes []string, why string) {
 	if len(nodes) > 0 {
-		j.skip(what + " not checked for " + strings.Join(nodes, ", ") + ": " + why)
+		j.reportSkipped(what + " not checked for " + strings.Join(nodes, ", ") + ": " + why)
 	}
 }
 
 // peersWhere returns the names of the other nodes that satisfy the predicate.
-func (j *judge) peersWhere(is func(control.LocalPeer) bool) (names []string) {
-	if j.f.Daemon == nil {
+func (j *checker) peersWhere(matches func(control.LocalPeer) bool) (names []string) {
+	if j.facts.Daemon == nil {
 		return nil
 	}
-	for _, p := range j.f.Daemon.Peers {
-		if is(p) {
+	for _, p := range j.facts.Daemon.Peers {
+		if matches(p) {
 			names = append(names, p.Name)
 		}
 	}
 	return names
 }
 
-// skipSilentPeers calls skipNodes for the nodes that did not respond to the daemon's query.
-func (j *judge) skipSilentPeers(what string) {
-	j.skipNodes(what, j.peersWhere(func(p control.LocalPeer) bool { return !p.Answered }), "no response")
+// reportUnresponsivePeers calls reportSkippedNodes for the nodes that did not respond to the daemon's query.
+func (j *checker) reportUnresponsivePeers(what string) {
+	j.reportSkippedNodes(what, j.peersWhere(func(p control.LocalPeer) bool { return !p.Answered }), "no response")
 }
 
-const needsDaemon = "not checked, because the daemon is not responding"
+const needsDaemonText = "not checked, because the daemon is not responding"
 
-func (j *judge) daemon() {
-	if j.f.Daemon == nil && j.f.NoNode {
-		j.skip("the daemon was not checked, because this machine is not a cluster node")
+func (j *checker) checkDaemon() {
+	if j.facts.Daemon == nil && j.facts.NoNode {
+		j.reportSkipped("the daemon was not checked, because this machine is not a cluster node")
 		return
 	}
-	if j.f.Daemon == nil {
-		j.say("", Bad, "the daemon is not responding: "+j.f.NoDaemon, "check the log on this node: journalctl -u picket")
+	if j.facts.Daemon == nil {
+		j.report("", Bad, "the daemon is not responding: "+j.facts.NoDaemon, "check the log on this node: journalctl -u picket")
 		return
 	}
-	j.ok(fmt.Sprintf("the daemon is running (%s, process %d)", j.f.Daemon.Version, j.f.Daemon.PID))
+	j.reportOK(fmt.Sprintf("the daemon is running (%s, process %d)", j.facts.Daemon.Version, j.facts.Daemon.PID))
 }
 
-func (j *judge) nodeFile() {
+func (j *checker) checkNodeFile() {
 	switch {
-	case j.f.NoNode && j.f.Daemon == nil:
-		j.say("", Bad, "this machine is not a cluster node: it has no node.yaml", control.NoNodeRemedy)
-	case j.f.NodeFile != "":
-		j.say("", Bad, j.f.NodeFile, "correct the error in node.yaml")
+	case j.facts.NoNode && j.facts.Daemon == nil:
+		j.report("", Bad, "this machine is not a cluster node: it has no node.yaml", control.NoNodeRemedy)
+	case j.facts.NodeFile != "":
+		j.report("", Bad, j.facts.NodeFile, "correct the error in node.yaml")
 	default:
-		j.ok("node.yaml is valid")
+		j.reportOK("node.yaml is valid")
 	}
 }

@@ -11,50 +11,50 @@ import (
 	"github.com/picket-ha/picket/heartbeat/linkmon"
 )
 
-func (j *judge) links() {
-	if len(j.f.Links) == 0 {
-		j.skip("not checked, because this node's links are unknown")
+func (j *checker) checkLinks() {
+	if len(j.facts.Links) == 0 {
+		j.reportSkipped("not checked, because this node's links are unknown")
 	}
-	for _, l := range j.f.Links {
+	for _, l := range j.facts.Links {
 		switch {
 		case !l.There:
-			j.say(l.Interface, Bad, "interface "+l.Interface+" does not exist",
+			j.report(l.Interface, Bad, "interface "+l.Interface+" does not exist",
 				"restore the interface, or change node.yaml to the interface that has this link's address")
 		case !l.Up:
-			j.say(l.Interface, Bad, "interface "+l.Interface+" is down",
+			j.report(l.Interface, Bad, "interface "+l.Interface+" is down",
 				"ip link set "+l.Interface+" up, and configure the interface to come up at boot")
 		case !l.Carrier:
-			j.say(l.Interface, Bad, "interface "+l.Interface+" has no carrier", "check the cable and the switch port")
+			j.report(l.Interface, Bad, "interface "+l.Interface+" has no carrier", "check the cable and the switch port")
 		case !l.Prefix.IsValid():
-			j.say(l.Interface, Bad, "interface "+l.Interface+" does not have the address specified in node.yaml",
+			j.report(l.Interface, Bad, "interface "+l.Interface+" does not have the address specified in node.yaml",
 				"add the address to the interface, or correct node.yaml on this node")
 		}
 	}
-	if j.f.Daemon != nil {
-		for _, s := range j.f.Daemon.Sockets {
+	if j.facts.Daemon != nil {
+		for _, s := range j.facts.Daemon.Sockets {
 			if !s.Open {
-				j.say(s.Interface, Bad, "the heartbeat socket on "+s.Interface+" is not open: "+s.Problem,
+				j.report(s.Interface, Bad, "the heartbeat socket on "+s.Interface+" is not open: "+s.Problem,
 					"fix the error; the daemon retries automatically")
 			}
 		}
 	}
-	j.fine(fmt.Sprintf("this node's %d link interface(s) have a carrier and the configured address (peers are checked separately)", len(j.f.Links)))
+	j.reportOKIfNoFindings(fmt.Sprintf("this node's %d link interface(s) have a carrier and the configured address (peers are checked separately)", len(j.facts.Links)))
 }
 
-func (j *judge) singlePoints() {
-	l := j.f.Links
+func (j *checker) checkSinglePointsOfFailure() {
+	l := j.facts.Links
 	if len(l) == 0 {
-		j.skip("not checked, because this node's links are unknown")
+		j.reportSkipped("not checked, because this node's links are unknown")
 		return
 	}
-	own, _ := j.own()
-	elsewhere := slices.ContainsFunc(j.f.Service, func(n ServiceNIC) bool { return n.Interface != l[0].Interface })
-	if len(l) == 1 && j.noDevices() && own.Owns && len(own.Held) == 0 && !own.Watchdog && !elsewhere {
-		j.ok("one link is sufficient: clients also use " + l[0].Interface + ", and the virtual IPs fail over to another node if it fails")
+	own, _ := j.localFenceFacts()
+	vipOnOtherNIC := slices.ContainsFunc(j.facts.Service, func(n ServiceNIC) bool { return n.Interface != l[0].Interface })
+	if len(l) == 1 && j.hasNoFenceDevices() && own.Owns && len(own.Held) == 0 && !own.Watchdog && !vipOnOtherNIC {
+		j.reportOK("one link is sufficient: clients also use " + l[0].Interface + ", and the virtual IPs fail over to another node if it fails")
 		return
 	}
 	if len(l) == 1 {
-		j.say(l[0].Interface, Warn, "all heartbeats use a single link, so this node is fenced if "+l[0].Interface+" fails",
+		j.report(l[0].Interface, Warn, "all heartbeats use a single link, so this node is fenced if "+l[0].Interface+" fails",
 			"add a second link on a different NIC and switch")
 		return
 	}
@@ -64,219 +64,219 @@ func (j *judge) singlePoints() {
 		}
 		return x.Interface
 	}
-	nic, net := true, true
+	sameNIC, sameSubnet := true, true
 	for _, x := range l[1:] {
-		nic = nic && base(x) == base(l[0])
-		net = net && x.Prefix.IsValid() && x.Prefix.Masked() == l[0].Prefix.Masked()
+		sameNIC = sameNIC && base(x) == base(l[0])
+		sameSubnet = sameSubnet && x.Prefix.IsValid() && x.Prefix.Masked() == l[0].Prefix.Masked()
 	}
-	if nic {
-		j.say(base(l[0]), Warn, "all links are VLANs on the same NIC, "+base(l[0])+", so they can fail together", "move one link to a different NIC")
+	if sameNIC {
+		j.report(base(l[0]), Warn, "all links are VLANs on the same NIC, "+base(l[0])+", so they can fail together", "move one link to a different NIC")
 	}
-	if net {
-		j.say(l[0].Prefix.Masked().String(), Warn,
+	if sameSubnet {
+		j.report(l[0].Prefix.Masked().String(), Warn,
 			"all links are in the same subnet, "+l[0].Prefix.Masked().String()+", so they probably share a switch",
 			"move one link to a separate subnet and switch")
 	}
-	j.fine(fmt.Sprintf("this node has %d links on different NICs and subnets", len(l)))
+	j.reportOKIfNoFindings(fmt.Sprintf("this node has %d links on different NICs and subnets", len(l)))
 }
 
-// heartbeats judges each link in both directions: what arrives here, and what the peer says arrives there.
-func (j *judge) heartbeats() {
-	if j.f.Daemon == nil {
-		j.skip("heartbeats in both directions: " + needsDaemon)
+// checkHeartbeats judges each link in both directions: what arrives here, and what the peer says arrives there.
+func (j *checker) checkHeartbeats() {
+	if j.facts.Daemon == nil {
+		j.reportSkipped("heartbeats in both directions: " + needsDaemonText)
 		return
 	}
-	port := fmt.Sprint("UDP ", j.f.Port)
-	for _, p := range j.f.Daemon.Paths {
+	port := fmt.Sprint("UDP ", j.facts.Port)
+	for _, p := range j.facts.Daemon.Paths {
 		name := p.Peer + ":" + p.Interface
-		in, back := p.State == "up", p.Back == "up"
+		inbound, outbound := p.State == "up", p.Back == "up"
 		switch {
-		case in && back:
-		case in && p.Back != "":
-			j.say(name, Bad, fmt.Sprintf("heartbeats from %s arrive on %s, but that node does not receive this node's heartbeats: outgoing %s is being dropped",
+		case inbound && outbound:
+		case inbound && p.Back != "":
+			j.report(name, Bad, fmt.Sprintf("heartbeats from %s arrive on %s, but that node does not receive this node's heartbeats: outgoing %s is being dropped",
 				p.Peer, p.Interface, port),
 				fmt.Sprintf("allow %s outgoing on this node and incoming on %s at %s; check the firewall on both nodes: nft list ruleset", port, p.Peer, p.PeerAddr))
-		case !in && back:
-			j.say(name, Bad, fmt.Sprintf("%s receives this node's heartbeats on %s, but its own do not arrive: incoming %s is being dropped", p.Peer, p.Interface, port),
+		case !inbound && outbound:
+			j.report(name, Bad, fmt.Sprintf("%s receives this node's heartbeats on %s, but its own do not arrive: incoming %s is being dropped", p.Peer, p.Interface, port),
 				fmt.Sprintf("allow %s incoming on this node from %s and outgoing on %s; check the firewall on both nodes: nft list ruleset", port, p.PeerAddr, p.Peer))
-		case !in:
-			j.say(name, Bad, fmt.Sprintf("no heartbeats from %s arrive on %s (%s)", p.Peer, p.Interface, p.State),
+		case !inbound:
+			j.report(name, Bad, fmt.Sprintf("no heartbeats from %s arrive on %s (%s)", p.Peer, p.Interface, p.State),
 				fmt.Sprintf("check that %s is running (picket status), then check its cable, then check that the firewalls of both nodes allow %s", p.Peer, port))
 		default:
-			j.say(name, Warn,
+			j.report(name, Warn,
 				fmt.Sprintf("heartbeats from %s arrive on %s, but that node has not yet reported whether it receives this node's heartbeats", p.Peer, p.Interface),
 				"repeat the check in a few seconds")
 		}
 	}
 	for _, c := range []string{"forged", "cluster", "misdirected"} {
-		if n := j.f.Daemon.Dropped[c]; n > 0 {
-			j.say(c, Warn, fmt.Sprintf("%d packets on the heartbeat port were dropped as %s since the daemon started", n, c),
+		if n := j.facts.Daemon.Dropped[c]; n > 0 {
+			j.report(c, Warn, fmt.Sprintf("%d packets on the heartbeat port were dropped as %s since the daemon started", n, c),
 				"to find the sender, run on this node: journalctl -u picket | grep dropped")
 		}
 	}
-	if len(j.f.Daemon.Paths) == 0 {
-		j.skip("heartbeats were not checked, because there is no link to any peer yet")
+	if len(j.facts.Daemon.Paths) == 0 {
+		j.reportSkipped("heartbeats were not checked, because there is no link to any peer yet")
 		return
 	}
-	j.skipNodes("heartbeats were", j.peersWhere(func(p control.LocalPeer) bool {
-		return !slices.ContainsFunc(j.f.Daemon.Paths, func(x control.LocalPath) bool { return x.Peer == p.Name })
+	j.reportSkippedNodes("heartbeats were", j.peersWhere(func(p control.LocalPeer) bool {
+		return !slices.ContainsFunc(j.facts.Daemon.Paths, func(x control.LocalPath) bool { return x.Peer == p.Name })
 	}), "no link is known")
-	j.fine(fmt.Sprintf("heartbeats arrive in both directions on all %d links to peers", len(j.f.Daemon.Paths)))
+	j.reportOKIfNoFindings(fmt.Sprintf("heartbeats arrive in both directions on all %d links to peers", len(j.facts.Daemon.Paths)))
 }
 
-func (j *judge) tcp() {
-	for _, t := range j.f.TCP {
+func (j *checker) checkTCP() {
+	for _, t := range j.facts.TCP {
 		if t.Err != "" {
-			j.say(t.Peer+":"+t.Interface, Bad, fmt.Sprintf("cannot connect to TCP port %d of %s through %s: %s", j.f.Port, t.Peer, t.Interface, t.Err),
-				fmt.Sprintf("check that the peer's daemon is running, then allow TCP %d incoming on %s and outgoing on this node", j.f.Port, t.Peer))
+			j.report(t.Peer+":"+t.Interface, Bad, fmt.Sprintf("cannot connect to TCP port %d of %s through %s: %s", j.facts.Port, t.Peer, t.Interface, t.Err),
+				fmt.Sprintf("check that the peer's daemon is running, then allow TCP %d incoming on %s and outgoing on this node", j.facts.Port, t.Peer))
 		}
 	}
-	if len(j.f.TCP) == 0 {
-		j.skip("TCP connections were not checked: either this node knows no peer addresses yet, or the state directory is unreadable (run the command as root)")
+	if len(j.facts.TCP) == 0 {
+		j.reportSkipped("TCP connections were not checked: either this node knows no peer addresses yet, or the state directory is unreadable (run the command as root)")
 		return
 	}
-	j.skipNodes("TCP connections were", j.peersWhere(func(p control.LocalPeer) bool {
-		return !slices.ContainsFunc(j.f.TCP, func(x TCPFacts) bool { return x.Peer == p.Name })
+	j.reportSkippedNodes("TCP connections were", j.peersWhere(func(p control.LocalPeer) bool {
+		return !slices.ContainsFunc(j.facts.TCP, func(x TCPFacts) bool { return x.Peer == p.Name })
 	}), "no address is known")
-	j.fine(fmt.Sprintf("TCP port %d is reachable on all %d links to peers", j.f.Port, len(j.f.TCP)))
+	j.reportOKIfNoFindings(fmt.Sprintf("TCP port %d is reachable on all %d links to peers", j.facts.Port, len(j.facts.TCP)))
 }
 
-func (j *judge) firewall() {
-	w := j.f.Firewall
+func (j *checker) checkFirewall() {
+	w := j.facts.Firewall
 	if w.Why != "" {
-		j.skip(w.Why)
+		j.reportSkipped(w.Why)
 		return
 	}
 	for _, d := range w.Drops {
-		j.say("", Bad, fmt.Sprintf("a firewall rule drops port %d: %s", j.f.Port, d),
+		j.report("", Bad, fmt.Sprintf("a firewall rule drops port %d: %s", j.facts.Port, d),
 			"remove the rule, or insert an earlier rule that allows UDP and TCP on this port between the nodes")
 	}
 	for _, p := range w.Policy {
-		j.say("", Warn, fmt.Sprintf("%s drops packets by default and has no rule for port %d", p, j.f.Port),
-			fmt.Sprintf("allow UDP and TCP port %d from the link addresses of the other nodes", j.f.Port))
+		j.report("", Warn, fmt.Sprintf("%s drops packets by default and has no rule for port %d", p, j.facts.Port),
+			fmt.Sprintf("allow UDP and TCP port %d from the link addresses of the other nodes", j.facts.Port))
 	}
-	j.fine(fmt.Sprintf("no firewall rule on this machine drops port %d (checked with %s)", j.f.Port, w.Tool))
+	j.reportOKIfNoFindings(fmt.Sprintf("no firewall rule on this machine drops port %d (checked with %s)", j.facts.Port, w.Tool))
 }
 
-// resetsLink begins a remedy that some drivers answer with a reset of the NIC, such as ixgbe (ixgbe_set_features).
-const resetsLink = "put this node in standby first, because some drivers briefly take the link down; then run: "
+// standbyFirstAdvice begins a remedy that some drivers answer with a reset of the NIC, such as ixgbe (ixgbe_set_features).
+const standbyFirstAdvice = "put this node in standby first, because some drivers briefly take the link down; then run: "
 
-func (j *judge) offload() {
+func (j *checker) checkOffload() {
 	known := false
-	for _, l := range j.f.Links {
+	for _, l := range j.facts.Links {
 		known = known || l.RxDelay >= 0
 		if l.LRO {
-			j.say(l.Interface, Warn,
+			j.report(l.Interface, Warn,
 				"large receive offload (LRO) is enabled on "+l.Interface+"; it delays packets and breaks bridging",
-				resetsLink+"ethtool -K "+l.Interface+" lro off")
+				standbyFirstAdvice+"ethtool -K "+l.Interface+" lro off")
 		}
-		if l.RxDelay > rxDelayMax {
-			j.say(l.Interface, Warn, fmt.Sprintf("interrupt coalescing on %s can delay received packets by %d us", l.Interface, l.RxDelay),
-				resetsLink+"ethtool -C "+l.Interface+" rx-usecs 50")
+		if l.RxDelay > maxRxDelayMicros {
+			j.report(l.Interface, Warn, fmt.Sprintf("interrupt coalescing on %s can delay received packets by %d us", l.Interface, l.RxDelay),
+				standbyFirstAdvice+"ethtool -C "+l.Interface+" rx-usecs 50")
 		}
 	}
 	if !known {
-		j.skip("not checked, because no link's driver reports its interrupt coalescing settings")
+		j.reportSkipped("not checked, because no link's driver reports its interrupt coalescing settings")
 	}
-	j.fine("no NIC setting delays heartbeats")
+	j.reportOKIfNoFindings("no NIC setting delays heartbeats")
 }
 
-func (j *judge) rpFilter() {
-	if len(j.f.Links) == 0 {
-		j.skip("not checked, because this node's links are unknown")
+func (j *checker) checkRPFilter() {
+	if len(j.facts.Links) == 0 {
+		j.reportSkipped("not checked, because this node's links are unknown")
 	}
-	for i, l := range j.f.Links {
+	for i, l := range j.facts.Links {
 		if l.RPFilter != 1 {
 			continue
 		}
-		for _, o := range j.f.Links[:i] {
+		for _, o := range j.facts.Links[:i] {
 			if l.Prefix.IsValid() && o.Prefix.IsValid() && l.Prefix.Masked() == o.Prefix.Masked() {
-				j.say(l.Interface, Bad, fmt.Sprintf("%s and %s are in the same subnet and rp_filter is strict, so the kernel drops packets that arrive on the interface that it would not reply on",
+				j.report(l.Interface, Bad, fmt.Sprintf("%s and %s are in the same subnet and rp_filter is strict, so the kernel drops packets that arrive on the interface that it would not reply on",
 					o.Interface, l.Interface),
 					"sysctl net.ipv4.conf."+l.Interface+".rp_filter=2, or put each link in a separate subnet")
 			}
 		}
 	}
-	j.fine("the reverse path filter does not drop heartbeats")
+	j.reportOKIfNoFindings("the reverse path filter does not drop heartbeats")
 }
 
-func (j *judge) mtu() {
-	if j.f.Daemon == nil {
-		j.skip("MTU of the peers: " + needsDaemon)
+func (j *checker) checkMTU() {
+	if j.facts.Daemon == nil {
+		j.reportSkipped("MTU of the peers: " + needsDaemonText)
 		return
 	}
 	own := map[string]int{}
-	for _, s := range j.f.Daemon.Sockets {
+	for _, s := range j.facts.Daemon.Sockets {
 		own[s.Interface] = s.MTU
 	}
-	for _, p := range j.f.Daemon.Paths {
+	for _, p := range j.facts.Daemon.Paths {
 		if p.MTU != 0 && own[p.Interface] != 0 && p.MTU != own[p.Interface] {
-			j.say(p.Peer+":"+p.Interface, Warn, fmt.Sprintf("%s has MTU %d on this node, but %s has MTU %d on %s, so large packets are lost in one direction",
+			j.report(p.Peer+":"+p.Interface, Warn, fmt.Sprintf("%s has MTU %d on this node, but %s has MTU %d on %s, so large packets are lost in one direction",
 				p.Interface, own[p.Interface], p.PeerInterface, p.MTU, p.Peer),
 				"configure the same MTU on both nodes and on the switch")
 		}
 	}
-	j.skipSilentPeers("the current MTU was")
-	j.fine("both ends of every link have the same MTU")
+	j.reportUnresponsivePeers("the current MTU was")
+	j.reportOKIfNoFindings("both ends of every link have the same MTU")
 }
 
-// addresses looks for programs that configure the NICs of service addresses, and may remove those.
-func (j *judge) addresses() {
-	if j.f.NoService != "" {
-		j.skip(j.f.NoService)
+// checkNetworkManagers looks for programs that configure the NICs of service addresses, and may remove those.
+func (j *checker) checkNetworkManagers() {
+	if j.facts.NoService != "" {
+		j.reportSkipped(j.facts.NoService)
 		return
 	}
-	for _, n := range j.f.Service {
+	for _, n := range j.facts.Service {
 		if n.Manager.Program == linkmon.Networkd && !n.Manager.Keeps {
 			text := fmt.Sprintf("systemd-networkd manages %s through %s and may remove virtual IPs when it starts or reconfigures the interface; the daemon restores them after a short interruption",
 				n.Interface, n.Manager.File)
-			j.say(n.Interface, Warn, text, n.Manager.Remedy(n.Interface))
+			j.report(n.Interface, Warn, text, n.Manager.Remedy(n.Interface))
 		}
 	}
-	j.fine("no network manager is configured to remove virtual IPs from their interfaces")
+	j.reportOKIfNoFindings("no network manager is configured to remove virtual IPs from their interfaces")
 }
 
-// places reports mount points and addresses of this node's groups that something else has taken.
-func (j *judge) places() {
-	if j.f.Daemon == nil || j.f.Status == nil {
-		j.skip("conflicts over mount points and virtual IPs: " + needsDaemon)
+// checkResourceConflicts reports mount points and addresses of this node's groups that something else has taken.
+func (j *checker) checkResourceConflicts() {
+	if j.facts.Daemon == nil || j.facts.Status == nil {
+		j.reportSkipped("conflicts over mount points and virtual IPs: " + needsDaemonText)
 		return
 	}
-	for _, c := range j.f.Status.Conditions {
-		if c.Subject == j.f.Daemon.Node && c.Code == string(reason.PlaceTaken) {
-			j.say("", Warn, c.Text, c.Action)
+	for _, c := range j.facts.Status.Conditions {
+		if c.Subject == j.facts.Daemon.Node && c.Code == string(reason.PlaceTaken) {
+			j.report("", Warn, c.Text, c.Action)
 		}
 	}
-	j.fine("nothing else is using the mount points or virtual IPs of this node's groups")
+	j.reportOKIfNoFindings("nothing else is using the mount points or virtual IPs of this node's groups")
 }
 
-// ping judges what this node sees of its clients' network, as the leader knows it.
-func (j *judge) ping() {
-	if j.f.Daemon == nil || j.f.Status == nil {
-		j.skip("ping targets: " + needsDaemon)
+// checkPingTargets judges what this node sees of its clients' network, as the leader knows it.
+func (j *checker) checkPingTargets() {
+	if j.facts.Daemon == nil || j.facts.Status == nil {
+		j.reportSkipped("ping targets: " + needsDaemonText)
 		return
 	}
-	self := j.f.Daemon.Node
-	for _, c := range j.f.Status.Conditions {
+	self := j.facts.Daemon.Node
+	for _, c := range j.facts.Status.Conditions {
 		if c.Subject == self && (c.Code == string(reason.PingRefused) || c.Code == string(reason.ReachUnknown)) {
-			j.say("", Bad, c.Text, c.Action)
+			j.report("", Bad, c.Text, c.Action)
 		}
 	}
-	i := slices.IndexFunc(j.f.Status.Nodes, func(n control.NodeStatus) bool { return n.Name == self })
-	if i < 0 || j.f.Status.Nodes[i].Ping == nil {
-		j.fine("no ping targets are configured for this node")
+	i := slices.IndexFunc(j.facts.Status.Nodes, func(n control.NodeStatus) bool { return n.Name == self })
+	if i < 0 || j.facts.Status.Nodes[i].Ping == nil {
+		j.reportOKIfNoFindings("no ping targets are configured for this node")
 		return
 	}
-	p := j.f.Status.Nodes[i].Ping
+	p := j.facts.Status.Nodes[i].Ping
 	for _, m := range p.Missing {
-		j.say(m, Warn, "ping target "+m+" does not respond to this node",
+		j.report(m, Warn, "ping target "+m+" does not respond to this node",
 			"if other nodes can reach it, check the cable, the route and the interface in 'connectivity'; otherwise check that it responds to ICMP echo requests")
 	}
-	j.fine(fmt.Sprintf("%d of %d ping targets are reachable", p.Reachable, p.Total))
+	j.reportOKIfNoFindings(fmt.Sprintf("%d of %d ping targets are reachable", p.Reachable, p.Total))
 }
 
-// linkTo reports whether a host is in the subnet of one of the links.
-func linkTo(links []LinkFacts, host string) (string, bool) {
+// findLinkForHost reports whether a host is in the subnet of one of the links.
+func findLinkForHost(links []LinkFacts, host string) (string, bool) {
 	a, err := netip.ParseAddr(strings.Trim(host, "[]"))
 	if err != nil {
 		return "", false

@@ -14,8 +14,8 @@ import (
 	"github.com/picket-ha/picket/heartbeat/linkmon"
 )
 
-// well is a healthy node of three: nothing is to be said of it.
-func well() Facts {
+// healthyFacts is a healthy node of three: nothing is to be said of it.
+func healthyFacts() Facts {
 	now := time.Date(2026, 11, 1, 12, 0, 0, 0, time.UTC)
 	path := func(peer, iface, addr string) control.LocalPath {
 		return control.LocalPath{Peer: peer, Interface: iface, State: "up", AgeMS: 20, PeerInterface: iface, PeerAddr: addr, Back: "up", MTU: 1500}
@@ -79,10 +79,10 @@ func well() Facts {
 	}
 }
 
-// TestWell: every check speaks once, and says ok.
-func TestWell(t *testing.T) {
+// TestHealthyNode: every check speaks once, and says ok.
+func TestHealthyNode(t *testing.T) {
 	var got []string
-	for _, f := range Judge(well()) {
+	for _, f := range Judge(healthyFacts()) {
 		got = append(got, f.Check)
 		if f.Level != OK || f.Mend != "" || f.Text == "" {
 			t.Errorf("a healthy node: %+v", f)
@@ -107,7 +107,7 @@ func TestJudge(t *testing.T) {
 		text    string // part of the sentence
 		several bool   // other checks may speak, too
 	}{
-		{"no daemon", func(f *Facts) { f.Daemon, f.Status, f.NoDaemon, f.NoFence = nil, nil, "no such file", needsDaemon }, "daemon bad ", "no such file", true},
+		{"no daemon", func(f *Facts) { f.Daemon, f.Status, f.NoDaemon, f.NoFence = nil, nil, "no such file", needsDaemonText }, "daemon bad ", "no such file", true},
 		{"node file", func(f *Facts) { f.NodeFile = "node.yaml:3: unknown key" }, "node-file bad ", "unknown key", false},
 		{"no NIC", func(f *Facts) { f.Links[1].There = false }, "links bad eth1", "does not exist", false},
 		{"NIC down", func(f *Facts) { f.Links[1].Up = false }, "links bad eth1", "is down", false},
@@ -194,13 +194,13 @@ func TestJudge(t *testing.T) {
 		{"even", func(f *Facts) { f.Status.Quorum = control.Quorum{Voters: 4, Reachable: 4, OK: true} }, "quorum warn ", "no more failures than 3", false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			f := well()
+			f := healthyFacts()
 			c.breaks(&f)
 			found := false
 			for _, x := range Judge(f) {
-				is := fmt.Sprintf("%s %s %s", x.Check, x.Level, x.Subject)
+				got := fmt.Sprintf("%s %s %s", x.Check, x.Level, x.Subject)
 				switch {
-				case is == c.want && strings.Contains(x.Text, c.text):
+				case got == c.want && strings.Contains(x.Text, c.text):
 					found = true
 					if x.Mend == "" {
 						t.Errorf("no way to mend it: %+v", x)
@@ -218,8 +218,8 @@ func TestJudge(t *testing.T) {
 	}
 }
 
-// TestWithoutDevices: a cluster is asked for fence devices, watchdogs and what they need only where a group waits for them.
-func TestWithoutDevices(t *testing.T) {
+// TestWithoutFenceDevices: a cluster is asked for fence devices, watchdogs and what they need only where a group waits for them.
+func TestWithoutFenceDevices(t *testing.T) {
 	const file = `cluster: demo
 nodes: {node1: %[1]s, node2: %[1]s, node3: %[1]s}
 groups:
@@ -235,8 +235,8 @@ groups:
 		if err != nil {
 			t.Fatal(err)
 		}
-		f := well()
-		f.Fence, f.Links, f.Daemon.UUID = fenceFacts(cl, *f.Status), f.Links[:1], false
+		f := healthyFacts()
+		f.Fence, f.Links, f.Daemon.UUID = collectFenceFacts(cl, *f.Status), f.Links[:1], false
 		f.Service = []ServiceNIC{{Interface: "eth0"}}
 		if c.node == "{}" {
 			f.Daemon.Watchdog, f.Watchdog.Devices = control.LocalWatchdog{}, nil
@@ -253,19 +253,19 @@ groups:
 	}
 }
 
-// TestNoNode: a machine that has only the package is told one thing.
-func TestNoNode(t *testing.T) {
-	f := Facts{NoNode: true, NodeFile: "not there", UUID: true, NoFence: needsDaemon, NoService: needsDaemon, Unit: well().Unit}
+// TestMachineOutsideCluster: a machine that has only the package is told one thing.
+func TestMachineOutsideCluster(t *testing.T) {
+	f := Facts{NoNode: true, NodeFile: "not there", UUID: true, NoFence: needsDaemonText, NoService: needsDaemonText, Unit: healthyFacts().Unit}
 	f.Unit.Props["UnitFileState"] = "disabled"
-	said := slices.DeleteFunc(Judge(f), func(x Finding) bool { return x.Mend == "" })
-	if len(said) != 1 || said[0].Level != Bad || !strings.Contains(said[0].Mend, "picket init") {
-		t.Errorf("%+v", said)
+	actionable := slices.DeleteFunc(Judge(f), func(x Finding) bool { return x.Mend == "" })
+	if len(actionable) != 1 || actionable[0].Level != Bad || !strings.Contains(actionable[0].Mend, "picket init") {
+		t.Errorf("%+v", actionable)
 	}
 }
 
-// TestOffline: without a daemon nothing that only it knows is called good.
-func TestOffline(t *testing.T) {
-	f := Judge(Facts{NoDaemon: "no such file", NoFence: needsDaemon, NoDisk: "not there", NoService: needsDaemon, Firewall: FirewallFacts{Why: "no tool"}, Unit: UnitFacts{Why: noSystemd}})
+// TestWithoutDaemon: without a daemon nothing that only it knows is called good.
+func TestWithoutDaemon(t *testing.T) {
+	f := Judge(Facts{NoDaemon: "no such file", NoFence: needsDaemonText, NoDisk: "not there", NoService: needsDaemonText, Firewall: FirewallFacts{Why: "no tool"}, Unit: UnitFacts{Why: noSystemdText}})
 	for _, x := range f {
 		if x.Level == OK && slices.Contains([]string{"link-beats", "tcp", "firewall", "mtu", "clock", "skew", "certificate", "realtime", "unit", "fence-devices", "passwords", "disk", "fsync", "versions", "quorum", "single-points", "offload", "links", "rp-filter", "addresses"}, x.Check) {
 			t.Errorf("called good without looking: %+v", x)
@@ -278,7 +278,7 @@ func TestOffline(t *testing.T) {
 
 // TestUnreachablePeer checks that no check reports success on behalf of a node that it could not reach.
 func TestUnreachablePeer(t *testing.T) {
-	f := well()
+	f := healthyFacts()
 	f.Daemon.Peers[1] = control.LocalPeer{Name: "node3"}
 	f.Daemon.Paths, f.TCP = f.Daemon.Paths[:2], f.TCP[:2]
 	var got []string
@@ -323,23 +323,23 @@ func TestNFT(t *testing.T) {
 		{"policy", []string{chain("input", "input", "drop"), rule("input", dport("22")+accept)}, 0, 1},
 		{"policy, accepted", []string{chain("input", "input", "drop"), rule("input", dport("6940")+accept)}, 0, 0},
 	} {
-		f, err := readNFT([]byte(`{"nftables":[{"metainfo":{"version":"1.0.6","json_schema_version":1}}`+strings.Join(append([]string{""}, c.items...), ",")+`]}`), 6940)
+		f, err := analyzeNFT([]byte(`{"nftables":[{"metainfo":{"version":"1.0.6","json_schema_version":1}}`+strings.Join(append([]string{""}, c.items...), ",")+`]}`), 6940)
 		if err != nil || len(f.Drops) != c.drops || len(f.Policy) != c.policy {
 			t.Errorf("%s: %+v, %v", c.name, f, err)
 		}
 	}
-	if _, err := readNFT([]byte("Error: syntax"), 6940); err == nil {
+	if _, err := analyzeNFT([]byte("Error: syntax"), 6940); err == nil {
 		t.Error("nonsense was read")
 	}
 }
 
 // TestIPTables reads what iptables-save prints.
 func TestIPTables(t *testing.T) {
-	f := readIPTables(":INPUT DROP [0:0]\n:FORWARD ACCEPT [0:0]\n-A INPUT -p udp -m udp --dport 6900:6999 -j DROP\n-A FORWARD -p udp --dport 6940 -j DROP\n", 6940)
+	f := analyzeIPTables(":INPUT DROP [0:0]\n:FORWARD ACCEPT [0:0]\n-A INPUT -p udp -m udp --dport 6900:6999 -j DROP\n-A FORWARD -p udp --dport 6940 -j DROP\n", 6940)
 	if len(f.Drops) != 1 || len(f.Policy) != 1 {
 		t.Errorf("%+v", f)
 	}
-	f = readIPTables(":INPUT DROP [0:0]\n-A INPUT -p udp -m multiport --dports 53,6940 -j ACCEPT\n-A INPUT -p udp --dport 6940 -j DROP\n", 6940)
+	f = analyzeIPTables(":INPUT DROP [0:0]\n-A INPUT -p udp -m multiport --dports 53,6940 -j ACCEPT\n-A INPUT -p udp --dport 6940 -j DROP\n", 6940)
 	if len(f.Drops) != 0 || len(f.Policy) != 0 {
 		t.Errorf("%+v", f)
 	}

@@ -20,46 +20,46 @@ type WatchdogFacts struct {
 	Systemd watchdog.Systemd
 }
 
-// lateFeed is the part of its timeout (one half) after which a watchdog without a feed is reported.
-const lateFeed = 2
+// lateFeedDivisor is the part of its timeout (one half) after which a watchdog without a feed is reported.
+const lateFeedDivisor = 2
 
-// watchdog judges the device: is there one, who holds it, does it do what it was asked for.
-func (j *judge) watchdog() {
-	if j.f.Daemon == nil {
-		j.skip("watchdog: " + needsDaemon + "; available on this machine: " + j.devices())
+// checkWatchdog judges the device: is there one, who holds it, does it do what it was asked for.
+func (j *checker) checkWatchdog() {
+	if j.facts.Daemon == nil {
+		j.reportSkipped("watchdog: " + needsDaemonText + "; available on this machine: " + j.describeWatchdogDevices())
 		return
 	}
-	d := j.f.Daemon.Watchdog
+	d := j.facts.Daemon.Watchdog
 	if !d.Wanted && !d.Open {
-		j.withoutWatchdog()
+		j.checkNodeWithoutWatchdog()
 		return
 	}
 	name := d.Device
 	switch {
 	case d.Error != "":
-		j.say(name, Bad, "this node cannot start any group, because its watchdog cannot be used: "+d.Error,
+		j.report(name, Bad, "this node cannot start any group, because its watchdog cannot be used: "+d.Error,
 			"fix that error; for details, check the log on this node: journalctl -u picket | grep watchdog")
-	case d.Open && d.Mode == "granted" && d.FedMS*lateFeed > d.TimeoutMS:
-		j.say(name, Bad, fmt.Sprintf("%s was last fed %v ago and resets this machine %v after the last feed: lease renewals are arriving late",
+	case d.Open && d.Mode == "granted" && d.FedMS*lateFeedDivisor > d.TimeoutMS:
+		j.report(name, Bad, fmt.Sprintf("%s was last fed %v ago and resets this machine %v after the last feed: lease renewals are arriving late",
 			name, millis(d.FedMS), millis(d.TimeoutMS)),
 			"check the links, the leader and fsync latency (picket status); a slower timing profile allows more time")
 	case d.Open && d.AskedMS != 0 && d.TimeoutMS != d.AskedMS:
-		j.say(name, Warn, fmt.Sprintf("%s has a timeout of %v instead of the requested %v", name, millis(d.TimeoutMS), millis(d.AskedMS)),
+		j.report(name, Warn, fmt.Sprintf("%s has a timeout of %v instead of the requested %v", name, millis(d.TimeoutMS), millis(d.AskedMS)),
 			"wait for the next lease renewal; if the timeout does not change, the driver is rejecting it, so check the log on this node: journalctl -u picket | grep watchdog")
 	}
 	if d.Failures > 0 && d.Error == "" {
-		j.say(name, Warn, fmt.Sprintf("%d writes to %s have failed since the daemon started", d.Failures, name),
+		j.report(name, Warn, fmt.Sprintf("%d writes to %s have failed since the daemon started", d.Failures, name),
 			"check the driver's messages on this node: dmesg | grep -i watchdog")
 	}
 	if d.Nowayout {
-		j.say(name, Warn, name+" cannot be disarmed once it is open (nowayout), so stopping the daemon resets this machine",
+		j.report(name, Warn, name+" cannot be disarmed once it is open (nowayout), so stopping the daemon resets this machine",
 			"unless this is intended, load the driver with nowayout=0")
 	}
-	j.fine(fmt.Sprintf("%s: timeout %v, %s; available on this machine: %s", name, millis(d.AskedMS), watchdogState(d), j.devices()))
+	j.reportOKIfNoFindings(fmt.Sprintf("%s: timeout %v, %s; available on this machine: %s", name, millis(d.AskedMS), describeWatchdogState(d), j.describeWatchdogDevices()))
 }
 
-// watchdogState says whether and how the daemon feeds the watchdog.
-func watchdogState(d control.LocalWatchdog) string {
+// describeWatchdogState says whether and how the daemon feeds the watchdog.
+func describeWatchdogState(d control.LocalWatchdog) string {
 	switch {
 	case !d.Open:
 		return "disarmed while this node runs no groups"
@@ -71,30 +71,30 @@ func watchdogState(d control.LocalWatchdog) string {
 
 func millis(n int64) time.Duration { return time.Duration(n) * time.Millisecond }
 
-// withoutWatchdog judges a node that the cluster file gives no watchdog.
-func (j *judge) withoutWatchdog() {
-	own, _ := j.own()
+// checkNodeWithoutWatchdog judges a node that the cluster file gives no watchdog.
+func (j *checker) checkNodeWithoutWatchdog() {
+	own, _ := j.localFenceFacts()
 	switch {
-	case j.f.NoFence != "":
-		j.skip(j.f.NoFence)
+	case j.facts.NoFence != "":
+		j.reportSkipped(j.facts.NoFence)
 	case !own.Owns:
-		j.ok("this node needs no watchdog, because no group can run on it")
-	case j.f.Watchdog.Name == "off" && j.f.Daemon.Watchdog.Configured:
-		j.say("", Bad, "the cluster configuration specifies a watchdog for this node, but node.yaml has 'watchdog: off', so the node cannot run groups",
+		j.reportOK("this node needs no watchdog, because no group can run on it")
+	case j.facts.Watchdog.Name == "off" && j.facts.Daemon.Watchdog.Configured:
+		j.report("", Bad, "the cluster configuration specifies a watchdog for this node, but node.yaml has 'watchdog: off', so the node cannot run groups",
 			"set 'watchdog: auto' in node.yaml and run picket reload; or remove the watchdog from the cluster configuration")
 	case len(own.Held) == 0:
-		j.ok("this node needs no watchdog, because all of its groups have 'proof: expiry'")
+		j.reportOK("this node needs no watchdog, because all of its groups have 'proof: expiry'")
 	case len(own.Devices) == 0:
-		j.skip("the cluster configuration specifies neither a watchdog nor a fence device for this node (available on this machine: " + j.devices() + ")")
+		j.reportSkipped("the cluster configuration specifies neither a watchdog nor a fence device for this node (available on this machine: " + j.describeWatchdogDevices() + ")")
 	default:
-		j.say("", Warn, "this node uses no watchdog, so if it loses power together with its BMC, failover is blocked until an operator confirms that it is off (available on this machine: "+j.devices()+")",
+		j.report("", Warn, "this node uses no watchdog, so if it loses power together with its BMC, failover is blocked until an operator confirms that it is off (available on this machine: "+j.describeWatchdogDevices()+")",
 			"add '- watchdog: {}' under this node's 'fence:' in the cluster configuration; see docs/how-to/fencing.md")
 	}
 }
 
-// devices lists what this machine has, with who holds it.
-func (j *judge) devices() string {
-	w := j.f.Watchdog
+// describeWatchdogDevices lists what this machine has, with who holds it.
+func (j *checker) describeWatchdogDevices() string {
+	w := j.facts.Watchdog
 	if w.Why != "" {
 		return "unknown, " + w.Why
 	}
@@ -107,7 +107,7 @@ func (j *judge) devices() string {
 		switch {
 		case c.Harmless != "":
 			s += ", unusable: " + c.Harmless
-		case len(c.Holders) > 0 && (j.f.Daemon == nil || !c.HeldBy(j.f.Daemon.PID)):
+		case len(c.Holders) > 0 && (j.facts.Daemon == nil || !c.HeldBy(j.facts.Daemon.PID)):
 			s += ", in use by " + c.Holders[0].String()
 		}
 		out = append(out, s)
@@ -115,39 +115,39 @@ func (j *judge) devices() string {
 	return strings.Join(out, "; ")
 }
 
-// watchdogEvidence judges whether other nodes accept the watchdog as proof that this node is dead.
-func (j *judge) watchdogEvidence() {
-	if j.f.Daemon == nil {
-		j.skip("watchdog fencing: " + needsDaemon)
+// checkWatchdogEvidence judges whether other nodes accept the watchdog as proof that this node is dead.
+func (j *checker) checkWatchdogEvidence() {
+	if j.facts.Daemon == nil {
+		j.reportSkipped("watchdog fencing: " + needsDaemonText)
 		return
 	}
-	d := j.f.Daemon.Watchdog
+	d := j.facts.Daemon.Watchdog
 	if !d.Wanted && !d.Open || d.Error != "" {
-		j.skip("watchdog fencing was not checked, because this node has no working watchdog")
+		j.reportSkipped("watchdog fencing was not checked, because this node has no working watchdog")
 		return
 	}
-	held := "failover from this node is blocked until a BMC or an operator confirms that it is down"
+	consequence := "failover from this node is blocked until a BMC or an operator confirms that it is down"
 	for _, code := range d.Doubts {
-		text, mend := j.explainDoubt(code)
-		j.say(d.Device, Warn, text+": "+held, mend)
+		text, remedy := j.explainDoubt(code)
+		j.report(d.Device, Warn, text+": "+consequence, remedy)
 	}
 	if d.MeasuredMS == 0 && !j.needsDrill(d.Device) {
-		j.say(d.Device, Warn, fmt.Sprintf("the watchdog has never been tested with this timeout; only its driver claims that it resets this machine within %v",
+		j.report(d.Device, Warn, fmt.Sprintf("the watchdog has never been tested with this timeout; only its driver claims that it resets this machine within %v",
 			millis(d.LongestMS)),
-			j.drill())
+			j.drillRemedy())
 	}
-	j.fine(fmt.Sprintf("the watchdog reset this machine after %v in a drill; failover starts at most %v after the last lease renewal, even if the BMC is down",
+	j.reportOKIfNoFindings(fmt.Sprintf("the watchdog reset this machine after %v in a drill; failover starts at most %v after the last lease renewal, even if the BMC is down",
 		millis(d.MeasuredMS), millis(d.BoundMS)))
 }
 
-// drill says how this node's watchdog is drilled.
-func (j *judge) drill() string {
-	return reason.New(reason.WatchdogUndrilled, "node", j.f.Daemon.Node).Action()
+// drillRemedy says how this node's watchdog is drilled.
+func (j *checker) drillRemedy() string {
+	return reason.New(reason.WatchdogUndrilled, "node", j.facts.Daemon.Node).Action()
 }
 
 // needsDrill reports whether only a drill can tell when the device resets the machine, because its driver is not known.
-func (j *judge) needsDrill(path string) bool {
-	for _, c := range j.f.Watchdog.Devices {
+func (j *checker) needsDrill(path string) bool {
+	for _, c := range j.facts.Watchdog.Devices {
 		if times, _ := c.TimeoutsUntilReset(); c.Path == path {
 			return times == 0
 		}
@@ -156,20 +156,20 @@ func (j *judge) needsDrill(path string) bool {
 }
 
 // explainDoubt explains one code with what this machine shows.
-func (j *judge) explainDoubt(code string) (text, mend string) {
+func (j *checker) explainDoubt(code string) (text, remedy string) {
 	switch code {
 	case "WATCHDOG_SOFT":
 		return "the watchdog is softdog, a kernel timer that cannot reset a hung kernel", "load the driver for a hardware watchdog"
 	case "WATCHDOG_VIRTUAL":
-		why := j.f.Watchdog.Virtual
+		why := j.facts.Watchdog.Virtual
 		if why == "" {
 			why = "its watchdog is a model that hypervisors emulate"
 		}
 		return "this node is a virtual machine (" + why + "), and a watchdog does not reset a paused virtual machine", "configure a fence device that uses the hypervisor"
 	case "WATCHDOG_CLOSES":
-		return "the watchdog is disarmed whenever the device is closed, even if the daemon is killed", reason.New(reason.WatchdogCloses, "node", j.f.Daemon.Node).Action()
+		return "the watchdog is disarmed whenever the device is closed, even if the daemon is killed", reason.New(reason.WatchdogCloses, "node", j.facts.Daemon.Node).Action()
 	case "WATCHDOG_SYSTEMD":
-		problem, err := "systemd may be feeding the watchdog", j.f.Watchdog.Systemd.CheckSettings()
+		problem, err := "systemd may be feeding the watchdog", j.facts.Watchdog.Systemd.CheckSettings()
 		if settings, ok := errors.AsType[*watchdog.SettingsError](err); ok {
 			return settings.Problem, settings.Remedy
 		} else if err != nil {
@@ -177,9 +177,9 @@ func (j *judge) explainDoubt(code string) (text, mend string) {
 		}
 		return problem, "set RuntimeWatchdogSec, RebootWatchdogSec and KExecWatchdogSec to 0, then systemctl daemon-reexec"
 	}
-	if d := j.f.Daemon.Watchdog; d.MeasuredMS == 0 && j.needsDrill(d.Device) {
+	if d := j.facts.Daemon.Watchdog; d.MeasuredMS == 0 && j.needsDrill(d.Device) {
 		return "the reset time of the watchdog (" + d.Identity + ") is unknown, because its driver is not recognized and it has never been tested",
-			j.drill()
+			j.drillRemedy()
 	}
 	return "the watchdog did not accept the requested timeout", "choose a timing profile with a timeout that it supports, or set 'watchdog' in node.yaml to another device"
 }

@@ -49,13 +49,13 @@ func TestJudgeWatchdog(t *testing.T) {
 		{"unverified", func(f *Facts) { f.Daemon.Watchdog.Doubts = []string{"WATCHDOG_UNVERIFIED"} }, "watchdog-evidence warn /dev/watchdog0", "did not accept", "timing profile"},
 		{"never drilled", func(f *Facts) { f.Daemon.Watchdog.MeasuredMS = 0 }, "watchdog-evidence warn /dev/watchdog0", "only its driver claims that it resets this machine within 6s", "picket fence test --watchdog node1"},
 	} {
-		f := well()
+		f := healthyFacts()
 		c.breaks(&f)
 		found := false
 		for _, x := range Judge(f) {
-			is := fmt.Sprintf("%s %s %s", x.Check, x.Level, x.Subject)
+			got := fmt.Sprintf("%s %s %s", x.Check, x.Level, x.Subject)
 			switch {
-			case is == c.want && strings.Contains(x.Text, c.text) && strings.Contains(x.Mend, c.mend):
+			case got == c.want && strings.Contains(x.Text, c.text) && strings.Contains(x.Mend, c.mend):
 				found = true
 			case x.Level == Bad || x.Level == Warn:
 				t.Errorf("%s: it said, too: %+v", c.name, x)
@@ -67,31 +67,31 @@ func TestJudgeWatchdog(t *testing.T) {
 	}
 }
 
-// TestWatchdogWords: what a healthy watchdog, one at rest and one that only its driver knows look like.
-func TestWatchdogWords(t *testing.T) {
-	say := func(f Facts, check string) string {
+// TestWatchdogDescriptions: what a healthy watchdog, one at rest and one that only its driver knows look like.
+func TestWatchdogDescriptions(t *testing.T) {
+	findingText := func(f Facts, check string) string {
 		i := slices.IndexFunc(Judge(f), func(x Finding) bool { return x.Check == check })
 		return string(Judge(f)[i].Level) + " " + Judge(f)[i].Text
 	}
-	f := well()
-	if got, want := say(f, "watchdog"), "ok /dev/watchdog0: timeout 5s, timeout verified, fed only on lease renewal, last fed 400ms ago; available on this machine: /dev/watchdog0 (iTCO_wdt)"; got != want {
+	f := healthyFacts()
+	if got, want := findingText(f, "watchdog"), "ok /dev/watchdog0: timeout 5s, timeout verified, fed only on lease renewal, last fed 400ms ago; available on this machine: /dev/watchdog0 (iTCO_wdt)"; got != want {
 		t.Errorf("%q, want %q", got, want)
 	}
-	if got := say(f, "watchdog-evidence"); !strings.Contains(got, "after 5.1s") || !strings.Contains(got, "14.014s after the last lease") {
+	if got := findingText(f, "watchdog-evidence"); !strings.Contains(got, "after 5.1s") || !strings.Contains(got, "14.014s after the last lease") {
 		t.Error(got)
 	}
 	f.Daemon.Watchdog.Open = false
-	if got := say(f, "watchdog"); !strings.Contains(got, "disarmed while this node runs no groups") {
+	if got := findingText(f, "watchdog"); !strings.Contains(got, "disarmed while this node runs no groups") {
 		t.Error(got)
 	}
 	f.Daemon = nil
 	f.Watchdog.Devices[0].Holders[0] = watchdog.Process{PID: 1, Name: "systemd"}
-	if got := say(f, "watchdog"); !strings.HasPrefix(got, "skipped") || !strings.Contains(got, "in use by process 1 (systemd)") {
+	if got := findingText(f, "watchdog"); !strings.HasPrefix(got, "skipped") || !strings.Contains(got, "in use by process 1 (systemd)") {
 		t.Error(got)
 	}
-	f = well()
+	f = healthyFacts()
 	f.Fence[0].Owns, f.Daemon.Watchdog.Wanted, f.Daemon.Watchdog.Open = false, false, false
-	if got := say(f, "watchdog"); !strings.HasPrefix(got, "ok this node needs no watchdog, because no group can run") {
+	if got := findingText(f, "watchdog"); !strings.HasPrefix(got, "ok this node needs no watchdog, because no group can run") {
 		t.Error(got)
 	}
 }

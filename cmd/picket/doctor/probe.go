@@ -28,12 +28,12 @@ import (
 
 // Bounds of the probes.
 const (
-	askTimeout  = 10 * time.Second
-	dialTimeout = 2 * time.Second
-	toolTimeout = 5 * time.Second
-	maxTool     = 4 << 20 // bytes of a tool's output
-	maxDials    = 64
-	fsyncTries  = 16
+	daemonQueryTimeout = 10 * time.Second
+	dialTimeout        = 2 * time.Second
+	toolTimeout        = 5 * time.Second
+	maxToolOutput      = 4 << 20 // bytes of a tool's output
+	maxDials           = 64
+	fsyncSamples       = 16
 )
 
 // Options is what Examine needs.
@@ -62,22 +62,22 @@ func Probe(ctx context.Context, o Options) Facts {
 	} else {
 		f.Port = conf.Port
 	}
-	f.askDaemon(ctx, control.NewClient(o.Socket))
+	f.queryDaemon(ctx, control.NewClient(o.Socket))
 	for _, l := range conf.Links {
-		f.Links = append(f.Links, link(l))
+		f.Links = append(f.Links, probeLink(l))
 	}
 	f.TCP = dialAll(ctx, f.peerAddrs(o.StateDir), f.Links, f.Port)
-	f.Clock = clock()
-	f.Firewall = firewall(ctx, f.Port)
-	f.Unit, f.Sleep = unit(ctx), sleep(ctx)
-	f.Watchdog = watchdogs(ctx, conf.Watchdog)
-	f.UUID = readable("/sys/class/dmi/id/product_uuid")
-	f.Disk, f.NoDisk = disk(o.StateDir)
+	f.Clock = probeClock()
+	f.Firewall = probeFirewall(ctx, f.Port)
+	f.Unit, f.Sleep = probeUnit(ctx), probeSleep(ctx)
+	f.Watchdog = probeWatchdogs(ctx, conf.Watchdog)
+	f.UUID = hasReadableContent("/sys/class/dmi/id/product_uuid")
+	f.Disk, f.NoDisk = probeDisk(o.StateDir)
 	return f
 }
 
-// watchdogs looks at the machine's watchdogs; it opens none, for that would start one.
-func watchdogs(ctx context.Context, name string) WatchdogFacts {
+// probeWatchdogs looks at the machine's watchdogs; it opens none, for that would start one.
+func probeWatchdogs(ctx context.Context, name string) WatchdogFacts {
 	s := watchdog.System{}
 	list, err := s.Look()
 	w := WatchdogFacts{Devices: list, Name: name, Virtual: s.Virtual().Reason(), Systemd: s.ReadSystemd(ctx)}
@@ -87,12 +87,12 @@ func watchdogs(ctx context.Context, name string) WatchdogFacts {
 	return w
 }
 
-// askDaemon gathers what only the daemon knows.
-func (f *Facts) askDaemon(ctx context.Context, c *control.Client) {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+// queryDaemon gathers what only the daemon knows.
+func (f *Facts) queryDaemon(ctx context.Context, c *control.Client) {
+	ctx, cancel := context.WithTimeout(ctx, daemonQueryTimeout)
 	defer cancel()
-	f.NoFence = "cluster configuration and fence devices: " + needsDaemon
-	f.NoService = "interfaces of the virtual IPs: " + needsDaemon
+	f.NoFence = "cluster configuration and fence devices: " + needsDaemonText
+	f.NoService = "interfaces of the virtual IPs: " + needsDaemonText
 	l, err := c.Local(ctx)
 	if err != nil {
 		f.NoDaemon = firstLine(err.Error())
@@ -118,12 +118,12 @@ func (f *Facts) askDaemon(ctx context.Context, c *control.Client) {
 		f.NoService = f.NoFence
 		return
 	}
-	f.Fence = fenceFacts(cl, s)
-	f.Service = serviceNICs(cl, l.Node)
+	f.Fence = collectFenceFacts(cl, s)
+	f.Service = probeVIPInterfaces(cl, l.Node)
 }
 
-// serviceNICs lists the NICs of the service addresses that a node may have.
-func serviceNICs(cl config.Cluster, self string) []ServiceNIC {
+// probeVIPInterfaces lists the NICs of the service addresses that a node may have.
+func probeVIPInterfaces(cl config.Cluster, self string) []ServiceNIC {
 	var out []ServiceNIC
 	for _, g := range cl.Config.Groups {
 		for _, r := range g.Resources {
@@ -139,7 +139,7 @@ func serviceNICs(cl config.Cluster, self string) []ServiceNIC {
 	return out
 }
 
-func fenceFacts(cl config.Cluster, s control.Status) []FenceFacts {
+func collectFenceFacts(cl config.Cluster, s control.Status) []FenceFacts {
 	owns, held := map[ids.Node]bool{}, map[ids.Node][]string{}
 	for _, g := range cl.Config.Groups {
 		_, expires := g.ExpiresAfter()
@@ -149,12 +149,12 @@ func fenceFacts(cl config.Cluster, s control.Status) []FenceFacts {
 			}
 		}
 	}
-	type at struct{ node, device string }
-	known := map[at]control.FenceStatus{}
+	type deviceKey struct{ node, device string }
+	known := map[deviceKey]control.FenceStatus{}
 	for _, n := range s.Nodes {
 		for _, d := range n.Fence {
 			if s.Source == control.SourceLeader {
-				known[at{n.Name, d.Device}] = d
+				known[deviceKey{n.Name, d.Device}] = d
 			}
 		}
 	}
@@ -162,14 +162,14 @@ func fenceFacts(cl config.Cluster, s control.Status) []FenceFacts {
 	for _, n := range cl.Config.Nodes {
 		x := FenceFacts{Node: string(n.Name), Owns: owns[n.Name], Held: held[n.Name], Watchdog: n.Watchdog != nil}
 		for _, d := range n.Fence {
-			k := known[at{x.Node, d.ID}]
-			is := devices.InfoOf(d)
+			k := known[deviceKey{x.Node, d.ID}]
+			info := devices.InfoOf(d)
 			x.Devices = append(x.Devices, FenceDevice{
 				ID:        d.ID,
 				State:     k.State,
 				Text:      k.Text,
-				Host:      is.Host,
-				InlineEnv: is.PasswordEnv,
+				Host:      info.Host,
+				InlineEnv: info.PasswordEnv,
 			})
 		}
 		out = append(out, x)
@@ -203,7 +203,7 @@ func (f *Facts) peerAddrs(stateDir string) []peerAddr {
 	}
 	for _, p := range list {
 		for _, l := range p.Links {
-			if iface, ok := linkTo(f.Links, l.Addr); ok {
+			if iface, ok := findLinkForHost(f.Links, l.Addr); ok {
 				out = append(out, peerAddr{p.Name, iface, l.Addr})
 			}
 		}
@@ -212,11 +212,11 @@ func (f *Facts) peerAddrs(stateDir string) []peerAddr {
 }
 
 // dialAll tries to connect to every end from the own address of its link, all at once. Nothing is sent.
-func dialAll(ctx context.Context, ends []peerAddr, links []LinkFacts, port int) []TCPFacts {
-	ends = ends[:min(len(ends), maxDials)]
-	out := make([]TCPFacts, len(ends))
+func dialAll(ctx context.Context, addrs []peerAddr, links []LinkFacts, port int) []TCPFacts {
+	addrs = addrs[:min(len(addrs), maxDials)]
+	out := make([]TCPFacts, len(addrs))
 	var wg sync.WaitGroup
-	for i, e := range ends {
+	for i, e := range addrs {
 		out[i] = TCPFacts{Peer: e.peer, Interface: e.iface, Addr: e.addr}
 		wg.Go(func() {
 			d := net.Dialer{Timeout: dialTimeout}
@@ -227,7 +227,7 @@ func dialAll(ctx context.Context, ends []peerAddr, links []LinkFacts, port int) 
 			}
 			c, err := d.DialContext(ctx, "tcp", net.JoinHostPort(e.addr, fmt.Sprint(port)))
 			if err != nil {
-				out[i].Err = dialError(err)
+				out[i].Err = describeDialError(err)
 				return
 			}
 			_ = c.Close()
@@ -237,7 +237,7 @@ func dialAll(ctx context.Context, ends []peerAddr, links []LinkFacts, port int) 
 	return out
 }
 
-func dialError(err error) string {
+func describeDialError(err error) string {
 	var ne net.Error
 	switch {
 	case errors.As(err, &ne) && ne.Timeout():
@@ -252,8 +252,8 @@ func dialError(err error) string {
 	return firstLine(err.Error())
 }
 
-// clock asks the kernel (adjtimex(2), mode 0: read only).
-func clock() *ClockFacts {
+// probeClock asks the kernel (adjtimex(2), mode 0: read only).
+func probeClock() *ClockFacts {
 	var t unix.Timex
 	state, err := unix.Adjtimex(&t)
 	if err != nil {
@@ -274,11 +274,11 @@ func runTool(ctx context.Context, name string, args ...string) ([]byte, error) {
 	if errors.As(err, &exit) {
 		err = fmt.Errorf("%s: %w: %s", name, err, firstLine(string(exit.Stderr)))
 	}
-	return out[:min(len(out), maxTool)], err
+	return out[:min(len(out), maxToolOutput)], err
 }
 
-// systemctl asks systemd, and repeats that while there is no answer: during a daemon-reexec it gives none for a moment.
-func systemctl(ctx context.Context, args ...string) ([]byte, error) {
+// runSystemctl asks systemd, and repeats that while there is no answer: during a daemon-reexec it gives none for a moment.
+func runSystemctl(ctx context.Context, args ...string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, toolTimeout)
 	defer cancel()
 	for {
@@ -294,41 +294,41 @@ func systemctl(ctx context.Context, args ...string) ([]byte, error) {
 	}
 }
 
-const noSystemd = "systemd is not running on this machine"
+const noSystemdText = "systemd is not running on this machine"
 
 func hasSystemd() bool { _, err := os.Stat("/run/systemd/system"); return err == nil } // sd_booted(3)
 
-func unit(ctx context.Context) UnitFacts {
+func probeUnit(ctx context.Context) UnitFacts {
 	if !hasSystemd() {
-		return UnitFacts{Why: noSystemd}
+		return UnitFacts{Why: noSystemdText}
 	}
 	props := []string{"LoadState", "UnitFileState", "NeedDaemonReload", "After", "NoNewPrivileges", "Environment"}
-	props = append(props, serviceLimits...)
-	for _, w := range unitWants {
+	props = append(props, inheritedLimitProps...)
+	for _, w := range requiredUnitSettings {
 		props = append(props, w.prop)
 	}
-	out, err := systemctl(ctx, "show", "picket.service", "-p", strings.Join(props, ","))
+	out, err := runSystemctl(ctx, "show", "picket.service", "-p", strings.Join(props, ","))
 	if err != nil {
 		return UnitFacts{Why: "systemctl failed: " + firstLine(err.Error())}
 	}
-	u := UnitFacts{Props: properties(out), Needrestart: needrestart("")}
+	u := UnitFacts{Props: parseUnitProperties(out), Needrestart: isNeedrestartActive("")}
 	if self, err := os.Executable(); err == nil {
 		u.Files, _ = unitfiles.NewPlan("", self) // a file that this user may not read makes no finding
 	}
 	if strings.Contains(u.Props["Environment"], "PICKET_CONFINED=1") {
-		out, err := systemctl(ctx, "show", "picket-launcher.service", "-p", "LoadState,"+strings.Join(serviceLimits, ","))
+		out, err := runSystemctl(ctx, "show", "picket-launcher.service", "-p", "LoadState,"+strings.Join(inheritedLimitProps, ","))
 		if err != nil {
 			return UnitFacts{Why: "systemctl failed: " + firstLine(err.Error())}
 		}
-		u.ServiceLimits = properties(out)
+		u.ServiceLimits = parseUnitProperties(out)
 		u.Launcher = u.ServiceLimits["LoadState"]
 	}
 	delete(u.Props, "Environment") // it may hold the password of a BMC
 	return u
 }
 
-// properties reads what systemctl show prints.
-func properties(out []byte) map[string]string {
+// parseUnitProperties reads what systemctl show prints.
+func parseUnitProperties(out []byte) map[string]string {
 	props := map[string]string{}
 	for _, line := range strings.Split(string(out), "\n") {
 		if k, v, ok := strings.Cut(line, "="); ok {
@@ -338,19 +338,19 @@ func properties(out []byte) map[string]string {
 	return props
 }
 
-// needrestart reports whether needrestart(1) is installed and would restart picket. root is "" except in tests.
-func needrestart(root string) bool {
+// isNeedrestartActive reports whether needrestart(1) is installed and would restart picket. root is "" except in tests.
+func isNeedrestartActive(root string) bool {
 	main := root + "/etc/needrestart/needrestart.conf"
 	more, _ := filepath.Glob(root + "/etc/needrestart/conf.d/*.conf")
-	there := false
+	installed := false
 	for _, f := range append(more, main) {
 		b, err := os.ReadFile(f)
 		if err == nil && strings.Contains(string(b), "picket") {
 			return false
 		}
-		there = there || err == nil && f == main
+		installed = installed || err == nil && f == main
 	}
-	return there
+	return installed
 }
 
 // sleepTargets are what systemd sleeps by (systemd.special(7)). All others need the first.
@@ -358,18 +358,18 @@ var sleepTargets = []string{
 	"sleep.target", "suspend.target", "hibernate.target", "hybrid-sleep.target", "suspend-then-hibernate.target",
 }
 
-func sleep(ctx context.Context) SleepFacts {
+func probeSleep(ctx context.Context) SleepFacts {
 	b, err := os.ReadFile("/sys/power/state")
 	if err != nil || !strings.Contains(string(b), "mem") && !strings.Contains(string(b), "disk") {
 		return SleepFacts{}
 	}
 	s := SleepFacts{Can: true}
 	if !hasSystemd() {
-		s.Why = noSystemd
+		s.Why = noSystemdText
 		return s
 	}
 	for _, t := range sleepTargets {
-		out, _ := systemctl(ctx, "is-enabled", t) // exits 1 for every answer that matters
+		out, _ := runSystemctl(ctx, "is-enabled", t) // exits 1 for every answer that matters
 		state := strings.TrimSpace(string(out))
 		masked := state == "masked" || state == "masked-runtime"
 		if masked && t == sleepTargets[0] {
@@ -382,7 +382,7 @@ func sleep(ctx context.Context) SleepFacts {
 	return s
 }
 
-func readable(path string) bool {
+func hasReadableContent(path string) bool {
 	b, err := os.ReadFile(path)
 	return err == nil && len(strings.TrimSpace(string(b))) > 0
 }

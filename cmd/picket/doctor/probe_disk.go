@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// fileSystems are the magic numbers of statfs(2) that matter, and the common ones by name.
-var fileSystems = map[int64]string{
+// fileSystemNames are the magic numbers of statfs(2) that matter, and the common ones by name.
+var fileSystemNames = map[int64]string{
 	unix.EXT4_SUPER_MAGIC:      "ext4",
 	unix.XFS_SUPER_MAGIC:       "xfs",
 	unix.BTRFS_SUPER_MAGIC:     "btrfs",
@@ -29,24 +29,24 @@ var fileSystems = map[int64]string{
 	unix.AFS_SUPER_MAGIC:       "afs",
 }
 
-// disk looks at the state directory's file system and times small durable writes there.
-func disk(dir string) (*DiskFacts, string) {
+// probeDisk looks at the state directory's file system and times small durable writes there.
+func probeDisk(dir string) (*DiskFacts, string) {
 	var s unix.Statfs_t
 	if err := unix.Statfs(dir, &s); err != nil {
 		return nil, fmt.Sprintf("cannot access the state directory %s: %v", dir, err)
 	}
-	d := &DiskFacts{Path: dir, Kind: fileSystems[int64(uint32(s.Type))], Free: s.Bfree * uint64(s.Bsize)}
+	d := &DiskFacts{Path: dir, Kind: fileSystemNames[int64(uint32(s.Type))], Free: s.Bfree * uint64(s.Bsize)}
 	if d.Kind == "" {
 		d.Kind = fmt.Sprintf("file system %#x", uint32(s.Type))
 	}
-	if err := d.timeFsync(); err != nil {
+	if err := d.measureFsync(); err != nil {
 		d.FsyncError = fmt.Sprintf("cannot measure fsync latency: %v; run the command as root", err)
 	}
 	return d, ""
 }
 
-// timeFsync writes and syncs a small file of its own, as the log does for every entry.
-func (d *DiskFacts) timeFsync() (err error) {
+// measureFsync writes and syncs a small file of its own, as the log does for every entry.
+func (d *DiskFacts) measureFsync() (err error) {
 	f, err := os.CreateTemp(d.Path, ".doctor-*")
 	if err != nil {
 		return err
@@ -54,7 +54,7 @@ func (d *DiskFacts) timeFsync() (err error) {
 	defer os.Remove(f.Name())
 	defer f.Close()
 	page := make([]byte, 4096)
-	for i := range fsyncTries {
+	for i := range fsyncSamples {
 		began := time.Now()
 		if _, err := f.WriteAt(page, int64(i)*int64(len(page))); err != nil {
 			return err

@@ -22,8 +22,8 @@ import (
 	"github.com/picket-ha/picket/consensus/netif"
 )
 
-// link looks at one link of node.yaml.
-func link(l config.Link) LinkFacts {
+// probeLink looks at one link of node.yaml.
+func probeLink(l config.Link) LinkFacts {
 	out := LinkFacts{Interface: l.Interface, RxDelay: -1}
 	i, err := netif.ByName(l.Interface)
 	if err != nil {
@@ -44,7 +44,7 @@ func link(l config.Link) LinkFacts {
 			out.RPFilter = max(out.RPFilter, n)
 		}
 	}
-	out.LRO, out.RxDelay = ethtool(i.Name)
+	out.LRO, out.RxDelay = queryEthtool(i.Name)
 	return out
 }
 
@@ -55,9 +55,9 @@ const (
 	ethFlagLRO       = 1 << 15
 )
 
-// ethtool reads large receive offload and rx-usecs of interrupt coalescing; below zero where the driver
+// queryEthtool reads large receive offload and rx-usecs of interrupt coalescing; below zero where the driver
 // does not tell.
-func ethtool(iface string) (lro bool, rx int) {
+func queryEthtool(iface string) (lro bool, rx int) {
 	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return false, -1
@@ -86,11 +86,11 @@ func ethtool(iface string) (lro bool, rx int) {
 	return lro, int(coalesce.rxUsecs)
 }
 
-// firewall reads the packet filter's rules: nft's, or iptables' where nft is not installed.
-func firewall(ctx context.Context, port int) FirewallFacts {
+// probeFirewall reads the packet filter's rules: nft's, or iptables' where nft is not installed.
+func probeFirewall(ctx context.Context, port int) FirewallFacts {
 	out, err := runTool(ctx, "nft", "-j", "list", "ruleset")
 	if err == nil {
-		f, err := readNFT(out, port)
+		f, err := analyzeNFT(out, port)
 		if err != nil {
 			return FirewallFacts{Why: "cannot parse the output of nft: " + err.Error()}
 		}
@@ -106,7 +106,7 @@ func firewall(ctx context.Context, port int) FirewallFacts {
 	case err != nil:
 		return FirewallFacts{Why: "cannot read the firewall rules: " + firstLine(err.Error()) + "; run the command as root"}
 	}
-	return readIPTables(string(out), port)
+	return analyzeIPTables(string(out), port)
 }
 
 type nftRule struct {
@@ -124,9 +124,9 @@ type nftChain struct {
 	Policy string `json:"policy"`
 }
 
-// readNFT finds rules that drop the port, and chains that drop by default and do not name it (libnftables-json(5)). A
+// analyzeNFT finds rules that drop the port, and chains that drop by default and do not name it (libnftables-json(5)). A
 // rule that drops the port after one that accepted it is no finding: it keeps out other machines.
-func readNFT(text []byte, port int) (FirewallFacts, error) {
+func analyzeNFT(text []byte, port int) (FirewallFacts, error) {
 	var set struct {
 		List []struct {
 			Chain *nftChain `json:"chain"`
@@ -138,7 +138,7 @@ func readNFT(text []byte, port int) (FirewallFacts, error) {
 	}
 	f := FirewallFacts{Tool: "nft"}
 	key := func(family, table, chain string) string { return family + " " + table + " " + chain }
-	accepted, forward, named := map[string]bool{}, map[string]bool{}, map[string]bool{}
+	accepted, forward, tableAccepts := map[string]bool{}, map[string]bool{}, map[string]bool{}
 	for _, x := range set.List {
 		if x.Chain != nil && x.Chain.Hook == "forward" {
 			forward[key(x.Chain.Family, x.Chain.Table, x.Chain.Name)] = true
@@ -149,39 +149,39 @@ func readNFT(text []byte, port int) (FirewallFacts, error) {
 			continue
 		}
 		k := key(x.Rule.Family, x.Rule.Table, x.Rule.Chain)
-		verdict, names, words := judgeRule(x.Rule.Expr, port)
-		named[x.Rule.Family+" "+x.Rule.Table] = named[x.Rule.Family+" "+x.Rule.Table] || names && verdict == "accept"
+		verdict, matchesPort, summary := analyzeNFTRule(x.Rule.Expr, port)
+		tableAccepts[x.Rule.Family+" "+x.Rule.Table] = tableAccepts[x.Rule.Family+" "+x.Rule.Table] || matchesPort && verdict == "accept"
 		switch {
-		case !names:
+		case !matchesPort:
 		case verdict == "accept":
 			accepted[k] = true
 		case (verdict == "drop" || verdict == "reject") && !accepted[k]:
-			f.Drops = append(f.Drops, k+": "+words)
+			f.Drops = append(f.Drops, k+": "+summary)
 		}
 	}
 	for _, x := range set.List {
-		if c := x.Chain; c != nil && c.Policy == "drop" && (c.Hook == "input" || c.Hook == "output") && !named[c.Family+" "+c.Table] {
+		if c := x.Chain; c != nil && c.Policy == "drop" && (c.Hook == "input" || c.Hook == "output") && !tableAccepts[c.Family+" "+c.Table] {
 			f.Policy = append(f.Policy, "chain "+key(c.Family, c.Table, c.Name))
 		}
 	}
 	return f, nil
 }
 
-// judgeRule says what a rule does, whether it is about the port, and tells it in a few words. A rule that
+// analyzeNFTRule says what a rule does, whether it is about the port, and tells it in a few words. A rule that
 // names a transport protocol and no port is about every port.
-func judgeRule(expr []map[string]json.RawMessage, port int) (verdict string, names bool, words string) {
+func analyzeNFTRule(expr []map[string]json.RawMessage, port int) (verdict string, matchesPort bool, summary string) {
 	var parts []string
 	proto, ports, hit := false, false, false
 	for _, e := range expr {
 		for k, v := range e {
 			switch k {
 			case "match":
-				m := readMatch(v)
-				parts = append(parts, m.words())
+				m := parseNFTMatch(v)
+				parts = append(parts, m.describe())
 				switch {
 				case m.field == "dport" || m.field == "sport":
 					ports = true
-					hit = hit || m.op != "!=" && holds(m.right, port)
+					hit = hit || m.op != "!=" && nftValueContainsPort(m.right, port)
 				case m.field == "l4proto" || m.field == "protocol" || m.field == "nexthdr":
 					proto = proto || m.op != "!=" && (strings.Contains(string(m.right), "udp") || strings.Contains(string(m.right), "tcp"))
 				}
@@ -199,12 +199,12 @@ type nftMatch struct {
 	right            json.RawMessage
 }
 
-func (m nftMatch) words() string {
+func (m nftMatch) describe() string {
 	return strings.TrimSpace(strings.Join([]string{m.proto, m.field, strings.TrimPrefix(m.op, "=="), strings.ReplaceAll(string(m.right), `"`, "")},
 		" "))
 }
 
-func readMatch(raw json.RawMessage) nftMatch {
+func parseNFTMatch(raw json.RawMessage) nftMatch {
 	var m struct {
 		Op   string `json:"op"`
 		Left struct {
@@ -231,8 +231,8 @@ func readMatch(raw json.RawMessage) nftMatch {
 	return out
 }
 
-// holds reports whether the right side of a match holds the port: a number, a range, or a set of both.
-func holds(raw json.RawMessage, port int) bool {
+// nftValueContainsPort reports whether the right side of a match holds the port: a number, a range, or a set of both.
+func nftValueContainsPort(raw json.RawMessage, port int) bool {
 	var n int
 	if json.Unmarshal(raw, &n) == nil {
 		return n == port
@@ -248,19 +248,19 @@ func holds(raw json.RawMessage, port int) bool {
 		return x.Range[0] <= port && port <= x.Range[1]
 	}
 	for _, e := range x.Set {
-		if holds(e, port) {
+		if nftValueContainsPort(e, port) {
 			return true
 		}
 	}
 	return false
 }
 
-var iptablesPort = regexp.MustCompile(`--(?:dport|sport|dports|sports) ([0-9:,]+)`)
+var iptablesPortPattern = regexp.MustCompile(`--(?:dport|sport|dports|sports) ([0-9:,]+)`)
 
-// readIPTables does the same with the output of iptables-save(8).
-func readIPTables(text string, port int) FirewallFacts {
+// analyzeIPTables does the same with the output of iptables-save(8).
+func analyzeIPTables(text string, port int) FirewallFacts {
 	f := FirewallFacts{Tool: "iptables-save"}
-	accepted, named := map[string]bool{}, false
+	accepted, anyAccepts := map[string]bool{}, false
 	var policy []string
 	for _, line := range strings.Split(text, "\n") {
 		w := strings.Fields(line)
@@ -269,25 +269,25 @@ func readIPTables(text string, port int) FirewallFacts {
 			policy = append(policy, "chain "+w[0][1:])
 		case len(w) < 4 || w[0] != "-A" || w[1] == "FORWARD":
 		default:
-			m := iptablesPort.FindStringSubmatch(line)
-			if m == nil || !inPorts(m[1], port) {
+			m := iptablesPortPattern.FindStringSubmatch(line)
+			if m == nil || !portListContains(m[1], port) {
 				continue
 			}
 			switch {
 			case strings.Contains(line, "-j ACCEPT"):
-				accepted[w[1]], named = true, true
+				accepted[w[1]], anyAccepts = true, true
 			case !accepted[w[1]] && (strings.Contains(line, "-j DROP") || strings.Contains(line, "-j REJECT")):
 				f.Drops = append(f.Drops, line)
 			}
 		}
 	}
-	if !named {
+	if !anyAccepts {
 		f.Policy = policy
 	}
 	return f
 }
 
-func inPorts(list string, port int) bool {
+func portListContains(list string, port int) bool {
 	for _, p := range strings.Split(list, ",") {
 		var from, to int
 		if n, _ := fmt.Sscanf(p, "%d:%d", &from, &to); n == 1 {

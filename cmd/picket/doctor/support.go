@@ -21,25 +21,25 @@ import (
 
 // Bounds of a support bundle, in bytes before compression.
 const (
-	maxMember = 4 << 20
-	maxBundle = 48 << 20
+	maxMemberSize = 4 << 20
+	maxBundleSize = 48 << 20
 )
 
 // bundle is what was gathered. It holds secrets until it is written.
 type bundle struct {
-	members []member
+	members []bundleMember
 	size    int
 }
 
-type member struct{ name, text string }
+type bundleMember struct{ name, text string }
 
 func (b *bundle) add(name, text string) {
-	b.members = append(b.members, member{name, text})
-	b.size += min(len(text), maxMember)
+	b.members = append(b.members, bundleMember{name, text})
+	b.size += min(len(text), maxMemberSize)
 }
 
-// ask adds an answer, or says why there is none.
-func (b *bundle) ask(name string, f func() (any, error)) {
+// addResult adds an answer, or says why there is none.
+func (b *bundle) addResult(name string, f func() (any, error)) {
 	v, err := f()
 	if err != nil {
 		b.add(name+".missing", err.Error()+"\n")
@@ -59,36 +59,36 @@ func (b *bundle) ask(name string, f func() (any, error)) {
 	}
 }
 
-// Support writes a gzipped tar of everything that helps to understand this node, and says what it has taken out of
+// WriteSupportBundle writes a gzipped tar of everything that helps to understand this node, and says what it has taken out of
 // that. What cannot be had is named in the bundle; an error means that w failed.
-func Support(ctx context.Context, o Options, w io.Writer) (Redaction, error) {
+func WriteSupportBundle(ctx context.Context, o Options, w io.Writer) (Redaction, error) {
 	c := control.NewClient(o.Socket)
-	asking, cancel := context.WithTimeout(ctx, time.Minute)
+	queryCtx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	files := clusterFiles(asking, c)
+	files := fetchConfigHistory(queryCtx, c)
 	var b bundle
 	b.add("version.txt", "picket "+o.Version+"\n")
-	b.ask(clusterMember, func() (any, error) {
-		t, err := c.Config(asking, 0)
+	b.addResult(clusterMember, func() (any, error) {
+		t, err := c.Config(queryCtx, 0)
 		return t.Source, err
 	})
-	b.daemon(asking, c)
-	b.ask("doctor.json", func() (any, error) { return Examine(asking, o), nil })
-	b.ask(nodeMember, func() (any, error) { return os.ReadFile(o.ConfigPath) })
-	b.tools(ctx)
-	b.files(o.StateDir)
+	b.addDaemonState(queryCtx, c)
+	b.addResult("doctor.json", func() (any, error) { return Examine(queryCtx, o), nil })
+	b.addResult(nodeMember, func() (any, error) { return os.ReadFile(o.ConfigPath) })
+	b.addToolOutput(ctx)
+	b.addStateFiles(o.StateDir)
 	r := newRedactor(o.Paths, files, b.members)
-	var inside strings.Builder
+	var contents strings.Builder
 	for i := range b.members {
 		m := &b.members[i]
-		if m.text = r.clean(*m); len(m.text) > maxMember { // in this order: the rest of a secret is not recognised
-			m.text = "[beginning truncated]\n" + m.text[len(m.text)-maxMember+64:]
+		if m.text = r.redactMember(*m); len(m.text) > maxMemberSize { // in this order: the rest of a secret is not recognised
+			m.text = "[beginning truncated]\n" + m.text[len(m.text)-maxMemberSize+64:]
 		}
-		fmt.Fprintf(&inside, "%-28s %d bytes\n", m.name, len(m.text))
+		fmt.Fprintf(&contents, "%-28s %d bytes\n", m.name, len(m.text))
 	}
-	now, done := time.Now(), r.report()
-	b.add("README", "This picket support bundle was created at "+now.UTC().Format(time.RFC3339)+". "+redacted+" marks removed text.\nA file named NAME.missing explains why NAME could not be collected.\n\n"+done.String()+"\n"+inside.String())
-	return done, b.write(w, now)
+	now, redaction := time.Now(), r.report()
+	b.add("README", "This picket support bundle was created at "+now.UTC().Format(time.RFC3339)+". "+redactionMarker+" marks removed text.\nA file named NAME.missing explains why NAME could not be collected.\n\n"+redaction.String()+"\n"+contents.String())
+	return redaction, b.write(w, now)
 }
 
 func (b *bundle) write(w io.Writer, at time.Time) error {
@@ -106,8 +106,8 @@ func (b *bundle) write(w io.Writer, at time.Time) error {
 	return errors.Join(t.Close(), z.Close())
 }
 
-// clusterFiles are the texts that the daemon remembers. The leader may have one that this node's disk lacks.
-func clusterFiles(ctx context.Context, c *control.Client) (out []string) {
+// fetchConfigHistory are the texts that the daemon remembers. The leader may have one that this node's disk lacks.
+func fetchConfigHistory(ctx context.Context, c *control.Client) (out []string) {
 	list, _ := c.ConfigHistory(ctx) // without a daemon the state directory has them
 	for _, r := range list {
 		if t, err := c.Config(ctx, r.Revision); err == nil {
@@ -117,14 +117,14 @@ func clusterFiles(ctx context.Context, c *control.Client) (out []string) {
 	return out
 }
 
-// daemon adds what the daemon answers.
-func (b *bundle) daemon(ctx context.Context, c *control.Client) {
-	b.ask(statusMember, func() (any, error) { return c.Status(ctx) })
-	b.ask("local.json", func() (any, error) { return c.Local(ctx) })
-	b.ask("fence-history.json", func() (any, error) { return c.FenceHistory(ctx) })
-	b.ask("config-history.json", func() (any, error) { return c.ConfigHistory(ctx) })
-	b.ask("metrics.prom", func() (any, error) { return c.Metrics(ctx) })
-	b.ask("events.ndjson", func() (any, error) {
+// addDaemonState adds what the daemon answers.
+func (b *bundle) addDaemonState(ctx context.Context, c *control.Client) {
+	b.addResult(statusMember, func() (any, error) { return c.Status(ctx) })
+	b.addResult("local.json", func() (any, error) { return c.Local(ctx) })
+	b.addResult("fence-history.json", func() (any, error) { return c.FenceHistory(ctx) })
+	b.addResult("config-history.json", func() (any, error) { return c.ConfigHistory(ctx) })
+	b.addResult("metrics.prom", func() (any, error) { return c.Metrics(ctx) })
+	b.addResult("events.ndjson", func() (any, error) {
 		var out bytes.Buffer
 		enc := json.NewEncoder(&out)
 		err := c.Events(ctx, 0, false, func(e control.Event) error { return enc.Encode(e) })
@@ -132,25 +132,25 @@ func (b *bundle) daemon(ctx context.Context, c *control.Client) {
 	})
 }
 
-// tools adds what this machine's own tools say of the network and of the daemon's log.
-func (b *bundle) tools(ctx context.Context) {
+// addToolOutput adds what this machine's own tools say of the network and of the daemon's log.
+func (b *bundle) addToolOutput(ctx context.Context) {
 	for _, t := range [][]string{
 		{"network/address.txt", "ip", "-d", "address"}, {"network/route.txt", "ip", "route", "show", "table", "all"}, {"network/neighbour.txt", "ip", "neighbour"},
 		{"network/counters.txt", "ip", "-s", "link"}, {"network/nft.txt", "nft", "list", "ruleset"}, {"system/uname.txt", "uname", "-a"},
 		{"journal.txt", "journalctl", "-u", "picket.service", "-u", "picket-*", "-n", "20000", "--no-pager", "-o", "short-iso-precise"},
 		{unitMember, "systemctl", "cat", "picket.service", "picket-launcher*.service"},
 	} {
-		b.ask(t[0], func() (any, error) { return runTool(ctx, t[1], t[2:]...) })
+		b.addResult(t[0], func() (any, error) { return runTool(ctx, t[1], t[2:]...) })
 	}
 }
 
-// files adds what lies beside the log, a listing of the state directory, and the saved decisions, newest
+// addStateFiles adds what lies beside the log, a listing of the state directory, and the saved decisions, newest
 // first as far as they fit. Nothing below pki/ and nothing of the log itself is added.
-func (b *bundle) files(dir string) {
+func (b *bundle) addStateFiles(dir string) {
 	for _, name := range []string{"peers.json", "timing.json", "seen.json", "raft/identity.json"} {
-		b.ask("state/"+filepath.Base(name), func() (any, error) { return os.ReadFile(filepath.Join(dir, name)) })
+		b.addResult("state/"+filepath.Base(name), func() (any, error) { return os.ReadFile(filepath.Join(dir, name)) })
 	}
-	b.ask("state/files.txt", func() (any, error) {
+	b.addResult("state/files.txt", func() (any, error) {
 		var out strings.Builder
 		err := filepath.WalkDir(dir, func(p string, d fs.DirEntry, err error) error {
 			if err != nil {
@@ -169,9 +169,9 @@ func (b *bundle) files(dir string) {
 	}
 	for _, e := range slices.Backward(list) {
 		fi, err := e.Info()
-		if err != nil || !fi.Mode().IsRegular() || fi.Size() > maxMember || b.size+int(fi.Size()) > maxBundle-maxMember {
+		if err != nil || !fi.Mode().IsRegular() || fi.Size() > maxMemberSize || b.size+int(fi.Size()) > maxBundleSize-maxMemberSize {
 			continue
 		}
-		b.ask(decisionMembers+e.Name(), func() (any, error) { return os.ReadFile(filepath.Join(dir, "decisions", e.Name())) })
+		b.addResult(decisionMemberPrefix+e.Name(), func() (any, error) { return os.ReadFile(filepath.Join(dir, "decisions", e.Name())) })
 	}
 }

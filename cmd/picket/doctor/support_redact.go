@@ -11,8 +11,8 @@ import (
 	"github.com/picket-ha/picket/consensus/redact"
 )
 
-// redacted stands where a secret was.
-const redacted = "[removed]"
+// redactionMarker stands where a secret was.
+const redactionMarker = "[removed]"
 
 // The members that people write, with whatever they like in their comments.
 const (
@@ -21,105 +21,105 @@ const (
 	unitMember    = "unit.txt"
 )
 
-// The members that show the replicated state. decisionMembers is a prefix.
+// The members that show the replicated state. decisionMemberPrefix is a prefix.
 const (
-	statusMember    = "status.json"
-	decisionMembers = "decisions/"
+	statusMember         = "status.json"
+	decisionMemberPrefix = "decisions/"
 )
 
-const aComment = "a comment"
+const commentLabel = "a comment"
 
 var (
-	// comment finds one of YAML. A '#' behind a blank in a quoted text is taken for one, too.
-	comment = regexp.MustCompile(`(?m)(?:^|[\s\p{Zs}\x{feff}"'\]},])#(.*\S)`)
-	// unitComment finds those of a unit but for the names of its files, which systemctl puts there.
-	unitComment = regexp.MustCompile(`(?m)^[ \t]*(?:# /\S+$|[#;](.*\S))`)
-	// quotedComment finds the comment of a line that an error quotes.
-	quotedComment = regexp.MustCompile(`\d \| [^#\n]*#(.*\S)`)
+	// yamlCommentPattern finds one of YAML. A '#' behind a blank in a quoted text is taken for one, too.
+	yamlCommentPattern = regexp.MustCompile(`(?m)(?:^|[\s\p{Zs}\x{feff}"'\]},])#(.*\S)`)
+	// unitCommentPattern finds those of a unit but for the names of its files, which systemctl puts there.
+	unitCommentPattern = regexp.MustCompile(`(?m)^[ \t]*(?:# /\S+$|[#;](.*\S))`)
+	// quotedCommentPattern finds the comment of a line that an error quotes.
+	quotedCommentPattern = regexp.MustCompile(`\d \| [^#\n]*#(.*\S)`)
 
-	jsonString = regexp.MustCompile(jsonLiteral + `:?`)
-	jsonField  = regexp.MustCompile(`^"[a-zA-Z_]+":$`)
+	jsonStringPattern    = regexp.MustCompile(jsonLiteralExpr + `:?`)
+	jsonFieldNamePattern = regexp.MustCompile(`^"[a-zA-Z_]+":$`)
 )
 
 // redactor takes secrets out of the members of a bundle, and counts them.
 type redactor struct {
 	known redact.Set
-	// places count how often the secrets of each were found, and shapes what was found besides.
-	places, shapes map[string]int
-	// unread says why a place could not be read; short are those with a secret that is not searched for.
-	unread      map[string]string
-	short, read map[string]bool
-	// cleaned are the strings of JSON so far: saved decisions repeat nearly all of them.
-	cleaned map[string]cleaned
+	// hitsBySource count how often the secrets of each were found, and shapes what was found besides.
+	hitsBySource, hitsByPattern map[string]int
+	// unreadable says why a place could not be read; short are those with a secret that is not searched for.
+	unreadable        map[string]string
+	tooShort, visited map[string]bool
+	// jsonCache are the strings of JSON so far: saved decisions repeat nearly all of them.
+	jsonCache map[string]redactedString
 }
 
-type cleaned struct {
+type redactedString struct {
 	text  string
 	found []redact.Match
 }
 
-// clean returns a member without secrets. JSON stays JSON.
-func (r *redactor) clean(m member) string {
+// redactMember returns a member without secrets. JSON stays JSON.
+func (r *redactor) redactMember(m bundleMember) string {
 	switch {
 	case m.name == clusterMember, m.name == nodeMember:
-		return r.cleanText(m.text, comment)
+		return r.redactText(m.text, yamlCommentPattern)
 	case m.name == unitMember:
-		return r.cleanText(m.text, unitComment)
+		return r.redactText(m.text, unitCommentPattern)
 	case json.Valid([]byte(m.text)), strings.HasSuffix(m.name, ".ndjson"):
-		return jsonString.ReplaceAllStringFunc(m.text, r.cleanString)
+		return jsonStringPattern.ReplaceAllStringFunc(m.text, r.redactJSONString)
 	}
-	return r.cleanText(m.text, quotedComment)
+	return r.redactText(m.text, quotedCommentPattern)
 }
 
-func (r *redactor) cleanText(text string, comments *regexp.Regexp) string {
-	found := r.find(text, comments)
-	r.count(found)
-	return redact.Replace(text, found, redacted)
+func (r *redactor) redactText(text string, comments *regexp.Regexp) string {
+	found := r.findSecrets(text, comments)
+	r.countHits(found)
+	return redact.Replace(text, found, redactionMarker)
 }
 
-// cleanString cleans a string of JSON, which has its colon behind it where it is a key.
-func (r *redactor) cleanString(quoted string) string {
-	c, ok := r.cleaned[quoted]
+// redactJSONString cleans a string of JSON, which has its colon behind it where it is a key.
+func (r *redactor) redactJSONString(quoted string) string {
+	c, ok := r.jsonCache[quoted]
 	if !ok {
 		c.text = quoted
 		literal := strings.TrimSuffix(quoted, ":")
 		var text string
-		if !jsonField.MatchString(quoted) && json.Unmarshal([]byte(literal), &text) == nil {
-			c.found = r.find(text, quotedComment)
+		if !jsonFieldNamePattern.MatchString(quoted) && json.Unmarshal([]byte(literal), &text) == nil {
+			c.found = r.findSecrets(text, quotedCommentPattern)
 		}
 		if len(c.found) > 0 {
-			b, _ := json.Marshal(redact.Replace(text, c.found, redacted)) // of a string it never fails
+			b, _ := json.Marshal(redact.Replace(text, c.found, redactionMarker)) // of a string it never fails
 			c.text = string(b) + quoted[len(literal):]
 		}
-		r.cleaned[quoted] = c
+		r.jsonCache[quoted] = c
 	}
-	r.count(c.found)
+	r.countHits(c.found)
 	return c.text
 }
 
-// find lists what is known, what has a shape, and the comments.
-func (r *redactor) find(text string, comments *regexp.Regexp) []redact.Match {
+// findSecrets lists what is known, what has a shape, and the comments.
+func (r *redactor) findSecrets(text string, comments *regexp.Regexp) []redact.Match {
 	found := r.known.Find(text)
-	shaped, _ := redact.FindByPattern(text)
-	for _, m := range shaped {
+	byPattern, _ := redact.FindByPattern(text)
+	for _, m := range byPattern {
 		if m.From < m.To && strings.Trim(text[m.From:m.To], "*") != "" {
 			found = append(found, m)
 		}
 	}
 	for _, at := range comments.FindAllStringSubmatchIndex(text, -1) {
 		if at[2] >= 0 {
-			found = append(found, redact.Match{From: at[2], To: at[3], What: aComment})
+			found = append(found, redact.Match{From: at[2], To: at[3], What: commentLabel})
 		}
 	}
 	return found
 }
 
-func (r *redactor) count(found []redact.Match) {
+func (r *redactor) countHits(found []redact.Match) {
 	for _, m := range found {
-		if _, ok := r.places[m.What]; ok {
-			r.places[m.What]++
+		if _, ok := r.hitsBySource[m.What]; ok {
+			r.hitsBySource[m.What]++
 		} else {
-			r.shapes[m.What]++
+			r.hitsByPattern[m.What]++
 		}
 	}
 }
@@ -138,17 +138,17 @@ type Redaction struct {
 }
 
 func (r *redactor) report() (out Redaction) {
-	for _, place := range slices.Sorted(maps.Keys(r.places)) {
-		if r.places[place] > 0 {
-			out.Found = append(out.Found, place)
+	for _, source := range slices.Sorted(maps.Keys(r.hitsBySource)) {
+		if r.hitsBySource[source] > 0 {
+			out.Found = append(out.Found, source)
 		} else {
-			out.NotFound = append(out.NotFound, place)
+			out.NotFound = append(out.NotFound, source)
 		}
 	}
-	for _, place := range slices.Sorted(maps.Keys(r.unread)) {
-		out.Unread = append(out.Unread, place+": "+r.unread[place])
+	for _, source := range slices.Sorted(maps.Keys(r.unreadable)) {
+		out.Unread = append(out.Unread, source+": "+r.unreadable[source])
 	}
-	out.Shapes, out.Short = slices.Sorted(maps.Keys(r.shapes)), slices.Sorted(maps.Keys(r.short))
+	out.Shapes, out.Short = slices.Sorted(maps.Keys(r.hitsByPattern)), slices.Sorted(maps.Keys(r.tooShort))
 	return out
 }
 
@@ -167,6 +167,6 @@ func (d Redaction) String() string {
 	list("The bundle still contains node names, addresses and user names. Review it before you share it, because it may also contain:",
 		"secrets that are not marked as such, for example a script argument or a parameter with an ordinary name",
 		"secrets that a service reads from its own files, that exist only on another node, or that have since been changed",
-		fmt.Sprintf("secrets shorter than %d characters, or secrets that a program has encoded in its own way", minSecret))
+		fmt.Sprintf("secrets shorter than %d characters, or secrets that a program has encoded in its own way", minSecretLength))
 	return b.String()
 }

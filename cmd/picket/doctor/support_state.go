@@ -9,14 +9,14 @@ import (
 	"github.com/picket-ha/picket/consensus/redact"
 )
 
-const jsonLiteral = `"(?:[^"\\\n]|\\.)*"`
+const jsonLiteralExpr = `"(?:[^"\\\n]|\\.)*"`
 
 var (
-	// witnessAddress finds the address of a witness in the status or in a saved decision.
-	witnessAddress = regexp.MustCompile(`"(?:witness|address)":\s*("(?:picket|s3|smb):(?:[^"\\\n]|\\.)*")`)
-	// namedValue finds a state.Param or a state.Attribute. redact.FindByPattern does not recognize these as settings, because the
+	// witnessAddressPattern finds the address of a witness in the status or in a saved decision.
+	witnessAddressPattern = regexp.MustCompile(`"(?:witness|address)":\s*("(?:picket|s3|smb):(?:[^"\\\n]|\\.)*")`)
+	// namedValuePattern finds a state.Param or a state.Attribute. redact.FindByPattern does not recognize these as settings, because the
 	// name and the value are separate JSON strings.
-	namedValue = regexp.MustCompile(`"name":\s*(` + jsonLiteral + `),\s*(?:"boot":\s*` + jsonLiteral + `,\s*)?"(value|file)":\s*(` + jsonLiteral + `)`)
+	namedValuePattern = regexp.MustCompile(`"name":\s*(` + jsonLiteralExpr + `),\s*(?:"boot":\s*` + jsonLiteralExpr + `,\s*)?"(value|file)":\s*(` + jsonLiteralExpr + `)`)
 )
 
 // learnState learns the secrets in a JSON member that shows the replicated state. The cluster configurations do not
@@ -24,20 +24,20 @@ var (
 // decision can hold the parameters of a configuration that the Raft log no longer has. seen holds the matches that were
 // already learned, because saved decisions repeat nearly all of them.
 func (r *redactor) learnState(text string, seen map[string]bool) {
-	for _, m := range witnessAddress.FindAllStringSubmatch(text, -1) {
+	for _, m := range witnessAddressPattern.FindAllStringSubmatch(text, -1) {
 		if !seen[m[0]] {
 			seen[m[0]] = true
 			r.learnWitness(unquoteJSON(m[1]))
 		}
 	}
-	for _, m := range namedValue.FindAllStringSubmatch(text, -1) {
+	for _, m := range namedValuePattern.FindAllStringSubmatch(text, -1) {
 		if seen[m[0]] {
 			continue
 		}
 		seen[m[0]] = true
 		switch name, value := unquoteJSON(m[1]), unquoteJSON(m[3]); {
 		case m[2] == "file", redact.IsSecretFile(name, value):
-			r.learnFile(value)
+			r.learnSecretFile(value)
 		case redact.IsSecret(name, value):
 			r.learnValue("a saved decision, at "+name, value)
 		}
@@ -46,10 +46,10 @@ func (r *redactor) learnState(text string, seen map[string]bool) {
 
 // learnWitness learns the enrolment code of a witness server, or the credentials file of an S3 or SMB witness.
 func (r *redactor) learnWitness(address string) {
-	r.learnShapes("the address of the witness", address)
+	r.learnByPattern("the address of the witness", address)
 	_, query, _ := strings.Cut(address, "?")
 	if options, _ := url.ParseQuery(query); options.Has("credentials") {
-		r.learnLoose(options.Get("credentials"))
+		r.learnPossibleSecretFile(options.Get("credentials"))
 	}
 }
 

@@ -14,31 +14,31 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-func snapshot(t testing.TB, inForce, older string) []byte {
+func encodeSnapshot(t testing.TB, current, older string) []byte {
 	t.Helper()
-	b, err := state.EncodeState(state.State{Config: state.Config{Source: inForce}, History: []state.Revision{{Source: older}}})
+	b, err := state.EncodeState(state.State{Config: state.Config{Source: current}, History: []state.Revision{{Source: older}}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	return b
 }
 
-// TestSources: the texts of a snapshot are found wherever it begins, also across the end of what is read at once.
-func TestSources(t *testing.T) {
+// TestScanConfigSources: the texts of a snapshot are found wherever it begins, also across the end of what is read at once.
+func TestScanConfigSources(t *testing.T) {
 	want := []string{"a: \"<b>\"\n" + strings.Repeat("#\n", 100), "older\n"}
-	snap := snapshot(t, want[0], want[1])
+	snap := encodeSnapshot(t, want[0], want[1])
 	key := bytes.Index(snap, []byte(sourceKey))
 	for shift := -2; shift <= len(sourceKey)+2; shift++ {
 		var got []string
 		data := append(make([]byte, 1<<20-key-shift), snap...)
-		if err := sources(bytes.NewReader(data), func(text string) { got = append(got, text) }); err != nil || !slices.Equal(got, want) {
+		if err := scanConfigSources(bytes.NewReader(data), func(text string) { got = append(got, text) }); err != nil || !slices.Equal(got, want) {
 			t.Errorf("shifted by %d: %q, %v", shift, got, err)
 		}
 	}
 }
 
-// machineWith has a state directory whose snapshot names one secret file for each content, and one that is not there.
-func machineWith(t testing.TB, contents ...string) (*redactor, string) {
+// newTestRedactor has a state directory whose snapshot names one secret file for each content, and one that is not there.
+func newTestRedactor(t testing.TB, contents ...string) (*redactor, string) {
 	t.Helper()
 	dir := t.TempDir()
 	p := config.Paths{ConfigPath: dir + "/etc/node.yaml", StateDir: dir + "/lib"}
@@ -56,26 +56,26 @@ func machineWith(t testing.TB, contents ...string) (*redactor, string) {
 		write(path, []byte(c))
 		file += "  - password_file: " + path + "\n"
 	}
-	write(p.StateDir+"/raft/snapshots/1-2-3/state.bin", snapshot(t, "cluster: prod\n", file))
+	write(p.StateDir+"/raft/snapshots/1-2-3/state.bin", encodeSnapshot(t, "cluster: prod\n", file))
 	return newRedactor(p, nil, nil), dir
 }
 
 // TestShortSecrets: secrets that are ordinary words or numbers leave the rest readable, and JSON whole.
 func TestShortSecrets(t *testing.T) {
-	r, dir := machineWith(t, "e\n", "name\n", "\ufeff1234\r\n", "true", "https://ntfy.example.org/picket\n", "https://example.org/services/webhooks/T0AB12cd\n")
-	for m, want := range map[member]string{
+	r, dir := newTestRedactor(t, "e\n", "name\n", "\ufeff1234\r\n", "true", "https://ntfy.example.org/picket\n", "https://example.org/services/webhooks/T0AB12cd\n")
+	for m, want := range map[bundleMember]string{
 		{"status.json", `{"name":"the name, renamed","index":1234,"ok":true}`}:    `{"name":"the [removed], renamed","index":1234,"ok":true}`,
 		{"journal.txt", "picket[12345]: services of /etc/picket use 1234"}:        "picket[12345]: services of /etc/picket use [removed]",
 		{"journal.txt", "POST ntfy.example.org/picket and /webhooks/T0AB12cd ok"}: "POST [removed] and /webhooks/[removed] ok",
 	} {
-		if got := r.clean(m); got != want {
+		if got := r.redactMember(m); got != want {
 			t.Errorf("%s, want %s", got, want)
 		}
 	}
-	done := r.report()
-	if !slices.Equal(done.Short, []string{dir + "/a"}) || strings.Contains(done.String(), dir+"/a\n") ||
-		!strings.Contains(done.String(), dir+"/gone: no such file") || !slices.Contains(done.NotFound, dir+"/d") {
-		t.Errorf("%q\n%s", done.Short, done)
+	redaction := r.report()
+	if !slices.Equal(redaction.Short, []string{dir + "/a"}) || strings.Contains(redaction.String(), dir+"/a\n") ||
+		!strings.Contains(redaction.String(), dir+"/gone: no such file") || !slices.Contains(redaction.NotFound, dir+"/d") {
+		t.Errorf("%q\n%s", redaction.Short, redaction)
 	}
 }
 
@@ -104,14 +104,14 @@ func TestSecretsOfSavedDecisions(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		members := []member{{decisionMembers + "1.json", string(text)}, {"journal.txt", "a program printed " + secret}}
+		members := []bundleMember{{decisionMemberPrefix + "1.json", string(text)}, {"journal.txt", "a program printed " + secret}}
 		r := newRedactor(config.Paths{ConfigPath: dir + "/etc/node.yaml", StateDir: dir + "/lib"}, nil, members)
 		for _, m := range members {
-			if got := r.clean(m); strings.Contains(got, secret) {
+			if got := r.redactMember(m); strings.Contains(got, secret) {
 				t.Errorf("%s still holds %s:\n%s", m.name, secret, got)
 			}
 		}
-		if _, err := plan.DecodeInput([]byte(r.clean(members[0]))); err != nil {
+		if _, err := plan.DecodeInput([]byte(r.redactMember(members[0]))); err != nil {
 			t.Errorf("the decision cannot be replayed without %s: %v", secret, err)
 		}
 	}
@@ -120,19 +120,19 @@ func TestSecretsOfSavedDecisions(t *testing.T) {
 // FuzzBundle: whatever a store and a member hold, a known secret goes, and JSON stays JSON.
 func FuzzBundle(f *testing.F) {
 	const secret = "Tr0ub4dor&3horse"
-	f.Add(snapshot(f, "password: x\n", "# -P 'y\n"))
+	f.Add(encodeSnapshot(f, "password: x\n", "# -P 'y\n"))
 	f.Add([]byte(`{"password=\"":["-P \\\"", "https://ntfy.sh/\u00e4"]}`))
-	r, _ := machineWith(f, secret)
+	r, _ := newTestRedactor(f, secret)
 	f.Fuzz(func(t *testing.T, data []byte) {
-		if err := sources(bytes.NewReader(data), func(string) {}); err != nil {
+		if err := scanConfigSources(bytes.NewReader(data), func(string) {}); err != nil {
 			t.Error(err)
 		}
-		clear(r.cleaned)
-		if got := r.clean(member{"a.json", string(data)}); json.Valid(data) && !json.Valid([]byte(got)) {
+		clear(r.jsonCache)
+		if got := r.redactMember(bundleMember{"a.json", string(data)}); json.Valid(data) && !json.Valid([]byte(got)) {
 			t.Errorf("%q became %q", data, got)
 		}
 		for _, name := range []string{"journal.txt", nodeMember, unitMember} {
-			if got := r.clean(member{name, string(data) + secret + string(data)}); strings.Contains(got, secret) {
+			if got := r.redactMember(bundleMember{name, string(data) + secret + string(data)}); strings.Contains(got, secret) {
 				t.Errorf("%s: %q", name, got)
 			}
 		}
@@ -151,9 +151,9 @@ func FuzzSavedSecret(f *testing.F) {
 		if err != nil || len(middle) > 100 {
 			return
 		}
-		saved := member{decisionMembers + "1.json", string(text)}
-		r := newRedactor(config.Paths{ConfigPath: dir + "/node.yaml", StateDir: dir}, nil, []member{saved})
-		if got := r.clean(saved); strings.Contains(got, "Zq7") {
+		saved := bundleMember{decisionMemberPrefix + "1.json", string(text)}
+		r := newRedactor(config.Paths{ConfigPath: dir + "/node.yaml", StateDir: dir}, nil, []bundleMember{saved})
+		if got := r.redactMember(saved); strings.Contains(got, "Zq7") {
 			t.Errorf("the secret remains in:\n%s", got)
 		}
 	})

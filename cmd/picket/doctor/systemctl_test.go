@@ -9,15 +9,15 @@ import (
 	"testing"
 )
 
-// TestSystemctlAgain: systemd that is executed anew answers the second question.
-func TestSystemctlAgain(t *testing.T) {
+// TestSystemctlRetries: systemd that is executed anew answers the second question.
+func TestSystemctlRetries(t *testing.T) {
 	dir := t.TempDir()
 	const script = "#!/bin/sh\n[ -e DIR/again ] || { : > DIR/again; echo 'Connection reset by peer' >&2; exit 1; }\necho masked; exit 1\n"
 	if err := os.WriteFile(dir+"/systemctl", []byte(strings.ReplaceAll(script, "DIR", dir)), 0o755); err != nil {
 		t.Fatal(err)
 	}
 	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
-	if out, err := systemctl(t.Context(), "is-enabled", "sleep.target"); string(out) != "masked\n" || err == nil {
+	if out, err := runSystemctl(t.Context(), "is-enabled", "sleep.target"); string(out) != "masked\n" || err == nil {
 		t.Errorf("%q, %v: want the answer, and its exit status", out, err)
 	}
 }
@@ -25,29 +25,29 @@ func TestSystemctlAgain(t *testing.T) {
 // TestNeedrestart: the remedy is what keeps needrestart from restarting picket.
 func TestNeedrestart(t *testing.T) {
 	root := t.TempDir()
-	if needrestart(root) {
+	if isNeedrestartActive(root) {
 		t.Error("needrestart is not installed")
 	}
 	if err := errors.Join(os.MkdirAll(root+"/etc/needrestart/conf.d", 0o755),
 		os.WriteFile(root+"/etc/needrestart/needrestart.conf", []byte("$nrconf{override_rc} = {};\n"), 0o644)); err != nil {
 		t.Fatal(err)
 	}
-	f := well()
-	f.Unit.Needrestart = needrestart(root)
+	f := healthyFacts()
+	f.Unit.Needrestart = isNeedrestartActive(root)
 	i := slices.IndexFunc(Judge(f), func(f Finding) bool { return f.Subject == "needrestart" })
 	if i < 0 {
 		t.Fatal("nothing is said of a needrestart that restarts picket")
 	}
-	mend := strings.ReplaceAll(Judge(f)[i].Mend, "/etc/", root+"/etc/")
-	if out, err := exec.Command("sh", "-c", mend).CombinedOutput(); err != nil || needrestart(root) {
-		t.Errorf("%s: %v: %s", mend, err, out)
+	remedy := strings.ReplaceAll(Judge(f)[i].Mend, "/etc/", root+"/etc/")
+	if out, err := exec.Command("sh", "-c", remedy).CombinedOutput(); err != nil || isNeedrestartActive(root) {
+		t.Errorf("%s: %v: %s", remedy, err, out)
 	}
 }
 
-// TestAgentsNeed: a unit of an older version does not wait for what agents need.
-func TestAgentsNeed(t *testing.T) {
+// TestUnitOrderedAfterAgentDeps: a unit of an older version does not wait for what agents need.
+func TestUnitOrderedAfterAgentDeps(t *testing.T) {
 	for after, warns := range map[string]bool{"": false, "network.target": true, "network.target resource-agents-deps.target": false} {
-		f := well()
+		f := healthyFacts()
 		f.Unit.Props["After"] = after
 		found := false
 		for _, c := range Judge(f) {

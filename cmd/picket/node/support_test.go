@@ -51,7 +51,7 @@ import (
 func (b *box) bundled(t *testing.T) map[string][]byte {
 	t.Helper()
 	var buf bytes.Buffer
-	if _, err := exam.Support(t.Context(), exam.Options{Paths: b.paths, Version: Version}, &buf); err != nil {
+	if _, err := exam.WriteSupportBundle(t.Context(), exam.Options{Paths: b.paths, Version: Version}, &buf); err != nil {
 		t.Fatal(err)
 	}
 	z, err := gzip.NewReader(&buf)

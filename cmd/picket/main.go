@@ -1,5 +1,6 @@
-// Command picket runs a node of a high-availability cluster and speaks to it. This file only turns
-// the process's arguments and signals into calls.
+// Command picket is both the daemon and the command line of the picket high-availability cluster manager. This
+// package only passes the process's arguments and signals to package cli, together with the hooks that connect
+// the commands to a node.
 package main
 
 import (
@@ -16,8 +17,9 @@ import (
 	"github.com/picket-ha/picket/packaging"
 )
 
-// heapSampleInterval is the number of allocated bytes between two samples of the heap profile. The runtime keeps a record
-// for every sampled stack and size and never frees it, so the default of 512 KiB makes a busy daemon grow for hours.
+// heapSampleInterval is the number of allocated bytes between two samples of the heap profile. The runtime
+// keeps a record for every sampled stack and size and never frees it, so the default of 512 KiB makes a busy
+// daemon grow for hours.
 const heapSampleInterval = 4 << 20
 
 func main() {

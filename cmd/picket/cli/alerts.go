@@ -11,7 +11,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 )
 
-// maxAlerts is how many messages are listed, the newest.
+// maxAlerts is the number of most recent alerts that "picket alerts" lists.
 const maxAlerts = 10
 
 func (r *runner) alertsCommand() *cobra.Command {

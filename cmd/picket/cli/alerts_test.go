@@ -6,7 +6,8 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 )
 
-// Alerts has a text that would clear a terminal, and one that would be a line of its own.
+// Alerts returns alerts that include an escape sequence that would clear a terminal, and a text with a line
+// break. A healthy cluster has no alerts.
 func (b *fakeBackend) Alerts(context.Context) (control.Alerts, error) {
 	if b.state == control.StateOK {
 		return control.Alerts{}, nil

@@ -68,7 +68,8 @@ func addForceFlag(c *cobra.Command, v *bool) {
 	c.Flags().BoolVar(v, "force", false, "apply even if no node can run one of the groups, or a resource is running where it is not allowed")
 }
 
-// applyFile applies a file as the options of op say.
+// applyFile applies a cluster configuration file with the options in op (DryRun, Force and Revision). It first
+// moves any passwords in the file to local password files, so that they never reach the Raft log.
 func (r *runner) applyFile(cmd *cobra.Command, file string, op control.Operation, asJSON bool) error {
 	clean, secrets, err := r.readWithoutPasswords(file)
 	if err != nil {
@@ -93,7 +94,7 @@ func (r *runner) applyFile(cmd *cobra.Command, file string, op control.Operation
 		}
 		return r.printChanges(a, asJSON)
 	}
-	if len(secrets) > 0 { // nothing is written for a file that the cluster refuses
+	if len(secrets) > 0 { // Check first, so that no password file is written for a configuration that the cluster refuses.
 		if _, err := r.sendOperation(cmd, check); err != nil {
 			return err
 		}
@@ -108,7 +109,8 @@ func (r *runner) applyFile(cmd *cobra.Command, file string, op control.Operation
 	a, err := r.sendOperation(cmd, op)
 	if err != nil {
 		var e *control.Error
-		if !errors.As(err, &e) || e.Class != control.ClassUnknown { // else it may be in force
+		// If the outcome is unknown, the configuration may have been applied and would need its password files.
+		if !errors.As(err, &e) || e.Class != control.ClassUnknown {
 			undo()
 		}
 		return err
@@ -116,7 +118,7 @@ func (r *runner) applyFile(cmd *cobra.Command, file string, op control.Operation
 	return r.printChanges(a, asJSON)
 }
 
-// printChanges prints what an apply changes, and the steps that follow.
+// printChanges prints the changes that an apply or a rollback makes, followed by the planned steps.
 func (r *runner) printChanges(a control.Answer, asJSON bool) error {
 	if asJSON {
 		return r.printJSON(a)
@@ -131,7 +133,7 @@ func (r *runner) printChanges(a control.Answer, asJSON bool) error {
 	return nil
 }
 
-// fileLabel is the file's name in messages.
+// fileLabel returns the name by which messages refer to file, where "-" means stdin.
 func fileLabel(file string) string {
 	if file == "-" {
 		return "stdin"
@@ -139,12 +141,13 @@ func fileLabel(file string) string {
 	return file
 }
 
-// readClusterConfig reads and parses a cluster file and says its warnings.
+// readClusterConfig reads and parses a cluster configuration, and prints its warnings and parse errors to
+// stderr.
 func (r *runner) readClusterConfig(file string) (config.Cluster, error) {
 	if fi, err := os.Stat(file); file != "-" && err == nil && fi.IsDir() {
 		return config.Cluster{}, control.Usage("cannot read the cluster configuration: %s is a directory", file)
 	}
-	data, err := r.readFile(file, 2*state.MaxConfigSource+5) // as much in UTF-16
+	data, err := r.readFile(file, 2*state.MaxConfigSource+5) // A file of the maximum size is twice as large in UTF-16.
 	if err != nil {
 		return config.Cluster{}, control.Usage("cannot read the cluster configuration: %v", err)
 	}
@@ -159,8 +162,8 @@ func (r *runner) readClusterConfig(file string) (config.Cluster, error) {
 	return c, nil
 }
 
-// readWithoutPasswords reads a cluster file in the form in which it is applied: with the names of files, which it
-// returns and does not write, in the place of passwords.
+// readWithoutPasswords reads a cluster configuration and returns it in the form in which it is applied, with
+// each password replaced by the path of a password file. It also returns those files, but does not write them.
 func (r *runner) readWithoutPasswords(file string) (config.Cluster, []config.PasswordFile, error) {
 	c, err := r.readClusterConfig(file)
 	if err != nil {
@@ -177,8 +180,9 @@ func (r *runner) readWithoutPasswords(file string) (config.Cluster, []config.Pas
 	return clean, secrets, nil
 }
 
-// writePasswordFiles writes each password to its file, mode 0600, and returns how to take that back. A
-// file that is there with another content is not replaced: it may be the one that works.
+// writePasswordFiles writes each password to its file with mode 0600, and returns a function that removes the
+// files that it created. It refuses to overwrite a file with different contents, because that file may hold the
+// password that works.
 func (r *runner) writePasswordFiles(files []config.PasswordFile) (undo func(), err error) {
 	var created []string
 	undo = func() {
@@ -214,11 +218,13 @@ func (r *runner) writePasswordFiles(files []config.PasswordFile) (undo func(), e
 	return undo, nil
 }
 
-// compareTimeout bounds the comparison with the file in force, which only serves a warning.
+// compareTimeout limits the comparison with the stored revisions. It is short because the result is used only
+// for a warning.
 const compareTimeout = 2 * time.Second
 
-// warnIfOutdated warns of what a file would remove because it was copied before somebody added it. A person at a terminal
-// is asked, unless decided; a script goes on.
+// warnIfOutdated warns if applying c would remove something that was added to the cluster after the file was
+// copied. At a terminal it then asks for confirmation, unless skipPrompt is set. A script continues without a
+// prompt.
 func (r *runner) warnIfOutdated(cmd *cobra.Command, file string, c config.Cluster, skipPrompt bool) error {
 	lost, currentRevision := r.findMissedAdditions(cmd, c)
 	for _, l := range lost {
@@ -243,8 +249,8 @@ func (r *runner) warnIfOutdated(cmd *cobra.Command, file string, c config.Cluste
 	return nil
 }
 
-// findMissedAdditions finds what the cluster files have got since c was copied from one of them, and returns the revision in
-// force. Without an answer of the daemon it finds nothing.
+// findMissedAdditions returns what has been added to the cluster configuration since c was copied from an
+// earlier revision, and the number of the current revision. It returns nothing if the daemon does not respond.
 func (r *runner) findMissedAdditions(cmd *cobra.Command, c config.Cluster) ([]config.MissedAddition, uint64) {
 	ctx, cancel := context.WithTimeout(cmd.Context(), compareTimeout)
 	defer cancel()

@@ -10,8 +10,8 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 )
 
-// TestApplyOutdatedFile: whoever applies a file from before somebody added a group reads so before it is applied. A person is
-// asked, a script goes on.
+// TestApplyOutdatedFile checks that applying a file from before a group was added prints a warning first. A
+// user at a terminal must confirm, whereas a script continues.
 func TestApplyOutdatedFile(t *testing.T) {
 	b, sock := serveFakeDaemon(t, control.StateOK)
 	file := filepath.Join(t.TempDir(), "mine.yaml")

@@ -1,7 +1,10 @@
-// Package cli is picket's command line. It speaks to the daemon through the control socket only. The commands that
-// change the cluster are made from operate's verbs (verbs.go); init, join and daemon come in as Hooks, because the
-// command line does not know how a node is wired. Functions called render* turn an answer of the daemon into text and
-// do nothing else.
+// Package cli implements picket's command line. It communicates with the daemon only through the control
+// socket.
+//
+// Most commands that change the cluster are generated from the verbs of package operate (see verbs.go).
+// Commands such as init, join and daemon are supplied as Hooks, because this package does not know how a node
+// is assembled. The functions whose names begin with "render" turn a response from the daemon into text and
+// have no other effect.
 package cli
 
 import (
@@ -24,60 +27,75 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/doctor"
 )
 
-// Hooks are the commands that need a node's wiring. Errors decide the exit code by control.ExitCode.
+// Hooks implements the commands that need access to a node's internals. control.ExitCode maps the error that a
+// hook returns to the command's exit code.
 type Hooks struct {
-	// Daemon runs a node until ctx ends, then stops it cleanly.
+	// Daemon runs a node until ctx is done, and then shuts it down gracefully.
 	Daemon func(ctx context.Context, o config.DaemonOptions) error
-	// Check reads a node's files as Daemon would, starts nothing, and returns the program's version. kinds is how many
-	// kinds of log entries the running daemon knows, 0 where none runs.
+	// Check validates a node's files as Daemon would, without starting anything, and returns the version of
+	// this binary. kinds is the number of kinds of Raft log entries that the running daemon supports, or 0 if
+	// no daemon is running.
 	Check func(p config.Paths, kinds int) (version string, err error)
-	// Units gives systemd the units of this program, and returns notes. installed: a package has just laid them out.
+	// Units brings the systemd units up to date with this binary, and returns notes for the user. installed is
+	// true if a package has just installed the units.
 	Units func(ctx context.Context, installed bool) ([]string, error)
-	// Init makes a cluster of one node; it leaves nothing behind when it fails.
+	// Init creates a cluster with this machine as its only node. It leaves no files behind if it fails.
 	Init func(ctx context.Context, o config.InitOptions) (config.InitResult, error)
-	// Join makes this machine a node of an existing cluster; it leaves nothing behind when it fails.
+	// Join adds this machine to an existing cluster. It leaves no files behind if it fails.
 	Join func(ctx context.Context, o config.JoinOptions) (config.JoinResult, error)
-	// EndShadow takes a node of a shadow cluster away from this machine, and says what it has done.
+	// EndShadow removes this machine's node of a shadow cluster, and returns a description of what it did.
 	EndShadow func(ctx context.Context, p config.Paths) ([]string, error)
-	// Decisions lists the decisions saved on this machine, and Replay makes one again. Neither needs a daemon.
+	// Decisions lists the decisions that are saved on this machine. It does not need a daemon.
 	Decisions func(p config.Paths) ([]control.SavedDecision, error)
-	Replay    func(p config.Paths, file string) (control.Replay, error)
-	// BrowserCA makes the certificate by which a browser believes the page of the cluster's nodes. It needs no daemon.
+	// Replay recomputes the decision that is saved in file. It does not need a daemon.
+	Replay func(p config.Paths, file string) (control.Replay, error)
+	// BrowserCA returns the CA certificate that a browser needs in order to trust the web UI of the cluster's
+	// nodes. It does not need a daemon.
 	BrowserCA func(p config.Paths) ([]byte, error)
-	// StartWitness enables and starts the unit of a witness, and returns notes: none where systemd does not run.
+	// StartWitness enables and starts the systemd unit of the witness server, and returns notes for the user.
+	// It returns no notes if systemd is not running.
 	StartWitness func(ctx context.Context) ([]string, error)
-	Version      string
+	// Version is the version of this binary.
+	Version string
 }
 
-// Run carries out one command line (without the program's name) and returns its exit code: 0 fine, 1 degraded or
-// failed, 2 usage, 3 no daemon or no quorum, 4 refused, and 128 and the number of the signal where one ended ctx
-// (Interruptible) before the command was done. Answers go to stdout, everything else to stderr. It never calls os.Exit.
+// Run executes one command line, given without the program name, and returns its exit code. The common codes
+// are 0 for success, 1 for a failure or a degraded cluster, 2 for invalid usage, 3 if there is no daemon or no
+// quorum, and 4 for a refusal. If a signal cancels ctx (see Interruptible) before the command has finished, the
+// code is 128 plus the signal number.
+//
+// Results go to stdout and everything else to stderr. Run never calls os.Exit.
 func Run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer, hooks Hooks) int {
 	return newRunner(stdin, stdout, stderr, hooks).run(ctx, args)
 }
 
-// runner is one command line being carried out.
+// runner holds the state of one invocation of the command line.
 type runner struct {
 	stdin          io.Reader
-	promptReader   *bufio.Reader // reads in, for prompts
+	promptReader   *bufio.Reader // buffers stdin for prompts
 	stdout, stderr io.Writer
 	hooks          Hooks
 	paths          config.Paths
-	args           []string // as they were given
-	warned         map[string]bool
-	// pendingPasswordFiles are the password files that this apply is about to write: no warning says that they are missing.
+	args           []string // the original arguments
+	// warned holds the warnings that have already been printed.
+	warned map[string]bool
+	// pendingPasswordFiles lists the password files that apply is about to write. Warnings that mention them
+	// are suppressed, because the files are expected to be missing.
 	pendingPasswordFiles []string
-	// ctx ends when somebody interrupts the command. serving says that this is the daemon, which then stops in order.
-	ctx         context.Context
+	// ctx is canceled when the command is interrupted.
+	ctx context.Context
+	// isDaemon is set once the command runs as the daemon or the witness server, which may take as long as it
+	// needs to shut down gracefully.
 	isDaemon    atomic.Bool
-	gracePeriod time.Duration // interruptGrace, but for tests
+	gracePeriod time.Duration // interruptGrace, except in tests
 	colorMode   colorFlag
-	// Tests replace these: the clock for ages, whether stdin and stdout are terminals, and the environment.
+	// Tests replace these functions, which provide the clock for computing ages, terminal detection and the
+	// environment.
 	now              func() time.Time
 	stdinIsTerminal  func() bool
 	stdoutIsTerminal func() bool
 	getenv           func(string) string
-	// runDoctor looks at this machine.
+	// runDoctor runs the checks of "picket doctor" on this machine.
 	runDoctor func(context.Context, doctor.Options) doctor.Report
 }
 
@@ -98,19 +116,20 @@ func newRunner(stdin io.Reader, stdout, stderr io.Writer, hooks Hooks) *runner {
 	}
 }
 
-// commandError is an error of a command that ran. All other errors that cobra returns are usage errors.
+// commandError wraps an error that a command returned while it was running. Any other error from cobra, except
+// an exitCode, is a usage error.
 type commandError struct{ err error }
 
-// Error is the wrapped error's text.
+// Error returns the message of the wrapped error.
 func (r commandError) Error() string { return r.err.Error() }
 
-// Unwrap gives the wrapped error.
+// Unwrap returns the wrapped error.
 func (r commandError) Unwrap() error { return r.err }
 
-// exitCode ends a command with an exit code and no message.
+// exitCode is an error that ends a command with the given exit code and no message.
 type exitCode int
 
-// Error names the code; it is never shown.
+// Error implements the error interface. The message is never shown to the user.
 func (e exitCode) Error() string { return fmt.Sprintf("exit %d", int(e)) }
 
 func (r *runner) run(ctx context.Context, args []string) int {
@@ -121,7 +140,7 @@ func (r *runner) run(ctx context.Context, args []string) int {
 func (r *runner) execute(args []string) int {
 	root := r.rootCommand()
 	if args == nil {
-		args = []string{} // cobra would take os.Args
+		args = []string{} // Given nil, cobra would use os.Args.
 	}
 	if isCompletionRequest(args) {
 		r.registerCompletions(root)
@@ -182,7 +201,7 @@ To troubleshoot a problem, run these commands in order:
 		SuggestionsMinimumDistance: 2,
 	}
 	root.CompletionOptions.HiddenDefaultCmd = false
-	// Cobra's own version flag would link text/template (see usage).
+	// Cobra's own version flag would link text/template into the binary (see printUsage).
 	root.Flags().BoolVarP(&showVersion, "version", "V", false, "print the version")
 	f := root.PersistentFlags()
 	f.SortFlags = false
@@ -208,7 +227,8 @@ To troubleshoot a problem, run these commands in order:
 	return root
 }
 
-// runE makes a command's RunE: errors of the body are no usage errors.
+// runE adapts f for use as a command's RunE. It wraps the errors of f in commandError, so that they are not
+// treated as usage errors.
 func runE(f func(cmd *cobra.Command, args []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		err := f(cmd, args)
@@ -220,6 +240,8 @@ func runE(f func(cmd *cobra.Command, args []string) error) func(*cobra.Command, 
 	}
 }
 
+// rejectUnknownSubcommand validates the arguments of a command that accepts only subcommands. It suggests a
+// similar subcommand if there is one.
 func rejectUnknownSubcommand(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
@@ -235,13 +257,15 @@ func unknownCommandError(parent *cobra.Command, name string) error {
 	return fmt.Errorf("unknown command '%s' for '%s'", name, parent.CommandPath())
 }
 
+// requireSubcommand prints the help to stderr and exits with a usage error. By default, cobra would report
+// success for a missing subcommand.
 func requireSubcommand(cmd *cobra.Command, _ []string) error {
 	cmd.SetOut(cmd.ErrOrStderr())
 	_ = cmd.Help()
 	return exitCode(control.ExitUsage)
 }
 
-// parentCommand makes a command that only holds others.
+// parentCommand returns a command whose only purpose is to hold subcommands.
 func parentCommand(use, group, short string, children ...*cobra.Command) *cobra.Command {
 	c := &cobra.Command{
 		Use:                        use,
@@ -255,7 +279,8 @@ func parentCommand(use, group, short string, children ...*cobra.Command) *cobra.
 	return c
 }
 
-// exactArgs accepts one argument for each name, which the error messages use.
+// exactArgs returns a validator that requires exactly one argument for each name. The names appear in its error
+// messages.
 func exactArgs(names ...string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		switch {
@@ -268,7 +293,8 @@ func exactArgs(names ...string) cobra.PositionalArgs {
 	}
 }
 
-// queryCommand makes a command that asks the daemon one thing and shows the answer, as text or with --json.
+// queryCommand sets up c to send one request to the daemon and to print the response, either rendered as text
+// or, with --json, as JSON. It returns c.
 func queryCommand[T any](r *runner, c *cobra.Command, fetch func(ctx context.Context, args []string) (T, error), render func(T) string) *cobra.Command {
 	var asJSON bool
 	c.RunE = runE(func(cmd *cobra.Command, args []string) error {
@@ -287,34 +313,35 @@ func queryCommand[T any](r *runner, c *cobra.Command, fetch func(ctx context.Con
 func (r *runner) client() *control.Client {
 	c := control.NewClient(r.paths.Socket)
 	if r.paths.Socket != config.DefaultSocket && r.paths.ConfigPath == config.DefaultConfigPath {
-		return c // a daemon with another socket may have another node file, too
+		return c // A daemon with a different socket may also have a different node configuration.
 	}
 	return c.OfNode(r.paths.ConfigPath)
 }
 
-// requestTimeout is a little more than the daemon's own limit for a request.
+// requestTimeout is slightly longer than the daemon's own time limit for a request.
 const requestTimeout = 70 * time.Second
 
 func requestContext(cmd *cobra.Command) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(cmd.Context(), requestTimeout)
 }
 
-// notef writes one line to stderr.
+// notef prints one sanitized line to stderr.
 func (r *runner) notef(format string, args ...any) {
 	fmt.Fprintln(r.stderr, sanitize(fmt.Sprintf(format, args...)))
 }
 
-// prompt asks a person for one line.
+// prompt prints question to stderr and reads one line from stdin.
 func (r *runner) prompt(question string) (string, error) {
 	fmt.Fprint(r.stderr, question)
 	line, err := await(r.ctx, func() (string, error) { return r.promptReader.ReadString('\n') })
 	if line != "" {
-		err = nil // the end of the input ends a line, too
+		err = nil // Accept a final line that has no newline.
 	}
 	return strings.TrimSpace(line), err
 }
 
-// printText writes text to stdout, with its marks as colours where there are any.
+// printText writes s to stdout. It wraps hanging lines to the output width, and converts marks to colors if
+// colors are enabled.
 func (r *runner) printText(s string) {
 	if s != "" && !strings.HasSuffix(s, "\n") {
 		s += "\n"
@@ -339,7 +366,7 @@ func (r *runner) printVersion() {
 	r.printText(fmt.Sprintf("picket %s (%s, %s/%s)", r.hooks.Version, runtime.Version(), runtime.GOOS, runtime.GOARCH))
 }
 
-// printResult answers with v: in JSON, or rendered.
+// printResult prints v as JSON if asJSON is set, and text otherwise.
 func (r *runner) printResult(asJSON bool, v any, text string) error {
 	if asJSON {
 		return r.printJSON(v)

@@ -34,14 +34,14 @@ var update = flag.Bool("update", false, "rewrite the golden files and scripts")
 
 func TestMain(m *testing.M) {
 	tempdir.UseShort()
-	completeTimeout = time.Minute // a machine that is busy is no fault of what is tested
+	completeTimeout = time.Minute // A busy machine must not cause timeouts in the tests.
 	slowStatusDelay = time.Hour
 	testscript.Main(m, map[string]func(){"picket": func() {
 		os.Exit(Run(context.Background(), os.Args[1:], os.Stdin, os.Stdout, os.Stderr, testHooks()))
 	}})
 }
 
-// testHooks print what they were asked for.
+// testHooks returns fake hooks whose results echo their arguments.
 func testHooks() Hooks {
 	return Hooks{
 		Version: "v0.0.0-test",
@@ -98,14 +98,14 @@ func testHooks() Hooks {
 	}
 }
 
-// fakeBackend answers from canned data and records operations.
+// fakeBackend is a control.Backend that responds with canned data and records the operations that it receives.
 type fakeBackend struct {
 	*control.EventLog
 	state       string
 	lastOp      atomic.Pointer[control.Operation]
 	statusCalls atomic.Int32
 	mu          sync.Mutex
-	ops         []string // every operation: kind, group, resource and node
+	ops         []string // kind, group, resource and target node of each operation
 }
 
 var _ control.Backend = (*fakeBackend)(nil)
@@ -114,7 +114,7 @@ func (b *fakeBackend) Status(context.Context) (control.Status, error) {
 	b.statusCalls.Add(1)
 	s := cannedStatus()
 	s.State = b.state
-	if b.state == "drained" { // node2 is on standby and well
+	if b.state == "drained" { // node2 is on standby and healthy.
 		s.State, s.Nodes[1].State = control.StateOK, "online"
 	}
 	if op := b.lastOp.Load(); op != nil && op.Kind == operate.Reload {
@@ -191,7 +191,7 @@ func (b *fakeBackend) Simulate(_ context.Context, q control.SimulateQuery) (cont
 	return f, nil
 }
 
-// cannedConfigs are the remembered cluster files, the last one in force.
+// cannedConfigs returns the stored configuration revisions. The last one is current.
 func cannedConfigs() []control.ConfigText {
 	group := "cluster: prod\nnodes:\n  node1: {}\ngroups:\n  web:\n    nodes: [node1]\n    resources:\n      - ip: 10.0.0.9/24\n        interface: eth0\n"
 	return []control.ConfigText{{Source: "cluster: prod\nnodes:\n  node1: {}\n", Revision: 5, Applied: testTime(0), By: "ann(uid 0)"},
@@ -231,7 +231,7 @@ func (b *fakeBackend) Operate(_ context.Context, op control.Operation) (control.
 	return control.Answer{Text: fmt.Sprintf("%s node=%s group=%s to=%s reason=%q confirm=%s for=%v by %s", op.Kind, op.Node, op.Group, op.To, op.Reason, op.Confirm, op.For, op.Operator)}, nil
 }
 
-// startFakeDaemon serves a backend on path.
+// startFakeDaemon serves a fakeBackend on the socket at path, and returns a function that stops it.
 func startFakeDaemon(path, state string) (*fakeBackend, func() error, error) {
 	b := &fakeBackend{EventLog: control.NewEventLog(16), state: state}
 	b.Append(control.Event{Time: testTime(0), Kind: "fence", Node: "node2", Code: "PROVEN_OFF", Text: "node2 is fenced: ipmi-1 confirmed that its power is off", Args: []control.Arg{{Key: "node", Value: "node2"}}})
@@ -250,7 +250,7 @@ func startFakeDaemon(path, state string) (*fakeBackend, func() error, error) {
 	}, nil
 }
 
-// serveFakeDaemon serves a backend until the test ends, and returns the path of its socket.
+// serveFakeDaemon serves a fakeBackend until the test ends, and returns it with the path of its socket.
 func serveFakeDaemon(t *testing.T, state string) (*fakeBackend, string) {
 	t.Helper()
 	sock := filepath.Join(t.TempDir(), "p.sock")
@@ -266,19 +266,20 @@ func serveFakeDaemon(t *testing.T, state string) (*fakeBackend, string) {
 	return b, sock
 }
 
-// TestScripts runs testdata/script. Beside testscript's own commands there are:
+// TestScripts runs the scripts in testdata/script. They can use these commands in addition to those of
+// testscript:
 //
-//	daemon [STATE]          serve a canned daemon on $SOCK; STATE is ok, degraded or no-quorum
-//	exits CODE ARGS [<FILE] run picket and want this exit code; stdout and stderr can be matched afterwards
+//	daemon [STATE]           serve a fake daemon on $SOCK; STATE is ok, degraded or no-quorum
+//	exits CODE ARGS [<FILE]  run picket and expect this exit code; stdout and stderr can be matched afterwards
 //
-// picket runs in this process, since a process for each of some 200 commands takes most of a minute. The directory is
-// the process's own, so the scripts run one after the other.
+// picket runs inside the test process, because starting a process for each of about 200 commands takes most of
+// a minute. The scripts therefore share the working directory and must run sequentially.
 func TestScripts(t *testing.T) {
 	dir, err := filepath.Abs("testdata/script")
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Chdir(t.TempDir()) // and back in the end
+	t.Chdir(t.TempDir()) // This also restores the working directory when the test ends.
 	testscript.RunT(serialT{t}, testscript.Params{
 		Dir:           dir,
 		UpdateScripts: *update,
@@ -297,6 +298,7 @@ func TestScripts(t *testing.T) {
 	})
 }
 
+// exitsCommand implements the script command "exits".
 func exitsCommand(ts *testscript.TestScript, _ bool, args []string) {
 	stdin := ""
 	if file, ok := strings.CutPrefix(args[len(args)-1], "<"); ok {
@@ -313,7 +315,7 @@ func exitsCommand(ts *testscript.TestScript, _ bool, args []string) {
 	}
 }
 
-// serialT runs scripts one after the other.
+// serialT is a testscript.T that runs scripts sequentially.
 type serialT struct{ *testing.T }
 
 func (serialT) Parallel() {}
@@ -324,6 +326,7 @@ func (s serialT) Run(name string, f func(testscript.T)) {
 	s.T.Run(name, func(t *testing.T) { f(serialT{t}) })
 }
 
+// checkGolden compares got with the named file in testdata. With -update it rewrites the file.
 func checkGolden(t *testing.T, name, got string) {
 	t.Helper()
 	path := filepath.Join("testdata", name)
@@ -341,7 +344,7 @@ func checkGolden(t *testing.T, name, got string) {
 	}
 }
 
-// checkConsoleText holds every rendering to plain ASCII and 80 columns.
+// checkConsoleText checks that s is printable ASCII, fits in 80 columns and has no trailing spaces.
 func checkConsoleText(t *testing.T, s string) {
 	t.Helper()
 	for _, l := range strings.Split(s, "\n") {
@@ -359,6 +362,7 @@ func checkConsoleText(t *testing.T, s string) {
 	}
 }
 
+// testTime returns the time sec seconds after the fixed reference time of the canned data.
 func testTime(sec int) time.Time { return time.Date(2026, 3, 4, 3, 0, sec, 0, time.UTC) }
 
 func TestRenderStatus(t *testing.T) {
@@ -436,7 +440,8 @@ func TestRenderOthers(t *testing.T) {
 	}
 }
 
-// TestHelp renders the help of every command: each has a short text, an example or a long one, and fits.
+// TestHelp checks that every command has a short description, and compares the help of all commands with a
+// golden file.
 func TestHelp(t *testing.T) {
 	var buf bytes.Buffer
 	r := newRunner(strings.NewReader(""), &buf, &buf, testHooks())
@@ -463,7 +468,8 @@ func TestHelp(t *testing.T) {
 	checkGolden(t, "help.txt", all.String())
 }
 
-// TestConfirmAtTerminal types at the prompts of fence confirm.
+// TestConfirmAtTerminal checks that "picket fence confirm" sends its operation only if the user gives the
+// correct node name and a reason.
 func TestConfirmAtTerminal(t *testing.T) {
 	b, sock := serveFakeDaemon(t, control.StateOK)
 	for _, c := range []struct {
@@ -495,7 +501,8 @@ func TestConfirmAtTerminal(t *testing.T) {
 	}
 }
 
-// TestFollowEndsOnInterrupt shows that an interrupt ends events --follow and status --watch with exit code 0.
+// TestFollowEndsOnInterrupt checks that an interrupt ends "events --follow" and "status --watch" with exit code
+// 0.
 func TestFollowEndsOnInterrupt(t *testing.T) {
 	sock := filepath.Join(t.TempDir(), "p.sock")
 	_, stop, err := startFakeDaemon(sock, control.StateOK)
@@ -515,7 +522,8 @@ func TestFollowEndsOnInterrupt(t *testing.T) {
 	}
 }
 
-// TestStatusOfHungDaemon: the kernel accepts connections for a daemon that hangs. Whoever waits is told.
+// TestStatusOfHungDaemon checks that the user gets a warning if the daemon is hung. The kernel still accepts
+// connections for such a daemon.
 func TestStatusOfHungDaemon(t *testing.T) {
 	defer func(d time.Duration) { slowStatusDelay = d }(slowStatusDelay)
 	slowStatusDelay = time.Millisecond
@@ -535,7 +543,7 @@ func TestStatusOfHungDaemon(t *testing.T) {
 	}
 }
 
-// cancelingWriter cancels when it has seen some lines; events has two canned ones, so a timer helps it.
+// cancelingWriter calls cancel once it has received all but one of the given number of lines.
 type cancelingWriter struct {
 	lines  int
 	cancel func()

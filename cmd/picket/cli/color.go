@@ -11,9 +11,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Marks stand around a part of a text and say what it means (critical, a warning, ...); paint makes colours of them.
-// They are control characters: printable removes those from text that comes from outside, so only render functions can
-// set marks.
+// Marks enclose part of a text and give its meaning, such as critical or warning, and colorize converts them to
+// colors. Marks are control characters. Because sanitize replaces control characters in external text, only the
+// render functions can set marks.
 const (
 	markCritical = '\x01' + iota
 	markWarning
@@ -21,7 +21,8 @@ const (
 	markFaint
 	markBold
 	markEnd
-	// markHang stands before the text of a line that fit may break; its further lines begin in that column.
+	// markHang precedes the part of a line that fitToWidth may wrap. Continuation lines are indented to its
+	// column.
 	markHang
 )
 
@@ -31,7 +32,7 @@ func warning(s string) string { return withMark(markWarning, s) }
 
 func healthy(s string) string { return withMark(markHealthy, s) }
 
-func faint(s string) string { return withMark(markFaint, s) } // ages, and what else is read last
+func faint(s string) string { return withMark(markFaint, s) } // for ages and other minor details
 
 func bold(s string) string { return withMark(markBold, s) }
 
@@ -44,7 +45,7 @@ func withMark(m rune, s string) string {
 
 func isMark(r rune) bool { return r >= markCritical && r <= markHang }
 
-// displayWidth is how wide text is on a terminal.
+// displayWidth returns the number of terminal columns that s occupies, not counting marks.
 func displayWidth(s string) int {
 	n := utf8.RuneCountInString(s)
 	for _, r := range s {
@@ -55,17 +56,19 @@ func displayWidth(s string) int {
 	return n
 }
 
-// palette has the SGR parameters (ECMA-48) for each mark.
+// palette maps each mark to its SGR parameters (ECMA-48).
 type palette map[rune]string
 
 var (
-	// colors256 are of the 240 that no theme changes, and can be read on white as well as on black.
+	// colors256 uses only the 240 colors that terminal themes do not change. They are readable on both white
+	// and black backgrounds.
 	colors256 = palette{markCritical: "1;38;5;196", markWarning: "38;5;130", markHealthy: "38;5;28", markFaint: "38;5;243", markBold: "1"}
-	// consoleColors are for consoles with 8 colours on black.
+	// consoleColors is for consoles that have 8 colors and a black background.
 	consoleColors = palette{markCritical: "1;31", markWarning: "33", markHealthy: "32", markBold: "1"}
 )
 
-// colorize replaces the marks by colours, or removes them where p is nil. Each colour ends with its line.
+// colorize replaces the marks in s with the colors of p, or removes them if p is nil. It resets the color at
+// the end of each line.
 func colorize(s string, p palette) string {
 	var b strings.Builder
 	style, on := "", false
@@ -97,19 +100,19 @@ func colorize(s string, p palette) string {
 	return b.String()
 }
 
-// colorModes are the values of --color.
+// colorModes lists the values of --color.
 var colorModes = []string{"auto", "always", "never"}
 
-// colorFlag is --color.
+// colorFlag is the value of the --color flag. It implements pflag.Value.
 type colorFlag string
 
-// String is the flag's value.
+// String returns the current value.
 func (c *colorFlag) String() string { return string(*c) }
 
-// Type is for pflag's help.
+// Type returns the type name for pflag's help.
 func (c *colorFlag) Type() string { return "string" }
 
-// Set takes one of colorModes.
+// Set sets the value, which must be one of colorModes.
 func (c *colorFlag) Set(s string) error {
 	if !slices.Contains(colorModes, s) {
 		return fmt.Errorf("it is %s", strings.Join(colorModes, ", "))
@@ -118,8 +121,8 @@ func (c *colorFlag) Set(s string) error {
 	return nil
 }
 
-// selectPalette chooses the colours of the answer; nil for none. --color counts first, then NO_COLOR (no-color.org) and
-// CLICOLOR_FORCE (bixense.com/clicolors), then the terminal.
+// selectPalette returns the palette for stdout, or nil for no colors. In order of precedence, it considers
+// --color, NO_COLOR (no-color.org), CLICOLOR_FORCE (bixense.com/clicolors) and the terminal.
 func (r *runner) selectPalette() palette {
 	term := r.getenv("TERM")
 	force := r.getenv("CLICOLOR_FORCE")
@@ -148,7 +151,7 @@ func isTerminal(stream any) bool {
 	return err == nil
 }
 
-// terminalSize is how many columns and rows a terminal has, 0 for what is none.
+// terminalSize returns the number of columns and rows of a terminal, or zeros if stream is not a terminal.
 func terminalSize(stream any) (columns, rows int) {
 	f, ok := stream.(*os.File)
 	if !ok {
@@ -161,7 +164,8 @@ func terminalSize(stream any) (columns, rows int) {
 	return int(size.Col), int(size.Row)
 }
 
-// outputWidth is how wide answers are: as COLUMNS says (POSIX, chapter 8.3), or else the terminal, within bounds.
+// outputWidth returns the width to which results are wrapped. It uses COLUMNS (POSIX, section 8.3) or else the
+// terminal's width, clamped between minWidth and maxWidth. If neither is available, it returns defaultWidth.
 func (r *runner) outputWidth() int {
 	n, err := strconv.Atoi(r.getenv("COLUMNS"))
 	if err != nil || n <= 0 {

@@ -13,7 +13,8 @@ import (
 
 var colorEscapePattern = regexp.MustCompile("\x1b\\[[0-9;]*m")
 
-// TestColorize: colours add nothing but themselves, end with their line, and nobody's text brings any.
+// TestColorize checks that colors do not change the text, that they are reset at the end of each line, and that
+// external text cannot inject them.
 func TestColorize(t *testing.T) {
 	hostile := cannedStatus()
 	hostile.Groups[0].Reason.Text = "\x01red\x05 \x1b[31mred"
@@ -42,13 +43,13 @@ func TestColorize(t *testing.T) {
 	}
 }
 
-// TestColorContrast computes the contrast of every colour on white and on black, as WCAG 2.1 defines it. It asks 3 of what
-// is large or bold, and 4.5 of the rest.
+// TestColorContrast checks the contrast of every color on white and on black, as WCAG 2.1 defines it. It
+// requires 3 for bold text, and 4.4 (nearly the standard's 4.5) for other text.
 func TestColorContrast(t *testing.T) {
 	linear := func(v int) float64 { return math.Pow((float64(v)/255+0.055)/1.055, 2.4) }
 	for mark, sgr := range colors256 {
 		if sgr == "1" {
-			continue // bold, in the terminal's own colour
+			continue // bold, in the terminal's default color
 		}
 		_, number, _ := strings.Cut(sgr, "38;5;")
 		n, err := strconv.Atoi(number)
@@ -72,7 +73,7 @@ func TestColorContrast(t *testing.T) {
 	}
 }
 
-// TestColorSelection runs status as on a terminal and elsewhere.
+// TestColorSelection checks how the terminal, the environment and --color select the colors of "picket status".
 func TestColorSelection(t *testing.T) {
 	_, sock := serveFakeDaemon(t, control.StateOK)
 	for _, c := range []struct {
@@ -80,7 +81,7 @@ func TestColorSelection(t *testing.T) {
 		env      map[string]string
 		terminal bool
 		args     []string
-		want     string // the colour of OK
+		want     string // SGR parameters of the word OK
 	}{
 		{"a terminal", nil, true, nil, "38;5;28"},
 		{"a console", map[string]string{"TERM": "linux"}, true, nil, "32"},

@@ -17,14 +17,16 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// completeTimeout bounds the wait for the daemon after the Tab key. Without an answer no names are offered.
+// completeTimeout limits how long tab completion waits for the daemon. If the daemon does not respond in time,
+// no names are offered.
 var completeTimeout = 300 * time.Millisecond
 
-// completion is one word that a shell may fill in, with the description that it shows beside it.
+// completion is a word that the shell can insert, with the description that the shell displays next to it.
 type completion struct{ text, description string }
 
-// completers list the values of the placeholders (words in capitals) in a command's Use line and in a flag's help. A
-// flag's own name, in capitals, goes before its placeholder. Nothing is offered for a placeholder that is not here.
+// completers maps each placeholder (an uppercase word in a command's Use line or in a flag's help) to a
+// function that lists its values. For a flag, an entry for the flag's uppercase name takes precedence over one
+// for its placeholder. Apart from FILE, PATH and DIR, a placeholder without an entry has no completions.
 var completers = map[string]func(r *runner, cmd *cobra.Command, args []string) []completion{
 	"NODE":     (*runner).completeNodes,
 	"NODES":    (*runner).completeNodes,
@@ -48,7 +50,8 @@ var completers = map[string]func(r *runner, cmd *cobra.Command, args []string) [
 	},
 }
 
-// confirmationFlags are flags that exist so that a person types a name once more: they are never completed.
+// confirmationFlags lists the flags whose purpose is to make the user type a name a second time. Their values
+// are never completed.
 var confirmationFlags = []string{"confirm", "yes-i-mean"}
 
 func completeWords(words ...string) func(*runner, *cobra.Command, []string) []completion {
@@ -61,12 +64,12 @@ func completeWords(words ...string) func(*runner, *cobra.Command, []string) []co
 	}
 }
 
-// isCompletionRequest reports whether a shell asks for completions.
+// isCompletionRequest reports whether args are a shell's request for completions.
 func isCompletionRequest(args []string) bool {
 	return len(args) > 0 && (args[0] == cobra.ShellCompRequestCmd || args[0] == cobra.ShellCompNoDescRequestCmd)
 }
 
-// registerCompletions adds completion to a command and to those below it.
+// registerCompletions adds argument and flag completion to c and to all of its subcommands.
 func (r *runner) registerCompletions(c *cobra.Command) {
 	placeholders := argumentPlaceholders(c)
 	if c.ValidArgsFunction == nil && c.Use != "picket" {
@@ -97,8 +100,8 @@ func (r *runner) registerCompletions(c *cobra.Command) {
 	}
 }
 
-// argumentPlaceholders reads the placeholders of each argument from a command's Use line: of "diff [REV [REV] | FILE]" the
-// first is REV or FILE, the second REV.
+// argumentPlaceholders returns the possible placeholders for each positional argument in the Use line of c. For
+// "diff [REV [REV] | FILE]", the first argument is REV or FILE and the second is REV.
 func argumentPlaceholders(c *cobra.Command) (placeholders [][]string) {
 	position, isFlagValue := 0, false
 	for _, t := range strings.Fields(c.Use)[1:] {
@@ -107,7 +110,7 @@ func argumentPlaceholders(c *cobra.Command) (placeholders [][]string) {
 		case t == "|":
 			position, isFlagValue = 0, false
 		case strings.HasPrefix(word, "-"):
-			isFlagValue = !strings.HasSuffix(t, "]") // the next word is the flag's
+			isFlagValue = !strings.HasSuffix(t, "]") // The next word is the flag's value.
 		case isFlagValue:
 			isFlagValue = false
 		default:
@@ -121,8 +124,8 @@ func argumentPlaceholders(c *cobra.Command) (placeholders [][]string) {
 	return placeholders
 }
 
-// completePlaceholders lists the values of some placeholders that begin with what is typed. A word in small letters is its own
-// value.
+// completePlaceholders returns the values of the given placeholders that begin with typed, and the directive
+// for the shell. A lowercase word is a literal that completes to itself.
 func (r *runner) completePlaceholders(placeholders []string, cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
 	var out []string
 	before, last := "", typed
@@ -134,7 +137,7 @@ func (r *runner) completePlaceholders(placeholders []string, cmd *cobra.Command,
 			directive = cobra.ShellCompDirectiveDefault
 		case w == "DIR":
 			directive = cobra.ShellCompDirectiveFilterDirs
-		case w == "NODES": // separated by commas
+		case w == "NODES": // a comma-separated list
 			i := strings.LastIndexByte(typed, ',') + 1
 			before, last = typed[:i], typed[i:]
 			list = slices.DeleteFunc(completer(r, cmd, args), func(o completion) bool {
@@ -146,7 +149,7 @@ func (r *runner) completePlaceholders(placeholders []string, cmd *cobra.Command,
 			list = []completion{{text: w}}
 		}
 		for _, o := range list {
-			// Completions reach the shell as lines, so a value with a line break would come as two.
+			// The shell receives one completion per line, so it would split a value that contains a line break.
 			if o.text != "" && strings.HasPrefix(o.text, last) && sanitize(o.text) == o.text &&
 				!strings.ContainsAny(o.text, "\t\n") {
 				out = append(out, cobra.CompletionWithDesc(before+o.text, sanitizeLine(o.description)))
@@ -156,7 +159,7 @@ func (r *runner) completePlaceholders(placeholders []string, cmd *cobra.Command,
 	return out, directive
 }
 
-// fetchForCompletion asks the daemon, and takes no answer for an empty one.
+// fetchForCompletion calls fetch with a deadline of completeTimeout. It returns the zero value if fetch fails.
 func fetchForCompletion[T any](cmd *cobra.Command, fetch func(context.Context) (T, error)) T {
 	ctx, cancel := context.WithTimeout(cmd.Context(), completeTimeout)
 	defer cancel()
@@ -191,7 +194,7 @@ func (r *runner) completeGroups(cmd *cobra.Command, _ []string) (out []completio
 	return out
 }
 
-// completeResources are those of the group that the command names.
+// completeResources lists the resources of the group named in args, or of all groups if args is empty.
 func (r *runner) completeResources(cmd *cobra.Command, args []string) (out []completion) {
 	for _, g := range fetchForCompletion(cmd, r.client().Status).Groups {
 		for _, x := range g.Resources {
@@ -203,7 +206,7 @@ func (r *runner) completeResources(cmd *cobra.Command, args []string) (out []com
 	return out
 }
 
-// completeDevices are the fence devices of the node that the command names.
+// completeDevices lists the fence devices of the node named in args, or of all nodes if args is empty.
 func (r *runner) completeDevices(cmd *cobra.Command, args []string) (out []completion) {
 	for _, n := range fetchForCompletion(cmd, r.client().Status).Nodes {
 		for _, f := range n.Fence {
@@ -242,7 +245,8 @@ func completeReasonCodes(*runner, *cobra.Command, []string) (out []completion) {
 	return out
 }
 
-// completeLinks are this machine's NICs that may carry heartbeats, with their addresses or without.
+// completeLinks lists this machine's network interfaces that could carry heartbeats. If withAddresses is set,
+// it lists each of their addresses in the form IF=ADDR.
 func completeLinks(withAddresses bool) (out []completion) {
 	nics, _ := net.Interfaces()
 	for _, n := range nics {

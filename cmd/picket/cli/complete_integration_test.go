@@ -17,8 +17,8 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// TestCompletionInShells types commands at real shells, with the Tab key in the place of names, and looks at what reaches the
-// daemon.
+// TestCompletionInShells types commands into real shells, pressing Tab in place of names, and checks which
+// operations reach the daemon.
 func TestCompletionInShells(t *testing.T) {
 	exe, err := os.Executable()
 	if err != nil {
@@ -42,7 +42,8 @@ func TestCompletionInShells(t *testing.T) {
 				t.Skip("needs bash-completion: apt-get install bash-completion")
 			}
 			dir := t.TempDir()
-			if err := os.Symlink(exe, filepath.Join(dir, "picket")); err != nil { // the command of TestMain
+			// TestMain runs the picket command when it is invoked under this name.
+			if err := os.Symlink(exe, filepath.Join(dir, "picket")); err != nil {
 				t.Fatal(err)
 			}
 			b, stop, err := startFakeDaemon(filepath.Join(dir, "s"), "odd names")
@@ -73,7 +74,8 @@ func TestCompletionInShells(t *testing.T) {
 	}
 }
 
-// runInteractiveShell types lines at a shell on a terminal of its own, and returns what that showed.
+// runInteractiveShell types lines into a shell on a new pseudo-terminal, and returns everything that the
+// terminal displayed.
 func runInteractiveShell(t *testing.T, dir, shell string, args []string, lines ...string) string {
 	t.Helper()
 	ptm, pts := terminal.Open(t)
@@ -90,7 +92,7 @@ func runInteractiveShell(t *testing.T, dir, shell string, args []string, lines .
 	for _, l := range lines {
 		io.WriteString(ptm, l)
 	}
-	output, _ := io.ReadAll(ptm) // until the shell has ended: EIO
+	output, _ := io.ReadAll(ptm) // The read ends with EIO when the shell exits.
 	_ = cmd.Wait()
 	return string(output)
 }

@@ -13,10 +13,11 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// shellUnsafeName is the name of a resource that a shell would obey.
+// shellUnsafeName is a resource name that a shell would execute unless it is quoted.
 const shellUnsafeName = "script:/opt/a b$(touch obeyed)`touch obeyed`;touch obeyed"
 
-// requestCompletions asks for completions as a shell does; what is offered stands before the tab of its description.
+// requestCompletions requests completions as a shell does. It returns the offered words without their
+// descriptions, followed by the directive.
 func requestCompletions(t *testing.T, line ...string) []string {
 	t.Helper()
 	var out, stderr bytes.Buffer
@@ -32,7 +33,8 @@ func requestCompletions(t *testing.T, line ...string) []string {
 	return words
 }
 
-// TestComplete: the last word of each list is the directive: 4 for no files, 0 for files, 16 for directories.
+// TestComplete checks the completions for a range of command lines. The last word of each result is cobra's
+// directive: 4 for no files, 0 for files, and 16 for directories.
 func TestComplete(t *testing.T) {
 	_, sock := serveFakeDaemon(t, "odd names")
 	for _, c := range []struct{ line, want string }{
@@ -70,7 +72,8 @@ func TestComplete(t *testing.T) {
 	}
 }
 
-// TestCompleteEveryVerb: a verb completes what it is of, without a word about it anywhere else.
+// TestCompleteEveryVerb checks that every verb completes its node or group argument without any completion code
+// of its own.
 func TestCompleteEveryVerb(t *testing.T) {
 	_, sock := serveFakeDaemon(t, control.StateOK)
 	exampleNames := map[string]string{"node": "node1", "group": "web"}
@@ -89,7 +92,8 @@ func TestCompleteEveryVerb(t *testing.T) {
 	}
 }
 
-// TestCompleteWithoutDaemon: without a daemon there are still reason codes, and no word of complaint.
+// TestCompleteWithoutDaemon checks that completion still offers reason codes, and does not fail, if no daemon
+// is running.
 func TestCompleteWithoutDaemon(t *testing.T) {
 	if got := requestCompletions(t, "--socket", "/nowhere", "group", "move", ""); len(got) != 1 || got[0] != ":4" {
 		t.Errorf("%q", got)

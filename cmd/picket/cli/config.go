@@ -153,14 +153,14 @@ The rollback is refused if someone else applies a configuration at the same time
 	return c
 }
 
-// configDiffCommand is the answer of `picket config diff --json`.
+// configDiff is the output of "picket config diff --json".
 type configDiff struct {
-	// From and To name what is compared: "revision 26", or a file.
+	// From and To name the two sides, such as "revision 26" or a file name.
 	From string `json:"from"`
 	To   string `json:"to"`
-	// Diff is the unified difference of the texts, "" where they are the same.
+	// Diff is the unified diff of the two texts. It is empty if they are equal.
 	Diff string `json:"diff"`
-	// Changes says in sentences what To changes against From, as apply --dry-run does. Never null.
+	// Changes summarizes the changes from From to To, as "picket apply --dry-run" does. It is never null.
 	Changes []string `json:"changes"`
 }
 
@@ -203,10 +203,10 @@ Exit codes: 0 whether or not there are differences, 2 invalid usage, 4 refused.`
 	return c
 }
 
-// diffSide is one of two compared texts.
+// diffSide is one of the two configurations that a diff compares.
 type diffSide struct{ label, text string }
 
-// loadDiffSides fetches the two texts of a diff.
+// loadDiffSides returns the two configurations that the arguments of "picket config diff" select.
 func (r *runner) loadDiffSides(cmd *cobra.Command, args []string) (from, to diffSide, err error) {
 	if len(args) == 1 {
 		if _, err := strconv.ParseUint(args[0], 10, 64); err != nil {
@@ -215,7 +215,7 @@ func (r *runner) loadDiffSides(cmd *cobra.Command, args []string) (from, to diff
 	}
 	ctx, cancel := requestContext(cmd)
 	defer cancel()
-	var revs [2]uint64 // 0 is the one in force
+	var revs [2]uint64 // 0 means the current revision
 	for i, a := range args {
 		if revs[i], err = parseRevision(a); err != nil {
 			return from, to, err
@@ -241,7 +241,7 @@ func (r *runner) loadDiffSides(cmd *cobra.Command, args []string) (from, to diff
 	return from, to, nil
 }
 
-// loadFileDiffSides compares the one in force with a file.
+// loadFileDiffSides returns the current revision and the given file as the two sides of a diff.
 func (r *runner) loadFileDiffSides(cmd *cobra.Command, file string) (from, to diffSide, err error) {
 	c, _, err := r.readWithoutPasswords(file)
 	if err != nil {
@@ -253,7 +253,8 @@ func (r *runner) loadFileDiffSides(cmd *cobra.Command, file string) (from, to di
 	return diffSide{fmt.Sprintf("revision %d", t.Revision), t.Source}, diffSide{fileLabel(file), c.Config.Source}, err
 }
 
-// changesBetween says in sentences what changes between two texts.
+// changesBetween summarizes the changes between two configurations, one sentence per change. The result is
+// never nil.
 func changesBetween(from, to diffSide) ([]string, error) {
 	b, err := config.ParseStored(to.label, []byte(to.text))
 	if err != nil {
@@ -270,7 +271,7 @@ func changesBetween(from, to diffSide) ([]string, error) {
 	return append([]string{}, state.Changes(old, &b.Config)...), nil
 }
 
-// parseRevision reads the number of a revision.
+// parseRevision parses a revision number, or returns a usage error.
 func parseRevision(s string) (uint64, error) {
 	n, err := strconv.ParseUint(s, 10, 64)
 	if err != nil {
@@ -281,6 +282,7 @@ func parseRevision(s string) (uint64, error) {
 
 const lastKnownNotice = "not confirmed by a leader: this is the last revision known to this node"
 
+// revisionHeader returns the line that "picket config show" prints to stderr to identify the revision.
 func revisionHeader(t control.ConfigText) string {
 	s := fmt.Sprintf("# revision %d", t.Revision)
 	if !t.Applied.IsZero() {

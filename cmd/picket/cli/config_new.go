@@ -56,7 +56,7 @@ or a web server.`,
 	}
 }
 
-// subnet is an address of this machine with its prefix length, and the NIC that has it.
+// subnet is one of this machine's addresses, with its prefix length and the name of its network interface.
 type subnet struct {
 	nic string
 	netip.Prefix
@@ -82,9 +82,10 @@ func localSubnets() ([]subnet, error) {
 	return out, nil
 }
 
-// starterConfig is examples/load-balancer.yaml for the cluster that is there. unit may be "".
+// starterConfig returns the equivalent of examples/load-balancer.yaml for the cluster described by s, with
+// address as the virtual IP. unit may be empty.
 func starterConfig(s control.Status, nets []subnet, address, unit string) (string, error) {
-	bare, _, _ := strings.Cut(address, "/") // the prefix length is the subnet's
+	bare, _, _ := strings.Cut(address, "/") // The prefix length is taken from the subnet.
 	addr, err := netip.ParseAddr(bare)
 	if err != nil {
 		return "", control.Usage("'%s' is not an IP address: specify the virtual IP that clients will use, such as 192.168.60.200", address)

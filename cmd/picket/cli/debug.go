@@ -44,9 +44,9 @@ to a file for "go tool pprof". The daemon keeps running normally. This command r
 			if err != nil {
 				return err
 			}
-			write := atomicfile.Write // a file that is there may be open to others
+			write := atomicfile.Write // Replace an existing file, because other users may be able to read it.
 			if info, err := os.Lstat(output); err == nil && !info.Mode().IsRegular() {
-				write = os.WriteFile // such as /dev/stdout
+				write = os.WriteFile // for example, /dev/stdout
 			}
 			if err := write(output, b, 0o600); err != nil {
 				return fmt.Errorf("write the profile: %w", err)

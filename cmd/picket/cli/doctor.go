@@ -45,7 +45,7 @@ Exit codes: 0 no check failed (there may be warnings), 1 at least one check fail
 	return c
 }
 
-// renderDoctor shows every finding: what is bad first, then warnings, what could not be looked at, what is fine.
+// renderDoctor renders all findings in the order failed, warning, skipped and ok, followed by the totals.
 func renderDoctor(rep doctor.Report) string {
 	var b strings.Builder
 	count := map[doctor.Level]int{}
@@ -68,7 +68,7 @@ func renderDoctor(rep doctor.Report) string {
 	return b.String() + "\n"
 }
 
-// markLevel marks a finding's level.
+// markLevel marks s with the color for a finding of level l.
 func markLevel(l doctor.Level, s string) string {
 	switch l {
 	case doctor.Bad:
@@ -131,7 +131,8 @@ root on every node.`,
 	return c
 }
 
-// reportRedaction tells what a bundle's README tells, and what only the one who made it is to know.
+// reportRedaction prints the redaction summary that is also in the bundle's README. It then warns about secrets
+// that were too short to remove, which only the creator of the bundle should learn about.
 func (r *runner) reportRedaction(redaction doctor.Redaction) {
 	for line := range strings.Lines(redaction.String()) {
 		r.notef("%s", sanitize(strings.TrimSuffix(line, "\n")))

@@ -12,8 +12,8 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/doctor"
 )
 
-// TestDoctorCommand: the worst comes first with its remedy, fits the console, obeys no terminal code, and decides
-// the exit code.
+// TestDoctorCommand checks that the worst finding comes first with its fix and determines the exit code, and
+// that the output fits a console and contains no escape sequences.
 func TestDoctorCommand(t *testing.T) {
 	warn := doctor.Finding{Check: "clock", Level: doctor.Warn, Text: "the clock is not synchronised", Mend: "run chrony"}
 	bad := doctor.Finding{Check: "tcp", Subject: "node2:eth0", Level: doctor.Bad, Text: "TCP port 6940 of node2 cannot be reached\x1b[2J", Mend: "open it " + strings.Repeat("on both nodes ", 9)}
@@ -50,7 +50,8 @@ func TestDoctorCommand(t *testing.T) {
 	}
 }
 
-// TestSupportCommand: the file is for its owner alone, is named, and is never one that was there.
+// TestSupportCommand checks that only its owner can read the bundle, that the command prints its path, and that
+// an existing file is never overwritten.
 func TestSupportCommand(t *testing.T) {
 	dir := t.TempDir()
 	path := dir + "/bundle.tar.gz"

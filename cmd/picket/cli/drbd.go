@@ -6,10 +6,11 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// exitPeerOutdated is the exit code of fence-peer that lets writes go on.
+// exitPeerOutdated is the exit code with which the fence-peer handler tells DRBD to resume writes.
 const exitPeerOutdated = 4
 
-// drbdCommand has the handlers of DRBD. The kernel acts on the exit codes 3 to 7 of fence-peer, so no fault may end in one.
+// drbdCommand returns the hidden command that DRBD calls as its handlers. The kernel acts on exit codes 3 to 7
+// from fence-peer, so an error must never produce one of those codes.
 func (r *runner) drbdCommand() *cobra.Command {
 	c := &cobra.Command{Use: "drbd", Short: "Run DRBD handlers", Hidden: true}
 	for _, handler := range []string{"fence-peer", "after-resync-target"} {

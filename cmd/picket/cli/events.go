@@ -51,7 +51,7 @@ are combined into one line, as are identical events for several groups.`,
 				err = r.client().Events(cmd.Context(), seq, follow, show)
 			}
 			if follow && cmd.Context().Err() != nil {
-				return nil // interrupted by the reader: that is how it ends
+				return nil // An interrupt is the normal way to end --follow.
 			}
 			return err
 		}),
@@ -63,7 +63,7 @@ are combined into one line, as are identical events for several groups.`,
 	return c
 }
 
-// parseSince reads --since: the number of an event, or a time.
+// parseSince parses the value of --since, which is either the sequence number of an event or a time.
 func parseSince(s string, now time.Time) (seq uint64, from time.Time, err error) {
 	if s == "" {
 		return 0, from, nil
@@ -75,8 +75,9 @@ func parseSince(s string, now time.Time) (seq uint64, from time.Time, err error)
 	return 0, from, err
 }
 
-// showSortedEvents shows the events after a number or from a time on, sorted by time because this node may have learned of some of them late.
-// With follow it then shows new ones as they come.
+// showSortedEvents calls show for each event that follows sequence number seq and is not before from. It sorts
+// the events by time, because this node may have learned of some of them late, and combines similar ones if
+// folded is set. If follow is set, it then shows new events as they arrive.
 func (r *runner) showSortedEvents(ctx context.Context, seq uint64, from time.Time, follow, folded bool, show func(control.Event) error) error {
 	var list []control.Event
 	if err := r.client().Events(ctx, seq, false, func(e control.Event) error {
@@ -99,7 +100,7 @@ func (r *runner) showSortedEvents(ctx context.Context, seq uint64, from time.Tim
 	switch {
 	case follow:
 		return r.client().Events(ctx, seq, true, func(e control.Event) error {
-			if e.Seq == 0 { // of the time before this daemon: shown already
+			if e.Seq == 0 { // The event predates this daemon and has already been shown.
 				return nil
 			}
 			return show(e)
@@ -129,15 +130,17 @@ func renderEvent(e control.Event) string {
 		orDash(where), text)
 }
 
-// timeLayouts are the accepted forms of a time, those with a date first. Without a zone it is local time.
+// timeLayouts lists the accepted time formats, beginning with those that include a date. A time without a zone
+// is local time.
 var timeLayouts = []string{time.RFC3339, "2006-01-02 15:04:05 MST", "2006-01-02T15:04:05", "2006-01-02T15:04",
 	"2006-01-02 15:04:05", "2006-01-02 15:04", "2006-01-02", "2.1.2006 15:04", "2.1.2006", "15:04:05", "15:04"}
 
-// relativeTimePattern is a duration that may have days and weeks, which time.ParseDuration does not know.
+// relativeTimePattern matches a duration that may include weeks and days, which time.ParseDuration does not
+// support.
 var relativeTimePattern = regexp.MustCompile(`^(?:(\d{1,3})w)?(?:(\d{1,4})d)?((?:\d{1,6}(?:h|m|s|min))*)$`)
 
-// parseTime reads a time in the past: yesterday, 2h, 3d, 03:00, 2026-12-20, "2026-12-20 03:00", or RFC 3339 as events
-// have it.
+// parseTime parses a time in the past, such as "yesterday", "2h", "3d", "03:00", "2026-12-20", "2026-12-20
+// 03:00", or an RFC 3339 timestamp copied from an event.
 func parseTime(s string, now time.Time) (time.Time, error) {
 	text := strings.Join(strings.Fields(s), " ")
 	midnight := func(days int) time.Time {
@@ -164,7 +167,7 @@ func parseTime(s string, now time.Time) (time.Time, error) {
 		if err != nil {
 			continue
 		}
-		if t.Year() == 0 { // a time of today, or of yesterday where today's is still to come
+		if t.Year() == 0 { // A time without a date means today, or yesterday if today's would be in the future.
 			day := midnight(0)
 			t = time.Date(day.Year(), day.Month(), day.Day(), t.Hour(), t.Minute(), t.Second(), 0, now.Location())
 			if t.After(now) {

@@ -11,13 +11,15 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// foldEvents makes one event of the tries that fail for one cause, and of what happens alike to many groups.
+// foldEvents combines attempts that failed for the same cause into one event, and does the same for identical
+// events of many groups.
 func foldEvents(list []control.Event) []control.Event {
 	return foldGroupEvents(foldFailedAttempts(list))
 }
 
-// foldFailedAttempts keeps the first try that fails for a cause whole, and counts the further ones there. A try that succeeds or
-// fails otherwise stays, and so does whatever an operator did meanwhile.
+// foldFailedAttempts keeps all events of the first attempt that failed for a given cause. It drops later
+// attempts that failed for the same cause, and appends their count to the first failure. It keeps attempts that
+// succeeded or failed for another cause, and any operator actions in between.
 func foldFailedAttempts(list []control.Event) (out []control.Event) {
 	type series struct {
 		first, tries int
@@ -25,7 +27,7 @@ func foldFailedAttempts(list []control.Event) (out []control.Event) {
 	}
 	var all []*series
 	open := map[string]map[string]*series{} // by subject and cause
-	attempt := map[string][]int{}           // the events of the try that is under way, by subject
+	attempt := map[string][]int{}           // indexes of the current attempt's events, by subject
 	dropped := make([]bool, len(list))
 	for i, e := range list {
 		subject := cmp.Or(e.Group, e.Kind+" "+e.Node)
@@ -63,16 +65,17 @@ func foldFailedAttempts(list []control.Event) (out []control.Event) {
 	return out
 }
 
-// batchWindow is how far apart the events of two groups may be that are taken as one.
+// batchWindow is the longest interval between consecutive events that foldGroupEvents still combines.
 const batchWindow = 10 * time.Second
 
-// foldGroupEvents keeps the first of many groups to which the same happens at once, and names the others there.
+// foldGroupEvents combines events that have the same cause and affect more than maxSimilarGroups groups at
+// about the same time. It keeps the first group's event and appends the names of the other groups to it.
 func foldGroupEvents(list []control.Event) (out []control.Event) {
-	newest := map[string]int{}          // by cause, the first event of its newest batch
-	batches := make([][]int, len(list)) // by its first event
+	newest := map[string]int{}          // by cause, the first event of the latest batch
+	batches := make([][]int, len(list)) // indexed by the batch's first event
 	for i, e := range list {
 		if e.Kind == "config" || e.Kind == "operator" || e.Kind == "fence" {
-			clear(newest) // what follows has a cause of its own
+			clear(newest) // Later events result from this one, so they start new batches.
 		}
 		first, ok := newest[e.Cause]
 		if batch := batches[first]; !ok || e.Cause == "" || e.Group == "" || e.Time.Sub(list[batch[len(batch)-1]].Time) > batchWindow ||

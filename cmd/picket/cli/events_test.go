@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// TestParseTime: a moment is read as people type it, in the zone of the machine.
+// TestParseTime checks that times are accepted in the forms that users type, and are interpreted in the
+// machine's time zone.
 func TestParseTime(t *testing.T) {
 	zone := time.FixedZone("CET", 3600)
 	now := time.Date(2026, 3, 2, 8, 30, 0, 0, zone)

@@ -75,7 +75,8 @@ func renderCodes(all []reason.Entry) string {
 	return b.String()
 }
 
-// upperPlaceholders replaces the placeholders of a catalogue text, such as {node}, by NODE.
+// upperPlaceholders replaces each placeholder in the text of a reason code, such as {node}, with its uppercase
+// name, such as NODE.
 func upperPlaceholders(s string) string {
 	var b strings.Builder
 	for {

@@ -22,7 +22,8 @@ func (r *runner) fenceDevicesCommand() *cobra.Command {
 	}, renderDevices)
 }
 
-// renderDevices lists for each node what can prove it dead, and how quickly.
+// renderDevices renders a table of the fence devices and the watchdog of each node, including how long they
+// take to confirm that the node is down.
 func renderDevices(nodes []control.NodeStatus) string {
 	var rows [][]string
 	for _, n := range nodes {
@@ -61,7 +62,8 @@ func renderDevices(nodes []control.NodeStatus) string {
 	return b.String()
 }
 
-// lastPowerOffText says when a fence device was last seen to cut its node's power.
+// lastPowerOffText describes when fence device f last powered the node off, or warns that the device is
+// untested. The result is empty or begins with a separator.
 func lastPowerOffText(node string, f control.FenceStatus) string {
 	switch {
 	case !f.Cut.IsZero():
@@ -72,7 +74,8 @@ func lastPowerOffText(node string, f control.FenceStatus) string {
 	return ""
 }
 
-// watchdogText describes a watchdog: the device, its bound, what a drill measured, and why it may not count as proof.
+// watchdogText describes a watchdog: its device, the time after which its node counts as down, the reset time
+// that a drill measured, and any reasons why it cannot be trusted for fencing.
 func watchdogText(w control.WatchdogStatus) string {
 	s := fmt.Sprintf("%s (%s), timeout %g s", sanitizeLine(w.Device), sanitizeLine(w.Identity), w.TimeoutS)
 	if w.Armed {

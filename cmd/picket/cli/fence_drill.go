@@ -16,11 +16,13 @@ import (
 )
 
 const (
-	// drillPollInterval is the pause between two looks at a drill that is under way.
+	// drillPollInterval is the interval at which the command polls the daemon during a drill.
 	drillPollInterval = 250 * time.Millisecond
-	// rejoinTimeout is how long a node that is back may take until it can be drilled again.
+	// rejoinTimeout limits how long the command waits for a restarted node to rejoin the cluster before the
+	// next drill.
 	rejoinTimeout = time.Minute
-	// drillStatusTimeout is how long this node's daemon may give no answer during a drill.
+	// drillStatusTimeout is how long the command tolerates getting no report of the drill from the local
+	// daemon.
 	drillStatusTimeout = 30 * time.Second
 )
 
@@ -65,8 +67,8 @@ Exit codes: 0 every device powered the node off and the node returned, 1 a test 
 	return c
 }
 
-// runDrills drills the fence devices of a node, level by level, and returns what each came to. It ends with the first that
-// fails: a node that is not back cannot be drilled again.
+// runDrills tests the fence devices of a node, one level at a time, and returns the results. It stops at the
+// first drill that starts and then fails, because a node that has not returned cannot be tested again.
 func (r *runner) runDrills(cmd *cobra.Command, node, device, confirm string, print bool) ([]control.Drill, error) {
 	ctx, cancel := requestContext(cmd)
 	defer cancel()
@@ -97,7 +99,7 @@ func (r *runner) runDrills(cmd *cobra.Command, node, device, confirm string, pri
 			if len(devices) == 1 || !errors.As(err, &e) || e.Code != string(reason.FenceDeviceFailed) {
 				return out, err
 			}
-			// Nothing was switched: the others can still show what they do.
+			// The drill was refused before it switched the power, so the remaining devices can still be tested.
 			out = append(out, control.Drill{
 				Node:    node,
 				Devices: []string{d},
@@ -124,7 +126,7 @@ func (r *runner) runDrills(cmd *cobra.Command, node, device, confirm string, pri
 	return out, nil
 }
 
-// runDrill drills one fence device, and returns what it came to.
+// runDrill starts a drill of one fence device and waits for its result.
 func (r *runner) runDrill(cmd *cobra.Command, op control.Operation) (control.Drill, error) {
 	a, err := r.sendOperation(cmd, op)
 	if err != nil {
@@ -133,7 +135,8 @@ func (r *runner) runDrill(cmd *cobra.Command, op control.Operation) (control.Dri
 	return r.watchDrill(cmd.Context(), a.Index, op.Node, op.Device)
 }
 
-// selectDrillDevices lists one fence device of each level of a node, or the one that is named.
+// selectDrillDevices returns device if it is not empty, and otherwise one fence device from each of the node's
+// levels.
 func selectDrillDevices(s control.Status, node, device string) ([]string, error) {
 	i := slices.IndexFunc(s.Nodes, func(n control.NodeStatus) bool { return n.Name == node })
 	switch {
@@ -160,8 +163,8 @@ func selectDrillDevices(s control.Status, node, device string) ([]string, error)
 	return out, nil
 }
 
-// watchDrill prints the progress of a drill until it has ended. An interrupt does not end the drill, and the error says
-// so.
+// watchDrill prints the progress of a drill until it ends, and returns its result. An interrupt does not stop
+// the drill, and the returned error says so.
 func (r *runner) watchDrill(ctx context.Context, fence uint64, node, device string) (control.Drill, error) {
 	lastText, lastSeen := "", time.Now()
 	for {
@@ -200,7 +203,7 @@ func (r *runner) watchDrill(ctx context.Context, fence uint64, node, device stri
 	}
 }
 
-// waitForRejoin waits until a node is online and votes again after a drill.
+// waitForRejoin waits until the node is online and a voter again after a drill.
 func (r *runner) waitForRejoin(ctx context.Context, node string) error {
 	for end := time.Now().Add(rejoinTimeout); ; {
 		reqCtx, cancel := context.WithTimeout(ctx, 5*time.Second)

@@ -9,7 +9,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 )
 
-// cannedDrills are drills of node2: one that went well, one that did not, and one that goes on for ever.
+// cannedDrills returns three drills of node2: one that succeeded, one that failed, and one that never ends.
 func cannedDrills() []control.FenceRecord {
 	drill := func(intent uint64, device, state, text, action string) control.FenceRecord {
 		return control.FenceRecord{
@@ -32,7 +32,7 @@ func cannedDrills() []control.FenceRecord {
 	}
 }
 
-// TestInterruptedDrill: a drill does not end with its command, and the command says so.
+// TestInterruptedDrill checks that an interrupted command reports that its drill continues in the background.
 func TestInterruptedDrill(t *testing.T) {
 	_, sock := serveFakeDaemon(t, control.StateOK)
 	ctx, signal, _ := newInterruptContext(t)

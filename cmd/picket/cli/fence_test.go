@@ -9,7 +9,8 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 )
 
-// A person who pastes picket fence hears what it costs, and types the node's name. A script is asked nothing.
+// TestFencePromptsOnlyAtTerminal checks that "picket fence" warns a user at a terminal of the consequences and
+// requires the node's name, but does not prompt a script.
 func TestFencePromptsOnlyAtTerminal(t *testing.T) {
 	b, sock := serveFakeDaemon(t, control.StateOK)
 	const costs = "node1 will be powered off immediately."
@@ -27,7 +28,7 @@ func TestFencePromptsOnlyAtTerminal(t *testing.T) {
 		{"a person who means another node", "node1", "node2\n", true, 4, "'node2' does not match the node name 'node1'"},
 		{"nobody answers", "node1", "", true, 4, "canceled:"},
 		{"a person who has named it", "node1 --confirm node1", "", true, 0, ""},
-		{"a node that nobody knows", "node9", "", true, 0, ""}, // the cluster refuses it
+		{"a node that nobody knows", "node9", "", true, 0, ""}, // A real cluster would refuse the operation.
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var out, errs bytes.Buffer

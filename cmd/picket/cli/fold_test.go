@@ -18,7 +18,7 @@ import (
 	"github.com/picket-ha/picket/integration/terminal"
 )
 
-// crowdedStatus is a cluster in which 20 groups are held and 57 run.
+// crowdedStatus returns the status of a cluster in which 20 groups are held and 57 are running.
 func crowdedStatus() control.Status {
 	s := cannedStatus()
 	held, runs := s.Groups[1], s.Groups[0]
@@ -39,7 +39,8 @@ func crowdedStatus() control.Status {
 	return s
 }
 
-// Groups that stand alike are one row, those in trouble first, and --all has a row for each.
+// TestManyGroups checks that similar groups share one row, that groups with problems come first, and that --all
+// prints a row for each group.
 func TestManyGroups(t *testing.T) {
 	got := colorize(fitToWidth(renderStatus(crowdedStatus(), testTime(1), false), defaultWidth), nil)
 	checkConsoleText(t, got)
@@ -49,7 +50,8 @@ func TestManyGroups(t *testing.T) {
 	}
 }
 
-// On every terminal the same words are shown, no line is too long, and a wider one needs no more lines.
+// TestTerminalWidths checks that every terminal width shows the same words, that no line is too long, and that
+// a wider terminal never needs more lines.
 func TestTerminalWidths(t *testing.T) {
 	text := renderStatus(crowdedStatus(), testTime(1), false)
 	words, before := strings.Fields(colorize(fitToWidth(text, defaultWidth), nil)), 1000
@@ -63,7 +65,8 @@ func TestTerminalWidths(t *testing.T) {
 	}
 }
 
-// --watch fits into its terminal with the trouble on top, and leaves the scrollback alone.
+// TestWatchOnTerminal checks that "status --watch" fits its terminal, shows the problem at the top, and does
+// not clear the scrollback.
 func TestWatchOnTerminal(t *testing.T) {
 	sock := filepath.Join(t.TempDir(), "p.sock")
 	_, stop, err := startFakeDaemon(sock, control.StateDegraded)
@@ -100,6 +103,7 @@ func TestWatchOnTerminal(t *testing.T) {
 	}
 }
 
+// TestFoldEvents checks that repeated failed attempts, and identical events of many groups, are combined.
 func TestFoldEvents(t *testing.T) {
 	log := control.NewEventLog(1000)
 	second := 0

@@ -8,8 +8,9 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// printUsage is cobra's own usage with lines that fit a terminal. It is no template: with text/template the linker has to
-// keep every exported method of every package, 3.4 MB of a program that the daemon locks in memory.
+// printUsage prints the same usage text as cobra does, wrapped to fit a terminal. It avoids cobra's template,
+// because text/template forces the linker to keep every exported method of every package. That would add 3.4 MB
+// to a binary that the daemon locks in memory.
 func printUsage(c *cobra.Command) error {
 	var b strings.Builder
 	b.WriteString("Usage:")
@@ -41,7 +42,7 @@ func printUsage(c *cobra.Command) error {
 	return nil
 }
 
-// writeCommandList lists the commands below one, by group where there are groups.
+// writeCommandList lists the subcommands of c, by group if c has groups.
 func writeCommandList(b *strings.Builder, c *cobra.Command) {
 	list := func(title string, include func(*cobra.Command) bool) {
 		b.WriteString("\n\n" + title)
@@ -63,8 +64,8 @@ func writeCommandList(b *strings.Builder, c *cobra.Command) {
 	}
 }
 
-// reflowHelp fits the long help of a command and its children to width. Paragraphs whose lines begin with
-// a blank are left as they are.
+// reflowHelp wraps the long help of c and of its subcommands to defaultWidth. It leaves paragraphs that contain
+// an indented line unchanged.
 func reflowHelp(c *cobra.Command) {
 	var out []string
 	for _, p := range strings.Split(c.Long, "\n\n") {
@@ -79,7 +80,7 @@ func reflowHelp(c *cobra.Command) {
 	}
 }
 
-// Commands is the tree of all commands, with their help, for who writes a manual of them.
+// Commands returns the tree of all commands with their help texts, for generating documentation.
 func Commands() *cobra.Command {
 	return newRunner(strings.NewReader(""), io.Discard, io.Discard, Hooks{}).rootCommand()
 }

@@ -12,14 +12,16 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 )
 
-// From init to the first takeover each command ends with the next one. That is for terminals alone: scripts read stdout.
+// From "picket init" until the first failover, each command ends with a hint about the next step. Hints are
+// printed only to a terminal, because scripts parse stdout.
 
-// toleratesNodeFailure reports whether that many nodes survive the loss of one.
+// toleratesNodeFailure reports whether a cluster with the given number of nodes, and the witness in s if there
+// is one, keeps quorum when one node fails.
 func toleratesNodeFailure(nodes int, s control.Status) bool {
 	return nodes >= 3 || nodes == 2 && s.Witness != nil
 }
 
-// renderNextStep says a step, and its commands on lines of their own.
+// renderNextStep renders a hint, followed by its commands on separate lines.
 func renderNextStep(text string, commands ...string) string {
 	out := hangingLine("", bold("Next:")+" "+text) + "\n"
 	for _, c := range commands {
@@ -38,7 +40,9 @@ func createConfigHint() string {
 		"picket config new ADDRESS [UNIT] >cluster.yaml")
 }
 
-// hintAfterJoin invites the third node, as init does the second. started says that this node's daemon is on its way.
+// hintAfterJoin returns the next step after a successful join. If the cluster needs another node, it creates a
+// join token for that node, as init does for the second one. started is true if the join has started this
+// node's daemon.
 func (r *runner) hintAfterJoin(cmd *cobra.Command, res config.JoinResult, started bool) string {
 	var s control.Status
 	if started {
@@ -57,16 +61,17 @@ func (r *runner) hintAfterJoin(cmd *cobra.Command, res config.JoinResult, starte
 	return addNodeHint()
 }
 
-// leaderWaitTimeout bounds the wait of a join for its daemon, which only serves to say what is next.
+// leaderWaitTimeout limits how long join waits for the new daemon, which it needs only to choose a hint.
 const leaderWaitTimeout = 10 * time.Second
 
-// waitForLeader returns the status once it is the leader's, or an empty one.
+// waitForLeader polls until the daemon returns a status that comes from the leader. It returns an empty status
+// after an error or a timeout.
 func (r *runner) waitForLeader(ctx context.Context) control.Status {
 	ctx, cancel := context.WithTimeout(ctx, leaderWaitTimeout)
 	defer cancel()
 	for {
 		s, err := r.client().Status(ctx)
-		if err != nil { // under systemd the socket is open by now: nobody has started a daemon
+		if err != nil { // Under systemd the socket would be open by now, so no daemon has been started.
 			return control.Status{}
 		}
 		if s.Source == control.SourceLeader {
@@ -83,8 +88,9 @@ func hintAfterApply(dryRun bool) string {
 	return renderNextStep("check the result:", "picket status")
 }
 
-// hintAfterStatus says what a new cluster lacks: nodes, a cluster file, or a first takeover. While something else is wrong,
-// status has said what to do.
+// hintAfterStatus returns a hint about what a new cluster still lacks: nodes, a configuration, or a first
+// failover test. It suggests the test only for a healthy cluster, because otherwise the status already says
+// what to do.
 func (r *runner) hintAfterStatus(ctx context.Context, s control.Status) string {
 	switch {
 	case s.Shadow || s.Leaderless():
@@ -97,7 +103,7 @@ func (r *runner) hintAfterStatus(ctx context.Context, s control.Status) string {
 	at := slices.IndexFunc(s.Groups, func(g control.GroupStatus) bool { return g.State == "running" })
 	hasDevice := slices.ContainsFunc(s.Nodes, func(n control.NodeStatus) bool { return len(n.Fence) > 0 || n.Watchdog != nil })
 	if at < 0 || hasDevice || s.State != control.StateOK || s.Survives == nil || !s.Survives.AnyOne {
-		return "" // devices have their drills, which status asks for
+		return "" // A cluster with fence devices is tested with drills, which the status already suggests.
 	}
 	if len(s.Lately) > 0 || !r.isNewlyConfigured(ctx) {
 		return ""
@@ -107,7 +113,8 @@ func (r *runner) hintAfterStatus(ctx context.Context, s control.Status) string {
 		sanitizeLine(g.Name), sanitizeLine(g.Owner)), "picket status --watch")
 }
 
-// isNewlyConfigured reports whether the cluster has its first file, and for less than the day that status remembers.
+// isNewlyConfigured reports whether the cluster has only one configuration revision and that revision is less
+// than a day old. The status remembers incidents for a day, so it then covers the cluster's entire history.
 func (r *runner) isNewlyConfigured(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, quickQueryTimeout)
 	defer cancel()

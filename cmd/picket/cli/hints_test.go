@@ -19,7 +19,8 @@ func threeMemberStatus() control.Status {
 	return s
 }
 
-// TestStarterConfig: for the machines of docs/tutorials/quick-start.md it is the example. What cannot be used is refused with the reason.
+// TestStarterConfig checks that the configuration generated for the machines in docs/tutorials/quick-start.md
+// matches the example file, and that unusable arguments are refused with a reason.
 func TestStarterConfig(t *testing.T) {
 	example, err := os.ReadFile("../../../examples/load-balancer.yaml")
 	if err != nil {
@@ -49,7 +50,8 @@ func TestStarterConfig(t *testing.T) {
 	}
 }
 
-// TestHintsOnlyAtTerminal: what scripts read has no next step, and a join makes no token for them.
+// TestHintsOnlyAtTerminal checks that output for scripts contains no hints, and that join creates a token for
+// the next node only at a terminal.
 func TestHintsOnlyAtTerminal(t *testing.T) {
 	b, sock := serveFakeDaemon(t, "led")
 	for _, screen := range []bool{false, true} {
@@ -66,9 +68,10 @@ func TestHintsOnlyAtTerminal(t *testing.T) {
 	}
 }
 
-// TestHintAfterStatus: a new cluster is told what it lacks, and an old one nothing.
+// TestHintAfterStatus checks that a new cluster gets a hint about what it lacks, and that an established
+// cluster gets none.
 func TestHintAfterStatus(t *testing.T) {
-	_, sock := serveFakeDaemon(t, control.StateOK) // it has had several files
+	_, sock := serveFakeDaemon(t, control.StateOK) // The fake daemon has several revisions.
 	r := newRunner(strings.NewReader(""), io.Discard, io.Discard, Hooks{})
 	r.paths.Socket = sock
 	s := threeMemberStatus()

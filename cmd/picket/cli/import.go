@@ -21,8 +21,9 @@ func (r *runner) importCommand() *cobra.Command {
 	return parentCommand("import", "setup", short, r.importHeartbeatCommand(), r.importKeepalivedCommand(), r.importPacemakerCommand())
 }
 
-// printImportResult shows what an importer made: the cluster file on stdout, all else on stderr. The exit code says whether
-// the file can take the place of the old configuration as it is.
+// printImportResult prints the converted cluster configuration to stdout, and the findings and migration steps
+// to stderr. The exit code in the returned error says whether the result can replace the original configuration
+// unchanged.
 func (r *runner) printImportResult(res convert.Result) error {
 	fmt.Fprint(r.stderr, sanitize(renderFindings(res.Findings)))
 	file := res.ClusterFile()
@@ -40,7 +41,8 @@ func (r *runner) printImportResult(res convert.Result) error {
 	return err
 }
 
-// printImportVerdict says whether the cluster file can take the place of the old configuration.
+// printImportVerdict prints whether the converted configuration can replace the original. If it cannot, the
+// returned error carries the exit code.
 func (r *runner) printImportVerdict(res convert.Result, file string) error {
 	if _, err := config.ParseCluster("cluster configuration", []byte(file)); err != nil {
 		fmt.Fprintf(r.stderr, "\nThe cluster configuration on stdout is incomplete. Fix these errors before you apply it:\n%s\n",
@@ -57,13 +59,14 @@ func (r *runner) printImportVerdict(res convert.Result, file string) error {
 	return nil
 }
 
-// printImportError shows the places that an importer could not read.
+// printImportError prints an importer's error, which lists the locations that it could not parse, and returns
+// the exit code for invalid usage.
 func (r *runner) printImportError(err error) error {
 	fmt.Fprintln(r.stderr, sanitize(err.Error()))
 	return exitCode(control.ExitUsage)
 }
 
-// renderMigrationSteps numbers what is to be done next.
+// renderMigrationSteps renders the steps as a numbered list.
 func renderMigrationSteps(steps []string) string {
 	var b strings.Builder
 	b.WriteString("\nMigration steps:\n")
@@ -83,7 +86,7 @@ func renderMigrationSteps(steps []string) string {
 	return b.String()
 }
 
-// renderFindings lists the findings under their grades.
+// renderFindings lists the findings under a heading for each grade. list must be sorted by grade.
 func renderFindings(list []convert.Finding) string {
 	title := map[convert.Grade]string{
 		convert.Lost:   "Missing from the cluster configuration:",
@@ -109,7 +112,7 @@ func renderFindings(list []convert.Finding) string {
 	return b.String()
 }
 
-// checkImportFlags checks the flags that say what a foreign configuration leaves open.
+// checkImportFlags validates the flags that supply values which the original configuration may not specify.
 func checkImportFlags(cluster, nic string, bits int) error {
 	if cluster != "" {
 		if err := ids.CheckName("cluster name", cluster); err != nil {
@@ -127,8 +130,8 @@ func checkImportFlags(cluster, nic string, bits int) error {
 	return nil
 }
 
-// readRegularFile reads at most limit bytes of a plain file, without waiting for whoever writes to a pipe. fix is what to do
-// where it cannot be opened.
+// readRegularFile returns at most limit bytes of a regular file, and the file's mode. It rejects a named pipe
+// without waiting for a writer. fix is the advice to include in the error if the file cannot be opened.
 func readRegularFile(path string, limit int64, fix string) ([]byte, fs.FileMode, error) {
 	h, err := os.OpenFile(path, os.O_RDONLY|unix.O_NONBLOCK, 0)
 	if err != nil {

@@ -10,7 +10,9 @@ import (
 	"testing"
 )
 
-// TestImportCaptured: every import makes the same cluster file of a captured text, and names the lines of that text.
+// TestImportCaptured checks that each importer produces the same cluster configuration from input that was
+// captured from a terminal, an email or an Ansible log, and that its findings use the line numbers of the
+// captured text.
 func TestImportCaptured(t *testing.T) {
 	dir := t.TempDir()
 	run := func(manager, name, text string) (out, stderr string) {
@@ -26,10 +28,10 @@ func TestImportCaptured(t *testing.T) {
 		}
 		var o, e bytes.Buffer
 		Run(context.Background(), []string{"import", manager, arg}, strings.NewReader(""), &o, &e, Hooks{})
-		_, out, _ = strings.Cut(o.String(), "\n    nodes:") // the comment above a group may have the number of a line
+		_, out, _ = strings.Cut(o.String(), "\n    nodes:") // Skip the comment above the group, which may contain a line number.
 		return out, e.String()
 	}
-	// The second line of each has something to be told of.
+	// The second line of each input produces a finding.
 	for _, c := range []struct{ manager, name, text, place string }{
 		{"heartbeat", "haresources", "# web\na 10.0.0.1/24/eth0 httpd\n", "haresources:"},
 		{"keepalived", "keepalived.conf", "vrrp_instance web {\nuse_vmac\nvirtual_ipaddress { 10.0.0.1/24 }\n}\n", "line "},

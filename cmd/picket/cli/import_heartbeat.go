@@ -65,10 +65,12 @@ func (r *runner) convertHeartbeat(dir string, o heartbeat.Options) error {
 	return r.printImportResult(res)
 }
 
-// maxScripts is how many files of resource.d are looked at, and maxScriptSize how long one may be, in bytes.
+// maxScripts is the maximum number of files in resource.d that the import examines, and maxScriptSize is the
+// size limit for each, in bytes.
 const maxScripts, maxScriptSize = 500, 1 << 17
 
-// findFileName is the name that a file got on the way: in other letters, or with the .txt that Notepad adds.
+// findFileName returns the name under which a file exists in dir. Copying may have changed its case, or Notepad
+// may have appended ".txt". It returns name if there is no match.
 func findFileName(dir, name string) string {
 	entries, _ := os.ReadDir(dir)
 	for _, e := range entries {
@@ -79,7 +81,7 @@ func findFileName(dir, name string) string {
 	return name
 }
 
-// readHeartbeatFiles reads the files of a directory; one that is not there stays nil.
+// readHeartbeatFiles reads the Heartbeat configuration files in dir. The contents of a missing file are nil.
 func readHeartbeatFiles(dir string) (heartbeat.Files, error) {
 	var f heartbeat.Files
 	if fi, err := os.Stat(dir); err != nil || !fi.IsDir() {
@@ -111,7 +113,7 @@ func readHeartbeatFiles(dir string) (heartbeat.Files, error) {
 		f.Scripts = map[string][]byte{}
 	}
 	for _, e := range scripts[:min(len(scripts), maxScripts)] {
-		f.Scripts[e.Name()] = nil // what cannot be read is there all the same
+		f.Scripts[e.Name()] = nil // Record that the script exists even if it cannot be read.
 		if fi, err := e.Info(); err == nil && fi.Size() <= maxScriptSize {
 			f.Scripts[e.Name()], _, _ = read(filepath.Join("resource.d", e.Name()))
 		}

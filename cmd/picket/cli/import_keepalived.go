@@ -38,7 +38,7 @@ Exit codes:
 			return exactArgs("FILE")(cmd, args[:min(len(args), 1)])
 		},
 		ValidArgsFunction: func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
-			return nil, cobra.ShellCompDirectiveDefault // as many files as there are nodes
+			return nil, cobra.ShellCompDirectiveDefault // The command accepts one file per node.
 		},
 		RunE: runE(func(_ *cobra.Command, args []string) error {
 			if err := checkImportFlags(o.Cluster, o.Interface, 0); err != nil {
@@ -62,7 +62,7 @@ func (r *runner) convertKeepalived(args []string, o keepalived.Options) error {
 		sources = append(sources, s)
 	}
 	if host, err := os.Hostname(); err == nil && filepath.Dir(sources[0].Path) == "/etc/keepalived" {
-		o.Host = host // it is this machine's own
+		o.Host = host // The first file is this machine's own configuration.
 	}
 	res, err := keepalived.Import(sources, o)
 	if err != nil {
@@ -71,11 +71,13 @@ func (r *runner) convertKeepalived(args []string, o keepalived.Options) error {
 	return r.printImportResult(res)
 }
 
-// maxReferencedFiles is how many files are read beside a keepalived.conf, and maxReferencedFileSize how long one may be, in bytes.
+// maxReferencedFiles is the maximum number of included files and scripts that are read for one keepalived.conf,
+// and maxReferencedFileSize is the size limit for each, in bytes.
 const maxReferencedFiles, maxReferencedFileSize = 200, 1 << 17
 
-// readKeepalivedSource reads [NODE=]FILE, and what it includes and calls as far as that lies in its directory or below. Links
-// that lead out of there are not followed.
+// readKeepalivedSource reads the file named by an argument of the form [NODE=]FILE, and the files and scripts
+// that it refers to, provided that they are in or below its directory. It does not follow symbolic links that
+// lead out of that directory.
 func readKeepalivedSource(arg string) (keepalived.Source, error) {
 	s := keepalived.Source{Path: arg, Beside: map[string][]byte{}}
 	if _, err := os.Stat(arg); err != nil {
@@ -98,7 +100,8 @@ func readKeepalivedSource(arg string) (keepalived.Source, error) {
 	return s, readReferencedFiles(root, s)
 }
 
-// readReferencedFiles reads what the text of a source, and what that names in turn, wants from its directory.
+// readReferencedFiles adds to s.Beside the files in root that s.Text refers to, directly or through other
+// files.
 func readReferencedFiles(root *os.Root, s keepalived.Source) error {
 	for todo := [][]byte{s.Text}; len(todo) > 0; todo = todo[1:] {
 		for _, pattern := range keepalived.ReferencedFiles(todo[0]) {

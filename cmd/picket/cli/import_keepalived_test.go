@@ -9,8 +9,9 @@ import (
 	"testing"
 )
 
-// TestImportKeepalived: files are named after their directories or by NODE=, what lies beside them is read, and nothing
-// outside of there, whatever links and patterns say.
+// TestImportKeepalived checks that nodes are named after their directories or by NODE=, that referenced files
+// in the same directory are read, and that no symbolic link or pattern can make the import read a file outside
+// it.
 func TestImportKeepalived(t *testing.T) {
 	dir := t.TempDir()
 	write := func(name, text string) {

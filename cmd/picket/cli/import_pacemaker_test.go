@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// TestImportExitCodes: 0 only for a file that can take the place of the old configuration; the file is printed either way.
+// TestImportExitCodes checks that the exit code is 0 only if the result can replace the original configuration,
+// and that the result is printed in every case.
 func TestImportExitCodes(t *testing.T) {
 	const web = "node a\nnode b\nprimitive web systemd:nginx\n"
 	for _, c := range []struct {

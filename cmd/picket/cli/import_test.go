@@ -11,7 +11,8 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/config"
 )
 
-// TestImportWithoutFence: where a node do not fail over automatically, a step and the last line say so, whatever the exit code.
+// TestImportWithoutFence checks that a migration step and the last line both warn if groups will not fail over
+// automatically, whatever the exit code is.
 func TestImportWithoutFence(t *testing.T) {
 	const (
 		nodes    = "node a b\nbcast eth0\n"

@@ -13,20 +13,22 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 )
 
-// Interrupt is the cause of a context that a signal ended.
+// Interrupt is the cancellation cause of a context that was canceled by a signal.
 type Interrupt struct {
+	// Signal is the signal that was received.
 	Signal syscall.Signal
-	// Release gives the signals their usual effect back: the next one ends the process at once.
+	// Release restores the default handling of the signals, so that the next one terminates the process
+	// immediately.
 	Release func()
 }
 
-// Error names the signal.
+// Error returns a message that names the signal.
 func (i Interrupt) Error() string { return "terminated by signal: " + i.Signal.String() }
 
-// exitStatus is the exit status that a shell shows of a process that the signal ended.
+// exitStatus returns the status that a shell reports for a process that the signal terminated.
 func (i Interrupt) exitStatus() int { return 128 + int(i.Signal) }
 
-// Interruptible returns a context that ends with the first SIGINT or SIGTERM, an Interrupt being its cause.
+// Interruptible returns a context that the first SIGINT or SIGTERM cancels, with an Interrupt as the cause.
 func Interruptible(parent context.Context) context.Context {
 	ctx, cancel := context.WithCancelCause(parent)
 	c := make(chan os.Signal, 1)
@@ -38,24 +40,26 @@ func Interruptible(parent context.Context) context.Context {
 	return ctx
 }
 
-// Exit ends the process with the code of Run. Where a signal ended the command it ends the process, too: a shell goes
-// on with the next command of a loop after an exit code, whatever that is, and not after a ctrl-C that killed.
+// Exit terminates the process with the code that Run returned. If a signal ended the command, Exit raises the
+// same signal again instead. A shell continues a loop after any exit code, and stops it only if Ctrl-C killed
+// the command.
 func Exit(ctx context.Context, code int) {
 	var i Interrupt
 	if errors.As(context.Cause(ctx), &i) && code == i.exitStatus() {
 		i.Release()
 		if syscall.Kill(os.Getpid(), i.Signal) == nil {
-			time.Sleep(time.Second) // it is delivered to any thread; process 1 of a container may never get it
+			time.Sleep(time.Second) // The signal may be delivered to any thread, and PID 1 of a container may never receive it.
 		}
 	}
 	os.Exit(code)
 }
 
-// interruptGrace is how long a command may take to end in order after a signal, as one does that removes what it wrote.
+// interruptGrace is how long a command may take to clean up after a signal, for example to remove the files
+// that it wrote.
 const interruptGrace = 2 * time.Second
 
-// runInterruptible runs a command line, and abandons it a moment after ctx has ended, whatever it waits for. Only the
-// daemon may take longer, because it stops the services first.
+// runInterruptible runs f and returns its exit code. After a signal, it waits for the grace period and then
+// abandons f, whatever f is blocked on. Only the daemon may take longer, because it stops its services first.
 func (r *runner) runInterruptible(f func() int) int {
 	done := make(chan int, 1)
 	go func() { done <- f() }()
@@ -82,7 +86,8 @@ func (r *runner) runInterruptible(f func() int) int {
 	return <-done
 }
 
-// interruptExitCode returns the exit code of a command that a signal ended with err, if one did.
+// interruptExitCode reports whether a signal ended the command that failed with err, and if so returns the exit
+// code. It prints err only if the outcome of the operation is unknown.
 func (r *runner) interruptExitCode(err error) (int, bool) {
 	var i Interrupt
 	if r.isDaemon.Load() || !errors.As(context.Cause(r.ctx), &i) {
@@ -95,8 +100,8 @@ func (r *runner) interruptExitCode(err error) (int, bool) {
 	return i.exitStatus(), true
 }
 
-// printError says why a command failed. A daemon does not wait for long until somebody reads that: it has to end so
-// that it is started again.
+// printError prints the reason why a command failed. A daemon waits at most one second for the write, because
+// it must exit in order to be restarted even if nothing reads its stderr.
 func (r *runner) printError(text string) {
 	ctx := context.Background()
 	if r.isDaemon.Load() {
@@ -107,7 +112,8 @@ func (r *runner) printError(text string) {
 	_, _ = await(ctx, func() (int, error) { return fmt.Fprintln(r.stderr, text) })
 }
 
-// await runs f, and stops waiting for it when ctx ends: f may read from a terminal or a pipe that never answers.
+// await runs f and returns its result, or returns ctx.Err() as soon as ctx is done. Use it when f reads from or
+// writes to a terminal or a pipe, which may block forever.
 func await[T any](ctx context.Context, f func() (T, error)) (T, error) {
 	type result struct {
 		v   T
@@ -127,7 +133,8 @@ func await[T any](ctx context.Context, f func() (T, error)) (T, error) {
 	}
 }
 
-// readFile reads at most limit bytes of a file, or of stdin for "-". Either may be a pipe that nobody writes to.
+// readFile reads at most limit bytes from a file, or from stdin if file is "-". It can be interrupted, because
+// either may be a pipe that nothing writes to.
 func (r *runner) readFile(file string, limit int64) ([]byte, error) {
 	return await(r.ctx, func() ([]byte, error) {
 		in := r.stdin

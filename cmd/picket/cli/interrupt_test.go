@@ -15,14 +15,15 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/config"
 )
 
-// newInterruptContext returns a context, and a function that ends it as a signal does.
+// newInterruptContext returns a context, a function that cancels it as a signal would, and a flag that
+// Interrupt.Release sets.
 func newInterruptContext(t *testing.T) (ctx context.Context, signal func(syscall.Signal), released *bool) {
 	ctx, cancel := context.WithCancelCause(t.Context())
 	released = new(bool)
 	return ctx, func(s syscall.Signal) { cancel(Interrupt{Signal: s, Release: func() { *released = true }}) }, released
 }
 
-// notifyingWriter is a writer that says when something was written that holds its words.
+// notifyingWriter is a buffer that closes seen when a write contains trigger.
 type notifyingWriter struct {
 	trigger string
 	seen    chan struct{}
@@ -36,6 +37,8 @@ func (w *notifyingWriter) Write(b []byte) (int, error) {
 	return w.Buffer.Write(b)
 }
 
+// TestInterruptedInput checks that a signal silently ends a command that is blocked reading from stdin or a
+// named pipe.
 func TestInterruptedInput(t *testing.T) {
 	fifo := filepath.Join(t.TempDir(), "f")
 	if err := syscall.Mkfifo(fifo, 0o600); err != nil {
@@ -45,7 +48,7 @@ func TestInterruptedInput(t *testing.T) {
 		"join 192.0.2.1 --name a --link eth0=192.0.2.2 --token-file " + fifo} {
 		t.Run(args, func(t *testing.T) {
 			ctx, signal, released := newInterruptContext(t)
-			in, w := io.Pipe() // nobody writes to it
+			in, w := io.Pipe() // Nothing ever writes to this pipe.
 			defer w.Close()
 			time.AfterFunc(20*time.Millisecond, func() { signal(syscall.SIGTERM) })
 			var out, stderr bytes.Buffer
@@ -59,6 +62,7 @@ func TestInterruptedInput(t *testing.T) {
 	}
 }
 
+// TestInterruptedPrompt checks that Ctrl-C ends a command that is waiting at a prompt.
 func TestInterruptedPrompt(t *testing.T) {
 	ctx, signal, _ := newInterruptContext(t)
 	in, w := io.Pipe()
@@ -72,7 +76,8 @@ func TestInterruptedPrompt(t *testing.T) {
 	}
 }
 
-// Whoever reads the answer has stopped to read: nothing that looks at a context is waited for.
+// TestInterruptedOutput checks that a signal ends a command that is blocked writing to stdout, although the
+// write does not observe the context.
 func TestInterruptedOutput(t *testing.T) {
 	ctx, signal, _ := newInterruptContext(t)
 	out, w := io.Pipe()
@@ -85,7 +90,8 @@ func TestInterruptedOutput(t *testing.T) {
 	}
 }
 
-// The daemon stops what runs, however long that takes, and ends with its own code.
+// TestInterruptedDaemon checks that the daemon may take longer than the grace period to stop its services, and
+// that it exits with its own code.
 func TestInterruptedDaemon(t *testing.T) {
 	ctx, signal, released := newInterruptContext(t)
 	hooks, stopped := testHooks(), false

@@ -13,19 +13,21 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 )
 
-// tokenFlagPattern matches a token on a command line of picket join.
+// tokenFlagPattern matches the --token flag of a "picket join" command line and captures the token.
 var tokenFlagPattern = regexp.MustCompile(` --token[ =](\S+)`)
 
-// withoutToken makes a command line read its token from stdin, where ps does not show it.
+// withoutToken rewrites a command line to read its token from stdin, where ps cannot show it.
 func withoutToken(command string) string {
 	return tokenFlagPattern.ReplaceAllString(command, " --token-file -")
 }
 
-// optionalJoinFlags matches what a join at a terminal asks for, or finds by itself.
+// optionalJoinFlags matches the flags that "picket join" does not need at a terminal, because it prompts for
+// their values or detects them.
 var optionalJoinFlags = regexp.MustCompile(` --(token|name|link) \S+`)
 
-// renderJoinInstructions tells a person how the next node joins: a command that can be pasted, and the token on a line of its
-// own. It is for terminals alone, since scripts cut the token out of the command, or run that as it stands.
+// renderJoinInstructions explains how to join the next node. It shows a command to paste, and the token on a
+// separate line. Use it only for terminals, because scripts extract the token from the original command or run
+// that command unchanged.
 func renderJoinInstructions(command string) string {
 	text := fmt.Sprintf("Run this command on the next node (add --name NAME to use a name other than its host name):\n\n  %s\n",
 		sanitize(optionalJoinFlags.ReplaceAllString(command, "")))
@@ -35,7 +37,7 @@ func renderJoinInstructions(command string) string {
 	return text
 }
 
-// readToken takes the token from --token or --token-file, or asks a person for it.
+// readToken returns the join token from --token or --token-file, or prompts for it at a terminal.
 func (r *runner) readToken(token, file string) (string, error) {
 	switch {
 	case token != "" && file != "":
@@ -56,13 +58,15 @@ func (r *runner) readToken(token, file string) (string, error) {
 	if token == "" {
 		return "", control.Usage("the token file %s is empty", file)
 	}
-	if m := tokenFlagPattern.FindStringSubmatch(token); m != nil { // all that picket init or token create has printed
+	// The input is the entire output of "picket init" or "picket token create".
+	if m := tokenFlagPattern.FindStringSubmatch(token); m != nil {
 		return m[1], nil
 	}
 	return token, nil
 }
 
-// promptForToken reads a token that the terminal does not show. Empty lines, as they are pasted with it, are passed over.
+// promptForToken reads a token from the terminal without echoing it. It skips empty lines, which are often
+// pasted along with the token.
 func (r *runner) promptForToken() (string, error) {
 	if f, ok := r.stdin.(*os.File); ok {
 		restore, err := disableEcho(int(f.Fd()))
@@ -85,8 +89,9 @@ func (r *runner) promptForToken() (string, error) {
 	}
 }
 
-// disableEcho turns off the echo of a terminal until show is called (termios(3)). term.ReadPassword turns it on again
-// only when its read returns, which one that ctrl-C abandons never does.
+// disableEcho turns off a terminal's echo until restore is called (see termios(3)). term.ReadPassword is
+// unsuitable, because it restores the echo only when its read returns, and a read that is abandoned after
+// Ctrl-C never returns.
 func disableEcho(fd int) (restore func(), err error) {
 	original, err := unix.IoctlGetTermios(fd, unix.TCGETS)
 	if err != nil {

@@ -16,8 +16,8 @@ import (
 	"github.com/picket-ha/picket/integration/terminal"
 )
 
-// TestJoinInstructions: a person is shown a command without the token, and the token once, on a line of its own. JSON is the
-// same for all.
+// TestJoinInstructions checks that a terminal shows the join command without the token, and the token once on a
+// separate line. The JSON output keeps the token in the command.
 func TestJoinInstructions(t *testing.T) {
 	_, sock := serveFakeDaemon(t, control.StateOK)
 	for args, want := range map[string]string{
@@ -36,7 +36,7 @@ func TestJoinInstructions(t *testing.T) {
 
 const joinArgs = "join 10.0.0.1 --name node2 --link eth0=10.0.0.2 "
 
-// tokenRecordingHooks is a join that notes its token.
+// tokenRecordingHooks returns hooks whose Join stores the token that it receives in *token.
 func tokenRecordingHooks(token *string) Hooks {
 	return Hooks{Join: func(_ context.Context, o config.JoinOptions) (config.JoinResult, error) {
 		*token = o.Token
@@ -44,7 +44,8 @@ func tokenRecordingHooks(token *string) Hooks {
 	}}
 }
 
-// TestTokenFromScripts: each way in which a script may pass a token gives the same, and only --token gets a note.
+// TestTokenFromScripts checks that every way for a script to pass a token yields the same token, and that only
+// --token prints the note about ps.
 func TestTokenFromScripts(t *testing.T) {
 	for _, c := range []struct{ flags, stdin string }{
 		{"--token picket1.a.b", ""},
@@ -60,7 +61,8 @@ func TestTokenFromScripts(t *testing.T) {
 	}
 }
 
-// TestTokenAtTerminal: the token is asked for and not shown, and the terminal shows again what is typed however that ends.
+// TestTokenAtTerminal checks that join prompts for the token without echoing it, and restores the echo however
+// the prompt ends.
 func TestTokenAtTerminal(t *testing.T) {
 	for _, c := range []struct {
 		flags, typed, token string

@@ -13,7 +13,8 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/operate"
 )
 
-// restartTimeout bounds the wait for the new process, and then for its announcement.
+// restartTimeout limits the wait for the new daemon process to respond, and then separately the wait for it to
+// announce itself.
 const restartTimeout = 15 * time.Second
 
 func (r *runner) reloadCommand() *cobra.Command {
@@ -44,7 +45,7 @@ quorum, or it cannot transfer its leadership, 4 refused.`,
 			if unitsOnly {
 				return err
 			}
-			if err != nil { // the daemon runs under an older unit, too
+			if err != nil { // The daemon also works under an older unit, so the reload continues.
 				r.notef("warning: %v", err)
 			}
 			before, err := r.client().Status(cmd.Context())
@@ -83,7 +84,8 @@ quorum, or it cannot transfer its leadership, 4 refused.`,
 	return c
 }
 
-// updateUnits leaves the machine's units alone where the command is meant for a daemon with paths of its own.
+// updateUnits brings the systemd units up to date and prints the resulting notes. It does nothing if the
+// command addresses a daemon with a non-default socket.
 func (r *runner) updateUnits(ctx context.Context, installed bool) error {
 	if r.hooks.Units == nil || r.paths.Socket != config.DefaultSocket {
 		return nil
@@ -95,7 +97,7 @@ func (r *runner) updateUnits(ctx context.Context, installed bool) error {
 	return err
 }
 
-// localNodeStatus is the answering node's line of a status.
+// localNodeStatus returns the entry in s for the node that produced s.
 func localNodeStatus(s control.Status) control.NodeStatus {
 	if i := slices.IndexFunc(s.Nodes, func(n control.NodeStatus) bool { return n.Name == s.Node }); i >= 0 {
 		return s.Nodes[i]
@@ -103,14 +105,16 @@ func localNodeStatus(s control.Status) control.NodeStatus {
 	return control.NodeStatus{}
 }
 
-// hasNewIncarnation reports whether the answering node has announced a new process to the cluster between two statuses.
+// hasNewIncarnation reports whether the local node announced a new daemon process to the cluster between the
+// two statuses.
 func hasNewIncarnation(before, after control.Status) bool {
 	i := localNodeStatus(after).Incarnation
 	return i != "" && i != localNodeStatus(before).Incarnation
 }
 
-// waitForRestart waits for the process that takes over, and then, for as long again, for its announcement. An
-// announcement requires quorum, so it is not expected from a node that had none.
+// waitForRestart waits up to restartTimeout for the new daemon process to respond, and then as long again for
+// it to announce itself to the cluster. An announcement requires quorum, so it does not wait for one if the
+// node had no quorum before.
 func (r *runner) waitForRestart(ctx context.Context, before control.Status) (control.Status, error) {
 	var restarted *control.Status
 	for end := time.Now().Add(restartTimeout); ; {

@@ -8,7 +8,8 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 )
 
-// replicaCommand has the commands by which programs reach this node's copy of a resource. No person types them.
+// replicaCommand returns the hidden command through which programs reach this node's replica of a resource. It
+// is not meant for users.
 func (r *runner) replicaCommand() *cobra.Command {
 	c := &cobra.Command{Use: "replica", Short: "Let an agent communicate with the local replica of a resource", Hidden: true}
 	c.AddCommand(&cobra.Command{
@@ -20,7 +21,8 @@ func (r *runner) replicaCommand() *cobra.Command {
 	return c
 }
 
-// callReplica prints the answer of a copy as it is, and ends with its exit code.
+// callReplica sends args to this node's replica of a resource. It prints the reply unchanged, and returns the
+// replica's exit code as an exitCode error unless it is zero.
 func (r *runner) callReplica(cmd *cobra.Command, resource string, args []string) error {
 	ctx, cancel := requestContext(cmd)
 	defer cancel()

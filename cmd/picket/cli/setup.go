@@ -17,16 +17,17 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// nodeFlags are the flags init and join share.
+// nodeFlags holds the flags that init and join share.
 type nodeFlags struct {
 	name    string
 	links   []string
 	port    int
 	noStart bool
-	// watchdog is a path, auto or off.
+	// watchdog is a device path, "auto" or "off".
 	watchdog string
-	// confirm are addresses of links that no NIC has yet.
-	confirm   []string
+	// confirm lists the link addresses to accept even though no interface has them yet.
+	confirm []string
+	// confirmed is the parsed form of confirm, which validate fills in.
 	confirmed []netip.Addr
 }
 
@@ -43,13 +44,13 @@ func (n *nodeFlags) register(c *cobra.Command) {
 	f.BoolVar(&n.noStart, "no-start", false, "do not install, enable or start the systemd unit")
 }
 
-// nodeNameFromHost is the name of a node for that of a host.
+// nodeNameFromHost derives a node name from a host name by converting it to lowercase and removing the domain.
 func nodeNameFromHost(host string) string {
 	name, _, _ := strings.Cut(strings.ToLower(host), ".")
 	return name
 }
 
-// validate returns the links that were given, or a usage error.
+// validate checks the flags and returns the parsed links, or a usage error. It also sets the default node name.
 func (n *nodeFlags) validate() ([]config.Link, error) {
 	if n.name == "" {
 		h, err := os.Hostname()
@@ -87,7 +88,8 @@ func (n *nodeFlags) validate() ([]config.Link, error) {
 	return links, nil
 }
 
-// suggestLinks adds the corrected command to an error about links that do not fit this machine.
+// suggestLinks adds the corrected command line to an error about links that do not match this machine's
+// interfaces. It returns other errors unchanged.
 func (r *runner) suggestLinks(err error) error {
 	var linksErr *config.LinksError
 	if !errors.As(err, &linksErr) {
@@ -273,7 +275,7 @@ errors, and exits.`,
 	}
 	c.Flags().BoolVar(&check, "check", false, "validate this node's files without starting the daemon")
 	c.Flags().IntVar(&kinds, "log-kinds", 0, "with --check: the number of `KINDS` of Raft log entries that the running daemon supports")
-	_ = c.Flags().MarkHidden("log-kinds") // for a daemon that is about to be replaced
+	_ = c.Flags().MarkHidden("log-kinds") // Only a daemon that is about to be replaced passes this flag.
 	c.Flags().StringVar(&level, "log-level", "", "log `LEVEL`: debug, info, warn or error (default: from the node configuration)")
 	return c
 }
@@ -288,7 +290,7 @@ func renderInit(cluster, node string, shadow, terminal bool, res config.InitResu
 	}
 	b.WriteString("\n")
 	fmt.Fprintf(&b, "cluster id      %s\nCA fingerprint  %s\n", sanitize(res.ClusterID), sanitize(res.Fingerprint))
-	if terminal { // what to type next stands last
+	if terminal { // At a terminal, the next command to type comes last.
 		writeNotes(&b, res.Notes)
 		return b.String() + "\n" + renderJoinInstructions(res.JoinCommand)
 	}

@@ -11,7 +11,8 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 )
 
-// TestMisplacedLinks: where a link does not fit this machine, the answer is the whole command as it should have been.
+// TestMisplacedLinks checks that the error for a link that does not match this machine's interfaces contains
+// the complete corrected command.
 func TestMisplacedLinks(t *testing.T) {
 	link := func(nic, addr string) config.Link {
 		return config.Link{Interface: nic, Addr: netip.MustParseAddr(addr)}

@@ -18,7 +18,7 @@ import (
 	"github.com/picket-ha/picket/consensus/atomicfile"
 )
 
-// maxShadowRecords is how many records are listed; the others are in the answer with --json.
+// maxShadowRecords is the maximum number of records in the text output. The JSON output contains all of them.
 const maxShadowRecords = 40
 
 func (r *runner) shadowCommand() *cobra.Command {
@@ -40,7 +40,7 @@ did, what picket would have done and why, and how long the service was down.`,
 	return c
 }
 
-// renderShadow shows the totals, where the groups are, and the records, the newest first.
+// renderShadow renders the totals, the location of each group, and the records, newest first.
 func renderShadow(s control.Shadow, now time.Time) string {
 	var b strings.Builder
 	writeLabeled(&b, "cluster", orDash(s.Cluster)+" (shadow cluster: picket makes decisions but does not act on them)")
@@ -126,11 +126,12 @@ be converted to a real one, because its Raft log records fencing that never took
 	return c
 }
 
-// saveClusterFile writes the cluster file in force, and says how to go on.
+// saveClusterFile writes the current cluster configuration to path and prints the remaining migration steps. It
+// does not overwrite a file with different contents.
 func (r *runner) saveClusterFile(cmd *cobra.Command, path string) error {
 	ctx, cancel := requestContext(cmd)
 	defer cancel()
-	if _, err := r.client().Shadow(ctx); err != nil { // whether it is one
+	if _, err := r.client().Shadow(ctx); err != nil { // This request fails unless the cluster is a shadow cluster.
 		return err
 	}
 	t, err := r.client().Config(ctx, 0)
@@ -165,7 +166,7 @@ To let picket manage the services, follow these steps (about a minute of downtim
 	return nil
 }
 
-// removeShadow removes the shadow cluster's node from this machine, after a confirmation.
+// removeShadow removes this machine's node of a shadow cluster. It asks for confirmation unless yes is set.
 func (r *runner) removeShadow(cmd *cobra.Command, yes bool) error {
 	if !yes {
 		if !r.stdinIsTerminal() {

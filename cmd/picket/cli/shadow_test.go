@@ -9,7 +9,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 )
 
-// cannedShadow has one record of each kind.
+// cannedShadow returns a shadow report that has a record of each kind.
 func cannedShadow() control.Shadow {
 	return control.Shadow{
 		Cluster:     "prod",
@@ -81,7 +81,7 @@ func TestRenderShadow(t *testing.T) {
 	}
 }
 
-// fakeEndShadow stands in for setup.EndShadow.
+// fakeEndShadow is a fake for Hooks.EndShadow.
 func fakeEndShadow(_ context.Context, p config.Paths) ([]string, error) {
 	if p.StateDir == "/real" {
 		return nil, fmt.Errorf("this machine is a node of prod, which is no shadow cluster: nothing was removed")

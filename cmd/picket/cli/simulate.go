@@ -159,7 +159,7 @@ func renderReplay(p control.Replay) string {
 	return b.String()
 }
 
-// renderSteps numbers steps, one to three lines each.
+// renderSteps renders planned steps as a numbered list.
 func renderSteps(steps []control.Step) string {
 	var b strings.Builder
 	for i, s := range steps {

@@ -57,10 +57,11 @@ running is down or does not respond to its health check.`,
 	return c
 }
 
-// slowStatusDelay is how long a daemon may take for its status before the person who waits is told.
+// slowStatusDelay is how long fetchStatus waits before it warns that the daemon may be hung.
 var slowStatusDelay = 5 * time.Second
 
-// fetchStatus goes on waiting after it has said that the daemon is slow: on a machine that swaps the answer still comes.
+// fetchStatus requests the status from the daemon. If the daemon is slow, it prints a warning and keeps
+// waiting, because a machine that is swapping still responds eventually.
 func (r *runner) fetchStatus(ctx context.Context) (s control.Status, err error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -79,8 +80,8 @@ func (r *runner) fetchStatus(ctx context.Context) (s control.Status, err error) 
 	return s, err
 }
 
-// clipRows cuts text to a screen of so many rows (0: no limit) and says how much is missing. Two rows stay free for the
-// cursor.
+// clipRows truncates text to fit a screen with the given number of rows, and ends it with the number of omitted
+// lines. It leaves two rows free for the cursor. A value of 0 means no limit.
 func clipRows(text string, rows int) string {
 	lines := strings.Split(strings.TrimSuffix(text, "\n"), "\n")
 	if rows < 4 || len(lines) <= rows-2 {
@@ -90,6 +91,7 @@ func clipRows(text string, rows int) string {
 	return strings.Join(lines[:n], "\n") + "\n" + faint(fmt.Sprintf("%d more lines (run picket status to see them)", len(lines)-n))
 }
 
+// statusExitError returns the exit code for the cluster's state as an error, or nil if the cluster is healthy.
 func statusExitError(s control.Status) error {
 	switch {
 	case s.State == control.StateOK:
@@ -100,11 +102,11 @@ func statusExitError(s control.Status) error {
 	return exitCode(control.ExitDegraded)
 }
 
-// What a terminal is told by watch (ctlseqs of xterm). Its second screen has no scrollback, and gives way to the first
-// one again; a console without one is only cleared.
+// These are the xterm control sequences that watchStatus uses. The alternate screen has no scrollback, and
+// leaving it restores the original screen. A console without an alternate screen is only cleared.
 const enterAltScreen, leaveAltScreen, clearScreen = "\x1b[?1049h", "\x1b[?1049l", "\x1b[H\x1b[2J"
 
-// watchStatus shows status until ctx ends, also while no daemon answers.
+// watchStatus prints the status repeatedly until ctx is done. It keeps polling while the daemon is unavailable.
 func (r *runner) watchStatus(ctx context.Context, asJSON, all bool, every time.Duration) error {
 	tick := time.NewTicker(max(every, 100*time.Millisecond))
 	defer tick.Stop()
@@ -115,7 +117,7 @@ func (r *runner) watchStatus(ctx context.Context, asJSON, all bool, every time.D
 	}
 	for {
 		s, err := r.fetchStatus(ctx)
-		if onScreen { // only now: the last look stays in sight while the daemon is asked
+		if onScreen { // Clear only now, so that the previous status stays visible during the request.
 			io.WriteString(r.stdout, clearScreen)
 		}
 		if err == nil {

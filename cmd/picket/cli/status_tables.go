@@ -12,15 +12,16 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// maxLogLag is how many entries of the log a node may lack before it is shown: a few are always on their way.
+// maxLogLag is the number of Raft log entries that a node may be behind before the table shows its lag. A few
+// entries are always in transit.
 const maxLogLag = 16
 
-// filterByOnline lists the nodes that are online, or the others.
+// filterByOnline returns the nodes that are online if online is true, and the other nodes if it is false.
 func filterByOnline(nodes []control.NodeStatus, online bool) []control.NodeStatus {
 	return slices.DeleteFunc(slices.Clone(nodes), func(n control.NodeStatus) bool { return (n.State == "online") != online })
 }
 
-// renderNodes shows those first that are not online.
+// renderNodes renders the table of nodes, beginning with those that are not online.
 func renderNodes(b *strings.Builder, s control.Status, now time.Time) {
 	var rows [][]string
 	for _, n := range slices.Concat(filterByOnline(s.Nodes, false), filterByOnline(s.Nodes, true)) {
@@ -62,7 +63,8 @@ func renderNodes(b *strings.Builder, s control.Status, now time.Time) {
 	writeTable(b, []string{"node", "role", "state", "links", "seen", "since", "fence device"}, rows)
 }
 
-// linkCell counts the links that are up.
+// linkCell returns the table cell that shows how many of a node's links are up and how many ping targets it
+// reaches.
 func linkCell(n control.NodeStatus) string {
 	if len(n.Links) == 0 {
 		return "-"
@@ -80,8 +82,8 @@ func linkCell(n control.NodeStatus) string {
 	return out
 }
 
-// deviceCells has a line for each device: its state and the age of its check. What is wrong with it is a
-// condition of its own.
+// deviceCells returns a table cell for each fence device of a node, with its state and the age of its last
+// check, and one for the watchdog. The details of a fault are reported separately, as a condition.
 func deviceCells(n control.NodeStatus, hasLeader bool) []string {
 	if n.Role == "witness" && len(n.Fence) == 0 {
 		return []string{"not needed"}
@@ -92,7 +94,7 @@ func deviceCells(n control.NodeStatus, hasLeader bool) []string {
 	var out []string
 	for _, f := range n.Fence {
 		t := sanitizeLine(f.Device) + " " + deviceState(f)
-		if !hasLeader && f.AgeMS < 0 { // only a leader collects the checks
+		if !hasLeader && f.AgeMS < 0 { // Only a leader collects the results of checks.
 			t = sanitizeLine(f.Device) + " unknown"
 		}
 		if f.AgeMS >= 0 && !f.Checked.IsZero() {
@@ -106,7 +108,7 @@ func deviceCells(n control.NodeStatus, hasLeader bool) []string {
 	return out
 }
 
-// deviceState is what the newest check of a fence device came to.
+// deviceState returns the marked result of a fence device's latest check.
 func deviceState(f control.FenceStatus) string {
 	if f.State == "ok" {
 		return healthy("ok")
@@ -114,7 +116,8 @@ func deviceState(f control.FenceStatus) string {
 	return warning(strings.ToUpper(sanitizeLine(f.State)))
 }
 
-// watchdogCell says whether a watchdog counts as proof; the reason is in the conditions.
+// watchdogCell returns the table cell that says whether a watchdog can be trusted for fencing. If it cannot, a
+// condition gives the reason.
 func watchdogCell(w control.WatchdogStatus) string {
 	if !w.Admissible {
 		return "watchdog " + warning("NOT TRUSTED")
@@ -122,7 +125,7 @@ func watchdogCell(w control.WatchdogStatus) string {
 	return fmt.Sprintf("watchdog %s, bound %.1fs", healthy("ok"), w.BoundS)
 }
 
-// groupSortRank sorts groups: those that need attention first.
+// groupSortRank returns a sort key that puts the groups that need attention first.
 func groupSortRank(g control.GroupStatus) int {
 	switch g.State {
 	case "held", "failed":
@@ -134,19 +137,23 @@ func groupSortRank(g control.GroupStatus) int {
 }
 
 const (
-	// maxSimilarGroups is how many groups have rows of their own that are not served for one cause, maxHealthyRows how many that run.
+	// maxSimilarGroups is the largest number of groups with the same state and cause that are still listed
+	// individually. maxHealthyRows is the same limit for groups that are running normally.
 	maxSimilarGroups, maxHealthyRows = 4, 10
-	// maxListedGroups is how many groups a row names.
+	// maxListedGroups is the maximum number of group names in one row.
 	maxListedGroups = 24
 )
 
-// groupRow is the row of one group, or of several that stand alike.
+// groupRow is a row of the group table. It represents one group, or several groups with the same state and
+// reason.
 type groupRow struct {
 	groups        []control.GroupStatus
 	state, reason string
-	healthy       bool // they run, and nothing more is to be said
+	healthy       bool // the groups are running and have nothing to report
 }
 
+// newGroupRow returns the row for g. If one of the displayed headlines already explains the group's state, the
+// row refers to it instead of repeating the reason.
 func newGroupRow(s control.Status, g control.GroupStatus, headlines []control.Headline) groupRow {
 	r := groupRow{groups: []control.GroupStatus{g}, state: groupState(g.State), reason: sanitizeLine(g.Reason.Text)}
 	ordinary := reason.Explain(reason.Code(g.Reason.Code)).Severity == reason.Info
@@ -180,7 +187,7 @@ func newGroupRow(s control.Status, g control.GroupStatus, headlines []control.He
 	return r
 }
 
-// foldKey is the same for rows that stand alike.
+// foldKey returns a key that is equal for rows that can be combined.
 func (r groupRow) foldKey() string {
 	if r.healthy {
 		return ""
@@ -189,7 +196,8 @@ func (r groupRow) foldKey() string {
 	return strings.Join([]string{g.Wanted, r.state, g.Owner, g.Reason.Code, headline.Gist(r.reason, g.Name)}, "\n")
 }
 
-// foldGroupRows makes one row of many that stand alike.
+// foldGroupRows combines rows with the same foldKey into one if there are more than maxSimilarGroups of them,
+// or more than maxHealthyRows for healthy groups.
 func foldGroupRows(rows []groupRow) (out []groupRow) {
 	keys, byKey := make([]string, len(rows)), map[string][]control.GroupStatus{}
 	for i, r := range rows {
@@ -263,7 +271,7 @@ func renderGroups(b *strings.Builder, s control.Status, all bool) {
 	}
 }
 
-// groupState is the state of a group; the ones that need somebody are in capitals.
+// groupState returns the marked state of a group. States that need an operator's attention are in uppercase.
 func groupState(state string) string {
 	switch s := orDash(state); state {
 	case "held", "failed":
@@ -275,7 +283,8 @@ func groupState(state string) string {
 	}
 }
 
-// replicasToShow are all copies of data, and of the others those that are not as they should be.
+// replicasToShow selects the replicas that the status lists: all replicas of promotable resources, failed
+// replicas, and clones that should be ready but are not. If all is set, it returns every replica.
 func replicasToShow(groups []control.GroupStatus, all bool) (out []control.CopyStatus) {
 	for _, g := range groups {
 		for _, c := range g.Copies {
@@ -287,7 +296,8 @@ func replicasToShow(groups []control.GroupStatus, all bool) (out []control.CopyS
 	return out
 }
 
-// renderReplicas names each resource once, above the rows of its nodes: its id may be long.
+// renderReplicas renders a table of replicas for each resource. The resource ID can be long, so it appears once
+// as a heading and not in a column.
 func renderReplicas(b *strings.Builder, list []control.CopyStatus) {
 	var rows [][]string
 	for i, c := range list {

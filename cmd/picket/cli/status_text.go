@@ -11,20 +11,20 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// maxConditions is how many conditions are listed below the first.
+// maxConditions is the maximum number of conditions that are listed with the label "also".
 const maxConditions = 8
 
-// maxHeadlines is how many causes stand on top.
+// maxHeadlines is the maximum number of headlines at the top of the status without --all.
 const maxHeadlines = 4
 
-// actionPrefixes begin what to do.
+// actionPrefixes maps the urgency of a headline to the prefix of its recommended action.
 var actionPrefixes = map[string]string{
 	control.ActNow:  critical("ACT NOW") + ": ",
 	control.ActSoon: warning("ACT SOON") + ": ",
 }
 
-// renderHeadline says a cause, and whether somebody must act. The command that can destroy data stands last, and is
-// faint.
+// renderHeadline renders one problem, its cause, and whether the operator must act. A command that can destroy
+// data is printed last, in faint text.
 func renderHeadline(b *strings.Builder, h control.Headline, now time.Time) {
 	mark := map[string]func(string) string{control.ActNow: critical, control.ActWait: warning, control.ActSoon: warning}[h.Act]
 	if mark == nil {
@@ -59,7 +59,8 @@ func renderHeadline(b *strings.Builder, h control.Headline, now time.Time) {
 	}
 }
 
-// renderHeadlines shows the worst causes. Where all is well and was so lately, the state says enough.
+// renderHeadlines renders the most severe problems, or every problem if all is set. It renders nothing for a
+// healthy cluster without recent incidents, because the state line is enough. list must not be empty.
 func renderHeadlines(b *strings.Builder, list []control.Headline, now time.Time, all bool) {
 	if h := list[0]; h.Act == control.ActNone && h.Detail == "" && len(h.Codes) == 0 {
 		return
@@ -85,11 +86,11 @@ func renderHeadlines(b *strings.Builder, list []control.Headline, now time.Time,
 	b.WriteString("\n")
 }
 
-// renderStatus shows a status: the causes first, then the state and what else is wrong, as zpool(8) does, then the
-// tables. all leaves nothing out.
+// renderStatus renders the output of "picket status": the headlines, then the state and other problems in the
+// style of zpool(8), and then the tables. If all is set, it does not shorten the headlines or the tables.
 func renderStatus(s control.Status, now time.Time, all bool) string {
 	var b strings.Builder
-	if len(s.Headlines) == 0 { // the daemon is older
+	if len(s.Headlines) == 0 { // An older daemon does not send headlines.
 		headline.Add(&s)
 	}
 	renderShadowBanner(&b, s.Shadow)
@@ -136,7 +137,8 @@ func renderStatus(s control.Status, now time.Time, all bool) string {
 	return b.String()
 }
 
-// renderShadowBanner says first that nothing of what follows is done.
+// renderShadowBanner warns, if shadow is set, that picket has not carried out any of the actions in the output
+// that follows.
 func renderShadowBanner(b *strings.Builder, shadow bool) {
 	if shadow {
 		writeLabeled(b, "SHADOW",
@@ -145,7 +147,8 @@ func renderShadowBanner(b *strings.Builder, shadow bool) {
 	}
 }
 
-// untestedDevicesText names the fence devices that were never seen to cut the power: a note, and no fault.
+// untestedDevicesText names the nodes that have a fence device that has never powered them off, or returns ""
+// if there are none. An untested device is worth a note, but is not a fault.
 func untestedDevicesText(nodes []control.NodeStatus) string {
 	var names []string
 	for _, n := range nodes {
@@ -159,10 +162,11 @@ func untestedDevicesText(nodes []control.NodeStatus) string {
 	return "fence devices of " + strings.Join(names, ", ") + "; to test one, run: picket fence drill NODE"
 }
 
-// maxRecentEvents is how many past events are listed.
+// maxRecentEvents is the maximum number of recent incidents that the status lists.
 const maxRecentEvents = 5
 
-// recentEventText says what happened to a service, how long ago, and how long it was not served.
+// recentEventText describes what happened to a service, how long ago it happened, and how long the service was
+// down.
 func recentEventText(h control.Happening, now time.Time) string {
 	when := formatSince(h.Time, now) + " ago"
 	if down := headline.Down(h.Newest()); down != "" {
@@ -181,7 +185,7 @@ func clusterStateText(s control.Status) string {
 	return warning(strings.ToUpper(orDash(s.State)))
 }
 
-// renderConditions lists what the headlines have not told.
+// renderConditions lists the conditions that the headlines do not already cover.
 func renderConditions(b *strings.Builder, s control.Status, now time.Time) {
 	list := slices.DeleteFunc(slices.Clone(s.Brief.Conditions), func(c control.Condition) bool { return c.Told })
 	line := func(c control.Condition) string {
@@ -204,7 +208,7 @@ func renderConditions(b *strings.Builder, s control.Status, now time.Time) {
 		return
 	}
 	also := list
-	if len(s.Headlines[0].Codes) == 0 { // it is a note, and the only thing to say
+	if len(s.Headlines[0].Codes) == 0 { // The headline reports no problem, so the first condition is only a note.
 		writeLabeled(b, "note", line(list[0]))
 		if also = list[1:]; list[0].Action != "" {
 			writeLabeled(b, "action", sanitizeLine(list[0].Action))
@@ -222,8 +226,8 @@ func renderConditions(b *strings.Builder, s control.Status, now time.Time) {
 	}
 }
 
-// sourceLine says where an answer comes from and how old it is. ms is control.Status.AgeMS, whose meaning depends on
-// the source.
+// sourceLine describes where a response comes from and how old it is. ms is control.Status.AgeMS, whose meaning
+// depends on the source.
 func sourceLine(node, source string, ms int64, asOf, now time.Time) string {
 	s := "the leader"
 	switch {

@@ -8,17 +8,18 @@ import (
 	"unicode/utf8"
 )
 
-// How times are shown, always in UTC.
+// These layouts format times for display, which is always in UTC.
 const (
 	utcSeconds = "2006-01-02T15:04:05Z"
 	utcMillis  = "2006-01-02T15:04:05.000Z"
 )
 
-// defaultWidth is the widest line where there is no terminal to ask, in columns: a console at 3 a.m. has 80. Lines that are
-// longer than maxWidth are hard to follow.
+// defaultWidth is the line width, in columns, if the terminal's width is unknown. It matches a server's
+// console. minWidth and maxWidth limit a known width, because very long lines are hard to read.
 const defaultWidth, minWidth, maxWidth = 80, 40, 200
 
-// sanitize replaces what a terminal might obey; newlines stay.
+// sanitize replaces with "?" each character that a terminal might interpret as a command. It keeps newlines and
+// tabs.
 func sanitize(s string) string {
 	return strings.Map(func(r rune) rune {
 		if r < ' ' && r != '\n' && r != '\t' || r >= 0x7f && r < 0xa0 || r == utf8.RuneError || r == 0x2028 || r == 0x2029 || r == 0x202e {
@@ -28,12 +29,14 @@ func sanitize(s string) string {
 	}, s)
 }
 
+// sanitizeLines is like sanitize, but first converts CRLF line endings to newlines.
 func sanitizeLines(s string) string { return sanitize(strings.ReplaceAll(s, "\r\n", "\n")) }
 
-// sanitizeLine is printable on one line.
+// sanitizeLine is like sanitize, but also collapses whitespace so that the result is a single line.
 func sanitizeLine(s string) string { return strings.Join(strings.Fields(sanitize(s)), " ") }
 
-// formatAge renders a duration in at most four columns: 0.4s 12s 3m 5h 12d. Negative is unknown.
+// formatAge formats a duration in about four columns, such as 0.4s, 12s, 3m, 5h or 12d. A negative duration is
+// unknown and yields "?".
 func formatAge(d time.Duration) string {
 	switch {
 	case d < 0:
@@ -50,7 +53,7 @@ func formatAge(d time.Duration) string {
 	return fmt.Sprintf("%dd", int(d.Hours())/24)
 }
 
-// formatAgeMS renders an age in milliseconds; -1 is never.
+// formatAgeMS formats an age that is given in milliseconds. A negative age yields "never".
 func formatAgeMS(ms int64) string {
 	if ms < 0 {
 		return "never"
@@ -58,7 +61,8 @@ func formatAgeMS(ms int64) string {
 	return formatAge(time.Duration(ms) * time.Millisecond)
 }
 
-// formatSince renders how long ago t was, "-" for the zero time. A t in the future (clocks differ) is 0.0s.
+// formatSince formats the time from t until now, or returns "-" if t is zero. If clock skew puts t in the
+// future, the result is "0.0s".
 func formatSince(t, now time.Time) string {
 	if t.IsZero() {
 		return "-"
@@ -66,6 +70,7 @@ func formatSince(t, now time.Time) string {
 	return formatAge(max(now.Sub(t), 0))
 }
 
+// orDash returns s as a sanitized line, or "-" if that is empty.
 func orDash(s string) string {
 	if s = sanitizeLine(s); s == "" {
 		return "-"
@@ -73,6 +78,7 @@ func orDash(s string) string {
 	return s
 }
 
+// formatCode returns a reason code in square brackets, or "" if c is empty.
 func formatCode(c string) string {
 	if c == "" {
 		return ""
@@ -80,18 +86,20 @@ func formatCode(c string) string {
 	return "[" + sanitizeLine(c) + "]"
 }
 
-// hangingLine is a line whose text fit breaks to the width of the terminal.
+// hangingLine returns a line with a hanging indent: fitToWidth wraps text and aligns its continuation lines
+// after head.
 func hangingLine(head, text string) string { return head + string(rune(markHang)) + text + "\n" }
 
-// writeLabeled writes "label    text".
+// writeLabeled writes a hanging line that begins with label in a column of fixed width.
 func writeLabeled(b *strings.Builder, label, text string) {
 	b.WriteString(hangingLine(fmt.Sprintf("%-9s", label), text))
 }
 
-// minTextWidth is how many columns a text needs beside its head. With less it goes on below that, a little indented.
+// minTextWidth is the number of columns that wrapped text needs next to its head. With fewer, the text starts
+// on the next line with a small indent.
 const minTextWidth = 20
 
-// fitToWidth breaks the hanging lines of a text to n columns.
+// fitToWidth wraps the hanging lines in text to n columns, and leaves the other lines unchanged.
 func fitToWidth(text string, n int) string {
 	var b strings.Builder
 	for line := range strings.Lines(text) {
@@ -115,7 +123,8 @@ func fitToWidth(text string, n int) string {
 	return b.String()
 }
 
-// wrap breaks text into lines of at most n columns. Longer words and commands are not broken.
+// wrap breaks text into lines of at most n columns. It does not break a word that is longer than that, or a
+// picket command that fits on one line.
 func wrap(text string, n int) []string {
 	var lines []string
 	line := ""
@@ -136,15 +145,17 @@ func wrap(text string, n int) []string {
 	return lines
 }
 
-// maxCommandWords is how many words a command may have that stays on one line.
+// maxCommandWords is the maximum number of words of a command that wrap keeps on one line.
 const maxCommandWords = 8
 
-// commandNames tell a command in a text ("picket status") from a sentence about picket.
+// commandNames lists the subcommands that distinguish a command in a text, such as "picket status", from a
+// sentence about picket.
 var commandNames = []string{"alerts", "apply", "config", "doctor", "events", "explain", "fence", "group", "join", "node", "reload",
 	"shadow", "simulate", "status", "token", "web", "why", "witness"}
 
-// joinCommands keeps the words of a command together, so that it can be copied from one line: from "picket" to the end
-// of the clause, if that fits into n columns.
+// joinCommands merges the words of each picket command into one element, so that the user can copy the command
+// from a single line. A command extends from "picket" to the end of its clause, and is merged only if it fits
+// in n columns.
 func joinCommands(words []string, n int) []string {
 	var out []string
 	for i := 0; i < len(words); i++ {
@@ -163,7 +174,8 @@ func joinCommands(words []string, n int) []string {
 	return out
 }
 
-// writeTable renders rows under heads; columns are as wide as their widest cell, two blanks apart, and the last one hangs.
+// writeTable writes rows under headings. Each column is as wide as its widest cell, and columns are two spaces
+// apart. The last column is a hanging line, so that it can be wrapped.
 func writeTable(b *strings.Builder, headings []string, rows [][]string) {
 	rows = append([][]string{headings}, rows...)
 	last := len(headings) - 1

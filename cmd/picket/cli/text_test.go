@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// TestWrapLeavesCommandsWhole: what somebody has to copy stands on one line, where one can hold it.
+// TestWrapLeavesCommandsWhole checks that a command that the user may need to copy stays on one line if it
+// fits.
 func TestWrapLeavesCommandsWhole(t *testing.T) {
 	for text, want := range map[string]string{
 		"if you are sure that it is off: picket fence confirm node1": "if you are sure that it is off:|picket fence confirm node1",
@@ -18,7 +19,8 @@ func TestWrapLeavesCommandsWhole(t *testing.T) {
 	}
 }
 
-// TestClipRows: on a small screen the first lines stay, and the last one says how many are missing.
+// TestClipRows checks that a small screen keeps the first lines, and that the last line gives the number of
+// omitted lines.
 func TestClipRows(t *testing.T) {
 	for rows, want := range map[int]string{0: "a\nb\nc\nd\n", 6: "a\nb\nc\nd\n", 5: "a\nb\n2 more lines (run picket status to see them)"} {
 		if got := colorize(clipRows("a\nb\nc\nd\n", rows), nil); got != want {

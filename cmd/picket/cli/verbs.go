@@ -15,7 +15,8 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/operate"
 )
 
-// verbCommands makes the commands of the verbs under another command.
+// verbCommands returns the commands for the verbs that belong to the named parent command. An empty parent
+// selects the top-level verbs.
 func (r *runner) verbCommands(parent string) []*cobra.Command {
 	var out []*cobra.Command
 	for _, v := range operate.Verbs() {
@@ -26,7 +27,8 @@ func (r *runner) verbCommands(parent string) []*cobra.Command {
 	return out
 }
 
-// verbCommand makes the command of one verb: it fills an operation, sends it, and prints the answer.
+// verbCommand returns the command for one verb. The command builds an operation from its arguments, sends it to
+// the daemon, and prints the response.
 func (r *runner) verbCommand(v operate.Verb) *cobra.Command {
 	l := v.Line
 	op := control.Operation{Kind: v.Kind}
@@ -104,8 +106,9 @@ func (r *runner) verbCommand(v operate.Verb) *cobra.Command {
 	return c
 }
 
-// askConfirmation fills what the flags did not give by asking a person at a terminal. Nothing is ever
-// assumed: without a terminal the flags are wanted.
+// askConfirmation prompts for the node's name and, if q requires one, for a reason, unless flags have already
+// set them in op. It never assumes an answer: without a terminal, the flags are required. It does nothing if q
+// has no warning.
 func (r *runner) askConfirmation(q operate.Question, op *control.Operation) error {
 	if q.Warning == "" {
 		return nil
@@ -138,14 +141,14 @@ func (r *runner) askConfirmation(q operate.Question, op *control.Operation) erro
 	return nil
 }
 
-// newOperationID makes the id of one command, by which the daemon tells a repeat from a second command.
+// newOperationID returns a random ID, by which the daemon distinguishes a retry from a new operation.
 func newOperationID() string {
 	var b [12]byte
-	rand.Read(b[:]) // never fails (crypto/rand)
+	rand.Read(b[:]) // crypto/rand never fails.
 	return hex.EncodeToString(b[:])
 }
 
-// sendOperation has the daemon carry out one operation, and prints warnings and notes to stderr.
+// sendOperation asks the daemon to execute op, and prints the warnings and notes of the response to stderr.
 func (r *runner) sendOperation(cmd *cobra.Command, op control.Operation) (control.Answer, error) {
 	if err := operate.Check(op); err != nil {
 		return control.Answer{}, err
@@ -154,7 +157,8 @@ func (r *runner) sendOperation(cmd *cobra.Command, op control.Operation) (contro
 	defer cancel()
 	op.ID = newOperationID()
 	a, err := r.client().Operate(ctx, op)
-	if err != nil && op.Typed && strings.Contains(err.Error(), `"typed"`) { // the daemon that still runs is older
+	// The running daemon is older and does not know this field.
+	if err != nil && op.Typed && strings.Contains(err.Error(), `"typed"`) {
 		op.Typed = false
 		a, err = r.client().Operate(ctx, op)
 	}
@@ -174,7 +178,8 @@ func (r *runner) sendOperation(cmd *cobra.Command, op control.Operation) (contro
 	return a, nil
 }
 
-// warnOnce prints each warning once: the daemon repeats those that were found here before.
+// warnOnce prints a warning unless it has already been printed, because the daemon repeats the warnings of the
+// local validation. It also suppresses warnings about pendingPasswordFiles.
 func (r *runner) warnOnce(w string) {
 	if r.warned == nil {
 		r.warned = map[string]bool{}
@@ -185,23 +190,25 @@ func (r *runner) warnOnce(w string) {
 	}
 }
 
-// quickQueryTimeout bounds the wait for status before a warning: whoever has to cut a machine's power may be in a hurry.
+// quickQueryTimeout limits a query that only serves a warning or a hint. It is short because an operator who
+// needs to power off a node may be in a hurry.
 const quickQueryTimeout = 3 * time.Second
 
-// confirmConsequences warns a person at a terminal of what a command does to services, and asks for the node's name. Scripts
-// are not asked, but a name that they give has to be the right one.
+// confirmConsequences warns a user at a terminal how op will affect services, and prompts for the node's name.
+// It does not prompt a script, but it rejects a name that the script supplies if that name is wrong.
 func (r *runner) confirmConsequences(cmd *cobra.Command, warning func(control.Status, control.Operation) string, op control.Operation) error {
 	if op.Confirm == "" && !r.stdinIsTerminal() {
 		return nil
 	}
 	var s control.Status
 	if op.Confirm == "" {
-		s = r.quickStatus(cmd.Context()) // without an answer the name is asked for all the same
+		s = r.quickStatus(cmd.Context()) // If the daemon does not respond, the user must still type the name.
 	}
 	return r.askConfirmation(operate.Question{Warning: warning(s, op)}, &op)
 }
 
-// quickStatus is the status if it comes soon, and otherwise an empty one.
+// quickStatus returns the status if the daemon responds within quickQueryTimeout, and an empty status
+// otherwise.
 func (r *runner) quickStatus(ctx context.Context) control.Status {
 	ctx, cancel := context.WithTimeout(ctx, quickQueryTimeout)
 	defer cancel()

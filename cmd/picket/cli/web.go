@@ -56,7 +56,7 @@ that a browser needs in order to trust them.`,
 	return c
 }
 
-// printBrowserCA prints the certificate that a browser is to believe.
+// printBrowserCA prints the CA certificate to import into a browser.
 func (r *runner) printBrowserCA() error {
 	b, err := r.hooks.BrowserCA(r.paths)
 	if err != nil {
@@ -67,7 +67,8 @@ func (r *runner) printBrowserCA() error {
 	return nil
 }
 
-// printWebLogin prints where to look at the page, with a login in the address.
+// printWebLogin creates a login and prints the URL of this node's web UI, which includes the token. If this
+// node does not serve the web UI, it prints only the token.
 func (r *runner) printWebLogin(cmd *cobra.Command, ttl time.Duration) error {
 	n, err := config.ReadNode(r.paths.ConfigPath)
 	if err != nil {
@@ -96,7 +97,7 @@ func (r *runner) serveWeb(cmd *cobra.Command, port int) error {
 	var e *control.Error
 	switch _, err := r.client().Status(ctx); {
 	case errors.As(err, &e) && e.Class == control.ClassRefused:
-		return err // who may not read now will not be let in later
+		return err // A user who may not read the status now will not be allowed to later.
 	case err != nil:
 		r.notef("picket: %s", err)
 	}

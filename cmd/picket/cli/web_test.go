@@ -14,8 +14,8 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 )
 
-// TestWeb: picket web serves the page with the rights of who typed it, passes on what the daemon answers, refusals and
-// streams included, and ends with ctrl-C.
+// TestWeb checks that "picket web" serves the web UI with the permissions of the user who ran it, forwards the
+// daemon's responses, including refusals and event streams, and exits on Ctrl-C.
 func TestWeb(t *testing.T) {
 	sock := filepath.Join(t.TempDir(), "p.sock")
 	_, stop, err := startFakeDaemon(sock, control.StateOK)

@@ -22,7 +22,8 @@ import (
 	"github.com/picket-ha/picket/consensus/vote/witness"
 )
 
-// addWitnessDirFlag gives a command of the witness's machine its own --state-dir in place of a node's.
+// addWitnessDirFlag gives a witness server command its own --state-dir flag, which replaces the global flag for
+// a node's directory.
 func addWitnessDirFlag(c *cobra.Command) *string {
 	return c.Flags().String("state-dir", witnessd.DefaultDir, "`DIR` that holds the witness server's key and votes")
 }
@@ -67,13 +68,14 @@ metrics (/metrics) over plain HTTP, without authentication.`,
 		}
 		return w.Serve(cmd.Context(), nodes, func() {
 			log.Info("witness server started", "address", nodes.Addr(), "clusters", len(w.List().Clusters))
-			_, _ = daemon.SdNotify(false, daemon.SdNotifyReady) // systemd says it where that does not arrive
+			_, _ = daemon.SdNotify(false, daemon.SdNotifyReady) // systemd reports it if the notification does not arrive.
 		})
 	})
 	return c
 }
 
-// listenTCP takes ADDRESS:PORT, :PORT or PORT.
+// listenTCP listens on an address of the form ADDRESS:PORT, :PORT or PORT. flag is the name of the flag to
+// mention in an error.
 func listenTCP(address, flag string) (net.Listener, error) {
 	if _, err := strconv.Atoi(address); err == nil {
 		address = ":" + address
@@ -124,7 +126,7 @@ picket-witness.service.`,
 		a.Host, a.Port = cmp.Or(at.Host, a.Host), cmp.Or(at.Port, a.Port)
 		r.notef("Run the following command on one node of the cluster. Both nodes must be able to reach TCP\nport %d of %s. If they reach this machine at a different address, use that address instead.\n", a.Port, a.Host)
 		line := a.FullString()
-		if strings.Contains(line, "[") { // a pattern to a shell
+		if strings.Contains(line, "[") { // A shell would treat the brackets of an IPv6 address as a pattern.
 			line = "'" + line + "'"
 		}
 		r.printText("picket witness use " + line)
@@ -133,7 +135,9 @@ picket-witness.service.`,
 	return c
 }
 
-// addToWitness starts the unit where no witness runs. Where there can be no unit, it writes the directory itself.
+// addToWitness sends o to the witness server. If the server is not running, it starts the systemd unit first.
+// If no unit can serve dir, because dir is not the default or systemd is not running, it writes to dir
+// directly.
 func (r *runner) addToWitness(ctx context.Context, dir string, o witnessd.Order) (reply witnessd.Reply, notes []string, err error) {
 	if reply, err = witnessd.Send(ctx, dir, o); !errors.Is(err, witnessd.ErrDown) {
 		return reply, nil, err
@@ -207,13 +211,14 @@ the server cannot write to its disk.
 	})
 }
 
-// addWitnessListAction has a command show the list.
+// addWitnessListAction sets up c to list the clusters of the witness server, and returns c.
 func (r *runner) addWitnessListAction(c *cobra.Command) *cobra.Command {
 	var asJSON bool
 	addJSONFlag(c, &asJSON)
 	dir := addWitnessDirFlag(c)
 	c.RunE = runE(func(cmd *cobra.Command, _ []string) error {
-		ctx, cancel := context.WithTimeout(cmd.Context(), 10*time.Second) // the list is in its memory
+		// A short timeout is enough, because the server has the list in memory.
+		ctx, cancel := context.WithTimeout(cmd.Context(), 10*time.Second)
 		defer cancel()
 		reply, err := witnessd.Send(ctx, *dir, witnessd.Order{})
 		if err == nil {
@@ -236,7 +241,7 @@ func renderWitness(l witnessd.List, now time.Time) string {
 		return b.String() + "No cluster uses this witness server. To add one, run: picket witness add NAME\n"
 	}
 	var rows [][]string
-	for _, worst := range []bool{true, false} { // among a hundred, what is wrong stands first
+	for _, worst := range []bool{true, false} { // List problems first, because there may be a hundred clusters.
 		for _, c := range l.Clusters {
 			if c.State.Bad() == worst {
 				rows = append(rows, witnessRow(c, now))

@@ -1,5 +1,6 @@
-// Package plaintext turns the bytes of a file as people save it into text: byte-order marks, UTF-16 and the line
-// ends of other systems are read as meant, and what is no text is named. It is pure.
+// Package plaintext decodes text files as editors on any system save them. It handles byte-order marks, UTF-16,
+// foreign line endings and typographic characters, and it identifies files that are not text. The package
+// performs no I/O.
 package plaintext
 
 import (
@@ -11,13 +12,16 @@ import (
 	"unicode/utf8"
 )
 
-// Error says what a file is instead of text, or where it stops being text.
+// Error reports that a file is not text, or the position at which it stops being valid text.
 type Error struct {
-	Line, Col int // from 1, Col in characters; 0 for the file as a whole
+	// Line and Col give the position, counted from 1, with Col in characters. They are 0 if the error concerns
+	// the whole file.
+	Line, Col int
+	// Text describes the problem, and Fix, which may be empty, says how to correct it.
 	Text, Fix string
 }
 
-// Error is one sentence.
+// Error returns the line number, the problem and the fix as one sentence.
 func (e *Error) Error() string {
 	s := e.Text
 	if e.Line > 0 {
@@ -31,7 +35,8 @@ func (e *Error) Error() string {
 
 const saveAdvice = "save it as UTF-8"
 
-// binaryFormats are the first bytes of files that people take for text, since a program shows them as such.
+// binaryFormats lists the magic numbers of files that users may mistake for text, because some program displays
+// them as text.
 var binaryFormats = []struct{ magic, what string }{
 	{"PK\x03\x04", "a word processor document or a ZIP archive"},
 	{"\xd0\xcf\x11\xe0", "a word processor document"},
@@ -44,9 +49,12 @@ var binaryFormats = []struct{ magic, what string }{
 	{"\x7fELF", "an executable"},
 }
 
-// Decode gives the text without its byte-order mark, in UTF-8, its lines ended by "\n". The error is an *Error. With
-// single bytes that are not UTF-8 (a code page of old), it comes with the text, where each of them is U+FFFD: a
-// comment with an umlaut need not matter.
+// Decode returns the contents of a file as UTF-8 text, with no byte-order mark and with "\n" line endings. Any
+// error is an *Error.
+//
+// If the file contains bytes that are not valid UTF-8, as in a legacy code page, Decode returns both an error
+// and the text, with each such byte replaced by U+FFFD. The caller can then ignore an invalid byte that does
+// not matter, such as an umlaut in a comment.
 func Decode(b []byte) (string, error) {
 	for _, f := range binaryFormats {
 		if bytes.HasPrefix(b, []byte(f.magic)) {
@@ -57,7 +65,7 @@ func Decode(b []byte) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	text = normalizeLineEndings(strings.TrimRight(text, "\x1a")) // Ctrl-Z ended the texts of DOS
+	text = normalizeLineEndings(strings.TrimRight(text, "\x1a")) // DOS ended text files with Ctrl-Z.
 	if i := strings.IndexByte(text, 0); i >= 0 {
 		return "", errorAt(text, i, "the file contains a NUL byte, so it is damaged or is not a text file", "restore or recreate it")
 	}
@@ -77,6 +85,7 @@ func Decode(b []byte) (string, error) {
 	return out.String(), err
 }
 
+// errorAt returns an *Error for the position of byte offset i in text.
 func errorAt(text string, i int, problem, fix string) error {
 	before := text[:i]
 	begin := strings.LastIndexByte(before, '\n') + 1
@@ -84,9 +93,9 @@ func errorAt(text string, i int, problem, fix string) error {
 	return &Error{Line: line, Col: col, Text: problem, Fix: fix}
 }
 
-// decodeUnicode takes the byte-order mark away, and reads UTF-16 with or without one. Without one it is known by its
-// zero bytes: the files are mostly ASCII, so about one half of all bytes is zero, all of them high or all of them low
-// ones.
+// decodeUnicode removes any byte-order mark and converts UTF-16 to UTF-8. It recognizes UTF-16 without a
+// byte-order mark by its zero bytes: the files are mostly ASCII, so about half of the bytes are zero, and those
+// are either all at even or all at odd offsets.
 func decodeUnicode(b []byte) (string, error) {
 	switch {
 	case bytes.HasPrefix(b, []byte("\x00\x00\xfe\xff")), bytes.HasPrefix(b, []byte("\xff\xfe\x00\x00")):
@@ -125,12 +134,13 @@ func decodeUTF16(b []byte, order binary.ByteOrder) (string, error) {
 	return strings.TrimLeft(text, "\ufeff"), nil
 }
 
-// normalizeLineEndings ends the lines as Unix does. A carriage return alone ends one only where nothing else does.
+// normalizeLineEndings converts line endings to "\n". It treats a lone carriage return as a line ending only if
+// the text has no other line endings.
 func normalizeLineEndings(s string) string {
 	if !strings.Contains(s, "\r") {
 		return s
 	}
-	for strings.Contains(s, "\r\r\n") { // converted twice
+	for strings.Contains(s, "\r\r\n") { // The file was converted to CRLF twice.
 		s = strings.ReplaceAll(s, "\r\r\n", "\r\n")
 	}
 	s = strings.ReplaceAll(s, "\r\n", "\n")

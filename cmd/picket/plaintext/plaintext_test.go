@@ -9,7 +9,7 @@ import (
 	"unicode/utf8"
 )
 
-// encodeUTF16 is a text as Notepad saves it under "Unicode".
+// encodeUTF16 encodes s as Notepad does when it saves a file as "Unicode".
 func encodeUTF16(s string, order binary.AppendByteOrder) []byte {
 	var b []byte
 	for _, u := range utf16.Encode([]rune(s)) {
@@ -44,7 +44,8 @@ func TestDecode(t *testing.T) {
 	}
 }
 
-// TestDecodeErrors: each is named, with its place where it has one.
+// TestDecodeErrors checks that the error identifies each kind of invalid input, and gives its position if it
+// has one.
 func TestDecodeErrors(t *testing.T) {
 	const usePlainText, mixed = "; use a plain text file encoded as UTF-8", "the file mixes UTF-16 with another encoding; recreate it and save it as UTF-8"
 	for b, want := range map[string]string{
@@ -89,7 +90,8 @@ func TestReplaceTypography(t *testing.T) {
 	}
 }
 
-// FuzzDecode: a text is UTF-8 without zero bytes, reading it again changes nothing, and an error has one line.
+// FuzzDecode checks that decoded text is valid UTF-8 without NUL bytes, that decoding it again changes nothing,
+// and that an error is a single line.
 func FuzzDecode(f *testing.F) {
 	for _, s := range []string{"node a\r\n", "\ufeffnode a\n", "\xff\xfen\x00\n\x00", "\x00n\x00\n", "Stra\xdfe",
 		"a\x00", "\r\r\n\r", "PK\x03\x04", "\u201ca\u00a0b\u201d"} {

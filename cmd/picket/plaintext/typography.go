@@ -6,8 +6,8 @@ import (
 	"unicode"
 )
 
-// typographic are the characters that word processors, web pages and input methods put in the place of ASCII. An empty
-// text is a character that nobody sees.
+// typographic lists the characters that word processors, web pages and input methods substitute for ASCII. The
+// ascii field is empty for an invisible character.
 var typographic = map[rune]struct{ ascii, name string }{
 	'\u00a0': {" ", "a no-break space"}, '\u202f': {" ", "a narrow no-break space"}, '\u2007': {" ", "a figure space"},
 	'\u3000': {" ", "an ideographic space"},
@@ -21,13 +21,14 @@ var typographic = map[rune]struct{ ascii, name string }{
 	'\u2033': {`"`, "a double prime"},
 	'\u2010': {"-", "a typographic hyphen"}, '\u2011': {"-", "a no-break hyphen"}, '\u2012': {"-", "a figure dash"},
 	'\u2212': {"-", "a minus sign"}, '\u2013': {"-", "an en dash"},
-	'\u2014': {"--", "an em dash"}, // what word processors make of two hyphens
+	'\u2014': {"--", "an em dash"}, // Word processors turn two hyphens into an em dash.
 	'\u2026': {"...", "an ellipsis"}, '\u2215': {"/", "a division slash"}, '\u2044': {"/", "a fraction slash"},
 	'\u2236': {":", "a ratio sign"}, '\u3001': {",", "an ideographic comma"}, '\u3002': {".", "an ideographic full stop"},
 }
 
-// ASCIIEquivalent is the ASCII in whose place a character is typed, "" where nobody sees it, and the character's name with its
-// article. It is not ok of characters that stand for themselves.
+// ASCIIEquivalent returns the ASCII text that the typographic character r stands for, which is empty if r is
+// invisible. It also returns a name for use in messages, such as "a no-break space (U+00A0)". ok is false if r
+// is not a substitute for ASCII.
 func ASCIIEquivalent(r rune) (ascii, name string, ok bool) {
 	if m, known := typographic[r]; known {
 		return m.ascii, fmt.Sprintf("%s (U+%04X)", m.name, r), true
@@ -41,7 +42,8 @@ func ASCIIEquivalent(r rune) (ascii, name string, ok bool) {
 	return "", "", false
 }
 
-// ReplaceTypography is a text with every such character as it was meant. Whatever stands for itself is left as it is.
+// ReplaceTypography returns s with each typographic character replaced by its ASCIIEquivalent. It leaves all
+// other characters unchanged.
 func ReplaceTypography(s string) string {
 	if strings.IndexFunc(s, func(r rune) bool { return r > unicode.MaxASCII }) < 0 {
 		return s

@@ -10,14 +10,16 @@ import (
 	"github.com/picket-ha/picket/packaging"
 )
 
-// seal puts a line before a copy by which any version of picket sees whether it was edited. The line must not change.
+// seal returns text with a first line that contains its digest, from which any version of picket can tell
+// whether the file has been edited. The format of that line must never change.
 func seal(text string) string {
 	return "# Written by picket, which renews or removes this file unless it is edited: " + digest(text) + "\n" + text
 }
 
 func digest(text string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(text))) }
 
-// legacyDigests are the digests of every picket.service that init and join have written without a seal, oldest first.
+// legacyDigests lists the digest of every version of picket.service that init and join wrote without a seal,
+// oldest first.
 var legacyDigests = []string{
 	"0bd6d598ca19444b34b0b7e1c3bf7f7b666afa315f34bc47033d0c80863e46ff",
 	"25250ba2d1dfda2d6d98d581ccdfdced4b2c3165e4cfe25165483258106133c4",
@@ -30,7 +32,7 @@ var legacyDigests = []string{
 	"1d7affbae6f2fe0d8a1c7c61648140c5dc02ad7e639dbfb1bf03526b184d99bc",
 }
 
-// isUnedited reports whether a file is as some version of picket has written it.
+// isUnedited reports whether text is a file exactly as some version of picket wrote it.
 func isUnedited(text string) bool {
 	if _, rest, _ := strings.Cut(text, "\n"); seal(rest) == text {
 		return true
@@ -39,14 +41,15 @@ func isUnedited(text string) bool {
 	if program == "" {
 		return false
 	}
-	// There and back, or a path that was edited in one line only would pass.
+	// Substitute the path in both directions. Otherwise a unit in which only one of the paths was edited would
+	// pass.
 	original := strings.ReplaceAll(text, "="+program+" ", "="+packaging.Program+" ")
 	return strings.ReplaceAll(original, packaging.Program, program) == text && slices.Contains(legacyDigests, digest(original))
 }
 
 var execStartPattern = regexp.MustCompile(`(?m)^ExecStart=[-+!]*(/\S+) daemon\b`)
 
-// execStartPath is the path that a picket.service starts, or "".
+// execStartPath returns the path of the binary that a picket.service starts, or "" if it finds none.
 func execStartPath(unit string) string {
 	if m := execStartPattern.FindStringSubmatch(unit); m != nil {
 		return m[1]

@@ -1,9 +1,10 @@
-// Package unitfiles keeps the unit files of a machine those of the program that is installed.
+// Package unitfiles keeps a machine's systemd unit files in step with the installed picket binary.
 //
-// A package, or `make install`, lays them out below /usr. A program that was copied to the machine has only what it
-// carries, and writes copies to /etc/systemd/system: the one directory of systemd that is writable on every
-// distribution. It comes first in the search path (systemd.unit(5)), so a copy has to be renewed with the program, and
-// removed once there is a package. What an administrator has written or edited is left as it is.
+// A package or "make install" installs the units below /usr. A binary that was merely copied to the machine has
+// only its embedded units, and writes copies of them to /etc/systemd/system, the only systemd directory that is
+// writable on every distribution. That directory comes first in the search path (see systemd.unit(5)), so a
+// copy must be updated along with the binary, and removed once a package is installed. Files that an
+// administrator wrote or edited are never changed.
 package unitfiles
 
 import (
@@ -22,35 +23,38 @@ import (
 const (
 	serviceUnit = "picket.service"
 	copyDir     = "/etc/systemd/system"
-	// needrestartCopy is written even if needrestart is not installed, because it may be later. The package's file has
-	// another name: dpkg asks questions about a file that is there already.
+	// needrestartCopy is written even if needrestart is not installed, because it may be installed later. The
+	// packaged file has a different name, because dpkg would prompt about a file that already exists.
 	needrestartCopy = "/etc/needrestart/conf.d/picket-unpackaged.conf"
 )
 
-// searchPath are the directories where a unit of picket may be, in systemd's order. /lib is another directory than
-// /usr/lib only on old systems.
+// searchPath lists the directories that may contain a picket unit, in systemd's order of precedence. /lib
+// differs from /usr/lib only on old systems.
 var searchPath = []string{copyDir, "/usr/local/lib/systemd/system", "/usr/lib/systemd/system", "/lib/systemd/system"}
 
-// Plan is what has to change so that systemd reads the units of one program.
+// Plan describes the changes that make systemd use the units of one picket binary.
 type Plan struct {
-	// Packaged is the directory below /usr that has the units of this program, or "".
+	// Packaged is the directory in which a package or "make install" has put this binary's units, or "" if
+	// there is none.
 	Packaged string
-	// Runs is the program that picket.service starts at present, or "".
+	// Runs is the path of the binary that picket.service currently starts, or "" if it is unknown.
 	Runs string
-	// Ours says that picket.service starts this program, or is enabled and has lost its file.
+	// Ours is true if picket.service starts this binary, or if it is enabled but its unit file is missing.
 	Ours bool
-	// Kept are the files that hide a unit of this program and are somebody else's to change.
+	// Kept lists the files that override one of this binary's units but are left unchanged, because an
+	// administrator or another installation owns them.
 	Kept []string
 
-	write  map[string]string // path: text
-	relink map[string]string // symbolic link: its new target
+	write  map[string]string // contents by path
+	relink map[string]string // new target by symbolic link
 	remove []string
 }
 
-// NewPlan makes the plan for the program at self. root is "" except in tests.
+// NewPlan examines the unit files on the machine and returns the plan for the binary at the path self. It
+// changes nothing. root is a prefix for all paths, and is "" except in tests.
 func NewPlan(root, self string) (Plan, error) {
 	p := Plan{write: map[string]string{}, relink: map[string]string{}}
-	found := map[string]string{} // path: text
+	found := map[string]string{} // contents by path
 	for _, dir := range searchPath {
 		if err := readFiles(found, root+dir+"/picket*"); err != nil {
 			return p, err
@@ -72,7 +76,7 @@ func NewPlan(root, self string) (Plan, error) {
 		}
 	}
 	if p.Ours {
-		self = p.Runs // it may be a symbolic link that upgrades turn
+		self = p.Runs // Keep the unit's path, which may be a symbolic link that each upgrade retargets.
 	}
 
 	units := packaging.Units(self)
@@ -85,7 +89,9 @@ func NewPlan(root, self string) (Plan, error) {
 	}
 	for path, text := range copies {
 		old, exists := found[path]
-		_, err := os.Lstat(path) // a symbolic link masks the unit, or leads to the administrator's own
+		// A symbolic link either masks the unit or points to the administrator's own, so it must not be
+		// replaced.
+		_, err := os.Lstat(path)
 		if errors.Is(err, fs.ErrNotExist) || exists && old != text && isUnedited(old) {
 			p.write[path] = text
 		}
@@ -103,7 +109,7 @@ func NewPlan(root, self string) (Plan, error) {
 		}
 	}
 
-	// `systemctl enable` has made links to the copy.
+	// Find the links to the copies that "systemctl enable" created.
 	links, _ := filepath.Glob(root + copyDir + "/*/picket*")
 	for _, link := range links {
 		target, err := os.Readlink(link)
@@ -120,13 +126,13 @@ func NewPlan(root, self string) (Plan, error) {
 	return p, nil
 }
 
-// Changes lists the files that Apply writes or removes.
+// Changes lists the files and links that Apply writes or removes.
 func (p Plan) Changes() []string {
 	return slices.Concat(slices.Sorted(maps.Keys(p.write)), p.remove, slices.Sorted(maps.Keys(p.relink)))
 }
 
-// Apply carries the plan out; systemd has to read its units anew afterwards. Wherever it is interrupted, a unit that
-// was enabled still is.
+// Apply makes the planned changes. The caller must then have systemd reload its units. A unit that was enabled
+// stays enabled even if Apply is interrupted at any point.
 func (p Plan) Apply() error {
 	for path, text := range p.write {
 		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
@@ -137,7 +143,7 @@ func (p Plan) Apply() error {
 		}
 	}
 	for link, target := range p.relink {
-		tmp := filepath.Join(filepath.Dir(link), "."+filepath.Base(link)) // systemd passes over hidden files
+		tmp := filepath.Join(filepath.Dir(link), "."+filepath.Base(link)) // systemd ignores hidden files.
 		_ = os.Remove(tmp)
 		if err := os.Symlink(target, tmp); err != nil {
 			return err
@@ -157,7 +163,7 @@ func (p Plan) Apply() error {
 	return nil
 }
 
-// DescribeOverride says what is wrong with a file of Kept, and what to do about it.
+// DescribeOverride explains the problem with path, which is one of the files in Kept, and how to fix it.
 func (p Plan) DescribeOverride(path string) (text, remedy string) {
 	name := filepath.Base(path)
 	hidden := "the unit built into this picket binary"
@@ -168,7 +174,7 @@ func (p Plan) DescribeOverride(path string) (text, remedy string) {
 		fmt.Sprintf("move the settings that you need to a drop-in (systemctl edit %s), then run: mv %s /root/ && picket reload && systemctl daemon-reload", name, path)
 }
 
-// readFiles adds the regular files that match a pattern.
+// readFiles adds the contents of each regular file that matches pattern to the map, keyed by path.
 func readFiles(into map[string]string, pattern string) error {
 	paths, err := filepath.Glob(pattern)
 	if err != nil {
@@ -187,8 +193,9 @@ func readFiles(into map[string]string, pattern string) error {
 	return nil
 }
 
-// hasUnits reports whether a directory has exactly these units. Those of an older `make install` start the same path, but
-// are another version's.
+// hasUnits reports whether dir contains all of the given units with exactly the given contents. Comparing the
+// path of the binary is not enough, because units from an older "make install" start the same path but belong
+// to another version.
 func hasUnits(found map[string]string, dir string, units map[string]string) bool {
 	for name, text := range units {
 		if found[filepath.Join(dir, name)] != text {

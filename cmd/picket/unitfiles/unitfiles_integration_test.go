@@ -10,7 +10,8 @@ import (
 	"github.com/picket-ha/picket/packaging"
 )
 
-// TestCopiesWithoutASeal takes every unit from the history that init wrote as it was.
+// TestCopiesWithoutASeal checks that every version of picket.service in the Git history that init wrote without
+// a seal is recognized as unedited, and that edits to it are detected.
 func TestCopiesWithoutASeal(t *testing.T) {
 	const last = "dacc36f0"
 	commits, err := exec.Command("git", "log", "--format=%h", last, "--", ":/packaging/picket.service").Output()

@@ -18,7 +18,7 @@ const (
 	olderUnit  = "[Service]\nExecStart=/usr/bin/picket daemon\n"
 )
 
-// testMachine is the root directory of a machine that has picket at self.
+// testMachine is the root directory of a fake machine on which picket is installed at self.
 type testMachine struct {
 	*testing.T
 	root, self string
@@ -51,12 +51,14 @@ func (m testMachine) installPackage() {
 	}
 }
 
-// olderCopy is the copy of an older version, for this machine's program.
+// olderCopy returns the sealed copy of picket.service that an older version would have written for this
+// machine's binary.
 func (m testMachine) olderCopy() string {
 	return seal(strings.ReplaceAll(olderUnit, packaging.Program, m.self))
 }
 
-// expectFile wants a file's text, or a link's target; "" where there is neither.
+// expectFile checks that the contents of the file at path, or the target of the link at path, equal want. An
+// empty want means that path does not exist.
 func (m testMachine) expectFile(path, want string) {
 	m.Helper()
 	got, err := os.Readlink(m.root + path)
@@ -69,7 +71,7 @@ func (m testMachine) expectFile(path, want string) {
 	}
 }
 
-// applyPlan carries a plan out, and sees that nothing is left to do.
+// applyPlan creates and applies a plan, checks that a second plan has no changes, and returns the first.
 func (m testMachine) applyPlan() Plan {
 	m.Helper()
 	p, err := NewPlan(m.root, m.self)
@@ -102,7 +104,7 @@ func TestCopiesAreWrittenUpdatedAndRemoved(t *testing.T) {
 	m.expectFile(needrestartCopy, seal(packaging.Needrestart))
 	m.symlink(enableLink, copiedUnit)
 
-	// What another version wrote is renewed, or removed where this one has no such unit.
+	// Copies that another version wrote are updated, or removed if this version has no such unit.
 	m.writeFile(copiedUnit, m.olderCopy())
 	m.writeFile(copyDir+"/picket-gone.socket", seal("[Socket]\n"))
 	m.writeFile(copyDir+"/picket-exporter.service", "[Service]\n")
@@ -125,7 +127,8 @@ func TestCopiesAreWrittenUpdatedAndRemoved(t *testing.T) {
 	m.expectFile(copyDir+"/picket-exporter.service", "[Service]\n")
 }
 
-// A program that is copied over that of `make install` must not run under the older unit.
+// TestUnitOfAnotherVersionIsOverridden checks that a binary that was copied over one from "make install" does
+// not run under the older unit.
 func TestUnitOfAnotherVersionIsOverridden(t *testing.T) {
 	m := newTestMachine(t)
 	m.writeFile(vendorDir+"/"+serviceUnit, strings.ReplaceAll(olderUnit, packaging.Program, m.self))
@@ -167,7 +170,7 @@ func TestEditedCopyIsKept(t *testing.T) {
 		m.expectFile(copiedUnit, edited)
 		m.expectFile(enableLink, copiedUnit)
 
-		// The remedy moves it away.
+		// The suggested fix moves the edited file away.
 		if err := os.Remove(m.root + copiedUnit); err != nil {
 			t.Fatal(err)
 		}

@@ -9,15 +9,17 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 )
 
-// fresh is how old an answer may be that many readers share. MaxBusy is how many other answers are made at once.
+// These constants limit the load that CacheAndLimit lets through.
 const (
+	// cacheTTL is the maximum age of a cached response.
 	cacheTTL = time.Second
-	MaxBusy  = 2
+	// MaxBusy is the maximum number of uncached requests that are handled concurrently.
+	MaxBusy = 2
 )
 
-// CacheAndLimit makes many readers cost the daemon about as much as one: status and fence history, which every page polls, are
-// made once a second at most, and few other answers at the same time. Event streams are not limited, since they mostly
-// wait.
+// CacheAndLimit wraps the control API so that many browsers cost the daemon about as much as one. The status
+// and the fencing history, which every page polls, are computed at most once per second. At most MaxBusy other
+// requests run concurrently. Event streams are not limited, because they are idle most of the time.
 func CacheAndLimit(api http.Handler) http.Handler {
 	var mu sync.Mutex
 	cache := map[string]*cachedResponse{}
@@ -27,11 +29,12 @@ func CacheAndLimit(api http.Handler) http.Handler {
 		case "/v1/events":
 			api.ServeHTTP(w, r)
 		case "/v1/status", "/v1/fence-history":
-			mu.Lock() // whoever comes meanwhile gets the same answer
+			mu.Lock() // Concurrent requests wait for the lock and then share the response.
 			a := cache[r.URL.Path]
 			if a == nil || time.Since(a.created) > cacheTTL {
 				a = &cachedResponse{header: http.Header{}, status: http.StatusOK}
-				api.ServeHTTP(a, r.WithContext(context.WithoutCancel(r.Context()))) // it is for the others, too
+				// Other clients use the response too, so this client must not cancel it.
+				api.ServeHTTP(a, r.WithContext(context.WithoutCancel(r.Context())))
 				a.created = time.Now()
 				cache[r.URL.Path] = a
 			}
@@ -51,7 +54,7 @@ func CacheAndLimit(api http.Handler) http.Handler {
 	})
 }
 
-// cachedResponse is an http.ResponseWriter that keeps the answer.
+// cachedResponse is an http.ResponseWriter that records a response so that it can be sent repeatedly.
 type cachedResponse struct {
 	header  http.Header
 	status  int
@@ -59,13 +62,13 @@ type cachedResponse struct {
 	created time.Time
 }
 
-// Header returns the header.
+// Header returns the recorded header.
 func (a *cachedResponse) Header() http.Header { return a.header }
 
-// WriteHeader keeps the status.
+// WriteHeader records the status code.
 func (a *cachedResponse) WriteHeader(status int) { a.status = status }
 
-// Write keeps a part of the body.
+// Write appends b to the recorded body.
 func (a *cachedResponse) Write(b []byte) (int, error) {
 	a.body = append(a.body, b...)
 	return len(b), nil

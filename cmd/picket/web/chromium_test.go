@@ -20,9 +20,10 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// chromium is a real browser without a window. It is spoken to over two pipes, a JSON message and a zero byte at a time
-// (--remote-debugging-pipe; https://chromedevtools.github.io/devtools-protocol/): no port, and no library of thousands
-// of types for the ten commands that are used here.
+// chromium is a real headless browser. The tests control it through the DevTools protocol
+// (https://chromedevtools.github.io/devtools-protocol/) over two pipes (--remote-debugging-pipe), where each
+// JSON message ends with a zero byte. This needs no port, and avoids a library with thousands of types for the
+// ten commands that the tests use.
 type chromium struct {
 	t  testing.TB
 	in io.Writer
@@ -34,6 +35,7 @@ type chromium struct {
 	exitErr error
 }
 
+// cdpMessage is a command, response or event of the Chrome DevTools Protocol (CDP).
 type cdpMessage struct {
 	ID      int             `json:"id,omitempty"`
 	Session string          `json:"sessionId,omitempty"`
@@ -45,10 +47,12 @@ type cdpMessage struct {
 	} `json:"error,omitempty"`
 }
 
-// browserTimeout is for a machine on which everything else runs, too.
+// browserTimeout limits each wait in the browser tests. It is generous because the machine may be busy with
+// other tests.
 const browserTimeout = time.Minute
 
-// startChromium starts one with a home of its own, a directory of the test; a machine without it skips the test.
+// startChromium starts a browser whose home is the given temporary directory. It skips the test if Chromium is
+// not installed.
 func startChromium(t testing.TB, home string) *chromium {
 	t.Helper()
 	path, err := exec.LookPath("chromium")
@@ -68,12 +72,13 @@ func startChromium(t testing.TB, home string) *chromium {
 		"--disable-extensions", "--disable-default-apps", "--hide-scrollbars", "--lang=en-GB", "--no-proxy-server",
 		"--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE 127.0.0.2, EXCLUDE localhost"}
 	if os.Geteuid() == 0 {
-		args = append(args, "--no-sandbox") // it has none for root, and shows our own page only
+		// Chromium's sandbox does not support root, and the browser loads only picket's own page.
+		args = append(args, "--no-sandbox")
 	}
 	cmd := exec.Command(path, args...)
 	cmd.Env = append(os.Environ(), "HOME="+home, "XDG_CONFIG_HOME="+home, "XDG_CACHE_HOME="+home)
-	cmd.ExtraFiles = []*os.File{theirIn, theirOut}        // 3 and 4
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // its children end with it
+	cmd.ExtraFiles = []*os.File{theirIn, theirOut}        // file descriptors 3 and 4
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // The cleanup kills the whole process group.
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -124,7 +129,8 @@ func (c *chromium) readMessages(out io.Reader) {
 	}
 }
 
-// call sends a command and waits for its answer.
+// call sends a DevTools command and waits for its response. It decodes the result into the value that into
+// points to, unless into is nil.
 func (c *chromium) call(session, method string, params any, into any) error {
 	p, err := json.Marshal(params)
 	if err != nil {
@@ -161,12 +167,13 @@ func (c *chromium) call(session, method string, params any, into any) error {
 	}
 }
 
-// tab is one page in the browser.
+// tab is one open page in the browser.
 type tab struct {
 	*chromium
 	session string
 }
 
+// cdpParams holds the parameters of a DevTools command.
 type cdpParams map[string]any
 
 func (c *chromium) openTab(url string) *tab {
@@ -200,14 +207,15 @@ func (p *tab) send(method string, params cdpParams, into any) {
 	p.mustCall(p.session, method, params, into)
 }
 
-// emulate makes the window that wide, in a light or dark scheme.
+// emulate sets the size of the window and its color scheme, which is "light" or "dark".
 func (p *tab) emulate(width, height int, scheme string) {
 	p.t.Helper()
 	p.send("Emulation.setDeviceMetricsOverride", cdpParams{"width": width, "height": height, "deviceScaleFactor": 1, "mobile": width < 600}, nil)
 	p.send("Emulation.setEmulatedMedia", cdpParams{"features": []cdpParams{{"name": "prefers-color-scheme", "value": scheme}}}, nil)
 }
 
-// eval runs an expression in the page. into gets its value, which may be that of a promise.
+// eval evaluates a JavaScript expression in the page and decodes its value, unless into is nil. If the value is
+// a promise, eval waits for its result.
 func (p *tab) eval(js string, into any) error {
 	var got struct {
 		Result struct {
@@ -232,7 +240,7 @@ func (p *tab) eval(js string, into any) error {
 	return json.Unmarshal(got.Result.Value, into)
 }
 
-// waitFor waits for an expression to hold.
+// waitFor waits until the expression js is truthy. what describes the condition in the failure message.
 func (p *tab) waitFor(what, js string) {
 	p.t.Helper()
 	var last error
@@ -249,7 +257,7 @@ func (p *tab) waitFor(what, js string) {
 	}
 }
 
-// consoleMessages are the errors and warnings of the page.
+// consoleMessages returns the exceptions, log entries and console output of the page.
 func (p *tab) consoleMessages() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -262,7 +270,7 @@ func (p *tab) consoleMessages() string {
 	return out
 }
 
-// saveScreenshot writes a picture of the whole page into the directory PICKET_SHOTS, where there is one: to look at it.
+// saveScreenshot saves an image of the whole page for manual inspection, if PICKET_SHOTS names a directory.
 func (p *tab) saveScreenshot(name string) {
 	p.t.Helper()
 	if dir := os.Getenv("PICKET_SHOTS"); dir != "" {

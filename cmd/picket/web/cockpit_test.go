@@ -24,7 +24,8 @@ import (
 
 const cockpitWS = "/usr/lib/cockpit/cockpit-ws"
 
-// installCockpitPackage lays the package out as `make install` does, with another socket.
+// installCockpitPackage installs the Cockpit package in dir as "make install" does, but with a different path
+// for the control socket.
 func installCockpitPackage(t testing.TB, dir, socket string) {
 	t.Helper()
 	if err := os.MkdirAll(dir, 0o755); err != nil {
@@ -45,7 +46,7 @@ func installCockpitPackage(t testing.TB, dir, socket string) {
 	}
 }
 
-// Operate and Check make the scene do what the buttons of the Cockpit page ask for.
+// Operate executes the operations that the buttons of the Cockpit page send. It refuses those for the group db.
 func (s *fakeCluster) Operate(_ context.Context, op control.Operation) (control.Answer, error) {
 	if op.Group == "db" {
 		return control.Answer{}, control.Refused("REFUSED", "db is not to be touched", "ask its owner")
@@ -64,13 +65,14 @@ func (s *fakeCluster) Check(control.Operation) *control.Error { return nil }
 
 func (s *fakeCluster) ForOperators(string) bool { return false }
 
-// TestCockpit shows the page in a real Cockpit, whose own bridge speaks to the control socket, and moves a group there.
+// TestCockpit loads the page in a real Cockpit, whose own bridge connects to the control socket, and checks
+// that its buttons move a group.
 func TestCockpit(t *testing.T) {
 	if _, err := os.Stat(cockpitWS); err != nil {
 		t.Skip("Cockpit is not installed (apt-get install cockpit-ws cockpit-bridge): its page is not tested")
 	}
 	home := t.TempDir()
-	run, err := os.MkdirTemp("", "pkt-") // a short path: a socket's name has 107 bytes
+	run, err := os.MkdirTemp("", "pkt-") // The path must be short, because a socket path is limited to 107 bytes.
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -125,7 +127,7 @@ func TestCockpit(t *testing.T) {
 		p.waitFor(name+" can be pressed", `(() => { const b = [...document.querySelectorAll("`+in+` button")].find((b) => b.innerText === "`+name+`");
 			b?.click(); return b })()`)
 	}
-	press("#groups .open", "Move") // of db, the first
+	press("#groups .open", "Move") // The open row is db, which is listed first.
 	p.saveScreenshot("cockpit-question")
 	press("dialog", "Move")
 	p.waitFor("a refusal is told in the daemon's words", `document.querySelector("dialog").innerText.includes("The operation was not performed. db is not to be touched; ask its owner")`)

@@ -11,7 +11,7 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 )
 
-// update changes the cluster and tells it as an event.
+// update applies f to the cluster's status, and emits an event with the given text.
 func (s *fakeCluster) update(f func(*control.Status), text string) {
 	s.mu.Lock()
 	f(&s.status)
@@ -20,7 +20,7 @@ func (s *fakeCluster) update(f func(*control.Status), text string) {
 	s.Append(control.Event{Time: time.Now(), Kind: "group", Text: text})
 }
 
-// degradedCluster is a cluster whose node2 has lost its power together with its BMC.
+// degradedCluster returns a cluster in which node2 and its BMC have lost power together.
 func degradedCluster(nodes, groups int) *fakeCluster {
 	s := healthyCluster(nodes, groups)
 	const why = "node2 does not answer on any link; fencing of node2 is not confirmed: BMC at 10.20.30.102:623 does not answer; check -H and -p, the cable, and that IPMI over LAN is enabled"
@@ -91,7 +91,7 @@ func degradedCluster(nodes, groups int) *fakeCluster {
 	return s
 }
 
-// clusterWithoutQuorum is a cluster as its last node sees it.
+// clusterWithoutQuorum returns a cluster as its last remaining node sees it.
 func clusterWithoutQuorum() *fakeCluster {
 	s := healthyCluster(3, 6)
 	x := &s.status

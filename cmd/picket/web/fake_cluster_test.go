@@ -12,7 +12,8 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 )
 
-// fakeCluster is a cluster that is what a test says. Of a backend it has what the page asks for.
+// fakeCluster is a control.Backend whose state a test sets directly. It implements only the methods that the
+// page needs.
 type fakeCluster struct {
 	control.Backend
 	*control.EventLog
@@ -63,14 +64,14 @@ func (s *fakeCluster) Simulate(_ context.Context, q control.SimulateQuery) (cont
 	}, nil
 }
 
-// newControlServer answers as the control socket does.
+// newControlServer returns a server for the control API of s, which is closed when the test ends.
 func (s *fakeCluster) newControlServer(t testing.TB) *control.Server {
 	srv := control.NewServer(s, slog.New(slog.DiscardHandler), control.Options{})
 	t.Cleanup(func() { _ = srv.Close(context.Background()) })
 	return srv
 }
 
-// healthyCluster is a cluster in which all is well.
+// healthyCluster returns a healthy cluster with the given numbers of nodes and groups.
 func healthyCluster(nodes, groups int) *fakeCluster {
 	now := time.Now()
 	ago := func(d time.Duration) time.Time { return now.Add(-d) }

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// FuzzToken: whatever a browser sends as a token or as half of a login, it opens nothing that was not signed for that
-// use.
+// FuzzToken checks that no input is accepted as a token, or as half of a session or pass, unless it was signed
+// for that purpose.
 func FuzzToken(f *testing.F) {
 	keys := Keys(func() []Key { return []Key{{ID: 1, Secret: testSecret}} })
 	end := time.Date(2100, 1, 1, 0, 0, 0, 0, time.UTC)

@@ -15,17 +15,20 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// Bounds of the page that the daemon serves to the network. The daemon has realtime priority, so whatever anybody can
-// make it do is bounded: a handshake costs it a fraction of a millisecond.
+// These constants limit the connections to the web UI that the daemon serves to the network. The daemon runs
+// with real-time priority, so all work that an unauthenticated client can cause must be bounded. A TLS
+// handshake costs a fraction of a millisecond.
 const (
-	MaxConns     = 64 // all together
-	MaxPerClient = 16 // of one address; a browser opens six
+	MaxConns     = 64 // in total
+	MaxPerClient = 16 // per client address; a browser opens six
 )
 
-// rateLimiter delays what comes too fast: after a burst it lets one through every pace.
+// rateLimiter delays its callers. After a burst of rateBurst calls, it lets one call proceed per rateInterval.
 type rateLimiter struct {
-	mu   sync.Mutex
-	next time.Time // when the next one is let through, burst times pace later at the most
+	mu sync.Mutex
+	// next is the time at which the most recent call was allowed to proceed. It is kept at most rateBurst
+	// intervals in the past, which limits the burst.
+	next time.Time
 }
 
 const (
@@ -33,6 +36,7 @@ const (
 	rateBurst    = 64
 )
 
+// wait blocks until the caller may proceed.
 func (p *rateLimiter) wait() {
 	p.mu.Lock()
 	now := time.Now()
@@ -45,11 +49,13 @@ func (p *rateLimiter) wait() {
 	time.Sleep(d)
 }
 
-// ServeHTTPS serves the page over HTTPS until ctx ends, or the listener fails. cert makes a certificate, and a new one when a
-// third of its lifetime is left, or when issuer names another CA.
+// ServeHTTPS serves site over HTTPS on ln until ctx is done or the listener fails. It calls cert to obtain a
+// certificate, and calls it again when only a third of the certificate's lifetime remains or when issuer
+// returns a different CA generation.
 func ServeHTTPS(ctx context.Context, ln net.Listener, site *Site, cert func(now time.Time) (tls.Certificate, error), issuer func() uint32) error {
 	srv := newHTTPServer(site, site.Log)
-	srv.TLSNextProto = map[string]func(*http.Server, *tls.Conn, http.Handler){} // HTTP/1.1 will do, and is simpler to bound
+	// Disable HTTP/2. HTTP/1.1 is sufficient and easier to limit.
+	srv.TLSNextProto = map[string]func(*http.Server, *tls.Conn, http.Handler){}
 	defer context.AfterFunc(ctx, func() { srv.Close() })()
 	certs := &certCache{issue: cert, issuer: issuer, now: site.now, log: site.Log}
 	conf := &tls.Config{MinVersion: tls.VersionTLS13, NextProtos: []string{"http/1.1"}, GetCertificate: certs.get}
@@ -57,7 +63,7 @@ func ServeHTTPS(ctx context.Context, ln net.Listener, site *Site, cert func(now 
 	return srv.Serve(tls.NewListener(control.LimitClients(&rateLimitedListener{Listener: ln}, MaxPerClient, MaxConns, connClientKey), conf))
 }
 
-// certCache keeps the certificate until it has to be renewed.
+// certCache caches the server certificate until it needs to be renewed.
 type certCache struct {
 	issue         func(time.Time) (tls.Certificate, error)
 	issuer        func() uint32
@@ -65,9 +71,10 @@ type certCache struct {
 	log           *slog.Logger
 	mu            sync.Mutex
 	current       *tls.Certificate
-	currentIssuer uint32 // its issuer
+	currentIssuer uint32 // the CA generation that issued current
 }
 
+// get implements tls.Config.GetCertificate. If a renewal fails, it keeps using the old certificate.
 func (r *certCache) get(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -89,13 +96,13 @@ func (r *certCache) get(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 	return r.current, nil
 }
 
-// rateLimitedListener accepts connections at a steady pace.
+// rateLimitedListener limits the rate at which a listener accepts connections.
 type rateLimitedListener struct {
 	net.Listener
 	limiter rateLimiter
 }
 
-// Accept waits for the pace, and then for a connection.
+// Accept waits for the rate limiter and then for the next connection.
 func (l *rateLimitedListener) Accept() (net.Conn, error) {
 	l.limiter.wait()
 	return l.Listener.Accept()
@@ -103,7 +110,8 @@ func (l *rateLimitedListener) Accept() (net.Conn, error) {
 
 func connClientKey(c net.Conn) netip.Addr { return clientKey(parseHostIP(c.RemoteAddr().String())) }
 
-// parseHostIP is the IP address of ADDRESS:PORT or ADDRESS, and the zero one for anything else.
+// parseHostIP returns the IP address in a string of the form ADDRESS:PORT or ADDRESS. It returns the zero
+// address for any other string.
 func parseHostIP(text string) netip.Addr {
 	if at, err := netip.ParseAddrPort(text); err == nil {
 		return at.Addr().Unmap()
@@ -112,7 +120,8 @@ func parseHostIP(text string) netip.Addr {
 	return ip.Unmap()
 }
 
-// clientKey is an address, and of IPv6 the /64 network: one customer has all addresses in it.
+// clientKey returns the address that identifies a client. For IPv6 this is the /64 network, because a single
+// customer controls all addresses in it.
 func clientKey(ip netip.Addr) netip.Addr {
 	if ip.Is6() {
 		if p, err := ip.WithZone("").Prefix(64); err == nil {

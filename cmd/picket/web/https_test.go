@@ -23,7 +23,7 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// startTrustingBrowser starts a browser that has imported the CA of a new cluster.
+// startTrustingBrowser creates the CA of a new cluster, and starts a browser that has imported it.
 func startTrustingBrowser(t *testing.T) (*chromium, pki.CA) {
 	t.Helper()
 	certutil, err := exec.LookPath("certutil")
@@ -54,7 +54,7 @@ func startTrustingBrowser(t *testing.T) (*chromium, pki.CA) {
 	return startChromium(t, home), ca
 }
 
-// startHTTPSServer serves a site as a node does, until stop.
+// startHTTPSServer serves a site as a node does, until stop is called or the test ends.
 func startHTTPSServer(t *testing.T, ca pki.CA, s *Site, at netip.AddrPort) (stop func()) {
 	s.Secure, s.API = true, CacheAndLimit(s.API)
 	ctx, cancel := context.WithCancel(wait.Context(t, 10*browserTimeout))
@@ -82,8 +82,8 @@ func startHTTPSServer(t *testing.T, ca pki.CA, s *Site, at netip.AddrPort) (stop
 	return stop
 }
 
-// TestPageHTTPS: a real browser that has imported the cluster's CA shows the page without a warning, logs in by the
-// token in the address, and does not believe the CA for a site of the world.
+// TestPageHTTPS checks that a real browser that has imported the cluster's CA shows the page without a warning,
+// logs in with the token in the URL, and rejects the certificate for a name that it does not contain.
 func TestPageHTTPS(t *testing.T) {
 	c, ca := startTrustingBrowser(t)
 	s := newTestSite(healthyCluster(3, 3), t)
@@ -96,8 +96,9 @@ func TestPageHTTPS(t *testing.T) {
 	p.waitFor("a name that the certificate does not have is refused", `document.body.innerText.includes("ERR_CERT")`)
 }
 
-// TestPageLinksToOtherNodes: when its node dies, the page leads to that of another node with the same login: where it is open,
-// and where it is opened only then, be it that the node refuses or that it says nothing.
+// TestPageLinksToOtherNodes checks that, when its node fails, the page links to another node and carries the
+// login over. It covers a page that is already open, and a page that is opened afterwards while the node either
+// refuses connections or accepts them without responding.
 func TestPageLinksToOtherNodes(t *testing.T) {
 	c, ca := startTrustingBrowser(t)
 	first := netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), freeport.Find(t))
@@ -125,7 +126,7 @@ func TestPageLinksToOtherNodes(t *testing.T) {
 	followLink := func(name string, logins int32) {
 		t.Helper()
 		p.waitFor("the death is told", `document.querySelector(".silent")?.innerText.includes("node1 is not responding")`)
-		p.expectTexts("h1", "node1 is not responding") // and not that all is well
+		p.expectTexts("h1", "node1 is not responding") // The headline must no longer claim that the cluster is healthy.
 		p.expectTexts(".silent a", "node3")
 		p.checkLayout(name)
 		p.mustEval(`document.querySelector(".silent a").click()`)
@@ -133,7 +134,7 @@ func TestPageLinksToOtherNodes(t *testing.T) {
 		if got := carried.Load(); got != logins {
 			t.Errorf("%s: %d logins were carried, want %d", name, got, logins)
 		}
-		p.mustEval(`localStorage.clear()`) // so that the next time proves something
+		p.mustEval(`localStorage.clear()`) // Otherwise the next round would reuse this session and prove nothing.
 		p.send("Page.close", nil, nil)
 	}
 	followLink("gone", 1)

@@ -10,15 +10,16 @@ import (
 	"time"
 )
 
-// ListenLocal serves the page on loopback for the one who started it, with a token of its own, until ctx ends. port 0 takes a
-// free one. url is where to open it.
+// ListenLocal prepares to serve the web UI on the loopback address for the user who started it, with a signing
+// key that exists only for this run. If port is 0, it picks a free port. It returns the URL to open, which
+// contains a login token, and a function that serves requests until ctx is done.
 func ListenLocal(ctx context.Context, api http.Handler, port int, log *slog.Logger) (url string, serve func() error, err error) {
 	ln, err := net.Listen("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(port)))
 	if err != nil {
 		return "", nil, err
 	}
 	secret := make([]byte, 32)
-	_, _ = rand.Read(secret) // it never fails
+	_, _ = rand.Read(secret) // crypto/rand never fails.
 	keys := Keys(func() []Key { return []Key{{ID: 1, Secret: secret}} })
 	site := &Site{Keys: keys, API: api, Names: []string{"localhost"}, Log: log}
 	srv := newHTTPServer(site, log)
@@ -33,10 +34,10 @@ func ListenLocal(ctx context.Context, api http.Handler, port int, log *slog.Logg
 	return "http://" + ln.Addr().String() + "/#" + keys.Token(time.Now().AddDate(1, 0, 0)), serve, nil
 }
 
-// Bounds of a request.
+// These constants limit each request.
 const (
-	ioTimeout      = 5 * time.Second // to send one, and for a part of its answer
-	maxHeaderBytes = 8 << 10         // bytes
+	ioTimeout      = 5 * time.Second // for reading a request or writing part of a response
+	maxHeaderBytes = 8 << 10
 )
 
 func newHTTPServer(h http.Handler, log *slog.Logger) *http.Server {

@@ -13,21 +13,26 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// Login is one attempt to log in. It holds nothing of what the browser sent.
+// Login describes one login attempt. It contains no data that the browser supplied.
 type Login struct {
-	From    netip.Addr
+	// From is the client's address.
+	From netip.Addr
+	// Refused is true if the attempt failed.
 	Refused bool
-	// Carried says that it came from the page of another node, and not with a token.
+	// Carried is true if the browser presented a pass from another node's page instead of a token.
 	Carried bool
-	// ID names a good one, By is who made it, and Until is when it ends.
+	// ID identifies a valid login, and By is the user who created it.
 	ID, By string
-	Until  time.Time
-	// Untold is how many like it, good or refused, were left out since the last one that was told.
+	// Until is the time at which the login expires.
+	Until time.Time
+	// Untold is the number of attempts with the same outcome (accepted or refused) that rate limiting has
+	// suppressed since the last one that was reported.
 	Untold int
 }
 
-// So many logins are told at once, and then one in each pause. A stranger who never stops thus needs half a year to
-// fill a node's events, and hides no good login.
+// These constants limit how often login attempts are reported: a burst at first, and then one per interval. An
+// attacker who never stops therefore needs half a year to fill a node's event log. Refusals have a separate
+// limit, so that they cannot hide a successful login.
 const (
 	loginReportBurst      = 20
 	loginReportInterval   = 10 * time.Minute
@@ -35,19 +40,22 @@ const (
 	refusalReportInterval = time.Hour
 )
 
-// reportLimiter lets a few things be told at once, then one in each pause, and counts the others.
+// reportLimiter is a token bucket that allows a burst of reports and then one per interval. It counts the
+// reports that it suppresses.
 type reportLimiter struct {
 	mu         sync.Mutex
-	refilledAt time.Time // when all that was used is back
+	refilledAt time.Time // when the bucket will be full again
 	suppressed int
 }
 
-// allow reports whether one more may be told now, and how many were not since the last.
+// allow reports whether another report is allowed now. If so, it also returns the number of reports that it has
+// suppressed since the last allowed one.
 func (a *reportLimiter) allow(now time.Time, burst int, interval time.Duration) (suppressed int, ok bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	window := time.Duration(burst) * interval
-	if a.refilledAt.Before(now) || a.refilledAt.Sub(now) > window { // the latter where the clock was set back
+	// The second condition holds if the clock has jumped backward.
+	if a.refilledAt.Before(now) || a.refilledAt.Sub(now) > window {
 		a.refilledAt = now
 	}
 	if a.refilledAt.Add(interval).Sub(now) > window {
@@ -59,6 +67,7 @@ func (a *reportLimiter) allow(now time.Time, burst int, interval time.Duration) 
 	return suppressed, true
 }
 
+// reportLogin passes l to s.Tell, or logs it, unless the rate limit suppresses it.
 func (s *Site) reportLogin(l Login) {
 	var ok bool
 	if l.Refused {
@@ -77,8 +86,10 @@ func (s *Site) reportLogin(l Login) {
 	}
 }
 
-// cookieName differs by port, since cookies do not (RFC 6265, 8.5): two clusters may be looked at through two tunnels.
-// The prefix has the browser refuse it from anywhere but this host, and without TLS (RFC 6265bis, 4.1.3.2).
+// cookieName returns the name of the session cookie. The name includes the port, because browsers do not
+// separate cookies by port (RFC 6265, 8.5) and a user may view two clusters through two tunnels. With HTTPS,
+// the __Host- prefix makes the browser accept the cookie only from this host and only over TLS (RFC 6265bis,
+// 4.1.3.2).
 func (s *Site) cookieName(r *http.Request) string {
 	_, port, err := net.SplitHostPort(r.Host)
 	if err != nil {
@@ -102,7 +113,8 @@ func (s *Site) newCookie(name, value string, end time.Time) *http.Cookie {
 	return &http.Cookie{Name: name, Value: value, Path: "/", Expires: end, Secure: s.Secure, HttpOnly: true, SameSite: http.SameSiteStrictMode}
 }
 
-// handleLogin takes a token or a pass, and gives both halves of a login.
+// handleLogin serves /login. It exchanges a token or a pass for the two halves of a session: a cookie, and a
+// value in the response body.
 func (s *Site) handleLogin(w http.ResponseWriter, r *http.Request) {
 	token, _ := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
 	from, carried := parseHostIP(r.RemoteAddr), strings.Contains(token, passSeparator)
@@ -125,7 +137,7 @@ func (s *Site) handleLogin(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// authenticate returns the login of a request, and whether it counts now.
+// authenticate returns the claim of the request's session, and reports whether that session is currently valid.
 func (s *Site) authenticate(r *http.Request) (claim, bool) {
 	c, ok := s.Keys.verifySession(s.sessionCookie(r), r.Header.Get(sessionHeader), s.now())
 	if ok && s.Admit != nil {
@@ -134,10 +146,11 @@ func (s *Site) authenticate(r *http.Request) (claim, bool) {
 	return c, ok
 }
 
-// loginRecheckInterval is how often the login of an answer that goes on is looked at.
+// loginRecheckInterval is how often the login is checked again during a long-running response.
 const loginRecheckInterval = time.Second
 
-// serveAPIWhileLoggedIn answers a request of the API, and ends the answer with its login: a stream of events has no other end.
+// serveAPIWhileLoggedIn passes a request to the API, and cancels it when its login expires or is revoked. An
+// event stream would otherwise continue indefinitely.
 func (s *Site) serveAPIWhileLoggedIn(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithCancel(r.Context())
 	var wg sync.WaitGroup

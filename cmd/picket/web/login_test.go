@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// TestLoginReporting: each login is told with where it came from. A stranger who never stops is told of once in an hour,
-// with a count, and hides no good login.
+// TestLoginReporting checks that each login is reported with its source address. A client that keeps failing is
+// reported once an hour with a count, and does not suppress reports of successful logins.
 func TestLoginReporting(t *testing.T) {
 	s := newTestSite(healthyCluster(3, 3), t)
 	now := time.Date(2026, 3, 1, 3, 0, 0, 0, time.UTC)
@@ -47,8 +47,8 @@ func TestLoginReporting(t *testing.T) {
 	}
 }
 
-// TestPass: a pass makes a login at another node only with both its halves, from the client that it was given to, and
-// no longer than the login that it came from.
+// TestPass checks that another node accepts a pass only with both of its halves, only from the client to which
+// it was issued, and only while the original login is valid.
 func TestPass(t *testing.T) {
 	a, b := newTestSite(healthyCluster(3, 3), t), newTestSite(healthyCluster(3, 3), t)
 	now := time.Date(2026, 3, 1, 3, 0, 0, 0, time.UTC)
@@ -110,8 +110,9 @@ func TestPass(t *testing.T) {
 	}
 }
 
-// TestPeerLinks: of a node's addresses the browser is given the one beside that by which it came. A node that is silent
-// keeps its address; one that has ceased to serve the page, or is no more in the cluster, is not offered.
+// TestPeerLinks checks that each link uses the node's address that is nearest to the one that the browser used.
+// An unresponsive node keeps its address, whereas a node that has stopped serving the web UI or has left the
+// cluster is not offered.
 func TestPeerLinks(t *testing.T) {
 	at := func(list ...string) (out []netip.AddrPort) {
 		for _, a := range list {

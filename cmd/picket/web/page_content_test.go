@@ -14,7 +14,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// openCluster serves a scene and loads it, until the test ends.
+// openCluster serves a cluster until the test ends, and opens its page.
 func (c *chromium) openCluster(s *fakeCluster) *tab {
 	c.t.Helper()
 	address, stop := serveLocal(c.t, s)
@@ -22,8 +22,9 @@ func (c *chromium) openCluster(s *fakeCluster) *tab {
 	return c.openLoaded(address)
 }
 
-// TestPageSummary: the top says the cause, whether somebody must act, and what to do; the command that can destroy data is
-// marked and steps back; what a headline tells is not told again.
+// TestPageSummary checks that the summary at the top gives the cause, whether the operator must act, and what
+// to do. A command that can destroy data must be labeled and less prominent, and the page must not repeat what
+// a headline already says.
 func TestPageSummary(t *testing.T) {
 	c := startChromium(t, t.TempDir())
 	s := degradedCluster(3, 3)
@@ -73,7 +74,8 @@ func TestPageSummary(t *testing.T) {
 	p.checkLayout("no-majority")
 }
 
-// TestPageOfOlderDaemon: without headlines the top is made of the troubles.
+// TestPageOfOlderDaemon checks that the page builds its summary from the status's troubles if the daemon sends
+// no headlines.
 func TestPageOfOlderDaemon(t *testing.T) {
 	c := startChromium(t, t.TempDir())
 	for want, s := range map[string]*fakeCluster{"✓ The cluster is healthy": healthyCluster(3, 3), "db is DOWN": degradedCluster(3, 3), "web is not served by node1": clusterWithoutQuorum()} {
@@ -87,8 +89,9 @@ func TestPageOfOlderDaemon(t *testing.T) {
 	}
 }
 
-// TestPageFoldsRows: a dead node comes first, then each trouble once, then one row for all that runs. A fold opens, and what
-// is in it is found. A few groups are not folded.
+// TestPageFoldsRows checks that a failed node comes first, followed by one row for each problem and one row for
+// all running groups. A folded row can be expanded, and the search finds the groups inside it. A small number
+// of groups is not folded.
 func TestPageFoldsRows(t *testing.T) {
 	c := startChromium(t, t.TempDir())
 	const rows = ":is(#nodes, #groups) .summary"
@@ -121,7 +124,9 @@ func TestPageFoldsRows(t *testing.T) {
 	p.expectTexts("#groups .summary", "customer-42 ✓ running node3 192.168.60.141 ip:192.168.60.141 systemd:customer-42")
 }
 
-// TestPageReplicas: a group whose copy is behind is not shown as well, and opens to who has what. Clones have no owner to show.
+// TestPageReplicas checks that a group with a lagging replica is not shown as healthy, and that its row expands
+// to show the state of each replica. A group of clones lists all nodes on which it runs instead of an active
+// node.
 func TestPageReplicas(t *testing.T) {
 	s := healthyCluster(3, 2)
 	s.status.Groups[0].RunsOn = []string{"node1", "node3"}
@@ -137,8 +142,9 @@ func TestPageReplicas(t *testing.T) {
 	p.checkLayout("copies")
 }
 
-// TestPageFoldsEvents: what has one cause is one line with a count, which opens, and stays open while more come. What
-// came long before, and what has no cause in common, stands by itself.
+// TestPageFoldsEvents checks that events with the same cause share one row with a count, which can be expanded
+// and stays open as more events arrive. Much older events, and events without a common cause, have rows of
+// their own.
 func TestPageFoldsEvents(t *testing.T) {
 	s := healthyCluster(3, 3)
 	s.EventLog = control.NewEventLog(100)
@@ -173,8 +179,8 @@ func TestPageFoldsEvents(t *testing.T) {
 	p.waitFor("what is folded is found", `!document.querySelector("#events .fold") && document.querySelector("#events .row").innerText.includes("app-12")`)
 }
 
-// TestPageForScreenReaders: what the browser hands to a screen reader has landmarks with names and an outline of
-// headings, and a change of the trouble is said, but not each second that it counts.
+// TestPageForScreenReaders checks that the accessibility tree has named landmarks and an outline of headings. A
+// change of the problem must be announced, but not each update of its duration.
 func TestPageForScreenReaders(t *testing.T) {
 	s := degradedCluster(3, 60)
 	p := startChromium(t, t.TempDir()).openCluster(s)

@@ -18,7 +18,7 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// serveLocal serves a cluster as picket web does, until stop.
+// serveLocal serves a cluster as "picket web" does, until stop is called.
 func serveLocal(t testing.TB, s *fakeCluster) (address string, stop func()) {
 	t.Helper()
 	ctx, stop := context.WithCancel(wait.Context(t, 10*browserTimeout))
@@ -30,12 +30,12 @@ func serveLocal(t testing.TB, s *fakeCluster) (address string, stop func()) {
 	return address, stop
 }
 
-// hostileTexts is what somebody may write who wants a text to be more than that.
+// hostileTexts lists strings that attempt to inject markup or scripts, or to break the layout.
 var hostileTexts = []string{`<img src=x onerror="window.pwned=1">`, `<script>window.pwned=1</script>`, `javascript:window.pwned=1`,
 	`"><svg onload=window.pwned=1>`, `https://evil.example/x`, "a\u202egnp.exe", `{{constructor.constructor('window.pwned=1')()}}`,
 	strings.Repeat("W", 200)}
 
-// hostileCluster has such texts wherever the cluster hands on what others wrote.
+// hostileCluster returns a cluster that has hostileTexts in every field that can contain external text.
 func hostileCluster() *fakeCluster {
 	s := degradedCluster(3, 12)
 	x := &s.status
@@ -66,7 +66,7 @@ func hostileCluster() *fakeCluster {
 	return s
 }
 
-// openLoaded loads a page that has logged in.
+// openLoaded opens the page at address, and waits until it has logged in and shows the cluster.
 func (c *chromium) openLoaded(address string) *tab {
 	c.t.Helper()
 	p := c.openTab(address)
@@ -74,7 +74,7 @@ func (c *chromium) openLoaded(address string) *tab {
 	return p
 }
 
-// openExpanded is loaded, and opens some of the rows.
+// openExpanded is like openLoaded, but also expands some of the rows.
 func (c *chromium) openExpanded(address string) *tab {
 	c.t.Helper()
 	p := c.openLoaded(address)
@@ -92,7 +92,7 @@ func (p *tab) mustEval(js string) {
 	}
 }
 
-// texts are what the elements of a selector say, each in one line.
+// texts returns the text of each element that matches selector, collapsed to a single line.
 func (p *tab) texts(selector string) (out []string) {
 	p.t.Helper()
 	if err := p.eval(fmt.Sprintf(`[...document.querySelectorAll(%q)].map((x) => x.innerText.replace(/\s+/g, " ").trim())`, selector), &out); err != nil {
@@ -101,7 +101,8 @@ func (p *tab) texts(selector string) (out []string) {
 	return out
 }
 
-// expectTexts fails unless the elements of a selector begin with these texts, and there are no more.
+// expectTexts checks that one element matches selector for each wanted text, and that the element's text begins
+// with it.
 func (p *tab) expectTexts(selector string, want ...string) {
 	p.t.Helper()
 	if got := p.texts(selector); !slices.EqualFunc(got, want, strings.HasPrefix) {
@@ -109,7 +110,8 @@ func (p *tab) expectTexts(selector string, want ...string) {
 	}
 }
 
-// checkLayout fails where the page is wider than the window.
+// checkLayout checks the page at phone and desktop widths in both color schemes. The page must fit the window,
+// its column headings must not wrap, and its colors must follow the scheme.
 func (p *tab) checkLayout(name string) {
 	p.t.Helper()
 	for _, width := range []int{360, 1200} {
@@ -135,14 +137,15 @@ func (p *tab) checkLayout(name string) {
 	}
 }
 
-// brightness is how light a colour is, as a sum of its parts.
+// brightness returns the sum of the components of a CSS color in rgb() notation.
 func brightness(rgb string) int {
 	var r, g, b int
 	_, _ = fmt.Sscanf(rgb, "rgb(%d, %d, %d)", &r, &g, &b)
 	return r + g + b
 }
 
-// checkNoForeignRequestsOrErrors fails where the page asked anybody but its own server, or had something to complain of.
+// checkNoForeignRequestsOrErrors checks that the page sent requests only to the server at address, and that it
+// produced no exceptions or log entries.
 func (p *tab) checkNoForeignRequestsOrErrors(address string) {
 	p.t.Helper()
 	own, err := url.Parse(address)
@@ -175,8 +178,8 @@ func (p *tab) checkNoForeignRequestsOrErrors(address string) {
 	}
 }
 
-// TestPage looks at the page in a browser: 3 and 100 groups, on a phone and on a desk, light and dark; it asks nobody
-// else, and nothing that others wrote becomes more than text.
+// TestPage checks the page in a browser with 3 and 100 groups, at phone and desktop widths, and in light and
+// dark mode. The page must not contact any other server, and must never interpret external text as markup.
 func TestPage(t *testing.T) {
 	c, shadow := startChromium(t, t.TempDir()), healthyCluster(3, 3)
 	shadow.status.Shadow = true
@@ -211,8 +214,8 @@ func TestPage(t *testing.T) {
 	}
 }
 
-// TestPageUpdatesLive: a change of the cluster is seen without being asked for, what somebody has opened stays open, and a
-// node that does not answer any more is told, with the age of what is shown.
+// TestPageUpdatesLive checks that the page shows changes without being reloaded, keeps expanded rows open, and
+// reports when its node stops responding.
 func TestPageUpdatesLive(t *testing.T) {
 	c := startChromium(t, t.TempDir())
 	s := healthyCluster(3, 100)

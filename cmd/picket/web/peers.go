@@ -9,37 +9,41 @@ import (
 	"time"
 )
 
-// Peer is what another node says of its page.
+// Peer describes where another node serves the web UI.
 type Peer struct {
+	// Node is the node's name.
 	Node string
-	// At is where it serves the page; empty where it does not.
+	// At lists the addresses at which the node serves the web UI. It is empty if the node does not serve it.
 	At []netip.AddrPort
-	// Silent says that it did not answer.
+	// Silent is true if the node did not respond to the query.
 	Silent bool
 }
 
-// peerCacheTTL is how long the answers of the other nodes are kept for all readers.
+// peerCacheTTL is how long the responses of the other nodes are cached for all clients.
 const peerCacheTTL = 5 * time.Second
 
-// PeerCache knows where the other nodes serve the page. They are asked only while somebody looks at this one.
+// PeerCache caches the addresses at which the other nodes serve the web UI. It queries them only on demand,
+// while a browser has this node's page open.
 type PeerCache struct {
-	// Self is the name of this node. Ask asks each of the others.
+	// Self is the name of this node.
 	Self string
-	Ask  func(context.Context) []Peer
+	// Ask queries all other nodes.
+	Ask func(context.Context) []Peer
 
 	mu        sync.Mutex
 	fetchedAt time.Time
 	cached    []Peer
 }
 
-// list returns the other nodes. One that is silent keeps its addresses: it may be back when they are needed.
+// list returns the other nodes. A node that does not respond keeps its previous addresses, because it may be
+// back by the time they are needed.
 func (o *PeerCache) list(ctx context.Context) []Peer {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if time.Since(o.fetchedAt) < peerCacheTTL {
 		return o.cached
 	}
-	list := o.Ask(context.WithoutCancel(ctx)) // it is for the other readers, too
+	list := o.Ask(context.WithoutCancel(ctx)) // Other clients use the result too, so this client must not cancel it.
 	for i, x := range list {
 		if j := slices.IndexFunc(o.cached, func(k Peer) bool { return k.Node == x.Node }); x.Silent && j >= 0 {
 			list[i].At = o.cached[j].At
@@ -49,8 +53,9 @@ func (o *PeerCache) list(ctx context.Context) []Peer {
 	return list
 }
 
-// nearestAddress is the address that shares the longest prefix with the one by which the browser came: it is likely to be in a
-// network that the browser reaches.
+// nearestAddress returns the address in list that shares the longest prefix with to, the address through which
+// the browser reached this node. That address is the most likely to be reachable from the browser. list must
+// not be empty.
 func nearestAddress(list []netip.AddrPort, to netip.Addr) netip.AddrPort {
 	for bits := to.BitLen(); bits > 0; bits-- {
 		p, _ := to.Prefix(bits)
@@ -61,15 +66,16 @@ func nearestAddress(list []netip.AddrPort, to netip.Addr) netip.AddrPort {
 	return list[0]
 }
 
-// peerLink is the page of another node, as a browser is told of it.
+// peerLink is the link to another node's web UI, as it is sent to the browser.
 type peerLink struct {
 	Node   string `json:"node"`
 	URL    string `json:"url"`
 	Silent bool   `json:"silent,omitempty"`
 }
 
-// handleElsewhere tells a page that has logged in what it needs once this node is gone: where the others serve the page, and
-// a pass. The pass has two halves as the login has, a cookie and one for the page's storage.
+// handleElsewhere serves /elsewhere. It gives a logged-in page what it needs if this node fails: the URLs of
+// the other nodes, and a pass that carries the login over to them. Like a session, the pass has two halves, one
+// in a cookie and one for the page's local storage.
 func (s *Site) handleElsewhere(w http.ResponseWriter, r *http.Request, login claim) {
 	if s.Others == nil {
 		writeJSON(w, map[string]any{"others": []peerLink{}})

@@ -33,7 +33,8 @@ func forEachScriptLiteral(t *testing.T, f func(file, literal string)) {
 	}
 }
 
-// TestScriptsAvoidAlarmingPhrases covers the text of the page itself without a browser. TestHealthyPage checks a rendered page.
+// TestScriptsAvoidAlarmingPhrases checks the string literals of the page's scripts, without a browser.
+// TestHealthyPage checks a rendered page.
 func TestScriptsAvoidAlarmingPhrases(t *testing.T) {
 	forEachScriptLiteral(t, func(file, literal string) {
 		if literal != "dead" && alarmingPhrases.MatchString(literal) { // "dead" is the API's value for the state of a link.
@@ -42,7 +43,8 @@ func TestScriptsAvoidAlarmingPhrases(t *testing.T) {
 	})
 }
 
-// TestScriptsUseKnownReasonCodes catches a misspelled code, which would make the timeline silently miss an outage.
+// TestScriptsUseKnownReasonCodes checks that the scripts contain no misspelled reason code, which would make
+// the timeline silently miss an outage.
 func TestScriptsUseKnownReasonCodes(t *testing.T) {
 	known := map[string]bool{}
 	for _, e := range reason.All() {

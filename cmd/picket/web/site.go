@@ -1,5 +1,6 @@
-// Package web is the page to look at: status, groups, nodes, fences, forecasts and events in a browser. It asks nothing
-// but what the control socket answers to anybody who may read, and changes nothing.
+// Package web serves picket's read-only web UI, which shows the status, groups, nodes, fencing history, failure
+// simulations and events in a browser. It uses only requests that the control socket answers for any user with
+// read access, and it never changes the cluster.
 package web
 
 import (
@@ -19,7 +20,8 @@ import (
 //go:embed page/*.html page/*.css page/*.js page/*.svg
 var pageFS embed.FS
 
-// pageFiles are the files of the page, by their whole path: no other path is ever looked for.
+// pageFiles maps the full URL path of each static file to its content type. No other path is ever looked up in
+// pageFS.
 var pageFiles = map[string]string{
 	"/":                "text/html; charset=utf-8",
 	"/style.css":       "text/css; charset=utf-8",
@@ -38,42 +40,50 @@ var pageFiles = map[string]string{
 	"/icon.svg":        "image/svg+xml",
 }
 
-// apiPaths are the routes of the control socket that the page uses. All others (the cluster file, profiles) are not for
-// a browser.
+// apiPaths lists the routes of the control API that the page uses. All other routes, such as the cluster
+// configuration and profiles, are not available to a browser.
 var apiPaths = []string{"/v1/status", "/v1/why", "/v1/fence-history", "/v1/simulate", "/v1/events"}
 
-// contentSecurityPolicy has the browser run, load and connect to nothing but this page's own files: https://www.w3.org/TR/CSP3/
+// contentSecurityPolicy allows the browser to run, load and connect to nothing but this site. See
+// https://www.w3.org/TR/CSP3/.
 const contentSecurityPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 
-// Site serves the page, and what it asks for to those who have logged in.
+// Site is the http.Handler of the web UI. It serves the static files to everyone, and the API only to clients
+// that have logged in.
 type Site struct {
+	// Keys provides the keys that sign and verify logins.
 	Keys Keys
-	// Admit says of a login with a good signature whether it still counts, and who made it. Unless given, each does.
+	// Admit reports whether a correctly signed login is still valid, and returns the user who created it. If
+	// Admit is nil, every such login is valid until it expires.
 	Admit func(Grant) (by string, ok bool)
-	// API answers what the control socket answers.
+	// API handles the requests of the control API.
 	API http.Handler
-	// Names are the host names that are accepted beside any IP address. Other names are refused: an attacker can point
-	// his own name here, and a browser then takes his page for this one (DNS rebinding).
+	// Names lists the host names that are accepted in addition to any IP address. Other names are refused to
+	// prevent DNS rebinding, in which an attacker points a name at this server so that the browser treats the
+	// attacker's page as having the same origin.
 	Names []string
-	// Secure says that it is served over HTTPS.
+	// Secure is true if the site is served over HTTPS.
 	Secure bool
-	Log    *slog.Logger
-	// Now is the clock that logins end by; time.Now unless given.
+	// Log receives the site's log messages.
+	Log *slog.Logger
+	// Now returns the current time, which determines when logins expire. If it is nil, time.Now is used.
 	Now func() time.Time
-	// Tell is told of logins, good and refused, at a pace. Unless given, they go to Log.
+	// Tell is called for accepted and refused login attempts, at a limited rate. If it is nil, the attempts are
+	// written to Log.
 	Tell func(Login)
-	// Others are the other nodes that serve the page; nil where there are none.
+	// Others provides the other nodes that serve the web UI. It is nil if there are none.
 	Others *PeerCache
 
-	// anonymousLimiter slows down requests without a login.
+	// anonymousLimiter delays requests from clients that are not logged in.
 	anonymousLimiter             rateLimiter
 	loginReports, refusalReports reportLimiter
 }
 
-// sessionHeader carries the page's half of a login. A page of another origin cannot send it.
+// sessionHeader is the request header that carries the page's half of a session. A page from another origin
+// cannot send it.
 const sessionHeader = "X-Picket"
 
-// ServeHTTP checks a request and answers it.
+// ServeHTTP serves a request after checking its host, method, origin, path and login.
 func (s *Site) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	for k, v := range map[string]string{"Content-Security-Policy": contentSecurityPolicy, "X-Content-Type-Options": "nosniff",
 		"Cache-Control": "no-store", "Referrer-Policy": "no-referrer", "X-Frame-Options": "DENY",
@@ -105,7 +115,8 @@ func (s *Site) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case r.URL.Path == "/elsewhere":
 		s.handleElsewhere(w, r, login)
 	default:
-		// The request has been read whole. A deadline that stays would end whatever takes longer (control/DESIGN.md).
+		// The request has been read completely. If the read deadline remained, it would cancel any response
+		// that takes longer (see control/DESIGN.md).
 		_ = http.NewResponseController(w).SetReadDeadline(time.Time{})
 		s.serveAPIWhileLoggedIn(w, r)
 	}
@@ -122,7 +133,7 @@ func (s *Site) now() time.Time {
 	return time.Now()
 }
 
-// isKnownHost reports whether a Host header names this site: with one of its names, or by any IP address.
+// isKnownHost reports whether a Host header is one of s.Names or any IP address.
 func (s *Site) isKnownHost(host string) bool {
 	if h, _, err := net.SplitHostPort(host); err == nil {
 		host = h
@@ -133,8 +144,9 @@ func (s *Site) isKnownHost(host string) bool {
 	return slices.ContainsFunc(s.Names, func(n string) bool { return strings.EqualFold(n, strings.TrimSuffix(host, ".")) })
 }
 
-// isSameOrigin reports whether the browser says that a request comes from the page itself
-// (https://www.w3.org/TR/fetch-metadata/). The two halves of the login keep others out as well.
+// isSameOrigin reports whether a request comes from the page itself, according to the headers that the browser
+// sets (see https://www.w3.org/TR/fetch-metadata/). It accepts a request without those headers, because the two
+// halves of the session also keep other sites out.
 func (s *Site) isSameOrigin(r *http.Request) bool {
 	if site := r.Header.Get("Sec-Fetch-Site"); site != "" && site != "same-origin" {
 		return false

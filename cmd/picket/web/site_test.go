@@ -23,12 +23,12 @@ func newTestSite(s *fakeCluster, t testing.TB) *Site {
 	}
 }
 
-// testClient is a browser, as far as its requests go.
+// testClient sends requests to a Site as a browser would.
 type testClient struct {
 	t            testing.TB
 	site         *Site
 	cookie, half string
-	remoteAddr   string // ADDRESS:PORT, where it matters
+	remoteAddr   string // ADDRESS:PORT, or empty for a default
 }
 
 func (v *testClient) request(method, path string, header ...string) *http.Response {
@@ -68,8 +68,8 @@ func (v *testClient) login(token string) int {
 	return res.StatusCode
 }
 
-// TestGuards: who has not logged in, another site, another host's name, a change and a path that is none of the page's
-// are refused, with a sentence that says why.
+// TestGuards checks that the site refuses, with an explanatory error, requests without a login, cross-site
+// requests, unknown host names, attempts to change the cluster, and paths that are not part of the web UI.
 func TestGuards(t *testing.T) {
 	s := newTestSite(healthyCluster(3, 3), t)
 	in := &testClient{t: t, site: s}
@@ -95,7 +95,7 @@ func TestGuards(t *testing.T) {
 		{"the other half alone", &testClient{t: t, site: s, half: in.half}, "GET", "/v1/status", nil, 401},
 		{"another site's name", in, "GET", "/v1/status", []string{"Host", "evil.example:8080"}, 421},
 		{"another site's name for the page", in, "GET", "/", []string{"Host", "127.0.0.1.evil.example"}, 421},
-		{"its own name", in, "GET", "/v1/status", []string{"Host", "NODE1.picket"}, 401}, // the cookie is of another port
+		{"its own name", in, "GET", "/v1/status", []string{"Host", "NODE1.picket"}, 401}, // The cookie belongs to another port.
 		{"IPv6", out, "GET", "/", []string{"Host", "[fd00::1]:6942"}, 200},
 		{"another origin", in, "GET", "/v1/status", []string{"Origin", "https://evil.example"}, 403},
 		{"another port's page", in, "GET", "/v1/status", []string{"Origin", "http://127.0.0.1:9999"}, 403},
@@ -132,8 +132,8 @@ func TestGuards(t *testing.T) {
 	}
 }
 
-// TestTokens: a token opens the page until its end and no longer, each half of a login is good for itself only, and
-// with the key goes whatever it signed.
+// TestTokens checks that a token is valid only until it expires, that each half of a session is valid only for
+// its own purpose, and that removing a key invalidates everything that it signed.
 func TestTokens(t *testing.T) {
 	s := newTestSite(healthyCluster(3, 3), t)
 	now := time.Date(2026, 3, 1, 3, 0, 0, 0, time.UTC)
@@ -147,7 +147,7 @@ func TestTokens(t *testing.T) {
 		}
 	}
 	flipped := []byte(token)
-	for i := range flipped[:len(flipped)-1] { // the last letter has bits to spare
+	for i := range flipped[:len(flipped)-1] { // Skip the last character, which has unused bits.
 		was := flipped[i]
 		flipped[i] = "AB"[btoi(was == 'A')]
 		if code := v.login(string(flipped)); code != http.StatusUnauthorized {
@@ -170,7 +170,7 @@ func TestTokens(t *testing.T) {
 		t.Errorf("halves of two logins are answered %d", res.StatusCode)
 	}
 	keys := s.Keys
-	s.Keys = func() []Key { return []Key{{ID: 2, Secret: []byte("the next one")}, keys()[0]} } // a rotation is under way
+	s.Keys = func() []Key { return []Key{{ID: 2, Secret: []byte("the next one")}, keys()[0]} } // A key rotation is in progress.
 	if res := v.request("GET", "/v1/status"); res.StatusCode != http.StatusOK {
 		t.Errorf("with a second key: answered %d", res.StatusCode)
 	}
@@ -195,7 +195,8 @@ func btoi(b bool) int {
 	return 0
 }
 
-// TestServiceWorkerCachesAllFiles: a file that the service worker does not keep would be missed only when the node is dead.
+// TestServiceWorkerCachesAllFiles checks that worker.js lists every file of the page. An omission would
+// otherwise be noticed only after the node has failed.
 func TestServiceWorkerCachesAllFiles(t *testing.T) {
 	b, err := pageFS.ReadFile("page/worker.js")
 	if err != nil {

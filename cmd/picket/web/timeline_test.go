@@ -57,7 +57,7 @@ type availability struct {
 	Percentage string
 }
 
-// availability computes the history of a group from a time until status.AsOf.
+// availability computes the history of a group for the period between from and status.AsOf.
 func (p *tab) availability(events []control.Event, status control.Status, group string, from time.Time) (out availability) {
 	p.t.Helper()
 	input, err := json.Marshal([]any{events, status, group, from.UnixMilli(), status.AsOf.UnixMilli()})
@@ -74,6 +74,8 @@ func (p *tab) availability(events []control.Event, status control.Status, group 
 	return out
 }
 
+// TestAvailability checks the periods, incidents and percentage that availability.js computes, both for
+// constructed events and for events recorded from a real cluster.
 func TestAvailability(t *testing.T) {
 	p := startChromium(t, t.TempDir()).openCluster(healthyCluster(3, 1))
 	origin := time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC)
@@ -236,7 +238,7 @@ func TestAvailability(t *testing.T) {
 	}
 	reported := recorded.Status.Lately
 	recorded.Status.Lately = nil
-	near := func(a, b int64) bool { return max(a-b, b-a) <= 1 } // JavaScript truncates times to milliseconds.
+	near := func(a, b int64) bool { return max(a-b, b-a) <= 1 } // The browser truncates times to milliseconds.
 	for _, want := range reported {
 		got := p.availability(recorded.Events, recorded.Status, want.Group, want.Time.Add(-time.Millisecond)).Incidents
 		if len(got) == 0 || !near(got[0].DownMS, want.DownMS) || !near(got[0].MostMS, want.MostMS) || (got[0].Kind == "switchover") != want.Planned {
@@ -245,7 +247,8 @@ func TestAvailability(t *testing.T) {
 	}
 }
 
-// recoveredCluster is a healthy cluster that was set up 50 minutes ago and has since had a switchover and a failover.
+// recoveredCluster returns a healthy cluster that was set up 50 minutes ago and has since had a switchover and
+// a failover.
 func recoveredCluster() *fakeCluster {
 	s := healthyCluster(3, 2)
 	now := time.Now()
@@ -302,7 +305,8 @@ func TestTimeline(t *testing.T) {
 	p.expectTexts(".availability > .row > .summary > td:first-of-type", "100%", "100%")
 }
 
-// TestHealthyPage expands every row of a healthy cluster that has a watchdog, an unfenceable node and a past fencing operation.
+// TestHealthyPage checks that the page of a healthy cluster contains no alarming phrases when every row is
+// expanded. The cluster has a watchdog, a node without a fence device, and a past fencing operation.
 func TestHealthyPage(t *testing.T) {
 	s := recoveredCluster()
 	s.status.Nodes[2].Fence = nil

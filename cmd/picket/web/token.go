@@ -12,40 +12,47 @@ import (
 	"time"
 )
 
-// Key signs what a browser logs in with. Whoever has it can let others in.
+// Key signs and verifies tokens, sessions and passes. Anyone who has it can create logins.
 type Key struct {
-	ID     uint32
+	// ID identifies the key in the claims that it signs.
+	ID uint32
+	// Secret is the HMAC key.
 	Secret []byte
 }
 
-// Keys are those that count now. The first one signs.
+// Keys returns the keys that are currently valid. The first one signs new tokens.
 type Keys func() []Key
 
-// What a signed text is for. Each opens nothing else.
+// Every signature covers a purpose, so that a value that was signed for one purpose is invalid for all others.
 const (
-	purposeLogin  = "login"  // the token: in an address, for a person to pass on
-	purposeCookie = "cookie" // one half of a login, which no script can read
-	purposePage   = "page"   // the other half, which no other port of the address can read
+	purposeLogin  = "login"  // the token, which a user passes on in a URL
+	purposeCookie = "cookie" // the half of a session that scripts cannot read
+	purposePage   = "page"   // the half that other ports of the host cannot read
 )
 
-// passPurpose is the use of one half of a pass, with which a page takes its login to another node. The page has to read
-// both halves, since its node is gone by then. So a pass counts from one client only: a script that took it away would
-// have nothing.
+// passPurpose returns the purpose for one half of a pass, with which a page carries its login over to another
+// node. The page must be able to read both halves, because the node that issued them has failed by then. The
+// purpose therefore includes the client's address, which makes a stolen pass useless elsewhere.
 func passPurpose(half string, client netip.Addr) string {
 	return "pass " + half + " " + client.String()
 }
 
-// claim is what is signed, four bytes each: id of the key, end in seconds since 1970, ID of the login, and a random number
-// that ties both halves in one browser together. Version 0.1.0 reads the same, and takes the last two for that number.
+// claim is the signed content of a token, session or pass. It has four fields of four bytes each: the key ID,
+// the expiry in Unix seconds, the login ID, and a random number that ties together the two halves of a session
+// in one browser. Version 0.1.0 reads the same layout, but treats the last two fields as that random number.
 type claim [16]byte
 
 func (c claim) keyID() uint32     { return binary.BigEndian.Uint32(c[:4]) }
 func (c claim) expiry() time.Time { return time.Unix(int64(binary.BigEndian.Uint32(c[4:8])), 0) }
 
-// Grant is a login as its signature names it: the same in the token and in all that browsers get for it.
+// Grant identifies a login by the fields that its signature covers. It is the same for a token and for every
+// session and pass that is derived from the token.
 type Grant struct {
-	ID    string
-	Key   uint32
+	// ID is the login's random ID, in hexadecimal.
+	ID string
+	// Key is the ID of the signing key.
+	Key uint32
+	// Until is the time at which the login expires.
 	Until time.Time
 }
 
@@ -65,13 +72,13 @@ func (k Key) mac(purpose string, c claim) []byte {
 	return m.Sum(nil)[:macSize]
 }
 
-// Token makes a token that opens the page until then. It is "" where there is no key.
+// Token returns a new login token that is valid until the given time, or "" if there is no key.
 func (ks Keys) Token(until time.Time) string {
 	token, _ := ks.Grant(until)
 	return token
 }
 
-// Grant is Token, and also returns what it has signed.
+// Grant is like Token, but also returns the Grant that identifies the new login.
 func (ks Keys) Grant(until time.Time) (string, Grant) {
 	list := ks()
 	if len(list) == 0 {
@@ -80,12 +87,12 @@ func (ks Keys) Grant(until time.Time) (string, Grant) {
 	var c claim
 	binary.BigEndian.PutUint32(c[:4], list[0].ID)
 	binary.BigEndian.PutUint32(c[4:8], uint32(until.Unix()))
-	_, _ = rand.Read(c[8:]) // it never fails
+	_, _ = rand.Read(c[8:]) // crypto/rand never fails.
 	return list[0].sign(purposeLogin, c), c.grant()
 }
 
-// verify returns what a text claims, where one of the keys signed it for that use and it has not ended. The comparison
-// takes the same time however much of it is right.
+// verify returns the claim in text, and reports whether one of the keys signed it for the given purpose and it
+// has not expired. It compares the signature in constant time.
 func (ks Keys) verify(purpose, text string, now time.Time) (c claim, ok bool) {
 	b, err := base64.RawURLEncoding.DecodeString(text)
 	if err != nil || len(b) != len(c)+macSize {
@@ -96,7 +103,8 @@ func (ks Keys) verify(purpose, text string, now time.Time) (c claim, ok bool) {
 	return c, ok && hmac.Equal(b[len(c):], k.mac(purpose, c)) && now.Before(c.expiry())
 }
 
-// newSession makes the two halves of a login out of a token, or out of a pass. They end when that does.
+// newSession exchanges a token or a pass for the two halves of a session, which expire when the token or pass
+// does.
 func (ks Keys) newSession(token string, client netip.Addr, now time.Time) (cookie, half string, g Grant, ok bool) {
 	t, ok := ks.verify(purposeLogin, token, now)
 	if a, b, isPass := strings.Cut(token, passSeparator); isPass {
@@ -105,12 +113,14 @@ func (ks Keys) newSession(token string, client netip.Addr, now time.Time) (cooki
 	if !ok {
 		return "", "", g, false
 	}
-	k, ok := ks.signingKeyOf(t) // not the newest key: a login that went from node to node would outlive every rotation
+	// Sign with the original key, not the newest one. Otherwise a login that moved from node to node would
+	// outlive every key rotation.
+	k, ok := ks.signingKeyOf(t)
 	_, _ = rand.Read(t[12:])
 	return k.sign(purposeCookie, t), k.sign(purposePage, t), t.grant(), ok
 }
 
-// signingKeyOf returns the key that a claim names.
+// signingKeyOf returns the key whose ID is in c, and reports whether that key is still valid.
 func (ks Keys) signingKeyOf(c claim) (Key, bool) {
 	for _, k := range ks() {
 		if k.ID == c.keyID() {
@@ -120,11 +130,13 @@ func (ks Keys) signingKeyOf(c claim) (Key, bool) {
 	return Key{}, false
 }
 
-// passSeparator stands between the halves of a pass.
+// passSeparator separates the two halves of a pass.
 const passSeparator = "."
 
-// newPass makes the two halves of a pass for a login. Both tell that login's claim and are signed by its key, so the pass
-// ends with it, by time or by a rotation. It is the same each time: two tabs cannot mix up halves.
+// newPass returns the two halves of a pass for a session, or empty strings if the session's key is no longer
+// valid. Both halves contain the session's claim and are signed with its key, so the pass ends together with
+// the session, whether by expiry or by key rotation. The result is the same on every call, so two tabs cannot
+// mix up their halves.
 func (ks Keys) newPass(login claim, client netip.Addr) (cookie, half string) {
 	k, ok := ks.signingKeyOf(login)
 	if !ok {
@@ -133,11 +145,13 @@ func (ks Keys) newPass(login claim, client netip.Addr) (cookie, half string) {
 	return k.sign(passPurpose(purposeCookie, client), login), k.sign(passPurpose(purposePage, client), login)
 }
 
-// verifySession returns the login that both halves are of.
+// verifySession returns the claim of a session, and reports whether both halves are valid and belong together.
 func (ks Keys) verifySession(cookie, half string, now time.Time) (claim, bool) {
 	return ks.verifyPair(purposeCookie, cookie, purposePage, half, now)
 }
 
+// verifyPair reports whether both texts are valid for their purposes and contain the same claim, which it
+// returns.
 func (ks Keys) verifyPair(purposeA, textA, purposeB, textB string, now time.Time) (claim, bool) {
 	a, ok1 := ks.verify(purposeA, textA, now)
 	b, ok2 := ks.verify(purposeB, textB, now)

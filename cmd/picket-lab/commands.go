@@ -72,7 +72,7 @@ func upCmd(f *globalFlags) *cobra.Command {
 	return c
 }
 
-// findPicket looks for the product where a build or an installation puts it.
+// findPicket returns the path of the picket binary next to this program or in PATH, or "" if there is none.
 func findPicket() string {
 	if self, err := os.Executable(); err == nil {
 		p := filepath.Join(filepath.Dir(self), "picket")
@@ -94,7 +94,7 @@ func downCmd(f *globalFlags) *cobra.Command {
 		RunE: func(*cobra.Command, []string) error {
 			l, err := f.openLab()
 			if err != nil {
-				// A lab that was killed leaves its files.
+				// A lab that was killed leaves its files behind.
 				if !keep && netlab.Remove(f.dir) == nil {
 					fmt.Println("no lab was running; removed its leftover files")
 					return nil
@@ -248,7 +248,7 @@ func powerCmd(f *globalFlags) *cobra.Command {
 	}
 }
 
-// nodeCmd is a verb with one node and nothing else.
+// nodeCmd returns a command whose only argument is a node, and which calls do for that node.
 func nodeCmd(f *globalFlags, verb, short string, do func(*netlab.Lab, context.Context, string) error) *cobra.Command {
 	return &cobra.Command{
 		Use: verb + " NODE", Short: short, Args: cobra.ExactArgs(1),
@@ -314,7 +314,7 @@ func execCmd(f *globalFlags) *cobra.Command {
 			if term := os.Getenv("TERM"); term != "" {
 				env = append(env, "TERM="+term)
 			}
-			// Not the command's context: an interrupt is for the program on the node to handle.
+			// Detach from the command's context, because the program on the node handles interrupts itself.
 			code, err := l.Exec(context.WithoutCancel(cmd.Context()), a[0], a[1:], env, [3]*os.File{os.Stdin, os.Stdout, os.Stderr}, sigs)
 			if err != nil {
 				return err
@@ -325,7 +325,7 @@ func execCmd(f *globalFlags) *cobra.Command {
 			return nil
 		},
 	}
-	c.Flags().SetInterspersed(false) // what follows the node is the command's
+	c.Flags().SetInterspersed(false) // Flags after the node name belong to the command that is run.
 	return c
 }
 

@@ -17,10 +17,10 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// heldGroupWait is for how long the demonstration watches a held group before it frees it.
+// heldGroupWait is how long the demo observes a held group before it unblocks the group.
 const heldGroupWait = 4 * time.Second
 
-// demoOptions are the flags of the demonstration.
+// demoOptions holds the flags of the demo command.
 type demoOptions struct {
 	dir, picket string
 	only        []string
@@ -63,8 +63,9 @@ removes everything that it created.`,
 	return c
 }
 
-// runDemo plays the scenes. Whatever happens, the lab is ended; its directory stays only when there is
-// something in it to look at.
+// runDemo creates a cluster and runs the scenarios against it. It always shuts the lab down. It keeps the lab's
+// directory if the cluster could not be created, if a check failed, or if o.keep is set, but never after an
+// interrupt.
 func runDemo(ctx context.Context, o demoOptions) error {
 	printer := &demoPrinter{w: os.Stdout}
 	tempDir := ""
@@ -114,6 +115,7 @@ func runDemo(ctx context.Context, o demoOptions) error {
 	return nil
 }
 
+// removeLabFiles removes the lab directory dir, and then its parent tempDir unless that is empty.
 func removeLabFiles(tempDir, dir string) error {
 	if err := netlab.Remove(dir); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
@@ -124,7 +126,8 @@ func removeLabFiles(tempDir, dir string) error {
 	return nil
 }
 
-// runScenarios plays the scenes and judges the whole run.
+// runScenarios runs the selected scenarios, prints the results, and reports whether all checks passed,
+// including those of the independent observers.
 func runScenarios(ctx context.Context, c *cluster.Cluster, o demoOptions, printer *demoPrinter) (bool, error) {
 	var results []cluster.Result
 	passed := true
@@ -143,7 +146,7 @@ func runScenarios(ctx context.Context, c *cluster.Cluster, o demoOptions, printe
 		results = append(results, r)
 		passed = passed && r.OK()
 		if err != nil {
-			break // the cluster is not well: what follows would prove nothing
+			break // The cluster is unhealthy, so the remaining scenarios would prove nothing.
 		}
 	}
 	h, err := c.Lab.History(ctx)

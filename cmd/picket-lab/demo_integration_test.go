@@ -15,7 +15,8 @@ import (
 	"github.com/picket-ha/picket/integration/netlab"
 )
 
-// One real scene, and an interruption that leaves nothing behind.
+// TestDemo checks that one real scenario passes, that an interrupted demo leaves no files behind, and that an
+// unknown scenario is a usage error.
 func TestDemo(t *testing.T) {
 	bin := filepath.Join(t.TempDir(), "picket")
 	build := exec.Command("go", "build", "-ldflags", "-s -w", "-o", bin, "../picket")
@@ -57,7 +58,7 @@ func TestDemo(t *testing.T) {
 		if dirs, _ := filepath.Glob(tmp + "/picket-demo-*/lab/nodes/node2/daemon.log"); len(dirs) > 0 || time.Now().After(deadline) {
 			break
 		}
-		time.Sleep(20 * time.Millisecond) // a poll: the loop has a deadline
+		time.Sleep(20 * time.Millisecond)
 	}
 	if err := cmd.Process.Signal(unix.SIGINT); err != nil {
 		t.Fatal(err)

@@ -12,13 +12,13 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// demoWidth is the width of the demonstration's text, in columns.
+// demoWidth is the width of the demo's output, in columns.
 const demoWidth = 80
 
-// demoPrinter tells the demonstration, as plain ASCII of at most demoWidth columns.
+// demoPrinter prints the demo's output as plain ASCII in at most demoWidth columns.
 type demoPrinter struct {
 	w        io.Writer
-	lastKind string // what the newest line belongs to
+	lastKind string // kind of the most recent step
 }
 
 func (s *demoPrinter) printRaw(text string) { fmt.Fprint(s.w, toASCII(text)) }
@@ -27,7 +27,8 @@ func (s *demoPrinter) printLine(text string) {
 	fmt.Fprintln(s.w, strings.TrimRight(toASCII(text), " "))
 }
 
-// printParagraph prints text wrapped, its first line behind head, the others indented as far.
+// printParagraph prints text wrapped to demoWidth. The first line begins with head, and the other lines are
+// indented to match it.
 func (s *demoPrinter) printParagraph(head, text string) {
 	indent := strings.Repeat(" ", len(head))
 	cur := ""
@@ -44,7 +45,7 @@ func (s *demoPrinter) printParagraph(head, text string) {
 	s.printLine(head + cur)
 }
 
-// toASCII replaces what a plain terminal might not show.
+// toASCII replaces with "?" every character other than printable ASCII and newline.
 func toASCII(text string) string {
 	return strings.Map(func(r rune) rune {
 		if r == '\n' || (r >= 32 && r < 127) {
@@ -72,7 +73,8 @@ func (s *demoPrinter) printIntro() {
 	s.printLine("Creating the cluster:")
 }
 
-// printCommand shows a command that formed the cluster, without its secrets and the longest of its words.
+// printCommand prints a command that was run to create the cluster, with its join token masked. If the command
+// failed, it also prints the command's stderr.
 func (s *demoPrinter) printCommand(node string, argv []string, out netlab.Output) {
 	var words []string
 	for i, a := range argv {
@@ -92,7 +94,7 @@ func (s *demoPrinter) printClusterReady(ctx context.Context, c *cluster.Cluster,
 	s.printLine("")
 	out, err := c.Ask(ctx, c.Nodes[0], "status")
 	if err != nil {
-		return // the first scene will say what is wrong
+		return // The first scenario will report the problem.
 	}
 	for _, l := range strings.Split(strings.TrimSpace(out.Stdout), "\n") {
 		s.printLine(l)
@@ -106,7 +108,7 @@ func (s *demoPrinter) printScenarioHeading(n int, sc cluster.Scene) {
 	s.printLine(head + strings.Repeat("=", max(0, demoWidth-len(head))))
 }
 
-// printStep shows a line of a scene as it is played.
+// printStep prints one step of a running scenario. since is the time since the fault was injected.
 func (s *demoPrinter) printStep(kind, text string, since time.Duration) {
 	head := ""
 	switch kind {

@@ -7,12 +7,12 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// referenceOutages are medians of the outage in milliseconds that other products' clients saw in the same
-// scenes, measured once in a lab of the same build. They are constants on purpose: the demonstration
-// must say that they are not of this run.
+// referenceOutages returns the median client outages, in milliseconds, of other products in the scenario with
+// the given key. They were measured once in the same kind of lab and are deliberately constants, so the demo
+// must state that they do not come from the current run.
 //
-// heartbeat: 200 ms, deadtime 1 s. pacemaker: corosync token 1000, fence_ipmilan (cord: token 3000).
-// keepalived: advert_int 1 and 0.1.
+// The four entries are Heartbeat (200 ms interval, deadtime 1 s), Pacemaker (fence_ipmilan and Corosync token
+// 1000, or 3000 in the cord scenario), keepalived with advert_int 1, and keepalived with advert_int 0.1.
 func referenceOutages(key string) [4]string {
 	switch key {
 	case "switchover":
@@ -29,7 +29,7 @@ func referenceOutages(key string) [4]string {
 	return [4]string{"-", "-", "-", "-"}
 }
 
-// printTables closes the demonstration: what happened here, and beside it what others did.
+// printTables prints the results of this run, followed by a comparison with other products.
 func (s *demoPrinter) printTables(results []cluster.Result) {
 	s.printLine("")
 	s.printLine("== Results " + "=====================================================================")
@@ -58,7 +58,8 @@ func (s *demoPrinter) printTables(results []cluster.Result) {
 	s.printParagraph("  note   ", "In both-cables, the links also lost carrier for Heartbeat and Pacemaker, but kept it for keepalived and picket. Heartbeat used deadtime 1 s. Pacemaker used fence_ipmilan and token 1000 (3000 in the cord scenario).")
 }
 
-// minOutage is below what the tables call a gap between two answers no outage.
+// minOutage is the shortest gap between two responses that the tables report as an outage in the one-cable
+// scenario.
 const minOutage = 50 * time.Millisecond
 
 func orDash(text string) string {
@@ -70,6 +71,7 @@ func orDash(text string) string {
 
 func formatMS(d time.Duration) string { return fmt.Sprint(d.Milliseconds()) }
 
+// outageText formats the client outage for the results table.
 func outageText(r cluster.Result) string {
 	switch {
 	case r.Outage == 0:
@@ -82,6 +84,7 @@ func outageText(r cluster.Result) string {
 	return formatMS(r.Outage) + " ms"
 }
 
+// outageCell formats the client outage for the comparison table.
 func outageCell(r cluster.Result) string {
 	switch {
 	case r.Outage == 0:

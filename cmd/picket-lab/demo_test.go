@@ -10,7 +10,7 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// checkConsoleText fails on anything that a terminal of 80 columns in plain ASCII would not show.
+// checkConsoleText checks that text is printable ASCII, fits in 80 columns and has no trailing spaces.
 func checkConsoleText(t *testing.T, text string) {
 	t.Helper()
 	for _, l := range strings.Split(text, "\n") {
@@ -26,6 +26,7 @@ func checkConsoleText(t *testing.T, text string) {
 	}
 }
 
+// TestDemoText checks that the demo's output fits a console, hides the join token, and makes failures obvious.
 func TestDemoText(t *testing.T) {
 	var b strings.Builder
 	s := &demoPrinter{w: &b}

@@ -1,5 +1,6 @@
-// Picket-lab is a picket cluster on one machine: nodes, cables, BMCs and a client as namespaces,
-// to be broken by hand. It needs no privileges where the kernel gives ordinary users namespaces.
+// Picket-lab runs a simulated picket cluster on one machine, so that users can inject failures by hand. It
+// builds the nodes, network links, BMCs and a client from Linux namespaces. It needs no privileges if the
+// kernel allows unprivileged user namespaces.
 package main
 
 import (
@@ -15,7 +16,7 @@ import (
 )
 
 func main() {
-	netlab.Reexec() // this binary is also the lab's supervisor, pid 1 and agent
+	netlab.Reexec() // This binary also serves as the lab's supervisor, PID 1 and agent.
 	ctx, cancel := signal.NotifyContext(context.Background(), unix.SIGINT, unix.SIGTERM)
 	defer cancel()
 	err := newRootCmd().ExecuteContext(ctx)
@@ -29,7 +30,8 @@ func main() {
 	}
 }
 
-// exitCode is the result of a program that ran on a node, passed on as our own.
+// exitCode is an error that makes picket-lab exit with the given code and no message, for example to pass on
+// the exit code of a program that ran on a node.
 type exitCode int
 
 func (c exitCode) Error() string { return fmt.Sprintf("exit code %d", int(c)) }

@@ -12,14 +12,14 @@ import (
 	"github.com/picket-ha/picket/integration/netlab"
 )
 
-// The test binary is picket-lab too, so that the tests run it as a user does.
+// TestMain lets the test binary act as picket-lab, so that the tests can run the program as a user does.
 func TestMain(m *testing.M) {
 	netlab.Reexec()
 	if os.Getenv("PICKET_LAB_TEST_MAIN") != "" {
 		main()
 		os.Exit(0)
 	}
-	os.Setenv("GORACE", "atexit_sleep_ms=0") // the children shall not sleep before they exit
+	os.Setenv("GORACE", "atexit_sleep_ms=0") // Keep the race detector from delaying the exit of child processes.
 	os.Exit(m.Run())
 }
 
@@ -38,6 +38,7 @@ func runPicketLab(t *testing.T, dir, stdin string, args ...string) (stdout, stde
 	return out.String(), errs.String(), cmd.ProcessState.ExitCode()
 }
 
+// TestCommands checks the exit codes and output of the commands against a running lab.
 func TestCommands(t *testing.T) {
 	dir := t.TempDir() + "/lab"
 	_, errs, code := runPicketLab(t, dir, "", "up", "--nodes", "2", "--witness", "node2", "--watch", "192.168.60.200", "--picket", "/bin/true", "-v")
@@ -52,7 +53,7 @@ func TestCommands(t *testing.T) {
 		args  string
 		stdin string
 		code  int
-		out   string // part of stdout and stderr together
+		out   string // substring of the combined stdout and stderr
 	}{
 		{"status", "", 0, "node2 (witness)"},
 		{"status --json", "", 0, `"uuid": "6c616200`},
@@ -68,7 +69,7 @@ func TestCommands(t *testing.T) {
 		{"exec node1 false", "", 1, ""},
 		{"exec node1 sh -c exit${IFS}7", "", 7, ""},
 		{"exec client ip -4 addr show dev eth0", "", 0, "192.168.60.250/24"},
-		{"exec node1 picket status", "", 0, ""}, // /bin/true stands in
+		{"exec node1 picket status", "", 0, ""}, // /bin/true stands in for picket.
 		{"power node2 off", "", 0, ""},
 		{"status", "", 0, "off"},
 		{"exec node2 true", "", 1, "power node2 on"},

@@ -10,16 +10,16 @@ import (
 	"github.com/picket-ha/picket/integration/netlab"
 )
 
-// exitUsage is the exit code for a command line that makes no sense.
+// exitUsage is the exit code for an invalid command line.
 const exitUsage = exitCode(2)
 
-// globalFlags are common to all verbs.
+// globalFlags holds the flags that all commands share.
 type globalFlags struct {
 	dir     string
 	verbose bool
 }
 
-// echoWriter is where ip and nft commands go, or nil.
+// echoWriter returns the writer to which the lab prints its ip and nft commands, or nil without --verbose.
 func (f *globalFlags) echoWriter() io.Writer {
 	if f.verbose {
 		return os.Stderr
@@ -78,7 +78,7 @@ namespaces and directory.`,
 	return root
 }
 
-// usageError prints what is wrong with a command line and how it should look.
+// usageError prints err and the command's usage line to stderr, and returns exitUsage.
 func usageError(c *cobra.Command, err error) error {
 	fmt.Fprintf(os.Stderr, "picket-lab: %v\nusage: %s\n", err, c.UseLine())
 	return exitUsage

@@ -178,7 +178,7 @@ func misspellings(w string) []string {
 }
 
 // forEachMistake calls visit with each variant of the specimen that has one mistake.
-func (s specimen) forEachMistake(stray []string, visit func(what string, lines []string)) {
+func (s specimen) forEachMistake(stray []string, visit func(label string, lines []string)) {
 	lines := splitLines(s.head + s.body + s.tail)
 	first := len(splitLines(s.head))
 	seen := map[int]bool{}

@@ -148,9 +148,9 @@ func (j *adviceChecker) check(s specimen, lines []string) (failures []string) {
 	}
 	for _, d := range diags {
 		i, before := d.Line-1, j.count[countFollowed]
-		judge := func(what string, works bool) {
+		judge := func(action string, works bool) {
 			if j.count[countFollowed]++; !works {
-				failures = append(failures, fmt.Sprintf("%s fails: %s", what, d.Head()))
+				failures = append(failures, fmt.Sprintf("%s fails: %s", action, d.Head()))
 			}
 		}
 		if m := closestWordPattern.FindStringSubmatch(d.Fix); m != nil {
@@ -195,18 +195,18 @@ func TestAdvice(t *testing.T) {
 	j := &adviceChecker{specimens(), map[string]bool{}, map[string]int{}}
 	stray, n := strayLines(t), 0
 	for _, s := range j.specimens {
-		s.forEachMistake(stray, func(what string, lines []string) {
+		s.forEachMistake(stray, func(label string, lines []string) {
 			if n++; !tier.Slow && n%sampleEvery != 0 {
 				return
 			}
 			j.count["mistakes"]++
 			for _, failure := range j.check(s, lines) {
-				t.Errorf("%s: %s", what, failure)
+				t.Errorf("%s: %s", label, failure)
 			}
 		})
 	}
-	for _, what := range slices.Sorted(maps.Keys(j.count)) {
-		t.Logf("%6d %s", j.count[what], what)
+	for _, label := range slices.Sorted(maps.Keys(j.count)) {
+		t.Logf("%6d %s", j.count[label], label)
 	}
 	if j.count[countFollowed] < j.count["mistakes"]/2 {
 		t.Error("too few suggestions were recognized; has the wording of the messages changed?")

@@ -75,7 +75,7 @@ func (r *clusterReader) readAlerts(f field) {
 // readAlertEntry reads one entry: a target for each of its recipients.
 func (r *clusterReader) readAlertEntry(n ast.Node) []state.AlertTarget {
 	const what = "an entry of alerts"
-	before := len(r.errs) + r.omittedErrs
+	errsBefore := len(r.errs) + r.omittedErrs
 	var common state.AlertTarget
 	var to []string
 	byName := map[string]field{}
@@ -93,7 +93,7 @@ func (r *clusterReader) readAlertEntry(n ast.Node) []state.AlertTarget {
 		}
 	}
 	if kind == "" {
-		if len(r.errs)+r.omittedErrs == before {
+		if len(r.errs)+r.omittedErrs == errsBefore {
 			r.fail(n, "write "+alertExample, "%s has no target: it needs mail, webhook, program or rcd", what)
 		}
 		return nil
@@ -132,7 +132,7 @@ func (r *clusterReader) readAlertEntry(n ast.Node) []state.AlertTarget {
 			list = []state.AlertTarget{{ID: "rcd:" + path, RCD: path}}
 		}
 	}
-	if len(r.errs)+r.omittedErrs > before {
+	if len(r.errs)+r.omittedErrs > errsBefore {
 		return nil
 	}
 	for i := range list {
@@ -196,7 +196,7 @@ func (r *clusterReader) failInlineSecret(f field, key, example string) {
 }
 
 func (r *clusterReader) readMailTargets(f field) []state.AlertTarget {
-	m, before := state.AlertMail{Server: "localhost:25"}, len(r.errs)+r.omittedErrs
+	m, errsBefore := state.AlertMail{Server: "localhost:25"}, len(r.errs)+r.omittedErrs
 	to := f
 	tls, server := field{}, ""
 	if s := describeValue(f.val); s == "a mapping" || s == "this value" {
@@ -227,7 +227,7 @@ func (r *clusterReader) readMailTargets(f field) []state.AlertTarget {
 			}
 		}
 	}
-	if len(r.errs)+r.omittedErrs > before {
+	if len(r.errs)+r.omittedErrs > errsBefore {
 		return nil
 	}
 	if (m.User == "") != (m.PasswordFile == "") {

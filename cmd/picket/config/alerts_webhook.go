@@ -47,7 +47,7 @@ var webhookURLExamples = map[string]string{
 
 func (r *clusterReader) readWebhookTarget(f field) []state.AlertTarget {
 	var w state.AlertWebhook
-	address, before := f, len(r.errs)+r.omittedErrs
+	address, errsBefore := f, len(r.errs)+r.omittedErrs
 	if _, text := scalarText(f.val); text {
 		w.URL = r.readWebhookURL(f, "webhook", webhookExample)
 	} else {
@@ -72,7 +72,7 @@ func (r *clusterReader) readWebhookTarget(f field) []state.AlertTarget {
 		}
 	}
 	switch example := webhookURLExamples[w.Format]; {
-	case len(r.errs)+r.omittedErrs > before:
+	case len(r.errs)+r.omittedErrs > errsBefore:
 	case w.URL+w.URLFile == "" && example != "":
 		r.fail(f.key, "add a URL such as 'url: "+example+"'", "webhook needs 'url' or 'url_file'")
 	case (w.URL == "") == (w.URLFile == ""):

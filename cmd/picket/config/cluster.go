@@ -285,7 +285,7 @@ func (r *clusterReader) readTiming(top map[string]field) {
 	profile, fields := "default", []field(nil)
 	at := map[string]ast.Node{}
 	r.timingASTNodes = at
-	before := len(r.errs)
+	errsBefore := len(r.errs)
 	if hasTiming {
 		at[""] = t.key
 		if s, ok := scalarText(t.val); ok && !isNull(t.val) {
@@ -315,7 +315,7 @@ func (r *clusterReader) readTiming(top map[string]field) {
 	if r.cfg.Timing != base {
 		r.cfg.Timing.Profile = "custom"
 	}
-	if len(r.errs) > before {
+	if len(r.errs) > errsBefore {
 		return
 	}
 	if err := state.CheckTiming(r.cfg.Timing); err != nil {

@@ -31,7 +31,7 @@ var (
 // readConnectivity reads the ping nodes.
 func (r *clusterReader) readConnectivity(f field) {
 	c := &state.Connectivity{Interval: DefaultPingInterval, Timeout: DefaultPingTimeout, Damping: state.DefaultDamping}
-	before := len(r.errs) + r.omittedErrs
+	errsBefore := len(r.errs) + r.omittedErrs
 	at := map[string]ast.Node{"": f.key}
 	for _, k := range r.readMapping(f.val, "connectivity", "{"+pingExample+"}") {
 		if !r.checkKey(k, "connectivity", connectivityKeys) {
@@ -51,7 +51,7 @@ func (r *clusterReader) readConnectivity(f field) {
 			c.Damping = r.readDuration(k, "connectivity damping", state.DefaultDamping, 0, state.MaxDamping)
 		}
 	}
-	if len(r.errs)+r.omittedErrs > before {
+	if len(r.errs)+r.omittedErrs > errsBefore {
 		return
 	}
 	if at["ping"] == nil {
@@ -102,7 +102,7 @@ func (r *clusterReader) readPingTargets(f field) []state.PingTarget {
 
 // readPingGroup reads a ping node of several addresses, of which any will do.
 func (r *clusterReader) readPingGroup(n ast.Node) (state.PingTarget, bool) {
-	before := len(r.errs) + r.omittedErrs
+	errsBefore := len(r.errs) + r.omittedErrs
 	var t state.PingTarget
 	for _, k := range r.readMapping(n, "a ping target", pingGroupExample) {
 		if !r.checkKey(k, "a ping target", pingKeys) {
@@ -123,7 +123,7 @@ func (r *clusterReader) readPingGroup(n ast.Node) (state.PingTarget, bool) {
 			}
 		}
 	}
-	if len(r.errs)+r.omittedErrs > before {
+	if len(r.errs)+r.omittedErrs > errsBefore {
 		return t, false
 	}
 	if t.Name == "" || len(t.Addrs) == 0 {

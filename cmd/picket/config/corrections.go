@@ -34,15 +34,15 @@ func joinWithOr(words []string) string {
 
 // failWithCorrection records an error at a node, with a correction as its advice.
 func (d *document) failWithCorrection(n ast.Node, c correction, format string, args ...any) {
-	before := len(d.errs)
+	errsBefore := len(d.errs)
 	d.failWithEdit(n, func(code string) string {
 		if right := replaceWord(code, c.word, c.candidates[0]); right != code && len(c.candidates) == 1 {
 			return right
 		}
 		return ""
 	}, c.formatAdvice(), format, args...)
-	if len(d.errs) > before {
-		d.errs[before].correction = &c
+	if len(d.errs) > errsBefore {
+		d.errs[errsBefore].correction = &c
 	}
 }
 

@@ -100,7 +100,7 @@ func (r *clusterReader) readFenceList(node ids.Node, f field) ([]state.FenceDevi
 
 // readFenceDevice reads an entry of a fence list, the nth that is no watchdog.
 func (r *clusterReader) readFenceDevice(name ids.Node, nth int, n ast.Node) (dev state.FenceDevice, hasLevel, ok bool) {
-	what, before := "a fence device of "+string(name), len(r.errs)+r.omittedErrs
+	what, errsBefore := "a fence device of "+string(name), len(r.errs)+r.omittedErrs
 	kind, entryKeys, known := devices.All[0], mappingKeys(n), fenceKeys
 	if i := slices.IndexFunc(devices.All, func(k device.Kind) bool { return slices.Contains(entryKeys, k.Name) }); i >= 0 {
 		kind = devices.All[i]
@@ -117,7 +117,7 @@ func (r *clusterReader) readFenceDevice(name ids.Node, nth int, n ast.Node) (dev
 		}
 	})
 	inline := kind.Read(e, name, &dev)
-	if len(r.errs)+r.omittedErrs > before {
+	if len(r.errs)+r.omittedErrs > errsBefore {
 		return dev, hasLevel, false
 	}
 	if dev.Kind() == "" {

@@ -57,7 +57,7 @@ func (r *clusterReader) readGroup(f field) {
 	what := "group " + f.name
 	g := state.GroupConfig{Name: ids.Group(f.name), StartTimeout: DefaultStartTimeout, StopTimeout: DefaultStopTimeout}
 	seen := map[string]bool{}
-	before := len(r.errs) + r.omittedErrs
+	errsBefore := len(r.errs) + r.omittedErrs
 	for _, k := range r.readMapping(f.val, what, "a mapping with the keys 'nodes' and 'resources'") {
 		if !r.checkKey(k, what, groupKeys) {
 			continue
@@ -94,7 +94,7 @@ func (r *clusterReader) readGroup(f field) {
 			r.readConstraint(&g, k)
 		}
 	}
-	if len(r.errs)+r.omittedErrs == before {
+	if len(r.errs)+r.omittedErrs == errsBefore {
 		if !seen["nodes"] {
 			r.fail(f.key, "add 'nodes: "+r.formatAllNodes()+"' in order of preference", "%s has no key 'nodes'", what)
 		}
@@ -103,7 +103,7 @@ func (r *clusterReader) readGroup(f field) {
 		}
 	}
 	r.deriveGroupTimeouts(f.key, &g, seen)
-	if len(g.Nodes) == 1 && len(r.errs)+r.omittedErrs == before {
+	if len(g.Nodes) == 1 && len(r.errs)+r.omittedErrs == errsBefore {
 		r.warn(f.key, "", "%s can run only on %s, so it cannot fail over", what, g.Nodes[0])
 	}
 	r.cfg.Groups = append(r.cfg.Groups, g)

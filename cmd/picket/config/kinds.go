@@ -93,13 +93,13 @@ func (v fileAdapter) Known(f clusterfile.Field, what string, known ...string) bo
 // newKindEntry is an entry for the package of its kind, which reads the keys in own; other reads each of the other keys.
 func (r *clusterReader) newKindEntry(what string, n ast.Node, all []field, own []string,
 	other func(field)) *clusterfile.Entry {
-	before := len(r.errs) + r.omittedErrs
+	errsBefore := len(r.errs) + r.omittedErrs
 	return &clusterfile.Entry{
 		File:   fileAdapter{r.document},
 		What:   what,
 		At:     n,
 		Unsure: r.hasUnknownKey,
-		Bad:    func() bool { return len(r.errs)+r.omittedErrs > before },
+		Bad:    func() bool { return len(r.errs)+r.omittedErrs > errsBefore },
 		Own: func(yield func(clusterfile.Field) bool) {
 			for _, f := range all {
 				if !slices.Contains(own, f.name) {

@@ -32,8 +32,8 @@ func TestGoodLayout(t *testing.T) {
 		rows := scanRows(strings.Split(c.Config.Source, "\n"))
 		assignBlocks(rows, clusterSchema).assignIndents(-2)
 		for _, r := range rows {
-			if what, _ := r.describeFault(); what != "" {
-				t.Errorf("line %d: %s\n%s", r.number, what, text)
+			if problem, _ := r.describeFault(); problem != "" {
+				t.Errorf("line %d: %s\n%s", r.number, problem, text)
 			}
 		}
 	}

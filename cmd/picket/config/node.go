@@ -267,7 +267,7 @@ func parseWebAddr(s string) (netip.AddrPort, error) {
 
 func (d *document) readLinks(f field) []Link {
 	var out []Link
-	before := len(d.errs)
+	errsBefore := len(d.errs)
 	items := d.readList(f.val, "links", "one entry per network interface, such as '- {interface: eth0, address: 192.168.60.11}'")
 	if len(items) > MaxLinks {
 		d.fail(f.key, "", "there are %d links, but the maximum is %d", len(items), MaxLinks)
@@ -303,15 +303,15 @@ func (d *document) readLinks(f field) []Link {
 			l.Addr = a.Unmap()
 		}
 		out = append(out, l)
-		if len(d.errs) == before && l.Interface == "" {
+		if len(d.errs) == errsBefore && l.Interface == "" {
 			d.fail(it, "add the network interface, such as 'interface: eth0'", "the link has no interface")
-		} else if len(d.errs) == before {
+		} else if len(d.errs) == errsBefore {
 			if err := checkLink(l); err != nil {
 				d.fail(it, "", "%s", err)
 			}
 		}
 	}
-	if len(d.errs) == before {
+	if len(d.errs) == errsBefore {
 		if err := CheckLinks(out); err != nil {
 			d.fail(f.valueOrKey(), "", "%s", err)
 		}

@@ -47,7 +47,7 @@ func (r *clusterReader) readResources(what string, f field) []state.ResourceConf
 }
 
 func (r *clusterReader) readResource(what string, n ast.Node) (state.ResourceConfig, bool) {
-	before := len(r.errs) + r.omittedErrs
+	errsBefore := len(r.errs) + r.omittedErrs
 	var res state.ResourceConfig
 	var kindFields []field
 	var clone *field
@@ -90,7 +90,7 @@ func (r *clusterReader) readResource(what string, n ast.Node) (state.ResourceCon
 			kindFields = append(kindFields, f)
 		}
 	}
-	r.hasUnknownKey = len(r.errs)+r.omittedErrs > before
+	r.hasUnknownKey = len(r.errs)+r.omittedErrs > errsBefore
 	k, ok := kinds.Lookup(kind)
 	switch {
 	case mixed:
@@ -106,11 +106,11 @@ func (r *clusterReader) readResource(what string, n ast.Node) (state.ResourceCon
 		if !e.Bad() && res.RunsEverywhere() {
 			r.rejectIneffectiveKeys(fields, &res)
 		}
-	case len(r.errs)+r.omittedErrs == before:
+	case len(r.errs)+r.omittedErrs == errsBefore:
 		r.fail(n, "write "+ipResourceExample+" or "+filesystemResourceExample, "%s does not specify its kind with one of the keys %s", what,
 			strings.Join(resourceKindNames, ", "))
 	}
-	return res, len(r.errs)+r.omittedErrs == before
+	return res, len(r.errs)+r.omittedErrs == errsBefore
 }
 
 // rejectMisusedFilesystemKey refuses a file system whose key 'filesystem' holds its type or its device, as in other programs,
@@ -245,7 +245,7 @@ func (r *clusterReader) readDeepMonitors(what string, f field) []state.DeepMonit
 	)
 	var out []state.DeepMonitor
 	for _, it := range r.readList(f.val, "depth of "+what, example) {
-		d, before := state.DeepMonitor{Interval: time.Minute}, len(r.errs)+r.omittedErrs
+		d, errsBefore := state.DeepMonitor{Interval: time.Minute}, len(r.errs)+r.omittedErrs
 		for _, k := range r.readMapping(it, "depth of "+what, entry) {
 			if !r.checkKey(k, "depth of "+what, monitorKeys) {
 				continue
@@ -259,7 +259,7 @@ func (r *clusterReader) readDeepMonitors(what string, f field) []state.DeepMonit
 				d.Timeout = r.readDuration(k, "timeout of a deep check in the "+what, 0, 100*time.Millisecond, time.Hour)
 			}
 		}
-		if len(r.errs)+r.omittedErrs > before {
+		if len(r.errs)+r.omittedErrs > errsBefore {
 			return nil
 		}
 		if d.Depth == 0 {

@@ -78,9 +78,9 @@ func (r *clusterReader) readWatchdogOptions(node ids.Node, f field, w *state.Wat
 
 // readWatchdogSeconds reads whole seconds: drivers take no fractions (WDIOC_SETTIMEOUT).
 func (r *clusterReader) readWatchdogSeconds(f field, what string, def time.Duration) time.Duration {
-	before := len(r.errs) + r.omittedErrs
+	errsBefore := len(r.errs) + r.omittedErrs
 	v := r.readDuration(f, what, def, time.Second, state.MaxWatchdogTimeout)
-	if len(r.errs)+r.omittedErrs > before {
+	if len(r.errs)+r.omittedErrs > errsBefore {
 		return def
 	}
 	if v%time.Second != 0 {

@@ -74,27 +74,27 @@ func (r *clusterReader) readAlerts(f field) {
 
 // readAlertEntry reads one entry: a target for each of its recipients.
 func (r *clusterReader) readAlertEntry(n ast.Node) []state.AlertTarget {
-	const what = "an entry of alerts"
+	const subject = "an entry of alerts"
 	errsBefore := len(r.errs) + r.omittedErrs
 	var common state.AlertTarget
 	var to []string
 	byName := map[string]field{}
 	kind := ""
-	for _, k := range r.readMapping(n, what, alertExample) {
-		if !r.checkKey(k, what, alertKeys) {
+	for _, k := range r.readMapping(n, subject, alertExample) {
+		if !r.checkKey(k, subject, alertKeys) {
 			continue
 		}
 		byName[k.name] = k
 		if _, is := alertKinds[k.name]; is {
 			if kind != "" {
-				r.fail(k.key, "move it to a separate entry", "%s has both '%s' and '%s'", what, kind, k.name)
+				r.fail(k.key, "move it to a separate entry", "%s has both '%s' and '%s'", subject, kind, k.name)
 			}
 			kind = k.name
 		}
 	}
 	if kind == "" {
 		if len(r.errs)+r.omittedErrs == errsBefore {
-			r.fail(n, "write "+alertExample, "%s has no target: it needs mail, webhook, program or rcd", what)
+			r.fail(n, "write "+alertExample, "%s has no target: it needs mail, webhook, program or rcd", subject)
 		}
 		return nil
 	}
@@ -172,18 +172,18 @@ func (r *clusterReader) readAlertGroups(f field) (list []ids.Group) {
 }
 
 // checkAbsolutePath refuses what is no plain absolute path.
-func (r *clusterReader) checkAbsolutePath(f field, what, path, example string) bool {
+func (r *clusterReader) checkAbsolutePath(f field, subject, path, example string) bool {
 	if filepath.IsAbs(path) && filepath.Clean(path) == path && len(path) <= 200 && printable(path) == path {
 		return true
 	}
-	r.fail(f.valueOrKey(), "write a path such as "+example, "%s is '%s', which is not a clean absolute path", what, clip(path))
+	r.fail(f.valueOrKey(), "write a path such as "+example, "%s is '%s', which is not a clean absolute path", subject, clip(path))
 	return false
 }
 
 // readSecretFilePath reads the path of a file that holds a secret.
-func (r *clusterReader) readSecretFilePath(f field, what, example string) string {
-	s, ok := r.readText(f, what, example)
-	if !ok || !r.checkAbsolutePath(f, what, s, example) {
+func (r *clusterReader) readSecretFilePath(f field, subject, example string) string {
+	s, ok := r.readText(f, subject, example)
+	if !ok || !r.checkAbsolutePath(f, subject, s, example) {
 		return ""
 	}
 	return s

@@ -144,8 +144,8 @@ func (r *clusterReader) checkWebhookSecrets(f field, w state.AlertWebhook) {
 	}
 }
 
-func (r *clusterReader) readWebhookURL(f field, what, example string) string {
-	s, ok := r.readText(f, what, example)
+func (r *clusterReader) readWebhookURL(f field, subject, example string) string {
+	s, ok := r.readText(f, subject, example)
 	u := parseHTTPURL(s)
 	switch {
 	case !ok:

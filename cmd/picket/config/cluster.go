@@ -233,12 +233,12 @@ func (r *clusterReader) readTopLevel(root ast.Node) {
 	}
 }
 
-func (r *clusterReader) readName(f field, what, example string) string {
-	s, ok := r.readText(f, what, example)
+func (r *clusterReader) readName(f field, subject, example string) string {
+	s, ok := r.readText(f, subject, example)
 	if !ok {
 		return ""
 	}
-	if !r.checkName(f.valueOrKey(), "", what, s) {
+	if !r.checkName(f.valueOrKey(), "", subject, s) {
 		return ""
 	}
 	return s
@@ -261,13 +261,13 @@ func (r *clusterReader) rejectOutdentedKeys(fields []field, inner keySet) bool {
 }
 
 // checkNameKey checks a mapping key that is a name.
-func (r *clusterReader) checkNameKey(f field, what string) bool {
-	if kind := guessKindFromKeys(f.val); kind != "" && !strings.HasPrefix(what, kind) {
+func (r *clusterReader) checkNameKey(f field, subject string) bool {
+	if kind := guessKindFromKeys(f.val); kind != "" && !strings.HasPrefix(subject, kind) {
 		r.fail(f.key, "indent it and its contents so that it is under '"+kind+"s:'",
 			"%s has the keys of a %s", clip(f.name), kind)
 		return false
 	}
-	return r.checkName(f.key, "", what, f.name)
+	return r.checkName(f.key, "", subject, f.name)
 }
 
 // timingKeys are the keys of `timing:` and `heartbeat:` and where their values go.
@@ -324,9 +324,9 @@ func (r *clusterReader) readTiming(top map[string]field) {
 }
 
 // readDurations reads the keys of m from fields and notes their places in at.
-func (r *clusterReader) readDurations(fields []field, what string, m map[string]*time.Duration, at map[string]ast.Node) {
+func (r *clusterReader) readDurations(fields []field, subject string, m map[string]*time.Duration, at map[string]ast.Node) {
 	names := []string{"profile"}
-	if what == "heartbeat" {
+	if subject == "heartbeat" {
 		names = nil
 	}
 	var rest []string
@@ -335,7 +335,7 @@ func (r *clusterReader) readDurations(fields []field, what string, m map[string]
 	}
 	sort.Strings(rest)
 	for _, f := range fields {
-		if !r.checkKey(f, what, keySet{known: append(names, rest...)}) || f.name == "profile" {
+		if !r.checkKey(f, subject, keySet{known: append(names, rest...)}) || f.name == "profile" {
 			continue
 		}
 		lo := time.Millisecond
@@ -345,7 +345,7 @@ func (r *clusterReader) readDurations(fields []field, what string, m map[string]
 		if f.name == "watchdog" {
 			*m[f.name] = r.readWatchdogSeconds(f, "timing watchdog", *m[f.name])
 		} else {
-			*m[f.name] = r.readDuration(f, what+" "+f.name, *m[f.name], lo, time.Hour)
+			*m[f.name] = r.readDuration(f, subject+" "+f.name, *m[f.name], lo, time.Hour)
 		}
 		at[f.name] = f.valueOrKey()
 	}
@@ -403,14 +403,14 @@ func (r *clusterReader) readNodes(f field) {
 		}
 		node := state.NodeConfig{Name: ids.Node(n.name)}
 		r.astNodes["node/"+n.name] = n.key
-		what := "node " + n.name
-		for _, k := range r.readMapping(n.val, what, "{} or a mapping such as {max_groups: 2}") {
+		subject := "node " + n.name
+		for _, k := range r.readMapping(n.val, subject, "{} or a mapping such as {max_groups: 2}") {
 			switch {
-			case !r.checkKey(k, what, nodeKeys):
+			case !r.checkKey(k, subject, nodeKeys):
 			case k.name == "fence":
 				node.Fence, node.Watchdog = r.readFenceList(node.Name, k)
 			case k.name == "max_groups":
-				node.MaxGroups = r.readInt(k, "max_groups of "+what, 1, MaxGroups)
+				node.MaxGroups = r.readInt(k, "max_groups of "+subject, 1, MaxGroups)
 			}
 		}
 		r.cfg.Nodes = append(r.cfg.Nodes, node)

@@ -14,11 +14,11 @@ import (
 const proofExpiry = "expiry"
 
 // readProof reads what allows a takeover of a group beside the proven death of its owner.
-func (r *clusterReader) readProof(what string, g ids.Group, f field) {
-	s, ok := r.readText(f, "proof of "+what, proofExpiry)
+func (r *clusterReader) readProof(subject string, g ids.Group, f field) {
+	s, ok := r.readText(f, "proof of "+subject, proofExpiry)
 	if ok && s != proofExpiry {
 		r.fail(f.val, "write 'proof: expiry', or remove the line to require fencing before failover",
-			"proof of %s is '%s', but the only valid value is expiry", what, clip(s))
+			"proof of %s is '%s', but the only valid value is expiry", subject, clip(s))
 		return
 	}
 	r.astNodes["proof/"+string(g)] = f.key

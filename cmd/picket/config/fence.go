@@ -44,12 +44,12 @@ var fenceKeys = func() keySet {
 // readFenceList reads how one node is proven dead: its fence devices, and its watchdog. Ids and levels follow the
 // order of the devices in the file, so that neither a level given later nor a watchdog renames one.
 func (r *clusterReader) readFenceList(node ids.Node, f field) ([]state.FenceDevice, *state.WatchdogConfig) {
-	what := "fence of " + string(node)
+	subject := "fence of " + string(node)
 	if s, ok := scalarText(f.val); ok && (strings.HasPrefix(s, "-") || strings.HasPrefix(s, "ipmitool")) {
-		r.fail(f.val, "write '- ipmitool: ' before the options, on a line of its own", "%s must be a list", what)
+		r.fail(f.val, "write '- ipmitool: ' before the options, on a line of its own", "%s must be a list", subject)
 		return nil, nil
 	}
-	items := r.readList(f.val, what, "one entry per fence device, such as "+ipmiExample(node))
+	items := r.readList(f.val, subject, "one entry per fence device, such as "+ipmiExample(node))
 	devices := 0
 	for _, it := range items {
 		if !slices.Contains(mappingKeys(it), "watchdog") {
@@ -57,7 +57,7 @@ func (r *clusterReader) readFenceList(node ids.Node, f field) ([]state.FenceDevi
 		}
 	}
 	if devices > MaxDevices || len(items) > 2*MaxDevices {
-		r.fail(f.key, "", "%s lists %d fence devices, but the maximum is %d and one watchdog", what, devices,
+		r.fail(f.key, "", "%s lists %d fence devices, but the maximum is %d and one watchdog", subject, devices,
 			MaxDevices)
 		return nil, nil
 	}
@@ -72,7 +72,7 @@ func (r *clusterReader) readFenceList(node ids.Node, f field) ([]state.FenceDevi
 		if w, is := r.readWatchdogEntry(node, it); is {
 			if watchdog != nil {
 				r.fail(it, "remove one of them; a node uses only one watchdog, which node.yaml selects",
-					"%s lists a watchdog twice", what)
+					"%s lists a watchdog twice", subject)
 			}
 			watchdog = w
 			continue
@@ -92,7 +92,7 @@ func (r *clusterReader) readFenceList(node ids.Node, f field) ([]state.FenceDevi
 	}
 	if levels > 0 && levels < len(out) {
 		r.fail(f.key, "give every fence device a level, or none of them",
-			"%s sets a level for some fence devices but not for others", what)
+			"%s sets a level for some fence devices but not for others", subject)
 	}
 	sort.SliceStable(out, func(i, j int) bool { return out[i].Level < out[j].Level })
 	return out, watchdog
@@ -100,20 +100,20 @@ func (r *clusterReader) readFenceList(node ids.Node, f field) ([]state.FenceDevi
 
 // readFenceDevice reads an entry of a fence list, the nth that is no watchdog.
 func (r *clusterReader) readFenceDevice(name ids.Node, nth int, n ast.Node) (dev state.FenceDevice, hasLevel, ok bool) {
-	what, errsBefore := "a fence device of "+string(name), len(r.errs)+r.omittedErrs
+	subject, errsBefore := "a fence device of "+string(name), len(r.errs)+r.omittedErrs
 	kind, entryKeys, known := devices.All[0], mappingKeys(n), fenceKeys
 	if i := slices.IndexFunc(devices.All, func(k device.Kind) bool { return slices.Contains(entryKeys, k.Name) }); i >= 0 {
 		kind = devices.All[i]
 		known.suggestable = slices.Concat([]string{kind.Name}, kind.Keys, []string{"level"})
 	}
 	dev.ID = fmt.Sprintf("%s-%d", kind.ID, nth)
-	e := r.newKindEntry(what, n, r.readMapping(n, what, ipmiExample(name)), append([]string{kind.Name}, kind.Keys...), func(f field) {
+	e := r.newKindEntry(subject, n, r.readMapping(n, subject, ipmiExample(name)), append([]string{kind.Name}, kind.Keys...), func(f field) {
 		switch {
-		case !r.checkKey(f, what, known):
+		case !r.checkKey(f, subject, known):
 		case f.name == "level":
 			dev.Level, hasLevel = r.readInt(f, "level", 1, MaxLevel), true
 		default:
-			r.failKeyOfOtherKind(what, f, kind.Name)
+			r.failKeyOfOtherKind(subject, f, kind.Name)
 		}
 	})
 	inline := kind.Read(e, name, &dev)
@@ -121,7 +121,7 @@ func (r *clusterReader) readFenceDevice(name ids.Node, nth int, n ast.Node) (dev
 		return dev, hasLevel, false
 	}
 	if dev.Kind() == "" {
-		r.fail(n, "write "+ipmiExample(name), "%s does not specify its kind", what)
+		r.fail(n, "write "+ipmiExample(name), "%s does not specify its kind", subject)
 		return dev, hasLevel, false
 	}
 	for _, x := range append([]device.InlineSecret{inline}, inline.More...) {

@@ -54,12 +54,12 @@ func (r *clusterReader) readGroups(f field) {
 }
 
 func (r *clusterReader) readGroup(f field) {
-	what := "group " + f.name
+	subject := "group " + f.name
 	g := state.GroupConfig{Name: ids.Group(f.name), StartTimeout: DefaultStartTimeout, StopTimeout: DefaultStopTimeout}
 	seen := map[string]bool{}
 	errsBefore := len(r.errs) + r.omittedErrs
-	for _, k := range r.readMapping(f.val, what, "a mapping with the keys 'nodes' and 'resources'") {
-		if !r.checkKey(k, what, groupKeys) {
+	for _, k := range r.readMapping(f.val, subject, "a mapping with the keys 'nodes' and 'resources'") {
+		if !r.checkKey(k, subject, groupKeys) {
 			continue
 		}
 		seen[k.name] = true
@@ -67,44 +67,44 @@ func (r *clusterReader) readGroup(f field) {
 		case "nodes":
 			g.Nodes = r.readGroupNodes(g.Name, k)
 		case "start":
-			g.Stopped = !r.readBool(k, "start of "+what)
+			g.Stopped = !r.readBool(k, "start of "+subject)
 		case "failback":
-			g.Failback = r.readBool(k, "failback of "+what)
+			g.Failback = r.readBool(k, "failback of "+subject)
 		case "start_timeout":
-			g.StartTimeout = r.readDuration(k, "start_timeout of "+what, DefaultStartTimeout, time.Second, time.Hour)
+			g.StartTimeout = r.readDuration(k, "start_timeout of "+subject, DefaultStartTimeout, time.Second, time.Hour)
 		case "stop_timeout":
-			g.StopTimeout = r.readDuration(k, "stop_timeout of "+what, DefaultStopTimeout, time.Second, time.Hour)
+			g.StopTimeout = r.readDuration(k, "stop_timeout of "+subject, DefaultStopTimeout, time.Second, time.Hour)
 		case "parallel":
-			g.Parallel = r.readBool(k, "parallel of "+what)
+			g.Parallel = r.readBool(k, "parallel of "+subject)
 		case "connectivity":
-			if s, ok := r.readText(k, "connectivity of "+what, state.ConnectivityIgnore); ok && s != state.ConnectivityIgnore {
+			if s, ok := r.readText(k, "connectivity of "+subject, state.ConnectivityIgnore); ok && s != state.ConnectivityIgnore {
 				r.fail(k.val, "write 'connectivity: ignore', or remove the line to let the ping targets affect placement",
-					"connectivity of %s is '%s', but the only valid value is ignore", what, clip(s))
+					"connectivity of %s is '%s', but the only valid value is ignore", subject, clip(s))
 			}
 			g.Connectivity = state.ConnectivityIgnore
 		case "restarts":
-			g.Restarts = r.readRateLimit("restarts of "+what, k, state.MaxRestarts, state.MaxRestartWindow)
+			g.Restarts = r.readRateLimit("restarts of "+subject, k, state.MaxRestarts, state.MaxRestartWindow)
 		case "on_stop_fail":
-			g.OnStopFail = r.readOnStopFail(what, k)
+			g.OnStopFail = r.readOnStopFail(subject, k)
 		case "proof":
-			r.readProof(what, g.Name, k)
+			r.readProof(subject, g.Name, k)
 		case "resources":
-			g.Resources = r.readResources(what, k)
+			g.Resources = r.readResources(subject, k)
 		case "with", "apart", "after", "beside":
 			r.readConstraint(&g, k)
 		}
 	}
 	if len(r.errs)+r.omittedErrs == errsBefore {
 		if !seen["nodes"] {
-			r.fail(f.key, "add 'nodes: "+r.formatAllNodes()+"' in order of preference", "%s has no key 'nodes'", what)
+			r.fail(f.key, "add 'nodes: "+r.formatAllNodes()+"' in order of preference", "%s has no key 'nodes'", subject)
 		}
 		if !seen["resources"] {
-			r.fail(f.key, "add its resources, for example 'resources: [{ip: 192.168.60.200/24, interface: eth0}]'", "%s has no key 'resources'", what)
+			r.fail(f.key, "add its resources, for example 'resources: [{ip: 192.168.60.200/24, interface: eth0}]'", "%s has no key 'resources'", subject)
 		}
 	}
 	r.deriveGroupTimeouts(f.key, &g, seen)
 	if len(g.Nodes) == 1 && len(r.errs)+r.omittedErrs == errsBefore {
-		r.warn(f.key, "", "%s can run only on %s, so it cannot fail over", what, g.Nodes[0])
+		r.warn(f.key, "", "%s can run only on %s, so it cannot fail over", subject, g.Nodes[0])
 	}
 	r.cfg.Groups = append(r.cfg.Groups, g)
 }
@@ -122,24 +122,24 @@ func (r *clusterReader) formatAllNodes() string {
 }
 
 func (r *clusterReader) readGroupNodes(group ids.Group, f field) []ids.Node {
-	what := "nodes of group " + string(group)
-	items := r.readNames(f.val, what, r.formatAllNodes()+" in order of preference", "a node's name")
+	subject := "nodes of group " + string(group)
+	items := r.readNames(f.val, subject, r.formatAllNodes()+" in order of preference", "a node's name")
 	if len(items) > MaxNodes {
-		r.fail(f.key, "", "%s lists %d nodes, but the maximum is %d", what, len(items), MaxNodes)
+		r.fail(f.key, "", "%s lists %d nodes, but the maximum is %d", subject, len(items), MaxNodes)
 		return nil
 	}
 	if len(items) == 0 && (isNull(f.val) || f.val.Type() == ast.SequenceType) {
-		r.fail(f.valueOrKey(), "write "+r.formatAllNodes()+" in order of preference", "%s is empty, so no node can run the group", what)
+		r.fail(f.valueOrKey(), "write "+r.formatAllNodes()+" in order of preference", "%s is empty, so no node can run the group", subject)
 	}
 	var out []ids.Node
 	seen := map[ids.Node]bool{}
 	for _, it := range items {
 		n := ids.Node(it.text)
-		if !r.checkName(it.at, what+": ", "node name", it.text) {
+		if !r.checkName(it.at, subject+": ", "node name", it.text) {
 			continue
 		}
 		if seen[n] {
-			r.fail(it.at, "remove one", "%s lists %s twice", what, n)
+			r.fail(it.at, "remove one", "%s lists %s twice", subject, n)
 			continue
 		}
 		seen[n] = true
@@ -151,10 +151,10 @@ func (r *clusterReader) readGroupNodes(group ids.Group, f field) []ids.Node {
 
 // readConstraint reads with, apart, after or beside of a group: a list of groups, or a single one.
 func (r *clusterReader) readConstraint(g *state.GroupConfig, f field) {
-	what := f.name + " of group " + string(g.Name)
-	items := r.readNames(f.val, what, "a list of other groups in this file", "a group's name")
+	subject := f.name + " of group " + string(g.Name)
+	items := r.readNames(f.val, subject, "a list of other groups in this file", "a group's name")
 	if len(items) > MaxGroups {
-		r.fail(f.key, "", "%s lists %d groups, but the maximum is %d", what, len(items), MaxGroups)
+		r.fail(f.key, "", "%s lists %d groups, but the maximum is %d", subject, len(items), MaxGroups)
 		return
 	}
 	if r.constraintRefs += len(items); r.constraintRefs > r.maxConstraintRefs {
@@ -163,11 +163,11 @@ func (r *clusterReader) readConstraint(g *state.GroupConfig, f field) {
 	var out []ids.Group
 	seen := make(map[string]bool, len(items))
 	for _, it := range items {
-		if !r.checkName(it.at, what+": ", "group name", it.text) {
+		if !r.checkName(it.at, subject+": ", "group name", it.text) {
 			continue
 		}
 		if seen[it.text] {
-			r.fail(it.at, "remove one", "%s lists %s twice", what, it.text)
+			r.fail(it.at, "remove one", "%s lists %s twice", subject, it.text)
 			continue
 		}
 		seen[it.text] = true

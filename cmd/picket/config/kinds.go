@@ -46,24 +46,24 @@ func (v fileAdapter) Warn(at clusterfile.Position, fix, format string, args ...a
 	v.warn(toNode(at), fix, format, args...)
 }
 
-func (v fileAdapter) Text(f clusterfile.Field, what, example string) (string, bool) {
-	return v.readText(fromField(f), what, example)
+func (v fileAdapter) Text(f clusterfile.Field, subject, example string) (string, bool) {
+	return v.readText(fromField(f), subject, example)
 }
 
-func (v fileAdapter) Bool(f clusterfile.Field, what string) bool {
-	return v.readBool(fromField(f), what)
+func (v fileAdapter) Bool(f clusterfile.Field, subject string) bool {
+	return v.readBool(fromField(f), subject)
 }
 
-func (v fileAdapter) Duration(f clusterfile.Field, what string, def, lo, hi time.Duration) time.Duration {
-	return v.readDuration(fromField(f), what, def, lo, hi)
+func (v fileAdapter) Duration(f clusterfile.Field, subject string, def, lo, hi time.Duration) time.Duration {
+	return v.readDuration(fromField(f), subject, def, lo, hi)
 }
 
 func (v fileAdapter) Interface(f clusterfile.Field) string { return v.readInterfaceName(fromField(f)) }
 
-func (v fileAdapter) Texts(f clusterfile.Field, what, example, each string) (texts []string) {
+func (v fileAdapter) Texts(f clusterfile.Field, subject, example, each string) (texts []string) {
 	items := []ast.Node{toNode(f.Val)}
 	if one, ok := scalarText(items[0]); !ok || strings.ContainsAny(one, " ,") {
-		items = v.readList(items[0], what, example)
+		items = v.readList(items[0], subject, example)
 	}
 	for _, it := range items {
 		s, ok := scalarText(it)
@@ -75,8 +75,8 @@ func (v fileAdapter) Texts(f clusterfile.Field, what, example, each string) (tex
 	return texts
 }
 
-func (v fileAdapter) Fields(f clusterfile.Field, what, example string) (list []clusterfile.Field) {
-	for _, k := range v.readMapping(toNode(f.Val), what, example) {
+func (v fileAdapter) Fields(f clusterfile.Field, subject, example string) (list []clusterfile.Field) {
+	for _, k := range v.readMapping(toNode(f.Val), subject, example) {
 		list = append(list, toField(k))
 	}
 	return list
@@ -86,17 +86,17 @@ func (v fileAdapter) IsMapping(f clusterfile.Field) bool {
 	return describeValue(toNode(f.Val)) == "a mapping"
 }
 
-func (v fileAdapter) Known(f clusterfile.Field, what string, known ...string) bool {
-	return v.checkKey(fromField(f), what, keySet{known: known})
+func (v fileAdapter) Known(f clusterfile.Field, subject string, known ...string) bool {
+	return v.checkKey(fromField(f), subject, keySet{known: known})
 }
 
 // newKindEntry is an entry for the package of its kind, which reads the keys in own; other reads each of the other keys.
-func (r *clusterReader) newKindEntry(what string, n ast.Node, all []field, own []string,
+func (r *clusterReader) newKindEntry(subject string, n ast.Node, all []field, own []string,
 	other func(field)) *clusterfile.Entry {
 	errsBefore := len(r.errs) + r.omittedErrs
 	return &clusterfile.Entry{
 		File:   fileAdapter{r.document},
-		What:   what,
+		What:   subject,
 		At:     n,
 		Unsure: r.hasUnknownKey,
 		Bad:    func() bool { return len(r.errs)+r.omittedErrs > errsBefore },
@@ -113,8 +113,8 @@ func (r *clusterReader) newKindEntry(what string, n ast.Node, all []field, own [
 }
 
 // failKeyOfOtherKind refuses a key that belongs to another kind.
-func (r *clusterReader) failKeyOfOtherKind(what string, f field, kind string) {
-	r.fail(f.key, "remove it, or move it to a separate entry", "'%s' is not allowed in %s of kind '%s'", f.name, what, kind)
+func (r *clusterReader) failKeyOfOtherKind(subject string, f field, kind string) {
+	r.fail(f.key, "remove it, or move it to a separate entry", "'%s' is not allowed in %s of kind '%s'", f.name, subject, kind)
 }
 
 // crossCheckResourceKinds lets each kind compare its resources across all groups.

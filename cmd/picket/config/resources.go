@@ -19,21 +19,21 @@ const (
 	filesystemResourceExample = "'- {filesystem: /webdata, device: /dev/vdb, type: ext4}'"
 )
 
-func (r *clusterReader) readResources(what string, f field) []state.ResourceConfig {
-	items := r.readList(f.val, "resources of "+what, "one entry per resource, such as "+ipResourceExample)
+func (r *clusterReader) readResources(subject string, f field) []state.ResourceConfig {
+	items := r.readList(f.val, "resources of "+subject, "one entry per resource, such as "+ipResourceExample)
 	if len(items) > MaxResources {
-		r.fail(f.key, "", "%s lists %d resources, but the maximum is %d", what, len(items), MaxResources)
+		r.fail(f.key, "", "%s lists %d resources, but the maximum is %d", subject, len(items), MaxResources)
 		return nil
 	}
 	if len(items) == 0 && (isNull(f.val) || f.val.Type() == ast.SequenceType) {
-		r.fail(f.valueOrKey(), "write an entry such as "+ipResourceExample, "%s has no resources", what)
+		r.fail(f.valueOrKey(), "write an entry such as "+ipResourceExample, "%s has no resources", subject)
 	}
 	if r.totalResources += len(items); r.totalResources > r.maxTotalResources {
 		return nil // only counted
 	}
 	var out []state.ResourceConfig
 	for _, it := range r.rejectStrayEntries(items) {
-		if res, ok := r.readResource("a resource of "+what, it); ok {
+		if res, ok := r.readResource("a resource of "+subject, it); ok {
 			if first := r.astNodes["id/"+string(res.ID)]; first != nil {
 				line, _ := positionOf(first)
 				r.fail(it, "a resource can appear only once, in one group", "resource %s appears twice (first on line %d)", res.ID, line)
@@ -46,7 +46,7 @@ func (r *clusterReader) readResources(what string, f field) []state.ResourceConf
 	return out
 }
 
-func (r *clusterReader) readResource(what string, n ast.Node) (state.ResourceConfig, bool) {
+func (r *clusterReader) readResource(subject string, n ast.Node) (state.ResourceConfig, bool) {
 	errsBefore := len(r.errs) + r.omittedErrs
 	var res state.ResourceConfig
 	var kindFields []field
@@ -62,28 +62,28 @@ func (r *clusterReader) readResource(what string, n ast.Node) (state.ResourceCon
 		known.fallbackAdvice = "if it is a parameter of the agent, move it under 'params:'"
 	}
 	if s, _ := scalarText(n); strings.HasSuffix(s, ".service") && !strings.ContainsAny(s, " :=;") {
-		r.failWithEdit(n, replacePrefixEdit(s, "systemd: "+s), adviceToWrite("systemd", s), "%s does not specify its kind", what)
+		r.failWithEdit(n, replacePrefixEdit(s, "systemd: "+s), adviceToWrite("systemd", s), "%s does not specify its kind", subject)
 		return res, false
 	}
-	fields := r.readMapping(n, what, ipResourceExample+" or "+filesystemResourceExample)
+	fields := r.readMapping(n, subject, ipResourceExample+" or "+filesystemResourceExample)
 	if r.rejectMisusedFilesystemKey(fields) {
 		return res, false
 	}
 	for _, f := range fields {
 		switch {
-		case !r.checkKey(f, what, known):
+		case !r.checkKey(f, subject, known):
 		case f.name == "clone":
 			clone = &f
-		case r.readCommonResourceKey(what, f, &res):
+		case r.readCommonResourceKey(subject, f, &res):
 		default:
 			if slices.Contains(resourceKindNames, f.name) {
 				if kind != "" {
-					r.fail(f.key, "split it into two entries", "%s has two kinds, '%s' and '%s'", what, kind, f.name)
+					r.fail(f.key, "split it into two entries", "%s has two kinds, '%s' and '%s'", subject, kind, f.name)
 					mixed = true
 				}
 				kind = f.name
 				if s, ok := f.val.(*ast.SequenceNode); ok && len(s.Values) > 1 {
-					r.fail(f.val, "write a separate entry for each", "%s accepts only one '%s'", what, kind)
+					r.fail(f.val, "write a separate entry for each", "%s accepts only one '%s'", subject, kind)
 					mixed = true
 				}
 			}
@@ -95,10 +95,10 @@ func (r *clusterReader) readResource(what string, n ast.Node) (state.ResourceCon
 	switch {
 	case mixed:
 	case ok:
-		e := r.newKindEntry(what, n, kindFields, append([]string{kind}, k.Keys...), func(f field) { r.failKeyOfOtherKind(what, f, kind) })
+		e := r.newKindEntry(subject, n, kindFields, append([]string{kind}, k.Keys...), func(f field) { r.failKeyOfOtherKind(subject, f, kind) })
 		k.Read(e, &res)
 		if !e.Bad() && len(res.Deep) > 0 && !k.Deep {
-			r.fail(n, "remove 'depth' from its monitor", "%s is of kind '%s', which does not support deep health checks", what, kind)
+			r.fail(n, "remove 'depth' from its monitor", "%s is of kind '%s', which does not support deep health checks", subject, kind)
 		}
 		if !e.Bad() && clone != nil {
 			r.readClone(*clone, &res)
@@ -107,7 +107,7 @@ func (r *clusterReader) readResource(what string, n ast.Node) (state.ResourceCon
 			r.rejectIneffectiveKeys(fields, &res)
 		}
 	case len(r.errs)+r.omittedErrs == errsBefore:
-		r.fail(n, "write "+ipResourceExample+" or "+filesystemResourceExample, "%s does not specify its kind with one of the keys %s", what,
+		r.fail(n, "write "+ipResourceExample+" or "+filesystemResourceExample, "%s does not specify its kind with one of the keys %s", subject,
 			strings.Join(resourceKindNames, ", "))
 	}
 	return res, len(r.errs)+r.omittedErrs == errsBefore
@@ -157,14 +157,14 @@ var monitorKeys = keySet{known: []string{"interval", "timeout", "depth"}}
 const monitorExample = "{interval: 10s, timeout: 5s}"
 
 // readCommonResourceKey reads a key that every kind of resource has, and reports whether it is one.
-func (r *clusterReader) readCommonResourceKey(what string, f field, res *state.ResourceConfig) bool {
+func (r *clusterReader) readCommonResourceKey(subject string, f field, res *state.ResourceConfig) bool {
 	switch f.name {
 	case "monitor":
-		r.readMonitor("monitor of "+what, f, res)
+		r.readMonitor("monitor of "+subject, f, res)
 	case "start_timeout":
-		res.StartTimeout = r.readDuration(f, "start_timeout of "+what, 0, 100*time.Millisecond, time.Hour)
+		res.StartTimeout = r.readDuration(f, "start_timeout of "+subject, 0, 100*time.Millisecond, time.Hour)
 	case "stop_timeout":
-		res.StopTimeout = r.readDuration(f, "stop_timeout of "+what, 0, 100*time.Millisecond, time.Hour)
+		res.StopTimeout = r.readDuration(f, "stop_timeout of "+subject, 0, 100*time.Millisecond, time.Hour)
 	case "on_fail":
 		res.OnFail = r.readOnFail(f)
 	default:
@@ -187,20 +187,20 @@ func (r *clusterReader) readOnFail(f field) string {
 }
 
 // readOnStopFail reads what to do when a stop fails. Without the key the planner decides.
-func (r *clusterReader) readOnStopFail(what string, f field) string {
+func (r *clusterReader) readOnStopFail(subject string, f field) string {
 	const words = state.OnStopFailFence + " or " + state.OnStopFailBlock
-	s, ok := r.readText(f, "on_stop_fail of "+what, words)
+	s, ok := r.readText(f, "on_stop_fail of "+subject, words)
 	if ok && s != state.OnStopFailFence && s != state.OnStopFailBlock {
 		r.fail(f.val, "use "+words+", or remove the line to fence the node only if another node can take over, and only once",
-			"on_stop_fail of %s has the invalid value '%s'", what, clip(s))
+			"on_stop_fail of %s has the invalid value '%s'", subject, clip(s))
 	}
 	return s
 }
 
 // readRateLimit reads "COUNT in WINDOW", or off for none at all.
-func (r *clusterReader) readRateLimit(what string, f field, maxCount int, maxWindow time.Duration) *state.Limit {
+func (r *clusterReader) readRateLimit(subject string, f field, maxCount int, maxWindow time.Duration) *state.Limit {
 	example := "'3 in 10m', or off"
-	s, ok := r.readText(f, what, example)
+	s, ok := r.readText(f, subject, example)
 	if !ok {
 		return nil
 	}
@@ -209,13 +209,13 @@ func (r *clusterReader) readRateLimit(what string, f field, maxCount int, maxWin
 	}
 	n, d, ok := parseRateLimit(s)
 	if !ok || n < 0 || n > maxCount || d < time.Second || d > maxWindow {
-		r.fail(f.val, "write "+example, "%s is '%s', but must be a count from 0 to %d within a period of 1s to %s", what, clip(s), maxCount, formatDuration(maxWindow))
+		r.fail(f.val, "write "+example, "%s is '%s', but must be a count from 0 to %d within a period of 1s to %s", subject, clip(s), maxCount, formatDuration(maxWindow))
 		return nil
 	}
 	return &state.Limit{Count: n, Window: d}
 }
 
-func (r *clusterReader) readMonitor(what string, f field, res *state.ResourceConfig) {
+func (r *clusterReader) readMonitor(subject string, f field, res *state.ResourceConfig) {
 	var fields []field
 	if _, ok := scalarText(f.val); ok && !isNull(f.val) { // the interval alone
 		fields = []field{{name: "interval", key: f.key, val: f.val}}
@@ -223,7 +223,7 @@ func (r *clusterReader) readMonitor(what string, f field, res *state.ResourceCon
 		fields = r.readMapping(f.val, "monitor", monitorExample)
 	}
 	for _, k := range fields {
-		if !r.checkKey(k, what, monitorKeys) {
+		if !r.checkKey(k, subject, monitorKeys) {
 			continue
 		}
 		switch k.name {
@@ -232,44 +232,44 @@ func (r *clusterReader) readMonitor(what string, f field, res *state.ResourceCon
 		case "timeout":
 			res.MonitorTimeout = r.readDuration(k, "monitor timeout", 0, 100*time.Millisecond, time.Hour)
 		case "depth":
-			res.Deep = r.readDeepMonitors(what, k)
+			res.Deep = r.readDeepMonitors(subject, k)
 		}
 	}
 }
 
 // readDeepMonitors reads checks of a depth, shallowest first.
-func (r *clusterReader) readDeepMonitors(what string, f field) []state.DeepMonitor {
+func (r *clusterReader) readDeepMonitors(subject string, f field) []state.DeepMonitor {
 	const (
 		entry   = "{depth: 10, interval: 1m, timeout: 40s}"
 		example = "[" + entry + "]"
 	)
 	var out []state.DeepMonitor
-	for _, it := range r.readList(f.val, "depth of "+what, example) {
+	for _, it := range r.readList(f.val, "depth of "+subject, example) {
 		d, errsBefore := state.DeepMonitor{Interval: time.Minute}, len(r.errs)+r.omittedErrs
-		for _, k := range r.readMapping(it, "depth of "+what, entry) {
-			if !r.checkKey(k, "depth of "+what, monitorKeys) {
+		for _, k := range r.readMapping(it, "depth of "+subject, entry) {
+			if !r.checkKey(k, "depth of "+subject, monitorKeys) {
 				continue
 			}
 			switch k.name {
 			case "depth":
-				d.Depth = r.readInt(k, "depth of "+what, 1, state.MaxMonitorDepth)
+				d.Depth = r.readInt(k, "depth of "+subject, 1, state.MaxMonitorDepth)
 			case "interval":
-				d.Interval = r.readDuration(k, "interval of a deep check in the "+what, time.Minute, 200*time.Millisecond, time.Hour)
+				d.Interval = r.readDuration(k, "interval of a deep check in the "+subject, time.Minute, 200*time.Millisecond, time.Hour)
 			case "timeout":
-				d.Timeout = r.readDuration(k, "timeout of a deep check in the "+what, 0, 100*time.Millisecond, time.Hour)
+				d.Timeout = r.readDuration(k, "timeout of a deep check in the "+subject, 0, 100*time.Millisecond, time.Hour)
 			}
 		}
 		if len(r.errs)+r.omittedErrs > errsBefore {
 			return nil
 		}
 		if d.Depth == 0 {
-			r.fail(it, "add a depth, such as 'depth: 10'", "a deep check in the %s has no depth", what)
+			r.fail(it, "add a depth, such as 'depth: 10'", "a deep check in the %s has no depth", subject)
 			return nil
 		}
 		out = append(out, d)
 	}
 	if len(out) > state.MaxDeepMonitors {
-		r.fail(f.key, "", "%s has %d deep checks, but the maximum is %d", what, len(out), state.MaxDeepMonitors)
+		r.fail(f.key, "", "%s has %d deep checks, but the maximum is %d", subject, len(out), state.MaxDeepMonitors)
 	}
 	sort.SliceStable(out, func(i, j int) bool { return out[i].Depth < out[j].Depth })
 	return out

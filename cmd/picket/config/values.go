@@ -53,7 +53,7 @@ type keySet struct {
 
 // readMapping returns a mapping's keys in file order; an empty value gives none. Anything else than a
 // mapping, and a key given twice, is an error.
-func (d *document) readMapping(n ast.Node, what, example string) []field {
+func (d *document) readMapping(n ast.Node, subject, example string) []field {
 	if isNull(n) {
 		return nil
 	}
@@ -65,16 +65,16 @@ func (d *document) readMapping(n ast.Node, what, example string) []field {
 		values = []*ast.MappingValueNode{m}
 	default:
 		if s, ok := n.(*ast.SequenceNode); ok && len(s.Values) == 0 {
-			d.failWithCorrection(n, correction{"value", "[]", []string{"{}"}, "write %s"}, "%s must be a mapping of keys to values, not a list", what)
+			d.failWithCorrection(n, correction{"value", "[]", []string{"{}"}, "write %s"}, "%s must be a mapping of keys to values, not a list", subject)
 			return nil
 		} else if ok && s.IsFlowStyle && !slices.ContainsFunc(s.Values, isNotSinglePair) {
-			d.failWithEdit(n, replaceBracketsEdit("{}"), "replace [ and ] with { and }", "%s must be a mapping of keys to values, not a list", what)
+			d.failWithEdit(n, replaceBracketsEdit("{}"), "replace [ and ] with { and }", "%s must be a mapping of keys to values, not a list", subject)
 			return nil
 		}
 		if line, _ := positionOf(n); d.failWithHint(d.diagnoseLine(line)) {
 			return nil
 		}
-		d.fail(n, cmp.Or(adviceForNamedList(n), "write "+example), "%s must be a mapping of keys to values, not %s", what, describeValue(n))
+		d.fail(n, cmp.Or(adviceForNamedList(n), "write "+example), "%s must be a mapping of keys to values, not %s", subject, describeValue(n))
 		return nil
 	}
 	var out []field
@@ -82,7 +82,7 @@ func (d *document) readMapping(n ast.Node, what, example string) []field {
 	for _, v := range values {
 		name, ok := scalarText(v.Key)
 		if !ok {
-			d.fail(v.Key, "", "a key of %s must be plain text", what)
+			d.fail(v.Key, "", "a key of %s must be plain text", subject)
 			continue
 		}
 		line, _ := positionOf(v.Key)
@@ -92,7 +92,7 @@ func (d *document) readMapping(n ast.Node, what, example string) []field {
 				fix = removeThisLine
 			}
 			d.fail(v.Key, fix, "key '%s' appears twice in %s (first on line %d)",
-				clip(name), what, first)
+				clip(name), subject, first)
 			continue
 		}
 		seen[name] = line
@@ -102,7 +102,7 @@ func (d *document) readMapping(n ast.Node, what, example string) []field {
 }
 
 // checkKey reports whether the field's key is one of k.known, and records an error when it is not.
-func (d *document) checkKey(f field, what string, k keySet) bool {
+func (d *document) checkKey(f field, subject string, k keySet) bool {
 	for _, n := range k.known {
 		if f.name == n {
 			return true
@@ -110,12 +110,12 @@ func (d *document) checkKey(f field, what string, k keySet) bool {
 	}
 	for _, n := range k.planned {
 		if f.name == n {
-			d.fail(f.key, "remove it", "'%s' in %s is not supported by this version of picket", n, what)
+			d.fail(f.key, "remove it", "'%s' in %s is not supported by this version of picket", n, subject)
 			return false
 		}
 	}
 	if h := k.hints[f.name]; h != "" {
-		d.fail(f.key, h, "'%s' is not allowed in %s", redactAndClip(f.name), what)
+		d.fail(f.key, h, "'%s' is not allowed in %s", redactAndClip(f.name), subject)
 		return false
 	}
 	if s, dash := strings.CutPrefix(f.name, "-"); dash && slices.Contains(k.known, s) {
@@ -126,7 +126,7 @@ func (d *document) checkKey(f field, what string, k keySet) bool {
 	if k.suggestable != nil {
 		suggestable = k.suggestable
 	}
-	unknown := fmt.Sprintf("unknown key '%s' in %s", redactAndClip(f.name), what)
+	unknown := fmt.Sprintf("unknown key '%s' in %s", redactAndClip(f.name), subject)
 	setting, kind, intended := findForeignSetting(f.name), guessKindFromKeys(f.val), resolveSynonym(f.name, suggestable)
 	switch {
 	case !d.isNodeFile && isCustomCheck(f):
@@ -134,13 +134,13 @@ func (d *document) checkKey(f field, what string, k keySet) bool {
 	case intended != "":
 		d.failMisnamedKey(f, intended, "write '%s' instead", unknown)
 	case setting != nil && d.isNodeFile:
-		d.fail(f.key, d.adviceToRemove(f), "'%s' is a setting of %s, not a key of %s", f.name, setting.product, what)
+		d.fail(f.key, d.adviceToRemove(f), "'%s' is a setting of %s, not a key of %s", f.name, setting.product, subject)
 	case setting != nil:
-		d.fail(f.key, d.adviceToRemove(f)+": "+setting.advice, "'%s' is a setting of %s, not a key of %s", f.name, setting.product, what)
+		d.fail(f.key, d.adviceToRemove(f)+": "+setting.advice, "'%s' is a setting of %s, not a key of %s", f.name, setting.product, subject)
 	case kind != "" && !d.isNodeFile:
 		d.fail(f.key, "if it is a "+kind+", indent it and its contents so that it is under '"+kind+"s:'", "%s", unknown)
 	case d.adviceForMisplacedKey(f.name) != "":
-		d.fail(f.key, d.adviceForMisplacedKey(f.name), "'%s' is not allowed in %s", f.name, what)
+		d.fail(f.key, d.adviceForMisplacedKey(f.name), "'%s' is not allowed in %s", f.name, subject)
 	case closestWord(f.name, suggestable) != "":
 		d.failMisnamedKey(f, closestWord(f.name, suggestable), didYouMean, unknown)
 	default:
@@ -173,7 +173,7 @@ func (d *document) adviceToRemove(f field) string {
 }
 
 // readList returns a sequence's entries; an empty value gives none, and a mapping is one entry.
-func (d *document) readList(n ast.Node, what, example string) []ast.Node {
+func (d *document) readList(n ast.Node, subject, example string) []ast.Node {
 	if isNull(n) {
 		return nil
 	}
@@ -182,30 +182,30 @@ func (d *document) readList(n ast.Node, what, example string) []ast.Node {
 		return s.Values
 	case *ast.MappingNode, *ast.MappingValueNode: // one entry without its dash
 		if isMeantAsList(n) {
-			d.failWithEdit(n, replaceBracketsEdit("[]"), "replace { and } with [ and ]", "%s must be a list, not a mapping", what)
+			d.failWithEdit(n, replaceBracketsEdit("[]"), "replace { and } with [ and ]", "%s must be a list, not a mapping", subject)
 			return nil
 		}
 		return []ast.Node{n}
 	}
-	d.fail(n, "write "+example, "%s must be a list, not %s", what, describeValue(n))
+	d.fail(n, "write "+example, "%s must be a list, not %s", subject, describeValue(n))
 	return nil
 }
 
 // readText returns a scalar on one line as it is written.
-func (d *document) readText(f field, what, example string) (string, bool) {
+func (d *document) readText(f field, subject, example string) (string, bool) {
 	if isNull(f.val) {
-		d.fail(f.key, "write "+example, "%s has no value", what)
+		d.fail(f.key, "write "+example, "%s has no value", subject)
 		return "", false
 	}
 	s, ok := scalarText(f.val)
 	if !ok {
-		d.fail(f.val, "write "+example, "%s must be a single line of text, not %s", what, describeValue(f.val))
+		d.fail(f.val, "write "+example, "%s must be a single line of text, not %s", subject, describeValue(f.val))
 	}
 	return s, ok
 }
 
 // readBool accepts true and false alone: words such as on and yes are text in YAML 1.2.
-func (d *document) readBool(f field, what string) bool {
+func (d *document) readBool(f field, subject string) bool {
 	if b, ok := f.val.(*ast.BoolNode); ok {
 		return b.Value
 	}
@@ -215,9 +215,9 @@ func (d *document) readBool(f field, what string) bool {
 		return word == "true"
 	case slices.Contains(wordsForOn, word), slices.Contains(wordsForOff, word):
 		intended := strconv.FormatBool(slices.Contains(wordsForOn, word))
-		d.failWithCorrection(f.val, correction{"value", s, []string{intended}, "write %s"}, "%s must be true or false", what)
+		d.failWithCorrection(f.val, correction{"value", s, []string{intended}, "write %s"}, "%s must be true or false", subject)
 	default:
-		d.fail(f.valueOrKey(), "write true or false", "%s must be true or false", what)
+		d.fail(f.valueOrKey(), "write true or false", "%s must be true or false", subject)
 	}
 	return false
 }
@@ -229,9 +229,9 @@ var (
 )
 
 // readDuration accepts a Go duration ("200ms", "1m30s") from lo to hi; on error it returns def.
-func (d *document) readDuration(f field, what string, def, lo, hi time.Duration) time.Duration {
+func (d *document) readDuration(f field, subject string, def, lo, hi time.Duration) time.Duration {
 	example := "a duration with its unit, such as " + formatDuration(exampleDuration(def, lo, hi))
-	s, ok := d.readText(f, what, example)
+	s, ok := d.readText(f, subject, example)
 	if !ok {
 		return def
 	}
@@ -245,16 +245,16 @@ func (d *document) readDuration(f field, what string, def, lo, hi time.Duration)
 			}
 		}
 		if len(c.candidates) > 0 {
-			d.failWithCorrection(f.val, c, "%s: '%s' is not a duration", what, clip(s))
+			d.failWithCorrection(f.val, c, "%s: '%s' is not a duration", subject, clip(s))
 			return def
 		}
 		if len(readings) != 1 {
-			d.fail(f.val, "write "+example, "%s: '%s' is not a duration from %s to %s", what, clip(s), formatDuration(lo), formatDuration(hi))
+			d.fail(f.val, "write "+example, "%s: '%s' is not a duration from %s to %s", subject, clip(s), formatDuration(lo), formatDuration(hi))
 			return def
 		}
 	}
 	if v < lo || v > hi {
-		d.fail(f.valueOrKey(), "", "%s is %s, but must be between %s and %s", what, formatDuration(v), formatDuration(lo), formatDuration(hi))
+		d.fail(f.valueOrKey(), "", "%s is %s, but must be between %s and %s", subject, formatDuration(v), formatDuration(lo), formatDuration(hi))
 		return def
 	}
 	return v
@@ -312,14 +312,14 @@ func formatDuration(d time.Duration) string {
 }
 
 // readInt accepts a decimal whole number from lo to hi; on error it returns lo.
-func (d *document) readInt(f field, what string, lo, hi int) int {
-	s, ok := d.readText(f, what, strconv.Itoa(lo))
+func (d *document) readInt(f field, subject string, lo, hi int) int {
+	s, ok := d.readText(f, subject, strconv.Itoa(lo))
 	if !ok {
 		return lo
 	}
 	v, err := strconv.Atoi(s)
 	if err != nil || v < lo || v > hi {
-		d.fail(f.valueOrKey(), "", "%s must be a whole number from %d to %d, not '%s'", what, lo, hi, clip(s))
+		d.fail(f.valueOrKey(), "", "%s must be a whole number from %d to %d, not '%s'", subject, lo, hi, clip(s))
 		return lo
 	}
 	return v
@@ -362,21 +362,21 @@ type listedName struct {
 }
 
 // readNames reads a list of names or addresses, which hold neither blanks nor commas: [a, b], "a, b", or a alone.
-func (d *document) readNames(n ast.Node, what, example, each string) []listedName {
+func (d *document) readNames(n ast.Node, subject, example, each string) []listedName {
 	items := []ast.Node{n}
 	if _, ok := scalarText(n); !ok || isNull(n) {
-		items = d.readList(n, what, example)
+		items = d.readList(n, subject, example)
 	}
 	var out []listedName
 	for _, it := range items {
 		s, ok := scalarText(it)
 		if own := strings.Join(mappingKeys(it), ", "); it == n && own != "" && redactAndClip(own) == own &&
 			!slices.ContainsFunc(mappingPairs(it), func(p *ast.MappingValueNode) bool { return !isNull(p.Value) }) {
-			d.fail(it, "write ["+own+"] instead", "%s must be a list, not a mapping", what)
+			d.fail(it, "write ["+own+"] instead", "%s must be a list, not a mapping", subject)
 			continue
 		}
 		if !ok || isNull(it) {
-			d.fail(it, "write "+example, "%s: expected %s, not %s", what, each, describeValue(it))
+			d.fail(it, "write "+example, "%s: expected %s, not %s", subject, each, describeValue(it))
 			continue
 		}
 		parts := strings.FieldsFunc(s, func(r rune) bool { return r == ',' || r == ' ' })
@@ -391,16 +391,16 @@ func (d *document) readNames(n ast.Node, what, example, each string) []listedNam
 }
 
 // checkName refuses what is no name of a node, group or cluster, with the name that was probably meant.
-func (d *document) checkName(n ast.Node, prefix, what, s string) bool {
-	err := ids.CheckName(what, s)
+func (d *document) checkName(n ast.Node, prefix, subject, s string) bool {
+	err := ids.CheckName(subject, s)
 	if err == nil {
 		return true
 	}
 	advice := "write %s"
-	if strings.HasPrefix(what, "node") {
+	if strings.HasPrefix(subject, "node") {
 		advice += " if that is the name that picket status shows"
 	}
-	if intended := closestValidName(what, s); intended != "" {
+	if intended := closestValidName(subject, s); intended != "" {
 		d.failWithCorrection(n, correction{"name", s, []string{intended}, advice}, "%s%s", prefix, err)
 	} else {
 		d.fail(n, "", "%s%s", prefix, err)
@@ -411,12 +411,12 @@ func (d *document) checkName(n ast.Node, prefix, what, s string) bool {
 var invalidNameCharsPattern = regexp.MustCompile(`[^a-z0-9]+`)
 
 // closestValidName returns the valid name that is closest to s, or "".
-func closestValidName(what, s string) string {
-	if strings.HasPrefix(what, "node") { // nodes have the first part of their machine's name
+func closestValidName(subject, s string) string {
+	if strings.HasPrefix(subject, "node") { // nodes have the first part of their machine's name
 		s, _, _ = strings.Cut(s, ".")
 	}
 	s = strings.Trim(invalidNameCharsPattern.ReplaceAllString(strings.ToLower(s), "-"), "-")
-	if ids.CheckName(what, s) != nil {
+	if ids.CheckName(subject, s) != nil {
 		return ""
 	}
 	return s

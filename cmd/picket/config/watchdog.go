@@ -51,23 +51,23 @@ var watchdogExamples = map[string]time.Duration{"timeout": 10 * time.Second, "pr
 
 // readWatchdogOptions reads what stands behind `watchdog:`; nothing is the same as {}.
 func (r *clusterReader) readWatchdogOptions(node ids.Node, f field, w *state.WatchdogConfig) {
-	what := "watchdog of " + string(node)
+	subject := "watchdog of " + string(node)
 	r.astNodes["watchdog/"+string(node)] = f.key
 	if s, _ := scalarText(f.val); slices.Contains(wordsForOff, strings.ToLower(s)) {
-		r.fail(f.val, "remove it; a node without this entry uses no watchdog", "the %s cannot be set to '%s'", what, clip(s))
+		r.fail(f.val, "remove it; a node without this entry uses no watchdog", "the %s cannot be set to '%s'", subject, clip(s))
 		return
 	}
-	for _, k := range r.readMapping(f.val, "the "+what, "{}, or {timeout: 10s}") {
+	for _, k := range r.readMapping(f.val, "the "+subject, "{}, or {timeout: 10s}") {
 		if k.name == "device" {
 			r.fail(k.key,
 				"remove it, and set 'watchdog' in "+DefaultConfigPath+" on "+string(node)+" to the path of the device",
 				"the watchdog device of %s belongs in its node configuration, not in the cluster configuration", node)
 			continue
 		}
-		if !r.checkKey(k, "the "+what, watchdogKeys) {
+		if !r.checkKey(k, "the "+subject, watchdogKeys) {
 			continue
 		}
-		v := r.readWatchdogSeconds(k, what+": "+k.name, watchdogExamples[k.name])
+		v := r.readWatchdogSeconds(k, subject+": "+k.name, watchdogExamples[k.name])
 		if r.astNodes["watchdog/"+string(node)+"/"+k.name] = k.valueOrKey(); k.name == "timeout" {
 			w.Timeout = v
 		} else {
@@ -77,16 +77,16 @@ func (r *clusterReader) readWatchdogOptions(node ids.Node, f field, w *state.Wat
 }
 
 // readWatchdogSeconds reads whole seconds: drivers take no fractions (WDIOC_SETTIMEOUT).
-func (r *clusterReader) readWatchdogSeconds(f field, what string, def time.Duration) time.Duration {
+func (r *clusterReader) readWatchdogSeconds(f field, subject string, def time.Duration) time.Duration {
 	errsBefore := len(r.errs) + r.omittedErrs
-	v := r.readDuration(f, what, def, time.Second, state.MaxWatchdogTimeout)
+	v := r.readDuration(f, subject, def, time.Second, state.MaxWatchdogTimeout)
 	if len(r.errs)+r.omittedErrs > errsBefore {
 		return def
 	}
 	if v%time.Second != 0 {
 		up := v.Truncate(time.Second) + time.Second
 		written, _ := scalarText(f.val)
-		r.failWithCorrection(f.val, correction{"value", written, []string{formatDuration(up)}, "write %s"}, "%s is %s, but must be a whole number of seconds", what, formatDuration(v))
+		r.failWithCorrection(f.val, correction{"value", written, []string{formatDuration(up)}, "write %s"}, "%s is %s, but must be a whole number of seconds", subject, formatDuration(v))
 		return def
 	}
 	return v

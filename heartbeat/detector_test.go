@@ -56,7 +56,7 @@ func (e *receiver) SetConfig(cfg Config) {
 	e.filter.SetTimings(cfg.Interval, cfg.Dead)
 }
 
-func (e *receiver) Heard(now time.Duration, iface string, b Beat) Verdict {
+func (e *receiver) Receive(now time.Duration, iface string, b Beat) Verdict {
 	if e.findLink(Path{Peer: b.From, Interface: iface}) == nil {
 		return Unknown
 	}
@@ -102,7 +102,7 @@ func (w *scenario) runCommand(t *testing.T, out *strings.Builder, verb string, a
 		w.now = parseDuration(t, args[0])
 	case "beat":
 		b := w.parseBeat(t, args)
-		fmt.Fprintf(out, "%v %s on %s: %s\n", w.now, b.From, args[1], w.receiver.Heard(w.now, args[1], b))
+		fmt.Fprintf(out, "%v %s on %s: %s\n", w.now, b.From, args[1], w.receiver.Receive(w.now, args[1], b))
 	case "beats":
 		w.sendBeats(t, out, args)
 	case "carrier":
@@ -138,7 +138,7 @@ func (w *scenario) sendBeats(t *testing.T, out *strings.Builder, args []string) 
 	from, until := parseDuration(t, optionValue(args, "from")), parseDuration(t, optionValue(args, "until"))
 	for w.now = from; w.now <= until; w.now += parseDuration(t, optionValue(args, "every")) {
 		b := w.parseBeat(t, append(slices.Clone(args), "seq="+strconv.FormatInt(w.now.Milliseconds(), 10)))
-		if v := w.receiver.Heard(w.now, args[1], b); v != Accepted {
+		if v := w.receiver.Receive(w.now, args[1], b); v != Accepted {
 			fmt.Fprintf(out, "%v %s on %s: %s\n", w.now, b.From, args[1], v)
 		}
 		w.tick(out)

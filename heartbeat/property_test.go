@@ -55,7 +55,7 @@ func TestDetectorMatchesModel(t *testing.T) {
 			switch kind {
 			case "beat":
 				seq += uint64(testInterval)
-				if v := d.Heard(now, "eth0", Beat{From: "b", Boot: "x", Session: 2, Echo: 1, Seq: seq}); v != Accepted {
+				if v := d.Receive(now, "eth0", Beat{From: "b", Boot: "x", Session: 2, Echo: 1, Seq: seq}); v != Accepted {
 					t.Fatalf("a new beat is %s", v)
 				}
 				model = LinkUp
@@ -80,7 +80,7 @@ func TestDetectorMatchesModel(t *testing.T) {
 				if seq == 1<<40 {
 					continue // nothing to replay yet
 				}
-				if v := d.Heard(now, "eth0", Beat{From: "b", Boot: "x", Session: 2, Echo: 1, Seq: seq}); v != Replayed {
+				if v := d.Receive(now, "eth0", Beat{From: "b", Boot: "x", Session: 2, Echo: 1, Seq: seq}); v != Replayed {
 					t.Fatalf("a replay is %s", v)
 				}
 			}
@@ -164,7 +164,7 @@ func (w *replayNetwork) send(n *testNode, iface string, lost bool) {
 
 // deliver hands a packet over and notes what was accepted; it returns false if that happened twice.
 func (w *replayNetwork) deliver(to *testNode, p sentPacket) bool {
-	if to.receiver.Heard(w.now, p.iface, p.beat) != Accepted {
+	if to.receiver.Receive(w.now, p.iface, p.beat) != Accepted {
 		return true
 	}
 	key := fmt.Sprintf("%s/%d/%s/%s/%d/%d", to.name, to.session, p.iface, p.beat.Boot, p.beat.Session, p.beat.Seq)
@@ -274,7 +274,7 @@ func TestStallIsNotSilence(t *testing.T) {
 		seq, lastRead := uint64(1<<40), now
 		beat := func(from ids.Node) {
 			seq++
-			if v := d.Heard(now, "eth0", Beat{From: from, Boot: "x", Session: 2, Echo: 1, Seq: seq}); v != Accepted {
+			if v := d.Receive(now, "eth0", Beat{From: from, Boot: "x", Session: 2, Echo: 1, Seq: seq}); v != Accepted {
 				t.Fatalf("%s: %s", from, v)
 			}
 		}

@@ -16,16 +16,19 @@ import (
 	"github.com/picket-ha/picket/consensus/launcher"
 )
 
-// baseCgroupFile keeps the control group of all resources for the daemon's next life, wherever that is started.
+// baseCgroupFile is the file in Options.Dir that records the base cgroup, so that the next daemon process finds
+// it whichever cgroup that process is started in.
 const baseCgroupFile = "cgroup"
 
-// setUpBaseCgroup makes the control group under which each resource gets its own.
+// setUpBaseCgroup returns the base cgroup, under which each resource gets a cgroup of its own. It reuses the
+// recorded one if possible, and otherwise creates and records a new one.
 func setUpBaseCgroup(opt Options) (string, error) {
 	recordFile := filepath.Join(opt.Dir, baseCgroupFile)
 	if b, err := os.ReadFile(recordFile); err == nil {
 		base := string(b)
 		list, err := cgroupProcs(base)
-		vacated := err == nil && len(list) == 0 && launcher.InUse() // it may be from before the daemon was confined
+		// The recorded cgroup may date from before the daemon was confined.
+		vacated := err == nil && len(list) == 0 && launcher.InUse()
 		if !vacated && createCgroup(base) == nil {
 			return base, nil
 		}
@@ -52,9 +55,10 @@ func setUpBaseCgroup(opt Options) (string, error) {
 	return base, nil
 }
 
-// chooseBaseCgroup puts the control group of all resources below that of their own unit where a launcher is used, else below
-// the daemon's; systemd delegates both. Services that still run in the other place keep it there: they were started
-// before the daemon was confined, or while it was.
+// chooseBaseCgroup returns the path of the base cgroup. It is below the services' own systemd unit if a
+// launcher is used, and otherwise below own, the daemon's cgroup; systemd delegates both. If services still run
+// in the other location, because they were started before the daemon's confinement was switched on or off, that
+// location is kept.
 func chooseBaseCgroup(own, name string, useLauncher bool) string {
 	base, other := filepath.Join(own, name), filepath.Join(filepath.Dir(own), launcher.ServicesUnit+".service", name)
 	if useLauncher {
@@ -66,7 +70,7 @@ func chooseBaseCgroup(own, name string, useLauncher bool) string {
 	return base
 }
 
-// createCgroup makes a control group and asks whether processes may be put into it.
+// createCgroup creates a cgroup if it does not exist and verifies that this process may move processes into it.
 func createCgroup(base string) error {
 	if err := os.MkdirAll(base, 0o755); err != nil {
 		return fmt.Errorf("cannot create a cgroup: %w", err)
@@ -77,8 +81,8 @@ func createCgroup(base string) error {
 	return nil
 }
 
-// ownCgroupDir finds the directory of the calling process's control group of version 2, from /proc/self/mountinfo and
-// /proc/self/cgroup (cgroups(7), proc(5)).
+// ownCgroupDir returns the directory of the calling process's cgroup v2, given the contents of
+// /proc/self/mountinfo and /proc/self/cgroup (see cgroups(7) and proc(5)).
 func ownCgroupDir(mountinfo, own string) (string, error) {
 	path := ""
 	for l := range strings.Lines(own) {
@@ -105,7 +109,7 @@ func ownCgroupDir(mountinfo, own string) (string, error) {
 	return "", errors.New("cgroup v2 is not mounted")
 }
 
-// unescapeMountField undoes the octal escapes of proc(5).
+// unescapeMountField decodes the octal escapes in a field of the mount table (see proc(5)).
 func unescapeMountField(s string) string {
 	for _, e := range [][2]string{{`\040`, " "}, {`\011`, "\t"}, {`\012`, "\n"}, {`\134`, `\`}} {
 		s = strings.ReplaceAll(s, e[0], e[1])
@@ -113,7 +117,8 @@ func unescapeMountField(s string) string {
 	return s
 }
 
-// escapeFileName makes one file name of any text, and another one of any other text; of a long one (NAME_MAX is 255) its hash.
+// escapeFileName encodes s as a file name, such that different strings get different names. A long string is
+// hashed, because NAME_MAX is 255.
 func escapeFileName(s string) string {
 	if len(s) > 80 {
 		return fmt.Sprintf("%x", sha256.Sum256([]byte(s)))
@@ -130,12 +135,13 @@ func escapeFileName(s string) string {
 	return b.String()
 }
 
+// cgroupDir returns the directory of the cgroup for r's processes of class c.
 func (sv *Supervisor) cgroupDir(r ids.Resource, c jobClass) string {
 	return filepath.Join(sv.baseCgroup, escapeFileName(string(r)), string(c))
 }
 
-// cgroupProcs lists the processes of a control group and of those below it. One that does not exist has none. Zombies
-// are not listed by the kernel.
+// cgroupProcs lists the processes in a cgroup and in all cgroups below it. A cgroup that does not exist has
+// none. The kernel does not list zombies.
 func cgroupProcs(dir string) ([]Proc, error) {
 	var out []Proc
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
@@ -149,7 +155,7 @@ func cgroupProcs(dir string) ([]Proc, error) {
 		}
 		b, err := os.ReadFile(path)
 		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ENODEV) {
-			return nil // removed meanwhile
+			return nil // The cgroup was removed during the walk.
 		}
 		if err != nil {
 			return err
@@ -157,7 +163,8 @@ func cgroupProcs(dir string) ([]Proc, error) {
 		for _, f := range strings.Fields(string(b)) {
 			pid, err := strconv.Atoi(f)
 			if err != nil || pid <= 0 {
-				// 0 is a process of another pid namespace: it runs, and cannot be named.
+				// The kernel lists a process of another PID namespace as 0. It is running, but cannot be
+				// identified.
 				out = append(out, Proc{Name: "a process in another namespace"})
 				continue
 			}
@@ -175,7 +182,8 @@ func cgroupProcs(dir string) ([]Proc, error) {
 	return out, nil
 }
 
-// removeCgroups removes the empty control groups of a resource. What cannot be removed does no harm.
+// removeCgroups removes r's empty cgroups of class c. Errors are ignored, because a leftover cgroup is
+// harmless.
 func (sv *Supervisor) removeCgroups(r ids.Resource, c jobClass) {
 	if sv.baseCgroup == "" {
 		return

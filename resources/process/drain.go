@@ -10,12 +10,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// backlogThreshold is how many bytes have to wait in the pipe of a service's output before it counts as unread: half of what it
-// holds.
+// backlogThreshold is the number of bytes that must be waiting in a service's output pipe before the pipe is
+// assumed to have no reader. It is half the capacity of a pipe.
 const backlogThreshold = 32 << 10
 
-// drainOutput reads the output of a process that nobody else reads, since its keeper was killed. Otherwise the process
-// would wait for ever at its next line.
+// drainOutput reads and discards the output of a process whose keeper was killed. Without a reader, the process
+// would block forever once the pipe is full.
 func (sv *Supervisor) drainOutput(pid int) {
 	for _, fd := range []string{"1", "2"} {
 		pipe := outputPipeID(pid, fd)
@@ -30,7 +30,7 @@ func (sv *Supervisor) drainOutput(pid int) {
 			sv.drainedPipes[pipe] = true
 			sv.mu.Unlock()
 			go func() {
-				_, _ = io.Copy(io.Discard, f) // until the last who writes there has ended
+				_, _ = io.Copy(io.Discard, f) // This returns when the last writer has exited.
 				_ = f.Close()
 				sv.mu.Lock()
 				defer sv.mu.Unlock()
@@ -40,7 +40,8 @@ func (sv *Supervisor) drainOutput(pid int) {
 	}
 }
 
-// openIfBacklogged opens a pipe that a process writes to, if nobody reads it; else nil.
+// openIfBacklogged opens the pipe on descriptor fd of a process for reading if at least backlogThreshold bytes
+// are waiting in it. Otherwise it returns nil.
 func openIfBacklogged(pid int, fd string) *os.File {
 	n, err := unix.Open(fmt.Sprintf("/proc/%d/fd/%s", pid, fd), unix.O_RDONLY|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -53,8 +54,9 @@ func openIfBacklogged(pid int, fd string) *os.File {
 	return os.NewFile(uintptr(n), "output")
 }
 
-// outputPipeID names the pipe that a process has there and that is open for reading and writing; empty where there is none.
-// One between two programs of the service never is.
+// outputPipeID returns the identifier ("pipe:[N]") of the pipe on descriptor fd of a process if that pipe is
+// open for both reading and writing, as that of an outputStream is. Otherwise it returns "". A pipe between two
+// programs of the service is never opened that way.
 func outputPipeID(pid int, fd string) string {
 	to, err := os.Readlink(fmt.Sprintf("/proc/%d/fd/%s", pid, fd))
 	if err != nil || !strings.HasPrefix(to, "pipe:") {

@@ -8,9 +8,10 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// detectForegroundStart waits for the end of a start until little of its time is left, and reports whether the service runs by
-// then although the start has not ended: many scripts run their server in the foreground. Their program is the service
-// then, and no longer an operation that a stop, or the next daemon, has to wait for.
+// detectForegroundStart waits until a start action exits or its grace period ends. It reports whether the
+// service is running by then although the action has not exited, which happens because many scripts run their
+// server in the foreground. The action's process then counts as the service, and no longer as an operation that
+// a stop or the next daemon has to wait for.
 func (sv *Supervisor) detectForegroundStart(ctx context.Context, j Job, r *execution) bool {
 	graceCtx, cancel := sv.gracePeriod(ctx, 0)
 	defer cancel()
@@ -30,13 +31,14 @@ func (sv *Supervisor) detectForegroundStart(ctx context.Context, j Job, r *execu
 	return true
 }
 
-// removeRecord removes the record of a program, but not that of a later one.
+// removeRecord removes the action record at path if it belongs to the process pid. It leaves the record of a
+// later action in place.
 func removeRecord(path string, pid int) {
 	b, err := os.ReadFile(path)
 	if err != nil {
 		return
 	}
 	if rec, err := parseRecord(b); err == nil && rec.PID == pid {
-		_ = os.Remove(path) // what is left names a process that has ended
+		_ = os.Remove(path) // A leftover record only names a process that has exited.
 	}
 }

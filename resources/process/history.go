@@ -14,54 +14,62 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// history is what is known of a resource's service on this boot, also from earlier daemons. A resource without one was
-// never started, or what was started is known to have ended.
+// history is what this daemon and its predecessors in the same boot know about a resource's service. A resource
+// without a history was never started, or is known to have stopped. The exported fields are stored in a file
+// while Up is set; the others are lost when the daemon restarts.
 type history struct {
-	// Up says that the service may run even if the kernel shows nothing of it: a start went well, was not answered, or
-	// was not needed.
+	// Up means that the service may be running even if no process of it is visible: a start succeeded, has not
+	// returned, or was unnecessary.
 	Up bool `json:"up"`
-	// Unanswered says that the start has not been answered.
+	// Unanswered means that the start action has not returned a result.
 	Unanswered bool `json:"unanswered,omitempty"`
-	// Procs are the processes that a good start left in its control group.
+	// Procs are the processes that a successful start left in the service's cgroup, and those adopted from
+	// outside it.
 	Procs []knownProc `json:"home,omitempty"`
-	// SeenAlive says that one of those was seen there later, too, so that this is where the service runs.
+	// SeenAlive means that one of Procs was also seen alive later, which shows that these processes are the
+	// service.
 	SeenAlive bool `json:"lives,omitempty"`
-	// Alike are processes outside of it that may be the service's. They are waited for, and never signalled.
+	// Alike are processes outside the cgroup that may belong to the service. A stop waits for them but never
+	// signals them.
 	Alike []knownProc `json:"alike,omitempty"`
-	// Files are the pid files that named the service.
+	// Files are the pid files that named a process of the service.
 	Files []string `json:"files,omitempty"`
-	// Status says what the answers of the service's own program are worth.
+	// Status records how far the service's status action can be trusted.
 	Status StatusReliability `json:"speech,omitempty"`
-	// statusFailure is how the status before the last start failed, if it did. Only this daemon knows it.
+	// statusFailure is the failure of the status action that preceded the last start, if there was one.
 	statusFailure *Failure
-	// startRefused says that the last start ended before anything was begun. Only this daemon knows it.
+	// startRefused means that the last start was abandoned before the start action ran.
 	startRefused bool
-	// reportedRunning says that the service's own program has said that it runs, although it is not Up. Only this daemon knows it.
+	// reportedRunning means that the status action has reported the service as running although Up is not set.
 	reportedRunning bool
 }
 
-// Failure is an exit code of a program that means that it failed.
+// Failure is the error for a program that exited with a code that indicates failure.
 type Failure struct {
+	// Code is the exit code.
 	Code int
-	Said string // why, in the program's words
-	Text string // the whole sentence
+	Said string // Said is the cause, taken from the program's output.
+	Text string // Text is the complete error message.
 }
 
+// Error returns f.Text.
 func (f *Failure) Error() string { return f.Text }
 
-// hasSameMessage reports whether a program failed in the very same words at another action. Exit codes mean something else for
-// each action.
+// hasSameMessage reports whether err is a Failure for which the program printed the same non-empty message as
+// for f. It ignores the exit codes, because their meaning differs between actions. f may be nil.
 func (f *Failure) hasSameMessage(err error) bool {
 	var o *Failure
 	return f != nil && errors.As(err, &o) && f.Said != "" && f.Said == o.Said
 }
 
-// knownProc is one process of a history: its pid and when it began, in ticks since boot.
+// knownProc is a process as recorded in a history. Its PID and its start time, in clock ticks since boot,
+// identify it.
 type knownProc struct {
 	PID   int    `json:"pid"`
 	Start uint64 `json:"start"`
-	// Program and Args, a digest, tell a main process again, wherever somebody else starts it. They are empty for what
-	// another process of the service has begun.
+	// Program (the executable), Name and Args (a digest of the arguments) serve to recognize a main process
+	// when someone else restarts it elsewhere. They are empty for a process that was started by another process
+	// of the service.
 	Program string `json:"program,omitempty"`
 	Name    string `json:"name,omitempty"`
 	Args    string `json:"args,omitempty"`
@@ -71,13 +79,15 @@ func (sv *Supervisor) historyPath(r ids.Resource) string {
 	return filepath.Join(sv.opt.Dir, escapeFileName(string(r))+".past")
 }
 
-// loadHistory reads what is known. What cannot be read counts as a service that may run anywhere.
+// loadHistory returns r's history, reading it from disk on first use. If the file is unreadable, it assumes
+// that the service may be running anywhere.
 func (sv *Supervisor) loadHistory(r ids.Resource) history {
 	sv.mu.Lock()
 	defer sv.mu.Unlock()
 	return sv.loadHistoryLocked(r)
 }
 
+// loadHistoryLocked is loadHistory for a caller that holds sv.mu.
 func (sv *Supervisor) loadHistoryLocked(r ids.Resource) history {
 	if hist := sv.stateLocked(r).history; hist != nil {
 		return *hist
@@ -97,7 +107,8 @@ func (sv *Supervisor) loadHistoryLocked(r ids.Resource) history {
 	return hist
 }
 
-// parseHistory reads a past. A process that cannot be one of a service is left out.
+// parseHistory decodes a history file. It drops entries that cannot be processes of a service, and keeps at
+// most maxKnownProcs in each list.
 func parseHistory(b []byte) (history, error) {
 	var hist history
 	if err := json.Unmarshal(b, &hist); err != nil {
@@ -109,7 +120,8 @@ func parseHistory(b []byte) (history, error) {
 	return hist, nil
 }
 
-// saveHistory writes a history down, before it counts. A zero one leaves no file.
+// saveHistory makes hist the history of r. It updates the file first, and changes the history in memory only if
+// that succeeds. A history without Up has no file.
 func (sv *Supervisor) saveHistory(r ids.Resource, hist history) error {
 	path := sv.historyPath(r)
 	sv.mu.Lock()
@@ -127,7 +139,7 @@ func (sv *Supervisor) saveHistory(r ids.Resource, hist history) error {
 	} else {
 		var b []byte
 		if b, err = json.Marshal(hist); err == nil {
-			err = atomicfile.WriteUnsynced(path, b, 0o600) // of this boot
+			err = atomicfile.WriteUnsynced(path, b, 0o600) // The file is valid for this boot only.
 		}
 	}
 	if err != nil {
@@ -137,8 +149,8 @@ func (sv *Supervisor) saveHistory(r ids.Resource, hist history) error {
 	return nil
 }
 
-// IsTracked reports whether a service was started on this boot, or taken as it was, and not stopped since; or whether a
-// process of it runs.
+// IsTracked reports whether r's service was started or adopted during this boot and has not been stopped since,
+// or whether any of its processes is running. It also returns true if the processes cannot be listed.
 func (sv *Supervisor) IsTracked(r ids.Resource) bool {
 	if sv.loadHistory(r).Up {
 		return true
@@ -147,15 +159,16 @@ func (sv *Supervisor) IsTracked(r ids.Resource) bool {
 	return err != nil || len(list) > 0
 }
 
-// RecordStarting notes that a start begins: until it has answered, the service may run. If that cannot be written down the
-// start must not begin. look is the error of the status just before, if that was no answer.
+// RecordStarting records that a start action is about to run. Until the action returns, the service counts as
+// possibly running. If RecordStarting fails, the caller must not run the action. statusErr is the error of the
+// preceding status action, if that gave no answer.
 func (sv *Supervisor) RecordStarting(r ids.Resource, statusJob error) error {
 	hist := history{Up: true, Unanswered: true}
-	_ = errors.As(statusJob, &hist.statusFailure) // else nil
+	_ = errors.As(statusJob, &hist.statusFailure) // For any other error, the field stays nil.
 	return sv.saveHistory(r, hist)
 }
 
-// RecordStarted notes that a service runs, and which of its processes are in its control group.
+// RecordStarted records that r's service is running, along with the processes that are in its cgroup.
 func (sv *Supervisor) RecordStarted(r ids.Resource) {
 	hist := sv.loadHistory(r)
 	if hist.Up && hist.SeenAlive {
@@ -164,7 +177,7 @@ func (sv *Supervisor) RecordStarted(r ids.Resource) {
 	sv.recordProcesses(r, history{Up: true, Status: hist.Status})
 }
 
-// recordProcesses notes the processes that a service has in its containment now.
+// recordProcesses saves hist with the processes and pid files that r's service has now.
 func (sv *Supervisor) recordProcesses(r ids.Resource, hist history) {
 	list, err := sv.Processes(r)
 	if err != nil {
@@ -178,7 +191,8 @@ func (sv *Supervisor) recordProcesses(r ids.Resource, hist history) {
 	}
 }
 
-// toKnownProcs are processes as they are remembered, the main ones first.
+// toKnownProcs converts list for storage in a history. The main processes, whose parents are not in list, come
+// first.
 func toKnownProcs(list []Proc) []knownProc {
 	var mains, rest []knownProc
 	for _, x := range list {
@@ -192,19 +206,22 @@ func toKnownProcs(list []Proc) []knownProc {
 	return out[:min(len(out), maxKnownProcs)]
 }
 
-// StatusReliability is what the answers of a service's own program are worth.
+// StatusReliability describes how far the status action of a service can be trusted.
 type StatusReliability int
 
-// The values of StatusWorth.
+// The values of StatusReliability.
 const (
+	// StatusReliable means that the answers of the status action are trusted.
 	StatusReliable StatusReliability = iota
-	// StatusUnproven: it has never said that the service runs, so that its denial proves nothing.
+	// StatusUnproven means that the status action has never reported the service as running, so an answer of
+	// "not running" proves nothing.
 	StatusUnproven
-	// StatusMeaningless: it says nothing, or the same whatever it is asked.
+	// StatusMeaningless means that the program reports nothing, or gives the same answer for every action.
 	StatusMeaningless
 )
 
-// SetStatusReliability notes what the answers of a service's own program are worth.
+// SetStatusReliability records how far the status action of r can be trusted. It does nothing unless the
+// service is recorded as started.
 func (sv *Supervisor) SetStatusReliability(r ids.Resource, s StatusReliability) {
 	hist := sv.loadHistory(r)
 	if !hist.Up || hist.Status == s {
@@ -217,14 +234,15 @@ func (sv *Supervisor) SetStatusReliability(r ids.Resource, s StatusReliability) 
 	}
 }
 
-// StatusReliability is what the answers of a service's own program are worth. started is false if the service was not started
-// on this boot, or stopped since.
+// StatusReliability returns how far the status action of r can be trusted. started is false if the service was
+// not started during this boot, or has been stopped since.
 func (sv *Supervisor) StatusReliability(r ids.Resource) (s StatusReliability, started bool) {
 	hist := sv.loadHistory(r)
 	return hist.Status, hist.Up
 }
 
-// HasLostProcesses reports whether the processes that a start has left are gone. A start that left none has lost none.
+// HasLostProcesses reports whether a start left processes behind and the service now has none. It returns false
+// if the start left no processes.
 func (sv *Supervisor) HasLostProcesses(r ids.Resource) (bool, error) {
 	if len(sv.refreshHistory(r).Procs) == 0 {
 		return false, nil
@@ -233,17 +251,19 @@ func (sv *Supervisor) HasLostProcesses(r ids.Resource) (bool, error) {
 	return len(list) == 0, err
 }
 
-// maxKnownProcs is how many processes of a service are remembered.
+// maxKnownProcs is the maximum number of processes that are recorded for a service.
 const maxKnownProcs = 64
 
-// RecordStartRefused notes that a start ended before anything was begun.
+// RecordStartRefused records that a start was abandoned before the start action ran. It does nothing if the
+// service may already be running.
 func (sv *Supervisor) RecordStartRefused(r ids.Resource) {
 	if !sv.loadHistory(r).Up {
 		sv.recordNotRunning(r, history{startRefused: true})
 	}
 }
 
-// recordReportedRunning remembers until the next start or successful stop that a service's own program has said that it runs.
+// recordReportedRunning records that the status action has reported r's service as running. The mark lasts
+// until the next start or successful stop.
 func (sv *Supervisor) recordReportedRunning(r ids.Resource) {
 	sv.mu.Lock()
 	defer sv.mu.Unlock()
@@ -253,12 +273,13 @@ func (sv *Supervisor) recordReportedRunning(r ids.Resource) {
 	}
 }
 
-// RecordStartFailed notes that a start has answered, and failed: what it left, if anything, is in its control group.
+// RecordStartFailed records that the start action returned a failure. Any processes that it left behind are in
+// the service's cgroup.
 func (sv *Supervisor) RecordStartFailed(r ids.Resource) {
 	sv.recordNotRunning(r, history{statusFailure: sv.loadHistory(r).statusFailure})
 }
 
-// recordNotRunning notes that a service does not run.
+// recordNotRunning saves hist, the history of a service that is not running, and logs any error.
 func (sv *Supervisor) recordNotRunning(r ids.Resource, hist history) {
 	if err := sv.saveHistory(r, hist); err != nil {
 		sv.log.Warn("failed to save the process record of a resource; assuming that its service may be running outside supervision",
@@ -266,7 +287,8 @@ func (sv *Supervisor) recordNotRunning(r ids.Resource, hist history) {
 	}
 }
 
-// refreshHistory returns the history after a look at the processes that a start has left.
+// refreshHistory checks which of r's recorded processes are alive, updates SeenAlive and
+// resourceState.lastAllAlive, and returns the history.
 func (sv *Supervisor) refreshHistory(r ids.Resource) history {
 	hist := sv.loadHistory(r)
 	if hist.mainProcsAlive() {
@@ -290,26 +312,29 @@ func (sv *Supervisor) refreshHistory(r ids.Resource) history {
 	return hist
 }
 
-// Answer is what the own program of a service says of it.
+// Answer is the state of a service as reported by its program.
 type Answer int
 
-// The answers.
+// The values of Answer.
 const (
-	// AnswerUnknown: it does not know, or failed.
+	// AnswerUnknown means that the program does not know the state, or failed.
 	AnswerUnknown Answer = iota
-	// AnswerStopped: the service does not run.
+	// AnswerStopped means that the service is not running.
 	AnswerStopped
-	// AnswerRunning: it does.
+	// AnswerRunning means that the service is running.
 	AnswerRunning
-	// AnswerUnavailable: the program cannot tell anything: it may not be run, lacks what it needs, or says the same whatever it
-	// is asked.
+	// AnswerUnavailable means that the program is unable to answer: it may not be run, lacks something that it
+	// needs, or gives the same answer for every action.
 	AnswerUnavailable
-	// AnswerDead: it says that the service has died, by an exit code that any failure has, too.
+	// AnswerDead means that the program reports the service as dead, but with an exit code that any other
+	// failure would also produce.
 	AnswerDead
 )
 
-// isDenialUnproven reports whether "it does not run" is no proof: the service's stop has failed, and the kernel never saw
-// a process of it, so that nothing else can tell. A container that goes on without its daemon looks like that.
+// isDenialUnproven reports whether an answer of "not running" must be distrusted. That is the case if the stop
+// action failed, no process of the started service was ever seen, and the answer looks like a failure of the
+// program itself. Nothing else can then confirm that the service has stopped. A container that keeps running
+// without its container daemon is an example.
 func (hist history) isDenialUnproven(answer Answer, statusErr, stopErr error) bool {
 	if !hist.Up || len(hist.Procs) > 0 || stopErr == nil || answer != AnswerStopped && answer != AnswerDead {
 		return false
@@ -318,18 +343,18 @@ func (hist history) isDenialUnproven(answer Answer, statusErr, stopErr error) bo
 	return errors.As(statusErr, &f) && f.hasSameMessage(stopErr) || answer == AnswerDead && !hist.Unanswered
 }
 
-// absenceProvesStopped decides, when no process of a service is left and its own program does not say that it is gone, whether
-// the missing processes prove that nothing runs. stopped says that the program's stop went well. A credible "it runs"
-// is never overruled: somebody else may have started it.
+// absenceProvesStopped reports whether a service that has no processes left counts as stopped, given its
+// program's answer and whether its stop action succeeded. A credible AnswerRunning is never overruled, because
+// someone else may have started the service. DESIGN.md has the full table.
 func (hist history) absenceProvesStopped(answer Answer, stopSucceeded bool) bool {
 	switch {
 	case answer == AnswerStopped:
 		return true
 	case answer == AnswerRunning:
 		return false
-	case hist.SeenAlive: // there it ran, and there it is no more
+	case hist.SeenAlive: // The service ran as processes, and they are gone.
 		return answer == AnswerUnavailable || stopSucceeded
-	case hist.Up: // it was started, and runs elsewhere: through systemd, docker, or as no process at all
+	case hist.Up: // The service was started but runs elsewhere: through systemd or Docker, or without any process.
 		return answer == AnswerUnavailable && stopSucceeded
 	}
 	return answer == AnswerUnavailable || stopSucceeded || hist.startRefused

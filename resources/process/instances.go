@@ -7,17 +7,19 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// Many checks ask for a service by its name alone (killall -0 haproxy). Any other instance answers them once the
-// service has died. What ran beside the service while that lived is not the service.
+// Many health checks look for a service by name alone (killall -0 haproxy). After the service has died, any
+// other instance of the program satisfies them. This file detects that case: a process that ran alongside the
+// service while the service was alive is not the service.
 
-// findOtherInstances lists the processes outside of all resources that have a service's program and name. The old ones ran
-// beside it. The fresh ones have begun since it was last seen, and may be it, started again.
+// findOtherInstances lists the processes that belong to no resource but have the same executable and name as a
+// main process of r. The old ones ran alongside the service. The fresh ones started after the service was last
+// seen alive, and may be the restarted service.
 func (sv *Supervisor) findOtherInstances(r ids.Resource) (old, fresh []Proc) {
 	hist := sv.loadHistory(r)
 	sv.mu.Lock()
 	seen := sv.stateLocked(r).lastAllAlive
 	sv.mu.Unlock()
-	all, _ := allProcs() // where nothing can be read nothing speaks against the status
+	all, _ := allProcs() // An unreadable process table is no evidence against the status.
 	for _, x := range all {
 		i := slices.IndexFunc(hist.Procs, func(m knownProc) bool { return m.Name != "" && m.Name == x.Name })
 		if i < 0 || !x.isRunning() || slices.ContainsFunc(hist.Procs, x.matches) || x.toKnown().Program != hist.Procs[i].Program || sv.isManaged(x.PID) {
@@ -32,11 +34,11 @@ func (sv *Supervisor) findOtherInstances(r ids.Resource) (old, fresh []Proc) {
 	return old, fresh
 }
 
-// startTimeSlack is how exactly the begin of a process is known, and some more.
+// startTimeSlack is the resolution of a process's start time plus a margin.
 const startTimeSlack = 50 * time.Millisecond
 
-// HasOnlyOtherInstances reports whether a status "it runs" before a start is about other instances, which ran beside the
-// service here and go on: the service itself has ended since.
+// HasOnlyOtherInstances reports whether a status of "running" before a start refers only to other instances of
+// the program, which ran alongside the service on this node and have outlived it.
 func (sv *Supervisor) HasOnlyOtherInstances(r ids.Resource) bool {
 	sv.mu.Lock()
 	others := sv.stateLocked(r).otherInstances
@@ -52,7 +54,7 @@ func (sv *Supervisor) HasOnlyOtherInstances(r ids.Resource) bool {
 	for _, x := range all {
 		isSameProgram := func(o knownProc) bool { return o.Name == x.Name && o.Program == x.toKnown().Program }
 		if x.isRunning() && !slices.ContainsFunc(others, x.matches) && slices.ContainsFunc(others, isSameProgram) {
-			return false // somebody may have started the service
+			return false // Someone may have started the service.
 		}
 	}
 	return true

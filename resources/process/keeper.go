@@ -18,21 +18,22 @@ import (
 	"github.com/picket-ha/picket/consensus/launcher"
 )
 
-// keeperName is the first argument of a keeper: this very binary, run as the parent of everything that a program leaves
-// behind.
+// keeperName is argv[0] of a keeper. A keeper is this same binary, run as the parent of a program and of every
+// process that the program leaves behind.
 const keeperName = "picket-keeper"
 
-// keeperStartTimeout bounds how long a keeper may take to say that its program began.
+// keeperStartTimeout is how long a keeper may take to report that its program has started.
 const keeperStartTimeout = 30 * time.Second
 
-// maxLaunchRequest bounds an order, in bytes.
+// maxLaunchRequest is the maximum size of an encoded launchRequest, in bytes.
 const maxLaunchRequest = 4 << 20
 
 func keeperArgs(space string, r ids.Resource, c jobClass) []string {
 	return []string{keeperName, space, string(r), string(c)}
 }
 
-// keeperMessage is what a keeper reports: first that the program runs, later how it ended.
+// keeperMessage is a report from a keeper to the daemon. The first message carries the PID of the program or an
+// error, and the second its exit code.
 type keeperMessage struct {
 	PID   int    `json:"pid,omitempty"`
 	Ended bool   `json:"ended,omitempty"`
@@ -40,9 +41,9 @@ type keeperMessage struct {
 	Err   string `json:"err,omitempty"`
 }
 
-// startWithKeeper starts a job under a keeper. The keeper outlives the daemon, and lives as long as anything that the program
-// has started: a process that loses its parent becomes the keeper's child (PR_SET_CHILD_SUBREAPER, prctl(2)), in
-// whichever control group it is.
+// startWithKeeper starts a job under a keeper. The keeper outlives the daemon and runs as long as any process
+// that the program started: an orphaned process becomes the keeper's child (PR_SET_CHILD_SUBREAPER, see
+// prctl(2)), whichever cgroup it is in.
 func (sv *Supervisor) startWithKeeper(ctx context.Context, j Job, req launchRequest, files [3]*os.File, r *execution) error {
 	requestR, requestW, err := os.Pipe()
 	if err != nil {
@@ -58,7 +59,7 @@ func (sv *Supervisor) startWithKeeper(ctx context.Context, j Job, req launchRequ
 	if sv.baseCgroup != "" {
 		keeperCgroup = sv.cgroupDir(j.Resource, classKeepers)
 	}
-	// Little memory: a keeper waits, and may do so for years.
+	// Limit the keeper's memory use. It only waits, and may do so for years.
 	env := []string{"GOMAXPROCS=1", "GOGC=25"}
 	keeper := launcher.Program{Path: launcher.Self, Args: keeperArgs(sv.opt.Space, j.Resource, j.class()), Env: env, Group: keeperCgroup}
 	p, err := launcher.Start(ctx, keeper, files[0], files[1], files[2], requestR, messagesW)
@@ -69,7 +70,7 @@ func (sv *Supervisor) startWithKeeper(ctx context.Context, j Job, req launchRequ
 		_ = messagesR.Close()
 		return fmt.Errorf("cannot start the supervising process: %w", err)
 	}
-	p.Detach() // it reports by itself
+	p.Detach() // The keeper reports the result through its own pipe.
 	err = json.NewEncoder(requestW).Encode(req)
 	messages := json.NewDecoder(bufio.NewReader(messagesR))
 	var first keeperMessage
@@ -93,7 +94,7 @@ func (sv *Supervisor) startWithKeeper(ctx context.Context, j Job, req launchRequ
 		defer messagesR.Close()
 		var last keeperMessage
 		if err := messages.Decode(&last); err != nil || !last.Ended {
-			last.Code = 255 // a keeper that was killed says nothing
+			last.Code = 255 // The keeper was killed before it could report the exit code.
 			for isAlive(r.pid, r.start) {
 				time.Sleep(pollInterval)
 			}
@@ -104,17 +105,20 @@ func (sv *Supervisor) startWithKeeper(ctx context.Context, j Job, req launchRequ
 	return nil
 }
 
-// IsKeeper reports whether a process was started to be a keeper, by its arguments.
+// IsKeeper reports whether args, the command line of a process, are those of a keeper.
 func IsKeeper(args []string) bool { return len(args) == 4 && args[0] == keeperName }
 
-// RunKeeper is the main function of a keeper: it runs one program, reports how that ended, and stays until nothing is left
-// of what the program has started. It returns the exit code of the process.
+// RunKeeper is the main function of a keeper. It runs one program, reports the program's exit code to the
+// daemon, and waits until every process that the program started has exited. It returns the keeper's own exit
+// code.
 func RunKeeper() int {
 	requestPipe, messagePipe := os.NewFile(3, "orders"), os.NewFile(4, "words")
 	unix.CloseOnExec(3)
 	unix.CloseOnExec(4)
-	send := func(msg keeperMessage) { _ = json.NewEncoder(messagePipe).Encode(msg) } // the daemon may have been killed meanwhile
-	// Ended by nothing but SIGKILL; a handler, unlike an ignored signal, is not inherited (execve(2)).
+	// Errors are ignored, because the daemon may have been killed.
+	send := func(msg keeperMessage) { _ = json.NewEncoder(messagePipe).Encode(msg) }
+	// The keeper must end only on SIGKILL. It catches the other signals instead of ignoring them, because the
+	// program would inherit an ignored signal but not a handler (see execve(2)).
 	sigs := make(chan os.Signal, 1)
 	signal.Notify(sigs, unix.SIGTERM, unix.SIGINT, unix.SIGHUP, unix.SIGPIPE)
 	var req launchRequest
@@ -131,7 +135,7 @@ func RunKeeper() int {
 		send(keeperMessage{Err: err.Error()})
 		return 1
 	}
-	programPID := p.PID // waited for below, with every other child
+	programPID := p.PID // The loop below reaps it along with all other children.
 	send(keeperMessage{PID: programPID})
 	go discardOutputAfterRelease(requestPipe)
 	for {
@@ -140,7 +144,7 @@ func RunKeeper() int {
 		switch {
 		case errors.Is(err, unix.EINTR):
 		case err != nil:
-			return 0 // ECHILD: nothing is left
+			return 0 // ECHILD: no children remain.
 		case pid == programPID:
 			if req.Record != "" {
 				removeRecord(req.Record, programPID)
@@ -151,13 +155,14 @@ func RunKeeper() int {
 	}
 }
 
-// discardOutputAfterRelease waits until the daemon stops reading the output: it closes its end of the orders, also when it is killed. From
-// then on the keeper reads the output and drops it, so that the service can go on writing.
+// discardOutputAfterRelease waits until the daemon closes its end of requestPipe, which happens when the daemon
+// stops reading the program's output or is killed. From then on it reads and discards the output so that the
+// service can keep writing. It never returns.
 func discardOutputAfterRelease(requestPipe *os.File) {
 	_, _ = io.Copy(io.Discard, requestPipe)
 	buf := make([]byte, 64<<10)
 	for {
-		// Asked first: a service may have made the open file, which all share, non-blocking.
+		// Poll before reading, because the service may have set the shared open file to non-blocking mode.
 		fds := []unix.PollFd{{Fd: 1, Events: unix.POLLIN}, {Fd: 2, Events: unix.POLLIN}}
 		_, _ = unix.Poll(fds, -1)
 		for _, f := range fds {

@@ -17,9 +17,10 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// gateScript is a shell that waits until it has been written down that the program runs, and then executes it. If the daemon
-// is killed in between, the pipe ends and the program never begins, so there is none that nobody knows of. It also
-// undoes the daemon's protection from the OOM killer.
+// gateScript is a shell script that waits for a line on descriptor 3 and then executes the program. The line is
+// sent only after the PID has been recorded. If the daemon is killed before that, the pipe closes and the
+// program never starts, so no unrecorded program can be running. The script also removes the protection from
+// the OOM killer that it inherits from the daemon.
 const gateScript = `umask 022
 { echo 0 >/proc/self/oom_score_adj; } 2>/dev/null
 IFS= read -r go <&3 || exit 125
@@ -28,31 +29,34 @@ exec "$0" "$@"`
 
 const defaultShell = "/bin/sh"
 
-// errLaunchFailed says that a program could not be launched. Unlike NotRunError it may pass, and so says nothing of a service.
+// errLaunchFailed means that a program could not be launched. Unlike a NotRunError, the condition may be
+// temporary, so it says nothing about the service.
 var errLaunchFailed = errors.New("cannot be run")
 
-// actionStop is the Job.Action that ends a service.
+// actionStop is the Job.Action that stops a service.
 const actionStop = "stop"
 
-// launchRequest is a program to launch, complete.
+// launchRequest contains everything that is needed to launch a program. The daemon sends it to a keeper as
+// JSON.
 type launchRequest struct {
 	Path   string   `json:"path"`
 	Args   []string `json:"args"`
 	Env    []string `json:"env"`
-	Record string   `json:"record"` // the file to write it down in; empty: it is not written down
+	Record string   `json:"record"` // path of the action record; empty for none
 	Action string   `json:"action"`
-	Group  string   `json:"group,omitempty"` // the control group to begin it in; empty: its starter's own
+	Group  string   `json:"group,omitempty"` // cgroup to start in; empty for the parent's
 }
 
-// actionRecord is what is kept of an operation that is under way.
+// actionRecord is the stored record of an action in progress. It lets the next daemon process wait for that
+// action.
 type actionRecord struct {
 	PID    int    `json:"pid"`
-	Start  uint64 `json:"start"` // of proc(5), in ticks since boot
+	Start  uint64 `json:"start"` // start time in clock ticks since boot; see proc(5)
 	Action string `json:"action"`
 }
 
-// launch begins a program in a session of its own, with the standard files given (input, output, errors), and writes it
-// down before it does anything.
+// launch starts a program in a session of its own, with files as its standard input, output and error. If req
+// asks for an action record, the record is written before the program can do anything.
 func launch(ctx context.Context, req launchRequest, files [3]*os.File) (*launcher.Process, error) {
 	in, out, err := os.Pipe()
 	if err != nil {
@@ -66,9 +70,10 @@ func launch(ctx context.Context, req launchRequest, files [3]*os.File) (*launche
 		return nil, err
 	}
 	if req.Record != "" {
-		// A stop that nobody knows of may be run twice. One that is not run has the service killed.
+		// A stop action runs even without a record. At worst it is then run twice, whereas skipping it would
+		// get the service killed.
 		if err := writeRecord(req, p.PID); err != nil && req.Action != actionStop {
-			_ = out.Close() // the gate ends
+			_ = out.Close() // This makes gateScript exit.
 			_, werr := p.Wait()
 			return nil, errors.Join(err, werr)
 		}
@@ -80,7 +85,8 @@ func launch(ctx context.Context, req launchRequest, files [3]*os.File) (*launche
 	return p, nil
 }
 
-// parseRecord reads a record. One that names no process of an operation is refused: it would be waited for, and ended.
+// parseRecord decodes an action record. It rejects a record that cannot name the process of an action, because
+// that process would be waited for and then terminated.
 func parseRecord(b []byte) (actionRecord, error) {
 	var r actionRecord
 	if err := json.Unmarshal(b, &r); err != nil {
@@ -102,32 +108,36 @@ func writeRecord(req launchRequest, pid int) error {
 	if err != nil {
 		return err
 	}
-	if err := atomicfile.WriteUnsynced(req.Record, b, 0o600); err != nil { // of this boot
+	if err := atomicfile.WriteUnsynced(req.Record, b, 0o600); err != nil { // The record is valid for this boot only.
 		return fmt.Errorf("cannot record the running action: %w", err)
 	}
 	return nil
 }
 
-// execution is a program under way.
+// execution is a program that has been started for a Job.
 type execution struct {
 	pid     int
 	start   uint64
 	stdout  *outputStream
 	stderr  *outputStream
 	exited  chan struct{}
-	code    int   // valid once ended is closed
-	waitErr error // why there is no code
-	// releaseOutput tells the keeper that nobody here reads the output any more; nil if there is no keeper.
+	code    int   // exit code; valid once exited is closed
+	waitErr error // why the exit code is unknown
+	// releaseOutput tells the keeper that the daemon no longer reads the output. It is nil if there is no
+	// keeper.
 	releaseOutput func()
 }
 
-// signal reaches the program and what it runs in the foreground: its process group.
+// signal sends sig to the program's process group, which contains the program and the commands that it runs in
+// the foreground.
 func (r *execution) signal(sig unix.Signal) {
 	if isAlive(r.pid, r.start) {
 		_ = unix.Kill(-r.pid, sig)
 	}
 }
 
+// collectOutput stops reading the program's output, leaves further reading to the keeper, and returns the
+// output with secrets redacted.
 func (r *execution) collectOutput(secrets []string) Outcome {
 	out := Outcome{Stdout: r.stdout.finish(secrets), Stderr: r.stderr.finish(secrets)}
 	if r.releaseOutput != nil {
@@ -136,7 +146,8 @@ func (r *execution) collectOutput(secrets []string) Outcome {
 	return out
 }
 
-// startJob starts a job, in its control group where there are any. What may leave a service has a keeper, too.
+// startJob starts a job, in its resource's cgroup if cgroups are in use. The job runs under a keeper if it may
+// leave a service behind or if there are no cgroups.
 func (sv *Supervisor) startJob(ctx context.Context, j Job) (*execution, error) {
 	null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
 	if err != nil {
@@ -173,6 +184,7 @@ func (sv *Supervisor) startJob(ctx context.Context, j Job) (*execution, error) {
 	return r, nil
 }
 
+// withStderr appends message, the program's error output, to err unless it is empty.
 func withStderr(err error, message string) error {
 	if message == "" {
 		return err
@@ -193,7 +205,7 @@ func (r *execution) startWithoutKeeper(ctx context.Context, req launchRequest, f
 	return nil
 }
 
-// setProcess notes which process is the program.
+// setProcess records the PID and start time of the program.
 func (r *execution) setProcess(pid int) {
 	r.pid = pid
 	if p, ok := readProc(pid); ok {
@@ -201,6 +213,7 @@ func (r *execution) setProcess(pid int) {
 	}
 }
 
+// finish removes the action record, if any, and announces that the program has exited.
 func (r *execution) finish(req launchRequest) {
 	if req.Record != "" {
 		removeRecord(req.Record, r.pid)
@@ -212,18 +225,19 @@ func (sv *Supervisor) recordPath(r ids.Resource) string {
 	return filepath.Join(sv.opt.Dir, escapeFileName(string(r))+".json")
 }
 
-// CheckNotStopping is an error while a stop that an earlier daemon has begun is still running: a service that is being stopped
-// cannot be taken over as one that runs.
+// CheckNotStopping returns an error while a stop action that an earlier daemon process started is still
+// running. A service that is being stopped must not be adopted as a running one.
 func (sv *Supervisor) CheckNotStopping(r ids.Resource) error {
-	b, _ := os.ReadFile(sv.recordPath(r)) // settle tells of one that cannot be read
+	b, _ := os.ReadFile(sv.recordPath(r)) // waitForEarlierAction reports an unreadable record.
 	if rec, err := parseRecord(b); err == nil && rec.Action == actionStop && isAlive(rec.PID, rec.Start) {
 		return errors.New("the resource was being stopped when picket was restarted")
 	}
 	return nil
 }
 
-// waitForEarlierAction waits for an operation that an earlier daemon has begun, so that nothing is done twice at once. After half of
-// the time it is ended.
+// waitForEarlierAction waits for an action on r that an earlier daemon process started, so that two actions
+// never run at once. After half of the remaining time it terminates that action, first with SIGTERM and then
+// with SIGKILL.
 func (sv *Supervisor) waitForEarlierAction(ctx context.Context, r ids.Resource) error {
 	path := sv.recordPath(r)
 	b, err := os.ReadFile(path)
@@ -259,8 +273,9 @@ func (sv *Supervisor) waitForEarlierAction(ctx context.Context, r ids.Resource) 
 		case <-time.After(pollInterval):
 		}
 	}
-	_, _ = unix.Wait4(rec.PID, nil, unix.WNOHANG, nil)                         // a child of ours where a reload has replaced the daemon in place
-	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) { // its keeper was quicker
+	// The process is our child if a reload replaced the daemon in place.
+	_, _ = unix.Wait4(rec.PID, nil, unix.WNOHANG, nil)
+	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) { // The keeper may have removed it first.
 		return fmt.Errorf("cannot remove the record of the finished action: %w", err)
 	}
 	return nil

@@ -13,31 +13,35 @@ import (
 )
 
 const (
-	// leftoverGrace is how long processes that outlive a stop are left alone: most services end, or write out, without
-	// being asked again.
+	// leftoverGrace is how long processes that outlive a stop action are left alone. Most services exit, or
+	// flush their data, without a further signal.
 	leftoverGrace = 3 * time.Second
-	// idlePollThreshold is in how many looks in a row nothing may write before a service counts as idle: 3 s with full pauses.
-	// On a disk that is full of others' data a service stands still for seconds, and then goes on.
+	// idlePollThreshold is the number of consecutive polls without writes after which a service counts as idle,
+	// which is 3 s at maxPollInterval. On a disk that is busy with other data, a service can stall for seconds
+	// and then continue.
 	idlePollThreshold = 6
 )
 
-// leftoverState are the processes that are left when a service's own stop is over: a database that writes out, or a log
-// process, a hung daemon, or the workers of a killed main process, which nobody ends.
+// leftoverState tracks the processes that remain after a service's stop action has returned. They may be a
+// database that is flushing its data, or processes that nothing else will end: a logger, a hung daemon, or the
+// workers of a killed main process.
 type leftoverState struct {
-	// serviceFailed says that the service had failed before it was stopped: there is nothing to wait for.
+	// serviceFailed means that the service had already failed before the stop, so there is nothing to wait for.
 	serviceFailed bool
-	// nextStatusAt is when its program is asked whether it has stopped.
+	// nextStatusAt is when to check next whether the service has stopped.
 	nextStatusAt time.Time
-	// serviceStopped says that its program says that it has stopped.
+	// serviceStopped means that the service had failed, or that its program has reported it as stopped.
 	serviceStopped bool
-	// signaled are the processes that were asked to end.
+	// signaled lists the processes that have been sent SIGTERM.
 	signaled []Proc
-	// idlePolls is in how many looks in a row nothing of it wrote, or waited for a disk.
+	// idlePolls counts the consecutive polls in which no process was writing or waiting for a disk.
 	idlePolls int
 }
 
-// terminateLeftovers sends SIGTERM to what is left of a stopped service, once to each process. One that is writing out has
-// had it before, and goes on. Children are left to their parents, as long as those live.
+// terminateLeftovers sends SIGTERM to the remaining processes of a stopped service, at most once to each. A
+// process that is flushing its data has already received that signal and continues. A process that does not
+// handle SIGTERM is spared until the service is idle, and a child is left to its parent while the parent is
+// alive.
 func (sv *Supervisor) terminateLeftovers(ctx context.Context, st *stopState, list []Proc, isWriting bool) {
 	l := &st.leftovers
 	if l.idlePolls++; isWriting || slices.ContainsFunc(list, isWaitingForDisk) {
@@ -72,23 +76,24 @@ func (sv *Supervisor) terminateLeftovers(ctx context.Context, st *stopState, lis
 	sv.log.Info("a service has stopped but left processes behind; sending them SIGTERM", "resource", st.Resource,
 		"processes", DescribeProcs(targets))
 	signalAll(targets, unix.SIGTERM)
-	signalAll(targets, unix.SIGCONT) // one that was suspended would not notice
+	signalAll(targets, unix.SIGCONT) // A suspended process would not notice SIGTERM.
 }
 
-// isWaitingForDisk reports whether a process is in an uninterruptible wait (state D, proc_pid_stat(5)): on a slow or busy
-// disk a service writes for seconds without making progress.
+// isWaitingForDisk reports whether a process is in uninterruptible sleep (state D, see proc_pid_stat(5)). On a
+// slow or busy disk, a service can be writing for seconds without visible progress.
 func isWaitingForDisk(x Proc) bool {
 	p, ok := readProc(x.PID)
 	return ok && p.state == 'D'
 }
 
-// handlesSIGTERM reports whether a process handles SIGTERM itself: any other one would be cut off in the middle of what it
-// writes. One that blocks it may only be about to start a program (bash, jobs.c, make_child).
+// handlesSIGTERM reports whether a process catches or ignores SIGTERM. The signal would end any other process
+// in the middle of a write. Blocking the signal does not count, because the process may merely be about to
+// start a program (see make_child in bash's jobs.c).
 func handlesSIGTERM(pid int) bool {
 	b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	for l := range strings.Lines(string(b)) {
 		switch name, mask, _ := strings.Cut(l, ":"); name {
-		case "SigIgn", "SigCgt": // proc_pid_status(5)
+		case "SigIgn", "SigCgt": // See proc_pid_status(5).
 			if set, err := strconv.ParseUint(strings.TrimSpace(mask), 16, 64); err == nil && set&(1<<(unix.SIGTERM-1)) != 0 {
 				return true
 			}

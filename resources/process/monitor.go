@@ -12,9 +12,12 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// VerifyRunning is to be called each time that a service's own program has said that it runs; look is that program. It has the
-// service's output read. If a main process has ended it looks for the service again, also outside of its control group.
-// The error says why the program's answer cannot be true.
+// VerifyRunning checks a status of "running" against the process table. Call it each time the service's program
+// has reported that the service is running; statusJob runs that status action. It returns an error that
+// explains why the status cannot be true, or nil.
+//
+// If a main process has exited, VerifyRunning searches for the service again, also outside its cgroup. It also
+// drains any output of the service that has lost its reader.
 func (sv *Supervisor) VerifyRunning(ctx context.Context, r ids.Resource, statusJob Job) error {
 	hist := sv.refreshHistory(r)
 	for _, x := range hist.Procs {
@@ -43,12 +46,14 @@ func (sv *Supervisor) VerifyRunning(ctx context.Context, r ids.Resource, statusJ
 	_, fresh := sv.findOtherInstances(r)
 	sv.mu.Lock()
 	defer sv.mu.Unlock()
-	sv.stateLocked(r).searched = len(fresh) == 0 // else it is believed for their sake, as long as they run
+	// If there are new instances, the status is trusted only while they run, so the search must be repeated.
+	sv.stateLocked(r).searched = len(fresh) == 0
 	return nil
 }
 
-// refuteRunningStatus says why a status "it runs" proves nothing for a service that has no process; nil if it may be true. lived
-// says that there were processes, and s what was found of the service.
+// refuteRunningStatus returns an error that explains why a status of "running" proves nothing for a service
+// that has no process, or nil if the status may be true. hadProcesses says that the service had processes
+// earlier, and s is the result of searching for it.
 func (sv *Supervisor) refuteRunningStatus(ctx context.Context, statusJob Job, hadProcesses bool, s searchResult) error {
 	if t, ignoresAction := sv.probeIgnoresAction(ctx, statusJob, s.status); ignoresAction {
 		return fmt.Errorf("no process of the service is left; %s reports 'running' for every action%s", statusJob.Path, t.CauseSuffix())
@@ -74,7 +79,8 @@ func (sv *Supervisor) refuteRunningStatus(ctx context.Context, statusJob Job, ha
 	return nil
 }
 
-// mainProcsAlive reports whether all main processes of a service live, as far as any are known.
+// mainProcsAlive reports whether at least one main process of the service is known and all known ones are
+// alive.
 func (hist history) mainProcsAlive() bool {
 	known := false
 	for _, x := range hist.Procs {
@@ -89,8 +95,9 @@ func (hist history) mainProcsAlive() bool {
 	return known
 }
 
-// pidFilesMatch reports whether the pid files that named a service still name it: it may have been started again while
-// its old processes end. known says that there are any.
+// pidFilesMatch checks that the service's pid files still name its recorded processes. They do not if the
+// service was started again while its old processes are still exiting. known reports whether any of the files
+// contains a PID, and same whether all such PIDs are recorded.
 func (hist history) pidFilesMatch() (known, same bool) {
 	for _, f := range hist.Files {
 		pid := readPIDFile(f)
@@ -105,15 +112,16 @@ func (hist history) pidFilesMatch() (known, same bool) {
 	return known, true
 }
 
-// IsRunning reports whether the kernel shows a service to run, whatever its own program says: all its main processes live.
+// IsRunning reports whether the process table shows r's service as running, which means that all of its main
+// processes are alive. It does not consult the service's program.
 func (sv *Supervisor) IsRunning(r ids.Resource) bool { return sv.loadHistory(r).mainProcsAlive() }
 
-// recheckDelay is the pause before a service that is said not to run is asked for again.
+// recheckDelay is the longest pause before a status of "not running" is checked again.
 const recheckDelay = time.Second
 
-// ShouldRecheck is to be called if a service's own program has said that it does not run. After a moment it reports whether to
-// ask once more: the main processes all live as before, and a check that misses one under load is no reason to end
-// them.
+// ShouldRecheck reports whether to repeat a status action that has reported the service as not running. If all
+// main processes are still alive, it pauses briefly and returns true, because a health check that misses a
+// process under load is no reason to terminate the service.
 func (sv *Supervisor) ShouldRecheck(ctx context.Context, r ids.Resource) bool {
 	if !sv.IsRunning(r) {
 		return false
@@ -127,11 +135,15 @@ func (sv *Supervisor) ShouldRecheck(ctx context.Context, r ids.Resource) bool {
 	}
 }
 
-// ClassifyMonitorError turns an error that kept a service's program from answering into the result of a monitor: it is no failure of
-// the service while the kernel shows that it runs.
+// ClassifyMonitorError turns an error that kept the service's program from answering into the result of a
+// health check. While the process table shows the service as running, the error is not a failure of the
+// service, and the result wraps resources.ErrUnsure, or resources.ErrNotAsked if the program could not be run.
+// For a service without recorded processes, a launcher error also wraps resources.ErrNotAsked. Any other error
+// is returned unchanged.
 func (sv *Supervisor) ClassifyMonitorError(r ids.Resource, err error) error {
 	launcherDown := errors.Is(err, launcher.ErrUnavailable) || errors.Is(err, launcher.ErrLost)
-	if launcherDown && len(sv.loadHistory(r).Procs) == 0 { // nothing speaks against a service that has no processes
+	// Without recorded processes, nothing suggests that the service has failed.
+	if launcherDown && len(sv.loadHistory(r).Procs) == 0 {
 		return fmt.Errorf("%w: %w", resources.ErrNotAsked, err)
 	}
 	if !sv.IsRunning(r) {
@@ -144,7 +156,8 @@ func (sv *Supervisor) ClassifyMonitorError(r ids.Resource, err error) error {
 	return fmt.Errorf("%w; the service's processes are still running: %w", kind, err)
 }
 
-// liveSimilarProcs are the processes that may be the service's, and that still run.
+// liveSimilarProcs returns the processes in history.Alike that are still running. They may belong to the
+// service.
 func (sv *Supervisor) liveSimilarProcs(r ids.Resource) []Proc {
 	var out []Proc
 	for _, x := range sv.loadHistory(r).Alike {

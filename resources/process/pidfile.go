@@ -12,15 +12,17 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// CheckStalePIDFile is to be called if a service's own program says that it runs, and its processes are not known. The error
-// names the process that the program takes for the service, if only a pid file that is older than that process says so:
-// after a crash of the machine the number in it is another's. A stop of the service would end that process.
+// CheckStalePIDFile returns an error if a status of "running" rests only on a pid file that is older than the
+// process it names. After a machine crash, the PID in such a file can belong to an unrelated process, which the
+// service's stop action would then kill. The error names that process. Call CheckStalePIDFile when the program
+// reports a running service whose processes are unknown.
 func (sv *Supervisor) CheckStalePIDFile(ctx context.Context, r ids.Resource, statusJob Job) error {
 	probeCtx, cancel := context.WithTimeout(ctx, sv.StatusTimeout(r, minStatusTime))
 	defer cancel()
 	return sv.stalePIDFileError(r, statusJob, sv.runProbe(probeCtx, statusJob))
 }
 
+// stalePIDFileError is CheckStalePIDFile for a status action that has already been run.
 func (sv *Supervisor) stalePIDFileError(r ids.Resource, statusJob Job, status probeResult) error {
 	queried, files := status.queriedPIDs()
 	_, stale := classifyPIDFiles(files, clockStepSinceBoot())
@@ -43,10 +45,12 @@ func (sv *Supervisor) stalePIDFileError(r ids.Resource, statusJob Job, status pr
 		statusJob.Path, DescribeProcs(others))
 }
 
-// clockStepSinceBoot is by how much the clock was set since the boot, at least: a pid file that was written before that looks older,
-// or newer, than it is. The kernel makes /dev/zero as it boots (drivers/base/devtmpfs.c), and nothing changes its time.
-// If somebody else has made it, as in a container, the skew comes out too long, which only makes the result less
-// certain.
+// clockStepSinceBoot estimates how far the wall clock has been stepped since boot. A pid file that was written
+// before the step looks older or newer than it is.
+//
+// The estimate uses the modification time of /dev/zero, which the kernel creates during boot
+// (drivers/base/devtmpfs.c) and which nothing changes afterward. If something else created the file, as in a
+// container, the estimate is too large, which only means that fewer pid files are recognized as stale.
 func clockStepSinceBoot() time.Duration {
 	st, err := os.Stat("/dev/zero")
 	var up unix.Timespec
@@ -54,7 +58,7 @@ func clockStepSinceBoot() time.Duration {
 		err = unix.ClockGettime(unix.CLOCK_BOOTTIME, &up)
 	}
 	if err != nil {
-		return 1 << 62 // nothing is sure
+		return 1 << 62 // The step is unknown, so no pid file counts as stale.
 	}
 	return time.Until(st.ModTime().Add(time.Duration(up.Nano()))).Abs()
 }

@@ -1,6 +1,11 @@
-// Package process runs the programs of resources: agents, init scripts. Each runs bounded in time and output, in a
-// clean environment, and contained: whatever it starts can be found and ended later, also by another life of the
-// daemon. Linux only.
+// Package process runs the programs of resources, such as OCF agents and init scripts, and tracks the processes
+// that they start. Each program runs with bounded time and output, in a clean environment. Every process that
+// it starts can be found and terminated later, even after the daemon has restarted.
+//
+// A [Supervisor] runs a program with [Supervisor.Run] and stops a service with [Supervisor.StopService]. In
+// this package, the service's program is the agent or script that controls a service, and a probe is a job that
+// leaves no service behind, such as a status action. DESIGN.md explains when a service counts as stopped. The
+// package supports only Linux.
 package process
 
 import (
@@ -24,34 +29,38 @@ import (
 )
 
 const (
-	// terminationReserve is the part of an operation's time that is kept for ending a program that does not end by itself, an
-	// eighth of it at most.
+	// terminationReserve is the part of an operation's time that is reserved for terminating a program that
+	// does not exit. At most an eighth of the time is reserved.
 	terminationReserve = 500 * time.Millisecond
-	// sigtermGrace is how long processes have between SIGTERM and SIGKILL, a quarter of the time left at most.
+	// sigtermGrace bounds the time between SIGTERM and SIGKILL, which is also at most a quarter of the
+	// remaining time.
 	sigtermGrace = time.Second
-	// pollInterval is the pause between two looks at what still runs.
+	// pollInterval is the pause between two checks of which processes are still running.
 	pollInterval = 10 * time.Millisecond
-	// maxEmptyPolls is how many looks have to find nothing while a keeper lives: the keeper ends with the last process that it
-	// keeps.
+	// maxEmptyPolls is how many consecutive polls must find no process before that result is trusted while a
+	// keeper is alive. Normally the keeper exits with its last descendant.
 	maxEmptyPolls = 50
-	// maxDescribedProcs is how many processes one sentence names.
+	// maxDescribedProcs is the maximum number of processes that DescribeProcs names.
 	maxDescribedProcs = 5
-	// maxLaunchAttempts is how often a program is run whose launcher is lost each time.
+	// maxLaunchAttempts is how many times Run tries a program if the connection to the launcher is lost each
+	// time.
 	maxLaunchAttempts = 4
 )
 
-// Options of a Host.
+// Options configures a Supervisor.
 type Options struct {
-	// Dir keeps, over a restart of the daemon and for this boot only, what operation is under way. Made where missing,
-	// mode 0700.
+	// Dir is the directory that records the actions in progress and the history of each service across daemon
+	// restarts. Its contents must not outlive the boot. It is created with mode 0700 if it does not exist.
 	Dir string
-	// Space tells the resources of this node from those of other nodes on the same kernel (a laboratory): the boot id.
+	// Space distinguishes this node's resources from those of other nodes that share the kernel, as in a test
+	// lab. The daemon uses the boot ID.
 	Space string
-	// NoCgroup keeps to process trees, also where a control group could be made.
+	// NoCgroup makes the Supervisor track process trees even if it could create cgroups.
 	NoCgroup bool
-	// Logger receives what was found on the way; nil discards it.
+	// Logger receives log messages. If it is nil, they are discarded.
 	Logger *slog.Logger
-	// Killed is told of the processes of a service that did not end in their time, and get SIGKILL. It may be nil.
+	// Killed, if not nil, is called when processes of a service did not exit in time and are sent SIGKILL. who
+	// describes those processes.
 	Killed func(r ids.Resource, who string) `json:"-"`
 	// ShortenGrace lets tests end the grace period of a stop or a start early. It receives the context that ends with
 	// that period, and returns one that may end sooner. It may be nil.
@@ -60,54 +69,59 @@ type Options struct {
 	ExtraStatusTime time.Duration
 }
 
-// Supervisor runs programs of this machine's resources. Safe for use by several goroutines.
+// Supervisor runs the programs of this machine's resources and tracks their processes. It is safe for
+// concurrent use.
 type Supervisor struct {
 	opt            Options
 	log            *slog.Logger
-	baseCgroup     string // the control group of all resources; empty: process trees
-	noCgroupReason string // why there is no control group
-	// inheritedKeepers are children of an earlier program of this process (a reload replaces it in place): nobody else reaps
-	// them.
+	baseCgroup     string // parent of all resource cgroups; empty if process trees are used
+	noCgroupReason string // why baseCgroup is empty
+	// inheritedKeepers are the PIDs of keepers that this process started before a reload replaced the daemon in
+	// place. They are still its children, and nothing else reaps them.
 	inheritedKeepers []int
 
 	mu           sync.Mutex
 	states       map[ids.Resource]*resourceState // guarded by mu
-	drainedPipes map[string]bool                 // pipes of services that are read here; guarded by mu
+	drainedPipes map[string]bool                 // pipes that drainOutput is reading; guarded by mu
 }
 
-// Job is one program to run.
+// Job describes one run of a program.
 type Job struct {
+	// Resource is the resource that the program acts on.
 	Resource ids.Resource
-	// Action is what the program does in one word, such as start; it appears in sentences.
+	// Action names what the program does in one word, such as "start". It appears in messages.
 	Action string
-	// Service says that what the program leaves running is the service itself. What any other program leaves is ended
-	// with it.
+	// Service means that the processes that the program leaves running are the service itself. If it is false,
+	// the job is a probe, and its remaining processes are terminated when it exits.
 	Service bool
-	// Path is an absolute path, Args the arguments, Env the whole environment (nothing of the daemon's is added).
+	// Path is the absolute path of the program and Args are its arguments. Env is its environment; nothing is
+	// inherited from the daemon.
 	Path string
 	Args []string
 	Env  []string
-	// Up asks the service's own program whether it runs. Where it is set, a start that has not ended when its time is
-	// nearly over has gone well if the service runs.
+	// Up, if not nil, asks the service's program whether the service is running. A start action that has not
+	// exited when its time is nearly over counts as successful if Up returns true.
 	Up func(context.Context) bool `json:"-"`
-	// Hide are secrets: they are removed from the output.
+	// Hide lists secrets to redact from the output.
 	Hide []string
-	// Closed says that the program must not be asked for an action that it does not know: it might do anything.
+	// Closed means that the program must never be run with an action that it does not know, because it might do
+	// anything in response.
 	Closed bool
-	// Keep is how much of each output stream is kept, in bytes; 0 stands for MaxTail.
+	// Keep is the number of bytes to keep of each output stream. Zero means MaxTail.
 	Keep int
 }
 
-// Outcome is how a program ended.
+// Outcome is the result of running a program.
 type Outcome struct {
-	// Code is the exit code, 0 to 255; 128 plus its number for a signal, as shells have it.
+	// Code is the exit code, from 0 to 255. As in a shell, it is 128 plus the signal number if a signal ended
+	// the program.
 	Code int
-	// Stdout and Stderr are the ends of what the program wrote, Job.Keep bytes each at most, without secrets.
+	// Stdout and Stderr hold at most the last Job.Keep bytes of each stream, with secrets redacted.
 	Stdout, Stderr string
 }
 
-// NewSupervisor looks for a place where control groups can be made. A machine without one is no error: process trees serve
-// then.
+// NewSupervisor returns a Supervisor that tracks processes with cgroups. If cgroups cannot be created on this
+// machine, it falls back to process trees without an error.
 func NewSupervisor(opt Options) (*Supervisor, error) {
 	if opt.Logger == nil {
 		opt.Logger = slog.New(slog.DiscardHandler)
@@ -133,8 +147,9 @@ func NewSupervisor(opt Options) (*Supervisor, error) {
 	return sv, nil
 }
 
-// MarkCloseOnExec keeps the descriptors that this process was given (by systemd: a watchdog's) from the programs of resources,
-// whose services would keep them. Call it before anything is run.
+// MarkCloseOnExec sets close-on-exec on all descriptors of this process other than the standard three.
+// Otherwise the services would inherit and keep descriptors that systemd passed to the daemon, such as the
+// watchdog's. Call it before running any program.
 func MarkCloseOnExec() error {
 	if err := unix.CloseRange(3, math.MaxUint32, unix.CLOSE_RANGE_CLOEXEC); err != nil {
 		return fmt.Errorf("cannot prevent agents from inheriting open files: %w", err)
@@ -142,7 +157,7 @@ func MarkCloseOnExec() error {
 	return nil
 }
 
-// Close removes the control group of all resources where none of them has a process left.
+// Close removes the base cgroup if no resource has any process left in it.
 func (sv *Supervisor) Close() error {
 	if sv.baseCgroup != "" && unix.Rmdir(sv.baseCgroup) == nil {
 		return os.Remove(filepath.Join(sv.opt.Dir, baseCgroupFile))
@@ -150,7 +165,7 @@ func (sv *Supervisor) Close() error {
 	return nil
 }
 
-// Containment says in a few words how processes are kept together: "control group DIR", or "process tree (WHY)".
+// Containment describes how processes are tracked: "control group DIR" or "process tree (REASON)".
 func (sv *Supervisor) Containment() string {
 	if sv.baseCgroup != "" {
 		return "control group " + sv.baseCgroup
@@ -158,13 +173,16 @@ func (sv *Supervisor) Containment() string {
 	return "process tree (" + sv.noCgroupReason + ")"
 }
 
-// Run runs one program and waits for its end. The error says in one sentence what kept it from running or from ending
-// in time; an exit code is no error. A program that does not end in time gets SIGTERM for its process group, then
-// SIGKILL. If it does not end even so (it hangs in the kernel), it keeps the resource: nothing is begun beside it.
+// Run runs a program and waits for it to exit. The error explains in one sentence why the program could not be
+// run or did not exit in time; a nonzero exit code is not an error.
+//
+// If the program does not exit in time, its process group is sent SIGTERM and then SIGKILL. If it survives that
+// because it hangs in the kernel, it keeps blocking the resource: no other job of the same class (service or
+// probe) starts until it has exited.
 func (sv *Supervisor) Run(ctx context.Context, j Job) (Outcome, error) {
 	for try := 1; ; try++ {
-		// With a launcher only a program can be lost that has not begun, or one that leaves nothing: a keeper reports by
-		// itself.
+		// Retrying is safe. Losing the launcher affects only a program that has not started yet or a probe,
+		// which leaves nothing behind. A keeper reports its result without the launcher.
 		out, err := sv.runOnce(ctx, j)
 		if !errors.Is(err, launcher.ErrLost) || try == maxLaunchAttempts || ctx.Err() != nil {
 			return out, err
@@ -174,6 +192,7 @@ func (sv *Supervisor) Run(ctx context.Context, j Job) (Outcome, error) {
 	}
 }
 
+// runOnce makes one attempt for Run.
 func (sv *Supervisor) runOnce(ctx context.Context, j Job) (Outcome, error) {
 	slot, done := sv.slotFor(j)
 	defer done()
@@ -205,7 +224,7 @@ func (sv *Supervisor) runOnce(ctx context.Context, j Job) (Outcome, error) {
 		err = nil
 	case <-runCtx.Done():
 		if j.Service && errors.Is(ctx.Err(), context.Canceled) {
-			// Only the daemon ends, not the service's program: the next daemon goes on waiting for it.
+			// The daemon is shutting down. The action keeps running, and the next daemon process waits for it.
 			err = fmt.Errorf("%s continues while picket is stopped", j.Action)
 		} else {
 			err = sv.terminateTimedOut(ctx, j, r)
@@ -232,7 +251,7 @@ func (sv *Supervisor) runOnce(ctx context.Context, j Job) (Outcome, error) {
 		}
 		<-slot
 	default:
-		if !j.Service && !isAlive(r.pid, r.start) { // only the launcher's word is missing
+		if !j.Service && !isAlive(r.pid, r.start) { // The program has exited, and only the launcher's report is missing.
 			<-slot
 			break
 		}
@@ -241,7 +260,7 @@ func (sv *Supervisor) runOnce(ctx context.Context, j Job) (Outcome, error) {
 	return out, err
 }
 
-// terminateTimedOut ends a program whose time is over.
+// terminateTimedOut terminates a program that has run out of time, and returns the timeout error.
 func (sv *Supervisor) terminateTimedOut(ctx context.Context, j Job, r *execution) error {
 	timeoutErr := fmt.Errorf("%s timed out", j.Action)
 	r.signal(unix.SIGTERM)
@@ -261,14 +280,16 @@ func (sv *Supervisor) terminateTimedOut(ctx context.Context, j Job, r *execution
 	}
 }
 
-// Processes lists what still runs of a resource's service: name and pid of each process, empty if there is none.
+// Processes lists the running processes of r's service.
 func (sv *Supervisor) Processes(r ids.Resource) ([]Proc, error) { return sv.listProcs(r, classService) }
 
-// TerminateAll ends every process of a resource: SIGTERM, a moment later SIGKILL. nil is returned only when none is left.
+// TerminateAll terminates every process of r. Processes of the service are sent SIGTERM and, shortly afterward,
+// SIGKILL; those of probes are killed at once. It returns nil only if no process remains.
 func (sv *Supervisor) TerminateAll(ctx context.Context, r ids.Resource) error {
 	return errors.Join(sv.terminateClass(ctx, r, classService), sv.terminateClass(ctx, r, classProbe))
 }
 
+// terminateClass is TerminateAll for one class of processes. It also removes their cgroups.
 func (sv *Supervisor) terminateClass(ctx context.Context, r ids.Resource, c jobClass) error {
 	began := time.Now()
 	killAt := began.Add(timeLeft(ctx, 4*sigtermGrace) / 4)
@@ -311,7 +332,7 @@ func (sv *Supervisor) terminateClass(ctx context.Context, r ids.Resource, c jobC
 	}
 }
 
-// reapInheritedKeepers waits for the inherited children that have ended.
+// reapInheritedKeepers reaps the inherited keepers that have exited, without blocking.
 func (sv *Supervisor) reapInheritedKeepers() {
 	sv.mu.Lock()
 	defer sv.mu.Unlock()
@@ -321,13 +342,14 @@ func (sv *Supervisor) reapInheritedKeepers() {
 	})
 }
 
-// listProcs is what runs of a resource in one class.
+// listProcs lists r's running processes of class c.
 func (sv *Supervisor) listProcs(r ids.Resource, c jobClass) ([]Proc, error) {
 	found, err := sv.scanProcs(r, c)
 	return found.procs, err
 }
 
-// killProcs sends SIGKILL, to the control group as one where the kernel can.
+// killProcs sends SIGKILL to the processes in list, and to their whole cgroup at once if the kernel supports
+// that.
 func (sv *Supervisor) killProcs(r ids.Resource, c jobClass, list []Proc) {
 	if sv.baseCgroup != "" {
 		_ = os.WriteFile(filepath.Join(sv.cgroupDir(r, c), "cgroup.kill"), []byte("1"), 0)
@@ -335,13 +357,14 @@ func (sv *Supervisor) killProcs(r ids.Resource, c jobClass, list []Proc) {
 	signalAll(list, unix.SIGKILL)
 }
 
-// jobClass tells the service of a resource from the programs that look at it.
+// jobClass distinguishes the processes of a resource's service from those of its probes. The value also names
+// their cgroup.
 type jobClass string
 
 const (
 	classService jobClass = "service"
 	classProbe   jobClass = "probe"
-	// classKeepers is no class of programs: the control group of the keepers of a resource.
+	// classKeepers is not the class of any job. It names the cgroup of a resource's keepers.
 	classKeepers jobClass = "keepers"
 )
 
@@ -352,7 +375,8 @@ func (j Job) class() jobClass {
 	return classProbe
 }
 
-// withTerminationReserve is a context that ends a little before ctx, so that there is time to end a program.
+// withTerminationReserve returns a context that expires shortly before ctx, which leaves time to terminate a
+// program.
 func withTerminationReserve(ctx context.Context) (context.Context, context.CancelFunc) {
 	end, ok := ctx.Deadline()
 	if !ok {
@@ -361,7 +385,7 @@ func withTerminationReserve(ctx context.Context) (context.Context, context.Cance
 	return context.WithDeadline(ctx, end.Add(-min(terminationReserve, time.Until(end)/8)))
 }
 
-// timeLeft is the time until ctx ends, most at most.
+// timeLeft returns the time until ctx's deadline, capped at limit and never negative.
 func timeLeft(ctx context.Context, limit time.Duration) time.Duration {
 	if end, ok := ctx.Deadline(); ok {
 		return max(min(limit, time.Until(end)), 0)
@@ -369,14 +393,16 @@ func timeLeft(ctx context.Context, limit time.Duration) time.Duration {
 	return limit
 }
 
-// Proc is a process: its pid, its name (comm of proc(5)) and when it began, in ticks since boot.
+// Proc identifies a process by its PID, its name (comm in proc(5)) and its start time in clock ticks since
+// boot.
 type Proc struct {
 	PID   int
 	Name  string
 	start uint64
 }
 
-// DescribeProcs lists processes for a sentence.
+// DescribeProcs formats list for use in a message, as in "nginx (pid 42), nginx (pid 43)". It abbreviates a
+// long list.
 func DescribeProcs(list []Proc) string {
 	var out []string
 	for _, p := range list[:min(len(list), maxDescribedProcs)] {

@@ -13,34 +13,35 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// The marks in the environment of every program, by which it is found without a control group.
+// These environment variables mark every program, so that its processes can be found without a cgroup.
 const (
 	markSpace    = "PICKET_SPACE="
 	markResource = "PICKET_RESOURCE="
 	markClass    = "PICKET_CLASS="
 )
 
-// procStat is a process with its place in the tree.
+// procStat is an entry of the process table, as read from /proc/PID/stat.
 type procStat struct {
 	Proc
 	parent, session int
 	state           byte
-	isKernelThread  bool // It is a kernel thread, which has neither arguments nor an environment.
+	isKernelThread  bool // A kernel thread has neither arguments nor an environment.
 }
 
-// flagKernelThread is PF_KTHREAD of include/linux/sched.h.
+// flagKernelThread is PF_KTHREAD from include/linux/sched.h.
 const flagKernelThread = 0x00200000
 
-// procSet is what one look finds of a resource.
+// procSet is the result of one scan for a resource's processes.
 type procSet struct {
 	procs []Proc
-	// keeperAlive says that something runs, or did a moment ago: processes come and go while a table is read.
+	// keeperAlive means that a keeper was found, so some process is running or was a moment ago. procs may
+	// still be empty, because processes start and exit while the table is being read.
 	keeperAlive bool
 }
 
-// scanProcs finds what runs of a resource in one class. Most of it is in a control group. su(1), and whatever else asks
-// systemd for a scope, leaves that, and is found below its keeper. If the keeper was killed, the processes that a start
-// had left are remembered.
+// scanProcs finds r's running processes of class c. Most of them are in the resource's cgroup. A process that
+// asks systemd for a scope, as su(1) does, leaves the cgroup and is found as a descendant of the keeper. If the
+// keeper was killed, it is found through the processes recorded in the history.
 func (sv *Supervisor) scanProcs(r ids.Resource, c jobClass) (procSet, error) {
 	var found procSet
 	var err error
@@ -57,7 +58,7 @@ func (sv *Supervisor) scanProcs(r ids.Resource, c jobClass) (procSet, error) {
 			return found, err
 		}
 	}
-	var outside []knownProc // with what they have begun since
+	var outside []knownProc // recorded processes not found above; their descendants count too
 	for _, x := range sv.loadHistory(r).Procs {
 		p, ok, err := findProc(x.PID)
 		if err != nil {
@@ -86,7 +87,7 @@ func (sv *Supervisor) scanProcs(r ids.Resource, c jobClass) (procSet, error) {
 	return found, nil
 }
 
-// add adds a process, and reports whether it was not there.
+// add adds p to the set and reports whether it was new.
 func (f *procSet) add(p Proc) bool {
 	if slices.ContainsFunc(f.procs, func(x Proc) bool { return x.PID == p.PID }) {
 		return false
@@ -95,7 +96,8 @@ func (f *procSet) add(p Proc) bool {
 	return true
 }
 
-// addKeeperDescendants adds the descendants of a resource's keepers that are not in its control group.
+// addKeeperDescendants adds to found the descendants of r's keepers, which include those that have left the
+// resource's cgroup.
 func (sv *Supervisor) addKeeperDescendants(r ids.Resource, found *procSet) error {
 	list, err := cgroupProcs(sv.cgroupDir(r, classKeepers))
 	if err != nil || len(list) == 0 {
@@ -108,7 +110,7 @@ func (sv *Supervisor) addKeeperDescendants(r ids.Resource, found *procSet) error
 	}
 	roots := map[int]bool{}
 	for _, k := range list {
-		if k.PID > 1 { // 0 is one of another pid namespace, and the parent of everything here
+		if k.PID > 1 { // PID 0 stands for a keeper in another PID namespace. As a root, it would match every process here.
 			roots[k.PID] = true
 		}
 	}
@@ -122,7 +124,8 @@ func (sv *Supervisor) addKeeperDescendants(r ids.Resource, found *procSet) error
 	return nil
 }
 
-// markDescendants adds to ours all descendants of them and of the roots.
+// markDescendants adds to ours all descendants of the processes in ours and in roots. It never adds a root or
+// the calling process.
 func markDescendants(all []procStat, roots, ours map[int]bool) {
 	for more := true; more; {
 		more = false
@@ -134,10 +137,11 @@ func markDescendants(all []procStat, roots, ours map[int]bool) {
 	}
 }
 
+// isRunning reports whether p is neither a zombie nor dead.
 func (p procStat) isRunning() bool { return p.state != 'Z' && p.state != 'X' }
 
-// treeProcs lists the processes of a resource without the help of control groups: the descendants of its keepers, and
-// whatever else carries its marks in the environment with which it was begun.
+// treeProcs finds r's processes of class c without cgroups. They are the descendants of its keepers, the
+// processes whose initial environment carries its marks, and their descendants.
 func treeProcs(space string, r ids.Resource, c jobClass) (procSet, error) {
 	all, err := allProcs()
 	if err != nil {
@@ -166,7 +170,8 @@ func treeProcs(space string, r ids.Resource, c jobClass) (procSet, error) {
 	return found, nil
 }
 
-// hasEnv reports whether a process was begun with all those variables (proc(5), environ).
+// hasEnv reports whether the initial environment of a process contains all entries of want (see environ in
+// proc(5)).
 func hasEnv(pid int, want []string) bool {
 	b, err := readProcFile(pid, "environ")
 	if err != nil || len(b) == 0 {
@@ -181,7 +186,7 @@ func hasEnv(pid int, want []string) bool {
 	return true
 }
 
-// isKeeperProcess reports whether a process is a keeper whose arguments begin like that.
+// isKeeperProcess reports whether a process is a keeper whose arguments start with args.
 func isKeeperProcess(pid int, args ...string) bool {
 	b, err := readProcFile(pid, "cmdline")
 	return err == nil && strings.HasPrefix(string(b), strings.Join(append([]string{keeperName}, args...), "\x00")+"\x00")
@@ -215,8 +220,8 @@ func allProcs() ([]procStat, error) {
 	return out, nil
 }
 
-// findProc reads one process; it may be gone. The error says that nobody can tell, since this machine or this process is
-// short of something just now.
+// findProc reads the table entry of one process and reports whether the process exists. An error means that
+// this cannot be determined, because the machine or this process is temporarily out of descriptors or memory.
 func findProc(pid int) (procStat, bool, error) {
 	b, err := readProcFile(pid, "stat")
 	if isResourceShortage(err) {
@@ -253,19 +258,22 @@ func readProcFile(pid int, name string) ([]byte, error) {
 	}
 }
 
-// isResourceShortage reports whether an error is one of descriptors, memory or processes (open(2), fork(2)).
+// isResourceShortage reports whether err indicates a shortage of descriptors, memory or processes (see open(2)
+// and fork(2)).
 func isResourceShortage(err error) bool {
 	var errno unix.Errno
 	return errors.As(err, &errno) && slices.Contains([]unix.Errno{unix.EMFILE, unix.ENFILE, unix.ENOMEM, unix.EAGAIN}, errno)
 }
 
-// readProc is findProc for who does no harm by missing a process.
+// readProc is like findProc, but treats an error as a missing process. Use it only where overlooking a process
+// is harmless.
 func readProc(pid int) (procStat, bool) {
 	p, ok, _ := findProc(pid)
 	return p, ok
 }
 
-// parseStat reads a line of /proc/PID/stat (proc(5)). The name may hold blanks and parentheses.
+// parseStat parses the contents of /proc/PID/stat (see proc(5)). The process name may contain spaces and
+// parentheses.
 func parseStat(s string) (procStat, bool) {
 	open, end := strings.IndexByte(s, '('), strings.LastIndexByte(s, ')')
 	if open < 1 || end < open {
@@ -286,16 +294,18 @@ func parseStat(s string) (procStat, bool) {
 	return p, e1 == nil && e2 == nil && e3 == nil
 }
 
-// isAlive reports whether that very process still runs: a pid may be another process by now.
+// isAlive reports whether the process with the given PID and start time is still running. The start time guards
+// against PID reuse.
 func isAlive(pid int, start uint64) bool {
 	p, ok, err := findProc(pid)
 	if err != nil {
-		return unix.Kill(pid, 0) == nil // that needs neither descriptor nor memory
+		return unix.Kill(pid, 0) == nil // This check needs neither a descriptor nor memory.
 	}
 	return ok && p.start == start && p.isRunning()
 }
 
-// signalAll sends a signal to each process, by pidfd and after a second look.
+// signalAll sends sig to each process in list. To guard against PID reuse, it opens a pidfd and then verifies
+// the start time. It never signals PID 1 or the calling process.
 func signalAll(list []Proc, sig unix.Signal) {
 	for _, p := range list {
 		if p.PID <= 1 || p.PID == os.Getpid() {
@@ -306,7 +316,7 @@ func signalAll(list []Proc, sig unix.Signal) {
 			continue
 		}
 		if x, ok := readProc(p.PID); ok && x.start == p.start && p.start != 0 && x.isRunning() {
-			_ = unix.PidfdSendSignal(fd, sig, nil, 0) // it may have ended meanwhile; the next look tells
+			_ = unix.PidfdSendSignal(fd, sig, nil, 0) // The process may have exited; the next poll will show that.
 		}
 		unix.Close(fd)
 	}

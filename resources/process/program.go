@@ -12,11 +12,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ErrMissing says that a program is not installed.
+// ErrMissing means that a program is not installed.
 var ErrMissing = errors.New("the program is not installed on this node")
 
-// CheckPath returns an error that says why a path is not one of a program directly in one of the directories, or nil.
-// It looks at the text alone.
+// CheckPath returns an error unless path is an acceptable name for a program directly in one of dirs. It does
+// not access the file system.
 func CheckPath(path string, dirs []string) error {
 	name := filepath.Base(path)
 	switch {
@@ -37,9 +37,10 @@ func isSafeNameRune(r rune) bool {
 	return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("._-+@", r)
 }
 
-// CheckProgram returns an error that says why a file must not be run as root, or nil: wherever symbolic links lead, it
-// has to be in one of the directories, a file that root owns, executable, and nobody else may write it or its
-// directory. A missing one gives ErrMissing.
+// CheckProgram returns an error if the file at path is not safe to run as root. After symbolic links are
+// resolved, it must be an executable regular file in one of dirs. The file and its directory must be owned by
+// root or the current user and must not be writable by anyone else. If the file does not exist, the error wraps
+// ErrMissing.
 func CheckProgram(path string, dirs []string) error {
 	if err := CheckPath(path, dirs); err != nil {
 		return err

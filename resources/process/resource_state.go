@@ -8,27 +8,29 @@ import (
 	"github.com/picket-ha/picket/resources/meter"
 )
 
-// resourceState are what a Supervisor has in memory of one resource. They are guarded by Supervisor.mu.
+// resourceState is a Supervisor's in-memory state for one resource. It is guarded by Supervisor.mu.
 type resourceState struct {
-	// serviceSlot and probeSlot admit one program each. waiting counts the calls of Run that use either.
+	// serviceSlot and probeSlot are semaphores that each admit one program at a time. activeRuns counts the
+	// calls of Run that hold or wait for either.
 	serviceSlot, probeSlot chan struct{}
 	activeRuns             int
-	// history is as it is on disk; nil until it was read.
+	// history caches the history file. It is nil until the file has been read.
 	history *history
-	// searched says that the processes of the started service are not known here, and were looked for.
+	// searched means that the processes of the started service are unknown and that a search for them has
+	// already been made.
 	searched bool
-	// lastAllAlive is when all main processes of the service were last there.
+	// lastAllAlive is when all main processes of the service were last seen alive.
 	lastAllAlive time.Time
-	// otherInstances ran beside the service, which has ended.
+	// otherInstances are instances of the same program that ran alongside the service and outlived it.
 	otherInstances []knownProc
-	// slowestAnswer is the longest that a program that looks at the service has taken to answer, and longestTimeout the
-	// longest that one had, and gave no answer.
+	// slowestAnswer is the longest time that a probe has taken to answer. longestTimeout is the longest time
+	// that a probe ran before it timed out.
 	slowestAnswer, longestTimeout time.Duration
-	// grace is that of a stop that takes longer.
+	// grace tracks the extra time given to a stop whose service is still writing.
 	grace meter.Grace
 }
 
-// stateLocked returns those of a resource, and makes them on first use. The caller holds h.mu.
+// stateLocked returns the state of r, creating it on first use. The caller must hold sv.mu.
 func (sv *Supervisor) stateLocked(r ids.Resource) *resourceState {
 	if sv.states[r] == nil {
 		sv.states[r] = &resourceState{serviceSlot: make(chan struct{}, 1), probeSlot: make(chan struct{}, 1)}
@@ -36,7 +38,8 @@ func (sv *Supervisor) stateLocked(r ids.Resource) *resourceState {
 	return sv.states[r]
 }
 
-// slotFor returns the lane of a job. It stays the resource's until done is called, and as long as it is taken.
+// slotFor returns the semaphore that j must acquire. Retain keeps the resource's state, and with it the
+// semaphore, until done has been called and the semaphore is free.
 func (sv *Supervisor) slotFor(j Job) (slot chan struct{}, done func()) {
 	sv.mu.Lock()
 	defer sv.mu.Unlock()
@@ -52,7 +55,8 @@ func (sv *Supervisor) slotFor(j Job) (slot chan struct{}, done func()) {
 	}
 }
 
-// Retain drops what is in memory of all resources but the given ones, unless a program or the service of one may run.
+// Retain discards the in-memory state of the resources that are not in keep, except for those whose service or
+// one of whose programs may be running.
 func (sv *Supervisor) Retain(keep map[ids.Resource]bool) {
 	sv.mu.Lock()
 	defer sv.mu.Unlock()

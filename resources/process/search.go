@@ -19,35 +19,44 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// A service that somebody else has started again, by its own init script, a package's update or `systemctl start`, runs
-// outside of its containment. This file finds it there. Evidence that it is the service is what its status looks at:
-// a pid file, or a process that the script asks for; or the unit that has the script's name. Such a process, of the
-// same program as before, is the service's own. One that only looks like it is waited for, and never signalled.
+// This file finds a service that runs outside its cgroup because someone else restarted it: with its init
+// script, by a package upgrade, or with `systemctl start`.
+//
+// The evidence that a process is the service is what the status action inspects (a pid file, or a process that
+// the script queries), or membership in the systemd unit that is named after the script. A process with such
+// evidence that runs the same executable as before is adopted. A process that merely resembles the service is
+// waited for, but never signaled.
 
-// candidate is a process outside of the service's control group that may belong to it, with what speaks for that.
+// candidate is a process outside the service's cgroup that may belong to the service, together with the
+// evidence for that.
 type candidate struct {
 	knownProc
-	// inPIDFile says that a pid file that the status knows names it, or that it is in the service's unit. named says that
-	// the status asks whether it lives.
+	// inPIDFile means that the process is named by a pid file that the status action knows. queried means that
+	// the status action checks whether the process is alive. Both are also set for a process in the service's
+	// systemd unit.
 	inPIDFile, queried bool
-	// pidReused says that the pid file that names it is older than the process, and so means another one.
+	// pidReused means that the pid file that names the process is older than the process, and so refers to an
+	// earlier one.
 	pidReused bool
-	// inOtherUnit says that it belongs to a unit of systemd of another name.
+	// inOtherUnit means that the process belongs to a systemd unit with a different name.
 	inOtherUnit bool
-	// serviceLost says that the service's own processes have ended.
+	// serviceLost means that the service's main processes are unknown or not all alive.
 	serviceLost bool
 }
 
-// relation is what a candidate is to a service.
+// relation classifies a candidate with respect to a service.
 type relation int
 
 const (
+	// relationUnrelated means that the process has nothing to do with the service.
 	relationUnrelated relation = iota
+	// relationSimilar means that the process may be the service. It is waited for, but never signaled.
 	relationSimilar
+	// relationService means that the process is the service and is adopted.
 	relationService
 )
 
-// relationTo decides what a process outside is to the service with that history.
+// relationTo classifies x with respect to the service that has this history.
 func (hist history) relationTo(x candidate) relation {
 	known, sameProgram, sameCommand, startedLater := false, false, false, false
 	for _, m := range hist.Procs {
@@ -61,7 +70,7 @@ func (hist history) relationTo(x candidate) relation {
 		startedLater = startedLater || x.Start >= m.Start
 	}
 	switch {
-	case x.inOtherUnit && !known: // what its own needs, such as docker
+	case x.inOtherUnit && !known: // The process is a dependency of the service, such as Docker.
 		return relationUnrelated
 	case x.inPIDFile && (sameProgram || x.queried && !known), x.queried && sameCommand:
 		return relationService
@@ -71,18 +80,19 @@ func (hist history) relationTo(x candidate) relation {
 	return relationUnrelated
 }
 
-// searchResult is what a search for a service outside of its control group has found.
+// searchResult is the result of a search for a service outside its cgroup.
 type searchResult struct {
-	// found are its own processes, or else similar ones.
+	// found lists the processes that are the service or resemble it.
 	found []Proc
-	// mistakenProc names a process that the status takes for the service, and that is another program.
+	// mistakenProc describes a process that the status action takes for the service although it is a different
+	// program.
 	mistakenProc string
-	// status is the status that was run for the search.
+	// status is the result of the status action that was run for the search.
 	status probeResult
 }
 
-// searchOutside looks for a service outside of its control group. Its own processes are taken over: from now on they count as
-// if picket had started them.
+// searchOutside looks for r's service outside its cgroup and records what it finds in the history. It adopts
+// the processes that are the service: from then on they are treated as if picket had started them.
 func (sv *Supervisor) searchOutside(ctx context.Context, r ids.Resource, statusJob Job) (s searchResult) {
 	probeCtx, cancel := context.WithTimeout(ctx, sv.StatusTimeout(r, minStatusTime))
 	defer cancel()
@@ -107,7 +117,7 @@ func (sv *Supervisor) searchOutside(ctx context.Context, r ids.Resource, statusJ
 		} else {
 			cand.inOtherUnit = strings.HasSuffix(in, ".service") && in != systemdUnitOf(os.Getpid()) && !strings.HasPrefix(in, launcher.Unit)
 		}
-		if cand.Program == "" { // a thread of the kernel, or of somebody else's namespace
+		if cand.Program == "" { // This is a kernel thread or a process in another PID namespace.
 			continue
 		}
 		switch hist.relationTo(cand) {
@@ -124,7 +134,7 @@ func (sv *Supervisor) searchOutside(ctx context.Context, r ids.Resource, statusJ
 	if len(s.found) == 0 {
 		return s
 	}
-	if len(ours) > 0 { // what a pid file or a unit shows is the service; its look-alikes are others
+	if len(ours) > 0 { // A pid file or a unit has identified the service, so similar processes are other instances.
 		similarProcs = nil
 		ours = append(ours, descendantsOf(all, ours)...)
 	}
@@ -140,7 +150,7 @@ func (sv *Supervisor) searchOutside(ctx context.Context, r ids.Resource, statusJ
 	return s
 }
 
-// mergePIDFiles are the pid files that name what was taken over.
+// mergePIDFiles returns old plus those of files that name an adopted process, up to maxPIDFiles in total.
 func mergePIDFiles(old, files []string, inPIDFile map[int]bool, ours []knownProc) []string {
 	out := slices.Clone(old)
 	for _, f := range files {
@@ -152,7 +162,7 @@ func mergePIDFiles(old, files []string, inPIDFile map[int]bool, ours []knownProc
 	return out[:min(len(out), maxPIDFiles)]
 }
 
-// descendantsOf are the descendants of processes.
+// descendantsOf returns the running processes in all that descend from ancestors.
 func descendantsOf(all []procStat, ancestors []knownProc) []knownProc {
 	roots, found := map[int]bool{}, map[int]bool{}
 	for _, x := range ancestors {
@@ -168,21 +178,22 @@ func descendantsOf(all []procStat, ancestors []knownProc) []knownProc {
 	return out
 }
 
-// matches reports whether a remembered process is this one.
+// matches reports whether p is the recorded process x.
 func (p procStat) matches(x knownProc) bool { return x.PID == p.PID && x.Start == p.start }
 
-// toKnown is a process as it is remembered: its program, and a digest of its arguments, which may hold secrets.
+// toKnown converts p for storage in a history, adding its executable and a digest of its arguments. The
+// arguments themselves may contain secrets.
 func (p Proc) toKnown() knownProc {
 	x := knownProc{PID: p.PID, Start: p.start}
 	exe, err := os.Readlink(fmt.Sprintf("/proc/%d/exe", p.PID))
 	ownNS, merr := os.Readlink("/proc/self/ns/pid")
 	procNS, ierr := os.Readlink(fmt.Sprintf("/proc/%d/ns/pid", p.PID))
-	if err != nil || merr != nil || ierr != nil || ownNS != procNS { // in a container it is that one's
+	if err != nil || merr != nil || ierr != nil || ownNS != procNS { // A process in a container belongs to that container.
 		return x
 	}
-	x.Program, x.Name = strings.TrimSuffix(exe, " (deleted)"), p.Name // an update has replaced it
+	x.Program, x.Name = strings.TrimSuffix(exe, " (deleted)"), p.Name // An upgrade may have replaced the executable.
 	b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", p.PID))
-	if len(b) > 0 { // else it is just being loaded
+	if len(b) > 0 { // The command line is empty while the program is being loaded.
 		x.Args = fmt.Sprintf("%x", sha256.Sum256(b))[:16]
 	}
 	return x
@@ -197,7 +208,7 @@ func (sv *Supervisor) isManaged(pid int) bool {
 	return err == nil && sv.baseCgroup != "" && strings.Contains(string(b), "/"+filepath.Base(sv.baseCgroup)+"/")
 }
 
-// systemdUnitOf is the last part of a process's control group: the unit of systemd that it belongs to.
+// systemdUnitOf returns the last element of a process's cgroup path, which is the name of its systemd unit.
 func systemdUnitOf(pid int) string {
 	b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cgroup", pid))
 	for l := range strings.Lines(string(b)) {
@@ -212,14 +223,15 @@ func systemdUnitOf(pid int) string {
 }
 
 const (
-	// maxPIDFiles is how many pid files of a service are remembered.
+	// maxPIDFiles is the maximum number of pid files that are recorded for a service.
 	maxPIDFiles = 8
-	// pidFileAgeSlack is by how much a pid file may be older than its process, for the sake of clocks.
+	// pidFileAgeSlack is how much older than its process a pid file may appear, to allow for clock inaccuracy.
 	pidFileAgeSlack = 2 * time.Second
 )
 
-// classifyPIDFiles returns the processes that pid files name, and those whose number is in a pid file that was written before
-// they began: that file means a process that has ended. skew is by how much the clock may have been set since.
+// classifyPIDFiles returns the PIDs of the existing processes that files name. A PID is in reused if every file
+// that names it was written before the process started, so that the files refer to a process that has exited.
+// Otherwise it is in current. skew is how far the clock may have been stepped in the meantime.
 func classifyPIDFiles(files []string, skew time.Duration) (current, reused map[int]bool) {
 	current, reused = map[int]bool{}, map[int]bool{}
 	for _, f := range files {
@@ -241,7 +253,8 @@ func classifyPIDFiles(files []string, skew time.Duration) (current, reused map[i
 	return current, reused
 }
 
-// startTime is when a process began. Its start is counted in hundredths of a second since boot (proc(5), USER_HZ).
+// startTime returns the wall-clock time at which p started. The kernel reports it in hundredths of a second
+// since boot (USER_HZ, see proc(5)).
 func (p procStat) startTime() time.Time {
 	var up unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &up); err != nil {
@@ -250,7 +263,7 @@ func (p procStat) startTime() time.Time {
 	return time.Now().Add(time.Duration(p.start)*10*time.Millisecond - time.Duration(up.Nano()))
 }
 
-// readPIDFile is the number with which a file begins; 0 where there is none.
+// readPIDFile returns the number at the start of a file, or 0 if there is none.
 func readPIDFile(file string) int {
 	st, err := os.Stat(file)
 	if err != nil || !st.Mode().IsRegular() || st.Size() == 0 || st.Size() > 4096 {
@@ -268,8 +281,8 @@ func readPIDFile(file string) int {
 	return pid
 }
 
-// findPIDFiles are the files that name one of these processes, where services put them: in /run, and where they work, as
-// databases do; and those that are known.
+// findPIDFiles returns the pid files that name one of procs. It checks the known files and the usual locations:
+// /run, and the working directories of the main processes, where databases keep theirs.
 func findPIDFiles(procs []knownProc, known []string) []string {
 	var out []string
 	patterns := append([]string{"/run/*.pid", "/run/*/*.pid"}, known...)
@@ -292,13 +305,14 @@ func findPIDFiles(procs []knownProc, known []string) []string {
 
 var (
 	procDirPattern = regexp.MustCompile(`/proc/(\d+)`)
-	// pidQueryPattern are the commands of a trace that ask for a process by its number.
+	// pidQueryPattern matches traced commands that query a process by its PID.
 	pidQueryPattern = regexp.MustCompile(`^\++ '?(/\S*/)?(kill|ps) `)
-	// pidFileQueryPattern are those that are told a pid file.
+	// pidFileQueryPattern matches traced commands that query a process through a pid file.
 	pidFileQueryPattern = regexp.MustCompile(`^\++ '?(/\S*/)?(start-stop-daemon|pidofproc|status_of_proc|checkproc|pgrep|status) `)
 )
 
-// queriedPIDs are the processes that a status asks for, by their numbers or by pid files, and all pid files that it knows.
+// queriedPIDs returns the processes that the status action queried, directly or through pid files, and all pid
+// files that it mentioned.
 func (result probeResult) queriedPIDs() (pids map[int]bool, files []string) {
 	pids, files, queriedFiles := parseTraceQueries(result.trace)
 	for _, f := range queriedFiles {
@@ -307,16 +321,18 @@ func (result probeResult) queriedPIDs() (pids map[int]bool, files []string) {
 	return pids, files
 }
 
-// parseTraceQueries reads in the trace of a shell what a status looks at: the numbers of processes that it asks for, all pid
-// files that it knows, and those by which it asks. One that it only reads may be of a service that its own needs.
+// parseTraceQueries extracts from a shell trace the PIDs that a status action queries, all pid files that it
+// mentions, and the pid files through which it queries a process. A file that is only mentioned may belong to a
+// dependency of the service.
 func parseTraceQueries(trace string) (pids map[int]bool, files, queriedFiles []string) {
 	pids = map[int]bool{}
-	for _, m := range procDirPattern.FindAllStringSubmatch(trace, -1) { // long lines come in pieces: dash writes 100 bytes at a time
+	// Search the whole trace, because long lines arrive in pieces: dash writes 100 bytes at a time.
+	for _, m := range procDirPattern.FindAllStringSubmatch(trace, -1) {
 		if pid, err := strconv.Atoi(m[1]); err == nil {
 			pids[pid] = true
 		}
 	}
-	if len(pids) > maxPIDFiles { // it goes through all processes, and asks for none of them
+	if len(pids) > maxPIDFiles { // The script scans all processes instead of querying particular ones.
 		clear(pids)
 	}
 	for l := range strings.Lines(trace) {

@@ -15,44 +15,55 @@ import (
 	"github.com/picket-ha/picket/resources/meter"
 )
 
-// Stopping is how a service is taken down.
+// Stopping tells [Supervisor.StopService] how to stop a service and how to query its state.
 type Stopping struct {
+	// Resource is the resource to stop.
 	Resource ids.Resource
-	// Stop asks the service's own program to stop it.
+	// Stop runs the service's stop action.
 	Stop func(context.Context) error
-	// Ask asks that program whether the service runs; the error says in one sentence what speaks against Gone.
+	// Ask runs the service's status action. The error explains in one sentence why the answer is not
+	// AnswerStopped.
 	Ask func(context.Context) (Answer, error)
-	// Look is a call of the program that looks at the service and changes nothing. It shows whether the program pays
-	// attention to what it is asked.
+	// Look is a job that queries the service without changing anything. The Supervisor traces it to learn what
+	// the program inspects and whether it ignores its action.
 	Look Job
 }
 
-// NotRunError is the error of a stop that did not reach the service: its program is gone, may not be run, or cannot be
-// read.
+// NotRunError is the error of an action that did not reach the service because the service's program is
+// missing, may not be run, or cannot be read.
 type NotRunError struct{ Err error }
 
+// Error returns the message of the underlying error.
 func (e NotRunError) Error() string { return e.Err.Error() }
 
+// Unwrap returns the underlying error.
 func (e NotRunError) Unwrap() error { return e.Err }
 
 const (
-	// maxKillReserve is the part of a stop's time that is kept for killing what does not end, a quarter of it at most.
+	// maxKillReserve is the most time that a stop reserves for killing processes that do not exit. Normally at
+	// most a quarter of the stop's time is reserved.
 	maxKillReserve = 10 * time.Second
-	// shortKillReserve is how much more than a quarter may be kept of a time that is too short (killReserve).
+	// shortKillReserve is the most time that a short stop reserves when a quarter of its time is not enough
+	// (see killReserve).
 	shortKillReserve = time.Second
-	// maxPollInterval is the longest pause between two looks at a service that ends.
+	// maxPollInterval is the longest pause between two polls of a service that is stopping.
 	maxPollInterval = 500 * time.Millisecond
-	// searchInterval is the pause between two looks for a service outside of its containment.
+	// searchInterval is the minimum time between two searches for a service outside its cgroup.
 	searchInterval = 3 * time.Second
-	// keeperGrace is how long a keeper counts as a sign of life once nothing else is seen of the service.
+	// keeperGrace is how long a live keeper counts as evidence that the service is running when no other
+	// process is visible.
 	keeperGrace = 500 * time.Millisecond
 )
 
-// StopService stops a service and returns nil only when it has ended. None of its processes may be left, wherever somebody
-// has started it again, and its own program must say that it does not run, unless the kernel's silence is enough
-// (history.absenceProvesStopped). The service has its whole time for that, and that time again while it writes (stop_extension.go).
-// Processes that nobody ends are asked to (leftovers.go). Only when the time is nearly over they get SIGTERM and
-// SIGKILL, and the service's own stop is run once more to clean up.
+// StopService stops a service and returns nil only if the service has stopped. That requires that none of its
+// processes remains, even if someone else restarted it elsewhere, and that its program reports it as not
+// running, unless the absence of processes is proof enough (see history.absenceProvesStopped).
+//
+// The service may use nearly all of the time that ctx allows. If it is still writing to disk after that,
+// StopService kills nothing and returns an error that wraps resources.ErrAdvancing, so that the stop is
+// repeated (see extendStopIfWriting). Processes that outlive the stop action are sent one SIGTERM (see
+// terminateLeftovers). Only when the time is nearly over does StopService terminate all processes with SIGTERM
+// and SIGKILL, after which it runs the stop action once more to clean up.
 func (sv *Supervisor) StopService(ctx context.Context, s Stopping) error {
 	failed, staleErr := sv.inspectBeforeStop(ctx, s)
 	if staleErr != nil {
@@ -71,14 +82,14 @@ func (sv *Supervisor) StopService(ctx context.Context, s Stopping) error {
 		return nil
 	}
 	if errors.Is(ctx.Err(), context.Canceled) {
-		return err // the daemon ends, and not the service
+		return err // The daemon is shutting down, which must not kill the service.
 	}
 	if extendErr := sv.extendStopIfWriting(ctx, graceCtx, s.Resource, m, err); extendErr != nil {
 		return extendErr
 	}
 	sv.log.Warn("the stop action of a resource failed; terminating its processes",
 		"code", reason.StopForced, "resource", s.Resource, "error", err)
-	ctx, cancel = withTerminationReserve(ctx) // a program that is cut off then takes a moment more
+	ctx, cancel = withTerminationReserve(ctx) // Terminating a program that times out takes a moment longer.
 	defer cancel()
 	if cerr := sv.TerminateAll(ctx, s.Resource); cerr != nil {
 		return errors.Join(err, cerr)
@@ -94,12 +105,14 @@ func (sv *Supervisor) StopService(ctx context.Context, s Stopping) error {
 	return nil
 }
 
-// inspectBeforeStop looks for a service that somebody else may have started, before its own stop removes what shows where it is.
-// failed says that the service has failed: its own program says that it does not run, and main processes of it have
-// ended. mistaken names a process that its own stop would end instead.
+// inspectBeforeStop searches for a service that someone else may have started, before the stop action removes
+// the evidence of where it runs. failed reports that the service has already failed: its program reports it as
+// not running, and its main processes are not all alive. staleErr, if not nil, names an unrelated process that
+// the stop action would kill.
 func (sv *Supervisor) inspectBeforeStop(ctx context.Context, s Stopping) (failed bool, staleErr error) {
 	hist := sv.loadHistory(s.Resource)
-	hangs := hist.startRefused && sv.StatusTimeout(s.Resource, minStatusTime) == firstStatusTime+sv.opt.ExtraStatusTime // nothing of it has ever answered
+	// The program has never answered.
+	hangs := hist.startRefused && sv.StatusTimeout(s.Resource, minStatusTime) == firstStatusTime+sv.opt.ExtraStatusTime
 	if known, same := hist.pidFilesMatch(); hangs || hist.mainProcsAlive() && known && same {
 		return false, nil
 	}
@@ -120,8 +133,8 @@ func (sv *Supervisor) inspectBeforeStop(ctx context.Context, s Stopping) (failed
 	return (answer == AnswerStopped || answer == AnswerDead) && !hist.mainProcsAlive(), staleErr
 }
 
-// rememberRunning is for a service of which the kernel knows nothing. Once its program has said after a stop that it
-// runs, an answer that is late does not take that back.
+// rememberRunning wraps the status query of a service whose processes were never seen. Once query has answered
+// AnswerRunning, a following AnswerUnknown, such as a timeout, does not withdraw that answer.
 func rememberRunning(query func(context.Context) (Answer, error)) func(context.Context) (Answer, error) {
 	var runningErr error
 	return func(ctx context.Context) (Answer, error) {
@@ -138,15 +151,16 @@ func rememberRunning(query func(context.Context) (Answer, error)) func(context.C
 	}
 }
 
-// queryStatus asks a service's own program, for as long as that may take.
+// queryStatus calls s.Ask with the resource's status timeout.
 func (sv *Supervisor) queryStatus(ctx context.Context, s Stopping) (Answer, error) {
 	ctx, cancel := context.WithTimeout(ctx, sv.StatusTimeout(s.Resource, minStatusTime))
 	defer cancel()
 	return s.Ask(ctx)
 }
 
-// stopAndWait runs a service's own stop and waits, without killing anything, until the service has ended. The error
-// says what shows that it runs when the time is over, or when waiting cannot tell more.
+// stopAndWait runs the stop action and waits until the service has stopped, without sending SIGKILL to it. If
+// ctx expires, or if further waiting cannot change the result, it returns an error that describes the evidence
+// that the service may still be running.
 func (sv *Supervisor) stopAndWait(ctx context.Context, s Stopping, failed bool, m *meter.Meter) error {
 	st := &stopState{Stopping: s, history: sv.refreshHistory(s.Resource), stopErr: s.Stop(ctx)}
 	st.leftovers = leftoverState{serviceFailed: failed, nextStatusAt: time.Now().Add(leftoverGrace)}
@@ -157,8 +171,8 @@ func (sv *Supervisor) stopAndWait(ctx context.Context, s Stopping, failed bool, 
 	if errors.As(st.stopErr, &notRun) || errors.Is(st.stopErr, errLaunchFailed) {
 		sv.terminateWithoutStop(s.Resource, st.stopErr)
 	}
-	var runningErr error     // what speaks for the service
-	var emptySince time.Time // since when no process is seen
+	var runningErr error     // the latest evidence that the service is running
+	var emptySince time.Time // since when no process has been seen
 	for pause := pollInterval; ; pause = min(2*pause, maxPollInterval) {
 		found, err := sv.scanProcs(s.Resource, classService)
 		if err != nil {
@@ -187,7 +201,7 @@ func (sv *Supervisor) stopAndWait(ctx context.Context, s Stopping, failed bool, 
 	}
 }
 
-// terminateWithoutStop sends SIGTERM to the processes of a service whose own stop did not reach it.
+// terminateWithoutStop sends SIGTERM to the processes of a service whose stop action could not be run.
 func (sv *Supervisor) terminateWithoutStop(r ids.Resource, stopErr error) {
 	list, err := sv.Processes(r)
 	if err != nil || len(list) == 0 {
@@ -199,30 +213,35 @@ func (sv *Supervisor) terminateWithoutStop(r ids.Resource, stopErr error) {
 	signalAll(list, unix.SIGTERM)
 }
 
-// stopState is what is known so far in a stop.
+// stopState is the state of a stop in progress.
 type stopState struct {
 	Stopping
 	history   history
-	stopErr   error // of its own stop
+	stopErr   error // result of the latest stop action
 	leftovers leftoverState
-	// lastSearch is when the service was last looked for outside of its containment.
+	// lastSearch is when the service was last searched for outside its cgroup.
 	lastSearch time.Time
 }
 
-// confirmStopped asks a service's own program, once none of its processes is left, whether it has ended. more says that the
-// answer may change. If it still runs, somebody has started it after its stop: it is found, and stopped again.
+// confirmStopped queries the service's program after the last process is gone, and reports whether the service
+// has stopped. If not, retry reports whether a later call may give a different result. If the program reports
+// the service as running, someone may have started it after the stop action, so confirmStopped searches for it
+// and, if it is found, runs the stop action again.
 func (sv *Supervisor) confirmStopped(ctx context.Context, st *stopState) (ended, retry bool, err error) {
 	answer, err := sv.queryStatus(ctx, st.Stopping)
 	var notRun NotRunError
 	switch {
 	case answer == AnswerUnknown && (errors.As(st.stopErr, &notRun) || st.history.statusFailure.hasSameMessage(st.stopErr) && st.history.statusFailure.hasSameMessage(err)):
-		answer = AnswerUnavailable // it lacks what it needs; or it failed like that before anything was begun, and never got any further
+		// The program lacks something that it needs, or it already failed in the same way before the start and
+		// never got any further.
+		answer = AnswerUnavailable
 	case st.history.isDenialUnproven(answer, err, st.stopErr):
 		return false, false, fmt.Errorf("the program reports that the service is not running, but it is failing and cannot be trusted: %w", err)
 	case answer == AnswerDead:
 		answer = AnswerStopped
 	}
-	// A service that somebody else started is not Up, but it runs outside of its containment anyway.
+	// A service that someone else started is not Up, but it still runs outside the cgroup, so the absence of
+	// processes proves nothing.
 	unseen := st.history.reportedRunning && !st.history.Up && (answer == AnswerUnknown || answer == AnswerUnavailable && st.stopErr != nil)
 	if answer == AnswerRunning && time.Since(st.lastSearch) > searchInterval && ctx.Err() == nil {
 		st.lastSearch = time.Now()
@@ -252,9 +271,12 @@ func (sv *Supervisor) confirmStopped(ctx context.Context, st *stopState) (ended,
 	return true, false, nil
 }
 
-// stopAfterKill is the last resort: the service's own stop once more. failed is what the first one returned. At the end of
-// a lease it is more urgent to know that nothing runs than to clean up: if the service ran as processes, which are
-// gone, and its status denies it, that stop is left out.
+// stopAfterKill runs the stop action once more after the service's processes have been terminated, and confirms
+// that the service has stopped. firstErr is the error of the first attempt.
+//
+// When a lease is about to expire, knowing that nothing runs is more urgent than cleaning up. If little time is
+// left, the stop action is therefore skipped, provided that the service ran as processes and confirmStopped
+// succeeds without it.
 func (sv *Supervisor) stopAfterKill(ctx context.Context, s Stopping, firstErr error) error {
 	st := &stopState{Stopping: s, history: sv.refreshHistory(s.Resource), stopErr: firstErr}
 	if st.history.SeenAlive && timeLeft(ctx, shortKillReserve) < shortKillReserve {
@@ -272,7 +294,8 @@ func (sv *Supervisor) stopAfterKill(ctx context.Context, s Stopping, firstErr er
 	return nil
 }
 
-// gracePeriod returns a context that ends when the time that a service has for a graceful exit is over.
+// gracePeriod returns a context that expires when the service's time for a graceful exit is over. slowest is
+// the duration of its slowest status action.
 func (sv *Supervisor) gracePeriod(ctx context.Context, slowest time.Duration) (context.Context, context.CancelFunc) {
 	ctx, cancel := reserveKillTime(ctx, slowest)
 	if sv.opt.ShortenGrace == nil {
@@ -282,8 +305,8 @@ func (sv *Supervisor) gracePeriod(ctx context.Context, slowest time.Duration) (c
 	return short, func() { end(); cancel() }
 }
 
-// reserveKillTime returns a context that ends earlier than ctx. The rest of the time is for killing what has not ended
-// by itself.
+// reserveKillTime returns a context that expires before ctx, leaving time to kill processes that have not
+// exited.
 func reserveKillTime(ctx context.Context, slowest time.Duration) (context.Context, context.CancelFunc) {
 	end, ok := ctx.Deadline()
 	if !ok {
@@ -292,22 +315,25 @@ func reserveKillTime(ctx context.Context, slowest time.Duration) (context.Contex
 	return context.WithDeadline(ctx, end.Add(-killReserve(time.Until(end), slowest)))
 }
 
-// killReserve is how much of a stop's time is kept for killing what does not end by itself. That takes two signals, the
-// service's own stop and its status once more: some four times what the slowest status took, whether the machine is
-// busy or not. At the end of a lease a quarter is not enough for that, and whoever is late there has the machine reset.
+// killReserve returns how much of the time left for a stop is reserved for killing processes that do not exit.
+// Killing involves two signals and one more run of the stop and status actions. That takes about four times as
+// long as the slowest status action, whether or not the machine is busy. When a lease is about to expire, a
+// quarter of the time is not enough, and finishing late would get the machine reset.
 func killReserve(left, slowest time.Duration) time.Duration {
 	return max(min(maxKillReserve, left/4), min(shortKillReserve, left*3/4, 4*slowest))
 }
 
-// SearchPath is where programs look for programs.
+// SearchPath is the value of PATH for the programs of resources.
 const SearchPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
-// noLogindSession keeps su(1) and runuser(1) from opening a session of systemd-logind, and so from moving what they run out
-// of the resource's control group: pam_systemd reads it in their environment before they clear that (getenv_harder in
-// its source). If logind does not know that class yet it refuses the session, and su goes on: the module is optional.
+// noLogindSession keeps su(1) and runuser(1) from opening a systemd-logind session, which would move their
+// command out of the resource's cgroup. pam_systemd reads the variable before they clear the environment (see
+// getenv_harder in its source). An older logind that does not know this class refuses the session, and su
+// continues because the module is optional.
 const noLogindSession = "XDG_SESSION_CLASS=none"
 
-// Environment is what every program of a resource finds, before what its kind adds.
+// Environment returns the base environment of every resource program. Each kind of resource adds its own
+// variables to it.
 func Environment(node ids.Node, epoch ids.Epoch) []string {
 	return []string{"PATH=" + SearchPath, "HOME=/", "SHELL=/bin/sh", "LC_ALL=C", "LANG=C", noLogindSession,
 		"PICKET_NODE=" + string(node), fmt.Sprintf("PICKET_EPOCH=%d", epoch)}

@@ -9,10 +9,11 @@ import (
 	"github.com/picket-ha/picket/resources/meter"
 )
 
-// startWriteMeter follows what the processes of a service write.
+// startWriteMeter starts a meter that measures how much the processes of r's service write to disk. The caller
+// must close it.
 func (sv *Supervisor) startWriteMeter(r ids.Resource) *meter.Meter {
 	return meter.Start(meter.WriteCounter(func() []int {
-		list, _ := sv.listProcs(r, classService) // what cannot be listed moves nothing
+		list, _ := sv.listProcs(r, classService) // Processes that cannot be listed count as making no progress.
 		pids := make([]int, len(list))
 		for i, p := range list {
 			pids[i] = p.PID
@@ -21,8 +22,9 @@ func (sv *Supervisor) startWriteMeter(r ids.Resource) *meter.Meter {
 	}), meter.WriteStep)
 }
 
-// extendStopIfWriting returns the error of a stop that ran out of time (cut is over) while its service was still writing, and
-// nothing of it was killed: the stop is to be repeated. nil means that the service has to be ended now.
+// extendStopIfWriting decides whether a failed stop gets more time. If the grace period (graceCtx) ran out
+// while the service was still writing to disk, it returns an error that wraps resources.ErrAdvancing: nothing
+// has been killed, and the stop is to be repeated. It returns nil if the service has to be terminated now.
 func (sv *Supervisor) extendStopIfWriting(ctx, graceCtx context.Context, r ids.Resource, m *meter.Meter, stopErr error) error {
 	sv.mu.Lock()
 	defer sv.mu.Unlock()

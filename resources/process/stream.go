@@ -10,12 +10,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// maxFinalRead is how much of a program's last output is read at most after its end.
+// maxFinalRead is the most output, in bytes, that is read after a program has exited.
 const maxFinalRead = 1 << 20
 
-// outputStream reads what a program writes. Its pipe is opened for reading and writing at once, and so inherited: a service
-// that keeps it as its standard output is its own reader, and never gets SIGPIPE. Once the daemon has read enough, or
-// is gone, the keeper goes on reading.
+// outputStream captures one output stream of a program. The program inherits a pipe that is open for both
+// reading and writing, so a service that keeps it as its standard output counts as its own reader and never
+// gets SIGPIPE. When the daemon stops reading or exits, the keeper takes over.
 type outputStream struct {
 	fd         int
 	reader     *os.File
@@ -25,6 +25,7 @@ type outputStream struct {
 	readerDone chan struct{}
 }
 
+// newOutputStream creates the pipe and starts reading from it. It keeps the last keep bytes.
 func newOutputStream(keep int) (*outputStream, error) {
 	var p [2]int
 	if err := unix.Pipe2(p[:], unix.O_CLOEXEC); err != nil {
@@ -54,7 +55,7 @@ func newOutputStream(keep int) (*outputStream, error) {
 		for {
 			n, err := s.reader.Read(buf)
 			s.mu.Lock()
-			_, _ = s.tail.Write(buf[:max(n, 0)]) // it has no errors
+			_, _ = s.tail.Write(buf[:max(n, 0)]) // Write never fails.
 			s.mu.Unlock()
 			if err != nil {
 				return
@@ -64,7 +65,8 @@ func newOutputStream(keep int) (*outputStream, error) {
 	return s, nil
 }
 
-// finish takes what is in the pipe, leaves it and returns what was kept.
+// finish reads the output that is still in the pipe, closes the daemon's descriptors, and returns the kept
+// output with secrets redacted.
 func (s *outputStream) finish(secrets []string) string {
 	_ = s.reader.SetReadDeadline(time.Now())
 	<-s.readerDone

@@ -9,16 +9,16 @@ import (
 	"github.com/picket-ha/picket/consensus/redact"
 )
 
-// MaxTail is how much of a program's output is kept, of each stream, in bytes, unless more is asked for. The rest is
-// read and dropped.
+// MaxTail is the default number of bytes that are kept from the end of each output stream of a program. Earlier
+// output is read and discarded.
 const MaxTail = 16 << 10
 
-// maxLineLen is the longest sentence that Say makes of an output, in bytes.
+// maxLineLen is the length, in bytes, at which SanitizeLine truncates a line.
 const maxLineLen = 300
 
-// tailBuffer keeps the end of a stream.
+// tailBuffer is an io.Writer that keeps only the end of what is written to it.
 type tailBuffer struct {
-	limit   int // bytes; 0 stands for MaxTail
+	limit   int // in bytes; 0 means MaxTail
 	buf     []byte
 	dropped bool
 }
@@ -38,8 +38,8 @@ func (t *tailBuffer) Write(b []byte) (int, error) {
 	return n, nil
 }
 
-// redactedText is what is kept, without the secrets. Of a stream whose begin was dropped the first bytes may be the rest of a
-// secret: as many as the longest one has are left out.
+// redactedText returns the kept output with secrets replaced by "***". If the beginning of the stream was
+// dropped, the first bytes may be the end of a secret, so it omits as many bytes as the longest secret has.
 func (t *tailBuffer) redactedText(secrets []string) string {
 	words := secretVariants(secrets)
 	s := string(t.buf)
@@ -52,7 +52,8 @@ func (t *tailBuffer) redactedText(secrets []string) string {
 	return strings.ToValidUTF8(s, "?")
 }
 
-// secretVariants are the texts to blot, longest first: each secret, and each of its lines, as programs write them.
+// secretVariants returns the strings to redact, longest first: each secret and each of its lines, in the forms
+// in which programs print them.
 func secretVariants(secrets []string) []string {
 	var out []string
 	for _, sv := range secrets {
@@ -64,25 +65,26 @@ func secretVariants(secrets []string) []string {
 	return out
 }
 
-// causePatterns find the line of an output that names a cause, the best sign first. Programs print more after it: a
-// trace, or a hint where to read on.
+// causePatterns match the output line that states the cause of a failure, with the strongest indication first.
+// That line is often not the last one, because programs follow it with a stack trace or a pointer to more
+// information.
 var causePatterns = []*regexp.Regexp{
 	regexp.MustCompile(`(?i)\b(fatal|panic|emerg|critical|crit|caused by)\b.*\w{3}`),
 	regexp.MustCompile(`(?i)(error|exception)\b.*\w{3}`),
 	regexp.MustCompile(`(?i)\b(cannot|can't|could not|unable|denied|refused|no such|not found|invalid|missing|in use|timed out|` +
 		`failed to|does not|syntax)\b`),
-	regexp.MustCompile(`^(.*\w{3}.*\s.*\w)`), // words, and not "[FAILED]"
+	regexp.MustCompile(`^(.*\w{3}.*\s.*\w)`), // several words, unlike "[FAILED]"
 	regexp.MustCompile(``),
 }
 
-// firstGenericPattern is the index of the first pattern that is no sign of a cause.
+// firstGenericPattern is the index of the first entry in causePatterns that does not indicate a cause.
 const firstGenericPattern = 3
 
-// hintPattern is a line that says only where to read more.
+// hintPattern matches a line that only says where to find more information.
 var hintPattern = regexp.MustCompile(`(?i)^\W*(see|try|run|check|hint|for (more|details)|more information)\b|for (more )?(details|information)\W*$`)
 
-// Summary is the line of an output that tells most of what went wrong. Of equal ones it is the last, and stderr comes
-// first. It is one clean line of at most 300 bytes.
+// Summary returns the output line that best explains a failure, sanitized by [SanitizeLine]. Among equally good
+// lines it prefers Stderr to Stdout, and later lines to earlier ones.
 func (o Outcome) Summary() string {
 	best, message := len(causePatterns), ""
 	for _, s := range []string{o.Stderr, o.Stdout} {
@@ -98,25 +100,27 @@ func (o Outcome) Summary() string {
 				best, message = rank, l
 			}
 		}
-		if message != "" { // without a sign of a cause, what stands among the errors comes first
+		if message != "" { // A line of Stdout beats one of Stderr only if it indicates a cause.
 			best = min(best, firstGenericPattern)
 		}
 	}
 	return message
 }
 
-// interpreterErrorPattern matches how interpreters say that they gave up a script: dash ("foo: 3: Syntax error: ...") and
-// bash ("foo: line 3: syntax error ...") end with 2 then, bash with 1 if a variable is not set, and Python with 1.
+// interpreterErrorPattern matches the messages with which interpreters abort a script. dash ("foo: 3: Syntax
+// error: ...") and bash ("foo: line 3: syntax error ...") then exit with 2, except that bash exits with 1 for
+// an unset variable. Python exits with 1.
 var interpreterErrorPattern = regexp.MustCompile(`(?im)^[^:\n]+: (line )?\d+: (.*: )?(syntax error|bad substitution|cannot open |` +
 	`illegal number|.*numeric argument required|.*parameter not set|.*unbound variable)|^(Traceback |SyntaxError: )`)
 
-// IsInterpreterFailure reports whether a shell could not run a program, or an interpreter gave it up. The exit code is theirs then,
-// and says nothing of a service.
+// IsInterpreterFailure reports whether the shell could not run the program or an interpreter aborted it. The
+// exit code then comes from the shell or interpreter and says nothing about the service.
 func (o Outcome) IsInterpreterFailure() bool {
 	return o.Code == 126 || o.Code == 127 || (o.Code == 1 || o.Code == 2) && interpreterErrorPattern.MatchString(o.Stderr)
 }
 
-// SanitizeLine makes one printable line of a text of others: no control characters, at most 300 bytes.
+// SanitizeLine turns untrusted text into one printable line without control characters. Text beyond 300 bytes
+// is replaced by "...".
 func SanitizeLine(s string) string {
 	s = strings.TrimSpace(strings.Map(func(r rune) rune {
 		switch {

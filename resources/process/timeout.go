@@ -7,16 +7,16 @@ import (
 )
 
 const (
-	// minStatusTime is the least time that the status of a service gets if the kernel shows its processes.
+	// minStatusTime is the minimum timeout of the status actions that the Supervisor runs itself.
 	minStatusTime = 2 * time.Second
-	// firstStatusTime is how long a status may take that has never answered here.
+	// firstStatusTime is the timeout of a status action that has never answered on this node.
 	firstStatusTime = 30 * time.Second
-	// maxCountedTimeout is the most that counts of an answer that did not come in time.
+	// maxCountedTimeout caps the duration that is recorded for a probe that timed out.
 	maxCountedTimeout = 10 * time.Second
 )
 
-// StatusTimeout is how long a program that looks at a service may take until that counts as no answer: least, and four
-// times the longest that it has taken.
+// StatusTimeout returns how long a status action of r may run before it counts as unanswered: minimum plus four
+// times its longest duration so far, or 30 seconds if it has never answered.
 func (sv *Supervisor) StatusTimeout(r ids.Resource, minimum time.Duration) time.Duration {
 	if took := sv.slowestStatus(r); took != 0 {
 		return minimum + 4*took + sv.opt.ExtraStatusTime
@@ -24,22 +24,24 @@ func (sv *Supervisor) StatusTimeout(r ids.Resource, minimum time.Duration) time.
 	return firstStatusTime + sv.opt.ExtraStatusTime
 }
 
-// statusTimeoutBeforeStop is how long each of the two runs of a status before a stop may take. One that hangs leaves a third of
-// the time to the service's own stop. One that is only slow is waited for: it may know of a service that runs elsewhere.
+// statusTimeoutBeforeStop returns the timeout for each of the two status actions that may run before a stop
+// action. A status action that hangs leaves a third of the time for the stop action. One that is merely slow
+// gets more time, because it may know of a service that runs elsewhere.
 func (sv *Supervisor) statusTimeoutBeforeStop(r ids.Resource, left time.Duration) time.Duration {
 	sv.mu.Lock()
 	defer sv.mu.Unlock()
 	return max(left/3, minStatusTime+2*sv.stateLocked(r).slowestAnswer)
 }
 
-// recordStatusDuration notes how long an answer took.
+// recordStatusDuration records that a probe of r answered after d.
 func (sv *Supervisor) recordStatusDuration(r ids.Resource, d time.Duration) {
 	sv.mu.Lock()
 	defer sv.mu.Unlock()
 	sv.stateLocked(r).slowestAnswer = max(sv.stateLocked(r).slowestAnswer, d)
 }
 
-// recordStatusTimeout notes how long a program had that has answered before, and was cut off: it takes at least that now.
+// recordStatusTimeout records that a probe of r timed out after d, so it now takes at least that long. It does
+// nothing if no probe of r has ever answered.
 func (sv *Supervisor) recordStatusTimeout(r ids.Resource, d time.Duration) {
 	sv.mu.Lock()
 	defer sv.mu.Unlock()
@@ -48,7 +50,7 @@ func (sv *Supervisor) recordStatusTimeout(r ids.Resource, d time.Duration) {
 	}
 }
 
-// slowestStatus is how long the slowest run of a program that looks at a service took; 0 where none has answered.
+// slowestStatus returns the longest recorded duration of a probe of r, or 0 if none has answered.
 func (sv *Supervisor) slowestStatus(r ids.Resource) time.Duration {
 	sv.mu.Lock()
 	defer sv.mu.Unlock()

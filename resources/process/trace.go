@@ -15,21 +15,22 @@ import (
 )
 
 const (
-	// unknownAction is an action that no script knows. It shows whether a script pays attention to what it is asked.
+	// unknownAction is an action that no script implements. Running it shows whether a script ignores its
+	// action.
 	unknownAction = "no-such-action"
-	// maxTraceSize is how much of a script's trace is read, in bytes.
+	// maxTraceSize is the number of bytes that are kept of a script's trace.
 	maxTraceSize = 1 << 20
 )
 
-// Trace is what a shell script did, by the trace of its shell (set -x): one command a line, with one word for all
-// actions.
+// Trace lists the commands that a shell script ran, as reported by set -x. Action names are replaced by
+// "ACTION", so that the traces of different actions can be compared.
 type Trace []string
 
-// maxScriptSize is how much of a script is read, in bytes.
+// maxScriptSize is the size, in bytes, of the largest file that ReadScript accepts.
 const maxScriptSize = 1 << 20
 
-// ReadScript reads a script to see what it does. A file that is longer than any script is an error and is not read: it
-// may be a program with its data behind it, larger than the memory.
+// ReadScript returns the contents of a script for analysis. If the file is too large to be a script, it returns
+// an error without reading all of it: the file may be a program with appended data that does not fit in memory.
 func ReadScript(path string) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -43,8 +44,8 @@ func ReadScript(path string) ([]byte, error) {
 	return b, err
 }
 
-// hidesTrace reports whether a shell script does something that its trace does not show: { ...; } 2>/dev/null drops the
-// trace with the errors. In doubt it is true.
+// hidesTrace reports whether a shell script does something that its trace does not show. For example, { ...; }
+// 2>/dev/null discards the trace along with the errors. It returns true if the script cannot be read.
 func hidesTrace(path string) bool {
 	b, err := ReadScript(path)
 	if err != nil {
@@ -52,7 +53,7 @@ func hidesTrace(path string) bool {
 	}
 	f, err := syntax.NewParser(syntax.Variant(syntax.LangBash)).Parse(bytes.NewReader(b), "")
 	if err != nil {
-		return false // the shell ends there, too
+		return false // The shell would stop at this syntax error too.
 	}
 	found := false
 	syntax.Walk(f, func(n syntax.Node) bool {
@@ -71,8 +72,8 @@ func hidesTrace(path string) bool {
 	return found
 }
 
-// runWithXtrace runs a job. If it is a shell's script, its stderr has the trace of its shell; ok is false for any other
-// program.
+// runWithXtrace runs a job. If the program is a shell script, it is run with -x, so that out.Stderr contains
+// the trace, and ok is true.
 func (sv *Supervisor) runWithXtrace(ctx context.Context, j Job) (out Outcome, ok bool, err error) {
 	if shell := scriptShell(j.Path); len(shell) > 0 {
 		j.Args = slices.Concat(shell[1:], []string{"-x", j.Path}, j.Args)
@@ -82,20 +83,22 @@ func (sv *Supervisor) runWithXtrace(ctx context.Context, j Job) (out Outcome, ok
 	return out, ok, err
 }
 
-// RunTraced runs a job as Run does, and returns what its script did; nil if it is no shell's.
+// RunTraced is like Run, but also returns the commands that the script ran. The trace is nil if the program is
+// not a shell script.
 func (sv *Supervisor) RunTraced(ctx context.Context, j Job) (Outcome, Trace, error) {
 	result := sv.runProbe(ctx, j)
 	return result.out, result.commands, result.err
 }
 
-// probeResult is what one run of a program that looks at a service has shown.
+// probeResult is the result of one traced run of a program.
 type probeResult struct {
 	out      Outcome
-	commands Trace // nil if it is no shell's script
+	commands Trace // nil if the program is not a shell script
 	trace    string
 	err      error
 }
 
+// runProbe runs j with tracing and separates the trace from the program's error output.
 func (sv *Supervisor) runProbe(ctx context.Context, j Job) probeResult {
 	out, ok, err := sv.runWithXtrace(ctx, j)
 	result := probeResult{out: out, err: err}
@@ -106,9 +109,10 @@ func (sv *Supervisor) runProbe(ctx context.Context, j Job) probeResult {
 	return result
 }
 
-// IgnoresAction reports whether a script answers the same whatever it is asked, or without a look at anything. Its
-// answer then says nothing of its service: many scripts end with 0 at once if their program is not installed. The job's
-// last argument is an action that changes nothing. In doubt it is false.
+// IgnoresAction reports whether a script gives the same answer for every action, or answers without inspecting
+// anything. Its answer then says nothing about its service; for example, many scripts exit with 0 at once if
+// their daemon is not installed. The last argument of j must be an action that changes nothing. If the evidence
+// is inconclusive, IgnoresAction returns false. The Trace is that of j, where one is available.
 func (sv *Supervisor) IgnoresAction(ctx context.Context, j Job) (Trace, bool) {
 	if len(j.Args) == 0 || j.Service {
 		return nil, false
@@ -116,11 +120,12 @@ func (sv *Supervisor) IgnoresAction(ctx context.Context, j Job) (Trace, bool) {
 	return sv.probeIgnoresAction(ctx, j, sv.runProbe(ctx, j))
 }
 
+// probeIgnoresAction is IgnoresAction for a job that has already been run.
 func (sv *Supervisor) probeIgnoresAction(ctx context.Context, j Job, result probeResult) (Trace, bool) {
 	if result.err != nil {
 		return nil, false
 	}
-	if result.commands == nil { // of another language: by what it says alone
+	if result.commands == nil { // The program is not a shell script, so only its outcomes can be compared.
 		if j.Closed {
 			return nil, false
 		}
@@ -143,8 +148,8 @@ func (sv *Supervisor) probeIgnoresAction(ctx context.Context, j Job, result prob
 	return result.commands, err == nil && result.out.Code == other.Code && slices.Equal(result.commands, same)
 }
 
-// checksOnlyFiles reports whether a shell script has looked at files alone for its answer: a file that says that a
-// service runs outlives the service.
+// checksOnlyFiles reports whether the shell script at path based its answer on files alone. A file that marks a
+// service as running can outlive the service.
 func (result probeResult) checksOnlyFiles(path string) bool {
 	if result.err != nil || len(result.commands) == 0 || hidesTrace(path) {
 		return false
@@ -156,17 +161,19 @@ func (result probeResult) checksOnlyFiles(path string) bool {
 	})
 }
 
-// WithUnknownAction is a job that asks a script for something that no script knows.
+// WithUnknownAction returns a copy of j whose last argument is replaced by an action that no script implements.
+// j must have at least one argument.
 func (j Job) WithUnknownAction() Job {
 	j.Args = append(slices.Clone(j.Args[:len(j.Args)-1]), unknownAction)
 	return j
 }
 
-// IsShellScript reports whether a script is a shell's.
+// IsShellScript reports whether the file at path is a shell script.
 func IsShellScript(path string) bool { return len(scriptShell(path)) > 0 }
 
-// scriptShell is the shell that a script names in its first line, with its options; empty if it is no shell. A text that
-// names no interpreter is run by the shell that was to execute it.
+// scriptShell returns the shell and options in a script's #! line, or nil if the interpreter is not a shell.
+// For a text file without a #! line it returns defaultShell, because the shell that tries to execute such a
+// file interprets it itself.
 func scriptShell(path string) []string {
 	f, err := os.Open(path)
 	if err != nil {
@@ -194,7 +201,7 @@ func scriptShell(path string) []string {
 	return words
 }
 
-// splitTrace separates the trace from the rest of what a script has written to stderr.
+// splitTrace separates the trace from the other output that a script wrote to standard error.
 func splitTrace(stderr string) (t Trace, message string) {
 	t = Trace{}
 	var rest strings.Builder
@@ -209,11 +216,11 @@ func splitTrace(stderr string) (t Trace, message string) {
 	return t, rest.String()
 }
 
-// actionReplacer replaces the names of all actions by one word.
+// actionReplacer replaces every action name by "ACTION".
 var actionReplacer = strings.NewReplacer(unknownAction, "ACTION", "status", "ACTION", "monitor", "ACTION", "start", "ACTION",
 	"stop", "ACTION")
 
-// commandName is the first word of a traced command, without quotes; "=" for an assignment.
+// commandName returns the first word of a traced command without quotes, or "=" for an assignment.
 func commandName(traced string) string {
 	word, _, _ := strings.Cut(traced, " ")
 	word = strings.Trim(word, "'")
@@ -227,7 +234,8 @@ func commandName(traced string) string {
 var (
 	testCommands     = []string{"[", "[[", "test"}
 	fileReadCommands = []string{"cat", "ls", "head", "read"}
-	// inertCommands look at nothing. The commands of a file that is read in are traced, too.
+	// inertCommands are the commands that inspect nothing. They include "." and "source", because the commands
+	// of a sourced file are traced too.
 	inertCommands = []string{
 		"=",
 		"exit",
@@ -249,8 +257,9 @@ var (
 	}
 )
 
-// isConclusive reports whether anything can be concluded from a trace: what the script does is not hidden (exec 2>FILE),
-// nothing that it runs is told the action, and it meant to end well.
+// isConclusive reports whether t can be compared with the trace of another action. That requires that the
+// script does not hide its commands (exec 2>FILE), passes the action to no other program, and, if its exit code
+// is 0, exits explicitly.
 func (t Trace) isConclusive(code int) bool {
 	for _, l := range t {
 		c := commandName(l)
@@ -261,15 +270,16 @@ func (t Trace) isConclusive(code int) bool {
 	return code != 0 || commandName(t[len(t)-1]) == "exit"
 }
 
-// checksNothing reports whether a script looked at nothing before it answered.
+// checksNothing reports whether the script answered without inspecting anything.
 func (t Trace) checksNothing() bool {
 	return !slices.ContainsFunc(t, func(l string) bool { return !slices.Contains(inertCommands, commandName(l)) && !isValueComparison(l) })
 }
 
-// isValueComparison reports whether a traced command is a test that looks at no file: it compares what was learned before.
+// isValueComparison reports whether a traced command is a test that accesses no file and only compares values
+// obtained earlier.
 func isValueComparison(traced string) bool {
 	words := strings.Fields(strings.ReplaceAll(traced, "'", ""))
-	if !slices.Contains(testCommands, words[0]) || len(words) > 1 && words[1] == "-a" { // bash's name for -e
+	if !slices.Contains(testCommands, words[0]) || len(words) > 1 && words[1] == "-a" { // In bash, a unary -a means -e.
 		return false
 	}
 	return !slices.ContainsFunc(words, func(w string) bool {
@@ -277,7 +287,8 @@ func isValueComparison(traced string) bool {
 	})
 }
 
-// CauseSuffix says what the last test of a script has missed, for the end of a sentence; empty if that is not clear.
+// CauseSuffix explains why the last test in the script failed, for example because a file is not installed. The
+// text starts with ": ", so that it can be appended to a message. It is empty if the cause is unclear.
 func (t Trace) CauseSuffix() string {
 	i := len(t) - 1
 	for i >= 0 && !slices.Contains(testCommands, commandName(t[i])) {

@@ -6,24 +6,26 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// absenceTimeout is how long a service may be without a process after its start: what begins it in the background may end
-// before somebody else runs it.
+// absenceTimeout is how long a service may be without a process after its start. The process that requests a
+// background start may exit before something else runs the service.
 const absenceTimeout = 5 * time.Second
 
-// Watch tells, after a start, a service that is slow to come up from one that is not there.
+// Watch observes a service after its start action, to distinguish a service that starts slowly from one that is
+// not running at all.
 type Watch struct {
 	supervisor   *Supervisor
 	resource     ids.Resource
 	sawProcesses bool
-	absentSince  time.Time // since when none of its processes is there
+	absentSince  time.Time // since when the service has had no process
 }
 
-// Watch begins to watch a service, once its start has ended.
+// Watch returns a Watch for r's service. Call it after the start action has returned.
 func (sv *Supervisor) Watch(r ids.Resource) *Watch {
 	return &Watch{supervisor: sv, resource: r, sawProcesses: len(sv.loadHistory(r).Procs) > 0}
 }
 
-// Poll reports whether processes of the service are there, and whether for a while none has been.
+// Poll reports whether the service has any process (present), and whether it has had none for five seconds
+// (gone). Both are false if the processes cannot be listed.
 func (w *Watch) Poll(now time.Time) (present, gone bool) {
 	list, err := w.supervisor.Processes(w.resource)
 	switch {
@@ -38,5 +40,5 @@ func (w *Watch) Poll(now time.Time) (present, gone bool) {
 	return false, now.Sub(w.absentSince) >= absenceTimeout
 }
 
-// SawProcesses reports whether processes of the service were seen.
+// SawProcesses reports whether the service has had any process since its start.
 func (w *Watch) SawProcesses() bool { return w.sawProcesses }

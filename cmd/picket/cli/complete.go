@@ -225,7 +225,7 @@ func (r *runner) completeRevisions(cmd *cobra.Command, _ []string) (out []comple
 		if c.InForce {
 			description = "current; " + description
 		}
-		out = append(out, completion{fmt.Sprint(c.Revision), control.Cut(description, 80)})
+		out = append(out, completion{fmt.Sprint(c.Revision), control.Truncate(description, 80)})
 	}
 	return out
 }
@@ -233,7 +233,7 @@ func (r *runner) completeRevisions(cmd *cobra.Command, _ []string) (out []comple
 func (r *runner) completeDecisions(*cobra.Command, []string) (out []completion) {
 	list, _ := r.hooks.Decisions(r.paths)
 	for _, d := range list {
-		out = append(out, completion{filepath.Base(d.File), control.Cut(strings.Join(d.Do, "; "), 80)})
+		out = append(out, completion{filepath.Base(d.File), control.Truncate(strings.Join(d.Do, "; "), 80)})
 	}
 	return out
 }

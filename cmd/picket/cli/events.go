@@ -175,11 +175,11 @@ func parseTime(s string, now time.Time) (time.Time, error) {
 			}
 		}
 		if t.After(now) {
-			return t, control.Usage("'%s' is in the future: the current time is %s", control.Cut(s, 40),
+			return t, control.Usage("'%s' is in the future: the current time is %s", control.Truncate(s, 40),
 				now.Format("2006-01-02 15:04 MST"))
 		}
 		return t, nil
 	}
 	return time.Time{}, control.Usage("invalid time '%s': use a value such as yesterday, 2h, 3d, 03:00, 2026-12-20 or \"2026-12-20 03:00\"",
-		control.Cut(s, 40))
+		control.Truncate(s, 40))
 }

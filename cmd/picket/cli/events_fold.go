@@ -32,7 +32,7 @@ func foldFailedAttempts(list []control.Event) (out []control.Event) {
 	for i, e := range list {
 		subject := cmp.Or(e.Group, e.Kind+" "+e.Node)
 		switch s := open[subject][e.Cause]; {
-		case e.Tries():
+		case e.StartsAttempt():
 			attempt[subject] = []int{i}
 		case e.Failed() && s != nil:
 			for _, j := range append(attempt[subject], i) {

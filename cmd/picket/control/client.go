@@ -18,8 +18,8 @@ import (
 	"time"
 )
 
-// maxAnswer is the largest answer a client reads, in bytes.
-const maxAnswer = 16 << 20
+// maxResponseSize is the largest answer a client reads, in bytes.
+const maxResponseSize = 16 << 20
 
 // Client speaks to the daemon's control socket. It is safe for concurrent use.
 type Client struct {
@@ -48,27 +48,27 @@ func (c *Client) OfNode(file string) *Client {
 
 // Status asks for GET /v1/status.
 func (c *Client) Status(ctx context.Context) (s Status, err error) {
-	return s, c.call(ctx, "GET", "/v1/status", nil, &s)
+	return s, c.doJSON(ctx, "GET", "/v1/status", nil, &s)
 }
 
 // Why asks for GET /v1/why.
 func (c *Client) Why(ctx context.Context, subject string) (e Explanation, err error) {
-	return e, c.call(ctx, "GET", "/v1/why?subject="+url.QueryEscape(subject), nil, &e)
+	return e, c.doJSON(ctx, "GET", "/v1/why?subject="+url.QueryEscape(subject), nil, &e)
 }
 
 // FenceHistory asks for GET /v1/fence-history.
 func (c *Client) FenceHistory(ctx context.Context) (list []FenceRecord, err error) {
-	return list, c.call(ctx, "GET", "/v1/fence-history", nil, &list)
+	return list, c.doJSON(ctx, "GET", "/v1/fence-history", nil, &list)
 }
 
 // Config asks for GET /v1/config; revision 0 is the one in force.
 func (c *Client) Config(ctx context.Context, revision uint64) (t ConfigText, err error) {
-	return t, c.call(ctx, "GET", "/v1/config?revision="+strconv.FormatUint(revision, 10), nil, &t)
+	return t, c.doJSON(ctx, "GET", "/v1/config?revision="+strconv.FormatUint(revision, 10), nil, &t)
 }
 
 // ConfigHistory asks for GET /v1/config-history.
 func (c *Client) ConfigHistory(ctx context.Context) (list []ConfigRevision, err error) {
-	return list, c.call(ctx, "GET", "/v1/config-history", nil, &list)
+	return list, c.doJSON(ctx, "GET", "/v1/config-history", nil, &list)
 }
 
 // Simulate asks for GET /v1/simulate.
@@ -76,22 +76,22 @@ func (c *Client) Simulate(ctx context.Context, q SimulateQuery) (f Forecast, err
 	if err := q.Check(); err != nil {
 		return f, err
 	}
-	return f, c.call(ctx, "GET", "/v1/simulate?"+url.Values{"lose": q.Lose, "proof": {q.Proof}}.Encode(), nil, &f)
+	return f, c.doJSON(ctx, "GET", "/v1/simulate?"+url.Values{"lose": q.Lose, "proof": {q.Proof}}.Encode(), nil, &f)
 }
 
 // Shadow asks for GET /v1/shadow.
 func (c *Client) Shadow(ctx context.Context) (s Shadow, err error) {
-	return s, c.call(ctx, "GET", "/v1/shadow", nil, &s)
+	return s, c.doJSON(ctx, "GET", "/v1/shadow", nil, &s)
 }
 
 // Local asks for GET /v1/local.
 func (c *Client) Local(ctx context.Context) (l Local, err error) {
-	return l, c.call(ctx, "GET", "/v1/local", nil, &l)
+	return l, c.doJSON(ctx, "GET", "/v1/local", nil, &l)
 }
 
 // Metrics asks for GET /v1/metrics.
 func (c *Client) Metrics(ctx context.Context) ([]byte, error) {
-	return c.read(ctx, "/v1/metrics")
+	return c.getRaw(ctx, "/v1/metrics")
 }
 
 // Operate posts an operation.
@@ -99,7 +99,7 @@ func (c *Client) Operate(ctx context.Context, op Operation) (a Answer, err error
 	if err := op.Check(); err != nil {
 		return a, err
 	}
-	return a, c.call(ctx, "POST", "/v1/operate", op, &a)
+	return a, c.doJSON(ctx, "POST", "/v1/operate", op, &a)
 }
 
 // Events streams events to emit until the server ends, ctx ends or emit fails.
@@ -133,33 +133,33 @@ func (c *Client) Events(ctx context.Context, since uint64, follow bool, emit fun
 	return nil
 }
 
-func (c *Client) call(ctx context.Context, method, path string, body, into any) error {
+func (c *Client) doJSON(ctx context.Context, method, path string, body, out any) error {
 	res, err := c.do(ctx, method, path, body)
 	if err != nil {
 		return err
 	}
 	defer res.Body.Close()
 	// Unknown fields are fine here: a newer daemon may say more.
-	if err := json.NewDecoder(io.LimitReader(res.Body, maxAnswer)).Decode(into); err != nil {
-		return c.broken(ctx, method, err)
+	if err := json.NewDecoder(io.LimitReader(res.Body, maxResponseSize)).Decode(out); err != nil {
+		return c.interruptedError(ctx, method, err)
 	}
 	return nil
 }
 
-// broken describes a connection that ended in the middle of a request.
-func (c *Client) broken(ctx context.Context, method string, err error) error {
+// interruptedError describes a connection that ended in the middle of a request.
+func (c *Client) interruptedError(ctx context.Context, method string, err error) error {
 	if method == "GET" {
-		return Unavailable("", fmt.Sprintf("the daemon did not respond: %v", contextError(ctx, err)),
+		return Unavailable("", fmt.Sprintf("the daemon did not respond: %v", preferContextError(ctx, err)),
 			"check whether it is stopping: systemctl status picket")
 	}
 	return &Error{
 		Class:  ClassUnknown,
-		Text:   fmt.Sprintf("the daemon received the request but did not respond: %v", contextError(ctx, err)),
+		Text:   fmt.Sprintf("the daemon received the request but did not respond: %v", preferContextError(ctx, err)),
 		Action: "the change may still take effect, so check 'picket status' before you retry",
 	}
 }
 
-func contextError(ctx context.Context, err error) error {
+func preferContextError(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
@@ -185,7 +185,7 @@ func (c *Client) do(ctx context.Context, method, path string, body any) (*http.R
 		if e := c.dialError(err); e != nil {
 			return nil, e
 		}
-		return nil, c.broken(ctx, method, err)
+		return nil, c.interruptedError(ctx, method, err)
 	}
 	if res.StatusCode == http.StatusOK {
 		return res, nil
@@ -209,7 +209,7 @@ func (c *Client) dialError(err error) *Error {
 	}
 	switch {
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ECONNREFUSED), errors.Is(err, syscall.ENOTDIR):
-		if why := startError(c.path); why != "" {
+		if why := readStartError(c.path); why != "" {
 			return Unavailable("", "the daemon cannot start on this node: "+why, "fix the error; the start is retried automatically every few seconds")
 		}
 		if _, err := os.Stat(c.nodeFile); c.nodeFile != "" && errors.Is(err, fs.ErrNotExist) {
@@ -224,7 +224,7 @@ func (c *Client) dialError(err error) *Error {
 
 // Alerts asks for GET /v1/alerts.
 func (c *Client) Alerts(ctx context.Context) (a Alerts, err error) {
-	return a, c.call(ctx, "GET", "/v1/alerts", nil, &a)
+	return a, c.doJSON(ctx, "GET", "/v1/alerts", nil, &a)
 }
 
 // Profile asks for GET /v1/profile; seconds are for kind cpu.
@@ -233,17 +233,17 @@ func (c *Client) Profile(ctx context.Context, kind string, seconds int) ([]byte,
 	if kind == "cpu" {
 		path += "&seconds=" + strconv.Itoa(seconds)
 	}
-	return c.read(ctx, path)
+	return c.getRaw(ctx, path)
 }
 
-// read returns an answer that is not JSON.
-func (c *Client) read(ctx context.Context, path string) ([]byte, error) {
+// getRaw returns an answer that is not JSON.
+func (c *Client) getRaw(ctx context.Context, path string) ([]byte, error) {
 	res, err := c.do(ctx, "GET", path, nil)
 	if err != nil {
 		return nil, err
 	}
 	defer res.Body.Close()
-	b, err := io.ReadAll(io.LimitReader(res.Body, maxAnswer))
+	b, err := io.ReadAll(io.LimitReader(res.Body, maxResponseSize))
 	if err != nil {
 		return nil, fmt.Errorf("the daemon's response was cut off: %w", err)
 	}
@@ -266,7 +266,7 @@ func (c *Client) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	defer res.Body.Close()
 	w.Header().Set("Content-Type", res.Header.Get("Content-Type"))
 	rc := http.NewResponseController(w)
-	b := make([]byte, copyBuffer)
+	b := make([]byte, proxyBufferSize)
 	for {
 		n, err := res.Body.Read(b)
 		_ = rc.SetWriteDeadline(time.Now().Add(10 * time.Second))
@@ -285,5 +285,5 @@ func (c *Client) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// copyBuffer is the size of the buffer of ServeHTTP.
-const copyBuffer = 32 << 10
+// proxyBufferSize is the size of the buffer of ServeHTTP.
+const proxyBufferSize = 32 << 10

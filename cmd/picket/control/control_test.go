@@ -29,65 +29,65 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// fake is a Backend whose methods are set by each test.
-type fake struct {
+// fakeBackend is a Backend whose methods are set by each test.
+type fakeBackend struct {
 	*EventLog
 	status  func(context.Context) (Status, error)
 	operate func(context.Context, Operation) (Answer, error)
 }
 
-var _ Backend = (*fake)(nil)
+var _ Backend = (*fakeBackend)(nil)
 
-func (f *fake) Status(ctx context.Context) (Status, error) {
+func (f *fakeBackend) Status(ctx context.Context) (Status, error) {
 	if f.status != nil {
 		return f.status(ctx)
 	}
 	return Status{Cluster: "prod", State: StateOK}, nil
 }
 
-func (f *fake) Why(_ context.Context, s string) (Explanation, error) {
+func (f *fakeBackend) Why(_ context.Context, s string) (Explanation, error) {
 	if s != "web" {
 		return Explanation{}, Usage("%q is neither a group nor a node", s)
 	}
 	return Explanation{Subject: s, Kind: "group"}, nil
 }
-func (f *fake) Local(context.Context) (Local, error)                { return Local{Node: "node1"}, nil }
-func (f *fake) FenceHistory(context.Context) ([]FenceRecord, error) { return nil, nil }
-func (f *fake) Simulate(_ context.Context, q SimulateQuery) (Forecast, error) {
+func (f *fakeBackend) Local(context.Context) (Local, error)                { return Local{Node: "node1"}, nil }
+func (f *fakeBackend) FenceHistory(context.Context) ([]FenceRecord, error) { return nil, nil }
+func (f *fakeBackend) Simulate(_ context.Context, q SimulateQuery) (Forecast, error) {
 	return Forecast{Lose: q.Lose, Proof: q.Proof}, nil
 }
-func (f *fake) Metrics(context.Context) ([]byte, error)                 { return []byte("picket_up 1\n"), nil }
-func (f *fake) Shadow(context.Context) (Shadow, error)                  { return Shadow{Cluster: "prod"}, nil }
-func (f *fake) Alerts(context.Context) (Alerts, error)                  { return Alerts{}, nil }
-func (f *fake) ConfigHistory(context.Context) ([]ConfigRevision, error) { return nil, nil }
-func (f *fake) Config(_ context.Context, rev uint64) (ConfigText, error) {
+func (f *fakeBackend) Metrics(context.Context) ([]byte, error)                 { return []byte("picket_up 1\n"), nil }
+func (f *fakeBackend) Shadow(context.Context) (Shadow, error)                  { return Shadow{Cluster: "prod"}, nil }
+func (f *fakeBackend) Alerts(context.Context) (Alerts, error)                  { return Alerts{}, nil }
+func (f *fakeBackend) ConfigHistory(context.Context) ([]ConfigRevision, error) { return nil, nil }
+func (f *fakeBackend) Config(_ context.Context, rev uint64) (ConfigText, error) {
 	if rev == 9 {
 		return ConfigText{}, Refused("REFUSED_UNKNOWN", "revision 9 is not known", "")
 	}
 	return ConfigText{Source: "cluster: prod\n"}, nil
 }
-func (f *fake) Check(op Operation) *Error { return op.Check() }
+func (f *fakeBackend) Check(op Operation) *Error { return op.Check() }
 
-func (f *fake) ForOperators(kind string) bool { return kind == "group-move" }
+func (f *fakeBackend) ForOperators(kind string) bool { return kind == "group-move" }
 
-func (f *fake) Operate(ctx context.Context, op Operation) (Answer, error) {
+func (f *fakeBackend) Operate(ctx context.Context, op Operation) (Answer, error) {
 	if f.operate != nil {
 		return f.operate(ctx, op)
 	}
 	return Answer{Text: op.Kind + " by " + op.Operator}, nil
 }
 
-func quiet() *slog.Logger { return slog.New(slog.DiscardHandler) }
+func discardLogger() *slog.Logger { return slog.New(slog.DiscardHandler) }
 
-// serve starts a server on a real socket and returns its path.
-func serve(t *testing.T, b Backend, opt Options) string {
+// startServer starts a server on a real socket and returns its path.
+func startServer(t *testing.T, b Backend, opt Options) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "p.sock")
-	ln, err := Listen(path, "root", quiet())
+	ln, err := Listen(path, "root", discardLogger())
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := NewServer(b, quiet(), opt)
+	s := NewServer(b, discardLogger(), opt)
 	done := make(chan error, 1)
 	go func() { done <- s.Serve(ln) }()
 	t.Cleanup(func() {
@@ -106,13 +106,13 @@ func serve(t *testing.T, b Backend, opt Options) string {
 	return path
 }
 
-func as(uid uint32) func(net.Conn) Peer {
+func peerWithUID(uid uint32) func(net.Conn) Peer {
 	return func(net.Conn) Peer { return Peer{UID: uid, Known: true} }
 }
 
 func TestRoutes(t *testing.T) {
 	ctx := context.Background()
-	c := NewClient(serve(t, &fake{EventLog: NewEventLog(8)}, Options{PeerOf: as(0)}))
+	c := NewClient(startServer(t, &fakeBackend{EventLog: NewEventLog(8)}, Options{PeerOf: peerWithUID(0)}))
 	if s, err := c.Status(ctx); err != nil || s.Cluster != "prod" {
 		t.Errorf("status %+v %v", s, err)
 	}
@@ -157,10 +157,10 @@ func TestRoutes(t *testing.T) {
 	}
 }
 
-func TestErrorsCross(t *testing.T) {
-	var give error
-	f := &fake{EventLog: NewEventLog(8), operate: func(ctx context.Context, _ Operation) (Answer, error) { return Answer{}, give }}
-	c := NewClient(serve(t, f, Options{PeerOf: as(0)}))
+func TestErrorsReachClient(t *testing.T) {
+	var backendErr error
+	f := &fakeBackend{EventLog: NewEventLog(8), operate: func(ctx context.Context, _ Operation) (Answer, error) { return Answer{}, backendErr }}
+	c := NewClient(startServer(t, f, Options{PeerOf: peerWithUID(0)}))
 	for _, tc := range []struct {
 		give error
 		exit int
@@ -172,7 +172,7 @@ func TestErrorsCross(t *testing.T) {
 		{errors.New("disk on fire"), ExitDegraded, "disk on fire"},
 		{context.DeadlineExceeded, ExitUnavailable, "may still take effect"},
 	} {
-		give = tc.give
+		backendErr = tc.give
 		_, err := c.Operate(context.Background(), Operation{Kind: "fence", Node: "n"})
 		if ExitCode(err) != tc.exit || !strings.Contains(err.Error(), tc.text) {
 			t.Errorf("%v crossed as %v, exit %d", tc.give, err, ExitCode(err))
@@ -180,11 +180,11 @@ func TestErrorsCross(t *testing.T) {
 	}
 }
 
-// TestOnlyRootChanges checks the mapping of peers, and reads real credentials once.
-func TestOnlyRootChanges(t *testing.T) {
+// TestOnlyRootMayOperate checks the mapping of peers, and reads real credentials once.
+func TestOnlyRootMayOperate(t *testing.T) {
 	ctx := context.Background()
 	for _, p := range []Peer{{UID: 1000, Known: true}, {UID: overflowUID, Known: true}, {}} {
-		c := NewClient(serve(t, &fake{EventLog: NewEventLog(8)}, Options{PeerOf: func(net.Conn) Peer { return p }}))
+		c := NewClient(startServer(t, &fakeBackend{EventLog: NewEventLog(8)}, Options{PeerOf: func(net.Conn) Peer { return p }}))
 		if _, err := c.Status(ctx); err != nil {
 			t.Errorf("%v may not read: %v", p, err)
 		}
@@ -192,7 +192,7 @@ func TestOnlyRootChanges(t *testing.T) {
 			t.Errorf("%v: %v", p, err)
 		}
 	}
-	c := NewClient(serve(t, &fake{EventLog: NewEventLog(8)}, Options{}))
+	c := NewClient(startServer(t, &fakeBackend{EventLog: NewEventLog(8)}, Options{}))
 	a, err := c.Operate(ctx, Operation{Kind: "fence", Node: "n"})
 	if os.Geteuid() == 0 && (err != nil || a.Text != "fence by root(uid 0)") {
 		t.Errorf("as root: %+v %v", a, err)
@@ -220,13 +220,13 @@ func TestOperationCheck(t *testing.T) {
 // TestBadRequests sends raw bytes.
 func TestBadRequests(t *testing.T) {
 	t.Parallel()
-	path := serve(t, &fake{EventLog: NewEventLog(8)}, Options{PeerOf: as(0), ReadTimeout: time.Minute})
+	path := startServer(t, &fakeBackend{EventLog: NewEventLog(8)}, Options{PeerOf: peerWithUID(0), ReadTimeout: time.Minute})
 	for _, c := range []struct{ req, want string }{
 		{"GET /nothing HTTP/1.1\r\nHost: x\r\n\r\n", "404"},
 		{"DELETE /v1/status HTTP/1.1\r\nHost: x\r\n\r\n", "404"},
 		{"GET /v1/events?since=-1 HTTP/1.1\r\nHost: x\r\n\r\n", "400"},
-		{post("{"), "400"}, {post(`{"kind":"fence","node":"n","extra":1}`), "400"}, {post(`{"kind":"fence","node":"n"}{}`), "400"},
-		{post(`{"kind":"apply","text":"` + strings.Repeat("x", MaxBody) + `"}`), "400"},
+		{rawPostRequest("{"), "400"}, {rawPostRequest(`{"kind":"fence","node":"n","extra":1}`), "400"}, {rawPostRequest(`{"kind":"fence","node":"n"}{}`), "400"},
+		{rawPostRequest(`{"kind":"apply","text":"` + strings.Repeat("x", MaxBody) + `"}`), "400"},
 		{"GET /" + strings.Repeat("x", 20<<10) + " HTTP/1.1\r\n\r\n", "431"},
 		{"\x16\x03\x01\x02\x00\x01", "400"},
 	} {
@@ -244,13 +244,13 @@ func TestBadRequests(t *testing.T) {
 	}
 }
 
-func post(body string) string {
+func rawPostRequest(body string) string {
 	return fmt.Sprintf("POST /v1/operate HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n%s", len(body), body)
 }
 
 func TestSlowRequestOutlivesReadTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &fake{
+		f := &fakeBackend{
 			EventLog: NewEventLog(8),
 			operate: func(ctx context.Context, _ Operation) (Answer, error) {
 				select {
@@ -270,7 +270,7 @@ func TestSlowRequestOutlivesReadTimeout(t *testing.T) {
 
 func TestRequestTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &fake{EventLog: NewEventLog(8), status: func(ctx context.Context) (Status, error) { <-ctx.Done(); return Status{}, ctx.Err() }}
+		f := &fakeBackend{EventLog: NewEventLog(8), status: func(ctx context.Context) (Status, error) { <-ctx.Done(); return Status{}, ctx.Err() }}
 		c := servePipes(t, f, Options{RequestTimeout: 50 * time.Millisecond}).client()
 		if _, err := c.Status(context.Background()); ExitCode(err) != ExitUnavailable {
 			t.Errorf("%v", err)
@@ -284,7 +284,7 @@ func TestEventsFollow(t *testing.T) {
 		for i := range 20 {
 			l.Append(Event{Kind: "node", Text: fmt.Sprint(i)})
 		}
-		c := servePipes(t, &fake{EventLog: l}, Options{ReadTimeout: 50 * time.Millisecond}).client()
+		c := servePipes(t, &fakeBackend{EventLog: l}, Options{ReadTimeout: 50 * time.Millisecond}).client()
 		var got []Event
 		if err := c.Events(context.Background(), 0, false, func(e Event) error { got = append(got, e); return nil }); err != nil {
 			t.Fatal(err)
@@ -315,7 +315,7 @@ func TestSlowReader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const writeTimeout = 100 * time.Millisecond
 		l := NewEventLog(64)
-		conn := servePipes(t, &fake{EventLog: l}, Options{WriteTimeout: writeTimeout}).dial()
+		conn := servePipes(t, &fakeBackend{EventLog: l}, Options{WriteTimeout: writeTimeout}).dial()
 		defer conn.Close()
 		if _, err := io.WriteString(conn, "GET /v1/events?follow=1 HTTP/1.1\r\nHost: x\r\n\r\n"); err != nil {
 			t.Fatal(err)
@@ -341,7 +341,7 @@ func TestSlowReader(t *testing.T) {
 }
 
 func TestTooManyFollowers(t *testing.T) {
-	path := serve(t, &fake{EventLog: NewEventLog(8)}, Options{})
+	path := startServer(t, &fakeBackend{EventLog: NewEventLog(8)}, Options{})
 	var conns []net.Conn
 	defer func() {
 		for _, c := range conns {
@@ -423,32 +423,32 @@ func TestListen(t *testing.T) {
 	if err := os.WriteFile(file, []byte("precious"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Listen(file, "root", quiet()); err == nil || !strings.Contains(err.Error(), "not a socket") {
+	if _, err := Listen(file, "root", discardLogger()); err == nil || !strings.Contains(err.Error(), "not a socket") {
 		t.Errorf("over a file: %v", err)
 	}
 	link := filepath.Join(dir, "link")
 	if err := os.Symlink(file, link); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Listen(link, "root", quiet()); err == nil {
+	if _, err := Listen(link, "root", discardLogger()); err == nil {
 		t.Error("over a symbolic link")
 	}
 	if b, _ := os.ReadFile(file); string(b) != "precious" {
 		t.Error("the file was touched")
 	}
-	if _, err := Listen(filepath.Join(dir, strings.Repeat("x", 120)), "root", quiet()); err == nil {
+	if _, err := Listen(filepath.Join(dir, strings.Repeat("x", 120)), "root", discardLogger()); err == nil {
 		t.Error("a path that is too long")
 	}
 
 	path := filepath.Join(dir, "run", "p.sock")
-	ln, err := Listen(path, "root", quiet())
+	ln, err := Listen(path, "root", discardLogger())
 	if err != nil {
 		t.Fatal(err)
 	}
 	if fi, err := os.Lstat(path); err != nil || fi.Mode().Perm() != 0o660 {
 		t.Errorf("mode %v %v", fi.Mode(), err)
 	}
-	if _, err := Listen(path, "root", quiet()); err == nil || !strings.Contains(err.Error(), "another picket daemon") {
+	if _, err := Listen(path, "root", discardLogger()); err == nil || !strings.Contains(err.Error(), "another picket daemon") {
 		t.Errorf("twice: %v", err)
 	}
 	// A killed daemon leaves its socket behind: close without removing.
@@ -480,13 +480,13 @@ func TestNoDaemon(t *testing.T) {
 	}
 }
 
-func TestDaemonDiesWhileAnswering(t *testing.T) {
-	f := &fake{
+func TestDaemonDiesMidRequest(t *testing.T) {
+	f := &fakeBackend{
 		EventLog: NewEventLog(8),
 		status:   func(context.Context) (Status, error) { panic(http.ErrAbortHandler) },
 		operate:  func(context.Context, Operation) (Answer, error) { panic(http.ErrAbortHandler) },
 	}
-	c := NewClient(serve(t, f, Options{PeerOf: as(0)}))
+	c := NewClient(startServer(t, f, Options{PeerOf: peerWithUID(0)}))
 	var e *Error
 	if _, err := c.Status(context.Background()); !errors.As(err, &e) || e.Class != ClassUnavailable {
 		t.Errorf("status: %v", err)

@@ -69,8 +69,8 @@ func (e *Error) Exit() int {
 	return ExitDegraded
 }
 
-// status is the HTTP status of the class.
-func (e *Error) status() int {
+// httpStatus is the HTTP status of the class.
+func (e *Error) httpStatus() int {
 	switch e.Class {
 	case ClassUsage:
 		return http.StatusBadRequest
@@ -87,7 +87,7 @@ func (e *Error) status() int {
 // WriteError answers an error as this socket does, whoever serves; status 0 takes the class's own.
 func WriteError(w http.ResponseWriter, status int, e *Error) {
 	w.Header().Set("Content-Type", "application/json")
-	w.WriteHeader(cmp.Or(status, e.status()))
+	w.WriteHeader(cmp.Or(status, e.httpStatus()))
 	_ = json.NewEncoder(w).Encode(wireError{Error: e})
 }
 

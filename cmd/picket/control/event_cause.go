@@ -10,11 +10,11 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// figure matches the counts, durations and addresses in which two occurrences of one problem may differ.
-var figure = regexp.MustCompile(`\b[0-9][0-9a-zµ.:]*`)
+// numberPattern matches the counts, durations and addresses in which two occurrences of one problem may differ.
+var numberPattern = regexp.MustCompile(`\b[0-9][0-9a-zµ.:]*`)
 
-// causeOf computes Event.Cause. The value is meaningful only when it is compared with another.
-func causeOf(e Event) string {
+// causeHash computes Event.Cause. The value is meaningful only when it is compared with another.
+func causeHash(e Event) string {
 	var text string
 	switch {
 	case e.Step == string(state.StepPowerOff):
@@ -29,7 +29,7 @@ func causeOf(e Event) string {
 		text = strings.ReplaceAll(e.Text, e.Group, "")
 	}
 	h := fnv.New64a()
-	h.Write([]byte(e.Kind + " " + e.Code + " " + figure.ReplaceAllString(text, "")))
+	h.Write([]byte(e.Kind + " " + e.Code + " " + numberPattern.ReplaceAllString(text, "")))
 	return strconv.FormatUint(h.Sum64(), 36)
 }
 
@@ -48,7 +48,7 @@ func (e Event) Failed() bool {
 	return e.Step == string(state.StepPowerFailed) || e.Group != "" && e.Code == string(reason.StartFailedHere)
 }
 
-// Tries reports whether an event begins such an attempt.
-func (e Event) Tries() bool {
+// StartsAttempt reports whether an event begins such an attempt.
+func (e Event) StartsAttempt() bool {
 	return e.Step == string(state.StepPowerOff) || e.Step == string(state.StepGrant)
 }

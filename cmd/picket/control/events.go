@@ -53,13 +53,13 @@ type EventLog struct {
 	// OfShadow marks every event as one of a shadow cluster. It is set before the first one.
 	OfShadow bool
 
-	mu   sync.Mutex
-	past []Event // oldest first; only ever appended to, so that a reader may keep a part of it
-	gone uint64  // how many of the past are no longer kept
-	ring []*Event
-	next uint64        // Seq of the next event; the first is 1
-	more chan struct{} // closed and replaced by every Append
-	tap  chan *Event   // nil, or what Tap gave away
+	mu        sync.Mutex
+	history   []Event // oldest first; only ever appended to, so that a reader may keep a part of it
+	discarded uint64  // how many of the past are no longer kept
+	ring      []*Event
+	nextSeq   uint64        // Seq of the next event; the first is 1
+	appended  chan struct{} // closed and replaced by every Append
+	tap       chan *Event   // nil, or what Tap gave away
 }
 
 // DefaultEvents is how many events a daemon keeps.
@@ -67,7 +67,7 @@ const DefaultEvents = 4096
 
 // NewEventLog keeps the newest size events (at least 1).
 func NewEventLog(size int) *EventLog {
-	return &EventLog{ring: make([]*Event, max(size, 1)), next: 1, more: make(chan struct{})}
+	return &EventLog{ring: make([]*Event, max(size, 1)), nextSeq: 1, appended: make(chan struct{})}
 }
 
 // EventOf makes an event of a reason, with the time of now.
@@ -100,24 +100,24 @@ func (l *EventLog) sendTap(e Event) {
 func (l *EventLog) Append(e Event) uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	e.Seq, e.Shadow, e.Cause = l.next, l.OfShadow, causeOf(e)
+	e.Seq, e.Shadow, e.Cause = l.nextSeq, l.OfShadow, causeHash(e)
 	l.ring[e.Seq%uint64(len(l.ring))] = &e
-	l.next++
+	l.nextSeq++
 	l.sendTap(e)
-	close(l.more)
-	l.more = make(chan struct{})
+	close(l.appended)
+	l.appended = make(chan struct{})
 	return e.Seq
 }
 
-// History adds an event from before this daemon was started; the oldest has to come first. It has no Seq, so only those
+// AppendHistory adds an event from before this daemon was started; the oldest has to come first. It has no Seq, so only those
 // who read from the beginning get it.
-func (l *EventLog) History(e Event) {
+func (l *EventLog) AppendHistory(e Event) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	e.Shadow, e.Cause = l.OfShadow, causeOf(e)
-	l.past = append(l.past, e)
+	e.Shadow, e.Cause = l.OfShadow, causeHash(e)
+	l.history = append(l.history, e)
 	l.sendTap(e)
-	l.trim()
+	l.trimHistory()
 }
 
 // Remember adds events that this node has missed, sorted by time among those without a Seq.
@@ -127,41 +127,41 @@ func (l *EventLog) Remember(list ...Event) {
 	for _, e := range list {
 		l.sendTap(e)
 	}
-	l.past = append(slices.Clone(l.past), list...) // readers may keep the old one
-	slices.SortStableFunc(l.past, func(a, b Event) int { return a.Time.Compare(b.Time) })
-	l.trim()
+	l.history = append(slices.Clone(l.history), list...) // readers may keep the old one
+	slices.SortStableFunc(l.history, func(a, b Event) int { return a.Time.Compare(b.Time) })
+	l.trimHistory()
 }
 
-// trim drops the oldest events from before this daemon.
-func (l *EventLog) trim() {
-	if size := len(l.ring); len(l.past) >= 2*size { // seldom, since it copies
-		l.gone += uint64(len(l.past) - size)
-		l.past = slices.Clone(l.past[len(l.past)-size:])
+// trimHistory drops the oldest events from before this daemon.
+func (l *EventLog) trimHistory() {
+	if size := len(l.ring); len(l.history) >= 2*size { // seldom, since it copies
+		l.discarded += uint64(len(l.history) - size)
+		l.history = slices.Clone(l.history[len(l.history)-size:])
 	}
 }
 
-// pastEvents returns the past, with a gap before it where some of it is no longer kept.
-func (l *EventLog) pastEvents() []Event {
+// historyWithGap returns the past, with a gap before it where some of it is no longer kept.
+func (l *EventLog) historyWithGap() []Event {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.gone == 0 {
-		return l.past[:len(l.past):len(l.past)]
+	if l.discarded == 0 {
+		return l.history[:len(l.history):len(l.history)]
 	}
-	return slices.Insert(slices.Clone(l.past), 0, gap(l.gone, l.past[0].Time, 0))
+	return slices.Insert(slices.Clone(l.history), 0, gapEvent(l.discarded, l.history[0].Time, 0))
 }
 
-func gap(lost uint64, at time.Time, seq uint64) Event {
+func gapEvent(lost uint64, at time.Time, seq uint64) Event {
 	return Event{Seq: seq, Kind: "gap", Time: at, Text: fmt.Sprintf("%d older events have been discarded", lost)}
 }
 
 // All returns every event that is kept, sorted by time. They are not copied, and must not be changed.
 func (l *EventLog) All() []*Event {
 	l.mu.Lock()
-	out := make([]*Event, 0, len(l.past)+len(l.ring))
-	for i := range l.past {
-		out = append(out, &l.past[i])
+	out := make([]*Event, 0, len(l.history)+len(l.ring))
+	for i := range l.history {
+		out = append(out, &l.history[i])
 	}
-	for seq := max(l.next, uint64(len(l.ring))+1) - uint64(len(l.ring)); seq < l.next; seq++ {
+	for seq := max(l.nextSeq, uint64(len(l.ring))+1) - uint64(len(l.ring)); seq < l.nextSeq; seq++ {
 		out = append(out, l.ring[seq%uint64(len(l.ring))])
 	}
 	l.mu.Unlock()
@@ -169,8 +169,8 @@ func (l *EventLog) All() []*Event {
 	return out
 }
 
-// eventBatch is how many events are copied under the lock at once.
-const eventBatch = 64
+// eventBatchSize is how many events are copied under the lock at once.
+const eventBatchSize = 64
 
 // Events implements Backend.Events. A reader that starts behind the ring gets one event of kind "gap"
 // first; a reader that falls behind the ring while reading gets ErrSlowClient. since beyond the newest
@@ -178,7 +178,7 @@ const eventBatch = 64
 // told the history first.
 func (l *EventLog) Events(ctx context.Context, since uint64, follow bool, emit func(Event) error) error {
 	if since == 0 {
-		for _, e := range l.pastEvents() {
+		for _, e := range l.historyWithGap() {
 			if err := ctx.Err(); err != nil {
 				return err
 			}
@@ -191,19 +191,19 @@ func (l *EventLog) Events(ctx context.Context, since uint64, follow bool, emit f
 	for {
 		l.mu.Lock()
 		oldest := uint64(1)
-		if l.next > uint64(len(l.ring)) {
-			oldest = l.next - uint64(len(l.ring))
+		if l.nextSeq > uint64(len(l.ring)) {
+			oldest = l.nextSeq - uint64(len(l.ring))
 		}
-		if !started && since >= l.next {
+		if !started && since >= l.nextSeq {
 			since = 0
 		}
-		from, more := since+1, l.more
+		from, appended := since+1, l.appended
 		lost := uint64(0)
 		if from < oldest {
 			lost, from = oldest-from, oldest
 		}
 		var out []Event
-		for seq := from; seq < l.next && len(out) < eventBatch; seq++ {
+		for seq := from; seq < l.nextSeq && len(out) < eventBatchSize; seq++ {
 			out = append(out, *l.ring[seq%uint64(len(l.ring))])
 		}
 		l.mu.Unlock()
@@ -212,7 +212,7 @@ func (l *EventLog) Events(ctx context.Context, since uint64, follow bool, emit f
 			if started {
 				return fmt.Errorf("%w: %d events were dropped; reconnect and resume from the last event received", ErrSlowClient, lost)
 			}
-			out = slices.Insert(out, 0, gap(lost, out[0].Time, from-1))
+			out = slices.Insert(out, 0, gapEvent(lost, out[0].Time, from-1))
 		}
 		started = true
 		for _, e := range out {
@@ -233,7 +233,7 @@ func (l *EventLog) Events(ctx context.Context, since uint64, follow bool, emit f
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-more:
+		case <-appended:
 		}
 	}
 }

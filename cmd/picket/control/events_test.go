@@ -6,9 +6,9 @@ import (
 	"testing"
 )
 
-// TestHistory: who reads from the beginning is told of the time before the daemon first, and of what is no longer kept
+// TestEventLogHistory: who reads from the beginning is told of the time before the daemon first, and of what is no longer kept
 // of it; who goes on from an event is not.
-func TestHistory(t *testing.T) {
+func TestEventLogHistory(t *testing.T) {
 	l := NewEventLog(4)
 	l.Append(Event{Text: "a link is up"})
 	read := func(since uint64) string {
@@ -28,11 +28,11 @@ func TestHistory(t *testing.T) {
 		}
 	}
 	for i := range 3 {
-		l.History(Event{Text: fmt.Sprint("old", i)})
+		l.AppendHistory(Event{Text: fmt.Sprint("old", i)})
 	}
 	want(0, "[0:old0 0:old1 0:old2 1:a link is up]")
 	for i := range 6 {
-		l.History(Event{Text: fmt.Sprint("older", i)})
+		l.AppendHistory(Event{Text: fmt.Sprint("older", i)})
 	}
 	want(0, "[0:4 older events have been discarded 0:older1 0:older2 0:older3 0:older4 0:older5 1:a link is up]")
 	l.Append(Event{Text: "now"})

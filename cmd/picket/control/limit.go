@@ -20,7 +20,7 @@ func LimitClients[K comparable](ln net.Listener, perClient, total int, clientOf 
 		perClient: perClient,
 		total:     total,
 		clientOf:  clientOf,
-		exempt:    func(K) bool { return false },
+		isExempt:  func(K) bool { return false },
 		conns:     map[K][]*limitedConn[K]{},
 	}
 }
@@ -29,7 +29,7 @@ type limitedListener[K comparable] struct {
 	net.Listener
 	perClient, total int
 	clientOf         func(net.Conn) K
-	exempt           func(K) bool // clients that do not count for total
+	isExempt         func(K) bool // clients that do not count for total
 
 	mu    sync.Mutex
 	conns map[K][]*limitedConn[K] // the oldest first
@@ -54,9 +54,9 @@ func (l *limitedListener[K]) Accept() (net.Conn, error) {
 	l.conns[c.client] = append(l.conns[c.client], c)
 	var victim *limitedConn[K]
 	if len(l.conns[c.client]) > l.perClient {
-		victim = l.victim(c.client, c)
-	} else if client, sum := l.mostConns(); sum > l.total {
-		victim = l.victim(client, c)
+		victim = l.chooseVictim(c.client, c)
+	} else if client, sum := l.busiestClient(); sum > l.total {
+		victim = l.chooseVictim(client, c)
 	}
 	l.mu.Unlock()
 	if victim != nil {
@@ -65,9 +65,9 @@ func (l *limitedListener[K]) Accept() (net.Conn, error) {
 	return c, nil
 }
 
-// victim is the connection of a client that is closed with the least harm: the oldest that has not sent a whole
+// chooseVictim is the connection of a client that is closed with the least harm: the oldest that has not sent a whole
 // request, or else the oldest. It is never the newest one, unless the client has no other.
-func (l *limitedListener[K]) victim(client K, newest *limitedConn[K]) *limitedConn[K] {
+func (l *limitedListener[K]) chooseVictim(client K, newest *limitedConn[K]) *limitedConn[K] {
 	list := l.conns[client]
 	for _, c := range list {
 		if !c.busy && c != newest {
@@ -77,11 +77,11 @@ func (l *limitedListener[K]) victim(client K, newest *limitedConn[K]) *limitedCo
 	return list[0]
 }
 
-// mostConns is the client with the most connections, and how many there are in all, both without the exempt ones.
-func (l *limitedListener[K]) mostConns() (client K, sum int) {
+// busiestClient is the client with the most connections, and how many there are in all, both without the exempt ones.
+func (l *limitedListener[K]) busiestClient() (client K, sum int) {
 	most := 0
 	for k, list := range l.conns {
-		if l.exempt(k) {
+		if l.isExempt(k) {
 			continue
 		}
 		if sum += len(list); len(list) > most {
@@ -115,7 +115,7 @@ func (c *limitedConn[K]) Close() error {
 // limitUsers is LimitClients by unix user. Root has room of his own.
 func limitUsers(ln net.Listener, peerOf func(net.Conn) Peer) net.Listener {
 	l := LimitClients(ln, MaxConns, MaxOthers, peerOf).(*limitedListener[Peer])
-	l.exempt = Peer.MayChange
+	l.isExempt = Peer.MayChange
 	return l
 }
 
@@ -143,26 +143,26 @@ func setBusy(ctx context.Context, busy bool) {
 
 // userQuota counts what each user has under way.
 type userQuota struct {
-	max int
-	mu  sync.Mutex
-	n   map[Peer]int
+	max    int
+	mu     sync.Mutex
+	active map[Peer]int
 }
 
-// take counts one more, or reports that the user has too many. It never waits.
-func (q *userQuota) take(p Peer) bool {
+// tryAcquire counts one more, or reports that the user has too many. It never waits.
+func (q *userQuota) tryAcquire(p Peer) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.n[p] >= q.max {
+	if q.active[p] >= q.max {
 		return false
 	}
-	q.n[p]++
+	q.active[p]++
 	return true
 }
 
 func (q *userQuota) release(p Peer) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.n[p]--; q.n[p] == 0 {
-		delete(q.n, p)
+	if q.active[p]--; q.active[p] == 0 {
+		delete(q.active, p)
 	}
 }

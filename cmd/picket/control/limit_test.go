@@ -15,8 +15,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// crowd opens n connections that say this and no more, and returns how to leave.
-func crowd(t *testing.T, path string, n int, say string) {
+// openConns opens n connections that say this and no more, and returns how to leave.
+func openConns(t *testing.T, path string, n int, request string) {
 	t.Helper()
 	for range n {
 		c, err := net.Dial("unix", path)
@@ -24,29 +24,29 @@ func crowd(t *testing.T, path string, n int, say string) {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { c.Close() })
-		_, _ = io.WriteString(c, say)
+		_, _ = io.WriteString(c, request)
 	}
 }
 
-// users gives each connection the uid that the test has set when it connects.
-type users struct{ atomic.Uint32 }
+// switchableUser gives each connection the uid that the test has set when it connects.
+type switchableUser struct{ atomic.Uint32 }
 
-func (u *users) of(net.Conn) Peer { return Peer{UID: u.Load(), Known: true} }
+func (u *switchableUser) peerOf(net.Conn) Peer { return Peer{UID: u.Load(), Known: true} }
 
 // Connections that say nothing, or half of something, keep nobody from an answer: not another user, and not even their
 // own.
-func TestSilentClients(t *testing.T) {
+func TestIdleConnectionsDoNotBlockOthers(t *testing.T) {
 	t.Parallel()
-	for _, say := range []string{"", "GET /v1/status HTTP/1.1\r\nHost: x\r\n", "POST /v1/operate HTTP/1.1\r\nHost: x\r\nContent-Length: 100\r\n\r\n{"} {
-		u := &users{}
-		path := serve(t, &fake{EventLog: NewEventLog(8)}, Options{PeerOf: u.of})
+	for _, request := range []string{"", "GET /v1/status HTTP/1.1\r\nHost: x\r\n", "POST /v1/operate HTTP/1.1\r\nHost: x\r\nContent-Length: 100\r\n\r\n{"} {
+		u := &switchableUser{}
+		path := startServer(t, &fakeBackend{EventLog: NewEventLog(8)}, Options{PeerOf: u.peerOf})
 		for _, uid := range []uint32{0, 1001} {
 			u.Store(uid)
-			crowd(t, path, 2*MaxConns, say)
+			openConns(t, path, 2*MaxConns, request)
 			for _, other := range []uint32{uid, 1002, 0} {
 				u.Store(other)
 				if _, err := NewClient(path).Status(context.Background()); err != nil {
-					t.Errorf("%q by uid %d, asked by uid %d: %v", say, uid, other, err)
+					t.Errorf("%q by uid %d, asked by uid %d: %v", request, uid, other, err)
 				}
 			}
 		}
@@ -56,11 +56,11 @@ func TestSilentClients(t *testing.T) {
 // As many users as one likes keep neither root nor one more user from an answer.
 func TestManyUsers(t *testing.T) {
 	t.Parallel()
-	u := &users{}
-	path := serve(t, &fake{EventLog: NewEventLog(8)}, Options{PeerOf: u.of})
+	u := &switchableUser{}
+	path := startServer(t, &fakeBackend{EventLog: NewEventLog(8)}, Options{PeerOf: u.peerOf})
 	for uid := range uint32(8) {
 		u.Store(2000 + uid)
-		crowd(t, path, MaxFollowers, "GET /v1/events?follow=1 HTTP/1.1\r\nHost: x\r\n\r\n")
+		openConns(t, path, MaxFollowers, "GET /v1/events?follow=1 HTTP/1.1\r\nHost: x\r\n\r\n")
 	}
 	for _, uid := range []uint32{0, 3000} {
 		u.Store(uid)
@@ -71,10 +71,10 @@ func TestManyUsers(t *testing.T) {
 }
 
 // A user whose requests all wait is told so at once; another one is answered.
-func TestWaitingClients(t *testing.T) {
-	u, began, end := &users{}, make(chan struct{}, MaxRequests), make(chan struct{})
+func TestRequestLimitIsPerUser(t *testing.T) {
+	u, began, end := &switchableUser{}, make(chan struct{}, MaxRequests), make(chan struct{})
 	defer close(end)
-	b := &fake{
+	b := &fakeBackend{
 		EventLog: NewEventLog(8),
 		status: func(context.Context) (Status, error) {
 			began <- struct{}{}
@@ -83,8 +83,8 @@ func TestWaitingClients(t *testing.T) {
 		},
 	}
 	u.Store(1001)
-	path := serve(t, b, Options{PeerOf: u.of})
-	crowd(t, path, MaxRequests, "GET /v1/status HTTP/1.1\r\nHost: x\r\n\r\n")
+	path := startServer(t, b, Options{PeerOf: u.peerOf})
+	openConns(t, path, MaxRequests, "GET /v1/status HTTP/1.1\r\nHost: x\r\n\r\n")
 	for range MaxRequests {
 		<-began
 	}
@@ -99,8 +99,8 @@ func TestWaitingClients(t *testing.T) {
 }
 
 // Readers that follow events leave those alone who only read them.
-func TestEventsBesideFollowers(t *testing.T) {
-	path := serve(t, &fake{EventLog: NewEventLog(8)}, Options{})
+func TestFollowersDoNotBlockEventReads(t *testing.T) {
+	path := startServer(t, &fakeBackend{EventLog: NewEventLog(8)}, Options{})
 	for range MaxFollowers {
 		c, err := net.Dial("unix", path)
 		if err != nil {
@@ -142,8 +142,8 @@ func TestLimit(t *testing.T) {
 	res.Body.Close()
 }
 
-// TestLimitsDocument: the contract says the numbers that hold.
-func TestLimitsDocument(t *testing.T) {
+// TestREADMELimits: the contract says the numbers that hold.
+func TestREADMELimits(t *testing.T) {
 	b, err := os.ReadFile("README.md")
 	if err != nil {
 		t.Fatal(err)

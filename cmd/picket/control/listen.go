@@ -28,7 +28,7 @@ func Listen(path, group string, log *slog.Logger) (net.Listener, error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return nil, fmt.Errorf("control socket: %w", err)
 	}
-	if err := removeStale(path); err != nil {
+	if err := removeStaleSocket(path); err != nil {
 		return nil, err
 	}
 	// The name appears only when mode and group are right: made under a private directory, then renamed.
@@ -46,7 +46,7 @@ func Listen(path, group string, log *slog.Logger) (net.Listener, error) {
 		return nil, fmt.Errorf("control socket: %w", err)
 	}
 	ln.SetUnlinkOnClose(false)
-	if err := publish(tmp, path, group, log); err != nil {
+	if err := publishSocket(tmp, path, group, log); err != nil {
 		ln.Close()
 		return nil, fmt.Errorf("control socket: %w", err)
 	}
@@ -55,10 +55,10 @@ func Listen(path, group string, log *slog.Logger) (net.Listener, error) {
 		ln.Close()
 		return nil, fmt.Errorf("control socket: %w", err)
 	}
-	return &socketListener{UnixListener: ln, path: path, made: fi}, nil
+	return &socketListener{UnixListener: ln, path: path, fileInfo: fi}, nil
 }
 
-func publish(tmp, path, group string, log *slog.Logger) error {
+func publishSocket(tmp, path, group string, log *slog.Logger) error {
 	gid, err := groupID(group)
 	if err != nil {
 		log.Warn("the Unix group of the control socket does not exist, so only root can read the status",
@@ -90,12 +90,12 @@ func LetIn(path, group string) error {
 // twoGroupACL is the access control list of a file of mode 0660 that a second group may use, too, in the format of
 // linux/posix_acl_xattr.h and the order of acl(5).
 func twoGroupACL(gid uint32) []byte {
-	const read, all = 6, 0xffffffff
+	const readWrite, undefinedID = 6, 0xffffffff
 	out := binary.LittleEndian.AppendUint32(nil, 2)
 	for _, e := range []struct {
 		tag, perm uint16
 		id        uint32
-	}{{0x01, read, all}, {0x04, read, all}, {0x08, read, gid}, {0x10, read, all}, {0x20, 0, all}} {
+	}{{0x01, readWrite, undefinedID}, {0x04, readWrite, undefinedID}, {0x08, readWrite, gid}, {0x10, readWrite, undefinedID}, {0x20, 0, undefinedID}} {
 		out = binary.LittleEndian.AppendUint16(out, e.tag)
 		out = binary.LittleEndian.AppendUint16(out, e.perm)
 		out = binary.LittleEndian.AppendUint32(out, e.id)
@@ -103,7 +103,7 @@ func twoGroupACL(gid uint32) []byte {
 	return out
 }
 
-func removeStale(path string) error {
+func removeStaleSocket(path string) error {
 	fi, err := os.Lstat(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -130,13 +130,13 @@ func removeStale(path string) error {
 // socketListener removes its name on Close, unless somebody has replaced it since.
 type socketListener struct {
 	*net.UnixListener
-	path string
-	made os.FileInfo
+	path     string
+	fileInfo os.FileInfo
 }
 
 // Close stops listening and removes the socket's name.
 func (l *socketListener) Close() error {
-	if fi, err := os.Lstat(l.path); err == nil && os.SameFile(fi, l.made) {
+	if fi, err := os.Lstat(l.path); err == nil && os.SameFile(fi, l.fileInfo) {
 		os.Remove(l.path)
 	}
 	return l.UnixListener.Close()

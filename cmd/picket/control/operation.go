@@ -63,13 +63,13 @@ func (op Operation) Check() *Error {
 		return Usage("a name in the request is too long")
 	case op.For < 0 || op.For > 366*24*time.Hour:
 		return Usage("invalid duration %v: it must be between 0 and 366 days", op.For)
-	case slices.ContainsFunc(names, func(s string) bool { return !utf8.ValidString(s) || hasControl(s) }):
+	case slices.ContainsFunc(names, func(s string) bool { return !utf8.ValidString(s) || hasControlChars(s) }):
 		return Usage("a value in the request contains control characters")
 	}
 	return nil
 }
 
-func hasControl(s string) bool {
+func hasControlChars(s string) bool {
 	for _, r := range s {
 		if r < ' ' || r == 0x7f || r >= 0x80 && r < 0xa0 {
 			return true
@@ -78,8 +78,8 @@ func hasControl(s string) bool {
 	return false
 }
 
-// Cut shortens what a client sent, for an error that quotes it.
-func Cut(s string, n int) string {
+// Truncate shortens what a client sent, for an error that quotes it.
+func Truncate(s string, n int) string {
 	if len(s) > n {
 		return s[:n] + "..."
 	}

@@ -43,16 +43,16 @@ func (p Peer) String() string {
 
 const overflowUID = 65534
 
-// peerFrom is who sent the request of a context; nobody known where it came another way than through the socket.
-func peerFrom(ctx context.Context) Peer {
+// peerFromContext is who sent the request of a context; nobody known where it came another way than through the socket.
+func peerFromContext(ctx context.Context) Peer {
 	if c, ok := ctx.Value(connKey{}).(*limitedConn[Peer]); ok {
 		return c.client
 	}
 	return Peer{}
 }
 
-// peerOf reads the credentials of a connection; one without any is nobody known.
-func peerOf(c net.Conn) Peer {
+// peerCredentials reads the credentials of a connection; one without any is nobody known.
+func peerCredentials(c net.Conn) Peer {
 	u, ok := c.(*net.UnixConn)
 	if !ok {
 		return Peer{}
@@ -72,9 +72,9 @@ func peerOf(c net.Conn) Peer {
 // maxGroups is how many groups a process may be in (NGROUPS_MAX, linux/limits.h).
 const maxGroups = 65536
 
-// groupsOf are the unix groups that the process had when it connected, its own group first (SO_PEERGROUPS, unix(7)).
+// peerGroups are the unix groups that the process had when it connected, its own group first (SO_PEERGROUPS, unix(7)).
 // The groups of its user in /etc/group may differ. Nil where the kernel does not say.
-func groupsOf(c net.Conn) []uint32 {
+func peerGroups(c net.Conn) []uint32 {
 	u, ok := c.(*net.UnixConn)
 	if !ok {
 		return nil
@@ -100,9 +100,9 @@ func groupsOf(c net.Conn) []uint32 {
 	return out
 }
 
-// isMember reports whether the process that connected is a member of a unix group.
-func isMember(c net.Conn, group string) bool {
-	list := groupsOf(c)
+// isPeerInGroup reports whether the process that connected is a member of a unix group.
+func isPeerInGroup(c net.Conn, group string) bool {
+	list := peerGroups(c)
 	if len(list) == 0 {
 		return false
 	}
@@ -122,7 +122,7 @@ func userName(uid uint32) string {
 	if u, err := user.LookupId(id); err == nil {
 		return u.Username
 	}
-	if f := getent("passwd", id); len(f) > 2 && f[2] == id && !hasControl(f[0]) {
+	if f := getent("passwd", id); len(f) > 2 && f[2] == id && !hasControlChars(f[0]) {
 		return f[0]
 	}
 	return "user"

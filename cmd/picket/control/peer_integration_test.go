@@ -13,8 +13,8 @@ import (
 	"testing"
 )
 
-// child is what a child process of another user does at the socket of its parent.
-func child(path string) {
+// runChildClient is what a child process of another user does at the socket of its parent.
+func runChildClient(path string) {
 	c := NewClient(path)
 	_, err := c.Status(context.Background())
 	fmt.Printf("read: %v\n", err)
@@ -24,8 +24,8 @@ func child(path string) {
 	}
 }
 
-// as65533 runs child as that user in these groups.
-func as65533(t *testing.T, socket string, groups ...uint32) string {
+// runAsUID65533 runs child as that user in these groups.
+func runAsUID65533(t *testing.T, socket string, groups ...uint32) string {
 	t.Helper()
 	dir := t.TempDir()
 	for _, d := range []string{dir, filepath.Dir(socket)} {
@@ -55,7 +55,7 @@ func as65533(t *testing.T, socket string, groups ...uint32) string {
 // TestRoles: by the groups of whoever connects he may do nothing, read, or move, stop and clear.
 func TestRoles(t *testing.T) {
 	if path := os.Getenv("PICKET_TEST_SOCKET"); path != "" {
-		child(path)
+		runChildClient(path)
 		return
 	}
 	if os.Geteuid() != 0 {
@@ -66,17 +66,17 @@ func TestRoles(t *testing.T) {
 	if err != nil {
 		t.Skip("there is no unix group ", operators)
 	}
-	path := serve(t, &fake{EventLog: NewEventLog(8)}, Options{Operators: operators})
-	if out := as65533(t, path); !strings.Contains(out, "permission denied for the control socket") {
+	path := startServer(t, &fakeBackend{EventLog: NewEventLog(8)}, Options{Operators: operators})
+	if out := runAsUID65533(t, path); !strings.Contains(out, "permission denied for the control socket") {
 		t.Errorf("mode 0660 let a stranger in: %s", out)
 	}
 	if err := LetIn(path, operators); err != nil {
 		t.Skip("no access control lists here: ", err)
 	}
-	if out := as65533(t, path); !strings.Contains(out, "permission denied for the control socket") {
+	if out := runAsUID65533(t, path); !strings.Contains(out, "permission denied for the control socket") {
 		t.Errorf("the group's list let a stranger in: %s", out)
 	}
-	out := as65533(t, path, 1, uint32(gid))
+	out := runAsUID65533(t, path, 1, uint32(gid))
 	for _, want := range []string{"read: <nil>", "only root can run fence,", "(uid 65533), an operator in the Unix group games",
 		"group-move: group-move by user(uid 65533) <nil>"} {
 		if !strings.Contains(out, want) {
@@ -86,7 +86,7 @@ func TestRoles(t *testing.T) {
 	if err := os.Chmod(path, 0o666); err != nil {
 		t.Fatal(err)
 	}
-	out = as65533(t, path)
+	out = runAsUID65533(t, path)
 	if !strings.Contains(out, "read: <nil>") || strings.Count(out, "only root can change the cluster") != 2 ||
 		!strings.Contains(out, "exit=4") {
 		t.Errorf("a reader: %s", out)

@@ -4,9 +4,9 @@ import (
 	"testing"
 )
 
-// TestNames: whoever is not in /etc/passwd is asked for as the C library does, and nobody's name is an option of
+// TestUserAndGroupLookup: whoever is not in /etc/passwd is asked for as the C library does, and nobody's name is an option of
 // getent.
-func TestNames(t *testing.T) {
+func TestUserAndGroupLookup(t *testing.T) {
 	if got := userName(0); got != "root" {
 		t.Errorf("uid 0 is %q", got)
 	}

@@ -47,8 +47,8 @@ func (l *pipeListener) client() *Client {
 func servePipes(t *testing.T, b Backend, opt Options) *pipeListener {
 	t.Helper()
 	l := &pipeListener{conns: make(chan net.Conn), closed: make(chan struct{})}
-	opt.PeerOf = as(0)
-	s := NewServer(b, quiet(), opt)
+	opt.PeerOf = peerWithUID(0)
+	s := NewServer(b, discardLogger(), opt)
 	done := make(chan error, 1)
 	go func() { done <- s.Serve(l) }()
 	t.Cleanup(func() {

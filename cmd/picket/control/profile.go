@@ -13,32 +13,32 @@ import (
 // MaxProfile is the longest CPU profile, in seconds: one answer has to come within a request's time.
 const MaxProfile = 50
 
-// profile answers GET /v1/profile?kind=cpu&seconds=N and ?kind=heap with what the daemon's own process does, in the
+// handleProfile answers GET /v1/profile?kind=cpu&seconds=N and ?kind=heap with what the daemon's own process does, in the
 // format of `go tool pprof`. Only root may ask: a CPU profile costs the daemon time.
-func (s *Server) profile(w http.ResponseWriter, r *http.Request) {
-	if peer := peerFrom(r.Context()); !peer.MayChange() {
-		s.fail(w, http.StatusForbidden, Refused("", "only root can profile the daemon, but this request came from "+peer.String(),
+func (s *Server) handleProfile(w http.ResponseWriter, r *http.Request) {
+	if peer := peerFromContext(r.Context()); !peer.MayChange() {
+		s.writeError(w, http.StatusForbidden, Refused("", "only root can profile the daemon, but this request came from "+peer.String(),
 			"run the command as root, for example with sudo"))
 		return
 	}
-	leave, ok := s.admit(w, r, &s.requests)
+	release, ok := s.admit(w, r, &s.requests)
 	if !ok {
 		return
 	}
-	defer leave()
+	defer release()
 	kind, seconds := r.URL.Query().Get("kind"), r.URL.Query().Get("seconds")
 	var b bytes.Buffer
 	var err error
-	switch n, bad := strconv.Atoi(orZero(seconds)); {
+	switch n, parseErr := strconv.Atoi(orZero(seconds)); {
 	case kind == "heap" && seconds == "":
 		err = pprof.Lookup("heap").WriteTo(&b, 0)
-	case kind == "cpu" && bad == nil && n >= 1 && n <= MaxProfile:
+	case kind == "cpu" && parseErr == nil && n >= 1 && n <= MaxProfile:
 		err = s.profileCPU(r.Context(), &b, time.Duration(n)*time.Second)
 	default:
 		err = Usage("invalid profile request: use kind=heap, or kind=cpu with seconds from 1 to %d", MaxProfile)
 	}
 	if err != nil {
-		s.answer(w, nil, err)
+		s.writeResult(w, nil, err)
 		return
 	}
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(s.opt.WriteTimeout + 5*time.Second))
@@ -53,7 +53,7 @@ func (s *Server) profileCPU(ctx context.Context, w io.Writer, d time.Duration) e
 	defer pprof.StopCPUProfile()
 	select {
 	case <-time.After(d):
-	case <-s.streams.Done(): // the daemon stops: what there is will do
+	case <-s.streamCtx.Done(): // the daemon stops: what there is will do
 	case <-ctx.Done():
 		return ctx.Err()
 	}

@@ -10,7 +10,7 @@ import (
 func TestProfile(t *testing.T) {
 	t.Parallel()
 	ctx := context.Background()
-	path := serve(t, &fake{EventLog: NewEventLog(8)}, Options{PeerOf: as(0)})
+	path := startServer(t, &fakeBackend{EventLog: NewEventLog(8)}, Options{PeerOf: peerWithUID(0)})
 	c := NewClient(path)
 	for _, kind := range []string{"heap", "cpu"} {
 		if b, err := c.Profile(ctx, kind, 1); err != nil || !bytes.HasPrefix(b, []byte{0x1f, 0x8b}) { // gzip
@@ -25,7 +25,7 @@ func TestProfile(t *testing.T) {
 			t.Errorf("%v: %v", bad, err)
 		}
 	}
-	reader := NewClient(serve(t, &fake{EventLog: NewEventLog(8)}, Options{PeerOf: as(1000)}))
+	reader := NewClient(startServer(t, &fakeBackend{EventLog: NewEventLog(8)}, Options{PeerOf: peerWithUID(1000)}))
 	if _, err := reader.Profile(ctx, "heap", 0); ExitCode(err) != ExitRefused || !strings.Contains(err.Error(), "only root") {
 		t.Errorf("as another user: %v", err)
 	}

@@ -58,9 +58,9 @@ type Server struct {
 	http      *http.Server
 	requests  userQuota
 	followers userQuota
-	// streams ends when Close begins: event streams must not hold up a stop.
-	streams context.Context
-	stop    context.CancelFunc
+	// streamCtx ends when Close begins: event streams must not hold up a stop.
+	streamCtx     context.Context
+	cancelStreams context.CancelFunc
 }
 
 // NewServer makes a server; Serve starts it.
@@ -72,20 +72,20 @@ func NewServer(b Backend, log *slog.Logger, opt Options) *Server {
 		opt.RequestTimeout = 60 * time.Second
 	}
 	if opt.PeerOf == nil {
-		opt.PeerOf = peerOf
+		opt.PeerOf = peerCredentials
 	}
 	if opt.ReadTimeout <= 0 {
 		opt.ReadTimeout = 10 * time.Second
 	}
 	streams, stop := context.WithCancel(context.Background())
 	s := &Server{
-		backend:   b,
-		log:       log,
-		opt:       opt,
-		streams:   streams,
-		stop:      stop,
-		requests:  userQuota{max: MaxRequests, n: map[Peer]int{}},
-		followers: userQuota{max: MaxFollowers, n: map[Peer]int{}},
+		backend:       b,
+		log:           log,
+		opt:           opt,
+		streamCtx:     streams,
+		cancelStreams: stop,
+		requests:      userQuota{max: MaxRequests, active: map[Peer]int{}},
+		followers:     userQuota{max: MaxFollowers, active: map[Peer]int{}},
 	}
 	s.http = &http.Server{
 		Handler:           s.routes(),
@@ -113,57 +113,57 @@ func (s *Server) Serve(ln net.Listener) error {
 // Close ends event streams at once, lets other requests finish until ctx ends, and closes the listener.
 func (s *Server) Close(ctx context.Context) error {
 	defer s.http.Close() // whatever is left when ctx ended
-	s.stop()
+	s.cancelStreams()
 	return s.http.Shutdown(ctx)
 }
 
 func (s *Server) routes() http.Handler {
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /v1/status", s.get(func(ctx context.Context, _ *http.Request) (any, error) { return s.backend.Status(ctx) }))
-	mux.HandleFunc("GET /v1/why", s.get(func(ctx context.Context, r *http.Request) (any, error) {
+	mux.HandleFunc("GET /v1/status", s.jsonHandler(func(ctx context.Context, _ *http.Request) (any, error) { return s.backend.Status(ctx) }))
+	mux.HandleFunc("GET /v1/why", s.jsonHandler(func(ctx context.Context, r *http.Request) (any, error) {
 		subject := r.URL.Query().Get("subject")
 		if subject == "" || len(subject) > MaxSubject {
 			return nil, Usage("subject must be the name of a group or a node (1 to %d bytes)", MaxSubject)
 		}
 		return s.backend.Why(ctx, subject)
 	}))
-	mux.HandleFunc("GET /v1/fence-history", s.get(func(ctx context.Context, _ *http.Request) (any, error) {
+	mux.HandleFunc("GET /v1/fence-history", s.jsonHandler(func(ctx context.Context, _ *http.Request) (any, error) {
 		list, err := s.backend.FenceHistory(ctx)
 		if list == nil {
 			list = []FenceRecord{}
 		}
 		return list, err
 	}))
-	mux.HandleFunc("GET /v1/config", s.get(func(ctx context.Context, r *http.Request) (any, error) {
+	mux.HandleFunc("GET /v1/config", s.jsonHandler(func(ctx context.Context, r *http.Request) (any, error) {
 		rev, err := strconv.ParseUint(orZero(r.URL.Query().Get("revision")), 10, 64)
 		if err != nil {
 			return nil, Usage("revision must be a whole number")
 		}
 		return s.backend.Config(ctx, rev)
 	}))
-	mux.HandleFunc("GET /v1/config-history", s.get(func(ctx context.Context, _ *http.Request) (any, error) {
+	mux.HandleFunc("GET /v1/config-history", s.jsonHandler(func(ctx context.Context, _ *http.Request) (any, error) {
 		list, err := s.backend.ConfigHistory(ctx)
 		if list == nil {
 			list = []ConfigRevision{}
 		}
 		return list, err
 	}))
-	mux.HandleFunc("GET /v1/alerts", s.get(func(ctx context.Context, _ *http.Request) (any, error) { return s.backend.Alerts(ctx) }))
-	mux.HandleFunc("GET /v1/simulate", s.get(func(ctx context.Context, r *http.Request) (any, error) {
+	mux.HandleFunc("GET /v1/alerts", s.jsonHandler(func(ctx context.Context, _ *http.Request) (any, error) { return s.backend.Alerts(ctx) }))
+	mux.HandleFunc("GET /v1/simulate", s.jsonHandler(func(ctx context.Context, r *http.Request) (any, error) {
 		q := SimulateQuery{Lose: r.URL.Query()["lose"], Proof: r.URL.Query().Get("proof")}
 		if err := q.Check(); err != nil {
 			return nil, err
 		}
 		return s.backend.Simulate(ctx, q)
 	}))
-	mux.HandleFunc("GET /v1/shadow", s.get(func(ctx context.Context, _ *http.Request) (any, error) { return s.backend.Shadow(ctx) }))
-	mux.HandleFunc("GET /v1/local", s.get(func(ctx context.Context, _ *http.Request) (any, error) { return s.backend.Local(ctx) }))
-	mux.HandleFunc("GET /v1/metrics", s.metrics)
-	mux.HandleFunc("GET /v1/profile", s.profile)
-	mux.HandleFunc("GET /v1/events", s.events)
-	mux.HandleFunc("POST /v1/operate", s.operate)
+	mux.HandleFunc("GET /v1/shadow", s.jsonHandler(func(ctx context.Context, _ *http.Request) (any, error) { return s.backend.Shadow(ctx) }))
+	mux.HandleFunc("GET /v1/local", s.jsonHandler(func(ctx context.Context, _ *http.Request) (any, error) { return s.backend.Local(ctx) }))
+	mux.HandleFunc("GET /v1/metrics", s.handleMetrics)
+	mux.HandleFunc("GET /v1/profile", s.handleProfile)
+	mux.HandleFunc("GET /v1/events", s.handleEvents)
+	mux.HandleFunc("POST /v1/operate", s.handleOperate)
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
-		s.fail(w, http.StatusNotFound, Usage("unknown endpoint %s %s: see the control API's README", r.Method, Cut(r.URL.Path, 80)))
+		s.writeError(w, http.StatusNotFound, Usage("unknown endpoint %s %s: see the control API's README", r.Method, Truncate(r.URL.Path, 80)))
 	})
 	return mux
 }
@@ -173,41 +173,41 @@ func (s *Server) routes() http.Handler {
 //
 // The read deadline must go: net/http reads on in the background to notice a client that leaves, and takes a deadline
 // for one, which would end every request that takes longer than ReadTimeout.
-func (s *Server) admit(w http.ResponseWriter, r *http.Request, p *userQuota) (leave func(), ok bool) {
-	peer := peerFrom(r.Context())
-	if !p.take(peer) {
+func (s *Server) admit(w http.ResponseWriter, r *http.Request, quota *userQuota) (release func(), ok bool) {
+	peer := peerFromContext(r.Context())
+	if !quota.tryAcquire(peer) {
 		what := "requests"
-		if p == &s.followers {
+		if quota == &s.followers {
 			what = "event streams"
 		}
-		text := fmt.Sprintf("%s already has %d %s in progress on this node", peer, p.max, what)
-		s.fail(w, 0, Unavailable("", text, "close some of them, or try again in a moment"))
+		text := fmt.Sprintf("%s already has %d %s in progress on this node", peer, quota.max, what)
+		s.writeError(w, 0, Unavailable("", text, "close some of them, or try again in a moment"))
 		return nil, false
 	}
 	setBusy(r.Context(), true)
 	_ = http.NewResponseController(w).SetReadDeadline(time.Time{})
 	return func() {
 		setBusy(r.Context(), false)
-		p.release(peer)
+		quota.release(peer)
 	}, true
 }
 
-func (s *Server) get(f func(context.Context, *http.Request) (any, error)) http.HandlerFunc {
+func (s *Server) jsonHandler(f func(context.Context, *http.Request) (any, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		leave, ok := s.admit(w, r, &s.requests)
+		release, ok := s.admit(w, r, &s.requests)
 		if !ok {
 			return
 		}
-		defer leave()
+		defer release()
 		ctx, cancel := context.WithTimeout(r.Context(), s.opt.RequestTimeout)
 		defer cancel()
 		v, err := f(ctx, r)
-		s.answer(w, v, err)
+		s.writeResult(w, v, err)
 	}
 }
 
-func (s *Server) operate(w http.ResponseWriter, r *http.Request) {
-	peer := peerFrom(r.Context())
+func (s *Server) handleOperate(w http.ResponseWriter, r *http.Request) {
+	peer := peerFromContext(r.Context())
 	operator := !peer.MayChange() && s.isOperator(r.Context())
 	if !peer.MayChange() && !operator {
 		action := "run the command as root, for example with sudo"
@@ -221,15 +221,15 @@ func (s *Server) operate(w http.ResponseWriter, r *http.Request) {
 	d := json.NewDecoder(http.MaxBytesReader(w, r.Body, MaxBody))
 	d.DisallowUnknownFields()
 	if err := d.Decode(&op); err != nil {
-		s.fail(w, 0, Usage("the request is not a valid operation: %s", Cut(err.Error(), 200)))
+		s.writeError(w, 0, Usage("the request is not a valid operation: %s", Truncate(err.Error(), 200)))
 		return
 	}
 	if _, err := d.Token(); !errors.Is(err, io.EOF) {
-		s.fail(w, 0, Usage("the request contains more than one operation"))
+		s.writeError(w, 0, Usage("the request contains more than one operation"))
 		return
 	}
 	if err := s.backend.Check(op); err != nil {
-		s.fail(w, 0, err)
+		s.writeError(w, 0, err)
 		return
 	}
 	if operator && !s.backend.ForOperators(op.Kind) {
@@ -237,42 +237,42 @@ func (s *Server) operate(w http.ResponseWriter, r *http.Request) {
 			op.Kind, peer, s.opt.Operators), "run the command as root, for example with sudo")
 		return
 	}
-	leave, ok := s.admit(w, r, &s.requests)
+	release, ok := s.admit(w, r, &s.requests)
 	if !ok {
 		return
 	}
-	defer leave()
+	defer release()
 	op.Operator = peer.String()
 	ctx, cancel := context.WithTimeout(r.Context(), s.opt.RequestTimeout)
 	defer cancel()
 	a, err := s.backend.Operate(ctx, op)
-	s.answer(w, a, err)
+	s.writeResult(w, a, err)
 }
 
 // forbid refuses a request for lack of permission, and logs that.
 func (s *Server) forbid(w http.ResponseWriter, text, action string) {
 	s.log.Warn("refused: "+text, "code", reason.AccessDenied)
-	s.fail(w, http.StatusForbidden, Refused("", text, action))
+	s.writeError(w, http.StatusForbidden, Refused("", text, action))
 }
 
 // isOperator reports whether a request comes from a member of the operators' unix group.
 func (s *Server) isOperator(ctx context.Context) bool {
 	c, ok := ctx.Value(connKey{}).(*limitedConn[Peer])
-	return ok && c.client.Known && s.opt.Operators != "" && isMember(c.Conn, s.opt.Operators)
+	return ok && c.client.Known && s.opt.Operators != "" && isPeerInGroup(c.Conn, s.opt.Operators)
 }
 
-// metrics answers in the Prometheus text format, errors as everywhere else.
-func (s *Server) metrics(w http.ResponseWriter, r *http.Request) {
-	leave, ok := s.admit(w, r, &s.requests)
+// handleMetrics answers in the Prometheus text format, errors as everywhere else.
+func (s *Server) handleMetrics(w http.ResponseWriter, r *http.Request) {
+	release, ok := s.admit(w, r, &s.requests)
 	if !ok {
 		return
 	}
-	defer leave()
+	defer release()
 	ctx, cancel := context.WithTimeout(r.Context(), s.opt.RequestTimeout)
 	defer cancel()
 	b, err := s.backend.Metrics(ctx)
 	if err != nil {
-		s.answer(w, nil, err)
+		s.writeResult(w, nil, err)
 		return
 	}
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(s.opt.WriteTimeout + 5*time.Second))
@@ -280,28 +280,28 @@ func (s *Server) metrics(w http.ResponseWriter, r *http.Request) {
 	_, _ = w.Write(b)
 }
 
-// events streams one JSON event per line. emit writes straight to the client under a deadline: there is
+// handleEvents streams one JSON event per line. emit writes straight to the client under a deadline: there is
 // no queue here, and the backend's own ring decides when a reader has fallen behind.
-func (s *Server) events(w http.ResponseWriter, r *http.Request) {
+func (s *Server) handleEvents(w http.ResponseWriter, r *http.Request) {
 	q := r.URL.Query()
 	since, err := strconv.ParseUint(orZero(q.Get("since")), 10, 64)
 	if err != nil {
-		s.fail(w, 0, Usage("since must be a whole number"))
+		s.writeError(w, 0, Usage("since must be a whole number"))
 		return
 	}
 	follow := q.Get("follow") == "1"
-	slots := &s.requests
+	quota := &s.requests
 	if follow {
-		slots = &s.followers
+		quota = &s.followers
 	}
-	leave, ok := s.admit(w, r, slots)
+	release, ok := s.admit(w, r, quota)
 	if !ok {
 		return
 	}
-	defer leave()
+	defer release()
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
-	defer context.AfterFunc(s.streams, cancel)()
+	defer context.AfterFunc(s.streamCtx, cancel)()
 	rc := http.NewResponseController(w)
 	var once sync.Once
 	header := func() { w.Header().Set("Content-Type", "application/x-ndjson") }
@@ -336,10 +336,10 @@ func (s *Server) events(w http.ResponseWriter, r *http.Request) {
 	case err == nil:
 	case errors.Is(err, ErrSlowClient):
 		s.log.Warn("disconnected a client that read events too slowly",
-			"code", reason.EventReaderSlow, "peer", peerFrom(r.Context()).String(), "err", err)
+			"code", reason.EventReaderSlow, "peer", peerFromContext(r.Context()).String(), "err", err)
 		panic(http.ErrAbortHandler) // closes the connection without a proper end: the client sees the break
 	case !started:
-		s.answer(w, nil, err)
+		s.writeResult(w, nil, err)
 	default:
 		panic(http.ErrAbortHandler)
 	}
@@ -352,7 +352,7 @@ func orZero(s string) string {
 	return s
 }
 
-func (s *Server) answer(w http.ResponseWriter, v any, err error) {
+func (s *Server) writeResult(w http.ResponseWriter, v any, err error) {
 	if err != nil {
 		var e *Error
 		switch {
@@ -361,24 +361,24 @@ func (s *Server) answer(w http.ResponseWriter, v any, err error) {
 			e = &Error{Class: ClassUnknown, Text: "the daemon did not respond in time", Action: "the change may still take effect, so check 'picket status' before you retry"}
 		default:
 			s.log.Error("a control request failed", "code", reason.InternalError, "err", err)
-			e = &Error{Class: ClassInternal, Text: Cut(err.Error(), 1000)}
+			e = &Error{Class: ClassInternal, Text: Truncate(err.Error(), 1000)}
 		}
-		s.fail(w, 0, e)
+		s.writeError(w, 0, e)
 		return
 	}
-	s.write(w, http.StatusOK, v)
+	s.writeJSON(w, http.StatusOK, v)
 }
 
-// fail answers an error; status 0 takes the class's own.
-func (s *Server) fail(w http.ResponseWriter, status int, e *Error) {
-	s.write(w, cmp.Or(status, e.status()), wireError{Error: e})
+// writeError answers an error; status 0 takes the class's own.
+func (s *Server) writeError(w http.ResponseWriter, status int, e *Error) {
+	s.writeJSON(w, cmp.Or(status, e.httpStatus()), wireError{Error: e})
 }
 
 type wireError struct {
 	Error *Error `json:"error"`
 }
 
-func (s *Server) write(w http.ResponseWriter, status int, v any) {
+func (s *Server) writeJSON(w http.ResponseWriter, status int, v any) {
 	b, err := json.Marshal(v)
 	if err != nil {
 		s.log.Error("failed to encode a control response", "code", reason.InternalError, "err", err)

@@ -24,18 +24,18 @@ func (q SimulateQuery) Check() *Error {
 	switch q.Proof {
 	case "", ProofChecked, ProofGiven, ProofNone:
 	default:
-		return Usage("unknown value %q for proof: use checked, given or none", Cut(q.Proof, 40))
+		return Usage("unknown value %q for proof: use checked, given or none", Truncate(q.Proof, 40))
 	}
 	if len(q.Lose) == 0 || len(q.Lose) > 16 {
 		return Usage("lose must name 1 to 16 nodes")
 	}
 	seen := map[string]bool{}
 	for _, n := range q.Lose {
-		if n == "" || len(n) > MaxSubject || hasControl(n) {
+		if n == "" || len(n) > MaxSubject || hasControlChars(n) {
 			return Usage("lose contains an invalid node name")
 		}
 		if seen[n] {
-			return Usage("lose lists %s twice", Cut(n, 80))
+			return Usage("lose lists %s twice", Truncate(n, 80))
 		}
 		seen[n] = true
 	}

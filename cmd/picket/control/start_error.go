@@ -17,17 +17,17 @@ import (
 // startErrorFile is the name of that file.
 const startErrorFile = "does-not-start"
 
-// startErrorAge is how long the file counts: the service manager tries again every few seconds, which renews it.
-const startErrorAge = time.Minute
+// startErrorMaxAge is how long the file counts: the service manager tries again every few seconds, which renews it.
+const startErrorMaxAge = time.Minute
 
-// SayWhyNot writes why a daemon does not start, or removes the file where why is nil.
-func SayWhyNot(socket string, why error) error {
+// RecordStartError writes why a daemon does not start, or removes the file where why is nil.
+func RecordStartError(socket string, startErr error) error {
 	path := filepath.Join(filepath.Dir(socket), startErrorFile)
-	if why != nil {
+	if startErr != nil {
 		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 			return err
 		}
-		return atomicfile.WriteUnsynced(path, []byte(why.Error()), 0o644)
+		return atomicfile.WriteUnsynced(path, []byte(startErr.Error()), 0o644)
 	}
 	if err := os.Remove(path); !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -35,11 +35,11 @@ func SayWhyNot(socket string, why error) error {
 	return nil
 }
 
-// startError reads it; "" where there is none, or an old one.
-func startError(socket string) string {
+// readStartError reads it; "" where there is none, or an old one.
+func readStartError(socket string) string {
 	path := filepath.Join(filepath.Dir(socket), startErrorFile)
 	st, err := os.Stat(path)
-	if err != nil || time.Since(st.ModTime()) > startErrorAge {
+	if err != nil || time.Since(st.ModTime()) > startErrorMaxAge {
 		return ""
 	}
 	b, _ := os.ReadFile(path)

@@ -30,7 +30,7 @@ func (n *Node) write(j core.Journal) {
 	ev := status.EventOf(j)
 	if at := time.UnixMilli(j.At); j.History || j.At != 0 && at.Before(n.began) {
 		if ev.Time = at; j.Index == 0 || j.Index > n.chronicle.Known {
-			n.events.History(ev)
+			n.events.AppendHistory(ev)
 		}
 		return
 	}

@@ -188,7 +188,7 @@ func New(o Options) (n *Node, err error) {
 	n.life = cluster.NewLife(n.Fatal)
 	n.decisions = newDecisionLog(o.StateDir, n.self, Version, n.log)
 	n.chronicle = &status.EventsFile{Dir: o.StateDir, Log: n.log}
-	n.chronicle.Load(n.events.History)
+	n.chronicle.Load(n.events.AppendHistory)
 	n.events.Remember() // some of them were missed first, and stand behind later ones
 	if o.Host != nil {
 		n.host = *o.Host
@@ -396,7 +396,7 @@ func (o Options) sayWhyNot(why error) {
 	if o.Socket == "" {
 		return
 	}
-	if err := control.SayWhyNot(o.Socket, why); err != nil && o.Logger != nil {
+	if err := control.RecordStartError(o.Socket, why); err != nil && o.Logger != nil {
 		o.Logger.Warn("failed to save the startup error for picket status", "code", reason.StateFileNotSaved, "err", err)
 	}
 }

@@ -18,9 +18,9 @@ var fenceConfirm = Verb{
 	Check: func(op control.Operation) *control.Error {
 		switch {
 		case op.Confirm != op.Node:
-			return control.Usage("fence confirm requires the node's name a second time: add --confirm %s", control.Cut(op.Node, 80))
+			return control.Usage("fence confirm requires the node's name a second time: add --confirm %s", control.Truncate(op.Node, 80))
 		case op.Reason == "":
-			return control.Usage("fence confirm requires --reason: explain how you know that %s is off", control.Cut(op.Node, 80))
+			return control.Usage("fence confirm requires --reason: explain how you know that %s is off", control.Truncate(op.Node, 80))
 		}
 		return nil
 	},

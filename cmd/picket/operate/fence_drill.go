@@ -20,9 +20,9 @@ var fenceDrill = Verb{
 	Check: func(op control.Operation) *control.Error {
 		switch {
 		case op.Confirm != op.Node:
-			return control.Usage("a fence drill powers the machine off, so it requires the node's name a second time: add --confirm %s", control.Cut(op.Node, 80))
+			return control.Usage("a fence drill powers the machine off, so it requires the node's name a second time: add --confirm %s", control.Truncate(op.Node, 80))
 		case op.Device == "":
-			return control.Usage("a fence drill of %s requires a device; to list the devices, run: picket fence devices", control.Cut(op.Node, 80))
+			return control.Usage("a fence drill of %s requires a device; to list the devices, run: picket fence devices", control.Truncate(op.Node, 80))
 		}
 		return nil
 	},

@@ -40,7 +40,7 @@ from shortly before the reported time.`,
 			f.StringVar(&loss, "loss", "0", "the `NUMBER` that picket status shows for this loss")
 			return func() (err error) {
 				if op.Loss, err = strconv.ParseUint(loss, 10, 64); err != nil {
-					return control.Usage("invalid --loss '%s': use the number that picket status shows", control.Cut(loss, 40))
+					return control.Usage("invalid --loss '%s': use the number that picket status shows", control.Truncate(loss, 40))
 				}
 				return nil
 			}

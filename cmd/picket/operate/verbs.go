@@ -109,7 +109,7 @@ func (r *Operations) ForOperators(kind string) bool { return r.verbs[kind].Opera
 func Check(op control.Operation) *control.Error {
 	v := find(op.Kind)
 	if v == nil {
-		return control.Usage(notKnown, control.Cut(op.Kind, 40))
+		return control.Usage(notKnown, control.Truncate(op.Kind, 40))
 	}
 	have := map[string]string{"": "x", "text": op.Text, "address": op.Text, "node": op.Node, "group": op.Group}[v.Object]
 	switch {

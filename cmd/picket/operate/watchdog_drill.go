@@ -13,7 +13,7 @@ var watchdogDrill = Verb{
 	Object: "node",
 	Check: func(op control.Operation) *control.Error {
 		if op.Confirm != op.Node {
-			return control.Usage("a watchdog test resets the machine, so it requires the node's name a second time: add --confirm %s", control.Cut(op.Node, 80))
+			return control.Usage("a watchdog test resets the machine, so it requires the node's name a second time: add --confirm %s", control.Truncate(op.Node, 80))
 		}
 		return nil
 	},

@@ -33,7 +33,7 @@ func TestChronicle(t *testing.T) {
 	l := control.NewEventLog(8)
 	kept := l.Tap()
 	ctx, cancel := context.WithCancel(t.Context())
-	l.History(control.Event{Time: time.UnixMilli(1000), Index: 4, Text: "from the log"})
+	l.AppendHistory(control.Event{Time: time.UnixMilli(1000), Index: 4, Text: "from the log"})
 	l.Append(control.Event{Time: time.UnixMilli(2000), Index: 7, Text: "web runs on node1"})
 	cancel()
 	if err := c.Run(ctx, kept); err != nil {

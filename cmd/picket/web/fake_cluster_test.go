@@ -157,7 +157,7 @@ func healthyCluster(nodes, groups int) *fakeCluster {
 		Attempts:     []control.FenceAttempt{{Device: "ipmi-1", Level: 1, Executor: "node3", Outcome: "off", TookMS: 412}},
 	}}
 	for i := range 60 {
-		s.History(control.Event{
+		s.AppendHistory(control.Event{
 			Time: ago(time.Duration(60-i) * 27 * time.Minute),
 			Kind: []string{"link", "group", "node"}[i%3],
 			Node: "node2",

@@ -265,7 +265,7 @@ func recoveredCluster() *fakeCluster {
 		nodeEvent(ago(18, 1000), "fence", "node1", reason.LostSilent, "age", "1s"),
 		groupRunsEvent(ago(18, 3600), "web", "node3"),
 	} {
-		s.History(e)
+		s.AppendHistory(e)
 	}
 	web, db := &s.status.Groups[0], &s.status.Groups[1]
 	web.Owner, web.Since, web.Resources[1].ID = "node3", ago(18, 3600), "systemd:haproxy"

@@ -138,3 +138,17 @@ func (f *Filesystem) Others(_ context.Context, listed bool) string {
 	}
 	return ""
 }
+
+func (f *Filesystem) setRefused(m mount) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.refused = m
+}
+
+// isRefused reports whether m is the mount recorded in f.refused. It also compares the device number, because
+// the kernel reuses mount IDs.
+func (f *Filesystem) isRefused(m mount) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.refused.id != 0 && f.refused.id == m.id && f.refused.deviceNumber() == m.deviceNumber()
+}

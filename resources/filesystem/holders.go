@@ -2,6 +2,7 @@ package filesystem
 
 import (
 	"bufio"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -149,4 +150,20 @@ func (s *holderSearch) hasMappedFile(maps string, sameNamespace bool) bool {
 		}
 	}
 	return false
+}
+
+// describeUsers formats holders and kernel uses as a comma-separated list that names at most maxListedUsers of
+// them.
+func describeUsers(list []holder, kernelUses []kernelUse) string {
+	var names []string
+	for _, h := range list {
+		names = append(names, h.String())
+	}
+	for _, p := range kernelUses {
+		names = append(names, p.String())
+	}
+	if more := len(names) - maxListedUsers; more > 0 {
+		names = append(names[:maxListedUsers], fmt.Sprintf("%d more", more))
+	}
+	return strings.Join(names, ", ")
 }

@@ -351,3 +351,89 @@ func TestRealReadOnly(t *testing.T) {
 	checkError(t, r.Start(timeoutContext(t, testTimeout), 2, false), "")
 	checkError(t, r.Stop(context.Background()), "")
 }
+
+// TestRealTypes checks each file system type that this machine can create and mount. The file system must
+// mount, pass read and write health checks, be released by a stop, and be rejected when configured as another
+// type.
+func TestRealTypes(t *testing.T) {
+	for fsType, x := range map[string]struct {
+		size         int64
+		args         []string
+		flags, other string
+	}{"ext3": {16 << 20, []string{"-q", "-F"}, "noatime,data=ordered", "xfs"}, "ext4": {16 << 20, []string{"-q", "-F"}, "noatime,data=ordered", "btrfs"},
+		"xfs": {320 << 20, []string{"-q", "-f"}, "noatime,nouuid", "ext4"}, "btrfs": {128 << 20, []string{"-q", "-f"}, "noatime,compress=lzo", "ext3"}} {
+		t.Run(fsType, func(t *testing.T) {
+			r, node, point := newLoopFilesystem(t, fsType, x.size, x.args, x.flags)
+			checkError(t, r.Start(timeoutContext(t, testTimeout), 1, false), "")
+			if !procMountsContains(t, node+" "+point+" "+fsType) && !(fsType == "ext3" && procMountsContains(t, node+" "+point+" ext4")) {
+				t.Fatal("not mounted")
+			}
+			checkError(t, r.Monitor(timeoutContext(t, testTimeout)), "")
+			checkError(t, r.MonitorDepth(timeoutContext(t, testTimeout), DepthWrite), "")
+			if list, _ := os.ReadDir(point); len(list) > 1 {
+				t.Errorf("the write test left something behind: %v", list)
+			}
+			if err := os.WriteFile(point+"/page", []byte("hello"), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			if f, err := os.Open(point + "/page"); err == nil {
+				holds := r.currentUsers(timeoutContext(t, testTimeout))
+				if !strings.Contains(holds, "file)") {
+					t.Errorf("the users of it are %q", holds)
+				}
+				f.Close()
+			}
+			startProcess(t, point, "sh", "-c", "echo; exec sleep 60")
+			checkError(t, r.Stop(timeoutContext(t, testTimeout)), "")
+			if procMountsContains(t, point) || r.sys.InUse(node) {
+				t.Fatal("the stop said that it is gone")
+			}
+			wrong := r.opt
+			wrong.Type, wrong.Flags = x.other, ""
+			w, err := r.WithOptions(wrong)
+			if err != nil {
+				t.Fatal(err)
+			}
+			checkError(t, w.Start(timeoutContext(t, testTimeout), 2, false), "contains no "+x.other)
+			checkError(t, r.Start(timeoutContext(t, testTimeout), 3, false), "")
+			if b, err := os.ReadFile(point + "/page"); string(b) != "hello" {
+				t.Errorf("%q, %v", b, err)
+			}
+			checkError(t, r.Stop(timeoutContext(t, testTimeout)), "")
+		})
+	}
+}
+
+// TestRealFsck checks a real e2fsck on a clean file system, on damage that it can repair, and on damage that
+// requires manual repair.
+func TestRealFsck(t *testing.T) {
+	r, node, point := newLoopExt4(t, "")
+	r.opt.Fsck = FsckPreen
+	if _, err := exec.LookPath("fsck.ext4"); err != nil {
+		t.Skip("needs fsck.ext4")
+	}
+	checkError(t, r.Start(timeoutContext(t, testTimeout), 1, false), "")
+	checkError(t, r.Stop(timeoutContext(t, testTimeout)), "")
+	damage := func(commands ...string) {
+		t.Helper()
+		for _, c := range commands {
+			if out, err := exec.Command("debugfs", "-w", "-R", c, node).CombinedOutput(); err != nil {
+				t.Skipf("needs debugfs: %v %s", err, out)
+			}
+		}
+	}
+	damage("ssv state 2", "ssv free_blocks_count 1") // The error flag forces a full check, which corrects the count.
+	checkError(t, r.Start(timeoutContext(t, testTimeout), 2, false), "")
+	if c, err := r.sys.Claim(node); err == nil {
+		t.Errorf("claimed while it is mounted: %v", c.fsType())
+	}
+	checkError(t, r.Stop(timeoutContext(t, testTimeout)), "")
+	if c, err := r.sys.Claim(node); err != nil || c.hasRecordedErrors() {
+		t.Errorf("fsck left the mark of an error: %v", err)
+	}
+	damage("ssv state 2", "clri <2>") // A missing root directory requires manual repair.
+	checkError(t, r.Start(timeoutContext(t, testTimeout), 3, false), "cannot repair automatically")
+	if procMountsContains(t, point) {
+		t.Error("it was mounted")
+	}
+}

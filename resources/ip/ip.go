@@ -15,10 +15,7 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/picket-ha/picket/consensus/ids"
-	"github.com/picket-ha/picket/consensus/reason"
 	"github.com/picket-ha/picket/resources"
 	"github.com/picket-ha/picket/resources/kind"
 )
@@ -54,17 +51,6 @@ const (
 	// DADOff disables the detection.
 	DADOff DAD = "off"
 )
-
-// After adding an IPv6 address, picket polls for its local route every localRoutePollInterval, for at most
-// localRouteTimeout.
-const (
-	localRoutePollInterval = 200 * time.Microsecond
-	localRouteTimeout      = time.Second
-)
-
-// dadPollInterval is the time between checks on an address whose duplicate address detection the kernel has not
-// finished.
-const dadPollInterval = 10 * time.Millisecond
 
 // Options configures a virtual IP.
 type Options struct {
@@ -235,223 +221,6 @@ func (a *Address) Close() error {
 	return a.ns.unref()
 }
 
-// Start adds the address to its interface and announces it. The first announcements are sent before Start
-// returns.
-//
-// Start first checks that no other machine has the address. Depending on Options.DAD, it either sends an ARP
-// probe (RFC 5227 2.1.1) or a neighbor solicitation (RFC 4862 5.4) and waits for Options.ProbeWait, or leaves
-// the check to the kernel. On a conflict it returns an error that names the other machine's hardware address,
-// and leaves nothing configured.
-//
-// If the address is already on the interface, Start adopts it, and logs a warning unless adopt is set or picket
-// added the address. Start rejects the machine's own address, because a stop would remove it. The epoch is
-// ignored, because neither protocol carries a fencing token.
-func (a *Address) Start(ctx context.Context, _ ids.Epoch, adopt bool) error {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.closed {
-		return errClosed
-	}
-	a.stopAnnouncing()
-	l, err := a.linkForStart()
-	if err != nil {
-		if !adopt {
-			a.recordForeignInterfaces(l)
-		}
-		return err
-	}
-	present, err := a.adoptExisting(l, adopt)
-	if err != nil {
-		return err
-	}
-	v, err := newAnnouncer(a, l)
-	if err != nil {
-		return err
-	}
-	if !present {
-		err = a.probeAndAdd(ctx, v, l)
-	}
-	if present && a.opt.Lifetime > 0 { // The existing address may have an infinite lifetime.
-		err = a.applyLifetime(ctx, l)
-	}
-	v.extendedAt = time.Now()
-	if err == nil {
-		if err = v.announce(); err != nil && !present {
-			err = errors.Join(err, a.remove(l.index, a.opt.Prefix.Bits()))
-		}
-	}
-	if err != nil {
-		v.close()
-		return err
-	}
-	a.markOwned(l)
-	v.start()
-	if present {
-		notify(v.checkNow) // An earlier daemon process or an administrator may have configured it differently.
-	}
-	a.announcerMu.Lock()
-	a.announcer = v
-	a.announcerMu.Unlock()
-	return nil
-}
-
-// markOwned records that this process has added or adopted the address on l.
-func (a *Address) markOwned(l link) {
-	a.announcerMu.Lock()
-	defer a.announcerMu.Unlock()
-	a.ownIfaces[l.index], a.ifindex, a.ifname = true, l.index, l.name
-}
-
-// probeAndAdd probes for the address, unless a recent Prepare found it free, and then adds it.
-func (a *Address) probeAndAdd(ctx context.Context, v *announcer, l link) error {
-	if free, former := a.awaitPreparation(ctx); !free {
-		v.preparedFormerMACs = former
-		if err := v.probe(ctx, a.opt.ProbeWait); err != nil {
-			return err
-		}
-	}
-	return a.addAndWait(ctx, v, l)
-}
-
-// addAndWait adds the address and waits until the kernel accepts packets for it.
-func (a *Address) addAndWait(ctx context.Context, v *announcer, l link) error {
-	if err := ctx.Err(); err != nil {
-		return fmt.Errorf("%s was not added to %s: %w", a.opt.Prefix, l.name, err)
-	}
-	if a.opt.Prefix.Addr().Is4() {
-		a.enablePromoteSecondaries(l.name)
-	}
-	all, err := a.ns.cache.get(sharedResultMaxAge)
-	if err != nil {
-		return fmt.Errorf("cannot list the addresses of this node: %w", err)
-	}
-	config := a.configFor(l, all)
-	a.markOwned(l)
-	if err := a.addWhenGranted(ctx, l, config); err != nil {
-		return err
-	}
-	if config.kernelDAD {
-		if err := a.waitForKernelDAD(ctx, v, l); err != nil {
-			return errors.Join(err, a.remove(l.index, a.opt.Prefix.Bits()))
-		}
-	}
-	a.waitForLocalRoute(ctx, l)
-	return nil
-}
-
-// waitForLocalRoute waits until the kernel delivers packets to a new IPv6 address. The kernel creates the local
-// route in a work queue after it has acknowledged the request: about 50 us later, or 100 ms later while
-// something else holds the configuration lock. If the address were announced earlier, clients' first packets
-// would be lost. After localRouteTimeout the start continues anyway, since announcements are repeated.
-func (a *Address) waitForLocalRoute(ctx context.Context, l link) {
-	addr := a.opt.Prefix.Addr()
-	if addr.Is4() {
-		return
-	}
-	t := time.NewTicker(localRoutePollInterval)
-	defer t.Stop()
-	for end := time.Now().Add(localRouteTimeout); !a.ns.hasLocalRoute(l, addr) && time.Now().Before(end); {
-		select {
-		case <-ctx.Done():
-			return
-		case <-t.C:
-		}
-	}
-}
-
-// waitForKernelDAD waits until the kernel has finished duplicate address detection for the new address. If the
-// kernel found a duplicate, picket sends its own probe to identify the other machine.
-func (a *Address) waitForKernelDAD(ctx context.Context, v *announcer, l link) error {
-	t := time.NewTicker(dadPollInterval)
-	defer t.Stop()
-	for {
-		found, err := a.ns.findAddrs(0, a.opt.Prefix.Addr())
-		if err != nil {
-			return err
-		}
-		i := slices.IndexFunc(found, func(f ifAddr) bool { return f.index == l.index })
-		switch {
-		case i < 0:
-			return fmt.Errorf("%s was removed from %s by another program during duplicate address detection", a.opt.Prefix, l.name)
-		case found[i].isUsable():
-			return nil
-		case found[i].flags&unix.IFA_F_DADFAILED != 0:
-			if err := v.probe(ctx, DefaultProbeWait); err != nil {
-				return err
-			}
-			return fmt.Errorf("%s is already in use by another machine on %s (reported by the kernel's duplicate address detection)",
-				a.opt.Prefix.Addr(), l.name)
-		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("duplicate address detection for %s on %s did not finish in time: %w", a.opt.Prefix.Addr(), l.name, ctx.Err())
-		case <-t.C:
-		}
-	}
-}
-
-// recordForeignInterfaces records, after a start that could not use its interface, on which other interfaces
-// this node has the address without picket having added it. The configuration may name the wrong interface for
-// an address that the machine has always had. The index of l is 0 if the configured interface does not exist.
-func (a *Address) recordForeignInterfaces(l link) {
-	found, err := a.ns.findAddrs(0, a.opt.Prefix.Addr())
-	if err != nil {
-		return // Stop reports this error.
-	}
-	clear(a.foreignIfaces)
-	for _, f := range found {
-		a.foreignIfaces[f.index] = f.index != l.index && !a.isOurs(f)
-	}
-}
-
-// adoptExisting reports whether the address is already on l and can be used as it is, and if so marks it as
-// owned. It removes an address that has the wrong prefix length or has not passed duplicate address detection,
-// so that the caller adds it again. It returns an error if the address is on another interface or is the
-// machine's own.
-func (a *Address) adoptExisting(l link, adopt bool) (bool, error) {
-	found, err := a.ns.findAddrs(0, a.opt.Prefix.Addr())
-	if err != nil {
-		return false, err
-	}
-	clear(a.foreignIfaces)
-	exists, ours := false, false // ours is set if picket added the address.
-	for _, f := range found {
-		switch {
-		case f.index != l.index:
-			a.foreignIfaces[f.index] = !a.isOurs(f)
-			return false, errors.New(a.wrongInterfaceMessage(f))
-		case !adopt && !a.isOurs(f) && a.isMachineAddress(f):
-			a.foreignIfaces[f.index] = true
-			return false, fmt.Errorf("%[1]s is already on interface %[2]s of this node, but picket did not add it: "+
-				"remove it (ip addr del %[1]s dev %[2]s) and delete it from this node's network configuration, "+
-				"or correct the address in the cluster configuration",
-				f.prefix(), l.name)
-		case f.bits != a.opt.Prefix.Bits():
-			a.log.Warn("the virtual IP is present with a different prefix length; adding it again",
-				"code", reason.VIPReconfigured, "found", f.bits)
-			if err := a.remove(f.index, f.bits); err != nil {
-				return false, err
-			}
-		case !f.isUsable():
-			a.log.Warn("the virtual IP is present but has not passed duplicate address detection; adding it again",
-				"code", reason.VIPReconfigured)
-			if err := a.remove(f.index, f.bits); err != nil {
-				return false, err
-			}
-		default:
-			exists, ours = true, adopt || a.isOurs(f)
-		}
-	}
-	if exists {
-		if !ours {
-			a.log.Warn("the virtual IP is already on the interface and is now managed by picket; make sure that nothing else configures it at boot",
-				"code", reason.ResourceAlreadyActive)
-		}
-		a.markOwned(l)
-	}
-	return exists, nil
-}
-
 // isMachineAddress reports whether f is the machine's own address, meaning that its interface has no other
 // address of that family apart from link-local ones. Removing it would disconnect the machine. The result is
 // also true if the addresses cannot be listed.
@@ -469,50 +238,6 @@ func (a *Address) isMachineAddress(f ifAddr) bool {
 		}
 	}
 	return true
-}
-
-// Monitor checks that the interface exists and is up, and that it has the address in a usable state. If another
-// program has removed the address, Monitor restores it (see repair.go). A lost carrier is not a failure of the
-// address, because only the leader knows whether another node has better connectivity.
-func (a *Address) Monitor(ctx context.Context) error {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.closed {
-		return errClosed
-	}
-	maxAge := a.ns.cache.monitorMaxAge()
-	l, err := a.usableLink(maxAge)
-	if err != nil {
-		return err
-	}
-	if maxAge > 0 && a.checkAddress(l, maxAge) == nil {
-		return nil
-	}
-	return a.checkViaAnnouncer(ctx, a.checkAddress(l, 0)) // The address may be newer than the cached list.
-}
-
-// checkAddress returns an error if the address is missing from l or has failed duplicate address detection. It
-// accepts a cached address list up to maxAge old.
-func (a *Address) checkAddress(l link, maxAge time.Duration) error {
-	found, err := a.ns.findAddrs(maxAge, a.opt.Prefix.Addr())
-	if err != nil {
-		return err
-	}
-	for _, f := range found {
-		if f.index != l.index || f.bits != a.opt.Prefix.Bits() {
-			continue
-		}
-		if f.flags&unix.IFA_F_DADFAILED != 0 {
-			return a.duplicateError(l)
-		}
-		return nil
-	}
-	return fmt.Errorf("%s is no longer on %s", a.opt.Prefix, l.name)
-}
-
-func (a *Address) duplicateError(l link) error {
-	return fmt.Errorf("%s on %s is unusable because another machine has the address (duplicate address detection failed)",
-		a.opt.Prefix, l.name)
 }
 
 // Announce sends a burst of announcements in the background, which is needed after a partition heals or a link
@@ -544,21 +269,6 @@ func (a *Address) stopAnnouncing() {
 	if v != nil {
 		v.stop()
 	}
-}
-
-// linkForStart is like usableLink, but also requires a carrier and rejects a bridge port.
-func (a *Address) linkForStart() (link, error) {
-	l, err := a.usableLink(startLinkMaxAge)
-	if err != nil || !l.carrier {
-		l, err = a.usableLink(0) // The link may have just come back.
-	}
-	switch {
-	case err != nil:
-		return l, err
-	case !l.carrier:
-		return l, fmt.Errorf("%s has no carrier", l.name)
-	}
-	return l, a.checkBridgePort(l)
 }
 
 // usableLink looks up the configured interface. It returns an error if the interface is missing or down, or if

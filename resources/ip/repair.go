@@ -80,7 +80,7 @@ func (a *Address) triggerCheck() {
 
 // isInPlace reports whether found, which comes from a list read at since, shows the address on the interface to
 // which it was added. It also returns true if the address is not started or was started after since, because
-// the list then says nothing about it.
+// the list then proves nothing about it.
 func (a *Address) isInPlace(found []ifAddr, since time.Time) bool {
 	a.announcerMu.Lock()
 	defer a.announcerMu.Unlock()

@@ -1,19 +1,14 @@
 package filesystem
 
 import (
-	"bufio"
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
-
-	"github.com/picket-ha/picket/consensus/launcher"
 )
 
 // kernelUse is something other than a process that keeps a file system busy: a swap file on it, a loop device
@@ -113,89 +108,4 @@ func (k *kernel) Unpin(p kernelUse) error {
 		return unix.IoctlSetInt(fd, unix.LOOP_CLR_FD, 0)
 	}
 	return errors.New("picket cannot remove this kind of use")
-}
-
-// parseCgroup returns the path in the unified hierarchy, which follows "0::", from the contents of
-// /proc/PID/cgroup (cgroups(7)).
-func parseCgroup(text string) string {
-	for line := range strings.Lines(text) {
-		if p, ok := strings.CutPrefix(strings.TrimSuffix(line, "\n"), "0::"); ok {
-			return p
-		}
-	}
-	return ""
-}
-
-// cgroupProtectionReason returns the reason why the cgroup group must not be killed as a whole, or "" if it may
-// be. The other arguments are the cgroups of picket and of process 1.
-func cgroupProtectionReason(group, picketGroup, initGroup string) string {
-	contains := func(inner string) bool { return inner == group || strings.HasPrefix(inner, group+"/") }
-	switch {
-	case group == "" || group == "/":
-		return "the process is in the root cgroup or in none"
-	case !strings.HasPrefix(group, "/") || strings.Contains(group+"/", "/../"):
-		return "the process's cgroup is not visible to picket"
-	case contains(picketGroup), strings.HasPrefix(filepath.Base(group), launcher.Unit):
-		return "the cgroup contains picket itself"
-	case contains(initGroup):
-		return "the cgroup contains process 1"
-	case strings.HasSuffix(group, ".slice"):
-		return "the cgroup is a slice that contains other units"
-	}
-	return ""
-}
-
-func (*kernel) KillGroup(pid int, points []string, devs []devno) (string, error) {
-	read := func(who string) string {
-		text, _ := os.ReadFile("/proc/" + who + "/cgroup")
-		return parseCgroup(string(text))
-	}
-	group := read(strconv.Itoa(pid))
-	if why := cgroupProtectionReason(group, read("self"), read("1")); why != "" {
-		return "", errors.New(why)
-	}
-	root, err := cgroupRoot()
-	if err != nil {
-		return "", err
-	}
-	// The PID may have been reused, so check the process again, as before every signal.
-	if newHolderSearch(points, devs).usageBy(pid) == "" || read(strconv.Itoa(pid)) != group {
-		return "", unix.ESRCH
-	}
-	// cgroup.kill (Linux 5.14) kills all processes at once, including those that are being forked.
-	if err := os.WriteFile(filepath.Join(root, group, "cgroup.kill"), []byte("1"), 0); err != nil {
-		return "", err
-	}
-	return group, nil
-}
-
-// cgroupRoot returns the mount point of the unified cgroup hierarchy, which is not always /sys/fs/cgroup.
-func cgroupRoot() (string, error) {
-	text, err := os.Open("/proc/self/mountinfo")
-	if err != nil {
-		return "", err
-	}
-	defer text.Close()
-	for sc := bufio.NewScanner(text); sc.Scan(); {
-		if table, err := parseMounts(sc.Text() + "\n"); err == nil && len(table) == 1 && table[0].fsType == "cgroup2" && table[0].root == "/" {
-			return table[0].point, nil
-		}
-	}
-	return "", errors.New("the unified cgroup hierarchy is not mounted")
-}
-
-// describeUsers formats holders and kernel uses as a comma-separated list that names at most maxListedUsers of
-// them.
-func describeUsers(list []holder, kernelUses []kernelUse) string {
-	var names []string
-	for _, h := range list {
-		names = append(names, h.String())
-	}
-	for _, p := range kernelUses {
-		names = append(names, p.String())
-	}
-	if more := len(names) - maxListedUsers; more > 0 {
-		names = append(names[:maxListedUsers], fmt.Sprintf("%d more", more))
-	}
-	return strings.Join(names, ", ")
 }

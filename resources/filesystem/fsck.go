@@ -5,13 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
 	"time"
-	"unsafe"
 
 	"golang.org/x/sys/unix"
 
@@ -28,21 +26,8 @@ const (
 	FsckPreen = "preen"
 )
 
-// These are the depths that MonitorDepth distinguishes. They match the OCF_CHECK_LEVEL values of the OCF agent
-// Filesystem.
-const (
-	// DepthRead reads a block from the device, as Monitor always does.
-	DepthRead = 10
-	// DepthWrite also writes a block to the file system.
-	DepthWrite = 20
-)
-
-const (
-	blockLen = 4096
-	// maxFsckOutput is the number of bytes kept from the end of fsck's output.
-	maxFsckOutput      = 400
-	devicePollInterval = 100 * time.Millisecond
-)
+// maxFsckOutput is the number of bytes kept from the end of fsck's output.
+const maxFsckOutput = 400
 
 // preenableTypes are the file system types whose fsck can repair automatically. By design, fsck.xfs and
 // fsck.btrfs do nothing.
@@ -60,27 +45,6 @@ func CheckFsck(policy, fsType string) error {
 			"fsck preen supports only ext2, ext3 and ext4, not %s", fsType)
 	}
 	return nil
-}
-
-// waitForDevice waits for the configured device to appear, and returns its number and resolved path. It waits
-// at most Options.DeviceWait, and at most half of the time left in ctx, because another node may have the
-// device and can be tried next.
-func (f *Filesystem) waitForDevice(ctx context.Context) (devno, string, error) {
-	wait := f.opt.DeviceWait
-	if end, ok := ctx.Deadline(); ok {
-		wait = min(wait, time.Until(end)/2)
-	}
-	for until := time.Now().Add(wait); ; {
-		dev, node, err := f.sys.Device(devicePath(f.opt.Device))
-		if !errors.Is(err, os.ErrNotExist) || !time.Now().Before(until) {
-			return dev, node, err
-		}
-		select {
-		case <-ctx.Done():
-			return dev, node, err
-		case <-time.After(min(devicePollInterval, max(time.Until(until), time.Millisecond))):
-		}
-	}
 }
 
 // runFsck runs the check that Options.Fsck requests, unless the mount is read-only. It waits for the program to
@@ -150,70 +114,4 @@ func (t *tailBuffer) String() string {
 		}
 		return r
 	}, string(bytes.ToValidUTF8(t.buf, nil)))), " ")
-}
-
-// MonitorDepth is like Monitor, but at DepthWrite or above it also writes a block to the file system, syncs it
-// and removes it, unless the mount is read-only. A full file system is logged but is not a failure, because it
-// would be just as full on another node.
-func (f *Filesystem) MonitorDepth(ctx context.Context, depth int) error {
-	ctx, cancel := withMonitorDeadline(ctx)
-	defer cancel()
-	return f.checks.run(ctx, "health check of "+f.opt.Mount, func(ctx context.Context) error {
-		if err := f.monitor(ctx); err != nil || depth < DepthWrite || f.flags&unix.MS_RDONLY != 0 {
-			return err
-		}
-		f.checks.setStep("write and fsync(2)")
-		err := f.sys.WriteTest(f.opt.Mount)
-		switch {
-		case errors.Is(err, unix.ENOSPC), errors.Is(err, unix.EDQUOT):
-			f.log.Warn("the file system is full: the write test could not write a block", "code", reason.FilesystemFull)
-		case err != nil:
-			return fmt.Errorf("cannot write to %s: %w; see dmesg", f.opt.Mount, err)
-		}
-		return ctx.Err()
-	})
-}
-
-// alignedBlock returns a buffer of blockLen bytes whose address is a multiple of blockLen, as O_DIRECT
-// requires.
-func alignedBlock() []byte {
-	b := make([]byte, 2*blockLen)
-	skip := (blockLen - int(uintptr(unsafe.Pointer(&b[0]))%blockLen)) % blockLen
-	return b[skip : skip+blockLen]
-}
-
-func (*kernel) ReadTest(node string) error {
-	fd, err := unix.Open(node, unix.O_RDONLY|unix.O_DIRECT|unix.O_CLOEXEC, 0)
-	if errors.Is(err, unix.EINVAL) {
-		return nil // The device does not support direct I/O, and a buffered read would only test the page cache.
-	}
-	if err != nil {
-		return err
-	}
-	defer unix.Close(fd)
-	if _, err := unix.Pread(fd, alignedBlock(), 0); err != nil && !errors.Is(err, unix.EINVAL) {
-		return err
-	}
-	return nil
-}
-
-func (*kernel) WriteTest(point string) error {
-	// An unnamed file leaves nothing behind, even if the test is interrupted.
-	fd, err := unix.Open(point, unix.O_TMPFILE|unix.O_WRONLY|unix.O_CLOEXEC, 0o600)
-	if errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.EISDIR) {
-		name := filepath.Join(point, ".picket-write-test")
-		if err := unix.Unlink(name); err != nil && !errors.Is(err, unix.ENOENT) {
-			return err
-		}
-		fd, err = unix.Open(name, unix.O_CREAT|unix.O_EXCL|unix.O_NOFOLLOW|unix.O_WRONLY|unix.O_CLOEXEC, 0o600)
-		defer func() { _ = unix.Unlink(name) }()
-	}
-	if err != nil {
-		return err
-	}
-	defer unix.Close(fd)
-	if _, err := unix.Write(fd, make([]byte, blockLen)); err != nil {
-		return err
-	}
-	return unix.Fsync(fd)
 }

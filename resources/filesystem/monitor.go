@@ -1,0 +1,158 @@
+package filesystem
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"time"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/picket-ha/picket/consensus/reason"
+)
+
+// These are the depths that MonitorDepth distinguishes. They match the OCF_CHECK_LEVEL values of the OCF agent
+// Filesystem.
+const (
+	// DepthRead reads a block from the device, as Monitor always does.
+	DepthRead = 10
+	// DepthWrite also writes a block to the file system.
+	DepthWrite = 20
+)
+
+// defaultMonitorTimeout bounds a health check whose context has no deadline.
+const defaultMonitorTimeout = 5 * time.Second
+
+// blockLen is the size of the block that a health check reads or writes.
+const blockLen = 4096
+
+// Monitor checks that the device is mounted on the mount point, that the kernel has not made it read-only after
+// an error, that statfs(2) succeeds, that its root directory can be opened, and that a block can be read from
+// the disk, bypassing the page cache.
+func (f *Filesystem) Monitor(ctx context.Context) error { return f.MonitorDepth(ctx, 0) }
+
+// MonitorDepth is like Monitor, but at DepthWrite or above it also writes a block to the file system, syncs it
+// and removes it, unless the mount is read-only. A full file system is logged but is not a failure, because it
+// would be just as full on another node.
+func (f *Filesystem) MonitorDepth(ctx context.Context, depth int) error {
+	ctx, cancel := withMonitorDeadline(ctx)
+	defer cancel()
+	return f.checks.run(ctx, "health check of "+f.opt.Mount, func(ctx context.Context) error {
+		if err := f.monitor(ctx); err != nil || depth < DepthWrite || f.flags&unix.MS_RDONLY != 0 {
+			return err
+		}
+		f.checks.setStep("write and fsync(2)")
+		err := f.sys.WriteTest(f.opt.Mount)
+		switch {
+		case errors.Is(err, unix.ENOSPC), errors.Is(err, unix.EDQUOT):
+			f.log.Warn("the file system is full: the write test could not write a block", "code", reason.FilesystemFull)
+		case err != nil:
+			return fmt.Errorf("cannot write to %s: %w; see dmesg", f.opt.Mount, err)
+		}
+		return ctx.Err()
+	})
+}
+
+// withMonitorDeadline applies defaultMonitorTimeout to ctx if it has no deadline.
+func withMonitorDeadline(ctx context.Context) (context.Context, context.CancelFunc) {
+	if _, ok := ctx.Deadline(); ok {
+		return ctx, func() {}
+	}
+	return context.WithTimeout(ctx, defaultMonitorTimeout)
+}
+
+func (f *Filesystem) monitor(ctx context.Context) error {
+	if f.isRemote() {
+		return f.monitorRemote(ctx)
+	}
+	table, err := f.sys.Mounts()
+	if err != nil {
+		return err
+	}
+	d, err := f.currentDevice(table)
+	if err != nil {
+		return fmt.Errorf("device %s has disappeared: %w", f.opt.Device, err)
+	}
+	if err := f.verifyMount(table, d.dev); err != nil {
+		return err
+	}
+	f.checks.setStep("statfs(2)")
+	if err := f.sys.Probe(f.opt.Mount); err != nil {
+		return fmt.Errorf("%s does not respond: %w", f.opt.Mount, err)
+	}
+	f.checks.setStep("read(2) of the device")
+	if err := f.sys.ReadTest(d.node); err != nil {
+		return fmt.Errorf("cannot read device %s of %s: %w; see dmesg", f.opt.Device, f.opt.Mount, err)
+	}
+	f.refreshClaim(ctx)
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	return f.checkReservation(ctx)
+}
+
+// verifyMount returns an error unless table shows dev mounted on the mount point, in full and without a failure
+// that made it unwritable.
+func (f *Filesystem) verifyMount(table []mount, dev devno) error {
+	at := topMount(table, f.opt.Mount)
+	switch {
+	case at == nil:
+		return fmt.Errorf("%s is not mounted", f.opt.Mount)
+	case !at.isOfDevice(dev):
+		return fmt.Errorf("%s is mounted instead of %s on %s", at.source, f.opt.Device, f.opt.Mount)
+	case at.root != "/" && at.dev.major != 0:
+		return fmt.Errorf("only the directory %s of %s is mounted on %s", at.root, f.opt.Device, f.opt.Mount)
+	}
+	t := at.unwritableOption()
+	if t == "shutdown" || t != "" && f.flags&unix.MS_RDONLY == 0 {
+		return fmt.Errorf("%s is no longer writable (%s in the mount table), which usually follows a disk or file system error: "+
+			"see dmesg, and run fsck while no node has it mounted", f.opt.Mount, t)
+	}
+	return nil
+}
+
+// alignedBlock returns a buffer of blockLen bytes whose address is a multiple of blockLen, as O_DIRECT
+// requires.
+func alignedBlock() []byte {
+	b := make([]byte, 2*blockLen)
+	skip := (blockLen - int(uintptr(unsafe.Pointer(&b[0]))%blockLen)) % blockLen
+	return b[skip : skip+blockLen]
+}
+
+func (*kernel) ReadTest(node string) error {
+	fd, err := unix.Open(node, unix.O_RDONLY|unix.O_DIRECT|unix.O_CLOEXEC, 0)
+	if errors.Is(err, unix.EINVAL) {
+		return nil // The device does not support direct I/O, and a buffered read would only test the page cache.
+	}
+	if err != nil {
+		return err
+	}
+	defer unix.Close(fd)
+	if _, err := unix.Pread(fd, alignedBlock(), 0); err != nil && !errors.Is(err, unix.EINVAL) {
+		return err
+	}
+	return nil
+}
+
+func (*kernel) WriteTest(point string) error {
+	// An unnamed file leaves nothing behind, even if the test is interrupted.
+	fd, err := unix.Open(point, unix.O_TMPFILE|unix.O_WRONLY|unix.O_CLOEXEC, 0o600)
+	if errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.EISDIR) {
+		name := filepath.Join(point, ".picket-write-test")
+		if err := unix.Unlink(name); err != nil && !errors.Is(err, unix.ENOENT) {
+			return err
+		}
+		fd, err = unix.Open(name, unix.O_CREAT|unix.O_EXCL|unix.O_NOFOLLOW|unix.O_WRONLY|unix.O_CLOEXEC, 0o600)
+		defer func() { _ = unix.Unlink(name) }()
+	}
+	if err != nil {
+		return err
+	}
+	defer unix.Close(fd)
+	if _, err := unix.Write(fd, make([]byte, blockLen)); err != nil {
+		return err
+	}
+	return unix.Fsync(fd)
+}

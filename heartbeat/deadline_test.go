@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// TestNextDeadline: where nothing happens, nothing that is believed changes before the moment that Next tells.
+// TestNextDeadline checks that, without further events, no link or peer changes state before the time that
+// NextDeadline returns.
 func TestNextDeadline(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	cfg := Config{Interval: 10, Warn: 25, Dead: 50}
@@ -34,7 +35,7 @@ func TestNextDeadline(t *testing.T) {
 		d.Tick(now)
 		before, end := states(now), d.NextDeadline(now)
 		if end == now {
-			end = now + 3*cfg.Dead // never
+			end = now + 3*cfg.Dead // no deadline: nothing may ever change
 		}
 		for at := now; at < end; at++ {
 			if !slices.Equal(states(at), before) {

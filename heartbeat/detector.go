@@ -8,61 +8,66 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// Detector follows every link of one node. All times it is given are readings of one monotonic
-// clock whose zero is arbitrary. It is not safe for concurrent use.
+// Detector tracks the state of every link of one node. All times passed to it are readings of a single
+// monotonic clock with an arbitrary origin. It is not safe for concurrent use.
 //
-// A link becomes up by an accepted beat and by nothing else; it becomes late and dead by silence
-// or, at once, by the loss of the NIC's carrier.
+// Only an accepted heartbeat brings a link up. A link becomes late and then dead when heartbeats stop arriving,
+// and becomes dead immediately when its NIC loses carrier.
 type Detector struct {
-	cfg             Config
-	startedAt       time.Duration // silence of strangers counts from here
-	discountedUntil time.Duration // up to here the observer's own lateness is counted
-	lastGraceAt     time.Duration // when lateness last left every peer time to be read
-	links           []*linkRecord // sorted by path
-	peers           []*peerStatus // sorted by name
-	downNICs        []downNIC     // interfaces without carrier, sorted by name
+	cfg Config
+	// startedAt is the time from which the silence of peers that never sent a heartbeat is measured. Stalls of
+	// the observer move it forward.
+	startedAt       time.Duration
+	discountedUntil time.Duration // discountedUntil is the end of the latest stall that has been discounted.
+	// lastGraceAt is when DiscountStall last gave the peers time for their queued heartbeats to be read.
+	lastGraceAt time.Duration
+	links       []*linkRecord // sorted by path
+	peers       []*peerStatus // sorted by name
+	downNICs    []downNIC     // interfaces without carrier, sorted by name
 }
 
+// linkRecord is the detector's state for one link.
 type linkRecord struct {
 	Path
-	state       LinkState     // as of the last event; silence since then is added on reading
-	reported    LinkState     // as last told by Tick
-	silentSince time.Duration // silence counts from here: the last beat, moved by the own lateness since
-	lastBeatAt  time.Duration // the last beat
+	state       LinkState     // as of the last event; stateAt adds the silence since then
+	reported    LinkState     // state that Tick last reported
+	silentSince time.Duration // lastBeatAt, moved forward by the observer's stalls
+	lastBeatAt  time.Duration // valid only if hasBeat is set
 	hasBeat     bool
-	prevState   LinkState     // the state before silence last changed it
-	degradedAt  time.Duration // when silence last changed it
-	canRevert   bool          // was and fell are set
-	noCarrier   bool          // dead because of the carrier, whatever was heard
+	prevState   LinkState     // state before silence last changed it
+	degradedAt  time.Duration // when silence last changed the state
+	canRevert   bool          // prevState and degradedAt are valid
+	noCarrier   bool          // dead because the NIC lost carrier
 }
 
+// peerStatus is the detector's state for one peer, across all of its links.
 type peerStatus struct {
 	name        ids.Node
 	hasBeat     bool
 	lastBeatAt  time.Duration
-	silentSince time.Duration // as in link
+	silentSince time.Duration // lastBeatAt, moved forward by the observer's stalls
 	lastBeat    Beat
 }
 
+// downNIC is a local interface that has no carrier.
 type downNIC struct {
 	name  string
 	since time.Duration
 }
 
-// NewDetector returns a detector of the given paths. Links begin as late: nothing was heard yet,
-// and nothing is dead before cfg.Dead has passed.
+// NewDetector returns a Detector for the given paths. Links start in LinkLate, because no heartbeat has arrived
+// yet, and silence does not make any of them dead before cfg.Dead has elapsed.
 func NewDetector(cfg Config, now time.Duration, paths []Path) *Detector {
 	d := &Detector{cfg: cfg, startedAt: now, discountedUntil: now, lastGraceAt: now - cfg.Dead}
 	d.SetPaths(now, paths)
 	return d
 }
 
-// SetConfig replaces the timings.
+// SetConfig replaces the timing configuration.
 func (d *Detector) SetConfig(cfg Config) { d.cfg = cfg }
 
-// SetPaths replaces the set of links. What is known of a link that stays is kept; a new link
-// begins as late, or as dead if its NIC has no carrier. Duplicates are dropped and at most
-// MaxPaths are watched.
+// SetPaths replaces the set of monitored links. Links that remain keep their state. A new link starts in
+// LinkLate, or in LinkDead if its NIC has no carrier. Duplicate paths and paths beyond MaxPaths are ignored.
 func (d *Detector) SetPaths(now time.Duration, paths []Path) {
 	paths = slices.Clone(paths)
 	slices.SortFunc(paths, Path.Compare)
@@ -91,8 +96,9 @@ func (d *Detector) SetPaths(now time.Duration, paths []Path) {
 	d.links, d.peers = links, peers
 }
 
-// RecordBeat takes in a beat that came in on the local interface iface and that a Judge accepted: nothing else may change
-// what is believed alive. It reports whether the beat came over a link that is watched.
+// RecordBeat records a heartbeat that arrived on the local interface iface, and reports whether it arrived on a
+// monitored link. The caller must pass only heartbeats that a ReplayFilter has accepted, because no other
+// packet shows that its sender is alive.
 func (d *Detector) RecordBeat(now time.Duration, iface string, b Beat) bool {
 	l := d.findLink(Path{Peer: b.From, Interface: iface})
 	p := d.findPeer(b.From)
@@ -111,8 +117,8 @@ func (d *Detector) RecordBeat(now time.Duration, iface string, b Beat) bool {
 	return true
 }
 
-// SetCarrier tells that a NIC lost or regained its carrier. Loss kills the NIC's links at once;
-// return alone revives nothing: they wait for a beat.
+// SetCarrier records that a NIC has lost or regained carrier. A loss makes all links of the NIC dead
+// immediately. When the carrier returns, each link stays dead until a heartbeat arrives on it.
 func (d *Detector) SetCarrier(now time.Duration, iface string, up bool) {
 	i, found := slices.BinarySearchFunc(d.downNICs, iface, func(n downNIC, s string) int {
 		return cmp.Compare(n.name, s)
@@ -133,11 +139,15 @@ func (d *Detector) SetCarrier(now time.Duration, iface string, up bool) {
 	}
 }
 
-// DiscountStall tells that the observer itself ran late by the given time. It heard nothing while it did not run, so that time
-// counts as nobody's silence, and what was concluded from it is taken back. Packets that wait in the sockets need a
-// moment to be read: once per Dead, every peer has half an interval left at least. Two reports of one pause count once.
-// Call it before Tick whenever the caller's own loop did not run when it should have. Times of zero or less change
-// nothing.
+// DiscountStall records that the observer itself did not run for the given duration, ending at now. The
+// observer could not read heartbeats during the stall, so that time does not count as silence of any peer, and
+// state changes that Tick derived from it are reverted.
+//
+// Packets that are queued in the sockets take a moment to be read. At most once per Config.Dead, DiscountStall
+// therefore also ensures that every peer has at least half an interval left before it counts as dead.
+//
+// Call DiscountStall before Tick whenever the caller's loop has run late. Overlapping reports of the same stall
+// count once, and a duration of zero or less has no effect.
 func (d *Detector) DiscountStall(now, stall time.Duration) {
 	discount := now - max(now-stall, d.discountedUntil)
 	if stall <= 0 || discount <= 0 {
@@ -167,8 +177,8 @@ func (d *Detector) DiscountStall(now, stall time.Duration) {
 	}
 }
 
-// Tick returns the transitions since the last call, sorted by peer and interface. A link that
-// changed and changed back in between is not among them.
+// Tick returns the link state changes since the previous call, sorted by peer and interface. It omits a link
+// that changed state and changed back between the two calls.
 func (d *Detector) Tick(now time.Duration) []Change {
 	var out []Change
 	for _, l := range d.links {
@@ -185,7 +195,8 @@ func (d *Detector) Tick(now time.Duration) []Change {
 	return out
 }
 
-// NextDeadline is the earliest time after now at which silence alone changes the state of a link or a peer; now if none does.
+// NextDeadline returns the earliest time after now at which continued silence may change the state of a link or
+// peer. It returns now if there is no such time.
 func (d *Detector) NextDeadline(now time.Duration) time.Duration {
 	next := now
 	consider := func(base, silence time.Duration) {
@@ -203,7 +214,7 @@ func (d *Detector) NextDeadline(now time.Duration) time.Duration {
 	return next
 }
 
-// Peer returns what is known of one peer. A peer without any path has Total 0 and is silent.
+// Peer returns the current view of one peer. A peer without any path has a Total of 0 and is silent.
 func (d *Detector) Peer(now time.Duration, name ids.Node) PeerView {
 	v := PeerView{Peer: name, Age: -1, Quiet: -1, Silent: true}
 	for _, l := range d.links {
@@ -221,7 +232,8 @@ func (d *Detector) Peer(now time.Duration, name ids.Node) PeerView {
 	}
 	p := d.findPeer(name)
 	if p == nil || !p.hasBeat {
-		// Carrier loss right after the start must not make a stranger lost before Dead.
+		// A carrier loss just after startup must not make a peer that has not yet sent a heartbeat silent
+		// before Dead has elapsed.
 		v.Silent = v.Silent && now-d.startedAt > d.cfg.Dead
 		return v
 	}
@@ -229,7 +241,7 @@ func (d *Detector) Peer(now time.Duration, name ids.Node) PeerView {
 	return v
 }
 
-// Peers returns the view of every peer that has a path, sorted by name.
+// Peers returns the views of all peers that have a path, sorted by name.
 func (d *Detector) Peers(now time.Duration) []PeerView {
 	out := make([]PeerView, 0, len(d.peers))
 	for _, p := range d.peers {
@@ -238,7 +250,7 @@ func (d *Detector) Peers(now time.Duration) []PeerView {
 	return out
 }
 
-// Links returns the view of every link, sorted by peer and interface.
+// Links returns the views of all links, sorted by peer and interface.
 func (d *Detector) Links(now time.Duration) []LinkView {
 	out := make([]LinkView, 0, len(d.links))
 	for _, l := range d.links {
@@ -247,7 +259,7 @@ func (d *Detector) Links(now time.Duration) []LinkView {
 	return out
 }
 
-// stateAt is the state of a link with the silence up to now counted in.
+// stateAt returns the state of l, taking into account its silence up to now.
 func (d *Detector) stateAt(now time.Duration, l *linkRecord) LinkState {
 	if l.state == LinkDead {
 		return LinkDead
@@ -261,6 +273,7 @@ func (d *Detector) stateAt(now time.Duration, l *linkRecord) LinkState {
 	return l.state
 }
 
+// age returns the time since the link's last heartbeat, or -1 if there has been none.
 func (l *linkRecord) age(now time.Duration) time.Duration {
 	if !l.hasBeat {
 		return -1
@@ -268,8 +281,10 @@ func (l *linkRecord) age(now time.Duration) time.Duration {
 	return max(now-l.lastBeatAt, 0)
 }
 
-// confirmCarrierDown reports whether a beat from a NIC without carrier had only waited in the socket's buffer. Beyond Warn it
-// cannot have: then the news of the carrier's return was lost.
+// confirmCarrierDown is called when a heartbeat arrives on iface, and reports whether the NIC should still be
+// treated as having no carrier. Within Warn of the carrier loss, the heartbeat may merely have been queued in
+// the socket. After that, the notification of the carrier's return must have been lost, so confirmCarrierDown
+// marks the carrier as up.
 func (d *Detector) confirmCarrierDown(now time.Duration, iface string) bool {
 	n := d.findDownNIC(iface)
 	if n == nil {

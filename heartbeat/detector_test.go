@@ -13,12 +13,12 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// scenario is one detector under test and the processes of its peers. Its verbs:
+// scenario runs the scripts in testdata/scenarios against one receiver. The commands are:
 //
-//	new [interval= warn= dead=] PEER/IFACE...      a detector whose session is 1000
-//	at DURATION                                    moves the clock
+//	new [interval= warn= dead=] PEER/IFACE...     create a receiver with session 1000
+//	at DURATION                                   set the clock
 //	beat FROM IFACE seq=N [session= boot= start= echo= gen= silent=]
-//	beats FROM IFACE from=D until=D every=D ...    a series; seq is the time in ms, with Tick at each
+//	beats FROM IFACE from=D until=D every=D ...   send a series, with seq equal to the time in ms, and tick after each
 //	carrier IFACE up|down / late DURATION / paths PEER/IFACE... / config dead=
 //	tick / peer NAME / peers / links / echo NAME
 type scenario struct {
@@ -27,10 +27,10 @@ type scenario struct {
 	now      time.Duration
 }
 
-// ownSession is the session of the stories' observer.
+// ownSession is the session of the receiver in the scenarios.
 const ownSession = 1000
 
-// receiver is what hears in a node: a Judge that judges each beat, and a Detector behind it.
+// receiver is the receiving side of a node: a ReplayFilter in front of a Detector.
 type receiver struct {
 	*Detector
 	filter *ReplayFilter
@@ -67,6 +67,7 @@ func (e *receiver) Receive(now time.Duration, iface string, b Beat) Verdict {
 	return v
 }
 
+// TestScenarios checks the filter and the detector against the expected output in testdata/scenarios.
 func TestScenarios(t *testing.T) {
 	datadriven.Walk(t, "testdata/scenarios", func(t *testing.T, path string) {
 		w := &scenario{cfg: Config{Interval: 200 * time.Millisecond, Warn: 500 * time.Millisecond, Dead: time.Second}}
@@ -146,7 +147,7 @@ func (w *scenario) sendBeats(t *testing.T, out *strings.Builder, args []string) 
 	w.now = until
 }
 
-// parseBeat builds a beat. Sequences are written in milliseconds.
+// parseBeat builds a heartbeat from the arguments of a command. Scripts give sequence numbers in milliseconds.
 func (w *scenario) parseBeat(t *testing.T, args []string) Beat {
 	b := Beat{From: ids.Node(args[0]), Boot: "boot1", Start: 1, Session: 2000, Echo: ownSession}
 	num := func(name string, to *uint64) {

@@ -9,52 +9,57 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// NICFacts is what the kernel says of one local NIC that carries a link.
+// NICFacts is the kernel's view of a local NIC that carries a link.
 type NICFacts struct {
-	// Known is false until the kernel was asked; then nothing is concluded from the rest.
+	// Known is false until the kernel has been queried. Until then, the other fields are ignored.
 	Known                bool
 	Present, Up, Carrier bool
-	// HasAddr says that the link's address is on the NIC now.
+	// HasAddr is set if the link's address is currently assigned to the NIC.
 	HasAddr bool
-	// Conflict is the MAC of another machine that lately used the link's address; "": none.
+	// Conflict is the MAC address of another machine that recently used the link's address, or empty if there
+	// is none.
 	Conflict string
 }
 
-// What TCP does on a link, for LinkFacts.
+// Values of LinkFacts.TCP.
 const (
-	TCPPasses  = "ok"      // requests of several segments pass both ways
-	TCPBlocked = "blocked" // connections do not come about
-	TCPStuck   = "stuck"   // they come about, and what is sent over them is lost
+	TCPPasses  = "ok"      // requests of several segments pass in both directions
+	TCPBlocked = "blocked" // connections cannot be established
+	TCPStuck   = "stuck"   // connections are established, but their data is lost
 )
 
-// maxBeatDelay is by how much a beat may come later than its interval.
+// maxBeatDelay is how long after its due time a heartbeat may still arrive.
 const maxBeatDelay = 400 * time.Millisecond
 
-// LinkFacts is everything that one node knows of one of its links to a peer.
+// LinkFacts is everything that a node knows about one of its links to a peer.
 type LinkFacts struct {
 	Self, Peer ids.Node
 	Interface  string
-	Addr       string // the link's own address
+	Addr       string // local address of the link
 	Port       int
-	Interval   time.Duration // between two beats
+	Interval   time.Duration // time between heartbeats
 	NIC        NICFacts
-	// Hear is what this node hears of the peer on the link, and HearAge the time since it last did; below zero: never.
+	// Hear is the state of the link as this node sees it. HearAge is the time since the peer's last heartbeat
+	// on the link, or negative if there has been none.
 	Hear    LinkState
 	HearAge time.Duration
-	// There is what the peer reports to hear of this node on the other end of the link; "": the peer has not said so
-	// lately.
+	// There is the state of the link as the peer reports it from the other end, or empty if there is no recent
+	// report.
 	There LinkState
-	// TCP is TCPPasses, TCPBlocked, TCPStuck or "" for not known; TCPAge is the time since a request
-	// last passed; below zero: never.
+	// TCP is TCPPasses, TCPBlocked or TCPStuck, or empty if unknown. TCPAge is the time since a request last
+	// succeeded, or negative if none has.
 	TCP    string
 	TCPAge time.Duration
-	// Narrow says that frames as long as the NIC sends vanish on the way to the peer. Picket's own are shorter.
+	// Narrow is set if frames as large as the NIC's MTU are lost on the way to the peer. picket's own packets
+	// are smaller.
 	Narrow bool
-	// PeerSilent says that the peer is heard on no link: then the node is to be reported, not its cables.
+	// PeerSilent is set if the peer's heartbeats arrive on no link. The problem is then reported for the node
+	// rather than for each link.
 	PeerSilent bool
 }
 
-// DiagnoseNIC says in one sentence what is wrong with a NIC of this node, whoever is at the far end.
+// DiagnoseNIC checks the local NIC of a link, independently of the peer. If the NIC has a problem, it returns
+// the reason and true.
 func DiagnoseNIC(f LinkFacts) (reason.Reason, bool) {
 	node, nic := string(f.Self), f.Interface
 	switch {
@@ -74,16 +79,17 @@ func DiagnoseNIC(f LinkFacts) (reason.Reason, bool) {
 	return reason.Reason{}, false
 }
 
-// Diagnose says in one sentence what is wrong with a link to a peer: in which direction, and in which
-// layer. ok is true while nothing is; a link that is only late, and one to a node that is gone
-// altogether, have nothing wrong. What is wrong with the NIC is for DiagnoseNIC to say.
+// Diagnose checks a link to a peer. If the link has a problem, it returns false and a reason that names the
+// direction and the protocol that fail. A link that is merely late is ok, and so is a link to a peer that is
+// entirely unreachable. Problems of the local NIC are left to DiagnoseNIC.
 func Diagnose(f LinkFacts) (r reason.Reason, ok bool) {
 	args := []string{"self", string(f.Self), "node", string(f.Peer), "interface", f.Interface}
 	argsWithPort := append(args[:len(args):len(args)], "port", strconv.Itoa(f.Port))
 	switch f.Hear {
 	case LinkDead:
-		// A request that has passed well after the last beat proves both directions of the wire. One that came before the
-		// next beat was due may be the last thing that a daemon did before it hung.
+		// A TCP request that succeeded well after the last heartbeat proves that the network works in both
+		// directions. A request that succeeded before the next heartbeat was due proves nothing, because it may
+		// have been the last action of a daemon that then hung.
 		tcpOutlivedBeats := f.TCP == TCPPasses && f.TCPAge >= 0 && (f.HearAge < 0 || f.TCPAge+f.Interval+maxBeatDelay < f.HearAge)
 		switch {
 		case tcpOutlivedBeats:
@@ -109,23 +115,24 @@ func Diagnose(f LinkFacts) (r reason.Reason, ok bool) {
 	return reason.Reason{}, true
 }
 
-// Damper holds back reports of a link that comes and goes: many changes are one report. The zero Damper is not usable;
-// see NewDamper. It is not safe for concurrent use.
+// Damper suppresses reports about a flapping link, so that many state changes produce a single report. Use
+// NewDamper to create one. It is not safe for concurrent use.
 type Damper struct {
 	maxChanges int
 	window     time.Duration
-	changes    map[Path][]time.Duration // the newest changes, at most most+1 of them
+	changes    map[Path][]time.Duration // times of the latest maxChanges+1 changes
 	flapping   map[Path]bool
 }
 
-// NewDamper lets most changes of a link within window pass, and calls a link with more of them
-// flapping until it has been quiet for window.
+// NewDamper returns a Damper that allows maxChanges state changes per link within window. A link with more
+// changes is flapping until it has been stable for window.
 func NewDamper(maxChanges int, window time.Duration) *Damper {
 	return &Damper{maxChanges: maxChanges, window: window, changes: map[Path][]time.Duration{}, flapping: map[Path]bool{}}
 }
 
-// RecordChange takes in one change of a link. tell says whether it is to be told; began, that the link is
-// flapping from now on, which is the last thing to tell of it.
+// RecordChange records a state change of link p, and returns whether the caller should report it. If this
+// change makes the link count as flapping, startedFlapping is true, and the caller should report that instead.
+// Further changes are suppressed until the link has settled.
 func (d *Damper) RecordChange(now time.Duration, p Path) (report, startedFlapping bool) {
 	if len(d.changes) >= MaxPaths && d.changes[p] == nil {
 		return true, false
@@ -145,8 +152,8 @@ func (d *Damper) RecordChange(now time.Duration, p Path) (report, startedFlappin
 	return !d.flapping[p], d.flapping[p]
 }
 
-// Forget drops what is known of a peer's links: its daemon has started anew, and what that does to
-// a link is no fault of the cable.
+// Forget discards the history of a peer's links. Call it when the peer's daemon has restarted, because the
+// state changes that a restart causes do not indicate a faulty link.
 func (d *Damper) Forget(peer ids.Node) {
 	for p := range d.changes {
 		if p.Peer == peer {
@@ -156,8 +163,8 @@ func (d *Damper) Forget(peer ids.Node) {
 	}
 }
 
-// PopSettled returns the links that flapped and have been quiet for the window, sorted: what they are now
-// is news again.
+// PopSettled discards the history of all links that have been stable for the window, and returns those that
+// were flapping, in sorted order. The caller should report their current state.
 func (d *Damper) PopSettled(now time.Duration) []Path {
 	var out []Path
 	for p, list := range d.changes {
@@ -174,5 +181,5 @@ func (d *Damper) PopSettled(now time.Duration) []Path {
 	return out
 }
 
-// IsFlapping reports whether a link is flapping.
+// IsFlapping reports whether link p is flapping.
 func (d *Damper) IsFlapping(p Path) bool { return d.flapping[p] }

@@ -85,7 +85,7 @@ func TestDiagnoseNIC(t *testing.T) {
 		says   string
 	}{
 		{func(*NICFacts) {}, "", ""},
-		{func(n *NICFacts) { *n = NICFacts{} }, "", ""}, // the kernel was not asked yet
+		{func(n *NICFacts) { *n = NICFacts{} }, "", ""}, // the kernel has not been queried yet
 		{func(n *NICFacts) { *n = NICFacts{Known: true} }, reason.LinkNoNIC, "node1 has no network interface eth1"},
 		{func(n *NICFacts) { n.Up, n.Carrier = false, false }, reason.LinkDown, "eth1 of node1"},
 		{func(n *NICFacts) { n.Carrier = false }, reason.LinkNoCarrier, "eth1 of node1 has no carrier"},
@@ -109,7 +109,7 @@ func TestDamper(t *testing.T) {
 	p, q := Path{Peer: "node2", Interface: "eth1"}, Path{Peer: "node3", Interface: "eth1"}
 	reported, flapped := 0, 0
 	now := time.Duration(0)
-	for range 600 { // ten minutes of a change a second
+	for range 600 { // one change per second for ten minutes
 		now += time.Second
 		report, startedFlapping := d.RecordChange(now, p)
 		if report {
@@ -135,7 +135,7 @@ func TestDamper(t *testing.T) {
 	if report, _ := d.RecordChange(now, p); !report {
 		t.Error("what comes after a quiet time is not told")
 	}
-	for i := range 20 { // a change every 20 s is not a flap
+	for i := range 20 { // one change every 20 s is not flapping
 		now += 20 * time.Second
 		if report, _ := d.RecordChange(now, p); !report {
 			t.Errorf("change %d, one in 20 s, is held back", i)
@@ -143,11 +143,12 @@ func TestDamper(t *testing.T) {
 	}
 }
 
-// Deaths and returns of a machine are no flaps of its links, however quick they come.
+// TestDamperForget checks that repeated restarts of a peer do not count as flapping, however fast they are, and
+// that Forget does not affect other peers.
 func TestDamperForget(t *testing.T) {
 	d := NewDamper(4, time.Minute)
 	p, q := Path{Peer: "node2", Interface: "eth1"}, Path{Peer: "node3", Interface: "eth1"}
-	for i := range 10 { // late, dead, up, and then another boot
+	for i := range 10 { // each restart causes three changes: late, dead, up
 		for range 3 {
 			if report, _ := d.RecordChange(time.Duration(i)*time.Second, p); !report || d.IsFlapping(p) {
 				t.Fatalf("death %d is held back", i)

@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// TestImportsArePure keeps clocks, randomness and the system out of this package, its own imports only; reason is pure data.
+// TestImportsArePure checks that the package does not directly import anything that gives access to randomness
+// or the operating system. Package reason is allowed because it contains only data.
 func TestImportsArePure(t *testing.T) {
 	pkg, err := build.ImportDir(".", 0)
 	if err != nil {

@@ -18,12 +18,12 @@ const testInterval = 200 * time.Millisecond
 
 var propertyConfig = Config{Interval: testInterval, Warn: 500 * time.Millisecond, Dead: time.Second}
 
-// TestDetectorMatchesModel compares the detector with a deliberately dumb second one: a list of all that
-// happened, looked through on every question.
+// TestDetectorMatchesModel compares the detector with a naive model, which keeps a list of all events and scans
+// it for every query.
 func TestDetectorMatchesModel(t *testing.T) {
 	type event struct {
 		at   time.Duration
-		kind string // beat, cut, late, room
+		kind string // "beat", "cut", "late" or "room" (a grace period)
 	}
 	property.Check(t, func(t *rapid.T) {
 		cfg := propertyConfig
@@ -34,7 +34,8 @@ func TestDetectorMatchesModel(t *testing.T) {
 		model, lastGraceAt := LinkLate, -cfg.Dead
 		for range rapid.IntRange(1, 60).Draw(t, "events") {
 			now += time.Duration(rapid.IntRange(0, 700).Draw(t, "ms")) * time.Millisecond
-			// The link can only sink while time passes, counted from the last beat; own lateness does not count.
+			// The passage of time can only degrade the link. Silence is measured from the last heartbeat and
+			// excludes the observer's stalls.
 			since := time.Duration(0)
 			for _, e := range events {
 				switch e.kind {
@@ -68,9 +69,9 @@ func TestDetectorMatchesModel(t *testing.T) {
 			case "late":
 				d.Tick(now)
 				if now == 0 || (len(events) > 0 && events[len(events)-1].at == now) {
-					continue // that time is taken into account already
+					continue // this instant has already been accounted for
 				}
-				d.DiscountStall(now, 1) // shorter than any step: nothing to take back
+				d.DiscountStall(now, 1) // shorter than any step, so no earlier change is reverted
 				events = append(events, event{now, "late"})
 				if now-lastGraceAt >= cfg.Dead {
 					lastGraceAt = now
@@ -88,7 +89,7 @@ func TestDetectorMatchesModel(t *testing.T) {
 				t.Fatalf("at %v after %s: %s, model says %s", now, kind, got, model)
 			}
 			if got := d.Links(now)[0].State; kind == "late" {
-				model = got // what Tick concluded at this very instant may be taken back
+				model = got // a change that Tick made at this instant may be reverted
 			}
 			d.Tick(now)
 			if again := d.Tick(now); len(again) != 0 {
@@ -98,7 +99,7 @@ func TestDetectorMatchesModel(t *testing.T) {
 	})
 }
 
-// testNode is one node of the two-node world: processes come and go, boots too.
+// testNode is a node of a replayNetwork. It can be stopped, restarted and rebooted.
 type testNode struct {
 	name     ids.Node
 	receiver *receiver
@@ -109,7 +110,7 @@ type testNode struct {
 	seq      uint64
 }
 
-// sentPacket is one sent beat; an attacker keeps them all.
+// sentPacket is a heartbeat that was sent, and can be replayed later.
 type sentPacket struct {
 	to    ids.Node
 	iface string
@@ -117,6 +118,7 @@ type sentPacket struct {
 	lost  bool
 }
 
+// replayNetwork simulates two nodes on a network that loses packets and replays earlier ones.
 type replayNetwork struct {
 	now      time.Duration
 	nodes    [2]*testNode
@@ -162,7 +164,8 @@ func (w *replayNetwork) send(n *testNode, iface string, lost bool) {
 	}
 }
 
-// deliver hands a packet over and notes what was accepted; it returns false if that happened twice.
+// deliver passes a packet to a node and records whether it was accepted. It returns false if the same process
+// has accepted the packet before.
 func (w *replayNetwork) deliver(to *testNode, p sentPacket) bool {
 	if to.receiver.Receive(w.now, p.iface, p.beat) != Accepted {
 		return true
@@ -174,8 +177,10 @@ func (w *replayNetwork) deliver(to *testNode, p sentPacket) bool {
 	return !twice
 }
 
-// TestReplaysAreRejected runs two nodes with restarts, reboots, losses and one-way cuts, and an attacker
-// who replays what was ever delivered, and what was lost of former lives.
+// TestReplaysAreRejected checks that no packet is accepted twice, that replays do not keep two live nodes from
+// accepting each other, and that replays cannot hide a dead peer. It runs two nodes through restarts, reboots,
+// packet loss and one-way partitions, while replaying packets that were delivered before and lost packets of
+// earlier processes.
 func TestReplaysAreRejected(t *testing.T) {
 	property.Check(t, func(t *rapid.T) {
 		w := &replayNetwork{seen: map[string]bool{}, boots: map[string]bool{}, now: time.Hour}
@@ -194,7 +199,7 @@ func TestReplaysAreRejected(t *testing.T) {
 			}
 			w.runRound(t, rapid.SampledFrom([]string{"", "a", "b", "ab"}).Draw(t, "mute"))
 		}
-		// Peace: both run, nothing is lost, the attacker goes on. They find each other.
+		// With both nodes running and no packet loss, they must accept each other despite the replays.
 		for _, n := range w.nodes {
 			if n.receiver == nil {
 				w.startProcess(n, false)
@@ -208,7 +213,7 @@ func TestReplaysAreRejected(t *testing.T) {
 				t.Fatalf("%s sees %+v after five quiet rounds", n.name, v)
 			}
 		}
-		// Death: b is gone, the attacker goes on. a must see it.
+		// When b dies, a must detect it despite the replays.
 		w.nodes[1].receiver = nil
 		for range 7 {
 			w.runRound(t, "")
@@ -219,8 +224,9 @@ func TestReplaysAreRejected(t *testing.T) {
 	})
 }
 
-// mayAcceptDelayed says that a packet that was held back may rightly count: it is of the peer's current
-// process, or of a boot that this process never heard (DESIGN.md says what that costs).
+// mayAcceptDelayed reports whether a delayed packet may legitimately be accepted. That is so if it is from the
+// peer's current process, or from a boot that the receiving process has never seen. DESIGN.md describes the
+// consequences.
 func (w *replayNetwork) mayAcceptDelayed(to *testNode, p sentPacket) bool {
 	if p.beat.Session == w.peerOf(to).session {
 		return true
@@ -233,7 +239,8 @@ func (w *replayNetwork) mayAcceptDelayed(to *testNode, p sentPacket) bool {
 	return true
 }
 
-// runRound lets every running node send on both links, then the attacker replay.
+// runRound lets every running node send on both links, and then replays random earlier packets. The new packets
+// of the nodes named in mute are lost.
 func (w *replayNetwork) runRound(t *rapid.T, mute string) {
 	w.now += testInterval
 	for _, n := range w.nodes {
@@ -262,9 +269,9 @@ func (w *replayNetwork) runRound(t *rapid.T, mute string) {
 	}
 }
 
-// TestStallIsNotSilence runs an observer that stands still at random, as often and as long as it likes,
-// and says so. A peer that speaks all the time is never called silent, and one that fell silent is called
-// so after Dead of the observer's own running time, and no later than a little more than that.
+// TestStallIsNotSilence checks the detector under random stalls of the observer, of any frequency and length. A
+// peer that keeps sending must never count as silent. A peer that has stopped must count as silent after about
+// Dead of the observer's own running time.
 func TestStallIsNotSilence(t *testing.T) {
 	property.Check(t, func(t *rapid.T) {
 		cfg := propertyConfig
@@ -279,7 +286,7 @@ func TestStallIsNotSilence(t *testing.T) {
 			}
 		}
 		beat("b")
-		beat("c") // and nothing after that
+		beat("c") // c's last heartbeat
 		silentSince, ran, deferredReads := now, time.Duration(0), 0
 		for range rapid.IntRange(1, 400).Draw(t, "turns") {
 			if ran > 2*cfg.Dead {
@@ -293,13 +300,13 @@ func TestStallIsNotSilence(t *testing.T) {
 			ran += turn
 			if pause > 0 {
 				d.DiscountStall(now, pause)
-				d.DiscountStall(now, pause) // the other loop says the same
+				d.DiscountStall(now, pause) // a second loop reports the same stall
 			}
 			d.Tick(now)
 			if d.Peer(now, "b").Silent {
 				t.Fatalf("%v after %v: a peer that speaks is called silent, before what it said is read", now, pause)
 			}
-			// What waits in the buffer is read now, or a turn later: the scheduler decides.
+			// Depending on scheduling, a queued heartbeat is read now or up to two iterations later.
 			if now-lastRead >= cfg.Interval {
 				if deferredReads++; deferredReads > 2 || rapid.Bool().Draw(t, "read at once") {
 					beat("b")
@@ -314,7 +321,8 @@ func TestStallIsNotSilence(t *testing.T) {
 				t.Fatalf("quiet for %v, heard %v ago", v.Quiet, v.Age)
 			}
 		}
-		// Each pause of at least Dead may leave room of half an interval; a run of short ones leaves it once per Dead.
+		// Each stall of at least Dead may add a grace period of half an interval. A series of short stalls adds
+		// one per Dead.
 		for i := 0; !d.Peer(now, "c").Silent; i++ {
 			if now += turn; ran > 3*cfg.Dead {
 				t.Fatalf("not silent after running for %v", ran)

@@ -8,37 +8,46 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// Bounds on what a Judge remembers of one peer, so that no amount of replayed packets can make
-// it grow.
+// Limits on the state that a ReplayFilter keeps per peer, so that replayed packets cannot make it grow without
+// bound.
 const (
 	maxCandidates = 4
 	maxBoots      = 32
 	maxInterfaces = 64
 )
 
-// ReplayFilter decides whether a beat is news. It learns the sessions of the peers, tells what to echo to them, and refuses
-// recordings: a packet recorded yesterday is still authentic. A beat is news if (1) it echoes our own session, so that
-// it was built after this process started; (2) its sequence is above every earlier one of the same process on the same
-// interface, and not further than the window behind the newest on any interface; (3) if it is of another process of the
-// peer than the current one, its sequence is above all that was ever accepted of that boot, and its start counter does
-// not go back while the current process still sends. A Judge is not safe for concurrent use.
+// ReplayFilter decides whether an authentic heartbeat is also fresh. Authentication alone is not enough,
+// because a packet that was recorded yesterday is still authentic. The filter also tracks the sessions of the
+// peers and chooses which session to echo to each of them.
+//
+// A heartbeat is accepted only if all of the following hold:
+//   - It echoes this process's session, which shows that it was built after this process started.
+//   - Its sequence number is higher than every earlier one from the same process on the same interface, and
+//     lags the highest one on any interface by no more than the window.
+//   - If it is not from the peer's current process, its sequence number is higher than any that was accepted
+//     from its boot.
+//   - If it is from another boot and its start counter has not increased, no heartbeat from that boot was
+//     accepted before, and the current process has been silent for longer than the window.
+//
+// A ReplayFilter is not safe for concurrent use.
 type ReplayFilter struct {
 	session       uint64
 	replyInterval time.Duration
 	window        time.Duration
-	peers         map[ids.Node]*peerRecord // looked up by name only, never iterated into output
+	peers         map[ids.Node]*peerRecord // never iterated, so results are deterministic
 }
 
-// peerRecord is what a Judge knows of one peer.
+// peerRecord is the state that a ReplayFilter keeps for one peer.
 type peerRecord struct {
-	current        *peerProcess
-	boots          []bootSeq // highest accepted sequence per boot, oldest first
-	candidates     []candidate
-	outdated       outdatedProcess
+	current    *peerProcess
+	boots      []bootSeq // oldest boot first
+	candidates []candidate
+	outdated   outdatedProcess
+	// echoChallenger alternates the echo between the current process and a candidate.
 	echoChallenger bool
 }
 
-// peerProcess is one process of a peer that has proved to be current.
+// peerProcess is the current process of a peer: the latest one that has proved itself by echoing our session.
 type peerProcess struct {
 	boot       ids.Boot
 	session    uint64
@@ -48,25 +57,29 @@ type peerProcess struct {
 	links      []linkSeq
 }
 
+// linkSeq is the highest sequence number accepted from a process on one local interface.
 type linkSeq struct {
 	iface string
 	seq   uint64
 }
 
+// bootSeq is the highest sequence number accepted from one boot of a peer.
 type bootSeq struct {
 	boot ids.Boot
 	seq  uint64
 }
 
-// outdatedProcess is a process whose beats are long over, and when it was last told its newest sequence. That does no harm if
-// it is a recording; a machine that was set back to a snapshot with its memory learns what it has forgotten.
+// outdatedProcess is a process whose heartbeats are older than others that were already accepted from its boot.
+// The filter has such a process notified of the highest accepted sequence number. If the heartbeats are
+// replays, the reply is harmless. If the machine was restored from a memory snapshot, the reply lets it detect
+// the rollback.
 type outdatedProcess struct {
 	boot      ids.Boot
 	session   uint64
 	repliedAt time.Duration
 }
 
-// candidate is a process that was heard but has not yet proved that it knows our session.
+// candidate is a process of a peer that has sent heartbeats, but has not yet echoed our session.
 type candidate struct {
 	boot       ids.Boot
 	session    uint64
@@ -74,25 +87,26 @@ type candidate struct {
 	seq        uint64
 	lastBeatAt time.Duration
 	repliedAt  time.Duration
-	hasReplied bool // answered holds a time
+	hasReplied bool // repliedAt is valid
 }
 
-// NewReplayFilter returns a Judge of the process whose session is own. interval spaces the answers to
-// one unverified session (one per half an interval); window is the furthest a beat may lag
-// behind the newest one of its peer.
+// NewReplayFilter returns a ReplayFilter for the process with the given session. interval is the heartbeat
+// interval: an unverified session gets at most one reply per half interval. window is how far a heartbeat may
+// lag behind the newest one from the same peer.
 func NewReplayFilter(session uint64, interval, window time.Duration) *ReplayFilter {
 	f := &ReplayFilter{session: session, peers: map[ids.Node]*peerRecord{}}
 	f.SetTimings(interval, window)
 	return f
 }
 
-// SetTimings replaces the timings given to NewReplayFilter.
+// SetTimings replaces the interval and window that were passed to NewReplayFilter.
 func (f *ReplayFilter) SetTimings(interval, window time.Duration) {
 	f.replyInterval = interval / 2
 	f.window = window
 }
 
-// SetPeers forgets every peer that is not listed. A Judge only learns of listed peers.
+// SetPeers sets the peers whose heartbeats can be accepted. It keeps the state of peers that remain, and
+// discards that of all others.
 func (f *ReplayFilter) SetPeers(peers []ids.Node) {
 	next := make(map[ids.Node]*peerRecord, len(peers))
 	for _, p := range peers {
@@ -105,10 +119,12 @@ func (f *ReplayFilter) SetPeers(peers []ids.Node) {
 	f.peers = next
 }
 
-// Check says what a beat read at time now from the local interface iface is worth; now is of the clock that this
-// process takes its own sequences from. answer asks the caller to send the peer a beat at once that echoes b.Session,
-// so that two new processes know each other within a round trip. Answers are limited per session. A beat that is older
-// than what was heard of its boot is answered in the same way: see Heard.
+// Check classifies a heartbeat that was read from the local interface iface at time now. now must come from the
+// clock that this process uses for its own sequence numbers.
+//
+// If reply is true, the caller should immediately send the peer a heartbeat that echoes b.Session, so that two
+// new processes accept each other within one round trip. Replies are rate-limited per session. A heartbeat that
+// is older than one already accepted from its boot also gets a reply; see HighestAccepted.
 func (f *ReplayFilter) Check(now time.Duration, iface string, b Beat) (v Verdict, reply bool) {
 	rec := f.peers[b.From]
 	if rec == nil {
@@ -137,18 +153,20 @@ func (f *ReplayFilter) Check(now time.Duration, iface string, b Beat) (v Verdict
 	return rec.current.acceptSeq(now, iface, b.Seq, rec), true
 }
 
-// isRolledBack recognises a machine whose clock went back, and not a recording of it: the beat answers one that left here
-// within the window, so it was built since, and yet it is further behind the newest of its boot than the window.
+// isRolledBack reports whether b comes from a machine whose clock has gone back, rather than being a replay.
+// Such a heartbeat acknowledges one that this process sent within the window, so it was built recently, and yet
+// it lags the newest one from its boot by more than twice the window.
 func (f *ReplayFilter) isRolledBack(now time.Duration, b Beat, newest uint64) bool {
 	return b.Echo == f.session && b.Heard != 0 && now-time.Duration(b.Heard) <= f.window &&
 		newest-b.Seq > uint64(2*f.window)
 }
 
-// NextEcho returns the session to echo in the next regular beat to the peer, 0 for none. It is the current process's. If
-// another process was heard later that can follow the current one (same boot, or a higher start counter), or any other
-// once the current one is silent for longer than the window, the two take turns: whoever replays an old packet then
-// costs the true peer every second echo at most, and a restarted peer is answered even if the answer asked for by Check
-// was lost.
+// NextEcho returns the session to echo in the next regular heartbeat to peer, or 0 if none is known.
+//
+// Normally this is the session of the peer's current process. If a candidate may have replaced that process
+// (see findChallenger), successive calls alternate between the two. A replayed packet then costs the real peer
+// at most every second echo, and a restarted peer gets its echo even if the reply that Check requested was
+// lost.
 func (f *ReplayFilter) NextEcho(now time.Duration, peer ids.Node) uint64 {
 	rec := f.peers[peer]
 	if rec == nil {
@@ -170,8 +188,9 @@ func (f *ReplayFilter) NextEcho(now time.Duration, peer ids.Node) uint64 {
 	return rec.current.session
 }
 
-// HighestAccepted returns the sequence of the newest beat accepted from that process of a peer, 0 for none; of an outdated
-// process, that of the newest accepted of its boot. It is ahead of a process that was set back in time.
+// HighestAccepted returns the highest sequence number accepted from the given session of a peer, or 0 if there
+// is none. For an outdated process, it returns the highest one accepted from that process's boot. If the
+// process was restored from a memory snapshot, the result is ahead of its clock, which reveals the rollback.
 func (f *ReplayFilter) HighestAccepted(peer ids.Node, session uint64) uint64 {
 	rec := f.peers[peer]
 	switch {
@@ -185,7 +204,8 @@ func (f *ReplayFilter) HighestAccepted(peer ids.Node, session uint64) uint64 {
 	return 0
 }
 
-// recordOutdated notes a process whose beats are long over, and reports whether it is to be answered.
+// recordOutdated records the sender of b as the peer's outdated process, and reports whether it should get a
+// reply. It does neither if the previous reply was less than replyInterval ago.
 func (rec *peerRecord) recordOutdated(now time.Duration, b Beat, replyInterval time.Duration) bool {
 	if rec.outdated.session != 0 && now-rec.outdated.repliedAt < replyInterval {
 		return false
@@ -196,12 +216,14 @@ func (rec *peerRecord) recordOutdated(now time.Duration, b Beat, replyInterval t
 
 func (p *peerProcess) isSenderOf(b Beat) bool { return p.boot == b.Boot && p.session == b.Session }
 
-// isFarAhead reports whether the process was heard so much later that a beat says nothing about now.
+// isFarAhead reports whether the process's highest sequence number exceeds seq by more than window, so that a
+// heartbeat with seq says nothing about the present.
 func (p *peerProcess) isFarAhead(seq uint64, window time.Duration) bool {
 	return seq < p.highestSeq && p.highestSeq-seq > uint64(max(window, 0))
 }
 
-// acceptSeq applies the sequence rules within one process.
+// acceptSeq checks that seq is higher than every earlier sequence number from the process on iface, and records
+// it if so.
 func (p *peerProcess) acceptSeq(now time.Duration, iface string, seq uint64, rec *peerRecord) Verdict {
 	i := slices.IndexFunc(p.links, func(m linkSeq) bool { return m.iface == iface })
 	switch {
@@ -220,13 +242,14 @@ func (p *peerProcess) acceptSeq(now time.Duration, iface string, seq uint64, rec
 	return Accepted
 }
 
-// isFromEarlierBoot says that by its start counter a beat belongs to a boot before the current one. Only
-// a restored state directory makes that wrong; then the boot is one that was never heard.
+// isFromEarlierBoot reports whether the start counter of b places it in a boot before the current one. The
+// result is wrong only if the peer's state directory was restored from a backup, in which case the boot is one
+// that was never seen before.
 func (rec *peerRecord) isFromEarlierBoot(b Beat) bool {
 	return rec.current != nil && b.Boot != rec.current.boot && b.Start <= rec.current.start
 }
 
-// highestSeq returns the highest sequence accepted of a boot, 0 if none.
+// highestSeq returns the highest sequence number accepted from boot b, or 0 if there is none.
 func (rec *peerRecord) highestSeq(b ids.Boot) uint64 {
 	for _, m := range rec.boots {
 		if m.boot == b {
@@ -236,6 +259,8 @@ func (rec *peerRecord) highestSeq(b ids.Boot) uint64 {
 	return 0
 }
 
+// recordSeq raises the highest sequence number of boot b to seq. If maxBoots are already known, a new boot
+// replaces the oldest.
 func (rec *peerRecord) recordSeq(b ids.Boot, seq uint64) {
 	for i := range rec.boots {
 		if rec.boots[i].boot == b {
@@ -249,7 +274,8 @@ func (rec *peerRecord) recordSeq(b ids.Boot, seq uint64) {
 	rec.boots = append(rec.boots, bootSeq{boot: b, seq: seq})
 }
 
-// recordCandidate notes a process that does not know our session yet.
+// recordCandidate records a process that does not know our session yet. It returns the verdict for b and
+// whether to reply.
 func (rec *peerRecord) recordCandidate(now time.Duration, b Beat, replyInterval time.Duration) (Verdict, bool) {
 	i := slices.IndexFunc(rec.candidates, func(c candidate) bool {
 		return c.boot == b.Boot && c.session == b.Session
@@ -273,8 +299,9 @@ func (rec *peerRecord) recordCandidate(now time.Duration, b Beat, replyInterval 
 	return Unverified, true
 }
 
-// evictCandidate makes room for a candidate with the given start counter. The lowest counter goes first,
-// and among equals the one heard longest ago: recordings are older than the living.
+// evictCandidate removes a candidate to make space for one with the given start counter, and reports whether it
+// did. It removes the candidate with the lowest counter, and among equals the least recently seen, because
+// replays are older than the live process. It never removes a candidate whose counter is higher than start.
 func (rec *peerRecord) evictCandidate(start uint64) bool {
 	worst := slices.MinFunc(rec.candidates, func(x, y candidate) int {
 		return cmp.Or(cmp.Compare(x.start, y.start), cmp.Compare(x.lastBeatAt, y.lastBeatAt))
@@ -286,8 +313,12 @@ func (rec *peerRecord) evictCandidate(start uint64) bool {
 	return true
 }
 
-// findChallenger returns the candidate that may deserve an echo besides, or instead of, the current process: the one with
-// the highest start counter, then the one heard last.
+// findChallenger returns the candidate whose session should be echoed in alternation with that of the current
+// process, or on its own if there is no current process. It returns nil if there is none.
+//
+// A candidate qualifies if it has been seen since the current process was, and either it can succeed that
+// process (it has the same boot or a higher start counter) or that process has been silent for longer than
+// window. The candidate with the highest start counter wins, and among equals the most recently seen.
 func (rec *peerRecord) findChallenger(now, window time.Duration) *candidate {
 	var best *candidate
 	for i := range rec.candidates {
@@ -308,7 +339,7 @@ func (rec *peerRecord) findChallenger(now, window time.Duration) *candidate {
 	return best
 }
 
-// setCurrent makes the process of a beat the current one.
+// setCurrent makes the sender of b the peer's current process, and discards the candidates that it supersedes.
 func (rec *peerRecord) setCurrent(b Beat) {
 	rec.current = &peerProcess{boot: b.Boot, session: b.Session, start: b.Start}
 	rec.candidates = slices.DeleteFunc(rec.candidates, func(c candidate) bool {

@@ -7,8 +7,9 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// TestReplyToOutdatedProcess: who says what is long over is told how far he had come, as his own process or as an earlier one, so
-// often that a recording makes no flood; and what comes in its time is not.
+// TestReplyToOutdatedProcess checks that a process with outdated sequence numbers, whether it is the current
+// process or an earlier one, is notified of the highest accepted number. The replies must be rate-limited so
+// that replays cause no flood, and a heartbeat that is only slightly late must get none.
 func TestReplyToOutdatedProcess(t *testing.T) {
 	f := NewReplayFilter(1, testInterval, 5*testInterval)
 	f.SetPeers([]ids.Node{"b"})
@@ -42,8 +43,9 @@ func TestReplyToOutdatedProcess(t *testing.T) {
 	check("the living one meanwhile", 8, 2, 111, Accepted, false)
 }
 
-// TestRollbackIsDistinguishedFromReplay: a beat that answers what has just left here, and is of long ago by its own clock, comes from a
-// machine that was set back. What was recorded, held back or overtaken never looks like that.
+// TestRollbackIsDistinguishedFromReplay checks that a heartbeat is classified as RolledBack only if it
+// acknowledges a recent heartbeat and yet has an old sequence number. Replayed, delayed and reordered packets
+// must never get that verdict.
 func TestRollbackIsDistinguishedFromReplay(t *testing.T) {
 	const window = 5 * testInterval
 	f := NewReplayFilter(1, testInterval, window)

@@ -13,7 +13,8 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// What the kernel's silence proves: for each history of a service, and each answer of its own program.
+// TestAbsenceProvesStopped checks, for each history and answer, whether a service without processes counts as
+// stopped.
 func TestAbsenceProvesStopped(t *testing.T) {
 	never, home, elsewhere := history{}, history{Up: true, SeenAlive: true}, history{Up: true}
 	for _, c := range []struct {
@@ -45,7 +46,7 @@ func TestAbsenceProvesStopped(t *testing.T) {
 	}
 }
 
-// When it proves nothing that a service's own program denies that it runs.
+// TestIsDenialUnproven checks when an answer of "not running" is distrusted.
 func TestIsDenialUnproven(t *testing.T) {
 	elsewhere, away := history{Up: true}, &Failure{Code: 1, Said: "no daemon"}
 	for _, c := range []struct {
@@ -72,7 +73,8 @@ func TestIsDenialUnproven(t *testing.T) {
 	}
 }
 
-// What is known of a service outlives the daemon, and ends with its stop.
+// TestHistorySurvivesRestart checks that a service's history survives a daemon restart and is cleared by a
+// successful stop.
 func TestHistorySurvivesRestart(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -127,7 +129,7 @@ func TestHistorySurvivesRestart(t *testing.T) {
 	if err := os.WriteFile(sv.historyPath("b"), []byte("{"), 0o600); err != nil || !newDaemon().IsTracked("b") {
 		t.Errorf("a past that cannot be read counts as none: %v", err)
 	}
-	// Nothing of it in its containment, and its program is gone: it may run.
+	// This service has no tracked process and its program is missing, so it may still be running.
 	sv.RecordStarted("c")
 	stop.Resource = "c"
 	if err := sv.StopService(wait.Context(t, time.Minute), stop); err == nil || !newDaemon().IsTracked("c") {
@@ -135,7 +137,7 @@ func TestHistorySurvivesRestart(t *testing.T) {
 	}
 }
 
-// FuzzHistory: what an earlier life of the daemon knew of a service.
+// FuzzHistory checks that parseHistory returns a bounded list of valid processes for any file contents.
 func FuzzHistory(f *testing.F) {
 	f.Add([]byte(`{"up":true,"home":[{"pid":7,"start":9},{"pid":1,"start":9}],"lives":true}`))
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -147,8 +149,9 @@ func FuzzHistory(f *testing.F) {
 	})
 }
 
-// FuzzTrace: the trace of a script, with what it printed in between. Nothing of that is lost, and a sentence made of it
-// is one clean line.
+// FuzzTrace checks the analysis of a trace that is mixed with other output. Splitting the other output again
+// must not change it, a trace with a kill command must not count as inspecting nothing, and CauseSuffix must
+// return one printable line.
 func FuzzTrace(f *testing.F) {
 	f.Add("+ DAEMON=/nope/appd\nhello\n++ hostname\n+ '[' '!' -x /nope/appd ']'\n+ exit 0\n", 0)
 	f.Fuzz(func(t *testing.T, stderr string, code int) {

@@ -17,11 +17,12 @@ import (
 	"github.com/picket-ha/picket/resources/internal/proctest"
 )
 
-// A service keeps the standard output of the script that started it, and writes more there than any pipe holds: it
-// neither waits nor fails, whatever became of the daemon.
+// TestOutputIsAlwaysRead checks that a service that keeps the output of its start script can write more than a
+// pipe holds without blocking or failing, whatever happens to the daemon or the keeper.
 func TestOutputIsAlwaysRead(t *testing.T) {
 	t.Parallel()
-	// Each stream gets 4 MiB in large and small pieces, then the file tells how it went.
+	// The service writes about 4 MB to each stream in large and small pieces, and then records the result in
+	// the file $F.
 	const chatter = `talk() {
 	head -c 4000000 /dev/zero || return
 	i=0; while [ $i -lt 2000 ]; do echo "order $i was handled" || return; i=$((i+1)); done
@@ -81,7 +82,7 @@ echo started`
 					t.Fatal(err)
 				}
 				for end := time.Now().Add(time.Minute); !fileExists(f); time.Sleep(pollInterval) {
-					_ = sv.VerifyRunning(t.Context(), j.Resource, Job{Resource: j.Resource}) // as monitors do
+					_ = sv.VerifyRunning(t.Context(), j.Resource, Job{Resource: j.Resource}) // Health checks make this call.
 					if time.Now().After(end) {
 						t.Fatal("the service still waits for a reader")
 					}
@@ -97,7 +98,7 @@ echo started`
 	}
 }
 
-// killKeeper kills the keepers of a test.
+// killKeeper kills the keepers in space and waits for them to exit.
 func killKeeper(t *testing.T, space string) {
 	t.Helper()
 	all, err := allProcs()
@@ -120,15 +121,15 @@ func fileExists(path string) bool {
 	return err == nil
 }
 
-// What leaves the control group, as su(1) does for a session of the user, loses its environment and its parent, is
-// found all the same, also when its keeper was killed.
+// TestProcessThatLeavesCgroupIsFound checks that a process is found after it has left the cgroup, as under
+// su(1), and lost its environment and its parent, even if its keeper was killed.
 func TestProcessThatLeavesCgroupIsFound(t *testing.T) {
 	t.Parallel()
 	proctest.Need(t, "setsid")
 	forEachContainment(t, func(t *testing.T, opt Options) {
 		sv := newTestSupervisor(t, opt)
 		if sv.baseCgroup == "" {
-			return // there is none to leave
+			return // There is no cgroup to leave.
 		}
 		away := filepath.Join(sv.baseCgroup, "user.slice")
 		if err := os.Mkdir(away, 0o755); err != nil {

@@ -18,10 +18,12 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// launcherEnv makes this binary a launcher that listens there.
+// launcherEnv is the environment variable that makes the test binary run as a launcher. Its value is the socket
+// path.
 const launcherEnv = "PICKET_TEST_LAUNCHER"
 
-// useLaunchers has launchers start the programs of this process: another one whenever there is none. It returns them.
+// useLaunchers routes this process's programs through a launcher until the test ends, and starts a new launcher
+// whenever none is running. The channel receives each launcher that is started.
 func useLaunchers(t *testing.T) <-chan *exec.Cmd {
 	socket, started := filepath.Join(t.TempDir(), "s"), make(chan *exec.Cmd, 100)
 	start := func() error {
@@ -38,7 +40,8 @@ func useLaunchers(t *testing.T) <-chan *exec.Cmd {
 	return started
 }
 
-// A launcher is killed while a program runs. The exit code of a start comes from its keeper; a check is run again.
+// TestLauncherKilled checks what happens when the launcher is killed while a program runs: a keeper still
+// reports the exit code, and a probe without a keeper is run again.
 func TestLauncherKilled(t *testing.T) {
 	forEachContainment(t, func(t *testing.T, opt Options) {
 		for _, service := range []bool{true, false} {
@@ -62,7 +65,7 @@ func TestLauncherKilled(t *testing.T) {
 				t.Errorf("service %t: %+v, %v", service, out, err)
 			}
 			want := 1
-			if !service && sv.baseCgroup != "" { // it has no keeper
+			if !service && sv.baseCgroup != "" { // Such a probe has no keeper.
 				want = 2
 			}
 			if b, _ := os.ReadFile(dir + "/runs"); strings.Count(string(b), "run") != want {
@@ -75,7 +78,8 @@ func TestLauncherKilled(t *testing.T) {
 	})
 }
 
-// A check that a hung launcher keeps from running is no failure of the service, and does not hold up the next one.
+// TestLauncherHung checks that a health check that is blocked by a hung launcher neither counts as a failure of
+// the service nor blocks the next check.
 func TestLauncherHung(t *testing.T) {
 	forEachContainment(t, func(t *testing.T, opt Options) {
 		sv, launchers := newTestSupervisor(t, opt), useLaunchers(t)
@@ -102,7 +106,8 @@ func TestLauncherHung(t *testing.T) {
 	})
 }
 
-// Services are looked for where they run, whether the daemon was confined when it started them or not.
+// TestChooseBaseCgroup checks that the base cgroup stays where services are running, whether or not the daemon
+// was confined when it started them.
 func TestChooseBaseCgroup(t *testing.T) {
 	slice := t.TempDir()
 	own := filepath.Join(slice, "picket.service")

@@ -22,8 +22,8 @@ import (
 	"github.com/picket-ha/picket/resources/internal/proctest"
 )
 
-// TestLeftovers: what outlives a service's own stop is asked to end where nobody else ends it, and is killed only when
-// the time is over.
+// TestLeftovers checks that processes that outlive a stop action are sent SIGTERM if nothing else ends them,
+// and are killed only when the time is over.
 func TestLeftovers(t *testing.T) {
 	t.Parallel()
 	proctest.Need(t, "bash", "setsid")
@@ -35,11 +35,11 @@ func TestLeftovers(t *testing.T) {
 	result := proctest.NewGroup(t)
 	defer result.Wait()
 	for name, c := range map[string]struct {
-		start string // $D is its directory, and main the pid file of its main process
-		crash bool   // the main process is killed before the stop
-		plain bool   // its stop needs no signal: it only removes the pid file
-		late  bool   // the stop needs all of its time
-		want  string // of the file ended
+		start string // start script; writes the main PID to $D/main
+		crash bool   // kill the main process before the stop
+		plain bool   // the stop action only removes the pid file
+		late  bool   // the stop uses up its grace period
+		want  string // expected contents of $D/ended
 	}{
 		"a database that writes out until it is asked again, and longer": {
 			start: `setsid bash -c 'trap "n=x\$n" TERM; echo $$ >$D/main; until [ "$n" = xx ]; do sleep 0.05; done
@@ -107,7 +107,7 @@ func TestLeftovers(t *testing.T) {
 				}
 				down := Stopping{
 					Resource: db,
-					// It returns at once, and has removed the pid file.
+					// The stop action removes the pid file and returns at once.
 					Stop: func(context.Context) error { return errors.Join(kill(unix.SIGTERM), os.RemoveAll(file)) },
 					Ask: func(context.Context) (Answer, error) {
 						if p, ok := readProc(readPIDFile(file)); ok && p.isRunning() {

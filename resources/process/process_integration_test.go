@@ -17,7 +17,7 @@ import (
 	"github.com/picket-ha/picket/resources/internal/proctest"
 )
 
-// forEachContainmentConcurrently is like both, but runs the subtests concurrently.
+// forEachContainmentConcurrently is like forEachContainment, but runs the subtests concurrently.
 func forEachContainmentConcurrently(t *testing.T, f func(t *testing.T, opt Options)) {
 	result := proctest.NewGroup(t)
 	defer result.Wait()
@@ -28,8 +28,9 @@ func forEachContainmentConcurrently(t *testing.T, f func(t *testing.T, opt Optio
 
 func init() { containmentModes = append(containmentModes, "group") }
 
-// A start whose program goes on in the background: it lives on, also without the daemon, and is found by the next life
-// however it hides: another session, no parent, no environment, deaf to SIGTERM. Clear ends all of it.
+// TestServiceOutlivesTheDaemon checks that a background service keeps running without the daemon, and that the
+// next daemon finds and terminates it although it has a new session, no parent and no environment, and ignores
+// SIGTERM.
 func TestServiceOutlivesTheDaemon(t *testing.T) {
 	t.Parallel()
 	proctest.Need(t, "setsid")
@@ -45,7 +46,7 @@ func TestServiceOutlivesTheDaemon(t *testing.T) {
 		for len(readPIDs(t, pids)) < 2 {
 			time.Sleep(pollInterval)
 		}
-		next := newTestSupervisor(t, opt) // another life of the daemon
+		next := newTestSupervisor(t, opt) // the restarted daemon
 		if next.baseCgroup != sv.baseCgroup {
 			t.Errorf("the next life looks in %s, not in %s", next.baseCgroup, sv.baseCgroup)
 		}
@@ -56,7 +57,7 @@ func TestServiceOutlivesTheDaemon(t *testing.T) {
 		if other, err := next.Processes("script:/etc/init.d/other"); err != nil || len(other) != 0 {
 			t.Errorf("of another resource there is left: %v %v", other, err)
 		}
-		// With no time at all it says what there is; with time it ends it.
+		// Without any time, TerminateAll only reports the remaining processes. Given time, it terminates them.
 		probeCtx, cancel := context.WithCancel(t.Context())
 		cancel()
 		if err := next.TerminateAll(probeCtx, j.Resource); err == nil || !strings.Contains(err.Error(), "are still running: ") {
@@ -98,8 +99,8 @@ func readPIDs(t *testing.T, file string) []int {
 	return out
 }
 
-// A program that does not end is ended, also when it is deaf to SIGTERM, and what a check has started with it; another
-// resource does not wait for it.
+// TestTimeout checks that a hung probe and its children are terminated even if they ignore SIGTERM, and that
+// the probe does not block other resources.
 func TestTimeout(t *testing.T) {
 	t.Parallel()
 	proctest.Need(t, "setsid")
@@ -134,8 +135,8 @@ func TestTimeout(t *testing.T) {
 	})
 }
 
-// A daemon is killed in the middle of a start. The next one waits for that start and does not begin a second beside it;
-// one that hangs is ended first.
+// TestOneOperationAtATime checks that after a daemon is killed during a start, the next daemon waits for that
+// start instead of running a second one alongside it, and terminates it first if it hangs.
 func TestOneOperationAtATime(t *testing.T) {
 	t.Parallel()
 	result := proctest.NewGroup(t)

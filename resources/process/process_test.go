@@ -23,7 +23,8 @@ import (
 	"github.com/picket-ha/picket/resources/internal/proctest"
 )
 
-// daemonEnv makes this binary a daemon that begins one service and is killed by the test.
+// daemonEnv is the environment variable that makes the test binary run as a daemon that starts one service. Its
+// value is the argument of runTestDaemon.
 const daemonEnv = "PICKET_TEST_LIFE"
 
 func TestMain(m *testing.M) {
@@ -43,7 +44,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// runTestDaemon is a daemon's: it begins a start and never sees its end.
+// runTestDaemon acts as a daemon that runs one job, which the test may interrupt by killing it. s holds the
+// options and the job as JSON.
 func runTestDaemon(s string) int {
 	var l struct {
 		Opt Options
@@ -61,20 +63,21 @@ func runTestDaemon(s string) int {
 	return 0
 }
 
-// containmentModes are the kinds of containment that are tested. The integration tier adds control groups.
+// containmentModes lists the ways of tracking processes that are tested. The integration tier adds cgroups.
 var containmentModes = []string{"tree"}
 
-// forEachContainment runs a test with each kind of containment, one after the other.
+// forEachContainment runs f as a subtest for each containment mode in turn.
 func forEachContainment(t *testing.T, f func(t *testing.T, opt Options)) {
 	for _, mode := range containmentModes {
 		t.Run(mode, func(t *testing.T) { f(t, containmentOptions(t, mode)) })
 	}
 }
 
-// spaceCount counts the spaces that were made.
+// spaceCount makes the Options.Space of each test unique.
 var spaceCount atomic.Int32
 
-// containmentOptions returns options for one kind of containment, with a space that no other test has.
+// containmentOptions returns the options for a containment mode, with a Space that no other test uses. It skips
+// the test if the mode needs cgroups and they are unavailable.
 func containmentOptions(t *testing.T, mode string) Options {
 	space := fmt.Sprintf("%x-%x", os.Getpid(), spaceCount.Add(1))
 	opt := Options{Dir: t.TempDir(), Space: space, NoCgroup: mode == "tree", Logger: slog.New(slog.NewTextHandler(t.Output(), nil))}
@@ -85,7 +88,7 @@ func containmentOptions(t *testing.T, mode string) Options {
 	if sv.baseCgroup == "" {
 		t.Skip("no control group can be made here: " + sv.Containment())
 	}
-	t.Cleanup(func() { // of the services that were not ended, too
+	t.Cleanup(func() { // Remove all cgroups, including those of services that were not stopped.
 		var dirs []string
 		_ = filepath.WalkDir(sv.baseCgroup, func(path string, d fs.DirEntry, err error) error {
 			if err == nil && d.IsDir() {
@@ -96,7 +99,7 @@ func containmentOptions(t *testing.T, mode string) Options {
 		for _, d := range slices.Backward(dirs) {
 			err := unix.Rmdir(d)
 			for end := time.Now().Add(20 * time.Second); err != nil && time.Now().Before(end); err = unix.Rmdir(d) {
-				_ = os.WriteFile(filepath.Join(d, "cgroup.kill"), []byte("1"), 0) // what a failed test has left
+				_ = os.WriteFile(filepath.Join(d, "cgroup.kill"), []byte("1"), 0) // A failed test may have left processes behind.
 				time.Sleep(pollInterval)
 			}
 			if err != nil {
@@ -107,12 +110,12 @@ func containmentOptions(t *testing.T, mode string) Options {
 	return opt
 }
 
-// nearDeadlineContext is a context whose deadline is always near, but which ends only with its parent. The supervisor then cuts
-// programs off soon, and still has all the time that it needs to see them end.
+// nearDeadlineContext is a context whose deadline is always near, but which ends only with its parent. The
+// Supervisor therefore times programs out quickly, yet has as long as it needs to see them exit.
 type nearDeadlineContext struct {
 	context.Context
 	left  time.Duration
-	while func() bool // If it is set, the deadline is near only while it reports true.
+	while func() bool // If while is set, the deadline is near only as long as it returns true.
 }
 
 func (sv nearDeadlineContext) Deadline() (time.Time, bool) {
@@ -131,7 +134,7 @@ func newTestSupervisor(t *testing.T, opt Options) *Supervisor {
 	return sv
 }
 
-// writeScript writes a program.
+// writeScript writes an executable shell script with the given body and returns its path.
 func writeScript(t *testing.T, text string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "agent")
@@ -143,13 +146,15 @@ func writeScript(t *testing.T, text string) string {
 
 var plainEnv = []string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin"}
 
-// A program gets its arguments, a clean environment and ordinary scheduling; its exit code and its output come back.
+// TestRun checks that a program gets its arguments, a clean environment and normal scheduling, and that its
+// exit code and output are returned.
 func TestRun(t *testing.T) {
 	forEachContainment(t, func(t *testing.T, opt Options) {
 		t.Setenv("SECRET_OF_THE_DAEMON", "x")
 		t.Setenv("NOTIFY_SOCKET", "/run/x")
 		sv := newTestSupervisor(t, opt)
-		// As the daemon does with all its threads; where this user may not, nothing is to be reset.
+		// Use real-time scheduling, as the daemon does for all its threads. If that is not permitted, there is
+		// nothing to restore.
 		runtime.LockOSThread()
 		realtime := unix.SchedSetAttr(0, &unix.SchedAttr{Size: unix.SizeofSchedAttr, Policy: unix.SCHED_RR, Priority: 1}, 0) == nil
 		fds := filepath.Join(t.TempDir(), "fds")
@@ -172,7 +177,8 @@ func TestRun(t *testing.T) {
 		if strings.TrimSpace(out.Stdout) != want {
 			t.Errorf("it saw\n%s\nwant\n%s", out.Stdout, want)
 		}
-		if got := strings.ReplaceAll(readWords(fds)+" ", "11 ", ""); got != "0 1 10 2 " { // 10 and 11 are the shell's own
+		// Descriptors 10 and 11 belong to the shell.
+		if got := strings.ReplaceAll(readWords(fds)+" ", "11 ", ""); got != "0 1 10 2 " {
 			t.Errorf("it has these files open: %s", got)
 		}
 		if !realtime {
@@ -181,7 +187,7 @@ func TestRun(t *testing.T) {
 	})
 }
 
-// What a program writes without end fills neither memory nor anything else, and its last words are kept.
+// TestOutputIsBounded checks that only the end of a very large output is kept.
 func TestOutputIsBounded(t *testing.T) {
 	t.Parallel()
 	forEachContainment(t, func(t *testing.T, opt Options) {
@@ -194,12 +200,14 @@ func TestOutputIsBounded(t *testing.T) {
 	})
 }
 
+// readWords returns the words in file, separated by single spaces.
 func readWords(file string) string {
 	b, _ := os.ReadFile(file)
 	return strings.Join(strings.Fields(string(b)), " ")
 }
 
-// Secrets are blotted from what a program writes, also one whose begin was dropped.
+// TestSecretsAreRedacted checks that secrets are removed from a program's output, including a secret whose
+// beginning was dropped.
 func TestSecretsAreRedacted(t *testing.T) {
 	forEachContainment(t, func(t *testing.T, opt Options) {
 		sv := newTestSupervisor(t, opt)
@@ -217,7 +225,8 @@ func TestSecretsAreRedacted(t *testing.T) {
 	}
 }
 
-// Programs are run from the allowed directories alone, whatever leads there, and only where root alone can write.
+// TestCheckProgram checks that a program is accepted only if it resolves to a file in an allowed directory and
+// only its owner can write to both.
 func TestCheckProgram(t *testing.T) {
 	dir, other := t.TempDir(), t.TempDir()
 	for _, d := range []string{dir, other} {
@@ -263,6 +272,8 @@ func TestCheckProgram(t *testing.T) {
 	}
 }
 
+// TestOwnCgroupDir checks that the daemon's cgroup is found under various mount layouts, and that different
+// resources get different file names.
 func TestOwnCgroupDir(t *testing.T) {
 	const v2 = "30 23 0:26 / /sys/fs/cgroup rw,nosuid - cgroup2 cgroup2 rw\n"
 	const hybrid = "31 23 0:28 / /sys/fs/cgroup rw - tmpfs tmpfs rw\n41 31 0:38 / /sys/fs/cgroup/unified rw - cgroup2 cgroup2 rw\n"
@@ -283,7 +294,8 @@ func TestOwnCgroupDir(t *testing.T) {
 	}
 }
 
-// A name may look like more fields.
+// TestParseStat checks that /proc/PID/stat is parsed correctly, even if the process name looks like further
+// fields.
 func TestParseStat(t *testing.T) {
 	line, err := os.ReadFile("/proc/self/stat")
 	if err != nil {
@@ -317,7 +329,8 @@ func FuzzOwnGroup(f *testing.F) {
 	})
 }
 
-// FuzzTail: whatever is written in whatever pieces, the end is kept, no secret is in it and Say is one clean line.
+// FuzzTail checks that a tailBuffer stays bounded and reveals no secret however the output is split into
+// writes, and that Summary returns one printable line.
 func FuzzTail(f *testing.F) {
 	f.Add([]byte("a\nb\x1b[31m\n\n"), "b", 3, uint16(1))
 	f.Fuzz(func(t *testing.T, b []byte, secret string, cut int, times uint16) {
@@ -345,7 +358,7 @@ func FuzzTail(f *testing.F) {
 	})
 }
 
-// FuzzRecord: what an earlier life of the daemon has left.
+// FuzzRecord checks that parseRecord accepts only records with a valid process and a single-line action.
 func FuzzRecord(f *testing.F) {
 	f.Add([]byte(`{"pid":1,"start":2,"action":"start"}`))
 	f.Fuzz(func(t *testing.T, b []byte) {

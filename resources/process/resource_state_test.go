@@ -10,7 +10,8 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// TestRetain: a daemon that lives for years keeps nothing of resources that are gone, and all of those that may run.
+// TestRetain checks that Retain discards the state of removed resources, so that a long-running daemon does not
+// leak memory, but keeps the state of those that may be running.
 func TestRetain(t *testing.T) {
 	sv := newTestSupervisor(t, Options{Dir: t.TempDir(), Space: fmt.Sprint("retain-", os.Getpid()), NoCgroup: true})
 	for _, r := range []ids.Resource{"gone", "kept"} {

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// TestReadScript: what is longer than a script is not read, whatever its size.
+// TestReadScript checks that a file that is too large to be a script is rejected, however large it is.
 func TestReadScript(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "script")
 	for _, c := range []struct {
@@ -16,7 +16,7 @@ func TestReadScript(t *testing.T) {
 		if err := os.WriteFile(path, []byte("#!/bin/sh\n"), 0o700); err != nil {
 			t.Fatal(err)
 		}
-		if err := os.Truncate(path, c.size); err != nil { // a hole: it takes no room
+		if err := os.Truncate(path, c.size); err != nil { // The file is sparse and uses no disk space.
 			t.Fatal(err)
 		}
 		if b, err := ReadScript(path); (err == nil) != c.ok || c.ok && int64(len(b)) != c.size {

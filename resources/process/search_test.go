@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestRelationTo: which processes outside are a service's own, by what speaks for them.
+// TestRelationTo checks how processes outside the cgroup are classified by their evidence.
 func TestRelationTo(t *testing.T) {
 	neverStarted := history{}
 	ran := history{Up: true, SeenAlive: true, Procs: []knownProc{{PID: 7, Start: 100, Program: "/usr/sbin/appd", Args: "a"}}}
@@ -40,6 +40,7 @@ func TestRelationTo(t *testing.T) {
 	}
 }
 
+// TestParseTraceQueries checks that the queried PIDs and the pid files are extracted from a trace.
 func TestParseTraceQueries(t *testing.T) {
 	pids, files, asking := parseTraceQueries("+ PIDFILE=/run/appd.pid\n+ [ -f /run/docker.pid ]\n++ cat /run/appd.pid\nkill 99\n" +
 		"+ kill -s 0 4711\n+ '[' -d /proc/4712 ']'\n+ echo 98\n+ start-stop-daemon --status --pidfile=/run/appd.pid\n")

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// TestRememberRunning: a service that is known by its program's word alone has not stopped because that word came too late.
+// TestRememberRunning checks that a status timeout does not withdraw an earlier answer of "running".
 func TestRememberRunning(t *testing.T) {
 	late, runs := errors.New("status timed out"), errors.New("it still reports that the service is running")
 	var answer Answer

@@ -16,7 +16,7 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// TestStopServiceWaitsForWrites: a service that writes what it has in memory is not killed for it.
+// TestStopServiceWaitsForWrites checks that a service is not killed while it flushes its data to disk.
 func TestStopServiceWaitsForWrites(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -35,7 +35,7 @@ func TestStopServiceWaitsForWrites(t *testing.T) {
 			return context.WithTimeout(ctx, 6*time.Second)
 		}
 		sv, file := newTestSupervisor(t, opt), filepath.Join(dir, filepath.Base(t.Name()))
-		// It writes until it is told that it is done.
+		// The service writes until the .done file appears.
 		start := writeScript(
 			t,
 			": >"+file+"; (while [ ! -e "+file+".done ]; do head -c 2097152 /dev/zero >"+file+"; sleep 0.1; done; rm -f "+file+") &",

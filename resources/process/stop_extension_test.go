@@ -12,8 +12,8 @@ import (
 	"github.com/picket-ha/picket/resources/meter"
 )
 
-// TestExtendStopIfWriting: a stop that was cut off while its service writes is asked for again, not for ever, and ends nothing
-// until then.
+// TestExtendStopIfWriting checks that a stop is extended only if it ran out of time while the service was
+// writing and the caller is still waiting.
 func TestExtendStopIfWriting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		sv := newTestSupervisor(t, Options{Dir: t.TempDir(), Space: "advances", NoCgroup: true})

@@ -16,15 +16,15 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// TestKillReserve: what is ended at the end of a lease is ended in time, and no service loses more than a quarter of an
-// ordinary stop for it.
+// TestKillReserve checks that a short stop at the end of a lease reserves enough time for killing, and that an
+// ordinary stop reserves at most a quarter of its time.
 func TestKillReserve(t *testing.T) {
 	const ms = time.Millisecond
 	for _, c := range []struct{ left, slowest, want time.Duration }{
 		{880 * ms, 10 * ms, 220 * ms},
 		{880 * ms, 90 * ms, 360 * ms},   // a busy machine
-		{440 * ms, 90 * ms, 330 * ms},   // the fast profiles
-		{880 * ms, time.Hour, 660 * ms}, // the service has a quarter of the time in any case
+		{440 * ms, 90 * ms, 330 * ms},   // the fast timing profiles
+		{880 * ms, time.Hour, 660 * ms}, // the service always keeps a quarter of the time
 		{8 * time.Second, 2 * time.Second, 2 * time.Second},
 		{time.Minute, 2 * time.Second, 10 * time.Second},
 	} {
@@ -34,8 +34,8 @@ func TestKillReserve(t *testing.T) {
 	}
 }
 
-// TestStopAfterKill: where little time is left, a status that denies the service spares its own stop, if the service was
-// seen to run as processes: one that runs elsewhere is stopped in any case.
+// TestStopAfterKill checks that the second stop action is skipped only if little time is left, the service was
+// seen running as processes, and its status reports it as stopped.
 func TestStopAfterKill(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const db = "script:/etc/init.d/db"
@@ -70,10 +70,11 @@ func TestStopAfterKill(t *testing.T) {
 	})
 }
 
-// TestHangingStatusLeavesTimeToStop: the status is asked before a stop, twice if it gives no answer. The service's own
-// stop has its turn all the same, and before anything is killed.
+// TestHangingStatusLeavesTimeToStop checks that the stop action runs in time, before anything is killed, even
+// if both status actions that precede it hang.
 func TestHangingStatusLeavesTimeToStop(t *testing.T) {
-	// In virtual time no program can run. The status hangs all the same, behind an earlier one that has not ended.
+	// No program can run in virtual time, so the status action hangs by waiting for an earlier one that never
+	// exits.
 	synctest.Test(t, func(t *testing.T) { stopWithHangingStatus(t, true) })
 	if tier.Slow {
 		stopWithHangingStatus(t, false)
@@ -114,7 +115,8 @@ func stopWithHangingStatus(t *testing.T, blocked bool) {
 	}
 }
 
-// TestKilledCallback: whoever asked hears once of a service that had to be killed, and not of one that ended when asked to.
+// TestKilledCallback checks that Options.Killed is called once for a service that needs SIGKILL, and not at all
+// for one that exits on SIGTERM.
 func TestKilledCallback(t *testing.T) {
 	t.Parallel()
 	for trap, want := range map[string]int{"-": 0, "''": 1} {
@@ -132,8 +134,8 @@ func TestKilledCallback(t *testing.T) {
 	}
 }
 
-// TestDescriptorExhaustion: a process table that cannot be read is not an empty one. A check cannot tell, and a stop is not
-// believed.
+// TestDescriptorExhaustion checks that an unreadable process table is not mistaken for an empty one: a health
+// check is inconclusive, and the service does not appear to have stopped.
 func TestDescriptorExhaustion(t *testing.T) {
 	const db = "script:/etc/init.d/db"
 	sv := newTestSupervisor(t, Options{Dir: t.TempDir(), Space: fmt.Sprintf("short-%d", os.Getpid()), NoCgroup: true})
@@ -164,8 +166,9 @@ func TestDescriptorExhaustion(t *testing.T) {
 	}
 }
 
-// A service that somebody else has started runs outside of picket's containment, so only its status can show that it has
-// ended. A stop that exits 0 is not enough once the status has said that it runs.
+// TestStatusMustDenyAServiceThatItReported checks that a successful stop action is not enough once the status
+// action has reported the service as running. A service that someone else started runs outside picket's
+// cgroups, so only its status can show that it has stopped.
 func TestStatusMustDenyAServiceThatItReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for name, c := range map[string]struct {
@@ -180,7 +183,7 @@ func TestStatusMustDenyAServiceThatItReported(t *testing.T) {
 			"stopped and cannot tell": {AnswerUnavailable, nil, true},
 		} {
 			sv := newTestSupervisor(t, Options{Dir: t.TempDir(), Space: "reported", NoCgroup: true})
-			// A real process would stop virtual time, so the call of Look is made to wait behind another one.
+			// A real process would stall virtual time, so the Look job is made to wait for an occupied slot.
 			slot, done := sv.slotFor(Job{Resource: "script:/etc/init.d/db"})
 			slot <- struct{}{}
 			done()

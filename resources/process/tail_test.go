@@ -2,7 +2,7 @@ package process
 
 import "testing"
 
-// TestSummary: what a program prints after the cause of its failure does not hide it.
+// TestSummary checks that Summary finds the cause of a failure even if the program prints more lines after it.
 func TestSummary(t *testing.T) {
 	for _, c := range []struct{ stderr, stdout, want string }{
 		{"FATAL: cannot open /srv/ledger.db: Permission denied\n    at Ledger.open (ledger.js:12)\n    at main (main.js:3)\n" +

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// TestStatusTimeoutGrows: a status that was cut off counts with the time that it had, so that the next one has more.
+// TestStatusTimeoutGrows checks that a status action that timed out increases the timeout of the next one.
 func TestStatusTimeoutGrows(t *testing.T) {
 	t.Parallel()
 	sv, err := NewSupervisor(Options{Dir: t.TempDir(), Space: fmt.Sprint("patience-", os.Getpid()), NoCgroup: true})
@@ -30,7 +30,8 @@ func TestStatusTimeoutGrows(t *testing.T) {
 	}
 }
 
-// TestStatusTimeoutBeforeStop: a status that has hung does not get the time of the stop; one that answers late is not cut off.
+// TestStatusTimeoutBeforeStop checks that a hung status action cannot use up the time of a stop, and that a
+// slow one is not cut off.
 func TestStatusTimeoutBeforeStop(t *testing.T) {
 	const id = "script:/etc/picket/scripts/db"
 	for _, c := range []struct {

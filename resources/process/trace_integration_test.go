@@ -14,7 +14,8 @@ import (
 	"github.com/picket-ha/picket/resources/internal/proctest"
 )
 
-// Which scripts heed what they are asked.
+// TestIgnoresAction checks which scripts are recognized as ignoring their action, and the cause reported for
+// them.
 func TestIgnoresAction(t *testing.T) {
 	t.Parallel()
 	proctest.Need(t, "bash", "perl")

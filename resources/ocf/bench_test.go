@@ -12,8 +12,8 @@ import (
 	"github.com/picket-ha/picket/resources/process"
 )
 
-// BenchmarkStart compares a start of Debian's Dummy with the raw command, each with the service stopped before: with a
-// control group and with a keeper.
+// BenchmarkStart measures the start of Debian's Dummy agent as a raw command, in a control group, and under a
+// keeper process. The service is stopped before each start.
 func BenchmarkStart(b *testing.B) {
 	if _, err := os.Stat(Root + "/resource.d/heartbeat/Dummy"); err != nil {
 		b.Skip("Debian's resource-agents is not installed")
@@ -30,7 +30,7 @@ func BenchmarkStart(b *testing.B) {
 			if err != nil {
 				b.Fatal(err)
 			}
-			if err := a.Start(b.Context(), 1, false); err != nil { // reads the metadata, once
+			if err := a.Start(b.Context(), 1, false); err != nil { // The first start caches the metadata.
 				b.Fatal(err)
 			}
 			for b.Loop() {

@@ -11,17 +11,21 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// clusterView reads in a view of the log how the copies of one agent stand.
+// clusterView interprets a view of the Raft log for the replicas of one agent instance.
 type clusterView struct {
 	resources.View
 	instance string
 }
 
+// clusterView returns the current view of the Raft log. The agent must have a Cluster.
 func (a *Agent) clusterView() clusterView { return clusterView{a.opt.Cluster.View(), a.opt.Instance} }
 
-// Three attributes of a node, each before the name of the instance, say how its copy stands. The score is the agent's.
-// The role is unpromotedRole or the mark of a promotion, and missing where nothing runs. follows is the mark of the
-// promotion that the agent there knows of.
+// These constants describe the node attributes that hold the state of a replica. An attribute's name is one of
+// the prefixes followed by the instance name:
+//
+//   - The score attribute is the promotion score, which the agent sets.
+//   - The role attribute is unpromotedRole or a promotion ID. It is absent if the replica is not running.
+//   - The follows attribute is the ID of the promotion that the node's agent knows about.
 const (
 	scorePrefix   = "master-"
 	rolePrefix    = "picket-role-"
@@ -30,10 +34,12 @@ const (
 	unpromotedRole = "unpromoted"
 )
 
-// promotionID names a promotion. Its epoch is 0 for a primary that was found running.
+// promotionID identifies the promotion of node n in an epoch. The epoch is 0 for a primary that was found
+// already running.
 func promotionID(n ids.Node, epoch ids.Epoch) string { return fmt.Sprintf("%s %d", n, epoch) }
 
-// attribute returns that of one lifetime.
+// attribute returns the value of a node attribute and reports whether it exists. If forever is set, it looks up
+// the permanent attribute; otherwise it looks up the one that lasts until the node reboots.
 func (b clusterView) attribute(n ids.Node, name string, forever bool) (string, bool) {
 	i := slices.IndexFunc(b.Attributes, func(a state.Attribute) bool {
 		return a.Node == n && a.Name == name && (a.Boot == "") == forever
@@ -44,17 +50,21 @@ func (b clusterView) attribute(n ids.Node, name string, forever bool) (string, b
 	return b.Attributes[i].Value, true
 }
 
+// role returns the role attribute of node n, or "" if its replica is not running.
 func (b clusterView) role(n ids.Node) string {
 	s, _ := b.attribute(n, rolePrefix+b.instance, false)
 	return s
 }
 
+// followedPromotion returns the ID of the promotion that the agent on node n knows about, or "" if there is
+// none.
 func (b clusterView) followedPromotion(n ids.Node) string {
 	s, _ := b.attribute(n, followsPrefix+b.instance, false)
 	return s
 }
 
-// score is the promotion score of a node, and whether it has one. That of this boot comes first.
+// score returns the promotion score of node n and reports whether the node has one. A score set for the current
+// boot takes precedence over a permanent one.
 func (b clusterView) score(n ids.Node) (int64, bool) {
 	s, ok := b.attribute(n, scorePrefix+b.instance, false)
 	if !ok {
@@ -63,14 +73,16 @@ func (b clusterView) score(n ids.Node) (int64, bool) {
 	return parseScore(s), ok
 }
 
-// parseScore reads a number as Pacemaker does, whose infinity is a million. What is none is 0.
+// parseScore parses a score in Pacemaker's notation, in which INFINITY is one million. It returns 0 if s is not
+// a number.
 func parseScore(s string) int64 {
 	n, _ := strconv.ParseInt(strings.Replace(strings.TrimSpace(s), "INFINITY", "1000000", 1), 10, 64)
 	return n
 }
 
-// primary is the node whose copy is promoted, and the mark of that; empty for none. Once there is a set only the owner
-// counts: a node that was cut off could not take its mark back.
+// primary returns the node whose replica is promoted and the ID of that promotion, or empty strings if there is
+// no primary. Once the in-sync set exists, only the owner's role counts, because a former primary that was cut
+// off could not reset its role attribute.
 func (b clusterView) primary() (ids.Node, string) {
 	for _, p := range b.Nodes {
 		if role := b.role(p.Name); role != "" && role != unpromotedRole && (p.Name == b.Owner || !b.Founded) {
@@ -80,7 +92,7 @@ func (b clusterView) primary() (ids.Node, string) {
 	return "", ""
 }
 
-// activeNodes are the nodes that are heard and run a copy.
+// activeNodes returns the nodes that are reachable and run a replica.
 func (b clusterView) activeNodes() (nodes []ids.Node) {
 	for _, p := range b.Nodes {
 		isRunning := b.role(p.Name) != "" || b.Config.Copies == state.Cloned && p.Copy.Is == state.CopyReady
@@ -91,14 +103,15 @@ func (b clusterView) activeNodes() (nodes []ids.Node) {
 	return nodes
 }
 
-// isOnline says whether agents are to take a node for a member. They leave the score of others alone, so one of the set is
-// a member until it is out of that.
+// isOnline reports whether agents should see p as a cluster member. Agents do not update the score of an
+// offline node, so the owner presents an in-sync node as online until it has left the in-sync set.
 func (b clusterView) isOnline(p resources.Peer) bool {
 	return p.Up || p.Name == b.Self || p.Complete && b.Owner == b.Self
 }
 
-// exclusionReason says why the owner cannot count on a node to get its writes; "" if it can. A node without a score is fit unless
-// it has had one: some agents give none while there is a primary.
+// exclusionReason returns why the owner cannot rely on node n to receive its writes, or "" if it can. A missing
+// score counts against the node only if hadScore is set, because some agents set no score while there is a
+// primary.
 func (b clusterView) exclusionReason(n ids.Node, hadScore bool) string {
 	_, promotion := b.primary()
 	f := b.fault(n)
@@ -119,23 +132,25 @@ func (b clusterView) exclusionReason(n ids.Node, hadScore bool) string {
 
 const noScoreReason = "the agent has not given the replica a promotion score above 0"
 
-// unpromotedStatus says whether this node's copy, which runs unpromoted, could be promoted.
+// unpromotedStatus returns the status of the local replica, which must be running unpromoted. The status is
+// ready if the replica may be promoted.
 func (b clusterView) unpromotedStatus() resources.ReplicaStatus {
 	score, has := b.score(b.Self)
 	complete := b.Node(b.Self).Complete
 	switch {
 	case score > 0:
 		return resources.ReplicaStatus{Is: state.CopyReady, Score: score, Origin: b.origin()}
-	case complete && b.Accepted == b.Version: // an operator has chosen it
-	case complete && !has && b.Owner != "": // the agent will say when there is no primary
+	case complete && b.Accepted == b.Version: // An operator has chosen this replica.
+	case complete && !has && b.Owner != "": // The agent will set a score once there is no primary.
 	default:
 		return resources.ReplicaStatus{Is: state.CopyBusy, Why: noScoreReason}
 	}
 	return resources.ReplicaStatus{Is: state.CopyReady}
 }
 
-// origin claims for this node the data that counts at the first start: all copies run, and it is the first with the
-// highest score. No second node claims the same, since nothing says that its data is.
+// origin returns this node's name if its data should be authoritative at the first start, and "" otherwise.
+// That requires that all replicas run and that this node is the first with the highest score. No other node
+// reports the same origin, because nothing shows that its data is identical.
 func (b clusterView) origin() string {
 	best, bestScore := ids.Node(""), int64(0)
 	for _, p := range b.Nodes {
@@ -152,15 +167,18 @@ func (b clusterView) origin() string {
 	return string(best)
 }
 
-// notifyEvent is an action on one node that all copies are told of. again is one that follows it there.
+// notifyEvent is an action on one node that all replicas are notified of. If nextAction is not empty, it is the
+// action that will follow on the same node.
 type notifyEvent struct {
 	action     string
 	node       ids.Node
 	nextAction string
 }
 
-// notifyEnv is what Pacemaker tells agents of an event (add_notif_keys in its lib/pengine/pe_notif.c): the lists describe
-// the time before it, also afterwards, and an empty one is a blank. when is pre or post, and empty for the action itself.
+// notifyEnv returns the environment variables with which Pacemaker describes an event to agents (see
+// add_notif_keys in Pacemaker's lib/pengine/pe_notif.c). The node lists describe the state before the event,
+// even in a post notification, and an empty list is a single space. The phase is "pre" or "post" for a
+// notification, and empty for the action itself.
 func (b clusterView) notifyEnv(phase string, e notifyEvent) []string {
 	lists := map[string][]ids.Node{e.action: {e.node}, e.nextAction: {e.node}}
 	primary, _ := b.primary()
@@ -202,7 +220,8 @@ func (b clusterView) notifyEnv(phase string, e notifyEvent) []string {
 	return env
 }
 
-// cloneNumber counts the nodes from 0, by name: another order of preference changes nothing.
+// cloneNumber returns the clone instance number of node n. Nodes are numbered from 0 in name order, so that a
+// change in the order of preference does not renumber them.
 func (b clusterView) cloneNumber(n ids.Node) (before int) {
 	for _, p := range b.Nodes {
 		if p.Name < n {
@@ -212,11 +231,11 @@ func (b clusterView) cloneNumber(n ids.Node) (before int) {
 	return before
 }
 
-// nodeIDPrefix, before the name of the instance, is the attribute that records a node's ID.
+// nodeIDPrefix, followed by the instance name, names the attribute that records a node's ID.
 const nodeIDPrefix = "picket-node-id-"
 
-// nodeID returns the ID that Pacemaker's tools show for a node. Nodes without a recorded ID get the free numbers from 1 on,
-// in the order of their names.
+// nodeID returns the ID that the replacements for Pacemaker's tools show for node n. Nodes without a recorded
+// ID get the unused numbers from 1 upward, in name order.
 func (b clusterView) nodeID(n ids.Node) int {
 	recorded, taken := map[ids.Node]int{}, map[int]bool{}
 	for _, a := range b.Attributes {

@@ -6,18 +6,20 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// Metadata says that an agent can promote, and not that it must, nor what else it needs. So these are known by name.
+// Metadata shows that an agent can promote, but not that it must, nor what else it depends on. Such agents are
+// therefore listed by name.
 var (
-	// promoteOnlyAgents refuse to start, or serve nobody, unless one of their copies is promoted.
+	// promoteOnlyAgents refuse to start, or serve no clients, unless one of their replicas is promoted.
 	promoteOnlyAgents = []string{"heartbeat:conntrackd", "heartbeat:mariadb", "heartbeat:rabbitmq-server-ha",
 		"suse:SAPHana", "heartbeat:SAPHana", "suse:SAPHanaController", "heartbeat:SAPHanaController", "ovn:ovndb-servers"}
-	// dlmAgents work on the lock manager of the kernel, which has its members from Corosync.
+	// dlmAgents depend on the kernel's distributed lock manager, which gets its membership from Corosync.
 	dlmAgents = []string{"pacemaker:controld", "pacemaker:o2cb", "ocfs2:o2cb", "heartbeat:clvm", "lvm2:clvmd"}
-	// pacemakerOnlyAgents are parts of Pacemaker itself.
+	// pacemakerOnlyAgents are components of Pacemaker itself.
 	pacemakerOnlyAgents = []string{"pacemaker:remote", "pacemaker:ClusterMon", "heartbeat:ClusterMon"}
 )
 
-// incompatibility says why an agent cannot work as the cluster file has it, and what to do; "" if nothing is known against it.
+// incompatibility explains why an agent cannot work as configured and how to fix the configuration. It returns
+// empty strings if no problem is known.
 func incompatibility(o state.OCFResource, promote bool) (why, fix string) {
 	name := o.Provider + ":" + o.Agent
 	replicates := func(p state.Param) bool { return p.Name == "rep_mode" && (p.Value == "sync" || p.Value == "async") }
@@ -44,7 +46,8 @@ func incompatibility(o state.OCFResource, promote bool) (why, fix string) {
 	return "", ""
 }
 
-// untestedWarning returns a warning for a well-known promotable agent that picket's tests do not fully cover, or "".
+// untestedWarning returns a warning for a well-known promotable agent that picket's tests do not fully cover,
+// and "" for any other agent.
 func untestedWarning(o state.OCFResource) string {
 	const warning = "has not been tested with picket"
 	switch o.Agent {

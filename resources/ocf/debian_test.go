@@ -33,23 +33,24 @@ const (
 	agentsPagePath = "../../docs/reference/agents.md"
 )
 
-// featuredAgents are the agents that the table is about first.
+// featuredAgents lists the agents that come first in the generated table.
 var featuredAgents = []string{"Dummy", "Stateful", "Delay", "IPaddr2", "Filesystem", "pgsql", "apache", "mysql", "nfsserver", "exportfs", "LVM-activate"}
 
-// agentScenario is how an agent is run: what it gets, how its work is seen from outside, what it needs.
+// agentScenario describes how to run an agent: its parameters, its prerequisites, and how to verify its effect
+// independently.
 type agentScenario struct {
 	params          []state.Param
-	requiredProgram string // a program; without it the agent is not run
+	requiredProgram string // the scenario is skipped if this program is missing
 	prepare         func(t *testing.T, s *debianFixture) []state.Param
-	// isPresent reports whether the resource is there, without asking the agent.
+	// isPresent reports whether the resource exists, without asking the agent.
 	isPresent  func(t *testing.T, s *debianFixture) bool
-	verifiedBy string // what seen looks at, for the table
+	verifiedBy string // what isPresent inspects, for the table
 	depth      int
-	slow       bool                                    // it needs a big package: make test-all runs it
-	countRows  func(*testing.T, *debianFixture) string // what an orderly stop must not lose
+	slow       bool                                    // needs a large package, so only make test-all runs it
+	countRows  func(*testing.T, *debianFixture) string // counts rows that a graceful stop must preserve
 }
 
-// agentScenarios are the agents that run in namespaces on an ordinary machine.
+// agentScenarios returns the scenarios for the agents that can run in namespaces on an ordinary machine.
 func agentScenarios() map[string]agentScenario {
 	exists := func(name string) func(*testing.T, *debianFixture) bool {
 		return func(_ *testing.T, s *debianFixture) bool {
@@ -139,8 +140,8 @@ func agentScenarios() map[string]agentScenario {
 	}
 }
 
-// countUnloggedRows asks a PostgreSQL for the rows of a table that is emptied where the server was not stopped in order
-// (UNLOGGED), and makes it with one row first.
+// countUnloggedRows returns the number of rows in an UNLOGGED table, which PostgreSQL empties unless it is
+// stopped gracefully. The first call creates the table with one row.
 func countUnloggedRows(t *testing.T, s *debianFixture) string {
 	out, err := exec.Command("psql", "-h", s.path, "-p", "54399", "-U", "postgres", "-Atqc",
 		"CREATE UNLOGGED TABLE IF NOT EXISTS sessions AS SELECT 7; SELECT count(*) FROM sessions").CombinedOutput()
@@ -150,7 +151,7 @@ func countUnloggedRows(t *testing.T, s *debianFixture) string {
 	return strings.TrimSpace(string(out[bytes.LastIndexByte(bytes.TrimSpace(out), '\n')+1:]))
 }
 
-// hasProcesses reports whether the resource has a process that is known to be its own.
+// hasProcesses reports whether the supervisor tracks any process of the resource.
 func hasProcesses(t *testing.T, s *debianFixture) bool {
 	list, err := s.supervisor.Processes(s.id)
 	if err != nil {
@@ -159,7 +160,7 @@ func hasProcesses(t *testing.T, s *debianFixture) bool {
 	return len(list) > 0
 }
 
-// preparePostgreSQL makes an empty one, as the user postgres.
+// preparePostgreSQL initializes an empty database as the user postgres and returns the agent's parameters.
 func preparePostgreSQL(t *testing.T, s *debianFixture) []state.Param {
 	dir, err := os.MkdirTemp("/tmp", "picket-pg-")
 	if err != nil {
@@ -176,14 +177,15 @@ func preparePostgreSQL(t *testing.T, s *debianFixture) []state.Param {
 		newParam("socketdir", dir), newParam("logfile", dir+"/log"), newParam("pgport", "54399"), newParam("start_opt", "-k "+dir)}
 }
 
-// enableLoopback sets the interface up on which a service of this namespace is asked.
+// enableLoopback brings up the loopback interface, through which the services in the test's network namespace
+// are reached.
 func enableLoopback(t *testing.T) {
 	if out, err := exec.Command("ip", "link", "set", "lo", "up").CombinedOutput(); err != nil {
 		t.Fatalf("ip link set lo up: %v: %s", err, out)
 	}
 }
 
-// prepareApache writes the least configuration of an Apache that tells its status.
+// prepareApache writes a minimal Apache configuration with a status page and returns the agent's parameters.
 func prepareApache(t *testing.T, _ *debianFixture) []state.Param {
 	enableLoopback(t)
 	dir := t.TempDir()
@@ -198,7 +200,7 @@ func prepareApache(t *testing.T, _ *debianFixture) []state.Param {
 	return []state.Param{newParam("configfile", dir+"/httpd.conf"), newParam("httpd", "/usr/sbin/apache2"), newParam("port", "8088"), newParam("statusurl", "http://127.0.0.1:8088/server-status")}
 }
 
-// prepareMariaDB makes an empty database.
+// prepareMariaDB initializes an empty database and returns the agent's parameters.
 func prepareMariaDB(t *testing.T, _ *debianFixture) []state.Param {
 	dir, err := os.MkdirTemp("/tmp", "picket-mysql-")
 	if err != nil {
@@ -217,11 +219,12 @@ func prepareMariaDB(t *testing.T, _ *debianFixture) []state.Param {
 		newParam("test_table", "mysql.user"), newParam("test_user", "root")}
 }
 
-// tableRow is a line of the table.
+// tableRow is a row of the table in docs/reference/agents.md.
 type tableRow struct{ name, meta, params, run string }
 
-// Debian's agents, as they are: what they say of themselves is understood, and those that can run in namespaces are
-// run, and seen from outside.
+// TestDebianAgents checks that the metadata of Debian's unmodified agents can be parsed. It runs the agents
+// that work in namespaces, verifies their effect independently, and compares the results with
+// docs/reference/agents.md.
 func TestDebianAgents(t *testing.T) {
 	t.Parallel()
 	if _, err := os.Stat(Root + "/resource.d/heartbeat/Dummy"); err != nil {
@@ -238,7 +241,7 @@ func TestDebianAgents(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	list = slices.DeleteFunc(list, func(e os.DirEntry) bool { return e.Name()[0] == '.' }) // links for agents of old
+	list = slices.DeleteFunc(list, func(e os.DirEntry) bool { return e.Name()[0] == '.' }) // These are links for legacy agents.
 	scenarios := agentScenarios()
 	if !tier.Slow {
 		list = slices.DeleteFunc(list,
@@ -296,8 +299,9 @@ func TestDebianAgents(t *testing.T) {
 	}
 }
 
-// runInNamespaces runs the calling test again in namespaces of its own, and reports whether this is that run. Debian's agents
-// write to /run and /var/log, which are empty there, and they look for the system's programs.
+// runInNamespaces reruns the calling test in private mount and network namespaces, and reports whether the
+// caller is that inner run. The inner run gets an empty /run and /var/log, to which Debian's agents write, and
+// links to the system programs that they look for.
 func runInNamespaces(t *testing.T) bool {
 	if !testns.Apart(t, unix.CLONE_NEWNS|unix.CLONE_NEWNET) {
 		return false
@@ -311,11 +315,11 @@ func runInNamespaces(t *testing.T) bool {
 	return true
 }
 
-// debianFixture is a stage with Debian's own OCF_ROOT.
+// debianFixture is a fixture that uses Debian's OCF_ROOT.
 type debianFixture struct {
 	*fixture
-	id   ids.Resource // of the agent that is run
-	path string       // what that agent makes
+	id   ids.Resource // ID of the resource under test
+	path string       // path that the agent creates or uses
 }
 
 func newDebianFixture(t *testing.T) *debianFixture {
@@ -342,7 +346,7 @@ func (s *debianFixture) metadataRow(name string) tableRow {
 	return tableRow{name: name, meta: "yes", params: fmt.Sprint(len(m.Params))}
 }
 
-// run starts, watches and stops an agent, and says what was done.
+// run starts, monitors and stops an agent, and returns a summary for the table.
 func (p agentScenario) run(t *testing.T, name string) string {
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
 		t.Fatal(err)
@@ -387,7 +391,8 @@ func (p agentScenario) run(t *testing.T, name string) string {
 	return did + "; verified by " + p.verifiedBy
 }
 
-// checkStopPreservesRows stops a service within the time that its agent asks for, and starts it again: it has the rows that it had.
+// checkStopPreservesRows stops the service with the timeout that its agent advises, starts it again, and checks
+// that no rows were lost.
 func (p agentScenario) checkStopPreservesRows(t *testing.T, s *debianFixture, a *Agent) {
 	was := p.countRows(t, s)
 	_, stop := a.Least(wait.Context(s.t, time.Minute))
@@ -406,7 +411,7 @@ func packageVersion() string {
 	return string(out)
 }
 
-// renderAgentsPage is docs/reference/agents.md.
+// renderAgentsPage returns the contents of docs/reference/agents.md.
 func renderAgentsPage(rows map[string]tableRow, all int, bad []string) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, `# Tested OCF agents
@@ -454,9 +459,10 @@ The package contains %d agents, and picket can read the metadata of %d.`, packag
 	return b.String()
 }
 
-// skipReasons says why an agent was not run.
+// skipReasons explains, by agent name, why an agent was not run.
 var skipReasons = map[string]string{"apache": "no Apache on the machine", "mysql": "no MySQL on the machine", "pgsql": "no PostgreSQL on the machine",
 	"Filesystem": "no modprobe (the package kmod) on the machine", "IPaddr2": "no ip on the machine"}
 
-// vmTestedAgents need a kernel of their own, not a namespace: integration/vmlab runs them, as one group (TestNFSServer).
+// vmTestedAgents maps the agents that need their own kernel, and not just a namespace, to how they are
+// verified. TestNFSServer in integration/vmlab runs them as one resource group.
 var vmTestedAgents = map[string]string{"LVM-activate": "its logical volume", "nfsserver": "its threads and a client's mount", "exportfs": "the kernel's exports and a client's mount"}

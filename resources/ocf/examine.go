@@ -13,15 +13,16 @@ import (
 
 var _ resources.Examiner = (*Agent)(nil)
 
-// Examine looks whether the agent may be run, has its parameters, finds its secrets, and, unless its service runs
-// here, accepts all that itself (validate-all).
+// Examine implements [resources.Examiner]. It checks that the agent may be run, that it has its required
+// parameters, that it supports promotion if that is configured, and that its secrets are readable. Unless the
+// service already runs on this node, Examine also runs the agent's validate-all action.
 func (a *Agent) Examine(ctx context.Context) *resources.Obstacle {
 	if err := process.CheckProgram(a.path, []string{a.dir}); err != nil {
 		return &resources.Obstacle{Text: err.Error(), Sure: true}
 	}
 	m, err := a.Metadata(ctx)
 	if ctx.Err() != nil {
-		return nil // it takes longer than this look may
+		return nil // Reading the metadata takes longer than the examination may.
 	}
 	if err != nil {
 		return &resources.Obstacle{Text: err.Error()}

@@ -7,7 +7,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestFilesystemForceUnmountDefault: a stop of the agent Filesystem ends who uses its directory; what the cluster file says counts for more.
+// TestFilesystemForceUnmountDefault checks that the Filesystem agent gets force_unmount=safe unless the cluster
+// configuration sets that parameter.
 func TestFilesystemForceUnmountDefault(t *testing.T) {
 	for _, c := range []struct {
 		agent  string

@@ -9,7 +9,8 @@ import (
 	"github.com/picket-ha/picket/resources/kind"
 )
 
-// Kind is an agent of the Open Cluster Framework. Whether the agent knows its parameters, the nodes say: they have it.
+// Kind is the resource kind for agents of the Open Cluster Framework (OCF). Parsing the configuration does not
+// check parameters against the agent's metadata; the nodes do that, because the agent is installed there.
 var Kind = kind.Kind{
 	Name:    "ocf",
 	Keys:    []string{"params", "name", "promote"},
@@ -19,13 +20,13 @@ var Kind = kind.Kind{
 	Read:    readConfig,
 	New:     newResource,
 	Running: isRunning,
-	// What a node exports it may export all the time: clients come by the address of the group.
+	// A node may keep its exports all the time, because clients connect through the group's virtual IP.
 	Shared:   func(c state.ResourceConfig) bool { return c.OCF.Agent == "exportfs" },
 	Programs: true,
 	Caveat:   func(state.ResourceConfig) string { return "according to its agent, but replication may lag" },
 }
 
-// readConfig reads the keys of an agent.
+// readConfig parses an "ocf" entry of the cluster configuration into res.
 func readConfig(e *clusterfile.Entry, res *state.ResourceConfig) {
 	var o state.OCFResource
 	name := ""
@@ -65,10 +66,10 @@ func readConfig(e *clusterfile.Entry, res *state.ResourceConfig) {
 	res.ID, res.OCF = ID(o.Provider, o.Agent, name), &o
 }
 
-// readAgentName reads PROVIDER:AGENT.
+// readAgentName parses a field of the form PROVIDER:AGENT.
 func readAgentName(e *clusterfile.Entry, f clusterfile.Field) (provider, agent string) {
 	s, ok := e.Text(f, "ocf", "PROVIDER:AGENT, such as heartbeat:apache")
-	// Pacemaker's tools write the class before it.
+	// Pacemaker's tools prefix the name with the class "ocf".
 	if rest := strings.TrimLeft(strings.TrimPrefix(s, "ocf:"), ":"); strings.Contains(rest, ":") {
 		s = rest
 	}
@@ -79,7 +80,7 @@ func readAgentName(e *clusterfile.Entry, f clusterfile.Field) (provider, agent s
 		case CheckName(w[len(w)-1]) != nil:
 		case len(w) == 1:
 			fix = "write heartbeat:" + clusterfile.Clip(s) + " if the agent is from the resource-agents package"
-		case CheckName(w[len(w)-2]) == nil: // the path of the agent's file
+		case CheckName(w[len(w)-2]) == nil: // The value is the path of the agent's file.
 			fix = "write " + clusterfile.Clip(strings.Join(w[len(w)-2:], ":"))
 		}
 		e.Fail(f.Val, fix, "'%s' is not in the form PROVIDER:AGENT", clusterfile.Clip(s))
@@ -93,8 +94,8 @@ func readAgentName(e *clusterfile.Entry, f clusterfile.Field) (provider, agent s
 	return provider, agent
 }
 
-// readParams reads an agent's parameters. A value is text, whatever YAML would make of it; {file: PATH} is a secret in a
-// file of each node.
+// readParams parses an agent's parameters. Every value is read as a string, regardless of its YAML type. The
+// form {file: PATH} refers to a secret that is stored in a file on each node.
 func readParams(e *clusterfile.Entry, f clusterfile.Field) []state.Param {
 	var out []state.Param
 	for _, p := range e.Fields(f, "params of "+e.What,
@@ -118,6 +119,7 @@ func readParams(e *clusterfile.Entry, f clusterfile.Field) []state.Param {
 	return out
 }
 
+// readParamFile parses the form {file: PATH} of a parameter and returns the path.
 func readParamFile(e *clusterfile.Entry, p clusterfile.Field) string {
 	path, name := "", clusterfile.Clip(p.Name)
 	for _, k := range e.Fields(p, "the parameter '"+name+"'", "{file: /etc/picket/...}") {
@@ -131,7 +133,7 @@ func readParamFile(e *clusterfile.Entry, p clusterfile.Field) string {
 	return path
 }
 
-// isSecretName reports whether a parameter is a secret by its name.
+// isSecretName reports whether the name of a parameter suggests that its value is a secret.
 func isSecretName(s string) bool {
 	s = strings.ToLower(s)
 	for _, w := range []string{"password", "passwd", "secret", "token"} {
@@ -142,7 +144,8 @@ func isSecretName(s string) bool {
 	return s == "pass"
 }
 
-// newResource is the agent, or its copy on this node where one is promoted.
+// newResource implements [kind.Kind.New]. It returns the local replica of a promotable resource if the node
+// provides a Cluster, and the plain Agent otherwise.
 func newResource(c state.ResourceConfig, on kind.Node) (resources.Resource, error) {
 	a, err := fromConfig(c, on)
 	if err != nil {
@@ -154,7 +157,7 @@ func newResource(c state.ResourceConfig, on kind.Node) (resources.Resource, erro
 	return a, nil
 }
 
-// fromConfig is the resource of a configuration; nothing is run yet.
+// fromConfig returns the Agent for a resource configuration. It does not run the agent.
 func fromConfig(c state.ResourceConfig, on kind.Node) (*Agent, error) {
 	supervisor, err := on.Programs()
 	if err != nil {
@@ -165,7 +168,7 @@ func fromConfig(c state.ResourceConfig, on kind.Node) (*Agent, error) {
 		return nil, err
 	}
 	if on.Shadow {
-		on.Cluster = nil // its agents write nothing that others read
+		on.Cluster = nil // In shadow mode, agents must not write anything that other nodes read.
 	}
 	return New(Options{
 		ID:         c.ID,

@@ -15,40 +15,45 @@ import (
 	"github.com/picket-ha/picket/resources/process"
 )
 
-// maxMetadataBytes is the longest metadata that is read, in bytes; the longest of Debian's agents have 60 KB.
+// maxMetadataBytes bounds the size of an agent's metadata. The largest among Debian's agents is 60 KB.
 const maxMetadataBytes = 1 << 20
 
-// Metadata is what an agent says of itself (OCF Resource Agent API 1.1, 4.2), as far as it matters here.
+// Metadata is the part of an agent's self-description that picket uses (OCF Resource Agent API 1.1, section
+// 4.2).
 type Metadata struct {
+	// Name is the name of the agent.
 	Name string
-	// API is the version of the standard that it follows: 1.0 or 1.1; others write what they like.
+	// API is the version of the standard that the agent follows. It should be 1.0 or 1.1, but some agents
+	// report other values.
 	API     string
-	Short   string // what it is for, in one line
+	Short   string // one-line description of the agent
 	Params  []Parameter
 	Actions []Action
 }
 
-// Parameter is one parameter that an agent knows.
+// Parameter describes a parameter that an agent accepts.
 type Parameter struct {
 	Name       string
 	Required   bool
 	Reloadable bool
 	Deprecated bool
-	// Type is string, integer, boolean, select or time; others are taken for string.
+	// Type is string, integer, boolean, select or time. Any other type is treated as string.
 	Type    string
 	Default string
-	// Options are the values of a select.
+	// Options lists the allowed values of a select parameter.
 	Options []string
 }
 
-// Action is one action of an agent, with the agent's advice on time; 0 where it gives none.
+// Action describes an action that an agent supports. Timeout and Interval are the agent's advice, or 0 if it
+// gives none.
 type Action struct {
 	Name              string
 	Timeout, Interval time.Duration
 	Depth             int
 }
 
-// ParseMetadata reads the XML that an agent prints on meta-data.
+// ParseMetadata parses the XML that an agent prints for the meta-data action. It returns an error unless the
+// metadata has a name and lists the start, stop and monitor actions.
 func ParseMetadata(b []byte) (Metadata, error) {
 	if len(b) > maxMetadataBytes {
 		return Metadata{}, fmt.Errorf("the agent's metadata is %d bytes long, but the limit is %d", len(b), maxMetadataBytes)
@@ -80,7 +85,8 @@ func ParseMetadata(b []byte) (Metadata, error) {
 		} `xml:"actions>action"`
 	}
 	d := xml.NewDecoder(bytes.NewReader(b))
-	// Agents are written by hand: HTML's entities occur, and encodings that are ASCII in fact.
+	// Metadata is written by hand, so it may contain HTML entities, or declare an encoding although it is plain
+	// ASCII.
 	d.Strict, d.Entity = false, xml.HTMLEntity
 	d.CharsetReader = func(_ string, in io.Reader) (io.Reader, error) { return in, nil }
 	if err := d.Decode(&x); err != nil {
@@ -105,7 +111,7 @@ func ParseMetadata(b []byte) (Metadata, error) {
 	for _, a := range x.Actions {
 		depth, err := strconv.Atoi(strings.TrimSpace(a.Depth))
 		if err != nil {
-			depth = 0 // advice that cannot be read is none
+			depth = 0 // Unparsable advice is ignored.
 		}
 		m.Actions = append(m.Actions, Action{Name: process.SanitizeLine(a.Name), Timeout: parseAdvisedDuration(a.Timeout), Interval: parseAdvisedDuration(a.Interval), Depth: depth})
 	}
@@ -116,12 +122,12 @@ func ParseMetadata(b []byte) (Metadata, error) {
 	return m, nil
 }
 
-// Has reports whether an agent knows an action.
+// Has reports whether the agent supports an action.
 func (m Metadata) Has(action string) bool {
 	return slices.ContainsFunc(m.Actions, func(a Action) bool { return a.Name == action })
 }
 
-// Param returns a parameter by its name, or nil.
+// Param returns the parameter with the given name, or nil if there is none.
 func (m Metadata) Param(name string) *Parameter {
 	i := slices.IndexFunc(m.Params, func(p Parameter) bool { return p.Name == name })
 	if i < 0 {
@@ -130,7 +136,7 @@ func (m Metadata) Param(name string) *Parameter {
 	return &m.Params[i]
 }
 
-// Check returns an error that says which parameters an agent lacks; nil when it has all that it needs.
+// Check returns an error that names the required parameters missing from params, or nil if none is missing.
 func (m Metadata) Check(params []state.Param) error {
 	var errs []string
 	for _, p := range m.Params {
@@ -141,17 +147,19 @@ func (m Metadata) Check(params []state.Param) error {
 	if len(errs) == 0 {
 		return nil
 	}
-	if d := m.Mismatches(params); d != "" { // perhaps it is there under another name
+	if d := m.Mismatches(params); d != "" { // The missing parameter may be misspelled.
 		errs = append(errs, d)
 	}
 	return errors.New(strings.Join(errs, "; "))
 }
 
-// commonParams are parameters that the library of all agents reads (ocf-shellfuncs), whatever their metadata names.
+// commonParams lists the parameters that the agents' shared library (ocf-shellfuncs) reads, whether or not an
+// agent's metadata declares them.
 var commonParams = []string{"trace_ra", "trace_file", "trace_dir"}
 
-// Mismatches says what in the parameters does not agree with the metadata; empty if everything does. That is no reason to
-// refuse them: metadata has gaps, and the agent itself decides. Values of secret files are not looked at.
+// Mismatches describes the unknown parameters and invalid values in params, or returns "" if params agrees with
+// the metadata. A mismatch is no reason to reject the parameters, because metadata is often inaccurate and the
+// agent itself decides. Values in secret files are not checked.
 func (m Metadata) Mismatches(params []state.Param) string {
 	var out []string
 	for _, p := range params {
@@ -168,7 +176,7 @@ func (m Metadata) Mismatches(params []state.Param) string {
 	return strings.Join(out, "; ")
 }
 
-// describeInvalidValue says what is wrong with a value; empty where nothing is.
+// describeInvalidValue explains why v is not a valid value for p, or returns "" if it is valid.
 func (p Parameter) describeInvalidValue(v string) string {
 	switch p.Type {
 	case "integer":
@@ -176,7 +184,7 @@ func (p Parameter) describeInvalidValue(v string) string {
 			return fmt.Sprintf("the parameter '%s' must be an integer, not '%s'", p.Name, process.SanitizeLine(v))
 		}
 	case "boolean":
-		// ocf_is_true of ocf-shellfuncs, and what it takes for false.
+		// The list holds the true values of ocf_is_true in ocf-shellfuncs and the corresponding false values.
 		if !slices.Contains([]string{"yes", "true", "1", "on", "no", "false", "0", "off", "y", "n", "ja", "nein", ""}, strings.ToLower(v)) && v != p.Default {
 			return fmt.Sprintf("the parameter '%s' must be true or false, not '%s'", p.Name, process.SanitizeLine(v))
 		}
@@ -189,6 +197,7 @@ func (p Parameter) describeInvalidValue(v string) string {
 	return ""
 }
 
+// paramNames lists the parameters that are not deprecated, for use in a message.
 func (m Metadata) paramNames() string {
 	var out []string
 	for _, p := range m.Params {
@@ -202,8 +211,9 @@ func (m Metadata) paramNames() string {
 	return process.SanitizeLine(strings.Join(out, ", "))
 }
 
-// parseAdvisedDuration reads a time as Pacemaker does (crm_get_msec in its lib/common/strings.c): 20, 20s, 100ms, 1.5 min, 2h, of
-// which only the whole part counts and of the unit its begin; 0 where it cannot be read.
+// parseAdvisedDuration parses a duration such as "20", "20s", "100ms", "1.5 min" or "2h" as Pacemaker does (see
+// crm_get_msec in Pacemaker's lib/common/strings.c). It ignores the fractional part of the number and matches
+// only the beginning of the unit. It returns 0 if s cannot be parsed.
 func parseAdvisedDuration(s string) time.Duration {
 	s = strings.ToLower(strings.TrimSpace(s))
 	digits := len(s) - len(strings.TrimLeft(s, "+0123456789"))

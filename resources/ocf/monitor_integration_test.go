@@ -14,7 +14,8 @@ import (
 	"github.com/picket-ha/picket/resources/internal/proctest"
 )
 
-// TestInconclusiveMonitor: an agent that cannot say, or is late, says nothing against a service whose processes live.
+// TestInconclusiveMonitor checks that a monitor that cannot run, cannot tell or times out does not count as a
+// failure while the service's processes are alive.
 func TestInconclusiveMonitor(t *testing.T) {
 	t.Parallel()
 	proctest.Need(t, "setsid")
@@ -51,7 +52,8 @@ func TestInconclusiveMonitor(t *testing.T) {
 	checkError(t, "stop", a.Stop(wait.Context(t, time.Minute)), "")
 }
 
-// TestMonitorRetriesAfterOneMiss: an agent that misses its service once is asked again while the processes live.
+// TestMonitorRetriesAfterOneMiss checks that a negative monitor result is checked a second time while the
+// service's processes are alive.
 func TestMonitorRetriesAfterOneMiss(t *testing.T) {
 	t.Parallel()
 	proctest.Need(t, "setsid")

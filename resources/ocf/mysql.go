@@ -17,19 +17,22 @@ import (
 	"github.com/picket-ha/picket/resources/process"
 )
 
-// The agents heartbeat:mysql and heartbeat:mariadb do not report whether a replica works, so picket queries the server.
-// DESIGN.md gives the reasons.
+// The agents heartbeat:mysql and heartbeat:mariadb do not reliably report whether replication works, so the
+// code in this file queries the server directly. DESIGN.md gives the reasons.
 
-// These prefixes, followed by the name of the instance, name node attributes.
+// These prefixes, followed by the instance name, name node attributes.
 const (
-	// faultPrefix holds the node's replication fault. It survives a reboot, because a restart can erase the evidence.
+	// faultPrefix names the attribute that holds the node's replication fault. The attribute survives a reboot,
+	// because a restart of the server can erase the evidence.
 	faultPrefix = "picket-fault-"
-	// binlogEndPrefix holds the mark of the node's last promotion and the end of its binary log after the demotion.
+	// binlogEndPrefix names the attribute that holds the ID of the node's last promotion and the end of its
+	// binary log after the demotion.
 	binlogEndPrefix = "picket-binlog-end-"
 )
 
 const (
-	// A replica that is connecting, or receiving the last events, is queried up to maxStatusAttempts times.
+	// A replica that is connecting, or receiving the last events, is queried up to maxStatusAttempts times,
+	// statusRetryDelay apart.
 	maxStatusAttempts, statusRetryDelay = 10, 200 * time.Millisecond
 	// maxQueryOutput bounds the output of a query, in bytes.
 	maxQueryOutput = 64 << 10
@@ -54,11 +57,11 @@ func (a *Agent) usesGTID() bool { return a.isMySQLAgent() && a.opt.Agent == "mar
 // sqlRow maps the column names of a query result to their values.
 type sqlRow map[string]string
 
-// oldColumnNames translates the column names of MySQL 8.4.
+// oldColumnNames maps the column names of MySQL 8.4 to the older names that this file uses.
 var oldColumnNames = strings.NewReplacer("Replica_", "Slave_", "Source", "Master")
 
-// parseRow parses the client's vertical output. The first value of a column counts, because an error message can
-// contain further lines.
+// parseRow parses the client's vertical output. If a column name appears twice, the first value wins, because a
+// multi-line error message can contain text that looks like a column.
 func parseRow(text string) sqlRow {
 	row := sqlRow{}
 	for line := range strings.Lines(text) {
@@ -95,7 +98,9 @@ func (r *replica) query(ctx context.Context, statements ...string) (sqlRow, erro
 		return nil, err
 	}
 	j.Path, j.Args, j.Keep = "/bin/bash", append([]string{"-c", queryScript, r.opt.Agent}, statements...), maxQueryOutput
-	j.Hide = nil // a password may be part of a host name, and no free text of the output is passed on
+	// Masking could corrupt a host name that contains the password. It is safe to skip, because no free text
+	// from the output is passed on.
+	j.Hide = nil
 	out, err := r.opt.Supervisor.Run(ctx, j)
 	switch {
 	case err != nil:
@@ -106,7 +111,8 @@ func (r *replica) query(ctx context.Context, statements ...string) (sqlRow, erro
 	return parseRow(out.Stdout), nil
 }
 
-// queryReplicaStatus queries the replica's status until settled accepts it, or the attempts are used up.
+// queryReplicaStatus repeats SHOW SLAVE STATUS until settled accepts the result or the attempts are used up,
+// and returns the last result.
 func (r *replica) queryReplicaStatus(ctx context.Context, settled func(sqlRow) bool) (sqlRow, error) {
 	for try := 1; ; try++ {
 		status, err := r.query(ctx, "SHOW SLAVE STATUS", "SHOW REPLICA STATUS")
@@ -121,11 +127,11 @@ func (r *replica) queryReplicaStatus(ctx context.Context, settled func(sqlRow) b
 	}
 }
 
-// A fault says why a replica does not replicate. The zero value means that it does.
+// A replicationFault describes why a replica is not replicating. The zero value means that replication works.
 type replicationFault struct {
 	reason string
-	// unconfirmed is set if a failure of the primary would look the same. Such a fault must not prevent a failover, so it
-	// counts only after the primary has found itself healthy.
+	// unconfirmed is set if a failure of the primary would have the same symptoms. Such a fault must not
+	// prevent a failover, so it counts only after the primary has passed a health check.
 	unconfirmed bool
 }
 
@@ -134,12 +140,14 @@ const unconfirmedPrefix = "unconfirmed: "
 
 func (f replicationFault) isConfirmed() bool { return f.reason != "" && !f.unconfirmed }
 
+// fault returns the replication fault that node n has recorded.
 func (b clusterView) fault(n ids.Node) replicationFault {
 	value, _ := b.attribute(n, faultPrefix+b.instance, true)
 	why, unconfirmed := strings.CutPrefix(value, unconfirmedPrefix)
 	return replicationFault{why, unconfirmed}
 }
 
+// recordFault stores f as this node's replication fault. The zero value deletes the attribute.
 func (r *replica) recordFault(ctx context.Context, f replicationFault) error {
 	k := attributeKey{r.opt.Node, faultPrefix + r.opt.Instance, true}
 	switch {
@@ -153,10 +161,11 @@ func (r *replica) recordFault(ctx context.Context, f replicationFault) error {
 	return r.setAttribute(ctx, k, &f.reason)
 }
 
-// seeStatusHint ends the description of a fault. The server's error message is not quoted, because it can contain row data.
+// seeStatusHint is appended to the description of a fault. The server's error message is not quoted, because it
+// can contain row data.
 const seeStatusHint = "; see SHOW SLAVE STATUS on that node"
 
-// applierFault returns the fault of a configured replica whose SQL thread does not run.
+// applierFault returns a fault if replication is configured but the SQL thread is not running.
 func (row sqlRow) applierFault() replicationFault {
 	switch errno := row.number("Last_Errno"); {
 	case row["Slave_SQL_Running"] != "No":
@@ -167,7 +176,8 @@ func (row sqlRow) applierFault() replicationFault {
 	return replicationFault{reason: "the replication SQL thread is stopped; run START SLAVE on that node"}
 }
 
-// fault judges the result of SHOW SLAVE STATUS. source is the primary's host name, or "" if that is unknown.
+// fault returns the fault that a result of SHOW SLAVE STATUS shows, if any. source is the primary's host name,
+// or "" if that is unknown.
 func (row sqlRow) fault(source string) replicationFault {
 	host, configured := row["Master_Host"]
 	switch f := row.applierFault(); {
@@ -192,18 +202,19 @@ func (row sqlRow) isConnecting() bool {
 	return (row["Slave_IO_Running"] == "Connecting" || row["Slave_IO_Running"] == "Preparing") && row.number("Last_IO_Errno") == 0
 }
 
-// checkReplication records whether this node replicates from the primary of a promotion. The caller has the agent's turn.
+// checkReplication records whether this node replicates from the primary of the given promotion. The caller
+// must hold agentLock.
 func (r *replica) checkReplication(ctx context.Context, promotion string) error {
 	b := r.clusterView()
 	primary, current := b.primary()
 	switch {
 	case !r.isMySQLAgent():
-		return r.recordFault(ctx, replicationFault{}) // an earlier resource may have had the same name
+		return r.recordFault(ctx, replicationFault{}) // An earlier resource with the same name may have left a fault.
 	case promotion == "" || promotion != current || primary == b.Self:
 		return nil
 	}
 	source := ""
-	if promotion != promotionID(primary, 0) { // the agent publishes the host name only when it promotes
+	if promotion != promotionID(primary, 0) { // The agent publishes the host name only when it promotes.
 		info, _ := b.attribute("", b.instance+"_REPL_INFO", true)
 		source, _, _ = strings.Cut(info, "|")
 	}
@@ -219,8 +230,8 @@ func (r *replica) checkReplication(ctx context.Context, promotion string) error 
 	return r.recordFault(ctx, replicationFault{"SHOW SLAVE STATUS fails for the replication user: " + err.Error(), true})
 }
 
-// excludeDisconnected removes the replicas from the in-sync set that reported an unconfirmed fault both before and after
-// a successful monitor of the primary.
+// excludeDisconnected removes from the in-sync set the replicas that reported an unconfirmed fault both before
+// and after a successful monitor of the primary.
 func (r *replica) excludeDisconnected(ctx context.Context, before clusterView) (err error) {
 	b := r.clusterView()
 	for _, p := range b.Nodes {
@@ -237,8 +248,8 @@ func (r *replica) excludeDisconnected(ctx context.Context, before clusterView) (
 	return err
 }
 
-// recordBinlogEnd publishes the position that the replicas of a demoted primary have to reach. If that fails, they treat
-// the demotion like a crash.
+// recordBinlogEnd publishes the binary log position that the replicas of a demoted primary have to reach. If
+// that fails, the replicas treat the demotion like a crash.
 func (r *replica) recordBinlogEnd(ctx context.Context, promotion string) {
 	if !r.isMySQLAgent() {
 		return
@@ -267,8 +278,9 @@ func (b clusterView) binlogEnd(promotion string) []int64 {
 
 var errReceiving = errors.New("the replica is still receiving the binary log of the former primary")
 
-// checkHandover records whether this node has everything from a promotion that has ended. It runs before the post-demote
-// notification, at which the agents disconnect the replica and erase its status. The caller has the agent's turn.
+// checkHandover records a fault if this node has not received all writes of a promotion that has ended. It must
+// run before the post-demote notification, at which the agents disconnect the replica and erase its status. The
+// caller must hold agentLock.
 func (r *replica) checkHandover(ctx context.Context, promotion string) error {
 	b := r.clusterView()
 	node, _, _ := strings.Cut(promotion, " ")
@@ -295,8 +307,8 @@ func (r *replica) checkHandover(ctx context.Context, promotion string) error {
 	return nil
 }
 
-// dropStaleFault is called when the primary is gone. It deletes an unconfirmed fault of an in-sync replica, and any fault
-// from before the first start.
+// dropStaleFault deletes an unconfirmed fault of an in-sync replica, and any fault recorded before the first
+// start. It is called when there is no longer a primary to follow.
 func (r *replica) dropStaleFault(ctx context.Context) error {
 	if b := r.clusterView(); !b.Founded || b.fault(b.Self).unconfirmed && b.Node(b.Self).Complete {
 		return r.recordFault(ctx, replicationFault{})
@@ -304,28 +316,31 @@ func (r *replica) dropStaleFault(ctx context.Context) error {
 	return nil
 }
 
-// mustPreservePosition reports whether the notifications of demotions and promotions are withheld from the agent. The mysql agent
-// would restart replication at the position of the new promotion, and silently skip the writes that the replica lacks.
+// mustPreservePosition reports whether the post-demote and post-promote notifications must be withheld from the
+// agent. On a faulty replica, the mysql agent would restart replication at the position of the new promotion
+// and silently skip the writes that the replica lacks.
 func (r *replica) mustPreservePosition() bool {
 	return r.isMySQLAgent() && !r.usesGTID() && r.clusterView().fault(r.opt.Node).reason != ""
 }
 
-// mustWaitForPrimary reports whether the start of an out-of-sync replica has to wait. The mysql agent erases the replication
-// position when it starts a server while there is no primary.
+// mustWaitForPrimary reports whether an out-of-sync replica must not start yet. The mysql agent erases the
+// replication position when it starts a server while there is no primary.
 func (r *replica) mustWaitForPrimary() bool {
 	b := r.clusterView()
 	primary, _ := b.primary()
 	return r.isMySQLAgent() && !r.usesGTID() && b.Founded && primary == "" && !b.Node(b.Self).Complete
 }
 
-// faultStatus returns the report of a replica that a fault keeps from being promoted, and whether that is the case.
+// faultStatus reports whether a replication fault prevents the promotion of the local replica, and if so
+// returns the replica's status.
 func (b clusterView) faultStatus() (resources.ReplicaStatus, bool) {
 	f, complete := b.fault(b.Self), b.Node(b.Self).Complete
 	switch {
 	case f.reason == "", complete && (f.unconfirmed || b.Owner == "" && b.Accepted == b.Version):
 		return resources.ReplicaStatus{}, false
 	case complete && b.Owner == "":
-		// No owner can remove it from the in-sync set, and accept-loss is refused for a member. This report removes it.
+		// There is no owner to remove the replica from the in-sync set, and accept-loss is refused for an
+		// in-sync replica. Reporting it as lost removes it.
 		return resources.ReplicaStatus{Is: state.CopyLost, Why: f.reason}, true
 	}
 	return resources.ReplicaStatus{Is: state.CopyFailed, Why: f.reason}, true
@@ -333,7 +348,7 @@ func (b clusterView) faultStatus() (resources.ReplicaStatus, bool) {
 
 // gtidScore returns a positive score that grows with each transaction in a GTID position such as "0-1-20,1-2-7".
 func gtidScore(position string) int64 {
-	const limit = 1 << 53 // keeps the sum from overflowing
+	const limit = 1 << 53 // The limit keeps the sum from overflowing.
 	score := uint64(1)
 	for gtid := range strings.SplitSeq(position, ",") {
 		sequence, _ := strconv.ParseUint(gtid[strings.LastIndexByte(gtid, '-')+1:], 10, 64)
@@ -342,7 +357,7 @@ func gtidScore(position string) int64 {
 	return int64(score)
 }
 
-// gtidStatus returns the report of an unpromoted MariaDB server. Its GTID position takes the place of the agent's score.
+// gtidStatus returns the status of an unpromoted MariaDB server. Its GTID position replaces the agent's score.
 func (r *replica) gtidStatus(ctx context.Context, b clusterView) resources.ReplicaStatus {
 	c := resources.ReplicaStatus{Is: state.CopyReady}
 	if b.Owner != "" {
@@ -353,7 +368,8 @@ func (r *replica) gtidStatus(ctx context.Context, b clusterView) resources.Repli
 		return resources.ReplicaStatus{Is: state.CopyBusy, Why: "the replication user cannot read the GTID position: " + err.Error()}
 	}
 	c.Score = gtidScore(row["position"])
-	// The data of the first node with the highest score counts at the first start, once every node has a score.
+	// At the first start, once every node has a score, the data of the first node with the highest score is
+	// authoritative.
 	best, bestScore := ids.Node(""), int64(0)
 	for _, p := range b.Nodes {
 		if p.Name == b.Self {

@@ -30,17 +30,18 @@ import (
 )
 
 const (
-	// sqlTimeout bounds every operation, and sqlRounds the monitor rounds in which a condition has to come true.
+	// sqlTimeout bounds every operation, and sqlRounds is the number of monitor rounds within which a condition
+	// must become true.
 	sqlTimeout = 10 * time.Minute
 	sqlRounds  = 10
 )
 
-// sqlCluster runs two MariaDB servers under one of Debian's agents. It takes the place of the Raft log and the planner,
-// so the test decides the order of all operations.
+// sqlCluster runs two MariaDB servers under one of Debian's agents. It replaces the Raft log and the planner,
+// so the test controls the order of all operations.
 type sqlCluster struct {
 	*testing.T
 	a, b *sqlNode
-	rows int // acknowledged so far
+	rows int // number of rows acknowledged so far
 
 	mu    sync.Mutex
 	view  resources.View
@@ -153,11 +154,12 @@ func (n *sqlNode) serveRelay(l net.Listener) {
 		if err != nil {
 			reply.Err = err.Error()
 		}
-		_ = errors.Join(json.NewEncoder(conn).Encode(reply), conn.Close()) // the tool reports a missing reply
+		_ = errors.Join(json.NewEncoder(conn).Encode(reply), conn.Close()) // The tool reports a missing reply.
 	}
 }
 
-// newSQLCluster runs the test again in private namespaces. It returns nil in the outer run.
+// newSQLCluster reruns the test in private namespaces and sets up a cluster there. It returns nil in the outer
+// run.
 func newSQLCluster(t *testing.T, agent string) *sqlCluster {
 	proctest.Need(t, Root+"/resource.d/heartbeat/"+agent, "/usr/sbin/mariadbd", "mariadb", "mariadb-install-db", "bc", "ip")
 	if os.Geteuid() != 0 {
@@ -240,7 +242,7 @@ func (n *sqlNode) sql(statements string) string {
 	return strings.TrimSpace(string(out))
 }
 
-// reconcile runs one step of the node's keeper and records the report, as the state machine does.
+// reconcile calls Tend once and records the resulting status, as the state machine does.
 func (n *sqlNode) reconcile() {
 	got := n.replica.Tend(n.c.ctx(), n.View())
 	if was := n.peer().Copy; was.Is != got.Is || was.Why != got.Why {
@@ -255,13 +257,13 @@ func (n *sqlNode) reconcile() {
 	})
 }
 
-// reconcileUntil tends both nodes, beginning with n, until the condition holds.
+// reconcileUntil reconciles both nodes, beginning with n, until the condition holds.
 func (n *sqlNode) reconcileUntil(what string, holds func() bool) {
 	n.c.Helper()
 	for range sqlRounds {
 		for _, m := range []*sqlNode{n, n.other()} {
 			if m.peer().Up {
-				m.replica.lastFailureAt = m.replica.lastFailureAt.Add(-m.replica.restartDelay) // skip the pause before a restart
+				m.replica.lastFailureAt = m.replica.lastFailureAt.Add(-m.replica.restartDelay) // Skip the restart delay.
 				m.reconcile()
 			}
 		}
@@ -272,7 +274,7 @@ func (n *sqlNode) reconcileUntil(what string, holds func() bool) {
 	n.c.Fatalf("not after %d rounds of monitors: %s", sqlRounds, what)
 }
 
-// isEligible reports whether the planner may give the group to the node.
+// isEligible reports whether the planner may assign the group to the node.
 func (n *sqlNode) isEligible() bool {
 	p := n.peer()
 	return p.Complete && p.Copy.Is == state.CopyReady
@@ -460,8 +462,8 @@ func testBrokenReplication(t *testing.T, agent string) {
 	a.write()
 	b.reconcileUntil("node2 is out of sync", func() bool { return !b.peer().Complete && b.peer().Copy.Is == state.CopyFailed })
 	a.sql("SET sql_log_bin = 0; ALTER USER repl@'%' ACCOUNT UNLOCK")
-	if agent == "mysql" { // the mariadb agent fails its monitor, so picket restarts that server
-		b.sql("STOP SLAVE; START SLAVE") // the next automatic attempt would take a minute
+	if agent == "mysql" { // The mariadb agent fails its monitor, so picket restarts that server.
+		b.sql("STOP SLAVE; START SLAVE") // The next automatic attempt would take a minute.
 	}
 	b.awaitInSync()
 

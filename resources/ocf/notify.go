@@ -16,14 +16,16 @@ import (
 )
 
 const (
-	// defaultActionTimeout is the time of an action for which the agent names none.
+	// defaultActionTimeout applies to an action for which the agent's metadata advises no timeout.
 	defaultActionTimeout = 20 * time.Second
-	// postNotifyTimeout is how long other nodes are waited for after an action. They go on by themselves.
+	// postNotifyTimeout bounds the wait for other nodes to handle a post notification. They finish it even if
+	// the sender stops waiting.
 	postNotifyTimeout = 3 * time.Second
 )
 
-// runWithNotifications does an action of this node between its notifications. It has the agent's turn only while it asks no other node:
-// that one may be about to tell this one something.
+// runWithNotifications runs the local action do, preceded by its pre notification and, if it succeeds, followed
+// by its post notification. It does not hold agentLock while it waits for other nodes, because one of them may
+// be notifying this node at the same time.
 func (r *replica) runWithNotifications(ctx context.Context, e notifyEvent, do func(context.Context) error) error {
 	r.notifyAll(ctx, r.actionTimeout(ctx, "notify"), "pre", e.action, e.nextAction)
 	err := r.withAgentLock(ctx, func() error { return r.withNotifyEnv("", e, func() error { return do(ctx) }) })
@@ -33,7 +35,9 @@ func (r *replica) runWithNotifications(ctx context.Context, e notifyEvent, do fu
 	return err
 }
 
-// notifyAll has all copies that run notified, this one too. None of them can hold the action up for long, or prevent it.
+// notifyAll sends a notification to all running replicas, including the local one. The args are the phase, the
+// action and the next action. A replica can neither prevent the action nor delay it for long: failures are only
+// logged, and each wait is limited to a fraction of the remaining time.
 func (r *replica) notifyAll(ctx context.Context, peerTimeout time.Duration, args ...string) {
 	peerCtx, cancel := withTimeoutFraction(ctx, 8, peerTimeout)
 	defer cancel()
@@ -50,7 +54,9 @@ func (r *replica) notifyAll(ctx context.Context, peerTimeout time.Duration, args
 			})
 		}
 	}
-	if b.role(b.Self) != "" || args[2] != "" { // PAF mends a crashed copy when it is told that it will come back
+	// PAF repairs a crashed replica when a notification says that the replica will be started or promoted
+	// again.
+	if b.role(b.Self) != "" || args[2] != "" {
 		if err := r.handleNotification(ctx, b.Self, args); err != nil {
 			r.log.Warn("the notify action of the agent failed", "code", reason.AgentWarning, "error", err)
 		}
@@ -58,7 +64,8 @@ func (r *replica) notifyAll(ctx context.Context, peerTimeout time.Duration, args
 	wg.Wait()
 }
 
-// Answer takes the notifications of other nodes, and passes the tools of the agent on.
+// Answer implements [resources.Answerer]. It handles notifications from other nodes, and passes requests from
+// the local shims on to [Agent.Answer].
 func (r *replica) Answer(ctx context.Context, from ids.Node, args []string) (string, int, error) {
 	if from == "" || len(args) != 3 {
 		return r.Agent.Answer(ctx, from, args)
@@ -66,13 +73,14 @@ func (r *replica) Answer(ctx context.Context, from ids.Node, args []string) (str
 	if v := r.cluster.View(); v.Passive || r.opt.Cluster == nil || v.Node(from).Name == "" {
 		return "", 0, nil
 	}
-	// The agent gets its whole time, however long the other node waits.
+	// The agent gets its full timeout, even if the sender stops waiting earlier.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.actionTimeout(ctx, "notify"))
 	defer cancel()
 	return "", 0, r.handleNotification(ctx, from, args)
 }
 
-// handleNotification tells the agent what a node is about to do, and first what it has missed.
+// handleNotification first delivers the post notifications that the local agent has missed. If args describes a
+// pre notification, it then tells the agent about the action that node from is about to run.
 func (r *replica) handleNotification(ctx context.Context, from ids.Node, args []string) error {
 	return r.withAgentLock(ctx, func() error {
 		if from != r.opt.Node && args[1] == "promote" {
@@ -85,8 +93,9 @@ func (r *replica) handleNotification(ctx context.Context, from ids.Node, args []
 	})
 }
 
-// sendMissedNotifications tells the agent what has happened since it was last told. That is read from the log, so a node that was away,
-// or whose primary has died, is told the same as any other, and once. It has the agent's turn.
+// sendMissedNotifications sends the local agent a post notification for each change since it was last notified.
+// The changes are derived from the Raft log, so a node that was away, or whose primary has crashed, gets the
+// same notifications as any other node, and gets each only once. The caller must hold agentLock.
 func (r *replica) sendMissedNotifications(ctx context.Context) error {
 	b := r.clusterView()
 	active, previouslyActive := b.activeNodes(), r.notifiedActive
@@ -97,7 +106,8 @@ func (r *replica) sendMissedNotifications(ctx context.Context) error {
 	if primary != "" && primary != b.Self {
 		r.wasLastPrimary = false
 	}
-	// Pacemaker heeds no failure of a notification. Here one counts: that of which a copy learns whom to follow.
+	// Pacemaker ignores the failure of any notification. Here a failed post-promote notification counts,
+	// because it tells the replica which primary to follow.
 	follows := b.followedPromotion(b.Self)
 	if old, _, _ := strings.Cut(follows, " "); b.Founded && follows != "" && follows != promotion {
 		if err := errors.Join(r.checkHandover(ctx, follows), r.dropStaleFault(ctx)); err != nil {
@@ -128,7 +138,7 @@ func (r *replica) sendMissedNotifications(ctx context.Context) error {
 	if follows == promotion {
 		return nil
 	}
-	// A copy that was found running beside a primary that was found running is left as it is.
+	// If both this replica and the primary were found already running, the replica is left as it is.
 	if (!r.adopted || promotion != promotionID(primary, 0)) && !r.mustPreservePosition() {
 		if err := r.notifyAgent(ctx, "post", notifyEvent{action: "promote", node: primary}); err != nil {
 			return err
@@ -140,7 +150,8 @@ func (r *replica) sendMissedNotifications(ctx context.Context) error {
 	return r.setOwnAttribute(ctx, followsPrefix, promotion)
 }
 
-// notifyAgent runs one notification. It has the agent's turn.
+// notifyAgent runs the agent's notify action for one event, if the agent supports that action. The caller must
+// hold agentLock.
 func (r *replica) notifyAgent(ctx context.Context, phase string, e notifyEvent) error {
 	if m, err := r.Metadata(ctx); err != nil || !m.Has("notify") {
 		return err
@@ -150,7 +161,8 @@ func (r *replica) notifyAgent(ctx context.Context, phase string, e notifyEvent) 
 	return r.withNotifyEnv(phase, e, func() error { return r.runServiceAction(ctx, "notify") })
 }
 
-// withNotifyEnv has the agent told of an event in all calls of a function.
+// withNotifyEnv calls do. Every invocation of the agent during that call gets the environment variables that
+// describe e.
 func (r *replica) withNotifyEnv(phase string, e notifyEvent, do func() error) error {
 	setEnv := func(env []string) {
 		r.mu.Lock()
@@ -166,20 +178,22 @@ func (r *replica) withNotifyEnv(phase string, e notifyEvent, do func() error) er
 	return do()
 }
 
-// restrictToCandidates returns b with only those replicas active that may be preferred to this one. The agent pgsqlms refuses a
-// promotion if any active replica reports a later position, and a restarted PostgreSQL server reports too early a
-// position until it has streamed. A refusal in favor of a replica that picket cannot promote would repeat forever.
+// restrictToCandidates returns a copy of b in which only the replicas that may be promoted instead of the local
+// one are active. The agent pgsqlms refuses a promotion if any active replica reports a later position, and a
+// restarted PostgreSQL server reports too early a position until it has streamed. A refusal in favor of a
+// replica that picket cannot promote would repeat forever.
 func (r *replica) restrictToCandidates(b clusterView) clusterView {
 	b.Nodes = slices.Clone(b.Nodes)
 	for i, p := range b.Nodes {
 		if b.Founded && (!p.Complete || r.wasLastPrimary) {
-			b.Nodes[i].Up = false // This node is active regardless.
+			b.Nodes[i].Up = false // The local node stays active regardless of Up.
 		}
 	}
 	return b
 }
 
-// runServiceAction runs an action that may start the service, or a part of it.
+// runServiceAction runs an action that may start processes of the service. It returns an error unless the
+// action succeeds.
 func (r *replica) runServiceAction(ctx context.Context, action string) error {
 	out, err := r.invoke(ctx, invocation{action: action, startsService: true})
 	if err == nil && out.Code != codeSuccess {
@@ -188,7 +202,8 @@ func (r *replica) runServiceAction(ctx context.Context, action string) error {
 	return err
 }
 
-// withAgentLock does something while nothing else calls the agent.
+// withAgentLock calls do while holding agentLock. If ctx ends before the lock is free, it returns an error that
+// wraps [resources.ErrNotAsked].
 func (r *replica) withAgentLock(ctx context.Context, do func() error) error {
 	select {
 	case r.agentLock <- struct{}{}:
@@ -199,13 +214,15 @@ func (r *replica) withAgentLock(ctx context.Context, do func() error) error {
 	}
 }
 
-// actionTimeout is the time that the agent asks for an action.
+// actionTimeout returns the timeout that the agent advises for an action, or defaultActionTimeout if it advises
+// none.
 func (r *replica) actionTimeout(ctx context.Context, action string) time.Duration {
-	m, _ := r.Metadata(ctx) // the action says why it cannot be read
+	m, _ := r.Metadata(ctx) // The action itself reports unreadable metadata.
 	return cmp.Or(m.timeout(action), defaultActionTimeout)
 }
 
-// withTimeoutFraction is a context with the nth part of the time that is left, and no more than most.
+// withTimeoutFraction returns a context whose timeout is the remaining time of ctx divided by divisor, but at
+// most limit.
 func withTimeoutFraction(ctx context.Context, divisor, limit time.Duration) (context.Context, context.CancelFunc) {
 	if end, ok := ctx.Deadline(); ok {
 		limit = min(limit, time.Until(end)/divisor)

@@ -1,5 +1,6 @@
-// Package ocf runs resource agents of the Open Cluster Framework (OCF Resource Agent API 1.1) as resources, as they
-// are. Linux only.
+// Package ocf runs unmodified resource agents of the Open Cluster Framework (OCF Resource Agent API 1.1) as
+// picket resources. It supports plain, cloned and promotable agents, and provides shims that replace the
+// Pacemaker tools which agents call. It works on Linux only.
 package ocf
 
 import (
@@ -25,57 +26,61 @@ import (
 	"github.com/picket-ha/picket/resources/process"
 )
 
-// Directories are the directories that agents know.
+// Directories holds the directories that agents use.
 type Directories struct {
-	Root  string // OCF_ROOT; agents are in resource.d/PROVIDER below it
-	Tmp   string // HA_RSCTMP: agents keep their state of this boot there; made where missing
-	Shims string // the tools in place of Pacemaker's (InstallShims)
+	Root  string // Root is OCF_ROOT. Agents are installed in resource.d/PROVIDER below it.
+	Tmp   string // Tmp is HA_RSCTMP, where agents keep their state for the current boot. It is created if it is missing.
+	Shims string // Shims holds the replacements for Pacemaker's tools; see [InstallShims].
 }
 
-// Root and Tmp are where Debian's resource-agents has them.
+// Root and Tmp are the values of OCF_ROOT and HA_RSCTMP that Debian's resource-agents package uses.
 const (
 	Root = "/usr/lib/ocf"
 	Tmp  = "/run/resource-agents"
 )
 
-// Options say which agent is run how.
+// Options configures an [Agent].
 type Options struct {
 	ID              ids.Resource
 	Provider, Agent string
-	// Instance is what agents call the resource (OCF_RESOURCE_INSTANCE): its name in the cluster file, or the agent's.
+	// Instance is the name by which the agent knows the resource (OCF_RESOURCE_INSTANCE). It is the resource's
+	// name in the cluster configuration, or the agent's name if the resource has none.
 	Instance string
 	Params   []state.Param
 	Node     ids.Node
-	// Interval is the time between two monitors, which agents are told.
+	// Interval is the time between two monitors. It is passed to the agent.
 	Interval time.Duration
 	Places   Directories
-	// Copies says whether other nodes run it too. Cluster has their attributes; without it those are files of this node.
-	Copies  state.ReplicationMode
+	// Copies specifies whether the resource is cloned or promotable. It is empty for a resource that runs on
+	// only one node.
+	Copies state.ReplicationMode
+	// Cluster gives access to the attributes of all nodes. If it is nil, attributes are stored in files on this
+	// node.
 	Cluster resources.Cluster
 	// Supervisor runs the agent.
 	Supervisor *process.Supervisor
-	// Logger receives what was found on the way; nil discards it.
+	// Logger receives warnings and diagnostics. If it is nil, they are discarded.
 	Logger *slog.Logger
 }
 
-// Agent is one resource of an agent; it implements resources.Resource.
+// Agent is a resource that is managed by an OCF agent. It implements [resources.Resource].
 type Agent struct {
 	opt   Options
 	log   *slog.Logger
 	dir   string
 	path  string
-	epoch atomic.Uint64 // of the last start
+	epoch atomic.Uint64 // epoch of the last start
 
 	mu           sync.Mutex
-	meta         Metadata // of the agent's file as it was at seen
+	meta         Metadata // cached metadata of the agent's file as of metaStamp
 	metaStamp    fileStamp
-	validatedKey string   // what validate-all has accepted
-	degraded     bool     // the last monitor said so
-	notifyEnv    []string // what the call under way is told of other nodes
+	validatedKey string   // file stamp and parameters that validate-all last accepted
+	degraded     bool     // whether the last monitor reported a degraded service
+	notifyEnv    []string // notification variables for the action in progress
 	shimState    shimState
 }
 
-// fileStamp tells whether a file has changed.
+// fileStamp identifies a version of a file, to detect changes.
 type fileStamp struct {
 	modTime time.Time
 	size    int64
@@ -86,7 +91,7 @@ var (
 	_ resources.Preparer = (*Agent)(nil)
 )
 
-// New checks the options; nothing is run yet.
+// New validates the options and returns an Agent. It does not run the agent.
 func New(opt Options) (*Agent, error) {
 	if opt.Logger == nil {
 		opt.Logger = slog.New(slog.DiscardHandler)
@@ -98,7 +103,8 @@ func New(opt Options) (*Agent, error) {
 	return &Agent{opt: opt, log: opt.Logger.With("resource", string(opt.ID)), dir: dir, path: filepath.Join(dir, opt.Agent)}, nil
 }
 
-// Describe names the resource: "agent ocf:heartbeat:apache", with the instance's name where that is another.
+// Describe returns a description such as "agent ocf:heartbeat:apache". It appends the instance name if that
+// differs from the agent's name.
 func (a *Agent) Describe() string {
 	s := "agent ocf:" + a.opt.Provider + ":" + a.opt.Agent
 	if a.opt.Instance != a.opt.Agent {
@@ -107,19 +113,22 @@ func (a *Agent) Describe() string {
 	return s
 }
 
-// Prepare reads the agent's metadata, so that the start need not.
+// Prepare implements [resources.Preparer]. It caches the agent's metadata so that Start does not have to read
+// it.
 func (a *Agent) Prepare(ctx context.Context) {
 	if _, err := a.Metadata(ctx); err != nil {
-		a.log.Debug("cannot read the agent's metadata yet", "error", err) // the start says so
+		a.log.Debug("cannot read the agent's metadata yet", "error", err) // Start reports the error.
 	}
 }
 
-// Start looks for missing parameters, lets the agent check the parameters (validate-all, if it knows that), and starts.
-// With adopt, a service that runs is taken over: its processes live as before, or the agent says so.
+// Start checks for missing parameters, runs validate-all if the agent supports it, runs the start action, and
+// waits until the agent reports the service as running. If adopt is set, Start takes over a running service
+// instead: one whose known processes are still alive, or that the agent reports as running.
 func (a *Agent) Start(ctx context.Context, epoch ids.Epoch, adopt bool) error {
 	a.epoch.Store(uint64(epoch))
 	if adopt && a.opt.Supervisor.IsRunning(a.opt.ID) {
-		// Its checks go on: an agent that cannot be asked just now is no reason to end it.
+		// Monitoring continues after the adoption. An agent that cannot be run right now is no reason to stop a
+		// live service.
 		return a.opt.Supervisor.CheckNotStopping(a.opt.ID)
 	}
 	if err := a.checkParams(ctx); err != nil {
@@ -148,7 +157,8 @@ func (a *Agent) Start(ctx context.Context, epoch ids.Epoch, adopt bool) error {
 		return err
 	}
 	start := invocation{action: "start", startsService: true}
-	if answer != process.AnswerRunning { // else it says so whatever becomes of this start
+	// If the probe already reports the service as running, it cannot show whether this start has succeeded.
+	if answer != process.AnswerRunning {
 		start.isUp = func(ctx context.Context) bool {
 			answer, _ := a.probe(ctx)
 			return answer == process.AnswerRunning
@@ -166,8 +176,10 @@ func (a *Agent) Start(ctx context.Context, epoch ids.Epoch, adopt bool) error {
 	return a.waitRunning(ctx)
 }
 
-// probeBeforeStart asks whether it runs already, with a limit: an agent that hangs would use up the time of the start, and
-// of every other node that tries. look is the error if that was no answer.
+// probeBeforeStart probes whether the service is already running. The probe has its own timeout, because a
+// hanging agent would otherwise use up the start timeout here and on every other node that tries. probeErr is
+// the error that the probe returned. err is set if the probe timed out, in which case the service must not be
+// started.
 func (a *Agent) probeBeforeStart(ctx context.Context) (answer process.Answer, probeErr, err error) {
 	probeCtx, cancel := context.WithTimeout(ctx, a.opt.Supervisor.StatusTimeout(a.opt.ID, minProbeTimeout))
 	defer cancel()
@@ -180,11 +192,12 @@ func (a *Agent) probeBeforeStart(ctx context.Context) (answer process.Answer, pr
 	return answer, probeErr, err
 }
 
-// waitRunning waits, for as long as the start may last, until the agent says that it runs. A start should not end
-// before that (OCF Resource Agent Developer's Guide, start action), but some do.
+// waitRunning polls the monitor action until it reports the service as running or ctx ends. It gives up early
+// if the service's processes are gone or the agent cannot operate. A start action should not return before the
+// service runs (OCF Resource Agent Developer's Guide, "start action"), but some do.
 func (a *Agent) waitRunning(ctx context.Context) error {
 	w := a.opt.Supervisor.Watch(a.opt.ID)
-	var notRunningErr error // what it comes to when the time is over
+	var notRunningErr error // returned if the time runs out
 	for wait := initialPollInterval; ; wait = min(2*wait, maxPollInterval) {
 		out, err := a.invoke(ctx, invocation{action: "monitor"})
 		if err != nil {
@@ -205,13 +218,13 @@ func (a *Agent) waitRunning(ctx context.Context) error {
 	}
 }
 
-// minProbeTimeout is how long an agent may take before a start to say whether its service runs, at least.
+// minProbeTimeout is the lower bound of the timeout for the probe before a start.
 const minProbeTimeout = 5 * time.Second
 
-// initialPollInterval is the time between the first two questions whether a service has come up, and maxPollInterval between the last.
+// The interval at which waitRunning polls doubles from initialPollInterval up to maxPollInterval.
 const initialPollInterval, maxPollInterval = 100 * time.Millisecond, time.Second
 
-// checkParams checks the parameters before a start.
+// checkParams checks the parameters before a start. A mismatch with the metadata is only logged.
 func (a *Agent) checkParams(ctx context.Context) error {
 	m, err := a.Metadata(ctx)
 	if err != nil {
@@ -226,7 +239,8 @@ func (a *Agent) checkParams(ctx context.Context) error {
 	return a.validate(ctx, m)
 }
 
-// validate lets the agent itself check the parameters, if it can, and once for the same ones.
+// validate runs the agent's validate-all action, if it has one. A success is cached until the parameters or the
+// agent's file change.
 func (a *Agent) validate(ctx context.Context, m Metadata) error {
 	params, _, err := a.paramEnv(true)
 	if err != nil || !m.Has("validate-all") {
@@ -256,8 +270,9 @@ func (a *Agent) validate(ctx context.Context, m Metadata) error {
 	return nil
 }
 
-// Stop stops. It returns nil only when no process that the agent has started is left, and the agent says that nothing
-// runs, or cannot tell more than the kernel does (process.TakeDown).
+// Stop stops the service. It returns nil only if no process that the agent started is left, and the agent
+// either reports the service as stopped or cannot add anything to what the kernel shows. See
+// [process.Supervisor.StopService].
 func (a *Agent) Stop(ctx context.Context) error {
 	probeJob, err := a.newJob(ctx, invocation{action: "monitor", probe: true})
 	if err != nil {
@@ -266,7 +281,8 @@ func (a *Agent) Stop(ctx context.Context) error {
 	return a.opt.Supervisor.StopService(ctx, process.Stopping{Resource: a.opt.ID, Stop: a.runStopAction, Ask: a.probe, Look: probeJob})
 }
 
-// runStopAction runs the agent's stop. If that cannot be run, or read, the service was not told.
+// runStopAction runs the agent's stop action. It returns a [process.NotRunError] if the agent cannot be run or
+// cannot operate, because the request then never reached the service.
 func (a *Agent) runStopAction(ctx context.Context) error {
 	out, err := a.invoke(ctx, invocation{action: "stop", startsService: true})
 	switch {
@@ -280,8 +296,9 @@ func (a *Agent) runStopAction(ctx context.Context) error {
 	return a.actionError("stop", out)
 }
 
-// probe asks as a probe does, before a start and after a stop. An agent that lacks what it needs on this node cannot tell
-// more.
+// probe runs a one-time monitor, as used before a start and after a stop. The answer is
+// [process.AnswerUnavailable] if the agent lacks what it needs on this node. The error is nil only if the
+// service is stopped.
 func (a *Agent) probe(ctx context.Context) (process.Answer, error) {
 	if err := process.CheckProgram(a.path, []string{a.dir}); err != nil {
 		return process.AnswerUnavailable, err
@@ -300,16 +317,18 @@ func (a *Agent) probe(ctx context.Context) (process.Answer, error) {
 	return process.AnswerUnknown, a.actionError("monitor", out)
 }
 
-// Monitor asks the agent.
+// Monitor runs the agent's monitor action and returns nil if the service is running.
 func (a *Agent) Monitor(ctx context.Context) error { return a.MonitorDepth(ctx, 0) }
 
-// MonitorDepth asks the agent for a costlier look: OCF_CHECK_LEVEL, 0 to 100.
+// MonitorDepth is like Monitor but requests a more thorough check. The depth, from 0 to 100, is passed as
+// OCF_CHECK_LEVEL.
 func (a *Agent) MonitorDepth(ctx context.Context, depth int) error {
 	_, err := a.runMonitor(ctx, invocation{action: "monitor", depth: depth})
 	return err
 }
 
-// runMonitor returns the exit code of a monitor, and an error unless that means that the service runs.
+// runMonitor runs a monitor and returns its exit code, with an error unless the service is running. A negative
+// result is checked a second time if the service's main processes are still alive.
 func (a *Agent) runMonitor(ctx context.Context, c invocation) (code int, err error) {
 	out, err := a.invoke(ctx, c)
 	if err == nil && (out.Code == codeNotRunning || out.Code == codeError) && !out.IsInterpreterFailure() &&
@@ -322,12 +341,14 @@ func (a *Agent) runMonitor(ctx context.Context, c invocation) (code int, err err
 	return out.Code, a.evaluateMonitor(ctx, out)
 }
 
-// evaluateMonitor says what speaks against a service by the outcome of its monitor.
+// evaluateMonitor returns nil if the outcome of a monitor shows that the service is running, and otherwise an
+// error that describes the problem. It logs a warning when the service becomes degraded.
 func (a *Agent) evaluateMonitor(ctx context.Context, out process.Outcome) error {
 	switch {
 	case out.IsInterpreterFailure():
 		return a.opt.Supervisor.ClassifyMonitorError(a.opt.ID, process.NotRunError{Err: a.actionError("monitor", out)})
-	case isUnableCode(out.Code), out.Code > 128 && !isRunningCode(out.Code): // the latter: somebody ended the agent
+	case isUnableCode(out.Code), out.Code > 128 && !isRunningCode(out.Code):
+		// Codes above 128 mean that a signal killed the agent.
 		return a.opt.Supervisor.ClassifyMonitorError(a.opt.ID, a.actionError("monitor", out))
 	case !isRunningCode(out.Code):
 		return a.actionError("monitor", out)
@@ -351,7 +372,8 @@ func (a *Agent) evaluateMonitor(ctx context.Context, out process.Outcome) error 
 	return nil
 }
 
-// Metadata asks the agent of this machine what it knows, anew when its file has changed. It starts nothing.
+// Metadata returns the metadata of the agent installed on this node. The result is cached until the agent's
+// file changes. Metadata does not start the service.
 func (a *Agent) Metadata(ctx context.Context) (Metadata, error) {
 	st, err := os.Stat(a.path)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
@@ -383,17 +405,18 @@ func (a *Agent) Metadata(ctx context.Context) (Metadata, error) {
 	return m, nil
 }
 
-// invocation is one action of an agent.
+// invocation describes one run of an agent.
 type invocation struct {
 	action        string
-	startsService bool // what it leaves is the service
-	probe         bool // a monitor that asks whether it runs here at all
-	withoutParams bool // without parameters
+	startsService bool // processes that the action leaves behind belong to the service
+	probe         bool // a one-time monitor that asks whether the service runs here at all
+	withoutParams bool // the resource's parameters are not passed
 	expectPrimary bool // a monitor that expects a primary
 	depth         int
-	isUp          func(context.Context) bool // process.Job.Up
+	isUp          func(context.Context) bool // see process.Job
 }
 
+// invoke runs the agent after checking that its file is safe to run. A nonzero exit code is not an error.
 func (a *Agent) invoke(ctx context.Context, c invocation) (process.Outcome, error) {
 	if err := process.CheckProgram(a.path, []string{a.dir}); err != nil {
 		return process.Outcome{}, process.NotRunError{Err: err}
@@ -406,11 +429,13 @@ func (a *Agent) invoke(ctx context.Context, c invocation) (process.Outcome, erro
 		return process.Outcome{}, err
 	}
 	out, err := a.opt.Supervisor.Run(ctx, j)
-	// What an agent misses in HA_SBIN_DIR people look for where it belongs.
+	// If an agent reports a program as missing from HA_SBIN_DIR, name the directory where an administrator
+	// would look for it.
 	out.Stderr = strings.ReplaceAll(out.Stderr, filepath.Join(a.opt.Places.Shims, sbinDir), "/usr/sbin")
 	return out, err
 }
 
+// newJob returns the supervisor job for an invocation.
 func (a *Agent) newJob(ctx context.Context, c invocation) (process.Job, error) {
 	env := a.environment(ctx, c)
 	var hide []string
@@ -437,12 +462,13 @@ func (a *Agent) newJob(ctx context.Context, c invocation) (process.Job, error) {
 	return j, nil
 }
 
-// environment is what an agent is told beside its parameters (OCF Resource Agent API 1.1, 3.4; Pacemaker's additions
-// that agents of resource-agents read).
+// environment returns the agent's environment, except for its parameters. It consists of the variables of OCF
+// Resource Agent API 1.1, section 3.4, and those of Pacemaker's additions that the agents in the
+// resource-agents package read.
 func (a *Agent) environment(ctx context.Context, c invocation) []string {
 	env := process.Environment(a.opt.Node, ids.Epoch(a.epoch.Load()))
 	env[0] = "PATH=" + a.opt.Places.Shims + ":" + process.SearchPath
-	if a.opt.Copies != "" { // crm_mon_no_validation of ocf-shellfuncs has it run what only bash reads
+	if a.opt.Copies != "" { // crm_mon_no_validation in ocf-shellfuncs makes $SHELL run code that requires bash.
 		env[slices.Index(env, "SHELL=/bin/sh")] = "SHELL=/bin/bash"
 	}
 	interval := int64(0)
@@ -472,8 +498,9 @@ func (a *Agent) environment(ctx context.Context, c invocation) []string {
 		"HA_LOGFACILITY=none", "HA_LOGD=no", "HA_debug=0", "HA_cluster_type=picket")
 }
 
-// paramEnv are the parameters as variables, and the secrets among them. Without need, a secret that cannot be read is
-// left out: a stop must not fail for it.
+// paramEnv returns the resource's parameters as environment variables, and the values of the secrets among
+// them. Unless requireSecrets is set, it omits a secret that cannot be read, because a stop must not fail for
+// that reason.
 func (a *Agent) paramEnv(requireSecrets bool) (env, secrets []string, err error) {
 	for _, p := range a.opt.Params {
 		v := p.Value
@@ -493,9 +520,10 @@ func (a *Agent) paramEnv(requireSecrets bool) (env, secrets []string, err error)
 	return append(env, a.filesystemWorkaround()...), secrets, nil
 }
 
-// filesystemWorkaround has the agent Filesystem end the processes that use its directory, and not all that use the
-// disk: by default it asks fuser -m, which below a bind mount names every process on the disk (get_pids in the agent;
-// Red Hat's default is this).
+// filesystemWorkaround sets force_unmount=safe for the Filesystem agent, unless the parameter is configured, so
+// that a stop kills only the processes that use the mount point. By default the agent calls fuser -m, which for
+// a bind mount lists every process that uses the underlying disk (see get_pids in the agent). Red Hat's default
+// is also "safe".
 func (a *Agent) filesystemWorkaround() []string {
 	const name = "force_unmount"
 	set := slices.ContainsFunc(a.opt.Params, func(p state.Param) bool { return p.Name == name })
@@ -507,7 +535,7 @@ func (a *Agent) filesystemWorkaround() []string {
 
 func (a *Agent) name() string { return "ocf:" + a.opt.Provider + ":" + a.opt.Agent }
 
-// actionError is the sentence for an exit code that is no success.
+// actionError returns the error for an action that exited with an unexpected code.
 func (a *Agent) actionError(action string, out process.Outcome) error {
 	s := fmt.Sprintf("%s: %s exited with code %d (%s)", a.name(), action, out.Code, describeExitCode(out.Code))
 	w := a.exitReason(out)
@@ -517,7 +545,8 @@ func (a *Agent) actionError(action string, out process.Outcome) error {
 	return &process.Failure{Code: out.Code, Said: w, Text: s}
 }
 
-// exitReason is the exit reason that an agent gave, or else its last words.
+// exitReason returns the last exit reason that the agent printed, or the most relevant line of its output if it
+// printed none. Sensitive parameter values are masked.
 func (a *Agent) exitReason(out process.Outcome) string {
 	out.Stdout, out.Stderr = redact.MaskParams(out.Stdout, a.opt.Params), redact.MaskParams(out.Stderr, a.opt.Params)
 	why := ""

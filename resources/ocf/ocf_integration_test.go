@@ -16,7 +16,7 @@ import (
 	"github.com/picket-ha/picket/resources/internal/proctest"
 )
 
-// isProcessAlive reports whether the process whose pid the agent has written runs.
+// isProcessAlive reports whether the process with the given PID exists and is not a zombie.
 func (s *fixture) isProcessAlive(pid string) bool {
 	n, err := strconv.Atoi(pid)
 	if err != nil {
@@ -26,7 +26,8 @@ func (s *fixture) isProcessAlive(pid string) bool {
 	return err == nil && !strings.Contains(string(b), ") Z ")
 }
 
-// The life of a resource, and what its agent is told.
+// TestLifecycle checks the actions and the environment that an agent gets when its resource is started,
+// monitored, adopted and stopped.
 func TestLifecycle(t *testing.T) {
 	t.Parallel()
 	proctest.Need(t, "setsid")
@@ -66,7 +67,8 @@ func TestLifecycle(t *testing.T) {
 	}
 }
 
-// A daemon that restarts takes over a service whose agent is broken just then. One that has died is not.
+// TestAdoptionWithBrokenAgent checks that a restarted daemon adopts a live service even if its agent is broken
+// at that moment, but does not adopt a service that is gone.
 func TestAdoptionWithBrokenAgent(t *testing.T) {
 	t.Parallel()
 	proctest.Need(t, "setsid")
@@ -79,8 +81,8 @@ func TestAdoptionWithBrokenAgent(t *testing.T) {
 	checkError(t, "adoption of nothing", s.installAgent("syntax error", portParam).Start(wait.Context(s.t, time.Minute), 1, true), "Syntax error")
 }
 
-// What is missing is refused before anything is started, and what the agent itself refuses. What its metadata has no
-// word for is told, and given to it.
+// TestValidation checks that a missing parameter or a failed validate-all prevents the start, and that a
+// parameter which contradicts the metadata is logged and still passed to the agent.
 func TestValidation(t *testing.T) {
 	t.Parallel()
 	proctest.Need(t, "setsid")
@@ -126,8 +128,8 @@ func TestValidation(t *testing.T) {
 	}
 }
 
-// An agent whose start returns before the service is ready has the time of the start; one whose service dies does not
-// use it up.
+// TestStartWaitsUntilReady checks that Start waits for a service that becomes ready after the start action has
+// returned, and fails early if the service dies.
 func TestStartWaitsUntilReady(t *testing.T) {
 	t.Parallel()
 	proctest.Need(t, "setsid")
@@ -151,7 +153,8 @@ monitor) [ -e $D/ready ] && exit 0; exit 7 ;;`
 	}
 }
 
-// A failed or hanging stop, one that lies, and one that leaves a process: nothing is left, or it is an error.
+// TestStop checks that no process survives a stop action that fails, hangs, falsely reports success or leaves a
+// process behind, and that Stop fails if the agent keeps failing.
 func TestStop(t *testing.T) {
 	t.Parallel()
 	proctest.Need(t, "setsid")
@@ -179,7 +182,7 @@ func TestStop(t *testing.T) {
 			}
 		})
 	}
-	// Not installed here: only processes could be left.
+	// If the agent is not installed, only leftover processes could make the stop fail.
 	s := newFixture(t)
 	a := s.installAgent("", portParam)
 	if err := os.Remove(a.path); err != nil {
@@ -189,7 +192,8 @@ func TestStop(t *testing.T) {
 	checkError(t, "start of nothing", a.Start(wait.Context(s.t, time.Minute), 1, false), "not installed on this node")
 }
 
-// A service whose stop outlives a daemon is not taken for one that runs.
+// TestNoAdoptionDuringStop checks that a service is not adopted while an earlier stop, such as one that
+// outlived the daemon, is still in progress.
 func TestNoAdoptionDuringStop(t *testing.T) {
 	t.Parallel()
 	proctest.Need(t, "setsid")

@@ -19,7 +19,7 @@ import (
 	"github.com/picket-ha/picket/resources/process"
 )
 
-// systemProgramDirs is the value of programs outside of tests.
+// systemProgramDirs is the value of programDirs outside of tests.
 var systemProgramDirs []string
 
 func TestMain(m *testing.M) {
@@ -30,12 +30,12 @@ func TestMain(m *testing.M) {
 	if process.IsKeeper(os.Args) {
 		os.Exit(process.RunKeeper())
 	}
-	// Every stage would make hundreds of links to these programs, which few tests need.
+	// Every fixture would create hundreds of links to these programs, which few tests need.
 	systemProgramDirs, programDirs = programDirs, nil
 	os.Exit(m.Run())
 }
 
-// fixture is an OCF_ROOT of its own.
+// fixture provides a private OCF_ROOT and a supervisor for a test.
 type fixture struct {
 	t          *testing.T
 	dirs       Directories
@@ -58,20 +58,23 @@ func newFixture(t *testing.T) *fixture {
 	return s
 }
 
-// uniqueSleepCommand is a program that no other test runs with the same arguments: such a one could be the service, started anew.
+// uniqueSleepCommand returns a long sleep command whose arguments depend on seed. The supervisor could mistake
+// another test's process with the same arguments for a restarted service.
 func uniqueSleepCommand(seed string) string {
 	return fmt.Sprintf("sleep 1000.%d", crc32.ChecksumIEEE([]byte(seed)))
 }
 
 func (s *fixture) providerDir() string { return filepath.Join(s.dirs.Root, "resource.d", "test") }
 
-// D is where the agent of the tests keeps what it does.
+// readFile returns the trimmed contents of a file in HA_RSCTMP, which the test agent calls $D and uses to
+// record what it does.
 func (s *fixture) readFile(name string) string {
 	b, _ := os.ReadFile(filepath.Join(s.dirs.Tmp, name))
 	return strings.TrimSpace(string(b))
 }
 
-// installAgent installs an agent; its cases replace those of the good one.
+// installAgent installs a test agent and returns its resource. The shell case branches in cases override those
+// in defaultAgentCases.
 func (s *fixture) installAgent(cases string, params ...state.Param) *Agent {
 	s.t.Helper()
 	text := "#!/bin/sh\nD=$HA_RSCTMP\n[ $1 = meta-data ] || echo \"$1 $OCF_RESKEY_CRM_meta_interval $OCF_CHECK_LEVEL\" >>$D/calls\ncase $1 in\n" + cases + defaultAgentCases
@@ -97,7 +100,7 @@ func (s *fixture) installAgent(cases string, params ...state.Param) *Agent {
 	return a
 }
 
-// defaultAgentCases are the cases of an agent that does what it should; the service is deaf to SIGTERM.
+// defaultAgentCases holds the shell case branches of a well-behaved agent. Its service ignores SIGTERM.
 const defaultAgentCases = `
 meta-data) cat <<END
 <?xml version="1.0"?>
@@ -123,6 +126,7 @@ esac
 
 var portParam = state.Param{Name: "port", Value: "8080"}
 
+// checkError checks that err contains text, or that err is nil if text is empty.
 func checkError(t *testing.T, what string, err error, text string) {
 	t.Helper()
 	if text == "" && err != nil || text != "" && (err == nil || !strings.Contains(err.Error(), text)) {
@@ -130,7 +134,8 @@ func checkError(t *testing.T, what string, err error, text string) {
 	}
 }
 
-// A secret comes from a file, goes to the agent, and is shown nowhere: not in an error, a log, or an argument.
+// TestSecret checks that a secret is read from its file and passed to the agent, and that it appears in no
+// error, log or command line.
 func TestSecret(t *testing.T) {
 	t.Parallel()
 	s := newFixture(t)
@@ -152,7 +157,8 @@ func TestSecret(t *testing.T) {
 	checkError(t, "a stop goes without", a.Stop(wait.Context(s.t, time.Minute)), "")
 }
 
-// Agents outside the directory of their provider are not run, wherever a link leads.
+// TestAllowedDirectory checks that an agent outside its provider's directory is not run, even through a
+// symbolic link.
 func TestAllowedDirectory(t *testing.T) {
 	t.Parallel()
 	s := newFixture(t)
@@ -170,7 +176,7 @@ func TestAllowedDirectory(t *testing.T) {
 	}
 }
 
-// The tools in place of Pacemaker's answer for this node, and keep attributes of this boot.
+// TestShims checks that, without a Cluster, the shims answer for the local node and keep attributes in files.
 func TestShims(t *testing.T) {
 	t.Parallel()
 	s := newFixture(t)
@@ -195,7 +201,7 @@ name="b" host="node1" value="3"
 1
 64`
 	got := s.readFile("said")
-	// A name that leads elsewhere names no file elsewhere.
+	// An attribute name with ".." must not refer to a file outside the attribute directory.
 	if got != want && got != strings.Replace(want, "\n1\n64", "\n1\nevil\n64", 1) {
 		t.Errorf("they said\n%s\nwant\n%s", got, want)
 	}
@@ -205,8 +211,8 @@ name="b" host="node1" value="3"
 	}
 }
 
-// HA_SBIN_DIR has what agents look for there: the system's own programs beside Pacemaker's tools, also one that was
-// installed since.
+// TestSbinDirLinks checks that HA_SBIN_DIR contains both the shims and the system programs, including a program
+// that was installed after the shims.
 func TestSbinDirLinks(t *testing.T) {
 	was := programDirs
 	t.Cleanup(func() { programDirs = was })
@@ -239,7 +245,7 @@ func TestSbinDirLinks(t *testing.T) {
 	}
 }
 
-// A degraded resource runs; the log says it once.
+// TestDegraded checks that a degraded resource counts as running and is logged only once.
 func TestDegraded(t *testing.T) {
 	t.Parallel()
 	s := newFixture(t)
@@ -274,7 +280,8 @@ func TestMetadata(t *testing.T) {
 	}
 }
 
-// FuzzMetadata: what an agent prints is XML of anybody.
+// FuzzMetadata checks that arbitrary metadata yields only single-line errors without escape characters, and
+// that parse errors are short.
 func FuzzMetadata(f *testing.F) {
 	f.Add([]byte(defaultAgentCases[strings.Index(defaultAgentCases, "<?xml"):strings.Index(defaultAgentCases, "END\n;;")]), "port", "80")
 	f.Fuzz(func(t *testing.T, b []byte, name, value string) {
@@ -291,7 +298,7 @@ func FuzzMetadata(f *testing.F) {
 	})
 }
 
-// FuzzWords: names and parameters of a cluster file, and what an agent says.
+// FuzzWords checks the validation of agent and parameter names, and the sanitizing of an agent's exit reason.
 func FuzzWords(f *testing.F) {
 	f.Add("heartbeat", "ocf-exit-reason:no\n", "/etc/picket/x", 7)
 	f.Fuzz(func(t *testing.T, name, text, path string, code int) {

@@ -7,7 +7,7 @@ import (
 	"os"
 )
 
-// relayArg is the first argument of a test binary that takes the place of "picket replica call".
+// relayArg is the first argument that makes the test binary act in place of "picket replica call".
 const relayArg = "relay-to-replica"
 
 // relayReply is the result of Answer.

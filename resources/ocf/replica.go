@@ -15,42 +15,47 @@ import (
 )
 
 const (
-	// minRestartDelay is the time between the failure of a copy and its next start. It doubles up to maxRestartDelay, and begins
-	// anew after calm without a failure.
+	// The delay between the failure of a replica and its next start doubles from minRestartDelay up to
+	// maxRestartDelay. It is reset once restartDelayResetAfter has passed without a failure.
 	minRestartDelay, maxRestartDelay, restartDelayResetAfter = 500 * time.Millisecond, time.Minute, 10 * time.Minute
-	// maxInconclusiveMonitors is how many monitors in a row that cannot tell make a failure, as for any resource.
+	// maxInconclusiveMonitors is the number of consecutive inconclusive monitors that count as a failure, as
+	// for any other resource.
 	maxInconclusiveMonitors = 3
-	// electionPollInterval is the pause between monitors while agents choose a primary, which takes some of them several.
+	// electionPollInterval is the time between monitors while the agents elect a primary. Some agents need
+	// several monitors for that.
 	electionPollInterval = time.Second
 )
 
-// replica is this node's copy of an agent that promotes.
+// replica is the local instance of a promotable resource. It implements [resources.Replica].
 type replica struct {
 	*Agent
 	cluster   resources.Cluster
-	agentLock chan struct{} // full while the agent is called
+	agentLock chan struct{} // semaphore that serializes calls to the agent
 
-	// These belong to whoever has the turn.
-	notifiedActive []ids.Node // the active nodes of which the agent was told
-	hasBaseline    bool       // known is no longer empty for want of a look
-	adopted        bool       // the service ran unpromoted before picket had to do with it
-	// notifiedDemotion is the promotion whose end the agent was notified of, until the Raft log has recorded that.
+	// The following fields are guarded by agentLock.
+	notifiedActive []ids.Node // active nodes as last reported to the agent
+	hasBaseline    bool       // notifiedActive has been initialized
+	adopted        bool       // the service was found already running unpromoted
+	// notifiedDemotion is the ID of a promotion whose end the agent has been notified of. It is cleared once
+	// the Raft log has recorded that.
 	notifiedDemotion string
-	// wasLastPrimary is set from a clean demotion until the replica restarts or any node is promoted. In that time no other
-	// replica can have newer data.
+	// wasLastPrimary is set from a clean demotion until the replica restarts or any node is promoted. During
+	// that time, no other replica can have newer data.
 	wasLastPrimary bool
 
-	// These belong to the keeper's calls, which never overlap.
-	mayBePromoted          bool      // Start has promoted it, and no Stop has come since
-	crashedEpoch           ids.Epoch // under which the primary was found gone
+	// The following fields need no lock. Only the methods of resources.Replica and CleanUp use them, and those
+	// calls never overlap.
+	mayBePromoted bool      // Start has promoted the replica, or tried to, since the last Stop
+	crashedEpoch  ids.Epoch // epoch in which the primary was found to have crashed
+	// hadScore holds the nodes that have had a positive score while following this node's current promotion.
 	hadScore               map[ids.Node]bool
-	lastMonitorAt          time.Time // of the last monitor
-	lastMonitorLeftNoScore bool      // that one has left it without a score
-	lastMonitorFailed      bool      // that one failed
+	lastMonitorAt          time.Time // when the last monitor ended
+	lastMonitorLeftNoScore bool
+	lastMonitorFailed      bool
 	lastStatus             resources.ReplicaStatus
 	inconclusiveMonitors   int
 	restartDelay           time.Duration
-	lastFailureAt          time.Time // of the last failure
+	lastFailureAt          time.Time
 }
 
 var (
@@ -63,8 +68,9 @@ func newReplica(a *Agent, c resources.Cluster) *replica {
 	return &replica{Agent: a, cluster: c, agentLock: make(chan struct{}, 1), hadScore: map[ids.Node]bool{}}
 }
 
-// Tend starts the copy, checks it, or restarts it. What takes time is told to the log first, so that no takeover waits
-// for it.
+// Tend implements [resources.Replica]. It starts, monitors or restarts the local replica and returns its
+// status. Before a slow operation such as a start, it first returns a busy or failed status and acts in the
+// next call, so that the Raft log shows the status and no failover waits for this replica.
 func (r *replica) Tend(ctx context.Context, v resources.View) resources.ReplicaStatus {
 	c := r.reconcile(ctx, v)
 	if ctx.Err() == nil {
@@ -75,12 +81,13 @@ func (r *replica) Tend(ctx context.Context, v resources.View) resources.ReplicaS
 
 var startingStatus = resources.ReplicaStatus{Is: state.CopyBusy, Why: "the replica is starting"}
 
+// reconcile does the work of Tend.
 func (r *replica) reconcile(ctx context.Context, v resources.View) resources.ReplicaStatus {
 	primary := resources.ReplicaStatus{Is: state.CopyReady, Primary: true, Origin: string(v.Self)}
 	switch {
 	case r.opt.Cluster == nil || v.Passive && !v.Founded:
 		return r.probeWithoutCluster(ctx, primary)
-	case r.mayBePromoted && v.Owner == v.Self: // what is wrong with it Monitor says
+	case r.mayBePromoted && v.Owner == v.Self: // Monitor reports any problem with the primary.
 		needsSetChange := func(p resources.Peer) bool {
 			return p.Name != v.Self && p.Complete != (r.exclusionReason(r.clusterView(), p.Name) == "")
 		}
@@ -112,12 +119,13 @@ func (r *replica) reconcile(ctx context.Context, v resources.View) resources.Rep
 		return primary
 	case err == nil:
 		return r.reconcileUnpromoted(ctx, v)
-	case v.Passive, !v.Founded && code != codeNotRunning && !r.opt.Supervisor.IsTracked(r.opt.ID): // it may be somebody's primary
+	case v.Passive, !v.Founded && code != codeNotRunning && !r.opt.Supervisor.IsTracked(r.opt.ID):
+		// The service may be a primary that picket does not manage.
 		return resources.ReplicaStatus{Is: state.CopyFailed, Why: err.Error()}
 	case v.Awaits != "" && code == codeNotRunning && !r.opt.Supervisor.IsTracked(r.opt.ID):
 		return resources.ReplicaStatus{Is: state.CopyBusy, Why: "the replica is waiting for " + string(v.Awaits)}
 	case code == codeNotRunning && r.mustWaitForPrimary():
-		_ = r.setOwnAttribute(ctx, rolePrefix, "") // the start tries again
+		_ = r.setOwnAttribute(ctx, rolePrefix, "") // If this write fails, the start repeats it.
 		return resources.ReplicaStatus{Is: state.CopyBusy, Why: "the replica is waiting for a primary so that it keeps its replication position"}
 	case r.lastStatus.Is != state.CopyFailed && r.lastStatus.Why != startingStatus.Why:
 		if code != codeNotRunning || r.opt.Supervisor.IsTracked(r.opt.ID) {
@@ -126,7 +134,9 @@ func (r *replica) reconcile(ctx context.Context, v resources.View) resources.Rep
 		r.cluster.Wake()
 		return startingStatus
 	case !v.Founded && slices.ContainsFunc(v.Nodes, func(p resources.Peer) bool { return p.Copy.Is == "" || p.Copy.Primary }):
-		return startingStatus // a start may replace its data by that of a primary, and nobody has said yet which counts
+		// A start may overwrite the local data with that of a primary, and it is not yet decided whose data is
+		// authoritative.
+		return startingStatus
 	}
 	if err := r.restart(ctx, code, err); err != nil {
 		return r.recordFailure(ctx, err)
@@ -134,7 +144,8 @@ func (r *replica) reconcile(ctx context.Context, v resources.View) resources.Rep
 	return r.reconcileUnpromoted(ctx, v)
 }
 
-// probeWithoutCluster asks the agent without the log: another cluster manager may be at work.
+// probeWithoutCluster probes the agent without giving it access to the Raft log, because another cluster
+// manager may be in control. It returns primary if the service is promoted.
 func (r *replica) probeWithoutCluster(ctx context.Context, primary resources.ReplicaStatus) resources.ReplicaStatus {
 	opt := r.opt
 	opt.Cluster = nil
@@ -150,13 +161,15 @@ func (r *replica) probeWithoutCluster(ctx context.Context, primary resources.Rep
 		return resources.ReplicaStatus{Is: state.CopyFailed, Why: err.Error()}
 	case isPrimary:
 		return primary
-	case opt.Cluster == r.opt.Cluster: // a shadow cluster knows no score, and shows what it would do with any
+	case opt.Cluster == r.opt.Cluster:
+		// In shadow mode no score is known, so the replica is reported as ready to show what picket would do.
 		return resources.ReplicaStatus{Is: state.CopyReady}
 	}
 	return resources.ReplicaStatus{Is: state.CopyBusy, Why: "the replica is not a primary, and picket may not start resources on that node"}
 }
 
-// reconcileUnpromoted tells the agent of a copy that runs what it has missed, and says whether it could be promoted.
+// reconcileUnpromoted sends missed notifications to a replica that runs unpromoted, and returns a status that
+// says whether the replica may be promoted.
 func (r *replica) reconcileUnpromoted(ctx context.Context, v resources.View) resources.ReplicaStatus {
 	err := r.withAgentLock(ctx, func() error {
 		follows := r.clusterView().followedPromotion(v.Self)
@@ -165,7 +178,7 @@ func (r *replica) reconcileUnpromoted(ctx context.Context, v resources.View) res
 				return err
 			}
 		}
-		return r.checkReplication(ctx, follows) // sendMissedNotifications has checked a newer promotion
+		return r.checkReplication(ctx, follows) // sendMissedNotifications has already checked any newer promotion.
 	})
 	b := r.clusterView()
 	c, faulty := b.faultStatus()
@@ -187,19 +200,21 @@ func (r *replica) reconcileUnpromoted(ctx context.Context, v resources.View) res
 	return c
 }
 
-// recordFailure notes a failure of the copy, and has it tended again after a pause.
+// recordFailure records a failure of the replica, schedules the next call of Tend after the restart delay, and
+// returns the failed status.
 func (r *replica) recordFailure(ctx context.Context, err error) resources.ReplicaStatus {
 	if time.Since(r.lastFailureAt) > restartDelayResetAfter {
 		r.restartDelay = 0
 	}
 	r.restartDelay, r.lastFailureAt = min(max(2*r.restartDelay, minRestartDelay), maxRestartDelay), time.Now()
 	time.AfterFunc(r.restartDelay, r.cluster.Wake)
-	_ = r.setOwnAttribute(ctx, rolePrefix, "") // the stop tries again
+	_ = r.setOwnAttribute(ctx, rolePrefix, "") // If this write fails, the stop repeats it.
 	return resources.ReplicaStatus{Is: state.CopyFailed, Why: err.Error()}
 }
 
-// monitorAndRecord runs a monitor, and notes the role that it finds. The owner keeps the set around it: the agent of a primary may
-// give up on a node then, and corrects the scores that were left behind.
+// monitorAndRecord runs a monitor and records the role that it finds. On the owner, it updates the in-sync set
+// both before and after the monitor, because that is when the primary's agent may give up on a replica and when
+// it corrects stale scores.
 func (r *replica) monitorAndRecord(ctx context.Context) (code int, err error) {
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(r.cluster.View().Config.MonitorTimeout, r.actionTimeout(ctx, "monitor")))
 	defer cancel()
@@ -209,9 +224,10 @@ func (r *replica) monitorAndRecord(ctx context.Context) (code int, err error) {
 		primary, _ := b.primary()
 		owns := b.Owner == b.Self && primary == b.Self
 		if owns {
-			_ = r.excludeLaggingReplicas(ctx) // the agent's own word on a score waits for the log, too
+			// If this fails, setAttribute still excludes a node before the agent can revoke its score.
+			_ = r.excludeLaggingReplicas(ctx)
 		}
-		// Some agents set a score only in a probe.
+		// Some agents set a score only during a probe.
 		_, has := b.score(b.Self)
 		probe := b.role(b.Self) == "" || !has && !r.lastMonitorLeftNoScore
 		r.shimState.setRecurringMonitor(primary != "")
@@ -222,15 +238,15 @@ func (r *replica) monitorAndRecord(ctx context.Context) (code int, err error) {
 		switch {
 		case owns && (code == codeNotRunning || code == codeFailedPromoted):
 			r.crashedEpoch = b.Epoch
-		case owns && err == nil && !isPromotedCode(code): // something has restarted it behind the agent's back
+		case owns && err == nil && !isPromotedCode(code): // Something other than the agent has restarted the service.
 			r.crashedEpoch = b.Epoch
 			r.recordRunningRole(ctx, b, code)
 		case err != nil:
 		case owns && isPromotedCode(code):
 			if !b.Passive {
-				_ = r.sendMissedNotifications(ctx) // the next look tries again
+				_ = r.sendMissedNotifications(ctx) // The next monitor tries again.
 			}
-			_ = r.recordFault(ctx, replicationFault{}) // the primary's data counts, whatever it missed as a replica
+			_ = r.recordFault(ctx, replicationFault{}) // The primary's data is authoritative, whatever it missed as a replica.
 			r.updateInSyncSet(ctx, b)
 		default:
 			r.recordRunningRole(ctx, b, code)
@@ -241,7 +257,8 @@ func (r *replica) monitorAndRecord(ctx context.Context) (code int, err error) {
 	return code, err
 }
 
-// recordRunningRole notes the role of a service that runs, whoever has started it. It has the agent's turn.
+// recordRunningRole records the role of a running service, regardless of who started it. The caller must hold
+// agentLock.
 func (r *replica) recordRunningRole(ctx context.Context, b clusterView, code int) {
 	if !r.opt.Supervisor.IsTracked(r.opt.ID) {
 		r.opt.Supervisor.RecordStarted(r.opt.ID)
@@ -249,13 +266,14 @@ func (r *replica) recordRunningRole(ctx context.Context, b clusterView, code int
 	switch role := b.role(b.Self); {
 	case !isPromotedCode(code):
 		r.adopted = r.adopted || role == ""
-		_ = r.setOwnAttribute(ctx, rolePrefix, unpromotedRole) // the next look tries again
+		_ = r.setOwnAttribute(ctx, rolePrefix, unpromotedRole) // The next monitor tries again.
 	case role == "" || role == unpromotedRole:
 		_ = errors.Join(r.setOwnAttribute(ctx, followsPrefix, ""), r.setOwnAttribute(ctx, rolePrefix, promotionID(b.Self, 0)))
 	}
 }
 
-// setOwnAttribute writes an attribute of this node's copy, or deletes it for "".
+// setOwnAttribute sets the attribute of the local replica that has the given prefix, until the node reboots. An
+// empty value deletes the attribute.
 func (r *replica) setOwnAttribute(ctx context.Context, prefix, value string) error {
 	k := attributeKey{node: r.opt.Node, name: prefix + r.opt.Instance}
 	if value == "" {
@@ -264,6 +282,8 @@ func (r *replica) setOwnAttribute(ctx context.Context, prefix, value string) err
 	return r.setAttribute(ctx, k, &value)
 }
 
+// exclusionReason returns why node n must not be in the in-sync set, or "" if it may be. As a side effect, it
+// updates hadScore.
 func (r *replica) exclusionReason(b clusterView, n ids.Node) string {
 	// The mariadb agent's score is the result of an election, and a replica that restarts never gets it back.
 	if score, _ := b.score(n); score > 0 && b.followedPromotion(n) == b.role(b.Self) && !r.usesGTID() {
@@ -272,8 +292,8 @@ func (r *replica) exclusionReason(b clusterView, n ids.Node) string {
 	return b.exclusionReason(n, r.hadScore[n])
 }
 
-// excludeLaggingReplicas takes the nodes out of the set that may miss the next write. One that is not heard loses its score, too: that
-// would say nothing of it when it is back.
+// excludeLaggingReplicas removes from the in-sync set the nodes that may miss the next write. It also deletes
+// the score of an unreachable node, because that score would be stale when the node returns.
 func (r *replica) excludeLaggingReplicas(ctx context.Context) (err error) {
 	b := r.clusterView()
 	for _, p := range b.Nodes {
@@ -291,7 +311,9 @@ func (r *replica) excludeLaggingReplicas(ctx context.Context) (err error) {
 	return err
 }
 
-// updateInSyncSet puts the nodes into the set that were fit before a monitor of the primary, and are so after it.
+// updateInSyncSet updates the in-sync set after a successful monitor of the primary; before is the view from
+// before that monitor. It removes the nodes that no longer qualify, and adds those that qualified both before
+// and after the monitor.
 func (r *replica) updateInSyncSet(ctx context.Context, before clusterView) {
 	err := errors.Join(r.excludeLaggingReplicas(ctx), r.excludeDisconnected(ctx, before))
 	for _, p := range before.Nodes {
@@ -308,7 +330,8 @@ func (r *replica) updateInSyncSet(ctx context.Context, before clusterView) {
 	}
 }
 
-// restart starts a copy whose monitor has ended with a code and a failure, after a stop of what may be left of it.
+// restart starts a replica whose monitor returned the given exit code and failure. It first stops whatever may
+// be left of the service.
 func (r *replica) restart(ctx context.Context, code int, failure error) error {
 	if code != codeNotRunning || r.opt.Supervisor.IsTracked(r.opt.ID) {
 		if err := r.stopService(ctx, "start"); err != nil {
@@ -328,7 +351,7 @@ func (r *replica) restart(ctx context.Context, code int, failure error) error {
 		}
 		r.adopted, r.hasBaseline, r.wasLastPrimary = false, true, false
 		r.notifiedActive = slices.DeleteFunc(b.activeNodes(), func(n ids.Node) bool { return n == b.Self })
-		if promotion == b.role(b.Self) { // its own, from before a crash
+		if promotion == b.role(b.Self) { // The promotion is this node's own, from before a crash.
 			promotion = ""
 		}
 		if err := r.checkReplication(ctx, promotion); err != nil {
@@ -338,14 +361,15 @@ func (r *replica) restart(ctx context.Context, code int, failure error) error {
 	})
 }
 
-// Start promotes the copy. A primary that runs already is taken as it is.
+// Start promotes the replica, starting it first if necessary. A primary that is already running is adopted as
+// it is.
 func (r *replica) Start(ctx context.Context, epoch ids.Epoch, _ bool) error {
 	r.epoch.Store(uint64(epoch))
 	b := r.clusterView()
 	code, err := codeSuccess, error(nil)
 	if b.role(b.Self) != unpromotedRole || r.lastMonitorFailed {
 		code, err = r.monitorAndRecord(ctx)
-		// A primary that is slow to answer is not restarted for that.
+		// A slow response alone is no reason to restart a primary.
 		for i := 1; i < maxInconclusiveMonitors && errors.Is(err, resources.ErrUnsure) && ctx.Err() == nil; i++ {
 			code, err = r.monitorAndRecord(ctx)
 		}
@@ -357,7 +381,9 @@ func (r *replica) Start(ctx context.Context, epoch ids.Epoch, _ bool) error {
 	case isPromotedCode(code) && err == nil, errors.Is(err, resources.ErrUnsure) && b.role(b.Self) == promotionID(b.Self, epoch):
 		r.mayBePromoted = true
 		return r.withAgentLock(ctx, func() error { return r.excludeLaggingReplicas(ctx) })
-	case r.crashedEpoch == epoch && i >= 0: // it may come back with less than the others have, and would have them follow that
+	case r.crashedEpoch == epoch && i >= 0:
+		// A crashed primary may come back with less data than the other replicas have, and would make them
+		// follow it.
 		return fmt.Errorf("the primary crashed on this node and may have lost writes that the replica on %s has", b.Nodes[i].Name)
 	case err != nil:
 		if err := r.restart(ctx, code, err); err != nil {
@@ -370,7 +396,7 @@ func (r *replica) Start(ctx context.Context, epoch ids.Epoch, _ bool) error {
 		if err := r.excludeLaggingReplicas(ctx); err != nil {
 			return err
 		}
-		r.mayBePromoted = true // from here on a stop has to demote it
+		r.mayBePromoted = true // From here on, Stop must demote the replica.
 		if err := r.runServiceAction(ctx, "promote"); err != nil {
 			return err
 		}
@@ -386,7 +412,7 @@ func (r *replica) Start(ctx context.Context, epoch ids.Epoch, _ bool) error {
 	return r.withAgentLock(ctx, func() error { return r.excludeLaggingReplicas(ctx) })
 }
 
-// Monitor checks that the copy is the primary.
+// Monitor returns nil if the replica is running as the primary.
 func (r *replica) Monitor(ctx context.Context) error {
 	code, err := r.monitorAndRecord(ctx)
 	if err == nil && !isPromotedCode(code) {
@@ -395,8 +421,8 @@ func (r *replica) Monitor(ctx context.Context) error {
 	return err
 }
 
-// Stop demotes the copy, and stops it unless it runs unpromoted after that. It ignores the owner in the
-// view, which names no owner while a restarted daemon has not read the log.
+// Stop demotes the replica, and stops it unless it then runs unpromoted. It does not rely on the owner in the
+// view, because the view names no owner until a restarted daemon has read the Raft log.
 func (r *replica) Stop(ctx context.Context) error {
 	defer r.beginTeardown()()
 	if !r.mayBePromoted && r.provesNotPromoted(r.monitorExitCode(ctx)) {
@@ -405,8 +431,9 @@ func (r *replica) Stop(ctx context.Context) error {
 	return r.demote(ctx)
 }
 
-// CleanUp demotes a copy that is a primary, or was one when Tend last looked. It leaves any other failed copy to Tend,
-// because the agent pgsqlms cannot stop the remains of a crash, and that must not keep the node from joining.
+// CleanUp implements [resources.Cleaner]. It demotes a replica that is a primary, or was one at the last call
+// of Tend. It leaves any other failed replica to Tend, because the agent pgsqlms cannot stop the remains of a
+// crash, and that must not keep the node from joining.
 func (r *replica) CleanUp(ctx context.Context) error {
 	defer r.beginTeardown()()
 	if !r.mayBePromoted {
@@ -417,11 +444,14 @@ func (r *replica) CleanUp(ctx context.Context) error {
 	return r.demote(ctx)
 }
 
-// provesNotPromoted reports whether the exit code of a monitor shows that no primary runs. An error or a timeout does not.
+// provesNotPromoted reports whether the exit code of a monitor proves that no primary runs on this node. An
+// error or a timeout does not.
 func (r *replica) provesNotPromoted(code int) bool {
 	return code == codeSuccess || code == codeDegraded || code == codeNotRunning && !r.opt.Supervisor.IsTracked(r.opt.ID)
 }
 
+// demote demotes the replica, using at most half of the remaining time. It stops the service if the demotion
+// fails or leaves it not running.
 func (r *replica) demote(ctx context.Context) error {
 	b := r.clusterView()
 	r.mayBePromoted, r.lastStatus = false, resources.ReplicaStatus{}
@@ -438,7 +468,7 @@ func (r *replica) demote(ctx context.Context) error {
 		}
 		switch code := r.monitorExitCode(ctx); code {
 		case codeSuccess, codeDegraded:
-			if e.nextAction == "" { // after a crash, a disconnected replica must still be able to take over
+			if e.nextAction == "" { // After a crash, a disconnected replica must still be able to take over.
 				r.recordBinlogEnd(ctx, b.role(b.Self))
 				if primary, _ := b.primary(); primary == b.Self {
 					r.wasLastPrimary = true
@@ -460,7 +490,8 @@ func (r *replica) demote(ctx context.Context) error {
 	return r.stopService(ctx, "")
 }
 
-// monitorExitCode returns the exit code of a monitor that has a part of the time. It writes nothing.
+// monitorExitCode runs a monitor with at most a third of the remaining time and returns its exit code, or
+// codeError if the agent could not be run to completion. It does not record the result.
 func (r *replica) monitorExitCode(ctx context.Context) int {
 	ctx, cancel := withTimeoutFraction(ctx, 3, r.actionTimeout(ctx, "monitor"))
 	defer cancel()
@@ -471,7 +502,7 @@ func (r *replica) monitorExitCode(ctx context.Context) int {
 	return out.Code
 }
 
-// Halt stops the copy.
+// Halt implements [resources.Replica]. It stops the local replica.
 func (r *replica) Halt(ctx context.Context) error {
 	if r.opt.Cluster == nil {
 		return nil
@@ -480,6 +511,8 @@ func (r *replica) Halt(ctx context.Context) error {
 	return r.stopService(ctx, "")
 }
 
+// stopService stops the service, with notifications, and deletes the replica's role and follows attributes. If
+// nextAction is not empty, the notifications announce it as the action that follows.
 func (r *replica) stopService(ctx context.Context, nextAction string) error {
 	defer r.beginTeardown()()
 	return r.runWithNotifications(ctx, notifyEvent{"stop", r.opt.Node, nextAction}, func(ctx context.Context) error {
@@ -490,7 +523,8 @@ func (r *replica) stopService(ctx context.Context, nextAction string) error {
 	})
 }
 
-// beginTeardown has the agent's writes not wait for a log that does not answer, until the result is called.
+// beginTeardown makes attribute writes best-effort until done is called, so that an unavailable Raft log cannot
+// block a demotion or a stop. Calls may be nested.
 func (r *replica) beginTeardown() (done func()) {
 	if r.shimState.tearingDown.Swap(true) {
 		return func() {}

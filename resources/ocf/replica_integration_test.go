@@ -8,7 +8,8 @@ import (
 	"github.com/picket-ha/picket/resources/internal/proctest"
 )
 
-// The calls are those of Debian's agents, of PAF and of SAPHanaSR.
+// TestShimsForwardToCluster checks how the shims of a promotable agent forward requests to the daemon. The
+// calls are those that Debian's agents, PAF and SAPHanaSR make.
 func TestShimsForwardToCluster(t *testing.T) {
 	t.Parallel()
 	proctest.Need(t, "grep", "sed")

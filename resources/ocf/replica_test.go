@@ -19,7 +19,8 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// fakeCluster is the log as node1 sees it, with node2 beside it. Its command prints what it is asked.
+// fakeCluster is an in-memory resources.Cluster for node1 of a two-node cluster. Its Command echoes its
+// arguments.
 type fakeCluster struct {
 	mu      sync.Mutex
 	view    resources.View
@@ -83,7 +84,8 @@ func (*fakeCluster) Command() []string                                        { 
 func (*fakeCluster) Wake()                                                    {}
 func (*fakeCluster) Tell(reason.Reason)                                       {}
 
-// promotableAgentCases is an agent whose monitor ends with the code in a file.
+// promotableAgentCases holds the shell case branches of a promotable agent whose monitor exits with the code
+// stored in a file.
 const promotableAgentCases = `meta-data) echo '<resource-agent name="Fake"><actions><action name="start"/><action name="stop"/><action name="monitor"/>
 <action name="promote"/><action name="demote"/><action name="notify"/></actions></resource-agent>' ;;
 notify) echo "$OCF_RESKEY_CRM_meta_notify_type-$OCF_RESKEY_CRM_meta_notify_operation" >>$D/did ;;
@@ -93,13 +95,14 @@ promote) echo $1 >>$D/did; echo 8 >$D/code ;;
 stop) echo $1 >>$D/did; rm -f $D/code ;;
 `
 
+// pairFixture runs the replica of node1 and simulates node2 through a fakeCluster.
 type pairFixture struct {
 	*fixture
 	*replica
 	log *fakeCluster
 }
 
-// newPairFixture has both nodes in the set, and the copy of node1 started.
+// newPairFixture returns a fixture in which both nodes are in sync and the replica of node1 has been started.
 func newPairFixture(t *testing.T, cases string) *pairFixture {
 	p := &pairFixture{fixture: newFixture(t), log: &fakeCluster{view: resources.View{Self: "node1", Founded: true, Version: 5,
 		Nodes: []resources.Peer{{Name: "node1", Up: true, Complete: true}, {Name: "node2", Up: true, Complete: true}}}}}
@@ -126,7 +129,7 @@ func (p *pairFixture) setOwner(n ids.Node, epoch ids.Epoch) {
 	p.log.withView(func(v *resources.View) { v.Owner, v.Epoch = n, epoch })
 }
 
-// promoteNode1 promotes node1, and has node2 follow.
+// promoteNode1 promotes node1 and makes node2 follow it.
 func (p *pairFixture) promoteNode1() {
 	p.t.Helper()
 	p.setOwner("node1", 7)
@@ -137,7 +140,7 @@ func (p *pairFixture) promoteNode1() {
 	p.log.entries = nil
 }
 
-// checkActions checks what the agent was told since it was last asked, and wrote what the log was.
+// checkActions checks the actions that the agent has run since the previous call.
 func (p *pairFixture) checkActions(want string) {
 	p.t.Helper()
 	if got := strings.Join(strings.Fields(p.readFile("did")), " "); got != want {
@@ -146,6 +149,7 @@ func (p *pairFixture) checkActions(want string) {
 	_ = os.Remove(filepath.Join(p.dirs.Tmp, "did"))
 }
 
+// checkLogEntries checks the entries that were committed since the previous call.
 func (p *pairFixture) checkLogEntries(want ...string) {
 	p.t.Helper()
 	if !slices.Equal(p.log.entries, want) {
@@ -159,6 +163,8 @@ func (p *pairFixture) setMonitorExitCode(code int) {
 	checkError(p.t, "code", os.WriteFile(filepath.Join(p.dirs.Tmp, "code"), []byte(strconv.Itoa(code)), 0o644), "")
 }
 
+// TestMissedNotificationsAreSentOnce checks that each change in the Raft log leads to exactly one post
+// notification.
 func TestMissedNotificationsAreSentOnce(t *testing.T) {
 	t.Parallel()
 	p := newPairFixture(t, "")
@@ -176,6 +182,8 @@ func TestMissedNotificationsAreSentOnce(t *testing.T) {
 	p.checkActions("post-demote post-stop")
 }
 
+// TestExclusionPrecedesScoreRevocation checks that a node leaves the in-sync set before the primary's agent can
+// revoke its score, and rejoins once it has a score again.
 func TestExclusionPrecedesScoreRevocation(t *testing.T) {
 	t.Parallel()
 	p := newPairFixture(t, "")
@@ -195,6 +203,8 @@ func TestExclusionPrecedesScoreRevocation(t *testing.T) {
 	p.checkLogEntries("node2 master-one", "include node2")
 }
 
+// TestUnreachableNodeLosesScore checks that an unreachable node loses its score, so that it does not rejoin the
+// in-sync set merely by coming back.
 func TestUnreachableNodeLosesScore(t *testing.T) {
 	t.Parallel()
 	p := newPairFixture(t, "")
@@ -229,7 +239,8 @@ func TestDemotion(t *testing.T) {
 	}
 }
 
-// The agent pgsqlms refuses a promotion in favor of any replica that its pre-promote notification lists as active.
+// TestReplicasInPrePromoteNotification checks which replicas the pre-promote notification lists as active. The
+// agent pgsqlms may refuse a promotion in favor of any of them.
 func TestReplicasInPrePromoteNotification(t *testing.T) {
 	t.Parallel()
 	const agent = `notify) echo "$OCF_RESKEY_CRM_meta_notify_type-$OCF_RESKEY_CRM_meta_notify_operation" >>$D/did
@@ -423,8 +434,9 @@ func TestIncompatibleAgents(t *testing.T) {
 	}
 }
 
-// A daemon that restarts without a leader has not read the log, so its view names no owner. It must still take its
-// primary down when the lease ends, whatever the agent's monitor answers.
+// TestStopBeforeTheLogIsRead checks that Stop demotes a primary, whatever its monitor returns, even if the view
+// names no owner. That is the view of a daemon that restarts without a leader, which must still take its
+// primary down when the lease ends.
 func TestStopBeforeTheLogIsRead(t *testing.T) {
 	t.Parallel()
 	for name, monitor := range map[string]string{
@@ -448,8 +460,8 @@ func TestStopBeforeTheLogIsRead(t *testing.T) {
 	}
 }
 
-// PAF reports the remains of a crashed primary as failed and cannot stop them. A node that has just booted leaves them to
-// Tend, but it demotes a primary that runs.
+// TestCleanUpAfterBoot checks that a node that has just booted demotes a running primary, but leaves the
+// remains of a crashed one to Tend. PAF reports such remains as failed and cannot stop them.
 func TestCleanUpAfterBoot(t *testing.T) {
 	t.Parallel()
 	p := newPairFixture(t, "")
@@ -461,7 +473,8 @@ func TestCleanUpAfterBoot(t *testing.T) {
 	p.checkActions("pre-demote demote")
 }
 
-// Once Tend has found a second primary, a monitor that fails does not show that it is gone.
+// TestCleanUpOfAKnownPrimary checks that CleanUp demotes a second primary that Tend has found, even if its
+// monitor now fails.
 func TestCleanUpOfAKnownPrimary(t *testing.T) {
 	t.Parallel()
 	p := newPairFixture(t, "")
@@ -476,7 +489,8 @@ func TestCleanUpOfAKnownPrimary(t *testing.T) {
 	}
 }
 
-// sg_persist and mpathpersist change an existing score only if a recurring monitor names the role.
+// TestMonitorNamesTheRole checks that a recurring monitor is told the replica's role. Without it, sg_persist
+// and mpathpersist do not change an existing score.
 func TestMonitorNamesTheRole(t *testing.T) {
 	t.Parallel()
 	p := newPairFixture(t, `monitor) [ $OCF_RESKEY_CRM_meta_interval = 0 ] || echo "$OCF_RESKEY_CRM_meta_role" >$D/role
@@ -498,7 +512,8 @@ func (p *pairFixture) checkAnswer(want string, args ...string) {
 	}
 }
 
-// sg_persist and mpathpersist register the node ID as their SCSI reservation key, so no other node may get it.
+// TestNodeIDSurvivesAChangeOfNodes checks that a node keeps its ID and that no other node gets it. sg_persist
+// and mpathpersist register the ID as their SCSI reservation key.
 func TestNodeIDSurvivesAChangeOfNodes(t *testing.T) {
 	t.Parallel()
 	p := newPairFixture(t, "")
@@ -510,11 +525,13 @@ func TestNodeIDSurvivesAChangeOfNodes(t *testing.T) {
 
 	p.log.withView(func(v *resources.View) { v.Self = "node0" })
 	p.checkAnswer("3\n", "crm_node", "-i")
-	p.log.withView(func(v *resources.View) { *v = resources.View{Self: "node0"} }) // a restarted daemon without a leader
+	// This is the view of a restarted daemon without a leader.
+	p.log.withView(func(v *resources.View) { *v = resources.View{Self: "node0"} })
 	p.checkAnswer("3\n", "crm_node", "-i")
 }
 
-// SAPHana lists the other nodes only if this property names a membership layer that it knows.
+// TestClusterInfrastructure checks the cluster-infrastructure property. SAPHana lists the other nodes only if
+// the property names a membership layer that it knows.
 func TestClusterInfrastructure(t *testing.T) {
 	t.Parallel()
 	newPairFixture(t, "").checkAnswer("corosync", "get", "", "cluster-infrastructure", "forever", "")

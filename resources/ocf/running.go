@@ -8,7 +8,8 @@ import (
 	"github.com/picket-ha/picket/resources/process"
 )
 
-// isRunning asks the agent as Pacemaker's probes do, whoever has started its service.
+// isRunning implements [kind.Kind.Running]. It probes the agent as Pacemaker does, so it finds the service
+// regardless of who started it. A promotable resource counts as running only if it is promoted.
 func isRunning(ctx context.Context, c state.ResourceConfig, on kind.Node) (bool, error) {
 	a, err := fromConfig(c, on)
 	if err != nil {
@@ -27,7 +28,7 @@ func isRunning(ctx context.Context, c state.ResourceConfig, on kind.Node) (bool,
 	}
 }
 
-// isPrimary asks by a probe whether the service is promoted here.
+// isPrimary runs a probe and reports whether the service is promoted on this node.
 func (a *Agent) isPrimary(ctx context.Context) (bool, error) {
 	out, err := a.invoke(ctx, invocation{action: "monitor", probe: true})
 	if err == nil && !isRunningCode(out.Code) && out.Code != codeNotRunning {

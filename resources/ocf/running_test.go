@@ -7,7 +7,8 @@ import (
 	"github.com/picket-ha/picket/resources/process"
 )
 
-// TestProbe: what the look at a foreign service rests on asks for a probe, and for nothing else.
+// TestProbe checks that probe, which also detects services that picket did not start, runs one monitor with
+// interval 0 and no other action.
 func TestProbe(t *testing.T) {
 	t.Parallel()
 	s := newFixture(t)

@@ -21,45 +21,50 @@ import (
 
 const (
 	metaPrefix = "OCF_RESKEY_CRM_meta_"
-	// codeNoSuchObject is the exit code of Pacemaker's tools for what is not there.
+	// codeNoSuchObject is the exit code with which Pacemaker's tools report that something does not exist.
 	codeNoSuchObject = 105
-	// A number that monitors keep changing is written maxChangesPerWindow times in a dampingWindow.
+	// A number that recurring monitors keep changing is written to the Raft log at most maxChangesPerWindow
+	// times per dampingWindow.
 	maxChangesPerWindow, dampingWindow = 2, time.Minute
-	// bestEffortWriteTimeout is how long the log is waited for while a copy is taken down.
+	// bestEffortWriteTimeout bounds the wait for a write to the Raft log that is allowed to fail, such as one
+	// during a demotion or a stop.
 	bestEffortWriteTimeout = 2 * time.Second
 )
 
-// shimState is what the stand-ins of Pacemaker's tools remember.
+// shimState is the state that an Agent keeps between requests from the shims.
 type shimState struct {
-	// tearingDown is set while the copy is demoted or stopped, and logUnavailable once the log has not answered then.
+	// tearingDown is set while the replica is being demoted or stopped. logUnavailable is set once a write to
+	// the Raft log has failed during that time.
 	tearingDown, logUnavailable atomic.Bool
 
 	mu                 sync.Mutex
 	inRecurringMonitor bool
-	damped             map[attributeKey]dampedValue // since the window began
+	damped             map[attributeKey]dampedValue // attributes that have changed since windowStart
 	windowStart        time.Time
 }
 
-// attributeKey names an attribute.
+// attributeKey identifies an attribute. An empty node means a cluster-wide attribute.
 type attributeKey struct {
 	node    ids.Node
 	name    string
 	forever bool
 }
 
-// dampedValue is the newest value of an attribute that keeps changing.
+// dampedValue tracks a numeric attribute that keeps changing. The value is the latest one that was withheld
+// from the Raft log, or "" if there is none.
 type dampedValue struct {
 	value   string
 	changes int
 }
 
-// cloneEnvironment tells an agent of its copies (Pacemaker Administration, "Clone Resource Agent Requirements"), and its
-// tools where to ask.
+// cloneEnvironment returns the variables that describe a cloned or promotable resource to its agent (Pacemaker
+// Administration, "Clone Resource Agent Requirements"), and the command through which the shims reach the
+// daemon.
 func (a *Agent) cloneEnvironment() (env []string) {
 	if a.opt.Copies == "" {
 		return nil
 	}
-	nodes, number := 2, 0 // for a look that knows no cluster
+	nodes, number := 2, 0 // defaults for a probe without a Cluster
 	if a.opt.Cluster != nil {
 		b, command := a.clusterView(), ""
 		nodes, number = len(b.Nodes), b.cloneNumber(b.Self)
@@ -80,7 +85,9 @@ func (a *Agent) cloneEnvironment() (env []string) {
 	return append(env, a.notifyEnv...)
 }
 
-// Answer answers shim.sh, which has read the options of the tools for attributes.
+// Answer implements [resources.Answerer] for requests from shim.sh. For the attribute tools, the script has
+// already parsed the options, and args holds the operation (get, set or delete), node, name, lifetime and
+// value. For any other tool, args is the tool's command line.
 func (a *Agent) Answer(ctx context.Context, from ids.Node, args []string) (string, int, error) {
 	if a.opt.Cluster == nil || from != "" || len(args) == 0 {
 		return "", 0, fmt.Errorf("%s accepts requests only from its agent's helper programs", a.Describe())
@@ -98,7 +105,9 @@ func (a *Agent) Answer(ctx context.Context, from ids.Node, args []string) (strin
 			return a.shimState.latestValue(k, value), 0, nil
 		}
 		if k == (attributeKey{name: "cluster-infrastructure", forever: true}) {
-			return "corosync", 0, nil // SAPHana chooses by this how to read crm_node, whose answers have Corosync's form
+			// SAPHana uses this property to decide how to parse the output of crm_node, which has Corosync's
+			// format.
+			return "corosync", 0, nil
 		}
 		return "", codeNoSuchObject, nil
 	}
@@ -117,15 +126,15 @@ func (a *Agent) Answer(ctx context.Context, from ids.Node, args []string) (strin
 		return b.cibQueryXML(args[len(args)-1]), 0, nil
 	case args[0] == "crm_resource" && hasOption("-W", "--locate"):
 		return b.locateOutput(), 0, nil
-	case args[0] == "crm_resource" && hasOption("-B", "--ban"): // pgsql, of a copy that is ahead of the next primary
+	case args[0] == "crm_resource" && hasOption("-B", "--ban"): // pgsql bans a replica that is ahead of the next primary.
 		banned := "-INFINITY"
 		return "", 0, a.setAttribute(ctx, attributeKey{b.Self, scorePrefix + b.instance, false}, &banned)
 	}
 	return "", 0, errors.New(args[0] + ": picket decides where resources run; use the picket command instead")
 }
 
-// ownNodeID returns this node's ID, and records it in the log and in a file. The file serves a restarted daemon that has not
-// read the log. If a write fails, the next call tries again.
+// ownNodeID returns this node's ID, and records it both in the Raft log and in a file. The file serves a
+// restarted daemon that has not read the log yet. If a write fails, the next call tries again.
 func (a *Agent) ownNodeID(ctx context.Context, b clusterView) (string, error) {
 	k := attributeKey{b.Self, nodeIDPrefix + b.instance, true}
 	file := filepath.Join(a.opt.Places.Tmp, k.name)
@@ -145,13 +154,15 @@ func (a *Agent) ownNodeID(ctx context.Context, b clusterView) (string, error) {
 	return id, nil
 }
 
-// setAttribute writes an attribute, or deletes it for nil. A node whose score the owner's agent takes away leaves the set first:
-// next the agent lets writes go on without it.
+// setAttribute writes an attribute to the Raft log, or deletes it if value is nil. If the owner's agent revokes
+// the score of another node, setAttribute first removes that node from the in-sync set, because the agent will
+// next let writes proceed without it.
 func (a *Agent) setAttribute(ctx context.Context, k attributeKey, value *string) error {
 	t, b := &a.shimState, a.clusterView()
 	old, had := b.attribute(k.node, k.name, k.forever)
 	if t.tearingDown.Load() {
-		// A node without a majority has to get its primary down, and agents try for ever.
+		// A node without quorum must still be able to take its primary down, and agents retry a failed write
+		// indefinitely, so report success.
 		if !t.logUnavailable.Load() {
 			ctx, cancel := context.WithTimeout(ctx, bestEffortWriteTimeout)
 			defer cancel()
@@ -163,7 +174,8 @@ func (a *Agent) setAttribute(ctx context.Context, k attributeKey, value *string)
 		return nil
 	}
 	revokesScore := k.name == scorePrefix+b.instance && (value == nil || parseScore(*value) <= 0)
-	// An Include that has ended in an error may still be on its way.
+	// A node with a positive score may have an Include in flight, which can still commit even though it
+	// returned an error.
 	mayBeInSync := b.Node(k.node).Complete || had && parseScore(old) > 0
 	if revokesScore && mayBeInSync && b.Owner == b.Self && k.node != b.Self && b.Node(k.node).Name != "" {
 		if err := a.opt.Cluster.Exclude(ctx, k.node, noScoreReason, 0); err != nil {
@@ -173,8 +185,9 @@ func (a *Agent) setAttribute(ctx context.Context, k attributeKey, value *string)
 	return a.opt.Cluster.SetAttribute(ctx, k.node, k.name, k.forever, value)
 }
 
-// setRecurringMonitor says whether a recurring monitor beside a primary is under way. A window does not end within one: PAF waits
-// until it reads what it has set.
+// setRecurringMonitor records whether a recurring monitor is in progress while the cluster has a primary. A new
+// damping window starts only here and never during a monitor, because PAF waits until it reads back the value
+// that it has set.
 func (t *shimState) setRecurringMonitor(active bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -183,8 +196,9 @@ func (t *shimState) setRecurringMonitor(active bool) {
 	}
 }
 
-// dampWrite reports whether a value is kept here in the place of the log: a lag or a time, which changes at every monitor.
-// Only a number above 0 that follows another is, so it decides nothing about the set.
+// dampWrite reports whether a new value should be kept in memory instead of being written to the Raft log, and
+// keeps it if so. This is meant for values such as a lag or a timestamp, which change at every monitor. Only a
+// change from one positive number to another is damped, so damping never affects the in-sync set.
 func (t *shimState) dampWrite(k attributeKey, old string, value *string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -202,7 +216,7 @@ func (t *shimState) dampWrite(k attributeKey, old string, value *string) bool {
 	return n.value != ""
 }
 
-// latestValue is the value that was kept from the log, or else that of the log.
+// latestValue returns the value that dampWrite has withheld for k, or the logged value if there is none.
 func (t *shimState) latestValue(k attributeKey, logged string) string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -212,6 +226,7 @@ func (t *shimState) latestValue(k attributeKey, logged string) string {
 	return logged
 }
 
+// crmNodeOutput returns what crm_node prints for the options that hasOption reports.
 func (b clusterView) crmNodeOutput(hasOption func(...string) bool) string {
 	var list, members []string
 	for _, p := range b.Nodes {
@@ -232,7 +247,7 @@ func (b clusterView) crmNodeOutput(hasOption func(...string) bool) string {
 	return fmt.Sprintln(b.Self)
 }
 
-// roleName is Pacemaker's word for the role of a copy that runs.
+// roleName returns Pacemaker's name for the role of the running replica on node n.
 func (b clusterView) roleName(n ids.Node) string {
 	switch primary, _ := b.primary(); {
 	case b.Config.Copies == state.Cloned:
@@ -243,7 +258,8 @@ func (b clusterView) roleName(n ids.Node) string {
 	return "Unpromoted"
 }
 
-// crmMonXML is the XML of crm_mon. Agents search it with grep, so lines and the order of attributes count.
+// crmMonXML returns the XML output of crm_mon. Agents search it with grep, so the line breaks and the order of
+// attributes matter.
 func (b clusterView) crmMonXML() string {
 	var s strings.Builder
 	s.WriteString("<pacemaker-result>\n<nodes>\n")
@@ -252,7 +268,7 @@ func (b clusterView) crmMonXML() string {
 			p.Name, b.nodeID(p.Name), b.isOnline(p))
 	}
 	s.WriteString("</nodes>\n<resources>\n")
-	for _, p := range b.Nodes { // a primary whose daemon is away is one still
+	for _, p := range b.Nodes { // A primary is listed even if its daemon is unreachable.
 		if role := b.roleName(p.Name); role == "Promoted" || slices.Contains(b.activeNodes(), p.Name) {
 			fmt.Fprintf(&s, `<resource id="%s" resource_agent="%s" role="%s" active="true" orphaned="false" managed="true" failed="false">`+
 				"\n"+`<node name="%s"/>`+"\n</resource>\n", b.instance, b.Config.ID, role, p.Name)
@@ -261,6 +277,7 @@ func (b clusterView) crmMonXML() string {
 	return s.String() + "</resources>\n</pacemaker-result>\n"
 }
 
+// locateOutput returns what "crm_resource --locate" prints.
 func (b clusterView) locateOutput() (lines string) {
 	for _, n := range b.activeNodes() {
 		lines += fmt.Sprintf("resource %s is running on: %s %s\n", b.instance, n, b.roleName(n))
@@ -268,7 +285,8 @@ func (b clusterView) locateOutput() (lines string) {
 	return lines
 }
 
-// cibQueryXML answers the one XPath that agents ask: for the attributes of a name on the nodes that are online.
+// cibQueryXML answers the only XPath query that agents send to cibadmin, which selects the attributes with a
+// given name on all online nodes.
 func (b clusterView) cibQueryXML(xpath string) string {
 	pairs := ""
 	for _, a := range b.Attributes {

@@ -11,29 +11,31 @@ import (
 	"github.com/picket-ha/picket/consensus/atomicfile"
 )
 
-// shimScript replaces the tools of Pacemaker that agents call.
+// shimScript is the shell script that replaces the Pacemaker tools which agents call.
 //
 //go:embed shim.sh
 var shimScript string
 
-// shimNames are the tools that are replaced.
+// shimNames lists the tools that shimScript replaces.
 var shimNames = []string{"crm_node", "crm_attribute", "crm_master", "attrd_updater", "ocf_attribute", "crm_resource", "crm_mon", "cibadmin"}
 
-// sbinDir is what HA_SBIN_DIR names, below the directory of the shims. Agents look there for Pacemaker's tools and for the
-// system's own programs (nfsnotify: sm-notify; clvm: clvmd), so it has links to all of both.
+// sbinDir is the subdirectory of the shim directory that HA_SBIN_DIR points to. Agents look there both for
+// Pacemaker's tools and for system programs (nfsnotify for sm-notify, clvm for clvmd), so it contains links to
+// all of them.
 const sbinDir = "sbin"
 
-// programDirs are the directories whose programs an agent may look for in HA_SBIN_DIR, the first one before the others.
+// programDirs lists the directories whose programs are linked into HA_SBIN_DIR. Earlier directories take
+// precedence.
 var programDirs = []string{"/usr/local/sbin", "/usr/sbin", "/sbin"}
 
-// InstallShims writes the tools into a directory, which agents get as the first of their PATH. It must not be on a file
-// system that is mounted noexec, as /run is on Debian.
+// InstallShims writes the replacements for Pacemaker's tools into dir, which becomes the first entry of the
+// agents' PATH. The directory must not be on a file system that is mounted noexec, as /run is on Debian.
 func InstallShims(dir string) error {
 	if err := os.MkdirAll(filepath.Join(dir, sbinDir), 0o755); err != nil {
 		return fmt.Errorf("cannot create the directory of helper programs for agents: %w", err)
 	}
 	const scriptName = "picket-shim"
-	// Written anew by each daemon.
+	// Each daemon process rewrites the script, so it does not need to be synced.
 	if err := atomicfile.WriteUnsynced(filepath.Join(dir, scriptName), []byte(shimScript), 0o755); err != nil {
 		return fmt.Errorf("cannot write the helper programs for agents: %w", err)
 	}
@@ -46,8 +48,8 @@ func InstallShims(dir string) error {
 	return linkPrograms(dir)
 }
 
-// linkPrograms brings HA_SBIN_DIR up to date with what is installed. A program that is gone leaves a link that leads
-// nowhere, which agents take for none.
+// linkPrograms adds links to all installed system programs to HA_SBIN_DIR. A program that has been removed
+// leaves a dangling link, which agents treat as a missing program.
 func linkPrograms(dir string) error {
 	done := map[string]bool{}
 	for _, from := range programDirs {
@@ -71,7 +73,7 @@ func linkPrograms(dir string) error {
 	return nil
 }
 
-// ensureSymlink makes a symbolic link, also beside somebody who does the same.
+// ensureSymlink makes path a symbolic link to target. It tolerates a concurrent call that does the same.
 func ensureSymlink(target, path string) error {
 	if old, err := os.Readlink(path); err == nil && old == target {
 		return nil

@@ -13,8 +13,9 @@ import (
 	"github.com/picket-ha/picket/resources/internal/proctest"
 )
 
-// An agent that starts its service elsewhere, as Dummy does, which only writes a file: the kernel's silence proves
-// nothing then.
+// TestStopFailsIfServiceMayStillRun checks that Stop fails if the agent cannot confirm the stop of a service
+// that has no processes under the supervisor. The absence of processes proves nothing for such an agent, for
+// example Dummy, which only writes a file.
 func TestStopFailsIfServiceMayStillRun(t *testing.T) {
 	t.Parallel()
 	const externalService = "start) : >$D/on ;; stop) [ -e $D/stuck ] || rm -f $D/on ;; monitor) [ -e $D/on ] && exit 0; exit 7 ;;"
@@ -43,7 +44,8 @@ func TestStopFailsIfServiceMayStillRun(t *testing.T) {
 	}
 }
 
-// Debian's agents, with what most machines lack.
+// TestDebianAgentsWithMissingSoftware checks that Start fails and Stop succeeds for Debian's agents when the
+// software that they manage is not installed.
 func TestDebianAgentsWithMissingSoftware(t *testing.T) {
 	t.Parallel()
 	if _, err := os.Stat(filepath.Join(Root, "resource.d/heartbeat/Dummy")); err != nil {

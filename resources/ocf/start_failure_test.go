@@ -10,8 +10,8 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// A start that cannot succeed on this node says why in one sentence, and the stop that follows is a good one: nothing
-// runs, so that there is nothing to fence for.
+// TestStopSucceedsAfterImpossibleStart checks that a start that cannot succeed on this node reports the cause,
+// and that the following stop succeeds. Nothing is running, so there is no reason to fence the node.
 func TestStopSucceedsAfterImpossibleStart(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -42,7 +42,7 @@ func TestStopSucceedsAfterImpossibleStart(t *testing.T) {
 	}
 }
 
-// What a look beforehand says is what the start says, and it starts nothing.
+// TestExamine checks that Examine reports the problems that Start would report, without starting the service.
 func TestExamine(t *testing.T) {
 	t.Parallel()
 	secret := state.Param{Name: "password", File: "/nope/secret"}

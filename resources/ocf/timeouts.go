@@ -7,20 +7,21 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// Least is the time that the agent's metadata asks for a start and for a stop: nothing less brings its service up, or
-// down in order. 0 where it names none, or cannot be asked.
+// Least implements [resources.TimeoutAdvisor]. It returns the start and stop timeouts that the agent's metadata
+// advises; with less time, the service may not come up or stop gracefully. A timeout is 0 if the metadata gives
+// none or cannot be read.
 func (a *Agent) Least(ctx context.Context) (start, stop time.Duration) {
 	m, err := a.Metadata(ctx)
 	if err != nil {
-		return 0, 0 // the start says so
+		return 0, 0 // Start reports the error.
 	}
-	if a.opt.Copies == state.Promoted { // a promotion may have to start it first, and a demotion to stop it
+	if a.opt.Copies == state.Promoted { // A promotion may have to start the service first, and a demotion may have to stop it.
 		return m.timeout("start") + m.timeout("promote"), m.timeout("demote") + m.timeout("stop")
 	}
 	return m.timeout("start"), m.timeout("stop")
 }
 
-// timeout is the longest time that an agent asks for an action; 0 for none.
+// timeout returns the longest timeout that the metadata advises for an action, or 0 if it gives none.
 func (m Metadata) timeout(action string) (longest time.Duration) {
 	for _, x := range m.Actions {
 		if x.Name == action {
@@ -30,8 +31,9 @@ func (m Metadata) timeout(action string) (longest time.Duration) {
 	return longest
 }
 
-// Checks is the longest time that the agent's metadata asks for a monitor, and the shortest interval of those that ask
-// the least of it. 0 where it names none, or cannot be asked.
+// Checks implements [resources.MonitorAdvisor]. It returns the shortest interval among the monitor actions with
+// the lowest depth, and the longest timeout of any monitor action. A value is 0 if the metadata gives none or
+// cannot be read.
 func (a *Agent) Checks(ctx context.Context) (interval, timeout time.Duration) {
 	m, err := a.Metadata(ctx)
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// The times come from the metadata, by the same cache as a start.
+// TestLeast checks that Least returns the timeouts from the metadata, and zero if the metadata cannot be read.
 func TestLeast(t *testing.T) {
 	t.Parallel()
 	s := newFixture(t)
@@ -32,7 +32,8 @@ func TestLeast(t *testing.T) {
 	}
 }
 
-// What Pacemaker's crm_get_msec makes of a text (lib/common/strings.c).
+// TestParseAdvisedDuration checks that durations are parsed as by crm_get_msec in Pacemaker's
+// lib/common/strings.c.
 func TestParseAdvisedDuration(t *testing.T) {
 	for s, want := range map[string]time.Duration{
 		"120s":     120 * time.Second,

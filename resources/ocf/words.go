@@ -18,14 +18,14 @@ import (
 )
 
 const (
-	// exitReasonPrefix begins the line in which an agent says why it failed.
+	// exitReasonPrefix starts the line in which an agent explains why it failed.
 	exitReasonPrefix = "ocf-exit-reason:"
 	maxParams        = 128
-	maxValueBytes    = 4096     // bytes of a parameter's value
-	maxSecretBytes   = 64 << 10 // bytes of a secret's file
+	maxValueBytes    = 4096     // size limit of a parameter's value
+	maxSecretBytes   = 64 << 10 // size limit of a secret's file
 )
 
-// The exit codes of OCF Resource Agent API 1.1, and 190 and 191 of Pacemaker.
+// These are the exit codes of OCF Resource Agent API 1.1, plus Pacemaker's codes 190 and 191.
 const (
 	codeSuccess          = 0
 	codeError            = 1
@@ -37,21 +37,22 @@ const (
 	codeDegradedPromoted = 191
 )
 
-// isRunningCode reports whether an exit code of a monitor means that the resource runs.
+// isRunningCode reports whether a monitor's exit code means that the resource is running.
 func isRunningCode(code int) bool {
 	return slices.Contains([]int{codeSuccess, codeRunningPromoted, codeDegraded, codeDegradedPromoted}, code)
 }
 
-// isPromotedCode reports whether it means that the resource runs as the primary.
+// isPromotedCode reports whether a monitor's exit code means that the resource is running as the primary.
 func isPromotedCode(code int) bool {
 	return code == codeRunningPromoted || code == codeDegradedPromoted
 }
 
-// isUnableCode reports whether an exit code means that an agent cannot do anything on this node, or with these parameters: 2
-// to 6 of the standard, and the shell's own for a program that cannot be run.
+// isUnableCode reports whether an exit code means that the agent cannot operate on this node or with these
+// parameters. That applies to the standard's codes 2 to 6, and to the shell's codes for a program that cannot
+// be run.
 func isUnableCode(code int) bool { return code >= 2 && code <= 6 || code == 126 || code == 127 }
 
-// describeExitCode says what an exit code means.
+// describeExitCode returns the meaning of an exit code, for use in a message.
 func describeExitCode(code int) string {
 	switch code {
 	case codeSuccess, codeRunningPromoted, codeDegraded, codeDegradedPromoted:
@@ -81,8 +82,8 @@ func describeExitCode(code int) string {
 	return "agent-specific error"
 }
 
-// CheckName returns an error that says what is wrong with the name of a provider, an agent or an instance, or nil: 1 to
-// 63 bytes of a-z, A-Z, 0-9, '.', '_', '+', '@' and '-', the first a letter or a digit.
+// CheckName returns an error if s is not a valid name for a provider, an agent or an instance. A valid name has
+// 1 to 63 bytes from a-z, A-Z, 0-9, '.', '_', '+', '@' and '-', and starts with a letter or a digit.
 func CheckName(s string) error {
 	ok := s != "" && len(s) <= 63
 	for i, c := range []byte(s) {
@@ -96,7 +97,8 @@ func CheckName(s string) error {
 	return nil
 }
 
-// CheckParams returns an error that says what is wrong with the parameters of any agent, or nil.
+// CheckParams returns an error if there are too many parameters or if one of them fails [CheckParam]. The
+// checks do not depend on the agent.
 func CheckParams(params []state.Param) error {
 	if len(params) > maxParams {
 		return fmt.Errorf("the agent has too many parameters (%d): use at most %d", len(params), maxParams)
@@ -109,8 +111,8 @@ func CheckParams(params []state.Param) error {
 	return nil
 }
 
-// CheckParam returns an error that says what is wrong with one parameter, or nil. Its name becomes part of a
-// variable's.
+// CheckParam returns an error if the name, value or file of p is invalid. The name is restricted because it
+// becomes part of the name of an environment variable.
 func CheckParam(p state.Param) error {
 	ok := p.Name != "" && len(p.Name) <= 63
 	for i, c := range []byte(p.Name) {
@@ -132,7 +134,7 @@ func CheckParam(p state.Param) error {
 	return nil
 }
 
-// ID is the resource's name: ocf:PROVIDER:AGENT, and :NAME where it has a name of its own.
+// ID returns the resource ID "ocf:PROVIDER:AGENT", followed by ":NAME" if name is not empty.
 func ID(provider, agent, name string) ids.Resource {
 	id := "ocf:" + provider + ":" + agent
 	if name != "" {
@@ -141,11 +143,12 @@ func ID(provider, agent, name string) ids.Resource {
 	return ids.Resource(id)
 }
 
-// Instance is the name by which an agent knows a resource: the last part of its id.
+// Instance returns the name by which the agent knows a resource, which is the last component of the resource
+// ID.
 func Instance(id ids.Resource) string { return string(id[strings.LastIndexByte(string(id), ':')+1:]) }
 
-// readSecret reads a secret from its file, without the newline at its end. The file must be root's (or the daemon's
-// user's) and for nobody else to read.
+// readSecret returns the contents of a secret's file without the trailing newline. The file must be a regular
+// file to which neither its group nor other users have access.
 func readSecret(path string) (string, error) {
 	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK|syscall.O_CLOEXEC, 0)
 	if err != nil {

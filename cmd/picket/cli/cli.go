@@ -10,7 +10,6 @@ package cli
 import (
 	"bufio"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -325,30 +324,6 @@ func requestContext(cmd *cobra.Command) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(cmd.Context(), requestTimeout)
 }
 
-// notef prints one sanitized line to stderr.
-func (r *runner) notef(format string, args ...any) {
-	fmt.Fprintln(r.stderr, sanitize(fmt.Sprintf(format, args...)))
-}
-
-// prompt prints question to stderr and reads one line from stdin.
-func (r *runner) prompt(question string) (string, error) {
-	fmt.Fprint(r.stderr, question)
-	line, err := await(r.ctx, func() (string, error) { return r.promptReader.ReadString('\n') })
-	if line != "" {
-		err = nil // Accept a final line that has no newline.
-	}
-	return strings.TrimSpace(line), err
-}
-
-// printText writes s to stdout. It wraps hanging lines to the output width, and converts marks to colors if
-// colors are enabled.
-func (r *runner) printText(s string) {
-	if s != "" && !strings.HasSuffix(s, "\n") {
-		s += "\n"
-	}
-	io.WriteString(r.stdout, colorize(fitToWidth(s, r.outputWidth()), r.selectPalette()))
-}
-
 func (r *runner) versionCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:     "version",
@@ -364,26 +339,4 @@ func (r *runner) versionCommand() *cobra.Command {
 
 func (r *runner) printVersion() {
 	r.printText(fmt.Sprintf("picket %s (%s, %s/%s)", r.hooks.Version, runtime.Version(), runtime.GOOS, runtime.GOARCH))
-}
-
-// printResult prints v as JSON if asJSON is set, and text otherwise.
-func (r *runner) printResult(asJSON bool, v any, text string) error {
-	if asJSON {
-		return r.printJSON(v)
-	}
-	r.printText(text)
-	return nil
-}
-
-func (r *runner) printJSON(v any) error {
-	b, err := json.MarshalIndent(v, "", "  ")
-	if err != nil {
-		return err
-	}
-	r.printText(string(b))
-	return nil
-}
-
-func addJSONFlag(cmd *cobra.Command, v *bool) {
-	cmd.Flags().BoolVar(v, "json", false, "print JSON (a stable format to which fields are only added)")
 }

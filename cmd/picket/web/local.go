@@ -33,21 +33,3 @@ func ListenLocal(ctx context.Context, api http.Handler, port int, log *slog.Logg
 	}
 	return "http://" + ln.Addr().String() + "/#" + keys.Token(time.Now().AddDate(1, 0, 0)), serve, nil
 }
-
-// These constants limit each request.
-const (
-	ioTimeout      = 5 * time.Second // for reading a request or writing part of a response
-	maxHeaderBytes = 8 << 10
-)
-
-func newHTTPServer(h http.Handler, log *slog.Logger) *http.Server {
-	return &http.Server{
-		Handler:           h,
-		ReadHeaderTimeout: ioTimeout,
-		ReadTimeout:       ioTimeout,
-		WriteTimeout:      2 * ioTimeout,
-		IdleTimeout:       12 * ioTimeout,
-		MaxHeaderBytes:    maxHeaderBytes,
-		ErrorLog:          slog.NewLogLogger(log.Handler(), slog.LevelDebug),
-	}
-}

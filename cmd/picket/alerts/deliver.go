@@ -178,7 +178,7 @@ func (r *Notifier) record(ctx context.Context, cmd state.Alerted) error {
 		return err
 	}
 	for {
-		_, leader, err := cluster.AskLeader(ctx, r, r.CallIdempotent, callAlerted, body)
+		_, leader, err := cluster.CallLeader(ctx, r, r.CallIdempotent, callAlerted, body)
 		if leader == r.Self() {
 			_, err = r.Propose(ctx, cmd)
 		}

@@ -104,7 +104,7 @@ func TestAskLeader(t *testing.T) {
 				return []byte(method + " " + string(body)), x.gets
 			},
 		}
-		if out, leader, err := cluster.AskLeader(t.Context(), c, c.Call, "why", []byte("web")); !x.want(out, leader, err) {
+		if out, leader, err := cluster.CallLeader(t.Context(), c, c.Call, "why", []byte("web")); !x.want(out, leader, err) {
 			t.Errorf("%s: %q of %q, %v", name, out, leader, err)
 		}
 	}

@@ -58,7 +58,7 @@ func (r *Registry) exchange(ctx context.Context) (warnings []string) {
 	body, _ := json.Marshal(list) // strings and numbers cannot fail
 	ctx, cancel := context.WithTimeout(ctx, exchangeTimeout)
 	defer cancel()
-	for _, a := range cluster.AskAll(ctx, nodes, r.Call, exchangeMethod, body) {
+	for _, a := range cluster.CallAll(ctx, nodes, r.Call, exchangeMethod, body) {
 		theirs, err := decodeRecords(a.Body)
 		var remote *mesh.RemoteError
 		switch {

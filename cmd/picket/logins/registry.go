@@ -41,7 +41,7 @@ type Options struct {
 	Operators string
 	// Others lists the other nodes, also while the log is not read yet. Call asks one of them.
 	Others func() []ids.Node
-	Call   cluster.Ask
+	Call   cluster.CallFunc
 	// Dir is the state directory. Keep writes File there, and reports whether it did.
 	Dir  string
 	Keep func(v any) bool

@@ -39,7 +39,7 @@ type FenceOptions struct {
 	Fenced  func(node ids.Node, device string, r fencing.Report)
 	// Heard returns how long ago this process last heard a node; below zero for never. Ask calls another node.
 	Heard func(ctx context.Context, node ids.Node) (time.Duration, error)
-	Ask   cluster.Ask
+	Ask   cluster.CallFunc
 	Log   *slog.Logger
 }
 
@@ -356,7 +356,7 @@ func (d *FenceDevices) heardByAnyone(node ids.Node) func(context.Context) bool {
 		}
 		ctx, cancel := context.WithTimeout(ctx, heardTimeout)
 		defer cancel()
-		answers := cluster.AskAll(ctx, cluster.Others(s, d.o.Self, node), d.o.Ask, callHeard, []byte(node))
+		answers := cluster.CallAll(ctx, cluster.ReachableCandidates(s, d.o.Self, node), d.o.Ask, callHeard, []byte(node))
 		return slices.ContainsFunc(answers, func(a cluster.Reply) bool { return a.Err == nil && string(a.Body) != "no" })
 	}
 }

@@ -56,7 +56,7 @@ func ownHardwareAddrs(all []net.Interface) (out []net.HardwareAddr) {
 }
 
 // get returns the hardware addresses of a node; nil if it does not answer in time.
-func (f *hardwareCache) get(ctx context.Context, name ids.Node, ask cluster.Ask) []net.HardwareAddr {
+func (f *hardwareCache) get(ctx context.Context, name ids.Node, ask cluster.CallFunc) []net.HardwareAddr {
 	f.mu.Lock()
 	x := f.m[name]
 	if x == nil || time.Since(x.at) > hardwareFresh {

@@ -134,7 +134,7 @@ func (g *LifeSigns) ask(ctx context.Context, call string, name ids.Node, here fu
 	var all []string
 	var wg sync.WaitGroup
 	wg.Go(func() { all = here(ctx, name) })
-	answers := cluster.AskAll(ctx, cluster.Others(g.State(), g.Self(), name), g.CallIdempotent, call, []byte(name))
+	answers := cluster.CallAll(ctx, cluster.ReachableCandidates(g.State(), g.Self(), name), g.CallIdempotent, call, []byte(name))
 	wg.Wait()
 	for _, a := range answers {
 		var found []string

@@ -39,7 +39,7 @@ type ResourceOptions struct {
 	// is on some distributions.
 	Run, Kept string
 	// Ask calls another node. It may be nil.
-	Ask cluster.Ask
+	Ask cluster.CallFunc
 	// Shadow is kind.Node.Shadow.
 	Shadow bool
 }

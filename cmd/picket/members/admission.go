@@ -71,7 +71,7 @@ func (d *Admission) Join(ctx context.Context, remote netip.AddrPort, body []byte
 		return json.Marshal(reply{Standing: d.standing(q)})
 	}
 	d.Log.Info("received a join request", "from", remote.String())
-	out, leader, err := cluster.AskLeader(ctx, d.Cluster, d.Cluster.Call, CallJoin, body)
+	out, leader, err := cluster.CallLeader(ctx, d.Cluster, d.Cluster.Call, CallJoin, body)
 	var ce *mesh.CallError
 	switch {
 	case leader == d.Cluster.Self():

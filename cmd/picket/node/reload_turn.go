@@ -83,7 +83,7 @@ func (t *reloadTurn) others(ctx context.Context) (busy []ids.Node) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, turnAsk)
 	defer cancel()
-	for _, a := range cluster.AskAll(ctx, heard, t.cluster.Call, callReloading, nil) {
+	for _, a := range cluster.CallAll(ctx, heard, t.cluster.Call, callReloading, nil) {
 		if refused := new(*mesh.RemoteError); len(a.Body) > 0 || a.Err != nil && !errors.As(a.Err, refused) {
 			busy = append(busy, a.From)
 		}

@@ -90,7 +90,7 @@ func (r *Examiner) tellOthers(ctx context.Context, list []plan.StartBlocker) {
 	ctx, cancel := context.WithTimeout(ctx, examineTimeout)
 	defer cancel()
 	if body, err := json.Marshal(list); err == nil {
-		cluster.AskAll(ctx, cluster.Others(r.State(), r.Self()), r.CallIdempotent, callExamined, body)
+		cluster.CallAll(ctx, cluster.ReachableCandidates(r.State(), r.Self()), r.CallIdempotent, callExamined, body)
 	}
 }
 

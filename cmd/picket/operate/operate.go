@@ -127,7 +127,7 @@ func (r *Operations) operateNow(ctx context.Context, op control.Operation) (cont
 	if err != nil {
 		return control.Answer{}, err
 	}
-	out, leader, err := cluster.AskLeader(ctx, r, r.Call, callOperate, b)
+	out, leader, err := cluster.CallLeader(ctx, r, r.Call, callOperate, b)
 	var re *mesh.RemoteError
 	switch {
 	case leader == r.Self():

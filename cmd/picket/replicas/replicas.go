@@ -201,8 +201,8 @@ func (r *Replicas) Looks(ctx context.Context) map[ids.Node]map[ids.Resource]reso
 	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
 	defer cancel()
 	out := map[ids.Node]map[ids.Resource]resources.ReplicaProgress{self: r.looks()}
-	others := cluster.Others(s, append([]ids.Node{self}, r.o.Silent()...)...)
-	for _, a := range cluster.AskAll(ctx, others, r.o.Cluster.CallIdempotent, callLook, nil) {
+	others := cluster.ReachableCandidates(s, append([]ids.Node{self}, r.o.Silent()...)...)
+	for _, a := range cluster.CallAll(ctx, others, r.o.Cluster.CallIdempotent, callLook, nil) {
 		var looks map[ids.Resource]resources.ReplicaProgress
 		if a.Err == nil && json.Unmarshal(a.Body, &looks) == nil {
 			out[a.From] = looks

@@ -357,12 +357,12 @@ func (r *Comparison) Conditions() []plan.Condition {
 func (r *Comparison) Shadow(ctx context.Context) (control.Shadow, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	b, _, err := cluster.AskLeader(ctx, r, r.CallIdempotent, callSummary, nil)
+	b, _, err := cluster.CallLeader(ctx, r, r.CallIdempotent, callSummary, nil)
 	for cluster.IsNoLeader(err) && ctx.Err() == nil {
 		select {
 		case <-ctx.Done():
 		case <-time.After(100 * time.Millisecond):
-			b, _, err = cluster.AskLeader(ctx, r, r.CallIdempotent, callSummary, nil)
+			b, _, err = cluster.CallLeader(ctx, r, r.CallIdempotent, callSummary, nil)
 		}
 	}
 	var led control.Shadow

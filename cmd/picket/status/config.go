@@ -83,7 +83,7 @@ func byLeader[T any](ctx context.Context, f *Files, method string, body []byte, 
 		}
 	}
 	var out T
-	b, _, err := cluster.AskLeader(ctx, f.cluster, f.cluster.CallIdempotent, method, body)
+	b, _, err := cluster.CallLeader(ctx, f.cluster, f.cluster.CallIdempotent, method, body)
 	var re *mesh.RemoteError
 	if errors.As(err, &re) && control.ExitCode(cluster.FromRemote(re)) == control.ExitRefused {
 		return out, cluster.FromRemote(re)

@@ -141,7 +141,7 @@ func (m *MissedEvents) fill(ctx context.Context, c cluster.Cluster, spans []span
 func (m *MissedEvents) ask(ctx context.Context, c cluster.Cluster, s span) (lists [][]control.Event, all bool) {
 	body, _ := json.Marshal(s)
 	all = true
-	for _, a := range cluster.AskAll(ctx, cluster.Others(c.State(), c.Self()), c.CallIdempotent, callEvents, body) {
+	for _, a := range cluster.CallAll(ctx, cluster.ReachableCandidates(c.State(), c.Self()), c.CallIdempotent, callEvents, body) {
 		list, _ := s.read(a.Body)
 		all = all && (a.Err == nil || cluster.IsAnswer(a.Err))
 		lists = append(lists, list)

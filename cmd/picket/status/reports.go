@@ -148,7 +148,7 @@ func (r *Reports) Ask(ctx context.Context) map[ids.Node]Report {
 	defer cancel()
 	out := map[ids.Node]Report{r.Self(): r.own()}
 	began, asked := time.Now(), r.Now()
-	for _, a := range cluster.AskAll(ctx, cluster.Others(r.State(), r.Self()), r.CallIdempotent, callReport, nil) {
+	for _, a := range cluster.CallAll(ctx, cluster.ReachableCandidates(r.State(), r.Self()), r.CallIdempotent, callReport, nil) {
 		x := Report{Sent: began, Got: a.At}
 		if a.Err != nil || json.Unmarshal(a.Body, &x) != nil {
 			continue
@@ -263,8 +263,8 @@ func (a *FailedStarts) Causes(text, action string) (string, string) {
 
 // ReportFailedStart tells the other nodes why this one does not start. Nothing runs here, and nobody waits for
 // it.
-func ReportFailedStart(ask cluster.Ask, others []ids.Node, why error) {
+func ReportFailedStart(ask cluster.CallFunc, others []ids.Node, why error) {
 	ctx, cancel := context.WithTimeout(context.Background(), failedStartTimeout)
 	defer cancel()
-	cluster.AskAll(ctx, others, ask, callFailedStart, []byte(why.Error())) // older nodes do not know the call
+	cluster.CallAll(ctx, others, ask, callFailedStart, []byte(why.Error())) // older nodes do not know the call
 }

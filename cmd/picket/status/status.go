@@ -140,7 +140,7 @@ func (r *Status) ask(ctx context.Context, method string, body []byte, out any) (
 	}
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	b, _, err := cluster.AskLeader(ctx, r.member(), r.member().CallIdempotent, method, body)
+	b, _, err := cluster.CallLeader(ctx, r.member(), r.member().CallIdempotent, method, body)
 	var re *mesh.RemoteError
 	if errors.As(err, &re) {
 		return true, cluster.FromRemote(re)

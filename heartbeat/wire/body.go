@@ -12,22 +12,22 @@ import (
 	"github.com/picket-ha/picket/heartbeat"
 )
 
-// Body, version 1, in this order. str is a length byte and that many bytes; var is an unsigned
-// LEB128 varint of at most 64 bits in its shortest form (encoding/binary); fix is 8 bytes big
-// endian.
+// A version 1 body has the following fields, in this order. A str is a length byte followed by that many bytes.
+// A var is an unsigned LEB128 varint (encoding/binary) of at most 64 bits, in its shortest form. A fix is 8
+// bytes, big-endian.
 //
-//	label   str to, str sending NIC, str receiving NIC
+//	label   str destination, str sending NIC, str receiving NIC
 //	sender  str from, str boot, var start, var gen, fix seq, fix session, fix echo
 //	log     var applied, var last index
-//	flags   1 byte: bit 0 leaving, bit 1 a word follows, bit 2 leads, bit 3 ask, bit 4 disk short, bit 5 disk full; the
-//	        others zero, 2 and 3 with 1 only, 5 with 4 only
-//	word    var term (not 0), var heard; only with bit 1
-//	refused count byte, str each; strictly rising
-//	silent  count byte, str each; strictly rising
-//	links   count byte; each str peer, str interface, 1 byte state, var age in ms + 1 (0: never)
+//	flags   1 byte: bit 0 leaving, bit 1 Raft status follows, bit 2 leader, bit 3 reply wanted, bit 4 disk short,
+//	        bit 5 disk full; bits 2 and 3 require bit 1, bit 5 requires bit 4, and the other bits are zero
+//	status  var term (not 0), var heard; present only if bit 1 is set
+//	refused count byte, then one str each, in strictly ascending order
+//	silent  count byte, then one str each, in strictly ascending order
+//	links   count byte, then for each: str peer, str interface, 1 byte state, var age in ms + 1 (0 means never)
 //
-// Nothing may follow. There is one encoding of every beat, so decode(encode(b)) and
-// encode(decode(p)) are both identities (ages in whole milliseconds).
+// Trailing bytes are not allowed. Every heartbeat has exactly one encoding, so decode and encode are inverses
+// of each other, except that ages are truncated to whole milliseconds.
 
 const (
 	flagLeaving = 1 << iota
@@ -39,13 +39,15 @@ const (
 	flagsAll = 1<<iota - 1
 	// maxInterfaceLen is IFNAMSIZ-1 (linux/if.h).
 	maxInterfaceLen = 15
-	// maxAgeMillis bounds ages to what a time.Duration can hold.
+	// maxAgeMillis is the largest age in milliseconds that a time.Duration can hold.
 	maxAgeMillis = uint64(math.MaxInt64 / int64(time.Millisecond))
 )
 
+// linkStates maps the state byte of a link to its state.
 var linkStates = [...]heartbeat.LinkState{heartbeat.LinkUp, heartbeat.LinkLate, heartbeat.LinkDead}
 
-// encodeTruncated encodes a beat, leaving out what does not fit, least needed first.
+// encodeTruncated encodes a heartbeat, omitting list entries until it fits in maxBody. It omits the least
+// important entries first, and returns their number.
 func encodeTruncated(l Label, b heartbeat.Beat) ([]byte, int, error) {
 	omitted := 0
 	capLen := func(n, limit int) int {
@@ -112,7 +114,8 @@ func encode(l Label, b heartbeat.Beat) ([]byte, error) {
 	return p, nil
 }
 
-// appendFlagsAndRaftStatus adds the flags, and the word where there is one: a beat without one is the same to every version of picket.
+// appendFlagsAndRaftStatus appends the flags byte and, if the heartbeat has one, the Raft status. A heartbeat
+// without a status is encoded in the same way by every version of picket.
 func appendFlagsAndRaftStatus(p []byte, b heartbeat.Beat) []byte {
 	var flags byte
 	for _, f := range []struct {
@@ -131,7 +134,7 @@ func appendFlagsAndRaftStatus(p []byte, b heartbeat.Beat) []byte {
 	return binary.AppendUvarint(binary.AppendUvarint(p, b.Term), b.Heard)
 }
 
-// validate holds the rules that both directions share.
+// validate checks the constraints that apply both when encoding and when decoding.
 func validate(l Label, b heartbeat.Beat) error {
 	err := errors.Join(
 		ids.CheckName("destination", string(l.To)),
@@ -174,9 +177,9 @@ func validatePeerList(what string, names []ids.Node) error {
 	return nil
 }
 
-// CheckInterface returns an error that says what is wrong with the name of a network interface,
-// or nil: 1 to 15 printable ASCII bytes without '/' and ':' (dev_valid_name in the kernel's
-// net/core/dev.c, narrowed to ASCII), and not "." or "..".
+// CheckInterface returns an error if name is not a valid interface name. A valid name has 1 to 15 printable
+// ASCII characters other than space, '/' and ':', and is not "." or "..". This is the rule of dev_valid_name in
+// the kernel's net/core/dev.c, restricted to ASCII.
 func CheckInterface(name string) error {
 	if name == "" || len(name) > maxInterfaceLen || name == "." || name == ".." {
 		return fmt.Errorf("interface name %q must have 1 to %d characters", name[:min(len(name), 40)], maxInterfaceLen)
@@ -199,7 +202,7 @@ func appendStrings(p []byte, all ...string) []byte {
 
 var errMalformed = errors.New("malformed heartbeat body")
 
-// bodyReader takes a body apart. After the first failure it returns zero values only.
+// bodyReader reads the fields of a body. After the first failure, all of its methods return zero values.
 type bodyReader struct {
 	rest   []byte
 	failed bool
@@ -236,7 +239,7 @@ func (r *bodyReader) varint() uint64 {
 		return 0
 	}
 	v, n := binary.Uvarint(r.rest)
-	// A last byte of zero is a longer spelling of a shorter varint.
+	// A final zero byte means that the varint is not in its shortest form.
 	if n <= 0 || (n > 1 && r.rest[n-1] == 0) {
 		r.failed = true
 		return 0

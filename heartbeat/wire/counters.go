@@ -2,10 +2,10 @@ package wire
 
 import "sync/atomic"
 
-// Cause says why a packet was dropped.
+// Cause is the reason why a packet was dropped.
 type Cause string
 
-// The causes, in the order in which they are checked.
+// The causes, in the order in which they are checked. Cause.Text describes each of them.
 const (
 	Oversized   Cause = "oversized"
 	Short       Cause = "short"
@@ -20,12 +20,12 @@ const (
 	Unverified  Cause = "unverified"
 )
 
-// Causes returns every cause in a fixed order.
+// Causes returns all causes in a fixed order.
 func Causes() []Cause {
 	return []Cause{Oversized, Short, Magic, BadVersion, Cluster, Forged, Malformed, Misdirected, Unknown, Replayed, Unverified}
 }
 
-// Text explains the cause in a few words.
+// Text returns a short description of the cause.
 func (c Cause) Text() string {
 	switch c {
 	case Oversized:
@@ -54,22 +54,24 @@ func (c Cause) Text() string {
 	return "unknown cause"
 }
 
-// Counters counts packets. The zero value is ready; it is safe for concurrent use.
+// Counters counts accepted and dropped packets. The zero value is ready to use, and it is safe for concurrent
+// use.
 type Counters struct {
 	accepted atomic.Uint64
 	dropped  [11]atomic.Uint64
 }
 
-// Count is one reading of one counter.
+// Count is the number of packets that were dropped for one cause.
 type Count struct {
 	Cause   Cause
 	Packets uint64
 }
 
-// Accept counts one accepted packet.
+// Accept counts an accepted packet.
 func (c *Counters) Accept() { c.accepted.Add(1) }
 
-// Drop counts one dropped packet and returns the new count; 0 for a cause that does not exist.
+// Drop counts a dropped packet and returns the new count for its cause. It returns 0 if the cause is not one of
+// Causes.
 func (c *Counters) Drop(cause Cause) uint64 {
 	for i, x := range Causes() {
 		if x == cause {
@@ -82,7 +84,7 @@ func (c *Counters) Drop(cause Cause) uint64 {
 // Accepted returns the number of accepted packets.
 func (c *Counters) Accepted() uint64 { return c.accepted.Load() }
 
-// Dropped returns one count per cause, in the order of Causes, zeros included.
+// Dropped returns the count for every cause, including zero counts, in the order of Causes.
 func (c *Counters) Dropped() []Count {
 	out := make([]Count, 0, len(c.dropped))
 	for i, x := range Causes() {
@@ -91,7 +93,7 @@ func (c *Counters) Dropped() []Count {
 	return out
 }
 
-// DroppedFor returns the count of one cause.
+// DroppedFor returns the number of packets that were dropped for the given cause.
 func (c *Counters) DroppedFor(cause Cause) uint64 {
 	for i, x := range Causes() {
 		if x == cause {

@@ -1,8 +1,8 @@
-// Package wire seals heartbeats into packets and opens them again.
+// Package wire implements the packet format of heartbeats.
 //
-// A packet is a fixed header, a nonce and a sealed body (XChaCha20-Poly1305,
-// draft-irtf-cfrg-xchacha-03). Nothing of the body is parsed before it has authenticated, and
-// every packet that is dropped is counted by its cause.
+// A packet consists of a fixed header, a nonce, and a body that is encrypted and authenticated with
+// XChaCha20-Poly1305 (draft-irtf-cfrg-xchacha-03). The body is not parsed until it has been authenticated.
+// Every rejected packet has a Cause, by which the receiver counts it.
 package wire
 
 import (
@@ -21,15 +21,16 @@ import (
 	"github.com/picket-ha/picket/heartbeat"
 )
 
-// Layout of a packet, in bytes: magic 4, version 1, cluster tag 8, key id 4 (big endian),
-// nonce 24, sealed body, tag 16. All that comes before the body is authenticated with it.
+// A packet has these fields, with their lengths in bytes: magic (4), version (1), cluster tag (8), key ID (4,
+// big-endian), nonce (24), encrypted body, and authentication tag (16). Everything before the body is
+// authenticated as additional data.
 const (
-	// MaxPacket is the longest packet that is accepted.
+	// MaxPacket is the length of the longest packet that is accepted.
 	MaxPacket = 1400
-	// maxSentPacket is the longest one that is sent: with the headers of IPv6 and UDP it passes every path of IPv6 (1280
-	// bytes, RFC 8200 section 5), through any tunnel.
+	// maxSentPacket is the length of the longest packet that is sent. With IPv6 and UDP headers, it fits the
+	// minimum IPv6 MTU of 1280 bytes (RFC 8200 section 5), so it passes through any tunnel.
 	maxSentPacket = 1280 - 40 - 8
-	// Version is the version of header and body.
+	// Version is the format version of the header and the body.
 	Version = 1
 
 	magic         = "PKHB"
@@ -44,48 +45,48 @@ const (
 // KeySize is the length of a key's secret in bytes.
 const KeySize = chacha20poly1305.KeySize
 
-// Key is one heartbeat key of the cluster. It never shows its secret when printed or logged.
+// Key is one of the cluster's heartbeat keys. Printing or logging a Key never reveals its secret.
 type Key struct {
 	ID     uint32
 	Secret [KeySize]byte
 }
 
-// String returns the key's id without the secret.
+// String returns the key's ID without the secret.
 func (k Key) String() string { return fmt.Sprintf("key %d", k.ID) }
 
-// GoString is String: "%#v" must not show the secret either.
+// GoString returns the same text as String, so that "%#v" does not reveal the secret.
 func (k Key) GoString() string { return k.String() }
 
-// Format is String for every verb.
+// Format implements fmt.Formatter. It writes the result of String for every verb.
 func (k Key) Format(s fmt.State, _ rune) { _, _ = io.WriteString(s, k.String()) }
 
-// LogValue is String for log/slog.
+// LogValue implements slog.LogValuer. It returns the result of String.
 func (k Key) LogValue() slog.Value { return slog.StringValue(k.String()) }
 
-// MarshalText returns the key's id without the secret, for encoders that know nothing of it.
+// MarshalText returns the result of String, so that generic encoders do not reveal the secret.
 func (k Key) MarshalText() ([]byte, error) { return []byte(k.String()), nil }
 
-// DropError is the error of a packet that was not accepted. It wraps nothing: only the cause counts.
+// DropError is the error for a rejected packet. It carries only the cause and does not wrap another error.
 type DropError struct{ Cause Cause }
 
-// Error names the cause.
+// Error returns a message that describes the cause.
 func (d DropError) Error() string { return "heartbeat packet dropped: " + d.Cause.Text() }
 
-// CauseOf returns the cause of a drop, and false if err is not one.
+// CauseOf returns the cause of a DropError. It returns false if err is not a DropError.
 func CauseOf(err error) (Cause, bool) {
 	var d DropError
 	ok := errors.As(err, &d)
 	return d.Cause, ok
 }
 
-// Label is the part of a sealed packet that binds it to one link.
+// Label is the part of a packet's body that binds the packet to one link.
 type Label struct {
-	To   ids.Node // the peer the packet is for
-	From string   // name of the sending NIC, on the sender
-	At   string   // name of the receiving NIC, on the receiver
+	To   ids.Node // destination node
+	From string   // name of the sender's NIC
+	At   string   // name of the receiver's NIC
 }
 
-// Codec seals and opens the packets of one cluster. It is immutable and safe for concurrent use.
+// Codec encrypts and decrypts the packets of one cluster. It is immutable and safe for concurrent use.
 type Codec struct {
 	cluster  [clusterTagLen]byte
 	sealKey  keyedCipher
@@ -98,8 +99,8 @@ type keyedCipher struct {
 	aead cipher.AEAD
 }
 
-// NewCodec returns the codec of a cluster. Packets are sealed with the first key and opened
-// with any: during a key change the others are the former ones. At most four keys, ids unique.
+// NewCodec returns a Codec for the given cluster. It encrypts with the first key and decrypts with any of the
+// keys, which allows key rotation. There must be one to four keys, with distinct IDs.
 func NewCodec(clusterID string, keys ...Key) (*Codec, error) {
 	return newCodec(rand.Reader, clusterID, keys)
 }
@@ -129,14 +130,15 @@ func newCodec(random io.Reader, clusterID string, keys []Key) (*Codec, error) {
 	return c, nil
 }
 
-// clusterTag tells clusters apart before a key is tried: a packet of a neighbour cluster on the
-// same wire is a wrong cluster, not a forgery.
+// clusterTag derives the header field that identifies a cluster. The tag is checked before any key is tried, so
+// that a packet from another cluster on the same network is not counted as a forgery.
 func clusterTag(id string) (tag [clusterTagLen]byte) {
 	sum := sha256.Sum256([]byte("picket heartbeat cluster\x00" + id))
 	copy(tag[:], sum[:])
 	return tag
 }
 
+// cipherFor returns the cipher for a key ID, or nil if the ID is unknown.
 func (c *Codec) cipherFor(id uint32) cipher.AEAD {
 	for _, k := range c.openKeys {
 		if k.id == id {
@@ -146,10 +148,11 @@ func (c *Codec) cipherFor(id uint32) cipher.AEAD {
 	return nil
 }
 
-// Seal builds the packet that carries a beat over the labelled link. A beat that would be
-// too long loses first entries of Links, then of Refused, then of Silent, each from the end;
-// left says how many. An error means that a name breaks its rules (see ids.CheckName) or that
-// the system has no randomness.
+// Seal returns the encrypted packet that carries b over the link that l identifies.
+//
+// If the packet would be too long, Seal omits entries from the end of b.Links, then of b.Refused, and then of
+// b.Silent, and returns their number. It returns an error if the heartbeat is invalid, for example because of a
+// name that ids.CheckName rejects, or if no random nonce can be generated.
 func (c *Codec) Seal(l Label, b heartbeat.Beat) (packet []byte, omitted int, err error) {
 	body, omitted, err := encodeTruncated(l, b)
 	if err != nil {
@@ -167,8 +170,8 @@ func (c *Codec) Seal(l Label, b heartbeat.Beat) (packet []byte, omitted int, err
 	return c.sealKey.aead.Seal(packet, nonce, body, packet[:prefixLen]), omitted, nil
 }
 
-// Open authenticates a packet and returns its label and beat. It does not compare the label:
-// only the receiver knows its links (see Label). Every error is a Drop. The packet is not kept.
+// Open authenticates and decodes a packet. It does not check that the label matches the link, because only the
+// caller knows its links. Every error is a DropError. Open does not retain packet.
 func (c *Codec) Open(packet []byte) (Label, heartbeat.Beat, error) {
 	body, cause := c.authenticate(packet)
 	if cause != "" {
@@ -181,6 +184,7 @@ func (c *Codec) Open(packet []byte) (Label, heartbeat.Beat, error) {
 	return l, b, nil
 }
 
+// authenticate checks the header and returns the decrypted body, or the cause for which the packet is rejected.
 func (c *Codec) authenticate(packet []byte) ([]byte, Cause) {
 	switch {
 	case len(packet) > MaxPacket:

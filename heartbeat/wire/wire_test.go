@@ -32,7 +32,7 @@ func testKey(id uint32) Key {
 	return k
 }
 
-// countingReader is a nonce source for golden bytes.
+// countingReader is a deterministic source of nonces for the golden packets.
 type countingReader struct{ n byte }
 
 func (c *countingReader) Read(p []byte) (int, error) {
@@ -78,6 +78,7 @@ var (
 	raftBeat  = heartbeat.Beat{From: "n", Boot: "b", Word: heartbeat.Word{Term: 300, Leads: true, Ask: true, Heard: 1234567890123456789}}
 )
 
+// TestGolden checks that the packet format has not changed.
 func TestGolden(t *testing.T) {
 	c := goldenCodec(t)
 	for _, tc := range []struct {
@@ -179,7 +180,7 @@ func TestOpenRejectsBadPackets(t *testing.T) {
 			t.Errorf("%s: %v, want %s", tc.name, err, tc.want)
 		}
 	}
-	// Every single bit of a packet is under the seal or in the checked header.
+	// Every bit of a packet is either authenticated or checked as part of the header.
 	for i := range len(good) * 8 {
 		p := bytes.Clone(good)
 		p[i/8] ^= 1 << (i % 8)
@@ -239,21 +240,22 @@ func TestDecodeRejectsBadBodies(t *testing.T) {
 	}
 }
 
-// bodyWithFlags is the body of a small beat with other flags, and what follows them.
+// bodyWithFlags returns the body of smallBeat with the given flags byte, followed by trailer in place of the
+// Raft status.
 func bodyWithFlags(flags byte, trailer ...byte) []byte {
 	b := rawEncode(testLabel, smallBeat)
 	head, lists := b[:len(b)-4], b[len(b)-3:]
 	return slices.Concat(head, []byte{flags}, trailer, lists)
 }
 
-// rawEncode writes a body without checking it.
+// rawEncode encodes a body without validating it.
 func rawEncode(l Label, b heartbeat.Beat) []byte {
 	var w bytes.Buffer
 	str := func(s string) { w.WriteByte(byte(len(s))); w.WriteString(s) }
 	for _, s := range []string{string(l.To), l.From, l.At, string(b.From), string(b.Boot)} {
 		str(s)
 	}
-	// The numbers in the middle come from the checked encoder.
+	// The numeric fields in the middle of the body come from the real encoder.
 	mid, err := encode(Label{To: "a", From: "b", At: "c"}, heartbeat.Beat{
 		From:      "d",
 		Boot:      "e",
@@ -323,7 +325,7 @@ func TestSealTruncatesLongBeat(t *testing.T) {
 	if kept := len(got.Silent) + len(got.Refused) + len(got.Links); omitted != 110-kept {
 		t.Errorf("left %d, want %d", omitted, 110-kept)
 	}
-	// An ordinary full house goes through whole: 16 nodes, 4 links each.
+	// A large cluster with typical names fits without truncation: 16 nodes with 4 links each.
 	b = testBeat
 	b.Links = nil
 	for i := range 64 {
@@ -492,6 +494,7 @@ func TestRoundTrip(t *testing.T) {
 	})
 }
 
+// FuzzOpen checks that every error of Open has a cause.
 func FuzzOpen(f *testing.F) {
 	c := goldenCodec(f)
 	for _, b := range []heartbeat.Beat{testBeat, smallBeat, raftBeat} {
@@ -509,6 +512,7 @@ func FuzzOpen(f *testing.F) {
 	})
 }
 
+// FuzzBody checks that every valid body is the only encoding of its heartbeat.
 func FuzzBody(f *testing.F) {
 	for _, b := range []heartbeat.Beat{testBeat, smallBeat, raftBeat} {
 		body, _ := encode(testLabel, b)

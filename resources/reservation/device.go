@@ -9,8 +9,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// devicePath is a path of the machine. Changes use the calls of linux/pr.h, which SCSI and NVMe share. Before Linux 6.19
-// those cannot read: that uses SG_IO, or a command of NVMe.
+// devicePath is the Path for a block device of this machine. It changes reservations with the ioctls of
+// linux/pr.h, which serve both SCSI and NVMe. Those ioctls cannot read reservations on older kernels (before
+// Linux 6.19), so it reads them with SG_IO or an NVMe command.
 type devicePath struct {
 	name   string
 	isNVMe bool
@@ -18,7 +19,8 @@ type devicePath struct {
 
 func (n devicePath) Name() string { return n.name }
 
-// withFD opens the device for one call. Not for writing: udev would look at the whole disk again when it is closed.
+// withFD opens the device, calls f with the descriptor and closes it. It opens the device read-only, because
+// closing a writable descriptor makes udev rescan the whole disk.
 func (n devicePath) withFD(f func(fd int) error) error {
 	fd, err := unix.Open("/dev/"+n.name, unix.O_RDONLY|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -28,22 +30,23 @@ func (n devicePath) withFD(f func(fd int) error) error {
 	return f(fd)
 }
 
-// The calls of linux/pr.h, with the sizes of their structures: _IOW('p', 200, struct pr_registration) and so on.
+// The ioctl numbers of linux/pr.h, which encode the sizes of their structures: _IOW('p', 200, struct
+// pr_registration) and so on.
 const (
 	prRegister     = 1<<30 | 24<<16 | 'p'<<8 | 200
 	prReserve      = 1<<30 | 16<<16 | 'p'<<8 | 201
 	prPreemptAbort = 1<<30 | 24<<16 | 'p'<<8 | 204
 )
 
-// What the calls return where a disk refuses one who may not. Since Linux 6.2 it is PR_STS_RESERVATION_CONFLICT of
-// linux/pr.h for all disks (nvme_status_to_pr_err in drivers/nvme/host/pr.c); before, the status of SCSI, which is the
-// same, or that of NVMe.
+// The statuses with which the ioctls report a reservation conflict. Since Linux 6.2, it is
+// PR_STS_RESERVATION_CONFLICT of linux/pr.h for all disks (see nvme_status_to_pr_err in
+// drivers/nvme/host/pr.c). Older kernels return the SCSI status, which has the same value, or the NVMe status.
 const (
 	scsiConflict = 0x18
 	nvmeConflict = 0x83
 )
 
-// statusError is the error for a status that the calls return; nil for success.
+// statusError converts the status that a reservation ioctl returned into an error, or nil for success.
 func (n devicePath) statusError(status uintptr) error {
 	switch {
 	case status == 0:
@@ -85,8 +88,8 @@ func (n devicePath) Reserve(own Key) error {
 	return n.reservationIoctl(prReserve, unsafe.Pointer(&arg))
 }
 
-// Preempt gives our own key as "old" and the other's as "new": so the drivers hand them on (sd_pr_preempt in
-// drivers/scsi/sd.c, nvme_pr_preempt in drivers/nvme/host).
+// Preempt implements Path. It passes own as the ioctl's old_key and other as its new_key, because that is how
+// the drivers interpret them (see sd_pr_preempt in drivers/scsi/sd.c and nvme_pr_preempt in drivers/nvme/host).
 func (n devicePath) Preempt(own, other Key) error {
 	arg := struct {
 		own, other  Key
@@ -119,7 +122,7 @@ func (n devicePath) Look() (status Status, err error) {
 	return status, err
 }
 
-// readCapabilities asks a path what the disk offers.
+// readCapabilities reads the disk's reservation capabilities through this path.
 func (n devicePath) readCapabilities() (a Capabilities, err error) {
 	err = n.withFD(func(fd int) error {
 		if n.isNVMe {
@@ -137,18 +140,18 @@ func (n devicePath) readCapabilities() (a Capabilities, err error) {
 }
 
 const (
-	responseLen          = 8 << 10 // a thousand keys
-	commandTimeoutMillis = 5000    // ms for an answer
-	senseUnitAttention   = 6       // the sense key of a disk that has news, and did not do what was asked
-	senseIllegalRequest  = 5       // that of one that does not know the command
-	sgToDevice           = -2      // SG_DXFER_TO_DEV, which without data is no transfer
+	responseLen          = 8 << 10 // enough for a thousand keys
+	commandTimeoutMillis = 5000
+	senseUnitAttention   = 6  // sense key: the disk reports an event instead of executing the command
+	senseIllegalRequest  = 5  // sense key: the disk does not know the command
+	sgToDevice           = -2 // SG_DXFER_TO_DEV; without data, nothing is transferred
 	sgFromDevice         = -3
 )
 
-// errUnsupported says that a disk does not know reservations.
+// errUnsupported means that a disk does not support persistent reservations.
 var errUnsupported = errors.New("the disk does not support persistent reservations")
 
-// sgIO is struct sg_io_hdr of scsi/sg.h.
+// sgIO is struct sg_io_hdr from scsi/sg.h.
 type sgIO struct {
 	id, direction              int32
 	cmdLen, senseLen           uint8
@@ -164,7 +167,8 @@ type sgIO struct {
 	_, _                       uint32
 }
 
-// persistentReserveIn gives a disk one PERSISTENT RESERVE IN and returns its answer.
+// persistentReserveIn sends a PERSISTENT RESERVE IN command with the given service action and returns at most
+// size bytes of response.
 func persistentReserveIn(fd int, action byte, size int) ([]byte, error) {
 	b, err := sendSCSI(fd, reserveInCDB(action, size), nil, size)
 	r, _ := errors.AsType[CommandError](err)
@@ -174,13 +178,15 @@ func persistentReserveIn(fd int, action byte, size int) ([]byte, error) {
 	return b, err
 }
 
-// CommandError is how a SCSI command has failed.
+// CommandError describes a failed SCSI command.
 type CommandError struct {
-	Status, Key byte // the disk's status, and its sense key
-	Host        uint16
-	ASC, ASCQ   byte // the additional sense code and its qualifier
+	Status, Key byte // SCSI status and sense key
+	// Host is the status of the host adapter.
+	Host      uint16
+	ASC, ASCQ byte // additional sense code and its qualifier
 }
 
+// Error formats the status and the sense data.
 func (r CommandError) Error() string {
 	return fmt.Sprintf("status %#x, sense key %d, additional sense %02Xh/%02Xh, host %#x", r.Status, r.Key, r.ASC, r.ASCQ, r.Host)
 }
@@ -191,10 +197,12 @@ func (r CommandError) IsUnsupported() bool {
 	return r.Key == senseIllegalRequest && r.ASC != 0x25 && (r.ASC != 0x94 || r.ASCQ != 0x01)
 }
 
-// IsConflict reports whether a reservation forbids the command.
+// IsConflict reports whether the command failed with a reservation conflict.
 func (r CommandError) IsConflict() bool { return r.Status == scsiConflict }
 
-// SendCommand gives the path of that name one SCSI command, with data for the disk or with room for its answer.
+// SendCommand sends the SCSI command cdb to the device with the given name, such as "sdb". If size is 0, it
+// transfers data to the disk. Otherwise it returns up to size bytes of response. If the command itself fails,
+// the error is a [CommandError].
 func SendCommand(name string, cdb, data []byte, size int) (answer []byte, err error) {
 	err = devicePath{name: name}.withFD(func(fd int) error {
 		answer, err = sendSCSI(fd, cdb, data, size)
@@ -203,7 +211,8 @@ func SendCommand(name string, cdb, data []byte, size int) (answer []byte, err er
 	return answer, err
 }
 
-// sendSCSI repeats a command that the disk has answered with news.
+// sendSCSI is SendCommand for an open device. It retries a bounded number of times while the disk responds with
+// UNIT ATTENTION.
 func sendSCSI(fd int, cdb, out []byte, size int) ([]byte, error) {
 	for try := 0; ; try++ {
 		data, direction, sense := make([]byte, size), int32(sgFromDevice), make([]byte, 32)
@@ -237,7 +246,7 @@ func sendSCSI(fd int, cdb, out []byte, size int) ([]byte, error) {
 	}
 }
 
-// pinnedAddress is the address of bytes that stay where they are; 0 for none.
+// pinnedAddress pins b and returns its address, or 0 if b is empty.
 func pinnedAddress(pin *runtime.Pinner, b []byte) uintptr {
 	if len(b) == 0 {
 		return 0
@@ -248,7 +257,7 @@ func pinnedAddress(pin *runtime.Pinner, b []byte) uintptr {
 
 func addressOf(b []byte) uintptr { return uintptr(unsafe.Pointer(&b[0])) }
 
-// senseKey is that of sense data in either format, 0 for none.
+// senseKey returns the sense key of sense data in fixed or descriptor format, or 0 if there is none.
 func senseKey(b []byte) byte {
 	switch {
 	case len(b) > 1 && b[0]&0x7e == 0x72:
@@ -270,7 +279,7 @@ func additionalSense(b []byte) (asc, ascq byte) {
 	return 0, 0
 }
 
-// nvmeCommand is struct nvme_passthru_cmd of linux/nvme_ioctl.h.
+// nvmeCommand is struct nvme_passthru_cmd from linux/nvme_ioctl.h.
 type nvmeCommand struct {
 	opcode, _       uint8
 	_               uint16
@@ -287,13 +296,13 @@ const (
 	nvmeIoctlID            = 'N'<<8 | 0x40
 	nvmeIoctlAdmin         = 3<<30 | 72<<16 | 'N'<<8 | 0x41
 	nvmeIoctlIO            = 3<<30 | 72<<16 | 'N'<<8 | 0x43
-	nvmeHostIDInconsistent = 0x18 // the status of one whose hosts have identifiers of the other length
+	nvmeHostIDInconsistent = 0x18 // status: the hosts use identifiers of the other length
 	nvmeGetFeatures        = 0x0a
 )
 
-// sendNVMe gives a namespace one command that reads, and returns its status.
+// sendNVMe sends an NVMe command that reads into data, and returns the command's status.
 func sendNVMe(fd int, call uintptr, opcode uint8, cdw [6]uint32, data []byte) (uintptr, error) {
-	id := uintptr(0) // features that are looked at here are of the whole controller
+	id := uintptr(0) // The features that this package reads apply to the whole controller.
 	if opcode != nvmeGetFeatures {
 		var errno unix.Errno
 		if id, _, errno = unix.Syscall(unix.SYS_IOCTL, uintptr(fd), nvmeIoctlID, 0); errno != 0 {
@@ -318,7 +327,8 @@ func sendNVMe(fd int, call uintptr, opcode uint8, cdw [6]uint32, data []byte) (u
 	return status & 0x7ff, nil
 }
 
-// readNVMeReport reads the keys of a namespace: first in the format of hosts with long identifiers, as the kernel does.
+// readNVMeReport reads the reservation report of a namespace. Like the kernel, it tries the extended format,
+// for 128-bit host identifiers, first.
 func readNVMeReport(fd int) (Status, error) {
 	for _, extended := range []bool{true, false} {
 		data := make([]byte, responseLen)
@@ -338,7 +348,7 @@ func readNVMeReport(fd int) (Status, error) {
 	return Status{}, errUnsupported
 }
 
-// readNVMeCapabilities reads RESCAP of the namespace: what it offers.
+// readNVMeCapabilities reads the reservation capabilities (RESCAP) of a namespace with the Identify command.
 func readNVMeCapabilities(fd int) (Capabilities, error) {
 	data := make([]byte, 4096)
 	status, err := sendNVMe(fd, nvmeIoctlAdmin, 0x06, [6]uint32{}, data)

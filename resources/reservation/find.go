@@ -9,10 +9,11 @@ import (
 	"strings"
 )
 
-// maxLayers is how many devices may lie on one another.
+// maxLayers is the maximum depth of stacked block devices.
 const maxLayers = 8
 
-// FindDisks lists the disks below a block device, MAJOR:MINOR: a reservation is of whole disks. Root is "" but in tests.
+// FindDisks returns the whole disks that underlie the block device with the given number (MAJOR:MINOR), because
+// a reservation always covers a whole disk. root is a prefix for the sysfs paths, and is empty except in tests.
 func FindDisks(root, number string) ([]Disk, error) {
 	dir, err := filepath.EvalSymlinks(root + "/sys/dev/block/" + number)
 	if err != nil {
@@ -25,6 +26,8 @@ func FindDisks(root, number string) ([]Disk, error) {
 	return disks, err
 }
 
+// disksBelow returns the disks that underlie the block device with the sysfs directory dir. A multipath device
+// counts as one disk with several paths.
 func disksBelow(dir string, depth int) ([]Disk, error) {
 	name := strings.ReplaceAll(filepath.Base(dir), "!", "/")
 	has := func(file string) bool { _, err := os.Stat(filepath.Join(dir, file)); return err == nil }
@@ -77,8 +80,9 @@ func disksBelow(dir string, depth int) ([]Disk, error) {
 	return []Disk{multipath}, nil
 }
 
-// CheckSupport asks the disks below a device what they offer; an error says which of them cannot be reserved. Lasts is false
-// where one forgets registrations when its power fails.
+// CheckSupport verifies that all disks under the block device with the given number (MAJOR:MINOR) support
+// picket's type of reservation. The error names a disk that does not. persistent is false if any disk loses its
+// registrations in a power failure.
 func CheckSupport(number string) (persistent bool, err error) {
 	disks, err := FindDisks("", number)
 	if err != nil {

@@ -13,69 +13,82 @@ import (
 	"github.com/picket-ha/picket/resources/deadline"
 )
 
-// Path is one way to a disk: a registration is of a path.
+// Path is one route from this machine to a disk. A SCSI disk keeps a separate registration for each path.
 type Path interface {
-	// Name is that of the device, such as sdb.
+	// Name returns the name of the device, such as "sdb".
 	Name() string
-	// Register puts a key in the place of another one, 0 for none: ErrConflict where the path has another one.
+	// Register replaces the path's registered key oldKey by newKey, where 0 means no key. It returns
+	// ErrConflict if the path's current key is not oldKey.
 	Register(old, now Key) error
-	// Preempt takes the registrations of a key away and aborts their commands; the reservation goes over if it was
-	// theirs.
+	// Preempt removes all registrations of the key other and aborts their commands. If other held the
+	// reservation, the reservation passes to own.
 	Preempt(own, other Key) error
+	// Reserve reserves the disk with the registered key own.
 	Reserve(own Key) error
+	// Look reads the disk's registered keys and its reservation.
 	Look() (Status, error)
 }
 
-// Disk is a disk with all its paths.
+// Disk is a whole disk with all of its paths.
 type Disk struct {
 	Name  string
 	Paths []Path
 }
 
-// ErrConflict is the disk's refusal of one who is not registered, or not as it says.
+// ErrConflict means that the disk rejected a command with a reservation conflict: the sender is not registered,
+// or not with the key that it gave.
 var ErrConflict = errors.New("the disk rejected the request with a reservation conflict")
 
 var (
-	// errKeyLost says that this owner's key is gone.
-	errKeyLost     = errors.New("this node's key is no longer registered with the disk, so recent writes may have been lost")
+	// errKeyLost means that this owner's key is no longer registered.
+	errKeyLost = errors.New("this node's key is no longer registered with the disk, so recent writes may have been lost")
+	// errNotReserved means that the disk's reservation has been released.
 	errNotReserved = errors.New("the disk is no longer reserved, so other machines may have written to it")
 )
 
-// grantPollInterval is the pause between two looks for a newer grant, most how many steps a take has: each answers what
-// another machine did meanwhile. tries is how often a path that answers is given one command.
+// Limits for taking and checking a disk. grantPollInterval is the pause between two checks for a newer lease
+// grant. maxSteps bounds the steps for one disk, each of which may have to react to what another machine did in
+// the meantime. maxAttempts is how many times a command is sent to a path that responds.
 const (
 	grantPollInterval = 2 * time.Millisecond
 	maxSteps          = 64
 	maxAttempts       = 4
 )
 
-// Hold is an owner's hold on the disks below a file system.
+// Hold acquires and maintains one owner's reservation of the disks under a file system. Its methods are safe
+// for concurrent use.
 type Hold struct {
+	// Key is the owner's key.
 	Key Key
-	// Find looks for the disks, and for the paths that they have now.
+	// Find returns the disks with their current paths.
 	Find func() ([]Disk, error)
-	// GrantedUntil is how long the newest grant of the lease allows this machine to register, a reading of CLOCK_BOOTTIME; nil
-	// if no grant is needed, since the owner before is dead.
+	// GrantedUntil returns the CLOCK_BOOTTIME reading until which the newest lease grant allows this machine to
+	// register. It is nil if no grant is needed because the previous owner is confirmed down.
 	GrantedUntil func() time.Duration
-	// NotedKeys are the keys that this machine has registered with NVMe disks: it may take over no others.
+	// NotedKeys records the keys that this machine has registered with NVMe disks. Take replaces no other key
+	// that is registered under this machine's host identifier.
 	NotedKeys KeyFile
-	Log       *slog.Logger
+	// Log receives log messages. It must not be nil.
+	Log *slog.Logger
 
 	mu         sync.Mutex
-	registered map[string]bool // paths that are registered
+	registered map[string]bool // by path name
 	timer      deadline.Timer
 }
 
-// Take makes this owner the only one who can write to the disks. Nothing on this machine may use them yet: only then a
-// late registration does no harm.
+// Take makes this owner the only one that can write to the disks. Nothing on this machine may be using them
+// yet, because only then is a late registration harmless.
 func (h *Hold) Take(ctx context.Context) error { return h.forEachDisk(ctx, h.takeDisk) }
 
-// Adopt does the same for disks that this machine uses already. It fails if another owner has had them since.
+// Adopt is like Take for disks that this machine is already using. It only replaces existing registrations, so
+// it fails if another owner has taken the disks in the meantime.
 func (h *Hold) Adopt(ctx context.Context) error { return h.forEachDisk(ctx, h.adoptDisk) }
 
-// Check checks that nobody has taken the disks, and registers paths that are new.
+// Check verifies that this owner still holds the disks. It also registers new paths and preempts the keys of
+// earlier owners.
 func (h *Hold) Check(ctx context.Context) error { return h.forEachDisk(ctx, h.checkDisk) }
 
+// forEachDisk calls do for each disk with h.mu held, and stops at the first error.
 func (h *Hold) forEachDisk(ctx context.Context, do func(context.Context, Disk) error) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -107,7 +120,7 @@ func (h *Hold) takeDisk(ctx context.Context, d Disk) error {
 		action, other, err := nextStep(status, h.Key, registered)
 		switch {
 		case err != nil:
-			if registered && status.Holder != h.Key { // a holder that leaves would open the disk to all
+			if registered && status.Holder != h.Key { // Unregistering the holder would open the disk to all machines.
 				h.unregisterPaths(d)
 			}
 			return err
@@ -120,7 +133,7 @@ func (h *Hold) takeDisk(ctx context.Context, d Disk) error {
 			registered = true
 		default:
 			if err := h.preemptOrReserve(d, action, other); err != nil &&
-				!errors.Is(err, ErrConflict) { // then another look says who was faster
+				!errors.Is(err, ErrConflict) { // After a conflict, the next status shows who was faster.
 				return err
 			}
 		}
@@ -128,16 +141,16 @@ func (h *Hold) takeDisk(ctx context.Context, d Disk) error {
 	return errors.New("the disk's reservation keys keep changing, which suggests that more than one cluster uses it")
 }
 
-// CheckWritable returns an error that says who has reserved one of some disks for picket, and nil if this machine may
-// write to all of them. It is for file systems that are not reserved. A disk that does not answer, or is reserved for
-// somebody else, is left out.
+// CheckWritable returns an error that names the holder if picket has reserved one of the disks and this machine
+// is not registered with it. It is meant for file systems that do not use reservations themselves. It ignores
+// disks that do not respond or that another program has reserved.
 func CheckWritable(disks []Disk) error {
 	for _, d := range disks {
 		status, err := readStatus(d)
 		if err != nil || !status.Holder.isPicketKey() {
 			continue
 		}
-		isRegistered := func(p Path) bool { // the disk takes a key for itself only from who has it
+		isRegistered := func(p Path) bool { // Replacing a key by itself succeeds only on a path that has that key.
 			return slices.ContainsFunc(status.Keys, func(k Key) bool {
 				return retryOnPath(p, func() error { return p.Register(k, k) }) == nil
 			})
@@ -154,7 +167,7 @@ func CheckWritable(disks []Disk) error {
 	return nil
 }
 
-// preemptOrReserve preempts or reserves, by the first path that can.
+// preemptOrReserve performs action, which is stepPreempt or stepReserve, through the first usable path.
 func (h *Hold) preemptOrReserve(d Disk, action step, other Key) error {
 	return h.onRegisteredPath(d, func(p Path) error {
 		if action == stepReserve {
@@ -165,7 +178,8 @@ func (h *Hold) preemptOrReserve(d Disk, action step, other Key) error {
 	})
 }
 
-// onRegisteredPath calls f with the first path that is registered and answers.
+// onRegisteredPath calls f with each registered path in turn until a call succeeds or returns ErrConflict. It
+// returns errKeyLost if no path is registered.
 func (h *Hold) onRegisteredPath(d Disk, f func(Path) error) error {
 	err := errKeyLost
 	for _, p := range d.Paths {
@@ -178,7 +192,7 @@ func (h *Hold) onRegisteredPath(d Disk, f func(Path) error) error {
 	return err
 }
 
-// readStatus asks the first path that answers.
+// readStatus reads the status of d through the first path that responds.
 func readStatus(d Disk) (status Status, err error) {
 	err = errors.New("there is no path to the disk")
 	for _, p := range d.Paths {
@@ -189,12 +203,15 @@ func readStatus(d Disk) (status Status, err error) {
 	return status, err
 }
 
-// errNoResponse says that a path does not answer at all.
+// errNoResponse means that a path does not respond at all.
 var errNoResponse = errors.New("the disk does not respond")
 
-// retryOnPath calls f again on a path that answers. A disk that has news for a path (UNIT ATTENTION: a reset, a preempted
-// key, another state of ALUA) reports them instead of doing what it was asked, and older kernels do not repeat the
-// commands of linux/pr.h then (sd_pr_command in drivers/scsi/sd.c). Reading the keys clears the news.
+// retryOnPath calls f, and repeats it after an error as long as p responds, up to maxAttempts times in total.
+// If p does not respond, the error wraps errNoResponse.
+//
+// A disk that has a UNIT ATTENTION pending for a path (after a reset, a preempted key or an ALUA state change)
+// reports it instead of executing the command, and older kernels do not retry the commands of linux/pr.h (see
+// sd_pr_command in drivers/scsi/sd.c). Reading the keys clears the condition.
 func retryOnPath(p Path, f func() error) error {
 	for try := 1; ; try++ {
 		err := f()
@@ -210,8 +227,9 @@ func retryOnPath(p Path, f func() error) error {
 	}
 }
 
-// registerPaths registers all paths that answer: the disk would refuse writes by the others. A dead path is left out, and a
-// check registers it when it is back.
+// registerPaths registers h.Key on every path that responds, because the disk rejects writes through an
+// unregistered path. It skips dead paths, which Check registers once they recover, but fails if all paths are
+// dead.
 func (h *Hold) registerPaths(ctx context.Context, d Disk, status Status) error {
 	perHost := slices.ContainsFunc(d.Paths, registersByHost)
 	if perHost {
@@ -250,8 +268,9 @@ func (h *Hold) registerPaths(ctx context.Context, d Disk, status Status) error {
 	return nil
 }
 
-// swapKey puts our key in the place of one that this machine has registered on a path before. The disk does that only if
-// no owner has preempted that key, so nobody becomes registered who was not.
+// swapKey replaces a key that this machine registered on p earlier by h.Key, trying only keys that isOwnKey
+// accepts. The disk allows that only if no owner has preempted the old key, so swapKey never registers a path
+// that was unregistered. It returns ErrConflict if the path has none of those keys.
 func (h *Hold) swapKey(p Path, status Status, isOwnKey func(Key) bool) error {
 	keys := append([]Key{h.Key}, status.Keys...)
 	for i, k := range keys {
@@ -265,7 +284,7 @@ func (h *Hold) swapKey(p Path, status Status, isOwnKey func(Key) bool) error {
 	return ErrConflict
 }
 
-// unregisterPaths takes our key back from all paths.
+// unregisterPaths removes h.Key from all registered paths of d.
 func (h *Hold) unregisterPaths(d Disk) {
 	for _, p := range d.Paths {
 		if h.registered[p.Name()] {
@@ -278,8 +297,9 @@ func (h *Hold) unregisterPaths(d Disk) {
 	}
 }
 
-// runUnderGrant registers under a grant that is still fresh afterwards. A process that was stopped meanwhile does it again
-// under the next.
+// runUnderGrant calls f, which registers a key, under a lease grant that is still valid when f returns. It
+// waits for such a grant if necessary. If the grant expires during f, for example because the process was
+// suspended, it calls f again under the next grant.
 func (h *Hold) runUnderGrant(ctx context.Context, f func() error) error {
 	for h.GrantedUntil != nil {
 		if at := h.GrantedUntil(); deadline.Now()+deadline.Margin < at {
@@ -311,7 +331,7 @@ func (h *Hold) adoptDisk(ctx context.Context, d Disk) error {
 		}
 	}
 	ok := false
-	for _, p := range d.Paths { // it is in use here: whatever key it has by this machine is this machine's
+	for _, p := range d.Paths { // The disk is in use here, so any key that is registered through these paths is this machine's.
 		err := retryOnPath(p, func() error { return h.swapKey(p, status, Key.isPicketKey) })
 		h.registered[p.Name()] = err == nil
 		ok = ok || err == nil
@@ -339,7 +359,7 @@ func (h *Hold) checkDisk(_ context.Context, d Disk) error {
 		case action == stepDone:
 			return h.registerNewPaths(d)
 		}
-		// A process that was stopped in its start has registered late.
+		// An earlier owner that was suspended during its start has registered late. Preempt its key.
 		if err := h.preemptOrReserve(d, action, other); err != nil && !errors.Is(err, ErrConflict) {
 			return err
 		}
@@ -347,18 +367,21 @@ func (h *Hold) checkDisk(_ context.Context, d Disk) error {
 	return errors.New("the disk's reservation keys keep changing")
 }
 
-// registerNewPaths registers paths that were missing or dead when the disk was taken: the disk would refuse writes by them. The
-// disk is in use: a process that is stopped here, and goes on when another owner has the disk, would let this machine
-// write again. So the kernel kills it first.
+// registerNewPaths registers the paths that were missing or dead when the disk was taken, because the disk
+// rejects writes through them.
+//
+// The disk is in use at this point. If the process were suspended here and resumed after another owner had
+// taken the disk, it would let this machine write again. registerNewPath therefore sets a timer with which the
+// kernel kills the process first.
 func (h *Hold) registerNewPaths(d Disk) error {
 	for _, p := range d.Paths {
 		if h.registered[p.Name()] {
 			continue
 		}
-		if _, err := p.Look(); err != nil { // dead still
+		if _, err := p.Look(); err != nil { // The path is still dead.
 			continue
 		}
-		err := retryOnPath(p, func() error { return p.Register(h.Key, h.Key) }) // it may have our key from before
+		err := retryOnPath(p, func() error { return p.Register(h.Key, h.Key) }) // The path may still have our key from earlier.
 		if errors.Is(err, ErrConflict) {
 			err = h.registerNewPath(p)
 		}
@@ -375,7 +398,8 @@ func (h *Hold) registerNewPaths(d Disk) error {
 	return nil
 }
 
-// registerNewPath registers one more path, and takes that back if another owner has come meanwhile.
+// registerNewPath registers one more path before the current lease grant expires. It removes the registration
+// again unless it can then verify that no other owner has arrived.
 func (h *Hold) registerNewPath(p Path) error {
 	err := retryOnPath(p, func() error {
 		f := func() error { return p.Register(0, h.Key) }
@@ -397,7 +421,7 @@ func (h *Hold) registerNewPath(p Path) error {
 	return nil
 }
 
-// Close ends the hold; the disk stays reserved.
+// Close frees the Hold's timer. The disks stay reserved.
 func (h *Hold) Close() {
 	h.mu.Lock()
 	defer h.mu.Unlock()

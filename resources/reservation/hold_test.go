@@ -14,8 +14,8 @@ import (
 	"github.com/picket-ha/picket/resources/deadline"
 )
 
-// TestRecoveredPathIsRegistered: a path that is dead at the start is registered once it answers, and one of an owner that lost the disk
-// never is.
+// TestRecoveredPathIsRegistered checks that a path that was dead during Take is registered once it responds,
+// and that an owner that has lost the disk registers no path.
 func TestRecoveredPathIsRegistered(t *testing.T) {
 	m := newFakeDisk()
 	one, two := &fakePath{disk: m, initiator: "sdb"}, &fakePath{disk: m, initiator: "sdc", dead: true}
@@ -45,7 +45,8 @@ func TestRecoveredPathIsRegistered(t *testing.T) {
 	}
 }
 
-// TestUnitAttentionIsRetried: a disk that has news for a path is asked again, whatever it was asked: no path that works is left out.
+// TestUnitAttentionIsRetried checks that any command that meets a UNIT ATTENTION is repeated, so that no
+// working path is skipped.
 func TestUnitAttentionIsRetried(t *testing.T) {
 	m := newFakeDisk()
 	one, two := &fakePath{disk: m, initiator: "sdb"}, &fakePath{disk: m, initiator: "sdc", unitAttentions: 2}
@@ -53,7 +54,7 @@ func TestUnitAttentionIsRetried(t *testing.T) {
 		t.Fatal(err)
 	}
 	steps := 0
-	one.beforeCommand = func() { // news come between the look and what follows from it
+	one.beforeCommand = func() { // Raise a UNIT ATTENTION between reading the status and acting on it.
 		if len(m.keys) == 3 {
 			if steps++; steps == 2 {
 				one.unitAttentions = 1
@@ -75,7 +76,8 @@ func TestUnitAttentionIsRetried(t *testing.T) {
 	}
 }
 
-// TestUnregistrablePathFailsTake: a path that answers, and cannot be registered, ends the start: what is written by it would fail.
+// TestUnregistrablePathFailsTake checks that Take fails if a path responds but cannot be registered, because
+// writes through that path would fail.
 func TestUnregistrablePathFailsTake(t *testing.T) {
 	m := newFakeDisk()
 	two := &fakePath{disk: m, initiator: "sdc"}
@@ -85,9 +87,9 @@ func TestUnregistrablePathFailsTake(t *testing.T) {
 	}
 }
 
-// TestSharedNVMeHostID: an NVMe disk takes machines with one host identifier for one host. The second of them does not take over
-// from the first, whose writes the disk would go on taking; a machine goes on with what it had itself, also after a
-// restart.
+// TestSharedNVMeHostID checks that a machine does not take a disk from another machine with the same NVMe host
+// identifier, whose writes the disk would still accept. A machine can still replace its own earlier key, even
+// after a restart.
 func TestSharedNVMeHostID(t *testing.T) {
 	m := newFakeDisk()
 	notes := func(name string) KeyFile { return KeyFile(filepath.Join(t.TempDir(), name)) }
@@ -106,16 +108,17 @@ func TestSharedNVMeHostID(t *testing.T) {
 	if err := take(8, three, "own"); err != nil || m.canWrite("image") {
 		t.Errorf("another host: %v, keys %v", err, m.keys)
 	}
-	h := newTestHold(9, &fakePath{disk: m, initiator: "own", name: "nvme0n1"}) // of an older version, which noted nothing
+	// as after an upgrade from a version without a key file
+	h := newTestHold(9, &fakePath{disk: m, initiator: "own", name: "nvme0n1"})
 	if h.NotedKeys = notes("new"); h.Adopt(t.Context()) != nil || !h.NotedKeys.has(KeyOf(9)) {
 		t.Errorf("what is mounted is not adopted: keys %v", m.keys)
 	}
 }
 
-// TestKeyFile: they are bounded, and a file that was damaged notes nothing.
+// TestKeyFile checks that a key file keeps only the newest keys and that a damaged file counts as empty.
 func TestKeyFile(t *testing.T) {
 	n := KeyFile(filepath.Join(t.TempDir(), "keys"))
-	var oldKey []Key // Each add syncs the file, so it starts nearly full.
+	var oldKey []Key // Each add syncs the file, so the test starts with a nearly full one.
 	for k := range Key(maxSavedKeys - 1) {
 		oldKey = append(oldKey, k+1)
 	}
@@ -142,7 +145,8 @@ func TestKeyFile(t *testing.T) {
 	}
 }
 
-// TestCheckPreemptsLateKey: what a killed start has left registered is taken away by the owner's next check.
+// TestCheckPreemptsLateKey checks that the owner's next Check removes a key that an interrupted start left
+// registered.
 func TestCheckPreemptsLateKey(t *testing.T) {
 	m := newFakeDisk()
 	h := newTestHold(6, &fakePath{disk: m, initiator: "b"})
@@ -157,7 +161,7 @@ func TestCheckPreemptsLateKey(t *testing.T) {
 	}
 }
 
-// TestForeignReservationIsKept: a reservation that is not picket's, or not of its type, is left alone.
+// TestForeignReservationIsKept checks that Take leaves a reservation alone if its key or type is not picket's.
 func TestForeignReservationIsKept(t *testing.T) {
 	for name, k := range map[string]Key{"a key of somebody else's": 0xabc, "another type": KeyOf(3)} {
 		m := newFakeDisk()
@@ -169,7 +173,8 @@ func TestForeignReservationIsKept(t *testing.T) {
 	}
 }
 
-// TestRegistrationNeedsGrant: nobody registers without a fresh grant, and again where the grant was over meanwhile.
+// TestRegistrationNeedsGrant checks that a key is registered only under a valid lease grant, and is registered
+// again if the grant expired meanwhile.
 func TestRegistrationNeedsGrant(t *testing.T) {
 	m := newFakeDisk()
 	w := &fakePath{disk: m, initiator: "a"}
@@ -198,7 +203,8 @@ func TestRegistrationNeedsGrant(t *testing.T) {
 	}
 }
 
-// TestFindDisks: a reservation is of whole disks, by all their paths.
+// TestFindDisks checks that block devices resolve to whole disks with all of their paths, and that unsupported
+// devices are rejected.
 func TestFindDisks(t *testing.T) {
 	root := t.TempDir()
 	dev := func(number, name string, files ...string) {
@@ -251,7 +257,8 @@ func TestFindDisks(t *testing.T) {
 	}
 }
 
-// TestReadInitiatorName: the disk of an iSCSI session is known by the name that logged in, and no other disk by any.
+// TestReadInitiatorName checks that an iSCSI disk has the initiator name of its session and that a local disk
+// has none.
 func TestReadInitiatorName(t *testing.T) {
 	root := t.TempDir()
 	dev := root + "/sys/devices/platform/host6/session3/target6:0:0/6:0:0:1/block/sdb"

@@ -15,14 +15,17 @@ import (
 	"github.com/picket-ha/picket/consensus/atomicfile"
 )
 
-// As whom a disk knows this machine. NVMe goes by the host identifier, which the machine tells when it connects: two
-// machines that tell the same one are one host, and what one of them registers lets the other write (NVM Express Base
-// Specification, Host Identifier). SCSI goes by ports; iSCSI's are called by the name of the initiator.
+// This file deals with the identity under which a disk knows this machine.
+//
+// NVMe uses the host identifier that the machine presents when it connects. Two machines with the same
+// identifier are one host, so a registration by either lets both write (NVM Express Base Specification, Host
+// Identifier). SCSI identifies ports, and iSCSI ports are named after the initiator.
 
-// registersByHost reports whether the disk of a path registers hosts, not paths.
+// registersByHost reports whether the disk behind p keeps registrations per host, as NVMe does, instead of per
+// path.
 func registersByHost(p Path) bool { return strings.HasPrefix(p.Name(), "nvme") }
 
-// Remedies for machines that a disk cannot tell apart.
+// Advice for machines that a disk cannot tell apart.
 const (
 	uniqueHostIDAdvice = "give each machine its own identifier (cat /proc/sys/kernel/random/uuid > /etc/nvme/hostid; " +
 		"echo nqn.2014-08.org.nvmexpress:uuid:$(cat /etc/nvme/hostid) > /etc/nvme/hostnqn), allow it on the storage system, " +
@@ -34,8 +37,10 @@ const (
 var errSharedHostID = errors.New("another registered machine has the same NVMe host identifier as this one, as happens with cloned images; " + uniqueHostIDAdvice +
 	". If the identifier is unique, this machine has no record of its own earlier key: " + clearKeysAdvice)
 
-// SharedIdentityProblem is what is in the way where another machine says the same of a device: the disk would take both for one. Empty
-// where that cannot be, or is not known.
+// SharedIdentityProblem returns a message that contains this machine's NVMe host identifier or iSCSI initiator
+// name for the block device with the given number (MAJOR:MINOR). If another machine returns the same message,
+// the disk cannot tell the two apart, and the message describes that problem and its remedy. The result is
+// empty if the identity is unknown or cannot be shared.
 func SharedIdentityProblem(number string) string {
 	disks, err := FindDisks("", number)
 	if err != nil {
@@ -66,8 +71,9 @@ func (n devicePath) sharedIdentityProblem() string {
 	return "the disk cannot distinguish these machines because they have the same NVMe host identifier, " + id + ": " + uniqueHostIDAdvice
 }
 
-// readNVMeHostID asks the controller of a namespace for the host identifier of this machine (Get Features, 81h), of 128 bits or
-// of 64. No identifier is as good as a unique one: zero stands for a host that no other controller knows.
+// readNVMeHostID asks the controller of a namespace for this machine's 128-bit or 64-bit host identifier (Get
+// Features, 81h). It returns "" if there is none. A zero identifier is as good as a unique one, because it
+// denotes a host that is not associated with any other controller.
 func readNVMeHostID(fd int) string {
 	for _, extended := range []uint32{1, 0} {
 		data := make([]byte, 8+8*extended)
@@ -81,8 +87,8 @@ func readNVMeHostID(fd int) string {
 
 var sessionPattern = regexp.MustCompile(`/(session\d+)/`)
 
-// readInitiatorName is the name by which the iSCSI session of a disk has logged in; empty for any other disk. Root is "" but in
-// tests.
+// readInitiatorName returns the initiator name with which the iSCSI session of a disk logged in, or "" for any
+// other kind of disk. root is a prefix for the sysfs paths, and is empty except in tests.
 func readInitiatorName(root, disk string) string {
 	dir, err := filepath.EvalSymlinks(root + "/sys/block/" + disk)
 	m := sessionPattern.FindStringSubmatch(dir)
@@ -93,13 +99,15 @@ func readInitiatorName(root, disk string) string {
 	return strings.TrimSpace(string(name))
 }
 
-// KeyFile is the file of the keys that this machine has registered with NVMe disks, newest last; "" keeps none. Only this
-// file tells them from those of a machine with the same host identifier.
+// KeyFile is the path of a file that lists the keys that this machine has registered with NVMe disks, newest
+// last. Only this file distinguishes them from the keys of another machine with the same host identifier. An
+// empty KeyFile records nothing.
 type KeyFile string
 
-// maxSavedKeys is how many keys are noted: each start of a group has one.
+// maxSavedKeys is the maximum number of keys in a KeyFile. Each start of a group adds one.
 const maxSavedKeys = 1024
 
+// keyFileMu serializes access to all key files.
 var keyFileMu sync.Mutex
 
 func (n KeyFile) read() (keys []Key, err error) {
@@ -113,7 +121,7 @@ func (n KeyFile) read() (keys []Key, err error) {
 	if err != nil {
 		return nil, err
 	}
-	_ = json.Unmarshal(b, &keys) // what cannot be read notes nothing, and is written anew
+	_ = json.Unmarshal(b, &keys) // A damaged file is not an error; the next add rewrites it.
 	return keys, nil
 }
 

@@ -1,5 +1,9 @@
-// Package reservation has disks refuse writes of an earlier owner: persistent reservations of SCSI-3 and NVMe, of the
-// type Write Exclusive, Registrants Only. DESIGN.md says why that holds. Linux only.
+// Package reservation makes shared disks reject the writes of a group's earlier owners. It uses SCSI-3 and NVMe
+// persistent reservations of the type Write Exclusive, Registrants Only. An owner acquires and checks its
+// reservation through a [Hold].
+//
+// DESIGN.md describes the rules that the package follows, and consensus/DESIGN.md explains why they are safe.
+// The package supports only Linux.
 package reservation
 
 import (
@@ -9,8 +13,8 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// Key is what an owner registers with a disk: "pk" and its epoch. So an older owner is told from a newer one, and from
-// anybody else.
+// Key is the reservation key that an owner registers with a disk. It consists of the bytes "pk" followed by the
+// owner's epoch, so keys order owners by age and are distinguishable from those of other programs.
 type Key uint64
 
 const (
@@ -18,12 +22,14 @@ const (
 	epochMask = 1<<48 - 1
 )
 
-// KeyOf is the key of an owner. Epochs are indexes of a log: none of them needs more than 48 bits.
+// KeyOf returns the key of the owner with epoch e. Epochs are Raft log indexes, which never need more than 48
+// bits.
 func KeyOf(e ids.Epoch) Key { return keyPrefix | Key(e)&epochMask }
 
-// isPicketKey reports whether picket made the key.
+// isPicketKey reports whether k has the form of a key that picket created.
 func (k Key) isPicketKey() bool { return k&^epochMask == keyPrefix && k != keyPrefix }
 
+// String returns the key in hexadecimal, followed by the epoch if it is one of picket's keys.
 func (k Key) String() string {
 	if k.isPicketKey() {
 		return fmt.Sprintf("%#x (epoch %d)", uint64(k), uint64(k&epochMask))
@@ -31,18 +37,18 @@ func (k Key) String() string {
 	return fmt.Sprintf("%#x", uint64(k))
 }
 
-// Status is what a disk says of itself.
+// Status is the reservation state that a disk reports.
 type Status struct {
-	// Keys are those that are registered, by whatever machine; one that is registered on several paths may be there as
-	// often.
+	// Keys lists the keys that any machine has registered. A key that is registered on several paths may appear
+	// once for each.
 	Keys []Key
-	// Holder is the key of the reservation, 0 for none.
+	// Holder is the key that holds the reservation, or 0 if the disk is not reserved.
 	Holder Key
-	// Other says that the reservation is of another type than ours.
+	// Other means that the reservation is of a type that picket does not use.
 	Other bool
 }
 
-// step is what an owner does next with a disk.
+// step is the next action that an owner has to take on a disk.
 type step int
 
 const (
@@ -52,8 +58,9 @@ const (
 	stepReserve
 )
 
-// nextStep decides what the owner of a key does with a disk, and whom it preempts; in says that it has registered. It never
-// preempts a key that is newer, or not picket's.
+// nextStep returns the next action for the owner with the key own and, for stepPreempt, the key to preempt.
+// registered says whether the owner has registered its paths. It never preempts a newer key or one that is not
+// picket's, and returns an error instead.
 func nextStep(status Status, own Key, registered bool) (step, Key, error) {
 	for _, k := range append(slices.Clone(status.Keys), status.Holder) {
 		switch {
@@ -70,7 +77,8 @@ func nextStep(status Status, own Key, registered bool) (step, Key, error) {
 	if !registered || !slices.Contains(status.Keys, own) {
 		return stepRegister, 0, nil
 	}
-	for _, k := range append([]Key{status.Holder}, status.Keys...) { // whoever preempts the holder has the reservation in one step
+	// The holder comes first, because preempting it also transfers the reservation.
+	for _, k := range append([]Key{status.Holder}, status.Keys...) {
 		if k != 0 && k != own {
 			return stepPreempt, k, nil
 		}
@@ -81,15 +89,16 @@ func nextStep(status Status, own Key, registered bool) (step, Key, error) {
 	return stepDone, 0, nil
 }
 
-// NewerKeyError is the error of an owner that finds the key of a later one.
+// NewerKeyError means that the disk has the key of a later owner.
 type NewerKeyError struct{ Key Key }
 
+// Error names the key and explains how to clear it if it is stale.
 func (e NewerKeyError) Error() string {
 	return "a later active node has reserved the disk with the key " + e.Key.String() + ": if that key belongs to a cluster that " +
 		"no longer exists, " + clearKeysAdvice
 }
 
-// foreignKeyError is the error where somebody else has registered.
+// foreignKeyError means that a program other than picket has registered with or reserved the disk.
 type foreignKeyError struct{ key Key }
 
 func (e foreignKeyError) Error() string {
@@ -97,6 +106,6 @@ func (e foreignKeyError) Error() string {
 		"if the key is stale, " + clearKeysAdvice
 }
 
-// clearKeysAdvice is how a person takes all keys away.
+// clearKeysAdvice tells the administrator how to remove all keys from a disk.
 const clearKeysAdvice = "unmount the disk on every node and clear its keys (sg_persist --out --register-ignore --param-sark=1 DISK; " +
 	"sg_persist --out --clear --param-rk=1 DISK; for NVMe, use nvme resv-register and resv-release)"

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// FuzzKeyFile: whatever is left in the file of keys, the next key is noted, and the file stays small.
+// FuzzKeyFile checks that keys can be added to a key file with any contents, and that the file stays bounded.
 func FuzzKeyFile(f *testing.F) {
 	f.Add([]byte(`[1,2,3]`))
 	f.Add([]byte(`[1,2,`))

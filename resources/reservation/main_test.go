@@ -12,8 +12,9 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// TestMain takes a disk of this machine instead of running the tests if PICKET_TAKE names an epoch and the paths of the
-// disk, as in "7 8:0 8:16". The machines of integration/vmlab run it that way.
+// TestMain runs the tests, unless PICKET_TAKE holds an epoch and the device numbers of a disk's paths, as in "7
+// 8:0 8:16". In that case it takes that real disk instead. The virtual machines of integration/vmlab run the
+// test binary this way.
 func TestMain(m *testing.M) {
 	words := strings.Fields(os.Getenv("PICKET_TAKE"))
 	if len(words) == 0 {
@@ -25,7 +26,7 @@ func TestMain(m *testing.M) {
 	}
 }
 
-// takeRealDisk takes a disk for an epoch by all paths with the given device numbers.
+// takeRealDisk takes a disk for an epoch through the paths with the given device numbers.
 func takeRealDisk(epoch string, numbers []string) error {
 	e, err := strconv.ParseUint(epoch, 10, 64)
 	if err != nil {

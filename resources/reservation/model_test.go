@@ -16,9 +16,9 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// fakeDisk is a disk with persistent reservations of our type, as SPC-4 5.13 describes them.
+// fakeDisk models a disk with persistent reservations of picket's type, as described in SPC-4, 5.13.
 type fakeDisk struct {
-	keys      map[string]Key // by the way from a machine
+	keys      map[string]Key // by fakePath.initiator
 	holder    string
 	otherType bool
 }
@@ -79,13 +79,13 @@ func (m *fakeDisk) status() Status {
 	return status
 }
 
-// fakePath is a path from a machine to the model; gate, if any, is passed before each command.
+// fakePath is a Path to a fakeDisk. If beforeCommand is set, it is called before each command.
 type fakePath struct {
 	disk           *fakeDisk
 	initiator      string
-	name           string // of the device, where that is not from
+	name           string // device name, if it differs from initiator
 	dead           bool
-	unitAttentions int // how many commands the disk answers with news instead, unless it is looked at
+	unitAttentions int // number of changes that fail with UNIT ATTENTION; Look clears it
 	beforeCommand  func()
 }
 
@@ -106,7 +106,7 @@ func (w *fakePath) do(f func() error) error {
 	return f()
 }
 
-// change is do for what changes something.
+// change is like do for a command that modifies the disk. It fails while a UNIT ATTENTION is pending.
 func (w *fakePath) change(f func() error) error {
 	return w.do(func() error {
 		if w.unitAttentions > 0 {
@@ -146,14 +146,14 @@ func newTestHold(e ids.Epoch, paths ...*fakePath) *Hold {
 	}
 }
 
-// machine runs one call of a Hold, command by command.
+// machine runs one method call of a Hold, a single disk command at a time.
 type machine struct {
 	path    *fakePath
-	epoch   ids.Epoch // of what it has mounted, or is about to
+	epoch   ids.Epoch // epoch under which it has mounted the disk, or is about to
 	mounted bool
 	hold    *Hold
-	proceed chan bool  // lets one command pass; false kills the process before it
-	result  chan error // errWaiting at the next command, or what the call returned
+	proceed chan bool  // true lets one command proceed; false kills the process first
+	result  chan error // errWaiting before each command, then the call's result
 	busy    bool
 }
 
@@ -181,8 +181,9 @@ func (x *machine) wait() error {
 	return err
 }
 
-// TestOneWriter: of all machines that ever had the disk mounted only the newest owner's can write, however they are
-// stopped, killed and continued between two commands, and also while the disk is mounted nowhere.
+// TestOneWriter checks that, of all machines that have the disk mounted, only the newest owner can write,
+// however the machines are suspended, killed and resumed between commands. It also checks that the disk stays
+// reserved while it is not mounted anywhere.
 func TestOneWriter(t *testing.T) {
 	property.Check(t, func(t *rapid.T) {
 		m := newFakeDisk()
@@ -198,8 +199,8 @@ func TestOneWriter(t *testing.T) {
 		settle := func(x *machine, err error) {
 			switch {
 			case x.busy:
-			case err != nil && !x.mounted: // refused
-			case err != nil: // what is mounted there is lost, and waits for a stop
+			case err != nil && !x.mounted: // The start was refused.
+			case err != nil: // The machine has lost the disk and keeps it mounted until a stop.
 			case x.epoch < newest:
 				t.Fatalf("%s has taken the disk with epoch %d after %d", x.path.initiator, x.epoch, newest)
 			default:
@@ -215,7 +216,7 @@ func TestOneWriter(t *testing.T) {
 			case what == "kill" && x.busy:
 				x.proceed <- false
 				x.busy = false
-			case what == "start" && !x.busy: // a machine that has it mounted adopts it
+			case what == "start" && !x.busy: // A machine that has the disk mounted adopts it.
 				granted++
 				x.epoch, x.hold = granted, newTestHold(granted, x.path)
 				if x.mounted {

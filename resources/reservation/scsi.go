@@ -6,8 +6,9 @@ import (
 	"fmt"
 )
 
-// What a disk answers to PERSISTENT RESERVE IN (SPC-4, 6.15), and to the reservation report of NVMe (NVM Express Base
-// Specification, Reservation Report). It comes from hardware: nothing in it is believed before it was measured.
+// This file parses the responses to SCSI PERSISTENT RESERVE IN (SPC-4, 6.15) and to the NVMe Reservation Report
+// command (NVM Express Base Specification). They come from hardware, so every length is checked before it is
+// used.
 
 // Service actions of PERSISTENT RESERVE IN.
 const (
@@ -16,16 +17,16 @@ const (
 	actionReportCapabilities = 2
 )
 
-// The type Write Exclusive, Registrants Only, as each of them counts.
+// The codes for the reservation type Write Exclusive, Registrants Only in SCSI, NVMe and the kernel's ioctls.
 const (
 	scsiType = 5
 	nvmeType = 3
-	prType   = 3 // of linux/pr.h
+	prType   = 3 // from linux/pr.h
 )
 
 var errTruncated = errors.New("the disk's response is truncated")
 
-// reserveInCDB is the command block of PERSISTENT RESERVE IN.
+// reserveInCDB returns the command descriptor block for PERSISTENT RESERVE IN.
 func reserveInCDB(action byte, size int) []byte {
 	cdb := make([]byte, 10)
 	cdb[0], cdb[1] = 0x5E, action
@@ -33,7 +34,8 @@ func reserveInCDB(action byte, size int) []byte {
 	return cdb
 }
 
-// responseBody is what follows the generation and the length.
+// responseBody returns the part of a PERSISTENT RESERVE IN response that follows the generation and length
+// fields.
 func responseBody(b []byte) ([]byte, error) {
 	if len(b) < 8 {
 		return nil, errTruncated
@@ -45,7 +47,7 @@ func responseBody(b []byte) ([]byte, error) {
 	return b[8 : 8+n], nil
 }
 
-// parseKeys reads the registered keys.
+// parseKeys parses a READ KEYS response.
 func parseKeys(b []byte) ([]Key, error) {
 	b, err := responseBody(b)
 	if err != nil {
@@ -61,7 +63,7 @@ func parseKeys(b []byte) ([]Key, error) {
 	return keys, nil
 }
 
-// parseHolder reads the reservation.
+// parseHolder parses a READ RESERVATION response into status.Holder and status.Other.
 func parseHolder(b []byte, status *Status) error {
 	b, err := responseBody(b)
 	switch {
@@ -72,18 +74,20 @@ func parseHolder(b []byte, status *Status) error {
 	case len(b) < 16:
 		return errTruncated
 	}
-	// A scope other than the whole unit is none of ours.
+	// Byte 13 holds the scope and the type. picket's reservations have scope 0, the whole logical unit.
 	status.Holder, status.Other = Key(binary.BigEndian.Uint64(b)), b[13] != scsiType
 	return nil
 }
 
-// Capabilities are what a disk offers.
+// Capabilities describes a disk's support for reservations.
 type Capabilities struct {
-	// Offers says that it knows our type of reservation, Lasts that it keeps registrations when its power fails.
+	// Offers means that the disk supports the reservation type that picket uses. Lasts means that it keeps
+	// registrations across a power failure.
 	Offers, Lasts bool
 }
 
-// parseCapabilities reads what a SCSI disk offers. One that gives no list of types has all that the standard asks for.
+// parseCapabilities parses a SCSI REPORT CAPABILITIES response. A disk that does not list its reservation types
+// is assumed to support all that the standard requires.
 func parseCapabilities(b []byte) (Capabilities, error) {
 	if len(b) < 8 || binary.BigEndian.Uint16(b) < 8 {
 		return Capabilities{}, errTruncated
@@ -92,7 +96,8 @@ func parseCapabilities(b []byte) (Capabilities, error) {
 	return Capabilities{Offers: !listed || b[4]&0x20 != 0, Lasts: b[2]&1 != 0}, nil
 }
 
-// parseNVMeReport reads the reservation report of an NVMe namespace, with host identifiers of 64 bits or, extended, of 128.
+// parseNVMeReport parses the reservation report of an NVMe namespace. Its host identifiers have 128 bits if
+// extended is set, and otherwise 64.
 func parseNVMeReport(b []byte, extended bool) (Status, error) {
 	head, size, key := 24, 24, 16
 	if extended {
@@ -110,7 +115,7 @@ func parseNVMeReport(b []byte, extended bool) (Status, error) {
 		c := b[head+i*size:]
 		k := Key(binary.LittleEndian.Uint64(c[key:]))
 		status.Keys = append(status.Keys, k)
-		if c[2]&1 != 0 { // this host holds it
+		if c[2]&1 != 0 { // This host holds the reservation.
 			status.Holder = k
 		}
 	}

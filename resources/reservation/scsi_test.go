@@ -17,7 +17,7 @@ func decodeHex(t testing.TB, text string) []byte {
 	return b
 }
 
-// TestParseResponses reads what disks say, in the formats of SPC-4 and of the NVMe specification.
+// TestParseResponses checks the parsers against responses in the formats of SPC-4 and the NVMe specification.
 func TestParseResponses(t *testing.T) {
 	a, b := KeyOf(0x2a), KeyOf(0x2b)
 	keys := func(b []byte) (any, error) { return parseKeys(b) }
@@ -29,7 +29,7 @@ func TestParseResponses(t *testing.T) {
 		name string
 		read func([]byte) (any, error)
 		text string
-		want any // nil: it is refused
+		want any // nil if an error is expected
 	}{
 		{"no keys", keys, "00000001 00000000", []Key{}},
 		{"one key on two paths", keys, "00000004 00000010 706b00000000002a 706b00000000002a 0000", []Key{a, a}},
@@ -69,7 +69,8 @@ func TestParseResponses(t *testing.T) {
 	}
 }
 
-// TestStatusError: a conflict is told from other failures, as kernels before and since 6.2 report it.
+// TestStatusError checks that a reservation conflict is distinguished from other failures, as reported by
+// kernels before and since Linux 6.2.
 func TestStatusError(t *testing.T) {
 	for _, c := range []struct {
 		name     string
@@ -94,7 +95,8 @@ func TestStatusError(t *testing.T) {
 	}
 }
 
-// FuzzAnswers: whatever a disk answers, it is read or refused, and no list is longer than what came.
+// FuzzAnswers checks that the parsers handle any response without panicking and never return more keys than it
+// can hold.
 func FuzzAnswers(f *testing.F) {
 	f.Add(decodeHex(f, "00000004 00000010 706b00000000002a 706b00000000002a"))
 	f.Add(decodeHex(f, "00000004 00000010 706b00000000002a 00000000 00 05 0000"))
@@ -115,6 +117,7 @@ func FuzzAnswers(f *testing.F) {
 	})
 }
 
+// TestAdditionalSense checks that the additional sense code is read from both formats of sense data.
 func TestAdditionalSense(t *testing.T) {
 	for _, sense := range []string{"70 00 05 00 00 00 00 0a 00 00 00 00 94 01", "72 05 94 01"} {
 		if asc, ascq := additionalSense(decodeHex(t, sense)); asc != 0x94 || ascq != 0x01 {

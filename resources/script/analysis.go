@@ -12,18 +12,22 @@ import (
 	"github.com/picket-ha/picket/resources/process"
 )
 
-// scriptAnalysis is what can be learned from a script's text without running it.
+// scriptAnalysis describes what a script's source reveals without running it.
 type scriptAnalysis struct {
-	// unconditionalCommand is a command that it runs whatever it is asked, and that does more than look; empty if there is none.
+	// unconditionalCommand is a command with side effects that the script runs for every action, or "" if there
+	// is none.
 	unconditionalCommand string
-	// startsPrograms says that it begins programs of its own, which could go on running. sets says that it changes something
-	// without them.
+	// startsPrograms is set if the script starts programs that could keep running. changesState is set if it
+	// changes something in another way, for example by writing a file.
 	startsPrograms, changesState bool
-	// actsOnUnknownAction says that it may do more than print a message for an action that it does not know.
+	// actsOnUnknownAction is set if the script may do more than print a message when it gets an action that it
+	// does not know.
 	actsOnUnknownAction bool
 }
 
-// analyzeFile reads a script. In doubt it finds nothing bad.
+// analyzeFile analyzes the script at path. If the file cannot be read, it assumes that the script starts
+// programs and acts on unknown actions, but reports no unconditional command, so that the script may still be
+// run.
 func analyzeFile(path string) scriptAnalysis {
 	b, err := process.ReadScript(path)
 	if err != nil {
@@ -35,13 +39,16 @@ func analyzeFile(path string) scriptAnalysis {
 var (
 	otherLanguageShebang = regexp.MustCompile(`^#!.*\b(perl|python|ruby)`)
 	commentLinePattern   = regexp.MustCompile(`(?m)^\s*#.*$`)
-	// readsArgsPattern matches how a script of these languages reads its arguments, and acts how it changes anything.
+	// readsArgsPattern matches the ways in which Perl, Python and Ruby scripts read their arguments.
 	readsArgsPattern = regexp.MustCompile(`(?i)argv|\bshift\b|opt|argparse|@_|\bimport\s+(fire|click|typer)|require_relative|\$\*`)
-	// usageMessagePattern matches words for an action that is not known.
+	// usageMessagePattern matches words that suggest that a script rejects unknown actions.
 	usageMessagePattern = regexp.MustCompile(`(?i)usage|unknown|unrecogni[sz]ed|invalid|unsupported|undefined`)
-	sideEffectPattern   = regexp.MustCompile("(?m)^.*(`|\\b(system|exec\\w*|kill|Popen|subprocess|spawn\\w*)\\b).*$")
+	// sideEffectPattern matches a line in which such a script runs a program or sends a signal.
+	sideEffectPattern = regexp.MustCompile("(?m)^.*(`|\\b(system|exec\\w*|kill|Popen|subprocess|spawn\\w*)\\b).*$")
 )
 
+// analyzeSource analyzes a script's source. It parses shell scripts, and applies regular expressions to Perl,
+// Python and Ruby. Anything else gets the same result as an unreadable file in analyzeFile.
 func analyzeSource(b []byte) scriptAnalysis {
 	line, _, _ := bytes.Cut(b, []byte("\n"))
 	if otherLanguageShebang.Match(line) {
@@ -51,7 +58,7 @@ func analyzeSource(b []byte) scriptAnalysis {
 		}
 		return scriptAnalysis{unconditionalCommand: process.SanitizeLine(string(sideEffectPattern.Find(body))), startsPrograms: true}
 	}
-	// A text that names no interpreter is run by the shell, too.
+	// A script that names no interpreter is also run by the shell.
 	if bytes.HasPrefix(line, []byte("#!")) && !bytes.Contains(line, []byte("sh")) || bytes.IndexByte(b, 0) >= 0 {
 		return scriptAnalysis{startsPrograms: true, actsOnUnknownAction: true}
 	}
@@ -70,7 +77,8 @@ func analyzeSource(b []byte) scriptAnalysis {
 	return out
 }
 
-// hasNamelessFunction finds "() command", which the parser lets through although only zsh knows it.
+// hasNamelessFunction reports whether f contains "() command", which the parser accepts although only zsh
+// supports it.
 func hasNamelessFunction(f *syntax.File) bool {
 	for n := range syntax.Preorder(f) {
 		if d, ok := n.(*syntax.FuncDecl); ok && d.Name == nil {
@@ -80,18 +88,23 @@ func hasNamelessFunction(f *syntax.File) bool {
 	return false
 }
 
-// shellAnalyzer follows a shell script from its begin to the place where it first depends on its arguments.
+// shellAnalyzer follows a shell script from its beginning to the point where it first depends on its arguments.
 type shellAnalyzer struct {
 	funcs     map[string]*syntax.Stmt
-	argVars   map[string]bool   // variables that hold an argument of the script
-	vars      map[string]string // variables with a plain value
-	callStack []string          // the functions that are being followed
-	// dependsOnArgs: from here on the script depends on its arguments. ends: it has ended. doubt: it reads in another file,
-	// which may look at them.
+	argVars   map[string]bool   // variables derived from the script's arguments
+	vars      map[string]string // variables with a literal value
+	callStack []string          // functions that are currently being followed
+	// dependsOnArgs is set once the script's behavior depends on its arguments. exited is set once the script
+	// or the current function has ended. loadsOtherCode is set if the script uses source or eval, because the
+	// code loaded that way may read the arguments.
 	dependsOnArgs, exited, loadsOtherCode bool
-	firstSideEffect, firstDestructive     string // the first command that changes anything, and the first that ends or stops something
+	// firstSideEffect is the first command that changes anything, and firstDestructive is the first that kills
+	// or stops something.
+	firstSideEffect, firstDestructive string
 }
 
+// visitStmts visits statements in order until the script depends on its arguments, exits, or runs a destructive
+// command.
 func (r *shellAnalyzer) visitStmts(list []*syntax.Stmt) {
 	for _, s := range list {
 		if r.dependsOnArgs || r.exited || r.firstDestructive != "" {
@@ -101,7 +114,8 @@ func (r *shellAnalyzer) visitStmts(list []*syntax.Stmt) {
 	}
 }
 
-// visitConditional follows commands that may be run or not, whatever was asked.
+// visitConditional visits statements that may or may not run, independently of the script's arguments. An exit
+// among them does not end the analysis.
 func (r *shellAnalyzer) visitConditional(list ...*syntax.Stmt) {
 	r.visitStmts(list)
 	r.exited = false
@@ -145,7 +159,8 @@ func (r *shellAnalyzer) visitStmt(s *syntax.Stmt) {
 	}
 }
 
-// recordAssignments notes variables.
+// recordAssignments records the literal values of variables, and whether they are derived from the script's
+// arguments.
 func (r *shellAnalyzer) recordAssignments(list []*syntax.Assign) {
 	for _, a := range list {
 		if a.Name == nil || a.Value == nil {
@@ -189,7 +204,7 @@ func (r *shellAnalyzer) visitCall(c *syntax.CallExpr) {
 	}
 }
 
-// commandName is the program that a call runs, without its directory; "?" where only the shell knows.
+// commandName returns the base name of the program that c runs, or "?" if that is known only at run time.
 func (r *shellAnalyzer) commandName(c *syntax.CallExpr) string {
 	w := literalText(c.Args[0])
 	if w == "" {
@@ -201,7 +216,8 @@ func (r *shellAnalyzer) commandName(c *syntax.CallExpr) string {
 	return filepath.Base(w)
 }
 
-// usesArgs reports whether something is made of the script's arguments. Those of a function are its own.
+// usesArgs reports whether n refers to the script's arguments, directly or through a variable. Within a
+// function, the positional parameters are the function's own and do not count.
 func (r *shellAnalyzer) usesArgs(n syntax.Node) bool {
 	found := false
 	syntax.Walk(n, func(n syntax.Node) bool {
@@ -215,7 +231,7 @@ func (r *shellAnalyzer) usesArgs(n syntax.Node) bool {
 					(v == "@" || v == "*" || v == "#" || v != "0" && strings.Trim(v, "0123456789") == "")
 			}
 		case *syntax.ForClause:
-			if i, ok := x.Loop.(*syntax.WordIter); ok && !i.InPos.IsValid() { // for x; do
+			if i, ok := x.Loop.(*syntax.WordIter); ok && !i.InPos.IsValid() { // "for x; do" iterates over the arguments.
 				found = true
 			}
 		}
@@ -224,8 +240,8 @@ func (r *shellAnalyzer) usesArgs(n syntax.Node) bool {
 	return found
 }
 
-// findEffects reports whether a script begins programs that could go on running (any that is not known to end by itself),
-// and whether it sets anything, if only a file.
+// findEffects reports whether a script starts programs that could keep running, which includes any program not
+// known to exit by itself, and whether it changes any state, even if only a file.
 func (r *shellAnalyzer) findEffects(f *syntax.File) (startsPrograms, changesState bool) {
 	syntax.Walk(f, func(n syntax.Node) bool {
 		switch x := n.(type) {
@@ -258,8 +274,9 @@ func (r *shellAnalyzer) findEffects(f *syntax.File) (startsPrograms, changesStat
 	return startsPrograms, changesState
 }
 
-// actsOnUnknownAction reports whether a script may do more than look and print when it is asked for an action that it does not know:
-// in the last branch of what it makes of its arguments, or if nothing shows which that is.
+// actsOnUnknownAction reports whether a script may have side effects when it gets an action that it does not
+// know. That is the case if the default branch of its dispatch on the arguments has side effects, if it uses
+// its arguments without a recognizable dispatch, or if actsAfterDispatch is true.
 func (r *shellAnalyzer) actsOnUnknownAction(f *syntax.File) bool {
 	r.callStack = nil
 	hasDispatch, defaultActs := false, false
@@ -282,7 +299,7 @@ func (r *shellAnalyzer) actsOnUnknownAction(f *syntax.File) bool {
 			}
 			hasDispatch = true
 			for ; x != nil; x = x.Else {
-				defaultActs = defaultActs || len(x.Cond) == 0 && r.hasSideEffects(x.Then, 0) // else
+				defaultActs = defaultActs || len(x.Cond) == 0 && r.hasSideEffects(x.Then, 0) // An else branch has no condition.
 			}
 			return false
 		}
@@ -291,8 +308,8 @@ func (r *shellAnalyzer) actsOnUnknownAction(f *syntax.File) bool {
 	return defaultActs || !hasDispatch && r.usesArgs(f) || r.actsAfterDispatch(f.Stmts)
 }
 
-// actsAfterDispatch reports whether a script does something after it has looked at its arguments, whatever they are, or passes them
-// to another program.
+// actsAfterDispatch reports whether a script passes its arguments to another program, or runs a command with
+// side effects at the top level after it has inspected them.
 func (r *shellAnalyzer) actsAfterDispatch(list []*syntax.Stmt) bool {
 	sawArgs := false
 	for _, s := range list {
@@ -301,14 +318,16 @@ func (r *shellAnalyzer) actsAfterDispatch(list []*syntax.Stmt) bool {
 		if simple && len(c.Args) > 0 && r.funcs[r.commandName(c)] == nil && (sawArgs || depends) && !isReadOnlyCommand(r.commandName(c), c.Args[1:]) {
 			return true
 		}
-		if _, isFunc := s.Cmd.(*syntax.FuncDecl); !isFunc && !(simple && len(c.Args) == 0) { // nor an assignment
+		// Neither a function declaration nor an assignment inspects the arguments.
+		if _, isFunc := s.Cmd.(*syntax.FuncDecl); !isFunc && !(simple && len(c.Args) == 0) {
 			sawArgs = sawArgs || depends
 		}
 	}
 	return false
 }
 
-// hasSideEffects reports whether commands do more than look and print, functions of the script included.
+// hasSideEffects reports whether the statements do more than read and print. It follows calls to the script's
+// functions, and assumes side effects if they are nested too deeply.
 func (r *shellAnalyzer) hasSideEffects(list []*syntax.Stmt, depth int) bool {
 	found := depth > 8
 	for _, s := range list {
@@ -327,7 +346,7 @@ func (r *shellAnalyzer) hasSideEffects(list []*syntax.Stmt, depth int) bool {
 	return found
 }
 
-// literalText is a word's text without quotes; empty where the shell makes something of it.
+// literalText returns the text of a word without its quotes, or "" if the word contains an expansion.
 func literalText(w *syntax.Word) string {
 	var b strings.Builder
 	for _, p := range w.Parts {
@@ -349,7 +368,8 @@ func literalText(w *syntax.Word) string {
 	return b.String()
 }
 
-// soleVariableName is the variable that a word is, and nothing besides.
+// soleVariableName returns the name of the variable if w consists of exactly one parameter expansion, and ""
+// otherwise.
 func soleVariableName(w *syntax.Word) string {
 	parts := w.Parts
 	if len(parts) == 1 {
@@ -365,6 +385,7 @@ func soleVariableName(w *syntax.Word) string {
 	return ""
 }
 
+// formatCommand formats a command as a single line, for use in a message.
 func formatCommand(n syntax.Node) string {
 	var b strings.Builder
 	if err := syntax.NewPrinter().Print(&b, n); err != nil {
@@ -374,7 +395,8 @@ func formatCommand(n syntax.Node) string {
 }
 
 var (
-	// readOnlyCommands look, print or belong to the shell: they change nothing outside of the script.
+	// readOnlyCommands lists commands that read, print or affect only the shell itself. For some of them, such
+	// as kill and systemctl, isReadOnlyCommand decides by the arguments.
 	readOnlyCommands = strings.Fields(`: . [ [[ awk basename break cat cd command continue cut date df dirname echo egrep exit
 		export expr false fgrep fuser getent grep head hash hostname id kill killall let local
 		log_action_begin_msg log_action_end_msg log_daemon_msg log_end_msg log_failure_msg
@@ -382,7 +404,8 @@ var (
 		pidofproc pkill ping popd printf ps pwd pushd read readlink readonly return sed seq
 		service set sleep sort source ss stat status status_of_proc systemctl tail test tr trap
 		true tty type typeset ulimit umask uname unset wait wc which whoami`)
-	// stateChangingCommands change something and end: they start no process, or one that somebody else runs.
+	// stateChangingCommands lists commands that change something and then exit. They start no process, or one
+	// that another manager runs.
 	stateChangingCommands = strings.Fields(`arp arping arptables blockdev brctl bridge chgrp chmod chown conntrack cp cryptsetup
 		dmsetup docker drbdadm drbdsetup ebtables ethtool exportfs fsck fuser getopts ifconfig
 		ifdown ifup initctl install invoke-rc.d ip ip6tables ip6tables-restore iptables iptables-
@@ -394,7 +417,7 @@ var (
 		xfs_quota zfs zpool`)
 )
 
-// isReadOnlyCommand reports whether a command does nothing but look and print, as far as its arguments show.
+// isReadOnlyCommand reports whether a command only reads and prints, as far as its arguments show.
 func isReadOnlyCommand(name string, args []*syntax.Word) bool {
 	words := literalTexts(args)
 	switch name {
@@ -415,7 +438,7 @@ func isReadOnlyCommand(name string, args []*syntax.Word) bool {
 	return slices.Contains(readOnlyCommands, name)
 }
 
-// isDestructiveCommand reports whether a command ends or stops something that runs.
+// isDestructiveCommand reports whether a command kills or stops something that is running.
 func isDestructiveCommand(name string, args []*syntax.Word) bool {
 	switch name {
 	case "kill", "killall", "killall5", "pkill", "skill", "fuser", "umount",

@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// analysisCases are scripts, and what is seen in them.
+// analysisCases holds scripts and their expected analysis. In the does field, "begins" stands for
+// startsPrograms, "sets" for changesState and "wild" for actsOnUnknownAction.
 var analysisCases = map[string]struct {
 	text, always, does string
 }{
@@ -108,7 +109,7 @@ var analysisCases = map[string]struct {
 	"a binary":                  {"\x7fELF\x00", "", "begins wild"},
 }
 
-// What a script does whatever it is asked is seen in its text: it is never run to find out.
+// TestAnalyzeSource checks what the analysis of a script's source finds without running the script.
 func TestAnalyzeSource(t *testing.T) {
 	for name, c := range analysisCases {
 		want := scriptAnalysis{c.always, strings.Contains(c.does, "begins"), strings.Contains(c.does, "sets"),
@@ -117,7 +118,7 @@ func TestAnalyzeSource(t *testing.T) {
 			t.Errorf("%s: %+v", name, got)
 		}
 	}
-	// Of what distributions ship nothing is suspected.
+	// No script that the distribution has installed may be classified as harmful.
 	for _, dir := range Dirs() {
 		files, _ := filepath.Glob(filepath.Join(dir, "*"))
 		for _, f := range files {
@@ -128,6 +129,8 @@ func TestAnalyzeSource(t *testing.T) {
 	}
 }
 
+// FuzzText checks that analyzeSource accepts arbitrary input and bounds the length of the command that it
+// reports.
 func FuzzText(f *testing.F) {
 	f.Add([]byte("#!/bin/sh\nx() { y; }\ny() { x; }\nx; for a; do kill $a; done; case $1 in a) [[ $x ]];; esac\n"))
 	f.Fuzz(func(t *testing.T, b []byte) {

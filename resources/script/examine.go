@@ -10,8 +10,8 @@ import (
 
 var _ resources.Examiner = (*Script)(nil)
 
-// Examine looks whether the script may be run, and, unless its service runs here, whether its status says that
-// something is missing, or tells nothing.
+// Examine implements [resources.Examiner]. It checks that the script may be run. Unless the service already
+// runs on this node, it also checks whether the status action reports missing software or is inconclusive.
 func (s *Script) Examine(ctx context.Context) *resources.Obstacle {
 	if err := process.CheckProgram(s.opt.Path, s.dirs); err != nil {
 		return &resources.Obstacle{Text: err.Error(), Sure: true}
@@ -25,13 +25,13 @@ func (s *Script) Examine(ctx context.Context) *resources.Obstacle {
 	st, err := s.runStatusAction(ctx)
 	switch {
 	case ctx.Err() != nil:
-		return nil // its status takes longer than this look may
+		return nil // The status action takes longer than the examination may.
 	case err != nil:
 		return &resources.Obstacle{Text: err.Error()}
 	case st.unavailable:
 		return &resources.Obstacle{Text: s.opt.Path + " reports: " + st.description, Absent: true}
 	case !st.running && !st.silent:
-		return nil // as it should be; whether it ever says anything else a start shows
+		return nil // The service is stopped, as expected. Only a start shows whether the status ever changes.
 	}
 	t, meaningful := s.isStatusMeaningful(ctx, st)
 	switch {

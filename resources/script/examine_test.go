@@ -12,6 +12,7 @@ import (
 	"github.com/picket-ha/picket/resources/process"
 )
 
+// TestContradictedStatus checks which output contradicts a status action's exit code 0.
 func TestContradictedStatus(t *testing.T) {
 	for text, want := range map[string]bool{"appd [Not Running]": true, "appd is not currently running": true, "appd is running; its spare is not running": false, "ok": false, "": false,
 		"running\nthe debugger is not running": false} {
@@ -24,7 +25,7 @@ func TestContradictedStatus(t *testing.T) {
 	}
 }
 
-// What a look beforehand says is what the start says, and it starts nothing.
+// TestExamine checks that Examine reports the problems that Start would report, without starting the service.
 func TestExamine(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {

@@ -14,7 +14,7 @@ import (
 	"github.com/picket-ha/picket/resources/internal/proctest"
 )
 
-// daemonScript is a script around a real process; $D/appd is its program.
+// daemonScript is an init script that manages a real process, whose program is $D/appd.
 const daemonScript = `case $1 in
 start) setsid $D/appd 1000 >/dev/null 2>&1 & echo $! >$D/pid; exit 0;;
 stop) [ -f $D/pid ] && kill $(cat $D/pid) 2>/dev/null; rm -f $D/pid; exit 0;;
@@ -22,8 +22,8 @@ status) [ -f $D/pid ] && kill -0 $(cat $D/pid) 2>/dev/null && exit 0; exit 3;;
 esac
 `
 
-// A start that cannot succeed on this node says why in one sentence, and the stop that follows is a good one: nothing
-// runs, so that there is nothing to fence for.
+// TestStopSucceedsAfterImpossibleStart checks that a start that cannot succeed on this node reports the cause,
+// and that the following stop succeeds. Nothing is running, so there is no reason to fence the node.
 func TestStopSucceedsAfterImpossibleStart(t *testing.T) {
 	t.Parallel()
 	proctest.Need(t, "setsid")
@@ -67,7 +67,7 @@ func TestStopSucceedsAfterImpossibleStart(t *testing.T) {
 	}
 }
 
-// installAppd installs the program.
+// installAppd installs a copy of /bin/sleep as $D/appd.
 func (s *fixture) installAppd() {
 	b, err := os.ReadFile("/bin/sleep")
 	if err == nil {
@@ -78,8 +78,8 @@ func (s *fixture) installAppd() {
 	}
 }
 
-// What ran well and lost its script, its program or its manners while it ran: its processes are known, and when they
-// are gone it is stopped.
+// TestStopAfterScriptBreaks checks that Stop succeeds if the script, its program or its status action breaks
+// while the service runs. The service's processes are known, so it counts as stopped once they are gone.
 func TestStopAfterScriptBreaks(t *testing.T) {
 	t.Parallel()
 	proctest.Need(t, "setsid", "perl")
@@ -113,8 +113,8 @@ func TestStopAfterScriptBreaks(t *testing.T) {
 	}
 }
 
-// Where something may still run the stop goes on failing: a service without processes of its own here is known by its
-// script's word alone.
+// TestStopFailsIfServiceMayStillRun checks that Stop keeps failing if the script cannot confirm the stop of a
+// service that has no processes under the supervisor. Only the script can tell whether such a service runs.
 func TestStopFailsIfServiceMayStillRun(t *testing.T) {
 	t.Parallel()
 	const elsewhere = "[ -e $D/away ] && { echo 'Cannot connect to the daemon'; exit 1; }\ncase $1 in start) : >$D/on;; stop) [ -e $D/stuck ] || rm -f $D/on;; status) [ -e $D/on ] || exit 3;; esac\n"
@@ -140,18 +140,18 @@ func TestStopFailsIfServiceMayStillRun(t *testing.T) {
 				t.Fatal(err)
 			}
 			checkError(t, "stop", s.grace.Expire(t, 12*time.Second, sc.Stop), c.want)
-			// Another try knows as much.
+			// A second attempt has no more evidence than the first.
 			checkError(t, "second stop", s.grace.Expire(t, 12*time.Second, sc.Stop), c.want)
 		})
 	}
-	// Started at boot, by somebody else, and deaf to its stop.
+	// The service was started at boot, not by picket, and ignores the stop action.
 	g.Run("somebody else has started it", func(t *testing.T) {
 		s := newFixture(t)
 		sc := s.installScript(state.StyleLSB, "echo $1 >>$D/calls\n"+strings.Replace(elsewhere, "rm -f $D/on", ":", 1))
 		if err := os.WriteFile(filepath.Join(s.dir, "on"), nil, 0o644); err != nil {
 			t.Fatal(err)
 		}
-		// Only its status speaks for it, so that must have answered once after the stop.
+		// Only the status shows that the service runs, so it must have answered once after the stop.
 		answered := func() bool { return strings.Contains(s.readFile("calls"), "stop status status") }
 		checkError(t, "stop of what somebody else has started", s.grace.ExpireWhen(t, 12*time.Second, answered, sc.Stop), "still reports that the service is running")
 		checkError(t, "start", sc.Start(wait.Context(s.t, time.Minute), 1, false), "")
@@ -159,7 +159,8 @@ func TestStopFailsIfServiceMayStillRun(t *testing.T) {
 	})
 }
 
-// A status that is always good does not hide that the service has died.
+// TestMonitorDetectsCrashDespiteStatus checks that Monitor detects a dead service even if the status action
+// always succeeds.
 func TestMonitorDetectsCrashDespiteStatus(t *testing.T) {
 	t.Parallel()
 	proctest.Need(t, "setsid")
@@ -197,7 +198,8 @@ func TestMonitorDetectsCrashDespiteStatus(t *testing.T) {
 	}
 }
 
-// A script of another language whose status always ends with 0, and says the truth in words.
+// TestStatusOutputOverridesExitCode checks that a script can be started and stopped if its status action always
+// exits with 0 and reports the real state only in its output.
 func TestStatusOutputOverridesExitCode(t *testing.T) {
 	t.Parallel()
 	proctest.Need(t, "setsid")

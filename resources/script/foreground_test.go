@@ -14,7 +14,7 @@ import (
 	"github.com/picket-ha/picket/resources/internal/proctest"
 )
 
-// foregroundScript is a script whose start becomes its server.
+// foregroundScript is a script whose start action execs the server and never returns.
 const foregroundScript = `case $1 in
 start) echo $$ >$D/pid; exec $D/appd 1000 ;;
 stop) [ -f $D/pid ] && kill $(cat $D/pid) 2>/dev/null; rm -f $D/pid; exit 0 ;;
@@ -22,8 +22,8 @@ status) [ -f $D/pid ] && kill -0 $(cat $D/pid) 2>/dev/null && exit 0; exit 3 ;;
 esac
 `
 
-// TestStartInForeground: a start that does not return has gone well where its service runs. A later stop, also one of
-// another life of the daemon, does not wait for it.
+// TestStartInForeground checks that a start action that does not return counts as successful if the service is
+// running. A later stop does not wait for that action, even after a restart of the daemon.
 func TestStartInForeground(t *testing.T) {
 	t.Parallel()
 	g := proctest.NewGroup(t)
@@ -56,7 +56,8 @@ func TestStartInForeground(t *testing.T) {
 	}
 }
 
-// TestStartHangs: a start that hangs while its service does not run is ended in its time.
+// TestStartHangs checks that a start action is killed at its timeout if it hangs while the service is not
+// running.
 func TestStartHangs(t *testing.T) {
 	t.Parallel()
 	s := newFixture(t)

@@ -11,7 +11,8 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// A script that does harm whatever it is asked is never run, and its stop is a good one.
+// TestHarmfulScriptIsNeverRun checks that a script that runs a harmful command for every action is never run,
+// and that stopping it succeeds.
 func TestHarmfulScriptIsNeverRun(t *testing.T) {
 	t.Parallel()
 	for _, style := range []string{state.StyleHeartbeat, state.StyleLSB} {

@@ -16,8 +16,8 @@ import (
 	"github.com/picket-ha/picket/resources/internal/proctest"
 )
 
-// TestInconclusiveMonitor: a script that cannot be read, or gives no answer, says nothing against a service whose processes
-// live, nor for one whose processes are gone.
+// TestInconclusiveMonitor checks that a script that cannot be run or gives no answer does not count as a
+// failure while the service's processes are alive, but does once they are gone.
 func TestInconclusiveMonitor(t *testing.T) {
 	t.Parallel()
 	proctest.Need(t, "setsid", "bash")

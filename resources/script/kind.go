@@ -9,7 +9,7 @@ import (
 	"github.com/picket-ha/picket/resources/kind"
 )
 
-// Kind is an init script, or one of Heartbeat's.
+// Kind is the resource kind for LSB init scripts and Heartbeat resource scripts.
 var Kind = kind.Kind{
 	Name:     "script",
 	Keys:     []string{"style", "args"},
@@ -20,7 +20,7 @@ var Kind = kind.Kind{
 	Programs: true,
 }
 
-// readConfig reads the keys of a script.
+// readConfig parses a "script" entry of the cluster configuration into res.
 func readConfig(e *clusterfile.Entry, res *state.ResourceConfig) {
 	var s state.ScriptResource
 	for f := range e.Own {
@@ -52,7 +52,8 @@ func readConfig(e *clusterfile.Entry, res *state.ResourceConfig) {
 	res.ID, res.Script = ID(s.Path, s.Args), &s
 }
 
-// suggestPath says how to name a script that stands elsewhere, or is named as service(8) does.
+// suggestPath returns advice for a script that is outside the allowed directories, or is given by its bare name
+// as for service(8). It returns "" if it has no advice.
 func suggestPath(path string) string {
 	name := path[strings.LastIndexByte(path, '/')+1:]
 	switch {
@@ -64,7 +65,7 @@ func suggestPath(path string) string {
 	return "copy it to /etc/picket/scripts on every node, and write /etc/picket/scripts/" + name
 }
 
-// fromConfig is the resource of a configuration; nothing is run yet.
+// fromConfig returns the Script for a resource configuration. It does not run the script.
 func fromConfig(c state.ResourceConfig, on kind.Node) (*Script, error) {
 	supervisor, err := on.Programs()
 	if err != nil {

@@ -13,16 +13,20 @@ import (
 	"github.com/picket-ha/picket/resources/process"
 )
 
-// errStatusInconclusive says that a status is no answer: the script prints nothing, or the same whatever it is asked.
+// errStatusInconclusive means that the status action carries no information: the script prints nothing, or
+// responds the same way to every action.
 var errStatusInconclusive = errors.New("the script's status action is inconclusive")
 
-// waitRunning waits until a start that ended well has brought the service up: until the status says so, for as long as
-// the start may last. If the status tells nothing the kernel decides: the service's processes are there, and live on
-// for a moment. A script that begins no programs, but sets something or has another run it, leaves none. Heartbeat
-// asked nothing after a start, so for its scripts the processes are always enough.
+// waitRunning waits, after a successful start action, until the status action reports the service as running or
+// ctx ends. inconclusive is set if the status is already known to carry no information.
+//
+// If the status is inconclusive, the service's processes decide: they must exist and stay alive for
+// minProcessLifetime. A script that starts no programs, but only changes a setting or has another manager run
+// the service, need not leave any. Heartbeat ran no check after a start, so live processes are always
+// sufficient for its scripts.
 func (s *Script) waitRunning(ctx context.Context, inconclusive bool) error {
 	w, began := s.opt.Supervisor.Watch(s.opt.ID), time.Now()
-	var notRunningErr error // what it comes to when the time is over
+	var notRunningErr error // returned if the time runs out
 	for wait := initialPollInterval; ; wait = min(2*wait, maxPollInterval) {
 		st, err := s.runStatusAction(ctx)
 		if err != nil {
@@ -66,7 +70,7 @@ func (s *Script) waitRunning(ctx context.Context, inconclusive bool) error {
 	}
 }
 
-// noEvidenceError is the error of a start after which nothing shows that the service runs.
+// noEvidenceError returns the error for a start after which nothing shows that the service is running.
 func (s *Script) noEvidenceError(st statusResult) error {
 	detail := "the status action reports that the service is not running: " + st.description
 	if st.running {
@@ -75,8 +79,9 @@ func (s *Script) noEvidenceError(st statusResult) error {
 	return fmt.Errorf("%s start succeeded, but %s, and no process of the service is running", s.opt.Path, detail)
 }
 
-// isStatusMeaningful reports whether a status depends on the service: whether the script answers an action that does not exist
-// differently. t is what the script did for that, if it is a shell's and the trace is clear.
+// isStatusMeaningful reports whether the status result st depends on the state of the service. It tests whether
+// the script responds differently to an action that does not exist. t is the trace of the status action if the
+// script is a shell script and the trace is conclusive, and nil otherwise.
 func (s *Script) isStatusMeaningful(ctx context.Context, st statusResult) (t process.Trace, meaningful bool) {
 	if st.silent {
 		return nil, false
@@ -84,7 +89,7 @@ func (s *Script) isStatusMeaningful(ctx context.Context, st statusResult) (t pro
 	j := s.newJob("status", false)
 	t, inconclusive := s.opt.Supervisor.IgnoresAction(ctx, j)
 	if t != nil || st.running && process.IsShellScript(s.opt.Path) {
-		return t, !inconclusive // a shell's trace that is in doubt speaks for it
+		return t, !inconclusive // A shell script with an inconclusive trace gets the benefit of the doubt.
 	}
 	if j.Closed {
 		return nil, true
@@ -93,7 +98,8 @@ func (s *Script) isStatusMeaningful(ctx context.Context, st statusResult) (t pro
 	return nil, err != nil || out.Code != st.code || out.Stdout != st.out.Stdout || out.Stderr != st.out.Stderr
 }
 
-// probeAfterStop asks for the status after a stop.
+// probeAfterStop runs the status action to verify a stop. If the status has never reported the started service
+// as running, a negative result proves nothing, and the answer is [process.AnswerUnavailable].
 func (s *Script) probeAfterStop(ctx context.Context) (process.Answer, error) {
 	if err := process.CheckProgram(s.opt.Path, s.dirs); err != nil {
 		return process.AnswerUnavailable, err
@@ -116,7 +122,8 @@ func (s *Script) probeAfterStop(ctx context.Context) (process.Answer, error) {
 	return answer, err
 }
 
-// interpretStatus says what a status means when the service should not run.
+// interpretStatus converts a status result into an answer, for a service that is expected to be stopped. The
+// error is nil only if the status clearly reports the service as stopped.
 func (s *Script) interpretStatus(st statusResult) (process.Answer, error) {
 	switch {
 	case st.silent:
@@ -142,9 +149,12 @@ func (s *Script) interpretStatus(st statusResult) (process.Answer, error) {
 	return process.AnswerStopped, nil
 }
 
-// Monitor asks the script for its status. The kernel decides if that is not credible: it has never told anything, or it
-// says "it runs" whatever it is asked, or because of a file, once the service's processes are gone. A script that
-// cannot be asked, or does not answer, is no dead service while its processes live.
+// Monitor runs the script's status action and returns nil if the service is running.
+//
+// The service's processes decide if the status is not credible: if it has never reported the service as
+// running, if it is the same for every action, or if it reports the service as running only because of a file
+// although the processes are gone. A script that cannot be run or does not respond is not a failure while the
+// processes are alive; the error then wraps [resources.ErrUnsure].
 func (s *Script) Monitor(ctx context.Context) error {
 	worth, started := s.opt.Supervisor.StatusReliability(s.opt.ID)
 	if started && worth == process.StatusMeaningless && s.unconditionalCommand() == "" {
@@ -169,8 +179,9 @@ func (s *Script) Monitor(ctx context.Context) error {
 	return errors.New(st.description)
 }
 
-// checkProcesses judges a service by its processes. One that never had any has set something, of which the kernel knows
-// no more.
+// checkProcesses returns an error, which includes detail, if the processes that the start left are gone. It
+// returns nil for a service that never had any: such a script has only changed a setting, which the process
+// table cannot confirm.
 func (s *Script) checkProcesses(detail string) error {
 	lost, err := s.opt.Supervisor.HasLostProcesses(s.opt.ID)
 	if lost {
@@ -179,7 +190,8 @@ func (s *Script) checkProcesses(detail string) error {
 	return err
 }
 
-// unconditionalCommand is the harmful command that the script runs whatever it is asked; empty if its text shows none.
+// unconditionalCommand returns the harmful command that the script runs for every action, or "" if its source
+// shows none.
 func (s *Script) unconditionalCommand() string { return s.currentAnalysis().unconditionalCommand }
 
 func (s *Script) unconditionalCommandError(command string) error {
@@ -187,7 +199,7 @@ func (s *Script) unconditionalCommandError(command string) error {
 		"picket will not run the script: remove it from the group, or make it check its last argument", s.opt.Path, command)
 }
 
-// currentAnalysis is what the script's text shows, read anew when the file has changed.
+// currentAnalysis returns the analysis of the script's source. The result is cached until the file changes.
 func (s *Script) currentAnalysis() scriptAnalysis {
 	st, err := os.Stat(s.opt.Path)
 	if err != nil {

@@ -15,14 +15,15 @@ import (
 	"github.com/picket-ha/picket/resources/internal/proctest"
 )
 
-// noStatusScript is a service without a status.
+// noStatusScript is the beginning of a script without a status action. A test appends further cases and "esac".
 const noStatusScript = `echo $1 >>$D/calls
 case $1 in
 start) setsid sleep 1000 >/dev/null 2>&1 & echo $! >$D/pid ;;
 stop) [ -e $D/pid ] && kill -9 $(cat $D/pid); rm -f $D/pid ;;
 `
 
-// A service whose status tells nothing runs as long as its processes do, and no longer.
+// TestInconclusiveStatusUsesProcesses checks that a service with an inconclusive status counts as running
+// exactly as long as its processes are alive.
 func TestInconclusiveStatusUsesProcesses(t *testing.T) {
 	t.Parallel()
 	proctest.Need(t, "setsid")
@@ -65,7 +66,7 @@ func TestInconclusiveStatusUsesProcesses(t *testing.T) {
 				t.Errorf("nothing runs, or nobody is told: %s", s.log)
 			}
 			checkError(t, "monitor", sc.Monitor(wait.Context(s.t, time.Minute)), "")
-			// The next life of the daemon takes it as it is.
+			// A restarted daemon adopts the service without starting it again.
 			checkError(t, "adoption", sc.Start(wait.Context(s.t, time.Minute), 2, true), "")
 			if n := strings.Count(s.readFile("calls"), "start"); n != 1 {
 				t.Errorf("it was started %d times", n)
@@ -87,7 +88,8 @@ func TestInconclusiveStatusUsesProcesses(t *testing.T) {
 	}
 }
 
-// wrapInPerl puts a script of that language in the place of a shell's, which it runs for all but a status.
+// wrapInPerl replaces the shell script at path with a Perl script, which delegates start and stop to the
+// original and exits with 0 for any other action.
 func (s *fixture) wrapInPerl(path string) {
 	s.t.Helper()
 	text := "#!/usr/bin/perl\nexec '/bin/sh', '" + path + ".sh', @ARGV if $ARGV[0] =~ /^st(art|op)$/;\n" +
@@ -97,8 +99,9 @@ func (s *fixture) wrapInPerl(path string) {
 	}
 }
 
-// Where no process is there and the status tells nothing, nothing is called running; a script that only sets something
-// leaves none, and is stopped when its stop went well.
+// TestWithoutProcesses checks that Start fails if the status is inconclusive and no process is left. The
+// exception is a script that only changes a setting, which counts as started or stopped when that action
+// succeeds.
 func TestWithoutProcesses(t *testing.T) {
 	t.Parallel()
 	const set = "case $1 in start) touch $D/on;; stop) [ -e $D/stuck ] && exit 1; rm -f $D/on;; esac"
@@ -155,8 +158,8 @@ func TestWithoutProcesses(t *testing.T) {
 	}
 }
 
-// A service that is ready later than its script returns has the time of the start; one that has died does not use it
-// up.
+// TestStartWaitsUntilReady checks that Start waits for a service that becomes ready after the start action has
+// returned, and fails early if the service dies.
 func TestStartWaitsUntilReady(t *testing.T) {
 	t.Parallel()
 	proctest.Need(t, "setsid")

@@ -14,7 +14,7 @@ import (
 	"github.com/picket-ha/picket/resources/internal/proctest"
 )
 
-// statusByNameScript is a script whose status finds any process of its service's name.
+// statusByNameScript is a script whose status action matches any process that runs the service's program.
 const statusByNameScript = `case $1 in
 start) setsid $D/appd 1000 >/dev/null 2>&1 & echo $! >$D/pid; exit 0 ;;
 stop) [ -f $D/pid ] && kill $(cat $D/pid) 2>/dev/null; rm -f $D/pid; exit 0 ;;
@@ -22,8 +22,8 @@ status) ls -l /proc/[0-9]*/exe 2>/dev/null | grep -q " $D/appd\$" && exit 0; exi
 esac
 `
 
-// TestOtherInstanceWithSameName: another instance that ran beside the service does not stand for it once it has died; one that was
-// started since may be it.
+// TestOtherInstanceWithSameName checks that another instance that ran alongside the service is not mistaken for
+// it after it has died, whereas an instance that was started afterward may be the restarted service.
 func TestOtherInstanceWithSameName(t *testing.T) {
 	t.Parallel()
 	proctest.Need(t, "setsid", "grep")
@@ -46,7 +46,7 @@ func TestOtherInstanceWithSameName(t *testing.T) {
 	}
 	checkError(t, "start", sc.Start(wait.Context(t, time.Minute), 1, false), "")
 	cmd := other()
-	time.Sleep(100 * time.Millisecond) // the begin of a process is known to hundredths of a second
+	time.Sleep(100 * time.Millisecond) // The start time of a process has a resolution of 10 ms.
 	checkError(t, "monitor", sc.Monitor(wait.Context(t, time.Minute)), "")
 	dies()
 	checkError(t, "monitor of what has died", sc.Monitor(wait.Context(t, time.Minute)), "already running alongside the service")

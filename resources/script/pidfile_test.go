@@ -16,8 +16,8 @@ import (
 	"github.com/picket-ha/picket/resources/internal/proctest"
 )
 
-// TestStalePidFile: a pid file that a crash of the machine has left names another process by now. That one is not the
-// service: it is not stopped, and not taken for one that runs.
+// TestStalePidFile checks that a process named by a pid file older than the process, such as one left by a
+// machine crash, is neither taken for the service nor stopped.
 func TestStalePidFile(t *testing.T) {
 	t.Parallel()
 	proctest.Need(t, "setsid")

@@ -18,7 +18,8 @@ import (
 	"github.com/picket-ha/picket/resources/process"
 )
 
-// databaseScript is a script whose service writes out for a while after SIGTERM, and whose stop does not wait for it.
+// databaseScript is a script whose service keeps running for a while after SIGTERM, and whose stop action does
+// not wait for it.
 const databaseScript = `case $1 in
 start) setsid $D/db >/dev/null 2>&1 </dev/null & echo $! >$D/pid; echo $! >>$D/all
 	until [ "$(cat $D/ready 2>/dev/null)" = $! ]; do sleep 0.05; done ;;
@@ -28,7 +29,7 @@ status) [ -f $D/pid ] && kill -0 $(cat $D/pid) 2>/dev/null && exit 0; exit 3 ;;
 esac
 `
 
-// installDatabase installs the service beside its script.
+// installDatabase installs the service program $D/db and a script with the given text.
 func (s *fixture) installDatabase(text string) *Script {
 	s.t.Helper()
 	db := "#!/bin/bash\ntrap 'end=1' TERM\necho $$ >" + s.dir + "/ready\nwhile [ -z \"$end\" ]; do sleep 0.2; done\n" +
@@ -39,7 +40,7 @@ func (s *fixture) installDatabase(text string) *Script {
 	return s.installScript(state.StyleLSB, text)
 }
 
-// runManually runs the script as an administrator does.
+// runManually runs an action of the script outside the supervisor, as an administrator would.
 func (s *fixture) runManually(sc *Script, action string) {
 	s.t.Helper()
 	cmd := exec.Command(sc.opt.Path, action)
@@ -49,8 +50,8 @@ func (s *fixture) runManually(sc *Script, action string) {
 	}
 }
 
-// TestStopWaitsForExit: a stop ends when its service has ended by itself, however that was started, and whatever its
-// script's stop says of it.
+// TestStopWaitsForExit checks that Stop waits until the service has exited gracefully, regardless of how it was
+// started and of what the stop action returns.
 func TestStopWaitsForExit(t *testing.T) {
 	t.Parallel()
 	proctest.Need(t, "setsid", "bash")
@@ -62,7 +63,7 @@ func TestStopWaitsForExit(t *testing.T) {
 	defer g.Wait()
 	for name, c := range map[string]struct {
 		text  string
-		atime bool // it is started at boot, before picket
+		atime bool // the service is started at boot, before picket
 		meet  []func(*fixture, *Script)
 		ends  string
 	}{
@@ -95,7 +96,7 @@ func TestStopWaitsForExit(t *testing.T) {
 			for _, f := range c.meet {
 				f(s, sc)
 			}
-			// Only this stop tests the waiting, so the service ends at once until now.
+			// Only this stop tests the waiting, so until now the service has exited immediately.
 			checkError(t, "slowing it down", os.WriteFile(filepath.Join(s.dir, "slow"), nil, 0o644), "")
 			checkError(t, "stop", sc.Stop(wait.Context(t, 2*time.Minute)), "")
 			if got := s.readFile("ended"); got != c.ends {
@@ -105,7 +106,7 @@ func TestStopWaitsForExit(t *testing.T) {
 	}
 }
 
-// restartDaemon begins another life of the daemon.
+// restartDaemon simulates a restart of the daemon by replacing the supervisor.
 func (s *fixture) restartDaemon() {
 	s.t.Helper()
 	h, err := process.NewSupervisor(s.opt)
@@ -115,7 +116,7 @@ func (s *fixture) restartDaemon() {
 	s.supervisor = h
 }
 
-// TestUnrelatedProcessesAreNotSignaled: what only looks like the service is never signalled.
+// TestUnrelatedProcessesAreNotSignaled checks that a process that only resembles the service is never signaled.
 func TestUnrelatedProcessesAreNotSignaled(t *testing.T) {
 	t.Parallel()
 	proctest.Need(t, "setsid")
@@ -140,7 +141,7 @@ func TestUnrelatedProcessesAreNotSignaled(t *testing.T) {
 	checkError(t, "monitor of what has died", sc.Monitor(wait.Context(t, time.Minute)), "(not running)")
 	checkError(t, "stop", sc.Stop(wait.Context(t, time.Minute)), "")
 
-	// Its pid file names another process, whose number is that of the service by chance.
+	// The pid file names an unrelated process, as if that had reused the service's PID.
 	checkError(t, "start", sc.Start(wait.Context(t, time.Minute), 2, false), "")
 	checkError(t, "monitor", sc.Monitor(wait.Context(t, time.Minute)), "")
 	s.killProcess("pid")
@@ -168,14 +169,14 @@ func TestUnrelatedProcessesAreNotSignaled(t *testing.T) {
 	}
 }
 
-// TestLookAlikeProcessBlocksStop: a service that somebody else has started, without anything that shows whose it is, is waited
-// for, and is not ended.
+// TestLookAlikeProcessBlocksStop checks that Stop waits for, but does not kill, a process that may be the
+// service restarted by someone else, if nothing proves whose process it is.
 func TestLookAlikeProcessBlocksStop(t *testing.T) {
 	t.Parallel()
 	proctest.Need(t, "setsid")
 	s := newFixture(t)
 	s.installAppd()
-	// Its status asks the service itself, which only answers whether it is there.
+	// The status action reveals only whether the service is up, not which process it is.
 	sc := s.installScript(state.StyleLSB, `case $1 in
 start) setsid $D/appd 1000 >/dev/null 2>&1 & echo $! >$D/number; : >$D/up ;;
 stop) kill $(cat $D/number) 2>/dev/null; exit 0 ;;

@@ -9,6 +9,7 @@ import (
 	"github.com/picket-ha/picket/resources/process"
 )
 
+// isRunning implements [kind.Kind.Running].
 func isRunning(ctx context.Context, c state.ResourceConfig, on kind.Node) (bool, error) {
 	s, err := fromConfig(c, on)
 	if err != nil {
@@ -17,8 +18,9 @@ func isRunning(ctx context.Context, c state.ResourceConfig, on kind.Node) (bool,
 	return s.isRunning(ctx)
 }
 
-// isRunning asks the script for its status, whoever has started its service. A script that does harm whatever it is asked is
-// not run (call), and one whose status tells nothing is asked for nothing else: what it might do then is not known.
+// isRunning reports whether the status action finds the service running, regardless of who started it. A script
+// that runs a harmful command for every action is not run (see invoke). If the status is inconclusive,
+// isRunning tries no other action, because the effect is unknown.
 func (s *Script) isRunning(ctx context.Context) (bool, error) {
 	st, err := s.runStatusAction(ctx)
 	switch {
@@ -35,7 +37,8 @@ func (s *Script) isRunning(ctx context.Context) (bool, error) {
 	return s.opt.Supervisor.CheckStalePIDFile(ctx, s.opt.ID, s.newJob("status", false)) == nil, nil
 }
 
-// describeProcess is what the status says of a service that runs: most name its process.
+// describeProcess implements [kind.Kind.Process]. It returns what the status action prints for a running
+// service, because most scripts name the process there.
 func describeProcess(ctx context.Context, c state.ResourceConfig, on kind.Node) string {
 	s, err := fromConfig(c, on)
 	if err != nil {

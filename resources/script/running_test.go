@@ -8,7 +8,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestIsRunning: what somebody else has started is found by the status alone, and no other action is ever asked for.
+// TestIsRunning checks that isRunning finds a service that picket did not start, and runs no action other than
+// status.
 func TestIsRunning(t *testing.T) {
 	t.Parallel()
 	const text = `echo "$1" >>$D/asked
@@ -30,15 +31,15 @@ touch $D/touched
 				t.Errorf("%s: here is %v, want %v: %v", style, got, want, err)
 			}
 		}
-		if s.readFile("asked") != "status status status" || // twice where it says that it runs
+		if s.readFile("asked") != "status status status" || // The status runs twice when it reports a running service.
 			exists(filepath.Join(s.dir, "touched")) {
 			t.Errorf("%s: it was asked for %q", style, s.readFile("asked"))
 		}
 	}
 }
 
-// TestIsRunningInconclusive: a script that does the same whatever it is asked is never run, and one that says nothing is no
-// answer.
+// TestIsRunningInconclusive checks that isRunning returns an error for a harmful script, and for a status that
+// is empty or unknown.
 func TestIsRunningInconclusive(t *testing.T) {
 	t.Parallel()
 	for name, x := range map[string]struct{ style, text string }{
@@ -58,8 +59,9 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// TestIsRunningInShadowMode: only beside another cluster manager a script that remembers its starts goes by what runs. Elsewhere
-// what it has not started is no second copy.
+// TestIsRunningInShadowMode checks that PICKET_SHADOW is set only in shadow mode. A script that records its own
+// starts reports what is actually running only in that mode; otherwise, a service that it did not start is not
+// a second instance of the resource.
 func TestIsRunningInShadowMode(t *testing.T) {
 	t.Parallel()
 	for _, shadow := range []bool{false, true} {

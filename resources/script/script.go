@@ -1,5 +1,6 @@
-// Package script runs init scripts (LSB 5.0, Init Script Actions) and the resource.d scripts of Heartbeat 1.x as
-// resources. Linux only.
+// Package script runs init scripts (LSB 5.0, "Init Script Actions") and the resource.d scripts of Heartbeat 1.x
+// as picket resources. The status action of such scripts is often unreliable, so the package also inspects a
+// script's source and tracks the processes that it starts. It works on Linux only.
 package script
 
 import (
@@ -22,7 +23,8 @@ import (
 	"github.com/picket-ha/picket/resources/process"
 )
 
-// Dirs are the directories whose scripts may be run, and nothing below them. The last is for scripts of the site's own.
+// Dirs returns the directories whose scripts may be run. Subdirectories are not allowed. The last directory is
+// for the administrator's own scripts.
 func Dirs() []string {
 	return []string{"/etc/init.d", "/etc/rc.d/init.d", heartbeatDir, "/etc/picket/scripts"}
 }
@@ -30,46 +32,47 @@ func Dirs() []string {
 const heartbeatDir = "/etc/ha.d/resource.d"
 
 const (
-	// initialPollInterval is the time between the first two questions for the status after a start, and maxPollInterval between the last.
+	// The interval at which waitRunning polls doubles from initialPollInterval up to maxPollInterval.
 	initialPollInterval, maxPollInterval = 100 * time.Millisecond, time.Second
-	// minStatusTimeout is how long a status may take before a start, at least.
+	// minStatusTimeout is the lower bound of the timeout for the status action before a start.
 	minStatusTimeout = 5 * time.Second
-	// minProcessLifetime is how long the processes of a start have to live if nothing else shows that the service runs.
+	// minProcessLifetime is how long the processes of a start must stay alive if nothing else shows that the
+	// service is running.
 	minProcessLifetime = time.Second
-	// maxArgs is how many arguments a script may have, and maxArgBytes how long one may be, in bytes.
+	// maxArgs limits the number of a script's arguments, and maxArgBytes limits the length of each.
 	maxArgs, maxArgBytes = 32, 256
 )
 
-// Options say which script is run how.
+// Options configures a [Script].
 type Options struct {
 	ID   ids.Resource
 	Path string
 	// Style is state.StyleLSB or state.StyleHeartbeat.
 	Style string
-	// Args come before the action; Heartbeat's style only.
+	// Args holds the arguments that precede the action. Only the Heartbeat style accepts them.
 	Args []string
 	Node ids.Node
-	// Shadow says that the service is only watched, and that somebody else starts it.
+	// Shadow is set if picket only monitors the service and another cluster manager starts it.
 	Shadow bool
 	// Supervisor runs the script.
 	Supervisor *process.Supervisor
-	// Logger receives what was found on the way; nil discards it.
+	// Logger receives warnings and diagnostics. If it is nil, they are discarded.
 	Logger *slog.Logger
 }
 
-// Script is one script; it implements resources.Resource.
+// Script is a resource that is managed by a script. It implements [resources.Resource].
 type Script struct {
 	opt   Options
 	dirs  []string
 	log   *slog.Logger
-	epoch atomic.Uint64 // of the last start
+	epoch atomic.Uint64 // epoch of the last start
 
 	mu            sync.Mutex
-	analysisStamp fileStamp      // of the script's file, when text was read; guarded by mu
+	analysisStamp fileStamp      // version of the file that was analyzed; guarded by mu
 	analysis      scriptAnalysis // guarded by mu
 }
 
-// fileStamp tells whether a file has changed.
+// fileStamp identifies a version of a file, to detect changes.
 type fileStamp struct {
 	modTime time.Time
 	size    int64
@@ -77,9 +80,10 @@ type fileStamp struct {
 
 var _ resources.Resource = (*Script)(nil)
 
-// New checks the options; nothing is run yet.
+// New validates the options and returns a Script. It does not run the script.
 func New(opt Options) (*Script, error) { return newWithDirs(opt, Dirs()) }
 
+// newWithDirs is like New but allows the scripts in dirs instead of those in Dirs.
 func newWithDirs(opt Options, dirs []string) (*Script, error) {
 	if opt.Logger == nil {
 		opt.Logger = slog.New(slog.DiscardHandler)
@@ -93,10 +97,12 @@ func newWithDirs(opt Options, dirs []string) (*Script, error) {
 	return &Script{opt: opt, dirs: dirs, log: opt.Logger.With("resource", string(opt.ID))}, nil
 }
 
-// CheckPath returns an error that says why a script is not one that may be run, by its path alone, or nil.
+// CheckPath returns an error if path does not name a file directly in one of the directories that [Dirs]
+// returns. It does not access the file system.
 func CheckPath(path string) error { return process.CheckPath(path, Dirs()) }
 
-// StyleOf is the style of a script by its directory: Heartbeat's own scripts are where Heartbeat kept them.
+// StyleOf returns the default style of a script: the Heartbeat style for a script in Heartbeat's resource.d
+// directory, and the LSB style for any other.
 func StyleOf(path string) string {
 	if filepath.Dir(path) == heartbeatDir {
 		return state.StyleHeartbeat
@@ -104,7 +110,7 @@ func StyleOf(path string) string {
 	return state.StyleLSB
 }
 
-// CheckArgs returns an error that says what is wrong with a script's arguments, or nil.
+// CheckArgs returns an error if style is unknown or if args is not valid for that style.
 func CheckArgs(style string, args []string) error {
 	switch {
 	case style != state.StyleLSB && style != state.StyleHeartbeat:
@@ -123,23 +129,26 @@ func CheckArgs(style string, args []string) error {
 	return nil
 }
 
-// ID is the resource's name: the path, and its arguments as haresources writes them.
+// ID returns the resource ID of a script. It joins the path and the arguments with "::", as Heartbeat's
+// haresources file does.
 func ID(path string, args []string) ids.Resource {
 	return ids.Resource("script:" + strings.Join(append([]string{path}, args...), "::"))
 }
 
-// Describe names the resource: "script /etc/ha.d/resource.d/drbddisk r0".
+// Describe returns a description such as "script /etc/ha.d/resource.d/drbddisk r0".
 func (s *Script) Describe() string {
 	return strings.Join(append([]string{"script " + s.opt.Path}, s.opt.Args...), " ")
 }
 
-// Start runs the script with start, unless its status says that the service runs, and waits until it does. A service
-// that runs already is taken over; that is logged unless adopt is set. If the script ignores what it is asked, its
-// status counts for nothing: the start is run, and has to do something.
+// Start runs the script's start action and waits until the service is running. If the status action shows that
+// the service is already running, Start takes it over instead, and logs a warning unless adopt is set. If the
+// script responds the same way to every action, its status is ignored: the start action is run and must have a
+// visible effect.
 func (s *Script) Start(ctx context.Context, epoch ids.Epoch, adopt bool) error {
 	s.epoch.Store(uint64(epoch))
 	if adopt && s.opt.Supervisor.IsRunning(s.opt.ID) {
-		// Its checks go on: a script that cannot be asked just now is no reason to end it.
+		// Monitoring continues after the adoption. A script that cannot be run right now is no reason to stop a
+		// live service.
 		return s.opt.Supervisor.CheckNotStopping(s.opt.ID)
 	}
 	st, err := s.statusBeforeStart(ctx)
@@ -163,8 +172,8 @@ func (s *Script) Start(ctx context.Context, epoch ids.Epoch, adopt bool) error {
 	return s.waitRunning(ctx, inconclusive)
 }
 
-// statusBeforeStart asks for the status before a start, with a limit: a script that hangs would use up the time of the
-// start, and of every other node that tries.
+// statusBeforeStart runs the status action before a start. It has its own timeout, because a hanging script
+// would otherwise use up the start timeout here and on every other node that tries.
 func (s *Script) statusBeforeStart(ctx context.Context) (statusResult, error) {
 	statusCtx, cancel := context.WithTimeout(ctx, s.opt.Supervisor.StatusTimeout(s.opt.ID, minStatusTimeout))
 	defer cancel()
@@ -175,8 +184,9 @@ func (s *Script) statusBeforeStart(ctx context.Context) (statusResult, error) {
 	return st, err
 }
 
-// adoptIfRunning says whether the service runs already; if not, whether its status tells nothing, and what the script did for it
-// if it is a shell's.
+// adoptIfRunning takes over the service if it is already running, and reports whether it is. st is the status
+// before the start. inconclusive is set if the status carries no information; trace is then the trace of the
+// status action, if one was taken.
 func (s *Script) adoptIfRunning(ctx context.Context, st statusResult, adopt bool) (running, inconclusive bool, trace process.Trace) {
 	known := s.opt.Supervisor.IsTracked(s.opt.ID)
 	switch worth, started := s.opt.Supervisor.StatusReliability(s.opt.ID); {
@@ -204,14 +214,14 @@ func (s *Script) adoptIfRunning(ctx context.Context, st statusResult, adopt bool
 	return true, false, nil
 }
 
-// recordRunning notes that the service runs, by its own status.
+// recordRunning records that the status action has reported the service as running, and is therefore reliable.
 func (s *Script) recordRunning() {
 	s.opt.Supervisor.SetStatusReliability(s.opt.ID, process.StatusReliable)
 	s.opt.Supervisor.RecordStarted(s.opt.ID)
 }
 
-// runStartAction runs the script's start. st was its status before, and deaf what it did for that, if that is known and told
-// nothing.
+// runStartAction runs the script's start action. st is the status before the start. If statusTrace is not nil,
+// it is the trace of an inconclusive status action, and the start fails if it runs exactly the same commands.
 func (s *Script) runStartAction(ctx context.Context, st statusResult, inconclusive process.Trace) error {
 	_, statusErr := s.interpretStatus(st)
 	if err := s.opt.Supervisor.RecordStarting(s.opt.ID, statusErr); err != nil {
@@ -224,7 +234,9 @@ func (s *Script) runStartAction(ctx context.Context, st statusResult, inconclusi
 			out, startTrace, err = s.opt.Supervisor.RunTraced(ctx, j)
 			return out, err
 		}
-	} else if !st.running { // else it says so whatever becomes of this start
+	} else if !st.running {
+		// If the status already reports the service as running, it cannot show whether this start has
+		// succeeded.
 		run = func(ctx context.Context, j process.Job) (process.Outcome, error) {
 			j.Up = s.reportsRunning
 			return s.opt.Supervisor.Run(ctx, j)
@@ -244,14 +256,15 @@ func (s *Script) runStartAction(ctx context.Context, st statusResult, inconclusi
 	return nil
 }
 
-// reportsRunning reports whether the status says that the service runs.
+// reportsRunning reports whether the status action says that the service is running.
 func (s *Script) reportsRunning(ctx context.Context) bool {
 	st, err := s.runStatusAction(ctx)
 	return err == nil && st.running && !st.contradicted
 }
 
-// Stop runs the script with stop. It returns nil only when no process that the script has started is left, and its
-// status says that the service does not run, or cannot tell more than the kernel does (process.TakeDown).
+// Stop runs the script's stop action. It returns nil only if no process that the script started is left, and
+// the status action either reports the service as stopped or cannot add anything to what the kernel shows. See
+// [process.Supervisor.StopService].
 func (s *Script) Stop(ctx context.Context) error {
 	var stopSucceeded bool
 	return s.opt.Supervisor.StopService(ctx, process.Stopping{
@@ -264,7 +277,7 @@ func (s *Script) Stop(ctx context.Context) error {
 		Ask: func(ctx context.Context) (process.Answer, error) {
 			answer, err := s.probeAfterStop(ctx)
 			if stopSucceeded && errors.Is(err, errStatusInconclusive) {
-				return process.AnswerStopped, nil // the kernel is asked in any case
+				return process.AnswerStopped, nil // The supervisor still checks for remaining processes.
 			}
 			return answer, err
 		},
@@ -272,10 +285,11 @@ func (s *Script) Stop(ctx context.Context) error {
 	})
 }
 
-// runStopAction runs the script's stop. If that cannot be run, or read, the service was not told.
+// runStopAction runs the script's stop action. It returns a [process.NotRunError] if the script cannot be run
+// or parsed, or lacks its software or configuration, because the request then never reached the service.
 func (s *Script) runStopAction(ctx context.Context) error {
 	if s.unconditionalCommand() != "" {
-		return nil // it was never started, and would do the same as ever
+		return nil // The service was never started, and the script would only run its harmful command.
 	}
 	out, err := s.invoke(ctx, "stop", true, s.opt.Supervisor.Run)
 	switch {
@@ -289,7 +303,7 @@ func (s *Script) runStopAction(ctx context.Context) error {
 	return nil
 }
 
-// actionError is the sentence for an exit code that is no success (LSB 5.0, 22.2: actions but status).
+// actionError returns the error for a nonzero exit code of an action other than status (LSB 5.0, section 22.2).
 func (s *Script) actionError(action string, out process.Outcome) error {
 	meanings := map[int]string{
 		2:   " (invalid arguments)",
@@ -310,6 +324,7 @@ func (s *Script) actionError(action string, out process.Outcome) error {
 	}
 }
 
+// withColon returns s prefixed with a colon and a space, or "" if s is empty.
 func withColon(s string) string {
 	if s == "" {
 		return ""
@@ -317,6 +332,8 @@ func withColon(s string) string {
 	return ": " + s
 }
 
+// invoke runs an action of the script through run. It refuses a script whose file is not safe to run, or that
+// runs a harmful command for every action.
 func (s *Script) invoke(ctx context.Context, action string, service bool,
 	run func(context.Context, process.Job) (process.Outcome, error)) (process.Outcome, error) {
 	if err := process.CheckProgram(s.opt.Path, s.dirs); err != nil {
@@ -328,15 +345,19 @@ func (s *Script) invoke(ctx context.Context, action string, service bool,
 	return run(ctx, s.newJob(action, service))
 }
 
+// newJob returns the supervisor job for an action. If service is set, the processes that the action leaves
+// behind belong to the service.
 func (s *Script) newJob(action string, service bool) process.Job {
 	env := append(process.Environment(s.opt.Node, ids.Epoch(s.epoch.Load())),
-		// The init-functions of Debian, of Red Hat and of SUSE would hand the action over to systemd, and the service
-		// would run where nobody here sees it.
+		// Without these variables, the init-functions of Debian, Red Hat and SUSE would redirect the action to
+		// systemd, and the service would run where the supervisor cannot see it.
 		"_SYSTEMCTL_SKIP_REDIRECT=1", "SYSTEMCTL_SKIP_REDIRECT=1", "SYSTEMD_NO_WRAP=1")
 	if s.opt.Style == state.StyleHeartbeat {
 		env = append(env, HeartbeatEnv(s.opt.Node)...)
 	}
-	if s.opt.Shadow { // packaging/keepalived.sh then looks at what runs, and not at the starts that it remembers
+	// With this variable, packaging/keepalived.sh reports what is actually running instead of the starts that
+	// it has recorded.
+	if s.opt.Shadow {
 		env = append(env, "PICKET_SHADOW=1")
 	}
 	return process.Job{
@@ -350,7 +371,7 @@ func (s *Script) newJob(action string, service bool) process.Job {
 	}
 }
 
-// HeartbeatEnv is what Heartbeat 1.x and 2.x gave to its scripts.
+// HeartbeatEnv returns the environment variables that Heartbeat 1.x and 2.x passed to their scripts.
 func HeartbeatEnv(node ids.Node) []string {
 	return []string{"HA_CURHOST=" + strings.ToLower(string(node)), "HA_DIR=/etc/ha.d", "HA_FUNCS=/etc/ha.d/shellfuncs", "HA_RESOURCEDIR=" + heartbeatDir,
 		"HA_RCDIR=/etc/ha.d/rc.d", "HA_LOGFACILITY=none", "HA_LOGD=no", "HA_debug=0", "OCF_ROOT=/usr/lib/ocf"}

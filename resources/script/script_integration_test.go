@@ -17,7 +17,7 @@ import (
 	"github.com/picket-ha/picket/resources/internal/proctest"
 )
 
-// isProcessAlive reports whether the process whose pid is in a file runs.
+// isProcessAlive reports whether the process whose PID is in the named file exists and is not a zombie.
 func (s *fixture) isProcessAlive(name string) bool {
 	pid, err := strconv.Atoi(s.readFile(name))
 	if err != nil {
@@ -27,7 +27,7 @@ func (s *fixture) isProcessAlive(name string) bool {
 	return err == nil && !strings.Contains(string(b), ") Z ")
 }
 
-// killProcess ends the process whose pid is in a file.
+// killProcess kills the process whose PID is in the named file.
 func (s *fixture) killProcess(name string) {
 	s.t.Helper()
 	pid, err := strconv.Atoi(s.readFile(name))
@@ -39,6 +39,7 @@ func (s *fixture) killProcess(name string) {
 	}
 }
 
+// TestLSB checks the start, monitoring, adoption and stop of a conforming init script.
 func TestLSB(t *testing.T) {
 	t.Parallel()
 	proctest.Need(t, "setsid")
@@ -50,7 +51,7 @@ func TestLSB(t *testing.T) {
 		t.Errorf("environment %q, calls %q", s.readFile("env"), s.readFile("calls"))
 	}
 	checkError(t, "monitor", sc.Monitor(wait.Context(s.t, time.Minute)), "")
-	// Another life of the daemon takes it as it is.
+	// A restarted daemon adopts the service without starting it again.
 	before := s.readFile("pid")
 	checkError(t, "adoption", sc.Start(wait.Context(s.t, time.Minute), 43, true), "")
 	if s.readFile("pid") != before || s.log.Len() > 0 {
@@ -65,7 +66,7 @@ func TestLSB(t *testing.T) {
 	checkError(t, "second stop", sc.Stop(wait.Context(s.t, time.Minute)), "")
 }
 
-// A stop that succeeds and leaves a process: the process is ended, or the stop has failed.
+// TestStopKillsLeftoverProcesses checks that Stop kills a process that a successful stop action leaves behind.
 func TestStopKillsLeftoverProcesses(t *testing.T) {
 	t.Parallel()
 	proctest.Need(t, "setsid")
@@ -78,7 +79,8 @@ func TestStopKillsLeftoverProcesses(t *testing.T) {
 	}
 }
 
-// A stop that fails, that hangs, that says nothing true: its processes are ended, and it is asked once more.
+// TestStopEscalation checks that Stop kills the service's processes and repeats the stop action if that action
+// fails, hangs or has no effect.
 func TestStopEscalation(t *testing.T) {
 	t.Parallel()
 	proctest.Need(t, "setsid")
@@ -104,7 +106,8 @@ func TestStopEscalation(t *testing.T) {
 	}
 }
 
-// A start that fails says what the script said; one whose service never comes up is no success.
+// TestStartFails checks that the error of a failed start includes the script's output, and that Start fails if
+// the service never comes up.
 func TestStartFails(t *testing.T) {
 	t.Parallel()
 	s := newFixture(t)
@@ -117,7 +120,8 @@ func TestStartFails(t *testing.T) {
 	checkError(t, "start", sc.Start(wait.Context(s.t, 2*time.Second), 1, false), "status timed out")
 }
 
-// A daemon that restarts takes over a service whose script is broken just then. One that has died is not.
+// TestAdoptionWithBrokenScript checks that a restarted daemon adopts a live service even if its script is
+// broken at that moment, but does not adopt a service that is gone.
 func TestAdoptionWithBrokenScript(t *testing.T) {
 	t.Parallel()
 	proctest.Need(t, "setsid")
@@ -128,7 +132,8 @@ func TestAdoptionWithBrokenScript(t *testing.T) {
 	checkError(t, "adoption of nothing", s.installScript(state.StyleLSB, "case $1 ni").Start(wait.Context(s.t, time.Minute), 1, true), "Syntax error")
 }
 
-// A service whose stop outlives a daemon is not taken for one that runs.
+// TestNoAdoptionDuringStop checks that a service is not adopted while an earlier stop, such as one that
+// outlived the daemon, is still in progress.
 func TestNoAdoptionDuringStop(t *testing.T) {
 	t.Parallel()
 	proctest.Need(t, "setsid")
@@ -144,7 +149,8 @@ func TestNoAdoptionDuringStop(t *testing.T) {
 	checkError(t, "stop", <-stopped, "")
 }
 
-// A full /run is no reason to kill a service: its own stop is run, although that cannot be written down.
+// TestStopWithoutStateDirectory checks that the stop action runs even if the supervisor cannot record it. A
+// full /run is no reason to kill a service.
 func TestStopWithoutStateDirectory(t *testing.T) {
 	t.Parallel()
 	proctest.Need(t, "setsid")

@@ -30,14 +30,14 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// fixture is a directory of scripts and what they leave.
+// fixture provides a supervisor and a directory for a test's scripts and the files that they write.
 type fixture struct {
 	t             *testing.T
 	dir           string
 	supervisor    *process.Supervisor
-	opt           process.Options  // of the host
-	log           *strings.Builder // of scripts
-	supervisorLog *strings.Builder // of the host
+	opt           process.Options  // for the supervisor
+	log           *strings.Builder // log of the scripts
+	supervisorLog *strings.Builder // for the supervisor
 	grace         *proctest.Grace
 }
 
@@ -59,11 +59,13 @@ func newFixture(t *testing.T) *fixture {
 	return &fixture{t, t.TempDir(), h, opt, log, supervisorLog, grace}
 }
 
-// installScript installs a script; $D is the stage's directory in it.
+// installScript installs a script with the given text and returns its resource. In the script, $D is the
+// fixture's directory.
 func (s *fixture) installScript(style, text string, args ...string) *Script {
 	s.t.Helper()
 	path := filepath.Join(s.dir, "foo")
-	// No other test runs the same program with the same arguments: such a one could be the service, started anew.
+	// Make the command lines unique, because the supervisor could mistake another test's process with the same
+	// arguments for a restarted service.
 	own := crc32.ChecksumIEEE([]byte(s.dir))
 	text = strings.ReplaceAll(text, "sleep 1000", fmt.Sprintf("sleep 1000.%d", own))
 	text = strings.ReplaceAll(text, "do sleep 0.05; done'", fmt.Sprintf("do sleep 0.05; done; : %d'", own))
@@ -82,7 +84,7 @@ func (s *fixture) readFile(name string) string {
 	return strings.Join(strings.Fields(string(b)), " ")
 }
 
-// checkError demands an error that holds a text, or none where that is empty.
+// checkError checks that err contains text, or that err is nil if text is empty.
 func checkError(t *testing.T, command string, err error, text string) {
 	t.Helper()
 	if text == "" && err != nil || text != "" && (err == nil || !strings.Contains(err.Error(), text)) {
@@ -90,7 +92,7 @@ func checkError(t *testing.T, command string, err error, text string) {
 	}
 }
 
-// lsbScript is an init script that does what LSB asks for, around a daemon that is deaf to SIGTERM.
+// lsbScript is an init script that conforms to the LSB. Its service ignores SIGTERM.
 const lsbScript = `alive() { [ -e $D/pid ] && kill -0 $(cat $D/pid) 2>/dev/null; }
 echo "$*" >>$D/calls
 case "$1" in
@@ -99,7 +101,8 @@ stop) alive && kill -9 $(cat $D/pid); rm -f $D/pid ;;
 status) alive && exit 0; [ -e $D/pid ] && exit 1; echo "foo is stopped"; exit 3 ;;
 esac`
 
-// Heartbeat's scripts get their arguments first, and what they print decides, whatever their exit code.
+// TestHeartbeat checks that a Heartbeat script gets its arguments before the action, and that its output
+// decides the status regardless of the exit code.
 func TestHeartbeat(t *testing.T) {
 	t.Parallel()
 	s := newFixture(t)
@@ -123,7 +126,8 @@ esac`, "r0", "a b")
 	}
 }
 
-// The words of a status, as the patterns of we_own_resource in Heartbeat's ResourceManager take them.
+// TestParseHeartbeatStatus checks that status output is interpreted as by the patterns of we_own_resource in
+// Heartbeat's ResourceManager.
 func TestParseHeartbeatStatus(t *testing.T) {
 	for _, c := range []struct {
 		out, err string
@@ -155,7 +159,8 @@ func TestParseHeartbeatStatus(t *testing.T) {
 	}
 }
 
-// Nothing outside the allowed directories is run, whoever put the path there and wherever a link leads.
+// TestAllowedDirectories checks that no script outside the allowed directories is run, even through a symbolic
+// link, and that a group-writable script is refused.
 func TestAllowedDirectories(t *testing.T) {
 	t.Parallel()
 	for _, p := range []string{"/tmp/foo", "/etc/init.d/../passwd", "/etc/init.d/a/b", "etc/init.d/foo", "/usr/bin/env", "/etc/init.d/foo bar"} {
@@ -179,7 +184,7 @@ func TestAllowedDirectories(t *testing.T) {
 	if _, err := os.Stat(filepath.Join(s.dir, "evil")); err == nil {
 		t.Error("it was run all the same")
 	}
-	// Not installed: nothing runs, and a stop may say so.
+	// If the script is not installed, nothing is running, so the stop succeeds.
 	if err := os.Remove(sc.opt.Path); err != nil {
 		t.Fatal(err)
 	}

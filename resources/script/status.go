@@ -10,24 +10,28 @@ import (
 	"github.com/picket-ha/picket/resources/process"
 )
 
-// statusResult is what a script says of its service.
+// statusResult is the parsed result of a script's status action.
 type statusResult struct {
+	// running is set if the script reports the service as running, and known is set if it gives a definite
+	// answer either way.
 	running, known bool
-	// unavailable says that the script lacks what it would need to tell anything. denied says that its exit code means that
-	// the service runs, and its words that it does not.
+	// unavailable is set if the script lacks what it needs to give any answer. contradicted is set if the exit
+	// code says that the service is running but the output says that it is not.
 	unavailable, contradicted bool
-	silent                    bool   // it printed nothing, where its words are what counts
-	ambiguousFailure          bool   // it denies that the service runs by an exit code that any failure has, too
-	description               string // for people
-	code                      int    // the exit code, and the last words
-	message                   string
-	out                       process.Outcome
+	silent                    bool   // a Heartbeat script printed nothing, although its output decides
+	ambiguousFailure          bool   // "not running", with an exit code that any error could also produce
+	description               string // summary for messages
+	code                      int    // exit code
+	// message is the most relevant line of the output.
+	message string
+	out     process.Outcome
 }
 
-// isUnavailableCode reports whether an exit code of LSB says that a script cannot do anything on this node: 5 not installed, 6 not
-// configured.
+// isUnavailableCode reports whether an LSB exit code means that the script cannot operate on this node: 5 is
+// "not installed" and 6 is "not configured".
 func isUnavailableCode(code int) bool { return code == 5 || code == 6 }
 
+// runStatusAction runs the script's status action and parses the result according to the script's style.
 func (s *Script) runStatusAction(ctx context.Context) (statusResult, error) {
 	out, err := s.invoke(ctx, "status", false, s.opt.Supervisor.Run)
 	if err != nil {
@@ -39,7 +43,8 @@ func (s *Script) runStatusAction(ctx context.Context) (statusResult, error) {
 	return parseLSBStatus(out), nil
 }
 
-// confirmedStatus asks twice if the status denies a service that the kernel shows to run.
+// confirmedStatus runs the status action. It runs the action a second time if a reliable status reports the
+// service as stopped although its main processes are alive.
 func (s *Script) confirmedStatus(ctx context.Context) (statusResult, error) {
 	st, err := s.runStatusAction(ctx)
 	worth, _ := s.opt.Supervisor.StatusReliability(s.opt.ID)
@@ -50,14 +55,14 @@ func (s *Script) confirmedStatus(ctx context.Context) (statusResult, error) {
 	return s.runStatusAction(ctx)
 }
 
-// notRunningPattern is how scripts deny it.
+// notRunningPattern matches lower-case phrases such as "not running" and "not currently running".
 var notRunningPattern = regexp.MustCompile(`\bnot\s+(\w+\s+)?running\b`)
 
-// stoppedPattern is how they say it of a service that does not run.
+// stoppedPattern matches the phrases with which scripts report a stopped service.
 var stoppedPattern = regexp.MustCompile(`(?i)\bstopped\b|\bnot\s+(\w+\s+)?running\b`)
 
-// parseLSBStatus judges a status by the exit codes of LSB 5.0, 22.2. Scripts that check their program first end with 5 or 6
-// here, too.
+// parseLSBStatus interprets a status action by the exit codes of LSB 5.0, section 22.2. It also recognizes 5
+// and 6, which scripts that first check for their program return for status too.
 func parseLSBStatus(out process.Outcome) statusResult {
 	meanings := map[int]string{
 		0:   "running",
@@ -78,7 +83,7 @@ func parseLSBStatus(out process.Outcome) statusResult {
 		known:       out.Code >= 0 && out.Code <= 3,
 		unavailable: isUnavailableCode(out.Code) || out.IsInterpreterFailure(),
 	}
-	if out.IsInterpreterFailure() && out.Code <= 2 { // the shell's word, and not the script's
+	if out.IsInterpreterFailure() && out.Code <= 2 { // The exit code comes from the shell, not from the script.
 		st.known = false
 		meanings[out.Code] = "the script cannot be read"
 	}
@@ -94,9 +99,10 @@ func parseLSBStatus(out process.Outcome) statusResult {
 	return st
 }
 
-// parseHeartbeatStatus judges a status as Heartbeat's ResourceManager did: by what is printed, whatever the exit code.
+// parseHeartbeatStatus interprets a status action as Heartbeat's ResourceManager did: the standard output
+// decides, regardless of the exit code.
 func parseHeartbeatStatus(out process.Outcome) statusResult {
-	if out.IsInterpreterFailure() { // the shell's words, not the script's
+	if out.IsInterpreterFailure() { // The output comes from the shell, not from the script.
 		st := parseLSBStatus(out)
 		st.running = false
 		return st
@@ -116,16 +122,17 @@ func parseHeartbeatStatus(out process.Outcome) statusResult {
 	return st
 }
 
-// heartbeatNotRunningPattern is the first pattern of we_own_resource in Heartbeat's ResourceManager, *[Nn][Oo][Tt]\ *[Rr]unning*, in any
-// case and with any blanks; it goes over lines, as there.
+// heartbeatNotRunningPattern corresponds to the first pattern of we_own_resource in Heartbeat's
+// ResourceManager, *[Nn][Oo][Tt]\ *[Rr]unning*, but ignores case and accepts any white space. Like the
+// original, it matches across lines.
 var heartbeatNotRunningPattern = regexp.MustCompile(`(?is)not\s.*running`)
 
-// uncertainPattern matches words that say neither: "cannot determine status, may be running" (drbddisk). Heartbeat took that for
-// stopped.
+// uncertainPattern matches output that gives no definite answer, such as drbddisk's "cannot determine status,
+// may be running". Heartbeat treated that as stopped.
 var uncertainPattern = regexp.MustCompile(`(?i)(cannot|may)\s.*running`)
 
-// outputReportsRunning reports whether the standard output of a status says that the service runs: the second pattern there,
-// *[Rr]unning*|*OK*.
+// outputReportsRunning reports whether the standard output of a status action says that the service is running.
+// It corresponds to the second pattern of we_own_resource, *[Rr]unning*|*OK*.
 func outputReportsRunning(out string) bool {
 	return !heartbeatNotRunningPattern.MatchString(out) &&
 		(strings.Contains(strings.ToLower(out), "running") || strings.Contains(out, "OK"))

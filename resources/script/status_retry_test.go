@@ -14,12 +14,13 @@ import (
 	"github.com/picket-ha/picket/resources/internal/proctest"
 )
 
-// flakyStatusScript is a script whose status misses its service as often as a file says.
+// flakyStatusScript is a script whose status action falsely reports "not running" as many times as the file
+// $D/misses says.
 var flakyStatusScript = strings.Replace(daemonScript, "status) ",
 	"status) n=$(cat $D/misses 2>/dev/null || echo 0); [ $n -gt 0 ] && { echo $((n - 1)) >$D/misses; exit 3; }; ", 1)
 
-// TestMonitorRetriesAfterOneMiss: one word against a service whose processes all live is no failure, and one that stays is. Where the
-// processes are gone nothing is asked again.
+// TestMonitorRetriesAfterOneMiss checks that a single negative status is not a failure while all processes of
+// the service are alive, but a repeated one is. If the processes are gone, the status is not checked again.
 func TestMonitorRetriesAfterOneMiss(t *testing.T) {
 	t.Parallel()
 	proctest.Need(t, "setsid")

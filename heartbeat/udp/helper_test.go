@@ -22,8 +22,8 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// boottime stands in for CLOCK_BOOTTIME. It is derived from time.Now so that it follows the clock of a synctest bubble,
-// which starts in the year 2000.
+// boottime substitutes for CLOCK_BOOTTIME. It is derived from time.Now so that it follows the clock of a
+// synctest bubble, which starts in the year 2000.
 func boottime() time.Duration {
 	if now := time.Now(); now.Before(started) {
 		return now.Sub(time.Date(1999, 12, 31, 0, 0, 0, 0, time.UTC))
@@ -33,12 +33,12 @@ func boottime() time.Duration {
 
 var started = time.Now()
 
-// waitTimeout bounds what is to happen; no bound of the product.
+// waitTimeout limits how long a test waits for a condition. It is not a timing guarantee of the product.
 const waitTimeout = 10 * time.Second
 
 func testKey() wire.Key { return wire.Key{ID: 1, Secret: [wire.KeySize]byte{1, 2, 3}} }
 
-// testHost is one node under test: a Service and the detector that hears it.
+// testHost is a node under test: a Service and the Detector to which it delivers.
 type testHost struct {
 	*Service
 	log        *testlog.Log
@@ -46,10 +46,10 @@ type testHost struct {
 	det        *heartbeat.Detector
 	accepted   []heartbeat.Beat
 	stalls     []time.Duration
-	offPath    []heartbeat.Beat // off every path
-	rolledBack []heartbeat.Beat // of a machine that was set back
+	offPath    []heartbeat.Beat // heartbeats passed to OnOffPath
+	rolledBack []heartbeat.Beat // heartbeats passed to OnSetBack
 	stop       func()
-	// Its word; no term: none.
+	// term and leads are the Raft status that the host sends. It sends none while term is 0.
 	term  atomic.Uint64
 	leads atomic.Bool
 }
@@ -61,7 +61,7 @@ type hostConfig struct {
 	session       uint64
 	start         uint64
 	interval      time.Duration
-	clockRollback time.Duration // by how much its clock is behind
+	clockRollback time.Duration // how far the host's clock is behind
 	system        system
 	source        func()
 }
@@ -149,13 +149,14 @@ func startHost(t *testing.T, c hostConfig) *testHost {
 	return h
 }
 
-// peer reads the detector; state returns one link's state, "" if there is no such path.
+// peer returns the detector's view of a peer.
 func (h *testHost) peer(name ids.Node) heartbeat.PeerView {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.det.Peer(boottime(), name)
 }
 
+// linkState returns the state of one link, or "" if there is no such path.
 func (h *testHost) linkState(name ids.Node, iface string) heartbeat.LinkState {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -179,13 +180,14 @@ func loopbackLink(addr string) Link { return Link{Interface: "lo", Addr: netip.M
 // testPort is the port of hosts on a memSystem.
 const testPort = 6940
 
-// startPair starts two nodes that know each other on a new memSystem. It must be called in a synctest bubble.
+// startPair starts two nodes that are peers of each other on a new memSystem. It must be called in a synctest
+// bubble.
 func startPair(t *testing.T, subnet string, interval time.Duration) (a, b *testHost) {
 	t.Helper()
 	return startPairOn(t, &memSystem{}, testPort, subnet, interval)
 }
 
-// startPairOn starts two nodes that know each other on the loopback interface of a system.
+// startPairOn starts two nodes that are peers of each other on the loopback interface of sys.
 func startPairOn(t *testing.T, sys system, port uint16, subnet string, interval time.Duration) (a, b *testHost) {
 	t.Helper()
 	la, lb := loopbackLink("127."+subnet+".1"), loopbackLink("127."+subnet+".2")
@@ -199,10 +201,10 @@ func startPairOn(t *testing.T, sys system, port uint16, subnet string, interval 
 	return a, b
 }
 
-// memSystem is an in-memory loopback interface. A goroutine that reads a real socket would stop the clock of a synctest
-// bubble.
+// memSystem is an in-memory loopback interface. A goroutine that reads a real socket would stop the clock of a
+// synctest bubble.
 type memSystem struct {
-	sockets sync.Map // netip.AddrPort to *memSocket
+	sockets sync.Map // maps netip.AddrPort to *memSocket
 }
 
 type memSocket struct {

@@ -18,47 +18,47 @@ import (
 	"github.com/picket-ha/picket/heartbeat/wire"
 )
 
-// Pauses before a socket is opened again. Refresh cuts them short.
+// Bounds of the delay before a socket is reopened. Refresh ends the delay early.
 const (
 	minBackoff = 50 * time.Millisecond
 	maxBackoff = time.Second
-	// dropLogInterval spaces the log lines about dropped packets of one cause.
+	// dropLogInterval is the minimum time between two log lines about packets dropped for the same cause.
 	dropLogInterval = 30 * time.Second
 )
 
-// link is one local link: configuration, and the socket while there is one.
+// link is the configuration and state of one local link, including its socket while that is open.
 type link struct {
 	Link
 	refresh          chan struct{}
 	sent, sendErrors atomic.Uint64
 
-	// Guarded by Service.mu.
+	// The following fields are guarded by Service.mu.
 	sock    socket
-	subnet  netip.Prefix // last known; kept while the interface is away
+	subnet  netip.Prefix // last known subnet; kept while the interface is absent
 	problem string
 }
 
-// socket is an open socket of one link.
+// socket is the open socket of one link.
 type socket interface {
-	// Read blocks for one packet. n is the packet's true length even if buf was too short, from its sender's
-	// address, which anybody can forge.
+	// Read blocks until a packet arrives. n is the packet's full length, even if buf is too short for it. from
+	// is the source address, which is not authenticated.
 	Read(buf []byte) (n int, from netip.Addr, err error)
-	// Send hands over one packet without ever blocking.
+	// Send passes a packet to the kernel. It never blocks.
 	Send(packet []byte, to netip.AddrPort) error
 	Close() error
 }
 
-// system is the interface to the operating system.
+// system abstracts the operating system, so that tests can replace it.
 type system interface {
-	// Open opens the socket of a link and returns the connected subnet of its address. It
-	// fails unless the interface exists, is up and holds exactly that address.
+	// Open opens the socket of a link and returns the connected subnet of the link's address. It fails unless
+	// the interface exists, is up and has exactly that address.
 	Open(ctx context.Context, l Link, port uint16) (socket, netip.Prefix, error)
-	// Holds returns nil while the interface exists, is up and holds the link's address, or says
-	// what is missing.
+	// Holds checks that the interface exists, is up and has the link's address. Otherwise it returns an error
+	// that describes the problem.
 	Holds(l Link) error
 }
 
-// serveLink keeps one link's socket open and reads from it until ctx ends.
+// serveLink reads from the link's socket until ctx is done, and reopens the socket whenever it fails.
 func (s *Service) serveLink(ctx context.Context, l *link) {
 	backoff := minBackoff
 	for ctx.Err() == nil {
@@ -76,7 +76,8 @@ func (s *Service) serveLink(ctx context.Context, l *link) {
 		err = s.readLoop(ctx, l, sock)
 		s.markClosed(l, err)
 		_ = sock.Close()
-		// A socket that opens but cannot send must not be opened twenty times a second.
+		// Keep backing off if the socket failed soon after it was opened. Otherwise, a socket that opens but
+		// cannot send would be reopened twenty times a second.
 		if backoff = min(2*backoff, maxBackoff); s.opts.Clock()-opened > maxBackoff {
 			backoff = minBackoff
 		}
@@ -86,7 +87,7 @@ func (s *Service) serveLink(ctx context.Context, l *link) {
 	}
 }
 
-// sleep waits for d or a wake-up; false means that ctx ended.
+// sleep waits until d has elapsed or wakeup is signaled. It returns false if ctx is done.
 func sleep(ctx context.Context, wakeup <-chan struct{}, d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()
@@ -99,6 +100,7 @@ func sleep(ctx context.Context, wakeup <-chan struct{}, d time.Duration) bool {
 	return ctx.Err() == nil
 }
 
+// markOpen records the link's new socket and subnet.
 func (s *Service) markOpen(l *link, sock socket, subnet netip.Prefix) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -107,17 +109,19 @@ func (s *Service) markOpen(l *link, sock socket, subnet netip.Prefix) {
 		l.subnet = subnet
 		s.updatePathsLocked()
 	}
-	s.Kick() // the peers learn at once that the link is back
+	s.Kick() // let the peers know immediately that the link is back
 	s.log.Info("opened a heartbeat link", "interface", l.Interface, "address", l.Addr, "subnet", subnet)
 }
 
-// markClosed notes why a link has no socket. The reason is logged when it changes, not at every try.
+// markClosed records that the link has no socket, and why. It logs the error only if it differs from the
+// previous one, so that retries do not flood the log.
 func (s *Service) markClosed(l *link, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	l.sock = nil
 	if err == nil || errors.Is(err, net.ErrClosed) {
-		// The daemon is stopping, or it closed the socket in order to open it again, which reports any real problem.
+		// Either the daemon is stopping, or it closed the socket in order to reopen it. Reopening reports any
+		// real problem.
 		l.problem = "closed"
 		return
 	}
@@ -130,7 +134,7 @@ func (s *Service) markClosed(l *link, err error) {
 		"code", reason.LinkUnusable, "interface", l.Interface, "address", l.Addr, "reason", text)
 }
 
-// updatePathsLocked recomputes the paths and tells if they changed. s.mu is held.
+// updatePathsLocked recomputes the paths and calls OnPaths if they have changed. The caller must hold s.mu.
 func (s *Service) updatePathsLocked() {
 	paths := Pair(s.localSubnetsLocked(), s.peers)
 	if slices.Equal(paths, s.paths) {
@@ -150,7 +154,8 @@ func (s *Service) localSubnetsLocked() []LocalSubnet {
 	return out
 }
 
-// readLoop takes packets until the socket fails or is closed, which ctx and the sending loop do.
+// readLoop handles packets until the socket fails or is closed. The socket is closed when ctx is done, or when
+// the send loop or closeOnAddrLoss finds it unusable.
 func (s *Service) readLoop(ctx context.Context, l *link, sock socket) error {
 	stop := context.AfterFunc(ctx, func() { _ = sock.Close() })
 	defer stop()
@@ -165,7 +170,7 @@ func (s *Service) readLoop(ctx context.Context, l *link, sock socket) error {
 		now := s.opts.Clock()
 		switch {
 		case errors.Is(err, syscall.ECONNREFUSED):
-			continue // an ICMP answer to an earlier packet: the peer's daemon is away
+			continue // ICMP error for an earlier packet: the peer's daemon is down
 		case err != nil:
 			return err
 		case n > len(buf):
@@ -176,9 +181,9 @@ func (s *Service) readLoop(ctx context.Context, l *link, sock socket) error {
 	}
 }
 
-// closeOnAddrLoss closes the socket when a change of its interface took the link's address away. With IPv4 the kernel reports
-// that at the next send; a bound IPv6 socket goes on sending from an address that is gone as long as there is a route,
-// and nothing can be answered.
+// closeOnAddrLoss checks the link after every Refresh, and closes the socket if the interface no longer has the
+// link's address. With IPv4, the next send would fail anyway. A bound IPv6 socket, however, keeps sending from
+// a removed address for as long as there is a route, and receives no replies.
 func (s *Service) closeOnAddrLoss(l *link, sock socket, done <-chan struct{}) {
 	for {
 		select {
@@ -187,13 +192,14 @@ func (s *Service) closeOnAddrLoss(l *link, sock socket, done <-chan struct{}) {
 		case <-l.refresh:
 		}
 		if err := s.opts.system.Holds(l.Link); err != nil {
-			_ = sock.Close() // the reader returns, and serve says why when it tries to open anew
+			_ = sock.Close() // readLoop returns, and serveLink logs why reopening fails
 			return
 		}
 	}
 }
 
-// handlePacket judges one packet.
+// handlePacket authenticates and validates a packet, delivers it if it is fresh, and queues a reply if one is
+// needed.
 func (s *Service) handlePacket(now time.Duration, l *link, from netip.Addr, packet []byte) {
 	s.mu.Lock()
 	codec := s.codec
@@ -227,13 +233,15 @@ func (s *Service) handlePacket(now time.Duration, l *link, from netip.Addr, pack
 	case heartbeat.Accepted:
 		s.counters.Accept()
 		s.opts.Deliver(now, l.Interface, beat)
-		if beat.Leads && !beat.Ask { // that one has an answer, and does not come at its time
+		// A heartbeat that requests a reply gets one below. It is outside the leader's regular schedule, so it
+		// must not set the pace.
+		if beat.Leads && !beat.Ask {
 			select {
 			case s.leaderBeats <- beat.From:
 			default:
 			}
 		}
-	case heartbeat.Unverified: // its sender is answered, so that the next one proves something
+	case heartbeat.Unverified: // the reply lets the sender echo our session next time
 		s.recordDropLocked(now, l.Interface, beat.From, wire.Unverified)
 	case heartbeat.Replayed, heartbeat.RolledBack:
 		s.recordDropLocked(now, l.Interface, beat.From, wire.Replayed)
@@ -246,22 +254,24 @@ func (s *Service) handlePacket(now time.Duration, l *link, from netip.Addr, pack
 	if reply || (verdict == heartbeat.Accepted && beat.Ask) {
 		select {
 		case s.replies <- replyRequest{peer: beat.From, session: beat.Session}:
-		default: // the regular beats will echo it
+		default: // the regular heartbeats will echo the session instead
 		}
 	}
 }
 
-// handleOffPathLocked tells of a peer that sends where no path to it is known, as when this end has a wrong netmask. s.hear is
-// held.
+// handleOffPathLocked handles a heartbeat from a peer to which no path is known on this link, as happens when
+// the local netmask is wrong. It counts the packet as dropped, and passes it to OnOffPath if the filter accepts
+// it or merely cannot verify it. The caller must hold s.receiveMu.
 func (s *Service) handleOffPathLocked(now time.Duration, l *link, b heartbeat.Beat) {
 	s.recordDropLocked(now, l.Interface, b.From, wire.Unknown)
-	v, _ := s.filter.Check(now, l.Interface, b) // no answer would reach it
+	v, _ := s.filter.Check(now, l.Interface, b) // a reply could not reach the peer
 	if (v == heartbeat.Accepted || v == heartbeat.Unverified) && s.opts.OnOffPath != nil {
 		s.opts.OnOffPath(b)
 	}
 }
 
-// checkSenderLink says whether the peer has a NIC of that name on the link, or why the packet is dropped.
+// checkSenderLink checks that peer has a NIC named iface in the subnet of l. It returns "" if so,
+// wire.Misdirected if the peer has only other NICs in that subnet, and wire.Unknown if it has none.
 func (s *Service) checkSenderLink(l *link, peer ids.Node, iface string) wire.Cause {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -289,7 +299,8 @@ func (s *Service) recordDrop(now time.Duration, iface string, from ids.Node, cau
 	s.recordDropLocked(now, iface, from, cause)
 }
 
-// recordDropLocked counts a dropped packet, and says so now and then. s.hear is held.
+// recordDropLocked counts a dropped packet, and logs it at most once per dropLogInterval for each cause. The
+// caller must hold s.receiveMu.
 func (s *Service) recordDropLocked(now time.Duration, iface string, from ids.Node, cause wire.Cause) {
 	n := s.counters.Drop(cause)
 	last, logged := s.dropLoggedAt[cause]
@@ -297,7 +308,7 @@ func (s *Service) recordDropLocked(now time.Duration, iface string, from ids.Nod
 		return
 	}
 	s.dropLoggedAt[cause] = now
-	// Both happen whenever a process starts or two links differ in speed: no cause for alarm.
+	// Unverified and replayed packets are normal when a process starts or when two links differ in speed.
 	level := slog.LevelWarn
 	if cause == wire.Unverified || cause == wire.Replayed {
 		level = slog.LevelDebug

@@ -17,7 +17,8 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// namespaceSystem opens sockets in a namespace; the poller does not mind which one they belong to.
+// namespaceSystem opens sockets in another network namespace. Once a socket is open, it can be used from any
+// namespace.
 type namespaceSystem struct{ ns *testns.NS }
 
 func (i namespaceSystem) Open(ctx context.Context, l Link, port uint16) (s socket, p netip.Prefix, err error) {
@@ -32,8 +33,8 @@ func (i namespaceSystem) Holds(l Link) error {
 	return i.ns.Do(func() error { return linuxSystem{}.Holds(l) })
 }
 
-// addrFamily writes the addresses of these tests in one IP version: host 2 on cable 1 is 10.1.0.2/24 in
-// the one and fd00:1::2/64 in the other.
+// addrFamily generates test addresses. For example, host 2 on cable 1 is 10.1.0.2/24 in IPv4 and fd00:1::2/64
+// in IPv6.
 type addrFamily struct {
 	name string
 	cidr func(cable, host int) string
@@ -54,13 +55,14 @@ func (f addrFamily) link(name string, cable, host int) Link {
 	return Link{name, netip.MustParsePrefix(f.cidr(cable, host)).Addr()}
 }
 
-// startNamespacePair joins two namespaces by two cables; the NICs have other names on each side.
+// startNamespacePair starts two hosts in namespaces that are connected by two links. The NICs have different
+// names on the two sides.
 func startNamespacePair(t *testing.T, f addrFamily) (na, nb *testns.NS, a, b *testHost) {
 	t.Helper()
 	na, nb = testns.New(t), testns.New(t)
 	if !tier.Slow {
-		// Duplicate address detection delays each new IPv6 address by up to 2 s. TestSubnetAppears keeps it. If /proc/sys
-		// is read-only, the test is merely slower.
+		// Duplicate address detection delays each new IPv6 address by up to 2 s, so disable it.
+		// TestSubnetAppears leaves it enabled. If /proc/sys is read-only, the test is merely slower.
 		for _, ns := range []*testns.NS{na, nb} {
 			_ = ns.Do(func() error { return os.WriteFile("/proc/sys/net/ipv6/conf/default/accept_dad", []byte("0"), 0o644) })
 		}
@@ -83,7 +85,8 @@ func connectFirstLink(t *testing.T, f addrFamily, na, nb *testns.NS) {
 	testns.Veth(t, na, "eth0", f.cidr(1, 1), nb, "ens0", f.cidr(1, 2))
 }
 
-// TestLinkFailureAndRecovery takes one link away in every way there is; the other one never notices.
+// TestLinkFailureAndRecovery checks that a link dies and recovers after each kind of failure, and that the
+// other link is unaffected.
 func TestLinkFailureAndRecovery(t *testing.T) {
 	t.Parallel()
 	for _, f := range families {
@@ -97,7 +100,8 @@ func TestLinkFailureAndRecovery(t *testing.T) {
 func testLinkFailures(t *testing.T, f addrFamily) {
 	na, nb, a, b := startNamespacePair(t, f)
 	mine, theirs := f.cidr(1, 1), f.cidr(1, 2)
-	// The kernel takes IPv6 addresses away with the interface's up flag (keep_addr_on_down).
+	// The kernel removes IPv6 addresses when an interface goes down (keep_addr_on_down), so they must be added
+	// again.
 	up := func(n *testns.NS, nic, cidr string) {
 		n.Up(t, nic)
 		if strings.Contains(cidr, ":") {
@@ -108,7 +112,7 @@ func testLinkFailures(t *testing.T, f addrFamily) {
 		name       string
 		cut        func()
 		mend       func()
-		wantReason string // of a's eth0; "" if a cannot know
+		wantReason string // expected problem of a's eth0; empty if a cannot detect the cause
 	}{
 		{"own NIC down", func() { na.Down(t, "eth0") }, func() { up(na, "eth0", mine) }, "is down"},
 		{"address away", func() { na.AddrDel(t, "eth0", mine) }, func() { na.AddrAdd(t, "eth0", mine) }, "does not have the address"},
@@ -119,7 +123,7 @@ func testLinkFailures(t *testing.T, f addrFamily) {
 			func() { na.AddrDel(t, "eth0", f.cidr(1, 99)); na.AddrAdd(t, "eth0", mine) }, "does not have the address"},
 	} {
 		tc.cut()
-		a.Refresh("eth0") // linkmon calls this for every change of the interface
+		a.Refresh("eth0") // as linkmon triggers for every change of the interface
 		b.Refresh("ens0")
 		wait.Until(t, waitTimeout, tc.name+": the link dies on both sides", func() bool {
 			return a.linkState("b", "eth0") == heartbeat.LinkDead && b.linkState("a", "ens0") == heartbeat.LinkDead
@@ -130,9 +134,9 @@ func testLinkFailures(t *testing.T, f addrFamily) {
 			})
 		}
 		if pa, pb := a.peer("b"), b.peer("a"); tier.Slow && (pa.Silent || pb.Silent || pa.Up != 1 || pb.Up != 1) {
-			t.Errorf("%s: the other link suffers: %+v %+v", tc.name, pa, pb) // a process that is not scheduled fails this too
+			t.Errorf("%s: the other link suffers: %+v %+v", tc.name, pa, pb) // also fails if the process is starved of CPU
 		}
-		// Beats that are sent while the link is cut must arrive over the other one.
+		// Heartbeats that are sent while the link is down must arrive over the other link.
 		markA, markB := a.Mark(), b.Mark()
 		wait.Until(t, waitTimeout, tc.name+": the other link carries new beats", func() bool {
 			pa, pb := a.peer("b"), b.peer("a")
@@ -150,7 +154,7 @@ func testLinkFailures(t *testing.T, f addrFamily) {
 	}
 }
 
-// TestSubnetAppears starts before the NIC exists: the path comes into being with it.
+// TestSubnetAppears checks that a path is created when a NIC appears after the service has started.
 func TestSubnetAppears(t *testing.T) {
 	t.Parallel()
 	for _, f := range families[:2] {
@@ -172,7 +176,7 @@ func TestSubnetAppears(t *testing.T) {
 	}
 }
 
-// TestAlternativeName: a link may name its NIC by another of its names.
+// TestAlternativeName checks that a link can refer to its NIC by an alternative name.
 func TestAlternativeName(t *testing.T) {
 	t.Parallel()
 	f := families[0]
@@ -194,8 +198,8 @@ func TestAlternativeName(t *testing.T) {
 	wait.Until(t, waitTimeout, "the link is up", func() bool { return a.peer("b").Up == 1 && b.peer("a").Up == 1 })
 }
 
-// TestPeerWithoutNeighbour has one peer that answers no ARP on the link: its packets pile up in
-// the kernel, and the beats to the living one must not wait for it.
+// TestPeerWithoutNeighbour checks that a peer that does not answer ARP requests does not delay the heartbeats
+// to a live peer, although its packets accumulate in the kernel.
 func TestPeerWithoutNeighbour(t *testing.T) {
 	t.Parallel()
 	_, _, a, b := startNamespacePair(t, families[0])
@@ -203,7 +207,7 @@ func TestPeerWithoutNeighbour(t *testing.T) {
 	sent := func() uint64 { return a.Status()[0].Sent }
 	from := sent()
 	wait.Until(t, waitTimeout, "many packets to nobody", func() bool { a.Kick(); return sent() > from+300 })
-	if v := b.peer("a"); tier.Slow && v.Up != 2 { // a process that is not scheduled fails this too
+	if v := b.peer("a"); tier.Slow && v.Up != 2 { // also fails if the process is starved of CPU
 		t.Errorf("the living peer suffers: %+v", v)
 	}
 	mark := a.Mark()

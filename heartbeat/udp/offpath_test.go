@@ -9,8 +9,8 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// TestOffPath: a peer whose address lies in none of our subnets sends to us all the same, as it does where our netmask
-// is wrong. It has no link, and is told of.
+// TestOffPath checks that heartbeats from a peer whose address is in none of the local subnets, as happens with
+// a wrong netmask, are passed to OnOffPath and create no link.
 func TestOffPath(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, _ := startPair(t, "0.17", 50*time.Millisecond)

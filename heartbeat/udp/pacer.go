@@ -6,27 +6,29 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// pacer says when the next regular beat is due: one interval after the last. A node that hears a leader beats right
-// after it. So a leader knows within one interval who has heard it, and every machine wakes up once for all beats. To
-// get in step one pause is longer, by half an interval at most.
+// pacer schedules the regular heartbeats, normally one interval apart. A node that receives heartbeats from a
+// leader sends its own immediately after the leader's. The leader thus learns within one interval which nodes
+// have received its heartbeat, and each machine wakes up only once for all heartbeats. Synchronizing with the
+// leader lengthens one gap by at most half an interval.
 type pacer struct {
 	due          time.Duration
-	lastSentAt   time.Duration // the last regular beat
-	leader       ids.Node      // whose beat came last
-	leaderBeatAt time.Duration // and when
+	lastSentAt   time.Duration // time of the last regular heartbeat
+	leader       ids.Node      // sender of the latest leader heartbeat
+	leaderBeatAt time.Duration // arrival time of that heartbeat
 }
 
-// advance reports whether a regular beat is to be sent now, and how late. leader is who has just been heard to lead, ""
-// for nobody.
+// advance updates the schedule, and reports whether a regular heartbeat should be sent now and how late it is.
+// leader names the node whose leader heartbeat has just arrived, and is empty otherwise.
 func (p *pacer) advance(now, interval time.Duration, leader ids.Node) (late time.Duration, send bool) {
 	if leader != "" {
 		p.leader, p.leaderBeatAt = leader, now
 	}
-	// A leader that falls silent lengthens one pause by this much: less than a link may be late.
+	// If the leader stops sending, one gap grows to maxGap, which is too short to make a link late.
 	maxGap := interval + interval/8
 	switch {
 	case leader != "" && now-p.lastSentAt >= interval/2:
-	case leader != "" && now >= p.lastSentAt: // too soon after the last: the next one comes with the leader's
+	case leader != "" && now >= p.lastSentAt:
+		// Too soon after our last heartbeat. Send the next one together with the leader's next.
 		p.due = now + maxGap
 		return 0, false
 	case now < p.due && p.due-now <= maxGap:
@@ -45,7 +47,8 @@ func (p *pacer) advance(now, interval time.Duration, leader ids.Node) (late time
 	return late, true
 }
 
-// overdueLeader names the leader whose beat should have come and did not: it is asked for one, for a while.
+// overdueLeader returns the leader if its heartbeat is overdue, so that the caller can request one. It returns
+// "" otherwise, and also once the leader has been silent for more than four intervals.
 func (p *pacer) overdueLeader(now, interval time.Duration) ids.Node {
 	if since := now - p.leaderBeatAt; p.leader == "" || since <= interval || since > 4*interval {
 		return ""

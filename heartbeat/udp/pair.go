@@ -8,27 +8,27 @@ import (
 	"github.com/picket-ha/picket/heartbeat"
 )
 
-// LocalSubnet is a local link whose subnet is known.
+// LocalSubnet is a local link's interface together with its subnet.
 type LocalSubnet struct {
 	Interface string
-	Subnet    netip.Prefix // the connected subnet of the link's address
+	Subnet    netip.Prefix // connected subnet of the link's address
 }
 
-// linkPair is one destination: a local NIC and a peer's address in its subnet.
+// linkPair is a local NIC together with a peer's link in the same subnet.
 type linkPair struct {
 	peer   ids.Node
 	local  string
-	remote Link // the peer's
+	remote Link // the peer's end
 }
 
-// Destination is one destination: a path and the peer's end of it.
+// Destination is a path together with the peer's end of it.
 type Destination struct {
 	heartbeat.Path
 	Far Link // the peer's NIC and address
 }
 
-// Destinations returns every destination that exists now, in the order of the links. Two NICs in one subnet are
-// the ends of two destinations of one path.
+// Destinations returns all current destinations, in the order of Options.Links. If a peer has two NICs in the
+// same subnet, one path has two destinations.
 func (s *Service) Destinations() []Destination {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -39,8 +39,8 @@ func (s *Service) Destinations() []Destination {
 	return out
 }
 
-// Pair returns the paths between local links and peers: a NIC has a path to a peer if the peer
-// has an address in the NIC's connected subnet. Sorted by peer and interface, without duplicates.
+// Pair returns the paths between the local links and the peers. A NIC has a path to a peer if the peer has an
+// address in the NIC's connected subnet. The result is sorted by peer and interface, and has no duplicates.
 func Pair(locals []LocalSubnet, peers []Peer) []heartbeat.Path {
 	var out []heartbeat.Path
 	for _, p := range pairLinks(locals, peers) {
@@ -50,8 +50,9 @@ func Pair(locals []LocalSubnet, peers []Peer) []heartbeat.Path {
 	return slices.Compact(out)
 }
 
-// pairLinks lists every destination. Two NICs in one subnet see each other crosswise; each such
-// packet names both NICs, and they count for the path of the receiving one.
+// pairLinks returns every combination of a local NIC and a peer's link in the same subnet. If nodes have two
+// NICs in one subnet, all combinations exchange packets. Each packet names both NICs, and counts for the path
+// of the NIC that receives it.
 func pairLinks(locals []LocalSubnet, peers []Peer) []linkPair {
 	var out []linkPair
 	for _, l := range locals {

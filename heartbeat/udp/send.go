@@ -15,8 +15,8 @@ import (
 	"github.com/picket-ha/picket/heartbeat/wire"
 )
 
-// sendLoop is the sending loop: one beat per interval, answers and kicks in between. It measures
-// how late it runs itself, because a process that did not run heard nothing either.
+// sendLoop sends one regular heartbeat per interval, plus replies and requested heartbeats in between. It also
+// measures how late it runs, because a process that was stalled could not receive heartbeats either.
 func (s *Service) sendLoop(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -58,6 +58,8 @@ func (s *Service) currentInterval() time.Duration {
 	return s.interval
 }
 
+// reportLateness calls OnLate and logs a warning if the send loop ran late by more than half an interval and
+// more than MinLate.
 func (s *Service) reportLateness(by, interval time.Duration) {
 	limit := max(interval/2, MinLate)
 	if by <= limit {
@@ -70,24 +72,24 @@ func (s *Service) reportLateness(by, interval time.Duration) {
 		"code", reason.LoopLate, "late", by, "limit", limit)
 }
 
-// sendTarget is one packet to be sent.
+// sendTarget is the destination of one packet, together with the socket to send it on.
 type sendTarget struct {
 	link *link
 	sock socket
 	pair linkPair
 }
 
-// sendRequest is what one beat is for.
+// sendRequest describes a heartbeat to send. The zero value is an ordinary heartbeat to all peers.
 type sendRequest struct {
-	to        ids.Node // "" for everybody
-	session   uint64   // to echo, with to
-	replyFrom ids.Node // who is asked for a beat back
+	to        ids.Node // the only recipient; empty for all peers
+	session   uint64   // session to echo; used only if to is set
+	replyFrom ids.Node // peer that should reply immediately, or allPeers
 }
 
-// allPeers asks all peers.
+// allPeers is the value of sendRequest.replyFrom that requests a reply from every peer.
 const allPeers ids.Node = "*"
 
-// sendBeat sends one beat over every open path, or only to one peer with the given session echoed.
+// sendBeat sends a heartbeat over every open path, or only over the paths to req.to if that is set.
 func (s *Service) sendBeat(req sendRequest) {
 	targets, codec := s.openTargets(req.to)
 	if len(targets) == 0 {
@@ -98,7 +100,7 @@ func (s *Service) sendBeat(req sendRequest) {
 	b.Refused, b.Silent = sortedUnique(b.Refused), sortedUnique(b.Silent)
 	var to ids.Node
 	for _, t := range targets {
-		// Targets come peer by peer. The echo turns with each call, so it is asked for once.
+		// The targets are sorted by peer. NextEcho may alternate with each call, so call it only once per peer.
 		if t.pair.peer != to {
 			to = t.pair.peer
 			b.Echo, b.Word = s.echoAndRaftStatus(to, req)
@@ -109,8 +111,9 @@ func (s *Service) sendBeat(req sendRequest) {
 	}
 }
 
-// echoAndRaftStatus returns what is echoed to a peer, and this node's word to it. The term is read after what was heard: who sent
-// that then knows that it was the term afterwards.
+// echoAndRaftStatus returns the session to echo to a peer and the Raft status to send to it. It must read the
+// term after the highest accepted sequence number, so that the peer can conclude that this node had that term
+// after the peer sent that heartbeat.
 func (s *Service) echoAndRaftStatus(to ids.Node, req sendRequest) (echo uint64, w heartbeat.Word) {
 	s.receiveMu.Lock()
 	if echo = req.session; req.to == "" {
@@ -128,7 +131,8 @@ func (s *Service) echoAndRaftStatus(to ids.Node, req sendRequest) (echo uint64, 
 	return echo, w
 }
 
-// openTargets lists the open destinations, sorted by peer.
+// openTargets returns the destinations whose socket is open, sorted by peer, and the current codec. If only is
+// not empty, it returns just the destinations of that peer.
 func (s *Service) openTargets(only ids.Node) ([]sendTarget, *wire.Codec) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -162,13 +166,13 @@ func (s *Service) sendPacket(t sendTarget, codec *wire.Codec, b heartbeat.Beat) 
 			"code", reason.HeartbeatNotSent, "interface", t.link.Interface, "peer", t.pair.peer, "error", err, "total", n)
 	}
 	if isLinkGone(err) {
-		_ = t.sock.Close() // the reader returns, and serve opens a new one when it can
+		_ = t.sock.Close() // readLoop returns, and serveLink reopens the socket
 	}
 }
 
-// isLinkGone says that a send failed because the socket's interface or address is away. The socket is
-// of no more use then: an interface that comes back has another index (SO_BINDTODEVICE keeps the
-// old one), and to keep sending would only hide that from the status.
+// isLinkGone reports whether a send failed because the socket's interface or address no longer exists. Such a
+// socket is useless: a recreated interface has a new index, while SO_BINDTODEVICE keeps the old one. Keeping
+// the socket open would only hide the problem from Status.
 func isLinkGone(err error) bool {
 	for _, e := range []error{syscall.ENODEV, syscall.ENXIO, syscall.EADDRNOTAVAIL, syscall.EINVAL,
 		syscall.ENETDOWN, syscall.ENETUNREACH, syscall.EBADF} {
@@ -179,7 +183,7 @@ func isLinkGone(err error) bool {
 	return false
 }
 
-// sortedUnique returns the names sorted and without duplicates, as the wire format wants them.
+// sortedUnique returns a sorted copy of names without duplicates, as the wire format requires.
 func sortedUnique(names []ids.Node) []ids.Node {
 	out := slices.Clone(names)
 	slices.Sort(out)

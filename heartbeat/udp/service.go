@@ -1,5 +1,5 @@
-// Package udp sends and receives the heartbeats of one node: one socket per local link, bound to
-// the link's address and to its NIC.
+// Package udp sends and receives the heartbeats of one node. It uses one UDP socket per local link, bound to
+// the link's address and NIC.
 package udp
 
 import (
@@ -19,77 +19,81 @@ import (
 	"github.com/picket-ha/picket/heartbeat/wire"
 )
 
-// Bounds of a Service.
+// Limits of a Service.
 const (
-	// MaxLinks is the most local links of a node, and of one peer.
+	// MaxLinks is the maximum number of links per node, for this node as well as for each peer.
 	MaxLinks = 8
-	// MaxPeers is the most peers.
+	// MaxPeers is the maximum number of peers.
 	MaxPeers = 32
-	// MinLate is the least lateness of the sending loop that is reported.
+	// MinLate is the threshold up to which lateness of the send loop is never reported to OnLate.
 	MinLate = 50 * time.Millisecond
 )
 
-// Link is one NIC and the address that heartbeats use on it.
+// Link is a NIC together with the address that heartbeats use on it.
 type Link struct {
 	Interface string
 	Addr      netip.Addr
 }
 
-// Peer is another node and its links, as the cluster knows them. Interface is the name of the
-// peer's own NIC.
+// Peer is another node and its links, as recorded by the cluster. Each Link.Interface must be the name that the
+// NIC has on the peer.
 type Peer struct {
 	Name  ids.Node
 	Links []Link
 }
 
-// Options is what a Service needs. All fields are required unless they say otherwise.
+// Options configures a Service. All fields are required unless they are marked as optional or have a default.
 type Options struct {
 	Self      ids.Node
-	Links     []Link        // local links, at most MaxLinks, interfaces unique
-	Port      uint16        // UDP port, the same on every node
-	Interval  time.Duration // between two beats on a link
-	Dead      time.Duration // furthest a beat may lag behind the newest; 0: five intervals
-	Keys      []wire.Key    // the first seals, all open
+	Links     []Link        // local links; at most MaxLinks, each on a different interface
+	Port      uint16        // UDP port, which is the same on every node
+	Interval  time.Duration // time between heartbeats on a link
+	Dead      time.Duration // how far a heartbeat may lag the newest; default five intervals
+	Keys      []wire.Key    // the first key encrypts; any of them decrypts
 	ClusterID string
-	Session   uint64 // random, drawn at start of the process; the detector's Config.Session
+	Session   uint64 // random nonzero ID, generated when the process starts
 	Logger    *slog.Logger
 
-	// Clock reads CLOCK_BOOTTIME (clock_gettime(2)): it counts suspended time too.
+	// Clock returns CLOCK_BOOTTIME (clock_gettime(2)), which includes time during which the machine was
+	// suspended.
 	Clock func() time.Duration
-	// Source returns the content of the next beats: once per interval, per Kick and per answer
-	// to a peer that just started. From, Session, Seq and Echo are filled in by the Service. It
-	// must not block.
+	// Source returns the content of the next heartbeat. It is called once per interval, per Kick or Ask, and
+	// per reply. The Service fills in From, Session, Seq, Echo and Word. Source must not block.
 	Source func() heartbeat.Beat
-	// Word returns the node's raft term, 0 for no word, and whether it leads in it. It is asked for each peer, after
-	// what was heard of that one was read. It must not block. Optional.
+	// Word returns the node's Raft term and whether it is the leader of that term. A term of 0 omits the Raft
+	// status from the heartbeat. Word is called for each peer, after the highest sequence number accepted from
+	// that peer has been read. It must not block. It is optional.
 	Word func() (term uint64, leads bool)
-	// Deliver takes a beat that proves its sender alive: authentic, meant for this link, and news. now is when it was
-	// read. Calls come one at a time and must not block.
+	// Deliver is called with each heartbeat that proves its sender to be alive, which means that it is
+	// authentic, fresh and addressed to this link. now is the time at which it was read. Calls are serialized
+	// and must not block.
 	Deliver func(now time.Duration, iface string, b heartbeat.Beat)
-	// OnLate hears that the sending loop ran late by more than half an interval (and more
-	// than MinLate). It comes before the late beat is sent. It must not block. Optional.
+	// OnLate is called when the send loop has run late by more than half an interval and more than MinLate,
+	// before the late heartbeat is sent. It must not block. It is optional.
 	OnLate func(by time.Duration)
-	// OnTurn hears how late every turn of the sending loop was. It must not block. Optional.
+	// OnTurn is called before every regular heartbeat with the time by which that heartbeat is late. It must
+	// not block. It is optional.
 	OnTurn func(by time.Duration)
-	// OnStranger hears that a heartbeat of another cluster came in over a link. from can be forged. It must not
-	// block. Optional.
+	// OnStranger is called when a heartbeat of another cluster arrives on a link. The source address is not
+	// authenticated. OnStranger must not block. It is optional.
 	OnStranger func(iface string, from netip.Addr)
-	// OnOffPath is called for an authentic beat of a peer that came in where no path to it is known: its boot lives,
-	// and no link does. It must not block. Optional.
+	// OnOffPath is called with an authentic heartbeat that arrived on a link that has no known path to its
+	// sender. Such a heartbeat shows that the sender's boot is alive, but brings no link up. OnOffPath must not
+	// block. It is optional.
 	OnOffPath func(heartbeat.Beat)
-	// OnSetBack is called for a beat of a machine that was set back in time with its memory, and goes on like that. It
-	// must not block. Optional.
+	// OnSetBack is called with each heartbeat from a machine that was restored from a memory snapshot and has
+	// kept running. It must not block. It is optional.
 	OnSetBack func(heartbeat.Beat)
-	// OnPaths hears the new set of paths whenever it changes: after SetPeers, and when the
-	// subnet of a NIC becomes known or changes. It must not block and must not call back into
-	// the Service. Optional.
+	// OnPaths is called with the new set of paths whenever that changes, either because of SetPeers or because
+	// the subnet of a NIC has become known or has changed. It must not block or call the Service. It is
+	// optional.
 	OnPaths func([]heartbeat.Path)
 
-	system system // the operating system; tests put sockets into other namespaces with it
+	system system // replaced by tests, for example to use other namespaces
 }
 
-// Service sends one beat per interval over every pair of a local NIC and a peer's address in its
-// connected subnet, and delivers what the peers send. It is safe for concurrent use.
+// Service sends one heartbeat per interval from each local NIC to each peer address in the NIC's connected
+// subnet, and delivers the heartbeats of the peers. It is safe for concurrent use.
 type Service struct {
 	opts     Options
 	log      *slog.Logger
@@ -97,11 +101,12 @@ type Service struct {
 	kick     chan struct{}
 	askAll   chan struct{}
 	replies  chan replyRequest
-	// leaderBeats has the name of a leader whose beat has just come in.
+	// leaderBeats notifies the send loop that a heartbeat from the named leader has just arrived.
 	leaderBeats chan ids.Node
-	// seq is that of the newest packet; the sending loop alone writes it, before the packet leaves.
+	// seq is the sequence number of the newest packet. Only the send loop writes it, and does so before it
+	// sends the packet.
 	seq atomic.Uint64
-	// timingsChanged wakes the sending loop after SetTimings.
+	// timingsChanged wakes the send loop after SetTimings.
 	timingsChanged chan struct{}
 
 	mu       sync.Mutex
@@ -111,19 +116,20 @@ type Service struct {
 	peers    []Peer  // sorted by name
 	paths    []heartbeat.Path
 
-	// receiveMu serialises judge and Deliver. It may be held when mu is taken, never the reverse.
+	// receiveMu guards filter and dropLoggedAt, and serializes calls to Deliver. If both locks are needed,
+	// receiveMu must be acquired before mu.
 	receiveMu    sync.Mutex
 	filter       *heartbeat.ReplayFilter
-	dropLoggedAt map[wire.Cause]time.Duration // when a drop was last logged, bounded by wire.Causes
+	dropLoggedAt map[wire.Cause]time.Duration // when each cause was last logged
 }
 
-// replyRequest asks for a beat out of turn that echoes the session of a peer's new process.
+// replyRequest asks the send loop for an immediate heartbeat to peer that echoes the given session.
 type replyRequest struct {
 	peer    ids.Node
 	session uint64
 }
 
-// New checks the options and returns a Service that is not running yet.
+// New validates the options and returns a Service. Call Run to start it.
 func New(o Options) (*Service, error) {
 	if err := checkOptions(o); err != nil {
 		return nil, err
@@ -165,8 +171,8 @@ func checkOptions(o Options) error {
 	}
 	for i, l := range o.Links {
 		errs = append(errs, checkLink(l))
-		// One port per address and one path per NIC and peer: a second link on one NIC would
-		// be a second name for the same cable.
+		// Each NIC has one path per peer, so a second link on the same NIC would only be another name for the
+		// same cable.
 		if slices.ContainsFunc(o.Links[:i], func(k Link) bool { return k.Interface == l.Interface }) {
 			errs = append(errs, fmt.Errorf("heartbeat: interface %s is given twice: list each interface once", l.Interface))
 		}
@@ -204,8 +210,8 @@ func checkLink(l Link) error {
 	return nil
 }
 
-// Run sends and receives until ctx ends, then closes every socket and returns nil. It never
-// gives up for want of an interface or an address: it waits for them. It may be called once.
+// Run sends and receives heartbeats until ctx is done, and then closes all sockets and returns nil. If an
+// interface or address is missing, Run waits for it instead of failing. Run may be called only once.
 func (s *Service) Run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	for _, l := range s.links {
@@ -216,19 +222,21 @@ func (s *Service) Run(ctx context.Context) error {
 	return nil
 }
 
-// Kick sends a beat to everybody at once, beside the regular ones: for news that cannot wait,
-// such as Leaving. Several calls before it goes out are one.
+// Kick sends an additional heartbeat to all peers immediately. Use it for information that cannot wait for the
+// next interval, such as Beat.Leaving. Calls that are made before the heartbeat is sent are coalesced.
 func (s *Service) Kick() { wake(s.kick) }
 
-// Ask is a Kick that wants a beat back at once from each peer, where this node has a word to say.
+// Ask is like Kick, but also requests an immediate reply from every peer. The request is part of the Raft
+// status, so it is sent only if Options.Word returns a nonzero term.
 func (s *Service) Ask() { wake(s.askAll) }
 
-// Mark returns a sequence that only packets which leave after the call exceed: a peer whose Heard is above it has
-// heard this node since.
+// Mark returns the current sequence number, which only packets sent after the call exceed. A peer whose
+// Beat.Heard is higher has therefore received a heartbeat that was sent after the call.
 func (s *Service) Mark() uint64 { return s.seq.Load() }
 
-// Refresh tells that the kernel reported a change of an interface: a socket that waits for its
-// interface or address to return tries again at once.
+// Refresh notifies the Service that the kernel has reported a change of an interface. If the link is waiting
+// for its interface or address, it retries immediately. If its socket is open, the link checks that it still
+// has its address.
 func (s *Service) Refresh(iface string) {
 	for _, l := range s.links {
 		if l.Interface == iface {
@@ -237,6 +245,7 @@ func (s *Service) Refresh(iface string) {
 	}
 }
 
+// wake signals c without blocking.
 func wake(c chan struct{}) {
 	select {
 	case c <- struct{}{}:
@@ -244,7 +253,7 @@ func wake(c chan struct{}) {
 	}
 }
 
-// SetPeers replaces the peers; what is known of those that stay is kept.
+// SetPeers replaces the set of peers. Peers that remain keep their state.
 func (s *Service) SetPeers(peers []Peer) error {
 	if len(peers) > MaxPeers {
 		return fmt.Errorf("heartbeat: %d peers given, but the limit is %d", len(peers), MaxPeers)
@@ -272,7 +281,7 @@ func (s *Service) SetPeers(peers []Peer) error {
 	defer s.mu.Unlock()
 	s.peers = clean
 	s.updatePathsLocked()
-	s.Kick() // a new peer need not wait for the next interval
+	s.Kick() // so that a new peer need not wait for the next interval
 	return nil
 }
 
@@ -294,7 +303,8 @@ func (s *Service) checkPeer(p Peer) error {
 	return nil
 }
 
-// SetTimings replaces interval and dead (0: five intervals) at the next beat.
+// SetTimings replaces Options.Interval and Options.Dead, starting with the next heartbeat. A dead time of 0
+// means five intervals.
 func (s *Service) SetTimings(interval, dead time.Duration) error {
 	if err := checkTimings(interval, dead); err != nil {
 		return err
@@ -312,7 +322,7 @@ func (s *Service) SetTimings(interval, dead time.Duration) error {
 	return nil
 }
 
-// SetKeys replaces the keys: the first seals from now on, all open.
+// SetKeys replaces the keys. From then on, the first key encrypts, and any of them decrypts.
 func (s *Service) SetKeys(keys ...wire.Key) error {
 	codec, err := wire.NewCodec(s.opts.ClusterID, keys...)
 	if err != nil {
@@ -324,23 +334,23 @@ func (s *Service) SetKeys(keys ...wire.Key) error {
 	return nil
 }
 
-// Paths returns the paths that exist now, sorted by peer and interface.
+// Paths returns the current paths, sorted by peer and interface.
 func (s *Service) Paths() []heartbeat.Path {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Clone(s.paths)
 }
 
-// Counters returns the live counters of received packets.
+// Counters returns the counters of received packets, which the Service keeps updating.
 func (s *Service) Counters() *wire.Counters { return &s.counters }
 
-// LinkStatus is the state of one local socket.
+// LinkStatus is the state of the socket of one local link.
 type LinkStatus struct {
 	Link
 	Open       bool
-	Problem    string // why it is not open; empty if it is
-	Sent       uint64 // packets handed to the kernel
-	SendErrors uint64 // packets the kernel did not take
+	Problem    string // why the socket is not open; empty if it is open
+	Sent       uint64 // packets that the kernel accepted
+	SendErrors uint64 // packets that could not be sent
 }
 
 // Status returns the state of every local link, in the order of Options.Links.

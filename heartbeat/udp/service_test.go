@@ -65,13 +65,14 @@ func TestPeerRestarts(t *testing.T) {
 	})
 }
 
-// TestRolledBackProcessIsNotified: a process that a machine's snapshot brings back, the peer's newest or an earlier one, learns from the
-// answer to its first beat that more was heard of its boot than its clock has reached.
+// TestRolledBackProcessIsNotified checks that a process restored from a memory snapshot learns from the reply
+// to its first heartbeat that its boot has already sent sequence numbers ahead of its clock. The restored
+// process may be the peer's latest process or an earlier one.
 func TestRolledBackProcessIsNotified(t *testing.T) {
 	for net, session := range map[string]uint64{"0.61": 200, "0.62": 199} {
 		t.Run(fmt.Sprint(session), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				a, b := startPair(t, net, 20*time.Second) // regular beats come too late to tell it
+				a, b := startPair(t, net, 20*time.Second) // too long for a regular heartbeat to carry the notification
 				a.term.Store(7)
 				wait.Until(t, waitTimeout, "both see each other", func() bool { a.Kick(); return a.peer("b").Up == 1 && b.peer("a").Up == 1 })
 				b.stop()
@@ -99,7 +100,8 @@ func TestRolledBackProcessIsNotified(t *testing.T) {
 	}
 }
 
-// TestRolledBackPeerIsReported: where it lives on all the same, the others are told of it, and it counts for nothing.
+// TestRolledBackPeerIsReported checks that a restored process that keeps running is passed to OnSetBack, and
+// that its heartbeats do not count as signs of life.
 func TestRolledBackPeerIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b := startPair(t, "0.63", 20*time.Millisecond)
@@ -138,8 +140,8 @@ func TestKick(t *testing.T) {
 	})
 }
 
-// TestAsk: who asks gets a beat back at once, which says what was heard and, read after that, the term; a node without
-// a word says none of it.
+// TestAsk checks that Ask gets an immediate reply that acknowledges the request and carries the peer's current
+// term, and that a node without a term sends no Raft status.
 func TestAsk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const interval = 5 * time.Second
@@ -161,14 +163,14 @@ func TestAsk(t *testing.T) {
 	})
 }
 
-// packetCase is one packet that somebody may throw at a node, and what must become of it.
+// packetCase is a packet to send to a node, together with the expected outcome.
 type packetCase struct {
 	name   string
 	packet []byte
-	want   wire.Cause // "" means accepted
+	want   wire.Cause // empty if the packet must be accepted
 }
 
-// packetCases builds packets to node a, whose session is 100, in the name of its peer c.
+// packetCases returns packets for node a, whose session is 100, that claim to come from its peer c.
 func packetCases(t *testing.T) []packetCase {
 	t.Helper()
 	other := testKey()
@@ -219,12 +221,13 @@ func packetCases(t *testing.T) []packetCase {
 	}
 }
 
-// TestBadPacketsAreDropped throws packets at a node's socket and wants each counted by its cause and dropped.
+// TestBadPacketsAreDropped sends invalid packets to a node's socket, and checks that each is dropped and
+// counted under the right cause.
 func TestBadPacketsAreDropped(t *testing.T) {
 	port := freeport.Find(t)
 	a, _ := startPairOn(t, linuxSystem{}, port, "0.14", 50*time.Millisecond)
 	wait.Until(t, waitTimeout, "b is heard", func() bool { return a.peer("b").Up == 1 })
-	// c is a peer that only this test speaks for.
+	// Peer c has no service. The test sends its packets.
 	a.setPeers(t, Peer{Name: "b", Links: []Link{loopbackLink("127.0.14.2")}}, Peer{Name: "c", Links: []Link{loopbackLink("127.0.14.3")}})
 	conn, err := net.DialUDP("udp4", net.UDPAddrFromAddrPort(netip.MustParseAddrPort("127.0.14.3:0")),
 		net.UDPAddrFromAddrPort(netip.AddrPortFrom(netip.MustParseAddr("127.0.14.1"), port)))
@@ -254,7 +257,7 @@ func TestBadPacketsAreDropped(t *testing.T) {
 	}
 }
 
-// mutedSystem is a system whose sockets swallow what they should send while the flag is set.
+// mutedSystem is a system whose sockets silently discard outgoing packets while mute is set.
 type mutedSystem struct {
 	system
 	mute *atomic.Bool
@@ -280,7 +283,8 @@ func (m mutedSocket) Send(packet []byte, to netip.AddrPort) error {
 	return m.socket.Send(packet, to)
 }
 
-// TestOneWayPartition cuts the way from a to b only, restarts a during the cut, and heals it.
+// TestOneWayPartition checks both nodes' views while packets from a to b are lost, after a restarts during the
+// partition, and after the partition heals.
 func TestOneWayPartition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const interval = 50 * time.Millisecond
@@ -315,7 +319,7 @@ func TestOneWayPartition(t *testing.T) {
 	})
 }
 
-// TestLateSendLoopIsReported holds the sending loop up once and wants it said as an administrator knows it.
+// TestLateSendLoopIsReported checks that a stall of the send loop is passed to OnLate and logged.
 func TestLateSendLoopIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var hold atomic.Bool

@@ -15,14 +15,14 @@ import (
 	"github.com/picket-ha/picket/heartbeat/linkmon"
 )
 
-// linuxSystem is the system of production: the calling process's network namespace.
+// linuxSystem is the production system. It uses the network namespace of the calling process.
 type linuxSystem struct{}
 
-// Open implements system. It looks the address up before it binds: bind(2) alone would succeed
-// on an address of another interface.
+// Open implements system. It checks the address before it binds, because bind(2) alone would also accept an
+// address of another interface.
 //
-// The network is named with its family, so that Go never makes a dual-stack socket (IPV6_V6ONLY,
-// ipv6(7)): an IPv6 link takes IPv6 packets only.
+// It specifies the address family so that Go does not create a dual-stack socket (see IPV6_V6ONLY in ipv6(7)).
+// An IPv6 link therefore receives only IPv6 packets.
 func (linuxSystem) Open(ctx context.Context, l Link, port uint16) (socket, netip.Prefix, error) {
 	subnet, index, err := lookupLink(l)
 	if err != nil {
@@ -62,9 +62,9 @@ func (linuxSystem) Holds(l Link) error {
 	return err
 }
 
-// setSocketOptions sets what must hold before bind: packets of this NIC only, and priority 6
-// (TC_PRIO_INTERACTIVE), which the default queueing discipline serves first: a heartbeat must
-// not wait behind bulk data (socket(7), tc-prio(8)).
+// setSocketOptions sets the options that are needed before bind. It restricts the socket to one NIC, and gives
+// it priority 6 (TC_PRIO_INTERACTIVE), which the default queueing discipline serves first, so that heartbeats
+// do not wait behind bulk traffic. See socket(7) and tc-prio(8).
 func setSocketOptions(fd int, iface string) error {
 	if err := unix.BindToDevice(fd, iface); err != nil {
 		return fmt.Errorf("cannot bind to interface %s (needs CAP_NET_RAW on old kernels): %w", iface, err)
@@ -75,7 +75,8 @@ func setSocketOptions(fd int, iface string) error {
 	return nil
 }
 
-// lookupLink finds the address on its interface and returns its connected subnet.
+// lookupLink checks that the link's interface is up and has the link's address. It returns the connected subnet
+// and the interface index.
 func lookupLink(l Link) (netip.Prefix, int, error) {
 	ifi, err := netif.ByName(l.Interface)
 	if err != nil {
@@ -100,13 +101,14 @@ type udpSocket struct {
 	index int
 }
 
-// Read implements socket. MSG_TRUNC makes the kernel tell the true length (recv(2)).
+// Read implements socket. MSG_TRUNC makes the kernel return the packet's full length (recv(2)).
 func (u *udpSocket) Read(buf []byte) (int, netip.Addr, error) {
 	n := 0
 	var sa syscall.Sockaddr
 	var opErr error
 	err := u.raw.Read(func(fd uintptr) bool {
-		// Not unix.Recvfrom: that asks the kernel for each packet whether the socket is one of L2TP.
+		// unix.Recvfrom would make an extra system call for each packet, to check whether the socket is an L2TP
+		// socket.
 		n, sa, opErr = syscall.Recvfrom(int(fd), buf, unix.MSG_TRUNC|unix.MSG_DONTWAIT)
 		return !errors.Is(opErr, unix.EAGAIN)
 	})
@@ -126,8 +128,8 @@ func addrFromSockaddr(sa syscall.Sockaddr) netip.Addr {
 	return netip.Addr{}
 }
 
-// Send implements socket. A full queue is an error, never a wait: one dead link must not delay
-// the beats on the others.
+// Send implements socket. It returns an error instead of waiting if the queue is full, because one dead link
+// must not delay the heartbeats on the others.
 func (u *udpSocket) Send(packet []byte, to netip.AddrPort) error {
 	var sa unix.Sockaddr
 	if a := to.Addr(); a.Is4() {

@@ -1,4 +1,5 @@
-// Package proctest helps to test resources that run real programs, which cannot be done in virtual time.
+// Package proctest provides helpers for testing resources that run real programs, which cannot run in virtual
+// time.
 package proctest
 
 import (
@@ -12,7 +13,8 @@ import (
 	"time"
 )
 
-// maxConcurrent bounds the running subtests of a group. Each of them polls the process table, which grows with their number.
+// maxConcurrent limits how many subtests of a Group run at once. Each of them polls the process table, which
+// grows with their number.
 const maxConcurrent = 6
 
 // A Group runs subtests concurrently, regardless of the -parallel flag. It is for subtests that spend nearly all their
@@ -38,16 +40,18 @@ func (g *Group) Run(name string, f func(t *testing.T)) {
 // Wait waits for all subtests.
 func (g *Group) Wait() { g.wg.Wait() }
 
-// WriteFile is os.WriteFile for a file that will be executed. It keeps other goroutines from forking meanwhile: their
-// child would hold the file open for writing, and executing it would fail with ETXTBSY.
+// WriteFile is like os.WriteFile for a file that will be executed. It keeps other goroutines from forking
+// during the write, because their child would hold the file open for writing, and executing the file would then
+// fail with ETXTBSY.
 func WriteFile(name string, data []byte, perm os.FileMode) error {
 	syscall.ForkLock.RLock()
 	defer syscall.ForkLock.RUnlock()
 	return os.WriteFile(name, data, perm)
 }
 
-// A Grace ends the period in which a supervisor waits for a service independently of the deadline of the operation, so
-// that what follows that period has ample time. The zero value shortens nothing.
+// A Grace lets a test end the grace period, in which a supervisor waits for a service, independently of the
+// operation's deadline. The steps after that period then have ample time. The zero value is ready to use and
+// shortens nothing outside of Expire and ExpireWhen.
 type Grace struct {
 	// RealDeadlines makes operations run against their real timeouts instead. The slow tier sets it.
 	RealDeadlines bool
@@ -57,7 +61,7 @@ type Grace struct {
 
 type shortenFunc func(context.Context) (context.Context, context.CancelFunc)
 
-// Shorten is the value for process.Options.ShortenGrace.
+// Shorten returns a context that ends with the grace period. Use it as process.Options.ShortenGrace.
 func (g *Grace) Shorten(ctx context.Context) (context.Context, context.CancelFunc) {
 	if f := g.shorten.Load(); f != nil {
 		return (*f)(ctx)
@@ -65,15 +69,16 @@ func (g *Grace) Shorten(ctx context.Context) (context.Context, context.CancelFun
 	return context.WithCancel(ctx)
 }
 
-// Expire runs an operation that is expected to use up its grace period, which lasts a moment. The result of op must not
-// depend on how much happens in that moment. With RealDeadlines op must finish within the given timeout instead.
+// Expire runs op, which is expected to use up its grace period, with that period shortened to 1.5 seconds. The
+// result of op must not depend on how much happens in that time. If RealDeadlines is set, the period is not
+// shortened and op must finish within timeout.
 func (g *Grace) Expire(t *testing.T, timeout time.Duration, op func(context.Context) error) error {
 	return g.run(t, timeout, op, func(ctx context.Context) (context.Context, context.CancelFunc) {
 		return context.WithTimeout(ctx, 1500*time.Millisecond)
 	})
 }
 
-// ExpireWhen is like Expire, but the grace period lasts until over reports true.
+// ExpireWhen is like Expire, but the grace period lasts until isOver returns true.
 func (g *Grace) ExpireWhen(t *testing.T, timeout time.Duration, isOver func() bool, op func(context.Context) error) error {
 	return g.run(t, timeout, op, func(ctx context.Context) (context.Context, context.CancelFunc) {
 		ctx, cancel := context.WithCancel(ctx)

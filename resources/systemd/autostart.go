@@ -12,7 +12,8 @@ import (
 
 var errNotInstalled = errors.New("is not installed on this node")
 
-// loadAndValidate loads the unit with all that belongs to it, and refuses one that is not there, or that starts without picket.
+// loadAndValidate loads the unit and its family. It returns an error if the unit is missing, masked, an alias
+// or an empty wrapper, or if something other than picket would start it.
 func (u *Unit) loadAndValidate(ctx context.Context, m Manager) (unitFamily, error) {
 	name := u.opt.Unit
 	p, err := m.Unit(ctx, name)
@@ -39,7 +40,7 @@ func (u *Unit) loadAndValidate(ctx context.Context, m Manager) (unitFamily, erro
 	}
 	for i, n := range f.requiredServices() {
 		if u.opt.Clone || i > 0 && !f.root.isWrapper {
-			break // a clone, and what helps a service, may run everywhere
+			break // A clone, and a helper of a real service, may run on every node.
 		}
 		if err := u.checkNoAutostart(ctx, m, f, n.Props); err != nil {
 			return f, err
@@ -48,8 +49,9 @@ func (u *Unit) loadAndValidate(ctx context.Context, m Manager) (unitFamily, erro
 	return f, nil
 }
 
-// notFoundError says what to do about a unit that is not there. An alias (Alias=) is there only while its unit is enabled,
-// which one that the cluster runs must not be.
+// notFoundError returns the error for a unit that does not exist, with advice. It also looks for a unit that
+// has the name as an alias (Alias=), because an alias exists only while its unit is enabled, and a unit that
+// the cluster runs must not be enabled.
 func (u *Unit) notFoundError() error {
 	name := u.opt.Unit
 	for _, dir := range unitDirs {
@@ -70,7 +72,7 @@ func (u *Unit) notFoundError() error {
 	return fmt.Errorf("%s %w: install its package", name, errNotInstalled)
 }
 
-// hasAlias looks for a name in the Alias= lines of a unit file.
+// hasAlias reports whether the Alias= lines of a unit file contain name.
 func hasAlias(text, name string) bool {
 	for l := range strings.Lines(text) {
 		k, v, _ := strings.Cut(l, "=")
@@ -81,7 +83,8 @@ func hasAlias(text, name string) bool {
 	return false
 }
 
-// maskedError says what unmasks a unit. One that its package masks is no unit at all.
+// maskedError returns the error for a masked unit, with the command that unmasks it. A unit that its own
+// package masks cannot be used at all.
 func (u *Unit) maskedError(p Props) error {
 	name := u.opt.Unit
 	for _, dir := range unitDirs {
@@ -103,7 +106,8 @@ func (u *Unit) maskedError(p Props) error {
 	return fmt.Errorf("%s is masked: run 'systemctl unmask %s'", name, name)
 }
 
-// checkNoAutostart refuses a unit of the family that starts without picket: it would run on every node that boots.
+// checkNoAutostart returns an error if something other than picket would start the family member p, because it
+// would then run on every node that boots.
 func (u *Unit) checkNoAutostart(ctx context.Context, m Manager, f unitFamily, p Props) error {
 	visited := map[string]bool{resourcesTarget: true, f.root.ID: true}
 	for _, n := range f.requiredServices() {
@@ -119,13 +123,15 @@ func (u *Unit) checkNoAutostart(ctx context.Context, m Manager, f unitFamily, p 
 	return fmt.Errorf("%s is %s, so every node would start it independently of the cluster; run on each node: %s", p.ID, source.description, source.fixCommand)
 }
 
-// autostartSource is how a unit is started without picket, and the command that ends that.
+// autostartSource describes how a unit is started independently of picket, and gives the command that prevents
+// it.
 type autostartSource struct {
 	description, fixCommand string
-	trigger                 string // the socket, timer or path that does it
+	trigger                 string // the socket, timer or path unit that starts it, if any
 }
 
-// findAutostart looks for what starts a unit: what boots does, or a socket, timer or path. Units in passed are not followed.
+// findAutostart returns what starts the unit p independently of picket: the boot process, or a socket, timer or
+// path unit. It returns nil if nothing does. Units in visited are not followed.
 func (u *Unit) findAutostart(ctx context.Context, m Manager, p Props, visited map[string]bool) (*autostartSource, error) {
 	if source, err := u.findBootAutostart(ctx, m, p, visited); err != nil || source != nil {
 		return source, err
@@ -133,8 +139,8 @@ func (u *Unit) findAutostart(ctx context.Context, m Manager, p Props, visited ma
 	return u.findTrigger(ctx, m, p)
 }
 
-// findBootAutostart looks for what starts a unit with the machine: a target or a device that wants it, maybe by way of another
-// service.
+// findBootAutostart looks for a target or a device that pulls in the unit p, directly or through other units.
+// It returns nil if there is none. It skips the units in visited, and adds those that it follows.
 func (u *Unit) findBootAutostart(ctx context.Context, m Manager, p Props, visited map[string]bool) (*autostartSource, error) {
 	links := u.findDependencyLinks(p.ID)
 	holders := slices.Clone(p.PulledBy)
@@ -170,13 +176,15 @@ func (u *Unit) findBootAutostart(ctx context.Context, m Manager, p Props, visite
 			return &autostartSource{description: "started by " + h + ", which is " + source.description, fixCommand: source.fixCommand}, nil
 		}
 	}
-	if isEnabled(p) && len(links) == 0 { // by a name of its own (Alias=), or by what was not seen
+	// The unit is enabled only through an alias (Alias=), or through a link that was not found.
+	if isEnabled(p) && len(links) == 0 {
 		return &autostartSource{description: "enabled at boot", fixCommand: disableCommand(p)}, nil
 	}
 	return nil, nil
 }
 
-// findTrigger looks for a socket, timer or path that starts the unit, or will at the next boot.
+// findTrigger looks for a socket, timer or path unit that can start the unit p now or after the next boot. It
+// returns nil if there is none.
 func (u *Unit) findTrigger(ctx context.Context, m Manager, p Props) (*autostartSource, error) {
 	for _, t := range p.Triggers {
 		tp, err := m.Unit(ctx, t)
@@ -194,7 +202,7 @@ func (u *Unit) findTrigger(ctx context.Context, m Manager, p Props) (*autostartS
 		switch {
 		case isEnabled(tp) || source == nil && !tp.isStopped():
 			found.fixCommand = strings.Replace(disableCommand(tp), "disable", "disable --now", 1)
-		case source != nil && slices.Contains(p.Requires, t): // masked, it would keep the unit from starting
+		case source != nil && slices.Contains(p.Requires, t): // Masking a required trigger would keep the unit from starting.
 			found.fixCommand = source.fixCommand + " && systemctl stop " + t
 		case source != nil:
 			found.fixCommand = "systemctl mask --now " + t
@@ -210,7 +218,8 @@ func isEnabled(p Props) bool {
 	return p.UnitFileState == "enabled" || p.UnitFileState == "enabled-runtime"
 }
 
-// disableCommand is the command that undoes systemctl enable, or enable --runtime: neither undoes the other.
+// disableCommand returns the command that disables p. "systemctl disable" does not undo "systemctl enable
+// --runtime", nor the other way around.
 func disableCommand(p Props) string {
 	if p.UnitFileState == "enabled-runtime" {
 		return "systemctl disable --runtime " + p.ID
@@ -218,23 +227,29 @@ func disableCommand(p Props) string {
 	return "systemctl disable " + p.ID
 }
 
-// The directories of units, first come, first served (systemd.unit(5), Unit File Load Path).
+// These are systemd's directories for local and for runtime units.
 const (
 	configDir  = "/etc/systemd/system"
 	runtimeDir = "/run/systemd/system"
 )
 
+// unitDirs lists the unit directories in order of decreasing precedence (see "Unit File Load Path" in
+// systemd.unit(5)).
 var unitDirs = []string{"/run/systemd/generator.early", configDir, runtimeDir, "/run/systemd/generator",
 	"/usr/local/lib/systemd/system", "/usr/lib/systemd/system", "/lib/systemd/system", "/run/systemd/generator.late"}
 
-// dependencyLink is a file HOLDER.wants/UNIT, or .requires or .upholds, by which the holder pulls the unit in.
+// dependencyLink is an entry HOLDER.wants/UNIT, HOLDER.requires/UNIT or HOLDER.upholds/UNIT, through which the
+// holder pulls in the unit.
 type dependencyLink struct {
 	holder, path string
 	dir          string // one of unitDirs
-	masked       bool   // it goes to /dev/null: the holder does not, whatever directories that come later say
+	// masked is set if the link points to /dev/null, which cancels the dependency even if a later directory
+	// declares it.
+	masked bool
 }
 
-// findDependencyLinks finds those of a unit, only the first of each holder's.
+// findDependencyLinks returns the links that point to a unit. For each holder, it returns only the link with
+// the highest precedence.
 func (u *Unit) findDependencyLinks(name string) (found []dependencyLink) {
 	for _, dir := range unitDirs {
 		for _, kind := range []string{".wants", ".requires", ".upholds"} {
@@ -257,11 +272,11 @@ func (u *Unit) findDependencyLinks(name string) (found []dependencyLink) {
 	return found
 }
 
-// unlinkCommand is the command after which a target does not start the unit any more. It depends on who made the link:
-// systemctl enable, a package, or a generator, which makes it again at every reload.
+// unlinkCommand returns the command that keeps target from starting the unit p. The command depends on what
+// created the link: "systemctl enable", a package, or a generator, which recreates it at every reload.
 func (u *Unit) unlinkCommand(p Props, target string, links []dependencyLink) string {
 	i := slices.IndexFunc(links, func(l dependencyLink) bool { return l.holder == target && !l.masked })
-	if i < 0 { // a link of another name of the target, such as default.target
+	if i < 0 { // The link may use another name of the target, such as default.target.
 		i = slices.IndexFunc(links, func(l dependencyLink) bool { return !l.masked })
 	}
 	script, byScript := strings.CutPrefix(p.Source, "/etc/init.d/")
@@ -283,6 +298,7 @@ func (u *Unit) unlinkCommand(p Props, target string, links []dependencyLink) str
 	return fmt.Sprintf("mkdir -p %s && ln -s /dev/null %s/%s && systemctl daemon-reload", mask, mask, p.ID)
 }
 
+// pathExists reports whether path exists below Options.Root.
 func (u *Unit) pathExists(path string) bool {
 	_, err := os.Stat(u.opt.Root + path)
 	return err == nil

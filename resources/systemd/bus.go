@@ -10,16 +10,18 @@ import (
 	godbus "github.com/godbus/dbus/v5"
 )
 
-// errNoSystemd: PID 1 is not systemd, so nothing can run as its unit.
+// errNoSystemd means that PID 1 is not systemd, so no unit can be running.
 var errNoSystemd = errors.New("systemd is not running on this node (see sd_booted(3)): use another kind of resource, " +
 	"or run the group on other nodes")
 
-// dial reaches systemd over its own socket, /run/systemd/private, which root may use: the daemon of the bus may be
-// stopped before picket when the machine goes down.
+// dial connects to systemd through its private socket, /run/systemd/private, which root may use. It avoids the
+// system bus, because the D-Bus daemon may be stopped before picket during a shutdown.
 func dial(ctx context.Context) (Manager, error) {
 	if _, err := os.Stat("/run/systemd/system"); errors.Is(err, os.ErrNotExist) {
 		return nil, errNoSystemd
-	} else if err != nil { // It must not pass for a machine without systemd, on which every unit counts as stopped.
+	} else if err != nil {
+		// Any other error must not be mistaken for a machine without systemd, on which every unit counts as
+		// stopped.
 		return nil, err
 	}
 	c, err := dbus.NewSystemdConnectionContext(ctx)
@@ -29,11 +31,11 @@ func dial(ctx context.Context) (Manager, error) {
 	return dbusManager{c}, nil
 }
 
-// dbusManager is Manager over D-Bus.
+// dbusManager implements Manager over D-Bus.
 type dbusManager struct{ conn *dbus.Conn }
 
-// wrapConnectionError marks an error that is no answer of systemd as errNoResponse: the connection ended during the question, as it does
-// when systemd is executed anew.
+// wrapConnectionError wraps err in errNoResponse unless it is nil or an error reply from systemd. Such an error
+// means that the connection ended during the request, as happens when systemd re-executes itself.
 func wrapConnectionError(err error) error {
 	var dbusErr godbus.Error
 	if err == nil || errors.As(err, &dbusErr) {
@@ -44,8 +46,8 @@ func wrapConnectionError(err error) error {
 
 func (b dbusManager) Close() { b.conn.Close() }
 
-// getProperty asks for one property of a unit. All of a service are some three hundred, and PID 1 has to compute many of
-// them.
+// getProperty reads a single property of a unit into the variable that into points to. Reading all properties
+// of a service is expensive: there are about three hundred, and PID 1 has to compute many of them.
 func getProperty[T any](
 	ctx context.Context,
 	b dbusManager,
@@ -66,7 +68,7 @@ func getProperty[T any](
 }
 
 func (b dbusManager) State(ctx context.Context, name string) (p Props, err error) {
-	var job []any // its number and its path
+	var job []any // job ID and object path
 	err = errors.Join(getProperty(ctx, b, name, "ActiveState", unitProperty, &p.ActiveState),
 		getProperty(ctx, b, name, "Job", unitProperty, &job))
 	if len(job) == 2 {
@@ -79,7 +81,7 @@ func (b dbusManager) Group(ctx context.Context, name string) (group string, main
 	var pid uint32
 	err = errors.Join(getProperty(ctx, b, name, "ControlGroup", serviceProperty, &group),
 		getProperty(ctx, b, name, "MainPID", serviceProperty, &pid))
-	if err == nil && pid == 0 { // while one of type forking starts it has this alone
+	if err == nil && pid == 0 { // While a service of Type=forking starts, it has only a control process.
 		err = getProperty(ctx, b, name, "ControlPID", serviceProperty, &pid)
 	}
 	return group, int(pid), err
@@ -96,10 +98,10 @@ func (b dbusManager) Service(ctx context.Context, name string, p *Props) error {
 	)
 	p.Programs = nil
 	if !p.RemainAfterExit {
-		return err // what it runs matters only where its end does not
+		return err // The commands matter only for a service that stays active after they exit.
 	}
 	for _, k := range execProperties {
-		var l [][]any // a path, its arguments with argv[0], and how it last went
+		var l [][]any // each entry: path, arguments including argv[0], result of the last run
 		err = errors.Join(err, getProperty(ctx, b, name, k, serviceProperty, &l))
 		for _, e := range l {
 			if len(e) > 1 {
@@ -111,7 +113,7 @@ func (b dbusManager) Service(ctx context.Context, name string, p *Props) error {
 	return err
 }
 
-// execProperties are the lists of what a service runs but for a reload.
+// execProperties lists the properties that hold the commands for starting and stopping a service.
 var execProperties = []string{"ExecStartPre", "ExecStart", "ExecStartPost", "ExecStop", "ExecStopPost"}
 
 var (
@@ -120,11 +122,12 @@ var (
 )
 
 func (b dbusManager) Unit(ctx context.Context, name string) (p Props, err error) {
-	m, err := b.conn.GetUnitPropertiesContext(ctx, name) // the general ones, which PID 1 has at hand
+	// These are the generic unit properties, which are cheap for PID 1 to return.
+	m, err := b.conn.GetUnitPropertiesContext(ctx, name)
 	if err != nil {
 		return p, wrapConnectionError(err)
 	}
-	var job, loadError []any // a number and a path; the name and the text of a D-Bus error
+	var job, loadError []any // job ID and path; name and message of a D-Bus error
 	var inactiveExitTime uint64
 	err = errors.Join(
 		extractProperty(m, "Id", &p.ID),
@@ -150,7 +153,7 @@ func (b dbusManager) Unit(ctx context.Context, name string) (p Props, err error)
 	for _, r := range dependencyProperties {
 		for _, k := range r.names {
 			var l []string
-			if _, has := m[k]; has { // some came with systemd 246 and 249
+			if _, has := m[k]; has { // Some properties exist only since systemd 246 or 249.
 				err = errors.Join(err, extractProperty(m, k, &l))
 			}
 			into := r.into(&p)
@@ -160,7 +163,8 @@ func (b dbusManager) Unit(ctx context.Context, name string) (p Props, err error)
 	return p, err
 }
 
-// dependencyProperties are the dependencies that matter, by the names of systemd's properties (org.freedesktop.systemd1(5)).
+// dependencyProperties maps each dependency list in Props to the systemd properties that fill it (see
+// org.freedesktop.systemd1(5)).
 var dependencyProperties = []struct {
 	into  func(*Props) *[]string
 	names []string
@@ -173,7 +177,7 @@ var dependencyProperties = []struct {
 	{func(p *Props) *[]string { return &p.Stops }, []string{"BoundBy", "RequiredBy", "PropagatesStopTo"}},
 }
 
-// extractProperty takes one of the properties that came together.
+// extractProperty stores the named entry of the property map m in the variable that into points to.
 func extractProperty[T any](m map[string]any, property string, into *T) error {
 	v, ok := m[property].(T)
 	if !ok {
@@ -184,7 +188,7 @@ func extractProperty[T any](m map[string]any, property string, into *T) error {
 }
 
 func (b dbusManager) Start(ctx context.Context, name string) (<-chan string, error) {
-	c := make(chan string, 1) // the connection stands still while nobody takes a result
+	c := make(chan string, 1) // The channel is buffered because the connection blocks until the result is delivered.
 	_, err := b.conn.StartUnitContext(ctx, name, modeReplace, c)
 	return c, wrapConnectionError(err)
 }

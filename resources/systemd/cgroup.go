@@ -17,7 +17,7 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// cgroupMountPoint finds where systemd's cgroups are mounted.
+// cgroupMountPoint returns the mount point of systemd's cgroup hierarchy, prefixed with root.
 func cgroupMountPoint(root string) (string, error) {
 	f, err := os.Open(root + "/proc/self/mountinfo")
 	if err != nil {
@@ -28,8 +28,9 @@ func cgroupMountPoint(root string) (string, error) {
 	return root + dir, err
 }
 
-// parseCgroupMountPoint reads a mount table (proc(5), mountinfo): cgroup2, or systemd's own hierarchy of version 1
-// (cgroups(7)). A mount that shows a part of it only, as in a container, is none.
+// parseCgroupMountPoint finds systemd's cgroup hierarchy in a mount table in the mountinfo format of proc(5).
+// The hierarchy is either cgroup2 or the version 1 hierarchy named "systemd" (see cgroups(7)). A mount that
+// exposes only a subtree, as in a container, is ignored.
 func parseCgroupMountPoint(mountinfo io.Reader) (dir string, err error) {
 	legacyDir := ""
 	sc := bufio.NewScanner(mountinfo)
@@ -50,7 +51,7 @@ func parseCgroupMountPoint(mountinfo io.Reader) (dir string, err error) {
 	if err := sc.Err(); err != nil {
 		return "", err
 	}
-	if legacyDir != "" { // hybrid: processes are in both, and systemd tracks them here
+	if legacyDir != "" { // In hybrid mode, processes are in both hierarchies, and systemd tracks them in this one.
 		dir = legacyDir
 	}
 	if dir == "" {
@@ -68,10 +69,11 @@ func hasOption(list, want string) bool {
 	return false
 }
 
-// maxListedProcesses bounds how many processes are listed.
+// maxListedProcesses bounds the number of PIDs that cgroupProcesses returns.
 const maxListedProcesses = 1024
 
-// cgroupProcesses lists what is in a cgroup and below it. One that is gone holds nothing.
+// cgroupProcesses lists the processes in a cgroup and its descendants. A cgroup that no longer exists counts as
+// empty.
 func (u *Unit) cgroupProcesses(group string) (pids []int, err error) {
 	top, err := cgroupMountPoint(u.opt.Root)
 	if err != nil {
@@ -104,10 +106,11 @@ func (u *Unit) cgroupProcesses(group string) (pids []int, err error) {
 }
 
 func isCgroupGone(err error) bool {
-	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ENODEV) // the latter: a cgroup that is being removed
+	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ENODEV) // ENODEV means that the cgroup is being removed.
 }
 
-// killCgroup ends what is in a cgroup (Linux 5.14, cgroup.kill), or else each process of it, never this one's.
+// killCgroup kills all processes in a cgroup. It uses cgroup.kill (Linux 5.14 and later), and falls back to
+// signaling each process. It does nothing if the cgroup contains init or this process.
 func (u *Unit) killCgroup(group string) {
 	top, err := cgroupMountPoint(u.opt.Root)
 	if err != nil {
@@ -118,7 +121,7 @@ func (u *Unit) killCgroup(group string) {
 		return
 	}
 	for _, pid := range pids {
-		if pid <= 1 || pid == os.Getpid() { // not a unit's cgroup at all
+		if pid <= 1 || pid == os.Getpid() { // This cannot be the cgroup of a managed unit.
 			u.log.Error("refusing to kill the unit's cgroup because it contains init or the picket daemon",
 				"code", reason.KillFailed, "unit", u.opt.Unit, "cgroup", group, "process", pid)
 			return

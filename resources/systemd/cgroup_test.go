@@ -28,8 +28,8 @@ func TestParseCgroupMountPoint(t *testing.T) {
 	}
 }
 
-// FuzzHierarchy: whatever a mount table holds (whoever may mount writes its words), a place that it names comes back,
-// or an error.
+// FuzzHierarchy checks that parseCgroupMountPoint returns either an error or a directory that the mount table
+// names. Anyone who may mount a file system controls parts of that table.
 func FuzzHierarchy(f *testing.F) {
 	for _, s := range []string{unifiedMount, legacyMount, hybridMount + legacyMount, "1 2 3 4 5 - cgroup2 a b\n", " - \n"} {
 		f.Add(s)

@@ -13,7 +13,8 @@ import (
 
 var _ resources.Examiner = (*Unit)(nil)
 
-// Examine loads the unit and judges it as a start does: installed, not masked, not started by anything else.
+// Examine implements [resources.Examiner]. It loads the unit and applies the same checks as Start: the unit
+// must be installed, must not be masked, and must not be started by anything other than picket.
 func (u *Unit) Examine(ctx context.Context) *resources.Obstacle {
 	m := &reconnectingManager{dial: u.opt.Dial}
 	err := m.connect(ctx)
@@ -21,7 +22,7 @@ func (u *Unit) Examine(ctx context.Context) *resources.Obstacle {
 		return &resources.Obstacle{Text: err.Error(), Sure: true}
 	}
 	if err != nil {
-		return nil // it may answer the start
+		return nil // systemd may respond by the time of the start.
 	}
 	defer m.Close()
 	f, err := u.loadAndValidate(ctx, m)
@@ -37,7 +38,8 @@ func (u *Unit) Examine(ctx context.Context) *resources.Obstacle {
 	}
 }
 
-// hasUnitFileLink reports whether the unit, or its template, has a link that may lead to a disk which is not mounted yet.
+// hasUnitFileLink reports whether the unit file, or that of its template, is a symbolic link in
+// /etc/systemd/system. Such a link may point to a disk that is not mounted yet.
 func (u *Unit) hasUnitFileLink() bool {
 	names := []string{u.opt.Unit}
 	if prefix, _, instance := strings.Cut(u.opt.Unit, "@"); instance {

@@ -11,7 +11,7 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// What a look beforehand says is what the start says, and it queues no job.
+// TestExamine checks that Examine reports the problems that Start would report, without queuing a job.
 func TestExamine(t *testing.T) {
 	for want, p := range map[string]Props{
 		"":                                 {ID: webUnit},
@@ -32,7 +32,8 @@ func TestExamine(t *testing.T) {
 	}
 }
 
-// A unit whose file is a link may be on a disk that its group mounts first.
+// TestExamineLinked checks that a missing unit is not reported as uninstalled if its file is a link, which may
+// point to a disk that the group mounts first.
 func TestExamineLinked(t *testing.T) {
 	u := newFakeManager(t, Props{ID: webUnit, LoadState: "not-found"}).newUnit(t, webUnit)
 	u.opt.Root = t.TempDir()
@@ -45,7 +46,7 @@ func TestExamineLinked(t *testing.T) {
 	}
 }
 
-// A clone runs on every node anyway: its unit may be enabled.
+// TestCloneMayBeEnabled checks that the unit of a clone may be enabled, because it runs on every node anyway.
 func TestCloneMayBeEnabled(t *testing.T) {
 	u := newFakeManager(t, Props{ID: webUnit, UnitFileState: "enabled"}).newUnit(t, webUnit)
 	u.opt.Clone = true

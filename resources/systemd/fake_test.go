@@ -12,27 +12,28 @@ import (
 	"time"
 )
 
-// fakeManager is a systemd in memory: units, jobs, and what each call was.
+// fakeManager is an in-memory Manager that simulates units and jobs and records its calls.
 type fakeManager struct {
 	mu    sync.Mutex
 	root  string
 	units map[string]*Props
-	// groups are the cgroups of units.
+	// groups maps unit names to their cgroups.
 	groups map[string]string
-	// startResult and stop say what becomes of a job: a result, or "" for a job that never ends by itself.
+	// startResult and stopResult are the results of start and stop jobs. An empty result means that the job
+	// never ends by itself.
 	startResult, stopResult string
-	stateAfterStart         string // the state after a start
-	dropResults             bool   // results are lost on their way
+	stateAfterStart         string // ActiveState after a start job
+	dropResults             bool   // job results are never delivered
 	stopping                bool
 	killed                  bool
-	mainPID                 int   // the main process of every unit
-	failingQueries          int   // so many questions end with the connection
-	stopErr                 error // the answer to a stop of a unit that has just ended by itself
+	mainPID                 int   // main process of every unit
+	failingQueries          int   // number of further queries that lose the connection
+	stopErr                 error // reply to the stop of a unit that has just exited by itself
 	calls                   []string
 	jobs                    map[string]chan string
 	openConns               int
-	onReload                func() // what else a reload does: generators
-	// startLimit and stopLimit are the time limits of every unit.
+	onReload                func() // simulates generators during a reload
+	// startLimit and stopLimit are the timeouts of every unit.
 	startLimit, stopLimit time.Duration
 }
 
@@ -135,11 +136,12 @@ func (m *fakeManager) Limits(_ context.Context, name string) (start, stop time.D
 	return m.startLimit, m.stopLimit, nil
 }
 
-// queueJob begins or ends a job as the fake is told to.
+// queueJob simulates a job that ends with result and leaves the unit in state. If result is empty, the job
+// stays pending.
 func (m *fakeManager) queueJob(name, result, state string) <-chan string {
 	c := make(chan string, 1)
 	p := m.units[name]
-	if p == nil { // the target
+	if p == nil { // The only unit started without being defined is resourcesTarget.
 		m.units[name] = &Props{ID: name, LoadState: "loaded", ActiveState: "active"}
 		c <- "done"
 		return c
@@ -191,7 +193,7 @@ func (m *fakeManager) ResetFailed(_ context.Context, name string) error {
 	return nil
 }
 
-// Reload takes the drop-ins that are there, in the order of their names, and what they say of Restart=.
+// Reload loads the existing drop-ins in name order and applies their Restart= settings.
 func (m *fakeManager) Reload(context.Context) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()

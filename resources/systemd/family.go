@@ -9,29 +9,30 @@ import (
 	"strings"
 )
 
-// unitFamily is a unit with all that belongs to it: units that say so themselves (PartOf=), and those that it both starts
-// and stops. postgresql.service of Debian runs true(1); the server is postgresql@15-main.service, which it wants, and
-// which is part of it.
+// unitFamily is a unit together with all units that belong to it: those that declare PartOf= it, and those that
+// it both starts and stops. For example, Debian's postgresql.service only runs true(1). The actual server is
+// postgresql@15-main.service, which postgresql.service wants and which is part of it.
 type unitFamily struct {
 	root familyMember
-	// parts are the others, in the order in which they were found.
+	// parts holds the members other than root, in the order of discovery.
 	parts []familyMember
 }
 
-// familyMember is one unit of a family.
+// familyMember is one unit of a unitFamily.
 type familyMember struct {
 	Props
-	// isWrapper says that it starts nothing itself, and represents its parts.
+	// isWrapper is set if the unit runs nothing itself and only represents its parts.
 	isWrapper bool
-	// startedWithRoot says that a start of the family starts it, so it is stopped even if the unit itself does not run.
+	// startedWithRoot is set if starting the root unit also starts this one. Such a member is stopped even if
+	// the root unit is not running.
 	startedWithRoot bool
-	// required says that the service does not run without it.
+	// required is set if the resource does not count as running without this unit.
 	required bool
 }
 
 func (p familyMember) isService() bool { return strings.HasSuffix(p.ID, ".service") }
 
-// requiredServices are the services that have to run, the unit itself first.
+// requiredServices returns the services that must be running, starting with the root unit.
 func (f unitFamily) requiredServices() []familyMember {
 	l := []familyMember{f.root}
 	for _, p := range f.parts {
@@ -42,7 +43,8 @@ func (f unitFamily) requiredServices() []familyMember {
 	return l
 }
 
-// firstActiveService names the unit where it runs already, or what it stands for.
+// firstActiveService returns the name of the root unit if that is already active or, if the root is a wrapper,
+// the name of an active required service. It returns "" if there is none.
 func (f unitFamily) firstActiveService() string {
 	for i, p := range f.requiredServices() {
 		if p.ActiveState == "active" && p.Job == 0 && (i == 0 || f.root.isWrapper) {
@@ -52,7 +54,8 @@ func (f unitFamily) firstActiveService() string {
 	return ""
 }
 
-// loadFamily finds what belongs to a unit. Whatever a part starts and stops belongs to it as well.
+// loadFamily returns the family of the unit root. The search is transitive: whatever belongs to a member also
+// belongs to the family.
 func (u *Unit) loadFamily(ctx context.Context, m Manager, root Props) (unitFamily, error) {
 	f := unitFamily{root: familyMember{Props: root, startedWithRoot: true, required: true}}
 	if err := u.loadServiceProps(ctx, m, &f.root); err != nil {
@@ -62,7 +65,8 @@ func (u *Unit) loadFamily(ctx context.Context, m Manager, root Props) (unitFamil
 	for next := []familyMember{f.root}; len(next) > 0; next = next[1:] {
 		parent := next[0]
 		pulls := slices.Concat(parent.Requires, parent.Wants)
-		// A socket that the unit needs goes on listening after its stop, and starts it again.
+		// Triggers count too, because a socket that the unit pulls in would keep listening after the stop and
+		// start the unit again.
 		startedAndStopped := slices.DeleteFunc(slices.Concat(parent.Stops, parent.Triggers),
 			func(n string) bool { return !slices.Contains(pulls, n) })
 		for _, name := range slices.Concat(parent.Parts, startedAndStopped) {
@@ -88,7 +92,8 @@ func (u *Unit) loadFamily(ctx context.Context, m Manager, root Props) (unitFamil
 	return f, nil
 }
 
-// loadServiceProps adds what only services have. A target starts nothing itself.
+// loadServiceProps loads the service properties of p, if it is a service, and determines whether p is a
+// wrapper. A target is always a wrapper.
 func (u *Unit) loadServiceProps(ctx context.Context, m Manager, p *familyMember) error {
 	if !p.isService() {
 		p.isWrapper = strings.HasSuffix(p.ID, ".target")
@@ -101,8 +106,8 @@ func (u *Unit) loadServiceProps(ctx context.Context, m Manager, p *familyMember)
 	return nil
 }
 
-// areNoOpCommands reports whether nothing of what a service starts does anything. One that has no program for its start but
-// one for its stop does.
+// areNoOpCommands reports whether a service has commands and none of them has any effect. A service whose only
+// real command is its stop command does have an effect.
 func areNoOpCommands(programs [][]string) bool {
 	for _, argv := range programs {
 		if len(argv) == 0 {
@@ -122,11 +127,11 @@ func areNoOpCommands(programs [][]string) bool {
 	return len(programs) > 0
 }
 
-// errNoOwnProcess says that a unit starts nothing itself and has no part on this node that does.
+// errNoOwnProcess means that a unit runs nothing itself and has no part on this node that does.
 var errNoOwnProcess = errors.New("runs no process of its own")
 
-// checkWrapper refuses a unit whose state says nothing: its own program does nothing, and what it starts, if anything,
-// would go on when it is stopped.
+// checkWrapper rejects a wrapper unit without required services. The state of such a unit is meaningless: its
+// own commands do nothing, and any units that it starts would keep running after it stops.
 func (u *Unit) checkWrapper(f unitFamily) error {
 	if !f.root.isWrapper || len(f.requiredServices()) > 1 {
 		return nil
@@ -167,7 +172,8 @@ func (u *Unit) checkWrapper(f unitFamily) error {
 		name, errNoOwnProcess)
 }
 
-// suggestTemplateInstance names an instance of the template with the same name as a service, "" if there is none.
+// suggestTemplateInstance returns a phrase that suggests an instance of the template with the same base name as
+// the service, or "" if there is no such template.
 func (u *Unit) suggestTemplateInstance(name string) string {
 	base := strings.TrimSuffix(name, ".service") + "@"
 	if !slices.ContainsFunc(unitDirs, func(dir string) bool { return u.pathExists(dir + "/" + base + ".service") }) {

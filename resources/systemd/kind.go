@@ -11,7 +11,7 @@ import (
 	"github.com/picket-ha/picket/resources/kind"
 )
 
-// Kind is a unit of systemd.
+// Kind is the resource kind for systemd service units.
 var Kind = kind.Kind{
 	Name: "systemd",
 	Read: func(e *clusterfile.Entry, res *state.ResourceConfig) {
@@ -32,7 +32,7 @@ var Kind = kind.Kind{
 	},
 }
 
-// unitTypes are what may stand behind the last dot of a unit (systemd.unit(5)).
+// unitTypes lists the valid suffixes of a unit name (see systemd.unit(5)).
 var unitTypes = []string{
 	"service",
 	"socket",
@@ -47,7 +47,8 @@ var unitTypes = []string{
 	"scope",
 }
 
-// withDefaultSuffix adds the type as systemctl does: nginx is nginx.service, and so is php8.2-fpm.
+// withDefaultSuffix appends ".service" to a name without a unit type, as systemctl does. For example, both
+// "nginx" and "php8.2-fpm" get the suffix.
 func withDefaultSuffix(s string) string {
 	if s == "" || slices.Contains(unitTypes, s[strings.LastIndexByte(s, '.')+1:]) {
 		return s

@@ -13,20 +13,23 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// runningService is a service that ran once the unit was started: a monitor expects to find it again.
+// runningService is a service that was running after the unit had started, and that Monitor expects to keep
+// running.
 type runningService struct {
 	name, cgroup string
-	mainPID      int // its main process, 0 for none
-	// requiresProcesses says that it counts as active even when it has ended (RemainAfterExit=yes), and has left processes that
-	// do the work. If it left none, as a packet filter does, systemd's word is enough.
+	mainPID      int // 0 if the service has no main process
+	// requiresProcesses is set if the service stays active after its commands exit (RemainAfterExit=yes) and
+	// has left processes that do the work. For a service that left none, such as a packet filter, the state
+	// that systemd reports is sufficient.
 	requiresProcesses bool
 }
 
-// minProcessLifetime is how long a process has to live after a start to count as the service, and not as a helper of the script
-// that started it.
+// minProcessLifetime is how long a process must stay alive after a start to count as the service, and not as a
+// helper of the script that started it.
 const minProcessLifetime = time.Second
 
-// waitRunning waits until every service of a started family is active, and notes what runs.
+// waitRunning waits until every required service of a started family is active, and records those services in
+// u.running.
 func (u *Unit) waitRunning(ctx context.Context, m Manager, f unitFamily) error {
 	var running []runningService
 	for i, n := range f.requiredServices() {
@@ -38,13 +41,13 @@ func (u *Unit) waitRunning(ctx context.Context, m Manager, f unitFamily) error {
 			if p, err = m.Unit(ctx, n.ID); err != nil {
 				return fmt.Errorf("cannot query systemd about %s: %w", n.ID, err)
 			}
-			// It has done its work, or a condition of it does not hold here.
+			// The service has finished its work, or one of its conditions is not met on this node.
 			if p.ActiveState == "inactive" && (n.Type == "oneshot" || !p.Tried || !p.Condition) {
 				continue
 			}
 		}
 		if p.ActiveState != "active" {
-			_ = m.Service(ctx, n.ID, &p) // for the sentence only
+			_ = m.Service(ctx, n.ID, &p) // The properties only improve the error message.
 			return fmt.Errorf("%s is %s%s", u.describeMember(n.ID), p.ActiveState, p.resultSuffix())
 		}
 		r := runningService{name: n.ID}
@@ -66,8 +69,9 @@ func (u *Unit) waitRunning(ctx context.Context, m Manager, f unitFamily) error {
 	return nil
 }
 
-// waitActive waits for a unit that is being started, also one that systemctl restart has just stopped, as needrestart
-// does after an upgrade of a library.
+// waitActive waits until a unit is active, or is neither activating nor has a job. It therefore also waits for
+// a unit that "systemctl restart" has just stopped, as happens when needrestart runs after a library upgrade. A
+// reloading unit is returned as active.
 func (u *Unit) waitActive(ctx context.Context, m Manager, name string) (Props, error) {
 	for {
 		p, err := m.State(ctx, name)
@@ -89,7 +93,7 @@ func (u *Unit) waitActive(ctx context.Context, m Manager, name string) (Props, e
 	}
 }
 
-// describeMember names a service of the family for the begin of a sentence.
+// describeMember names a service of the family, for use as the subject of a message.
 func (u *Unit) describeMember(name string) string {
 	if name == u.opt.Unit {
 		return name
@@ -97,8 +101,10 @@ func (u *Unit) describeMember(name string) string {
 	return name + ", which " + u.opt.Unit + " starts,"
 }
 
-// hasLastingProcesses reports whether a service has processes that stay. A file beside the drop-in remembers that for the next
-// daemon: processes that have ended meanwhile leave no other trace.
+// hasLastingProcesses reports whether a service has processes that stay alive for minProcessLifetime. It
+// records a positive result in a marker file next to the drop-in, because a restarted daemon would otherwise
+// find no trace of processes that have exited in the meantime. It returns an error if the marker exists but the
+// processes are gone.
 func (u *Unit) hasLastingProcesses(ctx context.Context, r runningService) (bool, error) {
 	known := u.pathExists(u.processMarkerFile(r.name)[len(u.opt.Root):])
 	for end := time.Now().Add(minProcessLifetime); ; {
@@ -127,10 +133,10 @@ func (u *Unit) hasLastingProcesses(ctx context.Context, r runningService) (bool,
 	}
 }
 
-// serviceProcesses lists the processes of a service, also those in login sessions.
+// serviceProcesses lists the processes of a service, including those that moved to login sessions.
 func (u *Unit) serviceProcesses(r runningService) (pids []int, err error) {
 	for _, g := range append(u.recordedSessions(r.name), r.cgroup) {
-		if filepath.Clean("/"+g) == "/" { // a service without processes has no group any more
+		if filepath.Clean("/"+g) == "/" { // A service without processes no longer has a cgroup.
 			continue
 		}
 		l, err := u.cgroupProcesses(g)
@@ -142,17 +148,20 @@ func (u *Unit) serviceProcesses(r runningService) (pids []int, err error) {
 	return pids, nil
 }
 
-// processesExitedError is the error for a service that counts as active and has no process.
+// processesExitedError returns the error for a service that systemd reports as active although its processes
+// have exited.
 func (u *Unit) processesExitedError(name string) error {
 	return fmt.Errorf("%s is reported as active (RemainAfterExit=yes), but its processes have exited", u.describeMember(name))
 }
 
-// processMarkerFile is the file that remembers that a service left processes; systemd reads *.conf only.
+// processMarkerFile returns the path of the file which records that a service left processes behind. The file
+// is in the drop-in directory, where systemd reads only *.conf files.
 func (u *Unit) processMarkerFile(name string) string {
 	return u.runtimePath(name + ".d/picket-processes")
 }
 
-// clearRunState removes what was noted of a family that does not run.
+// clearRunState removes the marker files, the session files and the list of running services of a family that
+// is not running.
 func (u *Unit) clearRunState(f unitFamily) {
 	for _, p := range f.requiredServices() {
 		_ = os.Remove(u.processMarkerFile(p.ID))
@@ -161,7 +170,9 @@ func (u *Unit) clearRunState(f unitFamily) {
 	u.running = nil
 }
 
-// Monitor returns nil while the unit and the services that it needs are active. It waits for one that is being started.
+// Monitor returns nil if the unit and its required services are active. It waits for a service that is being
+// started. If systemd does not respond but the unit's processes are alive, the error wraps
+// [resources.ErrNotAsked].
 func (u *Unit) Monitor(ctx context.Context) error {
 	return u.withLock(ctx, func(m *reconnectingManager) error {
 		err := u.checkActive(ctx, m)
@@ -172,6 +183,8 @@ func (u *Unit) Monitor(ctx context.Context) error {
 	})
 }
 
+// checkActive returns an error unless all services in u.running are active and have the processes that they
+// require. If u.running is nil, it first determines which services must run.
 func (u *Unit) checkActive(ctx context.Context, m Manager) error {
 	if u.running == nil {
 		p, err := m.Unit(ctx, u.opt.Unit)
@@ -196,7 +209,7 @@ func (u *Unit) checkActive(ctx context.Context, m Manager) error {
 			return err
 		}
 		if p.ActiveState != "active" {
-			_ = m.Service(ctx, name, &p) // for the sentence only
+			_ = m.Service(ctx, name, &p) // The properties only improve the error message.
 			return fmt.Errorf("%s is %s%s", u.describeMember(name), p.ActiveState, p.resultSuffix())
 		}
 	}
@@ -212,12 +225,13 @@ func (u *Unit) checkActive(ctx context.Context, m Manager) error {
 	return nil
 }
 
-// processesAlive reports whether the kernel shows the processes by which the unit ran when systemd last answered.
+// processesAlive reports whether the processes that the unit had when systemd last responded are still alive.
+// It reads the cgroups directly, and returns false for a unit without processes.
 func (u *Unit) processesAlive() bool {
 	found := false
 	for _, r := range u.running {
 		if r.mainPID == 0 && !r.requiresProcesses {
-			continue // it has none
+			continue // The service has no processes.
 		}
 		pids, err := u.serviceProcesses(r)
 		if err != nil || len(pids) == 0 || r.mainPID != 0 && !slices.Contains(pids, r.mainPID) {
@@ -228,8 +242,9 @@ func (u *Unit) processesAlive() bool {
 	return found
 }
 
-// refreshIfDue sees, now and then, whether a running unit has another main process. It logs once if something else would start
-// the unit at the next boot, beside its owner. That alone is no failure: what runs here was granted to this node.
+// refreshIfDue refreshes the cgroup and main process of each running service, at most once per refreshInterval.
+// It also logs one warning if something would start the unit at the next boot, in addition to the instance on
+// the owner. That alone is not a failure, because the instance that is running here was granted to this node.
 func (u *Unit) refreshIfDue(ctx context.Context, m Manager) {
 	if time.Since(u.lastRefresh) < refreshInterval {
 		return

@@ -21,10 +21,12 @@ import (
 	"github.com/picket-ha/picket/resources/internal/proctest"
 )
 
-// machineEnvVar names one of machines for the test program that runs beside a systemd of its own.
+// machineEnvVar is the environment variable that tells the inner test process, which runs under a private
+// systemd, which entry of scenariosByMachine to run.
 const machineEnvVar = "PICKET_SYSTEMD_INSIDE"
 
-// TestReal runs the scenarios under this machine's systemd, started as pid 1 of namespaces of its own. It takes root.
+// TestReal runs the scenarios under this machine's systemd binary, started as PID 1 in private namespaces. It
+// requires root.
 func TestReal(t *testing.T) {
 	if name := os.Getenv(machineEnvVar); name != "" {
 		runScenarios(t, scenariosByMachine[name])
@@ -34,13 +36,15 @@ func TestReal(t *testing.T) {
 	defer g.Wait()
 	for name := range scenariosByMachine {
 		if name == "upgrades" && !tier.Slow {
-			continue // It keeps systemd busy for many seconds. TestReexec and TestConnectionLostDuringQuery cover the same with a fake.
+			// This scenario keeps systemd busy for many seconds. TestReexec and TestConnectionLostDuringQuery
+			// cover the same behavior with a fake.
+			continue
 		}
 		g.Run(name, func(t *testing.T) { bootAndRunScenarios(t, name) })
 	}
 }
 
-// bootAndRunScenarios starts a systemd and runs this test again beside it.
+// bootAndRunScenarios boots a private systemd and reruns TestReal in its namespaces.
 func bootAndRunScenarios(t *testing.T, machine string) {
 	pid := bootSystemd(t)
 	cmd := exec.Command("nsenter", "-t", fmt.Sprint(pid), "-m", "-p", "-n", "-u", "-i", "-C", "--", "/run/test",
@@ -53,7 +57,7 @@ func bootAndRunScenarios(t *testing.T, machine string) {
 	}
 }
 
-// bootSystemd starts systemd and returns its process, which ends with the test.
+// bootSystemd starts a private systemd and returns its PID. The process is killed when the test ends.
 func bootSystemd(t *testing.T) int {
 	t.Helper()
 	if os.Getuid() != 0 {
@@ -80,7 +84,7 @@ func bootSystemd(t *testing.T) int {
 	if err != nil {
 		t.Fatal(err)
 	}
-	runtime.LockOSThread() // for Pdeathsig
+	runtime.LockOSThread() // Pdeathsig is tied to the thread that starts the child.
 	t.Cleanup(runtime.UnlockOSThread)
 	var output bytes.Buffer
 	cmd := exec.Command(script, t.TempDir(), self, unit)
@@ -120,7 +124,8 @@ func bootSystemd(t *testing.T) int {
 	}
 }
 
-// createTestCgroup makes a control group (cgroup2) below this process's, which goes with the test.
+// createTestCgroup creates and opens a cgroup2 directory below this process's cgroup. It is removed when the
+// test ends.
 func createTestCgroup(t *testing.T) (*os.File, error) {
 	table, err := os.ReadFile("/proc/self/mountinfo")
 	if err != nil {
@@ -152,7 +157,7 @@ func createTestCgroup(t *testing.T) (*os.File, error) {
 	return nil, errors.New("cgroup2 is not mounted")
 }
 
-// removeCgroup removes a control group once its last process is gone.
+// removeCgroup removes a cgroup and its descendants once their last process is gone.
 func removeCgroup(t *testing.T, dir string) {
 	for end := time.Now().Add(10 * time.Second); ; time.Sleep(20 * time.Millisecond) {
 		var dirs []string

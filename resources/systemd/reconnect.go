@@ -7,18 +7,21 @@ import (
 	"time"
 )
 
-// errNoResponse: nobody listens, or the connection ended under the question.
+// errNoResponse means that systemd did not accept the connection, or that the connection ended during a
+// request.
 var errNoResponse = errors.New("systemd does not respond")
 
-// reconnectingManager is a Manager that outlives its connection: systemd that is executed anew (systemctl daemon-reexec, at
-// every upgrade of it) ends each one, and accepts none for a moment. Every question is asked again, until the context
-// ends. The jobs that were queued go on meanwhile, and a second request for one is merged with it.
+// reconnectingManager is a Manager that survives the loss of its connection. When systemd re-executes itself
+// (systemctl daemon-reexec, run by every systemd upgrade), it closes all connections and briefly accepts none.
+// reconnectingManager therefore repeats each request until the context ends. Repeating is safe, because queued
+// jobs continue in the meantime and systemd merges a second request for a job with the first.
 type reconnectingManager struct {
 	dial func(context.Context) (Manager, error)
 	conn Manager
 }
 
-// connect connects, again and again if nobody listens. With a context that never ends it tries once.
+// connect connects to systemd unless there already is a connection, and retries until ctx ends. If ctx has no
+// deadline, it tries only once.
 func (l *reconnectingManager) connect(ctx context.Context) (err error) {
 	for l.conn == nil {
 		if l.conn, err = l.dial(ctx); err == nil {
@@ -48,7 +51,7 @@ func (l *reconnectingManager) Close() {
 	}
 }
 
-// retryQuery asks until systemd answers.
+// retryQuery calls query, reconnecting as necessary, until systemd responds or ctx ends.
 func retryQuery[T any](ctx context.Context, l *reconnectingManager, query func(Manager) (T, error)) (v T, err error) {
 	for {
 		if err := l.connect(ctx); err != nil {
@@ -66,7 +69,7 @@ func retryQuery[T any](ctx context.Context, l *reconnectingManager, query func(M
 	}
 }
 
-// retryRequest is again for requests without a result.
+// retryRequest is like retryQuery for a request without a result.
 func retryRequest(ctx context.Context, l *reconnectingManager, request func(Manager) error) error {
 	_, err := retryQuery(ctx, l, func(m Manager) (struct{}, error) { return struct{}{}, request(m) })
 	return err

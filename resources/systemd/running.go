@@ -9,7 +9,8 @@ import (
 	"github.com/picket-ha/picket/resources/kind"
 )
 
-// isRunning reports whether the unit is active, whoever has started it.
+// isRunning implements [kind.Kind.Running]. It reports whether the unit is active, regardless of who started
+// it.
 func isRunning(ctx context.Context, c state.ResourceConfig, _ kind.Node) (bool, error) {
 	m, err := dial(ctx)
 	if err != nil {
@@ -27,7 +28,8 @@ func isUnitActive(ctx context.Context, m Manager, unit string) (bool, error) {
 	return p.ActiveState == "active" || p.ActiveState == "reloading" || p.ActiveState == "refreshing", nil
 }
 
-// describeProcess is the main process of a unit.
+// describeProcess implements [kind.Kind.Process]. It names the unit's main process, or returns "" if that is
+// unknown.
 func describeProcess(ctx context.Context, c state.ResourceConfig, _ kind.Node) string {
 	m, err := dial(ctx)
 	if err != nil {

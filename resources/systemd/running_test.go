@@ -2,7 +2,7 @@ package systemd
 
 import "testing"
 
-// TestIsUnitActive: a unit runs here while it is active, and is asked for no more than that.
+// TestIsUnitActive checks which states count as running, and that the check changes nothing in systemd.
 func TestIsUnitActive(t *testing.T) {
 	m := newFakeManager(t, Props{ID: "a.service", ActiveState: "active"}, Props{ID: "b.service", ActiveState: "reloading"},
 		Props{ID: "c.service", ActiveState: "activating"}, Props{ID: "d.service", ActiveState: "failed"})

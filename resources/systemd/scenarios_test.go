@@ -21,8 +21,8 @@ type scenario struct {
 	run  func(*testing.T)
 }
 
-// scenariosByMachine lists the scenarios by the systemd that they share. Those of one machine run in order, and may depend on
-// what the earlier ones have installed.
+// scenariosByMachine groups the scenarios by the systemd instance that they share. The scenarios of one machine
+// run in order, and may depend on what the earlier ones have installed.
 var scenariosByMachine = map[string][]scenario{
 	"wrappers":  {{"a wrapper", testWrapperUnit}, {"an instance behind a wrapper", testInstanceBehindWrapper}},
 	"refusals":  {{"remedies", testSuggestedFixes}},
@@ -43,7 +43,7 @@ func runScenarios(t *testing.T, list []scenario) {
 	}
 }
 
-// sh runs a line of shell, which must succeed.
+// sh runs a shell command, which must succeed, and returns its trimmed output.
 func sh(t *testing.T, format string, args ...any) string {
 	t.Helper()
 	line := fmt.Sprintf(format, args...)
@@ -54,7 +54,7 @@ func sh(t *testing.T, format string, args ...any) string {
 	return strings.TrimSpace(string(out))
 }
 
-// install writes files whole; systemd reads them anew.
+// install writes the files, which map paths to contents, and reloads systemd.
 func install(t *testing.T, files map[string]string) {
 	t.Helper()
 	for path, text := range files {
@@ -94,7 +94,7 @@ func mustStop(t *testing.T, u *Unit) {
 	}
 }
 
-// expectStartError is what a start says against a unit.
+// expectStartError checks that Start fails with an error that contains want, and returns the error's text.
 func expectStartError(t *testing.T, u *Unit, want string) string {
 	t.Helper()
 	err := u.Start(wait.Context(t, time.Minute), 1, false)
@@ -104,7 +104,8 @@ func expectStartError(t *testing.T, u *Unit, want string) string {
 	return err.Error()
 }
 
-// postgresUnitFiles are the units of Debian's postgresql-common in what matters, with a server that takes its time to stop.
+// postgresUnitFiles reproduces the relevant parts of the units in Debian's postgresql-common, with a server
+// that is slow to stop.
 var postgresUnitFiles = map[string]string{
 	"/usr/lib/systemd/system/postgresql.service": `[Service]
 Type=oneshot
@@ -139,6 +140,8 @@ done
 
 const postgresInstanceUnit = "postgresql@15-main.service"
 
+// testWrapperUnit checks that a wrapper unit is started, monitored and stopped together with the server behind
+// it.
 func testWrapperUnit(t *testing.T) {
 	install(t, postgresUnitFiles)
 	u := newRealUnit(t, "postgresql.service")
@@ -146,7 +149,7 @@ func testWrapperUnit(t *testing.T) {
 	if o := u.Examine(wait.Context(t, time.Minute)); o == nil || !o.Absent {
 		t.Errorf("before the disk with its configuration is mounted: %+v", o)
 	}
-	// The configuration comes with a disk that the group has mounted: nobody has told systemd.
+	// The configuration appears on a disk that the group has mounted, and systemd has not been reloaded.
 	sh(t, "mkdir -p /etc/postgresql/15/main && touch /etc/postgresql/15/main/postgresql.conf")
 	for range 2 {
 		mustStart(t, u)
@@ -165,12 +168,13 @@ func testWrapperUnit(t *testing.T) {
 		!strings.Contains(err.Error(), postgresInstanceUnit+", which postgresql.service starts, is ") {
 		t.Errorf("with a dead server: %v", err)
 	}
-	// A daemon that knows nothing of the start sees it as well.
+	// A daemon that did not start the unit also detects the failure.
 	if err := newRealUnit(t, "postgresql.service").Monitor(wait.Context(t, time.Minute)); err == nil {
 		t.Error("a second look calls a dead server running")
 	}
 	mustStop(t, u)
-	// Started by hand while the wrapper rests: it runs already, and a stop takes it along.
+	// The server is started manually while the wrapper is stopped. Start refuses it as already running, and
+	// Stop stops it too.
 	sh(t, "systemctl start %s", postgresInstanceUnit)
 	expectStartError(t, u, postgresInstanceUnit+" is already running")
 	mustStop(t, u)
@@ -189,7 +193,8 @@ func testInstanceBehindWrapper(t *testing.T) {
 	applySuggestedFix(t, newRealUnit(t, "postgresql.service"), postgresInstanceUnit+" is enabled at boot")
 }
 
-// applySuggestedFix runs what the refusal of a start says, after which the unit must start.
+// applySuggestedFix checks that Start fails with an error that contains want, runs the command that the error
+// suggests, and checks that the unit can then be started.
 func applySuggestedFix(t *testing.T, u *Unit, want string) {
 	t.Helper()
 	output := expectStartError(t, u, want)
@@ -205,6 +210,7 @@ func applySuggestedFix(t *testing.T, u *Unit, want string) {
 
 const sleepUnitFile = "[Service]\nExecStart=/bin/sleep 86400\n"
 
+// testSuggestedFixes checks the advice in the errors with which Start refuses a unit.
 func testSuggestedFixes(t *testing.T) {
 	const installed = sleepUnitFile + "[Install]\nWantedBy=multi-user.target\nAlias=web-alias.service\n"
 	for i, c := range []struct{ name, text, before, want string }{
@@ -260,7 +266,8 @@ func testSuggestedFixes(t *testing.T) {
 	})
 }
 
-// testInitScript: what the generator makes of one counts as active when its daemon has died (RemainAfterExit=yes).
+// testInitScript checks that Monitor detects the death of an init script's daemon, although the generated unit
+// stays active (RemainAfterExit=yes).
 func testInitScript(t *testing.T) {
 	script := func(name, start string) {
 		install(t, map[string]string{"/etc/init.d/" + name: `#!/bin/sh
@@ -304,7 +311,8 @@ exit 0
 	mustStop(t, u)
 }
 
-// testOneshots: one without a process is as active as systemd says, one that left some runs as long as they do.
+// testOneshots checks that a oneshot service without processes counts as running while systemd reports it as
+// active, and that one which left processes counts as running only while they are alive.
 func testOneshots(t *testing.T) {
 	const oneshot = "[Service]\nType=oneshot\nRemainAfterExit=yes\n"
 	install(t, map[string]string{
@@ -344,7 +352,8 @@ func testOneshots(t *testing.T) {
 	}
 }
 
-// testRestartOverride: whatever an administrator wrote, a service that crashes is not started again behind the cluster's back.
+// testRestartOverride checks that no drop-in from an administrator can make systemd restart a crashed service
+// without the cluster's knowledge.
 func testRestartOverride(t *testing.T) {
 	const again = "[Service]\nRestart=always\nRestartSec=0\n"
 	for _, path := range []string{"web.service.d/override.conf", "web.service.d/zz.conf", "web.service.d/zzzz-local.conf", "service.d/zzz.conf", "web-.service.d/zzz.conf"} {
@@ -353,7 +362,8 @@ func testRestartOverride(t *testing.T) {
 			name = "web-1.service"
 		}
 		install(t, map[string]string{"/etc/systemd/system/" + name: sleepUnitFile, "/etc/systemd/system/" + path: again,
-			"/run/systemd/system/" + name + ".d/50-picket.conf": "[Service]\nRestart=no\n"}) // as older versions left it
+			// This is the drop-in of earlier releases.
+			"/run/systemd/system/" + name + ".d/50-picket.conf": "[Service]\nRestart=no\n"})
 		u := newRealUnit(t, name)
 		mustStart(t, u)
 		if got := sh(t, "systemctl show %s -P Restart; ls /run/systemd/system/%s.d", name, name); got != "no\n~picket.conf" {
@@ -373,7 +383,8 @@ func testRestartOverride(t *testing.T) {
 	mustStop(t, newRealUnit(t, "web.service"))
 }
 
-// testDaemonReexec: systemctl daemon-reexec, as every upgrade of systemd runs it, again and again beside each operation.
+// testDaemonReexec checks that all operations succeed while "systemctl daemon-reexec", which every systemd
+// upgrade runs, is run repeatedly.
 func testDaemonReexec(t *testing.T) {
 	install(t, map[string]string{"/etc/systemd/system/slow.service": "[Service]\nType=notify\nNotifyAccess=all\n" +
 		"ExecStart=/bin/sh -c 'sleep 1; systemd-notify --ready; exec sleep 86400'\nExecStop=/bin/sleep 1\n"})
@@ -384,7 +395,7 @@ func testDaemonReexec(t *testing.T) {
 		n := 0
 		for ; ctx.Err() == nil; n++ {
 			_ = exec.Command("systemctl", "daemon-reexec").Run()
-			time.Sleep(300 * time.Millisecond) // or nobody gets a word in
+			time.Sleep(300 * time.Millisecond) // Without a pause, no request would get through.
 		}
 		ended <- n
 	}()
@@ -401,7 +412,8 @@ func testDaemonReexec(t *testing.T) {
 	t.Logf("executed anew %d times", <-ended)
 }
 
-// testRequiredSocket: one that the service needs would start it again after the stop.
+// testRequiredSocket checks that Stop also stops a socket that the service requires, which would otherwise
+// start the service again.
 func testRequiredSocket(t *testing.T) {
 	install(t, map[string]string{"/etc/systemd/system/listen.service": "[Unit]\nRequires=listen.socket\n" + sleepUnitFile,
 		"/etc/systemd/system/listen.socket": "[Socket]\nListenStream=/run/listen\n"})
@@ -415,7 +427,8 @@ func testRequiredSocket(t *testing.T) {
 	}
 }
 
-// testManualRestart: systemctl restart, as an upgrade does it, is no failure, and systemctl stop is.
+// testManualRestart checks that "systemctl restart", as run by a package upgrade, is not a failure, and that
+// "systemctl stop" is.
 func testManualRestart(t *testing.T) {
 	install(t, map[string]string{"/etc/systemd/system/again.service": sleepUnitFile + "ExecStop=/bin/sleep 0.5\n"})
 	u := newRealUnit(t, "again.service")
@@ -426,7 +439,7 @@ func testManualRestart(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	// An administrator leaves the graphical desktop, or the rescue mode.
+	// An administrator leaves the graphical desktop or rescue mode.
 	sh(t, "systemctl isolate multi-user.target")
 	if err := u.Monitor(wait.Context(t, time.Minute)); err != nil {
 		t.Errorf("after systemctl isolate: %v", err)
@@ -438,7 +451,8 @@ func testManualRestart(t *testing.T) {
 	mustStop(t, u)
 }
 
-// testShutdownOrder: volumes go when picket has stopped its services. A boot does not wait for them.
+// testShutdownOrder checks that storage services stop only after picket has stopped, and that picket's start
+// does not wait for them.
 func testShutdownOrder(t *testing.T) {
 	stopRecordingUnit := func(name, more string) string {
 		return "[Unit]\nDefaultDependencies=no\n" + more + "[Service]\nType=oneshot\nRemainAfterExit=yes\n" +
@@ -464,7 +478,7 @@ func testShutdownOrder(t *testing.T) {
 		"docker.service"}
 	files := map[string]string{"/etc/systemd/system/picket.service": unit.String(),
 		"/etc/systemd/system/data.service": stopRecordingUnit("mount", "Before=remote-fs.target\n"),
-		// A mount of a server that does not answer.
+		// This unit simulates a mount from a server that does not respond.
 		"/etc/systemd/system/dead.service": "[Unit]\nBefore=remote-fs.target\n[Service]\nType=oneshot\n" +
 			"ExecStart=/bin/sleep 86400\n",
 		"/etc/systemd/system/backed.service": sleepUnitFile + "ExecStop=/bin/sh -c 'echo unit >> /run/stops'\n",
@@ -496,7 +510,7 @@ func testShutdownOrder(t *testing.T) {
 	u := newRealUnit(t, "backed.service")
 	mustStart(t, u)
 	sh(t, "while ! systemctl is-active -q picket-resources.target; do sleep 0.05; done")
-	// What a shutdown does with all of them, in one transaction.
+	// Stop all units in one transaction, as a shutdown does.
 	sh(t, "systemctl stop picket.service picket-resources.target remote-fs.target data.service backed.service %s",
 		strings.Join(volumes, " "))
 	got := strings.Fields(sh(t, "cat /run/stops"))
@@ -508,9 +522,10 @@ func testShutdownOrder(t *testing.T) {
 	}
 }
 
-// testLoginSession: what su(1) starts is moved to a login session, here by a line of shell in logind's place.
+// testLoginSession checks that processes which su(1) moves to a login session are monitored and stopped. A
+// shell script simulates su and logind.
 func testLoginSession(t *testing.T) {
-	sh(t, "mkdir -p /run/systemd/seats") // logind makes it
+	sh(t, "mkdir -p /run/systemd/seats") // logind would create this directory.
 	install(t, map[string]string{
 		"/run/su": `#!/bin/sh
 g=/sys/fs/cgroup/user.slice/user-7.slice/session-c$1.scope
@@ -539,7 +554,8 @@ while ! test -s /run/database; do sleep 0.05; done
 		t.Error("a dead database in a session is called running")
 	}
 	mustStop(t, u)
-	// systemd sees no process and calls the start failed: what was started must not run on.
+	// systemd sees no process and considers the start failed, but the database that was started must not keep
+	// running.
 	u = newRealUnit(t, "db2.service")
 	if err := u.Start(wait.Context(t, time.Minute), 1, false); err == nil {
 		t.Log("systemd takes a service without processes for active")

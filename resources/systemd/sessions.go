@@ -17,15 +17,16 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// A program that a service starts with su(1) or runuser(1) leaves its control group: pam_systemd opens a login
-// session, and logind moves the program to session-N.scope. systemd knows nothing of it then: a database that dies
-// is active, one that runs on has stopped. So while a service starts, its processes and their children are
-// followed.
+// A program that a service starts with su(1) or runuser(1) leaves the service's cgroup: pam_systemd opens a
+// login session, and logind moves the program to session-N.scope. systemd then no longer associates the program
+// with the service, so it could report a crashed database as active, or a running one as stopped. To prevent
+// that, the code in this file follows the processes of a service and their children while the service starts.
 
-// trackSessions follows the processes of services until end is called, which notes the login sessions that they went
-// to.
+// trackSessions follows the processes of the family's required services in the background. The returned
+// function ends the tracking and records the login sessions to which those processes have moved.
 func (u *Unit) trackSessions(ctx context.Context, f unitFamily) (stop func()) {
-	if !u.pathExists("/run/systemd/seats") { // logind does not run, and pam_systemd does nothing (logind_running, login-util.c)
+	// logind is not running, so pam_systemd does nothing (see logind_running in systemd's login-util.c).
+	if !u.pathExists("/run/systemd/seats") {
 		return func() {}
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -48,7 +49,7 @@ func (u *Unit) trackSessions(ctx context.Context, f unitFamily) (stop func()) {
 				}
 				found[n.ID] = u.scanForSessions(groups[n.ID], mains[n.ID], seen[n.ID], found[n.ID])
 			}
-			if now.After(nextQuery) { // less and less often: each answer keeps PID 1 busy
+			if now.After(nextQuery) { // Query less and less often, because each query keeps PID 1 busy.
 				nextQuery, pause = now.Add(pause), min(pause*3/2, pollInterval)
 			}
 			select {
@@ -75,8 +76,9 @@ func (u *Unit) trackSessions(ctx context.Context, f unitFamily) (stop func()) {
 	}
 }
 
-// scanForSessions adds the processes of a group, its main one and all their children to those seen, and the sessions where
-// one of them is. Seen are processes by number, with the time of their start: numbers come again.
+// scanForSessions adds the processes in a cgroup, the main process and all their descendants to seen. It
+// returns sessions extended by the login sessions that any of them is in. The map seen holds the start time of
+// each PID, because PIDs are reused.
 func (u *Unit) scanForSessions(group string, main int, seen map[int]string, sessions []string) []string {
 	var pids []int
 	if filepath.Clean("/"+group) != "/" {
@@ -117,7 +119,8 @@ func (u *Unit) scanForSessions(group string, main int, seen map[int]string, sess
 	return sessions
 }
 
-// processStartTime is when a process was started (proc(5), stat, field 22), "" when it is gone.
+// processStartTime returns the start time of a process (field 22 of the stat file in proc(5)), or "" if the
+// process is gone.
 func (u *Unit) processStartTime(pid int) string {
 	b, err := os.ReadFile(fmt.Sprintf("%s/proc/%d/stat", u.opt.Root, pid))
 	if err != nil {
@@ -130,8 +133,9 @@ func (u *Unit) processStartTime(pid int) string {
 	return f[19]
 }
 
-// suSessionCgroup is the control group of a process where that is a login session of su or runuser, else "": those of sshd
-// or cron are of people, who log in also while it starts.
+// suSessionCgroup returns the cgroup of a process if the process is su or runuser and is in a login session,
+// and "" otherwise. Other sessions, such as those of sshd or cron, belong to users, who may log in while the
+// service starts.
 func (u *Unit) suSessionCgroup(pid int) string {
 	name, _ := os.ReadFile(fmt.Sprintf("%s/proc/%d/comm", u.opt.Root, pid))
 	if !slices.Contains([]string{"su", "runuser"}, strings.TrimSpace(string(name))) {
@@ -150,22 +154,25 @@ func (u *Unit) suSessionCgroup(pid int) string {
 	return ""
 }
 
-// sessionsFile outlives the daemon; systemd reads *.conf only.
+// sessionsFile returns the path of the file that records a service's login sessions across restarts of the
+// daemon. The file is in the drop-in directory, where systemd reads only *.conf files.
 func (u *Unit) sessionsFile(name string) string { return u.runtimePath(name + ".d/picket-sessions") }
 
-// recordedSessions are those that were noted when a service was started.
+// recordedSessions returns the cgroups of the login sessions that were recorded when a service was started.
 func (u *Unit) recordedSessions(name string) []string {
 	b, _ := os.ReadFile(u.sessionsFile(name))
 	return strings.Fields(string(b))
 }
 
-// waitCgroupsEmpty waits until no process is left in cgroups, or until end. At ask it sends SIGTERM to those that are
-// left, as systemd does in a unit.
+// waitCgroupsEmpty waits until the cgroups contain no processes, ctx ends, or the time end passes, unless that
+// is zero. At termAt, it sends SIGTERM to the remaining processes, as systemd does within a unit. Processes
+// that are still left at the end are not an error, but if they are writing to disk, the result may wrap
+// [resources.ErrAdvancing].
 func (u *Unit) waitCgroupsEmpty(ctx context.Context, groups []string, termAt, end time.Time) error {
 	for signaled := false; ; {
 		var left []int
 		for _, g := range groups {
-			if path.Clean("/"+g) == "/" { // none
+			if path.Clean("/"+g) == "/" { // The service has no cgroup.
 				continue
 			}
 			pids, err := u.cgroupProcesses(g)
@@ -179,7 +186,7 @@ func (u *Unit) waitCgroupsEmpty(ctx context.Context, groups []string, termAt, en
 			if len(left) > 0 && ctx.Err() == nil && u.grace.ShouldExtend(u.writeMeter) {
 				return fmt.Errorf("%w: the unit's processes are writing to disk", resources.ErrAdvancing)
 			}
-			return nil // whatever is left is killed next
+			return nil // The caller kills whatever is left.
 		}
 		if !signaled && now.After(termAt) {
 			signaled = true

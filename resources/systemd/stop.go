@@ -12,16 +12,17 @@ import (
 	"github.com/picket-ha/picket/resources/meter"
 )
 
-// The modes of a stop (org.freedesktop.systemd1(5), StartUnit).
+// These are the job modes in use (see StartUnit in org.freedesktop.systemd1(5)).
 const (
 	modeReplace = "replace"
-	// While the machine goes down the unit has a stop job already, which waits for picket's (resourcesTarget): only this mode
-	// lets it go first. What depends on the unit is being stopped as well then.
+	// modeIgnoreDependencies is used during a shutdown. The unit then already has a stop job, which waits for
+	// picket to stop (see resourcesTarget), and only this mode lets the job run first. The units that depend on
+	// it are being stopped anyway.
 	modeIgnoreDependencies = "ignore-dependencies"
 )
 
-// Stop stops the unit, and returns nil only when nothing of it runs: systemd says so of it and of all that belongs
-// to it, and their cgroups are empty.
+// Stop stops the unit and the units that belong to it. It returns nil only if systemd reports all of them as
+// stopped and their cgroups are empty, or if the machine does not run systemd.
 func (u *Unit) Stop(ctx context.Context) error {
 	err := u.withConnection(ctx, func(m Manager) error {
 		p, err := m.Unit(ctx, u.opt.Unit)
@@ -52,11 +53,13 @@ func (u *Unit) Stop(ctx context.Context) error {
 		if err := u.waitCgroupsEmpty(ctx, sessions, time.Time{}, killAt); err != nil {
 			return err
 		}
-		if groups, err = u.appendCgroups(ctx, m, f, groups); err != nil { // it may have been starting
+		// A service that was starting may have gained a cgroup since.
+		if groups, err = u.appendCgroups(ctx, m, f, groups); err != nil {
 			return err
 		}
-		// KillMode=process: systemd has asked the main process alone. KillMode=none: the unit's own program has asked
-		// all.
+		// With KillMode=process, systemd has signaled only the main process, so the others get SIGTERM at once.
+		// With KillMode=none, the unit's stop command has asked all processes to exit, so they get time to do
+		// that first.
 		termAt, end := time.Time{}, killAt
 		if f.root.KillMode == "none" {
 			termAt, end = killAt, halfwayToDeadline(ctx, killAt)
@@ -77,14 +80,14 @@ func (u *Unit) Stop(ctx context.Context) error {
 	return err
 }
 
-// startWriteMeter follows what the processes of cgroups write.
+// startWriteMeter starts measuring how much the processes in the cgroups write.
 func (u *Unit) startWriteMeter(groups []string) *meter.Meter {
 	groups = slices.Clone(groups)
 	return meter.Start(meter.WriteCounter(func() []int {
 		var out []int
 		for _, g := range groups {
 			if path.Clean("/"+g) != "/" {
-				pids, _ := u.cgroupProcesses(g) // what cannot be listed moves nothing
+				pids, _ := u.cgroupProcesses(g) // Processes that cannot be listed show no progress.
 				out = append(out, pids...)
 			}
 		}
@@ -92,8 +95,8 @@ func (u *Unit) startWriteMeter(groups []string) *meter.Meter {
 	}), meter.WriteStep)
 }
 
-// addFormerMembers adds units that ran when the unit was started, and no longer belong to it: its file may have been changed,
-// masked or removed since.
+// addFormerMembers adds to f the services that were running after the start but no longer belong to the family.
+// The unit file may have been changed, masked or removed in the meantime.
 func (u *Unit) addFormerMembers(ctx context.Context, m Manager, f *unitFamily) error {
 	for _, r := range u.running {
 		if r.name == u.opt.Unit || slices.ContainsFunc(f.parts, func(p familyMember) bool { return p.ID == r.name }) {
@@ -108,13 +111,14 @@ func (u *Unit) addFormerMembers(ctx context.Context, m Manager, f *unitFamily) e
 	return nil
 }
 
-// stopFamily stops what runs of a family, all at once: systemd keeps the order.
+// stopFamily stops the running members of a family and waits for their jobs. It queues all jobs at once,
+// because systemd orders them.
 func (u *Unit) stopFamily(ctx context.Context, m Manager, f unitFamily, killAt time.Time) error {
 	busy := f.root.isActiveOrPending()
 	var names []string
 	for _, p := range f.parts {
-		// What rests beside a unit that rests may be needed by others: an exporter is part of a web server that
-		// runs elsewhere.
+		// If the root unit is stopped, leave alone the parts that it does not start, because something else may
+		// need them. For example, an exporter may be part of a web server that runs on another node.
 		if p.isActiveOrPending() && (busy || p.startedWithRoot || p.ActiveState == "deactivating") {
 			names = append(names, p.ID)
 		}
@@ -134,7 +138,7 @@ func (u *Unit) stopFamily(ctx context.Context, m Manager, f unitFamily, killAt t
 	for i, name := range names {
 		var err error
 		if done[i], err = m.Stop(ctx, name, mode); err != nil {
-			// Of a unit whose file is gone systemd refuses the stop once it has ended by itself.
+			// systemd refuses to stop a unit whose file is gone once the unit has exited by itself.
 			if now, serr := m.State(ctx, name); serr != nil || now.isActiveOrPending() {
 				return fmt.Errorf("cannot stop %s: %w", name, err)
 			}
@@ -155,7 +159,8 @@ func (u *Unit) stopFamily(ctx context.Context, m Manager, f unitFamily, killAt t
 	return nil
 }
 
-// stopTriggers stops sockets, timers and paths that would start the unit again: none was active when picket started it.
+// stopTriggers stops the socket, timer and path units that would start the family's services again. None of
+// them was active when picket started the unit.
 func (u *Unit) stopTriggers(ctx context.Context, m Manager, f unitFamily, mode string) {
 	for _, n := range f.requiredServices() {
 		for _, t := range n.Triggers {
@@ -170,16 +175,17 @@ func (u *Unit) stopTriggers(ctx context.Context, m Manager, f unitFamily, mode s
 	}
 }
 
-// maxKillReserve is the part of a stop's time that is kept for killing what does not end, a quarter of it at most.
+// maxKillReserve bounds the time at the end of a stop that is reserved for killing the remaining processes.
 const maxKillReserve = 10 * time.Second
 
-// halfwayToDeadline is the middle between the time to kill and the end of a stop.
+// halfwayToDeadline returns the midpoint between killAt and the deadline of ctx.
 func halfwayToDeadline(ctx context.Context, killAt time.Time) time.Time {
 	deadline, _ := ctx.Deadline()
 	return killAt.Add(deadline.Sub(killAt) / 2)
 }
 
-// killTime is when a stop begins to kill.
+// killTime returns the time at which a stop begins to kill processes. It reserves a quarter of the remaining
+// time, but at most maxKillReserve. It returns the zero time if ctx has no deadline.
 func killTime(ctx context.Context) time.Time {
 	deadline, ok := ctx.Deadline()
 	if !ok {
@@ -188,12 +194,14 @@ func killTime(ctx context.Context) time.Time {
 	return deadline.Add(-min(maxKillReserve, time.Until(deadline)/4))
 }
 
-// isStopped reports whether systemd runs nothing of the unit, busy whether it does, or is about to.
+// isStopped reports whether the unit is inactive or failed.
 func (p Props) isStopped() bool { return p.ActiveState == "inactive" || p.ActiveState == "failed" }
 
+// isActiveOrPending reports whether the unit is not stopped or has a job.
 func (p Props) isActiveOrPending() bool { return !p.isStopped() || p.Job != 0 }
 
-// appendCgroups adds the cgroups of a family's services, but for those that rest and are not its own.
+// appendCgroups appends to groups the cgroups of the services that a stop of the family affects. A part that
+// the root unit does not start counts only if both it and the root unit are active or pending.
 func (u *Unit) appendCgroups(ctx context.Context, m Manager, f unitFamily, groups []string) ([]string, error) {
 	for _, p := range append([]familyMember{f.root}, f.parts...) {
 		if p.ID != f.root.ID && (!p.isService() || !p.startedWithRoot && (!f.root.isActiveOrPending() || !p.isActiveOrPending())) {
@@ -208,8 +216,8 @@ func (u *Unit) appendCgroups(ctx context.Context, m Manager, f unitFamily, group
 	return groups, nil
 }
 
-// killLeftovers kills what is left in the unit's cgroups when its time is over, until they are empty: those processes use what
-// another node is about to get.
+// killLeftovers kills the processes that remain in the cgroups after their time to exit is over, and waits
+// until the cgroups are empty. Such processes may be using resources that another node is about to take over.
 func (u *Unit) killLeftovers(ctx context.Context, groups ...string) error {
 	slices.Sort(groups)
 	groups = slices.DeleteFunc(slices.Compact(groups), func(g string) bool { return path.Clean("/"+g) == "/" })

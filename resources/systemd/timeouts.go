@@ -6,10 +6,11 @@ import (
 	"time"
 )
 
-// Least returns what the unit itself gives a start and a stop (TimeoutStartUSec, TimeoutStopUSec;
-// systemd.service(5)): with less, picket would call failed what systemd still waits for. Of a unit that stands for
-// others it is the longest of theirs. Zero stands for where nothing is known: no such unit, or a systemd that does not
-// answer.
+// Least implements [resources.TimeoutAdvisor]. It returns the unit's own start and stop timeouts
+// (TimeoutStartUSec and TimeoutStopUSec; see systemd.service(5)), capped at 15 minutes. With shorter timeouts,
+// picket would report a failure while systemd is still waiting. If the unit has other required services, Least
+// returns the longest of their timeouts. It returns zero if the unit does not exist or systemd does not
+// respond.
 func (u *Unit) Least(ctx context.Context) (start, stop time.Duration) {
 	l := &reconnectingManager{dial: u.opt.Dial}
 	defer l.Close()
@@ -31,7 +32,7 @@ func (u *Unit) Least(ctx context.Context) (start, stop time.Duration) {
 	return start, stop
 }
 
-// Limits reads both.
+// Limits returns the start and stop timeouts of a service, capped at maxUnitTimeout.
 func (b dbusManager) Limits(ctx context.Context, name string) (start, stop time.Duration, err error) {
 	var up, down uint64
 	err = errors.Join(getProperty(ctx, b, name, "TimeoutStartUSec", serviceProperty, &up),
@@ -39,11 +40,13 @@ func (b dbusManager) Limits(ctx context.Context, name string) (start, stop time.
 	return timeoutFromMicroseconds(up), timeoutFromMicroseconds(down), err
 }
 
-// maxUnitTimeout is what a unit gets that is never to be cut off, or after an hour (postgresql@.service of Debian): one that
-// hangs would keep its group down for so long. A stop that writes gets more (resources.ErrAdvancing).
+// maxUnitTimeout caps the timeouts of a unit. Some units have no timeout, or one of an hour (Debian's
+// postgresql@.service), and a hung unit would keep its group down for that long. A stop that is still writing
+// to disk gets more time; see [resources.ErrAdvancing].
 const maxUnitTimeout = 15 * time.Minute
 
-// timeoutFromMicroseconds turns microseconds of systemd into a duration. All bits set is USEC_INFINITY (src/basic/time-util.h).
+// timeoutFromMicroseconds converts a systemd timeout into a duration of at most maxUnitTimeout. systemd
+// represents infinity by setting all bits (USEC_INFINITY in src/basic/time-util.h).
 func timeoutFromMicroseconds(usec uint64) time.Duration {
 	if usec > uint64(maxUnitTimeout/time.Microsecond) {
 		return maxUnitTimeout

@@ -9,7 +9,8 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// TestLeast: the unit's own time limits come back, within reason; what is not known is 0.
+// TestLeast checks that Least returns the unit's own timeouts, capped at maxUnitTimeout, and zero if they are
+// unknown.
 func TestLeast(t *testing.T) {
 	m := newFakeManager(t, Props{ID: webUnit})
 	m.startLimit, m.stopLimit = timeoutFromMicroseconds(120e6), timeoutFromMicroseconds(math.MaxUint64)

@@ -1,5 +1,6 @@
-// Package systemd makes a service of systemd a resource: started, watched and stopped over D-Bus, by the results of
-// systemd's jobs and by what the unit's cgroup holds, never by an exit code of systemctl(1).
+// Package systemd runs a systemd service unit as a picket resource. It starts, monitors and stops the unit over
+// D-Bus, and relies on the results of systemd's jobs and on the contents of the unit's cgroup, never on an exit
+// code of systemctl(1).
 package systemd
 
 import (
@@ -21,105 +22,123 @@ import (
 	"github.com/picket-ha/picket/resources/meter"
 )
 
-// Manager is one connection to systemd (org.freedesktop.systemd1(5)). It is used by one operation and then closed.
-// An error that is errNoResponse says that there was no answer.
+// Manager is a connection to systemd (see org.freedesktop.systemd1(5)). Each operation opens its own Manager
+// and closes it afterward. An error that wraps errNoResponse means that systemd did not respond.
 type Manager interface {
-	// Unit loads a unit, if it is not loaded yet, and says how it is, but for what Service and Group say.
+	// Unit loads a unit if necessary and returns its properties, except for those that Service and Group
+	// provide.
 	Unit(ctx context.Context, name string) (Props, error)
-	// State says only ActiveState and Job of a unit: it is asked often, and each answer keeps PID 1 busy.
+	// State returns only the ActiveState and Job of a unit. It is meant for frequent polling, because every
+	// property that is read costs PID 1 time.
 	State(ctx context.Context, name string) (Props, error)
-	// Service adds what only services have, but for the cgroup.
+	// Service fills in the properties of p that only services have, except for the cgroup.
 	Service(ctx context.Context, name string, p *Props) error
-	// Group is the cgroup of a service, below the root of the hierarchy, "" when it has none; and its main process,
-	// or the one that starts it, 0 for none.
+	// Group returns the cgroup of a service relative to the root of the hierarchy, or "" if it has none. It
+	// also returns the PID of the main process or, failing that, of the process that is starting the service,
+	// or 0 if there is neither.
 	Group(ctx context.Context, name string) (group string, main int, err error)
-	// Limits are the time limits of a service's start and stop, 0 for none.
+	// Limits returns the start and stop timeouts of a service. Zero means that there is none.
 	Limits(ctx context.Context, name string) (start, stop time.Duration, err error)
-	// Start and Stop queue a job. Its result comes on the channel; it may be lost with the connection.
+	// Start queues a start job. The job's result is sent on the channel, but may be lost if the connection
+	// ends.
 	Start(ctx context.Context, name string) (<-chan string, error)
+	// Stop is like Start, but queues a stop job with the given job mode.
 	Stop(ctx context.Context, name, mode string) (<-chan string, error)
 	// Kill sends SIGKILL to every process of a unit.
 	Kill(ctx context.Context, name string) error
-	// ResetFailed forgets failures and the start limit of a unit.
+	// ResetFailed resets the failed state and the start limit of a unit.
 	ResetFailed(ctx context.Context, name string) error
-	// Reload reads all unit files anew.
+	// Reload makes systemd reread all unit files.
 	Reload(ctx context.Context) error
-	// Stopping says whether the whole machine is being shut down.
+	// Stopping reports whether the machine is shutting down.
 	Stopping(ctx context.Context) (bool, error)
+	// Close closes the connection.
 	Close()
 }
 
-// Props are the properties of a unit that matter here, named as systemd names them.
+// Props holds the properties of a unit that this package uses. A field without a comment has the name of the
+// systemd property.
 type Props struct {
 	ID, LoadState, LoadError, ActiveState, SubState, UnitFileState string
-	// File is the unit's own file, Source what a generator made that of, such as /etc/init.d/web.
+	// File is the path of the unit file. Source is the file from which a generator created it, such as
+	// /etc/init.d/web.
 	File, Source string
-	// Job is the number of the job that is queued or under way, 0 for none.
+	// Job is the ID of the unit's queued or running job, or 0 if there is none.
 	Job uint32
-	// DropIns are the files beside the unit's own that are in force, in the order in which they are read.
+	// DropIns lists the unit's loaded drop-in files, in the order in which they are applied.
 	DropIns []string
-	// NeedReload: a file of the unit has changed since it was read.
+	// NeedReload is set if a file of the unit has changed since systemd read it.
 	NeedReload bool
-	// PulledBy are the units that pull this one in (WantedBy, RequiredBy, UpheldBy), Triggers those that start it when
-	// something happens (TriggeredBy).
+	// PulledBy lists the units that pull this one in (WantedBy, RequiredBy and UpheldBy). Triggers lists the
+	// units that start it on an event (TriggeredBy).
 	PulledBy, Triggers []string
-	// Requires and Wants are what a start of the unit starts as well: what it needs (Requires, BindsTo), and what
-	// it does not (Wants, Upholds).
+	// Requires and Wants list the units that are started with this one. Requires holds the mandatory ones
+	// (Requires and BindsTo), and Wants the optional ones (Wants and Upholds).
 	Requires, Wants []string
-	// Parts are what says that it belongs to the unit (PartOf= there, ConsistsOf here), Stops what else is stopped
-	// with it (BoundBy, RequiredBy, PropagatesStopTo).
+	// Parts lists the units that declare PartOf= this one (ConsistsOf). Stops lists the other units that are
+	// stopped with it (BoundBy, RequiredBy and PropagatesStopTo).
 	Parts, Stops []string
-	// Tried: it was started in this life of the machine. Condition is how its conditions went then.
+	// Tried is set if the unit has left the inactive state since the machine booted. Condition is set if its
+	// conditions were met when they were last checked.
 	Tried, Condition bool
-	// Type, Result and Exit are of the service: how it starts, how it ended, the status of its main process.
+	// Type is the service's start-up type, and Result says how its last run ended.
 	Type, Result string
-	Exit         int32
-	// RemainAfterExit: a service that has ended counts as active.
+	// Exit is the exit status of the service's main process (ExecMainStatus).
+	Exit int32
+	// RemainAfterExit is set if the service stays active after its processes have exited.
 	RemainAfterExit bool
-	// KillMode says which processes a stop ends.
+	// KillMode specifies which processes systemd kills during a stop.
 	KillMode string
-	// Restart says when systemd starts the service again by itself.
+	// Restart specifies when systemd restarts the service automatically.
 	Restart string
-	// Programs are the command lines of a start and a stop.
+	// Programs holds the command lines that start and stop the service. It is filled in only if RemainAfterExit
+	// is set.
 	Programs [][]string
 }
 
-// Options describes a unit.
+// Options configures a [Unit].
 type Options struct {
 	ID   ids.Resource
-	Unit string // as CheckUnit takes it
-	// Clone says that every node runs it: no harm comes of it if a boot starts it.
+	Unit string // unit name; must pass CheckUnit
+	// Clone is set if every node runs the unit, in which case the unit may also be started at boot.
 	Clone bool
-	// Root is put before /run, /proc and /sys; empty but in tests.
+	// Root is prepended to all file system paths, such as those under /run, /proc and /sys. It is empty except
+	// in tests.
 	Root   string
-	Dial   func(ctx context.Context) (Manager, error) // nil: the systemd of this machine
+	Dial   func(ctx context.Context) (Manager, error) // nil means the local systemd
 	Logger *slog.Logger
 }
 
-// Unit is a resources.Resource.
+// Unit is a resource that is backed by a systemd service unit. It implements [resources.Resource].
 type Unit struct {
 	opt Options
 	log *slog.Logger
-	mu  sync.Mutex // one operation at a time; locked by lock
-	// lastRefresh is when the unit file was looked at; warned: it was said that something else may start the unit.
-	lastRefresh     time.Time
+	mu  sync.Mutex // serializes operations; acquired through lock
+	// lastRefresh is when refreshIfDue last queried systemd.
+	lastRefresh time.Time
+	// autostartWarned is set once picket has warned that something else may start the unit.
 	autostartWarned bool
-	// running is what ran when the unit was started, or seen for the first time; nil: nothing is known.
+	// running holds the services that were running when the unit was started or first monitored. It is nil if
+	// they are unknown.
 	running []runningService
-	// writeMeter follows what the unit's processes write during a stop; grace may then give it more time; nil otherwise.
+	// writeMeter measures how much the unit's processes write during a stop, so that grace can extend the stop.
+	// It is nil before the first stop.
 	writeMeter *meter.Meter
-	// needsSettling says that the newest start counted a service as started before its program had said anything.
+	// needsSettling is set if the latest start included a service that systemd counts as started without a
+	// readiness notification.
 	needsSettling atomic.Bool
 	grace         meter.Grace
 }
 
-// pollInterval is the pause between two looks at a unit whose job's result did not come.
+// pollInterval is the time between two queries of a unit's state, for example while the result of its job has
+// not arrived.
 const pollInterval = 200 * time.Millisecond
 
-// refreshInterval is the pause between two looks at whether a running unit was enabled at boot.
+// refreshInterval is the time between two checks of whether a running unit has a new main process or has been
+// enabled at boot.
 const refreshInterval = time.Minute
 
-// New returns the resource.
+// New validates the options and returns a Unit. It does not contact systemd.
 func New(o Options) (*Unit, error) {
 	if err := CheckUnit(o.Unit); err != nil {
 		return nil, err
@@ -133,9 +152,11 @@ func New(o Options) (*Unit, error) {
 	return &Unit{opt: o, log: o.Logger.With("resource", o.ID)}, nil
 }
 
-// CheckUnit says what is wrong with the name of a unit that a cluster is to run (systemd.unit(5): at most 255 bytes of
-// letters, digits, and ":-_.\@"). Only services can be seen to be stopped: what a socket, a timer or a target has
-// started goes on after its stop.
+// CheckUnit returns an error if name is not the name of a unit that the cluster may run. A name has at most 255
+// bytes, and consists of letters, digits and the characters ":-_.\@" (see systemd.unit(5)). Only service units
+// are accepted, because only their stop can be verified: whatever a socket, timer or target has started keeps
+// running after that unit stops. Templates, and units that picket or the operating system depends on, are
+// rejected too.
 func CheckUnit(name string) error {
 	base, isService := strings.CutSuffix(name, ".service")
 	switch {
@@ -158,10 +179,11 @@ func CheckUnit(name string) error {
 	return nil
 }
 
-// Describe names the unit for people.
+// Describe returns a description such as "unit nginx.service".
 func (u *Unit) Describe() string { return "unit " + u.opt.Unit }
 
-// lock waits for an earlier operation, which may outlive its deadline, no longer than the context.
+// lock acquires u.mu, or returns an error if ctx ends first. An earlier operation may hold the lock beyond its
+// own deadline.
 func (u *Unit) lock(ctx context.Context) error {
 	for !u.mu.TryLock() {
 		select {
@@ -173,7 +195,7 @@ func (u *Unit) lock(ctx context.Context) error {
 	return nil
 }
 
-// withConnection runs f on a connection of its own.
+// withConnection is like withLock, but connects to systemd before it calls f.
 func (u *Unit) withConnection(ctx context.Context, f func(Manager) error) error {
 	return u.withLock(ctx, func(l *reconnectingManager) error {
 		if err := l.connect(ctx); err != nil {
@@ -183,7 +205,8 @@ func (u *Unit) withConnection(ctx context.Context, f func(Manager) error) error 
 	})
 }
 
-// withLock runs f alone.
+// withLock calls f while holding u.mu. It passes a new manager, which connects on first use and is closed
+// afterward.
 func (u *Unit) withLock(ctx context.Context, f func(*reconnectingManager) error) error {
 	if err := u.lock(ctx); err != nil {
 		return err
@@ -194,14 +217,16 @@ func (u *Unit) withLock(ctx context.Context, f func(*reconnectingManager) error)
 	return f(l)
 }
 
-// Start starts the unit. It refuses a unit that something else than picket may start, unless an earlier daemon started
-// it: that one runs by a grant.
+// Start starts the unit and waits until its required services are active. It refuses a unit that is already
+// running, or that something other than picket may start. If adopt is set, an active unit is taken over
+// regardless, because an earlier daemon process started it with the cluster's permission.
 func (u *Unit) Start(ctx context.Context, _ ids.Epoch, adopt bool) error {
 	return u.withConnection(ctx, func(m Manager) error {
 		u.running = nil
 		u.needsSettling.Store(false)
 		f, err := u.loadAndValidate(ctx, m)
-		// What it stands for may be set up on a disk that has just been mounted: generators look again at a reload.
+		// The services behind a wrapper may be configured on a disk that has just been mounted. A reload makes
+		// the generators run again.
 		if errors.Is(err, errNoOwnProcess) {
 			if err = m.Reload(ctx); err == nil {
 				f, err = u.loadAndValidate(ctx, m)
@@ -223,7 +248,7 @@ func (u *Unit) Start(ctx context.Context, _ ids.Epoch, adopt bool) error {
 		if p := f.firstActiveService(); p != "" {
 			return fmt.Errorf("%s is already running, but this group did not start it (see systemctl status %s)", p, p)
 		}
-		// Also the start limit of systemd: how often to try is the cluster's to decide.
+		// This also resets systemd's start limit, because the cluster decides how often to retry.
 		if f.root.ActiveState == "failed" {
 			if err := m.ResetFailed(ctx, u.opt.Unit); err != nil {
 				return fmt.Errorf("cannot reset the failed state of %s: %w", u.opt.Unit, err)
@@ -245,7 +270,7 @@ func (u *Unit) Start(ctx context.Context, _ ids.Epoch, adopt bool) error {
 			u.needsSettling.Store(slices.ContainsFunc(f.requiredServices(), func(p familyMember) bool { return slices.Contains(typesWithoutReadiness, p.Type) }))
 			return u.waitRunning(ctx, m, f)
 		}
-		if now, err := m.Unit(ctx, u.opt.Unit); err == nil { // for the sentence only, as what follows
+		if now, err := m.Unit(ctx, u.opt.Unit); err == nil { // This query and the next only improve the error message.
 			p = now
 		}
 		_ = m.Service(ctx, u.opt.Unit, &p)
@@ -253,11 +278,12 @@ func (u *Unit) Start(ctx context.Context, _ ids.Epoch, adopt bool) error {
 	})
 }
 
-// typesWithoutReadiness are the types of services that count as started as soon as a process has been forked (systemd.service(5),
-// Type=).
+// typesWithoutReadiness lists the service types that count as started as soon as a process has been forked (see
+// Type= in systemd.service(5)).
 var typesWithoutReadiness = []string{"simple", "exec", "idle", "forking"}
 
-// Settles is when to look whether the service has stayed.
+// Settles implements [resources.Settler]. It returns the delay after which a monitor must confirm the latest
+// start. The delay is zero unless a service counted as started without reporting that it was ready.
 func (u *Unit) Settles() time.Duration {
 	if u.needsSettling.Load() {
 		return minProcessLifetime
@@ -265,7 +291,7 @@ func (u *Unit) Settles() time.Duration {
 	return 0
 }
 
-// startError says what a start came to.
+// startError explains why a start failed, given the unit's properties and the result of the start job.
 func (u *Unit) startError(p Props, result string) error {
 	switch {
 	case p.ActiveState == "inactive" && result == "done" && !p.Condition, result == "assert":
@@ -284,7 +310,8 @@ func (u *Unit) startError(p Props, result string) error {
 		u.opt.Unit)
 }
 
-// resultSuffix says how a service ended, for the middle of a sentence.
+// resultSuffix returns a suffix for a message that says how the service ended, such as " (exit status 3)". It
+// returns "" if the service did not fail.
 func (p Props) resultSuffix() string {
 	if p.Result == "" || p.Result == "success" {
 		return ""
@@ -295,8 +322,11 @@ func (p Props) resultSuffix() string {
 	return " (" + p.Result + ")"
 }
 
-// waitForJob waits until the job has ended: its result on the channel, or, where that was lost, a unit without a job.
-// At kill, unless it is zero, what still runs of the unit is killed.
+// waitForJob waits until a unit's job has ended, and returns the unit's state and the job's result. If the
+// result is lost, waitForJob returns an empty result once the unit has no job.
+//
+// Unless killAt is zero, waitForJob kills the unit's processes at that time. If they are still writing to disk,
+// it may instead return an error that wraps [resources.ErrAdvancing].
 func (u *Unit) waitForJob(ctx context.Context, m Manager, name string, done <-chan string, killAt time.Time) (
 	p Props, result string, err error,
 ) {
@@ -311,7 +341,7 @@ func (u *Unit) waitForJob(ctx context.Context, m Manager, name string, done <-ch
 			}
 			if p.Job == 0 {
 				select {
-				case result = <-done: // it was on its way, and says more
+				case result = <-done: // The result arrives shortly after the job disappears, and is more informative.
 				case <-time.After(pollInterval):
 				}
 				p, err = m.State(ctx, name)

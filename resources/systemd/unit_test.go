@@ -34,7 +34,8 @@ func TestCheckUnit(t *testing.T) {
 	}
 }
 
-// TestLifecycle starts, watches and stops a unit, and looks at what systemd was asked for.
+// TestLifecycle starts, monitors and stops a unit, and checks the requests that systemd receives and the files
+// that picket writes.
 func TestLifecycle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newFakeManager(t, Props{ID: webUnit, Type: "notify", UnitFileState: "disabled"})
@@ -77,7 +78,8 @@ func TestLifecycle(t *testing.T) {
 	})
 }
 
-// TestStartRefused: what starts without picket is not started by it.
+// TestStartRefused checks that Start refuses a unit that is unusable, is already running, or would start
+// independently of picket.
 func TestStartRefused(t *testing.T) {
 	for _, c := range []struct {
 		name  string
@@ -103,7 +105,7 @@ func TestStartRefused(t *testing.T) {
 			}
 		})
 	}
-	// A socket that rests, and a service that needs it, start nothing.
+	// Neither a stopped socket nor a dependent service that is not started at boot counts as an autostart.
 	m := newFakeManager(t, Props{ID: webUnit, Triggers: []string{"web.socket"}, PulledBy: []string{"other.service"}},
 		Props{ID: "web.socket"})
 	if err := m.newUnit(t, webUnit).Start(wait.Context(t, time.Minute), 1, false); err != nil {
@@ -117,7 +119,7 @@ func TestStartRefused(t *testing.T) {
 	}
 }
 
-// TestAdopt: what an earlier life of the daemon started is taken over as it is.
+// TestAdopt checks that a unit which an earlier daemon process started is taken over without another start.
 func TestAdopt(t *testing.T) {
 	m := newFakeManager(t, Props{ID: webUnit, ActiveState: "active"})
 	if err := m.newUnit(t, webUnit).Start(wait.Context(t, time.Minute), 1, true); err != nil {
@@ -128,7 +130,7 @@ func TestAdopt(t *testing.T) {
 	}
 }
 
-// TestStartFails: each way in which a start can fail is told.
+// TestStartFails checks the error for each way in which a start can fail.
 func TestStartFails(t *testing.T) {
 	for _, c := range []struct {
 		name, result, after string
@@ -173,7 +175,8 @@ func TestStartFails(t *testing.T) {
 	})
 }
 
-// TestJobResultLost: a systemd that is executed anew in the middle ends the connection; the unit itself tells then.
+// TestJobResultLost checks that Start and Stop fall back to the unit's state if a job's result is lost, as
+// happens when systemd re-executes itself.
 func TestJobResultLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newFakeManager(t, Props{ID: webUnit})
@@ -188,7 +191,8 @@ func TestJobResultLost(t *testing.T) {
 	})
 }
 
-// TestStopKills: a unit that does not stop is killed before its time is up; one that cannot be is never called stopped.
+// TestStopKills checks that a unit that does not stop is killed before the deadline, that Stop fails while the
+// job has not ended, and that Stop ignores dependencies during a shutdown.
 func TestStopKills(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newFakeManager(t, Props{ID: webUnit, ActiveState: "active"})
@@ -210,9 +214,10 @@ func TestStopKills(t *testing.T) {
 	})
 }
 
-// TestStopKillsLeftovers: KillMode=process leaves processes behind; a stop is good only when they are gone.
+// TestStopKillsLeftovers checks that Stop kills the processes that KillMode=process leaves behind, and succeeds
+// only once they are gone.
 func TestStopKillsLeftovers(t *testing.T) {
-	hung := wait.Context(t, time.Minute) // in real time
+	hung := wait.Context(t, time.Minute) // This timeout uses real time.
 	sleeper := exec.CommandContext(hung, "sleep", "600")
 	if err := sleeper.Start(); err != nil {
 		t.Fatal(err)
@@ -235,7 +240,7 @@ func TestStopKillsLeftovers(t *testing.T) {
 		if err := u.Stop(wait.Context(t, time.Minute)); err != nil {
 			t.Error(err)
 		}
-		// Neither pid 1 nor this process is ever killed, whatever a cgroup is said to hold.
+		// Neither PID 1 nor this process is ever killed, even if the cgroup lists it.
 		for _, pid := range []int{1, os.Getpid()} {
 			m.writeFile(t, procs, fmt.Sprintln(pid))
 			if err := u.Stop(wait.Context(t, 200*time.Millisecond)); err == nil {
@@ -245,7 +250,7 @@ func TestStopKillsLeftovers(t *testing.T) {
 	})
 }
 
-// TestStopWaitsForLeftovers: what a stop leaves has the time of the stop to end by itself.
+// TestStopWaitsForLeftovers checks that leftover processes get the stop timeout to exit gracefully.
 func TestStopWaitsForLeftovers(t *testing.T) {
 	for mode, text := range map[string]string{
 		"process": `trap "sleep 1; echo good >$0; exit" TERM; echo up >$0; while :; do sleep 0.05; done`,
@@ -278,7 +283,7 @@ func TestStopWaitsForLeftovers(t *testing.T) {
 	}
 }
 
-// TestMonitorWaits: a unit on its way is waited for, no longer than the monitor may take.
+// TestMonitorWaits checks that Monitor waits for an activating unit, but not beyond its own deadline.
 func TestMonitorWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newFakeManager(t, Props{ID: webUnit, ActiveState: "activating"})
@@ -297,7 +302,8 @@ func TestMonitorWaits(t *testing.T) {
 	})
 }
 
-// TestUnreachable: where systemd does not answer nothing is known; where it is not pid 1 nothing can run.
+// TestUnreachable checks that Stop fails if systemd does not respond but succeeds on a machine without systemd,
+// and that Start and Monitor fail in both cases.
 func TestUnreachable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, c := range []struct {
@@ -326,8 +332,8 @@ func TestUnreachable(t *testing.T) {
 	})
 }
 
-// TestEndedBeforeStop: systemd refuses the stop of a unit whose file is gone once nothing runs of it: that is what was
-// wanted.
+// TestEndedBeforeStop checks that Stop succeeds if systemd refuses the request because the unit has already
+// exited and its file is gone.
 func TestEndedBeforeStop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newFakeManager(t, Props{ID: webUnit, LoadState: "not-found", ActiveState: "active"})
@@ -338,7 +344,8 @@ func TestEndedBeforeStop(t *testing.T) {
 	})
 }
 
-// TestReexec: systemd that is executed anew listens to nobody for a moment: that is no failure.
+// TestReexec checks that operations succeed if systemd briefly refuses connections, as it does while it
+// re-executes itself.
 func TestReexec(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newFakeManager(t, Props{ID: "nginx.service", ActiveState: "active"})
@@ -370,7 +377,8 @@ func TestReexec(t *testing.T) {
 	})
 }
 
-// TestOperationsAreSerialized: a second operation waits for the first, and not longer than it may.
+// TestOperationsAreSerialized checks that a second operation waits for the first, but not beyond its own
+// deadline.
 func TestOperationsAreSerialized(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newFakeManager(t, Props{ID: webUnit})
@@ -394,8 +402,8 @@ func TestOperationsAreSerialized(t *testing.T) {
 	})
 }
 
-// TestConnectionLostDuringQuery: systemd that is executed anew ends the connection under the question. It is asked again, also when
-// nobody listens for most of the operation's time.
+// TestConnectionLostDuringQuery checks that a query is repeated if the connection ends during it, even if
+// systemd then refuses connections for most of the operation's time.
 func TestConnectionLostDuringQuery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newFakeManager(t, Props{ID: webUnit})
@@ -407,7 +415,7 @@ func TestConnectionLostDuringQuery(t *testing.T) {
 			}
 		}
 		m.units[webUnit].ActiveState = "active"
-		refuse := 20 // dials, far beyond the end that this context names
+		refuse := 20 // These attempts last far beyond the deadline that the context reports.
 		u.opt.Dial = func(context.Context) (Manager, error) {
 			if refuse--; refuse >= 0 {
 				return nil, errDial
@@ -421,14 +429,15 @@ func TestConnectionLostDuringQuery(t *testing.T) {
 	})
 }
 
-// earlyDeadlineContext is a context that names an end long before it ends.
+// earlyDeadlineContext is a context that reports a deadline long before it actually ends.
 type earlyDeadlineContext struct{ context.Context }
 
 func (earlyDeadlineContext) Deadline() (time.Time, bool) {
 	return time.Now().Add(10 * time.Millisecond), true
 }
 
-// TestMonitorWithUnresponsiveSystemd: while systemd does not answer at all, a service runs as long as the kernel shows its main process.
+// TestMonitorWithUnresponsiveSystemd checks that an unresponsive systemd is not a failure of the service as
+// long as the service's main process is in its cgroup.
 func TestMonitorWithUnresponsiveSystemd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newFakeManager(t, Props{ID: webUnit})
@@ -453,7 +462,7 @@ func TestMonitorWithUnresponsiveSystemd(t *testing.T) {
 	})
 }
 
-// TestAreNoOpCommands tells programs that do nothing from others.
+// TestAreNoOpCommands checks which commands are recognized as having no effect.
 func TestAreNoOpCommands(t *testing.T) {
 	for line, want := range map[string]bool{"/bin/true": true, "/usr/bin/true": true, "/bin/echo ready": true, "/bin/sh -c :": true, "/usr/sbin/nft -f x": false,
 		"/bin/sh -c ./start": false, "": false} {
@@ -466,7 +475,8 @@ func TestAreNoOpCommands(t *testing.T) {
 	}
 }
 
-// TestStopExtendedWhileWriting: a unit that writes when its time is over is not killed; the stop is asked for again.
+// TestStopExtendedWhileWriting checks that a unit that is still writing when its time is over is not killed,
+// and that the error asks for the stop to be repeated.
 func TestStopExtendedWhileWriting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newFakeManager(t, Props{ID: webUnit, ActiveState: "active"})
@@ -485,7 +495,8 @@ func TestStopExtendedWhileWriting(t *testing.T) {
 	})
 }
 
-// TestSettles: where systemd calls a service started as soon as it has forked, it is looked at again before it counts.
+// TestSettles checks that Settles requests a later check for the service types that count as started as soon as
+// they have forked, but not after an adoption.
 func TestSettles(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for kind, want := range map[string]time.Duration{"simple": minProcessLifetime, "exec": minProcessLifetime, "forking": minProcessLifetime, "notify": 0, "dbus": 0} {

@@ -22,44 +22,46 @@ import (
 )
 
 const (
-	// probeInterval is how often a NIC asks whether another machine has one of its addresses. The first probes come
-	// a second apart, as RFC 5227 section 2.1.1 has it before an address is used (PROBE_NUM, PROBE_MIN): a card that
-	// has just come up loses some.
+	// probeInterval is how often a NIC probes for other machines that use one of its addresses. The initial
+	// probes are one second apart, as RFC 5227 section 2.1.1 specifies for a new address (PROBE_NUM,
+	// PROBE_MIN), because a NIC that has just come up may lose some packets.
 	probeInterval        = 10 * time.Second
 	initialProbes        = 3
 	initialProbeInterval = time.Second
-	// retryInterval is the pause before a NIC that is not there, or was lost, is tried again.
+	// retryInterval is the delay before another attempt to listen on a NIC that is absent or has failed.
 	retryInterval = time.Second
-	// maxProbedAddrs bounds the addresses of a NIC that are asked for.
+	// maxProbedAddrs is the maximum number of addresses per NIC that are probed.
 	maxProbedAddrs = 32
 )
 
-// Clash is another machine that uses what belongs to a NIC of this one.
+// Clash is an address conflict: another machine uses the IP address or the MAC address of a local NIC.
 type Clash struct {
 	Interface string
-	// Addr is the address of this NIC that the other machine uses; or, with SameMAC, the other
-	// machine's own address.
+	// Addr is the local NIC's IP address that the other machine uses. If SameMAC is set, it is the other
+	// machine's own IP address instead.
 	Addr netip.Addr
 	// MAC is the hardware address of the other machine.
 	MAC string
-	// SameMAC says that the other machine has the hardware address of this NIC.
+	// SameMAC is set if the other machine has the same hardware address as the local NIC.
 	SameMAC bool
 }
 
-// ClashOptions is what WatchClashes needs.
+// ClashOptions configures WatchClashes.
 type ClashOptions struct {
 	Interface string
 	Logger    *slog.Logger
-	// OnClash hears of every packet that shows a clash: many times while it lasts. It must not block.
+	// OnClash is called for every packet that reveals a conflict, and thus repeatedly while the conflict lasts.
+	// It must not block.
 	OnClash func(Clash)
 
-	inNamespace func(func() error) error // for tests: another network namespace
+	inNamespace func(func() error) error // lets tests use another network namespace
 }
 
-// WatchClashes listens to ARP (RFC 826) on an interface until ctx ends, and asks every 10 s whether
-// somebody else has an address of it. It waits for an interface that is not there. IPv6 needs none of
-// this: the kernel's own duplicate detection (RFC 4862) does it. It returns nil; an error means that
-// this process may not listen.
+// WatchClashes detects IPv4 address conflicts on an interface until ctx is done, and then returns nil. It
+// listens to ARP traffic (RFC 826) and probes for the interface's addresses every 10 seconds. If the interface
+// is absent, it waits for it. It returns an error only if the process lacks permission to listen.
+//
+// IPv6 needs no equivalent, because the kernel performs duplicate address detection itself (RFC 4862).
 func WatchClashes(ctx context.Context, o ClashOptions) error {
 	if o.inNamespace == nil {
 		o.inNamespace = func(f func() error) error { return f() }
@@ -80,15 +82,18 @@ func WatchClashes(ctx context.Context, o ClashOptions) error {
 	return nil
 }
 
-// localAddrs is what a NIC has now, and what the machine has besides. Linux answers on any NIC for all of its addresses, and
-// asks in the name of any (arp_ignore and arp_announce 0): with two NICs on one segment, or a VLAN, bridge or bond that
-// shares a MAC, a machine hears itself.
+// localAddrs is a snapshot of the addresses of the monitored NIC and of the whole machine.
+//
+// The machine's other addresses are needed to recognize its own packets. By default (arp_ignore and
+// arp_announce 0), Linux answers ARP requests for all of its addresses on any NIC, and may use any of them as
+// the sender. A machine therefore receives its own ARP packets if it has two NICs on one segment, or a VLAN,
+// bridge or bond that shares a MAC address.
 type localAddrs struct {
 	index    int
 	hw       net.HardwareAddr
-	nicIPs   []netip.Addr // IPv4
-	hostMACs []string     // of all NICs
-	hostIPs  []netip.Addr // IPv4, of all NICs
+	nicIPs   []netip.Addr // IPv4 addresses of this NIC
+	hostMACs []string     // hardware addresses of all NICs
+	hostIPs  []netip.Addr // IPv4 addresses of all NICs
 }
 
 func (o ClashOptions) readLocalAddrs() (localAddrs, error) {
@@ -104,13 +109,13 @@ func (o ClashOptions) readLocalAddrs() (localAddrs, error) {
 				nic = &nics[i]
 			}
 		}
-		if nic == nil { // it may have another name
+		if nic == nil { // o.Interface may be an alternative name
 			if nic, err = netif.ByName(o.Interface); err != nil {
 				return err
 			}
 		}
 		out.index, out.hw = nic.Index, nic.HardwareAddr
-		list, err := netlink.AddrList(nil, netlink.FAMILY_V4) // all at once: this is asked again and again
+		list, err := netlink.AddrList(nil, netlink.FAMILY_V4) // one request for all NICs, because this runs often
 		for _, a := range list {
 			if ip, ok := netip.AddrFromSlice(a.IP.To4()); ok {
 				if out.hostIPs = append(out.hostIPs, ip); a.LinkIndex == out.index {
@@ -126,7 +131,7 @@ func (o ClashOptions) readLocalAddrs() (localAddrs, error) {
 	return out, err
 }
 
-// listen watches one life of the interface.
+// listen monitors the interface until ctx is done, an error occurs, or the interface is recreated.
 func (o ClashOptions) listen(ctx context.Context) error {
 	local, err := o.readLocalAddrs()
 	if err != nil {
@@ -145,7 +150,7 @@ func (o ClashOptions) listen(ctx context.Context) error {
 	if err := attachFilter(conn, local); err != nil {
 		return err
 	}
-	buf, next, probes := make([]byte, 256), time.Now(), 0 // next is also when a changed NIC is noticed
+	buf, next, probes := make([]byte, 256), time.Now(), 0 // the NIC is also reread at next
 	for ctx.Err() == nil {
 		if !time.Now().Before(next) {
 			current, err := o.readLocalAddrs()
@@ -172,7 +177,7 @@ func (o ClashOptions) listen(ctx context.Context) error {
 			return err
 		}
 		if c, ok := detectClash(buf[:n], local); ok {
-			// A service address may have moved this very moment: what counts is what the NIC has now.
+			// A virtual IP may have just moved, so check again with the NIC's current addresses.
 			if local, err = o.readLocalAddrs(); err != nil {
 				return err
 			}
@@ -185,8 +190,8 @@ func (o ClashOptions) listen(ctx context.Context) error {
 	return nil
 }
 
-// sendProbes sends one probe for each address. A probe names no sender, so that it changes nobody's tables
-// (RFC 5227 section 1.1).
+// sendProbes sends one ARP probe for each address of the NIC. A probe has no sender IP address, so it does not
+// change the ARP caches of other machines (RFC 5227 section 1.1).
 func (o ClashOptions) sendProbes(conn *packet.Conn, local localAddrs) {
 	for _, a := range local.nicIPs[:min(len(local.nicIPs), maxProbedAddrs)] {
 		p, err := arp.NewPacket(arp.OperationRequest, local.hw, netip.IPv4Unspecified(), make(net.HardwareAddr, 6), a)
@@ -208,8 +213,8 @@ func (o ClashOptions) sendProbes(conn *packet.Conn, local localAddrs) {
 	}
 }
 
-// detectClash says what one received frame shows: another machine that uses an address of ours, or one with our hardware
-// address. Nothing authenticates such a frame, so it is only reported to people.
+// detectClash reports whether a received frame shows that another machine uses one of the NIC's IP addresses or
+// its hardware address. ARP frames are not authenticated, so the result must be used only to inform operators.
 func detectClash(frame []byte, local localAddrs) (Clash, bool) {
 	var f ethernet.Frame
 	var p arp.Packet
@@ -218,7 +223,7 @@ func detectClash(frame []byte, local localAddrs) (Clash, bool) {
 	}
 	ownIP, ownMAC := slices.Contains(local.nicIPs, p.SenderIP), bytes.Equal(p.SenderHardwareAddr, local.hw)
 	if slices.Contains(local.hostMACs, p.SenderHardwareAddr.String()) && slices.Contains(local.hostIPs, p.SenderIP) {
-		return Clash{}, false // this machine, by whichever NIC
+		return Clash{}, false // sent by one of this machine's NICs
 	}
 	switch {
 	case ownIP && !ownMAC:

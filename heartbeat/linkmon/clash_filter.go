@@ -2,17 +2,19 @@ package linkmon
 
 import "golang.org/x/net/bpf"
 
-// maxFilteredAddrs is how many addresses a filter names: the kernel takes 4096 instructions (BPF_MAXINSNS).
+// maxFilteredAddrs is the maximum number of addresses in a filter. It keeps the program within the kernel's
+// limit of 4096 instructions (BPF_MAXINSNS).
 const maxFilteredAddrs = 512
 
-// Where a frame has the sender of an ARP packet: behind 14 bytes of Ethernet (RFC 826).
+// Offsets of the ARP sender fields in a frame, which starts with a 14-byte Ethernet header (RFC 826).
 const (
 	senderMACOffset = 14 + 8
 	senderIPOffset  = 14 + 14
 )
 
-// buildFilter lets through what clash may object to. A network has thousands of machines that ask for each other, and each
-// frame would wake the daemon.
+// buildFilter returns a BPF program that accepts only frames whose sender has the NIC's hardware address or one
+// of its IP addresses. Without it, every ARP request on a network with thousands of machines would wake the
+// daemon. If the NIC has more than maxFilteredAddrs addresses, the program accepts all frames.
 func buildFilter(local localAddrs) ([]bpf.RawInstruction, error) {
 	const acceptAll = 1 << 16
 	if len(local.nicIPs) > maxFilteredAddrs {
@@ -33,7 +35,7 @@ func buildFilter(local localAddrs) ([]bpf.RawInstruction, error) {
 	return bpf.Assemble(append(f, bpf.RetConstant{Val: 0}))
 }
 
-// bigEndian is a number as it stands in a frame.
+// bigEndian decodes up to four bytes in network byte order.
 func bigEndian(b []byte) uint32 {
 	n := uint32(0)
 	for _, x := range b {
@@ -42,7 +44,7 @@ func bigEndian(b []byte) uint32 {
 	return n
 }
 
-// attachFilter gives a socket the filter.
+// attachFilter attaches the program from buildFilter to conn.
 func attachFilter(conn interface {
 	SetBPF([]bpf.RawInstruction) error
 }, local localAddrs) error {

@@ -15,7 +15,8 @@ import (
 	"github.com/picket-ha/picket/integration/testns"
 )
 
-// Two machines with one address, joined by a cable: each is told of the other, by its MAC.
+// TestWatchClashes checks that a directly connected machine with the same IP address is reported with its MAC
+// address.
 func TestWatchClashes(t *testing.T) {
 	t.Parallel()
 	a, b := testns.New(t), testns.New(t)
@@ -45,7 +46,7 @@ func TestWatchClashes(t *testing.T) {
 	}
 }
 
-// connectToBridge joins a machine's NIC to the bridge br0 of a switch.
+// connectToBridge connects a new NIC of ns to the bridge br0 in the namespace sw.
 func connectToBridge(t *testing.T, sw, ns *testns.NS, name, addr, port string) {
 	t.Helper()
 	testns.Veth(t, ns, name, addr, sw, port, "10.8.0.1/32")
@@ -62,7 +63,8 @@ func connectToBridge(t *testing.T, sw, ns *testns.NS, name, addr, port string) {
 	}
 }
 
-// Two NICs of one machine on one segment answer for each other (arp_ignore 0): it is another machine that is named.
+// TestOwnSecondNICIsNotAClash checks that two NICs of one machine on the same segment, which answer for each
+// other (arp_ignore 0), are not reported, while another machine still is.
 func TestOwnSecondNICIsNotAClash(t *testing.T) {
 	t.Parallel()
 	a, other, sw := testns.New(t), testns.New(t), testns.New(t)
@@ -86,14 +88,14 @@ func TestOwnSecondNICIsNotAClash(t *testing.T) {
 	select {
 	case c := <-got:
 		t.Errorf("%+v is this machine itself", c)
-	case <-time.After(initialProbes * initialProbeInterval): // all that it asks before a long pause
+	case <-time.After(initialProbes * initialProbeInterval): // long enough for the initial probes
 	}
 	connectToBridge(t, sw, other, "eth0", "10.9.0.1/24", "p2")
 	l, err := other.Link.LinkByName("eth0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	err = other.Do(func() error { // it asks for somebody, and so says its address
+	err = other.Do(func() error { // trigger an ARP request, which reveals the sender's address
 		c, err := net.Dial("udp4", "10.9.0.2:9")
 		if err == nil {
 			defer c.Close()

@@ -13,7 +13,7 @@ import (
 func TestDetectClash(t *testing.T) {
 	mine, other := net.HardwareAddr{2, 0, 0, 0, 0, 1}, net.HardwareAddr{2, 0, 0, 0, 0, 9}
 	a, b, none := netip.MustParseAddr("10.10.10.11"), netip.MustParseAddr("10.10.10.12"), netip.IPv4Unspecified()
-	// This machine's other NIC.
+	// These are the addresses of this machine's second NIC.
 	second, c2 := net.HardwareAddr{2, 0, 0, 0, 0, 2}, netip.MustParseAddr("10.10.10.13")
 	local := localAddrs{hw: mine, nicIPs: []netip.Addr{a}, hostMACs: []string{mine.String(), second.String()}, hostIPs: []netip.Addr{a, c2}}
 	for _, c := range []struct {
@@ -49,7 +49,7 @@ func TestDetectClash(t *testing.T) {
 		if filterAccepts(t, local, f) != (c.ip == a || c.hw.String() == mine.String()) {
 			t.Errorf("%s: the filter is wrong about it", c.what)
 		}
-		for n := range f { // a frame that was cut short shows nothing and breaks nothing
+		for n := range f { // a truncated frame must not cause a report or a panic
 			if _, ok := detectClash(f[:n], local); ok && n < 42 {
 				t.Errorf("%s: a frame of %d bytes counts", c.what, n)
 			}
@@ -57,7 +57,7 @@ func TestDetectClash(t *testing.T) {
 	}
 }
 
-// filterAccepts plays the filter of a socket as the kernel does.
+// filterAccepts runs the socket filter on a frame, as the kernel would.
 func filterAccepts(t *testing.T, local localAddrs, frame []byte) bool {
 	t.Helper()
 	raw, err := buildFilter(local)

@@ -1,5 +1,6 @@
-// Package linkmon tells when a network interface gains or loses its carrier, its up flag or an
-// address. It listens to the kernel (rtnetlink(7)) and polls nothing.
+// Package linkmon monitors local network interfaces. Run reports changes of an interface's carrier,
+// administrative state and addresses, using rtnetlink(7) notifications rather than polling. WatchClashes
+// detects address conflicts, and ManagerOf identifies the program that configures an interface.
 package linkmon
 
 import (
@@ -19,33 +20,33 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// Bounds of a monitor.
+// Limits of a monitor.
 const (
-	// MaxInterfaces is the most interfaces one monitor watches.
+	// MaxInterfaces is the maximum number of interfaces that one call of Run can monitor.
 	MaxInterfaces = 64
-	// receiveBuffer is the size asked for each netlink socket's buffer, in bytes. A burst that
-	// still overflows it costs a new subscription, not an event.
+	// receiveBuffer is the requested buffer size of each netlink socket, in bytes. If a burst overflows the
+	// buffer anyway, the monitor subscribes again and rereads the state.
 	receiveBuffer  = 1 << 20
 	updateQueueLen = 256
 	minBackoff     = 50 * time.Millisecond
 	maxBackoff     = 2 * time.Second
 )
 
-// Event is the state of one interface. It describes a state, not a step: two changes in quick
-// succession may be told as one event.
+// Event is the state of one interface. It is a snapshot rather than a transition, so two changes in quick
+// succession may be reported as one event.
 type Event struct {
 	Interface string
 	Present   bool // the interface exists
-	Up        bool // it is set up by the administrator (IFF_UP, netdevice(7))
-	// Carrier says that packets can pass: the interface is up, the driver sees the other end
-	// (IFF_LOWER_UP) and the operational state is up or unknown (RFC 2863; lo has no state).
+	Up        bool // administratively up (IFF_UP in netdevice(7))
+	// Carrier is set if the interface can carry packets: it is up, its driver detects a link (IFF_LOWER_UP),
+	// and its operational state (RFC 2863) is up, or unknown as for the loopback interface.
 	Carrier bool
-	Addrs   []netip.Prefix // its addresses with prefix length, sorted, those below among them
-	// Tentative are IPv6 addresses that cannot be used yet: duplicate address detection goes on
-	// (RFC 4862 5.4), about a second.
+	Addrs   []netip.Prefix // all addresses, sorted, including tentative and duplicate ones
+	// Tentative lists the IPv6 addresses that cannot be used yet because duplicate address detection (RFC 4862
+	// section 5.4) is in progress. Detection takes about a second.
 	Tentative []netip.Prefix
-	// Duplicate are IPv6 addresses that cannot be used and will not be: another machine answered
-	// for them (IFA_F_DADFAILED). The kernel does not try again by itself.
+	// Duplicate lists the IPv6 addresses that cannot be used because another machine has them
+	// (IFA_F_DADFAILED). The kernel does not retry them automatically.
 	Duplicate []netip.Prefix
 }
 
@@ -55,19 +56,20 @@ func (e Event) equal(o Event) bool {
 		slices.Equal(e.Tentative, o.Tentative) && slices.Equal(e.Duplicate, o.Duplicate)
 }
 
-// Options is what a monitor needs.
+// Options configures Run.
 type Options struct {
-	// Interfaces lists the names to watch, at most MaxInterfaces. They need not exist yet.
+	// Interfaces lists the names of at most MaxInterfaces interfaces to monitor. They need not exist yet.
 	Interfaces []string
 	Logger     *slog.Logger
-	// OnEvent hears the state of every listed interface once at the start, absent ones
-	// included, and then whenever it changed. Calls come one at a time and must not block.
+	// OnEvent is called with the initial state of every listed interface, including absent ones, and again
+	// whenever a state changes. Calls are serialized and must not block.
 	OnEvent func(Event)
-	// OnTouch, if set, is called when somebody changed one of them, also if everything is as before by now: an address
-	// that came and went, or is behind another. The same rules as for OnEvent.
+	// OnTouch, if set, is called after the kernel has reported a change of a listed interface, even if the
+	// resulting state is the same as before. That happens, for example, when an address is added and removed
+	// again, or when the order of the addresses changes. Calls are serialized and must not block.
 	OnTouch func()
 
-	// For tests: the network namespace (nil: the process's own) and the buffer size.
+	// Tests use ns and buffer to override the network namespace and receiveBuffer.
 	ns     *netns.NsHandle
 	buffer int
 }
@@ -75,17 +77,17 @@ type Options struct {
 type monitor struct {
 	opts        Options
 	ns          netns.NsHandle
-	reported    []Event // last told, in the order of opts.Interfaces
-	indexes     []int   // interface index at that time, 0 if absent
-	hasReported []bool  // told holds an event
+	reported    []Event // last reported states, in the order of opts.Interfaces
+	indexes     []int   // interface indexes as last read; 0 if absent
+	hasReported []bool  // whether each element of reported is valid
 }
 
-// errSubscriptionLost ends one subscription: the kernel dropped events or closed the socket.
+// errSubscriptionLost means that the kernel dropped notifications or closed the socket.
 var errSubscriptionLost = errors.New("the kernel's link events were interrupted")
 
-// Run watches until ctx ends and then returns nil. When a subscription breaks (ENOBUFS after a
-// burst, for one) it subscribes anew and reads everything again, so that no change is missed.
-// An error means that the options are wrong.
+// Run monitors the interfaces until ctx is done, and then returns nil. If a subscription fails, for example
+// with ENOBUFS after a burst of changes, Run subscribes again and rereads all interfaces, so that no change is
+// missed. It returns an error only if the options are invalid.
 func Run(ctx context.Context, o Options) error {
 	if o.Logger == nil || o.OnEvent == nil {
 		return errors.New("linkmon: Logger and OnEvent must be set")
@@ -125,8 +127,9 @@ func Run(ctx context.Context, o Options) error {
 	return nil
 }
 
-// watch runs one pair of subscriptions. Messages only say that something changed; the state is then read from the
-// kernel. So the order between the two sockets does not matter, and the next reading makes up for a lost message.
+// watch subscribes to link and address notifications, and processes them until ctx is done or an error occurs.
+// A notification only triggers a read of the current state from the kernel. The order between the two sockets
+// therefore does not matter, and the next read makes up for a lost notification.
 func (m *monitor) watch(ctx context.Context) error {
 	done := make(chan struct{})
 	links := make(chan netlink.LinkUpdate, updateQueueLen)
@@ -156,8 +159,8 @@ func (m *monitor) watch(ctx context.Context) error {
 		return fmt.Errorf("cannot subscribe to address events: %w", err)
 	}
 	defer drain(addrs)
-	// Deferred calls run last first: the sockets close, then both channels are emptied until
-	// their readers have ended.
+	// Deferred calls run in reverse order, so this closes the sockets first. Both channels are then drained
+	// until the library's goroutines have exited.
 	defer close(done)
 
 	h, err := netlink.NewHandleAt(m.ns, unix.NETLINK_ROUTE)
@@ -168,7 +171,7 @@ func (m *monitor) watch(ctx context.Context) error {
 	if err := m.readAll(h); err != nil {
 		return err
 	}
-	var addrTimer <-chan time.Time // when addresses are read that changed meanwhile
+	var addrTimer <-chan time.Time // fires when pending address changes should be read
 	for {
 		changed := false
 		select {
@@ -202,14 +205,16 @@ func (m *monitor) watch(ctx context.Context) error {
 	}
 }
 
-// If an interface has coalesceThreshold addresses, a change is read after gather, together with those that follow: the kernel
-// gives the whole list only, and a thousand addresses that come one by one would have it read a thousand times.
+// If an interface has at least coalesceThreshold addresses, address changes are collected for coalesceDelay and
+// read together. The kernel returns only the complete list, so adding a thousand addresses one by one would
+// otherwise cause a thousand reads of it.
 const (
 	coalesceThreshold = 64
 	coalesceDelay     = 100 * time.Millisecond
 )
 
-// addrReadDelay is how long a change of addresses may wait. Links never wait.
+// addrReadDelay returns how long to wait before reading an address change. Link changes are always read
+// immediately.
 func (m *monitor) addrReadDelay() time.Duration {
 	for _, e := range m.reported {
 		if len(e.Addrs) >= coalesceThreshold {
@@ -224,15 +229,16 @@ func drain[T any](c <-chan T) {
 	}
 }
 
-// isRelevant says whether a message is about a listed interface. While one is absent, a message
-// about an unknown index may be about it: the two sockets are not ordered.
+// isRelevant reports whether a notification may concern a monitored interface. Address notifications have no
+// names. While a monitored interface is absent, any of them may concern it, because it can arrive before the
+// link notification that reveals the new index.
 func (m *monitor) isRelevant(index int, names ...string) bool {
 	listed := func(name string) bool { return slices.Contains(m.opts.Interfaces, name) }
 	return slices.Contains(m.indexes, index) || slices.ContainsFunc(names, listed) ||
 		(len(names) == 0 && slices.Contains(m.indexes, 0))
 }
 
-// readAll reads every listed interface and tells what changed.
+// readAll reads every monitored interface, and calls OnEvent for those that have changed.
 func (m *monitor) readAll(h *netlink.Handle) error {
 	for i, name := range m.opts.Interfaces {
 		e, index, err := readInterface(h, name)
@@ -251,8 +257,9 @@ func (m *monitor) readAll(h *netlink.Handle) error {
 	return nil
 }
 
-// readInterface returns the state of one interface. An interface that vanishes meanwhile is absent; a
-// listing that the kernel marks as interrupted (NLM_F_DUMP_INTR) is repeated a few times.
+// readInterface returns the state and index of an interface. An interface that disappears during the read
+// counts as absent. Other failures, such as a dump that the kernel marks as interrupted (NLM_F_DUMP_INTR), are
+// retried a few times.
 func readInterface(h *netlink.Handle, name string) (Event, int, error) {
 	absent := Event{Interface: name}
 	var err error
@@ -274,7 +281,7 @@ func readInterface(h *netlink.Handle, name string) (Event, int, error) {
 			continue
 		}
 		e := newEvent(link.Attrs(), addrs)
-		e.Interface = name // which may be an alternative name of it
+		e.Interface = name // may be an alternative name
 		return e, link.Attrs().Index, nil
 	}
 	return absent, 0, fmt.Errorf("cannot read interface %s: %w", name, err)
@@ -308,8 +315,9 @@ func newEvent(a *netlink.LinkAttrs, addrs []netlink.Addr) Event {
 	return e
 }
 
-// CheckAddrUsable says why an address that is on an interface cannot be bound, in the network namespace of
-// the calling thread: nil where nothing of the kind is known.
+// CheckAddrUsable reads the state of an interface in the network namespace of the calling thread, and calls
+// Event.CheckAddrUsable on it. Use it to explain why an assigned address cannot be bound. It returns nil if the
+// state cannot be read.
 func CheckAddrUsable(iface string, addr netip.Addr) error {
 	h, err := netlink.NewHandle(unix.NETLINK_ROUTE)
 	if err != nil {
@@ -323,8 +331,8 @@ func CheckAddrUsable(iface string, addr netip.Addr) error {
 	return e.CheckAddrUsable(addr)
 }
 
-// CheckAddrUsable says why an address of the event's interface cannot be used: duplicate address detection
-// goes on or has failed. nil: nothing is known against it.
+// CheckAddrUsable returns an error if addr cannot be used because duplicate address detection is in progress or
+// has failed. Otherwise it returns nil, even if the interface does not have the address.
 func (e Event) CheckAddrUsable(addr netip.Addr) error {
 	matches := func(p netip.Prefix) bool { return p.Addr() == addr }
 	if i := slices.IndexFunc(e.Duplicate, matches); i >= 0 {

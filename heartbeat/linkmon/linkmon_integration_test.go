@@ -81,7 +81,7 @@ func TestCarrierAndAddresses(t *testing.T) {
 	awaitEvent(t, events, "eth9", "an interface that did not exist at start", func(e Event) bool { return e.Carrier && has(e, "10.2.0.1/24") })
 }
 
-// TestEventBurst makes more changes than anybody reads and wants the last state told.
+// TestEventBurst checks that the final state is reported after a rapid series of changes.
 func TestEventBurst(t *testing.T) {
 	t.Parallel()
 	a, b := testns.New(t), testns.New(t)
@@ -97,7 +97,8 @@ func TestEventBurst(t *testing.T) {
 	awaitEvent(t, events, "eth0", "the last state", func(e Event) bool { return !e.Carrier && slices.Contains(e.Addrs, mark) })
 }
 
-// TestOverflow makes the kernel drop events (ENOBUFS) and wants a new subscription to mend it.
+// TestOverflow checks that the monitor subscribes again and catches up after the kernel has dropped
+// notifications (ENOBUFS).
 func TestOverflow(t *testing.T) {
 	t.Parallel()
 	a, b := testns.New(t), testns.New(t)
@@ -125,7 +126,7 @@ func TestOverflow(t *testing.T) {
 		})
 	}()
 	<-blocked
-	// More than channel and socket hold while nobody reads.
+	// While OnEvent is blocked, generate more notifications than the channel and the socket can hold.
 	for i := range 600 {
 		addr := fmt.Sprintf("10.9.%d.%d/32", i/250, i%250+1)
 		a.AddrAdd(t, "eth0", addr)
@@ -146,8 +147,8 @@ func TestOverflow(t *testing.T) {
 	}
 }
 
-// TestDuplicateAddress gives two machines one IPv6 address: the second's is told as tentative, then as
-// a duplicate, with the way out.
+// TestDuplicateAddress checks that an IPv6 address that another machine has is reported first as tentative and
+// then as a duplicate, with an error that explains the fix.
 func TestDuplicateAddress(t *testing.T) {
 	t.Parallel()
 	a, b := testns.New(t), testns.New(t)
@@ -160,8 +161,9 @@ func TestDuplicateAddress(t *testing.T) {
 	awaitEvent(t, startMonitor(t, b, "far0"), "far0", "the far end's address", func(e Event) bool {
 		return slices.Contains(e.Addrs, two) && len(e.Tentative) == 0
 	})
-	// The monitor reads the current state, so it may miss a state that lasts only until the far end answers the first
-	// probe. The address therefore stays tentative until the test gives it back to the far end.
+	// The monitor reads the current state, so it may miss a state that lasts only until the far end answers the
+	// first probe. The test therefore keeps the address tentative until it gives the address back to the far
+	// end.
 	setProbes := func(n string) {
 		t.Helper()
 		if err := a.Do(func() error { return os.WriteFile("/proc/sys/net/ipv6/conf/eth0/dad_transmits", []byte(n), 0o644) }); err != nil {
@@ -199,7 +201,8 @@ func TestDuplicateAddress(t *testing.T) {
 	}
 }
 
-// TestAlternativeName: an interface is followed by each of its names, also one that it gets later.
+// TestAlternativeName checks that an interface can be monitored under an alternative name, even one that is
+// added or removed later.
 func TestAlternativeName(t *testing.T) {
 	t.Parallel()
 	a, b := testns.New(t), testns.New(t)

@@ -11,7 +11,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// awaitEvent takes events until one of the interface fits.
+// awaitEvent consumes events until one for the named interface satisfies match.
 func awaitEvent(t *testing.T, events <-chan Event, name, what string, match func(Event) bool) Event {
 	t.Helper()
 	deadline := time.After(5 * time.Second)
@@ -42,7 +42,8 @@ func TestInvalidOptions(t *testing.T) {
 	}
 }
 
-// TestOwnNamespace watches lo of the process's own namespace and changes nothing.
+// TestOwnNamespace checks that the monitor works in the process's own namespace. It only observes the loopback
+// interface.
 func TestOwnNamespace(t *testing.T) {
 	events := make(chan Event, 10)
 	ctx, cancel := context.WithCancel(t.Context())

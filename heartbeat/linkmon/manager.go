@@ -12,24 +12,25 @@ import (
 	"github.com/picket-ha/picket/consensus/netif"
 )
 
-// Manager is the program that configures an interface, as far as it leaves traces. Each of these removes addresses that
-// it did not set, such as service addresses, on occasions of its own.
+// Manager identifies the program that configures an interface, as far as its state files show. Each of these
+// programs sometimes removes addresses that it did not add, such as virtual IPs.
 type Manager struct {
-	Program string // Networkd, NetworkManager, Ifupdown, or empty
-	// File is what systemd-networkd configures the interface by, Keeps whether it leaves the addresses of others alone
-	// (KeepConfiguration=, systemd.network(5)).
+	Program string // Networkd, NetworkManager, Ifupdown, or empty if unknown
+	// File is the .network file that systemd-networkd uses for the interface. Keeps is set if its configuration
+	// preserves addresses that other programs have added (KeepConfiguration= in systemd.network(5)).
 	File  string
 	Keeps bool
 }
 
-// The programs.
+// Values of Manager.Program.
 const (
 	Networkd       = "systemd-networkd"
 	NetworkManager = "NetworkManager"
 	Ifupdown       = "ifupdown"
 )
 
-// Suspect names who may have removed an address from the interface.
+// Suspect returns a phrase for messages that names the program that probably removed an address from the
+// interface.
 func (m Manager) Suspect() string {
 	if m.Program == "" || m.Keeps {
 		return "another program"
@@ -37,7 +38,7 @@ func (m Manager) Suspect() string {
 	return "another program, probably " + m.Program
 }
 
-// Remedy says what keeps the addresses of others on an interface.
+// Remedy returns advice on how to keep the program from removing virtual IPs from the interface nic.
 func (m Manager) Remedy(nic string) string {
 	switch {
 	case m.Program == Networkd && !m.Keeps:
@@ -52,7 +53,7 @@ func (m Manager) Remedy(nic string) string {
 	return "find the program that removes the address: 'ip monitor address' shows when it happens"
 }
 
-// ManagerOf finds out who configures an interface.
+// ManagerOf returns the manager of the named interface, or the zero Manager if it is unknown.
 func ManagerOf(name string) Manager {
 	i, err := netif.ByName(name)
 	if err != nil {
@@ -61,8 +62,10 @@ func ManagerOf(name string) Manager {
 	return detectManager("/", i.Name, i.Index)
 }
 
-// detectManager reads the state files below root: systemd's of each link (sd-network, src/libsystemd), NetworkManager's of
-// each device (nm-config.c, DEVICE_RUN_STATE_KEYFILE), and ifupdown's list of what is up (ifup(8), FILES).
+// detectManager identifies the manager of an interface from these state files under root:
+//   - the link file of systemd-networkd (see sd-network in src/libsystemd)
+//   - the device file of NetworkManager (see DEVICE_RUN_STATE_KEYFILE in nm-config.c)
+//   - ifupdown's list of interfaces that are up (see FILES in ifup(8))
 func detectManager(root, name string, index int) Manager {
 	indexName := strconv.Itoa(index)
 	if file := lookupSetting(readFileOrEmpty(root, "run/systemd/netif/links", indexName), "", "NETWORK_FILE"); file != "" {
@@ -79,8 +82,9 @@ func detectManager(root, name string, index int) Manager {
 	return Manager{}
 }
 
-// keepsForeignAddrs reads KeepConfiguration= of a .network file and its drop-ins, which are applied in the order of their names; of
-// two with one name that of the first directory counts (systemd.network(5)).
+// keepsForeignAddrs reports whether KeepConfiguration= in a .network file and its drop-ins preserves the
+// addresses of other programs. Drop-ins are applied in the order of their names. If two have the same name, the
+// one in the directory with the higher precedence is used (systemd.network(5)).
 func keepsForeignAddrs(root, file string) bool {
 	dropins := map[string]string{}
 	for _, dir := range []string{"etc", "run", "usr/local/lib", "usr/lib", "lib"} {
@@ -100,13 +104,14 @@ func keepsForeignAddrs(root, file string) bool {
 	return slices.Contains([]string{"static", "yes", "true", "on", "1", "y", "t"}, strings.ToLower(value))
 }
 
-// readFileOrEmpty is the text of a file, empty where it cannot be read.
+// readFileOrEmpty joins the path elements and returns the content of that file, or "" if it cannot be read.
 func readFileOrEmpty(path ...string) string {
 	b, _ := os.ReadFile(filepath.Join(path...))
 	return string(b)
 }
 
-// lookupSetting is the last value of a key in a section, as systemd.syntax(7) and key files have them.
+// lookupSetting returns the last value of key in the given section of an INI-style file, such as a
+// systemd.syntax(7) file or a NetworkManager key file.
 func lookupSetting(content, section, key string) string {
 	out, current := "", ""
 	for line := range strings.Lines(content) {

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// Whoever configures an interface is known by the traces that he leaves.
+// TestDetectManager checks that the manager of an interface is identified from its state files.
 func TestDetectManager(t *testing.T) {
 	const links = "run/systemd/netif/links/3"
 	const file = "etc/systemd/network/10-eth0.network"
@@ -16,7 +16,7 @@ func TestDetectManager(t *testing.T) {
 		name   string
 		files  map[string]string
 		want   Manager
-		remedy string // a part
+		remedy string // expected substring
 	}{
 		{name: "nobody", want: Manager{}, remedy: "ip monitor address"},
 		{name: "networkd leaves it alone", files: map[string]string{links: "ADMIN_STATE=unmanaged\n"}},

@@ -1,7 +1,9 @@
-// Package watchdog holds the machine's hardware watchdog: it finds the devices and says what each is worth,
-// opens one, sets its timeout and reads it back, feeds it when told to, and disarms it. When it is fed is
-// decided elsewhere (consensus/lease). Source: Documentation/watchdog/watchdog-api.rst and
-// drivers/watchdog/watchdog_dev.c of the Linux kernel.
+// Package watchdog controls the machine's hardware watchdog. It discovers and ranks the devices, opens one,
+// sets and verifies its timeout, feeds it on request, and disarms it. To feed a watchdog is to restart its
+// timer; package consensus/lease decides when to do so.
+//
+// The package follows Documentation/watchdog/watchdog-api.rst and drivers/watchdog/watchdog_dev.c in the Linux
+// kernel.
 package watchdog
 
 import (
@@ -12,86 +14,91 @@ import (
 	"time"
 )
 
-// Auto lets this package choose among the machine's devices.
+// Auto is the device name that makes this package choose the best of the machine's devices.
 const Auto = "auto"
 
-// Option bits of WDIOC_GETSUPPORT and sysfs (include/uapi/linux/watchdog.h).
+// Option bits, as reported by WDIOC_GETSUPPORT and sysfs (include/uapi/linux/watchdog.h).
 const (
-	optAlarmOnly  = 0x0400 // it sounds an alarm and resets nothing
+	optAlarmOnly  = 0x0400 // the device only raises an alarm and does not reset the machine
 	optSetTimeout = 0x0080
 	optMagicClose = 0x0100
 	optPretimeout = 0x0200
 	optKeepalive  = 0x8000
 )
 
-// Candidate is one watchdog device as sysfs describes it (Documentation/ABI/testing/sysfs-class-watchdog).
-// Nothing was opened to learn it: opening starts a watchdog.
+// Candidate describes a watchdog device, mostly from sysfs (Documentation/ABI/testing/sysfs-class-watchdog).
+// The information is gathered without opening the device, because opening a watchdog starts it.
 type Candidate struct {
-	Path     string   // /dev/watchdog0
-	Links    []string // symbolic links in /dev that lead to it, as udev rules make them
-	Identity string   // the driver's own words; "" where the kernel has no CONFIG_WATCHDOG_SYSFS
-	Driver   string   // of the device below it: iTCO_wdt; "" where there is none, as for softdog
-	Bus      string   // pci, platform, ...; "" for none
-	// State is active while somebody has it open, or had and did not disarm it; else inactive; "" not known.
+	Path     string   // for example, /dev/watchdog0
+	Links    []string // symbolic links to Path in /dev, as created by udev rules
+	Identity string   // name reported by the driver; "" without CONFIG_WATCHDOG_SYSFS
+	Driver   string   // driver of the parent device, such as iTCO_wdt; "" if none, as for softdog
+	Bus      string   // for example, pci or platform; "" if none
+	// State is "active" if the device is open or was closed without being disarmed, "inactive" if it is not,
+	// and "" if the state is unknown.
 	State string
-	// Timeout is the one in force; Least and Longest what the driver takes, 0 for no limit known.
+	// Timeout is the current timeout. Least and Longest are the minimum and maximum that the driver accepts, or
+	// 0 if unknown.
 	Timeout, Least, Longest time.Duration
 	Pretimeout              time.Duration
-	Nowayout                bool // once opened it cannot be disarmed
-	// Unsure says that nothing tells whether a magic close has stopped it: no state in sysfs, no parameter of its
-	// driver.
+	Nowayout                bool // the device cannot be disarmed once it has been opened
+	// Unsure means that there is no way to tell whether a magic close stops the device, because neither sysfs
+	// nor a driver parameter shows it.
 	Unsure     bool
 	Options    uint32
-	HasOptions bool   // Options was read (kernel 6.1 and later)
-	BootStatus string // why the last reset happened, as the driver has it; 0 for no word
-	// Harmless says why it would not reset the machine when it is not fed; "" for no such reason.
+	HasOptions bool   // whether Options is valid (Linux 6.1 and later)
+	BootStatus string // the driver's code for the cause of the last reset; "0" if it reports none
+	// Harmless explains why the device would not reset the machine when it expires. It is "" if no such reason
+	// is known.
 	Harmless string
-	// Holders are the processes that have it open, as far as that can be seen, by number.
+	// Holders lists the visible processes that have the device open, sorted by PID.
 	Holders []Process
 }
 
-// Process is one process; PID 0 is none.
+// Process identifies a process that has a device open. A PID of 0 means no process.
 type Process struct {
 	PID  int
 	Name string
 }
 
+// String formats p as in "process 412 (watchdogd)".
 func (p Process) String() string { return fmt.Sprintf("process %d (%s)", p.PID, p.Name) }
 
-// softdogIdentity is what drivers/watchdog/softdog.c calls itself.
+// softdogIdentity is the identity that drivers/watchdog/softdog.c reports.
 const softdogIdentity = "Software Watchdog"
 
-// isAlarmOnly reports whether it only raises an alarm: its options say so where they can be read (Linux 6.1), and mei_wdt's
-// source (drivers/watchdog/mei_wdt.c).
+// isAlarmOnly reports whether the device only raises an alarm. The options show that since Linux 6.1. For
+// mei_wdt it is known from the source (drivers/watchdog/mei_wdt.c).
 func (c Candidate) isAlarmOnly() bool {
 	return c.HasOptions && c.Options&optAlarmOnly != 0 || c.Driver == "mei_wdt"
 }
 
-// IsSoftware reports whether it is a timer of the kernel itself: a kernel that hangs is not reset by it.
+// IsSoftware reports whether the device is softdog, a kernel timer that cannot reset the machine if the kernel
+// itself hangs.
 func (c Candidate) IsSoftware() bool { return c.Identity == softdogIdentity || c.Driver == "softdog" }
 
-// HasMagicClose reports whether the driver knows the magic close, without which any close disarms it; known is false
-// where only opening it can tell.
+// MagicClose reports whether the driver supports magic close, without which any close disarms the device. known
+// is false if that can be determined only by opening the device.
 func (c Candidate) MagicClose() (known, supported bool) {
 	return c.HasOptions, c.Options&optMagicClose != 0
 }
 
-// emulatedNames are devices that hypervisors emulate, pseries-wdt that of a partition of IBM Power. They do not reset a
-// machine that is paused.
+// emulatedNames are fragments of the names of devices that hypervisors emulate; "pseries" is the watchdog of an
+// IBM Power partition. These devices do not reset a paused machine.
 var emulatedNames = []string{"i6300esb", "ib700", "xen", "vmware", "virtio", "hyper-v", "diag288", "pseries"}
 
-// IsEmulated reports whether it is a device known from virtual machines.
+// IsEmulated reports whether the device is one that hypervisors are known to emulate.
 func (c Candidate) IsEmulated() bool {
 	id := strings.ToLower(c.Identity + " " + c.Driver)
 	return slices.ContainsFunc(emulatedNames, func(s string) bool { return strings.Contains(id, s) })
 }
 
-// hasPath reports whether a path is this device's: its own, or one that leads to it.
+// hasPath reports whether path refers to this device, directly or as an alias.
 func (c Candidate) hasPath(path string) bool {
 	return c.Path == path || path == legacyPath && c.Path == firstDevicePath || slices.Contains(c.Links, path)
 }
 
-// Describe names it in one line.
+// Describe returns a one-line description with the device's path, identity and driver.
 func (c Candidate) Describe() string {
 	s := c.Path
 	if c.Identity != "" {
@@ -107,10 +114,11 @@ func (c Candidate) Describe() string {
 	return s
 }
 
-// rankNeverResets is the worth of a device that resets nothing.
+// rankNeverResets is the rank of a device that never resets the machine.
 const rankNeverResets = 4
 
-// rank orders candidates: hardware first, then emulated devices, then software, then those that never reset anything.
+// rank returns the device's order of preference, lowest first: hardware, unidentified devices, emulated
+// devices, softdog, and finally devices that never reset the machine.
 func (c Candidate) rank() int {
 	switch {
 	case c.Harmless != "" || c.isAlarmOnly():
@@ -125,14 +133,15 @@ func (c Candidate) rank() int {
 	return 0
 }
 
-// Choose picks a device: the one named, or with [Auto] the best one that nobody else holds, and among equals
-// the first. self is this process, whose own hold does not count. The error says what is there and what to do.
+// Choose returns the device in list whose path is want. If want is [Auto] or empty, it returns the best device,
+// preferring those that no other process has open, and the first among equals. self is the PID of this process,
+// whose own use of a device does not count. The error describes what is available and what to do.
 func Choose(want string, list []Candidate, self int) (Candidate, error) {
 	return chooseForSettings(Settings{Device: want}, list, self)
 }
 
-// chooseForSettings is Choose with a known timeout: among equals one that takes it comes first, and then one that counts without a
-// drill. 0 is none.
+// chooseForSettings is like Choose, but also considers s.Timeout unless it is 0. Among devices of equal rank,
+// it prefers one that supports the timeout, and then one that can be trusted without a drill.
 func chooseForSettings(s Settings, list []Candidate, self int) (Candidate, error) {
 	want := s.Device
 	if want != "" && want != Auto {
@@ -166,7 +175,7 @@ func compareBool(a, b bool) int {
 	return -1
 }
 
-// supportsTimeout reports whether the device takes a timeout, as far as it tells.
+// supportsTimeout reports whether timeout is within the device's known limits. A timeout of 0 always is.
 func (c Candidate) supportsTimeout(timeout time.Duration) bool {
 	return timeout == 0 || (c.Least == 0 || timeout >= c.Least) && (c.Longest == 0 || timeout <= c.Longest)
 }
@@ -182,17 +191,19 @@ func (c Candidate) describeLimits() string {
 	return fmt.Sprintf("its range is %v to %v", c.Least, c.Longest)
 }
 
-// isBusy reports whether others have it open and this process has not: PID 1 may keep a duplicate of ours.
+// isBusy reports whether another process has the device open and the process self does not. If self has it
+// open, the other holder may be PID 1 with a duplicate of the same descriptor.
 func (c Candidate) isBusy(self int) bool {
 	return len(c.Holders) > 0 && !c.HeldBy(self)
 }
 
-// HeldBy reports whether that process is seen to have it open.
+// HeldBy reports whether the process pid is among c.Holders.
 func (c Candidate) HeldBy(pid int) bool {
 	return slices.ContainsFunc(c.Holders, func(p Process) bool { return p.PID == pid })
 }
 
-// firstHolder is the one to name: the lowest process, PID 0 for none.
+// firstHolder returns the holder with the lowest PID, for use in messages, or the zero Process if there is
+// none.
 func (c Candidate) firstHolder() Process {
 	if len(c.Holders) == 0 {
 		return Process{}
@@ -211,7 +222,8 @@ func describeAll(list []Candidate) string {
 	return strings.Join(out, "; ")
 }
 
-// CheckUsable says why a device cannot be held by this process with that timeout; nil when it can.
+// CheckUsable returns an error that explains why the process self cannot use the device with the given timeout,
+// or nil if it can.
 func (c Candidate) CheckUsable(timeout time.Duration, self int) error {
 	switch {
 	case c.Harmless != "":
@@ -229,7 +241,7 @@ func (c Candidate) CheckUsable(timeout time.Duration, self int) error {
 	return nil
 }
 
-// busyError explains a device that somebody else has open. systemd is PID 1's usual name.
+// busyError returns the error for a device that the process p has open. It assumes that PID 1 is systemd.
 func busyError(path string, p Process) error {
 	switch {
 	case p.PID == 1:
@@ -244,19 +256,22 @@ func busyError(path string, p Process) error {
 		"or set 'watchdog' in node.yaml to another device", path, path)
 }
 
-// Virtual says by what this machine shows that it is virtual, "" for bare metal. All are texts as the kernel
-// gives them: the flags of /proc/cpuinfo, DMI's sys_vendor and product_name, /sys/hypervisor/type, and the
-// compatible string of /proc/device-tree/hypervisor, or the name of a partition of IBM Power. Only x86 has such a flag.
+// Virtual holds the signs that a machine is virtual, as reported by the kernel. CPUFlags are the flags in
+// /proc/cpuinfo, where only x86 has a hypervisor flag. Vendor and Product are DMI's sys_vendor and
+// product_name. Hypervisor is /sys/hypervisor/type. DeviceTree is the compatible string in
+// /proc/device-tree/hypervisor, or the name of an IBM Power partition.
 type Virtual struct {
 	CPUFlags, Vendor, Product, Hypervisor, DeviceTree string
-	// Firmware: the BIOS characteristics say so (DSP0134 section 7.1.2.2, bit 4). Not all that are virtual do.
+	// Firmware means that the BIOS characteristics describe a virtual machine (DSP0134 section 7.1.2.2, bit 4).
+	// Not all virtual machines set that bit.
 	Firmware bool
 }
 
-// virtualVendors of virtual machines in DMI (systemd's detect-virt knows the same).
+// virtualVendors are the DMI vendor and product names of virtual machines. systemd-detect-virt recognizes the
+// same ones.
 var virtualVendors = []string{"kubevirt", "qemu", "kvm", "vmware", "innotek", "virtualbox", "xen", "bochs", "parallels", "bhyve", "openstack", "google compute engine", "virtual machine", "apple virtualization"}
 
-// Reason says it in a few words; "" means bare metal.
+// Reason briefly describes the evidence that the machine is virtual. It returns "" on bare metal.
 func (v Virtual) Reason() string {
 	if slices.Contains(strings.Fields(v.CPUFlags), "hypervisor") {
 		return "the processor reports a hypervisor"
@@ -271,7 +286,7 @@ func (v Virtual) Reason() string {
 		return "the firmware reports a virtual machine"
 	}
 	dmi := strings.ToLower(v.Vendor + " " + v.Product)
-	if strings.Contains(dmi, "amazon ec2") && !strings.Contains(dmi, ".metal") { // it rents out whole machines, too
+	if strings.Contains(dmi, "amazon ec2") && !strings.Contains(dmi, ".metal") { // EC2 also offers bare-metal instances.
 		return "DMI identifies the machine as " + strings.TrimSpace(v.Vendor+" "+v.Product)
 	}
 	for _, s := range virtualVendors {
@@ -282,8 +297,8 @@ func (v Virtual) Reason() string {
 	return ""
 }
 
-// effectiveOptions returns what a driver can do. ipmi_watchdog names no options at all, and knows all of these
-// (drivers/char/ipmi/ipmi_watchdog.c: ipmi_ioctl, ipmi_write).
+// effectiveOptions returns the options that a driver really supports. ipmi_watchdog reports none, although it
+// supports all of those returned here (see ipmi_ioctl and ipmi_write in drivers/char/ipmi/ipmi_watchdog.c).
 func effectiveOptions(identity string, options uint32) uint32 {
 	if identity == "IPMI" && options == 0 {
 		return optSetTimeout | optMagicClose | optPretimeout | optKeepalive

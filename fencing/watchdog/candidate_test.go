@@ -21,8 +21,8 @@ func withHolders(c Candidate, p ...Process) Candidate {
 	return c
 }
 
-// TestChoose: hardware before what a hypervisor makes up before software, free before held, the first among
-// equals; a path is taken at its word.
+// TestChoose checks that Choose prefers free devices to busy ones, hardware to emulated devices, emulated
+// devices to softdog, and the first among equals, and that it honors an explicit path.
 func TestChoose(t *testing.T) {
 	systemd := Process{1, "systemd"}
 	for _, c := range []struct {
@@ -51,7 +51,8 @@ func TestChoose(t *testing.T) {
 	}
 }
 
-// TestChooseForTimeout: of two that are worth the same one that takes the timeout, but no worse one for its sake.
+// TestChooseForTimeout checks that support for the timeout, and not needing a drill, decide between devices of
+// equal rank, but never favor a device of worse rank.
 func TestChooseForTimeout(t *testing.T) {
 	s := Settings{Device: Auto, Timeout: 5 * time.Second}
 	if c, err := chooseForSettings(s, []Candidate{superIO, sp510}, 77); err != nil || c.Path != sp510.Path {
@@ -66,8 +67,8 @@ func TestChooseForTimeout(t *testing.T) {
 	}
 }
 
-// TestTimeoutsUntilReset: after how many timeouts the source of a driver has the machine reset, and 0 where that is up to the
-// board.
+// TestTimeoutsUntilReset checks the number of timeouts until the reset for each known driver, and that it is 0
+// where it depends on the board.
 func TestTimeoutsUntilReset(t *testing.T) {
 	for _, c := range []struct {
 		c     Candidate
@@ -94,7 +95,8 @@ func TestTimeoutsUntilReset(t *testing.T) {
 	}
 }
 
-// TestCheckUsable: what cannot be held is refused before it is opened, with the reason and the way out.
+// TestCheckUsable checks that an unusable device is rejected before it is opened, with the cause and the
+// remedy.
 func TestCheckUsable(t *testing.T) {
 	alarm := itco
 	alarm.Options, alarm.HasOptions = optAlarmOnly|optSetTimeout, true
@@ -128,7 +130,8 @@ func TestCheckUsable(t *testing.T) {
 	}
 }
 
-// TestVirtual: each sign alone is enough, and none of them is on bare metal.
+// TestVirtual checks that any single sign identifies a virtual machine and that bare metal is not mistaken for
+// one.
 func TestVirtual(t *testing.T) {
 	for _, c := range []struct {
 		v    Virtual
@@ -143,7 +146,7 @@ func TestVirtual(t *testing.T) {
 		{Virtual{Vendor: "Microsoft Corporation", Product: "Surface"}, ""},
 		{Virtual{Hypervisor: "xen"}, "under xen"},
 		{Virtual{DeviceTree: "linux,kvm"}, "linux,kvm"},
-		{Virtual{Vendor: "Amazon EC2", Product: "c7g.large"}, "c7g.large"}, // ARM, where no flag tells
+		{Virtual{Vendor: "Amazon EC2", Product: "c7g.large"}, "c7g.large"}, // ARM, which has no hypervisor flag
 		{Virtual{Vendor: "Amazon EC2", Product: "c7g.metal"}, ""},
 		{Virtual{Vendor: "Hetzner", Product: "vServer", Firmware: true}, "firmware"},
 	} {
@@ -153,7 +156,8 @@ func TestVirtual(t *testing.T) {
 	}
 }
 
-// TestParseManagerSettings: all three settings must be there and 0; the default of RebootWatchdogSec is ten minutes.
+// TestParseManagerSettings checks that all three watchdog settings must be present and 0. RebootWatchdogSec
+// defaults to ten minutes.
 func TestParseManagerSettings(t *testing.T) {
 	for _, c := range []struct{ show, want string }{
 		{"RuntimeWatchdogUSec=0\nRebootWatchdogUSec=0\nKExecWatchdogUSec=0\n", ""},
@@ -162,7 +166,7 @@ func TestParseManagerSettings(t *testing.T) {
 		{"RuntimeWatchdogUSec=0\nRebootWatchdogUSec=0\n", "does not report KExecWatchdogSec"},
 		{"RuntimeWatchdogUSec=\nRebootWatchdogUSec=0\nKExecWatchdogUSec=0\n", "does not report RuntimeWatchdogSec"},
 		{"", "does not report"},
-		{"RuntimeWatchdogUSec=0\nShutdownWatchdogUSec=0\n", ""}, // 242 and older
+		{"RuntimeWatchdogUSec=0\nShutdownWatchdogUSec=0\n", ""}, // systemd 242 and older
 		{"RuntimeWatchdogUSec=0\nShutdownWatchdogUSec=10min\n", "set RuntimeWatchdogSec=0 and ShutdownWatchdogSec=0 under"},
 	} {
 		on, why := parseManagerSettings(c.show)

@@ -10,66 +10,69 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Bounds of disarming: the kernel stops a device within the close; a duplicate of the descriptor may take a
-// moment to go.
+// Disarm polls the device's state every disarmPollInterval for at most disarmTimeout. The kernel stops the
+// device during the last close, but a duplicate of the descriptor may take a moment to be closed.
 const (
 	disarmTimeout      = time.Second
 	disarmPollInterval = 10 * time.Millisecond
 )
 
-// Settings is how the device is to be armed.
+// Settings specifies which device to arm and with which timeouts.
 type Settings struct {
-	Device     string        // a path, or Auto
+	Device     string        // device path, or Auto
 	Timeout    time.Duration // whole seconds, at least one
-	Pretimeout time.Duration // whole seconds below Timeout; 0 switches it off
+	Pretimeout time.Duration // whole seconds, less than Timeout; 0 disables it
 }
 
-// Device is this machine's watchdog as one process holds it. Arm, SetTimeout, Feed and Disarm are called by
-// one goroutine; the others by anybody, and they never wait for the device.
+// Device is one process's access to this machine's watchdog. The methods that open, configure, feed or disarm
+// it can block in the driver and must be called from a single goroutine. The other methods may be called from
+// any goroutine and never wait for the driver.
 type Device struct {
 	kernel  Kernel
 	selfPID int
-	now     func() time.Duration // CLOCK_BOOTTIME
+	now     func() time.Duration // reads CLOCK_BOOTTIME
 
 	mu     sync.Mutex
-	handle Handle // nil: not open
+	handle Handle // nil if the device is not open
 	held   Held
 }
 
-// Held is what is known of a device that is open.
+// Held is a snapshot of the state of an open Device. It is zero if the device is not open.
 type Held struct {
 	Open       bool
 	Candidate  Candidate
-	Options    uint32        // WDIOC_GETSUPPORT
-	Timeout    time.Duration // read back
-	Pretimeout time.Duration // read back; 0 for none, also where the driver has only others than the one asked for
-	Verified   bool          // the timeout read back is the one asked for
-	Fed        time.Duration // reading of the boot clock after the last feed, opening and setting included
-	Feeds      uint64        // writes of this process
-	Slowest    time.Duration // the longest write of this process
-	// CloseDisarms says that the last write was the magic character: any close disarms it.
+	Options    uint32        // option bits from WDIOC_GETSUPPORT
+	Timeout    time.Duration // as read back from the driver
+	Pretimeout time.Duration // as read back; 0 if disabled, or if the driver does not support the requested value
+	Verified   bool          // whether Timeout is the requested timeout
+	Fed        time.Duration // boot clock after the last feed; opening and setting the timeout count as feeds
+	Feeds      uint64        // number of writes by this process
+	Slowest    time.Duration // duration of this process's slowest write
+	// CloseDisarms means that the last write was the magic character, so that any close disarms the device.
 	CloseDisarms bool
-	// Writing is the reading of the boot clock when the write that is under way began, 0 for none: a driver
-	// can hang, and nobody may wait for it.
+	// Writing is the boot clock reading at which the write or timeout change in progress began, or 0 if there
+	// is none. It lets other goroutines detect a hung driver without waiting for it.
 	Writing time.Duration
 }
 
-// HasMagicClose reports whether it can be disarmed, and whether a close without disarming leaves it armed.
+// HasMagicClose reports whether the driver supports magic close, which means that a close disarms the device
+// only after the magic character has been written.
 func (h Held) HasMagicClose() bool { return h.Options&optMagicClose != 0 }
 
-// New makes a device that is not open. now reads CLOCK_BOOTTIME; the kernel's seam is [System] in production.
+// New returns a Device that is not open yet. In production, k is [System]. now must read CLOCK_BOOTTIME.
 func New(k Kernel, now func() time.Duration) *Device {
 	return &Device{kernel: k, selfPID: os.Getpid(), now: now}
 }
 
-// Held returns what is known of the open device. It never waits for the device.
+// Held returns the current state of the device. It never waits for the driver.
 func (d *Device) Held() Held {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.held
 }
 
-// FD is the open descriptor, -1 for none. It stays the device's: whoever passes it on must not close it.
+// FD returns the open descriptor, or -1 if there is none. The Device still owns the descriptor, so the caller
+// must not close it.
 func (d *Device) FD() int {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -79,21 +82,23 @@ func (d *Device) FD() int {
 	return d.handle.FD()
 }
 
-// PrepareHandover is FD for a process that replaces this one: no magic character is left that it does not know of. It is called
-// when nobody feeds the device any more.
+// PrepareHandover returns the descriptor to pass to a process that replaces this one, or -1 if there is none to
+// pass. It first cancels a pending magic character, which the successor would not know about. Call it only
+// after all feeding has stopped.
 func (d *Device) PrepareHandover() int {
 	if err := d.clearMagic(); err != nil {
-		return -1 // closed with this process, it is disarmed
+		return -1 // The magic character is still pending, so the device is disarmed when this process closes it.
 	}
 	return d.FD()
 }
 
-// Select lists the machine's devices and chooses, opening none.
+// Select is like [Device.SelectFor] without a required timeout. want is a device path or [Auto].
 func (d *Device) Select(want string) (Candidate, []Candidate, error) {
 	return d.SelectFor(Settings{Device: want})
 }
 
-// SelectFor is Look for a device that is to take a timeout.
+// SelectFor returns the device to use for s, and the list of all of the machine's devices. If a device is
+// already open, it is the one returned. SelectFor does not open any device.
 func (d *Device) SelectFor(s Settings) (Candidate, []Candidate, error) {
 	list, err := d.kernel.Look()
 	if err != nil {
@@ -106,10 +111,11 @@ func (d *Device) SelectFor(s Settings) (Candidate, []Candidate, error) {
 	return c, list, err
 }
 
-// VirtualReason says why this machine counts as virtual, "" for bare metal.
+// VirtualReason returns the evidence that this machine is virtual, or "" on bare metal.
 func (d *Device) VirtualReason() string { return d.kernel.Virtual().Reason() }
 
-// Adopt takes over a descriptor that an earlier process of this boot opened, or PID 1 kept. Nothing is fed.
+// Adopt takes over a descriptor that an earlier process of this boot opened or that PID 1 has kept open. It
+// does not feed the device.
 func (d *Device) Adopt(fd int) error {
 	h, err := d.kernel.Adopt(fd)
 	if err != nil {
@@ -138,10 +144,13 @@ func (d *Device) Adopt(fd int) error {
 	return nil
 }
 
-// Arm makes sure that the device is open, its timeout is the one asked for, and it runs. Opening and setting feed most
-// devices, but ipmi_watchdog begins with the first write, so one is made. If it was open with the right timeout already
-// nothing is done. On an error it may be open and armed with another timeout; Held tells. It is never closed here: only
-// the caller knows what may be running, and disarms it or lets it run out.
+// Arm ensures that the device is open, has the requested timeout and is running. Opening the device and setting
+// its timeout start most drivers, but ipmi_watchdog starts only with the first write, so Arm also feeds it. If
+// the device is already open with the requested timeout, Arm only cancels a pending magic character.
+//
+// After an error, the device may be open and running with a different timeout; see [Device.Held]. Arm never
+// closes it, because only the caller knows what may be running and can decide whether to disarm the device or
+// let it expire.
 func (d *Device) Arm(s Settings) error {
 	if h := d.Held(); h.Open && h.Timeout == s.Timeout {
 		d.markVerified()
@@ -156,8 +165,8 @@ func (d *Device) Arm(s Settings) error {
 	return d.Feed()
 }
 
-// Open makes sure that the device is open and leaves its timeout as it is, which Held then tells. Opening feeds
-// it once; where it is open already nothing is done, unless a close would disarm it.
+// Open ensures that the device is open, without changing its timeout, which [Device.Held] then reports. Opening
+// feeds the device once. If it is already open, Open only cancels a pending magic character.
 func (d *Device) Open(s Settings) error {
 	if d.Held().Open {
 		return d.clearMagic()
@@ -165,7 +174,7 @@ func (d *Device) Open(s Settings) error {
 	return d.chooseAndOpen(s)
 }
 
-// clearMagic takes an earlier magic character back.
+// clearMagic cancels a pending magic character by feeding the device.
 func (d *Device) clearMagic() error {
 	if d.Held().CloseDisarms {
 		return d.Feed()
@@ -225,7 +234,8 @@ func (d *Device) chooseAndOpen(s Settings) error {
 	return nil
 }
 
-// SetTimeout sets the timeout of the open device and reads it back. It counts as a feed, whatever comes of it.
+// SetTimeout sets the timeout and pre-timeout of the open device and reads them back. It returns an error if
+// the driver chose a different timeout. The call counts as a feed even if it fails.
 func (d *Device) SetTimeout(s Settings) error {
 	d.mu.Lock()
 	h, path, options := d.handle, d.held.Candidate.Path, d.held.Options
@@ -259,8 +269,8 @@ func (d *Device) SetTimeout(s Settings) error {
 	return nil
 }
 
-// applyTimeouts sets pre-timeout and timeout. A pre-timeout that nobody asked for is taken away: with the governor panic
-// it would keep softdog from resetting the machine.
+// applyTimeouts sets the timeout and the pre-timeout. It disables a pre-timeout that was not requested, because
+// with the "panic" governor it would keep softdog from resetting the machine.
 func applyTimeouts(h Handle, path string, options uint32, s Settings) error {
 	if options&optSetTimeout == 0 {
 		if now, err := h.Timeout(); err == nil && time.Duration(now)*time.Second == s.Timeout {
@@ -288,8 +298,9 @@ func applyTimeouts(h Handle, path string, options uint32, s Settings) error {
 	return nil
 }
 
-// verifyPretimeout is the pre-timeout as read back. One that the driver has rounded is switched off: hpwdt makes 9 s of
-// any (hpwdt_set_pretimeout), and a machine that is fed every few seconds would panic between two feeds.
+// verifyPretimeout reads back the pre-timeout and returns the value in effect. It disables a pre-timeout that
+// the driver has rounded. For example, hpwdt turns any value into 9 s (see hpwdt_set_pretimeout), and a machine
+// that is fed every few seconds would then panic between two feeds.
 func verifyPretimeout(h Handle, want time.Duration) (time.Duration, error) {
 	if want == 0 {
 		return 0, nil
@@ -300,11 +311,13 @@ func verifyPretimeout(h Handle, want time.Duration) (time.Duration, error) {
 	return 0, h.SetPretimeout(0)
 }
 
-// Feed writes one byte, which starts the time anew. The driver may make it wait; Held().Writing tells since when.
-func (d *Device) Feed() error { return d.write(0) } // anything but V
+// Feed restarts the timer by writing one byte. The write may block in the driver, in which case Held.Writing
+// shows when it began.
+func (d *Device) Feed() error { return d.write(0) } // any byte other than 'V'
 
-// FeedDisarming feeds the device and lets any close disarm it, also the end of this process. It is for a device that
-// guards nothing and stays open because nothing can tell whether a close has stopped it.
+// FeedDisarming feeds the device with the magic character, so that any close disarms it, including the exit of
+// this process. It is meant for a device that currently protects nothing, but stays open because there is no
+// way to verify that a close has stopped it.
 func (d *Device) FeedDisarming() error { return d.write('V') }
 
 func (d *Device) write(b byte) error {
@@ -333,16 +346,17 @@ func (d *Device) write(b byte) error {
 	return nil
 }
 
-// CanDisarm reports whether the open device can be disarmed, and be seen to be: the driver knows the magic close, and
-// nowayout is known not to be set.
+// CanDisarm reports whether the device is open and can be verifiably disarmed: the driver supports magic close,
+// and nowayout is known to be off.
 func (d *Device) CanDisarm() bool {
 	h := d.Held()
 	return h.Open && h.HasMagicClose() && !h.Candidate.Nowayout && !h.Candidate.Unsure
 }
 
-// Disarm writes V, closes the device and sees that the kernel has stopped it. alone is asked first where it is
-// given: it must see to it that no other process has a duplicate, or the device stays open and unfed. On an
-// error before the close the device is still open and armed.
+// Disarm writes the magic character, closes the device and verifies that the kernel has stopped it. If
+// closeDuplicates is not nil, Disarm calls it first. It must ensure that no other process holds a duplicate of
+// the descriptor, because the device would otherwise stay open without being fed. If Disarm fails before the
+// close, the device is still open and armed.
 func (d *Device) Disarm(closeDuplicates func() error) error {
 	if h := d.Held(); h.Candidate.Unsure {
 		return fmt.Errorf("%s does not report whether closing it stops the timer, "+

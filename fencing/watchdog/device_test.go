@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// newTestDevice is a fake kernel, its clock and a device on it.
+// newTestDevice returns a fake kernel, a Device that uses it, and their clock.
 func newTestDevice() (*Fake, *Device, *atomic.Int64) {
 	var now atomic.Int64
 	now.Store(int64(time.Hour))
@@ -22,7 +22,8 @@ func newTestDevice() (*Fake, *Device, *atomic.Int64) {
 
 var fiveSecondSettings = Settings{Device: Auto, Timeout: 5 * time.Second}
 
-// TestArmFeedDisarm: open, set, read back, feed, disarm; arming again is nothing; each step is what the kernel sees.
+// TestArmFeedDisarm checks the calls that the kernel sees when a device is armed, fed and disarmed, and that
+// arming it a second time does nothing.
 func TestArmFeedDisarm(t *testing.T) {
 	f, d, now := newTestDevice()
 	if d.FD() != -1 || d.Held().Open || d.Feed() == nil || d.Disarm(nil) == nil || d.SetTimeout(fiveSecondSettings) == nil {
@@ -59,8 +60,8 @@ func TestArmFeedDisarm(t *testing.T) {
 	}
 }
 
-// TestTimerRunsOnAfterKill: a process that ends without disarming leaves the timer running, fed once by the close; with a
-// duplicate in PID 1 it is not fed even that once.
+// TestTimerRunsOnAfterKill checks that the timer keeps running when the process exits without disarming it. The
+// close feeds the device once, unless PID 1 holds a duplicate of the descriptor.
 func TestTimerRunsOnAfterKill(t *testing.T) {
 	for _, keep := range []bool{false, true} {
 		f, d, now := newTestDevice()
@@ -81,7 +82,8 @@ func TestTimerRunsOnAfterKill(t *testing.T) {
 	}
 }
 
-// TestAdopt: a successor takes over the descriptor; nothing is fed, set or closed, and the timeout is read back.
+// TestAdopt checks that a successor takes over the descriptor and reads back the timeout without feeding,
+// changing or closing the device.
 func TestAdopt(t *testing.T) {
 	f, d, now := newTestDevice()
 	if err := d.Adopt(3); err == nil {
@@ -107,8 +109,8 @@ func TestAdopt(t *testing.T) {
 	}
 }
 
-// TestArmErrors: every way in which arming fails names the device, the reason and the way out; and what was not
-// opened is not left running.
+// TestArmErrors checks that each failure of Arm explains its cause or remedy, that the device runs only if it
+// was opened, and that Arm never closes it.
 func TestArmErrors(t *testing.T) {
 	for _, c := range []struct {
 		name  string
@@ -145,7 +147,7 @@ func TestArmErrors(t *testing.T) {
 	}
 }
 
-// TestFixedTimeout: a driver that cannot change it may have the right one.
+// TestFixedTimeout checks that a driver with a fixed timeout is accepted if that is the requested timeout.
 func TestFixedTimeout(t *testing.T) {
 	f, d, _ := newTestDevice()
 	f.Options &^= optSetTimeout
@@ -154,7 +156,7 @@ func TestFixedTimeout(t *testing.T) {
 	}
 }
 
-// TestPretimeout: the one asked for is set after the timeout, which must be longer.
+// TestPretimeout checks that the pre-timeout is set after the timeout, which has to be the longer of the two.
 func TestPretimeout(t *testing.T) {
 	f, d, _ := newTestDevice()
 	if err := d.Arm(Settings{Timeout: 5 * time.Second, Pretimeout: 2 * time.Second}); err != nil || d.Held().Pretimeout != 2*time.Second {
@@ -165,8 +167,8 @@ func TestPretimeout(t *testing.T) {
 	}
 }
 
-// TestPretimeoutRounded: a driver with one pre-timeout only, as hpwdt, gets none in place of another than was asked
-// for.
+// TestPretimeoutRounded checks that the pre-timeout is disabled if the driver, like hpwdt, supports only a
+// value other than the requested one.
 func TestPretimeoutRounded(t *testing.T) {
 	for want, took := range map[time.Duration]time.Duration{2 * time.Second: 0, 9 * time.Second: 9 * time.Second} {
 		f, d, _ := newTestDevice()
@@ -178,8 +180,8 @@ func TestPretimeoutRounded(t *testing.T) {
 	}
 }
 
-// TestCannotDisarm: nowayout, a driver without the magic close, a duplicate that does not go: the device stays
-// open, and nothing was written to it.
+// TestCannotDisarm checks that Disarm leaves the device open and writes nothing if nowayout is set, the driver
+// lacks magic close, or a duplicate cannot be closed.
 func TestCannotDisarm(t *testing.T) {
 	for name, setup := range map[string]func(*Fake){
 		"nowayout":       func(f *Fake) { f.Candidate.Nowayout = true },
@@ -199,13 +201,13 @@ func TestCannotDisarm(t *testing.T) {
 	}
 }
 
-// TestDisarmReportsActiveDevice: a magic close that did not stop the device is told.
+// TestDisarmReportsActiveDevice checks that Disarm returns an error if the magic close did not stop the device.
 func TestDisarmReportsActiveDevice(t *testing.T) {
 	f, d, now := newTestDevice()
 	if err := d.Arm(fiveSecondSettings); err != nil {
 		t.Fatal(err)
 	}
-	f.SetDuplicateHeld(true) // the close is not the last one
+	f.SetDuplicateHeld(true) // The close in Disarm will not be the last one.
 	stop := make(chan struct{})
 	go func() {
 		for {
@@ -223,7 +225,8 @@ func TestDisarmReportsActiveDevice(t *testing.T) {
 	}
 }
 
-// TestFeedFails: an error, and a driver that hangs, are seen by others meanwhile.
+// TestFeedFails checks that a failed write does not count as a feed, and that other goroutines can see a write
+// that hangs.
 func TestFeedFails(t *testing.T) {
 	f, d, now := newTestDevice()
 	if err := d.Arm(fiveSecondSettings); err != nil {
@@ -249,7 +252,7 @@ func TestFeedFails(t *testing.T) {
 	}
 }
 
-// TestIPMIOptions: ipmi_watchdog names no options, and its time begins with the first write.
+// TestIPMIOptions checks that missing options are filled in for ipmi_watchdog and for no other driver.
 func TestIPMIOptions(t *testing.T) {
 	want := uint32(optSetTimeout | optMagicClose | optPretimeout | optKeepalive)
 	if got := effectiveOptions("IPMI", 0); got != want {

@@ -8,21 +8,21 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// DryRun returns a device for a node that changes nothing: it shows what this machine has, and accepts every command
-// without passing it on. A device that others have open, such as sbd of Pacemaker, is shown as free, since it will be
-// free after a takeover.
+// DryRun returns a Device for a node that must not change anything. It lists this machine's real devices, but
+// only simulates all commands. A device that another program has open, such as Pacemaker's sbd, is shown as
+// free, because it will be free once picket takes over.
 func (d *Device) DryRun() *Device { return New(&dryKernel{real: d.kernel}, d.now) }
 
-// dryKernel passes only reading calls on to the real Kernel.
+// dryKernel is a Kernel that passes only read-only calls to the real one and simulates the others.
 type dryKernel struct {
 	real interface {
 		Look() ([]Candidate, error)
 		Virtual() Virtual
 	}
 	mu         sync.Mutex
-	openPath   string // of the device that is open; "" for none
+	openPath   string // path of the open device; "" if none
 	timeout    int
-	pretimeout int // its pre-timeout
+	pretimeout int
 }
 
 func (p *dryKernel) Look() ([]Candidate, error) {
@@ -64,13 +64,14 @@ func (p *dryKernel) Adopt(int) (Handle, error) {
 	return nil, errors.New("a dry-run watchdog has no file descriptor to take over")
 }
 
-// dryHandle is an open device of a dryKernel.
+// dryHandle is the Handle that dryKernel.Open returns.
 type dryHandle struct {
 	kernel    *dryKernel
 	candidate Candidate
 }
 
-// Info says what sysfs does; where that knows no options, those of nearly every driver.
+// Info returns the identity and options from sysfs. If sysfs has no options, it returns those that nearly every
+// driver supports.
 func (h dryHandle) Info() (string, uint32, error) {
 	if !h.candidate.HasOptions {
 		return h.candidate.Identity, optSetTimeout | optMagicClose | optKeepalive, nil

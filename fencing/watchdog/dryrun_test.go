@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// TestDryRun: a phantom is armed, fed and disarmed like the device that it shows, which hears of nothing.
+// TestDryRun checks that a dry-run device can be armed, fed and disarmed without any call reaching the real
+// device.
 func TestDryRun(t *testing.T) {
 	f := NewFake(func() time.Duration { return 0 })
 	f.SetHolders(Process{7, "sbd"})

@@ -8,31 +8,37 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Fake is a kernel with one watchdog, for tests: it behaves as drivers/watchdog/watchdog_dev.c does. Opening,
-// setting and an unclean close feed; a magic close stops it; a machine that is not fed in time is Dead.
+// Fake is a Kernel for tests with one watchdog that behaves like drivers/watchdog/watchdog_dev.c. Opening the
+// device, setting its timeout and an unclean close all feed it, and a magic close stops it. If it is not fed in
+// time, [Fake.HasReset] reports true.
 type Fake struct {
 	mu sync.Mutex
 
-	// What it shows. Takes maps a timeout that is asked for to the one that the driver takes; missing: the same.
+	// Candidate is the device that Look lists. If its Path is empty, there is no device.
 	Candidate Candidate
-	Options   uint32
-	Takes     map[int]int
-	// Early is the only pre-timeout that the driver has, in seconds; 0: any.
-	Early   int
+	// Options are the option bits that the open device reports.
+	Options uint32
+	// Takes maps a requested timeout to the one that the driver sets instead, in seconds. Other timeouts are
+	// set as requested.
+	Takes map[int]int
+	// Early is the only pre-timeout that the driver supports, in seconds. If it is 0, the driver supports any.
+	Early int
+	// Machine is the result of Virtual.
 	Machine Virtual
-	// Mute makes it a kernel that does not tell whether the device runs.
+	// Mute makes the kernel withhold whether the device is running.
 	Mute bool
-	// Errors that its calls give.
+	// OpenErr, InfoErr, SetErr, WriteErr and CloseErr, if set, are returned by Open, Info, SetTimeout, Write
+	// and Close.
 	OpenErr, InfoErr, SetErr, WriteErr, CloseErr error
-	// Stall is called before each write, with nothing locked: a driver that hangs.
+	// Stall, if set, is called before each write with no lock held. It simulates a driver that hangs.
 	Stall func()
-	// Looked is called by each Look.
+	// Looked, if set, is called by each Look.
 	Looked func()
-	// Now is the clock of the machine.
+	// Now reads the machine's clock.
 	Now func() time.Duration
 
 	open         bool
-	duplicates   int // duplicates of the descriptor that another process holds
+	duplicates   int // number of duplicates of the descriptor in other processes
 	magicWritten bool
 	running      bool
 	timeout      int
@@ -42,7 +48,7 @@ type Fake struct {
 	calls        []string
 }
 
-// NewFake makes a fake of bare metal with a device that knows everything. now is its clock.
+// NewFake returns a Fake for a bare-metal machine whose watchdog supports every feature. now is its clock.
 func NewFake(now func() time.Duration) *Fake {
 	return &Fake{
 		Now:       now,
@@ -52,7 +58,7 @@ func NewFake(now func() time.Duration) *Fake {
 	}
 }
 
-// HasReset reports whether the watchdog has reset the machine.
+// HasReset reports whether the watchdog has expired and reset the machine.
 func (f *Fake) HasReset() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -63,21 +69,23 @@ func (f *Fake) hasResetLocked() bool {
 	return f.running && f.Now()-f.lastFed > time.Duration(f.timeout)*time.Second
 }
 
-// Calls returns what was done to the device, in order: open, set N, pre N, feed, V, close, unclean.
+// Calls returns the operations on the device, in order. Each is one of "open", "set DURATION", "pre DURATION",
+// "feed", "V", "close" and "unclean".
 func (f *Fake) Calls() []string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return slices.Clone(f.calls)
 }
 
-// Running reports whether the timer runs.
+// Running reports whether the timer is running.
 func (f *Fake) Running() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.running
 }
 
-// Kill is the end of the process that holds the device: an unclean close, unless PID 1 has a duplicate.
+// Kill simulates the exit of the process that has the device open. That closes the device, unless another
+// process holds a duplicate of the descriptor.
 func (f *Fake) Kill() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -86,7 +94,7 @@ func (f *Fake) Kill() {
 	}
 }
 
-// SetDuplicateHeld makes another process hold a duplicate of the descriptor, or let go of it.
+// SetDuplicateHeld sets whether another process, such as PID 1, holds a duplicate of the descriptor.
 func (f *Fake) SetDuplicateHeld(held bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -96,7 +104,7 @@ func (f *Fake) SetDuplicateHeld(held bool) {
 	}
 }
 
-// SetHolders says who is seen to have the device open.
+// SetHolders sets the processes that Look reports as having the device open.
 func (f *Fake) SetHolders(p ...Process) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -109,7 +117,7 @@ func (f *Fake) ping() {
 	}
 }
 
-// release is watchdog_release().
+// release models the kernel's watchdog_release.
 func (f *Fake) release() {
 	f.open = false
 	if (f.magicWritten || f.Options&optMagicClose == 0) && !f.Candidate.Nowayout {
@@ -120,7 +128,7 @@ func (f *Fake) release() {
 	f.ping()
 }
 
-// Look returns the one candidate.
+// Look returns the fake's device, if it has one.
 func (f *Fake) Look() ([]Candidate, error) {
 	if f.Looked != nil {
 		f.Looked()
@@ -145,17 +153,17 @@ func (f *Fake) state() string {
 	return "inactive"
 }
 
-// State is the one device's.
+// State returns the state of the fake's device, whatever the path.
 func (f *Fake) State(string) string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.state()
 }
 
-// Virtual returns Machine.
+// Virtual returns f.Machine.
 func (f *Fake) Virtual() Virtual { return f.Machine }
 
-// Open opens the device.
+// Open opens and starts the fake's device, whatever the path.
 func (f *Fake) Open(string) (Handle, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -172,7 +180,7 @@ func (f *Fake) Open(string) (Handle, error) {
 	return fakeHandle{f}, nil
 }
 
-// Adopt takes over the open device.
+// Adopt returns a handle for the device, which must already be open.
 func (f *Fake) Adopt(int) (Handle, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -240,7 +248,7 @@ func (h fakeHandle) Write(b []byte) (int, error) {
 	if h.f.WriteErr != nil {
 		return 0, h.f.WriteErr
 	}
-	h.f.magicWritten = slices.Contains(b, 'V') // each write takes an earlier V back
+	h.f.magicWritten = slices.Contains(b, 'V') // Each write cancels an earlier magic character.
 	if h.f.magicWritten {
 		h.f.calls = append(h.f.calls, "V")
 	} else {

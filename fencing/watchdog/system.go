@@ -14,30 +14,30 @@ import (
 )
 
 const (
-	legacyPath      = "/dev/watchdog" // watchdog0 under its old name
+	legacyPath      = "/dev/watchdog" // old name of watchdog0
 	firstDevicePath = "/dev/watchdog0"
-	// maxDevices bounds how many devices are looked at.
+	// maxDevices limits the number of devices that are listed.
 	maxDevices = 32
-	// maxHolders bounds how many processes are named for one: a device lets itself be opened once, but a
-	// descriptor can be passed on.
+	// maxHolders limits the number of holders that are listed for a device. A device can be opened only once,
+	// but its descriptor can be passed to other processes.
 	maxHolders = 8
 )
 
-// Kernel is the interface to the operating system; [System] is the real one.
+// Kernel is this package's interface to the operating system. [System] is the real implementation.
 type Kernel interface {
-	// Look lists the machine's watchdogs without opening any, by name.
+	// Look lists the machine's watchdogs in order of their numbers, without opening any.
 	Look() ([]Candidate, error)
-	// Open opens a device, which starts it. It errs with unix.EBUSY while somebody else has it.
+	// Open opens a device, which starts its timer. It returns unix.EBUSY if the device is already open.
 	Open(path string) (Handle, error)
-	// Adopt takes over a descriptor that is open already.
+	// Adopt takes over a descriptor that is already open.
 	Adopt(fd int) (Handle, error)
-	// Virtual reads what tells a virtual machine from a bare one.
+	// Virtual reads the signs that distinguish a virtual machine from bare metal.
 	Virtual() Virtual
-	// State reads whether a device is active or inactive; "" where the kernel does not tell.
+	// State returns "active" or "inactive" for a device, or "" if the kernel does not report its state.
 	State(path string) string
 }
 
-// Handle is one open watchdog. Everything but Info, Timeout and Pretimeout feeds it.
+// Handle is an open watchdog device. SetTimeout, SetPretimeout, Write and an unclean Close all count as feeds.
 type Handle interface {
 	Info() (identity string, options uint32, err error)
 	SetTimeout(seconds int) error
@@ -49,10 +49,11 @@ type Handle interface {
 	FD() int
 }
 
-// System is the real kernel. Root is put before every path, so that a test can lay out files; "" is /.
+// System is the Kernel of the running machine. Root is a prefix for every path, so that tests can supply their
+// own files. It is empty in production.
 type System struct{ Root string }
 
-// Look reads /sys/class/watchdog and who has the devices open.
+// Look lists the devices in /sys/class/watchdog, with their links and the processes that have them open.
 func (s System) Look() ([]Candidate, error) {
 	dir := s.Root + "/sys/class/watchdog"
 	list, err := os.ReadDir(dir)
@@ -69,7 +70,8 @@ func (s System) Look() ([]Candidate, error) {
 		return deviceNumber(a.Path) - deviceNumber(b.Path)
 	})
 	if _, err := os.Stat(s.Root + legacyPath); err == nil && len(out) == 0 {
-		// A driver that is older than the kernel's watchdog core, as ipmi_watchdog: only opening it tells more.
+		// The driver predates the kernel's watchdog core, as ipmi_watchdog does. Only opening the device would
+		// reveal more.
 		out = append(out, s.legacyCandidate())
 	}
 	if len(out) > 0 {
@@ -111,7 +113,7 @@ func (s System) readCandidate(dir, path string) Candidate {
 	return c
 }
 
-// addLinks fills in the symbolic links of /dev.
+// addLinks fills in Links for each device from the symbolic links in /dev.
 func (s System) addLinks(list []Candidate) {
 	dev, err := os.ReadDir(s.Root + "/dev")
 	if err != nil {
@@ -133,16 +135,16 @@ func (s System) addLinks(list []Candidate) {
 	}
 }
 
-// legacyCandidate describes /dev/watchdog of a driver that sysfs knows nothing of. ipmi_watchdog is known by its
-// parameters (drivers/char/ipmi/ipmi_watchdog.c): with action=none it resets nothing, with nowayout it ignores the
-// magic close.
+// legacyCandidate describes a /dev/watchdog whose driver does not appear in /sys/class/watchdog. It recognizes
+// ipmi_watchdog by its module parameters (drivers/char/ipmi/ipmi_watchdog.c): with action=none that driver
+// never resets the machine, and with nowayout it ignores the magic close.
 func (s System) legacyCandidate() Candidate {
 	c := Candidate{Path: legacyPath, Unsure: true}
 	dir := s.Root + "/sys/module/ipmi_watchdog/parameters"
 	if _, err := os.Stat(dir); err != nil {
 		return c
 	}
-	c.Identity, c.Driver = "IPMI", "ipmi_watchdog" // as WDIOC_GETSUPPORT says it
+	c.Identity, c.Driver = "IPMI", "ipmi_watchdog" // the identity that WDIOC_GETSUPPORT reports
 	if readText(dir+"/action") == "none" {
 		c.Harmless = "ipmi_watchdog was loaded with action=none and never resets the machine: reload it with action=reset"
 	}
@@ -152,7 +154,8 @@ func (s System) legacyCandidate() Candidate {
 	return c
 }
 
-// readText reads one small file without its newline; "" where it cannot be read.
+// readText returns the contents of a small file without surrounding white space or NUL bytes, or "" if it
+// cannot be read.
 func readText(path string) string {
 	b, err := os.ReadFile(path)
 	if err != nil || len(b) > 4096 {
@@ -169,7 +172,7 @@ func readSeconds(path string) time.Duration {
 	return time.Duration(n) * time.Second
 }
 
-// readLinkBase is the last part of where a symbolic link leads.
+// readLinkBase returns the last element of a symbolic link's target, or "" if the link cannot be read.
 func readLinkBase(path string) string {
 	to, err := os.Readlink(path)
 	if err != nil {
@@ -178,7 +181,7 @@ func readLinkBase(path string) string {
 	return filepath.Base(to)
 }
 
-// addHolders fills in who has the devices open, as far as /proc tells this process.
+// addHolders fills in Holders for each device, as far as this process can read /proc.
 func (s System) addHolders(list []Candidate) {
 	procs, err := os.ReadDir(s.Root + "/proc")
 	if err != nil {
@@ -192,7 +195,7 @@ func (s System) addHolders(list []Candidate) {
 		dir := s.Root + "/proc/" + p.Name()
 		fds, err := os.ReadDir(dir + "/fd")
 		if err != nil {
-			continue // it ended, or is another's
+			continue // The process has exited or belongs to another user.
 		}
 		for _, fd := range fds {
 			to, err := os.Readlink(dir + "/fd/" + fd.Name())
@@ -211,7 +214,7 @@ func (s System) addHolders(list []Candidate) {
 	}
 }
 
-// Virtual reads what tells a virtual machine from a bare one.
+// Virtual reads the signs that distinguish a virtual machine from bare metal.
 func (s System) Virtual() Virtual {
 	v := Virtual{
 		Vendor:     readText(s.Root + "/sys/class/dmi/id/sys_vendor"),
@@ -223,7 +226,7 @@ func (s System) Virtual() Virtual {
 		v.DeviceTree = readText(s.Root + "/proc/device-tree/ibm,partition-name")
 	}
 	bios, _ := os.ReadFile(s.Root + "/sys/firmware/dmi/entries/0-0/raw")
-	v.Firmware = len(bios) > 0x13 && bios[1] > 0x13 && bios[0x13]&(1<<4) != 0 // its own length is in byte 1
+	v.Firmware = len(bios) > 0x13 && bios[1] > 0x13 && bios[0x13]&(1<<4) != 0 // Byte 1 is the length of the structure.
 	b, _ := os.ReadFile(s.Root + "/proc/cpuinfo")
 	for l := range strings.Lines(string(b)) {
 		if k, flags, ok := strings.Cut(l, ":"); ok && strings.TrimSpace(k) == "flags" {
@@ -243,7 +246,7 @@ func (s System) State(path string) string {
 	return readText(s.Root + "/sys/class/watchdog/" + name + "/state")
 }
 
-// Open opens a device, which starts it.
+// Open opens a device, which starts its timer.
 func (s System) Open(path string) (Handle, error) {
 	fd, err := unix.Open(s.Root+path, unix.O_WRONLY|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -252,7 +255,8 @@ func (s System) Open(path string) (Handle, error) {
 	return fdHandle(fd), nil
 }
 
-// Adopt takes over a descriptor that is open already, and sees that it is one of a watchdog.
+// Adopt takes over a descriptor that is already open. It sets close-on-exec and verifies that the descriptor
+// refers to a watchdog.
 func (s System) Adopt(fd int) (Handle, error) {
 	if _, err := unix.FcntlInt(uintptr(fd), unix.F_SETFD, unix.FD_CLOEXEC); err != nil {
 		return nil, fmt.Errorf("the inherited descriptor %d is not open: %w", fd, err)
@@ -264,7 +268,8 @@ func (s System) Adopt(fd int) (Handle, error) {
 	return h, nil
 }
 
-// fdHandle is a bare descriptor: an *os.File would be closed when it is collected, and a close is a feed.
+// fdHandle is a Handle for a raw descriptor. An *os.File would be closed when it is garbage collected, and a
+// close feeds the device.
 type fdHandle int
 
 func (h fdHandle) Info() (string, uint32, error) {

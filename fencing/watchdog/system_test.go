@@ -13,7 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// newTestSystem writes files below a root; a value that begins with -> is a symbolic link.
+// newTestSystem returns a System whose root is a temporary directory with the given files. A value that starts
+// with "->" creates a symbolic link.
 func newTestSystem(t *testing.T, files map[string]string) System {
 	t.Helper()
 	root := t.TempDir()
@@ -37,8 +38,8 @@ func newTestSystem(t *testing.T, files map[string]string) System {
 
 const sysfsClass = "sys/class/watchdog/"
 
-// TestLook reads two devices as a Debian kernel lays them out, a third without CONFIG_WATCHDOG_SYSFS, and who
-// has them open.
+// TestLook checks that Look reads two devices as a Debian kernel presents them, a third without
+// CONFIG_WATCHDOG_SYSFS, and the processes that have them open.
 func TestLook(t *testing.T) {
 	s := newTestSystem(t, map[string]string{
 		sysfsClass + "watchdog0/identity": "Software Watchdog", sysfsClass + "watchdog0/state": "inactive", sysfsClass + "watchdog0/timeout": "60",
@@ -81,8 +82,8 @@ func TestLook(t *testing.T) {
 	}
 }
 
-// TestLookLegacyAndHarmlessDrivers: no directory, nothing; a driver older than the kernel's watchdog core shows its node alone, and
-// modules that were loaded to do nothing are found out.
+// TestLookLegacyAndHarmlessDrivers checks Look on a machine without watchdogs, with a driver that predates the
+// kernel's watchdog core, and with modules that were configured never to reset the machine.
 func TestLookLegacyAndHarmlessDrivers(t *testing.T) {
 	if list, err := (System{t.TempDir()}).Look(); err != nil || len(list) != 0 {
 		t.Errorf("an empty machine: %v, %v", list, err)
@@ -111,7 +112,7 @@ func TestLookLegacyAndHarmlessDrivers(t *testing.T) {
 	}
 }
 
-// TestSystemVirtual reads every sign from its file.
+// TestSystemVirtual checks that each sign of a virtual machine is read from its file.
 func TestSystemVirtual(t *testing.T) {
 	got := newTestSystem(t, map[string]string{"proc/cpuinfo": "processor\t: 0\nflags\t\t: fpu hypervisor\nbugs\t:\n", "sys/class/dmi/id/sys_vendor": "QEMU", "sys/class/dmi/id/product_name": "Q35",
 		"sys/hypervisor/type": "xen", "proc/device-tree/hypervisor/compatible": "linux,kvm\x00",
@@ -124,7 +125,7 @@ func TestSystemVirtual(t *testing.T) {
 	}
 }
 
-// TestReadSystemd asks a systemctl of the test's making.
+// TestReadSystemd checks ReadSystemd against a fake systemctl.
 func TestReadSystemd(t *testing.T) {
 	bin := t.TempDir()
 	script := func(body string) {
@@ -149,7 +150,7 @@ func TestReadSystemd(t *testing.T) {
 		t.Errorf("the defaults of systemd: %+v", got)
 	}
 	script("exit 1")
-	synctest.Test(t, func(t *testing.T) { // The clock stands still while systemctl runs, and skips the pauses.
+	synctest.Test(t, func(t *testing.T) { // Virtual time stops while systemctl runs and skips the pauses between retries.
 		if got := read(); got.CheckSettings() == nil || !strings.Contains(got.Why, "systemctl failed") {
 			t.Errorf("a systemctl that fails: %+v", got)
 		}
@@ -169,7 +170,8 @@ func TestReadSystemd(t *testing.T) {
 	}
 }
 
-// TestNotAWatchdog: a descriptor that is something else, or nothing, is not taken for a watchdog.
+// TestNotAWatchdog checks that Adopt rejects a descriptor that is closed or is not a watchdog, and that Open
+// sets close-on-exec.
 func TestNotAWatchdog(t *testing.T) {
 	var p [2]int
 	if err := unix.Pipe2(p[:], 0); err != nil {

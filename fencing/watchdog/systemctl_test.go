@@ -14,9 +14,9 @@ func setSystemctlTimeout(t *testing.T, d time.Duration) {
 	systemctlTimeout = d
 }
 
-// TestSystemctlRetries: systemd that is executed anew answers the second question.
+// TestSystemctlRetries checks that a query is repeated if systemd fails to answer while it re-executes itself.
 func TestSystemctlRetries(t *testing.T) {
-	setSystemctlTimeout(t, 10*time.Second) // The pause before the second question is a twentieth of it.
+	setSystemctlTimeout(t, 10*time.Second) // The pause before the retry is a twentieth of the timeout.
 	dir := t.TempDir()
 	const script = "#!/bin/sh\n[ -e DIR/again ] || { : > DIR/again; echo 'Connection reset by peer' >&2; exit 1; }\necho RuntimeWatchdogUSec=0\n"
 	if err := os.WriteFile(dir+"/systemctl", []byte(strings.ReplaceAll(script, "DIR", dir)), 0o755); err != nil {

@@ -11,30 +11,35 @@ import (
 	"time"
 )
 
-// systemctlTimeout bounds one question to systemd. Tests change it.
+// systemctlTimeout limits one query to systemd, including retries. Tests change it.
 var systemctlTimeout = 2 * time.Second
 
-// Systemd is what matters of PID 1. Where it is systemd, it feeds watchdogs of its own accord: at any time with
-// RuntimeWatchdogSec=, and in the middle of a shutdown or a kexec with the other two (systemd-system.conf(5)).
+// Systemd describes the watchdog settings of PID 1. systemd can feed watchdogs itself: at any time with
+// RuntimeWatchdogSec=, and during a shutdown or kexec with RebootWatchdogSec= or KExecWatchdogSec= (see
+// systemd-system.conf(5)).
 type Systemd struct {
-	// Is says that PID 1 is systemd; Why what could not be asked, "" for nothing.
-	Is  bool
+	// Is reports whether PID 1 is systemd.
+	Is bool
+	// Why explains why the settings could not be read. It is "" if they could.
 	Why string
-	// Silent: it was asked and did not answer, which passes: it is executed anew, or the machine is busy.
+	// Silent means that systemd did not answer. That is temporary: systemd is re-executing itself, or the
+	// machine is busy.
 	Silent bool
-	// On lists the settings that are not 0, as "RebootWatchdogSec=10min".
+	// On lists the settings that are not 0, in the form "RebootWatchdogSec=10min".
 	On []string
 }
 
-// settings are the manager's properties on the bus and their names in system.conf. systemd before 243 has the old ones
-// alone; later ones keep ShutdownWatchdogUSec as a hidden name of the second (src/core/dbus-manager.c).
+// Each entry pairs a D-Bus property of the systemd manager with its name in system.conf. Before version 243,
+// systemd has only oldManagerSettings. Later versions keep ShutdownWatchdogUSec as a hidden alias of
+// RebootWatchdogUSec (src/core/dbus-manager.c).
 var (
 	managerSettings = [][2]string{{"RuntimeWatchdogUSec", "RuntimeWatchdogSec"}, {"RebootWatchdogUSec", "RebootWatchdogSec"},
 		{"KExecWatchdogUSec", "KExecWatchdogSec"}}
 	oldManagerSettings = [][2]string{managerSettings[0], {"ShutdownWatchdogUSec", "ShutdownWatchdogSec"}}
 )
 
-// CheckSettings says why systemd may feed a watchdog behind our back; nil where it does not.
+// CheckSettings returns an error if systemd may feed a watchdog without picket's knowledge, or if its settings
+// could not be read. In the first case, the error is a [*SettingsError].
 func (s Systemd) CheckSettings() error {
 	switch {
 	case s.Why != "":
@@ -58,11 +63,12 @@ type SettingsError struct{ Problem, Remedy string }
 // Error returns the problem, followed by the remedy.
 func (e *SettingsError) Error() string { return e.Problem + ": " + e.Remedy }
 
-// ReadSystemd asks PID 1, within a bound.
+// ReadSystemd queries PID 1 for its watchdog settings. It gives up after two seconds.
 func (s System) ReadSystemd(ctx context.Context) Systemd {
 	out := Systemd{Is: readText(s.Root+"/proc/1/comm") == "systemd"}
 	if readLinkBase(s.Root+"/proc/self/ns/pid") != initialPIDNamespace {
-		// The PID 1 of this namespace does not shut the machine down; the one that does cannot be seen.
+		// This namespace's PID 1 does not shut the machine down, and the one that does is not visible from
+		// here.
 		out.Why = "picket is not in the machine's initial PID namespace: run it directly on the host"
 		return out
 	}
@@ -78,7 +84,8 @@ func (s System) ReadSystemd(ctx context.Context) Systemd {
 	return out
 }
 
-// parseManagerSettings judges what systemctl show says of the manager: every setting must be there, and be 0.
+// parseManagerSettings parses the output of systemctl show. It returns the watchdog settings that are not 0
+// and, if any setting is missing, a description of that problem.
 func parseManagerSettings(show string) (enabled []string, problem string) {
 	props := map[string]string{}
 	for l := range strings.Lines(show) {
@@ -105,8 +112,8 @@ func parseManagerSettings(show string) (enabled []string, problem string) {
 	return enabled, problem
 }
 
-// systemctl asks systemd something, within its bound: again where there is no answer, for one that is executed anew
-// (systemctl daemon-reexec) listens to nobody for a moment.
+// systemctl runs systemctl with args and returns its output. It retries after a failure until systemctlTimeout
+// has passed, because systemd briefly stops answering while it re-executes itself (systemctl daemon-reexec).
 func systemctl(ctx context.Context, args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, systemctlTimeout)
 	defer cancel()
@@ -135,6 +142,6 @@ func systemctl(ctx context.Context, args ...string) (string, error) {
 	}
 }
 
-// initialPIDNamespace is what /proc/self/ns/pid leads to in the kernel's first pid namespace (PROC_PID_INIT_INO,
-// include/linux/proc_ns.h).
+// initialPIDNamespace is the target of /proc/self/ns/pid in the kernel's initial PID namespace
+// (PROC_PID_INIT_INO in include/linux/proc_ns.h).
 const initialPIDNamespace = "pid:[4026531836]"

@@ -16,17 +16,21 @@ import (
 )
 
 const (
-	// minIPv6MTU is the length of a packet that every path of IPv6 carries, in bytes (RFC 8200 section 5).
+	// minIPv6MTU is the packet length in bytes that every IPv6 path can carry (RFC 8200 section 5).
 	minIPv6MTU = 1280
-	// mtuProbeAttempts is how often a full frame is asked for before it counts as lost, and mtuProbeTimeout how long each answer
-	// may take.
+	// mtuProbeAttempts is the number of full-size requests that must go unanswered before they count as lost.
+	// mtuProbeTimeout is how long each attempt waits for replies.
 	mtuProbeAttempts = 3
 	mtuProbeTimeout  = 250 * time.Millisecond
 )
 
-// FindMTUBlackHoles asks machines behind a NIC with echo requests as long as its MTU, and returns those that answer short ones
-// only: full frames vanish on the way, and nobody says so. A path that reports how narrow it is loses nothing, since
-// senders go by that. Machines that answer no echo request are not among them, and none is if this program may not ask.
+// FindMTUBlackHoles returns the addresses in to whose path silently drops full-size packets. It sends short
+// echo requests and requests as large as the NIC's MTU through nic, and returns the addresses that answer only
+// the short ones.
+//
+// A path that reports its smaller MTU is not a black hole, because senders adapt to it. Addresses that answer
+// no request at all are not returned either. If the process is not permitted to send echo requests, the result
+// is empty and the error says so.
 func FindMTUBlackHoles(ctx context.Context, nic string, to []netip.Addr) ([]netip.Addr, error) {
 	ifi, err := netif.ByName(nic)
 	if err != nil || ifi.Flags&net.FlagLoopback != 0 || ifi.MTU <= minIPv6MTU || len(to) == 0 {
@@ -41,7 +45,7 @@ func FindMTUBlackHoles(ctx context.Context, nic string, to []netip.Addr) ([]neti
 	if err := k.disableFragmentation(); err != nil {
 		return nil, err
 	}
-	responsive, passed := map[netip.Addr]bool{}, map[netip.Addr]bool{} // who answers at all, and who answers full frames
+	responsive, passed := map[netip.Addr]bool{}, map[netip.Addr]bool{} // answers any request; has no problem with full-size ones
 	for range mtuProbeAttempts {
 		outstanding := 0
 		for n, a := range to {
@@ -50,7 +54,7 @@ func FindMTUBlackHoles(ctx context.Context, nic string, to []netip.Addr) ([]neti
 					continue
 				}
 				err := k.writeRequest(echoRequest{to: a, seq: uint64(2*n + j)}, nic, length)
-				if passed[a] = errors.Is(err, unix.EMSGSIZE); err == nil { // the path has said how narrow it is
+				if passed[a] = errors.Is(err, unix.EMSGSIZE); err == nil { // the path has reported its MTU
 					outstanding++
 				}
 			}
@@ -65,7 +69,8 @@ func FindMTUBlackHoles(ctx context.Context, nic string, to []netip.Addr) ([]neti
 	return slices.DeleteFunc(slices.Clone(to), func(a netip.Addr) bool { return !responsive[a] || passed[a] }), ctx.Err()
 }
 
-// awaitReplies hands on that many answers, or those that come before the socket's deadline.
+// awaitReplies calls onReply for each reply, until the given number of replies has arrived or the socket's read
+// deadline has passed.
 func (k *socket) awaitReplies(outstanding int, onReply func(from netip.Addr, seq uint64)) {
 	b := make([]byte, maxReplyLen)
 	for outstanding > 0 {
@@ -73,7 +78,7 @@ func (k *socket) awaitReplies(outstanding int, onReply func(from netip.Addr, seq
 		if errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, net.ErrClosed) {
 			return
 		}
-		if err != nil { // a router that says how narrow the path is: the next question is told so at once
+		if err != nil { // For example, a router has reported a smaller MTU. The next full-size request then fails immediately.
 			continue
 		}
 		if seq, ok := k.parseReply(b[:n]); ok {
@@ -83,8 +88,8 @@ func (k *socket) awaitReplies(outstanding int, onReply func(from netip.Addr, seq
 	}
 }
 
-// disableFragmentation has packets that are too long for the path be refused, by this machine or by a router, and not sent in
-// pieces (ip(7), ipv6(7)).
+// disableFragmentation makes this machine and the routers reject packets that exceed the path MTU instead of
+// fragmenting them. See ip(7) and ipv6(7).
 func (k *socket) disableFragmentation() error {
 	raw, err := k.conn.(syscall.Conn).SyscallConn()
 	if err != nil {

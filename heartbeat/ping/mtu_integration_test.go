@@ -13,7 +13,7 @@ import (
 	"github.com/picket-ha/picket/integration/testns"
 )
 
-// setMTU sets how long the frames are that an interface sends and takes.
+// setMTU sets the MTU of an interface.
 func setMTU(t *testing.T, ns *testns.NS, name string, size int) {
 	t.Helper()
 	l, err := ns.Link.LinkByName(name)
@@ -25,8 +25,8 @@ func setMTU(t *testing.T, ns *testns.NS, name string, size int) {
 	}
 }
 
-// Full frames that vanish are noticed; a path that says how narrow it is, and a machine that does not answer, are no
-// such thing.
+// TestFindMTUBlackHoles checks that silently dropped full-size packets are detected, and that neither a path
+// that reports its MTU nor a host that never replies counts as a black hole.
 func TestFindMTUBlackHoles(t *testing.T) {
 	t.Parallel()
 	for kind, groups := range map[string]string{"ping-socket": "0 0", "raw": "1 0"} {
@@ -60,7 +60,7 @@ func TestFindMTUBlackHoles(t *testing.T) {
 			if l := append(lost(v4), lost(v6)...); len(l) > 0 {
 				t.Errorf("%v lose full frames, and none does", l)
 			}
-			setMTU(t, router, "near0", 1450) // what is longer is not taken, and nobody says so
+			setMTU(t, router, "near0", 1450) // the router now drops larger frames silently
 			if l := lost(v4); !slices.Equal(l, v4[:1]) {
 				t.Errorf("%v lose full frames, and %v does", l, v4[0])
 			}

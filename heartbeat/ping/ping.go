@@ -1,6 +1,8 @@
-// Package ping asks the ping nodes of a cluster whether they are there: ICMP echo (RFC 792, RFC 4443 4.1), IPv4 and
-// IPv6, through one NIC or as the routing table says. What it finds is one node's view of its clients' network; what
-// follows from it is decided by the leader, who compares the views of all nodes.
+// Package ping probes the cluster's ping nodes with ICMP echo requests (RFC 792, RFC 4443 section 4.1). It
+// supports IPv4 and IPv6, and sends either through a given NIC or according to the routing table.
+//
+// The result is one node's view of the clients' network. The package draws no conclusions from it. The leader
+// does that by comparing the views of all nodes.
 package ping
 
 import (
@@ -16,34 +18,35 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// Bounds of one configuration.
+// Limits of a configuration.
 const (
-	MaxTargets = 16 // ping nodes
-	MaxAddrs   = 8  // addresses of one ping node
-	// maxPending bounds the questions to one address that may still be answered.
+	MaxTargets = 16 // maximum number of ping nodes
+	MaxAddrs   = 8  // maximum number of addresses per ping node
+	// maxPending is the maximum number of unanswered requests that are remembered per address.
 	maxPending = 64
-	// minTickInterval is the least pause between two looks.
+	// minTickInterval is the minimum time between two ticks of the tracker.
 	minTickInterval = 5 * time.Millisecond
 )
 
-// Target is one ping node. With several addresses it is reached while any of them answers.
+// Target is a ping node. It is reachable as long as any of its addresses replies.
 type Target struct {
 	Name  string
-	Addrs []netip.Addr // 1 to MaxAddrs; a link-local IPv6 address needs Config.Interface
+	Addrs []netip.Addr // 1 to MaxAddrs; link-local IPv6 requires Config.Interface
 }
 
-// Config is what is to be asked.
+// Config specifies the ping nodes and how to probe them.
 type Config struct {
 	Targets []Target // at most MaxTargets
-	// Interface is the NIC through which every question leaves and every answer has to come (SO_BINDTODEVICE,
-	// socket(7)); "" leaves it to the routing table.
+	// Interface is the NIC through which all requests are sent and all replies must arrive (SO_BINDTODEVICE in
+	// socket(7)). If it is empty, the routing table chooses the NIC.
 	Interface string
-	// Interval is the time between two questions to one address. Timeout is how long an answer counts, from the
-	// moment its question was sent: a ping node is lost that long after the last question that it answered.
+	// Interval is the time between two requests to an address. Timeout is how long a reply remains valid,
+	// measured from the moment at which its request was sent. A ping node becomes unreachable that long after
+	// the last request that it answered, but never sooner than 2.5 intervals after it.
 	Interval, Timeout time.Duration
 }
 
-// Equal reports whether both ask the same.
+// Equal reports whether c and o are the same configuration.
 func (c Config) Equal(o Config) bool {
 	return c.Interface == o.Interface && c.Interval == o.Interval && c.Timeout == o.Timeout &&
 		slices.EqualFunc(c.Targets, o.Targets, func(a, b Target) bool { return a.Name == b.Name && slices.Equal(a.Addrs, b.Addrs) })
@@ -65,61 +68,62 @@ func (c Config) validate() error {
 	return nil
 }
 
-// TargetView is what is known of one ping node.
+// TargetView is the state of one ping node.
 type TargetView struct {
 	Name string
-	// Known is false until it has answered or had the time to.
+	// Known is false until the ping node has replied or has had enough time to do so. Reached is set if it is
+	// currently reachable.
 	Known, Reached bool
-	// Age is the time since the newest question that was answered had been sent; -1 for none.
+	// Age is the time since the newest answered request was sent, or -1 if none has been answered.
 	Age time.Duration
-	RTT time.Duration // of that question; -1 for none
-	// Addr is the address that answered last.
+	RTT time.Duration // round-trip time of that request, or -1
+	// Addr is the address that answered that request.
 	Addr netip.Addr
-	// Err is why the newest question could not be sent; "" where it could.
+	// Err explains why the newest request could not be sent. It is empty if the request was sent.
 	Err string
 }
 
-// View is what this machine sees of all ping nodes, in the order of the configuration.
+// View is this machine's view of all ping nodes, in the order of the configuration.
 type View struct {
 	Targets []TargetView
-	// Err is why nothing can be asked at all, in one sentence with its way out; "" where it can. Then nothing is
-	// Known: that this program may not ask says nothing of the network.
+	// Err, if not empty, explains why the process cannot send any requests and how to fix that. No target is
+	// Known in that case, because a lack of permission says nothing about the network.
 	Err string
 }
 
-// hasSameStatus reports whether two views differ in ages only.
+// hasSameStatus reports whether v and o have the same Err and agree on which targets are known and reached.
 func (v View) hasSameStatus(o View) bool {
 	return v.Err == o.Err && slices.EqualFunc(v.Targets, o.Targets, func(a, b TargetView) bool {
 		return a.Name == b.Name && a.Known == b.Known && a.Reached == b.Reached
 	})
 }
 
-// Options is what a Service needs. All are required.
+// Options configures a Service. All exported fields are required.
 type Options struct {
 	Logger *slog.Logger
-	// Clock is a monotonic clock.
+	// Clock returns the reading of a monotonic clock.
 	Clock func() time.Duration
-	// OnChange hears every view that differs from the one before in more than ages, one at a time. It must not block
-	// and not call the Service.
+	// OnChange is called with the first view of each configuration, and again whenever View.Err or the Known or
+	// Reached field of a target changes. Calls are serialized. OnChange must not block or call the Service.
 	OnChange func(View)
 
-	// For tests: runs what opens a socket in another network namespace.
+	// inNamespace lets tests open the sockets in another network namespace.
 	inNamespace func(func() error) error
 }
 
-// Service asks the ping nodes of one configuration at a time. Its methods are safe for concurrent use.
+// Service probes the ping nodes of its current configuration. It is safe for concurrent use.
 type Service struct {
 	opts        Options
 	mu          sync.Mutex
 	tracker     *tracker
 	reported    View
-	hasReported bool // told holds a view of this configuration
+	hasReported bool // reported is a view of the current configuration
 	err         string
-	socks       [2]*socket // by family
+	socks       [2]*socket // IPv4 and IPv6
 	wake        chan struct{}
 }
 
-// New returns a service that asks nobody yet.
+// New returns a Service without any ping nodes. Call SetConfig to add them.
 func New(o Options) (*Service, error) {
 	if o.Logger == nil || o.Clock == nil || o.OnChange == nil {
 		return nil, errors.New("ping: Logger, Clock and OnChange must be set")
@@ -130,7 +134,8 @@ func New(o Options) (*Service, error) {
 	return &Service{opts: o, tracker: newTracker(Config{}, o.Clock()), wake: make(chan struct{}, 1)}, nil
 }
 
-// SetConfig replaces what is asked. The same configuration changes nothing; another one begins with nothing known.
+// SetConfig replaces the configuration and resets all targets to unknown. It does nothing if c equals the
+// current configuration.
 func (s *Service) SetConfig(c Config) error {
 	if err := c.validate(); err != nil {
 		return err
@@ -150,7 +155,7 @@ func (s *Service) SetConfig(c Config) error {
 	return nil
 }
 
-// View returns what is known now.
+// View returns the current state of all ping nodes.
 func (s *Service) View() View {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -167,7 +172,7 @@ func (s *Service) viewLocked() View {
 	return v
 }
 
-// Run asks until ctx ends.
+// Run probes the ping nodes until ctx is done.
 func (s *Service) Run(ctx context.Context) error {
 	defer func() {
 		s.mu.Lock()
@@ -188,7 +193,8 @@ func (s *Service) Run(ctx context.Context) error {
 	}
 }
 
-// untilNextTick is how long to wait until the next look: without anybody to ask, until the configuration changes.
+// untilNextTick returns how long Run should sleep. Without targets, the delay is arbitrary, because SetConfig
+// wakes Run.
 func (s *Service) untilNextTick() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -198,7 +204,7 @@ func (s *Service) untilNextTick() time.Duration {
 	return max(s.tracker.nextTickAt-s.opts.Clock(), 0)
 }
 
-// poll sends what is due and tells what has changed.
+// poll sends the requests that are due and reports any change of the view.
 func (s *Service) poll() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -221,7 +227,7 @@ func (s *Service) poll() {
 	s.reportChangeLocked()
 }
 
-// reportChangeLocked passes on a view that says something new. Called with the lock held.
+// reportChangeLocked calls OnChange if the status has changed since the last call. The caller must hold s.mu.
 func (s *Service) reportChangeLocked() {
 	v := s.viewLocked()
 	if s.hasReported && v.hasSameStatus(s.reported) {
@@ -234,7 +240,8 @@ func (s *Service) reportChangeLocked() {
 	s.opts.OnChange(v)
 }
 
-// socketForLocked returns the open socket for an address, or opens it. Called with the lock held.
+// socketForLocked returns the socket for the address family of to, and opens or reopens it if necessary. The
+// caller must hold s.mu.
 func (s *Service) socketForLocked(to netip.Addr) (*socket, error) {
 	i := 0
 	if to.Is6() {
@@ -259,7 +266,7 @@ func (s *Service) socketForLocked(to netip.Addr) (*socket, error) {
 	return k, nil
 }
 
-// handleReply takes in an answer that came on a socket, unless that is no longer in use.
+// handleReply records a reply that arrived on k. It ignores the reply if k has since been replaced.
 func (s *Service) handleReply(k *socket, from netip.Addr, seq uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -271,7 +278,8 @@ func (s *Service) handleReply(k *socket, from netip.Addr, seq uint64) {
 	s.reportChangeLocked()
 }
 
-// closeSocketsLocked closes both and waits for nobody: their readers end by themselves. Called with the lock held.
+// closeSocketsLocked closes both sockets. It does not wait for their read loops, which exit on their own. The
+// caller must hold s.mu.
 func (s *Service) closeSocketsLocked() {
 	for i, k := range s.socks {
 		if k != nil {

@@ -16,7 +16,7 @@ import (
 	"github.com/picket-ha/picket/integration/testns"
 )
 
-// serviceHarness is one machine that asks, joined to another that the kernel lets answer.
+// serviceHarness runs a Service in a network namespace. The kernel answers its requests from other namespaces.
 type serviceHarness struct {
 	*testing.T
 	s     *Service
@@ -43,10 +43,10 @@ func newServiceHarness(t *testing.T, ns *testns.NS) *serviceHarness {
 	return l
 }
 
-// waitForStates waits until the ping nodes are seen as wanted: + reached, - missing, ? unknown.
+// waitForStates waits until the ping nodes have the wanted states, in the notation of formatStates.
 func (l *serviceHarness) waitForStates(want string) {
 	l.Helper()
-	end := time.After(30 * time.Second) // patience, no bound of the product
+	end := time.After(30 * time.Second) // a test timeout, not a guarantee of the product
 	for {
 		got := formatStates(l.s.View())
 		if got == want {
@@ -60,7 +60,7 @@ func (l *serviceHarness) waitForStates(want string) {
 	}
 }
 
-// setNetSysctl sets one of a namespace's network.
+// setNetSysctl sets a parameter under /proc/sys/net in a namespace.
 func setNetSysctl(t *testing.T, ns *testns.NS, name, value string) {
 	t.Helper()
 	err := ns.Do(func() error { return os.WriteFile("/proc/sys/net/"+name, []byte(value), 0o644) })
@@ -71,8 +71,8 @@ func setNetSysctl(t *testing.T, ns *testns.NS, name, value string) {
 	}
 }
 
-// Both families, over the kernel's ping sockets and over raw ones: ping nodes that answer, that do not exist, and a NIC
-// that is taken away and put back.
+// TestPing checks IPv4 and IPv6, with both ping sockets and raw sockets. It covers ping nodes that reply, ping
+// nodes that do not exist, and a NIC that is removed and recreated.
 func TestPing(t *testing.T) {
 	t.Parallel()
 	for kind, groups := range map[string]string{"ping-socket": "0 0", "raw": "1 0"} {
@@ -81,7 +81,7 @@ func TestPing(t *testing.T) {
 			a, b, other := testns.New(t), testns.New(t), testns.New(t)
 			setNetSysctl(t, a, "ipv4/ping_group_range", groups)
 			for _, ns := range []*testns.NS{a, b} {
-				setNetSysctl(t, ns, "ipv6/conf/default/accept_dad", "0") // an address serves at once
+				setNetSysctl(t, ns, "ipv6/conf/default/accept_dad", "0") // make addresses usable immediately
 			}
 			connect := func() {
 				testns.Veth(t, a, "eth0", "192.0.2.11/24", b, "far0", "192.0.2.1/24")
@@ -101,14 +101,14 @@ func TestPing(t *testing.T) {
 			if l.s.socks[0].raw != (kind == "raw") {
 				t.Errorf("raw socket: %v", l.s.socks[0].raw)
 			}
-			b.Down(t, "far0") // the carrier goes
+			b.Down(t, "far0") // eth0 loses carrier
 			l.waitForStates("-----")
 			b.Up(t, "far0")
-			b.AddrAdd(t, "far0", "fd00:2::1/64") // the kernel drops IPv6 addresses of a NIC that is set down
+			b.AddrAdd(t, "far0", "fd00:2::1/64") // the kernel removed the IPv6 address when the NIC went down
 			l.waitForStates("++-+-")
 			a.Del(t, "eth0")
 			l.waitForStates("-----")
-			connect() // another index, the same name: the sockets must be made anew
+			connect() // same name but a new index, so the sockets must be reopened
 			l.waitForStates("++-+-")
 			c.Targets = c.Targets[:1]
 			if err := l.s.SetConfig(c); err != nil {

@@ -21,6 +21,8 @@ func clock() time.Duration {
 	return time.Duration(ts.Nano())
 }
 
+// formatStates returns one character per target: "+" if it is reached, "-" if it is missing, and "?" if it is
+// unknown.
 func formatStates(v View) string {
 	out := ""
 	for _, x := range v.Targets {
@@ -44,7 +46,8 @@ func newTarget(name string, addrs ...string) Target {
 	return t
 }
 
-// A program that may open neither kind of socket says so and knows nothing: that is no verdict on the network.
+// TestForbidden checks that a process that may not open ICMP sockets reports that error, and leaves the targets
+// unknown rather than missing.
 func TestForbidden(t *testing.T) {
 	s, err := New(Options{Logger: slog.New(slog.NewTextHandler(io.Discard, nil)), Clock: clock, OnChange: func(View) {}})
 	if err != nil {
@@ -73,7 +76,7 @@ func TestInvalidConfigs(t *testing.T) {
 	}
 }
 
-// FuzzAnswer is any packet that reaches an ICMP socket: only an answer to this very socket is taken.
+// FuzzAnswer checks that parseReply accepts only replies to the socket's own requests.
 func FuzzAnswer(f *testing.F) {
 	for _, v6 := range []bool{false, true} {
 		k := &socket{v6: v6, raw: true, id: 7, nonce: 99}
@@ -83,7 +86,7 @@ func FuzzAnswer(f *testing.F) {
 		}
 		f.Add(b, v6, true)
 		b = slices.Clone(b)
-		b[0] = map[bool]byte{false: 0, true: 129}[v6] // the reply's type
+		b[0] = map[bool]byte{false: 0, true: 129}[v6] // change the type to echo reply
 		f.Add(b, v6, true)
 		f.Add(b[:20], v6, false)
 	}

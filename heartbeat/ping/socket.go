@@ -17,41 +17,43 @@ import (
 )
 
 const (
-	// reopenDelay is the pause before a socket that could not be opened is tried again, and how long every question
-	// of one may have failed before it is opened anew: one that is bound to a NIC keeps that NIC's index, and a NIC
-	// that was taken out and put back has another.
+	// reopenDelay is the delay before another attempt to open a socket. It is also how long all sends on a
+	// socket may fail before the socket is reopened. Reopening is necessary because a socket that is bound to a
+	// NIC keeps the NIC's index, and a recreated NIC has a new one.
 	reopenDelay = time.Second
-	// sendTimeout bounds a send: a full queue on a dead NIC must not hold up the questions to others.
+	// sendTimeout limits the duration of a send, so that a full queue on a dead NIC does not delay the other
+	// requests.
 	sendTimeout = 20 * time.Millisecond
-	// maxReplyLen is how much of an answer is read. What counts stands at its beginning.
+	// maxReplyLen is the number of bytes that are read from a reply. All relevant fields are at its start.
 	maxReplyLen   = 1500
-	bodyLen       = 24 // magic, nonce of this socket, sequence: 8 bytes each
+	bodyLen       = 24 // magic, socket nonce and sequence number, 8 bytes each
 	icmpHeaderLen = 8
 )
 
-// magic begins the body of every question, so that whoever captures packets knows whose they are.
+// magic is the prefix of every request's payload. It identifies picket's requests in a packet capture.
 const magic = "picket\x00\x01"
 
-// errForbidden is the error of a socket that this program may not open.
+// errForbidden means that the process is not permitted to open an ICMP socket.
 var errForbidden = errors.New("picket is not permitted to open ICMP sockets: give it CAP_NET_RAW, as its systemd unit does, " +
 	"or run: sysctl net.ipv4.ping_group_range='0 0'")
 
-// socket is one ICMP socket, of one family.
+// socket is an ICMP socket for one address family, or the record of a failed attempt to open one.
 type socket struct {
 	v6           bool
-	raw          bool // SOCK_RAW: it sees the replies to every program of the machine
+	raw          bool // SOCK_RAW, which also receives replies to other programs
 	conn         net.PacketConn
-	err          error         // why it is not open
-	retryAt      time.Duration // when to try again
+	err          error         // why the socket could not be opened
+	retryAt      time.Duration // when to try again if err is set
 	openedAt     time.Duration
-	failingSince time.Duration // since when every send has failed, 0: not so
+	failingSince time.Duration // start of the current series of failed sends, or 0
 	id           uint16
 	nonce        uint64
 	checkedAt    time.Duration
 }
 
-// openSocket opens a socket: the kernel's own ping socket (icmp(7), net.ipv4.ping_group_range), which hears nothing but its
-// own replies and needs no capability; where that is refused, a raw one, which needs CAP_NET_RAW.
+// openSocket opens an ICMP socket. It prefers a ping socket (see net.ipv4.ping_group_range in icmp(7)), which
+// needs no capability and receives only its own replies. If that is not permitted, it opens a raw socket, which
+// needs CAP_NET_RAW. A failure is recorded in the err field of the result.
 func openSocket(v6 bool, nic string, now time.Duration) *socket {
 	k := &socket{v6: v6, retryAt: now + reopenDelay, openedAt: now}
 	var b [10]byte
@@ -87,7 +89,8 @@ func describeNIC(nic string) string {
 	return nic
 }
 
-// listenICMP makes a socket that the runtime polls. golang.org/x/net/icmp has the same, but binds to no NIC.
+// listenICMP creates an ICMP socket that uses the runtime's network poller. golang.org/x/net/icmp has a similar
+// function, but it cannot bind the socket to a NIC.
 func listenICMP(v6 bool, kind int, nic string) (net.PacketConn, error) {
 	family, proto := unix.AF_INET, unix.IPPROTO_ICMP
 	var wildcard unix.Sockaddr = &unix.SockaddrInet4{}
@@ -120,11 +123,11 @@ func listenICMP(v6 bool, kind int, nic string) (net.PacketConn, error) {
 	return net.FilePacketConn(f)
 }
 
-// filterEchoReplies lets the kernel drop everything but echo replies (raw(7), RFC 3542 3.2): a raw socket would wake this
-// process for every ICMP packet that the machine receives.
+// filterEchoReplies makes the kernel drop all packets except echo replies (raw(7), RFC 3542 section 3.2).
+// Without the filter, a raw socket would wake the process for every ICMP packet that the machine receives.
 func filterEchoReplies(fd int, v6 bool) error {
 	if !v6 {
-		const icmpFilter = 1 // linux/icmp.h
+		const icmpFilter = 1 // ICMP_FILTER in linux/icmp.h
 		return unix.SetsockoptInt(fd, unix.SOL_RAW, icmpFilter, ^(1 << int(ipv4.ICMPTypeEchoReply)))
 	}
 	f := unix.ICMPv6Filter{}
@@ -136,13 +139,14 @@ func filterEchoReplies(fd int, v6 bool) error {
 	return unix.SetsockoptICMPv6Filter(fd, unix.SOL_ICMPV6, unix.ICMPV6_FILTER, &f)
 }
 
-// needsReopen reports whether every send has failed for so long that the socket has to be replaced.
+// needsReopen reports whether all sends have failed for longer than reopenDelay. It also stores now, which send
+// uses as the time of a failure.
 func (k *socket) needsReopen(now time.Duration) bool {
 	k.checkedAt = now
 	return k.conn != nil && k.failingSince != 0 && now-k.failingSince > reopenDelay
 }
 
-// send asks. An error says why the question did not leave.
+// send sends an echo request of minimum size, and tracks how long sends have been failing.
 func (k *socket) send(req echoRequest, nic string) error {
 	if k.err != nil {
 		return k.err
@@ -156,7 +160,7 @@ func (k *socket) send(req echoRequest, nic string) error {
 	return err
 }
 
-// writeRequest sends one question in a packet of a length, or in the shortest one.
+// writeRequest sends an echo request, padded so that its IP packet has at least the given length.
 func (k *socket) writeRequest(req echoRequest, nic string, length int) error {
 	b, err := k.marshalRequest(req.seq, length)
 	if err != nil {
@@ -171,12 +175,12 @@ func (k *socket) writeRequest(req echoRequest, nic string, length int) error {
 		return nil
 	}
 	if op, ok := errors.AsType[*net.OpError](err); ok {
-		err = op.Err // the addresses in its text are known
+		err = op.Err // drop the addresses, which the message below makes redundant
 	}
 	return fmt.Errorf("cannot ping %s: %w", req.to, err)
 }
 
-// zoneFor is the scope of a link-local address.
+// zoneFor returns nic if a is a link-local IPv6 address, which needs a zone, and "" otherwise.
 func zoneFor(a netip.Addr, nic string) string {
 	if a.Is6() && a.IsLinkLocalUnicast() {
 		return nic
@@ -184,8 +188,8 @@ func zoneFor(a netip.Addr, nic string) string {
 	return ""
 }
 
-// marshalRequest is one echo request, in a packet of that length, if it needs no more. The sequence number of ICMP has 16
-// bits; the whole of it is in the body.
+// marshalRequest encodes an echo request, padded so that its IP packet has at least the given length. The ICMP
+// sequence field has only 16 bits, so the payload carries the full sequence number.
 func (k *socket) marshalRequest(seq uint64, length int) ([]byte, error) {
 	headers := ipv4.HeaderLen + icmpHeaderLen
 	if k.v6 {
@@ -198,7 +202,7 @@ func (k *socket) marshalRequest(seq uint64, length int) ([]byte, error) {
 	body = body[:cap(body)]
 	m := icmp.Message{Type: ipv4.ICMPTypeEcho, Body: &icmp.Echo{ID: int(k.id), Seq: int(uint16(seq)), Data: body}}
 	if k.v6 {
-		m.Type = ipv6.ICMPTypeEchoRequest // the kernel puts the checksum in (RFC 3542 3.1)
+		m.Type = ipv6.ICMPTypeEchoRequest // the kernel fills in the checksum (RFC 3542 section 3.1)
 	}
 	b, err := m.Marshal(nil)
 	if err != nil {
@@ -207,10 +211,10 @@ func (k *socket) marshalRequest(seq uint64, length int) ([]byte, error) {
 	return b, nil
 }
 
-// parseReply reads a packet and returns the sequence of the question that it answers. Anybody may send such packets: one
-// counts only with the nonce of this socket.
+// parseReply returns the sequence number of the request that the packet b answers, or false if b is not a reply
+// to this socket. Any host can send echo replies, so a reply counts only if it contains the socket's nonce.
 func (k *socket) parseReply(b []byte) (uint64, bool) {
-	proto, reply := 1, icmp.Type(ipv4.ICMPTypeEchoReply) // protocol numbers of IANA
+	proto, reply := 1, icmp.Type(ipv4.ICMPTypeEchoReply) // IANA protocol numbers
 	if k.v6 {
 		proto, reply = 58, ipv6.ICMPTypeEchoReply
 	}
@@ -223,11 +227,11 @@ func (k *socket) parseReply(b []byte) (uint64, bool) {
 		return 0, false
 	}
 	seq := binary.BigEndian.Uint64(e.Data[16:])
-	// A ping socket's identifier is the kernel's choice, and it has looked at it already.
+	// For a ping socket, the kernel chooses the identifier and has already checked it.
 	return seq, e.Seq == int(uint16(seq)) && (!k.raw || e.ID == int(k.id))
 }
 
-// readLoop hands on every answer until the socket is closed.
+// readLoop calls onReply for each reply until the socket is closed.
 func (k *socket) readLoop(onReply func(from netip.Addr, seq uint64)) {
 	b := make([]byte, maxReplyLen)
 	for {
@@ -236,7 +240,9 @@ func (k *socket) readLoop(onReply func(from netip.Addr, seq uint64)) {
 			return
 		}
 		if err != nil {
-			time.Sleep(minTickInterval) // what the network reported (ip(7), IP_RECVERR), or a NIC that went: the next is another
+			// The error is an ICMP error (see IP_RECVERR in ip(7)) or is caused by a removed NIC. The next read
+			// may succeed.
+			time.Sleep(minTickInterval)
 			continue
 		}
 		if seq, ok := k.parseReply(b[:n]); ok {

@@ -6,33 +6,36 @@ import (
 	"time"
 )
 
-// tracker keeps count of questions and answers. It knows no socket and no clock, so that every rule of it can be
-// tested by the second. All times are readings of one monotonic clock.
+// tracker matches replies to requests and decides which ping nodes are reachable. It uses no sockets and no
+// clock, so tests can control time exactly. All times are readings of a single monotonic clock.
 type tracker struct {
 	cfg        Config
 	targets    []targetState
 	seq        uint64
-	nextSendAt time.Duration // when the next round of questions is to be sent
-	nextTickAt time.Duration // when the next tick should come
+	nextSendAt time.Duration // when the next requests are due
+	nextTickAt time.Duration // when tick should be called next
 }
 
+// targetState is the tracker's state for one ping node.
 type targetState struct {
 	name         string
 	addrs        []addrState
-	firstProbeAt time.Duration // when it was first asked, moved by the own lateness since
+	firstProbeAt time.Duration // moved forward by stalls of this process
 	probed       bool
-	// recoveredAt is when the first question was sent that it answered after it had been missing; was says that it had been.
+	// recoveredAt is the send time of the first request that the target answered after it was last missing. It
+	// is valid only if wasMissing is set.
 	recoveredAt time.Duration
 	wasMissing  bool
 }
 
+// addrState is the tracker's state for one address of a ping node.
 type addrState struct {
 	ip             netip.Addr
-	pending        []pendingRequest // oldest first, none older than Timeout
-	answeredSentAt time.Duration    // when the newest question that was answered had been sent
+	pending        []pendingRequest // oldest first; tick removes those older than Timeout
+	answeredSentAt time.Duration    // send time of the newest answered request
 	hasReplied     bool
 	rtt            time.Duration
-	err            string // why the newest question could not be sent
+	err            string // why the newest request could not be sent
 }
 
 type pendingRequest struct {
@@ -40,16 +43,18 @@ type pendingRequest struct {
 	sentAt time.Duration
 }
 
-// echoRequest is one echo request that is to be sent now.
+// echoRequest is a request that the caller of tick should send.
 type echoRequest struct {
 	to  netip.Addr
 	seq uint64
 }
 
-// silenceLimit is how long a ping node may be silent: Timeout, and at least until there was time to answer two questions.
+// silenceLimit returns how long a ping node may be silent before it counts as missing. That is Timeout, but at
+// least long enough to answer two requests.
 func (c Config) silenceLimit() time.Duration { return max(c.Timeout, c.Interval*5/2) }
 
-// newestAnswered is when the newest question was sent that any address of it answered.
+// newestAnswered returns the send time of the newest request that any address of the target has answered, or
+// false if there is none.
 func (x *targetState) newestAnswered() (at time.Duration, hasReplied bool) {
 	for i := range x.addrs {
 		if a := &x.addrs[i]; a.hasReplied && (!hasReplied || a.answeredSentAt > at) {
@@ -59,13 +64,13 @@ func (x *targetState) newestAnswered() (at time.Duration, hasReplied bool) {
 	return at, hasReplied
 }
 
-// isMissing reports whether it has been silent for too long.
+// isMissing reports whether the target has been silent for longer than limit.
 func (x *targetState) isMissing(now, limit time.Duration) bool {
 	at, hasReplied := x.newestAnswered()
 	return x.probed && now-x.firstProbeAt > limit && (!hasReplied || now-at > limit)
 }
 
-// newTracker returns a tracker that has asked nothing yet.
+// newTracker returns a tracker whose first requests are due at now.
 func newTracker(cfg Config, now time.Duration) *tracker {
 	t := &tracker{cfg: cfg, nextSendAt: now, nextTickAt: now}
 	for _, x := range cfg.Targets {
@@ -78,8 +83,8 @@ func newTracker(cfg Config, now time.Duration) *tracker {
 	return t
 }
 
-// tick lets time pass and returns what is to be asked. Time in which this process itself did not run counts against no
-// ping node: it neither asked nor read the answers then.
+// tick advances the time to now and returns the requests that are due. If the call is late, the delay does not
+// count against any ping node, because the process neither sent requests nor read replies during that time.
 func (t *tracker) tick(now time.Duration) []echoRequest {
 	defer func() { t.nextTickAt = t.nextTick(now) }()
 	if late := now - t.nextTickAt; late > 0 {
@@ -98,7 +103,7 @@ func (t *tracker) tick(now time.Duration) []echoRequest {
 	if now < t.nextSendAt {
 		return nil
 	}
-	t.nextSendAt = max(t.nextSendAt+t.cfg.Interval, now+t.cfg.Interval/2) // what was missed is not made up for
+	t.nextSendAt = max(t.nextSendAt+t.cfg.Interval, now+t.cfg.Interval/2) // skip missed intervals instead of catching up
 	var out []echoRequest
 	for i := range t.targets {
 		x := &t.targets[i]
@@ -119,8 +124,8 @@ func (t *tracker) tick(now time.Duration) []echoRequest {
 	return out
 }
 
-// nextTick is when the next tick is needed: for the next questions, or because a ping node will have been silent for too
-// long.
+// nextTick returns when tick must be called next: when the next requests are due, or earlier if a ping node
+// reaches the silence limit before then.
 func (t *tracker) nextTick(now time.Duration) time.Duration {
 	next := t.nextSendAt
 	for i := range t.targets {
@@ -130,14 +135,14 @@ func (t *tracker) nextTick(now time.Duration) time.Duration {
 			silentSince = max(silentSince, at)
 		}
 		if end := silentSince + t.cfg.silenceLimit(); end >= now {
-			next = min(next, end+1) // it counts up to the end
+			next = min(next, end+1) // the target is missing only after the limit
 		}
 	}
 	return max(next, now+minTickInterval)
 }
 
-// recordReply takes in an echo reply. Only one that answers an open question of that very address counts, once, and
-// only for as long as the question would.
+// recordReply records an echo reply. A reply counts only if it answers a pending request to the same address
+// within Timeout, and each request can be answered only once.
 func (t *tracker) recordReply(now time.Duration, from netip.Addr, seq uint64) {
 	for i := range t.targets {
 		x := &t.targets[i]
@@ -161,7 +166,7 @@ func (t *tracker) recordReply(now time.Duration, from netip.Addr, seq uint64) {
 	}
 }
 
-// recordSendError notes that a question could not even be sent: it will not be answered.
+// recordSendError records why a request could not be sent.
 func (t *tracker) recordSendError(req echoRequest, errText string) {
 	for i := range t.targets {
 		for j := range t.targets[i].addrs {
@@ -172,8 +177,9 @@ func (t *tracker) recordSendError(req echoRequest, errText string) {
 	}
 }
 
-// view says of every ping node whether it is reached now. One that was missing has to answer for Timeout first: a
-// failing network lets a packet through now and then, and no service should follow that.
+// view returns the current state of every ping node. A node that was missing must reply for Timeout before it
+// counts as reached again, because a failing network lets occasional packets through, and those must not cause
+// services to move.
 func (t *tracker) view(now time.Duration) []TargetView {
 	out := make([]TargetView, 0, len(t.targets))
 	for i := range t.targets {

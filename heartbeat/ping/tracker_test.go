@@ -11,7 +11,7 @@ const ms = time.Millisecond
 
 var gw, otherAddr = netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("192.0.2.2")
 
-// trackerHarness drives a tracker by ticks, and answers for those addresses that are alive.
+// trackerHarness drives a tracker with simulated time, and replies for the addresses in alive.
 type trackerHarness struct {
 	*tracker
 	t     *testing.T
@@ -52,8 +52,8 @@ func (b *trackerHarness) wantStates(want ...string) {
 	}
 }
 
-// A ping node is unknown until it has answered or had the time to, is reached while it answers, and lost Timeout after
-// the last question that it answered.
+// TestReachedAndLost checks that a ping node is unknown until it has replied or timed out, is reached while it
+// replies, and is missing once Timeout has elapsed since the last request that it answered.
 func TestReachedAndLost(t *testing.T) {
 	b := newTrackerHarness(t, Target{"gw", []netip.Addr{gw}}, Target{"far", []netip.Addr{otherAddr}})
 	b.wantStates("gw unknown", "far unknown")
@@ -67,7 +67,7 @@ func TestReachedAndLost(t *testing.T) {
 	}
 	b.alive = []netip.Addr{otherAddr}
 	b.run(350 * ms)
-	b.wantStates("gw reached", "far missing") // not yet: it was missing
+	b.wantStates("gw reached", "far missing") // far was missing, so it must reply for Timeout first
 	b.run(350 * ms)
 	b.wantStates("gw missing", "far reached")
 	b.alive = nil
@@ -80,7 +80,7 @@ func TestReachedAndLost(t *testing.T) {
 	}
 }
 
-// Of several addresses of one ping node any will do.
+// TestAnyAddress checks that a ping node is reached if any of its addresses replies.
 func TestAnyAddress(t *testing.T) {
 	b := newTrackerHarness(t, Target{"gw", []netip.Addr{gw, otherAddr}})
 	for _, alive := range [][]netip.Addr{{gw}, {otherAddr}, {gw, otherAddr}} {
@@ -93,28 +93,29 @@ func TestAnyAddress(t *testing.T) {
 	b.wantStates("gw missing")
 }
 
-// An answer counts for the question it answers: not one that comes too late, comes twice, comes from elsewhere, or was
-// never asked for.
+// TestInvalidRepliesAreIgnored checks that a reply does not count if it is late, is a duplicate, comes from
+// another address or matches no request.
 func TestInvalidRepliesAreIgnored(t *testing.T) {
 	b := newTrackerHarness(t, Target{"gw", []netip.Addr{gw}})
 	first := b.tick(b.now)[0]
 	b.recordReply(b.now, otherAddr, first.seq)
 	b.recordReply(b.now, gw, first.seq+1)
 	b.run(700 * ms)
-	b.recordReply(b.now, gw, first.seq) // 700 ms late
+	b.recordReply(b.now, gw, first.seq) // 700 ms after the request
 	b.wantStates("gw missing")
 	b.alive = []netip.Addr{gw}
 	b.run(800 * ms)
 	b.wantStates("gw reached")
 	b.alive = nil
-	for range 8 { // an answer that is played again and again
+	for range 8 { // replay the same reply
 		b.run(100 * ms)
 		b.recordReply(b.now, gw, first.seq+4)
 	}
 	b.wantStates("gw missing")
 }
 
-// A network that is failing lets single packets through, and a good one loses some: neither is news.
+// TestSinglePacketsDoNotChangeState checks that neither a single reply on a failing network nor a single loss
+// on a healthy network changes the state of a ping node.
 func TestSinglePacketsDoNotChangeState(t *testing.T) {
 	b := newTrackerHarness(t, Target{"gw", []netip.Addr{gw}})
 	b.run(time.Second)
@@ -127,7 +128,7 @@ func TestSinglePacketsDoNotChangeState(t *testing.T) {
 		b.wantStates("gw missing")
 	}
 	b = newTrackerHarness(t, Target{"gw", []netip.Addr{gw}})
-	b.cfg.Timeout = 2 * b.cfg.Interval // as short as it may be
+	b.cfg.Timeout = 2 * b.cfg.Interval // the shortest timeout that may be configured
 	for range 10 {
 		b.alive = []netip.Addr{gw}
 		b.run(time.Second)
@@ -143,8 +144,8 @@ func TestSinglePacketsDoNotChangeState(t *testing.T) {
 	}
 }
 
-// While this process did not run nobody could answer it: that time is held against no ping node, and the next
-// silence counts from there.
+// TestStallIsNotSilence checks that time during which this process was stalled does not count against a ping
+// node, and that silence after the stall does.
 func TestStallIsNotSilence(t *testing.T) {
 	b := newTrackerHarness(t, Target{"gw", []netip.Addr{gw}})
 	b.alive = []netip.Addr{gw}
@@ -159,6 +160,6 @@ func TestStallIsNotSilence(t *testing.T) {
 		late.run(100 * ms)
 		late.now += 10 * time.Second
 		late.run(100 * ms)
-		late.wantStates("gw unknown") // it has not had its time yet
+		late.wantStates("gw unknown") // the target has not had its full time to reply
 	}
 }

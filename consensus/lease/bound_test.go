@@ -9,7 +9,8 @@ import (
 	"github.com/picket-ha/picket/consensus/lease"
 )
 
-// TestWatchdogBound holds the figures of docs/reference/cluster-configuration.md, and the direction of rounding.
+// TestWatchdogBound checks the figures in docs/reference/cluster-configuration.md, and the direction of
+// rounding.
 func TestWatchdogBound(t *testing.T) {
 	const s = time.Second
 	for _, x := range []struct {
@@ -25,7 +26,7 @@ func TestWatchdogBound(t *testing.T) {
 		{11 * s, 10 * s, true, 32032 * time.Millisecond, "1.001 x (2 x 11s + 10s)"},
 		{11 * s, 10 * s, false, 43043 * time.Millisecond, "1.001 x (3 x 11s + 10s)"},
 		{1, 0, false, 4, "1.001 x (3 x 1ns + 0s)"}, // rounded up
-		{0, s, false, 0, "1.001 x (3 x 0s + 1s)"},  // no watchdog: no bound, and not a short one
+		{0, s, false, 0, "1.001 x (3 x 0s + 1s)"},  // without a watchdog, there is no bound
 		{-s, s, false, 0, "1.001 x (3 x -1s + 1s)"},
 	} {
 		if got := lease.WatchdogBound(x.longest, x.drain, x.held); got != x.want {
@@ -37,7 +38,8 @@ func TestWatchdogBound(t *testing.T) {
 	}
 }
 
-// TestWatchdogBoundCoversClockDrift: whatever the parts, the waiting clock may be fast by Rho and the wait still covers them.
+// TestWatchdogBoundCoversClockDrift checks that the wait is long enough even if the waiting node's clock is
+// fast by one part in Rho.
 func TestWatchdogBoundCoversClockDrift(t *testing.T) {
 	rng := rand.New(rand.NewSource(1))
 	for range 10_000 {
@@ -48,14 +50,15 @@ func TestWatchdogBoundCoversClockDrift(t *testing.T) {
 		if held {
 			n = 2
 		}
-		// w on a clock that is fast by 1/1000 is w x 1000/1001 in truth.
+		// On a clock that is fast by 1/1000, w lasts for w x 1000/1001 of real time.
 		if realTime := w / (lease.Rho + 1) * lease.Rho; realTime+2*lease.Rho < n*longest+drain || w < n*longest+drain {
 			t.Fatalf("Bound(%v, %v, %t) = %v is too short", longest, drain, held, w)
 		}
 	}
 }
 
-// TestSinceEntry: the age for evidence is that of exactly one tick, on the slower clock, without the own lateness.
+// TestSinceEntry checks that the wait is measured from exactly the given entry, on the slower clock, and
+// without stalls.
 func TestSinceEntry(t *testing.T) {
 	const s = time.Second
 	at := func(boot, raw time.Duration) lease.ClockReading { return lease.ClockReading{Boot: boot, Raw: raw} }
@@ -93,19 +96,20 @@ func TestSinceEntry(t *testing.T) {
 	if got := st.SinceEntry(at(20*s, 15*s), "n1", "a", 111); got != 3*s {
 		t.Errorf("asked for, without two seconds of lateness: %v, want 3s", got)
 	}
-	// A process that restarts stamps nothing that it stamped before (rule 12).
+	// A restarted process has none of its predecessor's stamps (rule 12).
 	var restarted lease.Stamps
 	if got := restarted.SinceEntry(at(100*s, 100*s), "n1", "a", 110); got != 0 {
 		t.Errorf("a restarted process knows an age: %v", got)
 	}
-	// What was stamped without an index is evidence of nothing.
+	// A stamp without a log index is never used as evidence.
 	restarted.RecordGrant(100*s, inc, 3)
 	if got := restarted.SinceEntry(at(200*s, 200*s), "n1", "a", 120); got != 0 {
 		t.Errorf("a stamp without an index: %v", got)
 	}
 }
 
-// TestEntryStampsAreBounded: a process that is asked for ever new ticks forgets the oldest, which then wait longer.
+// TestEntryStampsAreBounded checks that the oldest entries are evicted when many are queried, and that their
+// waits then start over.
 func TestEntryStampsAreBounded(t *testing.T) {
 	var st lease.Stamps
 	for i := range uint64(1000) {
@@ -120,8 +124,10 @@ func TestEntryStampsAreBounded(t *testing.T) {
 	}
 }
 
-// TestRecordIntent: who leads counts from the newest renewal that it took, or from when it began to lead; anybody else, and a
-// process that never saw the intent, from when it applied or was asked for it. Lateness is taken out of all of them.
+// TestRecordIntent checks when the wait for an intent starts. For the leader that created the intent, it starts
+// at the newest accepted renewal or at the start of its leadership, whichever is later. For other nodes, it
+// starts when they apply the intent, or at the first query if they never did. Stalls are excluded in every
+// case.
 func TestRecordIntent(t *testing.T) {
 	const s = time.Second
 	at := func(boot, raw time.Duration) lease.ClockReading { return lease.ClockReading{Boot: boot, Raw: raw} }
@@ -131,11 +137,12 @@ func TestRecordIntent(t *testing.T) {
 		late  time.Duration
 		want  time.Duration
 	}{
-		"a follower":                      {[]time.Duration{4 * s, 8 * s}, false, 0, 10 * s},
-		"a leader that took nothing":      {nil, true, 0, 15 * s},
-		"from before it led":              {[]time.Duration{4 * s}, true, 0, 15 * s},
-		"the newest renewal":              {[]time.Duration{4 * s, 6 * s, 8 * s}, true, 0, 12 * s},
-		"that process stood still for 2s": {[]time.Duration{8 * s}, true, 2 * s, 11 * s}, // of which 1s was over
+		"a follower":                 {[]time.Duration{4 * s, 8 * s}, false, 0, 10 * s},
+		"a leader that took nothing": {nil, true, 0, 15 * s},
+		"from before it led":         {[]time.Duration{4 * s}, true, 0, 15 * s},
+		"the newest renewal":         {[]time.Duration{4 * s, 6 * s, 8 * s}, true, 0, 12 * s},
+		// only 1s of the stall follows the renewal
+		"that process stood still for 2s": {[]time.Duration{8 * s}, true, 2 * s, 11 * s},
 	} {
 		var st lease.Stamps
 		led := false

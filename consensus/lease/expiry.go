@@ -5,20 +5,21 @@ import (
 	"time"
 )
 
-// maxKernelDelay is how much longer than its lifetime an address may stay: the kernel looks at most once a second
-// (ADDRCONF_TIMER_FUZZ_MAX in include/net/addrconf.h; check_lifetime in net/ipv4/devinet.c, addrconf_verify_rtnl in
-// net/ipv6/addrconf.c), and its work queue needs a moment.
+// maxKernelDelay is how long an address may outlast its lifetime. The kernel checks lifetimes at most once a
+// second, and its work queue adds a small delay. See ADDRCONF_TIMER_FUZZ_MAX in include/net/addrconf.h,
+// check_lifetime in net/ipv4/devinet.c, and addrconf_verify_rtnl in net/ipv6/addrconf.c.
 const maxKernelDelay = 1100 * time.Millisecond
 
-// ExtensionWindow is how long after the sending of a renewal its grant may still extend an address of that lifetime. The owner
-// holds to it by a timer of the kernel's that ends its process (resources/ip).
+// ExtensionWindow returns how long after a renewal was sent its lease grant may still be used to extend an
+// address with the given lifetime. The owner enforces this limit with a kernel timer that kills its process
+// (see resources/ip).
 func ExtensionWindow(lifetime time.Duration) time.Duration { return lifetime * 3 / 20 }
 
-// ExpiryWait is how long after the newest granted renewal of an owner its addresses of that lifetime are gone, whatever
-// became of its daemon: the last extension, the lifetime, and what the kernel may be late (consensus/DESIGN.md, "Address
-// expiry").
+// ExpiryWait returns E, the time from an owner's newest granted renewal until its addresses with the given
+// lifetime must have expired, whatever has happened to its daemon. It covers the last extension, the lifetime
+// and the kernel's delay (consensus/DESIGN.md, "Address expiry"). It returns 0 if lifetime is not positive.
 //
-//	E = (1 + 1/Rho) x (reach + lifetime + 1.1s), rounded up
+//	E = (1 + 1/Rho) x (ExtensionWindow(lifetime) + lifetime + 1.1s), rounded up
 func ExpiryWait(lifetime time.Duration) time.Duration {
 	if lifetime <= 0 {
 		return 0
@@ -27,7 +28,7 @@ func ExpiryWait(lifetime time.Duration) time.Duration {
 	return x + (x+Rho-1)/Rho
 }
 
-// ExpiryWaitFormula spells the arithmetic of Lapse out: "1.001 x (300ms + 2s + 1.1s)".
+// ExpiryWaitFormula returns the calculation of ExpiryWait as text, for example "1.001 x (300ms + 2s + 1.1s)".
 func ExpiryWaitFormula(lifetime time.Duration) string {
 	return fmt.Sprintf("1.%03d x (%v + %v + %v)", 1000/Rho, ExtensionWindow(lifetime), lifetime, maxKernelDelay)
 }

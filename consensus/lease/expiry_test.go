@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// TestAppliedLeaseStart: a grant extends nothing before its node has applied what was committed when it was given.
+// TestAppliedLeaseStart checks that a lease grant does not count until the node has applied the entries that
+// were committed when it was granted.
 func TestAppliedLeaseStart(t *testing.T) {
 	var o Owner
 	o.SetConfig(Config{Renew: time.Second, Retry: time.Second, Lease: 9 * time.Second, Budget: time.Second})
@@ -21,7 +22,7 @@ func TestAppliedLeaseStart(t *testing.T) {
 	}
 }
 
-// TestExpiryWait: the wait has room for the last extension, the whole lifetime and what the kernel is late.
+// TestExpiryWait checks that the wait covers the last extension, the full lifetime and the kernel's delay.
 func TestExpiryWait(t *testing.T) {
 	if ExpiryWait(0) != 0 || ExpiryWait(-time.Second) != 0 {
 		t.Error("what lives for ever has a wait")

@@ -2,58 +2,59 @@ package lease
 
 import "time"
 
-// Mode is what the feeding loop of a watchdog goes by.
+// Mode determines when a watchdog may be fed.
 type Mode int
 
-// The modes of a Feeder.
+// Modes of a Feeder.
 const (
-	// ModeOff: the device is not open; nothing is fed.
+	// ModeOff means that the device is not open and is never fed.
 	ModeOff Mode = iota
-	// ModeFree: nothing runs on this machine, verified; the watchdog is fed as often as it likes.
+	// ModeFree means that the node has verified that no resource is running, so the watchdog may be fed at any
+	// time.
 	ModeFree
-	// ModeGranted: something may run; the watchdog is fed for grants only.
+	// ModeGranted means that resources may be running, so the watchdog is fed only on lease grants.
 	ModeGranted
 )
 
-// String returns the mode's word for logs.
+// String returns the name of the mode for log messages.
 func (m Mode) String() string {
 	return [...]string{"off", "free", "granted"}[m]
 }
 
-// Feeder is the rule by which a watchdog is fed (rules 7 and 13). Its mode is the one
-// variable of the feeding loop: whoever writes to the device asks MayFeed immediately before each write, in
-// that very loop, and tells Fed immediately after it. The zero value is a device that is not open. It is not
-// safe for concurrent use.
+// Feeder decides when a watchdog may be fed (rules 7 and 13). It belongs to the loop that writes to the device.
+// That loop must call MayFeed immediately before each write, and RecordFeed immediately after it. The zero
+// value is in ModeOff. A Feeder is not safe for concurrent use.
 //
-// Opening the device, setting its timeout and closing it uncleanly all count as feeding it: the kernel pings
-// the hardware each time. So a process that may find something running opens the device in place of the
-// feeding for a grant of its own (Open), and changes no timeout in the same breath.
+// The kernel also feeds the watchdog when the device is opened, when its timeout is set, and when it is closed
+// without the magic character. A process that may find resources running must therefore open the device only in
+// place of the feed for one of its own lease grants, and must not change the timeout on the same grant.
 type Feeder struct {
 	mode Mode
-	// grantedSince is the reading after which nothing but a grant has fed.
+	// grantedSince is the time after which only lease grants have fed the watchdog.
 	grantedSince time.Duration
-	// lastFeedAt is the newest reading at which the device may have been fed: taken after the write returned.
+	// lastFeedAt is the latest time at which the device may have been fed. It is read after the write has
+	// returned.
 	lastFeedAt time.Duration
-	hasFed     bool // it was fed at all
+	hasFed     bool // lastFeedAt is valid
 }
 
-// Mode returns the mode.
+// Mode returns the current mode.
 func (f *Feeder) Mode() Mode { return f.mode }
 
-// GrantedSince returns the reading after which nothing but a grant has fed the watchdog, and false outside of the
-// mode Granted. A start needs a grant whose renewal was sent after it (rule 7).
+// GrantedSince returns the time after which only lease grants have fed the watchdog, or false if the mode is
+// not ModeGranted. A start requires a lease whose renewal was sent after that time (rule 7).
 func (f *Feeder) GrantedSince() (time.Duration, bool) { return f.grantedSince, f.mode == ModeGranted }
 
-// EnterFreeMode takes the device into the mode Free: nothing runs, verified. now is read after whatever was done to
-// the device for it.
+// EnterFreeMode switches to ModeFree. The caller must have verified that no resource is running, and must read
+// now after any operation on the device that the switch required.
 func (f *Feeder) EnterFreeMode(now time.Duration) {
 	f.mode = ModeFree
 	f.advanceLastFeed(now)
 }
 
-// EnterGrantedMode takes the device into the mode Granted: from now on only grants feed it. now is read after the device
-// was opened and its timeout was set and read back, which count as feeding it. Where the mode is Granted
-// already nothing changes.
+// EnterGrantedMode switches to ModeGranted, in which only lease grants feed the watchdog. The caller must read
+// now after it has opened the device and has set and read back the timeout, because those operations count as
+// feeds. EnterGrantedMode does nothing if the mode is already ModeGranted.
 func (f *Feeder) EnterGrantedMode(now time.Duration) {
 	if f.mode == ModeGranted {
 		return
@@ -62,25 +63,27 @@ func (f *Feeder) EnterGrantedMode(now time.Duration) {
 	f.advanceLastFeed(now)
 }
 
-// Inherit begins in the mode Granted with a device that an earlier process of this boot left open. That
-// process may have fed it at any time up to now, when this one started.
+// Inherit switches to ModeGranted for a device that an earlier process of this boot left open. now is the time
+// at which this process started, because the earlier process may have fed the watchdog at any time until then.
 func (f *Feeder) Inherit(now time.Duration) { f.EnterGrantedMode(now) }
 
-// Close takes the device into the mode Off. Only a close that disarms, or the end of the process, may follow.
+// Close switches to ModeOff. Afterward, the caller may only disarm and close the device, or exit.
 func (f *Feeder) Close() { *f = Feeder{} }
 
-// MayFeed reports whether the grant of a renewal sent at that reading may feed the watchdog: it was sent
-// after everything that has fed it so far. Then the timer that runs was started before the sending, and so
-// ends at most one timeout after it, however long this process stood still between the grant and the write.
+// MayFeed reports whether the lease grant for a renewal that was sent at the given time may feed the watchdog.
+// That requires the renewal to have been sent after every earlier feed. The running timer was then started
+// before the renewal was sent, so it expires at most one timeout after that moment, however long this process
+// is paused between the grant and the write.
 func (f *Feeder) MayFeed(sent time.Duration) bool {
 	return f.mode == ModeGranted && f.hasFed && sent > f.lastFeedAt
 }
 
-// MayFeedFreely reports whether the loop may feed without a grant.
+// MayFeedFreely reports whether the watchdog may be fed without a lease grant.
 func (f *Feeder) MayFeedFreely() bool { return f.mode == ModeFree }
 
-// RecordFeed tells that the device was written to. now is read after the write returned: a reading before it could
-// let a grant pass for newer than a feeding that it is older than.
+// RecordFeed records a write to the device, whether or not it succeeded. The caller must read now after the
+// write has returned. With an earlier reading, a renewal that was sent before the feed could appear to be newer
+// than it.
 func (f *Feeder) RecordFeed(now time.Duration) { f.advanceLastFeed(now) }
 
 func (f *Feeder) advanceLastFeed(now time.Duration) {
@@ -89,5 +92,6 @@ func (f *Feeder) advanceLastFeed(now time.Duration) {
 	}
 }
 
-// LeaseStart returns when the newest granted renewal of the streak was sent, and false while none was granted.
+// LeaseStart returns the send time of the newest granted renewal, from which the lease is measured. It returns
+// false if no renewal of the current streak has been granted.
 func (o *Owner) LeaseStart() (time.Duration, bool) { return o.granted.at, o.granted.k != 0 }

@@ -7,8 +7,9 @@ import (
 	"time"
 )
 
-// TestFeeder walks through what a feeding loop may do. Each step is a verb and a reading in ms; may and not ask
-// whether the grant of a renewal sent at that reading may feed, freely whether the loop may feed without one.
+// TestFeeder checks sequences of operations on a Feeder. Each step is a command and a time in milliseconds.
+// "may" and "not" assert whether the grant for a renewal sent at that time may feed the watchdog. "freely" and
+// "bound" assert whether it may be fed without a grant.
 func TestFeeder(t *testing.T) {
 	for name, steps := range map[string]string{
 		"not open: nothing feeds":                                 "not 5; bound",
@@ -67,8 +68,9 @@ func TestFeeder(t *testing.T) {
 	}
 }
 
-// TestLastFeedIsBounded plays the proof: however the loop is held up between a grant and its write, the last feeding
-// comes at most one timeout after the newest granted renewal was sent, or the machine is dead before it.
+// TestLastFeedIsBounded checks step 2 of the proof of the watchdog bound. However long the loop is delayed
+// between a grant and its write, the last feed happens at most one timeout after the newest granted renewal was
+// sent, or else the machine has already been reset.
 func TestLastFeedIsBounded(t *testing.T) {
 	const tw = 3000 * time.Millisecond
 	for _, pause := range []time.Duration{0, 10 * ms, 700 * ms, 2500 * ms, 2999 * ms, 3500 * ms, 9000 * ms} {

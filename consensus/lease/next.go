@@ -2,7 +2,8 @@ package lease
 
 import "time"
 
-// Deadlines are the readings of the clock at which time alone changes what Due or Stale say; some may have passed.
+// Deadlines returns the times at which the result of IsDue or IsStale changes if nothing else happens. Some of
+// them may be in the past.
 func (o *Owner) Deadlines() []time.Duration {
 	if o.streakStart == 0 {
 		return nil

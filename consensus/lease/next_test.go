@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// TestDeadlines: whatever was sent and granted, Due and Stale change their word with time at one of the moments, and at no
-// other.
+// TestDeadlines checks that, for any sequence of renewals and grants, the passage of time changes IsDue and
+// IsStale only at the times that Deadlines returns.
 func TestDeadlines(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	o, now := Owner{}, time.Duration(1)

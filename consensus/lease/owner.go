@@ -1,53 +1,64 @@
-// Package lease is both sides of the lease that the log grants: the owner's renewals, and every
-// voter's stamps of when it applied a node's newest tick. It is pure: all times are readings of the
-// caller's own monotonic clock, and no clocks of two nodes are ever compared.
+// Package lease implements the timekeeping of the lease protocol that consensus/DESIGN.md describes.
+//
+// Owner tracks the renewals and the lease of a node that runs groups, and Feeder decides when that node may
+// feed its watchdog. Stamps records when leases were granted, for the node that grants them or waits for them
+// to end. WatchdogBound and ExpiryWait compute the lengths of those waits.
+//
+// The package is pure. All times are readings of the caller's own monotonic clock, and the clocks of two nodes
+// are never compared.
 package lease
 
 import (
 	"time"
 )
 
-// Config is the timing both sides need (state.Timing).
+// Config holds the lease settings from state.Timing.
 type Config struct {
-	Renew  time.Duration // h: between two renewals
-	Retry  time.Duration // r: before an unanswered renewal is repeated
-	Lease  time.Duration // L: from the sending of a granted renewal
-	Budget time.Duration // S: the last part of L, kept for stopping
+	Renew  time.Duration // time between two renewals
+	Retry  time.Duration // time after which an unanswered renewal is repeated
+	Lease  time.Duration // L, measured from the send time of a granted renewal
+	Budget time.Duration // final part of L that is reserved for stopping the groups
 }
 
-// Renewal is one request for a tick.
+// Renewal is an owner's request to extend its lease.
 type Renewal struct {
-	K uint64 `json:"k"` // rises by one with every renewal of a process
-	// StreakStart is the K that began this streak of renewals; LastGrant the newest K of the streak that was
-	// granted, zero while none was. The leader gives no tick to an owner that receives no grants (rule 20).
+	K uint64 `json:"k"` // increases by one with each renewal of a process
+	// StreakStart is the K of the first renewal of the current streak (see Owner). LastGrant is the newest K of
+	// the streak for which the owner has received a lease grant, or 0 if there is none. The leader grants no
+	// further leases to an owner that does not receive its grants (rule 20).
 	StreakStart uint64 `json:"first"`
 	LastGrant   uint64 `json:"last_grant"`
 }
 
-// maxRemembered bounds the renewals whose grant may still arrive.
+// maxRemembered is the number of recent renewals that an Owner remembers. It ignores grants for older ones.
 const maxRemembered = 32
 
+// sentRenewal is the number and the send time of a renewal.
 type sentRenewal struct {
 	k  uint64
 	at time.Duration
 }
 
-// Owner is the owner's side. The zero value with a Config set by SetConfig is ready.
+// Owner is the owner's side of the lease protocol. The zero value is ready to use after a call of SetConfig.
+//
+// Renewals are grouped into streaks. A streak is an uninterrupted series of renewals that begins with the first
+// call of NextRenewal and lasts until EndStreak. A lease grant counts only within the streak of its renewal.
 type Owner struct {
 	cfg             Config
 	k, streakStart  uint64
-	streakStartedAt time.Duration // when the first renewal of the streak was sent
+	streakStartedAt time.Duration // send time of the streak's first renewal
 	lastSentAt      time.Duration
 	recent          []sentRenewal
-	granted         sentRenewal // the newest granted renewal; k 0 = none in this streak
-	grantIndex      uint64      // log index of its tick
+	granted         sentRenewal // newest granted renewal of the streak; k is 0 if none
+	grantIndex      uint64      // log index that came with that grant
 }
 
-// SetConfig changes the timing; it applies from the next call on.
+// SetConfig replaces the settings. The new values also apply to a lease that has already been granted.
 func (o *Owner) SetConfig(c Config) { o.cfg = c }
 
-// IsDue reports whether a renewal should be sent now: none is under way in this streak, the interval is
-// over, or the newest one was not answered within the retry time.
+// IsDue reports whether a renewal should be sent now. That is the case if no streak is in progress, if
+// Config.Renew has elapsed since the last renewal, or if the last renewal is still unanswered after
+// Config.Retry.
 func (o *Owner) IsDue(now time.Duration) bool {
 	if o.streakStart == 0 {
 		return true
@@ -58,12 +69,13 @@ func (o *Owner) IsDue(now time.Duration) bool {
 	return o.granted.k < o.k && now-o.lastSentAt >= o.cfg.Retry
 }
 
-// IsDueWithin reports whether the interval is over within a time, and nothing else is waited for.
+// IsDueWithin reports whether the last renewal has been granted and the next one is due within the given time.
 func (o *Owner) IsDueWithin(now, within time.Duration) bool {
 	return o.streakStart != 0 && o.granted.k == o.k && now-o.lastSentAt+within >= o.cfg.Renew
 }
 
-// NextRenewal takes the next renewal; now is read before it is sent, which is what the lease counts from.
+// NextRenewal returns the next renewal to send, and begins a streak if none is in progress. The caller must
+// read now before it sends the renewal, because the lease is measured from that time.
 func (o *Owner) NextRenewal(now time.Duration) Renewal {
 	o.k++
 	if o.streakStart == 0 {
@@ -77,8 +89,9 @@ func (o *Owner) NextRenewal(now time.Duration) Renewal {
 	return Renewal{K: o.k, StreakStart: o.streakStart, LastGrant: o.granted.k}
 }
 
-// RecordGrant takes the answer to renewal k, whose tick has that log index. An answer that is older than
-// one already taken, or to a renewal of an earlier streak, changes nothing.
+// RecordGrant records the lease grant for renewal k. index is the log index that the owner must have applied
+// before it acts on the lease. RecordGrant ignores a grant that is not newer than the last recorded one, that
+// belongs to an earlier streak, or whose renewal is no longer remembered.
 func (o *Owner) RecordGrant(k, index uint64) {
 	if k <= o.granted.k || k < o.streakStart || o.streakStart == 0 {
 		return
@@ -91,13 +104,14 @@ func (o *Owner) RecordGrant(k, index uint64) {
 	}
 }
 
-// AppliedLeaseStart returns when the newest granted renewal was sent, and false where none was, or where the state that this node
-// has applied is older than what was committed when it was granted.
+// AppliedLeaseStart is like LeaseStart, but also returns false unless this node has applied every entry that
+// was committed when the lease was granted. applied is the index of the last applied entry.
 func (o *Owner) AppliedLeaseStart(applied uint64) (time.Duration, bool) {
 	return o.granted.at, o.granted.k != 0 && applied >= o.grantIndex
 }
 
-// EndStreak ends the streak: the node owns nothing and renews nothing.
+// EndStreak ends the current streak and gives up its lease, for example because the node no longer owns a
+// group.
 func (o *Owner) EndStreak() {
 	o.streakStart = 0
 	o.granted = sentRenewal{}
@@ -105,9 +119,9 @@ func (o *Owner) EndStreak() {
 	o.recent = o.recent[:0]
 }
 
-// IsStale reports whether the streak has not been granted anything for a whole lease. The leader takes such an
-// owner for one that does not hear its grants, and gives it none; if it has stopped everything since,
-// it must begin anew to be given one.
+// IsStale reports whether the current streak has gone without a lease grant for a whole lease. The leader
+// assumes that such an owner does not receive its grants, and gives it no more. Once the owner has stopped all
+// of its groups, it must begin a new streak to get a lease again.
 func (o *Owner) IsStale(now time.Duration) bool {
 	from := o.streakStartedAt
 	if o.granted.k != 0 {
@@ -116,7 +130,8 @@ func (o *Owner) IsStale(now time.Duration) bool {
 	return o.streakStart != 0 && now-from >= o.cfg.Lease
 }
 
-// NumUnanswered is how many renewals were sent since the newest granted one; their answers may still come.
+// NumUnanswered returns the number of renewals that were sent in this streak after the newest granted one.
+// Their grants may still arrive.
 func (o *Owner) NumUnanswered() int {
 	if o.streakStart == 0 {
 		return 0
@@ -124,7 +139,8 @@ func (o *Owner) NumUnanswered() int {
 	return int(o.k - max(o.granted.k, o.streakStart-1))
 }
 
-// OldestUnansweredAge is how long the oldest renewal has been waited for that may still be answered.
+// OldestUnansweredAge returns the time since the oldest renewal that may still be granted was sent, or 0 if
+// there is none.
 func (o *Owner) OldestUnansweredAge(now time.Duration) time.Duration {
 	for _, s := range o.recent {
 		if s.k > o.granted.k {
@@ -134,16 +150,19 @@ func (o *Owner) OldestUnansweredAge(now time.Duration) time.Duration {
 	return 0
 }
 
-// IsIdle reports whether no streak is under way.
+// IsIdle reports whether no streak is in progress.
 func (o *Owner) IsIdle() bool { return o.streakStart == 0 }
 
-// LeaseEnd returns the end of the lease on the own clock, and false while none was granted.
+// LeaseEnd returns the time at which the lease ends, or false if no renewal of the current streak has been
+// granted.
 func (o *Owner) LeaseEnd() (time.Duration, bool) {
 	return o.granted.at + o.cfg.Lease, o.granted.k != 0
 }
 
-// StopDeadline returns when the self-stop must begin unless another grant comes: s_k + L - S. Where nothing
-// was granted yet it counts from `from`, the moment from which the caller answers for what runs.
+// StopDeadline returns the time at which the owner must begin to stop a group unless another lease grant
+// arrives. That is Config.Lease minus Config.Budget after the start of the lease. from is the time at which the
+// caller became responsible for the group. It replaces the start of the lease if it is later, or if there is no
+// lease.
 func (o *Owner) StopDeadline(from time.Duration) time.Duration {
 	if o.granted.k != 0 && o.granted.at > from {
 		from = o.granted.at
@@ -151,14 +170,16 @@ func (o *Owner) StopDeadline(from time.Duration) time.Duration {
 	return from + o.cfg.Lease - o.cfg.Budget
 }
 
-// MayStart reports whether a group granted and applied here at `since` may be started now: the lease
-// comes of a renewal that was sent after that, it does not end within the stop budget, and the local
-// state is at least as new as the tick (rules 6 and 7).
+// MayStart reports whether the node may now start a group whose Grant entry it applied at the time since (rules
+// 6 and 7). That requires a lease whose renewal was sent no earlier than since and that has more than the stop
+// budget left. In addition, applied, the index of the last applied entry, must have reached the index that came
+// with the lease grant.
 func (o *Owner) MayStart(now, since time.Duration, applied uint64) bool {
 	return o.granted.k != 0 && o.granted.at >= since && applied >= o.grantIndex && now < o.granted.at+o.cfg.Lease-o.cfg.Budget
 }
 
-// NeedsRenewalSince reports whether no renewal has been sent since `since`: a start waits for one.
+// NeedsRenewalSince reports whether no renewal of the current streak was sent at or after since. A start must
+// wait for such a renewal.
 func (o *Owner) NeedsRenewalSince(since time.Duration) bool {
 	return o.streakStart == 0 || o.lastSentAt < since
 }

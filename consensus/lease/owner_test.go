@@ -9,7 +9,7 @@ import (
 
 const ms = time.Millisecond
 
-// testConfig is the default profile: h 800 ms, r 300 ms, L 5 s, S 1 s.
+// testConfig has the values of the default timing profile.
 var testConfig = Config{Renew: 800 * ms, Retry: 300 * ms, Lease: 5000 * ms, Budget: 1000 * ms}
 
 func newTestOwner() *Owner {
@@ -18,7 +18,8 @@ func newTestOwner() *Owner {
 	return o
 }
 
-// TestIsDue: at once in a new streak, then every h, and every r while the newest is unanswered.
+// TestIsDue checks that a renewal is due immediately in a new streak, then after every Renew interval, and
+// after Retry while the last one is unanswered.
 func TestIsDue(t *testing.T) {
 	o := newTestOwner()
 	if !o.IsDue(0) || !o.IsIdle() {
@@ -51,8 +52,9 @@ func TestIsDue(t *testing.T) {
 	}
 }
 
-// TestStopDeadline: L-S after the newest granted renewal was sent (not answered), or after the caller began to
-// answer for what runs, whichever is later; no lease at all while nothing was granted.
+// TestStopDeadline checks that the deadline is measured from the send time of the newest granted renewal, or
+// from the time at which the caller became responsible if that is later. It also checks that there is no lease
+// before the first grant.
 func TestStopDeadline(t *testing.T) {
 	o := newTestOwner()
 	if _, ok := o.LeaseEnd(); ok || o.StopDeadline(2000*ms) != 6000*ms {
@@ -68,7 +70,7 @@ func TestStopDeadline(t *testing.T) {
 			t.Errorf("from %v: stop by %v, want %v", from, o.StopDeadline(from), by)
 		}
 	}
-	o.NextRenewal(2000 * ms) // unanswered: nothing changes
+	o.NextRenewal(2000 * ms) // never granted, so it changes nothing
 	if o.StopDeadline(0) != 5000*ms {
 		t.Error("a renewal that nobody granted extends the lease")
 	}
@@ -82,7 +84,8 @@ func TestStopDeadline(t *testing.T) {
 	}
 }
 
-// TestOwnerRecordGrant: only the answer to a renewal of this streak that was sent counts, and only a newer one.
+// TestOwnerRecordGrant checks that a grant counts only if its renewal was sent in the current streak and is
+// newer than the last granted one.
 func TestOwnerRecordGrant(t *testing.T) {
 	o := newTestOwner()
 	o.RecordGrant(1, 9)
@@ -91,31 +94,31 @@ func TestOwnerRecordGrant(t *testing.T) {
 		t.Error("an answer to nothing was taken")
 	}
 	for i := range 4 {
-		o.NextRenewal(time.Duration(i+1) * 1000 * ms) // 1..4 at 1 s..4 s
+		o.NextRenewal(time.Duration(i+1) * 1000 * ms) // renewals 1 to 4, at 1 s to 4 s
 	}
 	o.RecordGrant(3, 70)
-	o.RecordGrant(2, 60) // late
-	o.RecordGrant(9, 99) // of the future
+	o.RecordGrant(2, 60) // arrives out of order
+	o.RecordGrant(9, 99) // never sent
 	if u, _ := o.LeaseEnd(); u != 8000*ms {
 		t.Errorf("lease until %v, want 3 s + L", u)
 	}
 	o.EndStreak()
 	o.NextRenewal(10000 * ms)
-	o.RecordGrant(4, 80) // of the streak before
+	o.RecordGrant(4, 80) // belongs to the previous streak
 	if _, ok := o.LeaseEnd(); ok {
 		t.Error("an answer of an earlier streak was taken")
 	}
 	for range 2 * maxRemembered {
 		o.NextRenewal(11000 * ms)
 	}
-	o.RecordGrant(5, 90) // too old to be remembered: it grants nothing
+	o.RecordGrant(5, 90) // no longer remembered, so it is ignored
 	if _, ok := o.LeaseEnd(); ok || len(o.recent) > maxRemembered {
 		t.Errorf("%d renewals are remembered", len(o.recent))
 	}
 }
 
-// TestMayStart: a lease of a renewal sent at or after the grant was applied, not within the stop budget, and
-// the local log at least at the tick (rules 6 and 7).
+// TestMayStart checks that a start requires a lease that was requested no earlier than the Grant entry was
+// applied, has more than the stop budget left, and whose log index has been applied (rules 6 and 7).
 func TestMayStart(t *testing.T) {
 	for name, c := range map[string]struct {
 		now, since time.Duration
@@ -154,7 +157,8 @@ func TestNeedsRenewalSince(t *testing.T) {
 	}
 }
 
-// TestLeaseAge: the newest tick of any generation of that very boot, by this process's own clock (rules 8 and 12).
+// TestLeaseAge checks that the age is that of the newest grant to any generation of the given boot, on this
+// process's own clock (rules 8 and 12).
 func TestLeaseAge(t *testing.T) {
 	var s Stamps
 	if _, ok := s.LeaseAge(1000*ms, "n1", "a"); ok {
@@ -180,11 +184,12 @@ func TestLeaseAge(t *testing.T) {
 	}
 }
 
-// TestIsReceivingGrants: no tick for an owner whose last received grant, or whose streak without any, is older than L.
+// TestIsReceivingGrants checks that an owner counts as not receiving its grants once the last grant that it
+// acknowledges, or the first of its streak if it acknowledges none, is older than the lease.
 func TestIsReceivingGrants(t *testing.T) {
 	inc := ids.Incarnation{Node: "n1", Boot: "a", Gen: 4}
 	var s Stamps
-	s.RecordGrant(0, ids.Incarnation{Node: "n1", Boot: "a", Gen: 1}, 99) // another life
+	s.RecordGrant(0, ids.Incarnation{Node: "n1", Boot: "a", Gen: 1}, 99) // an earlier generation
 	s.RecordGrant(1000*ms, inc, 5)
 	s.RecordGrant(2000*ms, inc, 6)
 	s.RecordGrant(3000*ms, inc, 7)

@@ -2,24 +2,29 @@ package lease
 
 import "time"
 
-// Drill is what a drill of a watchdog has measured: how long the machine went on after the last feed, at that timeout.
-// The zero value is none.
+// Drill is the result of a watchdog drill. Measured is how long the machine kept running after the last feed,
+// with the watchdog set to Timeout. The zero value means that there has been no drill.
 type Drill struct{ Timeout, Measured time.Duration }
 
-// ScaledTo is what the drill says of another timeout of the same device, 0 for nothing: a timer that strikes at its second
-// expiry does so whatever it is set to.
+// ScaledTo returns the measurement scaled to another timeout of the same device, or 0 if there is no
+// measurement. It scales in proportion, because a watchdog that resets the machine at its second expiry does so
+// with any timeout.
 func (d Drill) ScaledTo(timeout time.Duration) time.Duration {
 	if d.Timeout < time.Millisecond || d.Measured <= 0 || d.Timeout == timeout {
 		return max(d.Measured, 0)
 	}
-	const ms = time.Millisecond // the product of two times in nanoseconds is too large
+	const ms = time.Millisecond // the product of two durations in nanoseconds would overflow
 	product, divisor := (d.Measured+ms-1)/ms*(timeout/ms), d.Timeout/ms
 	return (product + divisor - 1) / divisor * ms
 }
 
-// MaxResetDelay is Tw*: the longest real time from a feed to the stop of the machine, for a timeout as it was read back.
-// times is how many timeouts the device's driver is known to take at most, margin what any may take longer. A drill
-// outweighs the first, with 5 % more than it has measured; what does not grow with the timeout is within the margin.
+// MaxResetDelay returns Tw*, the longest real time from a feed until the machine stops. timeout is the value
+// that was read back from the device. times is the maximum number of timeouts that the device's driver is known
+// to take, and margin is the additional delay that is allowed for any device.
+//
+// If there has been a drill, its measurement plus 5% replaces the estimate from times, but the result is never
+// less than timeout plus margin. If the measurement is scaled down to a shorter timeout, margin is added to
+// cover the part of the delay that does not shrink with the timeout.
 func MaxResetDelay(timeout, margin time.Duration, times int, d Drill) time.Duration {
 	measured := d.ScaledTo(timeout)
 	if measured == 0 {

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// TestMaxResetDelay: what a driver is known for, unless a drill has shown otherwise; and a drill in proportion to its
-// timeout.
+// TestMaxResetDelay checks that the driver's known behavior applies unless there has been a drill, and that a
+// drill's measurement scales with the timeout.
 func TestMaxResetDelay(t *testing.T) {
 	const s, ms = time.Second, time.Millisecond
 	for _, c := range []struct {

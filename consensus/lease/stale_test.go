@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// A streak under which nothing was granted for a whole lease is stale; resting begins a new one, whose
-// first renewal names no old grant.
+// TestIsStale checks that a streak is stale after a whole lease without a grant, and that the first renewal
+// after EndStreak acknowledges no old grant.
 func TestIsStale(t *testing.T) {
 	const s = time.Second
 	var o Owner

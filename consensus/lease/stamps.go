@@ -6,46 +6,53 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// stamp is one applied tick.
+// stamp records when this process observed an event, such as a lease grant.
 type stamp struct {
 	inc      ids.Incarnation
 	k        uint64
 	at       time.Duration
-	adjusted time.Duration // at, moved by the own lateness since
-	// raw is at on the other clock, index the log index of the tick; both are for evidence only.
+	adjusted time.Duration // at, moved forward by the stalls of this process
+	// raw is the same moment on CLOCK_MONOTONIC_RAW, and index is the log index of a LeaseTick. Only the waits
+	// for proof use them.
 	raw   time.Duration
 	index uint64
 }
 
+// maxStamps limits the number of stamps per node in Stamps.grants, and the size of Stamps.entries.
 const maxStamps = 64
 
-// ClockReading is one reading of both clocks by which evidence waits (consensus/DESIGN.md, "The watchdog bound"): a time has passed
-// when it has passed on each of them. CLOCK_BOOTTIME is slewed by whoever sets the time; CLOCK_MONOTONIC_RAW is
-// not, and stands still while the machine is suspended.
+// ClockReading is a simultaneous reading of the two clocks that measure a wait for proof (consensus/DESIGN.md,
+// "The watchdog bound"). A wait has elapsed only when it has elapsed on both. CLOCK_BOOTTIME can be slewed by
+// time synchronization. CLOCK_MONOTONIC_RAW cannot, but it stops while the machine is suspended.
 type ClockReading struct {
-	Boot time.Duration // CLOCK_BOOTTIME, the clock of everything else here
+	Boot time.Duration // CLOCK_BOOTTIME, which all other times in this package use
 	Raw  time.Duration // CLOCK_MONOTONIC_RAW
 }
 
-// Stamps is every voter's side: when, on its own clock, it applied which tick. Stamps live outside the
-// state and its snapshots and are never reused after a restart (rule 12).
+// Stamps is the voter's side of the lease protocol. It records when, on this process's own clocks, leases were
+// granted and the log entries that start a wait for proof were applied. Stamps are kept outside the replicated
+// state and its snapshots, and are never reused after a restart (rule 12). The zero value is ready to use.
 type Stamps struct {
+	// grants holds the latest lease grants of each node, oldest first.
 	grants map[ids.Node][]stamp
-	// entries says since when the age counts of an entry that is no tick which this process applied: an intent, or a tick
-	// from before its time.
+	// entries holds the start of the wait for log entries that are not in grants, by index. These are intents,
+	// and LeaseTick entries that this process did not apply itself.
 	entries map[uint64]*stamp
-	// leaderSince is since when nobody but this process grants, taken each node's newest sign since which its watchdog may have
-	// been fed: a renewal that was taken, or a declaration. Both count for a leader only.
+	// leaderSince is the time since which only this process grants leases. possibleFeeds holds each node's
+	// latest event that may have led to a feed of its watchdog: an accepted renewal or a watchdog declaration.
+	// Both are used only while this process is the leader.
 	leaderSince   stamp
 	possibleFeeds map[ids.Node]stamp
 }
 
-// RecordGrant stamps an accepted tick whose index is not known: it is evidence of nothing.
+// RecordGrant records a lease grant for renewal k that has no log entry. The stamp counts for LeaseAge and
+// IsReceivingGrants, but SinceEntry never uses it as evidence.
 func (s *Stamps) RecordGrant(now time.Duration, inc ids.Incarnation, k uint64) {
 	s.RecordTick(ClockReading{now, now}, inc, k, 0)
 }
 
-// RecordTick stamps an accepted tick of that log index.
+// RecordTick records that this process has applied a lease grant for renewal k in the LeaseTick entry at the
+// given index.
 func (s *Stamps) RecordTick(now ClockReading, inc ids.Incarnation, k, index uint64) {
 	if s.grants == nil {
 		s.grants = map[ids.Node][]stamp{}
@@ -57,8 +64,8 @@ func (s *Stamps) RecordTick(now ClockReading, inc ids.Incarnation, k, index uint
 	s.grants[inc.Node] = m
 }
 
-// DiscountStall tells that this process did not run for a while up to now: whatever it did not apply then is
-// nobody's fault, and that time does not count as the age of a tick.
+// DiscountStall records that this process did not run for the given duration, ending at now. It could not grant
+// or apply anything during that time, so the time does not count toward LeaseAge or SinceEntry.
 func (s *Stamps) DiscountStall(now, stall time.Duration) {
 	for _, m := range s.grants {
 		for i := range m {
@@ -81,16 +88,17 @@ func (m *stamp) discountStall(now, stall time.Duration) {
 
 func newStamp(now ClockReading) stamp { return stamp{at: now.Boot, adjusted: now.Boot, raw: now.Raw} }
 
-// latest is the later of two marks, on each clock.
+// latest returns a stamp that has the later of the two readings on each clock.
 func (m stamp) latest(o stamp) stamp {
 	return stamp{at: max(m.at, o.at), adjusted: max(m.adjusted, o.adjusted), raw: max(m.raw, o.raw)}
 }
 
-// RecordLeadership says that this process leads, and has applied all that was committed before its term: no renewal that is sent from
-// now on is granted by a leader before it.
+// RecordLeadership records that this process is the leader and has applied all entries of earlier terms. No
+// earlier leader can grant a renewal that is sent after now.
 func (s *Stamps) RecordLeadership(now ClockReading) { s.leaderSince = newStamp(now) }
 
-// RecordPossibleFeed says that a renewal of a node came that may be granted, or a declaration of its watchdog.
+// RecordPossibleFeed records an event that may lead to a feed of node n's watchdog: the arrival of a renewal
+// that may be granted, or a declaration of the watchdog.
 func (s *Stamps) RecordPossibleFeed(now ClockReading, n ids.Node) {
 	if s.possibleFeeds == nil {
 		s.possibleFeeds = map[ids.Node]stamp{}
@@ -98,8 +106,13 @@ func (s *Stamps) RecordPossibleFeed(now ClockReading, n ids.Node) {
 	s.possibleFeeds[n] = newStamp(now)
 }
 
-// RecordIntent stamps the condemnation of a boot of a node: nothing that it sends from now on is granted. A leader knows more:
-// nothing was granted that was sent after the newest renewal that it took, or after it began to lead.
+// RecordIntent starts the wait for the log entry at index, which marks a boot of node n for fencing or starts
+// the expiry of its addresses. Normally the wait starts now, because no renewal that is sent from now on can
+// feed that boot's watchdog or extend those addresses.
+//
+// leads must be true only if this process created the entry in its current term as leader. The wait then starts
+// earlier, at the later of RecordLeadership and the node's last RecordPossibleFeed, because no renewal that was
+// sent after both has been granted.
 func (s *Stamps) RecordIntent(now ClockReading, n ids.Node, index uint64, leads bool) {
 	m := newStamp(now)
 	if leads {
@@ -108,10 +121,12 @@ func (s *Stamps) RecordIntent(now ClockReading, n ids.Node, index uint64, leads 
 	s.storeEntry(index, m)
 }
 
-// SinceEntry returns how long ago this process applied exactly the tick, or the intent, of that log index of that boot: the
-// shorter of the times on both clocks, without the time during which it did not run. It is what watchdog evidence is
-// made of. A tick that this process never applied (it restarted, or took over a snapshot) is as old as the first
-// call that asked for it: whoever applied it did so before. -1 for no tick.
+// SinceEntry returns how long this process has waited since the intent, or the LeaseTick for boot b, at exactly
+// the given log index. This duration is the evidence for a watchdog or expiry proof. It is the shorter of the
+// times on the two clocks, and excludes stalls of this process. SinceEntry returns -1 if index is 0.
+//
+// If this process did not apply the entry itself, because it has restarted or installed a snapshot, the wait
+// starts with the first call for that index. That is safe because the entry was applied before the call.
 func (s *Stamps) SinceEntry(now ClockReading, n ids.Node, b ids.Boot, index uint64) time.Duration {
 	if index == 0 {
 		return -1
@@ -128,11 +143,13 @@ func (s *Stamps) SinceEntry(now ClockReading, n ids.Node, b ids.Boot, index uint
 	return s.entries[index].elapsed(now)
 }
 
+// storeEntry stores the start of the wait for the entry at index.
 func (s *Stamps) storeEntry(index uint64, m stamp) {
 	if s.entries == nil {
 		s.entries = map[uint64]*stamp{}
 	}
-	if len(s.entries) >= maxStamps { // the oldest is asked for anew, if at all: it waits longer, never less
+	// Evict the oldest entry. If it is needed again, its wait starts over, which can only lengthen it.
+	if len(s.entries) >= maxStamps {
 		oldest := index
 		for x := range s.entries {
 			oldest = min(oldest, x)
@@ -146,8 +163,8 @@ func (m stamp) elapsed(now ClockReading) time.Duration {
 	return max(0, min(now.Boot-m.adjusted, now.Raw-m.raw))
 }
 
-// LeaseAge returns the age of the newest tick of any generation of that boot, without the time during which
-// this process did not run, and false where none was applied by this process.
+// LeaseAge returns the time since the newest lease grant to any generation of boot b, excluding stalls of this
+// process. It returns false if this process has recorded no such grant.
 func (s *Stamps) LeaseAge(now time.Duration, n ids.Node, b ids.Boot) (time.Duration, bool) {
 	m := s.grants[n]
 	for i := len(m) - 1; i >= 0; i-- {
@@ -158,9 +175,10 @@ func (s *Stamps) LeaseAge(now time.Duration, n ids.Node, b ids.Boot) (time.Durat
 	return 0, false
 }
 
-// IsReceivingGrants reports whether the owner shows that it receives grants: the last one it names was applied
-// here within the lease, or, while it names none, the first tick of its streak was (rule 20). A tick
-// that this process never applied counts as fresh: it may be older than this process.
+// IsReceivingGrants reports whether renewal r shows that its owner receives its lease grants (rule 20). That is
+// the case if the last grant that r acknowledges was recorded within the given lease duration. If r
+// acknowledges none, the first grant of its streak is used instead. A grant that this process has not recorded
+// counts as recent, because it may predate the process.
 func (s *Stamps) IsReceivingGrants(now time.Duration, inc ids.Incarnation, r Renewal, lease time.Duration) bool {
 	k := r.LastGrant
 	if k == 0 {

@@ -1,4 +1,5 @@
-// Package atomicfile replaces files so that whoever reads one, also after a crash, finds the old content or the new one.
+// Package atomicfile replaces files atomically, so that a reader finds either the old content or the new
+// content, even after a crash.
 package atomicfile
 
 import (
@@ -7,13 +8,15 @@ import (
 	"path/filepath"
 )
 
-// Write replaces path by data, whole or not at all, and returns when that is on disk. The mode is exact whatever the
-// umask. A symbolic link at path is replaced, not followed.
+// Write atomically replaces the file at path with data, and returns once the change is durable. The file gets
+// exactly the given mode, regardless of the umask. If path is a symbolic link, Write replaces the link rather
+// than its target.
 func Write(path string, data []byte, mode os.FileMode) error {
 	return WriteFunc(path, mode, constantData(data))
 }
 
-// WriteFunc is Write for data that says something of its own file. That is empty and at temp when data is called.
+// WriteFunc is like Write, but for content that depends on the file itself, such as on its inode number. It
+// calls data with the path of the empty temporary file that will be renamed to path.
 func WriteFunc(path string, mode os.FileMode, data func(temp string) ([]byte, error)) error {
 	if err := replace(path, data, mode, (*os.File).Sync); err != nil {
 		return err
@@ -21,8 +24,8 @@ func WriteFunc(path string, mode os.FileMode, data func(temp string) ([]byte, er
 	return SyncDir(filepath.Dir(path))
 }
 
-// WriteUnsynced does not wait for the disk. It is for what a boot need not outlive, or what may be torn by a power
-// failure: its reader has to notice that.
+// WriteUnsynced is like Write, but does not wait for the disk. Use it only for files that need not survive a
+// reboot, or whose reader detects the incomplete content that a power failure can leave.
 func WriteUnsynced(path string, data []byte, mode os.FileMode) error {
 	return replace(path, constantData(data), mode, func(*os.File) error { return nil })
 }
@@ -31,15 +34,17 @@ func constantData(data []byte) func(string) ([]byte, error) {
 	return func(string) ([]byte, error) { return data, nil }
 }
 
+// replace writes a temporary file in the directory of path, calls sync on it, and renames it to path. It
+// removes the temporary file if a step fails.
 func replace(path string, data func(string) ([]byte, error), mode os.FileMode, sync func(*os.File) error) (err error) {
 	defer func() {
 		var pathErr *os.PathError
-		if errors.As(err, &pathErr) { // the file that people know, not one that is gone
+		if errors.As(err, &pathErr) { // name the caller's path, not the removed temporary file
 			err = &os.PathError{Op: pathErr.Op, Path: path, Err: pathErr.Err}
 		}
 	}()
-	// The name is hidden, and has no suffix that a reader of the directory looks for.
-	f, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*") // 0600, O_EXCL
+	// The temporary file is hidden and has a random suffix, so that programs that scan the directory ignore it.
+	f, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*") // mode 0600, with O_EXCL
 	if err != nil {
 		return err
 	}
@@ -62,7 +67,7 @@ func replace(path string, data func(string) ([]byte, error), mode os.FileMode, s
 	return err
 }
 
-// SyncDir puts the names in a directory on disk.
+// SyncDir flushes the entries of a directory to disk.
 func SyncDir(dir string) error {
 	d, err := os.Open(dir)
 	if err != nil {

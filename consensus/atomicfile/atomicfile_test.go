@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// TestWrite: the new content and mode, and nothing left beside it; a symbolic link is replaced, not followed.
+// TestWrite checks that the file gets the new content and mode, that no temporary file remains, and that a
+// symbolic link is replaced rather than followed.
 func TestWrite(t *testing.T) {
 	for name, write := range map[string]func(string, []byte, os.FileMode) error{"synced": Write, "unsynced": WriteUnsynced} {
 		t.Run(name, func(t *testing.T) {
@@ -20,7 +21,7 @@ func TestWrite(t *testing.T) {
 				t.Fatal(err)
 			}
 			for _, want := range []string{"first", "second"} {
-				if err := write(path, []byte(want), 0o666); err != nil { // more than a umask leaves
+				if err := write(path, []byte(want), 0o666); err != nil { // a typical umask would clear some of these bits
 					t.Fatal(err)
 				}
 				b, err := os.ReadFile(path)
@@ -39,7 +40,8 @@ func TestWrite(t *testing.T) {
 	}
 }
 
-// TestWriteFailure: what cannot be written leaves the old file, and nothing else.
+// TestWriteFailure checks that a failed write leaves the directory unchanged, and that the error names the
+// target file.
 func TestWriteFailure(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "taken")

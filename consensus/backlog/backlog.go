@@ -1,5 +1,6 @@
-// Package backlog keeps whoever reads a log from holding up who writes it: journald may hang, a disk behind a redirect
-// be full, a terminal be stopped. Lines wait here for a writer of their own.
+// Package backlog provides non-blocking logging. A log destination can block, for example when journald hangs,
+// a disk is full or a terminal is stopped. This package queues the records for a separate goroutine to write,
+// and drops them when the queue is full.
 package backlog
 
 import (
@@ -13,7 +14,8 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// Logger returns a logger that writes where l does and never waits for that. It is l itself where that never waits.
+// Logger returns a logger that writes to the same destination as l, but never blocks. If l came from Logger, it
+// returns l unchanged.
 func Logger(l *slog.Logger) *slog.Logger {
 	if _, ok := l.Handler().(handler); ok {
 		return l
@@ -21,7 +23,8 @@ func Logger(l *slog.Logger) *slog.Logger {
 	return slog.New(handler{l.Handler(), &queue{root: l.Handler()}})
 }
 
-// Flush waits until everything is written that a Logger was given, and no longer than that.
+// Flush waits until all records that are queued for l have been written, or until the timeout has elapsed. It
+// does nothing if l did not come from Logger.
 func Flush(l *slog.Logger, timeout time.Duration) {
 	h, ok := l.Handler().(handler)
 	if !ok {
@@ -35,6 +38,8 @@ func Flush(l *slog.Logger, timeout time.Duration) {
 	}
 }
 
+// handler is a slog.Handler that queues records for the next handler. Handlers that are derived from it share
+// its queue.
 type handler struct {
 	next slog.Handler
 	q    *queue
@@ -54,7 +59,8 @@ func (h handler) Handle(_ context.Context, r slog.Record) error {
 	return nil
 }
 
-// snapshotAttr is an attribute as it is now: what it refers to may have changed when it is written.
+// snapshotAttr returns a copy of a that no longer refers to the caller's data, which may change before the
+// record is written.
 func snapshotAttr(a slog.Attr) slog.Attr {
 	switch a.Value = a.Value.Resolve(); a.Value.Kind() {
 	case slog.KindAny:
@@ -74,17 +80,18 @@ func snapshotAttr(a slog.Attr) slog.Attr {
 	return a
 }
 
+// record is a queued log record together with the handler that will write it.
 type record struct {
 	handler slog.Handler
 	slog.Record
 }
 
-// queue has one goroutine that writes, as long as there is something to write.
+// queue holds records until they are written. While it is not empty, a single goroutine runs writeLoop.
 type queue struct {
 	root    slog.Handler
 	mu      sync.Mutex
 	lines   Lines[record]
-	drained chan struct{} // closed when nothing is left to write; nil: nobody waits for that
+	drained chan struct{} // closed when the queue is empty; nil if nobody is waiting
 }
 
 func (q *queue) put(r record) {
@@ -111,10 +118,11 @@ func (q *queue) writeLoop() {
 			r = record{q.root, slog.NewRecord(time.Now(), slog.LevelWarn, "log lines were dropped because the log destination was blocked", 0)}
 			r.Add("code", reason.LogLinesDropped, "lost", dropped)
 		}
-		_ = r.handler.Handle(context.Background(), r.Record) // there is nowhere to tell of it
+		_ = r.handler.Handle(context.Background(), r.Record) // a logging error cannot be reported anywhere
 	}
 }
 
+// whenDrained returns a channel that is closed once all queued records have been written.
 func (q *queue) whenDrained() <-chan struct{} {
 	q.mu.Lock()
 	defer q.mu.Unlock()

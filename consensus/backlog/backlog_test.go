@@ -13,10 +13,10 @@ import (
 	"github.com/picket-ha/picket/integration/testlog"
 )
 
-// blockingWriter is somebody who reads a log, or does not.
+// blockingWriter is a log destination that blocks until unblock is closed.
 type blockingWriter struct {
 	log     testlog.Log
-	unblock chan struct{} // nil: it is open
+	unblock chan struct{} // if nil, writes never block
 }
 
 func (v *blockingWriter) Write(p []byte) (int, error) {
@@ -35,13 +35,14 @@ func newTestLogger(w io.Writer) *slog.Logger {
 	}})))
 }
 
-// TestLoggingDoesNotBlock: who logs never waits. What had room comes later, in order, with the number of what had none.
+// TestLoggingDoesNotBlock checks that logging returns immediately while the destination is blocked, and that
+// the queued lines are later written in order, followed by the number of dropped lines.
 func TestLoggingDoesNotBlock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		v := &blockingWriter{unblock: make(chan struct{})}
 		log := newTestLogger(v)
 		began := time.Now()
-		for i := range MaxLines + 11 { // one is being written
+		for i := range MaxLines + 11 { // the writer holds one line, so ten are dropped
 			log.Info("line", "n", i)
 			synctest.Wait()
 		}
@@ -69,7 +70,8 @@ func TestLoggingDoesNotBlock(t *testing.T) {
 	})
 }
 
-// TestDropCountKeepsItsPosition: the number stands where the lines are missing.
+// TestDropCountKeepsItsPosition checks that the number of dropped lines appears at the position where they are
+// missing.
 func TestDropCountKeepsItsPosition(t *testing.T) {
 	var l Lines[int]
 	for i := range MaxLines + 5 {
@@ -95,12 +97,13 @@ func TestDropCountKeepsItsPosition(t *testing.T) {
 	}
 }
 
-// logValuer is text to slog only once it is asked.
+// logValuer is a value that slog resolves lazily.
 type logValuer struct{ name string }
 
 func (n *logValuer) LogValue() slog.Value { return slog.StringValue(n.name) }
 
-// TestAttrsAreSnapshotted: a line says what was so when it was logged, in the words of a text handler.
+// TestAttrsAreSnapshotted checks that a record shows its attributes as they were when it was logged, formatted
+// as a text handler would format them.
 func TestAttrsAreSnapshotted(t *testing.T) {
 	v := &blockingWriter{unblock: make(chan struct{})}
 	log := newTestLogger(v)

@@ -1,23 +1,24 @@
 package backlog
 
-// MaxLines is how many lines wait at most.
+// MaxLines is the number of queued lines at which further lines are dropped.
 const MaxLines = 1024
 
-// Lines wait for the one who writes them. Whoever puts one in never waits: without room it is lost, and counted. The
-// zero value is ready.
+// Lines is a bounded queue of log lines. When it is full, Put drops and counts the line instead of blocking.
+// The zero value is ready to use. Lines is not safe for concurrent use.
 type Lines[T any] struct {
 	list    []line[T]
-	dropped int // since the newest of the list
+	dropped int // lines dropped since the last element of list
 	writing bool
 }
 
-// line is one that waits, or the number of those that were lost in its place.
+// line is a queued line or, if dropped is positive, a placeholder for that many dropped lines.
 type line[T any] struct {
 	text    T
 	dropped int
 }
 
-// Put takes a line in. It reports whether somebody has to begin to write.
+// Put appends a line, or drops it if the queue is full. It returns true if no writer is active, in which case
+// the caller must start one that calls Next until it returns false.
 func (l *Lines[T]) Put(text T) (startWriter bool) {
 	if len(l.list) >= MaxLines {
 		l.dropped++
@@ -32,8 +33,9 @@ func (l *Lines[T]) Put(text T) (startWriter bool) {
 	return startWriter
 }
 
-// Next is what is to be written next: a line, or the number of those that were lost before the one that follows. False:
-// nothing is left, and the writing ends.
+// Next removes and returns the next item to write. That is either a line or, if dropped is positive, the number
+// of lines that were dropped at this position. If the queue is empty, Next returns false and the writer must
+// stop.
 func (l *Lines[T]) Next() (text T, dropped int, ok bool) {
 	if len(l.list) == 0 {
 		dropped, l.dropped = l.dropped, 0

@@ -8,10 +8,11 @@ import (
 	"strings"
 )
 
-// Addresses as people write them elsewhere: where there is one meaning they are taken, else the message has what to
-// write.
+// This file handles address notations that users know from other tools. Unambiguous notations are accepted. For
+// the others, the error message suggests the correct form.
 
-// NormalizeAddr takes the brackets off an IPv6 address, which stand only where a port may follow (RFC 3986 3.2.2).
+// NormalizeAddr removes the brackets from an IPv6 address. Brackets are needed only where a port may follow
+// (RFC 3986 section 3.2.2). Any other input is returned unchanged.
 func NormalizeAddr(s string) string {
 	if in, ok := strings.CutPrefix(s, "["); ok {
 		if a, rest, ok := strings.Cut(in, "]"); ok && strings.Contains(a, ":") && (rest == "" || rest[0] == '/') {
@@ -21,7 +22,8 @@ func NormalizeAddr(s string) string {
 	return s
 }
 
-// NormalizePrefix gives ADDRESS/LENGTH for an address with a netmask (192.168.60.200/255.255.255.0), or in brackets.
+// NormalizePrefix converts an address with a netmask, such as 192.168.60.200/255.255.255.0, or a prefix with a
+// bracketed IPv6 address to the form ADDRESS/LENGTH. Any other input is returned unchanged.
 func NormalizePrefix(s string) string {
 	s = NormalizeAddr(s)
 	a, mask, ok := strings.Cut(s, "/")
@@ -42,13 +44,14 @@ func NormalizePrefix(s string) string {
 	return s
 }
 
-// leadingZeros are leading ones, which some programs take for octal numbers.
+// leadingZeros matches the leading zeros of an IPv4 octet, which some programs interpret as octal.
 var leadingZeros = regexp.MustCompile(`(^|\.)0+([0-9])`)
 
-// prefixWithSuffix is what people write behind an address: its NIC, as Heartbeat and ip(8) have it, or a comment.
+// prefixWithSuffix matches a prefix that is followed by an interface name, as in Heartbeat and ip(8), or by a
+// comment.
 var prefixWithSuffix = regexp.MustCompile(`^(\S+?/[0-9]+)(?:(?:/| dev | )([A-Za-z][\w.-]*)|\s+(?://|;).*)$`)
 
-// SuggestPrefixFix says how to write what is no ADDRESS/LENGTH.
+// SuggestPrefixFix returns advice on how to correct s, which is not a valid ADDRESS/LENGTH.
 func SuggestPrefixFix(s string) string {
 	for _, try := range []string{leadingZeros.ReplaceAllString(s, "$1$2"), strings.Trim(s, ",;. "),
 		strings.ReplaceAll(s, " ", "")} {
@@ -71,7 +74,8 @@ func SuggestPrefixFix(s string) string {
 	return "write ADDRESS/LENGTH, such as 192.168.60.200/24 or \"fd00:60::200/64\""
 }
 
-// SuggestAddrFix says how to write what is no address, or what else to do.
+// SuggestAddrFix returns advice on how to correct s, which is not a valid address. It returns fallback if it
+// cannot guess the intended address.
 func SuggestAddrFix(s, fallback string) string {
 	if p, err := netip.ParsePrefix(NormalizePrefix(s)); err == nil && !p.Addr().IsLinkLocalUnicast() {
 		return "write " + p.Addr().String()

@@ -1,6 +1,6 @@
-// Package clusterfile is the cluster file as the packages of resources and fence devices see it: the keys of an entry of
-// theirs, and a File that reads values and reports what is wrong with line, column and remedy. What YAML is only
-// cmd/picket/config knows.
+// Package clusterfile defines the interface through which resource and fence device packages read their entries
+// in the cluster configuration. An Entry provides the keys, and a File reads their values and reports each
+// problem with its line, column and fix. Only cmd/picket/config depends on the YAML parser.
 package clusterfile
 
 import (
@@ -10,17 +10,18 @@ import (
 	"time"
 )
 
-// Position is somewhere in the file; only the File that gave it looks inside.
+// Position is an opaque location in the file. Only the File that produced it can interpret it.
 type Position any
 
-// Field is a key with what stands behind it.
+// Field is a key together with its value.
 type Field struct {
 	Name string
 	Key  Position
-	Val  Position // nil where nothing stands behind the key
+	Val  Position // nil if the key has no value
 }
 
-// Pos is the place to blame for a field: its value, or its key where there is none.
+// Pos returns the position at which to report a problem with the field: that of its value, or that of its key
+// if it has no value.
 func (f Field) Pos() Position {
 	if f.Val == nil {
 		return f.Key
@@ -28,41 +29,48 @@ func (f Field) Pos() Position {
 	return f.Val
 }
 
-// File reads values. What is not as it should be each reader reports itself, and returns false, nothing or the default.
+// File reads the values of fields. If a value is invalid, the method that reads it reports the problem itself,
+// and returns false, an empty result or the default. The parameter what names the value in messages, and
+// example shows a valid value.
 type File interface {
-	// Fail refuses the file for what is wrong at a place; fix says what to write, "" where the text says it all. Warn
-	// does not refuse it.
+	// Fail reports a problem that makes the configuration invalid. fix explains how to correct it, and is empty
+	// if the message is sufficient. Warn reports a problem that leaves the configuration valid.
 	Fail(at Position, fix, format string, args ...any)
 	Warn(at Position, fix, format string, args ...any)
-	// Text reads text on one line, Bool true or false, Duration a time of lo to hi, Interface the name of a NIC.
+	// Text reads a single line of text, and Bool reads true or false. Duration reads a duration between lo and
+	// hi. Interface reads the name of a network interface.
 	Text(f Field, what, example string) (string, bool)
 	Bool(f Field, what string) bool
 	Duration(f Field, what string, def, lo, hi time.Duration) time.Duration
 	Interface(f Field) string
-	// Texts reads a list of texts, or a single one without blanks; each names one of them.
+	// Texts reads a list of strings. It also accepts a single string without spaces or commas. each names one
+	// element in messages.
 	Texts(f Field, what, example, each string) []string
-	// Fields reads a mapping, IsMapping reports whether a value is one, and Known refuses a key that is none of some.
+	// Fields reads a mapping, and IsMapping reports whether a value is a mapping. Known reports whether the
+	// field's key is in known, and reports an error if it is not.
 	Fields(f Field, what, example string) []Field
 	IsMapping(f Field) bool
 	Known(f Field, what string, known ...string) bool
 }
 
-// Entry is an entry of a list that is of one kind.
+// Entry is a list entry of one kind, such as a resource or a fence device.
 type Entry struct {
 	File
-	// What names the entry in messages: "a resource of group web".
+	// What names the entry in messages, for example "a resource of group web".
 	What string
-	// At is where it stands.
+	// At is the position of the entry.
 	At Position
-	// Own are the keys of its kind, in the order of the file; one of another kind is refused on the way.
+	// Own yields the fields that belong to the entry's kind, in file order. Iterating over it also reports any
+	// key that belongs to another kind as an error.
 	Own iter.Seq[Field]
-	// Unsure says that a key of the entry was not known: it may be the one that is missing.
+	// Unsure is set if the entry has an unknown key. That key may be a misspelling of a required key, so the
+	// reader should not also report the required key as missing.
 	Unsure bool
-	// Bad reports whether anything was refused since the first of Own was read.
+	// Bad reports whether any error has been reported since the entry was handed to its kind.
 	Bad func() bool
 }
 
-// Refuse rejects the file because of an error, with the fix that a *ValueError carries. A nil error is ignored.
+// Refuse calls Fail for err, with the fix that a *ValueError carries. It ignores a nil error.
 func (e *Entry) Refuse(at Position, err error) {
 	if invalid, ok := errors.AsType[*ValueError](err); ok {
 		e.Fail(at, invalid.Fix, "%s", invalid.Problem)

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// recordingFile records the problems and fixes that an entry reports.
+// recordingFile is a File that records the problems and fixes that are passed to Fail.
 type recordingFile struct {
 	File
 	got []ValueError

@@ -5,7 +5,8 @@ import (
 	"unicode/utf8"
 )
 
-// Clip makes text from outside fit for a message: at most 60 bytes, valid UTF-8, no control bytes.
+// Clip prepares untrusted text for use in a message. It truncates the text after 60 bytes, and replaces control
+// characters and invalid UTF-8.
 func Clip(s string) string {
 	if len(s) > 60 {
 		s = s[:60] + "..."
@@ -13,7 +14,7 @@ func Clip(s string) string {
 	return Printable(strings.ReplaceAll(s, "\t", " "))
 }
 
-// Printable replaces what a terminal might obey.
+// Printable replaces invalid UTF-8, and characters that a terminal might interpret, with '?'. It keeps tabs.
 func Printable(s string) string {
 	return strings.Map(func(r rune) rune {
 		if r < ' ' && r != '\t' || r >= 0x7f && r < 0xa0 || r == utf8.RuneError || r == 0x2028 || r == 0x2029 || r == 0xfeff {

@@ -1,5 +1,5 @@
-// Package netif looks up the machine's network interfaces as people name them, in the network namespace of the calling
-// thread.
+// Package netif looks up network interfaces, including by their alternative names, and their addresses,
+// neighbors and routes. It uses the network namespace of the calling thread.
 package netif
 
 import (
@@ -13,8 +13,8 @@ import (
 	"github.com/vishvananda/netlink"
 )
 
-// ByName finds an interface by its name or by an alternative one (ip-link(8), property), which net.InterfaceByName does
-// not know.
+// ByName returns the interface with the given name. Unlike net.InterfaceByName, it also accepts alternative
+// names (see "property" in ip-link(8)).
 func ByName(name string) (*net.Interface, error) {
 	i, err := net.InterfaceByName(name)
 	if err == nil {
@@ -27,16 +27,17 @@ func ByName(name string) (*net.Interface, error) {
 	return net.InterfaceByIndex(l.Attrs().Index)
 }
 
-// maxNames is how many interfaces Names lists: a machine with containers has hundreds.
+// maxNames limits the result of Names, because a machine that runs containers can have hundreds of interfaces.
 const maxNames = 8
 
-// Names lists the machine's interfaces, without the loopback one. It takes no lock of the network configuration, which a
-// driver may hold for long (dev_seq_start in net/core/net-procfs.c).
+// Names returns the names of up to eight interfaces other than the loopback interface. It reads /proc, which
+// avoids the network configuration lock that a driver may hold for a long time (see dev_seq_start in
+// net/core/net-procfs.c).
 func Names() []string {
-	b, _ := os.ReadFile("/proc/thread-self/net/dev") // without it there is none to name
+	b, _ := os.ReadFile("/proc/thread-self/net/dev") // on error, the list is empty
 	var out []string
 	for line := range strings.Lines(string(b)) {
-		name, _, ok := strings.Cut(strings.TrimSpace(line), ":") // two lines of headings have none
+		name, _, ok := strings.Cut(strings.TrimSpace(line), ":") // the two header lines have no colon
 		if ok && name != "lo" && len(out) < maxNames {
 			out = append(out, name)
 		}
@@ -44,21 +45,22 @@ func Names() []string {
 	return out
 }
 
-// AddrsForMAC lists the IPv4 addresses that answered with a MAC lately, by the kernel's ARP table. It takes no lock of the
-// network configuration either (neigh_seq_start in net/core/neighbour.c).
+// AddrsForMAC returns the IPv4 addresses that the kernel's ARP table maps to the given MAC address. Like Names,
+// it avoids the network configuration lock (see neigh_seq_start in net/core/neighbour.c).
 func AddrsForMAC(mac string) []string {
-	b, _ := os.ReadFile("/proc/thread-self/net/arp") // without it the MAC is all that is known
+	b, _ := os.ReadFile("/proc/thread-self/net/arp") // on error, the list is empty
 	var out []string
 	for line := range strings.Lines(string(b)) {
-		if f := strings.Fields(line); len(f) > 3 && f[3] == mac { // address, type, flags, MAC, mask, device
+		if f := strings.Fields(line); len(f) > 3 && f[3] == mac { // columns: address, type, flags, MAC, mask, device
 			out = append(out, f[0])
 		}
 	}
 	return out
 }
 
-// FindPrefix returns the address on an interface that covers addr, with its prefix length: addr itself, or on the loopback one
-// whose subnet has it, for all of that subnet is this machine's without being listed. It is invalid where there is none.
+// FindPrefix returns the address and prefix length with which addr is assigned to interface i, or an invalid
+// prefix if it is not assigned. On the loopback interface, it also matches a loopback address by its subnet,
+// because the whole subnet is local even though its addresses are not listed.
 func FindPrefix(i *net.Interface, addr netip.Addr) (netip.Prefix, error) {
 	list, err := i.Addrs()
 	if err != nil {
@@ -84,8 +86,9 @@ func FindPrefix(i *net.Interface, addr netip.Addr) (netip.Prefix, error) {
 	return loopback, nil
 }
 
-// LacksRoute reports whether the main table lacks a route to an IPv4 subnet. In doubt it does not. It takes no lock of the
-// network configuration (fib_route_seq_start in net/ipv4/fib_trie.c), as a question by netlink would.
+// LacksRoute reports whether the main routing table has no route to exactly the given IPv4 subnet. It returns
+// false if it cannot tell. Unlike a netlink query, it avoids the network configuration lock (see
+// fib_route_seq_start in net/ipv4/fib_trie.c).
 func LacksRoute(subnet netip.Prefix) bool {
 	b, err := os.ReadFile("/proc/thread-self/net/route")
 	if err != nil || !subnet.Addr().Is4() {

@@ -12,7 +12,8 @@ import (
 	"github.com/picket-ha/picket/integration/testns"
 )
 
-// An interface is found by each of its names, and its addresses with their subnets.
+// TestNamesAndAddresses checks that an interface is found under each of its names, and that its addresses are
+// found with their prefix lengths.
 func TestNamesAndAddresses(t *testing.T) {
 	ns, far := testns.New(t), testns.New(t)
 	testns.Veth(t, ns, "eth0", "10.1.0.1/24", far, "eth0", "10.1.0.2/24")
@@ -48,9 +49,9 @@ func TestNamesAndAddresses(t *testing.T) {
 		{"eth0", "eth0", "10.1.0.1", "10.1.0.1/24"},
 		{"beats0", "eth0", "::ffff:10.1.0.1", "10.1.0.1/24"},
 		{"beats0", "eth0", "fd00:1::1", "fd00:1::1/64"},
-		{"eth0", "eth0", "10.1.0.2", ""}, // its subnet is not this machine's
+		{"eth0", "eth0", "10.1.0.2", ""}, // in the subnet, but not assigned to this machine
 		{"home", "lo", "127.0.0.1", "127.0.0.1/8"},
-		{"lo", "lo", "127.9.9.9", "127.0.0.1/8"}, // all of its subnet is
+		{"lo", "lo", "127.9.9.9", "127.0.0.1/8"}, // the whole loopback subnet is local
 		{"lo", "lo", "10.1.0.1", ""},
 		{"eth1", "", "", ""},
 	} {

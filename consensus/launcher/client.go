@@ -17,47 +17,50 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// The names of units of systemd, without their type.
+// Names of systemd units, without the type suffix.
 const (
-	// Unit is the launcher's. The names of spare ones begin like that, too.
+	// Unit is the name of the launcher's unit. It is also the prefix of the names of spare launchers.
 	Unit = "picket-launcher"
-	// ServicesUnit has the control groups of resources below its own.
+	// ServicesUnit is the unit under whose control group the control groups of resources are created.
 	ServicesUnit = "picket-services"
 )
 
 var (
-	// ErrUnavailable says that no launcher has answered in time.
+	// ErrUnavailable means that no launcher responded in time.
 	ErrUnavailable = errors.New("the launcher did not respond in time (see systemctl status " + Unit + ")")
-	// ErrLost says that the launcher has ended, or hung, before it told what became of a program.
+	// ErrLost means that the launcher exited or hung before it reported whether a program had started, or how
+	// it had exited.
 	ErrLost = errors.New("the launcher exited or hung before it responded (on that node, see journalctl -u " + Unit + ")")
 )
 
 const (
-	// hangTimeout is how long a launcher may be silent until it counts as hung, however little time an operation has: on a
-	// machine that is merely slow, killing it makes everything slower.
+	// hangTimeout is how long a launcher may take to respond before it counts as hung. It applies even to
+	// operations with a shorter timeout, because killing the launcher on a machine that is merely slow would
+	// cause further delays.
 	hangTimeout = 5 * time.Second
-	// restartGrace is how long systemd has to bring the launcher back before a spare one is asked for, and spareRetryInterval how
-	// long that has before the next one is.
+	// restartGrace is how long systemd has to restart the launcher before a spare is requested.
+	// spareRetryInterval is the minimum time between two requests for a spare.
 	restartGrace, spareRetryInterval = 400 * time.Millisecond, 5 * time.Second
-	// pollInterval is the time between two tries to reach a launcher, and between two looks at a program.
+	// pollInterval is the time between two attempts to connect to a launcher, and between two checks for a
+	// program's exit.
 	pollInterval = 50 * time.Millisecond
 )
 
-// Client is the way from a confined process to a launcher.
+// Client connects a sandboxed process to a launcher.
 type Client struct {
-	// Sockets are tried in their order.
+	// Sockets lists the paths of the launchers' sockets, in the order in which they are tried.
 	Sockets []string
-	// Spare has another launcher started, which will listen at one of them.
+	// Spare starts a spare launcher that listens on one of Sockets.
 	Spare func() error
 	Log   *slog.Logger
 
-	testHangTimeout time.Duration // replaces patience if it is not zero
+	testHangTimeout time.Duration // replaces hangTimeout if it is not zero
 
 	mu               sync.Mutex
 	spareRequestedAt time.Time // when Spare was last called; guarded by mu
 }
 
-// responseTimeout returns how long a launcher may be silent. The receiver may be nil.
+// responseTimeout returns how long a launcher may take to respond. The receiver may be nil.
 func (c *Client) responseTimeout() time.Duration {
 	if c != nil && c.testHangTimeout != 0 {
 		return c.testHangTimeout
@@ -67,13 +70,15 @@ func (c *Client) responseTimeout() time.Duration {
 
 var defaultClient atomic.Pointer[Client]
 
-// SetClient has a launcher start all programs of this process, which is confined as a whole; nil ends that.
+// SetClient makes Start and Run use a launcher through c. The setting is global because the sandbox applies to
+// the whole process. If c is nil, programs are forked directly.
 func SetClient(c *Client) { defaultClient.Store(c) }
 
-// InUse reports whether a launcher starts the programs of this process.
+// InUse reports whether this process starts its programs through a launcher.
 func InUse() bool { return defaultClient.Load() != nil }
 
-// response is what a launcher says: first that the program runs, later how it ended.
+// response is a message from the launcher. The first response has the program's PID or an error, and the second
+// has its exit code.
 type response struct {
 	PID   int
 	Code  int
@@ -81,13 +86,15 @@ type response struct {
 	Errno unix.Errno
 }
 
-// startError is the error of a launcher, with its cause where that was the kernel's.
+// startError is the launcher's report that it could not start a program. It wraps the errno, if the cause was a
+// failed system call.
 type startError response
 
 func (r startError) Error() string { return r.Err }
 func (r startError) Unwrap() error { return r.Errno }
 
-// dial waits for a launcher that listens.
+// dial connects to a launcher, retrying until ctx is done. After restartGrace, it also requests a spare
+// launcher.
 func (c *Client) dial(ctx context.Context) (*net.UnixConn, error) {
 	for began := time.Now(); ; {
 		var err error
@@ -126,7 +133,8 @@ func (c *Client) requestSpare() {
 	}()
 }
 
-// start asks a launcher. Each program has a connection of its own, whose end kills it if it is tied.
+// start asks a launcher to start p. Each program has its own connection, and closing that connection kills the
+// program if it is tied.
 func (c *Client) start(ctx context.Context, p Program, files []*os.File) (*Process, error) {
 	if p.Path == Self {
 		p.Path = fmt.Sprintf("/proc/%d/exe", os.Getpid())
@@ -137,7 +145,7 @@ func (c *Client) start(ctx context.Context, p Program, files []*os.File) (*Proce
 	}
 	fds := make([]int, len(files))
 	for i, f := range files {
-		fds[i] = int(f.Fd()) // which makes it blocking, as programs expect it
+		fds[i] = int(f.Fd()) // Fd also sets blocking mode, which programs expect
 	}
 	var resp response
 	responses := gob.NewDecoder(conn)
@@ -157,7 +165,9 @@ func (c *Client) start(ctx context.Context, p Program, files []*os.File) (*Proce
 	}(err)
 	canceled := ctx.Done()
 	if p.Tied {
-		canceled = nil // it has no gate: nobody may go on while it might still begin
+		// A tied program does not wait for a go-ahead, so the caller must not continue while the launcher might
+		// still start it.
+		canceled = nil
 	}
 	select {
 	case <-canceled:
@@ -165,7 +175,7 @@ func (c *Client) start(ctx context.Context, p Program, files []*os.File) (*Proce
 		return nil, ErrUnavailable
 	case err := <-done:
 		if err != nil {
-			time.Sleep(pollInterval) // its socket takes connections until it has ended
+			time.Sleep(pollInterval) // a dying launcher accepts connections until it has exited
 			return nil, ErrLost
 		}
 	}
@@ -174,8 +184,8 @@ func (c *Client) start(ctx context.Context, p Program, files []*os.File) (*Proce
 		return nil, startError(resp)
 	}
 	_ = conn.SetDeadline(time.Time{})
-	// The program is signalled and watched from here, so that neither depends on the launcher.
-	proc, _ := os.FindProcess(resp.PID) // it has no errors on Unix
+	// This process signals and watches the program itself, so that neither operation depends on the launcher.
+	proc, _ := os.FindProcess(resp.PID) // never fails on Unix
 	return &Process{
 		PID:    resp.PID,
 		Wait:   func() (int, error) { return c.wait(conn, responses, proc, p.Tied) },
@@ -184,7 +194,8 @@ func (c *Client) start(ctx context.Context, p Program, files []*os.File) (*Proce
 	}, nil
 }
 
-// wait waits until the launcher tells how a program has ended, or is lost and the program has ended.
+// wait returns the exit code that the launcher reports. If the launcher is lost, wait kills the program if it
+// is tied, waits for it to exit, and returns ErrLost.
 func (c *Client) wait(conn *net.UnixConn, responses *gob.Decoder, proc *os.Process, tied bool) (int, error) {
 	defer conn.Close()
 	var resp response
@@ -215,7 +226,8 @@ func (c *Client) wait(conn *net.UnixConn, responses *gob.Decoder, proc *os.Proce
 	}
 }
 
-// hasExited is true of a zombie, too: a pidfd is readable then (pidfd_open(2)).
+// hasExited reports whether proc has exited. That includes a zombie, whose pidfd is already readable
+// (pidfd_open(2)).
 func hasExited(proc *os.Process) (ended bool) {
 	err := proc.WithHandle(func(fd uintptr) {
 		n, _ := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, 0)
@@ -224,8 +236,8 @@ func hasExited(proc *os.Process) (ended bool) {
 	return ended || err != nil && proc.Signal(unix.Signal(0)) != nil
 }
 
-// abandon ends a connection that has failed. A launcher that hangs is killed: it must not start later what nobody waits
-// for, and systemd starts another.
+// abandon closes a connection that has failed. If the cause is a timeout, it also kills the hung launcher,
+// which might otherwise start a program after its requester has given up. systemd then starts a new launcher.
 func (c *Client) abandon(conn *net.UnixConn, cause error) {
 	defer conn.Close()
 	if !errors.Is(cause, os.ErrDeadlineExceeded) {
@@ -238,7 +250,7 @@ func (c *Client) abandon(conn *net.UnixConn, cause error) {
 	}
 }
 
-// peerCredentials is who is at the other end (SO_PEERCRED, unix(7)).
+// peerCredentials returns the credentials of the process at the other end of conn (SO_PEERCRED in unix(7)).
 func peerCredentials(conn *net.UnixConn) (cred *unix.Ucred, err error) {
 	raw, err := conn.SyscallConn()
 	if err != nil {

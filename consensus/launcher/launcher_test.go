@@ -34,7 +34,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// startLauncher starts a launcher, and returns it once it listens.
+// startLauncher starts a launcher process and waits until it is listening.
 func startLauncher(t *testing.T, socket string) *exec.Cmd {
 	t.Helper()
 	cmd := exec.Command(Self, "launcher", socket)
@@ -53,7 +53,8 @@ func startLauncher(t *testing.T, socket string) *exec.Cmd {
 	return cmd
 }
 
-// useTestClient has this process use launchers, of which no spare one can be had.
+// useTestClient makes this process use a launcher at the returned socket. Requests for a spare launcher have no
+// effect.
 func useTestClient(t *testing.T) (c *Client, socket string) {
 	socket = filepath.Join(t.TempDir(), "s")
 	c = &Client{Sockets: []string{socket}, Spare: func() error { return nil }, Log: slog.New(slog.DiscardHandler)}
@@ -66,7 +67,7 @@ func shellProgram(script string) Program {
 	return Program{Path: "/bin/sh", Args: []string{"sh", "-c", script}, Env: []string{"PATH=/usr/bin:/bin"}}
 }
 
-// startBlockedProgram starts a program that ends with 7 when the file returned is closed.
+// startBlockedProgram starts a program that exits with code 7 when the returned file is closed.
 func startBlockedProgram(t *testing.T, tied bool) (*Process, *os.File) {
 	t.Helper()
 	r, w, err := os.Pipe()
@@ -97,7 +98,8 @@ func freeze(t *testing.T, l *exec.Cmd) {
 	}
 }
 
-// A program is the same to who runs it, whoever its parent is.
+// TestRun checks that a program behaves in the same way whether it is forked, started by a launcher, or forked
+// because no launcher is available.
 func TestRun(t *testing.T) {
 	for _, mode := range []string{"forked", "launched", "no launcher"} {
 		t.Run(mode, func(t *testing.T) {
@@ -107,11 +109,11 @@ func TestRun(t *testing.T) {
 				if c, socket := useTestClient(t); mode == "launched" {
 					parent = startLauncher(t, socket).Process.Pid
 				} else {
-					c.testHangTimeout = pollInterval // no launcher will ever answer
+					c.testHangTimeout = pollInterval // no launcher will ever respond
 				}
 			}
 			p := shellProgram(`echo $PPID $SECRET$X; pwd; cat; ls /proc/$$/fd >&2; exit 3`)
-			p.Env = append(p.Env, "X=\xe4") // a password need not be UTF-8
+			p.Env = append(p.Env, "X=\xe4") // a password need not be valid UTF-8
 			var out, stderr strings.Builder
 			code, err := Run(t.Context(), p, "input", &out, &stderr)
 			if want := strconv.Itoa(parent) + " \xe4\n/\ninput"; err != nil || code != 3 || out.String() != want {
@@ -133,7 +135,8 @@ func TestRun(t *testing.T) {
 	}
 }
 
-// Without a launcher a service is not forked, but a spare one is asked for and waited for.
+// TestSpareLauncher checks that, without a launcher, Start does not fork the program but requests a spare
+// launcher and waits for it.
 func TestSpareLauncher(t *testing.T) {
 	useTestClient(t)
 	if _, err := Start(wait.Context(t, pollInterval), shellProgram("true")); !errors.Is(err, ErrUnavailable) {
@@ -154,7 +157,8 @@ func TestSpareLauncher(t *testing.T) {
 	}
 }
 
-// The end of a launcher is that of what is tied, and of nothing else. No exit code is made up.
+// TestLauncherKilled checks that only tied programs die with the launcher, and that Wait returns ErrLost rather
+// than an invented exit code.
 func TestLauncherKilled(t *testing.T) {
 	_, socket := useTestClient(t)
 	l := startLauncher(t, socket)
@@ -173,7 +177,8 @@ func TestLauncherKilled(t *testing.T) {
 	}
 }
 
-// A launcher that hangs is killed, whether it owes a start or an exit code.
+// TestHungLauncherIsKilled checks that a hung launcher is killed, whether the client is waiting for a start or
+// for an exit code.
 func TestHungLauncherIsKilled(t *testing.T) {
 	for _, awaited := range []string{"start", "code"} {
 		t.Run(awaited, func(t *testing.T) {
@@ -181,7 +186,7 @@ func TestHungLauncherIsKilled(t *testing.T) {
 			l := startLauncher(t, socket)
 			proc, in := startBlockedProgram(t, false)
 			freeze(t, l)
-			c.testHangTimeout = pollInterval // the launcher will never answer again
+			c.testHangTimeout = pollInterval // the launcher will never respond again
 			var err error
 			if awaited == "start" {
 				_, err = Start(t.Context(), shellProgram("true"))
@@ -199,16 +204,17 @@ func TestHungLauncherIsKilled(t *testing.T) {
 	}
 }
 
-// What is tied ends with who asked for it.
+// TestTiedProgramDiesWithClient checks that a tied program is killed when its client goes away.
 func TestTiedProgramDiesWithClient(t *testing.T) {
 	_, socket := useTestClient(t)
 	startLauncher(t, socket)
 	proc, _ := startBlockedProgram(t, true)
-	proc.Detach() // closes the connection, as the end of this process would
+	proc.Detach() // closes the connection, as the exit of this process would
 	wait.Until(t, time.Minute, "the program ends", func() bool { return !isRunning(proc.PID) })
 }
 
-// An order is not carried out when its sender is gone: a late "off" would hit a machine that works again.
+// TestAbandonedRequestIsIgnored checks that a request is not executed after its sender has gone away. A late
+// power-off command could otherwise hit a machine that has recovered.
 func TestAbandonedRequestIsIgnored(t *testing.T) {
 	l, _, err := listen(filepath.Join(t.TempDir(), "s"))
 	if err != nil {
@@ -233,7 +239,8 @@ func TestAbandonedRequestIsIgnored(t *testing.T) {
 	}
 }
 
-// A launcher that is to end still tells the exit codes that it owes.
+// TestShutdownDeliversExitCodes checks that a launcher that is shutting down still reports the exit codes of
+// running programs.
 func TestShutdownDeliversExitCodes(t *testing.T) {
 	_, socket := useTestClient(t)
 	l := startLauncher(t, socket)

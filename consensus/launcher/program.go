@@ -1,5 +1,6 @@
-// Package launcher starts other people's programs with none of the daemon's limits. A daemon that is not confined
-// forks them itself; a confined one asks the launcher, a process in a unit of its own. Linux only.
+// Package launcher starts external programs outside the daemon's sandbox. A daemon that is not sandboxed forks
+// them itself. A sandboxed daemon sends a request to the launcher, which is a process in a separate systemd
+// unit. The package works only on Linux.
 package launcher
 
 import (
@@ -13,38 +14,42 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Self is the path of the running program, also when an upgrade has replaced its file.
+// Self is a path to the running executable that remains valid after an upgrade has replaced the file.
 const Self = "/proc/self/exe"
 
-// Program is what to start. It begins in /, in a session of its own, with ordinary scheduling.
+// Program describes a program to start. The program runs in the root directory, in a new session, and with
+// normal scheduling.
 type Program struct {
 	Path string
-	Args []string // from its name on
-	Env  []string // the whole environment
-	// Group is the directory of the control group in which it is born, made where missing; empty: its parent's.
+	Args []string // includes the program's name
+	Env  []string // the complete environment; nothing is inherited
+	// Group is the directory of the control group in which the program starts. The directory is created if
+	// necessary. If Group is empty, the program stays in its parent's control group.
 	Group string
-	// Tied says that it is killed when who asked for it ends, and may be killed for memory.
+	// Tied ties the program to the requesting process, so that it is killed when that process exits. A tied
+	// program is also not protected from the OOM killer.
 	Tied bool
-	// Apart makes it the first process of a pid namespace where one can be made, so that the kernel kills all that it
-	// started when it ends (pid_namespaces(7)).
+	// Apart runs the program as the first process of a new PID namespace, if one can be created. The kernel
+	// then kills all of its descendants when it exits (pid_namespaces(7)).
 	Apart bool
 }
 
-// Process is a program that was started. One of Wait and Detach is to be called, once.
+// Process is a program that has been started. The caller must call either Wait or Detach exactly once.
 type Process struct {
 	PID int
-	// Wait waits for its end and returns the exit code, or 128 plus the signal that ended it. With ErrLost it has ended,
-	// too.
+	// Wait waits for the program to exit, and returns its exit code as defined by ExitCode. If Wait returns
+	// ErrLost, the program has exited but its exit code is unknown.
 	Wait func() (int, error)
-	// Detach gives up the exit code of a program that is not tied.
+	// Detach lets a program that is not tied keep running, and discards its exit code.
 	Detach func()
-	// Kill sends SIGKILL to it and to its process group.
+	// Kill sends SIGKILL to the program and its process group.
 	Kill func()
 }
 
-// Start starts a program with those files as its descriptors, from 0 on; ctx bounds the wait for a launcher. After
-// ErrLost or ErrUnavailable it may run although nobody knows its pid: so it must be tied, or do nothing until it is told to
-// through one of its files.
+// Start starts p with files as its descriptors 0, 1, 2 and so on. ctx limits the wait for a launcher.
+//
+// If Start returns ErrLost or ErrUnavailable, the program may be running even though its PID is unknown. A
+// program must therefore either be tied, or do nothing until it receives a go-ahead through one of its files.
 func Start(ctx context.Context, p Program, files ...*os.File) (*Process, error) {
 	if c := defaultClient.Load(); c != nil {
 		return c.start(ctx, p, files)
@@ -52,16 +57,18 @@ func Start(ctx context.Context, p Program, files ...*os.File) (*Process, error) 
 	return fork(p, files)
 }
 
-// fork starts a program as a child of this process.
+// fork starts p as a child of this process.
 func fork(p Program, files []*os.File) (*Process, error) {
 	var child *os.Process
 	started, ended := make(chan error), make(chan struct{})
 	go func() {
-		// Scheduling is inherited, so it is given up on a thread that ends with this goroutine. That thread is the parent
-		// whose end kills a tied program (PR_SET_PDEATHSIG, prctl(2)).
+		// A child inherits the scheduling policy, so reset the policy on a locked thread, which exits with this
+		// goroutine. The exit of that thread also kills a tied program (PR_SET_PDEATHSIG in prctl(2)), so the
+		// goroutine must outlive such a program.
 		runtime.LockOSThread()
 		if resp, err := unix.SchedGetAttr(0, 0); err == nil && (resp.Policy != unix.SCHED_NORMAL || resp.Nice < 0) {
-			_ = unix.SchedSetAttr(0, &unix.SchedAttr{Size: unix.SizeofSchedAttr, Policy: unix.SCHED_NORMAL}, 0) // giving up is always allowed
+			// lowering the priority is always permitted
+			_ = unix.SchedSetAttr(0, &unix.SchedAttr{Size: unix.SizeofSchedAttr, Policy: unix.SCHED_NORMAL}, 0)
 		}
 		var err error
 		child, err = p.startProcess(files)
@@ -70,7 +77,7 @@ func fork(p Program, files []*os.File) (*Process, error) {
 			p.Apart = false
 			child, err = p.startProcess(files)
 		case p.Group != "" && (errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ENODEV)):
-			child, err = p.startProcess(files) // systemd removes the empty control groups of a unit that ends
+			child, err = p.startProcess(files) // systemd removes empty control groups when a unit stops
 		}
 		started <- err
 		if err == nil && p.Tied {
@@ -81,7 +88,7 @@ func fork(p Program, files []*os.File) (*Process, error) {
 		return nil, err
 	}
 	if p.Tied {
-		_ = os.WriteFile(fmt.Sprintf("/proc/%d/oom_score_adj", child.Pid), []byte("0"), 0) // it may have ended already
+		_ = os.WriteFile(fmt.Sprintf("/proc/%d/oom_score_adj", child.Pid), []byte("0"), 0) // the child may already have exited
 	}
 	wait := func() (int, error) {
 		defer close(ended)
@@ -118,18 +125,20 @@ func (p Program) startProcess(files []*os.File) (*os.Process, error) {
 		defer unix.Close(fd)
 		sys.UseCgroupFD, sys.CgroupFD = true, fd
 	}
-	env := append([]string{}, p.Env...) // nil would stand for this process's own
+	env := append([]string{}, p.Env...) // a nil Env would inherit this process's environment
 	return os.StartProcess(p.Path, p.Args, &os.ProcAttr{Dir: "/", Env: env, Files: files, Sys: sys})
 }
 
-// killGroup ends a process group whose leader has not been reaped: later its number may be another's.
+// killGroup kills a process and its process group. It does nothing once the leader has been reaped, because the
+// ID may then have been reused.
 func killGroup(leader *os.Process) {
 	if leader.Signal(unix.SIGKILL) == nil {
 		_ = unix.Kill(-leader.Pid, unix.SIGKILL)
 	}
 }
 
-// ExitCode is the shell's convention: 128 plus the signal that ended it.
+// ExitCode converts a wait status to an exit code as a shell does. For a process that a signal has killed, it
+// returns 128 plus the signal number.
 func ExitCode(ws syscall.WaitStatus) int {
 	if ws.Signaled() {
 		return 128 + int(ws.Signal())

@@ -11,12 +11,15 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// drainTimeout is how long the output of a program that has ended is read on, if a process that it left holds it.
+// drainTimeout is how long output is still read after a program has exited, if a process that it left behind
+// keeps the pipes open.
 const drainTimeout = 200 * time.Millisecond
 
-// Run runs a tied program to its end, and kills it when ctx ends. Its input is sent once its pid is known. Where no
-// launcher can be had it runs as a child of this process: a fence must not depend on one, and most such programs do
-// with what the daemon may.
+// Run runs p as a tied program and returns its exit code. It writes input to the program only once the PID is
+// known, and kills the program when ctx is done.
+//
+// If no launcher is available, Run forks the program itself. Fencing must not depend on the launcher, and most
+// programs that use Run also work inside the daemon's sandbox.
 func Run(ctx context.Context, p Program, input string, stdout, stderr io.Writer) (int, error) {
 	p.Tied = true
 	start := func(files []*os.File) (*Process, error) {
@@ -29,7 +32,7 @@ func Run(ctx context.Context, p Program, input string, stdout, stderr io.Writer)
 		return Start(startCtx, p, files...)
 	}
 	code, started, err := runOnce(ctx, input, stdout, stderr, start)
-	if !started && errors.Is(err, ErrLost) { // the next launcher may be there
+	if !started && errors.Is(err, ErrLost) { // systemd may have started a new launcher by now
 		code, started, err = runOnce(ctx, input, stdout, stderr, start)
 	}
 	if !started && ctx.Err() == nil && (errors.Is(err, ErrUnavailable) || errors.Is(err, ErrLost)) {
@@ -40,7 +43,8 @@ func Run(ctx context.Context, p Program, input string, stdout, stderr io.Writer)
 	return code, err
 }
 
-// runOnce runs a program once. begun says that it was known to run, and so may have got its input.
+// runOnce makes one attempt to run a program. started reports whether the program is known to have started, in
+// which case it may have received its input.
 func runOnce(ctx context.Context, input string, stdout, stderr io.Writer, start func([]*os.File) (*Process, error)) (code int, started bool, err error) {
 	var parentEnds, childEnds []*os.File
 	defer func() { closeAll(parentEnds); closeAll(childEnds) }()
@@ -54,7 +58,7 @@ func runOnce(ctx context.Context, input string, stdout, stderr io.Writer, start 
 		}
 		parentEnds, childEnds = append(parentEnds, r), append(childEnds, w)
 	}
-	if stdout == stderr { // one writer is not written to twice at once
+	if stdout == stderr { // share one pipe to avoid concurrent writes to the writer
 		_ = childEnds[2].Close()
 		childEnds[2] = childEnds[1]
 	}
@@ -69,7 +73,7 @@ func runOnce(ctx context.Context, input string, stdout, stderr io.Writer, start 
 	defer context.AfterFunc(ctx, proc.Kill)()
 	go func() {
 		if ctx.Err() == nil {
-			_, _ = io.WriteString(parentEnds[0], input) // it need not read it
+			_, _ = io.WriteString(parentEnds[0], input) // the program need not read its input
 			_ = parentEnds[0].Close()
 		}
 	}()

@@ -14,11 +14,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// maxFiles is the most descriptors that a program is given.
+// maxFiles is the maximum number of descriptors that can be passed to a program.
 const maxFiles = 8
 
-// Serve is a launcher: it starts programs for processes of its own user until ctx ends, or the socket is removed or
-// taken by another launcher. It returns when nobody waits for a program any more.
+// Serve runs a launcher on the given socket, and starts programs for clients that have the same user ID. It
+// stops accepting requests when ctx is done, or when the socket is removed or replaced by another launcher. It
+// returns once all clients have closed their connections.
 func Serve(ctx context.Context, socket string) error {
 	l, socketInfo, err := listen(socket)
 	if err != nil {
@@ -44,7 +45,7 @@ func Serve(ctx context.Context, socket string) error {
 		switch {
 		case errors.Is(err, net.ErrClosed):
 			return nil
-		case err != nil: // short of descriptors or memory
+		case err != nil: // out of descriptors or memory
 			time.Sleep(pollInterval)
 		default:
 			conns.Go(func() { serveConn(conn) })
@@ -52,7 +53,8 @@ func Serve(ctx context.Context, socket string) error {
 	}
 }
 
-// listen puts a socket in place that is closed to other users.
+// listen creates a socket that other users cannot access, and renames it to the given path. It also returns the
+// FileInfo of the socket, so that the caller can detect its replacement.
 func listen(socket string) (*net.UnixListener, os.FileInfo, error) {
 	tempPath := fmt.Sprintf("%s.%d", socket, os.Getpid())
 	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: tempPath})
@@ -66,7 +68,8 @@ func listen(socket string) (*net.UnixListener, os.FileInfo, error) {
 	return l, socketInfo, nil
 }
 
-// serveConn starts one program, and returns when who asked for it has closed the connection.
+// serveConn starts the program that a client requests, and reports its PID and exit code. When the client
+// closes the connection, serveConn kills the program if it is tied, and returns.
 func serveConn(conn *net.UnixConn) {
 	defer conn.Close()
 	if cred, err := peerCredentials(conn); err != nil || int(cred.Uid) != os.Geteuid() {
@@ -76,11 +79,11 @@ func serveConn(conn *net.UnixConn) {
 	p, proc, err := startRequested(conn)
 	if err != nil {
 		resp := response{Err: err.Error()}
-		_ = errors.As(err, &resp.Errno) // else 0
+		_ = errors.As(err, &resp.Errno) // otherwise Errno stays 0
 		_ = responses.Encode(resp)
 		return
 	}
-	_ = responses.Encode(response{PID: proc.PID}) // who is gone is noticed below
+	_ = responses.Encode(response{PID: proc.PID}) // a closed connection is detected below
 	go func() {
 		if code, err := proc.Wait(); err == nil {
 			_ = responses.Encode(response{Code: code})
@@ -93,7 +96,8 @@ func serveConn(conn *net.UnixConn) {
 	}
 }
 
-// startRequested reads an order and carries it out: one byte that carries the descriptors, then the program.
+// startRequested reads a request and starts its program. A request is one byte that carries the file
+// descriptors, followed by a gob-encoded Program.
 func startRequested(conn *net.UnixConn) (p Program, proc *Process, err error) {
 	oob := make([]byte, unix.CmsgSpace(4*maxFiles))
 	_, n, flags, _, err := conn.ReadMsgUnix(make([]byte, 1), oob)
@@ -101,7 +105,7 @@ func startRequested(conn *net.UnixConn) (p Program, proc *Process, err error) {
 		return p, nil, err
 	}
 	var files []*os.File
-	messages, _ := unix.ParseSocketControlMessage(oob[:n]) // they are the kernel's
+	messages, _ := unix.ParseSocketControlMessage(oob[:n]) // the kernel generates them, so they are valid
 	for _, m := range messages {
 		fds, _ := unix.ParseUnixRights(&m)
 		for _, fd := range fds {
@@ -115,7 +119,8 @@ func startRequested(conn *net.UnixConn) (p Program, proc *Process, err error) {
 	if err := gob.NewDecoder(conn).Decode(&p); err != nil {
 		return p, nil, fmt.Errorf("the launcher cannot read the request: %w", err)
 	}
-	// An order outlives its sender in the socket. A write of nothing tells whether that is still there.
+	// A request stays in the socket buffer after its sender has exited or given up. An empty write fails in
+	// that case.
 	if _, err := conn.Write(nil); err != nil {
 		return p, nil, err
 	}

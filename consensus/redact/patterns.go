@@ -7,7 +7,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// What Shapes calls its matches.
+// Values of Match.What that FindByPattern returns.
 const (
 	JoinToken     = "a join token"
 	WebLoginToken = "a web UI login token"
@@ -16,32 +16,33 @@ const (
 	NamedSecret   = "a value whose name suggests a secret"
 	Credentials   = "credentials in a URL or an HTTP header"
 	WebhookPath   = "the path of a webhook URL"
-	// WitnessCode is the last part of picket:HOST/NAME/CODE.
+	// WitnessCode describes the last part of picket:HOST/NAME/CODE.
 	WitnessCode = "a witness enrollment code"
 )
 
 const (
-	// secretNameExpr is the end of a name that gives a secret away.
+	// secretNameExpr matches the end of a name that indicates a secret value.
 	secretNameExpr = `(?:(?:passw(?:or)?d|passphrase|secret|token|community|credential|cookie|authorization|hexadecimal_kg|` +
 		`(?:api|access|auth|routing|integration|private|license|ssh)[_-]?key)[\w-]*|` +
 		`(?:pass|pwd|[_-]pw|psk|\bcred)(?:[_-]?file)?|(?:key|identity|url|header)[_-]?file)`
-	// valueExpr is one word, or what stands in quotes, also in those that a log has escaped.
+	// valueExpr matches a single word or a quoted string, including one whose quotes a log has escaped.
 	valueExpr = `("(?:[^"\\\n]|\\.)*"|'(?:[^'\n]|'')*'|\\"[^\n]*?\\"|\S+)`
 )
 
 var (
 	secretNamePattern = regexp.MustCompile(`(?i)` + secretNameExpr + `$`)
 	fileNamePattern   = regexp.MustCompile(`(?i)(file|path|script|dir|cred|credentials?|(private|ssh)[_-]?key)$`)
-	// nonSecretValuePattern are a switch, picket's {file: PATH}, and the id of a token of Proxmox.
+	// nonSecretValuePattern matches values that are not secret despite their name: empty and boolean values,
+	// picket's {file: PATH} references, and the IDs of Proxmox API tokens.
 	nonSecretValuePattern = regexp.MustCompile(`(?i)^(|true|false|yes|no|on|off|none|null|\{(["']?file\b.*)?|[^\s@=]+@[^\s!=]+![^\s=]+)$`)
 
-	// settingPatterns find a name and its value.
+	// settingPatterns capture a name in their first group and its value in the second.
 	settingPatterns = []*regexp.Regexp{
 		regexp.MustCompile(`(?i)(` + secretNameExpr + `)\\?["']?[ \t]*[=:][ \t]*(?:(?:Bearer|Basic|Token) )?` + valueExpr),
 		regexp.MustCompile(`(?i)--[\w-]*?(` + secretNameExpr + `)[ \t]+` + valueExpr),
 		regexp.MustCompile(`(?i)Environment=.*?"\w*?(` + secretNameExpr + `)=([^"\n]+)"`),
 	}
-	// secretPatterns find a secret in their first group.
+	// secretPatterns capture a secret in their first group.
 	secretPatterns = []struct {
 		what string
 		find *regexp.Regexp
@@ -59,17 +60,19 @@ var (
 	urlPattern = regexp.MustCompile(`https?://[^\s/?#"']+/?([^\s"'\\]*[^\s"'\\,.:;)\]}])`)
 )
 
-// IsSecret reports whether a value is a secret by its name.
+// IsSecret reports whether the name of a setting indicates that its value is a secret.
 func IsSecret(name, value string) bool {
 	return secretNamePattern.MatchString(name) && !IsSecretFile(name, value) && !nonSecretValuePattern.MatchString(value)
 }
 
-// IsSecretFile reports whether a value is, by its name, the path of a file that holds a secret.
+// IsSecretFile reports whether the name of a setting indicates that its value is the path of a file that
+// contains a secret.
 func IsSecretFile(name, value string) bool {
 	return strings.HasPrefix(value, "/") && secretNamePattern.MatchString(name) && fileNamePattern.MatchString(name)
 }
 
-// FindByPattern lists what looks like a secret in a text, and the files that it names as holding one.
+// FindByPattern returns the parts of text that look like secrets, and the paths of the files that text names as
+// containing secrets.
 func FindByPattern(text string) (found []Match, files []string) {
 	for _, s := range secretPatterns {
 		for _, at := range s.find.FindAllStringSubmatchIndex(text, -1) {
@@ -94,13 +97,14 @@ func FindByPattern(text string) (found []Match, files []string) {
 			case IsSecret(name, v):
 				found = append(found, m)
 			}
-			done += at[4] // of several settings with commas between them, the first has all others in its value
+			done += at[4] // Continue at the start of the value, because it may contain further comma-separated settings.
 		}
 	}
 	return found, files
 }
 
-// trimDelimiters is a value without its quotes, or without the signs that end what it stands in.
+// trimDelimiters shrinks m to exclude the quotes around the value or, if it is not quoted, any trailing commas,
+// brackets and quotes.
 func trimDelimiters(text string, m Match) Match {
 	v := text[m.From:m.To]
 	for _, q := range []string{`"`, `'`, `\"`} {
@@ -112,8 +116,9 @@ func trimDelimiters(text string, m Match) Match {
 	return m
 }
 
-// MaskParams takes out of a text what seems to be a secret among the parameters that stand in the cluster file. It is for
-// what people are shown of a program's output: a password may also be a word of a path that picket has to read.
+// MaskParams replaces the values in params that appear to be secret with "***" wherever they occur in text.
+// params are parameters from the cluster configuration. Use it only on program output that is shown to people,
+// not on output that picket parses, because a password may also occur in a path that picket needs.
 func MaskParams(text string, params []state.Param) string {
 	var secrets Set
 	for _, p := range params {
@@ -122,7 +127,7 @@ func MaskParams(text string, params []state.Param) string {
 			found = []Match{{0, len(p.Value), NamedSecret}}
 		}
 		for _, m := range found {
-			if m.To > m.From && m.What != IPMIOption { // to most programs -P is a port
+			if m.To > m.From && m.What != IPMIOption { // for most programs, -P specifies a port
 				secrets.Add(p.Name, p.Value[m.From:m.To])
 			}
 		}

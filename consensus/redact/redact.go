@@ -1,5 +1,5 @@
-// Package redact takes secrets out of text: those that are known by their content, in the forms in which programs
-// repeat them, and others by their shape.
+// Package redact finds and removes secrets in text. A Set finds secrets whose values are known, including their
+// quoted and encoded variants. FindByPattern finds other secrets by their format or context.
 package redact
 
 import (
@@ -17,33 +17,37 @@ import (
 )
 
 const (
-	// windowLen is how many bytes in a row of a long secret are enough to find it: logs cut and wrap what they quote.
+	// windowLen is the number of consecutive bytes of a long secret that suffice for a match. Partial matches
+	// are needed because logs truncate and wrap the text that they quote.
 	windowLen = 12
-	// minEmbeddedLen is the length from which a secret is found inside a word, too. Shorter ones are there by chance.
+	// minEmbeddedLen is the minimum length of a secret that is also matched inside a word. Shorter secrets
+	// would match by chance.
 	minEmbeddedLen = 8
-	// minEncodedLen is the least length of a text in hex or base64 that is not there by chance.
+	// minEncodedLen is the minimum length of a hex or base64 variant. Shorter ones would match by chance.
 	minEncodedLen = 6
 )
 
-// Match is where a secret stands in a text. What says where the secret is kept, or which shape it has.
+// Match is the byte range of a secret in a text. What is the source of a known secret, or the description of
+// the pattern that matched.
 type Match struct {
 	From, To int
 	What     string
 }
 
-// Set is secrets that are known by their content. The zero value is empty.
+// Set is a set of secrets whose values are known. The zero value is an empty set.
 type Set struct {
-	windows map[string]string    // to the place of their secret
-	exact   map[byte][]exactText // by their first byte
+	windows map[string]string    // maps substrings of length windowLen to their source
+	exact   map[byte][]exactText // indexed by first byte
 }
 
-// exactText is a text that is found only in its full length.
+// exactText is a text that matches only in full.
 type exactText struct {
 	text, source string
-	wordOnly     bool // and only as a word of its own
+	wordOnly     bool // matches only as a whole word
 }
 
-// Add learns a secret in all its Forms. place says where it is kept.
+// Add adds a secret and all of its Variants to the set. source describes where the secret is stored, and
+// becomes Match.What.
 func (s *Set) Add(source, secret string) {
 	for _, f := range quotedVariants(secret) {
 		s.addVariant(source, f, len(secret) < minEmbeddedLen)
@@ -68,7 +72,8 @@ func (s *Set) addVariant(source, form string, wordOnly bool) {
 	}
 }
 
-// AddExact learns a text of which no part is a secret by itself.
+// AddExact adds a text that is secret only as a whole. The text and its quoted variants match only in full and
+// at word boundaries.
 func (s *Set) AddExact(source, text string) {
 	for _, f := range quotedVariants(text) {
 		s.addExactText(exactText{f, source, true})
@@ -84,7 +89,7 @@ func (s *Set) addExactText(w exactText) {
 	}
 }
 
-// Find lists where the secrets stand in a text. Matches may overlap.
+// Find returns the locations of the set's secrets in text. Matches may overlap.
 func (s *Set) Find(text string) (out []Match) {
 	for i := range len(text) {
 		if i+windowLen <= len(text) {
@@ -105,9 +110,11 @@ func (s *Set) Find(text string) (out []Match) {
 	return out
 }
 
-// trailingEscape is an escaped character at the end of a text: its letters do not belong to the word that follows.
+// trailingEscape matches an escape sequence at the end of a text. The letters of such a sequence are not part
+// of the word that follows it.
 var trailingEscape = regexp.MustCompile(`(\\[a-z]|\\[xu][[:xdigit:]]{2,4}|%[[:xdigit:]]{2})$`)
 
+// isWholeWord reports whether text[from:to] neither starts nor ends in the middle of a word.
 func isWholeWord(text string, from, to int) bool {
 	isWordChar := func(i int) bool {
 		if i < 0 || i >= len(text) {
@@ -120,7 +127,7 @@ func isWholeWord(text string, from, to int) bool {
 	return begins && (!isWordChar(to-1) || !isWordChar(to))
 }
 
-// Replace puts one mark in the place of each run of matches.
+// Replace returns text with each run of overlapping or adjacent matches replaced by a single mark.
 func Replace(text string, found []Match, mark string) string {
 	if len(found) == 0 {
 		return text
@@ -138,8 +145,9 @@ func Replace(text string, found []Match, mark string) string {
 	return b.String() + text[done:]
 }
 
-// Variants are the ways in which programs write a secret: as it is, quoted for JSON, Go, a shell, HTML or a URL, in hex,
-// and in base64, also behind a user's name.
+// Variants returns the forms in which programs may print a secret. These are the secret itself, its quoted
+// forms for JSON, Go, shells, HTML and URLs, and its hex and base64 encodings. The base64 forms also match
+// inside longer encoded data, such as a user name and password.
 func Variants(secret string) []string {
 	return append(quotedVariants(secret), encodedVariants(secret)...)
 }
@@ -149,7 +157,7 @@ func quotedVariants(secret string) []string {
 		return nil
 	}
 	escapeJSON := func(s string) string {
-		b, _ := json.Marshal(s) // of a string it never fails
+		b, _ := json.Marshal(s) // never fails for a string
 		return string(b[1 : len(b)-1])
 	}
 	escapeGo := func(s string) string {
@@ -163,14 +171,14 @@ func quotedVariants(secret string) []string {
 		url.QueryEscape(secret), url.PathEscape(secret), strings.ReplaceAll(url.QueryEscape(secret), "+", "%20"),
 	}
 	all := slices.Clone(once)
-	for _, f := range once { // a log quotes what a program has quoted
+	for _, f := range once { // a log may quote text that a program has already quoted
 		all = append(all, escapeGo(f), escapeJSON(f))
 	}
 	slices.Sort(all)
 	return slices.Compact(all)
 }
 
-// escapeNonASCII escapes as Python and PHP do in JSON.
+// escapeNonASCII escapes non-ASCII characters as the JSON encoders of Python and PHP do.
 func escapeNonASCII(s string) string {
 	var b strings.Builder
 	for _, u := range utf16.Encode([]rune(s)) {
@@ -188,7 +196,9 @@ func encodedVariants(secret string) []string {
 	all := []string{x, strings.ToUpper(x)}
 	for _, enc := range []*base64.Encoding{base64.RawStdEncoding, base64.RawURLEncoding} {
 		all = append(all, enc.EncodeToString([]byte(secret)))
-		for before := range 3 { // of what stands around it depend the characters at both ends
+		// Cover all three alignments, and omit the characters at both ends, which depend on the surrounding
+		// bytes.
+		for before := range 3 {
 			text := enc.EncodeToString(append(make([]byte, before), secret...))
 			from, to := (before*8+5)/6, (before+len(secret))*8/6
 			all = append(all, text[min(from, to):to])
@@ -198,15 +208,16 @@ func encodedVariants(secret string) []string {
 	return slices.DeleteFunc(slices.Compact(all), func(f string) bool { return len(f) < minEncodedLen })
 }
 
-// minURLPartLen is the length from which a part of a secret address counts as a secret itself.
+// minURLPartLen is the minimum length at which a part of a secret URL counts as a secret itself.
 const minURLPartLen = 6
 
-// URLSecretParts lists what may be the secret of an address: its login, and each longer part of its path and query.
+// URLSecretParts returns the parts of a URL that may be secret. These are the password, or the user name if
+// there is no password, and every path segment, query value and fragment of at least six bytes.
 func URLSecretParts(u *url.URL) []string {
 	parts := slices.Concat(strings.Split(u.Path, "/"), strings.Split(u.EscapedPath(), "/"), []string{u.Fragment})
 	for pair := range strings.SplitSeq(u.RawQuery, "&") {
 		value := pair[strings.IndexByte(pair, '=')+1:]
-		plain, _ := url.QueryUnescape(value) // what cannot be decoded is repeated as it is
+		plain, _ := url.QueryUnescape(value) // if this fails, the raw value is still included
 		parts = append(parts, value, plain)
 	}
 	parts = slices.DeleteFunc(parts, func(s string) bool { return len(s) < minURLPartLen })

@@ -1,4 +1,7 @@
-// Package consensus is the house of all that decides: the replicated state and its rules, the planner,
-// the lease, the machine that is one node, and raft under them. It holds no code itself; its test keeps
-// the import rules of the whole repository.
+// Package consensus is the parent of the packages that make the cluster's decisions: the replicated state
+// machine, the planner, the lease protocol, the core of a node, and the Raft integration. DESIGN.md describes
+// their safety rules.
+//
+// The package has no code of its own. Its tests enforce the import rules and code conventions of the whole
+// repository.
 package consensus

@@ -17,9 +17,10 @@ import (
 
 const module = "github.com/picket-ha/picket"
 
-// importRule is one row of the import rules: a directory with all below it (unless a longer row names that), the
-// packages of this repository that it may import, and why. Every package may import ids, reason and the clean
-// configuration types in state, and the packages below itself.
+// importRule restricts the imports of a directory and its subdirectories, except for those that have a more
+// specific rule. A package may import the packages in and below dir, those in and below the allowed
+// directories, and sharedPackages. If pure is set, the package in dir must also pass TestPurePackages. reason
+// is printed when an import violates the rule.
 type importRule struct {
 	dir     string
 	allowed []string
@@ -27,6 +28,8 @@ type importRule struct {
 	reason  string
 }
 
+// sharedPackages may be imported by every package except the first two, which may import nothing from this
+// repository.
 var sharedPackages = []string{
 	"consensus/ids", "consensus/reason", "consensus/state", "consensus/vote",
 	"consensus/netif", "consensus/atomicfile", "consensus/backlog", "consensus/redact", "consensus/launcher",
@@ -98,7 +101,7 @@ var importRules = []importRule{
 	{"packaging/manual", []string{"cmd/picket/cli"}, false, "the man pages say what the commands say of themselves"},
 }
 
-// testOnlyPackages are the packages that tests of every package share, and nothing else imports: what each is written once for.
+// testOnlyPackages lists the packages that only tests may import, each with its purpose.
 var testOnlyPackages = map[string]string{
 	"consensus/internal/scenario":        "the language of the golden stories",
 	"consensus/vote/votetest":            "the contract that every store of a vote keeps",
@@ -119,9 +122,10 @@ var testOnlyPackages = map[string]string{
 	"cmd/picket/convert/converttest": "what the tests of all readers check",
 }
 
-// pureRoots are packages whose root package is pure although what lies below is not.
+// pureRoots lists the packages that are pure although their subpackages are not.
 var pureRoots = []string{"fencing", "resources", "heartbeat", "consensus/vote"}
 
+// findRule returns the most specific rule for dir, or nil if there is none.
 func findRule(dir string) *importRule {
 	var best *importRule
 	for i := range importRules {
@@ -133,15 +137,16 @@ func findRule(dir string) *importRule {
 	return best
 }
 
+// sourceFile is a parsed Go file.
 type sourceFile struct {
-	path   string // from the root of the repository
+	path   string // relative to the root of the repository
 	dir    string
 	isTest bool
 	fset   *token.FileSet
 	ast    *ast.File
 }
 
-// sourceFiles returns every Go file of the repository.
+// sourceFiles returns all Go files of the repository.
 func sourceFiles(t *testing.T) []sourceFile {
 	t.Helper()
 	files, err := parsedSources()
@@ -193,12 +198,13 @@ func importPaths(f sourceFile) []string {
 	return out
 }
 
-// isWithin reports whether a path is one of the packages or lies below one.
+// isWithin reports whether path is one of dirs or a subdirectory of one.
 func isWithin(path string, dirs []string) bool {
 	return slices.ContainsFunc(dirs, func(d string) bool { return path == d || strings.HasPrefix(path, d+"/") })
 }
 
-// TestRulesNameExistingDirectories: a rule that names a directory which does not exist guards nothing.
+// TestRulesNameExistingDirectories checks that every directory in the tables exists, because a rule for a
+// missing directory would have no effect.
 func TestRulesNameExistingDirectories(t *testing.T) {
 	exists := func(dir string) {
 		if info, err := os.Stat(filepath.Join("..", filepath.FromSlash(dir))); err != nil || !info.IsDir() {
@@ -224,7 +230,7 @@ func TestRulesNameExistingDirectories(t *testing.T) {
 	}
 }
 
-// TestImports keeps the rule of every package, tests left out: those may build what they like around it.
+// TestImports checks that every package has an import rule and follows it. Test files may import any package.
 func TestImports(t *testing.T) {
 	for _, f := range sourceFiles(t) {
 		r := findRule(f.dir)
@@ -252,8 +258,8 @@ func TestImports(t *testing.T) {
 	}
 }
 
-// TestProductDoesNotImportLab: the product never imports the laboratory; its tests may talk to the laboratory's BMC, and use what all
-// tests share.
+// TestProductDoesNotImportLab checks that cmd/picket and consensus do not import the integration packages.
+// Their tests may import only the BMC simulator and testOnlyPackages from there.
 func TestProductDoesNotImportLab(t *testing.T) {
 	for _, f := range sourceFiles(t) {
 		for _, imp := range importPaths(f) {
@@ -268,7 +274,7 @@ func TestProductDoesNotImportLab(t *testing.T) {
 	}
 }
 
-// impureImports are the packages that pure packages do without, and why.
+// impureImports lists the packages that a pure package must not import, each with the reason.
 var impureImports = map[string]string{
 	"os":                        "the system is not an input that can be replayed",
 	"os/exec":                   "the system is not an input that can be replayed",
@@ -291,8 +297,8 @@ func isPure(dir string) bool {
 	return r != nil && ((r.pure && dir == r.dir) || slices.Contains(pureRoots, dir))
 }
 
-// TestPurePackages: no clock, no system, no randomness, no goroutine, no float: the same inputs give the same
-// outputs on every machine, for ever.
+// TestPurePackages checks that pure packages use no clocks, system calls, randomness, goroutines or
+// floating-point numbers, so that the same inputs always produce the same outputs on every machine.
 func TestPurePackages(t *testing.T) {
 	n := 0
 	for _, f := range sourceFiles(t) {
@@ -331,7 +337,8 @@ func TestPurePackages(t *testing.T) {
 	}
 }
 
-// TestCodeConventions: no init, and every exported name of a pure package explained.
+// TestCodeConventions checks that no package has an init function, and that every exported name of a pure
+// package is documented.
 func TestCodeConventions(t *testing.T) {
 	for _, f := range sourceFiles(t) {
 		if f.isTest {
@@ -355,7 +362,7 @@ func TestCodeConventions(t *testing.T) {
 	}
 }
 
-// hasExportedReceiver reports whether a function's receiver, if it has one, is exported, too.
+// hasExportedReceiver reports whether fn is a plain function or a method of an exported type.
 func hasExportedReceiver(fn *ast.FuncDecl) bool {
 	if fn.Recv == nil || len(fn.Recv.List) == 0 {
 		return true
@@ -375,8 +382,8 @@ func typeName(e ast.Expr) string {
 	return ""
 }
 
-// reportUndocumented reports exported types, variables and constants without a word: theirs, their line's, or
-// their block's.
+// reportUndocumented reports the exported types, variables and constants in d that have no comment, either of
+// their own or on their block.
 func reportUndocumented(t *testing.T, f sourceFile, d *ast.GenDecl) {
 	for _, s := range d.Specs {
 		switch s := s.(type) {

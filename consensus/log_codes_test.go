@@ -10,9 +10,9 @@ import (
 	"testing"
 )
 
-// TestLogLinesHaveCodes checks that every statement of the product that can log at WARN or ERROR passes a reason code
-// as its first attribute. The tests of package reason check that every code is in the catalogue, which is what picket
-// explain prints, and that no code is written as a string.
+// TestLogLinesHaveCodes checks that every statement in production code that can log at WARN or ERROR passes a
+// reason code as its first attribute. The tests of package reason check that every code is in the catalogue,
+// which picket explain prints, and that no code is written as a string.
 func TestLogLinesHaveCodes(t *testing.T) {
 	checked := 0
 	for _, f := range sourceFiles(t) {

@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// testConstraints are the build constraints that select a tier of tests. A test file with any other constraint would not
-// be run, vetted or checked by make test or make test-all.
+// testConstraints are the build constraints that select a tier of tests. A test file with any other constraint
+// would not be run, vetted or checked by make test or make test-all.
 var testConstraints = []string{"", "integration", "slow", "integration && slow", "vm"}
 
 // unitTestPrograms are the external programs that a unit test may run: those that every system with Go has.
@@ -30,8 +30,8 @@ func buildConstraint(t *testing.T, f sourceFile) string {
 	return ""
 }
 
-// TestTiers checks that every test file belongs to a tier, and that unit tests do not depend on the machine. CI runs as
-// root with every tool installed, so it would not notice such a dependency otherwise.
+// TestTiers checks that every test file belongs to a tier, and that unit tests do not depend on the machine. CI
+// runs as root with every tool installed, so it would not otherwise detect such a dependency.
 func TestTiers(t *testing.T) {
 	for _, f := range sourceFiles(t) {
 		if !f.isTest {

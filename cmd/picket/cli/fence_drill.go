@@ -163,8 +163,8 @@ func selectDrillDevices(s control.Status, node, device string) ([]string, error)
 	return out, nil
 }
 
-// watchDrill prints the progress of a drill until it ends, and returns its result. An interrupt does not stop
-// the drill, and the returned error says so.
+// watchDrill prints the progress of a drill until it ends, and returns its result. After an interrupt, it
+// returns an error that explains that the drill continues in the background.
 func (r *runner) watchDrill(ctx context.Context, fence uint64, node, device string) (control.Drill, error) {
 	lastText, lastSeen := "", time.Now()
 	for {

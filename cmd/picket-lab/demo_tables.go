@@ -12,7 +12,8 @@ import (
 // must state that they do not come from the current run.
 //
 // The four entries are Heartbeat (200 ms interval, deadtime 1 s), Pacemaker (fence_ipmilan and Corosync token
-// 1000, or 3000 in the cord scenario), keepalived with advert_int 1, and keepalived with advert_int 0.1.
+// 1000, or 3000 in the scenario that pulls the power cable), keepalived with advert_int 1, and keepalived with
+// advert_int 0.1.
 func referenceOutages(key string) [4]string {
 	switch key {
 	case "switchover":

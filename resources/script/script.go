@@ -161,8 +161,8 @@ func (s *Script) Start(ctx context.Context, epoch ids.Epoch, adopt bool) error {
 			return err
 		}
 	}
-	runs, inconclusive, trace := s.adoptIfRunning(ctx, st, adopt)
-	if runs {
+	running, inconclusive, trace := s.adoptIfRunning(ctx, st, adopt)
+	if running {
 		return nil
 	}
 	if err := s.runStartAction(ctx, st, trace); err != nil {
@@ -222,14 +222,14 @@ func (s *Script) recordRunning() {
 
 // runStartAction runs the script's start action. st is the status before the start. If statusTrace is not nil,
 // it is the trace of an inconclusive status action, and the start fails if it runs exactly the same commands.
-func (s *Script) runStartAction(ctx context.Context, st statusResult, inconclusive process.Trace) error {
+func (s *Script) runStartAction(ctx context.Context, st statusResult, statusTrace process.Trace) error {
 	_, statusErr := s.interpretStatus(st)
 	if err := s.opt.Supervisor.RecordStarting(s.opt.ID, statusErr); err != nil {
 		return err
 	}
 	run := s.opt.Supervisor.Run
 	var startTrace process.Trace
-	if inconclusive != nil {
+	if statusTrace != nil {
 		run = func(ctx context.Context, j process.Job) (out process.Outcome, err error) {
 			out, startTrace, err = s.opt.Supervisor.RunTraced(ctx, j)
 			return out, err
@@ -249,9 +249,9 @@ func (s *Script) runStartAction(ctx context.Context, st statusResult, inconclusi
 	case out.Code != 0:
 		s.opt.Supervisor.RecordStartFailed(s.opt.ID)
 		return s.actionError("start", out)
-	case inconclusive != nil && slices.Equal(startTrace, inconclusive):
+	case statusTrace != nil && slices.Equal(startTrace, statusTrace):
 		s.opt.Supervisor.RecordStartFailed(s.opt.ID)
-		return fmt.Errorf("%s exits with code %d for every action and starts nothing%s", s.opt.Path, out.Code, inconclusive.CauseSuffix())
+		return fmt.Errorf("%s exits with code %d for every action and starts nothing%s", s.opt.Path, out.Code, statusTrace.CauseSuffix())
 	}
 	return nil
 }

@@ -85,10 +85,10 @@ func (s *fixture) readFile(name string) string {
 }
 
 // checkError checks that err contains text, or that err is nil if text is empty.
-func checkError(t *testing.T, command string, err error, text string) {
+func checkError(t *testing.T, what string, err error, text string) {
 	t.Helper()
 	if text == "" && err != nil || text != "" && (err == nil || !strings.Contains(err.Error(), text)) {
-		t.Errorf("%s: %v, want %q", command, err, text)
+		t.Errorf("%s: %v, want %q", what, err, text)
 	}
 }
 

@@ -25,11 +25,11 @@ func TestCheckUnit(t *testing.T) {
 			t.Errorf("%s: %v", n, err)
 		}
 	}
-	for n, source := range map[string]string{"nginx": "such as nginx.service", "a.socket": "not a service unit", "a.timer": "not a service unit", "a.target": "not a service unit", ".service": "not a service unit",
+	for n, want := range map[string]string{"nginx": "such as nginx.service", "a.socket": "not a service unit", "a.timer": "not a service unit", "a.target": "not a service unit", ".service": "not a service unit",
 		"a@.service": "template", "@a.service": "template", "a b.service": "not a valid unit name", "../a.service": "not a valid unit name", "a/b.service": "not a valid unit name", "picket.service": "cannot be managed",
 		"systemd-journald.service": "cannot be managed", "dbus.service": "cannot be managed", strings.Repeat("a", 250) + ".service": "255"} {
-		if err := CheckUnit(n); err == nil || !strings.Contains(err.Error(), source) {
-			t.Errorf("%s: %v, want %q", n, err, source)
+		if err := CheckUnit(n); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v, want %q", n, err, want)
 		}
 	}
 }

@@ -489,7 +489,7 @@ func TestCleanUpOfAKnownPrimary(t *testing.T) {
 	}
 }
 
-// TestMonitorNamesTheRole checks that a recurring monitor is told the replica's role. Without it, sg_persist
+// TestMonitorNamesTheRole checks that a recurring monitor receives the replica's role. Without it, sg_persist
 // and mpathpersist do not change an existing score.
 func TestMonitorNamesTheRole(t *testing.T) {
 	t.Parallel()

@@ -241,7 +241,7 @@ func (r *shellAnalyzer) usesArgs(n syntax.Node) bool {
 }
 
 // findEffects reports whether a script starts programs that could keep running, which includes any program not
-// known to exit by itself, and whether it changes any state, even if only a file.
+// known to be short-lived, and whether it changes any state, even if only a file.
 func (r *shellAnalyzer) findEffects(f *syntax.File) (startsPrograms, changesState bool) {
 	syntax.Walk(f, func(n syntax.Node) bool {
 		switch x := n.(type) {

@@ -20,7 +20,7 @@ type fakeManager struct {
 	// groups maps unit names to their cgroups.
 	groups map[string]string
 	// startResult and stopResult are the results of start and stop jobs. An empty result means that the job
-	// never ends by itself.
+	// stays pending until the unit is killed.
 	startResult, stopResult string
 	stateAfterStart         string // ActiveState after a start job
 	dropResults             bool   // job results are never delivered
@@ -28,7 +28,7 @@ type fakeManager struct {
 	killed                  bool
 	mainPID                 int   // main process of every unit
 	failingQueries          int   // number of further queries that lose the connection
-	stopErr                 error // reply to the stop of a unit that has just exited by itself
+	stopErr                 error // reply to the stop of a unit that has just exited
 	calls                   []string
 	jobs                    map[string]chan string
 	openConns               int

@@ -138,7 +138,7 @@ func (u *Unit) stopFamily(ctx context.Context, m Manager, f unitFamily, killAt t
 	for i, name := range names {
 		var err error
 		if done[i], err = m.Stop(ctx, name, mode); err != nil {
-			// systemd refuses to stop a unit whose file is gone once the unit has exited by itself.
+			// If the unit's file is gone and the unit has already exited, systemd refuses the stop request.
 			if now, serr := m.State(ctx, name); serr != nil || now.isActiveOrPending() {
 				return fmt.Errorf("cannot stop %s: %w", name, err)
 			}

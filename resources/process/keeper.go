@@ -105,7 +105,7 @@ func (sv *Supervisor) startWithKeeper(ctx context.Context, j Job, req launchRequ
 	return nil
 }
 
-// IsKeeper reports whether args, the command line of a process, are those of a keeper.
+// IsKeeper reports whether a process with the command line args was started as a keeper.
 func IsKeeper(args []string) bool { return len(args) == 4 && args[0] == keeperName }
 
 // RunKeeper is the main function of a keeper. It runs one program, reports the program's exit code to the

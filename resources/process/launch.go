@@ -30,7 +30,7 @@ exec "$0" "$@"`
 const defaultShell = "/bin/sh"
 
 // errLaunchFailed means that a program could not be launched. Unlike a NotRunError, the condition may be
-// temporary, so it says nothing about the service.
+// temporary, so it is no evidence of the service's state.
 var errLaunchFailed = errors.New("cannot be run")
 
 // actionStop is the Job.Action that stops a service.

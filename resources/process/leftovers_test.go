@@ -23,7 +23,7 @@ import (
 )
 
 // TestLeftovers checks that processes that outlive a stop action are sent SIGTERM if nothing else ends them,
-// and are killed only when the time is over.
+// and are killed only after the grace period.
 func TestLeftovers(t *testing.T) {
 	t.Parallel()
 	proctest.Need(t, "bash", "setsid")

@@ -114,7 +114,7 @@ var interpreterErrorPattern = regexp.MustCompile(`(?im)^[^:\n]+: (line )?\d+: (.
 	`illegal number|.*numeric argument required|.*parameter not set|.*unbound variable)|^(Traceback |SyntaxError: )`)
 
 // IsInterpreterFailure reports whether the shell could not run the program or an interpreter aborted it. The
-// exit code then comes from the shell or interpreter and says nothing about the service.
+// exit code then comes from the shell or interpreter and does not reflect the service's state.
 func (o Outcome) IsInterpreterFailure() bool {
 	return o.Code == 126 || o.Code == 127 || (o.Code == 1 || o.Code == 2) && interpreterErrorPattern.MatchString(o.Stderr)
 }

@@ -110,9 +110,10 @@ func (sv *Supervisor) runProbe(ctx context.Context, j Job) probeResult {
 }
 
 // IgnoresAction reports whether a script gives the same answer for every action, or answers without inspecting
-// anything. Its answer then says nothing about its service; for example, many scripts exit with 0 at once if
-// their daemon is not installed. The last argument of j must be an action that changes nothing. If the evidence
-// is inconclusive, IgnoresAction returns false. The Trace is that of j, where one is available.
+// anything. Its answer then does not reflect the state of its service; for example, many scripts exit with 0 at
+// once if their daemon is not installed. The last argument of j must be an action that changes nothing. If the
+// evidence is inconclusive, IgnoresAction returns false. If it returns true for a shell script, it also returns
+// the trace of j.
 func (sv *Supervisor) IgnoresAction(ctx context.Context, j Job) (Trace, bool) {
 	if len(j.Args) == 0 || j.Service {
 		return nil, false

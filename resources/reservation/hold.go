@@ -150,7 +150,7 @@ func CheckWritable(disks []Disk) error {
 		if err != nil || !status.Holder.isPicketKey() {
 			continue
 		}
-		isRegistered := func(p Path) bool { // Replacing a key by itself succeeds only on a path that has that key.
+		isRegistered := func(p Path) bool { // Replacing a key with the same key succeeds only on a path that has that key.
 			return slices.ContainsFunc(status.Keys, func(k Key) bool {
 				return retryOnPath(p, func() error { return p.Register(k, k) }) == nil
 			})

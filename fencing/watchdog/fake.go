@@ -32,7 +32,7 @@ type Fake struct {
 	OpenErr, InfoErr, SetErr, WriteErr, CloseErr error
 	// Stall, if set, is called before each write with no lock held. It simulates a driver that hangs.
 	Stall func()
-	// Looked, if set, is called by each Look.
+	// Looked, if set, is called at the start of [Fake.Look].
 	Looked func()
 	// Now reads the machine's clock.
 	Now func() time.Duration

@@ -23,7 +23,7 @@ type statusNode struct {
 
 	p      *process
 	peers  func(*process) *statusNode
-	calls  cluster.Calls
+	calls  cluster.CallMux
 	status *status.Status
 	events *control.EventLog
 	stop   context.CancelFunc
@@ -39,7 +39,7 @@ var errNoAnswer = errors.New("no answer")
 
 func newStatusNode(p *process, peers func(*process) *statusNode) *statusNode {
 	ctx, stop := context.WithCancel(context.Background())
-	n := &statusNode{p: p, peers: peers, calls: cluster.Calls{}, events: control.NewEventLog(512), stop: stop,
+	n := &statusNode{p: p, peers: peers, calls: cluster.CallMux{}, events: control.NewEventLog(512), stop: stop,
 		completeSince: p.m.w.now}
 	silent := func() []ids.Node { return p.currentHeartbeat().Silent }
 	leaderless := status.NewLeaderless(status.LeaderlessOptions{

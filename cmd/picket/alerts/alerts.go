@@ -102,10 +102,10 @@ type deliveryState struct {
 const callAlerted = "alerted"
 
 // New makes it, and answers the calls of other nodes that belong to it.
-func New(h Options, calls cluster.Calls) *Notifier {
+func New(h Options, calls cluster.CallMux) *Notifier {
 	r := &Notifier{Options: h, wake: make(chan struct{}, 1)}
 	r.reset()
-	calls.On(callAlerted, func(ctx context.Context, c cluster.Call) ([]byte, error) {
+	calls.Handle(callAlerted, func(ctx context.Context, c cluster.Call) ([]byte, error) {
 		var cmd state.Alerted
 		if err := json.Unmarshal(c.Body, &cmd); err != nil {
 			return nil, err
@@ -114,9 +114,9 @@ func New(h Options, calls cluster.Calls) *Notifier {
 		_, err := r.Propose(ctx, cmd)
 		return nil, err
 	})
-	calls.On(callFailures, func(context.Context, cluster.Call) ([]byte, error) { return json.Marshal(r.failures()) })
-	calls.On(callRelay, func(ctx context.Context, c cluster.Call) ([]byte, error) { return []byte(r.relay(ctx, c.Body)), nil })
-	calls.On(callTest, func(ctx context.Context, _ cluster.Call) ([]byte, error) { return json.Marshal(r.sendTests(ctx)) })
+	calls.Handle(callFailures, func(context.Context, cluster.Call) ([]byte, error) { return json.Marshal(r.failures()) })
+	calls.Handle(callRelay, func(ctx context.Context, c cluster.Call) ([]byte, error) { return []byte(r.relay(ctx, c.Body)), nil })
+	calls.Handle(callTest, func(ctx context.Context, _ cluster.Call) ([]byte, error) { return json.Marshal(r.sendTests(ctx)) })
 	return r
 }
 
@@ -132,7 +132,7 @@ func (r *Notifier) reset() {
 
 // Follow tells what there is to tell while this node leads.
 func (r *Notifier) Follow(ctx context.Context) error {
-	return cluster.When(ctx, r.wake, func(bool) time.Duration {
+	return cluster.RunLoop(ctx, r.wake, func(bool) time.Duration {
 		s := r.State()
 		if len(s.Config.Alerts) > 0 {
 			r.checkLeader(ctx, &s)

@@ -104,7 +104,7 @@ func (d *desk) notifier() *Notifier {
 		Returns: func(uint64) ([]status.Return, uint64) { return nil, d.c.State().Index },
 		Clock:   func() time.Duration { return time.Since(began) },
 		Sender:  send.Sender{Host: "n1", Now: time.Now, Run: d.run},
-	}, cluster.Calls{})
+	}, cluster.CallMux{})
 }
 
 // run plays the programs.

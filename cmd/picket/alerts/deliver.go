@@ -156,7 +156,7 @@ func (r *Notifier) try(ctx context.Context, k delivery, t state.AlertTarget, l c
 	r.mu.Lock()
 	delete(r.busy, k.target)
 	r.mu.Unlock()
-	cluster.Poke(r.wake)
+	cluster.Wake(r.wake)
 }
 
 // pause is how long a delivery waits after so many tries.

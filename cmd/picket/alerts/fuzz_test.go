@@ -17,10 +17,10 @@ func FuzzCalls(f *testing.F) {
 	f.Add([]byte(`[{"message":5,"target":"ann","why":"x\u001b[2J\ny"}]`))
 	f.Fuzz(func(t *testing.T, body []byte) {
 		d := open(t)
-		calls := cluster.Calls{}
+		calls := cluster.CallMux{}
 		New(d.Options, calls)
-		_, _ = calls.Answer(t.Context(), "n2", callAlerted, body)
-		_, _ = calls.Answer(t.Context(), "n2", callRelay, body)
+		_, _ = calls.Dispatch(t.Context(), "n2", callAlerted, body)
+		_, _ = calls.Dispatch(t.Context(), "n2", callRelay, body)
 		if bad := state.Check(d.c.State()); len(bad) != 0 {
 			t.Fatal(bad)
 		}

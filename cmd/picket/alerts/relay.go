@@ -73,7 +73,7 @@ func (r *Notifier) askRelay(ctx context.Context, to ids.Node, body []byte) strin
 	defer cancel()
 	b, err := r.Call(ctx, to, callRelay, body)
 	switch {
-	case cluster.IsAnswer(err): // it is older, and does not know the call
+	case cluster.IsRemoteError(err): // it is older, and does not know the call
 		return relayUnsent
 	case err != nil:
 		return relayUnknown

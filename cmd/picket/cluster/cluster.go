@@ -29,8 +29,8 @@ type Cluster interface {
 	CallIdempotent(ctx context.Context, to ids.Node, method string, body []byte) ([]byte, error)
 }
 
-// Entry makes the entry of a command. The id is left out while a node would end on it.
-func Entry(s state.State, at int64, id string, cmd state.Command) state.Entry {
+// NewEntry makes the entry of a command. The id is left out while a node would end on it.
+func NewEntry(s state.State, at int64, id string, cmd state.Command) state.Entry {
 	if !s.FormatEnabled(8) {
 		id = ""
 	}
@@ -39,7 +39,7 @@ func Entry(s state.State, at int64, id string, cmd state.Command) state.Entry {
 
 // Every does something at an interval until ctx ends, the first time after the first interval.
 func Every(ctx context.Context, interval time.Duration, do func()) error {
-	return When(ctx, nil, func(first bool) time.Duration {
+	return RunLoop(ctx, nil, func(first bool) time.Duration {
 		if !first {
 			do()
 		}
@@ -47,25 +47,25 @@ func Every(ctx context.Context, interval time.Duration, do func()) error {
 	})
 }
 
-// When does something at once, then whenever it is woken, and at the latest after the pause that do returned. What waits
+// RunLoop does something at once, then whenever it is woken, and at the latest after the pause that do returned. What waits
 // for a second or longer does so until a full one on the clock: all loops then turn together, and a machine at rest is
 // woken once for them and not once for each.
-func When(ctx context.Context, woken <-chan struct{}, do func(first bool) time.Duration) error {
+func RunLoop(ctx context.Context, wake <-chan struct{}, do func(first bool) time.Duration) error {
 	t := time.NewTimer(0)
 	defer t.Stop()
 	for first := true; ; first = false {
-		t.Reset(together(do(first), time.Now()))
+		t.Reset(alignToSecond(do(first), time.Now()))
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-t.C:
-		case <-woken:
+		case <-wake:
 		}
 	}
 }
 
-// together moves the end of a pause to the nearest full second.
-func together(pause time.Duration, now time.Time) time.Duration {
+// alignToSecond moves the end of a pause to the nearest full second.
+func alignToSecond(pause time.Duration, now time.Time) time.Duration {
 	if pause < time.Second {
 		return pause
 	}
@@ -73,10 +73,10 @@ func together(pause time.Duration, now time.Time) time.Duration {
 	return pause + end.Round(time.Second).Sub(end)
 }
 
-// Poke wakes a loop of When, whose channel has room for one, and never blocks.
-func Poke(woken chan<- struct{}) {
+// Wake wakes a loop of When, whose channel has room for one, and never blocks.
+func Wake(wake chan<- struct{}) {
 	select {
-	case woken <- struct{}{}:
+	case wake <- struct{}{}:
 	default:
 	}
 }

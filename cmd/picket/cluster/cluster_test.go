@@ -17,12 +17,12 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestCalls: each call goes to the room that entered it, with what follows the slash, and a call of a later version is
+// TestCallMux: each call goes to the room that entered it, with what follows the slash, and a call of a later version is
 // told from an error.
-func TestCalls(t *testing.T) {
-	calls := cluster.Calls{}
+func TestCallMux(t *testing.T) {
+	calls := cluster.CallMux{}
 	for _, m := range []string{"report", "relay/"} {
-		calls.On(m, func(_ context.Context, c cluster.Call) ([]byte, error) {
+		calls.Handle(m, func(_ context.Context, c cluster.Call) ([]byte, error) {
 			return []byte(m + " of " + string(c.From) + " to " + c.Arg + ": " + string(c.Body)), nil
 		})
 	}
@@ -30,7 +30,7 @@ func TestCalls(t *testing.T) {
 		"report": "report of node1 to : x", "relay/node2": "relay/ of node1 to node2: x",
 		"relay": "", "relay/": "", "report/": "", "report/x": "", "": "", "tomorrow": "",
 	} {
-		out, err := calls.Answer(t.Context(), "node1", method, []byte("x"))
+		out, err := calls.Dispatch(t.Context(), "node1", method, []byte("x"))
 		var re *mesh.RemoteError
 		if string(out) != want || (want == "") != (errors.As(err, &re) && re.Code == cluster.CodeUnknownMethod) {
 			t.Errorf("%q: %q, %v; want %q", method, out, err, want)
@@ -41,14 +41,14 @@ func TestCalls(t *testing.T) {
 			t.Error("two packages may answer the same call")
 		}
 	}()
-	calls.On("report", nil)
+	calls.Handle("report", nil)
 }
 
 // TestErrorsForOperators: an error for an operator crosses between nodes whole, and only where nothing was changed is
 // it said that nobody leads.
 func TestErrorsForOperators(t *testing.T) {
 	var re *mesh.RemoteError
-	for _, err := range []error{cluster.NoLeader(), control.Usage("no"), cluster.Unanswered(raftnode.ErrUnknown)} {
+	for _, err := range []error{cluster.NoLeader(), control.Usage("no"), cluster.ProposalError(raftnode.ErrUnknown)} {
 		if !errors.As(cluster.ToRemote(err), &re) || cluster.FromRemote(re).Error() != err.Error() {
 			t.Errorf("%v became %v", err, re)
 		}
@@ -56,8 +56,8 @@ func TestErrorsForOperators(t *testing.T) {
 	if !errors.As(cluster.ToRemote(errors.New("broken")), &re) || cluster.FromRemote(re).Error() != "broken" {
 		t.Errorf("an ordinary error became %v", re)
 	}
-	if cluster.IsNoLeader(cluster.Unanswered(context.DeadlineExceeded)) ||
-		!cluster.IsNoLeader(cluster.Unanswered(errors.New("lost"))) {
+	if cluster.IsNoLeader(cluster.ProposalError(context.DeadlineExceeded)) ||
+		!cluster.IsNoLeader(cluster.ProposalError(errors.New("lost"))) {
 		t.Error("what may still happen is told apart from what did not")
 	}
 	if _, err := (&clustertest.Cluster{Name: "node1"}).Propose(t.Context(), state.KeyRotate{}); !cluster.IsNoLeader(err) {
@@ -77,9 +77,9 @@ func TestEvery(t *testing.T) {
 	})
 }
 
-// TestAskLeader: who leads answers by himself, and a question that certainly did not arrive is one that nobody was
+// TestCallLeader: who leads answers by himself, and a question that certainly did not arrive is one that nobody was
 // there for.
-func TestAskLeader(t *testing.T) {
+func TestCallLeader(t *testing.T) {
 	lost := &mesh.CallError{To: "node2", Err: errors.New("no way")}
 	sent := &mesh.CallError{To: "node2", Err: errors.New("silence"), MayHaveRun: true}
 	no := &mesh.RemoteError{Code: "NO", Msg: "no"}
@@ -110,29 +110,29 @@ func TestAskLeader(t *testing.T) {
 	}
 }
 
-// TestLife: what began last ends first, after everything was told to end; a part that fails by itself is told of, one
+// TestLifecycle: what began last ends first, after everything was told to end; a part that fails by itself is told of, one
 // that fails at the end is not.
-func TestLife(t *testing.T) {
+func TestLifecycle(t *testing.T) {
 	failed := make(chan error, 9)
-	l := cluster.NewLife(func(err error) { failed <- err })
+	l := cluster.NewLifecycle(func(err error) { failed <- err })
 	var order []string
 	for _, name := range []string{"log", "socket"} {
-		l.OnEnd(name, func() error {
+		l.OnStop(name, func() error {
 			if order = append(order, name); l.Context.Err() == nil || name == "log" {
 				return errors.New("broken")
 			}
 			return nil
 		})
 	}
-	l.Run("heartbeats", func(context.Context) error { return errors.New("gone") })
+	l.Go("heartbeats", func(context.Context) error { return errors.New("gone") })
 	if err := <-failed; err.Error() != "heartbeats: gone" {
 		t.Error(err)
 	}
-	l.Run("links", func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() })
-	if err := l.End(); err == nil || err.Error() != "stop log: broken" || !slices.Equal(order, []string{"socket", "log"}) {
+	l.Go("links", func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() })
+	if err := l.Stop(); err == nil || err.Error() != "stop log: broken" || !slices.Equal(order, []string{"socket", "log"}) {
 		t.Errorf("%v, ended in the order %v", err, order)
 	}
-	if err := l.End(); err != nil || len(order) != 2 || len(failed) != 0 {
+	if err := l.Stop(); err != nil || len(order) != 2 || len(failed) != 0 {
 		t.Errorf("a second end: %v, %v", err, order)
 	}
 }

@@ -16,15 +16,15 @@ func Refusal(r reason.Reason) *control.Error {
 	return control.Refused(string(r.Code), r.Text(), r.Action())
 }
 
-// Unanswered says what is known of a proposal that failed: it may still happen, or nothing was changed.
-func Unanswered(err error) *control.Error {
+// ProposalError says what is known of a proposal that failed: it may still happen, or nothing was changed.
+func ProposalError(err error) *control.Error {
 	if errors.Is(err, raftnode.ErrUnknown) || errors.Is(err, context.DeadlineExceeded) {
-		return mayStillHappen(err)
+		return unknownOutcomeError(err)
 	}
 	return NoLeader()
 }
 
-func mayStillHappen(err error) *control.Error {
+func unknownOutcomeError(err error) *control.Error {
 	return &control.Error{
 		Class:  control.ClassUnknown,
 		Text:   "the cluster did not respond in time: " + err.Error(),
@@ -62,7 +62,7 @@ func ToRemote(err error) error {
 	switch {
 	case errors.As(err, &e):
 	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded): // this daemon ends, or is replaced
-		e = mayStillHappen(err)
+		e = unknownOutcomeError(err)
 	default:
 		e = &control.Error{Class: control.ClassInternal, Text: err.Error()}
 	}
@@ -73,8 +73,8 @@ func ToRemote(err error) error {
 	return &mesh.RemoteError{Code: "OPERATOR", Msg: string(b)}
 }
 
-// IsAnswer reports whether the error of a call is the other node's own word, and not that it was not reached.
-func IsAnswer(err error) bool {
+// IsRemoteError reports whether the error of a call is the other node's own word, and not that it was not reached.
+func IsRemoteError(err error) bool {
 	var re *mesh.RemoteError
 	return errors.As(err, &re)
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/picket-ha/picket/consensus/raftnode/mesh"
 )
 
-// TestClassFromTheLeader: a leader that ends or is busy is no fault of picket, and its class says whether something may have changed.
-func TestClassFromTheLeader(t *testing.T) {
+// TestRemoteErrorClass: a leader that ends or is busy is no fault of picket, and its class says whether something may have changed.
+func TestRemoteErrorClass(t *testing.T) {
 	for _, c := range []struct {
 		says error
 		want control.Class

@@ -16,7 +16,7 @@ import (
 type Member struct {
 	*mesh.Caller
 	Name    ids.Node
-	Replica *Replica
+	Replica *StateMachine
 	Raft    *raftnode.Node
 	Now     func() time.Time // the wall clock
 }
@@ -45,22 +45,22 @@ func (c *Member) Propose(ctx context.Context, cmd state.Command) (uint64, error)
 
 // ProposeOnce is Propose with the id of an operator's command.
 func (c *Member) ProposeOnce(ctx context.Context, id string, cmd state.Command) (uint64, error) {
-	b, err := state.Encode(Entry(c.State(), c.Now().UnixMilli(), id, cmd))
+	b, err := state.Encode(NewEntry(c.State(), c.Now().UnixMilli(), id, cmd))
 	if err != nil {
 		return 0, err
 	}
-	done, err := c.Replica.Try(b)
-	var no *driver.RefusedError
+	done, err := c.Replica.Precheck(b)
+	var refused *driver.RefusedError
 	switch {
-	case errors.As(err, &no):
-		return 0, Refusal(no.Why)
+	case errors.As(err, &refused):
+		return 0, Refusal(refused.Why)
 	case err != nil:
 		return 0, err
 	}
 	defer done()
 	index, res, err := c.Raft.Propose(ctx, b)
 	if err != nil {
-		return 0, Unanswered(err)
+		return 0, ProposalError(err)
 	}
 	if r, ok := res.(state.Result); ok && !r.OK() {
 		return 0, Refusal(r.Refused)

@@ -28,7 +28,7 @@ type Network struct {
 	// Beat sends heartbeats at once.
 	Beat func()
 	// Kernels knows whose daemon is gone.
-	Kernels *Kernels
+	Kernels *KernelProber
 }
 
 var _ driver.Network = (*Network)(nil)
@@ -49,34 +49,34 @@ func (n *Network) Relay(ctx context.Context, via, to ids.Node, msg []byte) error
 func (n *Network) Kick() { n.Beat() }
 
 // Refused reports whether a node's kernel refuses connections.
-func (n *Network) Refused(p ids.Node) bool { return n.Kernels.Refuse(p) }
+func (n *Network) Refused(p ids.Node) bool { return n.Kernels.IsRefusing(p) }
 
 // Register answers the messages of other nodes' cores, and passes on what is for others.
-func (n *Network) Register(calls Calls, take func(from ids.Node, msg []byte) error) {
-	calls.On(callMessage, func(_ context.Context, c Call) ([]byte, error) { return nil, take(c.From, c.Body) })
-	calls.On(callRelay, func(ctx context.Context, c Call) ([]byte, error) {
+func (n *Network) Register(calls CallMux, deliver func(from ids.Node, msg []byte) error) {
+	calls.Handle(callMessage, func(_ context.Context, c Call) ([]byte, error) { return nil, deliver(c.From, c.Body) })
+	calls.Handle(callRelay, func(ctx context.Context, c Call) ([]byte, error) {
 		_, err := n.Caller.CallIdempotent(ctx, ids.Node(c.Arg), callRelayed+string(c.From), c.Body)
 		return nil, err
 	})
-	calls.On(
+	calls.Handle(
 		callRelayed,
-		func(_ context.Context, c Call) ([]byte, error) { return nil, take(ids.Node(c.Arg), c.Body) },
+		func(_ context.Context, c Call) ([]byte, error) { return nil, deliver(ids.Node(c.Arg), c.Body) },
 	)
 }
 
 // Log is driver.Log over raftnode.
 type Log struct {
 	*raftnode.Node
-	Replica *Replica
+	Replica *StateMachine
 	Dead    func() time.Duration // Timing.Dead
-	Heirs   *Succession
+	Heirs   *EarlyElection
 }
 
 var _ driver.Log = Log{}
 
 // Submit hands an entry to the log.
 func (l Log) Submit(ctx context.Context, data []byte) (func() error, error) {
-	done, err := l.Replica.Try(data)
+	done, err := l.Replica.Precheck(data)
 	if err != nil {
 		return nil, err
 	}
@@ -115,7 +115,7 @@ func (l Log) Answering() []ids.Node {
 	if leader, _ := l.Leader(); leader != "" && !l.IsLeader() && l.Vote().Epoch != 0 && l.Unheard() < l.Dead()/2 {
 		return []ids.Node{leader}
 	}
-	return l.Heirs.Answering(l.Node.ResponsivePeers(l.Dead() / 2))
+	return l.Heirs.AddPresumedResponsive(l.Node.ResponsivePeers(l.Dead() / 2))
 }
 
 // Mute lists who has not answered this leader for as long as a silent node is waited for.
@@ -132,7 +132,7 @@ func (l Log) StepDown(ctx context.Context, to ids.Node) error {
 		voter[s.Name] = s.Voter
 	}
 	err := errors.New("no other voter has responded within the last second")
-	for i, to := range heirs(l.Replica.State(), slices.DeleteFunc(l.Followers(), func(f raftnode.Follower) bool {
+	for i, to := range transferCandidates(l.Replica.State(), slices.DeleteFunc(l.Followers(), func(f raftnode.Follower) bool {
 		return !voter[f.Name] || f.LastContact < 0 || f.LastContact >= time.Second
 	})) {
 		if i > 0 && (!l.IsLeader() || ctx.Err() != nil) {
@@ -145,12 +145,12 @@ func (l Log) StepDown(ctx context.Context, to ids.Node) error {
 	return err
 }
 
-// heirs lists the followers that could lead next, the best first.
-func heirs(s state.State, could []raftnode.Follower) []ids.Node {
-	slices.SortStableFunc(could, func(a, b raftnode.Follower) int { return cmp.Compare(b.LastIndex, a.LastIndex) })
+// transferCandidates lists the followers that could lead next, the best first.
+func transferCandidates(s state.State, followers []raftnode.Follower) []ids.Node {
+	slices.SortStableFunc(followers, func(a, b raftnode.Follower) int { return cmp.Compare(b.LastIndex, a.LastIndex) })
 	var list []ids.Node
-	for _, f := range could {
-		if f.LastIndex+core.TransferLag >= could[0].LastIndex {
+	for _, f := range followers {
+		if f.LastIndex+core.TransferLag >= followers[0].LastIndex {
 			list = append(list, f.Name)
 		}
 	}

@@ -30,7 +30,7 @@ func (r *Registry) Run(ctx context.Context) error {
 	r.exchange(ctx)
 	close(r.ready)
 	savedVersion := 1 // the version that was read
-	return cluster.When(ctx, r.wake, func(bool) time.Duration {
+	return cluster.RunLoop(ctx, r.wake, func(bool) time.Duration {
 		r.pruneObsolete()
 		r.checkMemberships(ctx)
 		r.exchange(ctx)

@@ -63,7 +63,7 @@ type Registry struct {
 }
 
 // New reads the list that was kept, and registers the answer to other nodes.
-func New(o Options, calls cluster.Calls) *Registry {
+func New(o Options, calls cluster.CallMux) *Registry {
 	r := &Registry{
 		Options:       o,
 		wake:          make(chan struct{}, 1),
@@ -73,7 +73,7 @@ func New(o Options, calls cluster.Calls) *Registry {
 		ackedVersions: map[ids.Node]int{},
 	}
 	r.load()
-	calls.On(exchangeMethod, r.handleExchange)
+	calls.Handle(exchangeMethod, r.handleExchange)
 	return r
 }
 
@@ -101,7 +101,7 @@ func (r *Registry) Make(ctx context.Context, by string, ttl time.Duration) (cont
 	}
 	r.mergeRecords(created)
 	r.exchange(ctx)
-	cluster.Poke(r.wake) // Follow writes it down: a disk that hangs must not keep people from looking
+	cluster.Wake(r.wake) // Follow writes it down: a disk that hangs must not keep people from looking
 	a.Token, a.TokenID, a.Expires = token, created.ID, created.expiry()
 	return a, nil
 }

@@ -28,13 +28,13 @@ type testCluster struct {
 	now    time.Time
 	key    uint32
 	dir    string
-	calls  map[ids.Node]cluster.Calls
+	calls  map[ids.Node]cluster.CallMux
 	events map[ids.Node]*[]string
 }
 
 func newTestCluster(t *testing.T) (c *testCluster, n1, n2, n3 *Registry) {
 	c = &testCluster{t: t, now: time.Date(2026, 3, 1, 3, 0, 0, 0, time.UTC), key: 1, dir: t.TempDir(),
-		calls: map[ids.Node]cluster.Calls{}, events: map[ids.Node]*[]string{}}
+		calls: map[ids.Node]cluster.CallMux{}, events: map[ids.Node]*[]string{}}
 	return c, c.start("n1"), c.start("n2"), c.start("n3")
 }
 
@@ -43,7 +43,7 @@ func (c *testCluster) start(name ids.Node) *Registry {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		c.t.Fatal(err)
 	}
-	c.calls[name], c.events[name] = cluster.Calls{}, events
+	c.calls[name], c.events[name] = cluster.CallMux{}, events
 	return New(Options{
 		Self:      name,
 		Log:       slog.New(slog.DiscardHandler),
@@ -57,7 +57,7 @@ func (c *testCluster) start(name ids.Node) *Registry {
 			if c.calls[to] == nil || c.calls[name] == nil {
 				return nil, errors.New("no route")
 			}
-			return c.calls[to].Answer(ctx, name, method, body)
+			return c.calls[to].Dispatch(ctx, name, method, body)
 		},
 		Dir: dir,
 		Keep: func(v any) bool {
@@ -98,7 +98,7 @@ func (c *testCluster) checkEvents(n ids.Node, want ...string) {
 func TestRevoke(t *testing.T) {
 	c, n1, n2, n3 := newTestCluster(t)
 	g, other := c.login(n1, root, time.Hour), c.login(n1, root, time.Hour)
-	c.calls["n1"], c.calls["n3"] = nil, cluster.Calls{} // one is dead, one has an older version
+	c.calls["n1"], c.calls["n3"] = nil, cluster.CallMux{} // one is dead, one has an older version
 	if _, err := n2.Revoke(t.Context(), alice, g.ID); control.ExitCode(err) != control.ExitRefused {
 		t.Errorf("an operator revokes root's login: %v", err)
 	}

@@ -191,7 +191,7 @@ func NewClientNetwork(o LinkOptions, post func(core.Connectivity)) *ClientNetwor
 
 // Changed makes Follow read the configuration again.
 func (c *ClientNetwork) Changed() {
-	cluster.Poke(c.changed)
+	cluster.Wake(c.changed)
 }
 
 // Follow watches until ctx ends.

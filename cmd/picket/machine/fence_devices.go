@@ -113,7 +113,7 @@ func (d *FenceDevices) LinkBack() {
 			w.lastCheck = time.Time{}
 		}
 	}
-	cluster.Poke(d.back)
+	cluster.Wake(d.back)
 }
 
 // wasOK reports whether a device passed its newest check.
@@ -320,8 +320,8 @@ const (
 )
 
 // Register registers the answer to other nodes.
-func (d *FenceDevices) Register(calls cluster.Calls) {
-	calls.On(callHeard, func(ctx context.Context, c cluster.Call) ([]byte, error) {
+func (d *FenceDevices) Register(calls cluster.CallMux) {
+	calls.Handle(callHeard, func(ctx context.Context, c cluster.Call) ([]byte, error) {
 		if d.everHeard(ctx, ids.Node(c.Body)) {
 			return []byte("yes"), nil
 		}
@@ -356,7 +356,7 @@ func (d *FenceDevices) heardByAnyone(node ids.Node) func(context.Context) bool {
 		}
 		ctx, cancel := context.WithTimeout(ctx, heardTimeout)
 		defer cancel()
-		answers := cluster.CallAll(ctx, cluster.ReachableCandidates(s, d.o.Self, node), d.o.Ask, callHeard, []byte(node))
+		answers := cluster.CallAll(ctx, cluster.OtherNodes(s, d.o.Self, node), d.o.Ask, callHeard, []byte(node))
 		return slices.ContainsFunc(answers, func(a cluster.Reply) bool { return a.Err == nil && string(a.Body) != "no" })
 	}
 }

@@ -177,7 +177,7 @@ func TestHeardByAnyone(t *testing.T) {
 			Fences: []state.Fence{c.fence},
 			Nodes:  []state.Node{node("node1", 10), node("node2", 2), node("node3", 11)},
 		}
-		calls := map[ids.Node]cluster.Calls{}
+		calls := map[ids.Node]cluster.CallMux{}
 		of := func(self ids.Node) *FenceDevices {
 			d := NewFenceDevices(FenceOptions{
 				Self:  self,
@@ -192,10 +192,10 @@ func TestHeardByAnyone(t *testing.T) {
 					if c.silent {
 						return nil, errors.New("no answer")
 					}
-					return calls[to].Answer(ctx, self, method, body)
+					return calls[to].Dispatch(ctx, self, method, body)
 				},
 			})
-			calls[self] = cluster.Calls{}
+			calls[self] = cluster.CallMux{}
 			d.Register(calls[self])
 			return d
 		}

@@ -32,8 +32,8 @@ type hardwareAnswer struct {
 }
 
 // Register registers the answers to other nodes.
-func (r *Resources) Register(t cluster.Calls) {
-	t.On(callHardware, func(context.Context, cluster.Call) ([]byte, error) {
+func (r *Resources) Register(t cluster.CallMux) {
+	t.Handle(callHardware, func(context.Context, cluster.Call) ([]byte, error) {
 		all, err := net.Interfaces()
 		if err != nil {
 			return nil, err

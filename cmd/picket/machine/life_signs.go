@@ -45,11 +45,11 @@ type LifeSigns struct {
 }
 
 // Register registers the answers to other nodes.
-func (g *LifeSigns) Register(t cluster.Calls) {
-	t.On(callSigns, func(ctx context.Context, c cluster.Call) ([]byte, error) {
+func (g *LifeSigns) Register(t cluster.CallMux) {
+	t.Handle(callSigns, func(ctx context.Context, c cluster.Call) ([]byte, error) {
 		return json.Marshal(g.signsHere(ctx, ids.Node(c.Body)))
 	})
-	t.On(callOutlived, func(ctx context.Context, c cluster.Call) ([]byte, error) {
+	t.Handle(callOutlived, func(ctx context.Context, c cluster.Call) ([]byte, error) {
 		return json.Marshal(g.outlived(ctx, ids.Node(c.Body)))
 	})
 }
@@ -134,7 +134,7 @@ func (g *LifeSigns) ask(ctx context.Context, call string, name ids.Node, here fu
 	var all []string
 	var wg sync.WaitGroup
 	wg.Go(func() { all = here(ctx, name) })
-	answers := cluster.CallAll(ctx, cluster.ReachableCandidates(g.State(), g.Self(), name), g.CallIdempotent, call, []byte(name))
+	answers := cluster.CallAll(ctx, cluster.OtherNodes(g.State(), g.Self(), name), g.CallIdempotent, call, []byte(name))
 	wg.Wait()
 	for _, a := range answers {
 		var found []string

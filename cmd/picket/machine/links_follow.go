@@ -19,7 +19,7 @@ import (
 
 // Follow examines the links until ctx ends.
 func (w *Links) Follow(ctx context.Context) error {
-	return cluster.When(ctx, nil, func(first bool) time.Duration {
+	return cluster.RunLoop(ctx, nil, func(first bool) time.Duration {
 		if first {
 			return examineEvery
 		}
@@ -165,7 +165,7 @@ const (
 // FollowFrames checks until ctx ends whether frames as long as the NICs send reach the peers. picket's own
 // packets are shorter and always pass. Clients and replication would hang without a reason.
 func (w *Links) FollowFrames(ctx context.Context) error {
-	return cluster.When(ctx, nil, func(first bool) time.Duration {
+	return cluster.RunLoop(ctx, nil, func(first bool) time.Duration {
 		if first {
 			return framesFirst
 		}

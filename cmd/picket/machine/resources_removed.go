@@ -17,7 +17,7 @@ func (r *Resources) ForgetRemoved(ctx context.Context) error {
 	if r == nil {
 		return nil // a shadow node keeps none
 	}
-	return cluster.When(ctx, nil, func(bool) time.Duration {
+	return cluster.RunLoop(ctx, nil, func(bool) time.Duration {
 		r.forgetRemoved()
 		return forgetEvery
 	})

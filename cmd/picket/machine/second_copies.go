@@ -77,7 +77,7 @@ func (c *SecondCopies) Follow(ctx context.Context) error {
 	if c == nil {
 		return nil // a shadow node compares everything anyway
 	}
-	return cluster.When(ctx, nil, func(bool) time.Duration {
+	return cluster.RunLoop(ctx, nil, func(bool) time.Duration {
 		began := time.Now()
 		for _, gc := range c.due(c.state(), began) {
 			c.look(ctx, gc)

@@ -43,8 +43,8 @@ type WatchdogDrills struct {
 }
 
 // Register registers the answer to the leader.
-func (d *WatchdogDrills) Register(t cluster.Calls) {
-	t.On(callDrill, func(ctx context.Context, c cluster.Call) ([]byte, error) {
+func (d *WatchdogDrills) Register(t cluster.CallMux) {
+	t.Handle(callDrill, func(ctx context.Context, c cluster.Call) ([]byte, error) {
 		a, err := d.run(ctx, string(c.Body)+" at "+string(c.From))
 		if err != nil {
 			return nil, cluster.ToRemote(err)

@@ -110,7 +110,7 @@ func (g *WatchdogGuard) Changed() {
 	if g == nil {
 		return
 	}
-	cluster.Poke(g.changed)
+	cluster.Wake(g.changed)
 }
 
 // Follow checks the watchdog and the cluster file until ctx ends.

@@ -58,9 +58,9 @@ type Admission struct {
 }
 
 // NewAdmission also registers the answers to other nodes.
-func NewAdmission(h AdmissionOptions, calls cluster.Calls) *Admission {
+func NewAdmission(h AdmissionOptions, calls cluster.CallMux) *Admission {
 	d := &Admission{AdmissionOptions: h, founded: make(chan struct{})}
-	calls.On(CallJoin, func(ctx context.Context, c cluster.Call) ([]byte, error) { return d.admit(ctx, c.Body) })
+	calls.Handle(CallJoin, func(ctx context.Context, c cluster.Call) ([]byte, error) { return d.admit(ctx, c.Body) })
 	return d
 }
 

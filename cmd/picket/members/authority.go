@@ -52,11 +52,11 @@ func (a *Authority) CA() pki.CA {
 }
 
 // Changed makes Follow look for a new CA in the log.
-func (a *Authority) Changed() { cluster.Poke(a.changed) }
+func (a *Authority) Changed() { cluster.Wake(a.changed) }
 
 // Follow takes over each CA that the log names. While an old log is read again, it never goes back to an older one.
 func (a *Authority) Follow(ctx context.Context) error {
-	return cluster.When(ctx, a.changed, func(bool) time.Duration {
+	return cluster.RunLoop(ctx, a.changed, func(bool) time.Duration {
 		err := a.catchUp(ctx, a.State().CA)
 		a.mu.Lock()
 		defer a.mu.Unlock()
@@ -146,21 +146,21 @@ func (a *Authority) keep(ca pki.CA) error {
 	return pki.SaveOffered(a.Dir, list[max(0, len(list)-maxOffered):])
 }
 
-func (a *Authority) register(calls cluster.Calls) {
-	calls.On(callCAOffer, func(_ context.Context, c cluster.Call) ([]byte, error) {
+func (a *Authority) register(calls cluster.CallMux) {
+	calls.Handle(callCAOffer, func(_ context.Context, c cluster.Call) ([]byte, error) {
 		ca, err := pki.ParseBundle(c.Body)
 		if err != nil {
 			return nil, err
 		}
 		return nil, a.keep(ca)
 	})
-	calls.On(callCA, func(_ context.Context, c cluster.Call) ([]byte, error) {
+	calls.Handle(callCA, func(_ context.Context, c cluster.Call) ([]byte, error) {
 		if ca, ok := a.held(string(c.Body)); ok {
 			return ca.Bundle(), nil
 		}
 		return nil, fmt.Errorf("%s does not have the requested CA", a.Self())
 	})
-	calls.On(callCAShown, func(context.Context, cluster.Call) ([]byte, error) {
+	calls.Handle(callCAShown, func(context.Context, cluster.Call) ([]byte, error) {
 		return []byte(a.cert.Identity().Fingerprint().String()), nil
 	})
 }

@@ -42,7 +42,7 @@ func (a *Authority) Rotate(ctx context.Context, who string) (control.Answer, err
 func (a *Authority) offer(ctx context.Context, s state.State, ca pki.CA) error {
 	ctx, cancel := context.WithTimeout(ctx, caAsk)
 	defer cancel()
-	replies := cluster.CallAll(ctx, cluster.ReachableCandidates(s, a.Self()), a.CallIdempotent, callCAOffer, ca.Bundle())
+	replies := cluster.CallAll(ctx, cluster.OtherNodes(s, a.Self()), a.CallIdempotent, callCAOffer, ca.Bundle())
 	replies = append(replies, cluster.Reply{From: a.Self(), Err: a.keep(ca)})
 	kept, why := 0, ""
 	for _, r := range replies {
@@ -65,7 +65,7 @@ func (a *Authority) offer(ctx context.Context, s state.State, ca pki.CA) error {
 func (a *Authority) await(ctx context.Context, ca state.Authority) (has, lacks []ids.Node) {
 	for end := time.Now().Add(keyAnswer); ; {
 		s := a.State()
-		up := cluster.ReachableCandidates(s, a.Self())
+		up := cluster.OtherNodes(s, a.Self())
 		has, lacks = nil, nil
 		if a.cert.Identity().Fingerprint().String() == ca.Fingerprint {
 			has = append(has, a.Self())

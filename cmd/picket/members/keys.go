@@ -55,7 +55,7 @@ type Keys struct {
 }
 
 // Changed makes Follow look for new keys in the log.
-func (ks *Keys) Changed() { cluster.Poke(ks.changed) }
+func (ks *Keys) Changed() { cluster.Wake(ks.changed) }
 
 func (ks *Keys) answer(context.Context, cluster.Call) ([]byte, error) { return json.Marshal(ks.Ring()) }
 
@@ -219,7 +219,7 @@ func (ks *Keys) Rotate(ctx context.Context, who string) (control.Answer, error) 
 // heartbeat keys that they have; those that do not answer are missing.
 func (ks *Keys) Follow(ctx context.Context, held func(context.Context) map[ids.Node]HeldKeys) error {
 	asked := time.Now()
-	return cluster.When(ctx, ks.changed, func(bool) time.Duration {
+	return cluster.RunLoop(ctx, ks.changed, func(bool) time.Duration {
 		if lacks := ks.refresh(); (lacks || ks.Leader() == "") && time.Since(asked) >= keyAsk/2 {
 			ks.ask(ctx)
 			asked = time.Now()

@@ -68,9 +68,9 @@ type Locator struct {
 }
 
 // NewLocator also registers the answer to other nodes.
-func NewLocator(o LocatorOptions, calls cluster.Calls) *Locator {
+func NewLocator(o LocatorOptions, calls cluster.CallMux) *Locator {
 	l := &Locator{LocatorOptions: o, learned: make(chan struct{}, 1), hearsay: map[ids.Node][]netip.Addr{}}
-	calls.On(callAddresses, func(_ context.Context, c cluster.Call) ([]byte, error) {
+	calls.Handle(callAddresses, func(_ context.Context, c cluster.Call) ([]byte, error) {
 		if err := l.receive(c.From, c.Body); err != nil {
 			return nil, err
 		}
@@ -82,7 +82,7 @@ func NewLocator(o LocatorOptions, calls cluster.Calls) *Locator {
 // Follow announces this node's addresses to every peer once, and searches while a peer is missing, until ctx ends.
 func (l *Locator) Follow(ctx context.Context) error {
 	pause := minSearchPause
-	return cluster.When(ctx, l.learned, func(bool) time.Duration {
+	return cluster.RunLoop(ctx, l.learned, func(bool) time.Duration {
 		if !l.peerMissing() {
 			pause = minSearchPause
 			return pause
@@ -217,7 +217,7 @@ func (l *Locator) record(from ids.Node, a announcement) {
 		l.Changed()
 	}
 	if news {
-		cluster.Poke(l.learned)
+		cluster.Wake(l.learned)
 	}
 }
 

@@ -33,7 +33,7 @@ func (replayedLog) Replayed() bool { return true }
 type testLocator struct {
 	*Locator
 	cluster *clustertest.Cluster
-	calls   cluster.Calls
+	calls   cluster.CallMux
 }
 
 // newLocators returns nodes whose Raft log has the addresses 10.0.0.1, 10.0.0.2 and so on, and whose actual addresses
@@ -45,7 +45,7 @@ func newLocators(actual ...int) []*testLocator {
 	}
 	var nodes []*testLocator
 	for i, host := range actual {
-		n := &testLocator{cluster: &clustertest.Cluster{Name: nodeName(i)}, calls: cluster.Calls{}}
+		n := &testLocator{cluster: &clustertest.Cluster{Name: nodeName(i)}, calls: cluster.CallMux{}}
 		n.cluster.Set(s)
 		peers := NewPeers(nodeName(i), nil, n.cluster.State)
 		peers.Open(replayedLog{})
@@ -57,7 +57,7 @@ func newLocators(actual ...int) []*testLocator {
 			if to < 0 || to == i {
 				return "", nil, errors.New("no peer answers")
 			}
-			reply, err := nodes[to].calls.Answer(ctx, nodeName(i), method, body)
+			reply, err := nodes[to].calls.Dispatch(ctx, nodeName(i), method, body)
 			return nodeName(to), reply, err
 		}
 		n.cluster.Answer = func(to ids.Node, method string, body []byte) ([]byte, error) {
@@ -141,7 +141,7 @@ func TestLocatorBelievesANodeOnlyAboutItself(t *testing.T) {
 		`{}`: false,
 		`[`:  false,
 	} {
-		if _, err := n.calls.Answer(t.Context(), "n2", callAddresses, []byte(body)); (err == nil) != valid {
+		if _, err := n.calls.Dispatch(t.Context(), "n2", callAddresses, []byte(body)); (err == nil) != valid {
 			t.Errorf("%s: error %v", body, err)
 		}
 	}

@@ -52,7 +52,7 @@ type Trust struct {
 }
 
 // NewTrust also registers the answers to other nodes.
-func NewTrust(o *TrustOptions, calls cluster.Calls) *Trust {
+func NewTrust(o *TrustOptions, calls cluster.CallMux) *Trust {
 	authority := &Authority{TrustOptions: o, ca: o.CA, changed: make(chan struct{}, 1)}
 	cert := &Certificate{TrustOptions: o, authority: authority, id: o.Identity}
 	authority.cert = cert
@@ -64,7 +64,7 @@ func NewTrust(o *TrustOptions, calls cluster.Calls) *Trust {
 		Standing:    &Standing{TrustOptions: o, cert: cert},
 		Votes:       &Votes{TrustOptions: o, cert: cert},
 	}
-	calls.On(callKeys, t.Keys.answer)
-	calls.On(CallKnown, t.Votes.answer)
+	calls.Handle(callKeys, t.Keys.answer)
+	calls.Handle(CallKnown, t.Votes.answer)
 	return t
 }

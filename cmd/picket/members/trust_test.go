@@ -87,7 +87,7 @@ func newFixture(t *testing.T) *fixture {
 	if f.Ring, err = pki.LoadRing(f.Dir); err != nil {
 		t.Fatal(err)
 	}
-	f.Trust = NewTrust(f.TrustOptions, cluster.Calls{})
+	f.Trust = NewTrust(f.TrustOptions, cluster.CallMux{})
 	f.Strangers = NewStrangers("node1", f.Tell)
 	return f
 }

@@ -38,7 +38,7 @@ func (n *Node) deliver(now time.Duration, iface string, b heartbeat.Beat) {
 	}
 	n.links.Beat(now, b)
 	n.driver.Beat(core.Beat{Interface: iface, Beat: b})
-	n.heirs.Heard(b)
+	n.heirs.ObserveHeartbeat(b)
 }
 
 // wasSetBack reports whether this machine was set back to a snapshot with its memory, and resets it then: what runs here,

@@ -24,7 +24,7 @@ type listeners struct {
 
 // keepListening has serve answer at an address until ctx ends. serve returns when its listener fails, or ctx ends.
 func (n *Node) keepListening(key string, at netip.AddrPort, serve func(context.Context, net.Listener) error) {
-	n.life.Run(key+" listener", func(ctx context.Context) error {
+	n.life.Go(key+" listener", func(ctx context.Context) error {
 		for {
 			ln, err := net.Listen("tcp", at.String())
 			if err == nil {

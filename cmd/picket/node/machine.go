@@ -37,7 +37,7 @@ type resourceRunner interface {
 	Extend(until time.Duration, groups []ids.Group)
 	Announce(iface string)
 	PlacesTaken() []reason.Reason
-	Register(cluster.Calls)
+	Register(cluster.CallMux)
 	Close() error
 }
 
@@ -64,7 +64,7 @@ type machineParts struct {
 	links   *machine.Links
 	fences  *machine.FenceDevices
 	votes   *machine.VoteStores
-	kernels *cluster.Kernels
+	kernels *cluster.KernelProber
 }
 
 // openMachine makes what acts on this machine. This is the one place that tells a node of a shadow cluster from any
@@ -92,7 +92,7 @@ func (n *Node) openMachine() {
 		n.resources, n.inspector, n.program, n.copies, n.running = r, r, r.Program, r.Copies, r
 	}
 	n.resources.Register(n.answers)
-	n.life.OnEnd("resources", n.resources.Close)
+	n.life.OnStop("resources", n.resources.Close)
 
 	links := machine.LinkOptions{
 		Self:     n.self,
@@ -126,7 +126,7 @@ func (n *Node) openMachine() {
 	})
 	n.fences.Register(n.answers)
 	n.openVoteStores(book)
-	n.kernels = cluster.NewKernels(cluster.KernelOptions{
+	n.kernels = cluster.NewKernelProber(cluster.KernelProberOptions{
 		Refused: n.mesh.Refused,
 		Answers: n.mesh.ProbeLinks,
 		Within:  func() time.Duration { return n.timing(n.replica.State()).Interval },

@@ -89,14 +89,14 @@ type Node struct {
 	meters    *status.Meters
 	files     *stateFiles
 	stores    *peerStores
-	life      *cluster.Life
+	life      *cluster.Lifecycle
 	exited    chan bool
 	changed   chan struct{} // the log may have other nodes, another configuration or other keys
 	setBack   sync.Once     // the reset of a machine that was set back to a snapshot
 
-	replica *cluster.Replica
+	replica *cluster.StateMachine
 	peers   *members.Peers
-	answers cluster.Calls // to the calls of other nodes
+	answers cluster.CallMux // to the calls of other nodes
 
 	ranks     *machine.LinkRanks
 	strangers *members.Strangers
@@ -116,7 +116,7 @@ type Node struct {
 	machineParts
 	copiesHere *replicas.Replicas
 
-	heirs   *cluster.Succession
+	heirs   *cluster.EarlyElection
 	udp     *udp.Service
 	trust   *members.Trust
 	locator *members.Locator
@@ -180,12 +180,12 @@ func New(o Options) (n *Node, err error) {
 		events:   control.NewEventLog(control.DefaultEvents),
 		exited:   make(chan bool, 1),
 		changed:  make(chan struct{}, 1),
-		replica:  &cluster.Replica{Self: f.ID.Node},
-		answers:  cluster.Calls{},
+		replica:  &cluster.StateMachine{Self: f.ID.Node},
+		answers:  cluster.CallMux{},
 		meters:   status.NewMeters(Version),
 	}
 	n.events.OfShadow = n.ca.Shadow
-	n.life = cluster.NewLife(n.Fatal)
+	n.life = cluster.NewLifecycle(n.Fatal)
 	n.decisions = newDecisionLog(o.StateDir, n.self, Version, n.log)
 	n.chronicle = &status.EventsFile{Dir: o.StateDir, Log: n.log}
 	n.chronicle.Load(n.events.AppendHistory)
@@ -233,7 +233,7 @@ func (n *Node) Start() (err error) {
 		return fmt.Errorf("create the directory for the control socket: %w", err)
 	}
 	events := n.events.Tap()
-	n.life.OnEnd("fence device sessions", func() error { return n.fences.Wait() }) // last: nothing else waits for them
+	n.life.OnStop("fence device sessions", func() error { return n.fences.Wait() }) // last: nothing else waits for them
 	if err := n.openMesh(); err != nil {
 		return err
 	}
@@ -256,8 +256,8 @@ func (n *Node) Start() (err error) {
 	// To open the log may take longer than a node may be silent. One whose kernel refuses connections has restart_grace,
 	// one that takes them and is silent is fenced: so it listens only now.
 	n.mesh.Listen()
-	n.life.Run("heartbeats", n.udp.Run)
-	n.life.Run("link monitor", func(ctx context.Context) error {
+	n.life.Go("heartbeats", n.udp.Run)
+	n.life.Go("link monitor", func(ctx context.Context) error {
 		return linkmon.Run(ctx, linkmon.Options{Interfaces: n.links.NICs(), Logger: n.log, OnEvent: n.linkEvent})
 	})
 	n.startDriver()
@@ -272,11 +272,11 @@ func (n *Node) Start() (err error) {
 
 // follow runs what watches and repeats, each part until the node ends.
 func (n *Node) follow(events <-chan *control.Event) {
-	run := n.life.Run
+	run := n.life.Go
 	n.lookAtDisk()
 	run("disk space monitor", func(ctx context.Context) error { return cluster.Every(ctx, diskEvery, n.lookAtDisk) })
 	run("state file monitor", n.fileKeeper.Follow)
-	run("probes of unresponsive nodes", n.kernels.Follow)
+	run("probes of unresponsive nodes", n.kernels.Run)
 	run("peers", n.followPeers)
 	run("peer discovery", n.locator.Follow)
 	run("address swap detection", n.locator.FollowSwaps)
@@ -389,7 +389,7 @@ func (n *Node) Shutdown(ctx context.Context) bool {
 func (n *Node) View(ctx context.Context) (core.View, error) { return n.observer.View(ctx) }
 
 // Close ends the node at once, without handing anything over: what runs stays as it is.
-func (n *Node) Close() error { return n.life.End() }
+func (n *Node) Close() error { return n.life.Stop() }
 
 // sayWhyNot leaves for the command line why there is no daemon, and takes that away where there is one.
 func (o Options) sayWhyNot(why error) {

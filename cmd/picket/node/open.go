@@ -54,8 +54,8 @@ func (n *Node) openMesh() error {
 		return err
 	}
 	n.mesh, n.calls = m, mesh.NewCaller(m)
-	n.life.OnEnd("mesh", m.Close)
-	n.life.OnEnd("calls", func() error { n.calls.Close(); return nil })
+	n.life.OnStop("mesh", m.Close)
+	n.life.OnStop("calls", func() error { n.calls.Close(); return nil })
 	return nil
 }
 
@@ -124,7 +124,7 @@ func (n *Node) openLog() error {
 	n.replica.Applied = func(a core.Applied) { n.driver.Applied(a); n.copiesHere.Changed() }
 	n.replica.Restored = func(s state.State) { n.driver.Restored(s); n.copiesHere.Changed() }
 	n.replica.Refused = n.driver.EntryRefused
-	n.replica.Changed = func() { cluster.Poke(n.changed) }
+	n.replica.Changed = func() { cluster.Wake(n.changed) }
 	n.replica.Skipped = func(after, to uint64) { n.missed.Skipped(max(after, n.chronicle.Known), to) }
 	var err error
 	n.raft, err = raftnode.Open(raftnode.Options{
@@ -136,14 +136,14 @@ func (n *Node) openLog() error {
 		HoldVotes:   true,
 		Anew:        n.opt.RejoinInstructions(string(n.self)),
 		StandsStill: n.driver.IsStalled,
-		Logger:      slog.New(cluster.Quieter{Handler: n.log.Handler()}),
+		Logger:      slog.New(cluster.WarnFilter{Handler: n.log.Handler()}),
 		Fatal:       n.Fatal,
 		OnLeader:    func(bool, uint64) { n.driver.RecheckLeader() },
 	})
 	if err != nil {
 		return err
 	}
-	n.life.OnEnd("raft", n.raft.Shutdown)
+	n.life.OnStop("raft", n.raft.Shutdown)
 	n.raft.SetWitnessVotes(n.held.Votes, n.held.Term)
 	n.peers.Open(n.raft)
 	n.driver.SetStart(n.raft.StartCounter(), n.raft.OpenedAt())
@@ -158,7 +158,7 @@ func (n *Node) openHeartbeats() error {
 	if err != nil {
 		return err
 	}
-	n.heirs = &cluster.Succession{Self: n.self, Raft: n.raft, State: n.replica.State, Beat: n.content, Dead: n.dead}
+	n.heirs = &cluster.EarlyElection{Self: n.self, Raft: n.raft, State: n.replica.State, Beat: n.content, Dead: n.dead}
 	var links []udp.Link
 	for _, l := range n.conf.Links {
 		links = append(links, udp.Link{Interface: l.Interface, Addr: l.Addr})
@@ -214,7 +214,7 @@ func (n *Node) openHeartbeats() error {
 		Peers:       n.peers,
 		CallAddress: n.calls.CallAddress,
 		Silent:      n.silent,
-		Changed:     func() { cluster.Poke(n.changed) },
+		Changed:     func() { cluster.Wake(n.changed) },
 	}, n.answers)
 	return nil
 }
@@ -378,7 +378,7 @@ func (n *Node) openOperations() {
 		Stores:   n.status.Stores,
 		Log:      n.log,
 		HandOver: func(ctx context.Context) error { return operate.HandOver(ctx, n.cluster, stepDown) },
-		Go:       n.life.Run,
+		Go:       n.life.Go,
 	}
 	drills.Register(n.answers)
 	n.openLogins()
@@ -421,13 +421,13 @@ func (n *Node) startDriver() {
 	network := &cluster.Network{Caller: n.calls, Kernels: n.kernels, Beat: func() {
 		n.udp.Kick() // somebody has fallen silent, or is back
 		n.driver.RecheckPeers()
-		n.heirs.Look()
+		n.heirs.MaybeCampaign()
 		n.copiesHere.Changed()
 	}}
 	network.Register(n.answers, n.driver.HandleMessage)
 	log := status.MeteredLog{Log: n.raftLog(), Term: n.raft.Term, Meters: n.meters}
 	n.driver.Start(log, network, driverMachine{n.resources, n.fences, n.votes, n.links, n})
-	n.life.OnEnd("driver", func() error { n.driver.Stop(); return nil })
+	n.life.OnStop("driver", func() error { n.driver.Stop(); return nil })
 }
 
 func (n *Node) raftLog() cluster.Log {

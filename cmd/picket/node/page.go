@@ -102,7 +102,7 @@ func (n *Node) askPages(ctx context.Context) []web.Peer {
 	ctx, cancel := context.WithTimeout(ctx, callPageTimeout)
 	defer cancel()
 	var out []web.Peer
-	for _, a := range cluster.CallAll(ctx, cluster.ReachableCandidates(n.cluster.State(), n.self), n.calls.CallIdempotent, callPage, nil) {
+	for _, a := range cluster.CallAll(ctx, cluster.OtherNodes(n.cluster.State(), n.self), n.calls.CallIdempotent, callPage, nil) {
 		at, ok := readPages(a.Body)
 		out = append(out, web.Peer{Node: string(a.From), At: at, Silent: a.Err != nil || !ok})
 	}

@@ -43,7 +43,7 @@ func TestPrepare(t *testing.T) {
 			},
 			Clock: func() time.Duration { return 1 }},
 	)
-	r.Turn = newReloadTurn(c, r.View, cluster.Calls{})
+	r.Turn = newReloadTurn(c, r.View, cluster.CallMux{})
 	refuses := func(want string) {
 		t.Helper()
 		if _, err := r.Prepare(t.Context()); err == nil || !strings.Contains(err.Error(), want) {

@@ -35,9 +35,9 @@ type reloadTurn struct {
 }
 
 // newReloadTurn also registers the answer to other nodes.
-func newReloadTurn(c cluster.Cluster, view func(context.Context) (core.View, error), calls cluster.Calls) *reloadTurn {
+func newReloadTurn(c cluster.Cluster, view func(context.Context) (core.View, error), calls cluster.CallMux) *reloadTurn {
 	t, began := &reloadTurn{cluster: c, view: view}, time.Now()
-	calls.On(callReloading, func(ctx context.Context, _ cluster.Call) ([]byte, error) {
+	calls.Handle(callReloading, func(ctx context.Context, _ cluster.Call) ([]byte, error) {
 		v, err := view(ctx)
 		if err != nil || t.wanted.Load() || v.Inc.Gen == 0 && time.Since(began) < comingBack {
 			return []byte("yes"), nil
@@ -58,7 +58,7 @@ func (t *reloadTurn) Take(ctx context.Context) error {
 		yields = slices.ContainsFunc(busy, func(n ids.Node) bool { return n < t.cluster.Self() })
 		select {
 		case <-ctx.Done():
-			return cluster.Unanswered(ctx.Err())
+			return cluster.ProposalError(ctx.Err())
 		case <-time.After(turnPause):
 		}
 	}

@@ -20,7 +20,7 @@ import (
 )
 
 // turnOf is the turn of one of three nodes that hear each other.
-func turnOf(name ids.Node, calls cluster.Calls, answer func(to ids.Node) ([]byte, error)) *reloadTurn {
+func turnOf(name ids.Node, calls cluster.CallMux, answer func(to ids.Node) ([]byte, error)) *reloadTurn {
 	v := core.View{Inc: ids.Incarnation{Node: name, Gen: 1}}
 	for _, n := range []ids.Node{"node1", "node2", "node3"} {
 		if v.State.Nodes = append(v.State.Nodes, state.Node{Name: n}); n != name {
@@ -43,13 +43,13 @@ func TestReloadsTakeTurns(t *testing.T) {
 				mu.Unlock()
 				time.Sleep(d)
 			}
-			calls := map[ids.Node]cluster.Calls{"node1": {}, "node2": {}, "node3": {}}
+			calls := map[ids.Node]cluster.CallMux{"node1": {}, "node2": {}, "node3": {}}
 			var turns []*reloadTurn
 			for name := range calls {
 				turns = append(turns, turnOf(name, calls[name], func(to ids.Node) ([]byte, error) {
 					late()
 					defer late()
-					return calls[to].Answer(t.Context(), name, callReloading, nil)
+					return calls[to].Dispatch(t.Context(), name, callReloading, nil)
 				}))
 			}
 			var within atomic.Int32
@@ -75,7 +75,7 @@ func TestReloadDoesNotWaitForEver(t *testing.T) {
 	for answer, want := range map[error]time.Duration{&mesh.RemoteError{}: 0, errors.New("no way"): turnPatience} {
 		synctest.Test(t, func(t *testing.T) {
 			began := time.Now()
-			err := turnOf("node2", cluster.Calls{}, func(ids.Node) ([]byte, error) { return nil, answer }).Take(t.Context())
+			err := turnOf("node2", cluster.CallMux{}, func(ids.Node) ([]byte, error) { return nil, answer }).Take(t.Context())
 			if err != nil || time.Since(began) != want {
 				t.Errorf("%v: after %v: %v", answer, time.Since(began), err)
 			}

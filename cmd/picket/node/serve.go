@@ -19,17 +19,17 @@ import (
 
 // serveCalls answers other nodes, and machines that want to join.
 func (n *Node) serveCalls() error {
-	n.answers.On(callPage, n.answerPage)
-	srv, err := mesh.ServeCalls(n.mesh, n.answers.Answer)
+	n.answers.Handle(callPage, n.answerPage)
+	srv, err := mesh.ServeCalls(n.mesh, n.answers.Dispatch)
 	if err != nil {
 		return err
 	}
-	n.life.OnEnd("call server", srv.Close)
+	n.life.OnStop("call server", srv.Close)
 	join, err := mesh.ServeJoin(n.mesh, n.admission.Join)
 	if err != nil {
 		return err
 	}
-	n.life.OnEnd("join server", join.Close)
+	n.life.OnStop("join server", join.Close)
 	return nil
 }
 
@@ -101,8 +101,8 @@ func (n *Node) serveControl() error {
 			"code", reason.SocketPermissions, "operators", operators, "group", group, "err", err)
 	}
 	srv := control.NewServer(n.backend(), n.log, control.Options{Operators: operators})
-	n.life.Run("control socket", func(context.Context) error { return srv.Serve(ln) })
-	n.life.OnEnd("control socket", func() error {
+	n.life.Go("control socket", func(context.Context) error { return srv.Serve(ln) })
+	n.life.OnStop("control socket", func() error {
 		ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 		defer cancel()
 		return srv.Close(ctx)

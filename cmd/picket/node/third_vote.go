@@ -76,7 +76,7 @@ func (n *Node) openVoteStores(book *names.Cache) {
 			return u
 		},
 	}
-	n.life.OnEnd("witness stores", n.votes.Close)
+	n.life.OnStop("witness stores", n.votes.Close)
 }
 
 // tryPlace says why this node could not take a vote at a place; nil if it could.

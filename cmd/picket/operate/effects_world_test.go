@@ -321,7 +321,7 @@ func (w *world) operate(ctx context.Context, op control.Operation) (control.Answ
 		Reload:       done,
 		Logins:       acceptingLogins{},
 		AskCopy:      func(context.Context, ids.Resource, []string) (string, int, error) { return "", 0, nil },
-	}, cluster.Calls{})
+	}, cluster.CallMux{})
 	a, err := r.Operate(ctx, op)
 	w.state = c.State()
 	return a, err

@@ -53,16 +53,16 @@ type Examiner struct {
 }
 
 // NewExaminer also registers the answers to other nodes.
-func NewExaminer(h ExaminerOptions, t cluster.Calls) *Examiner {
+func NewExaminer(h ExaminerOptions, t cluster.CallMux) *Examiner {
 	r := &Examiner{ExaminerOptions: h}
-	t.On(callExamine, func(ctx context.Context, c cluster.Call) ([]byte, error) {
+	t.Handle(callExamine, func(ctx context.Context, c cluster.Call) ([]byte, error) {
 		var q question
 		if err := json.Unmarshal(c.Body, &q); err != nil {
 			return nil, fmt.Errorf("cannot decode the examination request: %w", err)
 		}
 		return json.Marshal(r.here(ctx, q))
 	})
-	t.On(callExamined, r.told)
+	t.Handle(callExamined, r.told)
 	return r
 }
 

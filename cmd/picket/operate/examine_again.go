@@ -33,7 +33,7 @@ const callExamined = "examined"
 func (r *Examiner) Follow(ctx context.Context) error {
 	var due time.Time
 	var inspected inspectionScope
-	return cluster.When(ctx, nil, func(bool) time.Duration {
+	return cluster.RunLoop(ctx, nil, func(bool) time.Duration {
 		s := r.State()
 		scope, failback := scopeOf(&s)
 		pause := againEvery / 4
@@ -90,7 +90,7 @@ func (r *Examiner) tellOthers(ctx context.Context, list []plan.StartBlocker) {
 	ctx, cancel := context.WithTimeout(ctx, examineTimeout)
 	defer cancel()
 	if body, err := json.Marshal(list); err == nil {
-		cluster.CallAll(ctx, cluster.ReachableCandidates(r.State(), r.Self()), r.CallIdempotent, callExamined, body)
+		cluster.CallAll(ctx, cluster.OtherNodes(r.State(), r.Self()), r.CallIdempotent, callExamined, body)
 	}
 }
 

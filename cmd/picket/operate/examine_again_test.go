@@ -39,18 +39,18 @@ func TestAgain(t *testing.T) {
 			Log:       slog.New(slog.DiscardHandler),
 		}
 	}
-	calls := cluster.Calls{}
+	calls := cluster.CallMux{}
 	NewExaminer(host("node2"), calls)
 	h := host("node1")
 	peers := &clustertest.Cluster{
 		Name: "node1",
 		Answer: func(_ ids.Node, method string, body []byte) ([]byte, error) {
-			return calls.Answer(t.Context(), "node1", method, body)
+			return calls.Dispatch(t.Context(), "node1", method, body)
 		},
 	}
 	peers.Set(s)
 	h.Cluster = peers
-	r := NewExaminer(h, cluster.Calls{})
+	r := NewExaminer(h, cluster.CallMux{})
 	r.tellOthers(t.Context(), r.Again(t.Context()))
 	if !slices.Equal(known["node1"], known["node2"]) {
 		t.Errorf("the next leader would know other things: %v", known)

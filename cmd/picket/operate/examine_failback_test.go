@@ -55,10 +55,10 @@ func TestInspectionForFailback(t *testing.T) {
 				}
 			},
 		}
-		calls := cluster.Calls{}
+		calls := cluster.CallMux{}
 		NewExaminer(options, calls)
 		leader := &clustertest.Cluster{Name: "node2", Led: "node2", Answer: func(_ ids.Node, method string, body []byte) ([]byte, error) {
-			return calls.Answer(t.Context(), "node2", method, body)
+			return calls.Dispatch(t.Context(), "node2", method, body)
 		}}
 		start := func(generation uint64) {
 			leader.Set(state.State{Config: c.Config, Revision: 5, Nodes: []state.Node{
@@ -74,7 +74,7 @@ func TestInspectionForFailback(t *testing.T) {
 		}
 		start(3)
 		options.Cluster, options.Resources = leader, without{}
-		go NewExaminer(options, cluster.Calls{}).Follow(t.Context())
+		go NewExaminer(options, cluster.CallMux{}).Follow(t.Context())
 
 		if passedAfter(14*time.Second, 3) {
 			t.Error("node1 passed without its disk")

@@ -189,7 +189,7 @@ func TestQuestions(t *testing.T) {
 
 // TestSilence: a node that does not know the question says so.
 func TestSilence(t *testing.T) {
-	_, err := cluster.Calls{}.Answer(t.Context(), "node1", callExamine, nil)
+	_, err := cluster.CallMux{}.Dispatch(t.Context(), "node1", callExamine, nil)
 	if got := whySilent(err); !strings.Contains(got, "older version") {
 		t.Errorf("%v: %s", err, got)
 	}
@@ -331,8 +331,8 @@ func TestFile(t *testing.T) {
 	}
 	s := state.State{Nodes: []state.Node{{Name: "node1", Role: state.Member}, {Name: "node2", Role: state.Member}}}
 	look := func(context.Context) (core.View, error) { return core.View{}, nil }
-	make := func(name ids.Node, has without, answer func(ids.Node, string, []byte) ([]byte, error)) (*Examiner, cluster.Calls) {
-		calls := cluster.Calls{}
+	make := func(name ids.Node, has without, answer func(ids.Node, string, []byte) ([]byte, error)) (*Examiner, cluster.CallMux) {
+		calls := cluster.CallMux{}
 		return NewExaminer(ExaminerOptions{
 			Cluster:   &clustertest.Cluster{Name: name, Answer: answer},
 			Resources: has,
@@ -342,7 +342,7 @@ func TestFile(t *testing.T) {
 	}
 	_, other := make("node2", without{webIP}, nil)
 	ask := func(_ ids.Node, method string, body []byte) ([]byte, error) {
-		return other.Answer(t.Context(), "node1", method, body)
+		return other.Dispatch(t.Context(), "node1", method, body)
 	}
 	for _, x := range []struct {
 		name         string
@@ -380,12 +380,12 @@ func TestTwinsRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := state.State{Nodes: []state.Node{{Name: "node1", Role: state.Member}, {Name: "node2", Role: state.Member}}}
-	calls := cluster.Calls{}
+	calls := cluster.CallMux{}
 	host := ExaminerOptions{
 		Cluster: &clustertest.Cluster{
 			Name: "node1",
 			Answer: func(_ ids.Node, method string, body []byte) ([]byte, error) {
-				return calls.Answer(t.Context(), "node1", method, body)
+				return calls.Dispatch(t.Context(), "node1", method, body)
 			},
 		},
 		Resources: without{},

@@ -151,7 +151,7 @@ func (r *Operations) checkAll(ctx context.Context, name ids.Node) []nodeChecks {
 	out := make([]nodeChecks, 1)
 	var wg sync.WaitGroup
 	wg.Go(func() { out[0] = r.checkHere(name) })
-	answers := cluster.CallAll(ctx, cluster.ReachableCandidates(r.State(), r.Self(), name), r.CallIdempotent, callCheck, []byte(name))
+	answers := cluster.CallAll(ctx, cluster.OtherNodes(r.State(), r.Self(), name), r.CallIdempotent, callCheck, []byte(name))
 	wg.Wait()
 	for _, a := range answers {
 		var c nodeChecks

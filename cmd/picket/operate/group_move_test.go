@@ -76,7 +76,7 @@ func moving(phase state.Phase, to ids.Node, lacks bool) (*clustertest.Cluster, *
 		View: func(context.Context) (core.View, error) {
 			return core.View{Leading: true, Plan: plan.Plan{Groups: []plan.GroupView{{Name: "web", Nodes: []plan.Verdict{other}}}}}, nil
 		},
-	}, cluster.Calls{})
+	}, cluster.CallMux{})
 }
 
 // Of two moves the later one counts, also where it names the node that has not let go yet.

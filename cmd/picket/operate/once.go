@@ -95,7 +95,7 @@ func (o *repeats) begin(ctx context.Context, id string) (*control.Answer, error)
 		select {
 		case <-first: // if it failed, this one is carried out instead
 		case <-ctx.Done():
-			return nil, cluster.Unanswered(ctx.Err())
+			return nil, cluster.ProposalError(ctx.Err())
 		}
 	}
 }

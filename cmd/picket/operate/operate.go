@@ -77,14 +77,14 @@ type Operations struct {
 }
 
 // New also registers the answers to other nodes.
-func New(o Options, calls cluster.Calls) *Operations {
+func New(o Options, calls cluster.CallMux) *Operations {
 	r := &Operations{Options: o, verbs: map[string]Verb{}}
-	calls.On(callTryPlace, r.answerTryPlace)
+	calls.Handle(callTryPlace, r.answerTryPlace)
 	for _, v := range verbs {
 		r.verbs[v.Kind] = v
 	}
-	calls.On(callOperate, r.fromOtherNode)
-	calls.On(callCheck, func(_ context.Context, c cluster.Call) ([]byte, error) {
+	calls.Handle(callOperate, r.fromOtherNode)
+	calls.Handle(callCheck, func(_ context.Context, c cluster.Call) ([]byte, error) {
 		return json.Marshal(r.checkHere(ids.Node(c.Body)))
 	})
 	return r

@@ -19,8 +19,8 @@ import (
 )
 
 // open makes Operations on a cluster that is founded.
-func open(c *clustertest.Cluster) (*Operations, cluster.Calls) {
-	calls := cluster.Calls{}
+func open(c *clustertest.Cluster) (*Operations, cluster.CallMux) {
+	calls := cluster.CallMux{}
 	return New(Options{
 		Cluster: c,
 		Log:     slog.New(slog.DiscardHandler),
@@ -116,7 +116,7 @@ func TestPassedOn(t *testing.T) {
 	if _, err := r.Operate(t.Context(), op); !errors.As(err, &e) || e.Class != control.ClassUnknown {
 		t.Errorf("%v", err)
 	}
-	if _, err := calls.Answer(t.Context(), "node3", callOperate, []byte(`{"kind":"group-stop","group":"web"}`)); err == nil {
+	if _, err := calls.Dispatch(t.Context(), "node3", callOperate, []byte(`{"kind":"group-stop","group":"web"}`)); err == nil {
 		t.Error("a follower carries out what another node passes on")
 	}
 }
@@ -141,7 +141,7 @@ func TestAgainstTheLeader(t *testing.T) {
 			})
 			r, calls := open(c)
 			r.StepDown = func(context.Context) error { c.Led = "node1"; return nil }
-			_, err := calls.Answer(t.Context(), "node1", callOperate, []byte(`{"kind":"`+kind+`","node":"node3"}`))
+			_, err := calls.Dispatch(t.Context(), "node1", callOperate, []byte(`{"kind":"`+kind+`","node":"node3"}`))
 			var re *mesh.RemoteError
 			if !errors.As(err, &re) || !cluster.IsNoLeader(cluster.FromRemote(re)) || len(c.Proposed()) != 0 {
 				t.Errorf("%v; %d proposals", err, len(c.Proposed()))

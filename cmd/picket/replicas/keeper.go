@@ -74,7 +74,7 @@ func (k *keeper) View() resources.View {
 }
 
 // Wake has the copy tended soon.
-func (k *keeper) Wake() { cluster.Poke(k.woken) }
+func (k *keeper) Wake() { cluster.Wake(k.woken) }
 
 // wakeIfChanged wakes the keeper for news of others, and for another configuration or order. What agents write while
 // they are tended is no news, or they would wake each other for ever.

@@ -58,11 +58,11 @@ const (
 )
 
 // New makes an empty set, and enters its calls.
-func New(o Options, calls cluster.Calls) *Replicas {
+func New(o Options, calls cluster.CallMux) *Replicas {
 	r := &Replicas{o: o, woken: make(chan struct{}, 1), keepers: map[ids.Resource]*keeper{}, applied: make(chan struct{})}
-	calls.On(callSay, r.answerSay)
-	calls.On(callAsk, r.answerAsk)
-	calls.On(callLook, func(context.Context, cluster.Call) ([]byte, error) { return json.Marshal(r.looks()) })
+	calls.Handle(callSay, r.answerSay)
+	calls.Handle(callAsk, r.answerAsk)
+	calls.Handle(callLook, func(context.Context, cluster.Call) ([]byte, error) { return json.Marshal(r.looks()) })
 	return r
 }
 
@@ -72,7 +72,7 @@ func (r *Replicas) Changed() {
 	close(r.applied)
 	r.applied = make(chan struct{})
 	r.mu.Unlock()
-	cluster.Poke(r.woken)
+	cluster.Wake(r.woken)
 }
 
 // Follow gives every copy that this node is to have a keeper, and wakes those whose view has changed, until ctx ends.
@@ -201,7 +201,7 @@ func (r *Replicas) Looks(ctx context.Context) map[ids.Node]map[ids.Resource]reso
 	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
 	defer cancel()
 	out := map[ids.Node]map[ids.Resource]resources.ReplicaProgress{self: r.looks()}
-	others := cluster.ReachableCandidates(s, append([]ids.Node{self}, r.o.Silent()...)...)
+	others := cluster.OtherNodes(s, append([]ids.Node{self}, r.o.Silent()...)...)
 	for _, a := range cluster.CallAll(ctx, others, r.o.Cluster.CallIdempotent, callLook, nil) {
 		var looks map[ids.Resource]resources.ReplicaProgress
 		if a.Err == nil && json.Unmarshal(a.Body, &looks) == nil {

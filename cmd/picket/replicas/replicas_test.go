@@ -98,7 +98,7 @@ func play(t *testing.T, story func(w *world)) {
 			Make:   func(state.ResourceConfig, resources.Cluster) (resources.Replica, error) { return w.copy, nil },
 			Silent: func() []ids.Node { return nil },
 			Tell:   func(_ ids.Group, r reason.Reason) { w.copy.with(func() { w.told = append(w.told, r.Code) }) },
-		}, cluster.Calls{})
+		}, cluster.CallMux{})
 		go func() { _ = w.r.Follow(t.Context()) }()
 		story(w)
 	})

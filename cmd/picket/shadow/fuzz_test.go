@@ -25,15 +25,15 @@ func FuzzHandedOn(f *testing.F) {
 	f.Add([]byte(`{"here":{"ip:10.0.0.200":true}}`))
 	dir := f.TempDir()
 	f.Fuzz(func(t *testing.T, b []byte) {
-		calls := cluster.Calls{}
+		calls := cluster.CallMux{}
 		r := New(Options{
 			Cluster: &clustertest.Cluster{Name: "node1"},
 			Tell:    func(control.Event, reason.Reason) {},
 			Keep:    func([]control.ShadowRecord) {},
 			Log:     slog.New(slog.DiscardHandler),
 		}, nil, calls)
-		_, _ = calls.Answer(t.Context(), "node2", callAnnounce, b)
-		if _, err := calls.Answer(t.Context(), "node2", callObserve, b); err == nil {
+		_, _ = calls.Dispatch(t.Context(), "node2", callAnnounce, b)
+		if _, err := calls.Dispatch(t.Context(), "node2", callObserve, b); err == nil {
 			j, now := r.leaderJudge, time.UnixMilli(1e12)
 			j.CompareGroups(now, []Group{{Name: "web", Real: []ids.Node{"node2"}}, {Name: "db"}}, r.records)
 			j.CheckFences(now, state.State{Fences: []state.Fence{{ID: 7, Confirmed: 9}}}, nil, r.records)

@@ -43,7 +43,7 @@ func (NoResources) Announce(string) {}
 func (NoResources) PlacesTaken() []reason.Reason { return nil }
 
 // Register answers no calls.
-func (NoResources) Register(cluster.Calls) {}
+func (NoResources) Register(cluster.CallMux) {}
 
 // Close closes what is open.
 func (h NoResources) Close() error { return h.Done() }

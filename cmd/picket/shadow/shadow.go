@@ -79,9 +79,9 @@ type announcement struct {
 }
 
 // New makes it with the records of the time before, and answers the leader's questions for it.
-func New(h Options, past []control.ShadowRecord, calls cluster.Calls) *Comparison {
+func New(h Options, past []control.ShadowRecord, calls cluster.CallMux) *Comparison {
 	r := &Comparison{Options: h, observer: observer{isRunning: h.Here}, records: past}
-	calls.On(callObserve, func(ctx context.Context, c cluster.Call) ([]byte, error) {
+	calls.Handle(callObserve, func(ctx context.Context, c cluster.Call) ([]byte, error) {
 		var j Judge
 		if err := json.Unmarshal(c.Body, &j); err != nil {
 			return nil, fmt.Errorf("cannot decode the leader's observations: %w", err)
@@ -89,8 +89,8 @@ func New(h Options, past []control.ShadowRecord, calls cluster.Calls) *Compariso
 		r.keepJudge(&j)
 		return json.Marshal(r.observe(ctx))
 	})
-	calls.On(callSummary, func(context.Context, cluster.Call) ([]byte, error) { return json.Marshal(r.summary()) })
-	calls.On(callAnnounce, func(_ context.Context, c cluster.Call) ([]byte, error) {
+	calls.Handle(callSummary, func(context.Context, cluster.Call) ([]byte, error) { return json.Marshal(r.summary()) })
+	calls.Handle(callAnnounce, func(_ context.Context, c cluster.Call) ([]byte, error) {
 		var t announcement
 		if err := json.Unmarshal(c.Body, &t); err != nil {
 			return nil, fmt.Errorf("cannot decode the leader's response: %w", err)
@@ -143,7 +143,7 @@ func (r *Comparison) apply(t announcement) {
 
 // Follow looks, again and again, while this node leads.
 func (r *Comparison) Follow(ctx context.Context) error {
-	return cluster.When(ctx, nil, func(bool) time.Duration {
+	return cluster.RunLoop(ctx, nil, func(bool) time.Duration {
 		if !r.Leads() {
 			r.mu.Lock()
 			r.judge, r.groups, r.conditions = nil, nil, nil

@@ -29,9 +29,9 @@ type Files struct {
 }
 
 // newFiles also registers the answers to other nodes.
-func newFiles(c cluster.Cluster, current func(context.Context) (state.State, bool), calls cluster.Calls) *Files {
+func newFiles(c cluster.Cluster, current func(context.Context) (state.State, bool), calls cluster.CallMux) *Files {
 	answer := func(method string, f func(s state.State, body []byte) (any, error)) {
-		calls.On(method, func(ctx context.Context, c cluster.Call) ([]byte, error) {
+		calls.Handle(method, func(ctx context.Context, c cluster.Call) ([]byte, error) {
 			s, ok := current(ctx)
 			if !ok {
 				return nil, cluster.ToRemote(cluster.NoLeader())

@@ -17,15 +17,15 @@ import (
 // TestFilesOfALaggingFollower: it shows what the leader has applied, or says that it shows what it knew last.
 func TestFilesOfALaggingFollower(t *testing.T) {
 	ctx, now, sure := t.Context(), time.Now(), true
-	lead, calls := &clustertest.Cluster{Name: "node1", Led: "node1"}, cluster.Calls{}
+	lead, calls := &clustertest.Cluster{Name: "node1", Led: "node1"}, cluster.CallMux{}
 	lead.Set(*history(t, now, "web", "web shop"))
 	leader := newFiles(lead, func(context.Context) (state.State, bool) { return lead.State(), sure }, calls)
 	lags := &clustertest.Cluster{Name: "node2", Led: "node1"}
 	lags.Set(*history(t, now, "web"))
 	lags.Answer = func(_ ids.Node, method string, body []byte) ([]byte, error) {
-		return calls.Answer(ctx, "node2", method, body)
+		return calls.Dispatch(ctx, "node2", method, body)
 	}
-	follower := newFiles(lags, nil, cluster.Calls{})
+	follower := newFiles(lags, nil, cluster.CallMux{})
 	shows := func(when string, f *Files, revision uint64, lastKnown bool) {
 		t.Helper()
 		if c, err := f.Config(ctx, 0); err != nil || c.Revision != revision || c.LastKnown != lastKnown || c.Source == "" {
@@ -47,7 +47,7 @@ func TestFilesOfALaggingFollower(t *testing.T) {
 	sure = false
 	shows("a deposed leader", leader, 20, true)
 	shows("its follower", follower, 10, true)
-	calls = cluster.Calls{}
+	calls = cluster.CallMux{}
 	shows("under an older leader", follower, 10, true)
 	lags.Answer = func(ids.Node, string, []byte) ([]byte, error) { return nil, errors.New("silence") }
 	shows("cut off", follower, 10, true)
@@ -62,13 +62,13 @@ func FuzzFiles(f *testing.F) {
 		f.Add([]byte(seed))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
-		lead, calls := &clustertest.Cluster{Name: "node1", Led: "node1"}, cluster.Calls{}
+		lead, calls := &clustertest.Cluster{Name: "node1", Led: "node1"}, cluster.CallMux{}
 		newFiles(lead, func(context.Context) (state.State, bool) { return lead.State(), true }, calls)
-		if out, err := calls.Answer(t.Context(), "node2", callConfig, b); err == nil && !json.Valid(out) {
+		if out, err := calls.Dispatch(t.Context(), "node2", callConfig, b); err == nil && !json.Valid(out) {
 			t.Errorf("the leader answers %q", out)
 		}
 		asks := &clustertest.Cluster{Name: "node2", Led: "node1", Answer: func(ids.Node, string, []byte) ([]byte, error) { return b, nil }}
-		follower := newFiles(asks, nil, cluster.Calls{})
+		follower := newFiles(asks, nil, cluster.CallMux{})
 		if c, err := follower.Config(t.Context(), 0); err != nil || !json.Valid(b) && !c.LastKnown {
 			t.Errorf("%+v, %v", c, err)
 		}

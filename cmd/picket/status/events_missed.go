@@ -38,9 +38,9 @@ const (
 )
 
 // NewMissedEvents also registers the answers to other nodes.
-func NewMissedEvents(log *control.EventLog, calls cluster.Calls) *MissedEvents {
+func NewMissedEvents(log *control.EventLog, calls cluster.CallMux) *MissedEvents {
 	m := &MissedEvents{log: log, woken: make(chan struct{}, 1)}
-	calls.On(callEvents, func(_ context.Context, c cluster.Call) ([]byte, error) {
+	calls.Handle(callEvents, func(_ context.Context, c cluster.Call) ([]byte, error) {
 		var s span
 		if err := json.Unmarshal(c.Body, &s); err != nil {
 			return nil, err
@@ -58,7 +58,7 @@ func (m *MissedEvents) Skipped(after, to uint64) {
 	m.mu.Lock()
 	m.spans = append(m.spans, span{after, to})
 	m.mu.Unlock()
-	cluster.Poke(m.woken)
+	cluster.Wake(m.woken)
 }
 
 // within returns the events of a span's entries, the oldest first.
@@ -92,7 +92,7 @@ func (s span) read(answer []byte) (list []control.Event, ok bool) {
 // answered, or for ten minutes.
 func (m *MissedEvents) Follow(ctx context.Context, c cluster.Cluster) error {
 	tries := 0
-	return cluster.When(ctx, m.woken, func(bool) time.Duration {
+	return cluster.RunLoop(ctx, m.woken, func(bool) time.Duration {
 		m.mu.Lock()
 		spans := m.spans
 		m.mu.Unlock()
@@ -141,9 +141,9 @@ func (m *MissedEvents) fill(ctx context.Context, c cluster.Cluster, spans []span
 func (m *MissedEvents) ask(ctx context.Context, c cluster.Cluster, s span) (lists [][]control.Event, all bool) {
 	body, _ := json.Marshal(s)
 	all = true
-	for _, a := range cluster.CallAll(ctx, cluster.ReachableCandidates(c.State(), c.Self()), c.CallIdempotent, callEvents, body) {
+	for _, a := range cluster.CallAll(ctx, cluster.OtherNodes(c.State(), c.Self()), c.CallIdempotent, callEvents, body) {
 		list, _ := s.read(a.Body)
-		all = all && (a.Err == nil || cluster.IsAnswer(a.Err))
+		all = all && (a.Err == nil || cluster.IsRemoteError(a.Err))
 		lists = append(lists, list)
 	}
 	return lists, all

@@ -31,7 +31,7 @@ func TestMissed(t *testing.T) {
 		return l
 	}
 	synctest.Test(t, func(t *testing.T) {
-		others := map[ids.Node]cluster.Calls{"b": {}, "c": {}, "old": {}}
+		others := map[ids.Node]cluster.CallMux{"b": {}, "c": {}, "old": {}}
 		NewMissedEvents(log(3, 4, 5, 6, 9), others["b"])
 		NewMissedEvents(log(4, 7), others["c"])
 		var up atomic.Bool
@@ -45,11 +45,11 @@ func TestMissed(t *testing.T) {
 				if !up.Load() && to != "b" {
 					return nil, errors.New("nobody is there yet")
 				}
-				return others[to].Answer(t.Context(), "a", method, body)
+				return others[to].Dispatch(t.Context(), "a", method, body)
 			},
 		}
 		peers.Set(state.State{Nodes: []state.Node{node("a"), node("b"), node("c"), node("old")}})
-		m := NewMissedEvents(mine, cluster.Calls{})
+		m := NewMissedEvents(mine, cluster.CallMux{})
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error)
 		go func() { done <- m.Follow(ctx, peers) }()
@@ -79,12 +79,12 @@ func TestMissed(t *testing.T) {
 func FuzzMissed(f *testing.F) {
 	f.Add([]byte(`{"after":2,"to":7}`))
 	f.Add([]byte(`[{"seq":3,"index":5,"time":"2026-03-04T03:00:00Z","kind":"node","text":"a\nb"},{"index":9},null]`))
-	calls := cluster.Calls{}
+	calls := cluster.CallMux{}
 	mine := control.NewEventLog(4)
 	mine.Append(control.Event{Index: 5, Time: time.UnixMilli(1)})
 	NewMissedEvents(mine, calls)
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if _, err := calls.Answer(t.Context(), "b", callEvents, b); err != nil && len(err.Error()) > 400 {
+		if _, err := calls.Dispatch(t.Context(), "b", callEvents, b); err != nil && len(err.Error()) > 400 {
 			t.Error(err)
 		}
 		list, _ := span{After: 2, To: 7}.read(b)

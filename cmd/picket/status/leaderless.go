@@ -73,9 +73,9 @@ type Leaderless struct {
 }
 
 // NewLeaderless also registers the answers to other nodes.
-func NewLeaderless(h LeaderlessOptions, calls cluster.Calls) *Leaderless {
+func NewLeaderless(h LeaderlessOptions, calls cluster.CallMux) *Leaderless {
 	l := &Leaderless{LeaderlessOptions: h, since: time.Now()}
-	calls.On(callLog, func(context.Context, cluster.Call) ([]byte, error) { return json.Marshal(l.logReport()) })
+	calls.Handle(callLog, func(context.Context, cluster.Call) ([]byte, error) { return json.Marshal(l.logReport()) })
 	return l
 }
 
@@ -256,5 +256,5 @@ func (l *Leaderless) askLog(ctx context.Context, to ids.Node) (*logReport, bool)
 	if err == nil && json.Unmarshal(b, &w) == nil {
 		return &w, true
 	}
-	return nil, cluster.IsAnswer(err)
+	return nil, cluster.IsRemoteError(err)
 }

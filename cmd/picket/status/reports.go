@@ -93,10 +93,10 @@ const (
 )
 
 // NewReports also registers the answers to other nodes.
-func NewReports(o ReportsOptions, calls cluster.Calls) *Reports {
+func NewReports(o ReportsOptions, calls cluster.CallMux) *Reports {
 	r := &Reports{ReportsOptions: o}
-	calls.On(callReport, func(context.Context, cluster.Call) ([]byte, error) { return json.Marshal(r.own()) })
-	calls.On(callFailedStart, func(_ context.Context, c cluster.Call) ([]byte, error) {
+	calls.Handle(callReport, func(context.Context, cluster.Call) ([]byte, error) { return json.Marshal(r.own()) })
+	calls.Handle(callFailedStart, func(_ context.Context, c cluster.Call) ([]byte, error) {
 		r.FailedStarts.note(c.From, string(c.Body))
 		return nil, nil
 	})
@@ -148,7 +148,7 @@ func (r *Reports) Ask(ctx context.Context) map[ids.Node]Report {
 	defer cancel()
 	out := map[ids.Node]Report{r.Self(): r.own()}
 	began, asked := time.Now(), r.Now()
-	for _, a := range cluster.CallAll(ctx, cluster.ReachableCandidates(r.State(), r.Self()), r.CallIdempotent, callReport, nil) {
+	for _, a := range cluster.CallAll(ctx, cluster.OtherNodes(r.State(), r.Self()), r.CallIdempotent, callReport, nil) {
 		x := Report{Sent: began, Got: a.At}
 		if a.Err != nil || json.Unmarshal(a.Body, &x) != nil {
 			continue

@@ -75,14 +75,14 @@ const (
 )
 
 // New also registers the answers to other nodes.
-func New(o Options, calls cluster.Calls) *Status {
+func New(o Options, calls cluster.CallMux) *Status {
 	r := &Status{Options: o}
 	r.Files = newFiles(r.member(), func(ctx context.Context) (state.State, bool) {
 		v, sure, _ := r.current(ctx)
 		return v.State, sure
 	}, calls)
 	answer := func(method string, f func(ctx context.Context, v core.View, sure bool, body []byte) (any, error)) {
-		calls.On(method, func(ctx context.Context, c cluster.Call) ([]byte, error) {
+		calls.Handle(method, func(ctx context.Context, c cluster.Call) ([]byte, error) {
 			v, sure, err := r.current(ctx)
 			if err != nil {
 				return nil, err

@@ -78,7 +78,7 @@ func (c *Cluster) ProposeOnce(_ context.Context, id string, cmd state.Command) (
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.cmds = append(c.cmds, cmd)
-	next, res := state.Apply(c.state, c.state.Index+1, cluster.Entry(c.state, c.At, id, cmd))
+	next, res := state.Apply(c.state, c.state.Index+1, cluster.NewEntry(c.state, c.At, id, cmd))
 	c.state = next
 	if !res.OK() {
 		return 0, cluster.Refusal(res.Refused)

@@ -12,9 +12,9 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// Replica is the replicated state machine behind raft: a thin adapter over state.Apply that hands
+// StateMachine is the replicated state machine behind raft: a thin adapter over state.Apply that hands
 // every applied entry on. It does no I/O.
-type Replica struct {
+type StateMachine struct {
 	mu    sync.Mutex
 	state state.State
 	// Applied and Restored hand on what happened, in order; Changed is poked when the set of nodes, the configuration or
@@ -30,12 +30,12 @@ type Replica struct {
 	// Check lists the invariants that an entry broke. Nil: state.CheckStep and state.Check; tests have others.
 	Check func(old, next state.State, cmd state.Command) []state.Violation
 
-	expected expected
+	pending pendingState
 }
 
 // Apply applies one committed entry. An entry that does not decode, or that leaves a broken invariant
 // behind, stops the process: what is committed must not be guessed at (rule 17). A leader has tried it before (Try).
-func (r *Replica) Apply(index, term uint64, data []byte) any {
+func (r *StateMachine) Apply(index, term uint64, data []byte) any {
 	e, err := state.Decode(data)
 	if err != nil {
 		panic(fmt.Sprintf("committed entry %d: %v", index, err))
@@ -45,7 +45,7 @@ func (r *Replica) Apply(index, term uint64, data []byte) any {
 	next, res := state.Apply(old, index, e)
 	r.state = next
 	r.mu.Unlock()
-	if v := r.broken(old, next, e.Cmd); len(v) > 0 {
+	if v := r.violations(old, next, e.Cmd); len(v) > 0 {
 		panic(fmt.Sprintf("committed entry %d (%T) violated invariant %s: %s", index, e.Cmd, v[0].Rule, v[0].Text))
 	}
 	r.Applied(core.Applied{Index: index, Term: term, Entry: e, Result: res, State: next})
@@ -58,10 +58,10 @@ func (r *Replica) Apply(index, term uint64, data []byte) any {
 }
 
 // Snapshot encodes the whole state.
-func (r *Replica) Snapshot() ([]byte, error) { return state.EncodeState(r.State()) }
+func (r *StateMachine) Snapshot() ([]byte, error) { return state.EncodeState(r.State()) }
 
 // Restore replaces the whole state.
-func (r *Replica) Restore(data []byte) error {
+func (r *StateMachine) Restore(data []byte) error {
 	s, err := state.DecodeState(data)
 	if err != nil {
 		return err
@@ -79,7 +79,7 @@ func (r *Replica) Restore(data []byte) error {
 }
 
 // State returns the newest applied state. It may be read freely: Apply never changes it in place.
-func (r *Replica) State() state.State {
+func (r *StateMachine) State() state.State {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.state

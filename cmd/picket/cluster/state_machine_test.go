@@ -9,10 +9,10 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// recorder makes a machine whose hooks are counted.
-func recorder() (m *Replica, applied *[]core.Applied, restored, changed *int) {
+// newRecordingStateMachine makes a machine whose hooks are counted.
+func newRecordingStateMachine() (m *StateMachine, applied *[]core.Applied, restored, changed *int) {
 	applied, restored, changed = new([]core.Applied), new(int), new(int)
-	m = &Replica{
+	m = &StateMachine{
 		Applied:  func(a core.Applied) { *applied = append(*applied, a) },
 		Restored: func(state.State) { *restored++ },
 		Changed:  func() { *changed++ },
@@ -20,7 +20,7 @@ func recorder() (m *Replica, applied *[]core.Applied, restored, changed *int) {
 	return m, applied, restored, changed
 }
 
-func entry(t *testing.T, c state.Command) []byte {
+func encodeEntry(t *testing.T, c state.Command) []byte {
 	t.Helper()
 	b, err := state.Encode(state.Entry{At: 1, Cmd: c})
 	if err != nil {
@@ -29,7 +29,7 @@ func entry(t *testing.T, c state.Command) []byte {
 	return b
 }
 
-func admission() state.NodeAdmit {
+func admitNode1() state.NodeAdmit {
 	return state.NodeAdmit{
 		Name:  "node1",
 		Role:  state.Member,
@@ -37,13 +37,13 @@ func admission() state.NodeAdmit {
 	}
 }
 
-func TestMachine(t *testing.T) {
-	m, applied, _, changed := recorder()
-	res := m.Apply(3, 1, entry(t, admission()))
+func TestStateMachine(t *testing.T) {
+	m, applied, _, changed := newRecordingStateMachine()
+	res := m.Apply(3, 1, encodeEntry(t, admitNode1()))
 	if r, ok := res.(state.Result); !ok || !r.OK() || *changed != 1 {
 		t.Fatalf("result %+v, changed %d", res, *changed)
 	}
-	res = m.Apply(5, 1, entry(t, state.NodeMode{Node: "nobody", Standby: true}))
+	res = m.Apply(5, 1, encodeEntry(t, state.NodeMode{Node: "nobody", Standby: true}))
 	if r := res.(state.Result); r.OK() || r.Refused.Code != "REFUSED_UNKNOWN" {
 		t.Errorf("result %+v", r)
 	}
@@ -53,7 +53,7 @@ func TestMachine(t *testing.T) {
 	// A reader keeps what it has read.
 	before := m.State()
 	digest := before.Digest()
-	m.Apply(6, 1, entry(t, state.TokenMint{Hash: strings.Repeat("ab", 32), Expires: 9, By: "me"}))
+	m.Apply(6, 1, encodeEntry(t, state.TokenMint{Hash: strings.Repeat("ab", 32), Expires: 9, By: "me"}))
 	if before.Digest() != digest || len(m.State().Tokens) != 1 {
 		t.Error("a state that was read has changed")
 	}
@@ -62,7 +62,7 @@ func TestMachine(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	other, _, restored, changed := recorder()
+	other, _, restored, changed := newRecordingStateMachine()
 	if err := other.Restore(snap); err != nil {
 		t.Fatal(err)
 	}
@@ -72,15 +72,15 @@ func TestMachine(t *testing.T) {
 	}
 }
 
-// TestUndecodable: a committed entry that cannot be read stops the process; nothing is guessed at.
-func TestUndecodable(t *testing.T) {
-	good := entry(t, admission())
+// TestUndecodableEntryPanics: a committed entry that cannot be read stops the process; nothing is guessed at.
+func TestUndecodableEntryPanics(t *testing.T) {
+	good := encodeEntry(t, admitNode1())
 	for name, data := range map[string][]byte{
 		"nothing": nil, "noise": []byte("\xff\xfe\x00noise"), "cut": good[:len(good)-1], "longer": append(append([]byte(nil), good...), '}'),
 		"an unknown kind": append([]byte{good[0], good[1], 250}, good[3:]...), "a newer version": append([]byte{good[0], good[1] + 1}, good[2:]...),
 	} {
 		t.Run(name, func(t *testing.T) {
-			m, applied, _, _ := recorder()
+			m, applied, _, _ := newRecordingStateMachine()
 			defer func() {
 				v := fmt.Sprint(recover())
 				if !strings.Contains(v, "committed entry 7") {
@@ -96,8 +96,8 @@ func TestUndecodable(t *testing.T) {
 }
 
 func TestBrokenSnapshot(t *testing.T) {
-	m, _, restored, changed := recorder()
-	m.Apply(3, 1, entry(t, admission()))
+	m, _, restored, changed := newRecordingStateMachine()
+	m.Apply(3, 1, encodeEntry(t, admitNode1()))
 	snap, err := m.Snapshot()
 	if err != nil {
 		t.Fatal(err)

@@ -16,10 +16,10 @@ type Past struct {
 	// Committed is the newest entry that is known to have been committed.
 	Committed func() uint64
 
-	mu    sync.Mutex
-	shown state.State
-	upTo  uint64
-	at    int64 // of its last entry, in ms since 1970
+	mu          sync.Mutex
+	replayed    state.State
+	replayedTo  uint64
+	lastEntryMS int64 // of its last entry, in ms since 1970
 }
 
 // State is the newest state that was applied, by this process or by one before it.
@@ -28,38 +28,38 @@ func (p *Past) State() state.State {
 	return s
 }
 
-// At is when the last entry was written that State shows, where a process before this one applied it; else zero.
-func (p *Past) At() time.Time {
+// LastEntryTime is when the last entry was written that State shows, where a process before this one applied it; else zero.
+func (p *Past) LastEntryTime() time.Time {
 	_, at := p.Known()
 	return at
 }
 
 // Known is State, with the time of its last entry where a process before this one applied that.
 func (p *Past) Known() (state.State, time.Time) {
-	now := p.Member.State()
-	to := p.Committed()
-	if now.Index >= to || p.Raft.Replayed() {
-		return now, time.Time{}
+	applied := p.Member.State()
+	committed := p.Committed()
+	if applied.Index >= committed || p.Raft.Replayed() {
+		return applied, time.Time{}
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.shown.Index < now.Index {
-		p.shown, p.upTo = now, now.Index
+	if p.replayed.Index < applied.Index {
+		p.replayed, p.replayedTo = applied, applied.Index
 	}
-	if p.upTo < to {
-		p.upTo = to
-		p.Raft.Stored(p.shown.Index, func(index uint64, data []byte) {
-			if index > to {
+	if p.replayedTo < committed {
+		p.replayedTo = committed
+		p.Raft.Stored(p.replayed.Index, func(index uint64, data []byte) {
+			if index > committed {
 				return
 			}
 			if e, err := state.Decode(data); err == nil {
-				p.shown, _ = state.Apply(p.shown, index, e)
-				p.at = e.At
+				p.replayed, _ = state.Apply(p.replayed, index, e)
+				p.lastEntryMS = e.At
 			}
 		})
 	}
-	if p.at == 0 {
-		return p.shown, time.Time{}
+	if p.lastEntryMS == 0 {
+		return p.replayed, time.Time{}
 	}
-	return p.shown, time.UnixMilli(p.at)
+	return p.replayed, time.UnixMilli(p.lastEntryMS)
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestHeirs: a leader that leaves is followed by the witness, unless that is far behind in the log.
-func TestHeirs(t *testing.T) {
+// TestTransferCandidates: a leader that leaves is followed by the witness, unless that is far behind in the log.
+func TestTransferCandidates(t *testing.T) {
 	up := func(n ids.Node, r state.Role) state.Node {
 		return state.Node{Name: n, Role: r, Up: ids.Incarnation{Node: n, Boot: ids.Boot("boot-" + n), Gen: 7}}
 	}
@@ -29,7 +29,7 @@ func TestHeirs(t *testing.T) {
 		{[]raftnode.Follower{at("node2", far), at("node3", far-core.TransferLag-1)}, []ids.Node{"node2"}},
 		{[]raftnode.Follower{at("node3", 0), at("node2", 0)}, []ids.Node{"node3", "node2"}},
 	} {
-		if got := heirs(s, c.could); !slices.Equal(got, c.want) {
+		if got := transferCandidates(s, c.could); !slices.Equal(got, c.want) {
 			t.Errorf("of %+v: %v, not %v", c.could, got, c.want)
 		}
 	}

@@ -17,14 +17,14 @@ type Call struct {
 	Body []byte
 }
 
-// Answer answers a call.
-type Answer func(ctx context.Context, c Call) ([]byte, error)
+// CallHandler answers a call.
+type CallHandler func(ctx context.Context, c Call) ([]byte, error)
 
-// Calls is the table of the calls that this node answers. Each package enters its own before the first one comes.
-type Calls map[string]Answer
+// CallMux is the table of the calls that this node answers. Each package enters its own before the first one comes.
+type CallMux map[string]CallHandler
 
-// On enters a method. One that ends in a slash takes an argument behind it.
-func (t Calls) On(method string, f Answer) {
+// Handle enters a method. One that ends in a slash takes an argument behind it.
+func (t CallMux) Handle(method string, f CallHandler) {
 	if t[method] != nil {
 		panic("duplicate handler for RPC method " + method)
 	}
@@ -34,13 +34,13 @@ func (t Calls) On(method string, f Answer) {
 // CodeUnknownMethod is what a node answers to a call that came with a later version.
 const CodeUnknownMethod = "UNKNOWN_METHOD"
 
-// Answer answers a call by whoever has entered it.
-func (t Calls) Answer(ctx context.Context, from ids.Node, method string, body []byte) ([]byte, error) {
-	name, arg, has := strings.Cut(method, "/")
-	if has {
+// Dispatch answers a call by whoever has entered it.
+func (t CallMux) Dispatch(ctx context.Context, from ids.Node, method string, body []byte) ([]byte, error) {
+	name, arg, hasArg := strings.Cut(method, "/")
+	if hasArg {
 		name += "/"
 	}
-	if f := t[name]; f != nil && has == (arg != "") {
+	if f := t[name]; f != nil && hasArg == (arg != "") {
 		return f(ctx, Call{From: from, Arg: arg, Body: body})
 	}
 	return nil, &mesh.RemoteError{

@@ -12,8 +12,8 @@ import (
 	"github.com/picket-ha/picket/heartbeat"
 )
 
-// TestHeir: a majority must miss the leader, and then all of it finds the same node to follow it.
-func TestHeir(t *testing.T) {
+// TestChooseSuccessor: a majority must miss the leader, and then all of it finds the same node to follow it.
+func TestChooseSuccessor(t *testing.T) {
 	up := func(n ids.Node) state.Node {
 		return state.Node{Name: n, Role: state.Member, Up: ids.Incarnation{Node: n, Boot: ids.Boot("boot-" + n), Gen: 7}}
 	}
@@ -36,54 +36,54 @@ func TestHeir(t *testing.T) {
 	} {
 		said := map[ids.Node]heartbeat.Beat{"a": beat("a", 60, "b", "c"), "b": c.b, "c": c.c}
 		for _, own := range []heartbeat.Beat{c.b, c.c} {
-			if got := heir(s, servers, "a", own, said); got != c.want {
+			if got := chooseSuccessor(s, servers, "a", own, said); got != c.want {
 				t.Errorf("%s: %s finds %q, want %q", name, own.From, got, c.want)
 			}
 		}
 	}
 }
 
-type raft struct {
-	leader ids.Node
-	term   uint64
-	hears  bool
-	stood  int
-	missed time.Duration
+type fakeRaft struct {
+	leader       ids.Node
+	term         uint64
+	hearsLeader  bool
+	campaigns    int
+	sinceContact time.Duration
 }
 
-func (r *raft) Unheard() time.Duration { return r.missed }
+func (r *fakeRaft) Unheard() time.Duration { return r.sinceContact }
 
-func (r *raft) Leader() (ids.Node, uint64) { return r.leader, r.term }
-func (r *raft) Servers() ([]raftnode.Server, uint64, error) {
+func (r *fakeRaft) Leader() (ids.Node, uint64) { return r.leader, r.term }
+func (r *fakeRaft) Servers() ([]raftnode.Server, uint64, error) {
 	return []raftnode.Server{{Name: "a", Voter: true}, {Name: "b", Voter: true}, {Name: "c", Voter: true}}, 0, nil
 }
-func (r *raft) Stand(time.Duration) bool {
-	if r.hears {
+func (r *fakeRaft) Stand(time.Duration) bool {
+	if r.hearsLeader {
 		return false
 	}
-	r.stood++
+	r.campaigns++
 	return true
 }
 
-// TestStandsOnce: one election for each leader that is gone, none while raft hears it, and none for one that was new.
-func TestStandsOnce(t *testing.T) {
+// TestCampaignsOncePerTerm: one election for each leader that is gone, none while raft hears it, and none for one that was new.
+func TestCampaignsOncePerTerm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := &raft{leader: "a", term: 3, hears: true}
-		s := &Succession{Self: "b", Raft: r, State: func() state.State { return state.State{} },
+		r := &fakeRaft{leader: "a", term: 3, hearsLeader: true}
+		s := &EarlyElection{Self: "b", Raft: r, State: func() state.State { return state.State{} },
 			Dead: func() time.Duration { return time.Second },
 			Beat: func() heartbeat.Beat { return heartbeat.Beat{From: "b", LastIndex: 5, Silent: []ids.Node{"a"}} }}
 		hear := func(want int, what string) {
 			t.Helper()
-			s.Heard(heartbeat.Beat{From: "c", LastIndex: 5, Silent: []ids.Node{"a"}})
-			s.Look()
-			if r.stood != want {
-				t.Errorf("%s: it stood %d times", what, r.stood)
+			s.ObserveHeartbeat(heartbeat.Beat{From: "c", LastIndex: 5, Silent: []ids.Node{"a"}})
+			s.MaybeCampaign()
+			if r.campaigns != want {
+				t.Errorf("%s: it stood %d times", what, r.campaigns)
 			}
 		}
-		s.Heard(heartbeat.Beat{From: "c"})
+		s.ObserveHeartbeat(heartbeat.Beat{From: "c"})
 		time.Sleep(time.Minute)
 		hear(0, "raft hears the leader")
-		r.hears = false
+		r.hearsLeader = false
 		hear(1, "the leader is gone")
 		hear(1, "the same one")
 		r.term++
@@ -93,23 +93,23 @@ func TestStandsOnce(t *testing.T) {
 	})
 }
 
-// TestMayAnswer: a new leader gives everybody the time to answer it, but for the one that is missed by raft and by
+// TestAddPresumedResponsive: a new leader gives everybody the time to answer it, but for the one that is missed by raft and by
 // heartbeats.
-func TestMayAnswer(t *testing.T) {
+func TestAddPresumedResponsive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := &raft{leader: "a", term: 3}
-		s := &Succession{Self: "b", Raft: r, Dead: func() time.Duration { return time.Second }}
+		r := &fakeRaft{leader: "a", term: 3}
+		s := &EarlyElection{Self: "b", Raft: r, Dead: func() time.Duration { return time.Second }}
 		want := func(what string, want ...ids.Node) {
 			t.Helper()
-			if got := s.Answering(nil); !slices.Equal(got, want) {
+			if got := s.AddPresumedResponsive(nil); !slices.Equal(got, want) {
 				t.Errorf("%s: %v answer, want %v", what, got, want)
 			}
 		}
-		s.Heard(heartbeat.Beat{From: "c"})
+		s.ObserveHeartbeat(heartbeat.Beat{From: "c"})
 		want("another leads")
-		r.leader, r.missed = "b", time.Second
+		r.leader, r.sinceContact = "b", time.Second
 		want("after the death of a leader", "c")
-		r.missed = time.Millisecond
+		r.sinceContact = time.Millisecond
 		want("after a hand-over", "a", "c")
 		time.Sleep(time.Second)
 		want("after a while")

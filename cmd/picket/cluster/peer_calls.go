@@ -33,8 +33,8 @@ func CallLeader(ctx context.Context, c Cluster, call CallFunc, method string, bo
 	return response, leader, err
 }
 
-// ReachableCandidates lists the nodes that may answer a call, without those named.
-func ReachableCandidates(s state.State, except ...ids.Node) []ids.Node {
+// OtherNodes lists the nodes that may answer a call, without those named.
+func OtherNodes(s state.State, except ...ids.Node) []ids.Node {
 	var out []ids.Node
 	for _, x := range s.Nodes {
 		if !x.Up.IsZero() && !x.Left && !slices.Contains(except, x.Name) {

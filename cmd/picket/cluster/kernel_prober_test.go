@@ -13,63 +13,63 @@ import (
 	"github.com/picket-ha/picket/heartbeat"
 )
 
-// TestKernels: only a kernel that answers now says that its daemon is gone, whatever was refused before.
-func TestKernels(t *testing.T) {
+// TestKernelProber: only a kernel that answers now says that its daemon is gone, whatever was refused before.
+func TestKernelProber(t *testing.T) {
 	const peer = ids.Node("node2")
-	took, refused, silent := mesh.ProbeResult{Connected: true}, mesh.ProbeResult{Refused: true}, mesh.ProbeResult{}
+	connected, refused, silent := mesh.ProbeResult{Connected: true}, mesh.ProbeResult{Refused: true}, mesh.ProbeResult{}
 	late, back := []heartbeat.LinkState{heartbeat.LinkLate}, []heartbeat.LinkState{heartbeat.LinkLate, heartbeat.LinkUp}
-	is, over := core.ConnectionRefused{Peer: peer, Is: true}, core.ConnectionRefused{Peer: peer}
+	refusing, recovered := core.ConnectionRefused{Peer: peer, Is: true}, core.ConnectionRefused{Peer: peer}
 	for name, c := range map[string]struct {
 		before bool               // a connection was refused a moment ago
 		finds  []mesh.ProbeResult // what becomes of each question
 		links  []heartbeat.LinkState
 		want   []core.ConnectionRefused
 	}{
-		"daemon dead":                  {true, []mesh.ProbeResult{refused}, late, []core.ConnectionRefused{is}},
-		"daemon dead, a packet lost":   {true, []mesh.ProbeResult{silent, refused}, late, []core.ConnectionRefused{is}},
-		"daemon starting":              {true, []mesh.ProbeResult{took}, late, []core.ConnectionRefused{is}},
-		"daemon back":                  {true, []mesh.ProbeResult{refused}, back, []core.ConnectionRefused{is, over}},
+		"daemon dead":                  {true, []mesh.ProbeResult{refused}, late, []core.ConnectionRefused{refusing}},
+		"daemon dead, a packet lost":   {true, []mesh.ProbeResult{silent, refused}, late, []core.ConnectionRefused{refusing}},
+		"daemon starting":              {true, []mesh.ProbeResult{connected}, late, []core.ConnectionRefused{refusing}},
+		"daemon back":                  {true, []mesh.ProbeResult{refused}, back, []core.ConnectionRefused{refusing, recovered}},
 		"daemon dead, then no power":   {true, []mesh.ProbeResult{silent, silent}, late, nil},
-		"late on one link, or stopped": {false, []mesh.ProbeResult{took}, late, nil},
+		"late on one link, or stopped": {false, []mesh.ProbeResult{connected}, late, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				var told []core.ConnectionRefused
-				asked := 0
-				k := NewKernels(KernelOptions{
+				var reported []core.ConnectionRefused
+				probes := 0
+				k := NewKernelProber(KernelProberOptions{
 					Refused: func(ids.Node) (bool, time.Duration) { return c.before, 0 },
 					Within:  func() time.Duration { return time.Second },
-					Tell:    func(e core.ConnectionRefused) { told = append(told, e) },
+					Tell:    func(e core.ConnectionRefused) { reported = append(reported, e) },
 					Answers: func(ctx context.Context, n ids.Node) ([]mesh.ProbeResult, error) {
-						a := c.finds[asked]
-						if asked++; a == silent {
+						a := c.finds[probes]
+						if probes++; a == silent {
 							<-ctx.Done()
 						}
 						return []mesh.ProbeResult{a}, nil
 					}})
 				ctx, stop := context.WithCancel(t.Context())
-				go func() { _ = k.Follow(ctx) }()
+				go func() { _ = k.Run(ctx) }()
 				for _, l := range c.links {
 					k.LinkChanged(core.LinkChanged{Path: heartbeat.Path{Peer: peer}, State: l})
 					time.Sleep(10 * time.Second)
 				}
 				stop()
 				synctest.Wait()
-				if !slices.Equal(told, c.want) || asked != len(c.finds) {
-					t.Errorf("told %+v after %d questions, want %+v after %d", told, asked, c.want, len(c.finds))
+				if !slices.Equal(reported, c.want) || probes != len(c.finds) {
+					t.Errorf("told %+v after %d questions, want %+v after %d", reported, probes, c.want, len(c.finds))
 				}
-				if last := len(c.want) > 0 && c.want[len(c.want)-1].Is; k.Refuse(peer) != last {
-					t.Errorf("refuses: %t", k.Refuse(peer))
+				if last := len(c.want) > 0 && c.want[len(c.want)-1].Is; k.IsRefusing(peer) != last {
+					t.Errorf("refuses: %t", k.IsRefusing(peer))
 				}
 			})
 		})
 	}
 }
 
-// TestKernelHeardMeanwhile: an answer to a question from before the node was heard again says nothing of now.
-func TestKernelHeardMeanwhile(t *testing.T) {
+// TestKernelProberIgnoresStaleResult: an answer to a question from before the node was heard again says nothing of now.
+func TestKernelProberIgnoresStaleResult(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		k := NewKernels(KernelOptions{
+		k := NewKernelProber(KernelProberOptions{
 			Refused: func(ids.Node) (bool, time.Duration) { return true, 0 },
 			Within:  func() time.Duration { return time.Minute },
 			Tell:    func(e core.ConnectionRefused) { t.Errorf("told %+v", e) },
@@ -78,7 +78,7 @@ func TestKernelHeardMeanwhile(t *testing.T) {
 				return []mesh.ProbeResult{{Connected: true}}, nil
 			}})
 		ctx, stop := context.WithCancel(t.Context())
-		go func() { _ = k.Follow(ctx) }()
+		go func() { _ = k.Run(ctx) }()
 		k.LinkChanged(core.LinkChanged{Path: heartbeat.Path{Peer: "node2"}, State: heartbeat.LinkLate})
 		synctest.Wait()
 		k.LinkChanged(core.LinkChanged{Path: heartbeat.Path{Peer: "node2"}, State: heartbeat.LinkUp})

@@ -1,0 +1,53 @@
+package cluster
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/picket-ha/picket/consensus/driver"
+	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
+)
+
+// TestPrecheck: an entry is judged on the newest state, and behind those that are under way; what is refused leaves no trace.
+func TestPrecheck(t *testing.T) {
+	m, _, _, _ := newRecordingStateMachine()
+	var refusals []reason.Reason
+	m.Refused = func(why reason.Reason) { refusals = append(refusals, why) }
+	m.Check = func(_, next state.State, _ state.Command) []state.Violation {
+		if len(next.Notes) > 1 {
+			return []state.Violation{{Rule: "rule 99", Text: "two notes"}}
+		}
+		return nil
+	}
+	m.Apply(3, 1, encodeEntry(t, admitNode1()))
+	note := func(text string) []byte { return encodeEntry(t, state.NoteCmd{Operator: "ann", Text: text}) }
+	first, err := m.Precheck(note("a"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var refused *driver.RefusedError
+	if _, err := m.Precheck(note("b")); !errors.As(err, &refused) || refused.Why.Code != reason.RefusedInvariant || len(refusals) != 1 {
+		t.Fatalf("a second note behind the first: %v, told %v", err, refusals)
+	}
+	if _, err := m.Precheck(note("c")); err == nil {
+		t.Error("the first one is under way still")
+	}
+	first() // its outcome is known: it was lost
+	second, err := m.Precheck(note("d"))
+	if err != nil {
+		t.Fatalf("one note alone: %v", err)
+	}
+	m.Apply(5, 1, note("d"))
+	second()
+	if _, err := m.Precheck(note("e")); err == nil {
+		t.Error("a second note on the newest state")
+	}
+	if _, err := m.Precheck(encodeEntry(t, state.Raise{To: 7})); !errors.As(err, &refused) || refused.Why.Code != reason.RefusedOlder {
+		t.Errorf("a format that the node has not declared: %v", err)
+	}
+	m.Apply(6, 1, encodeEntry(t, state.NodeUp{Node: "node1", Boot: "b", Session: 9, Version: state.VersionWithFormat("9.0.0")}))
+	if _, err := m.Precheck(encodeEntry(t, state.Lapse{Group: "web"})); !errors.As(err, &refused) || refused.Why.Code != reason.RefusedNotFinal {
+		t.Errorf("a command that the version to which the node may go back does not know: %v", err)
+	}
+}

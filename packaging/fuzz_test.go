@@ -30,7 +30,7 @@ var excused = map[string]string{
 	"cmd/picket/config/node.go":            "one value of a file that FuzzParseNode reads",
 	"cmd/picket/node/host.go":              "random bytes that it has drawn itself",
 	"cmd/picket/machine/life_signs.go":     "a list of sentences of a node of the cluster, for people; what cannot be read says nothing",
-	"cmd/picket/machine/former_owner.go":   "hardware addresses from a node of the cluster, which are only compared",
+	"cmd/picket/machine/hardware_addrs.go": "hardware addresses from a node of the cluster, which are only compared",
 	"cmd/picket/machine/watchdog_drill.go": "answers of nodes of the cluster: the types of control (FuzzAnswers)",
 	"cmd/picket/status/reports.go":         "answers of nodes of the cluster: the types of control (FuzzAnswers)",
 	"consensus/state/diff.go":              "a resource that it has written itself in the line before",

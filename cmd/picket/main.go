@@ -24,7 +24,7 @@ const heapSampleInterval = 4 << 20
 
 func main() {
 	runtime.MemProfileRate = heapSampleInterval
-	if code, ok := machine.Keeper(os.Args); ok {
+	if code, ok := machine.RunKeeperIfRequested(os.Args); ok {
 		os.Exit(code)
 	}
 	if code, ok := daemon.Launcher(os.Args); ok {

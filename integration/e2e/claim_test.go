@@ -163,7 +163,7 @@ func TestAddressTaken(t *testing.T) {
 		})
 		s.forgotten("LINK_ADDRESS_CONFLICT")
 	})
-	// What is said of it is tested in cmd/picket/machine (TestWhoHasToGiveAnAddressUp).
+	// What is said of it is tested in cmd/picket/machine (TestOnlyAddressOwnerReportsConflict).
 	w.slowStory("by-hand-on-another-node", func(s *story) {
 		other := s.others()[0]
 		mac := netlab.MAC(s.Index(other), netlab.LinkPublic)

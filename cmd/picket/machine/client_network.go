@@ -20,22 +20,22 @@ import (
 	"github.com/picket-ha/picket/resources/ip"
 )
 
-// watcher is what this node sees of the clients' network: which ping nodes answer, and which NICs with service
+// connectivityTracker is what this node sees of the clients' network: which ping nodes answer, and which NICs with service
 // addresses have a carrier. It only collects; the leader compares.
-type watcher struct {
-	mu       sync.Mutex
-	pings    ping.View
-	nics     map[string]bool // carrier
-	walled   []string
-	absent   map[string]bool
-	made     []string // by their groups, where those run
-	off      []string // set down
-	post     func(core.Connectivity)
-	announce func(nic string) // called when its carrier is back
+type connectivityTracker struct {
+	mu                sync.Mutex
+	pings             ping.View
+	hasCarrier        map[string]bool // carrier
+	heartbeatsBlocked []string
+	absent            map[string]bool
+	groupCreated      []string // by their groups, where those run
+	adminDown         []string // set down
+	post              func(core.Connectivity)
+	announce          func(nic string) // called when its carrier is back
 }
 
-// reach is what this node reports now. The lock is held.
-func (w *watcher) reach() core.Connectivity {
+// snapshot is what this node reports now. The lock is held.
+func (w *connectivityTracker) snapshot() core.Connectivity {
 	var r core.Connectivity
 	for _, t := range w.pings.Targets {
 		switch {
@@ -46,14 +46,14 @@ func (w *watcher) reach() core.Connectivity {
 			r.Missing = append(r.Missing, t.Name)
 		}
 	}
-	r.Err, r.Walled = w.pings.Err, w.walled
-	for nic, up := range w.nics {
+	r.Err, r.Walled = w.pings.Err, w.heartbeatsBlocked
+	for nic, up := range w.hasCarrier {
 		if up {
 			r.Up = append(r.Up, nic)
 		} else {
 			r.Down = append(r.Down, nic)
 		}
-		if slices.Contains(w.off, nic) {
+		if slices.Contains(w.adminDown, nic) {
 			r.Off = append(r.Off, nic)
 		}
 	}
@@ -66,53 +66,53 @@ func (w *watcher) reach() core.Connectivity {
 	return r
 }
 
-func (w *watcher) pinged(v ping.View) {
+func (w *connectivityTracker) setPingResults(v ping.View) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.pings = v
-	w.post(w.reach())
+	w.post(w.snapshot())
 }
 
-// changed handles an event of such a NIC.
-func (w *watcher) changed(e linkmon.Event) {
-	if w.carrier(e) {
+// handleNICEvent handles an event of such a NIC.
+func (w *connectivityTracker) handleNICEvent(e linkmon.Event) {
+	if w.updateCarrier(e) {
 		w.announce(e.Interface)
 	}
 }
 
-// carrier reports the carrier of a NIC, and returns whether it has just come back.
-func (w *watcher) carrier(e linkmon.Event) bool {
+// updateCarrier reports the carrier of a NIC, and returns whether it has just come back.
+func (w *connectivityTracker) updateCarrier(e linkmon.Event) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	up, was := w.nics[e.Interface]
-	if delete(w.absent, e.Interface); !e.Present && slices.Contains(w.made, e.Interface) {
-		delete(w.nics, e.Interface)
-		was = false
+	up, known := w.hasCarrier[e.Interface]
+	if delete(w.absent, e.Interface); !e.Present && slices.Contains(w.groupCreated, e.Interface) {
+		delete(w.hasCarrier, e.Interface)
+		known = false
 	} else if !e.Present {
 		w.absent[e.Interface] = true
 	}
-	if w.off = slices.DeleteFunc(w.off, func(nic string) bool { return nic == e.Interface }); e.Present && !e.Up && !e.Carrier {
-		w.off = append(w.off, e.Interface)
+	if w.adminDown = slices.DeleteFunc(w.adminDown, func(nic string) bool { return nic == e.Interface }); e.Present && !e.Up && !e.Carrier {
+		w.adminDown = append(w.adminDown, e.Interface)
 	}
-	if e.Present || was { // of a NIC that was never here the carrier is unknown
-		w.nics[e.Interface] = e.Carrier
+	if e.Present || known { // of a NIC that was never here the carrier is unknown
+		w.hasCarrier[e.Interface] = e.Carrier
 	}
-	w.post(w.reach())
-	return was && !up && e.Carrier
+	w.post(w.snapshot())
+	return known && !up && e.Carrier
 }
 
-// only forgets all other NICs. Those that are made are not missed.
-func (w *watcher) only(nics, made []string) {
+// retainNICs forgets all other NICs. Those that are made are not missed.
+func (w *connectivityTracker) retainNICs(nics, groupCreated []string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.made = made
-	for nic := range w.nics {
+	w.groupCreated = groupCreated
+	for nic := range w.hasCarrier {
 		if !slices.Contains(nics, nic) {
-			delete(w.nics, nic)
+			delete(w.hasCarrier, nic)
 		}
 	}
 	maps.DeleteFunc(w.absent, func(nic string, _ bool) bool { return !slices.Contains(nics, nic) })
-	w.post(w.reach())
+	w.post(w.snapshot())
 }
 
 // pingConfig says which ping nodes a member asks. A witness owns nothing, so it asks none.
@@ -128,8 +128,8 @@ func pingConfig(s state.State, role state.Role) ping.Config {
 	return out
 }
 
-// serviceNICs lists the interfaces of service addresses, as many as can be watched.
-func serviceNICs(s state.State) []string {
+// virtualIPNICs lists the interfaces of service addresses, as many as can be watched.
+func virtualIPNICs(s state.State) []string {
 	var out []string
 	for _, g := range s.Config.Groups {
 		for _, r := range g.Resources {
@@ -142,13 +142,13 @@ func serviceNICs(s state.State) []string {
 	return out[:min(len(out), linkmon.MaxInterfaces)]
 }
 
-// madeNICs lists the interfaces of service addresses that come behind one of resource-agents' iface agents, which make a VLAN,
+// groupCreatedNICs lists the interfaces of service addresses that come behind one of resource-agents' iface agents, which make a VLAN,
 // bridge or macvlan where the group starts, and take it away where it stops.
-func madeNICs(s state.State) (out []string) {
+func groupCreatedNICs(s state.State) (out []string) {
 	for _, g := range s.Config.Groups {
-		made := false
+		afterIfaceAgent := false
 		for _, r := range g.Resources {
-			if made = made || r.OCF != nil && strings.HasPrefix(r.OCF.Agent, "iface-"); made && r.IP != nil {
+			if afterIfaceAgent = afterIfaceAgent || r.OCF != nil && strings.HasPrefix(r.OCF.Agent, "iface-"); afterIfaceAgent && r.IP != nil {
 				out = append(out, r.IP.Interface)
 			}
 		}
@@ -162,18 +162,18 @@ type ClientNetwork struct {
 	state   func() state.State
 	clock   func() time.Duration
 	log     *slog.Logger
-	watcher *watcher
+	tracker *connectivityTracker
 	changed chan struct{}
 }
 
-// Walled sets the NICs on which TCP passes and heartbeats do not, sorted.
-func (c *ClientNetwork) Walled(nics []string) {
-	w := c.watcher
+// SetHeartbeatBlockedNICs sets the NICs on which TCP passes and heartbeats do not, sorted.
+func (c *ClientNetwork) SetHeartbeatBlockedNICs(nics []string) {
+	w := c.tracker
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if !slices.Equal(w.walled, nics) {
-		w.walled = nics
-		w.post(w.reach())
+	if !slices.Equal(w.heartbeatsBlocked, nics) {
+		w.heartbeatsBlocked = nics
+		w.post(w.snapshot())
 	}
 }
 
@@ -185,7 +185,7 @@ func NewClientNetwork(o LinkOptions, post func(core.Connectivity)) *ClientNetwor
 		clock:   o.Clock,
 		log:     o.Log,
 		changed: make(chan struct{}, 1),
-		watcher: &watcher{nics: map[string]bool{}, absent: map[string]bool{}, post: post, announce: o.Announce},
+		tracker: &connectivityTracker{hasCarrier: map[string]bool{}, absent: map[string]bool{}, post: post, announce: o.Announce},
 	}
 }
 
@@ -196,14 +196,14 @@ func (c *ClientNetwork) Changed() {
 
 // Follow watches until ctx ends.
 func (c *ClientNetwork) Follow(ctx context.Context) error {
-	pings, err := ping.New(ping.Options{Logger: c.log, Clock: c.clock, OnChange: c.watcher.pinged})
+	pings, err := ping.New(ping.Options{Logger: c.log, Clock: c.clock, OnChange: c.tracker.setPingResults})
 	if err != nil {
 		return err
 	}
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() { _ = pings.Run(ctx) })
-	var watched, making []string
+	var watched, watchedCreated []string
 	stop := func() {}
 	defer func() { stop() }()
 	for {
@@ -215,11 +215,11 @@ func (c *ClientNetwork) Follow(ctx context.Context) error {
 		if err := pings.SetConfig(pingConfig(s, role)); err != nil {
 			c.log.Error("failed to apply the list of ping nodes", "code", reason.SettingsNotApplied, "err", err)
 		}
-		if nics, made := serviceNICs(s), madeNICs(s); role == state.Member && !(slices.Equal(nics, watched) && slices.Equal(made, making)) {
+		if nics, created := virtualIPNICs(s), groupCreatedNICs(s); role == state.Member && !(slices.Equal(nics, watched) && slices.Equal(created, watchedCreated)) {
 			stop()
-			c.watcher.only(nics, made)
-			stop = c.watch(ctx, &wg, nics)
-			watched, making = nics, made
+			c.tracker.retainNICs(nics, created)
+			stop = c.watchCarriers(ctx, &wg, nics)
+			watched, watchedCreated = nics, created
 		}
 		select {
 		case <-ctx.Done():
@@ -229,8 +229,8 @@ func (c *ClientNetwork) Follow(ctx context.Context) error {
 	}
 }
 
-// watch follows the carriers of these NICs until the returned function is called.
-func (c *ClientNetwork) watch(ctx context.Context, wg *sync.WaitGroup, nics []string) func() {
+// watchCarriers follows the carriers of these NICs until the returned function is called.
+func (c *ClientNetwork) watchCarriers(ctx context.Context, wg *sync.WaitGroup, nics []string) func() {
 	if len(nics) == 0 {
 		return func() {}
 	}
@@ -238,7 +238,7 @@ func (c *ClientNetwork) watch(ctx context.Context, wg *sync.WaitGroup, nics []st
 	done := make(chan struct{})
 	wg.Go(func() {
 		defer close(done)
-		opt := linkmon.Options{Interfaces: nics, Logger: c.log, OnEvent: c.watcher.changed, OnTouch: ip.NotifyNetworkChange}
+		opt := linkmon.Options{Interfaces: nics, Logger: c.log, OnEvent: c.tracker.handleNICEvent, OnTouch: ip.NotifyNetworkChange}
 		err := linkmon.Run(ctx, opt)
 		if err != nil {
 			c.log.Error("failed to monitor the interfaces that carry virtual IPs", "code", reason.NetworkWatchFailed, "err", err)

@@ -11,16 +11,16 @@ import (
 )
 
 // The addresses on a NIC are announced again when its carrier is back, and not before.
-func TestCarrierBackAnnounces(t *testing.T) {
-	var told []string
-	note := func(nic string) { told = append(told, nic) }
-	w := &watcher{nics: map[string]bool{}, absent: map[string]bool{}, post: func(core.Connectivity) {}, announce: note}
+func TestCarrierReturnAnnouncesAddresses(t *testing.T) {
+	var announced []string
+	note := func(nic string) { announced = append(announced, nic) }
+	w := &connectivityTracker{hasCarrier: map[string]bool{}, absent: map[string]bool{}, post: func(core.Connectivity) {}, announce: note}
 	for _, up := range []bool{true, true, false, false, true} {
-		w.changed(linkmon.Event{Interface: "eth0", Present: true, Carrier: up})
+		w.handleNICEvent(linkmon.Event{Interface: "eth0", Present: true, Carrier: up})
 	}
-	w.changed(linkmon.Event{Interface: "eth9"})
-	if !slices.Equal(told, []string{"eth0"}) {
-		t.Errorf("%q", told)
+	w.handleNICEvent(linkmon.Event{Interface: "eth9"})
+	if !slices.Equal(announced, []string{"eth0"}) {
+		t.Errorf("%q", announced)
 	}
 }
 
@@ -28,8 +28,8 @@ func TestCarrierBackAnnounces(t *testing.T) {
 // as without a carrier, so that its group moves.
 func TestAbsentNIC(t *testing.T) {
 	var got core.Connectivity
-	w := &watcher{nics: map[string]bool{}, absent: map[string]bool{}, post: func(r core.Connectivity) { got = r }, announce: func(string) {}}
-	is := func(what string, up, down, absent []string) {
+	w := &connectivityTracker{hasCarrier: map[string]bool{}, absent: map[string]bool{}, post: func(r core.Connectivity) { got = r }, announce: func(string) {}}
+	expect := func(what string, up, down, absent []string) {
 		t.Helper()
 		var alternatives []string // A missing NIC is reported with those that exist; a build sandbox may have none.
 		if len(absent) > 0 {
@@ -40,33 +40,33 @@ func TestAbsentNIC(t *testing.T) {
 			t.Errorf("%s: %+v", what, got)
 		}
 	}
-	w.changed(linkmon.Event{Interface: "eth5"})
-	is("never there", nil, nil, []string{"eth5"})
-	w.changed(linkmon.Event{Interface: "eth5", Present: true, Carrier: true})
-	is("plugged in", []string{"eth5"}, nil, nil)
+	w.handleNICEvent(linkmon.Event{Interface: "eth5"})
+	expect("never there", nil, nil, []string{"eth5"})
+	w.handleNICEvent(linkmon.Event{Interface: "eth5", Present: true, Carrier: true})
+	expect("plugged in", []string{"eth5"}, nil, nil)
 	for _, up := range []bool{false, true} {
-		w.changed(linkmon.Event{Interface: "eth5", Present: true, Up: up})
-		if is("without a carrier", nil, []string{"eth5"}, nil); slices.Contains(got.Off, "eth5") == up {
+		w.handleNICEvent(linkmon.Event{Interface: "eth5", Present: true, Up: up})
+		if expect("without a carrier", nil, []string{"eth5"}, nil); slices.Contains(got.Off, "eth5") == up {
 			t.Errorf("set up: %v; %+v", up, got)
 		}
 	}
-	w.changed(linkmon.Event{Interface: "eth5"})
-	is("pulled out", nil, []string{"eth5"}, []string{"eth5"})
-	w.only(nil, nil)
-	is("not asked for", nil, nil, nil)
+	w.handleNICEvent(linkmon.Event{Interface: "eth5"})
+	expect("pulled out", nil, []string{"eth5"}, []string{"eth5"})
+	w.retainNICs(nil, nil)
+	expect("not asked for", nil, nil, nil)
 
 	// One that its group makes is not missed where that does not run, nor held against a node that it has left.
 	var s state.State
 	s.Config.Groups = []state.GroupConfig{{Resources: []state.ResourceConfig{
 		{IP: &state.IPResource{Interface: "eth0"}}, {OCF: &state.OCFResource{Agent: "iface-macvlan"}}, {IP: &state.IPResource{Interface: "vip0"}},
 	}}}
-	w.only(serviceNICs(s), madeNICs(s))
+	w.retainNICs(virtualIPNICs(s), groupCreatedNICs(s))
 	for range 2 {
-		w.changed(linkmon.Event{Interface: "vip0"})
-		is("its group is elsewhere", nil, nil, nil)
-		w.changed(linkmon.Event{Interface: "vip0", Present: true, Carrier: true})
-		is("its group is here", []string{"vip0"}, nil, nil)
+		w.handleNICEvent(linkmon.Event{Interface: "vip0"})
+		expect("its group is elsewhere", nil, nil, nil)
+		w.handleNICEvent(linkmon.Event{Interface: "vip0", Present: true, Carrier: true})
+		expect("its group is here", []string{"vip0"}, nil, nil)
 	}
-	w.changed(linkmon.Event{Interface: "eth0"})
-	is("another is missed", []string{"vip0"}, nil, []string{"eth0"})
+	w.handleNICEvent(linkmon.Event{Interface: "eth0"})
+	expect("another is missed", []string{"vip0"}, nil, []string{"eth0"})
 }

@@ -12,118 +12,118 @@ import (
 )
 
 const (
-	// lookEvery is how soon a new device or a changed password file is noticed.
-	lookEvery = time.Second
-	// checkFailed is the interval between checks of a device that has failed. A check keeps asking for as long,
+	// checkPollInterval is how soon a new device or a changed password file is noticed.
+	checkPollInterval = time.Second
+	// failedCheckInterval is the interval between checks of a device that has failed. A check keeps asking for as long,
 	// so a device that is back is found within about a second.
-	checkFailed = 5 * time.Second
-	// seenFor is how long a BMC that read "on" is known to follow the state of its machine. Restarting a BMC
+	failedCheckInterval = 5 * time.Second
+	// powerReadingTTL is how long a BMC that read "on" is known to follow the state of its machine. Restarting a BMC
 	// takes longer.
-	seenFor = 30 * time.Second
-	// maxSlow bounds how often the time of a check is doubled. A BMC that needs more than a second for each
+	powerReadingTTL = 30 * time.Second
+	// maxCheckDoublings bounds how often the time of a check is doubled. A BMC that needs more than a second for each
 	// answer does not finish in five, and each check that is broken off leaves a session open for a minute. A
 	// BMC has four sessions.
-	maxSlow = 3
+	maxCheckDoublings = 3
 )
 
 // checkInputs is what the result of a check depends on. When it changes, the device is checked at once.
 type checkInputs struct {
-	device   string // its options
-	secret   string // its password files, by stat(2)
-	revision uint64
-	boot     ids.Boot // of its node
+	options      string // its options
+	secretStamps string // its password files, by stat(2)
+	revision     uint64
+	boot         ids.Boot // of its node
 }
 
 // deviceRecord is what this node remembers of a fence device that it may have to use.
 type deviceRecord struct {
 	checkInputs
-	lastCheck    time.Time // when the newest check began
-	checking     bool
-	ok           bool
-	lastOn       time.Time   // when it last read "on"; zero after a failed check
-	onInBoot     ids.Boot    // the boot of its node at that time
-	answersSince time.Time   // since when every login in this boot was answered; zero if the newest was not
-	lastAnswer   time.Time   // when it last answered
-	tracksPower  bool        // it read "on" in this boot, and has answered without a gap of seenFor since
-	lastFailure  time.Time   // when it last did not answer
-	timeouts     int         // checks that were broken off while it answered; each doubles the time of the next one
-	refusals     int         // logins refused in a row
-	nextLogin    time.Time   // when the next login may be tried, after a refusal
-	early        *earlyLogin // the early login under way, if any
-	lastEarly    time.Time
+	lastCheck       time.Time // when the newest check began
+	checking        bool
+	ok              bool
+	lastOn          time.Time   // when it last read "on"; zero after a failed check
+	onInBoot        ids.Boot    // the boot of its node at that time
+	respondingSince time.Time   // since when every login in this boot was answered; zero if the newest was not
+	lastResponse    time.Time   // when it last answered
+	tracksPower     bool        // it read "on" in this boot, and has answered without a gap of powerReadingTTL since
+	lastFailure     time.Time   // when it last did not answer
+	timeouts        int         // checks that were broken off while it answered; each doubles the time of the next one
+	refusals        int         // logins refused in a row
+	nextLogin       time.Time   // when the next login may be tried, after a refusal
+	early           *earlyLogin // the early login under way, if any
+	lastEarlyLogin  time.Time
 }
 
-// due reports whether the device has to be checked now.
-func (w *deviceRecord) due(now time.Time, s checkInputs, every time.Duration) bool {
-	if !w.ok {
-		every = min(every, max(checkFailed, every/5))
+// isCheckDue reports whether the device has to be checked now.
+func (rec *deviceRecord) isCheckDue(now time.Time, inputs checkInputs, interval time.Duration) bool {
+	if !rec.ok {
+		interval = min(interval, max(failedCheckInterval, interval/5))
 	}
 	switch {
-	case w.checking:
+	case rec.checking:
 		return false
-	case w.refusals > 0:
-		return !now.Before(w.nextLogin) || s.device != w.device || s.secret != w.secret
+	case rec.refusals > 0:
+		return !now.Before(rec.nextLogin) || inputs.options != rec.options || inputs.secretStamps != rec.secretStamps
 	}
-	return s != w.checkInputs || now.Sub(w.lastCheck) >= every
+	return inputs != rec.checkInputs || now.Sub(rec.lastCheck) >= interval
 }
 
 // loginResult is how a login at a fence device ended. late means that the time was up while the device was
 // answering.
-type loginResult struct{ ok, on, refused, late bool }
+type loginResult struct{ ok, poweredOn, refused, timedOut bool }
 
-// noteLogin stores how a login ended. A BMC that refused logins and then stops answering may have blocked this
+// recordLogin stores how a login ended. A BMC that refused logins and then stops answering may have blocked this
 // address, so the pause stays.
-func (w *deviceRecord) noteLogin(now time.Time, s checkInputs, f loginResult) {
-	if !f.ok || s.device != w.device || s.boot != w.boot { // a machine that has rebooted may have lost power, and its BMC with it
-		w.answersSince = time.Time{}
+func (rec *deviceRecord) recordLogin(now time.Time, inputs checkInputs, result loginResult) {
+	if !result.ok || inputs.options != rec.options || inputs.boot != rec.boot { // a machine that has rebooted may have lost power, and its BMC with it
+		rec.respondingSince = time.Time{}
 	}
-	if s.device != w.device {
-		w.onInBoot, w.timeouts = "", 0
+	if inputs.options != rec.options {
+		rec.onInBoot, rec.timeouts = "", 0
 	}
-	if f.late {
-		w.timeouts = min(w.timeouts+1, maxSlow)
+	if result.timedOut {
+		rec.timeouts = min(rec.timeouts+1, maxCheckDoublings)
 	}
-	if f.ok && w.answersSince.IsZero() {
-		w.answersSince = now
+	if result.ok && rec.respondingSince.IsZero() {
+		rec.respondingSince = now
 	}
-	w.tracksPower = f.ok && (f.on || w.tracksPower && s.device == w.device && s.boot == w.boot && now.Sub(w.lastAnswer) < seenFor)
-	w.checkInputs, w.ok = s, f.ok
+	rec.tracksPower = result.ok && (result.poweredOn || rec.tracksPower && inputs.options == rec.options && inputs.boot == rec.boot && now.Sub(rec.lastResponse) < powerReadingTTL)
+	rec.checkInputs, rec.ok = inputs, result.ok
 	switch {
-	case f.ok:
-		w.refusals, w.nextLogin = 0, time.Time{}
-	case f.refused:
-		w.refusals++
+	case result.ok:
+		rec.refusals, rec.nextLogin = 0, time.Time{}
+	case result.refused:
+		rec.refusals++
 	}
-	if w.refusals > 0 {
-		w.nextLogin = now.Add(call.LoginBackoff(w.refusals))
+	if rec.refusals > 0 {
+		rec.nextLogin = now.Add(call.LoginBackoff(rec.refusals))
 	}
-	if !f.ok {
-		w.lastOn, w.lastFailure = time.Time{}, now
+	if !result.ok {
+		rec.lastOn, rec.lastFailure = time.Time{}, now
 		return
 	}
-	if w.lastAnswer = now; f.on {
-		w.lastOn, w.onInBoot = now, s.boot
+	if rec.lastResponse = now; result.poweredOn {
+		rec.lastOn, rec.onInBoot = now, inputs.boot
 	}
 }
 
-// addTo adds what is known of the device to a use of it with these options.
-func (w *deviceRecord) addTo(options string, u device.Params) device.Params {
-	if w.device == options {
-		u.SeenOn = time.Since(w.lastOn) < seenFor
-		u.SeenBoot = w.onInBoot != "" && w.onInBoot == u.Boot
-		u.Awake = !w.answersSince.IsZero() && time.Since(w.answersSince) >= device.AwakeFor || w.tracksPower && time.Since(w.lastAnswer) < seenFor
+// addHistory adds what is known of the device to a use of it with these options.
+func (rec *deviceRecord) addHistory(options string, params device.Params) device.Params {
+	if rec.options == options {
+		params.SeenOn = time.Since(rec.lastOn) < powerReadingTTL
+		params.SeenBoot = rec.onInBoot != "" && rec.onInBoot == params.Boot
+		params.Awake = !rec.respondingSince.IsZero() && time.Since(rec.respondingSince) >= device.AwakeFor || rec.tracksPower && time.Since(rec.lastResponse) < powerReadingTTL
 	}
-	u.Unsure = !u.SeenOn && !u.Awake
-	u.Restarted = w.device == options && !w.lastFailure.IsZero() && time.Since(w.lastFailure) < device.AwakeFor
-	return u
+	params.Unsure = !params.SeenOn && !params.Awake
+	params.Restarted = rec.options == options && !rec.lastFailure.IsZero() && time.Since(rec.lastFailure) < device.AwakeFor
+	return params
 }
 
 // loginPause is how long no login may be tried.
-func (w *deviceRecord) loginPause(now time.Time) time.Duration {
-	if w.refusals == 0 {
+func (rec *deviceRecord) loginPause(now time.Time) time.Duration {
+	if rec.refusals == 0 {
 		return 0
 	}
-	return max(w.nextLogin.Sub(now), 1)
+	return max(rec.nextLogin.Sub(now), 1)
 }
 
 // fileStamps is fileStamp of several files.

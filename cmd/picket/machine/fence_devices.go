@@ -46,13 +46,13 @@ type FenceOptions struct {
 // FenceDevices checks the fence devices of other nodes all the time, and carries out the power attempts that the
 // core orders.
 type FenceDevices struct {
-	o  FenceOptions
-	mu sync.Mutex
-	m  map[string]*deviceRecord
-	// back asks for a new check of devices that failed.
-	back chan struct{}
-	// late is how old a heartbeat may be that was sent before the node was called off.
-	late time.Duration
+	opts    FenceOptions
+	mu      sync.Mutex
+	records map[string]*deviceRecord
+	// recheck asks for a new check of devices that failed.
+	recheck chan struct{}
+	// maxHeartbeatDelay is how old a heartbeat may be that was sent before the node was called off.
+	maxHeartbeatDelay time.Duration
 	// sessions are logins and logouts that no power attempt waits for.
 	sessions sync.WaitGroup
 }
@@ -60,72 +60,72 @@ type FenceDevices struct {
 // NewFenceDevices makes a set that has checked nothing yet.
 func NewFenceDevices(o FenceOptions) *FenceDevices {
 	if o.Every <= 0 {
-		o.Every = 25 * time.Second // less than seenFor
+		o.Every = 25 * time.Second // less than powerReadingTTL
 	}
 	if o.Device == nil {
 		o.Device = devices.New
 	}
-	return &FenceDevices{o: o, m: map[string]*deviceRecord{}, back: make(chan struct{}, 1), late: time.Second}
+	return &FenceDevices{opts: o, records: map[string]*deviceRecord{}, recheck: make(chan struct{}, 1), maxHeartbeatDelay: time.Second}
 }
 
-// record returns the record of a device. d.mu is held.
-func (d *FenceDevices) record(node ids.Node, device string) *deviceRecord {
+// recordFor returns the record of a device. d.mu is held.
+func (d *FenceDevices) recordFor(node ids.Node, device string) *deviceRecord {
 	key := string(node) + "/" + device
-	if d.m[key] == nil {
-		d.m[key] = &deviceRecord{}
+	if d.records[key] == nil {
+		d.records[key] = &deviceRecord{}
 	}
-	return d.m[key]
+	return d.records[key]
 }
 
 // beginCheck reports whether a device is due, and marks its check as running.
-func (d *FenceDevices) beginCheck(node ids.Node, device string, s checkInputs, every time.Duration) bool {
+func (d *FenceDevices) beginCheck(node ids.Node, device string, inputs checkInputs, interval time.Duration) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	w, now := d.record(node, device), time.Now()
-	if !w.due(now, s, every) {
+	rec, now := d.recordFor(node, device), time.Now()
+	if !rec.isCheckDue(now, inputs, interval) {
 		return false
 	}
-	w.checking, w.lastCheck = true, now
+	rec.checking, rec.lastCheck = true, now
 	return true
 }
 
-// noteLogin stores how a login ended at a time, and returns the pause before the next one.
-func (d *FenceDevices) noteLogin(now time.Time, node ids.Node, device string, s checkInputs, f loginResult) time.Duration {
+// recordLogin stores how a login ended at a time, and returns the pause before the next one.
+func (d *FenceDevices) recordLogin(now time.Time, node ids.Node, device string, inputs checkInputs, result loginResult) time.Duration {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	w := d.record(node, device)
-	w.noteLogin(now, s, f)
-	return w.loginPause(now)
+	rec := d.recordFor(node, device)
+	rec.recordLogin(now, inputs, result)
+	return rec.loginPause(now)
 }
 
 func (d *FenceDevices) endCheck(node ids.Node, device string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.record(node, device).checking = false
+	d.recordFor(node, device).checking = false
 }
 
-// LinkBack checks every failed device at once: the link may have been the reason.
-func (d *FenceDevices) LinkBack() {
+// RecheckFailedDevices checks every failed device at once: the link may have been the reason.
+func (d *FenceDevices) RecheckFailedDevices() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for _, w := range d.m {
-		if !w.ok {
-			w.lastCheck = time.Time{}
+	for _, rec := range d.records {
+		if !rec.ok {
+			rec.lastCheck = time.Time{}
 		}
 	}
-	cluster.Wake(d.back)
+	cluster.Wake(d.recheck)
 }
 
-// wasOK reports whether a device passed its newest check.
-func (d *FenceDevices) wasOK(node ids.Node, x state.FenceDevice) bool {
+// passedLastCheck reports whether a device passed its newest check.
+func (d *FenceDevices) passedLastCheck(node ids.Node, x state.FenceDevice) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.record(node, x.ID).ok
+	return d.recordFor(node, x.ID).ok
 }
 
 // checkInputsOf returns the inputs of a check as they are now.
 func checkInputsOf(s state.State, node ids.Node, d state.FenceDevice) checkInputs {
-	x := checkInputs{device: d.Options(), secret: fileStamps(devices.InfoOf(d).Secrets), revision: s.Revision}
+	x := checkInputs{options: d.Options(), secretStamps: fileStamps(devices.InfoOf(d).Secrets), revision: s.Revision}
 	if n := s.Node(node); n != nil {
 		x.boot = n.Up.Boot
 	}
@@ -138,74 +138,74 @@ func (d *FenceDevices) Follow(ctx context.Context) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	for {
-		s := d.o.State()
-		every := d.intervals(&s.Config)
+		s := d.opts.State()
+		intervalFor := d.checkIntervals(&s.Config)
 		for _, nc := range s.Config.Nodes {
 			for _, x := range nc.Fence {
-				if nc.Name == d.o.Self || s.Node(nc.Name) == nil ||
-					!d.beginCheck(nc.Name, x.ID, checkInputsOf(s, nc.Name, x), every(x)) {
+				if nc.Name == d.opts.Self || s.Node(nc.Name) == nil ||
+					!d.beginCheck(nc.Name, x.ID, checkInputsOf(s, nc.Name, x), intervalFor(x)) {
 					continue
 				}
 				wg.Go(func() {
 					defer d.endCheck(nc.Name, x.ID)
-					was := d.wasOK(nc.Name, x)
-					f := d.check(ctx, nc.Name, x)
-					if !f.OK && was && f.Wait == 0 { // a single missing answer is not reported
-						f = d.check(ctx, nc.Name, x)
+					wasOK := d.passedLastCheck(nc.Name, x)
+					f := d.runCheck(ctx, nc.Name, x)
+					if !f.OK && wasOK && f.Wait == 0 { // a single missing answer is not reported
+						f = d.runCheck(ctx, nc.Name, x)
 					}
-					d.o.Checked(f)
+					d.opts.Checked(f)
 				})
 			}
 		}
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-d.back:
-		case <-time.After(lookEvery):
+		case <-d.recheck:
+		case <-time.After(checkPollInterval):
 		}
 	}
 }
 
-// manyPrograms is how many devices that need a program may be checked at the usual pace.
-const manyPrograms = 4
+// maxFullRateAgents is how many devices that need a program may be checked at the usual pace.
+const maxFullRateAgents = 4
 
-// intervals returns how often each device is checked. If many need a program, each of them is checked less
+// checkIntervals returns how often each device is checked. If many need a program, each of them is checked less
 // often: with 15 fence agents a node would otherwise spend a third of a processor on them.
-func (d *FenceDevices) intervals(c *state.Config) func(state.FenceDevice) time.Duration {
+func (d *FenceDevices) checkIntervals(c *state.Config) func(state.FenceDevice) time.Duration {
 	n := 0
 	for _, nc := range c.Nodes {
 		for _, x := range nc.Fence {
-			if nc.Name != d.o.Self && devices.InfoOf(x).Program {
+			if nc.Name != d.opts.Self && devices.InfoOf(x).Program {
 				n++
 			}
 		}
 	}
 	return func(x state.FenceDevice) time.Duration {
-		if n > manyPrograms && devices.InfoOf(x).Program {
-			return d.o.Every * time.Duration(n) / manyPrograms
+		if n > maxFullRateAgents && devices.InfoOf(x).Program {
+			return d.opts.Every * time.Duration(n) / maxFullRateAgents
 		}
-		return d.o.Every
+		return d.opts.Every
 	}
 }
 
 // Check checks a device now.
 func (d *FenceDevices) Check(ctx context.Context, node ids.Node, x state.FenceDevice) plan.DeviceFact {
-	f := d.check(ctx, node, x)
-	d.o.Checked(f)
+	f := d.runCheck(ctx, node, x)
+	d.opts.Checked(f)
 	return f
 }
 
-func (d *FenceDevices) check(ctx context.Context, node ids.Node, x state.FenceDevice) plan.DeviceFact {
+func (d *FenceDevices) runCheck(ctx context.Context, node ids.Node, x state.FenceDevice) plan.DeviceFact {
 	d.mu.Lock()
-	limit := cmp.Or(devices.InfoOf(x).CheckTime, checkTimeout) << d.record(node, x.ID).timeouts
+	limit := cmp.Or(devices.InfoOf(x).CheckTime, checkTimeout) << d.recordFor(node, x.ID).timeouts
 	d.mu.Unlock()
 	bounded, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	s := d.o.State()
-	about := checkInputsOf(s, node, x)
-	dev := d.o.Device(x, device.Params{
+	s := d.opts.State()
+	inputs := checkInputsOf(s, node, x)
+	dev := d.opts.Device(x, device.Params{
 		Node: node,
-		Log:  d.o.Log,
+		Log:  d.opts.Log,
 		UUID: func() string {
 			if n := s.Node(node); n != nil {
 				return n.UUID
@@ -214,38 +214,38 @@ func (d *FenceDevices) check(ctx context.Context, node ids.Node, x state.FenceDe
 		},
 	})
 	st, err := dev.Verify(bounded)
-	said := time.Now()
+	respondedAt := time.Now()
 	_ = dev.Close(bounded)
-	f := plan.DeviceFact{Node: node, Device: x.ID, OK: err == nil, Identity: string(st.Identity)}
+	fact := plan.DeviceFact{Node: node, Device: x.ID, OK: err == nil, Identity: string(st.Identity)}
 	if err != nil {
-		f.Detail, f.NoAnswer = fencing.ClipDetail(err.Error()), call.FaultOf(err) == call.FaultUnreachable
+		fact.Detail, fact.NoAnswer = fencing.ClipDetail(err.Error()), call.FaultOf(err) == call.FaultUnreachable
 	} else if st.Identity == fencing.IdentityUnproven {
-		f.OK, f.Detail = false, fmt.Sprintf("the device responds but cannot prove that it controls the power of %s: set 'identity: trusted', but only after you have used the device and seen %s power off", node, node)
-	} else if !st.On && d.stillHeard(ctx, node) {
-		f.OK, f.Detail = false, fmt.Sprintf("the device reports %s as off although it is running: the device controls a different machine, or %s has moved to another host, or this is only one of two power supplies", node, node)
+		fact.OK, fact.Detail = false, fmt.Sprintf("the device responds but cannot prove that it controls the power of %s: set 'identity: trusted', but only after you have used the device and seen %s power off", node, node)
+	} else if !st.On && d.isStillHeartbeating(ctx, node) {
+		fact.OK, fact.Detail = false, fmt.Sprintf("the device reports %s as off although it is running: the device controls a different machine, or %s has moved to another host, or this is only one of two power supplies", node, node)
 	}
-	f.Wait = d.noteLogin(said, node, x.ID, about, loginResult{
-		ok:      f.OK,
-		on:      st.On,
-		refused: dev.LoginRefused(),
-		late:    call.FaultOf(err) == call.FaultTimeout,
+	fact.Wait = d.recordLogin(respondedAt, node, x.ID, inputs, loginResult{
+		ok:        fact.OK,
+		poweredOn: st.On,
+		refused:   dev.LoginRefused(),
+		timedOut:  call.FaultOf(err) == call.FaultTimeout,
 	})
-	return f
+	return fact
 }
 
-// stillHeard reports whether a node is heard when its device calls it off, and later. Heartbeats that were already on
+// isStillHeartbeating reports whether a node is heard when its device calls it off, and later. Heartbeats that were already on
 // their way do not count, nor those of a machine that has booted meanwhile.
-func (d *FenceDevices) stillHeard(ctx context.Context, node ids.Node) bool {
-	if d.o.Heard == nil {
+func (d *FenceDevices) isStillHeartbeating(ctx context.Context, node ids.Node) bool {
+	if d.opts.Heard == nil {
 		return false
 	}
-	s := d.o.State()
-	late := max(d.late, 2*s.Config.Timing.Interval)
-	heard := func() bool {
-		age, err := d.o.Heard(ctx, node)
-		return err == nil && age >= 0 && age < late
+	s := d.opts.State()
+	maxAge := max(d.maxHeartbeatDelay, 2*s.Config.Timing.Interval)
+	hasRecentHeartbeat := func() bool {
+		age, err := d.opts.Heard(ctx, node)
+		return err == nil && age >= 0 && age < maxAge
 	}
-	return heard() && call.Pause(ctx, 2*late) && heard()
+	return hasRecentHeartbeat() && call.Pause(ctx, 2*maxAge) && hasRecentHeartbeat()
 }
 
 // Power runs a power attempt with the identity that the fence has pinned. It uses an early login if there is
@@ -253,29 +253,29 @@ func (d *FenceDevices) stillHeard(ctx context.Context, node ids.Node) bool {
 func (d *FenceDevices) Power(ctx context.Context, p core.Power, gate fencing.Gate) fencing.Report {
 	r, early := d.useEarlyLogin(ctx, p, gate)
 	if !early {
-		u := device.Params{
+		params := device.Params{
 			Node:        p.Node,
 			UUID:        func() string { return p.UUID },
-			Log:         d.o.Log,
+			Log:         d.opts.Log,
 			Takeover:    true,
 			HeardLately: p.Ran,
-			Lived:       d.heardByAnyone(p.Node),
+			Lived:       d.seenAliveFunc(p.Node),
 		}
-		s := d.o.State()
+		s := d.opts.State()
 		if f := s.Fence(p.Fence); f != nil {
-			u.Boot = f.Target.Boot
+			params.Boot = f.Target.Boot
 		}
 		d.mu.Lock()
-		u = d.record(p.Node, p.Device.ID).addTo(p.Device.Options(), u)
+		params = d.recordFor(p.Node, p.Device.ID).addHistory(p.Device.Options(), params)
 		d.mu.Unlock()
-		dev := d.o.Device(p.Device, u)
+		dev := d.opts.Device(p.Device, params)
 		r = dev.Power(ctx, p.Op, gate)
 		d.sessions.Go(func() { d.logout(dev, p.Node) }) // a takeover does not wait for the logout
 		if dev.LoginRefused() {
-			d.noteRefusedLogin(p, r)
+			d.recordRefusedLogin(p, r)
 		}
 	}
-	d.o.Fenced(p.Node, p.Device.ID, r)
+	d.opts.Fenced(p.Node, p.Device.ID, r)
 	return r
 }
 
@@ -292,14 +292,14 @@ func (d *FenceDevices) logout(dev device.Device, node ids.Node) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 	if err := dev.Close(ctx); err != nil {
-		d.o.Log.Warn("failed to close the session with a fence device", "code", reason.FenceLogoutFailed, "node", node, "err", err)
+		d.opts.Log.Warn("failed to close the session with a fence device", "code", reason.FenceLogoutFailed, "node", node, "err", err)
 	}
 }
 
-// noteRefusedLogin records that a BMC refused the login of a power attempt. It counts like that of a check, and
+// recordRefusedLogin records that a BMC refused the login of a power attempt. It counts like that of a check, and
 // the leader is told.
-func (d *FenceDevices) noteRefusedLogin(p core.Power, r fencing.Report) {
-	s := d.o.State()
+func (d *FenceDevices) recordRefusedLogin(p core.Power, r fencing.Report) {
+	s := d.opts.State()
 	nc := s.Config.Node(p.Node)
 	if nc == nil {
 		return
@@ -307,42 +307,42 @@ func (d *FenceDevices) noteRefusedLogin(p core.Power, r fencing.Report) {
 	if x := nc.Device(p.Device.ID); x == nil || !x.SameOptions(p.Device) {
 		return // the fence began with another configuration
 	}
-	wait := d.noteLogin(time.Now(), p.Node, p.Device.ID, checkInputsOf(s, p.Node, p.Device), loginResult{refused: true})
+	wait := d.recordLogin(time.Now(), p.Node, p.Device.ID, checkInputsOf(s, p.Node, p.Device), loginResult{refused: true})
 	f := plan.DeviceFact{Node: p.Node, Device: p.Device.ID, Identity: string(r.Identity), Detail: r.Detail, Wait: wait}
-	d.o.Checked(f)
+	d.opts.Checked(f)
 }
 
 const (
-	// callHeard asks another node whether its process has ever heard the node in the body.
-	callHeard = "heard-ever"
-	// heardTimeout bounds the wait for the answers: a power attempt waits for them.
-	heardTimeout = time.Second
+	// rpcEverHeard asks another node whether its process has ever heard the node in the body.
+	rpcEverHeard = "heard-ever"
+	// everHeardTimeout bounds the wait for the answers: a power attempt waits for them.
+	everHeardTimeout = time.Second
 )
 
 // Register registers the answer to other nodes.
 func (d *FenceDevices) Register(calls cluster.CallMux) {
-	calls.Handle(callHeard, func(ctx context.Context, c cluster.Call) ([]byte, error) {
-		if d.everHeard(ctx, ids.Node(c.Body)) {
+	calls.Handle(rpcEverHeard, func(ctx context.Context, c cluster.Call) ([]byte, error) {
+		if d.hasEverHeard(ctx, ids.Node(c.Body)) {
 			return []byte("yes"), nil
 		}
 		return []byte("no"), nil
 	})
 }
 
-// everHeard reports whether this process has ever heard a node, or cannot tell.
-func (d *FenceDevices) everHeard(ctx context.Context, node ids.Node) bool {
-	age, err := d.o.Heard(ctx, node)
+// hasEverHeard reports whether this process has ever heard a node, or cannot tell.
+func (d *FenceDevices) hasEverHeard(ctx context.Context, node ids.Node) bool {
+	age, err := d.opts.Heard(ctx, node)
 	return err != nil || age >= 0
 }
 
-// heardByAnyone is device.Params.Lived for a node. A machine that a hypervisor calls off may only be suspended.
+// seenAliveFunc is device.Params.Lived for a node. A machine that a hypervisor calls off may only be suspended.
 // That is impossible if every daemon started after the node was gone, as after a power failure. So each daemon
 // is asked whether it has heard the node. A daemon that was restarted has forgotten, but then the log has an
 // open fence of the node from before. A node that does not answer has no say.
-func (d *FenceDevices) heardByAnyone(node ids.Node) func(context.Context) bool {
+func (d *FenceDevices) seenAliveFunc(node ids.Node) func(context.Context) bool {
 	return func(ctx context.Context) bool {
-		s := d.o.State()
-		self := s.Node(d.o.Self)
+		s := d.opts.State()
+		self := s.Node(d.opts.Self)
 		if !s.FormatEnabled(8) || self == nil { // older versions do not know the question
 			return true
 		}
@@ -351,12 +351,12 @@ func (d *FenceDevices) heardByAnyone(node ids.Node) func(context.Context) bool {
 				return true
 			}
 		}
-		if d.everHeard(ctx, node) {
+		if d.hasEverHeard(ctx, node) {
 			return true
 		}
-		ctx, cancel := context.WithTimeout(ctx, heardTimeout)
+		ctx, cancel := context.WithTimeout(ctx, everHeardTimeout)
 		defer cancel()
-		answers := cluster.CallAll(ctx, cluster.OtherNodes(s, d.o.Self, node), d.o.Ask, callHeard, []byte(node))
+		answers := cluster.CallAll(ctx, cluster.OtherNodes(s, d.opts.Self, node), d.opts.Ask, rpcEverHeard, []byte(node))
 		return slices.ContainsFunc(answers, func(a cluster.Reply) bool { return a.Err == nil && string(a.Body) != "no" })
 	}
 }

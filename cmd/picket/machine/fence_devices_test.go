@@ -24,21 +24,21 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// chassis is a machine that is on or off.
-type chassis struct{ off atomic.Bool }
+// fakeChassis is a machine that is on or off.
+type fakeChassis struct{ off atomic.Bool }
 
-func (c *chassis) On() bool        { return !c.off.Load() }
-func (c *chassis) PowerOff() error { c.off.Store(true); return nil }
-func (c *chassis) PowerOn() error  { c.off.Store(false); return nil }
+func (c *fakeChassis) On() bool        { return !c.off.Load() }
+func (c *fakeChassis) PowerOff() error { c.off.Store(true); return nil }
+func (c *fakeChassis) PowerOn() error  { c.off.Store(false); return nil }
 
-// TestDevices: the core receives the results of checks and of power attempts.
-func TestDevices(t *testing.T) {
+// TestCheckAndPowerResultsAreReported: the core receives the results of checks and of power attempts.
+func TestCheckAndPowerResultsAreReported(t *testing.T) {
 	const uuid, secret = "8f3a5c1e-0d2b-4e6f-9a7c-000000000002", "s3cret"
 	file := filepath.Join(t.TempDir(), "bmc")
 	if err := os.WriteFile(file, []byte(secret+"\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	machine := &chassis{}
+	machine := &fakeChassis{}
 	bmc, err := bmcsim.New(bmcsim.Options{Addr: "127.0.0.1:0", User: "admin", Password: secret, GUID: uuid, Chassis: machine})
 	if err != nil {
 		t.Fatal(err)
@@ -80,8 +80,8 @@ func TestDevices(t *testing.T) {
 	if err := <-done; err != nil {
 		t.Error(err)
 	}
-	order := core.Power{Node: "node2", Device: dev, Op: fencing.OpOff, UUID: uuid}
-	r := d.Power(t.Context(), order, func(context.Context) error { return nil })
+	request := core.Power{Node: "node2", Device: dev, Op: fencing.OpOff, UUID: uuid}
+	r := d.Power(t.Context(), request, func(context.Context) error { return nil })
 	if r.Outcome != fencing.OutcomeOff || machine.On() || (<-fenced).Outcome != r.Outcome {
 		t.Errorf("an attempt: %+v, on: %t", r, machine.On())
 	}
@@ -91,15 +91,15 @@ func TestDevices(t *testing.T) {
 	}
 }
 
-// TestOffAndAlive: a check fails if the device calls a living node off.
-func TestOffAndAlive(t *testing.T) {
-	d, _, machine, order := lateOwner(t)
-	d.late = time.Millisecond
-	s := d.o.State()
+// TestCheckFailsIfRunningNodeReadsOff: a check fails if the device calls a living node off.
+func TestCheckFailsIfRunningNodeReadsOff(t *testing.T) {
+	d, _, machine, request := newFenceFixture(t)
+	d.maxHeartbeatDelay = time.Millisecond
+	s := d.opts.State()
 	s.Config.Timing.Interval = time.Millisecond
-	d.o.State = func() state.State { return s }
+	d.opts.State = func() state.State { return s }
 	age := time.Duration(-1)
-	d.o.Heard = func(context.Context, ids.Node) (time.Duration, error) { return age, nil }
+	d.opts.Heard = func(context.Context, ids.Node) (time.Duration, error) { return age, nil }
 	machine.off.Store(true)
 	for _, c := range []struct {
 		age time.Duration
@@ -110,38 +110,38 @@ func TestOffAndAlive(t *testing.T) {
 		{0, false},
 	} {
 		age = c.age
-		if f := d.Check(t.Context(), "node2", order.Device); f.OK != c.ok || len(f.Detail) > fencing.MaxDetail {
+		if f := d.Check(t.Context(), "node2", request.Device); f.OK != c.ok || len(f.Detail) > fencing.MaxDetail {
 			t.Errorf("heard %v ago: %+v", c.age, f)
 		}
 	}
 	age = time.Hour
-	d.o.Heard = func(context.Context, ids.Node) (time.Duration, error) {
+	d.opts.Heard = func(context.Context, ids.Node) (time.Duration, error) {
 		defer func() { age = 0 }()
 		return age, nil
 	}
-	if f := d.Check(t.Context(), "node2", order.Device); !f.OK {
+	if f := d.Check(t.Context(), "node2", request.Device); !f.OK {
 		t.Errorf("it was off, and has booted since: %+v", f)
 	}
 }
 
-// slow calls a machine off just before the time of the check is up.
-type slow struct{ device.Device }
+// slowDevice calls a machine off just before the time of the check is up.
+type slowDevice struct{ device.Device }
 
-func (slow) Verify(context.Context) (fencing.Status, error) {
+func (slowDevice) Verify(context.Context) (fencing.Status, error) {
 	time.Sleep(checkTimeout - time.Millisecond)
 	return fencing.Status{Identity: fencing.IdentityMatched}, nil
 }
-func (slow) Close(context.Context) error { return nil }
-func (slow) LoginRefused() bool          { return false }
+func (slowDevice) Close(context.Context) error { return nil }
+func (slowDevice) LoginRefused() bool          { return false }
 
-// TestSlowAndAlive: that is noticed even if the answer took almost all of the time.
-func TestSlowAndAlive(t *testing.T) {
+// TestSlowCheckFailsIfRunningNodeReadsOff: that is noticed even if the answer took almost all of the time.
+func TestSlowCheckFailsIfRunningNodeReadsOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := NewFenceDevices(FenceOptions{
 			Self:    "node1",
 			State:   func() state.State { return state.State{} },
 			Checked: func(plan.DeviceFact) {},
-			Device:  func(state.FenceDevice, device.Params) device.Device { return slow{} },
+			Device:  func(state.FenceDevice, device.Params) device.Device { return slowDevice{} },
 			Heard:   func(context.Context, ids.Node) (time.Duration, error) { return 0, nil },
 		})
 		if f := d.Check(t.Context(), "node2", state.FenceDevice{ID: "ipmi-1", IPMI: &state.IPMIOpts{}}); f.OK {
@@ -150,9 +150,9 @@ func TestSlowAndAlive(t *testing.T) {
 	})
 }
 
-// TestHeardByAnyone: a node may have been suspended if any daemon has heard it, if this daemon started after it was
+// TestSeenAliveFunc: a node may have been suspended if any daemon has heard it, if this daemon started after it was
 // missed, or if another node may not know the question.
-func TestHeardByAnyone(t *testing.T) {
+func TestSeenAliveFunc(t *testing.T) {
 	node := func(name ids.Node, gen uint64) state.Node {
 		return state.Node{Name: name, Up: ids.Incarnation{Node: name, Boot: "b", Gen: gen}}
 	}
@@ -178,7 +178,7 @@ func TestHeardByAnyone(t *testing.T) {
 			Nodes:  []state.Node{node("node1", 10), node("node2", 2), node("node3", 11)},
 		}
 		calls := map[ids.Node]cluster.CallMux{}
-		of := func(self ids.Node) *FenceDevices {
+		newDevices := func(self ids.Node) *FenceDevices {
 			d := NewFenceDevices(FenceOptions{
 				Self:  self,
 				State: func() state.State { return s },
@@ -199,8 +199,8 @@ func TestHeardByAnyone(t *testing.T) {
 			d.Register(calls[self])
 			return d
 		}
-		of("node3")
-		if got := of("node1").heardByAnyone("node2")(t.Context()); got != c.want {
+		newDevices("node3")
+		if got := newDevices("node1").seenAliveFunc("node2")(t.Context()); got != c.want {
 			t.Errorf("%s: %t", what, got)
 		}
 	}
@@ -274,8 +274,8 @@ while IFS== read -r name value; do [ "$name" != action ] || action=$value; [ "$n
 	}
 }
 
-// TestIntervals: many fence agents are checked less often, and other devices are not.
-func TestIntervals(t *testing.T) {
+// TestCheckIntervals: many fence agents are checked less often, and other devices are not.
+func TestCheckIntervals(t *testing.T) {
 	bmc := state.FenceDevice{IPMI: &state.IPMIOpts{}}
 	program := state.FenceDevice{Other: state.NewOther("agent", agent.Options{Agent: "fence_test"})}
 	d := NewFenceDevices(FenceOptions{Self: "node1"})
@@ -286,7 +286,7 @@ func TestIntervals(t *testing.T) {
 		for range n {
 			c.Nodes[1].Fence = append(c.Nodes[1].Fence, program)
 		}
-		if every := d.intervals(&c); every(program) != want || every(bmc) != 25*time.Second {
+		if every := d.checkIntervals(&c); every(program) != want || every(bmc) != 25*time.Second {
 			t.Errorf("%d agents: %v, a BMC: %v", n, every(program), every(bmc))
 		}
 	}

@@ -17,33 +17,33 @@ import (
 	"github.com/picket-ha/picket/resources/process"
 )
 
-// agentTimeout bounds the call of an agent for its metadata when a file is applied.
-const agentTimeout = 5 * time.Second
+// agentMetadataTimeout bounds the call of an agent for its metadata when a file is applied.
+const agentMetadataTimeout = 5 * time.Second
 
 // Inspector reads the state of resources on this machine and can change nothing. It makes a resource for each
 // question and closes it again.
 type Inspector struct {
-	o        ResourceOptions
-	programs programs
+	opts     ResourceOptions
+	programs lazySupervisor
 }
 
 // NewInspector is for a node that runs no resources.
-func NewInspector(o ResourceOptions) *Inspector { return &Inspector{o: o} }
+func NewInspector(o ResourceOptions) *Inspector { return &Inspector{opts: o} }
 
-// node is what every resource is given of this node.
-func (e *Inspector) node() kind.Node {
+// nodeEnv is what every resource is given of this node.
+func (insp *Inspector) nodeEnv() kind.Node {
 	return kind.Node{
-		Name:     e.o.Self,
-		Log:      e.o.Log,
-		Shadow:   e.o.Shadow,
-		StateDir: e.o.Kept,
-		Programs: func() (*process.Supervisor, error) { return e.programs.get(e.o) },
-		Tools:    func() (string, error) { return e.programs.tools(filepath.Join(e.o.Kept, agentsDir)) },
+		Name:     insp.opts.Self,
+		Log:      insp.opts.Log,
+		Shadow:   insp.opts.Shadow,
+		StateDir: insp.opts.Kept,
+		Programs: func() (*process.Supervisor, error) { return insp.programs.get(insp.opts) },
+		Tools:    func() (string, error) { return insp.programs.installShims(filepath.Join(insp.opts.Kept, agentsDir)) },
 	}
 }
 
 // Running reports whether a resource runs on this machine, whoever started it. The error says why that is unknown.
-func (e *Inspector) Running(ctx context.Context, c state.ResourceConfig) (bool, error) {
+func (insp *Inspector) Running(ctx context.Context, c state.ResourceConfig) (bool, error) {
 	k, ok := kinds.Lookup(c.Kind())
 	if !ok {
 		return false, fmt.Errorf("resource %s %w", c.ID, errUnknownKind)
@@ -51,23 +51,23 @@ func (e *Inspector) Running(ctx context.Context, c state.ResourceConfig) (bool, 
 	if c.RunsEverywhere() {
 		return false, nil // the owner has nothing that others have not
 	}
-	return k.Running(ctx, c, e.node())
+	return k.Running(ctx, c, insp.nodeEnv())
 }
 
 // Replica makes this node's copy of a resource.
-func (e *Inspector) Replica(c state.ResourceConfig, cluster resources.Cluster) (resources.Replica, error) {
+func (insp *Inspector) Replica(c state.ResourceConfig, cluster resources.Cluster) (resources.Replica, error) {
 	k, ok := kinds.Lookup(c.Kind())
 	if !ok {
 		return nil, fmt.Errorf("resource %s %w", c.ID, errUnknownKind)
 	}
-	on := e.node()
-	on.Cluster = cluster
-	r, err := k.New(c, on)
+	env := insp.nodeEnv()
+	env.Cluster = cluster
+	r, err := k.New(c, env)
 	if err != nil {
 		return nil, err
 	}
 	if c.Copies == state.Cloned {
-		return clone.New(r, func(ctx context.Context) (bool, error) { return k.Running(ctx, c, on) }, cluster.Wake), nil
+		return clone.New(r, func(ctx context.Context) (bool, error) { return k.Running(ctx, c, env) }, cluster.Wake), nil
 	}
 	x, ok := r.(resources.Replica)
 	if !ok {
@@ -77,16 +77,16 @@ func (e *Inspector) Replica(c state.ResourceConfig, cluster resources.Cluster) (
 }
 
 // Process names the process of a running resource; empty if the kind cannot tell.
-func (e *Inspector) Process(ctx context.Context, c state.ResourceConfig) string {
+func (insp *Inspector) Process(ctx context.Context, c state.ResourceConfig) string {
 	if k, ok := kinds.Lookup(c.Kind()); ok && k.Process != nil {
-		return k.Process(ctx, c, e.node())
+		return k.Process(ctx, c, insp.nodeEnv())
 	}
 	return ""
 }
 
 // Name describes a resource for people.
-func (e *Inspector) Name(c state.ResourceConfig) string {
-	x, done, err := e.look(c)
+func (insp *Inspector) Name(c state.ResourceConfig) string {
+	x, done, err := insp.openResource(c)
 	if err != nil {
 		return string(c.ID)
 	}
@@ -95,29 +95,29 @@ func (e *Inspector) Name(c state.ResourceConfig) string {
 }
 
 // Containment says how the processes of agents are kept together; empty if this daemon has run none.
-func (e *Inspector) Containment() string { return e.programs.containment() }
+func (insp *Inspector) Containment() string { return insp.programs.containment() }
 
 // Close releases what is open. Services go on.
-func (e *Inspector) Close() error { return e.programs.close() }
+func (insp *Inspector) Close() error { return insp.programs.close() }
 
-// look makes a resource for one question; done closes it.
-func (e *Inspector) look(c state.ResourceConfig) (r resources.Resource, done func(), err error) {
+// openResource makes a resource for one question; done closes it.
+func (insp *Inspector) openResource(c state.ResourceConfig) (r resources.Resource, done func(), err error) {
 	k, ok := kinds.Lookup(c.Kind())
 	if !ok {
 		return nil, nil, fmt.Errorf("resource %s %w", c.ID, errUnknownKind)
 	}
-	if r, err = k.New(c, e.node()); err != nil {
+	if r, err = k.New(c, insp.nodeEnv()); err != nil {
 		return nil, nil, err
 	}
 	return r, func() { _ = (&instance{resource: r}).close() }, nil
 }
 
 // Examine returns what would keep a resource from starting here, or nil.
-func (e *Inspector) Examine(ctx context.Context, c state.ResourceConfig) *resources.Obstacle {
+func (insp *Inspector) Examine(ctx context.Context, c state.ResourceConfig) *resources.Obstacle {
 	if ctx.Err() != nil {
 		return nil
 	}
-	x, done, err := e.look(c)
+	x, done, err := insp.openResource(c)
 	if errors.Is(err, errUnknownKind) {
 		return &resources.Obstacle{
 			Text: fmt.Sprintf("the version of picket on this node does not support resources such as %s: upgrade it", c.ID),
@@ -128,16 +128,16 @@ func (e *Inspector) Examine(ctx context.Context, c state.ResourceConfig) *resour
 		return &resources.Obstacle{Text: err.Error()}
 	}
 	defer done()
-	if e, ok := x.(resources.Examiner); ok {
-		return e.Examine(ctx)
+	if insp, ok := x.(resources.Examiner); ok {
+		return insp.Examine(ctx)
 	}
 	return nil
 }
 
 // Twin returns what is wrong if another node returns the same text, such as one reservation key for two
 // machines; empty for nothing.
-func (e *Inspector) Twin(ctx context.Context, c state.ResourceConfig) string {
-	x, done, err := e.look(c)
+func (insp *Inspector) Twin(ctx context.Context, c state.ResourceConfig) string {
+	x, done, err := insp.openResource(c)
 	if err != nil {
 		return ""
 	}
@@ -150,8 +150,8 @@ func (e *Inspector) Twin(ctx context.Context, c state.ResourceConfig) string {
 
 // LeastTimes returns the least times that a resource needs on this machine for its start, its stop and between two
 // checks; false if it names none.
-func (e *Inspector) LeastTimes(ctx context.Context, c state.ResourceConfig) (l config.RequiredTimes, ok bool) {
-	x, done, err := e.look(c)
+func (insp *Inspector) LeastTimes(ctx context.Context, c state.ResourceConfig) (l config.RequiredTimes, ok bool) {
+	x, done, err := insp.openResource(c)
 	if err != nil {
 		return l, false
 	}
@@ -164,17 +164,17 @@ func (e *Inspector) LeastTimes(ctx context.Context, c state.ResourceConfig) (l c
 		l.Start, l.Stop = t.Least(ctx)
 		l.Asked = kinds.HasAdvisedTimeouts(c)
 	}
-	if p, paced := x.(resources.MonitorAdvisor); paced {
+	if p, advises := x.(resources.MonitorAdvisor); advises {
 		l.Interval, _ = p.Checks(ctx)
 	}
 	return l, ok
 }
 
 // Agent reads the metadata of a resource's agent.
-func (e *Inspector) Agent(ctx context.Context, c state.ResourceConfig) (ocf.Metadata, error) {
-	ctx, cancel := context.WithTimeout(ctx, agentTimeout)
+func (insp *Inspector) Agent(ctx context.Context, c state.ResourceConfig) (ocf.Metadata, error) {
+	ctx, cancel := context.WithTimeout(ctx, agentMetadataTimeout)
 	defer cancel()
-	x, done, err := e.look(c)
+	x, done, err := insp.openResource(c)
 	if err != nil {
 		return ocf.Metadata{}, err
 	}

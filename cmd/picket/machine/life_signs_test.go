@@ -13,9 +13,9 @@ import (
 	"github.com/picket-ha/picket/heartbeat"
 )
 
-// TestOutlived: a kernel that answered recently, after its daemon had fallen silent, may only have been cut off.
+// TestFindKernelResponses: a kernel that answered recently, after its daemon had fallen silent, may only have been cut off.
 // If both fell silent together, the machine has lost its power, or its daemon gives up what it owns.
-func TestOutlived(t *testing.T) {
+func TestFindKernelResponses(t *testing.T) {
 	const never = time.Duration(-1)
 	for _, c := range []struct {
 		what         string
@@ -36,7 +36,7 @@ func TestOutlived(t *testing.T) {
 			Name: "node1",
 			Led:  "node1",
 			Answer: func(to ids.Node, method string, body []byte) ([]byte, error) {
-				if to != "node3" || method != callOutlived || string(body) != "node2" {
+				if to != "node3" || method != rpcKernelResponses || string(body) != "node2" {
 					t.Errorf("%s is asked %s %q", to, method, body)
 				}
 				return json.Marshal([]string{"node3 says so"})
@@ -61,7 +61,7 @@ func TestOutlived(t *testing.T) {
 		if c.want != "" {
 			want = c.want + "; " + want
 		}
-		if got := g.Outlived(t.Context(), "node2"); got != want {
+		if got := g.FindKernelResponses(t.Context(), "node2"); got != want {
 			t.Errorf("%s: %q, want %q", c.what, got, want)
 		}
 	}

@@ -23,23 +23,23 @@ import (
 )
 
 const (
-	// examineEvery is how often the links are examined while something is wrong, and examineIdle while all is
+	// faultyDiagnosisInterval is how often the links are examined while something is wrong, and healthyDiagnosisInterval while all is
 	// well.
-	examineEvery = 500 * time.Millisecond
-	examineIdle  = time.Second
-	// looksSure is how many looks in a row must agree before a finding is reported. What is only guessed, from what
-	// passes and what does not, needs looksGuessed: when a cable or a node is back, its links recover one by one.
-	looksSure    = 2
-	looksGuessed = 20
-	// viewFresh is how long a peer's view of its end of a link counts.
-	viewFresh = 2 * time.Second
-	// clashFresh is how long another machine's use of our address counts: two probes. It counts only if it was
-	// seen again after clashAgain, because the last owner still announces an address that has just moved.
-	clashFresh = 25 * time.Second
-	clashAgain = 2 * time.Second
-	// A link that changes more than flapMost times within flapWindow is flapping.
-	flapMost   = 8
-	flapWindow = 20 * time.Second
+	faultyDiagnosisInterval  = 500 * time.Millisecond
+	healthyDiagnosisInterval = time.Second
+	// roundsToReport is how many looks in a row must agree before a finding is reported. What is only guessed, from what
+	// passes and what does not, needs roundsToReportInferred: when a cable or a node is back, its links recover one by one.
+	roundsToReport         = 2
+	roundsToReportInferred = 20
+	// peerViewTTL is how long a peer's view of its end of a link counts.
+	peerViewTTL = 2 * time.Second
+	// conflictTTL is how long another machine's use of our address counts: two probes. It counts only if it was
+	// seen again after minConflictSpan, because the last owner still announces an address that has just moved.
+	conflictTTL     = 25 * time.Second
+	minConflictSpan = 2 * time.Second
+	// A link that changes more than maxLinkChanges times within flapWindow is flapping.
+	maxLinkChanges = 8
+	flapWindow     = 20 * time.Second
 )
 
 // LinkOptions is what NewLinks and NewClientNetwork need.
@@ -74,81 +74,81 @@ type LinkMesh interface {
 // Links collects what the kernel, the peers and the mesh say of every link of this node, and reports what is
 // wrong. It is for people: the core judges links by heartbeats alone.
 type Links struct {
-	o LinkOptions
+	opts LinkOptions
 
-	// neighbours returns the addresses of a MAC from the kernel's table. Heartbeats keep the other nodes in it.
-	neighbours func(mac string) []string
-	// unrouted asks the kernel whether the route to a subnet is gone.
-	unrouted func(subnet netip.Prefix) bool
+	// addrsForMAC returns the addresses of a MAC from the kernel's table. Heartbeats keep the other nodes in it.
+	addrsForMAC func(mac string) []string
+	// lacksRoute asks the kernel whether the route to a subnet is gone.
+	lacksRoute func(subnet netip.Prefix) bool
 
-	mu     sync.Mutex
-	nics   map[string]linkmon.Event
-	views  map[ids.Node]peerView
-	macs   map[clash]seenAt    // other machines that used an address of this one
-	taken  map[string]bool     // NICs whose address another machine has
-	found  map[string]*finding // by subject
-	damper *heartbeat.Damper
-	narrow map[heartbeat.Path]bool
-	ups    map[ids.Node]ids.Incarnation // the daemons for which the damper has counted
+	mu               sync.Mutex
+	nics             map[string]linkmon.Event
+	peerViews        map[ids.Node]peerView
+	conflicts        map[addrConflict]sighting // other machines that used an address of this one
+	addrTaken        map[string]bool           // NICs whose address another machine has
+	findings         map[string]*finding       // by subject
+	damper           *heartbeat.Damper
+	mtuBlackHoles    map[heartbeat.Path]bool
+	peerIncarnations map[ids.Node]ids.Incarnation // the daemons for which the damper has counted
 }
 
 // NewLinks makes a set that knows no link yet.
 func NewLinks(o LinkOptions) *Links {
 	return &Links{
-		o:          o,
-		neighbours: netif.AddrsForMAC,
-		unrouted:   netif.LacksRoute,
-		nics:       map[string]linkmon.Event{},
-		views:      map[ids.Node]peerView{},
-		macs:       map[clash]seenAt{},
-		taken:      map[string]bool{},
-		found:      map[string]*finding{},
-		damper:     heartbeat.NewDamper(flapMost, flapWindow),
-		ups:        map[ids.Node]ids.Incarnation{},
+		opts:             o,
+		addrsForMAC:      netif.AddrsForMAC,
+		lacksRoute:       netif.LacksRoute,
+		nics:             map[string]linkmon.Event{},
+		peerViews:        map[ids.Node]peerView{},
+		conflicts:        map[addrConflict]sighting{},
+		addrTaken:        map[string]bool{},
+		findings:         map[string]*finding{},
+		damper:           heartbeat.NewDamper(maxLinkChanges, flapWindow),
+		peerIncarnations: map[ids.Node]ids.Incarnation{},
 	}
 }
 
 type peerView struct {
-	at    time.Duration
-	links []heartbeat.LinkView
+	receivedAt time.Duration
+	links      []heartbeat.LinkView
 }
 
 // finding is what is wrong with a NIC ("node1:eth0") or a link ("node2:eth0").
 type finding struct {
-	reason reason.Reason
-	looks  int // looks in a row that agreed; at most looksSure once it was reported
-	told   bool
+	reason   reason.Reason
+	rounds   int // looks in a row that agreed; at most roundsToReport once it was reported
+	reported bool
 }
 
-// NIC handles an event of a NIC.
-func (w *Links) NIC(e linkmon.Event) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.nics[e.Interface] = e
+// RecordNICEvent handles an event of a NIC.
+func (ls *Links) RecordNICEvent(e linkmon.Event) {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	ls.nics[e.Interface] = e
 }
 
-// Beat handles a heartbeat that proves life.
-func (w *Links) Beat(now time.Duration, b heartbeat.Beat) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.views[b.From] = peerView{now, b.Links}
+// RecordHeartbeat handles a heartbeat that proves life.
+func (ls *Links) RecordHeartbeat(now time.Duration, b heartbeat.Beat) {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	ls.peerViews[b.From] = peerView{now, b.Links}
 }
 
-// facts collects what is known of a link.
-func (w *Links) facts(now time.Duration, l heartbeat.LinkView, silent []ids.Node, ways map[heartbeat.Path]mesh.PathStatus) heartbeat.LinkFacts {
+// linkFacts collects what is known of a link.
+func (ls *Links) linkFacts(now time.Duration, l heartbeat.LinkView, silent []ids.Node, paths map[heartbeat.Path]mesh.PathStatus) heartbeat.LinkFacts {
 	f := heartbeat.LinkFacts{
-		Self:       w.o.Self,
+		Self:       ls.opts.Self,
 		Peer:       l.Peer,
 		Interface:  l.Interface,
-		Port:       w.o.Port,
-		Interval:   w.o.State().Config.Timing.Interval,
+		Port:       ls.opts.Port,
+		Interval:   ls.opts.State().Config.Timing.Interval,
 		Hear:       l.State,
 		HearAge:    l.Age,
 		TCPAge:     -1,
 		PeerSilent: slices.Contains(silent, l.Peer),
 	}
-	f.NIC, f.Addr = w.nicFacts(now, l.Interface)
-	if x, ok := ways[heartbeat.Path{Peer: l.Peer, Interface: l.Interface}]; ok {
+	f.NIC, f.Addr = ls.nicFacts(now, l.Interface)
+	if x, ok := paths[heartbeat.Path{Peer: l.Peer, Interface: l.Interface}]; ok {
 		switch x.TCP {
 		case mesh.TCPOK:
 			f.TCP, f.TCPAge = heartbeat.TCPPasses, time.Since(x.OK)
@@ -157,12 +157,12 @@ func (w *Links) facts(now time.Duration, l heartbeat.LinkView, silent []ids.Node
 		case mesh.TCPStuck:
 			f.TCP = heartbeat.TCPStuck
 		}
-		f.Narrow = w.narrow[heartbeat.Path{Peer: l.Peer, Interface: l.Interface}]
+		f.Narrow = ls.mtuBlackHoles[heartbeat.Path{Peer: l.Peer, Interface: l.Interface}]
 	}
-	if v := w.views[l.Peer]; v.links != nil && now-v.at < viewFresh {
-		far := w.farEnd(l)
+	if v := ls.peerViews[l.Peer]; v.links != nil && now-v.receivedAt < peerViewTTL {
+		far := ls.peerInterface(l)
 		for _, x := range v.links {
-			if x.Peer == w.o.Self && x.Interface == far {
+			if x.Peer == ls.opts.Self && x.Interface == far {
 				f.There = x.State
 			}
 		}
@@ -171,32 +171,32 @@ func (w *Links) facts(now time.Duration, l heartbeat.LinkView, silent []ids.Node
 }
 
 // nicFacts returns what the kernel says of a NIC, and the address that picket uses on it.
-func (w *Links) nicFacts(now time.Duration, nic string) (heartbeat.NICFacts, string) {
-	e, known := w.nics[nic]
+func (ls *Links) nicFacts(now time.Duration, nic string) (heartbeat.NICFacts, string) {
+	e, known := ls.nics[nic]
 	f := heartbeat.NICFacts{Known: known, Present: e.Present, Up: e.Up, Carrier: e.Carrier}
-	addr := w.addrOn(nic)
+	addr := ls.localAddr(nic)
 	for _, p := range e.Addrs {
 		// All of 127.0.0.0/8 is on lo, even if only one address is listed.
 		f.HasAddr = f.HasAddr || p.Addr() == addr || addr.IsLoopback() && p.Addr().IsLoopback()
 	}
-	for c, at := range w.macs {
-		if c.nic == nic && c.addr == addr && !c.same && at.counts(now) {
+	for c, at := range ls.conflicts {
+		if c.nic == nic && c.addr == addr && !c.sameMAC && at.isConfirmed(now) {
 			f.Conflict = c.mac
 		}
 	}
 	return f, addr.String()
 }
 
-// farEnd is the peer's name for the NIC at the other end of a link: the one whose address is in our subnet; ""
+// peerInterface is the peer's name for the NIC at the other end of a link: the one whose address is in our subnet; ""
 // if that is unknown.
-func (w *Links) farEnd(l heartbeat.LinkView) string {
-	s := w.o.State()
+func (ls *Links) peerInterface(l heartbeat.LinkView) string {
+	s := ls.opts.State()
 	x := s.Node(l.Peer)
 	if x == nil {
 		return ""
 	}
-	ours := w.addrOn(l.Interface)
-	for _, p := range w.nics[l.Interface].Addrs {
+	ours := ls.localAddr(l.Interface)
+	for _, p := range ls.nics[l.Interface].Addrs {
 		if !p.Contains(ours) {
 			continue
 		}
@@ -209,9 +209,9 @@ func (w *Links) farEnd(l heartbeat.LinkView) string {
 	return ""
 }
 
-// addrOn is the address that picket uses on a NIC.
-func (w *Links) addrOn(nic string) netip.Addr {
-	for _, l := range w.o.Links {
+// localAddr is the address that picket uses on a NIC.
+func (ls *Links) localAddr(nic string) netip.Addr {
+	for _, l := range ls.opts.Links {
 		if l.Interface == nic {
 			return l.Addr.Unmap()
 		}
@@ -220,9 +220,9 @@ func (w *Links) addrOn(nic string) netip.Addr {
 }
 
 // NICs lists the NICs of this node's links.
-func (w *Links) NICs() []string {
+func (ls *Links) NICs() []string {
 	var out []string
-	for _, l := range w.o.Links {
+	for _, l := range ls.opts.Links {
 		if !slices.Contains(out, l.Interface) {
 			out = append(out, l.Interface)
 		}
@@ -230,71 +230,71 @@ func (w *Links) NICs() []string {
 	return out
 }
 
-// look examines every NIC and link once. A fault of a NIC is named once, not for each peer.
-func (w *Links) look(now time.Duration) map[string]reason.Reason {
-	b, ways := w.o.Content(), map[heartbeat.Path]mesh.PathStatus{}
-	for _, x := range w.o.Mesh.Ways() {
-		ways[heartbeat.Path{Peer: x.Peer, Interface: x.Link}] = x
+// diagnose examines every NIC and link once. A fault of a NIC is named once, not for each peer.
+func (ls *Links) diagnose(now time.Duration) map[string]reason.Reason {
+	b, paths := ls.opts.Content(), map[heartbeat.Path]mesh.PathStatus{}
+	for _, x := range ls.opts.Mesh.Ways() {
+		paths[heartbeat.Path{Peer: x.Peer, Interface: x.Link}] = x
 	}
 	out := map[string]reason.Reason{}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	for _, nic := range w.NICs() {
-		f := heartbeat.LinkFacts{Self: w.o.Self, Interface: nic}
-		f.NIC, f.Addr = w.nicFacts(now, nic)
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	for _, nic := range ls.NICs() {
+		f := heartbeat.LinkFacts{Self: ls.opts.Self, Interface: nic}
+		f.NIC, f.Addr = ls.nicFacts(now, nic)
 		if r, bad := heartbeat.DiagnoseNIC(f); bad {
 			switch r.Code {
 			case reason.LinkConflict:
-				r = w.conflictReason(clash{nic: nic, addr: w.addrOn(nic), mac: f.NIC.Conflict})
+				r = ls.conflictReason(addrConflict{nic: nic, addr: ls.localAddr(nic), mac: f.NIC.Conflict})
 			case reason.LinkNoNIC:
-				r = plan.MissingNICReason(w.o.Self, nic, netif.Names())
+				r = plan.MissingNICReason(ls.opts.Self, nic, netif.Names())
 			}
-			out[string(w.o.Self)+":"+nic] = r
-		} else if subnet, gone := w.lostRoute(now, b, ways, nic); gone {
-			out[string(w.o.Self)+":"+nic] = reason.New(reason.LinkNoRoute,
-				"node", string(w.o.Self), "interface", nic, "subnet", subnet.String(), "address", f.Addr)
+			out[string(ls.opts.Self)+":"+nic] = r
+		} else if subnet, lost := ls.findLostRoute(now, b, paths, nic); lost {
+			out[string(ls.opts.Self)+":"+nic] = reason.New(reason.LinkNoRoute,
+				"node", string(ls.opts.Self), "interface", nic, "subnet", subnet.String(), "address", f.Addr)
 		}
 	}
 	for _, l := range b.Links {
 		p := heartbeat.Path{Peer: l.Peer, Interface: l.Interface}
-		_, own := out[string(w.o.Self)+":"+l.Interface]
-		if r, ok := heartbeat.Diagnose(w.facts(now, l, b.Silent, ways)); !ok && !own && !w.damper.IsFlapping(p) {
+		_, nicAtFault := out[string(ls.opts.Self)+":"+l.Interface]
+		if r, ok := heartbeat.Diagnose(ls.linkFacts(now, l, b.Silent, paths)); !ok && !nicAtFault && !ls.damper.IsFlapping(p) {
 			out[string(l.Peer)+":"+l.Interface] = r
 		}
-		if w.damper.IsFlapping(p) {
-			if w.allFlap(b.Links, l.Interface) {
-				p.Peer = w.o.Self
+		if ls.damper.IsFlapping(p) {
+			if ls.areAllLinksFlapping(b.Links, l.Interface) {
+				p.Peer = ls.opts.Self
 			}
 			out[string(p.Peer)+":"+l.Interface] = flapReason(p)
 		}
 	}
-	w.addClashes(now, out)
+	ls.addConflictFindings(now, out)
 	return out
 }
 
-// lostRoute reports whether a link on a NIC is faulty while the route to the NIC's own subnet is gone: somebody has removed it,
+// findLostRoute reports whether a link on a NIC is faulty while the route to the NIC's own subnet is gone: somebody has removed it,
 // and no cable is at fault.
-func (w *Links) lostRoute(now time.Duration, b heartbeat.Beat, ways map[heartbeat.Path]mesh.PathStatus, nic string) (netip.Prefix, bool) {
+func (ls *Links) findLostRoute(now time.Duration, b heartbeat.Beat, paths map[heartbeat.Path]mesh.PathStatus, nic string) (netip.Prefix, bool) {
 	faulty := func(l heartbeat.LinkView) bool {
-		_, ok := heartbeat.Diagnose(w.facts(now, l, nil, ways))
+		_, ok := heartbeat.Diagnose(ls.linkFacts(now, l, nil, paths))
 		return l.Interface == nic && !ok
 	}
-	for _, p := range w.nics[nic].Addrs {
-		if p.Addr() == w.addrOn(nic) && !p.IsSingleIP() && !p.Addr().IsLoopback() {
-			return p.Masked(), slices.ContainsFunc(b.Links, faulty) && w.unrouted(p.Masked())
+	for _, p := range ls.nics[nic].Addrs {
+		if p.Addr() == ls.localAddr(nic) && !p.IsSingleIP() && !p.Addr().IsLoopback() {
+			return p.Masked(), slices.ContainsFunc(b.Links, faulty) && ls.lacksRoute(p.Masked())
 		}
 	}
 	return netip.Prefix{}, false
 }
 
-// allFlap reports whether several links use a NIC, and all come and go: then the fault is at this end.
-func (w *Links) allFlap(links []heartbeat.LinkView, nic string) bool {
+// areAllLinksFlapping reports whether several links use a NIC, and all come and go: then the fault is at this end.
+func (ls *Links) areAllLinksFlapping(links []heartbeat.LinkView, nic string) bool {
 	n := 0
 	for _, l := range links {
 		if l.Interface != nic {
 			continue
 		}
-		if n++; !w.damper.IsFlapping(heartbeat.Path{Peer: l.Peer, Interface: nic}) {
+		if n++; !ls.damper.IsFlapping(heartbeat.Path{Peer: l.Peer, Interface: nic}) {
 			return false
 		}
 	}
@@ -305,65 +305,65 @@ func flapReason(p heartbeat.Path) reason.Reason {
 	return reason.New(reason.LinkFlaps,
 		"node", string(p.Peer),
 		"interface", p.Interface,
-		"changes", "more than "+strconv.Itoa(flapMost),
+		"changes", "more than "+strconv.Itoa(maxLinkChanges),
 		"window", flapWindow.String(),
 	)
 }
 
-// looksNeeded is how many looks in a row must agree before a finding is reported.
-func looksNeeded(c reason.Code) int {
+// roundsNeeded is how many looks in a row must agree before a finding is reported.
+func roundsNeeded(c reason.Code) int {
 	switch c {
 	case reason.LinkUDPBlocked, reason.LinkTCPBlocked, reason.LinkMTU, reason.LinkDeaf, reason.LinkMute:
-		return looksGuessed
+		return roundsToReportInferred
 	}
-	return looksSure
+	return roundsToReport
 }
 
-// update stores the findings of a look, and returns what is to be reported: findings that have lasted, and the
+// updateFindings stores the findings of a look, and returns what is to be reported: findings that have lasted, and the
 // end of reported ones.
-func (w *Links) update(is map[string]reason.Reason) []plan.Condition {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	var news []plan.Condition
-	for _, subject := range slices.Sorted(maps.Keys(is)) {
-		r, f := is[subject], w.found[subject]
+func (ls *Links) updateFindings(current map[string]reason.Reason) []plan.Condition {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	var toReport []plan.Condition
+	for _, subject := range slices.Sorted(maps.Keys(current)) {
+		r, f := current[subject], ls.findings[subject]
 		if f == nil || f.reason.String() != r.String() {
-			w.found[subject] = &finding{reason: r, looks: 1, told: f != nil && f.told && f.reason.Code == r.Code}
+			ls.findings[subject] = &finding{reason: r, rounds: 1, reported: f != nil && f.reported && f.reason.Code == r.Code}
 			continue
 		}
-		if f.looks++; f.looks >= looksNeeded(r.Code) && !f.told {
-			f.told = true
-			news = append(news, plan.Condition{Subject: subject, Reason: r})
+		if f.rounds++; f.rounds >= roundsNeeded(r.Code) && !f.reported {
+			f.reported = true
+			toReport = append(toReport, plan.Condition{Subject: subject, Reason: r})
 		}
-		if f.told {
-			f.looks = min(f.looks, looksSure)
+		if f.reported {
+			f.rounds = min(f.rounds, roundsToReport)
 		}
 	}
-	for _, subject := range slices.Sorted(maps.Keys(w.found)) {
-		if _, still := is[subject]; still {
+	for _, subject := range slices.Sorted(maps.Keys(ls.findings)) {
+		if _, still := current[subject]; still {
 			continue
 		}
-		f := w.found[subject]
-		if f.looks--; f.told && f.looks > 0 {
+		f := ls.findings[subject]
+		if f.rounds--; f.reported && f.rounds > 0 {
 			continue
 		}
-		delete(w.found, subject)
+		delete(ls.findings, subject)
 		// The recovery of a dead link, and of a flapping one, is reported elsewhere.
-		if f.told && f.reason.Code != reason.LinkDead && f.reason.Code != reason.LinkFlaps {
+		if f.reported && f.reason.Code != reason.LinkDead && f.reason.Code != reason.LinkFlaps {
 			what, nic, _ := strings.Cut(subject, ":")
-			news = append(news, plan.Condition{Subject: subject, Reason: reason.New(reason.LinkMended, "what", what, "interface", nic)})
+			toReport = append(toReport, plan.Condition{Subject: subject, Reason: reason.New(reason.LinkMended, "what", what, "interface", nic)})
 		}
 	}
-	return news
+	return toReport
 }
 
 // Findings lists the reported findings that still hold.
-func (w *Links) Findings() []plan.Condition {
-	w.mu.Lock()
-	defer w.mu.Unlock()
+func (ls *Links) Findings() []plan.Condition {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
 	var out []plan.Condition
-	for _, subject := range slices.Sorted(maps.Keys(w.found)) {
-		if f := w.found[subject]; f.told && f.reason.Code != reason.LinkDead {
+	for _, subject := range slices.Sorted(maps.Keys(ls.findings)) {
+		if f := ls.findings[subject]; f.reported && f.reason.Code != reason.LinkDead {
 			out = append(out, plan.Condition{Subject: subject, Reason: f.reason})
 		}
 	}

@@ -20,7 +20,7 @@ import (
 
 // A finding is reported once, when two looks agree, and so is its end. Another fault is a new finding. A fault
 // that only one look sees is not reported.
-func TestFindingsAreToldOnceAndWhenTheyStay(t *testing.T) {
+func TestPersistentFindingsAreReportedOnce(t *testing.T) {
 	d := NewLinks(LinkOptions{})
 	tcp := reason.New(reason.LinkTCPBlocked, "self", "node1", "node", "node2", "interface", "eth0", "port", "6940")
 	mtu := reason.New(reason.LinkMTU, "self", "node1", "node", "node2", "interface", "eth0")
@@ -56,14 +56,14 @@ func TestFindingsAreToldOnceAndWhenTheyStay(t *testing.T) {
 		{at(), reason.LinkMended, ""},
 		{at(), "", ""},
 	} {
-		for range looksNeeded(step.is["node2:eth0"].Code) - looksSure { // what is guessed needs more looks
+		for range roundsNeeded(step.is["node2:eth0"].Code) - roundsToReport { // what is guessed needs more looks
 			if step.told != "" {
-				if early := d.update(step.is); len(early) > 0 {
+				if early := d.updateFindings(step.is); len(early) > 0 {
 					t.Errorf("step %d: told too early", i)
 				}
 			}
 		}
-		told, now := codes(d.update(step.is)), codes(d.Findings())
+		told, now := codes(d.updateFindings(step.is)), codes(d.Findings())
 		one := func(list []reason.Code, want reason.Code) bool {
 			return len(list) == 0 && want == "" || len(list) == 1 && list[0] == want
 		}
@@ -74,16 +74,16 @@ func TestFindingsAreToldOnceAndWhenTheyStay(t *testing.T) {
 }
 
 // A more exact finding replaces "the link is dead".
-func TestADeadLinkIsNamedOnce(t *testing.T) {
+func TestDeadLinkIsNotReportedTwice(t *testing.T) {
 	d := NewLinks(LinkOptions{})
 	dead := reason.New(reason.LinkDead, "node", "node2", "interface", "eth0")
 	for range 3 {
-		if told := d.update(map[string]reason.Reason{"node2:eth0": dead}); len(told) > 1 || len(d.Findings()) != 0 {
-			t.Errorf("told %v, shown %v: the detector's own event and condition say it", told, d.Findings())
+		if reported := d.updateFindings(map[string]reason.Reason{"node2:eth0": dead}); len(reported) > 1 || len(d.Findings()) != 0 {
+			t.Errorf("told %v, shown %v: the detector's own event and condition say it", reported, d.Findings())
 		}
 	}
-	if told := d.update(nil); len(told) != 0 {
-		t.Errorf("told %v", told)
+	if reported := d.updateFindings(nil); len(reported) != 0 {
+		t.Errorf("told %v", reported)
 	}
 	p := heartbeat.Path{Peer: "node2", Interface: "eth0"}
 	if r := flapReason(p); r.Text() != "link node2:eth0 is flapping: more than 8 changes in 20s" ||
@@ -92,62 +92,62 @@ func TestADeadLinkIsNamedOnce(t *testing.T) {
 	}
 }
 
-// over records the calls of the mesh.
-type over []string
+// fakeMesh records the calls of the mesh.
+type fakeMesh []string
 
-func (o *over) Ways() []mesh.PathStatus           { return nil }
-func (o *over) DropLink(_ ids.Node, link string)  { *o = append(*o, "drop "+link) }
-func (o *over) Suspect(_ ids.Node, link string)   { *o = append(*o, "suspect "+link) }
-func (o *over) CheckSoon(_ ids.Node, link string) { *o = append(*o, "check "+link) }
-func (o *over) CheckBad(_ ids.Node, link string)  { *o = append(*o, "check bad "+link) }
+func (o *fakeMesh) Ways() []mesh.PathStatus           { return nil }
+func (o *fakeMesh) DropLink(_ ids.Node, link string)  { *o = append(*o, "drop "+link) }
+func (o *fakeMesh) Suspect(_ ids.Node, link string)   { *o = append(*o, "suspect "+link) }
+func (o *fakeMesh) CheckSoon(_ ids.Node, link string) { *o = append(*o, "check "+link) }
+func (o *fakeMesh) CheckBad(_ ids.Node, link string)  { *o = append(*o, "check bad "+link) }
 
-// TestLinksAreFollowed: connections leave a late link and are dropped on a dead one. When the link is back, its
+// TestLinkChangedUpdatesMesh: connections leave a late link and are dropped on a dead one. When the link is back, its
 // addresses are announced again. A flapping link is reported once, and used last.
-func TestLinksAreFollowed(t *testing.T) {
-	var told over
+func TestLinkChangedUpdatesMesh(t *testing.T) {
+	var calls fakeMesh
 	var lines int
 	ranks := NewLinkRanks()
 	w := NewLinks(LinkOptions{
 		Self:     "node1",
 		State:    func() state.State { return state.State{} },
 		Clock:    func() time.Duration { return time.Minute },
-		Announce: func(nic string) { told = append(told, "announce "+nic) },
+		Announce: func(nic string) { calls = append(calls, "announce "+nic) },
 		Tell:     func(core.Journal) { lines++ },
-		Mesh:     &told,
+		Mesh:     &calls,
 		Ranks:    ranks,
 	})
 	for _, step := range []struct {
 		peer ids.Node
 		is   heartbeat.LinkState
 		rank mesh.Rank
-		want over
+		want fakeMesh
 	}{
-		{"node2", heartbeat.LinkLate, mesh.RankUnknown, over{"suspect eth0"}},
-		{"node2", heartbeat.LinkDead, mesh.RankDead, over{"drop eth0", "check eth0"}},
-		{"node2", heartbeat.LinkUp, mesh.RankUp, over{"check bad eth0", "announce eth0"}},
+		{"node2", heartbeat.LinkLate, mesh.RankUnknown, fakeMesh{"suspect eth0"}},
+		{"node2", heartbeat.LinkDead, mesh.RankDead, fakeMesh{"drop eth0", "check eth0"}},
+		{"node2", heartbeat.LinkUp, mesh.RankUp, fakeMesh{"check bad eth0", "announce eth0"}},
 		{"node1", heartbeat.LinkDead, mesh.RankUnknown, nil},
-		{"node1", heartbeat.LinkUp, mesh.RankUnknown, over{"announce eth0"}},
+		{"node1", heartbeat.LinkUp, mesh.RankUnknown, fakeMesh{"announce eth0"}},
 	} {
-		told = nil
+		calls = nil
 		w.LinkChanged(core.LinkChanged{Path: heartbeat.Path{Peer: step.peer, Interface: "eth0"}, State: step.is})
-		if got := ranks.Rank(step.peer, "eth0"); !slices.Equal(told, step.want) || got != step.rank {
-			t.Errorf("%s is %s: %q, rank %v; want %q, %v", step.peer, step.is, told, got, step.want, step.rank)
+		if got := ranks.Rank(step.peer, "eth0"); !slices.Equal(calls, step.want) || got != step.rank {
+			t.Errorf("%s is %s: %q, rank %v; want %q, %v", step.peer, step.is, calls, got, step.want, step.rank)
 		}
 	}
 	if lines != 5 {
 		t.Errorf("told %d times", lines)
 	}
-	for range 3 * flapMost {
+	for range 3 * maxLinkChanges {
 		w.LinkChanged(core.LinkChanged{Path: heartbeat.Path{Peer: "node2", Interface: "eth0"}, State: heartbeat.LinkUp})
 	}
-	if got := ranks.Rank("node2", "eth0"); lines > 5+flapMost+1 || got != mesh.RankUnknown {
+	if got := ranks.Rank("node2", "eth0"); lines > 5+maxLinkChanges+1 || got != mesh.RankUnknown {
 		t.Errorf("a link that comes and goes: told %d times, rank %v", lines, got)
 	}
 }
 
 // node3 owns web, and the address of web is on another machine, too. That machine has to give it up, and only
 // node3 reports it. The report of the other one would send people to the wrong machine.
-func TestWhoHasToGiveAnAddressUp(t *testing.T) {
+func TestOnlyAddressOwnerReportsConflict(t *testing.T) {
 	const node2, stranger = "02:00:00:00:60:12", "02:00:00:00:60:99"
 	s := state.State{
 		Nodes: []state.Node{
@@ -180,14 +180,14 @@ func TestWhoHasToGiveAnAddressUp(t *testing.T) {
 			State: func() state.State { return s },
 			Links: []config.Link{{Interface: "eth0", Addr: netip.MustParseAddr("192.168.60.1")}},
 		})
-		w.neighbours = func(mac string) []string {
+		w.addrsForMAC = func(mac string) []string {
 			return map[string][]string{node2: {"192.168.60.201", "192.168.60.12"}, stranger: {"192.168.60.99"}}[mac]
 		}
-		for _, at := range []time.Duration{0, clashAgain} {
-			w.noteClash(at, linkmon.Clash{Interface: "eth0", Addr: netip.MustParseAddr(tc.addr), MAC: tc.mac})
+		for _, at := range []time.Duration{0, minConflictSpan} {
+			w.recordConflict(at, linkmon.Clash{Interface: "eth0", Addr: netip.MustParseAddr(tc.addr), MAC: tc.mac})
 		}
 		found := map[string]reason.Reason{}
-		w.addClashes(clashAgain, found)
+		w.addConflictFindings(minConflictSpan, found)
 		r := found[tc.self+":eth0/"+tc.addr]
 		if r.Text() != tc.text || r.Action() != tc.action {
 			t.Errorf("%s, as %s sees it: %q, %q", tc.addr, tc.self, r.Text(), r.Action())
@@ -197,50 +197,50 @@ func TestWhoHasToGiveAnAddressUp(t *testing.T) {
 
 // The cable that is named is the one at fault: not that of a peer whose daemon restarts, or of all peers, and none where a
 // route is gone.
-func TestTheRightCableIsNamed(t *testing.T) {
+func TestDiagnosisBlamesFaultyLink(t *testing.T) {
 	s := state.State{Nodes: []state.Node{{Name: "node1"}, {Name: "node2"}, {Name: "node3"}}}
-	heard, routed := heartbeat.LinkUp, false
+	linkState, routed := heartbeat.LinkUp, false
 	w := NewLinks(LinkOptions{
 		Self:  "node1",
 		Links: []config.Link{{Interface: "eth0", Addr: netip.MustParseAddr("10.0.0.1")}},
 		State: func() state.State { return s },
 		Clock: func() time.Duration { return time.Minute },
 		Tell:  func(core.Journal) {},
-		Mesh:  new(over),
+		Mesh:  new(fakeMesh),
 		Content: func() heartbeat.Beat {
 			return heartbeat.Beat{Links: []heartbeat.LinkView{
-				{Peer: "node2", Interface: "eth0", State: heard}, {Peer: "node3", Interface: "eth0", State: heard},
+				{Peer: "node2", Interface: "eth0", State: linkState}, {Peer: "node3", Interface: "eth0", State: linkState},
 			}}
 		},
 	})
-	w.unrouted = func(p netip.Prefix) bool { return !routed && p.String() == "10.0.0.0/24" }
-	w.NIC(linkmon.Event{Interface: "eth0", Present: true, Up: true, Carrier: true, Addrs: []netip.Prefix{netip.MustParsePrefix("10.0.0.1/24")}})
-	is := func(what, want string) {
+	w.lacksRoute = func(p netip.Prefix) bool { return !routed && p.String() == "10.0.0.0/24" }
+	w.RecordNICEvent(linkmon.Event{Interface: "eth0", Present: true, Up: true, Carrier: true, Addrs: []netip.Prefix{netip.MustParsePrefix("10.0.0.1/24")}})
+	expect := func(what, want string) {
 		t.Helper()
 		var got []string
-		for subject, r := range w.look(time.Minute) {
+		for subject, r := range w.diagnose(time.Minute) {
 			got = append(got, subject+" "+string(r.Code))
 		}
 		if slices.Sort(got); strings.Join(got, ", ") != want {
 			t.Errorf("%s: %q, want %q", what, got, want)
 		}
 	}
-	is("the route is in another table", "")
-	heard = heartbeat.LinkDead
-	is("the route is gone", "node1:eth0 LINK_NO_ROUTE")
+	expect("the route is in another table", "")
+	linkState = heartbeat.LinkDead
+	expect("the route is gone", "node1:eth0 LINK_NO_ROUTE")
 	routed = true
-	is("the route is there", "node2:eth0 LINK_DEAD, node3:eth0 LINK_DEAD")
-	heard = heartbeat.LinkUp
+	expect("the route is there", "node2:eth0 LINK_DEAD, node3:eth0 LINK_DEAD")
+	linkState = heartbeat.LinkUp
 	flap := func(peer ids.Node, each func()) {
-		for range flapMost + 1 {
+		for range maxLinkChanges + 1 {
 			each()
-			w.NoteChange(heartbeat.Path{Peer: peer, Interface: "eth0"})
+			w.RecordChange(heartbeat.Path{Peer: peer, Interface: "eth0"})
 		}
 	}
 	flap("node2", func() { s.Nodes[1].Up.Gen++ })
-	is("a daemon restarts", "")
+	expect("a daemon restarts", "")
 	flap("node2", func() {})
-	is("one link flaps", "node2:eth0 LINK_FLAPS")
+	expect("one link flaps", "node2:eth0 LINK_FLAPS")
 	flap("node3", func() {})
-	is("all links flap", "node1:eth0 LINK_FLAPS")
+	expect("all links flap", "node1:eth0 LINK_FLAPS")
 }

@@ -14,27 +14,27 @@ import (
 	"github.com/picket-ha/picket/resources/process"
 )
 
-// Keeper runs this process as the parent of what an agent has started. ok is false if it was not started for
+// RunKeeperIfRequested runs this process as the parent of what an agent has started. ok is false if it was not started for
 // that.
-func Keeper(args []string) (code int, ok bool) {
+func RunKeeperIfRequested(args []string) (code int, ok bool) {
 	if !process.IsKeeper(args) {
 		return 0, false
 	}
 	return process.RunKeeper(), true
 }
 
-// programs runs agents and scripts. Most clusters have none, so the supervisor is made on first use.
-type programs struct {
-	mu         sync.Mutex
-	supervisor *process.Supervisor
-	shims      bool // the stand-ins were written by this process
+// lazySupervisor runs agents and scripts. Most clusters have none, so the supervisor is made on first use.
+type lazySupervisor struct {
+	mu             sync.Mutex
+	supervisor     *process.Supervisor
+	shimsInstalled bool // the stand-ins were written by this process
 }
 
 // agentsDir is below ResourceOptions.Run and below ResourceOptions.Kept.
 const agentsDir = "agents"
 
 // get returns the supervisor, and makes it on first use.
-func (p *programs) get(o ResourceOptions) (*process.Supervisor, error) {
+func (p *lazySupervisor) get(o ResourceOptions) (*process.Supervisor, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.supervisor != nil {
@@ -49,9 +49,9 @@ func (p *programs) get(o ResourceOptions) (*process.Supervisor, error) {
 	return h, nil
 }
 
-// Program runs a program that belongs to no resource. What it leaves running is killed.
-func (r *Resources) Program(ctx context.Context, j process.Job) (process.Outcome, error) {
-	h, err := r.programs.get(r.o)
+// RunProgram runs a program that belongs to no resource. What it leaves running is killed.
+func (r *Resources) RunProgram(ctx context.Context, j process.Job) (process.Outcome, error) {
+	h, err := r.programs.get(r.opts)
 	if err != nil {
 		return process.Outcome{}, err
 	}
@@ -60,7 +60,7 @@ func (r *Resources) Program(ctx context.Context, j process.Job) (process.Outcome
 }
 
 // containment is Inspector.Containment.
-func (p *programs) containment() string {
+func (p *lazySupervisor) containment() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.supervisor == nil {
@@ -70,7 +70,7 @@ func (p *programs) containment() string {
 }
 
 // retain is process.Supervisor.Retain.
-func (p *programs) retain(keep map[ids.Resource]bool) {
+func (p *lazySupervisor) retain(keep map[ids.Resource]bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.supervisor != nil {
@@ -78,7 +78,7 @@ func (p *programs) retain(keep map[ids.Resource]bool) {
 	}
 }
 
-func (p *programs) close() error {
+func (p *lazySupervisor) close() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.supervisor == nil {
@@ -87,17 +87,17 @@ func (p *programs) close() error {
 	return p.supervisor.Close()
 }
 
-// tools writes the stand-ins for Pacemaker's tools, once per process: an upgrade may have changed them.
-func (p *programs) tools(dir string) (string, error) {
+// installShims writes the stand-ins for Pacemaker's tools, once per process: an upgrade may have changed them.
+func (p *lazySupervisor) installShims(dir string) (string, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.shims {
+	if p.shimsInstalled {
 		return dir, nil
 	}
 	if err := ocf.InstallShims(dir); err != nil {
 		return "", err
 	}
-	p.shims = true
+	p.shimsInstalled = true
 	return dir, nil
 }
 

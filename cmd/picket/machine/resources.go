@@ -47,13 +47,13 @@ type ResourceOptions struct {
 // Resources runs the resources of this node. It keeps each one that it has made.
 type Resources struct {
 	*Inspector
-	Copies *SecondCopies
+	Copies *DuplicateDetector
 	// Lend returns the owner's part of a resource of which each node has a copy. name describes it.
-	Lend    func(c state.ResourceConfig, name string) resources.Resource
-	formers hardwareCache
+	Lend             func(c state.ResourceConfig, name string) resources.Resource
+	formerOwnerAddrs hardwareAddrCache
 
-	mu sync.Mutex
-	m  map[ids.Resource]*instance
+	mu        sync.Mutex
+	instances map[ids.Resource]*instance
 
 	grants leaseGrants
 }
@@ -61,7 +61,7 @@ type Resources struct {
 // NewResources makes an empty set.
 func NewResources(o ResourceOptions) *Resources {
 	e := NewInspector(o)
-	return &Resources{Inspector: e, Copies: newSecondCopies(o, e), m: map[ids.Resource]*instance{}}
+	return &Resources{Inspector: e, Copies: newDuplicateDetector(o, e), instances: map[ids.Resource]*instance{}}
 }
 
 // instance is a resource of this node, with the configuration that it was made from.
@@ -69,27 +69,27 @@ type instance struct {
 	config   state.ResourceConfig
 	resource resources.Resource
 	// failedOp is the operation that failed last; empty after one that succeeded.
-	failedOp sharedString
-	// starting and stopping are the newest requests of each kind.
-	starting, stopping atomic.Pointer[resources.Request]
+	failedOp atomicString
+	// lastStart and stopping are the newest requests of each kind.
+	lastStart, lastStop atomic.Pointer[resources.Request]
 	// claim asks the cluster to give a disk to this node. It is that of the newest operation that may mount or
 	// check one.
 	claim atomic.Pointer[driver.Claim]
 	// formerOwner is the node that ran the resource when it was last prepared here.
-	formerOwner sharedString
+	formerOwner atomicString
 	// occupant is what somebody else has in the place of this resource.
 	occupant occupant
-	// mayRun says that the newest operation was not a stop that went well.
-	mayRun atomic.Bool
-	// users counts the operations under way; guarded by Resources.mu.
-	users int
+	// mayBeRunning says that the newest operation was not a stop that went well.
+	mayBeRunning atomic.Bool
+	// activeOps counts the operations under way; guarded by Resources.mu.
+	activeOps int
 }
 
-// sharedString may be read and written by several goroutines.
-type sharedString struct{ v atomic.Pointer[string] }
+// atomicString may be read and written by several goroutines.
+type atomicString struct{ v atomic.Pointer[string] }
 
 // Load returns the string; empty before the first Store.
-func (l *sharedString) Load() string {
+func (l *atomicString) Load() string {
 	if s := l.v.Load(); s != nil {
 		return *s
 	}
@@ -97,16 +97,16 @@ func (l *sharedString) Load() string {
 }
 
 // Store sets the string.
-func (l *sharedString) Store(s string) { l.v.Store(&s) }
+func (l *atomicString) Store(s string) { l.v.Store(&s) }
 
-// instanceOf returns the resource of a configuration. It makes a new one when the parameters have changed. The caller
+// acquireInstance returns the resource of a configuration. It makes a new one when the parameters have changed. The caller
 // passes it to release afterwards.
-func (r *Resources) instanceOf(c state.ResourceConfig) (*instance, error) {
+func (r *Resources) acquireInstance(c state.ResourceConfig) (*instance, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	old := r.m[c.ID]
+	old := r.instances[c.ID]
 	if old != nil && kinds.CanReuse(old.config, c) {
-		old.users++
+		old.activeOps++
 		return old, nil
 	}
 	x, err := r.newInstance(c, old)
@@ -116,15 +116,15 @@ func (r *Resources) instanceOf(c state.ResourceConfig) (*instance, error) {
 	if old != nil {
 		_ = old.close()
 	}
-	r.m[c.ID], x.users = x, 1
+	r.instances[c.ID], x.activeOps = x, 1
 	return x, nil
 }
 
-// release ends the use of an instance.
-func (r *Resources) release(x *instance) {
+// releaseInstance ends the use of an instance.
+func (r *Resources) releaseInstance(x *instance) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	x.users--
+	x.activeOps--
 }
 
 // errUnknownKind is the error of a resource whose kind this version does not have.
@@ -141,24 +141,24 @@ func (r *Resources) newInstance(c state.ResourceConfig, old *instance) (*instanc
 		x.resource = r.Lend(c, r.Name(c))
 		return x, nil
 	}
-	on := r.node()
-	on.Claim = x.claimDisk
-	on.KnownNames = func() []state.Claim { return claimedNames(r.o.State(), c) }
-	on.MayRepair = func() bool { return r.mayRepair(x) }
-	on.GrantedUntil = func() time.Duration { return r.grantedUntil(x) }
-	on.OnRestored = func(b kind.Restored) { r.reportRestored(x, b) }
-	on.OnBlocked = func(who string) { r.reportBlocker(x, who) }
-	on.FormerMACs = func(ctx context.Context) []net.HardwareAddr {
-		if from := x.formerOwner.Load(); from != "" && r.o.Ask != nil {
-			return r.formers.get(ctx, ids.Node(from), r.o.Ask)
+	env := r.nodeEnv()
+	env.Claim = x.claimDisk
+	env.KnownNames = func() []state.Claim { return recordedDiskClaims(r.opts.State(), c) }
+	env.MayRepair = func() bool { return r.mayRepair(x) }
+	env.GrantedUntil = func() time.Duration { return r.grantedUntil(x) }
+	env.OnRestored = func(b kind.Restored) { r.reportRestored(x, b) }
+	env.OnBlocked = func(who string) { r.reportBlocker(x, who) }
+	env.FormerMACs = func(ctx context.Context) []net.HardwareAddr {
+		if from := x.formerOwner.Load(); from != "" && r.opts.Ask != nil {
+			return r.formerOwnerAddrs.get(ctx, ids.Node(from), r.opts.Ask)
 		}
 		return nil
 	}
 	if old != nil {
-		on.Previous = old.resource
+		env.Previous = old.resource
 	}
 	var err error
-	x.resource, err = k.New(c, on)
+	x.resource, err = k.New(c, env)
 	return x, err
 }
 
@@ -178,7 +178,7 @@ func (r *Resources) Announce(iface string) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, x := range r.m {
+	for _, x := range r.instances {
 		if a, ok := x.resource.(resources.Announcer); ok {
 			a.AnnounceOn(iface)
 		}
@@ -190,7 +190,7 @@ func (r *Resources) Close() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	var errs []error
-	for _, x := range r.m {
+	for _, x := range r.instances {
 		errs = append(errs, x.close())
 	}
 	return errors.Join(append(errs, r.Inspector.Close())...)
@@ -205,8 +205,8 @@ func (x *instance) claimDisk(ctx context.Context, names []state.Claim) error {
 	return (*claim)(ctx, state.Disk{Resource: x.config.ID, Device: x.config.Device(), Claims: names})
 }
 
-// claimedNames are the names of a resource's disk in the log, whoever has the disk.
-func claimedNames(s state.State, c state.ResourceConfig) []state.Claim {
+// recordedDiskClaims are the names of a resource's disk in the log, whoever has the disk.
+func recordedDiskClaims(s state.State, c state.ResourceConfig) []state.Claim {
 	for _, g := range s.Groups {
 		for _, d := range g.Disks {
 			if d.Resource == c.ID && d.Device == c.Device() && d.Waits == "" {
@@ -247,8 +247,8 @@ func (r *Resources) Look(ctx context.Context, list []state.ResourceConfig) (out 
 
 // leaseGrants says, for each group, until when its resources may extend what expires.
 type leaseGrants struct {
-	mu sync.Mutex
-	m  map[ids.Group]time.Duration // readings of CLOCK_BOOTTIME
+	mu     sync.Mutex
+	expiry map[ids.Group]time.Duration // readings of CLOCK_BOOTTIME
 }
 
 // extender is a resource that ends by itself unless it is extended, such as an address with a lifetime.
@@ -257,19 +257,19 @@ type extender interface{ Extend() }
 // Extend passes a new grant of the lease on to the resources of some groups.
 func (r *Resources) Extend(until time.Duration, groups []ids.Group) {
 	r.grants.mu.Lock()
-	if r.grants.m == nil {
-		r.grants.m = map[ids.Group]time.Duration{}
+	if r.grants.expiry == nil {
+		r.grants.expiry = map[ids.Group]time.Duration{}
 	}
-	told := map[ids.Group]bool{}
+	extended := map[ids.Group]bool{}
 	for _, g := range groups {
-		r.grants.m[g], told[g] = until, true
+		r.grants.expiry[g], extended[g] = until, true
 	}
 	r.grants.mu.Unlock()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, x := range r.m {
+	for _, x := range r.instances {
 		if t, ok := x.resource.(extender); ok {
-			if req := x.starting.Load(); req != nil && told[req.Group] {
+			if req := x.lastStart.Load(); req != nil && extended[req.Group] {
 				t.Extend()
 			}
 		}
@@ -278,24 +278,24 @@ func (r *Resources) Extend(until time.Duration, groups []ids.Group) {
 
 // grantedUntil is when the newest grant for a resource ends.
 func (r *Resources) grantedUntil(x *instance) time.Duration {
-	req := x.starting.Load()
+	req := x.lastStart.Load()
 	if req == nil {
 		return 0
 	}
 	r.grants.mu.Lock()
 	defer r.grants.mu.Unlock()
-	return r.grants.m[req.Group]
+	return r.grants.expiry[req.Group]
 }
 
 // mayRepair reports whether a resource may put back by itself what somebody removed.
 func (r *Resources) mayRepair(x *instance) bool {
-	req := x.starting.Load()
-	return req != nil && stillOwned(r.o.State(), r.o.Self, *req)
+	req := x.lastStart.Load()
+	return req != nil && isStillOwned(r.opts.State(), r.opts.Self, *req)
 }
 
-// stillOwned reports whether the node still owns the group under the epoch of that start, and nobody has taken
+// isStillOwned reports whether the node still owns the group under the epoch of that start, and nobody has taken
 // it out of picket's management.
-func stillOwned(s state.State, self ids.Node, start resources.Request) bool {
+func isStillOwned(s state.State, self ids.Node, start resources.Request) bool {
 	g := s.Group(start.Group)
 	return g != nil && g.Owner.Node == self && g.Epoch == start.Epoch && !s.IsUnmanaged(g) &&
 		(g.Phase == state.PhaseGranted || g.Phase == state.PhaseStarted)
@@ -303,7 +303,7 @@ func stillOwned(s state.State, self ids.Node, start resources.Request) bool {
 
 // reportRestored says that somebody had removed an address, who that may have been, and how to prevent it.
 func (r *Resources) reportRestored(x *instance, b kind.Restored) {
-	req := x.starting.Load()
+	req := x.lastStart.Load()
 	if req == nil {
 		return
 	}

@@ -9,8 +9,8 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// forgetEvery is how often resources that have left the cluster file are looked for.
-const forgetEvery = 10 * time.Second
+// forgetRemovedInterval is how often resources that have left the cluster file are looked for.
+const forgetRemovedInterval = 10 * time.Second
 
 // ForgetRemoved releases what is kept of resources that have left the cluster file, until ctx ends.
 func (r *Resources) ForgetRemoved(ctx context.Context) error {
@@ -19,13 +19,13 @@ func (r *Resources) ForgetRemoved(ctx context.Context) error {
 	}
 	return cluster.RunLoop(ctx, nil, func(bool) time.Duration {
 		r.forgetRemoved()
-		return forgetEvery
+		return forgetRemovedInterval
 	})
 }
 
 // forgetRemoved spares a resource until it has stopped: its next stop may need what its instance knows.
 func (r *Resources) forgetRemoved() {
-	conf := r.o.State().Config
+	conf := r.opts.State().Config
 	keep := map[ids.Resource]bool{}
 	for _, g := range conf.Groups {
 		for _, c := range g.Resources {
@@ -33,26 +33,26 @@ func (r *Resources) forgetRemoved() {
 		}
 	}
 	granted := map[ids.Group]bool{}
-	var gone []*instance
+	var removed []*instance
 	r.mu.Lock()
-	for id, x := range r.m {
-		if !keep[id] && x.users == 0 && !x.mayRun.Load() {
-			delete(r.m, id)
-			gone = append(gone, x)
+	for id, x := range r.instances {
+		if !keep[id] && x.activeOps == 0 && !x.mayBeRunning.Load() {
+			delete(r.instances, id)
+			removed = append(removed, x)
 			continue
 		}
 		keep[id] = true
-		if req := x.starting.Load(); req != nil {
+		if req := x.lastStart.Load(); req != nil {
 			granted[req.Group] = true
 		}
 	}
 	r.mu.Unlock()
-	for _, x := range gone {
+	for _, x := range removed {
 		_ = x.close() // nothing of it runs
 	}
 	r.programs.retain(keep)
 
 	r.grants.mu.Lock()
 	defer r.grants.mu.Unlock()
-	maps.DeleteFunc(r.grants.m, func(g ids.Group, _ time.Duration) bool { return !granted[g] && conf.Group(g) == nil })
+	maps.DeleteFunc(r.grants.expiry, func(g ids.Group, _ time.Duration) bool { return !granted[g] && conf.Group(g) == nil })
 }

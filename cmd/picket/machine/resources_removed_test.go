@@ -10,51 +10,51 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// closable is a fakeResource that keeps something open.
-type closable struct {
+// closableResource is a fakeResource that keeps something open.
+type closableResource struct {
 	fakeResource
 	closed int
 }
 
-func (c *closable) Close() error { c.closed++; return nil }
+func (c *closableResource) Close() error { c.closed++; return nil }
 
 // TestRemovedResourceIsForgotten: but not before it has left the cluster file and has stopped.
 func TestRemovedResourceIsForgotten(t *testing.T) {
-	s := newTroupe(t)
+	s := newResourcesTest(t)
 	const id = "filesystem:/webdata"
-	disk := &closable{}
-	s.node.m[id].resource = disk
+	disk := &closableResource{}
+	s.node.instances[id].resource = disk
 	run := func(op resources.Op) {
 		req := resources.Request{Group: "web", Resource: id, Op: op, Right: resources.RightOwner}
 		if _, err := s.node.RunResource(t.Context(), s.conf[id], req, nil); !errors.Is(err, disk.err) {
 			t.Fatal(err)
 		}
 	}
-	kept := func(when string) {
+	expectKept := func(when string) {
 		t.Helper()
-		if s.node.forgetRemoved(); s.node.m[id] == nil || disk.closed != 0 {
+		if s.node.forgetRemoved(); s.node.instances[id] == nil || disk.closed != 0 {
 			t.Fatalf("it was forgotten %s", when)
 		}
 	}
 	s.state.Config.Groups = []state.GroupConfig{{Name: "web", Resources: []state.ResourceConfig{s.conf[id]}}}
-	kept("while the cluster file has it")
+	expectKept("while the cluster file has it")
 
 	run(resources.OpStart)
 	s.node.Extend(time.Minute, []ids.Group{"web"})
 	s.state.Config.Groups = nil
-	if kept("while it runs"); s.node.grantedUntil(s.node.m[id]) != time.Minute {
+	if expectKept("while it runs"); s.node.grantedUntil(s.node.instances[id]) != time.Minute {
 		t.Error("its grant was forgotten while it runs")
 	}
 	disk.err = errors.New("busy")
 	run(resources.OpStop)
-	kept("after a stop that failed")
+	expectKept("after a stop that failed")
 
 	disk.err = nil
 	run(resources.OpStop)
-	disk.stopping = func() { kept("during a stop") }
+	disk.onStop = func() { expectKept("during a stop") }
 	run(resources.OpStop)
 
-	if s.node.forgetRemoved(); len(s.node.m) != 0 || len(s.node.grants.m) != 0 || disk.closed != 1 {
-		t.Errorf("in the end: %v, grants %v, closed %d times", s.node.m, s.node.grants.m, disk.closed)
+	if s.node.forgetRemoved(); len(s.node.instances) != 0 || len(s.node.grants.expiry) != 0 || disk.closed != 1 {
+		t.Errorf("in the end: %v, grants %v, closed %d times", s.node.instances, s.node.grants.expiry, disk.closed)
 	}
 }

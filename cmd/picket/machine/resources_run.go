@@ -19,12 +19,12 @@ import (
 
 // RunResource runs one operation. After a successful start, info says how long a check may take.
 func (r *Resources) RunResource(ctx context.Context, c state.ResourceConfig, req resources.Request, claim driver.Claim) (info resources.StartInfo, err error) {
-	x, err := r.instanceOf(c)
+	x, err := r.acquireInstance(c)
 	if err != nil {
 		return info, err
 	}
-	defer r.release(x)
-	defer func() { x.mayRun.Store(req.Op != resources.OpStop || err != nil) }()
+	defer r.releaseInstance(x)
+	defer func() { x.mayBeRunning.Store(req.Op != resources.OpStop || err != nil) }()
 	if req.Op != resources.OpStop {
 		x.claim.Store(&claim)
 	}
@@ -32,26 +32,26 @@ func (r *Resources) RunResource(ctx context.Context, c state.ResourceConfig, req
 	var run func() error
 	switch req.Op {
 	case resources.OpStart:
-		x.starting.Store(&req)
+		x.lastStart.Store(&req)
 		x.occupant.set(reason.Reason{})
 		begun, done = reason.ResourceAcquiring, reason.ResourceAcquired
 		run = func() error { return r.start(ctx, x, req, claim) }
 	case resources.OpStop:
-		x.stopping.Store(&req)
+		x.lastStop.Store(&req)
 		begun, done = reason.ResourceReleasing, reason.ResourceReleased
 		run = func() error { return r.stop(ctx, x, req) }
 	default:
-		return info, onOneLine(check(ctx, x.resource, req.Depth))
+		return info, flattenError(runHealthCheck(ctx, x.resource, req.Depth))
 	}
 	if c.RunsEverywhere() { // it neither comes nor goes with the group
 		return info, run()
 	}
 	what := x.resource.Describe()
 	// A failed stop is repeated every second. Only the first failure is an event; each is logged.
-	again := x.failedOp.Load() == string(req.Op)
-	r.report(req, !again, reason.New(begun, "what", what))
+	repeated := x.failedOp.Load() == string(req.Op)
+	r.report(req, !repeated, reason.New(begun, "what", what))
 	began := time.Now()
-	err = onOneLine(run())
+	err = flattenError(run())
 	ms := strconv.FormatInt(time.Since(began).Milliseconds(), 10)
 	if err != nil && errors.Is(ctx.Err(), context.Canceled) {
 		return info, err // it was cancelled for a newer operation, which reports
@@ -62,19 +62,19 @@ func (r *Resources) RunResource(ctx context.Context, c state.ResourceConfig, req
 			"what", what,
 			"why", err.Error(),
 			"ms", ms,
-			"node", string(r.o.Self),
+			"node", string(r.opts.Self),
 		))
 		return info, err
 	}
 	if err != nil {
 		err = withHolders(ctx, x.resource, req.Op, err)
 		x.failedOp.Store(string(req.Op))
-		r.report(req, !again, reason.New(reason.ResourceTrouble,
+		r.report(req, !repeated, reason.New(reason.ResourceTrouble,
 			"op", string(req.Op),
 			"what", what,
 			"why", err.Error(),
 			"ms", ms,
-			"node", string(r.o.Self),
+			"node", string(r.opts.Self),
 			"group", string(req.Group),
 		))
 		return info, err
@@ -84,25 +84,25 @@ func (r *Resources) RunResource(ctx context.Context, c state.ResourceConfig, req
 	if req.Op != resources.OpStart {
 		return info, nil
 	}
-	return r.started(ctx, c, req, x.resource), nil
+	return r.collectStartInfo(ctx, c, req, x.resource), nil
 }
 
-// onOneLine puts an error on one line: joined errors have a line each.
-func onOneLine(err error) error {
+// flattenError puts an error on one line: joined errors have a line each.
+func flattenError(err error) error {
 	if err == nil || !strings.Contains(err.Error(), "\n") {
 		return err
 	}
-	return oneLine{err}
+	return singleLineError{err}
 }
 
-type oneLine struct{ error }
+type singleLineError struct{ error }
 
-func (j oneLine) Error() string { return strings.ReplaceAll(j.error.Error(), "\n", "; ") }
+func (e singleLineError) Error() string { return strings.ReplaceAll(e.error.Error(), "\n", "; ") }
 
-func (j oneLine) Unwrap() error { return j.error }
+func (e singleLineError) Unwrap() error { return e.error }
 
-// started reads the times that the author of a resource asks for, and returns those of its checks.
-func (r *Resources) started(ctx context.Context, c state.ResourceConfig, req resources.Request, x resources.Resource) (info resources.StartInfo) {
+// collectStartInfo reads the times that the author of a resource asks for, and returns those of its checks.
+func (r *Resources) collectStartInfo(ctx context.Context, c state.ResourceConfig, req resources.Request, x resources.Resource) (info resources.StartInfo) {
 	if kinds.HasAdvisedTimeouts(c) {
 		r.reportShortTimeout(ctx, c, req, x)
 	}
@@ -117,7 +117,7 @@ func (r *Resources) started(ctx context.Context, c state.ResourceConfig, req res
 
 // start starts a resource. First it ends copies that somebody else started, and claims the disk.
 func (r *Resources) start(ctx context.Context, x *instance, req resources.Request, claim driver.Claim) error {
-	if err := r.endCopies(ctx, req); err != nil {
+	if err := r.stopDuplicates(ctx, req); err != nil {
 		return err
 	}
 	if err := claimBeforeStart(ctx, x.config, claim); err != nil {
@@ -126,8 +126,8 @@ func (r *Resources) start(ctx context.Context, x *instance, req resources.Reques
 	return x.resource.Start(ctx, req.Epoch, req.Adopt)
 }
 
-// check runs a check of the given depth, or the plain one if the resource has no other.
-func check(ctx context.Context, r resources.Resource, depth int) error {
+// runHealthCheck runs a check of the given depth, or the plain one if the resource has no other.
+func runHealthCheck(ctx context.Context, r resources.Resource, depth int) error {
 	if d, ok := r.(resources.DeepMonitor); ok && depth > 0 {
 		return d.MonitorDepth(ctx, depth)
 	}
@@ -157,28 +157,28 @@ func (r *Resources) report(req resources.Request, event bool, why reason.Reason)
 	text := why.Text()
 	if event {
 		ev := control.EventOf("resource", why)
-		ev.Node, ev.Group = string(r.o.Self), string(req.Group)
+		ev.Node, ev.Group = string(r.opts.Self), string(req.Group)
 		ev.Args = append([]control.Arg{
 			{Key: "resource", Value: string(req.Resource)},
 			{Key: "epoch", Value: strconv.FormatUint(uint64(req.Epoch), 10)},
 		}, ev.Args...)
-		r.o.OnEvent(ev)
+		r.opts.OnEvent(ev)
 	}
 	if reason.Explain(why.Code).Severity >= reason.Warning {
-		r.o.Log.Warn(text, "code", why.Code, "group", req.Group, "epoch", req.Epoch)
+		r.opts.Log.Warn(text, "code", why.Code, "group", req.Group, "epoch", req.Epoch)
 	} else {
-		r.o.Log.Info(text, "group", req.Group, "epoch", req.Epoch)
+		r.opts.Log.Info(text, "group", req.Group, "epoch", req.Epoch)
 	}
 }
 
 // Prepare does the part of a start that claims nothing. former is the node that still runs the resource, or
 // empty.
 func (r *Resources) Prepare(ctx context.Context, c state.ResourceConfig, former ids.Node) {
-	x, err := r.instanceOf(c)
+	x, err := r.acquireInstance(c)
 	if err != nil {
 		return // the start reports it
 	}
-	defer r.release(x)
+	defer r.releaseInstance(x)
 	if p, ok := x.resource.(resources.Preparer); ok {
 		x.formerOwner.Store(string(former))
 		p.Prepare(ctx)
@@ -189,7 +189,7 @@ func (r *Resources) Prepare(ctx context.Context, c state.ResourceConfig, former 
 // file was applied before the agents were asked, and when a person wants it so.
 func (r *Resources) reportShortTimeout(ctx context.Context, c state.ResourceConfig, req resources.Request, res resources.Resource) {
 	t, ok := res.(resources.TimeoutAdvisor)
-	conf := r.o.State().Config
+	conf := r.opts.State().Config
 	g := conf.Group(req.Group)
 	if !ok || g == nil {
 		return
@@ -205,7 +205,7 @@ func (r *Resources) reportShortTimeout(ctx context.Context, c state.ResourceConf
 
 // reportBlocker says what a stop is about to kill. It does so once in a row of failed stops.
 func (r *Resources) reportBlocker(x *instance, who string) {
-	if req := x.stopping.Load(); req != nil {
+	if req := x.lastStop.Load(); req != nil {
 		r.report(*req, x.failedOp.Load() != string(resources.OpStop), reason.New(reason.ResourceInTheWay, "what", x.resource.Describe(), "who", who))
 	}
 }

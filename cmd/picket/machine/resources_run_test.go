@@ -21,39 +21,39 @@ import (
 
 // fakeResource is a resource that does what the test says.
 type fakeResource struct {
-	what string
-	err  error
-	// stopping runs within a stop.
-	stopping func()
+	description string
+	err         error
+	// onStop runs within a stop.
+	onStop func()
 }
 
 func (p *fakeResource) Start(context.Context, ids.Epoch, bool) error { return p.err }
 func (p *fakeResource) Stop(context.Context) error {
-	if p.stopping != nil {
-		p.stopping()
+	if p.onStop != nil {
+		p.onStop()
 	}
 	return p.err
 }
 func (p *fakeResource) Monitor(context.Context) error { return p.err }
-func (p *fakeResource) Describe() string              { return p.what }
+func (p *fakeResource) Describe() string              { return p.description }
 
 // resourcesTest is a group with an address and a file system, on a node that has nothing else.
 type resourcesTest struct {
-	t      *testing.T
-	node   *Resources
-	events *control.EventLog
-	runner *resources.Runner
-	conf   map[ids.Resource]state.ResourceConfig
-	disk   *fakeResource
-	log    *strings.Builder
-	seen   uint64
-	state  state.State
+	t            *testing.T
+	node         *Resources
+	events       *control.EventLog
+	runner       *resources.Runner
+	conf         map[ids.Resource]state.ResourceConfig
+	disk         *fakeResource
+	log          *strings.Builder
+	lastEventSeq uint64
+	state        state.State
 }
 
-func newTroupe(t *testing.T) *resourcesTest {
+func newResourcesTest(t *testing.T) *resourcesTest {
 	s := &resourcesTest{
 		t:    t,
-		disk: &fakeResource{what: "file system /webdata (/dev/sdb5, ext3)"},
+		disk: &fakeResource{description: "file system /webdata (/dev/sdb5, ext3)"},
 		conf: map[ids.Resource]state.ResourceConfig{},
 		log:  &strings.Builder{},
 	}
@@ -74,11 +74,11 @@ func newTroupe(t *testing.T) *resourcesTest {
 	}
 	var specs []resources.Spec
 	made := map[*state.ResourceConfig]resources.Resource{
-		&addr: &fakeResource{what: "address 192.168.60.200/24 on eth0"},
+		&addr: &fakeResource{description: "address 192.168.60.200/24 on eth0"},
 		&disk: s.disk,
 	}
 	for c, r := range made {
-		s.conf[c.ID], s.node.m[c.ID] = *c, &instance{config: *c, resource: r}
+		s.conf[c.ID], s.node.instances[c.ID] = *c, &instance{config: *c, resource: r}
 	}
 	for _, c := range []state.ResourceConfig{addr, disk} { // the order of haresources: the address comes first
 		specs = append(specs, resources.Spec{ID: c.ID})
@@ -87,8 +87,8 @@ func newTroupe(t *testing.T) *resourcesTest {
 	return s
 }
 
-// play runs requests until none is left.
-func (s *resourcesTest) play(reqs []resources.Request) {
+// runRequests runs requests until none is left.
+func (s *resourcesTest) runRequests(reqs []resources.Request) {
 	for len(reqs) > 0 {
 		q := reqs[0]
 		res := resources.Result{Seq: q.Seq, Group: q.Group, Resource: q.Resource, Op: q.Op}
@@ -101,14 +101,14 @@ func (s *resourcesTest) play(reqs []resources.Request) {
 
 var milliseconds = regexp.MustCompile(`\d+ ms`)
 
-// heard returns the texts of the events since the last call.
-func (s *resourcesTest) heard() []string {
+// newEventTexts returns the texts of the events since the last call.
+func (s *resourcesTest) newEventTexts() []string {
 	var out []string
-	err := s.events.Events(s.t.Context(), s.seen, false, func(e control.Event) error {
+	err := s.events.Events(s.t.Context(), s.lastEventSeq, false, func(e control.Event) error {
 		if e.Kind != "resource" || e.Node != "node1" || e.Group != "web" || e.Code == "" {
 			s.t.Errorf("event %+v", e)
 		}
-		s.seen = e.Seq
+		s.lastEventSeq = e.Seq
 		out = append(out, milliseconds.ReplaceAllString(e.Text, "N ms"))
 		return nil
 	})
@@ -118,29 +118,29 @@ func (s *resourcesTest) heard() []string {
 	return out
 }
 
-// TestResourceWords: the address comes up before the file system, and the file system is unmounted first. The
+// TestResourceEventsAndLog: the address comes up before the file system, and the file system is unmounted first. The
 // events are in the words of the log.
-func TestResourceWords(t *testing.T) {
-	s := newTroupe(t)
-	s.play(s.runner.Start(0, 7, false))
+func TestResourceEventsAndLog(t *testing.T) {
+	s := newResourcesTest(t)
+	s.runRequests(s.runner.Start(0, 7, false))
 	if diff := cmp.Diff([]string{
 		"acquiring address 192.168.60.200/24 on eth0", "acquired address 192.168.60.200/24 on eth0 in N ms",
 		"acquiring file system /webdata (/dev/sdb5, ext3)", "acquired file system /webdata (/dev/sdb5, ext3) in N ms",
-	}, s.heard()); diff != "" {
+	}, s.newEventTexts()); diff != "" {
 		t.Errorf("a start: %s", diff)
 	}
 
-	s.disk.stopping = func() { s.node.reportBlocker(s.node.m["filesystem:/webdata"], "bash (pid 7, cwd)") }
+	s.disk.onStop = func() { s.node.reportBlocker(s.node.instances["filesystem:/webdata"], "bash (pid 7, cwd)") }
 	s.disk.err = errors.New("/webdata is still in use: held by bash (pid 7, cwd)")
-	s.play(s.runner.Stop(0))
-	s.play(s.runner.Tick(time.Second))
-	s.play(s.runner.Tick(2 * time.Second))
+	s.runRequests(s.runner.Stop(0))
+	s.runRequests(s.runner.Tick(time.Second))
+	s.runRequests(s.runner.Tick(2 * time.Second))
 	failed := []string{
 		"releasing file system /webdata (/dev/sdb5, ext3)",
 		"the stop of file system /webdata (/dev/sdb5, ext3) is blocked by: bash (pid 7, cwd)",
 		"stop of file system /webdata (/dev/sdb5, ext3) failed: " + s.disk.err.Error(),
 	}
-	if diff := cmp.Diff(failed, s.heard()); diff != "" {
+	if diff := cmp.Diff(failed, s.newEventTexts()); diff != "" {
 		t.Errorf("a stop that fails three times (the address stays up below a disk that does not go): %s", diff)
 	}
 	if n := strings.Count(s.log.String(), "level=WARN"); n != 6 {
@@ -148,7 +148,7 @@ func TestResourceWords(t *testing.T) {
 	}
 
 	s.disk.err = nil
-	s.play(s.runner.Tick(4 * time.Second))
+	s.runRequests(s.runner.Tick(4 * time.Second))
 	const inTheWay = "the stop of file system /webdata (/dev/sdb5, ext3) is blocked by: bash (pid 7, cwd)"
 	if n := strings.Count(s.log.String(), inTheWay); n != 4 {
 		t.Errorf("the log tells %d times who was in the way", n)
@@ -156,7 +156,7 @@ func TestResourceWords(t *testing.T) {
 	if diff := cmp.Diff([]string{
 		"released file system /webdata (/dev/sdb5, ext3) in N ms",
 		"releasing address 192.168.60.200/24 on eth0", "released address 192.168.60.200/24 on eth0 in N ms",
-	}, s.heard()); diff != "" {
+	}, s.newEventTexts()); diff != "" {
 		t.Errorf("a stop: %s", diff)
 	}
 	if s.runner.Phase() != resources.PhaseStopped {
@@ -179,23 +179,23 @@ func TestResourceWords(t *testing.T) {
 	}
 }
 
-// TestOnOneLine: joined errors are on one line, and errors.Is still finds them.
-func TestOnOneLine(t *testing.T) {
+// TestFlattenError: joined errors are on one line, and errors.Is still finds them.
+func TestFlattenError(t *testing.T) {
 	late, runs := errors.New("stop did not end in time"), errors.New("it has not ended in its time: svcd (pid 115)")
-	err := onOneLine(errors.Join(late, runs))
-	if err.Error() != late.Error()+"; "+runs.Error() || !errors.Is(err, runs) || onOneLine(nil) != nil {
+	err := flattenError(errors.Join(late, runs))
+	if err.Error() != late.Error()+"; "+runs.Error() || !errors.Is(err, runs) || flattenError(nil) != nil {
 		t.Errorf("%q", err)
 	}
 }
 
 // A restored address is an event of its group, which says how to prevent the removal.
-func TestPutBackIsTold(t *testing.T) {
-	s := newTroupe(t)
-	h := s.node.m["ip:192.168.60.200"]
-	back := kind.Restored{Interface: "eth0", Times: 2, Most: 10, Within: 600e9}
-	s.node.reportRestored(h, back) // nothing was started
-	h.starting.Store(&resources.Request{Group: "web", Resource: h.config.ID, Epoch: 7})
-	s.node.reportRestored(h, back)
+func TestRestoredAddressIsReported(t *testing.T) {
+	s := newResourcesTest(t)
+	h := s.node.instances["ip:192.168.60.200"]
+	restored := kind.Restored{Interface: "eth0", Times: 2, Most: 10, Within: 600e9}
+	s.node.reportRestored(h, restored) // nothing was started
+	h.lastStart.Store(&resources.Request{Group: "web", Resource: h.config.ID, Epoch: 7})
+	s.node.reportRestored(h, restored)
 	const want = "address 192.168.60.200/24 on eth0 was removed by another program"
 	got := s.events.All()
 	if len(got) != 1 || got[0].Group != "web" || got[0].Code != "RESOURCE_PUT_BACK" ||
@@ -205,7 +205,7 @@ func TestPutBackIsTold(t *testing.T) {
 }
 
 // What somebody removed is restored only in a group that this node owns and picket manages.
-func TestMendsOnlyWhatIsOwned(t *testing.T) {
+func TestIsStillOwned(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		change func(*state.State)
@@ -227,7 +227,7 @@ func TestMendsOnlyWhatIsOwned(t *testing.T) {
 			},
 		}
 		c.change(&s)
-		if got := stillOwned(s, "node1", resources.Request{Group: "web", Epoch: 7}); got != c.want {
+		if got := isStillOwned(s, "node1", resources.Request{Group: "web", Epoch: 7}); got != c.want {
 			t.Errorf("%s: %v", c.name, got)
 		}
 	}

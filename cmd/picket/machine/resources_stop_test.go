@@ -14,31 +14,31 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// wary is a fakeResource whose place is taken by something else.
-type wary struct {
+// occupiedResource is a fakeResource whose place is taken by something else.
+type occupiedResource struct {
 	fakeResource
 	others string
 	stops  []string
 }
 
-func (w *wary) Stop(context.Context) error { w.stops = append(w.stops, "all"); return nil }
-func (w *wary) StopOwn(_ context.Context, listed bool) error {
+func (w *occupiedResource) Stop(context.Context) error { w.stops = append(w.stops, "all"); return nil }
+func (w *occupiedResource) StopOwn(_ context.Context, listed bool) error {
 	w.stops = append(w.stops, map[bool]string{true: "given", false: "proven"}[listed])
 	return nil
 }
-func (w *wary) Others(context.Context, bool) string { return w.others }
+func (w *occupiedResource) Others(context.Context, bool) string { return w.others }
 
 // TestStopRights: the right by which a node stops something decides what it may touch. What it leaves alone is
 // reported once, and shown until it is gone or the resource starts.
 func TestStopRights(t *testing.T) {
-	s := newTroupe(t)
+	s := newResourcesTest(t)
 	disk, program := ids.Resource("filesystem:/webdata"), ids.Resource("script:x")
-	w, p := &wary{fakeResource: fakeResource{what: "file system /webdata"}, others: "/dev/vdb (ext4) is mounted on /webdata"}, &fakeResource{what: "script x"}
+	w, p := &occupiedResource{fakeResource: fakeResource{description: "file system /webdata"}, others: "/dev/vdb (ext4) is mounted on /webdata"}, &fakeResource{description: "script x"}
 	stops := 0
-	p.stopping = func() { stops++ }
-	s.node.m[disk].resource = w
+	p.onStop = func() { stops++ }
+	s.node.instances[disk].resource = w
 	s.conf[program] = state.ResourceConfig{ID: program, Script: &state.ScriptResource{Path: "/x"}}
-	s.node.m[program] = &instance{config: s.conf[program], resource: p}
+	s.node.instances[program] = &instance{config: s.conf[program], resource: p}
 	s.state.Config.Groups = []state.GroupConfig{{Name: "web", Resources: []state.ResourceConfig{s.conf[disk], s.conf[program]}}}
 	stop := func(id ids.Resource, right resources.StopRight) {
 		req := resources.Request{Group: "web", Resource: id, Op: resources.OpStop, Right: right}
@@ -47,7 +47,7 @@ func TestStopRights(t *testing.T) {
 		}
 	}
 	codes := func() (out []reason.Code) {
-		s.node.m[disk].occupant.at = time.Time{}
+		s.node.instances[disk].occupant.checkedAt = time.Time{}
 		for _, why := range s.node.PlacesTaken() {
 			out = append(out, why.Code)
 		}
@@ -61,7 +61,7 @@ func TestStopRights(t *testing.T) {
 		t.Errorf("the script was stopped %d times, the disk: %s", stops, d)
 	}
 	const left = "on node1, /dev/vdb (ext4) is mounted on /webdata: this does not belong to group web, so picket leaves it alone"
-	if heard := s.heard(); len(slices.DeleteFunc(heard, func(x string) bool { return x != left })) != 1 {
+	if heard := s.newEventTexts(); len(slices.DeleteFunc(heard, func(x string) bool { return x != left })) != 1 {
 		t.Errorf("told: %q", heard)
 	}
 	if got := codes(); !slices.Equal(got, []reason.Code{reason.NotOfGroup}) {

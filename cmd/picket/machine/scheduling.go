@@ -47,21 +47,21 @@ type Scheduling struct {
 }
 
 // String describes it in a few words.
-func (r Scheduling) String() string {
-	s := fmt.Sprintf("normal scheduling at nice %d", r.Nice)
-	if r.Urgent > 0 {
-		s = fmt.Sprintf("realtime scheduling for %d of %d threads", r.Urgent, r.Threads)
+func (sched Scheduling) String() string {
+	s := fmt.Sprintf("normal scheduling at nice %d", sched.Nice)
+	if sched.Urgent > 0 {
+		s = fmt.Sprintf("realtime scheduling for %d of %d threads", sched.Urgent, sched.Threads)
 	}
-	if r.Locked {
+	if sched.Locked {
 		return s + ", memory locked"
 	}
 	return s + ", memory not locked"
 }
 
-// SchedulingOf reads the scheduling of a running process: proc(5), sched_getattr(2), prlimit(2).
-func SchedulingOf(pid int) (Scheduling, error) {
+// ReadScheduling reads the scheduling of a running process: proc(5), sched_getattr(2), prlimit(2).
+func ReadScheduling(pid int) (Scheduling, error) {
 	var r Scheduling
-	list, err := threads(pid)
+	list, err := listThreads(pid)
 	if err != nil {
 		return r, err
 	}
@@ -106,8 +106,8 @@ func lockedKB(status string) int {
 	return 0
 }
 
-// threads lists the thread ids of a process.
-func threads(pid int) ([]int, error) {
+// listThreads lists the thread ids of a process.
+func listThreads(pid int) ([]int, error) {
 	dir, err := os.Open(fmt.Sprintf("/proc/%d/task", pid))
 	if err != nil {
 		return nil, fmt.Errorf("list the threads of process %d: %w", pid, err)
@@ -146,32 +146,32 @@ func TuneRuntime() {
 // resources/process). If the daemon runs wild, the kernel stops it for 5 % of each second (sched_rt_runtime_us,
 // sched(7)), and it fills at most maxProcs cores.
 func RaisePriority(log *slog.Logger) {
-	sched := schedule()
-	lock := lockMemory()
-	is, err := SchedulingOf(os.Getpid())
+	schedErr := raiseThreadPriorities()
+	lockErr := lockMemory()
+	actual, err := ReadScheduling(os.Getpid())
 	if err != nil {
 		log.Warn("failed to read the scheduling settings of the daemon", "code", reason.RealtimeUnavailable, "err", err)
 		return
 	}
-	if err := errors.Join(sched, lock); err != nil {
-		log.Warn("realtime: "+is.String()+"; the daemon may be delayed under heavy load", "code", reason.RealtimeUnavailable,
+	if err := errors.Join(schedErr, lockErr); err != nil {
+		log.Warn("realtime: "+actual.String()+"; the daemon may be delayed under heavy load", "code", reason.RealtimeUnavailable,
 			"why", strings.ReplaceAll(err.Error(), "\n", "; "),
 			"action", "start the daemon from picket.service, or set LimitRTPRIO=, LimitNICE= and LimitMEMLOCK=infinity in its unit (see docs/timing.md)")
 		return
 	}
-	log.Info("realtime: " + is.String())
+	log.Info("realtime: " + actual.String())
 }
 
-// schedule makes every thread SCHED_RR, or raises its nice value if that is refused.
-func schedule() error {
-	err := eachThread(func(tid int) error {
+// raiseThreadPriorities makes every thread SCHED_RR, or raises its nice value if that is refused.
+func raiseThreadPriorities() error {
+	err := forEachThread(func(tid int) error {
 		return unix.SchedSetAttr(tid, &unix.SchedAttr{Size: unix.SizeofSchedAttr, Policy: unix.SCHED_RR, Priority: rtPriority}, 0)
 	})
 	if err == nil {
 		return nil
 	}
 	err = fmt.Errorf("cannot set SCHED_RR: %w", err)
-	return errors.Join(err, eachThread(func(tid int) error {
+	return errors.Join(err, forEachThread(func(tid int) error {
 		if now, err := unix.Getpriority(unix.PRIO_PROCESS, tid); err == nil && 20-now <= highNice {
 			return nil // the raw system call returns 20 - nice (getpriority(2))
 		}
@@ -182,16 +182,16 @@ func schedule() error {
 	}))
 }
 
-// eachThread calls do for every thread of this process until no new one appears: a thread that was made before
+// forEachThread calls do for every thread of this process until no new one appears: a thread that was made before
 // its maker's turn has inherited nothing.
-func eachThread(do func(tid int) error) error {
+func forEachThread(do func(tid int) error) error {
 	done := map[int]bool{}
 	for range 10 {
-		list, err := threads(os.Getpid())
+		list, err := listThreads(os.Getpid())
 		if err != nil {
 			return err
 		}
-		news := false
+		foundNew := false
 		for _, tid := range list {
 			if done[tid] {
 				continue
@@ -199,9 +199,9 @@ func eachThread(do func(tid int) error) error {
 			if err := do(tid); err != nil && !errors.Is(err, unix.ESRCH) {
 				return err
 			}
-			done[tid], news = true, true
+			done[tid], foundNew = true, true
 		}
-		if !news {
+		if !foundNew {
 			return nil
 		}
 	}
@@ -222,18 +222,18 @@ func lockMemory() error {
 	}
 	if l.Cur != unix.RLIM_INFINITY &&
 		unix.Setrlimit(unix.RLIMIT_MEMLOCK, &unix.Rlimit{Cur: unix.RLIM_INFINITY, Max: unix.RLIM_INFINITY}) != nil &&
-		!mayLockAll() {
+		!isExemptFromMemlockLimit() {
 		return fmt.Errorf("memory is not locked: the limit is %d KB", l.Cur/1024)
 	}
 	if err := unix.Mlockall(unix.MCL_CURRENT | unix.MCL_FUTURE | unix.MCL_ONFAULT); err != nil {
 		return fmt.Errorf("memory is not locked: %w", err)
 	}
-	return fetchProgram()
+	return lockExecutablePages()
 }
 
-// mayLockAll reports whether the limit of locked memory does not apply to this process: it has CAP_IPC_LOCK in
+// isExemptFromMemlockLimit reports whether the limit of locked memory does not apply to this process: it has CAP_IPC_LOCK in
 // the first user namespace (user_namespaces(7)).
-func mayLockAll() bool {
+func isExemptFromMemlockLimit() bool {
 	m, err := os.ReadFile("/proc/self/uid_map")
 	if f := strings.Fields(string(m)); err != nil || len(f) != 3 || f[2] != "4294967295" {
 		return false
@@ -243,8 +243,8 @@ func mayLockAll() bool {
 	return unix.Capget(&hdr, &data[0]) == nil && data[0].Effective&(1<<unix.CAP_IPC_LOCK) != 0
 }
 
-// fetchProgram reads and locks every page of the program's file that is mapped (mlock(2)).
-func fetchProgram() error {
+// lockExecutablePages reads and locks every page of the program's file that is mapped (mlock(2)).
+func lockExecutablePages() error {
 	exe, err := filepath.EvalSymlinks("/proc/self/exe")
 	if err != nil {
 		return fmt.Errorf("find the executable: %w", err)
@@ -262,8 +262,8 @@ func fetchProgram() error {
 		if _, err := fmt.Sscanf(f[0], "%x-%x", &from, &to); err != nil || to <= from {
 			return fmt.Errorf("read the memory mappings: invalid address range %q", f[0])
 		}
-		if _, _, no := unix.Syscall(unix.SYS_MLOCK, uintptr(from), uintptr(to-from), 0); no != 0 {
-			return fmt.Errorf("lock the program in memory: %w", no)
+		if _, _, errno := unix.Syscall(unix.SYS_MLOCK, uintptr(from), uintptr(to-from), 0); errno != 0 {
+			return fmt.Errorf("lock the program in memory: %w", errno)
 		}
 	}
 	return nil

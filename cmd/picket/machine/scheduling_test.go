@@ -15,28 +15,28 @@ import (
 	"testing"
 )
 
-// urgentEnv makes a run of this test binary the process that becomes urgent. It cannot become an ordinary one
+// raisePriorityEnv makes a run of this test binary the process that becomes urgent. It cannot become an ordinary one
 // again.
-const urgentEnv = "PICKET_TEST_URGENT"
+const raisePriorityEnv = "PICKET_TEST_URGENT"
 
-// urgent is the report of that process.
-type urgent struct {
+// priorityReport is the report of that process.
+type priorityReport struct {
 	Is  Scheduling
 	Log string
 }
 
 func TestMain(m *testing.M) {
-	if os.Getenv(urgentEnv) == "" {
+	if os.Getenv(raisePriorityEnv) == "" {
 		os.Exit(m.Run())
 	}
-	if err := reportUrgent(); err != nil {
+	if err := raisePriorityAndReport(); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
 }
 
-// reportUrgent is the child process of becomeUrgent.
-func reportUrgent() error {
+// raisePriorityAndReport is the child process of raisePriorityInChild.
+func raisePriorityAndReport() error {
 	var log bytes.Buffer
 	TuneRuntime()
 	RaisePriority(slog.New(slog.NewTextHandler(&log, nil)))
@@ -51,7 +51,7 @@ func reportUrgent() error {
 		}()
 		<-held
 	}
-	is, err := SchedulingOf(os.Getpid())
+	sched, err := ReadScheduling(os.Getpid())
 	close(hold)
 	if err != nil {
 		return err
@@ -62,14 +62,14 @@ func reportUrgent() error {
 		big[i] = 1
 	}
 	runtime.GC()
-	return json.NewEncoder(os.Stderr).Encode(urgent{is, log.String()})
+	return json.NewEncoder(os.Stderr).Encode(priorityReport{sched, log.String()})
 }
 
-// becomeUrgent makes another process of this binary ask for everything that the daemon asks for.
-func becomeUrgent(t *testing.T, attr *syscall.SysProcAttr) urgent {
+// raisePriorityInChild makes another process of this binary ask for everything that the daemon asks for.
+func raisePriorityInChild(t *testing.T, attr *syscall.SysProcAttr) priorityReport {
 	t.Helper()
 	cmd := exec.Command(os.Args[0])
-	cmd.Env = append(os.Environ(), urgentEnv+"=1", "GORACE=atexit_sleep_ms=0")
+	cmd.Env = append(os.Environ(), raisePriorityEnv+"=1", "GORACE=atexit_sleep_ms=0")
 	cmd.SysProcAttr = attr
 	var out, errs bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &errs
@@ -79,7 +79,7 @@ func becomeUrgent(t *testing.T, attr *syscall.SysProcAttr) urgent {
 		}
 		t.Fatalf("%v\n%s%s", err, out.String(), errs.String())
 	}
-	var u urgent
+	var u priorityReport
 	if err := json.Unmarshal(errs.Bytes(), &u); err != nil {
 		t.Fatalf("%v\n%s", err, errs.String())
 	}
@@ -87,8 +87,8 @@ func becomeUrgent(t *testing.T, attr *syscall.SysProcAttr) urgent {
 }
 
 // If it is allowed, every thread gets realtime priority, also those made later, and the memory is locked.
-func TestUrgent(t *testing.T) {
-	u := becomeUrgent(t, &syscall.SysProcAttr{})
+func TestRaisePriority(t *testing.T) {
+	u := raisePriorityInChild(t, &syscall.SysProcAttr{})
 	t.Logf("%+v\n%s", u.Is, u.Log)
 	if n := strings.Count(u.Log, "\n"); n != 1 {
 		t.Errorf("%d lines were logged, want one", n)
@@ -106,8 +106,8 @@ func TestUrgent(t *testing.T) {
 
 // If nothing is allowed, as in a user namespace, the daemon runs all the same, and logs what was refused and
 // what to do.
-func TestUrgentRefused(t *testing.T) {
-	u := becomeUrgent(t, &syscall.SysProcAttr{
+func TestRaisePriorityRefused(t *testing.T) {
+	u := raisePriorityInChild(t, &syscall.SysProcAttr{
 		Cloneflags:  syscall.CLONE_NEWUSER,
 		UidMappings: []syscall.SysProcIDMap{{ContainerID: 0, HostID: os.Getuid(), Size: 1}},
 		GidMappings: []syscall.SysProcIDMap{{ContainerID: 0, HostID: os.Getgid(), Size: 1}},

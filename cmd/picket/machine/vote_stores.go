@@ -12,16 +12,16 @@ import (
 )
 
 const (
-	// consultTimeout bounds a job at a store.
-	consultTimeout = 5 * time.Second
-	// maxSlowness is how often that time is doubled for a BMC that needs half of it: a take is a login and 18 commands.
-	maxSlowness = 2
-	// unusedFor is how long a store stays open that nobody asks.
-	unusedFor = 10 * time.Minute
+	// storeJobTimeout bounds a job at a store.
+	storeJobTimeout = 5 * time.Second
+	// maxJobDoublings is how often that time is doubled for a BMC that needs half of it: a take is a login and 18 commands.
+	maxJobDoublings = 2
+	// storeIdleTimeout is how long a store stays open that nobody asks.
+	storeIdleTimeout = 10 * time.Minute
 )
 
-// errYields ends a job for the taking of a vote.
-var errYields = errors.New("interrupted by a more urgent witness request")
+// errPreempted ends a job for the taking of a vote.
+var errPreempted = errors.New("interrupted by a more urgent witness request")
 
 // VoteStores does the jobs of the core at the stores of the third vote, one at a time at each.
 type VoteStores struct {
@@ -36,14 +36,14 @@ type VoteStores struct {
 
 type openStore struct {
 	vote.Store
-	made string
-	turn chan struct{}
-	// slowness belongs to who has the turn.
-	slowness int
+	configKey string
+	sem       chan struct{}
+	// doublings belongs to who has the turn.
+	doublings int
 	// These are guarded by VoteStores.mu.
-	used  time.Time
-	jobs  int
-	yield context.CancelCauseFunc // ends the job that has the turn, unless it takes a vote
+	lastUsed time.Time
+	jobs     int
+	preempt  context.CancelCauseFunc // ends the job that has the turn, unless it takes a vote
 }
 
 // Consult does one job.
@@ -53,22 +53,22 @@ func (v *VoteStores) Consult(ctx context.Context, c core.Consult) core.Consulted
 		out.Yielded = true
 		return out
 	}
-	s, err := v.begin(c)
+	s, err := v.acquireStore(c)
 	if err != nil {
 		out.Err = err.Error()
 		return out
 	}
-	defer v.end(c.Vote.Place, s)
-	ctx, yield := context.WithCancelCause(ctx)
-	defer yield(nil)
-	s.turn <- struct{}{} // each job ends by its context
-	defer func() { <-s.turn }()
+	defer v.releaseStore(c.Vote.Place, s)
+	ctx, preempt := context.WithCancelCause(ctx)
+	defer preempt(nil)
+	s.sem <- struct{}{} // each job ends by its context
+	defer func() { <-s.sem }()
 	if c.Job != vote.JobTake {
 		v.mu.Lock()
-		s.yield = yield
+		s.preempt = preempt
 		v.mu.Unlock()
 	}
-	limit := consultTimeout << s.slowness
+	limit := storeJobTimeout << s.doublings
 	switch c.Job {
 	case vote.JobTake:
 		limit += v.Use().Patience
@@ -80,58 +80,58 @@ func (v *VoteStores) Consult(ctx context.Context, c core.Consult) core.Consulted
 	began := time.Now()
 	out.Outcome = vote.RunJob(bounded, s, c.Job, c.Vote.Epoch, c.Claim)
 	if c.Vote.Place.BMCNode() != "" {
-		s.slowness = slowness(s.slowness, time.Since(began), out.Err == "")
+		s.doublings = nextDoublings(s.doublings, time.Since(began), out.Err == "")
 	}
-	out.Yielded = out.Err != "" && errors.Is(context.Cause(ctx), errYields)
+	out.Yielded = out.Err != "" && errors.Is(context.Cause(ctx), errPreempted)
 	return out
 }
 
-// slowness is how often the time of the next job is doubled, after one that took so long.
-func slowness(was int, took time.Duration, ok bool) int {
+// nextDoublings is how often the time of the next job is doubled, after one that took so long.
+func nextDoublings(previous int, took time.Duration, ok bool) int {
 	switch {
-	case took > (consultTimeout<<was)/2:
-		return min(was+1, maxSlowness)
-	case ok && took < consultTimeout/4:
+	case took > (storeJobTimeout<<previous)/2:
+		return min(previous+1, maxJobDoublings)
+	case ok && took < storeJobTimeout/4:
 		return 0
 	}
-	return was
+	return previous
 }
 
-// begin returns the store of a job, and closes those that are not needed any more.
-func (v *VoteStores) begin(c core.Consult) (*openStore, error) {
-	use, at := v.Use(), c.Vote.Place
-	made := stores.ConfigKey(at, use)
+// acquireStore returns the store of a job, and closes those that are not needed any more.
+func (v *VoteStores) acquireStore(c core.Consult) (*openStore, error) {
+	opts, place := v.Use(), c.Vote.Place
+	configKey := stores.ConfigKey(place, opts)
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	for p, s := range v.open {
-		if p == at && s.made != made || time.Since(s.used) > unusedFor {
+		if p == place && s.configKey != configKey || time.Since(s.lastUsed) > storeIdleTimeout {
 			if delete(v.open, p); s.jobs == 0 {
 				s.Close()
 			}
 		}
 	}
-	s := v.open[at]
+	s := v.open[place]
 	if s == nil {
-		store, err := stores.New(at, use)
+		store, err := stores.New(place, opts)
 		if err != nil {
 			return nil, err
 		}
 		if v.open == nil {
 			v.open = map[vote.Place]*openStore{}
 		}
-		s = &openStore{Store: store, made: made, turn: make(chan struct{}, 1)}
-		v.open[at] = s
+		s = &openStore{Store: store, configKey: configKey, sem: make(chan struct{}, 1)}
+		v.open[place] = s
 	}
-	if s.used, s.jobs = time.Now(), s.jobs+1; c.Job == vote.JobTake && s.yield != nil {
-		s.yield(errYields)
+	if s.lastUsed, s.jobs = time.Now(), s.jobs+1; c.Job == vote.JobTake && s.preempt != nil {
+		s.preempt(errPreempted)
 	}
 	return s, nil
 }
 
-func (v *VoteStores) end(at vote.Place, s *openStore) {
+func (v *VoteStores) releaseStore(place vote.Place, s *openStore) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if s.jobs--; s.jobs == 0 && v.open[at] != s {
+	if s.jobs--; s.jobs == 0 && v.open[place] != s {
 		s.Close()
 	}
 }

@@ -10,31 +10,33 @@ import (
 	"github.com/picket-ha/picket/consensus/vote/stores"
 )
 
-// slowCheck is a store whose check lasts as long as it may, and that has no offer.
-type slowCheck struct {
+// hangingStore is a store whose check lasts as long as it may, and that has no offer.
+type hangingStore struct {
 	vote.Store
-	checks chan struct{}
-	closed bool
+	checkStarted chan struct{}
+	closed       bool
 }
 
-func (s *slowCheck) Check(ctx context.Context) error {
-	close(s.checks)
+func (s *hangingStore) Check(ctx context.Context) error {
+	close(s.checkStarted)
 	<-ctx.Done()
 	return ctx.Err()
 }
 
-func (*slowCheck) Claimed(context.Context, vote.Epoch) (vote.Claim, error) { return vote.Claim{}, nil }
-func (*slowCheck) Offered(context.Context, vote.Epoch) (bool, error)       { return false, nil }
-func (s *slowCheck) Close()                                                { s.closed = true }
+func (*hangingStore) Claimed(context.Context, vote.Epoch) (vote.Claim, error) {
+	return vote.Claim{}, nil
+}
+func (*hangingStore) Offered(context.Context, vote.Epoch) (bool, error) { return false, nil }
+func (s *hangingStore) Close()                                          { s.closed = true }
 
-func TestTakingAVoteEndsALook(t *testing.T) {
+func TestTakingVotePreemptsCheck(t *testing.T) {
 	at, fit := vote.Vote{Epoch: 1, Place: "nfs:filer:/votes"}, false
-	s := &slowCheck{checks: make(chan struct{})}
+	s := &hangingStore{checkStarted: make(chan struct{})}
 	v := &VoteStores{Use: func() stores.Options { return stores.Options{} }, Fit: func() bool { return fit }}
-	v.open = map[vote.Place]*openStore{at.Place: {Store: s, turn: make(chan struct{}, 1), used: time.Now()}}
+	v.open = map[vote.Place]*openStore{at.Place: {Store: s, sem: make(chan struct{}, 1), lastUsed: time.Now()}}
 	look := make(chan core.Consulted)
 	go func() { look <- v.Consult(t.Context(), core.Consult{Job: vote.JobLook, Vote: at}) }()
-	<-s.checks
+	<-s.checkStarted
 	take := core.Consult{Job: vote.JobTake, Vote: at}
 	if got := v.Consult(t.Context(), take); !got.Yielded {
 		t.Errorf("a node that cannot lead has asked for the vote: %+v", got)
@@ -51,21 +53,21 @@ func TestTakingAVoteEndsALook(t *testing.T) {
 	}
 }
 
-func TestSlowness(t *testing.T) {
+func TestNextDoublings(t *testing.T) {
 	for name, c := range map[string]struct {
 		was  int
 		took time.Duration
 		ok   bool
 		want int
 	}{
-		"the time was up":                  {0, consultTimeout, false, 1},
+		"the time was up":                  {0, storeJobTimeout, false, 1},
 		"a look that a take would outlast": {0, 4 * time.Second, true, 1},
 		"the longer time is enough":        {1, 4 * time.Second, true, 1},
-		"there is an end":                  {maxSlowness, time.Minute, false, maxSlowness},
+		"there is an end":                  {maxJobDoublings, time.Minute, false, maxJobDoublings},
 		"a quick refusal says nothing":     {1, time.Millisecond, false, 1},
-		"it is quick again":                {maxSlowness, 100 * time.Millisecond, true, 0},
+		"it is quick again":                {maxJobDoublings, 100 * time.Millisecond, true, 0},
 	} {
-		if got := slowness(c.was, c.took, c.ok); got != c.want {
+		if got := nextDoublings(c.was, c.took, c.ok); got != c.want {
 			t.Errorf("%s: %d, want %d", name, got, c.want)
 		}
 	}

@@ -34,10 +34,10 @@ type Watchdog struct {
 }
 
 const (
-	// watchdogLookEvery is the pause between two checks of what the watchdog is worth: PID 1's settings may change.
-	watchdogLookEvery = time.Minute
-	// systemdTimeout and systemdPoll bound the wait for PID 1 to take the descriptor, or to close it.
-	systemdTimeout, systemdPoll = time.Second, 20 * time.Millisecond
+	// watchdogInspectInterval is the pause between two checks of what the watchdog is worth: PID 1's settings may change.
+	watchdogInspectInterval = time.Minute
+	// systemdTimeout and systemdPollInterval bound the wait for PID 1 to take the descriptor, or to close it.
+	systemdTimeout, systemdPollInterval = time.Second, 20 * time.Millisecond
 )
 
 // WatchdogOptions is what NewWatchdogGuard needs.
@@ -55,41 +55,41 @@ type WatchdogOptions struct {
 // WatchdogGuard is driver.Watchdog. It uses the device that node.yaml names, with the timeout of the cluster
 // file. The feeding loop calls Hold, Feed and Relax.
 type WatchdogGuard struct {
-	watchdog Watchdog
-	name     string
-	self     ids.Node
-	boot     ids.Boot
-	state    func() state.State
-	tell     func(reason.Reason)
-	dir      string
-	clock    func() time.Duration
+	watchdog    Watchdog
+	nodeSetting string
+	self        ids.Node
+	boot        ids.Boot
+	state       func() state.State
+	report      func(reason.Reason)
+	dir         string
+	clock       func() time.Duration
 	// changed is signalled when the cluster file may ask for another watchdog.
 	changed chan struct{}
 
-	mu          sync.Mutex
-	looked      bool
-	candidate   watchdog.Candidate
-	lookErr     error
-	virtual     string
-	systemd     watchdog.Systemd
-	kept        bool // PID 1 was seen to have a duplicate since the last arming
-	keptChanges int  // changes of kept; a check that began before the last one does not count
-	drill       drillResult
+	mu               sync.Mutex
+	inspected        bool
+	candidate        watchdog.Candidate
+	inspectErr       error
+	virtualReason    string
+	systemd          watchdog.Systemd
+	heldBySystemd    bool // PID 1 was seen to have a duplicate since the last arming
+	heldBySystemdGen int  // changes of kept; a check that began before the last one does not count
+	drill            drillResult
 	// drilling is true from the request of a drill to its end.
 	drilling atomic.Bool
-	// verified is the timeout that the device at path has taken, as it was read back in this boot.
-	verified time.Duration
-	path     string
-	// refused is a timeout that the device did not take while it was held. It is not tried again.
-	refused time.Duration
-	// back is what a device is to be set to again after it refused a timeout, or nil.
-	back         *watchdog.Settings
-	feedErr      error
-	feedFailures uint64
-	feeds        uint64
-	armed        bool // the last state that was reported
-	relaxedOpen  bool // Relax could not close the device
-	disarmLater  bool // Relax was called before the log was read, and has to be repeated
+	// verifiedTimeout is the timeout that the device at path has taken, as it was read back in this boot.
+	verifiedTimeout time.Duration
+	path            string
+	// rejectedTimeout is a timeout that the device did not take while it was held. It is not tried again.
+	rejectedTimeout time.Duration
+	// rollback is what a device is to be set to again after it refused a timeout, or nil.
+	rollback       *watchdog.Settings
+	feedErr        error
+	feedFailures   uint64
+	feeds          uint64
+	armed          bool // the last state that was reported
+	openAfterRelax bool // Relax could not close the device
+	disarmDeferred bool // Relax was called before the log was read, and has to be repeated
 }
 
 var _ driver.Watchdog = (*WatchdogGuard)(nil)
@@ -97,28 +97,28 @@ var _ driver.Watchdog = (*WatchdogGuard)(nil)
 // NewWatchdogGuard opens nothing. The device is opened when the cluster file asks for it.
 func NewWatchdogGuard(o WatchdogOptions) *WatchdogGuard {
 	g := &WatchdogGuard{
-		watchdog: o.Watchdog,
-		name:     o.Name,
-		self:     o.Self,
-		boot:     o.Boot,
-		state:    o.State,
-		tell:     o.Tell,
-		dir:      o.Dir,
-		clock:    o.Clock,
-		changed:  make(chan struct{}, 1),
+		watchdog:    o.Watchdog,
+		nodeSetting: o.Name,
+		self:        o.Self,
+		boot:        o.Boot,
+		state:       o.State,
+		report:      o.Tell,
+		dir:         o.Dir,
+		clock:       o.Clock,
+		changed:     make(chan struct{}, 1),
 	}
 	if h := g.watchdog.Device.Held(); h.Open { // inherited; the timeout was read back when it was adopted
-		g.armed, g.path, g.verified = true, h.Candidate.Path, h.Timeout
+		g.armed, g.path, g.verifiedTimeout = true, h.Candidate.Path, h.Timeout
 	}
-	g.readDrillOutcome()
+	g.recoverDrillResult()
 	return g
 }
 
-// asked returns the settings that the cluster file and node.yaml ask for; false if either wants no watchdog
+// configuredSettings returns the settings that the cluster file and node.yaml ask for; false if either wants no watchdog
 // here.
-func (g *WatchdogGuard) asked(s state.State) (watchdog.Settings, bool) {
+func (g *WatchdogGuard) configuredSettings(s state.State) (watchdog.Settings, bool) {
 	nc := s.Config.Node(g.self)
-	if nc == nil || nc.Watchdog == nil || g.name == config.WatchdogOff {
+	if nc == nil || nc.Watchdog == nil || g.nodeSetting == config.WatchdogOff {
 		return watchdog.Settings{}, false
 	}
 	return watchdog.Settings{
@@ -130,8 +130,8 @@ func (g *WatchdogGuard) asked(s state.State) (watchdog.Settings, bool) {
 
 // deviceName is the device that node.yaml names, or else the one of the cluster file.
 func (g *WatchdogGuard) deviceName(c *state.WatchdogConfig) string {
-	if g.name != "" && g.name != config.WatchdogAuto {
-		return g.name
+	if g.nodeSetting != "" && g.nodeSetting != config.WatchdogAuto {
+		return g.nodeSetting
 	}
 	return cmp.Or(c.Device, watchdog.Auto)
 }
@@ -142,7 +142,7 @@ func (g *WatchdogGuard) Examine(c state.WatchdogConfig) error {
 	switch {
 	case g == nil:
 		return errors.New("this daemon does not use a watchdog")
-	case g.name == config.WatchdogOff:
+	case g.nodeSetting == config.WatchdogOff:
 		return errors.New("node.yaml has 'watchdog: off': change it to 'watchdog: auto', then run: picket reload")
 	case g.watchdog.Device.Held().Open:
 		return nil // it keeps its timeout if it does not take another one
@@ -154,8 +154,8 @@ func (g *WatchdogGuard) Examine(c state.WatchdogConfig) error {
 	return best.CheckUsable(c.Timeout, os.Getpid())
 }
 
-// logged is the watchdog that the log has for this boot, or nil.
-func (g *WatchdogGuard) logged(s state.State) *state.Watchdog {
+// declaredInLog is the watchdog that the log has for this boot, or nil.
+func (g *WatchdogGuard) declaredInLog(s state.State) *state.Watchdog {
 	if x := s.Node(g.self); x != nil && x.Up.Boot == g.boot {
 		return x.Watchdog
 	}
@@ -166,12 +166,12 @@ func (g *WatchdogGuard) logged(s state.State) *state.Watchdog {
 // is the device that the log names, and its timeout stays. A device that nobody asked for is never opened.
 func (g *WatchdogGuard) Hold(set bool) error {
 	s := g.state()
-	want, ok := g.asked(s)
+	want, ok := g.configuredSettings(s)
 	if !ok && set {
 		return fmt.Errorf("neither the cluster configuration nor node.yaml specifies a watchdog for %s", g.self)
 	}
 	if !set {
-		if w := g.logged(s); w != nil {
+		if w := g.declaredInLog(s); w != nil {
 			want.Device = w.Device
 		}
 		if want.Timeout == 0 {
@@ -182,7 +182,7 @@ func (g *WatchdogGuard) Hold(set bool) error {
 	if set && err == nil {
 		err = g.watchdog.Device.Arm(want)
 	}
-	g.noteTimeout(want.Timeout)
+	g.recordTimeout(want.Timeout)
 	if err != nil {
 		return err
 	}
@@ -191,41 +191,41 @@ func (g *WatchdogGuard) Hold(set bool) error {
 	return nil
 }
 
-// noteTimeout stores what was read back after the device was opened or set.
-func (g *WatchdogGuard) noteTimeout(asked time.Duration) {
+// recordTimeout stores what was read back after the device was opened or set.
+func (g *WatchdogGuard) recordTimeout(requested time.Duration) {
 	h := g.watchdog.Device.Held()
 	if h.Open {
-		g.noteOpen(h.Candidate, true)
+		g.updateOpenMarker(h.Candidate, true)
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if h.Open {
-		g.relaxedOpen, g.disarmLater, g.feedErr, g.back = false, false, nil, nil
-		g.path, g.candidate, g.lookErr, g.looked = h.Candidate.Path, h.Candidate, nil, true
-		if g.verified = 0; h.Timeout == asked {
-			g.verified = asked
+		g.openAfterRelax, g.disarmDeferred, g.feedErr, g.rollback = false, false, nil, nil
+		g.path, g.candidate, g.inspectErr, g.inspected = h.Candidate.Path, h.Candidate, nil, true
+		if g.verifiedTimeout = 0; h.Timeout == requested {
+			g.verifiedTimeout = requested
 		}
 	}
 }
 
-// changing reports whether the open device is to get another timeout. Zero asks for none.
-func (g *WatchdogGuard) changing(asked time.Duration, h watchdog.Held) bool {
-	return asked != 0 && h.Open && asked != h.Timeout && asked != g.refused
+// needsTimeoutChange reports whether the open device is to get another timeout. Zero asks for none.
+func (g *WatchdogGuard) needsTimeoutChange(requested time.Duration, h watchdog.Held) bool {
+	return requested != 0 && h.Open && requested != h.Timeout && requested != g.rejectedTimeout
 }
 
-// pendingChange returns the timeout that is to be set in place of the next feed. The driver may round it up to
+// pendingTimeoutChange returns the timeout that is to be set in place of the next feed. The driver may round it up to
 // minutes, and a process that ends then leaves those armed. So it is tried only when the log holds the longer of
 // the two timeouts (rule 12), and says that this watchdog proves nothing for now.
-func (g *WatchdogGuard) pendingChange() (watchdog.Settings, bool) {
+func (g *WatchdogGuard) pendingTimeoutChange() (watchdog.Settings, bool) {
 	s := g.state()
-	want, ok := g.asked(s)
-	h, w := g.watchdog.Device.Held(), g.logged(s)
+	want, ok := g.configuredSettings(s)
+	h, w := g.watchdog.Device.Held(), g.declaredInLog(s)
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.back != nil {
-		return *g.back, true
+	if g.rollback != nil {
+		return *g.rollback, true
 	}
-	return want, ok && g.changing(want.Timeout, h) && w != nil && w.Timeout >= max(want.Timeout, h.Timeout) &&
+	return want, ok && g.needsTimeoutChange(want.Timeout, h) && w != nil && w.Timeout >= max(want.Timeout, h.Timeout) &&
 		slices.Contains(w.Doubts, reason.WatchdogUnverified)
 }
 
@@ -233,9 +233,9 @@ func (g *WatchdogGuard) pendingChange() (watchdog.Settings, bool) {
 // feed after a pause would keep the machine alive for longer than the bound counts (rule 13).
 func (g *WatchdogGuard) Feed() error {
 	var err error
-	if set, ok := g.pendingChange(); ok {
+	if set, ok := g.pendingTimeoutChange(); ok {
 		err = g.setTimeout(set)
-	} else if g.feedsDisarming() {
+	} else if g.shouldFeedDisarming() {
 		err = g.watchdog.Device.FeedDisarming()
 	} else {
 		err = g.watchdog.Device.Feed()
@@ -245,7 +245,7 @@ func (g *WatchdogGuard) Feed() error {
 	defer func() {
 		g.mu.Unlock()
 		if first {
-			g.tell(reason.New(reason.WatchdogNotFed, "node", string(g.self), "why", err.Error()))
+			g.report(reason.New(reason.WatchdogNotFed, "node", string(g.self), "why", err.Error()))
 		}
 	}()
 	if g.feedErr = err; err != nil {
@@ -256,35 +256,35 @@ func (g *WatchdogGuard) Feed() error {
 	return err
 }
 
-// feedsDisarming reports whether the device is open only because it may not stop when it is closed.
-func (g *WatchdogGuard) feedsDisarming() bool {
+// shouldFeedDisarming reports whether the device is open only because it may not stop when it is closed.
+func (g *WatchdogGuard) shouldFeedDisarming() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.relaxedOpen && g.watchdog.Device.Held().Candidate.Unsure
+	return g.openAfterRelax && g.watchdog.Device.Held().Candidate.Unsure
 }
 
 // setTimeout sets another timeout on an armed device. If the driver rounds it, the next grant sets the old one
 // again. Until that is read back this watchdog proves nothing.
 func (g *WatchdogGuard) setTimeout(want watchdog.Settings) error {
-	was := g.watchdog.Device.Held()
+	before := g.watchdog.Device.Held()
 	err := g.watchdog.Device.SetTimeout(want)
 	g.mu.Lock()
-	back := g.back != nil
+	rollingBack := g.rollback != nil
 	switch {
 	case err == nil:
-		g.back = nil
-	case !back:
-		g.refused = want.Timeout
-		if h := g.watchdog.Device.Held(); h.Timeout != was.Timeout || was.Pretimeout != 0 {
-			g.back = &watchdog.Settings{Timeout: was.Timeout, Pretimeout: was.Pretimeout}
+		g.rollback = nil
+	case !rollingBack:
+		g.rejectedTimeout = want.Timeout
+		if h := g.watchdog.Device.Held(); h.Timeout != before.Timeout || before.Pretimeout != 0 {
+			g.rollback = &watchdog.Settings{Timeout: before.Timeout, Pretimeout: before.Pretimeout}
 		}
 	}
 	g.mu.Unlock()
 	switch {
 	case err == nil:
-		g.noteTimeout(want.Timeout)
-	case !back:
-		g.tell(reason.New(reason.WatchdogFailed, "node", string(g.self), "why", err.Error()))
+		g.recordTimeout(want.Timeout)
+	case !rollingBack:
+		g.report(reason.New(reason.WatchdogFailed, "node", string(g.self), "why", err.Error()))
 		return nil // the device runs, and the next grant feeds it
 	}
 	return err
@@ -293,7 +293,7 @@ func (g *WatchdogGuard) setTimeout(want watchdog.Settings) error {
 // Relax disarms the device. It stays open if it cannot be disarmed, or if PID 1 does not close its duplicate.
 func (g *WatchdogGuard) Relax() (bool, error) {
 	if !g.watchdog.Device.Held().Open {
-		if left, err := g.reopenLeft(); !left {
+		if reopened, err := g.reopenIfLeftArmed(); !reopened {
 			return false, err
 		}
 	}
@@ -301,10 +301,10 @@ func (g *WatchdogGuard) Relax() (bool, error) {
 	err := g.watchdog.Device.Disarm(g.dropFromSystemd)
 	open := g.watchdog.Device.Held().Open
 	if !open {
-		g.noteOpen(c, false)
+		g.updateOpenMarker(c, false)
 	}
 	g.mu.Lock()
-	g.relaxedOpen = open
+	g.openAfterRelax = open
 	g.mu.Unlock()
 	if !open {
 		g.reportArmed(false)
@@ -312,14 +312,14 @@ func (g *WatchdogGuard) Relax() (bool, error) {
 	return open, err
 }
 
-// reopenLeft opens a device that an earlier process of this boot left armed, and reports whether it is open now.
+// reopenIfLeftArmed opens a device that an earlier process of this boot left armed, and reports whether it is open now.
 // Before the log is read nobody knows which device that is, so Follow tries again.
-func (g *WatchdogGuard) reopenLeft() (bool, error) {
+func (g *WatchdogGuard) reopenIfLeftArmed() (bool, error) {
 	s := g.state()
 	g.mu.Lock()
-	g.disarmLater = s.Revision == 0
+	g.disarmDeferred = s.Revision == 0
 	g.mu.Unlock()
-	w := g.logged(s)
+	w := g.declaredInLog(s)
 	if w == nil {
 		return false, nil
 	}
@@ -328,11 +328,11 @@ func (g *WatchdogGuard) reopenLeft() (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	if i < 0 || len(list[i].Holders) > 0 || list[i].State != "active" && (list[i].State != "" || !g.leftOpen()) {
+	if i < 0 || len(list[i].Holders) > 0 || list[i].State != "active" && (list[i].State != "" || !g.hasOpenMarker()) {
 		return false, nil
 	}
 	err = g.watchdog.Device.Open(watchdog.Settings{Device: w.Device, Timeout: w.Timeout})
-	g.noteTimeout(w.Timeout)
+	g.recordTimeout(w.Timeout)
 	return g.watchdog.Device.Held().Open, err
 }
 
@@ -347,14 +347,14 @@ func (g *WatchdogGuard) reportArmed(armed bool) {
 		return
 	}
 	if armed {
-		g.tell(reason.New(reason.WatchdogArmed,
+		g.report(reason.New(reason.WatchdogArmed,
 			"node", string(g.self),
 			"device", path,
 			"timeout", g.watchdog.Device.Held().Timeout.String(),
 		))
 		return
 	}
-	g.tell(reason.New(reason.WatchdogDisarmed, "node", string(g.self), "device", path))
+	g.report(reason.New(reason.WatchdogDisarmed, "node", string(g.self), "device", path))
 }
 
 // storeInSystemd gives PID 1 a duplicate of the descriptor, and checks that it has it.
@@ -362,40 +362,40 @@ func (g *WatchdogGuard) storeInSystemd() {
 	if g.watchdog.Keep == nil {
 		return
 	}
-	kept := false
+	held := false
 	if err := g.watchdog.Keep(g.watchdog.Device.FD()); err == nil {
-		kept = g.waitHolder(true)
+		held = g.waitForSystemdHold(true)
 	}
-	g.setKept(kept)
+	g.setHeldBySystemd(held)
 }
 
-func (g *WatchdogGuard) setKept(is bool) {
+func (g *WatchdogGuard) setHeldBySystemd(held bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.kept = is
-	g.keptChanges++
+	g.heldBySystemd = held
+	g.heldBySystemdGen++
 }
 
 // dropFromSystemd takes the duplicate back. As long as somebody else has the device open, closing it with the
 // magic character leaves it running.
 func (g *WatchdogGuard) dropFromSystemd() error {
-	g.setKept(false)
+	g.setHeldBySystemd(false)
 	if g.watchdog.Drop == nil {
 		return nil
 	}
 	if err := g.watchdog.Drop(); err != nil {
 		return err
 	}
-	if !g.waitHolder(false) {
+	if !g.waitForSystemdHold(false) {
 		return errors.New("PID 1 has not released the watchdog's file descriptor, so the watchdog is fed for as long as this daemon runs")
 	}
 	return nil
 }
 
-// waitHolder waits until PID 1 has the device open, or has closed it, and reports whether that happened.
-func (g *WatchdogGuard) waitHolder(want bool) bool {
+// waitForSystemdHold waits until PID 1 has the device open, or has closed it, and reports whether that happened.
+func (g *WatchdogGuard) waitForSystemdHold(want bool) bool {
 	path := g.watchdog.Device.Held().Candidate.Path
-	for end := time.Now().Add(systemdTimeout); ; time.Sleep(systemdPoll) {
+	for end := time.Now().Add(systemdTimeout); ; time.Sleep(systemdPollInterval) {
 		_, list, err := g.watchdog.Device.Select(path)
 		i := slices.IndexFunc(list, func(c watchdog.Candidate) bool { return c.Path == path })
 		if err == nil && i >= 0 && list[i].HeldBy(1) == want {
@@ -407,24 +407,24 @@ func (g *WatchdogGuard) waitHolder(want bool) bool {
 	}
 }
 
-// openFile holds the boot in which a daemon opened a watchdog whose driver cannot tell whether it runs. If that
+// openMarkerFile holds the boot in which a daemon opened a watchdog whose driver cannot tell whether it runs. If that
 // daemon ends before it has disarmed the device, the next one knows that it has to.
-const openFile = "watchdog-open"
+const openMarkerFile = "watchdog-open"
 
-// noteOpen writes or removes openFile. If that fails, the next daemon leaves the device alone.
-func (g *WatchdogGuard) noteOpen(c watchdog.Candidate, open bool) {
-	path := filepath.Join(g.dir, openFile)
+// updateOpenMarker writes or removes openMarkerFile. If that fails, the next daemon leaves the device alone.
+func (g *WatchdogGuard) updateOpenMarker(c watchdog.Candidate, open bool) {
+	path := filepath.Join(g.dir, openMarkerFile)
 	switch {
 	case c.State != "":
-	case open && !g.leftOpen():
+	case open && !g.hasOpenMarker():
 		_ = atomicfile.Write(path, []byte(g.boot), 0o600)
 	case !open:
 		_ = os.Remove(path)
 	}
 }
 
-// leftOpen reports whether a daemon of this boot opened such a watchdog and did not disarm it.
-func (g *WatchdogGuard) leftOpen() bool {
-	b, err := os.ReadFile(filepath.Join(g.dir, openFile))
+// hasOpenMarker reports whether a daemon of this boot opened such a watchdog and did not disarm it.
+func (g *WatchdogGuard) hasOpenMarker() bool {
+	b, err := os.ReadFile(filepath.Join(g.dir, openMarkerFile))
 	return err == nil && ids.Boot(b) == g.boot
 }

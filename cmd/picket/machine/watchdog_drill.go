@@ -20,11 +20,11 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// callDrill makes another node drill its watchdog; the body is the operator.
-const callDrill = "drill"
+// rpcDrill makes another node drill its watchdog; the body is the operator.
+const rpcDrill = "drill"
 
-// drillBegins bounds the wait for the watchdog to be armed for a drill.
-const drillBegins = 5 * time.Second
+// drillStartTimeout bounds the wait for the watchdog to be armed for a drill.
+const drillStartTimeout = 5 * time.Second
 
 // WatchdogDrills drills watchdogs, which resets their machines. The leader orders a drill, and the node runs it.
 type WatchdogDrills struct {
@@ -44,8 +44,8 @@ type WatchdogDrills struct {
 
 // Register registers the answer to the leader.
 func (d *WatchdogDrills) Register(t cluster.CallMux) {
-	t.Handle(callDrill, func(ctx context.Context, c cluster.Call) ([]byte, error) {
-		a, err := d.run(ctx, string(c.Body)+" at "+string(c.From))
+	t.Handle(rpcDrill, func(ctx context.Context, c cluster.Call) ([]byte, error) {
+		a, err := d.handleDrillRequest(ctx, string(c.Body)+" at "+string(c.From))
 		if err != nil {
 			return nil, cluster.ToRemote(err)
 		}
@@ -53,11 +53,11 @@ func (d *WatchdogDrills) Register(t cluster.CallMux) {
 	})
 }
 
-// Order drills the watchdog of a node. The leader checks that nothing depends on the node, and the node checks
+// RequestDrill drills the watchdog of a node. The leader checks that nothing depends on the node, and the node checks
 // it again.
-func (d *WatchdogDrills) Order(ctx context.Context, op control.Operation) (control.Answer, error) {
+func (d *WatchdogDrills) RequestDrill(ctx context.Context, op control.Operation) (control.Answer, error) {
 	name := ids.Node(op.Node)
-	if err := mayDrill(d.State(), name); err != nil {
+	if err := checkDrillAllowed(d.State(), name); err != nil {
 		return control.Answer{}, err
 	}
 	if err := d.PrepareDrill(ctx, name); err != nil {
@@ -67,7 +67,7 @@ func (d *WatchdogDrills) Order(ctx context.Context, op control.Operation) (contr
 	if _, err := d.Propose(ctx, note); err != nil {
 		return control.Answer{}, err
 	}
-	b, err := d.Call(ctx, name, callDrill, []byte(op.Operator))
+	b, err := d.Call(ctx, name, rpcDrill, []byte(op.Operator))
 	var re *mesh.RemoteError
 	switch {
 	case errors.As(err, &re):
@@ -90,11 +90,11 @@ func (d *WatchdogDrills) PrepareDrill(ctx context.Context, name ids.Node) error 
 	if err != nil {
 		return err
 	}
-	if err := checkIdle(v.State, name); err != nil {
+	if err := checkNodeIdle(v.State, name); err != nil {
 		return err
 	}
 	q := d.Quorum(v)
-	if left := q.Reachable - 1; d.votes(v, name) && 2*left <= q.Voters {
+	if left := q.Reachable - 1; d.isReachableVoter(v, name) && 2*left <= q.Voters {
 		return control.Refused(string(reason.NoQuorum),
 			fmt.Sprintf("without %s, only %d of %d voters would be reachable and the cluster would lose quorum", name, left, q.Voters),
 			"restore the other voters first; to find them, run: picket status")
@@ -105,7 +105,7 @@ func (d *WatchdogDrills) PrepareDrill(ctx context.Context, name ids.Node) error 
 	return nil
 }
 
-func (d *WatchdogDrills) votes(v core.View, name ids.Node) bool {
+func (d *WatchdogDrills) isReachableVoter(v core.View, name ids.Node) bool {
 	for _, s := range v.Servers {
 		if s.Name == name && s.Voter {
 			return d.Stores(v, name) || name == d.Self()
@@ -114,8 +114,8 @@ func (d *WatchdogDrills) votes(v core.View, name ids.Node) bool {
 	return false
 }
 
-// mayDrill refuses the drill of a node that has no watchdog, or on which anything depends.
-func mayDrill(s state.State, name ids.Node) error {
+// checkDrillAllowed refuses the drill of a node that has no watchdog, or on which anything depends.
+func checkDrillAllowed(s state.State, name ids.Node) error {
 	x := s.Node(name)
 	if x != nil && x.Role != state.Witness && !x.Up.IsZero() && !x.Left && !s.IsMarkedForFencing(name, x.Up.Boot) &&
 		x.Watchdog == nil {
@@ -123,16 +123,16 @@ func mayDrill(s state.State, name ids.Node) error {
 			fmt.Sprintf("%s has no watchdog to test", name),
 			"on "+string(name)+", run: picket doctor")
 	}
-	return checkIdle(s, name)
+	return checkNodeIdle(s, name)
 }
 
-// alone reports whether a group has no other node, so that there never is another copy.
-func alone(g *state.GroupConfig, name ids.Node) bool {
+// isOnlyNode reports whether a group has no other node, so that there never is another copy.
+func isOnlyNode(g *state.GroupConfig, name ids.Node) bool {
 	return g != nil && len(g.Nodes) == 1 && g.Nodes[0] == name
 }
 
-// checkIdle refuses the drill of a node on which anything depends.
-func checkIdle(s state.State, name ids.Node) error {
+// checkNodeIdle refuses the drill of a node on which anything depends.
+func checkNodeIdle(s state.State, name ids.Node) error {
 	x := s.Node(name)
 	refuse := func(code reason.Code, action, format string, a ...any) error {
 		return control.Refused(string(code), fmt.Sprintf(format, a...), action)
@@ -152,7 +152,7 @@ func checkIdle(s state.State, name ids.Node) error {
 	if owned := s.OwnedGroups(name, x.Up.Boot); len(owned) > 0 {
 		return refuse(reason.RefusedOpen, "wait until the groups have moved; to check, run: picket status", "%s is still the active node for %s", name, strings.Join(ids.Strings(owned), ", "))
 	}
-	if g, last := plan.SoleInSyncReplica(&s, name); last != "" && !alone(s.Config.Group(g), name) {
+	if g, last := plan.SoleInSyncReplica(&s, name); last != "" && !isOnlyNode(s.Config.Group(g), name) {
 		return refuse(reason.RefusedOpen, fmt.Sprintf("wait for another replica to catch up while %s runs on %s; for details, run: picket why %[1]s", g, name),
 			"%s has the only in-sync replica of %s", name, last)
 	}
@@ -164,8 +164,8 @@ func checkIdle(s state.State, name ids.Node) error {
 	return nil
 }
 
-// run starts the drill of this node's watchdog, and answers once it is no longer fed.
-func (d *WatchdogDrills) run(ctx context.Context, operator string) (control.Answer, error) {
+// handleDrillRequest starts the drill of this node's watchdog, and answers once it is no longer fed.
+func (d *WatchdogDrills) handleDrillRequest(ctx context.Context, operator string) (control.Answer, error) {
 	if d.Guard == nil {
 		return control.Answer{}, control.Refused(string(reason.WatchdogMissing), "this daemon does not use a watchdog", "")
 	}
@@ -174,7 +174,7 @@ func (d *WatchdogDrills) run(ctx context.Context, operator string) (control.Answ
 		return control.Answer{}, err
 	}
 	self := d.Self()
-	if err := mayDrill(d.State(), self); err != nil {
+	if err := checkDrillAllowed(d.State(), self); err != nil {
 		return control.Answer{}, err
 	}
 	refuse := func(code reason.Code, text, action string) (control.Answer, error) {
@@ -189,8 +189,8 @@ func (d *WatchdogDrills) run(ctx context.Context, operator string) (control.Answ
 		return refuse(reason.RefusedOpen, "a watchdog drill on "+string(self)+" is already in progress", "wait for it to finish; to check, run: picket events")
 	}
 	d.Log.Warn("a watchdog test was requested; this machine is about to be reset", "code", reason.WatchdogDrill, "operator", operator)
-	begun, ended := d.begin()
-	wait := time.NewTimer(drillBegins)
+	begun, ended := d.startDrill()
+	wait := time.NewTimer(drillStartTimeout)
 	defer wait.Stop()
 	select {
 	case what := <-begun:
@@ -211,11 +211,11 @@ func (d *WatchdogDrills) run(ctx context.Context, operator string) (control.Answ
 	}
 }
 
-// begin starts the drill. begun receives when the watchdog is armed, ended when the drill is over.
-func (d *WatchdogDrills) begin() (begun chan string, ended chan error) {
+// startDrill starts the drill. begun receives when the watchdog is armed, ended when the drill is over.
+func (d *WatchdogDrills) startDrill() (begun chan string, ended chan error) {
 	begun, ended = make(chan string, 1), make(chan error, 1)
 	d.Go("watchdog drill", func(ctx context.Context) error {
-		err := d.Feeder.Drill(func() error { return d.Guard.drillNow(ctx, begun) })
+		err := d.Feeder.Drill(func() error { return d.Guard.runDrill(ctx, begun) })
 		d.Guard.drilling.Store(false)
 		if err != nil {
 			d.Log.Error("the watchdog test was interrupted; the watchdog is disarmed again",
@@ -227,14 +227,14 @@ func (d *WatchdogDrills) begin() (begun chan string, ended chan error) {
 	return begun, ended
 }
 
-// drillNow arms the watchdog, feeds it once more and then never again, and writes stamps until the machine is
+// runDrill arms the watchdog, feeds it once more and then never again, and writes stamps until the machine is
 // reset. It runs in the feeding loop, so that nothing can be started meanwhile. It returns only if the machine
 // was not reset.
-func (g *WatchdogGuard) drillNow(ctx context.Context, begun chan<- string) error {
+func (g *WatchdogGuard) runDrill(ctx context.Context, begun chan<- string) error {
 	if err := g.Hold(true); err != nil {
 		return err
 	}
-	s, err := newStamper(g.dir)
+	s, err := newStampWriter(g.dir)
 	if err != nil {
 		return fmt.Errorf("cannot write the drill's timestamps: %w", err)
 	}
@@ -249,45 +249,45 @@ func (g *WatchdogGuard) drillNow(ctx context.Context, begun chan<- string) error
 		Fed:        g.clock(),
 		At:         time.Now().UnixMilli(),
 	}
-	if err := errors.Join(g.watchdog.Device.Feed(), s.head(head)); err != nil {
-		return errors.Join(err, dropStamps(g.dir))
+	if err := errors.Join(g.watchdog.Device.Feed(), s.writeHeader(head)); err != nil {
+		return errors.Join(err, removeStamps(g.dir))
 	}
-	g.tell(reason.New(reason.WatchdogDrill, "node", string(g.self), "device", head.Device, "timeout", head.Timeout.String()))
+	g.report(reason.New(reason.WatchdogDrill, "node", string(g.self), "device", head.Device, "timeout", head.Timeout.String()))
 	begun <- fmt.Sprintf("watchdog %s (%s, timeout %v)", head.Device, head.Identity, head.Timeout)
-	t := time.NewTicker(drillEvery)
+	t := time.NewTicker(drillStampInterval)
 	defer t.Stop()
 	for {
 		at := g.clock()
-		if at-head.Fed > drillLimit*head.Timeout {
+		if at-head.Fed > drillMaxTimeouts*head.Timeout {
 			break
 		}
-		if err := s.stamp(at); err != nil {
-			return errors.Join(fmt.Errorf("cannot write the drill's timestamps: %w", err), dropStamps(g.dir))
+		if err := s.writeStamp(at); err != nil {
+			return errors.Join(fmt.Errorf("cannot write the drill's timestamps: %w", err), removeStamps(g.dir))
 		}
 		select {
 		case <-t.C:
 		case <-ctx.Done(): // a clean stop: the watchdog is disarmed when this returns
-			return errors.Join(ctx.Err(), dropStamps(g.dir))
+			return errors.Join(ctx.Err(), removeStamps(g.dir))
 		}
 	}
 	d := drillResult{Device: head.Device, Identity: head.Identity, Timeout: head.Timeout, At: head.At, Failed: true}
-	g.tell(reason.New(reason.WatchdogDrillFailed,
+	g.report(reason.New(reason.WatchdogDrillFailed,
 		"node", string(g.self),
 		"device", head.Device,
-		"limit", (drillLimit * head.Timeout).String(),
+		"limit", (drillMaxTimeouts * head.Timeout).String(),
 	))
-	g.learnDrill(d)
-	return errors.Join(writeDrill(g.dir, d), dropStamps(g.dir))
+	g.setDrillResult(d)
+	return errors.Join(writeDrillResult(g.dir, d), removeStamps(g.dir))
 }
 
-func (g *WatchdogGuard) learnDrill(d drillResult) {
+func (g *WatchdogGuard) setDrillResult(d drillResult) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.drill = d
 }
 
-// DrilledAt is the time of the last known drill, by the wall clock, in ms since 1970; 0 for none.
-func (g *WatchdogGuard) DrilledAt() int64 {
+// LastDrillTime is the time of the last known drill, by the wall clock, in ms since 1970; 0 for none.
+func (g *WatchdogGuard) LastDrillTime() int64 {
 	if g == nil {
 		return 0
 	}
@@ -296,16 +296,16 @@ func (g *WatchdogGuard) DrilledAt() int64 {
 	return g.drill.At
 }
 
-// readDrillOutcome reads, at a start, the result of a drill that ended in a reset.
-func (g *WatchdogGuard) readDrillOutcome() {
+// recoverDrillResult reads, at a start, the result of a drill that ended in a reset.
+func (g *WatchdogGuard) recoverDrillResult() {
 	d, found, why := readStamps(g.dir, g.boot)
 	switch {
 	case found:
-		if err := writeDrill(g.dir, d); err != nil {
+		if err := writeDrillResult(g.dir, d); err != nil {
 			why = "cannot write the drill's result: " + err.Error()
 			break
 		}
-		g.tell(reason.New(reason.WatchdogDrilled,
+		g.report(reason.New(reason.WatchdogDrilled,
 			"node", string(g.self),
 			"device", d.Device,
 			"measured", d.Measured.Round(time.Millisecond).String(),
@@ -316,7 +316,7 @@ func (g *WatchdogGuard) readDrillOutcome() {
 		return
 	}
 	if why != "" {
-		g.tell(reason.New(reason.WatchdogDrillVoid, "node", string(g.self), "why", why))
+		g.report(reason.New(reason.WatchdogDrillVoid, "node", string(g.self), "why", why))
 	}
-	_ = dropStamps(g.dir) // if that fails, the next start does it
+	_ = removeStamps(g.dir) // if that fails, the next start does it
 }

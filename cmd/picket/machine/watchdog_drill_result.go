@@ -21,19 +21,19 @@ import (
 )
 
 const (
-	// drillFile holds the result of the last drill.
-	drillFile = "watchdog-drill.json"
-	// drillStamps is written during a drill, and read by the daemon of the next boot.
-	drillStamps = "watchdog-drill.stamps"
-	// drillEvery is the pause between two stamps. The time of the reset is known as exactly as that, or as the
+	// drillResultFile holds the result of the last drill.
+	drillResultFile = "watchdog-drill.json"
+	// drillStampsFile is written during a drill, and read by the daemon of the next boot.
+	drillStampsFile = "watchdog-drill.stamps"
+	// drillStampInterval is the pause between two stamps. The time of the reset is known as exactly as that, or as the
 	// slowest write.
-	drillEvery = 50 * time.Millisecond
-	// drillLimit is how many timeouts a watchdog has to reset the machine.
-	drillLimit = 3
-	// drillEarly is how long before its timeout a watchdog may act: its driver counts in steps.
-	drillEarly = time.Second
-	// maxStamps bounds what is read of the stamps, in bytes: three times ten minutes of them.
-	maxStamps = 1 << 21
+	drillStampInterval = 50 * time.Millisecond
+	// drillMaxTimeouts is how many timeouts a watchdog has to reset the machine.
+	drillMaxTimeouts = 3
+	// drillEarlyTolerance is how long before its timeout a watchdog may act: its driver counts in steps.
+	drillEarlyTolerance = time.Second
+	// maxStampsBytes bounds what is read of the stamps, in bytes: three times ten minutes of them.
+	maxStampsBytes = 1 << 21
 )
 
 // drillResult is the result of a drill: the time from the last feed to the reset, or a failure.
@@ -47,39 +47,39 @@ type drillResult struct {
 	Error    time.Duration `json:"error,omitempty"`
 	// At is when it began, by the node's wall clock, in ms since 1970.
 	At int64 `json:"at,omitempty"`
-	// Failed says that the machine was not reset within drillLimit timeouts.
+	// Failed says that the machine was not reset within drillMaxTimeouts timeouts.
 	Failed bool `json:"failed,omitempty"`
 }
 
-// measured is the result for that device; zero if the drill was made with another one, or measured nothing.
-func (d drillResult) measured(c watchdog.Candidate) lease.Drill {
+// measurementFor is the result for that device; zero if the drill was made with another one, or measured nothing.
+func (d drillResult) measurementFor(c watchdog.Candidate) lease.Drill {
 	if d.Measured <= 0 || d.Device != c.Path || d.Identity != c.Identity {
 		return lease.Drill{}
 	}
 	return lease.Drill{Timeout: d.Timeout, Measured: d.Measured}
 }
 
-// failed reports whether that device did not reset the machine when it was last drilled.
-func (d drillResult) failed(c watchdog.Candidate) bool {
+// hasFailedOn reports whether that device did not reset the machine when it was last drilled.
+func (d drillResult) hasFailedOn(c watchdog.Candidate) bool {
 	return d.Failed && d.Device == c.Path && d.Identity == c.Identity
 }
 
-// readDrill reads the last result. An unreadable one counts as none, and the margin applies.
-func readDrill(dir string) drillResult {
+// readDrillResult reads the last result. An unreadable one counts as none, and the margin applies.
+func readDrillResult(dir string) drillResult {
 	var d drillResult
-	if b, err := os.ReadFile(filepath.Join(dir, drillFile)); err != nil || json.Unmarshal(b, &d) != nil {
+	if b, err := os.ReadFile(filepath.Join(dir, drillResultFile)); err != nil || json.Unmarshal(b, &d) != nil {
 		return drillResult{}
 	}
 	return d
 }
 
-// writeDrill stores the result for the next starts.
-func writeDrill(dir string, d drillResult) error {
+// writeDrillResult stores the result for the next starts.
+func writeDrillResult(dir string, d drillResult) error {
 	b, err := json.Marshal(d)
 	if err != nil {
 		return err
 	}
-	return atomicfile.Write(filepath.Join(dir, drillFile), b, 0o600)
+	return atomicfile.Write(filepath.Join(dir, drillResultFile), b, 0o600)
 }
 
 // stampHeader is the first line of the stamps. Each further line is a reading of CLOCK_BOOTTIME in nanoseconds.
@@ -94,11 +94,11 @@ type stampHeader struct {
 	At  int64         `json:"at"`
 }
 
-// stamper writes the stamps of a drill. Each is on the disk before the next one begins.
-type stamper struct{ f *os.File }
+// stampWriter writes the stamps of a drill. Each is on the disk before the next one begins.
+type stampWriter struct{ f *os.File }
 
-func newStamper(dir string) (*stamper, error) {
-	f, err := os.OpenFile(filepath.Join(dir, drillStamps), os.O_CREATE|os.O_TRUNC|os.O_WRONLY|unix.O_DSYNC, 0o600)
+func newStampWriter(dir string) (*stampWriter, error) {
+	f, err := os.OpenFile(filepath.Join(dir, drillStampsFile), os.O_CREATE|os.O_TRUNC|os.O_WRONLY|unix.O_DSYNC, 0o600)
 	if err != nil {
 		return nil, err
 	}
@@ -106,10 +106,10 @@ func newStamper(dir string) (*stamper, error) {
 		f.Close()
 		return nil, err
 	}
-	return &stamper{f}, nil
+	return &stampWriter{f}, nil
 }
 
-func (s *stamper) head(h stampHeader) error {
+func (s *stampWriter) writeHeader(h stampHeader) error {
 	b, err := json.Marshal(h)
 	if err == nil {
 		_, err = s.f.Write(append(b, '\n'))
@@ -117,7 +117,7 @@ func (s *stamper) head(h stampHeader) error {
 	return err
 }
 
-func (s *stamper) stamp(at time.Duration) error {
+func (s *stampWriter) writeStamp(at time.Duration) error {
 	_, err := s.f.Write(strconv.AppendInt(nil, int64(at), 10))
 	if err == nil {
 		_, err = s.f.Write([]byte{'\n'})
@@ -125,8 +125,8 @@ func (s *stamper) stamp(at time.Duration) error {
 	return err
 }
 
-func dropStamps(dir string) error {
-	err := os.Remove(filepath.Join(dir, drillStamps))
+func removeStamps(dir string) error {
+	err := os.Remove(filepath.Join(dir, drillStampsFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -136,7 +136,7 @@ func dropStamps(dir string) error {
 // readStamps returns what the stamps of an earlier boot prove. found is false if there are none, if they prove
 // nothing, and if they are of this boot, whose daemon ended during the drill. why says which.
 func readStamps(dir string, boot ids.Boot) (d drillResult, found bool, why string) {
-	f, err := os.Open(filepath.Join(dir, drillStamps))
+	f, err := os.Open(filepath.Join(dir, drillStampsFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return drillResult{}, false, ""
 	}
@@ -144,7 +144,7 @@ func readStamps(dir string, boot ids.Boot) (d drillResult, found bool, why strin
 		return drillResult{}, false, err.Error()
 	}
 	defer f.Close()
-	b, _ := io.ReadAll(io.LimitReader(f, maxStamps)) // an unreadable end is cut off
+	b, _ := io.ReadAll(io.LimitReader(f, maxStampsBytes)) // an unreadable end is cut off
 	line, rest, ok := bytes.Cut(b, []byte{'\n'})
 	var h stampHeader
 	if !ok || json.Unmarshal(line, &h) != nil || h.Timeout <= 0 {
@@ -166,11 +166,11 @@ func readStamps(dir string, boot ids.Boot) (d drillResult, found bool, why strin
 		Device:   h.Device,
 		Identity: h.Identity,
 		Timeout:  h.Timeout,
-		Measured: last - h.Fed + max(gap, drillEvery),
-		Error:    max(gap, drillEvery),
+		Measured: last - h.Fed + max(gap, drillStampInterval),
+		Error:    max(gap, drillStampInterval),
 		At:       h.At,
 	}
-	if soonest := h.Timeout - h.Pretimeout - drillEarly; d.Measured < soonest {
+	if soonest := h.Timeout - h.Pretimeout - drillEarlyTolerance; d.Measured < soonest {
 		return drillResult{}, false, fmt.Sprintf("the machine was reset %v after the last feed, before the timeout of %v, so the watchdog did not cause the reset",
 			d.Measured.Round(time.Millisecond), h.Timeout)
 	}

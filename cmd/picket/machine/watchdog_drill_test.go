@@ -21,33 +21,33 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// drillable is a guardTest whose watchdog has the shortest possible timeout.
-func drillable(t *testing.T) *guardTest {
-	k := newKennel(t)
-	k.st.Config.Nodes[0].Watchdog.Timeout = time.Second
-	k.g.look(context.Background())
-	return k
+// newDrillTest is a guardTest whose watchdog has the shortest possible timeout.
+func newDrillTest(t *testing.T) *guardTest {
+	gt := newGuardTest(t)
+	gt.state.Config.Nodes[0].Watchdog.Timeout = time.Second
+	gt.guard.inspect(context.Background())
+	return gt
 }
 
 // TestDrillMeasures: the machine is reset while stamps are written, and the daemon of the next boot declares the
 // measured time.
 func TestDrillMeasures(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		k := drillable(t)
+		gt := newDrillTest(t)
 		ctx, cancel := context.WithCancel(context.Background())
 		defer cancel()
 		begun, ended := make(chan string, 1), make(chan error, 1)
-		go func() { ended <- k.g.drillNow(ctx, begun) }()
+		go func() { ended <- gt.guard.runDrill(ctx, begun) }()
 		if what := <-begun; !strings.Contains(what, "/dev/watchdog0") {
 			t.Error(what)
 		}
 		start := time.Now()
-		for !k.f.HasReset() {
+		for !gt.fake.HasReset() {
 			if time.Sleep(time.Millisecond); time.Since(start) > 30*time.Second {
 				t.Fatal("the watchdog was fed")
 			}
 		}
-		path := filepath.Join(k.g.dir, drillStamps)
+		path := filepath.Join(gt.guard.dir, drillStampsFile)
 		disk, err := os.ReadFile(path) // what a disk has at the reset
 		if err != nil {
 			t.Fatal(err)
@@ -63,26 +63,26 @@ func TestDrillMeasures(t *testing.T) {
 		if err := os.WriteFile(path, append(disk, "12345"...), 0o600); err != nil { // and a torn line
 			t.Fatal(err)
 		}
-		b := drillable(t)
-		b.g.dir, b.g.boot = k.g.dir, "c"
-		b.g.readDrillOutcome()
-		b.g.look(context.Background())
-		d := readDrill(b.g.dir)
-		if d.Measured < 950*time.Millisecond || d.Measured > 1500*time.Millisecond || d.Error < drillEvery || d.Failed ||
+		b := newDrillTest(t)
+		b.guard.dir, b.guard.boot = gt.guard.dir, "c"
+		b.guard.recoverDrillResult()
+		b.guard.inspect(context.Background())
+		d := readDrillResult(b.guard.dir)
+		if d.Measured < 950*time.Millisecond || d.Measured > 1500*time.Millisecond || d.Error < drillStampInterval || d.Failed ||
 			d.At == 0 ||
 			d.Timeout != time.Second {
 			t.Errorf("%+v", d)
 		}
-		if !slices.Equal(b.told, []reason.Code{reason.WatchdogDrilled}) {
-			t.Errorf("told %v", b.told)
+		if !slices.Equal(b.reported, []reason.Code{reason.WatchdogDrilled}) {
+			t.Errorf("told %v", b.reported)
 		}
-		b.want(t, "drilled", fmt.Sprintf("1s/2s measured=%v", d.Measured))
-		b.told = nil
-		if b.g.readDrillOutcome(); len(b.told) != 0 {
-			t.Errorf("told again: %v", b.told)
+		b.expectDeclared(t, "drilled", fmt.Sprintf("1s/2s measured=%v", d.Measured))
+		b.reported = nil
+		if b.guard.recoverDrillResult(); len(b.reported) != 0 {
+			t.Errorf("told again: %v", b.reported)
 		}
-		b.st.Config.Nodes[0].Watchdog.Timeout = 2 * time.Second
-		b.want(t, "another timeout", fmt.Sprintf("measured=%v", lease.Drill{Timeout: time.Second, Measured: d.Measured}.ScaledTo(2*time.Second)))
+		b.state.Config.Nodes[0].Watchdog.Timeout = 2 * time.Second
+		b.expectDeclared(t, "another timeout", fmt.Sprintf("measured=%v", lease.Drill{Timeout: time.Second, Measured: d.Measured}.ScaledTo(2*time.Second)))
 	})
 }
 
@@ -90,23 +90,23 @@ func TestDrillMeasures(t *testing.T) {
 // drill succeeds.
 func TestDrillFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		k := drillable(t)
+		gt := newDrillTest(t)
 		// The fake machine dies, and this test does not.
-		if err := k.g.drillNow(context.Background(), make(chan string, 1)); err != nil {
+		if err := gt.guard.runDrill(context.Background(), make(chan string, 1)); err != nil {
 			t.Fatal(err)
 		}
-		if !slices.Equal(k.told, []reason.Code{reason.WatchdogArmed, reason.WatchdogDrill, reason.WatchdogDrillFailed}) {
-			t.Errorf("told %v", k.told)
+		if !slices.Equal(gt.reported, []reason.Code{reason.WatchdogArmed, reason.WatchdogDrill, reason.WatchdogDrillFailed}) {
+			t.Errorf("told %v", gt.reported)
 		}
-		k.want(t, "failed", "measured=0s held=false [WATCHDOG_UNVERIFIED]")
-		if _, err := os.Stat(filepath.Join(k.g.dir, drillStamps)); err == nil {
+		gt.expectDeclared(t, "failed", "measured=0s held=false [WATCHDOG_UNVERIFIED]")
+		if _, err := os.Stat(filepath.Join(gt.guard.dir, drillStampsFile)); err == nil {
 			t.Error("it left its stamps")
 		}
-		if open, err := k.g.Relax(); open || err != nil || k.f.Running() {
+		if open, err := gt.guard.Relax(); open || err != nil || gt.fake.Running() {
 			t.Error("it cannot be disarmed: ", open, err)
 		}
-		k.g.look(context.Background()) // from the file
-		k.want(t, "still failed", "[WATCHDOG_UNVERIFIED]")
+		gt.guard.inspect(context.Background()) // from the file
+		gt.expectDeclared(t, "still failed", "[WATCHDOG_UNVERIFIED]")
 	})
 }
 
@@ -153,7 +153,7 @@ func TestReadStamps(t *testing.T) {
 		{"backwards", stamps(head, 5*time.Second, 50*time.Millisecond) + "1\n", "b", 5050 * time.Millisecond, ""},
 	} {
 		dir := t.TempDir()
-		if err := os.WriteFile(filepath.Join(dir, drillStamps), []byte(c.disk), 0o600); err != nil {
+		if err := os.WriteFile(filepath.Join(dir, drillStampsFile), []byte(c.disk), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		d, found, why := readStamps(dir, c.boot)
@@ -167,8 +167,8 @@ func TestReadStamps(t *testing.T) {
 	}
 }
 
-// TestMayDrill: each reason to refuse a drill, alone.
-func TestMayDrill(t *testing.T) {
+// TestCheckDrillAllowed: each reason to refuse a drill, alone.
+func TestCheckDrillAllowed(t *testing.T) {
 	w := &state.Watchdog{Device: "/dev/watchdog0", Timeout: 5 * time.Second, Longest: 6 * time.Second}
 	for _, c := range []struct {
 		name  string
@@ -198,7 +198,7 @@ func TestMayDrill(t *testing.T) {
 		s := statustest.Guarded(w, w)
 		s.Nodes[0].Standby = true
 		c.spoil(&s)
-		if err := mayDrill(s, c.node); (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
+		if err := checkDrillAllowed(s, c.node); (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: %v", c.name, err)
 		}
 	}
@@ -211,11 +211,11 @@ func FuzzDrillStamps(f *testing.F) {
 	f.Add([]byte("{}\n"))
 	f.Add([]byte{})
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if len(b) > maxStamps {
+		if len(b) > maxStampsBytes {
 			return
 		}
 		dir := t.TempDir()
-		if err := os.WriteFile(filepath.Join(dir, drillStamps), b, 0o600); err != nil {
+		if err := os.WriteFile(filepath.Join(dir, drillStampsFile), b, 0o600); err != nil {
 			t.Fatal(err)
 		}
 		d, found, why := readStamps(dir, "this-boot")

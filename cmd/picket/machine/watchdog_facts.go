@@ -19,7 +19,7 @@ import (
 // one: nobody may wait for less than what may be armed.
 func (g *WatchdogGuard) Facts() (*state.Watchdog, string, bool) {
 	s := g.state()
-	want, ok := g.asked(s)
+	want, ok := g.configuredSettings(s)
 	h := g.watchdog.Device.Held()
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -28,55 +28,55 @@ func (g *WatchdogGuard) Facts() (*state.Watchdog, string, bool) {
 		return nil, "", false // the log is not read yet
 	case !ok && !h.Open:
 		return nil, "", true
-	case !g.looked:
+	case !g.inspected:
 		return nil, "", false
 	case h.Open && g.feedErr != nil && g.clock()-h.Fed > h.Timeout/2:
 		return nil, g.feedErr.Error(), true
-	case !h.Open && g.lookErr != nil:
-		return nil, g.lookErr.Error(), true
+	case !h.Open && g.inspectErr != nil:
+		return nil, g.inspectErr.Error(), true
 	}
 	if !h.Open {
 		if err := g.candidate.CheckUsable(want.Timeout, os.Getpid()); err != nil {
 			return nil, err.Error(), true
 		}
 	}
-	return g.declare(s, want.Timeout, h), "", true
+	return g.buildDeclaration(s, want.Timeout, h), "", true
 }
 
-func (g *WatchdogGuard) declare(s state.State, asked time.Duration, h watchdog.Held) *state.Watchdog {
+func (g *WatchdogGuard) buildDeclaration(s state.State, requested time.Duration, h watchdog.Held) *state.Watchdog {
 	c := g.candidate
 	if h.Open {
 		c = h.Candidate
 	}
-	w := &state.Watchdog{Device: c.Path, Identity: c.Identity, Timeout: max(asked, h.Timeout), Held: h.Open && g.kept}
-	if asked == g.refused && h.Open {
+	w := &state.Watchdog{Device: c.Path, Identity: c.Identity, Timeout: max(requested, h.Timeout), Held: h.Open && g.heldBySystemd}
+	if requested == g.rejectedTimeout && h.Open {
 		w.Timeout = h.Timeout
 	}
-	if g.back != nil && h.Open {
-		w.Timeout = max(h.Timeout, g.back.Timeout)
+	if g.rollback != nil && h.Open {
+		w.Timeout = max(h.Timeout, g.rollback.Timeout)
 	}
 	margin := s.Config.Timing.WatchdogMargin
 	if margin == 0 {
 		margin = time.Second
 	}
-	d := g.drill.measured(c)
+	d := g.drill.measurementFor(c)
 	w.Measured = d.ScaledTo(w.Timeout)
 	times, hides := c.TimeoutsUntilReset()
 	if hides {
 		d = lease.Drill{}
 	}
 	w.Longest = max(lease.MaxResetDelay(w.Timeout, margin, times, d), w.Measured)
-	w.Doubts = g.doubts(c, asked, h)
+	w.Doubts = g.distrustReasons(c, requested, h)
 	return w
 }
 
-// doubts lists why this watchdog proves nothing, sorted.
-func (g *WatchdogGuard) doubts(c watchdog.Candidate, asked time.Duration, h watchdog.Held) []reason.Code {
+// distrustReasons lists why this watchdog proves nothing, sorted.
+func (g *WatchdogGuard) distrustReasons(c watchdog.Candidate, requested time.Duration, h watchdog.Held) []reason.Code {
 	var out []reason.Code
 	if c.IsSoftware() {
 		out = append(out, reason.WatchdogSoft)
 	}
-	if g.virtual != "" || c.IsEmulated() {
+	if g.virtualReason != "" || c.IsEmulated() {
 		out = append(out, reason.WatchdogVirtual)
 	}
 	if known, magic := c.MagicClose(); (h.Open && !h.HasMagicClose() || !h.Open && known && !magic) && !c.Nowayout {
@@ -88,9 +88,9 @@ func (g *WatchdogGuard) doubts(c watchdog.Candidate, asked time.Duration, h watc
 	// Before it is armed nothing runs, and it is armed with the declared timeout or not at all. While another
 	// timeout is being set nobody knows what the driver will make of it.
 	times, _ := c.TimeoutsUntilReset()
-	unknown := times == 0 && g.drill.measured(c) == lease.Drill{}
-	if unknown || g.drill.failed(c) || h.Open && (g.verified == 0 || g.back != nil || g.changing(asked, h)) ||
-		!h.Open && c.State == "active" && c.Timeout != asked {
+	unknown := times == 0 && g.drill.measurementFor(c) == lease.Drill{}
+	if unknown || g.drill.hasFailedOn(c) || h.Open && (g.verifiedTimeout == 0 || g.rollback != nil || g.needsTimeoutChange(requested, h)) ||
+		!h.Open && c.State == "active" && c.Timeout != requested {
 		out = append(out, reason.WatchdogUnverified)
 	}
 	slices.Sort(out)
@@ -115,84 +115,84 @@ func (g *WatchdogGuard) Changed() {
 
 // Follow checks the watchdog and the cluster file until ctx ends.
 func (g *WatchdogGuard) Follow(ctx context.Context, f WatchdogFeeder) error {
-	t := time.NewTicker(watchdogLookEvery)
+	t := time.NewTicker(watchdogInspectInterval)
 	defer t.Stop()
-	var wanted string
+	var previous string
 	for {
-		want, ok := g.asked(g.state())
-		if is := fmt.Sprint(want, ok); is != wanted {
-			wanted = is
-			g.look(ctx)
+		want, ok := g.configuredSettings(g.state())
+		if current := fmt.Sprint(want, ok); current != previous {
+			previous = current
+			g.inspect(ctx)
 		}
 		f.LookAtWatchdog()
-		if g.takeDisarmLater() {
+		if g.consumeDeferredDisarm() {
 			f.RelaxWatchdog()
 		}
 		var soon <-chan time.Time
-		if g.unanswered() { // until it answers, the watchdog counts for nothing
-			soon = time.After(watchdogLookEvery / 20)
+		if g.isSystemdUnresponsive() { // until it answers, the watchdog counts for nothing
+			soon = time.After(watchdogInspectInterval / 20)
 		}
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-g.changed:
 		case <-soon:
-			g.look(ctx)
+			g.inspect(ctx)
 		case <-t.C:
-			g.look(ctx)
+			g.inspect(ctx)
 		}
 	}
 }
 
-// look reads what does not change from one feed to the next. It opens nothing. It reports whether a watchdog is
+// inspect reads what does not change from one feed to the next. It opens nothing. It reports whether a watchdog is
 // wanted here; otherwise nothing is read.
-func (g *WatchdogGuard) look(ctx context.Context) bool {
-	want, ok := g.asked(g.state())
+func (g *WatchdogGuard) inspect(ctx context.Context) bool {
+	want, ok := g.configuredSettings(g.state())
 	if !ok && !g.watchdog.Device.Held().Open {
 		return false
 	}
 	g.mu.Lock()
-	keeps := g.keptChanges
+	gen := g.heldBySystemdGen
 	g.mu.Unlock()
 	best, list, err := g.watchdog.Device.SelectFor(want)
 	virtual, systemd := g.watchdog.Device.VirtualReason(), g.watchdog.Systemd(ctx)
-	d := readDrill(g.dir)
+	d := readDrillResult(g.dir)
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.looked, g.candidate, g.lookErr, g.virtual, g.systemd, g.drill = true, best, err, virtual, systemd, d
+	g.inspected, g.candidate, g.inspectErr, g.virtualReason, g.systemd, g.drill = true, best, err, virtual, systemd, d
 	if i := slices.IndexFunc(list, func(c watchdog.Candidate) bool { return c.Path == best.Path }); i >= 0 &&
-		keeps == g.keptChanges {
-		g.kept = list[i].HeldBy(1) && list[i].HeldBy(os.Getpid())
+		gen == g.heldBySystemdGen {
+		g.heldBySystemd = list[i].HeldBy(1) && list[i].HeldBy(os.Getpid())
 	}
 	return true
 }
 
-// unanswered reports whether systemd did not answer.
-func (g *WatchdogGuard) unanswered() bool {
+// isSystemdUnresponsive reports whether systemd did not answer.
+func (g *WatchdogGuard) isSystemdUnresponsive() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.systemd.Silent
 }
 
-// takeDisarmLater reports, once, whether Relax was called before the log was read, and the log is read by now.
-func (g *WatchdogGuard) takeDisarmLater() bool {
+// consumeDeferredDisarm reports, once, whether Relax was called before the log was read, and the log is read by now.
+func (g *WatchdogGuard) consumeDeferredDisarm() bool {
 	read := g.state().Revision != 0
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	again := g.disarmLater && read
-	g.disarmLater = g.disarmLater && !read
+	again := g.disarmDeferred && read
+	g.disarmDeferred = g.disarmDeferred && !read
 	return again
 }
 
-// Local is what doctor shows. The guard is nil on a node without any watchdog.
-func (g *WatchdogGuard) Local(s state.State) control.LocalWatchdog {
+// LocalStatus is what doctor shows. The guard is nil on a node without any watchdog.
+func (g *WatchdogGuard) LocalStatus(s state.State) control.LocalWatchdog {
 	out := control.LocalWatchdog{Mode: "off", Doubts: []string{}}
 	if g == nil {
 		return out
 	}
 	nc := s.Config.Node(g.self)
 	out.Configured = nc != nil && nc.Watchdog != nil
-	want, ok := g.asked(s)
+	want, ok := g.configuredSettings(s)
 	w, why, _ := g.Facts()
 	h := g.watchdog.Device.Held()
 	out.Wanted, out.AskedMS, out.Error = ok, want.Timeout.Milliseconds(), why
@@ -205,7 +205,7 @@ func (g *WatchdogGuard) Local(s state.State) control.LocalWatchdog {
 	g.mu.Lock()
 	out.Feeds, out.Failures = g.feeds, g.feedFailures
 	if out.Open {
-		out.Mode = map[bool]string{true: "free", false: "granted"}[g.relaxedOpen]
+		out.Mode = map[bool]string{true: "free", false: "granted"}[g.openAfterRelax]
 	}
 	g.mu.Unlock()
 	if w == nil {

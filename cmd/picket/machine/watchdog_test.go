@@ -21,44 +21,44 @@ import (
 	"github.com/picket-ha/picket/fencing/watchdog"
 )
 
-// began is the time at which a synctest bubble starts. The tests run in one, because the fake watchdog expires.
-var began = time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
+// bubbleStart is the time at which a synctest bubble starts. The tests run in one, because the fake watchdog expires.
+var bubbleStart = time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
 
-func bootClock() time.Duration { return time.Hour + time.Since(began) }
+func bootClock() time.Duration { return time.Hour + time.Since(bubbleStart) }
 
 // guardTest is a guard with a fake kernel and a state.
 type guardTest struct {
-	f    *watchdog.Fake
-	g    *WatchdogGuard
-	st   state.State
-	told []reason.Code
-	init watchdog.Systemd
-	left bool // an earlier process left it armed with a minute, and this one has not opened it
+	fake      *watchdog.Fake
+	guard     *WatchdogGuard
+	state     state.State
+	reported  []reason.Code
+	systemd   watchdog.Systemd
+	leftArmed bool // an earlier process left it armed with a minute, and this one has not opened it
 }
 
-func newKennel(t *testing.T) *guardTest {
-	k := &guardTest{f: watchdog.NewFake(bootClock)}
-	k.f.Candidate.Identity, k.f.Candidate.Driver = "SP5100 TCO timer", "sp5100-tco" // counts its timeout once
-	k.st = state.State{Revision: 9, Nodes: []state.Node{{Name: "node1", Up: ids.Incarnation{Node: "node1", Boot: "b"}}}}
-	k.st.Config.Nodes = []state.NodeConfig{{Name: "node1", Watchdog: &state.WatchdogConfig{}}}
-	k.st.Config.Timing, _ = state.Profile("default")
-	w := Watchdog{Device: watchdog.New(k.f, bootClock), Systemd: func(context.Context) watchdog.Systemd { return k.init }}
-	k.g = &WatchdogGuard{
+func newGuardTest(t *testing.T) *guardTest {
+	gt := &guardTest{fake: watchdog.NewFake(bootClock)}
+	gt.fake.Candidate.Identity, gt.fake.Candidate.Driver = "SP5100 TCO timer", "sp5100-tco" // counts its timeout once
+	gt.state = state.State{Revision: 9, Nodes: []state.Node{{Name: "node1", Up: ids.Incarnation{Node: "node1", Boot: "b"}}}}
+	gt.state.Config.Nodes = []state.NodeConfig{{Name: "node1", Watchdog: &state.WatchdogConfig{}}}
+	gt.state.Config.Timing, _ = state.Profile("default")
+	w := Watchdog{Device: watchdog.New(gt.fake, bootClock), Systemd: func(context.Context) watchdog.Systemd { return gt.systemd }}
+	gt.guard = &WatchdogGuard{
 		watchdog: w,
 		self:     "node1",
 		boot:     "b",
-		state:    func() state.State { return k.st },
-		tell:     func(r reason.Reason) { k.told = append(k.told, r.Code) },
+		state:    func() state.State { return gt.state },
+		report:   func(r reason.Reason) { gt.reported = append(gt.reported, r.Code) },
 		dir:      t.TempDir(),
 		clock:    bootClock,
 	}
-	return k
+	return gt
 }
 
-// facts returns what is declared, as text.
-func (k *guardTest) facts(t *testing.T) string {
+// declaration returns what is declared, as text.
+func (gt *guardTest) declaration(t *testing.T) string {
 	t.Helper()
-	w, why, known := k.g.Facts()
+	w, why, known := gt.guard.Facts()
 	if w != nil {
 		if err := state.CheckWatchdog(w); err != nil {
 			t.Errorf("the log would refuse %+v: %v", w, err)
@@ -68,69 +68,69 @@ func (k *guardTest) facts(t *testing.T) string {
 	return fmt.Sprintf("none known=%t %s", known, why)
 }
 
-func (k *guardTest) want(t *testing.T, what, want string) {
+func (gt *guardTest) expectDeclared(t *testing.T, what, want string) {
 	t.Helper()
-	if got := k.facts(t); !strings.Contains(got, want) {
+	if got := gt.declaration(t); !strings.Contains(got, want) {
 		t.Errorf("%s: the node declares %q, want %q", what, got, want)
 	}
 }
 
-// TestGuardTouchesNothingUnasked: if the cluster file does not ask for it, or node.yaml says off, the machine's
+// TestGuardIgnoresUnconfiguredWatchdog: if the cluster file does not ask for it, or node.yaml says off, the machine's
 // watchdog is neither read nor opened.
-func TestGuardTouchesNothingUnasked(t *testing.T) {
+func TestGuardIgnoresUnconfiguredWatchdog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		for name, spoil := range map[string]func(*guardTest){
-			"no watchdog in the cluster file": func(k *guardTest) { k.st.Config.Nodes[0].Watchdog = nil },
-			"not in the cluster file":         func(k *guardTest) { k.st.Config.Nodes[0].Name = "node2" },
-			"no cluster file":                 func(k *guardTest) { k.st.Config, k.st.Revision = state.Config{}, 0 },
-			"off in node.yaml":                func(k *guardTest) { k.g.name = "off" },
+		for name, configure := range map[string]func(*guardTest){
+			"no watchdog in the cluster file": func(gt *guardTest) { gt.state.Config.Nodes[0].Watchdog = nil },
+			"not in the cluster file":         func(gt *guardTest) { gt.state.Config.Nodes[0].Name = "node2" },
+			"no cluster file":                 func(gt *guardTest) { gt.state.Config, gt.state.Revision = state.Config{}, 0 },
+			"off in node.yaml":                func(gt *guardTest) { gt.guard.nodeSetting = "off" },
 		} {
-			k := newKennel(t)
-			k.f.Looked = func() { t.Errorf("%s: the devices were looked at", name) }
-			spoil(k)
-			if k.g.look(context.Background()) {
+			gt := newGuardTest(t)
+			gt.fake.Looked = func() { t.Errorf("%s: the devices were looked at", name) }
+			configure(gt)
+			if gt.guard.inspect(context.Background()) {
 				t.Errorf("%s: looked", name)
 			}
-			if err := k.g.Hold(true); err == nil {
+			if err := gt.guard.Hold(true); err == nil {
 				t.Errorf("%s: it was armed", name)
 			}
-			k.want(t, name, "none known="+strconv.FormatBool(name != "no cluster file"))
-			if open, err := k.g.Relax(); open || err != nil || len(k.f.Calls()) != 0 {
-				t.Errorf("%s: %q, %v", name, k.f.Calls(), err)
+			gt.expectDeclared(t, name, "none known="+strconv.FormatBool(name != "no cluster file"))
+			if open, err := gt.guard.Relax(); open || err != nil || len(gt.fake.Calls()) != 0 {
+				t.Errorf("%s: %q, %v", name, gt.fake.Calls(), err)
 			}
 		}
 	})
 }
 
-// TestGuardLife: what is declared before the device is opened, while it is held, and afterwards.
-func TestGuardLife(t *testing.T) {
+// TestGuardLifecycle: what is declared before the device is opened, while it is held, and afterwards.
+func TestGuardLifecycle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		k := newKennel(t)
-		k.want(t, "before the first look", "none known=false")
-		k.g.look(context.Background())
-		k.want(t, "looked at", "/dev/watchdog0 5s/6s measured=0s held=false []")
-		if err := k.g.Hold(true); err != nil {
+		gt := newGuardTest(t)
+		gt.expectDeclared(t, "before the first look", "none known=false")
+		gt.guard.inspect(context.Background())
+		gt.expectDeclared(t, "looked at", "/dev/watchdog0 5s/6s measured=0s held=false []")
+		if err := gt.guard.Hold(true); err != nil {
 			t.Fatal(err)
 		}
-		k.want(t, "held", "5s/6s measured=0s held=false []")
-		if err := k.g.Feed(); err != nil {
+		gt.expectDeclared(t, "held", "5s/6s measured=0s held=false []")
+		if err := gt.guard.Feed(); err != nil {
 			t.Fatal(err)
 		}
-		if open, err := k.g.Relax(); open || err != nil || k.f.Running() {
+		if open, err := gt.guard.Relax(); open || err != nil || gt.fake.Running() {
 			t.Fatal(open, err)
 		}
-		k.want(t, "relaxed", "5s/6s measured=0s held=false []")
-		if want := []string{"open", "pre 0s", "set 5s", "feed", "feed", "V", "close"}; !slices.Equal(k.f.Calls(), want) {
-			t.Errorf("calls %q, want %q", k.f.Calls(), want)
+		gt.expectDeclared(t, "relaxed", "5s/6s measured=0s held=false []")
+		if want := []string{"open", "pre 0s", "set 5s", "feed", "feed", "V", "close"}; !slices.Equal(gt.fake.Calls(), want) {
+			t.Errorf("calls %q, want %q", gt.fake.Calls(), want)
 		}
-		if want := []reason.Code{reason.WatchdogArmed, reason.WatchdogDisarmed}; !slices.Equal(k.told, want) {
-			t.Errorf("told %q", k.told)
+		if want := []reason.Code{reason.WatchdogArmed, reason.WatchdogDisarmed}; !slices.Equal(gt.reported, want) {
+			t.Errorf("told %q", gt.reported)
 		}
 	})
 }
 
-// TestGuardDoubts: each reason why a watchdog proves nothing, alone.
-func TestGuardDoubts(t *testing.T) {
+// TestGuardDistrustReasons: each reason why a watchdog proves nothing, alone.
+func TestGuardDistrustReasons(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, c := range []struct {
 			name  string
@@ -140,49 +140,49 @@ func TestGuardDoubts(t *testing.T) {
 			{"none", func(*guardTest) {}, "[]"},
 			{
 				"softdog",
-				func(k *guardTest) { k.f.Candidate.Identity, k.f.Candidate.Driver = "Software Watchdog", "" },
+				func(gt *guardTest) { gt.fake.Candidate.Identity, gt.fake.Candidate.Driver = "Software Watchdog", "" },
 				"[WATCHDOG_SOFT]",
 			},
-			{"virtual machine", func(k *guardTest) { k.f.Machine.CPUFlags = "hypervisor" }, "[WATCHDOG_VIRTUAL]"},
-			{"emulated", func(k *guardTest) { k.f.Candidate.Identity = "i6300ESB timer" }, "[WATCHDOG_VIRTUAL]"},
-			{"a close disarms it", func(k *guardTest) { k.f.Options &^= unix.WDIOF_MAGICCLOSE }, "[WATCHDOG_CLOSES]"},
+			{"virtual machine", func(gt *guardTest) { gt.fake.Machine.CPUFlags = "hypervisor" }, "[WATCHDOG_VIRTUAL]"},
+			{"emulated", func(gt *guardTest) { gt.fake.Candidate.Identity = "i6300ESB timer" }, "[WATCHDOG_VIRTUAL]"},
+			{"a close disarms it", func(gt *guardTest) { gt.fake.Options &^= unix.WDIOF_MAGICCLOSE }, "[WATCHDOG_CLOSES]"},
 			{
 				"nowayout is as good",
-				func(k *guardTest) { k.f.Options &^= unix.WDIOF_MAGICCLOSE; k.f.Candidate.Nowayout = true },
+				func(gt *guardTest) { gt.fake.Options &^= unix.WDIOF_MAGICCLOSE; gt.fake.Candidate.Nowayout = true },
 				"[]",
 			},
 			{
 				"systemd",
-				func(k *guardTest) { k.init = watchdog.Systemd{Is: true, On: []string{"RebootWatchdogSec=10min"}} },
+				func(gt *guardTest) { gt.systemd = watchdog.Systemd{Is: true, On: []string{"RebootWatchdogSec=10min"}} },
 				"[WATCHDOG_SYSTEMD]",
 			},
 			{
 				"systemd unreadable",
-				func(k *guardTest) { k.init = watchdog.Systemd{Is: true, Why: "no answer"} },
+				func(gt *guardTest) { gt.systemd = watchdog.Systemd{Is: true, Why: "no answer"} },
 				"[WATCHDOG_SYSTEMD]",
 			},
-			{"left armed with another timeout", func(k *guardTest) { k.left = true }, "[WATCHDOG_UNVERIFIED]"},
+			{"left armed with another timeout", func(gt *guardTest) { gt.leftArmed = true }, "[WATCHDOG_UNVERIFIED]"},
 			{
 				"two",
-				func(k *guardTest) { k.f.Machine.Vendor, k.f.Candidate.Identity = "QEMU", "Software Watchdog" },
+				func(gt *guardTest) { gt.fake.Machine.Vendor, gt.fake.Candidate.Identity = "QEMU", "Software Watchdog" },
 				"[WATCHDOG_SOFT WATCHDOG_VIRTUAL]",
 			},
 		} {
-			k := newKennel(t)
-			c.spoil(k)
-			if k.left {
-				if _, err := k.f.Open(""); err != nil {
+			gt := newGuardTest(t)
+			c.spoil(gt)
+			if gt.leftArmed {
+				if _, err := gt.fake.Open(""); err != nil {
 					t.Fatal(err)
 				}
-				k.f.Kill()
+				gt.fake.Kill()
 			}
-			k.g.look(context.Background())
-			if !k.left {
-				if err := k.g.Hold(true); err != nil {
+			gt.guard.inspect(context.Background())
+			if !gt.leftArmed {
+				if err := gt.guard.Hold(true); err != nil {
 					t.Fatalf("%s: %v", c.name, err)
 				}
 			}
-			k.want(t, c.name, c.want)
+			gt.expectDeclared(t, c.name, c.want)
 		}
 	})
 }
@@ -194,25 +194,25 @@ func TestGuardUnusable(t *testing.T) {
 			spoil func(*guardTest)
 			want  string
 		}{
-			"no device": {func(k *guardTest) { k.f.Candidate.Path = "" }, "no watchdog device"},
+			"no device": {func(gt *guardTest) { gt.fake.Candidate.Path = "" }, "no watchdog device"},
 			"systemd's": {
-				func(k *guardTest) { k.f.Candidate.Holders = []watchdog.Process{{PID: 1, Name: "systemd"}} },
+				func(gt *guardTest) { gt.fake.Candidate.Holders = []watchdog.Process{{PID: 1, Name: "systemd"}} },
 				"RuntimeWatchdogSec=0",
 			},
-			"out of range": {func(k *guardTest) { k.f.Candidate.Least = 10 * time.Second }, "does not support a timeout of 5s"},
-			"another name": {func(k *guardTest) { k.g.name = "/dev/watchdog7" }, "watchdog /dev/watchdog7 does not exist"},
+			"out of range": {func(gt *guardTest) { gt.fake.Candidate.Least = 10 * time.Second }, "does not support a timeout of 5s"},
+			"another name": {func(gt *guardTest) { gt.guard.nodeSetting = "/dev/watchdog7" }, "watchdog /dev/watchdog7 does not exist"},
 			"of the file's": {
-				func(k *guardTest) { k.st.Config.Nodes[0].Watchdog.Device = "/dev/watchdog5" },
+				func(gt *guardTest) { gt.state.Config.Nodes[0].Watchdog.Device = "/dev/watchdog5" },
 				"watchdog /dev/watchdog5 does not exist",
 			},
 		} {
-			k := newKennel(t)
-			c.spoil(k)
-			k.g.look(context.Background())
-			k.want(t, name, "none known=true")
-			k.want(t, name, c.want)
-			if err := k.g.Hold(true); err == nil || len(k.f.Calls()) != 0 {
-				t.Errorf("%s: %v, %q", name, err, k.f.Calls())
+			gt := newGuardTest(t)
+			c.spoil(gt)
+			gt.guard.inspect(context.Background())
+			gt.expectDeclared(t, name, "none known=true")
+			gt.expectDeclared(t, name, c.want)
+			if err := gt.guard.Hold(true); err == nil || len(gt.fake.Calls()) != 0 {
+				t.Errorf("%s: %v, %q", name, err, gt.fake.Calls())
 			}
 		}
 	})
@@ -223,23 +223,23 @@ func TestGuardUnusable(t *testing.T) {
 // Each grant feeds once.
 func TestGuardChangesTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		k := newKennel(t)
-		k.g.look(context.Background())
+		gt := newGuardTest(t)
+		gt.guard.inspect(context.Background())
 		feed := func(want string) {
 			t.Helper()
-			n := len(k.f.Calls())
-			if err := k.g.Feed(); err != nil {
+			n := len(gt.fake.Calls())
+			if err := gt.guard.Feed(); err != nil {
 				t.Fatal(err)
 			}
-			if fed := slices.DeleteFunc(k.f.Calls()[n:], func(c string) bool { return strings.HasPrefix(c, "pre ") }); !slices.Equal(
+			if fed := slices.DeleteFunc(gt.fake.Calls()[n:], func(c string) bool { return strings.HasPrefix(c, "pre ") }); !slices.Equal(
 				fed,
 				[]string{want},
 			) {
 				t.Errorf("one grant did %q to the device, want %q and no more", fed, want)
 			}
 		}
-		log := func() { k.st.Nodes[0].Watchdog, _, _ = k.g.Facts() }
-		if err := k.g.Hold(true); err != nil {
+		log := func() { gt.state.Nodes[0].Watchdog, _, _ = gt.guard.Facts() }
+		if err := gt.guard.Hold(true); err != nil {
 			t.Fatal(err)
 		}
 		log()
@@ -248,69 +248,69 @@ func TestGuardChangesTimeout(t *testing.T) {
 			{"3s", "5s/6s measured=0s held=false [WATCHDOG_UNVERIFIED]", "3s/4s measured=0s held=false []"},
 			{"10s", "10s/11s measured=0s held=false [WATCHDOG_UNVERIFIED]", "10s/11s measured=0s held=false []"},
 		} {
-			k.st.Config.Timing.Watchdog, _ = time.ParseDuration(c.ask)
-			k.want(t, c.ask+", before it is set", c.before)
+			gt.state.Config.Timing.Watchdog, _ = time.ParseDuration(c.ask)
+			gt.expectDeclared(t, c.ask+", before it is set", c.before)
 			feed("feed") // not logged yet
-			k.st.Nodes[0].Watchdog = &state.Watchdog{Timeout: 10 * time.Second}
+			gt.state.Nodes[0].Watchdog = &state.Watchdog{Timeout: 10 * time.Second}
 			feed("feed") // the log takes its word still
 			log()
 			feed("set " + c.ask)
-			k.want(t, c.ask+", set", c.after)
+			gt.expectDeclared(t, c.ask+", set", c.after)
 			log()
 			feed("feed")
 		}
 		for ask, took := range map[int]struct{ took, doubt string }{8: {"1m0s", "1m0s/1m1s"}, 6: {"4s", "10s/11s"}} {
 			d, _ := time.ParseDuration(took.took)
-			k.f.Takes = map[int]int{ask: int(d / time.Second)}
-			k.st.Config.Timing.Watchdog = time.Duration(ask) * time.Second
+			gt.fake.Takes = map[int]int{ask: int(d / time.Second)}
+			gt.state.Config.Timing.Watchdog = time.Duration(ask) * time.Second
 			log()
 			feed("set " + took.took)
-			k.want(t, "rounded", took.doubt+" measured=0s held=false [WATCHDOG_UNVERIFIED]")
+			gt.expectDeclared(t, "rounded", took.doubt+" measured=0s held=false [WATCHDOG_UNVERIFIED]")
 			feed("set 10s")
-			k.want(t, "put back", "10s/11s measured=0s held=false []")
+			gt.expectDeclared(t, "put back", "10s/11s measured=0s held=false []")
 			log()
 			feed("feed")
-			if !slices.Contains(k.told, reason.WatchdogFailed) {
-				t.Errorf("told %q", k.told)
+			if !slices.Contains(gt.reported, reason.WatchdogFailed) {
+				t.Errorf("told %q", gt.reported)
 			}
 		}
 	})
 }
 
-// TestGuardKept: PID 1's duplicate is declared while it is there, and nothing is disarmed before it is gone.
-func TestGuardKept(t *testing.T) {
+// TestGuardSystemdHoldsDescriptor: PID 1's duplicate is declared while it is there, and nothing is disarmed before it is gone.
+func TestGuardSystemdHoldsDescriptor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		k := newKennel(t)
-		k.init = watchdog.Systemd{Is: true}
-		k.g.watchdog.Keep = func(int) error {
-			k.f.SetDuplicateHeld(true)
-			k.f.SetHolders(watchdog.Process{PID: 1, Name: "systemd"}, watchdog.Process{PID: os.Getpid(), Name: "picket"})
+		gt := newGuardTest(t)
+		gt.systemd = watchdog.Systemd{Is: true}
+		gt.guard.watchdog.Keep = func(int) error {
+			gt.fake.SetDuplicateHeld(true)
+			gt.fake.SetHolders(watchdog.Process{PID: 1, Name: "systemd"}, watchdog.Process{PID: os.Getpid(), Name: "picket"})
 			return nil
 		}
-		k.g.watchdog.Drop = func() error {
-			k.f.SetDuplicateHeld(false)
-			k.f.SetHolders()
+		gt.guard.watchdog.Drop = func() error {
+			gt.fake.SetDuplicateHeld(false)
+			gt.fake.SetHolders()
 			return nil
 		}
 		hold := func() {
 			t.Helper()
-			k.g.look(context.Background())
-			if err := k.g.Hold(true); err != nil {
+			gt.guard.inspect(context.Background())
+			if err := gt.guard.Hold(true); err != nil {
 				t.Fatal(err)
 			}
 		}
 		hold()
-		k.want(t, "kept", "held=true")
-		if l := k.g.Local(k.st); !l.Held || l.BoundMS != 20020 {
+		gt.expectDeclared(t, "kept", "held=true")
+		if l := gt.guard.LocalStatus(gt.state); !l.Held || l.BoundMS != 20020 {
 			t.Errorf("doctor is told %+v", l)
 		}
-		if open, err := k.g.Relax(); open || err != nil || k.f.Running() {
+		if open, err := gt.guard.Relax(); open || err != nil || gt.fake.Running() {
 			t.Fatalf("with a duplicate: open %t, %v", open, err)
 		}
-		k.want(t, "given back", "held=false")
+		gt.expectDeclared(t, "given back", "held=false")
 		hold()
-		k.g.watchdog.Drop = func() error { return errors.New("systemd does not answer") }
-		if open, err := k.g.Relax(); !open || err == nil || !k.f.Running() {
+		gt.guard.watchdog.Drop = func() error { return errors.New("systemd does not answer") }
+		if open, err := gt.guard.Relax(); !open || err == nil || !gt.fake.Running() {
 			t.Errorf("it was disarmed while PID 1 had a duplicate: open %t, %v", open, err)
 		}
 	})
@@ -320,85 +320,85 @@ func TestGuardKept(t *testing.T) {
 // lost.
 func TestGuardFeedFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		k := newKennel(t)
-		k.g.look(context.Background())
-		if err := k.g.Hold(true); err != nil {
+		gt := newGuardTest(t)
+		gt.guard.inspect(context.Background())
+		if err := gt.guard.Hold(true); err != nil {
 			t.Fatal(err)
 		}
-		k.f.WriteErr = unix.EIO
-		if err := k.g.Feed(); err == nil {
+		gt.fake.WriteErr = unix.EIO
+		if err := gt.guard.Feed(); err == nil {
 			t.Fatal("fed")
 		}
-		k.want(t, "one failure", "5s/6s")
-		if err := k.g.Feed(); err == nil || k.g.Local(k.st).Failures != 2 {
-			t.Errorf("%v, %+v", err, k.g.Local(k.st))
+		gt.expectDeclared(t, "one failure", "5s/6s")
+		if err := gt.guard.Feed(); err == nil || gt.guard.LocalStatus(gt.state).Failures != 2 {
+			t.Errorf("%v, %+v", err, gt.guard.LocalStatus(gt.state))
 		}
-		if want := []reason.Code{reason.WatchdogArmed, reason.WatchdogNotFed}; !slices.Equal(k.told, want) {
-			t.Errorf("told %q, want %q", k.told, want)
+		if want := []reason.Code{reason.WatchdogArmed, reason.WatchdogNotFed}; !slices.Equal(gt.reported, want) {
+			t.Errorf("told %q, want %q", gt.reported, want)
 		}
-		k.g.clock = func() time.Duration { return bootClock() + 3*time.Second }
-		k.want(t, "for long", "none known=true cannot feed the watchdog /dev/watchdog0")
+		gt.guard.clock = func() time.Duration { return bootClock() + 3*time.Second }
+		gt.expectDeclared(t, "for long", "none known=true cannot feed the watchdog /dev/watchdog0")
 	})
 }
 
-// TestGuardReopensLeft: a watchdog that an earlier process of this boot left armed is disarmed when nothing runs
+// TestGuardReopensWatchdogLeftArmed: a watchdog that an earlier process of this boot left armed is disarmed when nothing runs
 // here, or fed if it cannot be disarmed. That also works if the log is read later. Watchdogs of others are left
 // alone.
-func TestGuardReopensLeft(t *testing.T) {
+func TestGuardReopensWatchdogLeftArmed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		left := func(nowayout bool) *guardTest {
-			k := newKennel(t)
-			k.f.Candidate.Nowayout = nowayout
+		leaveArmed := func(nowayout bool) *guardTest {
+			gt := newGuardTest(t)
+			gt.fake.Candidate.Nowayout = nowayout
 			before := &WatchdogGuard{
-				watchdog: Watchdog{Device: watchdog.New(k.f, bootClock), Systemd: k.g.watchdog.Systemd},
+				watchdog: Watchdog{Device: watchdog.New(gt.fake, bootClock), Systemd: gt.guard.watchdog.Systemd},
 				self:     "node1",
 				boot:     "b",
-				state:    k.g.state,
-				tell:     k.g.tell,
-				dir:      k.g.dir,
+				state:    gt.guard.state,
+				report:   gt.guard.report,
+				dir:      gt.guard.dir,
 				clock:    bootClock,
 			}
 			if err := before.Hold(true); err != nil {
 				t.Fatal(err)
 			}
-			k.f.Kill()
-			k.st.Nodes[0].Watchdog = &state.Watchdog{Device: "/dev/watchdog0", Timeout: 5 * time.Second}
-			return k
+			gt.fake.Kill()
+			gt.state.Nodes[0].Watchdog = &state.Watchdog{Device: "/dev/watchdog0", Timeout: 5 * time.Second}
+			return gt
 		}
-		k := left(false)
-		if open, err := k.g.Relax(); open || err != nil || k.f.Running() {
-			t.Errorf("open %t, %v, %q", open, err, k.f.Calls())
+		gt := leaveArmed(false)
+		if open, err := gt.guard.Relax(); open || err != nil || gt.fake.Running() {
+			t.Errorf("open %t, %v, %q", open, err, gt.fake.Calls())
 		}
-		k = left(true)
-		if open, err := k.g.Relax(); !open || err == nil || !k.g.Local(k.st).Open || k.g.Local(k.st).Mode != "free" {
-			t.Errorf("nowayout: open %t, %v, %+v", open, err, k.g.Local(k.st))
+		gt = leaveArmed(true)
+		if open, err := gt.guard.Relax(); !open || err == nil || !gt.guard.LocalStatus(gt.state).Open || gt.guard.LocalStatus(gt.state).Mode != "free" {
+			t.Errorf("nowayout: open %t, %v, %+v", open, err, gt.guard.LocalStatus(gt.state))
 		}
-		k = left(false)
-		k.st.Revision = 0
-		x := k.st.Nodes
-		k.st.Nodes = nil
-		if open, err := k.g.Relax(); open || err != nil || k.g.takeDisarmLater() {
+		gt = leaveArmed(false)
+		gt.state.Revision = 0
+		x := gt.state.Nodes
+		gt.state.Nodes = nil
+		if open, err := gt.guard.Relax(); open || err != nil || gt.guard.consumeDeferredDisarm() {
 			t.Errorf("before the log is read: open %t, %v", open, err)
 		}
-		k.st.Revision, k.st.Nodes = 9, x
-		if !k.g.takeDisarmLater() || k.g.takeDisarmLater() {
+		gt.state.Revision, gt.state.Nodes = 9, x
+		if !gt.guard.consumeDeferredDisarm() || gt.guard.consumeDeferredDisarm() {
 			t.Error("it is not asked again once the log is read")
 		}
-		k = left(false)
-		k.g.boot = "another"
-		if open, err := k.g.Relax(); open || err != nil || !k.f.Running() {
+		gt = leaveArmed(false)
+		gt.guard.boot = "another"
+		if open, err := gt.guard.Relax(); open || err != nil || !gt.fake.Running() {
 			t.Errorf("of another boot: open %t, %v", open, err)
 		}
-		k = left(false)
-		k.f.SetHolders(watchdog.Process{PID: 5, Name: "watchdogd"})
-		if open, err := k.g.Relax(); open || err != nil || !k.f.Running() {
+		gt = leaveArmed(false)
+		gt.fake.SetHolders(watchdog.Process{PID: 5, Name: "watchdogd"})
+		if open, err := gt.guard.Relax(); open || err != nil || !gt.fake.Running() {
 			t.Errorf("somebody else's: open %t, %v", open, err)
 		}
 	})
 }
 
-// TestGuardDrill: the result of a drill counts for that device, in proportion for another timeout.
-func TestGuardDrill(t *testing.T) {
+// TestGuardUsesDrillResult: the result of a drill counts for that device, in proportion for another timeout.
+func TestGuardUsesDrillResult(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, c := range []struct{ drill, want string }{
 			{
@@ -419,19 +419,19 @@ func TestGuardDrill(t *testing.T) {
 			},
 			{`not json`, "5s/6s measured=0s"},
 		} {
-			k := newKennel(t)
-			if err := os.WriteFile(filepath.Join(k.g.dir, drillFile), []byte(c.drill), 0o600); err != nil {
+			gt := newGuardTest(t)
+			if err := os.WriteFile(filepath.Join(gt.guard.dir, drillResultFile), []byte(c.drill), 0o600); err != nil {
 				t.Fatal(err)
 			}
-			k.g.look(context.Background())
-			k.want(t, c.drill, c.want)
+			gt.guard.inspect(context.Background())
+			gt.expectDeclared(t, c.drill, c.want)
 		}
 	})
 }
 
-// TestGuardKnown: without a drill a watchdog proves what is known of its driver, and nothing if nobody has read
+// TestGuardKnownDrivers: without a drill a watchdog proves what is known of its driver, and nothing if nobody has read
 // the driver.
-func TestGuardKnown(t *testing.T) {
+func TestGuardKnownDrivers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const drilled = `{"device":"/dev/watchdog0","identity":"%s","timeout":5000000000,"measured":5050000000}`
 		for _, c := range []struct{ identity, driver, never, drilled string }{
@@ -442,63 +442,63 @@ func TestGuardKnown(t *testing.T) {
 			{"Fancy", "fancy_wdt", "5s/6s measured=0s held=false [WATCHDOG_UNVERIFIED]", "5s/6s measured=5.05s held=false []"},
 		} {
 			for _, drill := range []string{"", fmt.Sprintf(drilled, c.identity)} {
-				k := newKennel(t)
-				k.f.Candidate.Identity, k.f.Candidate.Driver = c.identity, c.driver
-				if err := os.WriteFile(filepath.Join(k.g.dir, drillFile), []byte(drill), 0o600); err != nil {
+				gt := newGuardTest(t)
+				gt.fake.Candidate.Identity, gt.fake.Candidate.Driver = c.identity, c.driver
+				if err := os.WriteFile(filepath.Join(gt.guard.dir, drillResultFile), []byte(drill), 0o600); err != nil {
 					t.Fatal(err)
 				}
-				k.g.look(context.Background())
+				gt.guard.inspect(context.Background())
 				want := c.never
 				if drill != "" {
 					want = c.drilled
 				}
-				k.want(t, c.identity+" "+drill, want)
+				gt.expectDeclared(t, c.identity+" "+drill, want)
 			}
 		}
 	})
 }
 
-// TestGuardUnsure: a watchdog that may not stop when it is closed stays open and is fed while nothing runs. The
+// TestGuardWatchdogWithUnknownState: a watchdog that may not stop when it is closed stays open and is fed while nothing runs. The
 // end of the daemon disarms it if that is possible, but not once something runs again.
-func TestGuardUnsure(t *testing.T) {
+func TestGuardWatchdogWithUnknownState(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		k := newKennel(t)
-		k.f.Mute, k.f.Candidate.Unsure = true, true
+		gt := newGuardTest(t)
+		gt.fake.Mute, gt.fake.Candidate.Unsure = true, true
 		hold := func() {
 			t.Helper()
-			if err := k.g.Hold(true); err != nil {
+			if err := gt.guard.Hold(true); err != nil {
 				t.Fatal(err)
 			}
 		}
 		hold()
-		if open, err := k.g.Relax(); !open || err == nil || !k.g.leftOpen() {
+		if open, err := gt.guard.Relax(); !open || err == nil || !gt.guard.hasOpenMarker() {
 			t.Fatalf("nobody tells whether it was stopped, and it was closed: open %t, %v", open, err)
 		}
-		if err := k.g.Feed(); err != nil {
+		if err := gt.guard.Feed(); err != nil {
 			t.Fatal(err)
 		}
-		idle := k.f.Calls()
+		idle := gt.fake.Calls()
 		hold()
-		if err := k.g.Feed(); err != nil {
+		if err := gt.guard.Feed(); err != nil {
 			t.Fatal(err)
 		}
-		if got, want := append(idle[len(idle)-1:], k.f.Calls()[len(idle):]...), []string{"V", "feed", "feed"}; !slices.Equal(got, want) {
+		if got, want := append(idle[len(idle)-1:], gt.fake.Calls()[len(idle):]...), []string{"V", "feed", "feed"}; !slices.Equal(got, want) {
 			t.Errorf("%q, want %q", got, want)
 		}
-		k.f.Kill()
-		if !k.f.Running() {
+		gt.fake.Kill()
+		if !gt.fake.Running() {
 			t.Error("the end of a daemon that owns something disarmed it")
 		}
-		after := newKennel(t)
-		after.f, after.g.dir, after.g.watchdog.Device = k.f, k.g.dir, watchdog.New(k.f, bootClock)
-		after.st.Nodes[0].Watchdog = &state.Watchdog{Device: "/dev/watchdog0", Timeout: 5 * time.Second}
-		if open, err := after.g.Relax(); !open || err == nil {
+		after := newGuardTest(t)
+		after.fake, after.guard.dir, after.guard.watchdog.Device = gt.fake, gt.guard.dir, watchdog.New(gt.fake, bootClock)
+		after.state.Nodes[0].Watchdog = &state.Watchdog{Device: "/dev/watchdog0", Timeout: 5 * time.Second}
+		if open, err := after.guard.Relax(); !open || err == nil {
 			t.Errorf("the next daemon leaves it to strike: open %t, %v", open, err)
 		}
-		if err := after.g.Feed(); err != nil {
+		if err := after.guard.Feed(); err != nil {
 			t.Fatal(err)
 		}
-		if k.f.Kill(); k.f.Running() {
+		if gt.fake.Kill(); gt.fake.Running() {
 			t.Error("the end of a daemon that owns nothing did not disarm it")
 		}
 	})

@@ -36,7 +36,7 @@ func (n *Node) deliver(now time.Duration, iface string, b heartbeat.Beat) {
 	if x := s.Node(b.From); x != nil {
 		n.stores.Heard(x.Admitted, x.Key, b) // it echoes this process: it was not recorded before our time
 	}
-	n.links.Beat(now, b)
+	n.links.RecordHeartbeat(now, b)
 	n.driver.Beat(core.Beat{Interface: iface, Beat: b})
 	n.heirs.ObserveHeartbeat(b)
 }
@@ -77,13 +77,13 @@ func (n *Node) paths(list []heartbeat.Path) {
 
 // linkEvent passes on what the kernel says of a NIC.
 func (n *Node) linkEvent(e linkmon.Event) {
-	n.links.NIC(e)
+	n.links.RecordNICEvent(e)
 	n.driver.Post(core.Carrier{Interface: e.Interface, Up: e.Carrier})
-	n.links.AddressTaken(e)
+	n.links.ReportDuplicateAddress(e)
 	n.udp.Refresh(e.Interface)
 	n.mesh.Recheck()
 	if e.Carrier {
 		n.resources.Announce(e.Interface)
-		n.fences.LinkBack()
+		n.fences.RecheckFailedDevices()
 	}
 }

@@ -14,7 +14,7 @@ import (
 // Journal writes one line to the log and to the event stream. What the clients' network does is damped like a link.
 func (n *Node) Journal(j core.Journal) {
 	if j.Kind == "link" {
-		if tell, _ := n.links.NoteChange(heartbeat.Path{Peer: ids.Node(j.Subject)}); !tell {
+		if tell, _ := n.links.RecordChange(heartbeat.Path{Peer: ids.Node(j.Subject)}); !tell {
 			return
 		}
 	}

@@ -58,8 +58,8 @@ type machineParts struct {
 	inspector resourceInspector
 	// program runs programs that are no resource's; nil in a shadow cluster.
 	program func(context.Context, process.Job) (process.Outcome, error)
-	copies  *machine.SecondCopies // of what other nodes own; nil in a shadow cluster
-	running *machine.Resources    // nil in a shadow cluster
+	copies  *machine.DuplicateDetector // of what other nodes own; nil in a shadow cluster
+	running *machine.Resources         // nil in a shadow cluster
 	clients *machine.ClientNetwork
 	links   *machine.Links
 	fences  *machine.FenceDevices
@@ -89,7 +89,7 @@ func (n *Node) openMachine() {
 	} else {
 		r := machine.NewResources(o)
 		r.Lend = n.copiesHere.Resource
-		n.resources, n.inspector, n.program, n.copies, n.running = r, r, r.Program, r.Copies, r
+		n.resources, n.inspector, n.program, n.copies, n.running = r, r, r.RunProgram, r.Copies, r
 	}
 	n.resources.Register(n.answers)
 	n.life.OnStop("resources", n.resources.Close)
@@ -108,7 +108,7 @@ func (n *Node) openMachine() {
 		Log:      n.log,
 	}
 	n.clients = machine.NewClientNetwork(links, func(r core.Connectivity) { n.driver.Post(r) })
-	links.Walled = n.clients.Walled
+	links.Walled = n.clients.SetHeartbeatBlockedNICs
 	n.links = machine.NewLinks(links)
 
 	book := names.Open(filepath.Join(n.opt.StateDir, "devices.json"), n.log)

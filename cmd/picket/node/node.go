@@ -311,9 +311,9 @@ func (n *Node) follow(events <-chan *control.Event) {
 	run("node prerequisite checks", n.examiner.Follow)
 	run("TCP link checks", func(ctx context.Context) error { n.calls.Watch(ctx, nil); return nil })
 	run("link diagnosis", n.links.Follow)
-	run("link MTU checks", n.links.FollowFrames)
+	run("link MTU checks", n.links.MonitorMTU)
 	for _, nic := range n.links.NICs() {
-		run("address conflict detection on "+nic, func(ctx context.Context) error { return n.links.Clashes(ctx, nic) })
+		run("address conflict detection on "+nic, func(ctx context.Context) error { return n.links.WatchAddressConflicts(ctx, nic) })
 	}
 }
 

@@ -228,7 +228,7 @@ func (n *Node) openStatus() error {
 		Conditions: n.conditions,
 		Ring:       n.trust.Keys.Ring,
 		NICs:       n.links.NICs(),
-		Drilled:    n.guard.DrilledAt,
+		Drilled:    n.guard.LastDrillTime,
 		Ways:       n.mesh.Ways,
 		Skewed:     members.Skewed,
 		Now:        n.opt.Now,
@@ -279,7 +279,7 @@ func (n *Node) openStatus() error {
 		Silent:     n.silent,
 		Conditions: n.conditions,
 		Keys:       n.trust.Keys.Conditions,
-		Drilled:    n.guard.DrilledAt,
+		Drilled:    n.guard.LastDrillTime,
 		Agents:     n.inspector.Containment,
 		Reports:    n.reports,
 		Leaderless: n.leaderless,
@@ -395,8 +395,8 @@ func (n *Node) openOperations() {
 		Lacks:    n.examiner.Again,
 		Agent:    n.inspector.Agent,
 		AskCopy:  n.copiesHere.Answer,
-		Alive:    signs.Alive,
-		Outlived: signs.Outlived,
+		Alive:    signs.FindLifeSigns,
+		Outlived: signs.FindKernelResponses,
 		CheckDevice: func(name ids.Node, d state.FenceDevice) plan.DeviceFact {
 			return n.fences.Check(n.life.Context, name, d)
 		},
@@ -404,7 +404,7 @@ func (n *Node) openOperations() {
 			return members.JoinCommand(members.LinkAddrs(n.conf.Links), n.conf.Port, token)
 		},
 		Logins:       n.logins,
-		Drill:        drills.Order,
+		Drill:        drills.RequestDrill,
 		PrepareDrill: drills.PrepareDrill,
 		RotateKey:    n.trust.Keys.Rotate,
 		RotateCA:     n.trust.Authority.Rotate,
@@ -437,7 +437,7 @@ func (n *Node) raftLog() cluster.Log {
 // silent are the nodes that this one does not hear.
 func (n *Node) silent() []ids.Node { return n.driver.HeartbeatContent().Silent }
 
-func (n *Node) localWatchdog() control.LocalWatchdog { return n.guard.Local(n.replica.State()) }
+func (n *Node) localWatchdog() control.LocalWatchdog { return n.guard.LocalStatus(n.replica.State()) }
 
 // heldKeys asks every node for the heartbeat keys that it has.
 func (n *Node) heldKeys(ctx context.Context) map[ids.Node]members.HeldKeys {

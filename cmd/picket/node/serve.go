@@ -73,7 +73,7 @@ func (n *Node) backend() backend {
 
 // realtime is what this process has of what it wants against others on its machine.
 func (n *Node) realtime() control.LocalRealtime {
-	r, err := machine.SchedulingOf(os.Getpid())
+	r, err := machine.ReadScheduling(os.Getpid())
 	if err != nil {
 		return control.LocalRealtime{}
 	}

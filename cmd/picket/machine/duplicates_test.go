@@ -18,77 +18,77 @@ import (
 
 // fakeInspector is an inspector of a machine that runs these resources.
 type fakeInspector struct {
-	runs  map[ids.Resource]bool
-	dumb  bool // nothing answers
-	asked []ids.Resource
+	running map[ids.Resource]bool
+	failing bool // nothing answers
+	queried []ids.Resource
 }
 
 func (m *fakeInspector) Running(_ context.Context, c state.ResourceConfig) (bool, error) {
-	m.asked = append(m.asked, c.ID)
-	if m.dumb {
+	m.queried = append(m.queried, c.ID)
+	if m.failing {
 		return false, errors.New("no answer")
 	}
-	return m.runs[c.ID], nil
+	return m.running[c.ID], nil
 }
 func (*fakeInspector) Process(context.Context, state.ResourceConfig) string { return "process 7" }
 func (*fakeInspector) Name(c state.ResourceConfig) string                   { return string(c.ID) }
 
-// world is a cluster in which node1 owns web, as node2 sees it.
-type world struct {
-	s      state.State
-	m      fakeInspector
-	c      *SecondCopies
-	events []string
+// duplicatesTest is a cluster in which node1 owns web, as node2 sees it.
+type duplicatesTest struct {
+	state     state.State
+	inspector fakeInspector
+	detector  *DuplicateDetector
+	events    []string
 }
 
-func newWorld() *world {
+func newDuplicatesTest() *duplicatesTest {
 	script := state.ResourceConfig{ID: "script:foo", Script: &state.ScriptResource{Path: "/etc/init.d/foo"}}
 	share := state.ResourceConfig{ID: "filesystem:/srv", Filesystem: &state.FilesystemResource{Type: "nfs"}}
-	w := &world{m: fakeInspector{runs: map[ids.Resource]bool{share.ID: true}}}
-	w.s.Nodes = []state.Node{{Name: "node1"}, {Name: "node2"}}
-	w.s.Config.Groups = []state.GroupConfig{{Name: "web", Nodes: []ids.Node{"node1", "node2"}, Resources: []state.ResourceConfig{share, script}}}
-	w.s.Groups = []state.Group{{Name: "web", Epoch: 5, Phase: state.PhaseStarted, Owner: ids.Incarnation{Node: "node1"}}}
-	w.c = newSecondCopies(ResourceOptions{
+	w := &duplicatesTest{inspector: fakeInspector{running: map[ids.Resource]bool{share.ID: true}}}
+	w.state.Nodes = []state.Node{{Name: "node1"}, {Name: "node2"}}
+	w.state.Config.Groups = []state.GroupConfig{{Name: "web", Nodes: []ids.Node{"node1", "node2"}, Resources: []state.ResourceConfig{share, script}}}
+	w.state.Groups = []state.Group{{Name: "web", Epoch: 5, Phase: state.PhaseStarted, Owner: ids.Incarnation{Node: "node1"}}}
+	w.detector = newDuplicateDetector(ResourceOptions{
 		Self:    "node2",
-		State:   func() state.State { return w.s },
+		State:   func() state.State { return w.state },
 		Log:     slog.New(slog.DiscardHandler),
 		OnEvent: func(e control.Event) { w.events = append(w.events, e.Text) },
-	}, &w.m)
+	}, &w.inspector)
 	return w
 }
 
-// look runs checks for a while.
-func (w *world) look(t *testing.T, d time.Duration) (told string) {
+// scanFor runs checks for a while.
+func (w *duplicatesTest) scanFor(t *testing.T, d time.Duration) (reported string) {
 	ctx, cancel := context.WithTimeout(t.Context(), d)
 	defer cancel()
-	if err := w.c.Follow(ctx); err != nil {
+	if err := w.detector.Follow(ctx); err != nil {
 		t.Fatal(err)
 	}
-	for _, x := range w.c.Reported() {
-		told += x.Text()
+	for _, x := range w.detector.Reported() {
+		reported += x.Text()
 	}
-	return told
+	return reported
 }
 
-// TestCopies: a copy that somebody started on another node than the owner is reported within a minute, once, and
+// TestDuplicateIsReported: a copy that somebody started on another node than the owner is reported within a minute, once, and
 // so is its end. Resources that may run everywhere are not checked.
-func TestCopies(t *testing.T) {
+func TestDuplicateIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld()
-		if got := w.look(t, time.Minute); got != "" || len(w.m.asked) > 2 || slices.Contains(w.m.asked, "filesystem:/srv") {
-			t.Errorf("nothing runs twice: %q, %v was asked for", got, w.m.asked)
+		w := newDuplicatesTest()
+		if got := w.scanFor(t, time.Minute); got != "" || len(w.inspector.queried) > 2 || slices.Contains(w.inspector.queried, "filesystem:/srv") {
+			t.Errorf("nothing runs twice: %q, %v was asked for", got, w.inspector.queried)
 		}
-		w.m.runs["script:foo"] = true
+		w.inspector.running["script:foo"] = true
 		const want = "script:foo of group web is also running on node2, although node1 is the active node: picket did not start it there (process 7)"
-		if got := w.look(t, 55*time.Second); got != want {
+		if got := w.scanFor(t, 55*time.Second); got != want {
 			t.Errorf("got %q", got)
 		}
-		w.m.dumb = true
-		if got := w.look(t, time.Minute); got != want {
+		w.inspector.failing = true
+		if got := w.scanFor(t, time.Minute); got != want {
 			t.Errorf("while nothing answers: %q", got)
 		}
-		w.m.dumb, w.m.runs["script:foo"] = false, false
-		if got := w.look(t, 10*time.Second); got != "" {
+		w.inspector.failing, w.inspector.running["script:foo"] = false, false
+		if got := w.scanFor(t, 10*time.Second); got != "" {
 			t.Errorf("when it is over: %q", got)
 		}
 		if len(w.events) != 2 || w.events[0] != want || !strings.Contains(w.events[1], "no longer running on node2") {
@@ -97,8 +97,8 @@ func TestCopies(t *testing.T) {
 	})
 }
 
-// TestNoCopies: nothing is reported if all is well.
-func TestNoCopies(t *testing.T) {
+// TestNoDuplicateIsReported: nothing is reported if all is well.
+func TestNoDuplicateIsReported(t *testing.T) {
 	for name, change := range map[string]func(*state.State){
 		"it is ours":          func(s *state.State) { s.Groups[0].Owner.Node = "node2" },
 		"it stops":            func(s *state.State) { s.Groups[0].Phase = state.PhaseRevoked },
@@ -111,36 +111,36 @@ func TestNoCopies(t *testing.T) {
 		"not in the file now": func(s *state.State) { s.Config.Groups = nil },
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			w := newWorld()
-			w.m.runs["script:foo"] = true
-			change(&w.s)
-			if got := w.look(t, 2*time.Minute); got != "" || len(w.m.asked) > 0 {
-				t.Errorf("%s: %q, %v was asked for", name, got, w.m.asked)
+			w := newDuplicatesTest()
+			w.inspector.running["script:foo"] = true
+			change(&w.state)
+			if got := w.scanFor(t, 2*time.Minute); got != "" || len(w.inspector.queried) > 0 {
+				t.Errorf("%s: %q, %v was asked for", name, got, w.inspector.queried)
 			}
 		})
 	}
 }
 
-// TestCopyMoves: a group that moves is checked when it has settled. Its start here knows the copy that was
+// TestDuplicateOfMovingGroup: a group that moves is checked when it has settled. Its start here knows the copy that was
 // found.
-func TestCopyMoves(t *testing.T) {
+func TestDuplicateOfMovingGroup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld()
-		w.m.runs["script:foo"] = true
+		w := newDuplicatesTest()
+		w.inspector.running["script:foo"] = true
 		for range 10 {
-			w.s.Groups = slices.Clone(w.s.Groups)
-			w.s.Groups[0].Epoch++
-			w.look(t, copySettled-time.Second)
+			w.state.Groups = slices.Clone(w.state.Groups)
+			w.state.Groups[0].Epoch++
+			w.scanFor(t, ownerSettleTime-time.Second)
 		}
-		if len(w.m.asked) > 0 {
-			t.Errorf("%v was asked for", w.m.asked)
+		if len(w.inspector.queried) > 0 {
+			t.Errorf("%v was asked for", w.inspector.queried)
 		}
-		w.look(t, time.Minute)
-		w.s.Groups = []state.Group{{Name: "web", Epoch: 90, Phase: state.PhaseGranted, Owner: ids.Incarnation{Node: "node2"}}}
-		if got := w.look(t, time.Minute); got != "" {
+		w.scanFor(t, time.Minute)
+		w.state.Groups = []state.Group{{Name: "web", Epoch: 90, Phase: state.PhaseGranted, Owner: ids.Incarnation{Node: "node2"}}}
+		if got := w.scanFor(t, time.Minute); got != "" {
 			t.Errorf("it starts here: %q", got)
 		}
-		if got := w.c.of("web"); len(got) != 1 || got[0].ID != "script:foo" {
+		if got := w.detector.duplicatesOf("web"); len(got) != 1 || got[0].ID != "script:foo" {
 			t.Errorf("the start is told of %v", got)
 		}
 	})
@@ -148,7 +148,7 @@ func TestCopyMoves(t *testing.T) {
 
 // A copy stays known for as long as its group is between owners, however slow the stop or the fence. It is forgotten
 // when it ends, and when it has become the group or a person's.
-func TestCopyBetweenOwners(t *testing.T) {
+func TestDuplicateBetweenOwners(t *testing.T) {
 	owner := func(n ids.Node) ids.Incarnation { return ids.Incarnation{Node: n} }
 	for name, c := range map[string]struct {
 		group       state.Group
@@ -165,13 +165,13 @@ func TestCopyBetweenOwners(t *testing.T) {
 		"maintenance is begun": {maintenance: true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			w := newWorld()
-			w.m.runs["script:foo"] = true
-			w.look(t, time.Minute)
+			w := newDuplicatesTest()
+			w.inspector.running["script:foo"] = true
+			w.scanFor(t, time.Minute)
 			c.group.Name = "web"
-			w.s.Groups, w.s.Nodes[1].Maintenance, w.m.runs["script:foo"] = []state.Group{c.group}, c.maintenance, !c.ends
-			w.look(t, time.Minute)
-			if got := w.c.of("web"); (len(got) == 1) != c.known {
+			w.state.Groups, w.state.Nodes[1].Maintenance, w.inspector.running["script:foo"] = []state.Group{c.group}, c.maintenance, !c.ends
+			w.scanFor(t, time.Minute)
+			if got := w.detector.duplicatesOf("web"); (len(got) == 1) != c.known {
 				t.Errorf("%s: a start here would end %v", name, got)
 			}
 		})
@@ -180,7 +180,7 @@ func TestCopyBetweenOwners(t *testing.T) {
 
 // The commands that end a copy can be typed as they are, the last resource first. There are none if one resource
 // has none.
-func TestCopyIsEndedByHand(t *testing.T) {
+func TestStopCommands(t *testing.T) {
 	list := []state.ResourceConfig{
 		{IP: &state.IPResource{Prefix: netip.MustParsePrefix("10.0.0.9/24"), Interface: "eth0"}},
 		{IP: &state.IPResource{Prefix: netip.MustParsePrefix("fd00::9/64"), Interface: "eth0"}},
@@ -197,21 +197,21 @@ func TestCopyIsEndedByHand(t *testing.T) {
 	}
 }
 
-// TestByHand: it is reported whether a group without an owner or management runs here.
-func TestByHand(t *testing.T) {
+// TestManuallyStartedGroupIsReported: it is reported whether a group without an owner or management runs here.
+func TestManuallyStartedGroupIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld()
-		w.s.Groups[0] = state.Group{Name: "web", Unmanaged: true}
-		if got := w.look(t, 12*time.Second); got != "" {
+		w := newDuplicatesTest()
+		w.state.Groups[0] = state.Group{Name: "web", Unmanaged: true}
+		if got := w.scanFor(t, 12*time.Second); got != "" {
 			t.Errorf("it does not run: %q", got)
 		}
-		w.m.runs["script:foo"] = true
+		w.inspector.running["script:foo"] = true
 		const want = "group web is unmanaged and not assigned to a node, but was started manually on node2"
-		if got := w.look(t, 12*time.Second); got != want {
+		if got := w.scanFor(t, 12*time.Second); got != want {
 			t.Errorf("it runs: %q", got)
 		}
-		w.s.Groups[0].Unmanaged = false
-		if got := w.look(t, time.Second); got != "" {
+		w.state.Groups[0].Unmanaged = false
+		if got := w.scanFor(t, time.Second); got != "" {
 			t.Errorf("it is managed again: %q", got)
 		}
 	})

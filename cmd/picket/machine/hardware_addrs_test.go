@@ -13,15 +13,15 @@ import (
 )
 
 // A thousand addresses of one node cause one question. A node that does not know the question returns nothing.
-func TestFormers(t *testing.T) {
+func TestHardwareAddrCache(t *testing.T) {
 	var asked atomic.Int64
 	ask := func(_ context.Context, to ids.Node, method string, _ []byte) ([]byte, error) {
-		if asked.Add(1); method != callHardware || to == "old" {
+		if asked.Add(1); method != rpcHardwareAddrs || to == "old" {
 			return nil, errors.New("unknown call")
 		}
 		return []byte(`["UgAAAAAB"]`), nil
 	}
-	var f hardwareCache
+	var f hardwareAddrCache
 	var wg sync.WaitGroup
 	for range 1000 {
 		wg.Go(func() {
@@ -40,7 +40,7 @@ func TestFormers(t *testing.T) {
 }
 
 // Addresses of VRRP, and those that are no Ethernet addresses, do not identify a machine.
-func TestHardware(t *testing.T) {
+func TestOwnHardwareAddrs(t *testing.T) {
 	mac := func(s string) net.HardwareAddr {
 		hw, err := net.ParseMAC(s)
 		if err != nil {

@@ -93,7 +93,7 @@ func (f *Filesystem) refreshClaim(ctx context.Context) {
 // the original, so the UUID claim is marked as shared if the hardware or volume name identifies the device. The
 // UUID then causes a conflict only with a device that has no other identity.
 func (f *Filesystem) deviceClaims(d devno, head deviceHead) []state.Claim {
-	claims, uuid := f.sys.Names(d)
+	claims, uuid := f.sys.DeviceNames(d)
 	for i := range claims { // A reservation covers the whole disk.
 		claims[i].Shared = claims[i].Shared && !f.opt.Reserve
 	}
@@ -120,7 +120,7 @@ func DeviceClaims(ctx context.Context, device string) ([]state.Claim, error) {
 			done <- nil
 			return
 		}
-		head, _ := f.sys.Head(node) // Whatever mounts the device will report a read error.
+		head, _ := f.sys.ReadHead(node) // Whatever mounts the device will report a read error.
 		done <- f.deviceClaims(dev, head)
 	}()
 	select {
@@ -145,7 +145,7 @@ func (f *Filesystem) currentDevice(table []mount) (device, error) {
 	if err != nil {
 		return device{}, err
 	}
-	return f.chooseDevice(table, device{dev, node}, f.sys.Alike(path, dev))
+	return f.chooseDevice(table, device{dev, node}, f.sys.DevicesMatchingLink(path, dev))
 }
 
 // deviceToRelease returns the block device that a stop must release, as far as that can be determined, or the
@@ -172,7 +172,7 @@ func (f *Filesystem) deviceToRelease(table []mount) device {
 		f.log.Warn("failed to inspect the device; checking only the mount point", "code", reason.ResourceCheckIncomplete, "error", err)
 		return device{}
 	}
-	d, duplicates := device{dev, node}, f.sys.Alike(path, dev)
+	d, duplicates := device{dev, node}, f.sys.DevicesMatchingLink(path, dev)
 	one, err := f.chooseDevice(table, d, duplicates)
 	if err == nil {
 		return one

@@ -40,7 +40,7 @@ func TestReadHeadDropsCache(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer kept.Close()
-	if _, err := (&kernel{}).Head(node); err != nil {
+	if _, err := (&kernel{}).ReadHead(node); err != nil {
 		t.Fatal(err)
 	}
 	other, err := os.OpenFile(filepath.Join(filepath.Dir(point), "image"), os.O_WRONLY, 0)

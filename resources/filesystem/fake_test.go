@@ -123,13 +123,13 @@ func (f *fakeSystem) Device(path string) (devno, string, error) {
 	return devno{}, "", fmt.Errorf("%s does not exist on this node: %w", path, os.ErrNotExist)
 }
 
-func (f *fakeSystem) Alike(path string, dev devno) []device { return f.duplicates[path] }
+func (f *fakeSystem) DevicesMatchingLink(path string, dev devno) []device { return f.duplicates[path] }
 
-func (f *fakeSystem) Names(devno) ([]state.Claim, string) { return f.claims, "" }
+func (f *fakeSystem) DeviceNames(devno) ([]state.Claim, string) { return f.claims, "" }
 
-func (f *fakeSystem) Head(string) (deviceHead, error) { return f.head, nil }
+func (f *fakeSystem) ReadHead(string) (deviceHead, error) { return f.head, nil }
 
-func (f *fakeSystem) Place(string) (mountPointInfo, error) { return f.mountPoint, nil }
+func (f *fakeSystem) PrepareMountPoint(string) (mountPointInfo, error) { return f.mountPoint, nil }
 
 func (f *fakeSystem) isBusy(node string) bool {
 	return f.inUse[node] || f.detached && len(f.holders) > 0 || slices.ContainsFunc(f.table, func(m mount) bool { return m.dev == f.devices[node] })
@@ -148,24 +148,27 @@ func (f *fakeSystem) InUse(node string) bool {
 	return f.isBusy(node)
 }
 
-func (f *fakeSystem) Stacked(devno) string { return f.stacked }
-func (f *fakeSystem) Elsewhere(devno) (string, bool) {
+func (f *fakeSystem) DescribeStackedUse(devno) string { return f.stacked }
+func (f *fakeSystem) DescribeForeignUse(devno) (string, bool) {
 	if f.bytesWritten != nil {
 		return "nobody", false
 	}
 	return "mounted in the mount namespace of box, pid 77", true
 }
 
-func (f *fakeSystem) Written(devno, string) uint64 {
+func (f *fakeSystem) BytesWritten(devno, string) uint64 {
 	if f.bytesWritten == nil {
 		return 0
 	}
 	return f.bytesWritten()
 }
 
-func (f *fakeSystem) Sent(string) uint64 { return f.Written(devno{}, "") }
+func (f *fakeSystem) BytesSentToServer(string) uint64 { return f.BytesWritten(devno{}, "") }
 
-func (f *fakeSystem) Shown(devno) string { defer f.enter("shown")(); return f.otherNamespace }
+func (f *fakeSystem) DescribeNamespaceMount(devno) string {
+	defer f.enter("shown")()
+	return f.otherNamespace
+}
 
 func (f *fakeSystem) Resolve(_ context.Context, server string) (netip.Addr, error) {
 	defer f.enter("resolve")()
@@ -250,12 +253,12 @@ func (f *fakeSystem) KillGroup(pid int, _ []string, _ []devno) (string, error) {
 	return g, nil
 }
 
-func (f *fakeSystem) Pins([]string) []kernelUse {
+func (f *fakeSystem) KernelUses([]string) []kernelUse {
 	defer f.enter("pins")()
 	return slices.Clone(f.kernelUses)
 }
 
-func (f *fakeSystem) Unpin(p kernelUse) error {
+func (f *fakeSystem) ReleaseKernelUse(p kernelUse) error {
 	defer f.enter("unpin")()
 	if p.kind == "export" {
 		return errors.New("picket does not end it")
@@ -316,14 +319,14 @@ func (f *fakeSystem) Disks(devno) ([]reservation.Disk, error) {
 	return []reservation.Disk{{Name: "sdb", Paths: []reservation.Path{f.reservations}}}, nil
 }
 
-func (f *fakeSystem) Reserves(d devno) (bool, error) {
+func (f *fakeSystem) CheckReservable(d devno) (bool, error) {
 	_, err := f.Disks(d)
 	return err == nil && !f.reservations.volatile, err
 }
 
 func (f *fakeSystem) Twin(devno) string { return f.identityWarning }
 
-func (f *fakeSystem) Leave() error {
+func (f *fakeSystem) ChdirToRoot() error {
 	defer f.enter("leave")()
 	f.changedDir = true
 	f.holders = slices.DeleteFunc(f.holders, func(h holder) bool { return h.pid == os.Getpid() })

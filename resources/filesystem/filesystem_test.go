@@ -334,9 +334,9 @@ func TestStopFailsWhileMountedInOtherNamespace(t *testing.T) {
 // slowSearch simulates a machine so busy that searching all mount namespaces takes longer than replyMargin.
 type slowSearch struct{ system }
 
-func (s slowSearch) Elsewhere(dev devno) (string, bool) {
+func (s slowSearch) DescribeForeignUse(dev devno) (string, bool) {
 	time.Sleep(5 * replyMargin)
-	return s.system.Elsewhere(dev)
+	return s.system.DescribeForeignUse(dev)
 }
 
 // TestStopNamesNamespaceOnBusyMachine checks that a stop names the container that keeps the device, and does not blame the disk,

@@ -103,7 +103,7 @@ func (f *Filesystem) belongsToGroup(table []mount, at mount, listed bool) bool {
 	if !listed {
 		return false // On a node outside the group a UUID alone proves nothing, because a copy of the disk has the same one.
 	}
-	head, _ := f.sys.Head(at.source)
+	head, _ := f.sys.ReadHead(at.source)
 	if same, known := f.compareWithLog(at.deviceNumber(), head); known && !same {
 		return false
 	}
@@ -112,7 +112,7 @@ func (f *Filesystem) belongsToGroup(table []mount, at mount, listed bool) bool {
 	if err != nil {
 		return false
 	}
-	d, err := f.chooseDevice(table, device{dev, node}, f.sys.Alike(path, dev))
+	d, err := f.chooseDevice(table, device{dev, node}, f.sys.DevicesMatchingLink(path, dev))
 	return err == nil && at.isOfDevice(d.dev)
 }
 

@@ -65,7 +65,7 @@ func isWithinAny(points []string, path string) bool {
 	return slices.ContainsFunc(points, func(p string) bool { return isWithin(path, p) })
 }
 
-func (*kernel) Pins(points []string) []kernelUse {
+func (*kernel) KernelUses(points []string) []kernelUse {
 	var out []kernelUse
 	if text, err := os.ReadFile("/proc/swaps"); err == nil {
 		out = append(out, parseSwapFiles(string(text), points)...)
@@ -86,7 +86,7 @@ func (*kernel) Pins(points []string) []kernelUse {
 	return out
 }
 
-func (k *kernel) Unpin(p kernelUse) error {
+func (k *kernel) ReleaseKernelUse(p kernelUse) error {
 	switch p.kind {
 	case "swap":
 		b, err := unix.BytePtrFromString(p.name)

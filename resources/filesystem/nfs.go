@@ -192,7 +192,7 @@ func (f *Filesystem) monitorRemote(ctx context.Context) error {
 func (f *Filesystem) waitForOtherNamespaces(ctx context.Context, dev devno) error {
 	for {
 		f.ops.setStep("searching other mount namespaces")
-		who := f.sys.Shown(dev)
+		who := f.sys.DescribeNamespaceMount(dev)
 		if who == "" {
 			return nil
 		}

@@ -95,7 +95,7 @@ func (f *Filesystem) reservationObstacle(dev devno) *resources.Obstacle {
 	if !f.opt.Reserve {
 		return nil
 	}
-	switch persistent, err := f.sys.Reserves(dev); {
+	switch persistent, err := f.sys.CheckReservable(dev); {
 	case err != nil:
 		return &resources.Obstacle{Text: fmt.Sprintf("cannot reserve device %s: %v", f.opt.Device, err), Sure: true}
 	case !persistent:
@@ -139,4 +139,6 @@ func (*kernel) Disks(dev devno) ([]reservation.Disk, error) {
 	return reservation.FindDisks("", dev.String())
 }
 
-func (*kernel) Reserves(dev devno) (bool, error) { return reservation.CheckSupport(dev.String()) }
+func (*kernel) CheckReservable(dev devno) (bool, error) {
+	return reservation.CheckSupport(dev.String())
+}

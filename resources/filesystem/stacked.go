@@ -8,10 +8,10 @@ import (
 	"strings"
 )
 
-// Stacked implements system. It looks for a device built on dev, for swap space, and for partitions of dev that
+// DescribeStackedUse implements system. It looks for a device built on dev, for swap space, and for partitions of dev that
 // are in use, which make an exclusive open(2) of the whole disk fail with EBUSY. Any of these means that dev
 // cannot hold a file system of its own and was configured by mistake.
-func (k *kernel) Stacked(dev devno) string {
+func (k *kernel) DescribeStackedUse(dev devno) string {
 	if list, _ := os.ReadDir(fmt.Sprintf("/sys/dev/block/%s/holders", dev)); len(list) > 0 {
 		return list[0].Name()
 	}

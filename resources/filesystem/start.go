@@ -31,7 +31,7 @@ func (f *Filesystem) start(ctx context.Context, epoch ids.Epoch, adopt bool) err
 	if err != nil {
 		return err
 	}
-	d, err := f.chooseDevice(table, device{dev, node}, f.sys.Alike(devicePath(f.opt.Device), dev))
+	d, err := f.chooseDevice(table, device{dev, node}, f.sys.DevicesMatchingLink(devicePath(f.opt.Device), dev))
 	if err != nil {
 		return err
 	}
@@ -130,7 +130,7 @@ func (f *Filesystem) adoptMount(ctx context.Context, at mount, d device, epoch i
 	if err := f.verifyMount([]mount{at}, d.dev); err != nil {
 		return err
 	}
-	head, err := f.sys.Head(d.node)
+	head, err := f.sys.ReadHead(d.node)
 	if err != nil {
 		return fmt.Errorf("cannot read device %s of %s: %w; see dmesg", d.node, f.opt.Mount, err)
 	}
@@ -152,7 +152,7 @@ func (f *Filesystem) adoptMount(ctx context.Context, at mount, d device, epoch i
 // prepareMountPoint creates the mount point if necessary and checks that it is a directory whose path contains
 // no symbolic link.
 func (f *Filesystem) prepareMountPoint() error {
-	p, err := f.sys.Place(f.opt.Mount)
+	p, err := f.sys.PrepareMountPoint(f.opt.Mount)
 	switch {
 	case err != nil:
 		return fmt.Errorf("cannot use mount point %s: %w", f.opt.Mount, err)

@@ -230,7 +230,7 @@ func (s *stopState) evictUsers(ctx context.Context, t unmountPlan) error {
 	if err != nil {
 		return err
 	}
-	kernelUses := s.f.sys.Pins(points)
+	kernelUses := s.f.sys.KernelUses(points)
 	if s.killRounds > 0 && slices.ContainsFunc(list, func(h holder) bool {
 		return !slices.ContainsFunc(s.holders, func(x holder) bool { return x.pid == h.pid })
 	}) {
@@ -277,7 +277,7 @@ func (s *stopState) signalHolders(sig unix.Signal, points []string, devs []devno
 		}
 		if h.pid == os.Getpid() {
 			if h.usage == "cwd" { // Any other use by picket itself is reported in the final error.
-				if err := s.f.sys.Leave(); err != nil {
+				if err := s.f.sys.ChdirToRoot(); err != nil {
 					return fmt.Errorf("cannot unmount %s because it is picket's working directory: %w", s.f.opt.Mount, err)
 				}
 			}
@@ -307,7 +307,7 @@ func (s *stopState) signalHolders(sig unix.Signal, points []string, devs []devno
 func (s *stopState) releaseKernelUses() {
 	for _, p := range s.kernelUses {
 		s.f.ops.setStep("removing " + p.String())
-		if err := s.f.sys.Unpin(p); err != nil {
+		if err := s.f.sys.ReleaseKernelUse(p); err != nil {
 			s.f.log.Warn("failed to remove "+p.String()+", which blocks the unmount", "code", reason.UnmountBlocked, "error", err)
 			continue
 		}
@@ -326,7 +326,7 @@ func (s *stopState) describeUsers() string {
 	return "held by " + describeUsers(s.holders, s.kernelUses)
 }
 
-// scheduleUserSearch returns a function, findUser, to call in place of system.Elsewhere when ctx ends. On a
+// scheduleUserSearch returns a function, findUser, to call in place of system.DescribeForeignUse when ctx ends. On a
 // busy machine, reading the mount tables of all processes can take longer than replyMargin, and the stop would
 // then blame the disk instead of naming the namespace. The search therefore also runs in the background shortly
 // before the deadline, unless cancel is called.
@@ -336,7 +336,7 @@ func (f *Filesystem) scheduleUserSearch(ctx context.Context, dev devno) (findUse
 	if end, ok := ctx.Deadline(); ok {
 		left := time.Until(end)
 		timer := time.AfterFunc(left-min(left/2, searchLead), func() {
-			if who, shown := f.sys.Elsewhere(dev); shown {
+			if who, shown := f.sys.DescribeForeignUse(dev); shown {
 				found <- who
 			}
 		})
@@ -347,7 +347,7 @@ func (f *Filesystem) scheduleUserSearch(ctx context.Context, dev devno) (findUse
 		case who := <-found:
 			return who, true
 		default:
-			return f.sys.Elsewhere(dev)
+			return f.sys.DescribeForeignUse(dev)
 		}
 	}, cancel
 }
@@ -368,7 +368,7 @@ func (s *stopState) waitForRelease(ctx context.Context, dev devno, node string, 
 		} else if !f.sys.InUse(node) {
 			return nil
 		}
-		if other := f.sys.Stacked(dev); !unmounted && other != "" {
+		if other := f.sys.DescribeStackedUse(dev); !unmounted && other != "" {
 			// The device was configured by mistake. No file system on it could have been mounted while it is
 			// used in this way.
 			f.log.Warn("leaving the device alone because it is part of another device and was never mounted by picket",

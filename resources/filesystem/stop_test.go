@@ -16,7 +16,7 @@ func (f *Filesystem) currentUsers(ctx context.Context) string {
 	if err != nil {
 		return err.Error()
 	}
-	return describeUsers(list, f.sys.Pins(points))
+	return describeUsers(list, f.sys.KernelUses(points))
 }
 
 // TestStopReleasesKernelUses checks that a stop reports its blockers once, releases a swap file and a loop

@@ -26,31 +26,31 @@ type system interface {
 	// Device resolves path to a block device, and returns its number and its path without symbolic links. The
 	// error wraps os.ErrNotExist if path does not exist.
 	Device(path string) (devno, string, error)
-	// Alike returns the devices other than dev to which the udev link path also applies, because of their
+	// DevicesMatchingLink returns the devices other than dev to which the udev link path also applies, because of their
 	// contents or their hardware.
-	Alike(path string, dev devno) []device
-	// Names returns the hardware and volume claims for a device, and the UUID of its file system as recorded by
+	DevicesMatchingLink(path string, dev devno) []device
+	// DeviceNames returns the hardware and volume claims for a device, and the UUID of its file system as recorded by
 	// udev.
-	Names(dev devno) ([]state.Claim, string)
-	// Head reads the first bytes of a device, even if it is in use.
-	Head(node string) (deviceHead, error)
-	// Place creates the mount point directory if it does not exist, and describes it.
-	Place(path string) (mountPointInfo, error)
+	DeviceNames(dev devno) ([]state.Claim, string)
+	// ReadHead reads the first bytes of a device, even if it is in use.
+	ReadHead(node string) (deviceHead, error)
+	// PrepareMountPoint creates the mount point directory if it does not exist, and describes it.
+	PrepareMountPoint(path string) (mountPointInfo, error)
 	// Claim briefly opens the device exclusively, drops its page cache and reads its first bytes. It fails with
 	// EBUSY if anything on this machine uses the device (see O_EXCL in open(2)). It is unrelated to claims in
 	// the Raft log.
 	Claim(node string) (deviceHead, error)
 	// InUse reports whether anything on this machine uses the device.
 	InUse(node string) bool
-	// Stacked describes what uses the device other than as a file system: the device mapper, RAID, swap or one
+	// DescribeStackedUse describes what uses the device other than as a file system: the device mapper, RAID, swap or one
 	// of its partitions. It returns "" if nothing does.
-	Stacked(dev devno) string
-	// Elsewhere describes, for an error message, what uses the device. The result shown reports whether it was
+	DescribeStackedUse(dev devno) string
+	// DescribeForeignUse describes, for an error message, what uses the device. The result shown reports whether it was
 	// found mounted in another mount namespace. Otherwise the description only lists likely causes.
-	Elsewhere(dev devno) (who string, shown bool)
-	// Shown describes a process in another mount namespace in which the file system dev is mounted. It returns
+	DescribeForeignUse(dev devno) (who string, shown bool)
+	// DescribeNamespaceMount describes a process in another mount namespace in which the file system dev is mounted. It returns
 	// "" if there is none.
-	Shown(dev devno) string
+	DescribeNamespaceMount(dev devno) string
 	// Resolve returns an IP address of the server.
 	Resolve(ctx context.Context, server string) (netip.Addr, error)
 	// Mount calls mount(2).
@@ -62,12 +62,12 @@ type system interface {
 	Detach(point string) error
 	// Sync flushes the file system at point with syncfs(2).
 	Sync(point string) error
-	// Written returns the number of bytes written to a device, or 0 if that is unknown. If dev is zero, it uses
+	// BytesWritten returns the number of bytes written to a device, or 0 if that is unknown. If dev is zero, it uses
 	// the device at path.
-	Written(dev devno, path string) uint64
-	// Sent returns the number of bytes written to the server of the NFS mount at point, or 0 if that is
+	BytesWritten(dev devno, path string) uint64
+	// BytesSentToServer returns the number of bytes written to the server of the NFS mount at point, or 0 if that is
 	// unknown.
-	Sent(point string) uint64
+	BytesSentToServer(point string) uint64
 	// Probe calls statfs(2) on the file system and opens its root directory.
 	Probe(point string) error
 	// Holders returns the processes that use the mounts at points or the file systems with the numbers devs. If
@@ -78,10 +78,10 @@ type system interface {
 	// KillGroup kills the whole cgroup of a process that is still a holder, and returns the cgroup's path. It
 	// refuses the root cgroup, a slice, and a cgroup that contains process 1 or picket.
 	KillGroup(pid int, points []string, devs []devno) (string, error)
-	// Pins returns the swap files, loop devices and NFS exports that keep the mounts at points busy.
-	Pins(points []string) []kernelUse
-	// Unpin disables a swap file or detaches an unused loop device. It returns an error for an NFS export.
-	Unpin(p kernelUse) error
+	// KernelUses returns the swap files, loop devices and NFS exports that keep the mounts at points busy.
+	KernelUses(points []string) []kernelUse
+	// ReleaseKernelUse disables a swap file or detaches an unused loop device. It returns an error for an NFS export.
+	ReleaseKernelUse(p kernelUse) error
 	// Fsck runs fsck.TYPE -p on a device until it exits or ctx ends, and returns its exit code and the end of
 	// its output.
 	Fsck(ctx context.Context, kind, node string) (code int, said string, err error)
@@ -91,14 +91,14 @@ type system interface {
 	WriteTest(point string) error
 	// Disks returns the physical disks under a device, with the paths through which to reserve them.
 	Disks(dev devno) ([]reservation.Disk, error)
-	// Reserves returns an error if the disks under a device cannot be reserved. The result lasts reports
+	// CheckReservable returns an error if the disks under a device cannot be reserved. The result lasts reports
 	// whether their reservations survive a power failure.
-	Reserves(dev devno) (lasts bool, err error)
+	CheckReservable(dev devno) (lasts bool, err error)
 	// Twin returns the warning that applies if another machine presents the same identity to the disks under a
 	// device.
 	Twin(dev devno) string
-	// Leave changes the working directory of this process to the root directory.
-	Leave() error
+	// ChdirToRoot changes the working directory of this process to the root directory.
+	ChdirToRoot() error
 }
 
 // mountPointInfo describes a mount point directory.
@@ -195,13 +195,15 @@ func (*kernel) Device(path string) (devno, string, error) {
 	return n, resolved, err
 }
 
-func (*kernel) Alike(path string, dev devno) []device { return sysfs{}.duplicates(path, dev) }
+func (*kernel) DevicesMatchingLink(path string, dev devno) []device {
+	return sysfs{}.duplicates(path, dev)
+}
 
-func (*kernel) Names(dev devno) ([]state.Claim, string) {
+func (*kernel) DeviceNames(dev devno) ([]state.Claim, string) {
 	return sysfs{}.claims(dev), sysfs{}.uuid(dev)
 }
 
-func (*kernel) Head(node string) (deviceHead, error) {
+func (*kernel) ReadHead(node string) (deviceHead, error) {
 	fd, err := unix.Open(node, unix.O_RDONLY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return deviceHead{}, err
@@ -218,7 +220,7 @@ func (*kernel) Head(node string) (deviceHead, error) {
 	return c, err
 }
 
-func (*kernel) Place(path string) (mountPointInfo, error) {
+func (*kernel) PrepareMountPoint(path string) (mountPointInfo, error) {
 	p := mountPointInfo{path: path}
 	st, err := os.Stat(path)
 	switch {
@@ -280,8 +282,8 @@ func (*kernel) InUse(node string) bool {
 	return err == unix.EBUSY || err == unix.EMFILE || err == unix.ENFILE || err == unix.ENOMEM
 }
 
-func (k *kernel) Elsewhere(dev devno) (string, bool) {
-	if who := k.Shown(dev); who != "" {
+func (k *kernel) DescribeForeignUse(dev devno) (string, bool) {
+	if who := k.DescribeNamespaceMount(dev); who != "" {
 		return who, true
 	}
 	return "possibly by a RAID, LVM or multipath device, by fsck, or by a temporary mount", false
@@ -298,7 +300,7 @@ func (*kernel) Resolve(ctx context.Context, server string) (netip.Addr, error) {
 	return list[0].Unmap(), nil
 }
 
-func (*kernel) Shown(dev devno) string {
+func (*kernel) DescribeNamespaceMount(dev devno) string {
 	own, _ := os.Readlink("/proc/self/ns/mnt")
 	for _, pid := range listPIDs() {
 		dir := "/proc/" + strconv.Itoa(pid)
@@ -350,7 +352,7 @@ func (*kernel) Probe(point string) error {
 	return unix.Close(fd)
 }
 
-func (*kernel) Leave() error { return os.Chdir("/") }
+func (*kernel) ChdirToRoot() error { return os.Chdir("/") }
 
 func (*kernel) Signal(pid int, sig unix.Signal, points []string, devs []devno) error {
 	fd, err := unix.PidfdOpen(pid, 0)

@@ -36,9 +36,9 @@ func (f *Filesystem) markIfAdvancing(ctx context.Context, err error, m *meter.Me
 // bytesWritten returns the number of bytes written so far to the file system's disk or NFS server.
 func (f *Filesystem) bytesWritten() uint64 {
 	if f.isRemote() {
-		return f.sys.Sent(f.opt.Mount)
+		return f.sys.BytesSentToServer(f.opt.Mount)
 	}
-	return f.sys.Written(f.getMounted().dev, devicePath(f.opt.Device))
+	return f.sys.BytesWritten(f.getMounted().dev, devicePath(f.opt.Device))
 }
 
 // isWaitingOnlyForKernel reports whether all processes that use the file system have been signaled and no new
@@ -50,9 +50,9 @@ func (s *stopState) isWaitingOnlyForKernel() bool {
 		!slices.ContainsFunc(s.holders, func(h holder) bool { return h.pid == 1 || h.pid == os.Getpid() })
 }
 
-// Written implements system. It reads the count of written sectors of the device or partition from sysfs. These
+// BytesWritten implements system. It reads the count of written sectors of the device or partition from sysfs. These
 // sectors are always 512 bytes, regardless of the disk's sector size (Documentation/block/stat.rst).
-func (k *kernel) Written(d devno, path string) uint64 {
+func (k *kernel) BytesWritten(d devno, path string) uint64 {
 	if d == (devno{}) {
 		d, _, _ = k.Device(path) // On error d stays zero, and the read below fails.
 	}
@@ -64,9 +64,9 @@ func (k *kernel) Written(d devno, path string) uint64 {
 	return 0
 }
 
-// Sent implements system. It reads the NFS client's statistics for the mount (nfs_show_stats in
+// BytesSentToServer implements system. It reads the NFS client's statistics for the mount (nfs_show_stats in
 // fs/nfs/super.c).
-func (*kernel) Sent(point string) uint64 {
+func (*kernel) BytesSentToServer(point string) uint64 {
 	b, err := os.ReadFile("/proc/self/mountstats")
 	if err != nil {
 		return 0

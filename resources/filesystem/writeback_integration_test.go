@@ -24,7 +24,7 @@ func TestBytesWritten(t *testing.T) {
 		if m.sourceDev != (devno{}) {
 			d = m.sourceDev
 		}
-		if d.major != 0 && (&kernel{}).Written(d, "") > 0 {
+		if d.major != 0 && (&kernel{}).BytesWritten(d, "") > 0 {
 			return
 		}
 	}

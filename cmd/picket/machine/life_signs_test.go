@@ -42,7 +42,7 @@ func TestFindKernelResponses(t *testing.T) {
 				return json.Marshal([]string{"node3 says so"})
 			},
 		}
-		cluster.Set(state.State{Nodes: []state.Node{up("node1"), up("node2"), up("node3")}})
+		cluster.SetState(state.State{Nodes: []state.Node{up("node1"), up("node2"), up("node3")}})
 		g := &LifeSigns{
 			Cluster:    cluster,
 			LastAnswer: func(ids.Node) time.Duration { return c.lived },

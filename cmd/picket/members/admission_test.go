@@ -26,9 +26,9 @@ func TestOlderProgramJoins(t *testing.T) {
 		{8, 8, ""},
 		{9, 8, "too old to read the cluster's Raft log"},
 	} {
-		c.Set(state.State{Format: x.inForce, Nodes: []state.Node{{Name: "n1", Version: "0.3.0+format9"}}})
+		c.SetState(state.State{Format: x.inForce, Nodes: []state.Node{{Name: "n1", Version: "0.3.0+format9"}}})
 		if err := d.readsLog(x.joins); x.why != "" {
-			clustertest.Refused(t, err, x.why)
+			clustertest.RequireError(t, err, x.why)
 		} else if err != nil {
 			t.Errorf("format %d joins format %d: %v", x.joins, x.inForce, err)
 		}
@@ -56,7 +56,7 @@ func TestRefusalEndsToken(t *testing.T) {
 			if x.deposed {
 				c.Led = "n3"
 			}
-			c.Set(state.State{Format: x.format, Nodes: []state.Node{{Name: "n1", Version: "0.2.0+format8"}},
+			c.SetState(state.State{Format: x.format, Nodes: []state.Node{{Name: "n1", Version: "0.2.0+format8"}},
 				Tokens: []state.Token{{Hash: pki.HashSecret(secret), Expires: 1 << 50}}})
 			d := &Admission{AdmissionOptions{Cluster: c, Log: slog.New(slog.DiscardHandler), Now: time.Now}, make(chan struct{})}
 			close(d.founded)
@@ -67,7 +67,7 @@ func TestRefusalEndsToken(t *testing.T) {
 			if err := ask([]byte("guessed")); err == nil || len(c.Proposed()) != 0 {
 				t.Errorf("without a token: %v, and %v", err, c.Proposed())
 			}
-			clustertest.Refused(t, ask(secret), x.want)
+			clustertest.RequireError(t, ask(secret), x.want)
 			if s := c.State(); len(s.UsableTokens(0)) != 0 != x.deposed {
 				t.Errorf("open are %v", s.UsableTokens(0))
 			}

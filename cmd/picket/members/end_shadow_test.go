@@ -14,15 +14,15 @@ func TestEndShadow(t *testing.T) {
 	t.Parallel()
 	b := newMachine(t)
 	_, err := EndShadow(t.Context(), b.paths)
-	clustertest.Refused(t, err, "not a node of a shadow cluster")
+	clustertest.RequireError(t, err, "not a node of a shadow cluster")
 
 	if _, err := Init(t.Context(), b.initOptions("prod")); err != nil {
 		t.Fatal(err)
 	}
-	before := len(clustertest.Tree(t, b.root))
+	before := len(clustertest.SnapshotDir(t, b.root))
 	_, err = EndShadow(t.Context(), b.paths)
-	clustertest.Refused(t, err, "is not a shadow cluster, so nothing was removed")
-	if after := len(clustertest.Tree(t, b.root)); after != before {
+	clustertest.RequireError(t, err, "is not a shadow cluster, so nothing was removed")
+	if after := len(clustertest.SnapshotDir(t, b.root)); after != before {
 		t.Errorf("of %d files of a real node %d are left", before, after)
 	}
 
@@ -43,7 +43,7 @@ func TestEndShadow(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err = EndShadow(t.Context(), b.paths)
-	clustertest.Refused(t, err, "the daemon is still listening")
+	clustertest.RequireError(t, err, "the daemon is still listening")
 	ln.Close()
 	if notes, err := EndShadow(t.Context(), b.paths); err != nil || len(notes) != 1 {
 		t.Fatalf("%q, %v", notes, err)

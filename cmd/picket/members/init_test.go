@@ -106,12 +106,12 @@ func TestInit(t *testing.T) {
 		t.Errorf("certificate: %+v, %v", id, err)
 	}
 
-	before := clustertest.Tree(t, b.root)
+	before := clustertest.SnapshotDir(t, b.root)
 	_, err = Init(t.Context(), b.initOptions("other"))
-	clustertest.Refused(t, err, "already a picket node")
+	clustertest.RequireError(t, err, "already a picket node")
 	_, err = Join(t.Context(), b.joinOptions("nonsense"))
-	clustertest.Refused(t, err, "already a picket node")
-	if d := cmp.Diff(before, clustertest.Tree(t, b.root)); d != "" {
+	clustertest.RequireError(t, err, "already a picket node")
+	if d := cmp.Diff(before, clustertest.SnapshotDir(t, b.root)); d != "" {
 		t.Errorf("a refused init changed something: %s", d)
 	}
 	// Without the node file a log still says that this was a node.
@@ -119,7 +119,7 @@ func TestInit(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err = Init(t.Context(), b.initOptions("other"))
-	clustertest.Refused(t, err, "already contains node state")
+	clustertest.RequireError(t, err, "already contains node state")
 	// With neither, what is there was left by a set-up that was cut short: it is made anew.
 	if err := os.Remove(filepath.Join(b.paths.StateDir, RaftDir)); err != nil {
 		t.Fatal(err)
@@ -136,10 +136,10 @@ func TestInitLeavesNothingWhenItFails(t *testing.T) {
 	if err := os.WriteFile(filepath.Dir(b.paths.ConfigPath), nil, 0o600); err != nil { // a file where a directory must be
 		t.Fatal(err)
 	}
-	before := clustertest.Tree(t, b.root)
+	before := clustertest.SnapshotDir(t, b.root)
 	_, err := Init(t.Context(), b.initOptions("prod"))
-	clustertest.Refused(t, err, "write the node configuration")
-	if d := cmp.Diff(before, clustertest.Tree(t, b.root)); d != "" {
+	clustertest.RequireError(t, err, "write the node configuration")
+	if d := cmp.Diff(before, clustertest.SnapshotDir(t, b.root)); d != "" {
 		t.Errorf("a failed init left something: %s", d)
 	}
 }
@@ -154,7 +154,7 @@ func TestTwoInits(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err = Init(t.Context(), b.initOptions("prod"))
-	clustertest.Refused(t, err, "another picket init or picket join is using it: wait")
+	clustertest.RequireError(t, err, "another picket init or picket join is using it: wait")
 	// A child process holds such a copy of the descriptor between fork and exec. It must not keep the lock.
 	inherited, err := unix.FcntlInt(st.lock.Fd(), unix.F_DUPFD_CLOEXEC, 0)
 	if err != nil {
@@ -166,10 +166,10 @@ func TestTwoInits(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	before := clustertest.Tree(t, b.root)
+	before := clustertest.SnapshotDir(t, b.root)
 	_, err = Init(t.Context(), b.initOptions("second"))
-	clustertest.Refused(t, err, "this machine is already a picket node, node1 of cluster prod (id "+res.ClusterID+")")
-	clustertest.Refused(t, err, "no further setup is needed")
+	clustertest.RequireError(t, err, "this machine is already a picket node, node1 of cluster prod (id "+res.ClusterID+")")
+	clustertest.RequireError(t, err, "no further setup is needed")
 	if err := os.Remove(b.paths.ConfigPath); err != nil {
 		t.Fatal(err)
 	}
@@ -177,8 +177,8 @@ func TestTwoInits(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err = Init(t.Context(), b.initOptions("second"))
-	clustertest.Refused(t, err, "this machine was a picket node, node1 of cluster prod (id "+res.ClusterID+")")
-	if after := clustertest.Tree(t, b.root); len(after) < len(before)-2 {
+	clustertest.RequireError(t, err, "this machine was a picket node, node1 of cluster prod (id "+res.ClusterID+")")
+	if after := clustertest.SnapshotDir(t, b.root); len(after) < len(before)-2 {
 		t.Errorf("a refused init took something away: %s", cmp.Diff(before, after))
 	}
 }

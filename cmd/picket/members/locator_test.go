@@ -46,7 +46,7 @@ func newLocators(actual ...int) []*testLocator {
 	var nodes []*testLocator
 	for i, host := range actual {
 		n := &testLocator{cluster: &clustertest.Cluster{Name: nodeName(i)}, calls: cluster.CallMux{}}
-		n.cluster.Set(s)
+		n.cluster.SetState(s)
 		peers := NewPeers(nodeName(i), nil, n.cluster.State)
 		peers.Open(replayedLog{})
 		nodeAt := func(at netip.Addr) int {
@@ -193,7 +193,7 @@ func TestRecordSwaps(t *testing.T) {
 			leader := nodes[0]
 			s := leader.State()
 			s.Format = c.format
-			leader.cluster.Set(s)
+			leader.cluster.SetState(s)
 			leader.recordSwaps(t.Context())
 			if got := leader.cluster.Proposed(); len(got) > 0 {
 				t.Errorf("a follower proposed %v", got)

@@ -58,7 +58,7 @@ func newFixture(t *testing.T) *fixture {
 		t.Fatal(err)
 	}
 	f := &fixture{cluster: &clustertest.Cluster{Name: "node1", Led: "node1"}}
-	f.cluster.Set(state.State{
+	f.cluster.SetState(state.State{
 		Index: 9,
 		Nodes: []state.Node{
 			{Name: "node1", Role: "member", Admitted: 1},
@@ -250,7 +250,7 @@ func FuzzMemory(f *testing.F) {
 	f.Add([]byte(`{"start":3,"session":7,"last":9,"key":"k"}`))
 	f.Add([]byte(`{"behind":true,"start":3,"last":9}`))
 	c := &clustertest.Cluster{Name: "node1"}
-	c.Set(state.State{Nodes: []state.Node{{Name: "node2", Start: 5}}})
+	c.SetState(state.State{Nodes: []state.Node{{Name: "node2", Start: 5}}})
 	v := &Votes{TrustOptions: &TrustOptions{Cluster: c, Known: func(ids.Node, *state.Node, StoreClaim) StoreMemory { return StoreMemory{} }}}
 	f.Fuzz(func(t *testing.T, body []byte) {
 		_ = json.Unmarshal(body, new(StoreMemory))

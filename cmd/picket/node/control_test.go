@@ -27,7 +27,7 @@ func exit(t *testing.T, err error, code int, want string) {
 	if control.ExitCode(err) != code {
 		t.Fatalf("error %v has exit code %d, wanted %d", err, control.ExitCode(err), code)
 	}
-	clustertest.Refused(t, err, want)
+	clustertest.RequireError(t, err, want)
 }
 
 // TestOperate is an operator's day with a cluster of three.
@@ -549,7 +549,7 @@ func leaderlessNode(t *testing.T, y *yard) {
 		}
 		return errors.As(err, &ce) && ce.Class == control.ClassUnavailable && ce.Code == "NO_LEADER"
 	})
-	clustertest.Refused(t, ce, "nothing was changed")
+	clustertest.RequireError(t, ce, "nothing was changed")
 	var st control.Status
 	eventually(t, patience, "status says that there is no quorum", func() (ok bool) {
 		var err error

@@ -95,7 +95,7 @@ func TestInterruptedJoin(t *testing.T) {
 				if !errors.Is(err, mesh.ErrJoinUnknown) {
 					t.Fatal(err)
 				}
-				clustertest.Refused(t, err, "rerun the command with the same token")
+				clustertest.RequireError(t, err, "rerun the command with the same token")
 			} else {
 				b.die(c.step, o)
 			}
@@ -104,7 +104,7 @@ func TestInterruptedJoin(t *testing.T) {
 			}
 			if c.step == "landed" { // all is in place: it is a node, and a second join says so
 				_, err := members.Join(t.Context(), o)
-				clustertest.Refused(t, err, "this machine is already a picket node, "+b.name+" of cluster prod (id "+n.conf.ClusterID+")")
+				clustertest.RequireError(t, err, "this machine is already a picket node, "+b.name+" of cluster prod (id "+n.conf.ClusterID+")")
 			} else if _, err := members.Join(t.Context(), o); err != nil {
 				t.Fatalf("the same command again: %v", err)
 			}
@@ -142,14 +142,14 @@ func TestRepeatedJoinIsTheSameMachine(t *testing.T) {
 	n := first.running()
 	o := b.joinOptions(first, first.must(control.Operation{Kind: "token-create"}).Token)
 	b.die("answered", o)
-	before := clustertest.Tree(t, thief.root())
+	before := clustertest.SnapshotDir(t, thief.root())
 	for _, name := range []string{"node2", "node3"} {
 		x := thief.joinOptions(first, o.Token)
 		x.Name = name
 		_, err := members.Join(t.Context(), x)
-		clustertest.Refused(t, err, "it was already used by node2; create a new one with picket token create")
+		clustertest.RequireError(t, err, "it was already used by node2; create a new one with picket token create")
 	}
-	if d := cmp.Diff(before, clustertest.Tree(t, thief.root())); d != "" {
+	if d := cmp.Diff(before, clustertest.SnapshotDir(t, thief.root())); d != "" {
 		t.Errorf("a refused join left something: %s", d)
 	}
 	// The machine lost its disk meanwhile: it is told what to do, and a new token does it.
@@ -157,7 +157,7 @@ func TestRepeatedJoinIsTheSameMachine(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err := members.Join(t.Context(), o)
-	clustertest.Refused(t, err, "create a new one with picket token create")
+	clustertest.RequireError(t, err, "create a new one with picket token create")
 	o.Token = first.must(control.Operation{Kind: "token-create"}).Token
 	if _, err := members.Join(t.Context(), o); err != nil {
 		t.Fatal(err)
@@ -177,7 +177,7 @@ func TestJoinWithWrongClock(t *testing.T) {
 	first, b := y.boxes[0], y.boxes[1]
 	tokens := first.running().replica.State().Tokens
 	o := b.joinOptions(first, first.must(control.Operation{Kind: "token-create"}).Token)
-	before := clustertest.Tree(t, b.root())
+	before := clustertest.SnapshotDir(t, b.root())
 	for shift, want := range map[time.Duration]string{
 		-49 * time.Hour:         "which is 47h59m", // certificates are dated back by an hour
 		-20000 * 24 * time.Hour: "before the certificate of node1 was issued: set the clock (timedatectl set-ntp true, or date --set TIME)",
@@ -186,8 +186,8 @@ func TestJoinWithWrongClock(t *testing.T) {
 	} {
 		o.Now = func() time.Time { return now.Add(shift) }
 		_, err := members.Join(t.Context(), o)
-		clustertest.Refused(t, err, want)
-		if d := cmp.Diff(before, clustertest.Tree(t, b.root())); d != "" {
+		clustertest.RequireError(t, err, want)
+		if d := cmp.Diff(before, clustertest.SnapshotDir(t, b.root())); d != "" {
 			t.Errorf("a refused join left something: %s", d)
 		}
 	}

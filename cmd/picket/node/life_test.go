@@ -123,7 +123,7 @@ func TestRestart(t *testing.T) {
 	}
 	y.settled(3)
 	_, err := members.Join(t.Context(), spare.joinOptions(y.boxes[0], a.Token))
-	clustertest.Refused(t, err, "it was already used by node4")
+	clustertest.RequireError(t, err, "it was already used by node4")
 	y.boxes = all
 }
 

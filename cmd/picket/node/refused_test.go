@@ -32,7 +32,7 @@ func TestWrongAssertion(t *testing.T) {
 	y.runs("web")
 
 	_, err := y.leading().operate(control.Operation{Kind: "node-maintenance", Node: "node2"})
-	clustertest.Refused(t, err, "it would violate invariant rule 99 (a test dislikes it)")
+	clustertest.RequireError(t, err, "it would violate invariant rule 99 (a test dislikes it)")
 	for _, want := range []string{"grant of group db", "maintenance"} {
 		eventually(t, patience, "the refused "+want+" is saved and told", func() bool {
 			for _, b := range y.boxes {

@@ -68,9 +68,9 @@ func TestPrepare(t *testing.T) {
 		refuses(x.want)
 	}
 	r.Trial = func(context.Context, int) (string, error) { return "9.9", nil }
-	c.Set(state.State{Fences: []state.Fence{{Target: ids.Incarnation{Node: "node3", Boot: "b", Gen: 1}}}})
+	c.SetState(state.State{Fences: []state.Fence{{Target: ids.Incarnation{Node: "node3", Boot: "b", Gen: 1}}}})
 	refuses("currently fencing node3")
-	c.Set(state.State{})
+	c.SetState(state.State{})
 	a, err := r.Prepare(t.Context())
 	if err != nil || !strings.Contains(a.Text, "picket 9.9 is replacing the daemon") || c.Led != "node2" {
 		t.Fatalf("%q, %v; %s leads", a.Text, err, c.Led)

@@ -356,14 +356,14 @@ func TestRefusedJoins(t *testing.T) {
 			var o config.JoinOptions
 			var tokens []state.Token
 			var err error
-			before := clustertest.Tree(t, third.root())
+			before := clustertest.SnapshotDir(t, third.root())
 			for again := true; again; again = toldToWait(err) { // a cutter takes one connection only
 				o = third.joinOptions(first, mint(later))
 				c.f(&o)
 				tokens = n.replica.State().Tokens
 				_, err = members.Join(t.Context(), o)
 			}
-			clustertest.Refused(t, err, c.want)
+			clustertest.RequireError(t, err, c.want)
 			if c.token == spent { // the key, so that the same command may be given again
 				key := filepath.Join(third.paths.StateDir, "joining.json")
 				if err := os.Remove(key); err != nil {
@@ -373,16 +373,16 @@ func TestRefusedJoins(t *testing.T) {
 					t.Error(err)
 				}
 			}
-			if d := cmp.Diff(before, clustertest.Tree(t, third.root())); d != "" {
+			if d := cmp.Diff(before, clustertest.SnapshotDir(t, third.root())); d != "" {
 				t.Errorf("a refused join left something: %s", d)
 			}
 			if d := cmp.Diff(tokens, n.replica.State().Tokens); c.token == stays && d != "" {
 				t.Errorf("a refused join spent a token: %s", d)
 			}
 			if c.token == ended {
-				clustertest.Refused(t, err, "; the token was revoked: create a new one with picket token create")
+				clustertest.RequireError(t, err, "; the token was revoked: create a new one with picket token create")
 				_, err = joinInTurn(t, third.joinOptions(first, o.Token))
-				clustertest.Refused(t, err, "it was revoked by a refused join")
+				clustertest.RequireError(t, err, "it was revoked by a refused join")
 			}
 			if c.token != spent && admitted() {
 				t.Error("a refused join admitted the node")

@@ -46,8 +46,8 @@ func TestJoinThroughFollower(t *testing.T) {
 	if errs[0] != nil {
 		won, lost, errs[1] = lost, won, errs[0]
 	}
-	clustertest.Refused(t, errs[1], "it was already used by "+won.name)
-	if got := clustertest.Tree(t, lost.root()); len(got) != 2 { // the directory, and the password file of the BMC
+	clustertest.RequireError(t, errs[1], "it was already used by "+won.name)
+	if got := clustertest.SnapshotDir(t, lost.root()); len(got) != 2 { // the directory, and the password file of the BMC
 		t.Errorf("a refused join left %v", got)
 	}
 	won.start()
@@ -65,12 +65,12 @@ func TestJoinThroughFollower(t *testing.T) {
 		}
 	}
 	eventually(t, patience, "nobody leads", func() bool { l, _ := f.running().raft.Leader(); return l == "" })
-	before := clustertest.Tree(t, lost.root())
+	before := clustertest.SnapshotDir(t, lost.root())
 	o, now := lost.joinOptions(f, tok), time.Now()
 	o.Now = func() time.Time { now = now.Add(5 * time.Second); return now } // shortens the wait for a leader to one retry
 	_, err := members.Join(t.Context(), o)
-	clustertest.Refused(t, err, "the cluster currently has no leader")
-	if d := cmp.Diff(before, clustertest.Tree(t, lost.root())); d != "" {
+	clustertest.RequireError(t, err, "the cluster currently has no leader")
+	if d := cmp.Diff(before, clustertest.SnapshotDir(t, lost.root())); d != "" {
 		t.Error(d)
 	}
 
@@ -97,12 +97,12 @@ func TestStartErrors(t *testing.T) {
 	y.found("prod")
 	b, stranger := y.boxes[0], y.boxes[1]
 	err := stranger.tryStart()
-	clustertest.Refused(t, err, "run picket init or picket join")
+	clustertest.RequireError(t, err, "run picket init or picket join")
 	if !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("%v is not os.ErrNotExist", err)
 	}
 	_, err = New(Options{Paths: b.paths, Logger: slog.New(slog.DiscardHandler), Reset: func(reason.Reason) {}})
-	clustertest.Refused(t, err, "are required")
+	clustertest.RequireError(t, err, "are required")
 
 	// A second daemon on the same state directory.
 	n, err := New(Options{Paths: b.paths, Logger: slog.New(slog.DiscardHandler), Bits: 24, Host: &Host{Boot: b.boot}, Reset: func(reason.Reason) { t.Error("reset") }, Fatal: func(err error) { t.Error(err) }})
@@ -113,7 +113,7 @@ func TestStartErrors(t *testing.T) {
 		t.Error("two daemons run on one state directory")
 		n.Close()
 	} else {
-		clustertest.Refused(t, err, "")
+		clustertest.RequireError(t, err, "")
 		t.Log(err)
 	}
 	if s := b.running().replica.State(); s.Node("node1").Up.Boot != b.boot || !b.running().raft.IsLeader() {

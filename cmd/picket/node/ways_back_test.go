@@ -125,9 +125,9 @@ func TestWayBackOfAnOwner(t *testing.T) {
 	if err := os.Remove(b.paths.ConfigPath); err != nil {
 		t.Fatal(err)
 	}
-	clustertest.Refused(t, b.tryStart(), "run picket init or picket join")
+	clustertest.RequireError(t, b.tryStart(), "run picket init or picket join")
 	_, err := members.Join(within(t, patience), b.joinOptions(y.leading(), y.leading().must(control.Operation{Kind: "token-create"}).Token))
-	clustertest.Refused(t, err, "stop picket and remove "+b.paths.StateDir)
+	clustertest.RequireError(t, err, "stop picket and remove "+b.paths.StateDir)
 	eventually(t, patience, "it is missed", func() bool {
 		err := b.anew()
 		if err != nil && !strings.Contains(err.Error(), "try again in ") {
@@ -151,7 +151,7 @@ func TestSmallFilesAreMadeAnew(t *testing.T) {
 		if err := os.WriteFile(path, []byte("{"), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		clustertest.Refused(t, b.tryStart(), "cannot read "+path)
+		clustertest.RequireError(t, b.tryStart(), "cannot read "+path)
 		if err := os.Remove(path); err != nil {
 			t.Fatal(err)
 		}

@@ -24,7 +24,7 @@ import (
 func refusal(t *testing.T, scene *statustest.Scene, op control.Operation) string {
 	t.Helper()
 	c := &clustertest.Cluster{Name: "node3", Led: "node3"}
-	c.Set(scene.State)
+	c.SetState(scene.State)
 	r, _ := open(c)
 	r.View = func(context.Context) (core.View, error) { return scene.View, nil }
 	_, err := r.Operate(t.Context(), op)
@@ -168,11 +168,11 @@ func TestMoveAwaitsCopy(t *testing.T) {
 		}
 		behind := statustest.Replicated(t).CatchUp().FallBehind()
 		c := &clustertest.Cluster{Name: "node3", Led: "node3"}
-		c.Set(behind.State)
+		c.SetState(behind.State)
 		r, _ := open(c)
 		r.View = func(context.Context) (core.View, error) { return behind.View, nil }
 		whole := statustest.Replicated(t).CatchUp().State
-		time.AfterFunc(time.Second, func() { c.Set(whole) })
+		time.AfterFunc(time.Second, func() { c.SetState(whole) })
 		if a, err := r.Operate(t.Context(), op); err != nil || a.Index == 0 {
 			t.Errorf("%+v, %v", a, err)
 		}

@@ -272,7 +272,7 @@ func (w *world) operate(ctx context.Context, op control.Operation) (control.Answ
 	if !w.hasQuorum() {
 		c.Led = ""
 	}
-	c.Set(w.state)
+	c.SetState(w.state)
 	c.Answer = func(to ids.Node, method string, body []byte) ([]byte, error) {
 		if w.machines[to].unreachable {
 			return nil, errors.New("no answer")

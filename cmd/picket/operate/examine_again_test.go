@@ -48,7 +48,7 @@ func TestAgain(t *testing.T) {
 			return calls.Dispatch(t.Context(), "node1", method, body)
 		},
 	}
-	peers.Set(s)
+	peers.SetState(s)
 	h.Cluster = peers
 	r := NewExaminer(h, cluster.CallMux{})
 	r.tellOthers(t.Context(), r.Again(t.Context()))

@@ -61,7 +61,7 @@ func TestInspectionForFailback(t *testing.T) {
 			return calls.Dispatch(t.Context(), "node2", method, body)
 		}}
 		start := func(generation uint64) {
-			leader.Set(state.State{Config: c.Config, Revision: 5, Nodes: []state.Node{
+			leader.SetState(state.State{Config: c.Config, Revision: 5, Nodes: []state.Node{
 				{Name: "node1", Role: state.Member, Up: ids.Incarnation{Node: "node1", Gen: generation}},
 				{Name: "node2", Role: state.Member, Up: ids.Incarnation{Node: "node2", Gen: 2}},
 			}})

@@ -360,7 +360,7 @@ func TestFile(t *testing.T) {
 		var a control.Answer
 		_, err := r.File(t.Context(), &c, s, control.Operation{Force: x.force}, &a)
 		if x.refused != "" {
-			clustertest.Refused(t, err, x.refused)
+			clustertest.RequireError(t, err, x.refused)
 			continue
 		}
 		if err != nil || !a.Examined || !strings.Contains(strings.Join(a.Warnings, "\n"), x.say) {
@@ -395,7 +395,7 @@ func TestTwinsRefused(t *testing.T) {
 	r := NewExaminer(host, calls)
 	var a control.Answer
 	_, err = r.File(t.Context(), &c, s, control.Operation{}, &a)
-	clustertest.Refused(t, err, "group data is not safe: c.yaml:14:9: on node1, node2: its disk takes them for one")
+	clustertest.RequireError(t, err, "group data is not safe: c.yaml:14:9: on node1, node2: its disk takes them for one")
 	s.Config = c.Config
 	want := []string{"filesystem:/data, on node1, node2: its disk takes them for one"}
 	if got := r.Twins(t.Context(), s); !slices.Equal(got, want) {

@@ -38,7 +38,7 @@ func watched(t *testing.T, finds map[ids.Node]string) (*Operations, *clustertest
 		return json.Marshal(nodeChecks{By: to, Facts: []plan.DeviceFact{fact(to)}})
 	}
 	up := func(n ids.Node) ids.Incarnation { return ids.Incarnation{Node: n, Boot: ids.Boot("boot-" + n), Gen: 1} }
-	c.Set(state.State{
+	c.SetState(state.State{
 		Format: state.Format,
 		Index:  9,
 		Nodes: []state.Node{
@@ -102,7 +102,7 @@ func TestFenceDrill(t *testing.T) {
 		r, c := watched(t, finds)
 		op, s := op, c.State()
 		change(r, &op, &s)
-		c.Set(s)
+		c.SetState(s)
 		if _, err := r.Operate(t.Context(), op); err == nil || !strings.Contains(err.Error(), want) ||
 			len(c.Proposed()) != 0 {
 			t.Errorf("%v, want %q; %d proposals", err, want, len(c.Proposed()))

@@ -57,7 +57,7 @@ func TestInTheWay(t *testing.T) {
 func moving(phase state.Phase, to ids.Node, lacks bool) (*clustertest.Cluster, *Operations) {
 	up := func(n ids.Node) ids.Incarnation { return ids.Incarnation{Node: n, Boot: "a", Gen: 1} }
 	c := &clustertest.Cluster{Name: "node1", Led: "node1"}
-	c.Set(state.State{
+	c.SetState(state.State{
 		Format: state.Format,
 		Nodes:  []state.Node{{Name: "node1", Role: state.Member, Up: up("node1")}, {Name: "node2", Role: state.Member, Up: up("node2")}},
 		Config: state.Config{Groups: []state.GroupConfig{{Name: "web", Nodes: []ids.Node{"node2", "node1"}}}},
@@ -106,7 +106,7 @@ func TestMoveBackBeforeFormat8(t *testing.T) {
 			w := groupState{groups: plainGroup, prepare: steps(settled(moveWeb), decided(state.Move{Group: web, To: node1}))}.world()
 			w.state.Format = 7
 			c := &clustertest.Cluster{Name: node3, Led: node3}
-			c.Set(w.state)
+			c.SetState(w.state)
 			r, _ := open(c)
 			r.View = func(context.Context) (core.View, error) {
 				w.state = c.State()
@@ -114,7 +114,7 @@ func TestMoveBackBeforeFormat8(t *testing.T) {
 			}
 			released := w.clone()
 			released.runOwners()
-			defer time.AfterFunc(stopTime, func() { c.Set(released.state) }).Stop()
+			defer time.AfterFunc(stopTime, func() { c.SetState(released.state) }).Stop()
 
 			_, err := r.Operate(t.Context(), control.Operation{Kind: groupMove.Kind, Group: string(web), To: string(node2)})
 			w.state = c.State()

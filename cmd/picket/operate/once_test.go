@@ -12,7 +12,7 @@ import (
 
 func leaderOfFormat(format int) *clustertest.Cluster {
 	c := &clustertest.Cluster{Name: "node1", Led: "node1"}
-	c.Set(state.State{Format: format, Nodes: []state.Node{{Name: "node1", Role: state.Member}}})
+	c.SetState(state.State{Format: format, Nodes: []state.Node{{Name: "node1", Role: state.Member}}})
 	return c
 }
 

@@ -71,7 +71,7 @@ func TestPlainVerbs(t *testing.T) {
 // failed.
 func TestRepeated(t *testing.T) {
 	c := &clustertest.Cluster{Name: "node1", Led: "node1"}
-	c.Set(state.State{Nodes: []state.Node{{Name: "node1", Role: state.Member}}})
+	c.SetState(state.State{Nodes: []state.Node{{Name: "node1", Role: state.Member}}})
 	r, _ := open(c)
 	op := control.Operation{Kind: "node-standby", Node: "node9", ID: "a"}
 	for range 2 {
@@ -131,7 +131,7 @@ func TestAgainstTheLeader(t *testing.T) {
 				t.Errorf("the condemned node calls %s of %s", method, to)
 				return nil, errors.New("no")
 			}
-			c.Set(state.State{
+			c.SetState(state.State{
 				Nodes: []state.Node{
 					{Name: "node3", Role: state.Member, Up: ids.Incarnation{Node: "node3", Boot: "b"}},
 				},

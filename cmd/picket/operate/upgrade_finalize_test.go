@@ -38,11 +38,11 @@ func TestFinalize(t *testing.T) {
 		t.Error("it cannot be undone, and is not for root only")
 	}
 	for other, want := range map[string]string{"0.1.0+format7": "node2 (picket 0.1.0)", "": "node2 (picket not started yet)"} {
-		c.Set(upgrading(1, other))
+		c.SetState(upgrading(1, other))
 		_, err := r.Operate(t.Context(), op)
 		wantRefused(t, err, want)
 	}
-	c.Set(upgrading(7, state.VersionWithFormat("9.0.0")))
+	c.SetState(upgrading(7, state.VersionWithFormat("9.0.0")))
 	for _, want := range []string{"downgrade to picket 0.1.0", "nothing to do"} {
 		if a, err := r.Operate(t.Context(), op); err != nil || !strings.Contains(a.Text, want) {
 			t.Errorf("%q, %v; want %q", a.Text, err, want)

@@ -81,7 +81,7 @@ func play(t *testing.T, story func(w *world)) {
 		for i, n := range []ids.Node{"n1", "n2"} {
 			s.Nodes = append(s.Nodes, state.Node{Name: n, Role: state.Member, Session: 7, Up: ids.Incarnation{Node: n, Boot: "a", Gen: uint64(i + 1)}})
 		}
-		w.log.Set(s)
+		w.log.SetState(s)
 		w.conf = state.Config{Cluster: "prod", Nodes: []state.NodeConfig{{Name: "n1"}, {Name: "n2"}}, Groups: []state.GroupConfig{{
 			Name: "db", Nodes: []ids.Node{"n1", "n2"}, StartTimeout: time.Minute, StopTimeout: time.Minute,
 			Resources: []state.ResourceConfig{{ID: data, Copies: state.Promoted, Monitor: time.Second, OCF: &state.OCFResource{Provider: "test", Agent: "data"}}},
@@ -282,7 +282,7 @@ func TestAnOwnerThatLeftTheSetIsNotPromotedAgain(t *testing.T) {
 	play(t, func(w *world) {
 		x := w.grant("n1")
 		w.enter(state.ReplicaReport{Resource: data, Copy: state.Copy{Node: "n1", Boot: "a", Is: state.CopyLost}})
-		clustertest.Refused(w.t, x.Start(w.t.Context(), 1, false), "may lack acknowledged writes")
+		clustertest.RequireError(w.t, x.Start(w.t.Context(), 1, false), "may lack acknowledged writes")
 		w.did("")
 	})
 }
@@ -335,7 +335,7 @@ func TestRestartWaitsForTheOtherPrimary(t *testing.T) {
 		w.enter(state.ReplicaReport{Resource: data, Copy: other})
 		ctx, cancel := context.WithTimeout(w.t.Context(), time.Minute)
 		defer cancel()
-		clustertest.Refused(w.t, x.Start(ctx, epoch, false), "n2 still reports that its replica of the data is a primary")
+		clustertest.RequireError(w.t, x.Start(ctx, epoch, false), "n2 still reports that its replica of the data is a primary")
 		w.did("")
 
 		started := make(chan error)

@@ -18,10 +18,10 @@ import (
 func TestFilesOfALaggingFollower(t *testing.T) {
 	ctx, now, sure := t.Context(), time.Now(), true
 	lead, calls := &clustertest.Cluster{Name: "node1", Led: "node1"}, cluster.CallMux{}
-	lead.Set(*history(t, now, "web", "web shop"))
+	lead.SetState(*history(t, now, "web", "web shop"))
 	leader := newFiles(lead, func(context.Context) (state.State, bool) { return lead.State(), sure }, calls)
 	lags := &clustertest.Cluster{Name: "node2", Led: "node1"}
-	lags.Set(*history(t, now, "web"))
+	lags.SetState(*history(t, now, "web"))
 	lags.Answer = func(_ ids.Node, method string, body []byte) ([]byte, error) {
 		return calls.Dispatch(ctx, "node2", method, body)
 	}

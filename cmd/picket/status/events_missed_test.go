@@ -48,7 +48,7 @@ func TestMissed(t *testing.T) {
 				return others[to].Dispatch(t.Context(), "a", method, body)
 			},
 		}
-		peers.Set(state.State{Nodes: []state.Node{node("a"), node("b"), node("c"), node("old")}})
+		peers.SetState(state.State{Nodes: []state.Node{node("a"), node("b"), node("c"), node("old")}})
 		m := NewMissedEvents(mine, cluster.CallMux{})
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error)

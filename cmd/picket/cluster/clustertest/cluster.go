@@ -43,8 +43,8 @@ func (c *Cluster) State() state.State {
 	return c.state
 }
 
-// Set puts a state in place of what was applied.
-func (c *Cluster) Set(s state.State) {
+// SetState puts a state in place of what was applied.
+func (c *Cluster) SetState(s state.State) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.state = s

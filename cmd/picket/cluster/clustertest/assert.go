@@ -10,8 +10,8 @@ import (
 	"testing"
 )
 
-// Tree lists everything below a directory: mode, and a digest of what a file holds.
-func Tree(t testing.TB, dir string) []string {
+// SnapshotDir lists everything below a directory: mode, and a digest of what a file holds.
+func SnapshotDir(t testing.TB, dir string) []string {
 	t.Helper()
 	var out []string
 	err := filepath.WalkDir(dir, func(p string, d fs.DirEntry, err error) error {
@@ -40,8 +40,8 @@ func Tree(t testing.TB, dir string) []string {
 	return out
 }
 
-// Refused checks that an error is one sentence that says the right thing.
-func Refused(t testing.TB, err error, want string) {
+// RequireError checks that an error is one sentence that says the right thing.
+func RequireError(t testing.TB, err error, want string) {
 	t.Helper()
 	switch {
 	case err == nil:

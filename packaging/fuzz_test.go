@@ -26,7 +26,7 @@ var excused = map[string]string{
 	"cmd/picket/operate/fence_check.go":    "what nodes of the cluster found of a fence device, for people and for whether a drill is tried",
 	"cmd/picket/cluster/errors.go":         "an error of a node of the cluster: the type of control (FuzzAnswers)",
 	"cmd/picket/status/status.go":          "answers of nodes of the cluster: the types of control (FuzzAnswers)",
-	"cmd/picket/witnessd/orders.go":        "names from root of this machine, which are checked, and the answers of its own witness",
+	"cmd/picket/witnessd/admin.go":         "names from root of this machine, which are checked, and the answers of its own witness",
 	"cmd/picket/config/node.go":            "one value of a file that FuzzParseNode reads",
 	"cmd/picket/node/host.go":              "random bytes that it has drawn itself",
 	"cmd/picket/machine/life_signs.go":     "a list of sentences of a node of the cluster, for people; what cannot be read says nothing",

@@ -115,7 +115,7 @@ picket-witness.service.`,
 		}
 		ctx, cancel := requestContext(cmd)
 		defer cancel()
-		reply, notes, err := r.addToWitness(ctx, *dir, witnessd.Order{Add: args[0]})
+		reply, notes, err := r.addToWitness(ctx, *dir, witnessd.AdminRequest{Add: args[0]})
 		if err != nil {
 			return err
 		}
@@ -138,7 +138,7 @@ picket-witness.service.`,
 // addToWitness sends o to the witness server. If the server is not running, it starts the systemd unit first.
 // If no unit can serve dir, because dir is not the default or systemd is not running, it writes to dir
 // directly.
-func (r *runner) addToWitness(ctx context.Context, dir string, o witnessd.Order) (reply witnessd.Reply, notes []string, err error) {
+func (r *runner) addToWitness(ctx context.Context, dir string, o witnessd.AdminRequest) (reply witnessd.AdminResponse, notes []string, err error) {
 	if reply, err = witnessd.Send(ctx, dir, o); !errors.Is(err, witnessd.ErrDown) {
 		return reply, nil, err
 	}
@@ -183,7 +183,7 @@ cluster keeps running but cannot tolerate a node failure until it has another wi
 		}
 		ctx, cancel := requestContext(cmd)
 		defer cancel()
-		if _, err := witnessd.Send(ctx, *dir, witnessd.Order{Remove: args[0], Force: *force}); err != nil {
+		if _, err := witnessd.Send(ctx, *dir, witnessd.AdminRequest{Remove: args[0], Force: *force}); err != nil {
 			return err
 		}
 		r.printText(args[0] + " was removed from this witness server.")
@@ -220,11 +220,11 @@ func (r *runner) addWitnessListAction(c *cobra.Command) *cobra.Command {
 		// A short timeout is enough, because the server has the list in memory.
 		ctx, cancel := context.WithTimeout(cmd.Context(), 10*time.Second)
 		defer cancel()
-		reply, err := witnessd.Send(ctx, *dir, witnessd.Order{})
+		reply, err := witnessd.Send(ctx, *dir, witnessd.AdminRequest{})
 		if err == nil {
 			err = r.printResult(asJSON, reply.List, renderWitness(reply.List, r.now()))
 		}
-		if err == nil && !reply.List.Fine() {
+		if err == nil && !reply.List.IsHealthy() {
 			return exitCode(control.ExitDegraded)
 		}
 		return err
@@ -243,7 +243,7 @@ func renderWitness(l witnessd.List, now time.Time) string {
 	var rows [][]string
 	for _, worst := range []bool{true, false} { // List problems first, because there may be a hundred clusters.
 		for _, c := range l.Clusters {
-			if c.State.Bad() == worst {
+			if c.State.NeedsAttention() == worst {
 				rows = append(rows, witnessRow(c, now))
 			}
 		}
@@ -254,7 +254,7 @@ func renderWitness(l witnessd.List, now time.Time) string {
 
 func witnessRow(c witnessd.Cluster, now time.Time) []string {
 	state, voteHolder := string(c.State), "-"
-	if c.State.Bad() {
+	if c.State.NeedsAttention() {
 		state = critical(state)
 	} else if c.State != witnessd.Ready {
 		state = warning(state)

@@ -19,31 +19,31 @@ import (
 	"github.com/picket-ha/picket/consensus/raftnode/pki"
 )
 
-// suffix ends the name of a cluster's file.
-const suffix = ".votes"
+// recordFileSuffix ends the name of a cluster's file.
+const recordFileSuffix = ".votes"
 
-// minFree is the room below which a claim may fail, in bytes.
-const minFree = 1 << 20
+// minFreeBytes is the room below which a claim may fail, in bytes.
+const minFreeBytes = 1 << 20
 
-// disk is the state directory, which one process has at a time.
-type disk struct {
+// stateDir is the state directory, which one process has at a time.
+type stateDir struct {
 	path string
 	lock *os.File
 	cert tls.Certificate
-	// place is what each seal says of the machine and the directory.
-	place []byte
+	// sealSalt is what each seal says of the machine and the directory.
+	sealSalt []byte
 }
 
 // close unlocks the directory explicitly, because a child process shares the descriptor between fork and exec.
-func (d *disk) close() error {
+func (d *stateDir) close() error {
 	return errors.Join(unix.Flock(int(d.lock.Fd()), unix.LOCK_UN), d.lock.Close())
 }
 
-func openDisk(path string) (_ *disk, err error) {
+func openStateDir(path string) (_ *stateDir, err error) {
 	if err := os.MkdirAll(path, 0o700); err != nil {
 		return nil, err
 	}
-	d := &disk{path: path}
+	d := &stateDir{path: path}
 	if d.lock, err = os.Open(path); err != nil {
 		return nil, err
 	}
@@ -63,11 +63,11 @@ func openDisk(path string) (_ *disk, err error) {
 	if err := errors.Join(d.lock.Chmod(0o700), d.lock.Sync()); err != nil {
 		return nil, err
 	}
-	halves, _ := fs.Glob(os.DirFS(path), ".*"+suffix+".*")
-	for _, name := range halves {
+	tempFiles, _ := fs.Glob(os.DirFS(path), ".*"+recordFileSuffix+".*")
+	for _, name := range tempFiles {
 		_ = os.Remove(filepath.Join(path, name))
 	}
-	key, err := d.once("key.pem", func() ([]byte, error) {
+	key, err := d.readOrCreate("key.pem", func() ([]byte, error) {
 		ca, err := pki.NewCluster("witness", time.Now())
 		return append(ca.Cert, ca.Key...), err
 	})
@@ -77,30 +77,32 @@ func openDisk(path string) (_ *disk, err error) {
 	if d.cert, err = tls.X509KeyPair(key, key); err != nil {
 		return nil, fmt.Errorf("%s/key.pem is damaged (%w): restore it from a backup, or empty the directory and add the clusters again", path, err)
 	}
-	d.place, err = d.once("seal", func() ([]byte, error) { return []byte(rand.Text() + "\n"), nil })
-	machine, _ := os.ReadFile("/etc/machine-id") // a container may have none
-	d.place = append(d.place, machine...)
+	d.sealSalt, err = d.readOrCreate("seal", func() ([]byte, error) { return []byte(rand.Text() + "\n"), nil })
+	machineID, _ := os.ReadFile("/etc/machine-id") // a container may have none
+	d.sealSalt = append(d.sealSalt, machineID...)
 	return d, err
 }
 
-// once reads a file, which it makes where there is none.
-func (d *disk) once(name string, make func() ([]byte, error)) ([]byte, error) {
+// readOrCreate reads a file, which it makes where there is none.
+func (d *stateDir) readOrCreate(name string, generate func() ([]byte, error)) ([]byte, error) {
 	path := filepath.Join(d.path, name)
 	text, err := os.ReadFile(path)
 	if !errors.Is(err, fs.ErrNotExist) {
 		return text, err
 	}
-	if text, err = make(); err != nil {
+	if text, err = generate(); err != nil {
 		return nil, err
 	}
 	return text, atomicfile.Write(path, text, 0o600)
 }
 
-func (d *disk) file(name string) string { return filepath.Join(d.path, name+suffix) }
+func (d *stateDir) recordPath(name string) string {
+	return filepath.Join(d.path, name+recordFileSuffix)
+}
 
-// sealed is a record and a line that fits it in this very file alone. Each write makes a new file, so an older text
+// appendSeal is a record and a line that fits it in this very file alone. Each write makes a new file, so an older text
 // fits nowhere, not even where it is copied over the newest.
-func (d *disk) sealed(path string, line []byte) ([]byte, error) {
+func (d *stateDir) appendSeal(path string, line []byte) ([]byte, error) {
 	var st unix.Statx_t
 	if err := unix.Statx(unix.AT_FDCWD, path, 0, unix.STATX_INO|unix.STATX_BTIME, &st); err != nil {
 		return nil, &os.PathError{Op: "statx", Path: path, Err: err}
@@ -108,28 +110,28 @@ func (d *disk) sealed(path string, line []byte) ([]byte, error) {
 	if st.Mask&unix.STATX_BTIME == 0 {
 		st.Btime = unix.StatxTimestamp{}
 	}
-	seal := sha256.Sum256(fmt.Appendf(nil, "%s %d %d %d %s", d.place, st.Ino, st.Btime.Sec, st.Btime.Nsec, line))
+	seal := sha256.Sum256(fmt.Appendf(nil, "%s %d %d %d %s", d.sealSalt, st.Ino, st.Btime.Sec, st.Btime.Nsec, line))
 	return fmt.Appendf(nil, "%s\n%x\n", line, seal), nil
 }
 
-// write returns when the record is on the disk.
-func (d *disk) write(name string, r record) error {
+// writeRecord returns when the record is on the disk.
+func (d *stateDir) writeRecord(name string, r record) error {
 	line, err := json.Marshal(r)
 	if err != nil {
 		return err
 	}
 	return d.supersede(name, func() error {
-		return atomicfile.WriteFunc(d.file(name), 0o600, func(temp string) ([]byte, error) { return d.sealed(temp, line) })
+		return atomicfile.WriteFunc(d.recordPath(name), 0o600, func(temp string) ([]byte, error) { return d.appendSeal(temp, line) })
 	})
 }
 
 // supersede calls change, which replaces or removes a cluster's file, and then breaks the seal of the old file if it still
 // has a name. A backup made of hard links keeps the inode, so its seal would otherwise still match after a restore.
-func (d *disk) supersede(name string, change func() error) error {
-	old, err := os.OpenFile(d.file(name), os.O_WRONLY|os.O_APPEND, 0)
+func (d *stateDir) supersede(name string, change func() error) error {
+	old, err := os.OpenFile(d.recordPath(name), os.O_WRONLY|os.O_APPEND, 0)
 	// Making such a backup read-only changes the mode of this file, too.
-	if errors.Is(err, fs.ErrPermission) && os.Chmod(d.file(name), 0o600) == nil {
-		old, err = os.OpenFile(d.file(name), os.O_WRONLY|os.O_APPEND, 0)
+	if errors.Is(err, fs.ErrPermission) && os.Chmod(d.recordPath(name), 0o600) == nil {
+		old, err = os.OpenFile(d.recordPath(name), os.O_WRONLY|os.O_APPEND, 0)
 	}
 	if err != nil { // There is none, or it is a damaged or restored file that the change has to replace.
 		return change()
@@ -148,31 +150,31 @@ func (d *disk) supersede(name string, change func() error) error {
 	return old.Sync()
 }
 
-// read returns a record, and whether its file is the one that write has made.
-func (d *disk) read(name string) (r record, original bool, err error) {
-	text, err := os.ReadFile(d.file(name))
+// readRecord returns a record, and whether its file is the one that write has made.
+func (d *stateDir) readRecord(name string) (r record, sealValid bool, err error) {
+	text, err := os.ReadFile(d.recordPath(name))
 	if err != nil {
 		return r, false, err
 	}
 	line, _, _ := bytes.Cut(text, []byte("\n"))
 	if err := json.Unmarshal(line, &r); err != nil {
-		return record{}, false, fmt.Errorf("%s: %w", d.file(name), err)
+		return record{}, false, fmt.Errorf("%s: %w", d.recordPath(name), err)
 	}
-	want, err := d.sealed(d.file(name), line)
+	want, err := d.appendSeal(d.recordPath(name), line)
 	return r, bytes.Equal(text, want), err
 }
 
-func (d *disk) remove(name string) error {
+func (d *stateDir) removeRecord(name string) error {
 	return d.supersede(name, func() error {
-		if err := os.Remove(d.file(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := os.Remove(d.recordPath(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 		return d.lock.Sync()
 	})
 }
 
-// writable says why a write would fail, as far as that is known without one.
-func (d *disk) writable() error {
+// checkWritable says why a write would fail, as far as that is known without one.
+func (d *stateDir) checkWritable() error {
 	var st unix.Statfs_t
 	if err := unix.Access(d.path, unix.W_OK); err != nil {
 		return err
@@ -180,7 +182,7 @@ func (d *disk) writable() error {
 	if err := unix.Statfs(d.path, &st); err != nil {
 		return err
 	}
-	if st.Bavail*uint64(st.Bsize) < minFree || st.Files > 0 && st.Ffree == 0 {
+	if st.Bavail*uint64(st.Bsize) < minFreeBytes || st.Files > 0 && st.Ffree == 0 {
 		return unix.ENOSPC
 	}
 	return nil

@@ -22,11 +22,11 @@ func FuzzRequests(f *testing.F) {
 	f.Fuzz(func(t *testing.T, lines []byte) {
 		r, claims := record{Cluster: "c1"}.withNodes(caller{}, witness.Request{Cluster: "c1", Keys: []string{"aa"}}), map[vote.Epoch]vote.Claim{}
 		for conn := witness.NewConn(bytes.NewBuffer(lines)); ; {
-			var q witness.Request
-			if conn.Receive(&q) != nil {
+			var req witness.Request
+			if conn.Receive(&req) != nil {
 				return
 			}
-			if next, err := r.after(caller{"aa", "node1"}, q, time.Time{}); err == nil {
+			if next, err := r.apply(caller{"aa", "node1"}, req, time.Time{}); err == nil {
 				r = next
 			}
 			for e, c := range r.Votes {
@@ -45,10 +45,10 @@ func FuzzRequests(f *testing.F) {
 // FuzzFile: no text passes for one that the witness has written.
 func FuzzFile(f *testing.F) {
 	f.Add([]byte(`{"cluster":"c1","votes":{"5":{"by":"","entry":0}}}` + "\n00\n"))
-	d := &disk{path: f.TempDir()}
+	d := &stateDir{path: f.TempDir()}
 	f.Fuzz(func(t *testing.T, text []byte) {
-		must(t, os.WriteFile(d.file("shop"), text, 0o600))
-		if _, original, _ := d.read("shop"); original {
+		must(t, os.WriteFile(d.recordPath("shop"), text, 0o600))
+		if _, original, _ := d.readRecord("shop"); original {
 			t.Error("it is believed")
 		}
 	})

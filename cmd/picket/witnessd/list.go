@@ -32,8 +32,8 @@ const (
 	Ready   State = "ready" // either node can take the vote
 )
 
-// Bad reports whether somebody has to look at it.
-func (s State) Bad() bool { return s == Missed || s == Damaged }
+// NeedsAttention reports whether somebody has to look at it.
+func (s State) NeedsAttention() bool { return s == Missed || s == Damaged }
 
 // List is what depends on a witness.
 type List struct {
@@ -70,36 +70,36 @@ type Taker struct {
 	Still bool `json:"still"`
 }
 
-// Fine reports whether the witness can write, and no cluster is missed or damaged.
-func (l List) Fine() bool {
-	return l.Trouble == "" && !slices.ContainsFunc(l.Clusters, func(c Cluster) bool { return c.State.Bad() })
+// IsHealthy reports whether the witness can write, and no cluster is missed or damaged.
+func (l List) IsHealthy() bool {
+	return l.Trouble == "" && !slices.ContainsFunc(l.Clusters, func(c Cluster) bool { return c.State.NeedsAttention() })
 }
 
 // List shows the clusters in the order of their names.
 func (w *Witness) List() List {
-	l, trouble := List{Clusters: []Cluster{}}, w.disk.writable()
+	l, writeErr := List{Clusters: []Cluster{}}, w.dir.checkWritable()
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, name := range slices.Sorted(maps.Keys(w.clusters)) {
-		l.Clusters = append(l.Clusters, w.show(name, w.clusters[name]))
-		trouble = cmp.Or(trouble, w.clusters[name].failed)
+		l.Clusters = append(l.Clusters, w.clusterStatus(name, w.clusters[name]))
+		writeErr = cmp.Or(writeErr, w.clusters[name].writeErr)
 	}
-	if trouble != nil {
-		l.Trouble = unwritable(trouble).Error()
+	if writeErr != nil {
+		l.Trouble = wrapWriteError(writeErr).Error()
 	}
 	return l
 }
 
-// show needs the lock.
-func (w *Witness) show(name string, c *cluster) Cluster {
+// clusterStatus needs the lock.
+func (w *Witness) clusterStatus(name string, c *clusterEntry) Cluster {
 	r, now := c.record, w.now()
 	out := Cluster{Name: name, ID: r.Cluster, Nodes: []Node{}}
-	missed, heard := true, false
+	missed, anyContact := true, false
 	for key, node := range r.Nodes {
 		n := Node{Name: cmp.Or(string(node), fmt.Sprintf("key-%.8s", key)), Key: key, HeardMS: -1}
-		last := w.began
-		if at, ok := c.heard[key]; ok {
-			last, n.HeardMS, heard = at, now.Sub(at).Milliseconds(), true
+		last := w.startedAt
+		if at, ok := c.lastContact[key]; ok {
+			last, n.HeardMS, anyContact = at, now.Sub(at).Milliseconds(), true
 		}
 		n.Missed = now.Sub(last) > missedAfter
 		missed = missed && n.Missed
@@ -107,16 +107,16 @@ func (w *Witness) show(name string, c *cluster) Cluster {
 	}
 	slices.SortFunc(out.Nodes, func(a, b Node) int { return cmp.Compare(a.Name, b.Name) })
 	if r.Last.By != "" {
-		out.Alone = &Taker{Node: r.Last.By, At: r.Last.At, Still: r.note(r.Last.Epoch).Offered}
+		out.Alone = &Taker{Node: r.Last.By, At: r.Last.At, Still: r.voteState(r.Last.Epoch).Offered}
 	}
-	switch newest := r.note(r.newest()); {
-	case c.damage != nil:
+	switch newest := r.voteState(r.newestEpoch()); {
+	case c.readErr != nil:
 		out.State = Damaged
 	case r.Cluster == "":
 		out.State = Unused
 	case missed:
 		out.State = Missed
-	case !heard:
+	case !anyContact:
 		out.State = Awaited
 	case newest.IsFree():
 		out.State = Ready
@@ -138,15 +138,15 @@ func (w *Witness) ServePage(ctx context.Context, ln net.Listener, render func(Li
 	})
 	mux.HandleFunc("GET /metrics", func(out http.ResponseWriter, _ *http.Request) {
 		out.Header().Set("Content-Type", control.MetricsType)
-		w.List().metrics(out)
+		w.List().writeMetrics(out)
 	})
-	srv := &http.Server{Handler: mux, ReadTimeout: firstTimeout, WriteTimeout: firstTimeout, MaxHeaderBytes: firstBytes}
+	srv := &http.Server{Handler: mux, ReadTimeout: firstRequestTimeout, WriteTimeout: firstRequestTimeout, MaxHeaderBytes: firstRequestMaxBytes}
 	defer context.AfterFunc(ctx, func() { _ = srv.Close() })()
 	_ = srv.Serve(control.Limit(ln, 8))
 }
 
-// metrics writes the text format of Prometheus.
-func (l List) metrics(out io.Writer) {
+// writeMetrics writes the text format of Prometheus.
+func (l List) writeMetrics(out io.Writer) {
 	const head = "# HELP picket_witness_%s %s\n# TYPE picket_witness_%[1]s gauge\n"
 	number := map[bool]int{true: 1}
 	fmt.Fprintf(out, head, "writable", "Whether the witness server can write vote claims to disk.")

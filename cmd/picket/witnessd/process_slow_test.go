@@ -15,8 +15,8 @@ import (
 	"github.com/picket-ha/picket/consensus/vote"
 )
 
-// figure is a number of /proc/PID/FILE (proc(5)).
-func (p *process) figure(file, name string) int {
+// procValue is a number of /proc/PID/FILE (proc(5)).
+func (p *serverProcess) procValue(file, name string) int {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/%s", p.cmd.Process.Pid, file))
 	must(p.t, err)
 	_, rest, _ := strings.Cut(string(text), "\n"+name+":")
@@ -25,8 +25,8 @@ func (p *process) figure(file, name string) int {
 	return n
 }
 
-// busy is the processor time of the process, in the kernel's ticks of 10 ms.
-func (p *process) busy() (d time.Duration) {
+// cpuTime is the processor time of the process, in the kernel's ticks of 10 ms.
+func (p *serverProcess) cpuTime() (d time.Duration) {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", p.cmd.Process.Pid))
 	must(p.t, err)
 	for _, field := range strings.Fields(string(text))[13:15] {
@@ -39,17 +39,17 @@ func (p *process) busy() (d time.Duration) {
 
 // TestHundredClusters has 200 nodes look for a minute as they do at rest, and then claim at once.
 func TestHundredClusters(t *testing.T) {
-	p, ctx := build(t), t.Context()
+	p, ctx := buildServer(t), t.Context()
 	p.start()
-	t.Logf("empty: %d KiB resident, %d of them its own", p.figure("status", "VmRSS"), p.figure("status", "RssAnon"))
+	t.Logf("empty: %d KiB resident, %d of them its own", p.procValue("status", "VmRSS"), p.procValue("status", "RssAnon"))
 	var stores []vote.Store
 	for i := range 100 {
-		c := p.pair(fmt.Sprint("cluster", i))
-		stores = append(stores, c.open("node1"), c.open("node2"))
+		c := p.addTestCluster(fmt.Sprint("cluster", i))
+		stores = append(stores, c.openStore("node1"), c.openStore("node2"))
 	}
 	// all has every node do something, and returns the processor time and the bytes for the disk that this takes.
-	all := func(what string, f func(i int, s vote.Store) error) (time.Duration, int) {
-		began, busy, written := time.Now(), p.busy(), p.figure("io", "write_bytes")
+	runOnAll := func(what string, f func(i int, s vote.Store) error) (time.Duration, int) {
+		began, busy, written := time.Now(), p.cpuTime(), p.procValue("io", "write_bytes")
 		var wg sync.WaitGroup
 		for i, s := range stores {
 			wg.Go(func() {
@@ -59,13 +59,13 @@ func TestHundredClusters(t *testing.T) {
 			})
 		}
 		wg.Wait()
-		busy, written = p.busy()-busy, p.figure("io", "write_bytes")-written
+		busy, written = p.cpuTime()-busy, p.procValue("io", "write_bytes")-written
 		t.Logf("%s: %v, %v of a processor, %d bytes written; %d KiB resident, %d of them its own", what,
-			time.Since(began).Round(time.Millisecond), busy, written, p.figure("status", "VmRSS"), p.figure("status", "RssAnon"))
+			time.Since(began).Round(time.Millisecond), busy, written, p.procValue("status", "VmRSS"), p.procValue("status", "RssAnon"))
 		return busy, written
 	}
-	all("connect and offer", func(_ int, s vote.Store) error { return s.Offer(ctx, epoch) })
-	busy, written := all("look", func(i int, s vote.Store) (err error) {
+	runOnAll("connect and offer", func(_ int, s vote.Store) error { return s.Offer(ctx, epoch) })
+	busy, written := runOnAll("look", func(i int, s vote.Store) (err error) {
 		time.Sleep(time.Duration(i) * 50 * time.Millisecond)
 		for round := range 6 {
 			time.Sleep(min(time.Duration(round), 1) * 10 * time.Second)
@@ -78,8 +78,8 @@ func TestHundredClusters(t *testing.T) {
 		t.Errorf("a minute at rest takes %v of a processor and writes %d bytes: want at most 2%%, and none", busy, written)
 	}
 	won := make([]bool, len(stores))
-	all("claim", func(i int, s vote.Store) error {
-		claim := []vote.Claim{first, second}[i%2]
+	runOnAll("claim", func(i int, s vote.Store) error {
+		claim := []vote.Claim{node1Claim, node2Claim}[i%2]
 		n, err := vote.Take(ctx, s, epoch, claim)
 		won[i] = n.IsHeldBy(claim.By, claim.Entry)
 		return err
@@ -89,7 +89,7 @@ func TestHundredClusters(t *testing.T) {
 			t.Errorf("cluster%d: node1 has the vote: %t, and node2: %t", i/2, won[i], won[i+1])
 		}
 	}
-	if most := p.figure("status", "VmHWM"); most > 64<<10 {
+	if most := p.procValue("status", "VmHWM"); most > 64<<10 {
 		t.Errorf("%d KiB were resident, want at most 64 MiB", most)
 	}
 }

@@ -24,39 +24,39 @@ import (
 	"github.com/picket-ha/picket/integration/wait"
 )
 
-// process is `picket witness serve`.
-type process struct {
-	t                     *testing.T
-	picket, dir, at, page string
-	cmd                   *exec.Cmd
+// serverProcess is `picket witness serve`.
+type serverProcess struct {
+	t                           *testing.T
+	picket, dir, addr, pageAddr string
+	cmd                         *exec.Cmd
 }
 
-func build(t *testing.T) *process {
-	p := &process{t: t, picket: filepath.Join(t.TempDir(), "picket"), dir: t.TempDir(),
-		at: fmt.Sprint("127.0.0.1:", freeport.Find(t)), page: fmt.Sprint("127.0.0.1:", freeport.Find(t))}
+func buildServer(t *testing.T) *serverProcess {
+	p := &serverProcess{t: t, picket: filepath.Join(t.TempDir(), "picket"), dir: t.TempDir(),
+		addr: fmt.Sprint("127.0.0.1:", freeport.Find(t)), pageAddr: fmt.Sprint("127.0.0.1:", freeport.Find(t))}
 	if out, err := exec.Command("go", "build", "-ldflags", "-s -w", "-o", p.picket, "..").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 	return p
 }
 
-func (p *process) start() {
-	p.cmd = exec.Command(p.picket, "witness", "serve", "--state-dir", p.dir, "--listen", p.at, "--page", p.page)
+func (p *serverProcess) start() {
+	p.cmd = exec.Command(p.picket, "witness", "serve", "--state-dir", p.dir, "--listen", p.addr, "--page", p.pageAddr)
 	must(p.t, p.cmd.Start())
 	p.t.Cleanup(p.kill)
 	wait.Until(p.t, time.Minute, "witness server started", func() bool {
-		_, err := Send(p.t.Context(), p.dir, Order{})
+		_, err := Send(p.t.Context(), p.dir, AdminRequest{})
 		return err == nil
 	})
 }
 
-func (p *process) kill() {
+func (p *serverProcess) kill() {
 	_ = p.cmd.Process.Kill()
 	_ = p.cmd.Wait()
 }
 
-// says runs picket witness, and wants an exit code and a pattern in what it prints. It returns the match.
-func (p *process) says(code int, pattern string, args ...string) string {
+// expectOutput runs picket witness, and wants an exit code and a pattern in what it prints. It returns the match.
+func (p *serverProcess) expectOutput(code int, pattern string, args ...string) string {
 	p.t.Helper()
 	cmd := exec.Command(p.picket, slices.Concat([]string{"witness"}, args, []string{"--state-dir", p.dir})...)
 	out, _ := cmd.CombinedOutput()
@@ -67,15 +67,15 @@ func (p *process) says(code int, pattern string, args ...string) string {
 	return string(found)
 }
 
-func (p *process) pair(args ...string) *pair {
-	line := p.says(0, `picket witness use \S+`, append([]string{"add"}, args...)...)
+func (p *serverProcess) addTestCluster(args ...string) *testCluster {
+	line := p.expectOutput(0, `picket witness use \S+`, append([]string{"add"}, args...)...)
 	at, err := witness.Parse(strings.Fields(line)[3])
 	must(p.t, err)
-	return newPair(p.t, at)
+	return newTestCluster(p.t, at)
 }
 
-func (p *process) get(path string) string {
-	r, err := http.Get("http://" + p.page + path)
+func (p *serverProcess) fetchPage(path string) string {
+	r, err := http.Get("http://" + p.pageAddr + path)
 	must(p.t, err)
 	defer r.Body.Close()
 	text, err := io.ReadAll(r.Body)
@@ -86,29 +86,29 @@ func (p *process) get(path string) string {
 // TestProcess goes from the first command to the last, with SIGKILL between any two calls and during claims.
 func TestProcess(t *testing.T) {
 	t.Parallel()
-	p, ctx := build(t), t.Context()
-	p.says(3, "no witness server is running")
-	p.says(2, "Shop", "add", "Shop")
-	shop := p.pair("shop", "--host", p.at)
-	a, b := shop.open("node1"), shop.open("node2")
-	fails(t, a.Check(ctx), "does not respond")
+	p, ctx := buildServer(t), t.Context()
+	p.expectOutput(3, "no witness server is running")
+	p.expectOutput(2, "Shop", "add", "Shop")
+	shop := p.addTestCluster("shop", "--host", p.addr)
+	a, b := shop.openStore("node1"), shop.openStore("node2")
+	expectError(t, a.Check(ctx), "does not respond")
 	p.start()
-	p.says(0, `shop +unused`)
+	p.expectOutput(0, `shop +unused`)
 	for _, step := range []func(){
 		func() { must(t, a.Offer(ctx, epoch)) },
-		func() { looks(t, b, epoch, free) },
-		func() { must(t, a.Claim(ctx, epoch, first)) },
-		func() { must(t, b.Claim(ctx, epoch, second)) },
+		func() { expectVote(t, b, epoch, unclaimed) },
+		func() { must(t, a.Claim(ctx, epoch, node1Claim)) },
+		func() { must(t, b.Claim(ctx, epoch, node2Claim)) },
 		func() { must(t, b.Offer(ctx, epoch)) },
-		func() { looks(t, b, epoch, byFirst) },
+		func() { expectVote(t, b, epoch, claimedByNode1) },
 	} {
 		p.kill()
 		p.start()
 		step()
 	}
-	p.says(0, `shop +alone +node1, \S+ ago +node1 none since startup, node2 \d`, "list")
-	p.says(0, `"still": true`, "list", "--json")
-	if page, metrics := p.get("/"), p.get("/metrics"); !strings.Contains(page, "shop     alone") || !strings.Contains(metrics, "picket_witness_writable 1") {
+	p.expectOutput(0, `shop +alone +node1, \S+ ago +node1 none since startup, node2 \d`, "list")
+	p.expectOutput(0, `"still": true`, "list", "--json")
+	if page, metrics := p.fetchPage("/"), p.fetchPage("/metrics"); !strings.Contains(page, "shop     alone") || !strings.Contains(metrics, "picket_witness_writable 1") {
 		t.Errorf("page:\n%s\nmetrics:\n%s", page, metrics)
 	}
 
@@ -117,22 +117,22 @@ func TestProcess(t *testing.T) {
 		must(t, a.Offer(ctx, e))
 		var before vote.StoredState
 		var wg sync.WaitGroup
-		wg.Go(func() { before, _ = vote.Take(ctx, a, e, first) })
+		wg.Go(func() { before, _ = vote.Take(ctx, a, e, node1Claim) })
 		time.Sleep(time.Duration(i*i) * 20 * time.Microsecond)
 		p.kill()
 		wg.Wait()
 		p.start()
-		after, err := vote.Take(ctx, b, e, second)
-		if err != nil || !after.Offered || after.IsFree() || before == byFirst && after != byFirst {
+		after, err := vote.Take(ctx, b, e, node2Claim)
+		if err != nil || !after.Offered || after.IsFree() || before == claimedByNode1 && after != claimedByNode1 {
 			t.Fatalf("vote %s was %+v, and is %+v (%v)", e, before, after, err)
 		}
 	}
 
-	p.says(4, "to run without its peer", "remove", "shop")
-	p.says(0, "was removed from this witness", "remove", "shop", "--force")
-	p.says(0, "No cluster uses")
+	p.expectOutput(4, "to run without its peer", "remove", "shop")
+	p.expectOutput(0, "was removed from this witness", "remove", "shop", "--force")
+	p.expectOutput(0, "No cluster uses")
 	must(t, errors.Join(p.cmd.Process.Signal(syscall.SIGTERM), p.cmd.Wait()))
-	must(t, os.WriteFile(filepath.Join(p.dir, "mail"+suffix), nil, 0o600))
+	must(t, os.WriteFile(filepath.Join(p.dir, "mail"+recordFileSuffix), nil, 0o600))
 	p.start()
-	p.says(1, `mail +damaged`)
+	p.expectOutput(1, `mail +damaged`)
 }

@@ -21,53 +21,53 @@ import (
 
 // What anybody may use who reaches the port.
 const (
-	maxConns      = maxClusters*clusterConns + 500
-	firstBytes    = 16 << 10         // for the handshake and the first request
-	firstTimeout  = 10 * time.Second // the same
-	silentTimeout = 2 * time.Minute  // between requests
+	maxConns             = maxClusters*maxConnsPerCluster + 500
+	firstRequestMaxBytes = 16 << 10         // for the handshake and the first request
+	firstRequestTimeout  = 10 * time.Second // the same
+	idleTimeout          = 2 * time.Minute  // between requests
 )
 
 // handshakeRate is for one address. All clusters may be behind one router, and come at once.
-var handshakeRate = rate{every: 10 * time.Millisecond, burst: 2 * maxClusters}
+var handshakeRate = rateLimit{interval: 10 * time.Millisecond, burst: 2 * maxClusters}
 
 // Serve answers nodes at a listener, and orders at a socket in the state directory, until ctx ends. It calls ready
 // when both are open.
 func (w *Witness) Serve(ctx context.Context, nodes net.Listener, ready func()) error {
 	defer nodes.Close()
-	w.listens, _ = nodes.Addr().(*net.TCPAddr)
-	_ = os.Remove(socket(w.disk.path)) // of one that was killed: this one has the lock
-	orders, err := net.Listen("unix", socket(w.disk.path))
+	w.listenAddr, _ = nodes.Addr().(*net.TCPAddr)
+	_ = os.Remove(adminSocketPath(w.dir.path)) // of one that was killed: this one has the lock
+	admin, err := net.Listen("unix", adminSocketPath(w.dir.path))
 	if err != nil {
 		return err
 	}
 	config := &tls.Config{
 		MinVersion:             tls.VersionTLS13,
 		NextProtos:             []string{witness.Protocol},
-		Certificates:           []tls.Certificate{w.disk.cert},
+		Certificates:           []tls.Certificate{w.dir.cert},
 		ClientAuth:             tls.RequireAnyClientCert, // it proves the key; no signer and no date counts
 		SessionTicketsDisabled: true,
 	}
-	var paces [1024]pace // addresses share them by chance, so that there is no table to fill
+	var limiters [1024]limiter // addresses share them by chance, so that there is no table to fill
 	seed := maphash.MakeSeed()
 	var wg sync.WaitGroup
-	wg.Go(func() { w.accept(ctx, orders, func(net.Conn) bool { return true }, w.serveOrder) })
+	wg.Go(func() { w.acceptLoop(ctx, admin, func(net.Conn) bool { return true }, w.serveAdmin) })
 	ready()
-	w.accept(ctx, control.LimitClients(nodes, maxConns, maxConns, source),
+	w.acceptLoop(ctx, control.LimitClients(nodes, maxConns, maxConns, remoteIP),
 		func(c net.Conn) bool {
-			return paces[maphash.Comparable(seed, source(c))%uint64(len(paces))].allow(handshakeRate, w.now())
+			return limiters[maphash.Comparable(seed, remoteIP(c))%uint64(len(limiters))].allow(handshakeRate, w.now())
 		},
 		func(c net.Conn) { w.serveNode(c, config) })
 	wg.Wait()
 	return nil
 }
 
-func source(c net.Conn) netip.Addr {
+func remoteIP(c net.Conn) netip.Addr {
 	at, _ := c.RemoteAddr().(*net.TCPAddr)
 	return at.AddrPort().Addr()
 }
 
-// accept serves the connections that are welcome, and returns when ctx and all of them have ended.
-func (w *Witness) accept(ctx context.Context, ln net.Listener, welcome func(net.Conn) bool, serve func(net.Conn)) {
+// acceptLoop serves the connections that are welcome, and returns when ctx and all of them have ended.
+func (w *Witness) acceptLoop(ctx context.Context, ln net.Listener, allow func(net.Conn) bool, serve func(net.Conn)) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer ln.Close()
@@ -80,7 +80,7 @@ func (w *Witness) accept(ctx context.Context, ln net.Listener, welcome func(net.
 		case err != nil:
 			w.log.Warn("failed to accept a connection", "code", reason.ConnectionFailed, "error", err)
 			time.Sleep(100 * time.Millisecond)
-		case !welcome(c):
+		case !allow(c):
 			_ = c.Close()
 		default:
 			wg.Go(func() {
@@ -92,40 +92,40 @@ func (w *Witness) accept(ctx context.Context, ln net.Listener, welcome func(net.
 	}
 }
 
-// metered is a connection of which only so much is read.
-type metered struct {
+// limitedConn is a connection of which only so much is read.
+type limitedConn struct {
 	net.Conn
-	left io.LimitedReader
+	limit io.LimitedReader
 }
 
-func (m *metered) Read(b []byte) (int, error) { return m.left.Read(b) }
+func (m *limitedConn) Read(b []byte) (int, error) { return m.limit.Read(b) }
 
 // serveNode answers the requests of one cluster, up to the first that fails.
 func (w *Witness) serveNode(tcp net.Conn, config *tls.Config) {
-	_ = tcp.SetDeadline(time.Now().Add(firstTimeout))
-	meter := &metered{tcp, io.LimitedReader{R: tcp, N: firstBytes}}
+	_ = tcp.SetDeadline(time.Now().Add(firstRequestTimeout))
+	meter := &limitedConn{tcp, io.LimitedReader{R: tcp, N: firstRequestMaxBytes}}
 	secure := tls.Server(meter, config)
 	if secure.Handshake() != nil {
 		return
 	}
 	cert := secure.ConnectionState().PeerCertificates[0]
-	who := caller{pki.KeyHash(cert), ids.Node(cert.Subject.CommonName)}
+	peer := caller{pki.KeyHash(cert), ids.Node(cert.Subject.CommonName)}
 	conn := witness.NewConn(secure)
-	var q witness.Request
-	if conn.Receive(&q) != nil {
+	var req witness.Request
+	if conn.Receive(&req) != nil {
 		return
 	}
-	name := q.Name
-	defer w.leave(tcp, name)
-	for q.Name == name {
-		note, err := w.answer(tcp, who, q)
+	name := req.Name
+	defer w.releaseConn(tcp, name)
+	for req.Name == name {
+		stored, err := w.handleRequest(tcp, peer, req)
 		if err != nil {
 			_ = conn.Send(witness.Response{Error: err.Error()})
 			return
 		}
-		_ = tcp.SetDeadline(time.Now().Add(silentTimeout))
-		meter.left.N, q = 2*witness.MaxLine, witness.Request{}
-		if conn.Send(witness.Response{Note: note}) != nil || conn.Receive(&q) != nil {
+		_ = tcp.SetDeadline(time.Now().Add(idleTimeout))
+		meter.limit.N, req = 2*witness.MaxLine, witness.Request{}
+		if conn.Send(witness.Response{Note: stored}) != nil || conn.Receive(&req) != nil {
 			return
 		}
 	}

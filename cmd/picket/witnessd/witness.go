@@ -27,142 +27,142 @@ const DefaultDir = "/var/lib/picket-witness"
 
 // What one cluster may use. Its two nodes need a connection each, and make three requests in ten seconds.
 const (
-	maxClusters  = 250
-	clusterConns = 8
-	diskWait     = 5 * time.Second // for the write before
+	maxClusters        = 250
+	maxConnsPerCluster = 8
+	writeLockTimeout   = 5 * time.Second // for the write before
 )
 
 var (
-	requestRate = rate{every: 10 * time.Millisecond, burst: 1000}
-	writeRate   = rate{every: time.Second, burst: 100}
+	requestRate = rateLimit{interval: 10 * time.Millisecond, burst: 1000}
+	writeRate   = rateLimit{interval: time.Second, burst: 100}
 
-	errTooOften = errors.New("this cluster sends far more requests than picket normally does: check whether something else is using its nodes' keys")
+	errRateLimited = errors.New("this cluster sends far more requests than picket normally does: check whether something else is using its nodes' keys")
 )
 
 // Witness has the records of a state directory.
 type Witness struct {
-	disk  *disk
-	log   *slog.Logger
-	now   func() time.Time
-	began time.Time
-	// listens is where nodes are served; nil where they are not.
-	listens *net.TCPAddr
+	dir       *stateDir
+	log       *slog.Logger
+	now       func() time.Time
+	startedAt time.Time
+	// listenAddr is where nodes are served; nil where they are not.
+	listenAddr *net.TCPAddr
 
-	orders sync.Mutex // one at a time
+	adminMu sync.Mutex // one at a time
 
 	mu       sync.Mutex // guards the map and the fields of each cluster; it is never held over I/O
-	clusters map[string]*cluster
+	clusters map[string]*clusterEntry
 }
 
-type cluster struct {
-	// turn is held by who writes the cluster's file.
-	turn chan struct{}
+type clusterEntry struct {
+	// writeLock is held by who writes the cluster's file.
+	writeLock chan struct{}
 	// record is on the disk: nothing else is ever answered.
 	record record
-	// damage is why the file cannot be read, and failed why the last write has failed.
-	damage, failed   error
-	heard            map[string]time.Time // by key
-	conns            []net.Conn           // the oldest first
-	requests, writes pace
+	// readErr is why the file cannot be read, and failed why the last write has failed.
+	readErr, writeErr            error
+	lastContact                  map[string]time.Time // by key
+	conns                        []net.Conn           // the oldest first
+	requestLimiter, writeLimiter limiter
 }
 
-func newCluster() *cluster {
-	return &cluster{turn: make(chan struct{}, 1), heard: map[string]time.Time{}}
+func newClusterEntry() *clusterEntry {
+	return &clusterEntry{writeLock: make(chan struct{}, 1), lastContact: map[string]time.Time{}}
 }
 
 // Open takes a state directory, and makes it and the key at the first use. A damaged file stops its own cluster alone.
 func Open(dir string, log *slog.Logger) (*Witness, error) {
-	d, err := openDisk(dir)
+	d, err := openStateDir(dir)
 	if err != nil {
 		return nil, err
 	}
-	w := &Witness{disk: d, log: log, now: time.Now, began: time.Now(), clusters: map[string]*cluster{}}
-	files, _ := fs.Glob(os.DirFS(dir), "*"+suffix)
+	w := &Witness{dir: d, log: log, now: time.Now, startedAt: time.Now(), clusters: map[string]*clusterEntry{}}
+	files, _ := fs.Glob(os.DirFS(dir), "*"+recordFileSuffix)
 	for _, file := range files {
-		if name := strings.TrimSuffix(file, suffix); ids.CheckName("name", name) == nil {
-			w.clusters[name] = w.load(name)
+		if name := strings.TrimSuffix(file, recordFileSuffix); ids.CheckName("name", name) == nil {
+			w.clusters[name] = w.loadCluster(name)
 		}
 	}
 	return w, nil
 }
 
-func (w *Witness) load(name string) *cluster {
-	c := newCluster()
-	r, original, err := w.disk.read(name)
+func (w *Witness) loadCluster(name string) *clusterEntry {
+	c := newClusterEntry()
+	r, sealValid, err := w.dir.readRecord(name)
 	if err != nil {
 		w.log.Error("failed to read the file of a cluster; the witness does not serve that cluster",
 			"code", reason.WitnessFileFailed, "cluster", name, "error", err)
-		c.damage = err
+		c.readErr = err
 		return c
 	}
-	if !original && len(r.Votes) > 0 {
+	if !sealValid && len(r.Votes) > 0 {
 		w.log.Warn("the file of a cluster was restored, copied or modified and may be missing a claim; its offered votes are discarded, and the cluster will offer a new one",
 			"code", reason.WitnessFileRestored,
 			"cluster", name)
-		r.Floor, r.Votes = max(r.Floor, r.newest()), nil
+		r.Floor, r.Votes = max(r.Floor, r.newestEpoch()), nil
 	}
 	c.record = r
 	return c
 }
 
 // Close gives the directory up.
-func (w *Witness) Close() error { return w.disk.close() }
+func (w *Witness) Close() error { return w.dir.close() }
 
-// answer carries out the request of a node.
-func (w *Witness) answer(conn net.Conn, who caller, q witness.Request) (vote.StoredState, error) {
-	c, r, err := w.admit(conn, who, q)
+// handleRequest carries out the request of a node.
+func (w *Witness) handleRequest(conn net.Conn, peer caller, req witness.Request) (vote.StoredState, error) {
+	c, r, err := w.admitRequest(conn, peer, req)
 	if err != nil {
 		return vote.StoredState{}, err
 	}
-	next, err := r.after(who, q, w.now())
-	if err == nil && (q.Op == witness.OpCheck || !reflect.DeepEqual(r, next)) {
-		next, err = w.change(q.Name, c, func(r record) (record, error) {
-			next, err := r.after(who, q, w.now())
+	next, err := r.apply(peer, req, w.now())
+	if err == nil && (req.Op == witness.OpCheck || !reflect.DeepEqual(r, next)) {
+		next, err = w.updateRecord(req.Name, c, func(r record) (record, error) {
+			next, err := r.apply(peer, req, w.now())
 			// A claim is never held back: there is only one for each offer.
-			if err == nil && next.Last == r.Last && !reflect.DeepEqual(r, next) && !c.writes.allow(writeRate, w.now()) {
-				err = errTooOften
+			if err == nil && next.Last == r.Last && !reflect.DeepEqual(r, next) && !c.writeLimiter.allow(writeRate, w.now()) {
+				err = errRateLimited
 			}
 			return next, err
 		})
 	}
-	if err == nil && q.Op == witness.OpCheck {
-		err = unwritable(w.disk.writable())
+	if err == nil && req.Op == witness.OpCheck {
+		err = wrapWriteError(w.dir.checkWritable())
 	}
 	if err != nil {
 		return vote.StoredState{}, err
 	}
-	return next.note(q.Epoch), nil
+	return next.voteState(req.Epoch), nil
 }
 
-// admit finds the cluster of a caller, and counts request and connection against it. A stranger costs it nothing.
-func (w *Witness) admit(conn net.Conn, who caller, q witness.Request) (*cluster, record, error) {
+// admitRequest finds the cluster of a caller, and counts request and connection against it. A stranger costs it nothing.
+func (w *Witness) admitRequest(conn net.Conn, peer caller, req witness.Request) (*clusterEntry, record, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	c := w.clusters[q.Name]
-	if c == nil || !c.record.admits(who, q) {
-		return nil, record{}, errStranger
+	c := w.clusters[req.Name]
+	if c == nil || !c.record.isAuthorized(peer, req) {
+		return nil, record{}, errUnknownCaller
 	}
-	if !c.requests.allow(requestRate, w.now()) {
-		return nil, record{}, errTooOften
+	if !c.requestLimiter.allow(requestRate, w.now()) {
+		return nil, record{}, errRateLimited
 	}
 	if !slices.Contains(c.conns, conn) {
 		control.Favour(conn)
-		if c.conns = append(c.conns, conn); len(c.conns) > clusterConns {
+		if c.conns = append(c.conns, conn); len(c.conns) > maxConnsPerCluster {
 			go c.conns[0].Close()
 			c.conns = slices.Delete(c.conns, 0, 1)
 		}
 	}
-	for key := range c.heard {
+	for key := range c.lastContact {
 		if _, known := c.record.Nodes[key]; !known {
-			delete(c.heard, key)
+			delete(c.lastContact, key)
 		}
 	}
-	c.heard[who.key] = w.now()
+	c.lastContact[peer.key] = w.now()
 	return c, c.record, nil
 }
 
-// leave gives the place of a connection back.
-func (w *Witness) leave(conn net.Conn, name string) {
+// releaseConn gives the place of a connection back.
+func (w *Witness) releaseConn(conn net.Conn, name string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if c := w.clusters[name]; c != nil {
@@ -170,70 +170,70 @@ func (w *Witness) leave(conn net.Conn, name string) {
 	}
 }
 
-// change replaces a record: on the disk first. After a write that has failed it writes even what has not changed, which
+// updateRecord replaces a record: on the disk first. After a write that has failed it writes even what has not changed, which
 // tells when the disk is well again. f runs with the lock held.
-func (w *Witness) change(name string, c *cluster, f func(record) (record, error)) (record, error) {
-	if err := c.takeTurn(); err != nil {
+func (w *Witness) updateRecord(name string, c *clusterEntry, f func(record) (record, error)) (record, error) {
+	if err := c.acquireWriteLock(); err != nil {
 		return record{}, err
 	}
-	defer func() { <-c.turn }()
+	defer func() { <-c.writeLock }()
 	w.mu.Lock()
-	old, failed, removed := c.record, c.failed, w.clusters[name] != c
+	old, lastErr, removed := c.record, c.writeErr, w.clusters[name] != c
 	next, err := f(old)
 	w.mu.Unlock()
 	switch {
 	case removed:
-		return record{}, errStranger
-	case err != nil || failed == nil && reflect.DeepEqual(old, next):
+		return record{}, errUnknownCaller
+	case err != nil || lastErr == nil && reflect.DeepEqual(old, next):
 		return next, err
 	}
-	err = w.disk.write(name, next)
+	err = w.dir.writeRecord(name, next)
 	w.mu.Lock()
-	if c.failed = err; err == nil {
+	if c.writeErr = err; err == nil {
 		c.record = next
 	}
 	w.mu.Unlock()
 	switch {
-	case err != nil && failed == nil:
+	case err != nil && lastErr == nil:
 		w.log.Error("failed to write the votes of a cluster", "code", reason.WitnessFileFailed, "cluster", name, "error", err)
 	case err == nil && next.Last != old.Last:
 		w.log.Info("a node claimed the witness vote to continue without its peer", "cluster", name, "node", next.Last.By, "vote", next.Last.Epoch)
 	}
-	return next, unwritable(err)
+	return next, wrapWriteError(err)
 }
 
-func (c *cluster) takeTurn() error {
+func (c *clusterEntry) acquireWriteLock() error {
 	select {
-	case c.turn <- struct{}{}:
+	case c.writeLock <- struct{}{}:
 		return nil
-	case <-time.After(diskWait):
-		return unwritable(errors.New("the disk is not responding"))
+	case <-time.After(writeLockTimeout):
+		return wrapWriteError(errors.New("the disk is not responding"))
 	}
 }
 
-func unwritable(err error) error {
+func wrapWriteError(err error) error {
 	if err == nil {
 		return nil
 	}
 	return fmt.Errorf("the witness server cannot write (%w): repair the file system of its state directory, or free up space on it", err)
 }
 
-// rate allows burst at once, and then one at a time.
-type rate struct {
-	every time.Duration
-	burst int
+// rateLimit allows burst at once, and then one at a time.
+type rateLimit struct {
+	interval time.Duration
+	burst    int
 }
 
-// pace is until when a rate is used up.
-type pace struct{ until time.Time }
+// limiter is until when a rate is used up.
+type limiter struct{ usedUntil time.Time }
 
-func (p *pace) allow(r rate, now time.Time) bool {
-	if p.until.Before(now) {
-		p.until = now
+func (p *limiter) allow(r rateLimit, now time.Time) bool {
+	if p.usedUntil.Before(now) {
+		p.usedUntil = now
 	}
-	if p.until.Sub(now) >= time.Duration(r.burst)*r.every {
+	if p.usedUntil.Sub(now) >= time.Duration(r.burst)*r.interval {
 		return false
 	}
-	p.until = p.until.Add(r.every)
+	p.usedUntil = p.usedUntil.Add(r.interval)
 	return true
 }

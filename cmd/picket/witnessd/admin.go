@@ -19,16 +19,16 @@ import (
 	"github.com/picket-ha/picket/consensus/vote/witness"
 )
 
-// Order is what the administrator of the witness wants: to add a name, to remove one, or else the list.
-type Order struct {
+// AdminRequest is what the administrator of the witness wants: to add a name, to remove one, or else the list.
+type AdminRequest struct {
 	Add    string `json:"add,omitempty"`
 	Remove string `json:"remove,omitempty"`
 	// Force removes a cluster that depends on the witness.
 	Force bool `json:"force,omitempty"`
 }
 
-// Reply has the address of a name that was added, with the witness's guess of its host, or the list.
-type Reply struct {
+// AdminResponse has the address of a name that was added, with the witness's guess of its host, or the list.
+type AdminResponse struct {
 	Address witness.Address `json:"address,omitzero"`
 	List    List            `json:"list,omitzero"`
 	Error   *control.Error  `json:"error,omitempty"`
@@ -38,12 +38,12 @@ type Reply struct {
 var ErrDown = control.Unavailable("", "no witness server is running on this machine",
 	"to set one up, run 'picket witness add NAME'; to start an existing one, run 'systemctl start picket-witness'; to see a cluster's witness, run 'picket status' on one of its nodes")
 
-// socket takes orders. The directory is open to its owner and root alone.
-func socket(dir string) string { return filepath.Join(dir, "socket") }
+// adminSocketPath takes orders. The directory is open to its owner and root alone.
+func adminSocketPath(dir string) string { return filepath.Join(dir, "socket") }
 
 // Send gives an order to the witness that serves a directory.
-func Send(ctx context.Context, dir string, o Order) (r Reply, err error) {
-	c, err := (&net.Dialer{}).DialContext(ctx, "unix", socket(dir))
+func Send(ctx context.Context, dir string, o AdminRequest) (r AdminResponse, err error) {
+	c, err := (&net.Dialer{}).DialContext(ctx, "unix", adminSocketPath(dir))
 	switch {
 	case errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED):
 		return r, ErrDown
@@ -67,9 +67,9 @@ func Send(ctx context.Context, dir string, o Order) (r Reply, err error) {
 	return r, nil
 }
 
-func (w *Witness) serveOrder(c net.Conn) {
+func (w *Witness) serveAdmin(c net.Conn) {
 	_ = c.SetDeadline(time.Now().Add(time.Minute))
-	var o Order
+	var o AdminRequest
 	if json.NewDecoder(c).Decode(&o) != nil {
 		return
 	}
@@ -81,32 +81,32 @@ func (w *Witness) serveOrder(c net.Conn) {
 }
 
 // Do carries out an order.
-func (w *Witness) Do(o Order) (r Reply, err error) {
+func (w *Witness) Do(o AdminRequest) (r AdminResponse, err error) {
 	switch {
 	case o.Add != "":
-		r.Address, err = w.add(o.Add)
+		r.Address, err = w.addCluster(o.Add)
 	case o.Remove != "":
-		err = w.remove(o.Remove, o.Force)
+		err = w.removeCluster(o.Remove, o.Force)
 	default:
 		r.List = w.List()
 	}
 	return r, err
 }
 
-// add makes an entry, or gives one that no cluster has yet a new token.
-func (w *Witness) add(name string) (witness.Address, error) {
-	a := witness.Address{Name: name, Server: witness.FingerprintOf(w.disk.cert.Leaf)}
+// addCluster makes an entry, or gives one that no cluster has yet a new token.
+func (w *Witness) addCluster(name string) (witness.Address, error) {
+	a := witness.Address{Name: name, Server: witness.FingerprintOf(w.dir.cert.Leaf)}
 	if err := ids.CheckName("name", name); err != nil {
 		return a, control.Usage("%s", err)
 	}
-	a.Host, a.Port = w.whereabouts()
+	a.Host, a.Port = w.advertisedAddress()
 	_, _ = rand.Read(a.Token[:]) // it never fails
-	w.orders.Lock()
-	defer w.orders.Unlock()
+	w.adminMu.Lock()
+	defer w.adminMu.Unlock()
 	w.mu.Lock()
 	c := w.clusters[name]
 	if c == nil && len(w.clusters) < maxClusters {
-		c = newCluster()
+		c = newClusterEntry()
 		w.clusters[name] = c
 	}
 	w.mu.Unlock()
@@ -114,8 +114,8 @@ func (w *Witness) add(name string) (witness.Address, error) {
 		return a, control.Refused("", fmt.Sprintf("this witness server already has the maximum of %d clusters", maxClusters),
 			"remove a cluster, or set up another witness server")
 	}
-	_, err := w.change(name, c, func(r record) (record, error) {
-		if r.Cluster != "" || c.damage != nil {
+	_, err := w.updateRecord(name, c, func(r record) (record, error) {
+		if r.Cluster != "" || c.readErr != nil {
 			return r, control.Refused("", "a cluster named "+name+" already exists on this witness server",
 				"choose a different name, or first run: picket witness remove "+name)
 		}
@@ -124,12 +124,12 @@ func (w *Witness) add(name string) (witness.Address, error) {
 	return a, err
 }
 
-// whereabouts is where nodes may reach this machine: the address that it listens at, or its first one.
-func (w *Witness) whereabouts() (host string, port uint16) {
+// advertisedAddress is where nodes may reach this machine: the address that it listens at, or its first one.
+func (w *Witness) advertisedAddress() (host string, port uint16) {
 	port = witness.DefaultPort
-	if w.listens != nil {
-		if port = uint16(w.listens.Port); !w.listens.IP.IsUnspecified() {
-			return w.listens.IP.String(), port
+	if w.listenAddr != nil {
+		if port = uint16(w.listenAddr.Port); !w.listenAddr.IP.IsUnspecified() {
+			return w.listenAddr.IP.String(), port
 		}
 	}
 	all, _ := net.InterfaceAddrs()
@@ -142,34 +142,34 @@ func (w *Witness) whereabouts() (host string, port uint16) {
 	return host, port
 }
 
-func (w *Witness) remove(name string, force bool) error {
-	w.orders.Lock()
-	defer w.orders.Unlock()
+func (w *Witness) removeCluster(name string, force bool) error {
+	w.adminMu.Lock()
+	defer w.adminMu.Unlock()
 	w.mu.Lock()
 	c := w.clusters[name]
 	w.mu.Unlock()
 	if c == nil {
 		return control.Usage("this witness server has no cluster '%s'; to list the clusters, run: picket witness list", name)
 	}
-	if err := c.takeTurn(); err != nil {
+	if err := c.acquireWriteLock(); err != nil {
 		return err
 	}
-	defer func() { <-c.turn }()
+	defer func() { <-c.writeLock }()
 	w.mu.Lock()
-	shown := w.show(name, c)
+	status := w.clusterStatus(name, c)
 	w.mu.Unlock()
-	forced := "; or, to remove it anyway, run: picket witness remove " + name + " --force"
+	forceHint := "; or, to remove it anyway, run: picket witness remove " + name + " --force"
 	switch {
 	case force:
-	case shown.Alone != nil && shown.Alone.Still:
-		return control.Refused("", fmt.Sprintf("%s of cluster %s is using this witness's vote to run without its peer, and needs the vote again after a restart", shown.Alone.Node, name),
-			"wait until both nodes are connected again"+forced)
-	case shown.State != Unused && !shown.State.Bad():
+	case status.Alone != nil && status.Alone.Still:
+		return control.Refused("", fmt.Sprintf("%s of cluster %s is using this witness's vote to run without its peer, and needs the vote again after a restart", status.Alone.Node, name),
+			"wait until both nodes are connected again"+forceHint)
+	case status.State != Unused && !status.State.NeedsAttention():
 		return control.Refused("", name+" may have contacted this server within the last minute, and cannot tolerate a node failure without its witness",
-			"run 'picket witness use' on one of its nodes to configure another witness, then wait a minute"+forced)
+			"run 'picket witness use' on one of its nodes to configure another witness, then wait a minute"+forceHint)
 	}
-	if err := w.disk.remove(name); err != nil {
-		return unwritable(err)
+	if err := w.dir.removeRecord(name); err != nil {
+		return wrapWriteError(err)
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()

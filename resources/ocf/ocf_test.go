@@ -298,8 +298,8 @@ func FuzzMetadata(f *testing.F) {
 	})
 }
 
-// FuzzWords checks the validation of agent and parameter names, and the sanitizing of an agent's exit reason.
-func FuzzWords(f *testing.F) {
+// FuzzNamesAndExitReasons checks the validation of agent and parameter names, and the sanitizing of an agent's exit reason.
+func FuzzNamesAndExitReasons(f *testing.F) {
 	f.Add("heartbeat", "ocf-exit-reason:no\n", "/etc/picket/x", 7)
 	f.Fuzz(func(t *testing.T, name, text, path string, code int) {
 		if CheckName(name) == nil && strings.ContainsAny(name, "/ \n:") {

@@ -27,7 +27,7 @@ func main() {
 	if code, ok := machine.RunKeeperIfRequested(os.Args); ok {
 		os.Exit(code)
 	}
-	if code, ok := daemon.Launcher(os.Args); ok {
+	if code, ok := daemon.RunLauncher(os.Args); ok {
 		os.Exit(code)
 	}
 	if node.Version == node.Unlinked {

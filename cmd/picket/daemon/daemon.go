@@ -23,9 +23,9 @@ import (
 	"github.com/picket-ha/picket/resources/systemd"
 )
 
-// endTimeout is how long the node may take to end before the program is replaced all the same. Its heartbeats have
+// closeTimeout is how long the node may take to end before the program is replaced all the same. Its heartbeats have
 // ended by then, and half a second without any can count as its death.
-const endTimeout = 100 * time.Millisecond
+const closeTimeout = 100 * time.Millisecond
 
 // restartDelay is the pause before systemd tries again what could not start.
 const restartDelay = 5 * time.Second
@@ -48,17 +48,17 @@ func delayRestart(ctx context.Context, err error) error {
 
 // daemon is one process that runs a node, and runs it anew after a reload.
 type daemon struct {
-	o         config.DaemonOptions
+	opts      config.DaemonOptions
 	binary    string
 	inherited handover
 	// watchdogDevice is the machine's watchdog, which outlives the node in this process; nil: none is used.
 	watchdogDevice *watchdog.Device
 	// resetMachine ends the machine; a test must never end its host.
-	resetMachine func(why string) error
-	log          *slog.Logger
-	tuned        bool          // the process's own settings are made
-	rebirth      chan struct{} // a shadow node would have reset its machine
-	liveness     *liveness     // of the node that runs
+	resetMachine     func(why string) error
+	log              *slog.Logger
+	tuned            bool          // the process's own settings are made
+	restartRequested chan struct{} // a shadow node would have reset its machine
+	liveness         *liveness     // of the node that runs
 }
 
 // Run runs one node until ctx ends, which asks for a clean stop: everything owned is handed over
@@ -69,20 +69,20 @@ func Run(ctx context.Context, o config.DaemonOptions) error {
 	if err != nil {
 		return fmt.Errorf("find the picket binary: %w", err)
 	}
-	keep, err := takeHandover()
+	inherited, err := readHandover()
 	if err != nil {
 		return err
 	}
-	keep.takeStored()
+	inherited.addStoredFDs()
 	d := &daemon{
-		o:              o,
-		binary:         binary,
-		inherited:      keep,
-		resetMachine:   resetMachine,
-		watchdogDevice: watchdog.New(watchdog.System{}, node.BootClock),
-		rebirth:        make(chan struct{}, 1),
+		opts:             o,
+		binary:           binary,
+		inherited:        inherited,
+		resetMachine:     resetMachine,
+		watchdogDevice:   watchdog.New(watchdog.System{}, node.BootClock),
+		restartRequested: make(chan struct{}, 1),
 	}
-	if fd, ok := keep[watchdogFile]; ok {
+	if fd, ok := inherited[watchdogFDName]; ok {
 		if err := d.watchdogDevice.Adopt(fd); err != nil {
 			return fmt.Errorf("take over the watchdog from the previous process: %w", err)
 		}
@@ -99,15 +99,15 @@ func (d *daemon) run(ctx context.Context) error {
 	hup := make(chan os.Signal, 1)
 	for {
 		signal.Notify(hup, unix.SIGHUP) // ignored since before an execve(2)
-		n, err := d.start(ctx)
+		n, err := d.startNode(ctx)
 		if err != nil {
 			return err
 		}
-		switch d.serve(ctx, n, hup) {
+		switch d.waitForAction(ctx, n, hup) {
 		case actionStop:
 			return d.stop(n)
 		case actionReplace:
-			d.replace(n)
+			d.reexec(n)
 		case actionRestart:
 			d.liveness.stop()
 			if err := n.Close(); err != nil {
@@ -122,11 +122,11 @@ func (d *daemon) run(ctx context.Context) error {
 	}
 }
 
-// prepare makes the daemon's log, with the level of the command line or else of the node file, and what
+// configureProcess makes the daemon's log, with the level of the command line or else of the node file, and what
 // the node file says of the process itself.
-func (d *daemon) prepare() error {
-	level, name := slog.LevelInfo, d.o.LogLevel
-	conf, err := config.ReadNode(d.o.ConfigPath)
+func (d *daemon) configureProcess() error {
+	level, name := slog.LevelInfo, d.opts.LogLevel
+	conf, err := config.ReadNode(d.opts.ConfigPath)
 	if err == nil && name == "" {
 		name = conf.LogLevel
 	}
@@ -137,7 +137,7 @@ func (d *daemon) prepare() error {
 	}
 	d.log = backlog.Logger(slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: level})))
 	slog.SetDefault(d.log.With("code", reason.LibraryMessage)) // only libraries write to the default logger
-	useLauncher(d.o.Socket, d.log)
+	useLauncher(d.opts.Socket, d.log)
 	if !d.tuned {
 		d.tuned = true
 		machine.TuneRuntime()
@@ -148,30 +148,30 @@ func (d *daemon) prepare() error {
 	return nil
 }
 
-// start brings the node up and says so to the service manager.
-func (d *daemon) start(ctx context.Context) (*node.Node, error) {
-	if err := d.prepare(); err != nil {
+// startNode brings the node up and says so to the service manager.
+func (d *daemon) startNode(ctx context.Context) (*node.Node, error) {
+	if err := d.configureProcess(); err != nil {
 		return nil, err
 	}
 	log := d.log
 	d.liveness = newLiveness()
 	n, err := node.New(node.Options{
-		Paths:    d.o.Paths,
+		Paths:    d.opts.Paths,
 		Logger:   log,
-		Now:      calendar,
-		Trial:    reloadTrial(d.binary, d.o.Paths),
+		Now:      wallClock,
+		Trial:    reloadTrial(d.binary, d.opts.Paths),
 		Watchdog: d.nodeWatchdog(),
 		Turns:    d.liveness.reporter(),
 		Reset: func(why reason.Reason) {
 			err := d.resetMachine(why.Text())
 			log.Error("failed to reset the machine; the daemon is exiting", "code", reason.ResetFailed, "err", err)
-			backlog.Flush(log, endTimeout)
+			backlog.Flush(log, closeTimeout)
 			os.Exit(70)
 		},
 		Fatal: func(error) { os.Exit(71) },
 		Again: func() {
 			select {
-			case d.rebirth <- struct{}{}:
+			case d.restartRequested <- struct{}{}:
 			default:
 			}
 		},
@@ -200,13 +200,13 @@ const (
 	actionRestart // in a shadow cluster, instead of a reset of the machine
 )
 
-// serve waits until the node has to be stopped, replaced or restarted.
-func (d *daemon) serve(ctx context.Context, n *node.Node, hup <-chan os.Signal) action {
+// waitForAction waits until the node has to be stopped, replaced or restarted.
+func (d *daemon) waitForAction(ctx context.Context, n *node.Node, hup <-chan os.Signal) action {
 	for {
 		select {
 		case <-ctx.Done():
 			return actionStop
-		case <-d.rebirth:
+		case <-d.restartRequested:
 			return actionRestart
 		case <-n.Reload.Agreed():
 			if ctx.Err() != nil {
@@ -222,34 +222,34 @@ func (d *daemon) serve(ctx context.Context, n *node.Node, hup <-chan os.Signal) 
 	}
 }
 
-// replace ends the node, leaving alone what runs, and executes the installed program in this process. It
+// reexec ends the node, leaving alone what runs, and executes the installed program in this process. It
 // returns only where that fails; the old program then runs the node anew.
-func (d *daemon) replace(n *node.Node) {
+func (d *daemon) reexec(n *node.Node) {
 	d.log.Info("replacing the daemon in place", "program", d.binary)
 	var now unix.Timespec
 	_ = unix.ClockGettime(unix.CLOCK_MONOTONIC, &now) // it exists since Linux 2.6
 	d.notify("RELOADING=1", fmt.Sprintf("MONOTONIC_USEC=%d", now.Nano()/1000))
 	d.liveness.stop()
-	ended := make(chan error, 1)
-	go func() { ended <- n.Close() }()
+	closed := make(chan error, 1)
+	go func() { closed <- n.Close() }()
 	select {
-	case err := <-ended:
+	case err := <-closed:
 		if err != nil {
 			d.log.Warn("failed to close the node before the reload", "code", reason.DaemonCloseFailed, "err", err)
 		}
-		ended <- nil
-	case <-time.After(endTimeout): // what is left of it ends with the execve(2)
-		d.log.Warn("closing the node timed out; continuing with the reload", "code", reason.DaemonCloseFailed, "after", endTimeout)
+		closed <- nil
+	case <-time.After(closeTimeout): // what is left of it ends with the execve(2)
+		d.log.Warn("closing the node timed out; continuing with the reload", "code", reason.DaemonCloseFailed, "after", closeTimeout)
 	}
-	delete(d.inherited, watchdogFile)
+	delete(d.inherited, watchdogFDName)
 	if d.watchdogDevice != nil {
 		if fd := d.watchdogDevice.PrepareHandover(); fd >= 0 {
-			d.inherited[watchdogFile] = fd
+			d.inherited[watchdogFDName] = fd
 		}
 	}
-	env, undo, err := d.inherited.pass()
+	env, undo, err := d.inherited.prepareExec()
 	if err == nil {
-		backlog.Flush(d.log, endTimeout)
+		backlog.Flush(d.log, closeTimeout)
 		// A SIGHUP that comes before the new program listens must not end it. The others keep their default:
 		// whoever ends a process that starts, ends it.
 		signal.Ignore(unix.SIGHUP)
@@ -258,11 +258,11 @@ func (d *daemon) replace(n *node.Node) {
 	}
 	d.log.Error("failed to execute the new program; the old program continues",
 		"code", reason.ReloadFailed, "program", d.binary, "err", err)
-	<-ended
+	<-closed
 }
 
-// watchdogFile is the name of the watchdog's descriptor, in a handover and in the service manager's store.
-const watchdogFile = "watchdog"
+// watchdogFDName is the name of the watchdog's descriptor, in a handover and in the service manager's store.
+const watchdogFDName = "watchdog"
 
 // nodeWatchdog is what a node needs of the machine's watchdog.
 func (d *daemon) nodeWatchdog() *machine.Watchdog {
@@ -276,9 +276,9 @@ func (d *daemon) nodeWatchdog() *machine.Watchdog {
 			if os.Getenv("NOTIFY_SOCKET") == "" {
 				return errors.New("no service manager is available to store file descriptors")
 			}
-			return notifyFD(fd, "FDSTORE=1", "FDNAME="+watchdogFile, "FDPOLL=0")
+			return notifyFD(fd, "FDSTORE=1", "FDNAME="+watchdogFDName, "FDPOLL=0")
 		},
-		Drop: func() error { return notify("FDSTOREREMOVE=1", "FDNAME="+watchdogFile) },
+		Drop: func() error { return notify("FDSTOREREMOVE=1", "FDNAME="+watchdogFDName) },
 	}
 }
 

@@ -18,9 +18,9 @@ const handoverEnv = "PICKET_HANDOVER"
 // nobody refers to it any more.
 type handover map[string]int
 
-// takeHandover takes over what the process before this one left open, once. What does not parse, or is
+// readHandover takes over what the process before this one left open, once. What does not parse, or is
 // not open, is an error: a file that somebody meant to keep must not be lost in silence.
-func takeHandover() (handover, error) {
+func readHandover() (handover, error) {
 	v := os.Getenv(handoverEnv)
 	h := handover{}
 	if v == "" {
@@ -43,9 +43,9 @@ func takeHandover() (handover, error) {
 	return h, nil
 }
 
-// takeStored adds what the service manager kept for this process in its descriptor store (sd_listen_fds(3)): of
+// addStoredFDs adds what the service manager kept for this process in its descriptor store (sd_listen_fds(3)): of
 // several of one name the first. The others stay open, for closing one might be the last close of a device.
-func (h handover) takeStored() {
+func (h handover) addStoredFDs() {
 	pid, count, names := os.Getenv("LISTEN_PID"), os.Getenv("LISTEN_FDS"), strings.Split(os.Getenv("LISTEN_FDNAMES"), ":")
 	for _, k := range []string{"LISTEN_PID", "LISTEN_FDS", "LISTEN_FDNAMES"} {
 		_ = os.Unsetenv(k) // it fails for names that are none
@@ -54,8 +54,8 @@ func (h handover) takeStored() {
 	if err != nil || pid != strconv.Itoa(os.Getpid()) {
 		return
 	}
-	for i := range min(n, maxStored) {
-		fd := firstStored + i
+	for i := range min(n, maxStoredFDs) {
+		fd := firstStoredFD + i
 		if _, err := unix.FcntlInt(uintptr(fd), unix.F_SETFD, unix.FD_CLOEXEC); err != nil || i >= len(names) {
 			continue
 		}
@@ -66,13 +66,13 @@ func (h handover) takeStored() {
 }
 
 const (
-	firstStored = 3  // SD_LISTEN_FDS_START
-	maxStored   = 64 // more descriptors than any unit of picket stores
+	firstStoredFD = 3  // SD_LISTEN_FDS_START
+	maxStoredFDs  = 64 // more descriptors than any unit of picket stores
 )
 
-// pass lets the files survive the next execve(2) and returns what tells the next process of them; undo
+// prepareExec lets the files survive the next execve(2) and returns what tells the next process of them; undo
 // takes that back.
-func (h handover) pass() (env []string, undo func(), err error) {
+func (h handover) prepareExec() (env []string, undo func(), err error) {
 	var list []string
 	undo = func() {
 		for _, fd := range h {

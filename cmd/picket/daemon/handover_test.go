@@ -13,12 +13,12 @@ import (
 	"github.com/picket-ha/picket/integration/tempdir"
 )
 
-// handoverTest makes the test binary play the two lives of a process that passes a file on.
-const handoverTest = "PICKET_TEST_HANDOVER"
+// handoverTestEnv makes the test binary play the two lives of a process that passes a file on.
+const handoverTestEnv = "PICKET_TEST_HANDOVER"
 
-// handoverLife is called by TestMain.
-func handoverLife() {
-	h, err := takeHandover()
+// runHandoverChild is called by TestMain.
+func runHandoverChild() {
+	h, err := readHandover()
 	if err != nil {
 		os.Stderr.WriteString(err.Error())
 		os.Exit(1)
@@ -34,7 +34,7 @@ func handoverLife() {
 		}
 		os.Exit(0)
 	}
-	env, _, err := handover{"watchdog": 3}.pass()
+	env, _, err := handover{"watchdog": 3}.prepareExec()
 	if err == nil {
 		err = unix.Exec("/proc/self/exe", os.Args, env)
 	}
@@ -44,8 +44,8 @@ func handoverLife() {
 
 func TestMain(m *testing.M) {
 	tempdir.UseShort()
-	if os.Getenv(handoverTest) != "" {
-		handoverLife()
+	if os.Getenv(handoverTestEnv) != "" {
+		runHandoverChild()
 	}
 	os.Exit(m.Run())
 }
@@ -59,7 +59,7 @@ func TestHandover(t *testing.T) {
 	}
 	defer r.Close()
 	cmd := exec.Command(os.Args[0])
-	cmd.Env = append(os.Environ(), handoverTest+"=1")
+	cmd.Env = append(os.Environ(), handoverTestEnv+"=1")
 	cmd.ExtraFiles = []*os.File{w}
 	out, err := cmd.CombinedOutput()
 	w.Close()
@@ -70,26 +70,26 @@ func TestHandover(t *testing.T) {
 	}
 	for _, v := range []string{"watchdog", "watchdog=2", "=7", "watchdog=999", "a=5,a=5", "watchdog=x"} {
 		t.Setenv(handoverEnv, v)
-		if h, err := takeHandover(); err == nil {
+		if h, err := readHandover(); err == nil {
 			t.Errorf("%q was taken: %v", v, h)
 		}
 	}
 }
 
-// TestStored: the service manager's descriptors are taken by name, for this process only, and close on exec.
-func TestStored(t *testing.T) {
+// TestAddStoredFDs: the service manager's descriptors are taken by name, for this process only, and close on exec.
+func TestAddStoredFDs(t *testing.T) {
 	h := handover{"a": 9}
 	t.Setenv("LISTEN_PID", strconv.Itoa(os.Getpid()+1))
 	t.Setenv("LISTEN_FDS", "1")
 	t.Setenv("LISTEN_FDNAMES", "watchdog")
-	h.takeStored()
+	h.addStoredFDs()
 	if len(h) != 1 || os.Getenv("LISTEN_FDS") != "" {
 		t.Errorf("another process's: %v", h)
 	}
 	t.Setenv("LISTEN_PID", strconv.Itoa(os.Getpid()))
 	t.Setenv("LISTEN_FDS", "2")
 	t.Setenv("LISTEN_FDNAMES", "a:watchdog")
-	h.takeStored()
+	h.addStoredFDs()
 	_, open := unix.FcntlInt(4, unix.F_GETFD, 0)
 	if h["a"] != 9 || (h["watchdog"] == 4) != (open == nil) {
 		t.Errorf("%v; 4 is open: %v", h, open)
@@ -97,7 +97,7 @@ func TestStored(t *testing.T) {
 	for _, n := range []string{"", "x", "-1"} {
 		t.Setenv("LISTEN_PID", strconv.Itoa(os.Getpid()))
 		t.Setenv("LISTEN_FDS", n)
-		handover{}.takeStored()
+		handover{}.addStoredFDs()
 	}
 }
 

@@ -30,9 +30,9 @@ const (
 	transientTimeout = 30 * time.Second
 )
 
-// Launcher runs this process as the one that starts programs for a confined daemon. ok is false if it was not started
+// RunLauncher runs this process as the one that starts programs for a confined daemon. ok is false if it was not started
 // for that.
-func Launcher(args []string) (code int, ok bool) {
+func RunLauncher(args []string) (code int, ok bool) {
 	if len(args) != 3 || args[1] != launcherVerb {
 		return 0, false
 	}
@@ -60,15 +60,15 @@ func useLauncher(controlSocket string, log *slog.Logger) {
 	spare := filepath.Join(filepath.Dir(controlSocket), "launcher.sock")
 	launcher.SetClient(&launcher.Client{
 		Sockets: []string{launcherSocket, spare},
-		Spare:   func() error { return startSpare(spare) },
+		Spare:   func() error { return startSpareLauncher(spare) },
 		Log:     log,
 	})
 }
 
-// startSpare has systemd run this very program as a launcher. The shell keeps systemd from resolving the link to a file
+// startSpareLauncher has systemd run this very program as a launcher. The shell keeps systemd from resolving the link to a file
 // that may be gone.
-func startSpare(socket string) error {
-	return startTransient(fmt.Sprintf("%s-spare-%d", launcher.Unit, time.Now().UnixMilli()),
+func startSpareLauncher(socket string) error {
+	return startTransientUnit(fmt.Sprintf("%s-spare-%d", launcher.Unit, time.Now().UnixMilli()),
 		"--description=Spare launcher that replaces "+launcher.Unit+".service", "-p", "OOMScoreAdjust=-1000", "-p", "Nice=-10",
 		"/bin/sh", "-c", fmt.Sprintf("exec /proc/%d/exe %s '%s'", os.Getpid(), launcherVerb, socket))
 }
@@ -79,16 +79,16 @@ func startServicesUnit(log *slog.Logger) {
 	if !launcher.InUse() {
 		return
 	}
-	err := startTransient(launcher.ServicesUnit, "--description=Services that picket runs through scripts and agents",
+	err := startTransientUnit(launcher.ServicesUnit, "--description=Services that picket runs through scripts and agents",
 		"-p", "Delegate=yes", "-p", "PartOf=picket.service", "/bin/sleep", "infinity")
 	if err != nil {
 		log.Debug("did not create the unit for resource control groups; it may already exist", "err", err)
 	}
 }
 
-// startTransient starts a unit whose end kills nothing but its main process. Without default dependencies that can be
+// startTransientUnit starts a unit whose end kills nothing but its main process. Without default dependencies that can be
 // done while the machine shuts down.
-func startTransient(name string, args ...string) error {
+func startTransientUnit(name string, args ...string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), transientTimeout)
 	defer cancel()
 	args = append([]string{"--unit=" + name, "--collect", "--no-block",

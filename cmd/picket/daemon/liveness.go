@@ -37,7 +37,7 @@ func (a *liveness) reporter() func(time.Duration) {
 		defer a.mu.Unlock()
 		if !a.stopped {
 			// It does not wait: the loop would stand still for a manager that hangs. The next word says the same.
-			_ = send(false, -1, "WATCHDOG=1", fmt.Sprintf("WATCHDOG_USEC=%d", min(within, a.maxTimeout).Microseconds()))
+			_ = sendNotification(false, -1, "WATCHDOG=1", fmt.Sprintf("WATCHDOG_USEC=%d", min(within, a.maxTimeout).Microseconds()))
 		}
 	}
 }
@@ -51,5 +51,5 @@ func (a *liveness) stop() {
 	a.mu.Lock()
 	a.stopped = true
 	a.mu.Unlock()
-	_ = send(true, -1, "WATCHDOG_USEC=0") // a manager that hangs ends nobody
+	_ = sendNotification(true, -1, "WATCHDOG_USEC=0") // a manager that hangs ends nobody
 }

@@ -9,15 +9,15 @@ import (
 	"time"
 )
 
-// TestAlive: the manager is told for how long to wait, never more than the unit says, and nothing once the node ends.
-func TestAlive(t *testing.T) {
+// TestLiveness: the manager is told for how long to wait, never more than the unit says, and nothing once the node ends.
+func TestLiveness(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "notify")
 	ln, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: path, Net: "unixgram"})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer ln.Close()
-	said := func(want string) {
+	expectMessage := func(want string) {
 		t.Helper()
 		buf := make([]byte, 4096)
 		if n, err := ln.Read(buf); string(buf[:n]) != want || err != nil {
@@ -35,14 +35,14 @@ func TestAlive(t *testing.T) {
 	}
 	t.Setenv("WATCHDOG_PID", strconv.Itoa(os.Getpid()))
 	a := newLiveness()
-	turns := a.reporter()
-	turns(2800 * time.Millisecond)
-	said("WATCHDOG=1\nWATCHDOG_USEC=2800000")
-	turns(time.Hour)
-	said("WATCHDOG=1\nWATCHDOG_USEC=30000000")
+	report := a.reporter()
+	report(2800 * time.Millisecond)
+	expectMessage("WATCHDOG=1\nWATCHDOG_USEC=2800000")
+	report(time.Hour)
+	expectMessage("WATCHDOG=1\nWATCHDOG_USEC=30000000")
 	a.stop()
-	said("WATCHDOG_USEC=0")
-	turns(time.Hour)
+	expectMessage("WATCHDOG_USEC=0")
+	report(time.Hour)
 	_ = ln.SetReadDeadline(time.Now().Add(-1))
 	if n, _ := ln.Read(make([]byte, 10)); n > 0 {
 		t.Error("a node that ends is watched")
@@ -50,8 +50,8 @@ func TestAlive(t *testing.T) {
 
 	// A manager that reads nothing: its socket is full at some point, and nobody waits.
 	a = newLiveness()
-	turns = a.reporter()
+	report = a.reporter()
 	for range 10_000 {
-		turns(time.Second)
+		report(time.Second)
 	}
 }

@@ -16,10 +16,10 @@ import (
 func notify(lines ...string) error { return notifyFD(-1, lines...) }
 
 // notifyFD sends a duplicate of a descriptor along, -1 for none (sd_pid_notify_with_fds(3)).
-func notifyFD(fd int, lines ...string) error { return send(true, fd, lines...) }
+func notifyFD(fd int, lines ...string) error { return sendNotification(true, fd, lines...) }
 
-// send may wait for a manager whose socket is full.
-func send(wait bool, fd int, lines ...string) error {
+// sendNotification may wait for a manager whose socket is full.
+func sendNotification(wait bool, fd int, lines ...string) error {
 	path := os.Getenv("NOTIFY_SOCKET")
 	if path == "" {
 		return nil
@@ -40,12 +40,12 @@ func send(wait bool, fd int, lines ...string) error {
 	if err != nil {
 		return fmt.Errorf("notify the service manager: %w", err)
 	}
-	var sent error
+	var sendErr error
 	err = raw.Write(func(s uintptr) bool {
-		sent = unix.Sendmsg(int(s), []byte(strings.Join(lines, "\n")), oob, nil, unix.MSG_NOSIGNAL)
-		return !wait || !errors.Is(sent, unix.EAGAIN)
+		sendErr = unix.Sendmsg(int(s), []byte(strings.Join(lines, "\n")), oob, nil, unix.MSG_NOSIGNAL)
+		return !wait || !errors.Is(sendErr, unix.EAGAIN)
 	})
-	if err := errors.Join(err, sent); err != nil {
+	if err := errors.Join(err, sendErr); err != nil {
 		return fmt.Errorf("notify the service manager: %w", err)
 	}
 	return nil

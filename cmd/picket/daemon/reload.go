@@ -40,35 +40,35 @@ func reloadTrial(binary string, p config.Paths) node.ReloadTrial {
 		cmd := exec.CommandContext(ctx, binary, "daemon", "--check", "--log-kinds", strconv.Itoa(logKinds),
 			"--config", p.ConfigPath, "--state-dir", p.StateDir, "--socket", p.Socket)
 		cmd.WaitDelay = time.Second
-		var out, talk firstBytes
-		cmd.Stdout, cmd.Stderr = &out, &talk
+		var stdout, stderr prefixBuffer
+		cmd.Stdout, cmd.Stderr = &stdout, &stderr
 		err := cmd.Run()
 		switch {
 		case ctx.Err() != nil:
 			return "", fmt.Errorf("%s daemon --check did not finish within %v", binary, checkTimeout)
-		case err != nil && strings.TrimSpace(talk.String()) != "":
-			return "", fmt.Errorf("%s", strings.TrimPrefix(strings.TrimSpace(talk.String()), "picket: "))
+		case err != nil && strings.TrimSpace(stderr.String()) != "":
+			return "", fmt.Errorf("%s", strings.TrimPrefix(strings.TrimSpace(stderr.String()), "picket: "))
 		case err != nil:
 			return "", fmt.Errorf("%s daemon --check: %w", binary, err)
 		}
 		if launcher.InUse() && exec.CommandContext(ctx, binary, launcherVerb, launcherCheck).Run() != nil {
 			return "", node.ErrNoLauncher
 		}
-		version, _, _ := strings.Cut(strings.TrimSpace(out.String()), "\n")
+		version, _, _ := strings.Cut(strings.TrimSpace(stdout.String()), "\n")
 		return version, nil
 	}
 }
 
-// firstBytes keeps the first 4 KiB of what a program says.
-type firstBytes struct{ b []byte }
+// prefixBuffer keeps the first 4 KiB of what a program says.
+type prefixBuffer struct{ b []byte }
 
 // Write takes everything and keeps what fits.
-func (t *firstBytes) Write(p []byte) (int, error) {
+func (t *prefixBuffer) Write(p []byte) (int, error) {
 	t.b = append(t.b, p[:min(len(p), 4096-len(t.b))]...)
 	return len(p), nil
 }
 
-func (t *firstBytes) String() string { return string(t.b) }
+func (t *prefixBuffer) String() string { return string(t.b) }
 
 // Check reads every file that a start reads before it joins in, and returns this program's version. It leaves nothing
 // and needs nothing of a daemon that runs. logKinds is state.LogKinds of the running daemon's log; 0 where none runs.

@@ -17,18 +17,18 @@ import (
 func resetMachine(why string) error {
 	var err error
 	if inInitialPIDNamespace() {
-		tellConsole(why)
+		logResetToConsole(why)
 		err = os.WriteFile("/proc/sysrq-trigger", []byte("b"), 0)
 	}
 	return errors.Join(err, unix.Reboot(unix.LINUX_REBOOT_CMD_RESTART))
 }
 
-// consoleTime is how long a reset waits for a slow console.
-const consoleTime = 50 * time.Millisecond
+// consoleTimeout is how long a reset waits for a slow console.
+const consoleTimeout = 50 * time.Millisecond
 
-// tellConsole puts the reason of a reset into the kernel's log as a critical message, which goes to the consoles at
+// logResetToConsole puts the reason of a reset into the kernel's log as a critical message, which goes to the consoles at
 // once. The journal has it too, but seldom on its disk by the time of the reset.
-func tellConsole(why string) {
+func logResetToConsole(why string) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -37,7 +37,7 @@ func tellConsole(why string) {
 	}()
 	select {
 	case <-done:
-	case <-time.After(consoleTime):
+	case <-time.After(consoleTimeout):
 	}
 }
 

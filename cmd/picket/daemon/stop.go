@@ -16,12 +16,12 @@ import (
 // A clean stop takes as long as the services may take to stop. Where the majority goes with this node, those of other
 // nodes count, too. Each stop is bounded in consensus/core; here the service manager is told that there is progress.
 const (
-	// stopInterval is the pause between two looks at a stop. Each tells the service manager to wait for stopMore from
+	// stopPollInterval is the pause between two looks at a stop. Each tells the service manager to wait for stopMore from
 	// then on, which ends its patience only once it has lasted for TimeoutStopSec (sd_notify(3), EXTEND_TIMEOUT_USEC).
-	stopInterval  = 5 * time.Second
-	stopExtension = 30 * time.Second
-	// stopSilence is how long a node may answer nothing before its stop is given up.
-	stopSilence = 80 * time.Second
+	stopPollInterval = 5 * time.Second
+	stopExtension    = 30 * time.Second
+	// stopUnresponsiveTimeout is how long a node may answer nothing before its stop is given up.
+	stopUnresponsiveTimeout = 80 * time.Second
 )
 
 // stop hands over what the node owns and ends it.
@@ -31,7 +31,7 @@ func (d *daemon) stop(n *node.Node) error {
 	d.liveness.stop() // from here on attend says how long it may take
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	go d.reportStop(ctx, cancel, n.View)
+	go d.reportStopProgress(ctx, cancel, n.View)
 	clean := n.Shutdown(ctx)
 	err := n.Close()
 	if !clean {
@@ -49,22 +49,22 @@ func (d *daemon) stop(n *node.Node) error {
 	return err
 }
 
-// reportStop keeps the service manager waiting while the node answers, and tells it what the stop waits for. It calls
-// giveUp when the node has not answered for stopSilence.
-func (d *daemon) reportStop(ctx context.Context, giveUp func(), view func(context.Context) (core.View, error)) {
-	t := time.NewTicker(stopInterval)
+// reportStopProgress keeps the service manager waiting while the node answers, and tells it what the stop waits for. It calls
+// giveUp when the node has not answered for stopUnresponsiveTimeout.
+func (d *daemon) reportStopProgress(ctx context.Context, giveUp func(), view func(context.Context) (core.View, error)) {
+	t := time.NewTicker(stopPollInterval)
 	defer t.Stop()
-	for seen := time.Now(); ; {
-		vctx, cancel := context.WithTimeout(ctx, stopInterval)
+	for lastResponse := time.Now(); ; {
+		vctx, cancel := context.WithTimeout(ctx, stopPollInterval)
 		v, err := view(vctx)
 		cancel()
 		switch {
 		case ctx.Err() != nil:
 			return
 		case err == nil:
-			seen = time.Now()
+			lastResponse = time.Now()
 			d.notify(fmt.Sprintf("EXTEND_TIMEOUT_USEC=%d", stopExtension.Microseconds()), "STATUS="+stopStatus(v))
-		case time.Since(seen) >= stopSilence:
+		case time.Since(lastResponse) >= stopUnresponsiveTimeout:
 			giveUp()
 			return
 		}
@@ -78,15 +78,15 @@ func (d *daemon) reportStop(ctx context.Context, giveUp func(), view func(contex
 
 // stopStatus says what a clean stop waits for.
 func stopStatus(v core.View) string {
-	var own []string
+	var stopping []string
 	for _, l := range v.Local {
 		if l.Phase != resources.PhaseStopped || l.MayRun {
-			own = append(own, string(l.Name))
+			stopping = append(stopping, string(l.Name))
 		}
 	}
 	switch {
-	case len(own) > 0:
-		return "stopping " + strings.Join(own, ", ")
+	case len(stopping) > 0:
+		return "stopping " + strings.Join(stopping, ", ")
 	case v.LeaveWaits != "":
 		return "waiting for the other nodes to stop " + v.LeaveWaits + ", because the cluster loses quorum without this node"
 	}

@@ -12,8 +12,8 @@ import (
 	"github.com/picket-ha/picket/resources"
 )
 
-// TestStopAsksForTime: while a stop makes progress the service manager is told to wait on, and for what.
-func TestStopAsksForTime(t *testing.T) {
+// TestStopExtendsTimeout: while a stop makes progress the service manager is told to wait on, and for what.
+func TestStopExtendsTimeout(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "notify")
 	ln, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: path, Net: "unixgram"})
 	if err != nil {
@@ -26,7 +26,7 @@ func TestStopAsksForTime(t *testing.T) {
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		d.reportStop(ctx, func() { t.Error("a stop was given up whose node answers") },
+		d.reportStopProgress(ctx, func() { t.Error("a stop was given up whose node answers") },
 			func(context.Context) (core.View, error) { return core.View{}, nil })
 	}()
 	buf := make([]byte, 4096)

@@ -7,9 +7,9 @@ import (
 	"time"
 )
 
-// calendar is the wall clock of a node in a lab, whose nodes share one kernel and so one clock: it is off by the duration
+// wallClock is the wall clock of a node in a lab, whose nodes share one kernel and so one clock: it is off by the duration
 // in the file that PICKET_CLOCK_SHIFT names.
-func calendar() time.Time {
+func wallClock() time.Time {
 	text, _ := os.ReadFile(os.Getenv("PICKET_CLOCK_SHIFT")) // no file, no shift
 	shift, _ := time.ParseDuration(string(text))
 	return time.Now().Add(shift)

@@ -1,0 +1,6 @@
+package daemon
+
+// Launcher is the former name of [RunLauncher].
+//
+// Deprecated: Use [RunLauncher] instead.
+func Launcher(args []string) (int, bool) { return RunLauncher(args) }

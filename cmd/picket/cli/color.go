@@ -115,7 +115,7 @@ func (c *colorFlag) Type() string { return "string" }
 // Set sets the value, which must be one of colorModes.
 func (c *colorFlag) Set(s string) error {
 	if !slices.Contains(colorModes, s) {
-		return fmt.Errorf("it is %s", strings.Join(colorModes, ", "))
+		return fmt.Errorf("must be one of %s", strings.Join(colorModes, ", "))
 	}
 	*c = colorFlag(s)
 	return nil

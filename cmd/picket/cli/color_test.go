@@ -112,7 +112,7 @@ func TestColorSelection(t *testing.T) {
 	}
 	var out, stderr bytes.Buffer
 	if code := Run(t.Context(), []string{"status", "--color", "pink"}, strings.NewReader(""), &out, &stderr, Hooks{}); code != 2 ||
-		!strings.Contains(stderr.String(), "it is auto, always, never") {
+		!strings.Contains(stderr.String(), "must be one of auto, always, never") {
 		t.Errorf("exit %d: %s", code, stderr.String())
 	}
 }

@@ -39,8 +39,8 @@ func (sv *Supervisor) Known(r ids.Resource) bool { return sv.IsTracked(r) }
 // Starting is the former name of [Supervisor.RecordStarting].
 //
 // Deprecated: Use [Supervisor.RecordStarting] instead.
-func (sv *Supervisor) Starting(r ids.Resource, statusJob error) error {
-	return sv.RecordStarting(r, statusJob)
+func (sv *Supervisor) Starting(r ids.Resource, statusErr error) error {
+	return sv.RecordStarting(r, statusErr)
 }
 
 // Started is the former name of [Supervisor.RecordStarted].

@@ -32,8 +32,8 @@ func TestLeftovers(t *testing.T) {
 		t.Fatal(err)
 	}
 	const db = ids.Resource("script:/etc/init.d/db")
-	result := proctest.NewGroup(t)
-	defer result.Wait()
+	group := proctest.NewGroup(t)
+	defer group.Wait()
 	for name, c := range map[string]struct {
 		start string // start script; writes the main PID to $D/main
 		crash bool   // kill the main process before the stop
@@ -73,7 +73,7 @@ func TestLeftovers(t *testing.T) {
 			late:  true,
 		},
 	} {
-		result.Run(name, func(t *testing.T) {
+		group.Run(name, func(t *testing.T) {
 			if c.plain && fs.Type == unix.TMPFS_MAGIC {
 				t.Skip("the files of this test are in memory: nothing is written to a disk there")
 			}

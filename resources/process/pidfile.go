@@ -4,7 +4,10 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -61,4 +64,75 @@ func clockStepSinceBoot() time.Duration {
 		return 1 << 62 // The step is unknown, so no pid file counts as stale.
 	}
 	return time.Until(st.ModTime().Add(time.Duration(up.Nano()))).Abs()
+}
+
+const (
+	// maxPIDFiles is the maximum number of pid files that are recorded for a service.
+	maxPIDFiles = 8
+	// pidFileAgeSlack is how much older than its process a pid file may appear, to allow for clock inaccuracy.
+	pidFileAgeSlack = 2 * time.Second
+)
+
+// classifyPIDFiles returns the PIDs of the existing processes that files name. A PID is in reused if every file
+// that names it was written before the process started, so that the files refer to a process that has exited.
+// Otherwise it is in current. skew is how far the clock may have been stepped in the meantime.
+func classifyPIDFiles(files []string, skew time.Duration) (current, reused map[int]bool) {
+	current, reused = map[int]bool{}, map[int]bool{}
+	for _, f := range files {
+		pid := readPIDFile(f)
+		x, ok := readProc(pid)
+		st, err := os.Stat(f)
+		if pid <= 1 || !ok || err != nil {
+			continue
+		}
+		if x.startTime().Sub(st.ModTime()) > pidFileAgeSlack+skew {
+			reused[pid] = true
+		} else {
+			current[pid] = true
+		}
+	}
+	for pid := range current {
+		delete(reused, pid)
+	}
+	return current, reused
+}
+
+// readPIDFile returns the number at the start of a file, or 0 if there is none.
+func readPIDFile(file string) int {
+	st, err := os.Stat(file)
+	if err != nil || !st.Mode().IsRegular() || st.Size() == 0 || st.Size() > 4096 {
+		return 0
+	}
+	b, _ := os.ReadFile(file)
+	f := strings.Fields(string(b))
+	if len(f) == 0 {
+		return 0
+	}
+	pid, err := strconv.Atoi(f[0])
+	if err != nil {
+		return 0
+	}
+	return pid
+}
+
+// findPIDFiles returns the pid files that name one of procs. It checks the known files and the usual locations:
+// /run, and the working directories of the main processes, where databases keep theirs.
+func findPIDFiles(procs []knownProc, known []string) []string {
+	var out []string
+	patterns := append([]string{"/run/*.pid", "/run/*/*.pid"}, known...)
+	for _, x := range procs {
+		if dir, err := os.Readlink(fmt.Sprintf("/proc/%d/cwd", x.PID)); err == nil && dir != "/" && x.Program != "" {
+			patterns = append(patterns, filepath.Join(dir, "*.pid"))
+		}
+	}
+	for _, pattern := range patterns {
+		files, _ := filepath.Glob(pattern)
+		for _, f := range files {
+			pid := readPIDFile(f)
+			if !slices.Contains(out, f) && slices.ContainsFunc(procs, func(x knownProc) bool { return x.PID == pid }) {
+				out = append(out, f)
+			}
+		}
+	}
+	return out[:min(len(out), maxPIDFiles)]
 }

@@ -16,7 +16,6 @@ import (
 	"math"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -283,78 +282,10 @@ func (sv *Supervisor) terminateTimedOut(ctx context.Context, j Job, r *execution
 // Processes lists the running processes of r's service.
 func (sv *Supervisor) Processes(r ids.Resource) ([]Proc, error) { return sv.listProcs(r, classService) }
 
-// TerminateAll terminates every process of r. Processes of the service are sent SIGTERM and, shortly afterward,
-// SIGKILL; those of probes are killed at once. It returns nil only if no process remains.
-func (sv *Supervisor) TerminateAll(ctx context.Context, r ids.Resource) error {
-	return errors.Join(sv.terminateClass(ctx, r, classService), sv.terminateClass(ctx, r, classProbe))
-}
-
-// terminateClass is TerminateAll for one class of processes. It also removes their cgroups.
-func (sv *Supervisor) terminateClass(ctx context.Context, r ids.Resource, c jobClass) error {
-	began := time.Now()
-	killAt := began.Add(timeLeft(ctx, 4*sigtermGrace) / 4)
-	sentTerm, emptyPolls := false, 0
-	mustNotify := c == classService && sv.opt.Killed != nil
-	for {
-		found, err := sv.scanProcs(r, c)
-		if err != nil {
-			return err
-		}
-		list := found.procs
-		if len(list) > 0 {
-			emptyPolls = 0
-		} else if emptyPolls++; !found.keeperAlive || emptyPolls > maxEmptyPolls {
-			sv.reapInheritedKeepers()
-			sv.removeCgroups(r, c)
-			return nil
-		}
-		switch {
-		case len(list) == 0:
-		case !sentTerm && c == classService:
-			sv.log.Warn("terminating the remaining processes of a resource",
-				"code", reason.StopForced, "resource", r, "processes", DescribeProcs(list))
-			signalAll(list, unix.SIGTERM)
-		case c == classProbe || time.Now().After(killAt):
-			if sv.killProcs(r, c, list); mustNotify {
-				sv.opt.Killed(r, DescribeProcs(list))
-			}
-			mustNotify = false
-		}
-		sentTerm = sentTerm || len(list) > 0
-		select {
-		case <-ctx.Done():
-			if len(list) == 0 {
-				return fmt.Errorf("the last process of %s is still exiting", r)
-			}
-			return fmt.Errorf("processes of %s are still running: %s", r, DescribeProcs(list))
-		case <-time.After(pollInterval):
-		}
-	}
-}
-
-// reapInheritedKeepers reaps the inherited keepers that have exited, without blocking.
-func (sv *Supervisor) reapInheritedKeepers() {
-	sv.mu.Lock()
-	defer sv.mu.Unlock()
-	sv.inheritedKeepers = slices.DeleteFunc(sv.inheritedKeepers, func(pid int) bool {
-		got, err := unix.Wait4(pid, nil, unix.WNOHANG, nil)
-		return got == pid || err != nil
-	})
-}
-
 // listProcs lists r's running processes of class c.
 func (sv *Supervisor) listProcs(r ids.Resource, c jobClass) ([]Proc, error) {
 	found, err := sv.scanProcs(r, c)
 	return found.procs, err
-}
-
-// killProcs sends SIGKILL to the processes in list, and to their whole cgroup at once if the kernel supports
-// that.
-func (sv *Supervisor) killProcs(r ids.Resource, c jobClass, list []Proc) {
-	if sv.baseCgroup != "" {
-		_ = os.WriteFile(filepath.Join(sv.cgroupDir(r, c), "cgroup.kill"), []byte("1"), 0)
-	}
-	signalAll(list, unix.SIGKILL)
 }
 
 // jobClass distinguishes the processes of a resource's service from those of its probes. The value also names

@@ -19,10 +19,10 @@ import (
 
 // forEachContainmentConcurrently is like forEachContainment, but runs the subtests concurrently.
 func forEachContainmentConcurrently(t *testing.T, f func(t *testing.T, opt Options)) {
-	result := proctest.NewGroup(t)
-	defer result.Wait()
+	group := proctest.NewGroup(t)
+	defer group.Wait()
 	for _, mode := range containmentModes {
-		result.Run(mode, func(t *testing.T) { f(t, containmentOptions(t, mode)) })
+		group.Run(mode, func(t *testing.T) { f(t, containmentOptions(t, mode)) })
 	}
 }
 
@@ -139,13 +139,13 @@ func TestTimeout(t *testing.T) {
 // start instead of running a second one alongside it, and terminates it first if it hangs.
 func TestOneOperationAtATime(t *testing.T) {
 	t.Parallel()
-	result := proctest.NewGroup(t)
-	defer result.Wait()
+	group := proctest.NewGroup(t)
+	defer group.Wait()
 	for _, c := range []struct{ name, body string }{
 		{"ends", `echo begin >>$LOG; sleep 0.7; echo end >>$LOG`},
 		{"hangs", `echo begin >>$LOG; [ -e $LOG.hung ] || { trap '' TERM; : >$LOG.hung; while :; do sleep 0.1; done; }; echo end >>$LOG`},
 	} {
-		result.Run(c.name, func(t *testing.T) {
+		group.Run(c.name, func(t *testing.T) {
 			forEachContainmentConcurrently(t, func(t *testing.T, opt Options) {
 				log := filepath.Join(t.TempDir(), "log")
 				j := Job{Resource: "ocf:heartbeat:Slow", Action: "start", Service: true, Path: writeScript(t, c.body), Env: append(plainEnv, "LOG="+log)}

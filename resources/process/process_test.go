@@ -118,11 +118,11 @@ type nearDeadlineContext struct {
 	while func() bool // If while is set, the deadline is near only as long as it returns true.
 }
 
-func (sv nearDeadlineContext) Deadline() (time.Time, bool) {
-	if sv.while != nil && !sv.while() {
-		return sv.Context.Deadline()
+func (c nearDeadlineContext) Deadline() (time.Time, bool) {
+	if c.while != nil && !c.while() {
+		return c.Context.Deadline()
 	}
-	return time.Now().Add(sv.left), true
+	return time.Now().Add(c.left), true
 }
 
 func newTestSupervisor(t *testing.T, opt Options) *Supervisor {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -320,4 +321,14 @@ func signalAll(list []Proc, sig unix.Signal) {
 		}
 		unix.Close(fd)
 	}
+}
+
+// startTime returns the wall-clock time at which p started. The kernel reports it in hundredths of a second
+// since boot (USER_HZ, see proc(5)).
+func (p procStat) startTime() time.Time {
+	var up unix.Timespec
+	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &up); err != nil {
+		return time.Time{}
+	}
+	return time.Now().Add(time.Duration(p.start)*10*time.Millisecond - time.Duration(up.Nano()))
 }

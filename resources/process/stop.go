@@ -231,7 +231,8 @@ func (sv *Supervisor) confirmStopped(ctx context.Context, st *stopState) (ended,
 	answer, err := sv.queryStatus(ctx, st.Stopping)
 	var notRun NotRunError
 	switch {
-	case answer == AnswerUnknown && (errors.As(st.stopErr, &notRun) || st.history.statusFailure.hasSameMessage(st.stopErr) && st.history.statusFailure.hasSameMessage(err)):
+	case answer == AnswerUnknown && (errors.As(st.stopErr, &notRun) ||
+		st.history.statusFailure.hasSameMessage(st.stopErr) && st.history.statusFailure.hasSameMessage(err)):
 		// The program lacks something that it needs, or it already failed in the same way before the start and
 		// never got any further.
 		answer = AnswerUnavailable
@@ -242,7 +243,8 @@ func (sv *Supervisor) confirmStopped(ctx context.Context, st *stopState) (ended,
 	}
 	// A service that someone else started is not Up, but it still runs outside the cgroup, so the absence of
 	// processes proves nothing.
-	unseen := st.history.reportedRunning && !st.history.Up && (answer == AnswerUnknown || answer == AnswerUnavailable && st.stopErr != nil)
+	unseen := st.history.reportedRunning && !st.history.Up &&
+		(answer == AnswerUnknown || answer == AnswerUnavailable && st.stopErr != nil)
 	if answer == AnswerRunning && time.Since(st.lastSearch) > searchInterval && ctx.Err() == nil {
 		st.lastSearch = time.Now()
 		s := sv.searchOutside(ctx, st.Resource, st.Look)
@@ -251,7 +253,8 @@ func (sv *Supervisor) confirmStopped(ctx context.Context, st *stopState) (ended,
 			st.history, st.stopErr = sv.refreshHistory(st.Resource), st.Stop(ctx)
 			st.leftovers = leftoverState{nextStatusAt: time.Now().Add(leftoverGrace)}
 			return false, true, err
-		case st.history.absenceProvesStopped(AnswerUnavailable, false) && sv.refuteRunningStatus(ctx, st.Look, st.history.SeenAlive && st.stopErr == nil, s) != nil:
+		case st.history.absenceProvesStopped(AnswerUnavailable, false) &&
+			sv.refuteRunningStatus(ctx, st.Look, st.history.SeenAlive && st.stopErr == nil, s) != nil:
 			answer = AnswerUnavailable
 		}
 	}
@@ -321,20 +324,4 @@ func reserveKillTime(ctx context.Context, slowest time.Duration) (context.Contex
 // quarter of the time is not enough, and finishing late would get the machine reset.
 func killReserve(left, slowest time.Duration) time.Duration {
 	return max(min(maxKillReserve, left/4), min(shortKillReserve, left*3/4, 4*slowest))
-}
-
-// SearchPath is the value of PATH for the programs of resources.
-const SearchPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
-
-// noLogindSession keeps su(1) and runuser(1) from opening a systemd-logind session, which would move their
-// command out of the resource's cgroup. pam_systemd reads the variable before they clear the environment (see
-// getenv_harder in its source). An older logind that does not know this class refuses the session, and su
-// continues because the module is optional.
-const noLogindSession = "XDG_SESSION_CLASS=none"
-
-// Environment returns the base environment of every resource program. Each kind of resource adds its own
-// variables to it.
-func Environment(node ids.Node, epoch ids.Epoch) []string {
-	return []string{"PATH=" + SearchPath, "HOME=/", "SHELL=/bin/sh", "LC_ALL=C", "LANG=C", noLogindSession,
-		"PICKET_NODE=" + string(node), fmt.Sprintf("PICKET_EPOCH=%d", epoch)}
 }

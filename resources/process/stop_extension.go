@@ -28,9 +28,9 @@ func (sv *Supervisor) startWriteMeter(r ids.Resource) *meter.Meter {
 func (sv *Supervisor) extendStopIfWriting(ctx, graceCtx context.Context, r ids.Resource, m *meter.Meter, stopErr error) error {
 	sv.mu.Lock()
 	defer sv.mu.Unlock()
-	result := &sv.stateLocked(r).grace
-	if stopErr == nil || graceCtx.Err() == nil || ctx.Err() != nil || !result.ShouldExtend(m) {
-		result.Reset()
+	grace := &sv.stateLocked(r).grace
+	if stopErr == nil || graceCtx.Err() == nil || ctx.Err() != nil || !grace.ShouldExtend(m) {
+		grace.Reset()
 		return nil
 	}
 	return fmt.Errorf("%w: the resource's processes are writing to disk: %w", resources.ErrAdvancing, stopErr)

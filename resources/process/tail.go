@@ -56,8 +56,8 @@ func (t *tailBuffer) redactedText(secrets []string) string {
 // in which programs print them.
 func secretVariants(secrets []string) []string {
 	var out []string
-	for _, sv := range secrets {
-		for _, w := range append(strings.Split(sv, "\n"), sv) {
+	for _, secret := range secrets {
+		for _, w := range append(strings.Split(secret, "\n"), secret) {
 			out = append(out, redact.Variants(strings.TrimSpace(w))...)
 		}
 	}

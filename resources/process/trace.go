@@ -1,17 +1,14 @@
 package process
 
 import (
-	"bytes"
 	"context"
 	"errors"
-	"fmt"
-	"io"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
-
-	"mvdan.cc/sh/v3/syntax"
 )
 
 const (
@@ -25,52 +22,6 @@ const (
 // Trace lists the commands that a shell script ran, as reported by set -x. Action names are replaced by
 // "ACTION", so that the traces of different actions can be compared.
 type Trace []string
-
-// maxScriptSize is the size, in bytes, of the largest file that ReadScript accepts.
-const maxScriptSize = 1 << 20
-
-// ReadScript returns the contents of a script for analysis. If the file is too large to be a script, it returns
-// an error without reading all of it: the file may be a program with appended data that does not fit in memory.
-func ReadScript(path string) ([]byte, error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	b, err := io.ReadAll(io.LimitReader(f, maxScriptSize+1))
-	if err == nil && len(b) > maxScriptSize {
-		err = fmt.Errorf("%s is longer than %d bytes", path, maxScriptSize)
-	}
-	return b, err
-}
-
-// hidesTrace reports whether a shell script does something that its trace does not show. For example, { ...; }
-// 2>/dev/null discards the trace along with the errors. It returns true if the script cannot be read.
-func hidesTrace(path string) bool {
-	b, err := ReadScript(path)
-	if err != nil {
-		return true
-	}
-	f, err := syntax.NewParser(syntax.Variant(syntax.LangBash)).Parse(bytes.NewReader(b), "")
-	if err != nil {
-		return false // The shell would stop at this syntax error too.
-	}
-	found := false
-	syntax.Walk(f, func(n syntax.Node) bool {
-		s, ok := n.(*syntax.Stmt)
-		if !ok {
-			return true
-		}
-		found = found || s.Cmd == nil && len(s.Redirs) > 0 // $(<FILE)
-		if _, simple := s.Cmd.(*syntax.CallExpr); !simple {
-			for _, r := range s.Redirs {
-				found = found || r.N != nil && r.N.Value == "2" || r.Op == syntax.RdrAll || r.Op == syntax.AppAll
-			}
-		}
-		return !found
-	})
-	return found
-}
 
 // runWithXtrace runs a job. If the program is a shell script, it is run with -x, so that out.Stderr contains
 // the trace, and ok is true.
@@ -167,39 +118,6 @@ func (result probeResult) checksOnlyFiles(path string) bool {
 func (j Job) WithUnknownAction() Job {
 	j.Args = append(slices.Clone(j.Args[:len(j.Args)-1]), unknownAction)
 	return j
-}
-
-// IsShellScript reports whether the file at path is a shell script.
-func IsShellScript(path string) bool { return len(scriptShell(path)) > 0 }
-
-// scriptShell returns the shell and options in a script's #! line, or nil if the interpreter is not a shell.
-// For a text file without a #! line it returns defaultShell, because the shell that tries to execute such a
-// file interprets it itself.
-func scriptShell(path string) []string {
-	f, err := os.Open(path)
-	if err != nil {
-		return nil
-	}
-	defer f.Close()
-	head := make([]byte, 256)
-	n, _ := f.Read(head)
-	line, _, _ := strings.Cut(string(head[:n]), "\n")
-	rest, ok := strings.CutPrefix(line, "#!")
-	if !ok && n > 0 && !strings.Contains(string(head[:n]), "\x00") {
-		return []string{defaultShell}
-	}
-	words := strings.Fields(rest)
-	if !ok || len(words) == 0 || !filepath.IsAbs(words[0]) {
-		return nil
-	}
-	name := words[0]
-	if filepath.Base(name) == "env" && len(words) > 1 {
-		name = words[1]
-	}
-	if !slices.Contains([]string{"sh", "dash", "bash", "ash", "ksh", "mksh"}, filepath.Base(name)) {
-		return nil
-	}
-	return words
 }
 
 // splitTrace separates the trace from the other output that a script wrote to standard error.
@@ -312,4 +230,58 @@ func (t Trace) CauseSuffix() string {
 		}
 	}
 	return ""
+}
+
+var (
+	procDirPattern = regexp.MustCompile(`/proc/(\d+)`)
+	// pidQueryPattern matches traced commands that query a process by its PID.
+	pidQueryPattern = regexp.MustCompile(`^\++ '?(/\S*/)?(kill|ps) `)
+	// pidFileQueryPattern matches traced commands that query a process through a pid file.
+	pidFileQueryPattern = regexp.MustCompile(`^\++ '?(/\S*/)?(start-stop-daemon|pidofproc|status_of_proc|checkproc|pgrep|status) `)
+)
+
+// queriedPIDs returns the processes that the status action queried, directly or through pid files, and all pid
+// files that it mentioned.
+func (result probeResult) queriedPIDs() (pids map[int]bool, files []string) {
+	pids, files, queriedFiles := parseTraceQueries(result.trace)
+	for _, f := range queriedFiles {
+		pids[readPIDFile(f)] = true
+	}
+	return pids, files
+}
+
+// parseTraceQueries extracts from a shell trace the PIDs that a status action queries, all pid files that it
+// mentions, and the pid files through which it queries a process. A file that is only mentioned may belong to a
+// dependency of the service.
+func parseTraceQueries(trace string) (pids map[int]bool, files, queriedFiles []string) {
+	pids = map[int]bool{}
+	// Search the whole trace, because long lines arrive in pieces: dash writes 100 bytes at a time.
+	for _, m := range procDirPattern.FindAllStringSubmatch(trace, -1) {
+		if pid, err := strconv.Atoi(m[1]); err == nil {
+			pids[pid] = true
+		}
+	}
+	if len(pids) > maxPIDFiles { // The script scans all processes instead of querying particular ones.
+		clear(pids)
+	}
+	for l := range strings.Lines(trace) {
+		if !strings.HasPrefix(l, "+") {
+			continue
+		}
+		for _, w := range strings.FieldsFunc(l, func(r rune) bool { return strings.ContainsRune(" \t\n'\"=;,()", r) }) {
+			if pid, err := strconv.Atoi(w); err == nil && pid > 1 && w[0] != '+' && w[0] != '-' && pidQueryPattern.MatchString(l) {
+				pids[pid] = true
+			}
+			if !filepath.IsAbs(w) || !strings.Contains(strings.ToLower(w), "pid") {
+				continue
+			}
+			if !slices.Contains(files, w) {
+				files = append(files, w)
+			}
+			if pidFileQueryPattern.MatchString(l) {
+				queriedFiles = append(queriedFiles, w)
+			}
+		}
+	}
+	return pids, files[:min(len(files), maxPIDFiles)], queriedFiles
 }

@@ -19,7 +19,7 @@ type Path interface {
 	Name() string
 	// Register replaces the path's registered key oldKey by newKey, where 0 means no key. It returns
 	// ErrConflict if the path's current key is not oldKey.
-	Register(old, now Key) error
+	Register(oldKey, newKey Key) error
 	// Preempt removes all registrations of the key other and aborts their commands. If other held the
 	// reservation, the reservation passes to own.
 	Preempt(own, other Key) error

@@ -118,11 +118,11 @@ func TestSharedNVMeHostID(t *testing.T) {
 // TestKeyFile checks that a key file keeps only the newest keys and that a damaged file counts as empty.
 func TestKeyFile(t *testing.T) {
 	n := KeyFile(filepath.Join(t.TempDir(), "keys"))
-	var oldKey []Key // Each add syncs the file, so the test starts with a nearly full one.
+	var existing []Key // Each add syncs the file, so the test starts with a nearly full one.
 	for k := range Key(maxSavedKeys - 1) {
-		oldKey = append(oldKey, k+1)
+		existing = append(existing, k+1)
 	}
-	b, err := json.Marshal(oldKey)
+	b, err := json.Marshal(existing)
 	if err := errors.Join(err, os.WriteFile(string(n), b, 0o600)); err != nil {
 		t.Fatal(err)
 	}

@@ -2,17 +2,12 @@ package reservation
 
 import (
 	"encoding/hex"
-	"encoding/json"
 	"errors"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
-
-	"github.com/picket-ha/picket/consensus/atomicfile"
 )
 
 // This file deals with the identity under which a disk knows this machine.
@@ -97,51 +92,4 @@ func readInitiatorName(root, disk string) string {
 	}
 	name, _ := os.ReadFile(root + "/sys/class/iscsi_session/" + m[1] + "/initiatorname")
 	return strings.TrimSpace(string(name))
-}
-
-// KeyFile is the path of a file that lists the keys that this machine has registered with NVMe disks, newest
-// last. Only this file distinguishes them from the keys of another machine with the same host identifier. An
-// empty KeyFile records nothing.
-type KeyFile string
-
-// maxSavedKeys is the maximum number of keys in a KeyFile. Each start of a group adds one.
-const maxSavedKeys = 1024
-
-// keyFileMu serializes access to all key files.
-var keyFileMu sync.Mutex
-
-func (n KeyFile) read() (keys []Key, err error) {
-	if n == "" {
-		return nil, nil
-	}
-	b, err := os.ReadFile(string(n))
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
-	if err != nil {
-		return nil, err
-	}
-	_ = json.Unmarshal(b, &keys) // A damaged file is not an error; the next add rewrites it.
-	return keys, nil
-}
-
-func (n KeyFile) has(k Key) bool {
-	keyFileMu.Lock()
-	defer keyFileMu.Unlock()
-	keys, _ := n.read()
-	return slices.Contains(keys, k)
-}
-
-func (n KeyFile) add(k Key) error {
-	keyFileMu.Lock()
-	defer keyFileMu.Unlock()
-	keys, err := n.read()
-	if err != nil || n == "" || slices.Contains(keys, k) {
-		return err
-	}
-	b, err := json.Marshal(append(keys, k)[max(0, len(keys)+1-maxSavedKeys):])
-	if err != nil {
-		return err
-	}
-	return atomicfile.Write(string(n), b, 0o600)
 }

@@ -101,7 +101,7 @@ func fillUnsetTimeouts(g *state.GroupConfig, unset unsetTimeouts, required map[i
 }
 
 // addKillMargin makes a stop_timeout of the time that a stop needs: the last quarter is for killing (resources/process,
-// TakeDown).
+// StopService).
 func addKillMargin(d time.Duration) time.Duration {
 	return (d*4/3 + time.Second - 1).Truncate(time.Second)
 }

@@ -167,7 +167,7 @@ func (n *Node) openReplicas() {
 }
 
 // looks is what the nodes know of their copies beside the log.
-func (n *Node) looks(ctx context.Context) status.Looks { return n.copiesHere.Looks(ctx) }
+func (n *Node) looks(ctx context.Context) status.Looks { return n.copiesHere.CollectProgress(ctx) }
 
 // heard is how long ago this process heard another node last, below zero for never.
 func (n *Node) heard(ctx context.Context, name ids.Node) (time.Duration, error) {

@@ -12,20 +12,20 @@ import (
 
 // FuzzCalls holds that nothing which another node sends ends the daemon, or changes a set that the sender does not own.
 func FuzzCalls(f *testing.F) {
-	word, _ := state.Encode(state.Entry{Cmd: state.ReplicaSet{Resource: data, Node: "n2"}})
-	f.Add(word)
+	entry, _ := state.Encode(state.Entry{Cmd: state.ReplicaSet{Resource: testResource, Node: "n2"}})
+	f.Add(entry)
 	f.Add([]byte(`{"index":1,"args":["password"]}`))
 	f.Add([]byte(`{"ocf:test:data":{"progress":"3 %","lag":{"n2":1}}}`))
 	f.Fuzz(func(t *testing.T, body []byte) {
-		play(t, func(w *world) {
+		runScenario(t, func(w *testEnv) {
 			w.grant("n1")
 			ctx, cancel := context.WithTimeout(w.t.Context(), time.Minute)
 			defer cancel()
-			call := cluster.Call{From: "n2", Arg: data, Body: body}
-			w.log.Answer = func(ids.Node, string, []byte) ([]byte, error) { return body, nil }
-			_, _ = w.r.answerSay(ctx, call)
-			_, _ = w.r.answerAsk(ctx, call)
-			if len(w.r.Looks(ctx)["n1"]) != 1 || !w.r.keeper(data).View().Node("n1").Complete {
+			call := cluster.Call{From: "n2", Arg: testResource, Body: body}
+			w.cluster.Answer = func(ids.Node, string, []byte) ([]byte, error) { return body, nil }
+			_, _ = w.replicas.handleReport(ctx, call)
+			_, _ = w.replicas.handleQuery(ctx, call)
+			if len(w.replicas.CollectProgress(ctx)["n1"]) != 1 || !w.replicas.reconcilerFor(testResource).View().Node("n1").Complete {
 				w.t.Errorf("n1 has lost its copy by %q", body)
 			}
 		})

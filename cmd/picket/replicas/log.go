@@ -19,13 +19,13 @@ import (
 // ReportByCall delivers an entry to a leader that may run a version before log format 9. The core sees the outcome in
 // the log, so the answer is not needed.
 func (r *Replicas) ReportByCall(ctx context.Context, leader ids.Node, entry []byte) {
-	if _, err := r.o.Cluster.CallIdempotent(ctx, leader, callSay, entry); err != nil {
-		r.o.Log.Debug("the leader did not accept the report of a replica", "leader", leader, "err", err)
+	if _, err := r.opts.Cluster.CallIdempotent(ctx, leader, rpcReport, entry); err != nil {
+		r.opts.Log.Debug("the leader did not accept the report of a replica", "leader", leader, "err", err)
 	}
 }
 
-// answerSay commits an entry that another node has sent by ReportByCall. Older versions wait for the returned index.
-func (r *Replicas) answerSay(ctx context.Context, c cluster.Call) ([]byte, error) {
+// handleReport commits an entry that another node has sent by ReportByCall. Older versions wait for the returned index.
+func (r *Replicas) handleReport(ctx context.Context, c cluster.Call) ([]byte, error) {
 	e, err := state.Decode(c.Body)
 	if err != nil {
 		return nil, err
@@ -33,15 +33,15 @@ func (r *Replicas) answerSay(ctx context.Context, c cluster.Call) ([]byte, error
 	if author := state.Author(e.Cmd); author == "" || author != c.From {
 		return nil, cluster.ToRemote(control.Refused("", fmt.Sprintf("%s is not allowed to send this report", c.From), ""))
 	}
-	index, err := r.o.Cluster.Propose(ctx, e.Cmd)
+	index, err := r.opts.Cluster.Propose(ctx, e.Cmd)
 	if err != nil {
 		return nil, cluster.ToRemote(err)
 	}
 	return strconv.AppendUint(nil, index, 10), nil
 }
 
-// await returns when this node has applied an entry.
-func (r *Replicas) await(ctx context.Context, index uint64) error {
+// awaitIndex returns when this node has applied an entry.
+func (r *Replicas) awaitIndex(ctx context.Context, index uint64) error {
 	if err := r.awaitState(ctx, func(s *state.State) bool { return s.Index >= index }); err != nil {
 		return fmt.Errorf("this node did not apply Raft log entry %d in time: %w", index, err)
 	}
@@ -54,7 +54,7 @@ func (r *Replicas) awaitState(ctx context.Context, met func(*state.State) bool) 
 		r.mu.Lock()
 		next := r.applied
 		r.mu.Unlock()
-		if s := r.o.Cluster.State(); met(&s) {
+		if s := r.opts.Cluster.State(); met(&s) {
 			return nil
 		}
 		select {
@@ -65,58 +65,58 @@ func (r *Replicas) awaitState(ctx context.Context, met func(*state.State) bool) 
 	}
 }
 
-// me is this process in the log.
-func (k *keeper) me(s *state.State) (ids.Incarnation, error) {
-	if !k.announced(s) {
+// selfIncarnation is this process in the log.
+func (rec *reconciler) selfIncarnation(s *state.State) (ids.Incarnation, error) {
+	if !rec.isAnnounced(s) {
 		return ids.Incarnation{}, errors.New("the daemon on this node has not connected to the cluster yet")
 	}
-	return s.Node(k.o.Cluster.Self()).Up, nil
+	return s.Node(rec.opts.Cluster.Self()).Up, nil
 }
 
 // Exclude takes a node out of the set.
-func (k *keeper) Exclude(ctx context.Context, n ids.Node, why string, lacks int64) error {
-	s := k.o.Cluster.State()
-	if _, err := k.me(&s); err != nil {
+func (rec *reconciler) Exclude(ctx context.Context, n ids.Node, why string, lacks int64) error {
+	s := rec.opts.Cluster.State()
+	if _, err := rec.selfIncarnation(&s); err != nil {
 		return err
 	}
-	return k.o.Commit(ctx, k.plan(&s, k.id).Exclude(n, why, lacks))
+	return rec.opts.Commit(ctx, rec.plan(&s, rec.id).Exclude(n, why, lacks))
 }
 
 // Include puts a node into the set.
-func (k *keeper) Include(ctx context.Context, n ids.Node, seen resources.View) error {
-	s := k.o.Cluster.State()
-	if _, err := k.me(&s); err != nil {
+func (rec *reconciler) Include(ctx context.Context, n ids.Node, seen resources.View) error {
+	s := rec.opts.Cluster.State()
+	if _, err := rec.selfIncarnation(&s); err != nil {
 		return err
 	}
-	plan := k.plan(&s, k.id)
+	plan := rec.plan(&s, rec.id)
 	cmd := plan.Include(n, seen)
-	err := k.o.Commit(ctx, cmd)
+	err := rec.opts.Commit(ctx, cmd)
 	if err != nil {
-		k.mu.Lock()
-		k.unsettled = plan.OpenIncludes(append(k.unsettled, cmd))
-		k.mu.Unlock()
+		rec.mu.Lock()
+		rec.unresolvedIncludes = plan.OpenIncludes(append(rec.unresolvedIncludes, cmd))
+		rec.mu.Unlock()
 	}
 	return err
 }
 
 // cancelIncludes excludes every node whose Include may still be committed. Such an Include holds only for the primary that
 // asked for it, which was waiting for that node.
-func (k *keeper) cancelIncludes(ctx context.Context) (err error) {
-	s := k.o.Cluster.State()
-	plan := k.plan(&s, k.id)
-	k.mu.Lock()
-	open := plan.OpenIncludes(k.unsettled)
-	k.mu.Unlock()
+func (rec *reconciler) cancelIncludes(ctx context.Context) (err error) {
+	s := rec.opts.Cluster.State()
+	plan := rec.plan(&s, rec.id)
+	rec.mu.Lock()
+	open := plan.OpenIncludes(rec.unresolvedIncludes)
+	rec.mu.Unlock()
 	for _, cmd := range open {
-		err = errors.Join(err, k.Exclude(ctx, cmd.Node, "the primary stopped while it was being added", 0))
+		err = errors.Join(err, rec.Exclude(ctx, cmd.Node, "the primary stopped while it was being added", 0))
 	}
 	return err
 }
 
 // SetAttribute sets or deletes an attribute, unless it is so already: agents set the same at every check.
-func (k *keeper) SetAttribute(ctx context.Context, n ids.Node, name string, forever bool, value *string) error {
-	s := k.o.Cluster.State()
-	me, err := k.me(&s)
+func (rec *reconciler) SetAttribute(ctx context.Context, n ids.Node, name string, forever bool, value *string) error {
+	s := rec.opts.Cluster.State()
+	me, err := rec.selfIncarnation(&s)
 	if err != nil {
 		return err
 	}
@@ -134,12 +134,12 @@ func (k *keeper) SetAttribute(ctx context.Context, n ids.Node, name string, fore
 	if cmd.Delete && i < 0 || !cmd.Delete && i >= 0 && s.Attributes[i] == *a {
 		return nil
 	}
-	return k.o.Commit(ctx, cmd)
+	return rec.opts.Commit(ctx, cmd)
 }
 
-// message is a question to a copy, or its answer, with how far its sender has read the log. Its receiver reads as far
+// queryMessage is a question to a copy, or its answer, with how far its sender has read the log. Its receiver reads as far
 // first: what a copy has written before it spoke, the other one finds.
-type message struct {
+type queryMessage struct {
 	// Resource is not in the method of the call, which may have no colon.
 	Resource ids.Resource `json:"resource,omitempty"`
 	Index    uint64       `json:"index"`
@@ -147,31 +147,31 @@ type message struct {
 	Out      []byte       `json:"out,omitempty"`
 }
 
-func (r *Replicas) receive(ctx context.Context, body []byte) (m message, err error) {
+func (r *Replicas) receiveMessage(ctx context.Context, body []byte) (m queryMessage, err error) {
 	if err := json.Unmarshal(body, &m); err != nil {
 		return m, err
 	}
-	return m, r.await(ctx, m.Index)
+	return m, r.awaitIndex(ctx, m.Index)
 }
 
 // Ask has the copy on another node answer.
-func (k *keeper) Ask(ctx context.Context, to ids.Node, args ...string) (string, error) {
-	body, err := json.Marshal(message{Index: k.o.Cluster.State().Index, Resource: k.id, Args: args})
+func (rec *reconciler) Ask(ctx context.Context, to ids.Node, args ...string) (string, error) {
+	body, err := json.Marshal(queryMessage{Index: rec.opts.Cluster.State().Index, Resource: rec.id, Args: args})
 	if err != nil {
 		return "", err
 	}
-	out, err := k.o.Cluster.CallIdempotent(ctx, to, callAsk, body)
+	out, err := rec.opts.Cluster.CallIdempotent(ctx, to, rpcQuery, body)
 	if remote := (*mesh.RemoteError)(nil); errors.As(err, &remote) {
 		err = fmt.Errorf("%s reports: %s", to, remote.Msg)
 	}
 	if err != nil {
 		return "", err
 	}
-	m, err := k.receive(ctx, out)
+	m, err := rec.receiveMessage(ctx, out)
 	return string(m.Out), err
 }
 
 // Command is how a program has this copy answer.
-func (k *keeper) Command() []string {
-	return append(slices.Clone(k.o.Command), "replica", "call", string(k.id), "--")
+func (rec *reconciler) Command() []string {
+	return append(slices.Clone(rec.opts.Command), "replica", "call", string(rec.id), "--")
 }

@@ -41,28 +41,28 @@ type Options struct {
 
 // Replicas are the copies of this node.
 type Replicas struct {
-	o       Options
-	woken   chan struct{}
+	opts    Options
+	wakeCh  chan struct{}
 	leaving atomic.Bool
 
-	mu      sync.Mutex
-	keepers map[ids.Resource]*keeper
-	applied chan struct{} // closed by the next entry
+	mu          sync.Mutex
+	reconcilers map[ids.Resource]*reconciler
+	applied     chan struct{} // closed by the next entry
 }
 
 // The calls between nodes.
 const (
-	callSay  = "replica-say"  // an entry for the leader, until log format 9 is in force
-	callAsk  = "replica-ask"  // resources.Answerer
-	callLook = "replica-look" // Looks
+	rpcReport   = "replica-say"  // an entry for the leader, until log format 9 is in force
+	rpcQuery    = "replica-ask"  // resources.Answerer
+	rpcProgress = "replica-look" // Looks
 )
 
 // New makes an empty set, and enters its calls.
 func New(o Options, calls cluster.CallMux) *Replicas {
-	r := &Replicas{o: o, woken: make(chan struct{}, 1), keepers: map[ids.Resource]*keeper{}, applied: make(chan struct{})}
-	calls.Handle(callSay, r.answerSay)
-	calls.Handle(callAsk, r.answerAsk)
-	calls.Handle(callLook, func(context.Context, cluster.Call) ([]byte, error) { return json.Marshal(r.looks()) })
+	r := &Replicas{opts: o, wakeCh: make(chan struct{}, 1), reconcilers: map[ids.Resource]*reconciler{}, applied: make(chan struct{})}
+	calls.Handle(rpcReport, r.handleReport)
+	calls.Handle(rpcQuery, r.handleQuery)
+	calls.Handle(rpcProgress, func(context.Context, cluster.Call) ([]byte, error) { return json.Marshal(r.localProgress()) })
 	return r
 }
 
@@ -72,30 +72,30 @@ func (r *Replicas) Changed() {
 	close(r.applied)
 	r.applied = make(chan struct{})
 	r.mu.Unlock()
-	cluster.Wake(r.woken)
+	cluster.Wake(r.wakeCh)
 }
 
 // Follow gives every copy that this node is to have a keeper, and wakes those whose view has changed, until ctx ends.
 func (r *Replicas) Follow(ctx context.Context) error {
 	var wg sync.WaitGroup
-	defer r.close()
+	defer r.closeAll()
 	defer wg.Wait()
 	for {
-		if s := r.o.Cluster.State(); r.announced(&s) {
+		if s := r.opts.Cluster.State(); r.isAnnounced(&s) {
 			for _, x := range s.Replicas {
 				if r.plan(&s, x.Resource).Wanted {
-					r.keeper(x.Resource)
+					r.reconcilerFor(x.Resource)
 				}
 			}
-			for _, k := range r.all() {
-				k.once.Do(func() { wg.Go(func() { k.keep(ctx) }) })
-				k.wakeIfChanged()
+			for _, rec := range r.allReconcilers() {
+				rec.startOnce.Do(func() { wg.Go(func() { rec.run(ctx) }) })
+				rec.wakeIfChanged()
 			}
 		}
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-r.woken:
+		case <-r.wakeCh:
 		}
 	}
 }
@@ -103,38 +103,38 @@ func (r *Replicas) Follow(ctx context.Context) error {
 // plan returns what a state requires of this node's replica of a resource.
 func (r *Replicas) plan(s *state.State, id ids.Resource) core.ReplicaPlan {
 	return core.PlanReplica(s, id, core.ReplicaFacts{
-		Self: r.o.Cluster.Self(), Silent: r.o.Silent(), Shadow: r.o.Shadow, Leaving: r.leaving.Load(),
+		Self: r.opts.Cluster.Self(), Silent: r.opts.Silent(), Shadow: r.opts.Shadow, Leaving: r.leaving.Load(),
 	})
 }
 
-// announced reports whether the state has this process, and so all that was decided before it.
-func (r *Replicas) announced(s *state.State) bool {
-	n := s.Node(r.o.Cluster.Self())
-	return n != nil && n.Session == r.o.Session
+// isAnnounced reports whether the state has this process, and so all that was decided before it.
+func (r *Replicas) isAnnounced(s *state.State) bool {
+	n := s.Node(r.opts.Cluster.Self())
+	return n != nil && n.Session == r.opts.Session
 }
 
-// keeper returns that of a resource. One that is no longer wanted stays, idle: the core may still stop what it lent.
-func (r *Replicas) keeper(id ids.Resource) *keeper {
+// reconcilerFor returns that of a resource. One that is no longer wanted stays, idle: the core may still stop what it lent.
+func (r *Replicas) reconcilerFor(id ids.Resource) *reconciler {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.keepers[id] == nil {
-		r.keepers[id] = &keeper{Replicas: r, id: id, turn: make(chan struct{}, 1), woken: make(chan struct{}, 1)}
+	if r.reconcilers[id] == nil {
+		r.reconcilers[id] = &reconciler{Replicas: r, id: id, callLock: make(chan struct{}, 1), wakeCh: make(chan struct{}, 1)}
 	}
-	return r.keepers[id]
+	return r.reconcilers[id]
 }
 
-func (r *Replicas) all() (out []*keeper) {
+func (r *Replicas) allReconcilers() (out []*reconciler) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, k := range r.keepers {
-		out = append(out, k)
+	for _, rec := range r.reconcilers {
+		out = append(out, rec)
 	}
 	return out
 }
 
-func (r *Replicas) close() {
-	for _, k := range r.all() {
-		k.drop()
+func (r *Replicas) closeAll() {
+	for _, rec := range r.allReconcilers() {
+		rec.closeReplica()
 	}
 }
 
@@ -142,10 +142,10 @@ func (r *Replicas) close() {
 func (r *Replicas) Leave(ctx context.Context) {
 	r.leaving.Store(true)
 	var wg sync.WaitGroup
-	for _, k := range r.all() {
+	for _, rec := range r.allReconcilers() {
 		wg.Go(func() {
-			k.interrupt()
-			k.tend(ctx)
+			rec.interruptStep()
+			rec.reconcile(ctx)
 		})
 	}
 	wg.Wait()
@@ -153,59 +153,59 @@ func (r *Replicas) Leave(ctx context.Context) {
 
 // Answer has a copy of this node answer a program that it runs.
 func (r *Replicas) Answer(ctx context.Context, id ids.Resource, args []string) (string, int, error) {
-	return r.answer(ctx, id, "", args)
+	return r.queryReplica(ctx, id, "", args)
 }
 
-func (r *Replicas) answer(ctx context.Context, id ids.Resource, from ids.Node, args []string) (string, int, error) {
+func (r *Replicas) queryReplica(ctx context.Context, id ids.Resource, from ids.Node, args []string) (string, int, error) {
 	r.mu.Lock()
-	k := r.keepers[id]
+	rec := r.reconcilers[id]
 	r.mu.Unlock()
-	if k != nil {
-		if a, ok := k.current().Replica.(resources.Answerer); ok {
+	if rec != nil {
+		if a, ok := rec.snapshot().Replica.(resources.Answerer); ok {
 			return a.Answer(ctx, from, args)
 		}
 	}
-	return "", 0, fmt.Errorf("%s has no replica of %s to query", r.o.Cluster.Self(), id)
+	return "", 0, fmt.Errorf("%s has no replica of %s to query", r.opts.Cluster.Self(), id)
 }
 
-func (r *Replicas) answerAsk(ctx context.Context, c cluster.Call) ([]byte, error) {
-	m, err := r.receive(ctx, c.Body)
+func (r *Replicas) handleQuery(ctx context.Context, c cluster.Call) ([]byte, error) {
+	m, err := r.receiveMessage(ctx, c.Body)
 	if err != nil {
 		return nil, err
 	}
-	out, _, err := r.answer(ctx, m.Resource, c.From, m.Args)
+	out, _, err := r.queryReplica(ctx, m.Resource, c.From, m.Args)
 	if err != nil {
 		return nil, err
 	}
-	return json.Marshal(message{Index: r.o.Cluster.State().Index, Out: []byte(out)})
+	return json.Marshal(queryMessage{Index: r.opts.Cluster.State().Index, Out: []byte(out)})
 }
 
-func (r *Replicas) looks() map[ids.Resource]resources.ReplicaProgress {
+func (r *Replicas) localProgress() map[ids.Resource]resources.ReplicaProgress {
 	out := map[ids.Resource]resources.ReplicaProgress{}
-	for _, k := range r.all() {
-		c := k.current().last
-		out[k.id] = resources.ReplicaProgress{Progress: c.Progress, Lag: c.Lag}
+	for _, rec := range r.allReconcilers() {
+		c := rec.snapshot().lastStatus
+		out[rec.id] = resources.ReplicaProgress{Progress: c.Progress, Lag: c.Lag}
 	}
 	return out
 }
 
-// lookTimeout is how long a status waits for what other nodes know of their copies.
-const lookTimeout = 300 * time.Millisecond
+// progressTimeout is how long a status waits for what other nodes know of their copies.
+const progressTimeout = 300 * time.Millisecond
 
-// Looks asks every node that is heard. One that does not answer is left out.
-func (r *Replicas) Looks(ctx context.Context) map[ids.Node]map[ids.Resource]resources.ReplicaProgress {
-	s, self := r.o.Cluster.State(), r.o.Cluster.Self()
+// CollectProgress asks every node that is heard. One that does not answer is left out.
+func (r *Replicas) CollectProgress(ctx context.Context) map[ids.Node]map[ids.Resource]resources.ReplicaProgress {
+	s, self := r.opts.Cluster.State(), r.opts.Cluster.Self()
 	if len(s.Replicas) == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
+	ctx, cancel := context.WithTimeout(ctx, progressTimeout)
 	defer cancel()
-	out := map[ids.Node]map[ids.Resource]resources.ReplicaProgress{self: r.looks()}
-	others := cluster.OtherNodes(s, append([]ids.Node{self}, r.o.Silent()...)...)
-	for _, a := range cluster.CallAll(ctx, others, r.o.Cluster.CallIdempotent, callLook, nil) {
-		var looks map[ids.Resource]resources.ReplicaProgress
-		if a.Err == nil && json.Unmarshal(a.Body, &looks) == nil {
-			out[a.From] = looks
+	out := map[ids.Node]map[ids.Resource]resources.ReplicaProgress{self: r.localProgress()}
+	others := cluster.OtherNodes(s, append([]ids.Node{self}, r.opts.Silent()...)...)
+	for _, a := range cluster.CallAll(ctx, others, r.opts.Cluster.CallIdempotent, rpcProgress, nil) {
+		var progress map[ids.Resource]resources.ReplicaProgress
+		if a.Err == nil && json.Unmarshal(a.Body, &progress) == nil {
+			out[a.From] = progress
 		}
 	}
 	return out

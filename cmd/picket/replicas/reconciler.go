@@ -1,0 +1,315 @@
+package replicas
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"reflect"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/picket-ha/picket/cmd/picket/cluster"
+	"github.com/picket-ha/picket/consensus/core"
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/resources"
+	"github.com/picket-ha/picket/resources/kinds"
+)
+
+const (
+	// commitTimeout is how long a word on a copy waits for the log, and retryDelay when it is tried again.
+	commitTimeout = 2 * time.Second
+	retryDelay    = 200 * time.Millisecond
+	// idleInterval is the pause of a keeper whose resource has gone, and haltRetryDelay that after a copy did not stop.
+	idleInterval   = time.Hour
+	haltRetryDelay = 5 * time.Second
+)
+
+// reconciler has the copy of one resource. It is the resources.Cluster of that copy.
+type reconciler struct {
+	*Replicas
+	id        ids.Resource
+	startOnce sync.Once
+	callLock  chan struct{} // full during a call on the replica
+	wakeCh    chan struct{}
+
+	mu               sync.Mutex
+	local            localReplica
+	lastView         resources.View     // the newest for which it was woken
+	cancelStep       context.CancelFunc // of a Tend under way
+	pendingDemotions int                // demotions that wait for their turn
+	// unresolvedIncludes lists the Includes whose outcome was not known when they returned.
+	unresolvedIncludes []state.ReplicaSet
+}
+
+// localReplica is a replica and what is known of it.
+type localReplica struct {
+	resources.Replica // nil: none
+	conf              state.ResourceConfig
+	lastStatus        resources.ReplicaStatus
+	halted, passive   bool
+	laterClones       []ids.Resource // the clones that start after it
+}
+
+func (rec *reconciler) snapshot() localReplica {
+	rec.mu.Lock()
+	defer rec.mu.Unlock()
+	return rec.local
+}
+
+func (rec *reconciler) update(mutate func(*localReplica)) {
+	rec.mu.Lock()
+	defer rec.mu.Unlock()
+	mutate(&rec.local)
+}
+
+// View is what the log says now.
+func (rec *reconciler) View() resources.View {
+	s := rec.opts.Cluster.State()
+	return rec.plan(&s, rec.id).View
+}
+
+// Wake has the copy tended soon.
+func (rec *reconciler) Wake() { cluster.Wake(rec.wakeCh) }
+
+// wakeIfChanged wakes the keeper for news of others, and for another configuration or order. What agents write while
+// they are tended is no news, or they would wake each other for ever.
+func (rec *reconciler) wakeIfChanged() {
+	s := rec.opts.Cluster.State()
+	p := rec.plan(&s, rec.id)
+	v := p.View
+	v.Attributes = nil
+	for i := range v.Nodes {
+		if n := &v.Nodes[i]; n.Name == v.Self {
+			n.Copy = state.Copy{}
+		} else {
+			n.Copy.Score, n.Copy.Position, n.Behind = 0, state.Position{}, state.OutOfSyncNode{}
+		}
+	}
+	rec.mu.Lock()
+	defer rec.mu.Unlock()
+	if !reflect.DeepEqual(v, rec.lastView) || p.Wanted != (rec.local.Replica != nil) ||
+		p.Wanted && (!reflect.DeepEqual(p.Config, rec.local.conf) || p.MustStop() != rec.local.halted) {
+		rec.lastView = v
+		rec.Wake()
+	}
+}
+
+// run tends the copy until ctx ends.
+func (rec *reconciler) run(ctx context.Context) {
+	for ctx.Err() == nil {
+		t := time.NewTimer(rec.reconcile(ctx))
+		select {
+		case <-ctx.Done():
+		case <-rec.wakeCh:
+		case <-t.C:
+		}
+		t.Stop()
+	}
+}
+
+// lock waits for the keeper's turn at its replica.
+func (rec *reconciler) lock(ctx context.Context) (unlock func(), err error) {
+	select {
+	case rec.callLock <- struct{}{}:
+		return func() { <-rec.callLock }, nil
+	case <-ctx.Done():
+		return nil, fmt.Errorf("%s is still busy with an earlier call: %w", rec.id, ctx.Err())
+	}
+}
+
+// interruptStep cancels a Tend that is under way.
+func (rec *reconciler) interruptStep() {
+	rec.mu.Lock()
+	defer rec.mu.Unlock()
+	if rec.cancelStep != nil {
+		rec.cancelStep()
+	}
+}
+
+// reconcile takes the copy one step on, tells the log how it is, and returns the pause before the next time.
+func (rec *reconciler) reconcile(ctx context.Context) time.Duration {
+	unlock, err := rec.lock(ctx)
+	if err != nil {
+		return idleInterval
+	}
+	s := rec.opts.Cluster.State() // read in its turn: no promotion comes between this and the look
+	p := rec.plan(&s, rec.id)
+	if !p.Wanted || !rec.isAnnounced(&s) {
+		defer unlock()
+		return rec.retire(ctx, &s)
+	}
+	stepCtx, cancel := context.WithTimeout(ctx, stepTimeout(&s, p.Config))
+	rec.mu.Lock()
+	rec.cancelStep = cancel
+	demotionPending := rec.pendingDemotions > 0
+	rec.mu.Unlock()
+	if demotionPending {
+		cancel()
+		unlock()
+		return retryDelay
+	}
+	status := rec.step(stepCtx, p)
+	interrupted := errors.Is(stepCtx.Err(), context.Canceled)
+	cancel()
+	if interrupted {
+		unlock()
+		return retryDelay
+	}
+	rec.update(func(m *localReplica) { m.lastStatus = status })
+	unlock()
+	if err := rec.reportStatus(ctx, p, status); err != nil {
+		rec.opts.Log.Debug("failed to record the state of a replica in the Raft log; will retry", "resource", rec.id, "err", err)
+		return retryDelay
+	}
+	rec.reportLag(ctx, status)
+	return cmp.Or(p.Config.Monitor, time.Second)
+}
+
+// stepTimeout bounds one step of a copy, which may stop it and start it.
+func stepTimeout(s *state.State, c state.ResourceConfig) time.Duration {
+	start, stop := time.Minute, time.Minute
+	if g := s.Config.Group(s.GroupOf(c.ID)); g != nil {
+		start, stop = g.StartTimeout, g.StopTimeout
+	}
+	return cmp.Or(c.StartTimeout, start) + cmp.Or(c.StopTimeout, stop)
+}
+
+// step does what is due with the copy. It has the keeper's turn.
+func (rec *reconciler) step(ctx context.Context, p core.ReplicaPlan) resources.ReplicaStatus {
+	failed := func(err error) resources.ReplicaStatus {
+		return resources.ReplicaStatus{Is: state.CopyFailed, Why: err.Error()}
+	}
+	v, conf := p.View, p.Config
+	if old := rec.snapshot(); v.Passive && old.Replica != nil {
+		conf = old.conf // another configuration would restart it
+	}
+	x, err := rec.ensureReplica(ctx, conf)
+	if err != nil {
+		return failed(err)
+	}
+	if after, ok := p.LaterClones(); ok {
+		rec.update(func(m *localReplica) { m.laterClones = after })
+	}
+	if p.MustStop() {
+		if err := rec.halt(ctx); err != nil {
+			return failed(err)
+		}
+		return resources.ReplicaStatus{Is: state.CopyStopped}
+	}
+	rec.update(func(m *localReplica) { m.halted, m.passive = false, v.Passive })
+	status := x.Tend(ctx, v)
+	if p.MustDemote(status) {
+		rec.Tell(reason.New(reason.SecondPrimary, "node", string(v.Self), "resource", string(rec.id), "group", string(v.Group)))
+		if err := cleanUp(ctx, x); err != nil {
+			return resources.ReplicaStatus{Is: state.CopyFailed, Why: "the replica is a primary and cannot be demoted: " + err.Error(), Primary: true}
+		}
+		status = x.Tend(ctx, v)
+	}
+	return status
+}
+
+// ensureReplica returns that of a configuration, in the place of one of another. It has the keeper's turn.
+func (rec *reconciler) ensureReplica(ctx context.Context, conf state.ResourceConfig) (resources.Replica, error) {
+	old := rec.snapshot()
+	if old.Replica != nil && kinds.CanReuse(old.conf, conf) {
+		rec.update(func(m *localReplica) { m.conf = conf })
+		return old.Replica, nil
+	}
+	if kind, _ := kinds.Lookup(conf.Kind()); old.Replica != nil && !kind.Adjusts && !state.SameParameters(old.conf, conf) {
+		if err := rec.halt(ctx); err != nil {
+			return nil, err
+		}
+	}
+	rec.closeReplica()
+	x, err := rec.opts.Make(conf, rec)
+	if err == nil {
+		rec.update(func(m *localReplica) { m.Replica, m.conf = x, conf })
+	}
+	return x, err
+}
+
+// halt stops the copy, once. It has the keeper's turn.
+func (rec *reconciler) halt(ctx context.Context) error {
+	m := rec.snapshot()
+	if m.halted {
+		return nil
+	}
+	for _, id := range slices.Backward(m.laterClones) { // where the same order is for them, they stop first
+		rec.reconcilerFor(id).reconcile(ctx)
+	}
+	if err := m.Halt(ctx); err != nil {
+		return fmt.Errorf("the replica failed to stop: %w", err)
+	}
+	rec.update(func(m *localReplica) { m.halted = true })
+	return nil
+}
+
+// retire stops the copy of a resource that this node is no longer to have, unless it owns the same as a plain one.
+func (rec *reconciler) retire(ctx context.Context, s *state.State) time.Duration {
+	m := rec.snapshot()
+	if m.Replica == nil || !rec.isAnnounced(s) {
+		return idleInterval
+	}
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout(s, m.conf))
+	defer cancel()
+	if !rec.plan(s, rec.id).IsOwner() && m.lastStatus.Is != "" && !m.passive {
+		if err := rec.halt(ctx); err != nil {
+			rec.opts.Log.Warn("failed to stop a replica that was removed from the cluster configuration",
+				"code", reason.ReplicaActionFailed, "resource", rec.id, "err", err)
+			return haltRetryDelay
+		}
+	}
+	rec.closeReplica()
+	return idleInterval
+}
+
+// closeReplica releases what the replica keeps open. The service goes on.
+func (rec *reconciler) closeReplica() {
+	x := rec.snapshot().Replica
+	rec.update(func(m *localReplica) { *m = localReplica{} })
+	if c, ok := x.(io.Closer); ok {
+		_ = c.Close()
+	}
+}
+
+// reportStatus writes the result of a check to the log if it has changed, and emits the event for it.
+func (rec *reconciler) reportStatus(ctx context.Context, p core.ReplicaPlan, status resources.ReplicaStatus) error {
+	now := rec.opts.Cluster.State()
+	cmd, changed := p.Report(status, &now)
+	if !changed {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
+	defer cancel()
+	if err := rec.opts.Commit(ctx, cmd); err != nil {
+		return err
+	}
+	if event := p.Event(now.Copy(rec.id, cmd.Copy.Node), cmd.Copy); !event.IsZero() {
+		rec.Tell(event)
+	}
+	return nil
+}
+
+// reportLag writes to the log how much the nodes outside the in-sync set lack.
+func (rec *reconciler) reportLag(ctx context.Context, status resources.ReplicaStatus) {
+	if len(status.Lag) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
+	defer cancel()
+	s := rec.opts.Cluster.State()
+	for _, cmd := range rec.plan(&s, rec.id).LagReports(status) {
+		_ = rec.opts.Commit(ctx, cmd) // The next check tries again.
+	}
+}
+
+// Tell makes an event.
+func (rec *reconciler) Tell(why reason.Reason) {
+	s := rec.opts.Cluster.State()
+	rec.opts.Tell(s.GroupOf(rec.id), why)
+}

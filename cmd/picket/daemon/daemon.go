@@ -116,7 +116,7 @@ func (d *daemon) run(ctx context.Context) error {
 			select {
 			case <-ctx.Done():
 				return nil
-			case <-time.After(shadow.Rebirth):
+			case <-time.After(shadow.RestartDelay):
 			}
 		}
 	}

@@ -85,7 +85,7 @@ func (n *Node) openMachine() {
 	if n.ca.Shadow {
 		look := machine.NewInspector(o)
 		n.resources, n.inspector = shadow.NoResources{Done: look.Close}, shadow.Inspector{Inspector: look}
-		device = shadow.Device
+		device = shadow.NewDryRunDevice
 	} else {
 		r := machine.NewResources(o)
 		r.Lend = n.copiesHere.Resource

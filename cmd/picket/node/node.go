@@ -49,7 +49,7 @@ type Options struct {
 	// Reset ends the machine and Fatal the process. They must be given: a test must never reset its host.
 	Reset func(why reason.Reason)
 	Fatal func(err error)
-	// Again has the process run the node anew after shadow.Rebirth. Only a node of a shadow cluster asks for it, in the place
+	// Again has the process run the node anew after shadow.RestartDelay. Only a node of a shadow cluster asks for it, in the place
 	// of Reset; nil: the process ends.
 	Again func()
 	// Turns hears, several times within that time, that the node's loop has turned. Where it hears nothing for so long the
@@ -299,7 +299,7 @@ func (n *Node) follow(events <-chan *control.Event) {
 	run("leaderless", n.leaderless.Follow)
 	run("status tracking", n.status.Follow)
 	if n.shadow != nil {
-		run("shadow observer", n.shadow.Follow)
+		run("shadow observer", n.shadow.Run)
 	} else { // a shadow's log holds deaths that did not happen
 		run("alerts", n.alerts.Follow)
 		run("status scripts", n.alerts.Scripts)

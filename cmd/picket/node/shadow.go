@@ -15,7 +15,7 @@ import (
 func (n *Node) becomeShadow() error {
 	n.machineBoot = n.host.Boot
 	var err error
-	if n.host.Boot, err = shadow.Boot(n.runDir(), n.machineBoot); err != nil {
+	if n.host.Boot, err = shadow.LoadBootID(n.runDir(), n.machineBoot); err != nil {
 		return err
 	}
 	if dog := n.opt.Watchdog; dog != nil {
@@ -27,7 +27,7 @@ func (n *Node) becomeShadow() error {
 // openComparison compares what really runs on the machines with what picket would do.
 func (n *Node) openComparison() error {
 	var past []control.ShadowRecord
-	if err := readStateFile(n.opt.StateDir, shadow.File, &past); err != nil {
+	if err := readStateFile(n.opt.StateDir, shadow.RecordsFile, &past); err != nil {
 		return err
 	}
 	ca, err := pki.ParseCACert(n.ca.Cert)
@@ -43,15 +43,17 @@ func (n *Node) openComparison() error {
 		View:    n.observer.View,
 		Tell:    n.tellEvent,
 		Log:     n.log,
-		Keep:    func(list []control.ShadowRecord) { n.files.Write(shadow.File, "the shadow mode differences", list) },
+		Keep: func(list []control.ShadowRecord) {
+			n.files.Write(shadow.RecordsFile, "the shadow mode differences", list)
+		},
 	}, past, n.answers)
 	return nil
 }
 
 // resetShadow begins the next life of a machine that is not touched.
 func (n *Node) resetShadow(why reason.Reason) {
-	n.tell(reason.New(reason.ShadowReset, "node", string(n.self), "why", why.Text(), "after", shadow.Rebirth.String()))
-	if _, err := shadow.Reset(n.runDir(), n.machineBoot); err != nil {
+	n.tell(reason.New(reason.ShadowReset, "node", string(n.self), "why", why.Text(), "after", shadow.RestartDelay.String()))
+	if _, err := shadow.ResetBootID(n.runDir(), n.machineBoot); err != nil {
 		n.Fatal(err)
 		return
 	}

@@ -13,9 +13,9 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// Rebirth is how long a shadow node stays away where picket would have reset its machine: long enough for the takeover
+// RestartDelay is how long a shadow node stays away where picket would have reset its machine: long enough for the takeover
 // that would have followed, and less than a real boot, since nobody watches the machine meanwhile.
-const Rebirth = 5 * time.Second
+const RestartDelay = 5 * time.Second
 
 // bootFile has the current boot id. It lies on storage that a reboot clears.
 const bootFile = "shadow-boot.json"
@@ -25,34 +25,34 @@ type savedBoot struct {
 	Boot    ids.Boot `json:"boot"`    // the one that the cluster is told of
 }
 
-// Boot is the boot id that a shadow node has in the cluster. It changes with each boot of the machine, and with each
+// LoadBootID is the boot id that a shadow node has in the cluster. It changes with each boot of the machine, and with each
 // reset that picket would have done. It does not change with a restart of the daemon, because services outlive that.
-func Boot(run string, machine ids.Boot) (ids.Boot, error) {
-	var l savedBoot
-	path := filepath.Join(run, bootFile)
-	if b, err := os.ReadFile(path); err == nil && json.Unmarshal(b, &l) == nil && l.Machine == machine &&
-		ids.CheckBoot(l.Boot) == nil {
-		return l.Boot, nil
+func LoadBootID(runDir string, machine ids.Boot) (ids.Boot, error) {
+	var saved savedBoot
+	path := filepath.Join(runDir, bootFile)
+	if b, err := os.ReadFile(path); err == nil && json.Unmarshal(b, &saved) == nil && saved.Machine == machine &&
+		ids.CheckBoot(saved.Boot) == nil {
+		return saved.Boot, nil
 	}
-	return Reset(run, machine)
+	return ResetBootID(runDir, machine)
 }
 
-// Reset draws a new boot id, in place of a reset of the machine.
-func Reset(run string, machine ids.Boot) (ids.Boot, error) {
+// ResetBootID draws a new boot id, in place of a reset of the machine.
+func ResetBootID(runDir string, machine ids.Boot) (ids.Boot, error) {
 	var r [8]byte
 	if _, err := rand.Read(r[:]); err != nil {
 		return "", fmt.Errorf("generate a boot id: %w", err)
 	}
-	l := savedBoot{Machine: machine, Boot: ids.Boot(hex.EncodeToString(r[:]) + "-shadow")}
-	b, err := json.Marshal(l)
+	saved := savedBoot{Machine: machine, Boot: ids.Boot(hex.EncodeToString(r[:]) + "-shadow")}
+	b, err := json.Marshal(saved)
 	if err == nil {
-		err = os.MkdirAll(run, 0o755)
+		err = os.MkdirAll(runDir, 0o755)
 	}
 	if err == nil {
-		err = atomicfile.Write(filepath.Join(run, bootFile), b, 0o600)
+		err = atomicfile.Write(filepath.Join(runDir, bootFile), b, 0o600)
 	}
 	if err != nil {
 		return "", fmt.Errorf("save the boot id for shadow mode: %w", err)
 	}
-	return l.Boot, nil
+	return saved.Boot, nil
 }

@@ -15,8 +15,8 @@ type Inspector struct{ *machine.Inspector }
 // Examine finds no obstacle for what already runs here. Other obstacles do not hinder an apply, since nothing is
 // started; they have to be removed before picket takes over. A script is only asked for its status.
 func (e Inspector) Examine(ctx context.Context, c state.ResourceConfig) *resources.Obstacle {
-	is, err := e.Running(ctx, c)
-	if k, _ := kinds.Lookup(c.Kind()); is || k.Programs && ctx.Err() != nil {
+	running, err := e.Running(ctx, c)
+	if k, _ := kinds.Lookup(c.Kind()); running || k.Programs && ctx.Err() != nil {
 		return nil
 	}
 	if c.Script != nil {

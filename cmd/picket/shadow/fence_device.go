@@ -19,24 +19,24 @@ type readOnlyDevice interface {
 	Close(ctx context.Context) error
 }
 
-// dryDevice is a fence device that is never sent a power command. It is only asked who it is and whether its machine
+// dryRunDevice is a fence device that is never sent a power command. It is only asked who it is and whether its machine
 // has power.
-type dryDevice struct{ readOnlyDevice }
+type dryRunDevice struct{ readOnlyDevice }
 
-// Device makes a fence device that switches nothing.
-func Device(d state.FenceDevice, use device.Params) device.Device {
-	return dryDevice{devices.New(d, use)}
+// NewDryRunDevice makes a fence device that switches nothing.
+func NewDryRunDevice(d state.FenceDevice, params device.Params) device.Device {
+	return dryRunDevice{devices.New(d, params)}
 }
 
 // Results of power commands that were not sent.
 const (
-	wouldCut = "no command was sent: the machine is on and would have been powered off"
-	wasOff   = "no command was sent: the machine is off already"
-	wouldOn  = "no command was sent: the machine would have been powered on"
+	detailWouldPowerOff = "no command was sent: the machine is on and would have been powered off"
+	detailAlreadyOff    = "no command was sent: the machine is off already"
+	detailWouldPowerOn  = "no command was sent: the machine would have been powered on"
 )
 
 // Power succeeds where the real device would have: it answers, proves its identity, and the gate lets the attempt pass.
-func (p dryDevice) Power(ctx context.Context, op fencing.Op, gate fencing.Gate) fencing.Report {
+func (p dryRunDevice) Power(ctx context.Context, op fencing.Op, gate fencing.Gate) fencing.Report {
 	began := time.Now()
 	st, err := p.Verify(ctx)
 	r := fencing.Report{Op: op, Outcome: fencing.OutcomeFailed, GUID: st.GUID, Identity: st.Identity, Login: st.Took}
@@ -56,12 +56,12 @@ func (p dryDevice) Power(ctx context.Context, op fencing.Op, gate fencing.Gate) 
 	case err != nil:
 		r.Detail = fencing.ClipDetail(err.Error())
 	case op == fencing.OpOn:
-		r.Outcome, r.Detail = fencing.OutcomeOn, wouldOn
+		r.Outcome, r.Detail = fencing.OutcomeOn, detailWouldPowerOn
 	default:
-		r.Outcome, r.Detail = fencing.OutcomeOff, wouldCut
+		r.Outcome, r.Detail = fencing.OutcomeOff, detailWouldPowerOff
 		r.OffReadings, r.AlreadyOff, r.Sent = fencing.NeedOffReadings, !st.On, 1 // what the real one would have said
 		if !st.On {
-			r.Detail = wasOff
+			r.Detail = detailAlreadyOff
 		}
 	}
 	r.Took = time.Since(began)

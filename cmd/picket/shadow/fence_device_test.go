@@ -13,23 +13,23 @@ import (
 	"github.com/picket-ha/picket/fencing/device"
 )
 
-// bmc is a device that may be asked, and must never be told.
-type bmc struct {
+// fakeBMC is a device that may be asked, and must never be told.
+type fakeBMC struct {
 	device.NoLogin
 	t   *testing.T
 	st  fencing.Status
 	err error
 }
 
-func (bmc) Describe() string                                 { return "bmc" }
-func (b bmc) Verify(context.Context) (fencing.Status, error) { return b.st, b.err }
-func (b bmc) Power(context.Context, fencing.Op, fencing.Gate) (r fencing.Report) {
+func (fakeBMC) Describe() string                                 { return "bmc" }
+func (b fakeBMC) Verify(context.Context) (fencing.Status, error) { return b.st, b.err }
+func (b fakeBMC) Power(context.Context, fencing.Op, fencing.Gate) (r fencing.Report) {
 	b.t.Error("a power command was sent")
 	return r
 }
 
-// TestDryDevice: it proves what the device could have proven, and reports it so that the log takes it.
-func TestDryDevice(t *testing.T) {
+// TestDryRunDevice: it proves what the device could have proven, and reports it so that the log takes it.
+func TestDryRunDevice(t *testing.T) {
 	const guid = "4c4c4544-0033-4a10-8014-b4c04f4e1401"
 	good := fencing.Status{On: true, GUID: guid, Identity: fencing.IdentityMatched}
 	off, unproven := good, good
@@ -37,30 +37,30 @@ func TestDryDevice(t *testing.T) {
 	unproven.GUID, unproven.Identity = "", fencing.IdentityUnproven
 	other := fencing.Status{GUID: guid, Identity: fencing.IdentityMismatch}
 	for name, x := range map[string]struct {
-		b      bmc
+		b      fakeBMC
 		op     fencing.Op
 		gate   error
 		want   fencing.Outcome
 		detail string
 	}{
-		"on":         {bmc{st: good}, fencing.OpOff, nil, fencing.OutcomeOff, wouldCut},
-		"off":        {bmc{st: off}, fencing.OpOff, nil, fencing.OutcomeOff, wasOff},
-		"unproven":   {bmc{st: unproven}, fencing.OpOff, nil, fencing.OutcomeOff, wouldCut}, // the log does not take it
-		"to on":      {bmc{st: off}, fencing.OpOn, nil, fencing.OutcomeOn, wouldOn},
-		"no answer":  {bmc{err: errors.New("no answer")}, fencing.OpOff, nil, fencing.OutcomeFailed, "no answer"},
-		"mismatch":   {bmc{st: other, err: errors.New("another machine's")}, fencing.OpOff, nil, fencing.OutcomeRefused, "another machine's"},
-		"called off": {bmc{st: good}, fencing.OpOff, errors.New("it is back"), fencing.OutcomeRefused, "it is back"},
+		"on":         {fakeBMC{st: good}, fencing.OpOff, nil, fencing.OutcomeOff, detailWouldPowerOff},
+		"off":        {fakeBMC{st: off}, fencing.OpOff, nil, fencing.OutcomeOff, detailAlreadyOff},
+		"unproven":   {fakeBMC{st: unproven}, fencing.OpOff, nil, fencing.OutcomeOff, detailWouldPowerOff}, // the log does not take it
+		"to on":      {fakeBMC{st: off}, fencing.OpOn, nil, fencing.OutcomeOn, detailWouldPowerOn},
+		"no answer":  {fakeBMC{err: errors.New("no answer")}, fencing.OpOff, nil, fencing.OutcomeFailed, "no answer"},
+		"mismatch":   {fakeBMC{st: other, err: errors.New("another machine's")}, fencing.OpOff, nil, fencing.OutcomeRefused, "another machine's"},
+		"called off": {fakeBMC{st: good}, fencing.OpOff, errors.New("it is back"), fencing.OutcomeRefused, "it is back"},
 	} {
 		x.b.t = t
-		r := dryDevice{x.b}.Power(t.Context(), x.op, func(context.Context) error { return x.gate })
+		r := dryRunDevice{x.b}.Power(t.Context(), x.op, func(context.Context) error { return x.gate })
 		if err := r.Check(); err != nil || r.Outcome != x.want || r.Detail != x.detail {
 			t.Errorf("%s: %+v, %v", name, r, err)
 		}
 	}
 }
 
-// TestNothingIsMade: this package refers to no constructor of what starts and stops resources.
-func TestNothingIsMade(t *testing.T) {
+// TestPackageNeverRunsResources: this package refers to no constructor of what starts and stops resources.
+func TestPackageNeverRunsResources(t *testing.T) {
 	files, err := filepath.Glob("*.go")
 	if err != nil {
 		t.Fatal(err)
@@ -78,25 +78,25 @@ func TestNothingIsMade(t *testing.T) {
 	}
 }
 
-// TestBoot: a boot id outlives the daemon, and changes with a reset or a boot of the machine.
-func TestBoot(t *testing.T) {
+// TestBootID: a boot id outlives the daemon, and changes with a reset or a boot of the machine.
+func TestBootID(t *testing.T) {
 	dir := t.TempDir()
-	life := func(f func(string, ids.Boot) (ids.Boot, error), machine ids.Boot) ids.Boot {
+	bootID := func(f func(string, ids.Boot) (ids.Boot, error), machine ids.Boot) ids.Boot {
 		b, err := f(dir, machine)
 		if err != nil || ids.CheckBoot(b) != nil {
 			t.Fatalf("%q, %v", b, err)
 		}
 		return b
 	}
-	one := life(Boot, "m1")
-	if life(Boot, "m1") != one {
+	one := bootID(LoadBootID, "m1")
+	if bootID(LoadBootID, "m1") != one {
 		t.Error("a restart of the daemon began another life")
 	}
-	two := life(Reset, "m1")
-	if two == one || life(Boot, "m1") != two {
+	two := bootID(ResetBootID, "m1")
+	if two == one || bootID(LoadBootID, "m1") != two {
 		t.Error("a reset did not begin the next life")
 	}
-	if life(Boot, "m2") == two {
+	if bootID(LoadBootID, "m2") == two {
 		t.Error("a boot of the machine did not begin the next life")
 	}
 }

@@ -15,9 +15,9 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// FuzzHandedOn is what a leader hands to the others, and what a daemon leaves for the next one: it is taken, or
+// FuzzLeaderMessagesAndBootFile is what a leader hands to the others, and what a daemon leaves for the next one: it is taken, or
 // refused.
-func FuzzHandedOn(f *testing.F) {
+func FuzzLeaderMessagesAndBootFile(f *testing.F) {
 	f.Add([]byte(`{"last":"2026-01-01T00:00:00Z","course":{"web":{"real":"node1","settled":"node1"},"db":null}}`))
 	f.Add([]byte(`{"machines":{"node1":"a"}}`))
 	f.Add([]byte(`{"group":"web","say":{"code":"SHADOW_ONCE"},"record":{"id":"web@1","kind":"move"}}`))
@@ -35,14 +35,14 @@ func FuzzHandedOn(f *testing.F) {
 		_, _ = calls.Dispatch(t.Context(), "node2", callAnnounce, b)
 		if _, err := calls.Dispatch(t.Context(), "node2", callObserve, b); err == nil {
 			j, now := r.leaderJudge, time.UnixMilli(1e12)
-			j.CompareGroups(now, []Group{{Name: "web", Real: []ids.Node{"node2"}}, {Name: "db"}}, r.records)
+			j.CompareGroups(now, []GroupSnapshot{{Name: "web", Real: []ids.Node{"node2"}}, {Name: "db"}}, r.records)
 			j.CheckFences(now, state.State{Fences: []state.Fence{{ID: 7, Confirmed: 9}}}, nil, r.records)
 			j.Conditions()
 		}
 		if err := os.WriteFile(filepath.Join(dir, bootFile), b, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if boot, err := Boot(dir, "m"); err != nil || ids.CheckBoot(boot) != nil {
+		if boot, err := LoadBootID(dir, "m"); err != nil || ids.CheckBoot(boot) != nil {
 			t.Fatalf("the boot is %q, %v", boot, err)
 		}
 	})

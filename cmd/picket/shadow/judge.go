@@ -17,17 +17,17 @@ const (
 	// settleTime is how long both cluster managers must have left things as they are before a difference counts: they
 	// do not detect a failure at the same moment.
 	settleTime = 10 * time.Second
-	// minLooks is how many looks in a row must show that something runs nowhere, or twice: not all machines look at the
+	// minAnomalyPolls is how many looks in a row must show that something runs nowhere, or twice: not all machines look at the
 	// same moment.
-	minLooks = 2
+	minAnomalyPolls = 2
 	// repeatWindow is how long a repeated difference only raises the count of its record.
 	repeatWindow = time.Hour
-	// longestGap is the longest time between two looks that is counted as downtime.
-	longestGap = time.Minute
+	// maxPollGap is the longest time between two looks that is counted as downtime.
+	maxPollGap = time.Minute
 )
 
-// Group is what is known of a group at one moment.
-type Group struct {
+// GroupSnapshot is what is known of a group at one moment.
+type GroupSnapshot struct {
 	Name ids.Group
 	// Picket is where picket has it running, "" for nowhere, and Why its reason.
 	Picket ids.Node
@@ -63,16 +63,16 @@ type Finding struct {
 // Judge compares what picket decides with what really happens. It reads no clock. Each leader gets it from the one
 // before.
 type Judge struct {
-	Last   time.Time                  `json:"last"` // of the newest look
-	Course map[ids.Group]*groupCourse `json:"course"`
+	Last   time.Time                   `json:"last"` // of the newest look
+	Course map[ids.Group]*groupHistory `json:"course"`
 	// Machines are the boots of the machines themselves, as they were seen last, and Fenced those of the machines that
 	// picket would have fenced, by the ids of the records.
 	Machines map[ids.Node]ids.Boot `json:"machines"`
 	Fenced   map[string]ids.Boot   `json:"fenced"`
 }
 
-// groupCourse is the history of a group, as far as the next comparison needs it.
-type groupCourse struct {
+// groupHistory is the history of a group, as far as the next comparison needs it.
+type groupHistory struct {
 	Real   ids.Node  `json:"real,omitempty"`
 	Picket ids.Node  `json:"picket,omitempty"`
 	Since  time.Time `json:"since"` // when one of the two changed last
@@ -102,43 +102,43 @@ type anomaly struct {
 	Say   reason.Reason `json:"say,omitzero"` // once it is certain
 }
 
-// see takes in one look; say is zero where all is well. began is true once the anomaly is certain, and over is its
+// update takes in one look; say is zero where all is well. began is true once the anomaly is certain, and over is its
 // length when it has ended.
-func (t *anomaly) see(now time.Time, gap time.Duration, say reason.Reason) (began bool, over time.Duration) {
-	if say.IsZero() {
+func (t *anomaly) update(now time.Time, gap time.Duration, event reason.Reason) (began bool, duration time.Duration) {
+	if event.IsZero() {
 		if !t.Say.IsZero() {
-			over = max(t.Last.Sub(t.Since), time.Millisecond)
+			duration = max(t.Last.Sub(t.Since), time.Millisecond)
 		}
 		*t = anomaly{}
-		return false, over
+		return false, duration
 	}
 	if t.Looks == 0 {
 		t.Since = now.Add(-gap)
 	}
 	t.Last = now
-	if t.Looks++; t.Looks >= minLooks {
-		began, t.Say = t.Say.IsZero(), say
+	if t.Looks++; t.Looks >= minAnomalyPolls {
+		began, t.Say = t.Say.IsZero(), event
 	}
 	return began, 0
 }
 
 // CompareGroups compares all groups after a look. past are the records so far.
-func (j *Judge) CompareGroups(now time.Time, all []Group, past []control.ShadowRecord) (out []Finding) {
+func (j *Judge) CompareGroups(now time.Time, all []GroupSnapshot, past []control.ShadowRecord) (out []Finding) {
 	gap := now.Sub(j.Last)
-	if j.Last.IsZero() || gap < 0 || gap > longestGap {
+	if j.Last.IsZero() || gap < 0 || gap > maxPollGap {
 		gap = 0
 	}
 	j.Last = now
-	was := j.Course
-	j.Course = map[ids.Group]*groupCourse{}
+	previous := j.Course
+	j.Course = map[ids.Group]*groupHistory{}
 	for _, g := range all {
-		c := was[g.Name]
+		c := previous[g.Name]
 		if c == nil {
-			c = &groupCourse{Since: now, Settled: g.Lost} // a leader that was told nothing yet
+			c = &groupHistory{Since: now, Settled: g.Lost} // a leader that was told nothing yet
 		}
 		j.Course[g.Name] = c
 		if c.Blind += gap; g.Unknown == "" {
-			out = append(out, c.step(now, c.Blind, g, past)...)
+			out = append(out, c.compare(now, c.Blind, g, past)...)
 			c.Blind = 0
 		}
 	}
@@ -147,54 +147,54 @@ func (j *Judge) CompareGroups(now time.Time, all []Group, past []control.ShadowR
 
 // downtime is how much of the time since the last look (gap) a group was down, which ran on was then, runs on is now,
 // and has been there since that long.
-func downtime(gap time.Duration, was, is ids.Node, since time.Duration) time.Duration {
+func downtime(gap time.Duration, previous, current ids.Node, runningFor time.Duration) time.Duration {
 	switch {
-	case is == "":
+	case current == "":
 		return gap
-	case is == was:
+	case current == previous:
 		return 0
 	}
-	return max(gap-since, 0)
+	return max(gap-runningFor, 0)
 }
 
-func (c *groupCourse) step(now time.Time, gap time.Duration, g Group, past []control.ShadowRecord) []Finding {
-	out := append(c.twice(now, gap, g), c.nowhere(now, gap, g)...)
-	real := c.Real
+func (c *groupHistory) compare(now time.Time, gap time.Duration, g GroupSnapshot, past []control.ShadowRecord) []Finding {
+	out := append(c.checkRunsTwice(now, gap, g), c.checkRunsNowhere(now, gap, g)...)
+	actual := c.Real
 	if len(g.Real) == 0 {
-		real = ""
-	} else if !slices.Contains(g.Real, real) {
-		real = g.Real[0]
+		actual = ""
+	} else if !slices.Contains(g.Real, actual) {
+		actual = g.Real[0]
 	}
-	other, own := downtime(gap, c.Real, real, g.RealFor), downtime(gap, c.Picket, g.Picket, g.PicketFor)
-	if real != c.Real || g.Picket != c.Picket {
-		c.Real, c.Picket, c.Since = real, g.Picket, now
+	otherDown, picketDown := downtime(gap, c.Real, actual, g.RealFor), downtime(gap, c.Picket, g.Picket, g.PicketFor)
+	if actual != c.Real || g.Picket != c.Picket {
+		c.Real, c.Picket, c.Since = actual, g.Picket, now
 	}
-	if c.Open != nil || real != c.Settled && c.Settled != "" {
+	if c.Open != nil || actual != c.Settled && c.Settled != "" {
 		if c.Open == nil {
 			c.Open = &transition{Began: now.Add(-gap)}
 		}
-		c.Open.Other, c.Open.Picket = c.Open.Other+other, c.Open.Picket+own
-		other, own = 0, 0
+		c.Open.Other, c.Open.Picket = c.Open.Other+otherDown, c.Open.Picket+picketDown
+		otherDown, picketDown = 0, 0
 	}
 	switch {
-	case real != "" && real == g.Picket:
-		if g.MovedTo != "" && g.MovedTo != real {
+	case actual != "" && actual == g.Picket:
+		if g.MovedTo != "" && g.MovedTo != actual {
 			out = append(out, Finding{Group: g.Name, Forget: true})
 		}
-		return append(out, c.agree(now, g)...)
-	case real != "" && real == c.Told:
+		return append(out, c.recordAgreement(now, g)...)
+	case actual != "" && actual == c.Told:
 		return out // picket follows, or would not have it there
 	case c.Open == nil:
-		c.Open = &transition{Began: now.Add(-gap), Other: other, Picket: own}
+		c.Open = &transition{Began: now.Add(-gap), Other: otherDown, Picket: picketDown}
 	}
-	if real != "" && now.Sub(c.Since) >= settleTime {
-		out = append(out, c.differ(g, past))
+	if actual != "" && now.Sub(c.Since) >= settleTime {
+		out = append(out, c.recordDifference(g, past))
 	}
 	return out
 }
 
-// record makes the record of a transition that has ended.
-func (c *groupCourse) record(now time.Time, g Group) *control.ShadowRecord {
+// closeTransition makes the record of a transition that has ended.
+func (c *groupHistory) closeTransition(now time.Time, g GroupSnapshot) *control.ShadowRecord {
 	e := c.Open
 	if e == nil { // both have changed between two looks
 		e = &transition{Began: now}
@@ -211,11 +211,11 @@ func (c *groupCourse) record(now time.Time, g Group) *control.ShadowRecord {
 	}
 }
 
-// agree is called when both managers have the group on one node.
-func (c *groupCourse) agree(now time.Time, g Group) []Finding {
+// recordAgreement is called when both managers have the group on one node.
+func (c *groupHistory) recordAgreement(now time.Time, g GroupSnapshot) []Finding {
 	from, on := c.Settled, c.Real
 	c.Settled, c.Told, c.Differs = on, "", reason.Reason{}
-	r := c.record(now, g)
+	r := c.closeTransition(now, g)
 	if from == "" || from == on && r.OtherDownMS == 0 {
 		return nil // it was seen for the first time, or it only changed in picket's log
 	}
@@ -233,10 +233,10 @@ func (c *groupCourse) agree(now time.Time, g Group) []Finding {
 	}}
 }
 
-// differ is called when the other manager has the group where picket would not have it.
-func (c *groupCourse) differ(g Group, past []control.ShadowRecord) Finding {
+// recordDifference is called when the other manager has the group where picket would not have it.
+func (c *groupHistory) recordDifference(g GroupSnapshot, past []control.ShadowRecord) Finding {
 	from, on, to := c.Settled, c.Real, c.Picket
-	r := c.record(c.Since, g)
+	r := c.closeTransition(c.Since, g)
 	r.Why = g.Why
 	switch from {
 	case "":
@@ -267,41 +267,41 @@ func (c *groupCourse) differ(g Group, past []control.ShadowRecord) Finding {
 	return Finding{Group: g.Name, Record: r, Say: c.Differs, Follow: on}
 }
 
-// nowhere reports a group that should run and runs nowhere.
-func (c *groupCourse) nowhere(now time.Time, gap time.Duration, g Group) []Finding {
-	say := reason.Reason{}
+// checkRunsNowhere reports a group that should run and runs nowhere.
+func (c *groupHistory) checkRunsNowhere(now time.Time, gap time.Duration, g GroupSnapshot) []Finding {
+	event := reason.Reason{}
 	if len(g.Real) == 0 {
-		say = reason.New(reason.ShadowNowhere, "group", string(g.Name), "lacks", g.Lacks)
+		event = reason.New(reason.ShadowNowhere, "group", string(g.Name), "lacks", g.Lacks)
 	}
-	began, over := c.Nowhere.see(now, gap, say)
+	began, duration := c.Nowhere.update(now, gap, event)
 	switch {
 	case began:
-		return []Finding{{Group: g.Name, Say: say}}
-	case over > 0:
+		return []Finding{{Group: g.Name, Say: event}}
+	case duration > 0:
 		return []Finding{{
 			Group: g.Name,
 			Say: reason.New(reason.ShadowBack, "group", string(g.Name),
-				"on", string(g.Real[0]), "down", formatMS(over.Milliseconds())),
+				"on", string(g.Real[0]), "down", formatMS(duration.Milliseconds())),
 		}}
 	}
 	return nil
 }
 
-// twice reports what runs on two machines and may run on one only.
-func (c *groupCourse) twice(now time.Time, gap time.Duration, g Group) []Finding {
-	say, since, was := reason.Reason{}, c.Twice.Since, c.Twice.Say
+// checkRunsTwice reports what runs on two machines and may run on one only.
+func (c *groupHistory) checkRunsTwice(now time.Time, gap time.Duration, g GroupSnapshot) []Finding {
+	event, since, was := reason.Reason{}, c.Twice.Since, c.Twice.Say
 	if g.Twice != "" {
-		say = reason.New(reason.ShadowTwice, "what", g.Twice, "nodes", joinNames(g.Where))
+		event = reason.New(reason.ShadowTwice, "what", g.Twice, "nodes", joinNames(g.Where))
 	}
-	began, over := c.Twice.see(now, gap, say)
-	if !began && over == 0 {
+	began, duration := c.Twice.update(now, gap, event)
+	if !began && duration == 0 {
 		return nil
 	}
-	f := Finding{Group: g.Name, Say: say}
+	f := Finding{Group: g.Name, Say: event}
 	if began {
-		since, was = c.Twice.Since, say
+		since, was = c.Twice.Since, event
 	} else {
-		f.Say = reason.New(reason.ShadowOnce, "what", was.Get("what"), "down", formatMS(over.Milliseconds()))
+		f.Say = reason.New(reason.ShadowOnce, "what", was.Get("what"), "down", formatMS(duration.Milliseconds()))
 	}
 	f.Record = &control.ShadowRecord{
 		ID:     fmt.Sprintf("%s@%d twice", g.Name, since.UnixMilli()),
@@ -312,14 +312,14 @@ func (c *groupCourse) twice(now time.Time, gap time.Duration, g Group) []Finding
 		Picket: "would have run it on only one node",
 		Other:  fmt.Sprintf("ran %s on %s at the same time", was.Get("what"), was.Get("nodes")),
 	}
-	if over > 0 {
-		f.Record.Other += " for " + formatMS(over.Milliseconds())
+	if duration > 0 {
+		f.Record.Other += " for " + formatMS(duration.Milliseconds())
 	}
 	return []Finding{f}
 }
 
-// positions sums up where the groups are and were. A change of it is sent to the other nodes at once.
-func (j *Judge) positions() string {
+// placementKey sums up where the groups are and were. A change of it is sent to the other nodes at once.
+func (j *Judge) placementKey() string {
 	var out []string
 	for name, c := range j.Course {
 		out = append(out, fmt.Sprint(name, c.Real, c.Picket, c.Settled, c.Told))

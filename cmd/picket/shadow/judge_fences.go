@@ -18,12 +18,12 @@ const (
 	// fenceResultWait is for how long a machine is waited for that may have been fenced by the other cluster manager,
 	// too.
 	fenceResultWait = 5 * time.Minute
-	notKnownYet     = "is not known yet: its machine does not answer"
+	outcomePending  = "is not known yet: its machine does not answer"
 )
 
 // CheckFences finds the fences that picket would have done: of which node, why, whether the device would have obeyed,
 // and whether the other cluster manager did the same. It tells the latter by the boot ids of the machines.
-func (j *Judge) CheckFences(now time.Time, s state.State, sights map[ids.Node]Observation, past []control.ShadowRecord) (out []Finding) {
+func (j *Judge) CheckFences(now time.Time, s state.State, observations map[ids.Node]Observation, past []control.ShadowRecord) (out []Finding) {
 	if j.Machines == nil || j.Fenced == nil {
 		j.Machines, j.Fenced = map[ids.Node]ids.Boot{}, map[string]ids.Boot{}
 	}
@@ -34,8 +34,8 @@ func (j *Judge) CheckFences(now time.Time, s state.State, sights map[ids.Node]Ob
 			continue // no decision of picket's, or none yet
 		}
 		id := fmt.Sprintf("fence-%d", f.ID)
-		is := slices.IndexFunc(past, func(r control.ShadowRecord) bool { return r.ID == id })
-		if is >= 0 && past[is].Other != notKnownYet {
+		existing := slices.IndexFunc(past, func(r control.ShadowRecord) bool { return r.ID == id })
+		if existing >= 0 && past[existing].Other != outcomePending {
 			continue
 		}
 		if _, ok := j.Fenced[id]; !ok {
@@ -51,18 +51,18 @@ func (j *Judge) CheckFences(now time.Time, s state.State, sights map[ids.Node]Ob
 			Picket: "would have fenced it: " + device,
 			Why:    f.Reason.Text(),
 		}
-		r.Other, r.Same = j.otherManagerDid(now, f, sights[f.Target.Node].Machine, j.Fenced[id])
-		if is >= 0 && r.Other == notKnownYet {
+		r.Other, r.Same = j.otherManagerOutcome(now, f, observations[f.Target.Node].Machine, j.Fenced[id])
+		if existing >= 0 && r.Other == outcomePending {
 			continue
 		}
 		found := Finding{Node: f.Target.Node, Record: r}
-		if is < 0 {
+		if existing < 0 {
 			found.Say = reason.New(reason.ShadowFence, "node", string(f.Target.Node), "why", f.Reason.Text(), "device",
 				device)
 		}
 		out = append(out, found)
 	}
-	for n, x := range sights {
+	for n, x := range observations {
 		if x.Machine != "" {
 			j.Machines[n] = x.Machine
 		}
@@ -70,18 +70,18 @@ func (j *Judge) CheckFences(now time.Time, s state.State, sights map[ids.Node]Ob
 	return out
 }
 
-// otherManagerDid says what happened to the machine of a node that picket would have fenced, and whether that comes to
+// otherManagerOutcome says what happened to the machine of a node that picket would have fenced, and whether that comes to
 // the same.
-func (j *Judge) otherManagerDid(now time.Time, f *state.Fence, is, was ids.Boot) (string, bool) {
+func (j *Judge) otherManagerOutcome(now time.Time, f *state.Fence, currentBoot, bootAtFence ids.Boot) (string, bool) {
 	switch {
-	case slices.ContainsFunc(f.Attempts, func(a state.Attempt) bool { return a.Report != nil && a.Report.Detail == wasOff }):
+	case slices.ContainsFunc(f.Attempts, func(a state.Attempt) bool { return a.Report != nil && a.Report.Detail == detailAlreadyOff }):
 		return "had already powered it off, or it had lost power", true
-	case is != "" && is == was:
+	case currentBoot != "" && currentBoot == bootAtFence:
 		return "left it running", false
-	case is != "" && was != "":
+	case currentBoot != "" && bootAtFence != "":
 		return "restarted it, or it restarted on its own", true
-	case is == "" && now.Sub(time.UnixMilli(f.At)) < fenceResultWait:
-		return notKnownYet, false
+	case currentBoot == "" && now.Sub(time.UnixMilli(f.At)) < fenceResultWait:
+		return outcomePending, false
 	}
 	return "left it down", true
 }

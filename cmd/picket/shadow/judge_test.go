@@ -15,42 +15,44 @@ import (
 	"github.com/picket-ha/picket/fencing"
 )
 
-// story plays looks at one group, a second apart, and writes down what comes of them.
-type story struct {
-	t    *testing.T
-	j    *Judge
-	now  time.Time
-	past []control.ShadowRecord
-	said []string
-	went []string // where picket was taken
+// scenario plays looks at one group, a second apart, and writes down what comes of them.
+type scenario struct {
+	t      *testing.T
+	j      *Judge
+	now    time.Time
+	past   []control.ShadowRecord
+	events []string
+	moves  []string // where picket was taken
 }
 
-func newStory(t *testing.T) *story { return &story{t: t, j: &Judge{}, now: time.UnixMilli(1e12)} }
+func newScenario(t *testing.T) *scenario {
+	return &scenario{t: t, j: &Judge{}, now: time.UnixMilli(1e12)}
+}
 
-// look is n looks: real is where the service runs, by nodes with blanks between, and picket where picket has it.
-func (s *story) look(n int, real, picket string, more ...func(*Group)) {
+// poll is n looks: real is where the service runs, by nodes with blanks between, and picket where picket has it.
+func (s *scenario) poll(n int, actual, picket string, modifiers ...func(*GroupSnapshot)) {
 	s.t.Helper()
 	for range n {
-		g := Group{
+		g := GroupSnapshot{
 			Name:      "web",
 			Picket:    ids.Node(picket),
 			Why:       "it likes it there",
 			RealFor:   time.Second,
 			PicketFor: time.Second,
 		}
-		for _, x := range strings.Fields(real) {
+		for _, x := range strings.Fields(actual) {
 			g.Real = append(g.Real, ids.Node(x))
 		}
-		for _, f := range more {
+		for _, f := range modifiers {
 			f(&g)
 		}
 		s.now = s.now.Add(time.Second)
-		for _, f := range s.j.CompareGroups(s.now, []Group{g}, s.past) {
+		for _, f := range s.j.CompareGroups(s.now, []GroupSnapshot{g}, s.past) {
 			if !f.Say.IsZero() {
-				s.said = append(s.said, f.Say.Text())
+				s.events = append(s.events, f.Say.Text())
 			}
 			if f.Follow != "" {
-				s.went = append(s.went, string(f.Follow))
+				s.moves = append(s.moves, string(f.Follow))
 			}
 			if f.Record != nil {
 				s.past = slices.DeleteFunc(s.past, func(o control.ShadowRecord) bool { return o.ID == f.Record.ID })
@@ -60,13 +62,13 @@ func (s *story) look(n int, real, picket string, more ...func(*Group)) {
 	}
 }
 
-func (s *story) want(said, went, records []string) {
+func (s *scenario) expect(events, moves, records []string) {
 	s.t.Helper()
-	if !slices.Equal(s.said, said) {
-		s.t.Errorf("it said\n  %q, want\n  %q", s.said, said)
+	if !slices.Equal(s.events, events) {
+		s.t.Errorf("it said\n  %q, want\n  %q", s.events, events)
 	}
-	if !slices.Equal(s.went, went) {
-		s.t.Errorf("picket was taken to %q, want %q", s.went, went)
+	if !slices.Equal(s.moves, moves) {
+		s.t.Errorf("picket was taken to %q, want %q", s.moves, moves)
 	}
 	var got []string
 	for _, r := range s.past {
@@ -76,94 +78,94 @@ func (s *story) want(said, went, records []string) {
 	if !slices.Equal(got, records) {
 		s.t.Errorf("it wrote down\n  %q, want\n  %q", got, records)
 	}
-	s.said, s.went, s.past = nil, nil, nil
+	s.events, s.moves, s.past = nil, nil, nil
 }
 
-// TestSame: both take the service to the same node, each in its own time.
-func TestSame(t *testing.T) {
-	s := newStory(t)
-	s.look(5, "node1", "node1")
-	s.want(nil, nil, nil)
-	s.look(1, "", "node1")
-	s.look(1, "", "")
-	s.look(1, "", "node2")
-	s.look(3, "node2", "node2")
-	s.want([]string{"web is not running on any of its nodes", "web runs on node2 again, after 3s of downtime",
+// TestJudgeSameDecision: both take the service to the same node, each in its own time.
+func TestJudgeSameDecision(t *testing.T) {
+	s := newScenario(t)
+	s.poll(5, "node1", "node1")
+	s.expect(nil, nil, nil)
+	s.poll(1, "", "node1")
+	s.poll(1, "", "")
+	s.poll(1, "", "node2")
+	s.poll(3, "node2", "node2")
+	s.expect([]string{"web is not running on any of its nodes", "web runs on node2 again, after 3s of downtime",
 		"web moved from node1 to node2, as picket would have decided: the downtime was 3s, compared with 1s for picket"}, nil,
 		[]string{"same=true it moved it from node1 to node2; picket would have done the same; 3000/1000 ms, 1 times"})
-	s.look(1, "", "node2") // one look may have been unlucky
-	s.look(3, "node2", "node2")
-	s.want(nil, nil, []string{"same=true it restarted it on node2 after an outage; picket would have left it there; 1000/0 ms, 1 times"})
+	s.poll(1, "", "node2") // one look may have been unlucky
+	s.poll(3, "node2", "node2")
+	s.expect(nil, nil, []string{"same=true it restarted it on node2 after an outage; picket would have left it there; 1000/0 ms, 1 times"})
 }
 
-// TestDifference: one is told once, picket follows, and what it says again and again is counted.
-func TestDifference(t *testing.T) {
-	s := newStory(t)
-	s.look(3, "node1", "node1")
-	s.look(2, "node1", "")
-	s.look(10, "node1", "node2")
-	s.want(nil, nil, nil)
-	s.look(5, "node1", "node2")
+// TestJudgeDifference: one is told once, picket follows, and what it says again and again is counted.
+func TestJudgeDifference(t *testing.T) {
+	s := newScenario(t)
+	s.poll(3, "node1", "node1")
+	s.poll(2, "node1", "")
+	s.poll(10, "node1", "node2")
+	s.expect(nil, nil, nil)
+	s.poll(5, "node1", "node2")
 	const text = "web runs on node1; picket would run it on node2: it likes it there"
 	record := []string{"same=false it left it on node1; picket would run it on node2; 0/2000 ms, 1 times"}
 	past := s.past
-	s.want([]string{text}, []string{"node1"}, record)
+	s.expect([]string{text}, []string{"node1"}, record)
 	if c := s.j.Conditions(); len(c) != 1 || c[0].Reason.Text() != text {
 		t.Errorf("the conditions are %+v", c)
 	}
-	s.look(3, "node1", "node1")
+	s.poll(3, "node1", "node1")
 	if c := s.j.Conditions(); len(c) != 0 {
 		t.Errorf("it is over, and the conditions are %+v", c)
 	}
-	s.want(nil, nil, nil)
+	s.expect(nil, nil, nil)
 	s.past = past
-	s.look(15, "node1", "node2") // picket has a mind of its own
+	s.poll(15, "node1", "node2") // picket has a mind of its own
 	record[0] = strings.Replace(record[0], "1 times", "2 times", 1)
-	s.want(nil, nil, record)
+	s.expect(nil, nil, record)
 
-	s = newStory(t)
-	s.look(12, "node2", "node1")
-	s.want([]string{"web runs on node2; picket would run it on node1: it likes it there"}, []string{"node2"},
+	s = newScenario(t)
+	s.poll(12, "node2", "node1")
+	s.expect([]string{"web runs on node2; picket would run it on node1: it likes it there"}, []string{"node2"},
 		[]string{"same=false it runs it on node2; picket would run it on node1; 0/0 ms, 1 times"})
-	s = newStory(t)
-	s.look(12, "node2", "")
-	s.want([]string{"web runs on node2; picket would not run it on any node: it likes it there"}, []string{"node2"},
+	s = newScenario(t)
+	s.poll(12, "node2", "")
+	s.expect([]string{"web runs on node2; picket would not run it on any node: it likes it there"}, []string{"node2"},
 		[]string{"same=false it runs it on node2; picket would not run it on any node; 0/10000 ms, 1 times"})
 }
 
-// TestForgets: once the service has left where picket was taken, that counts for nothing any more.
-func TestForgets(t *testing.T) {
+// TestJudgeClearsMove: once the service has left where picket was taken, that counts for nothing any more.
+func TestJudgeClearsMove(t *testing.T) {
 	j, now := &Judge{}, time.UnixMilli(1e12)
 	for on, want := range map[ids.Node]bool{"node1": false, "node2": true} {
-		f := j.CompareGroups(now, []Group{{Name: "web", MovedTo: "node1", Picket: on, Real: []ids.Node{on}}}, nil)
+		f := j.CompareGroups(now, []GroupSnapshot{{Name: "web", MovedTo: "node1", Picket: on, Real: []ids.Node{on}}}, nil)
 		if got := slices.ContainsFunc(f, func(f Finding) bool { return f.Forget }); got != want {
 			t.Errorf("on %s: %+v", on, f)
 		}
 	}
 }
 
-// TestTwice: what two machines have at once is said at the second look, and how long that was.
-func TestTwice(t *testing.T) {
-	both := func(g *Group) { g.Twice, g.Where = "the address of web", []ids.Node{"node1", "node2"} }
-	s := newStory(t)
-	s.look(3, "node1", "node1")
-	s.look(1, "node1 node2", "node1", both)
-	s.look(1, "node1", "node1")
-	s.want(nil, nil, nil)
-	s.look(2, "node1 node2", "node1", both)
-	s.want([]string{"the address of web is active on node1 and node2 at the same time"}, nil,
+// TestJudgeRunsTwice: what two machines have at once is said at the second look, and how long that was.
+func TestJudgeRunsTwice(t *testing.T) {
+	both := func(g *GroupSnapshot) { g.Twice, g.Where = "the address of web", []ids.Node{"node1", "node2"} }
+	s := newScenario(t)
+	s.poll(3, "node1", "node1")
+	s.poll(1, "node1 node2", "node1", both)
+	s.poll(1, "node1", "node1")
+	s.expect(nil, nil, nil)
+	s.poll(2, "node1 node2", "node1", both)
+	s.expect([]string{"the address of web is active on node1 and node2 at the same time"}, nil,
 		[]string{"same=false it ran the address of web on node1 and node2 at the same time; picket would have run it on only one node; 0/0 ms, 1 times"})
-	s.look(3, "node1 node2", "node1", both)
-	s.look(1, "node1", "node1")
-	s.want([]string{"the address of web is active on only one node again, after 5s on several"}, nil,
+	s.poll(3, "node1 node2", "node1", both)
+	s.poll(1, "node1", "node1")
+	s.expect([]string{"the address of web is active on only one node again, after 5s on several"}, nil,
 		[]string{"same=false it ran the address of web on node1 and node2 at the same time for 5s; picket would have run it on only one node; 0/0 ms, 1 times"})
 }
 
-// TestNextLeader: the leader dies with the service, and the next one goes on from what it was told; the time in which
+// TestJudgeSurvivesLeaderChange: the leader dies with the service, and the next one goes on from what it was told; the time in which
 // nobody looked counts.
-func TestNextLeader(t *testing.T) {
-	s := newStory(t)
-	s.look(3, "node1", "node1")
+func TestJudgeSurvivesLeaderChange(t *testing.T) {
+	s := newScenario(t)
+	s.poll(3, "node1", "node1")
 	b, err := json.Marshal(s.j)
 	if err != nil {
 		t.Fatal(err)
@@ -173,25 +175,25 @@ func TestNextLeader(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.now = s.now.Add(2 * time.Second)
-	s.look(1, "", "", func(g *Group) { g.Unknown = "node1 does not answer" })
-	s.look(1, "", "")
-	s.look(1, "node2", "node2")
-	s.want([]string{"web moved from node1 to node2, as picket would have decided: the downtime was 4s, compared with 4s for picket"}, nil,
+	s.poll(1, "", "", func(g *GroupSnapshot) { g.Unknown = "node1 does not answer" })
+	s.poll(1, "", "")
+	s.poll(1, "node2", "node2")
+	s.expect([]string{"web moved from node1 to node2, as picket would have decided: the downtime was 4s, compared with 4s for picket"}, nil,
 		[]string{"same=true it moved it from node1 to node2; picket would have done the same; 4000/4000 ms, 1 times"})
 }
 
-// TestUntold: a leader that was told nothing goes by the log, which names the owner whose machine is gone.
-func TestUntold(t *testing.T) {
-	s := newStory(t)
-	s.look(3, "", "", func(g *Group) { g.Lost = "node1" })
-	s.look(3, "node2", "node2")
+// TestJudgeWithoutHistory: a leader that was told nothing goes by the log, which names the owner whose machine is gone.
+func TestJudgeWithoutHistory(t *testing.T) {
+	s := newScenario(t)
+	s.poll(3, "", "", func(g *GroupSnapshot) { g.Lost = "node1" })
+	s.poll(3, "node2", "node2")
 	if len(s.past) != 1 || s.past[0].Other != "moved it from node1 to node2" {
 		t.Errorf("it wrote down %+v", s.past)
 	}
 }
 
-// TestFence: who would have been fenced, whether the device would have obeyed, and what became of the machine.
-func TestFence(t *testing.T) {
+// TestJudgeFences: who would have been fenced, whether the device would have obeyed, and what became of the machine.
+func TestJudgeFences(t *testing.T) {
 	s := state.State{Fences: []state.Fence{{
 		ID:        7,
 		Target:    ids.Incarnation{Node: "node1", Boot: "b"},
@@ -201,7 +203,7 @@ func TestFence(t *testing.T) {
 		Attempts: []state.Attempt{{
 			Device: "ipmi-1",
 			Op:     fencing.OpOff,
-			Report: &fencing.Report{Outcome: fencing.OutcomeOff, Detail: wouldCut},
+			Report: &fencing.Report{Outcome: fencing.OutcomeOff, Detail: detailWouldPowerOff},
 		}},
 	}}}
 	at := func(boot ids.Boot) map[ids.Node]Observation {
@@ -221,7 +223,7 @@ func TestFence(t *testing.T) {
 		j := &Judge{}
 		j.CheckFences(now, state.State{}, at("one"), nil)
 		f := j.CheckFences(now, s, nil, nil)
-		if len(f) != 1 || f[0].Record.Other != notKnownYet || !strings.Contains(f[0].Say.Text(), "ipmi-1 would have succeeded") {
+		if len(f) != 1 || f[0].Record.Other != outcomePending || !strings.Contains(f[0].Say.Text(), "ipmi-1 would have succeeded") {
 			t.Fatalf("%s: first %+v", name, f)
 		}
 		past := []control.ShadowRecord{*f[0].Record}

@@ -15,14 +15,14 @@ import (
 )
 
 const (
-	// lookTimeout bounds the look at one resource, and lookWidth is how many are looked at side by side.
-	lookTimeout      = 2 * time.Second
-	maxParallelLooks = 8
+	// probeTimeout bounds the look at one resource, and lookWidth is how many are looked at side by side.
+	probeTimeout      = 2 * time.Second
+	maxParallelProbes = 8
 	// programInterval is the least time between two looks that run a program, and programTime bounds one.
 	programInterval = 10 * time.Second
 	programTimeout  = 20 * time.Second
-	// hurriedInterval takes the place of programInterval for that long after another resource of the group has come or gone.
-	hurriedInterval = 500 * time.Millisecond
+	// expeditedInterval takes the place of programInterval for that long after another resource of the group has come or gone.
+	expeditedInterval = 500 * time.Millisecond
 )
 
 // Observation is what runs on one machine, whoever has started it.
@@ -38,95 +38,95 @@ type Observation struct {
 
 // observer looks at this machine.
 type observer struct {
-	isRunning    func(ctx context.Context, c state.ResourceConfig) (bool, error)
-	mu           sync.Mutex
-	programLooks map[ids.Resource]*programLook // of looks that run a program
+	isRunning     func(ctx context.Context, c state.ResourceConfig) (bool, error)
+	mu            sync.Mutex
+	programProbes map[ids.Resource]*programProbe // of looks that run a program
 
-	looking sync.Mutex // held by the one who looks
-	last    Observation
-	at      time.Time                  // of it
-	since   map[ids.Resource]time.Time // since when what is here is there
+	observeMu    sync.Mutex // held by the one who looks
+	last         Observation
+	lastAt       time.Time                  // of it
+	runningSince map[ids.Resource]time.Time // since when what is here is there
 }
 
-// maxAge is how old a look may be that is returned again.
-const maxAge = 150 * time.Millisecond
+// observationMaxAge is how old a look may be that is returned again.
+const observationMaxAge = 150 * time.Millisecond
 
-// observe looks at the machine, or returns a look that is not older than maxAge, with the time since when each resource
+// observe looks at the machine, or returns a look that is not older than observationMaxAge, with the time since when each resource
 // is there.
 func (e *observer) observe(ctx context.Context, s state.State, self ids.Node) Observation {
-	e.looking.Lock()
-	defer e.looking.Unlock()
-	if !e.at.IsZero() && time.Since(e.at) < maxAge {
+	e.observeMu.Lock()
+	defer e.observeMu.Unlock()
+	if !e.lastAt.IsZero() && time.Since(e.lastAt) < observationMaxAge {
 		return e.last
 	}
-	out, now, since := e.lookAtAll(ctx, s, self), time.Now(), map[ids.Resource]time.Time{}
-	if !e.at.IsZero() {
-		e.hurry(s, out, now)
+	out, now, since := e.probeAll(ctx, s, self), time.Now(), map[ids.Resource]time.Time{}
+	if !e.lastAt.IsZero() {
+		e.expediteProbes(s, out, now)
 	}
 	out.AgeMS = map[ids.Resource]int64{}
 	for id := range out.Here {
-		if since[id] = e.since[id]; since[id].IsZero() {
+		if since[id] = e.runningSince[id]; since[id].IsZero() {
 			since[id] = now
 		}
 		out.AgeMS[id] = now.Sub(since[id]).Milliseconds()
 	}
-	e.last, e.at, e.since = out, now, since
+	e.last, e.lastAt, e.runningSince = out, now, since
 	return out
 }
 
-// hurry has the programs of a group asked more often where one of its resources has come or gone since the last look. The
+// expediteProbes has the programs of a group asked more often where one of its resources has come or gone since the last look. The
 // group is probably on the move, and their old answers would count as time without service.
-func (e *observer) hurry(s state.State, is Observation, now time.Time) {
+func (e *observer) expediteProbes(s state.State, current Observation, now time.Time) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	for _, g := range s.Config.Groups {
 		for _, moved := range g.Resources {
-			if is.Here[moved.ID] == e.last.Here[moved.ID] || is.Unsure[moved.ID] != "" || e.last.Unsure[moved.ID] != "" {
+			if current.Here[moved.ID] == e.last.Here[moved.ID] || current.Unsure[moved.ID] != "" || e.last.Unsure[moved.ID] != "" {
 				continue
 			}
 			for _, c := range g.Resources {
-				if x := e.programLooks[c.ID]; x != nil && c.ID != moved.ID {
-					x.hurried = now
+				if x := e.programProbes[c.ID]; x != nil && c.ID != moved.ID {
+					x.expeditedAt = now
 				}
 			}
 		}
 	}
 }
 
-// programLook is what the last look at a resource has shown.
-type programLook struct {
-	conf state.ResourceConfig
-	at   time.Time // its end
-	busy bool
-	is   bool
-	err  error
+// programProbe is what the last look at a resource has shown.
+type programProbe struct {
+	conf       state.ResourceConfig
+	finishedAt time.Time // its end
+	inProgress bool
+	running    bool
+	err        error
 
-	hurried time.Time // when another resource of its group came or went
+	expeditedAt time.Time // when another resource of its group came or went
 }
 
-// errNotYet is the result while the first look at a resource still runs.
-var errNotYet = fmt.Errorf("the first check has not finished yet")
+// errFirstProbePending is the result while the first look at a resource still runs.
+var errFirstProbePending = fmt.Errorf("the first check has not finished yet")
 
-// lookAtAll says what of the resources of a node's groups runs on its machine.
-func (e *observer) lookAtAll(ctx context.Context, s state.State, self ids.Node) Observation {
+// probeAll says what of the resources of a node's groups runs on its machine.
+func (e *observer) probeAll(ctx context.Context, s state.State, self ids.Node) Observation {
 	out := Observation{Here: map[ids.Resource]bool{}, Unsure: map[ids.Resource]string{}}
 	var mu sync.Mutex
 	var wg sync.WaitGroup
-	turn := make(chan struct{}, maxParallelLooks)
+	slots := make(chan struct{}, maxParallelProbes)
 	for _, g := range s.Config.Groups {
 		if !slices.Contains(g.Nodes, self) {
 			continue
 		}
 		for _, c := range g.Resources {
 			wg.Go(func() {
-				turn <- struct{}{}
-				defer func() { <-turn }()
-				is, err := e.lookAt(ctx, c)
+				slots <- struct{}{}
+				defer func() { <-slots }()
+				running, err := e.probe(ctx, c)
 				mu.Lock()
 				defer mu.Unlock()
 				if err != nil {
 					out.Unsure[c.ID] = err.Error()
-				} else if is {
+				} else if running {
 					out.Here[c.ID] = true
 				}
 			})
@@ -136,40 +136,40 @@ func (e *observer) lookAtAll(ctx context.Context, s state.State, self ids.Node) 
 	return out
 }
 
-// lookAt looks at a resource. Where a program has to be run for that, it does so now and then in the background, and
+// probe looks at a resource. Where a program has to be run for that, it does so now and then in the background, and
 // returns the last result.
-func (e *observer) lookAt(ctx context.Context, c state.ResourceConfig) (bool, error) {
+func (e *observer) probe(ctx context.Context, c state.ResourceConfig) (bool, error) {
 	if k, ok := kinds.Lookup(c.Kind()); !ok || !k.Programs {
-		ctx, cancel := context.WithTimeout(ctx, lookTimeout)
+		ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 		defer cancel()
 		return e.isRunning(ctx, c)
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	x := e.programLooks[c.ID]
+	x := e.programProbes[c.ID]
 	if x == nil || !kinds.CanReuse(x.conf, c) {
-		x = &programLook{conf: c, err: errNotYet}
-		if e.programLooks == nil {
-			e.programLooks = map[ids.Resource]*programLook{}
+		x = &programProbe{conf: c, err: errFirstProbePending}
+		if e.programProbes == nil {
+			e.programProbes = map[ids.Resource]*programProbe{}
 		}
-		e.programLooks[c.ID] = x
+		e.programProbes[c.ID] = x
 	}
 	interval := max(c.Monitor, programInterval)
-	if time.Since(x.hurried) < programInterval {
-		interval = hurriedInterval
+	if time.Since(x.expeditedAt) < programInterval {
+		interval = expeditedInterval
 	}
-	if !x.busy && time.Since(x.at) >= interval {
-		x.busy = true
+	if !x.inProgress && time.Since(x.finishedAt) >= interval {
+		x.inProgress = true
 		go func() {
 			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), programTimeout)
 			defer cancel()
-			is, err := e.isRunning(ctx, c)
+			running, err := e.isRunning(ctx, c)
 			e.mu.Lock()
 			defer e.mu.Unlock()
-			x.is, x.err, x.at, x.busy = is, err, time.Now(), false
+			x.running, x.err, x.finishedAt, x.inProgress = running, err, time.Now(), false
 		}()
 	}
-	return x.is, x.err
+	return x.running, x.err
 }
 
 // runningFor is how long a group has been whole on a machine.
@@ -183,57 +183,57 @@ func runningFor(gc state.GroupConfig, s Observation) time.Duration {
 	return time.Duration(ms) * time.Millisecond
 }
 
-// locate finds out where a group runs. gone tells nodes whose machine does not answer at all: nothing runs there. What
+// locateGroup finds out where a group runs. gone tells nodes whose machine does not answer at all: nothing runs there. What
 // runs on others without an observation is not known.
-func locate(gc state.GroupConfig, sights map[ids.Node]Observation, gone func(ids.Node) bool) Group {
-	out := Group{Name: gc.Name}
+func locateGroup(gc state.GroupConfig, observations map[ids.Node]Observation, isMachineDown func(ids.Node) bool) GroupSnapshot {
+	out := GroupSnapshot{Name: gc.Name}
 	gc.Resources = slices.DeleteFunc(slices.Clone(gc.Resources), state.ResourceConfig.RunsEverywhere)
-	var silent, lacks []string
-	tells := false
-	at := map[ids.Resource][]ids.Node{}
+	var unobserved, partial []string
+	haveResult := false
+	nodesByResource := map[ids.Resource][]ids.Node{}
 	for _, n := range gc.Nodes {
-		s, ok := sights[n]
+		s, ok := observations[n]
 		if !ok {
-			if !gone(n) {
-				silent = append(silent, string(n))
+			if !isMachineDown(n) {
+				unobserved = append(unobserved, string(n))
 			}
 			continue
 		}
 		var missing []string
-		here := 0
+		running := 0
 		for _, r := range gc.Resources {
 			switch {
 			case s.Here[r.ID]:
-				here++
-				at[r.ID] = append(at[r.ID], n)
+				running++
+				nodesByResource[r.ID] = append(nodesByResource[r.ID], n)
 			case s.Unsure[r.ID] == "":
 				missing = append(missing, string(r.ID))
 			}
 		}
-		tells = tells || here+len(missing) > 0
-		if here > 0 && len(missing) == 0 {
+		haveResult = haveResult || running+len(missing) > 0
+		if running > 0 && len(missing) == 0 {
 			if out.Real = append(out.Real, n); len(out.Real) == 1 {
 				out.RealFor = runningFor(gc, s)
 			}
-		} else if here > 0 {
-			lacks = append(lacks, fmt.Sprintf("%s runs the group without %s", n, strings.Join(missing, ", ")))
+		} else if running > 0 {
+			partial = append(partial, fmt.Sprintf("%s runs the group without %s", n, strings.Join(missing, ", ")))
 		}
 	}
-	if len(lacks) > 0 {
-		out.Lacks = ": " + strings.Join(lacks, "; ")
+	if len(partial) > 0 {
+		out.Lacks = ": " + strings.Join(partial, "; ")
 	}
 	for _, r := range gc.Resources {
-		if k, _ := kinds.Lookup(r.Kind()); k.Exclusive != nil && k.Exclusive(r) && len(at[r.ID]) > 1 && out.Twice == "" {
-			out.Twice, out.Where = fmt.Sprintf("%s of %s", r.ID, gc.Name), at[r.ID]
+		if k, _ := kinds.Lookup(r.Kind()); k.Exclusive != nil && k.Exclusive(r) && len(nodesByResource[r.ID]) > 1 && out.Twice == "" {
+			out.Twice, out.Where = fmt.Sprintf("%s of %s", r.ID, gc.Name), nodesByResource[r.ID]
 		}
 	}
 	if len(out.Real) > 1 && out.Twice == "" {
 		out.Twice, out.Where = "all of "+string(gc.Name), out.Real
 	}
 	switch {
-	case len(out.Real) == 0 && len(silent) > 0:
-		out.Unknown = "the group may be running on " + strings.Join(silent, ", ") + ", where picket is not responding"
-	case !tells:
+	case len(out.Real) == 0 && len(unobserved) > 0:
+		out.Unknown = "the group may be running on " + strings.Join(unobserved, ", ") + ", where picket is not responding"
+	case !haveResult:
 		out.Unknown = "it is not known yet where the group runs"
 	}
 	return out

@@ -20,7 +20,7 @@ var (
 	job = state.ResourceConfig{ID: "script:/etc/init.d/foo", Script: &state.ScriptResource{Path: "/etc/init.d/foo"}}
 )
 
-func TestWhereabouts(t *testing.T) {
+func TestLocateGroup(t *testing.T) {
 	gc := state.GroupConfig{Name: "web", Nodes: []ids.Node{"node1", "node2"}, Resources: []state.ResourceConfig{vip, web}}
 	has := func(list ...ids.Resource) Observation {
 		s := Observation{Here: map[ids.Resource]bool{}, Unsure: map[ids.Resource]string{}}
@@ -59,7 +59,7 @@ func TestWhereabouts(t *testing.T) {
 			unknown: "it is not known yet where the group runs",
 		},
 	} {
-		g := locate(gc, x.at, func(ids.Node) bool { return x.gone })
+		g := locateGroup(gc, x.at, func(ids.Node) bool { return x.gone })
 		twice := g.Twice
 		if twice != "" {
 			twice += " on " + joinNames(g.Where)
@@ -70,8 +70,8 @@ func TestWhereabouts(t *testing.T) {
 	}
 }
 
-// TestPrograms: nobody waits for a look that runs a program, and it is not run again at once.
-func TestPrograms(t *testing.T) {
+// TestProgramProbesRunInBackground: nobody waits for a look that runs a program, and it is not run again at once.
+func TestProgramProbesRunInBackground(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		runs := 0
 		e := &observer{isRunning: func(_ context.Context, c state.ResourceConfig) (bool, error) {
@@ -87,18 +87,18 @@ func TestPrograms(t *testing.T) {
 			Resources: []state.ResourceConfig{job},
 		}, {Name: "far", Nodes: []ids.Node{"node2"}, Resources: []state.ResourceConfig{web}}}}}
 		began := time.Now()
-		if got := e.lookAtAll(t.Context(), s, "node1"); got.Unsure[job.ID] != errNotYet.Error() || time.Since(began) > 0 {
+		if got := e.probeAll(t.Context(), s, "node1"); got.Unsure[job.ID] != errFirstProbePending.Error() || time.Since(began) > 0 {
 			t.Errorf("the first look: %+v after %v", got, time.Since(began))
 		}
 		for range 9 {
 			time.Sleep(time.Second)
-			e.lookAtAll(t.Context(), s, "node1")
+			e.probeAll(t.Context(), s, "node1")
 		}
-		if got := e.lookAtAll(t.Context(), s, "node1"); !got.Here[job.ID] || runs != 1 {
+		if got := e.probeAll(t.Context(), s, "node1"); !got.Here[job.ID] || runs != 1 {
 			t.Errorf("then: %+v, it was run %d times", got, runs)
 		}
 		time.Sleep(programInterval)
-		e.lookAtAll(t.Context(), s, "node1")
+		e.probeAll(t.Context(), s, "node1")
 		synctest.Wait()
 		if runs != 2 {
 			t.Errorf("it was run %d times", runs)
@@ -107,9 +107,9 @@ func TestPrograms(t *testing.T) {
 	})
 }
 
-// TestProgramsOfMovingGroup: a script that is started just after its group's address is seen within a second, and left
+// TestProgramProbesExpeditedDuringMove: a script that is started just after its group's address is seen within a second, and left
 // alone again afterwards.
-func TestProgramsOfMovingGroup(t *testing.T) {
+func TestProgramProbesExpeditedDuringMove(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var address, script atomic.Bool
 		var runs atomic.Int32

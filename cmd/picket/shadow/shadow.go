@@ -20,14 +20,14 @@ import (
 )
 
 const (
-	// calmInterval and busyInterval are the pauses between two looks at the machines.
-	calmInterval, busyInterval = time.Second, 200 * time.Millisecond
+	// idleInterval and busyInterval are the pauses between two looks at the machines.
+	idleInterval, busyInterval = time.Second, 200 * time.Millisecond
 	// callTimeout bounds the questions to other nodes: a little more than a look at a resource may take.
-	callTimeout = lookTimeout + 500*time.Millisecond
+	callTimeout = probeTimeout + 500*time.Millisecond
 	// MaxRecords is how many records are kept, the newest.
 	MaxRecords = 1000
-	// File is where they are kept, in the state directory.
-	File = "shadow-records.json"
+	// RecordsFile is where they are kept, in the state directory.
+	RecordsFile = "shadow-records.json"
 )
 
 // Calls of the leader.
@@ -64,7 +64,7 @@ type Comparison struct {
 	judge         *Judge                 // nil while another node leads
 	leaderJudge   *Judge                 // the leader's
 	leaderJudgeAt time.Time
-	groups        []Group          // of the newest look, while this node leads
+	groups        []GroupSnapshot  // of the newest look, while this node leads
 	conditions    []plan.Condition // what it has shown
 }
 
@@ -79,14 +79,14 @@ type announcement struct {
 }
 
 // New makes it with the records of the time before, and answers the leader's questions for it.
-func New(h Options, past []control.ShadowRecord, calls cluster.CallMux) *Comparison {
-	r := &Comparison{Options: h, observer: observer{isRunning: h.Here}, records: past}
+func New(opts Options, past []control.ShadowRecord, calls cluster.CallMux) *Comparison {
+	r := &Comparison{Options: opts, observer: observer{isRunning: opts.Here}, records: past}
 	calls.Handle(callObserve, func(ctx context.Context, c cluster.Call) ([]byte, error) {
 		var j Judge
 		if err := json.Unmarshal(c.Body, &j); err != nil {
 			return nil, fmt.Errorf("cannot decode the leader's observations: %w", err)
 		}
-		r.keepJudge(&j)
+		r.saveLeaderJudge(&j)
 		return json.Marshal(r.observe(ctx))
 	})
 	calls.Handle(callSummary, func(context.Context, cluster.Call) ([]byte, error) { return json.Marshal(r.summary()) })
@@ -96,16 +96,16 @@ func New(h Options, past []control.ShadowRecord, calls cluster.CallMux) *Compari
 			return nil, fmt.Errorf("cannot decode the leader's response: %w", err)
 		}
 		if t.Judge != nil {
-			r.keepJudge(t.Judge)
+			r.saveLeaderJudge(t.Judge)
 		}
-		r.apply(t)
+		r.applyAnnouncement(t)
 		return nil, nil
 	})
 	return r
 }
 
-// keepJudge keeps the leader's judge, in case this node leads next.
-func (r *Comparison) keepJudge(j *Judge) {
+// saveLeaderJudge keeps the leader's judge, in case this node leads next.
+func (r *Comparison) saveLeaderJudge(j *Judge) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.leaderJudge, r.leaderJudgeAt = j, time.Now()
@@ -117,8 +117,8 @@ func (r *Comparison) observe(ctx context.Context) Observation {
 	return s
 }
 
-// apply keeps what the leader has announced.
-func (r *Comparison) apply(t announcement) {
+// applyAnnouncement keeps what the leader has announced.
+func (r *Comparison) applyAnnouncement(t announcement) {
 	if t.Record != nil {
 		r.mu.Lock()
 		i := slices.IndexFunc(r.records, func(o control.ShadowRecord) bool { return o.ID == t.Record.ID })
@@ -141,25 +141,25 @@ func (r *Comparison) apply(t announcement) {
 	}
 }
 
-// Follow looks, again and again, while this node leads.
-func (r *Comparison) Follow(ctx context.Context) error {
+// Run looks, again and again, while this node leads.
+func (r *Comparison) Run(ctx context.Context) error {
 	return cluster.RunLoop(ctx, nil, func(bool) time.Duration {
 		if !r.Leads() {
 			r.mu.Lock()
 			r.judge, r.groups, r.conditions = nil, nil, nil
 			r.mu.Unlock()
 			r.observe(ctx) // to know since when things are here
-			return calmInterval
+			return idleInterval
 		}
-		return r.lead(ctx)
+		return r.pollAsLeader(ctx)
 	})
 }
 
-// lead looks at all machines once, compares, and announces what is new. It returns the pause before the next look.
-func (r *Comparison) lead(ctx context.Context) time.Duration {
+// pollAsLeader looks at all machines once, compares, and announces what is new. It returns the pause before the next look.
+func (r *Comparison) pollAsLeader(ctx context.Context) time.Duration {
 	v, err := r.View(ctx)
 	if err != nil || !v.Leading || v.State.Revision == 0 {
-		return calmInterval
+		return idleInterval
 	}
 	r.mu.Lock()
 	if r.judge == nil {
@@ -171,20 +171,20 @@ func (r *Comparison) lead(ctx context.Context) time.Duration {
 	}
 	j, past := r.judge, r.records
 	r.mu.Unlock()
-	sights := r.observeAll(ctx, v, j)
-	var groups []Group
+	observations := r.observeAll(ctx, v, j)
+	var groups []GroupSnapshot
 	for _, gc := range v.State.Config.Groups {
-		g := groupNow(v, gc, sights)
+		g := snapshotGroup(v, gc, observations)
 		groups = append(groups, g)
-		if cmd := vouch(&v.State, g); cmd != nil {
+		if cmd := nextInSyncCommand(&v.State, g); cmd != nil {
 			if _, err := r.Propose(ctx, cmd); err != nil {
 				r.Log.Debug("a replica is not considered in sync yet", "group", g.Name, "why", err)
 			}
 		}
 	}
-	now, was := time.Now(), j.positions()
-	found := append(j.CompareGroups(now, groups, past), j.CheckFences(now, v.State, sights, past)...)
-	if j.positions() != was { // before anybody can ask for it here
+	now, was := time.Now(), j.placementKey()
+	found := append(j.CompareGroups(now, groups, past), j.CheckFences(now, v.State, observations, past)...)
+	if j.placementKey() != was { // before anybody can ask for it here
 		r.announce(ctx, v, announcement{Judge: j})
 	}
 	r.mu.Lock()
@@ -194,12 +194,12 @@ func (r *Comparison) lead(ctx context.Context) time.Duration {
 		if f.Record != nil || !f.Say.IsZero() {
 			r.announce(ctx, v, announcement{Group: f.Group, Node: f.Node, Say: f.Say, Record: f.Record})
 		}
-		r.follow(ctx, f)
+		r.followService(ctx, f)
 	}
 	if j.Unsettled() {
 		return busyInterval
 	}
-	return calmInterval
+	return idleInterval
 }
 
 // observeAll has every member look at its machine, all at once.
@@ -215,7 +215,7 @@ func (r *Comparison) observeAll(ctx context.Context, v core.View, j *Judge) map[
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	for _, n := range v.State.Nodes {
-		if n.Up.IsZero() || n.Left || machineSilent(v, n.Name) {
+		if n.Up.IsZero() || n.Left || isMachineSilent(v, n.Name) {
 			continue
 		}
 		wg.Go(func() {
@@ -236,7 +236,7 @@ func (r *Comparison) observeAll(ctx context.Context, v core.View, j *Judge) map[
 
 // announce has every node keep something, so that any of them can answer picket shadow.
 func (r *Comparison) announce(ctx context.Context, v core.View, t announcement) {
-	r.apply(t)
+	r.applyAnnouncement(t)
 	body, err := json.Marshal(t)
 	if err != nil {
 		r.Log.Error("failed to encode a shadow record", "code", reason.InternalError, "err", err)
@@ -246,31 +246,31 @@ func (r *Comparison) announce(ctx context.Context, v core.View, t announcement) 
 	defer cancel()
 	var wg sync.WaitGroup
 	for _, n := range v.State.Nodes {
-		if n.Name != r.Self() && !n.Up.IsZero() && !n.Left && !machineSilent(v, n.Name) {
+		if n.Name != r.Self() && !n.Up.IsZero() && !n.Left && !isMachineSilent(v, n.Name) {
 			wg.Go(func() { _, _ = r.CallIdempotent(ctx, n.Name, callAnnounce, body) })
 		}
 	}
 	wg.Wait()
 }
 
-// follower is the operator of moves that follow the other cluster manager.
-const follower = "picket, after the cluster manager that runs it"
+// shadowOperator is the operator of moves that follow the other cluster manager.
+const shadowOperator = "picket, after the cluster manager that runs it"
 
-// follow moves a group in the log to where the service really runs.
-func (r *Comparison) follow(ctx context.Context, f Finding) {
+// followService moves a group in the log to where the service really runs.
+func (r *Comparison) followService(ctx context.Context, f Finding) {
 	if f.Follow == "" && !f.Forget {
 		return
 	}
-	if _, err := r.Propose(ctx, state.Move{Group: f.Group, To: f.Follow, Operator: follower}); err != nil {
+	if _, err := r.Propose(ctx, state.Move{Group: f.Group, To: f.Follow, Operator: shadowOperator}); err != nil {
 		r.Log.Info("cannot follow the service to its current node", "group", f.Group, "to", f.Follow, "why", err)
 	}
 }
 
-// vouch returns the next entry by which a copy of a group counts as having every write, or nil. Here no owner keeps the
+// nextInSyncCommand returns the next entry by which a copy of a group counts as having every write, or nil. Here no owner keeps the
 // set: so it is the copies that are ready, and the one that the other cluster manager has promoted.
-func vouch(s *state.State, is Group) state.Command {
-	gc, g := s.Config.Group(is.Name), s.Group(is.Name)
-	if is.Unknown != "" {
+func nextInSyncCommand(s *state.State, snapshot GroupSnapshot) state.Command {
+	gc, g := s.Config.Group(snapshot.Name), s.Group(snapshot.Name)
+	if snapshot.Unknown != "" {
 		return nil
 	}
 	for _, n := range gc.Nodes {
@@ -278,10 +278,10 @@ func vouch(s *state.State, is Group) state.Command {
 		if lacks == nil || s.Replica(id).Version == 0 {
 			continue
 		}
-		serves := slices.Equal(is.Real, []ids.Node{n})
+		serves := slices.Equal(snapshot.Real, []ids.Node{n})
 		switch c := s.Copy(id, n); {
 		case g.Epoch == 0 && serves:
-			return state.ReplicaAccept{Group: is.Name, Node: n, Loss: lacks.Since, Operator: follower}
+			return state.ReplicaAccept{Group: snapshot.Name, Node: n, Loss: lacks.Since, Operator: shadowOperator}
 		case g.Epoch != 0 && (serves || c != nil && c.Is == state.CopyReady):
 			return state.ReplicaSet{Resource: id, Inc: g.Owner, Epoch: g.Epoch, Node: n, Complete: true, Version: s.Replica(id).Version}
 		}
@@ -289,19 +289,19 @@ func vouch(s *state.State, is Group) state.Command {
 	return nil
 }
 
-// machineSilent reports whether a node's machine answers nothing at all: no heartbeats, and its kernel does not refuse
+// isMachineSilent reports whether a node's machine answers nothing at all: no heartbeats, and its kernel does not refuse
 // connections either.
-func machineSilent(v core.View, n ids.Node) bool {
+func isMachineSilent(v core.View, n ids.Node) bool {
 	return slices.ContainsFunc(v.Facts.Nodes, func(f plan.NodeFact) bool {
 		return f.Name == n && f.Ever && f.Silent && !f.Refused && !f.Leaving
 	})
 }
 
-// groupNow puts together what picket and the machines say of a group now.
-func groupNow(v core.View, gc state.GroupConfig, sights map[ids.Node]Observation) Group {
-	out := locate(gc, sights, func(n ids.Node) bool {
+// snapshotGroup puts together what picket and the machines say of a group now.
+func snapshotGroup(v core.View, gc state.GroupConfig, observations map[ids.Node]Observation) GroupSnapshot {
+	out := locateGroup(gc, observations, func(n ids.Node) bool {
 		x := v.State.Node(n)
-		return x != nil && !x.Left && machineSilent(v, n)
+		return x != nil && !x.Left && isMachineSilent(v, n)
 	})
 	g := v.State.Group(gc.Name)
 	i := slices.IndexFunc(v.Plan.Groups, func(x plan.GroupView) bool { return x.Name == gc.Name })
@@ -316,7 +316,7 @@ func groupNow(v core.View, gc state.GroupConfig, sights map[ids.Node]Observation
 		out.Unknown = "an operator has excluded the group from management by picket"
 		return out
 	}
-	if machineSilent(v, g.Owner.Node) {
+	if isMachineSilent(v, g.Owner.Node) {
 		out.Lost = g.Owner.Node
 	}
 	online := slices.ContainsFunc(v.Plan.Nodes, func(x plan.NodeView) bool {
@@ -331,13 +331,13 @@ func groupNow(v core.View, gc state.GroupConfig, sights map[ids.Node]Observation
 }
 
 // picketReason is why picket would not have a group where it really runs.
-func picketReason(gv plan.GroupView, g *state.Group, is Group) string {
+func picketReason(gv plan.GroupView, g *state.Group, snapshot GroupSnapshot) string {
 	for _, x := range gv.Nodes {
-		if x.Is == "excluded" && slices.Contains(is.Real, x.Node) {
+		if x.Is == "excluded" && slices.Contains(snapshot.Real, x.Node) {
 			return x.Reason.Text()
 		}
 	}
-	if is.Picket != "" && !g.Why.IsZero() {
+	if snapshot.Picket != "" && !g.Why.IsZero() {
 		return g.Why.Text()
 	}
 	return gv.Reason.Text()
@@ -365,9 +365,9 @@ func (r *Comparison) Shadow(ctx context.Context) (control.Shadow, error) {
 			b, _, err = cluster.CallLeader(ctx, r, r.CallIdempotent, callSummary, nil)
 		}
 	}
-	var led control.Shadow
-	if err == nil && b != nil && json.Unmarshal(b, &led) == nil {
-		return led, nil
+	var fromLeader control.Shadow
+	if err == nil && b != nil && json.Unmarshal(b, &fromLeader) == nil {
+		return fromLeader, nil
 	}
 	return r.summary(), nil
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestWhoStopped: a group that is not compared says whether the cluster file or an operator has stopped it.
-func TestWhoStopped(t *testing.T) {
+// TestStoppedGroupReason: a group that is not compared says whether the cluster file or an operator has stopped it.
+func TestStoppedGroupReason(t *testing.T) {
 	var v core.View
 	v.State.Config.Groups = []state.GroupConfig{
 		{Name: "app", After: []ids.Group{"db"}}, {Name: "db", Stopped: true}, {Name: "web"},
@@ -22,7 +22,7 @@ func TestWhoStopped(t *testing.T) {
 	for i, gc := range v.State.Config.Groups {
 		v.State.Groups = append(v.State.Groups, state.Group{Name: gc.Name, Stopped: true})
 		v.Plan.Groups = append(v.Plan.Groups, plan.GroupView{Name: gc.Name})
-		if got := groupNow(v, gc, nil).Unknown; got != want[i] {
+		if got := snapshotGroup(v, gc, nil).Unknown; got != want[i] {
 			t.Errorf("%s: %q, not %q", gc.Name, got, want[i])
 		}
 	}

@@ -43,7 +43,7 @@ func main() {
 		cli.Hooks{
 			Daemon:       daemon.Run,
 			Check:        daemon.Check,
-			Units:        members.RenewUnits,
+			Units:        members.UpdateUnits,
 			Init:         members.Init,
 			Join:         members.Join,
 			EndShadow:    members.EndShadow,

@@ -54,116 +54,116 @@ type AdmissionOptions struct {
 // Admission lets nodes into the cluster: first its founder, then machines with a token.
 type Admission struct {
 	AdmissionOptions
-	founded chan struct{} // closed when the log of a new cluster has its first entries
+	bootstrapped chan struct{} // closed when the log of a new cluster has its first entries
 }
 
 // NewAdmission also registers the answers to other nodes.
-func NewAdmission(h AdmissionOptions, calls cluster.CallMux) *Admission {
-	d := &Admission{AdmissionOptions: h, founded: make(chan struct{})}
-	calls.Handle(CallJoin, func(ctx context.Context, c cluster.Call) ([]byte, error) { return d.admit(ctx, c.Body) })
-	return d
+func NewAdmission(opts AdmissionOptions, calls cluster.CallMux) *Admission {
+	adm := &Admission{AdmissionOptions: opts, bootstrapped: make(chan struct{})}
+	calls.Handle(CallJoin, func(ctx context.Context, c cluster.Call) ([]byte, error) { return adm.handleJoinOnLeader(ctx, c.Body) })
+	return adm
 }
 
-// Join receives a join request and lets the leader decide about it.
-func (d *Admission) Join(ctx context.Context, remote netip.AddrPort, body []byte) ([]byte, error) {
-	var q request
-	if json.Unmarshal(body, &q) == nil && q.Ask == askStanding {
-		return json.Marshal(reply{Standing: d.standing(q)})
+// HandleJoin receives a join request and lets the leader decide about it.
+func (adm *Admission) HandleJoin(ctx context.Context, remote netip.AddrPort, body []byte) ([]byte, error) {
+	var req joinRequest
+	if json.Unmarshal(body, &req) == nil && req.Ask == queryMembership {
+		return json.Marshal(joinReply{Standing: adm.handleMembershipQuery(req)})
 	}
-	d.Log.Info("received a join request", "from", remote.String())
-	out, leader, err := cluster.CallLeader(ctx, d.Cluster, d.Cluster.Call, CallJoin, body)
+	adm.Log.Info("received a join request", "from", remote.String())
+	out, leader, err := cluster.CallLeader(ctx, adm.Cluster, adm.Cluster.Call, CallJoin, body)
 	var ce *mesh.CallError
 	switch {
-	case leader == d.Cluster.Self():
-		return d.admit(ctx, body)
+	case leader == adm.Cluster.Self():
+		return adm.handleJoinOnLeader(ctx, body)
 	case cluster.IsNoLeader(err):
-		return nil, joinLater()
+		return nil, noLeaderError()
 	case errors.As(err, &ce):
-		return nil, joinMaybe(err)
+		return nil, unknownOutcomeError(err)
 	}
 	return out, err
 }
 
-func joinLater() error {
-	return &mesh.RemoteError{Code: joinNoLeader, Msg: "the cluster currently has no leader: try again in a few seconds"}
+func noLeaderError() error {
+	return &mesh.RemoteError{Code: codeJoinNoLeader, Msg: "the cluster currently has no leader: try again in a few seconds"}
 }
 
-// joinMaybe is the answer if this node does not know what happened.
-func joinMaybe(err error) error {
+// unknownOutcomeError is the answer if this node does not know what happened.
+func unknownOutcomeError(err error) error {
 	return &mesh.RemoteError{
-		Code: joinUnknown,
+		Code: codeJoinUnknown,
 		Msg:  "the cluster did not respond in time (" + err.Error() + ") and may have admitted this machine: rerun the command with the same token",
 	}
 }
 
-// admit decides about a join request. One log entry uses up the token and admits the node. Only then is anything
+// handleJoinOnLeader decides about a join request. One log entry uses up the token and admits the node. Only then is anything
 // signed or handed out.
-func (d *Admission) admit(ctx context.Context, body []byte) ([]byte, error) {
-	if !d.Founded(ctx) {
+func (adm *Admission) handleJoinOnLeader(ctx context.Context, body []byte) ([]byte, error) {
+	if !adm.WaitBootstrapped(ctx) {
 		return nil, &mesh.RemoteError{
-			Code: joinNoLeader,
+			Code: codeJoinNoLeader,
 			Msg:  "the cluster is still being created: try again in a few seconds",
 		}
 	}
-	var q request
-	if err := json.Unmarshal(body, &q); err != nil {
-		return nil, d.refuse(ctx, joinBad, q, errors.New("cannot decode the join request: use the same picket version on both nodes"))
+	var req joinRequest
+	if err := json.Unmarshal(body, &req); err != nil {
+		return nil, adm.refuseJoin(ctx, codeJoinBadRequest, req, errors.New("cannot decode the join request: use the same picket version on both nodes"))
 	}
-	if q.Ask == askStanding { // from a node whose addresses in the log are wrong
-		return json.Marshal(reply{Standing: d.standing(q)})
+	if req.Ask == queryMembership { // from a node whose addresses in the log are wrong
+		return json.Marshal(joinReply{Standing: adm.handleMembershipQuery(req)})
 	}
-	bad := func(err error) error { return d.refuse(ctx, joinRefused, q, err) }
-	if err := checkNotEnded(d.Cluster.State(), pki.HashSecret(q.Secret)); err != nil {
-		return nil, bad(err)
+	refuse := func(err error) error { return adm.refuseJoin(ctx, codeJoinRefused, req, err) }
+	if err := checkNotRevoked(adm.Cluster.State(), pki.HashSecret(req.Secret)); err != nil {
+		return nil, refuse(err)
 	}
-	if err := ids.CheckName("node name", q.Name); err != nil {
-		return nil, bad(err)
+	if err := ids.CheckName("node name", req.Name); err != nil {
+		return nil, refuse(err)
 	}
-	if err := d.readsLog(q.Format); err != nil {
-		return nil, bad(err)
+	if err := adm.checkLogFormat(req.Format); err != nil {
+		return nil, refuse(err)
 	}
 	// A witness behind a router is not heard either, but may still vote over TCP.
-	if err := checkCommonSubnet(q.Subnets, peersBut(d.Cluster.State(), q.Name)); err != nil && q.Role == config.RoleMember {
-		return nil, bad(notYet{fmt.Errorf("%w: use --link to specify such an interface", err)})
+	if err := checkCommonSubnet(req.Subnets, peersExcept(adm.Cluster.State(), req.Name)); err != nil && req.Role == config.RoleMember {
+		return nil, refuse(temporaryError{fmt.Errorf("%w: use --link to specify such an interface", err)})
 	}
 	// The signature comes first, so that a request that cannot be signed admits nobody.
-	ca := d.CA()
-	cert, err := ca.SignNode(q.CSR, ids.Node(q.Name), q.Role, d.Now(), pki.NodeLife)
+	ca := adm.CA()
+	cert, err := ca.SignNode(req.CSR, ids.Node(req.Name), req.Role, adm.Now(), pki.NodeLife)
 	if err != nil {
-		return nil, bad(err)
+		return nil, refuse(err)
 	}
 	key, err := pki.KeyHashPEM(cert)
 	if err != nil {
-		return nil, bad(err)
+		return nil, refuse(err)
 	}
 	admit := state.NodeAdmit{
-		Name:      ids.Node(q.Name),
-		Role:      state.Role(q.Role),
-		Links:     q.Links,
-		TokenHash: pki.HashSecret(q.Secret),
+		Name:      ids.Node(req.Name),
+		Role:      state.Role(req.Role),
+		Links:     req.Links,
+		TokenHash: pki.HashSecret(req.Secret),
 		Key:       key,
 	}
-	err = d.admitNode(ctx, admit)
+	err = adm.admitNode(ctx, admit)
 	var ce *control.Error
 	switch {
 	case errors.As(err, &ce) && ce.Class == control.ClassUnknown:
-		return nil, joinMaybe(err)
+		return nil, unknownOutcomeError(err)
 	case errors.As(err, &ce) && ce.Class == control.ClassUnavailable:
-		return nil, joinLater()
+		return nil, noLeaderError()
 	case err != nil:
-		return nil, bad(err)
+		return nil, refuse(err)
 	}
-	rep := reply{Cluster: d.Conf.Cluster, Cert: cert, CACert: ca.Cert, CAKey: ca.Key, Ring: d.Ring()}
-	s := d.Cluster.State()
+	rep := joinReply{Cluster: adm.Conf.Cluster, Cert: cert, CACert: ca.Cert, CAKey: ca.Key, Ring: adm.Ring()}
+	s := adm.Cluster.State()
 	if s.Revision != 0 {
 		rep.Timing = s.Config.Timing
 	}
-	rep.Peers = peersBut(s, q.Name)
+	rep.Peers = peersExcept(s, req.Name)
 	return json.Marshal(rep)
 }
 
-// peersBut are the nodes of a cluster that a node of that name has beside it.
-func peersBut(s state.State, name string) []Peer {
+// peersExcept are the nodes of a cluster that a node of that name has beside it.
+func peersExcept(s state.State, name string) []Peer {
 	var out []Peer
 	for _, x := range s.Nodes {
 		if x.Name != ids.Node(name) {
@@ -173,38 +173,38 @@ func peersBut(s state.State, name string) []Peer {
 	return out
 }
 
-// readsLog refuses a machine whose program does not know the format of the log. It would stop at the first entry
+// checkLogFormat refuses a machine whose program does not know the format of the log. It would stop at the first entry
 // that it cannot read. The programs of formats 1 and 7 send the same request, so under format 7 both are let in.
-func (d *Admission) readsLog(format int) error {
-	s := d.Cluster.State()
+func (adm *Admission) checkLogFormat(format int) error {
+	s := adm.Cluster.State()
 	if s.FormatEnabled(8) && format < s.Format {
-		return fmt.Errorf("the version of picket on this machine is too old to read the cluster's Raft log: install version %s on this machine", s.Node(d.Cluster.Self()).ProductVersion())
+		return fmt.Errorf("the version of picket on this machine is too old to read the cluster's Raft log: install version %s on this machine", s.Node(adm.Cluster.Self()).ProductVersion())
 	}
 	return nil
 }
 
-// Found starts the log of a new cluster, if init left a file that asks for it. Every step may be repeated after
+// BootstrapCluster starts the log of a new cluster, if init left a file that asks for it. Every step may be repeated after
 // a crash. The file is removed at the end.
-func (d *Admission) Found(ctx context.Context) error {
-	path := filepath.Join(d.StateDir, foundFile)
+func (adm *Admission) BootstrapCluster(ctx context.Context) error {
+	path := filepath.Join(adm.StateDir, bootstrapFile)
 	if _, err := os.Stat(path); errors.Is(err, os.ErrNotExist) {
-		close(d.founded)
+		close(adm.bootstrapped)
 		return nil
 	}
-	var f bootstrapRequest
+	var req bootstrapRequest
 	b, err := os.ReadFile(path)
 	if err == nil {
-		err = json.Unmarshal(b, &f)
+		err = json.Unmarshal(b, &req)
 	}
 	if err != nil {
 		return fmt.Errorf("read %s: %w", path, err)
 	}
-	if err := d.Raft.Bootstrap(); err != nil && !errors.Is(err, raftnode.ErrAlreadyBootstrapped) {
+	if err := adm.Raft.Bootstrap(); err != nil && !errors.Is(err, raftnode.ErrAlreadyBootstrapped) {
 		return err
 	}
 	for ctx.Err() == nil {
-		if d.Cluster.Leads() && d.foundOnce(ctx, f) == nil {
-			close(d.founded)
+		if adm.Cluster.Leads() && adm.proposeInitialEntries(ctx, req) == nil {
+			close(adm.bootstrapped)
 			return os.Remove(path)
 		}
 		select {
@@ -215,50 +215,50 @@ func (d *Admission) Found(ctx context.Context) error {
 	return nil
 }
 
-// Founded waits a short time until the log of a new cluster is founded. The founder is admitted without a token,
+// WaitBootstrapped waits a short time until the log of a new cluster is founded. The founder is admitted without a token,
 // which the log allows only while it names no node. A join or a token before that would shut the founder out of
 // its own cluster for ever.
-func (d *Admission) Founded(ctx context.Context) bool {
+func (adm *Admission) WaitBootstrapped(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	select {
-	case <-d.founded:
+	case <-adm.bootstrapped:
 		return true
 	case <-ctx.Done():
 		return false
 	}
 }
 
-func (d *Admission) foundOnce(ctx context.Context, f bootstrapRequest) error {
+func (adm *Admission) proposeInitialEntries(ctx context.Context, req bootstrapRequest) error {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	if err := d.Raft.Barrier(ctx); err != nil {
+	if err := adm.Raft.Barrier(ctx); err != nil {
 		return err
 	}
-	s := d.Cluster.State()
+	s := adm.Cluster.State()
 	if len(s.Nodes) == 0 && !s.FormatEnabled(state.Format) { // a new cluster has no version to go back to
-		if _, err := d.Cluster.Propose(ctx, state.Raise{To: state.Format}); err != nil {
+		if _, err := adm.Cluster.Propose(ctx, state.Raise{To: state.Format}); err != nil {
 			return err
 		}
 	}
-	if s.Node(d.Cluster.Self()) == nil {
+	if s.Node(adm.Cluster.Self()) == nil {
 		founder := state.NodeAdmit{
-			Name:  d.Cluster.Self(),
-			Role:  state.Role(d.Conf.Role),
-			Links: LinkAddrs(d.Conf.Links),
-			Key:   d.Identity().KeyHash,
+			Name:  adm.Cluster.Self(),
+			Role:  state.Role(adm.Conf.Role),
+			Links: LinkAddrs(adm.Conf.Links),
+			Key:   adm.Identity().KeyHash,
 		}
-		if _, err := d.Cluster.Propose(ctx, founder); err != nil {
+		if _, err := adm.Cluster.Propose(ctx, founder); err != nil {
 			return err
 		}
 	}
-	if s.Witness != f.Witness {
-		if _, err := d.Cluster.Propose(ctx, state.WitnessSet{Address: f.Witness, Operator: "picket init"}); err != nil {
+	if s.Witness != req.Witness {
+		if _, err := adm.Cluster.Propose(ctx, state.WitnessSet{Address: req.Witness, Operator: "picket init"}); err != nil {
 			return err
 		}
 	}
-	if len(s.Tokens) == 0 && f.TokenHash != "" {
-		if _, err := d.Cluster.Propose(ctx, state.TokenMint{Hash: f.TokenHash, Expires: f.Expires, By: "picket init"}); err != nil {
+	if len(s.Tokens) == 0 && req.TokenHash != "" {
+		if _, err := adm.Cluster.Propose(ctx, state.TokenMint{Hash: req.TokenHash, Expires: req.Expires, By: "picket init"}); err != nil {
 			return err
 		}
 	}

@@ -11,9 +11,9 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestOlderProgramJoins: a machine whose program cannot read the log is refused, and
+// TestJoinChecksLogFormat: a machine whose program cannot read the log is refused, and
 // told what to do.
-func TestOlderProgramJoins(t *testing.T) {
+func TestJoinChecksLogFormat(t *testing.T) {
 	c := &clustertest.Cluster{Name: "n1", Led: "n1"}
 	d := &Admission{AdmissionOptions: AdmissionOptions{Cluster: c}}
 	for _, x := range []struct {
@@ -27,7 +27,7 @@ func TestOlderProgramJoins(t *testing.T) {
 		{9, 8, "too old to read the cluster's Raft log"},
 	} {
 		c.SetState(state.State{Format: x.inForce, Nodes: []state.Node{{Name: "n1", Version: "0.3.0+format9"}}})
-		if err := d.readsLog(x.joins); x.why != "" {
+		if err := d.checkLogFormat(x.joins); x.why != "" {
 			clustertest.RequireError(t, err, x.why)
 		} else if err != nil {
 			t.Errorf("format %d joins format %d: %v", x.joins, x.inForce, err)
@@ -35,9 +35,9 @@ func TestOlderProgramJoins(t *testing.T) {
 	}
 }
 
-// TestRefusalEndsToken: what no program of this version sends ends its token as well, and the answer says how far that
+// TestRefusedJoinRevokesToken: what no program of this version sends ends its token as well, and the answer says how far that
 // holds. A token that is not open puts nothing into the log.
-func TestRefusalEndsToken(t *testing.T) {
+func TestRefusedJoinRevokesToken(t *testing.T) {
 	secret := []byte("secret")
 	for _, x := range []struct {
 		name, fields string
@@ -59,15 +59,15 @@ func TestRefusalEndsToken(t *testing.T) {
 			c.SetState(state.State{Format: x.format, Nodes: []state.Node{{Name: "n1", Version: "0.2.0+format8"}},
 				Tokens: []state.Token{{Hash: pki.HashSecret(secret), Expires: 1 << 50}}})
 			d := &Admission{AdmissionOptions{Cluster: c, Log: slog.New(slog.DiscardHandler), Now: time.Now}, make(chan struct{})}
-			close(d.founded)
-			ask := func(secret []byte) error {
-				_, err := d.admit(t.Context(), []byte(`{`+x.fields+`,"secret":"`+base64.StdEncoding.EncodeToString(secret)+`"}`))
+			close(d.bootstrapped)
+			join := func(secret []byte) error {
+				_, err := d.handleJoinOnLeader(t.Context(), []byte(`{`+x.fields+`,"secret":"`+base64.StdEncoding.EncodeToString(secret)+`"}`))
 				return err
 			}
-			if err := ask([]byte("guessed")); err == nil || len(c.Proposed()) != 0 {
+			if err := join([]byte("guessed")); err == nil || len(c.Proposed()) != 0 {
 				t.Errorf("without a token: %v, and %v", err, c.Proposed())
 			}
-			clustertest.RequireError(t, ask(secret), x.want)
+			clustertest.RequireError(t, join(secret), x.want)
 			if s := c.State(); len(s.UsableTokens(0)) != 0 != x.deposed {
 				t.Errorf("open are %v", s.UsableTokens(0))
 			}

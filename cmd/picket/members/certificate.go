@@ -15,58 +15,58 @@ import (
 )
 
 const (
-	// CertificateEvery is how often a node looks at its certificate.
-	CertificateEvery = time.Hour
-	// ClockLimit is how far a node's clock may be from the leader's before status says so.
-	ClockLimit = time.Minute
+	// CertCheckInterval is how often a node looks at its certificate.
+	CertCheckInterval = time.Hour
+	// MaxClockSkew is how far a node's clock may be from the leader's before status says so.
+	MaxClockSkew = time.Minute
 )
 
-// Certificate is this node's certificate. It renews itself.
-type Certificate struct {
+// CertManager is this node's certificate. It renews itself.
+type CertManager struct {
 	*TrustOptions
-	authority *Authority
-	turn      sync.Mutex // one renewal at a time
+	authority *CAManager
+	renewMu   sync.Mutex // one renewal at a time
 
-	mu     sync.Mutex
-	id     *pki.Identity
-	failed string // why it was not renewed
+	mu      sync.Mutex
+	id      *pki.Identity
+	lastErr string // why it was not renewed
 }
 
 // Identity is the current certificate, with its key and CA.
-func (r *Certificate) Identity() *pki.Identity {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.id
+func (cm *CertManager) Identity() *pki.Identity {
+	cm.mu.Lock()
+	defer cm.mu.Unlock()
+	return cm.id
 }
 
-// Follow renews the certificate when a third of its life is left.
-func (r *Certificate) Follow(ctx context.Context, every time.Duration) error {
-	check := func() { _ = r.check() } // a failure is logged, and a condition
+// Run renews the certificate when a third of its life is left.
+func (cm *CertManager) Run(ctx context.Context, interval time.Duration) error {
+	check := func() { _ = cm.renewIfDue() } // a failure is logged, and a condition
 	check()
-	return cluster.Every(ctx, every, check)
+	return cluster.Every(ctx, interval, check)
 }
 
-// check renews a certificate that is due. One that is not valid yet was signed while a clock was ahead, and is
+// renewIfDue renews a certificate that is due. One that is not valid yet was signed while a clock was ahead, and is
 // renewed, too. So is one of a CA that was replaced.
-func (r *Certificate) check() error {
-	r.turn.Lock()
-	defer r.turn.Unlock()
-	id, ca, now := r.Identity(), r.authority.CA(), r.Now()
-	early := now.Before(id.From) && !now.Before(id.CA.NotBefore)
+func (cm *CertManager) renewIfDue() error {
+	cm.renewMu.Lock()
+	defer cm.renewMu.Unlock()
+	id, ca, now := cm.Identity(), cm.authority.CA(), cm.Now()
+	notYetValid := now.Before(id.From) && !now.Before(id.CA.NotBefore)
 	due := id.Expires.Sub(now) < min(id.Expires.Sub(id.From), pki.NodeLife)/3
 	var err error
-	if early || due || id.Fingerprint() != ca.Fingerprint() {
-		err = r.renew(id, ca, now)
+	if notYetValid || due || id.Fingerprint() != ca.Fingerprint() {
+		err = cm.renew(id, ca, now)
 	}
-	r.mu.Lock()
-	was := r.failed
-	r.failed = ""
+	cm.mu.Lock()
+	prevErr := cm.lastErr
+	cm.lastErr = ""
 	if err != nil {
-		r.failed = err.Error()
+		cm.lastErr = err.Error()
 	}
-	r.mu.Unlock()
-	if err != nil && was != err.Error() {
-		r.Log.Error("failed to renew this node's certificate; will retry",
+	cm.mu.Unlock()
+	if err != nil && prevErr != err.Error() {
+		cm.Log.Error("failed to renew this node's certificate; will retry",
 			"code", reason.CertNotRenewed, "ends", id.Expires, "err", err)
 	}
 	return err
@@ -74,17 +74,17 @@ func (r *Certificate) check() error {
 
 // renew signs a new certificate for the node's key with the CA, which every node has. The key stays: the log
 // knows the node by it, and a crash cannot leave a new key with an old certificate. Open connections go on.
-func (r *Certificate) renew(id *pki.Identity, ca pki.CA, now time.Time) error {
-	dir := r.Dir
+func (cm *CertManager) renew(id *pki.Identity, ca pki.CA, now time.Time) error {
+	dir := cm.Dir
 	keyPEM, err := pki.ReadSecret(dir, pki.NodeKeyFile)
 	if err != nil {
 		return err
 	}
-	csr, err := pki.NewCSR(keyPEM, r.Self())
+	csr, err := pki.NewCSR(keyPEM, cm.Self())
 	if err != nil {
 		return err
 	}
-	cert, err := ca.SignNode(csr, r.Self(), id.Role, now, pki.NodeLife)
+	cert, err := ca.SignNode(csr, cm.Self(), id.Role, now, pki.NodeLife)
 	if err != nil {
 		return err
 	}
@@ -98,20 +98,20 @@ func (r *Certificate) renew(id *pki.Identity, ca pki.CA, now time.Time) error {
 	if err := pki.SaveNodeCert(dir, id, next); err != nil {
 		return err
 	}
-	if err := r.UseIdentity(next); err != nil {
+	if err := cm.UseIdentity(next); err != nil {
 		return err
 	}
-	r.mu.Lock()
-	r.id = next
-	r.mu.Unlock()
-	r.Tell(reason.New(reason.CertRenewed, "node", string(r.Self()), "until", day(next.Expires)))
+	cm.mu.Lock()
+	cm.id = next
+	cm.mu.Unlock()
+	cm.Tell(reason.New(reason.CertRenewed, "node", string(cm.Self()), "until", formatDate(next.Expires)))
 	return nil
 }
 
-func day(t time.Time) string { return t.UTC().Format(time.DateOnly) }
+func formatDate(t time.Time) string { return t.UTC().Format(time.DateOnly) }
 
-// roundedTime describes a long duration for people.
-func roundedTime(d time.Duration) string {
+// formatLongDuration describes a long duration for people.
+func formatLongDuration(d time.Duration) string {
 	d = d.Abs()
 	switch {
 	case d >= 48*time.Hour:
@@ -124,16 +124,16 @@ func roundedTime(d time.Duration) string {
 
 // Conditions reports what is wrong with this node's certificate, with the CA, or with the clock. None of it
 // stops the cluster: handshakes do not check the time (consensus/DESIGN.md).
-func (r *Certificate) Conditions() []plan.Condition {
-	id, now, self := r.Identity(), r.Now(), string(r.Self())
-	r.mu.Lock()
-	why := r.failed
-	r.mu.Unlock()
+func (cm *CertManager) Conditions() []plan.Condition {
+	id, now, self := cm.Identity(), cm.Now(), string(cm.Self())
+	cm.mu.Lock()
+	lastErr := cm.lastErr
+	cm.mu.Unlock()
 	var out []plan.Condition
-	if why != "" {
+	if lastErr != "" {
 		out = append(out, plan.Condition{
 			Subject: self,
-			Reason:  reason.New(reason.CertNotRenewed, "node", self, "until", day(id.Expires), "why", why),
+			Reason:  reason.New(reason.CertNotRenewed, "node", self, "until", formatDate(id.Expires), "why", lastErr),
 		})
 	}
 	if ca := id.CA; now.Before(ca.NotBefore) {
@@ -142,25 +142,25 @@ func (r *Certificate) Conditions() []plan.Condition {
 			Reason: reason.New(reason.ClockWrong,
 				"node", self,
 				"now", now.UTC().Format(time.RFC3339),
-				"by", roundedTime(ca.NotBefore.Sub(now)),
+				"by", formatLongDuration(ca.NotBefore.Sub(now)),
 			),
 		})
 	} else if ca.NotAfter.Sub(now) < pki.CALife/10 {
-		out = append(out, plan.Condition{Reason: reason.New(reason.CAEnding, "until", day(ca.NotAfter))})
+		out = append(out, plan.Condition{Reason: reason.New(reason.CAEnding, "until", formatDate(ca.NotAfter))})
 	}
 	return out
 }
 
-// Skewed reports a node whose clock is far from the leader's.
-func Skewed(node ids.Node, d time.Duration) []plan.Condition {
-	if d.Abs() < ClockLimit {
+// ClockSkewConditions reports a node whose clock is far from the leader's.
+func ClockSkewConditions(node ids.Node, skew time.Duration) []plan.Condition {
+	if skew.Abs() < MaxClockSkew {
 		return nil
 	}
-	is := "ahead of"
-	if d < 0 {
-		is = "behind"
+	direction := "ahead of"
+	if skew < 0 {
+		direction = "behind"
 	}
 	return []plan.Condition{
-		{Subject: string(node), Reason: reason.New(reason.ClockSkew, "node", string(node), "by", roundedTime(d), "is", is)},
+		{Subject: string(node), Reason: reason.New(reason.ClockSkew, "node", string(node), "by", formatLongDuration(skew), "is", direction)},
 	}
 }

@@ -12,22 +12,22 @@ import (
 // TestEndShadow: a shadow node is removed completely, unless its daemon runs. A real node never is.
 func TestEndShadow(t *testing.T) {
 	t.Parallel()
-	b := newMachine(t)
-	_, err := EndShadow(t.Context(), b.paths)
+	m := newMachine(t)
+	_, err := EndShadow(t.Context(), m.paths)
 	clustertest.RequireError(t, err, "not a node of a shadow cluster")
 
-	if _, err := Init(t.Context(), b.initOptions("prod")); err != nil {
+	if _, err := Init(t.Context(), m.initOptions("prod")); err != nil {
 		t.Fatal(err)
 	}
-	before := len(clustertest.SnapshotDir(t, b.root))
-	_, err = EndShadow(t.Context(), b.paths)
+	before := len(clustertest.SnapshotDir(t, m.root))
+	_, err = EndShadow(t.Context(), m.paths)
 	clustertest.RequireError(t, err, "is not a shadow cluster, so nothing was removed")
-	if after := len(clustertest.SnapshotDir(t, b.root)); after != before {
+	if after := len(clustertest.SnapshotDir(t, m.root)); after != before {
 		t.Errorf("of %d files of a real node %d are left", before, after)
 	}
 
-	b = newMachine(t)
-	o := b.initOptions("prod")
+	m = newMachine(t)
+	o := m.initOptions("prod")
 	o.Shadow = true
 	if _, err := Init(t.Context(), o); err != nil {
 		t.Fatal(err)
@@ -37,18 +37,18 @@ func TestEndShadow(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer os.RemoveAll(run)
-	b.paths.Socket = filepath.Join(run, "p.sock")
-	ln, err := net.Listen("unix", b.paths.Socket)
+	m.paths.Socket = filepath.Join(run, "p.sock")
+	ln, err := net.Listen("unix", m.paths.Socket)
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, err = EndShadow(t.Context(), b.paths)
+	_, err = EndShadow(t.Context(), m.paths)
 	clustertest.RequireError(t, err, "the daemon is still listening")
 	ln.Close()
-	if notes, err := EndShadow(t.Context(), b.paths); err != nil || len(notes) != 1 {
+	if notes, err := EndShadow(t.Context(), m.paths); err != nil || len(notes) != 1 {
 		t.Fatalf("%q, %v", notes, err)
 	}
-	if _, err := Init(t.Context(), b.initOptions("prod")); err != nil {
+	if _, err := Init(t.Context(), m.initOptions("prod")); err != nil {
 		t.Errorf("the machine cannot become a real node: %v", err)
 	}
 }

@@ -9,36 +9,36 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/config"
 )
 
-// offer is an address of this machine that could be that of a link.
-type offer struct {
+// linkCandidate is an address of this machine that could be that of a link.
+type linkCandidate struct {
 	config.Link
-	subnet netip.Prefix
-	leased bool // it has a lifetime, as by DHCP
+	subnet  netip.Prefix
+	dynamic bool // it has a lifetime, as by DHCP
 }
 
 // findLinks chooses the links where none is given, and only where there is no choice to make: for each address of the
 // cluster this machine's one address in that subnet, and for the first node its one address. IPv6 addresses beside an
 // IPv4 address of the same NIC are no choice: most machines have some that nobody asked for.
 func findLinks(cluster []netip.AddrPort, nics []nic) ([]config.Link, []string, error) {
-	var all, chosen []offer
+	var all, chosen []linkCandidate
 	for _, n := range nics {
-		all = append(all, n.offers...)
+		all = append(all, n.candidates...)
 	}
 	if len(cluster) == 0 {
-		chosen = slices.DeleteFunc(slices.Clone(all), func(o offer) bool {
-			return o.Addr.Is6() && slices.ContainsFunc(all, func(x offer) bool { return x.Interface == o.Interface && x.Addr.Is4() })
+		chosen = slices.DeleteFunc(slices.Clone(all), func(o linkCandidate) bool {
+			return o.Addr.Is6() && slices.ContainsFunc(all, func(x linkCandidate) bool { return x.Interface == o.Interface && x.Addr.Is4() })
 		})
 		if len(chosen) != 1 {
-			return nil, nil, askForLinks(fmt.Sprintf("this machine has %d addresses", len(chosen)), chosen)
+			return nil, nil, linksRequiredError(fmt.Sprintf("this machine has %d addresses", len(chosen)), chosen)
 		}
 	}
 	for _, peer := range cluster {
-		beside := slices.DeleteFunc(slices.Clone(all), func(o offer) bool { return !o.subnet.Contains(peer.Addr()) })
-		if len(beside) != 1 {
-			return nil, nil, askForLinks(fmt.Sprintf("this machine has %d addresses in the subnet of %s", len(beside), peer.Addr()), all)
+		inSubnet := slices.DeleteFunc(slices.Clone(all), func(o linkCandidate) bool { return !o.subnet.Contains(peer.Addr()) })
+		if len(inSubnet) != 1 {
+			return nil, nil, linksRequiredError(fmt.Sprintf("this machine has %d addresses in the subnet of %s", len(inSubnet), peer.Addr()), all)
 		}
-		if !slices.Contains(chosen, beside[0]) {
-			chosen = append(chosen, beside[0])
+		if !slices.Contains(chosen, inSubnet[0]) {
+			chosen = append(chosen, inSubnet[0])
 		}
 	}
 	var links []config.Link
@@ -46,36 +46,36 @@ func findLinks(cluster []netip.AddrPort, nics []nic) ([]config.Link, []string, e
 	for _, o := range chosen {
 		links = append(links, o.Link)
 		note := "heartbeats use " + o.Link.String()
-		if o.leased {
+		if o.dynamic {
 			note += "; this address was assigned by DHCP and must not change, so reserve it on the DHCP server"
 		}
 		notes = append(notes, note)
 	}
 	if err := config.CheckLinks(links); err != nil {
-		return nil, nil, askForLinks(err.Error(), all)
+		return nil, nil, linksRequiredError(err.Error(), all)
 	}
 	return links, notes, nil
 }
 
-func askForLinks(why string, offers []offer) error {
+func linksRequiredError(cause string, candidates []linkCandidate) error {
 	flags := []string{"--link eth0=192.168.60.11"}
-	of := "for example"
-	if len(offers) > 0 {
-		flags, of = nil, "choosing from:"
+	intro := "for example"
+	if len(candidates) > 0 {
+		flags, intro = nil, "choosing from:"
 	}
-	for _, o := range offers {
+	for _, o := range candidates {
 		flags = append(flags, "--link "+o.Link.String())
 	}
 	return &config.LinksError{Text: fmt.Sprintf("no --link was given and %s: specify each heartbeat interface, %s %s",
-		why, of, strings.Join(flags, " "))}
+		cause, intro, strings.Join(flags, " "))}
 }
 
-// subnetsHere are the subnets of links on this machine; none where that of one is not known.
-func subnetsHere(links []config.Link) []netip.Prefix {
+// localSubnets are the subnets of links on this machine; none where that of one is not known.
+func localSubnets(links []config.Link) []netip.Prefix {
 	nics, _ := readNICs()
 	var out []netip.Prefix
 	for _, n := range nics {
-		for _, o := range n.offers {
+		for _, o := range n.candidates {
 			if slices.Contains(links, o.Link) && !o.subnet.IsSingleIP() {
 				out = append(out, o.subnet.Masked())
 			}
@@ -89,19 +89,19 @@ func subnetsHere(links []config.Link) []netip.Prefix {
 
 // checkCommonSubnet says that a node with links in these subnets would hear none of its peers.
 func checkCommonSubnet(subnets []netip.Prefix, peers []Peer) error {
-	var theirs []string
+	var peerAddrs []string
 	for _, p := range peers {
 		for _, l := range p.Links {
 			addr, err := netip.ParseAddr(l.Addr)
 			if err != nil || slices.ContainsFunc(subnets, func(s netip.Prefix) bool { return s.Contains(addr) }) {
 				return nil
 			}
-			theirs = append(theirs, l.Addr)
+			peerAddrs = append(peerAddrs, l.Addr)
 		}
 	}
-	if len(subnets) == 0 || len(theirs) == 0 {
+	if len(subnets) == 0 || len(peerAddrs) == 0 {
 		return nil
 	}
 	return fmt.Errorf("no cluster node would receive this node's heartbeats: heartbeats are not routed, and none of this node's links shares a subnet with %s",
-		strings.Join(theirs, " or "))
+		strings.Join(peerAddrs, " or "))
 }

@@ -29,7 +29,7 @@ func TestFindLinks(t *testing.T) {
 		for word := range strings.FieldsSeq(c.has) {
 			name, prefix, _ := strings.Cut(word, "=")
 			p := netip.MustParsePrefix(prefix)
-			all.offers = append(all.offers, offer{Link: config.Link{Interface: name, Addr: p.Addr()}, subnet: p, leased: true})
+			all.candidates = append(all.candidates, linkCandidate{Link: config.Link{Interface: name, Addr: p.Addr()}, subnet: p, dynamic: true})
 		}
 		var cluster []netip.AddrPort
 		for a := range strings.FieldsSeq(c.cluster) {

@@ -21,10 +21,10 @@ const (
 	PKIDir  = "pki"
 	RaftDir = "raft"
 	// TimingFile keeps the timing for the next start: raft needs it before the log is read.
-	TimingFile  = "timing.json"
-	foundFile   = "bootstrap.json"
-	stagePrefix = ".setup-"
-	initialLife = time.Hour // of the token that init prints
+	TimingFile      = "timing.json"
+	bootstrapFile   = "bootstrap.json"
+	stagePrefix     = ".setup-"
+	initialTokenTTL = time.Hour // of the token that init prints
 )
 
 // bootstrapRequest is what init leaves for the first start of the daemon.
@@ -53,17 +53,17 @@ func Init(ctx context.Context, o config.InitOptions) (config.InitResult, error) 
 		}
 		return res, err
 	}
-	links, placed, err := linksHere(o.Links, o.Confirmed, nil)
+	links, linkNotes, err := resolveLinks(o.Links, o.Confirmed, nil)
 	if err != nil {
 		return res, err
 	}
 	o.Links = links
 	now := time.Now()
-	found := pki.NewCluster
+	newCA := pki.NewCluster
 	if o.Shadow {
-		found = pki.NewShadow
+		newCA = pki.NewShadow
 	}
-	ca, err := found(o.Cluster, now)
+	ca, err := newCA(o.Cluster, now)
 	if err != nil {
 		return res, err
 	}
@@ -79,18 +79,18 @@ func Init(ctx context.Context, o config.InitOptions) (config.InitResult, error) 
 	if err != nil {
 		return res, err
 	}
-	tok, err := pki.NewToken(ca.Fingerprint(), initialLife, now)
+	tok, err := pki.NewToken(ca.Fingerprint(), initialTokenTTL, now)
 	if err != nil {
 		return res, err
 	}
-	st, err := newStage(o.Paths)
+	st, err := newStagingDir(o.Paths)
 	if err != nil {
 		return res, err
 	}
 	defer st.cleanUp()
 	dir := filepath.Join(st.dir, PKIDir)
 	err = errors.Join(pki.SaveCA(dir, ca), pki.SaveNode(dir, cert, keyPEM, ca.Cert), pki.SaveHeartbeatKey(dir, hb),
-		st.json(foundFile, bootstrapRequest{TokenHash: tok.Hash, Expires: tok.Expires.UnixMilli(), Witness: o.Witness}), st.json(PeersFile, []Peer{}))
+		st.writeJSON(bootstrapFile, bootstrapRequest{TokenHash: tok.Hash, Expires: tok.Expires.UnixMilli(), Witness: o.Witness}), st.writeJSON(PeersFile, []Peer{}))
 	if err != nil {
 		return res, err
 	}
@@ -115,7 +115,7 @@ func Init(ctx context.Context, o config.InitOptions) (config.InitResult, error) 
 		JoinCommand: JoinCommand(LinkAddrs(o.Links), o.Port, tok.Text),
 	}
 	notes, err := startUnit(ctx, o.Paths, o.NoStart)
-	res.Notes = append(placed, notes...)
+	res.Notes = append(linkNotes, notes...)
 	return res, err
 }
 

@@ -43,12 +43,12 @@ func (m machine) joinOptions(token string) config.JoinOptions {
 
 func TestInit(t *testing.T) {
 	t.Parallel()
-	b := newMachine(t)
-	res, err := Init(t.Context(), b.initOptions("prod"))
+	m := newMachine(t)
+	res, err := Init(t.Context(), m.initOptions("prod"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	err = filepath.WalkDir(b.paths.StateDir, func(p string, d fs.DirEntry, err error) error {
+	err = filepath.WalkDir(m.paths.StateDir, func(p string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return err
 		}
@@ -71,7 +71,7 @@ func TestInit(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	conf, err := config.ReadNode(b.paths.ConfigPath)
+	conf, err := config.ReadNode(m.paths.ConfigPath)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -80,7 +80,7 @@ func TestInit(t *testing.T) {
 		ClusterID: res.ClusterID,
 		Name:      "node1",
 		Role:      "member",
-		Links:     b.links,
+		Links:     m.links,
 		Port:      6940,
 		Group:     "picket",
 		Operators: config.DefaultOperators,
@@ -88,10 +88,10 @@ func TestInit(t *testing.T) {
 		Realtime:  "auto",
 		Watchdog:  "auto",
 	}
-	if d := cmp.Diff(want, conf, cmp.Comparer(func(a, b netip.Addr) bool { return a == b }), cmp.Comparer(func(a, b netip.AddrPort) bool { return a == b })); d != "" {
+	if d := cmp.Diff(want, conf, cmp.Comparer(func(a, m netip.Addr) bool { return a == m }), cmp.Comparer(func(a, m netip.AddrPort) bool { return a == m })); d != "" {
 		t.Errorf("node.yaml: %s", d)
 	}
-	dir := filepath.Join(b.paths.StateDir, PKIDir)
+	dir := filepath.Join(m.paths.StateDir, PKIDir)
 	ca, err := pki.LoadCA(dir)
 	if err != nil {
 		t.Fatal(err)
@@ -106,25 +106,25 @@ func TestInit(t *testing.T) {
 		t.Errorf("certificate: %+v, %v", id, err)
 	}
 
-	before := clustertest.SnapshotDir(t, b.root)
-	_, err = Init(t.Context(), b.initOptions("other"))
+	before := clustertest.SnapshotDir(t, m.root)
+	_, err = Init(t.Context(), m.initOptions("other"))
 	clustertest.RequireError(t, err, "already a picket node")
-	_, err = Join(t.Context(), b.joinOptions("nonsense"))
+	_, err = Join(t.Context(), m.joinOptions("nonsense"))
 	clustertest.RequireError(t, err, "already a picket node")
-	if d := cmp.Diff(before, clustertest.SnapshotDir(t, b.root)); d != "" {
+	if d := cmp.Diff(before, clustertest.SnapshotDir(t, m.root)); d != "" {
 		t.Errorf("a refused init changed something: %s", d)
 	}
 	// Without the node file a log still says that this was a node.
-	if err := errors.Join(os.Remove(b.paths.ConfigPath), os.Mkdir(filepath.Join(b.paths.StateDir, RaftDir), 0o700)); err != nil {
+	if err := errors.Join(os.Remove(m.paths.ConfigPath), os.Mkdir(filepath.Join(m.paths.StateDir, RaftDir), 0o700)); err != nil {
 		t.Fatal(err)
 	}
-	_, err = Init(t.Context(), b.initOptions("other"))
+	_, err = Init(t.Context(), m.initOptions("other"))
 	clustertest.RequireError(t, err, "already contains node state")
 	// With neither, what is there was left by a set-up that was cut short: it is made anew.
-	if err := os.Remove(filepath.Join(b.paths.StateDir, RaftDir)); err != nil {
+	if err := os.Remove(filepath.Join(m.paths.StateDir, RaftDir)); err != nil {
 		t.Fatal(err)
 	}
-	again, err := Init(t.Context(), b.initOptions("other"))
+	again, err := Init(t.Context(), m.initOptions("other"))
 	if err != nil || again.ClusterID == res.ClusterID {
 		t.Errorf("a set-up after one that was cut short: %+v, %v", again, err)
 	}
@@ -132,28 +132,28 @@ func TestInit(t *testing.T) {
 
 func TestInitLeavesNothingWhenItFails(t *testing.T) {
 	t.Parallel()
-	b := newMachine(t)
-	if err := os.WriteFile(filepath.Dir(b.paths.ConfigPath), nil, 0o600); err != nil { // a file where a directory must be
+	m := newMachine(t)
+	if err := os.WriteFile(filepath.Dir(m.paths.ConfigPath), nil, 0o600); err != nil { // a file where a directory must be
 		t.Fatal(err)
 	}
-	before := clustertest.SnapshotDir(t, b.root)
-	_, err := Init(t.Context(), b.initOptions("prod"))
+	before := clustertest.SnapshotDir(t, m.root)
+	_, err := Init(t.Context(), m.initOptions("prod"))
 	clustertest.RequireError(t, err, "write the node configuration")
-	if d := cmp.Diff(before, clustertest.SnapshotDir(t, b.root)); d != "" {
+	if d := cmp.Diff(before, clustertest.SnapshotDir(t, m.root)); d != "" {
 		t.Errorf("a failed init left something: %s", d)
 	}
 }
 
-// TestTwoInits: a second init or join with the same directory is refused and names the node that is there, also
+// TestSecondInitIsRefused: a second init or join with the same directory is refused and names the node that is there, also
 // while the first one is running.
-func TestTwoInits(t *testing.T) {
+func TestSecondInitIsRefused(t *testing.T) {
 	t.Parallel()
-	b := newMachine(t)
-	st, err := newStage(b.paths)
+	m := newMachine(t)
+	st, err := newStagingDir(m.paths)
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, err = Init(t.Context(), b.initOptions("prod"))
+	_, err = Init(t.Context(), m.initOptions("prod"))
 	clustertest.RequireError(t, err, "another picket init or picket join is using it: wait")
 	// A child process holds such a copy of the descriptor between fork and exec. It must not keep the lock.
 	inherited, err := unix.FcntlInt(st.lock.Fd(), unix.F_DUPFD_CLOEXEC, 0)
@@ -162,23 +162,23 @@ func TestTwoInits(t *testing.T) {
 	}
 	defer unix.Close(inherited)
 	st.cleanUp()
-	res, err := Init(t.Context(), b.initOptions("prod"))
+	res, err := Init(t.Context(), m.initOptions("prod"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	before := clustertest.SnapshotDir(t, b.root)
-	_, err = Init(t.Context(), b.initOptions("second"))
+	before := clustertest.SnapshotDir(t, m.root)
+	_, err = Init(t.Context(), m.initOptions("second"))
 	clustertest.RequireError(t, err, "this machine is already a picket node, node1 of cluster prod (id "+res.ClusterID+")")
 	clustertest.RequireError(t, err, "no further setup is needed")
-	if err := os.Remove(b.paths.ConfigPath); err != nil {
+	if err := os.Remove(m.paths.ConfigPath); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.Mkdir(filepath.Join(b.paths.StateDir, RaftDir), 0o700); err != nil {
+	if err := os.Mkdir(filepath.Join(m.paths.StateDir, RaftDir), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	_, err = Init(t.Context(), b.initOptions("second"))
+	_, err = Init(t.Context(), m.initOptions("second"))
 	clustertest.RequireError(t, err, "this machine was a picket node, node1 of cluster prod (id "+res.ClusterID+")")
-	if after := clustertest.SnapshotDir(t, b.root); len(after) < len(before)-2 {
+	if after := clustertest.SnapshotDir(t, m.root); len(after) < len(before)-2 {
 		t.Errorf("a refused init took something away: %s", cmp.Diff(before, after))
 	}
 }

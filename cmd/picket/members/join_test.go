@@ -16,7 +16,7 @@ func FuzzJoinRequest(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	good, err := json.Marshal(request{
+	good, err := json.Marshal(joinRequest{
 		Name:   "node2",
 		Role:   pki.RoleMember,
 		Links:  []state.LinkAddr{{Interface: "eth0", Addr: "10.0.0.2"}},
@@ -29,7 +29,7 @@ func FuzzJoinRequest(f *testing.F) {
 	f.Add(good)
 	f.Add([]byte(`{"name":"node2","links":null}`))
 	f.Fuzz(func(t *testing.T, body []byte) {
-		var q request
+		var q joinRequest
 		if json.Unmarshal(body, &q) != nil {
 			return
 		}
@@ -56,7 +56,7 @@ func FuzzJoinReply(f *testing.F) {
 	f.Add([]byte(`{"cluster":"prod","cert":"LS0t","peers":[{"name":"node1","links":null}]}`))
 	f.Add([]byte(`{"token_hash":"x","name":"node2"}`))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		var rep reply
+		var rep joinReply
 		if json.Unmarshal(b, &rep) == nil {
 			if id, err := pki.NewIdentity(rep.Cert, key, rep.CACert); err == nil &&
 				ids.CheckName("node name", string(id.Node)) != nil {

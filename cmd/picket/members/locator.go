@@ -29,8 +29,8 @@ const (
 	// address, which always needs a handshake.
 	knownAddressTimeout = 2 * time.Second
 	candidateTimeout    = 6 * time.Second
-	// maxHearsay bounds the addresses of third nodes that are accepted from one peer.
-	maxHearsay = 64
+	// maxAddressHints bounds the addresses of third nodes that are accepted from one peer.
+	maxAddressHints = 64
 )
 
 // announcement is what two nodes tell each other about addresses.
@@ -63,27 +63,27 @@ type Locator struct {
 	learned chan struct{} // signalled when another search may find more
 
 	mu sync.Mutex
-	// hearsay has an entry for each peer with which this process has exchanged announcements.
-	hearsay map[ids.Node][]netip.Addr
+	// hints has an entry for each peer with which this process has exchanged announcements.
+	hints map[ids.Node][]netip.Addr
 }
 
 // NewLocator also registers the answer to other nodes.
 func NewLocator(o LocatorOptions, calls cluster.CallMux) *Locator {
-	l := &Locator{LocatorOptions: o, learned: make(chan struct{}, 1), hearsay: map[ids.Node][]netip.Addr{}}
+	l := &Locator{LocatorOptions: o, learned: make(chan struct{}, 1), hints: map[ids.Node][]netip.Addr{}}
 	calls.Handle(callAddresses, func(_ context.Context, c cluster.Call) ([]byte, error) {
-		if err := l.receive(c.From, c.Body); err != nil {
+		if err := l.receiveAnnouncement(c.From, c.Body); err != nil {
 			return nil, err
 		}
-		return l.announcement(), nil
+		return l.encodeAnnouncement(), nil
 	})
 	return l
 }
 
-// Follow announces this node's addresses to every peer once, and searches while a peer is missing, until ctx ends.
-func (l *Locator) Follow(ctx context.Context) error {
+// Run announces this node's addresses to every peer once, and searches while a peer is missing, until ctx ends.
+func (l *Locator) Run(ctx context.Context) error {
 	pause := minSearchPause
 	return cluster.RunLoop(ctx, l.learned, func(bool) time.Duration {
-		if !l.peerMissing() {
+		if !l.hasMissingPeer() {
 			pause = minSearchPause
 			return pause
 		}
@@ -94,13 +94,13 @@ func (l *Locator) Follow(ctx context.Context) error {
 	})
 }
 
-// peerMissing reports whether some peer is silent, or has not received this process's announcement.
-func (l *Locator) peerMissing() bool {
+// hasMissingPeer reports whether some peer is silent, or has not received this process's announcement.
+func (l *Locator) hasMissingPeer() bool {
 	peers, silent := l.Peers.Others(), l.Silent()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return slices.ContainsFunc(peers, func(p Peer) bool {
-		_, exchanged := l.hearsay[p.Name]
+		_, exchanged := l.hints[p.Name]
 		return !exchanged || slices.Contains(silent, p.Name)
 	})
 }
@@ -108,7 +108,7 @@ func (l *Locator) peerMissing() bool {
 // search calls every peer at its known addresses. If one does not answer, it calls every address at which a node of
 // the cluster might be.
 func (l *Locator) search(ctx context.Context) {
-	body := l.announcement()
+	body := l.encodeAnnouncement()
 	var names []ids.Node
 	for _, p := range l.Peers.Others() {
 		names = append(names, p.Name)
@@ -130,35 +130,35 @@ func (l *Locator) search(ctx context.Context) {
 	found := func(n ids.Node) bool { i := slices.Index(names, n); return i >= 0 && answered[i] }
 	byAddress, cancel := context.WithTimeout(ctx, candidateTimeout)
 	defer cancel()
-	for _, at := range l.candidates(found) {
+	for _, at := range l.candidateAddrs(found) {
 		wg.Go(func() { l.handleReply(l.CallAddress(byAddress, at, callAddresses, body)) })
 	}
 	wg.Wait()
 }
 
-// candidates lists the addresses at which a missing peer might be: those that the node configuration names, those that
+// candidateAddrs lists the addresses at which a missing peer might be: those that the node configuration names, those that
 // any node has or had, and those that peers have mentioned. It leaves out the addresses of this node and of the peers
 // that were found.
-func (l *Locator) candidates(found func(ids.Node) bool) []netip.Addr {
-	own := addresses(LinkAddrs(l.Conf.Links))
+func (l *Locator) candidateAddrs(found func(ids.Node) bool) []netip.Addr {
+	own := parseAddrs(LinkAddrs(l.Conf.Links))
 	list, taken := slices.Clone(l.Conf.Peers), slices.Clone(own)
 	for _, p := range l.Peers.Others() {
 		if found(p.Name) {
-			taken = append(taken, addresses(p.Links)...)
+			taken = append(taken, parseAddrs(p.Links)...)
 		} else {
-			list = append(list, addresses(p.Links)...)
+			list = append(list, parseAddrs(p.Links)...)
 		}
 	}
-	for _, p := range l.Peers.recorded() {
-		at := addresses(p.Links)
+	for _, p := range l.Peers.recordedPeers() {
+		at := parseAddrs(p.Links)
 		list = append(list, at...)
 		// This node has a peer's former address, so the peer may have this node's.
 		if slices.ContainsFunc(at, func(a netip.Addr) bool { return slices.Contains(own, a) }) {
-			list = append(list, addresses(l.Peers.formerLinks())...)
+			list = append(list, parseAddrs(l.Peers.formerLinks())...)
 		}
 	}
 	l.mu.Lock()
-	for _, others := range l.hearsay {
+	for _, others := range l.hints {
 		list = append(list, others...)
 	}
 	l.mu.Unlock()
@@ -166,10 +166,10 @@ func (l *Locator) candidates(found func(ids.Node) bool) []netip.Addr {
 	return slices.DeleteFunc(slices.Compact(list), func(a netip.Addr) bool { return slices.Contains(taken, a) })
 }
 
-func (l *Locator) announcement() []byte {
+func (l *Locator) encodeAnnouncement() []byte {
 	a := announcement{Links: LinkAddrs(l.Conf.Links)}
 	for _, p := range l.Peers.Others() {
-		a.Others = append(a.Others, addresses(p.Links)...)
+		a.Others = append(a.Others, parseAddrs(p.Links)...)
 	}
 	body, _ := json.Marshal(a) // strings and addresses always encode
 	return body
@@ -180,14 +180,14 @@ func (l *Locator) handleReply(from ids.Node, reply []byte, err error) bool {
 	var remote *mesh.RemoteError
 	if errors.As(err, &remote) && remote.Code == cluster.CodeUnknownMethod {
 		// An older version cannot correct what it announced before a downgrade, so only the Raft log counts for it.
-		l.record(from, announcement{})
+		l.recordAnnouncement(from, announcement{})
 		return true
 	}
-	return err == nil && l.receive(from, reply) == nil
+	return err == nil && l.receiveAnnouncement(from, reply) == nil
 }
 
-// receive validates and records the announcement of a node that has authenticated itself.
-func (l *Locator) receive(from ids.Node, body []byte) error {
+// receiveAnnouncement validates and records the announcement of a node that has authenticated itself.
+func (l *Locator) receiveAnnouncement(from ids.Node, body []byte) error {
 	var a announcement
 	if err := json.Unmarshal(body, &a); err != nil {
 		return fmt.Errorf("read the addresses of %s: %w", from, err)
@@ -202,29 +202,29 @@ func (l *Locator) receive(from ids.Node, body []byte) error {
 	}
 	a.Links = LinkAddrs(links)
 	a.Others = slices.DeleteFunc(a.Others, func(x netip.Addr) bool { return config.CheckPeer(x) != nil })
-	a.Others = a.Others[:min(len(a.Others), maxHearsay)]
-	l.record(from, a)
+	a.Others = a.Others[:min(len(a.Others), maxAddressHints)]
+	l.recordAnnouncement(from, a)
 	return nil
 }
 
-func (l *Locator) record(from ids.Node, a announcement) {
+func (l *Locator) recordAnnouncement(from ids.Node, a announcement) {
 	l.mu.Lock()
-	news := !slices.Equal(l.hearsay[from], a.Others)
-	l.hearsay[from] = a.Others
+	hintsChanged := !slices.Equal(l.hints[from], a.Others)
+	l.hints[from] = a.Others
 	l.mu.Unlock()
-	if l.Peers.announce(from, a.Links) {
+	if l.Peers.setAnnounced(from, a.Links) {
 		l.Log.Info("the addresses of a peer have changed", "node", from, "links", a.Links)
 		l.Changed()
 	}
-	if news {
+	if hintsChanged {
 		cluster.Wake(l.learned)
 	}
 }
 
-// addresses returns the valid addresses among links.
-func addresses(links []state.LinkAddr) []netip.Addr {
+// parseAddrs returns the valid addresses among links.
+func parseAddrs(links []state.LinkAddr) []netip.Addr {
 	var out []netip.Addr
-	for _, l := range (Peer{Links: links}).addrs() {
+	for _, l := range (Peer{Links: links}).validLinks() {
 		out = append(out, l.Addr)
 	}
 	return out

@@ -25,7 +25,7 @@ func hostLinks(host int) []state.LinkAddr {
 func nodeName(i int) ids.Node { return ids.Node(fmt.Sprint("n", i+1)) }
 
 // replayedLog is a Raft log that has been replayed.
-type replayedLog struct{ unread }
+type replayedLog struct{ replayingLog }
 
 func (replayedLog) Replayed() bool { return true }
 
@@ -48,7 +48,7 @@ func newLocators(actual ...int) []*testLocator {
 		n := &testLocator{cluster: &clustertest.Cluster{Name: nodeName(i)}, calls: cluster.CallMux{}}
 		n.cluster.SetState(s)
 		peers := NewPeers(nodeName(i), nil, n.cluster.State)
-		peers.Open(replayedLog{})
+		peers.AttachLog(replayedLog{})
 		nodeAt := func(at netip.Addr) int {
 			return slices.IndexFunc(actual, func(h int) bool { return hostAddr(h) == at })
 		}
@@ -80,14 +80,14 @@ func newLocators(actual ...int) []*testLocator {
 // addressOf returns the address at which this node expects a peer.
 func (n *testLocator) addressOf(name ids.Node) netip.Addr {
 	peers := n.Peers.Others()
-	return addresses(peers[slices.IndexFunc(peers, func(p Peer) bool { return p.Name == name })].Links)[0]
+	return parseAddrs(peers[slices.IndexFunc(peers, func(p Peer) bool { return p.Name == name })].Links)[0]
 }
 
 // searchAll lets every node search, as Follow would, often enough for addresses to spread through the cluster.
 func searchAll(t *testing.T, nodes []*testLocator) {
 	for range nodes {
 		for _, n := range nodes {
-			if n.peerMissing() {
+			if n.hasMissingPeer() {
 				n.search(t.Context())
 			}
 		}
@@ -118,7 +118,7 @@ func TestLocatorFindsPeers(t *testing.T) {
 			}
 			searchAll(t, nodes)
 			for i, n := range nodes {
-				if n.peerMissing() == c.found {
+				if n.hasMissingPeer() == c.found {
 					t.Errorf("%s: a peer is missing: %v", n.Self(), c.found)
 				}
 				for j, host := range c.actual {
@@ -148,14 +148,14 @@ func TestLocatorBelievesANodeOnlyAboutItself(t *testing.T) {
 	if n.addressOf("n2") != hostAddr(2) || n.addressOf("n3") != hostAddr(3) {
 		t.Errorf("the peers are %v", n.Peers.Others())
 	}
-	got := n.candidates(func(name ids.Node) bool { return name == "n2" })
+	got := n.candidateAddrs(func(name ids.Node) bool { return name == "n2" })
 	if want := []netip.Addr{hostAddr(3), hostAddr(99)}; !slices.Equal(got, want) {
 		t.Errorf("the candidates are %v, want %v", got, want)
 	}
 }
 
-// TestAnnouncementEnds checks the two ways in which the Raft log counts again after an announcement.
-func TestAnnouncementEnds(t *testing.T) {
+// TestLogSupersedesAnnouncement checks the two ways in which the Raft log counts again after an announcement.
+func TestLogSupersedesAnnouncement(t *testing.T) {
 	nodes := newLocators(1, 72, 73)
 	searchAll(t, nodes)
 	n := nodes[0]
@@ -221,14 +221,14 @@ func FuzzAnnouncement(f *testing.F) {
 	f.Add([]byte(`{}`))
 	f.Fuzz(func(t *testing.T, body []byte) {
 		n := newLocators(1, 2, 3)[0]
-		err := n.receive(nodeName(1), body)
+		err := n.receiveAnnouncement(nodeName(1), body)
 		if got := n.addressOf(nodeName(1)); !got.IsValid() || err != nil && got != hostAddr(2) {
 			t.Errorf("the sender is expected at %v after the error %v", got, err)
 		}
 		if got := n.addressOf(nodeName(2)); got != hostAddr(3) {
 			t.Errorf("a third node is now expected at %v", got)
 		}
-		if got := len(n.hearsay[nodeName(1)]); got > maxHearsay {
+		if got := len(n.hints[nodeName(1)]); got > maxAddressHints {
 			t.Errorf("%d addresses of other nodes were accepted", got)
 		}
 	})

@@ -16,16 +16,16 @@ import (
 
 // nic is a network interface of this machine, as the kernel describes it.
 type nic struct {
-	name     string
-	altNames []string // alternative names (ip link property)
-	addrs    []netip.Addr
-	offers   []offer // those of addrs that other machines can reach now
-	loop     bool
+	name       string
+	altNames   []string // alternative names (ip link property)
+	addrs      []netip.Addr
+	candidates []linkCandidate // those of addrs that other machines can reach now
+	loopback   bool
 }
 
 // hasAddr reports whether the NIC has an address. lo has all of 127.0.0.0/8, although they are not listed.
 func (n nic) hasAddr(a netip.Addr) bool {
-	return slices.Contains(n.addrs, a) || n.loop && a.IsLoopback()
+	return slices.Contains(n.addrs, a) || n.loopback && a.IsLoopback()
 }
 
 // hasName reports whether the NIC has that name.
@@ -44,13 +44,13 @@ func (n nic) String() string {
 	return n.name + " (" + strings.Join(list, ", ") + ")"
 }
 
-// dumpTries bounds the attempts to list interfaces and addresses. The kernel interrupts a listing when one of them
+// maxDumpAttempts bounds the attempts to list interfaces and addresses. The kernel interrupts a listing when one of them
 // changes meanwhile.
-const dumpTries = 10
+const maxDumpAttempts = 10
 
 // readNICs lists the network interfaces of this machine.
 func readNICs() (list []nic, err error) {
-	for range dumpTries {
+	for range maxDumpAttempts {
 		if list, err = dumpNICs(); !errors.Is(err, netlink.ErrDumpInterrupted) {
 			break
 		}
@@ -66,23 +66,23 @@ func dumpNICs() ([]nic, error) {
 	var out []nic
 	for _, l := range links {
 		a := l.Attrs()
-		x := nic{name: a.Name, altNames: a.AltNames, loop: a.Flags&net.FlagLoopback != 0}
+		x := nic{name: a.Name, altNames: a.AltNames, loopback: a.Flags&net.FlagLoopback != 0}
 		addrs, err := netlink.AddrList(l, netlink.FAMILY_ALL)
 		if err != nil {
 			return nil, fmt.Errorf("read the addresses of %s: %w", a.Name, err)
 		}
-		for _, has := range addrs {
-			ip, ok := netip.AddrFromSlice(has.IP)
+		for _, addr := range addrs {
+			ip, ok := netip.AddrFromSlice(addr.IP)
 			if !ok {
 				continue
 			}
 			ip = ip.Unmap()
 			x.addrs = append(x.addrs, ip)
-			if bits, _ := has.Mask.Size(); ip.IsGlobalUnicast() && !x.loop && a.Flags&net.FlagUp != 0 {
-				x.offers = append(x.offers, offer{
-					Link:   config.Link{Interface: a.Name, Addr: ip},
-					subnet: netip.PrefixFrom(ip, bits),
-					leased: has.Flags&unix.IFA_F_PERMANENT == 0,
+			if bits, _ := addr.Mask.Size(); ip.IsGlobalUnicast() && !x.loopback && a.Flags&net.FlagUp != 0 {
+				x.candidates = append(x.candidates, linkCandidate{
+					Link:    config.Link{Interface: a.Name, Addr: ip},
+					subnet:  netip.PrefixFrom(ip, bits),
+					dynamic: addr.Flags&unix.IFA_F_PERMANENT == 0,
 				})
 			}
 		}
@@ -96,49 +96,49 @@ func dumpNICs() ([]nic, error) {
 // confirmed. The network may come up later, but usually it is a typing error, and a node that waits for it looks
 // like a broken cluster.
 func checkLinks(links []config.Link, confirmed []netip.Addr, nics []nic) ([]config.Link, []string, error) {
-	out, right := slices.Clone(links), slices.Clone(links)
-	var notes, wrong []string
-	known := true // the right links are known
+	out, corrected := slices.Clone(links), slices.Clone(links)
+	var notes, problems []string
+	correctable := true // the right links are known
 	for i, l := range links {
-		at := slices.IndexFunc(nics, func(n nic) bool { return n.hasName(l.Interface) })
-		on := slices.IndexFunc(nics, func(n nic) bool { return n.hasAddr(l.Addr) })
-		absent := "this machine has no interface " + l.Interface + ": it has " + listNICs(nics)
+		byName := slices.IndexFunc(nics, func(n nic) bool { return n.hasName(l.Interface) })
+		byAddr := slices.IndexFunc(nics, func(n nic) bool { return n.hasAddr(l.Addr) })
+		absent := "this machine has no interface " + l.Interface + ": it has " + formatNICs(nics)
 		switch {
-		case at >= 0 && nics[at].hasAddr(l.Addr):
-			if out[i].Interface = nics[at].name; nics[at].name != l.Interface {
+		case byName >= 0 && nics[byName].hasAddr(l.Addr):
+			if out[i].Interface = nics[byName].name; nics[byName].name != l.Interface {
 				notes = append(notes,
-					fmt.Sprintf("%s is an alternative name of %s, so the node configuration uses %s", l.Interface, nics[at].name, nics[at].name))
+					fmt.Sprintf("%s is an alternative name of %s, so the node configuration uses %s", l.Interface, nics[byName].name, nics[byName].name))
 			}
-		case l.Addr.IsLoopback() && at >= 0 && !nics[at].loop:
-			known, wrong = false, append(wrong, fmt.Sprintf("%s is a loopback address (/etc/hosts often maps the host name to one), which other machines cannot reach: use an address from %s", l.Addr, listNICs(nics)))
-		case on >= 0:
-			right[i].Interface = nics[on].name
-			text := fmt.Sprintf("%s is on %s, not on %s", l.Addr, nics[on].name, l.Interface)
-			if at < 0 {
+		case l.Addr.IsLoopback() && byName >= 0 && !nics[byName].loopback:
+			correctable, problems = false, append(problems, fmt.Sprintf("%s is a loopback address (/etc/hosts often maps the host name to one), which other machines cannot reach: use an address from %s", l.Addr, formatNICs(nics)))
+		case byAddr >= 0:
+			corrected[i].Interface = nics[byAddr].name
+			text := fmt.Sprintf("%s is on %s, not on %s", l.Addr, nics[byAddr].name, l.Interface)
+			if byName < 0 {
 				text += ", which this machine does not have"
 			}
-			wrong = append(wrong, text)
-		case slices.Contains(confirmed, l.Addr) && at >= 0:
-			out[i].Interface = nics[at].name
-			notes = append(notes, fmt.Sprintf("%s does not currently have the address %s; the daemon will wait for it", nics[at].name, l.Addr))
+			problems = append(problems, text)
+		case slices.Contains(confirmed, l.Addr) && byName >= 0:
+			out[i].Interface = nics[byName].name
+			notes = append(notes, fmt.Sprintf("%s does not currently have the address %s; the daemon will wait for it", nics[byName].name, l.Addr))
 		case slices.Contains(confirmed, l.Addr):
 			notes = append(notes, absent+"; the daemon will wait for it")
-		case at < 0:
-			known, wrong = false, append(wrong, fmt.Sprintf("%s (%s)", absent, confirmHint(l)))
+		case byName < 0:
+			correctable, problems = false, append(problems, fmt.Sprintf("%s (%s)", absent, confirmHint(l)))
 		default:
-			known, wrong = false, append(wrong,
-				fmt.Sprintf("no interface on this machine has the address %s: it has %s (%s)", l.Addr, listNICs(nics), confirmHint(l)))
+			correctable, problems = false, append(problems,
+				fmt.Sprintf("no interface on this machine has the address %s: it has %s (%s)", l.Addr, formatNICs(nics), confirmHint(l)))
 		}
 	}
-	if len(wrong) == 0 {
+	if len(problems) == 0 {
 		if err := config.CheckLinks(out); err != nil { // two names of one NIC
 			return nil, nil, &config.LinksError{Text: err.Error()}
 		}
 		return out, notes, nil
 	}
-	err := &config.LinksError{Text: strings.Join(wrong, "; ")}
-	if known && config.CheckLinks(right) == nil {
-		err.Given, err.Right = links, right
+	err := &config.LinksError{Text: strings.Join(problems, "; ")}
+	if correctable && config.CheckLinks(corrected) == nil {
+		err.Given, err.Right = links, corrected
 	}
 	return nil, nil, err
 }
@@ -148,11 +148,11 @@ func confirmHint(l config.Link) string {
 	return fmt.Sprintf("if %s will be configured later, add --confirm %s", l, l.Addr)
 }
 
-// listNICs names the NICs that may carry heartbeats, with their addresses.
-func listNICs(nics []nic) string {
+// formatNICs names the NICs that may carry heartbeats, with their addresses.
+func formatNICs(nics []nic) string {
 	var out []string
 	for _, n := range nics {
-		if !n.loop {
+		if !n.loopback {
 			out = append(out, n.String())
 		}
 	}
@@ -162,9 +162,9 @@ func listNICs(nics []nic) string {
 	return strings.Join(out, ", ")
 }
 
-// linksHere checks links against the NICs of this machine, or finds them where none is given. cluster are the addresses
+// resolveLinks checks links against the NICs of this machine, or finds them where none is given. cluster are the addresses
 // that a join was given.
-func linksHere(links []config.Link, confirmed []netip.Addr, cluster []netip.AddrPort) ([]config.Link, []string, error) {
+func resolveLinks(links []config.Link, confirmed []netip.Addr, cluster []netip.AddrPort) ([]config.Link, []string, error) {
 	nics, err := readNICs()
 	if err != nil {
 		return nil, nil, err
@@ -183,13 +183,13 @@ func MissingLinks(links []config.Link) []string {
 	}
 	var out []string
 	for _, l := range links {
-		at := slices.IndexFunc(nics, func(n nic) bool { return n.hasName(l.Interface) })
+		byName := slices.IndexFunc(nics, func(n nic) bool { return n.hasName(l.Interface) })
 		switch {
-		case at >= 0 && nics[at].hasAddr(l.Addr):
-		case at >= 0:
-			out = append(out, fmt.Sprintf("%s does not currently have the address %s: this machine has %s", l.Interface, l.Addr, listNICs(nics)))
+		case byName >= 0 && nics[byName].hasAddr(l.Addr):
+		case byName >= 0:
+			out = append(out, fmt.Sprintf("%s does not currently have the address %s: this machine has %s", l.Interface, l.Addr, formatNICs(nics)))
 		default:
-			out = append(out, fmt.Sprintf("this machine currently has no interface %s: it has %s", l.Interface, listNICs(nics)))
+			out = append(out, fmt.Sprintf("this machine currently has no interface %s: it has %s", l.Interface, formatNICs(nics)))
 		}
 	}
 	return out

@@ -14,7 +14,7 @@ import (
 func TestCheckLinks(t *testing.T) {
 	a := netip.MustParseAddr
 	nics := []nic{
-		{name: "lo", addrs: []netip.Addr{a("127.0.0.1")}, loop: true},
+		{name: "lo", addrs: []netip.Addr{a("127.0.0.1")}, loopback: true},
 		{
 			name:     "enp3s0f0",
 			altNames: []string{"eno1", "svc0"},

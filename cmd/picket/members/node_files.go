@@ -26,7 +26,7 @@ func LoadFiles(p config.Paths) (f NodeFiles, err error) {
 	}
 	dir := filepath.Join(p.StateDir, PKIDir)
 	if f.ID, err = pki.LoadNode(dir); errors.Is(err, fs.ErrNotExist) {
-		if _, gone := os.Stat(dir); gone != nil {
+		if _, statErr := os.Stat(dir); statErr != nil {
 			return f, fmt.Errorf("%s, which holds the keys of %s, is missing: if its file system is not mounted, mount it; if the keys are lost, %s",
 				dir, f.Conf.Name, p.RejoinInstructions(f.Conf.Name))
 		}
@@ -45,9 +45,9 @@ func LoadFiles(p config.Paths) (f NodeFiles, err error) {
 	return f, err
 }
 
-// ForgetJoin removes what a repeated join would need. It is called when the node is up.
-func ForgetJoin(stateDir string) error {
-	if err := os.Remove(filepath.Join(stateDir, joiningFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+// RemovePendingJoin removes what a repeated join would need. It is called when the node is up.
+func RemovePendingJoin(stateDir string) error {
+	if err := os.Remove(filepath.Join(stateDir, pendingJoinFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("remove the temporary files of the join: %w", err)
 	}
 	return nil

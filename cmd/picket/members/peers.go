@@ -43,97 +43,97 @@ type PeersLog interface {
 
 // Peers knows the other nodes, also before the log is read.
 type Peers struct {
-	self   ids.Node
-	before []Peer
-	state  func() state.State
-	log    atomic.Pointer[opened]
+	self  ids.Node
+	saved []Peer
+	state func() state.State
+	log   atomic.Pointer[openedLog]
 
 	mu        sync.Mutex
 	announced map[ids.Node][]state.LinkAddr // see Others
 }
 
-type opened struct {
+type openedLog struct {
 	PeersLog
-	stored []storedAdmission
+	admissions []storedAdmission
 	// recovered stands in for the addresses of PeersFile, where that is gone.
 	recovered []Peer
-	// own caches the result of formerLinks.
-	own     []state.LinkAddr
-	readOwn sync.Once
+	// ownLinks caches the result of formerLinks.
+	ownLinks     []state.LinkAddr
+	ownLinksOnce sync.Once
 }
 
 // NewPeers starts with the peers that were kept before. They decide about connections while the log is being
 // opened.
-func NewPeers(self ids.Node, before []Peer, current func() state.State) *Peers {
-	return &Peers{self: self, before: before, state: current, announced: map[ids.Node][]state.LinkAddr{}}
+func NewPeers(self ids.Node, saved []Peer, current func() state.State) *Peers {
+	return &Peers{self: self, saved: saved, state: current, announced: map[ids.Node][]state.LinkAddr{}}
 }
 
-// Open adds the log once it is open.
-func (b *Peers) Open(l PeersLog) {
-	o := &opened{PeersLog: l, stored: readAdmissions(l, b.state(), b.before)}
-	if servers, _, _ := l.Servers(); len(b.before) == 0 && len(servers) > 1 {
-		o.recovered = readAddresses(l, b.state())
+// AttachLog adds the log once it is open.
+func (ps *Peers) AttachLog(l PeersLog) {
+	o := &openedLog{PeersLog: l, admissions: readAdmissions(l, ps.state(), ps.saved)}
+	if servers, _, _ := l.Servers(); len(ps.saved) == 0 && len(servers) > 1 {
+		o.recovered = readAddresses(l, ps.state())
 	}
-	b.log.Store(o)
+	ps.log.Store(o)
 }
 
-// Known lists the nodes that were known before this start, or that the cluster named when this node joined.
-func (b *Peers) Known() []Peer { return b.before }
+// Saved lists the nodes that were known before this start, or that the cluster named when this node joined.
+func (ps *Peers) Saved() []Peer { return ps.saved }
 
 // Replayed reports whether the state is at least as new as what an earlier process of this node knew.
-func (b *Peers) Replayed() bool {
-	l := b.log.Load()
+func (ps *Peers) Replayed() bool {
+	l := ps.log.Load()
 	return l != nil && l.Replayed()
 }
 
-// newest returns the state, and whether it is at least as new as all that this node has known of its peers. One that has
+// currentState returns the state, and whether it is at least as new as all that this node has known of its peers. One that has
 // joined under a name of before finds that name in the oldest entries already, beside keys that were replaced since.
-func (b *Peers) newest() (s state.State, done bool) {
-	done = b.Replayed() // this must be read before the state
-	s = b.state()
-	return s, done && !slices.ContainsFunc(b.before, func(p Peer) bool { return p.At > s.Index })
+func (ps *Peers) currentState() (s state.State, upToDate bool) {
+	upToDate = ps.Replayed() // this must be read before the state
+	s = ps.state()
+	return s, upToDate && !slices.ContainsFunc(ps.saved, func(p Peer) bool { return p.At > s.Index })
 }
 
-// recorded lists the other nodes, with the addresses that the Raft log or PeersFile has for them.
-func (b *Peers) recorded() []Peer {
-	s, done := b.newest()
-	before := b.before
-	if l := b.log.Load(); l != nil && l.recovered != nil {
-		before = l.recovered
+// recordedPeers lists the other nodes, with the addresses that the Raft log or PeersFile has for them.
+func (ps *Peers) recordedPeers() []Peer {
+	s, upToDate := ps.currentState()
+	saved := ps.saved
+	if l := ps.log.Load(); l != nil && l.recovered != nil {
+		saved = l.recovered
 	}
-	return otherNodes(b.self, s, before, done)
+	return otherNodes(ps.self, s, saved, upToDate)
 }
 
 // ForNextStart lists the other nodes for the next start. A node that has restarted knows only those log entries that a
 // leader has told it are committed, so without this list it would not know whom to ask. While the log is
 // replayed there is nothing to keep: the state is older than the list, and a process that ends then must leave
 // the list as it was.
-func (b *Peers) ForNextStart() ([]Peer, bool) {
-	s, done := b.newest()
-	if s.Node(b.self) == nil || !done {
+func (ps *Peers) ForNextStart() ([]Peer, bool) {
+	s, upToDate := ps.currentState()
+	if s.Node(ps.self) == nil || !upToDate {
 		return nil, false
 	}
-	return otherNodes(b.self, s, nil, true), true
+	return otherNodes(ps.self, s, nil, true), true
 }
 
 // Admits reports whether a node may talk to this one. Once the log is replayed and names this node, the state
 // decides. Before that, a node is also admitted if it was known before this start, if the cluster named it when
 // this node joined, or if it is a voter.
-func (b *Peers) Admits(name ids.Node, keyHash string) bool {
-	l := b.log.Load()
-	s, done := b.newest()
-	if s.Node(b.self) != nil && done {
+func (ps *Peers) Admits(name ids.Node, keyHash string) bool {
+	l := ps.log.Load()
+	s, upToDate := ps.currentState()
+	if s.Node(ps.self) != nil && upToDate {
 		x := s.Node(name) // another machine of the same name has another key
 		return x != nil && (keyHash == "" || x.Key == "" || x.Key == keyHash)
 	}
-	e := beforeReplay{state: s, before: b.before}
+	view := replayView{state: s, saved: ps.saved}
 	if l != nil {
-		e.stored = l.stored
+		view.admissions = l.admissions
 	}
-	if yes, known := e.admits(name, keyHash); known {
-		return yes
+	if admitted, known := view.admits(name, keyHash); known {
+		return admitted
 	}
-	if p, _ := e.kept(name); p != nil {
+	if p, _ := view.savedPeer(name); p != nil {
 		return true
 	}
 	if l != nil { // raft's newest configuration is known before any command of the log
@@ -143,21 +143,21 @@ func (b *Peers) Admits(name ids.Node, keyHash string) bool {
 	return false
 }
 
-// Knows reports whether a node is admitted with exactly that key. Admits takes any key of a node whose own it does not
+// AdmitsExactKey reports whether a node is admitted with exactly that key. Admits takes any key of a node whose own it does not
 // know, and then only the CA vouches for it.
-func (b *Peers) Knows(name ids.Node, keyHash string) bool {
-	s := b.state()
+func (ps *Peers) AdmitsExactKey(name ids.Node, keyHash string) bool {
+	s := ps.state()
 	x := s.Node(name)
-	named := x != nil && x.Key == keyHash ||
-		slices.ContainsFunc(b.before, func(p Peer) bool { return p.Name == name && p.Key == keyHash })
-	if l := b.log.Load(); l != nil {
-		named = named || slices.ContainsFunc(l.stored, func(a storedAdmission) bool { return a.name == name && a.key == keyHash })
+	recorded := x != nil && x.Key == keyHash ||
+		slices.ContainsFunc(ps.saved, func(p Peer) bool { return p.Name == name && p.Key == keyHash })
+	if l := ps.log.Load(); l != nil {
+		recorded = recorded || slices.ContainsFunc(l.admissions, func(a storedAdmission) bool { return a.name == name && a.key == keyHash })
 	}
-	return keyHash != "" && named && b.Admits(name, keyHash)
+	return keyHash != "" && recorded && ps.Admits(name, keyHash)
 }
 
-// addrs are the links of a peer that have a valid address.
-func (p Peer) addrs() []mesh.PeerLink {
+// validLinks are the links of a peer that have a valid address.
+func (p Peer) validLinks() []mesh.PeerLink {
 	var out []mesh.PeerLink
 	for _, l := range p.Links {
 		if a, err := netip.ParseAddr(l.Addr); err == nil {
@@ -171,7 +171,7 @@ func (p Peer) addrs() []mesh.PeerLink {
 func MeshPeers(list []Peer) map[ids.Node][]mesh.PeerLink {
 	out := map[ids.Node][]mesh.PeerLink{}
 	for _, p := range list {
-		if links := p.addrs(); len(links) > 0 {
+		if links := p.validLinks(); len(links) > 0 {
 			out[p.Name] = links
 		}
 	}
@@ -183,7 +183,7 @@ func HeartbeatPeers(list []Peer) []udp.Peer {
 	var out []udp.Peer
 	for _, p := range list {
 		u := udp.Peer{Name: p.Name}
-		for _, l := range p.addrs() {
+		for _, l := range p.validLinks() {
 			u.Links = append(u.Links, udp.Link{Interface: l.Interface, Addr: l.Addr})
 		}
 		out = append(out, u)
@@ -191,14 +191,14 @@ func HeartbeatPeers(list []Peer) []udp.Peer {
 	return out
 }
 
-// beforeReplay decides about peers before the log is replayed. After a restart of all nodes none knows what is
+// replayView decides about peers before the log is replayed. After a restart of all nodes none knows what is
 // committed before one leads, and none can lead before they admit each other. Until then a node uses its newest
 // snapshot, the kept peers, which are newer, and the admissions in its log since then. Those may not be
 // committed, so the nodes that they replace are admitted, too.
-type beforeReplay struct {
-	state  state.State
-	before []Peer
-	stored []storedAdmission
+type replayView struct {
+	state      state.State
+	saved      []Peer
+	admissions []storedAdmission
 }
 
 // storedAdmission is an admission in the log on disk. It may not be committed.
@@ -208,43 +208,43 @@ type storedAdmission struct {
 	index uint64
 }
 
-// kept returns the kept peer of that name. gone says that the node was removed after the state was made.
-func (e beforeReplay) kept(name ids.Node) (p *Peer, gone bool) {
-	if i := slices.IndexFunc(e.before, func(b Peer) bool { return b.Name == name }); i >= 0 {
-		return &e.before[i], false
+// savedPeer returns the kept peer of that name. gone says that the node was removed after the state was made.
+func (v replayView) savedPeer(name ids.Node) (p *Peer, removed bool) {
+	if i := slices.IndexFunc(v.saved, func(b Peer) bool { return b.Name == name }); i >= 0 {
+		return &v.saved[i], false
 	}
-	return nil, len(e.before) > 0 && e.before[0].At > e.state.Index
+	return nil, len(v.saved) > 0 && v.saved[0].At > v.state.Index
 }
 
 // admits reports whether a machine with that key may talk as a node. known is false if nothing is known of the
 // node. An empty key matches any.
-func (e beforeReplay) admits(name ids.Node, key string) (yes, known bool) {
-	p, gone := e.kept(name)
-	x := e.state.Node(name)
-	has, since := "", uint64(0)
+func (v replayView) admits(name ids.Node, key string) (admitted, known bool) {
+	p, removed := v.savedPeer(name)
+	x := v.state.Node(name)
+	knownKey, admittedAt := "", uint64(0)
 	switch {
 	case p != nil && p.Admitted != 0 && (x == nil || p.Admitted >= x.Admitted):
-		has, since, known = p.Key, p.Admitted, true
-	case x != nil && !gone:
-		has, since, known = x.Key, x.Admitted, true
+		knownKey, admittedAt, known = p.Key, p.Admitted, true
+	case x != nil && !removed:
+		knownKey, admittedAt, known = x.Key, x.Admitted, true
 	}
-	if known && (key == "" || has == "" || has == key) {
+	if known && (key == "" || knownKey == "" || knownKey == key) {
 		return true, true
 	}
-	for _, a := range e.stored {
-		if a.name == name && a.index > since {
+	for _, a := range v.admissions {
+		if a.name == name && a.index > admittedAt {
 			if known = true; key == "" || a.key == "" || a.key == key {
 				return true, true
 			}
 		}
 	}
-	return false, known || gone && x != nil
+	return false, known || removed && x != nil
 }
 
 // readAdmissions lists the admissions in the log on disk that are newer than the state and the kept peers.
-func readAdmissions(r PeersLog, s state.State, before []Peer) []storedAdmission {
+func readAdmissions(r PeersLog, s state.State, saved []Peer) []storedAdmission {
 	after := s.Index
-	for _, p := range before {
+	for _, p := range saved {
 		after = max(after, p.At)
 	}
 	var out []storedAdmission
@@ -277,23 +277,23 @@ func readAddresses(r PeersLog, s state.State) []Peer {
 
 // otherNodes lists the other nodes of the state. Until the log is replayed, and while it does not name this
 // node, it adds the peers that were known before: they are newer than an old snapshot.
-func otherNodes(self ids.Node, s state.State, before []Peer, replayed bool) []Peer {
-	e := beforeReplay{state: s, before: before}
-	first := s.Node(self) == nil || !replayed
+func otherNodes(self ids.Node, s state.State, saved []Peer, replayed bool) []Peer {
+	view := replayView{state: s, saved: saved}
+	addSaved := s.Node(self) == nil || !replayed
 	var out []Peer
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
-		p, gone := e.kept(n.Name)
+		p, removed := view.savedPeer(n.Name)
 		switch {
-		case n.Name == self || gone && !replayed:
+		case n.Name == self || removed && !replayed:
 		case p != nil && !replayed && p.Admitted >= n.Admitted, p != nil && !replayed && p.Admitted == 0:
 			out = append(out, *p)
 		default:
 			out = append(out, PeerOf(&s, n))
 		}
 	}
-	for _, p := range before {
-		if first && s.Node(p.Name) == nil && p.Name != self {
+	for _, p := range saved {
+		if addSaved && s.Node(p.Name) == nil && p.Name != self {
 			out = append(out, p)
 		}
 	}

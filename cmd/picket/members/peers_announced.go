@@ -11,16 +11,16 @@ import (
 // Others lists the other nodes, with the addresses at which they are expected now. The addresses that a node has
 // announced take precedence until the Raft log has the same ones. From then on the log counts again, so that a later
 // reload can change them through the log.
-func (b *Peers) Others() []Peer {
-	_, replayed := b.newest()
-	list := b.recorded()
-	b.mu.Lock()
-	defer b.mu.Unlock()
+func (ps *Peers) Others() []Peer {
+	_, replayed := ps.currentState()
+	list := ps.recordedPeers()
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
 	for i, p := range list {
-		switch links, ok := b.announced[p.Name]; {
+		switch links, ok := ps.announced[p.Name]; {
 		case !ok:
 		case replayed && slices.Equal(links, p.Links):
-			delete(b.announced, p.Name)
+			delete(ps.announced, p.Name)
 		default:
 			list[i].Links = links
 		}
@@ -28,39 +28,39 @@ func (b *Peers) Others() []Peer {
 	return list
 }
 
-// announce records the addresses that a peer has announced for itself, or forgets them if links is nil. It reports
+// setAnnounced records the addresses that a peer has announced for itself, or forgets them if links is nil. It reports
 // whether that changes the result of Others.
-func (b *Peers) announce(name ids.Node, links []state.LinkAddr) bool {
-	before := b.Others()
-	b.mu.Lock()
+func (ps *Peers) setAnnounced(name ids.Node, links []state.LinkAddr) bool {
+	before := ps.Others()
+	ps.mu.Lock()
 	if links == nil {
-		delete(b.announced, name)
+		delete(ps.announced, name)
 	} else {
-		b.announced[name] = links
+		ps.announced[name] = links
 	}
-	b.mu.Unlock()
-	return !slices.EqualFunc(before, b.Others(), func(p, q Peer) bool { return slices.Equal(p.Links, q.Links) })
+	ps.mu.Unlock()
+	return !slices.EqualFunc(before, ps.Others(), func(p, q Peer) bool { return slices.Equal(p.Links, q.Links) })
 }
 
 // announcements returns a copy of the announced addresses that are still in use.
-func (b *Peers) announcements() map[ids.Node][]state.LinkAddr {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return maps.Clone(b.announced)
+func (ps *Peers) announcements() map[ids.Node][]state.LinkAddr {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	return maps.Clone(ps.announced)
 }
 
 // formerLinks returns this node's own addresses according to the Raft log on disk. The first call reads the whole log.
-func (b *Peers) formerLinks() []state.LinkAddr {
-	l := b.log.Load()
+func (ps *Peers) formerLinks() []state.LinkAddr {
+	l := ps.log.Load()
 	if l == nil {
 		return nil
 	}
-	l.readOwn.Do(func() {
-		for _, p := range readAddresses(l, b.state()) {
-			if p.Name == b.self {
-				l.own = p.Links
+	l.ownLinksOnce.Do(func() {
+		for _, p := range readAddresses(l, ps.state()) {
+			if p.Name == ps.self {
+				l.ownLinks = p.Links
 			}
 		}
 	})
-	return l.own
+	return l.ownLinks
 }

@@ -10,16 +10,16 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// unread is a log that is still being read and names no voters.
-type unread struct{}
+// replayingLog is a log that is still being read and names no voters.
+type replayingLog struct{}
 
-func (unread) Replayed() bool                              { return false }
-func (unread) Servers() ([]raftnode.Server, uint64, error) { return nil, 0, nil }
-func (unread) Stored(uint64, func(uint64, []byte))         {}
+func (replayingLog) Replayed() bool                              { return false }
+func (replayingLog) Servers() ([]raftnode.Server, uint64, error) { return nil, 0, nil }
+func (replayingLog) Stored(uint64, func(uint64, []byte))         {}
 
-// TestBeforeTheLogIsRead: before it hears a leader, a node knows its newest snapshot, the peers that it kept,
+// TestPeersBeforeReplay: before it hears a leader, a node knows its newest snapshot, the peers that it kept,
 // and the later admissions in its log. It uses the newest of them.
-func TestBeforeTheLogIsRead(t *testing.T) {
+func TestPeersBeforeReplay(t *testing.T) {
 	link := func(a string) []state.LinkAddr { return []state.LinkAddr{{Interface: "eth0", Addr: a}} }
 	s := state.State{
 		Index: 9000,
@@ -30,7 +30,7 @@ func TestBeforeTheLogIsRead(t *testing.T) {
 			{Name: "node4", Links: link("10.0.0.4"), Key: "k4", Admitted: 7},
 		},
 	}
-	kept := []Peer{{"node1", link("10.0.0.101"), "k1", 1, 9900}, {"node3", link("10.0.0.103"), "new", 9500, 9900}}
+	saved := []Peer{{"node1", link("10.0.0.101"), "k1", 1, 9900}, {"node3", link("10.0.0.103"), "new", 9500, 9900}}
 	// As older versions wrote it.
 	older := []Peer{{Name: "node1", Links: link("10.0.0.101")}, {Name: "node3", Links: link("10.0.0.103")}}
 	stored := []storedAdmission{{"node3", "newest", 9950}}
@@ -40,16 +40,16 @@ func TestBeforeTheLogIsRead(t *testing.T) {
 		stored []storedAdmission
 		in     string // names and keys that are let in
 	}{
-		{"the kept file is newer", kept, nil, "node1/k1 node3/new"},
-		{"the log may hold a newer admission", kept, stored, "node1/k1 node3/new node3/newest"},
+		{"the kept file is newer", saved, nil, "node1/k1 node3/new"},
+		{"the log may hold a newer admission", saved, stored, "node1/k1 node3/new node3/newest"},
 		{"a file of an older version, the log tells", older, stored, "node1/k1 node3/old node3/newest node4/k4"},
 		{"no file", nil, nil, "node1/k1 node3/old node4/k4"},
 	} {
-		b := NewPeers("node2", c.before, func() state.State { return s })
-		b.log.Store(&opened{PeersLog: unread{}, stored: c.stored})
+		peers := NewPeers("node2", c.before, func() state.State { return s })
+		peers.log.Store(&openedLog{PeersLog: replayingLog{}, admissions: c.stored})
 		in := ""
 		for _, who := range strings.Fields("node1/k1 node1/k9 node3/old node3/new node3/newest node4/k4 node5/k5") {
-			if name, key, _ := strings.Cut(who, "/"); b.Admits(ids.Node(name), key) {
+			if name, key, _ := strings.Cut(who, "/"); peers.Admits(ids.Node(name), key) {
 				in += " " + who
 			}
 		}
@@ -58,7 +58,7 @@ func TestBeforeTheLogIsRead(t *testing.T) {
 		}
 	}
 	var dials []string
-	for _, p := range otherNodes("node2", s, kept, false) {
+	for _, p := range otherNodes("node2", s, saved, false) {
 		dials = append(dials, string(p.Name)+" "+p.Links[0].Addr)
 	}
 	if want := []string{"node1 10.0.0.101", "node3 10.0.0.103"}; !slices.Equal(dials, want) {
@@ -66,22 +66,22 @@ func TestBeforeTheLogIsRead(t *testing.T) {
 	}
 }
 
-// replayed is a log of which nothing was on disk, as after a join.
-type replayed struct{ unread }
+// emptyLog is a log of which nothing was on disk, as after a join.
+type emptyLog struct{ replayingLog }
 
-func (replayed) Replayed() bool { return true }
+func (emptyLog) Replayed() bool { return true }
 
 // A machine that has joined under a name of before is sent the log from its beginning. Where that names it already, and
 // the leader with a key that was replaced later, the leader is let in all the same: the rest has to come from it.
-func TestJoinedUnderAnOldName(t *testing.T) {
+func TestPeersAfterJoinWithReusedName(t *testing.T) {
 	s := state.State{Index: 64, Nodes: []state.Node{{Name: "node2", Key: "old", Admitted: 3}, {Name: "node3", Key: "k3", Admitted: 5}}}
-	b := NewPeers("node3", []Peer{{Name: "node2", Key: "new", Admitted: 200, At: 425}}, func() state.State { return s })
-	b.log.Store(&opened{PeersLog: replayed{}})
-	if _, keep := b.ForNextStart(); !b.Admits("node2", "new") || b.Admits("node2", "old") || keep {
+	peers := NewPeers("node3", []Peer{{Name: "node2", Key: "new", Admitted: 200, At: 425}}, func() state.State { return s })
+	peers.log.Store(&openedLog{PeersLog: emptyLog{}})
+	if _, keep := peers.ForNextStart(); !peers.Admits("node2", "new") || peers.Admits("node2", "old") || keep {
 		t.Error("the beginning of the log counts for more than what the cluster said at the join")
 	}
 	s.Index, s.Nodes[0].Key = 500, "newest"
-	if b.Admits("node2", "new") || !b.Admits("node2", "newest") {
+	if peers.Admits("node2", "new") || !peers.Admits("node2", "newest") {
 		t.Error("the log does not count once it is read")
 	}
 }

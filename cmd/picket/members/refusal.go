@@ -15,37 +15,37 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// notYet is a refusal that passes: the same command is to be given again, so its token goes on.
-type notYet struct{ error }
+// temporaryError is a refusal that passes: the same command is to be given again, so its token goes on.
+type temporaryError struct{ error }
 
-// endTokenTimeout bounds the end of a token, which goes on when the machine has hung up.
-const endTokenTimeout = 5 * time.Second
+// revokeTokenTimeout bounds the end of a token, which goes on when the machine has hung up.
+const revokeTokenTimeout = 5 * time.Second
 
-// refuse answers a request that admits nobody, and ends its token: it has left the operator's hands, and nobody looks
+// refuseJoin answers a request that admits nobody, and ends its token: it has left the operator's hands, and nobody looks
 // after it any more. A token that was used stays as it is, for the machine that repeats its join.
-func (d *Admission) refuse(ctx context.Context, code string, q request, why error) error {
-	d.Log.Warn("refused a join request", "code", reason.JoinRefused, "why", why)
-	msg, hash, s := why.Error(), pki.HashSecret(q.Secret), d.Cluster.State()
+func (adm *Admission) refuseJoin(ctx context.Context, code string, req joinRequest, cause error) error {
+	adm.Log.Warn("refused a join request", "code", reason.JoinRefused, "why", cause)
+	msg, hash, s := cause.Error(), pki.HashSecret(req.Secret), adm.Cluster.State()
 	switch {
-	case !slices.ContainsFunc(s.UsableTokens(d.Now().UnixMilli()), func(t state.Token) bool { return t.Hash == hash }):
-	case errors.As(why, &notYet{}):
+	case !slices.ContainsFunc(s.UsableTokens(adm.Now().UnixMilli()), func(t state.Token) bool { return t.Hash == hash }):
+	case errors.As(cause, &temporaryError{}):
 		msg += "; the token is still valid"
 	default:
-		msg += "; " + d.endToken(ctx, s, hash, q.Name)
+		msg += "; " + adm.revokeToken(ctx, s, hash, req.Name)
 	}
 	return &mesh.RemoteError{Code: code, Msg: msg}
 }
 
-// endToken ends the token of a refused join, and says what has become of it.
-func (d *Admission) endToken(ctx context.Context, s state.State, hash, name string) string {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), endTokenTimeout)
+// revokeToken ends the token of a refused join, and says what has become of it.
+func (adm *Admission) revokeToken(ctx context.Context, s state.State, hash, name string) string {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), revokeTokenTimeout)
 	defer cancel()
-	by := "a refused join"
+	revokedBy := "a refused join"
 	if ids.CheckName("node name", name) == nil {
-		by += " of " + name
+		revokedBy += " of " + name
 	}
-	if _, err := d.Cluster.Propose(ctx, s.RevokeTokenCommand(hash, by)); err != nil {
-		d.Log.Warn("failed to revoke the token of a refused join request",
+	if _, err := adm.Cluster.Propose(ctx, s.RevokeTokenCommand(hash, revokedBy)); err != nil {
+		adm.Log.Warn("failed to revoke the token of a refused join request",
 			"code", reason.TokenNotRevoked, "token", state.TokenID(hash), "err", err)
 		return fmt.Sprintf("the token may still be valid: revoke it with picket token revoke %s, and create a new one with picket token create", state.TokenID(hash))
 	}
@@ -55,10 +55,10 @@ func (d *Admission) endToken(ctx context.Context, s state.State, hash, name stri
 	return "the token was revoked: create a new one with picket token create"
 }
 
-// checkNotEnded refuses a token that somebody has ended. Before format 8 the log itself would take it.
-func checkNotEnded(s state.State, hash string) error {
+// checkNotRevoked refuses a token that somebody has ended. Before format 8 the log itself would take it.
+func checkNotRevoked(s state.State, hash string) error {
 	for _, t := range s.Tokens {
-		if by, ended := s.TokenRevokedBy(t); t.Hash == hash && t.Used == 0 && ended {
+		if by, revoked := s.TokenRevokedBy(t); t.Hash == hash && t.Used == 0 && revoked {
 			return cluster.Refusal(state.RevokedTokenReason(by))
 		}
 	}

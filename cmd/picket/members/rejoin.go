@@ -16,25 +16,25 @@ import (
 
 // A machine whose disk was lost joins again under its name, as a new node that replaces the old one.
 
-// removedTimeout bounds the wait until a removed node is no longer in raft's configuration.
-const removedTimeout = 5 * time.Second
+// voterRemovalTimeout bounds the wait until a removed node is no longer in raft's configuration.
+const voterRemovalTimeout = 5 * time.Second
 
-// answerTimeout bounds the search for a daemon at the addresses of a node.
-const answerTimeout = time.Second
+// probeTimeout bounds the search for a daemon at the addresses of a node.
+const probeTimeout = time.Second
 
 // admitNode admits a node. If the node that it replaces was on standby, it is on standby, too.
-func (d *Admission) admitNode(ctx context.Context, a state.NodeAdmit) error {
-	s := d.Cluster.State()
+func (adm *Admission) admitNode(ctx context.Context, a state.NodeAdmit) error {
+	s := adm.Cluster.State()
 	old := s.Node(a.Name)
-	if err := d.removeReplaced(ctx, s, old, a); err != nil {
+	if err := adm.removeReplaced(ctx, s, old, a); err != nil {
 		return err
 	}
-	if _, err := d.Cluster.Propose(ctx, a); err != nil {
+	if _, err := adm.Cluster.Propose(ctx, a); err != nil {
 		return err
 	}
 	if old != nil && old.Standby {
-		if _, err := d.Cluster.Propose(ctx, state.NodeMode{Node: a.Name, Standby: true, Operator: "picket join of the same machine"}); err != nil {
-			d.Log.Warn("failed to put a rejoined node back on standby", "code", reason.StandbyNotRestored, "node", a.Name, "err", err)
+		if _, err := adm.Cluster.Propose(ctx, state.NodeMode{Node: a.Name, Standby: true, Operator: "picket join of the same machine"}); err != nil {
+			adm.Log.Warn("failed to put a rejoined node back on standby", "code", reason.StandbyNotRestored, "node", a.Name, "err", err)
 		}
 	}
 	return nil
@@ -43,71 +43,71 @@ func (d *Admission) admitNode(ctx context.Context, a state.NodeAdmit) error {
 // removeReplaced removes the old node of that name if its machine joins again. The old node must own nothing and
 // be silent, and the machine must have one of its addresses and a token from an administrator. A living node is
 // never replaced. The error says what to do.
-func (d *Admission) removeReplaced(ctx context.Context, s state.State, old *state.Node, a state.NodeAdmit) error {
+func (adm *Admission) removeReplaced(ctx context.Context, s state.State, old *state.Node, a state.NodeAdmit) error {
 	if old != nil && !old.Up.IsZero() && old.Key != a.Key {
-		if err := d.checkReplaceable(ctx, s, old, a); err != nil {
+		if err := adm.checkReplaceable(ctx, s, old, a); err != nil {
 			return err
 		}
-		d.Log.Warn("a joining machine is replacing an unreachable node of the same name", "code", reason.NodeBeingReplaced, "node", a.Name)
+		adm.Log.Warn("a joining machine is replacing an unreachable node of the same name", "code", reason.NodeBeingReplaced, "node", a.Name)
 		// Raft comes first: a voter that has forgotten its votes must not vote, not even for a moment.
-		if err := d.Raft.RemoveServer(ctx, a.Name); err != nil {
-			return notYet{fmt.Errorf("cannot remove %s from the voters: %w; try again in a few seconds", a.Name, err)}
+		if err := adm.Raft.RemoveServer(ctx, a.Name); err != nil {
+			return temporaryError{fmt.Errorf("cannot remove %s from the voters: %w; try again in a few seconds", a.Name, err)}
 		}
-		if _, err := d.Cluster.Propose(ctx, state.NodeRemove{Name: a.Name, Operator: "picket join of the same machine"}); err != nil {
+		if _, err := adm.Cluster.Propose(ctx, state.NodeRemove{Name: a.Name, Operator: "picket join of the same machine"}); err != nil {
 			return err
 		}
 	}
-	return d.awaitRemoved(ctx, a.Name)
+	return adm.awaitRemoved(ctx, a.Name)
 }
 
 // awaitRemoved waits until raft no longer has a node that was removed and joins again, because its log and its
 // votes are gone.
-func (d *Admission) awaitRemoved(ctx context.Context, name ids.Node) error {
-	ctx, cancel := context.WithTimeout(ctx, removedTimeout)
+func (adm *Admission) awaitRemoved(ctx context.Context, name ids.Node) error {
+	ctx, cancel := context.WithTimeout(ctx, voterRemovalTimeout)
 	defer cancel()
 	for {
-		if s := d.Cluster.State(); s.Node(name) != nil {
+		if s := adm.Cluster.State(); s.Node(name) != nil {
 			return nil
 		}
-		servers, _, err := d.Raft.Servers()
+		servers, _, err := adm.Raft.Servers()
 		if err == nil && !slices.ContainsFunc(servers, func(x raftnode.Server) bool { return x.Name == name }) {
 			return nil
 		}
 		select {
 		case <-ctx.Done():
-			return notYet{fmt.Errorf("the removal of %s from the voters is still in progress: try again in a few seconds", name)}
+			return temporaryError{fmt.Errorf("the removal of %s from the voters is still in progress: try again in a few seconds", name)}
 		case <-time.After(20 * time.Millisecond):
 		}
 	}
 }
 
 // checkReplaceable returns why a node cannot be replaced by the machine that asks to join, or nil.
-func (d *Admission) checkReplaceable(ctx context.Context, s state.State, old *state.Node, a state.NodeAdmit) error {
+func (adm *Admission) checkReplaceable(ctx context.Context, s state.State, old *state.Node, a state.NodeAdmit) error {
 	name := string(old.Name)
-	same := slices.ContainsFunc(a.Links, func(l state.LinkAddr) bool {
+	sharesAddr := slices.ContainsFunc(a.Links, func(l state.LinkAddr) bool {
 		return slices.ContainsFunc(old.Links, func(o state.LinkAddr) bool { return o.Addr == l.Addr })
 	})
-	switch sign, err := d.signOfLife(ctx, s, old); {
+	switch sign, err := adm.findSignOfLife(ctx, s, old); {
 	case err != nil:
-		return notYet{err}
-	case sign != "" && same:
-		return notYet{fmt.Errorf("%s is already a node of this cluster and appears to be running: %s; if it is this machine and its daemon has just stopped, try again in %v; otherwise choose a different --name", name, sign, 2*d.Timing(s).Dead)}
+		return temporaryError{err}
+	case sign != "" && sharesAddr:
+		return temporaryError{fmt.Errorf("%s is already a node of this cluster and appears to be running: %s; if it is this machine and its daemon has just stopped, try again in %v; otherwise choose a different --name", name, sign, 2*adm.Timing(s).Dead)}
 	case sign != "":
 		return fmt.Errorf("%s is already a node of this cluster and is running: %s; choose a different --name", name, sign)
-	case !same:
-		var has []string
+	case !sharesAddr:
+		var oldAddrs []string
 		for _, l := range old.Links {
-			has = append(has, l.Addr)
+			oldAddrs = append(oldAddrs, l.Addr)
 		}
 		return fmt.Errorf("%s is already a node of this cluster, at %s, and is down: to replace it with this machine, either use one of those addresses, or first remove %s from the cluster configuration and run 'picket node remove %s'; otherwise choose a different --name",
-			name, strings.Join(has, ", "), name, name)
+			name, strings.Join(oldAddrs, ", "), name, name)
 	}
 	if old.Role != a.Role {
 		return fmt.Errorf("%s is a %s of this cluster: to replace it, join with --role %s", name, old.Role, old.Role)
 	}
 	if owned := s.OwningBoots(old.Name); len(owned) > 0 ||
 		slices.ContainsFunc(s.Fences, func(f state.Fence) bool { return f.Open() && f.Target.Node == old.Name }) {
-		return notYet{fmt.Errorf("%s may still be running groups, because its previous system is not confirmed down (see picket status): power off this machine, run 'picket fence confirm %s' on another node, then power it on and join again", name, name)}
+		return temporaryError{fmt.Errorf("%s may still be running groups, because its previous system is not confirmed down (see picket status): power off this machine, run 'picket fence confirm %s' on another node, then power it on and join again", name, name)}
 	}
 	// The state machine is tried first. So nothing is proposed that it would refuse, and no node is removed for
 	// an invalid token.
@@ -120,36 +120,36 @@ func (d *Admission) checkReplaceable(ctx context.Context, s state.State, old *st
 	case r.OK():
 		return nil
 	case s.HasPendingPowerOff(old.Name): // that ends by itself
-		return notYet{cluster.Refusal(r.Refused)}
+		return temporaryError{cluster.Refusal(r.Refused)}
 	}
 	return cluster.Refusal(r.Refused)
 }
 
-// signOfLife returns a sign that a node lives, or "": a heartbeat here or at another node, or a daemon at one of
+// findSignOfLife returns a sign that a node lives, or "": a heartbeat here or at another node, or a daemon at one of
 // its addresses. If a kernel refuses the connection there, it is that of the machine which asks to join.
-func (d *Admission) signOfLife(ctx context.Context, s state.State, x *state.Node) (string, error) {
-	if x.Name == d.Cluster.Self() {
+func (adm *Admission) findSignOfLife(ctx context.Context, s state.State, node *state.Node) (string, error) {
+	if node.Name == adm.Cluster.Self() {
 		return "it is the leader", nil
 	}
-	v, err := d.View(ctx)
+	v, err := adm.View(ctx)
 	if err != nil {
 		return "", err
 	}
 	for _, f := range v.Facts.Nodes {
-		if f.Name == x.Name && (f.Ever && !f.Silent || f.Others) {
+		if f.Name == node.Name && (f.Ever && !f.Silent || f.Others) {
 			return "it is sending heartbeats", nil
 		}
 	}
-	pctx, cancel := context.WithTimeout(ctx, answerTimeout)
+	pctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	answers, _ := d.Answers(pctx, x.Name) // an error means that there is no way to it, and no answer
-	for _, a := range answers {
+	probes, _ := adm.Answers(pctx, node.Name) // an error means that there is no way to it, and no answer
+	for _, a := range probes {
 		if a.Connected {
 			return "its daemon accepts connections on " + a.Link, nil
 		}
 	}
-	if t := d.Timing(s); !v.Leading || v.Facts.Settled < 2*t.Dead && !x.Left {
-		return "", fmt.Errorf("the leader was just elected and does not know yet whether %s is running: try again in %v", x.Name, 2*t.Dead)
+	if t := adm.Timing(s); !v.Leading || v.Facts.Settled < 2*t.Dead && !node.Left {
+		return "", fmt.Errorf("the leader was just elected and does not know yet whether %s is running: try again in %v", node.Name, 2*t.Dead)
 	}
 	return "", nil
 }

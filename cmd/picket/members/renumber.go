@@ -11,9 +11,9 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// FollowSwaps records the addresses of nodes that have exchanged addresses with each other, whenever this node is the
+// RunSwapRecorder records the addresses of nodes that have exchanged addresses with each other, whenever this node is the
 // leader, until ctx ends. Every other change of address reaches the Raft log by the report of the node itself.
-func (l *Locator) FollowSwaps(ctx context.Context) error {
+func (l *Locator) RunSwapRecorder(ctx context.Context) error {
 	return cluster.Every(ctx, time.Second, func() { l.recordSwaps(ctx) })
 }
 
@@ -24,22 +24,22 @@ func (l *Locator) recordSwaps(ctx context.Context) {
 	}
 	actual[l.Self()] = LinkAddrs(l.Conf.Links)
 	s := l.State()
-	cmd := state.Renumber{Nodes: swapped(s, actual)}
+	cmd := state.Renumber{Nodes: swappedNodes(s, actual)}
 	// Before format 9 the state machine refuses the command, and the nodes keep using the announced addresses.
 	if _, r := state.Apply(s, s.Index+1, state.Entry{Cmd: cmd}); !r.OK() {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, relinkTimeout)
+	ctx, cancel := context.WithTimeout(ctx, linkUpdateTimeout)
 	defer cancel()
 	if _, err := l.Propose(ctx, cmd); err != nil {
 		l.Log.Info("failed to record exchanged addresses; will retry", "err", err)
 	}
 }
 
-// swapped returns the nodes whose actual addresses must be recorded together: those that have an address which s
+// swappedNodes returns the nodes whose actual addresses must be recorded together: those that have an address which s
 // records for another node, and those other nodes. It leaves out a node that has the address of a node which is not
 // known to have moved.
-func swapped(s state.State, actual map[ids.Node][]state.LinkAddr) []state.NodeAddresses {
+func swappedNodes(s state.State, actual map[ids.Node][]state.LinkAddr) []state.NodeAddresses {
 	moved := maps.Clone(actual)
 	maps.DeleteFunc(moved, func(name ids.Node, links []state.LinkAddr) bool {
 		return s.Node(name) == nil || slices.Equal(s.Node(name).Links, links)

@@ -21,198 +21,198 @@ import (
 
 // Answers to a node that asks whether it still belongs to the cluster.
 const (
-	Member   = "member"
-	Removed  = "removed"  // no node of that name is in the cluster
-	Replaced = "replaced" // another machine has joined under that name
-	Unknown  = ""         // the node that was asked does not know
+	MembershipCurrent  = "member"
+	MembershipRemoved  = "removed"  // no node of that name is in the cluster
+	MembershipReplaced = "replaced" // another machine has joined under that name
+	MembershipUnknown  = ""         // the node that was asked does not know
 )
 
-// standing answers a node that asks whether it still belongs to the cluster. It asks on the stream for joins,
+// handleMembershipQuery answers a node that asks whether it still belongs to the cluster. It asks on the stream for joins,
 // because that is the only one that accepts a removed node. On the others the handshake fails without a reason
 // that it could show. The request proves that the asker has the key of a node of this cluster.
-func (d *Admission) standing(q request) string {
-	leader := d.Cluster.Leader()
-	s := d.Cluster.State()
-	if leader == "" || s.Node(d.Cluster.Self()) == nil ||
-		s.Node(d.Cluster.Self()).Key != "" && s.Node(d.Cluster.Self()).Key != d.Identity().KeyHash {
-		return Unknown
+func (adm *Admission) handleMembershipQuery(req joinRequest) string {
+	leader := adm.Cluster.Leader()
+	s := adm.Cluster.State()
+	if leader == "" || s.Node(adm.Cluster.Self()) == nil ||
+		s.Node(adm.Cluster.Self()).Key != "" && s.Node(adm.Cluster.Self()).Key != adm.Identity().KeyHash {
+		return MembershipUnknown
 	}
 	known := func(n ids.Node, key string) bool { return s.Node(n) != nil && s.Node(n).Key == key }
-	name, hash, err := d.Identity().WithKnownKeys(known).VerifyKeyOwner(q.Cert, q.CSR)
+	name, hash, err := adm.Identity().WithKnownKeys(known).VerifyKeyOwner(req.Cert, req.CSR)
 	switch x := s.Node(name); {
 	case errors.Is(err, pki.ErrWrongCluster) && s.CA.Generation > 0:
-		return Removed // before the CA was replaced; a stranger learns nothing from that
+		return MembershipRemoved // before the CA was replaced; a stranger learns nothing from that
 	case err != nil:
-		return Unknown
+		return MembershipUnknown
 	case x == nil:
-		return Removed
+		return MembershipRemoved
 	case x.Key != "" && x.Key != hash:
-		return Replaced
+		return MembershipReplaced
 	default:
-		d.relink(q, x)
+		adm.updateLinks(req, x)
 	}
-	return Member
+	return MembershipCurrent
 }
 
-// AskStanding asks the other nodes one after the other whether this node still belongs to the cluster, and
+// QueryMembership asks the other nodes one after the other whether this node still belongs to the cluster, and
 // returns the first useful answer. dir holds the node's keys.
-func AskStanding(ctx context.Context, id *pki.Identity, dir string, conf config.Node, others []Peer) string {
+func QueryMembership(ctx context.Context, id *pki.Identity, dir string, conf config.Node, others []Peer) string {
 	keyPEM, err := pki.ReadSecret(dir, pki.NodeKeyFile)
 	if err != nil {
-		return Unknown
+		return MembershipUnknown
 	}
 	csr, err := pki.NewCSR(keyPEM, id.Node)
 	if err != nil {
-		return Unknown
+		return MembershipUnknown
 	}
-	body, err := json.Marshal(request{Ask: askStanding, Name: string(id.Node), CSR: csr, Cert: id.PEM(), Links: LinkAddrs(conf.Links)})
+	body, err := json.Marshal(joinRequest{Ask: queryMembership, Name: string(id.Node), CSR: csr, Cert: id.PEM(), Links: LinkAddrs(conf.Links)})
 	if err != nil {
-		return Unknown
+		return MembershipUnknown
 	}
 	id = id.WithKnownKeys(func(n ids.Node, key string) bool { // the CA may have been replaced
 		return slices.ContainsFunc(others, func(p Peer) bool { return p.Name == n && p.Key == key })
 	})
 	for _, p := range others {
 		var to []netip.AddrPort
-		for _, l := range p.addrs() {
+		for _, l := range p.validLinks() {
 			to = append(to, netip.AddrPortFrom(l.Addr, uint16(conf.Port)))
 		}
 		if len(to) == 0 || ctx.Err() != nil {
 			continue
 		}
 		b, err := mesh.JoinCallWithIdentity(ctx, to, id, body)
-		var rep reply
-		if err == nil && json.Unmarshal(b, &rep) == nil && rep.Standing != Unknown {
+		var rep joinReply
+		if err == nil && json.Unmarshal(b, &rep) == nil && rep.Standing != MembershipUnknown {
 			return rep.Standing
 		}
 	}
-	return Unknown
+	return MembershipUnknown
 }
 
 const (
-	standingTick = time.Second
-	// standingAfter is how long a node sees no leader before it asks whether it still belongs to the cluster.
-	standingAfter = 3 * time.Second
-	standingAgain = 10 * time.Second
+	removalPollInterval = time.Second
+	// membershipQueryDelay is how long a node sees no leader before it asks whether it still belongs to the cluster.
+	membershipQueryDelay    = 3 * time.Second
+	membershipQueryInterval = 10 * time.Second
 )
 
-// Standing knows whether this node still belongs to the cluster.
-type Standing struct {
+// RemovalDetector knows whether this node still belongs to the cluster.
+type RemovalDetector struct {
 	*TrustOptions
-	cert   *Certificate
-	mu     sync.Mutex
-	stands string
+	cert       *CertManager
+	mu         sync.Mutex
+	membership string
 }
 
-// Follow asks the other nodes whether this one was removed, when it has seen no leader for a while. An
+// Run asks the other nodes whether this one was removed, when it has seen no leader for a while. An
 // administrator should not have to find that out from TLS alerts.
-func (r *Standing) Follow(ctx context.Context) error {
-	led, asked := time.Now(), time.Time{}
-	was := false // the log has had this node
-	return cluster.Every(ctx, standingTick, func() {
-		s := r.State()
-		if r.Leader() != "" && s.Node(r.Self()) != nil {
-			led, was = time.Now(), true
-			r.set(Member)
+func (rd *RemovalDetector) Run(ctx context.Context) error {
+	lastLeaderSeen, lastQuery := time.Now(), time.Time{}
+	wasMember := false // the log has had this node
+	return cluster.Every(ctx, removalPollInterval, func() {
+		s := rd.State()
+		if rd.Leader() != "" && s.Node(rd.Self()) != nil {
+			lastLeaderSeen, wasMember = time.Now(), true
+			rd.setMembership(MembershipCurrent)
 			return
 		}
-		gone := was && s.Node(r.Self()) == nil // the log has its removal, or a later snapshot
-		if !gone && time.Since(led) < standingAfter || time.Since(asked) < standingAgain {
+		removed := wasMember && s.Node(rd.Self()) == nil // the log has its removal, or a later snapshot
+		if !removed && time.Since(lastLeaderSeen) < membershipQueryDelay || time.Since(lastQuery) < membershipQueryInterval {
 			return
 		}
-		asked = time.Now()
-		if st := AskStanding(ctx, r.cert.Identity(), r.Dir, r.Conf, r.Peers.Others()); st != Unknown {
-			r.set(st)
+		lastQuery = time.Now()
+		if membership := QueryMembership(ctx, rd.cert.Identity(), rd.Dir, rd.Conf, rd.Peers.Others()); membership != MembershipUnknown {
+			rd.setMembership(membership)
 		}
 	})
 }
 
-// set stores the answer, and reports once if this node is no longer part of the cluster.
-func (r *Standing) set(st string) {
-	r.mu.Lock()
-	was := r.stands
-	r.stands = st
-	r.mu.Unlock()
-	if was != st && (st == Removed || st == Replaced) {
-		r.Tell(r.why(st))
+// setMembership stores the answer, and reports once if this node is no longer part of the cluster.
+func (rd *RemovalDetector) setMembership(membership string) {
+	rd.mu.Lock()
+	prev := rd.membership
+	rd.membership = membership
+	rd.mu.Unlock()
+	if prev != membership && (membership == MembershipRemoved || membership == MembershipReplaced) {
+		rd.Tell(rd.newReason(membership))
 	}
 }
 
-func (r *Standing) why(st string) reason.Reason {
+func (rd *RemovalDetector) newReason(membership string) reason.Reason {
 	code := reason.NodeRemoved
-	if st == Replaced {
+	if membership == MembershipReplaced {
 		code = reason.NodeReplaced
 	}
 	return reason.New(code,
-		"node", string(r.Self()),
-		"cluster", r.Conf.Cluster,
-		"file", r.Paths.ConfigPath,
-		"dir", r.Paths.StateDir,
+		"node", string(rd.Self()),
+		"cluster", rd.Conf.Cluster,
+		"file", rd.Paths.ConfigPath,
+		"dir", rd.Paths.StateDir,
 	)
 }
 
 // Conditions reports that this node is no longer part of the cluster.
-func (r *Standing) Conditions() []plan.Condition {
-	r.mu.Lock()
-	stands := r.stands
-	r.mu.Unlock()
-	if stands != Removed && stands != Replaced {
+func (rd *RemovalDetector) Conditions() []plan.Condition {
+	rd.mu.Lock()
+	membership := rd.membership
+	rd.mu.Unlock()
+	if membership != MembershipRemoved && membership != MembershipReplaced {
 		return nil
 	}
-	return []plan.Condition{{Subject: string(r.Self()), Reason: r.why(stands)}}
+	return []plan.Condition{{Subject: string(rd.Self()), Reason: rd.newReason(membership)}}
 }
 
 // A node whose addresses in the log are wrong cannot read the log, because nobody reaches it. So it sends the
 // right ones when it asks whether it still belongs to the cluster. This path serves clusters in which some nodes run a
 // version without a Locator.
 
-// relinkTimeout bounds the change of a node's addresses by the leader.
-const relinkTimeout = 3 * time.Second
+// linkUpdateTimeout bounds the change of a node's addresses by the leader.
+const linkUpdateTimeout = 3 * time.Second
 
-// relink makes the leader update the addresses of a node that asked, if they differ from those in the log.
-func (d *Admission) relink(q request, x *state.Node) {
-	if len(q.Links) == 0 || slices.Equal(q.Links, x.Links) {
+// updateLinks makes the leader update the addresses of a node that asked, if they differ from those in the log.
+func (adm *Admission) updateLinks(req joinRequest, node *state.Node) {
+	if len(req.Links) == 0 || slices.Equal(req.Links, node.Links) {
 		return
 	}
-	ctx, cancel := context.WithTimeout(d.Context, relinkTimeout)
+	ctx, cancel := context.WithTimeout(adm.Context, linkUpdateTimeout)
 	defer cancel()
-	leader := d.Cluster.Leader()
-	if leader != d.Cluster.Self() {
-		if body, err := json.Marshal(q); err == nil && leader != "" {
-			_, err = d.Cluster.Call(ctx, leader, CallJoin, body)
-			d.Log.Info("forwarded a node's new addresses to the leader", "node", x.Name, "err", err)
+	leader := adm.Cluster.Leader()
+	if leader != adm.Cluster.Self() {
+		if body, err := json.Marshal(req); err == nil && leader != "" {
+			_, err = adm.Cluster.Call(ctx, leader, CallJoin, body)
+			adm.Log.Info("forwarded a node's new addresses to the leader", "node", node.Name, "err", err)
 		}
 		return
 	}
-	if err := d.setLinks(ctx, x, q.Links); err != nil {
-		d.Log.Warn("failed to record the new addresses of a node",
-			"code", reason.LinksRefused, "node", x.Name, "links", q.Links, "err", err)
+	if err := adm.proposeLinks(ctx, node, req.Links); err != nil {
+		adm.Log.Warn("failed to record the new addresses of a node",
+			"code", reason.LinksRefused, "node", node.Name, "links", req.Links, "err", err)
 		return
 	}
-	d.Log.Info("a node's addresses have changed", "node", x.Name, "links", q.Links)
+	adm.Log.Info("a node's addresses have changed", "node", node.Name, "links", req.Links)
 }
 
-// setLinks changes a node's addresses. A node that has never been up is admitted again, with its own key and a
+// proposeLinks changes a node's addresses. A node that has never been up is admitted again, with its own key and a
 // token for this call only.
-func (d *Admission) setLinks(ctx context.Context, x *state.Node, links []state.LinkAddr) error {
-	if !x.Up.IsZero() {
-		_, err := d.Cluster.Propose(ctx, state.NodeLinks{Inc: x.Up, Links: links})
+func (adm *Admission) proposeLinks(ctx context.Context, node *state.Node, links []state.LinkAddr) error {
+	if !node.Up.IsZero() {
+		_, err := adm.Cluster.Propose(ctx, state.NodeLinks{Inc: node.Up, Links: links})
 		return err
 	}
-	t, err := pki.NewToken(d.CA().Fingerprint(), time.Minute, time.Now())
+	t, err := pki.NewToken(adm.CA().Fingerprint(), time.Minute, time.Now())
 	if err != nil {
 		return err
 	}
-	mint := state.TokenMint{Hash: t.Hash, Expires: t.Expires.UnixMilli(), By: "the node configuration of " + string(x.Name)}
-	if _, err := d.Cluster.Propose(ctx, mint); err != nil {
+	mint := state.TokenMint{Hash: t.Hash, Expires: t.Expires.UnixMilli(), By: "the node configuration of " + string(node.Name)}
+	if _, err := adm.Cluster.Propose(ctx, mint); err != nil {
 		return err
 	}
-	_, err = d.Cluster.Propose(ctx, state.NodeAdmit{Name: x.Name, Role: x.Role, Links: links, TokenHash: t.Hash, Key: x.Key})
+	_, err = adm.Cluster.Propose(ctx, state.NodeAdmit{Name: node.Name, Role: node.Role, Links: links, TokenHash: t.Hash, Key: node.Key})
 	return err
 }
 
-// MayRelink returns why the log would refuse new addresses of this node, as far as this node knows.
-func MayRelink(s state.State, self ids.Node, links []state.LinkAddr) error {
+// CheckLinkChange returns why the log would refuse new addresses of this node, as far as this node knows.
+func CheckLinkChange(s state.State, self ids.Node, links []state.LinkAddr) error {
 	x := s.Node(self)
 	if x == nil || x.Up.IsZero() {
 		return nil

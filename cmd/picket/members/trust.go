@@ -44,27 +44,27 @@ type TrustOptions struct {
 
 // Trust is how a node proves itself to the others, and whether it still belongs to them.
 type Trust struct {
-	Authority   *Authority
-	Keys        *Keys
-	Certificate *Certificate
-	Standing    *Standing
-	Votes       *Votes
+	Authority   *CAManager
+	Keys        *KeyManager
+	Certificate *CertManager
+	Standing    *RemovalDetector
+	Votes       *VoteGuard
 }
 
 // NewTrust also registers the answers to other nodes.
 func NewTrust(o *TrustOptions, calls cluster.CallMux) *Trust {
-	authority := &Authority{TrustOptions: o, ca: o.CA, changed: make(chan struct{}, 1)}
-	cert := &Certificate{TrustOptions: o, authority: authority, id: o.Identity}
+	authority := &CAManager{TrustOptions: o, ca: o.CA, changed: make(chan struct{}, 1)}
+	cert := &CertManager{TrustOptions: o, authority: authority, id: o.Identity}
 	authority.cert = cert
-	authority.register(calls)
+	authority.registerHandlers(calls)
 	t := &Trust{
 		Authority:   authority,
-		Keys:        &Keys{TrustOptions: o, authority: authority, ring: o.Ring, changed: make(chan struct{}, 1)},
+		Keys:        &KeyManager{TrustOptions: o, authority: authority, ring: o.Ring, changed: make(chan struct{}, 1)},
 		Certificate: cert,
-		Standing:    &Standing{TrustOptions: o, cert: cert},
-		Votes:       &Votes{TrustOptions: o, cert: cert},
+		Standing:    &RemovalDetector{TrustOptions: o, cert: cert},
+		Votes:       &VoteGuard{TrustOptions: o, cert: cert},
 	}
-	calls.Handle(callKeys, t.Keys.answer)
-	calls.Handle(CallKnown, t.Votes.answer)
+	calls.Handle(callGetKeys, t.Keys.handleGetKeys)
+	calls.Handle(CallCheckStore, t.Votes.handleCheckStore)
 	return t
 }

@@ -24,18 +24,18 @@ import (
 	"github.com/picket-ha/picket/heartbeat/wire"
 )
 
-// fixture is the Trust of node1, which leads, in a cluster with node2 and node3.
-type fixture struct {
+// trustFixture is the Trust of node1, which leads, in a cluster with node2 and node3.
+type trustFixture struct {
 	*Trust
 	*TrustOptions
-	Strangers *Strangers
-	cluster   *clustertest.Cluster
-	told      []reason.Code
-	sealing   atomic.Uint32 // the key that heartbeats are sealed with
-	shown     *pki.Identity
+	Strangers    *ForeignHostTracker
+	cluster      *clustertest.Cluster
+	events       []reason.Code
+	sealingKeyID atomic.Uint32 // the key that heartbeats are sealed with
+	usedIdentity *pki.Identity
 }
 
-func newFixture(t *testing.T) *fixture {
+func newTrustFixture(t *testing.T) *trustFixture {
 	t.Helper()
 	dir := t.TempDir()
 	paths := config.Paths{
@@ -57,7 +57,7 @@ func newFixture(t *testing.T) *fixture {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f := &fixture{cluster: &clustertest.Cluster{Name: "node1", Led: "node1"}}
+	f := &trustFixture{cluster: &clustertest.Cluster{Name: "node1", Led: "node1"}}
 	f.cluster.SetState(state.State{
 		Index: 9,
 		Nodes: []state.Node{
@@ -74,12 +74,12 @@ func newFixture(t *testing.T) *fixture {
 		CA:      files.CA,
 		Now:     time.Now,
 		Peers:   NewPeers("node1", []Peer{{Name: "node2"}, {Name: "node3"}}, f.cluster.State),
-		Tell:    func(r reason.Reason) { f.told = append(f.told, r.Code) },
+		Tell:    func(r reason.Reason) { f.events = append(f.events, r.Code) },
 		UseKeys: func(k ...wire.Key) error {
-			f.sealing.Store(k[0].ID)
+			f.sealingKeyID.Store(k[0].ID)
 			return nil
 		},
-		UseIdentity: func(id *pki.Identity) error { f.shown = id; return nil },
+		UseIdentity: func(id *pki.Identity) error { f.usedIdentity = id; return nil },
 		Known:       func(ids.Node, *state.Node, StoreClaim) StoreMemory { return StoreMemory{} },
 		Patience:    func() time.Duration { return 3 * time.Second },
 		Identity:    files.ID,
@@ -88,15 +88,15 @@ func newFixture(t *testing.T) *fixture {
 		t.Fatal(err)
 	}
 	f.Trust = NewTrust(f.TrustOptions, cluster.CallMux{})
-	f.Strangers = NewStrangers("node1", f.Tell)
+	f.Strangers = NewForeignHostTracker("node1", f.Tell)
 	return f
 }
 
-// TestRotation: no node uses a new key before all can open it. A silent node that owns nothing is waited for a
+// TestKeyRotationWaitsForPeers: no node uses a new key before all can open it. A silent node that owns nothing is waited for a
 // minute.
-func TestRotation(t *testing.T) {
+func TestKeyRotationWaitsForPeers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFixture(t)
+		f := newTrustFixture(t)
 		other := HeldKeys{Opens: []uint32{1}, Seals: 1}
 		var silent atomic.Bool
 		held := func(context.Context) map[ids.Node]HeldKeys {
@@ -113,43 +113,43 @@ func TestRotation(t *testing.T) {
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
-		go func() { _ = f.Keys.Follow(ctx, held) }()
+		go func() { _ = f.Keys.Run(ctx, held) }()
 		a, err := f.Keys.Rotate(ctx, "root")
-		if err != nil || !strings.Contains(a.Text, "waiting for node2") || f.sealing.Load() != 1 {
-			t.Fatalf("%q, %v: key %d seals", a.Text, err, f.sealing.Load())
+		if err != nil || !strings.Contains(a.Text, "waiting for node2") || f.sealingKeyID.Load() != 1 {
+			t.Fatalf("%q, %v: key %d seals", a.Text, err, f.sealingKeyID.Load())
 		}
 		if c := f.Keys.Conditions(f.State()); len(c) != 1 || c[0].Reason.Code != reason.KeyRotating {
 			t.Errorf("status shows %v", c)
 		}
 		silent.Store(true)
-		time.Sleep(keyTimeout - 10*time.Second)
-		if f.sealing.Load() != 1 {
+		time.Sleep(rotationPeerTimeout - 10*time.Second)
+		if f.sealingKeyID.Load() != 1 {
 			t.Error("a node that does not answer was given up early")
 		}
-		time.Sleep(2 * keyTimeout)
-		if r := f.Keys.Ring(); f.sealing.Load() != 2 || len(r.Keys) != 1 {
-			t.Errorf("in the end key %d seals, of %d", f.sealing.Load(), len(r.Keys))
+		time.Sleep(2 * rotationPeerTimeout)
+		if r := f.Keys.Ring(); f.sealingKeyID.Load() != 2 || len(r.Keys) != 1 {
+			t.Errorf("in the end key %d seals, of %d", f.sealingKeyID.Load(), len(r.Keys))
 		}
 	})
 }
 
-// store is a log with three voters.
-type store struct{ released bool }
+// fakeVoteLog is a log with three voters.
+type fakeVoteLog struct{ released bool }
 
-func (s *store) Servers() ([]raftnode.Server, uint64, error) {
+func (s *fakeVoteLog) Servers() ([]raftnode.Server, uint64, error) {
 	return []raftnode.Server{
 		{Name: "node1", Voter: true},
 		{Name: "node2", Voter: true},
 		{Name: "node3", Voter: true},
 	}, 1, nil
 }
-func (s *store) ReleaseVotes()        { s.released = true }
-func (s *store) StartCounter() uint64 { return 4 }
-func (s *store) OpenedAt() uint64     { return 100 }
+func (s *fakeVoteLog) ReleaseVotes()        { s.released = true }
+func (s *fakeVoteLog) StartCounter() uint64 { return 4 }
+func (s *fakeVoteLog) OpenedAt() uint64     { return 100 }
 
-// TestVotes: this node votes when all voters, or after a while most of them, remember nothing newer of its
+// TestVoteGuardVerifiesStore: this node votes when all voters, or after a while most of them, remember nothing newer of its
 // store.
-func TestVotes(t *testing.T) {
+func TestVoteGuardVerifiesStore(t *testing.T) {
 	for _, c := range []struct {
 		what   string
 		answer func(to ids.Node) (StoreMemory, error)
@@ -168,7 +168,7 @@ func TestVotes(t *testing.T) {
 	} {
 		t.Run(c.what, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				f, s := newFixture(t), &store{}
+				f, s := newTrustFixture(t), &fakeVoteLog{}
 				f.Votes.Raft = s
 				f.cluster.Answer = func(to ids.Node, _ string, _ []byte) ([]byte, error) {
 					a, err := c.answer(to)
@@ -180,49 +180,49 @@ func TestVotes(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 				defer cancel()
 				began := time.Now()
-				if err := f.Votes.Await(ctx); err != nil || s.released != (c.after > 0) ||
+				if err := f.Votes.VerifyStore(ctx); err != nil || s.released != (c.after > 0) ||
 					s.released && time.Since(began) > c.after {
 					t.Errorf("it votes: %t, after %v, %v", s.released, time.Since(began), err)
 				}
 				if cond := f.Votes.Conditions(); (len(cond) > 0) != (c.told != "") ||
-					c.told != "" && (len(f.told) != 1 || f.told[0] != c.told) {
-					t.Errorf("told %v, shown %v", f.told, cond)
+					c.told != "" && (len(f.events) != 1 || f.events[0] != c.told) {
+					t.Errorf("told %v, shown %v", f.events, cond)
 				}
 			})
 		})
 	}
 }
 
-// TestRenewal: a certificate is renewed when a third of its life is left, with the same key.
-func TestRenewal(t *testing.T) {
-	f := newFixture(t)
+// TestCertificateRenewal: a certificate is renewed when a third of its life is left, with the same key.
+func TestCertificateRenewal(t *testing.T) {
+	f := newTrustFixture(t)
 	first := f.Certificate.Identity()
 	var ahead time.Duration
 	f.Now = func() time.Time { return time.Now().Add(ahead) }
 	ahead = 240 * 24 * time.Hour
-	if f.Certificate.check(); f.shown != nil {
+	if f.Certificate.renewIfDue(); f.usedIdentity != nil {
 		t.Error("renewed early")
 	}
 	ahead = 250 * 24 * time.Hour
-	f.Certificate.check()
+	f.Certificate.renewIfDue()
 	id, err := pki.LoadNode(f.Dir)
-	if f.shown == nil || f.shown != f.Certificate.Identity() || err != nil || !id.Expires.After(first.Expires) ||
+	if f.usedIdentity == nil || f.usedIdentity != f.Certificate.Identity() || err != nil || !id.Expires.After(first.Expires) ||
 		id.KeyHash != first.KeyHash || len(f.Certificate.Conditions()) > 0 {
-		t.Errorf("on disk until %v: %v; shown: %v", id.Expires, err, f.shown)
+		t.Errorf("on disk until %v: %v; shown: %v", id.Expires, err, f.usedIdentity)
 	}
 }
 
-// TestStrangers: a machine of another cluster is reported once, and many of them fill no memory.
-func TestStrangers(t *testing.T) {
+// TestForeignHostTracker: a machine of another cluster is reported once, and many of them fill no memory.
+func TestForeignHostTracker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFixture(t)
+		f := newTrustFixture(t)
 		at := netip.MustParseAddr("10.0.0.1")
 		for range 100 {
-			f.Strangers.Heard(at, "eth0")
+			f.Strangers.RecordTraffic(at, "eth0")
 			time.Sleep(time.Second)
 		}
-		if len(f.told) != 1 || len(f.Strangers.Conditions(nil)) != 1 {
-			t.Errorf("told %v, shown %v", f.told, f.Strangers.Conditions(nil))
+		if len(f.events) != 1 || len(f.Strangers.Conditions(nil)) != 1 {
+			t.Errorf("told %v, shown %v", f.events, f.Strangers.Conditions(nil))
 		}
 		member := state.Node{UpAt: time.Now().UnixMilli(), Links: []state.LinkAddr{{Addr: at.String()}}}
 		if len(f.Strangers.Conditions([]state.Node{member})) != 0 {
@@ -233,12 +233,12 @@ func TestStrangers(t *testing.T) {
 		}
 		for range 1000 {
 			at = at.Next()
-			f.Strangers.Heard(at, "eth0")
+			f.Strangers.RecordTraffic(at, "eth0")
 		}
-		if len(f.Strangers.Conditions(nil)) != maxStrangers {
+		if len(f.Strangers.Conditions(nil)) != maxForeignHosts {
 			t.Errorf("%d strangers are remembered", len(f.Strangers.Conditions(nil)))
 		}
-		if time.Sleep(2 * strangerShown); len(f.Strangers.Conditions(nil)) != 0 {
+		if time.Sleep(2 * foreignHostShowFor); len(f.Strangers.Conditions(nil)) != 0 {
 			t.Error("strangers are shown that are silent")
 		}
 	})
@@ -251,10 +251,10 @@ func FuzzMemory(f *testing.F) {
 	f.Add([]byte(`{"behind":true,"start":3,"last":9}`))
 	c := &clustertest.Cluster{Name: "node1"}
 	c.SetState(state.State{Nodes: []state.Node{{Name: "node2", Start: 5}}})
-	v := &Votes{TrustOptions: &TrustOptions{Cluster: c, Known: func(ids.Node, *state.Node, StoreClaim) StoreMemory { return StoreMemory{} }}}
+	v := &VoteGuard{TrustOptions: &TrustOptions{Cluster: c, Known: func(ids.Node, *state.Node, StoreClaim) StoreMemory { return StoreMemory{} }}}
 	f.Fuzz(func(t *testing.T, body []byte) {
 		_ = json.Unmarshal(body, new(StoreMemory))
-		b, err := v.answer(t.Context(), cluster.Call{From: "node2", Body: body})
+		b, err := v.handleCheckStore(t.Context(), cluster.Call{From: "node2", Body: body})
 		var q StoreClaim
 		var a StoreMemory
 		if err != nil || json.Unmarshal(body, &q) != nil || json.Unmarshal(b, &a) != nil {
@@ -266,4 +266,4 @@ func FuzzMemory(f *testing.F) {
 	})
 }
 
-func (*store) Holds() bool { return false }
+func (*fakeVoteLog) Holds() bool { return false }

@@ -29,7 +29,7 @@ func startUnit(ctx context.Context, p config.Paths, noStart bool) ([]string, err
 	if manual != "start the daemon with: picket daemon" {
 		return []string{"no systemd unit was installed, because the paths are not the defaults; " + manual}, nil
 	}
-	return enable(ctx, "picket.service")
+	return installAndStartUnit(ctx, "picket.service")
 }
 
 // StartWitness enables and starts picket-witness.service, and installs it where no package has. It returns no notes
@@ -38,11 +38,11 @@ func StartWitness(ctx context.Context) ([]string, error) {
 	if !hasSystemd() {
 		return nil, nil
 	}
-	return enable(ctx, "picket-witness.service")
+	return installAndStartUnit(ctx, "picket-witness.service")
 }
 
-func enable(ctx context.Context, unit string) ([]string, error) {
-	plan, _, err := lookAtUnits()
+func installAndStartUnit(ctx context.Context, unit string) ([]string, error) {
+	plan, _, err := planUnits()
 	if err != nil {
 		return nil, err
 	}
@@ -56,23 +56,23 @@ func enable(ctx context.Context, unit string) ([]string, error) {
 			return nil, err
 		}
 	}
-	return append(keptUnits(plan), unit+" is enabled and running"), nil
+	return append(overrideNotes(plan), unit+" is enabled and running"), nil
 }
 
-// RenewUnits gives systemd the units of this program after an upgrade, and returns what there is to say. It starts and
+// UpdateUnits gives systemd the units of this program after an upgrade, and returns what there is to say. It starts and
 // stops nothing. Where picket.service runs another program it does nothing, unless this one has just been installed with
 // its units: a picket that lies around in some directory must not become the daemon.
-func RenewUnits(ctx context.Context, installed bool) ([]string, error) {
+func UpdateUnits(ctx context.Context, installed bool) ([]string, error) {
 	if os.Geteuid() != 0 {
 		return nil, nil
 	}
-	plan, self, err := lookAtUnits()
+	plan, self, err := planUnits()
 	if err != nil || !plan.Ours && (!installed || plan.Packaged == "") {
 		return nil, err
 	}
 	var notes []string
 	if installed || plan.Packaged == "" { // a package reloads, too, and says it once
-		notes = keptUnits(plan)
+		notes = overrideNotes(plan)
 	}
 	changes := plan.Changes()
 	if err := plan.Apply(); err != nil {
@@ -85,7 +85,7 @@ func RenewUnits(ctx context.Context, installed bool) ([]string, error) {
 	default:
 		notes = append(notes, "the units in "+plan.Packaged+" replace the copies that picket installed in /etc")
 	}
-	if after, _, err := lookAtUnits(); err == nil && !plan.Ours && plan.Runs != "" && after.Runs != plan.Runs {
+	if after, _, err := planUnits(); err == nil && !plan.Ours && plan.Runs != "" && after.Runs != plan.Runs {
 		notes = append(notes, fmt.Sprintf("picket.service now starts %[1]s, but the running daemon keeps using %[2]s, even after a reload; to switch without a restart, run: ln -sf %[1]s %[2]s && picket reload", self, plan.Runs))
 	}
 	if !hasSystemd() || len(changes) == 0 && !installed {
@@ -98,7 +98,7 @@ func RenewUnits(ctx context.Context, installed bool) ([]string, error) {
 
 func hasSystemd() bool { _, err := os.Stat("/run/systemd/system"); return err == nil } // sd_booted(3)
 
-func lookAtUnits() (plan unitfiles.Plan, self string, err error) {
+func planUnits() (plan unitfiles.Plan, self string, err error) {
 	if self, err = os.Executable(); err != nil {
 		return plan, "", fmt.Errorf("find the picket binary: %w", err)
 	}
@@ -108,7 +108,7 @@ func lookAtUnits() (plan unitfiles.Plan, self string, err error) {
 	return plan, self, nil
 }
 
-func keptUnits(plan unitfiles.Plan) (notes []string) {
+func overrideNotes(plan unitfiles.Plan) (notes []string) {
 	for _, path := range plan.Kept {
 		text, remedy := plan.DescribeOverride(path)
 		notes = append(notes, text+"; "+remedy)
@@ -123,20 +123,20 @@ func systemctl(ctx context.Context, args ...string) error {
 		if err == nil {
 			return nil
 		}
-		said := strings.TrimSpace(string(out))
-		if !connectionFailed(said) || ctx.Err() != nil {
-			return fmt.Errorf("systemctl %s: %w: %s", strings.Join(args, " "), err, said)
+		output := strings.TrimSpace(string(out))
+		if !isBusConnectionError(output) || ctx.Err() != nil {
+			return fmt.Errorf("systemctl %s: %w: %s", strings.Join(args, " "), err, output)
 		}
 		time.Sleep(100 * time.Millisecond)
 	}
 }
 
-// connectionFailed reports whether systemctl lost its connection, and the request itself did not fail. The texts
+// isBusConnectionError reports whether systemctl lost its connection, and the request itself did not fail. The texts
 // are those of sd-bus and errno.
-func connectionFailed(said string) bool {
+func isBusConnectionError(output string) bool {
 	for _, s := range []string{"Connection reset by peer", "Connection refused", "Transport endpoint is not connected",
 		"Disconnected from bus", "Connection terminated", "Message recipient disconnected"} {
-		if strings.Contains(said, s) {
+		if strings.Contains(output, s) {
 			return true
 		}
 	}

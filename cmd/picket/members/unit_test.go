@@ -8,9 +8,9 @@ import (
 	"time"
 )
 
-// TestSystemctl: if systemd restarts itself during the request, it is asked again. Any other error is returned
+// TestSystemctlRetriesBusErrors: if systemd restarts itself during the request, it is asked again. Any other error is returned
 // at once.
-func TestSystemctl(t *testing.T) {
+func TestSystemctlRetriesBusErrors(t *testing.T) {
 	dir := t.TempDir()
 	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
 	for _, c := range []struct{ said, want string }{

@@ -14,12 +14,12 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// CallKnown asks a node what it remembers of the store of the one that asks. It is also answered for a node that has
+// CallCheckStore asks a node what it remembers of the store of the one that asks. It is also answered for a node that has
 // been shut out because its store is old, which could not learn that otherwise.
-const CallKnown = "known"
+const CallCheckStore = "known"
 
-// knownTimeout is how long that waits for an answer.
-const knownTimeout = time.Second
+// checkStoreTimeout is how long that waits for an answer.
+const checkStoreTimeout = time.Second
 
 // VoteLog is what Votes needs of raft.
 type VoteLog interface {
@@ -30,12 +30,12 @@ type VoteLog interface {
 	OpenedAt() uint64
 }
 
-// Votes keeps this node from voting until it is certain that its store is not an old copy.
-type Votes struct {
+// VoteGuard keeps this node from voting until it is certain that its store is not an old copy.
+type VoteGuard struct {
 	*TrustOptions
-	cert    *Certificate
-	mu      sync.Mutex
-	setBack *reason.Reason // why this node does not vote
+	cert           *CertManager
+	mu             sync.Mutex
+	rollbackReason *reason.Reason // why this node does not vote
 }
 
 // StoreClaim is what a starting node says of its store.
@@ -53,59 +53,59 @@ type StoreMemory struct {
 	Last   uint64 `json:"last"`  // the newest entry that it was known to have
 }
 
-func (r *Votes) answer(_ context.Context, c cluster.Call) ([]byte, error) {
-	var q StoreClaim
-	if err := json.Unmarshal(c.Body, &q); err != nil {
+func (vg *VoteGuard) handleCheckStore(_ context.Context, c cluster.Call) ([]byte, error) {
+	var claim StoreClaim
+	if err := json.Unmarshal(c.Body, &claim); err != nil {
 		return nil, err
 	}
-	return json.Marshal(r.known(c.From, q))
+	return json.Marshal(vg.checkClaim(c.From, claim))
 }
 
-// known compares the store of a starting node with everything that this node remembers of it.
-func (r *Votes) known(from ids.Node, q StoreClaim) StoreMemory {
-	s := r.State()
-	a := r.Known(from, s.Node(from), q)
-	if x := s.Node(from); x != nil && (x.Key == "" || x.Key == q.Key) {
-		a.Start = max(a.Start, x.Start)
-		a.Behind = a.Behind || q.Start < x.Start || (q.Start == x.Start && q.Session != x.Session)
+// checkClaim compares the store of a starting node with everything that this node remembers of it.
+func (vg *VoteGuard) checkClaim(from ids.Node, claim StoreClaim) StoreMemory {
+	s := vg.State()
+	memory := vg.Known(from, s.Node(from), claim)
+	if x := s.Node(from); x != nil && (x.Key == "" || x.Key == claim.Key) {
+		memory.Start = max(memory.Start, x.Start)
+		memory.Behind = memory.Behind || claim.Start < x.Start || (claim.Start == x.Start && claim.Session != x.Session)
 	}
-	return a
+	return memory
 }
 
-// Await keeps this node from voting until the other voters have confirmed that they remember nothing newer of
+// VerifyStore keeps this node from voting until the other voters have confirmed that they remember nothing newer of
 // its store. All that answer must confirm it. If some do not answer, a majority of the voters, including this
 // node, is enough after Patience. The store of a third vote has confirmed it for who has that.
-func (r *Votes) Await(ctx context.Context) error {
-	began := time.Time{}
-	if r.Raft.Holds() { // since a daemon before this one, on this boot
-		r.Raft.ReleaseVotes()
+func (vg *VoteGuard) VerifyStore(ctx context.Context) error {
+	quorumSince := time.Time{}
+	if vg.Raft.Holds() { // since a daemon before this one, on this boot
+		vg.Raft.ReleaseVotes()
 		return nil
 	}
 	for ctx.Err() == nil {
-		voters, asked := r.Voters(), time.Now()
-		ok, behind := r.ask(ctx, voters)
+		voters, queriedAt := vg.Voters(), time.Now()
+		confirmed, rollback := vg.queryVoters(ctx, voters)
 		switch {
-		case behind != nil:
-			r.mu.Lock()
-			r.setBack = behind
-			r.mu.Unlock()
-			r.Tell(*behind)
+		case rollback != nil:
+			vg.mu.Lock()
+			vg.rollbackReason = rollback
+			vg.mu.Unlock()
+			vg.Tell(*rollback)
 			return nil
-		case ok == len(voters), r.Raft.Holds():
-			r.Raft.ReleaseVotes()
+		case confirmed == len(voters), vg.Raft.Holds():
+			vg.Raft.ReleaseVotes()
 			return nil
-		case 2*(ok+1) > len(voters)+1:
-			if began.IsZero() {
-				began = asked
+		case 2*(confirmed+1) > len(voters)+1:
+			if quorumSince.IsZero() {
+				quorumSince = queriedAt
 			}
-			if time.Since(began) >= r.Patience() {
-				r.Log.Warn("some voters could not be reached to check this node's Raft store for a rollback; a quorum confirmed the store, so this node now votes",
-					"code", reason.RollbackCheckIncomplete, "asked", len(voters), "confirmed", ok)
-				r.Raft.ReleaseVotes()
+			if time.Since(quorumSince) >= vg.Patience() {
+				vg.Log.Warn("some voters could not be reached to check this node's Raft store for a rollback; a quorum confirmed the store, so this node now votes",
+					"code", reason.RollbackCheckIncomplete, "asked", len(voters), "confirmed", confirmed)
+				vg.Raft.ReleaseVotes()
 				return nil
 			}
 		default:
-			began = time.Time{}
+			quorumSince = time.Time{}
 		}
 		select {
 		case <-ctx.Done():
@@ -117,37 +117,37 @@ func (r *Votes) Await(ctx context.Context) error {
 
 // Voters lists the other voters, as the store names them. While it names none, they are the nodes that the
 // cluster named when this one joined.
-func (r *Votes) Voters() []ids.Node {
+func (vg *VoteGuard) Voters() []ids.Node {
 	var out []ids.Node
-	if servers, _, err := r.Raft.Servers(); err == nil && len(servers) > 0 {
+	if servers, _, err := vg.Raft.Servers(); err == nil && len(servers) > 0 {
 		for _, x := range servers {
-			if x.Voter && x.Name != r.Self() {
+			if x.Voter && x.Name != vg.Self() {
 				out = append(out, x.Name)
 			}
 		}
 		return out
 	}
-	for _, p := range r.Peers.Known() {
+	for _, p := range vg.Peers.Saved() {
 		out = append(out, p.Name)
 	}
 	return out
 }
 
-// ask asks all voters at once. ok is how many have confirmed. behind is why this store is an old copy, if a
+// queryVoters asks all voters at once. ok is how many have confirmed. behind is why this store is an old copy, if a
 // voter says so.
-func (r *Votes) ask(ctx context.Context, voters []ids.Node) (ok int, behind *reason.Reason) {
-	q := StoreClaim{Start: r.Raft.StartCounter(), Session: r.Session, Last: r.Raft.OpenedAt(), Key: r.cert.Identity().KeyHash}
-	body, err := json.Marshal(q)
+func (vg *VoteGuard) queryVoters(ctx context.Context, voters []ids.Node) (confirmed int, rollback *reason.Reason) {
+	claim := StoreClaim{Start: vg.Raft.StartCounter(), Session: vg.Session, Last: vg.Raft.OpenedAt(), Key: vg.cert.Identity().KeyHash}
+	body, err := json.Marshal(claim)
 	if err != nil {
 		return 0, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, min(r.Patience(), knownTimeout))
+	ctx, cancel := context.WithTimeout(ctx, min(vg.Patience(), checkStoreTimeout))
 	defer cancel()
 	answers := make(chan *StoreMemory, len(voters))
-	for _, v := range voters {
+	for _, voter := range voters {
 		go func() {
 			var a StoreMemory
-			b, err := r.CallIdempotent(ctx, v, CallKnown, body)
+			b, err := vg.CallIdempotent(ctx, voter, CallCheckStore, body)
 			if err != nil || json.Unmarshal(b, &a) != nil {
 				answers <- nil
 				return
@@ -159,31 +159,31 @@ func (r *Votes) ask(ctx context.Context, voters []ids.Node) (ok int, behind *rea
 		switch a := <-answers; {
 		case a == nil:
 		case a.Behind:
-			r := setBackReason(r.Self(), q, *a)
-			behind = &r
+			vg := newRollbackReason(vg.Self(), claim, *a)
+			rollback = &vg
 		default:
-			ok++
+			confirmed++
 		}
 	}
-	return ok, behind
+	return confirmed, rollback
 }
 
-func setBackReason(self ids.Node, q StoreClaim, a StoreMemory) reason.Reason {
+func newRollbackReason(self ids.Node, claim StoreClaim, memory StoreMemory) reason.Reason {
 	return reason.New(reason.StoreSetBack,
 		"node", string(self),
-		"start", fmt.Sprint(q.Start),
-		"last", fmt.Sprint(q.Last),
-		"have_start", fmt.Sprint(a.Start),
-		"have_last", fmt.Sprint(a.Last),
+		"start", fmt.Sprint(claim.Start),
+		"last", fmt.Sprint(claim.Last),
+		"have_start", fmt.Sprint(memory.Start),
+		"have_last", fmt.Sprint(memory.Last),
 	)
 }
 
 // Conditions reports why this node does not vote.
-func (r *Votes) Conditions() []plan.Condition {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.setBack == nil {
+func (vg *VoteGuard) Conditions() []plan.Condition {
+	vg.mu.Lock()
+	defer vg.mu.Unlock()
+	if vg.rollbackReason == nil {
 		return nil
 	}
-	return []plan.Condition{{Subject: string(r.Self()), Reason: *r.setBack}}
+	return []plan.Condition{{Subject: string(vg.Self()), Reason: *vg.rollbackReason}}
 }

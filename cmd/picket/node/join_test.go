@@ -34,7 +34,7 @@ func joinAndDie(order string) int {
 	if err := json.Unmarshal([]byte(text), &o); err != nil {
 		return 2
 	}
-	if _, err := members.JoinBySteps(context.Background(), o, func(s string) {
+	if _, err := members.JoinWithHook(context.Background(), o, func(s string) {
 		if s == step {
 			_ = syscall.Kill(os.Getpid(), syscall.SIGKILL)
 			select {}

@@ -99,7 +99,7 @@ type Node struct {
 	answers cluster.CallMux // to the calls of other nodes
 
 	ranks     *machine.LinkRanks
-	strangers *members.Strangers
+	strangers *members.ForeignHostTracker
 	listeners listeners
 	mesh      *mesh.Mesh
 	calls     *mesh.Caller
@@ -152,7 +152,7 @@ func New(o Options) (n *Node, err error) {
 		o.Again = func() { o.Fatal(errors.New("no restart handler is configured")) }
 	}
 	if o.CheckCertificate <= 0 {
-		o.CheckCertificate = members.CertificateEvery
+		o.CheckCertificate = members.CertCheckInterval
 	}
 	if o.Now == nil {
 		o.Now = time.Now
@@ -201,7 +201,7 @@ func New(o Options) (n *Node, err error) {
 		}
 	}
 	n.peers = members.NewPeers(n.self, before, n.replica.State)
-	if err := members.ForgetJoin(o.StateDir); err != nil {
+	if err := members.RemovePendingJoin(o.StateDir); err != nil {
 		return nil, err
 	}
 	n.files = newStateFiles(o.StateDir, n.log)
@@ -278,10 +278,10 @@ func (n *Node) follow(events <-chan *control.Event) {
 	run("state file monitor", n.fileKeeper.Follow)
 	run("probes of unresponsive nodes", n.kernels.Run)
 	run("peers", n.followPeers)
-	run("peer discovery", n.locator.Follow)
-	run("address swap detection", n.locator.FollowSwaps)
+	run("peer discovery", n.locator.Run)
+	run("address swap detection", n.locator.RunSwapRecorder)
 	run("peer log positions", n.stores.Follow)
-	run("founding", n.admission.Found)
+	run("founding", n.admission.BootstrapCluster)
 	if n.guard != nil {
 		run("watchdog", func(ctx context.Context) error { return n.guard.Follow(ctx, n.driver) })
 	}
@@ -289,13 +289,13 @@ func (n *Node) follow(events <-chan *control.Event) {
 	run("event log writer", func(ctx context.Context) error { return n.chronicle.Run(ctx, events) })
 	run("missed event retrieval", func(ctx context.Context) error { return n.missed.Follow(ctx, n.cluster) })
 	run("saved decisions", n.decisions.Run)
-	run("key rotation", func(ctx context.Context) error { return n.trust.Keys.Follow(ctx, n.heldKeys) })
+	run("key rotation", func(ctx context.Context) error { return n.trust.Keys.Run(ctx, n.heldKeys) })
 	run("node reports", n.reports.Follow)
-	run("certificate", func(ctx context.Context) error { return n.trust.Certificate.Follow(ctx, n.opt.CheckCertificate) })
-	run("CA", n.trust.Authority.Follow)
-	run("standing", n.trust.Standing.Follow)
+	run("certificate", func(ctx context.Context) error { return n.trust.Certificate.Run(ctx, n.opt.CheckCertificate) })
+	run("CA", n.trust.Authority.Run)
+	run("standing", n.trust.Standing.Run)
 	run("web UI logins", n.logins.Run)
-	run("votes", n.trust.Votes.Await)
+	run("votes", n.trust.Votes.VerifyStore)
 	run("leaderless", n.leaderless.Follow)
 	run("status tracking", n.status.Follow)
 	if n.shadow != nil {
@@ -329,8 +329,8 @@ func (n *Node) followPeers(ctx context.Context) error {
 			n.refreshTiming()
 			n.clients.Changed()
 			n.guard.Changed()
-			n.trust.Authority.Changed()
-			n.trust.Keys.Changed()
+			n.trust.Authority.NotifyStateChanged()
+			n.trust.Keys.NotifyStateChanged()
 		}
 	}
 }
@@ -406,9 +406,9 @@ func (n *Node) tellOthersWhyNot(why error) {
 	if n.calls == nil {
 		return
 	}
-	n.mesh.SetPeers(members.MeshPeers(n.peers.Known()))
+	n.mesh.SetPeers(members.MeshPeers(n.peers.Saved()))
 	var others []ids.Node
-	for _, p := range n.peers.Known() {
+	for _, p := range n.peers.Saved() {
 		if p.Name != n.self {
 			others = append(others, p.Name)
 		}

@@ -31,7 +31,7 @@ import (
 // openMesh opens the connections to the other nodes.
 func (n *Node) openMesh() error {
 	n.ranks = machine.NewLinkRanks()
-	n.strangers = members.NewStrangers(n.self, n.tell)
+	n.strangers = members.NewForeignHostTracker(n.self, n.tell)
 	var links []mesh.Link
 	for _, l := range n.conf.Links {
 		links = append(links, mesh.Link{Interface: l.Interface, Addr: l.Addr, Bits: n.opt.Bits})
@@ -45,10 +45,10 @@ func (n *Node) openMesh() error {
 		LinkUp:      n.ranks.Rank,
 		Admitted:    n.admitted,
 		MayAsk:      n.peers.Admits,
-		AskMethod:   members.CallKnown,
-		Known:       n.peers.Knows,
+		AskMethod:   members.CallCheckStore,
+		Known:       n.peers.AdmitsExactKey,
 		ListenLater: true,
-		OnStranger:  func(at netip.AddrPort) { n.strangers.Heard(at.Addr(), "TCP") },
+		OnStranger:  func(at netip.AddrPort) { n.strangers.RecordTraffic(at.Addr(), "TCP") },
 	})
 	if err != nil {
 		return err
@@ -145,7 +145,7 @@ func (n *Node) openLog() error {
 	}
 	n.life.OnStop("raft", n.raft.Shutdown)
 	n.raft.SetWitnessVotes(n.held.Votes, n.held.Term)
-	n.peers.Open(n.raft)
+	n.peers.AttachLog(n.raft)
 	n.driver.SetStart(n.raft.StartCounter(), n.raft.OpenedAt())
 	n.cluster.Raft = n.raft
 	n.past = &cluster.Past{Member: n.cluster, Committed: func() uint64 { return max(n.chronicle.Known, n.stores.Applied()) }}
@@ -177,7 +177,7 @@ func (n *Node) openHeartbeats() error {
 		Source:     n.content,
 		Word:       n.word,
 		Deliver:    n.deliver,
-		OnStranger: func(iface string, from netip.Addr) { n.strangers.Heard(from, iface) },
+		OnStranger: func(iface string, from netip.Addr) { n.strangers.RecordTraffic(from, iface) },
 		OnOffPath:  n.offPath,
 		OnSetBack:  n.heardSetBack,
 		OnLate:     func(by time.Duration) { n.driver.Offer(core.ProcessDelayed{By: by}) },
@@ -230,7 +230,7 @@ func (n *Node) openStatus() error {
 		NICs:       n.links.NICs(),
 		Drilled:    n.guard.LastDrillTime,
 		Ways:       n.mesh.Ways,
-		Skewed:     members.Skewed,
+		Skewed:     members.ClockSkewConditions,
 		Now:        n.opt.Now,
 	}, n.answers)
 	n.observer = &status.Observer{
@@ -389,7 +389,7 @@ func (n *Node) openOperations() {
 		Shadow:   n.ca.Shadow,
 		CA:       n.trust.Authority.CA,
 		View:     n.observer.View,
-		Founded:  n.admission.Founded,
+		Founded:  n.admission.WaitBootstrapped,
 		StepDown: stepDown,
 		Examine:  n.examiner.File,
 		Lacks:    n.examiner.Again,

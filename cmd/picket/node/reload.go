@@ -233,7 +233,7 @@ func (r *Reloader) announceLinks(ctx context.Context, links []state.LinkAddr) er
 	}
 	// Asked of the state machine first: what it refuses is never proposed.
 	swap := r.lostAddress() && len(members.AddressHolders(s, r.Self(), links)) > 0
-	if err := members.MayRelink(s, r.Self(), links); err != nil && !swap {
+	if err := members.CheckLinkChange(s, r.Self(), links); err != nil && !swap {
 		return err
 	}
 	if swap || x.Up.IsZero() || r.Leader() == "" || !r.Hears(ctx) {

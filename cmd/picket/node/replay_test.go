@@ -45,7 +45,7 @@ func TestKilledInReplay(t *testing.T) {
 	if len(kept()) != 2 {
 		t.Error("a log that is replayed is not kept")
 	}
-	n.peers.Open(replaying{n.raft})
+	n.peers.AttachLog(replaying{n.raft})
 	write("[]")
 	n.keepPeers()
 	if len(kept()) != 0 {
@@ -102,7 +102,7 @@ func TestAdmissionsOnDisk(t *testing.T) {
 	y.boxes[1].start()
 	n := y.boxes[1].running()
 	b := members.NewPeers(n.self, nil, func() state.State { return state.State{} })
-	b.Open(n.raft)
+	b.AttachLog(n.raft)
 	for _, x := range s.Nodes {
 		if !b.Admits(x.Name, x.Key) || b.Admits(x.Name, "another key") {
 			t.Errorf("%s does not hold the admission of %s with %s", filepath.Join(n.opt.StateDir, members.RaftDir), x.Name, x.Key)

@@ -25,7 +25,7 @@ func (n *Node) serveCalls() error {
 		return err
 	}
 	n.life.OnStop("call server", srv.Close)
-	join, err := mesh.ServeJoin(n.mesh, n.admission.Join)
+	join, err := mesh.ServeJoin(n.mesh, n.admission.HandleJoin)
 	if err != nil {
 		return err
 	}

@@ -23,29 +23,29 @@ func checkNotNode(p config.Paths) error {
 	if err != nil && rerr != nil {
 		return nil
 	}
-	what := "is already a picket node"
+	description := "is already a picket node"
 	if c, cerr := config.ReadNode(p.ConfigPath); cerr == nil {
-		what = fmt.Sprintf("is already a picket node, %s of cluster %s (id %s)", c.Name, c.Cluster, c.ClusterID)
+		description = fmt.Sprintf("is already a picket node, %s of cluster %s (id %s)", c.Name, c.Cluster, c.ClusterID)
 	} else if id, ierr := pki.LoadNode(filepath.Join(p.StateDir, PKIDir)); ierr == nil {
-		what = fmt.Sprintf("was a picket node, %s of cluster %s (id %s)", id.Node, id.CA.Subject.CommonName, id.ClusterID())
+		description = fmt.Sprintf("was a picket node, %s of cluster %s (id %s)", id.Node, id.CA.Subject.CommonName, id.ClusterID())
 	}
 	if err != nil {
-		return fmt.Errorf("this machine %s: %s already contains node state; to start over, stop picket and remove %s", what, p.StateDir, p.StateDir)
+		return fmt.Errorf("this machine %s: %s already contains node state; to start over, stop picket and remove %s", description, p.StateDir, p.StateDir)
 	}
-	return fmt.Errorf("this machine %s: no further setup is needed here; to add another machine, run 'picket token create'; to destroy this node and start over, stop picket and remove %s and %s", what, p.ConfigPath, p.StateDir)
+	return fmt.Errorf("this machine %s: no further setup is needed here; to add another machine, run 'picket token create'; to destroy this node and start over, stop picket and remove %s and %s", description, p.ConfigPath, p.StateDir)
 }
 
 // removeLeftovers removes what an interrupted set-up left. Without a node file and a log this machine was never
 // a node, so its keys are useless. The key of a join that may have succeeded stays.
-func (s *stage) removeLeftovers() error {
+func (s *stagingDir) removeLeftovers() error {
 	if err := checkNotNode(s.paths); err != nil { // another set-up may have finished meanwhile
 		return err
 	}
-	left, err := filepath.Glob(filepath.Join(s.paths.StateDir, stagePrefix+"*"))
-	for _, name := range []string{PKIDir, PeersFile, TimingFile, foundFile, config.EventsFile, config.OldEventsFile} {
-		left = append(left, filepath.Join(s.paths.StateDir, name))
+	leftovers, err := filepath.Glob(filepath.Join(s.paths.StateDir, stagePrefix+"*"))
+	for _, name := range []string{PKIDir, PeersFile, TimingFile, bootstrapFile, config.EventsFile, config.OldEventsFile} {
+		leftovers = append(leftovers, filepath.Join(s.paths.StateDir, name))
 	}
-	for _, path := range left {
+	for _, path := range leftovers {
 		err = errors.Join(err, os.RemoveAll(path))
 	}
 	if err != nil {
@@ -54,17 +54,17 @@ func (s *stage) removeLeftovers() error {
 	return nil
 }
 
-// stage is a directory in the state directory in which everything is made. commit moves it into place at the
+// stagingDir is a directory in the state directory in which everything is made. commit moves it into place at the
 // end, so that a failure leaves nothing half done.
-type stage struct {
-	paths config.Paths
-	dir   string
-	lock  *os.File // of the state directory, for one set-up at a time
-	made  []string // new directories, the innermost first
+type stagingDir struct {
+	paths       config.Paths
+	dir         string
+	lock        *os.File // of the state directory, for one set-up at a time
+	createdDirs []string // new directories, the innermost first
 }
 
-func newStage(p config.Paths) (*stage, error) {
-	s := &stage{paths: p}
+func newStagingDir(p config.Paths) (*stagingDir, error) {
+	s := &stagingDir{paths: p}
 	if err := s.mkdir(p.StateDir, 0o700); err != nil {
 		if errors.Is(err, fs.ErrPermission) {
 			return nil, fmt.Errorf("create the state directory: %w; run the command as root", err)
@@ -98,25 +98,25 @@ func newStage(p config.Paths) (*stage, error) {
 }
 
 // mkdir makes a directory with its parents, and notes the new ones for cleanUp.
-func (s *stage) mkdir(path string, mode fs.FileMode) error {
-	var made []string
+func (s *stagingDir) mkdir(path string, mode fs.FileMode) error {
+	var created []string
 	for d := filepath.Clean(path); ; d = filepath.Dir(d) {
 		if _, err := os.Lstat(d); !errors.Is(err, fs.ErrNotExist) {
 			break
 		}
-		made = append(made, d)
+		created = append(created, d)
 	}
 	err := os.MkdirAll(path, mode)
-	s.made = append(made, s.made...)
+	s.createdDirs = append(created, s.createdDirs...)
 	return err
 }
 
 // cleanUp removes what is left of the stage. After commit nothing is left, and the directories are not empty.
-func (s *stage) cleanUp() {
+func (s *stagingDir) cleanUp() {
 	if s.dir != "" {
 		_ = os.RemoveAll(s.dir)
 	}
-	for _, d := range s.made {
+	for _, d := range s.createdDirs {
 		_ = os.Remove(d)
 	}
 	if s.lock != nil {
@@ -126,7 +126,7 @@ func (s *stage) cleanUp() {
 	}
 }
 
-func (s *stage) json(name string, v any) error {
+func (s *stagingDir) writeJSON(name string, v any) error {
 	b, err := json.MarshalIndent(v, "", "  ")
 	if err != nil {
 		return err
@@ -135,14 +135,14 @@ func (s *stage) json(name string, v any) error {
 }
 
 // commit moves the files into place, the node file last: without it the machine is no node.
-func (s *stage) commit(n config.Node) error {
+func (s *stagingDir) commit(n config.Node) error {
 	list, err := os.ReadDir(s.dir)
 	if err != nil {
 		return err
 	}
-	var done []string
+	var moved []string
 	undo := func(err error) error {
-		for _, d := range done {
+		for _, d := range moved {
 			_ = os.RemoveAll(d)
 		}
 		return err
@@ -152,7 +152,7 @@ func (s *stage) commit(n config.Node) error {
 		if err := os.Rename(filepath.Join(s.dir, e.Name()), to); err != nil {
 			return undo(fmt.Errorf("set up %s: %w", s.paths.StateDir, err))
 		}
-		done = append(done, to)
+		moved = append(moved, to)
 	}
 	if err := s.mkdir(filepath.Dir(s.paths.ConfigPath), 0o755); err != nil {
 		return undo(fmt.Errorf("write the node configuration: %w", err))

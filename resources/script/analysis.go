@@ -408,12 +408,12 @@ var (
 	// that another manager runs.
 	stateChangingCommands = strings.Fields(`arp arping arptables blockdev brctl bridge chgrp chmod chown conntrack cp cryptsetup
 		dmsetup docker drbdadm drbdsetup ebtables ethtool exportfs fsck fuser getopts ifconfig
-		ifdown ifup initctl install invoke-rc.d ip ip6tables ip6tables-restore iptables iptables-
-		restore ipset ipvsadm iscsiadm kill killall killall5 ln losetup lvchange lvm lxc lxc-start
+		ifdown ifup initctl install invoke-rc.d ip ip6tables ip6tables-restore iptables
+		iptables-restore ipset ipvsadm iscsiadm kill killall killall5 ln losetup lvchange lvm lxc lxc-start
 		lxc-stop machinectl mail mailx mdadm mkdir mkfifo mknod mktemp modprobe mount mountpoint
 		mv nft pkill podman quotaoff quotaon rc-service renice resize2fs restorecon rm rmdir rmmod
-		route rsync sendmail service setfacl shift swapoff swapon sync sysctl systemctl systemd-
-		run tar tc tee touch truncate tune2fs udevadm umount vgchange vgexport vgimport virsh
+		route rsync sendmail service setfacl shift swapoff swapon sync sysctl systemctl
+		systemd-run tar tc tee touch truncate tune2fs udevadm umount vgchange vgexport vgimport virsh
 		xfs_quota zfs zpool`)
 )
 

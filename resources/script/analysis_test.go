@@ -13,6 +13,8 @@ var analysisCases = map[string]struct {
 	text, always, does string
 }{
 	"killnfsd":       {"#!/bin/sh\nkillall -9 nfsd ; exit 0\n", "killall -9 nfsd", "sets"},
+	"firewall":       {"#!/bin/sh\ncase $1 in start) iptables-restore </etc/rules;; esac\n", "", "sets"},
+	"transient unit": {"#!/bin/sh\ncase $1 in start) systemd-run /usr/bin/app;; esac\n", "", "sets"},
 	"names no shell": {"killall -9 nfsd ; exit 0\n", "killall -9 nfsd", "sets"},
 	"with a library": {
 		"#!/bin/sh\n. /etc/ha.d/shellfuncs\nkillall -9 nfsd\nexit 0\n",

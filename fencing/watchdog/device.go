@@ -217,13 +217,13 @@ func (d *Device) chooseAndOpen(s Settings) error {
 	if err != nil {
 		return fmt.Errorf("%s does not report its identity (WDIOC_GETSUPPORT): %w", c.Path, err)
 	}
+	got, err := h.Timeout() // The driver may hang, so d.mu must not be held.
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if c.Identity == "" {
 		d.held.Candidate.Identity = identity
 	}
 	d.held.Options = options
-	got, err := h.Timeout()
 	if err != nil {
 		return fmt.Errorf("%s does not report its timeout (WDIOC_GETTIMEOUT): %w", c.Path, err)
 	}

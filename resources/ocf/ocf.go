@@ -395,6 +395,9 @@ func (a *Agent) Metadata(ctx context.Context) (Metadata, error) {
 	if err != nil {
 		return Metadata{}, fmt.Errorf("%s: %w", a.name(), err)
 	}
+	if st == nil { // The agent was installed after the call to Stat, so there is no stamp to cache it under.
+		return m, nil
+	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.meta, a.metaStamp = m, fileStamp{st.ModTime(), st.Size()}

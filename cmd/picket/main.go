@@ -30,7 +30,7 @@ func main() {
 	if code, ok := daemon.RunLauncher(os.Args); ok {
 		os.Exit(code)
 	}
-	if node.Version == node.Unlinked {
+	if node.Version == node.DevVersion {
 		node.Version = strings.TrimSpace(packaging.Version)
 	}
 	ctx := cli.Interruptible(context.Background())

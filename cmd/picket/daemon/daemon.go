@@ -184,7 +184,7 @@ func (d *daemon) startNode(ctx context.Context) (*node.Node, error) {
 		return nil, delayRestart(ctx, err)
 	}
 	d.notify("READY=1")
-	if n.Touches() {
+	if n.CanModifyMachine() {
 		go orderShutdown(log)
 		go startServicesUnit(log)
 	}
@@ -208,7 +208,7 @@ func (d *daemon) waitForAction(ctx context.Context, n *node.Node, hup <-chan os.
 			return actionStop
 		case <-d.restartRequested:
 			return actionRestart
-		case <-n.Reload.Agreed():
+		case <-n.Reload.Prepared():
 			if ctx.Err() != nil {
 				return actionStop
 			}

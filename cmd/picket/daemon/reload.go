@@ -75,7 +75,7 @@ func (t *prefixBuffer) String() string { return string(t.b) }
 func Check(p config.Paths, logKinds int) (string, error) {
 	if known := state.LogKinds(state.Format); logKinds > known {
 		return "", fmt.Errorf("this binary (%s) %s: it supports %d kinds of Raft log entries, but the log may contain %d",
-			node.Version, node.OlderThanLog, known, logKinds)
+			node.Version, node.LogTooNewMessage, known, logKinds)
 	}
-	return node.Version, node.Check(p)
+	return node.Version, node.CheckFiles(p)
 }

@@ -11,36 +11,36 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 )
 
-// TestCANotKept: a node that cannot write is named, and catches up when that is mended. If most cannot, nothing changes.
-func TestCANotKept(t *testing.T) {
+// TestCARotationWithUnusablePKIDir: a node that cannot write is named, and catches up when that is mended. If most cannot, nothing changes.
+func TestCARotationWithUnusablePKIDir(t *testing.T) {
 	t.Parallel()
-	y := newYard(t, 3)
-	y.formed("prod")
-	mode := func(m fs.FileMode, boxes ...*box) {
+	tc := newTestCluster(t, 3)
+	tc.form("prod")
+	mode := func(perm fs.FileMode, boxes ...*testMachine) {
 		for _, b := range boxes {
-			if err := os.Chmod(b.running().pkiDir(), m); err != nil {
+			if err := os.Chmod(b.runningNode().pkiDir(), perm); err != nil {
 				t.Fatal(err)
 			}
 		}
 	}
-	stuck := y.bystander(nil)
-	second := y.bystander(stuck)
+	stuck := tc.followerOtherThan(nil)
+	second := tc.followerOtherThan(stuck)
 	mode(0o750, stuck, second)
-	_, err := y.leading().operate(control.Operation{Kind: "ca-rotate"})
-	if s := stuck.running().replica.State(); err == nil || !strings.Contains(err.Error(), "only 1 of 3 nodes") ||
+	_, err := tc.waitForLeader().operate(control.Operation{Kind: "ca-rotate"})
+	if s := stuck.runningNode().replica.State(); err == nil || !strings.Contains(err.Error(), "only 1 of 3 nodes") ||
 		!strings.Contains(err.Error(), "chmod 700") || s.CA.Generation != 0 {
 		t.Fatalf("with two nodes that cannot keep it: %v", err)
 	}
 	mode(0o700, second)
-	if a := y.leading().must(control.Operation{Kind: "ca-rotate"}); !strings.Contains(a.Text, "not yet installed on "+stuck.name) {
+	if a := tc.waitForLeader().mustOperate(control.Operation{Kind: "ca-rotate"}); !strings.Contains(a.Text, "not yet installed on "+stuck.name) {
 		t.Errorf("the answer: %s", a.Text)
 	}
-	eventually(t, patience, "status names it", func() bool {
-		c := second.condition("CA_NOT_TAKEN")
+	eventually(t, waitTimeout, "status names it", func() bool {
+		c := second.conditionText("CA_NOT_TAKEN")
 		return strings.Contains(c, stuck.name) && strings.Contains(c, "chmod 700")
 	})
 	mode(0o700, stuck)
-	y.caIs(1, y.boxes...)
-	y.ringIs(2, y.boxes...)
-	eventually(t, patience, "the trouble is over", func() bool { return second.condition("CA_NOT_TAKEN") == "" })
+	tc.waitForCAGeneration(1, tc.machines...)
+	tc.waitForOnlyKey(2, tc.machines...)
+	eventually(t, waitTimeout, "the trouble is over", func() bool { return second.conditionText("CA_NOT_TAKEN") == "" })
 }

@@ -17,15 +17,15 @@ func (n *Node) addConditions() {
 		n.trust.Certificate.Conditions,
 		n.trust.Standing.Conditions,
 		func() []plan.Condition { return n.strangers.Conditions(n.replica.State().Nodes) },
-		func() []plan.Condition { return n.stores.ShutOut(n.self) },
+		func() []plan.Condition { return n.peerStores.ShutOut(n.self) },
 		func() []plan.Condition { return n.files.Space(n.self) },
 		n.shadow.Conditions,
-		n.fileKeeper.Conditions,
+		n.fileRestorer.Conditions,
 		n.alerts.Conditions,
 		n.resourceConditions,
-		n.hangs,
-		n.timingPending,
-		n.listeners.conditions,
+		n.stallConditions,
+		n.pendingTimingConditions,
+		n.listenerFailures.conditions,
 		n.trust.Votes.Conditions,
 	)
 }
@@ -33,7 +33,7 @@ func (n *Node) addConditions() {
 // resourceConditions names what others have started in the place of a resource, here and where another node owns it.
 func (n *Node) resourceConditions() []plan.Condition {
 	var out []plan.Condition
-	for _, why := range n.copies.Reported() {
+	for _, why := range n.duplicates.Reported() {
 		out = append(out, plan.Condition{Subject: why.Get("group"), Reason: why})
 	}
 	for _, why := range n.resources.PlacesTaken() {
@@ -42,8 +42,8 @@ func (n *Node) resourceConditions() []plan.Condition {
 	return out
 }
 
-// hangs says that the disk of the log, or the kernel's table of addresses, does not answer.
-func (n *Node) hangs() []plan.Condition {
+// stallConditions says that the disk of the log, or the kernel's table of addresses, does not answer.
+func (n *Node) stallConditions() []plan.Condition {
 	var out []plan.Condition
 	if d := n.raft.StoreStall(); d >= status.StallReported {
 		why := reason.New(reason.DiskHangs, "node", string(n.self), "dir", n.opt.StateDir, "age", d.Round(time.Second).String())

@@ -21,8 +21,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// exit checks the exit class of an error, and that it is one sentence.
-func exit(t *testing.T, err error, code int, want string) {
+// requireExitCode checks the exit class of an error, and that it is one sentence.
+func requireExitCode(t *testing.T, err error, code int, want string) {
 	t.Helper()
 	if control.ExitCode(err) != code {
 		t.Fatalf("error %v has exit code %d, wanted %d", err, control.ExitCode(err), code)
@@ -33,72 +33,72 @@ func exit(t *testing.T, err error, code int, want string) {
 // TestOperate is an operator's day with a cluster of three.
 func TestOperate(t *testing.T) {
 	t.Parallel()
-	y := newYard(t, 3)
-	y.timing = "cautious"
-	y.formed("prod")
-	y.timing = steady
-	y.slowsDown()
-	y.apply(y.file("prod", "web", "db"))
-	y.runs("web")
-	y.runs("db")
+	tc := newTestCluster(t, 3)
+	tc.timing = "cautious"
+	tc.form("prod")
+	tc.timing = steadyTiming
+	tc.applySlowerTiming()
+	tc.apply(tc.clusterFile("prod", "web", "db"))
+	tc.waitForGroup("web")
+	tc.waitForGroup("db")
 	for _, c := range []struct {
 		name string
-		f    func(*testing.T, *yard)
+		f    func(*testing.T, *testCluster)
 	}{
-		{"refused files change nothing", refusedFiles},
-		{"forwarded by a follower", forwarded},
-		{"asked twice", askedTwice},
-		{"move, stop and start", moveStopStart},
-		{"standby", standby},
-		{"config history", configHistory},
-		{"dry runs and forecasts", foretold},
-		{"saved decisions", savedByLeaders},
-		{"fence confirm is refused", refusedConfirm},
-		{"fence devices are tested", testedDevices},
-		{"the JSON of status", statusJSON},
-		{"why is never empty", whyAll},
-		{"events", events},
-		{"without a leader", leaderlessNode},
+		{"refused files change nothing", testRefusedConfigs},
+		{"forwarded by a follower", testForwardedOperations},
+		{"asked twice", testRepeatedOperations},
+		{"move, stop and start", testMoveStopStart},
+		{"standby", testStandby},
+		{"config history", testConfigHistory},
+		{"dry runs and forecasts", testDryRunAndSimulate},
+		{"saved decisions", testSavedDecisions},
+		{"fence confirm is refused", testRefusedFenceConfirm},
+		{"fence devices are tested", testFenceDeviceCheck},
+		{"the JSON of status", testStatusJSON},
+		{"why is never empty", testWhy},
+		{"events", testEventStream},
+		{"without a leader", testLeaderlessNode},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			was := y.t
-			defer func() { y.t = was }()
-			y.t = t
-			for _, b := range y.boxes {
-				b.t = t
+			was := tc.t
+			defer func() { tc.t = was }()
+			tc.t = t
+			for _, m := range tc.machines {
+				m.t = t
 			}
-			c.f(t, y)
-			y.agree()
+			c.f(t, tc)
+			tc.waitForSameState()
 		})
-		for _, b := range y.boxes {
-			b.t = t
+		for _, m := range tc.machines {
+			m.t = t
 		}
 	}
-	y.nobodyFenced()
+	tc.checkNobodyFenced()
 }
 
-// nobodyFenced checks every node's fence history and what the BMCs and the resets have seen.
-func (y *yard) nobodyFenced() {
-	y.t.Helper()
-	for _, b := range y.boxes {
-		if n := b.running(); n != nil {
-			if h, err := b.cli.FenceHistory(y.t.Context()); err != nil || len(h) > 0 {
-				y.t.Errorf("%s knows the fences %+v, %v", b.name, h, err)
+// checkNobodyFenced checks every node's fence history and what the BMCs and the resets have seen.
+func (tc *testCluster) checkNobodyFenced() {
+	tc.t.Helper()
+	for _, m := range tc.machines {
+		if n := m.runningNode(); n != nil {
+			if h, err := m.client.FenceHistory(tc.t.Context()); err != nil || len(h) > 0 {
+				tc.t.Errorf("%s knows the fences %+v, %v", m.name, h, err)
 			}
 		}
-		if p := b.bmc.PowerCommands(); len(p) > 0 {
-			y.t.Errorf("the BMC of %s was told %+v", b.name, p)
+		if p := m.bmc.PowerCommands(); len(p) > 0 {
+			tc.t.Errorf("the BMC of %s was told %+v", m.name, p)
 		}
-		if len(b.resets) > 0 {
-			y.t.Errorf("%s was to be reset: %v", b.name, b.resets)
+		if len(m.resets) > 0 {
+			tc.t.Errorf("%s was to be reset: %v", m.name, m.resets)
 		}
 	}
 }
 
-func refusedFiles(t *testing.T, y *yard) {
-	b := y.leading()
-	good := y.file("prod", "web", "db")
-	before := y.agree()
+func testRefusedConfigs(t *testing.T, tc *testCluster) {
+	m := tc.waitForLeader()
+	good := tc.clusterFile("prod", "web", "db")
+	before := tc.waitForSameState()
 	for _, c := range []struct {
 		name, text, want string
 		code             int
@@ -108,37 +108,37 @@ func refusedFiles(t *testing.T, y *yard) {
 		{"unknown key", strings.Replace(good, "groups:", "gruops:", 1), "test.yaml:", control.ExitUsage, 0},
 		{"another cluster", strings.Replace(good, "cluster: prod", "cluster: test", 1), `the file is for cluster "test"`, control.ExitRefused, 0},
 		{"stale revision", good + "# changed\n", "the configuration is at revision", control.ExitRefused, before.Revision - 1},
-		{"impossible timing", strings.Replace(good, "timing: "+steady, "timing: {profile: cautious, lease: 1s}", 1), "lease - stop budget", control.ExitUsage, 0},
-		{"a password", strings.Replace(good, "-f "+y.boxes[0].secret, "-P s3cr3t-inl1ne", 1), "contains a password", control.ExitUsage, 0},
+		{"impossible timing", strings.Replace(good, "timing: "+steadyTiming, "timing: {profile: cautious, lease: 1s}", 1), "lease - stop budget", control.ExitUsage, 0},
+		{"a password", strings.Replace(good, "-f "+tc.machines[0].passwordFile, "-P s3cr3t-inl1ne", 1), "contains a password", control.ExitUsage, 0},
 	} {
 		for _, kind := range []string{"apply", "apply-check"} {
-			_, err := b.operate(control.Operation{Kind: kind, File: "test.yaml", Text: c.text, Revision: c.rev})
+			_, err := m.operate(control.Operation{Kind: kind, File: "test.yaml", Text: c.text, Revision: c.rev})
 			if control.ExitCode(err) != c.code || !strings.Contains(err.Error(), c.want) || strings.Contains(err.Error(), "s3cr3t") {
 				t.Errorf("%s, %s: %v (exit code %d, wanted %d with %q)", kind, c.name, err, control.ExitCode(err), c.code, c.want)
 			}
 		}
 	}
-	more := y.file("prod", "web", "db", "mail")
-	a := b.must(control.Operation{Kind: "apply", File: "test.yaml", Text: more, DryRun: true})
+	more := tc.clusterFile("prod", "web", "db", "mail")
+	a := m.mustOperate(control.Operation{Kind: "apply", File: "test.yaml", Text: more, DryRun: true})
 	if !slices.Contains(a.Changes, "group mail is new") || a.Index != 0 || a.Revision != before.Revision {
 		t.Errorf("a dry run answered %+v", a)
 	}
-	if a := b.must(control.Operation{Kind: "apply", File: "test.yaml", Text: good}); a.Index != 0 || !strings.Contains(a.Text, "nothing to change") {
+	if a := m.mustOperate(control.Operation{Kind: "apply", File: "test.yaml", Text: good}); a.Index != 0 || !strings.Contains(a.Text, "nothing to change") {
 		t.Errorf("the file in force, applied again: %+v", a)
 	}
-	after := y.agree()
+	after := tc.waitForSameState()
 	if after.Revision != before.Revision || after.Config.Source != before.Config.Source || len(after.Groups) != 2 {
 		t.Errorf("revision %d became %d", before.Revision, after.Revision)
 	}
-	if c, err := b.cli.Config(t.Context(), 0); err != nil || c.Source != good || c.Revision != before.Revision {
+	if c, err := m.client.Config(t.Context(), 0); err != nil || c.Source != good || c.Revision != before.Revision {
 		t.Errorf("config shows revision %d: %v", c.Revision, err)
 	}
 }
 
-func forwarded(t *testing.T, y *yard) {
-	f := y.follower()
-	a := f.must(control.Operation{Kind: "token-create", For: 2 * time.Hour, Operator: "somebody else"})
-	s := y.agree()
+func testForwardedOperations(t *testing.T, tc *testCluster) {
+	f := tc.follower()
+	a := f.mustOperate(control.Operation{Kind: "token-create", For: 2 * time.Hour, Operator: "somebody else"})
+	s := tc.waitForSameState()
 	tok := s.Tokens[len(s.Tokens)-1]
 	if want := "root(uid 0) at " + f.name; tok.By != want {
 		t.Errorf("the token was made by %q, wanted %q", tok.By, want)
@@ -146,41 +146,41 @@ func forwarded(t *testing.T, y *yard) {
 	if left := time.Until(a.Expires); left < 119*time.Minute || left > 120*time.Minute || tok.Expires != a.Expires.UnixMilli() {
 		t.Errorf("the token lives %v", left)
 	}
-	if !strings.HasPrefix(a.JoinCommand, "picket join "+y.leading().addr.String()+" --token "+a.Token) {
+	if !strings.HasPrefix(a.JoinCommand, "picket join "+tc.waitForLeader().addr.String()+" --token "+a.Token) {
 		t.Errorf("join command %q", a.JoinCommand)
 	}
 	_, err := f.operate(control.Operation{Kind: "node-standby", Node: "nobody"})
-	exit(t, err, control.ExitRefused, "node nobody is not known")
+	requireExitCode(t, err, control.ExitRefused, "node nobody is not known")
 	_, err = f.operate(control.Operation{Kind: "token-create", For: time.Second})
-	exit(t, err, control.ExitUsage, "invalid join token lifetime 1s")
-	f.must(control.Operation{Kind: "node-standby", Node: "node1", For: time.Hour})
-	s = y.agree()
+	requireExitCode(t, err, control.ExitUsage, "invalid join token lifetime 1s")
+	f.mustOperate(control.Operation{Kind: "node-standby", Node: "node1", For: time.Hour})
+	s = tc.waitForSameState()
 	if x := s.Node("node1"); !x.Standby || x.StandbyTerm.For != time.Hour {
 		t.Errorf("node1: standby %v for %v", x.Standby, x.StandbyTerm.For)
 	}
-	f.must(control.Operation{Kind: "node-online", Node: "node1"})
+	f.mustOperate(control.Operation{Kind: "node-online", Node: "node1"})
 }
 
-func askedTwice(t *testing.T, y *yard) {
-	for _, b := range []*box{y.leading(), y.follower()} {
-		n := len(y.agree().Tokens)
+func testRepeatedOperations(t *testing.T, tc *testCluster) {
+	for _, b := range []*testMachine{tc.waitForLeader(), tc.follower()} {
+		n := len(tc.waitForSameState().Tokens)
 		op := control.Operation{Kind: "token-create", ID: "twice-" + b.name}
-		first, again := b.must(op), b.must(op)
+		first, again := b.mustOperate(op), b.mustOperate(op)
 		if first.Token == "" || first.Token != again.Token || first.Index != again.Index {
 			t.Errorf("the same operation answered %+v and %+v", first, again)
 		}
-		if got := len(y.agree().Tokens); got != n+1 {
+		if got := len(tc.waitForSameState().Tokens); got != n+1 {
 			t.Errorf("%d tokens were made by one operation", got-n)
 		}
 	}
 	// Both at once, as a client repeats one that takes long.
-	n := len(y.agree().Tokens)
-	b := y.leading()
+	n := len(tc.waitForSameState().Tokens)
+	b := tc.waitForLeader()
 	var wg sync.WaitGroup
 	got := make([]control.Answer, 4)
 	for i := range got {
 		wg.Go(func() {
-			got[i], _ = b.cli.Operate(t.Context(), control.Operation{Kind: "token-create", ID: "at-once"})
+			got[i], _ = b.client.Operate(t.Context(), control.Operation{Kind: "token-create", ID: "at-once"})
 		})
 	}
 	wg.Wait()
@@ -189,15 +189,15 @@ func askedTwice(t *testing.T, y *yard) {
 			t.Errorf("the same operation, four times at once, answered %+v and %+v", got[0], a)
 		}
 	}
-	if m := len(y.agree().Tokens); m != n+1 {
-		t.Errorf("%d tokens were made by one operation sent four times at once", m-n)
+	if after := len(tc.waitForSameState().Tokens); after != n+1 {
+		t.Errorf("%d tokens were made by one operation sent four times at once", after-n)
 	}
 	// A file that is applied again, as another command, because the first answer was lost.
-	text := y.file("prod", "web", "db") + "# again\n"
+	text := tc.clusterFile("prod", "web", "db") + "# again\n"
 	for i := range got {
 		wg.Go(func() {
 			var err error
-			if got[i], err = b.cli.Operate(t.Context(), control.Operation{Kind: "apply", Text: text}); err != nil {
+			if got[i], err = b.client.Operate(t.Context(), control.Operation{Kind: "apply", Text: text}); err != nil {
 				t.Errorf("the same file, applied four times at once: %v", err)
 			}
 		})
@@ -210,46 +210,49 @@ func askedTwice(t *testing.T, y *yard) {
 	}
 }
 
-func (y *yard) box(name ids.Node) *box {
-	for _, b := range y.boxes {
-		if b.name == string(name) {
-			return b
+func (tc *testCluster) machine(name ids.Node) *testMachine {
+	for _, m := range tc.machines {
+		if m.name == string(name) {
+			return m
 		}
 	}
-	y.t.Fatalf("no machine %s", name)
+	tc.t.Fatalf("no machine %s", name)
 	return nil
 }
 
-func moveStopStart(t *testing.T, y *yard) {
-	b := y.follower()
-	at := y.runs("web")
-	epoch := y.agree().Group("web").Epoch
-	to := y.boxes[0]
+func testMoveStopStart(t *testing.T, tc *testCluster) {
+	m := tc.follower()
+	at := tc.waitForGroup("web")
+	epoch := tc.waitForSameState().Group("web").Epoch
+	to := tc.machines[0]
 	if at == to {
-		to = y.boxes[1]
+		to = tc.machines[1]
 	}
-	b.must(control.Operation{Kind: "group-move", Group: "web", To: to.name})
-	y.runs("web", to)
-	if e := y.agree().Group("web").Epoch; e <= epoch {
+	m.mustOperate(control.Operation{Kind: "group-move", Group: "web", To: to.name})
+	tc.waitForGroup("web", to)
+	if e := tc.waitForSameState().Group("web").Epoch; e <= epoch {
 		t.Errorf("epoch %d after %d", e, epoch)
 	}
-	if a := b.must(control.Operation{Kind: "group-move", Group: "web", To: to.name}); !strings.Contains(a.Text, "nothing to do") {
+	if a := m.mustOperate(control.Operation{Kind: "group-move", Group: "web", To: to.name}); !strings.Contains(a.Text, "nothing to do") {
 		t.Errorf("a move to where it is: %q", a.Text)
 	}
-	b.must(control.Operation{Kind: "group-move", Group: "web"})
-	eventually(t, patience, "it runs on another node", func() bool { s := b.running().replica.State(); return s.Group("web").Owner.Node != ids.Node(to.name) })
-	y.runs("web")
-	_, err := b.operate(control.Operation{Kind: "group-move", Group: "nothing"})
-	exit(t, err, control.ExitRefused, "group nothing is not known")
-	_, err = b.operate(control.Operation{Kind: "group-move", Group: "web", To: "nobody"})
-	exit(t, err, control.ExitRefused, "nobody")
-
-	b.must(control.Operation{Kind: "group-stop", Group: "db"})
-	eventually(t, patience, "db is stopped and its address is gone", func() bool {
-		s := b.running().replica.State()
-		return s.Group("db").Epoch == 0 && !slices.Contains(y.addresses(), y.address(1).String())
+	m.mustOperate(control.Operation{Kind: "group-move", Group: "web"})
+	eventually(t, waitTimeout, "it runs on another node", func() bool {
+		s := m.runningNode().replica.State()
+		return s.Group("web").Owner.Node != ids.Node(to.name)
 	})
-	st, err := b.cli.Status(t.Context())
+	tc.waitForGroup("web")
+	_, err := m.operate(control.Operation{Kind: "group-move", Group: "nothing"})
+	requireExitCode(t, err, control.ExitRefused, "group nothing is not known")
+	_, err = m.operate(control.Operation{Kind: "group-move", Group: "web", To: "nobody"})
+	requireExitCode(t, err, control.ExitRefused, "nobody")
+
+	m.mustOperate(control.Operation{Kind: "group-stop", Group: "db"})
+	eventually(t, waitTimeout, "db is stopped and its address is gone", func() bool {
+		s := m.runningNode().replica.State()
+		return s.Group("db").Epoch == 0 && !slices.Contains(tc.configuredVIPs(), tc.vip(1).String())
+	})
+	st, err := m.client.Status(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -257,22 +260,22 @@ func moveStopStart(t *testing.T, y *yard) {
 	if g := st.Groups[i]; g.Wanted != "stopped" || g.State != "stopped" || g.Owner != "" || g.Reason.Code != "GROUP_STOPPED" {
 		t.Errorf("a stopped group shows as %+v", g)
 	}
-	b.must(control.Operation{Kind: "group-start", Group: "db"})
-	y.runs("db")
-	if !slices.Contains(y.addresses(), y.address(1).String()) {
-		t.Errorf("addresses %v", y.addresses())
+	m.mustOperate(control.Operation{Kind: "group-start", Group: "db"})
+	tc.waitForGroup("db")
+	if !slices.Contains(tc.configuredVIPs(), tc.vip(1).String()) {
+		t.Errorf("addresses %v", tc.configuredVIPs())
 	}
 }
 
-func standby(t *testing.T, y *yard) {
-	at := y.runs("web")
-	y.follower().must(control.Operation{Kind: "node-standby", Node: at.name, Reason: "new disk"})
-	eventually(t, patience, "it moves away", func() bool {
-		s := y.leading().running().replica.State()
+func testStandby(t *testing.T, tc *testCluster) {
+	at := tc.waitForGroup("web")
+	tc.follower().mustOperate(control.Operation{Kind: "node-standby", Node: at.name, Reason: "new disk"})
+	eventually(t, waitTimeout, "it moves away", func() bool {
+		s := tc.waitForLeader().runningNode().replica.State()
 		g := s.Group("web")
 		return g.Phase == state.PhaseStarted && g.Owner.Node != ids.Node(at.name) && len(s.OwnedGroups(ids.Node(at.name), at.boot)) == 0
 	})
-	st, err := y.follower().cli.Status(t.Context())
+	st, err := tc.follower().client.Status(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -281,76 +284,76 @@ func standby(t *testing.T, y *yard) {
 			t.Errorf("%s has mode %s", x.Name, x.Mode)
 		}
 	}
-	y.follower().must(control.Operation{Kind: "node-online", Node: at.name})
-	s := y.agree()
+	tc.follower().mustOperate(control.Operation{Kind: "node-online", Node: at.name})
+	s := tc.waitForSameState()
 	if s.Node(ids.Node(at.name)).Standby {
 		t.Error("it is on standby still")
 	}
 	if g := s.Group("web"); g.Owner.Node == ids.Node(at.name) {
 		t.Error("the group came back although failback is off")
 	}
-	y.runs("db")
+	tc.waitForGroup("db")
 }
 
-func testedDevices(t *testing.T, y *yard) {
-	f := y.follower()
-	for _, b := range y.boxes {
-		if a, err := f.operate(control.Operation{Kind: "fence-test", Node: b.name}); err != nil || !strings.Contains(a.Text, "ipmi-1 of "+b.name+" works") {
-			t.Errorf("%s: %q %v", b.name, a.Text, err)
+func testFenceDeviceCheck(t *testing.T, tc *testCluster) {
+	f := tc.follower()
+	for _, m := range tc.machines {
+		if a, err := f.operate(control.Operation{Kind: "fence-test", Node: m.name}); err != nil || !strings.Contains(a.Text, "ipmi-1 of "+m.name+" works") {
+			t.Errorf("%s: %q %v", m.name, a.Text, err)
 		}
 	}
 	_, err := f.operate(control.Operation{Kind: "fence-test", Node: "nobody"})
-	exit(t, err, control.ExitRefused, "nobody is not known")
-	b := y.follower()
-	faults := b.bmc.Faults()
-	sick := faults
-	sick.Dead = true
-	b.bmc.SetFaults(sick)
-	_, err = f.operate(control.Operation{Kind: "fence-test", Node: b.name})
-	exit(t, err, control.ExitRefused, "ipmi-1 of "+b.name)
-	b.bmc.SetFaults(faults)
-	if _, err := f.operate(control.Operation{Kind: "fence-test", Node: b.name}); err != nil {
+	requireExitCode(t, err, control.ExitRefused, "nobody is not known")
+	m := tc.follower()
+	faults := m.bmc.Faults()
+	dead := faults
+	dead.Dead = true
+	m.bmc.SetFaults(dead)
+	_, err = f.operate(control.Operation{Kind: "fence-test", Node: m.name})
+	requireExitCode(t, err, control.ExitRefused, "ipmi-1 of "+m.name)
+	m.bmc.SetFaults(faults)
+	if _, err := f.operate(control.Operation{Kind: "fence-test", Node: m.name}); err != nil {
 		t.Error(err)
 	}
 }
 
-func refusedConfirm(t *testing.T, y *yard) {
-	f, l := y.follower(), y.leading()
+func testRefusedFenceConfirm(t *testing.T, tc *testCluster) {
+	f, l := tc.follower(), tc.waitForLeader()
 	_, err := f.operate(control.Operation{Kind: "fence-confirm", Node: l.name, Reason: "I pulled the cord"})
-	exit(t, err, control.ExitUsage, "--confirm")
+	requireExitCode(t, err, control.ExitUsage, "--confirm")
 	_, err = f.operate(control.Operation{Kind: "fence-confirm", Node: l.name, Confirm: l.name})
-	exit(t, err, control.ExitUsage, "reason")
+	requireExitCode(t, err, control.ExitUsage, "reason")
 	_, err = f.operate(control.Operation{Kind: "fence-confirm", Node: "nobody", Confirm: "nobody", Reason: "I pulled the cord"})
-	exit(t, err, control.ExitRefused, "nobody is not known")
-	for _, b := range y.boxes {
-		_, err = f.operate(control.Operation{Kind: "fence-confirm", Node: b.name, Confirm: b.name, Reason: "I pulled the cord"})
-		exit(t, err, control.ExitRefused, "signs of life")
+	requireExitCode(t, err, control.ExitRefused, "nobody is not known")
+	for _, m := range tc.machines {
+		_, err = f.operate(control.Operation{Kind: "fence-confirm", Node: m.name, Confirm: m.name, Reason: "I pulled the cord"})
+		requireExitCode(t, err, control.ExitRefused, "signs of life")
 	}
 }
 
-// shape describes the fields and the types of a value, sorted.
-func shape(at string, v any) []string {
+// jsonShape describes the fields and the types of a value, sorted.
+func jsonShape(prefix string, v any) []string {
 	switch v := v.(type) {
 	case map[string]any:
 		var out []string
 		for k, x := range v {
-			out = append(out, shape(at+"."+k, x)...)
+			out = append(out, jsonShape(prefix+"."+k, x)...)
 		}
 		slices.Sort(out)
 		return out
 	case []any:
-		out := []string{at + "[]"}
+		out := []string{prefix + "[]"}
 		for _, x := range v {
-			out = append(out, shape(at+"[]", x)...)
+			out = append(out, jsonShape(prefix+"[]", x)...)
 		}
 		slices.Sort(out)
 		return slices.Compact(out)
 	}
-	return []string{fmt.Sprintf("%s %v", at, reflect.TypeOf(v))}
+	return []string{fmt.Sprintf("%s %v", prefix, reflect.TypeOf(v))}
 }
 
-// contract is the documented shape of status, less what needs a ping node or a watchdog.
-const contract = `{"cluster":"prod","node":"node1","leader":"node3","term":5,"index":4211,"quorum":{"voters":3,"reachable":3,"ok":true},
+// documentedStatusJSON is the documented shape of status, less what needs a ping node or a watchdog.
+const documentedStatusJSON = `{"cluster":"prod","node":"node1","leader":"node3","term":5,"index":4211,"quorum":{"voters":3,"reachable":3,"ok":true},
  "state":"ok","conditions":[{"code":"","text":"","action":"","subject":"","severity":""}],
  "nodes":[{"name":"","role":"member","state":"online","mode":"active","incarnation":"","boot_id":"","voter":true,
    "links":[{"peer":"node2","interface":"eth0","state":"up","age_ms":12,"addr":""}],
@@ -359,17 +362,17 @@ const contract = `{"cluster":"prod","node":"node1","leader":"node3","term":5,"in
    "resources":[{"id":"","kind":"ip","state":"running"}],"since":"","source":"","age_ms":0}],
  "cluster_id":"","revision":7,"version":"","as_of":"","source":"leader","age_ms":0,"survives":{"text":"","any_one":true,"nodes":[{"node":"","ok":true}]}}`
 
-func statusJSON(t *testing.T, y *yard) {
-	for _, b := range y.boxes {
+func testStatusJSON(t *testing.T, tc *testCluster) {
+	for _, m := range tc.machines {
 		var st control.Status
 		var err error
-		eventually(t, patience, "every fence device is proven, from "+b.name, func() bool {
-			st, err = b.cli.Status(within(t, 3*time.Second))
+		eventually(t, waitTimeout, "every fence device is proven, from "+m.name, func() bool {
+			st, err = m.client.Status(timeoutContext(t, 3*time.Second))
 			// A check that met a busy computer is made again within seconds, by each executing node.
 			return err == nil && st.Source == control.SourceLeader && len(st.Conditions) == 0 && !slices.ContainsFunc(st.Nodes, func(n control.NodeStatus) bool { return n.Fence[0].State != "ok" })
 		})
 		if st.State != control.StateOK || len(st.Conditions) > 0 {
-			t.Errorf("%s: state %s, conditions %+v", b.name, st.State, st.Conditions)
+			t.Errorf("%s: state %s, conditions %+v", m.name, st.State, st.Conditions)
 		}
 		st.Conditions = append(st.Conditions, control.Condition{}) // for its shape
 		text, err := json.Marshal(st)
@@ -377,62 +380,62 @@ func statusJSON(t *testing.T, y *yard) {
 			t.Fatal(err)
 		}
 		var want, got any
-		if err := errors.Join(json.Unmarshal([]byte(contract), &want), json.Unmarshal(text, &got)); err != nil {
+		if err := errors.Join(json.Unmarshal([]byte(documentedStatusJSON), &want), json.Unmarshal(text, &got)); err != nil {
 			t.Fatal(err)
 		}
-		have := shape("", got)
-		for _, line := range shape("", want) {
+		have := jsonShape("", got)
+		for _, line := range jsonShape("", want) {
 			if !slices.Contains(have, line) {
-				t.Errorf("%s: status has no %q", b.name, line)
+				t.Errorf("%s: status has no %q", m.name, line)
 			}
 		}
-		checkEnums(t, b, st)
+		checkStatusFields(t, m, st)
 	}
 }
 
-func checkEnums(t *testing.T, b *box, st control.Status) {
+func checkStatusFields(t *testing.T, m *testMachine, st control.Status) {
 	t.Helper()
 	in := func(what, v string, of ...string) {
 		t.Helper()
 		if !slices.Contains(of, v) {
-			t.Errorf("%s: %s is %q, wanted one of %v", b.name, what, v, of)
+			t.Errorf("%s: %s is %q, wanted one of %v", m.name, what, v, of)
 		}
 	}
-	if st.Node != b.name || st.Cluster != "prod" || st.Leader == "" || st.Term == 0 || st.Index == 0 || st.Revision == 0 || st.AsOf.IsZero() {
-		t.Errorf("%s: head of status %+v", b.name, st)
+	if st.Node != m.name || st.Cluster != "prod" || st.Leader == "" || st.Term == 0 || st.Index == 0 || st.Revision == 0 || st.AsOf.IsZero() {
+		t.Errorf("%s: head of status %+v", m.name, st)
 	}
 	if d := cmp.Diff(control.Quorum{Voters: 3, Reachable: 3, OK: true}, st.Quorum); d != "" {
-		t.Errorf("%s: quorum %s", b.name, d)
+		t.Errorf("%s: quorum %s", m.name, d)
 	}
 	if len(st.Nodes) != 3 || len(st.Groups) != 2 {
-		t.Fatalf("%s: %d nodes, %d groups", b.name, len(st.Nodes), len(st.Groups))
+		t.Fatalf("%s: %d nodes, %d groups", m.name, len(st.Nodes), len(st.Groups))
 	}
 	for i, n := range st.Nodes {
 		in("role", n.Role, "member", "witness")
 		in("state", n.State, "online")
 		in("mode", n.Mode, "active")
 		if n.Name != fmt.Sprintf("node%d", i+1) || n.BootID == "" || n.Incarnation == "" || !n.Voter {
-			t.Errorf("%s: node %+v", b.name, n)
+			t.Errorf("%s: node %+v", m.name, n)
 		}
-		if want := 1; n.Name == b.name && len(n.Links) != 2 || n.Name != b.name && len(n.Links) != want {
-			t.Errorf("%s: links of %s: %+v", b.name, n.Name, n.Links)
+		if want := 1; n.Name == m.name && len(n.Links) != 2 || n.Name != m.name && len(n.Links) != want {
+			t.Errorf("%s: links of %s: %+v", m.name, n.Name, n.Links)
 		}
 		for _, l := range n.Links {
 			in("link", l.State, "up", "late")
-			if l.Interface != "lo" || l.AgeMS < 0 || l.Peer == b.name || l.Addr != string(y(b, l.Peer)) {
-				t.Errorf("%s: link %+v", b.name, l)
+			if l.Interface != "lo" || l.AgeMS < 0 || l.Peer == m.name || l.Addr != string(peerAddr(m, l.Peer)) {
+				t.Errorf("%s: link %+v", m.name, l)
 			}
 		}
 		in("device", n.Fence[0].State, "ok")
 		if n.Fence[0].By == n.Name || n.Fence[0].AgeMS < 0 {
-			t.Errorf("%s: fence device %+v", b.name, n.Fence[0])
+			t.Errorf("%s: fence device %+v", m.name, n.Fence[0])
 		}
 	}
 	for _, g := range st.Groups {
 		in("wanted", g.Wanted, "started")
 		in("group", g.State, "running")
 		if g.Owner == "" || g.Epoch == 0 || g.Reason.Code == "" || g.Reason.Text == "" || len(g.Resources) != 1 {
-			t.Errorf("%s: group %+v", b.name, g)
+			t.Errorf("%s: group %+v", m.name, g)
 		}
 		for _, r := range g.Resources {
 			in("resource", r.State, "running")
@@ -441,21 +444,21 @@ func checkEnums(t *testing.T, b *box, st control.Status) {
 	}
 }
 
-// y is the address of a peer on the loopback link, as text.
-func y(b *box, peer string) string {
-	a := b.addr.As4()
+// peerAddr is the address of a peer on the loopback link, as text.
+func peerAddr(m *testMachine, peer string) string {
+	a := m.addr.As4()
 	return fmt.Sprintf("%d.%d.%d.%s", a[0], a[1], a[2], strings.TrimPrefix(peer, "node"))
 }
 
-func whyAll(t *testing.T, y *yard) {
-	for _, b := range y.boxes {
+func testWhy(t *testing.T, tc *testCluster) {
+	for _, m := range tc.machines {
 		for _, subject := range []string{"web", "db", "node1", "node2", "node3"} {
 			var e control.Explanation
 			// An answer is rightly called stale if the voters take more than a second to confirm the leader.
-			eventually(t, patience, b.name+" has an answer from the leader", func() bool {
+			eventually(t, waitTimeout, m.name+" has an answer from the leader", func() bool {
 				var err error
-				if e, err = b.cli.Why(t.Context(), subject); err != nil {
-					t.Fatalf("%s: why %s: %v", b.name, subject, err)
+				if e, err = m.client.Why(t.Context(), subject); err != nil {
+					t.Fatalf("%s: why %s: %v", m.name, subject, err)
 				}
 				return e.Source == control.SourceLeader
 			})
@@ -464,32 +467,32 @@ func whyAll(t *testing.T, y *yard) {
 				kind = "node"
 			}
 			if e.Subject != subject || e.Kind != kind || e.Verdict == "" || len(e.Lines) == 0 || e.AsOf.IsZero() {
-				t.Errorf("%s: why %s: %+v", b.name, subject, e)
+				t.Errorf("%s: why %s: %+v", m.name, subject, e)
 			}
 			if kind == "group" && (e.Code == "" || len(e.Lines) != 3) {
-				t.Errorf("%s: why %s: %+v", b.name, subject, e)
+				t.Errorf("%s: why %s: %+v", m.name, subject, e)
 			}
 			for _, l := range e.Lines {
 				if l.Name == "" || l.Verdict == "" || l.Text == "" {
-					t.Errorf("%s: why %s has an empty line: %+v", b.name, subject, l)
+					t.Errorf("%s: why %s has an empty line: %+v", m.name, subject, l)
 				}
 			}
 		}
-		_, err := b.cli.Why(t.Context(), "nothing")
-		exit(t, err, control.ExitUsage, "which has nodes node1, node2, node3 and groups db, web")
+		_, err := m.client.Why(t.Context(), "nothing")
+		requireExitCode(t, err, control.ExitUsage, "which has nodes node1, node2, node3 and groups db, web")
 	}
 }
 
-func events(t *testing.T, y *yard) {
-	b := y.follower()
+func testEventStream(t *testing.T, tc *testCluster) {
+	m := tc.follower()
 	var got []control.Event
 	enough := errors.New("enough")
-	at := y.runs("web")
+	at := tc.waitForGroup("web")
 	done := make(chan error, 1)
 	started := make(chan struct{})
 	go func() {
 		n := 0
-		done <- b.cli.Events(within(t, patience), 0, true, func(e control.Event) error {
+		done <- m.client.Events(timeoutContext(t, waitTimeout), 0, true, func(e control.Event) error {
 			if n++; n == 1 {
 				close(started)
 			}
@@ -509,13 +512,13 @@ func events(t *testing.T, y *yard) {
 		})
 	}()
 	<-started
-	y.leading().must(control.Operation{Kind: "group-move", Group: "web"})
-	eventually(t, patience, "it moves", func() bool {
-		s := b.running().replica.State()
+	tc.waitForLeader().mustOperate(control.Operation{Kind: "group-move", Group: "web"})
+	eventually(t, waitTimeout, "it moves", func() bool {
+		s := m.runningNode().replica.State()
 		g := s.Group("web")
 		return g.Owner.Node != ids.Node(at.name) && g.Phase == state.PhaseStarted
 	})
-	y.leading().must(control.Operation{Kind: "group-move", Group: "web", To: at.name})
+	tc.waitForLeader().mustOperate(control.Operation{Kind: "group-move", Group: "web", To: at.name})
 	if err := <-done; !errors.Is(err, enough) {
 		t.Fatalf("the stream ended with %v after %d events", err, len(got))
 	}
@@ -526,7 +529,7 @@ func events(t *testing.T, y *yard) {
 	}
 	last := got[len(got)-1]
 	var tail []control.Event
-	if err := b.running().events.Events(t.Context(), last.Seq-1, false, func(e control.Event) error { tail = append(tail, e); return nil }); err != nil {
+	if err := m.runningNode().events.Events(t.Context(), last.Seq-1, false, func(e control.Event) error { tail = append(tail, e); return nil }); err != nil {
 		t.Fatal(err)
 	}
 	if len(tail) == 0 || tail[0].Seq != last.Seq {
@@ -534,16 +537,16 @@ func events(t *testing.T, y *yard) {
 	}
 }
 
-func leaderlessNode(t *testing.T, y *yard) {
-	before := y.agree()
-	left := y.boxes[0]
+func testLeaderlessNode(t *testing.T, tc *testCluster) {
+	before := tc.waitForSameState()
+	left := tc.machines[0]
 	lost := time.Now().Add(-time.Second)
-	for _, b := range y.boxes[1:] {
-		b.crash()
+	for _, m := range tc.machines[1:] {
+		m.crash()
 	}
 	var ce *control.Error
-	eventually(t, patience, "it is said that nobody leads", func() bool {
-		_, err := left.cli.Operate(t.Context(), control.Operation{Kind: "node-standby", Node: "node1"})
+	eventually(t, waitTimeout, "it is said that nobody leads", func() bool {
+		_, err := left.client.Operate(t.Context(), control.Operation{Kind: "node-standby", Node: "node1"})
 		if control.ExitCode(err) != control.ExitUnavailable {
 			t.Fatalf("without a quorum an operation answered %v", err)
 		}
@@ -551,9 +554,9 @@ func leaderlessNode(t *testing.T, y *yard) {
 	})
 	clustertest.RequireError(t, ce, "nothing was changed")
 	var st control.Status
-	eventually(t, patience, "status says that there is no quorum", func() (ok bool) {
+	eventually(t, waitTimeout, "status says that there is no quorum", func() (ok bool) {
 		var err error
-		st, err = left.cli.Status(t.Context())
+		st, err = left.client.Status(t.Context())
 		return err == nil && st.State == control.StateNoQuorum && !st.Quorum.OK
 	})
 	if len(st.Nodes) != 3 || len(st.Groups) != 2 || st.Conditions[0].Code != "NO_QUORUM" || st.Conditions[0].Action == "" {
@@ -561,42 +564,42 @@ func leaderlessNode(t *testing.T, y *yard) {
 	}
 	since := st.Conditions[0].Since
 	time.Sleep(time.Second + time.Second/2)
-	if st, err := left.cli.Status(t.Context()); err != nil || since.Before(lost) || since.After(time.Now()) || !st.Conditions[0].Since.Equal(since) {
+	if st, err := left.client.Status(t.Context()); err != nil || since.Before(lost) || since.After(time.Now()) || !st.Conditions[0].Since.Equal(since) {
 		t.Errorf("no quorum since %v and then since %v; it was lost at %v (%v)", since, st.Conditions[0].Since, lost, err)
 	}
 	for _, subject := range []string{"web", "node2"} {
-		if e, err := left.cli.Why(t.Context(), subject); err != nil || e.Verdict == "" {
+		if e, err := left.client.Why(t.Context(), subject); err != nil || e.Verdict == "" {
 			t.Errorf("why %s without a quorum: %+v, %v", subject, e, err)
 		}
 	}
-	for _, b := range y.boxes[1:] {
-		b.start()
+	for _, m := range tc.machines[1:] {
+		m.start()
 	}
-	y.settled(3)
-	after := y.agree()
+	tc.waitForVoters(3)
+	after := tc.waitForSameState()
 	if after.Revision != before.Revision || len(after.Tokens) != len(before.Tokens) {
 		t.Error("something was lost")
 	}
-	y.runs("web")
-	y.runs("db")
+	tc.waitForGroup("web")
+	tc.waitForGroup("db")
 }
 
-// slowsDown applies the yard's timing, which is slower than the one its daemons have started with, and does what it is told.
-func (y *yard) slowsDown() {
-	y.t.Helper()
-	file, _, _ := strings.Cut(y.file("prod", "web"), "groups:")
-	if a := y.apply(file); !strings.Contains(strings.Join(a.Warnings, "\n"), "picket reload") {
-		y.t.Errorf("apply does not say that a reload is due: %q", a.Warnings)
+// applySlowerTiming applies the yard's timing, which is slower than the one its daemons have started with, and does what it is told.
+func (tc *testCluster) applySlowerTiming() {
+	tc.t.Helper()
+	file, _, _ := strings.Cut(tc.clusterFile("prod", "web"), "groups:")
+	if a := tc.apply(file); !strings.Contains(strings.Join(a.Warnings, "\n"), "picket reload") {
+		tc.t.Errorf("apply does not say that a reload is due: %q", a.Warnings)
 	}
-	for _, b := range y.boxes {
-		pending := func() bool { return b.running().timingPending() != nil }
-		eventually(y.t, patience, "status names a node that has the old timing", func() bool {
-			return pending() && strings.Contains(b.condition("TIMING_PENDING"), "picket reload")
+	for _, m := range tc.machines {
+		pending := func() bool { return m.runningNode().pendingTimingConditions() != nil }
+		eventually(tc.t, waitTimeout, "status names a node that has the old timing", func() bool {
+			return pending() && strings.Contains(m.conditionText("TIMING_PENDING"), "picket reload")
 		})
-		b.crash()
-		b.start()
-		if y.settled(len(y.boxes)); pending() {
-			y.t.Errorf("%s has started again, and has the old timing", b.name)
+		m.crash()
+		m.start()
+		if tc.waitForVoters(len(tc.machines)); pending() {
+			tc.t.Errorf("%s has started again, and has the old timing", m.name)
 		}
 	}
 }

@@ -13,10 +13,10 @@ import (
 	exam "github.com/picket-ha/picket/cmd/picket/doctor"
 )
 
-// examine lets the doctor look at a box, and returns what it says of some checks, as "check level subject".
-func (b *box) examine(t *testing.T, checks ...string) (out []string, all []exam.Finding) {
+// runDoctor lets the doctor look at a box, and returns what it says of some checks, as "check level subject".
+func (m *testMachine) runDoctor(t *testing.T, checks ...string) (out []string, all []exam.Finding) {
 	t.Helper()
-	r := exam.Examine(t.Context(), exam.Options{Paths: b.paths, Version: Version})
+	r := exam.Examine(t.Context(), exam.Options{Paths: m.paths, Version: Version})
 	for _, f := range r.Findings {
 		if slices.Contains(checks, f.Check) {
 			out = append(out, strings.TrimSpace(fmt.Sprintf("%s %s %s", f.Check, f.Level, f.Subject)))
@@ -39,18 +39,18 @@ func TestDoctor(t *testing.T) {
 	if _, err := exec.LookPath("nft"); err != nil {
 		t.Skip("needs nft to break the network")
 	}
-	y := newYard(t, 3)
-	y.formed("prod")
-	y.apply(y.file("prod", "web"))
-	y.runs("web")
-	n1, n2 := y.boxes[0], y.boxes[1]
+	tc := newTestCluster(t, 3)
+	tc.form("prod")
+	tc.apply(tc.clusterFile("prod", "web"))
+	tc.waitForGroup("web")
+	n1, n2 := tc.machines[0], tc.machines[1]
 	checks := []string{"daemon", "node-file", "links", "link-beats", "tcp", "firewall", "mtu", "skew", "certificate", "fence-devices", "passwords", "versions", "quorum"}
 	var all []exam.Finding
-	says := func(b *box, want ...string) {
+	waitForFindings := func(m *testMachine, want ...string) {
 		t.Helper()
-		eventually(t, patience, fmt.Sprintf("the doctor of %s says %q", b.name, want), func() bool {
+		eventually(t, waitTimeout, fmt.Sprintf("the doctor of %s says %q", m.name, want), func() bool {
 			var got []string
-			got, all = b.examine(t, checks...)
+			got, all = m.runDoctor(t, checks...)
 			got = slices.DeleteFunc(got, func(s string) bool { return strings.Contains(s, " ok") })
 			return slices.Equal(got, want)
 		})
@@ -60,13 +60,13 @@ func TestDoctor(t *testing.T) {
 			t.Logf("%+v", all)
 		}
 	}()
-	says(n1)
+	waitForFindings(n1)
 	// Heartbeats of node2 to node1 are dropped; the other way they pass.
 	nft(t, "add table inet t")
 	nft(t, "add chain inet t in { type filter hook input priority 0; }")
-	nft(t, "add", "rule", "inet", "t", "in", "ip", "saddr", n2.addr.String(), "ip", "daddr", n1.addr.String(), "udp", "dport", fmt.Sprint(y.port), "drop")
-	says(n1, "link-beats bad node2:lo", "firewall bad")
-	says(n2, "link-beats bad node1:lo", "firewall bad")
+	nft(t, "add", "rule", "inet", "t", "in", "ip", "saddr", n2.addr.String(), "ip", "daddr", n1.addr.String(), "udp", "dport", fmt.Sprint(tc.port), "drop")
+	waitForFindings(n1, "link-beats bad node2:lo", "firewall bad")
+	waitForFindings(n2, "link-beats bad node1:lo", "firewall bad")
 	if i := slices.IndexFunc(all, func(f exam.Finding) bool { return f.Check == "link-beats" && f.Level == exam.Bad }); !strings.Contains(all[i].Text, "outgoing UDP") {
 		t.Errorf("node2 hears node1 and is not heard: %+v", all[i])
 	}
@@ -74,25 +74,25 @@ func TestDoctor(t *testing.T) {
 		t.Errorf("the rule is not named: %+v", all[i])
 	}
 	nft(t, "delete table inet t")
-	says(n1)
+	waitForFindings(n1)
 	// A password file that node2 alone can no longer use is named by node1's doctor.
-	if err := os.Chmod(y.boxes[2].secret, 0o644); err != nil {
+	if err := os.Chmod(tc.machines[2].passwordFile, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	got, _ := n1.examine(t, "passwords")
+	got, _ := n1.runDoctor(t, "passwords")
 	if !slices.Contains(got, "passwords bad node1") || !slices.Contains(got, "passwords bad node2") {
 		t.Errorf("a password file of mode 0644: %q", got)
 	}
-	if err := os.Chmod(y.boxes[2].secret, 0o600); err != nil {
+	if err := os.Chmod(tc.machines[2].passwordFile, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	// The daemon is gone: it says so, tries TCP by itself, and calls nothing good that it cannot see.
 	n1.crash()
-	got, _ = n1.examine(t, "daemon", "tcp", "link-beats", "quorum", "passwords")
+	got, _ = n1.runDoctor(t, "daemon", "tcp", "link-beats", "quorum", "passwords")
 	if want := []string{"daemon bad", "link-beats skipped", "tcp ok", "passwords skipped", "quorum skipped"}; !slices.Equal(got, want) {
 		t.Errorf("without the daemon: %q, want %q", got, want)
 	}
 	n1.start()
-	y.settled(3)
-	y.noSecrets()
+	tc.waitForVoters(3)
+	tc.checkNoSecretsLeaked()
 }

@@ -13,11 +13,11 @@ import (
 // Raft timeouts that are too long to expire under load, without every test waiting for them. It starts at most one
 // election per change; if that fails, the timeouts apply as usual.
 type elector struct {
-	mu       sync.Mutex
-	nodes    []*Node // those that run
-	due      bool    // nodes has changed, and no leader has been seen or proposed since
-	standing *Node   // the node that was last asked to stand, until a leader is seen
-	disabled bool
+	mu        sync.Mutex
+	nodes     []*Node // those that run
+	due       bool    // nodes has changed, and no leader has been seen or proposed since
+	candidate *Node   // the node that was last asked to stand, until a leader is seen
+	disabled  bool
 }
 
 // newElector returns an elector that works until the test ends.
@@ -58,16 +58,16 @@ func (e *elector) step() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if slices.ContainsFunc(e.nodes, func(n *Node) bool { return n.raft.IsLeader() }) {
-		e.due, e.standing = false, nil
+		e.due, e.candidate = false, nil
 		return
 	}
 	// A second election would depose the winner of one that is still under way.
-	if e.disabled || !e.due || slices.Contains(e.nodes, e.standing) {
+	if e.disabled || !e.due || slices.Contains(e.nodes, e.candidate) {
 		return
 	}
 	for _, n := range e.nodes {
 		if e.canWin(n) && n.raft.Stand(0) {
-			e.due, e.standing = false, n
+			e.due, e.candidate = false, n
 			return
 		}
 	}

@@ -29,7 +29,7 @@ func FuzzRecords(f *testing.F) {
 		if err := os.WriteFile(path, b, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		_ = readHeld(path, "b").Has(vote.Vote{Epoch: 1})
+		_ = readHeldVotes(path, "b").Has(vote.Vote{Epoch: 1})
 		if entries, ok := readRunRecord(path, "b"); ok {
 			if err := writeRunRecord(path+".again", "b", entries); err != nil {
 				t.Fatal(err)
@@ -40,7 +40,7 @@ func FuzzRecords(f *testing.F) {
 				t.Fatal(err)
 			}
 		}
-		if m, err := newPeerStores(newStateFiles(dir, slog.New(slog.DiscardHandler))); err == nil {
+		if m, err := newPeerStoreTracker(newStateFiles(dir, slog.New(slog.DiscardHandler))); err == nil {
 			_ = m.Restored("node2")
 		}
 		var before []members.Peer
@@ -66,7 +66,7 @@ func FuzzPages(f *testing.F) {
 	f.Add([]byte(`["192.168.60.12:6942","[fd00::2]:443"]`))
 	f.Add([]byte(`["[fe80::1%a/b@c]:1",""]`))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		at, _ := readPages(b)
+		at, _ := parseWebAddrs(b)
 		for _, a := range at {
 			if u, err := url.Parse("https://" + a.String()); err != nil || u.Host != a.String() {
 				t.Fatalf("%s: %v", a, err)

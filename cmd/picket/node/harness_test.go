@@ -38,307 +38,307 @@ const (
 	bmcSecret = "canary-b3c-Pa55word" // at most 20 bytes
 )
 
-// box is one machine of a test: its disk, what it says of itself, its BMC and the node that runs on it.
-type box struct {
-	yard   *yard
-	t      testing.TB
-	name   string
-	addr   netip.Addr
-	port   int
-	role   string
-	paths  config.Paths
-	run    string // what a reboot clears
-	uuid   string
-	secret string // the password file of its BMC
-	bmc    *bmcsim.BMC
-	log    *testlog.Log
-	cli    *control.Client
-	trial  ReloadTrial // of the next start
+// testMachine is one machine of a test: its disk, what it says of itself, its BMC and the node that runs on it.
+type testMachine struct {
+	cluster      *testCluster
+	t            testing.TB
+	name         string
+	addr         netip.Addr
+	port         int
+	role         string
+	paths        config.Paths
+	runDir       string // what a reboot clears
+	uuid         string
+	passwordFile string // the password file of its BMC
+	bmc          *bmcsim.BMC
+	log          *testlog.Log
+	client       *control.Client
+	trial        ReloadTrial // of the next start
 
-	mu     sync.Mutex
-	boot   ids.Boot
-	boots  int
-	on     bool // the machine has power
-	node   *Node
-	resets []reason.Reason
-	fatals []error
+	mu        sync.Mutex
+	boot      ids.Boot
+	boots     int
+	poweredOn bool // the machine has power
+	node      *Node
+	resets    []reason.Reason
+	fatals    []error
 }
 
-// yard is the machines of one cluster.
-type yard struct {
-	t      *testing.T
-	net    int // 127.net.0.x
-	port   int
-	boxes  []*box
-	timing string         // the value of the key "timing" in the cluster's files; the nodes also start with it
-	tokens []string       // that were used to join
-	tune   func(*Options) // of the nodes that are started from here on
-	made   func(*Node)    // is given each of them before it starts
+// testCluster is the machines of one cluster.
+type testCluster struct {
+	t           *testing.T
+	subnet      int // 127.net.0.x
+	port        int
+	machines    []*testMachine
+	timing      string         // the value of the key "timing" in the cluster's files; the nodes also start with it
+	tokens      []string       // that were used to join
+	editOptions func(*Options) // of the nodes that are started from here on
+	beforeStart func(*Node)    // is given each of them before it starts
 
 	elector *elector
 }
 
-// steady is the timing of a yard unless its test is about another one. It is the profile cautious with longer Raft
+// steadyTiming is the timing of a yard unless its test is about another one. It is the profile cautious with longer Raft
 // timeouts, so that neither an election nor a fence follows when a loaded machine delays a node by less than two
 // seconds. The yard's elector keeps tests from waiting for these timeouts.
-const steady = "{profile: cautious, raft_heartbeat: 2s, raft_election: 2s, raft_lease: 2s, lease: 16s}"
+const steadyTiming = "{profile: cautious, raft_heartbeat: 2s, raft_election: 2s, raft_lease: 2s, lease: 16s}"
 
-// yards counts them, so that those which are there side by side have networks of their own.
-var yards atomic.Int32
+// testClusterCount counts them, so that those which are there side by side have networks of their own.
+var testClusterCount atomic.Int32
 
-// newYard makes n machines named node1, node2, ... with nothing on them.
-func newYard(t *testing.T, n int) *yard {
+// newTestCluster makes n machines named node1, node2, ... with nothing on them.
+func newTestCluster(t *testing.T, n int) *testCluster {
 	t.Helper()
 	needNetns(t)
-	y := &yard{t: t, net: 20 + int(yards.Add(1))%200, port: int(freeport.Find(t)), timing: steady, elector: newElector(t)}
+	tc := &testCluster{t: t, subnet: 20 + int(testClusterCount.Add(1))%200, port: int(freeport.Find(t)), timing: steadyTiming, elector: newElector(t)}
 	for i := range n {
-		y.add(fmt.Sprintf("node%d", i+1))
+		tc.addMachine(fmt.Sprintf("node%d", i+1))
 	}
-	return y
+	return tc
 }
 
-func (y *yard) add(name string) *box {
-	y.t.Helper()
-	i := len(y.boxes) + 1
-	dir := y.t.TempDir()
+func (tc *testCluster) addMachine(name string) *testMachine {
+	tc.t.Helper()
+	i := len(tc.machines) + 1
+	dir := tc.t.TempDir()
 	run, err := os.MkdirTemp("", "pkt-") // a short path: a socket's name has 107 bytes
 	if err != nil {
-		y.t.Fatal(err)
+		tc.t.Fatal(err)
 	}
-	b := &box{t: y.t, yard: y, name: name, addr: netip.AddrFrom4([4]byte{127, byte(y.net), 0, byte(i)}), port: y.port, role: config.RoleMember, run: run,
+	m := &testMachine{t: tc.t, cluster: tc, name: name, addr: netip.AddrFrom4([4]byte{127, byte(tc.subnet), 0, byte(i)}), port: tc.port, role: config.RoleMember, runDir: run,
 		paths: config.Paths{ConfigPath: filepath.Join(dir, "etc", "node.yaml"), StateDir: filepath.Join(dir, "lib"), Socket: filepath.Join(run, "s", "p.sock")},
-		uuid:  fmt.Sprintf("4c4c4544-0033-4a10-80%02x-b4c04f4e%02x%02x", y.net, y.net, i), log: &testlog.Log{}, on: true}
-	b.cli = control.NewClient(b.paths.Socket)
-	b.newBoot()
-	b.secret = filepath.Join(dir, "bmc.pass")
-	if err := os.WriteFile(b.secret, []byte(bmcSecret+"\n"), 0o600); err != nil {
-		y.t.Fatal(err)
+		uuid:  fmt.Sprintf("4c4c4544-0033-4a10-80%02x-b4c04f4e%02x%02x", tc.subnet, tc.subnet, i), log: &testlog.Log{}, poweredOn: true}
+	m.client = control.NewClient(m.paths.Socket)
+	m.newBoot()
+	m.passwordFile = filepath.Join(dir, "bmc.pass")
+	if err := os.WriteFile(m.passwordFile, []byte(bmcSecret+"\n"), 0o600); err != nil {
+		tc.t.Fatal(err)
 	}
-	b.bmc, err = bmcsim.New(bmcsim.Options{Addr: "127.0.0.1:0", User: bmcUser, Password: bmcSecret, GUID: b.uuid, Chassis: (*chassis)(b)})
+	m.bmc, err = bmcsim.New(bmcsim.Options{Addr: "127.0.0.1:0", User: bmcUser, Password: bmcSecret, GUID: m.uuid, Chassis: (*chassis)(m)})
 	if err != nil {
-		y.t.Fatal(err)
+		tc.t.Fatal(err)
 	}
-	y.t.Cleanup(func() {
-		if err := b.bmc.Close(); err != nil {
-			y.t.Error(err)
+	tc.t.Cleanup(func() {
+		if err := m.bmc.Close(); err != nil {
+			tc.t.Error(err)
 		}
-		b.crash()
-		b.wipe()
+		m.crash()
+		m.clearVolatileState()
 		os.RemoveAll(run)
-		b.unplug(false)
-		if y.t.Failed() {
-			text := b.log.String()
+		m.setUnreachable(false)
+		if tc.t.Failed() {
+			text := m.log.String()
 			if len(text) > 6000 && os.Getenv("PICKET_TEST_LOG") == "" {
 				text = text[len(text)-6000:]
 			}
-			y.t.Logf("log of %s:\n%s", b.name, text)
+			tc.t.Logf("log of %s:\n%s", m.name, text)
 		}
-		for _, err := range b.fatals {
-			y.t.Errorf("%s stopped itself: %v", b.name, err)
+		for _, err := range m.fatals {
+			tc.t.Errorf("%s stopped itself: %v", m.name, err)
 		}
 	})
-	y.boxes = append(y.boxes, b)
-	return b
+	tc.machines = append(tc.machines, m)
+	return m
 }
 
-func (b *box) newBoot() {
-	b.boots++
-	b.boot = ids.Boot(fmt.Sprintf("%02x%02x0000-1111-4222-8333-%012x", b.addr.As4()[1], b.addr.As4()[3], b.boots))
+func (m *testMachine) newBoot() {
+	m.boots++
+	m.boot = ids.Boot(fmt.Sprintf("%02x%02x0000-1111-4222-8333-%012x", m.addr.As4()[1], m.addr.As4()[3], m.boots))
 }
 
-func (b *box) links() []config.Link { return []config.Link{{Interface: "lo", Addr: b.addr}} }
+func (m *testMachine) links() []config.Link { return []config.Link{{Interface: "lo", Addr: m.addr}} }
 
-func (b *box) initOptions(cluster string) config.InitOptions {
-	return config.InitOptions{Paths: b.paths, Name: b.name, Cluster: cluster, Links: b.links(), Port: b.port, NoStart: true}
+func (m *testMachine) initOptions(cluster string) config.InitOptions {
+	return config.InitOptions{Paths: m.paths, Name: m.name, Cluster: cluster, Links: m.links(), Port: m.port, NoStart: true}
 }
 
-func (b *box) joinOptions(to *box, token string) config.JoinOptions {
-	return config.JoinOptions{Paths: b.paths, Addrs: []netip.AddrPort{netip.AddrPortFrom(to.addr, uint16(to.port))}, Token: token,
-		Name: b.name, Role: b.role, Links: b.links(), Port: b.port, NoStart: true}
+func (m *testMachine) joinOptions(to *testMachine, token string) config.JoinOptions {
+	return config.JoinOptions{Paths: m.paths, Addrs: []netip.AddrPort{netip.AddrPortFrom(to.addr, uint16(to.port))}, Token: token,
+		Name: m.name, Role: m.role, Links: m.links(), Port: m.port, NoStart: true}
 }
 
 // tryStart starts the node of this machine.
-func (b *box) tryStart() error {
-	b.seedTiming()
-	b.mu.Lock()
-	host := &Host{Boot: b.boot, UUID: b.uuid}
-	b.mu.Unlock()
-	o := Options{Paths: b.paths, Host: host, Bits: 24, CheckDevices: time.Second, Trial: b.trial,
-		Logger: slog.New(slog.NewTextHandler(b.log, &slog.HandlerOptions{Level: slog.LevelDebug})),
+func (m *testMachine) tryStart() error {
+	m.seedTiming()
+	m.mu.Lock()
+	host := &Host{Boot: m.boot, UUID: m.uuid}
+	m.mu.Unlock()
+	o := Options{Paths: m.paths, Host: host, Bits: 24, CheckDevices: time.Second, Trial: m.trial,
+		Logger: slog.New(slog.NewTextHandler(m.log, &slog.HandlerOptions{Level: slog.LevelDebug})),
 		Reset: func(why reason.Reason) {
-			b.mu.Lock()
-			defer b.mu.Unlock()
-			b.resets = append(b.resets, why)
+			m.mu.Lock()
+			defer m.mu.Unlock()
+			m.resets = append(m.resets, why)
 		},
 		Fatal: func(err error) {
-			b.mu.Lock()
-			defer b.mu.Unlock()
-			b.fatals = append(b.fatals, err)
+			m.mu.Lock()
+			defer m.mu.Unlock()
+			m.fatals = append(m.fatals, err)
 		}}
-	if b.yard.tune != nil {
-		b.yard.tune(&o)
+	if m.cluster.editOptions != nil {
+		m.cluster.editOptions(&o)
 	}
 	n, err := New(o)
 	if err != nil {
 		return err
 	}
-	if b.yard.made != nil {
-		b.yard.made(n)
+	if m.cluster.beforeStart != nil {
+		m.cluster.beforeStart(n)
 	}
 	if err := n.Start(); err != nil {
 		return err
 	}
-	b.mu.Lock()
-	b.node, b.on = n, true
-	b.mu.Unlock()
-	b.yard.elector.add(n)
+	m.mu.Lock()
+	m.node, m.poweredOn = n, true
+	m.mu.Unlock()
+	m.cluster.elector.add(n)
 	return nil
 }
 
-func (b *box) start() {
-	b.t.Helper()
-	b.unplug(false)
-	if err := b.tryStart(); err != nil {
-		b.t.Fatalf("start %s: %v", b.name, err)
+func (m *testMachine) start() {
+	m.t.Helper()
+	m.setUnreachable(false)
+	if err := m.tryStart(); err != nil {
+		m.t.Fatalf("start %s: %v", m.name, err)
 	}
 }
 
-// running returns the node, or nil.
-func (b *box) running() *Node {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.node
+// runningNode returns the node, or nil.
+func (m *testMachine) runningNode() *Node {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.node
 }
 
-// logged is everything that the box has logged so far.
-func (b *box) logged() string {
-	if n := b.running(); n != nil {
-		backlog.Flush(n.log, patience)
+// logText is everything that the box has logged so far.
+func (m *testMachine) logText() string {
+	if n := m.runningNode(); n != nil {
+		backlog.Flush(n.log, waitTimeout)
 	}
-	return b.log.String()
+	return m.log.String()
 }
 
 // crash ends the daemon at once, as kill -9 does: what runs stays as it is.
-func (b *box) crash() {
-	b.mu.Lock()
-	n := b.node
-	b.node = nil
-	b.mu.Unlock()
+func (m *testMachine) crash() {
+	m.mu.Lock()
+	n := m.node
+	m.node = nil
+	m.mu.Unlock()
 	if n != nil {
-		defer b.yard.elector.remove(n)
+		defer m.cluster.elector.remove(n)
 		if err := n.Close(); err != nil {
-			b.t.Errorf("close %s: %v", b.name, err)
+			m.t.Errorf("close %s: %v", m.name, err)
 		}
 	}
 }
 
-// wipe clears what a loss of power clears: the run directory and the addresses it had.
-func (b *box) wipe() {
-	rec, _ := readRunRecord(runRecordPath(b.paths), b.boot)
+// clearVolatileState clears what a loss of power clears: the run directory and the addresses it had.
+func (m *testMachine) clearVolatileState() {
+	rec, _ := readRunRecord(runRecordPath(m.paths), m.boot)
 	for _, e := range rec {
 		for _, r := range e.Held {
 			if r.IP != nil {
-				removeAddress(b.t, r.IP.Prefix)
+				removeAddress(m.t, r.IP.Prefix)
 			}
 		}
 	}
-	os.RemoveAll(filepath.Dir(b.paths.Socket))
+	os.RemoveAll(filepath.Dir(m.paths.Socket))
 }
 
 // reboot starts the machine anew.
-func (b *box) reboot() {
-	b.t.Helper()
-	b.crash()
-	b.wipe()
-	b.mu.Lock()
-	b.newBoot()
-	b.mu.Unlock()
-	b.start()
+func (m *testMachine) reboot() {
+	m.t.Helper()
+	m.crash()
+	m.clearVolatileState()
+	m.mu.Lock()
+	m.newBoot()
+	m.mu.Unlock()
+	m.start()
 }
 
-// leave is a clean stop, as the daemon does it on SIGTERM.
-func (b *box) leave() bool {
-	b.t.Helper()
+// shutdown is a clean stop, as the daemon does it on SIGTERM.
+func (m *testMachine) shutdown() bool {
+	m.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
-	clean := b.running().Shutdown(ctx)
-	b.crash()
+	clean := m.runningNode().Shutdown(ctx)
+	m.crash()
 	return clean
 }
 
 // chassis is what the BMC switches: the daemon ends and the run directory goes.
-type chassis box
+type chassis testMachine
 
 func (c *chassis) On() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.on
+	return c.poweredOn
 }
 
 func (c *chassis) PowerOff() error {
-	b := (*box)(c)
-	b.crash()
-	b.wipe()
-	b.unplug(true)
-	b.mu.Lock()
-	b.on = false
-	b.mu.Unlock()
+	m := (*testMachine)(c)
+	m.crash()
+	m.clearVolatileState()
+	m.setUnreachable(true)
+	m.mu.Lock()
+	m.poweredOn = false
+	m.mu.Unlock()
 	return nil
 }
 
-// unplug makes the machine's address unreachable, or reachable again: a kernel without a daemon refuses
+// setUnreachable makes the machine's address unreachable, or reachable again: a kernel without a daemon refuses
 // connections, a machine without power does not.
-func (b *box) unplug(off bool) {
-	r := &netlink.Route{Dst: &net.IPNet{IP: b.addr.AsSlice(), Mask: net.CIDRMask(32, 32)}, Type: unix.RTN_UNREACHABLE, Table: unix.RT_TABLE_LOCAL}
-	f, bad := netlink.RouteDel, unix.ESRCH
-	if off {
-		f, bad = netlink.RouteAdd, unix.EEXIST
+func (m *testMachine) setUnreachable(unreachable bool) {
+	r := &netlink.Route{Dst: &net.IPNet{IP: m.addr.AsSlice(), Mask: net.CIDRMask(32, 32)}, Type: unix.RTN_UNREACHABLE, Table: unix.RT_TABLE_LOCAL}
+	f, ignored := netlink.RouteDel, unix.ESRCH
+	if unreachable {
+		f, ignored = netlink.RouteAdd, unix.EEXIST
 	}
-	if err := f(r); err != nil && !errors.Is(err, bad) {
-		b.t.Errorf("unplug %s: %v", b.name, err)
+	if err := f(r); err != nil && !errors.Is(err, ignored) {
+		m.t.Errorf("unplug %s: %v", m.name, err)
 	}
 }
 
 // PowerOn gives the machine power and a new boot id; the test starts the daemon, if it wants one.
 func (c *chassis) PowerOn() error {
-	b := (*box)(c)
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if !b.on {
-		b.on = true
-		b.newBoot()
+	m := (*testMachine)(c)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if !m.poweredOn {
+		m.poweredOn = true
+		m.newBoot()
 	}
 	return nil
 }
 
-// addresses are the yard's service addresses that are on this machine.
-func (y *yard) addresses() []string {
-	y.t.Helper()
+// configuredVIPs are the yard's service addresses that are on this machine.
+func (tc *testCluster) configuredVIPs() []string {
+	tc.t.Helper()
 	l, err := netlink.LinkByName(serviceNIC)
 	if err != nil {
-		y.t.Fatal(err)
+		tc.t.Fatal(err)
 	}
 	list, err := netlink.AddrList(l, netlink.FAMILY_V4)
 	for errors.Is(err, netlink.ErrDumpInterrupted) { // another test changed an address, and the list may be incomplete
 		list, err = netlink.AddrList(l, netlink.FAMILY_V4)
 	}
 	if err != nil {
-		y.t.Fatal(err)
+		tc.t.Fatal(err)
 	}
 	var out []string
 	for _, a := range list {
-		if ip := a.IP.To4(); ip != nil && int(ip[1]) == y.net {
+		if ip := a.IP.To4(); ip != nil && int(ip[1]) == tc.subnet {
 			out = append(out, a.IPNet.String())
 		}
 	}
 	return out
 }
 
-// serves reports whether the address of the i-th group is on this machine, with any prefix length: while a restarted
+// hasVIP reports whether the address of the i-th group is on this machine, with any prefix length: while a restarted
 // daemon sets an address again, it keeps it on the interface as a /32.
-func (y *yard) serves(i int) bool {
-	y.t.Helper()
-	return slices.ContainsFunc(y.addresses(), func(a string) bool { return strings.HasPrefix(a, y.address(i).Addr().String()+"/") })
+func (tc *testCluster) hasVIP(i int) bool {
+	tc.t.Helper()
+	return slices.ContainsFunc(tc.configuredVIPs(), func(a string) bool { return strings.HasPrefix(a, tc.vip(i).Addr().String()+"/") })
 }
 
 func removeAddress(t testing.TB, p netip.Prefix) {
@@ -362,20 +362,20 @@ func eventually(t testing.TB, d time.Duration, what string, f func() bool) {
 	}
 }
 
-func within(t testing.TB, d time.Duration) context.Context {
+func timeoutContext(t testing.TB, d time.Duration) context.Context {
 	ctx, cancel := context.WithTimeout(context.Background(), d)
 	t.Cleanup(cancel)
 	return ctx
 }
 
-const patience = 30 * time.Second
+const waitTimeout = 30 * time.Second
 
-// init prepares the machine to found a cluster.
-func (b *box) init(o config.InitOptions) config.InitResult {
-	b.t.Helper()
-	res, err := members.Init(within(b.t, patience), o)
+// initCluster prepares the machine to found a cluster.
+func (m *testMachine) initCluster(o config.InitOptions) config.InitResult {
+	m.t.Helper()
+	res, err := members.Init(timeoutContext(m.t, waitTimeout), o)
 	if err != nil {
-		b.t.Fatal(err)
+		m.t.Fatal(err)
 	}
 	return res
 }
@@ -383,42 +383,42 @@ func (b *box) init(o config.InitOptions) config.InitResult {
 // seedTiming gives a node the yard's timing for its first start. Applying a cluster file is not enough for that,
 // because Raft takes its leader lease only when it starts, and a node that joins before the first cluster file receives
 // no timing. With the default timing it would expect heartbeats more often than the leader sends them.
-func (b *box) seedTiming() {
-	b.t.Helper()
-	_, noState := os.Stat(b.paths.StateDir)
-	_, noTiming := os.Stat(filepath.Join(b.paths.StateDir, members.TimingFile))
+func (m *testMachine) seedTiming() {
+	m.t.Helper()
+	_, noState := os.Stat(m.paths.StateDir)
+	_, noTiming := os.Stat(filepath.Join(m.paths.StateDir, members.TimingFile))
 	if noState != nil || noTiming == nil {
 		return
 	}
-	c, err := config.ParseCluster("test.yaml", []byte(b.yard.file("prod", "web")))
+	c, err := config.ParseCluster("test.yaml", []byte(m.cluster.clusterFile("prod", "web")))
 	if err != nil {
-		b.t.Fatal(err)
+		m.t.Fatal(err)
 	}
-	if !quietFiles(b.paths.StateDir).Write(members.TimingFile, "the timing", c.Config.Timing) {
-		b.t.Fatalf("%s of %s cannot be written", members.TimingFile, b.name)
+	if !newTestStateFiles(m.paths.StateDir).Write(members.TimingFile, "the timing", c.Config.Timing) {
+		m.t.Fatalf("%s of %s cannot be written", members.TimingFile, m.name)
 	}
 }
 
-// found makes a cluster of the first machine and starts it.
-func (y *yard) found(cluster string) config.InitResult {
-	y.t.Helper()
-	b := y.boxes[0]
-	res := b.init(b.initOptions(cluster))
-	b.start()
-	eventually(y.t, patience, "the first node is up", func() bool {
-		s := b.running().replica.State()
-		return s.Node(ids.Node(b.name)) != nil && !s.Node(ids.Node(b.name)).Up.IsZero() && len(s.Tokens) > 0
+// bootstrap makes a cluster of the first machine and starts it.
+func (tc *testCluster) bootstrap(cluster string) config.InitResult {
+	tc.t.Helper()
+	m := tc.machines[0]
+	res := m.initCluster(m.initOptions(cluster))
+	m.start()
+	eventually(tc.t, waitTimeout, "the first node is up", func() bool {
+		s := m.runningNode().replica.State()
+		return s.Node(ids.Node(m.name)) != nil && !s.Node(ids.Node(m.name)).Up.IsZero() && len(s.Tokens) > 0
 	})
 	return res
 }
 
 // operate has this machine's daemon carry an operation out; what is unavailable for a moment is repeated.
-func (b *box) operate(op control.Operation) (control.Answer, error) {
-	b.t.Helper()
+func (m *testMachine) operate(op control.Operation) (control.Answer, error) {
+	m.t.Helper()
 	var a control.Answer
 	var err error
-	eventually(b.t, patience, op.Kind+" is answered", func() bool {
-		a, err = b.cli.Operate(within(b.t, patience), op)
+	eventually(m.t, waitTimeout, op.Kind+" is answered", func() bool {
+		a, err = m.client.Operate(timeoutContext(m.t, waitTimeout), op)
 		var ce *control.Error
 		again := errors.As(err, &ce) && (ce.Class == control.ClassUnavailable ||
 			ce.Class == control.ClassUnknown && op.Kind == "token-create") // a second token does no harm
@@ -427,62 +427,62 @@ func (b *box) operate(op control.Operation) (control.Answer, error) {
 	return a, err
 }
 
-func (b *box) must(op control.Operation) control.Answer {
-	b.t.Helper()
-	a, err := b.operate(op)
+func (m *testMachine) mustOperate(op control.Operation) control.Answer {
+	m.t.Helper()
+	a, err := m.operate(op)
 	if err != nil {
-		b.t.Fatalf("%s: %v", op.Kind, err)
+		m.t.Fatalf("%s: %v", op.Kind, err)
 	}
 	return a
 }
 
 // join makes the machine a node of the cluster and starts it.
-func (y *yard) join(b *box) {
-	y.t.Helper()
-	tok := y.boxes[0].must(control.Operation{Kind: "token-create"})
-	y.tokens = append(y.tokens, tok.Token)
-	if _, err := members.Join(within(y.t, patience), b.joinOptions(y.boxes[0], tok.Token)); err != nil {
-		y.t.Fatal(err)
+func (tc *testCluster) join(m *testMachine) {
+	tc.t.Helper()
+	tok := tc.machines[0].mustOperate(control.Operation{Kind: "token-create"})
+	tc.tokens = append(tc.tokens, tok.Token)
+	if _, err := members.Join(timeoutContext(tc.t, waitTimeout), m.joinOptions(tc.machines[0], tok.Token)); err != nil {
+		tc.t.Fatal(err)
 	}
-	b.start()
+	m.start()
 }
 
-// formed makes a cluster of all machines and waits until all of them vote.
-func (y *yard) formed(cluster string) {
-	y.t.Helper()
-	y.found(cluster)
-	for _, b := range y.boxes[1:] {
-		y.join(b)
+// form makes a cluster of all machines and waits until all of them vote.
+func (tc *testCluster) form(cluster string) {
+	tc.t.Helper()
+	tc.bootstrap(cluster)
+	for _, m := range tc.machines[1:] {
+		tc.join(m)
 	}
-	y.settled(len(y.boxes))
+	tc.waitForVoters(len(tc.machines))
 }
 
-// announced reports whether the process that now runs the named node has been announced in the log and knows it.
+// isAnnounced reports whether the process that now runs the named node has been announced in the log and knows it.
 // Until then the status of a restarted node describes its previous process.
-func (y *yard) announced(name string) bool {
-	return slices.ContainsFunc(y.boxes, func(b *box) bool {
-		n := b.running()
-		if b.name != name || n == nil {
+func (tc *testCluster) isAnnounced(name string) bool {
+	return slices.ContainsFunc(tc.machines, func(m *testMachine) bool {
+		n := m.runningNode()
+		if m.name != name || n == nil {
 			return false
 		}
-		v, err := n.View(y.t.Context())
+		v, err := n.View(tc.t.Context())
 		x := v.State.Node(n.self)
 		return err == nil && v.Inc.Gen != 0 && x != nil && x.Up == v.Inc
 	})
 }
 
-// settled waits until that many nodes vote and are up.
-func (y *yard) settled(voters int) {
-	y.t.Helper()
-	eventually(y.t, patience, fmt.Sprintf("%d voters are up", voters), func() bool {
-		l := y.leader()
+// waitForVoters waits until that many nodes vote and are up.
+func (tc *testCluster) waitForVoters(voters int) {
+	tc.t.Helper()
+	eventually(tc.t, waitTimeout, fmt.Sprintf("%d voters are up", voters), func() bool {
+		l := tc.leader()
 		if l == nil {
 			return false
 		}
-		st, err := l.cli.Status(within(y.t, 3*time.Second))
+		st, err := l.client.Status(timeoutContext(tc.t, 3*time.Second))
 		n := 0
 		for _, x := range st.Nodes {
-			if x.Voter && x.State == "online" && y.announced(x.Name) {
+			if x.Voter && x.State == "online" && tc.isAnnounced(x.Name) {
 				n++
 			}
 		}
@@ -491,43 +491,43 @@ func (y *yard) settled(voters int) {
 }
 
 // leader returns the machine whose node leads now, or nil.
-func (y *yard) leader() *box {
-	for _, b := range y.boxes {
-		if n := b.running(); n != nil && n.raft.IsLeader() {
-			return b
+func (tc *testCluster) leader() *testMachine {
+	for _, m := range tc.machines {
+		if n := m.runningNode(); n != nil && n.raft.IsLeader() {
+			return m
 		}
 	}
 	return nil
 }
 
-// leading waits for a leader.
-func (y *yard) leading() *box {
-	y.t.Helper()
-	var l *box
-	eventually(y.t, patience, "somebody leads", func() bool { l = y.leader(); return l != nil })
+// waitForLeader waits for a leader.
+func (tc *testCluster) waitForLeader() *testMachine {
+	tc.t.Helper()
+	var l *testMachine
+	eventually(tc.t, waitTimeout, "somebody leads", func() bool { l = tc.leader(); return l != nil })
 	return l
 }
 
-func (y *yard) follower() *box {
-	y.t.Helper()
-	l := y.leading()
-	for _, b := range y.boxes {
-		if b != l && b.running() != nil {
-			return b
+func (tc *testCluster) follower() *testMachine {
+	tc.t.Helper()
+	l := tc.waitForLeader()
+	for _, m := range tc.machines {
+		if m != l && m.runningNode() != nil {
+			return m
 		}
 	}
-	y.t.Fatal("nobody follows")
+	tc.t.Fatal("nobody follows")
 	return nil
 }
 
-// agree waits until all running nodes have the same state, and returns it.
-func (y *yard) agree() *state.State {
-	y.t.Helper()
+// waitForSameState waits until all running nodes have the same state, and returns it.
+func (tc *testCluster) waitForSameState() *state.State {
+	tc.t.Helper()
 	var s state.State
-	eventually(y.t, patience, "all nodes have the same state", func() bool {
+	eventually(tc.t, waitTimeout, "all nodes have the same state", func() bool {
 		s = state.State{}
-		for _, b := range y.boxes {
-			n := b.running()
+		for _, m := range tc.machines {
+			n := m.runningNode()
 			if n == nil {
 				continue
 			}
@@ -544,49 +544,49 @@ func (y *yard) agree() *state.State {
 	return &s
 }
 
-// file is a cluster file with one group per name, each with one address.
-func (y *yard) file(cluster string, groups ...string) string {
+// clusterFile is a cluster file with one group per name, each with one address.
+func (tc *testCluster) clusterFile(cluster string, groups ...string) string {
 	var f strings.Builder
-	fmt.Fprintf(&f, "cluster: %s\ntiming: %s\nnodes:\n", cluster, y.timing)
+	fmt.Fprintf(&f, "cluster: %s\ntiming: %s\nnodes:\n", cluster, tc.timing)
 	var names []string // the witness among them: it must never be given a group all the same
-	for _, b := range y.boxes {
-		names = append(names, b.name)
-		if b.role != config.RoleMember {
-			fmt.Fprintf(&f, "  %s: {}\n", b.name)
+	for _, m := range tc.machines {
+		names = append(names, m.name)
+		if m.role != config.RoleMember {
+			fmt.Fprintf(&f, "  %s: {}\n", m.name)
 			continue
 		}
-		p := b.bmc.Addr().(*net.UDPAddr).Port
-		fmt.Fprintf(&f, "  %s:\n    fence:\n      - ipmitool: -I lanplus -H 127.0.0.1 -p %d -U %s -f %s -C 17\n", b.name, p, bmcUser, b.secret)
+		p := m.bmc.Addr().(*net.UDPAddr).Port
+		fmt.Fprintf(&f, "  %s:\n    fence:\n      - ipmitool: -I lanplus -H 127.0.0.1 -p %d -U %s -f %s -C 17\n", m.name, p, bmcUser, m.passwordFile)
 	}
 	f.WriteString("groups:\n")
 	for i, g := range groups {
-		fmt.Fprintf(&f, "  %s:\n    nodes: [%s]\n    resources:\n      - ip: %s\n        interface: %s\n", g, strings.Join(names, ", "), y.address(i), serviceNIC)
+		fmt.Fprintf(&f, "  %s:\n    nodes: [%s]\n    resources:\n      - ip: %s\n        interface: %s\n", g, strings.Join(names, ", "), tc.vip(i), serviceNIC)
 	}
 	return f.String()
 }
 
-// address is the service address of the i-th group.
-func (y *yard) address(i int) netip.Prefix {
-	return netip.PrefixFrom(netip.AddrFrom4([4]byte{10, byte(y.net), 9, byte(200 + i)}), 24)
+// vip is the service address of the i-th group.
+func (tc *testCluster) vip(i int) netip.Prefix {
+	return netip.PrefixFrom(netip.AddrFrom4([4]byte{10, byte(tc.subnet), 9, byte(200 + i)}), 24)
 }
 
 // apply brings a cluster file into force.
-func (y *yard) apply(text string) control.Answer {
-	y.t.Helper()
-	return y.leading().must(control.Operation{Kind: "apply", File: "test.yaml", Text: text})
+func (tc *testCluster) apply(text string) control.Answer {
+	tc.t.Helper()
+	return tc.waitForLeader().mustOperate(control.Operation{Kind: "apply", File: "test.yaml", Text: text})
 }
 
-// runs waits until the group runs, and returns its owner's machine.
-func (y *yard) runs(group string, on ...*box) *box {
-	y.t.Helper()
-	var owner *box
-	eventually(y.t, patience, "group "+group+" runs where it should", func() bool {
+// waitForGroup waits until the group runs, and returns its owner's machine.
+func (tc *testCluster) waitForGroup(group string, on ...*testMachine) *testMachine {
+	tc.t.Helper()
+	var owner *testMachine
+	eventually(tc.t, waitTimeout, "group "+group+" runs where it should", func() bool {
 		owner = nil
-		l := y.leader()
+		l := tc.leader()
 		if l == nil {
 			return false
 		}
-		n := l.running()
+		n := l.runningNode()
 		if n == nil {
 			return false
 		}
@@ -595,9 +595,9 @@ func (y *yard) runs(group string, on ...*box) *box {
 		if g == nil || g.Phase != state.PhaseStarted {
 			return false
 		}
-		for _, b := range y.boxes {
-			if string(g.Owner.Node) == b.name && b.running() != nil {
-				owner = b
+		for _, m := range tc.machines {
+			if string(g.Owner.Node) == m.name && m.runningNode() != nil {
+				owner = m
 			}
 		}
 		return owner != nil && (len(on) == 0 || owner == on[0])

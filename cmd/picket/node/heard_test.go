@@ -8,16 +8,16 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// TestHeard: each node can tell another whether it has heard a third one since it began.
-func TestHeard(t *testing.T) {
+// TestHeardEverRPC: each node can tell another whether it has heard a third one since it began.
+func TestHeardEverRPC(t *testing.T) {
 	t.Parallel()
-	y := newYard(t, 3)
-	y.formed("prod")
-	y.settled(3)
-	n, other := y.boxes[0].running(), y.boxes[1]
-	for name, want := range map[string]string{y.boxes[2].name: "yes", "nobody": "no"} {
-		eventually(t, patience, name+": "+want, func() bool {
-			got, err := n.calls.CallIdempotent(within(t, patience), ids.Node(other.name), "heard-ever", []byte(name))
+	tc := newTestCluster(t, 3)
+	tc.form("prod")
+	tc.waitForVoters(3)
+	n, other := tc.machines[0].runningNode(), tc.machines[1]
+	for name, want := range map[string]string{tc.machines[2].name: "yes", "nobody": "no"} {
+		eventually(t, waitTimeout, name+": "+want, func() bool {
+			got, err := n.caller.CallIdempotent(timeoutContext(t, waitTimeout), ids.Node(other.name), "heard-ever", []byte(name))
 			return err == nil && string(got) == want
 		})
 	}

@@ -51,12 +51,12 @@ func ReadHost() (Host, error) {
 }
 
 // BootClock reads CLOCK_BOOTTIME (clock_gettime(2)): it is not stepped and counts suspended time.
-func BootClock() time.Duration { return read(unix.CLOCK_BOOTTIME) }
+func BootClock() time.Duration { return readClock(unix.CLOCK_BOOTTIME) }
 
 // rawClock reads CLOCK_MONOTONIC_RAW (clock_gettime(2)): nothing slews it, and it does not count suspended time.
-func rawClock() time.Duration { return read(unix.CLOCK_MONOTONIC_RAW) }
+func rawClock() time.Duration { return readClock(unix.CLOCK_MONOTONIC_RAW) }
 
-func read(clock int32) time.Duration {
+func readClock(clock int32) time.Duration {
 	var ts unix.Timespec
 	if err := unix.ClockGettime(clock, &ts); err != nil {
 		panic("clock_gettime: " + err.Error())
@@ -64,8 +64,8 @@ func read(clock int32) time.Duration {
 	return time.Duration(ts.Nano())
 }
 
-// session draws the mark of this process, never zero.
-func session() (uint64, error) {
+// newSessionID draws the mark of this process, never zero.
+func newSessionID() (uint64, error) {
 	var b [8]byte
 	if _, err := rand.Read(b[:]); err != nil {
 		return 0, fmt.Errorf("generate the session id: %w", err)

@@ -24,12 +24,12 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// dyingJoin is the environment variable of a process that joins and kills itself at a step: STEP JSON.
-const dyingJoin = "PICKET_NODE_TEST_DYING_JOIN"
+// killedJoinEnv is the environment variable of a process that joins and kills itself at a step: STEP JSON.
+const killedJoinEnv = "PICKET_NODE_TEST_DYING_JOIN"
 
-// joinAndDie is that process.
-func joinAndDie(order string) int {
-	step, text, _ := strings.Cut(order, " ")
+// runKilledJoin is that process.
+func runKilledJoin(spec string) int {
+	step, text, _ := strings.Cut(spec, " ")
 	var o config.JoinOptions
 	if err := json.Unmarshal([]byte(text), &o); err != nil {
 		return 2
@@ -46,19 +46,19 @@ func joinAndDie(order string) int {
 	return 0
 }
 
-// die runs a join in a process that is killed at the step.
-func (b *box) die(step string, o config.JoinOptions) {
-	b.t.Helper()
+// joinAndKillAt runs a join in a process that is killed at the step.
+func (m *testMachine) joinAndKillAt(step string, o config.JoinOptions) {
+	m.t.Helper()
 	text, err := json.Marshal(o)
 	if err != nil {
-		b.t.Fatal(err)
+		m.t.Fatal(err)
 	}
 	cmd := exec.Command(os.Args[0])
-	cmd.Env = append(os.Environ(), dyingJoin+"="+step+" "+string(text))
+	cmd.Env = append(os.Environ(), killedJoinEnv+"="+step+" "+string(text))
 	out, err := cmd.CombinedOutput()
 	var exit *exec.ExitError
 	if !errors.As(err, &exit) || exit.Sys().(syscall.WaitStatus).Signal() != syscall.SIGKILL {
-		b.t.Fatalf("the join did not reach step %s: %v: %s", step, err, out)
+		m.t.Fatalf("the join did not reach step %s: %v: %s", step, err, out)
 	}
 }
 
@@ -66,11 +66,11 @@ func (b *box) die(step string, o config.JoinOptions) {
 // through, each machine is admitted once, and nothing is left.
 func TestInterruptedJoin(t *testing.T) {
 	t.Parallel()
-	y := newYard(t, 6)
-	y.found("prod")
-	first := y.boxes[0]
-	n := first.running()
-	admitted := func(b *box) bool { s := n.replica.State(); return s.Node(ids.Node(b.name)) != nil }
+	tc := newTestCluster(t, 6)
+	tc.bootstrap("prod")
+	first := tc.machines[0]
+	n := first.runningNode()
+	admitted := func(m *testMachine) bool { s := n.replica.State(); return s.Node(ids.Node(m.name)) != nil }
 	for i, c := range []struct {
 		step  string
 		spent bool // the token was used when it died
@@ -82,13 +82,13 @@ func TestInterruptedJoin(t *testing.T) {
 		{"cut", true}, // not killed: the answer was lost on the way
 	} {
 		t.Run(c.step, func(t *testing.T) {
-			b := y.boxes[i+1]
-			o := b.joinOptions(first, first.must(control.Operation{Kind: "token-create"}).Token)
+			m := tc.machines[i+1]
+			o := m.joinOptions(first, first.mustOperate(control.Operation{Kind: "token-create"}).Token)
 			if c.step == "cut" {
 				lost := o
-				lost.Addrs = append(lost.Addrs[:0:0], cutter(t, o.Addrs[0], func() bool { return admitted(b) }))
+				lost.Addrs = append(lost.Addrs[:0:0], startCuttingProxy(t, o.Addrs[0], func() bool { return admitted(m) }))
 				var err error
-				eventually(t, patience, "a leader is asked", func() bool { // a busy machine elects now and then
+				eventually(t, waitTimeout, "a leader is asked", func() bool { // a busy machine elects now and then
 					_, err = members.Join(t.Context(), lost)
 					return err == nil || !strings.Contains(err.Error(), "currently has no leader")
 				})
@@ -97,23 +97,23 @@ func TestInterruptedJoin(t *testing.T) {
 				}
 				clustertest.RequireError(t, err, "rerun the command with the same token")
 			} else {
-				b.die(c.step, o)
+				m.joinAndKillAt(c.step, o)
 			}
-			if admitted(b) != c.spent {
-				t.Fatalf("admitted: %t, want %t", admitted(b), c.spent)
+			if admitted(m) != c.spent {
+				t.Fatalf("admitted: %t, want %t", admitted(m), c.spent)
 			}
 			if c.step == "landed" { // all is in place: it is a node, and a second join says so
 				_, err := members.Join(t.Context(), o)
-				clustertest.RequireError(t, err, "this machine is already a picket node, "+b.name+" of cluster prod (id "+n.conf.ClusterID+")")
+				clustertest.RequireError(t, err, "this machine is already a picket node, "+m.name+" of cluster prod (id "+n.conf.ClusterID+")")
 			} else if _, err := members.Join(t.Context(), o); err != nil {
 				t.Fatalf("the same command again: %v", err)
 			}
-			b.start()
-			eventually(t, patience, b.name+" is up", func() bool {
+			m.start()
+			eventually(t, waitTimeout, m.name+" is up", func() bool {
 				s := n.replica.State()
-				return s.Node(ids.Node(b.name)) != nil && !s.Node(ids.Node(b.name)).Up.IsZero()
+				return s.Node(ids.Node(m.name)) != nil && !s.Node(ids.Node(m.name)).Up.IsZero()
 			})
-			list, err := os.ReadDir(b.paths.StateDir)
+			list, err := os.ReadDir(m.paths.StateDir)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -123,61 +123,61 @@ func TestInterruptedJoin(t *testing.T) {
 				}
 			}
 			// The token is used up for everybody else, and for this machine now that it is up.
-			if d := n.replica.State().Tokens; d[len(d)-1].UsedBy != ids.Node(b.name) {
+			if d := n.replica.State().Tokens; d[len(d)-1].UsedBy != ids.Node(m.name) {
 				t.Errorf("the token was used by %q", d[len(d)-1].UsedBy)
 			}
 		})
 	}
-	y.settled(5) // of six: an even number of votes is worth no more
-	y.agree()
+	tc.waitForVoters(5) // of six: an even number of votes is worth no more
+	tc.waitForSameState()
 }
 
-// TestRepeatedJoinIsTheSameMachine: a token that was spent on a lost answer admits the machine that has the
+// TestRepeatedJoinRequiresSameMachine: a token that was spent on a lost answer admits the machine that has the
 // key, and no other, under whatever name.
-func TestRepeatedJoinIsTheSameMachine(t *testing.T) {
+func TestRepeatedJoinRequiresSameMachine(t *testing.T) {
 	t.Parallel()
-	y := newYard(t, 3)
-	y.found("prod")
-	first, b, thief := y.boxes[0], y.boxes[1], y.boxes[2]
-	n := first.running()
-	o := b.joinOptions(first, first.must(control.Operation{Kind: "token-create"}).Token)
-	b.die("answered", o)
-	before := clustertest.SnapshotDir(t, thief.root())
+	tc := newTestCluster(t, 3)
+	tc.bootstrap("prod")
+	first, m, thief := tc.machines[0], tc.machines[1], tc.machines[2]
+	n := first.runningNode()
+	o := m.joinOptions(first, first.mustOperate(control.Operation{Kind: "token-create"}).Token)
+	m.joinAndKillAt("answered", o)
+	before := clustertest.SnapshotDir(t, thief.rootDir())
 	for _, name := range []string{"node2", "node3"} {
 		x := thief.joinOptions(first, o.Token)
 		x.Name = name
 		_, err := members.Join(t.Context(), x)
 		clustertest.RequireError(t, err, "it was already used by node2; create a new one with picket token create")
 	}
-	if d := cmp.Diff(before, clustertest.SnapshotDir(t, thief.root())); d != "" {
+	if d := cmp.Diff(before, clustertest.SnapshotDir(t, thief.rootDir())); d != "" {
 		t.Errorf("a refused join left something: %s", d)
 	}
 	// The machine lost its disk meanwhile: it is told what to do, and a new token does it.
-	if err := os.RemoveAll(b.paths.StateDir); err != nil {
+	if err := os.RemoveAll(m.paths.StateDir); err != nil {
 		t.Fatal(err)
 	}
 	_, err := members.Join(t.Context(), o)
 	clustertest.RequireError(t, err, "create a new one with picket token create")
-	o.Token = first.must(control.Operation{Kind: "token-create"}).Token
+	o.Token = first.mustOperate(control.Operation{Kind: "token-create"}).Token
 	if _, err := members.Join(t.Context(), o); err != nil {
 		t.Fatal(err)
 	}
-	b.start()
-	eventually(t, patience, "it is up", func() bool { s := n.replica.State(); return !s.Node("node2").Up.IsZero() })
+	m.start()
+	eventually(t, waitTimeout, "it is up", func() bool { s := n.replica.State(); return !s.Node("node2").Up.IsZero() })
 }
 
 // TestJoinWithWrongClock: a clock outside of the cluster's certificates is named, with the difference and the
 // remedy, before anything is sent or written.
 func TestJoinWithWrongClock(t *testing.T) {
 	t.Parallel()
-	y := newYard(t, 2)
-	y.found("prod")
+	tc := newTestCluster(t, 2)
+	tc.bootstrap("prod")
 	// The messages give the distance from the certificate's validity, so the clock is fixed at some seconds after its issue.
 	now := time.Now().Add(5 * time.Second)
-	first, b := y.boxes[0], y.boxes[1]
-	tokens := first.running().replica.State().Tokens
-	o := b.joinOptions(first, first.must(control.Operation{Kind: "token-create"}).Token)
-	before := clustertest.SnapshotDir(t, b.root())
+	first, m := tc.machines[0], tc.machines[1]
+	tokens := first.runningNode().replica.State().Tokens
+	o := m.joinOptions(first, first.mustOperate(control.Operation{Kind: "token-create"}).Token)
+	before := clustertest.SnapshotDir(t, m.rootDir())
 	for shift, want := range map[time.Duration]string{
 		-49 * time.Hour:         "which is 47h59m", // certificates are dated back by an hour
 		-20000 * 24 * time.Hour: "before the certificate of node1 was issued: set the clock (timedatectl set-ntp true, or date --set TIME)",
@@ -187,11 +187,11 @@ func TestJoinWithWrongClock(t *testing.T) {
 		o.Now = func() time.Time { return now.Add(shift) }
 		_, err := members.Join(t.Context(), o)
 		clustertest.RequireError(t, err, want)
-		if d := cmp.Diff(before, clustertest.SnapshotDir(t, b.root())); d != "" {
+		if d := cmp.Diff(before, clustertest.SnapshotDir(t, m.rootDir())); d != "" {
 			t.Errorf("a refused join left something: %s", d)
 		}
 	}
-	s := first.running().replica.State()
+	s := first.runningNode().replica.State()
 	if len(s.Tokens) != len(tokens)+1 || s.Tokens[len(tokens)].Used != 0 || s.Node("node2") != nil {
 		t.Error("a refused join reached the log")
 	}
@@ -201,57 +201,57 @@ func TestJoinWithWrongClock(t *testing.T) {
 	}
 }
 
-// TestFounderGone: when the node that began the cluster is gone for good, the others make tokens and admit
+// TestJoinWithoutFirstNode: when the node that began the cluster is gone for good, the others make tokens and admit
 // nodes, and those that they admitted do so in turn: each has the CA's key.
-func TestFounderGone(t *testing.T) {
+func TestJoinWithoutFirstNode(t *testing.T) {
 	t.Parallel()
-	y := newYard(t, 5)
-	all := y.boxes
-	y.boxes = all[:3]
-	y.formed("prod")
-	y.elector.disable() // the two must elect by themselves, even if one has not read yet that the other votes
+	tc := newTestCluster(t, 5)
+	all := tc.machines
+	tc.machines = all[:3]
+	tc.form("prod")
+	tc.elector.disable() // the two must elect by themselves, even if one has not read yet that the other votes
 	all[0].crash()
-	y.boxes = all[1:3]
-	y.join(all[3]) // with a token of node2, through node2
-	y.boxes = all[1:4]
-	up := func(b *box) {
+	tc.machines = all[1:3]
+	tc.join(all[3]) // with a token of node2, through node2
+	tc.machines = all[1:4]
+	up := func(m *testMachine) {
 		t.Helper()
-		eventually(t, patience, b.name+" is up", func() bool {
-			l := y.leader()
+		eventually(t, waitTimeout, m.name+" is up", func() bool {
+			l := tc.leader()
 			if l == nil {
 				return false
 			}
-			s := l.running().replica.State()
-			return s.Node(ids.Node(b.name)) != nil && !s.Node(ids.Node(b.name)).Up.IsZero()
+			s := l.runningNode().replica.State()
+			return s.Node(ids.Node(m.name)) != nil && !s.Node(ids.Node(m.name)).Up.IsZero()
 		})
 	}
 	up(all[3])
-	all[1].must(control.Operation{Kind: "node-remove", Node: "node1"})
-	tok := all[3].must(control.Operation{Kind: "token-create"})
+	all[1].mustOperate(control.Operation{Kind: "node-remove", Node: "node1"})
+	tok := all[3].mustOperate(control.Operation{Kind: "token-create"})
 	if _, err := members.Join(t.Context(), all[4].joinOptions(all[3], tok.Token)); err != nil {
 		t.Fatal(err)
 	}
 	all[4].start()
 	up(all[4])
-	ca := all[4].running().ca
-	if ca.Fingerprint() != all[1].running().ca.Fingerprint() {
+	ca := all[4].runningNode().ca
+	if ca.Fingerprint() != all[1].runningNode().ca.Fingerprint() {
 		t.Error("the new node has another CA")
 	}
-	y.boxes = all
+	tc.machines = all
 }
 
-// TestJoinTakesTheTiming: a node begins with the timing of the cluster file, also a custom one, before it has read the log.
-func TestJoinTakesTheTiming(t *testing.T) {
+// TestJoinReceivesTiming: a node begins with the timing of the cluster file, also a custom one, before it has read the log.
+func TestJoinReceivesTiming(t *testing.T) {
 	t.Parallel()
-	y := newYard(t, 2)
-	y.found("prod")
-	first, b := y.boxes[0], y.boxes[1]
-	first.must(control.Operation{Kind: "apply", Text: "cluster: prod\ntiming: {profile: cautious, drain: 2s}\nheartbeat: {interval: 500ms, warn: 2s, dead: 4s}\nnodes: {node1: {}}\n"})
-	if _, err := members.Join(t.Context(), b.joinOptions(first, first.must(control.Operation{Kind: "token-create"}).Token)); err != nil {
+	tc := newTestCluster(t, 2)
+	tc.bootstrap("prod")
+	first, m := tc.machines[0], tc.machines[1]
+	first.mustOperate(control.Operation{Kind: "apply", Text: "cluster: prod\ntiming: {profile: cautious, drain: 2s}\nheartbeat: {interval: 500ms, warn: 2s, dead: 4s}\nnodes: {node1: {}}\n"})
+	if _, err := members.Join(t.Context(), m.joinOptions(first, first.mustOperate(control.Operation{Kind: "token-create"}).Token)); err != nil {
 		t.Fatal(err)
 	}
 	var got state.Timing
-	if err := readStateFile(b.paths.StateDir, members.TimingFile, &got); err != nil || got != first.running().replica.State().Config.Timing {
+	if err := readStateFile(m.paths.StateDir, members.TimingFile, &got); err != nil || got != first.runningNode().replica.State().Config.Timing {
 		t.Errorf("%v: it begins with %+v", err, got)
 	}
 }

@@ -14,22 +14,22 @@ import (
 // Journal writes one line to the log and to the event stream. What the clients' network does is damped like a link.
 func (n *Node) Journal(j core.Journal) {
 	if j.Kind == "link" {
-		if tell, _ := n.links.RecordChange(heartbeat.Path{Peer: ids.Node(j.Subject)}); !tell {
+		if shouldLog, _ := n.links.RecordChange(heartbeat.Path{Peer: ids.Node(j.Subject)}); !shouldLog {
 			return
 		}
 	}
-	n.write(j)
+	n.writeJournal(j)
 }
 
 // journalNode writes what a part of this node has to say of it.
 func (n *Node) journalNode(why reason.Reason) {
-	n.write(core.Journal{Kind: "node", Subject: string(n.self), Reason: why, Text: why.Text()})
+	n.writeJournal(core.Journal{Kind: "node", Subject: string(n.self), Reason: why, Text: why.Text()})
 }
 
-func (n *Node) write(j core.Journal) {
+func (n *Node) writeJournal(j core.Journal) {
 	ev := status.EventOf(j)
-	if at := time.UnixMilli(j.At); j.History || j.At != 0 && at.Before(n.began) {
-		if ev.Time = at; j.Index == 0 || j.Index > n.chronicle.Known {
+	if at := time.UnixMilli(j.At); j.History || j.At != 0 && at.Before(n.startedAt) {
+		if ev.Time = at; j.Index == 0 || j.Index > n.eventsFile.Known {
 			n.events.AppendHistory(ev)
 		}
 		return
@@ -52,15 +52,15 @@ func (n *Node) write(j core.Journal) {
 	}
 }
 
-// tell writes one line about this node to the log and to the event stream, with what helps.
-func (n *Node) tell(r reason.Reason) {
+// report writes one line about this node to the log and to the event stream, with what helps.
+func (n *Node) report(r reason.Reason) {
 	ev := control.EventOf("node", r)
 	ev.Time, ev.Node = n.opt.Now(), string(n.self)
-	n.tellEvent(ev, r)
+	n.reportEvent(ev, r)
 }
 
-// tellEvent writes an event that says what a reason says, and a line of the log.
-func (n *Node) tellEvent(ev control.Event, r reason.Reason) {
+// reportEvent writes an event that says what a reason says, and a line of the log.
+func (n *Node) reportEvent(ev control.Event, r reason.Reason) {
 	n.events.Append(ev)
 	switch text := ev.Text; reason.Explain(r.Code).Severity {
 	case reason.Critical:

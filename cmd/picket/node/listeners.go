@@ -13,60 +13,60 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// listenAgain is the pause until an address that could not be opened is tried again.
-const listenAgain = 5 * time.Second
+// listenRetryInterval is the pause until an address that could not be opened is tried again.
+const listenRetryInterval = 5 * time.Second
 
-// listeners are the ports that node.yaml opens for onlookers. One that cannot be opened keeps no node from its cluster.
-type listeners struct {
-	mu     sync.Mutex
-	failed map[string]plan.Condition // by the key of node.yaml
+// listenerFailures are the ports that node.yaml opens for onlookers. One that cannot be opened keeps no node from its cluster.
+type listenerFailures struct {
+	mu    sync.Mutex
+	byKey map[string]plan.Condition // by the key of node.yaml
 }
 
 // keepListening has serve answer at an address until ctx ends. serve returns when its listener fails, or ctx ends.
-func (n *Node) keepListening(key string, at netip.AddrPort, serve func(context.Context, net.Listener) error) {
-	n.life.Go(key+" listener", func(ctx context.Context) error {
+func (n *Node) keepListening(key string, addr netip.AddrPort, serve func(context.Context, net.Listener) error) {
+	n.lifecycle.Go(key+" listener", func(ctx context.Context) error {
 		for {
-			ln, err := net.Listen("tcp", at.String())
+			ln, err := net.Listen("tcp", addr.String())
 			if err == nil {
-				n.listeners.set(key, plan.Condition{})
+				n.listenerFailures.set(key, plan.Condition{})
 				err = serve(ctx, ln)
 			}
 			if ctx.Err() != nil {
 				return nil
 			}
 			why := reason.New(reason.ListenerFails, "node", string(n.self), "key", key, "why", err.Error())
-			if n.listeners.set(key, plan.Condition{Subject: string(n.self) + ":" + key, Reason: why}) {
-				n.tell(why)
+			if n.listenerFailures.set(key, plan.Condition{Subject: string(n.self) + ":" + key, Reason: why}) {
+				n.report(why)
 			}
 			select {
 			case <-ctx.Done():
 				return nil
-			case <-time.After(listenAgain):
+			case <-time.After(listenRetryInterval):
 			}
 		}
 	})
 }
 
 // set notes why a listener fails, or with a zero condition that it does not, and reports whether that is new.
-func (l *listeners) set(key string, c plan.Condition) bool {
+func (l *listenerFailures) set(key string, c plan.Condition) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	_, was := l.failed[key]
-	if delete(l.failed, key); c.Reason.IsZero() {
-		return was
+	_, wasFailing := l.byKey[key]
+	if delete(l.byKey, key); c.Reason.IsZero() {
+		return wasFailing
 	}
-	if l.failed == nil {
-		l.failed = map[string]plan.Condition{}
+	if l.byKey == nil {
+		l.byKey = map[string]plan.Condition{}
 	}
-	l.failed[key] = c
-	return !was
+	l.byKey[key] = c
+	return !wasFailing
 }
 
-func (l *listeners) conditions() (out []plan.Condition) {
+func (l *listenerFailures) conditions() (out []plan.Condition) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for _, key := range slices.Sorted(maps.Keys(l.failed)) {
-		out = append(out, l.failed[key])
+	for _, key := range slices.Sorted(maps.Keys(l.byKey)) {
+		out = append(out, l.byKey[key])
 	}
 	return out
 }

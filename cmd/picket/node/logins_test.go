@@ -16,77 +16,77 @@ import (
 	"github.com/picket-ha/picket/integration/freeport"
 )
 
-// TestLoginsEnd: a login is made, listed and revoked without a majority. That ends its open stream and no other login,
+// TestLoginRevocation: a login is made, listed and revoked without a majority. That ends its open stream and no other login,
 // also at a node that was down, and after restarts. A new key ends the rest.
-func TestLoginsEnd(t *testing.T) {
+func TestLoginRevocation(t *testing.T) {
 	t.Parallel()
-	y := newYard(t, 3)
-	y.formed("prod")
-	maker, last, away := y.boxes[0], y.boxes[1], y.boxes[2]
-	at := map[*box]string{}
-	for _, b := range []*box{last, away} {
-		page := netip.AddrPortFrom(b.addr, freeport.Find(t))
-		at[b] = "https://" + page.String() + "/"
-		b.crash()
-		b.rewrite(func(c *config.Node) { c.Web = page })
-		b.start()
-		y.settled(3)
+	tc := newTestCluster(t, 3)
+	tc.form("prod")
+	maker, last, away := tc.machines[0], tc.machines[1], tc.machines[2]
+	at := map[*testMachine]string{}
+	for _, m := range []*testMachine{last, away} {
+		page := netip.AddrPortFrom(m.addr, freeport.Find(t))
+		at[m] = "https://" + page.String() + "/"
+		m.crash()
+		m.editNodeConfig(func(c *config.Node) { c.Web = page })
+		m.start()
+		tc.waitForVoters(3)
 	}
-	visit := func(b *box, token string) (v *visitor, code int) {
+	visit := func(m *testMachine, token string) (v *testBrowser, code int) {
 		t.Helper()
-		v = newVisitor(t, maker)
-		t.Cleanup(v.browser.CloseIdleConnections)
-		eventually(t, patience, "the page answers", func() bool { code = v.login(at[b], token); return code != 0 })
+		v = newTestBrowser(t, maker)
+		t.Cleanup(v.client.CloseIdleConnections)
+		eventually(t, waitTimeout, "the page answers", func() bool { code = v.login(at[m], token); return code != 0 })
 		return v, code
 	}
-	tells := func(b *box, want string) {
+	waitForEvent := func(m *testMachine, want string) {
 		t.Helper()
-		eventually(t, patience, b.name+" tells: "+want, func() bool {
+		eventually(t, waitTimeout, m.name+" tells: "+want, func() bool {
 			told := false
-			err := b.cli.Events(t.Context(), 0, false, func(e control.Event) error {
+			err := m.client.Events(t.Context(), 0, false, func(e control.Event) error {
 				told = told || strings.Contains(e.Text, want)
 				return nil
 			})
 			return err == nil && told
 		})
 	}
-	first := maker.must(control.Operation{Kind: operate.WebToken, For: time.Hour})
-	tells(last, "login "+first.TokenID+" was created by root(uid 0) on node1")
+	first := maker.mustOperate(control.Operation{Kind: operate.WebToken, For: time.Hour})
+	waitForEvent(last, "login "+first.TokenID+" was created by root(uid 0) on node1")
 	away.crash()
 	maker.crash()
 
-	second := last.must(control.Operation{Kind: operate.WebToken, For: 2 * time.Hour})
-	if list := last.must(control.Operation{Kind: "web-list"}).Tokens; len(list) != 2 || list[0].ID != first.TokenID || list[1].ID != second.TokenID {
+	second := last.mustOperate(control.Operation{Kind: operate.WebToken, For: 2 * time.Hour})
+	if list := last.mustOperate(control.Operation{Kind: "web-list"}).Tokens; len(list) != 2 || list[0].ID != first.TokenID || list[1].ID != second.TokenID {
 		t.Errorf("the list is %v", list)
 	}
 	v, _ := visit(last, first.Token)
 	other, _ := visit(last, second.Token)
-	tells(last, "(login "+first.TokenID+", created by root(uid 0) on node1)")
-	stream, otherStream := v.follow(at[last]), other.follow(at[last])
-	if a := last.must(control.Operation{Kind: "web-revoke", Text: first.TokenID}); len(a.Warnings) != 2 {
+	waitForEvent(last, "(login "+first.TokenID+", created by root(uid 0) on node1)")
+	stream, otherStream := v.followEvents(at[last]), other.followEvents(at[last])
+	if a := last.mustOperate(control.Operation{Kind: "web-revoke", Text: first.TokenID}); len(a.Warnings) != 2 {
 		t.Errorf("two nodes are down, and it warns %q", a.Warnings)
 	}
-	stream.ends()
-	if code, _ := v.ask(at[last] + "v1/status"); code != http.StatusUnauthorized {
+	stream.waitForClose()
+	if code, _ := v.get(at[last] + "v1/status"); code != http.StatusUnauthorized {
 		t.Errorf("a revoked login is answered %d", code)
 	}
-	if code, text := other.ask(at[last] + "v1/status"); code != http.StatusOK {
+	if code, text := other.get(at[last] + "v1/status"); code != http.StatusOK {
 		t.Errorf("the other login is answered %d %s", code, text)
 	}
 
 	maker.start()
 	away.start()
-	tells(away, "created by root(uid 0) on node1, has ended: revoked by root(uid 0) on node2")
-	y.settled(3)
-	maker.must(control.Operation{Kind: "key-rotate"})
-	otherStream.ends()
-	tells(away, "login "+second.TokenID+", created by root(uid 0) on node2, has ended: the cluster key was rotated")
+	waitForEvent(away, "created by root(uid 0) on node1, has ended: revoked by root(uid 0) on node2")
+	tc.waitForVoters(3)
+	maker.mustOperate(control.Operation{Kind: "key-rotate"})
+	otherStream.waitForClose()
+	waitForEvent(away, "login "+second.TokenID+", created by root(uid 0) on node2, has ended: the cluster key was rotated")
 
-	third := away.must(control.Operation{Kind: operate.WebToken})
-	fourth := away.must(control.Operation{Kind: operate.WebToken})
-	away.must(control.Operation{Kind: "web-revoke", Text: third.TokenID})
-	for _, b := range y.boxes {
-		b.crash()
+	third := away.mustOperate(control.Operation{Kind: operate.WebToken})
+	fourth := away.mustOperate(control.Operation{Kind: operate.WebToken})
+	away.mustOperate(control.Operation{Kind: "web-revoke", Text: third.TokenID})
+	for _, m := range tc.machines {
+		m.crash()
 	}
 	away.start()
 	for token, want := range map[string]int{third.Token: http.StatusUnauthorized, fourth.Token: http.StatusOK} {
@@ -96,13 +96,13 @@ func TestLoginsEnd(t *testing.T) {
 	}
 }
 
-// stream is the events that an open page follows.
-type stream struct {
-	t   *testing.T
-	end chan struct{}
+// eventStream is the events that an open page follows.
+type eventStream struct {
+	t      *testing.T
+	closed chan struct{}
 }
 
-func (v *visitor) follow(page string) stream {
+func (v *testBrowser) followEvents(page string) eventStream {
 	v.t.Helper()
 	r, err := http.NewRequestWithContext(v.t.Context(), "GET", page+"v1/events?follow=1", nil)
 	if err != nil {
@@ -112,24 +112,24 @@ func (v *visitor) follow(page string) stream {
 	for name, value := range v.cookies {
 		r.AddCookie(&http.Cookie{Name: name, Value: value})
 	}
-	res, err := v.browser.Transport.RoundTrip(r)
+	res, err := v.client.Transport.RoundTrip(r)
 	if err != nil || res.StatusCode != http.StatusOK {
 		v.t.Fatalf("the stream: %v, %v", res, err)
 	}
-	s := stream{v.t, make(chan struct{})}
+	s := eventStream{v.t, make(chan struct{})}
 	go func() {
-		defer close(s.end)
+		defer close(s.closed)
 		defer res.Body.Close()
 		_, _ = io.Copy(io.Discard, res.Body)
 	}()
 	return s
 }
 
-func (s stream) ends() {
+func (s eventStream) waitForClose() {
 	s.t.Helper()
 	select {
-	case <-s.end:
-	case <-time.After(patience):
+	case <-s.closed:
+	case <-time.After(waitTimeout):
 		s.t.Fatal("the stream goes on")
 	}
 }

@@ -56,15 +56,15 @@ type resourceInspector interface {
 type machineParts struct {
 	resources resourceRunner
 	inspector resourceInspector
-	// program runs programs that are no resource's; nil in a shadow cluster.
-	program func(context.Context, process.Job) (process.Outcome, error)
-	copies  *machine.DuplicateDetector // of what other nodes own; nil in a shadow cluster
-	running *machine.Resources         // nil in a shadow cluster
-	clients *machine.ClientNetwork
-	links   *machine.Links
-	fences  *machine.FenceDevices
-	votes   *machine.VoteStores
-	kernels *cluster.KernelProber
+	// runProgram runs programs that are no resource's; nil in a shadow cluster.
+	runProgram    func(context.Context, process.Job) (process.Outcome, error)
+	duplicates    *machine.DuplicateDetector // of what other nodes own; nil in a shadow cluster
+	realResources *machine.Resources         // nil in a shadow cluster
+	clientNetwork *machine.ClientNetwork
+	links         *machine.Links
+	fences        *machine.FenceDevices
+	voteStores    *machine.VoteStores
+	kernelProber  *cluster.KernelProber
 }
 
 // openMachine makes what acts on this machine. This is the one place that tells a node of a shadow cluster from any
@@ -78,21 +78,21 @@ func (n *Node) openMachine() {
 		OnEvent: func(e control.Event) { n.events.Append(e) },
 		Run:     n.runDir(),
 		Kept:    n.opt.StateDir,
-		Ask:     n.calls.CallIdempotent,
+		Ask:     n.caller.CallIdempotent,
 		Shadow:  n.ca.Shadow,
 	}
 	device := names.Maker(devices.New)
 	if n.ca.Shadow {
-		look := machine.NewInspector(o)
-		n.resources, n.inspector = shadow.NoResources{Done: look.Close}, shadow.Inspector{Inspector: look}
+		inspector := machine.NewInspector(o)
+		n.resources, n.inspector = shadow.NoResources{Done: inspector.Close}, shadow.Inspector{Inspector: inspector}
 		device = shadow.NewDryRunDevice
 	} else {
 		r := machine.NewResources(o)
-		r.Lend = n.copiesHere.Resource
-		n.resources, n.inspector, n.program, n.copies, n.running = r, r, r.RunProgram, r.Copies, r
+		r.Lend = n.resourceReplicas.Resource
+		n.resources, n.inspector, n.runProgram, n.duplicates, n.realResources = r, r, r.RunProgram, r.Copies, r
 	}
-	n.resources.Register(n.answers)
-	n.life.OnStop("resources", n.resources.Close)
+	n.resources.Register(n.handlers)
+	n.lifecycle.OnStop("resources", n.resources.Close)
 
 	links := machine.LinkOptions{
 		Self:     n.self,
@@ -102,31 +102,31 @@ func (n *Node) openMachine() {
 		Clock:    BootClock,
 		Content:  n.driver.HeartbeatContent,
 		Announce: n.resources.Announce,
-		Tell:     n.write,
+		Tell:     n.writeJournal,
 		Mesh:     n.mesh,
-		Ranks:    n.ranks,
+		Ranks:    n.linkRanks,
 		Log:      n.log,
 	}
-	n.clients = machine.NewClientNetwork(links, func(r core.Connectivity) { n.driver.Post(r) })
-	links.Walled = n.clients.SetHeartbeatBlockedNICs
+	n.clientNetwork = machine.NewClientNetwork(links, func(r core.Connectivity) { n.driver.Post(r) })
+	links.Walled = n.clientNetwork.SetHeartbeatBlockedNICs
 	n.links = machine.NewLinks(links)
 
-	book := names.Open(filepath.Join(n.opt.StateDir, "devices.json"), n.log)
+	nameCache := names.Open(filepath.Join(n.opt.StateDir, "devices.json"), n.log)
 	n.fences = machine.NewFenceDevices(machine.FenceOptions{
-		Context: n.life.Context,
+		Context: n.lifecycle.Context,
 		Self:    n.self,
 		State:   n.replica.State,
 		Every:   n.opt.CheckDevices,
-		Device:  book.WrapMaker(device, devices.InfoOf),
+		Device:  nameCache.WrapMaker(device, devices.InfoOf),
 		Fenced:  n.meters.Fenced,
-		Heard:   n.heard,
-		Ask:     n.calls.CallIdempotent,
+		Heard:   n.heartbeatAge,
+		Ask:     n.caller.CallIdempotent,
 		Checked: func(f plan.DeviceFact) { n.driver.Post(core.DeviceChecked{Fact: f}) },
 		Log:     n.log,
 	})
-	n.fences.Register(n.answers)
-	n.openVoteStores(book)
-	n.kernels = cluster.NewKernelProber(cluster.KernelProberOptions{
+	n.fences.Register(n.handlers)
+	n.openVoteStores(nameCache)
+	n.kernelProber = cluster.NewKernelProber(cluster.KernelProberOptions{
 		Refused: n.mesh.Refused,
 		Answers: n.mesh.ProbeLinks,
 		Within:  func() time.Duration { return n.timing(n.replica.State()).Interval },
@@ -140,7 +140,7 @@ func (n *Node) openReplicas() {
 	if err != nil {
 		program = "picket"
 	}
-	n.copiesHere = replicas.New(replicas.Options{
+	n.resourceReplicas = replicas.New(replicas.Options{
 		Cluster: n.cluster,
 		Log:     n.log,
 		Session: n.session,
@@ -150,7 +150,7 @@ func (n *Node) openReplicas() {
 		Make: func(c state.ResourceConfig, in resources.Cluster) (resources.Replica, error) {
 			return n.inspector.Replica(c, in)
 		},
-		Silent: n.silent,
+		Silent: n.unreachablePeers,
 		Tell: func(g ids.Group, why reason.Reason) {
 			ev := control.EventOf("resource", why)
 			ev.Node, ev.Group = string(n.self), string(g)
@@ -159,18 +159,20 @@ func (n *Node) openReplicas() {
 			if reason.Explain(why.Code).Severity >= reason.Warning {
 				level = slog.LevelWarn
 			}
-			n.log.Log(n.life.Context, level, why.Text(), "code", why.Code, "group", g)
+			n.log.Log(n.lifecycle.Context, level, why.Text(), "code", why.Code, "group", g)
 		},
 		Command: []string{program, "--socket", n.opt.Socket},
 		Shadow:  n.ca.Shadow,
-	}, n.answers)
+	}, n.handlers)
 }
 
-// looks is what the nodes know of their copies beside the log.
-func (n *Node) looks(ctx context.Context) status.Looks { return n.copiesHere.CollectProgress(ctx) }
+// replicaProgress is what the nodes know of their copies beside the log.
+func (n *Node) replicaProgress(ctx context.Context) status.Looks {
+	return n.resourceReplicas.CollectProgress(ctx)
+}
 
-// heard is how long ago this process heard another node last, below zero for never.
-func (n *Node) heard(ctx context.Context, name ids.Node) (time.Duration, error) {
+// heartbeatAge is how long ago this process heard another node last, below zero for never.
+func (n *Node) heartbeatAge(ctx context.Context, name ids.Node) (time.Duration, error) {
 	v, err := n.driver.View(ctx)
 	for _, p := range v.Peers {
 		if p.Peer == name && p.Ever {
@@ -198,7 +200,7 @@ func (m driverMachine) LinkChanged(l core.LinkChanged) {
 	if l.Peer == m.self {
 		return
 	}
-	m.kernels.LinkChanged(l)
+	m.kernelProber.LinkChanged(l)
 	if l.State == heartbeat.LinkLate {
 		leader, _ := m.raft.Leader()
 		m.FenceDevices.LogInEarly(l.Peer, leader)
@@ -210,9 +212,9 @@ func (n *Node) Record(entries []core.RunEntry) error {
 	return writeRunRecord(runRecordPath(n.opt.Paths), n.host.Boot, entries)
 }
 
-// lastWords is how long the end of the machine, or of the process, waits for what was logged to come out: less than a
+// logFlushTimeout is how long the end of the machine, or of the process, waits for what was logged to come out: less than a
 // heartbeat of most profiles. After it nobody could tell.
-const lastWords = 50 * time.Millisecond
+const logFlushTimeout = 50 * time.Millisecond
 
 // Reset ends the machine; in a shadow cluster only what picket believes of it.
 func (n *Node) Reset(why reason.Reason) {
@@ -221,14 +223,14 @@ func (n *Node) Reset(why reason.Reason) {
 		return
 	}
 	n.log.Error("this machine is reset now: "+why.Text(), "code", why.Code)
-	backlog.Flush(n.log, lastWords)
+	backlog.Flush(n.log, logFlushTimeout)
 	n.opt.Reset(why)
 }
 
 // Fatal ends the process.
 func (n *Node) Fatal(err error) {
 	n.log.Error("the daemon is exiting because it cannot continue safely", "code", reason.DaemonFatal, "err", err)
-	backlog.Flush(n.log, lastWords)
+	backlog.Flush(n.log, logFlushTimeout)
 	n.opt.Fatal(err)
 }
 

@@ -27,15 +27,15 @@ func TestMain(m *testing.M) {
 	if process.IsKeeper(os.Args) {
 		os.Exit(process.RunKeeper())
 	}
-	if order := os.Getenv(dyingJoin); order != "" {
-		os.Exit(joinAndDie(order))
+	if order := os.Getenv(killedJoinEnv); order != "" {
+		os.Exit(runKilledJoin(order))
 	}
 	if errNoNamespaces = testns.Program(unix.CLONE_NEWNET | unix.CLONE_NEWNS); errNoNamespaces != nil {
 		goleak.VerifyTestMain(m)
 		return
 	}
 	dir, err := tempDirInMemory()
-	if err = errors.Join(err, furnish()); err != nil {
+	if err = errors.Join(err, setUpInterfaces()); err != nil {
 		fmt.Fprintln(os.Stderr, "the namespaces of the tests cannot be set up:", err)
 		os.Exit(1)
 	}
@@ -59,7 +59,7 @@ func tempDirInMemory() (string, error) {
 	return dir, os.Setenv("TMPDIR", dir)
 }
 
-func furnish() error {
+func setUpInterfaces() error {
 	lo, err := netlink.LinkByName("lo")
 	if err != nil {
 		return err

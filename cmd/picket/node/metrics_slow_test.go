@@ -25,26 +25,26 @@ import (
 // TestMetricsListener: node.yaml opens it, also where its port is taken at first; it answers one path, serves few at once, and cuts off who is slow.
 func TestMetricsListener(t *testing.T) {
 	t.Parallel()
-	y := newYard(t, 1)
-	b := y.boxes[0]
-	y.found("prod")
-	b.crash()
+	tc := newTestCluster(t, 1)
+	m := tc.machines[0]
+	tc.bootstrap("prod")
+	m.crash()
 	at := netip.MustParseAddrPort(fmt.Sprintf("127.0.0.1:%d", freeport.Find(t)))
-	conf, err := config.ReadNode(b.paths.ConfigPath)
+	conf, err := config.ReadNode(m.paths.ConfigPath)
 	if err != nil {
 		t.Fatal(err)
 	}
 	conf.Metrics = at
-	if err := conf.Write(b.paths.ConfigPath); err != nil {
+	if err := conf.Write(m.paths.ConfigPath); err != nil {
 		t.Fatal(err)
 	}
 	taken, err := net.Listen("tcp", at.String())
 	if err != nil {
 		t.Fatal(err)
 	}
-	b.start()
+	m.start()
 	fails := func() bool {
-		s, err := b.cli.Status(t.Context())
+		s, err := m.client.Status(t.Context())
 		return err == nil && slices.ContainsFunc(s.Conditions, func(c control.Condition) bool { return c.Code == string(reason.ListenerFails) })
 	}
 	wait.Until(t, time.Minute, "it runs without its port, and says so", fails)
@@ -64,7 +64,7 @@ func TestMetricsListener(t *testing.T) {
 	if code != http.StatusOK {
 		t.Fatalf("status %d: %s", code, text)
 	}
-	if v, ok := value(parseMetrics(t, text), "picket_core_answers", ""); !ok || v != 1 {
+	if v, ok := metricValue(parseMetrics(t, text), "picket_core_answers", ""); !ok || v != 1 {
 		t.Errorf("picket_core_answers %v %v", v, ok)
 	}
 	if code, _ := get("/v1/status"); code != http.StatusNotFound {
@@ -79,13 +79,13 @@ func TestMetricsListener(t *testing.T) {
 		defer c.Close()
 		open = append(open, c)
 	}
-	_ = open[0].SetReadDeadline(time.Now().Add(patience))
+	_ = open[0].SetReadDeadline(time.Now().Add(waitTimeout))
 	if _, err := open[0].Read(make([]byte, 1)); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Errorf("one who sends nothing is not cut off: %v", err)
 	}
-	eventually(t, patience, "it answers again when the silent ones were cut off",
+	eventually(t, waitTimeout, "it answers again when the silent ones were cut off",
 		func() bool { code, _ := get("/metrics"); return code == http.StatusOK })
-	b.crash()
+	m.crash()
 	if code, _ := get("/metrics"); code != 0 {
 		t.Errorf("the listener outlived its node: %d", code)
 	}

@@ -20,9 +20,9 @@ import (
 )
 
 // scrape asks a node's daemon and parses the answer as Prometheus would.
-func scrape(t *testing.T, b *box) map[string]*dto.MetricFamily {
+func scrape(t *testing.T, m *testMachine) map[string]*dto.MetricFamily {
 	t.Helper()
-	text, err := b.cli.Metrics(t.Context())
+	text, err := m.client.Metrics(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -46,9 +46,9 @@ func parseMetrics(t *testing.T, text []byte) map[string]*dto.MetricFamily {
 	return fams
 }
 
-// value is the value of the one series of a family with these labels ("peer=node2,link=eth0"), and
+// metricValue is the value of the one series of a family with these labels ("peer=node2,link=eth0"), and
 // whether there is one. Of a histogram it is the number of observations.
-func value(fams map[string]*dto.MetricFamily, name, labels string) (float64, bool) {
+func metricValue(fams map[string]*dto.MetricFamily, name, labels string) (float64, bool) {
 	for _, m := range fams[name].GetMetric() {
 		var have []string
 		for _, l := range m.GetLabel() {
@@ -73,22 +73,22 @@ func value(fams map[string]*dto.MetricFamily, name, labels string) (float64, boo
 // take all of it, on the leader, on a follower and over the listener; nothing secret is in it.
 func TestMetrics(t *testing.T) {
 	t.Parallel()
-	y := newYard(t, 3)
-	y.formed("prod")
-	y.apply(y.file("prod", "web"))
-	owner := y.runs("web")
+	tc := newTestCluster(t, 3)
+	tc.form("prod")
+	tc.apply(tc.clusterFile("prod", "web"))
+	owner := tc.waitForGroup("web")
 	fams := map[string]*dto.MetricFamily{}
-	eventually(t, patience, "the owner shows its lease", func() bool {
+	eventually(t, waitTimeout, "the owner shows its lease", func() bool {
 		fams = scrape(t, owner)
-		left, ok := value(fams, "picket_lease_remaining_seconds", "")
-		age, _ := value(fams, "picket_lease_age_seconds", "")
+		left, ok := metricValue(fams, "picket_lease_remaining_seconds", "")
+		age, _ := metricValue(fams, "picket_lease_age_seconds", "")
 		// The counts below grow with time: a cluster that formed in a second has beaten only a few times.
-		beats, _ := value(fams, "picket_loop_lateness_seconds", "loop=heartbeat")
+		beats, _ := metricValue(fams, "picket_loop_lateness_seconds", "loop=heartbeat")
 		return ok && left > 0 && age >= 0 && beats >= 8
 	})
-	peer := y.boxes[0].name
+	peer := tc.machines[0].name
 	if peer == owner.name {
-		peer = y.boxes[1].name
+		peer = tc.machines[1].name
 	}
 	for _, c := range []struct {
 		name, labels string
@@ -119,33 +119,33 @@ func TestMetrics(t *testing.T) {
 		{"picket_build_info", "version=" + Version, 1, 1},
 		{"go_goroutines", "", 5, 1e5},
 	} {
-		if v, ok := value(fams, c.name, c.labels); !ok || v < c.min || v > c.max {
+		if v, ok := metricValue(fams, c.name, c.labels); !ok || v < c.min || v > c.max {
 			t.Errorf("%s{%s} = %v (there: %v), want %v to %v", c.name, c.labels, v, ok, c.min, c.max)
 		}
 	}
-	if v, _ := value(scrape(t, y.leading()), "picket_commit_latency_seconds", ""); v < 5 {
+	if v, _ := metricValue(scrape(t, tc.waitForLeader()), "picket_commit_latency_seconds", ""); v < 5 {
 		t.Errorf("the leader measured %v commits", v)
 	}
-	y.countsFence(t)
-	y.noSecretsIn(t)
-	y.measuresWhatIsWatched(t)
+	tc.checkFenceAttemptIsCounted(t)
+	tc.checkNoSecretsInMetrics(t)
+	tc.checkMonitoredMetricsExist(t)
 }
 
-// measuresWhatIsWatched finds every metric that the board and the alerts name at some node, and lets Prometheus's own tool
+// checkMonitoredMetricsExist finds every metric that the board and the alerts name at some node, and lets Prometheus's own tool
 // judge what the leader says.
-func (y *yard) measuresWhatIsWatched(t *testing.T) {
-	there := map[string]bool{}
-	for _, b := range y.boxes {
-		if b.running() != nil {
-			for name := range scrape(t, b) {
-				there[name] = true
+func (tc *testCluster) checkMonitoredMetricsExist(t *testing.T) {
+	exported := map[string]bool{}
+	for _, m := range tc.machines {
+		if m.runningNode() != nil {
+			for name := range scrape(t, m) {
+				exported[name] = true
 			}
 		}
 	}
-	there["picket_group_last_outage_seconds"] = true                            // of a group that was down: TestReadOutage
-	there["picket_group_trouble_cause"], there["picket_condition"] = true, true // while something is wrong: TestCauses
+	exported["picket_group_last_outage_seconds"] = true                               // of a group that was down: TestReadOutage
+	exported["picket_group_trouble_cause"], exported["picket_condition"] = true, true // while something is wrong: TestCauses
 	// Of a cluster with copies: TestWaitsForNewer of integration/e2e.
-	there["picket_copy_state"], there["picket_copy_complete"], there["picket_copy_behind_seconds"] = true, true, true
+	exported["picket_copy_state"], exported["picket_copy_complete"], exported["picket_copy_behind_seconds"] = true, true, true
 	for _, file := range []string{"grafana.json", "picket.rules.yml"} {
 		text, err := os.ReadFile("../../../packaging/monitoring/" + file)
 		if err != nil {
@@ -156,7 +156,7 @@ func (y *yard) measuresWhatIsWatched(t *testing.T) {
 			t.Errorf("%s names %d metrics", file, len(names))
 		}
 		for _, name := range names {
-			if !there[strings.TrimSuffix(name, "_bucket")] {
+			if !exported[strings.TrimSuffix(name, "_bucket")] {
 				t.Errorf("%s asks for %s, and no node says it", file, name)
 			}
 		}
@@ -165,7 +165,7 @@ func (y *yard) measuresWhatIsWatched(t *testing.T) {
 		t.Log("not asked: promtool is missing")
 		return
 	}
-	text, err := y.leading().cli.Metrics(t.Context())
+	text, err := tc.waitForLeader().client.Metrics(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -176,40 +176,40 @@ func (y *yard) measuresWhatIsWatched(t *testing.T) {
 	}
 }
 
-// countsFence fences a node that neither leads nor owns, and finds the attempt at whoever made it.
-func (y *yard) countsFence(t *testing.T) {
-	victim := y.follower()
-	eventually(t, patience, "its fence device is proven", func() bool {
-		v, ok := value(scrape(t, y.leading()), "picket_fence_device_ok", "node="+victim.name+",device=ipmi-1")
+// checkFenceAttemptIsCounted fences a node that neither leads nor owns, and finds the attempt at whoever made it.
+func (tc *testCluster) checkFenceAttemptIsCounted(t *testing.T) {
+	victim := tc.follower()
+	eventually(t, waitTimeout, "its fence device is proven", func() bool {
+		v, ok := metricValue(scrape(t, tc.waitForLeader()), "picket_fence_device_ok", "node="+victim.name+",device=ipmi-1")
 		return ok && v == 1
 	})
-	y.leading().must(control.Operation{Kind: "fence", Node: victim.name, Reason: "drill"})
-	eventually(t, patience, "one attempt is counted by the node that made it", func() bool {
+	tc.waitForLeader().mustOperate(control.Operation{Kind: "fence", Node: victim.name, Reason: "drill"})
+	eventually(t, waitTimeout, "one attempt is counted by the node that made it", func() bool {
 		var n float64
-		for _, b := range y.boxes {
-			if b == victim {
+		for _, m := range tc.machines {
+			if m == victim {
 				continue
 			}
-			v, _ := value(scrape(t, b), "picket_fence_attempts_total", "node="+victim.name+",device=ipmi-1,op=off,outcome=off")
+			v, _ := metricValue(scrape(t, m), "picket_fence_attempts_total", "node="+victim.name+",device=ipmi-1,op=off,outcome=off")
 			n += v
 		}
 		return n == 1
 	})
 }
 
-// noSecretsIn looks for every secret of the test in every node's metrics.
-func (y *yard) noSecretsIn(t *testing.T) {
-	for _, b := range y.boxes {
-		if b.running() == nil {
+// checkNoSecretsInMetrics looks for every secret of the test in every node's metrics.
+func (tc *testCluster) checkNoSecretsInMetrics(t *testing.T) {
+	for _, m := range tc.machines {
+		if m.runningNode() == nil {
 			continue
 		}
-		text, err := b.cli.Metrics(t.Context())
+		text, err := m.client.Metrics(t.Context())
 		if err != nil {
 			continue // the fenced one, on its way back
 		}
-		for _, secret := range append([]string{bmcSecret, "canary"}, y.tokens...) {
+		for _, secret := range append([]string{bmcSecret, "canary"}, tc.tokens...) {
 			if bytes.Contains(text, []byte(secret)) {
-				t.Errorf("the metrics of %s hold %q", b.name, secret)
+				t.Errorf("the metrics of %s hold %q", m.name, secret)
 			}
 		}
 	}

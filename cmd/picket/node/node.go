@@ -80,46 +80,46 @@ type Node struct {
 	ca          pki.CA // as at the start, like identity: trust has the current ones
 	identity    *pki.Identity
 	self        ids.Node
-	began       time.Time
-	kept        state.Timing // what was in force when the last process ended
+	startedAt   time.Time
+	savedTiming state.Timing // what was in force when the last process ended
 
-	events    *control.EventLog
-	chronicle *status.EventsFile
-	decisions *decisionLog
-	meters    *status.Meters
-	files     *stateFiles
-	stores    *peerStores
-	life      *cluster.Lifecycle
-	exited    chan bool
-	changed   chan struct{} // the log may have other nodes, another configuration or other keys
-	setBack   sync.Once     // the reset of a machine that was set back to a snapshot
+	events        *control.EventLog
+	eventsFile    *status.EventsFile
+	decisions     *decisionLog
+	meters        *status.Meters
+	files         *stateFiles
+	peerStores    *peerStoreTracker
+	lifecycle     *cluster.Lifecycle
+	exited        chan bool
+	stateChanged  chan struct{} // the log may have other nodes, another configuration or other keys
+	rollbackReset sync.Once     // the reset of a machine that was set back to a snapshot
 
-	replica *cluster.StateMachine
-	peers   *members.Peers
-	answers cluster.CallMux // to the calls of other nodes
+	replica  *cluster.StateMachine
+	peers    *members.Peers
+	handlers cluster.CallMux // to the calls of other nodes
 
-	ranks     *machine.LinkRanks
-	strangers *members.ForeignHostTracker
-	listeners listeners
-	mesh      *mesh.Mesh
-	calls     *mesh.Caller
+	linkRanks        *machine.LinkRanks
+	strangers        *members.ForeignHostTracker
+	listenerFailures listenerFailures
+	mesh             *mesh.Mesh
+	caller           *mesh.Caller
 
-	session uint64                 // the mark of this process
-	guard   *machine.WatchdogGuard // nil: no watchdog
-	held    core.Hold              // by the process before
-	driver  *driver.Driver
-	missed  *status.MissedEvents
-	raft    *raftnode.Node
-	cluster *cluster.Member
-	past    *cluster.Past
+	session       uint64                 // the mark of this process
+	watchdogGuard *machine.WatchdogGuard // nil: no watchdog
+	heldVotes     core.Hold              // by the process before
+	driver        *driver.Driver
+	missedEvents  *status.MissedEvents
+	raft          *raftnode.Node
+	cluster       *cluster.Member
+	lastKnown     *cluster.Past
 
 	machineParts
-	copiesHere *replicas.Replicas
+	resourceReplicas *replicas.Replicas
 
-	heirs   *cluster.EarlyElection
-	udp     *udp.Service
-	trust   *members.Trust
-	locator *members.Locator
+	earlyElection *cluster.EarlyElection
+	udp           *udp.Service
+	trust         *members.Trust
+	locator       *members.Locator
 
 	conditions *status.Conditions
 	reports    *status.Reports
@@ -130,18 +130,18 @@ type Node struct {
 	alerts     *alerts.Notifier
 	admission  *members.Admission
 	// Reload makes this node ready to be replaced in place.
-	Reload     *Reloader
-	fileKeeper *fileKeeper
-	logins     *logins.Registry
-	operations *operate.Operations
-	shadow     *shadow.Comparison // nil: this is no shadow cluster
+	Reload       *Reloader
+	fileRestorer *fileRestorer
+	logins       *logins.Registry
+	operations   *operate.Operations
+	shadow       *shadow.Comparison // nil: this is no shadow cluster
 }
 
 // New reads the node's files and makes a node that is not running yet.
 func New(o Options) (n *Node, err error) {
 	defer func() {
 		if err != nil {
-			o.sayWhyNot(err)
+			o.recordStartResult(err)
 		}
 	}()
 	if o.Reset == nil || o.Fatal == nil || o.Logger == nil {
@@ -161,8 +161,8 @@ func New(o Options) (n *Node, err error) {
 	if err != nil {
 		return nil, err
 	}
-	var before []members.Peer
-	if err := readStateFile(o.StateDir, members.PeersFile, &before); err != nil {
+	var savedPeers []members.Peer
+	if err := readStateFile(o.StateDir, members.PeersFile, &savedPeers); err != nil {
 		return nil, err
 	}
 	if err := process.MarkCloseOnExec(); err != nil {
@@ -170,25 +170,25 @@ func New(o Options) (n *Node, err error) {
 			"code", reason.DescriptorsInherited, "err", err)
 	}
 	n = &Node{
-		opt:      o,
-		log:      o.Logger,
-		conf:     f.Conf,
-		ca:       f.CA,
-		identity: f.ID,
-		self:     f.ID.Node,
-		began:    time.Now(),
-		events:   control.NewEventLog(control.DefaultEvents),
-		exited:   make(chan bool, 1),
-		changed:  make(chan struct{}, 1),
-		replica:  &cluster.StateMachine{Self: f.ID.Node},
-		answers:  cluster.CallMux{},
-		meters:   status.NewMeters(Version),
+		opt:          o,
+		log:          o.Logger,
+		conf:         f.Conf,
+		ca:           f.CA,
+		identity:     f.ID,
+		self:         f.ID.Node,
+		startedAt:    time.Now(),
+		events:       control.NewEventLog(control.DefaultEvents),
+		exited:       make(chan bool, 1),
+		stateChanged: make(chan struct{}, 1),
+		replica:      &cluster.StateMachine{Self: f.ID.Node},
+		handlers:     cluster.CallMux{},
+		meters:       status.NewMeters(Version),
 	}
 	n.events.OfShadow = n.ca.Shadow
-	n.life = cluster.NewLifecycle(n.Fatal)
+	n.lifecycle = cluster.NewLifecycle(n.Fatal)
 	n.decisions = newDecisionLog(o.StateDir, n.self, Version, n.log)
-	n.chronicle = &status.EventsFile{Dir: o.StateDir, Log: n.log}
-	n.chronicle.Load(n.events.AppendHistory)
+	n.eventsFile = &status.EventsFile{Dir: o.StateDir, Log: n.log}
+	n.eventsFile.Load(n.events.AppendHistory)
 	n.events.Remember() // some of them were missed first, and stand behind later ones
 	if o.Host != nil {
 		n.host = *o.Host
@@ -196,20 +196,20 @@ func New(o Options) (n *Node, err error) {
 		return nil, err
 	}
 	if n.ca.Shadow {
-		if err := n.becomeShadow(); err != nil {
+		if err := n.initShadow(); err != nil {
 			return nil, err
 		}
 	}
-	n.peers = members.NewPeers(n.self, before, n.replica.State)
+	n.peers = members.NewPeers(n.self, savedPeers, n.replica.State)
 	if err := members.RemovePendingJoin(o.StateDir); err != nil {
 		return nil, err
 	}
 	n.files = newStateFiles(o.StateDir, n.log)
-	if n.stores, err = newPeerStores(n.files); err != nil {
+	if n.peerStores, err = newPeerStoreTracker(n.files); err != nil {
 		return nil, err
 	}
-	n.kept, _ = state.Profile("default")
-	if err := readStateFile(o.StateDir, members.TimingFile, &n.kept); err != nil {
+	n.savedTiming, _ = state.Profile("default")
+	if err := readStateFile(o.StateDir, members.TimingFile, &n.savedTiming); err != nil {
 		return nil, err
 	}
 	return n, nil
@@ -219,8 +219,8 @@ func New(o Options) (n *Node, err error) {
 // itself. On an error nothing is left running.
 func (n *Node) Start() (err error) {
 	defer func() {
-		if n.opt.sayWhyNot(err); err != nil {
-			n.tellOthersWhyNot(err)
+		if n.opt.recordStartResult(err); err != nil {
+			n.reportFailedStart(err)
 			err = errors.Join(err, n.Close())
 		}
 	}()
@@ -233,7 +233,7 @@ func (n *Node) Start() (err error) {
 		return fmt.Errorf("create the directory for the control socket: %w", err)
 	}
 	events := n.events.Tap()
-	n.life.OnStop("fence device sessions", func() error { return n.fences.Wait() }) // last: nothing else waits for them
+	n.lifecycle.OnStop("fence device sessions", func() error { return n.fences.Wait() }) // last: nothing else waits for them
 	if err := n.openMesh(); err != nil {
 		return err
 	}
@@ -256,40 +256,40 @@ func (n *Node) Start() (err error) {
 	// To open the log may take longer than a node may be silent. One whose kernel refuses connections has restart_grace,
 	// one that takes them and is silent is fenced: so it listens only now.
 	n.mesh.Listen()
-	n.life.Go("heartbeats", n.udp.Run)
-	n.life.Go("link monitor", func(ctx context.Context) error {
-		return linkmon.Run(ctx, linkmon.Options{Interfaces: n.links.NICs(), Logger: n.log, OnEvent: n.linkEvent})
+	n.lifecycle.Go("heartbeats", n.udp.Run)
+	n.lifecycle.Go("link monitor", func(ctx context.Context) error {
+		return linkmon.Run(ctx, linkmon.Options{Interfaces: n.links.NICs(), Logger: n.log, OnEvent: n.handleLinkEvent})
 	})
 	n.startDriver()
 	if err := n.serveCalls(); err != nil {
 		return err
 	}
-	n.follow(events)
+	n.startBackgroundTasks(events)
 	n.serveMetrics()
-	n.servePage()
+	n.serveWebUI()
 	return n.serveControl()
 }
 
-// follow runs what watches and repeats, each part until the node ends.
-func (n *Node) follow(events <-chan *control.Event) {
-	run := n.life.Go
-	n.lookAtDisk()
-	run("disk space monitor", func(ctx context.Context) error { return cluster.Every(ctx, diskEvery, n.lookAtDisk) })
-	run("state file monitor", n.fileKeeper.Follow)
-	run("probes of unresponsive nodes", n.kernels.Run)
-	run("peers", n.followPeers)
+// startBackgroundTasks runs what watches and repeats, each part until the node ends.
+func (n *Node) startBackgroundTasks(events <-chan *control.Event) {
+	run := n.lifecycle.Go
+	n.checkDisk()
+	run("disk space monitor", func(ctx context.Context) error { return cluster.Every(ctx, diskCheckInterval, n.checkDisk) })
+	run("state file monitor", n.fileRestorer.Run)
+	run("probes of unresponsive nodes", n.kernelProber.Run)
+	run("peers", n.followStateChanges)
 	run("peer discovery", n.locator.Run)
 	run("address swap detection", n.locator.RunSwapRecorder)
-	run("peer log positions", n.stores.Follow)
+	run("peer log positions", n.peerStores.Run)
 	run("founding", n.admission.BootstrapCluster)
-	if n.guard != nil {
-		run("watchdog", func(ctx context.Context) error { return n.guard.Follow(ctx, n.driver) })
+	if n.watchdogGuard != nil {
+		run("watchdog", func(ctx context.Context) error { return n.watchdogGuard.Follow(ctx, n.driver) })
 	}
-	run("client network monitor", n.clients.Follow)
-	run("event log writer", func(ctx context.Context) error { return n.chronicle.Run(ctx, events) })
-	run("missed event retrieval", func(ctx context.Context) error { return n.missed.Follow(ctx, n.cluster) })
+	run("client network monitor", n.clientNetwork.Follow)
+	run("event log writer", func(ctx context.Context) error { return n.eventsFile.Run(ctx, events) })
+	run("missed event retrieval", func(ctx context.Context) error { return n.missedEvents.Follow(ctx, n.cluster) })
 	run("saved decisions", n.decisions.Run)
-	run("key rotation", func(ctx context.Context) error { return n.trust.Keys.Run(ctx, n.heldKeys) })
+	run("key rotation", func(ctx context.Context) error { return n.trust.Keys.Run(ctx, n.queryHeldKeys) })
 	run("node reports", n.reports.Follow)
 	run("certificate", func(ctx context.Context) error { return n.trust.Certificate.Run(ctx, n.opt.CheckCertificate) })
 	run("CA", n.trust.Authority.Run)
@@ -305,11 +305,11 @@ func (n *Node) follow(events <-chan *control.Event) {
 		run("status scripts", n.alerts.Scripts)
 	}
 	run("fence device checks", n.fences.Follow)
-	run("resource replicas", n.copiesHere.Follow)
-	run("duplicate resource detection", n.copies.Follow)
-	run("removed resources", n.running.ForgetRemoved)
+	run("resource replicas", n.resourceReplicas.Follow)
+	run("duplicate resource detection", n.duplicates.Follow)
+	run("removed resources", n.realResources.ForgetRemoved)
 	run("node prerequisite checks", n.examiner.Follow)
-	run("TCP link checks", func(ctx context.Context) error { n.calls.Watch(ctx, nil); return nil })
+	run("TCP link checks", func(ctx context.Context) error { n.caller.Watch(ctx, nil); return nil })
 	run("link diagnosis", n.links.Follow)
 	run("link MTU checks", n.links.MonitorMTU)
 	for _, nic := range n.links.NICs() {
@@ -317,18 +317,18 @@ func (n *Node) follow(events <-chan *control.Event) {
 	}
 }
 
-// followPeers keeps what was taken from the log in step with it: addresses, timing, watchdog, keys.
-func (n *Node) followPeers(ctx context.Context) error {
+// followStateChanges keeps what was taken from the log in step with it: addresses, timing, watchdog, keys.
+func (n *Node) followStateChanges(ctx context.Context) error {
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-n.changed:
+		case <-n.stateChanged:
 			n.refreshPeers()
-			n.keepPeers()
+			n.savePeers()
 			n.refreshTiming()
-			n.clients.Changed()
-			n.guard.Changed()
+			n.clientNetwork.Changed()
+			n.watchdogGuard.Changed()
 			n.trust.Authority.NotifyStateChanged()
 			n.trust.Keys.NotifyStateChanged()
 		}
@@ -343,18 +343,18 @@ func (n *Node) refreshPeers() {
 	}
 }
 
-// keepPeers writes the addresses of the others beside the log.
-func (n *Node) keepPeers() {
+// savePeers writes the addresses of the others beside the log.
+func (n *Node) savePeers() {
 	if list, ok := n.peers.ForNextStart(); ok {
 		n.files.Write(members.PeersFile, "the peers' addresses", list)
 	}
 }
 
-// diskEvery is the time between two looks at the disk of the log.
-const diskEvery = 5 * time.Second
+// diskCheckInterval is the time between two looks at the disk of the log.
+const diskCheckInterval = 5 * time.Second
 
-// lookAtDisk tells the core how much room the log has, and keeps some for it while there is any.
-func (n *Node) lookAtDisk() {
+// checkDisk tells the core how much room the log has, and keeps some for it while there is any.
+func (n *Node) checkDisk() {
 	d := core.DiskSpace{}
 	d.Short, d.Full = n.files.Room()
 	n.driver.Post(d)
@@ -366,7 +366,7 @@ func (n *Node) lookAtDisk() {
 // Shutdown asks for a clean stop and waits until everything owned was handed over, or for ctx. It
 // reports whether the node left cleanly. Close must follow.
 func (n *Node) Shutdown(ctx context.Context) bool {
-	n.fileKeeper.Look(true)
+	n.fileRestorer.Look(true)
 	n.driver.Post(core.Shutdown{})
 	select {
 	case clean := <-n.exited:
@@ -378,7 +378,7 @@ func (n *Node) Shutdown(ctx context.Context) bool {
 			}
 		}
 		// Only now, since a copy may take long to stop.
-		n.copiesHere.Leave(ctx)
+		n.resourceReplicas.Leave(ctx)
 		return clean
 	case <-ctx.Done():
 		return false
@@ -389,21 +389,21 @@ func (n *Node) Shutdown(ctx context.Context) bool {
 func (n *Node) View(ctx context.Context) (core.View, error) { return n.observer.View(ctx) }
 
 // Close ends the node at once, without handing anything over: what runs stays as it is.
-func (n *Node) Close() error { return n.life.Stop() }
+func (n *Node) Close() error { return n.lifecycle.Stop() }
 
-// sayWhyNot leaves for the command line why there is no daemon, and takes that away where there is one.
-func (o Options) sayWhyNot(why error) {
+// recordStartResult leaves for the command line why there is no daemon, and takes that away where there is one.
+func (o Options) recordStartResult(startErr error) {
 	if o.Socket == "" {
 		return
 	}
-	if err := control.RecordStartError(o.Socket, why); err != nil && o.Logger != nil {
+	if err := control.RecordStartError(o.Socket, startErr); err != nil && o.Logger != nil {
 		o.Logger.Warn("failed to save the startup error for picket status", "code", reason.StateFileNotSaved, "err", err)
 	}
 }
 
-// tellOthersWhyNot tells the other nodes why this one does not start.
-func (n *Node) tellOthersWhyNot(why error) {
-	if n.calls == nil {
+// reportFailedStart tells the other nodes why this one does not start.
+func (n *Node) reportFailedStart(startErr error) {
+	if n.caller == nil {
 		return
 	}
 	n.mesh.SetPeers(members.MeshPeers(n.peers.Saved()))
@@ -413,7 +413,7 @@ func (n *Node) tellOthersWhyNot(why error) {
 			others = append(others, p.Name)
 		}
 	}
-	status.ReportFailedStart(n.calls.CallIdempotent, others, why)
+	status.ReportFailedStart(n.caller.CallIdempotent, others, startErr)
 }
 
 func (n *Node) pkiDir() string { return filepath.Join(n.opt.StateDir, members.PKIDir) }

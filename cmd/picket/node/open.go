@@ -30,8 +30,8 @@ import (
 
 // openMesh opens the connections to the other nodes.
 func (n *Node) openMesh() error {
-	n.ranks = machine.NewLinkRanks()
-	n.strangers = members.NewForeignHostTracker(n.self, n.tell)
+	n.linkRanks = machine.NewLinkRanks()
+	n.strangers = members.NewForeignHostTracker(n.self, n.report)
 	var links []mesh.Link
 	for _, l := range n.conf.Links {
 		links = append(links, mesh.Link{Interface: l.Interface, Addr: l.Addr, Bits: n.opt.Bits})
@@ -42,8 +42,8 @@ func (n *Node) openMesh() error {
 		Links:       links,
 		Port:        uint16(n.conf.Port),
 		Logger:      n.log,
-		LinkUp:      n.ranks.Rank,
-		Admitted:    n.admitted,
+		LinkUp:      n.linkRanks.Rank,
+		Admitted:    n.isAdmitted,
 		MayAsk:      n.peers.Admits,
 		AskMethod:   members.CallCheckStore,
 		Known:       n.peers.AdmitsExactKey,
@@ -53,25 +53,25 @@ func (n *Node) openMesh() error {
 	if err != nil {
 		return err
 	}
-	n.mesh, n.calls = m, mesh.NewCaller(m)
-	n.life.OnStop("mesh", m.Close)
-	n.life.OnStop("calls", func() error { n.calls.Close(); return nil })
+	n.mesh, n.caller = m, mesh.NewCaller(m)
+	n.lifecycle.OnStop("mesh", m.Close)
+	n.lifecycle.OnStop("calls", func() error { n.caller.Close(); return nil })
 	return nil
 }
 
-// admitted says whether a node may speak to us.
-func (n *Node) admitted(name ids.Node, keyHash string) bool {
-	return !n.stores.Restored(name) && n.peers.Admits(name, keyHash)
+// isAdmitted says whether a node may speak to us.
+func (n *Node) isAdmitted(name ids.Node, keyHash string) bool {
+	return !n.peerStores.Restored(name) && n.peers.Admits(name, keyHash)
 }
 
 // openCore makes what decides. It does not run yet: events wait for it.
 func (n *Node) openCore() error {
 	var err error
-	if n.session, err = session(); err != nil {
+	if n.session, err = newSessionID(); err != nil {
 		return err
 	}
-	entries, has := readRunRecord(runRecordPath(n.opt.Paths), n.host.Boot)
-	n.held = readHeld(n.heldPath(), n.host.Boot)
+	entries, hasRecord := readRunRecord(runRecordPath(n.opt.Paths), n.host.Boot)
+	n.heldVotes = readHeldVotes(n.heldVotesPath(), n.host.Boot)
 	o := driver.Options{
 		Logger:  n.log,
 		Clock:   BootClock,
@@ -79,7 +79,7 @@ func (n *Node) openCore() error {
 		Raw:     rawClock,
 		Decided: n.decisions.Offer,
 		OnTurn:  n.meters.LoopLate(status.LoopCore),
-		Turned:  n.turned(),
+		Turned:  n.livenessCallback(),
 		Core: core.Options{
 			Self:      n.self,
 			Boot:      n.host.Boot,
@@ -87,17 +87,17 @@ func (n *Node) openCore() error {
 			UUID:      n.host.UUID,
 			Version:   state.VersionWithFormat(Version),
 			Links:     members.LinkAddrs(n.conf.Links),
-			Timing:    n.kept,
+			Timing:    n.savedTiming,
 			Now:       BootClock(),
-			Away:      n.chronicle.Away(),
+			Away:      n.eventsFile.Away(),
 			Record:    entries,
-			HasRecord: has,
-			Held:      n.held,
+			HasRecord: hasRecord,
+			Held:      n.heldVotes,
 			Inspects:  !n.ca.Shadow,
 		},
 	}
 	if n.opt.Watchdog != nil {
-		n.guard = machine.NewWatchdogGuard(machine.WatchdogOptions{
+		n.watchdogGuard = machine.NewWatchdogGuard(machine.WatchdogOptions{
 			Watchdog: *n.opt.Watchdog,
 			Name:     n.conf.Watchdog,
 			Self:     n.self,
@@ -107,30 +107,30 @@ func (n *Node) openCore() error {
 			Dir:      n.opt.StateDir,
 			Clock:    BootClock,
 		})
-		o.Watchdog, o.Core.WatchdogOpen = n.guard, n.opt.Watchdog.Device.Held().Open
+		o.Watchdog, o.Core.WatchdogOpen = n.watchdogGuard, n.opt.Watchdog.Device.Held().Open
 	}
 	o.ReportByCall = func(ctx context.Context, leader ids.Node, entry []byte) {
-		n.copiesHere.ReportByCall(ctx, leader, entry)
+		n.resourceReplicas.ReportByCall(ctx, leader, entry)
 	}
 	n.driver = driver.New(o)
 	return nil
 }
 
-// openLog opens the replicated log, with this node's votes held back. What it replays goes to the core.
+// fakeRaftFiles opens the replicated log, with this node's votes held back. What it replays goes to the core.
 func (n *Node) openLog() error {
-	n.missed = status.NewMissedEvents(n.events, n.answers)
-	n.cluster = &cluster.Member{Caller: n.calls, Name: n.self, Replica: n.replica, Now: n.opt.Now}
+	n.missedEvents = status.NewMissedEvents(n.events, n.handlers)
+	n.cluster = &cluster.Member{Caller: n.caller, Name: n.self, Replica: n.replica, Now: n.opt.Now}
 	n.openReplicas()
-	n.replica.Applied = func(a core.Applied) { n.driver.Applied(a); n.copiesHere.Changed() }
-	n.replica.Restored = func(s state.State) { n.driver.Restored(s); n.copiesHere.Changed() }
+	n.replica.Applied = func(a core.Applied) { n.driver.Applied(a); n.resourceReplicas.Changed() }
+	n.replica.Restored = func(s state.State) { n.driver.Restored(s); n.resourceReplicas.Changed() }
 	n.replica.Refused = n.driver.EntryRefused
-	n.replica.Changed = func() { cluster.Wake(n.changed) }
-	n.replica.Skipped = func(after, to uint64) { n.missed.Skipped(max(after, n.chronicle.Known), to) }
+	n.replica.Changed = func() { cluster.Wake(n.stateChanged) }
+	n.replica.Skipped = func(after, to uint64) { n.missedEvents.Skipped(max(after, n.eventsFile.Known), to) }
 	var err error
 	n.raft, err = raftnode.Open(raftnode.Options{
 		Name:        n.self,
 		Dir:         n.raftDir(),
-		Timing:      n.kept,
+		Timing:      n.savedTiming,
 		Mesh:        n.mesh,
 		FSM:         n.replica,
 		HoldVotes:   true,
@@ -143,12 +143,12 @@ func (n *Node) openLog() error {
 	if err != nil {
 		return err
 	}
-	n.life.OnStop("raft", n.raft.Shutdown)
-	n.raft.SetWitnessVotes(n.held.Votes, n.held.Term)
+	n.lifecycle.OnStop("raft", n.raft.Shutdown)
+	n.raft.SetWitnessVotes(n.heldVotes.Votes, n.heldVotes.Term)
 	n.peers.AttachLog(n.raft)
 	n.driver.SetStart(n.raft.StartCounter(), n.raft.OpenedAt())
 	n.cluster.Raft = n.raft
-	n.past = &cluster.Past{Member: n.cluster, Committed: func() uint64 { return max(n.chronicle.Known, n.stores.Applied()) }}
+	n.lastKnown = &cluster.Past{Member: n.cluster, Committed: func() uint64 { return max(n.eventsFile.Known, n.peerStores.Applied()) }}
 	return nil
 }
 
@@ -158,7 +158,7 @@ func (n *Node) openHeartbeats() error {
 	if err != nil {
 		return err
 	}
-	n.heirs = &cluster.EarlyElection{Self: n.self, Raft: n.raft, State: n.replica.State, Beat: n.content, Dead: n.dead}
+	n.earlyElection = &cluster.EarlyElection{Self: n.self, Raft: n.raft, State: n.replica.State, Beat: n.heartbeatContent, Dead: n.deadTimeout}
 	var links []udp.Link
 	for _, l := range n.conf.Links {
 		links = append(links, udp.Link{Interface: l.Interface, Addr: l.Addr})
@@ -167,22 +167,22 @@ func (n *Node) openHeartbeats() error {
 		Self:       n.self,
 		Links:      links,
 		Port:       uint16(n.conf.Port),
-		Interval:   n.kept.Interval,
-		Dead:       n.kept.Dead,
+		Interval:   n.savedTiming.Interval,
+		Dead:       n.savedTiming.Dead,
 		Keys:       members.WireKeys(ring),
 		ClusterID:  n.conf.ClusterID,
 		Session:    n.session,
 		Logger:     n.log,
 		Clock:      BootClock,
-		Source:     n.content,
-		Word:       n.word,
-		Deliver:    n.deliver,
+		Source:     n.heartbeatContent,
+		Word:       n.advertisedTerm,
+		Deliver:    n.handleHeartbeat,
 		OnStranger: func(iface string, from netip.Addr) { n.strangers.RecordTraffic(from, iface) },
-		OnOffPath:  n.offPath,
-		OnSetBack:  n.heardSetBack,
+		OnOffPath:  n.handleOffPathHeartbeat,
+		OnSetBack:  n.handleRolledBackHeartbeat,
 		OnLate:     func(by time.Duration) { n.driver.Offer(core.ProcessDelayed{By: by}) },
 		OnTurn:     n.meters.LoopLate(status.LoopHeartbeat),
-		OnPaths:    n.paths,
+		OnPaths:    n.handlePaths,
 	})
 	if err != nil {
 		return err
@@ -199,23 +199,23 @@ func (n *Node) openHeartbeats() error {
 		Ring:        ring,
 		Now:         n.opt.Now,
 		Peers:       n.peers,
-		Tell:        n.tell,
+		Tell:        n.report,
 		UseKeys:     n.udp.SetKeys,
 		UseIdentity: n.mesh.SetIdentity,
 		Raft:        n.raft,
 		Session:     n.session,
-		Known:       n.stores.Known,
-		Patience:    n.dead,
-	}, n.answers)
+		Known:       n.peerStores.Known,
+		Patience:    n.deadTimeout,
+	}, n.handlers)
 	n.locator = members.NewLocator(members.LocatorOptions{
 		Cluster:     n.cluster,
 		Log:         n.log,
 		Conf:        n.conf,
 		Peers:       n.peers,
-		CallAddress: n.calls.CallAddress,
-		Silent:      n.silent,
-		Changed:     func() { cluster.Wake(n.changed) },
-	}, n.answers)
+		CallAddress: n.caller.CallAddress,
+		Silent:      n.unreachablePeers,
+		Changed:     func() { cluster.Wake(n.stateChanged) },
+	}, n.handlers)
 	return nil
 }
 
@@ -228,15 +228,15 @@ func (n *Node) openStatus() error {
 		Conditions: n.conditions,
 		Ring:       n.trust.Keys.Ring,
 		NICs:       n.links.NICs(),
-		Drilled:    n.guard.LastDrillTime,
+		Drilled:    n.watchdogGuard.LastDrillTime,
 		Ways:       n.mesh.Ways,
 		Skewed:     members.ClockSkewConditions,
 		Now:        n.opt.Now,
-	}, n.answers)
+	}, n.handlers)
 	n.observer = &status.Observer{
 		Driver:  n.driver,
 		Reports: n.reports,
-		ShutOut: func() []plan.Condition { return n.stores.ShutOut(n.self) },
+		ShutOut: func() []plan.Condition { return n.peerStores.ShutOut(n.self) },
 	}
 	n.leaderless = status.NewLeaderless(status.LeaderlessOptions{
 		Cluster: n.cluster,
@@ -245,47 +245,47 @@ func (n *Node) openStatus() error {
 		Port:    n.conf.Port,
 		View:    n.observer.View,
 		Voters:  n.trust.Votes.Voters,
-		Silent:  n.silent,
+		Silent:  n.unreachablePeers,
 		Fails:   n.reports.FailedStarts.Of,
 		SetBack: func() bool { return len(n.trust.Votes.Conditions()) > 0 },
-		Tell:    n.tell,
-	}, n.answers)
+		Tell:    n.report,
+	}, n.handlers)
 	host, err := os.Hostname()
 	if err != nil {
 		host = string(n.self)
 	}
-	sender := send.Sender{Host: host, Canonical: net.DefaultResolver.LookupCNAME, Page: n.conf.WebURL(), Run: n.program, Now: time.Now}
+	sender := send.Sender{Host: host, Canonical: net.DefaultResolver.LookupCNAME, Page: n.conf.WebURL(), Run: n.runProgram, Now: time.Now}
 	n.examiner = operate.NewExaminer(operate.ExaminerOptions{
 		Cluster:   n.cluster,
 		Resources: n.inspector,
 		Alerts:    sender.Examine,
-		Watchdog:  n.guard.Examine,
+		Watchdog:  n.watchdogGuard.Examine,
 		Shadow:    n.ca.Shadow,
 		Look:      n.observer.View,
 		Post:      n.driver.Post,
 		Log:       n.log,
-	}, n.answers)
+	}, n.handlers)
 	n.status = status.New(status.Options{
-		Past:       n.past,
+		Past:       n.lastKnown,
 		Name:       n.conf.Cluster,
 		ID:         n.conf.ClusterID,
 		Version:    Version,
 		Shadow:     n.ca.Shadow,
-		Began:      n.began,
+		Began:      n.startedAt,
 		Observer:   n.observer,
 		Ways:       n.mesh.Ways,
 		Raft:       n.raft,
 		Timing:     n.timing,
-		Silent:     n.silent,
+		Silent:     n.unreachablePeers,
 		Conditions: n.conditions,
 		Keys:       n.trust.Keys.Conditions,
-		Drilled:    n.guard.LastDrillTime,
+		Drilled:    n.watchdogGuard.LastDrillTime,
 		Agents:     n.inspector.Containment,
 		Reports:    n.reports,
 		Leaderless: n.leaderless,
 		Log:        n.events,
-		Looks:      n.looks,
-	}, n.answers)
+		Looks:      n.replicaProgress,
+	}, n.handlers)
 	n.alerts = alerts.New(alerts.Options{
 		Cluster: n.cluster,
 		Log:     n.log,
@@ -296,13 +296,13 @@ func (n *Node) openStatus() error {
 		Event:   func(e control.Event) { n.events.Append(e) },
 		Clock:   BootClock,
 		Sender:  sender,
-	}, n.answers)
+	}, n.handlers)
 	n.meters.Read(status.MetricsSource{
-		Context:  n.life.Context,
+		Context:  n.lifecycle.Context,
 		Look:     n.observer.View,
 		Render:   n.status.Render,
 		Lately:   n.status.Lately,
-		Looks:    n.looks,
+		Looks:    n.replicaProgress,
 		UDP:      n.udp,
 		Raft:     n.raft,
 		RaftDir:  n.raftDir(),
@@ -310,7 +310,7 @@ func (n *Node) openStatus() error {
 		Watchdog: n.localWatchdog,
 	})
 	if n.ca.Shadow {
-		return n.openComparison()
+		return n.openShadowComparison()
 	}
 	return nil
 }
@@ -329,10 +329,10 @@ func (n *Node) openOperations() {
 		View:     n.observer.View,
 		Post:     n.driver.Post,
 		Clock:    BootClock,
-		Turn:     newReloadTurn(n.cluster, n.observer.View, n.answers),
+		Turn:     newReloadLock(n.cluster, n.observer.View, n.handlers),
 	})
 	n.admission = members.NewAdmission(members.AdmissionOptions{
-		Context:  n.life.Context,
+		Context:  n.lifecycle.Context,
 		Cluster:  n.cluster,
 		Raft:     n.raft,
 		Log:      n.log,
@@ -345,13 +345,13 @@ func (n *Node) openOperations() {
 		Timing:   n.timing,
 		View:     n.observer.View,
 		Answers:  n.mesh.ProbeLinks,
-	}, n.answers)
-	n.fileKeeper = &fileKeeper{
+	}, n.handlers)
+	n.fileRestorer = &fileRestorer{
 		Self: n.self,
 		Dir:  n.opt.StateDir,
 		Log:  n.raftDir(),
 		Raft: n.raft,
-		Tell: n.tell,
+		Tell: n.report,
 		Files: []string{
 			n.opt.ConfigPath,
 			filepath.Join(n.opt.StateDir, members.TimingFile),
@@ -367,20 +367,20 @@ func (n *Node) openOperations() {
 		Answers:    n.mesh.ProbeLinks,
 		LastAnswer: n.mesh.SinceKernelResponse,
 	}
-	signs.Register(n.answers)
+	signs.Register(n.handlers)
 	stepDown := func(ctx context.Context) error { return log.StepDown(ctx, "") }
 	drills := &machine.WatchdogDrills{
 		Cluster:  n.cluster,
-		Guard:    n.guard,
+		Guard:    n.watchdogGuard,
 		Feeder:   n.driver,
 		View:     n.observer.View,
 		Quorum:   n.status.Quorum,
 		Stores:   n.status.Stores,
 		Log:      n.log,
 		HandOver: func(ctx context.Context) error { return operate.HandOver(ctx, n.cluster, stepDown) },
-		Go:       n.life.Go,
+		Go:       n.lifecycle.Go,
 	}
-	drills.Register(n.answers)
+	drills.Register(n.handlers)
 	n.openLogins()
 	n.operations = operate.New(operate.Options{
 		Cluster:  n.cluster,
@@ -394,11 +394,11 @@ func (n *Node) openOperations() {
 		Examine:  n.examiner.File,
 		Lacks:    n.examiner.Again,
 		Agent:    n.inspector.Agent,
-		AskCopy:  n.copiesHere.Answer,
+		AskCopy:  n.resourceReplicas.Answer,
 		Alive:    signs.FindLifeSigns,
 		Outlived: signs.FindKernelResponses,
 		CheckDevice: func(name ids.Node, d state.FenceDevice) plan.DeviceFact {
-			return n.fences.Check(n.life.Context, name, d)
+			return n.fences.Check(n.lifecycle.Context, name, d)
 		},
 		JoinCommand: func(token string) string {
 			return members.JoinCommand(members.LinkAddrs(n.conf.Links), n.conf.Port, token)
@@ -410,37 +410,39 @@ func (n *Node) openOperations() {
 		RotateCA:     n.trust.Authority.Rotate,
 		Reload:       n.Reload.Prepare,
 		TestAlerts:   n.alerts.Test,
-		TryPlace:     n.tryPlace,
+		TryPlace:     n.checkWitnessStore,
 		Post:         n.driver.Post,
-	}, n.answers)
+	}, n.handlers)
 	n.addConditions()
 }
 
 // startDriver gives the core the log, the network and the machine. From then on it acts.
 func (n *Node) startDriver() {
-	network := &cluster.Network{Caller: n.calls, Kernels: n.kernels, Beat: func() {
+	network := &cluster.Network{Caller: n.caller, Kernels: n.kernelProber, Beat: func() {
 		n.udp.Kick() // somebody has fallen silent, or is back
 		n.driver.RecheckPeers()
-		n.heirs.MaybeCampaign()
-		n.copiesHere.Changed()
+		n.earlyElection.MaybeCampaign()
+		n.resourceReplicas.Changed()
 	}}
-	network.Register(n.answers, n.driver.HandleMessage)
+	network.Register(n.handlers, n.driver.HandleMessage)
 	log := status.MeteredLog{Log: n.raftLog(), Term: n.raft.Term, Meters: n.meters}
-	n.driver.Start(log, network, driverMachine{n.resources, n.fences, n.votes, n.links, n})
-	n.life.OnStop("driver", func() error { n.driver.Stop(); return nil })
+	n.driver.Start(log, network, driverMachine{n.resources, n.fences, n.voteStores, n.links, n})
+	n.lifecycle.OnStop("driver", func() error { n.driver.Stop(); return nil })
 }
 
 func (n *Node) raftLog() cluster.Log {
-	return cluster.Log{Heirs: n.heirs, Node: n.raft, Replica: n.replica, Dead: n.dead}
+	return cluster.Log{Heirs: n.earlyElection, Node: n.raft, Replica: n.replica, Dead: n.deadTimeout}
 }
 
-// silent are the nodes that this one does not hear.
-func (n *Node) silent() []ids.Node { return n.driver.HeartbeatContent().Silent }
+// unreachablePeers are the nodes that this one does not hear.
+func (n *Node) unreachablePeers() []ids.Node { return n.driver.HeartbeatContent().Silent }
 
-func (n *Node) localWatchdog() control.LocalWatchdog { return n.guard.LocalStatus(n.replica.State()) }
+func (n *Node) localWatchdog() control.LocalWatchdog {
+	return n.watchdogGuard.LocalStatus(n.replica.State())
+}
 
-// heldKeys asks every node for the heartbeat keys that it has.
-func (n *Node) heldKeys(ctx context.Context) map[ids.Node]members.HeldKeys {
+// queryHeldKeys asks every node for the heartbeat keys that it has.
+func (n *Node) queryHeldKeys(ctx context.Context) map[ids.Node]members.HeldKeys {
 	out := map[ids.Node]members.HeldKeys{}
 	for name, r := range n.reports.AskAll(ctx) {
 		out[name] = members.HeldKeys{Opens: r.Keys, Seals: r.Seals}

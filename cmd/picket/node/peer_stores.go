@@ -18,15 +18,15 @@ import (
 	"github.com/picket-ha/picket/heartbeat"
 )
 
-// seenFile keeps, over a restart, how far every peer had come.
-const seenFile = "seen.json"
+// peerProgressFile keeps, over a restart, how far every peer had come.
+const peerProgressFile = "seen.json"
 
-// seen is the furthest that one peer was ever heard to be: what a store that has lost nothing still
+// peerProgress is the furthest that one peer was ever heard to be: what a store that has lost nothing still
 // holds. Admitted is the log index of its admission and Key the hash of its certificate's key: a node that
 // joined anew begins anew. Session is the process that had the start counter Start: two have never the same.
 // Applied is the furthest entry that any process of the node was heard to have applied, Before the furthest
 // that one before that process was: this is what its store must have held when it was opened.
-type seen struct {
+type peerProgress struct {
 	Admitted uint64 `json:"admitted"`
 	Key      string `json:"key,omitempty"`
 	Start    uint64 `json:"start"`
@@ -35,105 +35,105 @@ type seen struct {
 	Before   uint64 `json:"before,omitempty"`
 }
 
-// goesOn reports whether a process with that start counter and end of its log may follow what was seen.
-func (p seen) goesOn(start, session, last uint64) bool {
+// isContinuedBy reports whether a process with that start counter and end of its log may follow what was seen.
+func (p peerProgress) isContinuedBy(start, session, last uint64) bool {
 	if start < p.Start || last < p.Applied {
 		return false
 	}
 	return start > p.Start || p.Session == 0 || session == p.Session
 }
 
-// opened reports whether a process whose log ended there when it was opened may follow what was seen. While it
+// isContinuedByOpenedStore reports whether a process whose log ended there when it was opened may follow what was seen. While it
 // asks, the leader already fills its log, and its heartbeats say so: what this very process was heard to
 // have applied says nothing against the store that it was started with.
-func (p seen) opened(start, session, last uint64) bool {
+func (p peerProgress) isContinuedByOpenedStore(start, session, last uint64) bool {
 	if p.Session != 0 && start == p.Start && session == p.Session {
 		return last >= p.Before
 	}
-	return p.goesOn(start, session, last)
+	return p.isContinuedBy(start, session, last)
 }
 
-// peerStores remembers how far the store of every peer has come, and notices a peer whose state directory went back in
+// peerStoreTracker remembers how far the store of every peer has come, and notices a peer whose state directory went back in
 // time: a restored backup has forgotten votes and entries that it once promised to keep, and must neither vote nor be
 // believed (rule 18).
-type peerStores struct {
-	mu     sync.Mutex
-	files  *stateFiles
-	log    *slog.Logger
-	peers  map[ids.Node]seen
-	doubt  map[ids.Node]doubt
-	behind map[ids.Node]heartbeat.Beat // what shows that a peer went back
-	newest map[ids.Node]heartbeat.Beat // of each peer, by the time at which it was built
-	dirty  bool
+type peerStoreTracker struct {
+	mu         sync.Mutex
+	files      *stateFiles
+	log        *slog.Logger
+	peers      map[ids.Node]peerProgress
+	suspicions map[ids.Node]suspicion
+	rolledBack map[ids.Node]heartbeat.Beat // what shows that a peer went back
+	newest     map[ids.Node]heartbeat.Beat // of each peer, by the time at which it was built
+	dirty      bool
 }
 
-// doubt is a run of heartbeats of one process that are all behind. A single one may have been under way
+// suspicion is a run of heartbeats of one process that are all behind. A single one may have been under way
 // for long; a process that says so for a second means it.
-type doubt struct{ session, first uint64 }
+type suspicion struct{ session, firstSeq uint64 }
 
-const doubtFor = uint64(time.Second)
+const suspicionPeriod = uint64(time.Second)
 
-// newPeerStores reads what an earlier process remembered.
-func newPeerStores(k *stateFiles) (*peerStores, error) {
-	m := &peerStores{files: k, log: k.log, peers: map[ids.Node]seen{}, doubt: map[ids.Node]doubt{},
-		behind: map[ids.Node]heartbeat.Beat{}, newest: map[ids.Node]heartbeat.Beat{}}
-	return m, readStateFile(k.dir, seenFile, &m.peers)
+// newPeerStoreTracker reads what an earlier process remembered.
+func newPeerStoreTracker(files *stateFiles) (*peerStoreTracker, error) {
+	m := &peerStoreTracker{files: files, log: files.log, peers: map[ids.Node]peerProgress{}, suspicions: map[ids.Node]suspicion{},
+		rolledBack: map[ids.Node]heartbeat.Beat{}, newest: map[ids.Node]heartbeat.Beat{}}
+	return m, readStateFile(files.dir, peerProgressFile, &m.peers)
 }
 
 // Heard compares a heartbeat that proves life with what was heard before. A node's log never ends before
 // an entry that it has applied, and its start counter never falls.
-func (m *peerStores) Heard(admitted uint64, key string, b heartbeat.Beat) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	p := m.peers[b.From]
+func (t *peerStoreTracker) Heard(admitted uint64, key string, b heartbeat.Beat) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	p := t.peers[b.From]
 	if p.Admitted != admitted {
-		p = seen{Admitted: admitted, Key: key}
-		delete(m.behind, b.From)
-		delete(m.doubt, b.From)
-		delete(m.newest, b.From)
+		p = peerProgress{Admitted: admitted, Key: key}
+		delete(t.rolledBack, b.From)
+		delete(t.suspicions, b.From)
+		delete(t.newest, b.From)
 	}
 	// One link's heartbeats may be read after newer ones of another: what was said before is no evidence.
-	if old := m.newest[b.From]; old.Boot == b.Boot && b.Seq < old.Seq {
+	if old := t.newest[b.From]; old.Boot == b.Boot && b.Seq < old.Seq {
 		return
 	}
-	m.newest[b.From] = b
-	if p.goesOn(b.Start, b.Session, b.LastIndex) {
-		if d := m.doubt[b.From]; d.session != b.Session || b.Seq > d.first {
-			delete(m.doubt, b.From)
+	t.newest[b.From] = b
+	if p.isContinuedBy(b.Start, b.Session, b.LastIndex) {
+		if d := t.suspicions[b.From]; d.session != b.Session || b.Seq > d.firstSeq {
+			delete(t.suspicions, b.From)
 		}
 		before := p.Before
 		if b.Start != p.Start || b.Session != p.Session {
 			before = p.Applied
 		}
-		if n := (seen{admitted, key, b.Start, b.Session, max(p.Applied, b.Applied), before}); n != p {
-			m.peers[b.From], m.dirty = n, true
+		if n := (peerProgress{admitted, key, b.Start, b.Session, max(p.Applied, b.Applied), before}); n != p {
+			t.peers[b.From], t.dirty = n, true
 		}
 		return
 	}
-	m.suspect(p, b)
+	t.recordSuspectHeartbeat(p, b)
 }
 
 // SetBack compares a heartbeat of a machine that was set back in time with its memory: its process is the one that was
 // heard, or an earlier one, and by its clock nothing that it says is new. Such a machine resets itself as soon as it hears
 // of that. One that lives on and has lost entries is one whose store went back.
-func (m *peerStores) SetBack(admitted uint64, b heartbeat.Beat) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if p := m.peers[b.From]; p.Admitted == admitted && !p.goesOn(b.Start, b.Session, b.LastIndex) {
-		m.suspect(p, b)
+func (t *peerStoreTracker) SetBack(admitted uint64, b heartbeat.Beat) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if p := t.peers[b.From]; p.Admitted == admitted && !p.isContinuedBy(b.Start, b.Session, b.LastIndex) {
+		t.recordSuspectHeartbeat(p, b)
 	}
 }
 
-// suspect takes in a heartbeat that is behind what was seen.
-func (m *peerStores) suspect(p seen, b heartbeat.Beat) {
-	d := m.doubt[b.From]
-	if d.session != b.Session || d.first > b.Seq {
-		m.doubt[b.From] = doubt{b.Session, b.Seq}
+// recordSuspectHeartbeat takes in a heartbeat that is behind what was seen.
+func (t *peerStoreTracker) recordSuspectHeartbeat(p peerProgress, b heartbeat.Beat) {
+	d := t.suspicions[b.From]
+	if d.session != b.Session || d.firstSeq > b.Seq {
+		t.suspicions[b.From] = suspicion{b.Session, b.Seq}
 		return
 	}
-	if _, told := m.behind[b.From]; b.Seq-d.first >= doubtFor && !told {
-		m.behind[b.From] = b
-		m.log.Error("ignoring a node whose state directory was restored from a backup; join it again with a new state directory",
+	if _, confirmed := t.rolledBack[b.From]; b.Seq-d.firstSeq >= suspicionPeriod && !confirmed {
+		t.rolledBack[b.From] = b
+		t.log.Error("ignoring a node whose state directory was restored from a backup; join it again with a new state directory",
 			"code", reason.StoreSetBack, "node", b.From, "start", b.Start, "start_seen", p.Start,
 			"last_index", b.LastIndex, "applied_seen", p.Applied)
 	}
@@ -141,62 +141,62 @@ func (m *peerStores) suspect(p seen, b heartbeat.Beat) {
 
 // Known compares a starting node's store with what is remembered of it. x is what the log says of the node,
 // nil where this node's log is not that far yet.
-func (m *peerStores) Known(from ids.Node, x *state.Node, q members.StoreClaim) members.StoreMemory {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	p, ok := m.peers[from]
-	if !ok || (x != nil && x.Admitted != p.Admitted) || (p.Key != "" && q.Key != p.Key) {
+func (t *peerStoreTracker) Known(from ids.Node, member *state.Node, claim members.StoreClaim) members.StoreMemory {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	p, ok := t.peers[from]
+	if !ok || (member != nil && member.Admitted != p.Admitted) || (p.Key != "" && claim.Key != p.Key) {
 		return members.StoreMemory{}
 	}
-	return members.StoreMemory{Behind: !p.opened(q.Start, q.Session, q.Last), Start: p.Start, Last: p.Applied}
+	return members.StoreMemory{Behind: !p.isContinuedByOpenedStore(claim.Start, claim.Session, claim.Last), Start: p.Start, Last: p.Applied}
 }
 
 // Restored reports whether a peer went back in time.
-func (m *peerStores) Restored(n ids.Node) bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	_, is := m.behind[n]
-	return is
+func (t *peerStoreTracker) Restored(n ids.Node) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	_, ok := t.rolledBack[n]
+	return ok
 }
 
 // Applied is the furthest entry that any peer was heard to have applied: the log is committed up to there.
-func (m *peerStores) Applied() uint64 {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	var most uint64
-	for _, p := range m.peers {
-		most = max(most, p.Applied)
+func (t *peerStoreTracker) Applied() uint64 {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	var highest uint64
+	for _, p := range t.peers {
+		highest = max(highest, p.Applied)
 	}
-	return most
+	return highest
 }
 
 // Save writes what was heard since the last save that succeeded.
-func (m *peerStores) Save() {
-	m.mu.Lock()
-	was, peers := m.dirty, maps.Clone(m.peers)
-	m.dirty = false
-	m.mu.Unlock()
-	if was && !m.files.Write(seenFile, "the Raft log positions of the peers", peers) {
-		m.mu.Lock()
-		m.dirty = true
-		m.mu.Unlock()
+func (t *peerStoreTracker) Save() {
+	t.mu.Lock()
+	dirty, peers := t.dirty, maps.Clone(t.peers)
+	t.dirty = false
+	t.mu.Unlock()
+	if dirty && !t.files.Write(peerProgressFile, "the Raft log positions of the peers", peers) {
+		t.mu.Lock()
+		t.dirty = true
+		t.mu.Unlock()
 	}
 }
 
-// Follow saves every few seconds until ctx ends.
-func (m *peerStores) Follow(ctx context.Context) error {
-	err := cluster.Every(ctx, 5*time.Second, m.Save)
-	m.Save()
+// Run saves every few seconds until ctx ends.
+func (t *peerStoreTracker) Run(ctx context.Context) error {
+	err := cluster.Every(ctx, 5*time.Second, t.Save)
+	t.Save()
 	return err
 }
 
 // ShutOut names the peers that this node does not listen to, since their state directories went back in time.
-func (m *peerStores) ShutOut(self ids.Node) []plan.Condition {
-	m.mu.Lock()
-	defer m.mu.Unlock()
+func (t *peerStoreTracker) ShutOut(self ids.Node) []plan.Condition {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	var out []plan.Condition
-	for _, n := range slices.Sorted(maps.Keys(m.behind)) {
-		b, p := m.behind[n], m.peers[n]
+	for _, n := range slices.Sorted(maps.Keys(t.rolledBack)) {
+		b, p := t.rolledBack[n], t.peers[n]
 		why := reason.New(reason.NodeShutOut, "node", string(n), "by", string(self), "start", fmt.Sprint(b.Start),
 			"have_start", fmt.Sprint(p.Start), "last", fmt.Sprint(b.LastIndex), "have_last", fmt.Sprint(p.Applied))
 		out = append(out, plan.Condition{Subject: string(n), Reason: why})

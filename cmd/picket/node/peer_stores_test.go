@@ -11,12 +11,14 @@ import (
 	"github.com/picket-ha/picket/heartbeat"
 )
 
-func quietFiles(dir string) *stateFiles { return newStateFiles(dir, slog.New(slog.DiscardHandler)) }
+func newTestStateFiles(dir string) *stateFiles {
+	return newStateFiles(dir, slog.New(slog.DiscardHandler))
+}
 
 // TestRestoredBackup walks a peer through restarts that lose nothing and through a restored backup.
 func TestRestoredBackup(t *testing.T) {
 	dir := t.TempDir()
-	m, err := newPeerStores(quietFiles(dir))
+	m, err := newPeerStoreTracker(newTestStateFiles(dir))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -49,7 +51,7 @@ func TestRestoredBackup(t *testing.T) {
 	}
 	m.Heard(7, "k", heartbeat.Beat{From: "node2", Session: 2, Start: 2, Seq: seq + 1, LastIndex: 50, Applied: 50})
 	m.Save()
-	if m, err = newPeerStores(quietFiles(dir)); err != nil {
+	if m, err = newPeerStoreTracker(newTestStateFiles(dir)); err != nil {
 		t.Fatal(err)
 	}
 	if !beat(9, 30, 0) {
@@ -64,9 +66,9 @@ func TestRestoredBackup(t *testing.T) {
 	}
 }
 
-// TestOneLatePacket sees that a packet that was long under way accuses nobody.
-func TestOneLatePacket(t *testing.T) {
-	m, err := newPeerStores(quietFiles(t.TempDir()))
+// TestLateHeartbeatIsNotRollback sees that a packet that was long under way accuses nobody.
+func TestLateHeartbeatIsNotRollback(t *testing.T) {
+	m, err := newPeerStoreTracker(newTestStateFiles(t.TempDir()))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -78,16 +80,16 @@ func TestOneLatePacket(t *testing.T) {
 	}
 }
 
-// TestKnownWhileItCatchesUp: a starting node asks what is remembered of it while the leader already fills its
+// TestCheckClaimDuringCatchUp: a starting node asks what is remembered of it while the leader already fills its
 // log. What its own heartbeats say meanwhile must not be held against it, for then it would never vote again;
 // and what an earlier process of it had must be, however far it has been brought up since.
-func TestKnownWhileItCatchesUp(t *testing.T) {
-	m, err := newPeerStores(quietFiles(t.TempDir()))
+func TestCheckClaimDuringCatchUp(t *testing.T) {
+	m, err := newPeerStoreTracker(newTestStateFiles(t.TempDir()))
 	if err != nil {
 		t.Fatal(err)
 	}
 	x := &state.Node{Name: "node2", Admitted: 7}
-	ask := func(what string, start, session, last uint64, behind bool) {
+	checkClaim := func(what string, start, session, last uint64, behind bool) {
 		t.Helper()
 		if a := m.Known("node2", x, members.StoreClaim{Start: start, Session: session, Last: last, Key: "k"}); a.Behind != behind {
 			t.Errorf("%s: %+v", what, a)
@@ -100,27 +102,27 @@ func TestKnownWhileItCatchesUp(t *testing.T) {
 			heartbeat.Beat{From: "node2", Start: start, Session: session, Seq: at * 1e9, LastIndex: at, Applied: at},
 		)
 	}
-	ask("nothing was heard", 1, 11, 0, false)
+	checkClaim("nothing was heard", 1, 11, 0, false)
 	beat(1, 11, 20)
-	ask("a node that has just joined, and is full already", 1, 11, 0, false)
-	ask("another process with the same counter", 1, 12, 20, true)
+	checkClaim("a node that has just joined, and is full already", 1, 11, 0, false)
+	checkClaim("another process with the same counter", 1, 12, 20, true)
 	beat(1, 11, 80)
-	ask("a restart that lost nothing, not heard yet", 2, 13, 80, false)
-	ask("a restart that lost entries, not heard yet", 2, 13, 79, true)
+	checkClaim("a restart that lost nothing, not heard yet", 2, 13, 80, false)
+	checkClaim("a restart that lost entries, not heard yet", 2, 13, 79, true)
 	beat(2, 13, 100)
-	ask("a restart that lost nothing, and is further already", 2, 13, 80, false)
-	ask("a restart that lost entries, and was brought up before it was asked for", 2, 13, 79, true)
+	checkClaim("a restart that lost nothing, and is further already", 2, 13, 80, false)
+	checkClaim("a restart that lost entries, and was brought up before it was asked for", 2, 13, 79, true)
 	beat(2, 13, 120)
-	ask("the same, later", 2, 13, 79, true)
+	checkClaim("the same, later", 2, 13, 79, true)
 	beat(3, 14, 120)
-	ask("what every process before had applied counts", 3, 14, 119, true)
-	ask("what every process before had applied counts", 3, 14, 120, false)
+	checkClaim("what every process before had applied counts", 3, 14, 119, true)
+	checkClaim("what every process before had applied counts", 3, 14, 120, false)
 }
 
-// TestBacklog: a slow machine reads the heartbeats of one link long after newer ones of another. What a node said
+// TestHeartbeatBacklogIsNotRollback: a slow machine reads the heartbeats of one link long after newer ones of another. What a node said
 // before it had an entry is no sign that it has lost that entry.
-func TestBacklog(t *testing.T) {
-	m, err := newPeerStores(quietFiles(t.TempDir()))
+func TestHeartbeatBacklogIsNotRollback(t *testing.T) {
+	m, err := newPeerStoreTracker(newTestStateFiles(t.TempDir()))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -148,14 +150,14 @@ func TestBacklog(t *testing.T) {
 	}
 }
 
-// TestSetBackWithMemory: a virtual machine goes on from a snapshot of yesterday, in the same process and with the log of
+// TestPeerRolledBackWithMemory: a virtual machine goes on from a snapshot of yesterday, in the same process and with the log of
 // then. If it does not reset itself it is shut out after a second; one that has lost nothing is not.
-func TestSetBackWithMemory(t *testing.T) {
+func TestPeerRolledBackWithMemory(t *testing.T) {
 	for _, lost := range []uint64{0, 5000} {
 		const own, interval = 77, 200 * time.Millisecond
 		j := heartbeat.NewReplayFilter(own, interval, time.Second)
 		j.SetPeers([]ids.Node{"node2"})
-		m, err := newPeerStores(quietFiles(t.TempDir()))
+		m, err := newPeerStoreTracker(newTestStateFiles(t.TempDir()))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -15,42 +15,42 @@ import (
 // node that lives, or of one that is another machine.
 func TestRebuiltMachine(t *testing.T) {
 	t.Parallel()
-	y := newYard(t, 3)
-	y.formed("prod")
-	old, other := y.boxes[2], y.add("node3") // another machine, which is named so by mistake
-	y.boxes = y.boxes[:3]
-	first := y.boxes[0]
-	y.leading()
-	token := func() string { return first.must(control.Operation{Kind: "token-create"}).Token }
+	tc := newTestCluster(t, 3)
+	tc.form("prod")
+	old, other := tc.machines[2], tc.addMachine("node3") // another machine, which is named so by mistake
+	tc.machines = tc.machines[:3]
+	first := tc.machines[0]
+	tc.waitForLeader()
+	token := func() string { return first.mustOperate(control.Operation{Kind: "token-create"}).Token }
 	join := func(o config.JoinOptions) error {
-		_, err := joinInTurn(t, o)
+		_, err := joinWithRetry(t, o)
 		return err
 	}
-	no := func(o config.JoinOptions, want string) {
+	checkRefused := func(o config.JoinOptions, want string) {
 		t.Helper()
 		if err := join(o); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("join of %v: %v, want %q", o.Links, err, want)
 		}
 	}
-	no(other.joinOptions(first, token()), "node3 is already a node of this cluster and")
-	first.must(control.Operation{Kind: "node-standby", Node: "node3"})
-	key := old.running().trust.Certificate.Identity().KeyHash
+	checkRefused(other.joinOptions(first, token()), "node3 is already a node of this cluster and")
+	first.mustOperate(control.Operation{Kind: "node-standby", Node: "node3"})
+	key := old.runningNode().trust.Certificate.Identity().KeyHash
 	old.crash()
 	for _, p := range []string{old.paths.ConfigPath, old.paths.StateDir} {
 		if err := os.RemoveAll(p); err != nil {
 			t.Fatal(err)
 		}
 	}
-	eventually(t, patience, "node3 is missed", func() bool {
+	eventually(t, waitTimeout, "node3 is missed", func() bool {
 		err := join(other.joinOptions(first, token()))
 		return err != nil && strings.Contains(err.Error(), "and run 'picket node remove node3")
 	})
 	tok := token()
-	no(old.joinOptions(first, spoil(tok)), "token")
+	checkRefused(old.joinOptions(first, withWrongSecret(tok)), "token")
 	witness := old.joinOptions(first, token())
 	witness.Role = "witness"
-	no(witness, "join with --role member")
-	if s := y.boxes[1].running().replica.State(); s.Node("node3") == nil || s.Node("node3").Key != key {
+	checkRefused(witness, "join with --role member")
+	if s := tc.machines[1].runningNode().replica.State(); s.Node("node3") == nil || s.Node("node3").Key != key {
 		t.Fatal("a join that was refused has removed the node")
 	}
 
@@ -58,16 +58,16 @@ func TestRebuiltMachine(t *testing.T) {
 		t.Fatal(err)
 	}
 	old.reboot()
-	y.settled(3)
-	x := y.agree().Node("node3")
-	if x.Key == key || x.Key != old.running().trust.Certificate.Identity().KeyHash || !x.Standby {
+	tc.waitForVoters(3)
+	x := tc.waitForSameState().Node("node3")
+	if x.Key == key || x.Key != old.runningNode().trust.Certificate.Identity().KeyHash || !x.Standby {
 		t.Errorf("node3 is %+v", x)
 	}
-	y.nobodyFenced()
+	tc.checkNobodyFenced()
 }
 
-// spoil makes another secret of a token's.
-func spoil(token string) string {
+// withWrongSecret makes another secret of a token's.
+func withWrongSecret(token string) string {
 	parts := strings.Split(token, ".")
 	parts[1] = strings.Repeat("a", len(parts[1]))
 	return strings.Join(parts, ".")

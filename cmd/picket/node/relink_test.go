@@ -17,57 +17,57 @@ import (
 // address, are well once their node files are corrected and reloaded: nobody has to take them out.
 func TestCorrectedLinks(t *testing.T) {
 	t.Parallel()
-	y := newYard(t, 3)
-	y.found("prod")
-	y.join(y.boxes[1])
-	b := y.boxes[2]
-	right, wrong := b.addr, netip.AddrFrom4([4]byte{127, byte(y.net), 0, 77})
-	later := netip.AddrFrom4([4]byte{127, byte(y.net), 0, 78})
-	b.trial = func(context.Context, int) (string, error) { return "v9", nil }
+	tc := newTestCluster(t, 3)
+	tc.bootstrap("prod")
+	tc.join(tc.machines[1])
+	m := tc.machines[2]
+	right, wrong := m.addr, netip.AddrFrom4([4]byte{127, byte(tc.subnet), 0, 77})
+	later := netip.AddrFrom4([4]byte{127, byte(tc.subnet), 0, 78})
+	m.trial = func(context.Context, int) (string, error) { return "v9", nil }
 	start := func(at netip.Addr) { // what is sent to the wrong address does not arrive
 		t.Helper()
-		b.addr = at
-		b.unplug(at == wrong)
-		if err := b.tryStart(); err != nil {
+		m.addr = at
+		m.setUnreachable(at == wrong)
+		if err := m.tryStart(); err != nil {
 			t.Fatal(err)
 		}
 	}
 	reload := func(to netip.Addr) {
 		t.Helper()
-		b.rewrite(func(c *config.Node) { c.Links[0].Addr = to })
-		if _, err := b.cli.Operate(within(t, patience), control.Operation{Kind: "reload"}); err != nil {
+		m.editNodeConfig(func(c *config.Node) { c.Links[0].Addr = to })
+		if _, err := m.client.Operate(timeoutContext(t, waitTimeout), control.Operation{Kind: "reload"}); err != nil {
 			t.Fatal(err)
 		}
-		<-b.running().Reload.Agreed()
-		b.crash()
+		<-m.runningNode().Reload.Prepared()
+		m.crash()
 		start(to)
 	}
-	b.addr = wrong
-	tok := y.boxes[0].must(control.Operation{Kind: "token-create"})
-	if _, err := members.Join(within(t, patience), b.joinOptions(y.boxes[0], tok.Token)); err != nil {
+	m.addr = wrong
+	tok := tc.machines[0].mustOperate(control.Operation{Kind: "token-create"})
+	if _, err := members.Join(timeoutContext(t, waitTimeout), m.joinOptions(tc.machines[0], tok.Token)); err != nil {
 		t.Fatal(err)
 	}
 	start(wrong)
-	if s := b.running().replica.State(); len(s.Nodes) != 0 {
+	if s := m.runningNode().replica.State(); len(s.Nodes) != 0 {
 		t.Errorf("the log reaches it: %+v", s.Nodes)
 	}
 	reload(right)
-	y.settled(3)
-	if x := y.agree().Node(ids.Node(b.name)); x.Links[0].Addr != right.String() {
+	tc.waitForVoters(3)
+	if x := tc.waitForSameState().Node(ids.Node(m.name)); x.Links[0].Addr != right.String() {
 		t.Errorf("%+v", x.Links)
 	}
 
 	reload(wrong) // the others are told, and do not reach it any more
-	eventually(t, patience, "it hears nobody", func() bool { return !b.running().Reload.Hears(t.Context()) })
+	eventually(t, waitTimeout, "it hears nobody", func() bool { return !m.runningNode().Reload.HearsPeers(t.Context()) })
 	reload(right)
-	y.settled(3)
+	tc.waitForVoters(3)
 
 	// Renumbered while it was stopped.
-	b.leave()
-	b.rewrite(func(c *config.Node) { c.Links[0].Addr = later })
-	b.addr = right
-	b.unplug(true)
+	m.shutdown()
+	m.editNodeConfig(func(c *config.Node) { c.Links[0].Addr = later })
+	m.addr = right
+	m.setUnreachable(true)
 	start(later)
-	y.settled(3)
-	y.nobodyFenced()
+	tc.waitForVoters(3)
+	tc.checkNobodyFenced()
 }

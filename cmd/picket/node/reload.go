@@ -25,15 +25,15 @@ import (
 	"github.com/picket-ha/picket/heartbeat"
 )
 
-// handOverPatience bounds each of the things that a reload asks of the cluster.
-const handOverPatience = 5 * time.Second
+// reloadStepTimeout bounds each of the things that a reload asks of the cluster.
+const reloadStepTimeout = 5 * time.Second
 
 // ReloadTrial runs the program that a reload would start, to see whether it could run this node, and returns
 // its version.
 type ReloadTrial func(ctx context.Context, logKinds int) (version string, err error)
 
-// OlderThanLog is what the trial of every version says where the log is too new for it.
-const OlderThanLog = "is older than the one that runs"
+// LogTooNewMessage is what the trial of every version says where the log is too new for it.
+const LogTooNewMessage = "is older than the one that runs"
 
 // ErrNoLauncher is what a trial says of a program that would fork services, in a process that is confined.
 var ErrNoLauncher = errors.New("it would run services inside this daemon's sandbox")
@@ -52,24 +52,24 @@ type ReloadOptions struct {
 	Post     func(core.Event)
 	Clock    func() time.Duration
 	// Turn keeps the reloads of several nodes apart.
-	Turn *reloadTurn
+	Turn *reloadLock
 }
 
 // Reloader agrees once to a reload.
 type Reloader struct {
 	ReloadOptions
-	busy   sync.Mutex    // held while a reload is made ready, and for good once it is
-	agreed chan struct{} // closed when this node is to be replaced
+	busy     sync.Mutex    // held while a reload is made ready, and for good once it is
+	prepared chan struct{} // closed when this node is to be replaced
 }
 
 // newReloader makes one that has not agreed yet.
-func newReloader(h ReloadOptions) *Reloader {
-	return &Reloader{ReloadOptions: h, agreed: make(chan struct{})}
+func newReloader(opts ReloadOptions) *Reloader {
+	return &Reloader{ReloadOptions: opts, prepared: make(chan struct{})}
 }
 
-// Agreed is signalled when this node has agreed to be replaced: whoever runs it closes it and starts
+// Prepared is signalled when this node has agreed to be replaced: whoever runs it closes it and starts
 // its successor.
-func (r *Reloader) Agreed() <-chan struct{} { return r.agreed }
+func (r *Reloader) Prepared() <-chan struct{} { return r.prepared }
 
 // Prepare checks that this process can be replaced and makes ready: the leadership goes elsewhere, the
 // lease of what runs here is renewed, and the cluster learns the node's new addresses. On an error nothing has changed
@@ -96,15 +96,15 @@ func (r *Reloader) Prepare(ctx context.Context) (control.Answer, error) {
 	if err != nil {
 		return control.Answer{}, control.Usage("%s", err.Error())
 	}
-	if err := r.mayBecome(conf); err != nil {
+	if err := r.checkNewConfig(conf); err != nil {
 		return control.Answer{}, err
 	}
 	s := r.State()
 	version, err := r.Trial(ctx, state.LogKinds(s.Format))
-	if err != nil && strings.Contains(err.Error(), OlderThanLog) {
+	if err != nil && strings.Contains(err.Error(), LogTooNewMessage) {
 		return control.Answer{}, control.Refused(
 			"",
-			"cannot reload into the installed picket binary: it "+OlderThanLog+" and cannot read this cluster's Raft log, so a downgrade to it is not possible",
+			"cannot reload into the installed picket binary: it "+LogTooNewMessage+" and cannot read this cluster's Raft log, so a downgrade to it is not possible",
 			"install picket "+s.OldestVersion()+" or later; the current daemon keeps running",
 		)
 	}
@@ -128,10 +128,10 @@ func (r *Reloader) Prepare(ctx context.Context) (control.Answer, error) {
 	if err := r.Turn.Take(ctx); err != nil {
 		return control.Answer{}, err
 	}
-	if err := r.nothingUnderWay(); err != nil {
+	if err := r.checkNotFencing(); err != nil {
 		return control.Answer{}, err
 	}
-	if err := r.resign(ctx); err != nil {
+	if err := r.transferLeadership(ctx); err != nil {
 		return control.Answer{}, err
 	}
 	if err := r.awaitRenewal(ctx); err != nil {
@@ -141,44 +141,44 @@ func (r *Reloader) Prepare(ctx context.Context) (control.Answer, error) {
 		return control.Answer{}, err
 	}
 	done = true // never unlocked: this node ends
-	close(r.agreed)
+	close(r.prepared)
 	return control.Answer{Text: "picket " + version + " is replacing the daemon in place; this node's resources keep running"}, nil
 }
 
-// mayBecome refuses what a reload cannot change, and addresses that this machine does not have.
-func (r *Reloader) mayBecome(c config.Node) error {
-	was := r.Conf
+// checkNewConfig refuses what a reload cannot change, and addresses that this machine does not have.
+func (r *Reloader) checkNewConfig(c config.Node) error {
+	current := r.Conf
 	for _, x := range []struct{ key, have, want, how string }{
-		{"name", was.Name, c.Name, "the name is part of the node's certificate; restore the old name, then remove the node and join it again under the new name (see \"Rename a node\" in docs/how-to/nodes.md)"},
-		{"cluster", was.Cluster, c.Cluster, "a cluster cannot be renamed"},
-		{"cluster_id", was.ClusterID, c.ClusterID, "this value identifies the cluster; restore the old value"},
-		{"role", was.Role, c.Role, "the role is fixed when a node joins; remove the node and join it again with the new role"},
-		{"port", strconv.Itoa(was.Port), strconv.Itoa(c.Port), "all nodes must use the same port; stop picket on all nodes, change the port everywhere, then start them"},
+		{"name", current.Name, c.Name, "the name is part of the node's certificate; restore the old name, then remove the node and join it again under the new name (see \"Rename a node\" in docs/how-to/nodes.md)"},
+		{"cluster", current.Cluster, c.Cluster, "a cluster cannot be renamed"},
+		{"cluster_id", current.ClusterID, c.ClusterID, "this value identifies the cluster; restore the old value"},
+		{"role", current.Role, c.Role, "the role is fixed when a node joins; remove the node and join it again with the new role"},
+		{"port", strconv.Itoa(current.Port), strconv.Itoa(c.Port), "all nodes must use the same port; stop picket on all nodes, change the port everywhere, then start them"},
 	} {
 		if x.have != x.want {
 			return control.Usage("%s: %s is now %s, but a reload cannot change it from %s: %s", r.File, x.key, x.want, x.have, x.how)
 		}
 	}
-	var fresh []config.Link
+	var added []config.Link
 	for _, l := range c.Links {
-		if !slices.Contains(was.Links, l) && !l.Addr.IsLoopback() { // lo has all of 127.0.0.0/8 without listing it
-			fresh = append(fresh, l)
+		if !slices.Contains(current.Links, l) && !l.Addr.IsLoopback() { // lo has all of 127.0.0.0/8 without listing it
+			added = append(added, l)
 		}
 	}
-	if missing := members.MissingLinks(fresh); len(missing) > 0 {
+	if missing := members.MissingLinks(added); len(missing) > 0 {
 		return control.Refused("", missing[0],
 			"first add the new address to the interface alongside the old one (ip address add), then reload, then remove the old address")
 	}
 	return nil
 }
 
-// nothingUnderWay refuses a reload in the middle of a fence that needs this very process.
-func (r *Reloader) nothingUnderWay() error {
+// checkNotFencing refuses a reload in the middle of a fence that needs this very process.
+func (r *Reloader) checkNotFencing() error {
 	s := r.State()
 	for i := range s.Fences {
 		f := &s.Fences[i]
-		mine := slices.ContainsFunc(f.Attempts, func(a state.Attempt) bool { return a.End == 0 && a.Executor == r.Self() })
-		if mine || (f.Open() && r.Leads()) {
+		executing := slices.ContainsFunc(f.Attempts, func(a state.Attempt) bool { return a.End == 0 && a.Executor == r.Self() })
+		if executing || (f.Open() && r.Leads()) {
 			return control.Refused(
 				"",
 				fmt.Sprintf("this node is currently fencing %s", f.Target.Node),
@@ -189,9 +189,9 @@ func (r *Reloader) nothingUnderWay() error {
 	return nil
 }
 
-// resign hands the leadership over, so that the cluster is never without a leader. The only voter of a
+// transferLeadership hands the leadership over, so that the cluster is never without a leader. The only voter of a
 // cluster keeps it, and so does one of two that goes on alone.
-func (r *Reloader) resign(ctx context.Context) error {
+func (r *Reloader) transferLeadership(ctx context.Context) error {
 	voters := 0
 	for _, s := range r.Servers() {
 		if s.Voter {
@@ -201,7 +201,7 @@ func (r *Reloader) resign(ctx context.Context) error {
 	if v, err := r.View(ctx); !r.Leads() || voters < 2 || err == nil && v.Vote.IsVoter() && v.Vote.Held {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, handOverPatience)
+	ctx, cancel := context.WithTimeout(ctx, reloadStepTimeout)
 	defer cancel()
 	err := r.StepDown(ctx, "")
 	for err == nil {
@@ -232,17 +232,17 @@ func (r *Reloader) announceLinks(ctx context.Context, links []state.LinkAddr) er
 		return nil
 	}
 	// Asked of the state machine first: what it refuses is never proposed.
-	swap := r.lostAddress() && len(members.AddressHolders(s, r.Self(), links)) > 0
+	swap := r.hasLostAddress() && len(members.AddressHolders(s, r.Self(), links)) > 0
 	if err := members.CheckLinkChange(s, r.Self(), links); err != nil && !swap {
 		return err
 	}
-	if swap || x.Up.IsZero() || r.Leader() == "" || !r.Hears(ctx) {
+	if swap || x.Up.IsZero() || r.Leader() == "" || !r.HearsPeers(ctx) {
 		r.Log.Info("cannot announce the new addresses to the cluster now; the new process will announce them")
 		return nil // the successor announces them directly to each peer
 	}
 	old := slices.Clone(x.Links)
 	r.Post(core.SetLinks{Links: links})
-	ctx, cancel := context.WithTimeout(ctx, handOverPatience)
+	ctx, cancel := context.WithTimeout(ctx, reloadStepTimeout)
 	defer cancel()
 	for {
 		s := r.State()
@@ -258,10 +258,10 @@ func (r *Reloader) announceLinks(ctx context.Context, links []state.LinkAddr) er
 	}
 }
 
-// lostAddress reports whether this machine no longer has an address with which the daemon started. If it has the
+// hasLostAddress reports whether this machine no longer has an address with which the daemon started. If it has the
 // recorded address of another node instead, the two have probably exchanged addresses, and refusing the reload would
 // leave the link down.
-func (r *Reloader) lostAddress() bool {
+func (r *Reloader) hasLostAddress() bool {
 	links := slices.DeleteFunc(slices.Clone(r.Conf.Links), func(l config.Link) bool { return l.Addr.IsLoopback() })
 	return len(members.MissingLinks(links)) > 0
 }
@@ -270,13 +270,13 @@ func (r *Reloader) lostAddress() bool {
 // has as long as that lasts to get a grant of its own: it must not begin with what an election has left of an older
 // one.
 func (r *Reloader) awaitRenewal(ctx context.Context) error {
-	asked := r.Clock()
-	ctx, cancel := context.WithTimeout(ctx, handOverPatience)
+	start := r.Clock()
+	ctx, cancel := context.WithTimeout(ctx, reloadStepTimeout)
 	defer cancel()
 	for {
 		v, err := r.View(ctx)
 		runs := slices.ContainsFunc(v.Local, func(g core.LocalGroup) bool { return g.MayRun })
-		if err == nil && (!runs || v.Lease != nil && v.Lease.Sent > asked) {
+		if err == nil && (!runs || v.Lease != nil && v.Lease.Sent > start) {
 			return nil
 		}
 		select {
@@ -291,8 +291,8 @@ func (r *Reloader) awaitRenewal(ctx context.Context) error {
 	}
 }
 
-// Hears reports whether this node hears any other, or whether there is none.
-func (r *Reloader) Hears(ctx context.Context) bool {
+// HearsPeers reports whether this node hears any other, or whether there is none.
+func (r *Reloader) HearsPeers(ctx context.Context) bool {
 	v, err := r.View(ctx)
 	return err != nil || len(v.Servers) == 1 ||
 		slices.ContainsFunc(v.Peers, func(p heartbeat.PeerView) bool { return p.Ever && !p.Silent })

@@ -18,9 +18,9 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestPrepare: what stands in the way is told before anything is begun, and the next try is not held up by it; a leader
+// TestReloaderPrepare: what stands in the way is told before anything is begun, and the next try is not held up by it; a leader
 // hands over, and then this process is to be replaced.
-func TestPrepare(t *testing.T) {
+func TestReloaderPrepare(t *testing.T) {
 	conf := config.Node{
 		Cluster:   "prod",
 		ClusterID: strings.Repeat("ab", 16),
@@ -43,7 +43,7 @@ func TestPrepare(t *testing.T) {
 			},
 			Clock: func() time.Duration { return 1 }},
 	)
-	r.Turn = newReloadTurn(c, r.View, cluster.CallMux{})
+	r.Turn = newReloadLock(c, r.View, cluster.CallMux{})
 	refuses := func(want string) {
 		t.Helper()
 		if _, err := r.Prepare(t.Context()); err == nil || !strings.Contains(err.Error(), want) {
@@ -76,7 +76,7 @@ func TestPrepare(t *testing.T) {
 		t.Fatalf("%q, %v; %s leads", a.Text, err, c.Led)
 	}
 	select {
-	case <-r.Agreed():
+	case <-r.Prepared():
 	default:
 		t.Error("nobody is told to replace the process")
 	}

@@ -19,24 +19,24 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// rewrite changes the node file of a machine, and returns what puts it back.
-func (b *box) rewrite(change func(*config.Node)) (undo func()) {
-	b.t.Helper()
-	was, err := os.ReadFile(b.paths.ConfigPath)
+// editNodeConfig changes the node file of a machine, and returns what puts it back.
+func (m *testMachine) editNodeConfig(change func(*config.Node)) (undo func()) {
+	m.t.Helper()
+	was, err := os.ReadFile(m.paths.ConfigPath)
 	if err != nil {
-		b.t.Fatal(err)
+		m.t.Fatal(err)
 	}
-	c, err := config.ReadNode(b.paths.ConfigPath)
+	c, err := config.ReadNode(m.paths.ConfigPath)
 	if err == nil {
 		change(&c)
-		err = os.WriteFile(b.paths.ConfigPath, c.Encode(), 0o644)
+		err = os.WriteFile(m.paths.ConfigPath, c.Encode(), 0o644)
 	}
 	if err != nil {
-		b.t.Fatal(err)
+		m.t.Fatal(err)
 	}
 	return func() {
-		if err := os.WriteFile(b.paths.ConfigPath, was, 0o644); err != nil {
-			b.t.Fatal(err)
+		if err := os.WriteFile(m.paths.ConfigPath, was, 0o644); err != nil {
+			m.t.Fatal(err)
 		}
 	}
 }
@@ -44,28 +44,28 @@ func (b *box) rewrite(change func(*config.Node)) (undo func()) {
 // TestReloadRefuses: what a reload cannot take over is refused with what is wrong, and nothing changes.
 func TestReloadRefuses(t *testing.T) {
 	t.Parallel()
-	y := newYard(t, 2)
-	y.found("prod")
-	b := y.boxes[0]
+	tc := newTestCluster(t, 2)
+	tc.bootstrap("prod")
+	m := tc.machines[0]
 	var trial error
-	b.trial = func(context.Context, int) (string, error) { return "v9", trial }
-	b.crash()
-	b.start()
-	y.settled(1)
-	began := b.running().began
+	m.trial = func(context.Context, int) (string, error) { return "v9", trial }
+	m.crash()
+	m.start()
+	tc.waitForVoters(1)
+	began := m.runningNode().startedAt
 	refuses := func(name string, class control.Class, want string) {
 		t.Helper()
-		_, err := b.cli.Operate(t.Context(), control.Operation{Kind: "reload"})
+		_, err := m.client.Operate(t.Context(), control.Operation{Kind: "reload"})
 		var e *control.Error
 		if !errors.As(err, &e) || e.Class != class || !strings.Contains(e.Text, want) {
 			t.Errorf("%s: %v; wanted %s with %q", name, err, class, want)
 		}
 		select {
-		case <-b.running().Reload.Agreed():
+		case <-m.runningNode().Reload.Prepared():
 			t.Fatalf("%s: it goes all the same", name)
 		default:
 		}
-		if st, err := b.cli.Status(t.Context()); err != nil || !st.Started.Equal(began) || st.Leader != b.name {
+		if st, err := m.client.Status(t.Context()); err != nil || !st.Started.Equal(began) || st.Leader != m.name {
 			t.Errorf("%s: the daemon is another one, or does not lead: %+v, %v", name, st, err)
 		}
 	}
@@ -79,24 +79,24 @@ func TestReloadRefuses(t *testing.T) {
 		"another id":      {func(c *config.Node) { c.ClusterID = strings.Repeat("ab", 16) }, "cluster_id is now abab"},
 		"another port":    {func(c *config.Node) { c.Port++ }, "all nodes must use the same"},
 	} {
-		undo := b.rewrite(c.change)
+		undo := m.editNodeConfig(c.change)
 		refuses(name, control.ClassUsage, c.want)
 		undo()
 	}
-	undo := b.rewrite(func(c *config.Node) { c.Links[0].Addr = netip.MustParseAddr("192.0.2.7") })
+	undo := m.editNodeConfig(func(c *config.Node) { c.Links[0].Addr = netip.MustParseAddr("192.0.2.7") })
 	refuses("an address that is not here", control.ClassRefused, "lo does not currently have the address 192.0.2.7")
 	undo()
-	undo = b.rewrite(func(*config.Node) {})
-	text, err := os.ReadFile(b.paths.ConfigPath)
+	undo = m.editNodeConfig(func(*config.Node) {})
+	text, err := os.ReadFile(m.paths.ConfigPath)
 	if err != nil {
 		t.Fatal(err)
 	}
 	broken := strings.Replace(string(text), "log_level: info", "log_level: loud", 1)
 	line := 1 + strings.Count(broken[:strings.Index(broken, "log_level: loud")], "\n")
-	if err := os.WriteFile(b.paths.ConfigPath, []byte(broken), 0o644); err != nil {
+	if err := os.WriteFile(m.paths.ConfigPath, []byte(broken), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	refuses("a broken file", control.ClassUsage, fmt.Sprintf("%s:%d", b.paths.ConfigPath, line))
+	refuses("a broken file", control.ClassUsage, fmt.Sprintf("%s:%d", m.paths.ConfigPath, line))
 	undo()
 	trial = errors.New("it is older than the one that runs")
 	refuses("a program that cannot run the node", control.ClassRefused, "installed picket binary: it is older")
@@ -107,91 +107,91 @@ func TestReloadRefuses(t *testing.T) {
 // the leadership over first.
 func TestReloadMovesLinks(t *testing.T) {
 	t.Parallel()
-	y := newYard(t, 3)
-	y.formed("prod")
-	y.apply(y.file("prod", "web"))
-	owner := y.runs("web")
-	for _, b := range y.boxes {
-		b.trial = func(context.Context, int) (string, error) { return "v9", nil }
-		b.crash()
-		b.start()
-		y.settled(3)
+	tc := newTestCluster(t, 3)
+	tc.form("prod")
+	tc.apply(tc.clusterFile("prod", "web"))
+	owner := tc.waitForGroup("web")
+	for _, m := range tc.machines {
+		m.trial = func(context.Context, int) (string, error) { return "v9", nil }
+		m.crash()
+		m.start()
+		tc.waitForVoters(3)
 	}
-	before := y.agree()
-	for i, b := range y.boxes {
-		led := y.leader() == b
-		to := netip.AddrFrom4([4]byte{127, byte(y.net), 0, byte(101 + i)})
-		b.rewrite(func(c *config.Node) { c.Links[0].Addr = to })
-		gen := y.agree().Node(ids.Node(b.name)).Up.Gen
-		a, err := b.cli.Operate(t.Context(), control.Operation{Kind: "reload"})
+	before := tc.waitForSameState()
+	for i, m := range tc.machines {
+		led := tc.leader() == m
+		to := netip.AddrFrom4([4]byte{127, byte(tc.subnet), 0, byte(101 + i)})
+		m.editNodeConfig(func(c *config.Node) { c.Links[0].Addr = to })
+		gen := tc.waitForSameState().Node(ids.Node(m.name)).Up.Gen
+		a, err := m.client.Operate(t.Context(), control.Operation{Kind: "reload"})
 		if err != nil {
-			t.Fatalf("%s: %v", b.name, err)
+			t.Fatalf("%s: %v", m.name, err)
 		}
 		if !strings.Contains(a.Text, "picket v9 is replacing the daemon") {
 			t.Errorf("answer %+v", a)
 		}
-		if led && b.running().raft.IsLeader() {
-			t.Errorf("%s leads still", b.name)
+		if led && m.runningNode().raft.IsLeader() {
+			t.Errorf("%s leads still", m.name)
 		}
 		want := []state.LinkAddr{{Interface: "lo", Addr: to.String()}}
-		if l := y.leading(); l != b { // it is in the log before the old process goes
-			s := l.running().replica.State()
-			if got := s.Node(ids.Node(b.name)).Links; !slices.Equal(got, want) {
-				t.Errorf("%s has %v in the log of %s", b.name, got, l.name)
+		if l := tc.waitForLeader(); l != m { // it is in the log before the old process goes
+			s := l.runningNode().replica.State()
+			if got := s.Node(ids.Node(m.name)).Links; !slices.Equal(got, want) {
+				t.Errorf("%s has %v in the log of %s", m.name, got, l.name)
 			}
 		}
 		select {
-		case <-b.running().Reload.Agreed():
+		case <-m.runningNode().Reload.Prepared():
 		default:
 			t.Fatal("nobody was told to replace it")
 		}
-		b.crash()
-		b.addr = to
-		b.start()
-		eventually(t, patience, b.name+" is up at its new address", func() bool {
-			s := b.running().replica.State()
-			x := s.Node(ids.Node(b.name))
+		m.crash()
+		m.addr = to
+		m.start()
+		eventually(t, waitTimeout, m.name+" is up at its new address", func() bool {
+			s := m.runningNode().replica.State()
+			x := s.Node(ids.Node(m.name))
 			return x != nil && x.Up.Gen > gen
 		})
-		y.settled(3)
-		if !y.serves(0) {
-			t.Fatalf("the service address is gone: %v", y.addresses())
+		tc.waitForVoters(3)
+		if !tc.hasVIP(0) {
+			t.Fatalf("the service address is gone: %v", tc.configuredVIPs())
 		}
 	}
-	after := y.agree()
+	after := tc.waitForSameState()
 	if g, was := after.Group("web"), before.Group("web"); g.Owner.Node != ids.Node(owner.name) || g.Epoch != was.Epoch {
 		t.Errorf("the group moved: %+v, was %+v", g, was)
 	}
-	y.nobodyFenced()
-	for _, b := range y.boxes { // and they find each other again without a log
+	tc.checkNobodyFenced()
+	for _, m := range tc.machines { // and they find each other again without a log
 		var kept []members.Peer
-		eventually(t, patience, "peers.json has the new addresses", func() bool {
+		eventually(t, waitTimeout, "peers.json has the new addresses", func() bool {
 			kept = nil
-			err := readStateFile(b.paths.StateDir, members.PeersFile, &kept)
+			err := readStateFile(m.paths.StateDir, members.PeersFile, &kept)
 			return err == nil && len(kept) == 2 && !slices.ContainsFunc(kept, func(p members.Peer) bool { return !strings.Contains(p.Links[0].Addr, ".10") })
 		})
 	}
-	y.reloadNeedsTheLease(owner)
+	tc.checkReloadRequiresLease(owner)
 }
 
-// reloadNeedsTheLease: a process whose lease nobody renews does not hand what runs here to a successor that would have to stop it.
-func (y *yard) reloadNeedsTheLease(owner *box) {
-	t := y.t
-	if y.leader() == owner {
-		if err := owner.running().raftLog().StepDown(within(t, patience), ""); err != nil {
+// checkReloadRequiresLease: a process whose lease nobody renews does not hand what runs here to a successor that would have to stop it.
+func (tc *testCluster) checkReloadRequiresLease(owner *testMachine) {
+	t := tc.t
+	if tc.leader() == owner {
+		if err := owner.runningNode().raftLog().StepDown(timeoutContext(t, waitTimeout), ""); err != nil {
 			t.Fatal(err)
 		}
-		y.settled(3)
+		tc.waitForVoters(3)
 	}
-	for _, b := range y.boxes {
-		if b != owner {
-			b.crash()
+	for _, m := range tc.machines {
+		if m != owner {
+			m.crash()
 		}
 	}
-	_, err := owner.cli.Operate(t.Context(), control.Operation{Kind: "reload"})
-	exit(t, err, control.ExitUnavailable, "is not being renewed")
+	_, err := owner.client.Operate(t.Context(), control.Operation{Kind: "reload"})
+	requireExitCode(t, err, control.ExitUnavailable, "is not being renewed")
 	select {
-	case <-owner.running().Reload.Agreed():
+	case <-owner.runningNode().Reload.Prepared():
 		t.Error("it goes all the same")
 	default:
 	}

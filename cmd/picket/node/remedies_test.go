@@ -25,14 +25,14 @@ import (
 	"github.com/picket-ha/picket/integration/terminal"
 )
 
-// moving are the commands whose advice says that services move, in order.
-var moving = map[string]string{
+// commandsThatMoveGroups are the commands whose advice says that services move, in order.
+var commandsThatMoveGroups = map[string]string{
 	"node standby": "moves its groups away",
 	"group move":   "to move both",
 }
 
-// elsewhere are commands that this cluster cannot carry out, and the test that does.
-var elsewhere = map[string]string{
+// commandsTestedElsewhere are commands that this cluster cannot carry out, and the test that does.
+var commandsTestedElsewhere = map[string]string{
 	"reload":           "TestReload",
 	"shadow":           "TestShadow: another cluster manager runs the services",
 	"shadow end":       "TestShadow",
@@ -41,10 +41,10 @@ var elsewhere = map[string]string{
 	"web":              "it opens a port of this machine",
 }
 
-// judged are all codes with an advice, by what was found of it. A new one belongs here once somebody has thought about
+// reviewedRemedies are all codes with an advice, by what was found of it. A new one belongs here once somebody has thought about
 // who does it to the letter, and what the clients of running services see then.
-var judged = map[string][]reason.Code{
-	// They are typed by TestRemediesHarmNobody, and some by TestRemediesHelp where they are given.
+var reviewedRemedies = map[string][]reason.Code{
+	// They are typed by TestRemediesAreHarmless, and some by TestRemediesResolveProblems where they are given.
 	"commands of picket": {
 		reason.AfterGone, reason.AlertGivenUp, reason.AlertsFail, reason.CAEnding, reason.CANotTaken, reason.ClaimKept, reason.DiskKept,
 		reason.FailedHere, reason.FailedOften, reason.FenceDeviceFailed, reason.FenceNoDevice,
@@ -67,7 +67,7 @@ var judged = map[string][]reason.Code{
 		reason.WatchdogUnverified, reason.WithElsewhere, reason.WithNowhere,
 		reason.WitnessFails, reason.OtherWentOn, reason.VoteUnbelieved, reason.PrimaryElsewhere,
 	},
-	// Each of them is in machineCommands.
+	// Each of them is in reviewedShellCommands.
 	"commands of the machine": {
 		reason.ClockSkew, reason.ClockWrong, reason.CopyEnded, reason.DiskFull, reason.DiskHangs,
 		reason.DiskReadOnly, reason.LeaveMajority, reason.LinkDown, reason.LinkDuplicate, reason.LinkMTU,
@@ -115,8 +115,8 @@ var judged = map[string][]reason.Code{
 	},
 }
 
-// silent are the warnings without any advice, and why none is needed.
-var silent = map[reason.Code]string{
+// warningsWithoutRemedy are the warnings without any advice, and why none is needed.
+var warningsWithoutRemedy = map[reason.Code]string{
 	reason.ResourcePutBack:   "its text names the remedy, which depends on who removes the address",
 	reason.CopyAnew:          "it announces what is under way",
 	reason.LossAccepted:      "an operator has decided it",
@@ -133,86 +133,86 @@ var silent = map[reason.Code]string{
 	reason.NoLeader:          "it lasts for a second; what lasts longer is LEADERLESS",
 }
 
-// rendered is the advice of a code with arguments of this cluster.
-func rendered(e reason.Entry, node, group string) string {
+// renderRemedy is the advice of a code with arguments of this cluster.
+func renderRemedy(e reason.Entry, node, group string) string {
 	r := reason.Reason{Code: e.Code}
-	for _, place := range strings.Split(e.Action, "{")[1:] {
-		key, _, _ := strings.Cut(place, "}")
+	for _, field := range strings.Split(e.Action, "{")[1:] {
+		key, _, _ := strings.Cut(field, "}")
 		value := map[string]string{"node": node, "owner": node, "to": node, "group": group, "loss": "1"}[key]
 		if value == "" {
-			value = unknown
+			value = placeholder
 		}
 		r.Args = append(r.Args, reason.Arg{Key: key, Value: value})
 	}
 	return r.Action()
 }
 
-// types has a person at a terminal of this machine type a command, and then the answers, a line each.
-func (b *box) types(answers string, args ...string) (exit int, said string) {
-	b.t.Helper()
-	keys, screen := terminal.Open(b.t)
+// runInTerminal has a person at a terminal of this machine type a command, and then the answers, a line each.
+func (m *testMachine) runInTerminal(answers string, args ...string) (exit int, output string) {
+	m.t.Helper()
+	keys, screen := terminal.Open(m.t)
 	if _, err := io.WriteString(keys, answers+"\n\x04"); err != nil {
-		b.t.Fatal(err)
+		m.t.Fatal(err)
 	}
 	var out bytes.Buffer
-	args = append([]string{"--socket", b.paths.Socket, "--config", b.paths.ConfigPath, "--state-dir", b.paths.StateDir}, args...)
-	exit = cli.Run(within(b.t, patience), args, screen, &out, &out, cli.Hooks{})
+	args = append([]string{"--socket", m.paths.Socket, "--config", m.paths.ConfigPath, "--state-dir", m.paths.StateDir}, args...)
+	exit = cli.Run(timeoutContext(m.t, waitTimeout), args, screen, &out, &out, cli.Hooks{})
 	return exit, out.String()
 }
 
-// place is where a group runs, and under which epoch.
-type place struct {
+// placement is where a group runs, and under which epoch.
+type placement struct {
 	owner ids.Node
 	epoch ids.Epoch
 }
 
-func (y *yard) places(groups ...string) map[string]place {
-	y.t.Helper()
-	out := map[string]place{}
+func (tc *testCluster) placements(groups ...string) map[string]placement {
+	tc.t.Helper()
+	out := map[string]placement{}
 	for _, g := range groups {
-		y.runs(g)
-		s := y.leading().running().replica.State()
+		tc.waitForGroup(g)
+		s := tc.waitForLeader().runningNode().replica.State()
 		x := s.Group(ids.Group(g))
-		out[g] = place{x.Owner.Node, x.Epoch}
+		out[g] = placement{x.Owner.Node, x.Epoch}
 	}
 	return out
 }
 
-// TestRemediesHarmNobody does what the catalogue, doctor and the troubles of status advise, to the letter, while all is
+// TestRemediesAreHarmless does what the catalogue, doctor and the troubles of status advise, to the letter, while all is
 // well: by a person who pastes the line and presses Enter. No service leaves its node, but where the advice says so; no
 // address goes away even for a moment; and no command is misspelled, or lacks an argument.
-func TestRemediesHarmNobody(t *testing.T) {
+func TestRemediesAreHarmless(t *testing.T) {
 	t.Parallel()
 	groups := []string{"web", "db", "mail"}
-	y := newYard(t, 3)
-	y.formed("prod")
-	file := y.file("prod", groups...)
-	y.apply(file)
-	y.apply(file + "# the same\n")
-	owner := y.runs("web")
-	revisions := y.leading().running().replica.State().History
+	tc := newTestCluster(t, 3)
+	tc.form("prod")
+	file := tc.clusterFile("prod", groups...)
+	tc.apply(file)
+	tc.apply(file + "# the same\n")
+	owner := tc.waitForGroup("web")
+	revisions := tc.waitForLeader().runningNode().replica.State().History
 	path := filepath.Join(t.TempDir(), "cluster.yaml")
 	if err := os.WriteFile(path, []byte(file+"# the same\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	have := map[string]string{"NODE": owner.name, "GROUP": "web", "GROUP|NODE": "web", "FILE": path, "ADDRESS": "bmc",
+	argValues := map[string]string{"NODE": owner.name, "GROUP": "web", "GROUP|NODE": "web", "FILE": path, "ADDRESS": "bmc",
 		"REV": fmt.Sprint(revisions[len(revisions)-2].Revision)}
 
 	var texts []string
 	for _, e := range reason.All() {
-		judgements := 0
-		for _, codes := range judged {
+		listings := 0
+		for _, codes := range reviewedRemedies {
 			if slices.Contains(codes, e.Code) {
-				judgements++
+				listings++
 			}
 		}
-		if want := map[bool]int{true: 1}[e.Action != ""]; judgements != want {
-			t.Errorf("%s stands %d times in judged, want %d: read there what that asks of you", e.Code, judgements, want)
+		if want := map[bool]int{true: 1}[e.Action != ""]; listings != want {
+			t.Errorf("%s stands %d times in judged, want %d: read there what that asks of you", e.Code, listings, want)
 		}
 		switch {
 		case e.Action != "":
-			texts = append(texts, rendered(e, owner.name, "web"))
-		case e.Severity > reason.Info && silent[e.Code] == "":
+			texts = append(texts, renderRemedy(e, owner.name, "web"))
+		case e.Severity > reason.Info && warningsWithoutRemedy[e.Code] == "":
 			t.Errorf("%s is a warning, and nobody says what to do", e.Code)
 		}
 	}
@@ -225,34 +225,34 @@ func TestRemediesHarmNobody(t *testing.T) {
 		t.Fatal("the planner's trouble files were not found", err)
 	}
 	files := slices.DeleteFunc(slices.Concat(doctor, troubles), func(f string) bool { return strings.HasSuffix(f, "_test.go") })
-	texts = append(texts, advice(t, files...)...)
+	texts = append(texts, stringsInSource(t, files...)...)
 
 	done := map[string]bool{}
 	for _, text := range texts {
-		if cmd := harmful(text); cmd != "" {
+		if cmd := firstUnreviewedCommand(text); cmd != "" {
 			t.Errorf("%q: what does that do to the services of the machine? %s", text, cmd)
 		}
-		list, err := picketCommands(text, have)
+		list, err := findPicketCommands(text, argValues)
 		if err != nil {
 			t.Errorf("%q: %v", text, err)
 		}
 		for _, args := range list {
 			if line := strings.Join(args, " "); !done[line] {
 				done[line] = true
-				y.pastes(args, groups)
+				tc.checkCommandIsHarmless(args, groups)
 			}
 		}
 	}
 	if len(done) < 20 {
 		t.Errorf("only %d commands were found: the scan is blind", len(done))
 	}
-	y.nobodyFenced()
+	tc.checkNobodyFenced()
 }
 
-// pastes has somebody paste a command and press Enter, and looks at the services.
-func (y *yard) pastes(args, groups []string) {
+// checkCommandIsHarmless has somebody paste a command and press Enter, and looks at the services.
+func (tc *testCluster) checkCommandIsHarmless(args, groups []string) {
 	line := strings.Join(args, " ")
-	is := func(m map[string]string) bool {
+	isListedIn := func(m map[string]string) bool {
 		for k := range m {
 			if line == k || strings.HasPrefix(line, k+" ") {
 				return true
@@ -260,57 +260,57 @@ func (y *yard) pastes(args, groups []string) {
 		}
 		return false
 	}
-	if is(elsewhere) {
+	if isListedIn(commandsTestedElsewhere) {
 		return
 	}
-	before, gone := y.places(groups...), y.lostAddresses()
-	exit, said := y.follower().types("", args...)
+	before, stopWatching := tc.placements(groups...), tc.watchForLostVIPs()
+	exit, output := tc.follower().runInTerminal("", args...)
 	if exit == control.ExitUsage {
-		y.t.Errorf("picket %s: exit %d, %s", line, exit, said)
+		tc.t.Errorf("picket %s: exit %d, %s", line, exit, output)
 	}
-	if after := y.places(groups...); !is(moving) {
+	if after := tc.placements(groups...); !isListedIn(commandsThatMoveGroups) {
 		for _, g := range groups {
 			if before[g] != after[g] {
-				y.t.Errorf("picket %s: %s went from %v to %v: %s", line, g, before[g], after[g], said)
+				tc.t.Errorf("picket %s: %s went from %v to %v: %s", line, g, before[g], after[g], output)
 			}
 		}
-		if lost := gone(); len(lost) > 0 {
-			y.t.Errorf("picket %s: clients lost %v: %s", line, lost, said)
+		if lost := stopWatching(); len(lost) > 0 {
+			tc.t.Errorf("picket %s: clients lost %v: %s", line, lost, output)
 		}
 		return
 	}
-	gone()
-	eventually(y.t, patience, "what was to move has moved", func() bool {
-		s := y.leading().running().replica.State()
+	stopWatching()
+	eventually(tc.t, waitTimeout, "what was to move has moved", func() bool {
+		s := tc.waitForLeader().runningNode().replica.State()
 		return !slices.ContainsFunc(s.Groups, func(g state.Group) bool {
 			return g.Phase != state.PhaseStarted || s.Node(g.Owner.Node).Standby || g.MoveTo != "" && g.MoveTo != g.Owner.Node
 		})
 	})
-	for _, b := range y.boxes {
-		y.leading().must(control.Operation{Kind: "node-online", Node: b.name})
+	for _, b := range tc.machines {
+		tc.waitForLeader().mustOperate(control.Operation{Kind: "node-online", Node: b.name})
 	}
 }
 
-// lostAddresses follows the service addresses of all machines; the func it returns ends that, and says which went away.
+// watchForLostVIPs follows the service addresses of all machines; the func it returns ends that, and says which went away.
 // One that is set anew stays on its NIC as a /32 meanwhile, and is not lost.
-func (y *yard) lostAddresses() func() []string {
-	y.t.Helper()
+func (tc *testCluster) watchForLostVIPs() func() []string {
+	tc.t.Helper()
 	updates, done := make(chan netlink.AddrUpdate, 256), make(chan struct{})
 	if err := netlink.AddrSubscribe(updates, done); err != nil {
-		y.t.Fatal(err)
+		tc.t.Fatal(err)
 	}
-	there := y.addresses()
+	present := tc.configuredVIPs()
 	return func() (lost []string) {
 		close(done)
 		for u := range updates {
 			ip, prefix := u.LinkAddress.IP.To4(), u.LinkAddress.String()
-			if ip == nil || ip[0] != 10 || int(ip[1]) != y.net {
+			if ip == nil || ip[0] != 10 || int(ip[1]) != tc.subnet {
 				continue
 			}
-			there = slices.DeleteFunc(there, func(p string) bool { return p == prefix })
+			present = slices.DeleteFunc(present, func(p string) bool { return p == prefix })
 			if u.NewAddr {
-				there = append(there, prefix)
-			} else if !slices.ContainsFunc(there, func(p string) bool { return strings.HasPrefix(p, ip.String()+"/") }) {
+				present = append(present, prefix)
+			} else if !slices.ContainsFunc(present, func(p string) bool { return strings.HasPrefix(p, ip.String()+"/") }) {
 				lost = append(lost, ip.String())
 			}
 		}
@@ -318,33 +318,35 @@ func (y *yard) lostAddresses() func() []string {
 	}
 }
 
-// remedy is one situation, and what helps there.
-type remedy struct {
-	code    reason.Code
-	make    func()
-	mend    func() // what the advice asks for beside its command, nil for nothing
-	exit    int    // of the command before that is done
-	answers string // at its prompts
+// remedyCase is one situation, and what helps there.
+type remedyCase struct {
+	code             reason.Code
+	cause            func()
+	repair           func() // what the advice asks for beside its command, nil for nothing
+	exitBeforeRepair int    // of the command before that is done
+	answers          string // at its prompts
 }
 
-// TestRemediesHelp does what status advises where it is advised, to the letter: it ends what it is advised for, and the
+// TestRemediesResolveProblems does what status advises where it is advised, to the letter: it ends what it is advised for, and the
 // service that runs beside does not notice.
-func TestRemediesHelp(t *testing.T) {
+func TestRemediesResolveProblems(t *testing.T) {
 	t.Parallel()
-	y := newYard(t, 3)
-	y.formed("prod")
-	file := y.file("prod", "web", "db")
-	y.apply(file)
-	owner := y.runs("web")
-	other := y.boxes[0]
+	tc := newTestCluster(t, 3)
+	tc.form("prod")
+	file := tc.clusterFile("prod", "web", "db")
+	tc.apply(file)
+	owner := tc.waitForGroup("web")
+	other := tc.machines[0]
 	if other == owner {
-		other = y.boxes[1]
+		other = tc.machines[1]
 	}
 	op := func(kind, node, group string) func() {
-		return func() { y.leading().must(control.Operation{Kind: kind, Node: node, Group: group, To: node}) }
+		return func() {
+			tc.waitForLeader().mustOperate(control.Operation{Kind: kind, Node: node, Group: group, To: node})
+		}
 	}
 	op("group-move", other.name, "db")()
-	y.runs("db", other)
+	tc.waitForGroup("db", other)
 	bmc := func(change func(*bmcsim.Faults)) func() {
 		return func() {
 			f := other.bmc.Faults()
@@ -353,15 +355,15 @@ func TestRemediesHelp(t *testing.T) {
 		}
 	}
 	const nic = "svc-late"
-	app := fmt.Sprintf("  app:\n    nodes: [%s, %s]\n    resources: [{ip: %s, interface: %s}]\n", owner.name, other.name, y.address(7), nic)
-	for _, c := range []remedy{
-		{code: reason.NodeStandby, make: op("node-standby", other.name, "")},
-		{code: reason.NodeMaintenance, make: op("node-maintenance", other.name, "")},
-		{code: reason.GroupUnmanaged, make: op("group-unmanage", "", "web")},
-		{code: reason.GroupStopped, make: op("group-stop", "", "db")},
-		{code: reason.StartFailedHere, make: func() {
-			y.leading().must(control.Operation{Kind: "apply", File: "test.yaml", Text: file + app, Force: true})
-		}, mend: func() {
+	app := fmt.Sprintf("  app:\n    nodes: [%s, %s]\n    resources: [{ip: %s, interface: %s}]\n", owner.name, other.name, tc.vip(7), nic)
+	for _, c := range []remedyCase{
+		{code: reason.NodeStandby, cause: op("node-standby", other.name, "")},
+		{code: reason.NodeMaintenance, cause: op("node-maintenance", other.name, "")},
+		{code: reason.GroupUnmanaged, cause: op("group-unmanage", "", "web")},
+		{code: reason.GroupStopped, cause: op("group-stop", "", "db")},
+		{code: reason.StartFailedHere, cause: func() {
+			tc.waitForLeader().mustOperate(control.Operation{Kind: "apply", File: "test.yaml", Text: file + app, Force: true})
+		}, repair: func() {
 			veth := &netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: nic, Flags: net.FlagUp}, PeerName: nic + "p"}
 			if err := netlink.LinkAdd(veth); err != nil {
 				t.Fatal(err)
@@ -371,64 +373,64 @@ func TestRemediesHelp(t *testing.T) {
 				t.Fatal(err)
 			}
 		}},
-		{code: reason.FenceDeviceFailed, make: bmc(func(f *bmcsim.Faults) { f.RejectLogin = true }), exit: control.ExitRefused,
-			mend: bmc(func(f *bmcsim.Faults) { f.RejectLogin = false })},
-		{code: reason.FenceUnproven, answers: other.name + "\nits cord is in my hand\n", make: func() {
+		{code: reason.FenceDeviceFailed, cause: bmc(func(f *bmcsim.Faults) { f.RejectLogin = true }), exitBeforeRepair: control.ExitRefused,
+			repair: bmc(func(f *bmcsim.Faults) { f.RejectLogin = false })},
+		{code: reason.FenceUnproven, answers: other.name + "\nits cord is in my hand\n", cause: func() {
 			op("group-move", other.name, "db")()
-			y.runs("db", other)
+			tc.waitForGroup("db", other)
 			bmc(func(f *bmcsim.Faults) { f.Dead = true })()
 			if err := (*chassis)(other).PowerOff(); err != nil {
 				t.Fatal(err)
 			}
 		}},
 	} {
-		y.runs("db")
-		before := y.places("web")
-		c.make()
-		y.helped(c)
-		if after := y.places("web"); after["web"] != before["web"] {
+		tc.waitForGroup("db")
+		before := tc.placements("web")
+		c.cause()
+		tc.checkRemedyResolves(c)
+		if after := tc.placements("web"); after["web"] != before["web"] {
 			t.Errorf("%s: web went from %v to %v", c.code, before, after)
 		}
 	}
-	y.runs("db")
+	tc.waitForGroup("db")
 }
 
-// helped waits until a situation is told, and has a person do what is advised there, until it is over.
-func (y *yard) helped(c remedy) {
-	y.t.Helper()
-	var do string
-	eventually(y.t, patience, string(c.code)+" is told", func() bool { do = y.advised(c.code); return do != "" })
-	have := map[string]string{"a": "web", "b": "db", "c": "app"}
-	for _, b := range y.boxes {
-		have[b.name] = b.name
+// checkRemedyResolves waits until a situation is told, and has a person do what is advised there, until it is over.
+func (tc *testCluster) checkRemedyResolves(c remedyCase) {
+	tc.t.Helper()
+	var action string
+	eventually(tc.t, waitTimeout, string(c.code)+" is told", func() bool { action = tc.remedyFor(c.code); return action != "" })
+	argValues := map[string]string{"a": "web", "b": "db", "c": "app"}
+	for _, m := range tc.machines {
+		argValues[m.name] = m.name
 	}
-	list, err := picketCommands(do, have)
+	list, err := findPicketCommands(action, argValues)
 	if err != nil || len(list) != 1 {
-		y.t.Fatalf("%s advises %q: %v, %v", c.code, do, list, err)
+		tc.t.Fatalf("%s advises %q: %v, %v", c.code, action, list, err)
 	}
-	exit, said := y.leading().types(c.answers, list[0]...)
-	for end := time.Now().Add(patience); strings.Contains(said, "repeat the command in a few seconds") && time.Now().Before(end); {
-		exit, said = y.leading().types(c.answers, list[0]...) // as it is told
+	exit, output := tc.waitForLeader().runInTerminal(c.answers, list[0]...)
+	for end := time.Now().Add(waitTimeout); strings.Contains(output, "repeat the command in a few seconds") && time.Now().Before(end); {
+		exit, output = tc.waitForLeader().runInTerminal(c.answers, list[0]...) // as it is told
 	}
-	if exit != c.exit {
-		y.t.Errorf("%s: picket %v: exit %d, %s", c.code, list[0], exit, said)
+	if exit != c.exitBeforeRepair {
+		tc.t.Errorf("%s: picket %v: exit %d, %s", c.code, list[0], exit, output)
 	}
-	if c.mend != nil {
-		c.mend()
-		if exit, said := y.leading().types(c.answers, list[0]...); exit != control.ExitOK {
-			y.t.Errorf("%s is mended, and picket %v says: exit %d, %s", c.code, list[0], exit, said)
+	if c.repair != nil {
+		c.repair()
+		if exit, output := tc.waitForLeader().runInTerminal(c.answers, list[0]...); exit != control.ExitOK {
+			tc.t.Errorf("%s is mended, and picket %v says: exit %d, %s", c.code, list[0], exit, output)
 		}
 	}
-	eventually(y.t, patience, string(c.code)+" is over", func() bool { return y.advised(c.code) == "" })
+	eventually(tc.t, waitTimeout, string(c.code)+" is over", func() bool { return tc.remedyFor(c.code) == "" })
 }
 
-// advised is what the leader's status advises for a code, "" where it does not say that code.
-func (y *yard) advised(code reason.Code) string {
-	y.t.Helper()
+// remedyFor is what the leader's status advises for a code, "" where it does not say that code.
+func (tc *testCluster) remedyFor(code reason.Code) string {
+	tc.t.Helper()
 	var s control.Status
-	eventually(y.t, patience, "the leader says how all is", func() bool {
+	eventually(tc.t, waitTimeout, "the leader says how all is", func() bool {
 		var err error
-		s, err = y.leading().cli.Status(within(y.t, patience))
+		s, err = tc.waitForLeader().client.Status(timeoutContext(tc.t, waitTimeout))
 		return err == nil
 	})
 	for _, x := range s.Troubles {

@@ -45,8 +45,8 @@ func writeRunRecord(path string, boot ids.Boot, entries []core.RunEntry) error {
 	}
 	if err := atomicfile.Write(path, b, 0o600); err != nil {
 		err = fmt.Errorf("write the record of running resources, which is required before starting any: %w", err)
-		if way := raftnode.DiskErrorAdvice(err, filepath.Dir(path)); way != "" {
-			err = fmt.Errorf("%w: %s", err, way)
+		if advice := raftnode.DiskErrorAdvice(err, filepath.Dir(path)); advice != "" {
+			err = fmt.Errorf("%w: %s", err, advice)
 		}
 		return err
 	}

@@ -16,17 +16,17 @@ import (
 	"github.com/picket-ha/picket/consensus/raftnode/pki"
 )
 
-// noSecrets looks for what must never be shown or stored: the BMCs' password, and the secret of a join
+// checkNoSecretsLeaked looks for what must never be shown or stored: the BMCs' password, and the secret of a join
 // token, in every file, log and answer. Only the password file and the CLI's one answer have them.
-func (y *yard) noSecrets() {
-	t := y.t
+func (tc *testCluster) checkNoSecretsLeaked() {
+	t := tc.t
 	t.Helper()
-	b := y.follower()
-	a := b.must(control.Operation{Kind: "token-create"})
-	y.agree()
+	m := tc.follower()
+	a := m.mustOperate(control.Operation{Kind: "token-create"})
+	tc.waitForSameState()
 	canaries := map[string][]byte{"the BMC password": []byte(bmcSecret)}
 	var tok pki.Token
-	for i, text := range append(y.tokens, a.Token) { // used ones, and one that was not used
+	for i, text := range append(tc.tokens, a.Token) { // used ones, and one that was not used
 		var err error
 		if tok, err = pki.ParseToken(text); err != nil {
 			t.Fatal(err)
@@ -35,7 +35,7 @@ func (y *yard) noSecrets() {
 		canaries[fmt.Sprintf("the secret of join token %d", i)] = tok.Secret
 		canaries[fmt.Sprintf("the secret of join token %d in base64", i)] = []byte(base64.StdEncoding.EncodeToString(tok.Secret))
 	}
-	look := func(where string, data []byte) {
+	checkData := func(where string, data []byte) {
 		for what, c := range canaries {
 			if bytes.Contains(data, c) {
 				t.Errorf("%s holds %s", where, what)
@@ -43,22 +43,22 @@ func (y *yard) noSecrets() {
 		}
 	}
 	canaries["a token's hash"] = []byte(tok.Hash) // the log has it, by design; nothing else
-	for _, b := range y.boxes {
-		look("the log of "+b.name, []byte(b.log.String()))
+	for _, m := range tc.machines {
+		checkData("the log of "+m.name, []byte(m.log.String()))
 		for _, f := range []func() (any, error){
-			func() (any, error) { return b.cli.Status(t.Context()) },
-			func() (any, error) { return b.cli.FenceHistory(t.Context()) },
-			func() (any, error) { return b.cli.Config(t.Context(), 0) },
-			func() (any, error) { return b.cli.Why(t.Context(), "web") },
-			func() (any, error) { return b.cli.Why(t.Context(), b.name) },
+			func() (any, error) { return m.client.Status(t.Context()) },
+			func() (any, error) { return m.client.FenceHistory(t.Context()) },
+			func() (any, error) { return m.client.Config(t.Context(), 0) },
+			func() (any, error) { return m.client.Why(t.Context(), "web") },
+			func() (any, error) { return m.client.Why(t.Context(), m.name) },
 			func() (any, error) {
 				var list []control.Event
-				err := b.running().events.Events(t.Context(), 0, false, func(e control.Event) error { list = append(list, e); return nil })
+				err := m.runningNode().events.Events(t.Context(), 0, false, func(e control.Event) error { list = append(list, e); return nil })
 				return list, err
 			},
 		} {
 			var v any
-			eventually(t, patience, b.name+" answers", func() bool { // a busy machine changes leaders now and then
+			eventually(t, waitTimeout, m.name+" answers", func() bool { // a busy machine changes leaders now and then
 				var err error
 				v, err = f()
 				return err == nil
@@ -67,15 +67,15 @@ func (y *yard) noSecrets() {
 			if err != nil {
 				t.Error(err)
 			}
-			look("an answer of "+b.name, text)
+			checkData("an answer of "+m.name, text)
 		}
 	}
 	delete(canaries, "a token's hash")
 	raft := false
-	for _, b := range y.boxes {
-		for _, dir := range []string{b.root(), b.run} {
+	for _, m := range tc.machines {
+		for _, dir := range []string{m.rootDir(), m.runDir} {
 			err := filepath.WalkDir(dir, func(p string, d fs.DirEntry, err error) error {
-				if err != nil || !d.Type().IsRegular() || p == b.secret {
+				if err != nil || !d.Type().IsRegular() || p == m.passwordFile {
 					return err
 				}
 				data, err := os.ReadFile(p)
@@ -83,7 +83,7 @@ func (y *yard) noSecrets() {
 					return err
 				}
 				raft = raft || bytes.Contains(data, []byte(tok.Hash))
-				look(p, data)
+				checkData(p, data)
 				return nil
 			})
 			if err != nil {

@@ -19,17 +19,17 @@ import (
 
 // serveCalls answers other nodes, and machines that want to join.
 func (n *Node) serveCalls() error {
-	n.answers.Handle(callPage, n.answerPage)
-	srv, err := mesh.ServeCalls(n.mesh, n.answers.Dispatch)
+	n.handlers.Handle(rpcWebAddrs, n.handleWebAddrs)
+	srv, err := mesh.ServeCalls(n.mesh, n.handlers.Dispatch)
 	if err != nil {
 		return err
 	}
-	n.life.OnStop("call server", srv.Close)
+	n.lifecycle.OnStop("call server", srv.Close)
 	join, err := mesh.ServeJoin(n.mesh, n.admission.HandleJoin)
 	if err != nil {
 		return err
 	}
-	n.life.OnStop("join server", join.Close)
+	n.lifecycle.OnStop("join server", join.Close)
 	return nil
 }
 
@@ -48,7 +48,7 @@ type backend struct {
 	*localBackend
 	*status.Meters
 	*alertsBackend
-	shadowSummary
+	shadowBackend
 }
 
 var _ control.Backend = backend{}
@@ -64,15 +64,15 @@ func (n *Node) backend() backend {
 		Reports:  n.reports,
 		Log:      n.log,
 		Look:     n.observer.View,
-		Realtime: n.realtime,
+		Realtime: n.realtimeStatus,
 		Watchdog: n.localWatchdog,
 		Twins:    n.examiner.Twins,
 	}}
-	return backend{n.status, n.operations, local, n.meters, n.alerts, shadowSummary{n.shadow}}
+	return backend{n.status, n.operations, local, n.meters, n.alerts, shadowBackend{n.shadow}}
 }
 
-// realtime is what this process has of what it wants against others on its machine.
-func (n *Node) realtime() control.LocalRealtime {
+// realtimeStatus is what this process has of what it wants against others on its machine.
+func (n *Node) realtimeStatus() control.LocalRealtime {
 	r, err := machine.ReadScheduling(os.Getpid())
 	if err != nil {
 		return control.LocalRealtime{}
@@ -101,8 +101,8 @@ func (n *Node) serveControl() error {
 			"code", reason.SocketPermissions, "operators", operators, "group", group, "err", err)
 	}
 	srv := control.NewServer(n.backend(), n.log, control.Options{Operators: operators})
-	n.life.Go("control socket", func(context.Context) error { return srv.Serve(ln) })
-	n.life.OnStop("control socket", func() error {
+	n.lifecycle.Go("control socket", func(context.Context) error { return srv.Serve(ln) })
+	n.lifecycle.OnStop("control socket", func() error {
 		ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 		defer cancel()
 		return srv.Close(ctx)

@@ -27,19 +27,19 @@ import (
 	"github.com/picket-ha/picket/integration/freeport"
 )
 
-// root is the directory that holds the machine's configuration and state.
-func (b *box) root() string { return filepath.Dir(b.paths.StateDir) }
+// rootDir is the directory that holds the machine's configuration and state.
+func (m *testMachine) rootDir() string { return filepath.Dir(m.paths.StateDir) }
 
-// TestFounding starts and ends the first daemon at any moment of its founding.
-func TestFounding(t *testing.T) {
+// TestInterruptedBootstrap starts and ends the first daemon at any moment of its founding.
+func TestInterruptedBootstrap(t *testing.T) {
 	t.Parallel()
-	y := newYard(t, 1)
-	b := y.boxes[0]
-	if _, err := members.Init(t.Context(), b.initOptions("prod")); err != nil {
+	tc := newTestCluster(t, 1)
+	m := tc.machines[0]
+	if _, err := members.Init(t.Context(), m.initOptions("prod")); err != nil {
 		t.Fatal(err)
 	}
-	order := filepath.Join(b.paths.StateDir, "bootstrap.json")
-	copied, err := os.ReadFile(order)
+	bootstrapFile := filepath.Join(m.paths.StateDir, "bootstrap.json")
+	copied, err := os.ReadFile(bootstrapFile)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -49,23 +49,23 @@ func TestFounding(t *testing.T) {
 		func(n *Node) bool { return n.raft.IsLeader() },
 		func(n *Node) bool { s := n.replica.State(); return s.Node("node1") != nil },
 		func(n *Node) bool { s := n.replica.State(); return len(s.Tokens) > 0 },
-		func(*Node) bool { _, err := os.Stat(order); return err != nil },
+		func(*Node) bool { _, err := os.Stat(bootstrapFile); return err != nil },
 	}
 	for i, reached := range stages {
-		b.start()
-		eventually(t, patience, fmt.Sprintf("stage %d of the founding", i), func() bool { return reached(b.running()) })
-		b.crash()
+		m.start()
+		eventually(t, waitTimeout, fmt.Sprintf("stage %d of the founding", i), func() bool { return reached(m.runningNode()) })
+		m.crash()
 	}
-	if err := os.WriteFile(order, copied, 0o600); err != nil { // as if the end of it had not been written
+	if err := os.WriteFile(bootstrapFile, copied, 0o600); err != nil { // as if the end of it had not been written
 		t.Fatal(err)
 	}
-	b.start()
-	eventually(t, patience, "the founding is complete", func() bool {
-		_, err := os.Stat(order)
-		s := b.running().replica.State()
+	m.start()
+	eventually(t, waitTimeout, "the founding is complete", func() bool {
+		_, err := os.Stat(bootstrapFile)
+		s := m.runningNode().replica.State()
 		return err != nil && s.Node("node1") != nil && !s.Node("node1").Up.IsZero()
 	})
-	s := b.running().replica.State()
+	s := m.runningNode().replica.State()
 	var f struct {
 		TokenHash string `json:"token_hash"`
 		Expires   int64  `json:"expires"`
@@ -78,14 +78,14 @@ func TestFounding(t *testing.T) {
 	}
 }
 
-// fill puts a name and an address into a printed join command and reads it as options.
-func fill(t *testing.T, b *box, command string) config.JoinOptions {
+// parseJoinCommand puts a name and an address into a printed join command and reads it as options.
+func parseJoinCommand(t *testing.T, m *testMachine, command string) config.JoinOptions {
 	t.Helper()
-	words := strings.Fields(strings.NewReplacer("NAME", b.name, "ADDRESS", b.addr.String()).Replace(command))
+	words := strings.Fields(strings.NewReplacer("NAME", m.name, "ADDRESS", m.addr.String()).Replace(command))
 	if len(words) < 4 || words[0] != "picket" || words[1] != "join" {
 		t.Fatalf("join command %q", command)
 	}
-	o := config.JoinOptions{Paths: b.paths, Role: config.RoleMember, Port: config.DefaultPort, NoStart: true}
+	o := config.JoinOptions{Paths: m.paths, Role: config.RoleMember, Port: config.DefaultPort, NoStart: true}
 	var links []string
 	for i := 3; i+1 < len(words); i += 2 {
 		switch words[i] {
@@ -117,11 +117,11 @@ func fill(t *testing.T, b *box, command string) config.JoinOptions {
 // witness votes and is never given a group.
 func TestThirdNodeMakesVoters(t *testing.T) {
 	t.Parallel()
-	y := newYard(t, 3)
-	y.boxes[2].role = config.RoleWitness
-	res := y.found("prod")
-	first, second, witness := y.boxes[0], y.boxes[1], y.boxes[2]
-	got, err := members.Join(t.Context(), fill(t, second, res.JoinCommand))
+	tc := newTestCluster(t, 3)
+	tc.machines[2].role = config.RoleWitness
+	res := tc.bootstrap("prod")
+	first, second, witness := tc.machines[0], tc.machines[1], tc.machines[2]
+	got, err := members.Join(t.Context(), parseJoinCommand(t, second, res.JoinCommand))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -129,7 +129,7 @@ func TestThirdNodeMakesVoters(t *testing.T) {
 		t.Errorf("joined %+v, wanted cluster prod with id %s", got, res.ClusterID)
 	}
 	voters := func() (n int) {
-		list, _, err := first.running().raft.Servers()
+		list, _, err := first.runningNode().raft.Servers()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -141,9 +141,9 @@ func TestThirdNodeMakesVoters(t *testing.T) {
 		return n
 	}
 	second.start()
-	eventually(t, patience, "node2 is up and caught up", func() bool {
-		s := second.running().replica.State()
-		list, _, err := first.running().raft.Servers()
+	eventually(t, waitTimeout, "node2 is up and caught up", func() bool {
+		s := second.runningNode().replica.State()
+		list, _, err := first.runningNode().raft.Servers()
 		return err == nil && len(list) == 2 && s.Node("node2") != nil && !s.Node("node2").Up.IsZero()
 	})
 	for range 60 { // a third of a second in which the leader decides a dozen times
@@ -152,18 +152,18 @@ func TestThirdNodeMakesVoters(t *testing.T) {
 		}
 		<-time.After(5 * time.Millisecond)
 	}
-	y.join(witness)
-	y.settled(3)
+	tc.join(witness)
+	tc.waitForVoters(3)
 
-	y.apply(y.file("prod", "web"))
-	y.runs("web", first)
-	first.must(control.Operation{Kind: "node-standby", Node: "node1"})
-	y.runs("web", second)
-	first.must(control.Operation{Kind: "node-standby", Node: "node2"})
-	eventually(t, patience, "nobody runs the group", func() bool { s := first.running().replica.State(); return s.Group("web").Epoch == 0 })
+	tc.apply(tc.clusterFile("prod", "web"))
+	tc.waitForGroup("web", first)
+	first.mustOperate(control.Operation{Kind: "node-standby", Node: "node1"})
+	tc.waitForGroup("web", second)
+	first.mustOperate(control.Operation{Kind: "node-standby", Node: "node2"})
+	eventually(t, waitTimeout, "nobody runs the group", func() bool { s := first.runningNode().replica.State(); return s.Group("web").Epoch == 0 })
 	var e control.Explanation
-	eventually(t, patience, "it is said why", func() bool {
-		e, err = first.cli.Why(t.Context(), "web")
+	eventually(t, waitTimeout, "it is said why", func() bool {
+		e, err = first.client.Why(t.Context(), "web")
 		return err == nil && e.Code == "NO_CANDIDATE"
 	})
 	for _, s := range []string{"node1", "node2", "node3"} {
@@ -174,16 +174,16 @@ func TestThirdNodeMakesVoters(t *testing.T) {
 	if _, err := first.operate(control.Operation{Kind: "group-move", Group: "web", To: "node3"}); control.ExitCode(err) != control.ExitRefused {
 		t.Errorf("moving a group to the witness: %v", err)
 	}
-	first.must(control.Operation{Kind: "node-online", Node: "node2"})
-	y.runs("web", second)
-	if s := y.agree(); s.Group("web").Owner.Node == "node3" {
+	first.mustOperate(control.Operation{Kind: "node-online", Node: "node2"})
+	tc.waitForGroup("web", second)
+	if s := tc.waitForSameState(); s.Group("web").Owner.Node == "node3" {
 		t.Error("the witness owns a group")
 	}
 }
 
-// cutter passes a join on and cuts the connection once the cluster has admitted the node, before the
+// startCuttingProxy passes a join on and cuts the connection once the cluster has admitted the node, before the
 // answer comes through.
-func cutter(t *testing.T, to netip.AddrPort, admitted func() bool) netip.AddrPort {
+func startCuttingProxy(t *testing.T, to netip.AddrPort, admitted func() bool) netip.AddrPort {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -218,8 +218,8 @@ func cutter(t *testing.T, to netip.AddrPort, admitted func() bool) netip.AddrPor
 	return l.Addr().(*net.TCPAddr).AddrPort()
 }
 
-// deaf accepts connections and says something that is not TLS.
-func deaf(t *testing.T) netip.AddrPort {
+// startNonTLSServer accepts connections and says something that is not TLS.
+func startNonTLSServer(t *testing.T) netip.AddrPort {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -252,8 +252,8 @@ func mistype(token string) string {
 	return string(b)
 }
 
-// toldToWait reports whether a join was one too many for the cluster, and then waits a moment.
-func toldToWait(err error) bool {
+// backOffIfBusy reports whether a join was one too many for the cluster, and then waits a moment.
+func backOffIfBusy(err error) bool {
 	if err == nil || !strings.Contains(err.Error(), "too many concurrent join requests") {
 		return false
 	}
@@ -261,10 +261,10 @@ func toldToWait(err error) bool {
 	return true
 }
 
-// joinInTurn joins, as often as it is told to wait.
-func joinInTurn(t *testing.T, o config.JoinOptions) (config.JoinResult, error) {
+// joinWithRetry joins, as often as it is told to wait.
+func joinWithRetry(t *testing.T, o config.JoinOptions) (config.JoinResult, error) {
 	for {
-		if res, err := members.Join(within(t, patience), o); !toldToWait(err) {
+		if res, err := members.Join(timeoutContext(t, waitTimeout), o); !backOffIfBusy(err) {
 			return res, err
 		}
 	}
@@ -272,10 +272,10 @@ func joinInTurn(t *testing.T, o config.JoinOptions) (config.JoinResult, error) {
 
 func TestRefusedJoins(t *testing.T) {
 	t.Parallel()
-	y := newYard(t, 3)
-	y.found("prod")
-	first, second, third := y.boxes[0], y.boxes[1], y.boxes[2]
-	n := first.running()
+	tc := newTestCluster(t, 3)
+	tc.bootstrap("prod")
+	first, second, third := tc.machines[0], tc.machines[1], tc.machines[2]
+	n := first.runningNode()
 	mint := func(expires time.Time) string {
 		tok, err := pki.NewToken(n.ca.Fingerprint(), time.Hour, time.Now())
 		if err != nil {
@@ -298,11 +298,11 @@ func TestRefusedJoins(t *testing.T) {
 		t.Fatal(err)
 	}
 	used := mint(later)
-	if _, err := joinInTurn(t, second.joinOptions(first, used)); err != nil {
+	if _, err := joinWithRetry(t, second.joinOptions(first, used)); err != nil {
 		t.Fatal(err)
 	}
 	second.start()
-	eventually(t, patience, "node2 is up", func() bool { s := n.replica.State(); return !s.Node("node2").Up.IsZero() })
+	eventually(t, waitTimeout, "node2 is up", func() bool { s := n.replica.State(); return !s.Node("node2").Up.IsZero() })
 
 	admitted := func() bool { s := n.replica.State(); return s.Node("node3") != nil }
 	type fate int
@@ -327,12 +327,12 @@ func TestRefusedJoins(t *testing.T) {
 			o.Name, o.Links = "node2", second.links()
 		}},
 		{"revoked", "it was revoked by root(uid 0)", stays, func(o *config.JoinOptions) {
-			a := first.must(control.Operation{Kind: "token-create"})
+			a := first.mustOperate(control.Operation{Kind: "token-create"})
 			listed := func() bool {
-				return slices.ContainsFunc(first.must(control.Operation{Kind: "token-list"}).Tokens, func(t control.Token) bool { return t.ID == a.TokenID })
+				return slices.ContainsFunc(first.mustOperate(control.Operation{Kind: "token-list"}).Tokens, func(t control.Token) bool { return t.ID == a.TokenID })
 			}
 			before := listed()
-			if first.must(control.Operation{Kind: "token-revoke", Text: a.TokenID}); !before || listed() {
+			if first.mustOperate(control.Operation{Kind: "token-revoke", Text: a.TokenID}); !before || listed() {
 				t.Errorf("listed before: %t, and after: %t", before, listed())
 			}
 			o.Token = a.Token
@@ -344,20 +344,20 @@ func TestRefusedJoins(t *testing.T) {
 		{"unreachable", "no cluster node is reachable", stays, func(o *config.JoinOptions) {
 			o.Addrs = []netip.AddrPort{netip.AddrPortFrom(first.addr, freeport.Find(t))}
 		}},
-		{"not picket", "is not a picket node", stays, func(o *config.JoinOptions) { o.Addrs = []netip.AddrPort{deaf(t)} }},
+		{"not picket", "is not a picket node", stays, func(o *config.JoinOptions) { o.Addrs = []netip.AddrPort{startNonTLSServer(t)} }},
 		{"interrupted", "rerun the command with the same token", spent, func(o *config.JoinOptions) {
-			o.Addrs = []netip.AddrPort{cutter(t, o.Addrs[0], admitted)}
+			o.Addrs = []netip.AddrPort{startCuttingProxy(t, o.Addrs[0], admitted)}
 		}},
 		{"no room for the node file", "write the node configuration", spent, func(o *config.JoinOptions) {
-			o.ConfigPath = filepath.Join(third.secret, "node.yaml") // below a file
+			o.ConfigPath = filepath.Join(third.passwordFile, "node.yaml") // below a file
 		}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var o config.JoinOptions
 			var tokens []state.Token
 			var err error
-			before := clustertest.SnapshotDir(t, third.root())
-			for again := true; again; again = toldToWait(err) { // a cutter takes one connection only
+			before := clustertest.SnapshotDir(t, third.rootDir())
+			for again := true; again; again = backOffIfBusy(err) { // a cutter takes one connection only
 				o = third.joinOptions(first, mint(later))
 				c.f(&o)
 				tokens = n.replica.State().Tokens
@@ -373,7 +373,7 @@ func TestRefusedJoins(t *testing.T) {
 					t.Error(err)
 				}
 			}
-			if d := cmp.Diff(before, clustertest.SnapshotDir(t, third.root())); d != "" {
+			if d := cmp.Diff(before, clustertest.SnapshotDir(t, third.rootDir())); d != "" {
 				t.Errorf("a refused join left something: %s", d)
 			}
 			if d := cmp.Diff(tokens, n.replica.State().Tokens); c.token == stays && d != "" {
@@ -381,7 +381,7 @@ func TestRefusedJoins(t *testing.T) {
 			}
 			if c.token == ended {
 				clustertest.RequireError(t, err, "; the token was revoked: create a new one with picket token create")
-				_, err = joinInTurn(t, third.joinOptions(first, o.Token))
+				_, err = joinWithRetry(t, third.joinOptions(first, o.Token))
 				clustertest.RequireError(t, err, "it was revoked by a refused join")
 			}
 			if c.token != spent && admitted() {
@@ -389,12 +389,12 @@ func TestRefusedJoins(t *testing.T) {
 			}
 		})
 	}
-	if _, err := joinInTurn(t, third.joinOptions(first, mint(later))); err != nil {
+	if _, err := joinWithRetry(t, third.joinOptions(first, mint(later))); err != nil {
 		t.Fatalf("a good join after all that: %v", err)
 	}
 	third.start()
-	y.settled(3)
-	s := y.agree()
+	tc.waitForVoters(3)
+	s := tc.waitForSameState()
 	if got := s.Node(ids.Node("node3")).Links[0].Addr; got != third.addr.String() {
 		t.Errorf("node3 is known at %s", got)
 	}

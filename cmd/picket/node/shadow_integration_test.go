@@ -21,98 +21,98 @@ import (
 // command, no watchdog, no reset; and they see what another program does with the same address.
 func TestShadow(t *testing.T) {
 	t.Parallel()
-	y := newYard(t, 3)
-	fakes, lives := dogs(y), make(chan string, 16)
-	armed := y.tune
-	y.tune = func(o *Options) {
+	tc := newTestCluster(t, 3)
+	fakes, restarts := installFakeWatchdogs(tc), make(chan string, 16)
+	armed := tc.editOptions
+	tc.editOptions = func(o *Options) {
 		armed(o)
 		dir := o.StateDir
-		o.Again = func() { lives <- dir }
+		o.Again = func() { restarts <- dir }
 	}
-	first := y.boxes[0]
+	first := tc.machines[0]
 	o := first.initOptions("prod")
 	o.Shadow = true
-	first.init(o)
+	first.initCluster(o)
 	first.start()
-	for _, b := range y.boxes[1:] {
-		y.join(b)
+	for _, m := range tc.machines[1:] {
+		tc.join(m)
 	}
-	y.settled(3)
-	y.apply(y.watched("prod", "web"))
-	owner := y.runs("web")
-	for _, b := range y.boxes {
-		n := b.running()
-		if _, ok := n.resources.(shadow.NoResources); !ok || n.Touches() {
-			t.Errorf("%s has hands of type %T", b.name, n.resources)
+	tc.waitForVoters(3)
+	tc.apply(tc.clusterFileWithWatchdogs("prod", "web"))
+	owner := tc.waitForGroup("web")
+	for _, m := range tc.machines {
+		n := m.runningNode()
+		if _, ok := n.resources.(shadow.NoResources); !ok || n.CanModifyMachine() {
+			t.Errorf("%s has hands of type %T", m.name, n.resources)
 		}
 	}
-	y.told(reason.ShadowNowhere, "web is not running on any of its nodes")
+	tc.waitForShadowEvent(reason.ShadowNowhere, "web is not running on any of its nodes")
 
-	setAddress(t, y.address(0)) // the machines of this test share their interfaces
-	y.told(reason.ShadowTwice, "node1, node2 and node3 at the same time")
-	if got := y.addresses(); len(got) != 1 {
+	setAddress(t, tc.vip(0)) // the machines of this test share their interfaces
+	tc.waitForShadowEvent(reason.ShadowTwice, "node1, node2 and node3 at the same time")
+	if got := tc.configuredVIPs(); len(got) != 1 {
 		t.Errorf("the addresses are %q", got)
 	}
-	removeAddress(t, y.address(0))
+	removeAddress(t, tc.vip(0))
 
 	// A machine that falls silent is fenced, and another one has its group: all of it on paper.
 	owner.crash()
-	owner.unplug(true)
-	eventually(t, patience, "another node has the group", func() bool {
-		l := y.leader()
+	owner.setUnreachable(true)
+	eventually(t, waitTimeout, "another node has the group", func() bool {
+		l := tc.leader()
 		if l == nil {
 			return false
 		}
-		s := l.running().replica.State()
+		s := l.runningNode().replica.State()
 		g := s.Group("web")
 		return g.Owner.Node != ids.Node(owner.name) && g.Phase == "started"
 	})
-	y.told(reason.ShadowFence, "picket would have fenced "+owner.name)
-	if got := y.addresses(); len(got) != 0 {
+	tc.waitForShadowEvent(reason.ShadowFence, "picket would have fenced "+owner.name)
+	if got := tc.configuredVIPs(); len(got) != 0 {
 		t.Errorf("somebody has set %q", got)
 	}
 	// It comes back, sees that it is condemned, and begins another life instead of a reset.
 	owner.start()
 	select {
-	case dir := <-lives:
+	case dir := <-restarts:
 		if dir != owner.paths.StateDir {
 			t.Errorf("another node was reborn: %s", dir)
 		}
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		t.Error("the condemned node was not reborn")
 	}
-	old := owner.running().host.Boot
+	old := owner.runningNode().host.Boot
 	owner.crash()
 	owner.start()
-	if now := owner.running().host.Boot; now == old {
+	if now := owner.runningNode().host.Boot; now == old {
 		t.Errorf("it lives on as %s", now)
 	}
-	for _, b := range y.boxes {
-		if len(b.resets) > 0 || !b.on {
-			t.Errorf("%s was reset (%v) or has no power", b.name, b.resets)
+	for _, m := range tc.machines {
+		if len(m.resets) > 0 || !m.poweredOn {
+			t.Errorf("%s was reset (%v) or has no power", m.name, m.resets)
 		}
-		if calls := fakes[b.paths.StateDir].Calls(); len(calls) > 0 {
-			t.Errorf("the watchdog of %s was told to %q", b.name, calls)
+		if calls := fakes[m.paths.StateDir].Calls(); len(calls) > 0 {
+			t.Errorf("the watchdog of %s was told to %q", m.name, calls)
 		}
-		if sent := b.bmc.PowerCommands(); len(sent) > 0 {
-			t.Errorf("the BMC of %s was told to %+v", b.name, sent)
+		if sent := m.bmc.PowerCommands(); len(sent) > 0 {
+			t.Errorf("the BMC of %s was told to %+v", m.name, sent)
 		}
 	}
-	eventually(t, patience, "the restarted node has read the configuration from its log", func() bool {
-		return owner.running().replica.State().Revision != 0
+	eventually(t, waitTimeout, "the restarted node has read the configuration from its log", func() bool {
+		return owner.runningNode().replica.State().Revision != 0
 	})
-	s, err := y.follower().cli.Shadow(within(t, patience))
+	s, err := tc.follower().client.Shadow(timeoutContext(t, waitTimeout))
 	if err != nil || s.Decisions == 0 || len(s.Groups) != 1 || len(s.Records) != s.Decisions {
 		t.Errorf("the sum is %+v, %v", s, err)
 	}
 }
 
-// told waits until a node has an event of a reason.
-func (y *yard) told(code reason.Code, text string) {
-	y.t.Helper()
-	eventually(y.t, patience, "an event "+string(code)+": "+text, func() bool {
-		for _, b := range y.boxes {
-			if n := b.running(); n != nil && slices.ContainsFunc(n.events.All(), func(e *control.Event) bool {
+// waitForShadowEvent waits until a node has an event of a reason.
+func (tc *testCluster) waitForShadowEvent(code reason.Code, text string) {
+	tc.t.Helper()
+	eventually(tc.t, waitTimeout, "an event "+string(code)+": "+text, func() bool {
+		for _, m := range tc.machines {
+			if n := m.runningNode(); n != nil && slices.ContainsFunc(n.events.All(), func(e *control.Event) bool {
 				return e.Code == string(code) && strings.Contains(e.Text, text) && e.Shadow
 			}) {
 				return true

@@ -9,17 +9,17 @@ import (
 	"testing"
 )
 
-// TestShadowOnly: only a shadow cluster compares.
-func TestShadowOnly(t *testing.T) {
-	_, err := shadowSummary{}.Shadow(t.Context())
+// TestShadowQueryRequiresShadowCluster: only a shadow cluster compares.
+func TestShadowQueryRequiresShadowCluster(t *testing.T) {
+	_, err := shadowBackend{}.Shadow(t.Context())
 	if err == nil || !strings.Contains(err.Error(), "not a shadow cluster") {
 		t.Errorf("a real cluster answers %v", err)
 	}
 }
 
-// TestHandsAreMadeOnce: what touches a machine is made at one place, behind one question.
-func TestHandsAreMadeOnce(t *testing.T) {
-	real := map[string]string{"machine.NewResources": "machine.go openMachine", "machine.NewFenceDevices": "machine.go openMachine",
+// TestMachineAccessIsCentralized: what touches a machine is made at one place, behind one question.
+func TestMachineAccessIsCentralized(t *testing.T) {
+	allowedIn := map[string]string{"machine.NewResources": "machine.go openMachine", "machine.NewFenceDevices": "machine.go openMachine",
 		"machine.NewWatchdogGuard": "open.go openCore", "n.opt.Reset": "machine.go Reset"}
 	found := map[string]int{}
 	files, err := filepath.Glob("*.go")
@@ -44,8 +44,8 @@ func TestHandsAreMadeOnce(t *testing.T) {
 				if !ok {
 					return true
 				}
-				what := path(s)
-				if want, ok := real[what]; ok {
+				what := selectorString(s)
+				if want, ok := allowedIn[what]; ok {
 					if found[what]++; want != name+" "+fn.Name.Name {
 						t.Errorf("%s in %s %s: only %s may", what, name, fn.Name.Name, want)
 					}
@@ -54,20 +54,20 @@ func TestHandsAreMadeOnce(t *testing.T) {
 			})
 		}
 	}
-	for what := range real {
+	for what := range allowedIn {
 		if found[what] == 0 {
 			t.Errorf("%s was not found: this test looks for nothing", what)
 		}
 	}
 }
 
-// path writes a selector as it stands in the source.
-func path(x ast.Expr) string {
+// selectorString writes a selector as it stands in the source.
+func selectorString(x ast.Expr) string {
 	switch x := x.(type) {
 	case *ast.Ident:
 		return x.Name
 	case *ast.SelectorExpr:
-		return path(x.X) + "." + x.Sel.Name
+		return selectorString(x.X) + "." + x.Sel.Name
 	}
 	return ""
 }

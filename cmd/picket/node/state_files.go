@@ -21,38 +21,38 @@ import (
 // stateFiles are the small files beside the log. The node goes on without them, so a disk that refuses them is told of once
 // and not at every change; the log itself ends the process on the same disk.
 type stateFiles struct {
-	dir  string
-	log  *slog.Logger
-	mu   sync.Mutex
-	lost map[string]bool // files that could not be written the last time
-	full bool            // the disk was, when it was looked at last
+	dir         string
+	log         *slog.Logger
+	mu          sync.Mutex
+	writeFailed map[string]bool // files that could not be written the last time
+	diskFull    bool            // the disk was, when it was looked at last
 }
 
 // newStateFiles makes the files of a state directory. Nothing is written yet.
 func newStateFiles(dir string, log *slog.Logger) *stateFiles {
-	return &stateFiles{dir: dir, log: log, lost: map[string]bool{}}
+	return &stateFiles{dir: dir, log: log, writeFailed: map[string]bool{}}
 }
 
 // Write stores v, whole or not at all, and reports whether it did. what is in the words for people.
-func (k *stateFiles) Write(file, what string, v any) bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	path := filepath.Join(k.dir, file)
+func (sf *stateFiles) Write(file, description string, v any) bool {
+	sf.mu.Lock()
+	defer sf.mu.Unlock()
+	path := filepath.Join(sf.dir, file)
 	b, err := json.Marshal(v)
 	if err == nil {
-		if old, e := os.ReadFile(path); e == nil && !k.lost[file] && bytes.Equal(b, old) {
+		if old, e := os.ReadFile(path); e == nil && !sf.writeFailed[file] && bytes.Equal(b, old) {
 			return true // nothing is written twice
 		}
 		err = atomicfile.Write(path, b, 0o600)
 	}
 	switch {
-	case err != nil && !k.lost[file]:
-		k.lost[file] = true
-		k.log.Error("failed to save "+what, "code", reason.StateFileNotSaved, "file", path, "err", err,
-			"action", raftnode.DiskErrorAdvice(err, k.dir))
-	case err == nil && k.lost[file]:
-		delete(k.lost, file)
-		k.log.Info("saved "+what+" after an earlier failure", "file", path)
+	case err != nil && !sf.writeFailed[file]:
+		sf.writeFailed[file] = true
+		sf.log.Error("failed to save "+description, "code", reason.StateFileNotSaved, "file", path, "err", err,
+			"action", raftnode.DiskErrorAdvice(err, sf.dir))
+	case err == nil && sf.writeFailed[file]:
+		delete(sf.writeFailed, file)
+		sf.log.Info("saved "+description+" after an earlier failure", "file", path)
 	}
 	return err == nil
 }

@@ -20,9 +20,9 @@ import (
 	"github.com/picket-ha/picket/heartbeat"
 )
 
-// fullDisk returns a directory on a file system of 256 KiB, which only the calling goroutine sees: its
+// mountSmallDisk returns a directory on a file system of 256 KiB, which only the calling goroutine sees: its
 // thread gets a mount namespace of its own. turn fills it up, and frees it again.
-func fullDisk(t *testing.T) (dir string, turn func()) {
+func mountSmallDisk(t *testing.T) (dir string, toggleFull func()) {
 	t.Helper()
 	runtime.LockOSThread() // and never unlocked: the thread ends with the test
 	err := unix.Unshare(unix.CLONE_NEWNS)
@@ -53,22 +53,22 @@ func fullDisk(t *testing.T) (dir string, turn func()) {
 
 // A full disk leaves the old files whole, is told of once and not at every try, and what could not be
 // written is written as soon as there is room.
-func TestKeptFilesOnAFullDisk(t *testing.T) {
-	dir, turn := fullDisk(t)
+func TestStateFilesOnFullDisk(t *testing.T) {
+	dir, toggleFull := mountSmallDisk(t)
 	var out bytes.Buffer
 	k := newStateFiles(dir, slog.New(slog.NewTextHandler(&out, nil)))
 	old := strings.Repeat("old ", 300)
-	for _, file := range []string{"peers.json", "timing.json", seenFile} {
+	for _, file := range []string{"peers.json", "timing.json", peerProgressFile} {
 		if !k.Write(file, "a thing", old) {
 			t.Fatalf("%s: %s", file, out.String())
 		}
 	}
-	m := &peerStores{files: k, log: k.log, peers: map[ids.Node]seen{}, doubt: map[ids.Node]doubt{},
-		behind: map[ids.Node]heartbeat.Beat{}, newest: map[ids.Node]heartbeat.Beat{}}
+	m := &peerStoreTracker{files: k, log: k.log, peers: map[ids.Node]peerProgress{}, suspicions: map[ids.Node]suspicion{},
+		rolledBack: map[ids.Node]heartbeat.Beat{}, newest: map[ids.Node]heartbeat.Beat{}}
 	if err := checkWritable(dir); err != nil {
 		t.Error(err)
 	}
-	turn() // full
+	toggleFull() // full
 	if err := checkWritable(dir); err == nil || !strings.Contains(err.Error(), "is full: free up space") {
 		t.Errorf("on a full disk: %v", err)
 	}
@@ -81,7 +81,7 @@ func TestKeptFilesOnAFullDisk(t *testing.T) {
 		m.Heard(1, "", heartbeat.Beat{From: "node2", Start: 1, LastIndex: 5, Applied: 5})
 		m.Save()
 	}
-	for _, file := range []string{"peers.json", "timing.json", seenFile} {
+	for _, file := range []string{"peers.json", "timing.json", peerProgressFile} {
 		var got string
 		if err := readStateFile(dir, file, &got); err != nil || got != old {
 			t.Errorf("%s is not what it was: %v", file, err)
@@ -96,24 +96,24 @@ func TestKeptFilesOnAFullDisk(t *testing.T) {
 	if left, _ := filepath.Glob(filepath.Join(dir, ".*")); len(left) != 0 {
 		t.Errorf("temporary files were left: %v", left)
 	}
-	turn() // free
+	toggleFull() // free
 	m.Save()
-	var peers map[ids.Node]seen
-	if err := readStateFile(dir, seenFile, &peers); err != nil || peers["node2"].Applied != 5 {
+	var peers map[ids.Node]peerProgress
+	if err := readStateFile(dir, peerProgressFile, &peers); err != nil || peers["node2"].Applied != 5 {
 		t.Errorf("what was heard while the disk was full was forgotten: %v %v", peers, err)
 	}
 }
 
 // The record of what runs is whole, and the error says what to do; the driver then ends the process
 // before anything is started (driver's TestRecordFails).
-func TestRecordOnAFullDisk(t *testing.T) {
-	dir, turn := fullDisk(t)
+func TestRunRecordOnFullDisk(t *testing.T) {
+	dir, toggleFull := mountSmallDisk(t)
 	path := filepath.Join(dir, "run.json")
 	old := []core.RunEntry{{Group: "web", Epoch: 7, Start: time.Second}}
 	if err := writeRunRecord(path, "boot", old); err != nil {
 		t.Fatal(err)
 	}
-	turn()
+	toggleFull()
 	many := make([]core.RunEntry, 200)
 	err := writeRunRecord(path, "boot", many)
 	if err == nil || !strings.Contains(err.Error(), path[:len(path)-len("run.json")]) ||

@@ -8,9 +8,9 @@ import (
 )
 
 // A file beside the log that is cut off or garbage refuses the start in one sentence with the way out.
-func TestDamagedKeptFiles(t *testing.T) {
+func TestDamagedStateFiles(t *testing.T) {
 	dir := t.TempDir()
-	for _, file := range []string{"peers.json", "timing.json", seenFile} {
+	for _, file := range []string{"peers.json", "timing.json", peerProgressFile} {
 		for _, text := range []string{"", "{\"a\":", "\x00\x00\x00\x00"} {
 			path := filepath.Join(dir, file)
 			if err := os.WriteFile(path, []byte(text), 0o600); err != nil {

@@ -47,11 +47,11 @@ import (
 	"github.com/picket-ha/picket/resources/ocf"
 )
 
-// bundled makes a support bundle and unpacks it.
-func (b *box) bundled(t *testing.T) map[string][]byte {
+// supportBundle makes a support bundle and unpacks it.
+func (m *testMachine) supportBundle(t *testing.T) map[string][]byte {
 	t.Helper()
 	var buf bytes.Buffer
-	if _, err := exam.WriteSupportBundle(t.Context(), exam.Options{Paths: b.paths, Version: Version}, &buf); err != nil {
+	if _, err := exam.WriteSupportBundle(t.Context(), exam.Options{Paths: m.paths, Version: Version}, &buf); err != nil {
 		t.Fatal(err)
 	}
 	z, err := gzip.NewReader(&buf)
@@ -80,19 +80,19 @@ func (b *box) bundled(t *testing.T) map[string][]byte {
 type exposure int
 
 const (
-	private exposure = iota // nobody
-	written                 // it stands in the cluster file, and is shown with that alone
-	passed                  // picket passes it on to a program as any other value, and shows what that says
+	exposedToNobody   exposure = iota // nobody
+	exposedInConfig                   // it stands in the cluster file, and is shown with that alone
+	exposedToPrograms                 // picket passes it on to a program as any other value, and shows what that says
 )
 
 // canary is a secret that is known to the test.
 type canary struct {
-	place, text string
+	location, text string
 	exposure
 }
 
-// forms are the ways in which careless programs write it.
-func (c canary) forms() []string {
+// encodings are the ways in which careless programs write it.
+func (c canary) encodings() []string {
 	inJSON, _ := json.Marshal(c.text)
 	std := base64.StdEncoding.EncodeToString
 	return []string{c.text, strings.Trim(string(inJSON), `"`), strconv.Quote(c.text), url.QueryEscape(c.text), url.PathEscape(c.text),
@@ -100,34 +100,36 @@ func (c canary) forms() []string {
 		std([]byte("admin:" + c.text)), std([]byte("picket:" + c.text)), std([]byte("\x00picket\x00" + c.text))}
 }
 
-// random finds what no escaping changes of a canary.
-var random = regexp.MustCompile(`[A-Z2-7]{7,}`)
+// randomPartPattern finds what no escaping changes of a canary.
+var randomPartPattern = regexp.MustCompile(`[A-Z2-7]{7,}`)
 
-func (c canary) in(text []byte) bool {
+func (c canary) appearsIn(text []byte) bool {
 	has := func(s string) bool { return bytes.Contains(text, []byte(s)) }
-	return slices.ContainsFunc(c.forms(), has) || slices.ContainsFunc(random.FindAllString(c.text, -1), has)
+	return slices.ContainsFunc(c.encodings(), has) || slices.ContainsFunc(randomPartPattern.FindAllString(c.text, -1), has)
 }
 
-// aviary hands out canaries.
-type aviary struct {
+// canarySet hands out canaries.
+type canarySet struct {
 	t    *testing.T
 	dir  string
 	list []canary
 }
 
-func (a *aviary) add(place, text string, e exposure) string {
+func (a *canarySet) add(place, text string, e exposure) string {
 	a.list = append(a.list, canary{place, text, e})
 	return text
 }
 
-// word is a canary that needs no quotes anywhere, and odd one that every encoding changes.
-func (a *aviary) word(place string, e exposure) string { return a.add(place, rand.Text()[:19]+"x", e) }
+// plainCanary is a canary that needs no quotes anywhere, and odd one that every encoding changes.
+func (a *canarySet) plainCanary(place string, e exposure) string {
+	return a.add(place, rand.Text()[:19]+"x", e)
+}
 
-func (a *aviary) odd(place string, e exposure) string {
+func (a *canarySet) specialCharCanary(place string, e exposure) string {
 	return a.add(place, rand.Text()[:7]+`"&/<+\`+rand.Text()[:7], e)
 }
 
-func (a *aviary) write(path, text string, mode os.FileMode) string {
+func (a *canarySet) writeFile(path, text string, mode os.FileMode) string {
 	a.t.Helper()
 	if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(text), mode)); err != nil {
 		a.t.Fatal(err)
@@ -137,24 +139,24 @@ func (a *aviary) write(path, text string, mode os.FileMode) string {
 
 // setenv sets an environment variable for the rest of the process, in which TestSupport runs alone. T.Setenv is not
 // available to a parallel test.
-func (a *aviary) setenv(key, value string) {
+func (a *canarySet) setenv(key, value string) {
 	a.t.Helper()
 	if err := os.Setenv(key, value); err != nil {
 		a.t.Fatal(err)
 	}
 }
 
-// file makes a secret file. Its name does not say so, and it does not lie beside the node file.
-func (a *aviary) file(text string) string {
-	return a.write(filepath.Join(a.dir, fmt.Sprint("f", len(a.list))), text, 0o600)
+// secretFile makes a secret file. Its name does not say so, and it does not lie beside the node file.
+func (a *canarySet) secretFile(text string) string {
+	return a.writeFile(filepath.Join(a.dir, fmt.Sprint("f", len(a.list))), text, 0o600)
 }
 
-func (a *aviary) key(place string) string {
-	return "-----BEGIN OPENSSH PRIVATE KEY-----\n" + a.word(place, private) + "\n-----END OPENSSH PRIVATE KEY-----\n"
+func (a *canarySet) privateKeyCanary(place string) string {
+	return "-----BEGIN OPENSSH PRIVATE KEY-----\n" + a.plainCanary(place, exposedToNobody) + "\n-----END OPENSSH PRIVATE KEY-----\n"
 }
 
-// talker fails, and says all that it was given. The echo of dash would make another text of a backslash and a digit.
-const talker = `#!/bin/sh
+// leakyAgentScript fails, and says all that it was given. The echo of dash would make another text of a backslash and a digit.
+const leakyAgentScript = `#!/bin/sh
 for action; do :; done
 case $action in
 meta-data) echo '<resource-agent name="Talker"><parameters/><actions><action name="start"/><action name="stop"/><action name="monitor"/></actions></resource-agent>'; exit 0;;
@@ -167,7 +169,7 @@ exit 1
 `
 
 // clusterFile has a canary in every place that can hold or name one. Nothing listens where the devices of node4 are.
-func (a *aviary) clusterFile(y *yard) string {
+func (a *canarySet) clusterFile(tc *testCluster) string {
 	t := a.t
 	echo := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
@@ -181,35 +183,35 @@ func (a *aviary) clusterFile(y *yard) string {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { ln.Close() })
-	mail, password := &smtptest.Server{}, a.odd("mail password_file", private)
+	mail, password := &smtptest.Server{}, a.specialCharCanary("mail password_file", exposedToNobody)
 	mail.Refuse("550 no relay for " + base64.StdEncoding.EncodeToString([]byte("\x00picket\x00"+password)))
 	go mail.Serve(ln)
-	mailFile := a.file(password + "\r\n")
+	mailFile := a.secretFile(password + "\r\n")
 	for _, dir := range []string{ocf.Root, "/etc/init.d"} {
 		if err := unix.Mount("tmpfs", dir, "tmpfs", 0, "mode=755"); err != nil {
 			t.Skipf("no agent of the test's own can be put into %s: %v", dir, err)
 		}
 	}
-	a.write(ocf.Root+"/resource.d/test/Talker", talker, 0o755)
-	a.write("/etc/init.d/talker", talker, 0o755)
-	a.write(a.dir+"/tls/clientkey.pem", a.key("libvirt pkipath"), 0o600)
+	a.writeFile(ocf.Root+"/resource.d/test/Talker", leakyAgentScript, 0o755)
+	a.writeFile("/etc/init.d/talker", leakyAgentScript, 0o755)
+	a.writeFile(a.dir+"/tls/clientkey.pem", a.privateKeyCanary("libvirt pkipath"), 0o600)
 	basic := func(place string) string {
-		return base64.StdEncoding.EncodeToString([]byte("picket:" + a.odd(place, private)))
+		return base64.StdEncoding.EncodeToString([]byte("picket:" + a.specialCharCanary(place, exposedToNobody)))
 	}
-	line := func(place string) string { return a.file(a.odd(place, private) + "\n") }
-	return strings.Replace(y.file("prod", "web"), "groups:\n", `  node4:
+	line := func(place string) string { return a.secretFile(a.specialCharCanary(place, exposedToNobody) + "\n") }
+	return strings.Replace(tc.clusterFile("prod", "web"), "groups:\n", `  node4:
     fence:
-      - ipmitool: -I lanplus -H 127.0.0.1 -p 1 -U admin -f `+a.file(a.odd("ipmitool -f", private))+`
-      - ipmitool: -I lanplus -H 127.0.0.1 -p 2 -U admin -E  # or: -P `+a.word("-P in a comment", written)+`
+      - ipmitool: -I lanplus -H 127.0.0.1 -p 1 -U admin -f `+a.secretFile(a.specialCharCanary("ipmitool -f", exposedToNobody))+`
+      - ipmitool: -I lanplus -H 127.0.0.1 -p 2 -U admin -E  # or: -P `+a.plainCanary("-P in a comment", exposedInConfig)+`
       - {redfish: "https://127.0.0.1:3", user: admin, password_file: `+line("redfish password_file")+`}
       - proxmox: https://127.0.0.1:4
         token: picket@pve!fence
-        token_file: `+a.file("picket@pve!fence="+a.word("proxmox token_file", private)+"\n")+`
-      - libvirt: qemu+ssh://picket@127.0.0.1:5/system?keyfile=`+a.file(a.key("libvirt keyfile"))+`&known_hosts=`+a.dir+`/hosts
+        token_file: `+a.secretFile("picket@pve!fence="+a.plainCanary("proxmox token_file", exposedToNobody)+"\n")+`
+      - libvirt: qemu+ssh://picket@127.0.0.1:5/system?keyfile=`+a.secretFile(a.privateKeyCanary("libvirt keyfile"))+`&known_hosts=`+a.dir+`/hosts
       - libvirt: qemu+tls://127.0.0.1:6/system?pkipath=`+a.dir+`/tls
       - agent: fence_apc
         port: 1
-        params: {ip: 127.0.0.1, ipport: 7, username: a, passwd_file: `+line("agent passwd_file")+`, identity_file: `+a.file(a.key("agent identity_file"))+`}
+        params: {ip: 127.0.0.1, ipport: 7, username: a, passwd_file: `+line("agent passwd_file")+`, identity_file: `+a.secretFile(a.privateKeyCanary("agent identity_file"))+`}
       - agent: fence_apc_snmp
         port: 1
         params: {ip: 127.0.0.1, ipport: 8, community_file: `+line("agent community_file")+`, snmp_priv_passwd_file: `+line("agent snmp_priv_passwd_file")+`}
@@ -220,21 +222,21 @@ groups:
       - ocf: test:Talker
         params:
           login: {file: ` + line("ocf {file}") + `}
-          bundle: {file: ` + a.file(a.word("ocf {file}, line 1", private)+"\n"+a.odd("ocf {file}, line 2", private)+"\n") + `}
-          pgpassfile: ` + a.file("db:5432:*:app:"+a.word("ocf pgpassfile", private)+"\n") + `
-          community: ` + a.word("ocf community", written) + `
-          options: vers=3,password=` + a.word("cifs password=", written) + `,credentials=` + a.file("username=app\npassword="+a.word("cifs credentials=", private)+"\n") + `,ro
-          dsn: postgres://app:` + a.word("ocf URL with a login", written) + `@db/app
+          bundle: {file: ` + a.secretFile(a.plainCanary("ocf {file}, line 1", exposedToNobody)+"\n"+a.specialCharCanary("ocf {file}, line 2", exposedToNobody)+"\n") + `}
+          pgpassfile: ` + a.secretFile("db:5432:*:app:"+a.plainCanary("ocf pgpassfile", exposedToNobody)+"\n") + `
+          community: ` + a.plainCanary("ocf community", exposedInConfig) + `
+          options: vers=3,password=` + a.plainCanary("cifs password=", exposedInConfig) + `,credentials=` + a.secretFile("username=app\npassword="+a.plainCanary("cifs credentials=", exposedToNobody)+"\n") + `,ro
+          dsn: postgres://app:` + a.plainCanary("ocf URL with a login", exposedInConfig) + `@db/app
   app:
     nodes: [node1]
     resources:
       - script: /etc/init.d/talker
         style: heartbeat
-        args: [--password, ` + a.word("script --password", passed) + `, api_key=` + a.word("script api_key=", passed) + `]
+        args: [--password, ` + a.plainCanary("script --password", exposedToPrograms) + `, api_key=` + a.plainCanary("script api_key=", exposedToPrograms) + `]
   disk:
     nodes: [node1]
     resources:
-      - {filesystem: /mnt/picket-test, device: /dev/picket-none, type: ext4, options: "noatime,pass=` + a.word("filesystem options", passed) + `"}
+      - {filesystem: /mnt/picket-test, device: /dev/picket-none, type: ext4, options: "noatime,pass=` + a.plainCanary("filesystem options", exposedToPrograms) + `"}
       - systemd: picket-none.service
   copies: # these kinds take no secret in the cluster file
     nodes: [node1]
@@ -246,18 +248,18 @@ groups:
 # the BMC of node2: admin / ` + "\x00" + `
 alerts:
   - mail: {to: ann@example.org, from: picket@example.org, server: "` + ln.Addr().String() + `", user: picket, password_file: ` + mailFile + `}
-  - webhook: ` + echo.URL + `/services/T0/B0/` + a.word("webhook, its path", written) + `
-  - webhook: ` + echo.URL + `/hook?code=` + a.word("webhook, its query", written) + `
-  - webhook: {url: "` + echo.URL + `/` + a.add("webhook, a topic of ntfy", "t-"+rand.Text()[:9], written) + `", format: ntfy}
-  - webhook: {format: slack, url_file: ` + a.file(echo.URL+"/services/"+a.word("url_file, its path", private)+"\n") + `}
-  - webhook: {url_file: ` + a.file(echo.URL+"/hook?token="+url.QueryEscape(a.odd("url_file, its query", private))+"\n") + `}
-  - webhook: {url_file: ` + a.file(strings.Replace(echo.URL, "//", "//"+url.UserPassword("picket", a.odd("url_file, its login", private)).String()+"@", 1)) + `}
-  - webhook: {url: "` + echo.URL + `/bearer", header_file: ` + a.file("X-Api: Key "+a.word("header_file", private)+"\n") + `}
-  - webhook: {url: "` + echo.URL + `/basic", header_file: ` + a.file("Authorization: Basic "+basic("header_file, Basic")+"\n") + `}
-  - webhook: {url: "` + echo.URL + `/v2/enqueue", format: pagerduty, routing_key_file: ` + a.file(a.add("routing_key_file", rand.Text()+"012345", private)) + `}
-  - program: ` + a.write(a.dir+"/talker", talker, 0o755) + `
-    to: ["https://app:` + a.word("program, a recipient with a login", passed) + `@example.org/"]
-    params: {login: {file: ` + line("program {file}") + `}, passphrase: ` + a.word("program passphrase", written) + `}
+  - webhook: ` + echo.URL + `/services/T0/B0/` + a.plainCanary("webhook, its path", exposedInConfig) + `
+  - webhook: ` + echo.URL + `/hook?code=` + a.plainCanary("webhook, its query", exposedInConfig) + `
+  - webhook: {url: "` + echo.URL + `/` + a.add("webhook, a topic of ntfy", "t-"+rand.Text()[:9], exposedInConfig) + `", format: ntfy}
+  - webhook: {format: slack, url_file: ` + a.secretFile(echo.URL+"/services/"+a.plainCanary("url_file, its path", exposedToNobody)+"\n") + `}
+  - webhook: {url_file: ` + a.secretFile(echo.URL+"/hook?token="+url.QueryEscape(a.specialCharCanary("url_file, its query", exposedToNobody))+"\n") + `}
+  - webhook: {url_file: ` + a.secretFile(strings.Replace(echo.URL, "//", "//"+url.UserPassword("picket", a.specialCharCanary("url_file, its login", exposedToNobody)).String()+"@", 1)) + `}
+  - webhook: {url: "` + echo.URL + `/bearer", header_file: ` + a.secretFile("X-Api: Key "+a.plainCanary("header_file", exposedToNobody)+"\n") + `}
+  - webhook: {url: "` + echo.URL + `/basic", header_file: ` + a.secretFile("Authorization: Basic "+basic("header_file, Basic")+"\n") + `}
+  - webhook: {url: "` + echo.URL + `/v2/enqueue", format: pagerduty, routing_key_file: ` + a.secretFile(a.add("routing_key_file", rand.Text()+"012345", exposedToNobody)) + `}
+  - program: ` + a.writeFile(a.dir+"/talker", leakyAgentScript, 0o755) + `
+    to: ["https://app:` + a.plainCanary("program, a recipient with a login", exposedToPrograms) + `@example.org/"]
+    params: {login: {file: ` + line("program {file}") + `}, passphrase: ` + a.plainCanary("program passphrase", exposedInConfig) + `}
 `
 }
 
@@ -272,20 +274,20 @@ func TestSupport(t *testing.T) {
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
 		t.Fatal(err)
 	}
-	a := &aviary{t: t, dir: t.TempDir()}
-	y := newYard(t, 3)
-	file := a.clusterFile(y)
-	y.formed("prod")
-	a.add("the BMCs' password", bmcSecret, private)
-	y.apply(y.file("prod", "web") + "alerts:\n  - webhook: {url_file: " + a.file("http://127.0.0.1:9/"+a.word("url_file of an older revision", private)) + "}\n" +
-		"  - webhook: http://127.0.0.1:9/" + a.word("webhook of an older revision", written) + "\n" +
-		"# ipmitool -I lanplus -k " + a.word("-k in an older revision", written) + " -y " + a.word("-y in an older revision", written) + "\n")
-	a.witness(y)
+	a := &canarySet{t: t, dir: t.TempDir()}
+	tc := newTestCluster(t, 3)
+	file := a.clusterFile(tc)
+	tc.form("prod")
+	a.add("the BMCs' password", bmcSecret, exposedToNobody)
+	tc.apply(tc.clusterFile("prod", "web") + "alerts:\n  - webhook: {url_file: " + a.secretFile("http://127.0.0.1:9/"+a.plainCanary("url_file of an older revision", exposedToNobody)) + "}\n" +
+		"  - webhook: http://127.0.0.1:9/" + a.plainCanary("webhook of an older revision", exposedInConfig) + "\n" +
+		"# ipmitool -I lanplus -k " + a.plainCanary("-k in an older revision", exposedInConfig) + " -y " + a.plainCanary("-y in an older revision", exposedInConfig) + "\n")
+	a.plantWitnessSecret(tc)
 	// A comment that nothing marks is taken out where it stands: nobody could find it elsewhere.
-	unmarked := []canary{{"a comment of the cluster file", rand.Text(), written}, {"a comment of node.yaml", rand.Text(), private},
-		{"a comment of the unit", rand.Text(), private}}
+	unmarked := []canary{{"a comment of the cluster file", rand.Text(), exposedInConfig}, {"a comment of node.yaml", rand.Text(), exposedToNobody},
+		{"a comment of the unit", rand.Text(), exposedToNobody}}
 	file = strings.Replace(file, "\x00", unmarked[0].text, 1)
-	warnings := y.leading().must(control.Operation{Kind: "apply", File: "test.yaml", Text: file, Force: true}).Warnings
+	warnings := tc.waitForLeader().mustOperate(control.Operation{Kind: "apply", File: "test.yaml", Text: file, Force: true}).Warnings
 	for _, k := range devices.All {
 		if !strings.Contains(file, k.Name+": ") {
 			t.Errorf("no fence device of the kind %s has a canary", k.Name)
@@ -296,138 +298,138 @@ func TestSupport(t *testing.T) {
 			t.Errorf("no resource of the kind %s is in the file", k.Name)
 		}
 	}
-	y.runs("web")
-	b := y.leading()
-	_, err := b.cli.Operate(within(t, time.Minute), control.Operation{Kind: "alerts-test"})
+	tc.waitForGroup("web")
+	m := tc.waitForLeader()
+	_, err := m.client.Operate(timeoutContext(t, time.Minute), control.Operation{Kind: "alerts-test"})
 	tested := fmt.Sprint(err)
 	for _, want := range []string{"no relay for", "403 Forbidden: echo", "talker has"} {
 		if !strings.Contains(tested, want) {
 			t.Errorf("the test of alerts does not say %q: %s", want, tested)
 		}
 	}
-	eventually(t, patience, "agents and receivers have talked", func() bool {
-		events := b.readable(t)["events"]
+	eventually(t, waitTimeout, "agents and receivers have talked", func() bool {
+		events := m.unprivilegedOutput(t)["events"]
 		return strings.Contains(events, "vers=3") && strings.Contains(events, "api_key=") &&
-			slices.ContainsFunc(y.boxes, func(x *box) bool { return strings.Contains(x.logged(), "403 Forbidden: echo") })
+			slices.ContainsFunc(tc.machines, func(x *testMachine) bool { return strings.Contains(x.logText(), "403 Forbidden: echo") })
 	})
-	token := strings.Split(b.must(control.Operation{Kind: "token-create"}).Token, ".")[1]
-	shaped := []canary{{"a join token of another cluster", rand.Text() + "ABCDEF", private}, {"a strange key", rand.Text(), private},
-		{"a web UI login token", b.must(control.Operation{Kind: operate.WebToken, For: time.Hour}).Token, private},
-		{"a quoted -P", rand.Text()[:8] + " " + rand.Text()[:8], private}, {"a setting", rand.Text(), private}, {"a join token", token, private}}
-	a.machine(b, unmarked[1].text, unmarked[2].text)
+	token := strings.Split(m.mustOperate(control.Operation{Kind: "token-create"}).Token, ".")[1]
+	shaped := []canary{{"a join token of another cluster", rand.Text() + "ABCDEF", exposedToNobody}, {"a strange key", rand.Text(), exposedToNobody},
+		{"a web UI login token", m.mustOperate(control.Operation{Kind: operate.WebToken, For: time.Hour}).Token, exposedToNobody},
+		{"a quoted -P", rand.Text()[:8] + " " + rand.Text()[:8], exposedToNobody}, {"a setting", rand.Text(), exposedToNobody}, {"a join token", token, exposedToNobody}}
+	a.plantMachineSecrets(m, unmarked[1].text, unmarked[2].text)
 	var journal strings.Builder
-	for _, x := range y.boxes {
-		journal.WriteString(x.logged())
+	for _, x := range tc.machines {
+		journal.WriteString(x.logText())
 	}
 	for _, c := range a.list {
-		fmt.Fprintf(&journal, "somebody says %s and\n%q\n", strings.Join(c.forms(), " and "), c.forms())
+		fmt.Fprintf(&journal, "somebody says %s and\n%q\n", strings.Join(c.encodings(), " and "), c.encodings())
 	}
 	fmt.Fprintf(&journal, "join picket1.%s.AAAA\n-----BEGIN EC PRIVATE KEY-----\n%s\n-----END EC PRIVATE KEY-----\nhttps://10.0.0.1:6942/#%s\n"+
 		"ipmitool -P %q power\npassword: %s\njoin picket1.%s.AAAA\n    7 | port: x # %s\nthe last line of the journal\n",
 		shaped[0].text, shaped[1].text, shaped[2].text, shaped[3].text, shaped[4].text, shaped[5].text, unmarked[1].text)
-	a.write(a.dir+"/bin/journalctl", "#!/bin/sh\nexec cat "+a.write(a.dir+"/journal", journal.String(), 0o600)+"\n", 0o755)
+	a.writeFile(a.dir+"/bin/journalctl", "#!/bin/sh\nexec cat "+a.writeFile(a.dir+"/journal", journal.String(), 0o600)+"\n", 0o755)
 	a.setenv("PATH", a.dir+"/bin:"+os.Getenv("PATH"))
 	all := slices.Concat(a.list, unmarked, shaped)
 
-	seen := b.readable(t)
+	seen := m.unprivilegedOutput(t)
 	seen["the answers to apply and alerts test"] = strings.Join(warnings, "\n") + tested
-	for _, x := range y.boxes {
-		seen["the log of "+x.name] = x.logged()
+	for _, x := range tc.machines {
+		seen["the log of "+x.name] = x.logText()
 	}
 	shown := map[exposure]int{}
 	for _, c := range all {
 		var where []string
 		for _, name := range slices.Sorted(maps.Keys(seen)) {
-			if !c.in([]byte(seen[name])) {
+			if !c.appearsIn([]byte(seen[name])) {
 				continue
 			}
-			if where = append(where, name); c.exposure == private || c.exposure == written && name != "config" {
-				t.Errorf("%s shows %s", name, c.place)
+			if where = append(where, name); c.exposure == exposedToNobody || c.exposure == exposedInConfig && name != "config" {
+				t.Errorf("%s shows %s", name, c.location)
 			}
 		}
-		if shown[c.exposure]++; c.exposure != private && !slices.Contains(where, "config") {
-			t.Errorf("%s is not in the cluster file", c.place)
+		if shown[c.exposure]++; c.exposure != exposedToNobody && !slices.Contains(where, "config") {
+			t.Errorf("%s is not in the cluster file", c.location)
 		}
-		if c.exposure == passed {
-			t.Logf("%s is shown by: %s", c.place, strings.Join(where, ", "))
+		if c.exposure == exposedToPrograms {
+			t.Logf("%s is shown by: %s", c.location, strings.Join(where, ", "))
 		}
 	}
 	search := func(got map[string][]byte) {
 		t.Helper()
 		for name, data := range got {
 			for _, c := range all {
-				if c.in(data) {
-					t.Errorf("%s holds %s", name, c.place)
+				if c.appearsIn(data) {
+					t.Errorf("%s holds %s", name, c.location)
 				}
 			}
 		}
 	}
-	got := b.bundled(t)
+	got := m.supportBundle(t)
 	search(got)
-	checkBundle(t, got, b.secret)
+	checkBundle(t, got, m.passwordFile)
 	if !slices.ContainsFunc(slices.Collect(maps.Values(got)), func(data []byte) bool {
 		return bytes.Contains(data, []byte(`"witness": "picket:127.0.0.1:9/prod/[removed]"`))
 	}) {
 		t.Error("no saved decision has the redacted address of the witness")
 	}
-	b.crash()
-	got = b.bundled(t)
+	m.crash()
+	got = m.supportBundle(t)
 	search(got)
 	if !bytes.Contains(got["status.json.missing"], []byte("not running")) || len(got["doctor.json"]) == 0 ||
 		!bytes.Contains(got["journal.txt"], []byte("the last line")) {
 		t.Errorf("without a daemon: %d members, %s", len(got), got["status.json.missing"])
 	}
 	t.Logf("%d canaries; of them readers see %d in the cluster file alone, and %d there or as programs' values\n%s",
-		len(all), shown[written], shown[passed], got["README"])
+		len(all), shown[exposedInConfig], shown[exposedToPrograms], got["README"])
 }
 
-// witness records the address of a witness server in the Raft log, from where it reaches every later saved decision.
+// plantWitnessSecret records the address of a witness server in the Raft log, from where it reaches every later saved decision.
 // A cluster of three nodes never contacts the witness.
-func (a *aviary) witness(y *yard) {
+func (a *canarySet) plantWitnessSecret(tc *testCluster) {
 	at := witness.Address{Host: "127.0.0.1", Port: 9, Name: "prod"}
 	rand.Read(at.Server[:])
 	rand.Read(at.Token[:])
-	a.add("the enrolment code of the witness", strings.TrimPrefix(at.FullString(), at.String()+"/"), private)
+	a.add("the enrolment code of the witness", strings.TrimPrefix(at.FullString(), at.String()+"/"), exposedToNobody)
 	set := state.WitnessSet{Address: at.FullString(), Operator: "root"}
-	if _, err := y.leading().running().cluster.Propose(within(a.t, patience), set); err != nil {
+	if _, err := tc.waitForLeader().runningNode().cluster.Propose(timeoutContext(a.t, waitTimeout), set); err != nil {
 		a.t.Fatal(err)
 	}
 }
 
-// machine adds the secrets of a machine: its keys, its node file, its unit, and the environment.
-func (a *aviary) machine(b *box, nodeComment, unitComment string) {
-	t, keys := a.t, filepath.Join(b.paths.StateDir, members.PKIDir)
+// plantMachineSecrets adds the secrets of a machine: its keys, its node file, its unit, and the environment.
+func (a *canarySet) plantMachineSecrets(m *testMachine, nodeComment, unitComment string) {
+	t, keys := a.t, filepath.Join(m.paths.StateDir, members.PKIDir)
 	for _, name := range []string{pki.CAKeyFile, pki.NodeKeyFile} {
 		key, err := os.ReadFile(filepath.Join(keys, name))
 		if err != nil {
 			t.Fatal(err)
 		}
-		a.add(name, strings.Split(string(key), "\n")[1], private)
+		a.add(name, strings.Split(string(key), "\n")[1], exposedToNobody)
 	}
 	ring, err := pki.LoadRing(keys)
 	if err != nil {
 		t.Fatal(err)
 	}
-	a.add("the key of heartbeats and of the page", string(ring.Keys[0].Secret), private)
-	node, err := os.ReadFile(b.paths.ConfigPath)
+	a.add("the key of heartbeats and of the page", string(ring.Keys[0].Secret), exposedToNobody)
+	node, err := os.ReadFile(m.paths.ConfigPath)
 	if err != nil {
 		t.Fatal(err)
 	}
-	a.write(b.paths.ConfigPath, string(node)+"# BMC: admin / "+nodeComment+"\n# password: "+a.word("a password in a comment of node.yaml", private)+"\n", 0o644)
-	a.write(filepath.Join(filepath.Dir(b.paths.ConfigPath), "old"), a.odd("a file beside node.yaml that nothing names", private), 0o600)
-	a.setenv("IPMITOOL_PASSWORD", a.odd("the environment", private))
+	a.writeFile(m.paths.ConfigPath, string(node)+"# BMC: admin / "+nodeComment+"\n# password: "+a.plainCanary("a password in a comment of node.yaml", exposedToNobody)+"\n", 0o644)
+	a.writeFile(filepath.Join(filepath.Dir(m.paths.ConfigPath), "old"), a.specialCharCanary("a file beside node.yaml that nothing names", exposedToNobody), 0o600)
+	a.setenv("IPMITOOL_PASSWORD", a.specialCharCanary("the environment", exposedToNobody))
 	unit := "# /etc/systemd/system/picket.service.d/bmc.conf\n[Service]\n; was " + unitComment + "\n" +
-		`Environment="IPMI_PASSWORD=` + a.add("Environment= of the unit", rand.Text()[:8]+" "+rand.Text()[:8], private) + "\"\n" +
-		"Environment=HTTPS_PROXY=http://app:" + a.word("a proxy of the unit", private) + "@127.0.0.1:9\n" +
-		"EnvironmentFile=-" + a.file("LANG=C\nIPMI_PASSWORD="+a.word("EnvironmentFile= of the unit", private)+"\n") + "\n"
-	a.write(a.dir+"/bin/systemctl", "#!/bin/sh\nexec cat "+a.write(a.dir+"/unit", unit, 0o600)+"\n", 0o755)
+		`Environment="IPMI_PASSWORD=` + a.add("Environment= of the unit", rand.Text()[:8]+" "+rand.Text()[:8], exposedToNobody) + "\"\n" +
+		"Environment=HTTPS_PROXY=http://app:" + a.plainCanary("a proxy of the unit", exposedToNobody) + "@127.0.0.1:9\n" +
+		"EnvironmentFile=-" + a.secretFile("LANG=C\nIPMI_PASSWORD="+a.plainCanary("EnvironmentFile= of the unit", exposedToNobody)+"\n") + "\n"
+	a.writeFile(a.dir+"/bin/systemctl", "#!/bin/sh\nexec cat "+a.writeFile(a.dir+"/unit", unit, 0o600)+"\n", 0o755)
 }
 
-// readable is all that the socket answers to a member of the group picket. The page shows a part of it.
-func (b *box) readable(t *testing.T) map[string]string {
+// unprivilegedOutput is all that the socket answers to a member of the group picket. The page shows a part of it.
+func (m *testMachine) unprivilegedOutput(t *testing.T) map[string]string {
 	t.Helper()
 	var out map[string]string
-	eventually(t, patience, "all is answered", func() bool { // a busy machine changes leaders now and then
+	eventually(t, waitTimeout, "all is answered", func() bool { // a busy machine changes leaders now and then
 		out = map[string]string{}
 		ctx, ok := t.Context(), true
 		add := func(name string) func(any, error) {
@@ -439,20 +441,20 @@ func (b *box) readable(t *testing.T) map[string]string {
 				out[name], ok = out[name]+string(text), ok && err == nil && jerr == nil
 			}
 		}
-		add("status")(b.cli.Status(ctx))
-		add("local")(b.cli.Local(ctx))
-		add("alerts")(b.cli.Alerts(ctx))
-		add("metrics")(b.cli.Metrics(ctx))
-		add("fence history")(b.cli.FenceHistory(ctx))
+		add("status")(m.client.Status(ctx))
+		add("local")(m.client.Local(ctx))
+		add("alerts")(m.client.Alerts(ctx))
+		add("metrics")(m.client.Metrics(ctx))
+		add("fence history")(m.client.FenceHistory(ctx))
 		for _, subject := range []string{"db", "app", "disk", "node1"} {
-			add("why")(b.cli.Why(ctx, subject))
+			add("why")(m.client.Why(ctx, subject))
 		}
-		history, err := b.cli.ConfigHistory(ctx)
+		history, err := m.client.ConfigHistory(ctx)
 		add("config history")(history, err)
 		for _, h := range history {
-			add("config")(b.cli.Config(ctx, h.Revision))
+			add("config")(m.client.Config(ctx, h.Revision))
 		}
-		add("events")(nil, b.cli.Events(ctx, 0, false, func(e control.Event) error { add("events")(e, nil); return nil }))
+		add("events")(nil, m.client.Events(ctx, 0, false, func(e control.Event) error { add("events")(e, nil); return nil }))
 		return ok
 	})
 	return out
@@ -496,16 +498,16 @@ func checkBundle(t *testing.T, got map[string][]byte, bmcFile string) {
 	}
 }
 
-// TestHeaderInClear: only the nodes can read an address that is in a file, and they refuse a secret header over plain
+// TestSecretHeaderRequiresHTTPS: only the nodes can read an address that is in a file, and they refuse a secret header over plain
 // http there, too.
-func TestHeaderInClear(t *testing.T) {
+func TestSecretHeaderRequiresHTTPS(t *testing.T) {
 	t.Parallel()
-	a, y := &aviary{t: t, dir: t.TempDir()}, newYard(t, 1)
-	y.formed("prod")
-	file := y.file("prod", "web") + "alerts:\n  - webhook: {url_file: " + a.dir + "/url, header_file: " + a.file("X-Key: canary\n") + "}\n"
+	a, tc := &canarySet{t: t, dir: t.TempDir()}, newTestCluster(t, 1)
+	tc.form("prod")
+	file := tc.clusterFile("prod", "web") + "alerts:\n  - webhook: {url_file: " + a.dir + "/url, header_file: " + a.secretFile("X-Key: canary\n") + "}\n"
 	for address, refused := range map[string]bool{"http://192.0.2.1/hook": true, "https://192.0.2.1/hook": false, "http://localhost:9/hook": false} {
-		a.write(a.dir+"/url", address+"\n", 0o600)
-		_, err := y.leading().operate(control.Operation{Kind: operate.ApplyCheck, File: "c.yaml", Text: file})
+		a.writeFile(a.dir+"/url", address+"\n", 0o600)
+		_, err := tc.waitForLeader().operate(control.Operation{Kind: operate.ApplyCheck, File: "c.yaml", Text: file})
 		if (err != nil) != refused || refused && !regexp.MustCompile(`c.yaml:\d+:5: on node1: its secret header is sent over unencrypted HTTP`).MatchString(err.Error()) {
 			t.Errorf("%s: %v", address, err)
 		}

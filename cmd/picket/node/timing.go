@@ -15,17 +15,17 @@ import (
 )
 
 // Version is the product's version. make links it in, with the commit; main knows that of the source.
-var Version = Unlinked
+var Version = DevVersion
 
-// Unlinked is the version of a program that was built without make.
-const Unlinked = "dev"
+// DevVersion is the version of a program that was built without make.
+const DevVersion = "dev"
 
 // refreshTiming takes over the timing of a new configuration. What the log is replayed through were configurations
 // once: the timing that was kept is newer.
 func (n *Node) refreshTiming() {
-	done := n.peers.Replayed() // before the state is read
+	replayed := n.peers.Replayed() // before the state is read
 	s := n.replica.State()
-	if s.Revision == 0 || !done {
+	if s.Revision == 0 || !replayed {
 		return
 	}
 	t := s.Config.Timing
@@ -38,8 +38,8 @@ func (n *Node) refreshTiming() {
 	n.files.Write(members.TimingFile, "the timing settings", t)
 }
 
-// timingPending says that a part of a slower timing waits for the next start of this daemon.
-func (n *Node) timingPending() []plan.Condition {
+// pendingTimingConditions says that a part of a slower timing waits for the next start of this daemon.
+func (n *Node) pendingTimingConditions() []plan.Condition {
 	lease := n.raft.OutdatedLeaderLease()
 	if lease == 0 {
 		return nil
@@ -53,14 +53,14 @@ func (n *Node) timing(s state.State) state.Timing {
 	if s.Revision != 0 {
 		return s.Config.Timing
 	}
-	return n.kept
+	return n.savedTiming
 }
 
-// dead is how long a silent node is waited for.
-func (n *Node) dead() time.Duration { return n.timing(n.replica.State()).Dead }
+// deadTimeout is how long a silent node is waited for.
+func (n *Node) deadTimeout() time.Duration { return n.timing(n.replica.State()).Dead }
 
-// turned hears of each turn of the driver's loop, in that loop, and passes a few of them on.
-func (n *Node) turned() func(now time.Duration) {
+// livenessCallback hears of each turn of the driver's loop, in that loop, and passes a few of them on.
+func (n *Node) livenessCallback() func(now time.Duration) {
 	if n.opt.Turns == nil {
 		return nil
 	}
@@ -75,8 +75,8 @@ func (n *Node) turned() func(now time.Duration) {
 	}
 }
 
-// Check reads every file that a start reads before it joins in.
-func Check(p config.Paths) error {
+// CheckFiles reads every file that a start reads before it joins in.
+func CheckFiles(p config.Paths) error {
 	if _, err := members.LoadFiles(p); err != nil {
 		return err
 	}

@@ -1,0 +1,89 @@
+//go:build integration
+
+package node
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/picket-ha/picket/cmd/picket/cluster"
+	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/raftnode/mesh"
+	"github.com/picket-ha/picket/fencing/watchdog"
+)
+
+// A file that names what no node has is refused, by apply and by a dry run alike, and applied with --force.
+func TestApplyChecksPrerequisites(t *testing.T) {
+	t.Parallel()
+	tc := newTestCluster(t, 3)
+	tc.form("demo")
+	good := tc.clusterFile("demo", "web")
+	if a := tc.apply(good); len(a.Findings) != 0 {
+		t.Errorf("of a good file: %v", a.Findings)
+	}
+	bad := strings.Replace(tc.clusterFile("demo", "web", "shop"), "  shop:", "  shop:\n    # its NIC is misspelt", 1)
+	at := strings.LastIndex(bad, serviceNIC)
+	bad = bad[:at] + "eno9" + bad[at+len(serviceNIC):]
+	n := tc.waitForLeader().runningNode()
+	for _, kind := range []string{"apply-check", "apply"} {
+		_, err := n.operations.Operate(t.Context(), control.Operation{Kind: kind, File: "c.yaml", Text: bad})
+		var e *control.Error
+		if !errors.As(err, &e) || e.Class != control.ClassRefused ||
+			!strings.Contains(e.Text, "no node can run group shop: c.yaml:") ||
+			!strings.Contains(e.Text, "eno9 does not exist") ||
+			!strings.Contains(e.Action, "--force") {
+			t.Errorf("%s: %v", kind, err)
+		}
+	}
+	// A node that does not know a question says so.
+	_, err := n.caller.CallIdempotent(timeoutContext(t, waitTimeout), ids.Node(tc.follower().name), "a-call-of-tomorrow", nil)
+	var re *mesh.RemoteError
+	if !errors.As(err, &re) || re.Code != cluster.CodeUnknownMethod {
+		t.Errorf("%v", err)
+	}
+	a, err := n.operations.Operate(t.Context(), control.Operation{Kind: "apply", File: "c.yaml", Text: bad, Force: true})
+	if err != nil || len(a.Findings) != 3 || a.Findings[0].Kind != control.FindingMissing || a.Findings[0].Line == 0 ||
+		len(a.Warnings) == 0 {
+		t.Errorf("forced: %v %+v", err, a)
+	}
+}
+
+// A file that gives machines a watchdog which they do not have is refused, and one that they have is foreseen to work.
+func TestApplyChecksWatchdogs(t *testing.T) {
+	t.Parallel()
+	tc := newTestCluster(t, 3)
+	fakes := installFakeWatchdogs(tc)
+	hold := func(m *testMachine, by ...watchdog.Process) { fakes[m.paths.StateDir].SetHolders(by...) }
+	for _, m := range tc.machines {
+		hold(m, watchdog.Process{PID: 2, Name: "watchdog"})
+	}
+	tc.form("demo")
+	file := tc.clusterFileWithWatchdogs("demo", "web")
+	for _, kind := range []string{"apply-check", "apply"} {
+		_, err := tc.waitForLeader().operate(control.Operation{Kind: kind, File: "c.yaml", Text: file})
+		var e *control.Error
+		if !errors.As(err, &e) || e.Class != control.ClassRefused ||
+			!strings.Contains(e.Text, "no node can run group web: c.yaml:6:9: on node1, node2, node3: /dev/watchdog0 is held by") {
+			t.Errorf("%s: %v", kind, err)
+		}
+	}
+	a := tc.waitForLeader().mustOperate(control.Operation{Kind: "apply-check", Text: file, Force: true})
+	if !slices.Equal(forecastSteps(a), []string{"held web"}) {
+		t.Errorf("forced: %+v", a.Steps)
+	}
+	a = tc.waitForLeader().mustOperate(control.Operation{Kind: "apply-check", Text: tc.clusterFile("demo", "web")})
+	if !slices.Equal(forecastSteps(a), []string{"grant web", "start web"}) {
+		t.Errorf("without the watchdogs: %+v", a.Steps)
+	}
+
+	hold(tc.machines[2])
+	a = tc.apply(file)
+	if !slices.Equal(forecastSteps(a), []string{"grant web", "start web"}) || a.Steps[1].Node != "node3" ||
+		!strings.Contains(strings.Join(a.Warnings, "\n"), "on node1, node2: /dev/watchdog0 is held by") {
+		t.Errorf("one node has its watchdog: %+v", a)
+	}
+	tc.waitForGroup("web", tc.machines[2])
+}

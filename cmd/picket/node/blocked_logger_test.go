@@ -1,0 +1,54 @@
+//go:build integration
+
+package node
+
+import (
+	"context"
+	"log/slog"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/picket-ha/picket/cmd/picket/control"
+)
+
+// gatedHandler is a log that hangs while somebody holds the gate.
+type gatedHandler struct {
+	slog.Handler
+	gate *sync.RWMutex
+}
+
+func (g gatedHandler) Handle(ctx context.Context, r slog.Record) error {
+	g.gate.RLock()
+	defer g.gate.RUnlock()
+	return g.Handler.Handle(ctx, r)
+}
+
+// TestBlockedLoggerDoesNotStallCluster: no log of the cluster is written any more, and it works as ever. Each move takes the leader, the
+// old owner and the new one through entries that all of them log.
+func TestBlockedLoggerDoesNotStallCluster(t *testing.T) {
+	t.Parallel()
+	tc := newTestCluster(t, 3)
+	var gate sync.RWMutex
+	tc.editOptions = func(o *Options) { o.Logger = slog.New(gatedHandler{o.Logger.Handler(), &gate}) }
+	tc.form("prod")
+	tc.apply(tc.clusterFile("prod", "web"))
+	owner := tc.waitForGroup("web")
+	gate.Lock()
+	open := sync.OnceFunc(gate.Unlock)
+	defer open()
+	for range 2 {
+		for _, to := range tc.machines {
+			if to != owner {
+				tc.waitForLeader().mustOperate(control.Operation{Kind: "group-move", Group: "web", To: to.name})
+				eventually(t, waitTimeout, "web moves to "+to.name, func() bool { return tc.waitForGroup("web") == to })
+				owner = to
+				break
+			}
+		}
+	}
+	open()
+	if output := owner.logText(); !strings.Contains(output, "group web runs on "+owner.name) {
+		t.Errorf("%s did not say later what happened", owner.name)
+	}
+}

@@ -1,0 +1,36 @@
+//go:build integration
+
+package node
+
+import (
+	"regexp"
+	"testing"
+
+	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/cmd/picket/members"
+	"github.com/picket-ha/picket/consensus/ids"
+)
+
+// TestTokenCreateDuringBootstrap: a script makes a token in the very moment the new cluster has a leader. It must
+// not come before the founder's own entries: those are allowed in an empty log only, and both tokens
+// have to be good.
+func TestTokenCreateDuringBootstrap(t *testing.T) {
+	t.Parallel()
+	for range 5 {
+		tc := newTestCluster(t, 2)
+		m := tc.machines[0]
+		res, err := members.Init(timeoutContext(t, waitTimeout), m.initOptions("prod"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		m.start()
+		m.mustOperate(control.Operation{Kind: "token-create"})
+		s := m.runningNode().replica.State()
+		if x := s.Node(ids.Node(m.name)); x == nil || len(s.Tokens) != 2 {
+			t.Fatalf("after the first operation the log names the founder: %t, tokens: %d", x != nil, len(s.Tokens))
+		}
+		if _, err := members.Join(timeoutContext(t, waitTimeout), tc.machines[1].joinOptions(m, regexp.MustCompile(`picket1\.\S+`).FindString(res.JoinCommand))); err != nil {
+			t.Fatalf("join with the token that init printed: %v", err)
+		}
+	}
+}

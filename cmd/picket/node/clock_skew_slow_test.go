@@ -1,0 +1,38 @@
+//go:build integration && slow
+
+package node
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/picket-ha/picket/cmd/picket/control"
+)
+
+// TestClockSkew: one node's clock is wrong; the cluster runs, and every node's status says which, by how much,
+// and how to mend it.
+func TestClockSkew(t *testing.T) {
+	t.Parallel()
+	tc := newTestCluster(t, 3)
+	tc.bootstrap("prod")
+	tc.join(tc.machines[1])
+	tc.editOptions = func(o *Options) { o.Now = func() time.Time { return time.Now().Add(-3 * time.Hour) } }
+	tc.join(tc.machines[2])
+	tc.waitForVoters(3)
+	for _, m := range tc.machines {
+		eventually(t, waitTimeout, m.name+" names the wrong clock", func() bool {
+			c := m.conditionText("CLOCK_SKEW")
+			ok := strings.Contains(c, "the clock of node3 is 3 hours behind the leader's") || strings.Contains(c, "2 hours behind")
+			if tc.leader() == tc.machines[2] { // then all the others are ahead
+				ok = strings.Contains(c, "hours ahead of the leader's")
+			}
+			return ok && strings.Contains(c, "timedatectl")
+		})
+	}
+	var st control.Status
+	st, err := tc.machines[0].client.Status(t.Context())
+	if err != nil || st.State != control.StateDegraded {
+		t.Errorf("the state is %s: %v", st.State, err)
+	}
+}

@@ -1,0 +1,132 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/picket-ha/picket/cmd/picket/config"
+	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/cmd/picket/status/statustest"
+	"github.com/picket-ha/picket/consensus/core"
+	"github.com/picket-ha/picket/consensus/plan"
+	"github.com/picket-ha/picket/integration/wait"
+)
+
+// newTestDecision is a decision of a leader of three nodes.
+func newTestDecision(groups int) core.Decision {
+	v := statustest.View(groups)
+	return core.Decision{Term: 3, State: v.State, Facts: v.Facts, Plan: plan.Decide(v.State, v.Facts)}
+}
+
+// TestSavedDecisions: the series is bounded in number and bytes, readable, and each of it decides the same.
+func TestSavedDecisions(t *testing.T) {
+	dir := t.TempDir()
+	r := newDecisionLog(dir, "node3", "v1", slog.New(slog.DiscardHandler))
+	for i := range maxDecisionFiles + 5 {
+		if err := r.write(queuedDecision{newTestDecision(2), int64(i) * 1000}, i%2); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := os.WriteFile(filepath.Join(dir, decisionsDir, "000000000069.json"), []byte("{ torn"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	list, err := SavedDecisions(config.Paths{StateDir: dir})
+	if err != nil || len(list) != maxDecisionFiles {
+		t.Fatalf("%d are kept, %v", len(list), err)
+	}
+	for i, d := range list[:len(list)-1] {
+		if want := fmt.Sprintf("%012d.json", i+6); filepath.Base(d.File) != want || d.Broken != "" || d.Node != "node3" ||
+			d.Term != 3 ||
+			d.Time.UnixMilli() != int64(i+5)*1000 ||
+			d.Missed != (i+5)%2 {
+			t.Errorf("%+v, want %s", d, want)
+		}
+		p, err := replayDecisionFile("v1", config.Paths{StateDir: dir}, filepath.Base(d.File))
+		if err != nil || !p.Same || len(p.Nodes) != 3 || len(p.Groups) != 2*4 || p.Groups[0].State != "running" {
+			t.Fatalf("%+v, %v", p, err)
+		}
+	}
+	if list[len(list)-1].Broken == "" {
+		t.Error("a torn file passes for a decision")
+	}
+	if _, err := replayDecisionFile("v1", config.Paths{StateDir: dir}, "000000000069.json"); control.ExitCode(
+		err,
+	) != control.ExitUsage {
+		t.Errorf("a torn file is replayed: %v", err)
+	}
+	fi, err := os.Stat(list[0].File)
+	if err != nil || fi.Mode().Perm() != 0o600 {
+		t.Errorf("mode %v, %v", fi.Mode(), err)
+	}
+	// Another version decides otherwise: it is said.
+	b, err := os.ReadFile(list[0].File)
+	if err != nil {
+		t.Fatal(err)
+	}
+	other := filepath.Join(t.TempDir(), "other.json")
+	b = []byte(strings.Replace(string(b), "node node1 online", "node node1 lost", 1))
+	if err := os.WriteFile(other, b, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if p, err := replayDecisionFile("v1", config.Paths{StateDir: dir}, other); err != nil || p.Same {
+		t.Errorf("%+v, %v", p, err)
+	}
+}
+
+// TestSavedDecisionsSizeLimit: large states are bounded by their bytes.
+func TestSavedDecisionsSizeLimit(t *testing.T) {
+	dir := t.TempDir()
+	r := newDecisionLog(dir, "node3", "v1", slog.New(slog.DiscardHandler))
+	d := newTestDecision(800)
+	most, size := 0, int64(0)
+	for range 30 {
+		if err := r.write(queuedDecision{d, 0}, 0); err != nil {
+			t.Fatal(err)
+		}
+		files, err := listDecisionFiles(r.dir)
+		if err != nil {
+			t.Fatal(err)
+		}
+		size = 0
+		for _, f := range files {
+			size += f.size
+		}
+		if most = max(most, len(files)); size > maxDecisionBytes {
+			t.Fatalf("%d bytes in %d files", size, len(files))
+		}
+	}
+	if most >= 30 || size < maxDecisionBytes/2 {
+		t.Fatalf("at most %d files of %d bytes: the bound was not reached", most, size)
+	}
+}
+
+// TestSavedDecisionsNeverBlock: a disk that fails or hangs costs decisions in the series and nothing else.
+func TestSavedDecisionsNeverBlock(t *testing.T) {
+	dir := t.TempDir()
+	file := filepath.Join(dir, "file")
+	if err := os.WriteFile(file, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	r := newDecisionLog(file, "node3", "v1", slog.New(slog.DiscardHandler)) // a directory that cannot be made
+	d := newTestDecision(1)
+	for range decisionQueueSize + 7 { // nobody reads: the disk hangs, and whoever waited for it would wait for ever
+		r.Offer(d)
+	}
+	if r.missed.Load() != 7 {
+		t.Fatalf("%d missed", r.missed.Load())
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	done := make(chan error, 1)
+	go func() { done <- r.Run(ctx) }()
+	wait.Until(t, 30*time.Second, "the failed one is counted", func() bool { return r.missed.Load() >= 8 })
+	cancel()
+	if err := <-done; err != nil {
+		t.Error(err)
+	}
+}

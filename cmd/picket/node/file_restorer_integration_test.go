@@ -1,0 +1,84 @@
+//go:build integration
+
+package node
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/consensus/ids"
+)
+
+// Somebody deletes all files of a node that runs. It writes them again, says so, and the next start is like any other.
+// A node that was removed lets them go.
+func TestRunningNodeRestoresDeletedFiles(t *testing.T) {
+	t.Parallel()
+	tc := newTestCluster(t, 3)
+	tc.form("prod")
+	tc.apply(tc.clusterFile("prod", "web"))
+	m := tc.follower()
+	deleteAllFiles := func() {
+		t.Helper()
+		list, err := os.ReadDir(m.paths.StateDir)
+		for _, f := range list {
+			if err == nil {
+				err = os.RemoveAll(filepath.Join(m.paths.StateDir, f.Name()))
+			}
+		}
+		if err == nil {
+			err = os.RemoveAll(filepath.Dir(m.paths.ConfigPath))
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	output := func(code string) bool {
+		s, err := m.client.Status(t.Context())
+		return err == nil && slices.ContainsFunc(s.Conditions, func(c control.Condition) bool { return c.Code == code && c.Action != "" })
+	}
+	term := m.runningNode().raft.Term()
+	m.runningNode().fileRestorer.Look(false)
+	deleteAllFiles()
+	m.runningNode().fileRestorer.Look(false)
+	if _, err := os.Stat(m.paths.ConfigPath); err == nil {
+		t.Error("what is gone for a moment is written again")
+	}
+	m.runningNode().fileRestorer.Look(false)
+	if !output("FILES_REWRITTEN") {
+		t.Error("nobody is told")
+	}
+	tc.apply(tc.clusterFile("prod", "web", "db"))
+	m.crash()
+	m.start()
+	tc.waitForVoters(3)
+	if got := m.runningNode().raft.Term(); got < term {
+		t.Errorf("it knows of term %d, and was in %d", got, term)
+	}
+	m.runningNode().fileRestorer.Look(false)
+	deleteAllFiles()
+	if !m.shutdown() { // at the last moment
+		t.Error("it did not leave in order")
+	}
+	m.start()
+	tc.waitForVoters(3)
+
+	tc.apply(tc.clusterFile("prod"))
+	eventually(t, waitTimeout, "nothing is owned any more", func() bool { return len(tc.waitForSameState().Groups) == 0 })
+	if m == tc.waitForLeader() {
+		m = tc.follower()
+	}
+	tc.waitForLeader().mustOperate(control.Operation{Kind: "node-remove", Node: m.name})
+	eventually(t, waitTimeout, "it knows that it was removed", func() bool { return output("NODE_REMOVED") })
+	deleteAllFiles()
+	m.runningNode().fileRestorer.Look(true)
+	if list, err := os.ReadDir(m.paths.StateDir); err != nil || slices.ContainsFunc(list, func(f os.DirEntry) bool { return f.Name() == "raft" }) {
+		t.Errorf("a node that was removed keeps its files: %v, %v", list, err)
+	}
+	m.crash()
+	if s := tc.waitForLeader().runningNode().replica.State(); s.Node(ids.Node(m.name)) != nil {
+		t.Error("it was not removed")
+	}
+}

@@ -1,0 +1,77 @@
+//go:build integration
+
+package node
+
+import (
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/picket-ha/picket/cmd/picket/config"
+	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/cmd/picket/members"
+)
+
+// TestTwoClusters: a machine of one cluster is wiped and begins another one, at the address where the first
+// still expects it. Both sides name the other once, with its address, and neither is disturbed.
+func TestTwoClusters(t *testing.T) {
+	t.Parallel()
+	tc := newTestCluster(t, 3)
+	tc.form("prod")
+	m := tc.follower()
+	var rest []*testMachine
+	for _, x := range tc.machines {
+		if x != m {
+			rest = append(rest, x)
+		}
+	}
+	l := tc.waitForLeader()
+	_, term := l.runningNode().raft.Leader()
+	m.crash()
+	for _, p := range []string{m.paths.ConfigPath, m.paths.StateDir} {
+		if err := os.RemoveAll(p); err != nil {
+			t.Fatal(err)
+		}
+	}
+	o := m.initOptions("other")
+	o.Links = []config.Link{{Interface: "lo", Addr: m.addr}}
+	if _, err := members.Init(t.Context(), o); err != nil {
+		t.Fatal(err)
+	}
+	m.start()
+
+	checkReportedOnce := func(at, by *testMachine) {
+		t.Helper()
+		eventually(t, waitTimeout, by.name+" names the machine of another cluster", func() bool {
+			st, err := by.client.Status(timeoutContext(t, 3*time.Second))
+			return err == nil && slices.ContainsFunc(st.Conditions, func(c control.Condition) bool {
+				return c.Code == "FOREIGN_CLUSTER" && strings.Contains(c.Text, "the machine at "+at.addr.String()+" belongs to another cluster but is contacting "+by.name)
+			})
+		})
+		events := 0
+		if err := by.runningNode().events.Events(t.Context(), 0, false, func(e control.Event) error {
+			if e.Code == "FOREIGN_CLUSTER" && strings.Contains(e.Text, at.addr.String()) {
+				events++
+			}
+			return nil
+		}); err != nil {
+			t.Fatal(err)
+		}
+		if logged := strings.Count(by.logText(), "the machine at "+at.addr.String()+" belongs to another cluster"); events != 1 || logged != 1 {
+			t.Errorf("%s said it in %d events and %d lines, not once", by.name, events, logged)
+		}
+	}
+	checkReportedOnce(m, l) // it dials where its node was, and another cluster answers
+	for _, x := range rest {
+		checkReportedOnce(x, m) // their heartbeats arrive at the machine of the other one
+	}
+	if now, at := l.runningNode().raft.Leader(); now != l.runningNode().self || at != term {
+		t.Errorf("leader %s of term %d became %s of term %d", l.name, term, now, at)
+	}
+	eventually(t, waitTimeout, "the new cluster is one of its own", func() bool {
+		s := m.runningNode().replica.State()
+		return len(s.Nodes) == 1 && s.Nodes[0].Up.Boot == m.boot && m.runningNode().raft.IsLeader()
+	})
+}

@@ -1,0 +1,360 @@
+//go:build integration
+
+package node
+
+import (
+	"context"
+	"net/netip"
+	"os"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/picket-ha/picket/cmd/picket/cluster/clustertest"
+	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/cmd/picket/members"
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/state"
+)
+
+// durableState is what no restart may lose or change.
+func durableState(s *state.State) map[string]any {
+	out := map[string]any{"config": s.Config.Source, "revision": s.Revision, "tokens": s.Tokens, "fences": s.Fences}
+	for _, n := range s.Nodes {
+		out["node "+string(n.Name)] = []any{n.Role, n.Links, n.Admitted, n.Standby}
+	}
+	for _, g := range s.Groups {
+		out["group "+string(g.Name)] = []any{g.Owner.Node, g.Owner.Boot, g.Epoch, g.Phase, g.Stopped}
+	}
+	return out
+}
+
+// TestRestart restarts one daemon, all daemons at once, and machines.
+func TestRestart(t *testing.T) {
+	t.Parallel()
+	tc := newTestCluster(t, 3)
+	tc.form("prod")
+	tc.apply(tc.clusterFile("prod", "web", "db"))
+	tc.waitForGroup("web")
+	tc.waitForGroup("db")
+	a := tc.machines[0].mustOperate(control.Operation{Kind: "token-create"})
+	before := tc.waitForSameState()
+
+	// What serves must go on serving: the daemon's end and start leave it alone.
+	serving := func() {
+		t.Helper()
+		for i := range 2 {
+			if !tc.hasVIP(i) {
+				t.Fatalf("%s is gone: %v", tc.vip(i), tc.configuredVIPs())
+			}
+		}
+	}
+	up := func(b *testMachine, gen uint64) {
+		t.Helper()
+		eventually(t, waitTimeout, b.name+" has announced itself again", func() bool {
+			serving()
+			s := b.runningNode().replica.State()
+			x := s.Node(ids.Node(b.name))
+			return x != nil && x.Up.Gen > gen && x.Up.Boot == b.boot
+		})
+	}
+	check := func(what string) {
+		t.Helper()
+		tc.waitForGroup("web")
+		tc.waitForGroup("db")
+		for i := range 2 {
+			eventually(t, waitTimeout, tc.vip(i).String()+" has its prefix length", func() bool {
+				serving()
+				return slices.Contains(tc.configuredVIPs(), tc.vip(i).String())
+			})
+		}
+		if d := cmp.Diff(durableState(before), durableState(tc.waitForSameState()), cmp.Comparer(func(a, b netip.Prefix) bool { return a == b })); d != "" {
+			t.Errorf("%s changed something: %s", what, d)
+		}
+		tc.checkNobodyFenced()
+	}
+	gen := func(b *testMachine) uint64 { return tc.waitForSameState().Node(ids.Node(b.name)).Up.Gen }
+
+	for _, b := range []*testMachine{tc.waitForGroup("web"), tc.follower(), tc.waitForLeader()} {
+		g := gen(b)
+		b.crash()
+		serving()
+		b.start()
+		up(b, g)
+		tc.waitForVoters(3)
+		check("the restart of " + b.name)
+	}
+	var gens []uint64
+	for _, b := range tc.machines {
+		gens = append(gens, gen(b))
+	}
+	for _, b := range tc.machines {
+		b.crash()
+	}
+	for _, b := range tc.machines {
+		b.start()
+	}
+	for i, b := range tc.machines {
+		up(b, gens[i])
+	}
+	tc.waitForVoters(3)
+	check("the restart of all")
+
+	spare := tc.addMachine("node4")
+	if _, err := members.Join(t.Context(), spare.joinOptions(tc.machines[0], a.Token)); err != nil {
+		t.Fatalf("a token that was made before the restarts: %v", err)
+	}
+	if err := os.RemoveAll(spare.paths.ConfigPath); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.RemoveAll(spare.paths.StateDir); err != nil {
+		t.Fatal(err)
+	}
+	all := tc.machines
+	tc.machines = tc.machines[:3]
+	for _, b := range tc.machines {
+		b.crash()
+	}
+	for _, b := range tc.machines {
+		b.start()
+	}
+	tc.waitForVoters(3)
+	_, err := members.Join(t.Context(), spare.joinOptions(tc.machines[0], a.Token))
+	clustertest.RequireError(t, err, "it was already used by node4")
+	tc.machines = all
+}
+
+// TestReboot: an owner that reboots before anybody acts comes back as a new incarnation, and its old
+// boot is proven dead by the new one, without a power command. So are all of them after a blackout.
+func TestReboot(t *testing.T) {
+	t.Parallel()
+	tc := newTestCluster(t, 3)
+	tc.form("prod")
+	tc.apply(tc.clusterFile("prod", "web"))
+	owner := tc.waitForGroup("web")
+	var idle *testMachine
+	for _, b := range tc.machines {
+		if b != owner && b != tc.waitForLeader() {
+			idle = b
+		}
+	}
+	old := *tc.waitForSameState()
+	idle.reboot()
+	eventually(t, waitTimeout, "the idle node is back", func() bool {
+		s := idle.runningNode().replica.State()
+		x := s.Node(ids.Node(idle.name))
+		return x != nil && x.Up.Boot == idle.boot
+	})
+	tc.waitForVoters(3)
+	s := tc.waitForSameState()
+	if a, b := old.Node(ids.Node(idle.name)).Up, s.Node(ids.Node(idle.name)).Up; a.Boot == b.Boot || a.Gen >= b.Gen {
+		t.Errorf("after the reboot %v is %v", a, b)
+	}
+	if g, was := s.Group("web"), old.Group("web"); g.Owner != was.Owner || g.Epoch != was.Epoch {
+		t.Errorf("the reboot of a node that owned nothing moved the group: %+v", g)
+	}
+	tc.checkNobodyFenced()
+
+	boot := owner.boot
+	owner.reboot()
+	eventually(t, waitTimeout, "the group runs under a new epoch", func() bool {
+		l := tc.leader()
+		if l == nil || l.runningNode() == nil {
+			return false
+		}
+		s := l.runningNode().replica.State()
+		g := s.Group("web")
+		return g != nil && g.Phase == state.PhaseStarted && g.Epoch > old.Group("web").Epoch
+	})
+	tc.waitForVoters(3)
+	if !slices.Contains(tc.configuredVIPs(), tc.vip(0).String()) {
+		t.Errorf("addresses %v", tc.configuredVIPs())
+	}
+	for _, b := range tc.machines {
+		h, err := b.client.FenceHistory(t.Context())
+		if err != nil || len(h) != 1 || h[0].BootID != string(boot) || h[0].State != "confirmed" || h[0].Evidence != "rebooted" || len(h[0].Attempts) != 0 {
+			t.Errorf("fence history on %s: %+v, %v", b.name, h, err)
+		}
+		if p := b.bmc.PowerCommands(); len(p) > 0 {
+			t.Errorf("the BMC of %s was told %+v", b.name, p)
+		}
+		if len(b.resets) > 0 {
+			t.Errorf("%s was to be reset: %v", b.name, b.resets)
+		}
+	}
+	tc.checkBlackoutRecovery()
+}
+
+// checkBlackoutRecovery: all machines lose their power at once, and come back.
+func (tc *testCluster) checkBlackoutRecovery() {
+	t := tc.t
+	tc.apply(tc.clusterFile("prod", "web", "db"))
+	tc.waitForGroup("web")
+	tc.waitForGroup("db")
+	before := tc.waitForSameState()
+	for _, m := range tc.machines {
+		m.crash()
+	}
+	for _, m := range tc.machines {
+		m.clearVolatileState()
+		m.newBoot()
+		m.start()
+	}
+	tc.waitForVoters(3)
+	eventually(t, waitTimeout, "everything runs under a new epoch, on a boot that lives", func() bool {
+		l := tc.leader()
+		if l == nil {
+			return false
+		}
+		s := l.runningNode().replica.State()
+		for _, g := range s.Groups {
+			if g.Phase != state.PhaseStarted || g.Epoch <= before.Group(g.Name).Epoch || g.Owner.Boot != tc.machine(g.Owner.Node).boot {
+				return false
+			}
+		}
+		return len(s.Groups) == 2
+	})
+	for _, f := range tc.waitForSameState().Fences {
+		if f.Open() || f.Evidence.Kind != state.Rebooted || len(f.Attempts) > 0 {
+			t.Errorf("fence %+v", f)
+		}
+	}
+	for _, m := range tc.machines {
+		if p := m.bmc.PowerCommands(); len(p) > 0 || len(m.resets) > 0 {
+			t.Errorf("%s: the BMC was told %+v, resets %v", m.name, p, m.resets)
+		}
+	}
+}
+
+// TestCleanStop: a node that is stopped hands over what it owns and the leadership, and nobody fences it.
+func TestCleanStop(t *testing.T) {
+	t.Parallel()
+	tc := newTestCluster(t, 3)
+	tc.form("prod")
+	tc.apply(tc.clusterFile("prod", "web"))
+	owner := tc.waitForGroup("web")
+	// The leader is to own the group, so that both have to be handed over.
+	if l := tc.waitForLeader(); l != owner {
+		l.mustOperate(control.Operation{Kind: "group-move", Group: "web", To: l.name})
+		owner = tc.waitForGroup("web", l)
+	}
+	before := tc.waitForSameState()
+	led := time.Now()
+	if !owner.shutdown() {
+		t.Fatal("it did not leave cleanly")
+	}
+	next := tc.waitForGroup("web")
+	t.Logf("the group ran again %v after the stop was asked for", time.Since(led).Round(time.Millisecond))
+	if next == owner || tc.waitForLeader() == owner {
+		t.Error("it still owns or leads")
+	}
+	s := tc.waitForSameState()
+	x := s.Node(ids.Node(owner.name))
+	if !x.Left || s.Group("web").Epoch <= before.Group("web").Epoch {
+		t.Errorf("node %+v, group %+v", x, s.Group("web"))
+	}
+	tc.checkNobodyFenced()
+	var st control.Status
+	eventually(t, waitTimeout, "status says that it left", func() bool {
+		var err error
+		st, err = next.client.Status(t.Context())
+		return err == nil && slices.ContainsFunc(st.Nodes, func(n control.NodeStatus) bool { return n.Name == owner.name && n.State == "left" })
+	})
+	if e, err := next.client.Why(t.Context(), owner.name); err != nil || e.Code != "NODE_LEFT" {
+		t.Errorf("why %s: %+v, %v", owner.name, e, err)
+	}
+	// A silence of a node that left is no reason for anything, however long: look a while.
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+	defer cancel()
+	_ = next.runningNode().events.Events(ctx, 0, true, func(e control.Event) error {
+		if e.Kind == "fence" {
+			t.Errorf("event %+v", e)
+		}
+		return nil
+	})
+	tc.checkNobodyFenced()
+
+	owner.start()
+	tc.waitForVoters(3)
+	if s := tc.waitForSameState(); s.Group("web").Owner.Node != ids.Node(next.name) || s.Node(ids.Node(owner.name)).Left {
+		t.Error("the return of the node moved the group, or it is left still")
+	}
+
+	// All stop at once. The last ones have no quorum to tell: they stop what runs all the same.
+	var wg sync.WaitGroup
+	for _, m := range tc.machines {
+		wg.Go(func() { m.shutdown() })
+	}
+	wg.Wait()
+	if a := tc.configuredVIPs(); len(a) > 0 {
+		t.Errorf("after all nodes stopped there is still %v", a)
+	}
+	for _, m := range tc.machines {
+		m.start()
+	}
+	tc.waitForVoters(3)
+	tc.waitForGroup("web")
+	tc.checkNobodyFenced()
+}
+
+// TestFence: an owner that falls silent is powered off, and what it owned starts elsewhere only then.
+func TestFence(t *testing.T) {
+	t.Parallel()
+	tc := newTestCluster(t, 3)
+	tc.form("prod")
+	tc.apply(tc.clusterFile("prod", "web"))
+	owner := tc.waitForGroup("web")
+	eventually(t, waitTimeout, "its fence device is proven", func() bool {
+		st, err := tc.waitForLeader().client.Status(t.Context())
+		i := slices.IndexFunc(st.Nodes, func(n control.NodeStatus) bool { return n.Name == owner.name })
+		return err == nil && st.Nodes[i].Fence[0].State == "ok"
+	})
+	boot, epoch := owner.boot, tc.waitForSameState().Group("web").Epoch
+	tc.elector.disable()
+	owner.crash() // kill -9 of the daemon, and nobody restarts it
+	eventually(t, waitTimeout, "the group is taken over", func() bool {
+		l := tc.leader()
+		if l == nil {
+			return false
+		}
+		s := l.runningNode().replica.State()
+		g := s.Group("web")
+		return g != nil && g.Phase == state.PhaseStarted && g.Owner.Node != ids.Node(owner.name) && g.Epoch > epoch
+	})
+	cmds := owner.bmc.PowerCommands()
+	if len(cmds) == 0 || cmds[0].Op != "down" {
+		t.Errorf("the BMC was told %+v", cmds)
+	}
+	for _, m := range tc.machines {
+		if m == owner {
+			continue
+		}
+		if p := m.bmc.PowerCommands(); len(p) > 0 {
+			t.Errorf("the BMC of %s was told %+v", m.name, p)
+		}
+		eventually(t, waitTimeout, "its history tells of the fence", func() bool {
+			h, err := m.client.FenceHistory(t.Context())
+			return err == nil && len(h) == 1 && h[0].State == "confirmed"
+		})
+		h, _ := m.client.FenceHistory(t.Context())
+		r := h[0]
+		if r.Node != owner.name || r.BootID != string(boot) || r.Evidence != "power-off" || r.Text == "" || r.Opened.IsZero() || r.Closed.IsZero() ||
+			!slices.ContainsFunc(r.Attempts, func(a control.FenceAttempt) bool {
+				return a.Outcome == "off" && a.Executor != owner.name && a.Device == "ipmi-1" && a.TookMS > 0
+			}) {
+			t.Errorf("fence history on %s: %+v", m.name, r)
+		}
+	}
+	eventually(t, waitTimeout, "it is powered on again", owner.isPoweredOn)
+	owner.start()
+	tc.waitForVoters(3)
+	if s := tc.waitForSameState(); s.Group("web").Owner.Node == ids.Node(owner.name) {
+		t.Error("the group went back although failback is off")
+	}
+	tc.checkNoSecretsLeaked()
+}
+
+func (m *testMachine) isPoweredOn() bool { return (*chassis)(m).On() }

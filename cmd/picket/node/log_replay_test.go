@@ -1,0 +1,114 @@
+//go:build integration
+
+package node
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/picket-ha/picket/cmd/picket/members"
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/raftnode"
+	"github.com/picket-ha/picket/consensus/state"
+)
+
+// replayingLog is a log that is still being read.
+type replayingLog struct{ *raftnode.Node }
+
+func (replayingLog) Replayed() bool { return false }
+
+// A node that is killed while it reads its log knows less than before, and what it kept for its next start must not
+// shrink to that. The founder is the worst case: its log names itself first, and the others much later.
+func TestKilledInReplay(t *testing.T) {
+	t.Parallel()
+	tc := newTestCluster(t, 3)
+	tc.form("prod")
+	tc.waitForVoters(3)
+	m := tc.machines[0]
+	path := filepath.Join(m.paths.StateDir, members.PeersFile)
+	kept := func() (list []members.Peer) {
+		if err := readStateFile(m.paths.StateDir, members.PeersFile, &list); err != nil {
+			t.Fatal(err)
+		}
+		return list
+	}
+	eventually(t, waitTimeout, "peers.json names the others", func() bool { return len(kept()) == 2 })
+	n := m.runningNode()
+	write := func(text string) {
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	write("[]")
+	n.savePeers()
+	if len(kept()) != 2 {
+		t.Error("a log that is replayed is not kept")
+	}
+	n.peers.AttachLog(replayingLog{n.raft})
+	write("[]")
+	n.savePeers()
+	if len(kept()) != 0 {
+		t.Error("what is known before the log is replayed was kept")
+	}
+	was := n.replica.State()
+	gen := was.Node(n.self).Up.Gen
+	m.crash()
+
+	// Versions before this one left such a file. The log's own configuration names those that may speak to us.
+	write("[]")
+	m.start()
+	eventually(t, waitTimeout, m.name+" is up although it remembers nobody", func() bool {
+		s := m.runningNode().replica.State()
+		x := s.Node(ids.Node(m.name))
+		return x != nil && x.Up.Gen > gen
+	})
+	eventually(t, waitTimeout, "peers.json names the others again", func() bool { return len(kept()) == 2 })
+}
+
+// TestPeersFileRemovedEverywhere: nodes that have to elect a leader find each other by their logs alone.
+func TestPeersFileRemovedEverywhere(t *testing.T) {
+	t.Parallel()
+	tc := newTestCluster(t, 3)
+	tc.form("prod")
+	tc.waitForVoters(3)
+	before := tc.waitForSameState()
+	for _, m := range tc.machines {
+		m.crash()
+		if err := os.Remove(filepath.Join(m.paths.StateDir, members.PeersFile)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, m := range tc.machines[:2] {
+		m.start()
+	}
+	for _, m := range tc.machines[:2] {
+		eventually(t, waitTimeout, m.name+" is up again", func() bool {
+			s := m.runningNode().replica.State()
+			x := s.Node(ids.Node(m.name))
+			return x != nil && x.Up.Gen > before.Index
+		})
+	}
+}
+
+// TestAdmissionsOnDisk: a node that starts reads from its own log who was admitted, before a leader tells it what is
+// committed.
+func TestAdmissionsOnDisk(t *testing.T) {
+	t.Parallel()
+	tc := newTestCluster(t, 3)
+	tc.form("prod")
+	s := tc.waitForSameState()
+	tc.machines[1].crash()
+	tc.machines[1].start()
+	n := tc.machines[1].runningNode()
+	peers := members.NewPeers(n.self, nil, func() state.State { return state.State{} })
+	peers.AttachLog(n.raft)
+	for _, x := range s.Nodes {
+		if !peers.Admits(x.Name, x.Key) || peers.Admits(x.Name, "another key") {
+			t.Errorf("%s does not hold the admission of %s with %s", filepath.Join(n.opt.StateDir, members.RaftDir), x.Name, x.Key)
+		}
+	}
+	if len(s.Nodes) != 3 || peers.Admits("node4", "") {
+		t.Errorf("%d nodes are admitted, or one that never was", len(s.Nodes))
+	}
+}

@@ -1,0 +1,82 @@
+//go:build integration
+
+package node
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/cmd/picket/members"
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/heartbeat"
+)
+
+// TestHeartbeatsFeedPeerStoreTracker sees that heartbeats carry the end of the sender's log, that what is heard is compared
+// with what was heard before, and that a node that went back in time is not let in: the parts above are
+// worth nothing unless a running node uses them.
+func TestHeartbeatsFeedPeerStoreTracker(t *testing.T) {
+	t.Parallel()
+	tc := newTestCluster(t, 3)
+	tc.form("prod")
+	lead := tc.waitForLeader().runningNode()
+	if err := lead.raft.Barrier(t.Context()); err != nil { // an entry that no state machine sees: the log ends beyond what is applied
+		t.Fatal(err)
+	}
+	var others []ids.Node
+	for _, m := range tc.machines {
+		if n := m.runningNode(); n != lead {
+			others = append(others, n.self)
+		}
+	}
+	eventually(t, 10*time.Second, "heartbeats with the end of the log", func() bool {
+		v, err := tc.machine(others[0]).runningNode().View(t.Context())
+		if err != nil {
+			return false
+		}
+		for _, p := range v.Peers {
+			if p.Peer == lead.self {
+				return p.Beat.LastIndex > p.Beat.Applied && p.Beat.LastIndex == lead.raft.LastIndex()
+			}
+		}
+		return false
+	})
+	for i, n := range others {
+		eventually(t, 10*time.Second, "a memory of "+string(n), func() bool {
+			progress := rememberedProgress(lead, n)
+			return progress.Start > 0 && progress.Last > 0
+		})
+		if lead.peerStores.Restored(n) || !lead.isAdmitted(n, "") {
+			t.Fatalf("%s is refused although it lost nothing", n)
+		}
+		// The leader remembers more than the node has: more starts of the one, more entries of the other.
+		progress, s := rememberedProgress(lead, n), lead.replica.State()
+		inflated := heartbeat.Beat{From: n, Boot: "before", Session: tc.machine(n).runningNode().session, Start: progress.Start}
+		if i == 0 {
+			inflated.Start += 100
+		} else {
+			progress.Last += 1 << 20
+		}
+		inflated.LastIndex, inflated.Applied = progress.Last, progress.Last
+		lead.peerStores.Heard(s.Node(n).Admitted, s.Node(n).Key, inflated)
+		eventually(t, 10*time.Second, string(n)+" to be refused", func() bool { return !lead.isAdmitted(n, "") })
+		st, err := lead.status.Status(t.Context())
+		if err != nil || !slices.ContainsFunc(st.Conditions, func(c control.Condition) bool {
+			return c.Code == string(reason.NodeShutOut) && c.Subject == string(n) && c.Action != ""
+		}) {
+			t.Errorf("status does not say that %s is refused: %v, %v", n, st.Conditions, err)
+		}
+	}
+}
+
+// rememberedProgress is what a node remembers of the store of another.
+func rememberedProgress(n *Node, peer ids.Node) members.StoreMemory {
+	s := n.replica.State()
+	x := s.Node(peer)
+	if x == nil {
+		return members.StoreMemory{}
+	}
+	return n.peerStores.Known(peer, x, members.StoreClaim{Key: x.Key})
+}

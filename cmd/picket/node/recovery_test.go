@@ -1,0 +1,161 @@
+//go:build integration
+
+package node
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/picket-ha/picket/cmd/picket/cluster/clustertest"
+	"github.com/picket-ha/picket/cmd/picket/control"
+	"github.com/picket-ha/picket/cmd/picket/members"
+)
+
+// TestRejoinAfterStoreLoss does what is printed where a node has lost its log or its keys: its files are moved away, and it joins
+// again under its name with a token of another node, while the cluster file names it.
+func TestRejoinAfterStoreLoss(t *testing.T) {
+	t.Parallel()
+	tc := newTestCluster(t, 3)
+	tc.form("prod")
+	tc.apply(tc.clusterFile("prod", "web"))
+	raft := func(m *testMachine) string { return filepath.Join(m.paths.StateDir, members.RaftDir) }
+	for name, damage := range map[string]func(*testMachine) error{
+		"copied":  func(m *testMachine) error { return replaceWithCopy(raft(m)) },
+		"damaged": func(m *testMachine) error { return os.Truncate(filepath.Join(raft(m), "raft.db"), 100) },
+		"gone":    func(m *testMachine) error { return os.Remove(filepath.Join(raft(m), "raft.db")) },
+	} {
+		m := tc.follower()
+		if !m.shutdown() {
+			t.Fatalf("%s: %s did not leave in order", name, m.name)
+		}
+		if err := damage(m); err != nil {
+			t.Fatal(err)
+		}
+		var condition string
+		eventually(t, waitTimeout, "the others say why it does not start", func() bool {
+			if err := m.tryStart(); err == nil || !strings.Contains(err.Error(), m.paths.RejoinInstructions(m.name)) {
+				t.Fatalf("%s: no way back in %v", name, err)
+			}
+			s, err := tc.waitForLeader().client.Status(t.Context())
+			for _, c := range s.Conditions {
+				if c.Code == "DAEMON_FAILS" {
+					condition = c.Text
+				}
+			}
+			return err == nil && condition != ""
+		})
+		if !strings.Contains(condition, "picket token create on another node") {
+			t.Errorf("%s: the way back is cut off: %s", name, condition)
+		}
+		if err := m.wipeAndRejoin(); err != nil {
+			t.Fatalf("%s: it does not join again: %v", name, err)
+		}
+		m.start()
+		tc.waitForVoters(3)
+	}
+	tc.waitForGroup("web")
+	tc.checkNobodyFenced()
+}
+
+// replaceWithCopy replaces all files below a directory by copies, as a move to a new disk does.
+func replaceWithCopy(dir string) error {
+	old := dir + ".old"
+	return errors.Join(os.Rename(dir, old), os.CopyFS(dir, os.DirFS(old)), os.RemoveAll(old))
+}
+
+// wipeAndRejoin moves all files of a machine away, and joins it again under its name.
+func (m *testMachine) wipeAndRejoin() error {
+	m.t.Helper()
+	for i, path := range []string{m.paths.StateDir, m.paths.ConfigPath} {
+		if err := os.Rename(path, filepath.Join(m.t.TempDir(), string(rune('a'+i)))); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			m.t.Fatal(err)
+		}
+	}
+	l := m.cluster.waitForLeader()
+	o := m.joinOptions(l, l.mustOperate(control.Operation{Kind: "token-create"}).Token)
+	for {
+		_, err := members.Join(timeoutContext(m.t, waitTimeout), o)
+		if err == nil || !strings.Contains(err.Error(), "too many concurrent join requests") {
+			return err
+		}
+		<-time.After(time.Second)
+	}
+}
+
+// A machine that owned something when its disk was lost takes its place once somebody has proven it off, as the refusal
+// says. And one that has lost its node file only is led to the same way.
+func TestOwnerRejoinsAfterDiskLoss(t *testing.T) {
+	t.Parallel()
+	tc := newTestCluster(t, 3)
+	tc.form("prod")
+	tc.apply(tc.clusterFile("prod", "web"))
+	m := tc.waitForGroup("web")
+	f := m.bmc.Faults()
+	f.Dead = true
+	m.bmc.SetFaults(f)
+	m.crash()
+	eventually(t, waitTimeout, "it may still own the group", func() bool {
+		err := m.wipeAndRejoin()
+		return err != nil && strings.Contains(err.Error(), "power off this machine, run 'picket fence confirm "+m.name)
+	})
+	if err := (*chassis)(m).PowerOff(); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, waitTimeout, "the word is taken", func() bool {
+		_, err := tc.waitForLeader().client.Operate(t.Context(), control.Operation{Kind: "fence-confirm", Node: m.name, Confirm: m.name, Reason: "the cord is in my hand"})
+		return err == nil
+	})
+	f.Dead = false
+	m.bmc.SetFaults(f)
+	if err := (*chassis)(m).PowerOn(); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, waitTimeout, "the last command of the fence has ended", func() bool { return m.wipeAndRejoin() == nil })
+	m.start()
+	tc.waitForVoters(3)
+
+	if m = tc.follower(); !m.shutdown() {
+		t.Error("it did not leave in order")
+	}
+	if err := os.Remove(m.paths.ConfigPath); err != nil {
+		t.Fatal(err)
+	}
+	clustertest.RequireError(t, m.tryStart(), "run picket init or picket join")
+	_, err := members.Join(timeoutContext(t, waitTimeout), m.joinOptions(tc.waitForLeader(), tc.waitForLeader().mustOperate(control.Operation{Kind: "token-create"}).Token))
+	clustertest.RequireError(t, err, "stop picket and remove "+m.paths.StateDir)
+	eventually(t, waitTimeout, "it is missed", func() bool {
+		err := m.wipeAndRejoin()
+		if err != nil && !strings.Contains(err.Error(), "try again in ") {
+			t.Fatal(err)
+		}
+		return err == nil
+	})
+	m.start()
+	tc.waitForVoters(3)
+}
+
+// A small file that cannot be read is removed, as the error says, and made anew.
+func TestStartAfterRemovingDamagedStateFile(t *testing.T) {
+	t.Parallel()
+	tc := newTestCluster(t, 1)
+	tc.bootstrap("prod")
+	m := tc.machines[0]
+	for _, name := range []string{"seen.json", members.PeersFile, members.TimingFile} {
+		m.crash()
+		path := filepath.Join(m.paths.StateDir, name)
+		if err := os.WriteFile(path, []byte("{"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		clustertest.RequireError(t, m.tryStart(), "cannot read "+path)
+		if err := os.Remove(path); err != nil {
+			t.Fatal(err)
+		}
+		m.start()
+		tc.waitForLeader()
+	}
+}

@@ -1,0 +1,84 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/picket-ha/picket/cmd/picket/cluster"
+	"github.com/picket-ha/picket/cmd/picket/cluster/clustertest"
+	"github.com/picket-ha/picket/consensus/core"
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/raftnode/mesh"
+	"github.com/picket-ha/picket/consensus/state"
+	"github.com/picket-ha/picket/heartbeat"
+)
+
+// newTestReloadLock is the turn of one of three nodes that hear each other.
+func newTestReloadLock(name ids.Node, calls cluster.CallMux, answer func(to ids.Node) ([]byte, error)) *reloadLock {
+	v := core.View{Inc: ids.Incarnation{Node: name, Gen: 1}}
+	for _, n := range []ids.Node{"node1", "node2", "node3"} {
+		if v.State.Nodes = append(v.State.Nodes, state.Node{Name: n}); n != name {
+			v.Peers = append(v.Peers, heartbeat.PeerView{Peer: n, Ever: true})
+		}
+	}
+	c := &clustertest.Cluster{Name: name, Answer: func(to ids.Node, _ string, _ []byte) ([]byte, error) { return answer(to) }}
+	return newReloadLock(c, func(context.Context) (core.View, error) { return v, nil }, calls)
+}
+
+// However their questions cross, no two nodes are reloaded at once.
+func TestReloadLockIsExclusive(t *testing.T) {
+	for seed := range uint64(200) {
+		synctest.Test(t, func(t *testing.T) {
+			var mu sync.Mutex
+			rng := rand.New(rand.NewPCG(seed, 0))
+			randomDelay := func() {
+				mu.Lock()
+				d := time.Duration(rng.IntN(50)) * time.Millisecond
+				mu.Unlock()
+				time.Sleep(d)
+			}
+			calls := map[ids.Node]cluster.CallMux{"node1": {}, "node2": {}, "node3": {}}
+			var locks []*reloadLock
+			for name := range calls {
+				locks = append(locks, newTestReloadLock(name, calls[name], func(to ids.Node) ([]byte, error) {
+					randomDelay()
+					defer randomDelay()
+					return calls[to].Dispatch(t.Context(), name, rpcReloading, nil)
+				}))
+			}
+			var holders atomic.Int32
+			var wg sync.WaitGroup
+			for _, lock := range locks {
+				wg.Go(func() {
+					randomDelay()
+					if err := lock.Take(t.Context()); err != nil || holders.Add(1) > 1 {
+						t.Errorf("seed %d: two at once, or none: %v", seed, err)
+					}
+					time.Sleep(2 * time.Second)
+					holders.Add(-1)
+					lock.Drop()
+				})
+			}
+			wg.Wait()
+		})
+	}
+}
+
+// An older version holds nobody up, and a node that never answers only for a while.
+func TestReloadLockTimesOut(t *testing.T) {
+	for answer, want := range map[error]time.Duration{&mesh.RemoteError{}: 0, errors.New("no way"): reloadLockTimeout} {
+		synctest.Test(t, func(t *testing.T) {
+			began := time.Now()
+			err := newTestReloadLock("node2", cluster.CallMux{}, func(ids.Node) ([]byte, error) { return nil, answer }).Take(t.Context())
+			if err != nil || time.Since(began) != want {
+				t.Errorf("%v: after %v: %v", answer, time.Since(began), err)
+			}
+		})
+	}
+}

@@ -1,0 +1,41 @@
+//go:build integration
+
+package node
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/picket-ha/picket/cmd/picket/members"
+)
+
+// Two daemons cannot start, and say why: to the third, which has no leader for that, and to whoever asks on their own
+// machines.
+func TestStartFailureIsReported(t *testing.T) {
+	t.Parallel()
+	tc := newTestCluster(t, 3)
+	tc.form("prod")
+	m, others := tc.machines[0], tc.machines[1:]
+	for _, o := range others {
+		o.crash()
+		if err := os.Truncate(filepath.Join(o.paths.StateDir, members.RaftDir, "raft.db"), 100); err != nil {
+			t.Fatal(err)
+		}
+	}
+	eventually(t, waitTimeout, "status says why there is no leader", func() bool {
+		for _, o := range others {
+			if o.tryStart() == nil {
+				t.Fatal("it starts from a store that is damaged")
+			}
+		}
+		s, err := m.client.Status(t.Context())
+		return err == nil && len(s.Conditions) > 0 && strings.Contains(s.Conditions[0].Text, "picket fails to start on node") &&
+			strings.Contains(s.Conditions[0].Text, "the Raft store is damaged") && !strings.Contains(s.Conditions[0].Action, "systemctl start picket")
+	})
+	if _, err := others[0].client.Status(t.Context()); err == nil || !strings.Contains(err.Error(), "the daemon cannot start on this node") ||
+		!strings.Contains(err.Error(), "the Raft store is damaged") {
+		t.Errorf("on its own machine: %v", err)
+	}
+}

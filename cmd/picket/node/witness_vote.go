@@ -1,0 +1,88 @@
+package node
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"os"
+	"path/filepath"
+
+	"github.com/picket-ha/picket/cmd/picket/machine"
+	"github.com/picket-ha/picket/consensus/atomicfile"
+	"github.com/picket-ha/picket/consensus/core"
+	"github.com/picket-ha/picket/consensus/ids"
+	"github.com/picket-ha/picket/consensus/raftnode/pki"
+	"github.com/picket-ha/picket/consensus/reason"
+	"github.com/picket-ha/picket/consensus/vote"
+	"github.com/picket-ha/picket/consensus/vote/stores"
+	"github.com/picket-ha/picket/consensus/vote/witness"
+	"github.com/picket-ha/picket/fencing/names"
+)
+
+// heldVotesRecord says which third votes this boot has taken. It lies beside the run record: a daemon that is started anew
+// goes on alone without the store, and a machine that boots has to ask there.
+type heldVotesRecord struct {
+	Boot ids.Boot `json:"boot"`
+	core.Hold
+}
+
+func (n *Node) heldVotesPath() string { return filepath.Join(n.runDir(), "vote.json") }
+
+// readHeldVotes returns nothing for a record that cannot be read: the store knows.
+func readHeldVotes(path string, boot ids.Boot) core.Hold {
+	var r heldVotesRecord
+	if b, err := os.ReadFile(path); err != nil || json.Unmarshal(b, &r) != nil || r.Boot != boot {
+		return core.Hold{}
+	}
+	return r.Hold
+}
+
+// Hold keeps which third votes are this node's, and has raft count them.
+func (n *Node) Hold(h core.Hold) {
+	b, err := json.Marshal(heldVotesRecord{n.host.Boot, h})
+	if err == nil {
+		err = atomicfile.Write(n.heldVotesPath(), b, 0o600)
+	}
+	if err != nil {
+		n.log.Warn("failed to save the witness vote; after a restart the daemon must request it from the witness",
+			"code", reason.StateFileNotSaved, "err", err)
+	}
+	n.raft.SetWitnessVotes(h.Votes, h.Term)
+}
+
+// openVoteStores makes what asks the witness of two nodes.
+func (n *Node) openVoteStores(nameCache *names.Cache) {
+	witnessOpts := witness.Options{
+		Cluster:  n.conf.ClusterID,
+		Identity: func() *pki.Identity { return n.trust.Certificate.Identity() },
+		Index:    func() uint64 { return n.replica.State().Index },
+		Names:    nameCache,
+		Keys: func() (keys []string) {
+			if !n.peers.Replayed() {
+				return nil
+			}
+			for _, x := range n.replica.State().Nodes {
+				keys = append(keys, x.Key)
+			}
+			return keys
+		},
+	}
+	n.voteStores = &machine.VoteStores{
+		Fit: func() bool { return n.raft.CanLead() && len(n.trust.Votes.Conditions()) == 0 },
+		Use: func() stores.Options {
+			s := n.lastKnown.State() // without a leader the log is not applied, and the BMCs are needed for one
+			u := stores.Options{Self: n.self, Witness: witnessOpts, State: s, Patience: core.IsolatedClaimDelay(n.timing(s)), Log: n.log}
+			u.Pair = core.VotingPair(n.raftLog().Servers())
+			return u
+		},
+	}
+	n.lifecycle.OnStop("witness stores", n.voteStores.Close)
+}
+
+// checkWitnessStore says why this node could not take a vote at a place; nil if it could.
+func (n *Node) checkWitnessStore(ctx context.Context, p vote.Place) error {
+	if why := n.voteStores.Consult(ctx, core.Consult{Job: vote.JobLook, Vote: vote.Vote{Place: p}}).Err; why != "" {
+		return errors.New(why)
+	}
+	return nil
+}

@@ -36,90 +36,90 @@ var sharedPackages = []string{
 }
 
 var importRules = []importRule{
-	{"consensus/ids", []string{}, true, "a leaf: everything imports it"},
-	{"consensus/reason", []string{}, true, "a leaf: everything imports it"},
-	{"consensus/state", []string{"consensus/ids", "consensus/reason", "consensus/lease", "fencing"}, true, "the same entries give the same bytes on every node; it judges fence reports by their contract only, and pins the bound of a watchdog by the arithmetic of lease"},
-	{"consensus/atomicfile", []string{}, false, "a leaf: one writer of files, for every package that has some"},
-	{"consensus/backlog", []string{}, false, "a leaf: a log that holds up nobody, for every package that logs"},
-	{"consensus/redact", []string{}, false, "a leaf: secrets are taken out of text in one way, whoever shows it"},
-	{"consensus/launcher", []string{}, false, "a leaf: one way to start other people's programs, for resources and fencing alike"},
-	{"consensus/plan", []string{"fencing"}, true, "a decision is a function of state and facts, so that it can be replayed"},
-	{"consensus/lease", []string{}, true, "safety rests on it: it is told the time and nothing else"},
-	{"consensus/vote", []string{"consensus/ids"}, false, "the contract of a store, and the stores below it: none decides anything"},
-	{"consensus/vote/disk", []string{"consensus/vote/internal", "resources/reservation"}, false, "paths and commands of SCSI are found and sent in one way, whoever asks"},
-	{"consensus/vote/witness", []string{"consensus/raftnode/pki", "fencing/names"}, false, "a node is its key, and a witness is found while no name server answers"},
-	{"consensus/vote/sel", []string{"fencing/ipmi", "fencing/call", "fencing/device"}, false, "a BMC is spoken to behind the guards of fencing, whoever speaks"},
-	{"consensus/vote/stores", []string{"consensus/vote", "fencing/device"}, false, "it names the kinds of stores, for whoever reads an address"},
-	{"consensus/core", []string{"consensus/plan", "consensus/lease", "fencing", "resources", "heartbeat"}, true, "one node as one machine, run by driver and by sim alike: contracts only, no device, no socket"},
-	{"consensus/internal/scenario", []string{"fencing"}, true, "the language of the golden stories; tests only"},
-	{"consensus/sim", []string{"consensus/core", "consensus/plan", "consensus/lease", "fencing", "resources", "heartbeat"}, false, "it executes the same core as production; a second one would prove nothing"},
-	{"consensus/model", []string{"fencing"}, true, "it walks the real state machine, and knows of nobody who plans or decides: anything may be proposed"},
-	{"consensus/model/internal/search", []string{}, true, "a breadth-first search that knows no model"},
-	{"consensus/model/witness", []string{"consensus/model/internal/search"}, true, "a model of Raft and the witness vote that calls only the pure functions of package vote"},
-	{"consensus/model/replica", []string{"consensus/model/internal/search", "consensus/core", "resources"}, true, "a model of the in-sync set over the real state machine and the real replica plan"},
+	{"consensus/ids", []string{}, true, "every package imports it, so it must be a leaf"},
+	{"consensus/reason", []string{}, true, "every package imports it, so it must be a leaf"},
+	{"consensus/state", []string{"consensus/ids", "consensus/reason", "consensus/lease", "fencing"}, true, "the same entries must produce the same bytes on every node; it needs only the report types of fencing and the bounds that lease computes"},
+	{"consensus/atomicfile", []string{}, false, "it is a leaf utility that every package uses to replace files"},
+	{"consensus/backlog", []string{}, false, "it is a leaf utility that provides non-blocking logging to every package"},
+	{"consensus/redact", []string{}, false, "it is a leaf utility, so that all packages remove secrets in the same way"},
+	{"consensus/launcher", []string{}, false, "it is a leaf utility through which both resources and fencing start external programs"},
+	{"consensus/plan", []string{"fencing"}, true, "a decision must be a function of the state and the facts, so that it can be replayed"},
+	{"consensus/lease", []string{}, true, "it is critical for safety, and depends only on the times that it is given"},
+	{"consensus/vote", []string{"consensus/ids"}, false, "it defines and implements witness stores, which make no decisions"},
+	{"consensus/vote/disk", []string{"consensus/vote/internal", "resources/reservation"}, false, "it shares only the code that finds SCSI paths and sends SCSI commands"},
+	{"consensus/vote/witness", []string{"consensus/raftnode/pki", "fencing/names"}, false, "it needs only the keys that identify nodes, and name resolution that works without a name server"},
+	{"consensus/vote/sel", []string{"fencing/ipmi", "fencing/call", "fencing/device"}, false, "all access to a BMC must go through the safeguards of fencing"},
+	{"consensus/vote/stores", []string{"consensus/vote", "fencing/device"}, false, "it only maps the address of a witness store to its kind"},
+	{"consensus/core", []string{"consensus/plan", "consensus/lease", "fencing", "resources", "heartbeat"}, true, "both driver and sim run this state machine, so it may use interfaces but no devices or sockets"},
+	{"consensus/internal/scenario", []string{"fencing"}, true, "it only implements the script language of the scenario tests"},
+	{"consensus/sim", []string{"consensus/core", "consensus/plan", "consensus/lease", "fencing", "resources", "heartbeat"}, false, "it must run the production core, because testing another implementation would prove nothing"},
+	{"consensus/model", []string{"fencing"}, true, "it explores the real state machine under arbitrary proposals, so it must not depend on the planner or the core"},
+	{"consensus/model/internal/search", []string{}, true, "it is a breadth-first search that is independent of any model"},
+	{"consensus/model/witness", []string{"consensus/model/internal/search"}, true, "it models Raft and the witness vote, and calls only the pure functions of package vote"},
+	{"consensus/model/replica", []string{"consensus/model/internal/search", "consensus/core", "resources"}, true, "it models the in-sync set with the real state machine and the real replica plan"},
 	{"consensus/driver", []string{"consensus/core", "consensus/plan", "consensus/lease", "fencing", "resources", "heartbeat"}, false, "it performs the actions that core requests, through interfaces that the packages of cmd/picket implement"},
-	{"consensus/raftnode", []string{}, false, "raft knows bytes and node names: it must not know what the log means"},
-	{"consensus/clusterfile", []string{}, true, "a leaf: what a package reads of its entry in the cluster file, whoever parses it"},
-	{"fencing", []string{"consensus/clusterfile"}, false, "a device decides nothing, and knows neither heartbeats nor resources"},
-	{"fencing/agent/known", []string{}, true, "a leaf: tables of what is known without asking an agent"},
-	{"resources", []string{"consensus/clusterfile"}, false, "a resource decides nothing, and knows neither heartbeats nor fencing"},
-	{"consensus/netif", []string{}, false, "a leaf: how an interface is named is one question, whoever asks"},
-	{"heartbeat", []string{}, false, "the detector observes; what silence means is decided elsewhere"},
-	{"cmd/picket/plaintext", []string{}, true, "a leaf: text is a function of bytes"},
-	{"cmd/picket/config", []string{"consensus/clusterfile", "cmd/picket/plaintext", "fencing", "resources", "heartbeat"}, false, "it turns a file into values: parsers of the packages that own the syntax, nothing that runs"},
-	{"cmd/picket/convert/captured", []string{"cmd/picket/plaintext"}, true, "what a terminal, a mail or a log has of a configuration is a function of its text"},
-	{"cmd/picket/convert", []string{"cmd/picket/plaintext", "cmd/picket/convert/captured"}, true, "what importers say of any cluster: none of them is known here"},
-	{"cmd/picket/convert/internal/words", []string{}, true, "a leaf: it only records which words of a line were used"},
-	{"cmd/picket/convert/converttest", []string{"cmd/picket/config", "cmd/picket/convert"}, false, "tests only"},
-	{"cmd/picket/convert/heartbeat", []string{"cmd/picket/plaintext", "cmd/picket/convert"}, true, "what a Heartbeat cluster becomes is a function of the texts of its files"},
-	{"cmd/picket/convert/pacemaker", []string{"cmd/picket/plaintext", "cmd/picket/convert", "fencing/agent/known"}, true, "what a Pacemaker cluster becomes is a function of the text of its configuration"},
-	{"cmd/picket/convert/keepalived", []string{"cmd/picket/plaintext", "cmd/picket/convert"}, true, "what a keepalived cluster becomes is a function of the texts of its files"},
-	{"cmd/picket/control", []string{"cmd/picket/config"}, false, "the written contract between the daemon and its clients"},
-	{"cmd/picket/unitfiles", []string{"packaging"}, false, "files of systemd, for who writes them and who examines them"},
-	{"cmd/picket/doctor", []string{"cmd/picket/control", "cmd/picket/config", "cmd/picket/unitfiles", "fencing", "heartbeat/linkmon"}, false, "it examines a machine whose daemon may be dead: of the daemon it knows the socket alone; watchdogs and NICs are read as the daemon reads them"},
-	{"cmd/picket/web", []string{"cmd/picket/control"}, false, "a browser sees what the control socket answers, and nothing else: it knows neither the node nor the log"},
-	{"cmd/picket/witnessd", []string{"cmd/picket/control", "consensus/vote/witness", "consensus/raftnode/pki"}, false, "it keeps votes for clusters, and is no node of any: it knows no log and runs nothing"},
-	{"cmd/picket/logins", []string{"cmd/picket/control", "cmd/picket/cluster", "cmd/picket/web", "consensus/raftnode/mesh"}, false, "who may look at the page is known without the log, and so without a majority"},
-	{"cmd/picket/cli", []string{"cmd/picket/control", "cmd/picket/config", "cmd/picket/doctor", "cmd/picket/convert", "cmd/picket/operate", "cmd/picket/status/headline", "cmd/picket/web", "cmd/picket/witnessd", "consensus/vote/witness"}, false, "what the command line shows comes over the socket, or it would work on one node only; of operate it takes the command lines of the verbs, which stand beside what the leader does"},
-	{"cmd/picket/cluster", []string{"cmd/picket/control", "consensus/core", "consensus/driver", "consensus/raftnode", "heartbeat"}, false, "the log and the other nodes as the packages of the daemon see them: it knows none of those"},
-	{"cmd/picket/status", []string{"cmd/picket/control", "cmd/picket/config", "cmd/picket/cluster", "consensus", "fencing", "heartbeat", "resources"}, false, "it shows what the core and the other packages know, and changes nothing"},
-	{"cmd/picket/alerts", []string{"cmd/picket/control", "cmd/picket/cluster", "cmd/picket/status", "consensus/core", "consensus/plan", "fencing/call", "heartbeat", "resources/process", "resources/script"}, false, "it tells people what status shows, and changes nothing but what was told"},
-	{"cmd/picket/operate", []string{"cmd/picket/control", "cmd/picket/config", "cmd/picket/cluster", "cmd/picket/status", "consensus", "fencing", "resources"}, false, "a verb is a command of the log and a sentence: what the machine has to do for it the node hands in"},
-	{"cmd/picket/machine", []string{"cmd/picket/config", "cmd/picket/control", "cmd/picket/cluster", "consensus", "fencing", "heartbeat", "resources"}, false, "it does what it is told with resources, fence devices, links and the watchdog of this machine: why is decided elsewhere"},
-	{"cmd/picket/replicas", []string{"cmd/picket/control", "cmd/picket/cluster", "consensus/core", "consensus/raftnode/mesh", "resources"}, false, "it keeps this node's copies by what the log says, and promotes none but for the core"},
-	{"cmd/picket/members", []string{"cmd/picket/config", "cmd/picket/control", "cmd/picket/cluster", "consensus/core", "consensus/plan", "consensus/raftnode", "heartbeat", "cmd/picket/unitfiles"}, false, "who belongs to the cluster, and how it proves that: it knows nothing of what a node runs"},
-	{"cmd/picket/shadow", []string{"cmd/picket/control", "cmd/picket/cluster", "cmd/picket/machine", "consensus/core", "consensus/driver", "consensus/plan", "fencing", "resources"}, false, "it looks at what others run, and stands in for what would touch the machine"},
-	{"cmd/picket/daemon", []string{"cmd/picket/config", "cmd/picket/node", "cmd/picket/machine", "cmd/picket/shadow", "consensus/core", "fencing/watchdog", "resources"}, false, "the process around a node: signals, the service manager, execve"},
-	{"cmd/picket/node", []string{"cmd/picket/alerts", "cmd/picket/cluster", "cmd/picket/config", "cmd/picket/control", "cmd/picket/logins", "cmd/picket/machine", "cmd/picket/members", "cmd/picket/operate", "cmd/picket/replicas", "cmd/picket/shadow", "cmd/picket/status", "cmd/picket/web", "consensus", "fencing", "heartbeat", "packaging", "resources"}, false, "the one place that wires all; not cli, and nothing of the laboratory"},
-	{"cmd/picket/status/headline", []string{"cmd/picket/control"}, true, "what is read first is a function of a status; of control it takes the types"},
-	{"cmd/picket/alerts/compose", []string{"cmd/picket/control", "cmd/picket/status/headline"}, true, "what is told, and when, is a function of what a leader sees"},
-	{"cmd/picket", []string{"cmd/picket", "packaging"}, false, "flags and signals"},
-	{"cmd/picket-lab", []string{"integration/netlab", "integration/bmcsim", "integration/check"}, false, "the laboratory starts the real binary as processes: it must not share its code"},
-	{"integration/bmcsim", []string{"fencing"}, false, "a BMC: of picket it needs the spelling of a UUID and no more"},
-	{"integration", []string{}, false, "observers that are not picket: they must not share its mistakes"},
-	{"packaging", []string{}, false, "files"},
-	{"packaging/manual", []string{"cmd/picket/cli"}, false, "the man pages say what the commands say of themselves"},
+	{"consensus/raftnode", []string{}, false, "it handles only bytes and node names, and must not interpret the Raft log"},
+	{"consensus/clusterfile", []string{}, true, "it is a leaf that lets packages read their configuration entries independently of the parser"},
+	{"fencing", []string{"consensus/clusterfile"}, false, "fence devices make no decisions, and are independent of heartbeats and resources"},
+	{"fencing/agent/known", []string{}, true, "it is a leaf with static tables about fence agents"},
+	{"resources", []string{"consensus/clusterfile"}, false, "resources make no decisions, and are independent of heartbeats and fencing"},
+	{"consensus/netif", []string{}, false, "it is a leaf utility, so that all packages resolve interface names in the same way"},
+	{"heartbeat", []string{}, false, "the failure detector only observes, and other packages decide how to react"},
+	{"cmd/picket/plaintext", []string{}, true, "it is a leaf that only converts bytes to text"},
+	{"cmd/picket/config", []string{"consensus/clusterfile", "cmd/picket/plaintext", "fencing", "resources", "heartbeat"}, false, "it only parses configuration files, using the parsers of the packages that own each syntax"},
+	{"cmd/picket/convert/captured", []string{"cmd/picket/plaintext"}, true, "it only extracts a configuration from text that was captured from a terminal, an email or a log"},
+	{"cmd/picket/convert", []string{"cmd/picket/plaintext", "cmd/picket/convert/captured"}, true, "it is shared by all importers, and must not depend on any of them"},
+	{"cmd/picket/convert/internal/words", []string{}, true, "it is a leaf that only records which words of a line were used"},
+	{"cmd/picket/convert/converttest", []string{"cmd/picket/config", "cmd/picket/convert"}, false, "it only provides helpers for the tests of the importers"},
+	{"cmd/picket/convert/heartbeat", []string{"cmd/picket/plaintext", "cmd/picket/convert"}, true, "the conversion must depend only on the text of the Heartbeat files"},
+	{"cmd/picket/convert/pacemaker", []string{"cmd/picket/plaintext", "cmd/picket/convert", "fencing/agent/known"}, true, "the conversion must depend only on the text of the Pacemaker configuration"},
+	{"cmd/picket/convert/keepalived", []string{"cmd/picket/plaintext", "cmd/picket/convert"}, true, "the conversion must depend only on the text of the keepalived files"},
+	{"cmd/picket/control", []string{"cmd/picket/config"}, false, "it defines the API between the daemon and its clients"},
+	{"cmd/picket/unitfiles", []string{"packaging"}, false, "it only provides systemd unit files to the packages that write or inspect them"},
+	{"cmd/picket/doctor", []string{"cmd/picket/control", "cmd/picket/config", "cmd/picket/unitfiles", "fencing", "heartbeat/linkmon"}, false, "it must work while the daemon is down, so it uses only the control socket and the daemon's code for reading watchdogs and NICs"},
+	{"cmd/picket/web", []string{"cmd/picket/control"}, false, "the web UI shows only what the control socket returns, and has no access to the node or the Raft log"},
+	{"cmd/picket/witnessd", []string{"cmd/picket/control", "consensus/vote/witness", "consensus/raftnode/pki"}, false, "the witness server stores votes but is not a cluster node, so it has no Raft log and runs no resources"},
+	{"cmd/picket/logins", []string{"cmd/picket/control", "cmd/picket/cluster", "cmd/picket/web", "consensus/raftnode/mesh"}, false, "web UI logins must work without the Raft log, and thus without quorum"},
+	{"cmd/picket/cli", []string{"cmd/picket/control", "cmd/picket/config", "cmd/picket/doctor", "cmd/picket/convert", "cmd/picket/operate", "cmd/picket/status/headline", "cmd/picket/web", "cmd/picket/witnessd", "consensus/vote/witness"}, false, "the CLI must get its data from the control socket in order to work on every node; it imports operate only for the command-line definitions of the operations"},
+	{"cmd/picket/cluster", []string{"cmd/picket/control", "consensus/core", "consensus/driver", "consensus/raftnode", "heartbeat"}, false, "it gives the daemon's packages access to the Raft log and the peers, and must not depend on those packages"},
+	{"cmd/picket/status", []string{"cmd/picket/control", "cmd/picket/config", "cmd/picket/cluster", "consensus", "fencing", "heartbeat", "resources"}, false, "it only reports the state of the core and the other packages, and changes nothing"},
+	{"cmd/picket/alerts", []string{"cmd/picket/control", "cmd/picket/cluster", "cmd/picket/status", "consensus/core", "consensus/plan", "fencing/call", "heartbeat", "resources/process", "resources/script"}, false, "it sends notifications about the status, and changes only the record of sent alerts"},
+	{"cmd/picket/operate", []string{"cmd/picket/control", "cmd/picket/config", "cmd/picket/cluster", "cmd/picket/status", "consensus", "fencing", "resources"}, false, "an operation consists of a log command and a message, and the node supplies any local action that it needs"},
+	{"cmd/picket/machine", []string{"cmd/picket/config", "cmd/picket/control", "cmd/picket/cluster", "consensus", "fencing", "heartbeat", "resources"}, false, "it operates this machine's resources, fence devices, links and watchdog on request, and makes no decisions"},
+	{"cmd/picket/replicas", []string{"cmd/picket/control", "cmd/picket/cluster", "consensus/core", "consensus/raftnode/mesh", "resources"}, false, "it maintains the local replicas according to the Raft log, and promotes one only when the core requests it"},
+	{"cmd/picket/members", []string{"cmd/picket/config", "cmd/picket/control", "cmd/picket/cluster", "consensus/core", "consensus/plan", "consensus/raftnode", "heartbeat", "cmd/picket/unitfiles"}, false, "it handles membership and authentication, and is independent of what a node runs"},
+	{"cmd/picket/shadow", []string{"cmd/picket/control", "cmd/picket/cluster", "cmd/picket/machine", "consensus/core", "consensus/driver", "consensus/plan", "fencing", "resources"}, false, "it observes another cluster manager, and replaces the components that would change the machine"},
+	{"cmd/picket/daemon", []string{"cmd/picket/config", "cmd/picket/node", "cmd/picket/machine", "cmd/picket/shadow", "consensus/core", "fencing/watchdog", "resources"}, false, "it only manages the process around a node: signals, the service manager and execve"},
+	{"cmd/picket/node", []string{"cmd/picket/alerts", "cmd/picket/cluster", "cmd/picket/config", "cmd/picket/control", "cmd/picket/logins", "cmd/picket/machine", "cmd/picket/members", "cmd/picket/operate", "cmd/picket/replicas", "cmd/picket/shadow", "cmd/picket/status", "cmd/picket/web", "consensus", "fencing", "heartbeat", "packaging", "resources"}, false, "it wires the daemon's packages together, but must not depend on the CLI or the test lab"},
+	{"cmd/picket/status/headline", []string{"cmd/picket/control"}, true, "the headline must be a function of the status, and needs only the types of control"},
+	{"cmd/picket/alerts/compose", []string{"cmd/picket/control", "cmd/picket/status/headline"}, true, "the content and timing of alerts must be a function of the leader's view"},
+	{"cmd/picket", []string{"cmd/picket", "packaging"}, false, "it only handles flags and signals"},
+	{"cmd/picket-lab", []string{"integration/netlab", "integration/bmcsim", "integration/check"}, false, "the test lab runs the real binary in separate processes, and must not share its code"},
+	{"integration/bmcsim", []string{"fencing"}, false, "the BMC simulator needs only picket's UUID format"},
+	{"integration", []string{}, false, "the observers must be independent of picket, so that they do not share its bugs"},
+	{"packaging", []string{}, false, "it contains only files"},
+	{"packaging/manual", []string{"cmd/picket/cli"}, false, "the man pages are generated from the help of the commands"},
 }
 
 // testOnlyPackages lists the packages that only tests may import, each with its purpose.
 var testOnlyPackages = map[string]string{
-	"consensus/internal/scenario":        "the language of the golden stories",
-	"consensus/vote/votetest":            "the contract that every store of a vote keeps",
+	"consensus/internal/scenario":        "the script language of the scenario tests",
+	"consensus/vote/votetest":            "the conformance tests for witness stores",
 	"fencing/internal/memnet":            "an in-memory network for fence devices",
 	"resources/internal/proctest":        "helpers for tests that start processes",
 	"consensus/raftnode/internal/memnet": "an in-memory network for Raft nodes",
-	"integration/freeport":               "the look for a free port of loopback",
-	"integration/hooksim":                "receivers of webhooks that refuse what the real ones refuse",
-	"integration/smtptest":               "a mail server that keeps what it gets",
+	"integration/freeport":               "a helper that finds a free loopback port",
+	"integration/hooksim":                "simulated webhook receivers that validate requests as the real services do",
+	"integration/smtptest":               "a mail server that records the messages that it receives",
 	"integration/property":               "property tests with a fixed seed",
-	"integration/tempdir":                "a temporary directory that suits sockets and scripts",
-	"integration/terminal":               "a terminal to type at",
-	"integration/testlog":                "what is logged while a test looks at it",
-	"integration/testns":                 "namespaces of a test's own: network, mounts",
+	"integration/tempdir":                "temporary directories that are suitable for sockets and scripts",
+	"integration/terminal":               "a pseudo-terminal for interactive tests",
+	"integration/testlog":                "a log buffer that a test can read while it is being written",
+	"integration/testns":                 "private network and mount namespaces",
 	"integration/tier":                   "the choice between the default and the slow tier of tests",
-	"integration/wait":                   "waiting for what others do, with a bound",
+	"integration/wait":                   "helpers that wait for a condition with a timeout",
 
-	"cmd/picket/convert/converttest": "what the tests of all readers check",
+	"cmd/picket/convert/converttest": "the checks that the tests of all importers share",
 }
 
 // pureRoots lists the packages that are pure although their subpackages are not.
@@ -154,7 +154,7 @@ func sourceFiles(t *testing.T) []sourceFile {
 		t.Fatal(err)
 	}
 	if len(files) < 50 {
-		t.Fatalf("only %d files were found: the scan is blind", len(files))
+		t.Fatalf("only %d files were found, so the scan is probably broken", len(files))
 	}
 	return files
 }
@@ -208,7 +208,7 @@ func isWithin(path string, dirs []string) bool {
 func TestRulesNameExistingDirectories(t *testing.T) {
 	exists := func(dir string) {
 		if info, err := os.Stat(filepath.Join("..", filepath.FromSlash(dir))); err != nil || !info.IsDir() {
-			t.Errorf("a rule names %s, and there is no such directory", dir)
+			t.Errorf("a rule refers to %s, which is not a directory", dir)
 		}
 	}
 	for _, r := range importRules {
@@ -236,7 +236,7 @@ func TestImports(t *testing.T) {
 		r := findRule(f.dir)
 		if r == nil {
 			if f.dir != "consensus" {
-				t.Errorf("%s: no rule names this package", f.path)
+				t.Errorf("%s: this package has no entry in importRules", f.path)
 			}
 			continue
 		}
@@ -246,13 +246,13 @@ func TestImports(t *testing.T) {
 				continue
 			}
 			if why, ok := testOnlyPackages[to]; ok {
-				t.Errorf("%s imports %s: only tests may, it is %s", f.path, to, why)
+				t.Errorf("%s imports %s: only tests may import it (%s)", f.path, to, why)
 			}
 			if !slices.Contains(sharedPackages, to) && !isWithin(to, r.allowed) && !isWithin(to, []string{r.dir}) || (slices.Contains(sharedPackages[:2], r.dir) && to != r.dir) {
-				t.Errorf("%s imports %s: not allowed, %s", f.path, to, r.reason)
+				t.Errorf("%s imports %s: not allowed for this package: %s", f.path, to, r.reason)
 			}
 			if root := strings.SplitN(to, "/", 2)[0]; r.dir == "consensus/core" && root == to[:min(len(to), len(root))] && slices.Contains(pureRoots, root) && to != root {
-				t.Errorf("%s imports %s: core sees only the contract at the root", f.path, to)
+				t.Errorf("%s imports %s: core may import only the root package, not its subpackages", f.path, to)
 			}
 		}
 	}
@@ -268,7 +268,7 @@ func TestProductDoesNotImportLab(t *testing.T) {
 				continue
 			}
 			if strings.HasPrefix(imp, module+"/integration") && isWithin(f.dir, []string{"cmd/picket", "consensus"}) {
-				t.Errorf("%s imports %s: a lab must not reach into the product, nor the product into a lab", f.path, imp)
+				t.Errorf("%s imports %s: production code must not depend on the test lab", f.path, imp)
 			}
 		}
 	}
@@ -276,18 +276,18 @@ func TestProductDoesNotImportLab(t *testing.T) {
 
 // impureImports lists the packages that a pure package must not import, each with the reason.
 var impureImports = map[string]string{
-	"os":                        "the system is not an input that can be replayed",
-	"os/exec":                   "the system is not an input that can be replayed",
-	"net":                       "addresses are net/netip; sockets live elsewhere",
-	"math/rand":                 "randomness is an input",
-	"math/rand/v2":              "randomness is an input",
-	"crypto/rand":               "randomness is an input",
-	"sync":                      "one machine, one caller",
-	"sync/atomic":               "one machine, one caller",
-	"log":                       "what is to be said is returned",
-	module + "/consensus/netif": "the system is not an input that can be replayed",
-	"log/slog":                  "what is to be said is returned",
-	"syscall":                   "the system is not an input that can be replayed",
+	"os":                        "calls to the operating system cannot be replayed",
+	"os/exec":                   "calls to the operating system cannot be replayed",
+	"net":                       "use net/netip for addresses, and open sockets in another package",
+	"math/rand":                 "the caller must supply random values",
+	"math/rand/v2":              "the caller must supply random values",
+	"crypto/rand":               "the caller must supply random values",
+	"sync":                      "a pure package is called from a single goroutine",
+	"sync/atomic":               "a pure package is called from a single goroutine",
+	"log":                       "return messages to the caller instead of logging them",
+	module + "/consensus/netif": "calls to the operating system cannot be replayed",
+	"log/slog":                  "return messages to the caller instead of logging them",
+	"syscall":                   "calls to the operating system cannot be replayed",
 }
 
 var clockFunctions = []string{"Now", "Since", "Until", "After", "AfterFunc", "NewTimer", "NewTicker", "Tick", "Sleep"}
@@ -318,11 +318,11 @@ func TestPurePackages(t *testing.T) {
 				t.Errorf("%s: a goroutine in a pure package", at())
 			case *ast.SelectorExpr:
 				if id, ok := x.X.(*ast.Ident); ok && id.Name == "time" && slices.Contains(clockFunctions, x.Sel.Name) {
-					t.Errorf("%s: time.%s in a pure package: time is an input", at(), x.Sel.Name)
+					t.Errorf("%s: time.%s in a pure package: the caller must supply the time", at(), x.Sel.Name)
 				}
 			case *ast.Ident:
 				if x.Name == "float64" || x.Name == "float32" {
-					t.Errorf("%s: a float in a pure package: it need not be equal on every machine", at())
+					t.Errorf("%s: a float in a pure package: results may differ between machines", at())
 				}
 			case *ast.BasicLit:
 				if x.Kind == token.FLOAT {
@@ -333,7 +333,7 @@ func TestPurePackages(t *testing.T) {
 		})
 	}
 	if n < 20 {
-		t.Errorf("only %d pure files were found: the scan is blind", n)
+		t.Errorf("only %d pure files were found, so the scan is probably broken", n)
 	}
 }
 
@@ -353,10 +353,10 @@ func TestCodeConventions(t *testing.T) {
 				continue
 			}
 			if fn.Name.Name == "init" && fn.Recv == nil {
-				t.Errorf("%s: init: registration at start-up hides who depends on whom", f.path)
+				t.Errorf("%s: init functions are not allowed, because they hide dependencies", f.path)
 			}
 			if isPure(f.dir) && fn.Name.IsExported() && hasExportedReceiver(fn) && fn.Doc == nil {
-				t.Errorf("%s: %s is exported and not explained", f.fset.Position(fn.Pos()), fn.Name.Name)
+				t.Errorf("%s: %s is exported but not documented", f.fset.Position(fn.Pos()), fn.Name.Name)
 			}
 		}
 	}
@@ -389,11 +389,11 @@ func reportUndocumented(t *testing.T, f sourceFile, d *ast.GenDecl) {
 		switch s := s.(type) {
 		case *ast.TypeSpec:
 			if s.Name.IsExported() && d.Doc == nil && s.Doc == nil {
-				t.Errorf("%s: type %s is exported and not explained", f.fset.Position(s.Pos()), s.Name.Name)
+				t.Errorf("%s: type %s is exported but not documented", f.fset.Position(s.Pos()), s.Name.Name)
 			}
 		case *ast.ValueSpec:
 			if s.Names[0].IsExported() && d.Doc == nil && s.Doc == nil && s.Comment == nil {
-				t.Errorf("%s: %s is exported and not explained", f.fset.Position(s.Pos()), s.Names[0].Name)
+				t.Errorf("%s: %s is exported but not documented", f.fset.Position(s.Pos()), s.Names[0].Name)
 			}
 		}
 	}

@@ -27,7 +27,7 @@ func TestLogLinesHaveCodes(t *testing.T) {
 		}
 	}
 	if checked < 150 {
-		t.Errorf("only %d log statements were found: the scan is blind", checked)
+		t.Errorf("only %d log statements were found, so the scan is probably broken", checked)
 	}
 }
 

@@ -37,7 +37,6 @@ type linkRecord struct {
 	prevState   LinkState     // state before silence last changed it
 	degradedAt  time.Duration // when silence last changed the state
 	canRevert   bool          // prevState and degradedAt are valid
-	noCarrier   bool          // dead because the NIC lost carrier
 }
 
 // peerStatus is the detector's state for one peer, across all of its links.
@@ -80,7 +79,7 @@ func (d *Detector) SetPaths(now time.Duration, paths []Path) {
 		if l == nil {
 			l = &linkRecord{Path: p, state: LinkLate, reported: LinkLate, silentSince: now}
 			if d.findDownNIC(p.Interface) != nil {
-				l.state, l.reported, l.noCarrier = LinkDead, LinkDead, true
+				l.state, l.reported = LinkDead, LinkDead
 			}
 		}
 		links = append(links, l)
@@ -107,7 +106,7 @@ func (d *Detector) RecordBeat(now time.Duration, iface string, b Beat) bool {
 	}
 	l.hasBeat, l.lastBeatAt, l.silentSince = true, max(now, l.lastBeatAt), max(now, l.silentSince)
 	if !d.confirmCarrierDown(now, iface) {
-		l.state, l.noCarrier, l.canRevert = LinkUp, false, false
+		l.state, l.canRevert = LinkUp, false
 	}
 	newer := !p.hasBeat || p.lastBeat.Session != b.Session || p.lastBeat.Boot != b.Boot || b.Seq > p.lastBeat.Seq
 	if newer {
@@ -134,7 +133,7 @@ func (d *Detector) SetCarrier(now time.Duration, iface string, up bool) {
 	}
 	for _, l := range d.links {
 		if l.Interface == iface {
-			l.state, l.noCarrier, l.canRevert = LinkDead, true, false
+			l.state, l.canRevert = LinkDead, false
 		}
 	}
 }

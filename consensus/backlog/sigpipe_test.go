@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-func TestOutliveReader(t *testing.T) {
-	if enabled := os.Getenv("OUTLIVE_READER"); enabled != "" {
+func TestSurviveBrokenPipe(t *testing.T) {
+	if enabled := os.Getenv("SURVIVE_BROKEN_PIPE"); enabled != "" {
 		if enabled == "yes" {
 			SurviveBrokenPipe()
 		}
@@ -20,10 +20,10 @@ func TestOutliveReader(t *testing.T) {
 			t.Fatal(err)
 		}
 		_ = r.Close()
-		child := exec.Command(os.Args[0], "-test.run=^TestOutliveReader$")
-		child.Env, child.Stderr = append(os.Environ(), "OUTLIVE_READER="+enabled), w
+		child := exec.Command(os.Args[0], "-test.run=^TestSurviveBrokenPipe$")
+		child.Env, child.Stderr = append(os.Environ(), "SURVIVE_BROKEN_PIPE="+enabled), w
 		if err := child.Run(); (err == nil) != survives {
-			t.Errorf("it asks for the signal: %s; it has ended with %v", enabled, err)
+			t.Errorf("SurviveBrokenPipe called: %s; the child exited with %v", enabled, err)
 		}
 		_ = w.Close()
 	}

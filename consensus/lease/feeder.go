@@ -91,7 +91,3 @@ func (f *Feeder) advanceLastFeed(now time.Duration) {
 		f.lastFeedAt, f.hasFed = now, true
 	}
 }
-
-// LeaseStart returns the send time of the newest granted renewal, from which the lease is measured. It returns
-// false if no renewal of the current streak has been granted.
-func (o *Owner) LeaseStart() (time.Duration, bool) { return o.granted.at, o.granted.k != 0 }

@@ -1,16 +1,6 @@
-// Package lease implements the timekeeping of the lease protocol that consensus/DESIGN.md describes.
-//
-// Owner tracks the renewals and the lease of a node that runs groups, and Feeder decides when that node may
-// feed its watchdog. Stamps records when leases were granted, for the node that grants them or waits for them
-// to end. WatchdogBound and ExpiryWait compute the lengths of those waits.
-//
-// The package is pure. All times are readings of the caller's own monotonic clock, and the clocks of two nodes
-// are never compared.
 package lease
 
-import (
-	"time"
-)
+import "time"
 
 // Config holds the lease settings from state.Timing.
 type Config struct {
@@ -104,6 +94,10 @@ func (o *Owner) RecordGrant(k, index uint64) {
 	}
 }
 
+// LeaseStart returns the send time of the newest granted renewal, from which the lease is measured. It returns
+// false if no renewal of the current streak has been granted.
+func (o *Owner) LeaseStart() (time.Duration, bool) { return o.granted.at, o.granted.k != 0 }
+
 // AppliedLeaseStart is like LeaseStart, but also returns false unless this node has applied every entry that
 // was committed when the lease was granted. applied is the index of the last applied entry.
 func (o *Owner) AppliedLeaseStart(applied uint64) (time.Duration, bool) {
@@ -182,4 +176,20 @@ func (o *Owner) MayStart(now, since time.Duration, applied uint64) bool {
 // wait for such a renewal.
 func (o *Owner) NeedsRenewalSince(since time.Duration) bool {
 	return o.streakStart == 0 || o.lastSentAt < since
+}
+
+// Deadlines returns the times at which the result of IsDue or IsStale changes if nothing else happens. Some of
+// them may be in the past.
+func (o *Owner) Deadlines() []time.Duration {
+	if o.streakStart == 0 {
+		return nil
+	}
+	due, from := o.lastSentAt+o.cfg.Renew, o.streakStartedAt
+	if o.granted.k < o.k {
+		due = min(due, o.lastSentAt+o.cfg.Retry)
+	}
+	if o.granted.k != 0 {
+		from = o.granted.at
+	}
+	return []time.Duration{due, from + o.cfg.Lease}
 }

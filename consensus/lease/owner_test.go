@@ -1,10 +1,10 @@
 package lease
 
 import (
+	"math/rand/v2"
+	"slices"
 	"testing"
 	"time"
-
-	"github.com/picket-ha/picket/consensus/ids"
 )
 
 const ms = time.Millisecond
@@ -157,62 +157,58 @@ func TestNeedsRenewalSince(t *testing.T) {
 	}
 }
 
-// TestLeaseAge checks that the age is that of the newest grant to any generation of the given boot, on this
-// process's own clock (rules 8 and 12).
-func TestLeaseAge(t *testing.T) {
-	var s Stamps
-	if _, ok := s.LeaseAge(1000*ms, "n1", "a"); ok {
-		t.Error("an age of nothing")
+// TestIsStale checks that a streak is stale after a whole lease without a grant, and that the first renewal
+// after EndStreak acknowledges no old grant.
+func TestIsStale(t *testing.T) {
+	const s = time.Second
+	var o Owner
+	o.SetConfig(Config{Renew: s, Retry: s, Lease: 5 * s, Budget: s})
+	if o.IsStale(100 * s) {
+		t.Error("there is no streak yet")
 	}
-	s.RecordGrant(1000*ms, ids.Incarnation{Node: "n1", Boot: "a", Gen: 4}, 7)
-	s.RecordGrant(2000*ms, ids.Incarnation{Node: "n1", Boot: "a", Gen: 9}, 1)
-	s.RecordGrant(2500*ms, ids.Incarnation{Node: "n1", Boot: "b", Gen: 11}, 1)
-	s.RecordGrant(2600*ms, ids.Incarnation{Node: "n2", Boot: "a", Gen: 12}, 1)
-	for b, want := range map[ids.Boot]time.Duration{"a": 1000 * ms, "b": 500 * ms} {
-		if age, ok := s.LeaseAge(3000*ms, "n1", b); !ok || age != want {
-			t.Errorf("boot %s: %v %t", b, age, ok)
-		}
+	r := o.NextRenewal(100 * s)
+	if o.IsStale(104*s) || !o.IsStale(105*s) {
+		t.Error("a streak that was never granted is stale after a lease from its first renewal")
 	}
-	if _, ok := s.LeaseAge(3000*ms, "n1", "c"); ok {
-		t.Error("an age of a boot that never ticked")
+	o.RecordGrant(r.K, 7)
+	r = o.NextRenewal(103 * s)
+	o.RecordGrant(r.K, 8)
+	if o.IsStale(107*s) || !o.IsStale(108*s) {
+		t.Error("a streak is stale a lease after the newest renewal that was granted")
 	}
-	for k := range uint64(1000) {
-		s.RecordGrant(4000*ms, ids.Incarnation{Node: "n1", Boot: "b", Gen: 11}, k)
+	if r := o.NextRenewal(109 * s); r.LastGrant == 0 || r.StreakStart == r.K {
+		t.Errorf("nothing ends a streak but rest: %+v", r)
 	}
-	if len(s.grants["n1"]) > maxStamps {
-		t.Errorf("%d stamps are kept", len(s.grants["n1"]))
+	o.EndStreak()
+	if o.IsStale(200 * s) {
+		t.Error("a streak that has ended is not stale")
+	}
+	if r := o.NextRenewal(110 * s); r.LastGrant != 0 || r.StreakStart != r.K || o.IsStale(111*s) {
+		t.Errorf("the new streak is not new: %+v", r)
 	}
 }
 
-// TestIsReceivingGrants checks that an owner counts as not receiving its grants once the last grant that it
-// acknowledges, or the first of its streak if it acknowledges none, is older than the lease.
-func TestIsReceivingGrants(t *testing.T) {
-	inc := ids.Incarnation{Node: "n1", Boot: "a", Gen: 4}
-	var s Stamps
-	s.RecordGrant(0, ids.Incarnation{Node: "n1", Boot: "a", Gen: 1}, 99) // an earlier generation
-	s.RecordGrant(1000*ms, inc, 5)
-	s.RecordGrant(2000*ms, inc, 6)
-	s.RecordGrant(3000*ms, inc, 7)
-	for name, c := range map[string]struct {
-		now time.Duration
-		r   Renewal
-		ok  bool
-	}{
-		"heard the newest":                  {7000 * ms, Renewal{K: 8, StreakStart: 5, LastGrant: 7}, true},
-		"heard one within the lease":        {6000 * ms, Renewal{K: 8, StreakStart: 5, LastGrant: 5}, true},
-		"heard none since longer than L":    {6001 * ms, Renewal{K: 8, StreakStart: 5, LastGrant: 5}, false},
-		"heard none of its streak":          {6000 * ms, Renewal{K: 8, StreakStart: 5}, true},
-		"heard none of its streak too long": {6001 * ms, Renewal{K: 8, StreakStart: 5}, false},
-		"a new streak":                      {60000 * ms, Renewal{K: 9, StreakStart: 9}, true},
-		"granted before this process came":  {60000 * ms, Renewal{K: 30, StreakStart: 20, LastGrant: 29}, true},
-		"the streak began between ticks":    {7000 * ms, Renewal{K: 8, StreakStart: 6}, true},
-	} {
-		if got := s.IsReceivingGrants(c.now, inc, c.r, testConfig.Lease); got != c.ok {
-			t.Errorf("%s: hears %t", name, got)
+// TestDeadlines checks that, for any sequence of renewals and grants, the passage of time changes IsDue and
+// IsStale only at the times that Deadlines returns.
+func TestDeadlines(t *testing.T) {
+	r := rand.New(rand.NewPCG(1, 2))
+	o, now := Owner{}, time.Duration(1)
+	o.SetConfig(Config{Renew: 40, Retry: 20, Lease: 300, Budget: 50})
+	for range 20000 {
+		due, stale, moments := o.IsDue(now), o.IsStale(now), o.Deadlines()
+		now++
+		if (o.IsDue(now) != due || o.IsStale(now) != stale) && !slices.Contains(moments, now) {
+			t.Fatalf("at %d Due was %t and is %t, Stale was %t and is %t; moments %d", now, due, o.IsDue(now), stale, o.IsStale(now), moments)
 		}
-	}
-	inc.Gen++
-	if !s.IsReceivingGrants(60000*ms, inc, Renewal{K: 1, StreakStart: 1}, testConfig.Lease) {
-		t.Error("another life is judged by its own ticks")
+		switch r.IntN(100) {
+		case 0, 1:
+			o.NextRenewal(now)
+		case 2:
+			o.RecordGrant(o.k-uint64(r.IntN(2)), 1)
+		case 3:
+			if r.IntN(5) == 0 {
+				o.EndStreak()
+			}
+		}
 	}
 }

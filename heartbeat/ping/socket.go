@@ -44,7 +44,6 @@ type socket struct {
 	conn         net.PacketConn
 	err          error         // why the socket could not be opened
 	retryAt      time.Duration // when to try again if err is set
-	openedAt     time.Duration
 	failingSince time.Duration // start of the current series of failed sends, or 0
 	id           uint16
 	nonce        uint64
@@ -55,7 +54,7 @@ type socket struct {
 // needs no capability and receives only its own replies. If that is not permitted, it opens a raw socket, which
 // needs CAP_NET_RAW. A failure is recorded in the err field of the result.
 func openSocket(v6 bool, nic string, now time.Duration) *socket {
-	k := &socket{v6: v6, retryAt: now + reopenDelay, openedAt: now}
+	k := &socket{v6: v6, retryAt: now + reopenDelay}
 	var b [10]byte
 	if _, err := rand.Read(b[:]); err != nil {
 		k.err = fmt.Errorf("cannot generate a random number: %w", err)

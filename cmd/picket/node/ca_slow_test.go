@@ -17,8 +17,8 @@ func TestCARotationWithUnusablePKIDir(t *testing.T) {
 	tc := newTestCluster(t, 3)
 	tc.form("prod")
 	mode := func(perm fs.FileMode, boxes ...*testMachine) {
-		for _, b := range boxes {
-			if err := os.Chmod(b.runningNode().pkiDir(), perm); err != nil {
+		for _, m := range boxes {
+			if err := os.Chmod(m.runningNode().pkiDir(), perm); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -162,10 +162,10 @@ func testForwardedOperations(t *testing.T, tc *testCluster) {
 }
 
 func testRepeatedOperations(t *testing.T, tc *testCluster) {
-	for _, b := range []*testMachine{tc.waitForLeader(), tc.follower()} {
+	for _, m := range []*testMachine{tc.waitForLeader(), tc.follower()} {
 		n := len(tc.waitForSameState().Tokens)
-		op := control.Operation{Kind: "token-create", ID: "twice-" + b.name}
-		first, again := b.mustOperate(op), b.mustOperate(op)
+		op := control.Operation{Kind: "token-create", ID: "twice-" + m.name}
+		first, again := m.mustOperate(op), m.mustOperate(op)
 		if first.Token == "" || first.Token != again.Token || first.Index != again.Index {
 			t.Errorf("the same operation answered %+v and %+v", first, again)
 		}
@@ -175,12 +175,12 @@ func testRepeatedOperations(t *testing.T, tc *testCluster) {
 	}
 	// Both at once, as a client repeats one that takes long.
 	n := len(tc.waitForSameState().Tokens)
-	b := tc.waitForLeader()
+	m := tc.waitForLeader()
 	var wg sync.WaitGroup
 	got := make([]control.Answer, 4)
 	for i := range got {
 		wg.Go(func() {
-			got[i], _ = b.client.Operate(t.Context(), control.Operation{Kind: "token-create", ID: "at-once"})
+			got[i], _ = m.client.Operate(t.Context(), control.Operation{Kind: "token-create", ID: "at-once"})
 		})
 	}
 	wg.Wait()
@@ -197,7 +197,7 @@ func testRepeatedOperations(t *testing.T, tc *testCluster) {
 	for i := range got {
 		wg.Go(func() {
 			var err error
-			if got[i], err = b.client.Operate(t.Context(), control.Operation{Kind: "apply", Text: text}); err != nil {
+			if got[i], err = m.client.Operate(t.Context(), control.Operation{Kind: "apply", Text: text}); err != nil {
 				t.Errorf("the same file, applied four times at once: %v", err)
 			}
 		})

@@ -51,8 +51,8 @@ func (s diskUsage) isFull(wasFull bool) bool {
 	return !s.readOnly && (s.freeForRoot < s.lowThreshold()/fullSpaceDivisor || wasFull && s.isLow())
 }
 
-// Room reports whether the disk of the log is short of room, and whether it is full.
-func (sf *stateFiles) Room() (low, full bool) {
+// CheckDiskSpace reports whether the disk of the log is short of room, and whether it is full.
+func (sf *stateFiles) CheckDiskSpace() (low, full bool) {
 	s, ok := sf.statDisk()
 	sf.mu.Lock()
 	defer sf.mu.Unlock()
@@ -60,9 +60,9 @@ func (sf *stateFiles) Room() (low, full bool) {
 	return ok && (sf.diskFull || s.isLow()), sf.diskFull
 }
 
-// Space says that the disk of the state directory is all but full. At rest nothing is written there: it would be
+// DiskConditions says that the disk of the state directory is all but full. At rest nothing is written there: it would be
 // noticed with the next entry, when the node is needed.
-func (sf *stateFiles) Space(self ids.Node) []plan.Condition {
+func (sf *stateFiles) DiskConditions(self ids.Node) []plan.Condition {
 	s, ok := sf.statDisk()
 	if !ok || !s.isLow() {
 		return nil

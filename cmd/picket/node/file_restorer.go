@@ -62,12 +62,12 @@ type cachedFile struct {
 
 // Run looks at the files until ctx ends.
 func (r *fileRestorer) Run(ctx context.Context) error {
-	r.Look(false)
-	return cluster.Every(ctx, fileCheckInterval, func() { r.Look(false) })
+	r.Check(false)
+	return cluster.Every(ctx, fileCheckInterval, func() { r.Check(false) })
 }
 
-// Look looks at the files once, and writes those again that were gone at the look before, or at once before an end.
-func (r *fileRestorer) Look(stopping bool) {
+// Check looks at the files once, and writes those again that were gone at the look before, or at once before an end.
+func (r *fileRestorer) Check(stopping bool) {
 	r.checkMu.Lock()
 	defer r.checkMu.Unlock()
 	var missing []string
@@ -156,9 +156,9 @@ func (r *fileRestorer) restore() error {
 }
 
 // Conditions says what is gone, or was.
-func (w *fileRestorer) Conditions() []plan.Condition {
-	w.mu.Lock()
-	defer w.mu.Unlock()
+func (r *fileRestorer) Conditions() []plan.Condition {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	names := func(list []string) string {
 		const maxListed = 3
 		if n := len(list) - maxListed; n > 0 {
@@ -168,12 +168,12 @@ func (w *fileRestorer) Conditions() []plan.Condition {
 	}
 	var why reason.Reason
 	switch {
-	case len(w.missing) > 0 && w.restoreErr != nil:
-		why = reason.New(reason.FilesGone, "node", string(w.Self), "files", names(w.missing), "why", w.restoreErr.Error())
-	case len(w.restored) > 0 && time.Since(w.restoredAt) < restoredConditionTTL:
-		why = reason.New(reason.FilesRewritten, "node", string(w.Self), "files", names(w.restored), "dir", w.Dir)
+	case len(r.missing) > 0 && r.restoreErr != nil:
+		why = reason.New(reason.FilesGone, "node", string(r.Self), "files", names(r.missing), "why", r.restoreErr.Error())
+	case len(r.restored) > 0 && time.Since(r.restoredAt) < restoredConditionTTL:
+		why = reason.New(reason.FilesRewritten, "node", string(r.Self), "files", names(r.restored), "dir", r.Dir)
 	default:
 		return nil
 	}
-	return []plan.Condition{{Subject: string(w.Self), Reason: why}}
+	return []plan.Condition{{Subject: string(r.Self), Reason: why}}
 }

@@ -40,13 +40,13 @@ func TestRunningNodeRestoresDeletedFiles(t *testing.T) {
 		return err == nil && slices.ContainsFunc(s.Conditions, func(c control.Condition) bool { return c.Code == code && c.Action != "" })
 	}
 	term := m.runningNode().raft.Term()
-	m.runningNode().fileRestorer.Look(false)
+	m.runningNode().fileRestorer.Check(false)
 	deleteAllFiles()
-	m.runningNode().fileRestorer.Look(false)
+	m.runningNode().fileRestorer.Check(false)
 	if _, err := os.Stat(m.paths.ConfigPath); err == nil {
 		t.Error("what is gone for a moment is written again")
 	}
-	m.runningNode().fileRestorer.Look(false)
+	m.runningNode().fileRestorer.Check(false)
 	if !output("FILES_REWRITTEN") {
 		t.Error("nobody is told")
 	}
@@ -57,7 +57,7 @@ func TestRunningNodeRestoresDeletedFiles(t *testing.T) {
 	if got := m.runningNode().raft.Term(); got < term {
 		t.Errorf("it knows of term %d, and was in %d", got, term)
 	}
-	m.runningNode().fileRestorer.Look(false)
+	m.runningNode().fileRestorer.Check(false)
 	deleteAllFiles()
 	if !m.shutdown() { // at the last moment
 		t.Error("it did not leave in order")
@@ -73,7 +73,7 @@ func TestRunningNodeRestoresDeletedFiles(t *testing.T) {
 	tc.waitForLeader().mustOperate(control.Operation{Kind: "node-remove", Node: m.name})
 	eventually(t, waitTimeout, "it knows that it was removed", func() bool { return output("NODE_REMOVED") })
 	deleteAllFiles()
-	m.runningNode().fileRestorer.Look(true)
+	m.runningNode().fileRestorer.Check(true)
 	if list, err := os.ReadDir(m.paths.StateDir); err != nil || slices.ContainsFunc(list, func(f os.DirEntry) bool { return f.Name() == "raft" }) {
 		t.Errorf("a node that was removed keeps its files: %v, %v", list, err)
 	}

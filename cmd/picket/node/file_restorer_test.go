@@ -42,12 +42,12 @@ func TestFileRestorer(t *testing.T) {
 		}
 	}}
 	var reported []reason.Code
-	w := &fileRestorer{Self: "node1", Dir: dir, Log: filepath.Join(dir, "raft"), Dirs: []string{filepath.Dir(key)}, Raft: log,
+	restorer := &fileRestorer{Self: "node1", Dir: dir, Log: filepath.Join(dir, "raft"), Dirs: []string{filepath.Dir(key)}, Raft: log,
 		Belongs: func() bool { return isMember }, Tell: func(r reason.Reason) { reported = append(reported, r.Code) }}
 	if err := errors.Join(os.Mkdir(filepath.Dir(key), 0o700), os.WriteFile(key, []byte("secret"), 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	w.Look(false)
+	restorer.Check(false)
 	deleteFiles := func() {
 		t.Helper()
 		log.deleted = true
@@ -57,21 +57,21 @@ func TestFileRestorer(t *testing.T) {
 	}
 	checkCondition := func(code reason.Code) {
 		t.Helper()
-		list := w.Conditions()
+		list := restorer.Conditions()
 		if code == "" && len(list) > 0 || code != "" && (len(list) != 1 || list[0].Reason.Code != code) {
 			t.Errorf("%v, want %q", list, code)
 		}
 	}
 	deleteFiles()
-	w.Look(false)
+	restorer.Check(false)
 	checkCondition("") // an editor may be at work
 	log.writeErr = errors.New("the disk is read-only")
 	for range 3 {
-		w.Look(false)
+		restorer.Check(false)
 		checkCondition(reason.FilesGone)
 	}
 	log.writeErr = nil
-	w.Look(false)
+	restorer.Check(false)
 	checkCondition(reason.FilesRewritten)
 	st, err := os.Stat(key)
 	d, derr := os.Stat(filepath.Dir(key))
@@ -83,7 +83,7 @@ func TestFileRestorer(t *testing.T) {
 	}
 	deleteFiles()
 	isMember = false
-	w.Look(true)
+	restorer.Check(true)
 	if _, err := os.Stat(key); err == nil || !log.deleted {
 		t.Error("a machine that was removed keeps its keys")
 	}

@@ -41,7 +41,7 @@ func FuzzRecords(f *testing.F) {
 			}
 		}
 		if m, err := newPeerStoreTracker(newStateFiles(dir, slog.New(slog.DiscardHandler))); err == nil {
-			_ = m.Restored("node2")
+			_ = m.IsRolledBack("node2")
 		}
 		var before []members.Peer
 		if readStateFile(dir, members.PeersFile, &before) == nil {

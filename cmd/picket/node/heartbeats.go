@@ -34,7 +34,7 @@ func (n *Node) handleHeartbeat(now time.Duration, iface string, b heartbeat.Beat
 	s := n.replica.State()
 	n.meters.Beat(now, n.timing(s).Interval, iface, b)
 	if x := s.Node(b.From); x != nil {
-		n.peerStores.Heard(x.Admitted, x.Key, b) // it echoes this process: it was not recorded before our time
+		n.peerStores.ObserveHeartbeat(x.Admitted, x.Key, b) // it echoes this process: it was not recorded before our time
 	}
 	n.links.RecordHeartbeat(now, b)
 	n.driver.Beat(core.Beat{Interface: iface, Beat: b})
@@ -60,7 +60,7 @@ func (n *Node) resetIfRolledBack(b heartbeat.Beat) bool {
 // handleRolledBackHeartbeat takes in a heartbeat of a machine that was set back.
 func (n *Node) handleRolledBackHeartbeat(b heartbeat.Beat) {
 	if s := n.replica.State(); s.Node(b.From) != nil {
-		n.peerStores.SetBack(s.Node(b.From).Admitted, b)
+		n.peerStores.ObserveRolledBackHeartbeat(s.Node(b.From).Admitted, b)
 	}
 }
 

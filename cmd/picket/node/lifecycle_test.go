@@ -52,13 +52,13 @@ func TestRestart(t *testing.T) {
 			}
 		}
 	}
-	up := func(b *testMachine, gen uint64) {
+	up := func(m *testMachine, gen uint64) {
 		t.Helper()
-		eventually(t, waitTimeout, b.name+" has announced itself again", func() bool {
+		eventually(t, waitTimeout, m.name+" has announced itself again", func() bool {
 			serving()
-			s := b.runningNode().replica.State()
-			x := s.Node(ids.Node(b.name))
-			return x != nil && x.Up.Gen > gen && x.Up.Boot == b.boot
+			s := m.runningNode().replica.State()
+			x := s.Node(ids.Node(m.name))
+			return x != nil && x.Up.Gen > gen && x.Up.Boot == m.boot
 		})
 	}
 	check := func(what string) {
@@ -71,34 +71,34 @@ func TestRestart(t *testing.T) {
 				return slices.Contains(tc.configuredVIPs(), tc.vip(i).String())
 			})
 		}
-		if d := cmp.Diff(durableState(before), durableState(tc.waitForSameState()), cmp.Comparer(func(a, b netip.Prefix) bool { return a == b })); d != "" {
+		if d := cmp.Diff(durableState(before), durableState(tc.waitForSameState()), cmp.Comparer(func(a, m netip.Prefix) bool { return a == m })); d != "" {
 			t.Errorf("%s changed something: %s", what, d)
 		}
 		tc.checkNobodyFenced()
 	}
-	gen := func(b *testMachine) uint64 { return tc.waitForSameState().Node(ids.Node(b.name)).Up.Gen }
+	gen := func(m *testMachine) uint64 { return tc.waitForSameState().Node(ids.Node(m.name)).Up.Gen }
 
-	for _, b := range []*testMachine{tc.waitForGroup("web"), tc.follower(), tc.waitForLeader()} {
-		g := gen(b)
-		b.crash()
+	for _, m := range []*testMachine{tc.waitForGroup("web"), tc.follower(), tc.waitForLeader()} {
+		g := gen(m)
+		m.crash()
 		serving()
-		b.start()
-		up(b, g)
+		m.start()
+		up(m, g)
 		tc.waitForVoters(3)
-		check("the restart of " + b.name)
+		check("the restart of " + m.name)
 	}
 	var gens []uint64
-	for _, b := range tc.machines {
-		gens = append(gens, gen(b))
+	for _, m := range tc.machines {
+		gens = append(gens, gen(m))
 	}
-	for _, b := range tc.machines {
-		b.crash()
+	for _, m := range tc.machines {
+		m.crash()
 	}
-	for _, b := range tc.machines {
-		b.start()
+	for _, m := range tc.machines {
+		m.start()
 	}
-	for i, b := range tc.machines {
-		up(b, gens[i])
+	for i, m := range tc.machines {
+		up(m, gens[i])
 	}
 	tc.waitForVoters(3)
 	check("the restart of all")
@@ -115,11 +115,11 @@ func TestRestart(t *testing.T) {
 	}
 	all := tc.machines
 	tc.machines = tc.machines[:3]
-	for _, b := range tc.machines {
-		b.crash()
+	for _, m := range tc.machines {
+		m.crash()
 	}
-	for _, b := range tc.machines {
-		b.start()
+	for _, m := range tc.machines {
+		m.start()
 	}
 	tc.waitForVoters(3)
 	_, err := members.Join(t.Context(), spare.joinOptions(tc.machines[0], a.Token))

@@ -100,12 +100,12 @@ func TestAdmissionsOnDisk(t *testing.T) {
 	s := tc.waitForSameState()
 	tc.machines[1].crash()
 	tc.machines[1].start()
-	n := tc.machines[1].runningNode()
-	peers := members.NewPeers(n.self, nil, func() state.State { return state.State{} })
-	peers.AttachLog(n.raft)
+	node := tc.machines[1].runningNode()
+	peers := members.NewPeers(node.self, nil, func() state.State { return state.State{} })
+	peers.AttachLog(node.raft)
 	for _, x := range s.Nodes {
 		if !peers.Admits(x.Name, x.Key) || peers.Admits(x.Name, "another key") {
-			t.Errorf("%s does not hold the admission of %s with %s", filepath.Join(n.opt.StateDir, members.RaftDir), x.Name, x.Key)
+			t.Errorf("%s does not hold the admission of %s with %s", filepath.Join(node.opt.StateDir, members.RaftDir), x.Name, x.Key)
 		}
 	}
 	if len(s.Nodes) != 3 || peers.Admits("node4", "") {

@@ -356,7 +356,7 @@ const diskCheckInterval = 5 * time.Second
 // checkDisk tells the core how much room the log has, and keeps some for it while there is any.
 func (n *Node) checkDisk() {
 	d := core.DiskSpace{}
-	d.Short, d.Full = n.files.Room()
+	d.Short, d.Full = n.files.CheckDiskSpace()
 	n.driver.Post(d)
 	if err := n.raft.ReserveDiskSpace(); err != nil && !d.Short {
 		n.log.Warn("failed to reserve disk space for the Raft log", "code", reason.RaftReserveFailed, "err", err)
@@ -366,7 +366,7 @@ func (n *Node) checkDisk() {
 // Shutdown asks for a clean stop and waits until everything owned was handed over, or for ctx. It
 // reports whether the node left cleanly. Close must follow.
 func (n *Node) Shutdown(ctx context.Context) bool {
-	n.fileRestorer.Look(true)
+	n.fileRestorer.Check(true)
 	n.driver.Post(core.Shutdown{})
 	select {
 	case clean := <-n.exited:

@@ -61,7 +61,7 @@ func (n *Node) openMesh() error {
 
 // isAdmitted says whether a node may speak to us.
 func (n *Node) isAdmitted(name ids.Node, keyHash string) bool {
-	return !n.peerStores.Restored(name) && n.peers.Admits(name, keyHash)
+	return !n.peerStores.IsRolledBack(name) && n.peers.Admits(name, keyHash)
 }
 
 // openCore makes what decides. It does not run yet: events wait for it.
@@ -148,7 +148,7 @@ func (n *Node) openLog() error {
 	n.peers.AttachLog(n.raft)
 	n.driver.SetStart(n.raft.StartCounter(), n.raft.OpenedAt())
 	n.cluster.Raft = n.raft
-	n.lastKnown = &cluster.Past{Member: n.cluster, Committed: func() uint64 { return max(n.eventsFile.Known, n.peerStores.Applied()) }}
+	n.lastKnown = &cluster.Past{Member: n.cluster, Committed: func() uint64 { return max(n.eventsFile.Known, n.peerStores.MaxApplied()) }}
 	return nil
 }
 
@@ -204,7 +204,7 @@ func (n *Node) openHeartbeats() error {
 		UseIdentity: n.mesh.SetIdentity,
 		Raft:        n.raft,
 		Session:     n.session,
-		Known:       n.peerStores.Known,
+		Known:       n.peerStores.CheckClaim,
 		Patience:    n.deadTimeout,
 	}, n.handlers)
 	n.locator = members.NewLocator(members.LocatorOptions{
@@ -236,7 +236,7 @@ func (n *Node) openStatus() error {
 	n.observer = &status.Observer{
 		Driver:  n.driver,
 		Reports: n.reports,
-		ShutOut: func() []plan.Condition { return n.peerStores.ShutOut(n.self) },
+		ShutOut: func() []plan.Condition { return n.peerStores.Conditions(n.self) },
 	}
 	n.leaderless = status.NewLeaderless(status.LeaderlessOptions{
 		Cluster: n.cluster,

@@ -75,14 +75,14 @@ const suspicionPeriod = uint64(time.Second)
 
 // newPeerStoreTracker reads what an earlier process remembered.
 func newPeerStoreTracker(files *stateFiles) (*peerStoreTracker, error) {
-	m := &peerStoreTracker{files: files, log: files.log, peers: map[ids.Node]peerProgress{}, suspicions: map[ids.Node]suspicion{},
+	t := &peerStoreTracker{files: files, log: files.log, peers: map[ids.Node]peerProgress{}, suspicions: map[ids.Node]suspicion{},
 		rolledBack: map[ids.Node]heartbeat.Beat{}, newest: map[ids.Node]heartbeat.Beat{}}
-	return m, readStateFile(files.dir, peerProgressFile, &m.peers)
+	return t, readStateFile(files.dir, peerProgressFile, &t.peers)
 }
 
-// Heard compares a heartbeat that proves life with what was heard before. A node's log never ends before
+// ObserveHeartbeat compares a heartbeat that proves life with what was heard before. A node's log never ends before
 // an entry that it has applied, and its start counter never falls.
-func (t *peerStoreTracker) Heard(admitted uint64, key string, b heartbeat.Beat) {
+func (t *peerStoreTracker) ObserveHeartbeat(admitted uint64, key string, b heartbeat.Beat) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	p := t.peers[b.From]
@@ -113,10 +113,10 @@ func (t *peerStoreTracker) Heard(admitted uint64, key string, b heartbeat.Beat) 
 	t.recordSuspectHeartbeat(p, b)
 }
 
-// SetBack compares a heartbeat of a machine that was set back in time with its memory: its process is the one that was
+// ObserveRolledBackHeartbeat compares a heartbeat of a machine that was set back in time with its memory: its process is the one that was
 // heard, or an earlier one, and by its clock nothing that it says is new. Such a machine resets itself as soon as it hears
 // of that. One that lives on and has lost entries is one whose store went back.
-func (t *peerStoreTracker) SetBack(admitted uint64, b heartbeat.Beat) {
+func (t *peerStoreTracker) ObserveRolledBackHeartbeat(admitted uint64, b heartbeat.Beat) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if p := t.peers[b.From]; p.Admitted == admitted && !p.isContinuedBy(b.Start, b.Session, b.LastIndex) {
@@ -139,9 +139,9 @@ func (t *peerStoreTracker) recordSuspectHeartbeat(p peerProgress, b heartbeat.Be
 	}
 }
 
-// Known compares a starting node's store with what is remembered of it. x is what the log says of the node,
+// CheckClaim compares a starting node's store with what is remembered of it. x is what the log says of the node,
 // nil where this node's log is not that far yet.
-func (t *peerStoreTracker) Known(from ids.Node, member *state.Node, claim members.StoreClaim) members.StoreMemory {
+func (t *peerStoreTracker) CheckClaim(from ids.Node, member *state.Node, claim members.StoreClaim) members.StoreMemory {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	p, ok := t.peers[from]
@@ -151,16 +151,16 @@ func (t *peerStoreTracker) Known(from ids.Node, member *state.Node, claim member
 	return members.StoreMemory{Behind: !p.isContinuedByOpenedStore(claim.Start, claim.Session, claim.Last), Start: p.Start, Last: p.Applied}
 }
 
-// Restored reports whether a peer went back in time.
-func (t *peerStoreTracker) Restored(n ids.Node) bool {
+// IsRolledBack reports whether a peer went back in time.
+func (t *peerStoreTracker) IsRolledBack(n ids.Node) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	_, ok := t.rolledBack[n]
 	return ok
 }
 
-// Applied is the furthest entry that any peer was heard to have applied: the log is committed up to there.
-func (t *peerStoreTracker) Applied() uint64 {
+// MaxApplied is the furthest entry that any peer was heard to have applied: the log is committed up to there.
+func (t *peerStoreTracker) MaxApplied() uint64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	var highest uint64
@@ -190,8 +190,8 @@ func (t *peerStoreTracker) Run(ctx context.Context) error {
 	return err
 }
 
-// ShutOut names the peers that this node does not listen to, since their state directories went back in time.
-func (t *peerStoreTracker) ShutOut(self ids.Node) []plan.Condition {
+// Conditions names the peers that this node does not listen to, since their state directories went back in time.
+func (t *peerStoreTracker) Conditions(self ids.Node) []plan.Condition {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	var out []plan.Condition

@@ -48,7 +48,7 @@ func TestHeartbeatsFeedPeerStoreTracker(t *testing.T) {
 			progress := rememberedProgress(lead, n)
 			return progress.Start > 0 && progress.Last > 0
 		})
-		if lead.peerStores.Restored(n) || !lead.isAdmitted(n, "") {
+		if lead.peerStores.IsRolledBack(n) || !lead.isAdmitted(n, "") {
 			t.Fatalf("%s is refused although it lost nothing", n)
 		}
 		// The leader remembers more than the node has: more starts of the one, more entries of the other.
@@ -60,7 +60,7 @@ func TestHeartbeatsFeedPeerStoreTracker(t *testing.T) {
 			progress.Last += 1 << 20
 		}
 		inflated.LastIndex, inflated.Applied = progress.Last, progress.Last
-		lead.peerStores.Heard(s.Node(n).Admitted, s.Node(n).Key, inflated)
+		lead.peerStores.ObserveHeartbeat(s.Node(n).Admitted, s.Node(n).Key, inflated)
 		eventually(t, 10*time.Second, string(n)+" to be refused", func() bool { return !lead.isAdmitted(n, "") })
 		st, err := lead.status.Status(t.Context())
 		if err != nil || !slices.ContainsFunc(st.Conditions, func(c control.Condition) bool {
@@ -78,5 +78,5 @@ func rememberedProgress(n *Node, peer ids.Node) members.StoreMemory {
 	if x == nil {
 		return members.StoreMemory{}
 	}
-	return n.peerStores.Known(peer, x, members.StoreClaim{Key: x.Key})
+	return n.peerStores.CheckClaim(peer, x, members.StoreClaim{Key: x.Key})
 }

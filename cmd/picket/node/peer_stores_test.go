@@ -26,13 +26,13 @@ func TestRestoredBackup(t *testing.T) {
 	beat := func(start, last, applied uint64) bool {
 		for range 12 { // a second and a bit of heartbeats
 			seq += 1e8
-			m.Heard(
+			m.ObserveHeartbeat(
 				7,
 				"k",
 				heartbeat.Beat{From: "node2", Session: start, Start: start, Seq: seq, LastIndex: last, Applied: applied},
 			)
 		}
-		return m.Restored("node2")
+		return m.IsRolledBack("node2")
 	}
 	for _, c := range []struct {
 		what                 string
@@ -49,7 +49,7 @@ func TestRestoredBackup(t *testing.T) {
 			t.Fatalf("%s: restored=%t, want %t", c.what, got, c.want)
 		}
 	}
-	m.Heard(7, "k", heartbeat.Beat{From: "node2", Session: 2, Start: 2, Seq: seq + 1, LastIndex: 50, Applied: 50})
+	m.ObserveHeartbeat(7, "k", heartbeat.Beat{From: "node2", Session: 2, Start: 2, Seq: seq + 1, LastIndex: 50, Applied: 50})
 	m.Save()
 	if m, err = newPeerStoreTracker(newTestStateFiles(dir)); err != nil {
 		t.Fatal(err)
@@ -60,8 +60,8 @@ func TestRestoredBackup(t *testing.T) {
 				"and the memory must outlive a restart",
 		)
 	}
-	m.Heard(99, "l", heartbeat.Beat{From: "node2", Start: 1, LastIndex: 1})
-	if m.Restored("node2") {
+	m.ObserveHeartbeat(99, "l", heartbeat.Beat{From: "node2", Start: 1, LastIndex: 1})
+	if m.IsRolledBack("node2") {
 		t.Error("a node that joined anew begins anew")
 	}
 }
@@ -72,10 +72,10 @@ func TestLateHeartbeatIsNotRollback(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	m.Heard(7, "k", heartbeat.Beat{From: "node2", Session: 2, Start: 2, Seq: 9e9, LastIndex: 80, Applied: 80})
-	m.Heard(7, "k", heartbeat.Beat{From: "node2", Session: 2, Start: 2, Seq: 1e9, LastIndex: 40, Applied: 40})
-	m.Heard(7, "k", heartbeat.Beat{From: "node2", Session: 1, Start: 1, Seq: 5e9, LastIndex: 40, Applied: 40})
-	if m.Restored("node2") {
+	m.ObserveHeartbeat(7, "k", heartbeat.Beat{From: "node2", Session: 2, Start: 2, Seq: 9e9, LastIndex: 80, Applied: 80})
+	m.ObserveHeartbeat(7, "k", heartbeat.Beat{From: "node2", Session: 2, Start: 2, Seq: 1e9, LastIndex: 40, Applied: 40})
+	m.ObserveHeartbeat(7, "k", heartbeat.Beat{From: "node2", Session: 1, Start: 1, Seq: 5e9, LastIndex: 40, Applied: 40})
+	if m.IsRolledBack("node2") {
 		t.Error("a late packet was taken for a restored backup")
 	}
 }
@@ -91,12 +91,12 @@ func TestCheckClaimDuringCatchUp(t *testing.T) {
 	x := &state.Node{Name: "node2", Admitted: 7}
 	checkClaim := func(what string, start, session, last uint64, behind bool) {
 		t.Helper()
-		if a := m.Known("node2", x, members.StoreClaim{Start: start, Session: session, Last: last, Key: "k"}); a.Behind != behind {
+		if a := m.CheckClaim("node2", x, members.StoreClaim{Start: start, Session: session, Last: last, Key: "k"}); a.Behind != behind {
 			t.Errorf("%s: %+v", what, a)
 		}
 	}
 	beat := func(start, session, at uint64) {
-		m.Heard(
+		m.ObserveHeartbeat(
 			7,
 			"k",
 			heartbeat.Beat{From: "node2", Start: start, Session: session, Seq: at * 1e9, LastIndex: at, Applied: at},
@@ -127,7 +127,7 @@ func TestHeartbeatBacklogIsNotRollback(t *testing.T) {
 		t.Fatal(err)
 	}
 	beat := func(start, at, last uint64) {
-		m.Heard(7, "k", heartbeat.Beat{From: "node2", Boot: "b", Session: start, Start: start, Seq: at * 1e8,
+		m.ObserveHeartbeat(7, "k", heartbeat.Beat{From: "node2", Boot: "b", Session: start, Start: start, Seq: at * 1e8,
 			LastIndex: last, Applied: last})
 	}
 	beat(1, 300, 24)
@@ -138,13 +138,13 @@ func TestHeartbeatBacklogIsNotRollback(t *testing.T) {
 	for at := uint64(301); at < 390; at++ {
 		beat(1, at, 24)
 	}
-	if m.Restored("node2") {
+	if m.IsRolledBack("node2") {
 		t.Error("a backlog was taken for a restored backup")
 	}
 	for at := uint64(401); at < 420; at++ {
 		beat(2, at, 23)
 	}
-	if list := m.ShutOut("node3"); !m.Restored("node2") || len(list) != 1 || list[0].Subject != "node2" ||
+	if list := m.Conditions("node3"); !m.IsRolledBack("node2") || len(list) != 1 || list[0].Subject != "node2" ||
 		list[0].Reason.Action() == "" {
 		t.Errorf("a node that says for two seconds that it has lost an entry: %v", list)
 	}
@@ -169,21 +169,21 @@ func TestPeerRolledBackWithMemory(t *testing.T) {
 					LastIndex: last, Applied: last, Word: heartbeat.Word{Term: 4, Heard: uint64(now - interval)}}
 				switch v, _ := j.Check(now, "eth0", b); v { // as heartbeat/udp does
 				case heartbeat.Accepted:
-					m.Heard(7, "k", b)
+					m.ObserveHeartbeat(7, "k", b)
 				case heartbeat.RolledBack:
-					m.SetBack(7, b)
+					m.ObserveRolledBackHeartbeat(7, b)
 				}
 			}
 		}
 		beats(50, 9000)
 		clock -= 24 * time.Hour
 		beats(2, 9000-lost)
-		if m.Restored("node2") {
+		if m.IsRolledBack("node2") {
 			t.Error("it has no time to reset itself")
 		}
 		beats(8, 9000-lost)
-		if m.Restored("node2") != (lost > 0) {
-			t.Errorf("it has lost %d entries, and is shut out: %t", lost, m.Restored("node2"))
+		if m.IsRolledBack("node2") != (lost > 0) {
+			t.Errorf("it has lost %d entries, and is shut out: %t", lost, m.IsRolledBack("node2"))
 		}
 	}
 }

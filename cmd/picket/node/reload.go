@@ -88,7 +88,7 @@ func (r *Reloader) Prepare(ctx context.Context) (control.Answer, error) {
 	done := false
 	defer func() {
 		if !done {
-			r.Turn.Drop()
+			r.Turn.Release()
 			r.busy.Unlock()
 		}
 	}()
@@ -125,7 +125,7 @@ func (r *Reloader) Prepare(ctx context.Context) (control.Answer, error) {
 	if err := r.awaitRenewal(ctx); err != nil { // without a majority there is no turn to wait for
 		return control.Answer{}, err
 	}
-	if err := r.Turn.Take(ctx); err != nil {
+	if err := r.Turn.Acquire(ctx); err != nil {
 		return control.Answer{}, err
 	}
 	if err := r.checkNotFencing(); err != nil {

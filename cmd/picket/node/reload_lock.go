@@ -36,19 +36,19 @@ type reloadLock struct {
 
 // newReloadLock also registers the answer to other nodes.
 func newReloadLock(c cluster.Cluster, view func(context.Context) (core.View, error), calls cluster.CallMux) *reloadLock {
-	t, began := &reloadLock{cluster: c, view: view}, time.Now()
+	l, began := &reloadLock{cluster: c, view: view}, time.Now()
 	calls.Handle(rpcReloading, func(ctx context.Context, _ cluster.Call) ([]byte, error) {
 		v, err := view(ctx)
-		if err != nil || t.wanted.Load() || v.Inc.Gen == 0 && time.Since(began) < reloadGracePeriod {
+		if err != nil || l.wanted.Load() || v.Inc.Gen == 0 && time.Since(began) < reloadGracePeriod {
 			return []byte("yes"), nil
 		}
 		return nil, nil
 	})
-	return t
+	return l
 }
 
-// Take returns when no other node is being reloaded, and keeps them waiting until Drop, or the end of this process.
-func (l *reloadLock) Take(ctx context.Context) error {
+// Acquire returns when no other node is being reloaded, and keeps them waiting until Drop, or the end of this process.
+func (l *reloadLock) Acquire(ctx context.Context) error {
 	for end, yields := time.Now().Add(reloadLockTimeout), false; time.Now().Before(end); {
 		l.wanted.Store(!yields)
 		busy := l.reloadingPeers(ctx)
@@ -66,8 +66,8 @@ func (l *reloadLock) Take(ctx context.Context) error {
 	return nil
 }
 
-// Drop gives the turn up.
-func (l *reloadLock) Drop() { l.wanted.Store(false) }
+// Release gives the turn up.
+func (l *reloadLock) Release() { l.wanted.Store(false) }
 
 // reloadingPeers lists the nodes that are being reloaded, or want to be. Older versions refuse the question.
 func (l *reloadLock) reloadingPeers(ctx context.Context) (busy []ids.Node) {

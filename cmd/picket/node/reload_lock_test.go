@@ -57,12 +57,12 @@ func TestReloadLockIsExclusive(t *testing.T) {
 			for _, lock := range locks {
 				wg.Go(func() {
 					randomDelay()
-					if err := lock.Take(t.Context()); err != nil || holders.Add(1) > 1 {
+					if err := lock.Acquire(t.Context()); err != nil || holders.Add(1) > 1 {
 						t.Errorf("seed %d: two at once, or none: %v", seed, err)
 					}
 					time.Sleep(2 * time.Second)
 					holders.Add(-1)
-					lock.Drop()
+					lock.Release()
 				})
 			}
 			wg.Wait()
@@ -75,7 +75,7 @@ func TestReloadLockTimesOut(t *testing.T) {
 	for answer, want := range map[error]time.Duration{&mesh.RemoteError{}: 0, errors.New("no way"): reloadLockTimeout} {
 		synctest.Test(t, func(t *testing.T) {
 			began := time.Now()
-			err := newTestReloadLock("node2", cluster.CallMux{}, func(ids.Node) ([]byte, error) { return nil, answer }).Take(t.Context())
+			err := newTestReloadLock("node2", cluster.CallMux{}, func(ids.Node) ([]byte, error) { return nil, answer }).Acquire(t.Context())
 			if err != nil || time.Since(began) != want {
 				t.Errorf("%v: after %v: %v", answer, time.Since(began), err)
 			}

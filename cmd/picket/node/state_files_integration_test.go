@@ -78,7 +78,7 @@ func TestStateFilesOnFullDisk(t *testing.T) {
 				t.Errorf("%s was written on a full disk", file)
 			}
 		}
-		m.Heard(1, "", heartbeat.Beat{From: "node2", Start: 1, LastIndex: 5, Applied: 5})
+		m.ObserveHeartbeat(1, "", heartbeat.Beat{From: "node2", Start: 1, LastIndex: 5, Applied: 5})
 		m.Save()
 	}
 	for _, file := range []string{"peers.json", "timing.json", peerProgressFile} {

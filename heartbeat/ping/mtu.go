@@ -29,8 +29,8 @@ const (
 // the short ones.
 //
 // A path that reports its smaller MTU is not a black hole, because senders adapt to it. Addresses that answer
-// no request at all are not returned either. If the process is not permitted to send echo requests, the result
-// is empty and the error says so.
+// no request at all are not returned either. If the process is not permitted to send echo requests,
+// FindMTUBlackHoles returns an error and no addresses.
 func FindMTUBlackHoles(ctx context.Context, nic string, to []netip.Addr) ([]netip.Addr, error) {
 	ifi, err := netif.ByName(nic)
 	if err != nil || ifi.Flags&net.FlagLoopback != 0 || ifi.MTU <= minIPv6MTU || len(to) == 0 {

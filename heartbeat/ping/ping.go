@@ -79,7 +79,8 @@ type TargetView struct {
 	RTT time.Duration // round-trip time of that request, or -1
 	// Addr is the address that answered that request.
 	Addr netip.Addr
-	// Err explains why the newest request could not be sent. It is empty if the request was sent.
+	// Err is the latest error from sending a request to an address that has not replied since. It is empty if
+	// there is none, and while the ping node is reached.
 	Err string
 }
 
@@ -87,7 +88,7 @@ type TargetView struct {
 type View struct {
 	Targets []TargetView
 	// Err, if not empty, explains why the process cannot send any requests and how to fix that. No target is
-	// Known in that case, because a lack of permission says nothing about the network.
+	// Known in that case, because a lack of permission is not evidence of a network failure.
 	Err string
 }
 

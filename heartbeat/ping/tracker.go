@@ -35,7 +35,7 @@ type addrState struct {
 	answeredSentAt time.Duration    // send time of the newest answered request
 	hasReplied     bool
 	rtt            time.Duration
-	err            string // why the newest request could not be sent
+	err            string // latest send error since the last reply
 }
 
 type pendingRequest struct {

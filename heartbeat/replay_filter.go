@@ -217,7 +217,7 @@ func (rec *peerRecord) recordOutdated(now time.Duration, b Beat, replyInterval t
 func (p *peerProcess) isSenderOf(b Beat) bool { return p.boot == b.Boot && p.session == b.Session }
 
 // isFarAhead reports whether the process's highest sequence number exceeds seq by more than window, so that a
-// heartbeat with seq says nothing about the present.
+// heartbeat with seq is too old to show that the process is still alive.
 func (p *peerProcess) isFarAhead(seq uint64, window time.Duration) bool {
 	return seq < p.highestSeq && p.highestSeq-seq > uint64(max(window, 0))
 }

@@ -50,7 +50,7 @@ type Proposed struct {
 	Known bool
 }
 
-// Beat delivers a heartbeat that arrived on a NIC and that a heartbeat.Judge has accepted as new.
+// Beat delivers a heartbeat that arrived on a NIC and that a heartbeat.ReplayFilter has accepted as new.
 type Beat struct {
 	Interface string
 	Beat      heartbeat.Beat

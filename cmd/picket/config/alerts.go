@@ -19,10 +19,11 @@ import (
 	"github.com/picket-ha/picket/resources/ocf"
 )
 
-// MaxAlerts is how many entries alerts may have.
+// MaxAlerts is the maximum number of entries under the key "alerts".
 const MaxAlerts = 16
 
-// DefaultAlertTimeout is how long a program has for one alert: Pacemaker's default.
+// DefaultAlertTimeout is the default time limit for an alert program to handle one alert. It equals Pacemaker's
+// default.
 const DefaultAlertTimeout = 30 * time.Second
 
 const (
@@ -31,7 +32,7 @@ const (
 	storeSecretAdvice = "and store the secret in that file on every node with mode 0600"
 )
 
-// alertKinds are the keys that say where an alert goes to, with their own ones beside them.
+// alertKinds maps each key that selects a kind of alert target to the sibling keys that only that kind accepts.
 var alertKinds = map[string][]string{"mail": nil, "webhook": nil, "program": {"to", "params", "timeout"}, "rcd": nil}
 
 var alertKeys = keySet{
@@ -47,7 +48,7 @@ var alertKeys = keySet{
 
 var mailKeys = keySet{known: []string{"to", "from", "server", "tls", "user", "password_file"}}
 
-// readAlerts reads the targets of alerts.
+// readAlerts reads the "alerts" section into r.cfg.Alerts and rejects duplicate targets.
 func (r *clusterReader) readAlerts(f field) {
 	items := r.readList(f.val, "alerts", "a list such as "+alertExample)
 	if len(items) > MaxAlerts {
@@ -72,7 +73,8 @@ func (r *clusterReader) readAlerts(f field) {
 	}
 }
 
-// readAlertEntry reads one entry: a target for each of its recipients.
+// readAlertEntry reads one entry of "alerts" and returns one target per recipient, or nil if the entry is
+// invalid.
 func (r *clusterReader) readAlertEntry(n ast.Node) []state.AlertTarget {
 	const subject = "an entry of alerts"
 	errsBefore := len(r.errs) + r.omittedErrs
@@ -142,7 +144,8 @@ func (r *clusterReader) readAlertEntry(n ast.Node) []state.AlertTarget {
 	return list
 }
 
-// AtAlert is the place of a target of alerts.
+// AtAlert returns a Diag that holds the position of the alert target with the given ID. See
+// [Cluster.AtResource].
 func (c Cluster) AtAlert(id string) Diag { return c.diagAt("alert/" + id) }
 
 func (r *clusterReader) readSeverity(f field) reason.Severity {
@@ -171,7 +174,8 @@ func (r *clusterReader) readAlertGroups(f field) (list []ids.Group) {
 	return list
 }
 
-// checkAbsolutePath refuses what is no plain absolute path.
+// checkAbsolutePath reports whether path is a clean, printable, absolute path of at most 200 bytes, and records
+// an error if it is not.
 func (r *clusterReader) checkAbsolutePath(f field, subject, path, example string) bool {
 	if filepath.IsAbs(path) && filepath.Clean(path) == path && len(path) <= 200 && printable(path) == path {
 		return true
@@ -180,7 +184,7 @@ func (r *clusterReader) checkAbsolutePath(f field, subject, path, example string
 	return false
 }
 
-// readSecretFilePath reads the path of a file that holds a secret.
+// readSecretFilePath reads the path of a file that holds a secret. It returns "" on error.
 func (r *clusterReader) readSecretFilePath(f field, subject, example string) string {
 	s, ok := r.readText(f, subject, example)
 	if !ok || !r.checkAbsolutePath(f, subject, s, example) {
@@ -189,12 +193,15 @@ func (r *clusterReader) readSecretFilePath(f field, subject, example string) str
 	return s
 }
 
-// failInlineSecret refuses a secret in the file itself, whose text is replicated and shown.
+// failInlineSecret records an error for a secret written in the cluster configuration, whose text is replicated
+// to every node and displayed to users. The advice names key as the way to refer to a secret file.
 func (r *clusterReader) failInlineSecret(f field, key, example string) {
 	r.fail(f.key, "write '"+key+": "+example+"', "+storeSecretAdvice,
 		"'%s' must not be in the cluster configuration, because everyone who can see the configuration could read it", clip(f.name))
 }
 
+// readMailTargets reads the value of "mail", which is an address, a list of addresses or a mapping, and returns
+// one target per recipient.
 func (r *clusterReader) readMailTargets(f field) []state.AlertTarget {
 	m, errsBefore := state.AlertMail{Server: "localhost:25"}, len(r.errs)+r.omittedErrs
 	to := f
@@ -249,7 +256,8 @@ func (r *clusterReader) readMailTargets(f field) []state.AlertTarget {
 	return out
 }
 
-// parseMailAddress reads an address. A user of this machine, such as root, is one where the mail server is there, too.
+// parseMailAddress validates an email address and returns it, or "" on error. If the mail server is on this
+// machine, a bare user name such as root is accepted and gets the domain localhost.
 func (r *clusterReader) parseMailAddress(at ast.Node, s string, isLocalServer bool) string {
 	if isLocalServer && !strings.Contains(s, "@") {
 		s += "@localhost"
@@ -262,7 +270,8 @@ func (r *clusterReader) parseMailAddress(at ast.Node, s string, isLocalServer bo
 	return s
 }
 
-// parseMailServer reads HOST or HOST:PORT.
+// parseMailServer parses HOST or HOST:PORT and returns HOST:PORT. A missing port is returned as 0, which
+// chooseMailTLS replaces with the default for the TLS mode.
 func (r *clusterReader) parseMailServer(f field, s string) string {
 	host, port, err := net.SplitHostPort(s)
 	if err != nil {
@@ -276,8 +285,8 @@ func (r *clusterReader) parseMailServer(f field, s string) string {
 	return net.JoinHostPort(host, cmp.Or(port, "0"))
 }
 
-// chooseMailTLS chooses TLS and the port. A password is sent only over TLS to a server with a valid certificate, or to this
-// machine.
+// chooseMailTLS sets the TLS mode of m, and its port if none was given. It allows a password to be sent only to
+// this machine, or over TLS to a server with a valid certificate.
 func (r *clusterReader) chooseMailTLS(f, tls field, m *state.AlertMail) {
 	host, port, _ := net.SplitHostPort(m.Server)
 	isLocalServer := state.IsLoopback(host)
@@ -315,9 +324,11 @@ func (r *clusterReader) chooseMailTLS(f, tls field, m *state.AlertMail) {
 	}
 }
 
-// isSecretName reports whether something is a secret by its name.
+// isSecretName reports whether a parameter's name suggests that its value is a secret.
 func isSecretName(name string) bool { return secretParamPattern.MatchString(name + ": x") }
 
+// readProgramTargets reads an entry of kind "program". It returns one target for each recipient in to, or a
+// single target without a recipient if to is empty.
 func (r *clusterReader) readProgramTargets(byName map[string]field, to []string) []state.AlertTarget {
 	f := byName["program"]
 	path, ok := r.readText(f, "program", "the path of an alert agent")
@@ -340,7 +351,8 @@ func (r *clusterReader) readProgramTargets(byName map[string]field, to []string)
 	return out
 }
 
-// readAlertParams reads variables for a program's environment. The value of a secret one is in a file, as with OCF agents.
+// readAlertParams reads the environment variables of an alert program, sorted by name. As with OCF agents, the
+// value of a secret parameter must be stored in a file.
 func (r *clusterReader) readAlertParams(f field) (out []state.Param) {
 	for _, p := range r.readMapping(f.val, "params", "one key per variable, such as {trap_version: 2c}") {
 		param, name := state.Param{Name: p.name}, clip(p.name)

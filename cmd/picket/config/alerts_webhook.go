@@ -17,17 +17,19 @@ const (
 
 var webhookKeys = keySet{known: []string{"url", "url_file", "header_file", "format", "routing_key_file"}}
 
-// alertSecretPattern finds the secrets of receivers that their names do not give away: PagerDuty's key, and a login behind the
-// address of the page.
+// alertSecretPattern matches the secrets in alert settings that secretParamPattern cannot recognize by name:
+// PagerDuty's routing key, and a login token in the fragment of the web UI link.
 var alertSecretPattern = regexp.MustCompile(`(?i)((?:routing|integration)_key["']?\s*:\s*).*|(link["']?\s*:\s*\S+#).*`)
 
 var (
-	// webhookURLPattern finds the host and the rest of an address, whatever was typed before them.
+	// webhookURLPattern captures the host of a URL and the path or query after it. It does not require a
+	// scheme, which may have been mistyped.
 	webhookURLPattern = regexp.MustCompile(`([\w-]+(?:\.[\w-]+)+(?::\d+)?/?)([/?][^\s"',}\]]+)`)
 	chatFormatPattern = regexp.MustCompile(`(?i)format\W+(slack|teams|ntfy)`)
 )
 
-// redactSecretURLs removes the path and the query of secret addresses from a line. What follows keeps its column.
+// redactSecretURLs replaces the path and query of each secret URL in line with asterisks. The length is
+// preserved so that the rest of the line keeps its columns.
 func redactSecretURLs(line string) string {
 	return webhookURLPattern.ReplaceAllStringFunc(line, func(s string) string {
 		if !state.IsSecretURL("https://"+s) && !chatFormatPattern.MatchString(line) {
@@ -38,13 +40,16 @@ func redactSecretURLs(line string) string {
 	})
 }
 
-// webhookURLExamples show where each format is posted to, where that is not simply copied from the receiver.
+// webhookURLExamples holds an example URL for each format whose URL the user must compose, rather than copy
+// from the receiving service.
 var webhookURLExamples = map[string]string{
 	state.HookPagerDuty:    "https://events.pagerduty.com/v2/enqueue",
 	state.HookAlertmanager: "http://alertmanager.example.org:9093/api/v2/alerts",
 	state.HookNtfy:         "https://ntfy.example.org/TOPIC",
 }
 
+// readWebhookTarget reads the value of "webhook", which is a URL or a mapping. It returns one target, or nil on
+// error.
 func (r *clusterReader) readWebhookTarget(f field) []state.AlertTarget {
 	var w state.AlertWebhook
 	address, errsBefore := f, len(r.errs)+r.omittedErrs
@@ -85,16 +90,19 @@ func (r *clusterReader) readWebhookTarget(f field) []state.AlertTarget {
 		r.checkURLMatchesFormat(address, w)
 		r.checkWebhookSecrets(address, w)
 		name := w.URL + w.URLFile
-		if w.HasSecretURL() && !state.IsSecretURL(w.URL) { // only its format tells, which is not in the id
+		// Only the format shows that this URL is secret. The ID omits the format, so it could not be redacted
+		// later.
+		if w.HasSecretURL() && !state.IsSecretURL(w.URL) {
 			name = state.RedactURL(w.URL)
 		}
-		// All services of PagerDuty have one address.
+		// All PagerDuty services share one URL, so the ID includes the routing key file.
 		return []state.AlertTarget{{ID: strings.TrimSpace("webhook:" + name + " " + w.RoutingKeyFile), Webhook: &w}}
 	}
 	return nil
 }
 
-// readWebhookFormat reads a format. picket's own is "", as in a file that names none.
+// readWebhookFormat reads the format of a webhook. It returns "" for picket's own format, which is also the
+// default.
 func (r *clusterReader) readWebhookFormat(f field) string {
 	all := strings.Join(state.HookFormats, ", ") + " or picket"
 	s, ok := r.readText(f, "format", all)
@@ -108,7 +116,8 @@ func (r *clusterReader) readWebhookFormat(f field) string {
 	return ""
 }
 
-// checkURLMatchesFormat compares an address with its format. It only warns of what an older picket has taken: that may be in force.
+// checkURLMatchesFormat checks a webhook's URL against its format. A mismatch that an older version of picket
+// accepted is only a warning, because the active configuration may contain it.
 func (r *clusterReader) checkURLMatchesFormat(f field, w state.AlertWebhook) {
 	u, err := url.Parse(w.URL)
 	if err != nil || w.URL == "" {
@@ -126,13 +135,15 @@ func (r *clusterReader) checkURLMatchesFormat(f field, w state.AlertWebhook) {
 	}
 }
 
-// checkWebhookSecrets judges an address that stands in the file: whether it is a secret, and whether it gives one away.
+// checkWebhookSecrets checks a webhook URL that is written in the file. It warns if the URL itself is a secret,
+// and reports a secret header or routing key that would be sent unencrypted.
 func (r *clusterReader) checkWebhookSecrets(f field, w state.AlertWebhook) {
 	u := parseHTTPURL(w.URL)
 	if u == nil {
 		return
 	}
-	if w.HasSecretURL() && (w.Format != state.HookNtfy || w.HeaderFile == "") { // a topic with a token is closed to others
+	// An ntfy topic that requires a token is closed to others, so its URL is not a secret.
+	if w.HasSecretURL() && (w.Format != state.HookNtfy || w.HeaderFile == "") {
 		r.warn(f.valueOrKey(), urlFileAdvice, "everyone who can see the cluster configuration can post to this URL")
 	}
 	switch {
@@ -144,6 +155,7 @@ func (r *clusterReader) checkWebhookSecrets(f field, w state.AlertWebhook) {
 	}
 }
 
+// readWebhookURL reads an HTTP or HTTPS URL and rejects one that contains credentials. It returns "" on error.
 func (r *clusterReader) readWebhookURL(f field, subject, example string) string {
 	s, ok := r.readText(f, subject, example)
 	u := parseHTTPURL(s)
@@ -163,7 +175,8 @@ func (r *clusterReader) readWebhookURL(f field, subject, example string) string 
 	return ""
 }
 
-// readAlertLink reads the address of the page. Everybody sees it who gets an alert.
+// readAlertLink reads the URL of the web UI that alerts link to. Every recipient sees the link, so it must not
+// contain credentials.
 func (r *clusterReader) readAlertLink(f field) string {
 	const example = "https://192.168.60.11:6942/"
 	s, ok := r.readText(f, "link", example)
@@ -179,10 +192,11 @@ func (r *clusterReader) readAlertLink(f field) string {
 	return ""
 }
 
-// maxURLLength is how long an address in the cluster file may be.
+// maxURLLength is the maximum length of a URL in the cluster configuration, in bytes.
 const maxURLLength = 400
 
-// parseHTTPURL parses an address of http or https; nil where it is none.
+// parseHTTPURL parses s. It returns nil unless s is a printable HTTP or HTTPS URL with a host, no longer than
+// maxURLLength.
 func parseHTTPURL(s string) *url.URL {
 	u, err := url.Parse(s)
 	if err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Hostname() == "" || len(s) > maxURLLength || printable(s) != s {
@@ -191,7 +205,7 @@ func parseHTTPURL(s string) *url.URL {
 	return u
 }
 
-// findSecretQueryParam names a parameter of an address that is a secret by its name.
+// findSecretQueryParam returns a query parameter of u whose name suggests a secret, or "" if there is none.
 func findSecretQueryParam(u *url.URL) string {
 	for name := range u.Query() {
 		if isSecretName(name) {

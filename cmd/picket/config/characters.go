@@ -14,7 +14,8 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/plaintext"
 )
 
-// decode turns a file's bytes into the text for the YAML parser, and keeps its lines. What it cannot read it records.
+// decode converts the bytes of a file to text for the YAML parser and stores the lines in d.lines. It replaces
+// typographic characters with ASCII, and records an error for input that it cannot decode.
 func (d *document) decode(data []byte) string {
 	text, err := plaintext.Decode(data)
 	d.lines = strings.Split(text, "\n")
@@ -44,7 +45,8 @@ func (d *document) decode(data []byte) string {
 	return strings.Join(d.lines, "\n")
 }
 
-// removeCodeFence empties the lines with three backticks that stand around a file copied from a chat or a README.
+// removeCodeFence blanks the Markdown fence lines (three backticks) around text that was copied from a chat or
+// a README. It reports whether the text began with a fence.
 func (d *document) removeCodeFence() bool {
 	first := slices.IndexFunc(d.lines, func(l string) bool { return strings.TrimSpace(l) != "" })
 	if first < 0 || !strings.HasPrefix(d.lines[first], "```") {
@@ -61,7 +63,7 @@ func (d *document) removeCodeFence() bool {
 	return true
 }
 
-// hasInvalidBytesOnlyInComments reports whether all bytes that are not UTF-8 stand in comments, where they do no harm.
+// hasInvalidBytesOnlyInComments reports whether all invalid UTF-8 is inside comments, where it is harmless.
 func (d *document) hasInvalidBytesOnlyInComments() bool {
 	for _, l := range d.lines {
 		if text, _ := splitComment(l); strings.ContainsRune(text, utf8.RuneError) {
@@ -71,10 +73,11 @@ func (d *document) hasInvalidBytesOnlyInComments() bool {
 	return true
 }
 
-// commentStartPattern begins a comment, as far as that can be seen without YAML's quotes.
+// commentStartPattern matches the start of a YAML comment. It ignores quoting, so it also matches " #" inside a
+// quoted value.
 var commentStartPattern = regexp.MustCompile(`(^|\s)#`)
 
-// splitComment splits a line.
+// splitComment splits a line into its content and its trailing comment, which is "" if there is none.
 func splitComment(l string) (text, rest string) {
 	if at := commentStartPattern.FindStringIndex(l); at != nil {
 		return l[:at[0]], l[at[0]:]
@@ -82,23 +85,29 @@ func splitComment(l string) (text, rest string) {
 	return l, ""
 }
 
+// isTypographic reports whether r is a non-ASCII character that has an ASCII equivalent.
 func isTypographic(r rune) bool {
 	_, _, ok := plaintext.ASCIIEquivalent(r)
 	return ok
 }
 
-// typographyNormalizer replaces characters that word processors, web pages and input methods put in the place of ASCII.
-// YAML's own signs and the values of picket's keys are ASCII, so their meaning is clear. Values that picket only passes
-// on (params, args) may hold any character: they stay as they are, with a warning where YAML's signs may be meant. A
-// password with such a character is refused: a wrong one would show at the first fence only, or lock the BMC.
+// typographyNormalizer replaces the characters that word processors, web pages and input methods substitute for
+// ASCII. YAML's punctuation and the values of picket's own keys are ASCII, so the intended character is
+// unambiguous.
+//
+// There are two exceptions. Values that picket only passes on to other programs ("params" and "args") may
+// contain any character, so they are left unchanged, with a warning if a character may have been meant as YAML
+// punctuation. A password that contains such a character is rejected, because a wrong password would go
+// unnoticed until the first fence, or could lock the BMC account.
 type typographyNormalizer struct {
 	*document
-	passthroughIndent int // the indentation of params or args, when the line is below them; else -1
-	counts            map[rune]int
-	replaced          []replacementWarning
+	passthroughIndent int // indentation of the enclosing "params" or "args" key, or -1
+	// number of replacements of each character
+	counts   map[rune]int
+	replaced []replacementWarning
 }
 
-// replacementWarning is the warning about the first place where a character was replaced.
+// replacementWarning is the warning for the first position at which char was replaced.
 type replacementWarning struct {
 	Diag
 	char rune
@@ -112,17 +121,20 @@ const (
 var (
 	passthroughKeyPattern = regexp.MustCompile(`(^|[\s{,])(params|args)["']?\s*[:\x{ff1a}]`)
 	wideColonKeyPattern   = regexp.MustCompile(`^[\w\-]+\x{ff1a}`)
-	// ambiguousPunctuationPattern finds characters in params and args that may stand for YAML's signs: a quote that begins a value, commas
-	// and colons within brackets.
+	// ambiguousPunctuationPattern matches characters in "params" and "args" that may have been meant as YAML
+	// punctuation: a typographic quote at the start of a value, or a full-width comma or colon inside brackets.
 	ambiguousPunctuationPattern = regexp.MustCompile(`(?:^|[:,[{\-]\s+|[[{,])[` + typographicQuotes + `]|[[{].*[\x{ff0c}\x{ff1a}\x{3001}]`)
-	// ipmiPasswordPattern is an option string to the end of its inline password.
+	// ipmiPasswordPattern matches an ipmitool option string up to the end of its inline password.
 	ipmiPasswordPattern     = regexp.MustCompile(`ipmitool.*[^\w` + dashCharacters + `][` + dashCharacters + `]P\s*(?:"[^"]*"|'[^']*'|\S*)`)
 	trailingPasswordPattern = regexp.MustCompile(`P\s*(?:"[^"]*"|'[^']*'|\S*)$`)
-	// wideColonPattern is a full-width colon behind a key, which needs no blank after it.
+	// wideColonPattern matches a key followed by a full-width colon and no space. That colon needs no space
+	// after it, but its ASCII replacement does.
 	wideColonPattern         = regexp.MustCompile(`(^(?:- )?|[{,]\s*)([\w\-]+)\x{ff1a}(\S)`)
 	typographicBulletPattern = regexp.MustCompile(`^(\s*)[\x{2010}-\x{2014}\x{2212}](\s)`)
 )
 
+// normalizeLine returns line l with its typographic characters replaced. It must be called for every line in
+// order, because it tracks whether the line is inside "params" or "args".
 func (t *typographyNormalizer) normalizeLine(number int, l string) string {
 	text, rest := splitComment(l)
 	rest = strings.ReplaceAll(rest, "\ufeff", "")
@@ -133,7 +145,8 @@ func (t *typographyNormalizer) normalizeLine(number int, l string) string {
 	if begin < 0 {
 		return plaintext.ReplaceTypography(text) + rest
 	}
-	if strings.ContainsRune(text[:begin], '\u3000') { // two columns wide: what it stands for is open
+	// U+3000 is two columns wide, so it is unclear how many spaces it represents.
+	if strings.ContainsRune(text[:begin], '\u3000') {
 		t.failAt(number, 1, "indent with ordinary spaces", "the line is indented with an ideographic space (U+3000)")
 	}
 	indent := t.replaceWithASCII(number, 1, text[:begin])
@@ -169,21 +182,23 @@ func (t *typographyNormalizer) normalizeLine(number int, l string) string {
 			return indent + text + rest
 		}
 	}
-	if strings.Contains(text, "ipmitool") { // it has no long options
+	if strings.Contains(text, "ipmitool") { // ipmitool has no long options, so an em dash means one hyphen rather than two.
 		text = strings.ReplaceAll(text, "\u2014", "\u2013")
 	}
 	text = typographicBulletPattern.ReplaceAllString(text, "$1\u2013$2")
 	return indent + t.replaceWithASCII(number, column, wideColonPattern.ReplaceAllString(text, "$1$2\uff1a $3")) + rest
 }
 
-// characterReport is a finding about a character that may be meant as it is. fix has a verb for the ASCII, what for the
-// character's name.
+// characterReport describes how to report a typographic character that may be intentional. fixFormat has one
+// verb for the ASCII equivalent, and textFormat has one for the character's name. record adds the result as an
+// error or a warning.
 type characterReport struct {
 	fixFormat, textFormat string
 	record                func(line, col int, fix, format string, args ...any)
 }
 
-// reportFirstTypographic reports the first typographic character in a part of a text, if there is one.
+// reportFirstTypographic reports the first typographic character in text[part[0]:part[1]], and returns whether
+// there was one. number and column give the position at which text starts.
 func (t *typographyNormalizer) reportFirstTypographic(number, column int, text string, part []int, report characterReport) bool {
 	i := strings.IndexFunc(text[part[0]:part[1]], isTypographic)
 	if i < 0 {
@@ -198,7 +213,8 @@ func (t *typographyNormalizer) reportFirstTypographic(number, column int, text s
 	return true
 }
 
-// replaceWithASCII replaces the typographic characters of a text, and remembers them for the warnings.
+// replaceWithASCII returns text with its typographic characters replaced. It counts them, and prepares a
+// warning for the first occurrence of each.
 func (t *typographyNormalizer) replaceWithASCII(number, column int, text string) string {
 	for _, r := range text {
 		if ascii, name, ok := plaintext.ASCIIEquivalent(r); ok {
@@ -216,12 +232,15 @@ func (t *typographyNormalizer) replaceWithASCII(number, column int, text string)
 	return plaintext.ReplaceTypography(text)
 }
 
-// marginPattern is the indentation of a line, with the dashes of a list.
+// marginPattern matches the margin of a line: its indentation and any list dashes.
 var marginPattern = regexp.MustCompile(`^[ \t]*(?:-[ \t]+)*`)
 
-// expandMarginTabs replaces tabs in the margin, which YAML forbids, by the blanks that an editor shows for them: 2, 4 or 8. It
-// does so where all widths that make a valid file (validate says so) mean the same. Where none does, but all give the
-// same structure, that one is taken, so that its real errors are reported. Otherwise checkLines refuses the tabs.
+// expandMarginTabs replaces tabs in the margin, which YAML forbids, with the spaces that an editor would
+// display. It tries tab widths of 2, 4 and 8, and uses validate to parse each result.
+//
+// The tabs are expanded if all widths that produce a valid file produce the same value. If no width produces a
+// valid file but all that parse give the same structure, that structure is used, so that the file's real errors
+// are reported. Otherwise text is returned unchanged, and checkLines rejects the tabs.
 func (d *document) expandMarginTabs(text string, validate func(string) (any, error)) string {
 	first := slices.IndexFunc(d.lines, func(l string) bool {
 		return strings.Contains(marginPattern.FindString(l), "\t") && strings.TrimSpace(l) != ""
@@ -264,7 +283,7 @@ func (d *document) expandMarginTabs(text string, validate func(string) (any, err
 	return strings.Join(chosen, "\n")
 }
 
-// expandTabs gives a tab the blanks to the next column that is a multiple of width.
+// expandTabs replaces each tab in s with spaces up to the next column that is a multiple of width.
 func expandTabs(s string, width int) string {
 	var b strings.Builder
 	for _, r := range s {
@@ -277,7 +296,8 @@ func expandTabs(s string, width int) string {
 	return b.String()
 }
 
-// outlineTree is the content of a tree without positions, to compare two of them. checkTokens has bounded its depth.
+// outlineTree renders the content of a syntax tree without positions, so that two trees can be compared. The
+// recursion is safe because checkTokens has limited the depth.
 func outlineTree(n ast.Node) string {
 	var b strings.Builder
 	pair := func(v *ast.MappingValueNode) { b.WriteString(outlineTree(v.Key) + ": " + outlineTree(v.Value) + ", ") }

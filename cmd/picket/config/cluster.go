@@ -16,54 +16,58 @@ import (
 	"github.com/picket-ha/picket/fencing/device"
 )
 
-// Bounds on what one cluster file may hold.
+// Limits on the size of a cluster configuration.
 const (
 	MaxNodes     = state.MaxNodes
 	MaxGroups    = 256
-	MaxResources = 64 // of one group
-	// MaxTotalResources is how many resources all groups together may have, and MaxConstraintRefs how many names stand in their policies:
-	// what three machines carry while all groups start at once (docs/evidence/bench.md). The log takes more,
-	// since older versions wrote it.
+	MaxResources = 64 // per group
+	// MaxTotalResources is the maximum number of resources in all groups together, and MaxConstraintRefs is the
+	// maximum number of group names in all constraints together. They reflect the load that three machines can
+	// handle when all groups start at once (docs/evidence/bench.md). The Raft log accepts more, because older
+	// versions wrote larger configurations.
 	MaxTotalResources = 1024
 	MaxConstraintRefs = 16384
-	MaxDevices        = 8 // fence devices of one node
+	MaxDevices        = 8 // fence devices per node
 	MaxLevel          = 8
 )
 
-// Cluster is what a cluster file says.
+// Cluster is a parsed cluster configuration.
 type Cluster struct {
+	// Config is the configuration in the form that the Raft log stores.
 	Config state.Config
-	// Secrets are the passwords that the file holds inline (ipmitool -P, password:). They are not in Config, but
-	// they are in Config.Source: Config must not leave this process while there are any. See Externalise.
+	// Secrets are the passwords written inline in the file (ipmitool -P, or a "password" key). The parsed
+	// fields of Config omit them, but Config.Source contains them, so Config must not leave this process while
+	// Secrets is not empty. See [Externalise].
 	Secrets []Secret
-	// Warnings are findings that do not refuse the file, FILE:LINE:COLUMN: text each.
+	// Warnings are the findings that do not make the file invalid, each in the form "FILE:LINE:COLUMN: text".
 	Warnings []string
 
-	fileName      string              // of the file
-	positions     map[string]position // by the keys of clusterReader.astNodes
+	fileName      string
+	positions     map[string]position // keyed like clusterReader.astNodes
 	unsetTimeouts map[ids.Group]unsetTimeouts
 }
 
-// Secret is one inline password. It never prints.
+// Secret is a password written inline in a cluster configuration. Its formatting, logging and encoding methods
+// omit the password.
 type Secret struct {
 	Node     ids.Node
-	Device   string // state.FenceDevice.ID
+	Device   string // a state.FenceDevice.ID
 	Password string
-	// Line and Column are where the text begins that holds it.
+	// Line and Column give the start of the YAML value that contains the password.
 	Line, Column int
 	inline       device.InlineSecret
 }
 
-// String hides the password from %v and %s.
+// String describes the secret without the password, for the %v and %s verbs.
 func (s Secret) String() string { return fmt.Sprintf("inline password of %s of %s", s.Device, s.Node) }
 
-// GoString hides the password from %#v.
+// GoString describes the secret without the password, for the %#v verb.
 func (s Secret) GoString() string { return s.String() }
 
-// LogValue hides the password from slog.
+// LogValue describes the secret without the password, for package slog.
 func (s Secret) LogValue() slog.Value { return slog.StringValue(s.String()) }
 
-// MarshalText hides the password from encoders.
+// MarshalText describes the secret without the password, for encoders.
 func (s Secret) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
 
 var (
@@ -79,14 +83,15 @@ var (
 	}
 )
 
-// ParseCluster reads a cluster file. name is used in messages. On error it returns *Errors with
-// everything found. It never panics, whatever data holds.
+// ParseCluster parses a cluster configuration. name identifies the file in messages. If the file is invalid,
+// the error is an [*Errors] with all findings. ParseCluster does not panic on any input.
 func ParseCluster(name string, data []byte) (Cluster, error) {
 	return parseCluster(name, data, false)
 }
 
-// ParseStored reads a cluster file that is in force, or was: an older version may have taken more resources, and more
-// names in policies, than are accepted now, and a secret header over plain http.
+// ParseStored is like [ParseCluster], but for a configuration that is or was active in the cluster. It also
+// accepts what older versions allowed: more resources, more group names in constraints, and a secret webhook
+// header sent over plain HTTP.
 func ParseStored(name string, data []byte) (Cluster, error) {
 	return parseCluster(name, data, true)
 }
@@ -107,7 +112,7 @@ func parseCluster(name string, data []byte, stored bool) (Cluster, error) {
 	return out, nil
 }
 
-// readCluster returns the reader of a file when it is done, with the configuration or the errors.
+// readCluster reads a whole file and returns the reader, which holds the configuration or the errors.
 func readCluster(name string, data []byte, stored bool) *clusterReader {
 	r := &clusterReader{
 		document:          &document{file: name},
@@ -144,7 +149,9 @@ func readCluster(name string, data []byte, stored bool) *clusterReader {
 	return r
 }
 
-// checkStateMachineAccepts runs the check that an apply has to pass, so that nothing is valid here and refused there.
+// checkStateMachineAccepts runs the validation that the state machine performs on apply, so that a file cannot
+// be valid here and rejected there. An error is positioned at the longest resource or node name that its text
+// mentions.
 func (r *clusterReader) checkStateMachineAccepts() {
 	err := state.CheckConfig(&r.cfg)
 	if err == nil {
@@ -161,28 +168,31 @@ func (r *clusterReader) checkStateMachineAccepts() {
 	r.fail(at, "", "%s", err)
 }
 
-// clusterReader gathers a state.Config from a document.
+// clusterReader builds a state.Config from a document.
 type clusterReader struct {
 	*document
 	cfg     state.Config
 	secrets []Secret
-	// astNodes are the nodes of the tree for later messages, by "node/NAME", "id/RESOURCE" and the like.
+	// astNodes remembers syntax nodes so that later checks can position their messages. The keys have forms
+	// such as "node/NAME" and "id/RESOURCE".
 	astNodes map[string]ast.Node
-	// timingASTNodes are the same for the values of timing and heartbeat, by key.
+	// timingASTNodes holds the syntax nodes of the values under "timing" and "heartbeat", by key.
 	timingASTNodes map[string]ast.Node
-	// hasUnknownKey says that the resource has an unknown key. It may be a misspelt required one, so no missing key is
-	// reported.
+	// hasUnknownKey is set if the current resource has an unknown key. That key may be a misspelling of a
+	// required one, so missing keys are not reported.
 	hasUnknownKey bool
-	// nodeRefs lists the nodes that groups name, in file order.
+	// nodeRefs lists the nodes that groups refer to, in file order.
 	nodeRefs []nodeRef
-	// unsetTimeouts says which times the file leaves open.
+	// unsetTimeouts records, for each group, the timeouts that the file does not specify.
 	unsetTimeouts map[ids.Group]unsetTimeouts
-	// totalResources counts the resources of all groups, named the groups that policies name. Both have a maximum.
+	// totalResources counts the resources of all groups, and constraintRefs counts the group names in all
+	// constraints. The other two fields are their limits.
 	totalResources, constraintRefs, maxTotalResources, maxConstraintRefs int
-	// isStored says that the file is in force, or was.
+	// isStored is set if the configuration is or was active. See ParseStored.
 	isStored bool
 }
 
+// nodeRef is one entry in a group's list of nodes.
 type nodeRef struct {
 	group ids.Group
 	node  ids.Node
@@ -244,7 +254,8 @@ func (r *clusterReader) readName(f field, subject, example string) string {
 	return s
 }
 
-// rejectOutdentedKeys refuses keys of a node or group that stand beside its name and not below it.
+// rejectOutdentedKeys records an error if a key of a node or group (one of inner) is indented like the name
+// that it belongs under. It reports whether it found such a key.
 func (r *clusterReader) rejectOutdentedKeys(fields []field, inner keySet) bool {
 	name := ""
 	for _, f := range fields {
@@ -260,7 +271,8 @@ func (r *clusterReader) rejectOutdentedKeys(fields []field, inner keySet) bool {
 	return false
 }
 
-// checkNameKey checks a mapping key that is a name.
+// checkNameKey reports whether a mapping key is a valid node or group name. It also rejects a group that is
+// listed under "nodes", and a node under "groups".
 func (r *clusterReader) checkNameKey(f field, subject string) bool {
 	if kind := guessKindFromKeys(f.val); kind != "" && !strings.HasPrefix(subject, kind) {
 		r.fail(f.key, "indent it and its contents so that it is under '"+kind+"s:'",
@@ -270,7 +282,7 @@ func (r *clusterReader) checkNameKey(f field, subject string) bool {
 	return r.checkName(f.key, "", subject, f.name)
 }
 
-// timingKeys are the keys of `timing:` and `heartbeat:` and where their values go.
+// timingKeys maps the keys of the "timing" and "heartbeat" sections to the corresponding fields of t.
 func timingKeys(t *state.Timing) (timing, heartbeat map[string]*time.Duration) {
 	return map[string]*time.Duration{"renew": &t.Renew, "lease": &t.Lease, "stop_budget": &t.StopBudget,
 			"restart_grace": &t.RestartGrace, "drain": &t.Drain, "raft_heartbeat": &t.RaftHeartbeat, "raft_election": &t.RaftElection,
@@ -279,6 +291,8 @@ func timingKeys(t *state.Timing) (timing, heartbeat map[string]*time.Duration) {
 		map[string]*time.Duration{"interval": &t.Interval, "warn": &t.Warn, "dead": &t.Dead, "initial_dead": &t.InitialDead}
 }
 
+// readTiming reads the "timing" and "heartbeat" sections. It starts from a profile, applies the individual
+// values, and checks that the result is consistent.
 func (r *clusterReader) readTiming(top map[string]field) {
 	t, hasTiming := top["timing"]
 	h, hasHeartbeat := top["heartbeat"]
@@ -323,7 +337,8 @@ func (r *clusterReader) readTiming(top map[string]field) {
 	}
 }
 
-// readDurations reads the keys of m from fields and notes their places in at.
+// readDurations stores the value of each field through the matching pointer in m, and records its syntax node
+// in at.
 func (r *clusterReader) readDurations(fields []field, subject string, m map[string]*time.Duration, at map[string]ast.Node) {
 	names := []string{"profile"}
 	if subject == "heartbeat" {
@@ -351,8 +366,9 @@ func (r *clusterReader) readDurations(fields []field, subject string, m map[stri
 	}
 }
 
-// findValueInMessage is the place to show for an inequality that does not hold: a value that the message names and the file
-// gives, or else the section.
+// findValueInMessage chooses the syntax node at which to report msg, an error about inconsistent durations. at
+// holds the nodes of the keys that the file specifies. The function prefers a value whose key msg mentions,
+// then any other value, and then the section itself.
 func findValueInMessage(msg string, at map[string]ast.Node) ast.Node {
 	spaced := strings.ReplaceAll(msg, "_", " ")
 	var names []string
@@ -380,7 +396,7 @@ func findValueInMessage(msg string, at map[string]ast.Node) ast.Node {
 func (r *clusterReader) readNodes(f field) {
 	const example = "one key per node, such as 'node1: {fence: [...]}'"
 	var fields []field
-	if isTextOrTextList(f.val) { // names alone: of nodes that have nothing
+	if isTextOrTextList(f.val) { // The value is a plain list of names, so the nodes have no settings.
 		for _, w := range r.readNames(f.val, "nodes", example, "a node's name") {
 			fields = append(fields, field{name: w.text, key: w.at})
 		}
@@ -418,7 +434,7 @@ func (r *clusterReader) readNodes(f field) {
 	sort.Slice(r.cfg.Nodes, func(i, j int) bool { return r.cfg.Nodes[i].Name < r.cfg.Nodes[j].Name })
 }
 
-// readQuarantine reads "3 in 1h", or off.
+// readQuarantine reads a limit of the form "3 in 1h", or "off". It returns nil on error.
 func (r *clusterReader) readQuarantine(f field) *state.Limit {
 	const form = "'3 in 1h' (a number of fences within a period), or off"
 	s, ok := r.readText(f, "quarantine", form)
@@ -438,16 +454,16 @@ func (r *clusterReader) readQuarantine(f field) *state.Limit {
 
 type position struct{ line, column int }
 
-// AtResource is the place of a resource in the file, for a finding about it; without line and column where it is not
-// known.
+// AtResource returns a Diag that holds the file name and the position of a resource, for the caller to complete
+// with a finding. Line and Column are 0 if the position is unknown.
 func (c Cluster) AtResource(r ids.Resource) Diag { return c.diagAt("id/" + string(r)) }
 
-// AtFence is the place of a fence device of a node.
+// AtFence returns a Diag that holds the position of a node's fence device. See [Cluster.AtResource].
 func (c Cluster) AtFence(n ids.Node, device string) Diag {
 	return c.diagAt("fence/" + string(n) + "/" + device)
 }
 
-// AtWatchdog is the place of the watchdog of a node.
+// AtWatchdog returns a Diag that holds the position of a node's watchdog entry. See [Cluster.AtResource].
 func (c Cluster) AtWatchdog(n ids.Node) Diag { return c.diagAt("watchdog/" + string(n)) }
 
 func (c Cluster) diagAt(key string) Diag {

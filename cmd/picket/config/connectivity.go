@@ -12,7 +12,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// Defaults of connectivity. A cut network is noticed 0.4 to 0.6 s after it, and answered half a second later.
+// Defaults for the "connectivity" section. With these values, a node detects a network failure after 0.4 to 0.6
+// s, and the cluster reacts half a second later.
 const (
 	DefaultPingInterval = 200 * time.Millisecond
 	DefaultPingTimeout  = 600 * time.Millisecond
@@ -28,7 +29,7 @@ var (
 	pingKeys         = keySet{known: []string{"name", "any"}}
 )
 
-// readConnectivity reads the ping nodes.
+// readConnectivity reads the "connectivity" section, which configures the ping targets.
 func (r *clusterReader) readConnectivity(f field) {
 	c := &state.Connectivity{Interval: DefaultPingInterval, Timeout: DefaultPingTimeout, Damping: state.DefaultDamping}
 	errsBefore := len(r.errs) + r.omittedErrs
@@ -100,7 +101,7 @@ func (r *clusterReader) readPingTargets(f field) []state.PingTarget {
 	return out
 }
 
-// readPingGroup reads a ping node of several addresses, of which any will do.
+// readPingGroup reads a named ping target with several addresses, which is reachable if any of them responds.
 func (r *clusterReader) readPingGroup(n ast.Node) (state.PingTarget, bool) {
 	errsBefore := len(r.errs) + r.omittedErrs
 	var t state.PingTarget
@@ -143,7 +144,8 @@ func (r *clusterReader) parsePingAddr(n ast.Node, s string) (netip.Addr, bool) {
 	return a, true
 }
 
-// checkPingTargetsAreNotVIPs refuses a ping node that is a service address: the group's owner would always reach it.
+// checkPingTargetsAreNotVIPs rejects a ping target that is a virtual IP, because the group's active node could
+// always reach it.
 func (r *clusterReader) checkPingTargetsAreNotVIPs() {
 	c := r.cfg.Connectivity
 	if c == nil {

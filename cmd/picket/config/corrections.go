@@ -8,13 +8,14 @@ import (
 	"github.com/goccy/go-yaml/ast"
 )
 
-// correction proposes replacements for one word of a file. They are shown only after verifyCorrections has tried them.
+// correction proposes replacements for one word in a file. The candidates are shown only after
+// verifyCorrections has tried them.
 type correction struct {
-	// wordKind names the word in a message: "key", "name" or "value".
+	// wordKind is the term for the word in a message: "key", "name" or "value".
 	wordKind   string
 	word       string
 	candidates []string
-	// adviceFormat is the text for the candidates that are left, with %s in their place.
+	// adviceFormat is the advice, with %s in place of the remaining candidates.
 	adviceFormat string
 }
 
@@ -24,7 +25,7 @@ func (c *correction) formatAdvice() string {
 	return fmt.Sprintf(c.adviceFormat, joinWithOr(c.candidates))
 }
 
-// joinWithOr lists words as "a, b or c".
+// joinWithOr formats words as "a, b or c".
 func joinWithOr(words []string) string {
 	if len(words) < 2 {
 		return strings.Join(words, "")
@@ -32,7 +33,8 @@ func joinWithOr(words []string) string {
 	return strings.Join(words[:len(words)-1], ", ") + " or " + words[len(words)-1]
 }
 
-// failWithCorrection records an error at a node, with a correction as its advice.
+// failWithCorrection records an error at n with c as its advice. If c has a single candidate, the error also
+// offers the corrected line.
 func (d *document) failWithCorrection(n ast.Node, c correction, format string, args ...any) {
 	errsBefore := len(d.errs)
 	d.failWithEdit(n, func(code string) string {
@@ -46,7 +48,8 @@ func (d *document) failWithCorrection(n ast.Node, c correction, format string, a
 	}
 }
 
-// failMisspelled records an error for a word that is not one of known. The advice is the closest known word, or otherwise fix.
+// failMisspelled records an error for a word that is not in known. The advice proposes the closest known word,
+// or is fix if no word is close enough.
 func (d *document) failMisspelled(n ast.Node, wordKind, word string, known []string, fix, format string, args ...any) {
 	if intended := closestWord(word, known); intended != "" {
 		d.failWithCorrection(n, correction{wordKind, word, []string{intended}, didYouMean}, format, args...)
@@ -55,9 +58,9 @@ func (d *document) failMisspelled(n ast.Node, wordKind, word string, known []str
 	d.fail(n, fix, format, args...)
 }
 
-// verifyCorrections applies the proposed corrections, reads the result, and withdraws each candidate that causes a new error.
-// If no candidate is left, the advice explains what else would be wrong. All errors are corrected together, so the file is read
-// once per alternative and not once per error.
+// verifyCorrections applies the proposed corrections, parses the result with read, and withdraws each candidate
+// that causes a new error. If no candidate remains, the advice explains what else would be wrong. All errors
+// are corrected together, so the file is parsed once per candidate rather than once per error.
 func (d *document) verifyCorrections(read func(text string) *document) {
 	rounds := 0
 	for _, g := range d.errs {
@@ -95,12 +98,13 @@ func (d *document) verifyCorrections(read func(text string) *document) {
 	}
 }
 
-// applyCorrections returns the lines of the file with all proposed lines in place, and with the nth candidate of each correction.
+// applyCorrections returns the lines of the file with all replacement lines applied, and with candidate n of
+// each correction (or its last candidate, if it has fewer).
 func (d *document) applyCorrections(n int) []string {
 	lines := slices.Clone(d.lines)
 	errs := slices.Clone(d.errs)
 	sortByPosition(errs)
-	for _, g := range slices.Backward(errs) { // from the right, so that the columns of a line stay valid
+	for _, g := range slices.Backward(errs) { // Edit from right to left, so that the earlier columns of a line remain valid.
 		if g.Line < 1 || g.Line > len(lines) {
 			continue
 		}
@@ -118,7 +122,7 @@ func (d *document) applyCorrections(n int) []string {
 	return lines
 }
 
-// replaceWord replaces the first occurrence of old that is not part of a longer word.
+// replaceWord replaces the first occurrence of old in s that is not part of a longer word.
 func replaceWord(s, old, with string) string {
 	const delimiters = ` ,:"'[]{}`
 	for at := 0; at+len(old) <= len(s); at++ {
@@ -130,9 +134,10 @@ func replaceWord(s, old, with string) string {
 	return s
 }
 
-// attributeErrors assigns each new error of the corrected file to the corrections that may have caused it, by their index in d.errs. An error
-// within the value of a corrected key counts against that key. Otherwise it counts against the corrections in the same mapping, or
-// else against the keys that it mentions.
+// attributeErrors assigns each new error of the corrected file to the corrections that may have caused it. The
+// result is keyed by index in d.errs. An error within the value of a corrected key counts against that key. Any
+// other error counts against the corrections in the same mapping or, if there are none, against the corrected
+// keys that it mentions.
 func (d *document) attributeErrors(after []Diag) map[int]Diag {
 	blamed := map[int]Diag{}
 	for _, e := range after {
@@ -161,7 +166,7 @@ func (d *document) attributeErrors(after []Diag) map[int]Diag {
 	return blamed
 }
 
-// keyDepth is the column of the key on a line, or -1 for a line without content.
+// keyDepth returns the zero-based column of the key on a line, or -1 if the line has no content.
 func (d *document) keyDepth(line int) int {
 	code, _ := splitComment(d.line(line))
 	if strings.TrimSpace(code) == "" {
@@ -170,7 +175,8 @@ func (d *document) keyDepth(line int) int {
 	return len(code) - len(strings.TrimLeft(code, " -"))
 }
 
-// isWithin reports whether a line holds the key on another line, or part of its value.
+// isWithin reports whether line is the line of a key or part of that key's value. Both arguments are line
+// numbers.
 func (d *document) isWithin(key, line int) bool {
 	for l := key + 1; l <= line; l++ {
 		if depth := d.keyDepth(l); depth >= 0 && depth <= d.keyDepth(key) {
@@ -180,7 +186,8 @@ func (d *document) isWithin(key, line int) bool {
 	return line >= key
 }
 
-// isSiblingOrParent reports whether a line holds the parent of the key on another line, or a key at the same depth below that parent.
+// isSiblingOrParent reports whether line holds the parent of a key, or a key at the same depth under that
+// parent. Both arguments are line numbers.
 func (d *document) isSiblingOrParent(key, line int) bool {
 	parent := key
 	for parent > 0 && (d.keyDepth(parent) < 0 || d.keyDepth(parent) >= d.keyDepth(key)) {
@@ -189,10 +196,11 @@ func (d *document) isSiblingOrParent(key, line int) bool {
 	return line == parent || d.keyDepth(line) == d.keyDepth(key) && (parent == 0 || d.isWithin(parent, line))
 }
 
-// explainWithdrawnCorrection is the advice for a correction that would only lead to another error.
+// explainWithdrawnCorrection returns the advice for error g when its correction would only lead to another
+// error, obstacle.
 func (d *document) explainWithdrawnCorrection(g, obstacle Diag) string {
 	fix := fmt.Sprintf("the closest %s is '%s', but the file would still be invalid with it", g.correction.wordKind, g.correction.candidates[0])
-	// Under its new key, the message could quote a value that is hidden now.
+	// Under the corrected key, the message could quote a value that is currently redacted.
 	if !d.canShow(g.Line, d.line(g.Line)) || !d.canShow(obstacle.Line, d.line(obstacle.Line)) {
 		return fix
 	}

@@ -11,8 +11,8 @@ import (
 	"github.com/picket-ha/picket/fencing/devices"
 )
 
-// crossCheck checks what stands in different places of the file against each other. It runs only on a file without other
-// errors, since its findings could be consequences of those.
+// crossCheck checks the different parts of the file against each other. It runs only if there are no other
+// errors, because its findings could be mere consequences of them.
 func (r *clusterReader) crossCheck() {
 	for _, u := range r.nodeRefs {
 		if r.cfg.Node(u.node) != nil {
@@ -40,7 +40,8 @@ func (r *clusterReader) crossCheck() {
 	r.warnUnfencedNodes()
 }
 
-// checkSharedBMC refuses one BMC for two devices: fencing one node would cut the other.
+// checkSharedBMC rejects two fence devices with the same host, port and outlet, because fencing one node would
+// power off the other. It also rejects a BMC whose address is a virtual IP.
 func (r *clusterReader) checkSharedBMC() {
 	type socket struct {
 		host   string
@@ -82,15 +83,16 @@ func (r *clusterReader) checkSharedBMC() {
 	}
 }
 
-// maxGroupsInWarning is how many groups a warning names.
+// maxGroupsInWarning is the number of groups to which a warning shortens a long list.
 const maxGroupsInWarning = 4
 
-// warnUnfencedNodes warns of nodes that may own a group and cannot be proven dead.
+// warnUnfencedNodes warns about each node that has neither a fence device nor a watchdog, but can run a group
+// whose failover requires fencing.
 func (r *clusterReader) warnUnfencedNodes() {
 	groupsByNode := map[ids.Node][]string{}
 	for _, g := range r.cfg.Groups {
 		if _, expires := g.ExpiresAfter(); expires {
-			continue // nobody waits for the death of its owner
+			continue // This group fails over without fencing.
 		}
 		for _, n := range g.Nodes {
 			groupsByNode[n] = append(groupsByNode[n], string(g.Name))
@@ -110,9 +112,9 @@ func (r *clusterReader) warnUnfencedNodes() {
 	}
 }
 
-// checkClaims refuses two groups that use one thing (an address, a unit, a device): they may run on two nodes. 'with'
-// does not make it safe, since the two groups still start and stop separately. Two file systems are compared elsewhere,
-// by their disks.
+// checkClaims rejects two groups that use the same address, systemd unit or device, because the groups may run
+// on different nodes. A "with" constraint does not make this safe, since the groups still start and stop
+// separately. Pairs of file systems are skipped here; the filesystem kind compares them by their disks.
 func (r *clusterReader) checkClaims() {
 	byClaim := map[string]claimantSample{}
 	for _, g := range r.cfg.Groups {
@@ -141,17 +143,20 @@ func (r *clusterReader) checkClaims() {
 	}
 }
 
-// claimant is a resource that uses one thing.
+// claimant is a resource together with one of its claims.
 type claimant struct {
 	group ids.Group
 	res   *state.ResourceConfig
 	claim state.Claim
 }
 
-// claimantSample of one thing: the first two of each sort, of different groups where possible. Whoever conflicts with any
-// claimant conflicts with one of these, so that a thing that thousands use costs a few comparisons only.
+// claimantSample is a bounded subset of the claimants of one address, unit or device. It holds up to two
+// claimants, from different groups, of each category (shared or exclusive, file system or not). A resource that
+// conflicts with any claimant also conflicts with one in the sample, so only a few comparisons are needed even
+// if there are thousands of claimants.
 type claimantSample []claimant
 
+// add returns l with m appended, unless m's category is already full or already has a claimant from m's group.
 func (l claimantSample) add(m claimant) claimantSample {
 	alike := 0
 	for _, u := range l {

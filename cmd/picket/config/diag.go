@@ -9,26 +9,27 @@ import (
 	"github.com/goccy/go-yaml/ast"
 )
 
-// maxErrors bounds how many errors of one file are reported together.
+// maxErrors is the maximum number of errors reported for one file. It also limits the warnings.
 const maxErrors = 20
 
-// Diag is one finding in a file.
+// Diag is a diagnostic: one error or warning about a file.
 type Diag struct {
 	File string
-	// Line and Column count from 1, columns in characters; 0 when no place applies.
+	// Line and Column start at 1, and columns count characters. Line is 0 if the diagnostic has no position.
 	Line, Column int
-	// Text says what is wrong, Fix how to mend it ("" when Text says it all).
+	// Text describes the problem. Fix describes how to correct it, and is empty if Text is sufficient.
 	Text, Fix string
-	// Source is the offending line with secrets blotted out, "" when no place applies.
+	// Source is the offending line with secrets redacted. It is empty if there is no position or the line
+	// cannot be shown.
 	Source string
-	// Right are the lines from Line on as they should be, to be pasted. It is empty where that is not known, or one of
-	// them may hold a secret.
+	// Right holds corrected lines that the user can paste over the lines starting at Line. It is empty if the
+	// correction is unknown or if one of the lines may contain a secret.
 	Right []string
 
 	correction *correction
 }
 
-// Head is FILE:LINE:COLUMN: what is wrong; how to mend it.
+// Head returns the one-line form of d: "FILE:LINE:COLUMN: text; fix".
 func (d Diag) Head() string {
 	var b strings.Builder
 	b.WriteString(d.File)
@@ -42,7 +43,7 @@ func (d Diag) Head() string {
 	return b.String()
 }
 
-// String is Head with, below it, the source line, a marker under the column, and the lines as they should be.
+// String returns Head, followed by the source line, a marker under the column, and the corrected lines.
 func (d Diag) String() string {
 	out := d.Head() + d.formatSourceLine()
 	switch n := len(d.Right); {
@@ -54,6 +55,8 @@ func (d Diag) String() string {
 	return strings.Join(append([]string{out}, d.Right...), "\n")
 }
 
+// formatSourceLine returns the numbered source line and a caret under the column, or "" if there is no source
+// line.
 func (d Diag) formatSourceLine() string {
 	if d.Source == "" || d.Line == 0 {
 		return ""
@@ -71,14 +74,14 @@ func (d Diag) formatSourceLine() string {
 	return "\n" + num + " | " + d.Source + "\n" + strings.Repeat(" ", len(num)) + " | " + string(pad) + "^"
 }
 
-// Errors are all findings that make a file unusable, in the order of their places. It holds at least
-// one and at most maxErrors; More counts the ones left out.
+// Errors is the error for an invalid file. Diags holds at least one and at most maxErrors diagnostics, sorted
+// by position, and More counts the errors that were omitted.
 type Errors struct {
 	Diags []Diag
 	More  int
 }
 
-// Error renders all of them, one below the other.
+// Error returns the full form of every diagnostic, separated by newlines.
 func (e *Errors) Error() string {
 	var out []string
 	for _, d := range e.Diags {
@@ -90,7 +93,8 @@ func (e *Errors) Error() string {
 	return strings.Join(out, "\n")
 }
 
-// Short renders the heads only, without source lines: for logs and for answers on the wire.
+// Short returns the one-line form of every diagnostic, without source lines. It is intended for logs and
+// network responses.
 func (e *Errors) Short() string {
 	var out []string
 	for _, d := range e.Diags {
@@ -99,24 +103,25 @@ func (e *Errors) Short() string {
 	return strings.Join(out, "\n")
 }
 
-// passwordOptionPattern finds an inline password of an ipmitool option string; everything behind it on the
-// line is blotted out, because a quoted password may hold blanks.
+// passwordOptionPattern matches the -P option of ipmitool and the rest of the line. All of it is redacted,
+// because a quoted password may contain spaces.
 var passwordOptionPattern = regexp.MustCompile(`(^|[^A-Za-z0-9])[` + dashCharacters + `]P.*`)
 
-// mistypedPasswordPattern finds the same where the option's hyphen, or the blank before it, was mistyped.
+// mistypedPasswordPattern matches the -P option of ipmitool when its hyphen, or the space before it, was
+// mistyped.
 var mistypedPasswordPattern = regexp.MustCompile(`(ipmitool.*?\s\S*)P["'\s].*`)
 
-// urlPasswordPattern finds the password of a URL, up to the last @ of the line.
+// urlPasswordPattern matches the password in a URL, up to the last @ on the line.
 var urlPasswordPattern = regexp.MustCompile(`(://[^\s/:@]*:).*@`)
 
-// vrrpPasswordPattern finds the password of keepalived, whose files have no colons.
+// vrrpPasswordPattern matches keepalived's password setting, which has no colon after its name.
 var vrrpPasswordPattern = regexp.MustCompile(`(?i)(auth[_-]pass\W+).*`)
 
-// danglingPasswordOptionPattern finds a line that ends in -P: the password stands on the next one.
+// danglingPasswordOptionPattern matches a line that ends in -P, in which case the password is on the next line.
 var danglingPasswordOptionPattern = regexp.MustCompile(`[` + dashCharacters + `]P[\s\p{Zs}]*$`)
 
-// redactLine removes everything from a source line that may be a password. prev is the line above: a folded scalar may
-// break between -P and its value.
+// redactLine removes everything that may be a secret from a source line. prev is the preceding line, which is
+// needed because a folded scalar may break between -P and its value.
 func redactLine(line, prev string) string {
 	line = urlPasswordPattern.ReplaceAllString(mistypedPasswordPattern.ReplaceAllString(line, "${1}P ***"), "${1}***@")
 	line = vrrpPasswordPattern.ReplaceAllString(line, "${1}***")
@@ -127,14 +132,15 @@ func redactLine(line, prev string) string {
 	return printable(secretParamPattern.ReplaceAllString(passwordOptionPattern.ReplaceAllString(line, "${1}-P ***"), "${1}***"))
 }
 
-// redactAndClip prepares a word of the file for a message: with a missing quote it can be a whole line with a password.
+// redactAndClip prepares a word from the file for use in a message. After a missing quote, the "word" can be a
+// whole line that contains a password.
 func redactAndClip(s string) string { return clip(redactLine(s, "")) }
 
-// secretParamPattern finds a parameter that is a secret by its name, with its value; what follows on the line is blotted out
-// with it. The name of a secret's file stays.
+// secretParamPattern matches a parameter whose name suggests a secret, together with its value and the rest of
+// the line. It does not match a value in braces, so the path in {file: ...} remains visible.
 var secretParamPattern = regexp.MustCompile(`(?i)([A-Za-z0-9_-]*(?:password|passwd|secret|token|community|access_key|api_?key|authorization|headers?\b)[A-Za-z0-9_-]*["']?\s*[:=\x{ff1a}]\s*)[^\s{].*`)
 
-// newDiag makes a finding at a place. The source line is blotted.
+// newDiag returns a diagnostic at the given position, with the redacted source line.
 func (d *document) newDiag(line, col int, text, fix string) Diag {
 	g := Diag{File: d.file, Line: line, Column: max(col, 1), Text: text, Fix: fix}
 	if src := redactLine(d.line(line), d.line(line-1)); d.line(line) != "" && len(src) <= maxShownLineLength {
@@ -143,10 +149,10 @@ func (d *document) newDiag(line, col int, text, fix string) Diag {
 	return g
 }
 
-// maxShownLineLength is the length of the longest line that a message shows.
+// maxShownLineLength is the length in bytes of the longest line that a message displays.
 const maxShownLineLength = 200
 
-// line is the line with a number, or "" if there is none.
+// line returns the line with the given number, starting at 1, or "" if there is no such line.
 func (d *document) line(number int) string {
 	if number < 1 || number > len(d.lines) {
 		return ""
@@ -154,12 +160,13 @@ func (d *document) line(number int) string {
 	return d.lines[number-1]
 }
 
-// canShow reports whether a text for a line can be shown as it is.
+// canShow reports whether text, as the content of the given line, is short enough to display and contains
+// nothing to redact.
 func (d *document) canShow(line int, text string) bool {
 	return len(text) <= maxShownLineLength && redactLine(text, d.line(line-1)) == text
 }
 
-// replacementLines is Diag.Right for one line.
+// replacementLines returns text as a value for Diag.Right, or nil if text cannot be shown.
 func (d *document) replacementLines(line int, text string) []string {
 	if !d.canShow(line, text) {
 		return nil
@@ -167,12 +174,14 @@ func (d *document) replacementLines(line int, text string) []string {
 	return []string{text}
 }
 
-// failWithEdit records an error at a node, with its line as edit mends it. edit gets the line from the node on, without a
-// comment, and returns "" where it cannot mend it.
+// failWithEdit records an error at n and offers the line as corrected by edit. edit receives the part of the
+// line that starts at n, without its comment, and returns "" if it cannot correct it.
 func (d *document) failWithEdit(n ast.Node, edit func(string) string, fix, format string, args ...any) {
 	line, col := positionOf(n)
 	g := d.newDiag(line, col, fmt.Sprintf(format, args...), fix)
-	if g.Source != "" && g.Source == d.line(line) { // else it holds a secret, which another key may not show to be one
+	// A redacted line contains a secret that might not be recognized under the corrected key, so it gets no
+	// replacement.
+	if g.Source != "" && g.Source == d.line(line) {
 		l := []rune(g.Source)
 		at := min(g.Column-1, len(l))
 		code, rest := splitComment(string(l[at:]))
@@ -183,7 +192,7 @@ func (d *document) failWithEdit(n ast.Node, edit func(string) string, fix, forma
 	d.recordError(g)
 }
 
-// replacePrefixEdit is the edit that writes one text in the place of another.
+// replacePrefixEdit returns an edit for failWithEdit that replaces the prefix old with right.
 func replacePrefixEdit(old, right string) func(string) string {
 	return func(s string) string {
 		if rest, ok := strings.CutPrefix(s, old); ok {
@@ -193,14 +202,14 @@ func replacePrefixEdit(old, right string) func(string) string {
 	}
 }
 
-// fail records an error at a node, fix may be "".
+// fail records an error at n. fix is the advice and may be empty.
 func (d *document) fail(n ast.Node, fix, format string, args ...any) {
 	line, col := positionOf(n)
 	d.failAt(line, col, fix, format, args...)
 }
 
 func (d *document) failAt(line, col int, fix, format string, args ...any) {
-	if len(d.errs) >= maxErrors { // making a finding takes time
+	if len(d.errs) >= maxErrors { // Building a diagnostic is expensive, so skip it if it would be dropped.
 		d.omittedErrs++
 		return
 	}
@@ -226,7 +235,7 @@ func (d *document) warnAt(line, col int, fix, format string, args ...any) {
 	}
 }
 
-// err returns everything found, sorted by place, or nil.
+// err returns the recorded errors as an *Errors sorted by position, or nil if there are none.
 func (d *document) err() error {
 	if len(d.errs) == 0 {
 		return nil
@@ -238,7 +247,7 @@ func (d *document) err() error {
 	}
 	for i := range d.errs {
 		if edits[d.errs[i].Line] > 1 {
-			d.errs[i].Right = nil // each would undo the other
+			d.errs[i].Right = nil // Each replacement of this line would undo the others.
 		}
 	}
 	return &Errors{Diags: d.errs, More: d.omittedErrs}

@@ -10,10 +10,11 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// proofExpiry is the value of a group's key 'proof'.
+// proofExpiry is the only valid value of a group's "proof" key.
 const proofExpiry = "expiry"
 
-// readProof reads what allows a takeover of a group beside the proven death of its owner.
+// readProof reads a group's "proof" key, which allows failover without fencing. It only records the key's
+// position; applyExpiry applies the setting later.
 func (r *clusterReader) readProof(subject string, g ids.Group, f field) {
 	s, ok := r.readText(f, "proof of "+subject, proofExpiry)
 	if ok && s != proofExpiry {
@@ -24,13 +25,14 @@ func (r *clusterReader) readProof(subject string, g ids.Group, f field) {
 	r.astNodes["proof/"+string(g)] = f.key
 }
 
-// applyExpiry gives the addresses and reservations of groups with 'proof: expiry' their lifetime, and refuses resources
-// that must never run twice.
+// applyExpiry sets the lifetime of the virtual IPs and disk reservations in groups that have "proof: expiry".
+// It marks the groups' other resources as able to run on two nodes at once, and rejects those that must never
+// do so.
 func (r *clusterReader) applyExpiry() {
 	for i := range r.cfg.Groups {
 		g := &r.cfg.Groups[i]
 		at := r.astNodes["proof/"+string(g.Name)]
-		if _, expires := g.ExpiresAfter(); at == nil || expires { // clones alone need no proof
+		if _, expires := g.ExpiresAfter(); at == nil || expires { // A group that has only clones needs no proof.
 			continue
 		}
 		reserved := slices.ContainsFunc(g.Resources, func(res state.ResourceConfig) bool {
@@ -76,7 +78,8 @@ func (r *clusterReader) applyExpiry() {
 	}
 }
 
-// warnLeaseOutlastsAddresses says that a long lease does not keep addresses that expire.
+// warnLeaseOutlastsAddresses warns if the file sets a long lease, because that does not extend the lifetime of
+// the group's expiring virtual IPs.
 func (r *clusterReader) warnLeaseOutlastsAddresses(g ids.Group) {
 	t := r.cfg.Timing
 	if at := r.timingASTNodes["lease"]; at != nil && t.Lease > 2*t.AddressLifetime() {
@@ -85,7 +88,8 @@ func (r *clusterReader) warnLeaseOutlastsAddresses(g ids.Group) {
 	}
 }
 
-// failUnsafeOverlap refuses a resource that two nodes must never have.
+// failUnsafeOverlap records an error for a resource that must never run on two nodes but is in a group with
+// "proof: expiry".
 func (r *clusterReader) failUnsafeOverlap(g ids.Group, res *state.ResourceConfig) {
 	fix := "move it to a group without 'proof', which fails over only after fencing"
 	if res.Filesystem != nil && !strings.Contains(res.Filesystem.Device, ":/") {
@@ -95,7 +99,9 @@ func (r *clusterReader) failUnsafeOverlap(g ids.Group, res *state.ResourceConfig
 		"group %s has 'proof: expiry', but %s stores data that would be destroyed if it ran on two nodes", g, res.ID)
 }
 
-// describeOverlap says what the group's services may not do while two nodes run them.
+// describeOverlap returns the part of a warning that lists the resources that may briefly run on two nodes, and
+// the restriction that they must obey. stateful is the subset that stores data, and reserved is set if the
+// group has a reserved file system.
 func describeOverlap(overlapping, stateful []string, reserved bool) string {
 	if len(overlapping) == 0 {
 		return ""
@@ -111,13 +117,13 @@ func describeOverlap(overlapping, stateful []string, reserved bool) string {
 	return fmt.Sprintf("; %s may briefly run on two nodes at once, and %s", list(overlapping), restriction)
 }
 
-// directDiskPrograms are programs that use disks, addresses or virtual machines directly: a reservation of the group's file
-// system does not keep an old owner from those.
+// directDiskPrograms are name prefixes of programs that use disks, addresses or virtual machines directly. A
+// reservation on the group's file system does not prevent the previous active node from using those.
 var directDiskPrograms = []string{
 	"filesystem", "lvm", "zfs", "drbd", "mdraid", "raid", "iscsi", "scst", "tgt", "virtualdomain", "libvirt", "qemu", "vdo",
 }
 
-// statefulPrograms are programs that hold data, as their units, scripts and agents are called.
+// statefulPrograms are prefixes of the unit, script and agent names of programs that store data.
 var statefulPrograms = []string{
 	"postgres", "pgsql", "mysql", "mariadb", "galera", "oracle", "oralsnr", "db2", "sybase", "informix", "sap", "mongod",
 	"redis", "valkey", "etcd", "consul", "influx", "clickhouse", "elasticsearch", "opensearch", "cassandra", "couchdb", "neo4j",
@@ -125,17 +131,19 @@ var statefulPrograms = []string{
 	"postfix", "exim", "gitlab", "prometheus", "victoria",
 }
 
-// storesData reports whether a resource is known to write what outlives it.
+// storesData reports whether a resource is known to write persistent data.
 func storesData(r *state.ResourceConfig) bool {
 	return r.Filesystem != nil || usesDiskDirectly(r) || hasProgramPrefix(r, statefulPrograms)
 }
 
-// usesDiskDirectly reports whether a resource is known to have a disk, or more than that, of its own.
+// usesDiskDirectly reports whether a resource is known to use a device of its own or to be one of
+// directDiskPrograms.
 func usesDiskDirectly(r *state.ResourceConfig) bool {
 	return r.Device() != "" || hasProgramPrefix(r, directDiskPrograms)
 }
 
-// hasProgramPrefix reports whether the program of a resource has one of some names.
+// hasProgramPrefix reports whether the name of a resource's unit, script or agent starts with one of the
+// lowercase prefixes, ignoring case.
 func hasProgramPrefix(r *state.ResourceConfig, prefixes []string) bool {
 	name := ""
 	switch {

@@ -14,12 +14,13 @@ import (
 	"github.com/picket-ha/picket/fencing/devices"
 )
 
-// ipmiExample is an entry for a message; only the address of the BMC has to be filled in.
+// ipmiExample returns an example fence list entry for node n, in which the user only has to fill in the BMC's
+// address.
 func ipmiExample(n ids.Node) string {
 	return fmt.Sprintf("'- ipmitool: -I lanplus -H ITS-BMC -U admin -f /etc/picket/%s.bmc'", n)
 }
 
-// deviceKindNames are the keys that say what a fence device is.
+// deviceKindNames are the keys that select the kind of a fence device.
 var deviceKindNames = func() (names []string) {
 	for _, k := range devices.All {
 		names = append(names, k.Name)
@@ -27,7 +28,7 @@ var deviceKindNames = func() (names []string) {
 	return names
 }()
 
-// fenceKeys are those of an entry of a fence list.
+// fenceKeys are the keys allowed in an entry of a fence list.
 var fenceKeys = func() keySet {
 	k := keySet{known: append(slices.Clone(deviceKindNames), "watchdog")}
 	for _, x := range devices.All {
@@ -41,8 +42,9 @@ var fenceKeys = func() keySet {
 	return k
 }()
 
-// readFenceList reads how one node is proven dead: its fence devices, and its watchdog. Ids and levels follow the
-// order of the devices in the file, so that neither a level given later nor a watchdog renames one.
+// readFenceList reads a node's "fence" list and returns its fence devices, sorted by level, and its watchdog.
+// IDs and default levels follow the order of the devices in the file, so adding explicit levels or a watchdog
+// later does not rename a device.
 func (r *clusterReader) readFenceList(node ids.Node, f field) ([]state.FenceDevice, *state.WatchdogConfig) {
 	subject := "fence of " + string(node)
 	if s, ok := scalarText(f.val); ok && (strings.HasPrefix(s, "-") || strings.HasPrefix(s, "ipmitool")) {
@@ -98,7 +100,8 @@ func (r *clusterReader) readFenceList(node ids.Node, f field) ([]state.FenceDevi
 	return out, watchdog
 }
 
-// readFenceDevice reads an entry of a fence list, the nth that is no watchdog.
+// readFenceDevice reads one device from the fence list of the named node. nth is its position among the entries
+// that are not watchdogs, starting at 1. Inline passwords are added to r.secrets.
 func (r *clusterReader) readFenceDevice(name ids.Node, nth int, n ast.Node) (dev state.FenceDevice, hasLevel, ok bool) {
 	subject, errsBefore := "a fence device of "+string(name), len(r.errs)+r.omittedErrs
 	kind, entryKeys, known := devices.All[0], mappingKeys(n), fenceKeys

@@ -12,7 +12,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// Defaults and bounds of groups and resources.
+// Default timeouts of a group, and the default monitor interval of a resource.
 const (
 	DefaultStartTimeout = 20 * time.Second
 	DefaultStopTimeout  = 10 * time.Second
@@ -109,7 +109,8 @@ func (r *clusterReader) readGroup(f field) {
 	r.cfg.Groups = append(r.cfg.Groups, g)
 }
 
-// formatAllNodes is the list of a group that may run on each node of the file.
+// formatAllNodes returns a YAML list of all nodes defined in the file, for use in advice. If there are none, it
+// uses example names.
 func (r *clusterReader) formatAllNodes() string {
 	var names []string
 	for _, n := range r.cfg.Nodes {
@@ -149,7 +150,8 @@ func (r *clusterReader) readGroupNodes(group ids.Group, f field) []ids.Node {
 	return out
 }
 
-// readConstraint reads with, apart, after or beside of a group: a list of groups, or a single one.
+// readConstraint reads a group's "with", "apart", "after" or "beside" key, whose value is one group name or a
+// list of them.
 func (r *clusterReader) readConstraint(g *state.GroupConfig, f field) {
 	subject := f.name + " of group " + string(g.Name)
 	items := r.readNames(f.val, subject, "a list of other groups in this file", "a group's name")
@@ -158,7 +160,7 @@ func (r *clusterReader) readConstraint(g *state.GroupConfig, f field) {
 		return
 	}
 	if r.constraintRefs += len(items); r.constraintRefs > r.maxConstraintRefs {
-		return // only counted
+		return // Beyond the limit, names are only counted. readGroups reports the error.
 	}
 	var out []ids.Group
 	seen := make(map[string]bool, len(items))
@@ -187,7 +189,7 @@ func (r *clusterReader) readConstraint(g *state.GroupConfig, f field) {
 	}
 }
 
-// checkConstraints refuses policies between groups that contradict each other.
+// checkConstraints rejects contradictory constraints between groups.
 func (r *clusterReader) checkConstraints() {
 	if err := state.CheckPolicies(&r.cfg); err != nil {
 		r.fail(r.astNodes[err.Key+"/"+string(err.Group)], "", "%s", err)

@@ -10,20 +10,23 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// Version is a cluster file that was in force.
+// Version is one revision of the cluster configuration that is or was active.
 type Version struct {
 	Revision uint64
-	At       time.Time // zero where that is not known
-	By       string
-	Source   string
+	At       time.Time // when it was applied; zero if unknown
+	// who applied it
+	By string
+	// the file's text; empty if it is no longer stored
+	Source string
 }
 
-// Thing is a group of a cluster file, or one resource of it.
+// Thing identifies a group in a cluster configuration, or one resource in a group.
 type Thing struct {
 	Group    ids.Group
-	Resource ids.Resource // "" for the whole group
+	Resource ids.Resource // empty for the whole group
 }
 
+// String returns "group G" or "resource R of group G".
 func (t Thing) String() string {
 	if t.Resource == "" {
 		return "group " + string(t.Group)
@@ -31,8 +34,9 @@ func (t Thing) String() string {
 	return fmt.Sprintf("resource %s of group %s", t.Resource, t.Group)
 }
 
-// MissingItems lists the groups that from has and to lacks, and the resources of groups that both have. A resource in whose
-// place there is another of its kind was changed, and is not missing.
+// MissingItems lists the groups that are in from but not in to, and the resources that are missing from groups
+// that exist in both. A resource that was replaced by another of the same kind counts as changed, not as
+// missing.
 func MissingItems(from, to *state.Config) (out []Thing) {
 	for i := range from.Groups {
 		g := &from.Groups[i]
@@ -58,15 +62,17 @@ func MissingItems(from, to *state.Config) (out []Thing) {
 	return out
 }
 
-// MissedAddition is something that a file removes because it was copied before that was added.
+// MissedAddition is a group or resource that a file would remove only because the file was copied before the
+// group or resource was added.
 type MissedAddition struct {
 	Thing
-	Added Version // that brought it
+	Added Version // the revision that added it
 }
 
-// FindMissedAdditions finds what a file lacks only because it was copied from an old version: things that were added later, while the
-// file has none of the lines that were added with them or since. versions has the oldest first; the last one is in
-// force.
+// FindMissedAdditions returns the groups and resources that c lacks only because it is based on an outdated
+// copy of the configuration. An item qualifies if a later revision added it and c has none of the lines that
+// were added in that revision or since. versions is ordered oldest first, and its last element is the active
+// configuration.
 func FindMissedAdditions(versions []Version, c Cluster) (out []MissedAddition) {
 	if len(versions) < 2 {
 		return nil
@@ -82,7 +88,7 @@ func FindMissedAdditions(versions []Version, c Cluster) (out []MissedAddition) {
 	missing := MissingItems(parse(current), &c.Config)
 	for i := len(versions) - 2; i >= 0 && len(missing) > 0; i-- {
 		if versions[i].Source == "" {
-			break // its text is not kept
+			break // The text of this revision is no longer stored.
 		}
 		before := parse(versions[i])
 		sawChanges := !lacksNewLines(versions[i].Source, current.Source, c.Config.Source)
@@ -99,7 +105,7 @@ func FindMissedAdditions(versions []Version, c Cluster) (out []MissedAddition) {
 	return out
 }
 
-// lacksNewLines reports whether text has none of the lines that came between the versions before and now.
+// lacksNewLines reports whether text contains none of the lines that were added between before and current.
 func lacksNewLines(before, current, text string) bool {
 	lines := func(s string) map[string]bool {
 		out := map[string]bool{}

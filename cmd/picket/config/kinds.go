@@ -13,10 +13,11 @@ import (
 	"github.com/picket-ha/picket/resources/postgresql"
 )
 
-// clip and printable make text from outside fit for a message.
+// clip and printable make untrusted text safe to include in a message.
 var clip, printable = clusterfile.Clip, clusterfile.Printable
 
-// fileAdapter gives the packages of resources and fence devices access to a doc, through the interface that they know.
+// fileAdapter implements clusterfile.File on a document, so that the packages of resource and fence device
+// kinds can read their own keys.
 type fileAdapter struct{ *document }
 
 var _ clusterfile.File = fileAdapter{}
@@ -90,7 +91,8 @@ func (v fileAdapter) Known(f clusterfile.Field, subject string, known ...string)
 	return v.checkKey(fromField(f), subject, keySet{known: known})
 }
 
-// newKindEntry is an entry for the package of its kind, which reads the keys in own; other reads each of the other keys.
+// newKindEntry wraps a list entry for the package that implements its kind. That package iterates over the
+// fields whose keys are in own, and during the iteration every other field is passed to other.
 func (r *clusterReader) newKindEntry(subject string, n ast.Node, all []field, own []string,
 	other func(field)) *clusterfile.Entry {
 	errsBefore := len(r.errs) + r.omittedErrs
@@ -112,12 +114,14 @@ func (r *clusterReader) newKindEntry(subject string, n ast.Node, all []field, ow
 	}
 }
 
-// failKeyOfOtherKind refuses a key that belongs to another kind.
+// failKeyOfOtherKind records an error for a key that is valid only for a different kind of resource or fence
+// device.
 func (r *clusterReader) failKeyOfOtherKind(subject string, f field, kind string) {
 	r.fail(f.key, "remove it, or move it to a separate entry", "'%s' is not allowed in %s of kind '%s'", f.name, subject, kind)
 }
 
-// crossCheckResourceKinds lets each kind compare its resources across all groups.
+// crossCheckResourceKinds lets each kind check its resources against each other across all groups. It also
+// rejects a systemd unit that would control the server of a PostgreSQL resource.
 func (r *clusterReader) crossCheckResourceKinds() {
 	all := map[string][]kind.Member{}
 	for _, g := range r.cfg.Groups {
@@ -140,7 +144,7 @@ func (r *clusterReader) crossCheckResourceKinds() {
 	}
 }
 
-// resourceKindNames are the keys that say what a resource is; it has exactly one of them.
+// resourceKindNames are the keys that select the kind of a resource. A resource has exactly one of them.
 var resourceKindNames = func() (names []string) {
 	for _, k := range kinds.All {
 		names = append(names, k.Name)
@@ -148,7 +152,7 @@ var resourceKindNames = func() (names []string) {
 	return names
 }()
 
-// resourceKeys are those of all kinds, and those that every resource has.
+// resourceKeys are the keys of all resource kinds, plus commonResourceKeys.
 var resourceKeys = func() (k keySet) {
 	for _, x := range kinds.All {
 		k.known = append(append(k.known, x.Name), x.Keys...)

@@ -8,38 +8,42 @@ import (
 	"strings"
 )
 
-// A YAML parser stumbles where a slip has consequences, often lines later. The keys of picket's files say by themselves
-// where they belong, so a refused file is read once more, by its keys, and its columns only decide between places that
-// have the same key. layout_advice.go tells what differs.
+// This file infers the intended structure of a rejected file. A YAML parser fails where a mistake has
+// consequences, which is often several lines after the mistake itself. In picket's files, however, a key
+// usually determines where it belongs. A rejected file is therefore read again by its keys, and indentation
+// only decides between places that accept the same key. layout_advice.go reports how the file differs from the
+// inferred structure.
 
-// layoutRow is a line that holds a key, or an entry of a list.
+// layoutRow is a line that holds a key or a list entry.
 type layoutRow struct {
 	number int
-	// indent counts the blanks before it, and width the columns of its dash with the blanks after that: 0 without a dash.
+	// indent is the number of leading spaces. dashWidth is the width of the list dash and the spaces after it,
+	// or 0 if there is no dash.
 	indent, dashWidth   int
-	hasTab, isDashGlued bool // a tab is in its margin; no blank follows its dash
-	// text is all that follows the margin. key and value are its parts, where it may be a key, and colon is what
-	// stands between them. value includes a comment.
+	hasTab, isDashGlued bool // hasTab is set if the margin contains a tab, and isDashGlued if no space follows the dash.
+	// text is everything after the margin. If it may start with a key, it is also split into key, colon (the
+	// separator as it was typed) and value. value includes any comment.
 	text, key, colon, value string
 
-	// What it turned out to be.
+	// The remaining fields are inferred by assignBlocks and assignIndents.
 	block       *layoutBlock
-	entry       *layoutRow   // the first row of its entry, in a list
-	isPlainText bool         // it is an entry of plain text
-	child       *layoutBlock // what follows it, if it has no value
-	wantIndent  int          // the indentation that it should have
+	entry       *layoutRow   // in a list, the first row of this row's entry
+	isPlainText bool         // the row is a list entry of plain text
+	child       *layoutBlock // the nested block, if the row has no value
+	wantIndent  int          // the correct indentation
 }
 
-// keyColumn is where its key begins.
+// keyColumn returns the zero-based column at which the row's key starts.
 func (r *layoutRow) keyColumn() int { return r.indent + r.dashWidth }
 
-// valueWithoutComment is the value without a comment.
+// valueWithoutComment returns the row's value without its comment and surrounding spaces.
 func (r *layoutRow) valueWithoutComment() string {
 	v, _ := splitComment(r.value)
 	return strings.TrimSpace(v)
 }
 
-// isWellFormedKey reports whether it is a key as YAML wants it.
+// isWellFormedKey reports whether the key is followed by a colon and then by a space or the end of the line, as
+// YAML requires.
 func (r *layoutRow) isWellFormedKey() bool {
 	colon := strings.TrimLeft(r.colon, " \t")
 	return strings.HasPrefix(colon, ":") && (len(colon) > 1 || r.value == "")
@@ -50,9 +54,10 @@ var (
 	rowKeyPattern    = regexp.MustCompile(`^(["']?\w[\w.-]*["']?)([ \t]*[:=;][ \t]*|[ \t]+|$)(.*)$`)
 )
 
-// scanRows splits the lines that say something. It returns nothing for a text that is not made of such rows.
+// scanRows parses the lines that have content into rows, skipping lines that continue a bracketed value. It
+// returns nil if the text cannot be described by rows, for example because a bracket is never closed.
 func scanRows(lines []string) (rows []*layoutRow) {
-	open := 0 // brackets of an earlier line
+	open := 0 // brackets still open from earlier lines
 	for i, l := range lines {
 		code, _ := splitComment(l)
 		if code = strings.TrimSpace(code); code == "" || code == "---" {
@@ -94,25 +99,27 @@ func scanRows(lines []string) (rows []*layoutRow) {
 
 var quotedTextPattern = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|'[^']*'`)
 
-// countOpenBrackets is how many more brackets a text opens than it closes.
+// countOpenBrackets returns the number of opening brackets and braces in s minus the number of closing ones,
+// ignoring quoted text.
 func countOpenBrackets(s string) int {
 	s = quotedTextPattern.ReplaceAllString(s, "")
 	return strings.Count(s, "[") + strings.Count(s, "{") - strings.Count(s, "]") - strings.Count(s, "}")
 }
 
-// layoutBlock is a mapping, or a list with the keys of all its entries.
+// layoutBlock is the rows of one mapping, or of all entries of one list.
 type layoutBlock struct {
 	*schema
-	parent   *layoutRow // nil for the file as a whole
+	parent   *layoutRow // nil at the top level
 	rows     []*layoutRow
-	seenKeys []string // the keys of the mapping, or of the newest entry
-	// dashless says that it is a list in a form that needs no dash: one entry, or text that goes on over lines.
+	seenKeys []string // the keys of the mapping, or of the list's last entry
+	// dashless is set for a list in a form that needs no dash: a single entry, or text that continues over
+	// several lines.
 	dashless     bool
-	arrangements map[int]arrangement // by the column of its parent's key
+	arrangements map[int]arrangement // results of arrange, by the column of the parent's key
 }
 
-// assignBlocks finds the block of each row. A row that fits nowhere is left out, with what stands below it: the
-// reader has a message for it.
+// assignBlocks assigns each row to a block and returns the top-level block. A row that fits no block is skipped
+// together with the rows nested under it, because the ordinary reader already reports it.
 func assignBlocks(rows []*layoutRow, top *schema) *layoutBlock {
 	open := []*layoutBlock{{schema: top}}
 	for i := 0; i < len(rows); i++ {
@@ -121,7 +128,7 @@ func assignBlocks(rows []*layoutRow, top *schema) *layoutBlock {
 		if at < 0 {
 			for _, b := range open {
 				if b.isList && r.dashWidth > 0 && b.columnDistance(r) == 0 {
-					b.seenKeys = nil // the entry above it has ended
+					b.seenKeys = nil // The skipped row starts a new entry, so the previous entry has ended.
 				}
 			}
 			for i+1 < len(rows) && (rows[i+1].indent > r.indent || rows[i+1].indent == r.keyColumn() && rows[i+1].dashWidth > r.dashWidth) {
@@ -145,14 +152,16 @@ func assignBlocks(rows []*layoutRow, top *schema) *layoutBlock {
 	return open[0]
 }
 
-// chooseBlock returns which of the open blocks a row belongs to, or -1.
+// chooseBlock returns the index of the open block that r belongs to, or -1 if there is none. later holds the
+// rows after r.
 func chooseBlock(open []*layoutBlock, r *layoutRow, later []*layoutRow) int {
 	if last := open[len(open)-1]; len(last.rows) == 0 && slices.Contains(last.keys, r.key) {
-		return len(open) - 1 // the key above it waits for its value
+		return len(open) - 1 // The preceding key has no value yet, and r fits it.
 	}
 	best, least, fitting := -1, math.MaxInt, 0
 	for i, b := range slices.Backward(open) {
-		insideDeeperBlock := best >= 0 && len(later) > 0 && open[best].columnDistance(later[0]) == 0 // of a deeper block that takes it
+		// A deeper block can hold r, and the next row continues that block.
+		insideDeeperBlock := best >= 0 && len(later) > 0 && open[best].columnDistance(later[0]) == 0
 		if b.columnDistance(r) == 0 && b.defersToReader(r) && !insideDeeperBlock {
 			return -1
 		}
@@ -166,13 +175,13 @@ func chooseBlock(open []*layoutBlock, r *layoutRow, later []*layoutRow) int {
 		}
 	}
 	if r.hasTab && fitting > 1 {
-		return -1 // how wide the tab is would decide
+		return -1 // The choice would depend on the tab width.
 	}
 	return best
 }
 
-// defersToReader reports whether the reader has the better message for a row in the column of this block: its key is there
-// already, or is a slip for one that may be.
+// defersToReader reports whether the ordinary reader has a better message for r, which is aligned with b. That
+// is the case if r's key duplicates a key in b or is a misspelling of a key that b allows.
 func (b *layoutBlock) defersToReader(r *layoutRow) bool {
 	switch {
 	case r.key == "" || !r.isWellFormedKey():
@@ -184,7 +193,7 @@ func (b *layoutBlock) defersToReader(r *layoutRow) bool {
 	return misplacedKeyAdvice[r.key] == "" && intended != "" && intended != r.key && (b.isList || !slices.Contains(b.seenKeys, intended))
 }
 
-// columnDistance is by how many columns a row misses a block.
+// columnDistance returns the number of columns by which r is misaligned with b.
 func (b *layoutBlock) columnDistance(r *layoutRow) int {
 	switch {
 	case len(b.rows) > 0:
@@ -196,10 +205,11 @@ func (b *layoutBlock) columnDistance(r *layoutRow) int {
 	return max(b.parent.keyColumn()+1-r.keyColumn(), 0)
 }
 
-// unlikelyPenalty outweighs any distance: a block takes such a row only if no other one does.
+// unlikelyPenalty outweighs any column distance, so a block with this penalty receives a row only if no other
+// block can hold it.
 const unlikelyPenalty = 4 * maxIndent
 
-// canHold reports whether a row may belong to a block, and how much speaks against it apart from its column.
+// canHold reports whether r may belong to b. penalty measures the evidence against it other than r's column.
 func (b *layoutBlock) canHold(r *layoutRow, later []*layoutRow) (penalty int, ok bool) {
 	if r.dashWidth > 0 && !b.isList && len(b.rows) > 0 && b.rows[0].dashWidth == 0 {
 		penalty = 1
@@ -218,7 +228,7 @@ func (b *layoutBlock) canHold(r *layoutRow, later []*layoutRow) (penalty int, ok
 	case b.hasNameKeys:
 		return b.canHoldName(r, later, penalty)
 	}
-	// Any word may be a parameter, so here the column has to say it.
+	// Any word can be a parameter name, so only the column can decide here.
 	if r.keyColumn() <= b.parent.keyColumn() || penalty > 0 || r.valueWithoutComment() == "" && (len(later) == 0 || later[0].key != "file") {
 		penalty = unlikelyPenalty
 	}
@@ -226,7 +236,8 @@ func (b *layoutBlock) canHold(r *layoutRow, later []*layoutRow) (penalty int, ok
 		(r.isWellFormedKey() || b.columnDistance(r) <= 2 && r.valueWithoutComment() != "" && !strings.Contains(r.value, "="))
 }
 
-// canHoldName is fits for the names of nodes and groups. Any word may be one, so what it holds has to say it.
+// canHoldName implements canHold for blocks whose keys are node or group names. Any word can be a name, so the
+// row's content decides.
 func (b *layoutBlock) canHoldName(r *layoutRow, later []*layoutRow, penalty int) (int, bool) {
 	value, next := r.valueWithoutComment(), &layoutRow{}
 	if len(later) > 0 {
@@ -245,7 +256,7 @@ func (b *layoutBlock) canHoldName(r *layoutRow, later []*layoutRow, penalty int)
 	return penalty, value == "" && (r.isWellFormedKey() || r.dashWidth == 0) && (b.columnDistance(r) == 0 || next.indent <= r.indent)
 }
 
-// add makes a row part of a block.
+// add appends r to b and, in a list, assigns r to an entry.
 func (b *layoutBlock) add(r *layoutRow, later []*layoutRow) {
 	r.block, r.isPlainText = b, b.allowsText && !slices.Contains(b.keys, r.key)
 	if b.isList {
@@ -261,7 +272,7 @@ func (b *layoutBlock) add(r *layoutRow, later []*layoutRow) {
 	}
 }
 
-// startsEntry reports whether a row begins an entry of a list.
+// startsEntry reports whether r starts a new entry of the list b.
 func (b *layoutBlock) startsEntry(r *layoutRow, later []*layoutRow) bool {
 	isKindKey := func(key string) bool { return slices.Contains(b.kindKeys, key) }
 	hasKindKey := slices.ContainsFunc(b.seenKeys, isKindKey)
@@ -273,7 +284,7 @@ func (b *layoutBlock) startsEntry(r *layoutRow, later []*layoutRow) bool {
 	case r.dashWidth == 0:
 		return false
 	}
-	for _, l := range later { // the dash is right if the entry says further down what it is
+	for _, l := range later { // The dash is correct if a later row of the same entry gives its kind.
 		if l.dashWidth > 0 || l.indent != r.keyColumn() {
 			break
 		}
@@ -284,7 +295,7 @@ func (b *layoutBlock) startsEntry(r *layoutRow, later []*layoutRow) bool {
 	return !hasKindKey
 }
 
-// offsets say how far behind the column of its block a row begins, and its key.
+// offsets returns the columns at which r and its key should begin, relative to the column of its block.
 func (r *layoutRow) offsets() (begin, key int) {
 	if r.entry == nil || r.block.dashless {
 		return 0, 0
@@ -295,21 +306,24 @@ func (r *layoutRow) offsets() (begin, key int) {
 	return begin, key
 }
 
-// lacksDash and hasStrayDash report what is wrong with a row's dash.
-func (r *layoutRow) lacksDash() bool    { return r.entry == r && r.dashWidth == 0 && !r.block.dashless }
+// lacksDash reports whether r starts a list entry but has no dash.
+func (r *layoutRow) lacksDash() bool { return r.entry == r && r.dashWidth == 0 && !r.block.dashless }
+
+// hasStrayDash reports whether r has a dash but does not start a list entry.
 func (r *layoutRow) hasStrayDash() bool { return r.entry != r && r.dashWidth > 0 }
 
-// arrangement is a column for a block, and what speaks against it there and below.
+// arrangement is a column for a block, and the total cost of that choice for the block and its nested blocks.
 type arrangement struct{ column, cost int }
 
 const (
-	// misplacedRowCost is that of a row that has to move. All other costs only break ties.
+	// misplacedRowCost is the cost of each row that must be reindented. All other costs only break ties.
 	misplacedRowCost = 1000
-	// maxCandidateColumns bounds how many of the columns that its rows have are tried for a block.
+	// maxCandidateColumns is the maximum number of columns that arrange tries for one block.
 	maxCandidateColumns = 8
 )
 
-// arrange finds the column of a block, right of its parent's key, that takes the fewest slips to explain.
+// arrange returns the column for b that explains its rows with the fewest mistakes. parent is the column of the
+// parent's key. A nil block has no cost.
 func (b *layoutBlock) arrange(parent int) arrangement {
 	if b == nil || len(b.rows) == 0 {
 		return arrangement{}
@@ -323,7 +337,7 @@ func (b *layoutBlock) arrange(parent int) arrangement {
 			return r.dashWidth > 0 && !(r.isPlainText && r.isDashGlued) || !r.isPlainText && (r.entry != b.rows[0] || r.indent != b.rows[0].indent)
 		})
 	}
-	moved := 0 // its parent, by so many columns
+	moved := 0 // number of columns by which the parent moves
 	if b.parent != nil {
 		moved = parent - b.parent.keyColumn()
 	}
@@ -331,7 +345,8 @@ func (b *layoutBlock) arrange(parent int) arrangement {
 	for _, r := range b.rows {
 		begin, key := r.offsets()
 		for _, c := range []int{r.indent - begin, r.indent - begin + moved, r.keyColumn() - key} {
-			beside := c == parent && b.isList && !b.dashless // YAML lets dashes stand in the column of their key
+			// YAML allows the dashes of a list to be in the same column as its key.
+			beside := c == parent && b.isList && !b.dashless
 			if c >= 0 && (c > parent || beside) && len(columns) < maxCandidateColumns && !slices.Contains(columns, c) {
 				columns = append(columns, c)
 			}
@@ -339,7 +354,8 @@ func (b *layoutBlock) arrange(parent int) arrangement {
 	}
 	best := arrangement{cost: math.MaxInt}
 	for i, c := range columns {
-		if cost := b.costAt(c, moved) + 2*min(i, 1); cost < best.cost { // a step of two columns is the usual one
+		// The first candidate, an indent of two columns, is the most common and wins ties.
+		if cost := b.costAt(c, moved) + 2*min(i, 1); cost < best.cost {
 			best = arrangement{c, cost}
 		}
 	}
@@ -347,8 +363,9 @@ func (b *layoutBlock) arrange(parent int) arrangement {
 	return best
 }
 
-// costAt is the cost of a block in a column. Rows that move as far as their parent, or the beginning of their entry,
-// were shifted with that in one slip.
+// costAt returns the cost of placing b at column when its parent moves by moved columns. Rows that move as far
+// as their parent, or as far as the first row of their entry, were shifted by the same mistake and are not
+// counted again.
 func (b *layoutBlock) costAt(column, moved int) int {
 	cost, shiftCost := 0, 0
 	for _, r := range b.rows {
@@ -365,7 +382,8 @@ func (b *layoutBlock) costAt(column, moved int) int {
 	return cost + shiftCost
 }
 
-// assignIndents gives each row the indentation that it should have.
+// assignIndents sets wantIndent on every row of b and its nested blocks. parent is the column of the parent's
+// key, or -2 for the top level.
 func (b *layoutBlock) assignIndents(parent int) {
 	if b == nil {
 		return

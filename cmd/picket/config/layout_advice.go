@@ -6,9 +6,10 @@ import (
 	"strings"
 )
 
-// explainLayoutErrors puts the causes in the place of a file's errors where those come of its layout: colons, dashes and
-// indentation. It does so only if the mended text, as read reads it, is YAML and the file was not, or has lost an error
-// and has none in a mended line. The errors of other lines are reported with the causes.
+// explainLayoutErrors replaces errors that result from missing colons, dashes or wrong indentation with errors
+// that name the cause. It corrects the layout and parses the result with read. The errors are replaced only if
+// the corrected text is valid YAML and either the original was not, or at least one error has disappeared and
+// no corrected line has an error. Errors on other lines are reported along with the causes.
 func (d *document) explainLayoutErrors(top *schema, read func(text string) *document) {
 	rows := scanRows(d.lines)
 	assignBlocks(rows, top).assignIndents(-2)
@@ -39,7 +40,8 @@ func (d *document) explainLayoutErrors(top *schema, read func(text string) *docu
 	d.errs, d.omittedErrs = append(d.errs, reread.errs[:keep]...), d.omittedErrs+len(reread.errs)-keep
 }
 
-// failConsecutiveRows reports the first of some rows, together with those that follow it directly, and returns how many that are.
+// failConsecutiveRows records one error for rows[0] and the rows on the lines directly after it, and offers
+// their corrected lines. It returns the number of rows covered, which is at least 1.
 func (d *document) failConsecutiveRows(rows []*layoutRow, corrected []string) int {
 	r := rows[0]
 	n := 0
@@ -54,13 +56,13 @@ func (d *document) failConsecutiveRows(rows []*layoutRow, corrected []string) in
 	g := d.newDiag(r.number, 1+len(l)-len(strings.TrimLeft(l, " \t")), problem, fix)
 	g.Right = corrected[r.number-1:][:n]
 	if n == 0 && !r.isWellFormedKey() {
-		g.Source = "" // without its colon a secret is not recognized
+		g.Source = "" // A secret is not recognized without its colon, so the line cannot be shown safely.
 	}
 	d.recordError(g)
 	return max(n, 1)
 }
 
-// correctedLine is the row as it should be.
+// correctedLine returns r with the correct indentation, dash and colon.
 func (r *layoutRow) correctedLine() string {
 	begin, key := r.offsets()
 	dash := ""
@@ -74,7 +76,8 @@ func (r *layoutRow) correctedLine() string {
 	return strings.Repeat(" ", r.wantIndent) + dash + text
 }
 
-// describeFault says what is wrong with a row, and all that has to be done to it; "" for nothing.
+// describeFault returns the first problem with r and the steps that fix all of its problems. Both are empty if
+// r is correct.
 func (r *layoutRow) describeFault() (problem, fix string) {
 	if r.block == nil || r.isPlainText && r.block.dashless {
 		return "", ""
@@ -120,7 +123,7 @@ func (r *layoutRow) describeFault() (problem, fix string) {
 	return problems[0], strings.Join(fixes, ", and ")
 }
 
-// describeLocation says where a row belongs.
+// describeLocation returns a phrase that says where r belongs, such as "at the top level".
 func (r *layoutRow) describeLocation() string {
 	switch {
 	case r.block.parent == nil:

@@ -7,32 +7,35 @@ import (
 	"strings"
 )
 
-// MaxLinks is the largest number of links of one node.
+// MaxLinks is the maximum number of links of one node.
 const MaxLinks = 8
 
-// maxInterfaceLength is the longest interface name (IFNAMSIZ less its NUL: netdevice(7)).
+// maxInterfaceLength is the maximum length of an interface name: IFNAMSIZ minus the terminating NUL. See
+// netdevice(7).
 const maxInterfaceLength = 15
 
-// Link is one NIC that carries heartbeats, and this node's address on it.
+// Link is a network interface that carries heartbeats, together with this node's address on it.
 type Link struct {
 	Interface string
-	Addr      netip.Addr // IPv4 or IPv6, unicast, neither IPv4-mapped nor link-local nor zoned
+	Addr      netip.Addr // unicast IPv4 or IPv6; not IPv4-mapped, IPv6 link-local or zoned
 }
 
-// String renders the link as it is written on the command line.
+// String returns the link in its command-line form, INTERFACE=ADDRESS.
 func (l Link) String() string { return l.Interface + "=" + l.Addr.String() }
 
-// LinksError says which links do not fit this machine.
+// LinksError reports links that do not match this machine's network interfaces.
 type LinksError struct {
 	Text string
-	// Given are the links as they were given, and Right, one for one, as they should be; nil where that is not known.
+	// Given holds the links as specified, and Right holds the corrected link at each index. Both are nil if the
+	// correction is unknown.
 	Given, Right []Link
 }
 
-// Error says what is wrong, link by link.
+// Error describes the problem with each link.
 func (e *LinksError) Error() string { return e.Text }
 
-// ParseLinks parses the values of --link: INTERFACE=ADDRESS each.
+// ParseLinks parses the values of the --link flag, each of the form INTERFACE=ADDRESS, and validates them with
+// [CheckLinks].
 func ParseLinks(args []string) ([]Link, error) {
 	if len(args) == 0 {
 		return nil, fmt.Errorf("no link was given: specify each network interface that carries heartbeats, for example --link eth0=192.168.60.11")
@@ -48,7 +51,7 @@ func ParseLinks(args []string) ([]Link, error) {
 	return links, CheckLinks(links)
 }
 
-// ParseLink parses one INTERFACE=ADDRESS.
+// ParseLink parses and validates one link of the form INTERFACE=ADDRESS.
 func ParseLink(s string) (Link, error) {
 	ifc, addr, ok := strings.Cut(s, "=")
 	if !ok {
@@ -66,7 +69,8 @@ func ParseLink(s string) (Link, error) {
 	return l, checkLink(l)
 }
 
-// CheckLinks reports what is wrong with a node's links taken together, or nil.
+// CheckLinks returns an error unless there are 1 to [MaxLinks] valid links with distinct interfaces and
+// addresses.
 func CheckLinks(links []Link) error {
 	switch {
 	case len(links) == 0:
@@ -103,9 +107,12 @@ func checkLink(l Link) error {
 	return nil
 }
 
-// explainLinkLocal says why an address of fe80::/10 is refused. Which cable a peer is on is told by the subnet
-// of its address, and fe80::/64 is on every cable (RFC 4291 2.5.6); and the other nodes could not write
-// it down: its zone is the name of a NIC of the machine that uses it (RFC 4007 11).
+// explainLinkLocal returns the message that rejects an IPv6 address that is link-local (fe80::/10) or has a
+// zone.
+//
+// A link-local address is unusable for two reasons. picket identifies a peer's link by the subnet of its
+// address, and fe80::/64 exists on every link (RFC 4291, section 2.5.6). Also, the address cannot be shared
+// between nodes, because its zone names an interface of the machine that uses it (RFC 4007, section 11).
 func explainLinkLocal(a netip.Addr) string {
 	if !a.IsLinkLocalUnicast() {
 		return fmt.Sprintf("%s has a zone, which only link-local addresses need: write %s", a, a.WithZone(""))
@@ -114,8 +121,9 @@ func explainLinkLocal(a netip.Addr) string {
 		a)
 }
 
-// CheckInterface reports what is wrong with the name of a network interface, or nil: 1 to 15 bytes,
-// no blank, '/', ':' or control byte, not "." or ".." (the kernel's dev_valid_name).
+// CheckInterface returns an error if name is not a valid network interface name. As in the kernel's
+// dev_valid_name, a name has 1 to 15 bytes, is not "." or "..", and contains no space, '/' or ':'. Control
+// characters, non-ASCII characters, '=', '@' and '%' are rejected as well.
 func CheckInterface(name string) error {
 	switch {
 	case name == "":
@@ -133,12 +141,12 @@ func CheckInterface(name string) error {
 	return nil
 }
 
-// MaxJoinAddrs is the largest number of addresses one join tries.
+// MaxJoinAddrs is the maximum number of addresses that one join attempts to contact.
 const MaxJoinAddrs = 16
 
-// ParseJoinAddrs parses ADDRESS[:PORT][,ADDRESS[:PORT]...]; port is used where none is given. IPv6
-// addresses may stand bare or in brackets, and need the brackets before a port (RFC 3986 3.2.2):
-// fd00:60::11, [fd00:60::11], [fd00:60::11]:6940.
+// ParseJoinAddrs parses a comma-separated list of ADDRESS[:PORT]. Addresses without a port get the given port.
+// An IPv6 address may be in brackets, and must be if it has a port (RFC 3986, section 3.2.2): fd00:60::11,
+// [fd00:60::11] and [fd00:60::11]:6940 are all valid.
 func ParseJoinAddrs(s string, port int) ([]netip.AddrPort, error) {
 	parts := strings.Split(s, ",")
 	if len(parts) > MaxJoinAddrs {
@@ -181,7 +189,7 @@ func parseJoinAddr(s string, port uint16) (netip.AddrPort, error) {
 	return netip.AddrPortFrom(a, port), nil
 }
 
-// CheckPort reports what is wrong with a port, or nil.
+// CheckPort returns an error unless p is between 1 and 65535.
 func CheckPort(p int) error {
 	if p < 1 || p > 65535 {
 		return fmt.Errorf("invalid port %s: it must be between 1 and 65535", strconv.Itoa(p))

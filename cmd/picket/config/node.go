@@ -18,57 +18,63 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// MaxNodeFile is the largest local node file accepted, in bytes.
+// MaxNodeFile is the maximum size of a node configuration file, in bytes.
 const MaxNodeFile = 64 << 10
 
-// Node is the local node file, /etc/picket/node.yaml: what this machine must know before it can talk
-// to anyone. init and join write it.
+// Node is the local node configuration, normally stored in /etc/picket/node.yaml. It holds the settings that a
+// node needs before it can contact the rest of the cluster. The init and join commands create the file.
 type Node struct {
 	Cluster string
-	// ClusterID is the identity init gave the cluster: 8 to 64 lower-case hex digits (and '-').
+	// ClusterID is the ID that init assigned to the cluster: 8 to 64 lowercase hexadecimal digits, optionally
+	// with hyphens.
 	ClusterID string
 	Name      string
 	Role      string // RoleMember or RoleWitness
 	Links     []Link
-	Port      int    // 1 to 65535, UDP and TCP; DefaultPort unless given
-	Group     string // unix group that may open the control socket; DefaultGroup unless given
-	Operators string // unix group that may move, stop and clear besides; DefaultOperators unless given
-	LogLevel  string // debug, info, warn or error; info unless given
-	Realtime  string // RealtimeAuto or RealtimeOff; RealtimeAuto unless given
-	// Watchdog is which of this machine's watchdogs is used where the cluster file gives the node one: a
-	// path such as /dev/watchdog0, WatchdogAuto or WatchdogOff; WatchdogAuto unless given.
+	Port      int    // UDP and TCP port, 1 to 65535; defaults to DefaultPort
+	Group     string // Unix group that may open the control socket; defaults to DefaultGroup
+	// Operators is the Unix group whose members may also move, stop and clean up groups. It defaults to
+	// DefaultOperators.
+	Operators string
+	LogLevel  string // debug, info, warn or error; defaults to info
+	Realtime  string // RealtimeAuto (the default) or RealtimeOff
+	// Watchdog selects the device to use if the cluster configuration gives this node a watchdog. It is a path
+	// such as /dev/watchdog0, WatchdogAuto (the default) or WatchdogOff.
 	Watchdog string
-	// Metrics is where Prometheus metrics are served over plain HTTP; the zero value serves none.
+	// Metrics is the address at which Prometheus metrics are served over plain HTTP. The zero value disables
+	// them.
 	Metrics netip.AddrPort
-	// Web is where the page to look at is served over HTTPS; the zero value serves none.
+	// Web is the address at which the web UI is served over HTTPS. The zero value disables it.
 	Web netip.AddrPort
 	// Peers are additional addresses at which the node searches for other nodes while one is unreachable. They are needed
 	// only when every address that the node knows has changed.
 	Peers []netip.Addr
 }
 
-// Values of realtime: whether the daemon asks for realtime scheduling and locked memory.
+// Values of [Node.Realtime], which controls whether the daemon requests real-time scheduling and locked memory.
 const (
-	RealtimeAuto = "auto" // asked for; done without where the kernel refuses
-	RealtimeOff  = "off"  // not asked for
+	RealtimeAuto = "auto" // request both, and continue without them if the kernel refuses
+	RealtimeOff  = "off"  // request neither
 )
 
-// Values of watchdog beside a path.
+// Values of [Node.Watchdog] other than a device path.
 const (
-	WatchdogAuto = "auto" // the best one that this machine has
-	WatchdogOff  = "off"  // none is opened, whatever the cluster file says
+	WatchdogAuto = "auto" // use the best watchdog on this machine
+	WatchdogOff  = "off"  // open no watchdog, regardless of the cluster configuration
 )
 
-// logLevels are the accepted log levels.
+// logLevels are the valid values of Node.LogLevel.
 var logLevels = []string{"debug", "info", "warn", "error"}
 
-// unixGroupPattern is what groupadd(8) accepts by default.
+// unixGroupPattern matches the group names that groupadd(8) accepts by default.
 var unixGroupPattern = regexp.MustCompile(`^[a-z_][a-z0-9_-]{0,31}$`)
 
-// watchdogPathPattern is a watchdog as udev names it, or a link to one that a rule made.
+// watchdogPathPattern matches the path of a watchdog device under /dev, or of a symbolic link that a udev rule
+// created for one.
 var watchdogPathPattern = regexp.MustCompile(`^/dev/[A-Za-z0-9][A-Za-z0-9_./-]{0,63}$`)
 
-// watchdogNamePattern is the kernel's name for a watchdog without its full path.
+// watchdogNamePattern matches the kernel's name for a watchdog device when it is not written as an absolute
+// path.
 var watchdogNamePattern = regexp.MustCompile(`^(dev/)?watchdog[0-9]*$`)
 
 var nodeFileKeys = keySet{
@@ -76,7 +82,7 @@ var nodeFileKeys = keySet{
 		"realtime", "watchdog", "metrics", "web", "peers"},
 }
 
-// nodeFileExamples say what to write for a key that has no usable value.
+// nodeFileExamples holds, for each key, the advice on what to write if its value is missing or is not text.
 var nodeFileExamples = map[string]string{
 	"cluster": "the cluster's name, such as prod", "cluster_id": "the cluster ID that the other nodes have",
 	"name": "this node's name, such as node1", "role": "member or witness", "group": "a Unix group, such as " + DefaultGroup,
@@ -88,8 +94,8 @@ var nodeFileExamples = map[string]string{
 
 var linkKeys = keySet{known: []string{"interface", "address"}}
 
-// ReadNode reads and parses the local node file. A file that is not there is an error for which
-// errors.Is(err, os.ErrNotExist) holds, and which says what to do.
+// ReadNode reads and parses the node configuration at path. If the file does not exist, the error wraps
+// [os.ErrNotExist] and tells the user to run init or join.
 func ReadNode(path string) (Node, error) {
 	fi, err := os.Stat(path)
 	switch {
@@ -109,7 +115,8 @@ func ReadNode(path string) (Node, error) {
 	return ParseNode(path, data)
 }
 
-// ParseNode parses a local node file. On error it returns *Errors with everything found.
+// ParseNode parses a node configuration. name identifies the file in messages. If the file is invalid, the
+// error is an [*Errors] with all findings.
 func ParseNode(name string, data []byte) (Node, error) {
 	n, d := readNode(name, data)
 	if len(d.errs) > 0 {
@@ -121,7 +128,7 @@ func ParseNode(name string, data []byte) (Node, error) {
 	return n, nil
 }
 
-// readNode returns what a node file says, and the doc with its errors.
+// readNode parses a node configuration and returns it together with the document, which holds any errors.
 func readNode(name string, data []byte) (Node, *document) {
 	d := &document{file: name, isNodeFile: true}
 	_, root := d.parse(data, MaxNodeFile, func(text string) (any, error) {
@@ -241,7 +248,8 @@ func checkNodeValue(key, s string) error {
 	return nil
 }
 
-// WebURL is the address at which the node serves the page, "" where it does not.
+// WebURL returns the URL of this node's web UI, or "" if the web UI is disabled. If the node listens on all
+// addresses, the URL uses the address of its first link.
 func (n Node) WebURL() string {
 	at := n.Web
 	if !at.IsValid() {
@@ -253,7 +261,7 @@ func (n Node) WebURL() string {
 	return "https://" + at.String() + "/"
 }
 
-// parseWebAddr reads ADDRESS or ADDRESS:PORT.
+// parseWebAddr parses ADDRESS or ADDRESS:PORT. The port defaults to DefaultWebPort.
 func parseWebAddr(s string) (netip.AddrPort, error) {
 	if a, err := netip.ParseAddr(strings.Trim(s, "[]")); err == nil {
 		s = netip.AddrPortFrom(a, DefaultWebPort).String()
@@ -276,7 +284,7 @@ func (d *document) readLinks(f field) []Link {
 	for _, it := range items {
 		var l Link
 		if s, ok := scalarText(it); ok {
-			if l, err := ParseLink(s); err == nil { // as --link has it
+			if l, err := ParseLink(s); err == nil { // The entry uses the syntax of the --link flag.
 				fix := fmt.Sprintf("write {interface: %s, address: %q}", l.Interface, l.Addr.String())
 				d.fail(it, fix, "a link must be a mapping in this file")
 				continue
@@ -319,8 +327,8 @@ func (d *document) readLinks(f field) []Link {
 	return out
 }
 
-// CheckWatchdog reports what is wrong with a choice of watchdog, or nil. Whether the machine has such a
-// device is not looked at: a driver may be loaded later.
+// CheckWatchdog returns an error if s is not a valid value for [Node.Watchdog]. It does not check that the
+// device exists, because its driver may be loaded later.
 func CheckWatchdog(s string) error {
 	if s == WatchdogAuto || s == WatchdogOff || watchdogPathPattern.MatchString(s) {
 		return nil
@@ -337,7 +345,7 @@ func CheckWatchdog(s string) error {
 	return fmt.Errorf("invalid watchdog '%s': %s", clip(s), fix)
 }
 
-// Check reports what is wrong with the values, or nil.
+// Check validates n and returns the first error that it finds.
 func (n Node) Check() error {
 	for _, kv := range [][2]string{
 		{"cluster", n.Cluster},
@@ -364,7 +372,8 @@ func (n Node) Check() error {
 	return CheckLinks(n.Links)
 }
 
-// Encode renders the file, with comments. ParseNode(Encode()) gives the same Node.
+// Encode returns n as a YAML file with explanatory comments. Passing the result to [ParseNode] yields the same
+// Node.
 func (n Node) Encode() []byte {
 	var b bytes.Buffer
 	fmt.Fprintf(&b, `# The local settings of this picket node, written by picket init or picket join.
@@ -383,7 +392,7 @@ links:
 	for _, l := range n.Links {
 		addr := l.Addr.String()
 		if l.Addr.Is6() {
-			addr = strconv.Quote(addr) // a colon that ends it (fd00::) would make it a key
+			addr = strconv.Quote(addr) // Without quotes, a trailing colon (fd00::) would turn the address into a key.
 		}
 		fmt.Fprintf(&b, "  - {interface: %q, address: %s}\n", l.Interface, addr)
 	}
@@ -419,8 +428,8 @@ watchdog: %s            # a device path, auto or off; used if the cluster config
 	return b.Bytes()
 }
 
-// Write checks n and writes it to path: whole or not at all, mode 0644 (it holds no secret). The
-// directory is made (0755) when it is missing.
+// Write validates n and atomically writes it to path. The file has mode 0644, because it contains no secrets. A
+// missing directory is created with mode 0755.
 func (n Node) Write(path string) error {
 	if err := n.Check(); err != nil {
 		return fmt.Errorf("cannot write the node configuration: %w", err)

@@ -10,10 +10,10 @@ import (
 	"github.com/picket-ha/picket/consensus/clusterfile"
 )
 
-// maxPeers is the largest number of addresses under the key peers.
+// maxPeers is the maximum number of addresses under the key "peers".
 const maxPeers = 64
 
-// readPeers reads the key peers of the node configuration: a list of addresses, or a single one.
+// readPeers reads the key "peers" of the node configuration, whose value is one address or a list of them.
 func (d *document) readPeers(f field) []netip.Addr {
 	const example = "the address of another node, such as 192.168.60.12"
 	items := []ast.Node{f.val}

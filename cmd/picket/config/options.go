@@ -6,111 +6,118 @@ import (
 	"time"
 )
 
-// Where things are unless flags say otherwise, and the one port picket uses (UDP heartbeats, TCP
-// everything else).
+// Defaults for settings that flags or the node configuration can override. DefaultPort carries all traffic
+// between nodes: heartbeats over UDP, and everything else over TCP.
 const (
 	DefaultConfigPath = "/etc/picket/node.yaml"
 	DefaultStateDir   = "/var/lib/picket"
 	DefaultSocket     = "/run/picket/picket.sock"
 	DefaultPort       = 6940
-	// DefaultMetricsPort is the port that is proposed for metrics; nothing listens unless node.yaml says so.
+	// DefaultMetricsPort is the port that examples suggest for metrics. The daemon serves metrics only if the
+	// node configuration enables them.
 	DefaultMetricsPort = 6941
-	// DefaultWebPort is where the page is served where node.yaml names an address only.
+	// DefaultWebPort is the port of the web UI if the node configuration gives an address without a port.
 	DefaultWebPort   = 6942
 	DefaultGroup     = "picket"
 	DefaultOperators = "picket-operators"
 	DefaultTokenTTL  = time.Hour
 )
 
-// Roles of a node.
+// Values of [Node.Role].
 const (
-	RoleMember  = "member"  // votes and may own groups
-	RoleWitness = "witness" // votes and never owns
+	RoleMember  = "member"  // votes and can run groups
+	RoleWitness = "witness" // votes but never runs groups
 )
 
-// Paths are the three places every command knows.
+// Paths holds the three file system locations that every command accepts.
 type Paths struct {
-	ConfigPath string // the local node file, DefaultConfigPath
-	StateDir   string // keys, certificates and the log, DefaultStateDir
-	Socket     string // the control socket, DefaultSocket
+	ConfigPath string // the node configuration; normally DefaultConfigPath
+	StateDir   string // keys, certificates and the Raft log; normally DefaultStateDir
+	Socket     string // the control socket; normally DefaultSocket
 }
 
-// RejoinInstructions tells an operator how to join this machine again from scratch, under its old name.
+// RejoinInstructions returns instructions for an operator to discard this node's local state and join the
+// cluster again under the same name.
 func (p Paths) RejoinInstructions(node string) string {
 	return fmt.Sprintf("on %s, run systemctl stop picket, move %s and %s away, and join it again as %s; to get the join command, run picket token create on another node",
 		node, p.StateDir, p.ConfigPath, node)
 }
 
-// The events of earlier daemons, in the state directory: the newest in one file, those before in another.
+// Names of the files in the state directory that preserve events across daemon restarts. EventsFile holds the
+// newest events, and OldEventsFile the ones before them.
 const (
 	EventsFile    = "events.ndjson"
 	OldEventsFile = "events.old.ndjson"
 )
 
-// InitOptions are what `picket init` was asked for. Name, Cluster and Links have been checked.
+// InitOptions are the options of "picket init". Name, Cluster and Links have already been validated.
 type InitOptions struct {
 	Paths
 	Name    string
-	Cluster string // "picket" unless given
-	Links   []Link // none: the machine's only address
-	// Confirmed are addresses of Links that may be on no NIC yet.
+	Cluster string // defaults to "picket"
+	Links   []Link // if empty, the machine's only address is used
+	// Confirmed lists the addresses in Links that the user has confirmed with --confirm. They are accepted even
+	// if no interface has them yet.
 	Confirmed []netip.Addr
 	Port      int  // 1 to 65535
 	NoStart   bool // do not install, enable or start the systemd unit
-	// Watchdog goes into the node file: a path, WatchdogAuto or WatchdogOff; "" is WatchdogAuto.
+	// Watchdog is written to the node configuration. It is a device path, WatchdogAuto or WatchdogOff; "" means
+	// WatchdogAuto.
 	Watchdog string
-	// Shadow makes a shadow cluster, which decides and touches nothing.
+	// Shadow creates the cluster in shadow mode, in which it makes decisions but changes nothing.
 	Shadow bool
-	// Witness is where two nodes will have their third vote, as it goes into the log; "" for nowhere.
+	// Witness is the address of the witness store for a two-node cluster, in the form that the Raft log
+	// records. It is empty if there is none.
 	Witness string
 }
 
-// InitResult is what init made.
+// InitResult describes the cluster that "picket init" created.
 type InitResult struct {
 	ClusterID string
-	// Fingerprint is the SHA-256 of the cluster CA, in hex.
+	// Fingerprint is the SHA-256 fingerprint of the cluster CA, in hexadecimal.
 	Fingerprint string
-	// JoinCommand is the exact command for the next node.
+	// JoinCommand is the complete command to run on the next node.
 	JoinCommand string
-	// Notes are sentences for the operator, in order.
+	// Notes are messages for the operator, in display order.
 	Notes []string
 }
 
-// JoinOptions are what `picket join` was asked for.
+// JoinOptions are the options of "picket join".
 type JoinOptions struct {
 	Paths
-	// Addrs are the addresses of nodes of the cluster, tried in order. At least one.
+	// Addrs are addresses of existing nodes, which are tried in order. There must be at least one.
 	Addrs []netip.AddrPort
 	Token string
 	Name  string
 	Role  string // RoleMember or RoleWitness
-	Links []Link // none: the machine's addresses in the subnets of Addrs
-	// Confirmed are addresses of Links that may be on no NIC yet.
+	Links []Link // if empty, the machine's addresses in the subnets of Addrs are used
+	// Confirmed lists the addresses in Links that the user has confirmed with --confirm. They are accepted even
+	// if no interface has them yet.
 	Confirmed []netip.Addr
-	Port      int // 1 to 65535: this node's own port
+	Port      int // this node's own port, 1 to 65535
 	NoStart   bool
-	// Watchdog goes into the node file, as in InitOptions.
+	// Watchdog has the same meaning as in InitOptions.
 	Watchdog string
-	// Now is the machine's wall clock; nil is time.Now.
+	// Now returns the wall-clock time. If it is nil, time.Now is used.
 	Now func() time.Time `json:"-"`
 }
 
-// JoinResult is what a join made.
+// JoinResult describes the outcome of a successful "picket join".
 type JoinResult struct {
 	Cluster   string
 	ClusterID string
-	// Voter is false while the node waits to be promoted.
+	// Voter is false if the node is still waiting to be promoted to a voter.
 	Voter bool
-	// Shadow says that it is a shadow cluster.
+	// Shadow is true if the cluster is in shadow mode.
 	Shadow bool
-	// Nodes is how many the cluster has, with this one.
+	// Nodes is the number of nodes in the cluster, including this one.
 	Nodes int
 	Notes []string
 }
 
-// DaemonOptions are what `picket daemon` was asked for.
+// DaemonOptions are the options of "picket daemon".
 type DaemonOptions struct {
 	Paths
-	// LogLevel is debug, info, warn or error; "" takes it from the node file.
+	// LogLevel is debug, info, warn or error. If it is empty, the node configuration determines the level.
 	LogLevel string
 }

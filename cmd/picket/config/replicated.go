@@ -8,20 +8,23 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// What to write for words that other cluster managers have for copies, or that stand at the wrong place.
+// Advice for the keys that other cluster managers use for replicated resources, and for picket's own keys at
+// the wrong level.
 const (
 	cloneHint   = "set 'clone: true' on each resource that should run on every node, as in '- {systemd: haproxy, clone: true}'"
 	followHint  = "make it an entry of 'resources:', as in '- follow: http://127.0.0.1:8008/primary'; the key for running with another group is 'with'"
 	promoteHint = "to promote an OCF resource, give it 'promote: true'; DRBD and PostgreSQL have their own kinds, as in '- drbd: r0' or '- postgresql: 15/main'"
 )
 
-// addressPrograms are programs that put an address on a NIC.
+// addressPrograms are name prefixes of programs that add an IP address to an interface.
 var addressPrograms = []string{"ipaddr", "ipv6addr"}
 
-// exclusiveDiskPrograms are programs that take a disk for one node. The daemons that serve or use such disks may run everywhere.
+// exclusiveDiskPrograms are name prefixes of programs that take a disk for the exclusive use of one node.
+// Daemons that only serve or use such disks are not listed, because they may run on every node.
 var exclusiveDiskPrograms = []string{"filesystem", "lvm", "zfs", "drbd", "mdraid", "raid", "virtualdomain", "vdo"}
 
-// readClone reads the key that has a service run on every node of its group.
+// readClone reads the key "clone", which runs a resource on every node of its group. It rejects resources that
+// must not run on several nodes, or that already do.
 func (r *clusterReader) readClone(f field, res *state.ResourceConfig) {
 	shared := strings.Contains(res.Device(), ":/") || strings.HasPrefix(res.Device(), "//")
 	switch {
@@ -39,7 +42,7 @@ func (r *clusterReader) readClone(f field, res *state.ResourceConfig) {
 	}
 }
 
-// rejectIneffectiveKeys refuses the keys that would have no effect on a clone, or on a check of where a leader is.
+// rejectIneffectiveKeys rejects keys that would have no effect on a clone or on a "follow" resource.
 func (r *clusterReader) rejectIneffectiveKeys(fields []field, res *state.ResourceConfig) {
 	explanation := "a failed clone is always restarted, and groups leave its node if another node can run them"
 	if res.Copies == state.Followed {
@@ -55,7 +58,8 @@ func (r *clusterReader) rejectIneffectiveKeys(fields []field, res *state.Resourc
 	}
 }
 
-// checkReplicatedResources compares what the groups say of resources with a copy on each node.
+// checkReplicatedResources checks the groups' use of resources that have an instance on each node (replicated,
+// cloned or followed). It also adjusts monitor timeouts for DRBD.
 func (r *clusterReader) checkReplicatedResources() {
 	count := 0
 	for i := range r.cfg.Groups {
@@ -75,11 +79,14 @@ func (r *clusterReader) checkReplicatedResources() {
 	}
 }
 
-// maxDRBDStall is how long DRBD may hold up its device until it gives a silent peer up: by its defaults 10.5 s for a cut
-// cable (ping-int, ping-timeout), and 42 s for a disk of the peer that hangs (ko-count times timeout).
+// maxDRBDStall bounds how long DRBD may block I/O on its device before it disconnects from an unresponsive
+// peer. With DRBD's defaults, that takes 10.5 s for a cut cable (ping-int plus ping-timeout) and 42 s for a
+// hung disk on the peer (ko-count times timeout).
 const maxDRBDStall = time.Minute
 
-// extendMonitorTimeoutsForDRBD gives that time to the checks of the file systems above it: a cut cable is no failure of theirs.
+// extendMonitorTimeoutsForDRBD sets maxDRBDStall as the monitor timeout of each file system that follows a DRBD
+// resource and has no timeout of its own. A cut replication cable must not count as a failure of the file
+// system.
 func extendMonitorTimeoutsForDRBD(g *state.GroupConfig) {
 	afterDRBD := false
 	for i := range g.Resources {
@@ -90,7 +97,8 @@ func extendMonitorTimeoutsForDRBD(g *state.GroupConfig) {
 	}
 }
 
-// checkPromotedFirst sees that a promotion comes before what uses it.
+// checkPromotedFirst checks that a group promotes its replicated resource before it starts the resources that
+// depend on the primary.
 func (r *clusterReader) checkPromotedFirst(g *state.GroupConfig) {
 	first := slices.IndexFunc(g.Resources, func(res state.ResourceConfig) bool { return res.Copies == state.Promoted })
 	plain := slices.IndexFunc(g.Resources, func(res state.ResourceConfig) bool { return res.Copies == "" })
@@ -110,7 +118,8 @@ func (r *clusterReader) checkPromotedFirst(g *state.GroupConfig) {
 	}
 }
 
-// checkBesideConstraints sees that the clones which a group needs are on all of its nodes.
+// checkBesideConstraints checks that each group in g's "beside" list exists, has clones, and runs on all of g's
+// nodes.
 func (r *clusterReader) checkBesideConstraints(g *state.GroupConfig) {
 	at := r.astNodes["beside/"+string(g.Name)]
 	for _, name := range g.Beside {

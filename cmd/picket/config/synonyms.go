@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// keySynonyms are what other programs and people call picket's keys. The first key that fits is meant.
+// keySynonyms lists the words that other programs and users commonly use for picket's keys. If a word appears
+// under several keys, the first key that is valid in the context wins.
 var keySynonyms = []struct {
 	key   string
 	words []string
@@ -48,7 +49,8 @@ var keySynonyms = []struct {
 const noCustomChecksAdvice = "picket has no key for a custom health check, because it checks each resource according to its kind; " +
 	"the 'monitor' key of a resource only sets the interval and the timeout"
 
-// isCustomCheck reports whether a key defines a health check of its own, as in other programs, rather than its timing.
+// isCustomCheck reports whether f tries to define a custom health check, as other programs allow, rather than
+// to set the timing of the built-in check.
 func isCustomCheck(f field) bool {
 	if !slices.Contains([]string{"check", "checks", "health_check", "healthcheck"}, normalizeKey(f.name)) {
 		return false
@@ -61,10 +63,11 @@ func isCustomCheck(f field) bool {
 		slices.ContainsFunc(mappingKeys(f.val), func(k string) bool { return closestWord(k, monitorKeys.known) == "" })
 }
 
-// normalizeKey is a word as picket would spell a key.
+// normalizeKey converts word to the style of picket's keys: lowercase, with underscores instead of hyphens.
 func normalizeKey(word string) string { return strings.ReplaceAll(strings.ToLower(word), "-", "_") }
 
-// resolveSynonym returns the key of known that a word stands for, or "".
+// resolveSynonym returns the key in known for which word is a synonym or a variant spelling, or "" if there is
+// none.
 func resolveSynonym(word string, known []string) string {
 	word = normalizeKey(word)
 	if slices.Contains(known, word) {
@@ -78,7 +81,8 @@ func resolveSynonym(word string, known []string) string {
 	return ""
 }
 
-// foreignSetting is one of another cluster manager that no key of picket takes as it stands, and what does its work here.
+// foreignSetting is a setting of another cluster manager that has no directly equivalent key. advice explains
+// how to achieve the same effect in picket.
 type foreignSetting struct {
 	product string
 	words   []string
@@ -109,7 +113,7 @@ var foreignSettings = []foreignSetting{
 	{"keepalived", []string{"vrrp_instance"}, "a virtual IP is a resource of a group, such as " + ipResourceExample},
 }
 
-// findForeignSetting returns the setting that a word is, or nil.
+// findForeignSetting returns the setting of another cluster manager that word names, or nil.
 func findForeignSetting(word string) *foreignSetting {
 	word = normalizeKey(word)
 	if i := slices.IndexFunc(foreignSettings, func(s foreignSetting) bool { return slices.Contains(s.words, word) }); i >= 0 {

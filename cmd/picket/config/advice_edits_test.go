@@ -5,7 +5,8 @@ import (
 	"strings"
 )
 
-// The functions in this file edit block-style YAML the way a person does in an editor. They return a new slice.
+// The functions in this file edit block-style YAML as a user would in an editor. They return a new slice and do
+// not modify their input.
 
 func splitLines(text string) []string {
 	return slices.Collect(strings.FieldsFuncSeq(text, func(r rune) bool { return r == '\n' }))
@@ -21,17 +22,17 @@ func parseLine(line string) (lineParts, bool) {
 
 func indentOf(line string) int { return len(line) - len(strings.TrimLeft(line, " ")) }
 
-// keyColumn is the indentation of a line including its dash.
+// keyColumn returns the indentation of a line, including any list dash.
 func keyColumn(line string) int { return len(line) - len(strings.TrimLeft(line, " -")) }
 
-// blockEnd returns the index of the first line after line i that is not indented beyond a column.
+// blockEnd returns the index of the first line after line i that is not indented beyond column.
 func blockEnd(lines []string, i, column int) int {
 	for i++; i < len(lines) && indentOf(lines[i]) > column; i++ {
 	}
 	return i
 }
 
-// mappingStart returns the index of the first line of the mapping that has the key of line i.
+// mappingStart returns the index of the first line of the mapping that contains the key on line i.
 func mappingStart(lines []string, i int) int {
 	column := keyColumn(lines[i])
 	for i > 0 && indentOf(lines[i]) >= column && keyColumn(lines[i-1]) >= column {
@@ -50,13 +51,13 @@ func withKey(lines []string, i int, key string) []string {
 	return splice(lines, i, i+1, p.String())
 }
 
-// withPair replaces the key of line i and its value.
+// withPair replaces the key on line i and its value with pair.
 func withPair(lines []string, i int, pair string) []string {
 	column := keyColumn(lines[i])
 	return splice(lines, i, blockEnd(lines, i, column), lines[i][:column]+strings.TrimSpace(pair))
 }
 
-// withoutKey removes the key of line i and its value. The next key of a list entry inherits the dash.
+// withoutKey removes the key on line i and its value. In a list entry, the next key inherits the dash.
 func withoutKey(lines []string, i int) []string {
 	column := keyColumn(lines[i])
 	out := splice(lines, i, blockEnd(lines, i, column))
@@ -66,14 +67,14 @@ func withoutKey(lines []string, i int) []string {
 	return out
 }
 
-// withSibling adds a line at the end of the mapping that has the key of line i.
+// withSibling appends line to the mapping that contains the key on line i.
 func withSibling(lines []string, i int, line string) []string {
 	column := keyColumn(lines[i])
 	end := blockEnd(lines, i, column-1)
 	return splice(lines, end, end, strings.Repeat(" ", column)+line)
 }
 
-// withChild adds a line to the value of the key of line i.
+// withChild inserts line at the start of the value of the key on line i.
 func withChild(lines []string, i int, line string) []string {
 	return splice(lines, i+1, i+1, strings.Repeat(" ", keyColumn(lines[i])+2)+line)
 }
@@ -89,7 +90,7 @@ func withEntry(lines []string, i int, entry string) []string {
 	return lines
 }
 
-// withWord replaces the word that begins in a column of line i.
+// withWord replaces the word that starts at the given column of line i.
 func withWord(lines []string, i, column int, word string) []string {
 	before, rest := lines[i][:min(column-1, len(lines[i]))], lines[i][min(column-1, len(lines[i])):]
 	end := strings.IndexAny(rest+",", ",]}")

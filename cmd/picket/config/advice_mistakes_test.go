@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// specimen is a small valid file. Mistakes are made only in the lines of its body, which have one key each.
+// specimen is a small valid file. Tests introduce mistakes only in its body, which has one key per line.
 type specimen struct {
 	head, body, tail string
 	parse            func(text string) error
@@ -60,7 +60,7 @@ func timingSpecimen() specimen {
 	return clusterSpecimen(specimenNodes, 0, body...)
 }
 
-// specimens use every key of both files at least once.
+// specimens returns files that together use every key of the cluster and node configurations.
 func specimens() []specimen {
 	const ipmi = "-I lanplus -H 10.20.30.9 -U admin -f /etc/picket/bmc"
 	return []specimen{
@@ -113,7 +113,7 @@ func specimens() []specimen {
 	}
 }
 
-// schemaKeys returns every key below a shape.
+// schemaKeys returns the keys of s and of all schemas nested in it.
 func schemaKeys(s *schema) []string {
 	out := slices.Clone(s.keys)
 	for _, below := range s.children {
@@ -125,8 +125,9 @@ func schemaKeys(s *schema) []string {
 	return out
 }
 
-// strayLines returns lines to insert where they do not belong: every key with a value that is valid elsewhere, and the words of
-// other programs with a few kinds of values. It fails the test if the specimens lack a key.
+// strayLines returns lines for tests to insert where they do not belong: every key with a value that is valid
+// elsewhere, and other programs' keys with several kinds of values. It fails the test if no specimen uses one
+// of the schemas' keys.
 func strayLines(t *testing.T) (out []string) {
 	values := map[string]string{}
 	for _, s := range specimens() {
@@ -177,7 +178,7 @@ func misspellings(w string) []string {
 	return []string{w[:len(w)-1], w + "s", w[:len(w)-2] + w[len(w)-1:] + w[len(w)-2:len(w)-1], strings.ToUpper(w), strings.ReplaceAll(w, "_", "-")}
 }
 
-// forEachMistake calls visit with each variant of the specimen that has one mistake.
+// forEachMistake calls visit with each variant of the specimen that contains exactly one mistake.
 func (s specimen) forEachMistake(stray []string, visit func(label string, lines []string)) {
 	lines := splitLines(s.head + s.body + s.tail)
 	first := len(splitLines(s.head))

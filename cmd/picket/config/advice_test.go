@@ -14,28 +14,30 @@ import (
 )
 
 var (
-	// proposalPattern finds the words after which a message says what to type. The group matches if that is only an example.
+	// proposalPattern matches the words with which a message introduces text to type. The capture group matches
+	// if that text is only an example.
 	proposalPattern = regexp.MustCompile(`\b(?:did you mean|write(?: the unit:| it as)?|use|add|give it|(such as|for example|as in)) `)
-	// literalPattern matches one thing to type, which is quoted text, a bracketed value, ipmitool options or a single word. The last group
-	// is what joins it to the next one.
+	// literalPattern matches one piece of text to type: quoted text, a bracketed value, ipmitool options or a
+	// single word. The last group captures the conjunction before the next piece.
 	literalPattern = regexp.MustCompile(`^(?:'([^']+)'|([\[{].*?[\]}])|(-I lanplus [^,;]*)|([^\s,;']*[^\s,;:'?.]))` +
 		`(?: \([^)]*\))?(?:(, or |, | or | and )|[?.]?$|[;:] | (?:if|to|on|in|for|under|below|there|where|instead|beside)\b)`)
-	// placeholderPattern matches text that cannot be typed as it is.
+	// placeholderPattern matches text that cannot be typed literally.
 	placeholderPattern = regexp.MustCompile(`\.\.\.|(?:ADDRESS|AGENT|FILE|HOST|NAME|PORT|USER|VMID)\b|://$`)
 	// misplacedKeyPattern matches messages about a key whose counterpart belongs in another part of the file.
 	misplacedKeyPattern = regexp.MustCompile(`is not allowed in|is a setting of`)
 	removalPattern      = regexp.MustCompile(`\bremove (?:(?:the key )?'(\w+)'(?:$|;)|(?:it|this line|the line|the key|the level)\b)`)
-	// closestWordPattern matches advice that applies after a word has been replaced.
+	// closestWordPattern matches the advice for a withdrawn correction, and captures the closest word.
 	closestWordPattern = regexp.MustCompile(`^the closest \w+ is '([^']+)', but`)
 
-	// proseWords follow "write" or "use" without being something to type.
+	// proseWords are ordinary words that may follow "write" or "use" and are not text to type.
 	proseWords = strings.Fields("a an and another both each it one or remove sha256 the version")
 )
 
-// suggestion is text that a message proposes. Its pieces belong together.
+// suggestion is text that a message proposes. All of its pieces must be typed together.
 type suggestion struct {
 	pieces []string
-	// isExample is set for an illustration, or for one of several valid values. Other keys of the file may rule it out.
+	// isExample is set for an illustration, or for one of several valid values. Other keys in the file may rule
+	// such a suggestion out.
 	isExample bool
 }
 
@@ -58,8 +60,8 @@ func extractSuggestions(message string) (out []suggestion) {
 	return out
 }
 
-// possibleEdits returns the files that result from typing text at a column of line i. Prose leaves open whether a snippet replaces
-// something or is added, so there are several.
+// possibleEdits returns the files that may result from typing text at the given column of line i. There are
+// several, because a message does not specify whether its snippet replaces something or is added.
 func possibleEdits(lines []string, i, column int, text string) (out [][]string) {
 	if i >= len(lines) {
 		return nil
@@ -82,7 +84,7 @@ func possibleEdits(lines []string, i, column int, text string) (out [][]string) 
 	if isKey {
 		out = append(out, withPair(lines, i, here.key+": "+text))
 	}
-	if isKey && blockEnd(lines, i, keyColumn(lines[i])) == i+2 { // the value is a mapping with one key
+	if isKey && blockEnd(lines, i, keyColumn(lines[i])) == i+2 { // The value is a mapping with one key.
 		child, _ := parseLine(lines[i+1])
 		out = append(out, withPair(lines, i+1, child.key+": "+text))
 	}
@@ -108,14 +110,15 @@ func (s specimen) diags(lines []string) []Diag {
 	return nil
 }
 
-// adviceChecker follows advice and counts the outcomes.
+// adviceChecker follows the advice in error messages and counts the outcomes.
 type adviceChecker struct {
 	specimens []specimen
 	examples  map[string]bool
 	count     map[string]int
 }
 
-// isValidExample reports whether an example can be typed into any specimen. A plain value must fit the given key.
+// isValidExample reports whether typing x into at least one specimen gives a valid file. A plain value must be
+// valid for the given key.
 func (j *adviceChecker) isValidExample(key string, x suggestion) bool {
 	if _, isPair := parseLine(x.pieces[0]); isPair || strings.HasPrefix(x.pieces[0], "- ") {
 		key = ""
@@ -136,8 +139,9 @@ func (j *adviceChecker) isValidExample(key string, x suggestion) bool {
 	return j.examples[id]
 }
 
-// check follows each piece of advice for a file separately, and returns those that fail. The file must become valid. If it has
-// several errors, the advice must remove one and add none. An example only has to be valid in some specimen.
+// check follows each piece of advice for a file separately, and describes those that fail. The advice must make
+// the file valid or, if the file has several errors, remove one and add none. An example only has to be valid
+// in some specimen.
 func (j *adviceChecker) check(s specimen, lines []string) (failures []string) {
 	diags := s.diags(lines)
 	improves := func(edited []string) bool {
@@ -187,8 +191,9 @@ func (j *adviceChecker) check(s specimen, lines []string) (failures []string) {
 
 const countFollowed = "suggestions followed"
 
-// TestAdvice misspells, misplaces, omits and mistypes every key of both files. It then types each spelling, value or snippet that
-// the message proposes, and requires a valid file. The unit tier checks a sample of the mistakes.
+// TestAdvice checks that the advice in error messages works. It misspells, misplaces, omits and gives wrong
+// values to every key of both files. It then types each spelling, value or snippet that the message proposes,
+// and requires a valid file. The unit tier checks only a sample of the mistakes.
 func TestAdvice(t *testing.T) {
 	t.Parallel()
 	const sampleEvery = 23
@@ -213,7 +218,8 @@ func TestAdvice(t *testing.T) {
 	}
 }
 
-// A valid suggestion can still be the wrong one.
+// TestAdviceKeepsTheMeaning checks that suggestions preserve the user's intent, because a suggestion can be
+// valid and still wrong.
 func TestAdviceKeepsTheMeaning(t *testing.T) {
 	for value, want := range map[string]string{
 		"none": "off", "No": "off", "false": "off", "disabled": "off", "yes": "auto", "atuo": "auto",
@@ -242,7 +248,8 @@ func TestAdviceKeepsTheMeaning(t *testing.T) {
 	}
 }
 
-// Trying a correction must not reveal a secret under its new key.
+// TestWithdrawnCorrectionHidesSecret checks that trying a correction does not reveal a secret under the
+// corrected key.
 func TestWithdrawnCorrectionHidesSecret(t *testing.T) {
 	err := parseClusterText(fillTemplate("node", "fence:\n  - redfish: bmc\n    user: ann\n    password_fle: canary"))
 	if err == nil || !strings.Contains(err.Error(), "'password_file'") || strings.Contains(err.Error(), "canary") {

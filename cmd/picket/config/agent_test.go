@@ -12,7 +12,8 @@ import (
 	"github.com/picket-ha/picket/fencing/devices"
 )
 
-// installFakeAgents makes a directory of fence agents the one that is looked at: fence_pdu and fence_fabric describe themselves.
+// installFakeAgents points agent.Dir, for the duration of the test, at a directory of fake fence agents that
+// print their metadata.
 func installFakeAgents(t *testing.T) {
 	t.Helper()
 	old := agent.Dir
@@ -40,7 +41,8 @@ func agentFile(entry string) string {
 	return "cluster: prod # keep me\nnodes:\n  node1:\n    fence:\n      - " + strings.ReplaceAll(entry, "\n", "\n        ") + "\n"
 }
 
-// TestInvalidAgentEntryIsRejected: what cannot be right is refused with its place and a remedy, and shows no secret.
+// TestInvalidAgentEntryIsRejected checks that an invalid fence agent entry is rejected with a position and a
+// fix, and that the message shows no secret.
 func TestInvalidAgentEntryIsRejected(t *testing.T) {
 	installFakeAgents(t)
 	for entry, want := range map[string]string{
@@ -84,7 +86,8 @@ func TestInvalidAgentEntryIsRejected(t *testing.T) {
 	}
 }
 
-// TestAgentTimeout: an agent gets the time that it allows itself, whatever the operator says of the whole.
+// TestAgentTimeout checks that a fence agent gets at least as much time as its own timeouts add up to, even if
+// the entry specifies less.
 func TestAgentTimeout(t *testing.T) {
 	installFakeAgents(t)
 	for entry, c := range map[string]struct {
@@ -113,8 +116,8 @@ func TestAgentTimeout(t *testing.T) {
 	}
 }
 
-// TestAgentConfigIsIndependentOfHost: what the log is told does not depend on whether the agent is installed, nor on whether
-// Pacemaker's words are used.
+// TestAgentConfigIsIndependentOfHost checks that the parsed configuration is the same whether or not the agent
+// is installed, and whether or not the entry uses Pacemaker's parameter names.
 func TestAgentConfigIsIndependentOfHost(t *testing.T) {
 	read := func(entry string) Cluster {
 		c, err := ParseCluster("f.yaml", []byte(agentFile(entry)))
@@ -143,7 +146,8 @@ func TestAgentConfigIsIndependentOfHost(t *testing.T) {
 	}
 }
 
-// TestAgentPasswordInComment: a password in a comment would be on every node.
+// TestAgentPasswordInComment checks that a password in a comment causes a warning, because the comment would be
+// copied to every node.
 func TestAgentPasswordInComment(t *testing.T) {
 	c, err := ParseCluster("f.yaml",
 		[]byte(agentFile("agent: fence_else\nparams: {ip: h, password_file: /x} # was passwd: canary")))
@@ -154,7 +158,7 @@ func TestAgentPasswordInComment(t *testing.T) {
 	}
 }
 
-// TestAgentSharedOutlet: two nodes may be at one device, but not at one outlet of it.
+// TestAgentSharedOutlet checks that two nodes may share a fence device, but not one outlet of it.
 func TestAgentSharedOutlet(t *testing.T) {
 	installFakeAgents(t)
 	for entries, want := range map[[2]string]string{
@@ -172,7 +176,8 @@ func TestAgentSharedOutlet(t *testing.T) {
 	}
 }
 
-// TestAgentExternalise: inline secrets of an agent's parameters go to files, wherever in the line they stand.
+// TestAgentExternalise checks that inline secrets in an agent's parameters are moved to files, wherever they
+// appear on the line.
 func TestAgentExternalise(t *testing.T) {
 	installFakeAgents(t)
 	const file = "/etc/picket/node1.agent-1."

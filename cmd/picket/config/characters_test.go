@@ -17,7 +17,8 @@ func encodeUTF16(s string, order binary.AppendByteOrder) []byte {
 	return b
 }
 
-// TestFileEncodings: a file means the same however an editor saves it, and the cluster keeps its text in UTF-8.
+// TestFileEncodings checks that a file has the same meaning in every encoding and line ending that editors
+// produce, and that its text is stored as UTF-8.
 func TestFileEncodings(t *testing.T) {
 	text := fillTemplate("resource", "# \u00fcber den Dienst \u2013 \u201eweb\u201c\n"+vipEntry)
 	want, _ := parseValid(t, text)
@@ -59,7 +60,8 @@ func TestFileEncodings(t *testing.T) {
 	}
 }
 
-// TestUnambiguousSpellingsAreAccepted: what has one meaning is read so, and what was not ASCII is told.
+// TestUnambiguousSpellingsAreAccepted checks that text with only one possible meaning is accepted, with a
+// warning if it contains typographic characters.
 func TestUnambiguousSpellingsAreAccepted(t *testing.T) {
 	const disk = "- filesystem: /data\n  device: /dev/vdb\n  type: ext4"
 	for _, c := range []struct{ place, typed, same, told string }{
@@ -109,7 +111,7 @@ func TestUnambiguousSpellingsAreAccepted(t *testing.T) {
 			"connectivity: {ping: [192.168.60.1, 192.168.60.2]}", "",
 		},
 		{"top", "connectivity: {ping: ['[fd00::1]']}", "connectivity: {ping: ['fd00::1']}", ""},
-		// Any text may stand here.
+		// The values of "params" and "args" may contain any character.
 		{"resource", "- ocf: heartbeat:MailTo\n  params:\n    subject: \u201cdown\u201d", "- ocf: heartbeat:MailTo\n  params: {subject: \"\\u201cdown\\u201d\"}",
 			`:17:20: a typographic quote (U+201C) was left unchanged; write " if that is what you meant, or enclose the whole value in ASCII quotes`},
 		{
@@ -152,7 +154,8 @@ func TestUnambiguousSpellingsAreAccepted(t *testing.T) {
 	}
 }
 
-// TestAmbiguousCharactersAreRejected: what may be meant in two ways is refused, with its name, its place and what to write.
+// TestAmbiguousCharactersAreRejected checks that a character with two possible meanings is rejected with its
+// name, its position and a fix.
 func TestAmbiguousCharactersAreRejected(t *testing.T) {
 	for _, c := range []struct{ place, typed, says string }{
 		{
@@ -189,7 +192,7 @@ func TestAmbiguousCharactersAreRejected(t *testing.T) {
 	}
 }
 
-// TestTabs: tabs are read as an editor shows them, where its width changes nothing.
+// TestTabs checks that tab indentation is accepted only if the file's meaning does not depend on the tab width.
 func TestTabs(t *testing.T) {
 	const blanks = "cluster: prod\nnodes:\n  node1:\n    fence:\n      - watchdog: {}\ngroups:\n  web:\n    nodes: [node1]\n    resources:\n      - ip: 10.0.0.1/24\n        interface: eth0\n"
 	want, base := parseValid(t, blanks)

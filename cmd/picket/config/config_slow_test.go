@@ -14,7 +14,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestBigInputs shows that the largest files are read, or refused, in bounded time.
+// TestBigInputs checks that files of the maximum size are parsed or rejected in bounded time.
 func TestBigInputs(t *testing.T) {
 	n := state.MaxConfigSource
 	fill := func(unit string) []byte { return bytes.Repeat([]byte(unit), n/len(unit)) }
@@ -38,7 +38,7 @@ func TestBigInputs(t *testing.T) {
 	}
 }
 
-// deeplyNestedFile is a file in which each line is indented one blank deeper.
+// deeplyNestedFile returns a file in which each line is indented by one more space than the previous line.
 func deeplyNestedFile() string {
 	var b strings.Builder
 	for i := range 1000 {
@@ -47,7 +47,8 @@ func deeplyNestedFile() string {
 	return b.String()
 }
 
-// threadTime returns the processor time that the calling thread has used, which does not depend on the machine's load.
+// threadTime returns the CPU time that the calling thread has used, which does not depend on the machine's
+// load.
 func threadTime(t *testing.T) time.Duration {
 	t.Helper()
 	var ts unix.Timespec

@@ -18,7 +18,7 @@ import (
 
 var update = flag.Bool("update", false, "rewrite the golden files")
 
-// checkGolden compares got with FILE.golden.
+// checkGolden compares got with the contents of file+".golden". With -update, it first rewrites that file.
 func checkGolden(t *testing.T, file, got string) {
 	t.Helper()
 	path := file + ".golden"
@@ -45,8 +45,8 @@ func globFiles(t testing.TB, pattern string) []string {
 	return fs
 }
 
-// TestClusterFiles reads every file of testdata/cluster: good ones must give their golden config and
-// warnings, bad ones their golden errors, and none may show a password.
+// TestClusterFiles parses every file in testdata/cluster. It compares the configuration and warnings of valid
+// files, and the errors of invalid ones, with golden files, and checks that no output contains a password.
 func TestClusterFiles(t *testing.T) {
 	for _, f := range globFiles(t, "testdata/cluster/*.yaml") {
 		t.Run(filepath.Base(f), func(t *testing.T) {
@@ -121,7 +121,7 @@ func TestNodeRoundTrip(t *testing.T) {
 	if err := n.Write(path); err != nil {
 		t.Fatal(err)
 	}
-	if err := n.Write(path); err != nil { // over an existing one
+	if err := n.Write(path); err != nil { // This overwrites the existing file.
 		t.Fatal(err)
 	}
 	got, err := ReadNode(path)
@@ -146,7 +146,8 @@ func TestNodeRoundTrip(t *testing.T) {
 	}
 }
 
-// TestWebAddress: an address alone gets the usual port, with or without brackets; what is none is told.
+// TestWebAddress checks that a web UI address without a port, with or without brackets, gets the default port,
+// and that invalid addresses are rejected.
 func TestWebAddress(t *testing.T) {
 	const rest = "cluster: prod\ncluster_id: 0123456789abcdef\nname: node1\nlinks: [{interface: eth0, address: 192.168.60.11}]\nweb: "
 	for in, want := range map[string]string{"192.168.60.11": "192.168.60.11:6942", "192.168.60.11:8443": "192.168.60.11:8443",

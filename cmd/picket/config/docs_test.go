@@ -22,7 +22,8 @@ func readPage(t *testing.T, page string) string {
 	return string(b)
 }
 
-// referenceText returns the text of reference pages on one line, so that a phrase is found wherever it is wrapped.
+// referenceText returns the text of the given reference pages on one line, so that a phrase is found regardless
+// of line wrapping.
 func referenceText(t *testing.T, pages ...string) string {
 	t.Helper()
 	var words []string
@@ -32,7 +33,7 @@ func referenceText(t *testing.T, pages ...string) string {
 	return strings.Join(words, " ")
 }
 
-// readTable returns the rows of a page of the docs by their first cell, cells trimmed.
+// readTable returns the table rows of a manual page, keyed by their first cell. Cells are trimmed.
 func readTable(t *testing.T, page string) map[string][]string {
 	t.Helper()
 	out := map[string][]string{}
@@ -112,7 +113,7 @@ func TestTimingDocument(t *testing.T) {
 	}
 }
 
-// TestTimingKeys: every duration of state.Timing can be given in the cluster file, and is taken from there.
+// TestTimingKeys checks that every duration in state.Timing can be set by a key of the cluster configuration.
 func TestTimingKeys(t *testing.T) {
 	var p state.Timing
 	tk, hk := timingKeys(&p)

@@ -7,8 +7,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestProofByReservation: what stores data may be in a group with 'proof: expiry' if its disk refuses an old owner, and
-// nothing else that has a disk.
+// TestProofByReservation checks that a group with "proof: expiry" may contain a resource that stores data only
+// if a disk reservation locks out the previous active node, and may contain no other resource that uses a disk.
 func TestProofByReservation(t *testing.T) {
 	const (
 		disk   = "{filesystem: /srv/db, device: /dev/sdb, type: ext4, reserve: true}"
@@ -20,7 +20,7 @@ func TestProofByReservation(t *testing.T) {
 	for _, c := range []struct {
 		name, resources string
 		proof           bool
-		want            string // an error, or a warning
+		want            string // part of the expected error or warning
 	}{
 		{"a reserved disk and a database", disk + ", " + ip + ", " + sql, true,
 			"all data of systemd:postgresql.service must be stored on the group's reserved file system"},
@@ -60,7 +60,8 @@ func TestProofByReservation(t *testing.T) {
 	}
 }
 
-// TestLongLeaseWarnsOfAddressExpiry: who sets a long lease is told that it does not keep an address that expires, and what does.
+// TestLongLeaseWarnsOfAddressExpiry checks for the warning that a long lease does not extend the lifetime of
+// expiring virtual IPs. The warning must name the setting that does.
 func TestLongLeaseWarnsOfAddressExpiry(t *testing.T) {
 	for timing, want := range map[string]bool{"default": false, "{lease: 30s}": true, "{lease: 30s, grant_latency: 15s}": false} {
 		got, err := ParseCluster("c.yaml", []byte("cluster: prod\ntiming: "+timing+"\nnodes: {node1: , node2: }\ngroups:\n"+

@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// TestFindMissedAdditions: a file that lacks what came since it was copied is told from one of which something was taken out.
+// TestFindMissedAdditions checks that a file based on an outdated copy is distinguished from a file from which
+// something was removed deliberately.
 func TestFindMissedAdditions(t *testing.T) {
 	file := func(groups ...string) string {
 		s := "cluster: prod\nnodes: {node1: {fence: []}, node2: {fence: []}}\ngroups:\n"

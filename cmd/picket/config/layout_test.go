@@ -9,7 +9,8 @@ import (
 	"testing"
 )
 
-// Nothing is found in the layout of a good file, so a fault elsewhere never brings advice for its sound lines.
+// TestGoodLayout checks that the layout analysis finds no fault in valid files, so that an error elsewhere
+// never produces advice for correct lines.
 func TestGoodLayout(t *testing.T) {
 	texts := []string{
 		"    cluster: prod\n    nodes:\n        - node1\n        - node2\n",
@@ -39,7 +40,8 @@ func TestGoodLayout(t *testing.T) {
 	}
 }
 
-// Mistakes of several lines, and habits of other programs: what the messages print makes the file that was meant.
+// TestPastedRemedies checks that following the printed advice produces the intended file, both for mistakes
+// that span several lines and for habits from other programs.
 func TestPastedRemedies(t *testing.T) {
 	const (
 		ipmi   = "ipmitool: -I lanplus -H h -U u -f /f"
@@ -95,7 +97,8 @@ func TestPastedRemedies(t *testing.T) {
 	}
 }
 
-// Where the remedy would be a guess, or would show a secret, there are words and no lines to paste.
+// TestNothingToPaste checks that a message offers no replacement lines if they would be a guess or would show a
+// secret.
 func TestNothingToPaste(t *testing.T) {
 	for _, c := range []struct{ place, bad, says string }{
 		{"resource", "- filesystem: ext4\n  device: /dev/vdb", "write 'type: ext4' and the mount point"},
@@ -115,7 +118,8 @@ func TestNothingToPaste(t *testing.T) {
 	}
 }
 
-// A line is moved by one or two columns with all that stands below it. Each message is about one of those lines.
+// TestShiftedBlocks shifts each line and the lines nested under it by one or two columns. It checks that every
+// message refers to a shifted line, and that the advice restores the file.
 func TestShiftedBlocks(t *testing.T) {
 	t.Parallel()
 	depth := func(l string) int { return len(l) - len(strings.TrimLeft(l, " ")) }
@@ -138,7 +142,8 @@ func TestShiftedBlocks(t *testing.T) {
 	}
 }
 
-// A fault of layout does not hide the others, and the node file is read in the same way.
+// TestLayoutErrorDoesNotHideOthers checks that a layout error is reported together with other errors, and that
+// the node configuration gets the same layout advice.
 func TestLayoutErrorDoesNotHideOthers(t *testing.T) {
 	_, err := ParseCluster("c.yaml", []byte(fillTemplate("resource", "- ip: 192.168.60.200/24\n  interface eth0\n  refresh: soon")))
 	var all *Errors

@@ -11,7 +11,8 @@ import (
 	"github.com/picket-ha/picket/fencing/ipmi"
 )
 
-// clusterFileWithVIPs writes a cluster file with as much as the reference allows: nodes, groups, resources of each.
+// clusterFileWithVIPs returns a cluster configuration with the given numbers of nodes, groups and virtual IPs
+// per group.
 func clusterFileWithVIPs(nodes, groups, resources int) string {
 	return buildClusterFile(nodes, groups, resources, func(g, r int) string {
 		return fmt.Sprintf("ip: 10.%d.%d.1/8\n        interface: eth0", g, r)
@@ -34,7 +35,8 @@ func buildClusterFile(nodes, groups, resources int, resource func(g, r int) stri
 	return b.String()
 }
 
-// clusterFileWithConstraintRefs writes a cluster file in which policies name n groups.
+// clusterFileWithConstraintRefs returns a cluster configuration whose "apart" constraints contain n group names
+// in total.
 func clusterFileWithConstraintRefs(n int) string {
 	text := clusterFileWithVIPs(2, MaxGroups, 1)
 	for g := 0; n > 0; g++ {
@@ -49,7 +51,7 @@ func clusterFileWithConstraintRefs(n int) string {
 	return text
 }
 
-// numberedList writes n entries with commas between them.
+// numberedList returns n comma-separated copies of entry, with "#" replaced by the numbers 1 to n.
 func numberedList(n int, entry string) string {
 	var all []string
 	for i := range n {
@@ -58,8 +60,9 @@ func numberedList(n int, entry string) string {
 	return strings.Join(all, ", ")
 }
 
-// documentedLimits are those of a cluster file: what the reference says, the greatest number, and a file with n of them.
-// Of a resource, a group, a node and the top level the lines are put into a frame.
+// documentedLimits lists the limits of a cluster configuration. Each has the wording in the reference manual,
+// the maximum, and a function that generates input of size n. If place is not empty, that input is a fragment
+// for fillTemplate rather than a whole file.
 var documentedLimits = []struct {
 	says  string
 	most  int
@@ -152,8 +155,8 @@ var documentedLimits = []struct {
 	}},
 }
 
-// TestLimits: what is documented is accepted, by the state machine as well and as an entry of the log; one more is
-// refused, at its place.
+// TestLimits checks that each limit appears in the reference manual, that both the parser and the state machine
+// accept a file at the limit, and that a file just beyond it is rejected with a position.
 func TestLimits(t *testing.T) {
 	docs := referenceText(t, "cluster-configuration.md", "resources.md", "fence-devices.md")
 	for _, l := range documentedLimits {
@@ -184,7 +187,8 @@ func TestLimits(t *testing.T) {
 	}
 }
 
-// TestStoredFiles: what an older version put into force is read, however much it has in all.
+// TestStoredFiles checks that ParseStored accepts a configuration from an older version that exceeds the
+// current limits on totals.
 func TestStoredFiles(t *testing.T) {
 	for _, text := range []string{clusterFileWithVIPs(2, 32, MaxResources), clusterFileWithConstraintRefs(MaxConstraintRefs + 1)} {
 		if _, err := ParseCluster("c.yaml", []byte(text)); err == nil {
@@ -196,7 +200,8 @@ func TestStoredFiles(t *testing.T) {
 	}
 }
 
-// TestNodeFileLimits is the same of the node file.
+// TestNodeFileLimits checks the limits of the node configuration, as TestLimits does for the cluster
+// configuration.
 func TestNodeFileLimits(t *testing.T) {
 	docs := referenceText(t, "node-configuration.md")
 	node := func(links, size int) error {
@@ -225,7 +230,7 @@ func TestNodeFileLimits(t *testing.T) {
 	}
 }
 
-// TestAllLimits: a file that is at the limits in all that it has is taken, as an entry of the log too.
+// TestAllLimits checks that a file at several limits at once is accepted and fits in a Raft log entry.
 func TestAllLimits(t *testing.T) {
 	c, err := ParseCluster("c.yaml", []byte(clusterFileWithVIPs(MaxNodes, MaxGroups, MaxTotalResources/MaxGroups)))
 	if err != nil {
@@ -244,8 +249,9 @@ func TestAllLimits(t *testing.T) {
 	}
 }
 
-// TestParsingCostIsLinear: eight times the resources take about eight times the work, whatever they are. It is
-// counted in pieces of memory, and in those with which each resource is compared.
+// TestParsingCostIsLinear checks that eight times as many resources, of any kind, take about eight times as
+// much work to parse. It measures the number of allocations, and the number of claimants with which each
+// resource is compared.
 func TestParsingCostIsLinear(t *testing.T) {
 	for name, resource := range map[string]func(g, r int) string{
 		"partitions": func(g, r int) string {
@@ -274,7 +280,8 @@ func TestParsingCostIsLinear(t *testing.T) {
 	}
 }
 
-// TestDiskConflictAmongManyPartitions: however many use a disk, the one of another group is found.
+// TestDiskConflictAmongManyPartitions checks that a conflict with another group is found no matter how many
+// file systems use the disk.
 func TestDiskConflictAmongManyPartitions(t *testing.T) {
 	fs := func(g, r int) string {
 		return map[bool]string{true: "{filesystem: /x, device: /dev/sdb, type: ext4}",

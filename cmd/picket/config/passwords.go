@@ -13,27 +13,31 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// PasswordFile is one file that takes an inline password out of a cluster file.
+// PasswordFile describes a file that must be created to hold a password that [Externalise] removed from a
+// cluster configuration.
 type PasswordFile struct {
-	Path string // DIR/NODE.DEVICE.bmc, or DIR/NODE.DEVICE.KEY
+	Path string // DIR/NODE.DEVICE.bmc for ipmitool, otherwise DIR/NODE.DEVICE.KEY
 	Node ids.Node
-	// Device is the fence device's id.
+	// Device is the ID of the fence device.
 	Device   string
 	Password string
-	// Was and Is are how the cluster file gave the password, and how it is to name the file: "-P" and "-f PATH".
+	// Was is the option or key that held the inline password, such as "-P". Is is the text that replaces it and
+	// refers to the file, such as "-f PATH".
 	Was, Is string
 }
 
-// String hides the password.
+// String returns only the path, so that %v and %s do not print the password.
 func (p PasswordFile) String() string { return p.Path }
 
-// GoString hides the password.
+// GoString returns only the path, so that %#v does not print the password.
 func (p PasswordFile) GoString() string { return p.Path }
 
-// Externalise moves every inline password of a cluster file into a file of its own below dir: it returns
-// the cluster as it reads with the files' names in their place (-f PATH for -P, password_file for password),
-// and the files that must then exist. It writes nothing. The result is read again and compared: it differs from c in
-// nothing but the passwords' places, or an error says which line must be changed by hand. dir must be absolute.
+// Externalise replaces every inline password in c with a reference to a separate file in dir, which must be an
+// absolute path. "-P" becomes "-f PATH", and a key such as "password" becomes "password_file". It returns the
+// rewritten configuration and the files that the caller must create; it writes nothing itself.
+//
+// Externalise parses the rewritten text and verifies that it differs from c only in where the passwords are
+// stored. If it cannot rewrite the text safely, the error explains what to change by hand.
 func Externalise(name string, c Cluster, dir string) (Cluster, []PasswordFile, error) {
 	if len(c.Secrets) == 0 {
 		return c, nil, nil
@@ -50,7 +54,7 @@ func Externalise(name string, c Cluster, dir string) (Cluster, []PasswordFile, e
 		want.Nodes = append(want.Nodes, n)
 	}
 	var files []PasswordFile
-	// From the end, so that of two on one line the first stays where it was found.
+	// Work backward, so that replacing a password does not move an earlier one on the same line.
 	for _, s := range slices.Backward(sortedSecrets(c.Secrets)) {
 		f := passwordFileFor(s, dir)
 		files = append(files, f)
@@ -103,14 +107,15 @@ func passwordFileFor(s Secret, dir string) PasswordFile {
 
 var (
 	errUnsupportedQuoting = errors.New("it is quoted or folded in an unsupported way")
-	// inlinePasswordPattern matches -P and its value as ipmitool users write them: apart, attached or quoted.
+	// inlinePasswordPattern matches ipmitool's -P option and its value, which may be separated by a space,
+	// attached or quoted.
 	inlinePasswordPattern = regexp.MustCompile(`(^|\s)-P\s*("[^"]*"|'[^']*'|\S+)`)
-	// quotedScalarPattern matches a quoted value at the begin of a text.
+	// quotedScalarPattern matches a quoted YAML scalar at the start of a string.
 	quotedScalarPattern = regexp.MustCompile(`^("(?:[^"\\]|\\.)*"|'(?:[^']|'')*')`)
 )
 
-// replaceInlinePassword exchanges a password for the name of its file, in the line that holds it. Whether it hit the right
-// thing is decided by the caller, who reads the result again.
+// replaceInlinePassword edits lines in place to replace the password s with a reference to f. The caller must
+// parse the result to verify that the right text was replaced.
 func replaceInlinePassword(lines []string, s Secret, f PasswordFile) error {
 	text := s.inline.Text
 	if text == "" || s.Line < 1 || s.Line > len(lines) {
@@ -132,7 +137,7 @@ func replaceInlinePassword(lines []string, s Secret, f PasswordFile) error {
 	return nil
 }
 
-// replacePasswordKey exchanges 'KEY: VALUE' for 'KEY_file: PATH'.
+// replacePasswordKey edits lines in place to replace "KEY: VALUE" with "KEY_file: PATH".
 func replacePasswordKey(lines []string, s Secret, f PasswordFile) error {
 	line := []rune(lines[s.Line-1])
 	if s.Column < 1 || s.Column > len(line) {
@@ -154,10 +159,12 @@ func replacePasswordKey(lines []string, s Secret, f PasswordFile) error {
 	return nil
 }
 
-// commentedPasswordPattern finds an inline password inside a comment, of an option string or of a fence agent's parameters.
+// commentedPasswordPattern matches a comment that contains an inline password, either among ipmitool options or
+// among a fence agent's parameters.
 var commentedPasswordPattern = regexp.MustCompile(`#.*((ipmitool|-H\s).*\s-P\s*\S|\bpassw(or)?d\s*[:=]\s*\S)`)
 
-// warnPasswordsInComments warns of passwords in comments: the file's text is replicated and shown whole.
+// warnPasswordsInComments warns about passwords in comments, because the file's complete text is replicated and
+// displayed.
 func (d *document) warnPasswordsInComments() {
 	for i, l := range d.lines {
 		if commentedPasswordPattern.MatchString(l) && len(d.warns) < maxErrors {

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestPasswordsInURLs: a line that is shown for what is wrong with it shows no password of a URL.
+// TestPasswordsInURLs checks that a source line quoted in an error does not show the password of a URL.
 func TestPasswordsInURLs(t *testing.T) {
 	for _, device := range []string{"redfish: https://picket:geheim@10.0.0.1", "redfish: 'https://picket:ge heim@10.0.0.1'",
 		"proxmox: https://picket:ge@heim@pve1:8006", "libvirt: qemu+ssh://picket:geheim@hv1/system",

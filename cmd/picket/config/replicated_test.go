@@ -42,7 +42,8 @@ func TestReplicatedResourcesAreParsed(t *testing.T) {
 	}
 }
 
-// A file system that waits while DRBD notices a cut cable has not failed.
+// TestMonitorTimeoutCoversDRBDStall checks that a file system on DRBD gets a monitor timeout long enough for
+// DRBD to detect a cut cable, unless the file specifies one.
 func TestMonitorTimeoutCoversDRBDStall(t *testing.T) {
 	for keys, want := range map[string]time.Duration{"": maxDRBDStall, ", monitor: {timeout: 3s}": 3 * time.Second} {
 		c, _ := parseValid(t, replicatedPreamble+resourcesLine("{drbd: r0}", "{filesystem: /srv, device: /dev/drbd0, type: ext4"+keys+"}"))
@@ -52,7 +53,8 @@ func TestMonitorTimeoutCoversDRBDStall(t *testing.T) {
 	}
 }
 
-// Each mistake gets one message, and the file is right when its advice is followed.
+// TestInvalidReplicatedResourcesAreRejected checks that each mistake produces exactly one message, and that
+// following its advice gives a valid file.
 func TestInvalidReplicatedResourcesAreRejected(t *testing.T) {
 	const (
 		disk   = "{filesystem: /srv, device: /dev/drbd0, type: ext4}"

@@ -29,7 +29,7 @@ func (r *clusterReader) readResources(subject string, f field) []state.ResourceC
 		r.fail(f.valueOrKey(), "write an entry such as "+ipResourceExample, "%s has no resources", subject)
 	}
 	if r.totalResources += len(items); r.totalResources > r.maxTotalResources {
-		return nil // only counted
+		return nil // Beyond the limit, resources are only counted. readGroups reports the error.
 	}
 	var out []state.ResourceConfig
 	for _, it := range r.rejectStrayEntries(items) {
@@ -46,6 +46,8 @@ func (r *clusterReader) readResources(subject string, f field) []state.ResourceC
 	return out
 }
 
+// readResource reads one entry of a "resources" list and reports whether it is valid. It handles the common
+// keys itself and passes the others to the package that implements the resource's kind.
 func (r *clusterReader) readResource(subject string, n ast.Node) (state.ResourceConfig, bool) {
 	errsBefore := len(r.errs) + r.omittedErrs
 	var res state.ResourceConfig
@@ -113,8 +115,8 @@ func (r *clusterReader) readResource(subject string, n ast.Node) (state.Resource
 	return res, len(r.errs)+r.omittedErrs == errsBefore
 }
 
-// rejectMisusedFilesystemKey refuses a file system whose key 'filesystem' holds its type or its device, as in other programs,
-// and reports whether it is one.
+// rejectMisusedFilesystemKey records an error if the key "filesystem" holds a file system type or a device, as
+// it does in other programs, instead of the mount point. It reports whether it did so.
 func (r *clusterReader) rejectMisusedFilesystemKey(fields []field) bool {
 	i := slices.IndexFunc(fields, func(f field) bool { return f.name == "filesystem" })
 	if i < 0 {
@@ -143,20 +145,21 @@ func (r *clusterReader) rejectMisusedFilesystemKey(fields []field) bool {
 	return true
 }
 
-// minMonitorInterval is the shortest time between two checks.
+// minMonitorInterval is the minimum interval between two health checks of a resource.
 const minMonitorInterval = 200 * time.Millisecond
 
-// commonResourceKeys are the keys that every kind of resource has.
+// commonResourceKeys are the keys that every kind of resource accepts.
 var commonResourceKeys = []string{"monitor", "start_timeout", "stop_timeout", "on_fail", "clone"}
 
 const onFailChoices = "restart, move, stop, fence or ignore"
 
-// monitorKeys are those of a monitor, and of each of its checks in depth.
+// monitorKeys are the keys of a "monitor" mapping and of each of its deep checks.
 var monitorKeys = keySet{known: []string{"interval", "timeout", "depth"}}
 
 const monitorExample = "{interval: 10s, timeout: 5s}"
 
-// readCommonResourceKey reads a key that every kind of resource has, and reports whether it is one.
+// readCommonResourceKey reads f into res if f is one of commonResourceKeys other than "clone", and reports
+// whether it is.
 func (r *clusterReader) readCommonResourceKey(subject string, f field, res *state.ResourceConfig) bool {
 	switch f.name {
 	case "monitor":
@@ -173,7 +176,7 @@ func (r *clusterReader) readCommonResourceKey(subject string, f field, res *stat
 	return true
 }
 
-// readOnFail reads the answer to a failed monitor; empty stands for restart, the default.
+// readOnFail reads the action to take when a health check fails. It returns "" for the default action, restart.
 func (r *clusterReader) readOnFail(f field) string {
 	s, ok := r.readText(f, "on_fail", onFailChoices)
 	switch {
@@ -186,7 +189,8 @@ func (r *clusterReader) readOnFail(f field) string {
 	return ""
 }
 
-// readOnStopFail reads what to do when a stop fails. Without the key the planner decides.
+// readOnStopFail reads the action to take when a stop fails. If the key is absent, the planner chooses the
+// action.
 func (r *clusterReader) readOnStopFail(subject string, f field) string {
 	const words = state.OnStopFailFence + " or " + state.OnStopFailBlock
 	s, ok := r.readText(f, "on_stop_fail of "+subject, words)
@@ -197,7 +201,7 @@ func (r *clusterReader) readOnStopFail(subject string, f field) string {
 	return s
 }
 
-// readRateLimit reads "COUNT in WINDOW", or off for none at all.
+// readRateLimit reads "COUNT in WINDOW", or "off", which means a count of zero. It returns nil on error.
 func (r *clusterReader) readRateLimit(subject string, f field, maxCount int, maxWindow time.Duration) *state.Limit {
 	example := "'3 in 10m', or off"
 	s, ok := r.readText(f, subject, example)
@@ -217,7 +221,7 @@ func (r *clusterReader) readRateLimit(subject string, f field, maxCount int, max
 
 func (r *clusterReader) readMonitor(subject string, f field, res *state.ResourceConfig) {
 	var fields []field
-	if _, ok := scalarText(f.val); ok && !isNull(f.val) { // the interval alone
+	if _, ok := scalarText(f.val); ok && !isNull(f.val) { // A scalar value is shorthand for the interval.
 		fields = []field{{name: "interval", key: f.key, val: f.val}}
 	} else {
 		fields = r.readMapping(f.val, "monitor", monitorExample)
@@ -237,7 +241,7 @@ func (r *clusterReader) readMonitor(subject string, f field, res *state.Resource
 	}
 }
 
-// readDeepMonitors reads checks of a depth, shallowest first.
+// readDeepMonitors reads a monitor's deep checks and returns them sorted by increasing depth.
 func (r *clusterReader) readDeepMonitors(subject string, f field) []state.DeepMonitor {
 	const (
 		entry   = "{depth: 10, interval: 1m, timeout: 40s}"

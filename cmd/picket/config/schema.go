@@ -7,16 +7,19 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// schema is what may stand below a key, as far as it takes to tell where a line belongs (layout.go).
+// schema describes what may be nested under a key, in just enough detail for layout.go to infer where a line
+// belongs.
 type schema struct {
-	// keys are those of a mapping, or of each entry of a list, and below what may follow each of them.
+	// keys are the keys of the mapping, or of each entry if the value is a list. children holds the schemas of
+	// their values.
 	keys     []string
 	children map[string]*schema
-	// isList says that it has entries with dashes. heads are the keys of which an entry has one, and texts says that an
-	// entry may be plain text.
+	// isList is set if the value is a list, and allowsText if an entry may be plain text. Each other entry has
+	// one of kindKeys.
 	isList, allowsText bool
 	kindKeys           []string
-	// anyKey is what follows any key of a mapping whose keys are chosen by the user: names, or else parameters.
+	// anyKey is the schema of every value in a mapping whose keys the user chooses. Those keys are node or
+	// group names if hasNameKeys is set, and parameter names otherwise.
 	anyKey      *schema
 	hasNameKeys bool
 }
@@ -61,7 +64,7 @@ var (
 	}}
 )
 
-// childSchema is what may follow a key that has no value on its line.
+// childSchema returns the schema of the lines nested under key. The default is a list of plain text.
 func (s *schema) childSchema(key string) *schema {
 	switch {
 	case s.anyKey != nil:

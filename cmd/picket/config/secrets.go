@@ -12,32 +12,33 @@ import (
 	"github.com/picket-ha/picket/fencing/devices"
 )
 
-// Secrets are those that a file holds or names.
+// Secrets lists the secrets that a configuration file contains or refers to.
 type Secrets struct {
-	// Files hold one each.
+	// Files are the paths of files that each hold a secret.
 	Files []string
-	// Values stand in the file itself.
+	// Values are the secrets written in the configuration itself.
 	Values []SecretValue
 }
 
-// SecretValue is a secret that stands in a file.
+// SecretValue is a secret written in a configuration file.
 type SecretValue struct {
-	// Keys lead to it: groups, db, resources, params, options.
+	// Keys is the path of keys that leads to the value, such as groups, db, resources, params, options.
 	Keys []string
 	Text string
-	// Address says that Text is that of a webhook, of which the path or the query is the secret.
+	// Address is true if Text is a webhook URL, in which only the path or the query is secret.
 	Address bool
 
 	at ast.Node
 }
 
-// ipmiPasswordFilePattern finds the password file among the options of ipmitool.
+// ipmiPasswordFilePattern matches ipmitool's -f option and captures the path of the password file.
 var ipmiPasswordFilePattern = regexp.MustCompile(`(?:^|\s)-f\s*(?:["'](/[^"']+)|(/\S+))`)
 
-// SecretsOf lists the secrets of a cluster file or a node file. It goes by names and shapes, so it reads a file that
-// this version or this machine would refuse, too, and a kind that it has never heard of.
+// SecretsOf returns the secrets in the text of a cluster or node configuration. It recognizes them by key names
+// and patterns, so it also works on a file that this version or this machine would reject, and on unknown kinds
+// of resources or devices.
 func SecretsOf(text string) (s Secrets) {
-	_, s.Files = redact.FindByPattern(text) // those in comments are among them
+	_, s.Files = redact.FindByPattern(text) // This also finds the files that comments mention.
 	d := &document{}
 	if _, root := d.parse([]byte(text), state.MaxConfigSource, func(string) (any, error) { return nil, nil }); root != nil {
 		s.collect(d, root, nil)
@@ -59,6 +60,7 @@ func SecretsOf(text string) (s Secrets) {
 	return s
 }
 
+// collect adds the secrets in the subtree n to s. keys is the path of keys that leads to n.
 func (s *Secrets) collect(d *document, n ast.Node, keys []string) {
 	switch n := n.(type) {
 	case *ast.MappingNode, *ast.MappingValueNode:
@@ -74,7 +76,8 @@ func (s *Secrets) collect(d *document, n ast.Node, keys []string) {
 				s.collect(d, item, keys)
 			}
 		}
-		s.collectScalar(n, keys, strings.Join(words, " ")) // an option and its value are two arguments
+		// Join the items, because an option and its value are separate arguments.
+		s.collectScalar(n, keys, strings.Join(words, " "))
 	case *ast.LiteralNode:
 		s.collectScalar(n, keys, n.Value.Value)
 	default:
@@ -102,17 +105,18 @@ func (s *Secrets) collectScalar(n ast.Node, keys []string, text string) {
 			s.Files = append(s.Files, m[1]+m[2])
 		}
 		for _, m := range found {
-			if m.What != redact.IPMIOption || strings.Contains(name+text, "ipmi") { // to other programs -P is a port
+			// For programs other than ipmitool, -P is a port.
+			if m.What != redact.IPMIOption || strings.Contains(name+text, "ipmi") {
 				s.Values = append(s.Values, SecretValue{Keys: keys, Text: text[m.From:m.To], at: n})
 			}
 		}
 	}
 }
 
-// warnInlineSecrets warns of what seems to be a secret among the values that picket passes on to other programs.
+// warnInlineSecrets warns about apparent secrets in the values that picket passes to other programs.
 func (r *clusterReader) warnInlineSecrets(root ast.Node) {
 	if r.isStored {
-		return // nobody reads its warnings
+		return // The warnings of a stored configuration are never displayed.
 	}
 	var s Secrets
 	s.collect(r.document, root, nil)
@@ -121,7 +125,7 @@ func (r *clusterReader) warnInlineSecrets(root ast.Node) {
 		fix := "have the program read it from a file of mode 0600"
 		switch {
 		case v.Keys[0] == "nodes" || slices.Contains(v.Keys, "webhook"):
-			continue // their own readers judge these
+			continue // The readers of fence devices and webhooks check these values.
 		case len(v.Keys) > 1 && v.Keys[len(v.Keys)-2] == "params":
 			fix = "write {file: /etc/picket/" + clip(name) + "}, and store the whole value in that file on every node with mode 0600"
 		}

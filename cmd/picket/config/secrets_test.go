@@ -10,8 +10,9 @@ import (
 	"github.com/picket-ha/picket/resources/kinds"
 )
 
-// TestEveryKeyIsClassifiedForSecrets: whoever adds a kind or a key says here whether it can hold or name a secret. If it can, SecretsOf
-// has to find the file /canary, or the value canary, in each example; TestSupport of package node gets one, too.
+// TestEveryKeyIsClassifiedForSecrets requires anyone who adds a kind or a key to declare here whether it can
+// contain or refer to a secret. If it can, SecretsOf must find the file /canary or the value "canary" in each
+// example, and TestSupport in package node needs a canary for it too.
 func TestEveryKeyIsClassifiedForSecrets(t *testing.T) {
 	harmless := strings.Fields(`identity port timeout user ca_file fingerprint insecure token agent redfish proxmox
 		ip interface dad probe_wait refresh source filesystem device type fsck device_wait reserve systemd script style ocf name promote
@@ -53,7 +54,8 @@ func TestEveryKeyIsClassifiedForSecrets(t *testing.T) {
 	}
 }
 
-// TestSecretWebhookURLs: one in the file is taken with a warning, and is not repeated by that, by an error, or by its id.
+// TestSecretWebhookURLs checks that a secret webhook URL is accepted with a warning, and that it does not
+// appear in that warning, in an error or in the displayed target ID.
 func TestSecretWebhookURLs(t *testing.T) {
 	for address, secret := range map[string]bool{
 		"https://hooks.slack.com/triggers/canary":                                true,
@@ -84,7 +86,8 @@ func TestSecretWebhookURLs(t *testing.T) {
 	}
 }
 
-// TestSecretHeaderOverHTTP: it is refused in a new file, either remedy works, and a file that is in force is still read.
+// TestSecretHeaderOverHTTP checks that a new file may not send a secret header over plain HTTP, that both
+// suggested fixes work, and that ParseStored still accepts such a file.
 func TestSecretHeaderOverHTTP(t *testing.T) {
 	file := func(address string) []byte {
 		return []byte(fillTemplate("top", "alerts:\n  - webhook: {url: '"+address+"', header_file: /etc/picket/hook}"))
@@ -103,7 +106,8 @@ func TestSecretHeaderOverHTTP(t *testing.T) {
 	}
 }
 
-// TestSecretsInResourceValues: what seems to be a secret among a resource's values is warned of, and the remedy ends that.
+// TestSecretsInResourceValues checks that an apparent secret in a resource's values causes a warning, and that
+// following the advice removes the warning.
 func TestSecretsInResourceValues(t *testing.T) {
 	for resource, advice := range map[string]string{
 		"- {ocf: 'heartbeat:Filesystem', params: {options: 'ro,password=canary'}}":        "write {file: /etc/picket/options}",

@@ -13,7 +13,8 @@ import (
 	"github.com/picket-ha/picket/resources/kinds"
 )
 
-// misplacedKeyAdvice is the advice for a known key in the wrong place.
+// misplacedKeyAdvice maps keys of the cluster configuration to advice on where they belong. It also serves as
+// the set of well-known keys.
 var misplacedKeyAdvice = func() map[string]string {
 	const check = "it belongs under 'monitor:' in a resource, as in 'monitor: {interval: 10s, timeout: 5s}'"
 	m := map[string]string{"interval": check, "timeout": check, "depth": check}
@@ -35,7 +36,8 @@ var misplacedKeyAdvice = func() map[string]string {
 	return m
 }()
 
-// adviceForMisplacedKey returns the advice for a key that is valid in another place, or "".
+// adviceForMisplacedKey returns the advice for a key that is valid elsewhere in this file or in the other
+// configuration file. It returns "" for any other key.
 func (d *document) adviceForMisplacedKey(key string) string {
 	switch inNodeFile := slices.Contains(nodeFileKeys.known, key); {
 	case d.isNodeFile && inNodeFile:
@@ -61,7 +63,8 @@ var (
 	partlyQuotedPattern      = regexp.MustCompile(`^("[^"]*"|'[^']*')(\s*[^\s#].*)$`)
 )
 
-// adviceToWrite is the advice to write a line so, without its value where that is long or may be a secret.
+// adviceToWrite returns advice to write "key: value". The advice omits the value if it is long or may be a
+// secret.
 func adviceToWrite(key, value string) string {
 	if s := strings.TrimSpace(key + ": " + value); clip(s) == s && redactLine(s, "") == s {
 		return "write '" + s + "'"
@@ -72,7 +75,7 @@ func adviceToWrite(key, value string) string {
 	return "write '" + key + ": ' before the value"
 }
 
-// quoteYAML is a value in YAML's quotes.
+// quoteYAML returns s as a quoted YAML scalar.
 func quoteYAML(s string) string {
 	if strings.ContainsAny(s, `"\`) {
 		return "'" + strings.ReplaceAll(s, "'", "''") + "'"
@@ -80,13 +83,14 @@ func quoteYAML(s string) string {
 	return `"` + s + `"`
 }
 
-// syntaxHint is a common mistake in YAML, with its place and what to write.
+// syntaxHint describes a common YAML mistake, its position and its fix. An empty problem means that no mistake
+// was found.
 type syntaxHint struct {
 	line, column int
 	problem, fix string
 }
 
-// failWithHint records a hint as an error, and reports whether there was one.
+// failWithHint records h as an error unless it is empty, and reports whether it did so.
 func (d *document) failWithHint(h syntaxHint) bool {
 	if h.problem != "" {
 		d.failAt(h.line, h.column, h.fix, "%s", h.problem)
@@ -94,7 +98,8 @@ func (d *document) failWithHint(h syntaxHint) bool {
 	return h.problem != ""
 }
 
-// diagnoseLine looks for a common mistake in a line that cannot be read.
+// diagnoseLine looks for a common mistake on a line that could not be parsed. It returns an empty hint if it
+// finds none.
 func (d *document) diagnoseLine(number int) syntaxHint {
 	if number < 1 || number > len(d.lines) {
 		return syntaxHint{}
@@ -144,7 +149,8 @@ func (d *document) diagnoseLine(number int) syntaxHint {
 	return found(m[6]+at, problem, fix)
 }
 
-// indexUnmatchedBracket is the place of a closing bracket without an opening one, on a line that has some; else -1.
+// indexUnmatchedBracket returns the index of the first surplus closing bracket that follows an opening bracket
+// in l. It returns -1 if there is none, or if a quote comes first.
 func indexUnmatchedBracket(l string) int {
 	depth, opened := 0, false
 	for i, c := range l {
@@ -162,7 +168,8 @@ func indexUnmatchedBracket(l string) int {
 	return -1
 }
 
-// diagnoseValue looks for a common mistake in a value; at is its offset there.
+// diagnoseValue looks for a common mistake in the value of key. at is the offset of the mistake in value, and
+// problem is empty if there is none.
 func diagnoseValue(key, value string) (problem, fix string, at int) {
 	if m := secondKeyPattern.FindStringSubmatchIndex(value); m != nil && misplacedKeyAdvice[key] != "" &&
 		misplacedKeyAdvice[value[m[4]:m[5]]] == misplacedKeyAdvice[key] {
@@ -183,7 +190,7 @@ func diagnoseValue(key, value string) (problem, fix string, at int) {
 	return "", "", 0
 }
 
-// mappingPairs are the keys of a mapping with their values.
+// mappingPairs returns the key-value pairs of n, or nil if n is not a mapping.
 func mappingPairs(n ast.Node) []*ast.MappingValueNode {
 	switch m := n.(type) {
 	case *ast.MappingNode:
@@ -194,7 +201,7 @@ func mappingPairs(n ast.Node) []*ast.MappingValueNode {
 	return nil
 }
 
-// mappingKeys are the keys of a mapping, as far as they are text.
+// mappingKeys returns the keys of the mapping n that are plain text.
 func mappingKeys(n ast.Node) (out []string) {
 	for _, v := range mappingPairs(n) {
 		if s, ok := scalarText(v.Key); ok {
@@ -204,7 +211,8 @@ func mappingKeys(n ast.Node) (out []string) {
 	return out
 }
 
-// isTextOrTextList reports whether a node is text, or a list of it.
+// isTextOrTextList reports whether n is a non-null scalar or a non-empty list that contains only such scalars,
+// at any depth.
 func isTextOrTextList(n ast.Node) bool {
 	if s, ok := n.(*ast.SequenceNode); ok {
 		return len(s.Values) > 0 && !slices.ContainsFunc(s.Values, func(v ast.Node) bool { return !isTextOrTextList(v) })
@@ -213,10 +221,11 @@ func isTextOrTextList(n ast.Node) bool {
 	return ok && !isNull(n)
 }
 
-// isNotSinglePair reports whether an entry of a list is anything but one key with its value, without braces.
+// isNotSinglePair reports whether a list entry is anything other than one key-value pair without braces.
 func isNotSinglePair(n ast.Node) bool { return isFlowMapping(n) || len(mappingPairs(n)) != 1 }
 
-// isMeantAsList reports whether what stands in braces is a list: words without values, or several whole entries.
+// isMeantAsList reports whether n is a mapping in braces that was probably meant as a list, because it holds
+// only words without values or only several complete entries.
 func isMeantAsList(n ast.Node) bool {
 	words, heads := 0, 0
 	for _, p := range mappingPairs(n) {
@@ -230,7 +239,8 @@ func isMeantAsList(n ast.Node) bool {
 	return isFlowMapping(n) && (words > 0 && words == len(mappingPairs(n)) || heads > 1 && heads == len(mappingPairs(n)))
 }
 
-// replaceBracketsEdit is the edit that gives a value another pair of brackets, if it ends on its line.
+// replaceBracketsEdit returns an edit for failWithEdit that replaces the brackets around a value with pair,
+// such as "[]". The edit applies only if the value ends on the same line.
 func replaceBracketsEdit(pair string) func(string) string {
 	return func(s string) string {
 		for i := 1; i < len(s); i++ {
@@ -242,7 +252,8 @@ func replaceBracketsEdit(pair string) func(string) string {
 	}
 }
 
-// adviceForNamedList is the advice for a list of named things where a mapping by name is expected; "" for any other list.
+// adviceForNamedList returns the advice for a list of named items where a mapping keyed by name is required. It
+// returns "" for any other node.
 func adviceForNamedList(n ast.Node) string {
 	s, ok := n.(*ast.SequenceNode)
 	if !ok || len(s.Values) == 0 {
@@ -262,7 +273,8 @@ func adviceForNamedList(n ast.Node) string {
 	return ""
 }
 
-// guessKindFromKeys tells by the keys of a mapping whether it is a group or a node; "" for neither.
+// guessKindFromKeys returns "group" or "node" if the keys of the mapping n identify it as one, and ""
+// otherwise.
 func guessKindFromKeys(n ast.Node) string {
 	own := mappingKeys(n)
 	switch {
@@ -274,12 +286,13 @@ func guessKindFromKeys(n ast.Node) string {
 	return ""
 }
 
-// isKindKey reports whether a key says what an entry of resources or of fence is.
+// isKindKey reports whether key selects the kind of an entry in a "resources" or "fence" list.
 func isKindKey(key string) bool {
 	return key == "watchdog" || slices.Contains(resourceKindNames, key) || slices.Contains(deviceKindNames, key)
 }
 
-// rejectNamedEntry refuses entries of a list that stand below names, as resources do in other programs, and reports whether it is so.
+// rejectNamedEntry records an error if a list entry is nested under a name, as resources are in other programs,
+// and reports whether it did so.
 func (d *document) rejectNamedEntry(entry ast.Node) (rejected bool) {
 	if slices.ContainsFunc(mappingKeys(entry), isKindKey) {
 		return false
@@ -299,8 +312,8 @@ func (d *document) rejectNamedEntry(entry ast.Node) (rejected bool) {
 	return rejected
 }
 
-// rejectStrayEntries refuses list entries that have a name, or only continue the one above (a dash too many), and
-// returns the others.
+// rejectStrayEntries records an error for each list entry that has a name, or that continues the previous entry
+// and should have no dash. It returns the remaining entries.
 func (d *document) rejectStrayEntries(items []ast.Node) []ast.Node {
 	var out []ast.Node
 	for _, it := range items {
@@ -314,7 +327,7 @@ func (d *document) rejectStrayEntries(items []ast.Node) []ast.Node {
 				fix = "enclose both in one pair of braces"
 			}
 			d.fail(it, fix, "'%s' starts a new entry, but belongs to the previous one", own[0])
-			out = out[:above] // what it lacks is here
+			out = out[:above] // Drop the previous entry too, so that the keys split from it are not reported as missing.
 			continue
 		}
 		out = append(out, it)
@@ -322,13 +335,14 @@ func (d *document) rejectStrayEntries(items []ast.Node) []ast.Node {
 	return out
 }
 
-// isFlowMapping reports whether an entry stands in braces.
+// isFlowMapping reports whether n is a mapping written in braces.
 func isFlowMapping(n ast.Node) bool {
 	m, ok := n.(*ast.MappingNode)
 	return ok && m.IsFlowStyle
 }
 
-// canContinueEntry reports whether all keys of an entry could be keys of the one above.
+// canContinueEntry reports whether all keys in own could be added to the previous entry, whose keys are in
+// above.
 func canContinueEntry(own, above []string) bool {
 	for _, k := range above {
 		var allowed []string
@@ -346,7 +360,7 @@ func canContinueEntry(own, above []string) bool {
 	return false
 }
 
-// closestWord returns the word of known that is most like got, or "" when none is near enough to suggest.
+// closestWord returns the word in known that is most similar to got, or "" if none is close enough to suggest.
 func closestWord(got string, known []string) string {
 	best, score := "", 3
 	if len(got) <= 4 {
@@ -360,8 +374,9 @@ func closestWord(got string, known []string) string {
 	return best
 }
 
-// editDistance is the Levenshtein distance with transpositions of neighbours counted as one (optimal
-// string alignment). It gives up with limit when the lengths alone differ by as much.
+// editDistance returns the optimal string alignment distance between a and b: the Levenshtein distance in which
+// swapping two adjacent bytes counts as one edit. It returns limit immediately if the lengths differ by at
+// least limit.
 func editDistance(a, b string, limit int) int {
 	if len(a)-len(b) >= limit || len(b)-len(a) >= limit {
 		return limit

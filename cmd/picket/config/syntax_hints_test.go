@@ -9,7 +9,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// clusterTemplate is a cluster file with a place for lines of a kind; a line of the text that begins with the mark takes them.
+// clusterTemplate is a cluster configuration with marker comments at which fillTemplate inserts lines.
 const clusterTemplate = `cluster: prod
 #top
 nodes:
@@ -27,14 +27,16 @@ groups:
 #resource
 `
 
-// fillTemplate puts lines into the frame, at the depth of their place.
+// fillTemplate returns clusterTemplate with lines inserted at the marker for place ("top", "node", "group" or
+// "resource") and indented accordingly.
 func fillTemplate(place, lines string) string {
 	indent := map[string]string{"top": "", "node": "    ", "group": "    ", "resource": "      "}[place]
 	lines = strings.TrimSuffix(indent+strings.ReplaceAll(lines, "\n", "\n"+indent), "\n"+indent)
 	return strings.Replace(clusterTemplate, "#"+place, lines, 1)
 }
 
-// parseValid is what a file says, without its text.
+// parseValid parses a cluster configuration that must be valid. It returns the configuration without its source
+// text, and the warnings.
 func parseValid(t *testing.T, text string) (state.Config, []string) {
 	t.Helper()
 	c, err := ParseCluster("c.yaml", []byte(text))
@@ -47,11 +49,11 @@ func parseValid(t *testing.T, text string) (state.Config, []string) {
 
 const vipEntry = "- ip: 192.168.60.200/24\n  interface: eth0"
 
-// TestRemedies follows the advice of each message. The message has to hold it word for word, and the file that comes of
-// it has to be right, and to mean what was meant.
+// TestRemedies checks the advice for a list of mistakes. The message must contain the advice verbatim, and the
+// file that results from following it must be valid and have the intended meaning.
 func TestRemedies(t *testing.T) {
 	for _, c := range []struct{ place, bad, says, advice, good, meant string }{
-		// The shape of the file.
+		// Mistakes in the structure of the file.
 		{
 			"resource", "- ip: 192.168.60.200/24\n  interface:eth0", "a space is missing after the colon",
 			"'interface: eth0'", vipEntry, vipEntry,
@@ -151,7 +153,7 @@ func TestRemedies(t *testing.T) {
 		},
 		{"top", "node3:\n  fence: []", "if it is a node", "under 'nodes:'", "", ""},
 		{"top", "web:\n  resources: [x]", "if it is a group", "under 'groups:'", "", ""},
-		// Keys and values by other names.
+		// Keys and values under other names or spellings.
 		{
 			"resource", "- service: nginx", "unknown key 'service'", "write 'systemd'", "- systemd: nginx",
 			"- systemd: nginx.service",
@@ -265,7 +267,7 @@ func TestRemedies(t *testing.T) {
 	}
 }
 
-// TestListInsteadOfMapping: what has names is written with keys, and people write lists of it.
+// TestListInsteadOfMapping checks the handling of a list written where a mapping keyed by name is expected.
 func TestListInsteadOfMapping(t *testing.T) {
 	const head, group = "cluster: prod\nnodes: {node1: {}, node2: {}}\ngroups:\n", "    nodes: [node1]\n    resources: [{systemd: db}]\n"
 	want, _ := parseValid(t, head+"  web:\n"+group)
@@ -297,7 +299,7 @@ func TestListInsteadOfMapping(t *testing.T) {
 	}
 }
 
-// TestLinkRemedies follows the advice of the node file.
+// TestLinkRemedies checks that the advice for invalid links in the node configuration works.
 func TestLinkRemedies(t *testing.T) {
 	const text = "cluster: prod\ncluster_id: 0123456789abcdef\nname: node1\nlinks: [LINK]\n"
 	for bad, good := range map[string]string{
@@ -318,7 +320,7 @@ func TestLinkRemedies(t *testing.T) {
 	}
 }
 
-// TestAdviceNamesDefinedNodes: advice names the nodes that there are.
+// TestAdviceNamesDefinedNodes checks that advice lists the nodes that the file actually defines.
 func TestAdviceNamesDefinedNodes(t *testing.T) {
 	const text = "cluster: prod\nnodes: {alpha: {}, beta: {}}\ngroups: {web: {resources: [{systemd: db}]}}\n"
 	_, err := ParseCluster("c.yaml", []byte(text))
@@ -328,7 +330,8 @@ func TestAdviceNamesDefinedNodes(t *testing.T) {
 	parseValid(t, strings.Replace(text, "web: {", "web: {nodes: [alpha, beta], ", 1))
 }
 
-// TestInvalidNameSuggestions: a name in capitals, or a host's whole name, is answered with the name.
+// TestInvalidNameSuggestions checks that a valid name is suggested for an invalid one, such as a capitalized
+// name or a fully qualified host name.
 func TestInvalidNameSuggestions(t *testing.T) {
 	for bad, good := range map[string]string{"Node1": "node1", "node1.example.org": "node1", "Web_1": "web-1", "n\u00f6de": "n-de"} {
 		_, err := ParseCluster("c.yaml", []byte("cluster: prod\nnodes: {"+bad+": {}}\n"))
@@ -339,8 +342,8 @@ func TestInvalidNameSuggestions(t *testing.T) {
 	}
 }
 
-// TestHintsHideSecrets spoils lines that hold a password in every place: as long as it can be told that there is one,
-// no message shows it.
+// TestHintsHideSecrets damages lines that contain a password at every position. It checks that no message shows
+// the password as long as it is still recognizable as one.
 func TestHintsHideSecrets(t *testing.T) {
 	for _, c := range []struct{ place, lines, mark string }{
 		{"node", "fence:\n  - ipmitool: -I lanplus -H h -U u -P canary", "-P canary"},

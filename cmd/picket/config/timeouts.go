@@ -11,24 +11,27 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// RequiredTimes is the shortest time that a resource needs for a start and for a stop; zero where that is not known.
+// RequiredTimes holds the minimum time that a resource needs to start and to stop. A zero duration means
+// unknown.
 type RequiredTimes struct {
 	Start time.Duration `json:"start,omitempty"`
 	Stop  time.Duration `json:"stop,omitempty"`
-	// Interval is the time between two checks.
+	// Interval is the recommended time between two health checks.
 	Interval time.Duration `json:"interval,omitempty"`
-	// Asked says that the resource's own metadata names these times. Otherwise they are usual values.
+	// Asked is true if the resource's own metadata specifies these times. Otherwise they are typical values.
 	Asked bool `json:"asked,omitempty"`
 }
 
-// unsetTimeouts says which times of a group the file leaves open, and of which resources the time between two checks.
+// unsetTimeouts records whether the file omits a group's start and stop timeouts, and which of the group's
+// resources have no monitor interval.
 type unsetTimeouts struct {
 	start, stop bool
 	monitor     []ids.Resource
 }
 
-// ApplyRequiredTimes sets the times that the file leaves open to what the resources need. Times in the file stay as they are; a
-// warning names those that are shorter than the resource's own metadata asks for.
+// ApplyRequiredTimes sets the timeouts and monitor intervals that the file omits to the values that the
+// resources require. Values that the file specifies are not changed, but the method returns a warning for each
+// timeout that is shorter than the resource's metadata recommends.
 func (c *Cluster) ApplyRequiredTimes(required map[ids.Resource]RequiredTimes) (warnings []string) {
 	for i := range c.Config.Groups {
 		g := &c.Config.Groups[i]
@@ -46,6 +49,7 @@ func (c *Cluster) ApplyRequiredTimes(required map[ids.Resource]RequiredTimes) (w
 	return warnings
 }
 
+// effectiveTimeout returns a resource's own timeout d if it is set, and otherwise its group's timeout.
 func effectiveTimeout(d, group time.Duration) time.Duration {
 	if d > 0 {
 		return d
@@ -64,7 +68,7 @@ func (c *Cluster) warnIfTooShort(r state.ResourceConfig, key string, have, need 
 	return []string{at.Head()}
 }
 
-// fillUnsetTimeouts sets the open times of one group and of its resources.
+// fillUnsetTimeouts sets the unset timeouts and monitor intervals of g and its resources from required.
 func fillUnsetTimeouts(g *state.GroupConfig, unset unsetTimeouts, required map[ids.Resource]RequiredTimes) {
 	add := func(sum *time.Duration, d time.Duration) {
 		if g.Parallel {
@@ -106,11 +110,17 @@ func addKillMargin(d time.Duration) time.Duration {
 	return (d*4/3 + time.Second - 1).Truncate(time.Second)
 }
 
-// RemoveKillMargin takes the margin away again that Allow has added to a stop_timeout.
+// RemoveKillMargin returns a stop timeout without the margin that [Cluster.ApplyRequiredTimes] added for
+// killing processes.
 func RemoveKillMargin(d time.Duration) time.Duration { return d * 3 / 4 }
 
-// deriveGroupTimeouts sets the timeouts that a group does not name to the sum of its resources' ones, or to the longest for a
-// parallel group. Nodes that do not know log format 8 refuse a stop_timeout below twice the longest check.
+// deriveGroupTimeouts raises each timeout that the group does not specify to the sum of its resources'
+// timeouts, or to the longest of them for a parallel group. It applies the default monitor interval, and
+// rejects a group timeout that is shorter than that of one resource. seen holds the keys that the group
+// specifies.
+//
+// A derived stop timeout is also at least twice the longest health check timeout, because nodes that do not
+// support log format 8 reject a shorter one.
 func (r *clusterReader) deriveGroupTimeouts(at ast.Node, g *state.GroupConfig, seen map[string]bool) {
 	add := func(sum *time.Duration, d time.Duration) {
 		if g.Parallel {

@@ -11,7 +11,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestApplyRequiredTimes: times that a file leaves open come from what its resources ask for; those of a person stand.
+// TestApplyRequiredTimes checks that timeouts omitted from the file are derived from the resources'
+// requirements, and that explicit timeouts are kept.
 func TestApplyRequiredTimes(t *testing.T) {
 	pg, fs := ids.Resource("ocf:heartbeat:pgsql"), ids.Resource("filesystem:/data")
 	required := map[ids.Resource]RequiredTimes{
@@ -20,7 +21,7 @@ func TestApplyRequiredTimes(t *testing.T) {
 	}
 	for _, c := range []struct {
 		name, group, fs, pg string
-		start, stop         time.Duration // of the group
+		start, stop         time.Duration // the group's timeouts
 		pgStop              time.Duration
 		warns               []string
 	}{
@@ -77,7 +78,8 @@ func TestApplyRequiredTimes(t *testing.T) {
 	}
 }
 
-// TestApplyRequiredTimesStaysInBounds: whatever is asked for, the result is one that can be applied.
+// TestApplyRequiredTimesStaysInBounds checks that the configuration remains valid no matter how much time the
+// resources require.
 func TestApplyRequiredTimesStaysInBounds(t *testing.T) {
 	text := "cluster: demo\nnodes: {node1: {}, node2: {}}\ngroups:\n  db:\n    nodes: [node1, node2]\n    resources:\n"
 	required := map[ids.Resource]RequiredTimes{}

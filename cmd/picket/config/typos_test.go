@@ -21,20 +21,22 @@ import (
 
 var damageSeed = flag.Uint64("damage-seed", 1, "the seed by which TestTwoTypos chooses")
 
-// lineParts is a line of a good file: its indentation, "- " or nothing, its key, and what follows the colon.
+// lineParts is a line of a valid file, split into its indentation, its dash ("- " or empty), its key, and the
+// text after the colon.
 type lineParts struct{ indent, dash, key, rest string }
 
 var linePartsPattern = regexp.MustCompile(`^( *)(- )?([\w.-]+):( .*|)$`)
 
 func (p lineParts) String() string { return p.indent + p.dash + p.key + ":" + p.rest }
 
-// value is the rest without its comment.
+// value returns the text after the colon, without its comment.
 func (p lineParts) value() string {
 	v, _ := splitComment(p.rest)
 	return strings.TrimSpace(v)
 }
 
-// typo is a mistake in one line. It returns what stands there instead, or "" where it cannot be made.
+// typo is a kind of mistake in one line. Its make function returns the damaged line, or "" if the mistake does
+// not apply to that line.
 type typo struct {
 	name string
 	make func(p lineParts) string
@@ -53,7 +55,7 @@ func indentTypo(by int) typo {
 	}}
 }
 
-// foreignSpellings are keys as Pacemaker, keepalived and habit spell them.
+// foreignSpellings maps picket's keys to the names that Pacemaker, keepalived or habit suggest.
 var foreignSpellings = map[string]string{
 	"ip": "virtual_ipaddress", "interface": "nic", "type": "fstype", "filesystem": "directory", "fence": "stonith",
 	"systemd": "service", "with": "colocation", "after": "order", "cluster": "cluster-name", "params": "instance_attributes",
@@ -104,12 +106,12 @@ var typos = []typo{
 	{"twice", func(p lineParts) string { return textIf(p.value() != "" && p.dash == "", p.String()+"\n"+p.String()) }},
 }
 
-// isFlatCollection reports whether a value stands in a pair of brackets, and holds no others.
+// isFlatCollection reports whether v is enclosed in the given pair of brackets and contains no other brackets.
 func isFlatCollection(v, pair string) bool {
 	return len(v) >= 2 && v[0] == pair[0] && v[len(v)-1] == pair[1] && !strings.ContainsAny(v[1:len(v)-1], "[]{}")
 }
 
-// sample is a good file.
+// sample is a valid file together with its parsed configuration.
 type sample struct {
 	name   string
 	lines  []string
@@ -128,7 +130,7 @@ func loadSamples(t *testing.T) (out []sample) {
 	return out
 }
 
-// applyTo makes a slip in the line with an index, and reports whether it can be made there.
+// applyTo makes the mistake in lines[i], in place, and reports whether it applies to that line.
 func (s typo) applyTo(lines []string, i int) bool {
 	m := linePartsPattern.FindStringSubmatch(lines[i])
 	if m == nil {
@@ -146,8 +148,8 @@ var (
 	removeLinePattern   = regexp.MustCompile(`(?m)^c\.yaml:(\d+):.*; remove this line`)
 )
 
-// applyAdvice does what a message prints, to the letter: it pastes lines, and removes them. It reports whether there was
-// anything to do.
+// applyAdvice follows a printed error message literally: it pastes the replacement lines and deletes the lines
+// that the message says to remove. It reports whether the text changed.
 func applyAdvice(text, message string) (string, bool) {
 	lines := strings.Split(text, "\n")
 	for _, m := range replaceLinesPattern.FindAllStringSubmatchIndex(message, -1) {
@@ -166,7 +168,7 @@ func applyAdvice(text, message string) (string, bool) {
 	return edited, edited != text
 }
 
-// outcome is what became of a damaged file.
+// outcome classifies the result of parsing a damaged file and following the advice.
 type outcome string
 
 const (
@@ -178,7 +180,8 @@ const (
 	outcomeAdviceFails  outcome = "REMEDY FAILS"
 )
 
-// classify reads a damaged file. at are the lines that a message may name.
+// classify parses text, a damaged version of s, follows any advice, and returns the outcome. at lists the lines
+// that the messages may refer to.
 func (s sample) classify(text string, at ...int) (outcome, error) {
 	read := func(text string) (bool, error) {
 		c, err := ParseCluster("c.yaml", []byte(text))
@@ -200,7 +203,7 @@ func (s sample) classify(text string, at ...int) (outcome, error) {
 		return outcomeAdviceOnly, err
 	}
 	if text == strings.Join(s.lines, "\n") {
-		return outcomeCorrected, err // to the byte
+		return outcomeCorrected, err // The original text is restored exactly, so there is no need to parse it.
 	}
 	if same, again := read(text); !same {
 		return outcomeAdviceFails, errors.Join(err, again)
@@ -208,11 +211,13 @@ func (s sample) classify(text string, at ...int) (outcome, error) {
 	return outcomeCorrected, err
 }
 
-// isSampled reports whether case n of an exhaustive test runs: every case in the slow tier, and otherwise one in five.
+// isSampled reports whether case n of an exhaustive test should run. The slow tier runs every case, and other
+// tiers run one in five.
 func isSampled(n int) bool { return tier.Slow || n%5 == 0 }
 
-// TestEveryTypo makes every slip in every line of the examples. The file means the same, or every message names that
-// line, and the file means the same once the printed remedy is followed. -v counts the outcomes.
+// TestEveryTypo makes every typo in every line of the examples. Either the meaning of the file must be
+// unchanged, or every message must refer to the damaged line and following the printed advice must restore the
+// meaning. With -v, the test prints the count of each outcome.
 func TestEveryTypo(t *testing.T) {
 	t.Parallel()
 	count := map[outcome]int{}
@@ -236,8 +241,9 @@ func TestEveryTypo(t *testing.T) {
 	}
 }
 
-// TestTwoTypos makes two slips in a file. Following the remedies, again and again, ends in a file that means the same or
-// at a message without lines to paste: never in a file that says something else.
+// TestTwoTypos makes two random typos in a file and follows the advice repeatedly. It checks that this ends
+// either with the original meaning or at a message with no lines to paste, and never with a valid file that
+// means something else.
 func TestTwoTypos(t *testing.T) {
 	t.Parallel()
 	random, all := rand.New(rand.NewPCG(*damageSeed, 0)), loadSamples(t)
@@ -259,7 +265,7 @@ func TestTwoTypos(t *testing.T) {
 				break
 			}
 			if err == nil && round == 0 {
-				break // the slips made another valid file
+				break // The typos themselves produced a different valid file.
 			}
 			if err == nil || round > 4 {
 				t.Errorf("%s with\n%d: %s\n%d: %s\nends as\n%s\n%v", s.name, i+1, lines[i], j+1, lines[j], text, err)

@@ -14,16 +14,17 @@ import (
 	"github.com/picket-ha/picket/consensus/ids"
 )
 
-// field is one key of a mapping.
+// field is one key-value pair of a mapping.
 type field struct {
 	name string
 	key  ast.Node
 	val  ast.Node
-	// siblingLines are all keys of its mapping, with their lines.
+	// siblingLines maps every key of the same mapping to its line number.
 	siblingLines map[string]int
 }
 
-// valueOrKey is the place for a message about a field's value: the key where there is no value.
+// valueOrKey returns the node at which to report a problem with f's value: the value, or the key if the value
+// is missing.
 func (f field) valueOrKey() ast.Node {
 	if isNull(f.val) {
 		return f.key
@@ -39,20 +40,24 @@ func isNull(n ast.Node) bool {
 	return ok
 }
 
-// keySet are the keys that a mapping may have.
+// keySet describes the keys that a mapping accepts, and the advice for other keys.
 type keySet struct {
 	known   []string
-	planned []string // planned, and refused with a message that says so
-	// suggestable are the known keys that may be suggested, such as those of an entry's kind. If it is nil, all may be.
+	planned []string // not implemented yet; rejected with a message that says so
+	// suggestable is the subset of known that advice may suggest, such as the keys of the entry's kind. If it
+	// is nil, any known key may be suggested.
 	suggestable []string
-	// hints are what to write for keys that belong elsewhere.
+	// hints holds the advice for specific keys that belong elsewhere.
 	hints map[string]string
-	// fallbackAdvice is the advice for a key that resembles none of them.
+	// fallbackAdvice is the advice for a key that resembles no known key.
 	fallbackAdvice string
 }
 
-// readMapping returns a mapping's keys in file order; an empty value gives none. Anything else than a
-// mapping, and a key given twice, is an error.
+// readMapping returns the fields of a mapping in file order. An empty value has no fields. It records an error
+// for any other kind of value, and for a duplicate key.
+//
+// As in the other read methods, subject describes the value in messages, and example is the advice on what to
+// write.
 func (d *document) readMapping(n ast.Node, subject, example string) []field {
 	if isNull(n) {
 		return nil
@@ -101,7 +106,8 @@ func (d *document) readMapping(n ast.Node, subject, example string) []field {
 	return out
 }
 
-// checkKey reports whether the field's key is one of k.known, and records an error when it is not.
+// checkKey reports whether f's key is in k.known. If it is not, checkKey records an error with the most
+// specific advice available.
 func (d *document) checkKey(f field, subject string, k keySet) bool {
 	for _, n := range k.known {
 		if f.name == n {
@@ -149,7 +155,8 @@ func (d *document) checkKey(f field, subject string, k keySet) bool {
 	return false
 }
 
-// failMisnamedKey records an error at a key that is probably meant to be another one.
+// failMisnamedKey records an error for f, whose key was probably meant to be key. It proposes that correction
+// unless the mapping already has key.
 func (d *document) failMisnamedKey(f field, key, advice, text string) {
 	if line, has := f.siblingLines[key]; has {
 		d.fail(f.key, fmt.Sprintf("if it means '%s', keep only one of the two; the other is on line %d", key, line), "%s", text)
@@ -160,7 +167,7 @@ func (d *document) failMisnamedKey(f field, key, advice, text string) {
 
 const removeThisLine = "remove this line"
 
-// adviceToRemove is the advice to take a key out with its value.
+// adviceToRemove returns advice to remove f. The advice is removeThisLine if f occupies exactly one line.
 func (d *document) adviceToRemove(f field) string {
 	line, col := positionOf(f.key)
 	code, _ := splitComment(d.line(line))
@@ -172,7 +179,8 @@ func (d *document) adviceToRemove(f field) string {
 	return "remove the key and its value"
 }
 
-// readList returns a sequence's entries; an empty value gives none, and a mapping is one entry.
+// readList returns the entries of a list. An empty value has no entries, and a mapping counts as a single
+// entry. It records an error for any other value.
 func (d *document) readList(n ast.Node, subject, example string) []ast.Node {
 	if isNull(n) {
 		return nil
@@ -180,7 +188,7 @@ func (d *document) readList(n ast.Node, subject, example string) []ast.Node {
 	switch s := n.(type) {
 	case *ast.SequenceNode:
 		return s.Values
-	case *ast.MappingNode, *ast.MappingValueNode: // one entry without its dash
+	case *ast.MappingNode, *ast.MappingValueNode: // This is a single entry without its dash.
 		if isMeantAsList(n) {
 			d.failWithEdit(n, replaceBracketsEdit("[]"), "replace { and } with [ and ]", "%s must be a list, not a mapping", subject)
 			return nil
@@ -191,7 +199,8 @@ func (d *document) readList(n ast.Node, subject, example string) []ast.Node {
 	return nil
 }
 
-// readText returns a scalar on one line as it is written.
+// readText returns the value of f exactly as written. It records an error and returns false unless the value is
+// a single-line scalar.
 func (d *document) readText(f field, subject, example string) (string, bool) {
 	if isNull(f.val) {
 		d.fail(f.key, "write "+example, "%s has no value", subject)
@@ -204,14 +213,15 @@ func (d *document) readText(f field, subject, example string) (string, bool) {
 	return s, ok
 }
 
-// readBool accepts true and false alone: words such as on and yes are text in YAML 1.2.
+// readBool reads true or false. Words such as "on" and "yes" are strings in YAML 1.2, so they are rejected with
+// a correction.
 func (d *document) readBool(f field, subject string) bool {
 	if b, ok := f.val.(*ast.BoolNode); ok {
 		return b.Value
 	}
 	s, _ := scalarText(f.val)
 	switch word := strings.ToLower(s); {
-	case word == "true" || word == "false": // in quotes, or in capitals
+	case word == "true" || word == "false": // The word is quoted or capitalized.
 		return word == "true"
 	case slices.Contains(wordsForOn, word), slices.Contains(wordsForOff, word):
 		intended := strconv.FormatBool(slices.Contains(wordsForOn, word))
@@ -222,13 +232,14 @@ func (d *document) readBool(f field, subject string) bool {
 	return false
 }
 
-// Words that people use to switch something on or off.
+// Words that users commonly write to turn a setting on or off.
 var (
 	wordsForOn  = []string{"on", "yes", "y", "true", "enabled", "enable"}
 	wordsForOff = []string{"off", "no", "n", "false", "disabled", "disable", "none", "never"}
 )
 
-// readDuration accepts a Go duration ("200ms", "1m30s") from lo to hi; on error it returns def.
+// readDuration reads a Go duration, such as "200ms" or "1m30s", between lo and hi inclusive. It returns def on
+// error.
 func (d *document) readDuration(f field, subject string, def, lo, hi time.Duration) time.Duration {
 	example := "a duration with its unit, such as " + formatDuration(exampleDuration(def, lo, hi))
 	s, ok := d.readText(f, subject, example)
@@ -267,7 +278,7 @@ var (
 		"minute": time.Minute, "h": time.Hour, "hr": time.Hour, "hour": time.Hour, "d": 24 * time.Hour, "day": 24 * time.Hour}
 )
 
-// exampleDuration returns a valid duration to show in advice. A key without a default has a def of zero.
+// exampleDuration returns a valid duration to show in advice. def is zero for a key without a default.
 func exampleDuration(def, lo, hi time.Duration) time.Duration {
 	if def >= lo {
 		return def
@@ -275,7 +286,8 @@ func exampleDuration(def, lo, hi time.Duration) time.Duration {
 	return min(max(10*time.Second, lo), hi)
 }
 
-// guessDurations returns the durations that an invalid one may mean, and the advice with which to propose them.
+// guessDurations returns the durations that the invalid duration s may mean, and the format of the advice that
+// proposes them.
 func guessDurations(s string) (advice string, readings []string) {
 	m := quantityPattern.FindStringSubmatch(strings.ToLower(strings.TrimSpace(s)))
 	if m == nil {
@@ -299,7 +311,7 @@ func guessDurations(s string) (advice string, readings []string) {
 	return "write %s", []string{formatDuration(time.Duration(v * float64(unit)))}
 }
 
-// formatDuration renders a duration without trailing zero units: 30s, not 30.000s or 0h0m30s.
+// formatDuration formats d without trailing zero units, such as "1h" instead of "1h0m0s".
 func formatDuration(d time.Duration) string {
 	s := d.String()
 	if strings.HasSuffix(s, "m0s") {
@@ -311,7 +323,7 @@ func formatDuration(d time.Duration) string {
 	return s
 }
 
-// readInt accepts a decimal whole number from lo to hi; on error it returns lo.
+// readInt reads a decimal integer between lo and hi inclusive. It returns lo on error.
 func (d *document) readInt(f field, subject string, lo, hi int) int {
 	s, ok := d.readText(f, subject, strconv.Itoa(lo))
 	if !ok {
@@ -325,7 +337,8 @@ func (d *document) readInt(f field, subject string, lo, hi int) int {
 	return v
 }
 
-// scalarText gives the text of a one-line scalar exactly as written, whatever YAML type it would have.
+// scalarText returns the text of a scalar exactly as written, regardless of its YAML type. It reports whether n
+// is a single-line scalar.
 func scalarText(n ast.Node) (string, bool) {
 	switch v := n.(type) {
 	case *ast.StringNode:
@@ -338,6 +351,7 @@ func scalarText(n ast.Node) (string, bool) {
 	return "", false
 }
 
+// describeValue describes n for a message, either by its type, such as "a list", or by its redacted text.
 func describeValue(n ast.Node) string {
 	switch n.(type) {
 	case *ast.MappingNode, *ast.MappingValueNode:
@@ -355,13 +369,14 @@ func describeValue(n ast.Node) string {
 	return "this value"
 }
 
-// listedName is one of several names or addresses, with its place.
+// listedName is one name or address from a list, with the syntax node that contains it.
 type listedName struct {
 	text string
 	at   ast.Node
 }
 
-// readNames reads a list of names or addresses, which hold neither blanks nor commas: [a, b], "a, b", or a alone.
+// readNames reads a list of names or addresses. These contain no spaces or commas, so the forms [a, b], "a, b"
+// and a single name are all accepted. each describes one element in messages.
 func (d *document) readNames(n ast.Node, subject, example, each string) []listedName {
 	items := []ast.Node{n}
 	if _, ok := scalarText(n); !ok || isNull(n) {
@@ -390,7 +405,8 @@ func (d *document) readNames(n ast.Node, subject, example, each string) []listed
 	return out
 }
 
-// checkName refuses what is no name of a node, group or cluster, with the name that was probably meant.
+// checkName reports whether s is a valid name for a node, group or cluster. If it is not, checkName records an
+// error that starts with prefix and proposes the name that was probably intended.
 func (d *document) checkName(n ast.Node, prefix, subject, s string) bool {
 	err := ids.CheckName(subject, s)
 	if err == nil {
@@ -410,9 +426,9 @@ func (d *document) checkName(n ast.Node, prefix, subject, s string) bool {
 
 var invalidNameCharsPattern = regexp.MustCompile(`[^a-z0-9]+`)
 
-// closestValidName returns the valid name that is closest to s, or "".
+// closestValidName returns the valid name that is closest to s, or "" if there is none.
 func closestValidName(subject, s string) string {
-	if strings.HasPrefix(subject, "node") { // nodes have the first part of their machine's name
+	if strings.HasPrefix(subject, "node") { // A node is named after the first label of its host name.
 		s, _, _ = strings.Cut(s, ".")
 	}
 	s = strings.Trim(invalidNameCharsPattern.ReplaceAllString(strings.ToLower(s), "-"), "-")
@@ -422,7 +438,7 @@ func closestValidName(subject, s string) string {
 	return s
 }
 
-// readInterfaceName reads the name of a NIC.
+// readInterfaceName reads and validates the name of a network interface.
 func (d *document) readInterfaceName(f field) string {
 	s, ok := d.readText(f, "interface", "the name of a network interface, such as eth0")
 	if !ok {
@@ -439,7 +455,7 @@ func (d *document) readInterfaceName(f field) string {
 	return s
 }
 
-// parseRateLimit reads "COUNT in WINDOW".
+// parseRateLimit parses "COUNT in WINDOW".
 func parseRateLimit(s string) (count int, window time.Duration, ok bool) {
 	w := strings.Fields(s)
 	if len(w) != 3 || w[1] != "in" {

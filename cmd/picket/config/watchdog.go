@@ -13,7 +13,7 @@ import (
 
 const watchdogExample = "'- watchdog: {}', or '- watchdog: {timeout: 10s}'"
 
-// readWatchdogEntry reads an entry of a fence list that has the key watchdog; is reports whether it has.
+// readWatchdogEntry reports whether n is the watchdog entry of a fence list and, if so, returns its settings.
 func (r *clusterReader) readWatchdogEntry(node ids.Node, n ast.Node) (w *state.WatchdogConfig, isWatchdog bool) {
 	if s, ok := scalarText(n); ok && s == "watchdog" {
 		r.fail(n, "write "+watchdogExample, "the watchdog entry of %s needs a colon", node)
@@ -49,7 +49,7 @@ var watchdogKeys = keySet{known: []string{"timeout", "pretimeout"}}
 
 var watchdogExamples = map[string]time.Duration{"timeout": 10 * time.Second, "pretimeout": 2 * time.Second}
 
-// readWatchdogOptions reads what stands behind `watchdog:`; nothing is the same as {}.
+// readWatchdogOptions reads the value of the key "watchdog" into w. An empty value is equivalent to {}.
 func (r *clusterReader) readWatchdogOptions(node ids.Node, f field, w *state.WatchdogConfig) {
 	subject := "watchdog of " + string(node)
 	r.astNodes["watchdog/"+string(node)] = f.key
@@ -76,7 +76,8 @@ func (r *clusterReader) readWatchdogOptions(node ids.Node, f field, w *state.Wat
 	}
 }
 
-// readWatchdogSeconds reads whole seconds: drivers take no fractions (WDIOC_SETTIMEOUT).
+// readWatchdogSeconds reads a duration that must be a whole number of seconds, because watchdog drivers accept
+// no fractions (WDIOC_SETTIMEOUT). It returns def on error.
 func (r *clusterReader) readWatchdogSeconds(f field, subject string, def time.Duration) time.Duration {
 	errsBefore := len(r.errs) + r.omittedErrs
 	v := r.readDuration(f, subject, def, time.Second, state.MaxWatchdogTimeout)
@@ -108,7 +109,8 @@ func (r *clusterReader) readWatchdogEvidence(f field) {
 		"watchdog_evidence: any trusts software and virtual watchdogs, so a paused virtual machine or a hung kernel can resume, cause split brain and destroy data")
 }
 
-// checkWatchdogs checks the timing against the watchdogs of all nodes together.
+// checkWatchdogs checks each node's watchdog timeout against the timing settings, and warns about nodes that
+// only a watchdog can fence.
 func (r *clusterReader) checkWatchdogs() {
 	for i := range r.cfg.Nodes {
 		n := &r.cfg.Nodes[i]

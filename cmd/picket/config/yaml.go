@@ -14,35 +14,39 @@ import (
 	"github.com/goccy/go-yaml/token"
 )
 
-// document is one YAML file being read. It collects findings instead of stopping at the first.
+// document is a YAML file that is being parsed. It collects errors and warnings instead of stopping at the
+// first one.
 type document struct {
-	file        string
-	lines       []string
-	errs        []Diag
-	warns       []Diag
+	file  string
+	lines []string
+	errs  []Diag
+	warns []Diag
+	// number of errors beyond maxErrors
 	omittedErrs int
-	// parseFailed says that the errors kept the text from becoming a tree.
+	// parseFailed is set if errors prevented the text from being parsed into a syntax tree.
 	parseFailed bool
-	// isNodeFile is set for a node configuration.
+	// isNodeFile is set for a node configuration, as opposed to a cluster configuration.
 	isNodeFile bool
 }
 
-// Bounds on the text, checked before the parser runs: it recurses once per nesting level, and a Go
-// stack that overflows cannot be recovered from; and its time grows with the square of the keys of one
-// mapping (0.3 s for 10,000). No file that keeps to the limits of docs/reference/cluster-configuration.md comes near them.
+// Limits that are checked before the YAML parser runs. The parser recurses once per nesting level, and a Go
+// program cannot recover from a stack overflow. Its running time is also quadratic in the number of keys of one
+// mapping (0.3 s for 10,000 keys). A file within the limits of docs/reference/cluster-configuration.md stays
+// far below these.
 const (
-	maxMappingKeys    = 1024    // of one mapping
-	maxLineLength     = 8 << 10 // bytes of one line
-	maxIndent         = 64      // leading blanks of one line
-	maxFlowDepth      = 8       // [ and { inside each other
-	maxEntriesPerLine = 8       // "- " and "? " on one line
+	maxMappingKeys    = 1024    // keys in one mapping
+	maxLineLength     = 8 << 10 // bytes in one line
+	maxIndent         = 64      // leading spaces in one line
+	maxFlowDepth      = 8       // nesting depth of [ and {
+	maxEntriesPerLine = 8       // "- " and "? " indicators in one line
 )
 
-// parse returns a file's text and the root of its tree, which is nil where errors were recorded or the file is empty.
-// validate reads a text as a whole file of this kind.
+// parse decodes data, whose text may be at most limit bytes long, and returns the normalized text and the root
+// of its syntax tree. The root is nil if the file is empty or cannot be parsed. validate must parse a text as a
+// complete file of the same kind; it is used to choose a tab width.
 func (d *document) parse(data []byte, limit int, validate func(string) (any, error)) (text string, root ast.Node) {
 	defer func() { d.parseFailed = len(d.errs) > 0 }()
-	if len(data) <= 2*limit+4 { // UTF-16 takes twice the room
+	if len(data) <= 2*limit+4 { // UTF-16 input is twice as large as the decoded text.
 		text = d.decode(data)
 	}
 	if len(d.errs) > 0 {
@@ -56,13 +60,14 @@ func (d *document) parse(data []byte, limit int, validate func(string) (any, err
 	return text, d.parseTree(text)
 }
 
-// parseTree checks the bounds and returns the root node, or nil.
+// parseTree checks text against the parser limits and parses it. It returns the root node, or nil if the text
+// is empty or invalid.
 func (d *document) parseTree(text string) (root ast.Node) {
 	if !d.checkLines() {
 		return nil
 	}
 	defer func() {
-		// The parser is third-party code fed with what people type; a panic there must not end the daemon.
+		// The parser is third-party code that receives user input. A panic in it must not terminate the daemon.
 		if r := recover(); r != nil {
 			d.failAt(0, 0, "look for unbalanced quotes or brackets", "the YAML parser failed on this file (%v)", clip(fmt.Sprint(r)))
 			root = nil
@@ -93,7 +98,8 @@ func (d *document) parseTree(text string) (root ast.Node) {
 	return bodies[0].Body
 }
 
-// checkLines checks the shape of lines.
+// checkLines rejects overlong lines, excessive or tab indentation, control characters and non-YAML comments. It
+// reports whether the document is free of errors.
 func (d *document) checkLines() bool {
 	for i, l := range d.lines {
 		trimmed := strings.TrimLeft(l, " ")
@@ -123,16 +129,17 @@ func (d *document) checkLines() bool {
 	return len(d.errs) == 0
 }
 
-// foreignCommentPattern is a comment in the style of other languages.
+// foreignCommentPattern matches a comment in the style of other languages, starting with "//" or ";".
 var foreignCommentPattern = regexp.MustCompile(`^\s*(?://|;)(?:\s|$)`)
 
-// isControlChar reports whether a character is invisible.
+// isControlChar reports whether r is an invisible character other than a tab.
 func isControlChar(r rune) bool {
 	return r < ' ' && r != '\t' || r >= 0x7f && r < 0xa0 || r == 0xfeff || r == 0x2028 || r == 0x2029
 }
 
-// checkTokens refuses what nests too deeply, before anything recurses over it, and what picket's files
-// never need: anchors, aliases, merge keys, tags and directives.
+// checkTokens rejects excessive nesting and oversized mappings before any code recurses over the tokens. It
+// also rejects the YAML features that picket's files never need: anchors, aliases, merge keys, tags and
+// directives. It reports whether the document is free of errors.
 func (d *document) checkTokens(tokens token.Tokens) bool {
 	depth, marks, line := 0, 0, 0
 	var open keyCounter
@@ -176,11 +183,12 @@ func (d *document) checkTokens(tokens token.Tokens) bool {
 	return len(d.errs) == 0
 }
 
-// keyCounter counts the keys of the mappings around a token. Keys in one column are of one mapping; within brackets that
-// counts some together, which is harmless since a line is short.
+// keyCounter is a stack that counts the keys of each mapping around the current token. Keys in the same column
+// are assumed to belong to the same mapping. Inside brackets, that may combine the counts of different
+// mappings, which is harmless because the length of a line is limited.
 type keyCounter []struct{ column, keys int }
 
-// countKey counts a key by its colon, and returns how many its mapping has so far.
+// countKey counts the key that precedes colon, and returns the number of keys in its mapping so far.
 func (m *keyCounter) countKey(colon *token.Token) int {
 	column := colon.Position.Column
 	if colon.Prev != nil && colon.Prev.Position.Line == colon.Position.Line {
@@ -197,14 +205,15 @@ func (m *keyCounter) countKey(colon *token.Token) int {
 	return top.keys
 }
 
-// startListEntry ends the mappings that are deeper than the dash of a list entry.
+// startListEntry closes the mappings that are indented further than the dash of a new list entry.
 func (m *keyCounter) startListEntry(dash *token.Token) {
 	for len(*m) > 0 && (*m)[len(*m)-1].column > dash.Position.Column {
 		*m = (*m)[:len(*m)-1]
 	}
 }
 
-// failSyntax records an error of the parser: as a common mistake with its remedy where it is one.
+// failSyntax records an error from the YAML parser. If it recognizes a common mistake on or next to the
+// reported line, it reports that mistake and its fix instead.
 func (d *document) failSyntax(err error, tokens token.Tokens) {
 	if d.failUnclosed(tokens) {
 		return
@@ -224,8 +233,8 @@ func (d *document) failSyntax(err error, tokens token.Tokens) {
 		redactLine(clip(y.GetMessage()), ""))
 }
 
-// failUnclosed looks for a quote or a bracket that has no end, and reports whether there is one. The parser takes the
-// lines that follow for a part of the value, and stumbles there.
+// failUnclosed records an error for a quote or bracket that is never closed, and reports whether it found one.
+// The parser itself would treat the following lines as part of the value and fail on one of them.
 func (d *document) failUnclosed(tokens token.Tokens) bool {
 	var open []*token.Token
 	for _, t := range tokens {
@@ -248,13 +257,15 @@ func (d *document) failUnclosed(tokens token.Tokens) bool {
 	return len(open) > 0
 }
 
-// restOfLine is the line of a token from there on.
+// restOfLine returns the source line of t, starting at t.
 func (d *document) restOfLine(t *token.Token) string {
 	l := []rune(d.line(t.Position.Line))
 	return string(l[min(max(t.Position.Column-1, 0), len(l)):])
 }
 
-// failMissingCloser reports what lacks its end. Where it is alone, the end of its line is proposed.
+// failMissingCloser records that the quote or bracket at t lacks its closing character, end. If no other
+// bracket encloses it and the value does not continue on the next line, the error offers the line with end
+// appended.
 func (d *document) failMissingCloser(t *token.Token, end string, isOutermost bool) {
 	g := d.newDiag(t.Position.Line, t.Position.Column, "the value that starts here is not closed: "+end+" is missing",
 		"write "+end+" where the value ends")
@@ -267,7 +278,8 @@ func (d *document) failMissingCloser(t *token.Token, end string, isOutermost boo
 	d.recordError(g)
 }
 
-// continuesOnNextLine reports whether the line after one looks like more of its value, and not like a key or an entry.
+// continuesOnNextLine reports whether the next line with content after line number looks like a continuation of
+// a value, rather than a key or a list entry.
 func (d *document) continuesOnNextLine(number int) bool {
 	for _, l := range d.lines[min(number, len(d.lines)):] {
 		if code, _ := splitComment(l); strings.TrimSpace(code) != "" {

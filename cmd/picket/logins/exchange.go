@@ -18,18 +18,21 @@ import (
 )
 
 const (
-	// exchangeMethod sends a node this one's list, and is answered with what both know.
+	// exchangeMethod is the RPC that sends this node's records to another node. The response holds the merged
+	// records of both.
 	exchangeMethod  = "logins"
 	exchangeTimeout = time.Second
-	// pollInterval is the time between two looks at the makers' rights, and between two tries to reach a node.
+	// pollInterval is the time between checks of the creators' group memberships, and between attempts to reach
+	// a node that has not acknowledged the list.
 	pollInterval = 5 * time.Second
 )
 
-// Run keeps the list until ctx ends.
+// Run maintains the list until ctx is done. It periodically prunes obsolete records, checks the creators'
+// permissions, exchanges the list with other nodes and saves any changes.
 func (r *Registry) Run(ctx context.Context) error {
 	r.exchange(ctx)
 	close(r.ready)
-	savedVersion := 1 // the version that was read
+	savedVersion := 1 // the version that New loaded from disk
 	return cluster.RunLoop(ctx, r.wake, func(bool) time.Duration {
 		r.pruneObsolete()
 		r.checkMemberships(ctx)
@@ -41,11 +44,13 @@ func (r *Registry) Run(ctx context.Context) error {
 	})
 }
 
-// Ready is closed once the other nodes have been asked what was revoked while this one was away.
+// Ready returns a channel that is closed once Run has queried the other nodes for revocations that this node
+// missed while it was down. The other nodes need not have responded.
 func (r *Registry) Ready() <-chan struct{} { return r.ready }
 
-// exchange sends the list to each node that has not confirmed it, and takes in their answers. It says which nodes do not
-// have it, as warnings for who has ended a login.
+// exchange sends the list to each node that has not acknowledged the current version, and merges the responses.
+// It returns a warning for each node that did not receive the list, worded for a user who has just revoked a
+// login.
 func (r *Registry) exchange(ctx context.Context) (warnings []string) {
 	list, version := r.snapshot()
 	nodes := r.Others()
@@ -55,7 +60,7 @@ func (r *Registry) exchange(ctx context.Context) (warnings []string) {
 	if len(nodes) == 0 {
 		return nil
 	}
-	body, _ := json.Marshal(list) // strings and numbers cannot fail
+	body, _ := json.Marshal(list) // Encoding strings and numbers cannot fail.
 	ctx, cancel := context.WithTimeout(ctx, exchangeTimeout)
 	defer cancel()
 	for _, a := range cluster.CallAll(ctx, nodes, r.Call, exchangeMethod, body) {
@@ -76,7 +81,8 @@ func (r *Registry) exchange(ctx context.Context) (warnings []string) {
 	return warnings
 }
 
-// handleExchange takes in the list of another node.
+// handleExchange serves exchangeMethod. It merges the caller's records, saves any changes and returns the
+// merged list.
 func (r *Registry) handleExchange(_ context.Context, c cluster.Call) ([]byte, error) {
 	theirs, err := decodeRecords(c.Body)
 	if err != nil {
@@ -91,7 +97,7 @@ func (r *Registry) handleExchange(_ context.Context, c cluster.Call) ([]byte, er
 	return json.Marshal(list)
 }
 
-// save writes the list down, and reports whether it did.
+// save writes the list to disk and reports whether it succeeded.
 func (r *Registry) save() bool {
 	r.saveMu.Lock()
 	defer r.saveMu.Unlock()
@@ -99,7 +105,8 @@ func (r *Registry) save() bool {
 	return r.Keep(list)
 }
 
-// load reads the list that was kept. One that is damaged keeps no node from starting: the others have it, too.
+// load reads the saved list. A damaged file does not prevent the node from starting, because the other nodes
+// also have the list.
 func (r *Registry) load() {
 	path := filepath.Join(r.Dir, File)
 	b, err := os.ReadFile(path)
@@ -110,7 +117,7 @@ func (r *Registry) load() {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		r.Log.Warn("failed to read the list of web UI logins; it will be copied from the other nodes",
 			"code", reason.StateFileUnreadable, "file", path, "err", err)
-		r.version++ // so that it is written anew
+		r.version++ // Make Run overwrite the damaged file.
 		return
 	}
 	for _, x := range list {

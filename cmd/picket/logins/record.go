@@ -11,23 +11,26 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// record is what is known of one login. It opens nothing: the signature is not in it.
+// record holds what is known about one login. It does not contain the signature, so it cannot be used to log
+// in.
 type record struct {
 	ID    string `json:"id"`
 	Key   uint32 `json:"key"`
-	Until int64  `json:"until"` // seconds since 1970
-	// By is who made it, "alice(uid 1000)", and Node where. Both are empty for one that was first seen at a page.
+	Until int64  `json:"until"` // expiry time in Unix seconds
+	// By is the user who created the login, such as "alice(uid 1000)", and Node is the node on which it was
+	// created. Both are empty for a login that was first seen when it was used.
 	By   string   `json:"by,omitempty"`
 	Node ids.Node `json:"node,omitempty"`
-	// Watchers are the nodes that have seen its maker among their operators. Each ends it when that is over.
+	// Watchers are the nodes that have seen the creator in their operators group. Each of them ends the login
+	// when the creator leaves that group.
 	Watchers []ids.Node `json:"watchers,omitempty"`
-	// Ended says who or what has ended it before its time.
+	// Ended is the reason why the login ended before its expiry, or "" if it has not.
 	Ended string `json:"ended,omitempty"`
 }
 
 func newRecord(g web.Grant) record { return record{ID: g.ID, Key: g.Key, Until: g.Until.Unix()} }
 
-// decodeRecords reads what a node keeps, and sends to the others.
+// decodeRecords decodes the JSON list of records that nodes save and exchange.
 func decodeRecords(b []byte) (list []record, err error) {
 	err = json.Unmarshal(b, &list)
 	return list, err
@@ -42,7 +45,8 @@ func (r record) creator() string {
 	return r.By + " on " + string(r.Node)
 }
 
-// merge joins what two nodes know of a login. The order does not matter, and nothing undoes an end.
+// merge combines two records of the same login. The result does not depend on the order of the arguments, and a
+// login that has ended in either record remains ended.
 func merge(a, b record) record {
 	a.Key, a.Until = max(a.Key, b.Key), max(a.Until, b.Until)
 	if cmp.Or(cmp.Compare(a.By, b.By), cmp.Compare(a.Node, b.Node)) < 0 {
@@ -53,11 +57,13 @@ func merge(a, b record) record {
 	return a
 }
 
-// endedRetention is how long after its time an ended login is remembered: a clock may be late, or be set back.
+// endedRetention is how long after its expiry a login that ended early is remembered. Otherwise, a clock that
+// is slow or is stepped backward could make the login valid again.
 const endedRetention = 24 * time.Hour
 
-// obsoleteReason says why a login need not be remembered, or "". Each node finds that by its own clock and keys, and tells no
-// other: a wrong clock must not end the logins of all.
+// obsoleteReason returns the reason why r can be discarded, or "" if it must be kept. Each node decides this
+// from its own clock and keys and does not propagate the result, so that one wrong clock cannot end logins on
+// every node.
 func (r record) obsoleteReason(now time.Time, oldestKey uint32) string {
 	switch {
 	case r.Key < oldestKey:

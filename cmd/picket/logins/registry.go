@@ -1,5 +1,6 @@
-// Package logins keeps the list of logins to the page: who made each, and which have ended before their time. Nodes
-// pass it to each other directly and not through the log, since the page is needed most without a majority.
+// Package logins tracks web UI logins: who created each one, and which ones have ended before their expiry.
+// Nodes exchange the list directly rather than through the Raft log, because the web UI is needed most when the
+// cluster has no quorum.
 package logins
 
 import (
@@ -21,48 +22,51 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// File is the name of the list in the state directory.
+// File is the name of the file in the state directory that stores the list of logins.
 const File = "logins.json"
 
 const (
-	// maxPerCreator bounds the logins that are remembered of one user on one node.
+	// maxPerCreator is the maximum number of recorded logins that one user has created on one node.
 	maxPerCreator = 1024
-	// maxUnwatchedTTL is the longest life of a login whose maker's loss of rights no node could see.
+	// maxUnwatchedTTL is the maximum lifetime of a login if no node could detect that its creator has lost
+	// permission.
 	maxUnwatchedTTL = time.Hour
 )
 
-// Options is what New needs.
+// Options configures a [Registry].
 type Options struct {
 	Self ids.Node
 	Log  *slog.Logger
 	Now  func() time.Time
 	Keys web.Keys
-	// Operators is the unix group whose members may make logins.
+	// Operators is the Unix group whose members may create logins.
 	Operators string
-	// Others lists the other nodes, also while the log is not read yet. Call asks one of them.
+	// Others returns the other nodes of the cluster, and must work even before the Raft log has been replayed.
+	// Call sends an RPC to one of them.
 	Others func() []ids.Node
 	Call   cluster.CallFunc
-	// Dir is the state directory. Keep writes File there, and reports whether it did.
+	// Dir is the state directory. Keep writes v as JSON to File in that directory, and reports whether it
+	// succeeded.
 	Dir  string
 	Keep func(v any) bool
-	// Tell writes an event.
+	// Tell records an event.
 	Tell func(reason.Reason)
 }
 
-// Registry is this node's list of logins.
+// Registry is one node's list of web UI logins. It is safe for concurrent use.
 type Registry struct {
 	Options
 	wake   chan struct{}
-	ready  chan struct{} // closed when the others have been asked once
-	saveMu sync.Mutex    // an older list must not be written over a newer one
+	ready  chan struct{} // closed after the first exchange with the other nodes
+	saveMu sync.Mutex    // prevents an older list from overwriting a newer one
 
 	mu            sync.Mutex
 	records       map[string]record
-	version       int              // rises with each change
-	ackedVersions map[ids.Node]int // the version that each node has confirmed
+	version       int              // incremented on every change to records
+	ackedVersions map[ids.Node]int // the latest version that each node has acknowledged
 }
 
-// New reads the list that was kept, and registers the answer to other nodes.
+// New returns a Registry that holds the saved list, and registers its RPC handler in calls.
 func New(o Options, calls cluster.CallMux) *Registry {
 	r := &Registry{
 		Options:       o,
@@ -77,14 +81,17 @@ func New(o Options, calls cluster.CallMux) *Registry {
 	return r
 }
 
-// Make makes a login for an operator of this node, and tells the nodes that can be reached.
+// Make creates a login for the local user by, valid for ttl, and notifies the reachable nodes. If the user is
+// neither root nor a member of the operators group, the lifetime is limited to one hour.
 func (r *Registry) Make(ctx context.Context, by string, ttl time.Duration) (control.Answer, error) {
 	a := control.Answer{Text: "anyone who has the token can view the web UI"}
 	var watchers []ids.Node
 	if user, watched := parseUser(by); watched {
 		if isMember, err := control.InGroup(ctx, user, r.Operators); isMember || err != nil {
 			watchers = []ids.Node{r.Self}
-		} else if ttl > maxUnwatchedTTL { // a shell that has outlived the membership, or a unit with SupplementaryGroups=
+		} else if ttl > maxUnwatchedTTL {
+			// The process has the group but the user does not, as with a shell that outlived the membership or
+			// a systemd unit with supplementary groups.
 			ttl = maxUnwatchedTTL
 			a.Warnings = []string{fmt.Sprintf("the login is limited to %v, because this process has the Unix group %s but its user %s is not a member of it", ttl, r.Operators, user)}
 		}
@@ -101,12 +108,12 @@ func (r *Registry) Make(ctx context.Context, by string, ttl time.Duration) (cont
 	}
 	r.mergeRecords(created)
 	r.exchange(ctx)
-	cluster.Wake(r.wake) // Follow writes it down: a disk that hangs must not keep people from looking
+	cluster.Wake(r.wake) // Run saves the list, so that a hung disk cannot block access to the web UI.
 	a.Token, a.TokenID, a.Expires = token, created.ID, created.expiry()
 	return a, nil
 }
 
-// List lists the logins that work, as far as this node and those that it reaches know.
+// List returns the logins that are valid according to this node and the nodes that it can reach.
 func (r *Registry) List(ctx context.Context) control.Answer {
 	r.exchange(ctx)
 	r.pruneObsolete()
@@ -121,7 +128,9 @@ func (r *Registry) List(ctx context.Context) control.Answer {
 	return a
 }
 
-// Revoke ends a login: root any, an operator those that were made under the same name.
+// Revoke ends the login with the given ID on behalf of the user by. Root may revoke any login, and an operator
+// only logins created under the same user name. The answer includes a warning for each node that could not be
+// notified.
 func (r *Registry) Revoke(ctx context.Context, by, id string) (control.Answer, error) {
 	list, _ := r.snapshot()
 	at := slices.IndexFunc(list, func(x record) bool { return x.ID == id })
@@ -143,8 +152,9 @@ func (r *Registry) Revoke(ctx context.Context, by, id string) (control.Answer, e
 	return a, nil
 }
 
-// Admit reports whether a login whose signature is good still opens the page, and who made it. One that is not on the
-// list is put there: its maker runs an older version, or has not been heard since.
+// Admit reports whether a login with a valid signature is still allowed to use the web UI, and returns its
+// creator. An unlisted login is added to the list, because the node that created it may run an older version or
+// may have been unreachable since.
 func (r *Registry) Admit(g web.Grant) (by string, ok bool) {
 	r.mu.Lock()
 	x, known := r.records[g.ID]
@@ -152,7 +162,8 @@ func (r *Registry) Admit(g web.Grant) (by string, ok bool) {
 		x = newRecord(g)
 	}
 	if x.By == "" {
-		// The page of version 0.1.0 gives each browser a new ID, and keeps nothing of the token but its end.
+		// The web UI of version 0.1.0 gives each browser a new ID and preserves only the token's expiry time,
+		// so logins are matched by that time.
 		for _, other := range r.records {
 			if other.Until == x.Until {
 				x.Ended = cmp.Or(x.Ended, other.Ended)
@@ -166,7 +177,8 @@ func (r *Registry) Admit(g web.Grant) (by string, ok bool) {
 	return x.creator(), x.Ended == ""
 }
 
-// mergeRecords adds what is new, with an event for each login that was made or has ended.
+// mergeRecords merges list into the registry, ignoring obsolete records. It emits an event for each login that
+// it newly learns was created or has ended.
 func (r *Registry) mergeRecords(list ...record) {
 	now, key := r.Now(), r.oldestKeyID()
 	r.mu.Lock()
@@ -188,7 +200,8 @@ func (r *Registry) mergeRecords(list ...record) {
 	}
 }
 
-// pruneObsolete forgets the logins that cannot open anything any more.
+// pruneObsolete discards the records of logins that can no longer be used, and emits an event for each one that
+// had not already ended.
 func (r *Registry) pruneObsolete() {
 	now, key := r.Now(), r.oldestKeyID()
 	r.mu.Lock()
@@ -204,8 +217,9 @@ func (r *Registry) pruneObsolete() {
 	}
 }
 
-// checkMemberships ends the logins of users who were operators of this machine and are no more. Where the user database does
-// not answer, all stays as it is.
+// checkMemberships ends the logins of users who were in this machine's operators group and no longer are. It
+// also adds this node as a watcher of the logins of current members. If a user lookup fails, that user's logins
+// are left unchanged.
 func (r *Registry) checkMemberships(ctx context.Context) {
 	list, _ := r.snapshot()
 	byUser := map[string][]record{}
@@ -231,13 +245,14 @@ func (r *Registry) checkMemberships(ctx context.Context) {
 	}
 }
 
-// parseUser takes the user's name out of "alice(uid 1000)", and reports whether that is one who can lose rights: any but root.
+// parseUser extracts the user name from a string such as "alice(uid 1000)". notRoot reports whether it is a
+// known user other than root, who can therefore lose permission.
 func parseUser(by string) (name string, notRoot bool) {
 	name, uid, ok := strings.Cut(by, "(uid ")
 	return name, ok && uid != "0)"
 }
 
-// snapshot lists the records, those first that end first, and their version.
+// snapshot returns the records, sorted by expiry time, and the current version.
 func (r *Registry) snapshot() ([]record, int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -246,7 +261,7 @@ func (r *Registry) snapshot() ([]record, int) {
 	}), r.version
 }
 
-// countByCreator is how many records have the maker of this one.
+// countByCreator returns the number of records with the same creator and node as the given record.
 func (r *Registry) countByCreator(like record) (n int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -258,7 +273,8 @@ func (r *Registry) countByCreator(like record) (n int) {
 	return n
 }
 
-// oldestKeyID is the lowest ID of the keys that count. A rotation gives the new key a higher one.
+// oldestKeyID returns the lowest ID among the valid signing keys, or 0 if there are none. A key rotation gives
+// the new key a higher ID.
 func (r *Registry) oldestKeyID() uint32 {
 	keys := r.Keys()
 	if len(keys) == 0 {

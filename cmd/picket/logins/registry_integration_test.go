@@ -14,7 +14,8 @@ import (
 	"github.com/picket-ha/picket/integration/testns"
 )
 
-// TestLoginEndsWithGroupMembership has a user database of its own, which it changes as gpasswd and userdel do.
+// TestLoginEndsWithGroupMembership checks that a login ends when its creator leaves the operators group or is
+// deleted. The test mounts a private user database and edits it as gpasswd and userdel would.
 func TestLoginEndsWithGroupMembership(t *testing.T) {
 	if !testns.Apart(t, unix.CLONE_NEWNS) {
 		return
@@ -40,7 +41,7 @@ func TestLoginEndsWithGroupMembership(t *testing.T) {
 		}
 	}
 	c, n1, n2, n3 := newTestCluster(t)
-	n3.Operators = "root" // neither is an operator there
+	n3.Operators = "root" // Neither alice nor bob is an operator on n3.
 	poll := func(at ...*Registry) {
 		for _, r := range at {
 			r.checkMemberships(t.Context())
@@ -54,7 +55,7 @@ func TestLoginEndsWithGroupMembership(t *testing.T) {
 
 	writeUserDB("bob", both...)
 	path := os.Getenv("PATH")
-	t.Setenv("PATH", dir) // nobody can be asked
+	t.Setenv("PATH", dir) // Make the user lookup fail.
 	poll(n1)
 	c.checkAdmitted(ofAlice, true, n1)
 	t.Setenv("PATH", path)
@@ -63,7 +64,7 @@ func TestLoginEndsWithGroupMembership(t *testing.T) {
 	c.checkAdmitted(ofBob, true, n1, n2, n3)
 	c.checkEvents("n3", "has ended: alice is no longer a member of the Unix group oncall on n1")
 
-	late := c.login(n1, alice, 8*time.Hour) // from a shell that still has the group
+	late := c.login(n1, alice, 8*time.Hour) // as if from a shell that still has the group
 	if !late.Until.Equal(c.now.Add(maxUnwatchedTTL)) {
 		t.Errorf("a login of somebody who is no member lasts until %v", late.Until)
 	}

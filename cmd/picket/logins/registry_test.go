@@ -22,7 +22,7 @@ import (
 
 const root, alice, bob = "root(uid 0)", "alice(uid 1000)", "bob(uid 1001)"
 
-// testCluster are three registers that call each other directly. One that is not in calls is away.
+// testCluster connects three registries through direct calls. A node without an entry in calls is unreachable.
 type testCluster struct {
 	t      *testing.T
 	now    time.Time
@@ -94,11 +94,12 @@ func (c *testCluster) checkEvents(n ids.Node, want ...string) {
 	*c.events[n] = nil
 }
 
-// TestRevoke: who revokes is told which nodes have not heard. They learn it from any other, and keep it over a restart.
+// TestRevoke checks that Revoke warns about the nodes that it could not notify, that those nodes later learn of
+// the revocation from any other node, and that the revocation survives a restart.
 func TestRevoke(t *testing.T) {
 	c, n1, n2, n3 := newTestCluster(t)
 	g, other := c.login(n1, root, time.Hour), c.login(n1, root, time.Hour)
-	c.calls["n1"], c.calls["n3"] = nil, cluster.CallMux{} // one is dead, one has an older version
+	c.calls["n1"], c.calls["n3"] = nil, cluster.CallMux{} // n1 is down, and n3 runs an older version.
 	if _, err := n2.Revoke(t.Context(), alice, g.ID); control.ExitCode(err) != control.ExitRefused {
 		t.Errorf("an operator revokes root's login: %v", err)
 	}
@@ -126,8 +127,8 @@ func TestRevoke(t *testing.T) {
 	}
 }
 
-// TestUnlistedLogin: a login of version 0.1.0 counts, is listed once it was used, and ends together with all that a page of
-// that version has made of it.
+// TestUnlistedLogin checks that a login from version 0.1.0 is accepted and is listed after its first use.
+// Revoking it must also end all logins that a web UI of that version derived from the same token.
 func TestUnlistedLogin(t *testing.T) {
 	c, n1, n2, _ := newTestCluster(t)
 	grant := func(id string) web.Grant { return web.Grant{ID: id, Key: 1, Until: c.now.Add(time.Hour)} }
@@ -144,7 +145,8 @@ func TestUnlistedLogin(t *testing.T) {
 	}
 }
 
-// TestExpiryAndKeyRotation: time and a new key end logins with an event, and a clock that is set back revives none that was revoked.
+// TestExpiryAndKeyRotation checks that expiry and key rotation end logins with an event, and that stepping the
+// clock backward does not revive a revoked login.
 func TestExpiryAndKeyRotation(t *testing.T) {
 	c, n1, n2, _ := newTestCluster(t)
 	revoked := c.login(n1, root, time.Minute)
@@ -168,7 +170,8 @@ func TestExpiryAndKeyRotation(t *testing.T) {
 	}
 }
 
-// FuzzRecords: whatever lists nodes have, the order in which they meet does not matter.
+// FuzzRecords checks that merge is commutative and idempotent for arbitrary records, so that the order of
+// exchanges does not matter.
 func FuzzRecords(f *testing.F) {
 	f.Add([]byte(`[{"id":"0a","key":1,"until":9,"by":"a(uid 1)","node":"n1","watchers":["n2","n1"]},{"id":"0a","ended":"x"}]`))
 	f.Add([]byte(`[null,{}]`))

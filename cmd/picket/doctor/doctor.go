@@ -1,6 +1,9 @@
-// Package doctor examines one machine. Probe gathers facts from the machine and its daemon, and changes nothing but a
-// scratch file that measures fsync. Judge is a pure function of the facts. What could not be looked at is reported as
-// skipped.
+// Package doctor diagnoses one machine and creates support bundles.
+//
+// [Probe] gathers facts from the machine and its daemon. It changes nothing, except that it writes a temporary
+// file to measure fsync latency. [Judge] is a pure function from those facts to findings, and reports a check
+// as skipped if its facts are unavailable. [WriteSupportBundle] collects diagnostic files and removes secrets
+// from them.
 package doctor
 
 import (
@@ -12,38 +15,39 @@ import (
 	"github.com/picket-ha/picket/heartbeat/linkmon"
 )
 
-// Level is how good a finding is.
+// Level is the severity of a finding.
 type Level string
 
-// The levels, the mildest first.
+// The levels, in order of increasing severity.
 const (
 	OK      Level = "ok"
-	Skipped Level = "skipped" // it could not be looked at; Text says why
-	Warn    Level = "warn"    // it works, and may cost something one day
-	Bad     Level = "bad"     // it does not work, or will not when it is needed
+	Skipped Level = "skipped" // the check could not run; Finding.Text gives the reason
+	Warn    Level = "warn"    // works now, but may cause problems later
+	Bad     Level = "bad"     // does not work, or will fail when it is needed
 )
 
-// Finding is the result of one check of one subject.
+// Finding is the result of one check for one subject.
 type Finding struct {
-	// Check is the check's name, one of a closed set (checks); Subject the link, node or file concerned, or "".
+	// Check is the name of the check, from a fixed set. Subject is the affected link, node or file, and may be
+	// empty.
 	Check   string `json:"check"`
 	Subject string `json:"subject,omitempty"`
 	Level   Level  `json:"level"`
-	// Text is one sentence. Mend is what to do about it, "" where nothing is to be done.
+	// Text describes the finding in one sentence. Mend is the recommended fix, or "" if no action is needed.
 	Text string `json:"text"`
 	Mend string `json:"mend,omitempty"`
 }
 
-// Report is everything found, in a fixed order of checks.
+// Report holds the findings of all checks, which always appear in the same order.
 type Report struct {
 	Node     string    `json:"node,omitempty"`
 	Version  string    `json:"version"`
 	AsOf     time.Time `json:"as_of"`
-	Daemon   bool      `json:"daemon"` // it answered
+	Daemon   bool      `json:"daemon"` // whether the daemon responded
 	Findings []Finding `json:"findings"`
 }
 
-// Worst is the worst level of the findings, OK where there is none.
+// Worst returns the most severe level among the findings, or OK if there are none.
 func (r Report) Worst() Level {
 	worst := OK
 	for _, f := range r.Findings {
@@ -56,20 +60,24 @@ func (r Report) Worst() Level {
 
 func levelRank(l Level) int { return map[Level]int{OK: 0, Skipped: 1, Warn: 2, Bad: 3}[l] }
 
-// Facts is what Probe found. A nil pointer, or a Why beside it, says that it could not be looked at.
+// Facts holds the results of [Probe]. Unavailable facts are marked by a nil pointer, or by a non-empty
+// explanation in a field such as NoDisk or Why.
 type Facts struct {
 	Now time.Time
-	// Daemon: nil where none answered, and NoDaemon says why. Status likewise.
+	// Daemon and Status are nil if the daemon did not answer the corresponding query. If Daemon is nil,
+	// NoDaemon gives the reason.
 	Daemon   *control.Local
 	Status   *control.Status
 	NoDaemon string
-	// NodeFile is what is wrong with node.yaml, "" for nothing. Port is its port.
+	// NodeFile is the error from reading node.yaml, or "" if the file is valid.
 	NodeFile string
-	// NoNode says that there is no node.yaml.
+	// NoNode is true if node.yaml does not exist.
 	NoNode bool
-	Port   int
-	Links  []LinkFacts
-	// Service are the NICs that service addresses may come to here; NoService is why they are not known.
+	// from node.yaml, or the default port
+	Port  int
+	Links []LinkFacts
+	// Service lists the interfaces that can receive virtual IPs on this node. If they are unknown, NoService
+	// gives the reason.
 	Service   []ServiceNIC
 	NoService string
 	TCP       []TCPFacts
@@ -80,94 +88,104 @@ type Facts struct {
 	Disk      *DiskFacts
 	NoDisk    string
 	Fence     []FenceFacts
-	NoFence   string // why Fence is not known
+	NoFence   string // the reason why Fence is unknown
 	Watchdog  WatchdogFacts
-	UUID      bool // read by this process; a daemon's word goes before it
+	UUID      bool // whether this process can read the DMI UUID; Daemon.UUID takes precedence
 }
 
-// LinkFacts is one own link as the kernel has it.
+// LinkFacts is the kernel's view of one of this node's links.
 type LinkFacts struct {
 	Interface string
-	Prefix    netip.Prefix // its address and subnet; invalid: the address is not there
-	There     bool         // the interface exists
-	Up        bool         // administratively
+	Prefix    netip.Prefix // the link's address and subnet; invalid if the interface lacks the address
+	There     bool         // whether the interface exists
+	Up        bool         // whether it is administratively up
 	Carrier   bool
-	MTU       int    // bytes
-	Parent    string // the NIC below a VLAN, "" for none
-	RPFilter  int    // rp_filter in force: 0 off, 1 strict, 2 loose (kernel: the maximum of all and the interface's)
-	LRO       bool   // large receive offload
-	RxDelay   int    // rx-usecs of interrupt coalescing, in microseconds; below zero: not known
+	MTU       int    // in bytes
+	Parent    string // the parent interface of a VLAN, otherwise ""
+	// RPFilter is the effective rp_filter setting: 0 is off, 1 is strict and 2 is loose. The kernel uses the
+	// maximum of the "all" setting and the interface's own.
+	RPFilter int
+	LRO      bool // whether large receive offload is enabled
+	RxDelay  int  // interrupt coalescing delay (rx-usecs) in microseconds; negative if unknown
 }
 
-// ServiceNIC is a NIC for service addresses, and who else configures it.
+// ServiceNIC is an interface that can receive virtual IPs, together with the network manager that also
+// configures it.
 type ServiceNIC struct {
 	Interface string
 	Manager   linkmon.Manager
 }
 
-// TCPFacts is one try to connect to a peer's port over one link.
+// TCPFacts is the result of one attempt to connect to a peer's TCP port over one link.
 type TCPFacts struct {
 	Peer, Interface, Addr string
-	Err                   string // "" when it connected
+	Err                   string // empty if the connection succeeded
 }
 
-// ClockFacts is the kernel's word on its clock (adjtimex(2)).
+// ClockFacts is the state of the system clock as reported by adjtimex(2).
 type ClockFacts struct {
 	Synchronised bool
 	MaxError     time.Duration
 }
 
-// FirewallFacts is what the packet filter's rules say of our port.
+// FirewallFacts describes how the packet filter treats picket's port.
 type FirewallFacts struct {
-	Why   string // why it could not be read
-	Tool  string // nft or iptables-save
+	Why  string // the reason why the rules could not be read
+	Tool string // "nft" or "iptables-save"
+	// the rules that drop or reject the port
 	Drops []string
-	// Policy lists input or output chains that drop by default and have no rule that names our port.
+	// Policy lists the input and output chains that drop packets by default when no rule accepts the port.
 	Policy []string
 }
 
-// UnitFacts is systemd's word on picket.service.
+// UnitFacts describes picket.service as reported by systemd.
 type UnitFacts struct {
-	Why   string // why it could not be asked
+	Why string // the reason why systemd could not be queried
+	// properties from "systemctl show"
 	Props map[string]string
-	// Launcher is the LoadState of picket-launcher.service; empty where picket.service does not have it used.
+	// Launcher is the load state of picket-launcher.service. It is empty if picket.service is not configured to
+	// use the launcher.
 	Launcher string
-	// ServiceLimits are the properties of that unit which services inherit.
+	// ServiceLimits holds the resource limits of the launcher's unit, which managed services inherit.
 	ServiceLimits map[string]string
-	// Needrestart: needrestart is installed, and nothing keeps it from restarting picket.
+	// Needrestart is true if needrestart is installed and is not configured to skip picket.
 	Needrestart bool
-	// Files says where the unit files differ from those of this program.
+	// Files describes how the installed unit files differ from the ones built into this program.
 	Files unitfiles.Plan
 }
 
-// SleepFacts says whether this machine can be suspended.
+// SleepFacts describes whether this machine can be suspended.
 type SleepFacts struct {
+	// the reason why the sleep targets could not be checked
 	Why  string
-	Can  bool     // the kernel offers suspend or hibernation
-	Open []string // sleep targets that are not masked
+	Can  bool     // whether the kernel supports suspend or hibernation
+	Open []string // the systemd sleep targets that are not masked
 }
 
-// DiskFacts is the file system of the state directory.
+// DiskFacts describes the file system that holds the state directory.
 type DiskFacts struct {
-	Path       string
-	Kind       string // ext4, tmpfs, nfs, ...
-	Free       uint64 // bytes for root
+	Path string
+	Kind string // file system type, such as ext4, tmpfs or nfs
+	Free uint64 // bytes available to root
+	// the duration of each test write
 	Fsync      []time.Duration
 	FsyncError string
 }
 
-// FenceFacts is one member of the cluster file and its fence devices.
+// FenceFacts describes how one node in the cluster configuration can be fenced.
 type FenceFacts struct {
 	Node string
-	Owns bool // it may own a group
-	// Held are those of its groups that wait until it is proven dead: all without proof: expiry.
+	Owns bool // whether any group can run on the node
+	// Held lists the node's groups that cannot fail over until the node is fenced, which are those without
+	// "proof: expiry".
 	Held     []string
-	Watchdog bool // the cluster file gives it one
+	Watchdog bool // whether the cluster configuration gives the node a watchdog
 	Devices  []FenceDevice
 }
 
-// FenceDevice is one fence device. State is what the leader knows: ok, failed, unproven; "" for unknown.
+// FenceDevice describes one fence device. State is its state according to the leader: "ok", "failed",
+// "unproven", or "" if unknown.
 type FenceDevice struct {
 	ID, Host, State, Text string
-	InlineEnv             bool // the password comes from the environment
+	InlineEnv             bool // whether the password comes from the daemon's environment
 }

@@ -9,19 +9,19 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 )
 
-// Thresholds of the judgement.
+// Thresholds at which a finding becomes Warn or Bad.
 const (
-	skewWarnThreshold      = time.Second     // logs of two nodes can hardly be read side by side
-	skewBadThreshold       = 2 * time.Minute // certificates of a fresh join are not valid yet
+	skewWarnThreshold      = time.Second     // makes the logs of two nodes hard to correlate
+	skewBadThreshold       = 2 * time.Minute // a newly joined node's certificate appears not yet valid
 	certExpiryWarning      = 30 * 24 * time.Hour
-	maxRxDelayMicros       = 1000 // microseconds
+	maxRxDelayMicros       = 1000
 	freeSpaceWarnThreshold = 512 << 20
 	freeSpaceBadThreshold  = 64 << 20
 	fsyncWarnThreshold     = 50 * time.Millisecond
 	fsyncBadThreshold      = 500 * time.Millisecond
 )
 
-// checks are all checks, in the order of the report.
+// checks lists all checks in the order in which they appear in the report.
 var checks = []struct {
 	name string
 	run  func(*checker)
@@ -58,7 +58,8 @@ var checks = []struct {
 	{"quorum", (*checker).checkQuorum},
 }
 
-// Judge says what the facts mean. It is pure: the same facts give the same findings.
+// Judge runs all checks on f and returns their findings. It is a pure function: the same facts always give the
+// same findings.
 func Judge(f Facts) []Finding {
 	j := &checker{facts: f}
 	for _, c := range checks {
@@ -68,12 +69,14 @@ func Judge(f Facts) []Finding {
 	return j.findings
 }
 
+// checker runs the checks on a set of facts and accumulates their findings.
 type checker struct {
 	facts        Facts
-	currentCheck string // the one that runs
+	currentCheck string // name of the running check
 	findings     []Finding
 }
 
+// report adds a finding for the running check.
 func (j *checker) report(subject string, l Level, text, remedy string) {
 	j.findings = append(j.findings, Finding{Check: j.currentCheck, Subject: subject, Level: l, Text: text, Mend: remedy})
 }
@@ -82,14 +85,15 @@ func (j *checker) reportOK(text string) { j.report("", OK, text, "") }
 
 func (j *checker) reportSkipped(why string) { j.report("", Skipped, why, "") }
 
-// reportOKIfNoFindings says ok, unless the check has found something already.
+// reportOKIfNoFindings adds an OK finding unless the running check has already reported something.
 func (j *checker) reportOKIfNoFindings(text string) {
 	if !slices.ContainsFunc(j.findings, func(f Finding) bool { return f.Check == j.currentCheck }) {
 		j.reportOK(text)
 	}
 }
 
-// reportSkippedNodes reports that the check could not cover some nodes, which also keeps fine from reporting success.
+// reportSkippedNodes reports that the check could not cover the given nodes, if there are any. That also
+// prevents reportOKIfNoFindings from reporting success.
 func (j *checker) reportSkippedNodes(what string, nodes []string, why string) {
 	if len(nodes) > 0 {
 		j.reportSkipped(what + " not checked for " + strings.Join(nodes, ", ") + ": " + why)

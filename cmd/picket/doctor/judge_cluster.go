@@ -9,6 +9,8 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
+// checkClockSkew compares each peer's clock with this node's. Only the part of an offset that exceeds the
+// measurement error counts.
 func (j *checker) checkClockSkew() {
 	if j.facts.Daemon == nil {
 		j.reportSkipped("clock skew between nodes: " + needsDaemonText)
@@ -82,7 +84,8 @@ func (j *checker) checkVersions() {
 		slices.Sort(parts)
 		j.report("", Warn, "the nodes run different versions ("+strings.Join(parts, "; ")+")", "finish the rolling upgrade; see docs/how-to/upgrade.md")
 	}
-	if u := j.facts.Status.Upgrade; u != nil { // no warning: a script that upgrades may end with picket doctor
+	// An unfinished upgrade is not a warning, because an upgrade script may end by running picket doctor.
+	if u := j.facts.Status.Upgrade; u != nil {
 		j.reportOKIfNoFindings(u.Text + "; " + u.Action)
 	}
 	j.reportUnresponsivePeers("the running version was")

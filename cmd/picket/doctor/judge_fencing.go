@@ -8,7 +8,8 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 )
 
-// localFenceFacts returns what the cluster file says of this node, if a file is known.
+// localFenceFacts returns this node's entry in the cluster configuration, which is the zero value if the node
+// is not listed. known is false if the configuration is unavailable.
 func (j *checker) localFenceFacts() (own FenceFacts, known bool) {
 	if j.facts.Daemon == nil || len(j.facts.Fence) == 0 {
 		return own, false
@@ -19,7 +20,7 @@ func (j *checker) localFenceFacts() (own FenceFacts, known bool) {
 	return own, true
 }
 
-// hasNoFenceDevices reports whether a cluster file is known, and names no fence device.
+// hasNoFenceDevices reports whether the cluster configuration is known and contains no fence devices.
 func (j *checker) hasNoFenceDevices() bool {
 	return len(j.facts.Fence) > 0 && !slices.ContainsFunc(j.facts.Fence, func(x FenceFacts) bool { return len(x.Devices) > 0 })
 }
@@ -88,6 +89,7 @@ func (j *checker) checkPasswords() {
 	j.reportOKIfNoFindings("every node can read every BMC password that it may need")
 }
 
+// checkReservations reports nodes that a reserved disk cannot tell apart.
 func (j *checker) checkReservations() {
 	if j.facts.Daemon == nil {
 		j.reportSkipped("node identities for disk reservations: " + needsDaemonText)

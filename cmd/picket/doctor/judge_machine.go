@@ -48,8 +48,8 @@ func (j *checker) checkRealtime() {
 	j.reportOKIfNoFindings(fmt.Sprintf("%d of %d threads have realtime scheduling, and the daemon's memory is locked", r.Urgent, r.Threads))
 }
 
-// requiredUnitSettings are the settings that the unit needs, with values as systemctl show prints them, and what goes wrong
-// without.
+// requiredUnitSettings lists the properties that picket.service needs. Each entry has the value as "systemctl
+// show" prints it, the consequence of a different value, and the unit file setting that fixes it.
 var requiredUnitSettings = []struct{ prop, want, why, mend string }{
 	{"KillMode", "process", "stopping the unit would kill this node's resources instead of stopping them gracefully", "KillMode=process"},
 	{"Restart", "always", "the daemon is not restarted after a crash, so the node would be fenced", "Restart=always"},
@@ -57,22 +57,25 @@ var requiredUnitSettings = []struct{ prop, want, why, mend string }{
 	{"Delegate", "yes", "processes that agents start do not get a control group that systemd leaves alone", "Delegate=yes"},
 	{"OOMPolicy", "continue", "an OOM kill of a service also stops the daemon, so the node would be fenced", "OOMPolicy=continue"},
 	{"FileDescriptorStoreMax", "4", "systemd does not keep the watchdog open if the daemon crashes", "FileDescriptorStoreMax=4"},
-	// WatchdogUSec cannot be compared: the daemon changes it as it runs.
+	// The watchdog period itself cannot be compared, because the daemon changes it at run time.
 	{"TimeoutAbortUSec", "500ms", "a hung daemon is not killed and restarted, so the node would be fenced", "WatchdogSec=30s and TimeoutAbortSec=500ms"},
 	{"LimitMEMLOCK", "infinity", "the daemon's memory cannot be locked", "LimitMEMLOCK=infinity"},
 }
 
-// inheritedLimitProps are those that people raise for the sake of services, and that no unit of picket sets.
+// inheritedLimitProps are the resource limits that administrators commonly raise for managed services. None of
+// picket's units sets them.
 var inheritedLimitProps = []string{"LimitNOFILESoft", "LimitNPROC", "LimitSTACKSoft", "LimitCORESoft"}
 
-// isHigherLimit compares two limits as systemctl show prints them: numbers, or infinity.
+// isHigherLimit reports whether limit a is higher than limit b. Each is a number or "infinity", as "systemctl
+// show" prints it.
 func isHigherLimit(a, b string) bool {
 	x, errA := strconv.ParseUint(a, 10, 64)
 	y, errB := strconv.ParseUint(b, 10, 64)
 	return errB == nil && (a == "infinity" || errA == nil && x > y)
 }
 
-// agentDepsTarget is the systemd target for what resource agents need; packages and administrators add to it.
+// agentDepsTarget is the systemd target to which packages and administrators add the dependencies of resource
+// agents.
 const agentDepsTarget = "resource-agents-deps.target"
 
 func (j *checker) checkUnit() {
@@ -175,13 +178,14 @@ func (j *checker) checkUUID() {
 	j.reportOK("this machine's DMI UUID is readable")
 }
 
-// File systems that lose what was written, and those that can stall with the network.
+// File systems that are unsuitable for the state directory, because they lose their contents on reboot or can
+// stall when the network does.
 var (
 	volatileFileSystems = []string{"tmpfs", "ramfs", "hugetlbfs"}
 	networkFileSystems  = []string{"nfs", "nfs4", "cifs", "smb2", "smb3", "9p", "ceph", "fuse", "afs", "virtiofs"}
 )
 
-// checkStateFiles reports what the daemon has found wrong with its own files.
+// checkStateFiles reports the problems that the daemon has detected with its own files.
 func (j *checker) checkStateFiles() {
 	if j.facts.Status == nil || j.facts.Daemon == nil {
 		return

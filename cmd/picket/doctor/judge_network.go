@@ -80,7 +80,8 @@ func (j *checker) checkSinglePointsOfFailure() {
 	j.reportOKIfNoFindings(fmt.Sprintf("this node has %d links on different NICs and subnets", len(l)))
 }
 
-// checkHeartbeats judges each link in both directions: what arrives here, and what the peer says arrives there.
+// checkHeartbeats checks each link in both directions: whether this node receives the peer's heartbeats, and
+// whether the peer reports that it receives this node's.
 func (j *checker) checkHeartbeats() {
 	if j.facts.Daemon == nil {
 		j.reportSkipped("heartbeats in both directions: " + needsDaemonText)
@@ -158,7 +159,8 @@ func (j *checker) checkFirewall() {
 	j.reportOKIfNoFindings(fmt.Sprintf("no firewall rule on this machine drops port %d (checked with %s)", j.facts.Port, w.Tool))
 }
 
-// standbyFirstAdvice begins a remedy that some drivers answer with a reset of the NIC, such as ixgbe (ixgbe_set_features).
+// standbyFirstAdvice precedes a command that makes some drivers reset the NIC, such as ixgbe (in
+// ixgbe_set_features).
 const standbyFirstAdvice = "put this node in standby first, because some drivers briefly take the link down; then run: "
 
 func (j *checker) checkOffload() {
@@ -220,7 +222,8 @@ func (j *checker) checkMTU() {
 	j.reportOKIfNoFindings("both ends of every link have the same MTU")
 }
 
-// checkNetworkManagers looks for programs that configure the NICs of service addresses, and may remove those.
+// checkNetworkManagers warns about a network manager that configures the interface of a virtual IP and may
+// remove the address.
 func (j *checker) checkNetworkManagers() {
 	if j.facts.NoService != "" {
 		j.reportSkipped(j.facts.NoService)
@@ -236,7 +239,8 @@ func (j *checker) checkNetworkManagers() {
 	j.reportOKIfNoFindings("no network manager is configured to remove virtual IPs from their interfaces")
 }
 
-// checkResourceConflicts reports mount points and addresses of this node's groups that something else has taken.
+// checkResourceConflicts reports mount points and virtual IPs of this node's groups that something else is
+// using.
 func (j *checker) checkResourceConflicts() {
 	if j.facts.Daemon == nil || j.facts.Status == nil {
 		j.reportSkipped("conflicts over mount points and virtual IPs: " + needsDaemonText)
@@ -250,7 +254,7 @@ func (j *checker) checkResourceConflicts() {
 	j.reportOKIfNoFindings("nothing else is using the mount points or virtual IPs of this node's groups")
 }
 
-// checkPingTargets judges what this node sees of its clients' network, as the leader knows it.
+// checkPingTargets checks whether this node can reach its ping targets, according to the leader's status.
 func (j *checker) checkPingTargets() {
 	if j.facts.Daemon == nil || j.facts.Status == nil {
 		j.reportSkipped("ping targets: " + needsDaemonText)
@@ -275,7 +279,8 @@ func (j *checker) checkPingTargets() {
 	j.reportOKIfNoFindings(fmt.Sprintf("%d of %d ping targets are reachable", p.Reachable, p.Total))
 }
 
-// findLinkForHost reports whether a host is in the subnet of one of the links.
+// findLinkForHost returns the interface of the first link whose subnet contains host. It returns false if there
+// is none or if host is not an IP address.
 func findLinkForHost(links []LinkFacts, host string) (string, bool) {
 	a, err := netip.ParseAddr(strings.Trim(host, "[]"))
 	if err != nil {

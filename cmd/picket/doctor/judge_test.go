@@ -14,7 +14,7 @@ import (
 	"github.com/picket-ha/picket/heartbeat/linkmon"
 )
 
-// healthyFacts is a healthy node of three: nothing is to be said of it.
+// healthyFacts returns the facts of a healthy node in a three-node cluster.
 func healthyFacts() Facts {
 	now := time.Date(2026, 11, 1, 12, 0, 0, 0, time.UTC)
 	path := func(peer, iface, addr string) control.LocalPath {
@@ -79,7 +79,7 @@ func healthyFacts() Facts {
 	}
 }
 
-// TestHealthyNode: every check speaks once, and says ok.
+// TestHealthyNode checks that every check produces exactly one OK finding for a healthy node.
 func TestHealthyNode(t *testing.T) {
 	var got []string
 	for _, f := range Judge(healthyFacts()) {
@@ -97,15 +97,15 @@ func TestHealthyNode(t *testing.T) {
 	}
 }
 
-// TestJudge breaks one thing at a time: exactly that check says so, with that level, names the subject, and
-// tells how to mend it; no other check is disturbed.
+// TestJudge introduces one fault at a time. It checks that the expected check reports the fault with the right
+// level, subject and a remedy, and that no other check complains.
 func TestJudge(t *testing.T) {
 	for _, c := range []struct {
 		name    string
 		breaks  func(*Facts)
-		want    string // check level subject
-		text    string // part of the sentence
-		several bool   // other checks may speak, too
+		want    string // "CHECK LEVEL SUBJECT"
+		text    string // substring of Finding.Text
+		several bool   // other checks may also report problems
 	}{
 		{"no daemon", func(f *Facts) { f.Daemon, f.Status, f.NoDaemon, f.NoFence = nil, nil, "no such file", needsDaemonText }, "daemon bad ", "no such file", true},
 		{"node file", func(f *Facts) { f.NodeFile = "node.yaml:3: unknown key" }, "node-file bad ", "unknown key", false},
@@ -218,7 +218,8 @@ func TestJudge(t *testing.T) {
 	}
 }
 
-// TestWithoutFenceDevices: a cluster is asked for fence devices, watchdogs and what they need only where a group waits for them.
+// TestWithoutFenceDevices checks that fence devices, watchdogs and their prerequisites are required only if a
+// group needs fencing.
 func TestWithoutFenceDevices(t *testing.T) {
 	const file = `cluster: demo
 nodes: {node1: %[1]s, node2: %[1]s, node3: %[1]s}
@@ -253,7 +254,8 @@ groups:
 	}
 }
 
-// TestMachineOutsideCluster: a machine that has only the package is told one thing.
+// TestMachineOutsideCluster checks that a machine on which picket is only installed gets a single actionable
+// finding.
 func TestMachineOutsideCluster(t *testing.T) {
 	f := Facts{NoNode: true, NodeFile: "not there", UUID: true, NoFence: needsDaemonText, NoService: needsDaemonText, Unit: healthyFacts().Unit}
 	f.Unit.Props["UnitFileState"] = "disabled"
@@ -263,7 +265,8 @@ func TestMachineOutsideCluster(t *testing.T) {
 	}
 }
 
-// TestWithoutDaemon: without a daemon nothing that only it knows is called good.
+// TestWithoutDaemon checks that no check reports OK if its facts are unavailable, as when the daemon is not
+// running.
 func TestWithoutDaemon(t *testing.T) {
 	f := Judge(Facts{NoDaemon: "no such file", NoFence: needsDaemonText, NoDisk: "not there", NoService: needsDaemonText, Firewall: FirewallFacts{Why: "no tool"}, Unit: UnitFacts{Why: noSystemdText}})
 	for _, x := range f {
@@ -294,7 +297,7 @@ func TestUnreachablePeer(t *testing.T) {
 	}
 }
 
-// TestNFT reads what nft -j prints.
+// TestNFT checks the analysis of the output of "nft -j".
 func TestNFT(t *testing.T) {
 	chain := func(name, hook, policy string) string {
 		return fmt.Sprintf(`{"chain":{"family":"inet","table":"filter","name":%q,"handle":1,"type":"filter","hook":%q,"prio":0,"policy":%q}}`, name, hook, policy)
@@ -333,7 +336,7 @@ func TestNFT(t *testing.T) {
 	}
 }
 
-// TestIPTables reads what iptables-save prints.
+// TestIPTables checks the analysis of the output of iptables-save.
 func TestIPTables(t *testing.T) {
 	f := analyzeIPTables(":INPUT DROP [0:0]\n:FORWARD ACCEPT [0:0]\n-A INPUT -p udp -m udp --dport 6900:6999 -j DROP\n-A FORWARD -p udp --dport 6940 -j DROP\n", 6940)
 	if len(f.Drops) != 1 || len(f.Policy) != 1 {

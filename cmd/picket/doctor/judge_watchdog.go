@@ -11,19 +11,19 @@ import (
 	"github.com/picket-ha/picket/fencing/watchdog"
 )
 
-// WatchdogFacts is what this machine says of its watchdogs, none of which was opened.
+// WatchdogFacts describes this machine's watchdog devices. The facts are gathered without opening any device.
 type WatchdogFacts struct {
 	Devices []watchdog.Candidate
-	Why     string // why they could not be listed
-	Name    string // of node.yaml: a path, auto or off
-	Virtual string // why this machine counts as virtual; "" for bare metal
+	Why     string // the reason why the devices could not be listed
+	Name    string // the setting in node.yaml: a path, "auto" or "off"
+	Virtual string // the evidence that this is a virtual machine; empty on bare metal
 	Systemd watchdog.Systemd
 }
 
-// lateFeedDivisor is the part of its timeout (one half) after which a watchdog without a feed is reported.
+// lateFeedDivisor sets when a feed counts as late: after 1/lateFeedDivisor of the watchdog's timeout.
 const lateFeedDivisor = 2
 
-// checkWatchdog judges the device: is there one, who holds it, does it do what it was asked for.
+// checkWatchdog checks that the watchdog is usable, is being fed in time and has the requested timeout.
 func (j *checker) checkWatchdog() {
 	if j.facts.Daemon == nil {
 		j.reportSkipped("watchdog: " + needsDaemonText + "; available on this machine: " + j.describeWatchdogDevices())
@@ -58,7 +58,7 @@ func (j *checker) checkWatchdog() {
 	j.reportOKIfNoFindings(fmt.Sprintf("%s: timeout %v, %s; available on this machine: %s", name, millis(d.AskedMS), describeWatchdogState(d), j.describeWatchdogDevices()))
 }
 
-// describeWatchdogState says whether and how the daemon feeds the watchdog.
+// describeWatchdogState describes whether and how the daemon feeds the watchdog.
 func describeWatchdogState(d control.LocalWatchdog) string {
 	switch {
 	case !d.Open:
@@ -71,7 +71,7 @@ func describeWatchdogState(d control.LocalWatchdog) string {
 
 func millis(n int64) time.Duration { return time.Duration(n) * time.Millisecond }
 
-// checkNodeWithoutWatchdog judges a node that the cluster file gives no watchdog.
+// checkNodeWithoutWatchdog checks whether a node that uses no watchdog should have one.
 func (j *checker) checkNodeWithoutWatchdog() {
 	own, _ := j.localFenceFacts()
 	switch {
@@ -92,7 +92,8 @@ func (j *checker) checkNodeWithoutWatchdog() {
 	}
 }
 
-// describeWatchdogDevices lists what this machine has, with who holds it.
+// describeWatchdogDevices lists this machine's watchdog devices, noting those that are unusable or held by
+// another process.
 func (j *checker) describeWatchdogDevices() string {
 	w := j.facts.Watchdog
 	if w.Why != "" {
@@ -115,7 +116,8 @@ func (j *checker) describeWatchdogDevices() string {
 	return strings.Join(out, "; ")
 }
 
-// checkWatchdogEvidence judges whether other nodes accept the watchdog as proof that this node is dead.
+// checkWatchdogEvidence checks whether the other nodes would accept this node's watchdog as proof that the node
+// is down.
 func (j *checker) checkWatchdogEvidence() {
 	if j.facts.Daemon == nil {
 		j.reportSkipped("watchdog fencing: " + needsDaemonText)
@@ -140,12 +142,13 @@ func (j *checker) checkWatchdogEvidence() {
 		millis(d.MeasuredMS), millis(d.BoundMS)))
 }
 
-// drillRemedy says how this node's watchdog is drilled.
+// drillRemedy returns the instructions for testing this node's watchdog in a drill.
 func (j *checker) drillRemedy() string {
 	return reason.New(reason.WatchdogUndrilled, "node", j.facts.Daemon.Node).Action()
 }
 
-// needsDrill reports whether only a drill can tell when the device resets the machine, because its driver is not known.
+// needsDrill reports whether the driver of the device at path is unrecognized, so that only a drill can
+// determine when the device resets the machine.
 func (j *checker) needsDrill(path string) bool {
 	for _, c := range j.facts.Watchdog.Devices {
 		if times, _ := c.TimeoutsUntilReset(); c.Path == path {
@@ -155,7 +158,8 @@ func (j *checker) needsDrill(path string) bool {
 	return false
 }
 
-// explainDoubt explains one code with what this machine shows.
+// explainDoubt returns an explanation and a remedy, based on this machine's facts, for a reason code that
+// disqualifies the watchdog as proof.
 func (j *checker) explainDoubt(code string) (text, remedy string) {
 	switch code {
 	case "WATCHDOG_SOFT":

@@ -9,8 +9,8 @@ import (
 	"github.com/picket-ha/picket/fencing/watchdog"
 )
 
-// TestJudgeWatchdog breaks one thing of the watchdog at a time: it is said in one sentence, with what to do, and
-// nothing else is.
+// TestJudgeWatchdog introduces one watchdog fault at a time. It checks that the fault is reported with a
+// remedy, and that no other problem is reported.
 func TestJudgeWatchdog(t *testing.T) {
 	for _, c := range []struct {
 		name   string
@@ -67,7 +67,8 @@ func TestJudgeWatchdog(t *testing.T) {
 	}
 }
 
-// TestWatchdogDescriptions: what a healthy watchdog, one at rest and one that only its driver knows look like.
+// TestWatchdogDescriptions checks the text of the findings for a watchdog that is healthy, disarmed, held by
+// another process or not needed.
 func TestWatchdogDescriptions(t *testing.T) {
 	findingText := func(f Facts, check string) string {
 		i := slices.IndexFunc(Judge(f), func(x Finding) bool { return x.Check == check })

@@ -26,24 +26,25 @@ import (
 	"github.com/picket-ha/picket/heartbeat/linkmon"
 )
 
-// Bounds of the probes.
+// Limits on the time and resources that probes use.
 const (
 	daemonQueryTimeout = 10 * time.Second
 	dialTimeout        = 2 * time.Second
 	toolTimeout        = 5 * time.Second
-	maxToolOutput      = 4 << 20 // bytes of a tool's output
+	maxToolOutput      = 4 << 20 // bytes kept of a command's output
 	maxDials           = 64
 	fsyncSamples       = 16
 )
 
-// Options is what Examine needs.
+// Options configures [Examine], [Probe] and [WriteSupportBundle].
 type Options struct {
 	config.Paths
+	// the version of this program
 	Version string
 }
 
-// Examine probes this machine and judges it. It changes nothing but a scratch file in the state directory,
-// which it removes.
+// Examine runs [Probe] and [Judge] and returns the report. Its only side effect is a temporary file in the
+// state directory, which it removes.
 func Examine(ctx context.Context, o Options) Report {
 	f := Probe(ctx, o)
 	r := Report{Version: o.Version, AsOf: f.Now, Daemon: f.Daemon != nil, Findings: Judge(f)}
@@ -53,7 +54,8 @@ func Examine(ctx context.Context, o Options) Report {
 	return r
 }
 
-// Probe gathers the facts. A probe that fails leaves the reason in its facts, and the others go on.
+// Probe gathers facts about this machine and its daemon. If one probe fails, the reason is recorded in the
+// facts and the other probes still run.
 func Probe(ctx context.Context, o Options) Facts {
 	f := Facts{Now: time.Now(), Port: config.DefaultPort}
 	conf, err := config.ReadNode(o.ConfigPath)
@@ -76,7 +78,8 @@ func Probe(ctx context.Context, o Options) Facts {
 	return f
 }
 
-// probeWatchdogs looks at the machine's watchdogs; it opens none, for that would start one.
+// probeWatchdogs lists the machine's watchdogs. It does not open them, because opening a watchdog arms it. name
+// is the setting from node.yaml.
 func probeWatchdogs(ctx context.Context, name string) WatchdogFacts {
 	s := watchdog.System{}
 	list, err := s.Look()
@@ -87,7 +90,7 @@ func probeWatchdogs(ctx context.Context, name string) WatchdogFacts {
 	return w
 }
 
-// queryDaemon gathers what only the daemon knows.
+// queryDaemon fills in the facts that only the running daemon can provide.
 func (f *Facts) queryDaemon(ctx context.Context, c *control.Client) {
 	ctx, cancel := context.WithTimeout(ctx, daemonQueryTimeout)
 	defer cancel()
@@ -122,7 +125,8 @@ func (f *Facts) queryDaemon(ctx context.Context, c *control.Client) {
 	f.Service = probeVIPInterfaces(cl, l.Node)
 }
 
-// probeVIPInterfaces lists the NICs of the service addresses that a node may have.
+// probeVIPInterfaces returns the interfaces of the virtual IPs that can run on the node self, with their
+// network managers.
 func probeVIPInterfaces(cl config.Cluster, self string) []ServiceNIC {
 	var out []ServiceNIC
 	for _, g := range cl.Config.Groups {
@@ -177,10 +181,11 @@ func collectFenceFacts(cl config.Cluster, s control.Status) []FenceFacts {
 	return out
 }
 
-// peerAddr is a peer's address on one link.
+// peerAddr is a peer's address, together with the local interface through which it is reached.
 type peerAddr struct{ peer, iface, addr string }
 
-// peerAddrs lists the peers' addresses: as the daemon pairs them, or as the last daemon left them.
+// peerAddrs returns the peers' addresses on each link. It uses the running daemon's paths or, if there is no
+// daemon, the peers file that the last daemon wrote.
 func (f *Facts) peerAddrs(stateDir string) []peerAddr {
 	var out []peerAddr
 	if f.Daemon != nil {
@@ -211,7 +216,8 @@ func (f *Facts) peerAddrs(stateDir string) []peerAddr {
 	return out
 }
 
-// dialAll tries to connect to every end from the own address of its link, all at once. Nothing is sent.
+// dialAll connects concurrently to up to maxDials peer addresses, each from this node's address on the same
+// link. It closes each connection without sending anything.
 func dialAll(ctx context.Context, addrs []peerAddr, links []LinkFacts, port int) []TCPFacts {
 	addrs = addrs[:min(len(addrs), maxDials)]
 	out := make([]TCPFacts, len(addrs))
@@ -252,7 +258,7 @@ func describeDialError(err error) string {
 	return firstLine(err.Error())
 }
 
-// probeClock asks the kernel (adjtimex(2), mode 0: read only).
+// probeClock reads the clock's state with adjtimex(2) in read-only mode. It returns nil on error.
 func probeClock() *ClockFacts {
 	var t unix.Timex
 	state, err := unix.Adjtimex(&t)
@@ -262,7 +268,7 @@ func probeClock() *ClockFacts {
 	return &ClockFacts{Synchronised: state != unix.TIME_ERROR && t.Status&unix.STA_UNSYNC == 0, MaxError: time.Duration(t.Maxerror) * time.Microsecond}
 }
 
-// runTool runs a program that only reads and returns what it prints.
+// runTool runs a read-only command with a timeout and returns up to maxToolOutput bytes of its standard output.
 func runTool(ctx context.Context, name string, args ...string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, toolTimeout)
 	defer cancel()
@@ -277,7 +283,8 @@ func runTool(ctx context.Context, name string, args ...string) ([]byte, error) {
 	return out[:min(len(out), maxToolOutput)], err
 }
 
-// runSystemctl asks systemd, and repeats that while there is no answer: during a daemon-reexec it gives none for a moment.
+// runSystemctl runs systemctl and retries until it prints something or toolTimeout expires, because systemd
+// briefly stops responding during a daemon-reexec.
 func runSystemctl(ctx context.Context, args ...string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, toolTimeout)
 	defer cancel()
@@ -296,7 +303,7 @@ func runSystemctl(ctx context.Context, args ...string) ([]byte, error) {
 
 const noSystemdText = "systemd is not running on this machine"
 
-func hasSystemd() bool { _, err := os.Stat("/run/systemd/system"); return err == nil } // sd_booted(3)
+func hasSystemd() bool { _, err := os.Stat("/run/systemd/system"); return err == nil } // the same test as sd_booted(3)
 
 func probeUnit(ctx context.Context) UnitFacts {
 	if !hasSystemd() {
@@ -313,7 +320,7 @@ func probeUnit(ctx context.Context) UnitFacts {
 	}
 	u := UnitFacts{Props: parseUnitProperties(out), Needrestart: isNeedrestartActive("")}
 	if self, err := os.Executable(); err == nil {
-		u.Files, _ = unitfiles.NewPlan("", self) // a file that this user may not read makes no finding
+		u.Files, _ = unitfiles.NewPlan("", self) // A unit file that this user cannot read produces no finding.
 	}
 	if strings.Contains(u.Props["Environment"], "PICKET_CONFINED=1") {
 		out, err := runSystemctl(ctx, "show", "picket-launcher.service", "-p", "LoadState,"+strings.Join(inheritedLimitProps, ","))
@@ -323,11 +330,11 @@ func probeUnit(ctx context.Context) UnitFacts {
 		u.ServiceLimits = parseUnitProperties(out)
 		u.Launcher = u.ServiceLimits["LoadState"]
 	}
-	delete(u.Props, "Environment") // it may hold the password of a BMC
+	delete(u.Props, "Environment") // The environment may contain a BMC password.
 	return u
 }
 
-// parseUnitProperties reads what systemctl show prints.
+// parseUnitProperties parses the KEY=VALUE lines that "systemctl show" prints.
 func parseUnitProperties(out []byte) map[string]string {
 	props := map[string]string{}
 	for _, line := range strings.Split(string(out), "\n") {
@@ -338,7 +345,8 @@ func parseUnitProperties(out []byte) map[string]string {
 	return props
 }
 
-// isNeedrestartActive reports whether needrestart(1) is installed and would restart picket. root is "" except in tests.
+// isNeedrestartActive reports whether needrestart(1) is installed and would restart picket. root is a path
+// prefix that is empty except in tests.
 func isNeedrestartActive(root string) bool {
 	main := root + "/etc/needrestart/needrestart.conf"
 	more, _ := filepath.Glob(root + "/etc/needrestart/conf.d/*.conf")
@@ -353,7 +361,8 @@ func isNeedrestartActive(root string) bool {
 	return installed
 }
 
-// sleepTargets are what systemd sleeps by (systemd.special(7)). All others need the first.
+// sleepTargets are systemd's sleep targets (see systemd.special(7)). All others require the first, so masking
+// it disables them all.
 var sleepTargets = []string{
 	"sleep.target", "suspend.target", "hibernate.target", "hybrid-sleep.target", "suspend-then-hibernate.target",
 }
@@ -369,7 +378,8 @@ func probeSleep(ctx context.Context) SleepFacts {
 		return s
 	}
 	for _, t := range sleepTargets {
-		out, _ := runSystemctl(ctx, "is-enabled", t) // exits 1 for every answer that matters
+		// is-enabled exits with status 1 for every relevant answer, so the error is ignored.
+		out, _ := runSystemctl(ctx, "is-enabled", t)
 		state := strings.TrimSpace(string(out))
 		masked := state == "masked" || state == "masked-runtime"
 		if masked && t == sleepTargets[0] {

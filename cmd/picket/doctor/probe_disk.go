@@ -8,7 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// fileSystemNames are the magic numbers of statfs(2) that matter, and the common ones by name.
+// fileSystemNames maps statfs(2) magic numbers to names, for common file systems and for those that checkDisk
+// warns about.
 var fileSystemNames = map[int64]string{
 	unix.EXT4_SUPER_MAGIC:      "ext4",
 	unix.XFS_SUPER_MAGIC:       "xfs",
@@ -29,7 +30,8 @@ var fileSystemNames = map[int64]string{
 	unix.AFS_SUPER_MAGIC:       "afs",
 }
 
-// probeDisk looks at the state directory's file system and times small durable writes there.
+// probeDisk examines the file system of dir and measures its fsync latency. If dir is inaccessible, it returns
+// nil and the reason.
 func probeDisk(dir string) (*DiskFacts, string) {
 	var s unix.Statfs_t
 	if err := unix.Statfs(dir, &s); err != nil {
@@ -45,7 +47,7 @@ func probeDisk(dir string) (*DiskFacts, string) {
 	return d, ""
 }
 
-// measureFsync writes and syncs a small file of its own, as the log does for every entry.
+// measureFsync times small writes to a temporary file, each followed by fsync as for a Raft log entry.
 func (d *DiskFacts) measureFsync() (err error) {
 	f, err := os.CreateTemp(d.Path, ".doctor-*")
 	if err != nil {

@@ -22,7 +22,7 @@ import (
 	"github.com/picket-ha/picket/consensus/netif"
 )
 
-// probeLink looks at one link of node.yaml.
+// probeLink reads the kernel's state of one link from node.yaml.
 func probeLink(l config.Link) LinkFacts {
 	out := LinkFacts{Interface: l.Interface, RxDelay: -1}
 	i, err := netif.ByName(l.Interface)
@@ -48,15 +48,15 @@ func probeLink(l config.Link) LinkFacts {
 	return out
 }
 
-// Commands of the ethtool ioctl, include/uapi/linux/ethtool.h.
+// Constants for the ethtool ioctl, from include/uapi/linux/ethtool.h.
 const (
 	ethtoolGCoalesce = 0x0000000e
 	ethtoolGFlags    = 0x00000025
 	ethFlagLRO       = 1 << 15
 )
 
-// queryEthtool reads large receive offload and rx-usecs of interrupt coalescing; below zero where the driver
-// does not tell.
+// queryEthtool returns whether large receive offload is enabled on iface, and its interrupt coalescing delay
+// (rx-usecs). The delay is -1 if the driver does not report it.
 func queryEthtool(iface string) (lro bool, rx int) {
 	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
@@ -86,7 +86,8 @@ func queryEthtool(iface string) (lro bool, rx int) {
 	return lro, int(coalesce.rxUsecs)
 }
 
-// probeFirewall reads the packet filter's rules: nft's, or iptables' where nft is not installed.
+// probeFirewall analyzes the packet filter's rules for port. It uses nft, or iptables-save if nft is not
+// installed.
 func probeFirewall(ctx context.Context, port int) FirewallFacts {
 	out, err := runTool(ctx, "nft", "-j", "list", "ruleset")
 	if err == nil {
@@ -124,8 +125,9 @@ type nftChain struct {
 	Policy string `json:"policy"`
 }
 
-// analyzeNFT finds rules that drop the port, and chains that drop by default and do not name it (libnftables-json(5)). A
-// rule that drops the port after one that accepted it is no finding: it keeps out other machines.
+// analyzeNFT parses a ruleset in the format of libnftables-json(5). It finds the rules that drop port, and the
+// chains that drop by default while no rule in their table accepts port. A rule that drops the port after an
+// earlier rule in the same chain accepted it is not reported, because its purpose is to exclude other machines.
 func analyzeNFT(text []byte, port int) (FirewallFacts, error) {
 	var set struct {
 		List []struct {
@@ -167,8 +169,8 @@ func analyzeNFT(text []byte, port int) (FirewallFacts, error) {
 	return f, nil
 }
 
-// analyzeNFTRule says what a rule does, whether it is about the port, and tells it in a few words. A rule that
-// names a transport protocol and no port is about every port.
+// analyzeNFTRule returns a rule's verdict, whether the rule applies to port, and a short summary of the rule. A
+// rule that matches UDP or TCP without a port applies to every port.
 func analyzeNFTRule(expr []map[string]json.RawMessage, port int) (verdict string, matchesPort bool, summary string) {
 	var parts []string
 	proto, ports, hit := false, false, false
@@ -231,7 +233,8 @@ func parseNFTMatch(raw json.RawMessage) nftMatch {
 	return out
 }
 
-// nftValueContainsPort reports whether the right side of a match holds the port: a number, a range, or a set of both.
+// nftValueContainsPort reports whether the right-hand side of a match includes port. The value is a number, a
+// range, or a set of numbers and ranges.
 func nftValueContainsPort(raw json.RawMessage, port int) bool {
 	var n int
 	if json.Unmarshal(raw, &n) == nil {
@@ -257,7 +260,7 @@ func nftValueContainsPort(raw json.RawMessage, port int) bool {
 
 var iptablesPortPattern = regexp.MustCompile(`--(?:dport|sport|dports|sports) ([0-9:,]+)`)
 
-// analyzeIPTables does the same with the output of iptables-save(8).
+// analyzeIPTables is like analyzeNFT for the output of iptables-save(8).
 func analyzeIPTables(text string, port int) FirewallFacts {
 	f := FirewallFacts{Tool: "iptables-save"}
 	accepted, anyAccepts := map[string]bool{}, false

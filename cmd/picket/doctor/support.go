@@ -19,18 +19,20 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/control"
 )
 
-// Bounds of a support bundle, in bytes before compression.
+// Size limits of one member and of the whole support bundle, in bytes before compression.
 const (
 	maxMemberSize = 4 << 20
 	maxBundleSize = 48 << 20
 )
 
-// bundle is what was gathered. It holds secrets until it is written.
+// bundle holds the collected files of a support bundle. They contain secrets until WriteSupportBundle redacts
+// them.
 type bundle struct {
 	members []bundleMember
 	size    int
 }
 
+// bundleMember is one file in the archive.
 type bundleMember struct{ name, text string }
 
 func (b *bundle) add(name, text string) {
@@ -38,7 +40,8 @@ func (b *bundle) add(name, text string) {
 	b.size += min(len(text), maxMemberSize)
 }
 
-// addResult adds an answer, or says why there is none.
+// addResult adds the result of f as a member, encoded as JSON unless it is a string or a byte slice. If f
+// fails, it adds the error as NAME.missing instead.
 func (b *bundle) addResult(name string, f func() (any, error)) {
 	v, err := f()
 	if err != nil {
@@ -59,8 +62,9 @@ func (b *bundle) addResult(name string, f func() (any, error)) {
 	}
 }
 
-// WriteSupportBundle writes a gzipped tar of everything that helps to understand this node, and says what it has taken out of
-// that. What cannot be had is named in the bundle; an error means that w failed.
+// WriteSupportBundle writes a gzipped tar archive of diagnostic information about this node to w, and returns a
+// summary of the secrets that it removed. Information that cannot be collected is noted in the archive. An
+// error means that writing to w failed.
 func WriteSupportBundle(ctx context.Context, o Options, w io.Writer) (Redaction, error) {
 	c := control.NewClient(o.Socket)
 	queryCtx, cancel := context.WithTimeout(ctx, time.Minute)
@@ -81,7 +85,8 @@ func WriteSupportBundle(ctx context.Context, o Options, w io.Writer) (Redaction,
 	var contents strings.Builder
 	for i := range b.members {
 		m := &b.members[i]
-		if m.text = r.redactMember(*m); len(m.text) > maxMemberSize { // in this order: the rest of a secret is not recognised
+		// Redact before truncating, because a partial secret would not be recognized.
+		if m.text = r.redactMember(*m); len(m.text) > maxMemberSize {
 			m.text = "[beginning truncated]\n" + m.text[len(m.text)-maxMemberSize+64:]
 		}
 		fmt.Fprintf(&contents, "%-28s %d bytes\n", m.name, len(m.text))
@@ -106,9 +111,10 @@ func (b *bundle) write(w io.Writer, at time.Time) error {
 	return errors.Join(t.Close(), z.Close())
 }
 
-// fetchConfigHistory are the texts that the daemon remembers. The leader may have one that this node's disk lacks.
+// fetchConfigHistory returns the text of every cluster configuration that the daemon can provide. The leader
+// may have one that is not on this node's disk.
 func fetchConfigHistory(ctx context.Context, c *control.Client) (out []string) {
-	list, _ := c.ConfigHistory(ctx) // without a daemon the state directory has them
+	list, _ := c.ConfigHistory(ctx) // Without a daemon, newRedactor still finds them in the state directory.
 	for _, r := range list {
 		if t, err := c.Config(ctx, r.Revision); err == nil {
 			out = append(out, t.Source)
@@ -117,7 +123,7 @@ func fetchConfigHistory(ctx context.Context, c *control.Client) (out []string) {
 	return out
 }
 
-// addDaemonState adds what the daemon answers.
+// addDaemonState adds the daemon's status, histories, metrics and events.
 func (b *bundle) addDaemonState(ctx context.Context, c *control.Client) {
 	b.addResult(statusMember, func() (any, error) { return c.Status(ctx) })
 	b.addResult("local.json", func() (any, error) { return c.Local(ctx) })
@@ -132,7 +138,8 @@ func (b *bundle) addDaemonState(ctx context.Context, c *control.Client) {
 	})
 }
 
-// addToolOutput adds what this machine's own tools say of the network and of the daemon's log.
+// addToolOutput adds the output of system commands that show the network, the daemon's journal and its systemd
+// units.
 func (b *bundle) addToolOutput(ctx context.Context) {
 	for _, t := range [][]string{
 		{"network/address.txt", "ip", "-d", "address"}, {"network/route.txt", "ip", "route", "show", "table", "all"}, {"network/neighbour.txt", "ip", "neighbour"},
@@ -144,8 +151,8 @@ func (b *bundle) addToolOutput(ctx context.Context) {
 	}
 }
 
-// addStateFiles adds what lies beside the log, a listing of the state directory, and the saved decisions, newest
-// first as far as they fit. Nothing below pki/ and nothing of the log itself is added.
+// addStateFiles adds the small metadata files of the state directory, a listing of the directory, and as many
+// saved decisions as fit, newest first. It adds no content from pki/ or from the Raft log.
 func (b *bundle) addStateFiles(dir string) {
 	for _, name := range []string{"peers.json", "timing.json", "seen.json", "raft/identity.json"} {
 		b.addResult("state/"+filepath.Base(name), func() (any, error) { return os.ReadFile(filepath.Join(dir, name)) })
@@ -165,7 +172,7 @@ func (b *bundle) addStateFiles(dir string) {
 	})
 	list, err := os.ReadDir(filepath.Join(dir, "decisions"))
 	if err != nil {
-		return // none were saved
+		return // No decisions were saved.
 	}
 	for _, e := range slices.Backward(list) {
 		fi, err := e.Info()

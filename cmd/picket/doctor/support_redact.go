@@ -11,17 +11,17 @@ import (
 	"github.com/picket-ha/picket/consensus/redact"
 )
 
-// redactionMarker stands where a secret was.
+// redactionMarker is the text that replaces a secret.
 const redactionMarker = "[removed]"
 
-// The members that people write, with whatever they like in their comments.
+// Names of the members that users edit, whose comments may contain anything.
 const (
 	clusterMember = "cluster.yaml"
 	nodeMember    = "node.yaml"
 	unitMember    = "unit.txt"
 )
 
-// The members that show the replicated state. decisionMemberPrefix is a prefix.
+// Names of the members that show the replicated state.
 const (
 	statusMember         = "status.json"
 	decisionMemberPrefix = "decisions/"
@@ -30,35 +30,44 @@ const (
 const commentLabel = "a comment"
 
 var (
-	// yamlCommentPattern finds one of YAML. A '#' behind a blank in a quoted text is taken for one, too.
+	// yamlCommentPattern captures the text of a YAML comment. It also matches a '#' that follows a space inside
+	// a quoted string.
 	yamlCommentPattern = regexp.MustCompile(`(?m)(?:^|[\s\p{Zs}\x{feff}"'\]},])#(.*\S)`)
-	// unitCommentPattern finds those of a unit but for the names of its files, which systemctl puts there.
+	// unitCommentPattern captures the text of a comment in a unit file, except for the file name headers that
+	// "systemctl cat" adds.
 	unitCommentPattern = regexp.MustCompile(`(?m)^[ \t]*(?:# /\S+$|[#;](.*\S))`)
-	// quotedCommentPattern finds the comment of a line that an error quotes.
+	// quotedCommentPattern captures the comment on a source line that a configuration error quotes.
 	quotedCommentPattern = regexp.MustCompile(`\d \| [^#\n]*#(.*\S)`)
 
 	jsonStringPattern    = regexp.MustCompile(jsonLiteralExpr + `:?`)
 	jsonFieldNamePattern = regexp.MustCompile(`^"[a-zA-Z_]+":$`)
 )
 
-// redactor takes secrets out of the members of a bundle, and counts them.
+// redactor removes secrets from the members of a bundle and counts them. It first learns the known secrets from
+// their sources, such as files and configuration keys, and then removes those and anything else that looks like
+// a secret.
 type redactor struct {
 	known redact.Set
-	// hitsBySource count how often the secrets of each were found, and shapes what was found besides.
+	// hitsBySource counts the occurrences of each source's secrets, and has an entry for every source that was
+	// learned. hitsByPattern counts all other matches by kind.
 	hitsBySource, hitsByPattern map[string]int
-	// unreadable says why a place could not be read; short are those with a secret that is not searched for.
-	unreadable        map[string]string
+	// unreadable maps each source that could not be read to the reason.
+	unreadable map[string]string
+	// tooShort holds the sources of secrets that are too short to search for, and visited holds the files that
+	// were already read.
 	tooShort, visited map[string]bool
-	// jsonCache are the strings of JSON so far: saved decisions repeat nearly all of them.
+	// jsonCache holds the result for each JSON string seen so far, because saved decisions repeat nearly all of
+	// their strings.
 	jsonCache map[string]redactedString
 }
 
+// redactedString is a JSON string literal after redaction, with the matches that were removed.
 type redactedString struct {
 	text  string
 	found []redact.Match
 }
 
-// redactMember returns a member without secrets. JSON stays JSON.
+// redactMember returns the text of m with its secrets removed. Valid JSON remains valid.
 func (r *redactor) redactMember(m bundleMember) string {
 	switch {
 	case m.name == clusterMember, m.name == nodeMember:
@@ -77,7 +86,8 @@ func (r *redactor) redactText(text string, comments *regexp.Regexp) string {
 	return redact.Replace(text, found, redactionMarker)
 }
 
-// redactJSONString cleans a string of JSON, which has its colon behind it where it is a key.
+// redactJSONString redacts one JSON string literal. If the literal is an object key, quoted includes the colon
+// after it.
 func (r *redactor) redactJSONString(quoted string) string {
 	c, ok := r.jsonCache[quoted]
 	if !ok {
@@ -88,7 +98,7 @@ func (r *redactor) redactJSONString(quoted string) string {
 			c.found = r.findSecrets(text, quotedCommentPattern)
 		}
 		if len(c.found) > 0 {
-			b, _ := json.Marshal(redact.Replace(text, c.found, redactionMarker)) // of a string it never fails
+			b, _ := json.Marshal(redact.Replace(text, c.found, redactionMarker)) // Encoding a string cannot fail.
 			c.text = string(b) + quoted[len(literal):]
 		}
 		r.jsonCache[quoted] = c
@@ -97,7 +107,8 @@ func (r *redactor) redactJSONString(quoted string) string {
 	return c.text
 }
 
-// findSecrets lists what is known, what has a shape, and the comments.
+// findSecrets returns the matches in text of known secrets, of patterns that look like secrets, and of
+// comments.
 func (r *redactor) findSecrets(text string, comments *regexp.Regexp) []redact.Match {
 	found := r.known.Find(text)
 	byPattern, _ := redact.FindByPattern(text)
@@ -124,16 +135,18 @@ func (r *redactor) countHits(found []redact.Match) {
 	}
 }
 
-// Redaction says what was taken out of a bundle, and what could not be. It names places, never what they hold.
+// Redaction summarizes what was removed from a support bundle and what could not be checked. It names the
+// sources of secrets, such as files and configuration keys, but never the secrets themselves.
 type Redaction struct {
-	// Found and NotFound are the places whose secrets were searched for.
+	// Found lists the sources whose secrets were found and removed. NotFound lists those whose secrets were
+	// searched for but did not occur.
 	Found, NotFound []string
-	// Shapes are the kinds of things that were taken out whatever they hold.
+	// Shapes lists the kinds of text, such as comments, that were removed because they matched a pattern.
 	Shapes []string
-	// Unread are the places that could not be read, each with the reason.
+	// Unread lists the sources that could not be read, each with the reason.
 	Unread []string
-	// Short are the places of secrets that are too short to be searched for. String leaves them out: a reader of the
-	// bundle would know what to guess.
+	// Short lists the sources of secrets that are too short to search for. String omits them, because that
+	// would tell a reader of the bundle which secrets are easy to guess.
 	Short []string
 }
 
@@ -152,7 +165,7 @@ func (r *redactor) report() (out Redaction) {
 	return out
 }
 
-// String is the report for people.
+// String returns a human-readable summary.
 func (d Redaction) String() string {
 	var b strings.Builder
 	list := func(head string, items ...string) {

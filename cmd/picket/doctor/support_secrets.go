@@ -20,26 +20,30 @@ import (
 )
 
 const (
-	// maxSecretFileSize is the size of the largest file that picket takes a secret from, in bytes.
+	// maxSecretFileSize is the size in bytes of the largest file from which picket reads a secret.
 	maxSecretFileSize = 64 << 10
-	// minSecretLength is the length from which a secret is searched for. A shorter one is in every text.
+	// minSecretLength is the minimum length of a secret to search for. A shorter one would match almost any
+	// text.
 	minSecretLength = 4
 )
 
 var (
-	// ordinaryWordPattern is what may as well be a word of a sentence, or a number.
+	// ordinaryWordPattern matches text that could equally be an ordinary word or number.
 	ordinaryWordPattern = regexp.MustCompile(`^([a-z]{1,11}|[0-9]{1,5})$`)
-	// lastFieldPattern is the secret of a header, of a setting, and of a line of .pgpass.
+	// lastFieldPattern matches the last field of a line, which is the secret in an HTTP header, a setting or a
+	// .pgpass entry.
 	lastFieldPattern = regexp.MustCompile(`[^\s:=]+=*$`)
-	// nextOptionPattern is where a further option begins.
+	// nextOptionPattern matches the start of the next option in a list of NAME=VALUE options.
 	nextOptionPattern = regexp.MustCompile(`[,;&][A-Za-z_-]+=`)
 	base64Pattern     = regexp.MustCompile(`[A-Za-z0-9+/]{12,}`)
-	// unitSecretFilePattern finds the files from which a unit has its environment and its credentials.
+	// unitSecretFilePattern captures the paths from which a systemd unit loads its environment and credentials.
 	unitSecretFilePattern = regexp.MustCompile(`(?m)^\s*(?:EnvironmentFile\s*=\s*-?|LoadCredential\s*=\s*[^:\n]+:)(/.*\S)`)
 )
 
-// newRedactor learns every secret that this machine knows of: from its keys, from the cluster files that the daemon
-// has given and those on the disk, and from the members that hold settings or the replicated state.
+// newRedactor returns a redactor that has learned every secret available on this machine. The sources are the
+// node's keys, the cluster configurations from the daemon (clusterFiles) and on disk, the members that hold
+// settings or the replicated state, private files in the configuration directory, and ipmitool's environment
+// variables.
 func newRedactor(p config.Paths, clusterFiles []string, members []bundleMember) *redactor {
 	r := &redactor{hitsBySource: map[string]int{}, hitsByPattern: map[string]int{}, unreadable: map[string]string{}, tooShort: map[string]bool{},
 		visited: map[string]bool{}, jsonCache: map[string]redactedString{}}
@@ -79,7 +83,9 @@ func newRedactor(p config.Paths, clusterFiles []string, members []bundleMember) 
 			}
 		}
 	}
-	for _, f := range r.listDir(filepath.Dir(p.ConfigPath)) { // those of cluster files that nobody remembers, and of scripts
+	// Private files in this directory may hold the secrets of scripts, or of configurations that are no longer
+	// stored.
+	for _, f := range r.listDir(filepath.Dir(p.ConfigPath)) {
 		if fi, err := os.Stat(f); err == nil && fi.Mode().IsRegular() && fi.Mode().Perm()&0o007 == 0 && f != p.ConfigPath {
 			r.learnPossibleSecretFile(f)
 		}
@@ -92,7 +98,7 @@ func newRedactor(p config.Paths, clusterFiles []string, members []bundleMember) 
 	return r
 }
 
-// listDir names what is in a directory.
+// listDir returns the paths of the entries in dir. If dir is unreadable, it records the reason.
 func (r *redactor) listDir(dir string) (paths []string) {
 	list, err := os.ReadDir(dir)
 	if err != nil {
@@ -104,7 +110,8 @@ func (r *redactor) listDir(dir string) (paths []string) {
 	return paths
 }
 
-// learnConfig learns what a cluster file or a node file holds and names.
+// learnConfig learns the secrets that a cluster or node configuration contains or refers to, including those in
+// comments.
 func (r *redactor) learnConfig(what, text string) {
 	s := config.SecretsOf(text)
 	for _, f := range s.Files {
@@ -123,20 +130,22 @@ func (r *redactor) learnConfig(what, text string) {
 	}
 }
 
-// learnByPattern learns what looks like a secret in a text that is none as a whole.
+// learnByPattern learns the parts of text that look like secrets. It is for text that is not a secret as a
+// whole.
 func (r *redactor) learnByPattern(source, text string) {
 	found, _ := redact.FindByPattern(text)
 	for _, m := range found {
 		switch v := text[m.From:m.To]; {
 		case m.What == redact.WebhookPath:
 			r.learnURL(source, "/"+v)
-		case !ordinaryWordPattern.MatchString(v): // "password: see the safe"
+		case !ordinaryWordPattern.MatchString(v): // Skip prose such as "password: see the safe".
 			r.learnValue(source, v)
 		}
 	}
 }
 
-// learnPossibleSecretFile learns a file that may hold a secret: all of it where it is one line, or else what looks like one.
+// learnPossibleSecretFile learns from a file that may or may not hold a secret. A file with a single line is
+// treated as a secret, and a longer file is searched for patterns.
 func (r *redactor) learnPossibleSecretFile(path string) {
 	if text, ok := r.readFile(path); ok && strings.Contains(strings.TrimSpace(text), "\n") {
 		r.learnByPattern(path, text)
@@ -145,14 +154,15 @@ func (r *redactor) learnPossibleSecretFile(path string) {
 	}
 }
 
-// learnSecretFile learns a file that holds a secret.
+// learnSecretFile learns the contents of a file that is known to hold a secret.
 func (r *redactor) learnSecretFile(path string) {
 	if text, ok := r.readFile(path); ok {
 		r.learnFileContent(path, text)
 	}
 }
 
-// readFile reads a file once, and notes why it cannot.
+// readFile returns the contents of a file. It returns false if the file was already visited, or if it is
+// unreadable, in which case it records the reason.
 func (r *redactor) readFile(path string) (text string, ok bool) {
 	if r.visited[path] {
 		return "", false
@@ -166,7 +176,8 @@ func (r *redactor) readFile(path string) (text string, ok bool) {
 }
 
 func readSmallFile(path string) ([]byte, error) {
-	if fi, err := os.Stat(path); err == nil && (!fi.Mode().IsRegular() || fi.Size() > maxSecretFileSize) { // a device is not opened
+	// Check first, so that a device is never opened.
+	if fi, err := os.Stat(path); err == nil && (!fi.Mode().IsRegular() || fi.Size() > maxSecretFileSize) {
 		return nil, fmt.Errorf("not a regular file of at most %d bytes", maxSecretFileSize)
 	}
 	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
@@ -177,7 +188,7 @@ func readSmallFile(path string) ([]byte, error) {
 	return io.ReadAll(io.LimitReader(f, maxSecretFileSize))
 }
 
-// errorWithoutPath is an error without its path.
+// errorWithoutPath returns the text of err without the operation and path of an fs.PathError.
 func errorWithoutPath(err error) string {
 	if e := (*fs.PathError)(nil); errors.As(err, &e) {
 		return e.Err.Error()
@@ -185,9 +196,10 @@ func errorWithoutPath(err error) string {
 	return err.Error()
 }
 
-// learnFileContent learns a secret file line by line, and what programs take out of such lines.
+// learnFileContent learns each line of a secret file, and the parts that programs extract from such lines: the
+// last field, the secret parts of a URL, and decoded base64.
 func (r *redactor) learnFileContent(path, text string) {
-	if !utf8.ValidString(text) { // a key as it is
+	if !utf8.ValidString(text) { // The file is a raw binary key.
 		r.learn(path, text)
 		return
 	}
@@ -206,7 +218,7 @@ func (r *redactor) learnFileContent(path, text string) {
 			r.learn(path, last)
 		}
 		for _, word := range base64Pattern.FindAllString(line, -1) {
-			plain, _ := base64.RawStdEncoding.DecodeString(word) // as far as it goes
+			plain, _ := base64.RawStdEncoding.DecodeString(word) // On error, use the part that was decoded.
 			if _, password, ok := strings.Cut(string(plain), ":"); ok && strings.Contains(line, "Basic ") {
 				plain = []byte(password)
 			}
@@ -218,7 +230,8 @@ func (r *redactor) learnFileContent(path, text string) {
 	r.learnByPattern(path, text)
 }
 
-// learnURL learns the secret parts of an address. Words such as "services" count only in their place.
+// learnURL learns the secret parts of a URL. Ordinary words such as "services" are not learned on their own; if
+// the URL has no other secret part, its host and path are learned together.
 func (r *redactor) learnURL(source, address string) {
 	u, err := url.Parse(address)
 	if err != nil {
@@ -239,7 +252,7 @@ func (r *redactor) learnURL(source, address string) {
 	}
 }
 
-// learnValue learns a value that may have further ones behind it, as in the options of a mount.
+// learnValue learns a value that may be followed by further options, as in a list of mount options.
 func (r *redactor) learnValue(source, value string) {
 	if at := nextOptionPattern.FindStringIndex(value); at != nil {
 		r.known.AddExact(source, value)
@@ -251,6 +264,8 @@ func (r *redactor) learnValue(source, value string) {
 	r.learn(source, value)
 }
 
+// learn adds secret to the known secrets under the name source. If it is too short to search for, only the
+// source is recorded.
 func (r *redactor) learn(source, secret string) {
 	if len(secret) < minSecretLength {
 		r.tooShort[source] = true

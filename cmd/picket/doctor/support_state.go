@@ -12,10 +12,10 @@ import (
 const jsonLiteralExpr = `"(?:[^"\\\n]|\\.)*"`
 
 var (
-	// witnessAddressPattern finds the address of a witness in the status or in a saved decision.
+	// witnessAddressPattern captures the address of a witness store in the status or in a saved decision.
 	witnessAddressPattern = regexp.MustCompile(`"(?:witness|address)":\s*("(?:picket|s3|smb):(?:[^"\\\n]|\\.)*")`)
-	// namedValuePattern finds a state.Param or a state.Attribute. redact.FindByPattern does not recognize these as settings, because the
-	// name and the value are separate JSON strings.
+	// namedValuePattern matches a state.Param or a state.Attribute in JSON. redact.FindByPattern does not
+	// recognize these as settings, because the name and the value are separate JSON strings.
 	namedValuePattern = regexp.MustCompile(`"name":\s*(` + jsonLiteralExpr + `),\s*(?:"boot":\s*` + jsonLiteralExpr + `,\s*)?"(value|file)":\s*(` + jsonLiteralExpr + `)`)
 )
 
@@ -44,7 +44,8 @@ func (r *redactor) learnState(text string, seen map[string]bool) {
 	}
 }
 
-// learnWitness learns the enrolment code of a witness server, or the credentials file of an S3 or SMB witness.
+// learnWitness learns the enrollment code of a witness server, or the contents of the credentials file of an S3
+// or SMB witness store.
 func (r *redactor) learnWitness(address string) {
 	r.learnByPattern("the address of the witness", address)
 	_, query, _ := strings.Cut(address, "?")

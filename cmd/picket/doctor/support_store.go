@@ -13,11 +13,13 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// sourceKey precedes the text of a cluster file in an entry and in a snapshot: state.Config and state.Revision.
+// sourceKey is the JSON key that precedes the text of a cluster configuration in Raft log entries and snapshots
+// (in state.Config and state.Revision).
 const sourceKey = `"source":`
 
-// scanStoredConfigs calls found with the text of each cluster file that the log and the snapshots below dir still hold. It
-// searches their bytes and opens no store: a bundle is made when that is damaged, or locked by a daemon that hangs.
+// scanStoredConfigs calls found with the text of each cluster configuration in the Raft log and snapshots under
+// dir. It searches the raw bytes instead of opening the store, because a bundle is often needed when the store
+// is damaged or is locked by a hung daemon.
 func scanStoredConfigs(dir string, found func(text string)) error {
 	var errs []error
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
@@ -27,7 +29,7 @@ func scanStoredConfigs(dir string, found func(text string)) error {
 				err = errors.Join(scanConfigSources(f, found), f.Close())
 			}
 		}
-		if path == dir || !errors.Is(err, fs.ErrNotExist) { // a running daemon removes old snapshots
+		if path == dir || !errors.Is(err, fs.ErrNotExist) { // A file may vanish, because a running daemon deletes old snapshots.
 			errs = append(errs, err)
 		}
 		return nil
@@ -35,9 +37,9 @@ func scanStoredConfigs(dir string, found func(text string)) error {
 	return errors.Join(append(errs, err)...)
 }
 
-// scanConfigSources finds the JSON strings behind sourceKey.
+// scanConfigSources calls found with the value of each JSON string in f that follows sourceKey.
 func scanConfigSources(f io.ReaderAt, found func(text string)) error {
-	const maxEscapeLength = 6 // bytes of JSON for one of text, at most
+	const maxEscapeLength = 6 // maximum bytes of JSON per byte of text
 	in := bufio.NewReaderSize(io.NewSectionReader(f, 0, 1<<62), 1<<20)
 	for at := int64(0); ; {
 		chunk, err := in.Peek(in.Size())
@@ -58,7 +60,9 @@ func scanConfigSources(f io.ReaderAt, found func(text string)) error {
 		if err == io.EOF {
 			return nil
 		}
-		n, _ := in.Discard(len(chunk) - len(sourceKey)) // the key may lie across the end; these bytes are buffered
+		// Keep an overlap, because the key may span two chunks. Discard cannot fail, since the bytes are
+		// buffered.
+		n, _ := in.Discard(len(chunk) - len(sourceKey))
 		at += int64(n)
 	}
 }

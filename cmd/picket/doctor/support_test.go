@@ -23,7 +23,8 @@ func encodeSnapshot(t testing.TB, current, older string) []byte {
 	return b
 }
 
-// TestScanConfigSources: the texts of a snapshot are found wherever it begins, also across the end of what is read at once.
+// TestScanConfigSources checks that the configurations in a snapshot are found at any offset, including across
+// a read buffer boundary.
 func TestScanConfigSources(t *testing.T) {
 	want := []string{"a: \"<b>\"\n" + strings.Repeat("#\n", 100), "older\n"}
 	snap := encodeSnapshot(t, want[0], want[1])
@@ -37,7 +38,9 @@ func TestScanConfigSources(t *testing.T) {
 	}
 }
 
-// newTestRedactor has a state directory whose snapshot names one secret file for each content, and one that is not there.
+// newTestRedactor returns a redactor for a temporary machine, and that machine's root directory. The machine
+// has a snapshot that refers to one secret file for each element of contents, and to one file that does not
+// exist.
 func newTestRedactor(t testing.TB, contents ...string) (*redactor, string) {
 	t.Helper()
 	dir := t.TempDir()
@@ -60,7 +63,8 @@ func newTestRedactor(t testing.TB, contents ...string) (*redactor, string) {
 	return newRedactor(p, nil, nil), dir
 }
 
-// TestShortSecrets: secrets that are ordinary words or numbers leave the rest readable, and JSON whole.
+// TestShortSecrets checks that secrets that are ordinary words or numbers are removed without making the
+// remaining text unreadable or breaking JSON.
 func TestShortSecrets(t *testing.T) {
 	r, dir := newTestRedactor(t, "e\n", "name\n", "\ufeff1234\r\n", "true", "https://ntfy.example.org/picket\n", "https://example.org/services/webhooks/T0AB12cd\n")
 	for m, want := range map[bundleMember]string{
@@ -79,8 +83,8 @@ func TestShortSecrets(t *testing.T) {
 	}
 }
 
-// TestSecretsOfSavedDecisions checks the secrets that only the replicated state holds or names. They must be removed
-// from the decisions, and from a journal that repeats them without any context.
+// TestSecretsOfSavedDecisions checks the secrets that only the replicated state contains or refers to. They
+// must be removed from saved decisions, and from a journal that repeats them without any context.
 func TestSecretsOfSavedDecisions(t *testing.T) {
 	dir := t.TempDir()
 	const code, s3Key, fromFile = "abcdefghijklmnopqrstuvwxyz234567", "S3secretKey0815", "FromAFile4711"
@@ -117,7 +121,8 @@ func TestSecretsOfSavedDecisions(t *testing.T) {
 	}
 }
 
-// FuzzBundle: whatever a store and a member hold, a known secret goes, and JSON stays JSON.
+// FuzzBundle checks that, for arbitrary store and member contents, a known secret is removed and valid JSON
+// remains valid.
 func FuzzBundle(f *testing.F) {
 	const secret = "Tr0ub4dor&3horse"
 	f.Add(encodeSnapshot(f, "password: x\n", "# -P 'y\n"))

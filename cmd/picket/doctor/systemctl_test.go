@@ -9,7 +9,8 @@ import (
 	"testing"
 )
 
-// TestSystemctlRetries: systemd that is executed anew answers the second question.
+// TestSystemctlRetries checks that runSystemctl retries if systemd does not respond at first, as during a
+// daemon-reexec.
 func TestSystemctlRetries(t *testing.T) {
 	dir := t.TempDir()
 	const script = "#!/bin/sh\n[ -e DIR/again ] || { : > DIR/again; echo 'Connection reset by peer' >&2; exit 1; }\necho masked; exit 1\n"
@@ -22,7 +23,7 @@ func TestSystemctlRetries(t *testing.T) {
 	}
 }
 
-// TestNeedrestart: the remedy is what keeps needrestart from restarting picket.
+// TestNeedrestart checks that running the suggested command stops needrestart from restarting picket.
 func TestNeedrestart(t *testing.T) {
 	root := t.TempDir()
 	if isNeedrestartActive(root) {
@@ -44,7 +45,8 @@ func TestNeedrestart(t *testing.T) {
 	}
 }
 
-// TestUnitOrderedAfterAgentDeps: a unit of an older version does not wait for what agents need.
+// TestUnitOrderedAfterAgentDeps checks for a warning if the unit, like those of older versions, is not ordered
+// after the dependencies of resource agents.
 func TestUnitOrderedAfterAgentDeps(t *testing.T) {
 	for after, warns := range map[string]bool{"": false, "network.target": true, "network.target resource-agents-deps.target": false} {
 		f := healthyFacts()

@@ -43,7 +43,7 @@ func isNull(n ast.Node) bool {
 // keySet describes the keys that a mapping accepts, and the advice for other keys.
 type keySet struct {
 	known   []string
-	planned []string // not implemented yet; rejected with a message that says so
+	planned []string // rejected as not supported by this version
 	// suggestable is the subset of known that advice may suggest, such as the keys of the entry's kind. If it
 	// is nil, any known key may be suggested.
 	suggestable []string

@@ -22,10 +22,10 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// CallJoin passes on a join request that another node received.
+// CallJoin is the RPC method with which a node forwards a join request to the leader.
 const CallJoin = "join"
 
-// AdmissionLog is what Admission needs of raft.
+// AdmissionLog is the part of the Raft node that Admission uses.
 type AdmissionLog interface {
 	Bootstrap() error
 	Barrier(ctx context.Context) error
@@ -33,38 +33,46 @@ type AdmissionLog interface {
 	RemoveServer(ctx context.Context, name ids.Node) error
 }
 
-// AdmissionOptions is what NewAdmission needs.
+// AdmissionOptions holds the dependencies of an Admission.
 type AdmissionOptions struct {
-	Context  context.Context // of the node's life
+	Context  context.Context // canceled when the node shuts down
 	Cluster  cluster.Cluster
 	Raft     AdmissionLog
 	Log      *slog.Logger
 	Conf     config.Node
 	StateDir string
+	// CA, Identity and Ring return the current CA, this node's current certificate and its current heartbeat
+	// keys.
 	CA       func() pki.CA
 	Identity func() *pki.Identity
 	Ring     func() pki.Ring
 	Now      func() time.Time
-	Timing   func(state.State) state.Timing
-	View     func(context.Context) (core.View, error)
-	// Answers tries a connection to each address of a node.
+	// Timing returns the timing settings that apply in the given state.
+	Timing func(state.State) state.Timing
+	// View returns this node's current view of the cluster.
+	View func(context.Context) (core.View, error)
+	// Answers probes each address of a node by trying to connect to it.
 	Answers func(context.Context, ids.Node) ([]mesh.ProbeResult, error)
 }
 
-// Admission lets nodes into the cluster: first its founder, then machines with a token.
+// Admission adds nodes to the cluster: first the node that created the cluster, and then machines that present
+// a join token.
 type Admission struct {
 	AdmissionOptions
-	bootstrapped chan struct{} // closed when the log of a new cluster has its first entries
+	// bootstrapped is closed once the Raft log has its initial entries, or at startup if this node has no
+	// cluster to bootstrap.
+	bootstrapped chan struct{}
 }
 
-// NewAdmission also registers the answers to other nodes.
+// NewAdmission returns an Admission and registers its CallJoin handler with calls.
 func NewAdmission(opts AdmissionOptions, calls cluster.CallMux) *Admission {
 	adm := &Admission{AdmissionOptions: opts, bootstrapped: make(chan struct{})}
 	calls.Handle(CallJoin, func(ctx context.Context, c cluster.Call) ([]byte, error) { return adm.handleJoinOnLeader(ctx, c.Body) })
 	return adm
 }
 
-// HandleJoin receives a join request and lets the leader decide about it.
+// HandleJoin serves a request on the join stream. It answers a membership query locally, and passes a join
+// request to the leader, which decides whether to admit the machine.
 func (adm *Admission) HandleJoin(ctx context.Context, remote netip.AddrPort, body []byte) ([]byte, error) {
 	var req joinRequest
 	if json.Unmarshal(body, &req) == nil && req.Ask == queryMembership {
@@ -84,11 +92,13 @@ func (adm *Admission) HandleJoin(ctx context.Context, remote netip.AddrPort, bod
 	return out, err
 }
 
+// noLeaderError returns the error for a join that had no effect because there is no leader. The joining machine
+// retries it.
 func noLeaderError() error {
 	return &mesh.RemoteError{Code: codeJoinNoLeader, Msg: "the cluster currently has no leader: try again in a few seconds"}
 }
 
-// unknownOutcomeError is the answer if this node does not know what happened.
+// unknownOutcomeError returns the error for a join when this node cannot tell whether the machine was admitted.
 func unknownOutcomeError(err error) error {
 	return &mesh.RemoteError{
 		Code: codeJoinUnknown,
@@ -96,8 +106,8 @@ func unknownOutcomeError(err error) error {
 	}
 }
 
-// handleJoinOnLeader decides about a join request. One log entry uses up the token and admits the node. Only then is anything
-// signed or handed out.
+// handleJoinOnLeader validates a join request and admits the machine. A single log entry consumes the token and
+// admits the node. The certificate and the cluster's secrets are handed out only after that entry is committed.
 func (adm *Admission) handleJoinOnLeader(ctx context.Context, body []byte) ([]byte, error) {
 	if !adm.WaitBootstrapped(ctx) {
 		return nil, &mesh.RemoteError{
@@ -109,7 +119,7 @@ func (adm *Admission) handleJoinOnLeader(ctx context.Context, body []byte) ([]by
 	if err := json.Unmarshal(body, &req); err != nil {
 		return nil, adm.refuseJoin(ctx, codeJoinBadRequest, req, errors.New("cannot decode the join request: use the same picket version on both nodes"))
 	}
-	if req.Ask == queryMembership { // from a node whose addresses in the log are wrong
+	if req.Ask == queryMembership { // forwarded by updateLinks for a node whose recorded addresses are wrong
 		return json.Marshal(joinReply{Standing: adm.handleMembershipQuery(req)})
 	}
 	refuse := func(err error) error { return adm.refuseJoin(ctx, codeJoinRefused, req, err) }
@@ -122,11 +132,12 @@ func (adm *Admission) handleJoinOnLeader(ctx context.Context, body []byte) ([]by
 	if err := adm.checkLogFormat(req.Format); err != nil {
 		return nil, refuse(err)
 	}
-	// A witness behind a router is not heard either, but may still vote over TCP.
+	// Only members must share a subnet with a peer. The heartbeats of a witness behind a router do not arrive
+	// either, but it can still vote over TCP.
 	if err := checkCommonSubnet(req.Subnets, peersExcept(adm.Cluster.State(), req.Name)); err != nil && req.Role == config.RoleMember {
 		return nil, refuse(temporaryError{fmt.Errorf("%w: use --link to specify such an interface", err)})
 	}
-	// The signature comes first, so that a request that cannot be signed admits nobody.
+	// Sign before proposing, so that a request that cannot be signed does not admit a node.
 	ca := adm.CA()
 	cert, err := ca.SignNode(req.CSR, ids.Node(req.Name), req.Role, adm.Now(), pki.NodeLife)
 	if err != nil {
@@ -162,7 +173,7 @@ func (adm *Admission) handleJoinOnLeader(ctx context.Context, body []byte) ([]by
 	return json.Marshal(rep)
 }
 
-// peersExcept are the nodes of a cluster that a node of that name has beside it.
+// peersExcept returns all nodes of s except the one with the given name.
 func peersExcept(s state.State, name string) []Peer {
 	var out []Peer
 	for _, x := range s.Nodes {
@@ -173,8 +184,9 @@ func peersExcept(s state.State, name string) []Peer {
 	return out
 }
 
-// checkLogFormat refuses a machine whose program does not know the format of the log. It would stop at the first entry
-// that it cannot read. The programs of formats 1 and 7 send the same request, so under format 7 both are let in.
+// checkLogFormat returns an error if a machine that supports log formats up to format cannot read the cluster's
+// Raft log. Such a node would stop at the first entry that it cannot decode. The versions for formats 1 and 7
+// send identical requests, so both are accepted while the log has format 7.
 func (adm *Admission) checkLogFormat(format int) error {
 	s := adm.Cluster.State()
 	if s.FormatEnabled(8) && format < s.Format {
@@ -183,8 +195,8 @@ func (adm *Admission) checkLogFormat(format int) error {
 	return nil
 }
 
-// BootstrapCluster starts the log of a new cluster, if init left a file that asks for it. Every step may be repeated after
-// a crash. The file is removed at the end.
+// BootstrapCluster initializes the Raft log of a new cluster if Init left bootstrapFile in the state directory,
+// and otherwise returns at once. Every step is safe to repeat after a crash, and the file is removed last.
 func (adm *Admission) BootstrapCluster(ctx context.Context) error {
 	path := filepath.Join(adm.StateDir, bootstrapFile)
 	if _, err := os.Stat(path); errors.Is(err, os.ErrNotExist) {
@@ -215,9 +227,12 @@ func (adm *Admission) BootstrapCluster(ctx context.Context) error {
 	return nil
 }
 
-// WaitBootstrapped waits a short time until the log of a new cluster is founded. The founder is admitted without a token,
-// which the log allows only while it names no node. A join or a token before that would shut the founder out of
-// its own cluster for ever.
+// WaitBootstrapped waits up to five seconds for BootstrapCluster to write the initial log entries, and reports
+// whether it has.
+//
+// The first node is admitted without a token, which the state machine allows only while the cluster has no
+// nodes. A join or a token that was processed earlier would lock the first node out of its own cluster
+// permanently.
 func (adm *Admission) WaitBootstrapped(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
@@ -229,6 +244,8 @@ func (adm *Admission) WaitBootstrapped(ctx context.Context) bool {
 	}
 }
 
+// proposeInitialEntries proposes the entries of a new cluster that the state does not show yet: the log format,
+// the admission of this node, the witness and the first join token.
 func (adm *Admission) proposeInitialEntries(ctx context.Context, req bootstrapRequest) error {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
@@ -236,7 +253,7 @@ func (adm *Admission) proposeInitialEntries(ctx context.Context, req bootstrapRe
 		return err
 	}
 	s := adm.Cluster.State()
-	if len(s.Nodes) == 0 && !s.FormatEnabled(state.Format) { // a new cluster has no version to go back to
+	if len(s.Nodes) == 0 && !s.FormatEnabled(state.Format) { // a new cluster never needs to downgrade
 		if _, err := adm.Cluster.Propose(ctx, state.Raise{To: state.Format}); err != nil {
 			return err
 		}

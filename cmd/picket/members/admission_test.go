@@ -11,8 +11,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// TestJoinChecksLogFormat: a machine whose program cannot read the log is refused, and
-// told what to do.
+// TestJoinChecksLogFormat checks that a machine whose version cannot read the Raft log is refused with
+// instructions.
 func TestJoinChecksLogFormat(t *testing.T) {
 	c := &clustertest.Cluster{Name: "n1", Led: "n1"}
 	d := &Admission{AdmissionOptions: AdmissionOptions{Cluster: c}}
@@ -35,8 +35,9 @@ func TestJoinChecksLogFormat(t *testing.T) {
 	}
 }
 
-// TestRefusedJoinRevokesToken: what no program of this version sends ends its token as well, and the answer says how far that
-// holds. A token that is not open puts nothing into the log.
+// TestRefusedJoinRevokesToken checks that even a request which this version would never send revokes its token,
+// and that the error says how reliable the revocation is. A request without a valid token must not add anything
+// to the Raft log.
 func TestRefusedJoinRevokesToken(t *testing.T) {
 	secret := []byte("secret")
 	for _, x := range []struct {

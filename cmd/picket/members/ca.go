@@ -15,46 +15,50 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// Calls about the CA. Its key travels between nodes that the log has admitted, and nowhere else.
+// RPC methods for CA rotation. They carry the CA's private key only between nodes that the Raft log has
+// admitted.
 const (
-	callStoreCA       = "ca-offer" // keep this CA: the log may name it soon
-	callGetCA         = "ca"       // send the CA with this fingerprint
-	callGetCertIssuer = "ca-shown" // which CA signed the certificate that you show?
+	callStoreCA       = "ca-offer" // store this CA, which the log may name soon
+	callGetCA         = "ca"       // return the CA with this fingerprint
+	callGetCertIssuer = "ca-shown" // return the fingerprint of the CA that signed the node's certificate
 )
 
 const (
-	// caRequestTimeout is how long a call about the CA may take, and how soon a node that lacks the CA tries again.
+	// caRequestTimeout bounds an RPC that transfers a CA. It is also the retry interval of a node that lacks
+	// the current CA.
 	caRequestTimeout = 2 * time.Second
-	// caReportDelay is how long a node may lack the CA before that is a trouble.
+	// caReportDelay is how long a node may lack the current CA before it reports a condition.
 	caReportDelay = 5 * time.Second
-	// maxOfferedCAs bounds the CAs that were offered and never named by the log.
+	// maxOfferedCAs limits how many offered CAs a node stores that the Raft log has not named.
 	maxOfferedCAs = 8
 )
 
-// CAManager has the cluster's CA on this node, and keeps it the one that the log names.
+// CAManager holds this node's copy of the cluster's certificate authority (CA), and replaces it when the Raft
+// log names a newer one.
 type CAManager struct {
 	*TrustOptions
 	cert    *CertManager
 	changed chan struct{}
-	filesMu sync.Mutex // one change of the key directory at a time
+	filesMu sync.Mutex // serializes access to the CA files
 
 	mu           sync.Mutex
 	ca           pki.CA
-	syncErr      error     // why this node does not have the CA of the log
-	failingSince time.Time // when that began
+	syncErr      error     // why this node lacks the CA that the log names
+	failingSince time.Time // when syncErr became non-nil
 }
 
-// CA is the current CA, with its key.
+// CA returns the current CA, including its private key.
 func (a *CAManager) CA() pki.CA {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.ca
 }
 
-// NotifyStateChanged makes Follow look for a new CA in the log.
+// NotifyStateChanged wakes Run so that it checks the state for a new CA.
 func (a *CAManager) NotifyStateChanged() { cluster.Wake(a.changed) }
 
-// Run takes over each CA that the log names. While an old log is read again, it never goes back to an older one.
+// Run installs each new CA that the Raft log names, until ctx is canceled. It never reverts to an older CA
+// while the log is being replayed.
 func (a *CAManager) Run(ctx context.Context) error {
 	return cluster.RunLoop(ctx, a.changed, func(bool) time.Duration {
 		err := a.syncCA(ctx, a.State().CA)
@@ -70,7 +74,8 @@ func (a *CAManager) Run(ctx context.Context) error {
 	})
 }
 
-// syncCA gets the CA that is wanted, and a certificate signed by it.
+// syncCA installs the CA that want identifies if it is newer than the current one, and makes sure that the
+// current CA has signed this node's certificate.
 func (a *CAManager) syncCA(ctx context.Context, want state.Authority) error {
 	if want.Generation > a.CA().Generation {
 		ca, err := a.fetchCA(ctx, want.Fingerprint)
@@ -87,7 +92,8 @@ func (a *CAManager) syncCA(ctx context.Context, want state.Authority) error {
 	return a.cert.renewIfDue()
 }
 
-// fetchCA looks for a CA here, and then asks the other nodes: this one may have been away when it was offered.
+// fetchCA returns the CA with the given fingerprint. It looks locally first and then queries the other nodes,
+// because this node may have been down when the CA was offered.
 func (a *CAManager) fetchCA(ctx context.Context, fingerprint string) (pki.CA, error) {
 	if ca, ok := a.findLocalCA(fingerprint); ok {
 		return ca, nil
@@ -106,11 +112,12 @@ func (a *CAManager) fetchCA(ctx context.Context, fingerprint string) (pki.CA, er
 	return pki.CA{}, errors.New("no other node provided the new CA" + failures)
 }
 
-// findLocalCA returns the CA with that fingerprint if it is this node's, or was offered to it.
+// findLocalCA returns the CA with the given fingerprint if it is this node's current CA or was offered to this
+// node.
 func (a *CAManager) findLocalCA(fingerprint string) (pki.CA, bool) {
 	a.filesMu.Lock()
 	defer a.filesMu.Unlock()
-	offered, _ := pki.LoadOffered(a.Dir) // other nodes have them, too
+	offered, _ := pki.LoadOffered(a.Dir) // on error, other nodes can supply the CA
 	for _, ca := range append(offered, a.CA()) {
 		if ca.Fingerprint().String() == fingerprint {
 			return ca, true
@@ -119,7 +126,8 @@ func (a *CAManager) findLocalCA(fingerprint string) (pki.CA, bool) {
 	return pki.CA{}, false
 }
 
-// installCA saves a CA in the place of the old one, and then signs and seals with it.
+// installCA replaces the CA on disk, and only then starts signing and sealing with the new one. It also
+// discards the offers that are now obsolete.
 func (a *CAManager) installCA(ca pki.CA) error {
 	a.filesMu.Lock()
 	defer a.filesMu.Unlock()
@@ -132,13 +140,14 @@ func (a *CAManager) installCA(ca pki.CA) error {
 	return pki.SaveOffered(a.Dir, a.pendingOffers())
 }
 
-// pendingOffers are the offered CAs that the log may yet name. A file that cannot be read has none.
+// pendingOffers returns the offered CAs that the Raft log may still name. An unreadable file counts as empty.
 func (a *CAManager) pendingOffers() []pki.CA {
 	offered, _ := pki.LoadOffered(a.Dir)
 	return slices.DeleteFunc(offered, func(ca pki.CA) bool { return ca.Generation <= a.CA().Generation })
 }
 
-// storeOffer saves an offered CA beside the others: a late offer of a former leader must not displace the one that counts.
+// storeOffer saves an offered CA in addition to the earlier offers, so that a late offer from a former leader
+// cannot displace the CA that the Raft log will name.
 func (a *CAManager) storeOffer(ca pki.CA) error {
 	a.filesMu.Lock()
 	defer a.filesMu.Unlock()
@@ -165,7 +174,8 @@ func (a *CAManager) registerHandlers(calls cluster.CallMux) {
 	})
 }
 
-// Conditions reports that this node does not have the CA of the log.
+// Conditions returns a condition if this node has been unable to install the CA that the Raft log names for at
+// least caReportDelay.
 func (a *CAManager) Conditions() []plan.Condition {
 	a.mu.Lock()
 	defer a.mu.Unlock()

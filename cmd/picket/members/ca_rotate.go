@@ -15,8 +15,8 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// Rotate is the operator's command, on the leader. The new CA is on the disks of most nodes before the log names it, so
-// that it is lost no sooner than the log is.
+// Rotate implements "picket ca rotate" and must be called on the leader. It stores the new CA on a majority of
+// the nodes before the Raft log names it, so that the CA is as durable as the log.
 func (a *CAManager) Rotate(ctx context.Context, operator string) (control.Answer, error) {
 	s := a.State()
 	if !s.FormatEnabled(8) {
@@ -38,7 +38,8 @@ func (a *CAManager) Rotate(ctx context.Context, operator string) (control.Answer
 	return control.Answer{Index: index, Text: describeCARotation(a.State(), updated, pending)}, nil
 }
 
-// distributeCA has the nodes keep a CA, and fails unless most of them do.
+// distributeCA offers ca to all nodes, including this one. It returns an error unless a majority of them have
+// stored it.
 func (a *CAManager) distributeCA(ctx context.Context, s state.State, ca pki.CA) error {
 	ctx, cancel := context.WithTimeout(ctx, caRequestTimeout)
 	defer cancel()
@@ -60,8 +61,9 @@ func (a *CAManager) distributeCA(ctx context.Context, s state.State, ca pki.CA) 
 		"fix the errors, and start or remove the nodes that are down; then rerun the command")
 }
 
-// awaitRotation waits a short time until the heartbeat key is new and the nodes that are up show a certificate of the CA. It
-// returns who does, and who does not.
+// awaitRotation waits up to rotateCommandWait until the heartbeat key has been rotated and every node that is
+// up presents a certificate signed by ca. It returns the nodes that present such a certificate and those that
+// do not.
 func (a *CAManager) awaitRotation(ctx context.Context, ca state.Authority) (updated, pending []ids.Node) {
 	for deadline := time.Now().Add(rotateCommandWait); ; {
 		s := a.State()
@@ -94,7 +96,8 @@ func (a *CAManager) awaitRotation(ctx context.Context, ca state.Authority) (upda
 	}
 }
 
-// describeCARotation says how far a replacement has come, and what is left to the operator.
+// describeCARotation returns the output of "picket ca rotate": the progress of the rotation and the steps that
+// remain for the operator.
 func describeCARotation(s state.State, updated, pending []ids.Node) string {
 	lines := []string{"the cluster has a new CA with fingerprint " + s.CA.Fingerprint}
 	if len(updated) > 0 {

@@ -15,39 +15,41 @@ import (
 )
 
 const (
-	// CertCheckInterval is how often a node looks at its certificate.
+	// CertCheckInterval is how often a node checks whether its certificate needs renewal.
 	CertCheckInterval = time.Hour
-	// MaxClockSkew is how far a node's clock may be from the leader's before status says so.
+	// MaxClockSkew is the difference between a node's clock and the leader's at which status starts to report
+	// it.
 	MaxClockSkew = time.Minute
 )
 
-// CertManager is this node's certificate. It renews itself.
+// CertManager holds this node's certificate and renews it automatically.
 type CertManager struct {
 	*TrustOptions
 	authority *CAManager
-	renewMu   sync.Mutex // one renewal at a time
+	renewMu   sync.Mutex // serializes renewals
 
 	mu      sync.Mutex
 	id      *pki.Identity
-	lastErr string // why it was not renewed
+	lastErr string // why the last renewal failed, or ""
 }
 
-// Identity is the current certificate, with its key and CA.
+// Identity returns the current certificate, with its private key and its CA.
 func (cm *CertManager) Identity() *pki.Identity {
 	cm.mu.Lock()
 	defer cm.mu.Unlock()
 	return cm.id
 }
 
-// Run renews the certificate when a third of its life is left.
+// Run checks the certificate immediately and then at every interval, until ctx is canceled. It renews the
+// certificate when less than a third of its lifetime remains.
 func (cm *CertManager) Run(ctx context.Context, interval time.Duration) error {
-	check := func() { _ = cm.renewIfDue() } // a failure is logged, and a condition
+	check := func() { _ = cm.renewIfDue() } // failures are logged and reported by Conditions
 	check()
 	return cluster.Every(ctx, interval, check)
 }
 
-// renewIfDue renews a certificate that is due. One that is not valid yet was signed while a clock was ahead, and is
-// renewed, too. So is one of a CA that was replaced.
+// renewIfDue renews the certificate if it is close to expiry, if its CA has been replaced, or if it is not
+// valid yet, which means that it was signed while a clock was ahead.
 func (cm *CertManager) renewIfDue() error {
 	cm.renewMu.Lock()
 	defer cm.renewMu.Unlock()
@@ -72,8 +74,9 @@ func (cm *CertManager) renewIfDue() error {
 	return err
 }
 
-// renew signs a new certificate for the node's key with the CA, which every node has. The key stays: the log
-// knows the node by it, and a crash cannot leave a new key with an old certificate. Open connections go on.
+// renew signs a new certificate for this node's key. It needs no other node, because every node has the CA. The
+// key does not change, because the Raft log identifies the node by it, and so that a crash cannot leave a new
+// key with an old certificate. Open connections are not affected.
 func (cm *CertManager) renew(id *pki.Identity, ca pki.CA, now time.Time) error {
 	dir := cm.Dir
 	keyPEM, err := pki.ReadSecret(dir, pki.NodeKeyFile)
@@ -110,7 +113,7 @@ func (cm *CertManager) renew(id *pki.Identity, ca pki.CA, now time.Time) error {
 
 func formatDate(t time.Time) string { return t.UTC().Format(time.DateOnly) }
 
-// formatLongDuration describes a long duration for people.
+// formatLongDuration formats the absolute value of d for people, in whole days, hours or seconds.
 func formatLongDuration(d time.Duration) string {
 	d = d.Abs()
 	switch {
@@ -122,8 +125,8 @@ func formatLongDuration(d time.Duration) string {
 	return d.Round(time.Second).String()
 }
 
-// Conditions reports what is wrong with this node's certificate, with the CA, or with the clock. None of it
-// stops the cluster: handshakes do not check the time (consensus/DESIGN.md).
+// Conditions reports problems with this node's certificate, the CA or the clock. None of them stops the
+// cluster, because TLS handshakes do not check validity periods (see consensus/DESIGN.md).
 func (cm *CertManager) Conditions() []plan.Condition {
 	id, now, self := cm.Identity(), cm.Now(), string(cm.Self())
 	cm.mu.Lock()
@@ -151,7 +154,8 @@ func (cm *CertManager) Conditions() []plan.Condition {
 	return out
 }
 
-// ClockSkewConditions reports a node whose clock is far from the leader's.
+// ClockSkewConditions returns a condition if a node's clock differs from the leader's by at least MaxClockSkew.
+// A positive skew means that the node's clock is ahead.
 func ClockSkewConditions(node ids.Node, skew time.Duration) []plan.Condition {
 	if skew.Abs() < MaxClockSkew {
 		return nil

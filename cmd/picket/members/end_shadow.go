@@ -14,8 +14,9 @@ import (
 	"github.com/picket-ha/picket/consensus/raftnode/pki"
 )
 
-// EndShadow removes a node of a shadow cluster from this machine: it stops the daemon if systemd runs it, and
-// removes what init or join made. It refuses to do that to a node of a real cluster.
+// EndShadow removes a shadow cluster's node from this machine and returns notes for the operator. It stops the
+// daemon if systemd runs it, and deletes the files that Init or Join created. It returns an error if the node
+// belongs to a real cluster.
 func EndShadow(ctx context.Context, p config.Paths) ([]string, error) {
 	id, err := pki.LoadNode(filepath.Join(p.StateDir, PKIDir))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -38,7 +39,7 @@ func EndShadow(ctx context.Context, p config.Paths) ([]string, error) {
 		_ = c.Close()
 		return nil, fmt.Errorf("nothing was removed, because the daemon is still listening on %s: stop it first", p.Socket)
 	}
-	// The node file comes first: without it the machine is no node.
+	// Remove the node configuration first, because the machine is not a node without it.
 	if err := os.Remove(p.ConfigPath); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}

@@ -9,7 +9,8 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/cluster/clustertest"
 )
 
-// TestEndShadow: a shadow node is removed completely, unless its daemon runs. A real node never is.
+// TestEndShadow checks that a shadow node is removed completely unless its daemon is running, and that a real
+// node is never removed.
 func TestEndShadow(t *testing.T) {
 	t.Parallel()
 	m := newMachine(t)
@@ -32,7 +33,7 @@ func TestEndShadow(t *testing.T) {
 	if _, err := Init(t.Context(), o); err != nil {
 		t.Fatal(err)
 	}
-	run, err := os.MkdirTemp("", "pkt-") // a short path: a socket's name has 107 bytes
+	run, err := os.MkdirTemp("", "pkt-") // short, because a socket path is limited to 107 bytes
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,16 +9,18 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/config"
 )
 
-// linkCandidate is an address of this machine that could be that of a link.
+// linkCandidate is a local address that could be used for a heartbeat link.
 type linkCandidate struct {
 	config.Link
 	subnet  netip.Prefix
-	dynamic bool // it has a lifetime, as by DHCP
+	dynamic bool // the address has a limited lifetime, as with DHCP
 }
 
-// findLinks chooses the links where none is given, and only where there is no choice to make: for each address of the
-// cluster this machine's one address in that subnet, and for the first node its one address. IPv6 addresses beside an
-// IPv4 address of the same NIC are no choice: most machines have some that nobody asked for.
+// findLinks selects the links when the operator gave no --link, and returns them with notes for the operator.
+// It succeeds only if the choice is unambiguous. For a join, cluster holds the addresses to join through, and
+// this machine must have exactly one address in the subnet of each. For the first node, cluster is empty and
+// the machine must have exactly one address. IPv6 addresses on a NIC that also has an IPv4 address are ignored
+// in that case, because most machines have some that nobody configured.
 func findLinks(cluster []netip.AddrPort, nics []nic) ([]config.Link, []string, error) {
 	var all, chosen []linkCandidate
 	for _, n := range nics {
@@ -57,6 +59,7 @@ func findLinks(cluster []netip.AddrPort, nics []nic) ([]config.Link, []string, e
 	return links, notes, nil
 }
 
+// linksRequiredError returns an error that asks the operator to pass --link, and lists the candidates as flags.
 func linksRequiredError(cause string, candidates []linkCandidate) error {
 	flags := []string{"--link eth0=192.168.60.11"}
 	intro := "for example"
@@ -70,7 +73,8 @@ func linksRequiredError(cause string, candidates []linkCandidate) error {
 		cause, intro, strings.Join(flags, " "))}
 }
 
-// localSubnets are the subnets of links on this machine; none where that of one is not known.
+// localSubnets returns the subnet of each link on this machine. It returns nil if the subnet of any link is
+// unknown.
 func localSubnets(links []config.Link) []netip.Prefix {
 	nics, _ := readNICs()
 	var out []netip.Prefix
@@ -87,7 +91,8 @@ func localSubnets(links []config.Link) []netip.Prefix {
 	return out
 }
 
-// checkCommonSubnet says that a node with links in these subnets would hear none of its peers.
+// checkCommonSubnet returns an error if none of the peers has an address in one of the subnets, because
+// heartbeats are not routed. It returns nil if the subnets or the peers' addresses are unknown.
 func checkCommonSubnet(subnets []netip.Prefix, peers []Peer) error {
 	var peerAddrs []string
 	for _, p := range peers {

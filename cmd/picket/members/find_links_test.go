@@ -9,7 +9,8 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/config"
 )
 
-// TestFindLinks: links are chosen only where there is no choice. Otherwise the error has the flags to choose from.
+// TestFindLinks checks that links are selected only if the choice is unambiguous, and that the error otherwise
+// lists the flags to choose from.
 func TestFindLinks(t *testing.T) {
 	for name, c := range map[string]struct{ has, cluster, want string }{
 		"one address":          {"ens3=10.0.0.5/24", "", "[ens3=10.0.0.5]"},

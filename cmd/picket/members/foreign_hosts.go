@@ -14,19 +14,21 @@ import (
 )
 
 const (
-	maxForeignHosts           = 16              // machines that are remembered at once
-	foreignHostShowFor        = time.Minute     // how long status shows one after its newest packet
-	foreignHostForgetAfter    = time.Hour       // how long one has to be silent to be reported again
-	foreignHostUpdateInterval = 5 * time.Second // the least time between two updates of one
+	maxForeignHosts           = 16              // maximum number of tracked hosts
+	foreignHostShowFor        = time.Minute     // how long status shows a host after its last packet
+	foreignHostForgetAfter    = time.Hour       // silence after which a host is reported again
+	foreignHostUpdateInterval = 5 * time.Second // minimum time between updates of a host
 )
 
-// foreignHost is a machine of another cluster that talks to this node.
+// foreignHost is a machine of another cluster that has sent traffic to this node.
 type foreignHost struct {
 	lastSeen time.Time
 	via      string
 }
 
-// ForeignHostTracker are the machines of other clusters that talk to this node.
+// ForeignHostTracker tracks the machines of other clusters that send traffic to this node. Such traffic
+// indicates that two clusters use the same address, or that a machine was moved from one cluster to another.
+// Without the tracker it would appear only as a count of dropped packets.
 type ForeignHostTracker struct {
 	self      ids.Node
 	emitEvent func(reason.Reason)
@@ -34,14 +36,14 @@ type ForeignHostTracker struct {
 	hosts     map[netip.Addr]foreignHost
 }
 
-// NewForeignHostTracker makes an empty list. tell reports something about this node in the log and in the events.
+// NewForeignHostTracker returns an empty tracker. emitEvent must write an event about this node to the daemon's
+// log and to the event history.
 func NewForeignHostTracker(self ids.Node, emitEvent func(reason.Reason)) *ForeignHostTracker {
 	return &ForeignHostTracker{self: self, emitEvent: emitEvent, hosts: map[netip.Addr]foreignHost{}}
 }
 
-// RecordTraffic records that a machine of another cluster talks to this node, and reports it once. It shows that two
-// clusters use one address, or that a machine was moved between them. Otherwise that is only a count of dropped
-// packets.
+// RecordTraffic records that a machine of another cluster has contacted this node from addr, and emits an event
+// the first time. via names the interface or protocol over which the traffic arrived.
 func (t *ForeignHostTracker) RecordTraffic(addr netip.Addr, via string) {
 	now := time.Now()
 	t.mu.Lock()
@@ -69,7 +71,8 @@ func (t *ForeignHostTracker) newReason(addr netip.Addr, via string) reason.Reaso
 	return reason.New(reason.ForeignCluster, "node", string(t.self), "address", addr.String(), "how", via)
 }
 
-// Conditions lists the strangers that were heard recently, and whose address has not come up as one of the nodes since.
+// Conditions returns a condition for each recently seen foreign host, unless one of nodes has come up with that
+// host's address since.
 func (t *ForeignHostTracker) Conditions(nodes []state.Node) []plan.Condition {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -16,25 +16,28 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// Names in the state directory.
+// Names of files and directories in the state directory, and the lifetime of the first join token.
 const (
-	PKIDir  = "pki"
+	// PKIDir holds the node's keys and certificates.
+	PKIDir = "pki"
+	// RaftDir holds the Raft store.
 	RaftDir = "raft"
-	// TimingFile keeps the timing for the next start: raft needs it before the log is read.
+	// TimingFile saves the timing settings for the next start, because Raft needs them before the log has been
+	// read.
 	TimingFile      = "timing.json"
 	bootstrapFile   = "bootstrap.json"
 	stagePrefix     = ".setup-"
-	initialTokenTTL = time.Hour // of the token that init prints
+	initialTokenTTL = time.Hour // lifetime of the token that picket init prints
 )
 
-// bootstrapRequest is what init leaves for the first start of the daemon.
+// bootstrapRequest is the content of bootstrapFile, which Init writes for the first start of the daemon.
 type bootstrapRequest struct {
 	TokenHash string `json:"token_hash"`
 	Expires   int64  `json:"expires"`
 	Witness   string `json:"witness,omitempty"`
 }
 
-// LinkAddrs converts the links of a node file to those of the log.
+// LinkAddrs converts the links of a node configuration to the form that the Raft log uses.
 func LinkAddrs(links []config.Link) []state.LinkAddr {
 	var out []state.LinkAddr
 	for _, l := range links {
@@ -43,12 +46,13 @@ func LinkAddrs(links []config.Link) []state.LinkAddr {
 	return out
 }
 
-// Init makes a new cluster with this node as its first member: the CA, the node's certificate, the heartbeat key
-// and the node file. The daemon begins the log when it first starts.
+// Init implements "picket init": it creates a cluster with this machine as its first member. It writes the CA,
+// the node's certificate, the heartbeat key and the node configuration. The daemon initializes the Raft log
+// when it first starts.
 func Init(ctx context.Context, o config.InitOptions) (config.InitResult, error) {
 	var res config.InitResult
 	if err := checkNotNode(o.Paths); err != nil {
-		if len(o.Links) == 0 { // scripts know the exit code of an init without links
+		if len(o.Links) == 0 { // scripts rely on the exit code of an init without links
 			err = control.Usage("%s", err)
 		}
 		return res, err
@@ -119,8 +123,8 @@ func Init(ctx context.Context, o config.InitOptions) (config.InitResult, error) 
 	return res, err
 }
 
-// JoinCommand is the command for the next node, with placeholders for what only its operator knows. Scripts read it
-// word by word: its form cannot change.
+// JoinCommand returns the command line with which another machine joins. It has placeholders for the values
+// that only that machine's operator knows. Scripts parse it word by word, so its form must not change.
 func JoinCommand(links []state.LinkAddr, port int, token string) string {
 	var addrs, flags []string
 	for _, l := range links {

@@ -16,7 +16,7 @@ import (
 	"github.com/picket-ha/picket/consensus/raftnode/pki"
 )
 
-// machine is one with nothing on it.
+// machine is a temporary directory that stands in for a machine on which picket has not been set up.
 type machine struct {
 	root  string
 	paths config.Paths
@@ -41,6 +41,8 @@ func (m machine) joinOptions(token string) config.JoinOptions {
 	return config.JoinOptions{Paths: m.paths, Token: token, Name: "node1", Links: m.links, Port: 6940, NoStart: true}
 }
 
+// TestInit checks the files that Init creates and their permissions, and that Init runs again only on a machine
+// that never became a node.
 func TestInit(t *testing.T) {
 	t.Parallel()
 	m := newMachine(t)
@@ -60,7 +62,7 @@ func TestInit(t *testing.T) {
 		switch {
 		case d.IsDir():
 			want = 0o700
-		case d.Name() == "ca.pem", d.Name() == "node.pem": // certificates: every peer is shown them
+		case d.Name() == "ca.pem", d.Name() == "node.pem": // certificates are public
 			want = 0o644
 		}
 		if fi.Mode().Perm() != want {
@@ -114,13 +116,13 @@ func TestInit(t *testing.T) {
 	if d := cmp.Diff(before, clustertest.SnapshotDir(t, m.root)); d != "" {
 		t.Errorf("a refused init changed something: %s", d)
 	}
-	// Without the node file a log still says that this was a node.
+	// Without the node configuration, the Raft store still shows that the machine was a node.
 	if err := errors.Join(os.Remove(m.paths.ConfigPath), os.Mkdir(filepath.Join(m.paths.StateDir, RaftDir), 0o700)); err != nil {
 		t.Fatal(err)
 	}
 	_, err = Init(t.Context(), m.initOptions("other"))
 	clustertest.RequireError(t, err, "already contains node state")
-	// With neither, what is there was left by a set-up that was cut short: it is made anew.
+	// With neither, the remaining files count as leftovers of an interrupted setup and are replaced.
 	if err := os.Remove(filepath.Join(m.paths.StateDir, RaftDir)); err != nil {
 		t.Fatal(err)
 	}
@@ -130,10 +132,11 @@ func TestInit(t *testing.T) {
 	}
 }
 
+// TestInitLeavesNothingWhenItFails checks that Init undoes its changes if the last step fails.
 func TestInitLeavesNothingWhenItFails(t *testing.T) {
 	t.Parallel()
 	m := newMachine(t)
-	if err := os.WriteFile(filepath.Dir(m.paths.ConfigPath), nil, 0o600); err != nil { // a file where a directory must be
+	if err := os.WriteFile(filepath.Dir(m.paths.ConfigPath), nil, 0o600); err != nil { // a file blocks the directory
 		t.Fatal(err)
 	}
 	before := clustertest.SnapshotDir(t, m.root)
@@ -144,8 +147,8 @@ func TestInitLeavesNothingWhenItFails(t *testing.T) {
 	}
 }
 
-// TestSecondInitIsRefused: a second init or join with the same directory is refused and names the node that is there, also
-// while the first one is running.
+// TestSecondInitIsRefused checks that Init is refused while another setup is running in the same directory, and
+// that after a completed setup the error names the existing node.
 func TestSecondInitIsRefused(t *testing.T) {
 	t.Parallel()
 	m := newMachine(t)
@@ -155,7 +158,8 @@ func TestSecondInitIsRefused(t *testing.T) {
 	}
 	_, err = Init(t.Context(), m.initOptions("prod"))
 	clustertest.RequireError(t, err, "another picket init or picket join is using it: wait")
-	// A child process holds such a copy of the descriptor between fork and exec. It must not keep the lock.
+	// Simulate the copy of the descriptor that a child process holds between fork and exec. It must not keep
+	// the directory locked.
 	inherited, err := unix.FcntlInt(st.lock.Fd(), unix.F_DUPFD_CLOEXEC, 0)
 	if err != nil {
 		t.Fatal(err)

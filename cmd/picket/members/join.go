@@ -21,33 +21,38 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// pendingJoinFile is in the state directory from the request to the end of a join.
+// pendingJoinFile holds a pendingJoin in the state directory, from just before the join request is sent until
+// the join is complete.
 const pendingJoinFile = "joining.json"
 
-// pendingJoin is what a repeated join needs. The token admits the machine with this key once more, until its
-// daemon is up.
+// pendingJoin holds what is needed to retry an interrupted join. A used token admits the machine with the same
+// key again until its daemon has come up.
 type pendingJoin struct {
 	TokenHash string `json:"token_hash"`
 	Name      string `json:"name"`
-	Key       []byte `json:"key"` // the node's private key, PEM
+	Key       []byte `json:"key"` // the node's private key in PEM format
 }
 
-// joiner is one run of picket join.
+// joiner holds the state of one run of "picket join".
 type joiner struct {
 	config.JoinOptions
 	afterStep func(string)
-	reusedKey bool           // an earlier run left its key
-	subnets   []netip.Prefix // of Links
+	reusedKey bool           // the key was saved by an earlier run
+	subnets   []netip.Prefix // the subnets of Links
 }
 
-// Join asks a cluster to admit this machine. The token proves each to the other. Before the cluster is asked,
-// only the key that a repeat needs is written, and a refusal removes it again. A refusal says whether the token
-// has ended; after any other failure the same command may be given again.
+// Join implements "picket join": it requests admission to a cluster and sets this machine up as a node. The
+// token authenticates the machine and the cluster to each other.
+//
+// Before it sends the request, Join saves only the key that a retry needs, and it removes that key again if the
+// request is refused. A refusal states whether the token was revoked. After any other failure, the same command
+// can be run again.
 func Join(ctx context.Context, o config.JoinOptions) (config.JoinResult, error) {
 	return JoinWithHook(ctx, o, func(string) {})
 }
 
-// JoinWithHook is Join, and calls step after each step, so that a test can stop there.
+// JoinWithHook is like Join, but calls afterStep with the name of each completed step, so that a test can
+// interrupt the join there.
 func JoinWithHook(ctx context.Context, o config.JoinOptions, afterStep func(string)) (config.JoinResult, error) {
 	return (&joiner{JoinOptions: o, afterStep: afterStep}).run(ctx)
 }
@@ -65,7 +70,7 @@ func (j *joiner) run(ctx context.Context) (res config.JoinResult, err error) {
 	if err != nil {
 		return res, err
 	}
-	st, err := newStagingDir(j.Paths) // before the token is used: a full disk must not cost one
+	st, err := newStagingDir(j.Paths) // before the token is used, so that a full disk does not waste it
 	if err != nil {
 		return res, err
 	}
@@ -114,7 +119,7 @@ func (j *joiner) run(ctx context.Context) (res config.JoinResult, err error) {
 		return res, err
 	}
 	res = config.JoinResult{Cluster: rep.Cluster, ClusterID: id.ClusterID(), Shadow: pki.IsShadow(id.CA), Nodes: len(rep.Peers) + 1}
-	if err := checkCommonSubnet(j.subnets, rep.Peers); err != nil { // a witness, or a leader that does not ask
+	if err := checkCommonSubnet(j.subnets, rep.Peers); err != nil { // a witness, or a leader that does not check subnets
 		linkNotes = append(linkNotes, fmt.Sprintf("%s: correct 'links' in %s", err, j.ConfigPath))
 	}
 	notes, err := startUnit(ctx, j.Paths, j.NoStart)
@@ -122,15 +127,15 @@ func (j *joiner) run(ctx context.Context) (res config.JoinResult, err error) {
 	return res, err
 }
 
-// wrapAdmittedError adds to an error what to do after the cluster has admitted this machine and a later step failed.
+// wrapAdmittedError adds retry instructions to an error that occurred after the cluster admitted this machine.
 func wrapAdmittedError(err error) error {
 	return fmt.Errorf("%w; this node was already admitted, so fix the error and rerun the command with the same token", err)
 }
 
 func (j *joiner) pendingJoinPath() string { return filepath.Join(j.StateDir, pendingJoinFile) }
 
-// loadOrCreateKey returns the key to join with, which is on disk: that of an earlier run with the same token and name,
-// or a new one.
+// loadOrCreateKey returns the private key to join with. It reuses the key of an earlier run with the same token
+// and name, and otherwise generates a key and saves it.
 func (j *joiner) loadOrCreateKey(tok pki.Token) ([]byte, error) {
 	var p pendingJoin
 	b, err := os.ReadFile(j.pendingJoinPath())
@@ -154,8 +159,8 @@ func (j *joiner) loadOrCreateKey(tok pki.Token) ([]byte, error) {
 	return key, nil
 }
 
-// leaderTimeout is how long a join waits for a leader. Right after init, or while a node is replaced, there may
-// be none.
+// leaderTimeout is how long a join waits for a leader. There may be none right after "picket init" or while a
+// node is being replaced.
 const leaderTimeout = 15 * time.Second
 
 func isNoLeader(err error) bool {
@@ -163,7 +168,8 @@ func isNoLeader(err error) bool {
 	return errors.As(err, &re) && re.Code == codeJoinNoLeader
 }
 
-// sendJoinRequest sends the request. It repeats it while there is no leader, because then nothing has happened.
+// sendJoinRequest sends the join request and returns the cluster's reply. While the cluster has no leader it
+// retries for up to leaderTimeout, which is safe because such a request has no effect.
 func (j *joiner) sendJoinRequest(ctx context.Context, tok pki.Token, key []byte) (joinReply, error) {
 	var rep joinReply
 	csr, err := pki.NewCSR(key, ids.Node(j.Name))
@@ -204,8 +210,8 @@ func (j *joiner) sendJoinRequest(ctx context.Context, tok pki.Token, key []byte)
 	return rep, nil
 }
 
-// Codes of a refused join. After UNKNOWN the node may have been admitted, and also if there is no answer. After
-// the others it certainly was not.
+// Error codes of a failed join. After codeJoinUnknown, as after a request without a response, the node may have
+// been admitted. After the other codes it certainly was not.
 const (
 	codeJoinRefused    = "REFUSED"
 	codeJoinBadRequest = "BAD_REQUEST"
@@ -213,7 +219,7 @@ const (
 	codeJoinUnknown    = "UNKNOWN"
 )
 
-// isDefiniteFailure reports whether a failed join has certainly changed nothing in the cluster.
+// isDefiniteFailure reports whether err shows that the join certainly did not admit this machine.
 func isDefiniteFailure(err error) bool {
 	var re *mesh.RemoteError
 	if errors.As(err, &re) {
@@ -225,7 +231,8 @@ func isDefiniteFailure(err error) bool {
 		errors.As(err, &clock)
 }
 
-// saveCredentials checks that the parts of the answer fit together, and writes them.
+// saveCredentials validates the certificate, the CA and the heartbeat keys in rep, writes them to dir and
+// returns the node's identity.
 func saveCredentials(dir string, keyPEM []byte, rep joinReply) (*pki.Identity, error) {
 	id, err := pki.NewIdentity(rep.Cert, keyPEM, rep.CACert)
 	if err != nil {
@@ -241,35 +248,38 @@ func saveCredentials(dir string, keyPEM []byte, rep joinReply) (*pki.Identity, e
 	return id, errors.Join(pki.SaveCA(dir, ca), pki.SaveNode(dir, rep.Cert, keyPEM, rep.CACert), pki.SaveRing(dir, rep.Ring))
 }
 
-// joinRequest and reply are sent over the stream for joins.
+// joinRequest is a request on the join stream: either a request for admission or a membership query.
 type joinRequest struct {
 	Name   string           `json:"name"`
 	Role   string           `json:"role"`
 	Links  []state.LinkAddr `json:"links"`
 	CSR    []byte           `json:"csr"`
 	Secret []byte           `json:"secret"`
-	// Subnets are those of Links; none where one of them is not known.
+	// Subnets holds the subnets of Links. It is empty if any of them is unknown.
 	Subnets []netip.Prefix `json:"subnets,omitempty"`
-	// Format is the newest log format that the program knows. Versions before format 8 send 0.
+	// Format is the newest log format that the sender supports. Versions before format 8 send 0.
 	Format int `json:"format,omitempty"`
-	// Ask is queryMembership if a node asks whether it still belongs to the cluster. Cert is then its certificate.
+	// Ask is queryMembership if an existing node wants to know whether it still belongs to the cluster. Cert is
+	// then that node's certificate.
 	Ask  string `json:"ask,omitempty"`
 	Cert []byte `json:"cert,omitempty"`
 }
 
+// queryMembership is the value of joinRequest.Ask in a membership query.
 const queryMembership = "standing"
 
+// joinReply is the response to a joinRequest.
 type joinReply struct {
 	Cluster string `json:"cluster"`
 	Cert    []byte `json:"cert"`
 	CACert  []byte `json:"ca_cert"`
 	CAKey   []byte `json:"ca_key"`
 	Peers   []Peer `json:"peers"`
-	// Ring has the current heartbeat keys. Later changes are in the log.
+	// Ring holds the current heartbeat keys. The node learns of later changes from the Raft log.
 	Ring pki.Ring `json:"ring"`
-	// Timing is that of the cluster file, zero before the first one. With another timing a new node would start
-	// needless elections.
+	// Timing holds the timing settings of the cluster configuration, and is zero until one has been applied. A
+	// new node with different settings would start needless elections.
 	Timing state.Timing `json:"timing,omitzero"`
-	// Standing is the answer to queryMembership.
+	// Standing is the result of a membership query, such as MembershipRemoved.
 	Standing string `json:"standing,omitempty"`
 }

@@ -9,8 +9,9 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// FuzzJoinRequest is the body of a join request. Whoever reaches the port may send one, and it is decoded before
-// anything is known of the sender. Its certificate request is covered by FuzzSignNode of pki.
+// FuzzJoinRequest fuzzes the body of a join request. Anyone who can reach the port can send one, and it is
+// decoded before the sender is authenticated. FuzzSignNode in package pki covers the certificate request inside
+// it.
 func FuzzJoinRequest(f *testing.F) {
 	_, csr, err := pki.NewNodeKey("node2")
 	if err != nil {
@@ -47,7 +48,8 @@ func FuzzJoinRequest(f *testing.F) {
 	})
 }
 
-// FuzzJoinReply is the answer to a join or to a question for the standing, and what an interrupted join keeps.
+// FuzzJoinReply fuzzes the response to a join request or membership query, and the file that an interrupted
+// join leaves behind.
 func FuzzJoinReply(f *testing.F) {
 	key, _, err := pki.NewNodeKey("node2")
 	if err != nil {

@@ -21,57 +21,64 @@ import (
 )
 
 const (
-	// rotationPeerTimeout is how long a rotation waits for a node that does not answer and owns nothing. It learns the
-	// keys from the log when it is back. Until then nobody understands its heartbeats.
+	// rotationPeerTimeout is how long a key rotation waits for a node that does not respond and owns no groups.
+	// That node learns the keys from the Raft log when it returns, and until then the other nodes cannot
+	// decrypt its heartbeats.
 	rotationPeerTimeout = time.Minute
-	// rotationPollInterval is how often a leader that rotates keys asks whether the others have them.
+	// rotationPollInterval is how often the leader checks which keys the nodes have during a rotation.
 	rotationPollInterval = 200 * time.Millisecond
-	// keyRequestInterval is how often a node without a leader asks the others for keys, and how long it waits for an answer.
-	// It is also how soon a new leader continues a rotation.
+	// keyRequestInterval is how often a node without a leader requests keys from its peers, and how long it
+	// waits for each response. It also bounds how long a new leader takes to resume a rotation.
 	keyRequestInterval = time.Second
-	// rotateCommandWait is how long picket key rotate waits for the end before it answers.
+	// rotateCommandWait is how long "picket key rotate" and "picket ca rotate" wait for the rotation to finish
+	// before they respond.
 	rotateCommandWait = 8 * time.Second
 )
 
-// callGetKeys asks a node for its heartbeat keys.
+// callGetKeys is the RPC method that returns a node's heartbeat keys.
 const callGetKeys = "keys"
 
-// HeldKeys are the heartbeat keys of a node: the ids of those that it can open, and of the one that it seals with.
+// HeldKeys identifies the heartbeat keys that a node has.
 type HeldKeys struct {
+	// Opens lists the IDs of the keys with which the node can decrypt heartbeats.
 	Opens []uint32
+	// Seals is the ID of the key with which the node encrypts its heartbeats.
 	Seals uint32
 }
 
-// KeyManager has the heartbeat keys of this node, and rotates those of the cluster while this node leads.
+// KeyManager holds this node's heartbeat keys and keeps them in step with the Raft log. On the leader, it also
+// drives key rotations.
 type KeyManager struct {
 	*TrustOptions
 	authority *CAManager
 
 	mu       sync.Mutex
 	ring     pki.Ring
-	lastErr  string // why newer keys could not be used
+	lastErr  string // why newer keys could not be installed, or ""
 	progress rotationProgress
 	changed  chan struct{}
 }
 
-// NotifyStateChanged makes Follow look for new keys in the log.
+// NotifyStateChanged wakes Run so that it checks the state for new keys.
 func (ks *KeyManager) NotifyStateChanged() { cluster.Wake(ks.changed) }
 
 func (ks *KeyManager) handleGetKeys(context.Context, cluster.Call) ([]byte, error) {
 	return json.Marshal(ks.Ring())
 }
 
-// rotationProgress is the rotation under way, as the leader sees it.
+// rotationProgress is the leader's record of the key rotation in progress.
 type rotationProgress struct {
-	stepIndex  uint64    // the log index of the current step
-	stepSeenAt time.Time // when this leader first saw that step
-	readySince time.Time // since when all nodes are ready for the next step
+	stepIndex  uint64    // log index of the current step
+	stepSeenAt time.Time // when this leader first saw the step
+	readySince time.Time // when all nodes became ready for the next step
+	// waitingFor lists the nodes that hold up the next step.
 	waitingFor []ids.Node
 }
 
+// sealLabel returns the label under which the CA seals the heartbeat key with the given ID.
 func sealLabel(id uint32) string { return fmt.Sprintf("heartbeat key %d", id) }
 
-// WireKeys are the keys of a ring as heartbeats use them.
+// WireKeys converts the keys of a ring to the form that the heartbeat transport uses.
 func WireKeys(r pki.Ring) []wire.Key {
 	var out []wire.Key
 	for _, k := range r.Keys {
@@ -80,11 +87,13 @@ func WireKeys(r pki.Ring) []wire.Key {
 	return out
 }
 
-// errCAMismatch says that a key of the log is sealed under an older or a newer CA than this node has now.
+// errCAMismatch indicates that this node's CA is older or newer than the one that the Raft log uses to seal
+// heartbeat keys.
 var errCAMismatch = errors.New("the CA is being rotated")
 
-// unsealRing makes this node's ring from that of the log. The first key, which init made, is not in the log and
-// comes from the ring that this node has. So does one that was sealed under a CA which has been replaced.
+// unsealRing builds this node's key ring from the ring r in the Raft log. Two kinds of keys are taken from
+// current instead: the first key, which Init generated and the log does not contain, and a key that was sealed
+// under a CA that has since been replaced.
 func (ks *KeyManager) unsealRing(r state.KeyRing, current pki.Ring) (pki.Ring, error) {
 	out := pki.Ring{Changed: r.Changed}
 	for _, k := range r.Keys {
@@ -109,8 +118,8 @@ func (ks *KeyManager) unsealRing(r state.KeyRing, current pki.Ring) (pki.Ring, e
 	return out, out.Check()
 }
 
-// syncFromLog uses the keys of the log if they are newer. While an old log is read again, it never goes back to
-// older keys. It reports whether the log has newer keys that this node cannot open.
+// syncFromLog installs the keys from the Raft log if they are newer than this node's, so a replay of the log
+// never reverts to older keys. It reports whether the log has newer keys that this node's CA cannot unseal.
 func (ks *KeyManager) syncFromLog() (cannotUnseal bool) {
 	s := ks.State()
 	current := ks.Ring()
@@ -125,9 +134,9 @@ func (ks *KeyManager) syncFromLog() (cannotUnseal bool) {
 	return false
 }
 
-// fetchFromPeers gets the newest keys from the other nodes. One that knows no leader needs that: the log does not reach
-// a node whose heartbeats nobody understands. That happens if all of its keys were dropped between its join and its
-// first start.
+// fetchFromPeers requests the heartbeat keys of the other nodes and installs the newest. A node that knows no
+// leader needs this, because the Raft log does not reach a node whose heartbeats nobody can decrypt. That
+// happens if all of its keys were retired between its join and its first start.
 func (ks *KeyManager) fetchFromPeers(ctx context.Context) {
 	for _, p := range ks.Peers.Others() {
 		ctx, cancel := context.WithTimeout(ctx, keyRequestInterval)
@@ -142,7 +151,8 @@ func (ks *KeyManager) fetchFromPeers(ctx context.Context) {
 	}
 }
 
-// installRing saves a newer ring, and then uses it. err is why there is none.
+// installRing saves r to disk and then starts using it. A non-nil err says why the caller could not build the
+// ring, and is logged like a failure to install it.
 func (ks *KeyManager) installRing(r pki.Ring, err error) {
 	if err == nil {
 		err = pki.SaveRing(ks.Dir, r)
@@ -163,14 +173,14 @@ func (ks *KeyManager) installRing(r pki.Ring, err error) {
 	ks.Log.Info("updated the heartbeat keys", "seals", r.SealingKeyID(), "keys", len(r.Keys), "index", r.Changed)
 }
 
-// Ring returns the keys that this node uses now.
+// Ring returns the heartbeat keys that this node currently uses.
 func (ks *KeyManager) Ring() pki.Ring {
 	ks.mu.Lock()
 	defer ks.mu.Unlock()
 	return ks.ring
 }
 
-// proposeNewKey begins a rotation with a new random key.
+// proposeNewKey starts a rotation by proposing a new random key, sealed under the CA. It returns the key's ID.
 func (ks *KeyManager) proposeNewKey(ctx context.Context, operator string) (uint32, error) {
 	s := ks.State()
 	id := s.Keys.Newest() + 1
@@ -187,8 +197,9 @@ func (ks *KeyManager) proposeNewKey(ctx context.Context, operator string) (uint3
 	return id, err
 }
 
-// Rotate is the operator's command. It answers when the new key is in use everywhere, or says what the rotation
-// waits for. The rotation continues by itself, whoever leads.
+// Rotate implements "picket key rotate". It returns when all nodes use the new key, or after rotateCommandWait
+// with a list of the nodes that the rotation is waiting for. The rotation continues automatically, even if the
+// leader changes.
 func (ks *KeyManager) Rotate(ctx context.Context, operator string) (control.Answer, error) {
 	id, err := ks.proposeNewKey(ctx, operator)
 	if err != nil {
@@ -217,8 +228,8 @@ func (ks *KeyManager) Rotate(ctx context.Context, operator string) (control.Answ
 	}
 }
 
-// Run uses new keys of the log, and continues a rotation while this node leads. held asks all nodes for the
-// heartbeat keys that they have; those that do not answer are missing.
+// Run installs new keys from the Raft log and, while this node is the leader, advances rotations, until ctx is
+// canceled. queryHeldKeys must return the heartbeat keys of all nodes, and omit the nodes that do not respond.
 func (ks *KeyManager) Run(ctx context.Context, queryHeldKeys func(context.Context) map[ids.Node]HeldKeys) error {
 	lastFetch := time.Now()
 	return cluster.RunLoop(ctx, ks.changed, func(bool) time.Duration {
@@ -238,7 +249,8 @@ func (ks *KeyManager) Run(ctx context.Context, queryHeldKeys func(context.Contex
 	})
 }
 
-// advanceRotation proposes the next step when every node is ready for it.
+// advanceRotation starts a rotation that is due, or proposes the next step of the current one when every node
+// is ready for it.
 func (ks *KeyManager) advanceRotation(ctx context.Context, s state.State, queryHeldKeys func(context.Context) map[ids.Node]HeldKeys) error {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
@@ -281,7 +293,7 @@ func (ks *KeyManager) advanceRotation(ctx context.Context, s state.State, queryH
 	if len(r.waitingFor) > 0 {
 		return nil
 	}
-	// After this time a packet that was sealed with the old key is too old to count.
+	// Keep the old key until any packet that was sealed with it is too old to be accepted anyway.
 	if cmd.Step == state.KeyDrop && time.Since(r.readySince) < max(s.Config.Timing.Dead, time.Second) {
 		return nil
 	}
@@ -301,7 +313,7 @@ func (ks *KeyManager) setProgress(r rotationProgress) {
 	ks.progress = r
 }
 
-// Conditions reports that a rotation waits, and for which nodes.
+// Conditions returns a condition that names the nodes for which a rotation is waiting, if there are any.
 func (ks *KeyManager) Conditions(s state.State) []plan.Condition {
 	w := ids.Strings(ks.currentProgress().waitingFor)
 	if len(w) == 0 || !s.Keys.Rotating() {

@@ -18,7 +18,7 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// callAddresses exchanges an announcement in each direction.
+// callAddresses is the RPC method with which two nodes exchange announcements.
 const callAddresses = "addresses"
 
 const (
@@ -29,20 +29,20 @@ const (
 	// address, which always needs a handshake.
 	knownAddressTimeout = 2 * time.Second
 	candidateTimeout    = 6 * time.Second
-	// maxAddressHints bounds the addresses of third nodes that are accepted from one peer.
+	// maxAddressHints limits how many addresses of third nodes are accepted from one peer.
 	maxAddressHints = 64
 )
 
-// announcement is what two nodes tell each other about addresses.
+// announcement is the message with which two nodes exchange addresses.
 type announcement struct {
 	// Links are the sender's own addresses, from its node configuration.
 	Links []state.LinkAddr `json:"links"`
-	// Others are the addresses at which the sender expects the remaining nodes. The receiver only uses them as places to
-	// search: a node is believed only about itself.
+	// Others are the addresses at which the sender expects the remaining nodes. The receiver uses them only as
+	// hints for its search, because it trusts a node only about that node's own addresses.
 	Others []netip.Addr `json:"others,omitempty"`
 }
 
-// LocatorOptions is what NewLocator needs.
+// LocatorOptions holds the dependencies of a Locator.
 type LocatorOptions struct {
 	cluster.Cluster
 	Log   *slog.Logger
@@ -50,9 +50,9 @@ type LocatorOptions struct {
 	Peers *Peers
 	// CallAddress calls whichever admitted node answers at an address, and returns its name.
 	CallAddress func(ctx context.Context, at netip.Addr, method string, body []byte) (ids.Node, []byte, error)
-	// Silent lists the nodes whose heartbeats do not arrive.
+	// Silent returns the nodes whose heartbeats are not arriving.
 	Silent func() []ids.Node
-	// Changed is called when Peers.Others has a new result. It must not block.
+	// Changed is called when the result of Peers.Others has changed. It must not block.
 	Changed func()
 }
 
@@ -63,11 +63,12 @@ type Locator struct {
 	learned chan struct{} // signalled when another search may find more
 
 	mu sync.Mutex
-	// hints has an entry for each peer with which this process has exchanged announcements.
+	// hints holds the addresses of third nodes that each peer has mentioned. It has an entry, possibly empty,
+	// for every peer with which this process has exchanged announcements.
 	hints map[ids.Node][]netip.Addr
 }
 
-// NewLocator also registers the answer to other nodes.
+// NewLocator returns a Locator and registers its RPC handler with calls.
 func NewLocator(o LocatorOptions, calls cluster.CallMux) *Locator {
 	l := &Locator{LocatorOptions: o, learned: make(chan struct{}, 1), hints: map[ids.Node][]netip.Addr{}}
 	calls.Handle(callAddresses, func(_ context.Context, c cluster.Call) ([]byte, error) {
@@ -79,7 +80,8 @@ func NewLocator(o LocatorOptions, calls cluster.CallMux) *Locator {
 	return l
 }
 
-// Run announces this node's addresses to every peer once, and searches while a peer is missing, until ctx ends.
+// Run announces this node's addresses to every peer once, and searches for as long as a peer is missing, until
+// ctx is canceled.
 func (l *Locator) Run(ctx context.Context) error {
 	pause := minSearchPause
 	return cluster.RunLoop(ctx, l.learned, func(bool) time.Duration {
@@ -94,7 +96,8 @@ func (l *Locator) Run(ctx context.Context) error {
 	})
 }
 
-// hasMissingPeer reports whether some peer is silent, or has not received this process's announcement.
+// hasMissingPeer reports whether some peer is not sending heartbeats or has not exchanged announcements with
+// this process.
 func (l *Locator) hasMissingPeer() bool {
 	peers, silent := l.Peers.Others(), l.Silent()
 	l.mu.Lock()
@@ -136,9 +139,9 @@ func (l *Locator) search(ctx context.Context) {
 	wg.Wait()
 }
 
-// candidateAddrs lists the addresses at which a missing peer might be: those that the node configuration names, those that
-// any node has or had, and those that peers have mentioned. It leaves out the addresses of this node and of the peers
-// that were found.
+// candidateAddrs returns the addresses at which a missing peer might be: those in the node configuration, those
+// that any node has or had, and those that peers have mentioned. It omits the addresses of this node and of the
+// peers for which found returns true.
 func (l *Locator) candidateAddrs(found func(ids.Node) bool) []netip.Addr {
 	own := parseAddrs(LinkAddrs(l.Conf.Links))
 	list, taken := slices.Clone(l.Conf.Peers), slices.Clone(own)
@@ -179,14 +182,15 @@ func (l *Locator) encodeAnnouncement() []byte {
 func (l *Locator) handleReply(from ids.Node, reply []byte, err error) bool {
 	var remote *mesh.RemoteError
 	if errors.As(err, &remote) && remote.Code == cluster.CodeUnknownMethod {
-		// An older version cannot correct what it announced before a downgrade, so only the Raft log counts for it.
+		// The peer runs an older version, which cannot correct what it announced before a downgrade. Use only
+		// the addresses in the Raft log for it.
 		l.recordAnnouncement(from, announcement{})
 		return true
 	}
 	return err == nil && l.receiveAnnouncement(from, reply) == nil
 }
 
-// receiveAnnouncement validates and records the announcement of a node that has authenticated itself.
+// receiveAnnouncement validates and records the announcement of an authenticated node.
 func (l *Locator) receiveAnnouncement(from ids.Node, body []byte) error {
 	var a announcement
 	if err := json.Unmarshal(body, &a); err != nil {

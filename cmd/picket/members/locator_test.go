@@ -94,10 +94,11 @@ func searchAll(t *testing.T, nodes []*testLocator) {
 	}
 }
 
+// TestLocatorFindsPeers checks after which address changes the nodes find each other.
 func TestLocatorFindsPeers(t *testing.T) {
 	for name, c := range map[string]struct {
 		actual []int
-		hints  map[int]int // from the index of a node to the host that its node configuration names
+		hints  map[int]int // maps a node's index to the host that its node configuration lists as a peer
 		found  bool
 	}{
 		"nobody moved":                {actual: []int{1, 2, 3}, found: true},
@@ -131,6 +132,8 @@ func TestLocatorFindsPeers(t *testing.T) {
 	}
 }
 
+// TestLocatorBelievesANodeOnlyAboutItself checks that invalid announcements are rejected, and that the
+// addresses of third nodes only become search candidates.
 func TestLocatorBelievesANodeOnlyAboutItself(t *testing.T) {
 	n := newLocators(1, 2, 3)[0]
 	for body, valid := range map[string]bool{
@@ -154,7 +157,8 @@ func TestLocatorBelievesANodeOnlyAboutItself(t *testing.T) {
 	}
 }
 
-// TestLogSupersedesAnnouncement checks the two ways in which the Raft log counts again after an announcement.
+// TestLogSupersedesAnnouncement checks the two ways in which the Raft log becomes authoritative again after an
+// announcement: the log catches up, or the peer is downgraded.
 func TestLogSupersedesAnnouncement(t *testing.T) {
 	nodes := newLocators(1, 72, 73)
 	searchAll(t, nodes)
@@ -175,6 +179,8 @@ func TestLogSupersedesAnnouncement(t *testing.T) {
 	}
 }
 
+// TestRecordSwaps checks that only the leader records swapped addresses, with a single entry, and only from log
+// format 9 on.
 func TestRecordSwaps(t *testing.T) {
 	for name, c := range map[string]struct {
 		actual, recorded []int

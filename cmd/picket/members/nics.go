@@ -14,21 +14,22 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/config"
 )
 
-// nic is a network interface of this machine, as the kernel describes it.
+// nic describes a network interface of this machine, as reported by the kernel.
 type nic struct {
 	name       string
 	altNames   []string // alternative names (ip link property)
 	addrs      []netip.Addr
-	candidates []linkCandidate // those of addrs that other machines can reach now
+	candidates []linkCandidate // the addresses that other machines can currently reach
 	loopback   bool
 }
 
-// hasAddr reports whether the NIC has an address. lo has all of 127.0.0.0/8, although they are not listed.
+// hasAddr reports whether the NIC has the address a. The loopback interface has all of 127.0.0.0/8, although
+// the kernel does not list those addresses.
 func (n nic) hasAddr(a netip.Addr) bool {
 	return slices.Contains(n.addrs, a) || n.loopback && a.IsLoopback()
 }
 
-// hasName reports whether the NIC has that name.
+// hasName reports whether name is the NIC's name or one of its alternative names.
 func (n nic) hasName(name string) bool { return n.name == name || slices.Contains(n.altNames, name) }
 
 func (n nic) String() string {
@@ -44,8 +45,8 @@ func (n nic) String() string {
 	return n.name + " (" + strings.Join(list, ", ") + ")"
 }
 
-// maxDumpAttempts bounds the attempts to list interfaces and addresses. The kernel interrupts a listing when one of them
-// changes meanwhile.
+// maxDumpAttempts limits the attempts to list the interfaces and their addresses. The kernel interrupts a
+// netlink dump if they change while it is in progress.
 const maxDumpAttempts = 10
 
 // readNICs lists the network interfaces of this machine.
@@ -91,14 +92,15 @@ func dumpNICs() ([]nic, error) {
 	return out, nil
 }
 
-// checkLinks checks that each link's address is on the NIC that it names. It returns the links with the kernel's
-// own names, and a note for each alternative name. An address that no NIC has is accepted only if it is
-// confirmed. The network may come up later, but usually it is a typing error, and a node that waits for it looks
-// like a broken cluster.
+// checkLinks verifies that the address of each link is on the NIC that the link names. It returns the links
+// with the kernel's primary interface names, and notes for the operator, such as one for each alternative name.
+//
+// An address that no NIC has is accepted only if it is in confirmed. The network may come up later, but the
+// cause is usually a typo, and a node that waits for such an address looks like a broken cluster.
 func checkLinks(links []config.Link, confirmed []netip.Addr, nics []nic) ([]config.Link, []string, error) {
 	out, corrected := slices.Clone(links), slices.Clone(links)
 	var notes, problems []string
-	correctable := true // the right links are known
+	correctable := true // corrected fixes every problem found so far
 	for i, l := range links {
 		byName := slices.IndexFunc(nics, func(n nic) bool { return n.hasName(l.Interface) })
 		byAddr := slices.IndexFunc(nics, func(n nic) bool { return n.hasAddr(l.Addr) })
@@ -131,7 +133,7 @@ func checkLinks(links []config.Link, confirmed []netip.Addr, nics []nic) ([]conf
 		}
 	}
 	if len(problems) == 0 {
-		if err := config.CheckLinks(out); err != nil { // two names of one NIC
+		if err := config.CheckLinks(out); err != nil { // catches two names for the same NIC
 			return nil, nil, &config.LinksError{Text: err.Error()}
 		}
 		return out, notes, nil
@@ -143,12 +145,12 @@ func checkLinks(links []config.Link, confirmed []netip.Addr, nics []nic) ([]conf
 	return nil, nil, err
 }
 
-// confirmHint says how to confirm an address that is not here yet.
+// confirmHint tells the operator how to confirm an address that this machine does not have yet.
 func confirmHint(l config.Link) string {
 	return fmt.Sprintf("if %s will be configured later, add --confirm %s", l, l.Addr)
 }
 
-// formatNICs names the NICs that may carry heartbeats, with their addresses.
+// formatNICs returns the names and addresses of the NICs that could carry heartbeats, for use in a message.
 func formatNICs(nics []nic) string {
 	var out []string
 	for _, n := range nics {
@@ -162,8 +164,8 @@ func formatNICs(nics []nic) string {
 	return strings.Join(out, ", ")
 }
 
-// resolveLinks checks links against the NICs of this machine, or finds them where none is given. cluster are the addresses
-// that a join was given.
+// resolveLinks validates links against this machine's NICs, or selects links if none are given. cluster holds
+// the addresses that were passed to "picket join", and is nil for "picket init".
 func resolveLinks(links []config.Link, confirmed []netip.Addr, cluster []netip.AddrPort) ([]config.Link, []string, error) {
 	nics, err := readNICs()
 	if err != nil {
@@ -175,7 +177,8 @@ func resolveLinks(links []config.Link, confirmed []netip.Addr, cluster []netip.A
 	return checkLinks(links, confirmed, nics)
 }
 
-// MissingLinks returns why links of a node file cannot be used on this machine now.
+// MissingLinks returns an explanation for each link that cannot currently be used, because this machine lacks
+// its interface or its address.
 func MissingLinks(links []config.Link) []string {
 	nics, err := readNICs()
 	if err != nil {

@@ -9,8 +9,8 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/config"
 )
 
-// TestCheckLinks: the address of a link must be on the NIC that it names, by any of its names. Otherwise the error
-// says where it is, and which NICs there are.
+// TestCheckLinks checks that a link's address must be on the NIC that the link names, by any of that NIC's
+// names. Otherwise the error must say where the address is and which NICs exist.
 func TestCheckLinks(t *testing.T) {
 	a := netip.MustParseAddr
 	nics := []nic{
@@ -25,8 +25,8 @@ func TestCheckLinks(t *testing.T) {
 	}
 	for _, c := range []struct {
 		name, links, confirm string
-		want, note           string // the links by the kernel's names, and a part of the note
-		wrong, right         string // parts of the error, and the links that it proposes
+		want, note           string // the links with primary interface names, and a substring of the note
+		wrong, right         string // a substring of the error, and the links that it suggests
 	}{
 		{name: "as it is", links: "enp3s0f0=192.168.60.11 eth1=10.10.10.11", want: "enp3s0f0=192.168.60.11 eth1=10.10.10.11"},
 		{name: "loopback", links: "lo=127.9.0.4", want: "lo=127.9.0.4"},

@@ -12,14 +12,14 @@ import (
 	"github.com/picket-ha/picket/consensus/raftnode/pki"
 )
 
-// NodeFiles is what a node reads first.
+// NodeFiles holds the files that a node loads first at startup: its configuration, its certificate and the CA.
 type NodeFiles struct {
 	Conf config.Node
 	ID   *pki.Identity
 	CA   pki.CA
 }
 
-// LoadFiles reads a node's files and checks that they belong together.
+// LoadFiles reads a node's files and verifies that they belong to the same node and cluster.
 func LoadFiles(p config.Paths) (f NodeFiles, err error) {
 	if f.Conf, err = config.ReadNode(p.ConfigPath); err != nil {
 		return f, err
@@ -45,7 +45,8 @@ func LoadFiles(p config.Paths) (f NodeFiles, err error) {
 	return f, err
 }
 
-// RemovePendingJoin removes what a repeated join would need. It is called when the node is up.
+// RemovePendingJoin deletes the file that Join saves for a retry, if it exists. The daemon calls it at startup,
+// when the join can no longer be needed.
 func RemovePendingJoin(stateDir string) error {
 	if err := os.Remove(filepath.Join(stateDir, pendingJoinFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("remove the temporary files of the join: %w", err)
@@ -53,7 +54,7 @@ func RemovePendingJoin(stateDir string) error {
 	return nil
 }
 
-// BrowserCA makes the CA certificate that lets a browser trust the page of this cluster's nodes.
+// BrowserCA returns the CA certificate that a browser must import to trust the web UI of this cluster's nodes.
 func BrowserCA(p config.Paths) ([]byte, error) {
 	ca, err := pki.LoadCA(filepath.Join(p.StateDir, PKIDir))
 	if err != nil {

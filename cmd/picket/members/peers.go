@@ -1,5 +1,6 @@
-// Package members is about who belongs to the cluster, and how nodes prove it: picket init and join, the
-// addresses of the peers, certificates, heartbeat keys, and whether this node may vote.
+// Package members manages cluster membership and the credentials with which nodes prove it. It implements
+// "picket init" and "picket join", tracks the addresses of peers, renews certificates, rotates the CA and the
+// heartbeat keys, and keeps a node from voting if its Raft store was rolled back.
 package members
 
 import (
@@ -15,12 +16,12 @@ import (
 	"github.com/picket-ha/picket/heartbeat/udp"
 )
 
-// PeersFile, in the state directory, keeps the peers for the next start.
+// PeersFile is the file in the state directory that saves the list of peers for the next start.
 const PeersFile = "peers.json"
 
-// Peer is a node as PeersFile has it, for the time before the log is read. Key and Admitted are those of
-// state.Node, and At is the log index of the state that they come from. Files of older versions have none of the
-// three.
+// Peer describes another node, in the form that PeersFile stores for use before the Raft log has been replayed.
+// Key and Admitted are copied from state.Node, and At is the log index of the state that they were copied from.
+// Files written by older versions have none of these three fields.
 type Peer struct {
 	Name     ids.Node         `json:"name"`
 	Links    []state.LinkAddr `json:"links"`
@@ -29,19 +30,20 @@ type Peer struct {
 	At       uint64           `json:"at,omitempty"`
 }
 
-// PeerOf makes a Peer of a node in the state.
+// PeerOf returns the Peer for node n of state s.
 func PeerOf(s *state.State, n *state.Node) Peer {
 	return Peer{n.Name, n.Links, n.Key, n.Admitted, s.Index}
 }
 
-// PeersLog is what Peers needs of the log on disk.
+// PeersLog is the part of the Raft node that Peers uses.
 type PeersLog interface {
 	Replayed() bool
 	Servers() ([]raftnode.Server, uint64, error)
 	Stored(after uint64, f func(index uint64, data []byte))
 }
 
-// Peers knows the other nodes, also before the log is read.
+// Peers tracks the other nodes of the cluster and decides which machines may connect to this node. It also
+// works before the Raft log has been replayed.
 type Peers struct {
 	self  ids.Node
 	saved []Peer
@@ -49,26 +51,27 @@ type Peers struct {
 	log   atomic.Pointer[openedLog]
 
 	mu        sync.Mutex
-	announced map[ids.Node][]state.LinkAddr // see Others
+	announced map[ids.Node][]state.LinkAddr // addresses that override the log; see Others
 }
 
+// openedLog is an open Raft log together with the data that Peers has read from it.
 type openedLog struct {
 	PeersLog
 	admissions []storedAdmission
-	// recovered stands in for the addresses of PeersFile, where that is gone.
+	// recovered holds addresses read from the log, which replace those of PeersFile if that file was lost.
 	recovered []Peer
 	// ownLinks caches the result of formerLinks.
 	ownLinks     []state.LinkAddr
 	ownLinksOnce sync.Once
 }
 
-// NewPeers starts with the peers that were kept before. They decide about connections while the log is being
-// opened.
+// NewPeers returns a Peers for the node self. saved holds the contents of PeersFile, which determine the
+// connections that are allowed while the Raft log is being opened. current must return the current state.
 func NewPeers(self ids.Node, saved []Peer, current func() state.State) *Peers {
 	return &Peers{self: self, saved: saved, state: current, announced: map[ids.Node][]state.LinkAddr{}}
 }
 
-// AttachLog adds the log once it is open.
+// AttachLog gives Peers access to the Raft log. Call it once the log has been opened.
 func (ps *Peers) AttachLog(l PeersLog) {
 	o := &openedLog{PeersLog: l, admissions: readAdmissions(l, ps.state(), ps.saved)}
 	if servers, _, _ := l.Servers(); len(ps.saved) == 0 && len(servers) > 1 {
@@ -77,24 +80,29 @@ func (ps *Peers) AttachLog(l PeersLog) {
 	ps.log.Store(o)
 }
 
-// Saved lists the nodes that were known before this start, or that the cluster named when this node joined.
+// Saved returns the peers that were loaded from PeersFile: those known before this start, or those that the
+// cluster reported when this node joined.
 func (ps *Peers) Saved() []Peer { return ps.saved }
 
-// Replayed reports whether the state is at least as new as what an earlier process of this node knew.
+// Replayed reports whether the state is at least as new as the state that the previous process of this node
+// had.
 func (ps *Peers) Replayed() bool {
 	l := ps.log.Load()
 	return l != nil && l.Replayed()
 }
 
-// currentState returns the state, and whether it is at least as new as all that this node has known of its peers. One that has
-// joined under a name of before finds that name in the oldest entries already, beside keys that were replaced since.
+// currentState returns the state, and reports whether it is at least as new as everything that this node has
+// known about its peers.
+//
+// A replayed log is not sufficient for that. A machine that has joined under a previously used name finds that
+// name in the oldest entries, together with peer keys that have since been replaced.
 func (ps *Peers) currentState() (s state.State, upToDate bool) {
-	upToDate = ps.Replayed() // this must be read before the state
+	upToDate = ps.Replayed() // must be read before the state
 	s = ps.state()
 	return s, upToDate && !slices.ContainsFunc(ps.saved, func(p Peer) bool { return p.At > s.Index })
 }
 
-// recordedPeers lists the other nodes, with the addresses that the Raft log or PeersFile has for them.
+// recordedPeers returns the other nodes with the addresses that the Raft log or PeersFile records for them.
 func (ps *Peers) recordedPeers() []Peer {
 	s, upToDate := ps.currentState()
 	saved := ps.saved
@@ -104,10 +112,11 @@ func (ps *Peers) recordedPeers() []Peer {
 	return otherNodes(ps.self, s, saved, upToDate)
 }
 
-// ForNextStart lists the other nodes for the next start. A node that has restarted knows only those log entries that a
-// leader has told it are committed, so without this list it would not know whom to ask. While the log is
-// replayed there is nothing to keep: the state is older than the list, and a process that ends then must leave
-// the list as it was.
+// ForNextStart returns the peers to save in PeersFile. A restarted node applies only the log entries that a
+// leader has told it are committed, so without this list it would not know which nodes to contact.
+//
+// The second result is false if nothing should be saved. That is the case while the log is being replayed: the
+// state is then older than the saved list, so a process that exits must leave that list unchanged.
 func (ps *Peers) ForNextStart() ([]Peer, bool) {
 	s, upToDate := ps.currentState()
 	if s.Node(ps.self) == nil || !upToDate {
@@ -116,14 +125,14 @@ func (ps *Peers) ForNextStart() ([]Peer, bool) {
 	return otherNodes(ps.self, s, nil, true), true
 }
 
-// Admits reports whether a node may talk to this one. Once the log is replayed and names this node, the state
-// decides. Before that, a node is also admitted if it was known before this start, if the cluster named it when
-// this node joined, or if it is a voter.
+// Admits reports whether the named node may connect to this one with the given key. Once the Raft log has been
+// replayed and contains this node, only the state decides. Until then, a node is also admitted if it was known
+// before this start, if the cluster reported it when this node joined, or if it is in the Raft configuration.
 func (ps *Peers) Admits(name ids.Node, keyHash string) bool {
 	l := ps.log.Load()
 	s, upToDate := ps.currentState()
 	if s.Node(ps.self) != nil && upToDate {
-		x := s.Node(name) // another machine of the same name has another key
+		x := s.Node(name) // a different machine with the same name has a different key
 		return x != nil && (keyHash == "" || x.Key == "" || x.Key == keyHash)
 	}
 	view := replayView{state: s, saved: ps.saved}
@@ -136,15 +145,16 @@ func (ps *Peers) Admits(name ids.Node, keyHash string) bool {
 	if p, _ := view.savedPeer(name); p != nil {
 		return true
 	}
-	if l != nil { // raft's newest configuration is known before any command of the log
+	if l != nil { // Raft knows its latest configuration before any command is applied
 		servers, _, err := l.Servers()
 		return err == nil && slices.ContainsFunc(servers, func(x raftnode.Server) bool { return x.Name == name })
 	}
 	return false
 }
 
-// AdmitsExactKey reports whether a node is admitted with exactly that key. Admits takes any key of a node whose own it does not
-// know, and then only the CA vouches for it.
+// AdmitsExactKey reports whether the named node is admitted and is known to have exactly the given key. In
+// contrast, Admits accepts any key for a node whose key is unknown, in which case only the CA vouches for the
+// node.
 func (ps *Peers) AdmitsExactKey(name ids.Node, keyHash string) bool {
 	s := ps.state()
 	x := s.Node(name)
@@ -156,7 +166,7 @@ func (ps *Peers) AdmitsExactKey(name ids.Node, keyHash string) bool {
 	return keyHash != "" && recorded && ps.Admits(name, keyHash)
 }
 
-// validLinks are the links of a peer that have a valid address.
+// validLinks returns the links of the peer that have a valid address.
 func (p Peer) validLinks() []mesh.PeerLink {
 	var out []mesh.PeerLink
 	for _, l := range p.Links {
@@ -167,7 +177,7 @@ func (p Peer) validLinks() []mesh.PeerLink {
 	return out
 }
 
-// MeshPeers are the addresses of peers for the mesh.
+// MeshPeers converts peers to the address map that the mesh uses. It omits peers without a valid address.
 func MeshPeers(list []Peer) map[ids.Node][]mesh.PeerLink {
 	out := map[ids.Node][]mesh.PeerLink{}
 	for _, p := range list {
@@ -178,7 +188,7 @@ func MeshPeers(list []Peer) map[ids.Node][]mesh.PeerLink {
 	return out
 }
 
-// HeartbeatPeers are the addresses of peers for heartbeats.
+// HeartbeatPeers converts peers to the form that the heartbeat transport uses.
 func HeartbeatPeers(list []Peer) []udp.Peer {
 	var out []udp.Peer
 	for _, p := range list {
@@ -191,24 +201,27 @@ func HeartbeatPeers(list []Peer) []udp.Peer {
 	return out
 }
 
-// replayView decides about peers before the log is replayed. After a restart of all nodes none knows what is
-// committed before one leads, and none can lead before they admit each other. Until then a node uses its newest
-// snapshot, the kept peers, which are newer, and the admissions in its log since then. Those may not be
-// committed, so the nodes that they replace are admitted, too.
+// replayView decides which peers to admit before the Raft log has been replayed.
+//
+// After all nodes have restarted, none knows what is committed until there is a leader, and there can be no
+// leader until the nodes admit each other. In the meantime a node combines its latest snapshot, the saved
+// peers, which are newer, and the later admissions in its log. Those admissions may not be committed, so the
+// machines that they replace are admitted as well.
 type replayView struct {
 	state      state.State
 	saved      []Peer
 	admissions []storedAdmission
 }
 
-// storedAdmission is an admission in the log on disk. It may not be committed.
+// storedAdmission is a state.NodeAdmit entry in the log on disk. It may not be committed.
 type storedAdmission struct {
 	name  ids.Node
 	key   string
 	index uint64
 }
 
-// savedPeer returns the kept peer of that name. gone says that the node was removed after the state was made.
+// savedPeer returns the saved peer with the given name, or nil. removed is true if the saved list is newer than
+// the state and lacks the node, which means that a node of that name in the state has since been removed.
 func (v replayView) savedPeer(name ids.Node) (p *Peer, removed bool) {
 	if i := slices.IndexFunc(v.saved, func(b Peer) bool { return b.Name == name }); i >= 0 {
 		return &v.saved[i], false
@@ -216,8 +229,8 @@ func (v replayView) savedPeer(name ids.Node) (p *Peer, removed bool) {
 	return nil, len(v.saved) > 0 && v.saved[0].At > v.state.Index
 }
 
-// admits reports whether a machine with that key may talk as a node. known is false if nothing is known of the
-// node. An empty key matches any.
+// admits reports whether a machine with the given key may connect as the named node. An empty key matches any
+// key. known is false if the view has no information about the node.
 func (v replayView) admits(name ids.Node, key string) (admitted, known bool) {
 	p, removed := v.savedPeer(name)
 	x := v.state.Node(name)
@@ -241,7 +254,8 @@ func (v replayView) admits(name ids.Node, key string) (admitted, known bool) {
 	return false, known || removed && x != nil
 }
 
-// readAdmissions lists the admissions in the log on disk that are newer than the state and the kept peers.
+// readAdmissions returns the admissions in the log on disk that are newer than both the state and the saved
+// peers.
 func readAdmissions(r PeersLog, s state.State, saved []Peer) []storedAdmission {
 	after := s.Index
 	for _, p := range saved {
@@ -260,8 +274,9 @@ func readAdmissions(r PeersLog, s state.State, saved []Peer) []storedAdmission {
 	return out
 }
 
-// readAddresses returns the nodes with the addresses that they have at the end of the log on disk. A node that knew none
-// could not help to elect the leader that would tell it what is committed. The end may not be, so no keys are taken from it.
+// readAddresses applies the rest of the log on disk to s, and returns the nodes with the resulting addresses. A
+// node that knew no addresses could not help to elect the leader that would tell it what is committed. The end
+// of the log may be uncommitted, so the result contains no keys.
 func readAddresses(r PeersLog, s state.State) []Peer {
 	r.Stored(s.Index, func(index uint64, data []byte) {
 		if e, err := state.Decode(data); err == nil {
@@ -275,8 +290,8 @@ func readAddresses(r PeersLog, s state.State) []Peer {
 	return out
 }
 
-// otherNodes lists the other nodes of the state. Until the log is replayed, and while it does not name this
-// node, it adds the peers that were known before: they are newer than an old snapshot.
+// otherNodes returns the nodes of s other than self. Until the log has been replayed, and while s does not
+// contain self, it merges in the saved peers, because they are newer than an old snapshot.
 func otherNodes(self ids.Node, s state.State, saved []Peer, replayed bool) []Peer {
 	view := replayView{state: s, saved: saved}
 	addSaved := s.Node(self) == nil || !replayed

@@ -8,9 +8,9 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// Others lists the other nodes, with the addresses at which they are expected now. The addresses that a node has
-// announced take precedence until the Raft log has the same ones. From then on the log counts again, so that a later
-// reload can change them through the log.
+// Others returns the other nodes with the addresses at which they are currently expected. The addresses that a
+// node has announced take precedence until the Raft log records the same ones. From then on the log is
+// authoritative again, so that a later reload can change the addresses through the log.
 func (ps *Peers) Others() []Peer {
 	_, replayed := ps.currentState()
 	list := ps.recordedPeers()

@@ -10,15 +10,15 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// replayingLog is a log that is still being read and names no voters.
+// replayingLog is a PeersLog that is still being replayed and has no Raft configuration.
 type replayingLog struct{}
 
 func (replayingLog) Replayed() bool                              { return false }
 func (replayingLog) Servers() ([]raftnode.Server, uint64, error) { return nil, 0, nil }
 func (replayingLog) Stored(uint64, func(uint64, []byte))         {}
 
-// TestPeersBeforeReplay: before it hears a leader, a node knows its newest snapshot, the peers that it kept,
-// and the later admissions in its log. It uses the newest of them.
+// TestPeersBeforeReplay checks that, until it hears from a leader, a node uses the newest of three sources: its
+// latest snapshot, the saved peers, and the later admissions in its log.
 func TestPeersBeforeReplay(t *testing.T) {
 	link := func(a string) []state.LinkAddr { return []state.LinkAddr{{Interface: "eth0", Addr: a}} }
 	s := state.State{
@@ -31,14 +31,14 @@ func TestPeersBeforeReplay(t *testing.T) {
 		},
 	}
 	saved := []Peer{{"node1", link("10.0.0.101"), "k1", 1, 9900}, {"node3", link("10.0.0.103"), "new", 9500, 9900}}
-	// As older versions wrote it.
+	// Older versions saved only names and links.
 	older := []Peer{{Name: "node1", Links: link("10.0.0.101")}, {Name: "node3", Links: link("10.0.0.103")}}
 	stored := []storedAdmission{{"node3", "newest", 9950}}
 	for _, c := range []struct {
 		what   string
 		before []Peer
 		stored []storedAdmission
-		in     string // names and keys that are let in
+		in     string // the name/key pairs that are admitted
 	}{
 		{"the kept file is newer", saved, nil, "node1/k1 node3/new"},
 		{"the log may hold a newer admission", saved, stored, "node1/k1 node3/new node3/newest"},
@@ -66,13 +66,14 @@ func TestPeersBeforeReplay(t *testing.T) {
 	}
 }
 
-// emptyLog is a log of which nothing was on disk, as after a join.
+// emptyLog is a PeersLog that had nothing on disk to replay, as after a join.
 type emptyLog struct{ replayingLog }
 
 func (emptyLog) Replayed() bool { return true }
 
-// A machine that has joined under a name of before is sent the log from its beginning. Where that names it already, and
-// the leader with a key that was replaced later, the leader is let in all the same: the rest has to come from it.
+// TestPeersAfterJoinWithReusedName checks a machine that has joined under a previously used name and receives
+// the Raft log from the beginning. The early entries already contain its name, and list the leader with a key
+// that was replaced later. The leader must still be admitted, because the rest of the log comes from it.
 func TestPeersAfterJoinWithReusedName(t *testing.T) {
 	s := state.State{Index: 64, Nodes: []state.Node{{Name: "node2", Key: "old", Admitted: 3}, {Name: "node3", Key: "k3", Admitted: 5}}}
 	peers := NewPeers("node3", []Peer{{Name: "node2", Key: "new", Admitted: 200, At: 425}}, func() state.State { return s })

@@ -15,14 +15,16 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// temporaryError is a refusal that passes: the same command is to be given again, so its token goes on.
+// temporaryError marks a refusal after which the operator is expected to run the same command again, so the
+// join token is not revoked.
 type temporaryError struct{ error }
 
-// revokeTokenTimeout bounds the end of a token, which goes on when the machine has hung up.
+// revokeTokenTimeout bounds the revocation of a token, which continues even if the joining machine disconnects.
 const revokeTokenTimeout = 5 * time.Second
 
-// refuseJoin answers a request that admits nobody, and ends its token: it has left the operator's hands, and nobody looks
-// after it any more. A token that was used stays as it is, for the machine that repeats its join.
+// refuseJoin returns the error for a refused join request. Unless cause is a temporaryError, it also revokes
+// the request's token, because the token has left the operator's hands and nobody is keeping track of it any
+// longer. A token that was already used is left unchanged, so that its machine can retry the join.
 func (adm *Admission) refuseJoin(ctx context.Context, code string, req joinRequest, cause error) error {
 	adm.Log.Warn("refused a join request", "code", reason.JoinRefused, "why", cause)
 	msg, hash, s := cause.Error(), pki.HashSecret(req.Secret), adm.Cluster.State()
@@ -36,7 +38,7 @@ func (adm *Admission) refuseJoin(ctx context.Context, code string, req joinReque
 	return &mesh.RemoteError{Code: code, Msg: msg}
 }
 
-// revokeToken ends the token of a refused join, and says what has become of it.
+// revokeToken revokes the token of a refused join, and returns a message that tells the operator the outcome.
 func (adm *Admission) revokeToken(ctx context.Context, s state.State, hash, name string) string {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), revokeTokenTimeout)
 	defer cancel()
@@ -55,7 +57,8 @@ func (adm *Admission) revokeToken(ctx context.Context, s state.State, hash, name
 	return "the token was revoked: create a new one with picket token create"
 }
 
-// checkNotRevoked refuses a token that somebody has ended. Before format 8 the log itself would take it.
+// checkNotRevoked returns an error if the token with the given hash has been revoked. Before log format 8, the
+// state machine itself would accept such a token.
 func checkNotRevoked(s state.State, hash string) error {
 	for _, t := range s.Tokens {
 		if by, revoked := s.TokenRevokedBy(t); t.Hash == hash && t.Used == 0 && revoked {

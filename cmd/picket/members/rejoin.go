@@ -14,15 +14,17 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// A machine whose disk was lost joins again under its name, as a new node that replaces the old one.
+// This file handles a machine that has lost its disk and joins again under its old name. It is admitted as a
+// new node that replaces the old one.
 
-// voterRemovalTimeout bounds the wait until a removed node is no longer in raft's configuration.
+// voterRemovalTimeout bounds the wait for a removed node to leave the Raft configuration.
 const voterRemovalTimeout = 5 * time.Second
 
-// probeTimeout bounds the search for a daemon at the addresses of a node.
+// probeTimeout bounds the check for a daemon at a node's addresses.
 const probeTimeout = time.Second
 
-// admitNode admits a node. If the node that it replaces was on standby, it is on standby, too.
+// admitNode proposes the admission a, after removing the node that it replaces, if any. If the replaced node
+// was on standby, the new node is put on standby too.
 func (adm *Admission) admitNode(ctx context.Context, a state.NodeAdmit) error {
 	s := adm.Cluster.State()
 	old := s.Node(a.Name)
@@ -40,16 +42,17 @@ func (adm *Admission) admitNode(ctx context.Context, a state.NodeAdmit) error {
 	return nil
 }
 
-// removeReplaced removes the old node of that name if its machine joins again. The old node must own nothing and
-// be silent, and the machine must have one of its addresses and a token from an administrator. A living node is
-// never replaced. The error says what to do.
+// removeReplaced removes the existing node old if its machine is joining again. The old node must own no groups
+// and show no sign of life, and the machine must have one of its addresses and a token from an administrator. A
+// running node is never replaced. The error tells the operator what to do.
 func (adm *Admission) removeReplaced(ctx context.Context, s state.State, old *state.Node, a state.NodeAdmit) error {
 	if old != nil && !old.Up.IsZero() && old.Key != a.Key {
 		if err := adm.checkReplaceable(ctx, s, old, a); err != nil {
 			return err
 		}
 		adm.Log.Warn("a joining machine is replacing an unreachable node of the same name", "code", reason.NodeBeingReplaced, "node", a.Name)
-		// Raft comes first: a voter that has forgotten its votes must not vote, not even for a moment.
+		// Remove the node from the Raft configuration first. A voter that has forgotten its votes must not
+		// vote, not even briefly.
 		if err := adm.Raft.RemoveServer(ctx, a.Name); err != nil {
 			return temporaryError{fmt.Errorf("cannot remove %s from the voters: %w; try again in a few seconds", a.Name, err)}
 		}
@@ -60,8 +63,8 @@ func (adm *Admission) removeReplaced(ctx context.Context, s state.State, old *st
 	return adm.awaitRemoved(ctx, a.Name)
 }
 
-// awaitRemoved waits until raft no longer has a node that was removed and joins again, because its log and its
-// votes are gone.
+// awaitRemoved waits until a removed node that is joining again has left the Raft configuration, because its
+// log and its votes are gone. It returns at once if the state contains the node.
 func (adm *Admission) awaitRemoved(ctx context.Context, name ids.Node) error {
 	ctx, cancel := context.WithTimeout(ctx, voterRemovalTimeout)
 	defer cancel()
@@ -81,7 +84,7 @@ func (adm *Admission) awaitRemoved(ctx context.Context, name ids.Node) error {
 	}
 }
 
-// checkReplaceable returns why a node cannot be replaced by the machine that asks to join, or nil.
+// checkReplaceable returns an error if the machine that requests admission a may not replace the node old.
 func (adm *Admission) checkReplaceable(ctx context.Context, s state.State, old *state.Node, a state.NodeAdmit) error {
 	name := string(old.Name)
 	sharesAddr := slices.ContainsFunc(a.Links, func(l state.LinkAddr) bool {
@@ -109,8 +112,8 @@ func (adm *Admission) checkReplaceable(ctx context.Context, s state.State, old *
 		slices.ContainsFunc(s.Fences, func(f state.Fence) bool { return f.Open() && f.Target.Node == old.Name }) {
 		return temporaryError{fmt.Errorf("%s may still be running groups, because its previous system is not confirmed down (see picket status): power off this machine, run 'picket fence confirm %s' on another node, then power it on and join again", name, name)}
 	}
-	// The state machine is tried first. So nothing is proposed that it would refuse, and no node is removed for
-	// an invalid token.
+	// Apply both commands to a copy of the state first, so that nothing is proposed that the state machine
+	// would refuse, and an invalid token cannot remove a node.
 	entry := func(cmd state.Command) state.Entry { return state.Entry{At: time.Now().UnixMilli(), Cmd: cmd} }
 	next, r := state.Apply(s, s.Index+1, entry(state.NodeRemove{Name: old.Name}))
 	if r.OK() {
@@ -119,14 +122,16 @@ func (adm *Admission) checkReplaceable(ctx context.Context, s state.State, old *
 	switch {
 	case r.OK():
 		return nil
-	case s.HasPendingPowerOff(old.Name): // that ends by itself
+	case s.HasPendingPowerOff(old.Name): // resolves without intervention
 		return temporaryError{cluster.Refusal(r.Refused)}
 	}
 	return cluster.Refusal(r.Refused)
 }
 
-// findSignOfLife returns a sign that a node lives, or "": a heartbeat here or at another node, or a daemon at one of
-// its addresses. If a kernel refuses the connection there, it is that of the machine which asks to join.
+// findSignOfLife describes evidence that node is running, or returns "" if there is none. Evidence is a
+// heartbeat received by this or another node, or a daemon at one of the node's addresses. A refused connection
+// does not count, because it comes from the kernel of the machine that is joining. The function returns an
+// error if the leader is too new to tell.
 func (adm *Admission) findSignOfLife(ctx context.Context, s state.State, node *state.Node) (string, error) {
 	if node.Name == adm.Cluster.Self() {
 		return "it is the leader", nil
@@ -142,7 +147,7 @@ func (adm *Admission) findSignOfLife(ctx context.Context, s state.State, node *s
 	}
 	pctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	probes, _ := adm.Answers(pctx, node.Name) // an error means that there is no way to it, and no answer
+	probes, _ := adm.Answers(pctx, node.Name) // an error means that the node is unreachable
 	for _, a := range probes {
 		if a.Connected {
 			return "its daemon accepts connections on " + a.Link, nil

@@ -11,8 +11,9 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// RunSwapRecorder records the addresses of nodes that have exchanged addresses with each other, whenever this node is the
-// leader, until ctx ends. Every other change of address reaches the Raft log by the report of the node itself.
+// RunSwapRecorder records the addresses of nodes that have swapped addresses with each other, whenever this
+// node is the leader, until ctx is canceled. Every other address change is reported to the Raft log by the
+// affected node itself.
 func (l *Locator) RunSwapRecorder(ctx context.Context) error {
 	return cluster.Every(ctx, time.Second, func() { l.recordSwaps(ctx) })
 }
@@ -36,9 +37,9 @@ func (l *Locator) recordSwaps(ctx context.Context) {
 	}
 }
 
-// swappedNodes returns the nodes whose actual addresses must be recorded together: those that have an address which s
-// records for another node, and those other nodes. It leaves out a node that has the address of a node which is not
-// known to have moved.
+// swappedNodes returns the nodes whose actual addresses must be recorded in a single entry: those that have an
+// address which s records for another node, and those other nodes. It omits a node that has the address of a
+// node which is not known to have moved.
 func swappedNodes(s state.State, actual map[ids.Node][]state.LinkAddr) []state.NodeAddresses {
 	moved := maps.Clone(actual)
 	maps.DeleteFunc(moved, func(name ids.Node, links []state.LinkAddr) bool {

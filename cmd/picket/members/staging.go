@@ -15,8 +15,8 @@ import (
 	"github.com/picket-ha/picket/consensus/raftnode/pki"
 )
 
-// checkNotNode returns an error if this machine is a node already. It names the node. Mostly the command was repeated, or
-// typed on the wrong machine, so how to start again comes last.
+// checkNotNode returns an error that names the node if this machine already is one. Usually the command was
+// repeated or typed on the wrong machine, so the message gives the instructions for starting over last.
 func checkNotNode(p config.Paths) error {
 	_, err := os.Stat(p.ConfigPath)
 	_, rerr := os.Stat(filepath.Join(p.StateDir, RaftDir))
@@ -35,10 +35,11 @@ func checkNotNode(p config.Paths) error {
 	return fmt.Errorf("this machine %s: no further setup is needed here; to add another machine, run 'picket token create'; to destroy this node and start over, stop picket and remove %s and %s", description, p.ConfigPath, p.StateDir)
 }
 
-// removeLeftovers removes what an interrupted set-up left. Without a node file and a log this machine was never
-// a node, so its keys are useless. The key of a join that may have succeeded stays.
+// removeLeftovers deletes the files of an interrupted setup. A machine without a node configuration and a Raft
+// store was never a node, so its keys are useless. pendingJoinFile is kept, because that join may have been
+// accepted.
 func (s *stagingDir) removeLeftovers() error {
-	if err := checkNotNode(s.paths); err != nil { // another set-up may have finished meanwhile
+	if err := checkNotNode(s.paths); err != nil { // another setup may have finished in the meantime
 		return err
 	}
 	leftovers, err := filepath.Glob(filepath.Join(s.paths.StateDir, stagePrefix+"*"))
@@ -54,15 +55,17 @@ func (s *stagingDir) removeLeftovers() error {
 	return nil
 }
 
-// stagingDir is a directory in the state directory in which everything is made. commit moves it into place at the
-// end, so that a failure leaves nothing half done.
+// stagingDir is a temporary directory inside the state directory in which Init and Join create their files.
+// commit moves the files into place at the end, so that a failure leaves no partial setup.
 type stagingDir struct {
 	paths       config.Paths
 	dir         string
-	lock        *os.File // of the state directory, for one set-up at a time
-	createdDirs []string // new directories, the innermost first
+	lock        *os.File // the state directory, locked to allow one setup at a time
+	createdDirs []string // directories created by mkdir, innermost first
 }
 
+// newStagingDir creates and locks the state directory, removes the files of an interrupted setup, and creates a
+// staging directory. The caller must call cleanUp.
 func newStagingDir(p config.Paths) (*stagingDir, error) {
 	s := &stagingDir{paths: p}
 	if err := s.mkdir(p.StateDir, 0o700); err != nil {
@@ -97,7 +100,7 @@ func newStagingDir(p config.Paths) (*stagingDir, error) {
 	return s, nil
 }
 
-// mkdir makes a directory with its parents, and notes the new ones for cleanUp.
+// mkdir creates a directory and its parents, and records the new ones for cleanUp.
 func (s *stagingDir) mkdir(path string, mode fs.FileMode) error {
 	var created []string
 	for d := filepath.Clean(path); ; d = filepath.Dir(d) {
@@ -111,7 +114,8 @@ func (s *stagingDir) mkdir(path string, mode fs.FileMode) error {
 	return err
 }
 
-// cleanUp removes what is left of the stage. After commit nothing is left, and the directories are not empty.
+// cleanUp removes the staging directory and any created directories that are still empty, and releases the
+// lock. After a successful commit it removes nothing.
 func (s *stagingDir) cleanUp() {
 	if s.dir != "" {
 		_ = os.RemoveAll(s.dir)
@@ -120,7 +124,8 @@ func (s *stagingDir) cleanUp() {
 		_ = os.Remove(d)
 	}
 	if s.lock != nil {
-		// A child process shares the descriptor between fork and exec, so closing it may not release the lock.
+		// Unlock explicitly. A child process shares the descriptor between fork and exec, so closing it may not
+		// release the lock.
 		_ = unix.Flock(int(s.lock.Fd()), unix.LOCK_UN)
 		_ = s.lock.Close()
 	}
@@ -134,7 +139,8 @@ func (s *stagingDir) writeJSON(name string, v any) error {
 	return atomicfile.Write(filepath.Join(s.dir, name), append(b, '\n'), 0o600)
 }
 
-// commit moves the files into place, the node file last: without it the machine is no node.
+// commit moves the staged files into the state directory and then writes the node configuration. The
+// configuration comes last because it is what makes the machine a node.
 func (s *stagingDir) commit(n config.Node) error {
 	list, err := os.ReadDir(s.dir)
 	if err != nil {

@@ -19,17 +19,21 @@ import (
 	"github.com/picket-ha/picket/consensus/state"
 )
 
-// Answers to a node that asks whether it still belongs to the cluster.
+// Results of a membership query, with which a node finds out whether it still belongs to the cluster.
 const (
+	// MembershipCurrent means that the node belongs to the cluster.
 	MembershipCurrent  = "member"
-	MembershipRemoved  = "removed"  // no node of that name is in the cluster
+	MembershipRemoved  = "removed"  // the cluster has no node of that name
 	MembershipReplaced = "replaced" // another machine has joined under that name
-	MembershipUnknown  = ""         // the node that was asked does not know
+	MembershipUnknown  = ""         // the queried node cannot tell
 )
 
-// handleMembershipQuery answers a node that asks whether it still belongs to the cluster. It asks on the stream for joins,
-// because that is the only one that accepts a removed node. On the others the handshake fails without a reason
-// that it could show. The request proves that the asker has the key of a node of this cluster.
+// handleMembershipQuery tells a node whether it still belongs to the cluster. The request proves that the
+// sender has the key of a node of this cluster. If the sender is still a member, the addresses in its request
+// are recorded as well.
+//
+// The query arrives on the join stream, the only one that accepts a removed node. On the other streams the TLS
+// handshake fails without a reason that the node could show to an operator.
 func (adm *Admission) handleMembershipQuery(req joinRequest) string {
 	leader := adm.Cluster.Leader()
 	s := adm.Cluster.State()
@@ -41,7 +45,9 @@ func (adm *Admission) handleMembershipQuery(req joinRequest) string {
 	name, hash, err := adm.Identity().WithKnownKeys(known).VerifyKeyOwner(req.Cert, req.CSR)
 	switch x := s.Node(name); {
 	case errors.Is(err, pki.ErrWrongCluster) && s.CA.Generation > 0:
-		return MembershipRemoved // before the CA was replaced; a stranger learns nothing from that
+		// The node was removed before the CA was rotated. This result reveals nothing to a machine from outside
+		// the cluster.
+		return MembershipRemoved
 	case err != nil:
 		return MembershipUnknown
 	case x == nil:
@@ -54,8 +60,9 @@ func (adm *Admission) handleMembershipQuery(req joinRequest) string {
 	return MembershipCurrent
 }
 
-// QueryMembership asks the other nodes one after the other whether this node still belongs to the cluster, and
-// returns the first useful answer. dir holds the node's keys.
+// QueryMembership asks the other nodes, one at a time, whether this node still belongs to the cluster. It
+// returns the first result other than MembershipUnknown, if there is one. dir is the directory that holds the
+// node's keys.
 func QueryMembership(ctx context.Context, id *pki.Identity, dir string, conf config.Node, others []Peer) string {
 	keyPEM, err := pki.ReadSecret(dir, pki.NodeKeyFile)
 	if err != nil {
@@ -69,7 +76,7 @@ func QueryMembership(ctx context.Context, id *pki.Identity, dir string, conf con
 	if err != nil {
 		return MembershipUnknown
 	}
-	id = id.WithKnownKeys(func(n ids.Node, key string) bool { // the CA may have been replaced
+	id = id.WithKnownKeys(func(n ids.Node, key string) bool { // the CA may have been rotated
 		return slices.ContainsFunc(others, func(p Peer) bool { return p.Name == n && p.Key == key })
 	})
 	for _, p := range others {
@@ -91,12 +98,13 @@ func QueryMembership(ctx context.Context, id *pki.Identity, dir string, conf con
 
 const (
 	removalPollInterval = time.Second
-	// membershipQueryDelay is how long a node sees no leader before it asks whether it still belongs to the cluster.
-	membershipQueryDelay    = 3 * time.Second
+	// membershipQueryDelay is how long a node must be without a leader before it sends a membership query.
+	membershipQueryDelay = 3 * time.Second
+	// membershipQueryInterval is the minimum time between two membership queries.
 	membershipQueryInterval = 10 * time.Second
 )
 
-// RemovalDetector knows whether this node still belongs to the cluster.
+// RemovalDetector detects that this node has been removed from the cluster or replaced by another machine.
 type RemovalDetector struct {
 	*TrustOptions
 	cert       *CertManager
@@ -104,11 +112,11 @@ type RemovalDetector struct {
 	membership string
 }
 
-// Run asks the other nodes whether this one was removed, when it has seen no leader for a while. An
-// administrator should not have to find that out from TLS alerts.
+// Run sends a membership query whenever this node has had no leader for a while or has disappeared from the
+// state, until ctx is canceled. This spares an administrator from having to infer the removal from TLS alerts.
 func (rd *RemovalDetector) Run(ctx context.Context) error {
 	lastLeaderSeen, lastQuery := time.Now(), time.Time{}
-	wasMember := false // the log has had this node
+	wasMember := false // the state has contained this node
 	return cluster.Every(ctx, removalPollInterval, func() {
 		s := rd.State()
 		if rd.Leader() != "" && s.Node(rd.Self()) != nil {
@@ -116,7 +124,7 @@ func (rd *RemovalDetector) Run(ctx context.Context) error {
 			rd.setMembership(MembershipCurrent)
 			return
 		}
-		removed := wasMember && s.Node(rd.Self()) == nil // the log has its removal, or a later snapshot
+		removed := wasMember && s.Node(rd.Self()) == nil // by a removal entry or a later snapshot
 		if !removed && time.Since(lastLeaderSeen) < membershipQueryDelay || time.Since(lastQuery) < membershipQueryInterval {
 			return
 		}
@@ -127,7 +135,8 @@ func (rd *RemovalDetector) Run(ctx context.Context) error {
 	})
 }
 
-// setMembership stores the answer, and reports once if this node is no longer part of the cluster.
+// setMembership stores the result of a query, and emits an event when the result changes to removed or
+// replaced.
 func (rd *RemovalDetector) setMembership(membership string) {
 	rd.mu.Lock()
 	prev := rd.membership
@@ -151,7 +160,7 @@ func (rd *RemovalDetector) newReason(membership string) reason.Reason {
 	)
 }
 
-// Conditions reports that this node is no longer part of the cluster.
+// Conditions returns a condition if this node no longer belongs to the cluster.
 func (rd *RemovalDetector) Conditions() []plan.Condition {
 	rd.mu.Lock()
 	membership := rd.membership
@@ -162,14 +171,15 @@ func (rd *RemovalDetector) Conditions() []plan.Condition {
 	return []plan.Condition{{Subject: string(rd.Self()), Reason: rd.newReason(membership)}}
 }
 
-// A node whose addresses in the log are wrong cannot read the log, because nobody reaches it. So it sends the
-// right ones when it asks whether it still belongs to the cluster. This path serves clusters in which some nodes run a
-// version without a Locator.
+// A node whose addresses in the Raft log are wrong cannot receive the log, because no other node can reach it.
+// It therefore includes its correct addresses in its membership query. This path serves clusters in which some
+// nodes run a version without a Locator.
 
-// linkUpdateTimeout bounds the change of a node's addresses by the leader.
+// linkUpdateTimeout bounds the leader's update of a node's addresses.
 const linkUpdateTimeout = 3 * time.Second
 
-// updateLinks makes the leader update the addresses of a node that asked, if they differ from those in the log.
+// updateLinks makes the leader record the addresses from a membership query if they differ from those in the
+// Raft log.
 func (adm *Admission) updateLinks(req joinRequest, node *state.Node) {
 	if len(req.Links) == 0 || slices.Equal(req.Links, node.Links) {
 		return
@@ -192,8 +202,8 @@ func (adm *Admission) updateLinks(req joinRequest, node *state.Node) {
 	adm.Log.Info("a node's addresses have changed", "node", node.Name, "links", req.Links)
 }
 
-// proposeLinks changes a node's addresses. A node that has never been up is admitted again, with its own key and a
-// token for this call only.
+// proposeLinks records new addresses for a node. A node that has never been up is admitted again instead, with
+// its existing key and a token that is created only for this purpose.
 func (adm *Admission) proposeLinks(ctx context.Context, node *state.Node, links []state.LinkAddr) error {
 	if !node.Up.IsZero() {
 		_, err := adm.Cluster.Propose(ctx, state.NodeLinks{Inc: node.Up, Links: links})
@@ -211,7 +221,8 @@ func (adm *Admission) proposeLinks(ctx context.Context, node *state.Node, links 
 	return err
 }
 
-// CheckLinkChange returns why the log would refuse new addresses of this node, as far as this node knows.
+// CheckLinkChange returns the error with which the state machine would refuse links as the new addresses of
+// self, judging by the local state s.
 func CheckLinkChange(s state.State, self ids.Node, links []state.LinkAddr) error {
 	x := s.Node(self)
 	if x == nil || x.Up.IsZero() {

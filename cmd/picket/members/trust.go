@@ -13,36 +13,38 @@ import (
 	"github.com/picket-ha/picket/heartbeat/wire"
 )
 
-// TrustOptions is what NewTrust needs.
+// TrustOptions holds the dependencies that the components of a Trust share.
 type TrustOptions struct {
 	cluster.Cluster
 	Log   *slog.Logger
 	Conf  config.Node
 	Paths config.Paths
-	Dir   string // of the node's keys and certificates
-	// CA, Identity and Ring are the CA, the certificate and the heartbeat keys with which the node starts.
+	Dir   string // directory of the node's keys and certificates
+	// CA, Identity and Ring are the CA, the certificate and the heartbeat keys that the node loaded at startup.
 	CA       pki.CA
 	Identity *pki.Identity
 	Ring     pki.Ring
 	Now      func() time.Time
-	// Peers are the other nodes.
+	// Peers tracks the other nodes.
 	Peers *Peers
-	// Tell reports something about this node in the log and in the events.
+	// Tell writes an event about this node to the daemon's log and to the event history.
 	Tell func(reason.Reason)
-	// UseKeys and UseIdentity start using what has been saved.
+	// UseKeys and UseIdentity make the transports use new heartbeat keys or a new certificate. They are called
+	// after the new values have been saved to disk.
 	UseKeys     func(...wire.Key) error
 	UseIdentity func(*pki.Identity) error
-	// Raft is the log whose votes are held back. Session identifies this process.
+	// Raft is the Raft node whose votes VoteGuard holds back. Session identifies this process.
 	Raft    VoteLog
 	Session uint64
-	// Known compares the store of a starting node with what is remembered of it. x is that node in the log, nil
-	// if this node's log does not have it yet.
+	// Known compares the claim q of a starting node with what this node remembers about that node's Raft store.
+	// x is the node's entry in the state, or nil if this node's state does not contain it yet.
 	Known func(from ids.Node, x *state.Node, q StoreClaim) StoreMemory
-	// Patience is how long to wait for voters that do not answer.
+	// Patience returns how long VoteGuard waits for voters that do not respond.
 	Patience func() time.Duration
 }
 
-// Trust is how a node proves itself to the others, and whether it still belongs to them.
+// Trust bundles the components that maintain this node's credentials and verify that it may still take part in
+// the cluster.
 type Trust struct {
 	Authority   *CAManager
 	Keys        *KeyManager
@@ -51,7 +53,7 @@ type Trust struct {
 	Votes       *VoteGuard
 }
 
-// NewTrust also registers the answers to other nodes.
+// NewTrust creates the components of a Trust and registers their RPC handlers with calls.
 func NewTrust(o *TrustOptions, calls cluster.CallMux) *Trust {
 	authority := &CAManager{TrustOptions: o, ca: o.CA, changed: make(chan struct{}, 1)}
 	cert := &CertManager{TrustOptions: o, authority: authority, id: o.Identity}

@@ -24,14 +24,14 @@ import (
 	"github.com/picket-ha/picket/heartbeat/wire"
 )
 
-// trustFixture is the Trust of node1, which leads, in a cluster with node2 and node3.
+// trustFixture is the Trust of node1, the leader of a cluster with the peers node2 and node3.
 type trustFixture struct {
 	*Trust
 	*TrustOptions
 	Strangers    *ForeignHostTracker
 	cluster      *clustertest.Cluster
 	events       []reason.Code
-	sealingKeyID atomic.Uint32 // the key that heartbeats are sealed with
+	sealingKeyID atomic.Uint32 // ID of the key that encrypts heartbeats
 	usedIdentity *pki.Identity
 }
 
@@ -92,8 +92,8 @@ func newTrustFixture(t *testing.T) *trustFixture {
 	return f
 }
 
-// TestKeyRotationWaitsForPeers: no node uses a new key before all can open it. A silent node that owns nothing is waited for a
-// minute.
+// TestKeyRotationWaitsForPeers checks that no node uses a new key before all nodes have it, and that the
+// rotation waits a minute for an unreachable node that owns no groups.
 func TestKeyRotationWaitsForPeers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newTrustFixture(t)
@@ -133,7 +133,7 @@ func TestKeyRotationWaitsForPeers(t *testing.T) {
 	})
 }
 
-// fakeVoteLog is a log with three voters.
+// fakeVoteLog is a VoteLog with three voters.
 type fakeVoteLog struct{ released bool }
 
 func (s *fakeVoteLog) Servers() ([]raftnode.Server, uint64, error) {
@@ -147,13 +147,13 @@ func (s *fakeVoteLog) ReleaseVotes()        { s.released = true }
 func (s *fakeVoteLog) StartCounter() uint64 { return 4 }
 func (s *fakeVoteLog) OpenedAt() uint64     { return 100 }
 
-// TestVoteGuardVerifiesStore: this node votes when all voters, or after a while most of them, remember nothing newer of its
-// store.
+// TestVoteGuardVerifiesStore checks that a node votes once all voters, or after a delay a majority of them,
+// remember no newer version of its store.
 func TestVoteGuardVerifiesStore(t *testing.T) {
 	for _, c := range []struct {
 		what   string
 		answer func(to ids.Node) (StoreMemory, error)
-		after  time.Duration // it votes; 0: never
+		after  time.Duration // deadline for the node to vote; 0 if it must not
 		told   reason.Code
 	}{
 		{"all confirm", func(ids.Node) (StoreMemory, error) { return StoreMemory{}, nil }, time.Millisecond, ""},
@@ -193,7 +193,8 @@ func TestVoteGuardVerifiesStore(t *testing.T) {
 	}
 }
 
-// TestCertificateRenewal: a certificate is renewed when a third of its life is left, with the same key.
+// TestCertificateRenewal checks that a certificate is renewed, with the same key, when a third of its lifetime
+// remains.
 func TestCertificateRenewal(t *testing.T) {
 	f := newTrustFixture(t)
 	first := f.Certificate.Identity()
@@ -212,7 +213,8 @@ func TestCertificateRenewal(t *testing.T) {
 	}
 }
 
-// TestForeignHostTracker: a machine of another cluster is reported once, and many of them fill no memory.
+// TestForeignHostTracker checks that a machine of another cluster is reported once, and that the number of
+// tracked machines is bounded.
 func TestForeignHostTracker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newTrustFixture(t)
@@ -244,8 +246,8 @@ func TestForeignHostTracker(t *testing.T) {
 	})
 }
 
-// FuzzMemory is what nodes ask each other before they vote. An answer never makes a store newer than the log
-// says.
+// FuzzMemory fuzzes the request and the response of CallCheckStore. A claim with a lower start counter than the
+// one in the state must always be reported as behind.
 func FuzzMemory(f *testing.F) {
 	f.Add([]byte(`{"start":3,"session":7,"last":9,"key":"k"}`))
 	f.Add([]byte(`{"behind":true,"start":3,"last":9}`))

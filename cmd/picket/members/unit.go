@@ -12,8 +12,9 @@ import (
 	"github.com/picket-ha/picket/cmd/picket/unitfiles"
 )
 
-// startUnit enables and starts the unit if systemd runs, and installs it where no package has. Otherwise it returns
-// what to run. The unit works with the default paths only.
+// startUnit enables and starts picket.service, installing the unit first unless a package provides it, and
+// returns notes for the operator. If noStart is set, systemd is not running, or the paths are not the defaults,
+// which the unit requires, the notes give the command that starts the daemon manually.
 func startUnit(ctx context.Context, p config.Paths, noStart bool) ([]string, error) {
 	manual := "start the daemon with: picket daemon --config " + p.ConfigPath + " --state-dir " + p.StateDir + " --socket " + p.Socket
 	if p.ConfigPath == config.DefaultConfigPath && p.StateDir == config.DefaultStateDir &&
@@ -32,8 +33,8 @@ func startUnit(ctx context.Context, p config.Paths, noStart bool) ([]string, err
 	return installAndStartUnit(ctx, "picket.service")
 }
 
-// StartWitness enables and starts picket-witness.service, and installs it where no package has. It returns no notes
-// where systemd does not run.
+// StartWitness enables and starts picket-witness.service, installing the unit first unless a package provides
+// it, and returns notes for the operator. If systemd is not running, it does nothing and returns no notes.
 func StartWitness(ctx context.Context) ([]string, error) {
 	if !hasSystemd() {
 		return nil, nil
@@ -59,9 +60,12 @@ func installAndStartUnit(ctx context.Context, unit string) ([]string, error) {
 	return append(overrideNotes(plan), unit+" is enabled and running"), nil
 }
 
-// UpdateUnits gives systemd the units of this program after an upgrade, and returns what there is to say. It starts and
-// stops nothing. Where picket.service runs another program it does nothing, unless this one has just been installed with
-// its units: a picket that lies around in some directory must not become the daemon.
+// UpdateUnits brings the systemd units up to date with this executable after an upgrade, and returns notes for
+// the operator. It does not start or stop anything, and it does nothing unless it runs as root.
+//
+// If picket.service runs a different executable, UpdateUnits acts only if installed is true, meaning that this
+// executable was just installed together with its units. A stray copy of picket in some directory must not
+// become the daemon.
 func UpdateUnits(ctx context.Context, installed bool) ([]string, error) {
 	if os.Geteuid() != 0 {
 		return nil, nil
@@ -71,7 +75,7 @@ func UpdateUnits(ctx context.Context, installed bool) ([]string, error) {
 		return nil, err
 	}
 	var notes []string
-	if installed || plan.Packaged == "" { // a package reloads, too, and says it once
+	if installed || plan.Packaged == "" { // a package upgrade also reloads, and the notes should appear only once
 		notes = overrideNotes(plan)
 	}
 	changes := plan.Changes()
@@ -96,8 +100,10 @@ func UpdateUnits(ctx context.Context, installed bool) ([]string, error) {
 	return notes, systemctl(ctx, "daemon-reload")
 }
 
-func hasSystemd() bool { _, err := os.Stat("/run/systemd/system"); return err == nil } // sd_booted(3)
+func hasSystemd() bool { _, err := os.Stat("/run/systemd/system"); return err == nil } // see sd_booted(3)
 
+// planUnits returns the changes that the systemd units need in order to match this executable, and the
+// executable's path.
 func planUnits() (plan unitfiles.Plan, self string, err error) {
 	if self, err = os.Executable(); err != nil {
 		return plan, "", fmt.Errorf("find the picket binary: %w", err)
@@ -108,6 +114,8 @@ func planUnits() (plan unitfiles.Plan, self string, err error) {
 	return plan, self, nil
 }
 
+// overrideNotes returns a note for each unit file that the plan leaves in place although it overrides this
+// version's unit.
 func overrideNotes(plan unitfiles.Plan) (notes []string) {
 	for _, path := range plan.Kept {
 		text, remedy := plan.DescribeOverride(path)
@@ -116,7 +124,8 @@ func overrideNotes(plan unitfiles.Plan) (notes []string) {
 	return notes
 }
 
-// systemctl runs systemctl, and repeats it if systemd is restarting itself and closes the connection.
+// systemctl runs systemctl with args. It retries until ctx is canceled if the connection to systemd fails, as
+// it does while systemd is restarting itself.
 func systemctl(ctx context.Context, args ...string) error {
 	for {
 		out, err := exec.CommandContext(ctx, "systemctl", args...).CombinedOutput()
@@ -131,8 +140,8 @@ func systemctl(ctx context.Context, args ...string) error {
 	}
 }
 
-// isBusConnectionError reports whether systemctl lost its connection, and the request itself did not fail. The texts
-// are those of sd-bus and errno.
+// isBusConnectionError reports whether the output of systemctl shows a failed connection to systemd rather than
+// a failed request. The messages come from sd-bus and errno.
 func isBusConnectionError(output string) bool {
 	for _, s := range []string{"Connection reset by peer", "Connection refused", "Transport endpoint is not connected",
 		"Disconnected from bus", "Connection terminated", "Message recipient disconnected"} {

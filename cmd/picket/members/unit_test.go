@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// TestSystemctlRetriesBusErrors: if systemd restarts itself during the request, it is asked again. Any other error is returned
-// at once.
+// TestSystemctlRetriesBusErrors checks that systemctl retries if systemd restarts during the request, and
+// returns any other error at once.
 func TestSystemctlRetriesBusErrors(t *testing.T) {
 	dir := t.TempDir()
 	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))

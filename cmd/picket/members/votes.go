@@ -14,14 +14,16 @@ import (
 	"github.com/picket-ha/picket/consensus/reason"
 )
 
-// CallCheckStore asks a node what it remembers of the store of the one that asks. It is also answered for a node that has
-// been shut out because its store is old, which could not learn that otherwise.
+// CallCheckStore is the RPC method with which a starting node learns what a peer remembers about its Raft
+// store. It is served even to a node that has been shut out because its store was rolled back, which could not
+// find that out otherwise.
 const CallCheckStore = "known"
 
-// checkStoreTimeout is how long that waits for an answer.
+// checkStoreTimeout bounds a CallCheckStore RPC.
 const checkStoreTimeout = time.Second
 
-// VoteLog is what Votes needs of raft.
+// VoteLog is the part of the Raft node that VoteGuard uses. Its Holds method reports whether this node holds
+// the witness vote.
 type VoteLog interface {
 	Servers() ([]raftnode.Server, uint64, error)
 	ReleaseVotes()
@@ -30,27 +32,29 @@ type VoteLog interface {
 	OpenedAt() uint64
 }
 
-// VoteGuard keeps this node from voting until it is certain that its store is not an old copy.
+// VoteGuard keeps this node from voting until it is certain that the node's Raft store has not been rolled back
+// to an older copy.
 type VoteGuard struct {
 	*TrustOptions
 	cert           *CertManager
 	mu             sync.Mutex
-	rollbackReason *reason.Reason // why this node does not vote
+	rollbackReason *reason.Reason // why this node does not vote, or nil
 }
 
-// StoreClaim is what a starting node says of its store.
+// StoreClaim is a starting node's description of its own Raft store, and the request of CallCheckStore.
 type StoreClaim struct {
 	Start   uint64 `json:"start"`
 	Session uint64 `json:"session"`
-	Last    uint64 `json:"last"` // the end of its log when it was opened, before a leader could add to it
+	Last    uint64 `json:"last"` // last log index when the store was opened, before a leader could append
 	Key     string `json:"key"`
 }
 
-// StoreMemory is what a node remembers of the store of another.
+// StoreMemory is what a node remembers about another node's Raft store, and the response of CallCheckStore.
+// Behind is true if the claimed store is older than the remembered one.
 type StoreMemory struct {
 	Behind bool   `json:"behind"`
-	Start  uint64 `json:"start"` // the highest start counter remembered
-	Last   uint64 `json:"last"`  // the newest entry that it was known to have
+	Start  uint64 `json:"start"` // highest start counter seen
+	Last   uint64 `json:"last"`  // latest log index that the store was known to have
 }
 
 func (vg *VoteGuard) handleCheckStore(_ context.Context, c cluster.Call) ([]byte, error) {
@@ -61,7 +65,8 @@ func (vg *VoteGuard) handleCheckStore(_ context.Context, c cluster.Call) ([]byte
 	return json.Marshal(vg.checkClaim(c.From, claim))
 }
 
-// checkClaim compares the store of a starting node with everything that this node remembers of it.
+// checkClaim compares the claim of a starting node with everything that this node remembers about that node's
+// store, including the start counter in the state.
 func (vg *VoteGuard) checkClaim(from ids.Node, claim StoreClaim) StoreMemory {
 	s := vg.State()
 	memory := vg.Known(from, s.Node(from), claim)
@@ -72,12 +77,16 @@ func (vg *VoteGuard) checkClaim(from ids.Node, claim StoreClaim) StoreMemory {
 	return memory
 }
 
-// VerifyStore keeps this node from voting until the other voters have confirmed that they remember nothing newer of
-// its store. All that answer must confirm it. If some do not answer, a majority of the voters, including this
-// node, is enough after Patience. The store of a third vote has confirmed it for who has that.
+// VerifyStore allows this node to vote once the other voters have confirmed that they remember no newer version
+// of its Raft store.
+//
+// Every voter that responds must confirm this; if one objects, VerifyStore reports a rollback and returns
+// without allowing votes. If some voters do not respond, a majority of the voters, including this node, is
+// sufficient after Patience has elapsed. A node that holds the witness vote needs no confirmation from its
+// peers, because the witness store has provided it.
 func (vg *VoteGuard) VerifyStore(ctx context.Context) error {
 	quorumSince := time.Time{}
-	if vg.Raft.Holds() { // since a daemon before this one, on this boot
+	if vg.Raft.Holds() { // obtained by an earlier daemon during this boot
 		vg.Raft.ReleaseVotes()
 		return nil
 	}
@@ -115,8 +124,8 @@ func (vg *VoteGuard) VerifyStore(ctx context.Context) error {
 	return nil
 }
 
-// Voters lists the other voters, as the store names them. While it names none, they are the nodes that the
-// cluster named when this one joined.
+// Voters returns the other voters in the Raft configuration. While the store has no configuration, it returns
+// the nodes that the cluster reported when this node joined.
 func (vg *VoteGuard) Voters() []ids.Node {
 	var out []ids.Node
 	if servers, _, err := vg.Raft.Servers(); err == nil && len(servers) > 0 {
@@ -133,8 +142,8 @@ func (vg *VoteGuard) Voters() []ids.Node {
 	return out
 }
 
-// queryVoters asks all voters at once. ok is how many have confirmed. behind is why this store is an old copy, if a
-// voter says so.
+// queryVoters sends this node's StoreClaim to all voters concurrently, and returns how many of them confirmed
+// it. rollback is non-nil if any voter remembers a newer store.
 func (vg *VoteGuard) queryVoters(ctx context.Context, voters []ids.Node) (confirmed int, rollback *reason.Reason) {
 	claim := StoreClaim{Start: vg.Raft.StartCounter(), Session: vg.Session, Last: vg.Raft.OpenedAt(), Key: vg.cert.Identity().KeyHash}
 	body, err := json.Marshal(claim)
@@ -178,7 +187,7 @@ func newRollbackReason(self ids.Node, claim StoreClaim, memory StoreMemory) reas
 	)
 }
 
-// Conditions reports why this node does not vote.
+// Conditions returns a condition if this node does not vote because its store was rolled back.
 func (vg *VoteGuard) Conditions() []plan.Condition {
 	vg.mu.Lock()
 	defer vg.mu.Unlock()

@@ -38,8 +38,8 @@ status)
 esac
 `
 
-// canary is a secret parameter's text; no command, log or argument may show it.
-const canary = "canary-7f3a"
+// secretCanary is a secret parameter's text; no command, log or argument may show it.
+const secretCanary = "canary-7f3a"
 
 // appGroup is added to the cluster file.
 const appGroup = `  app:
@@ -49,50 +49,50 @@ const appGroup = `  app:
         monitor: {interval: 500ms, timeout: 8s}
 `
 
-const dummy = `      - ocf: heartbeat:Dummy
+const dummyResource = `      - ocf: heartbeat:Dummy
         params: {fake: {file: /etc/picket/app.secret}}
 `
 
-// seen reads a file of a node; empty where it is not there.
-func (s *story) seen(node, file string) string {
+// readNodeFile reads a file of a node; empty where it is not there.
+func (s *scenario) readNodeFile(node, file string) string {
 	s.Helper()
 	out, err := s.Lab.Run(s.ctx, node, "cat", file)
 	s.must(err)
 	return strings.TrimSpace(out.Stdout)
 }
 
-// lives reports whether the process whose pid is in a node's file runs.
-func (s *story) lives(node, file string) bool {
+// isProcessAlive reports whether the process whose pid is in a node's file runs.
+func (s *scenario) isProcessAlive(node, file string) bool {
 	s.Helper()
-	pid := s.seen(node, file)
+	pid := s.readNodeFile(node, file)
 	if _, err := strconv.Atoi(pid); err != nil {
 		return false
 	}
-	stat := s.seen(node, "/proc/"+pid+"/stat")
+	stat := s.readNodeFile(node, "/proc/"+pid+"/stat")
 	return stat != "" && !strings.Contains(stat, ") Z ")
 }
 
-func app(st cluster.Status) cluster.Group { return st.Group("app") }
+func appStatus(st cluster.Status) cluster.Group { return st.Group("app") }
 
 // Scripts and agents: what they start survives a daemon that is killed, and is taken as it is; a stop leaves nothing, whatever
 // the script says; no secret is shown; one that hangs or talks without end hurts nobody else.
 func TestAgents(t *testing.T) {
 	file := clusterFile([]string{"node1", "node2", "node3"}, "", "") + appGroup
 	_, err := os.Stat("/usr/lib/ocf/resource.d/heartbeat/Dummy")
-	ocf := err == nil
-	if ocf {
-		file += dummy
+	hasOCFAgent := err == nil
+	if hasOCFAgent {
+		file += dummyResource
 	} else {
 		t.Log("Debian's resource-agents is not installed (make test provides it): the story is played without an OCF agent")
 	}
-	w := form(t)
+	w := newCluster(t)
 	for _, n := range w.Nodes {
 		etc := filepath.Join(w.Lab.Dir(), "nodes", n, "etc")
 		if err := os.MkdirAll(filepath.Join(etc, "scripts"), 0o755); err != nil {
 			t.Fatal(err)
 		}
 		for name, mode := range map[string]os.FileMode{"scripts/app": 0o755, "app.secret": 0o600} {
-			text := map[string]string{"scripts/app": appScript, "app.secret": canary + "\n"}[name]
+			text := map[string]string{"scripts/app": appScript, "app.secret": secretCanary + "\n"}[name]
 			if err := os.WriteFile(filepath.Join(etc, name), []byte(text), mode); err != nil {
 				t.Fatal(err)
 			}
@@ -101,74 +101,74 @@ func TestAgents(t *testing.T) {
 	if err := w.Apply(t.Context(), file); err != nil {
 		t.Fatal(err)
 	}
-	w.story("killed daemon", func(s *story) { s.daemonKilled(ocf) })
-	w.story("secret", func(s *story) { s.secretHidden(ocf) })
-	w.story("another file", func(s *story) { s.changes(file, ocf) })
-	w.story("talks", func(s *story) { s.talksWithoutEnd() })
-	w.slowStory("leaves a process", func(s *story) { s.leavesProcess() })
-	w.slowStory("hangs", func(s *story) { s.hangs() })
+	w.runScenario("killed daemon", func(s *scenario) { s.testServiceSurvivesDaemonKill(hasOCFAgent) })
+	w.runScenario("secret", func(s *scenario) { s.testSecretIsHidden(hasOCFAgent) })
+	w.runScenario("another file", func(s *scenario) { s.testConfigChanges(file, hasOCFAgent) })
+	w.runScenario("talks", func(s *scenario) { s.testVerboseScript() })
+	w.runSlowScenario("leaves a process", func(s *scenario) { s.testStopLeavesProcess() })
+	w.runSlowScenario("hangs", func(s *scenario) { s.testHangingScript() })
 }
 
-func (s *story) daemonKilled(ocf bool) {
-	g := app(s.before)
+func (s *scenario) testServiceSurvivesDaemonKill(hasOCFAgent bool) {
+	g := appStatus(s.before)
 	n := g.Owner
-	pid, calls := s.seen(n, "/run/app/pid"), s.seen(n, "/run/app/calls")
-	if !s.lives(n, "/run/app/pid") || s.seen(n, "/run/app/epoch") != strconv.FormatUint(g.Epoch, 10) {
-		s.Fatalf("the service does not run under epoch %d: pid %q, epoch %q", g.Epoch, pid, s.seen(n, "/run/app/epoch"))
+	pid, calls := s.readNodeFile(n, "/run/app/pid"), s.readNodeFile(n, "/run/app/calls")
+	if !s.isProcessAlive(n, "/run/app/pid") || s.readNodeFile(n, "/run/app/epoch") != strconv.FormatUint(g.Epoch, 10) {
+		s.Fatalf("the service does not run under epoch %d: pid %q, epoch %q", g.Epoch, pid, s.readNodeFile(n, "/run/app/epoch"))
 	}
 	was := s.before.NodeNamed(n).Incarnation
 	s.must(s.Lab.Kill(s.ctx, n))
-	if !s.lives(n, "/run/app/pid") {
+	if !s.isProcessAlive(n, "/run/app/pid") {
 		s.Error("the service has ended with the daemon")
 	}
 	s.must(s.Lab.StartDaemon(s.ctx, n))
-	s.await(n+" is back and runs the group", func(st cluster.Status) bool {
-		return st.NodeNamed(n).Incarnation != was && app(st).State == "running"
+	s.awaitStatus(n+" is back and runs the group", func(st cluster.Status) bool {
+		return st.NodeNamed(n).Incarnation != was && appStatus(st).State == "running"
 	})
 	more := ""
-	s.must(cluster.Until(s.ctx, act, func() (string, error) {
-		if more = strings.TrimPrefix(s.seen(n, "/run/app/calls"), calls); strings.Count(more, "status") < 3 {
+	s.must(cluster.Until(s.ctx, actionTimeout, func() (string, error) {
+		if more = strings.TrimPrefix(s.readNodeFile(n, "/run/app/calls"), calls); strings.Count(more, "status") < 3 {
 			return "the script is asked whether its service runs, and again when all runs", nil
 		}
 		return "", nil
 	}))
-	after := app(s.well())
-	if after.Owner != n || after.Epoch != g.Epoch || s.seen(n, "/run/app/pid") != pid || !s.lives(n, "/run/app/pid") {
-		s.Errorf("it was process %s on %s at epoch %d, and is %s on %s at epoch %d", pid, n, g.Epoch, s.seen(n, "/run/app/pid"), after.Owner, after.Epoch)
+	after := appStatus(s.awaitHealthy())
+	if after.Owner != n || after.Epoch != g.Epoch || s.readNodeFile(n, "/run/app/pid") != pid || !s.isProcessAlive(n, "/run/app/pid") {
+		s.Errorf("it was process %s on %s at epoch %d, and is %s on %s at epoch %d", pid, n, g.Epoch, s.readNodeFile(n, "/run/app/pid"), after.Owner, after.Epoch)
 	}
 	if strings.Contains(more, "start") || strings.Contains(more, "stop") {
 		s.Errorf("after the restart the script was asked for: %s", strings.Fields(more))
 	}
-	if ocf && !strings.Contains(s.on(n, "ls", "/run/resource-agents"), "Dummy-Dummy.state") {
+	if hasOCFAgent && !strings.Contains(s.runOn(n, "ls", "/run/resource-agents"), "Dummy-Dummy.state") {
 		s.Error("the agent's resource is gone")
 	}
-	s.noFence()
+	s.assertNoFencing()
 	// What an earlier life has started is the next one's to stop.
-	s.picket(n, "group", "move", "app", "--to", s.others()[0])
-	s.await("the group has moved", func(st cluster.Status) bool { return app(st).State == "running" && app(st).Owner != n })
-	if s.lives(n, "/run/app/pid") || s.seen(n, "/proc/"+pid+"/stat") != "" {
+	s.runPicket(n, "group", "move", "app", "--to", s.otherMembers()[0])
+	s.awaitStatus("the group has moved", func(st cluster.Status) bool { return appStatus(st).State == "running" && appStatus(st).Owner != n })
+	if s.isProcessAlive(n, "/run/app/pid") || s.readNodeFile(n, "/proc/"+pid+"/stat") != "" {
 		s.Errorf("process %s still runs on %s", pid, n)
 	}
 }
 
-func (s *story) secretHidden(ocf bool) {
-	if !ocf {
+func (s *scenario) testSecretIsHidden(hasOCFAgent bool) {
+	if !hasOCFAgent {
 		s.Skip("there is no agent to give it to")
 	}
-	n := app(s.before).Owner
+	n := appStatus(s.before).Owner
 	for _, args := range [][]string{{"status"}, {"status", "--json"}, {"why", "app"}, {"events"}, {"events", "--json"}, {"config", "show"}, {"metrics"}} {
 		out, err := s.Ask(s.ctx, n, args...)
 		s.must(err)
-		if strings.Contains(out.Stdout+out.Stderr, canary) {
+		if strings.Contains(out.Stdout+out.Stderr, secretCanary) {
 			s.Errorf("picket %s shows the secret", strings.Join(args, " "))
 		}
 	}
-	if all := s.on(n, "sh", "-c", "cat /proc/[0-9]*/cmdline | tr '\\0' ' '"); strings.Contains(all, canary) || !strings.Contains(all, "daemon") {
+	if all := s.runOn(n, "sh", "-c", "cat /proc/[0-9]*/cmdline | tr '\\0' ' '"); strings.Contains(all, secretCanary) || !strings.Contains(all, "daemon") {
 		s.Errorf("ps shows the secret, or nothing: %s", all)
 	}
 	log, err := os.ReadFile(filepath.Join(s.Lab.Dir(), "nodes", n, "daemon.log"))
 	s.must(err)
-	if strings.Contains(string(log), canary) || !strings.Contains(string(log), "agent ocf:heartbeat:Dummy") {
+	if strings.Contains(string(log), secretCanary) || !strings.Contains(string(log), "agent ocf:heartbeat:Dummy") {
 		s.Error("the log shows the secret, or nothing of the agent")
 	}
 	st, err := s.Ask(s.ctx, n, "status")
@@ -178,56 +178,56 @@ func (s *story) secretHidden(ocf bool) {
 	}
 }
 
-// changes: with another file only what it changes is stopped or started, under the epoch that the group has. An
+// testConfigChanges: with another file only what it changes is stopped or started, under the epoch that the group has. An
 // operator's restart renews the service in place.
-func (s *story) changes(file string, ocf bool) {
-	if !ocf {
+func (s *scenario) testConfigChanges(file string, hasOCFAgent bool) {
+	if !hasOCFAgent {
 		s.Skip("there is no agent whose parameters could change")
 	}
-	n, pid := app(s.before).Owner, s.seen(app(s.before).Owner, "/run/app/pid")
+	n, pid := appStatus(s.before).Owner, s.readNodeFile(appStatus(s.before).Owner, "/run/app/pid")
 	apply := func(from, to string) error { return s.Apply(s.ctx, strings.Replace(file, from, to, 1)) }
-	same := func(what string, times int) {
+	awaitEventWithoutRestart := func(what string, times int) {
 		s.Helper()
-		st := s.await(what+", and the log knows it", func(st cluster.Status) bool {
-			return app(st).State == "running" && strings.Count(s.told(), what) == times
+		st := s.awaitStatus(what+", and the log knows it", func(st cluster.Status) bool {
+			return appStatus(st).State == "running" && strings.Count(s.eventLog(), what) == times
 		})
-		if g := app(st); g.Owner != n || g.Epoch != app(s.before).Epoch || s.seen(n, "/run/app/pid") != pid {
-			s.Errorf("%s: the service was process %s at epoch %d, and is %s at epoch %d on %s", what, pid, app(s.before).Epoch, s.seen(n, "/run/app/pid"), g.Epoch, g.Owner)
+		if g := appStatus(st); g.Owner != n || g.Epoch != appStatus(s.before).Epoch || s.readNodeFile(n, "/run/app/pid") != pid {
+			s.Errorf("%s: the service was process %s at epoch %d, and is %s at epoch %d on %s", what, pid, appStatus(s.before).Epoch, s.readNodeFile(n, "/run/app/pid"), g.Epoch, g.Owner)
 		}
 	}
 	s.must(apply("{fake: {file: /etc/picket/app.secret}}", "{fake: other}"))
 	settled := "group app runs on " + n + " with its new configuration"
-	same(settled, 1)
-	s.must(apply(dummy, ""))
-	same(settled, 2)
-	if strings.Contains(s.on(n, "ls", "/run/resource-agents"), "Dummy-Dummy.state") {
+	awaitEventWithoutRestart(settled, 1)
+	s.must(apply(dummyResource, ""))
+	awaitEventWithoutRestart(settled, 2)
+	if strings.Contains(s.runOn(n, "ls", "/run/resource-agents"), "Dummy-Dummy.state") {
 		s.Error("the agent's resource is no longer in the file, and still runs")
 	}
 	s.must(s.Apply(s.ctx, file))
-	same("acquired agent ocf:heartbeat:Dummy", 2)
-	s.picket(n, "group", "restart", "app")
-	s.await("the service is another process", func(st cluster.Status) bool {
-		return app(st).State == "running" && s.seen(n, "/run/app/pid") != pid && s.lives(n, "/run/app/pid")
+	awaitEventWithoutRestart("acquired agent ocf:heartbeat:Dummy", 2)
+	s.runPicket(n, "group", "restart", "app")
+	s.awaitStatus("the service is another process", func(st cluster.Status) bool {
+		return appStatus(st).State == "running" && s.readNodeFile(n, "/run/app/pid") != pid && s.isProcessAlive(n, "/run/app/pid")
 	})
-	if g := app(s.well()); g.Owner != n || g.Epoch != app(s.before).Epoch {
+	if g := appStatus(s.awaitHealthy()); g.Owner != n || g.Epoch != appStatus(s.before).Epoch {
 		s.Errorf("after the restart it runs on %s at epoch %d", g.Owner, g.Epoch)
 	}
-	s.noFence()
+	s.assertNoFencing()
 }
 
-// talksWithoutEnd: three megabytes with each status fill neither a disk nor the log.
-func (s *story) talksWithoutEnd() {
-	n := app(s.before).Owner
+// testVerboseScript: three megabytes with each status fill neither a disk nor the log.
+func (s *scenario) testVerboseScript() {
+	n := appStatus(s.before).Owner
 	size := func() int64 {
 		st, err := os.Stat(filepath.Join(s.Lab.Dir(), "nodes", n, "daemon.log"))
 		s.must(err)
 		return st.Size()
 	}
-	before, calls := size(), len(s.seen(n, "/run/app/calls"))
-	s.on(n, "touch", "/run/app/loud")
-	defer s.on(n, "rm", "-f", "/run/app/loud")
-	s.must(cluster.Until(s.ctx, act, func() (string, error) {
-		if len(s.seen(n, "/run/app/calls")) < calls+5*len("status\n") {
+	before, calls := size(), len(s.readNodeFile(n, "/run/app/calls"))
+	s.runOn(n, "touch", "/run/app/loud")
+	defer s.runOn(n, "rm", "-f", "/run/app/loud")
+	s.must(cluster.Until(s.ctx, actionTimeout, func() (string, error) {
+		if len(s.readNodeFile(n, "/run/app/calls")) < calls+5*len("status\n") {
 			return "five more checks", nil
 		}
 		return "", nil
@@ -235,50 +235,50 @@ func (s *story) talksWithoutEnd() {
 	if now := size(); now > before+1<<20 {
 		s.Errorf("the log has grown from %d to %d bytes", before, now)
 	}
-	kib, err := strconv.Atoi(strings.Fields(s.on(n, "du", "-skx", "/run"))[0])
+	kib, err := strconv.Atoi(strings.Fields(s.runOn(n, "du", "-skx", "/run"))[0])
 	s.must(err)
 	if kib > 4096 {
 		s.Errorf("/run holds %d KiB", kib)
 	}
-	if st := s.well(); app(st).Owner != n || app(st).Epoch != app(s.before).Epoch {
-		s.Errorf("it moved from %s for talking: %s\n%s", n, st.Line(), s.told())
+	if st := s.awaitHealthy(); appStatus(st).Owner != n || appStatus(st).Epoch != appStatus(s.before).Epoch {
+		s.Errorf("it moved from %s for talking: %s\n%s", n, st.Line(), s.eventLog())
 	}
 }
 
-// leavesProcess: a stop that takes its time, which nobody had to ask for in the file, forgets its service, which ends later,
+// testStopLeavesProcess: a stop that takes its time, which nobody had to ask for in the file, forgets its service, which ends later,
 // and says that all is well. It is reported done when nothing is left.
-func (s *story) leavesProcess() {
-	n := app(s.before).Owner
-	s.on(n, "touch", "/run/app/lazy", "/run/app/slow")
-	s.picket(n, "group", "stop", "app")
-	s.await("the group is stopped", func(st cluster.Status) bool { return app(st).State == "stopped" })
-	if s.seen(n, "/run/app/left") == "" || s.lives(n, "/run/app/left") {
-		s.Errorf("process %q still runs, and the stop was reported done", s.seen(n, "/run/app/left"))
+func (s *scenario) testStopLeavesProcess() {
+	n := appStatus(s.before).Owner
+	s.runOn(n, "touch", "/run/app/lazy", "/run/app/slow")
+	s.runPicket(n, "group", "stop", "app")
+	s.awaitStatus("the group is stopped", func(st cluster.Status) bool { return appStatus(st).State == "stopped" })
+	if s.readNodeFile(n, "/run/app/left") == "" || s.isProcessAlive(n, "/run/app/left") {
+		s.Errorf("process %q still runs, and the stop was reported done", s.readNodeFile(n, "/run/app/left"))
 	}
-	if s.seen(n, "/run/app/ended") != "in order" {
-		s.Errorf("a stop of 11 s was cut off:\n%s", s.told())
+	if s.readNodeFile(n, "/run/app/ended") != "in order" {
+		s.Errorf("a stop of 11 s was cut off:\n%s", s.eventLog())
 	}
-	s.on(n, "rm", "-f", "/run/app/lazy", "/run/app/slow")
-	s.picket(n, "group", "start", "app")
-	s.well()
-	s.noFence()
+	s.runOn(n, "rm", "-f", "/run/app/lazy", "/run/app/slow")
+	s.runPicket(n, "group", "start", "app")
+	s.awaitHealthy()
+	s.assertNoFencing()
 }
 
-// hangs: a script that hangs is ended and its group started again; the other group of the node notices nothing.
-func (s *story) hangs() {
-	g := app(s.before)
-	s.on(g.Owner, "touch", "/run/app/hang")
-	s.must(cluster.Until(s.ctx, settle, func() (string, error) { // the group is restarted in place then: its stop must not hang, too
-		if !strings.Contains(s.told(), "MONITOR_FAILED") {
+// testHangingScript: a script that hangs is ended and its group started again; the other group of the node notices nothing.
+func (s *scenario) testHangingScript() {
+	g := appStatus(s.before)
+	s.runOn(g.Owner, "touch", "/run/app/hang")
+	s.must(cluster.Until(s.ctx, settleTimeout, func() (string, error) { // the group is restarted in place then: its stop must not hang, too
+		if !strings.Contains(s.eventLog(), "MONITOR_FAILED") {
 			return "the hanging check has failed", nil
 		}
 		return "", nil
 	}))
-	s.on(g.Owner, "rm", "-f", "/run/app/hang")
-	st := s.await("it runs", func(st cluster.Status) bool { return app(st).State == "running" })
-	s.unmoved(st)
-	s.noOutage()
-	s.picket(g.Owner, "group", "cleanup", "app")
-	s.well()
-	s.noFence()
+	s.runOn(g.Owner, "rm", "-f", "/run/app/hang")
+	st := s.awaitStatus("it runs", func(st cluster.Status) bool { return appStatus(st).State == "running" })
+	s.assertNotMoved(st)
+	s.assertNoOutage()
+	s.runPicket(g.Owner, "group", "cleanup", "app")
+	s.awaitHealthy()
+	s.assertNoFencing()
 }

@@ -22,11 +22,11 @@ import (
 	"github.com/picket-ha/picket/integration/smtptest"
 )
 
-// argPost makes this test binary, run on a machine of the lab, one that takes mails and webhooks.
-const argPost = "take-the-post"
+// argAlertReceiver makes this test binary, run on a machine of the lab, one that takes mails and webhooks.
+const argAlertReceiver = "take-the-post"
 
-// post is one alert that came.
-type post struct {
+// receivedAlert is one alert that came.
+type receivedAlert struct {
 	By     string // mail, hook, or the path of a receiver of hooksim
 	ID     string
 	Thread string
@@ -36,12 +36,12 @@ type post struct {
 	Told   hooksim.Told
 }
 
-// takePost prints what comes as a line of JSON. A line of standard input, "mute" or "speak", says whether mails are
+// alertReceiverMain prints what comes as a line of JSON. A line of standard input, "mute" or "speak", says whether mails are
 // answered.
-func takePost() error {
+func alertReceiverMain() error {
 	var mu sync.Mutex
 	out := json.NewEncoder(os.Stdout)
-	tell := func(p post) {
+	emit := func(p receivedAlert) {
 		mu.Lock()
 		defer mu.Unlock()
 		_ = out.Encode(p) // nobody reads: the story is over
@@ -49,7 +49,7 @@ func takePost() error {
 	s := smtptest.Server{Got: func(l smtptest.Letter) {
 		_, body, _ := strings.Cut(l.Data, "\n\n")
 		body = strings.ReplaceAll(body, "=\n", "") // quoted-printable
-		tell(post{By: "mail", ID: l.Header("Message-ID"), Thread: l.Header("In-Reply-To"), Title: l.Header("Subject"), Text: body,
+		emit(receivedAlert{By: "mail", ID: l.Header("Message-ID"), Thread: l.Header("In-Reply-To"), Title: l.Header("Subject"), Text: body,
 			Again: strings.HasPrefix(body, "This message may be a duplicate")})
 	}}
 	mails, err := net.Listen("tcp", ":25")
@@ -66,7 +66,7 @@ func takePost() error {
 	}
 	go s.Serve(mails)
 	go func() {
-		_ = http.Serve(receivers, &hooksim.Server{Got: func(x hooksim.Told) { tell(post{By: x.Path, Told: x}) }})
+		_ = http.Serve(receivers, &hooksim.Server{Got: func(x hooksim.Told) { emit(receivedAlert{By: x.Path, Told: x}) }})
 	}()
 	go func() {
 		_ = http.Serve(hooks, http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
@@ -75,7 +75,7 @@ func takePost() error {
 				Again             bool
 			}
 			if b, err := io.ReadAll(r.Body); err == nil && json.Unmarshal(b, &h) == nil {
-				tell(post{By: "hook", ID: h.ID, Thread: h.Thread, Title: h.Title, Text: string(b), Again: h.Again})
+				emit(receivedAlert{By: "hook", ID: h.ID, Thread: h.Thread, Title: h.Title, Text: string(b), Again: h.Again})
 			}
 		}))
 	}()
@@ -85,15 +85,15 @@ func takePost() error {
 	return nil
 }
 
-// mailbox is what came to the machine that takes the post.
-type mailbox struct {
-	say *os.File
-	mu  sync.Mutex
-	all []post
+// alertInbox is what came to the machine that takes the post.
+type alertInbox struct {
+	control *os.File
+	mu      sync.Mutex
+	alerts  []receivedAlert
 }
 
-// opens has the lab's client take the post until the test ends.
-func (w *world) opens() *mailbox {
+// startAlertReceiver has the lab's client take the post until the test ends.
+func (w *testCluster) startAlertReceiver() *alertInbox {
 	w.t.Helper()
 	inR, inW, err := os.Pipe()
 	if err != nil {
@@ -103,22 +103,22 @@ func (w *world) opens() *mailbox {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	b := &mailbox{say: inW}
+	b := &alertInbox{control: inW}
 	ctx, cancel := context.WithCancel(context.WithoutCancel(w.t.Context()))
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		_, _ = w.Lab.Exec(ctx, netlab.Client, []string{"/proc/1/exe", argPost}, nil, [3]*os.File{inR, outW, os.Stderr}, nil)
+		_, _ = w.Lab.Exec(ctx, netlab.Client, []string{"/proc/1/exe", argAlertReceiver}, nil, [3]*os.File{inR, outW, os.Stderr}, nil)
 		outW.Close()
 	}()
 	go func() {
 		for in := json.NewDecoder(outR); ; {
-			var p post
+			var p receivedAlert
 			if in.Decode(&p) != nil {
 				return
 			}
 			b.mu.Lock()
-			b.all = append(b.all, p)
+			b.alerts = append(b.alerts, p)
 			b.mu.Unlock()
 		}
 	}()
@@ -132,38 +132,38 @@ func (w *world) opens() *mailbox {
 	return b
 }
 
-// got are the alerts that came one way.
-func (b *mailbox) got(by string) (out []post) {
+// receivedVia are the alerts that came one way.
+func (b *alertInbox) receivedVia(channel string) (out []receivedAlert) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for _, p := range b.all {
-		if p.By == by {
+	for _, p := range b.alerts {
+		if p.By == channel {
 			out = append(out, p)
 		}
 	}
 	return out
 }
 
-// first waits for an alert by that way that is as wanted.
-func (s *story) first(b *mailbox, by, what string, ok func(post) bool) post {
+// awaitAlert waits for an alert by that way that is as wanted.
+func (s *scenario) awaitAlert(inbox *alertInbox, channel, what string, ok func(receivedAlert) bool) receivedAlert {
 	s.Helper()
-	var found post
-	err := cluster.Until(s.ctx, settle, func() (string, error) {
-		for _, found = range b.got(by) {
+	var found receivedAlert
+	err := cluster.Until(s.ctx, settleTimeout, func() (string, error) {
+		for _, found = range inbox.receivedVia(channel) {
 			if ok(found) {
 				return "", nil
 			}
 		}
-		return fmt.Sprintf("no %s %s came; these did: %+v", by, what, b.got(by)), nil
+		return fmt.Sprintf("no %s %s came; these did: %+v", channel, what, inbox.receivedVia(channel)), nil
 	})
 	s.must(err)
 	return found
 }
 
-// agentScript hangs as long as a file is there.
-const agentScript = "#!/bin/sh\nwhile [ -e /etc/picket/hang ]; do sleep 1; done\necho \"$PICKET_alert_code\" >>/etc/picket/told\n"
+// alertProgramScript hangs as long as a file is there.
+const alertProgramScript = "#!/bin/sh\nwhile [ -e /etc/picket/hang ]; do sleep 1; done\necho \"$PICKET_alert_code\" >>/etc/picket/told\n"
 
-const toldFile = `
+const alertsConfig = `
 alerts:
   - mail: {to: ann@example.org, server: 192.168.60.250}
   - webhook: http://192.168.60.250/hook
@@ -174,8 +174,8 @@ alerts:
 // TestAlerts: an owner that dies is one message, with the fence and the takeover, whatever a program does that hangs; a
 // leader that dies while it sends loses nothing, and what comes twice says so; then all is well again.
 func TestAlerts(t *testing.T) {
-	w := form(t)
-	b := w.opens()
+	w := newCluster(t)
+	inbox := w.startAlertReceiver()
 	var etc []string
 	for _, n := range w.Nodes {
 		dir := filepath.Join(w.Lab.Dir(), "nodes", n, "etc")
@@ -183,30 +183,30 @@ func TestAlerts(t *testing.T) {
 		if err := os.MkdirAll(filepath.Join(dir, "scripts"), 0o755); err != nil {
 			t.Fatal(err)
 		}
-		if err := os.WriteFile(filepath.Join(dir, "scripts", "agent"), []byte(agentScript), 0o755); err != nil {
+		if err := os.WriteFile(filepath.Join(dir, "scripts", "agent"), []byte(alertProgramScript), 0o755); err != nil {
 			t.Fatal(err)
 		}
 		if err := os.WriteFile(filepath.Join(dir, "hang"), nil, 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := w.Apply(t.Context(), clusterFile(w.Nodes, "", "")+toldFile); err != nil {
+	if err := w.Apply(t.Context(), clusterFile(w.Nodes, "", "")+alertsConfig); err != nil {
 		t.Fatal(err)
 	}
-	w.story("owner-dies", func(s *story) {
+	w.runScenario("owner-dies", func(s *scenario) {
 		s.must(s.Lab.Power(s.ctx, s.owner, false))
-		death := func(p post) bool {
+		reportsFailover := func(p receivedAlert) bool {
 			return strings.Contains(p.Text, "failed over to") && strings.Contains(p.Text, s.owner+" is fenced")
 		}
-		one := s.first(b, "mail", "with fence and takeover", death)
-		s.first(b, "hook", "with fence and takeover", death)
-		if all := b.got("mail"); len(all) != 1 || one.Again || !strings.HasPrefix(one.Title, "demo: "+s.owner+" went down; web is running again after ") {
+		alert := s.awaitAlert(inbox, "mail", "with fence and takeover", reportsFailover)
+		s.awaitAlert(inbox, "hook", "with fence and takeover", reportsFailover)
+		if all := inbox.receivedVia("mail"); len(all) != 1 || alert.Again || !strings.HasPrefix(alert.Title, "demo: "+s.owner+" went down; web is running again after ") {
 			s.Errorf("%d mails: %+v", len(all), all)
 		}
 		for _, dir := range etc {
 			s.must(os.Remove(filepath.Join(dir, "hang")))
 		}
-		s.must(cluster.Until(s.ctx, act, func() (string, error) {
+		s.must(cluster.Until(s.ctx, actionTimeout, func() (string, error) {
 			for _, dir := range etc {
 				if text, err := os.ReadFile(filepath.Join(dir, "told")); err == nil && strings.Contains(string(text), "GROUP_RUNS") {
 					return "", nil
@@ -215,31 +215,31 @@ func TestAlerts(t *testing.T) {
 			return "the program that hung is run again", nil
 		}))
 	})
-	w.story("leader-dies", func(s *story) {
-		if _, err := b.say.WriteString("mute\n"); err != nil {
+	w.runScenario("leader-dies", func(s *scenario) {
+		if _, err := inbox.control.WriteString("mute\n"); err != nil {
 			s.Fatal(err)
 		}
-		idle := s.others()[0]
+		idle := s.otherMembers()[0]
 		if idle == s.before.Leader {
-			idle = s.others()[1]
+			idle = s.otherMembers()[1]
 		}
-		s.cut(idle, netlab.Both, netlab.LinkHeartbeat)
-		one := s.first(b, "mail", "of the cable", func(p post) bool { return strings.Contains(p.Text, "eth1") })
+		s.cutLinks(idle, netlab.Both, netlab.LinkHeartbeat)
+		alert := s.awaitAlert(inbox, "mail", "of the cable", func(p receivedAlert) bool { return strings.Contains(p.Text, "eth1") })
 		s.must(s.Lab.Power(s.ctx, s.before.Leader, false))
-		if _, err := b.say.WriteString("speak\n"); err != nil {
+		if _, err := inbox.control.WriteString("speak\n"); err != nil {
 			s.Fatal(err)
 		}
-		s.first(b, "mail", "that says that it is a repetition", func(p post) bool { return p.ID == one.ID && p.Again })
+		s.awaitAlert(inbox, "mail", "that says that it is a repetition", func(p receivedAlert) bool { return p.ID == alert.ID && p.Again })
 	})
-	w.story("well-again", func(s *story) {
-		end := s.first(b, "mail", "that all is well again", func(p post) bool { return strings.Contains(p.Title, "the cluster is healthy") })
+	w.runScenario("well-again", func(s *scenario) {
+		end := s.awaitAlert(inbox, "mail", "that all is well again", func(p receivedAlert) bool { return strings.Contains(p.Title, "the cluster is healthy") })
 		if end.Thread == "" {
 			s.Errorf("it goes on with nothing: %+v", end)
 		}
-		if out := s.picket(s.owner, "alerts"); !strings.Contains(out, "all problems are resolved") || strings.Contains(out, "DELIVERY FAILED") {
+		if out := s.runPicket(s.owner, "alerts"); !strings.Contains(out, "all problems are resolved") || strings.Contains(out, "DELIVERY FAILED") {
 			s.Errorf("%s", out)
 		}
-		if out := s.picket(s.owner, "alerts", "test"); strings.Count(out, ": sent") != 3*len(s.Nodes) {
+		if out := s.runPicket(s.owner, "alerts", "test"); strings.Count(out, ": sent") != 3*len(s.Nodes) {
 			s.Errorf("%s", out)
 		}
 	})

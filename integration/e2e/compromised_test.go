@@ -15,26 +15,26 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// TestCompromised takes the steps of docs/security.md against the node that runs the service. From the takeover on the
+// TestReplaceCompromisedNode takes the steps of docs/security.md against the node that runs the service. From the takeover on the
 // client notices nothing.
-func TestCompromised(t *testing.T) {
-	form(t).story("owner", func(s *story) {
-		bad, good := s.owner, s.others()
+func TestReplaceCompromisedNode(t *testing.T) {
+	newCluster(t).runScenario("owner", func(s *scenario) {
+		bad, good := s.owner, s.otherMembers()
 		s.must(s.Lab.Unplug(s.ctx, bad))
-		s.await("the service waits for proof", func(st cluster.Status) bool { return st.Group(cluster.Web).State == "held" })
-		s.eventually(good[0], "fence", "confirm", bad, "--confirm", bad, "--reason", "cords pulled")
-		serving, err := s.Runs(s.ctx, act, func(owner string) bool { return owner != bad })
+		s.awaitStatus("the service waits for proof", func(st cluster.Status) bool { return st.Group(cluster.Web).State == "held" })
+		s.retryPicket(good[0], "fence", "confirm", bad, "--confirm", bad, "--reason", "cords pulled")
+		serving, err := s.Runs(s.ctx, actionTimeout, func(owner string) bool { return owner != bad })
 		s.must(err)
-		s.must(s.Answers(s.ctx, act))
+		s.must(s.Answers(s.ctx, actionTimeout))
 		from := check.Now()
 
-		whole := s.picket(good[0], "config", "show")
+		whole := s.runPicket(good[0], "config", "show")
 		without := regexp.MustCompile(`  `+bad+`:\n    fence:\n.*\n|`+bad+`, |, `+bad).ReplaceAllString(whole, "")
 		s.must(s.Apply(s.ctx, without))
-		if said := s.eventually(good[0], "node", "remove", bad); !strings.Contains(said, "/etc/picket/"+good[1]+".bmc") {
+		if said := s.retryPicket(good[0], "node", "remove", bad); !strings.Contains(said, "/etc/picket/"+good[1]+".bmc") {
 			s.Errorf("the removal does not name the passwords: %s", said)
 		}
-		s.Log(s.eventually(good[0], "ca", "rotate"))
+		s.Log(s.retryPicket(good[0], "ca", "rotate"))
 
 		// The machine is installed anew, and joins with a token of the new CA.
 		home := filepath.Join(s.Lab.Dir(), "nodes", bad)
@@ -44,17 +44,17 @@ func TestCompromised(t *testing.T) {
 			s.must(os.RemoveAll(path))
 		}
 		s.must(s.Lab.Plug(s.ctx, bad))
-		token, i := regexp.MustCompile(`picket1\.\S+`).FindString(s.picket(good[0], "token", "create")), s.Index(bad)
+		token, i := regexp.MustCompile(`picket1\.\S+`).FindString(s.runPicket(good[0], "token", "create")), s.Index(bad)
 		out, err := s.Lab.Run(s.ctx, bad, "sh", "-c", fmt.Sprintf(
 			"echo %s | picket join %s --token-file - --name %s --link eth0=%s --link eth1=%s --no-start", token,
 			netlab.Addr(s.Index(good[0]), netlab.LinkPublic), bad, netlab.Addr(i, netlab.LinkPublic), netlab.Addr(i, netlab.LinkHeartbeat)))
 		if s.must(err); out.Code != 0 {
 			s.Fatalf("the new machine cannot join: %s", out.Stderr)
 		}
-		s.must(cluster.Until(s.ctx, act, func() (string, error) { return "", s.Lab.StartDaemon(s.ctx, bad) }))
-		s.await(bad+" is up", func(st cluster.Status) bool { return st.NodeNamed(bad).State == "online" })
+		s.must(cluster.Until(s.ctx, actionTimeout, func() (string, error) { return "", s.Lab.StartDaemon(s.ctx, bad) }))
+		s.awaitStatus(bad+" is up", func(st cluster.Status) bool { return st.NodeNamed(bad).State == "online" })
 		s.must(s.Apply(s.ctx, whole))
-		if now, was := s.well().Group(cluster.Web), serving.Group(cluster.Web); now.Epoch != was.Epoch {
+		if now, was := s.awaitHealthy().Group(cluster.Web), serving.Group(cluster.Web); now.Epoch != was.Epoch {
 			s.Errorf("the service moved from %s to %s", was.Owner, now.Owner)
 		}
 		touched, err := s.Untouched(s.ctx, from)
@@ -64,10 +64,10 @@ func TestCompromised(t *testing.T) {
 	})
 }
 
-// eventually gives a command again while it is refused, as its answer says, and returns what it printed.
-func (s *story) eventually(node string, args ...string) (stdout string) {
+// retryPicket gives a command again while it is refused, as its answer says, and returns what it printed.
+func (s *scenario) retryPicket(node string, args ...string) (stdout string) {
 	s.Helper()
-	s.must(cluster.Until(s.ctx, 3*settle, func() (string, error) {
+	s.must(cluster.Until(s.ctx, 3*settleTimeout, func() (string, error) {
 		out, err := s.Ask(s.ctx, node, args...)
 		if stdout = out.Stdout; err == nil && out.Code != 0 {
 			s.Log(out.Stderr)

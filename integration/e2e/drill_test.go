@@ -10,45 +10,45 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// drill drains a node and drills its fence devices from another one, and returns what was said and the exit code.
-func (s *story) drill(from, node string) (said string, code int) {
+// runFenceDrill drains a node and drills its fence devices from another one, and returns what was said and the exit code.
+func (s *scenario) runFenceDrill(from, node string) (said string, code int) {
 	s.Helper()
-	s.picket(from, "node", "standby", node)
-	s.await("it owns nothing", func(st cluster.Status) bool { return running(st) && st.Group(cluster.Web).Owner != node })
+	s.runPicket(from, "node", "standby", node)
+	s.awaitStatus("it owns nothing", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.Web).Owner != node })
 	// Longer than a command usually takes: a liar is given half a minute.
 	out, err := s.Lab.Run(s.ctx, from, "picket", "fence", "drill", node, "--confirm", node)
 	s.must(err)
-	s.picket(from, "node", "online", node)
+	s.runPicket(from, "node", "online", node)
 	return strings.Join(strings.Fields(out.Stdout+" "+out.Stderr), " "), out.Code
 }
 
-// devices is what picket fence devices says, in one line.
-func (s *story) devices() string {
+// listFenceDevices is what picket fence devices says, in one line.
+func (s *scenario) listFenceDevices() string {
 	s.Helper()
-	return strings.Join(strings.Fields(s.picket(s.owner, "fence", "devices")), " ")
+	return strings.Join(strings.Fields(s.runPicket(s.owner, "fence", "devices")), " ")
 }
 
 // TestDrill: a fence device that cuts the power says so, with figures; one that lies is found out although a condemned
 // machine would reset itself, and one of another machine is told nothing.
 func TestDrill(t *testing.T) {
-	w := form(t)
-	w.story("cuts-the-power", func(s *story) {
-		n := s.others()[0]
-		if out := s.devices(); !strings.Contains(out, "has never powered the node off") {
+	w := newCluster(t)
+	w.runScenario("cuts-the-power", func(s *scenario) {
+		n := s.otherMembers()[0]
+		if out := s.listFenceDevices(); !strings.Contains(out, "has never powered the node off") {
 			s.Errorf("a device that was never used is not shown as untested:\n%s", out)
 		}
-		said, code := s.drill(s.owner, n)
+		said, code := s.runFenceDrill(s.owner, n)
 		if code != 0 || !strings.Contains(said, "cut the power of "+n+": login ") || !strings.Contains(said, " later") {
 			s.Errorf("exit %d: %s", code, said)
 		}
-		if out := s.devices(); !strings.Contains(out, "powered the node off on ") {
+		if out := s.listFenceDevices(); !strings.Contains(out, "powered the node off on ") {
 			s.Errorf("the drill is not remembered:\n%s", out)
 		}
 	})
-	w.story("the-leader", func(s *story) {
+	w.runScenario("the-leader", func(s *scenario) {
 		n := s.before.Leader
 		from := s.Nodes[(s.Index(n)+1)%len(s.Nodes)]
-		if said, code := s.drill(from, n); code != 0 || !strings.Contains(said, "cut the power of "+n) {
+		if said, code := s.runFenceDrill(from, n); code != 0 || !strings.Contains(said, "cut the power of "+n) {
 			s.Errorf("exit %d: %s", code, said)
 		}
 	})
@@ -63,14 +63,14 @@ func TestDrill(t *testing.T) {
 		{"another-machines", bmcsim.Faults{WrongGUID: true}, 4, "the drill was not started"},
 		{"says-ok-and-does-nothing", bmcsim.Faults{LieOK: true}, 1, "did not cut the power of "},
 	} {
-		w.story(x.name, func(s *story) {
-			n := s.others()[1]
+		w.runScenario(x.name, func(s *scenario) {
+			n := s.otherMembers()[1]
 			s.must(s.Lab.BMC(s.ctx, n, x.faults))
-			if said, code := s.drill(s.owner, n); code != x.code || !strings.Contains(said, x.want) {
+			if said, code := s.runFenceDrill(s.owner, n); code != x.code || !strings.Contains(said, x.want) {
 				s.Errorf("exit %d, want %d and %q: %s", code, x.code, x.want, said)
 			}
 			if x.code == 4 {
-				s.noPower(n)
+				s.assertNoPowerCommands(n)
 			}
 		})
 	}

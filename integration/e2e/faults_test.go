@@ -15,43 +15,43 @@ import (
 	"github.com/picket-ha/picket/integration/tier"
 )
 
-// quietly is how long a story watches for what must not happen. It is longer than any detection: a lease that is not
+// watchPeriod is how long a story watches for what must not happen. It is longer than any detection: a lease that is not
 // renewed is called lost after 8.6 s (lease + 2 x renew).
-const quietly = 9 * time.Second
+const watchPeriod = 9 * time.Second
 
-// liar bounds the wait for what comes after an attempt against a BMC that says OK and does nothing:
+// lyingBMCTimeout bounds the wait for what comes after an attempt against a BMC that says OK and does nothing:
 // picket polls it for as long as a slow machine may take to go off.
-const liar = 60 * time.Second
+const lyingBMCTimeout = 60 * time.Second
 
-func running(st cluster.Status) bool { return st.Group(cluster.Web).State == "running" }
-func held(st cluster.Status) bool    { return st.Group(cluster.Web).State == "held" }
+func isWebRunning(st cluster.Status) bool { return st.Group(cluster.Web).State == "running" }
+func isWebHeld(st cluster.Status) bool    { return st.Group(cluster.Web).State == "held" }
 
 // Whoever owned nothing is not fenced, however it falls silent, and nothing moves.
-func TestNobodyFencesTheIdle(t *testing.T) {
-	w := form(t)
-	lose := func(play func(string, func(*story)), what string, do func(*story, string)) {
-		play(what, func(s *story) {
-			n := s.others()[0]
+func TestIdleNodeIsNotFenced(t *testing.T) {
+	w := newCluster(t)
+	loseIdleNode := func(body func(string, func(*scenario)), what string, do func(*scenario, string)) {
+		body(what, func(s *scenario) {
+			n := s.otherMembers()[0]
 			do(s, n)
-			s.await(n+" is lost", func(st cluster.Status) bool { return st.NodeNamed(n).State == "lost" })
-			s.unmoved(s.stays("the service runs on", quietly, running))
-			s.noFence()
-			s.noOutage()
+			s.awaitStatus(n+" is lost", func(st cluster.Status) bool { return st.NodeNamed(n).State == "lost" })
+			s.assertNotMoved(s.assertStatusHolds("the service runs on", watchPeriod, isWebRunning))
+			s.assertNoFencing()
+			s.assertNoOutage()
 		})
 	}
-	lose(w.slowStory, "kill", func(s *story, n string) { s.must(s.Lab.Kill(s.ctx, n)) }) // leader-lost
-	lose(w.story, "cord", func(s *story, n string) { s.must(s.Lab.Unplug(s.ctx, n)) })
-	lose(w.slowStory, "cut", func(s *story, n string) { s.split(n, netlab.Both) })
-	lose(w.slowStory, "power", func(s *story, n string) { s.must(s.Lab.Power(s.ctx, n, false)) })
-	w.story("leader-lost", func(s *story) {
+	loseIdleNode(w.runSlowScenario, "kill", func(s *scenario, n string) { s.must(s.Lab.Kill(s.ctx, n)) }) // leader-lost
+	loseIdleNode(w.runScenario, "cord", func(s *scenario, n string) { s.must(s.Lab.Unplug(s.ctx, n)) })
+	loseIdleNode(w.runSlowScenario, "cut", func(s *scenario, n string) { s.isolate(n, netlab.Both) })
+	loseIdleNode(w.runSlowScenario, "power", func(s *scenario, n string) { s.must(s.Lab.Power(s.ctx, n, false)) })
+	w.runScenario("leader-lost", func(s *scenario) {
 		// The leader shall own nothing, so that its loss is the loss of a leader alone.
 		for range 5 {
 			if s.before.Leader != s.owner {
 				break
 			}
-			s.picket(s.owner, "group", "move", cluster.Web, "--to", s.others()[0])
-			s.await("the group has moved", func(st cluster.Status) bool { return running(st) && st.Group(cluster.Web).Owner != s.owner })
-			s.before, s.from = s.well(), check.Now()
+			s.runPicket(s.owner, "group", "move", cluster.Web, "--to", s.otherMembers()[0])
+			s.awaitStatus("the group has moved", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.Web).Owner != s.owner })
+			s.before, s.startedAt = s.awaitHealthy(), check.Now()
 			s.owner = s.before.Group(cluster.Web).Owner
 		}
 		leader := s.before.Leader
@@ -59,89 +59,92 @@ func TestNobodyFencesTheIdle(t *testing.T) {
 			s.Fatalf("the leadership follows the group: %s", s.before.Line())
 		}
 		s.must(s.Lab.Kill(s.ctx, leader))
-		st := s.await("another leads", func(st cluster.Status) bool {
-			return st.Leader != leader && st.Leader != "" && running(st) && st.NodeNamed(leader).State == "lost"
+		st := s.awaitStatus("another leads", func(st cluster.Status) bool {
+			return st.Leader != leader && st.Leader != "" && isWebRunning(st) && st.NodeNamed(leader).State == "lost"
 		})
 		if st.Term <= s.before.Term {
 			s.Errorf("term %d after %d", st.Term, s.before.Term)
 		}
-		s.unmoved(s.stays("the service runs on", quietly, running))
-		s.noFence()
-		s.noOutage()
+		s.assertNotMoved(s.assertStatusHolds("the service runs on", watchPeriod, isWebRunning))
+		s.assertNoFencing()
+		s.assertNoOutage()
 	})
 }
 
 // A BMC that lies, sleeps or belongs to another machine frees nothing.
 func TestLyingBMC(t *testing.T) {
-	w := form(t)
-	w.story("says-ok-and-stays-on", func(s *story) {
+	w := newCluster(t)
+	w.runScenario("says-ok-and-stays-on", func(s *scenario) {
 		s.must(s.Lab.BMC(s.ctx, s.owner, bmcsim.Faults{LieOK: true}))
-		s.split(s.owner, netlab.Both)
-		s.awaitIn(liar, "the group is held", func(st cluster.Status) bool { _, ok := st.Has("FENCE_UNPROVEN", s.owner); return ok && held(st) })
-		s.stays("the group is held", quietly, held)
-		powers, err := s.PowerCommands(s.ctx, s.from)
+		s.isolate(s.owner, netlab.Both)
+		s.awaitStatusWithin(lyingBMCTimeout, "the group is held", func(st cluster.Status) bool { _, ok := st.Has("FENCE_UNPROVEN", s.owner); return ok && isWebHeld(st) })
+		s.assertStatusHolds("the group is held", watchPeriod, isWebHeld)
+		powers, err := s.PowerCommands(s.ctx, s.startedAt)
 		s.must(err)
 		if len(powers) == 0 || !powers[0].Lied {
 			s.Errorf("the BMC never answered OK to a command it did not carry out: %+v", powers)
 		}
 		s.must(s.Lab.BMC(s.ctx, s.owner, bmcsim.Faults{}))
-		s.awaitIn(liar, "it moves when the BMC tells the truth", func(st cluster.Status) bool { return running(st) && st.Group(cluster.Web).Owner != s.owner })
+		s.awaitStatusWithin(lyingBMCTimeout, "it moves when the BMC tells the truth", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.Web).Owner != s.owner })
 	})
-	w.story("says-off-while-the-node-talks", func(s *story) {
+	w.runScenario("says-off-while-the-node-talks", func(s *scenario) {
 		// Deaf, so that it does not hear that it is condemned and does not reset itself: it talks on.
 		s.must(s.Lab.BMC(s.ctx, s.owner, bmcsim.Faults{LieOff: true}))
-		s.split(s.owner, netlab.In)
-		s.await("FENCE_CONTRADICTED", func(st cluster.Status) bool { _, ok := st.Has("FENCE_CONTRADICTED", s.owner); return ok && held(st) })
-		s.stays("the group is held", quietly, held)
+		s.isolate(s.owner, netlab.In)
+		s.awaitStatus("FENCE_CONTRADICTED", func(st cluster.Status) bool {
+			_, ok := st.Has("FENCE_CONTRADICTED", s.owner)
+			return ok && isWebHeld(st)
+		})
+		s.assertStatusHolds("the group is held", watchPeriod, isWebHeld)
 		if boot, err := s.Lab.Node(s.ctx, s.owner); err != nil || boot.Boot != s.before.NodeNamed(s.owner).BootID {
 			s.Errorf("%s should still be on its old boot: %+v, %v", s.owner, boot, err)
 		}
 	})
-	w.story("operator-fence-against-a-lie", func(s *story) {
+	w.runScenario("operator-fence-against-a-lie", func(s *scenario) {
 		s.must(s.Lab.BMC(s.ctx, s.owner, bmcsim.Faults{LieOff: true}))
-		s.picket(s.others()[0], "fence", s.owner, "--reason", "a test")
+		s.runPicket(s.otherMembers()[0], "fence", s.owner, "--reason", "a test")
 		// A machine of this laboratory is back in half a second: its new boot may have the group before another node has.
-		st := s.await("it is owned anew once the condemned boot is dead", func(st cluster.Status) bool {
-			return running(st) && st.Group(cluster.Web).Epoch > s.before.Group(cluster.Web).Epoch
+		st := s.awaitStatus("it is owned anew once the condemned boot is dead", func(st cluster.Status) bool {
+			return isWebRunning(st) && st.Group(cluster.Web).Epoch > s.before.Group(cluster.Web).Epoch
 		})
 		if n, err := s.Lab.Node(s.ctx, s.owner); err != nil || n.Boot == s.before.NodeNamed(s.owner).BootID {
 			s.Errorf("%s was given anew while its old boot still lives: %+v, %v (%s)", cluster.Web, n, err, st.Line())
 		}
 	})
-	w.story("another-machines-bmc", func(s *story) {
+	w.runScenario("another-machines-bmc", func(s *scenario) {
 		s.must(s.Lab.BMC(s.ctx, s.owner, bmcsim.Faults{WrongGUID: true}))
-		s.split(s.owner, netlab.Both)
-		s.await("the group is held", func(st cluster.Status) bool {
+		s.isolate(s.owner, netlab.Both)
+		s.awaitStatus("the group is held", func(st cluster.Status) bool {
 			_, ok := st.Has("FENCE_UNPROVEN", s.owner)
 			_, also := st.Has("FENCE_IDENTITY", s.owner)
-			return (ok || also) && held(st)
+			return (ok || also) && isWebHeld(st)
 		})
-		st := s.stays("the group is held", quietly, held)
+		st := s.assertStatusHolds("the group is held", watchPeriod, isWebHeld)
 		if c, _ := st.Has("FENCE_UNPROVEN", s.owner); !strings.Contains(c.Text, "controls machine") {
 			s.Errorf("status does not name what is wrong: %+v", st.Conditions)
 		}
-		s.noPower(s.owner)
+		s.assertNoPowerCommands(s.owner)
 	})
 	// Another machine's BMC switches nothing either, and the scene "cord" has one that does not answer.
-	w.slowStory("refuses-the-password", func(s *story) {
+	w.runSlowScenario("refuses-the-password", func(s *scenario) {
 		s.must(s.Lab.BMC(s.ctx, s.owner, bmcsim.Faults{RejectLogin: true}))
-		s.split(s.owner, netlab.Both)
-		s.await("the group is held", func(st cluster.Status) bool { _, ok := st.Has("FENCE_UNPROVEN", s.owner); return ok && held(st) })
-		s.noPower(s.owner)
+		s.isolate(s.owner, netlab.Both)
+		s.awaitStatus("the group is held", func(st cluster.Status) bool { _, ok := st.Has("FENCE_UNPROVEN", s.owner); return ok && isWebHeld(st) })
+		s.assertNoPowerCommands(s.owner)
 	})
 }
 
 // Partitions: whole, one-way, of everybody.
 func TestPartitions(t *testing.T) {
-	w := form(t)
+	w := newCluster(t)
 	for _, d := range []netlab.Direction{netlab.In, netlab.Out} {
-		w.story("owner-one-way-"+string(d), func(s *story) {
-			s.split(s.owner, d)
-			s.await("the service runs on another node", func(st cluster.Status) bool { return running(st) && st.Group(cluster.Web).Owner != s.owner })
+		w.runScenario("owner-one-way-"+string(d), func(s *scenario) {
+			s.isolate(s.owner, d)
+			s.awaitStatus("the service runs on another node", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.Web).Owner != s.owner })
 			if list := s.newFences(); len(list) != 1 || list[0].Node != s.owner {
 				s.Errorf("fences: %+v", list)
 			}
-			powers, err := s.PowerCommands(s.ctx, s.from)
+			powers, err := s.PowerCommands(s.ctx, s.startedAt)
 			s.must(err)
 			for _, p := range powers {
 				if p.From == s.owner {
@@ -150,19 +153,19 @@ func TestPartitions(t *testing.T) {
 			}
 		})
 	}
-	w.story("everybody-alone", func(s *story) {
+	w.runScenario("everybody-alone", func(s *scenario) {
 		for _, n := range s.Nodes {
-			s.split(n, netlab.Both)
+			s.isolate(n, netlab.Both)
 		}
 		// Nobody has quorum: the owner gives the address up by itself, and nobody shoots.
-		s.must(cluster.Until(s.ctx, act, func() (string, error) {
+		s.must(cluster.Until(s.ctx, actionTimeout, func() (string, error) {
 			out, err := s.Lab.Run(s.ctx, s.owner, "ip", "-br", "-4", "addr", "show", "dev", "eth0")
 			if strings.Contains(out.Stdout, cluster.VIP+"/") {
 				return s.owner + " still has the address", err
 			}
 			return "", err
 		}))
-		s.noPower("")
+		s.assertNoPowerCommands("")
 		for _, n := range s.Nodes {
 			st, err := s.StatusOf(s.ctx, n)
 			s.must(err)
@@ -171,47 +174,47 @@ func TestPartitions(t *testing.T) {
 			}
 		}
 		s.must(s.Lab.Heal(s.ctx, "", ""))
-		s.well()
-		s.must(s.Answers(s.ctx, act))
+		s.awaitHealthy()
+		s.must(s.Answers(s.ctx, actionTimeout))
 	})
 }
 
 // Ends and beginnings of daemons and nodes.
-func TestDaemonsComeAndGo(t *testing.T) {
-	w := form(t)
-	w.slowStory("carrier", func(s *story) { // TestClientsNetwork
+func TestNodeRestarts(t *testing.T) {
+	w := newCluster(t)
+	w.runSlowScenario("carrier", func(s *scenario) { // TestClientNetwork
 		s.must(s.Lab.CutCarrier(s.ctx, s.owner, netlab.LinkPublic))
-		s.await("it runs on another node", func(st cluster.Status) bool { return running(st) && st.Group(cluster.Web).Owner != s.owner })
-		s.noFence()
-		s.must(s.Answers(s.ctx, act))
-		g, err := s.Outage(s.ctx, s.from, check.Now())
+		s.awaitStatus("it runs on another node", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.Web).Owner != s.owner })
+		s.assertNoFencing()
+		s.must(s.Answers(s.ctx, actionTimeout))
+		g, err := s.Outage(s.ctx, s.startedAt, check.Now())
 		s.must(err)
 		if tier.Slow && g.Length() > 3*time.Second { // it is well under a second on an idle machine; a monitor is 5 s away
 			s.Errorf("a pulled cable cost the client %s", g.Length())
 		}
-		s.Logf("outage %d ms; why: %s", g.Length().Milliseconds(), s.picket(s.others()[0], "why", cluster.Web))
+		s.Logf("outage %d ms; why: %s", g.Length().Milliseconds(), s.runPicket(s.otherMembers()[0], "why", cluster.Web))
 		s.must(s.Lab.Heal(s.ctx, "", ""))
-		if c, ok := s.well().Has("FAILED_HERE", cluster.Web); ok {
+		if c, ok := s.awaitHealthy().Has("FAILED_HERE", cluster.Web); ok {
 			s.Errorf("a pulled cable counts as a failure of the group: %s", c.Text)
 		}
-		s.Logf("after: %s", s.picket(s.others()[0], "why", cluster.Web))
+		s.Logf("after: %s", s.runPicket(s.otherMembers()[0], "why", cluster.Web))
 	})
-	w.story("pause", func(s *story) {
+	w.runScenario("pause", func(s *scenario) {
 		s.must(s.Lab.Pause(s.ctx, s.owner))
 		begin := time.Now()
-		s.must(cluster.Until(s.ctx, act, func() (string, error) {
+		s.must(cluster.Until(s.ctx, actionTimeout, func() (string, error) {
 			if time.Since(begin) < 3*time.Second {
 				return "paused for less than 3 s", nil
 			}
 			return "", nil
 		}))
 		_ = s.Lab.Resume(s.ctx, s.owner) // it fails when the node was fenced meanwhile, as it may be
-		st := s.well()
+		st := s.awaitHealthy()
 		if g := st.Group(cluster.Web); g.Owner == s.owner && g.Epoch == s.before.Group(cluster.Web).Epoch {
 			s.Errorf("a daemon that slept for 3 s kept its epoch: %s", st.Line())
 		}
 	})
-	w.story("sigterm-of-all", func(s *story) {
+	w.runScenario("sigterm-of-all", func(s *scenario) {
 		for _, n := range s.Nodes {
 			s.must(s.Lab.StopDaemon(s.ctx, n))
 		}
@@ -225,33 +228,33 @@ func TestDaemonsComeAndGo(t *testing.T) {
 		for _, n := range s.Nodes {
 			s.must(s.Lab.StartDaemon(s.ctx, n))
 		}
-		s.well()
-		s.noFence()
+		s.awaitHealthy()
+		s.assertNoFencing()
 	})
-	w.story("power-cut-of-all", func(s *story) {
+	w.runScenario("power-cut-of-all", func(s *scenario) {
 		for _, n := range s.Nodes {
 			s.must(s.Lab.Power(s.ctx, n, false))
 		}
 		for _, n := range s.Nodes {
 			s.must(s.Lab.Power(s.ctx, n, true))
 		}
-		s.well()
-		s.must(s.Answers(s.ctx, act))
-		s.noPower("")
+		s.awaitHealthy()
+		s.must(s.Answers(s.ctx, actionTimeout))
+		s.assertNoPowerCommands("")
 		for _, n := range s.Nodes { // no daemon lived through it, and the log is there
-			if old := fmt.Sprintf("at epoch %d: ", s.before.Group(cluster.Web).Epoch); !strings.Contains(s.picket(n, "events"), old) {
+			if old := fmt.Sprintf("at epoch %d: ", s.before.Group(cluster.Web).Epoch); !strings.Contains(s.runPicket(n, "events"), old) {
 				s.Errorf("the events of %s do not tell of the grant before the power was cut", n)
 			}
 		}
 	})
-	w.story("kill-of-all", func(s *story) {
+	w.runScenario("kill-of-all", func(s *scenario) {
 		for _, n := range s.Nodes {
 			s.must(s.Lab.Kill(s.ctx, n))
 		}
 		for _, n := range s.Nodes {
 			s.must(s.Lab.StartDaemon(s.ctx, n))
 		}
-		s.well()
-		s.must(s.Answers(s.ctx, act))
+		s.awaitHealthy()
+		s.must(s.Answers(s.ctx, actionTimeout))
 	})
 }

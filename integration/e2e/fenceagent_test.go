@@ -17,7 +17,7 @@ func TestFenceAgent(t *testing.T) {
 			t.Skipf("needs %s: not installed (make test provides it)", p)
 		}
 	}
-	w := form(t)
+	w := newCluster(t)
 	file, err := w.ByAgent(clusterFile(w.Nodes, "", ""))
 	if err != nil {
 		t.Fatal(err)
@@ -33,20 +33,20 @@ func TestFenceAgent(t *testing.T) {
 		}
 		return ""
 	}
-	for what, strike := range map[string]func(node string) error{
+	for what, injectFault := range map[string]func(node string) error{
 		"its daemon is killed": func(n string) error { return w.Lab.Kill(t.Context(), n) },
 		"it loses power":       func(n string) error { return w.Lab.Power(t.Context(), n, false) },
 	} {
 		// Not by w.story: a cluster that trusts its fence devices is never called well.
-		st, err := w.Await(t.Context(), settle, online)
+		st, err := w.Await(t.Context(), settleTimeout, online)
 		if err != nil {
 			t.Fatal(err)
 		}
-		one := st.Group(cluster.Web).Owner
-		if err := strike(one); err != nil {
+		oldOwner := st.Group(cluster.Web).Owner
+		if err := injectFault(oldOwner); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := w.Runs(t.Context(), settle, func(owner string) bool { return owner != one }); err != nil {
+		if _, err := w.Runs(t.Context(), settleTimeout, func(owner string) bool { return owner != oldOwner }); err != nil {
 			t.Fatalf("%s: %v", what, err)
 		}
 		all, err := w.Fences(t.Context())
@@ -54,11 +54,11 @@ func TestFenceAgent(t *testing.T) {
 			t.Fatalf("%s: no fence: %v", what, err)
 		}
 		f := all[len(all)-1]
-		if f.Node != one || len(f.Attempts) == 0 || f.Attempts[0].Device != "agent-1" {
+		if f.Node != oldOwner || len(f.Attempts) == 0 || f.Attempts[0].Device != "agent-1" {
 			t.Errorf("%s: %+v", what, f)
 		}
 		t.Logf("%s: %s, %s", what, f.Evidence, f.Attempts[0].Text)
-		if err := w.Lab.Power(t.Context(), one, true); err != nil {
+		if err := w.Lab.Power(t.Context(), oldOwner, true); err != nil {
 			t.Fatal(err)
 		}
 	}

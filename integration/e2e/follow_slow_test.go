@@ -11,22 +11,22 @@ import (
 
 // An address without a fence device is where Debian's Patroni says that its primary is.
 func TestFollowPatroni(t *testing.T) {
-	needs(t, "patroni", "etcd", "psql", "curl")
-	w := form(t)
-	w.once("switchovers", func(s *story) {
-		s.patroni(patroniLeast)
+	requirePrograms(t, "patroni", "etcd", "psql", "curl")
+	w := newCluster(t)
+	w.runStep("switchovers", func(s *scenario) {
+		s.startPatroniCluster(patroniFastestTiming)
 		file := cluster.ByExpiry(clusterFile([]string{"node1", "node2"}, "", ""))
-		s.apply(following(file, "follow: http://127.0.0.1:8008/primary"))
-		s.rounds(patroniLeads, s.switchover)
+		s.applyConfig(prependResource(file, "follow: http://127.0.0.1:8008/primary"))
+		s.measureLeaderChanges(patroniLeaderCheck, s.patroniSwitchover)
 	})
-	w.once("its machine dies", func(s *story) {
-		s.owner = s.webOn(not(""))
+	w.runStep("its machine dies", func(s *scenario) {
+		s.owner = s.awaitWebOwner(isNotNode(""))
 		other := map[string]string{"node1": "node2", "node2": "node1"}[s.owner]
-		s.succeeds(other, "curl -sf http://127.0.0.1:8008/synchronous")
+		s.retryShell(other, "curl -sf http://127.0.0.1:8008/synchronous")
 		began := time.Now()
-		ms := s.follows(patroniLeads, other, func() { s.must(s.Lab.Power(s.ctx, s.owner, false)) })
+		ms := s.measureFollowDelay(patroniLeaderCheck, other, func() { s.must(s.Lab.Power(s.ctx, s.owner, false)) })
 		s.Logf("a leader after %v, at the address %d ms later", time.Since(began).Round(time.Second), ms)
 		s.must(s.Lab.Power(s.ctx, s.owner, true))
-		s.succeeds(s.owner, startPatroni)
+		s.retryShell(s.owner, startPatroni)
 	})
 }

@@ -15,8 +15,8 @@ import (
 	"github.com/picket-ha/picket/integration/tier"
 )
 
-// needs skips a test on a machine that lacks a program.
-func needs(t *testing.T, programs ...string) {
+// requirePrograms skips a test on a machine that lacks a program.
+func requirePrograms(t *testing.T, programs ...string) {
 	t.Helper()
 	for _, p := range programs {
 		if _, err := exec.LookPath(p); err != nil {
@@ -25,14 +25,14 @@ func needs(t *testing.T, programs ...string) {
 	}
 }
 
-func (s *story) addr(node string) string {
+func (s *scenario) publicAddr(node string) string {
 	return netlab.Addr(s.Index(node), netlab.LinkPublic).String()
 }
 
-// succeeds waits until a command of the shell does.
-func (s *story) succeeds(node, command string) {
+// retryShell waits until a command of the shell does.
+func (s *scenario) retryShell(node, command string) {
 	s.Helper()
-	s.must(cluster.Until(s.ctx, 2*settle, func() (string, error) {
+	s.must(cluster.Until(s.ctx, 2*settleTimeout, func() (string, error) {
 		out, err := s.Lab.Run(s.ctx, node, "sh", "-c", command)
 		if out.Code != 0 {
 			return command + ": " + out.Stdout + out.Stderr, err
@@ -41,25 +41,25 @@ func (s *story) succeeds(node, command string) {
 	}))
 }
 
-// stopwatch runs on the client: it asks a node until that leads, and then the address until a leader answers there.
-const stopwatch = `leads() { %s; }
+// stopwatchScript runs on the client: it asks a node until that leads, and then the address until a leader answers there.
+const stopwatchScript = `leads() { %s; }
 until leads $1; do sleep 0.01; done
 from=$(date +%%s%%N)
 until leads $2; do sleep 0.01; done
 echo $(( ($(date +%%s%%N) - from) / 1000000 ))`
 
-// follows has another node elected, and returns for how many ms that led before a client found it at the address.
+// measureFollowDelay has another node elected, and returns for how many ms that led before a client found it at the address.
 // leads is a command of the shell that asks the host $1.
-func (s *story) follows(leads, to string, elect func()) int {
+func (s *scenario) measureFollowDelay(leaderCheck, to string, elect func()) int {
 	s.Helper()
-	said := make(chan string, 1)
+	result := make(chan string, 1)
 	go func() {
-		out, err := s.Lab.Run(s.ctx, netlab.Client, "sh", "-c", fmt.Sprintf(stopwatch, leads), "-", s.addr(to), cluster.VIP)
-		said <- fmt.Sprint(out.Stdout, out.Stderr, err)
+		out, err := s.Lab.Run(s.ctx, netlab.Client, "sh", "-c", fmt.Sprintf(stopwatchScript, leaderCheck), "-", s.publicAddr(to), cluster.VIP)
+		result <- fmt.Sprint(out.Stdout, out.Stderr, err)
 	}()
 	elect()
-	s.webOn(is(to))
-	text := <-said
+	s.awaitWebOwner(isNode(to))
+	text := <-result
 	ms, err := strconv.Atoi(strings.Fields(text)[0])
 	if err != nil {
 		s.Fatalf("the client says: %s", text)
@@ -67,28 +67,28 @@ func (s *story) follows(leads, to string, elect func()) int {
 	return ms
 }
 
-// rounds has the leader change sides some times, and logs how soon the address was there.
-func (s *story) rounds(leads string, elect func(from, to string)) {
+// measureLeaderChanges has the leader change sides some times, and logs how soon the address was there.
+func (s *scenario) measureLeaderChanges(leaderCheck string, elect func(from, to string)) {
 	s.Helper()
 	var times []int
 	for i := 0; i == 0 || tier.Slow && i < 10; i++ {
-		from := s.webOn(not(""))
+		from := s.awaitWebOwner(isNotNode(""))
 		to := map[bool]string{true: "node2", false: "node1"}[from == "node1"]
-		times = append(times, s.follows(leads, to, func() { elect(from, to) }))
+		times = append(times, s.measureFollowDelay(leaderCheck, to, func() { elect(from, to) }))
 	}
 	slices.Sort(times)
-	s.Logf("ms from the new leader's word to its answer at the address: %v; load %s", times, s.seen("node1", "/proc/loadavg"))
-	s.noFence()
+	s.Logf("ms from the new leader's word to its answer at the address: %v; load %s", times, s.readNodeFile("node1", "/proc/loadavg"))
+	s.assertNoFencing()
 }
 
-// following is the lab's cluster file with a check before its address.
-func following(file, check string) string {
-	return strings.Replace(file, "    resources:\n", "    resources:\n      - "+check+"\n", 1)
+// prependResource is the lab's cluster file with a check before its address.
+func prependResource(file, entry string) string {
+	return strings.Replace(file, "    resources:\n", "    resources:\n      - "+entry+"\n", 1)
 }
 
 const (
-	redisLeads = `timeout 0.2 redis-cli -h $1 role 2>/dev/null | grep -qx master`
-	startRedis = `redis-server --daemonize yes --protected-mode no --dir /run --save '' --repl-diskless-sync-delay 0`
+	redisLeaderCheck = `timeout 0.2 redis-cli -h $1 role 2>/dev/null | grep -qx master`
+	startRedis       = `redis-server --daemonize yes --protected-mode no --dir /run --save '' --repl-diskless-sync-delay 0`
 	// sentinelScript is that of docs/how-to/replicated-agents.md.
 	sentinelScript = `#!/bin/sh
 chosen=$(redis-cli -p 26379 sentinel get-master-addr-by-name "$1" | head -n 1)
@@ -100,69 +100,69 @@ redis-server /run/sentinel.conf --sentinel --daemonize yes --protected-mode no`
 
 // An address is where Redis says that it is the master, by a script: on one node if two say so, and on none if none does.
 func TestFollowRedis(t *testing.T) {
-	needs(t, "redis-server", "redis-cli")
-	w := form(t)
+	requirePrograms(t, "redis-server", "redis-cli")
+	w := newCluster(t)
 	file := clusterFile(w.Nodes, "", "")
-	replicate := func(s *story, node, of string) { s.on(node, "redis-cli", "replicaof", s.addr(of), "6379") }
-	promote := func(s *story, node string) { s.on(node, "redis-cli", "replicaof", "no", "one") }
-	w.story("elected", func(s *story) {
-		s.everywhere("scripts/redis", "#!/bin/sh\nexec redis-cli \"$@\"\n")
+	replicate := func(s *scenario, node, of string) { s.runOn(node, "redis-cli", "replicaof", s.publicAddr(of), "6379") }
+	promote := func(s *scenario, node string) { s.runOn(node, "redis-cli", "replicaof", "no", "one") }
+	w.runScenario("elected", func(s *scenario) {
+		s.setFileOnAllNodes("scripts/redis", "#!/bin/sh\nexec redis-cli \"$@\"\n")
 		for _, n := range s.Nodes {
-			s.on(n, "sh", "-c", startRedis)
-			s.succeeds(n, "redis-cli ping")
+			s.runOn(n, "sh", "-c", startRedis)
+			s.retryShell(n, "redis-cli ping")
 			if n != s.owner {
 				replicate(s, n, s.owner)
 			}
 		}
-		s.apply(following(file, "{follow: /etc/picket/scripts/redis, args: [role], expect: master, monitor: {timeout: 5s}}"))
-		s.unmoved(s.well())
-		if said := s.refused(s.owner, "group", "move", cluster.Web, "--to", s.others()[0]); !strings.Contains(said, "make that node the leader") {
+		s.applyConfig(prependResource(file, "{follow: /etc/picket/scripts/redis, args: [role], expect: master, monitor: {timeout: 5s}}"))
+		s.assertNotMoved(s.awaitHealthy())
+		if said := s.runPicketRefused(s.owner, "group", "move", cluster.Web, "--to", s.otherMembers()[0]); !strings.Contains(said, "make that node the leader") {
 			s.Errorf("group move says: %s", said)
 		}
-		s.rounds(redisLeads, func(from, to string) {
+		s.measureLeaderChanges(redisLeaderCheck, func(from, to string) {
 			replicate(s, from, to)
 			promote(s, to)
 		})
 	})
-	w.story("two lead, then none", func(s *story) {
-		other, third := s.others()[0], s.others()[1]
+	w.runScenario("two lead, then none", func(s *scenario) {
+		other, third := s.otherMembers()[0], s.otherMembers()[1]
 		promote(s, other)
-		s.until(func() string {
-			if !strings.Contains(s.told(), "reports that "+other+" is its leader") {
+		s.poll(func() string {
+			if !strings.Contains(s.eventLog(), "reports that "+other+" is its leader") {
 				return other + " leads too"
 			}
 			return ""
 		})
-		s.unmoved(s.well())
+		s.assertNotMoved(s.awaitHealthy())
 		replicate(s, s.owner, third)
-		s.webOn(is(other))
+		s.awaitWebOwner(isNode(other))
 		replicate(s, other, third)
-		st := s.await("it waits", func(st cluster.Status) bool { return st.Group(cluster.Web).Reason.Code == "NOBODY_LEADS" })
+		st := s.awaitStatus("it waits", func(st cluster.Status) bool { return st.Group(cluster.Web).Reason.Code == "NOBODY_LEADS" })
 		if st.State != "ok" {
 			s.Errorf("while nobody leads: %s", st.Line())
 		}
 		promote(s, third)
-		s.webOn(is(third))
-		s.noFence()
+		s.awaitWebOwner(isNode(third))
+		s.assertNoFencing()
 	})
-	w.slowStory("sentinel", func(s *story) {
-		s.everywhere("scripts/redis-leads", sentinelScript)
-		for _, n := range s.others() {
+	w.runSlowScenario("sentinel", func(s *scenario) {
+		s.setFileOnAllNodes("scripts/redis-leads", sentinelScript)
+		for _, n := range s.otherMembers() {
 			replicate(s, n, s.owner)
-			s.succeeds(n, "redis-cli info replication | grep -q link_status:up")
+			s.retryShell(n, "redis-cli info replication | grep -q link_status:up")
 		}
 		for _, n := range s.Nodes {
-			s.on(n, "sh", "-ec", fmt.Sprintf(startSentinel, s.addr(s.owner)))
+			s.runOn(n, "sh", "-ec", fmt.Sprintf(startSentinel, s.publicAddr(s.owner)))
 		}
 		for _, n := range s.Nodes {
-			s.succeeds(n, "redis-cli -p 26379 info sentinel | grep -q slaves=2,sentinels=3")
+			s.retryShell(n, "redis-cli -p 26379 info sentinel | grep -q slaves=2,sentinels=3")
 		}
-		s.apply(following(file, "{follow: /etc/picket/scripts/redis-leads, args: [main], expect: master}"))
-		s.unmoved(s.well())
-		s.on(s.owner, "redis-cli", "shutdown", "nosave")
-		s.on(s.webOn(not(s.owner)), "sh", "-c", "redis-cli -h "+cluster.VIP+" set key value | grep -x OK")
-		s.on(s.owner, "sh", "-c", startRedis)
-		s.noFence()
+		s.applyConfig(prependResource(file, "{follow: /etc/picket/scripts/redis-leads, args: [main], expect: master}"))
+		s.assertNotMoved(s.awaitHealthy())
+		s.runOn(s.owner, "redis-cli", "shutdown", "nosave")
+		s.runOn(s.awaitWebOwner(isNotNode(s.owner)), "sh", "-c", "redis-cli -h "+cluster.VIP+" set key value | grep -x OK")
+		s.runOn(s.owner, "sh", "-c", startRedis)
+		s.assertNoFencing()
 	})
 }
 
@@ -187,9 +187,9 @@ watchdog: {mode: "off"}
 `
 
 const (
-	patroniDefaults = "ttl: 30, loop_wait: 10, retry_timeout: 10"
-	patroniLeast    = "ttl: 20, loop_wait: 2, retry_timeout: 3"
-	patroniLeads    = `curl -sf -o /dev/null --connect-timeout 0.1 --max-time 0.5 http://$1:8008/primary`
+	patroniDefaultTiming = "ttl: 30, loop_wait: 10, retry_timeout: 10"
+	patroniFastestTiming = "ttl: 20, loop_wait: 2, retry_timeout: 3"
+	patroniLeaderCheck   = `curl -sf -o /dev/null --connect-timeout 0.1 --max-time 0.5 http://$1:8008/primary`
 	// asPostgres runs a program under the number of that user: PostgreSQL refuses root, and a node has nobody else.
 	asPostgres   = "unshare --map-user=postgres --map-group=postgres"
 	startPatroni = "setsid " + asPostgres + " patroni /etc/picket/patroni.yml >>/etc/picket/patroni.log 2>&1 &"
@@ -197,27 +197,27 @@ const (
 		"--advertise-client-urls http://192.168.60.13:2379 >/etc/picket/etcd.log 2>&1 &"
 )
 
-// patroni starts Patroni on node1, which leads, and on node2.
-func (s *story) patroni(times string) {
+// startPatroniCluster starts Patroni on node1, which leads, and on node2.
+func (s *scenario) startPatroniCluster(times string) {
 	s.Helper()
-	s.on("node3", "sh", "-c", startEtcd)
-	bin := strings.TrimSpace(s.on("node1", "sh", "-c", "ls -d /usr/lib/postgresql/*/bin | tail -n 1"))
+	s.runOn("node3", "sh", "-c", startEtcd)
+	bin := strings.TrimSpace(s.runOn("node1", "sh", "-c", "ls -d /usr/lib/postgresql/*/bin | tail -n 1"))
 	for _, n := range []string{"node1", "node2"} {
-		s.write(n, "/etc/picket/patroni.yml", fmt.Sprintf(patroniFile, n, s.addr(n), times, bin))
-		s.on(n, "sh", "-c", startPatroni)
-		s.succeeds(n, "curl -sf http://127.0.0.1:8008/health || { tail /etc/picket/patroni.log; false; }")
+		s.writeNodeFile(n, "/etc/picket/patroni.yml", fmt.Sprintf(patroniFile, n, s.publicAddr(n), times, bin))
+		s.runOn(n, "sh", "-c", startPatroni)
+		s.retryShell(n, "curl -sf http://127.0.0.1:8008/health || { tail /etc/picket/patroni.log; false; }")
 	}
 }
 
-// write makes a file on a node.
-func (s *story) write(node, file, text string) {
+// writeNodeFile makes a file on a node.
+func (s *scenario) writeNodeFile(node, file, text string) {
 	s.Helper()
-	s.on(node, "sh", "-c", `printf %s "$1" >"$2"`, "-", text, file)
+	s.runOn(node, "sh", "-c", `printf %s "$1" >"$2"`, "-", text, file)
 }
 
-// switchover has Patroni change its leader, as soon as the other node has every write.
-func (s *story) switchover(from, to string) {
+// patroniSwitchover has Patroni change its leader, as soon as the other node has every write.
+func (s *scenario) patroniSwitchover(from, to string) {
 	s.Helper()
-	s.succeeds(to, "curl -sf http://127.0.0.1:8008/synchronous")
-	s.succeeds(from, fmt.Sprintf(`curl -sf http://127.0.0.1:8008/switchover -d '{"leader":%q,"candidate":%q}'`, from, to))
+	s.retryShell(to, "curl -sf http://127.0.0.1:8008/synchronous")
+	s.retryShell(from, fmt.Sprintf(`curl -sf http://127.0.0.1:8008/switchover -d '{"leader":%q,"candidate":%q}'`, from, to))
 }

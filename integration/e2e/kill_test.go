@@ -24,8 +24,8 @@ const (
 	joinPoints, joinSpan   = 30, 150 * time.Millisecond
 )
 
-// some is how many of the points are taken.
-func some(points int) int {
+// killPointCount is how many of the points are taken.
+func killPointCount(points int) int {
 	if tier.Slow {
 		return points
 	}
@@ -35,21 +35,21 @@ func some(points int) int {
 // SIGKILL at any point of a start, of a clean stop, of a join: the next start understands what was left.
 // The daemon comes up, takes over or starts clean; nobody else owns meanwhile what may run here (the
 // observers judge that), and no file is called broken.
-func TestKillAnywhere(t *testing.T) {
-	w := form(t, func(o *cluster.Options) {
+func TestKillAtAnyPoint(t *testing.T) {
+	w := newCluster(t, func(o *cluster.Options) {
 		o.Lab.Nodes, o.Lab.Witness = []string{"node1", "node2", "node3"}, "node3"
 	})
-	w.story("start", func(s *story) { s.sweep(some(startPoints), startSpan, s.killStart) })
-	w.story("stop", func(s *story) { s.sweep(some(stopPoints), stopSpan, s.killStop) })
-	w.story("join", func(s *story) { s.killJoins() })
+	w.runScenario("start", func(s *scenario) { s.killAtEachPoint(killPointCount(startPoints), startSpan, s.killDuringStart) })
+	w.runScenario("stop", func(s *scenario) { s.killAtEachPoint(killPointCount(stopPoints), stopSpan, s.killDuringStop) })
+	w.runScenario("join", func(s *scenario) { s.killDuringJoins() })
 }
 
-// sweep kills a member at each point in turn, and demands that it is back every time.
-func (s *story) sweep(points int, span time.Duration, kill func(node string, after time.Duration)) {
+// killAtEachPoint kills a member at each point in turn, and demands that it is back every time.
+func (s *scenario) killAtEachPoint(points int, span time.Duration, kill func(node string, after time.Duration)) {
 	s.Helper()
 	kept, worst := 0, time.Duration(0)
 	for i := range points {
-		st := s.await("a quiet cluster", func(st cluster.Status) bool { return running(st) && st.Leader != "" })
+		st := s.awaitStatus("a quiet cluster", func(st cluster.Status) bool { return isWebRunning(st) && st.Leader != "" })
 		n, g := s.Nodes[i%3], st.Group(cluster.Web)
 		if i%2 == 0 {
 			n = g.Owner // every second time it is the owner
@@ -57,10 +57,10 @@ func (s *story) sweep(points int, span time.Duration, kill func(node string, aft
 		was := st.NodeNamed(n).Incarnation
 		kill(n, span*time.Duration(i)/time.Duration(points))
 		begin := time.Now()
-		s.must(cluster.Until(s.ctx, act, func() (string, error) { return "", s.Lab.StartDaemon(s.ctx, n) }))
-		after := s.await(fmt.Sprintf("%s is back (point %d)", n, i), func(st cluster.Status) bool {
+		s.must(cluster.Until(s.ctx, actionTimeout, func() (string, error) { return "", s.Lab.StartDaemon(s.ctx, n) }))
+		after := s.awaitStatus(fmt.Sprintf("%s is back (point %d)", n, i), func(st cluster.Status) bool {
 			x := st.NodeNamed(n)
-			return x.State == "online" && x.Incarnation != was && running(st)
+			return x.State == "online" && x.Incarnation != was && isWebRunning(st)
 		})
 		worst = max(worst, time.Since(begin))
 		if _, err := s.Events(s.ctx); err != nil { // what a daemon told dies with it: the audit needs it
@@ -71,25 +71,25 @@ func (s *story) sweep(points int, span time.Duration, kill func(node string, aft
 		}
 	}
 	s.Logf("%d points; the group kept its owner and epoch %d times; back within %d ms at worst; fences: %d", points, kept, worst.Milliseconds(), len(s.newFences()))
-	s.noComplaint()
+	s.assertNoDaemonErrors()
 }
 
-func (s *story) killStart(n string, after time.Duration) {
+func (s *scenario) killDuringStart(n string, after time.Duration) {
 	s.must(s.Lab.Kill(s.ctx, n))
 	s.must(s.Lab.StartDaemon(s.ctx, n))
 	time.Sleep(after)
 	_ = s.Lab.Kill(s.ctx, n) // a node that was fenced meanwhile has no daemon
 }
 
-func (s *story) killStop(n string, after time.Duration) {
-	out, err := s.Lab.Run(s.ctx, n, "kill", "-TERM", fmt.Sprint(s.pid(n)))
+func (s *scenario) killDuringStop(n string, after time.Duration) {
+	out, err := s.Lab.Run(s.ctx, n, "kill", "-TERM", fmt.Sprint(s.daemonPID(n)))
 	s.must(err)
 	if out.Code != 0 {
 		s.Fatalf("kill -TERM on %s: %s", n, out.Stderr)
 	}
 	time.Sleep(after)
 	_ = s.Lab.Kill(s.ctx, n) // it may have ended by itself
-	s.must(cluster.Until(s.ctx, act, func() (string, error) {
+	s.must(cluster.Until(s.ctx, actionTimeout, func() (string, error) {
 		lab, err := s.Lab.Node(s.ctx, n)
 		if lab.Daemon == "running" {
 			return "the daemon of " + n + " still runs", err
@@ -98,8 +98,8 @@ func (s *story) killStop(n string, after time.Duration) {
 	}))
 }
 
-// noComplaint demands that no daemon refused to start: the last word of one that does begins with its name.
-func (s *story) noComplaint() {
+// assertNoDaemonErrors demands that no daemon refused to start: the last word of one that does begins with its name.
+func (s *scenario) assertNoDaemonErrors() {
 	s.Helper()
 	for _, n := range s.Nodes {
 		log, err := os.ReadFile(filepath.Join(s.Lab.Dir(), "nodes", n, "daemon.log"))
@@ -112,9 +112,9 @@ func (s *story) noComplaint() {
 	}
 }
 
-// killJoins joins the witness again and again, and kills each join at another point. What is left is a
+// killDuringJoins joins the witness again and again, and kills each join at another point. What is left is a
 // machine that is no node yet and may join, or a whole node.
-func (s *story) killJoins() {
+func (s *scenario) killDuringJoins() {
 	n, i := s.Witness, s.Index(s.Witness)
 	file := filepath.Join(s.Lab.Dir(), "nodes", n, "etc", "node.yaml")
 	leave := func() {
@@ -123,17 +123,17 @@ func (s *story) killJoins() {
 			s.must(err)
 			s.must(s.Lab.StopDaemon(s.ctx, n))
 		}
-		s.picket(s.owner, "node", "remove", n)
-		s.wipe(n)
+		s.runPicket(s.owner, "node", "remove", n)
+		s.wipeNode(n)
 	}
-	comesUp := func() {
+	startAndAwaitOnline := func() {
 		s.Helper()
 		s.must(s.Lab.StartDaemon(s.ctx, n))
-		s.await(n+" is up", func(st cluster.Status) bool { return st.NodeNamed(n).State == "online" })
+		s.awaitStatus(n+" is up", func(st cluster.Status) bool { return st.NodeNamed(n).State == "online" })
 	}
 	join := func(kill string) netlab.Output {
 		s.Helper()
-		token := strings.Fields(s.picket(s.owner, "token", "create"))
+		token := strings.Fields(s.runPicket(s.owner, "token", "create"))
 		cmd := fmt.Sprintf("picket join %s --token %s --name %s --role witness --link eth0=%s --link eth1=%s --no-start %s",
 			token[2], token[4], n, netlab.Addr(i, netlab.LinkPublic), netlab.Addr(i, netlab.LinkHeartbeat), kill)
 		out, err := s.Lab.Run(s.ctx, n, "sh", "-c", cmd)
@@ -141,21 +141,21 @@ func (s *story) killJoins() {
 		return out
 	}
 	leave()
-	whole := 0
-	for p := range some(joinPoints) {
-		join(fmt.Sprintf("& sleep %.3f; kill -9 $!; wait", (joinSpan * time.Duration(p) / time.Duration(some(joinPoints))).Seconds()))
+	completed := 0
+	for p := range killPointCount(joinPoints) {
+		join(fmt.Sprintf("& sleep %.3f; kill -9 $!; wait", (joinSpan * time.Duration(p) / time.Duration(killPointCount(joinPoints))).Seconds()))
 		if _, err := os.Stat(file); err != nil {
 			continue // no node yet: the next join goes over what was left
 		}
-		whole++
-		comesUp()
+		completed++
+		startAndAwaitOnline()
 		leave()
 	}
 	if out := join(""); out.Code != 0 {
 		s.Fatalf("after the last kill it cannot join: %s", out.Stderr)
 	}
-	comesUp()
-	s.well()
-	s.Logf("%d joins were killed; %d had left a whole node", some(joinPoints), whole)
-	s.noComplaint()
+	startAndAwaitOnline()
+	s.awaitHealthy()
+	s.Logf("%d joins were killed; %d had left a whole node", killPointCount(joinPoints), completed)
+	s.assertNoDaemonErrors()
 }

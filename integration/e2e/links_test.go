@@ -14,33 +14,33 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// role names a node by what it does when a story begins.
-type role string
+// nodeRole names a node by what it does when a story begins.
+type nodeRole string
 
 const (
-	theOwner  role = "owner"
-	theLeader role = "leader"
-	theOther  role = "other"
+	roleOwner  nodeRole = "owner"
+	roleLeader nodeRole = "leader"
+	roleOther  nodeRole = "other"
 )
 
-// node returns who plays the role: the owner is the owner, leader and other own nothing.
-func (s *story) node(r role) string {
+// nodeWithRole returns who plays the role: the owner is the owner, leader and other own nothing.
+func (s *scenario) nodeWithRole(r nodeRole) string {
 	s.Helper()
 	for range 5 {
 		if s.before.Leader != s.owner {
 			break
 		}
-		s.picket(s.owner, "group", "move", cluster.Web, "--to", s.others()[0])
-		s.await("the group has moved", func(st cluster.Status) bool { return running(st) && st.Group(cluster.Web).Owner != s.owner })
-		s.before = s.well()
-		s.owner, s.from = s.before.Group(cluster.Web).Owner, check.Now()
+		s.runPicket(s.owner, "group", "move", cluster.Web, "--to", s.otherMembers()[0])
+		s.awaitStatus("the group has moved", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.Web).Owner != s.owner })
+		s.before = s.awaitHealthy()
+		s.owner, s.startedAt = s.before.Group(cluster.Web).Owner, check.Now()
 	}
 	if s.before.Leader == s.owner {
 		s.Fatalf("the leadership follows the group: %s", s.before.Line())
 	}
 	for _, n := range s.Nodes {
-		is := map[role]bool{theOwner: n == s.owner, theLeader: n == s.before.Leader, theOther: n != s.owner && n != s.before.Leader}
-		if is[r] {
+		hasRole := map[nodeRole]bool{roleOwner: n == s.owner, roleLeader: n == s.before.Leader, roleOther: n != s.owner && n != s.before.Leader}
+		if hasRole[r] {
 			return n
 		}
 	}
@@ -66,36 +66,36 @@ var linkFaults = []linkFault{
 
 // Any fault of one cable, of the owner, the leader and the third: the other cable carries on. No election, no fence, and
 // no move but away from where clients are cut off; the fault is named, with its direction and its layer.
-func TestOneFaultyCable(t *testing.T) {
-	w := form(t)
-	w.story("every-path-narrow", func(s *story) { s.everyPathNarrow() })
-	w.story("others-do-not-reach-each-other", func(s *story) { s.othersDoNotReachEachOther() })
+func TestOneFaultyLink(t *testing.T) {
+	w := newCluster(t)
+	w.runScenario("every-path-narrow", func(s *scenario) { s.testSmallMTUOnAllLinks() })
+	w.runScenario("others-do-not-reach-each-other", func(s *scenario) { s.testFollowersDisconnected() })
 	for _, link := range []string{netlab.LinkPublic, netlab.LinkHeartbeat} {
 		for _, f := range linkFaults {
-			for _, who := range []role{theOwner, theLeader, theOther} {
+			for _, role := range []nodeRole{roleOwner, roleLeader, roleOther} {
 				// The demonstration cuts a cable both ways, and no cable carries full frames in every-path-narrow.
-				play, name := w.slowStory, fmt.Sprintf("%s-%s-%s", who, link, f.name)
+				body, name := w.runSlowScenario, fmt.Sprintf("%s-%s-%s", role, link, f.name)
 				if name == "other-eth0-in" {
-					play = w.story
+					body = w.runScenario
 				}
-				play(name, func(s *story) { s.faultyCable(s.node(who), link, f) })
+				body(name, func(s *scenario) { s.testLinkFault(s.nodeWithRole(role), link, f) })
 			}
 		}
 	}
 }
 
 // Every cable of the cluster loses full frames, as after a move to a tunnel: the log carries on, and the fault is named.
-func (s *story) everyPathNarrow() {
+func (s *scenario) testSmallMTUOnAllLinks() {
 	for _, n := range s.Nodes {
 		for _, link := range []string{netlab.LinkPublic, netlab.LinkHeartbeat} {
 			s.must(s.Lab.Impair(s.ctx, n, netlab.Cut{Link: link, What: netlab.WhatLarge, Amount: 1450}))
 		}
 	}
-	s.bigFile()
+	s.applyLargeConfig()
 	// Each node finds it, and its end, in its own time, and the leader hears of that some seconds later.
 	each := func(what string, ok func(node string, st cluster.Status) bool) {
 		for _, n := range s.Nodes {
-			s.must(cluster.Until(s.ctx, act, func() (string, error) {
+			s.must(cluster.Until(s.ctx, actionTimeout, func() (string, error) {
 				st, err := s.StatusOf(s.ctx, n)
 				if ok(n, st) {
 					return "", err
@@ -104,7 +104,7 @@ func (s *story) everyPathNarrow() {
 			}))
 		}
 	}
-	s.named("LINK_MTU")
+	s.awaitLinkCondition("LINK_MTU")
 	each("has not named it", func(n string, st cluster.Status) bool {
 		return slices.ContainsFunc(st.Conditions, func(c cluster.Condition) bool {
 			return c.Code == "LINK_MTU" && strings.Contains(c.Text, "between "+n+" ")
@@ -112,24 +112,24 @@ func (s *story) everyPathNarrow() {
 	})
 	s.must(s.Lab.Heal(s.ctx, "", ""))
 	each("is not well", func(_ string, st cluster.Status) bool { return st.State == "ok" })
-	st := s.well()
-	s.noElection(st)
-	s.unmoved(st)
-	s.noFence()
-	s.noOutage()
+	st := s.awaitHealthy()
+	s.assertNoElection(st)
+	s.assertNotMoved(st)
+	s.assertNoFencing()
+	s.assertNoOutage()
 }
 
 // TCP is blocked between the two that do not lead, which hear each other: without the leader they are no majority, and status says so
 // before it is lost.
-func (s *story) othersDoNotReachEachOther() {
+func (s *scenario) testFollowersDisconnected() {
 	lead := s.before.Leader
 	pair := slices.DeleteFunc(slices.Clone(s.Nodes), func(n string) bool { return n == lead })
 	for _, link := range []string{netlab.LinkPublic, netlab.LinkHeartbeat} {
 		s.must(s.Lab.Impair(s.ctx, pair[0], netlab.Cut{Link: link, What: netlab.WhatTCP, Peer: pair[1]}))
 	}
 	want := fmt.Sprintf("%s and %s cannot reach each other over TCP", pair[0], pair[1])
-	s.must(cluster.Until(s.ctx, act, func() (string, error) {
-		said := strings.Join(strings.Fields(s.picket(lead, "status")), " ")
+	s.must(cluster.Until(s.ctx, actionTimeout, func() (string, error) {
+		said := strings.Join(strings.Fields(s.runPicket(lead, "status")), " ")
 		if _, survives, _ := strings.Cut(said, " survives "); strings.Contains(survives, want) {
 			return "", nil
 		}
@@ -141,51 +141,51 @@ func (s *story) othersDoNotReachEachOther() {
 		s.Errorf("the forecast does not name the pair: %s", out)
 	}
 	s.must(s.Lab.Heal(s.ctx, "", ""))
-	st := s.well()
-	s.noElection(st)
-	s.unmoved(st)
+	st := s.awaitHealthy()
+	s.assertNoElection(st)
+	s.assertNotMoved(st)
 }
 
-func (s *story) faultyCable(n, link string, f linkFault) {
+func (s *scenario) testLinkFault(n, link string, f linkFault) {
 	c := f.cut
 	c.Link = link
 	s.must(s.Lab.Impair(s.ctx, n, c))
-	s.named(f.codes...)
+	s.awaitLinkCondition(f.codes...)
 	if n == s.owner && link == netlab.LinkPublic && c.What == "" {
-		s.clientsCutOff()
+		s.assertMovesToReachableNode()
 		return
 	}
 	if f.name == "large" {
-		s.bigFile()
+		s.applyLargeConfig()
 	}
-	st := s.stays("the service runs on", 2*time.Second, running)
-	s.unmoved(st)
-	s.noElection(st)
+	st := s.assertStatusHolds("the service runs on", 2*time.Second, isWebRunning)
+	s.assertNotMoved(st)
+	s.assertNoElection(st)
 	s.must(s.Lab.Heal(s.ctx, "", ""))
-	st = s.well()
-	s.noElection(st)
-	s.unmoved(st)
-	s.noFence()
+	st = s.awaitHealthy()
+	s.assertNoElection(st)
+	s.assertNotMoved(st)
+	s.assertNoFencing()
 	if n != s.owner || link != netlab.LinkPublic || c.What != netlab.WhatLarge {
-		s.noOutage() // else the client was cut off, not the service
+		s.assertNoOutage() // else the client was cut off, not the service
 	}
 }
 
-// clientsCutOff demands that the group leaves an owner whose clients are cut off, while those of the others are not.
-func (s *story) clientsCutOff() {
+// assertMovesToReachableNode demands that the group leaves an owner whose clients are cut off, while those of the others are not.
+func (s *scenario) assertMovesToReachableNode() {
 	s.Helper()
-	s.await("another node has it", func(st cluster.Status) bool { return running(st) && st.Group(cluster.Web).Owner != s.owner })
-	s.must(s.Answers(s.ctx, act))
+	s.awaitStatus("another node has it", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.Web).Owner != s.owner })
+	s.must(s.Answers(s.ctx, actionTimeout))
 	s.must(s.Lab.Heal(s.ctx, "", ""))
-	s.noElection(s.well())
-	s.noFence()
+	s.assertNoElection(s.awaitHealthy())
+	s.assertNoFencing()
 }
 
-// named waits until the status has one of the codes about some link, and the same stands in the events.
-func (s *story) named(codes ...string) {
+// awaitLinkCondition waits until the status has one of the codes about some link, and the same stands in the events.
+func (s *scenario) awaitLinkCondition(codes ...string) {
 	s.Helper()
 	var c cluster.Condition
-	s.await(fmt.Sprintf("status names it %v", codes), func(st cluster.Status) bool {
+	s.awaitStatus(fmt.Sprintf("status names it %v", codes), func(st cluster.Status) bool {
 		for _, code := range codes {
 			if found, ok := st.Has(code, ""); ok {
 				c = found
@@ -198,16 +198,16 @@ func (s *story) named(codes ...string) {
 	if c.Code == "NIC_DEAF" { // the events tell of its links
 		return
 	}
-	s.must(cluster.Until(s.ctx, act, func() (string, error) {
-		if strings.Contains(s.told(), "["+c.Code+"]") {
+	s.must(cluster.Until(s.ctx, actionTimeout, func() (string, error) {
+		if strings.Contains(s.eventLog(), "["+c.Code+"]") {
 			return "", nil
 		}
 		return "no event says " + c.Code, nil
 	}))
 }
 
-// bigFile puts a cluster file into force that needs many packets, and waits until every node has it.
-func (s *story) bigFile() {
+// applyLargeConfig puts a cluster file into force that needs many packets, and waits until every node has it.
+func (s *scenario) applyLargeConfig() {
 	s.Helper()
 	var pad strings.Builder
 	for i := range 600 {
@@ -218,7 +218,7 @@ func (s *story) bigFile() {
 	st, err := s.Status(s.ctx)
 	s.must(err)
 	want = st.Index
-	s.must(cluster.Until(s.ctx, act, func() (string, error) {
+	s.must(cluster.Until(s.ctx, actionTimeout, func() (string, error) {
 		for _, n := range s.Nodes {
 			at, err := s.StatusOf(s.ctx, n)
 			if err != nil || at.Index < want {

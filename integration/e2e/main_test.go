@@ -25,38 +25,38 @@ import (
 
 // settle bounds the wait for a cluster to be well; act bounds the wait for what must come.
 const (
-	settle = 90 * time.Second
-	act    = 40 * time.Second
+	settleTimeout = 90 * time.Second
+	actionTimeout = 40 * time.Second
 )
 
-// timing is made for whatever computer there is: nodes that are not let run for half a second stay leaders and owners.
-const timing = "{profile: default, lease: 7s, watchdog: 7s, " +
+// tolerantTiming is made for whatever computer there is: nodes that are not let run for half a second stay leaders and owners.
+const tolerantTiming = "{profile: default, lease: 7s, watchdog: 7s, " +
 	"raft_heartbeat: 800ms, raft_election: 800ms, raft_lease: 800ms}"
 
 // clusterFile is the lab's cluster file with that timing.
 func clusterFile(nodes []string, witness, extra string) string {
-	return cluster.Timed(cluster.File(nodes, witness, extra), timing)
+	return cluster.Timed(cluster.File(nodes, witness, extra), tolerantTiming)
 }
 
-// echoEvery is coarser than what measures takeovers: a story asks whether there was an outage (cluster.NoOutage), not
+// echoInterval is coarser than what measures takeovers: a story asks whether there was an outage (cluster.NoOutage), not
 // how long it was.
-const echoEvery = 50 * time.Millisecond
+const echoInterval = 50 * time.Millisecond
 
-// setup is what the whole test binary shares.
-type setup struct {
-	picket string // the binary under test
+// suiteConfig is what the whole test binary shares.
+type suiteConfig struct {
+	binary string // the binary under test
 	repeat int    // how often the scenes are played
 }
 
-// shared is set once by TestMain, before any test runs.
-var shared setup
+// suite is set once by TestMain, before any test runs.
+var suite suiteConfig
 
 func TestMain(m *testing.M) {
 	netlab.Reexec()
-	claim()
+	runHelperProcess()
 	repeat := flag.Int("repeat", repeatFromEnv(), "how often each scene is played (or PICKET_STORIES_REPEAT)")
 	flag.Parse()
-	os.Exit(run(m, *repeat))
+	os.Exit(buildAndRun(m, *repeat))
 }
 
 // repeatFromEnv is 1 unless said otherwise: make stories-long and make soak are for volume.
@@ -67,18 +67,18 @@ func repeatFromEnv() int {
 	return 1
 }
 
-// run builds the product afresh: a story about yesterday's binary proves nothing about today's code.
-func run(m *testing.M, repeat int) int {
+// buildAndRun builds the product afresh: a story about yesterday's binary proves nothing about today's code.
+func buildAndRun(m *testing.M, repeat int) int {
 	dir, err := os.MkdirTemp("", "picket-stories-")
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}
 	defer os.RemoveAll(dir)
-	shared = setup{picket: os.Getenv("PICKET_BINARY"), repeat: repeat}
-	if shared.picket == "" {
-		shared.picket = filepath.Join(dir, "picket")
-		build := exec.Command("go", "build", "-ldflags", "-s -w", "-o", shared.picket, "../../cmd/picket")
+	suite = suiteConfig{binary: os.Getenv("PICKET_BINARY"), repeat: repeat}
+	if suite.binary == "" {
+		suite.binary = filepath.Join(dir, "picket")
+		build := exec.Command("go", "build", "-ldflags", "-s -w", "-o", suite.binary, "../../cmd/picket")
 		build.Env = append(os.Environ(), "CGO_ENABLED=0")
 		if out, err := build.CombinedOutput(); err != nil {
 			fmt.Fprintf(os.Stderr, "build picket: %v\n%s", err, out)
@@ -88,30 +88,30 @@ func run(m *testing.M, repeat int) int {
 	return m.Run()
 }
 
-// world is one cluster that several stories share.
-type world struct {
+// testCluster is one cluster that several stories share.
+type testCluster struct {
 	*cluster.Cluster
-	t    *testing.T
-	dead bool // a story left it in a state from which it did not recover
+	t      *testing.T
+	broken bool // a story left it in a state from which it did not recover
 }
 
-// form makes a cluster for the stories of one test, and judges it at the end. Such tests run side by side, as many as there are processors: a
+// newCluster makes a cluster for the stories of one test, and judges it at the end. Such tests run side by side, as many as there are processors: a
 // cluster waits most of its time, and shares nothing with another.
-func form(t *testing.T, change ...func(*cluster.Options)) *world {
+func newCluster(t *testing.T, options ...func(*cluster.Options)) *testCluster {
 	t.Helper()
 	t.Parallel()
-	return formAlone(t, change...)
+	return newSerialCluster(t, options...)
 }
 
-// formAlone is form for a cluster that computes most of its time. No other story plays beside it.
-func formAlone(t *testing.T, change ...func(*cluster.Options)) *world {
+// newSerialCluster is form for a cluster that computes most of its time. No other story plays beside it.
+func newSerialCluster(t *testing.T, options ...func(*cluster.Options)) *testCluster {
 	t.Helper()
 	stall.Report(t)
 	o := cluster.Options{
-		Timing: timing,
-		Lab:    netlab.Options{Dir: filepath.Join(t.TempDir(), "lab"), Picket: shared.picket, EchoEvery: echoEvery},
+		Timing: tolerantTiming,
+		Lab:    netlab.Options{Dir: filepath.Join(t.TempDir(), "lab"), Picket: suite.binary, EchoEvery: echoInterval},
 	}
-	for _, f := range change {
+	for _, f := range options {
 		f(&o)
 	}
 	c, err := cluster.Form(t.Context(), o)
@@ -121,7 +121,7 @@ func formAlone(t *testing.T, change ...func(*cluster.Options)) *world {
 	if err != nil {
 		t.Fatalf("form a cluster: %v", err)
 	}
-	w := &world{Cluster: c, t: t}
+	w := &testCluster{Cluster: c, t: t}
 	t.Cleanup(func() {
 		if err := c.Lab.Close(); err != nil {
 			t.Errorf("close the lab: %v", err)
@@ -130,73 +130,73 @@ func formAlone(t *testing.T, change ...func(*cluster.Options)) *world {
 	return w
 }
 
-// story is one story that is being played.
-type story struct {
+// scenario is one story that is being played.
+type scenario struct {
 	*cluster.Cluster
 	*testing.T
-	ctx    context.Context
-	before cluster.Status
-	owner  string // who owned the group when the story began
-	from   int64  // harness time of the beginning
-	fences int    // fences in the history before
+	ctx          context.Context
+	before       cluster.Status
+	owner        string // who owned the group when the story began
+	startedAt    int64  // harness time of the beginning
+	fencesBefore int    // fences in the history before
 }
 
-// story plays one story on a cluster that is well.
-func (w *world) story(name string, play func(*story)) {
+// runScenario plays one story on a cluster that is well.
+func (w *testCluster) runScenario(name string, body func(*scenario)) {
 	w.t.Run(name, func(t *testing.T) {
-		if w.dead {
+		if w.broken {
 			t.Fatal("not played: the cluster did not recover from an earlier story")
 		}
-		w.play(t, play)
+		w.runAndVerify(t, body)
 	})
 }
 
-// slowStory is a story that runs only in the slow tier, because it takes long or is a variation of another story.
-func (w *world) slowStory(name string, play func(*story)) {
+// runSlowScenario is a story that runs only in the slow tier, because it takes long or is a variation of another story.
+func (w *testCluster) runSlowScenario(name string, body func(*scenario)) {
 	if tier.Slow {
-		w.story(name, play)
+		w.runScenario(name, body)
 	}
 }
 
-// play plays a story, and afterwards brings the cluster back, compares the log with the BMCs and lets the observers judge.
-func (w *world) play(t *testing.T, play func(*story)) {
+// runAndVerify plays a story, and afterwards brings the cluster back, compares the log with the BMCs and lets the observers judge.
+func (w *testCluster) runAndVerify(t *testing.T, body func(*scenario)) {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
-	s := &story{Cluster: w.Cluster, T: t, ctx: ctx}
+	s := &scenario{Cluster: w.Cluster, T: t, ctx: ctx}
 	var err error
-	if s.before, err = w.AwaitOK(ctx, settle); err != nil {
-		w.dead = true
+	if s.before, err = w.AwaitOK(ctx, settleTimeout); err != nil {
+		w.broken = true
 		t.Fatalf("before the story: %v\n%s", err, w.Logs(40))
 	}
-	w.dead = false
-	s.from = check.Now()
+	w.broken = false
+	s.startedAt = check.Now()
 	s.owner = s.before.Group(cluster.Web).Owner
-	s.fences = len(s.history())
+	s.fencesBefore = len(s.fenceHistory())
 	defer func() {
-		s.mend()
-		if _, err := w.AwaitOK(ctx, settle); err != nil {
-			w.dead = true
+		s.healFaults()
+		if _, err := w.AwaitOK(ctx, settleTimeout); err != nil {
+			w.broken = true
 			t.Errorf("after the story: %v", err)
 		}
-		s.audit()
-		s.judge()
+		s.auditPowerCommands()
+		s.checkObservers()
 		if t.Failed() {
-			t.Logf("events:\n%s\n%s", s.told(), w.Logs(40))
+			t.Logf("events:\n%s\n%s", s.eventLog(), w.Logs(40))
 		}
 	}()
-	play(s)
+	body(s)
 }
 
-// judge lets the checker look at everything the observers saw since the lab began, and demands that they saw
+// checkObservers lets the checker look at everything the observers saw since the lab began, and demands that they saw
 // something of this story and were never silent in it.
-func (s *story) judge() {
+func (s *scenario) checkObservers() {
 	s.Helper()
 	h, err := s.Lab.History(s.ctx)
 	if err != nil {
 		s.Errorf("read the observers' records: %v", err)
 		return
 	}
-	rep := check.Run(h, check.Options{Since: s.from})
+	rep := check.Run(h, check.Options{Since: s.startedAt})
 	if !rep.OK() {
 		var b strings.Builder
 		_ = rep.Write(&b) // a strings.Builder does not fail
@@ -205,13 +205,13 @@ func (s *story) judge() {
 	if rep.MaxOwners > 1 {
 		s.Errorf("the address had %d owners at one time", rep.MaxOwners)
 	}
-	if check.Run(h.Window(s.from, 0), check.Options{}).Observations == 0 {
+	if check.Run(h.Window(s.startedAt, 0), check.Options{}).Observations == 0 {
 		s.Errorf("the observers saw nothing of this story")
 	}
 }
 
-// mend undoes every fault that a story may have left.
-func (s *story) mend() {
+// healFaults undoes every fault that a story may have left.
+func (s *scenario) healFaults() {
 	s.Helper()
 	lab, err := s.Lab.Status(s.ctx)
 	s.must(err)
@@ -229,12 +229,12 @@ func (s *story) mend() {
 				s.must(s.Lab.Power(s.ctx, n.Name, true))
 			}
 		}
-		s.must(cluster.Until(s.ctx, act, func() (string, error) { return "", s.Lab.StartDaemon(s.ctx, n.Name) }))
+		s.must(cluster.Until(s.ctx, actionTimeout, func() (string, error) { return "", s.Lab.StartDaemon(s.ctx, n.Name) }))
 	}
 }
 
-// audit compares the log with what the BMCs received.
-func (s *story) audit() {
+// auditPowerCommands compares the log with what the BMCs received.
+func (s *scenario) auditPowerCommands() {
 	s.Helper()
 	events, err := s.Events(s.ctx)
 	s.must(err)
@@ -245,13 +245,13 @@ func (s *story) audit() {
 	}
 }
 
-// told lists the events since the story began.
-func (s *story) told() string {
+// eventLog lists the events since the story began.
+func (s *scenario) eventLog() string {
 	events, err := s.Events(context.WithoutCancel(s.ctx))
 	if err != nil {
 		return err.Error()
 	}
-	begin := time.Now().Add(-time.Duration(check.Now() - s.from))
+	begin := time.Now().Add(-time.Duration(check.Now() - s.startedAt))
 	var b strings.Builder
 	for _, e := range events {
 		if e.Time.After(begin) {
@@ -261,36 +261,36 @@ func (s *story) told() string {
 	return b.String()
 }
 
-func (s *story) must(err error) {
+func (s *scenario) must(err error) {
 	s.Helper()
 	if err != nil {
 		s.Fatal(err)
 	}
 }
 
-// history reads the fences of the cluster's whole life; newFences those since the story began.
-func (s *story) history() []cluster.Fence {
+// fenceHistory reads the fences of the cluster's whole life; newFences those since the story began.
+func (s *scenario) fenceHistory() []cluster.Fence {
 	s.Helper()
 	list, err := s.Fences(s.ctx)
 	s.must(err)
 	return list
 }
 
-func (s *story) newFences() []cluster.Fence { s.Helper(); return s.history()[s.fences:] }
+func (s *scenario) newFences() []cluster.Fence { s.Helper(); return s.fenceHistory()[s.fencesBefore:] }
 
-// noFence demands that nobody was condemned since the story began, and no BMC received a command.
-func (s *story) noFence() {
+// assertNoFencing demands that nobody was condemned since the story began, and no BMC received a command.
+func (s *scenario) assertNoFencing() {
 	s.Helper()
 	if list := s.newFences(); len(list) != 0 {
 		s.Errorf("somebody was fenced: %+v", list)
 	}
-	s.noPower("")
+	s.assertNoPowerCommands("")
 }
 
-// noPower demands that the BMC of a node ("": any) received no power command since the story began.
-func (s *story) noPower(node string) {
+// assertNoPowerCommands demands that the BMC of a node ("": any) received no power command since the story began.
+func (s *scenario) assertNoPowerCommands(node string) {
 	s.Helper()
-	list, err := s.PowerCommands(s.ctx, s.from)
+	list, err := s.PowerCommands(s.ctx, s.startedAt)
 	s.must(err)
 	for _, p := range list {
 		if node == "" || p.Node == node {
@@ -299,14 +299,14 @@ func (s *story) noPower(node string) {
 	}
 }
 
-// await waits until the cluster's status is as wanted.
-func (s *story) await(what string, ok func(cluster.Status) bool) cluster.Status {
+// awaitStatus waits until the cluster's status is as wanted.
+func (s *scenario) awaitStatus(what string, ok func(cluster.Status) bool) cluster.Status {
 	s.Helper()
-	return s.awaitIn(act, what, ok)
+	return s.awaitStatusWithin(actionTimeout, what, ok)
 }
 
-// awaitIn is await with a bound of its own.
-func (s *story) awaitIn(d time.Duration, what string, ok func(cluster.Status) bool) cluster.Status {
+// awaitStatusWithin is await with a bound of its own.
+func (s *scenario) awaitStatusWithin(d time.Duration, what string, ok func(cluster.Status) bool) cluster.Status {
 	s.Helper()
 	st, err := s.Await(s.ctx, d, func(st cluster.Status) string {
 		if ok(st) {
@@ -318,13 +318,13 @@ func (s *story) awaitIn(d time.Duration, what string, ok func(cluster.Status) bo
 	return st
 }
 
-// stays demands that the status is as wanted for a while, at every look. Whatever comes and goes in between is in
+// assertStatusHolds demands that the status is as wanted for a while, at every look. Whatever comes and goes in between is in
 // the log.
-func (s *story) stays(what string, d time.Duration, ok func(cluster.Status) bool) cluster.Status {
+func (s *scenario) assertStatusHolds(what string, d time.Duration, ok func(cluster.Status) bool) cluster.Status {
 	s.Helper()
 	var last cluster.Status
 	end := time.Now().Add(d)
-	err := cluster.Until(s.ctx, d+act, func() (string, error) {
+	err := cluster.Until(s.ctx, d+actionTimeout, func() (string, error) {
 		st, err := s.Status(s.ctx)
 		if err != nil {
 			return "", err
@@ -341,16 +341,16 @@ func (s *story) stays(what string, d time.Duration, ok func(cluster.Status) bool
 	return last
 }
 
-// well waits until all is well.
-func (s *story) well() cluster.Status {
+// awaitHealthy waits until all is well.
+func (s *scenario) awaitHealthy() cluster.Status {
 	s.Helper()
-	st, err := s.AwaitOK(s.ctx, settle)
+	st, err := s.AwaitOK(s.ctx, settleTimeout)
 	s.must(err)
 	return st
 }
 
-// unmoved demands that the group is where it was, under the same epoch.
-func (s *story) unmoved(st cluster.Status) {
+// assertNotMoved demands that the group is where it was, under the same epoch.
+func (s *scenario) assertNotMoved(st cluster.Status) {
 	s.Helper()
 	g, was := st.Group(cluster.Web), s.before.Group(cluster.Web)
 	if g.Owner != was.Owner || g.Epoch != was.Epoch || g.State != "running" {
@@ -358,56 +358,56 @@ func (s *story) unmoved(st cluster.Status) {
 	}
 }
 
-// noOutage demands that the address was not touched since the story began, and that the client is answered. For how
+// assertNoOutage demands that the address was not touched since the story began, and that the client is answered. For how
 // long it was not is judged where the computer has nothing else to do (make test-all).
-func (s *story) noOutage() {
+func (s *scenario) assertNoOutage() {
 	s.Helper()
-	s.must(s.Answers(s.ctx, act))
-	g, err := s.Outage(s.ctx, s.from, check.Now())
+	s.must(s.Answers(s.ctx, actionTimeout))
+	g, err := s.Outage(s.ctx, s.startedAt, check.Now())
 	s.must(err)
 	if g.Length() >= cluster.NoOutage && tier.Slow {
 		s.Errorf("the client had no answer for %s", g.Length())
 	}
-	touched, err := s.Untouched(s.ctx, s.from)
+	touched, err := s.Untouched(s.ctx, s.startedAt)
 	s.must(err)
 	if touched != "" {
 		s.Errorf("the address was touched: %s", touched)
 	}
 }
 
-// noElection demands that the leader of the story's beginning leads, or has handed over by itself.
-func (s *story) noElection(st cluster.Status) {
+// assertNoElection demands that the leader of the story's beginning leads, or has handed over by itself.
+func (s *scenario) assertNoElection(st cluster.Status) {
 	s.Helper()
-	what, err := s.Elected(s.ctx, s.from, s.before, st)
+	what, err := s.Elected(s.ctx, s.startedAt, s.before, st)
 	s.must(err)
 	if what != "" {
 		s.Error(what)
 	}
 }
 
-// cut cuts cables of a node; split both of its cables to other nodes and to the clients.
-func (s *story) cut(node string, d netlab.Direction, links ...string) {
+// cutLinks cuts cables of a node; split both of its cables to other nodes and to the clients.
+func (s *scenario) cutLinks(node string, d netlab.Direction, links ...string) {
 	s.Helper()
 	for _, l := range links {
 		s.must(s.Lab.Cut(s.ctx, node, l, d))
 	}
 }
 
-func (s *story) split(node string, d netlab.Direction) {
+func (s *scenario) isolate(node string, d netlab.Direction) {
 	s.Helper()
-	s.cut(node, d, netlab.LinkPublic, netlab.LinkHeartbeat)
+	s.cutLinks(node, d, netlab.LinkPublic, netlab.LinkHeartbeat)
 }
 
-// picket runs a command that has to succeed; refused one that has to be refused (exit code 4), and
+// runPicket runs a command that has to succeed; refused one that has to be refused (exit code 4), and
 // returns what it said.
-func (s *story) picket(node string, args ...string) string {
+func (s *scenario) runPicket(node string, args ...string) string {
 	s.Helper()
 	out, err := s.Must(s.ctx, node, args...)
 	s.must(err)
 	return out.Stdout
 }
 
-func (s *story) refused(node string, args ...string) string {
+func (s *scenario) runPicketRefused(node string, args ...string) string {
 	s.Helper()
 	out, err := s.Ask(s.ctx, node, args...)
 	s.must(err)
@@ -417,8 +417,8 @@ func (s *story) refused(node string, args ...string) string {
 	return out.Stderr
 }
 
-// others are the members that do not own the group.
-func (s *story) others() []string {
+// otherMembers are the members that do not own the group.
+func (s *scenario) otherMembers() []string {
 	var list []string
 	for _, n := range s.Nodes {
 		if n != s.owner && n != s.Witness {
@@ -428,18 +428,18 @@ func (s *story) others() []string {
 	return list
 }
 
-func (s *story) apply(text string) {
+func (s *scenario) applyConfig(text string) {
 	s.Helper()
 	s.must(s.Apply(s.ctx, text))
 }
 
-func has(st cluster.Status, code string) bool {
-	_, is := st.Has(code, "")
-	return is
+func hasCondition(st cluster.Status, code string) bool {
+	_, found := st.Has(code, "")
+	return found
 }
 
-// everywhere writes, or with an empty text removes, a file below /etc/picket of every node.
-func (s *story) everywhere(name, text string) {
+// setFileOnAllNodes writes, or with an empty text removes, a file below /etc/picket of every node.
+func (s *scenario) setFileOnAllNodes(name, text string) {
 	s.Helper()
 	for _, n := range s.Nodes {
 		file := filepath.Join(s.Lab.Dir(), "nodes", n, "etc", name)
@@ -452,23 +452,23 @@ func (s *story) everywhere(name, text string) {
 	}
 }
 
-// once runs one step of a scenario whose steps build on each other. Unlike story, it does not repair the cluster afterwards.
-func (w *world) once(name string, play func(*story)) {
+// runStep runs one step of a scenario whose steps build on each other. Unlike story, it does not repair the cluster afterwards.
+func (w *testCluster) runStep(name string, body func(*scenario)) {
 	w.t.Run(name, func(t *testing.T) {
-		if w.dead {
+		if w.broken {
 			t.Skip("an earlier step did not finish")
 		}
 		defer func() { // also after Fatal
-			if w.dead = t.Failed() || t.Skipped(); t.Failed() {
+			if w.broken = t.Failed() || t.Skipped(); t.Failed() {
 				t.Log(w.Logs(40))
 			}
 		}()
-		play(&story{Cluster: w.Cluster, T: t, ctx: t.Context()})
+		body(&scenario{Cluster: w.Cluster, T: t, ctx: t.Context()})
 	})
 }
 
-// pause lets time go by in which a fault lasts.
-func (s *story) pause(d time.Duration) {
+// sleep lets time go by in which a fault lasts.
+func (s *scenario) sleep(d time.Duration) {
 	select {
 	case <-s.ctx.Done():
 	case <-time.After(d):

@@ -43,9 +43,9 @@ nodelist {
 %s}
 `
 
-// startPacemaker starts both daemons on a node. Only uid 0 exists there, so Pacemaker's user and group are given that
+// startPacemakerScript starts both daemons on a node. Only uid 0 exists there, so Pacemaker's user and group are given that
 // number. What is replaced in /etc and /var/lib are the node's own links to the host's files.
-const startPacemaker = `set -e
+const startPacemakerScript = `set -e
 for f in passwd group; do
 	sed -E 's/^(hacluster:x):[0-9]+:[0-9]+/\1:0:0/; s/^(haclient:x):[0-9]+/\1:0/' /etc/$f >/tmp/$f
 	mv /tmp/$f /etc/$f
@@ -108,13 +108,13 @@ const pacemakerBMC = `    <primitive id="bmc-%[1]s" class="stonith" type="fence_
     </primitive>
 `
 
-// pacemaker makes a cluster of Pacemaker of all nodes, and waits until it serves on node1.
-func pacemaker(ctx context.Context, c *cluster.Cluster) error {
-	return runPacemaker(ctx, c, corosyncFile, pacemakerCIB, "crm_resource --wait && crm_resource --locate --resource shop | grep 'on: node1'")
+// startDefaultPacemaker makes a cluster of Pacemaker of all nodes, and waits until it serves on node1.
+func startDefaultPacemaker(ctx context.Context, c *cluster.Cluster) error {
+	return startPacemakerCluster(ctx, c, corosyncFile, pacemakerCIB, "crm_resource --wait && crm_resource --locate --resource shop | grep 'on: node1'")
 }
 
-// runPacemaker starts one with those files, and waits until a command says that it serves.
-func runPacemaker(ctx context.Context, c *cluster.Cluster, corosync, cib, serves string) error {
+// startPacemakerCluster starts one with those files, and waits until a command says that it serves.
+func startPacemakerCluster(ctx context.Context, c *cluster.Cluster, corosync, cib, readyCheck string) error {
 	var nodes, bmcs string
 	for i, n := range c.Nodes {
 		nodes += fmt.Sprintf("\tnode {\n\t\tname: %s\n\t\tnodeid: %d\n\t\tring0_addr: %s\n\t}\n", n, i+1, netlab.Addr(i, netlab.LinkHeartbeat))
@@ -126,16 +126,16 @@ func runPacemaker(ctx context.Context, c *cluster.Cluster, corosync, cib, serves
 				return err
 			}
 		}
-		if out, err := c.Lab.Run(ctx, n, "sh", "-c", startPacemaker); err != nil || out.Code != 0 {
+		if out, err := c.Lab.Run(ctx, n, "sh", "-c", startPacemakerScript); err != nil || out.Code != 0 {
 			return fmt.Errorf("start Pacemaker on %s: %v: %s%s", n, err, out.Stdout, out.Stderr)
 		}
 	}
 	for _, step := range []string{
 		"crm_mon -1 | grep 'Online: . node1 node2 node3 '",
 		"cibadmin --modify --allow-create --scope configuration --xml-file /etc/picket/cib.xml",
-		serves,
+		readyCheck,
 	} {
-		err := cluster.Until(ctx, settle, func() (string, error) {
+		err := cluster.Until(ctx, settleTimeout, func() (string, error) {
 			out, err := c.Lab.Run(ctx, "node1", "sh", "-c", step)
 			if out.Code != 0 {
 				return step + ": " + out.Stdout + out.Stderr, err
@@ -150,8 +150,8 @@ func runPacemaker(ctx context.Context, c *cluster.Cluster, corosync, cib, serves
 	return nil
 }
 
-// traces is what a cluster manager changes on a node when it starts or stops the group.
-func (s *story) traces(node string) string {
+// groupFootprint is what a cluster manager changes on a node when it starts or stops the group.
+func (s *scenario) groupFootprint(node string) string {
 	s.Helper()
 	return s.run(node, "sh", "-c", "ip -o -4 addr | sed 's/valid_lft.*//'; ip route; cat /proc/mounts; "+
 		"grep -r . /proc/sys/net/ipv4/conf/eth0 /proc/sys/net/ipv4/conf/all 2>/dev/null; find /run -name 'Dummy*' -printf '%p %T@\n'")
@@ -165,24 +165,24 @@ func TestShadowBesidePacemaker(t *testing.T) {
 			t.Skipf("needs %s: make test-all provides it", program)
 		}
 	}
-	w := form(t, func(o *cluster.Options) { o.Shadow, o.Ready = true, pacemaker })
-	bothOn := func(node string, records int) func(seen) bool {
-		return func(is seen) bool {
-			return len(is.Records) >= records && len(is.Groups) == 1 && is.Groups[0].Picket == node && slices.Equal(is.Groups[0].On, []string{node})
+	w := newCluster(t, func(o *cluster.Options) { o.Shadow, o.Ready = true, startDefaultPacemaker })
+	bothOn := func(node string, records int) func(shadowReport) bool {
+		return func(got shadowReport) bool {
+			return len(got.Records) >= records && len(got.Groups) == 1 && got.Groups[0].Picket == node && slices.Equal(got.Groups[0].On, []string{node})
 		}
 	}
 	before := map[string]string{}
-	unchanged := func(s *story, nodes ...string) {
+	unchanged := func(s *scenario, nodes ...string) {
 		s.Helper()
 		for _, n := range nodes {
-			if is := s.traces(n); is != before[n] {
-				s.Errorf("something has changed on %s:\n%s\nand was\n%s", n, is, before[n])
+			if got := s.groupFootprint(n); got != before[n] {
+				s.Errorf("something has changed on %s:\n%s\nand was\n%s", n, got, before[n])
 			}
 		}
 	}
-	w.once("imported", func(s *story) {
+	w.runStep("imported", func(s *scenario) {
 		for _, n := range s.Nodes {
-			before[n] = s.traces(n)
+			before[n] = s.groupFootprint(n)
 		}
 		out, err := s.Lab.Run(s.ctx, "node1", "sh", "-c", "cibadmin -Q | picket import pacemaker -")
 		if s.must(err); out.Code != 0 || !strings.Contains(out.Stdout, "heartbeat:Dummy") {
@@ -193,47 +193,47 @@ func TestShadowBesidePacemaker(t *testing.T) {
 				s.must(os.WriteFile(filepath.Join(s.Lab.Dir(), "nodes", n, "etc", m[1]), []byte(netlab.BMCPassword), 0o600))
 			}
 		}
-		s.apply(regexp.MustCompile(`(?m)^timing:.*\n`).ReplaceAllString(out.Stdout, "") + "timing: " + timing + "\n")
-		s.well()
-		s.shadow("node3", "both have it on node1", bothOn("node1", 0))
+		s.applyConfig(regexp.MustCompile(`(?m)^timing:.*\n`).ReplaceAllString(out.Stdout, "") + "timing: " + tolerantTiming + "\n")
+		s.awaitHealthy()
+		s.awaitShadowReport("node3", "both have it on node1", bothOn("node1", 0))
 		unchanged(s, s.Nodes...)
 	})
-	w.once("a fence on paper", func(s *story) {
-		s.picket("node1", "fence", "node3")
-		s.await("node3 is back as after a reboot", func(st cluster.Status) bool {
-			return st.State == "ok" && strings.Contains(s.told(), "node3 would have been reset")
+	w.runStep("a fence on paper", func(s *scenario) {
+		s.runPicket("node1", "fence", "node3")
+		s.awaitStatus("node3 is back as after a reboot", func(st cluster.Status) bool {
+			return st.State == "ok" && strings.Contains(s.eventLog(), "node3 would have been reset")
 		})
 		unchanged(s, s.Nodes...)
 	})
-	w.once("Pacemaker moves it", func(s *story) {
+	w.runStep("Pacemaker moves it", func(s *scenario) {
 		s.run("node1", "sh", "-ec", "crm_resource --move --resource web --node node2; crm_resource --wait; crm_resource --clear --resource web")
-		is := s.shadow("node3", "a difference, and picket has followed", bothOn("node2", 1))
-		if r := is.Records[len(is.Records)-1]; r.Same || r.Other != "moved it from node1 to node2" || r.Picket != "would have left it on node1" {
+		got := s.awaitShadowReport("node3", "a difference, and picket has followed", bothOn("node2", 1))
+		if r := got.Records[len(got.Records)-1]; r.Same || r.Other != "moved it from node1 to node2" || r.Picket != "would have left it on node1" {
 			s.Errorf("the difference is %+v", r)
 		}
 		unchanged(s, "node3")
 	})
-	w.once("its node dies", func(s *story) {
-		earlier := len(s.shadow("node3", "it answers", bothOn("node2", 0)).Records)
+	w.runStep("its node dies", func(s *scenario) {
+		earlier := len(s.awaitShadowReport("node3", "it answers", bothOn("node2", 0)).Records)
 		s.must(s.Lab.Power(s.ctx, "node2", false))
-		s.must(cluster.Until(s.ctx, settle, func() (string, error) {
+		s.must(cluster.Until(s.ctx, settleTimeout, func() (string, error) {
 			out, err := s.Lab.Run(s.ctx, "node1", "crm_resource", "--locate", "--resource", "shop")
 			if !strings.Contains(out.Stdout, "on: node1") {
 				return "Pacemaker has taken over: " + out.Stdout, err
 			}
 			return "", err
 		}))
-		is := s.shadow("node3", "both have moved it, and a fence would have been", bothOn("node1", earlier+2))
+		got := s.awaitShadowReport("node3", "both have moved it, and a fence would have been", bothOn("node1", earlier+2))
 		var moved, fenced bool
-		for _, r := range is.Records[earlier:] {
+		for _, r := range got.Records[earlier:] {
 			moved = moved || r.Kind == "move" && r.Same && r.Other == "moved it from node2 to node1" && r.OtherDownMS > 0
 			fenced = fenced || r.Kind == "fence" && r.Same && r.Node == "node2" && strings.Contains(r.Picket, "would have succeeded")
 		}
 		if !moved || !fenced {
-			s.Errorf("the records are %+v", is.Records[earlier:])
+			s.Errorf("the records are %+v", got.Records[earlier:])
 		}
-		s.must(s.Answers(s.ctx, act))
-		s.Log(s.picket("node3", "shadow"), s.run("node1", "stonith_admin", "--history", "*"))
+		s.must(s.Answers(s.ctx, actionTimeout))
+		s.Log(s.runPicket("node3", "shadow"), s.run("node1", "stonith_admin", "--history", "*"))
 		unchanged(s, "node3")
 		if failed := s.run("node1", "crm_mon", "-1"); strings.Contains(failed, "Failed") {
 			s.Errorf("Pacemaker has noticed something:\n%s", failed)

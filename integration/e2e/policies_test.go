@@ -34,35 +34,35 @@ const policyGroups = `  db:
 // What the cluster file and an operator say about where a group runs, on real nodes: groups that follow, wait for and avoid each other; a ban and
 // a maintenance that end by themselves; a node that was fenced too often.
 func TestPolicies(t *testing.T) {
-	w := form(t)
+	w := newCluster(t)
 	file := clusterFile(w.Nodes, "", "") + policyGroups
 	if err := w.Apply(t.Context(), file); err != nil {
 		t.Fatal(err)
 	}
-	w.story("with, after and apart", func(s *story) { s.dependsOnEachOther() })
-	w.story("ban", func(s *story) { s.banned() })
-	w.story("maintenance", func(s *story) { s.handsOff() })
-	w.story("an operator fences the leader", func(s *story) {
+	w.runScenario("with, after and apart", func(s *scenario) { s.testConstraints() })
+	w.runScenario("ban", func(s *scenario) { s.testBan() })
+	w.runScenario("maintenance", func(s *scenario) { s.testMaintenance() })
+	w.runScenario("an operator fences the leader", func(s *scenario) {
 		n := s.before.Leader
 		other := s.Nodes[(slices.Index(s.Nodes, n)+1)%len(s.Nodes)]
-		if said := s.picket(other, "fence", n, "--reason", "a test"); !strings.Contains(said, n+" is marked for fencing") {
+		if said := s.runPicket(other, "fence", n, "--reason", "a test"); !strings.Contains(said, n+" is marked for fencing") {
 			s.Errorf("the operator is not told what happens: %s", said)
 		}
-		s.await(n+" was off, and is back", func(st cluster.Status) bool {
+		s.awaitStatus(n+" was off, and is back", func(st cluster.Status) bool {
 			return st.NodeNamed(n).BootID != s.before.NodeNamed(n).BootID && st.NodeNamed(n).State == "online"
 		})
 		if list := s.newFences(); len(list) != 1 {
 			s.Errorf("%d fences, want one: %s", len(list), fmt.Sprint(list))
 		}
 	})
-	w.story("quarantine", func(s *story) {
+	w.runScenario("quarantine", func(s *scenario) {
 		s.must(s.Apply(s.ctx, strings.Replace(file, "quarantine: off", "quarantine: 1 in 10m", 1)))
-		s.quarantined()
+		s.testQuarantine()
 	})
 }
 
-// entry returns the index of the first log entry since the story began whose text is as given.
-func (s *story) entry(text string) uint64 {
+// eventIndex returns the index of the first log entry since the story began whose text is as given.
+func (s *scenario) eventIndex(text string) uint64 {
 	s.Helper()
 	events, err := s.Events(s.ctx)
 	s.must(err)
@@ -75,108 +75,108 @@ func (s *story) entry(text string) uint64 {
 	return 0
 }
 
-// inTurn demands that log entries came one after the other.
-func (s *story) inTurn(texts ...string) {
+// assertEventOrder demands that log entries came one after the other.
+func (s *scenario) assertEventOrder(texts ...string) {
 	s.Helper()
 	for i := 1; i < len(texts); i++ {
-		if a, b := s.entry(texts[i-1]), s.entry(texts[i]); a >= b {
+		if a, b := s.eventIndex(texts[i-1]), s.eventIndex(texts[i]); a >= b {
 			s.Errorf("%q is entry %d, %q is entry %d", texts[i-1], a, texts[i], b)
 		}
 	}
 }
 
-// dependsOnEachOther moves db to where batch runs: front goes along, in order, and batch gives way.
-func (s *story) dependsOnEachOther() {
+// testConstraints moves db to where batch runs: front goes along, in order, and batch gives way.
+func (s *scenario) testConstraints() {
 	from, to := s.before.Group("db").Owner, s.before.Group("batch").Owner
 	if from == to || s.before.Group("front").Owner != from {
 		s.Fatalf("before anything moved: %s", s.before.Line())
 	}
-	s.picket(from, "group", "move", "db", "--to", to)
-	st := s.await("db has taken the node of batch, and front went along", func(st cluster.Status) bool {
+	s.runPicket(from, "group", "move", "db", "--to", to)
+	st := s.awaitStatus("db has taken the node of batch, and front went along", func(st cluster.Status) bool {
 		db, front, batch := st.Group("db"), st.Group("front"), st.Group("batch")
 		return db.Owner == to && db.State == "running" && front.Owner == to && front.State == "running" && batch.State == "running" && batch.Owner != to
 	})
-	s.inTurn("group front released by "+from, "group db released by "+from, "group db granted to "+to, "group db runs on "+to, "group front granted to "+to)
-	s.inTurn("group batch released by "+to, "group db granted to "+to)
+	s.assertEventOrder("group front released by "+from, "group db released by "+from, "group db granted to "+to, "group db runs on "+to, "group front granted to "+to)
+	s.assertEventOrder("group batch released by "+to, "group db granted to "+to)
 	for _, g := range []string{"front", "batch"} {
-		if why := s.picket(to, "why", g); !strings.Contains(why, "db") {
+		if why := s.runPicket(to, "why", g); !strings.Contains(why, "db") {
 			s.Errorf("picket why %s does not name db: %s", g, why)
 		}
 	}
-	s.unmoved(st)
-	s.noFence()
-	s.noOutage()
+	s.assertNotMoved(st)
+	s.assertNoFencing()
+	s.assertNoOutage()
 }
 
-// banned keeps web from its node for a while: it goes, may not be moved back, and nothing is left of the ban afterwards.
-func (s *story) banned() {
-	s.picket(s.owner, "group", "ban", cluster.Web, "--node", s.owner, "--for", "8s")
-	s.await("web runs elsewhere", func(st cluster.Status) bool { return running(st) && st.Group(cluster.Web).Owner != s.owner })
-	if said := s.refused(s.owner, "group", "move", cluster.Web, "--to", s.owner); !strings.Contains(said, "ban") {
+// testBan keeps web from its node for a while: it goes, may not be moved back, and nothing is left of the ban afterwards.
+func (s *scenario) testBan() {
+	s.runPicket(s.owner, "group", "ban", cluster.Web, "--node", s.owner, "--for", "8s")
+	s.awaitStatus("web runs elsewhere", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.Web).Owner != s.owner })
+	if said := s.runPicketRefused(s.owner, "group", "move", cluster.Web, "--to", s.owner); !strings.Contains(said, "ban") {
 		s.Errorf("the refusal does not name the ban: %s", said)
 	}
-	if why := s.picket(s.owner, "why", cluster.Web); !strings.Contains(why, "GROUP_BANNED") {
+	if why := s.runPicket(s.owner, "why", cluster.Web); !strings.Contains(why, "GROUP_BANNED") {
 		s.Errorf("picket why does not name the ban: %s", why)
 	}
-	s.await("the ban is over", func(cluster.Status) bool {
-		return !strings.Contains(s.picket(s.owner, "why", cluster.Web), "GROUP_BANNED")
+	s.awaitStatus("the ban is over", func(cluster.Status) bool {
+		return !strings.Contains(s.runPicket(s.owner, "why", cluster.Web), "GROUP_BANNED")
 	})
-	s.picket(s.owner, "group", "move", cluster.Web, "--to", s.owner)
-	s.await("web is back", func(st cluster.Status) bool { return running(st) && st.Group(cluster.Web).Owner == s.owner })
-	s.noFence()
+	s.runPicket(s.owner, "group", "move", cluster.Web, "--to", s.owner)
+	s.awaitStatus("web is back", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.Web).Owner == s.owner })
+	s.assertNoFencing()
 }
 
-// handsOff breaks a group on a node in maintenance, and then the daemon: nothing is mended, moved or fenced before it is over.
-func (s *story) handsOff() {
+// testMaintenance breaks a group on a node in maintenance, and then the daemon: nothing is mended, moved or fenced before it is over.
+func (s *scenario) testMaintenance() {
 	db := s.before.Group("db")
 	n := db.Owner
-	has := func() bool {
-		return strings.Contains(s.on(n, "ip", "-o", "addr", "show", "dev", "eth0"), "192.168.60.201/")
+	hasVIP := func() bool {
+		return strings.Contains(s.runOn(n, "ip", "-o", "addr", "show", "dev", "eth0"), "192.168.60.201/")
 	}
-	s.picket(n, "node", "maintenance", n, "--for", "10m")
-	s.await(n+" is in maintenance", func(st cluster.Status) bool { return st.NodeNamed(n).Mode == "maintenance" })
-	s.on(n, "ip", "addr", "del", "192.168.60.201/24", "dev", "eth0")
-	st := s.stays("nobody touches db", quietly, func(st cluster.Status) bool { return st.Group("db").Epoch == db.Epoch && !has() })
+	s.runPicket(n, "node", "maintenance", n, "--for", "10m")
+	s.awaitStatus(n+" is in maintenance", func(st cluster.Status) bool { return st.NodeNamed(n).Mode == "maintenance" })
+	s.runOn(n, "ip", "addr", "del", "192.168.60.201/24", "dev", "eth0")
+	st := s.assertStatusHolds("nobody touches db", watchPeriod, func(st cluster.Status) bool { return st.Group("db").Epoch == db.Epoch && !hasVIP() })
 	if st.Group("db").Owner != n {
 		s.Errorf("db is on %s", st.Group("db").Owner)
 	}
-	s.picket(n, "node", "online", n)
-	s.await("db is mended where it is", func(st cluster.Status) bool {
-		return st.Group("db").Owner == n && st.Group("db").Epoch == db.Epoch && has()
+	s.runPicket(n, "node", "online", n)
+	s.awaitStatus("db is mended where it is", func(st cluster.Status) bool {
+		return st.Group("db").Owner == n && st.Group("db").Epoch == db.Epoch && hasVIP()
 	})
-	s.picket(n, "group", "cleanup", "db") // else its failure is shown for ten minutes
-	s.noFence()
+	s.runPicket(n, "group", "cleanup", "db") // else its failure is shown for ten minutes
+	s.assertNoFencing()
 
-	s.picket(n, "node", "maintenance", n, "--for", "10m")
+	s.runPicket(n, "node", "maintenance", n, "--for", "10m")
 	s.must(s.Lab.Kill(s.ctx, n))
-	s.await(n+" is lost, and waited for", func(st cluster.Status) bool {
+	s.awaitStatus(n+" is lost, and waited for", func(st cluster.Status) bool {
 		_, waits := st.Has("WAITS_FOR_HANDS_OFF", "db")
 		return st.NodeNamed(n).State == "lost" && (waits || st.Group("db").Reason.Code == "WAITS_FOR_HANDS_OFF")
 	})
-	s.stays("nobody takes db over", quietly, func(st cluster.Status) bool { return st.Group("db").Owner == n })
-	s.noFence()
+	s.assertStatusHolds("nobody takes db over", watchPeriod, func(st cluster.Status) bool { return st.Group("db").Owner == n })
+	s.assertNoFencing()
 	s.must(s.Lab.StartDaemon(s.ctx, n))
-	s.await(n+" is back", func(st cluster.Status) bool { return st.NodeNamed(n).State == "online" })
-	s.picket(n, "node", "online", n)
-	s.well()
-	s.noFence()
+	s.awaitStatus(n+" is back", func(st cluster.Status) bool { return st.NodeNamed(n).State == "online" })
+	s.runPicket(n, "node", "online", n)
+	s.awaitHealthy()
+	s.assertNoFencing()
 }
 
-// quarantined has the owner of web fenced once, which is as often as the file allows: back again it votes, and owns nothing until it is cleared.
-func (s *story) quarantined() {
+// testQuarantine has the owner of web fenced once, which is as often as the file allows: back again it votes, and owns nothing until it is cleared.
+func (s *scenario) testQuarantine() {
 	n := s.owner
-	s.split(n, netlab.Both)
-	s.await("web runs elsewhere", func(st cluster.Status) bool { return running(st) && st.Group(cluster.Web).Owner != n })
+	s.isolate(n, netlab.Both)
+	s.awaitStatus("web runs elsewhere", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.Web).Owner != n })
 	s.must(s.Lab.Heal(s.ctx, "", ""))
-	s.await(n+" is back, and in quarantine", func(st cluster.Status) bool {
+	s.awaitStatus(n+" is back, and in quarantine", func(st cluster.Status) bool {
 		_, ok := st.Has("NODE_QUARANTINED", n)
 		return ok && st.NodeNamed(n).State == "online" && st.NodeNamed(n).Voter
 	})
-	other := s.others()[0]
-	if said := s.refused(other, "group", "move", cluster.Web, "--to", n); !strings.Contains(said, "node clear "+n) {
+	other := s.otherMembers()[0]
+	if said := s.runPicketRefused(other, "group", "move", cluster.Web, "--to", n); !strings.Contains(said, "node clear "+n) {
 		s.Errorf("the refusal does not say how to go on: %s", said)
 	}
-	s.stays(n+" owns nothing", 2*time.Second, func(st cluster.Status) bool {
+	s.assertStatusHolds(n+" owns nothing", 2*time.Second, func(st cluster.Status) bool {
 		for _, g := range st.Groups {
 			if g.Owner == n {
 				return false
@@ -184,9 +184,9 @@ func (s *story) quarantined() {
 		}
 		return true
 	})
-	s.picket(other, "node", "clear", n)
-	s.picket(other, "group", "move", cluster.Web, "--to", n)
-	s.await("web is back", func(st cluster.Status) bool { return running(st) && st.Group(cluster.Web).Owner == n })
+	s.runPicket(other, "node", "clear", n)
+	s.runPicket(other, "group", "move", cluster.Web, "--to", n)
+	s.awaitStatus("web is back", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.Web).Owner == n })
 	if list := s.newFences(); len(list) != 1 {
 		s.Errorf("%d fences, want one: %s", len(list), fmt.Sprint(list))
 	}

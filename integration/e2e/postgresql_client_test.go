@@ -16,15 +16,15 @@ import (
 )
 
 const (
-	// argRows makes this test binary, run on the client, the numbered writer and the observer of the servers.
-	argRows   = "write-numbered-rows"
-	dbAddress = "192.168.60.201"
-	rowsFile  = "rows"
+	// argRowWriter makes this test binary, run on the client, the numbered writer and the observer of the servers.
+	argRowWriter = "write-numbered-rows"
+	dbAddress    = "192.168.60.201"
+	rowsFile     = "rows"
 )
 
-// writeRows writes numbered rows through the service address, and notes those that were acknowledged. Beside that it asks
+// rowWriterMain writes numbered rows through the service address, and notes those that were acknowledged. Beside that it asks
 // the servers at the given addresses whether they take writes, and notes when one does before and after another.
-func writeRows(servers []string) error {
+func rowWriterMain(servers []string) error {
 	out, err := os.OpenFile(filepath.Join(netlab.NodeLabDir, "shared", rowsFile), os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o644)
 	if err != nil {
 		return err
@@ -52,19 +52,19 @@ func writeRows(servers []string) error {
 	})
 }
 
-// noted is a line of writeRows.
-type noted struct {
-	what string
-	at   int64
+// writerRecord is a line of rowWriterMain.
+type writerRecord struct {
+	value string
+	at    int64
 }
 
-// noted are the lines of a kind since a time.
-func (s *story) noted(kind string, since int64) (list []noted) {
+// writerRecords are the lines of a kind since a time.
+func (s *scenario) writerRecords(kind string, since int64) (list []writerRecord) {
 	b, _ := os.ReadFile(filepath.Join(s.Lab.Dir(), "shared", rowsFile)) // not there before the first
 	for line := range strings.Lines(string(b)) {
 		if f := strings.Fields(line); strings.HasSuffix(line, "\n") && f[0] == kind {
 			if at, _ := strconv.ParseInt(f[2], 10, 64); at >= since {
-				list = append(list, noted{f[1], at})
+				list = append(list, writerRecord{f[1], at})
 			}
 		}
 	}

@@ -64,41 +64,41 @@ func TestPostgreSQLFromPacemaker(t *testing.T) {
 		},
 	} {
 		t.Run(agent.name, func(t *testing.T) {
-			needs(t, "corosync", "pacemakerd", "fence_ipmilan", "/usr/lib/ocf/resource.d/heartbeat/"+agent.name)
-			p := formShop(t, "node1", "node2")
+			requirePrograms(t, "corosync", "pacemakerd", "fence_ipmilan", "/usr/lib/ocf/resource.d/heartbeat/"+agent.name)
+			p := newDBCluster(t, "node1", "node2")
 			params := regexp.MustCompile(`(\w+)=(\S+)`).ReplaceAllString(agent.params, `<nvpair id="pg-$1" name="$1" value="$2"/>`)
 			params = strings.NewReplacer("$V", p.version, ",", " ").Replace(params)
-			p.story("handed-over", func(s *dbStory) {
-				s.underAgent(strings.NewReplacer("AGENT", agent.name, "PARAMS", params).Replace(debianCIB), agent.prepare)
-				s.handOver()
+			p.runDBScenario("handed-over", func(s *dbScenario) {
+				s.runUnderPacemaker(strings.NewReplacer("AGENT", agent.name, "PARAMS", params).Replace(debianCIB), agent.prepare)
+				s.migrateToPicket()
 			})
-			p.story("move", moveShop)
-			p.story("crash-and-rewind", crashShop)
+			p.runDBScenario("move", testDBSwitchover)
+			p.runDBScenario("crash-and-rewind", testDBCrashAndRewind)
 		})
 	}
 }
 
-// underAgent makes node2 a standby by hand, and gives both to Pacemaker.
-func (s *dbStory) underAgent(cib, prepare string) {
+// runUnderPacemaker makes node2 a standby by hand, and gives both to Pacemaker.
+func (s *dbScenario) runUnderPacemaker(cib, prepare string) {
 	const access = `printf 'host replication postgres %s\n' "$(uname -n) reject" '` + dbAddress + `/32 reject' 'samenet trust' >>/etc/postgresql/$V/main/pg_hba.conf; `
-	s.sh("node1", access+"pg_ctlcluster $V main reload")
-	s.sh("node2", access+`pg_ctlcluster $V main stop; rm -r $D; as pg_basebackup -N -c fast -h node1 -D $D; as touch $D/standby.signal
+	s.runScript("node1", access+"pg_ctlcluster $V main reload")
+	s.runScript("node2", access+`pg_ctlcluster $V main stop; rm -r $D; as pg_basebackup -N -c fast -h node1 -D $D; as touch $D/standby.signal
 		pg_conftool $V main set listen_addresses '*'; pg_conftool $V main set max_connections 120; pg_conftool $V main set wal_log_hints on
 		echo 'host shop shop 192.168.60.0/24 scram-sha-256' >>/etc/postgresql/$V/main/pg_hba.conf; `+prepare)
-	s.sh("node1", "pg_ctlcluster $V main stop; "+prepare)
-	s.must(runPacemaker(s.ctx, s.Cluster, corosyncFile, cib, "crm_resource --locate --resource address | grep 'on: node1'"))
-	s.succeeds("node3", "crm_attribute -q -G -N node2 -n master-db -l reboot | grep -x 100 || crm_attribute -q -G -N node2 -n master-db | grep -x 1000")
-	s.writes()
+	s.runScript("node1", "pg_ctlcluster $V main stop; "+prepare)
+	s.must(startPacemakerCluster(s.ctx, s.Cluster, corosyncFile, cib, "crm_resource --locate --resource address | grep 'on: node1'"))
+	s.retryShell("node3", "crm_attribute -q -G -N node2 -n master-db -l reboot | grep -x 100 || crm_attribute -q -G -N node2 -n master-db | grep -x 1000")
+	s.awaitWrites()
 }
 
-// handOver does what the import says, and nothing else.
-func (s *dbStory) handOver() {
-	before := s.started("node1")
+// migrateToPicket does what the import says, and nothing else.
+func (s *dbScenario) migrateToPicket() {
+	before := s.serverStartTime("node1")
 	out, err := s.Lab.Run(s.ctx, "node1", "sh", "-c", "cibadmin -Q | picket import pacemaker -")
 	if s.must(err); out.Code != 0 {
 		s.Fatalf("exit code %d: %s%s", out.Code, out.Stdout, out.Stderr)
 	}
-	says := func(words string) {
+	requireInstruction := func(words string) {
 		s.Helper()
 		if !strings.Contains(strings.Join(strings.Fields(out.Stderr), " "), words) {
 			s.Fatalf("the import does not say %q", words)
@@ -112,24 +112,24 @@ func (s *dbStory) handOver() {
 		s.Fatalf("the dry run ends with %d: %s%s", dry.Code, dry.Stdout, dry.Stderr)
 	}
 	s.Log(dry.Stdout, dry.Stderr)
-	s.Logf("the client waited %s", s.outage(func() {
+	s.Logf("the client waited %s", s.measureOutage(func() {
 		const maintenance = "crm_attribute --name maintenance-mode --update true"
-		says(maintenance)
-		s.on("node1", "sh", "-c", maintenance)
-		says("systemctl disable --now pacemaker corosync")
+		requireInstruction(maintenance)
+		s.runOn("node1", "sh", "-c", maintenance)
+		requireInstruction("systemctl disable --now pacemaker corosync")
 		for _, n := range s.Nodes { // what the two units do for a stop; a node has processes of its own
-			s.sh(n, `for p in pacemakerd corosync; do pid=$(pidof $p); kill $pid; while grep -qs '^State:.[^Z]' /proc/$pid/status; do sleep 0.1; done; done`)
+			s.runScript(n, `for p in pacemakerd corosync; do pid=$(pidof $p); kill $pid; while grep -qs '^State:.[^Z]' /proc/$pid/status; do sleep 0.1; done; done`)
 		}
-		says("remove primary_conninfo, synchronous_standby_names and the lines that end in 'added by pgsql RA' from postgresql.conf")
-		for _, n := range s.p.nodes {
-			s.sh(n, `sed -i -E '/added by pgsql RA$|^primary_conninfo|^synchronous_standby_names/d' /etc/postgresql/$V/main/postgresql.conf`)
+		requireInstruction("remove primary_conninfo, synchronous_standby_names and the lines that end in 'added by pgsql RA' from postgresql.conf")
+		for _, n := range s.db.dbNodes {
+			s.runScript(n, `sed -i -E '/added by pgsql RA$|^primary_conninfo|^synchronous_standby_names/d' /etc/postgresql/$V/main/postgresql.conf`)
 		}
-		s.apply(file)
-		s.whole()
+		s.applyConfig(file)
+		s.awaitInSync()
 	}))
-	if s.primary != "node1" || s.started("node1") != before {
+	if s.primary != "node1" || s.serverStartTime("node1") != before {
 		s.Errorf("the primary was not taken over as it ran: it is on %s", s.primary)
 	}
-	s.neverTells("COPY_ANEW")
-	s.noFence()
+	s.assertNoEvent("COPY_ANEW")
+	s.assertNoFencing()
 }

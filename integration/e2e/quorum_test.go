@@ -14,14 +14,14 @@ import (
 // TCP to one node is blocked on all cables while its heartbeats pass. It is not counted, and is given nothing. Then
 // the owner dies: nobody can take over, and each node that is left says why and what to do. Where the firewall is
 // opened again, all goes on by itself.
-func TestHeardButNotReplicating(t *testing.T) {
-	w := form(t)
-	w.story("owner-dies", func(s *story) {
-		n := s.node(theOther)
+func TestHeartbeatsWithoutReplication(t *testing.T) {
+	w := newCluster(t)
+	w.runScenario("owner-dies", func(s *scenario) {
+		n := s.nodeWithRole(roleOther)
 		for _, l := range []string{netlab.LinkPublic, netlab.LinkHeartbeat} {
 			s.must(s.Lab.Impair(s.ctx, n, netlab.Cut{Link: l, What: netlab.WhatTCP}))
 		}
-		st := s.await("the quorum is 2 of 3, and no loss would be survived", func(st cluster.Status) bool {
+		st := s.awaitStatus("the quorum is 2 of 3, and no loss would be survived", func(st cluster.Status) bool {
 			for _, x := range st.Survives.Nodes {
 				if x.OK || x.Node == n {
 					return false
@@ -35,30 +35,30 @@ func TestHeardButNotReplicating(t *testing.T) {
 			s.Errorf("%s is %s: it is heard", n, x.State)
 		}
 		// Not even an operator gets a group there, and asking for it costs nothing.
-		s.picket(s.owner, "group", "move", cluster.Web, "--to", n)
-		s.await("it lacks what was written since", func(st cluster.Status) bool { return st.NodeNamed(n).Behind > 0 })
-		s.unmoved(s.stays("the service runs on", quietly, running))
-		s.noFence()
-		s.noOutage()
-		s.picket(s.owner, "group", "cleanup", cluster.Web)
+		s.runPicket(s.owner, "group", "move", cluster.Web, "--to", n)
+		s.awaitStatus("it lacks what was written since", func(st cluster.Status) bool { return st.NodeNamed(n).Behind > 0 })
+		s.assertNotMoved(s.assertStatusHolds("the service runs on", watchPeriod, isWebRunning))
+		s.assertNoFencing()
+		s.assertNoOutage()
+		s.runPicket(s.owner, "group", "cleanup", cluster.Web)
 
 		s.must(s.Lab.Power(s.ctx, s.owner, false))
-		for _, x := range s.others() {
-			s.says(x, "LEADERLESS", s.owner, "TCP", "blocked on eth0 and eth1")
+		for _, x := range s.otherMembers() {
+			s.awaitFirstCondition(x, "LEADERLESS", s.owner, "TCP", "blocked on eth0 and eth1")
 		}
 		s.must(s.Lab.Heal(s.ctx, "", ""))
-		s.await("another node has it", func(st cluster.Status) bool {
-			return running(st) && st.Group(cluster.Web).Owner != s.owner
+		s.awaitStatus("another node has it", func(st cluster.Status) bool {
+			return isWebRunning(st) && st.Group(cluster.Web).Owner != s.owner
 		})
-		s.fencedOnce(s.owner)
-		s.must(s.Answers(s.ctx, act))
+		s.assertFencedOnce(s.owner)
+		s.must(s.Answers(s.ctx, actionTimeout))
 	})
 }
 
-// says waits until the first condition of a node's status has that code, and every word in its text.
-func (s *story) says(node, code string, words ...string) {
+// awaitFirstCondition waits until the first condition of a node's status has that code, and every word in its text.
+func (s *scenario) awaitFirstCondition(node, code string, words ...string) {
 	s.Helper()
-	s.must(cluster.Until(s.ctx, 2*act, func() (string, error) {
+	s.must(cluster.Until(s.ctx, 2*actionTimeout, func() (string, error) {
 		st, err := s.StatusOf(s.ctx, node)
 		if err != nil {
 			return "", err
@@ -66,9 +66,9 @@ func (s *story) says(node, code string, words ...string) {
 		if len(st.Conditions) == 0 || st.Conditions[0].Code != code {
 			return fmt.Sprintf("%s says %s first: %+v", node, code, st.Conditions), nil
 		}
-		for _, w := range words {
-			if !strings.Contains(st.Conditions[0].Text, w) {
-				return fmt.Sprintf("%s names %q: %s", node, w, st.Conditions[0].Text), nil
+		for _, word := range words {
+			if !strings.Contains(st.Conditions[0].Text, word) {
+				return fmt.Sprintf("%s names %q: %s", node, word, st.Conditions[0].Text), nil
 			}
 		}
 		s.Logf("%s: %s; %s", node, st.Conditions[0].Text, st.Conditions[0].Action)

@@ -16,18 +16,18 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// step is a line of a recipe: a command, and the machine on which it is typed.
-type step struct{ node, line string }
+// recipeStep is a line of a recipe: a command, and the machine on which it is typed.
+type recipeStep struct{ node, line string }
 
-// recipe reads the commands below a heading of a page in docs/how-to.
-func (s *story) recipe(file, heading string) (steps []step) {
+// readRecipe reads the commands below a heading of a page in docs/how-to.
+func (s *scenario) readRecipe(file, heading string) (steps []recipeStep) {
 	s.Helper()
 	page, err := os.ReadFile(filepath.Join("../../docs/how-to", file))
 	s.must(err)
 	_, text, _ := strings.Cut(string(page), "# "+heading+"\n")
 	text, _, _ = strings.Cut(text, "\n#")
 	for _, m := range regexp.MustCompile(`(?m)^ {4,}(node\d)# (.*?)(?:   .*)?$`).FindAllStringSubmatch(text, -1) {
-		steps = append(steps, step{m[1], m[2]})
+		steps = append(steps, recipeStep{m[1], m[2]})
 	}
 	if len(steps) == 0 {
 		s.Fatalf("%s has no commands below %q", file, heading)
@@ -35,9 +35,9 @@ func (s *story) recipe(file, heading string) (steps []step) {
 	return steps
 }
 
-// types gives the commands, and returns what they printed. The lab stands in for systemd, and the program of sed for
+// runRecipe gives the commands, and returns what they printed. The lab stands in for systemd, and the program of sed for
 // what is done in vi. A command that is refused for the moment is given again, with the same token.
-func (s *story) types(steps []step, sed string) (printed string) {
+func (s *scenario) runRecipe(steps []recipeStep, sed string) (printed string) {
 	s.Helper()
 	token := ""
 	for _, x := range steps {
@@ -51,11 +51,11 @@ func (s *story) types(steps []step, sed string) (printed string) {
 		if file, ok := strings.CutPrefix(x.line, "vi "); ok {
 			x.line = "sed -i -E '" + sed + "' " + file
 		}
-		s.must(cluster.Until(s.ctx, 3*settle, func() (string, error) {
+		s.must(cluster.Until(s.ctx, 3*settleTimeout, func() (string, error) {
 			out, err := s.Lab.RunInput(s.ctx, []byte(token+"\n"), x.node, "sh", "-c", "cd /tmp; "+x.line)
 			if err == nil && out.Code != 0 {
 				s.Logf("%s# %s\n%s", x.node, x.line, out.Stderr)
-				s.pause(time.Second)
+				s.sleep(time.Second)
 				return x.line + ": " + out.Stderr, nil
 			}
 			printed += out.Stdout
@@ -65,22 +65,22 @@ func (s *story) types(steps []step, sed string) (printed string) {
 			return "", err
 		}))
 		if strings.HasPrefix(x.line, "picket join") || strings.HasPrefix(x.line, "picket init") {
-			s.must(cluster.Until(s.ctx, act, func() (string, error) { return "", s.Lab.StartDaemon(s.ctx, x.node) }))
+			s.must(cluster.Until(s.ctx, actionTimeout, func() (string, error) { return "", s.Lab.StartDaemon(s.ctx, x.node) }))
 		}
 	}
 	return printed
 }
 
-// serveOn has a node run the service.
-func (s *story) serveOn(node string) {
+// moveWebTo has a node run the service.
+func (s *scenario) moveWebTo(node string) {
 	s.Helper()
-	s.eventually("node1", "group", "move", cluster.Web, "--to", node)
-	s.await(node+" has the service", func(st cluster.Status) bool { return running(st) && st.Group(cluster.Web).Owner == node })
-	s.must(s.Answers(s.ctx, act))
+	s.retryPicket("node1", "group", "move", cluster.Web, "--to", node)
+	s.awaitStatus(node+" has the service", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.Web).Owner == node })
+	s.must(s.Answers(s.ctx, actionTimeout))
 }
 
-// reinstall erases picket's state and node configuration from a machine that is unplugged, and plugs it in again.
-func (s *story) reinstall(node string) {
+// reinstallNode erases picket's state and node configuration from a machine that is unplugged, and plugs it in again.
+func (s *scenario) reinstallNode(node string) {
 	s.Helper()
 	home := filepath.Join(s.Lab.Dir(), "nodes", node)
 	files, err := filepath.Glob(filepath.Join(home, "lib", "*"))
@@ -91,14 +91,14 @@ func (s *story) reinstall(node string) {
 	s.must(s.Lab.Plug(s.ctx, node))
 }
 
-func (s *story) pkiOf(node string) string {
+func (s *scenario) pkiDir(node string) string {
 	return filepath.Join(s.Lab.Dir(), "nodes", node, "lib", "pki")
 }
 
-// expire gives a node a certificate that ended as it was made.
-func (s *story) expire(node string) {
+// expireCertificate gives a node a certificate that ended as it was made.
+func (s *scenario) expireCertificate(node string) {
 	s.Helper()
-	dir := s.pkiOf(node)
+	dir := s.pkiDir(node)
 	ca, err := pki.LoadCA(dir)
 	s.must(err)
 	old, err := pki.LoadNode(dir)
@@ -114,10 +114,10 @@ func (s *story) expire(node string) {
 	s.must(pki.SaveNodeCert(dir, old, expired))
 }
 
-func (s *story) renewed(node string) {
+func (s *scenario) awaitCertificateRenewed(node string) {
 	s.Helper()
-	s.must(cluster.Until(s.ctx, act, func() (string, error) {
-		id, err := pki.LoadNode(s.pkiOf(node))
+	s.must(cluster.Until(s.ctx, actionTimeout, func() (string, error) {
+		id, err := pki.LoadNode(s.pkiDir(node))
 		if err == nil && time.Until(id.Expires) < pki.NodeLife/2 {
 			return "a new certificate on " + node, nil
 		}
@@ -127,15 +127,15 @@ func (s *story) renewed(node string) {
 
 // TestRecipes runs the procedures of the how-to guides, line by line.
 func TestRecipes(t *testing.T) {
-	w := form(t)
-	w.story("replace a node that serves", func(s *story) {
-		s.serveOn("node3")
-		s.types(s.recipe("nodes.md", "Replace a node"), "")
-		s.serveOn("node3")
-		s.noFence()
+	w := newCluster(t)
+	w.runScenario("replace a node that serves", func(s *scenario) {
+		s.moveWebTo("node3")
+		s.runRecipe(s.readRecipe("nodes.md", "Replace a node"), "")
+		s.moveWebTo("node3")
+		s.assertNoFencing()
 	})
-	w.story("a machine that nobody would hear does not join", func(s *story) {
-		token := s.picket("node1", "token", "create")
+	w.runScenario("a machine that nobody would hear does not join", func(s *scenario) {
+		token := s.runPicket("node1", "token", "create")
 		join := "picket join 192.168.60.11 --token-file - --name node4 --link mgmt0=10.20.30.13 --no-start --config /tmp/node4.yaml --state-dir /tmp/node4"
 		out, err := s.Lab.RunInput(s.ctx, []byte(token), "node3", strings.Fields(join)...)
 		s.must(err)
@@ -144,70 +144,70 @@ func TestRecipes(t *testing.T) {
 			s.Errorf("the join ended with %d: %s%s", out.Code, out.Stdout, out.Stderr)
 		}
 	})
-	w.slowStory("replace a node that died with its BMC", func(s *story) {
-		s.serveOn("node3")
+	w.runSlowScenario("replace a node that died with its BMC", func(s *scenario) {
+		s.moveWebTo("node3")
 		s.must(s.Lab.Unplug(s.ctx, "node3"))
-		s.await("the service waits for proof", func(st cluster.Status) bool { return st.Group(cluster.Web).State == "held" })
-		steps := s.recipe("nodes.md", "Replace a node")
-		s.types(steps[:1], "")
-		s.eventually("node1", "fence", "confirm", "node3", "--confirm", "node3", "--reason", "burnt")
-		s.reinstall("node3")
-		s.types(slices.DeleteFunc(steps[2:], func(x step) bool { return strings.HasPrefix(x.line, "mv ") }), "")
-		s.serveOn("node3")
+		s.awaitStatus("the service waits for proof", func(st cluster.Status) bool { return st.Group(cluster.Web).State == "held" })
+		steps := s.readRecipe("nodes.md", "Replace a node")
+		s.runRecipe(steps[:1], "")
+		s.retryPicket("node1", "fence", "confirm", "node3", "--confirm", "node3", "--reason", "burnt")
+		s.reinstallNode("node3")
+		s.runRecipe(slices.DeleteFunc(steps[2:], func(x recipeStep) bool { return strings.HasPrefix(x.line, "mv ") }), "")
+		s.moveWebTo("node3")
 	})
-	w.story("a forgotten BMC password", func(s *story) {
-		steps := s.recipe("fencing.md", "Recover or change a BMC password")
-		if printed := s.types(steps[:2], ""); !strings.Contains(printed, "/etc/picket/node2.bmc") || !strings.HasSuffix(strings.TrimSpace(printed), netlab.BMCPassword) {
+	w.runScenario("a forgotten BMC password", func(s *scenario) {
+		steps := s.readRecipe("fencing.md", "Recover or change a BMC password")
+		if printed := s.runRecipe(steps[:2], ""); !strings.Contains(printed, "/etc/picket/node2.bmc") || !strings.HasSuffix(strings.TrimSpace(printed), netlab.BMCPassword) {
 			s.Errorf("the password is not found: %s", printed)
 		}
 		for _, n := range s.Nodes {
 			s.run(n, "sh", "-c", "echo outdated >/etc/picket/node2.bmc")
 		}
-		if said := s.refused("node1", "fence", "test", "node2"); !strings.Contains(said, "does not accept user") {
+		if said := s.runPicketRefused("node1", "fence", "test", "node2"); !strings.Contains(said, "does not accept user") {
 			s.Errorf("of a wrong password it says: %s", said)
 		}
-		s.await("status says it", func(st cluster.Status) bool { return has(st, "FENCE_DEVICE_FAILED") })
-		s.types(steps[2:], "s/.+/"+netlab.BMCPassword+"/")
-		s.unmoved(s.well())
-		s.noFence()
+		s.awaitStatus("status says it", func(st cluster.Status) bool { return hasCondition(st, "FENCE_DEVICE_FAILED") })
+		s.runRecipe(steps[2:], "s/.+/"+netlab.BMCPassword+"/")
+		s.assertNotMoved(s.awaitHealthy())
+		s.assertNoFencing()
 	})
-	w.story("a certificate has expired", func(s *story) {
-		s.expire("node2")
-		s.types(s.recipe("certificates.md", "Fix an expired certificate"), "")
-		s.renewed("node2")
-		s.unmoved(s.well())
+	w.runScenario("a certificate has expired", func(s *scenario) {
+		s.expireCertificate("node2")
+		s.runRecipe(s.readRecipe("certificates.md", "Fix an expired certificate"), "")
+		s.awaitCertificateRenewed("node2")
+		s.assertNotMoved(s.awaitHealthy())
 	})
-	w.story("the site is off until its certificates have expired", func(s *story) {
-		s.types(s.recipe("maintenance.md", "Shut down and start the entire cluster"), "")
+	w.runScenario("the site is off until its certificates have expired", func(s *scenario) {
+		s.runRecipe(s.readRecipe("maintenance.md", "Shut down and start the entire cluster"), "")
 		for _, n := range s.Nodes {
-			s.expire(n)
+			s.expireCertificate(n)
 		}
 		late := s.owner
-		for _, n := range s.others() {
+		for _, n := range s.otherMembers() {
 			s.must(s.Lab.Plug(s.ctx, n))
-			s.must(cluster.Until(s.ctx, act, func() (string, error) { return "", s.Lab.StartDaemon(s.ctx, n) }))
+			s.must(cluster.Until(s.ctx, actionTimeout, func() (string, error) { return "", s.Lab.StartDaemon(s.ctx, n) }))
 		}
-		s.await("a majority serves", func(st cluster.Status) bool { return running(st) && st.Group(cluster.Web).Owner != late })
-		s.must(s.Answers(s.ctx, act))
-		s.mend()
-		s.well()
+		s.awaitStatus("a majority serves", func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.Web).Owner != late })
+		s.must(s.Answers(s.ctx, actionTimeout))
+		s.healFaults()
+		s.awaitHealthy()
 		for _, n := range s.Nodes {
-			s.renewed(n)
+			s.awaitCertificateRenewed(n)
 		}
-		s.noFence()
+		s.assertNoFencing()
 	})
-	w.slowStory("rename a node", func(s *story) {
-		s.serveOn("node3")
-		steps := s.recipe("nodes.md", "Rename a node")
-		s.types(steps, `s/node3([],:])/db3\1/`)
-		s.serveOn("db3")
+	w.runSlowScenario("rename a node", func(s *scenario) {
+		s.moveWebTo("node3")
+		steps := s.readRecipe("nodes.md", "Rename a node")
+		s.runRecipe(steps, `s/node3([],:])/db3\1/`)
+		s.moveWebTo("db3")
 		// The lab knows its machines by their first names.
 		back := strings.NewReplacer("remove node3", "remove db3", "--name db3", "--name node3")
 		for i := range steps {
 			steps[i].line = back.Replace(steps[i].line)
 		}
-		s.types(steps, "s/db3/node3/")
-		s.serveOn("node3")
-		s.noFence()
+		s.runRecipe(steps, "s/db3/node3/")
+		s.moveWebTo("node3")
+		s.assertNoFencing()
 	})
 }

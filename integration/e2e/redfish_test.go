@@ -31,13 +31,13 @@ func redfishFile(nodes []string, pins map[string]string) string {
 // BMCs whose certificates nobody vouches for are made known by what picket says of them, and then the owner dies: it is
 // cut off by Redfish, and another node takes over.
 func TestRedfish(t *testing.T) {
-	w := form(t)
-	w.story("unknown-certificate-then-a-dead-owner", func(s *story) {
+	w := newCluster(t)
+	w.runScenario("unknown-certificate-then-a-dead-owner", func(s *scenario) {
 		s.must(s.Apply(s.ctx, redfishFile(s.Nodes, nil)))
 		pins := map[string]string{}
 		shown := regexp.MustCompile(`fingerprint: sha256:([0-9a-f]{64})`)
 		for i, n := range s.Nodes {
-			s.must(cluster.Until(s.ctx, act, func() (string, error) {
+			s.must(cluster.Until(s.ctx, actionTimeout, func() (string, error) {
 				out, _ := s.Ask(s.ctx, s.Nodes[(i+1)%3], "fence", "test", n) // it fails: that is the point
 				if m := shown.FindStringSubmatch(strings.Join(strings.Fields(out.Stdout+out.Stderr), " ")); m != nil {
 					pins[n] = m[1]
@@ -47,14 +47,14 @@ func TestRedfish(t *testing.T) {
 			}))
 		}
 		s.must(s.Apply(s.ctx, redfishFile(s.Nodes, pins)))
-		_, err := s.AwaitOK(s.ctx, settle)
+		_, err := s.AwaitOK(s.ctx, settleTimeout)
 		s.must(err)
 		s.must(s.Lab.Kill(s.ctx, s.owner))
-		s.await("another node has the group", func(st cluster.Status) bool {
+		s.awaitStatus("another node has the group", func(st cluster.Status) bool {
 			g := st.Group(cluster.Web)
-			return running(st) && g.Owner != s.owner
+			return isWebRunning(st) && g.Owner != s.owner
 		})
-		list, err := s.PowerCommands(s.ctx, s.from)
+		list, err := s.PowerCommands(s.ctx, s.startedAt)
 		s.must(err)
 		if len(list) == 0 || list[0].Node != s.owner || list[0].Op != "down" {
 			s.Errorf("power commands: %+v", list)

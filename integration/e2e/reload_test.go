@@ -13,24 +13,24 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// nodeFile is a node's own file, as the harness reaches it.
-func (s *story) nodeFile(node string) string {
+// nodeConfigPath is a node's own file, as the harness reaches it.
+func (s *scenario) nodeConfigPath(node string) string {
 	return filepath.Join(s.Lab.Dir(), "nodes", node, "etc", "node.yaml")
 }
 
-// edit replaces a text in a node's file, once.
-func (s *story) edit(node, from, to string) {
+// editNodeConfig replaces a text in a node's file, once.
+func (s *scenario) editNodeConfig(node, from, to string) {
 	s.Helper()
-	b, err := os.ReadFile(s.nodeFile(node))
+	b, err := os.ReadFile(s.nodeConfigPath(node))
 	s.must(err)
 	if strings.Count(string(b), from) != 1 {
 		s.Fatalf("%q stands not once in the file of %s:\n%s", from, node, b)
 	}
-	s.must(os.WriteFile(s.nodeFile(node), []byte(strings.Replace(string(b), from, to, 1)), 0o644))
+	s.must(os.WriteFile(s.nodeConfigPath(node), []byte(strings.Replace(string(b), from, to, 1)), 0o644))
 }
 
-// on runs a program on a node; it has to succeed.
-func (s *story) on(node string, argv ...string) string {
+// runOn runs a program on a node; it has to succeed.
+func (s *scenario) runOn(node string, argv ...string) string {
 	s.Helper()
 	out, err := s.Lab.Run(s.ctx, node, argv...)
 	s.must(err)
@@ -40,51 +40,51 @@ func (s *story) on(node string, argv ...string) string {
 	return out.Stdout
 }
 
-func (s *story) pid(node string) int {
+func (s *scenario) daemonPID(node string) int {
 	s.Helper()
 	n, err := s.Lab.Node(s.ctx, node)
 	s.must(err)
 	return n.DaemonPID
 }
 
-// reloaded runs a reload and demands that it is the same process, a new announcement, and that nothing
+// checkReload runs a reload and demands that it is the same process, a new announcement, and that nothing
 // else has changed.
-func (s *story) reloaded(node string, how func()) {
+func (s *scenario) checkReload(node string, reload func()) {
 	s.Helper()
-	pid, was := s.pid(node), s.before.NodeNamed(node).Incarnation
+	pid, was := s.daemonPID(node), s.before.NodeNamed(node).Incarnation
 	begin := time.Now()
-	how()
-	st := s.await(node+" has announced itself anew", func(st cluster.Status) bool {
+	reload()
+	st := s.awaitStatus(node+" has announced itself anew", func(st cluster.Status) bool {
 		n := st.NodeNamed(node)
 		return n.State == "online" && n.Incarnation != was
 	})
 	s.Logf("%s: up again after %d ms; term %d -> %d", node, time.Since(begin).Milliseconds(), s.before.Term, st.Term)
-	if now := s.pid(node); now != pid || pid == 0 {
+	if now := s.daemonPID(node); now != pid || pid == 0 {
 		s.Errorf("the daemon of %s was pid %d and is %d", node, pid, now)
 	}
-	st = s.well()
-	s.unmoved(st)
+	st = s.awaitHealthy()
+	s.assertNotMoved(st)
 	if st.Term > s.before.Term+1 {
 		s.Errorf("term %d after %d: more than one change of the leader", st.Term, s.before.Term)
 	}
 	s.before = st
-	s.noFence()
-	s.noOutage()
+	s.assertNoFencing()
+	s.assertNoOutage()
 }
 
 // A reload replaces the program and takes over the node file. Nothing moves, nothing stops, nobody is
 // fenced, and what cannot be taken over changes nothing.
 func TestReload(t *testing.T) {
-	w := form(t)
+	w := newCluster(t)
 	for i, n := range w.Nodes {
-		play := w.story
+		body := w.runScenario
 		if i == 1 {
-			play = w.slowStory
+			body = w.runSlowScenario
 		}
-		play(n, func(s *story) {
-			s.edit(n, "log_level: info", "log_level: debug")
-			s.reloaded(n, func() {
-				if out := s.picket(n, "reload"); !strings.Contains(out, "is replacing the daemon in place") {
+		body(n, func(s *scenario) {
+			s.editNodeConfig(n, "log_level: info", "log_level: debug")
+			s.checkReload(n, func() {
+				if out := s.runPicket(n, "reload"); !strings.Contains(out, "is replacing the daemon in place") {
 					s.Errorf("it answered %q", out)
 				}
 			})
@@ -93,26 +93,26 @@ func TestReload(t *testing.T) {
 			}
 		})
 	}
-	w.story("sighup", func(s *story) {
-		s.reloaded(s.owner, func() { s.on(s.owner, "kill", "-HUP", fmt.Sprint(s.pid(s.owner))) })
+	w.runScenario("sighup", func(s *scenario) {
+		s.checkReload(s.owner, func() { s.runOn(s.owner, "kill", "-HUP", fmt.Sprint(s.daemonPID(s.owner))) })
 	})
-	w.slowStory("again-and-again", func(s *story) { // the stories before this one are three reloads, two of them of one node
+	w.runSlowScenario("again-and-again", func(s *scenario) { // the stories before this one are three reloads, two of them of one node
 		for i := range 10 {
 			n := s.Nodes[i%len(s.Nodes)]
-			s.reloaded(n, func() { s.picket(n, "reload") })
+			s.checkReload(n, func() { s.runPicket(n, "reload") })
 		}
 	})
-	w.story("bad-file", func(s *story) {
-		s.edit(s.owner, "log_level: debug", "log_level: loud")
+	w.runScenario("bad-file", func(s *scenario) {
+		s.editNodeConfig(s.owner, "log_level: debug", "log_level: loud")
 		out, err := s.Ask(s.ctx, s.owner, "reload")
 		s.must(err)
 		if out.Code != 2 || !strings.Contains(out.Stderr, "/etc/picket/node.yaml:") || !strings.Contains(out.Stderr, "log_level 'loud'") {
 			s.Errorf("exit code %d: %s", out.Code, out.Stderr)
 		}
-		s.edit(s.owner, "log_level: loud", "log_level: debug")
-		s.same()
+		s.editNodeConfig(s.owner, "log_level: loud", "log_level: debug")
+		s.assertNothingChanged()
 	})
-	w.story("bad-binary", func(s *story) {
+	w.runScenario("bad-binary", func(s *scenario) {
 		path := filepath.Join(s.Lab.Dir(), "bin", "picket")
 		good := path + ".good"
 		s.must(os.Rename(path, good))
@@ -124,29 +124,29 @@ func TestReload(t *testing.T) {
 		if out.Code != 4 || !strings.Contains(out.Stderr, "this is not the picket you know") {
 			s.Errorf("exit code %d: %s%s", out.Code, out.Stdout, out.Stderr)
 		}
-		s.same()
+		s.assertNothingChanged()
 	})
 }
 
-// same demands that nobody has announced itself anew and nothing has moved.
-func (s *story) same() {
+// assertNothingChanged demands that nobody has announced itself anew and nothing has moved.
+func (s *scenario) assertNothingChanged() {
 	s.Helper()
-	st := s.well()
+	st := s.awaitHealthy()
 	for _, n := range s.Nodes {
 		if a, b := s.before.NodeNamed(n).Incarnation, st.NodeNamed(n).Incarnation; a != b {
 			s.Errorf("%s was %s and is %s", n, a, b)
 		}
 	}
-	s.noElection(st)
-	s.unmoved(st)
-	s.noFence()
-	s.noOutage()
+	s.assertNoElection(st)
+	s.assertNotMoved(st)
+	s.assertNoFencing()
+	s.assertNoOutage()
 }
 
 // dropLink takes a link out of a node's file and reloads; it returns the file as it was.
-func (s *story) dropLink(node, link string) []byte {
+func (s *scenario) dropLink(node, link string) []byte {
 	s.Helper()
-	b, err := os.ReadFile(s.nodeFile(node))
+	b, err := os.ReadFile(s.nodeConfigPath(node))
 	s.must(err)
 	var keep []string
 	for _, l := range strings.Split(string(b), "\n") {
@@ -154,7 +154,7 @@ func (s *story) dropLink(node, link string) []byte {
 			keep = append(keep, l)
 		}
 	}
-	s.must(os.WriteFile(s.nodeFile(node), []byte(strings.Join(keep, "\n")), 0o644))
-	s.reloaded(node, func() { s.picket(node, "reload") })
+	s.must(os.WriteFile(s.nodeConfigPath(node), []byte(strings.Join(keep, "\n")), 0o644))
+	s.checkReload(node, func() { s.runPicket(node, "reload") })
 	return b
 }

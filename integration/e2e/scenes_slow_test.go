@@ -8,10 +8,10 @@ import (
 	"github.com/picket-ha/picket/integration/netlab/cluster"
 )
 
-// Two nodes and a witness: the same. TestSmallWitness has what a witness with fewer cables may do and not do.
-func TestWitness(t *testing.T) {
-	w := form(t, func(o *cluster.Options) { o.Lab.Witness = "node3" })
+// Two nodes and a witness: the same. TestSingleNICWitness has what a witness with fewer cables may do and not do.
+func TestWitnessNodeScenes(t *testing.T) {
+	w := newCluster(t, func(o *cluster.Options) { o.Lab.Witness = "node3" })
 	for _, sc := range cluster.Scenes() {
-		w.scene(sc.Key, sc)
+		w.runScene(sc.Key, sc)
 	}
 }

@@ -14,20 +14,20 @@ import (
 // The scenes of the demonstration, each as often as asked for, on one cluster: they must also hold
 // after one another. The test of the demonstration itself plays one-cable.
 func TestScenes(t *testing.T) {
-	w := form(t)
-	for i := range shared.repeat {
+	w := newCluster(t)
+	for i := range suite.repeat {
 		for _, sc := range cluster.Scenes() {
-			if sc.Key != "one-cable" || shared.repeat > 1 || tier.Slow {
-				w.scene(fmt.Sprintf("%02d/%s", i+1, sc.Key), sc)
+			if sc.Key != "one-cable" || suite.repeat > 1 || tier.Slow {
+				w.runScene(fmt.Sprintf("%02d/%s", i+1, sc.Key), sc)
 			}
 		}
 	}
 }
 
-// scene plays a scene as a story.
-func (w *world) scene(name string, sc cluster.Scene) {
-	w.story(name, func(s *story) {
-		st := &cluster.Stage{C: s.Cluster, Hold: quietly, Patient: !tier.Slow}
+// runScene plays a scene as a story.
+func (w *testCluster) runScene(name string, sc cluster.Scene) {
+	w.runScenario(name, func(s *scenario) {
+		st := &cluster.Stage{C: s.Cluster, Hold: watchPeriod, Patient: !tier.Slow}
 		r, err := st.Play(s.ctx, sc)
 		for _, c := range r.Checks {
 			if !c.OK {
@@ -39,31 +39,31 @@ func (w *world) scene(name string, sc cluster.Scene) {
 			s.Errorf("only %d expectations were looked at", len(r.Checks))
 		}
 		if sc.Key == "switchover" || sc.Key == "one-cable" {
-			s.noPower("")
+			s.assertNoPowerCommands("")
 		}
 		s.Logf("outage %d ms", r.Outage.Milliseconds())
 	})
 }
 
-// witnessNeverOwns: neither an operator nor the want of other nodes gives a group to the witness.
-func (w *world) witnessNeverOwns() {
-	w.story("witness-never-owns", func(s *story) {
-		s.refused(s.owner, "group", "move", cluster.Web, "--to", "node3")
+// testWitnessNeverOwns: neither an operator nor the want of other nodes gives a group to the witness.
+func (w *testCluster) testWitnessNeverOwns() {
+	w.runScenario("witness-never-owns", func(s *scenario) {
+		s.runPicketRefused(s.owner, "group", "move", cluster.Web, "--to", "node3")
 		for _, n := range []string{"node1", "node2"} {
-			s.picket(n, "node", "standby", n)
+			s.runPicket(n, "node", "standby", n)
 		}
-		s.await("nobody owns the group", func(st cluster.Status) bool {
+		s.awaitStatus("nobody owns the group", func(st cluster.Status) bool {
 			g := st.Group(cluster.Web)
 			return g.Owner == "" && g.State != "running" && g.State != "stopping"
 		})
-		st := s.stays("nobody owns the group", 2*time.Second, func(st cluster.Status) bool { return st.Group(cluster.Web).Owner == "" })
+		st := s.assertStatusHolds("nobody owns the group", 2*time.Second, func(st cluster.Status) bool { return st.Group(cluster.Web).Owner == "" })
 		if n := st.NodeNamed("node3"); n.Role != "witness" || !n.Voter {
 			s.Errorf("the witness is shown as %+v", n)
 		}
 		for _, n := range []string{"node1", "node2"} {
-			s.picket(n, "node", "online", n)
+			s.runPicket(n, "node", "online", n)
 		}
-		s.well()
-		s.noFence()
+		s.awaitHealthy()
+		s.assertNoFencing()
 	})
 }

@@ -32,8 +32,8 @@ const keepalivedFile = `vrrp_instance web {
 }
 `
 
-// keepalived starts it on a node.
-func keepalived(ctx context.Context, c *cluster.Cluster, node string, priority int) error {
+// startKeepalived starts it on a node.
+func startKeepalived(ctx context.Context, c *cluster.Cluster, node string, priority int) error {
 	file := filepath.Join(c.Lab.Dir(), "nodes", node, "etc", "keepalived.conf")
 	if err := os.WriteFile(file, fmt.Appendf(nil, keepalivedFile, priority, cluster.VIP), 0o644); err != nil {
 		return err
@@ -45,8 +45,8 @@ func keepalived(ctx context.Context, c *cluster.Cluster, node string, priority i
 	return err
 }
 
-// seen is the answer of picket shadow --json, as far as these stories look at it.
-type seen struct {
+// shadowReport is the answer of picket shadow --json, as far as these stories look at it.
+type shadowReport struct {
 	Decisions, Differences int
 	Groups                 []struct {
 		On     []string
@@ -59,27 +59,27 @@ type seen struct {
 	}
 }
 
-// shadow waits until what a shadow cluster has seen is as wanted.
-func (s *story) shadow(node, what string, ok func(seen) bool) seen {
+// awaitShadowReport waits until what a shadow cluster has seen is as wanted.
+func (s *scenario) awaitShadowReport(node, what string, ok func(shadowReport) bool) shadowReport {
 	s.Helper()
-	var is seen
-	s.must(cluster.Until(s.ctx, act, func() (string, error) {
+	var report shadowReport
+	s.must(cluster.Until(s.ctx, actionTimeout, func() (string, error) {
 		out, err := s.Must(s.ctx, node, "shadow", "--json")
 		if err != nil {
 			return "", err
 		}
-		is = seen{}
-		if err := json.Unmarshal([]byte(out.Stdout), &is); err != nil || ok(is) {
+		report = shadowReport{}
+		if err := json.Unmarshal([]byte(out.Stdout), &report); err != nil || ok(report) {
 			return "", err
 		}
 		return what + ": " + strings.Join(strings.Fields(out.Stdout), " "), nil
 	}))
-	return is
+	return report
 }
 
-// machineOf is what somebody would notice who looked for traces of picket on a node: addresses, routes, settings of the
+// machineState is what somebody would notice who looked for traces of picket on a node: addresses, routes, settings of the
 // network, mounts, and whatever runs.
-func (s *story) machineOf(node string) string {
+func (s *scenario) machineState(node string) string {
 	s.Helper()
 	out := s.run(node, "sh", "-c", "ip -o addr | sed 's/valid_lft.*//'; ip route; cat /proc/mounts; "+
 		"grep -r . /proc/sys/net/ipv4/conf/eth0 /proc/sys/net/ipv4/conf/all 2>/dev/null")
@@ -101,31 +101,31 @@ func TestShadow(t *testing.T) {
 	if _, err := exec.LookPath("keepalived"); err != nil {
 		t.Skip("needs keepalived (apt-get install keepalived): ", err)
 	}
-	w := form(t, func(o *cluster.Options) {
+	w := newCluster(t, func(o *cluster.Options) {
 		o.Shadow, o.Lab.Witness = true, "node3"
 		o.Ready = func(ctx context.Context, c *cluster.Cluster) error {
-			if err := keepalived(ctx, c, "node1", 150); err != nil {
+			if err := startKeepalived(ctx, c, "node1", 150); err != nil {
 				return err
 			}
-			return c.Answers(ctx, act)
+			return c.Answers(ctx, actionTimeout)
 		}
 	})
-	w.once("started", func(s *story) {
-		s.must(keepalived(s.ctx, s.Cluster, "node2", 100))
-		s.shadow("node3", "both have it on node1", func(is seen) bool {
-			return len(is.Groups) == 1 && slices.Equal(is.Groups[0].On, []string{"node1"}) && is.Groups[0].Picket == "node1"
+	w.runStep("started", func(s *scenario) {
+		s.must(startKeepalived(s.ctx, s.Cluster, "node2", 100))
+		s.awaitShadowReport("node3", "both have it on node1", func(report shadowReport) bool {
+			return len(report.Groups) == 1 && slices.Equal(report.Groups[0].On, []string{"node1"}) && report.Groups[0].Picket == "node1"
 		})
-		if out := s.picket("node2", "status"); !strings.Contains(out, "picket is in shadow mode and changes nothing") {
+		if out := s.runPicket("node2", "status"); !strings.Contains(out, "picket is in shadow mode and changes nothing") {
 			s.Errorf("status does not say what it is:\n%s", out)
 		}
 	})
-	w.once("the master dies", func(s *story) {
-		before := s.machineOf("node2")
+	w.runStep("the master dies", func(s *scenario) {
+		before := s.machineState("node2")
 		s.must(s.Lab.Power(s.ctx, "node1", false))
-		is := s.shadow("node2", "both have moved it, and a fence would have been", func(is seen) bool {
-			return len(is.Records) >= 2 && is.Groups[0].Picket == "node2" && slices.Equal(is.Groups[0].On, []string{"node2"})
+		report := s.awaitShadowReport("node2", "both have moved it, and a fence would have been", func(report shadowReport) bool {
+			return len(report.Records) >= 2 && report.Groups[0].Picket == "node2" && slices.Equal(report.Groups[0].On, []string{"node2"})
 		})
-		for _, r := range is.Records {
+		for _, r := range report.Records {
 			switch {
 			case r.Kind == "move" && r.Same && r.Other == "moved it from node1 to node2" && r.OtherDownMS > 0:
 			case r.Kind == "fence" && r.Same && r.Node == "node1" && strings.Contains(r.Picket, "would have succeeded"):
@@ -134,31 +134,31 @@ func TestShadow(t *testing.T) {
 			}
 		}
 		address := func(l string) bool { return strings.Contains(l, cluster.VIP+"/24") }
-		after := slices.DeleteFunc(strings.Split(s.machineOf("node2"), "\n"), address)
+		after := slices.DeleteFunc(strings.Split(s.machineState("node2"), "\n"), address)
 		if was := strings.Split(before, "\n"); !slices.Equal(was, after) {
 			s.Errorf("something else has changed on node2:\n%s\nand was\n%s", strings.Join(after, "\n"), before)
 		}
 	})
-	w.once("two have it", func(s *story) {
+	w.runStep("two have it", func(s *scenario) {
 		s.must(s.Lab.Power(s.ctx, "node1", true))
-		s.await("node1 is back", func(st cluster.Status) bool { return st.State == "ok" })
+		s.awaitStatus("node1 is back", func(st cluster.Status) bool { return st.State == "ok" })
 		s.run("node1", "ip", "addr", "add", cluster.VIP+"/24", "dev", "eth0")
-		s.await("it is said", func(st cluster.Status) bool { return has(st, "SHADOW_TWICE") })
+		s.awaitStatus("it is said", func(st cluster.Status) bool { return hasCondition(st, "SHADOW_TWICE") })
 		s.run("node1", "ip", "addr", "del", cluster.VIP+"/24", "dev", "eth0")
-		s.await("it is over", func(st cluster.Status) bool { return !has(st, "SHADOW_TWICE") })
+		s.awaitStatus("it is over", func(st cluster.Status) bool { return !hasCondition(st, "SHADOW_TWICE") })
 	})
-	w.once("a fence on paper", func(s *story) {
-		s.picket("node3", "fence", "node1")
-		s.await("node1 is back as after a reboot", func(st cluster.Status) bool {
-			return st.State == "ok" && strings.Contains(s.told(), "node1 would have been reset")
+	w.runStep("a fence on paper", func(s *scenario) {
+		s.runPicket("node3", "fence", "node1")
+		s.awaitStatus("node1 is back as after a reboot", func(st cluster.Status) bool {
+			return st.State == "ok" && strings.Contains(s.eventLog(), "node1 would have been reset")
 		})
 	})
-	w.once("it is taken elsewhere", func(s *story) {
-		s.must(keepalived(s.ctx, s.Cluster, "node1", 150))
-		is := s.shadow("node3", "a difference, and picket has followed", func(is seen) bool {
-			return is.Differences == 2 && is.Groups[0].Picket == "node1" && slices.Equal(is.Groups[0].On, []string{"node1"})
+	w.runStep("it is taken elsewhere", func(s *scenario) {
+		s.must(startKeepalived(s.ctx, s.Cluster, "node1", 150))
+		report := s.awaitShadowReport("node3", "a difference, and picket has followed", func(report shadowReport) bool {
+			return report.Differences == 2 && report.Groups[0].Picket == "node1" && slices.Equal(report.Groups[0].On, []string{"node1"})
 		})
-		if r := is.Records[len(is.Records)-1]; r.Other != "moved it from node2 to node1" || r.Why == "" ||
+		if r := report.Records[len(report.Records)-1]; r.Other != "moved it from node2 to node1" || r.Why == "" ||
 			r.Picket != "would have left it on node2" {
 			s.Errorf("the difference is %+v", r)
 		}
@@ -178,37 +178,39 @@ func TestShadowOfPromoted(t *testing.T) {
 		promote = "echo master >/run/role; ip addr add " + cluster.VIP + "/24 dev eth0"
 		demote  = "echo slave >/run/role; ip addr del " + cluster.VIP + "/24 dev eth0; true"
 	)
-	w := form(t, func(o *cluster.Options) {
+	w := newCluster(t, func(o *cluster.Options) {
 		o.Shadow, o.Lab.Witness = true, "node3"
 		o.File = strings.Replace(clusterFile([]string{"node1", "node2", "node3"}, "node3", ""), "    resources:\n",
 			"    resources:\n      - {ocf: heartbeat:Stateful, promote: true, monitor: 1s, params: {state: /run/role}}\n", 1)
 		o.Ready = func(ctx context.Context, c *cluster.Cluster) error {
 			_, err := c.Lab.Run(ctx, "node1", "sh", "-c", promote)
 			_, err2 := c.Lab.Run(ctx, "node2", "sh", "-c", demote)
-			return errors.Join(err, err2, c.Answers(ctx, act))
+			return errors.Join(err, err2, c.Answers(ctx, actionTimeout))
 		}
 	})
-	both := func(s *story, node string) seen {
-		return s.shadow("node3", "both have it on "+node, func(is seen) bool {
-			return len(is.Groups) == 1 && slices.Equal(is.Groups[0].On, []string{node}) && is.Groups[0].Picket == node
+	awaitBothOn := func(s *scenario, node string) shadowReport {
+		return s.awaitShadowReport("node3", "both have it on "+node, func(report shadowReport) bool {
+			return len(report.Groups) == 1 && slices.Equal(report.Groups[0].On, []string{node}) && report.Groups[0].Picket == node
 		})
 	}
-	w.once("the primary dies", func(s *story) {
-		both(s, "node1")
-		s.await("node2 could take over", func(st cluster.Status) bool { return !has(st, "COPY_BEHIND") && !has(st, "COPY_FIRST") })
+	w.runStep("the primary dies", func(s *scenario) {
+		awaitBothOn(s, "node1")
+		s.awaitStatus("node2 could take over", func(st cluster.Status) bool {
+			return !hasCondition(st, "COPY_BEHIND") && !hasCondition(st, "COPY_FIRST")
+		})
 		s.must(s.Lab.Power(s.ctx, "node1", false))
-		s.shadow("node3", "picket has decided for node2", func(is seen) bool { return len(is.Groups) == 1 && is.Groups[0].Picket == "node2" })
+		s.awaitShadowReport("node3", "picket has decided for node2", func(report shadowReport) bool { return len(report.Groups) == 1 && report.Groups[0].Picket == "node2" })
 		if role := s.run("node2", "cat", "/run/role"); strings.TrimSpace(role) != "slave" {
 			s.Errorf("the copy of node2 is %q", role)
 		}
 		s.run("node2", "sh", "-c", promote)
-		both(s, "node2")
+		awaitBothOn(s, "node2")
 	})
-	w.once("it is promoted elsewhere", func(s *story) {
+	w.runStep("it is promoted elsewhere", func(s *scenario) {
 		s.must(s.Lab.Power(s.ctx, "node1", true))
 		s.run("node2", "sh", "-c", demote)
 		s.run("node1", "sh", "-c", promote)
-		both(s, "node1")
+		awaitBothOn(s, "node1")
 		if role := s.run("node1", "cat", "/run/role"); strings.TrimSpace(role) != "master" {
 			s.Errorf("the copy of node1 is %q", role)
 		}

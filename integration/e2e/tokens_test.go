@@ -16,18 +16,18 @@ import (
 func TestOldTokens(t *testing.T) {
 	varying := regexp.MustCompile(`picket1\.[a-z0-9]+\.[a-z0-9]+|\d+(\.\d+){3}`) // the token, and the leader's addresses
 	shape := func(line string) string { return varying.ReplaceAllString(line, "X") }
-	eachRelease(t, func(t *testing.T, old release) {
-		w := formOld(t, old.program)
-		w.story("upgraded", func(s *story) {
-			ofRelease := s.picket(s.owner, "token", "create")
-			s.replaceAll(shared.picket, s.byReload)
-			s.atRest()
-			line := s.picket(s.owner, "token", "create")
-			if shape(line) != shape(ofRelease) {
-				s.Errorf("it prints %q, and printed %q", line, ofRelease)
+	forEachRelease(t, func(t *testing.T, old release) {
+		w := newReleaseCluster(t, old.program)
+		w.runScenario("upgraded", func(s *scenario) {
+			oldLine := s.runPicket(s.owner, "token", "create")
+			s.replaceAllDaemons(suite.binary, s.replaceByReload)
+			s.awaitQuiescent()
+			line := s.runPicket(s.owner, "token", "create")
+			if shape(line) != shape(oldLine) {
+				s.Errorf("it prints %q, and printed %q", line, oldLine)
 			}
 			// A second node1, with files of its own, is refused for its name.
-			refused := func(line, want string) {
+			assertJoinRefused := func(line, want string) {
 				s.Helper()
 				script := fmt.Sprintf(`d=$(mktemp -d); echo '%s' | picket --config $d/node.yaml --state-dir $d/lib join %s --token-file - --name node1 --link eth0=%s --no-start`,
 					line, netlab.Addr(0, netlab.LinkPublic), netlab.Addr(2, netlab.LinkPublic))
@@ -37,17 +37,17 @@ func TestOldTokens(t *testing.T) {
 				}
 			}
 			if old.format < 8 { // such a release does not know that a token can be ended
-				refused(ofRelease, "the token was revoked, although a leader that runs an older version")
+				assertJoinRefused(oldLine, "the token was revoked, although a leader that runs an older version")
 			} else {
-				refused(ofRelease, "the token was revoked: create a new one")
+				assertJoinRefused(oldLine, "the token was revoked: create a new one")
 			}
-			s.replaceAll(shared.picket, s.byRestart)
-			s.atRest()
-			refused(ofRelease, "it was revoked by a refused join of node1")
-			s.picket(s.owner, "upgrade", "finalize")
-			refused(ofRelease, "it was revoked by a refused join of node1")
-			refused(line, "the token was revoked: create a new one")
-			refused(line, "it was revoked by a refused join of node1")
+			s.replaceAllDaemons(suite.binary, s.replaceByRestart)
+			s.awaitQuiescent()
+			assertJoinRefused(oldLine, "it was revoked by a refused join of node1")
+			s.runPicket(s.owner, "upgrade", "finalize")
+			assertJoinRefused(oldLine, "it was revoked by a refused join of node1")
+			assertJoinRefused(line, "the token was revoked: create a new one")
+			assertJoinRefused(line, "it was revoked by a refused join of node1")
 		})
 	})
 }

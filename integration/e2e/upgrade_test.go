@@ -29,12 +29,12 @@ type release struct {
 	format  int // of the Raft log
 }
 
-// sameFormat reports whether the release writes the same log format as this version. An upgrade from such a release
+// hasCurrentFormat reports whether the release writes the same log format as this version. An upgrade from such a release
 // needs no "picket upgrade finalize", and a downgrade to it remains possible.
-func (r release) sameFormat() bool { return r.format == state.Format }
+func (r release) hasCurrentFormat() bool { return r.format == state.Format }
 
-// eachRelease runs a test with the latest release, and in the slow tier with every release.
-func eachRelease(t *testing.T, test func(t *testing.T, old release)) {
+// forEachRelease runs a test with the latest release, and in the slow tier with every release.
+func forEachRelease(t *testing.T, test func(t *testing.T, old release)) {
 	t.Parallel()
 	commits := history.Releases
 	if !tier.Slow {
@@ -53,12 +53,12 @@ func eachRelease(t *testing.T, test func(t *testing.T, old release)) {
 	}
 }
 
-// usedFile has a group of each purpose: web has the clients, app a service that hides, busy is moved all the time, idle
+// upgradeClusterFile has a group of each purpose: web has the clients, app a service that hides, busy is moved all the time, idle
 // is stopped by an operator.
-func usedFile(nodes []string) string {
+func upgradeClusterFile(nodes []string) string {
 	file := clusterFile(nodes, "", "") + appGroup
 	if _, err := os.Stat("/usr/lib/ocf/resource.d/heartbeat/Dummy"); err == nil {
-		file += dummy
+		file += dummyResource
 	}
 	for i, g := range []string{"busy", "idle"} {
 		file += fmt.Sprintf("  %s:\n    nodes: [node1, node2, node3]\n    resources:\n      - ip: 192.168.60.%d/24\n        interface: eth0\n", g, 210+i)
@@ -66,16 +66,16 @@ func usedFile(nodes []string) string {
 	return file
 }
 
-// formOld makes a cluster of an old program, with the groups of usedFile.
-func formOld(t *testing.T, old string) *world {
-	w := form(t, func(o *cluster.Options) { o.Lab.Picket = old })
-	w.story("groups", func(s *story) {
-		s.everywhere("scripts/app", appScript)
+// newReleaseCluster makes a cluster of an old program, with the groups of upgradeClusterFile.
+func newReleaseCluster(t *testing.T, old string) *testCluster {
+	w := newCluster(t, func(o *cluster.Options) { o.Lab.Picket = old })
+	w.runScenario("groups", func(s *scenario) {
+		s.setFileOnAllNodes("scripts/app", appScript)
 		for _, n := range s.Nodes {
-			s.must(os.WriteFile(filepath.Join(s.Lab.Dir(), "nodes", n, "etc", "app.secret"), []byte(canary+"\n"), 0o600))
+			s.must(os.WriteFile(filepath.Join(s.Lab.Dir(), "nodes", n, "etc", "app.secret"), []byte(secretCanary+"\n"), 0o600))
 		}
-		s.apply(usedFile(s.Nodes))
-		s.await("app runs", func(st cluster.Status) bool { return app(st).State == "running" })
+		s.applyConfig(upgradeClusterFile(s.Nodes))
+		s.awaitStatus("app runs", func(st cluster.Status) bool { return appStatus(st).State == "running" })
 	})
 	return w
 }
@@ -83,41 +83,41 @@ func formOld(t *testing.T, old string) *world {
 // What 0.1.0 brought needs no finalize: a script of that time upgrades the first release, and applies such a file. That
 // closes the way back to the first release, and no other.
 func TestUpgradeByFile(t *testing.T) {
-	eachRelease(t, func(t *testing.T, old release) {
-		w := form(t, func(o *cluster.Options) { o.Lab.Picket = old.program })
-		w.story("apply", func(s *story) {
-			s.everywhere("newer.yaml", clusterFile(s.Nodes, "", "    on_stop_fail: block\n"))
+	forEachRelease(t, func(t *testing.T, old release) {
+		w := newCluster(t, func(o *cluster.Options) { o.Lab.Picket = old.program })
+		w.runScenario("apply", func(s *scenario) {
+			s.setFileOnAllNodes("newer.yaml", clusterFile(s.Nodes, "", "    on_stop_fail: block\n"))
 			known, err := s.Ask(s.ctx, s.owner, "config", "validate", "/etc/picket/newer.yaml")
 			s.must(err)
-			s.install(shared.picket, "picket")
-			for _, n := range s.others() {
-				s.byReload(n)
+			s.installProgram(suite.binary, "picket")
+			for _, n := range s.otherMembers() {
+				s.replaceByReload(n)
 				if known.Code != 0 {
-					s.refusedFile(n, "/etc/picket/newer.yaml")
+					s.assertConfigRefused(n, "/etc/picket/newer.yaml")
 				}
 			}
-			s.byReload(s.owner)
-			if old.sameFormat() {
-				s.picket(s.owner, "apply", "/etc/picket/newer.yaml")
-				s.nothingToFinalize(s.owner)
-				s.replaceAll(old.program, s.byReload)
+			s.replaceByReload(s.owner)
+			if old.hasCurrentFormat() {
+				s.runPicket(s.owner, "apply", "/etc/picket/newer.yaml")
+				s.assertNothingToFinalize(s.owner)
+				s.replaceAllDaemons(old.program, s.replaceByReload)
 			} else {
 				s.applyDuringUpgrade(old, known.Code == 0)
 			}
-			s.unmoved(s.well())
-			s.noFence()
-			s.noOutage()
+			s.assertNotMoved(s.awaitHealthy())
+			s.assertNoFencing()
+			s.assertNoOutage()
 		})
 	})
 }
 
 // applyDuringUpgrade applies newer.yaml before the upgrade is finalized. That must rule out a downgrade, with a warning,
 // exactly if the old release does not know the file's keys.
-func (s *story) applyDuringUpgrade(old release, known bool) {
-	was := s.upgrade(s.owner)
+func (s *scenario) applyDuringUpgrade(old release, known bool) {
+	was := s.pendingUpgrade(s.owner)
 	for _, args := range [][]string{{"--dry-run"}, nil} {
-		if is := s.upgrade(s.owner); is == nil || was == nil || is.BackTo != was.BackTo {
-			s.Fatalf("before the file is applied the way back was %+v and is %+v", was, is)
+		if current := s.pendingUpgrade(s.owner); current == nil || was == nil || current.BackTo != was.BackTo {
+			s.Fatalf("before the file is applied the way back was %+v and is %+v", was, current)
 		}
 		out, err := s.Must(s.ctx, s.owner, append([]string{"apply", "/etc/picket/newer.yaml"}, args...)...)
 		s.must(err)
@@ -125,30 +125,30 @@ func (s *story) applyDuringUpgrade(old release, known bool) {
 			s.Errorf("apply %v says: %s", args, out.Stderr)
 		}
 	}
-	if is := s.upgrade(s.owner); is == nil || (is.BackTo == was.BackTo) != known {
-		s.Errorf("the way back was %+v and is %+v", was, is)
+	if current := s.pendingUpgrade(s.owner); current == nil || (current.BackTo == was.BackTo) != known {
+		s.Errorf("the way back was %+v and is %+v", was, current)
 	}
 	if known {
-		s.replaceAll(old.program, s.byReload)
+		s.replaceAllDaemons(old.program, s.replaceByReload)
 	} else {
-		s.noWayBack(old.program)
+		s.assertDowngradeRefused(old.program)
 	}
 }
 
-// nothingToFinalize checks that a node reports no upgrade in progress, and that finalizing changes nothing.
-func (s *story) nothingToFinalize(node string) {
+// assertNothingToFinalize checks that a node reports no upgrade in progress, and that finalizing changes nothing.
+func (s *scenario) assertNothingToFinalize(node string) {
 	s.Helper()
-	if said := s.picket(node, "upgrade", "finalize"); !strings.Contains(said, "nothing to do") {
+	if said := s.runPicket(node, "upgrade", "finalize"); !strings.Contains(said, "nothing to do") {
 		s.Errorf("finalize on %s, with an unchanged format: %s", node, said)
 	}
-	if u := s.upgrade(node); u != nil {
+	if u := s.pendingUpgrade(node); u != nil {
 		s.Errorf("%s reports an upgrade, with an unchanged format: %+v", node, u)
 	}
 }
 
-// refusedFile demands that a cluster file is refused while a node runs an older version: by a newer leader for that
+// assertConfigRefused demands that a cluster file is refused while a node runs an older version: by a newer leader for that
 // node's sake, by an older one because it does not know the key.
-func (s *story) refusedFile(node, file string) {
+func (s *scenario) assertConfigRefused(node, file string) {
 	s.Helper()
 	out, err := s.Ask(s.ctx, node, "apply", file)
 	s.must(err)
@@ -158,10 +158,10 @@ func (s *story) refusedFile(node, file string) {
 	}
 }
 
-const socket = "/run/picket/picket.sock"
+const controlSocket = "/run/picket/picket.sock"
 
-// install puts a program on all nodes, as a package does.
-func (s *story) install(program, name string) {
+// installProgram puts a program on all nodes, as a package does.
+func (s *scenario) installProgram(program, name string) {
 	s.Helper()
 	bin := filepath.Join(s.Lab.Dir(), "bin", name)
 	b, err := os.ReadFile(program)
@@ -170,145 +170,145 @@ func (s *story) install(program, name string) {
 	s.must(os.Rename(bin+".new", bin))
 }
 
-// replaceAll installs a program, and has one node after the other run it.
-func (s *story) replaceAll(program string, way func(node string)) {
+// replaceAllDaemons installs a program, and has one node after the other run it.
+func (s *scenario) replaceAllDaemons(program string, replace func(node string)) {
 	s.Helper()
-	s.install(program, "picket")
+	s.installProgram(program, "picket")
 	for _, n := range s.Nodes {
-		way(n)
+		replace(n)
 	}
 }
 
-// replaced waits until a node runs the installed program, and the services run.
-func (s *story) replaced(node string, how func()) {
+// replaceDaemon waits until a node runs the installed program, and the services run.
+func (s *scenario) replaceDaemon(node string, replace func()) {
 	s.Helper()
-	was := s.await("there is a status", func(cluster.Status) bool { return true }).NodeNamed(node).Incarnation
-	how()
-	s.await(node+" has announced itself anew", func(st cluster.Status) bool {
+	was := s.awaitStatus("there is a status", func(cluster.Status) bool { return true }).NodeNamed(node).Incarnation
+	replace()
+	s.awaitStatus(node+" has announced itself anew", func(st cluster.Status) bool {
 		n := st.NodeNamed(node)
 		waits := func(g cluster.Group) bool { return g.State != "running" && g.Name != "busy" && g.Name != "idle" }
 		return n.State != "lost" && n.Incarnation != was && st.Quorum.Reachable == len(s.Nodes) && !slices.ContainsFunc(st.Groups, waits)
 	})
-	s.on(node, "sh", "-c", fmt.Sprintf(`cmp /proc/%d/exe "$(command -v picket)"`, s.pid(node)))
+	s.runOn(node, "sh", "-c", fmt.Sprintf(`cmp /proc/%d/exe "$(command -v picket)"`, s.daemonPID(node)))
 }
 
-func (s *story) byReload(n string) {
+func (s *scenario) replaceByReload(n string) {
 	s.Helper()
-	s.replaced(n, func() { s.picket(n, "reload") })
+	s.replaceDaemon(n, func() { s.runPicket(n, "reload") })
 }
 
-// byCrash is a daemon that dies after another program was installed. Its services run on.
-func (s *story) byCrash(n string) {
+// replaceByCrash is a daemon that dies after another program was installed. Its services run on.
+func (s *scenario) replaceByCrash(n string) {
 	s.Helper()
-	pid := s.seen(n, "/run/app/pid")
-	s.replaced(n, func() {
+	pid := s.readNodeFile(n, "/run/app/pid")
+	s.replaceDaemon(n, func() {
 		s.must(s.Lab.Kill(s.ctx, n))
 		s.must(s.Lab.StartDaemon(s.ctx, n))
 	})
-	if is := s.seen(n, "/run/app/pid"); is != pid || pid != "" && !s.lives(n, "/run/app/pid") {
-		s.Errorf("the service on %s was process %q, and is %q", n, pid, is)
+	if current := s.readNodeFile(n, "/run/app/pid"); current != pid || pid != "" && !s.isProcessAlive(n, "/run/app/pid") {
+		s.Errorf("the service on %s was process %q, and is %q", n, pid, current)
 	}
 }
 
-func (s *story) byRestart(n string) {
+func (s *scenario) replaceByRestart(n string) {
 	s.Helper()
-	s.replaced(n, func() {
+	s.replaceDaemon(n, func() {
 		s.must(s.Lab.StopDaemon(s.ctx, n))
 		s.must(s.Lab.StartDaemon(s.ctx, n))
 	})
 }
 
-func (s *story) byReboot(n string) {
+func (s *scenario) replaceByReboot(n string) {
 	s.Helper()
-	s.replaced(n, func() {
+	s.replaceDaemon(n, func() {
 		s.must(s.Lab.StopDaemon(s.ctx, n))
 		s.must(s.Lab.Power(s.ctx, n, false))
 		s.must(s.Lab.Power(s.ctx, n, true))
-		s.must(cluster.Until(s.ctx, act, func() (string, error) { return "", s.Lab.StartDaemon(s.ctx, n) }))
+		s.must(cluster.Until(s.ctx, actionTimeout, func() (string, error) { return "", s.Lab.StartDaemon(s.ctx, n) }))
 	})
 }
 
-// upgradeBehindTheLeader upgrades the leader last. It keeps the leadership until then, each node knows that all the time,
+// upgradeLeaderLast upgrades the leader last. It keeps the leadership until then, each node knows that all the time,
 // and nothing is made final.
-func (s *story) upgradeBehindTheLeader(old release) {
+func (s *scenario) upgradeLeaderLast(old release) {
 	lead := s.before.Leader
 	for _, n := range s.Nodes {
 		if n == lead {
 			continue
 		}
-		s.byReload(n)
+		s.replaceByReload(n)
 		for range 10 {
 			if st, err := s.StatusOf(s.ctx, n); err != nil || st.Leader != lead || st.Term != s.before.Term {
 				s.Errorf("%s led in term %d, and %s says that %q leads in term %d (%v)", lead, s.before.Term, n, st.Leader, st.Term, err)
 			}
 			time.Sleep(300 * time.Millisecond)
 		}
-		if old.sameFormat() {
-			s.nothingToFinalize(n)
+		if old.hasCurrentFormat() {
+			s.assertNothingToFinalize(n)
 			continue
 		}
-		if said := s.refused(n, "upgrade", "finalize"); !strings.Contains(said, lead+", the leader, runs an older version") {
+		if said := s.runPicketRefused(n, "upgrade", "finalize"); !strings.Contains(said, lead+", the leader, runs an older version") {
 			s.Errorf("finalize behind an older leader: %s", said)
 		}
-		if u := s.upgrade(n); u == nil || !slices.Contains(u.Older, lead) {
+		if u := s.pendingUpgrade(n); u == nil || !slices.Contains(u.Older, lead) {
 			s.Errorf("%s says of the upgrade: %+v", n, u)
 		}
 	}
-	s.byReload(lead)
+	s.replaceByReload(lead)
 }
 
-// final upgrades every node and finalizes the upgrade. A downgrade is then refused, unless the format is unchanged.
-func (s *story) final(old release) {
-	s.unnoticed(func() {
-		s.replaceAll(shared.picket, s.byReload)
-		if old.sameFormat() {
-			s.nothingToFinalize(s.owner)
-			s.replaceAll(old.program, s.byReload)
-			s.replaceAll(shared.picket, s.byReload)
+// upgradeAndFinalize upgrades every node and finalizes the upgrade. A downgrade is then refused, unless the format is unchanged.
+func (s *scenario) upgradeAndFinalize(old release) {
+	s.assertNonDisruptive(func() {
+		s.replaceAllDaemons(suite.binary, s.replaceByReload)
+		if old.hasCurrentFormat() {
+			s.assertNothingToFinalize(s.owner)
+			s.replaceAllDaemons(old.program, s.replaceByReload)
+			s.replaceAllDaemons(suite.binary, s.replaceByReload)
 			return
 		}
 		for _, n := range s.Nodes {
-			if u := s.upgrade(n); u == nil || len(u.Older) != 0 {
+			if u := s.pendingUpgrade(n); u == nil || len(u.Older) != 0 {
 				s.Errorf("%s says of the upgrade: %+v", n, u)
 			}
 		}
 		for _, want := range []string{"the upgrade is final", "nothing to do"} {
-			if said := s.picket(s.owner, "upgrade", "finalize"); !strings.Contains(said, want) {
+			if said := s.runPicket(s.owner, "upgrade", "finalize"); !strings.Contains(said, want) {
 				s.Errorf("finalize says %q, not %q", said, want)
 			}
 		}
-		if u := s.upgrade(s.owner); u != nil {
+		if u := s.pendingUpgrade(s.owner); u != nil {
 			s.Errorf("after finalize: %+v", u)
 		}
-		s.noWayBack(old.program)
+		s.assertDowngradeRefused(old.program)
 	})
 }
 
-// noWayBack demands that a reload to an old program is refused before anything ends.
-func (s *story) noWayBack(old string) {
+// assertDowngradeRefused demands that a reload to an old program is refused before anything ends.
+func (s *scenario) assertDowngradeRefused(old string) {
 	s.Helper()
-	s.install(old, "picket")
-	defer s.install(shared.picket, "picket")
-	if said := s.refused(s.owner, "reload"); !strings.Contains(said, "a downgrade to it is not possible") {
+	s.installProgram(old, "picket")
+	defer s.installProgram(suite.binary, "picket")
+	if said := s.runPicketRefused(s.owner, "reload"); !strings.Contains(said, "a downgrade to it is not possible") {
 		s.Errorf("a reload that goes back: %s", said)
 	}
 }
 
-// openUpgrade is "upgrade" of picket status --json.
-type openUpgrade struct {
+// upgradeStatus is "upgrade" of picket status --json.
+type upgradeStatus struct {
 	BackTo string   `json:"back_to"`
 	Older  []string `json:"older"`
 }
 
-func (s *story) upgrade(node string) *openUpgrade {
+func (s *scenario) pendingUpgrade(node string) *upgradeStatus {
 	s.Helper()
-	var st struct{ Upgrade *openUpgrade }
-	s.decode(node, &st, "status", "--json")
+	var st struct{ Upgrade *upgradeStatus }
+	s.decodeOutput(node, &st, "status", "--json")
 	return st.Upgrade
 }
 
-// decode reads the JSON of a command, whatever its exit code says of the cluster.
-func (s *story) decode(node string, into any, args ...string) {
+// decodeOutput reads the JSON of a command, whatever its exit code says of the cluster.
+func (s *scenario) decodeOutput(node string, into any, args ...string) {
 	s.Helper()
 	out, err := s.Ask(s.ctx, node, args...)
 	s.must(err)
@@ -317,104 +317,104 @@ func (s *story) decode(node string, into any, args ...string) {
 	}
 }
 
-// snapshots lists the complete snapshots of all nodes.
-func (s *story) snapshots() []string {
+// listSnapshots lists the complete snapshots of all nodes.
+func (s *scenario) listSnapshots() []string {
 	list, _ := filepath.Glob(filepath.Join(s.Lab.Dir(), "nodes", "*", "lib", "raft", "snapshots", "*[0-9]"))
 	return list
 }
 
-// use leaves the traces of a cluster's life: another file, a service that failed, a move, a fence, a new key.
-func (s *story) use() {
-	s.apply(usedFile(s.Nodes) + fmt.Sprintf("# changed at entry %d\n", s.before.Index))
-	s.failApp()
+// exerciseCluster leaves the traces of a cluster's life: another file, a service that failed, a move, a fence, a new key.
+func (s *scenario) exerciseCluster() {
+	s.applyConfig(upgradeClusterFile(s.Nodes) + fmt.Sprintf("# changed at entry %d\n", s.before.Index))
+	s.killAppService()
 	victim := s.moveApp()
 	s.must(s.Lab.Power(s.ctx, victim, false))
-	s.await("app is taken over", func(st cluster.Status) bool { return app(st).State == "running" && app(st).Owner != victim })
+	s.awaitStatus("app is taken over", func(st cluster.Status) bool { return appStatus(st).State == "running" && appStatus(st).Owner != victim })
 	s.must(s.Lab.Power(s.ctx, victim, true))
-	s.well()
-	s.picket(s.owner, "key", "rotate")
-	s.atRest()
+	s.awaitHealthy()
+	s.runPicket(s.owner, "key", "rotate")
+	s.awaitQuiescent()
 	if len(s.newFences()) == 0 {
 		s.Error("nobody was fenced")
 	}
 }
 
-// failApp kills the service of app, and waits until it has been restarted where it was.
-func (s *story) failApp() {
+// killAppService kills the service of app, and waits until it has been restarted where it was.
+func (s *scenario) killAppService() {
 	s.Helper()
-	n := app(s.before).Owner
-	pid := s.seen(n, "/run/app/pid")
-	s.on(n, "kill", "-9", pid)
-	s.await("app runs again", func(st cluster.Status) bool {
-		return app(st).State == "running" && s.seen(n, "/run/app/pid") != pid && s.lives(n, "/run/app/pid") &&
-			strings.HasSuffix(s.seen(n, "/run/app/calls"), "status\nstatus") // else the next kill would hit its start
+	n := appStatus(s.before).Owner
+	pid := s.readNodeFile(n, "/run/app/pid")
+	s.runOn(n, "kill", "-9", pid)
+	s.awaitStatus("app runs again", func(st cluster.Status) bool {
+		return appStatus(st).State == "running" && s.readNodeFile(n, "/run/app/pid") != pid && s.isProcessAlive(n, "/run/app/pid") &&
+			strings.HasSuffix(s.readNodeFile(n, "/run/app/calls"), "status\nstatus") // else the next kill would hit its start
 	})
 }
 
-// atRest waits until all is well, and no key is being replaced.
-func (s *story) atRest() {
+// awaitQuiescent waits until all is well, and no key is being replaced.
+func (s *scenario) awaitQuiescent() {
 	s.Helper()
-	s.await("the key is replaced", func(st cluster.Status) bool { return !has(st, "KEY_ROTATING") })
-	s.well()
+	s.awaitStatus("the key is replaced", func(st cluster.Status) bool { return !hasCondition(st, "KEY_ROTATING") })
+	s.awaitHealthy()
 }
 
 // moveApp moves app to a node that does not have the clients, and demands that nothing of it stays behind.
-func (s *story) moveApp() (to string) {
+func (s *scenario) moveApp() (to string) {
 	s.Helper()
-	s.picket(s.owner, "group", "cleanup", "app")
-	st := s.well()
-	from := app(st).Owner
-	pid := s.seen(from, "/run/app/pid")
+	s.runPicket(s.owner, "group", "cleanup", "app")
+	st := s.awaitHealthy()
+	from := appStatus(st).Owner
+	pid := s.readNodeFile(from, "/run/app/pid")
 	to = s.Nodes[slices.IndexFunc(s.Nodes, func(n string) bool { return n != from && n != st.Group(cluster.Web).Owner })]
-	s.picket(from, "group", "move", "app", "--to", to)
-	s.await("app has moved", func(st cluster.Status) bool { return app(st).State == "running" && app(st).Owner == to })
-	if s.seen(from, "/proc/"+pid+"/stat") != "" {
+	s.runPicket(from, "group", "move", "app", "--to", to)
+	s.awaitStatus("app has moved", func(st cluster.Status) bool { return appStatus(st).State == "running" && appStatus(st).Owner == to })
+	if s.readNodeFile(from, "/proc/"+pid+"/stat") != "" {
 		s.Errorf("process %s still runs on %s", pid, from)
 	}
 	return to
 }
 
-// unnoticed demands that something changes nothing for clients and operators: while orders and failures stand, and a
+// assertNonDisruptive demands that something changes nothing for clients and operators: while orders and failures stand, and a
 // group is moved to and fro.
-func (s *story) unnoticed(do func()) {
+func (s *scenario) assertNonDisruptive(do func()) {
 	s.Helper()
-	s.failApp()
-	s.failApp()
-	s.await("the failures are told", func(st cluster.Status) bool { return has(st, "RESTARTED_HERE") })
-	runs := app(s.before).Owner
-	spare := s.Nodes[slices.IndexFunc(s.Nodes, func(n string) bool { return n != s.owner && n != runs })]
+	s.killAppService()
+	s.killAppService()
+	s.awaitStatus("the failures are told", func(st cluster.Status) bool { return hasCondition(st, "RESTARTED_HERE") })
+	appOwner := appStatus(s.before).Owner
+	spare := s.Nodes[slices.IndexFunc(s.Nodes, func(n string) bool { return n != s.owner && n != appOwner })]
 	rest := slices.DeleteFunc(slices.Clone(s.Nodes), func(n string) bool { return n == spare })
-	for _, order := range []string{"node standby " + spare + " --for 1h", "group stop idle", "group ban app --node " + rest[1-slices.Index(rest, runs)]} {
-		s.picket(s.owner, strings.Fields(order)...)
+	for _, order := range []string{"node standby " + spare + " --for 1h", "group stop idle", "group ban app --node " + rest[1-slices.Index(rest, appOwner)]} {
+		s.runPicket(s.owner, strings.Fields(order)...)
 	}
 	defer func() {
 		for _, order := range []string{"node online " + spare, "group start idle", "group unban app", "group cleanup app"} {
-			s.picket(s.owner, strings.Fields(order)...)
+			s.runPicket(s.owner, strings.Fields(order)...)
 		}
 	}()
-	s.await("idle is stopped", func(st cluster.Status) bool { return st.Group("idle").State == "stopped" })
-	before, orders, pid := s.records(), s.orders(), s.seen(runs, "/run/app/pid")
+	s.awaitStatus("idle is stopped", func(st cluster.Status) bool { return st.Group("idle").State == "stopped" })
+	before, assignments, pid := s.storedHistory(), s.assignments(), s.readNodeFile(appOwner, "/run/app/pid")
 	moves := s.keepMoving("busy", rest)
 	defer moves()
 	do()
 	s.Logf("%d moves meanwhile", moves())
-	s.stillThere(before, s.records())
-	s.must(cluster.Until(s.ctx, act, func() (string, error) { // a new leader has to hear of all nodes first
-		if is := s.orders(); !maps.Equal(is, orders) {
-			return fmt.Sprintf("the orders\n%v\nwhich are\n%v", orders, is), nil
+	s.assertHistoryPreserved(before, s.storedHistory())
+	s.must(cluster.Until(s.ctx, actionTimeout, func() (string, error) { // a new leader has to hear of all nodes first
+		if current := s.assignments(); !maps.Equal(current, assignments) {
+			return fmt.Sprintf("the orders\n%v\nwhich are\n%v", assignments, current), nil
 		}
 		return "", nil
 	}))
-	if is := s.seen(runs, "/run/app/pid"); is != pid || !s.lives(runs, "/run/app/pid") {
-		s.Errorf("the service was process %s, and is %s", pid, is)
+	if current := s.readNodeFile(appOwner, "/run/app/pid"); current != pid || !s.isProcessAlive(appOwner, "/run/app/pid") {
+		s.Errorf("the service was process %s, and is %s", pid, current)
 	}
-	s.noFence()
-	s.noOutage()
+	s.assertNoFencing()
+	s.assertNoOutage()
 }
 
 // keepMoving is an operator who moves a group between nodes until end is called, which counts the moves. He may be told
 // to try again (exit code 3), and nothing else.
-func (s *story) keepMoving(group string, nodes []string) (end func() int) {
+func (s *scenario) keepMoving(group string, nodes []string) (end func() int) {
 	var over atomic.Bool
 	var wrong []string
 	moves := make(chan int)
@@ -441,8 +441,8 @@ func (s *story) keepMoving(group string, nodes []string) (end func() int) {
 	})
 }
 
-// orders is who has what, and what operators have ordered, as far as it does not change by itself.
-func (s *story) orders() map[string]string {
+// assignments is who has what, and what operators have ordered, as far as it does not change by itself.
+func (s *scenario) assignments() map[string]string {
 	s.Helper()
 	var st struct {
 		Conditions []struct{ Code, Subject string }
@@ -455,8 +455,8 @@ func (s *story) orders() map[string]string {
 	var why struct {
 		Lines []struct{ Name, Verdict, Code string }
 	}
-	s.decode(s.owner, &st, "status", "--json")
-	s.decode(s.owner, &why, "why", "app", "--json")
+	s.decodeOutput(s.owner, &st, "status", "--json")
+	s.decodeOutput(s.owner, &why, "why", "app", "--json")
 	out := map[string]string{}
 	for _, c := range st.Conditions {
 		if c.Code == "RESTARTED_HERE" {
@@ -479,22 +479,22 @@ func (s *story) orders() map[string]string {
 	return out
 }
 
-// worded are the fields that are sentences: a later version may say them better.
-var worded = regexp.MustCompile(`\.(text|evidence_text)$`)
+// proseFields are the fields that are sentences: a later version may say them better.
+var proseFields = regexp.MustCompile(`\.(text|evidence_text)$`)
 
-// records is what each node remembers: every cluster file, and the history of files and of fences.
-func (s *story) records() map[string]string {
+// storedHistory is what each node remembers: every cluster file, and the history of files and of fences.
+func (s *scenario) storedHistory() map[string]string {
 	s.Helper()
 	out := map[string]string{}
 	for _, n := range s.Nodes {
-		for _, of := range []string{"config", "fence"} {
+		for _, subject := range []string{"config", "fence"} {
 			var v any
-			s.decode(n, &v, of, "history", "--json")
-			leaves(n+" "+of, v, true, func(path string, v any) {
+			s.decodeOutput(n, &v, subject, "history", "--json")
+			walkJSON(n+" "+subject, v, true, func(path string, v any) {
 				if strings.HasSuffix(path, ".revision") {
-					out[path+" text"] = s.picket(n, "config", "show", fmt.Sprintf("%.0f", v))
+					out[path+" text"] = s.runPicket(n, "config", "show", fmt.Sprintf("%.0f", v))
 				}
-				if _, inner := v.(map[string]any); !inner && typeOf(v) != "array" && !worded.MatchString(path) {
+				if _, inner := v.(map[string]any); !inner && jsonType(v) != "array" && !proseFields.MatchString(path) {
 					out[path] = fmt.Sprint(v)
 				}
 			})
@@ -503,11 +503,11 @@ func (s *story) records() map[string]string {
 	return out
 }
 
-func (s *story) stillThere(before, now map[string]string) {
+func (s *scenario) assertHistoryPreserved(before, now map[string]string) {
 	s.Helper()
 	for _, k := range slices.Sorted(maps.Keys(before)) {
-		if is, ok := now[k]; !ok || is != before[k] {
-			s.Errorf("%s was %q and is %q", k, before[k], is)
+		if current, ok := now[k]; !ok || current != before[k] {
+			s.Errorf("%s was %q and is %q", k, before[k], current)
 		}
 	}
 	s.Logf("%d values are compared", len(before))

@@ -13,40 +13,40 @@ import (
 )
 
 const (
-	receivers = "http://192.168.60.250:8080"
-	pageLink  = "https://picket.example.org/"
+	receiverURL = "http://192.168.60.250:8080"
+	pageLink    = "https://picket.example.org/"
 )
 
-const hooksFile = `
+const webhooksConfig = `
 alerts:
-  - webhook: ` + receivers + hooksim.Picket + `
-  - webhook: {url: "` + receivers + hooksim.PagerDuty + `", format: pagerduty, routing_key_file: /etc/picket/pagerduty.key}
+  - webhook: ` + receiverURL + hooksim.Picket + `
+  - webhook: {url: "` + receiverURL + hooksim.PagerDuty + `", format: pagerduty, routing_key_file: /etc/picket/pagerduty.key}
     link: ` + pageLink + `
-  - webhook: {url: "` + receivers + hooksim.Alertmanager + `", format: alertmanager}
-  - webhook: {url: "` + receivers + hooksim.Slack + `", format: slack}
-  - webhook: {url: "` + receivers + hooksim.Teams + `", format: teams}
-  - webhook: {url: "` + receivers + hooksim.Ntfy + `", format: ntfy}
+  - webhook: {url: "` + receiverURL + hooksim.Alertmanager + `", format: alertmanager}
+  - webhook: {url: "` + receiverURL + hooksim.Slack + `", format: slack}
+  - webhook: {url: "` + receiverURL + hooksim.Teams + `", format: teams}
+  - webhook: {url: "` + receiverURL + hooksim.Ntfy + `", format: ntfy}
 `
 
 // TestWebhooks: a dead node is one page, which its return closes by the same key. Every receiver takes what it gets, and
 // a test leaves nothing open.
 func TestWebhooks(t *testing.T) {
-	w := form(t)
-	b := w.opens()
+	w := newCluster(t)
+	inbox := w.startAlertReceiver()
 	for _, n := range w.Nodes {
 		if err := os.WriteFile(filepath.Join(w.Lab.Dir(), "nodes", n, "etc", "pagerduty.key"), []byte(hooksim.RoutingKey+"\n"), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := w.Apply(t.Context(), clusterFile(w.Nodes, "", "")+hooksFile); err != nil {
+	if err := w.Apply(t.Context(), clusterFile(w.Nodes, "", "")+webhooksConfig); err != nil {
 		t.Fatal(err)
 	}
-	pages := func(path string) []post {
-		return slices.DeleteFunc(b.got(path), func(p post) bool { return !p.Told.Pages })
+	pages := func(path string) []receivedAlert {
+		return slices.DeleteFunc(inbox.receivedVia(path), func(p receivedAlert) bool { return !p.Told.Pages })
 	}
-	w.story("apply-warns", func(s *story) {
+	w.runScenario("apply-warns", func(s *scenario) {
 		etc := filepath.Join(s.Lab.Dir(), "nodes", s.owner, "etc")
-		s.must(os.WriteFile(filepath.Join(etc, "am.url"), []byte(receivers+hooksim.Alertmanager+"\n"), 0o600))
+		s.must(os.WriteFile(filepath.Join(etc, "am.url"), []byte(receiverURL+hooksim.Alertmanager+"\n"), 0o600))
 		file := clusterFile(s.Nodes, "", "") + "\nalerts:\n  - mail: ann@example.org\n  - webhook: {url_file: /etc/picket/am.url}\n"
 		s.must(os.WriteFile(filepath.Join(etc, "next.yaml"), []byte(file), 0o644))
 		out, err := s.Must(s.ctx, s.owner, "apply", "--dry-run", "/etc/picket/next.yaml")
@@ -57,24 +57,24 @@ func TestWebhooks(t *testing.T) {
 			}
 		}
 	})
-	w.story("owner-dies-and-returns", func(s *story) {
-		keepers, before := []string{hooksim.Picket, hooksim.PagerDuty, hooksim.Alertmanager}, map[string]int{}
-		for _, path := range keepers {
+	w.runScenario("owner-dies-and-returns", func(s *scenario) {
+		incidentReceivers, before := []string{hooksim.Picket, hooksim.PagerDuty, hooksim.Alertmanager}, map[string]int{}
+		for _, path := range incidentReceivers {
 			before[path] = len(pages(path))
 		}
 		s.must(s.Lab.Power(s.ctx, s.owner, false))
-		for _, path := range slices.Concat(keepers, []string{hooksim.Slack, hooksim.Teams, hooksim.Ntfy}) {
-			s.first(b, path, "of the death", func(p post) bool { return strings.Contains(p.Told.Text, s.owner) })
+		for _, path := range slices.Concat(incidentReceivers, []string{hooksim.Slack, hooksim.Teams, hooksim.Ntfy}) {
+			s.awaitAlert(inbox, path, "of the death", func(p receivedAlert) bool { return strings.Contains(p.Told.Text, s.owner) })
 		}
-		s.mend()
-		s.well()
-		for _, path := range keepers {
+		s.healFaults()
+		s.awaitHealthy()
+		for _, path := range incidentReceivers {
 			opened := pages(path)[before[path]:]
 			if len(opened) == 0 || path != hooksim.Picket && len(opened) != 1 {
 				s.Fatalf("%s began %d incidents: %+v", path, len(opened), opened)
 			}
 			for _, x := range opened {
-				s.first(b, path, "that closes "+x.Told.Key, func(p post) bool { return p.Told.Key == x.Told.Key && !p.Told.Firing })
+				s.awaitAlert(inbox, path, "that closes "+x.Told.Key, func(p receivedAlert) bool { return p.Told.Key == x.Told.Key && !p.Told.Firing })
 			}
 			if all := pages(path)[before[path]:]; len(all) != len(opened) {
 				s.Errorf("%s was paged by the return: %+v", path, all)
@@ -83,11 +83,11 @@ func TestWebhooks(t *testing.T) {
 		if got := pages(hooksim.PagerDuty)[0].Told.Link; got != pageLink {
 			s.Errorf("the link is %q", got)
 		}
-		if out := s.picket(s.owner, "alerts", "test"); strings.Count(out, ": sent") != 6*len(s.Nodes) {
+		if out := s.runPicket(s.owner, "alerts", "test"); strings.Count(out, ": sent") != 6*len(s.Nodes) {
 			s.Errorf("%s", out)
 		}
 		for _, x := range pages(hooksim.PagerDuty) {
-			s.first(b, hooksim.PagerDuty, "that closes "+x.Told.Key, func(p post) bool { return p.Told.Key == x.Told.Key && !p.Told.Firing })
+			s.awaitAlert(inbox, hooksim.PagerDuty, "that closes "+x.Told.Key, func(p receivedAlert) bool { return p.Told.Key == x.Told.Key && !p.Told.Firing })
 		}
 	})
 }

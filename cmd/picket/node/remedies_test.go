@@ -37,7 +37,7 @@ var commandsTestedElsewhere = map[string]string{
 	"shadow":           "TestShadow: another cluster manager runs the services",
 	"shadow end":       "TestShadow",
 	"support":          "TestSupport: it writes a file where it is typed",
-	"witness overrule": "TestTwoMachinesAlone of integration/e2e",
+	"witness overrule": "TestTwoMachinesAndTheirBMCs of integration/e2e",
 	"web":              "it opens a port of this machine",
 }
 

@@ -34,13 +34,13 @@ func scriptedWebFile(nodes []string, script string) string {
 		"    stop_timeout: 12s\n    resources:\n      - {script: /etc/picket/scripts/"+script+", monitor: 1s}\n", 1)
 }
 
-// statement is a condition or a trouble.
-type statement struct{ Code, State, Text, Action string }
+// statusEntry is a condition or a trouble.
+type statusEntry struct{ Code, State, Text, Action string }
 
-// statements holds the parts of picket status --json that TestStatements checks.
-type statements struct {
+// statusReport holds the parts of picket status --json that TestStatusAccuracy checks.
+type statusReport struct {
 	State                string
-	Conditions, Troubles []statement
+	Conditions, Troubles []statusEntry
 	Headlines            []struct{ Act, Text, Detail, Action, Risky string }
 	Lately               []struct {
 		Group  string
@@ -49,20 +49,20 @@ type statements struct {
 	}
 }
 
-func (st statements) condition(code string) (statement, bool) {
-	i := slices.IndexFunc(st.Conditions, func(c statement) bool { return c.Code == code })
+func (st statusReport) condition(code string) (statusEntry, bool) {
+	i := slices.IndexFunc(st.Conditions, func(c statusEntry) bool { return c.Code == code })
 	if i < 0 {
-		return statement{}, false
+		return statusEntry{}, false
 	}
 	return st.Conditions[i], true
 }
 
-// awaitStatements polls the status of a node until it satisfies ok.
-func (s *story) awaitStatements(node, what string, ok func(statements) bool) (st statements) {
+// awaitStatusReport polls the status of a node until it satisfies ok.
+func (s *scenario) awaitStatusReport(node, what string, ok func(statusReport) bool) (st statusReport) {
 	s.Helper()
-	s.must(cluster.Until(s.ctx, settle, func() (string, error) {
+	s.must(cluster.Until(s.ctx, settleTimeout, func() (string, error) {
 		out, err := s.Ask(s.ctx, node, "status", "--json")
-		if st = (statements{}); err != nil || json.Unmarshal([]byte(out.Stdout), &st) != nil || !ok(st) {
+		if st = (statusReport{}); err != nil || json.Unmarshal([]byte(out.Stdout), &st) != nil || !ok(st) {
 			return what + "; the status is " + out.Stdout, nil
 		}
 		return "", nil
@@ -71,53 +71,53 @@ func (s *story) awaitStatements(node, what string, ok func(statements) bool) (st
 }
 
 // awaitCondition polls the status of a node until it has a condition.
-func (s *story) awaitCondition(node, code string) (st statements, c statement) {
+func (s *scenario) awaitCondition(node, code string) (st statusReport, c statusEntry) {
 	s.Helper()
-	st = s.awaitStatements(node, node+" reports "+code, func(st statements) (found bool) {
+	st = s.awaitStatusReport(node, node+" reports "+code, func(st statusReport) (found bool) {
 		c, found = st.condition(code)
 		return found
 	})
 	return st, c
 }
 
-// TestStatements checks the statements of status that depend on real scripts, BMCs and clients. TestStatus of the
+// TestStatusAccuracy checks the statements of status that depend on real scripts, BMCs and clients. TestStatus of the
 // simulator checks the others.
-func TestStatements(t *testing.T) {
-	w := form(t)
-	w.story("setup", func(s *story) {
-		s.everywhere("scripts/app", stubbornScript)
-		s.everywhere("scripts/app2", stubbornScript)
-		s.apply(scriptedWebFile(s.Nodes, "app"))
+func TestStatusAccuracy(t *testing.T) {
+	w := newCluster(t)
+	w.runScenario("setup", func(s *scenario) {
+		s.setFileOnAllNodes("scripts/app", stubbornScript)
+		s.setFileOnAllNodes("scripts/app2", stubbornScript)
+		s.applyConfig(scriptedWebFile(s.Nodes, "app"))
 	})
-	w.story("the downtime after a failed stop", (*story).downtimeAfterFailedStop)
-	w.story("a script blocks a rebooted node", (*story).scriptBlocksRejoin)
-	w.story("a service is replaced during maintenance", (*story).serviceReplacedInMaintenance)
-	w.story("a BMC rejects the password", (*story).bmcRejectsPassword)
+	w.runScenario("the downtime after a failed stop", (*scenario).testDowntimeAfterFailedStop)
+	w.runScenario("a script blocks a rebooted node", (*scenario).testScriptBlocksRejoin)
+	w.runScenario("a service is replaced during maintenance", (*scenario).testServiceReplacedInMaintenance)
+	w.runScenario("a BMC rejects the password", (*scenario).testBMCRejectsPassword)
 }
 
-func (s *story) downtimeAfterFailedStop() {
-	defer s.everywhere("stuck", "")
-	next := s.others()[0]
-	s.sh(s.owner, "touch /etc/picket/stuck")
+func (s *scenario) testDowntimeAfterFailedStop() {
+	defer s.setFileOnAllNodes("stuck", "")
+	next := s.otherMembers()[0]
+	s.tryShell(s.owner, "touch /etc/picket/stuck")
 	moved := make(chan struct{})
 	go func() {
 		defer close(moved)
 		_, _ = s.Ask(s.ctx, next, "group", "move", cluster.Web, "--to", next) // Its result does not matter here.
 	}()
 	defer func() { <-moved }()
-	st := s.awaitStatements(next, "web is down before its stop has failed", func(st statements) bool {
-		return slices.ContainsFunc(st.Troubles, func(t statement) bool {
+	st := s.awaitStatusReport(next, "web is down before its stop has failed", func(st statusReport) bool {
+		return slices.ContainsFunc(st.Troubles, func(t statusEntry) bool {
 			return t.State == "down" && (t.Code == "RELEASING" || t.Code == "STOP_LASTS")
 		})
 	})
 	if st.State == "ok" {
 		s.Errorf("the state is ok while web is down: %+v", st)
 	}
-	st = s.awaitStatements(next, "the outage is reported", func(st statements) bool {
+	st = s.awaitStatusReport(next, "the outage is reported", func(st statusReport) bool {
 		return len(st.Lately) > 0 && st.Lately[0].Group == cluster.Web
 	})
-	s.must(s.Answers(s.ctx, act))
-	gap, err := s.Outage(s.ctx, s.from, check.Now())
+	s.must(s.Answers(s.ctx, actionTimeout))
+	gap, err := s.Outage(s.ctx, s.startedAt, check.Now())
 	s.must(err)
 	// The tolerance is half of the outage, which grows with the delays of a busy machine.
 	least, most := time.Duration(st.Lately[0].DownMS)*time.Millisecond, time.Duration(st.Lately[0].MostMS)*time.Millisecond
@@ -126,15 +126,15 @@ func (s *story) downtimeAfterFailedStop() {
 	}
 }
 
-func (s *story) scriptBlocksRejoin() {
-	defer s.everywhere("broken", "")
+func (s *scenario) testScriptBlocksRejoin() {
+	defer s.setFileOnAllNodes("broken", "")
 	// Unplugging also cuts off the BMC, so the node is not fenced before it returns.
 	s.must(s.Lab.Unplug(s.ctx, s.owner))
 	s.must(os.WriteFile(filepath.Join(s.Lab.Dir(), "nodes", s.owner, "etc", "broken"), nil, 0o644))
-	s.await("web is held", func(st cluster.Status) bool { return st.Group(cluster.Web).State == "held" })
-	s.cut(s.owner, netlab.Both, netlab.LinkBMC)
+	s.awaitStatus("web is held", func(st cluster.Status) bool { return st.Group(cluster.Web).State == "held" })
+	s.cutLinks(s.owner, netlab.Both, netlab.LinkBMC)
 	s.must(s.Lab.Plug(s.ctx, s.owner))
-	for _, node := range []string{s.others()[0], s.owner} {
+	for _, node := range []string{s.otherMembers()[0], s.owner} {
 		st, c := s.awaitCondition(node, "CLEANUP_BLOCKS_REJOIN")
 		if !strings.Contains(c.Text, "/etc/picket/scripts/app") {
 			s.Errorf("%s does not name the script: %s", node, c.Text)
@@ -147,25 +147,25 @@ func (s *story) scriptBlocksRejoin() {
 	}
 }
 
-func (s *story) serviceReplacedInMaintenance() {
-	s.picket(s.owner, "node", "maintenance", s.owner)
-	defer s.picket(s.owner, "node", "online", s.owner)
-	s.sh(s.owner, "/etc/picket/scripts/app stop && /etc/picket/scripts/app2 start")
-	s.apply(scriptedWebFile(s.Nodes, "app2"))
+func (s *scenario) testServiceReplacedInMaintenance() {
+	s.runPicket(s.owner, "node", "maintenance", s.owner)
+	defer s.runPicket(s.owner, "node", "online", s.owner)
+	s.tryShell(s.owner, "/etc/picket/scripts/app stop && /etc/picket/scripts/app2 start")
+	s.applyConfig(scriptedWebFile(s.Nodes, "app2"))
 	st, _ := s.awaitCondition(s.owner, "CHECK_OUTDATED")
 	if len(st.Troubles) > 0 || st.Headlines[0].Act == "now" {
 		s.Errorf("status demands action: %+v", st)
 	}
 }
 
-func (s *story) bmcRejectsPassword() {
-	target, asked := s.owner, s.others()[0]
+func (s *scenario) testBMCRejectsPassword() {
+	target, asked := s.owner, s.otherMembers()[0]
 	password, err := os.ReadFile(filepath.Join(s.Lab.Dir(), "nodes", asked, "etc", target+".bmc"))
 	s.must(err)
-	s.everywhere(target+".bmc", "not-the-password\n")
+	s.setFileOnAllNodes(target+".bmc", "not-the-password\n")
 	defer func() {
-		s.everywhere(target+".bmc", string(password))
-		s.picket(asked, "fence", "test", target)
+		s.setFileOnAllNodes(target+".bmc", string(password))
+		s.runPicket(asked, "fence", "test", target)
 	}()
 	_, err = s.Ask(s.ctx, asked, "fence", "test", target)
 	s.must(err)

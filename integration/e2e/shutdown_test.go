@@ -30,12 +30,12 @@ const slowGroup = `  slow:
       - script: /etc/picket/scripts/slow
 `
 
-func slow(st cluster.Status) cluster.Group { return st.Group("slow") }
+func slowStatus(st cluster.Status) cluster.Group { return st.Group("slow") }
 
 // All daemons are stopped, as for work on the mains or by a UPS: the service is stopped in order, whoever has it by
 // then, no machine is reset, and all runs again afterwards.
-func TestEverybodyStops(t *testing.T) {
-	w := form(t)
+func TestClusterShutdown(t *testing.T) {
+	w := newCluster(t)
 	for _, n := range w.Nodes {
 		dir := filepath.Join(w.Lab.Dir(), "nodes", n, "etc", "scripts")
 		if err := os.MkdirAll(dir, 0o755); err != nil {
@@ -48,15 +48,15 @@ func TestEverybodyStops(t *testing.T) {
 	if err := w.Apply(t.Context(), clusterFile(w.Nodes, "", "")+slowGroup); err != nil {
 		t.Fatal(err)
 	}
-	w.story("one after the other", func(s *story) {
-		s.everybodyStops(func(stop func(string)) {
+	w.runScenario("one after the other", func(s *scenario) {
+		s.testClusterShutdown(func(stop func(string)) {
 			for _, n := range s.Nodes {
 				stop(n)
 			}
 		})
 	})
-	w.story("at once", func(s *story) {
-		s.everybodyStops(func(stop func(string)) {
+	w.runScenario("at once", func(s *scenario) {
+		s.testClusterShutdown(func(stop func(string)) {
 			var wg sync.WaitGroup
 			for _, n := range s.Nodes {
 				wg.Go(func() { stop(n) })
@@ -66,36 +66,36 @@ func TestEverybodyStops(t *testing.T) {
 	})
 }
 
-func (s *story) everybodyStops(how func(stop func(string))) {
-	how(func(n string) {
+func (s *scenario) testClusterShutdown(stopAll func(stop func(string))) {
+	stopAll(func(n string) {
 		if err := s.Lab.StopDaemon(s.ctx, n); err != nil {
 			s.Errorf("stop the daemon of %s: %v", n, err)
 		}
 	})
 	for _, n := range s.Nodes {
 		// A machine that was reset has lost its /run, or was cut down in the middle of a stop.
-		if log := s.seen(n, "/run/slow.log"); log != "" && !strings.HasSuffix(strings.TrimSpace(log), "stop\nstopped") {
+		if log := s.readNodeFile(n, "/run/slow.log"); log != "" && !strings.HasSuffix(strings.TrimSpace(log), "stop\nstopped") {
 			s.Errorf("on %s the service was asked for and did: %s", n, strings.Fields(log))
 		}
-		if s.lives(n, "/run/slow.pid") {
+		if s.isProcessAlive(n, "/run/slow.pid") {
 			s.Errorf("the service still runs on %s", n)
 		}
 	}
 	for _, n := range s.Nodes {
 		s.must(s.Lab.StartDaemon(s.ctx, n))
 	}
-	st := s.await("all are back, and the service runs again", func(st cluster.Status) bool {
+	st := s.awaitStatus("all are back, and the service runs again", func(st cluster.Status) bool {
 		for _, n := range s.Nodes {
 			if now := st.NodeNamed(n); now.State != "online" || now.Incarnation == s.before.NodeNamed(n).Incarnation {
 				return false
 			}
 		}
-		return slow(st).State == "running"
+		return slowStatus(st).State == "running"
 	})
 	for _, n := range s.Nodes {
-		if was, is := s.before.NodeNamed(n).BootID, st.NodeNamed(n).BootID; was != is {
-			s.Errorf("%s was reset: boot %s, then %s", n, was, is)
+		if was, current := s.before.NodeNamed(n).BootID, st.NodeNamed(n).BootID; was != current {
+			s.Errorf("%s was reset: boot %s, then %s", n, was, current)
 		}
 	}
-	s.noFence()
+	s.assertNoFencing()
 }

@@ -12,43 +12,43 @@ import (
 // A node that is none of a group's has something of its own where the group has a file system, and a process in it. Its
 // daemon comes up without a record of what runs, as after each boot: neither is touched, and status says so. Once the
 // node is one of the group's, a start there is refused for it.
-func TestMountOfItsOwn(t *testing.T) {
-	w := form(t)
+func TestForeignMountIsLeftAlone(t *testing.T) {
+	w := newCluster(t)
 	file := clusterFile(w.Nodes, "", "")
 	const dir = "/var/data"
-	w.story("none of its nodes", func(s *story) {
-		n := s.others()[0]
+	w.runScenario("none of its nodes", func(s *scenario) {
+		n := s.otherMembers()[0]
 		run := func(script string) string {
 			out, err := s.Lab.Run(s.ctx, n, "sh", "-c", script)
 			s.must(err)
 			return strings.TrimSpace(out.Stdout)
 		}
-		group := func(nodes ...string) { // the machines of the lab have no disks: it starts nowhere
-			s.everywhere("app.yaml", file+"  app:\n    nodes: ["+strings.Join(nodes, ", ")+"]\n"+
+		applyGroupOn := func(nodes ...string) { // the machines of the lab have no disks: it starts nowhere
+			s.setFileOnAllNodes("app.yaml", file+"  app:\n    nodes: ["+strings.Join(nodes, ", ")+"]\n"+
 				"    resources: [{filesystem: "+dir+", device: /dev/vdb, type: ext4}]\n")
-			s.picket(s.owner, "apply", "--force", "/etc/picket/app.yaml")
+			s.runPicket(s.owner, "apply", "--force", "/etc/picket/app.yaml")
 		}
 		pid := run("mkdir -p " + dir + " && mount -t tmpfs own " + dir + " && cd " + dir + " && { sleep 600 >/dev/null 2>&1 </dev/null & echo $!; }")
-		anew := func(code string) {
+		restartWithoutRecord := func(code string) {
 			s.must(s.Lab.Kill(s.ctx, n))
 			run("rm /run/picket/run.json")
 			s.must(s.Lab.StartDaemon(s.ctx, n))
-			st := s.await("it is said that the mount is left alone", func(st cluster.Status) bool { _, ok := st.Has(code, n); return ok })
+			st := s.awaitStatus("it is said that the mount is left alone", func(st cluster.Status) bool { _, ok := st.Has(code, n); return ok })
 			c, _ := st.Has(code, n)
 			s.Logf("status: %s; %s", c.Text, c.Action)
 			if got := run("grep -c ' " + dir + " tmpfs ' /proc/self/mounts; kill -0 " + pid + " && echo lives"); got != "1\nlives" {
 				s.Errorf("the mount, or who used it, is gone: %q", got)
 			}
 		}
-		group(s.owner, s.others()[1])
-		anew("NOT_OF_GROUP")
-		group(s.Nodes...)
-		anew("PLACE_TAKEN")
+		applyGroupOn(s.owner, s.otherMembers()[1])
+		restartWithoutRecord("NOT_OF_GROUP")
+		applyGroupOn(s.Nodes...)
+		restartWithoutRecord("PLACE_TAKEN")
 		run("kill " + pid + "; umount " + dir)
-		s.await("it is forgotten once it is gone", func(st cluster.Status) bool { _, ok := st.Has("PLACE_TAKEN", n); return !ok })
-		s.apply(file)
-		s.everywhere("app.yaml", "")
-		s.noFence()
-		s.noOutage()
+		s.awaitStatus("it is forgotten once it is gone", func(st cluster.Status) bool { _, ok := st.Has("PLACE_TAKEN", n); return !ok })
+		s.applyConfig(file)
+		s.setFileOnAllNodes("app.yaml", "")
+		s.assertNoFencing()
+		s.assertNoOutage()
 	})
 }

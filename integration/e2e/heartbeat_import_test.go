@@ -34,8 +34,8 @@ func heartbeatFiles() map[string]string {
 		"haresources": "node1 " + cluster.VIP + "/24/eth0 web::site\n", "resource.d/web": heartbeatScript}
 }
 
-// dryRun asks what applying a file would do, and gives the events that then must be told, in order.
-func (s *story) dryRun(node, file string) []string {
+// predictEvents asks what applying a file would do, and gives the events that then must be told, in order.
+func (s *scenario) predictEvents(node, file string) []string {
 	s.Helper()
 	out, err := s.Lab.RunInput(s.ctx, []byte(file), node, "picket", "apply", "--dry-run", "--json", "-")
 	s.must(err)
@@ -59,8 +59,8 @@ func TestHeartbeatImport(t *testing.T) {
 	if fi, err := os.Stat("/etc/ha.d"); err != nil || !fi.IsDir() {
 		t.Skip("needs /etc/ha.d, which the package resource-agents makes: a node's /etc is the host's, and cannot be written")
 	}
-	w := form(t, func(o *cluster.Options) { o.Lab.Witness = "node3" })
-	w.story("imported", func(s *story) {
+	w := newCluster(t, func(o *cluster.Options) { o.Lab.Witness = "node3" })
+	w.runScenario("imported", func(s *scenario) {
 		for _, n := range []string{"node1", "node2"} {
 			s.run(n, "mount", "-t", "tmpfs", "tmpfs", "/etc/ha.d")
 			for name, text := range heartbeatFiles() {
@@ -76,40 +76,40 @@ func TestHeartbeatImport(t *testing.T) {
 		if out.Code != 0 || !strings.Contains(out.Stderr, "two nodes and no quorum") {
 			s.Fatalf("exit %d: %s", out.Code, out.Stderr)
 		}
-		foreseen := s.dryRun("node1", out.Stdout)
-		if len(foreseen) != 1 { // the address runs already, the script is new
-			s.Errorf("the dry run foresees %q", foreseen)
+		predicted := s.predictEvents("node1", out.Stdout)
+		if len(predicted) != 1 { // the address runs already, the script is new
+			s.Errorf("the dry run foresees %q", predicted)
 		}
 		s.must(s.Apply(s.ctx, out.Stdout))
-		at := func(node string) func(cluster.Status) bool {
-			return func(st cluster.Status) bool { return running(st) && st.Group(cluster.Web).Owner == node }
+		runsOn := func(node string) func(cluster.Status) bool {
+			return func(st cluster.Status) bool { return isWebRunning(st) && st.Group(cluster.Web).Owner == node }
 		}
-		s.await("what was foreseen has happened, in that order", func(st cluster.Status) bool {
-			told := s.told()
-			for _, x := range foreseen {
+		s.awaitStatus("what was foreseen has happened, in that order", func(st cluster.Status) bool {
+			told := s.eventLog()
+			for _, x := range predicted {
 				_, after, ok := strings.Cut(told, x)
 				if !ok {
 					return false
 				}
 				told = after
 			}
-			return at("node1")(st)
+			return runsOn("node1")(st)
 		})
 		s.run("node1", "test", "-e", "/run/web.site")
-		s.picket("node1", "node", "standby", "node1")
-		s.await("node2 has it", at("node2"))
+		s.runPicket("node1", "node", "standby", "node1")
+		s.awaitStatus("node2 has it", runsOn("node2"))
 		s.run("node2", "test", "-e", "/run/web.site")
 		s.run("node1", "test", "!", "-e", "/run/web.site")
-		s.picket("node1", "node", "online", "node1")
-		s.await("node1 has it again", at("node1"))
+		s.runPicket("node1", "node", "online", "node1")
+		s.awaitStatus("node1 has it again", runsOn("node1"))
 		s.run("node1", "test", "-e", "/run/web.site")
-		told := s.told()
+		told := s.eventLog()
 		for _, pair := range [][2]string{{"released script", "released address"}, {"acquired address", "acquired script"}} {
 			if a, b := strings.Index(told, pair[0]), strings.LastIndex(told, pair[1]); a < 0 || b < a {
 				s.Errorf("%q does not come before %q:\n%s", pair[0], pair[1], told)
 			}
 		}
-		s.noFence()
-		s.must(s.Answers(s.ctx, act))
+		s.assertNoFencing()
+		s.must(s.Answers(s.ctx, actionTimeout))
 	})
 }

@@ -17,25 +17,25 @@ import (
 	"github.com/picket-ha/picket/integration/stall"
 )
 
-// inserter is the client of a host: it connects anew for each row, and writes down when which one was acknowledged.
-const inserter = `(n=$2
+// inserterScript is the client of a host: it connects anew for each row, and writes down when which one was acknowledged.
+const inserterScript = `(n=$2
 while n=$((n + 1)); do
 	timeout 1 psql -qw -h $1 -d "$3" -c "insert into acked values ($n)" && echo $n $(date +%s%N) >>/run/acked
 	sleep 0.05
 done) >/dev/null 2>&1 &`
 
-// database is PostgreSQL on node1 and node2 under a cluster manager.
-type database struct {
+// managedDatabase is PostgreSQL on node1 and node2 under a cluster manager.
+type managedDatabase struct {
 	hosts []string // where clients look for the primary
 	login string   // a connection string
-	// ready waits until a node could take over, move has the primary go there, and back revives it after a crash.
-	ready, back func(node string)
-	move        func(from, to string)
+	// awaitReady waits until a node could take over, move has the primary go there, and back revives it after a crash.
+	awaitReady, revive func(node string)
+	move               func(from, to string)
 }
 
-// acked returns the numbers and the times of the rows that were acknowledged.
-func (s *story) acked() (rows []string, times []time.Time) {
-	for line := range strings.Lines(s.seen(netlab.Client, "/run/acked")) {
+// ackedRows returns the numbers and the times of the rows that were acknowledged.
+func (s *scenario) ackedRows() (rows []string, times []time.Time) {
+	for line := range strings.Lines(s.readNodeFile(netlab.Client, "/run/acked")) {
 		row, at, _ := strings.Cut(strings.TrimSpace(line), " ")
 		if ns, err := strconv.ParseInt(at, 10, 64); err == nil {
 			rows, times = append(rows, row), append(times, time.Unix(0, ns))
@@ -45,60 +45,60 @@ func (s *story) acked() (rows []string, times []time.Time) {
 	return rows, times
 }
 
-// writes waits until some more rows are acknowledged.
-func (s *story) writes() {
+// awaitAckedRows waits until some more rows are acknowledged.
+func (s *scenario) awaitAckedRows() {
 	s.Helper()
-	before, _ := s.acked()
-	s.succeeds(netlab.Client, fmt.Sprintf("[ $(wc -l </run/acked) -gt %d ]", len(before)+10))
+	before, _ := s.ackedRows()
+	s.retryShell(netlab.Client, fmt.Sprintf("[ $(wc -l </run/acked) -gt %d ]", len(before)+10))
 }
 
-// outages logs, for a move and for the death of the primary's machine, the longest time without an acknowledged row.
-func (s *story) outages(db database) {
+// measureOutages logs, for a move and for the death of the primary's machine, the longest time without an acknowledged row.
+func (s *scenario) measureOutages(db managedDatabase) {
 	s.Helper()
-	psql := func(node string) string { return "psql -At -h " + s.addr(node) + " -d '" + db.login + "' -c " }
+	psql := func(node string) string { return "psql -At -h " + s.publicAddr(node) + " -d '" + db.login + "' -c " }
 	first, second := "node1", "node2"
-	s.succeeds(netlab.Client, psql(first)+"'select 1'")
-	if s.on(netlab.Client, "sh", "-c", psql(first)+"'select pg_is_in_recovery()'") != "f\n" {
+	s.retryShell(netlab.Client, psql(first)+"'select 1'")
+	if s.runOn(netlab.Client, "sh", "-c", psql(first)+"'select pg_is_in_recovery()'") != "f\n" {
 		first, second = second, first
 	}
-	s.succeeds(netlab.Client, psql(first)+"'create table if not exists acked (n bigint)'")
+	s.retryShell(netlab.Client, psql(first)+"'create table if not exists acked (n bigint)'")
 	for i, host := range db.hosts {
-		s.on(netlab.Client, "sh", "-c", inserter, "-", host, strconv.Itoa(i*1e9), db.login)
+		s.runOn(netlab.Client, "sh", "-c", inserterScript, "-", host, strconv.Itoa(i*1e9), db.login)
 	}
 	measure := func(what, to string, fault func()) {
-		db.ready(to)
-		s.writes()
-		_, before := s.acked()
+		db.awaitReady(to)
+		s.awaitAckedRows()
+		_, before := s.ackedRows()
 		fault()
-		s.succeeds(netlab.Client, "timeout 5 "+psql(to)+"'select pg_is_in_recovery()' | grep -x f")
-		s.writes()
-		rows, times := s.acked()
+		s.retryShell(netlab.Client, "timeout 5 "+psql(to)+"'select pg_is_in_recovery()' | grep -x f")
+		s.awaitAckedRows()
+		rows, times := s.ackedRows()
 		var longest time.Duration
 		for i := len(before); i < len(times); i++ {
 			longest = max(longest, times[i].Sub(times[i-1]))
 		}
-		stored := strings.Fields(s.on(netlab.Client, "sh", "-c", psql(to)+"'select n from acked'"))
+		stored := strings.Fields(s.runOn(netlab.Client, "sh", "-c", psql(to)+"'select n from acked'"))
 		lost := slices.DeleteFunc(rows, func(row string) bool { return slices.Contains(stored, row) })
-		load := strings.Fields(s.seen(to, "/proc/loadavg"))[0]
+		load := strings.Fields(s.readNodeFile(to, "/proc/loadavg"))[0]
 		s.Logf("%s: outage %.2f s, %d acknowledged rows lost so far, load %s", what, longest.Seconds(), len(lost), load)
 	}
 	for round := 1; ; round++ {
 		measure("move", second, func() { db.move(first, second) })
 		measure("crash", first, func() { s.must(s.Lab.Power(s.ctx, second, false)) })
-		if round == shared.repeat {
+		if round == suite.repeat {
 			return
 		}
 		s.must(s.Lab.Power(s.ctx, second, true))
-		db.back(second)
+		db.revive(second)
 	}
 }
 
-// bare is a lab whose nodes run no picket.
-func bare(t *testing.T) *world {
+// newClusterWithoutPicket is a lab whose nodes run no picket.
+func newClusterWithoutPicket(t *testing.T) *testCluster {
 	t.Helper()
 	stall.Report(t)
 	nodes := []string{"node1", "node2", "node3"}
-	lab, err := netlab.Start(t.Context(), netlab.Options{Dir: filepath.Join(t.TempDir(), "lab"), Nodes: nodes, EchoEvery: echoEvery})
+	lab, err := netlab.Start(t.Context(), netlab.Options{Dir: filepath.Join(t.TempDir(), "lab"), Nodes: nodes, EchoEvery: echoInterval})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -107,46 +107,48 @@ func bare(t *testing.T) *world {
 			t.Errorf("close the lab: %v", err)
 		}
 	})
-	return &world{Cluster: &cluster.Cluster{Lab: lab, Nodes: nodes}, t: t}
+	return &testCluster{Cluster: &cluster.Cluster{Lab: lab, Nodes: nodes}, t: t}
 }
 
-// TestPeers measures what a client of PostgreSQL sees under each cluster manager, -repeat times. It judges nothing
+// TestCompareClusterManagers measures what a client of PostgreSQL sees under each cluster manager, -repeat times. It judges nothing
 // but that the client is served again.
-func TestPeers(t *testing.T) {
+func TestCompareClusterManagers(t *testing.T) {
 	if os.Getenv("PICKET_PEERS") == "" {
 		t.Skip("measures for minutes, and wants the machine for itself: set PICKET_PEERS")
 	}
-	needs(t, "psql", "patroni", "etcd", "corosync", "pacemakerd", "fence_ipmilan", "/usr/lib/ocf/resource.d/heartbeat/pgsqlms")
-	for name, times := range map[string]string{"patroni-defaults": patroniDefaults, "patroni-least": patroniLeast} {
-		t.Run(name, func(t *testing.T) { bare(t).once("outages", func(s *story) { s.underPatroni(times) }) })
+	requirePrograms(t, "psql", "patroni", "etcd", "corosync", "pacemakerd", "fence_ipmilan", "/usr/lib/ocf/resource.d/heartbeat/pgsqlms")
+	for name, times := range map[string]string{"patroni-defaults": patroniDefaultTiming, "patroni-least": patroniFastestTiming} {
+		t.Run(name, func(t *testing.T) {
+			newClusterWithoutPicket(t).runStep("outages", func(s *scenario) { s.measurePatroni(times) })
+		})
 	}
-	t.Run("pacemaker", func(t *testing.T) { bare(t).once("outages", (*story).underPacemaker) })
-	t.Run("picket", underPicket)
+	t.Run("pacemaker", func(t *testing.T) { newClusterWithoutPicket(t).runStep("outages", (*scenario).measurePacemaker) })
+	t.Run("picket", measurePicket)
 }
 
-func underPicket(t *testing.T) {
-	p := formShop(t, "node1", "node2")
-	p.story("set-up", setUpShop)
-	p.once("outages", func(s *story) {
-		s.outages(database{
-			hosts: []string{dbAddress},
-			login: "user=shop password=shop",
-			ready: func(string) { (&dbStory{story: s, p: p}).whole() },
-			move:  func(_, to string) { s.picket("node3", "group", "move", "db", "--to", to) },
-			back:  func(string) { s.mend() },
+func measurePicket(t *testing.T) {
+	p := newDBCluster(t, "node1", "node2")
+	p.runDBScenario("set-up", testDBSetup)
+	p.runStep("outages", func(s *scenario) {
+		s.measureOutages(managedDatabase{
+			hosts:      []string{dbAddress},
+			login:      "user=shop password=shop",
+			awaitReady: func(string) { (&dbScenario{scenario: s, db: p}).awaitInSync() },
+			move:       func(_, to string) { s.runPicket("node3", "group", "move", "db", "--to", to) },
+			revive:     func(string) { s.healFaults() },
 		})
 	})
 }
 
-// underPatroni has no address: its clients ask both nodes all the time, which no proxy can beat.
-func (s *story) underPatroni(times string) {
-	s.patroni(times)
-	s.outages(database{
-		hosts: []string{s.addr("node1"), s.addr("node2")},
-		login: "user=postgres",
-		ready: func(n string) { s.succeeds(n, "curl -sf http://127.0.0.1:8008/synchronous") },
-		move:  s.switchover,
-		back:  func(n string) { s.succeeds(n, startPatroni) },
+// measurePatroni has no address: its clients ask both nodes all the time, which no proxy can beat.
+func (s *scenario) measurePatroni(times string) {
+	s.startPatroniCluster(times)
+	s.measureOutages(managedDatabase{
+		hosts:      []string{s.publicAddr("node1"), s.publicAddr("node2")},
+		login:      "user=postgres",
+		awaitReady: func(n string) { s.retryShell(n, "curl -sf http://127.0.0.1:8008/synchronous") },
+		move:       s.patroniSwitchover,
+		revive:     func(n string) { s.retryShell(n, startPatroni) },
 	})
 }
 
@@ -219,21 +221,21 @@ echo "primary_conninfo = 'host=$other user=postgres application_name=$(hostname)
 touch data/standby.signal`
 )
 
-func (s *story) underPacemaker() {
-	s.on("node1", "sh", "-ec", pafPrograms+pafPrimary)
-	s.on("node2", "sh", "-ec", pafPrograms+pafStandby)
-	s.on("node1", "sh", "-ec", "cd /etc/picket; bin/pg_ctl -D data stop")
-	s.must(runPacemaker(s.ctx, s.Cluster, strings.Replace(corosyncFile, "\ttoken: 5000\n", "", 1), pafCIB,
+func (s *scenario) measurePacemaker() {
+	s.runOn("node1", "sh", "-ec", pafPrograms+pafPrimary)
+	s.runOn("node2", "sh", "-ec", pafPrograms+pafStandby)
+	s.runOn("node1", "sh", "-ec", "cd /etc/picket; bin/pg_ctl -D data stop")
+	s.must(startPacemakerCluster(s.ctx, s.Cluster, strings.Replace(corosyncFile, "\ttoken: 5000\n", "", 1), pafCIB,
 		"crm_resource --locate --resource address | grep 'on: node'"))
-	s.outages(database{
+	s.measureOutages(managedDatabase{
 		hosts: []string{cluster.VIP},
 		login: "user=postgres",
-		ready: func(n string) {
-			s.succeeds("node3", "crm_resource --wait && crm_attribute -q -G -N "+n+" -n master-pg | grep -x 1000")
+		awaitReady: func(n string) {
+			s.retryShell("node3", "crm_resource --wait && crm_attribute -q -G -N "+n+" -n master-pg | grep -x 1000")
 		},
 		move: func(_, to string) {
-			s.on("node3", "sh", "-ec", "crm_resource --move --promoted -r db -N "+to+"; crm_resource --wait; crm_resource --clear -r db")
+			s.runOn("node3", "sh", "-ec", "crm_resource --move --promoted -r db -N "+to+"; crm_resource --wait; crm_resource --clear -r db")
 		},
-		back: func(n string) { s.succeeds(n, "set -e\n"+pafPrograms+pafStandby+"\n"+startPacemaker) },
+		revive: func(n string) { s.retryShell(n, "set -e\n"+pafPrograms+pafStandby+"\n"+startPacemakerScript) },
 	})
 }

@@ -43,8 +43,8 @@ vrrp_instance web {
 }
 `
 
-// serve stands for a service that runs on the master alone, and is ready a moment after its start.
-const serve = `#!/bin/sh
+// masterServiceScript stands for a service that runs on the master alone, and is ready a moment after its start.
+const masterServiceScript = `#!/bin/sh
 case $1 in
 start) (sleep 1; touch /run/master) >/dev/null 2>&1 & ;;
 stop) rm -f /run/master ;;
@@ -60,9 +60,9 @@ func TestKeepalivedImport(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := form(t, func(o *cluster.Options) { o.Lab.Witness = "node3" })
-	w.story("imported", func(s *story) {
-		s.everywhere("scripts/keepalived", string(script))
+	w := newCluster(t, func(o *cluster.Options) { o.Lab.Witness = "node3" })
+	w.runScenario("imported", func(s *scenario) {
+		s.setFileOnAllNodes("scripts/keepalived", string(script))
 		for n, priority := range map[string]string{"node1": "101", "node2": "100"} {
 			out, err := s.Lab.RunInput(s.ctx, []byte(strings.Replace(keepalivedConf, "PRIORITY", priority, 1)), "node1", "sh", "-c",
 				"mkdir -p /run/"+n+" && cat >/run/"+n+"/keepalived.conf")
@@ -70,7 +70,7 @@ func TestKeepalivedImport(t *testing.T) {
 				s.Fatalf("%s: %s", n, out.Stderr)
 			}
 			s.run(n, "touch", "/run/healthy")
-			s.run(n, "sh", "-c", `printf %s "$0" >/run/serve`, serve)
+			s.run(n, "sh", "-c", `printf %s "$0" >/run/serve`, masterServiceScript)
 		}
 		out, err := s.Ask(s.ctx, "node1", "import", "keepalived", "--cluster", "demo", "/run/node1/keepalived.conf",
 			"/run/node2/keepalived.conf")
@@ -79,25 +79,25 @@ func TestKeepalivedImport(t *testing.T) {
 			s.Fatalf("exit %d: %s%s", out.Code, out.Stdout, out.Stderr)
 		}
 		s.must(s.Apply(s.ctx, out.Stdout))
-		has := func(node string) {
+		awaitMaster := func(node string) {
 			s.Helper()
-			s.await(node+" has it", func(st cluster.Status) bool {
+			s.awaitStatus(node+" has it", func(st cluster.Status) bool {
 				out, err := s.Lab.Run(s.ctx, node, "test", "-e", "/run/master")
-				return running(st) && st.Group(cluster.Web).Owner == node && err == nil && out.Code == 0
+				return isWebRunning(st) && st.Group(cluster.Web).Owner == node && err == nil && out.Code == 0
 			})
-			s.must(s.Answers(s.ctx, act))
+			s.must(s.Answers(s.ctx, actionTimeout))
 		}
-		has("node1")
+		awaitMaster("node1")
 		s.run("node1", "rm", "/run/healthy")
-		has("node2")
+		awaitMaster("node2")
 		s.run("node1", "test", "!", "-e", "/run/master")
 		s.run("node1", "touch", "/run/healthy")
-		s.picket("node1", "group", "cleanup", cluster.Web)
+		s.runPicket("node1", "group", "cleanup", cluster.Web)
 		s.must(s.Lab.Kill(s.ctx, "node2"))
-		has("node1")
+		awaitMaster("node1")
 		s.must(s.Lab.StartDaemon(s.ctx, "node2"))
 		s.run("node1", "rm", "/run/master")
-		has("node2")
-		s.noFence()
+		awaitMaster("node2")
+		s.assertNoFencing()
 	})
 }

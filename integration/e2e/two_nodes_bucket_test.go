@@ -30,19 +30,19 @@ const (
 	minioDir      = netlab.NodeLabDir + "/shared/minio"
 )
 
-// minio is a real S3 server on the client's machine.
-type minio struct {
+// minioServer is a real S3 server on the client's machine.
+type minioServer struct {
 	signals chan os.Signal
 	lab     *netlab.Lab
 	kill    func()
 }
 
-func keyFile(lab *netlab.Lab, node string) string {
+func credentialsFile(lab *netlab.Lab, node string) string {
 	return filepath.Join(lab.Dir(), "nodes", node, "etc", "witness.credentials")
 }
 
 // install gives the server its bucket and a certificate, and each node that certificate and the key.
-func (m *minio) install(c *cluster.Cluster, program string) error {
+func (m *minioServer) install(c *cluster.Cluster, program string) error {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return err
@@ -58,7 +58,7 @@ func (m *minio) install(c *cluster.Cluster, program string) error {
 		os.WriteFile(dir+"/public.crt", cert, 0o600),
 		os.WriteFile(dir+"/private.key", pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: secret}), 0o600))
 	for _, n := range c.Nodes {
-		file := keyFile(c.Lab, n)
+		file := credentialsFile(c.Lab, n)
 		err = errors.Join(err, os.WriteFile(file, []byte(bucketKey), 0o600), os.WriteFile(filepath.Dir(file)+"/minio.crt", cert, 0o644))
 	}
 	m.lab, m.signals = c.Lab, make(chan os.Signal)
@@ -66,7 +66,7 @@ func (m *minio) install(c *cluster.Cluster, program string) error {
 }
 
 // start runs the server until kill, or the end of the lab.
-func (m *minio) start() {
+func (m *minioServer) start() {
 	done := make(chan struct{})
 	m.kill = func() { m.signals <- syscall.SIGKILL; <-done }
 	go func() {
@@ -80,25 +80,25 @@ func (m *minio) start() {
 	}()
 }
 
-// hang stops the server until the returned function is called.
-func (m *minio) hang() (goOn func()) {
+// suspend stops the server until the returned function is called.
+func (m *minioServer) suspend() (resume func()) {
 	m.signals <- syscall.SIGSTOP
 	return func() { m.signals <- syscall.SIGCONT }
 }
 
-// cannotVote waits until each node says that just these fail at the witness, with a remedy, and promises to survive the
+// assertWitnessFailsFor waits until each node says that just these fail at the witness, with a remedy, and promises to survive the
 // loss of a node only where the other one could take the vote. Nothing else may have happened.
-func (s *story) cannotVote(remedy string, nodes ...string) {
+func (s *scenario) assertWitnessFailsFor(remedy string, nodes ...string) {
 	s.Helper()
 	for _, asked := range s.Nodes {
-		s.must(cluster.Until(s.ctx, act, func() (string, error) {
+		s.must(cluster.Until(s.ctx, actionTimeout, func() (string, error) {
 			st, err := s.StatusOf(s.ctx, asked)
 			if err != nil || len(st.Survives.Nodes) != 2 {
 				return asked + " answers", nil
 			}
 			for i, n := range st.Survives.Nodes {
-				c, told := st.Has("WITNESS_FAILS", n.Node+":"+bucketAddress)
-				if fails := slices.Contains(nodes, n.Node); told != fails || told && !strings.Contains(c.Text, remedy) || st.Survives.Nodes[1-i].OK == fails {
+				c, reported := st.Has("WITNESS_FAILS", n.Node+":"+bucketAddress)
+				if fails := slices.Contains(nodes, n.Node); reported != fails || reported && !strings.Contains(c.Text, remedy) || st.Survives.Nodes[1-i].OK == fails {
 					return asked + " tells how " + n.Node + " stands; " + st.Line() + "; " + c.Text, nil
 				}
 			}
@@ -110,10 +110,10 @@ func (s *story) cannotVote(remedy string, nodes ...string) {
 	s.Logf("%s", out.Stdout)
 	st, err := s.Status(s.ctx)
 	s.must(err)
-	s.unmoved(st)
-	s.noElection(st)
-	s.noOutage()
-	s.noFence()
+	s.assertNotMoved(st)
+	s.assertNoElection(st)
+	s.assertNoOutage()
+	s.assertNoFencing()
 }
 
 // Two machines whose third vote lies in a bucket. The cluster is founded before the server runs and the nodes have its key.
@@ -123,8 +123,8 @@ func TestTwoMachinesAndABucket(t *testing.T) {
 	if i < 0 {
 		t.Skip("needs MinIO, which Debian does not package: name the program in PICKET_S3_SERVERS")
 	}
-	var m minio
-	w := form(t, twoMachines(bucketAddress), func(o *cluster.Options) {
+	var m minioServer
+	w := newCluster(t, withTwoNodes(bucketAddress), func(o *cluster.Options) {
 		o.Ready = func(ctx context.Context, c *cluster.Cluster) error {
 			out, _ := c.Ask(ctx, c.Nodes[0], "status")
 			if t.Log(out.Stdout); !strings.Contains(out.Stdout, "witness.credentials") {
@@ -134,7 +134,7 @@ func TestTwoMachinesAndABucket(t *testing.T) {
 				return err
 			}
 			m.start()
-			_, err := c.Await(ctx, settle, func(st cluster.Status) string {
+			_, err := c.Await(ctx, settleTimeout, func(st cluster.Status) string {
 				if st.Quorum.Reachable < 3 {
 					return "there are three votes"
 				}
@@ -143,63 +143,63 @@ func TestTwoMachinesAndABucket(t *testing.T) {
 			return err
 		}
 	})
-	w.story("server-hangs", func(s *story) {
-		goOn := m.hang()
-		defer goOn()
-		s.cannotVote("check that the server is running", s.Nodes...)
-		goOn()
-		s.cannotVote("")
+	w.runScenario("server-hangs", func(s *scenario) {
+		resume := m.suspend()
+		defer resume()
+		s.assertWitnessFailsFor("check that the server is running", s.Nodes...)
+		resume()
+		s.assertWitnessFailsFor("")
 	})
-	w.story("server-is-killed", func(s *story) {
+	w.runScenario("server-is-killed", func(s *scenario) {
 		m.kill()
 		func() {
 			defer m.start()
-			s.cannotVote("check that the server is running", s.Nodes...)
+			s.assertWitnessFailsFor("check that the server is running", s.Nodes...)
 		}()
-		s.cannotVote("")
+		s.assertWitnessFailsFor("")
 	})
-	w.pairStories(func(string) string { return bucketAddress })
-	w.story("claim-outlasts-the-server", func(s *story) {
+	w.runTwoNodeScenarios(func(string) string { return bucketAddress })
+	w.runScenario("claim-outlasts-the-server", func(s *scenario) {
 		s.must(s.Lab.Power(s.ctx, s.owner, false))
-		s.takenOver()
-		s.must(s.Lab.Power(s.ctx, s.standby(), false))
+		s.awaitFailover()
+		s.must(s.Lab.Power(s.ctx, s.peer(), false))
 		m.kill()
 		func() {
 			defer m.start()
 			s.must(s.Lab.Power(s.ctx, s.owner, true))
-			s.waits(s.owner, "VOTE_NOT_FOUND")
+			s.assertWaitsWithoutQuorum(s.owner, "VOTE_NOT_FOUND")
 		}()
-		s.waits(s.owner, "OTHER_WENT_ON")
+		s.assertWaitsWithoutQuorum(s.owner, "OTHER_WENT_ON")
 	})
-	w.story("standby-has-a-wrong-key", func(s *story) {
-		mend := func() { s.must(os.WriteFile(keyFile(s.Lab, s.standby()), []byte(bucketKey), 0o600)) }
-		defer mend()
-		s.must(os.WriteFile(keyFile(s.Lab, s.standby()), []byte(strings.Replace(bucketKey, "hush", "loud", 1)), 0o600))
-		s.cannotVote("put a valid access key", s.standby())
+	w.runScenario("standby-has-a-wrong-key", func(s *scenario) {
+		restoreKey := func() { s.must(os.WriteFile(credentialsFile(s.Lab, s.peer()), []byte(bucketKey), 0o600)) }
+		defer restoreKey()
+		s.must(os.WriteFile(credentialsFile(s.Lab, s.peer()), []byte(strings.Replace(bucketKey, "hush", "loud", 1)), 0o600))
+		s.assertWitnessFailsFor("put a valid access key", s.peer())
 		s.must(s.Lab.Power(s.ctx, s.owner, false))
-		s.waits(s.standby(), "VOTE_NOT_FOUND")
-		s.noPower("")
-		mend()
-		s.takenOver()
+		s.assertWaitsWithoutQuorum(s.peer(), "VOTE_NOT_FOUND")
+		s.assertNoPowerCommands("")
+		restoreKey()
+		s.awaitFailover()
 	})
-	w.story("owner-has-no-key", func(s *story) {
-		defer func() { s.must(os.WriteFile(keyFile(s.Lab, s.owner), []byte(bucketKey), 0o600)) }()
-		s.must(os.Remove(keyFile(s.Lab, s.owner)))
-		s.cannotVote("the lines aws_access_key_id=", s.owner)
+	w.runScenario("owner-has-no-key", func(s *scenario) {
+		defer func() { s.must(os.WriteFile(credentialsFile(s.Lab, s.owner), []byte(bucketKey), 0o600)) }()
+		s.must(os.Remove(credentialsFile(s.Lab, s.owner)))
+		s.assertWitnessFailsFor("the lines aws_access_key_id=", s.owner)
 		s.must(s.Lab.Power(s.ctx, s.owner, false))
-		s.takenOver()
+		s.awaitFailover()
 	})
-	w.story("to-other-witnesses-and-back", func(s *story) {
+	w.runScenario("to-other-witnesses-and-back", func(s *scenario) {
 		s.changeWitness("bmc", "BMC of "+s.owner)
-		s.must(os.Chmod(keyFile(s.Lab, s.standby()), 0o644))
-		if said := s.refused(s.owner, "witness", "use", bucketAddress); !strings.Contains(said, s.standby()) || !strings.Contains(said, "chmod 600") {
+		s.must(os.Chmod(credentialsFile(s.Lab, s.peer()), 0o644))
+		if said := s.runPicketRefused(s.owner, "witness", "use", bucketAddress); !strings.Contains(said, s.peer()) || !strings.Contains(said, "chmod 600") {
 			s.Errorf("of a key that all may read it said: %s", said)
 		}
-		s.must(os.Chmod(keyFile(s.Lab, s.standby()), 0o600))
+		s.must(os.Chmod(credentialsFile(s.Lab, s.peer()), 0o600))
 		s.changeWitness(bucketAddress, bucketAddress)
-		defer m.hang()()
-		s.changeWitness(w.serveWitness().Address, witnessPlace)
+		defer m.suspend()()
+		s.changeWitness(w.startWitnessServer().Address, witnessServerStore)
 		s.must(s.Lab.Power(s.ctx, s.owner, false))
-		s.takenOver()
+		s.awaitFailover()
 	})
 }

@@ -1,0 +1,219 @@
+//go:build integration && slow
+
+package e2e
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"path"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/picket-ha/picket/integration/freeport"
+	"github.com/picket-ha/picket/integration/history"
+	"github.com/picket-ha/picket/integration/netlab/cluster"
+	"github.com/picket-ha/picket/integration/pager"
+	"github.com/picket-ha/picket/integration/smtptest"
+)
+
+// fastMonitoringFiles are the shipped files of Prometheus and Alertmanager with times that a story can wait for. Their order is
+// kept, and the shortest wait of an alert stays longer than a takeover. Hours at their true length are played in
+// packaging/monitoring.
+var fastMonitoringFiles = pager.Files{Dir: "../../packaging/monitoring", Port: freeport.Find, Times: map[string]string{
+	"15s": "1s", "30s": "2s", "45s": "8s", "1m": "10s", "2m": "15s", "5m": "20s", "6m": "24s",
+	"10m": "26s", "15m": "28s", "30m": "30s", "for: 1h": "for: 34s",
+}}
+
+// allRulesDue is after how long every rule of hurried has had its turn, and its mail is sent.
+const allRulesDue = 45 * time.Second
+
+// pagerInbox is a cluster that Prometheus watches.
+type pagerInbox struct {
+	smtp     smtptest.Server
+	consumed int
+}
+
+// startMonitoring starts Prometheus and Alertmanager. They are outside the lab, and read what "picket metrics" prints on a node.
+func (w *testCluster) startMonitoring() *pagerInbox {
+	var nodes []string
+	for _, n := range w.Nodes {
+		s := httptest.NewServer(http.HandlerFunc(func(to http.ResponseWriter, r *http.Request) {
+			out, err := w.Ask(r.Context(), n, "metrics")
+			if err != nil || out.Code != 0 {
+				http.Error(to, "no daemon", http.StatusBadGateway)
+				return
+			}
+			to.Header().Set("Content-Type", "text/plain; version=0.0.4")
+			fmt.Fprint(to, out.Stdout)
+		}))
+		w.t.Cleanup(s.Close)
+		nodes = append(nodes, s.Listener.Addr().String())
+	}
+	p := &pagerInbox{}
+	pager.Prometheus(w.t, fastMonitoringFiles, nodes, pager.Alertmanager(w.t, fastMonitoringFiles, p.smtp.Serve))
+	return p
+}
+
+// expectMails waits for the next mails, and then for a while longer. It demands that they match these patterns, and
+// that there are no others.
+func (p *pagerInbox) expectMails(s *scenario, watch time.Duration, want ...string) {
+	s.Helper()
+	end := time.Now().Add(watch)
+	err := cluster.Until(s.ctx, watch+settleTimeout, func() (string, error) {
+		if len(p.smtp.Letters()) < p.consumed+len(want) || time.Now().Before(end) {
+			return "mail", nil
+		}
+		return "", nil
+	})
+	got := pager.Subjects(p.smtp.Letters())[p.consumed:]
+	p.consumed += len(got)
+	if len(got) > 0 {
+		s.Logf("mail: %q", got)
+	}
+	matches := func(pattern, mail string) bool { ok, _ := path.Match(pattern, mail); return ok }
+	slices.Sort(got)
+	if slices.Sort(want); err != nil || !slices.EqualFunc(want, got, matches) {
+		s.Errorf("want %q (%v)", want, err)
+	}
+}
+
+// healAndExpectResolved mends everything, and demands that the end of each of these mails is told, and nothing else.
+func (p *pagerInbox) healAndExpectResolved(s *scenario, subjects ...string) {
+	s.Helper()
+	s.healFaults()
+	var want []string
+	for _, m := range subjects {
+		want = append(want, strings.Replace(m, ": ", ": Resolved: ", 1))
+	}
+	p.expectMails(s, 0, want...)
+}
+
+func nodeDownSubject(node string) string { return "admins: " + node + " of cluster prod is down" }
+
+func newMonitoredCluster(t *testing.T, options ...func(*cluster.Options)) *testCluster {
+	pager.Need(t, "prometheus", "prometheus-alertmanager")
+	return newCluster(t, options...)
+}
+
+// fragileScript is a service that runs unless a file forbids it.
+const fragileScript = `#!/bin/sh
+case $1 in
+start) [ ! -e /etc/picket/broken ] && touch /run/fragile ;;
+stop) rm -f /run/fragile ;;
+*) [ -e /run/fragile ] && [ ! -e /etc/picket/broken ] || exit 3 ;;
+esac
+`
+
+// One cause is one mail from Alertmanager, and one more when it is over.
+func TestAlertmanagerMails(t *testing.T) {
+	w := newMonitoredCluster(t)
+	p := w.startMonitoring()
+	w.runScenario("a node dies with its BMC", func(s *scenario) {
+		s.applyConfig(manyGroupsFile(s.Nodes, 20))
+		held := 0
+		s.awaitStatus("20 groups run", func(st cluster.Status) bool {
+			held = 0
+			for _, g := range st.Groups {
+				if g.Owner == s.owner {
+					held++
+				}
+			}
+			return len(st.Groups) == 20 && s.Missing(st) == ""
+		})
+		s.must(s.Lab.Unplug(s.ctx, s.owner))
+		subject := fmt.Sprintf("oncall: %s of cluster prod is down, and %d services cannot fail over", s.owner, held)
+		p.expectMails(s, allRulesDue, subject)
+		p.healAndExpectResolved(s, subject)
+	})
+	w.runScenario("the leader dies, and then a service fails by itself", func(s *scenario) {
+		s.setFileOnAllNodes("scripts/fragile", fragileScript)
+		s.applyConfig(clusterFile(s.Nodes, "", "") + strings.ReplaceAll(appGroup, "scripts/app", "scripts/fragile"))
+		dead := s.awaitStatus("app runs", func(st cluster.Status) bool { return len(st.Groups) == 2 && s.Missing(st) == "" }).Leader
+		s.must(s.Lab.Power(s.ctx, dead, false))
+		p.expectMails(s, allRulesDue, nodeDownSubject(dead))
+		s.setFileOnAllNodes("broken", "yes")
+		const app = "oncall: app is down on all nodes of cluster prod"
+		p.expectMails(s, 0, app)
+		s.setFileOnAllNodes("broken", "")
+		s.runPicket(s.awaitStatus("somebody leads", cluster.Status.Current).Leader, "group", "cleanup", "app")
+		p.healAndExpectResolved(s, nodeDownSubject(dead), app)
+	})
+	w.runScenario("two nodes die", func(s *scenario) {
+		dead := s.otherMembers()
+		for _, n := range dead {
+			s.must(s.Lab.Unplug(s.ctx, n))
+		}
+		const rest = "o leader in cluster prod, failover and fencing are unavailable"
+		p.expectMails(s, allRulesDue, "oncall: "+strings.Join(dead, ", ")+" down: n"+rest)
+		s.healFaults()
+		s.awaitHealthy()
+		p.expectMails(s, 25*time.Second, "oncall: Resolved: *"+rest) // the nodes answer a moment before one leads
+	})
+}
+
+// An upgrade from the newest release and the way back are nothing that somebody is told of. Faults before it is
+// final are, and so is a leader that is lost again and again.
+func TestAlertmanagerMailsInUpgrade(t *testing.T) {
+	old, err := history.Build(t.Context(), history.Releases[len(history.Releases)-1], t.TempDir())
+	if errors.Is(err, history.ErrAbsent) {
+		t.Skip(err)
+	} else if err != nil {
+		t.Fatal(err)
+	}
+	w := newMonitoredCluster(t, func(o *cluster.Options) { o.Lab.Picket = old })
+	p := w.startMonitoring()
+	// The worst order is to take on the leader each time.
+	replaceLeaderFirst := func(s *scenario, replace func(node string)) {
+		for left := slices.Clone(s.Nodes); len(left) > 0; {
+			i := max(slices.Index(left, s.awaitStatus("somebody leads", cluster.Status.Current).Leader), 0)
+			replace(left[i])
+			p.expectMails(s, 2*time.Second) // Prometheus sees every leader
+			left = slices.Delete(left, i, i+1)
+		}
+	}
+	w.runScenario("there by reload, back by restart, there by standby and reboot", func(s *scenario) {
+		s.installProgram(suite.binary, "picket")
+		replaceLeaderFirst(s, s.replaceByReload)
+		s.installProgram(old, "picket")
+		replaceLeaderFirst(s, s.replaceByRestart)
+		s.installProgram(suite.binary, "picket")
+		replaceLeaderFirst(s, func(n string) {
+			s.runPicket(n, "node", "standby", n)
+			s.replaceByReboot(n)
+			s.runPicket(n, "node", "online", n)
+		})
+		p.expectMails(s, allRulesDue)
+	})
+	w.runScenario("the owner dies, and its service moves", func(s *scenario) {
+		s.must(s.Lab.Power(s.ctx, s.owner, false))
+		p.expectMails(s, allRulesDue, nodeDownSubject(s.owner))
+		p.healAndExpectResolved(s, nodeDownSubject(s.owner))
+	})
+	w.runScenario("the only node of a service dies", func(s *scenario) {
+		s.applyConfig(clusterFile(s.Nodes, "", "") + "  one: {nodes: [node3], resources: [{ip: 192.168.60.210/24, interface: eth0}]}\n")
+		s.awaitStatus("it runs", func(st cluster.Status) bool { return st.Group("one").State == "running" })
+		s.must(s.Lab.Power(s.ctx, "node3", false))
+		const subject = "oncall: node3 of cluster prod is down, and 1 service cannot fail over"
+		p.expectMails(s, allRulesDue, subject)
+		p.healAndExpectResolved(s, subject)
+	})
+	w.runScenario("the leader is lost four times", func(s *scenario) {
+		for range 4 {
+			lead := s.awaitHealthy().Leader
+			s.must(s.Lab.Pause(s.ctx, lead))
+			s.must(cluster.Until(s.ctx, actionTimeout, func() (string, error) {
+				st, err := s.StatusOf(s.ctx, s.Nodes[(s.Index(lead)+1)%len(s.Nodes)])
+				if err != nil || st.Leader == "" || st.Leader == lead {
+					return "another leader", nil
+				}
+				return "", nil
+			}))
+			s.healFaults()
+		}
+		p.expectMails(s, 0, "admins: Cluster prod has changed its leader repeatedly in the last hour")
+	})
+}

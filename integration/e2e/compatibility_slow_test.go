@@ -1,0 +1,44 @@
+//go:build integration && slow
+
+package e2e
+
+import (
+	"testing"
+)
+
+// Every command line and route of a release is given to its cluster, and again after the upgrade: by the new program
+// while the way back is open, and by the old one when it is closed.
+func TestOldScripts(t *testing.T) {
+	forEachRelease(t, func(t *testing.T, r release) {
+		old := r.program
+		commands := parseCommands(t, old)
+		w := newReleaseCluster(t, old)
+		var routes []string
+		var cliResponses, apiResponses map[string]response
+		w.runScenario("the release", func(s *scenario) {
+			s.installProgram(old, "picket-old")
+			s.writeInputFiles()
+			// The upgrade reloads every daemon and so ends this condition. Both versions must answer in the same state.
+			if hasCondition(s.awaitHealthy(), "TIMING_PENDING") {
+				s.replaceAllDaemons(old, s.replaceByReload)
+				s.awaitQuiescent()
+			}
+			routes = s.discoverRoutes(old)
+			cliResponses, apiResponses = s.runAllCommands("picket", commands), s.callAllRoutes(routes)
+			if s.Logf("routes: %v", routes); len(routes) == 0 {
+				s.Error("no routes were found")
+			}
+		})
+		w.runScenario("upgraded", func(s *scenario) {
+			s.replaceAllDaemons(suite.binary, s.replaceByReload)
+			s.awaitQuiescent()
+			s.assertCompatible(cliResponses, s.runAllCommands("picket", commands))
+			s.assertCompatible(apiResponses, s.callAllRoutes(routes))
+		})
+		w.runScenario("final, and the old program", func(s *scenario) {
+			s.runPicket(s.owner, "upgrade", "finalize")
+			s.assertCompatible(cliResponses, s.runAllCommands("picket-old", commands))
+			s.assertCompatible(apiResponses, s.callAllRoutes(routes))
+		})
+	})
+}

@@ -1,0 +1,91 @@
+//go:build integration && slow
+
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/picket-ha/picket/integration/netlab/cluster"
+)
+
+// maxGroups is the largest number of groups that a cluster may have (docs/reference/cluster-configuration.md).
+const maxGroups = 256
+
+// manyGroupsTimeout bounds the wait for all of them: it is there for a cluster that never comes to rest, and judges nothing.
+const manyGroupsTimeout = 3 * time.Minute
+
+// manyGroupsFile is a cluster file with n groups in all, of one address each, that all prefer the same node.
+func manyGroupsFile(nodes []string, n int) string {
+	var b strings.Builder
+	b.WriteString(clusterFile(nodes, "", ""))
+	for i := 1; i < n; i++ { // the first one is the lab's own
+		fmt.Fprintf(&b, "  g%03d: {nodes: [%s], resources: [{ip: 192.168.%d.%d/24, interface: eth0}]}\n", i,
+			strings.Join(nodes, ", "), 70+i/250, 1+i%250)
+	}
+	return b.String()
+}
+
+// Hundreds of groups come up at once on one node, move to another together, and are taken over when that one dies. All
+// that time every owner keeps its lease: a burst of starts never delays a renewal for long. The observers do not look:
+// they would judge thousands of announcements of addresses that are not theirs.
+func TestManyGroups(t *testing.T) {
+	w := newSerialCluster(t)
+	ctx, cancel := context.WithTimeout(t.Context(), 4*manyGroupsTimeout)
+	defer cancel()
+	s := &scenario{Cluster: w.Cluster, T: t, ctx: ctx}
+	defer func() {
+		if t.Failed() {
+			t.Logf("%s", w.Logs(40))
+		}
+	}()
+	s.must(s.Apply(s.ctx, manyGroupsFile(s.Nodes, maxGroups)))
+	owner := s.awaitAllGroupsRunning("all groups have come up", "")
+	s.runPicket(owner, "node", "standby", owner)
+	next := s.awaitAllGroupsRunning("all groups have left "+owner, owner)
+	s.runPicket(owner, "node", "online", owner)
+	s.assertNoLeaseLost()
+	if list := s.fenceHistory(); len(list) != 0 {
+		s.Errorf("somebody was fenced: %+v", list)
+	}
+	s.must(s.Lab.Power(s.ctx, next, false))
+	s.awaitAllGroupsRunning("all groups were taken over from "+next, next)
+	s.assertNoLeaseLost()
+	if list := s.fenceHistory(); len(list) != 1 || list[0].Node != next {
+		s.Errorf("fences: %+v", list)
+	}
+}
+
+// awaitAllGroupsRunning waits until every group runs, none of them on a node that they have left, and returns the owner of web.
+func (s *scenario) awaitAllGroupsRunning(what, formerOwner string) string {
+	s.Helper()
+	st := s.awaitStatusWithin(manyGroupsTimeout, what, func(st cluster.Status) bool {
+		for _, g := range st.Groups {
+			if g.State != "running" || g.Owner == formerOwner {
+				return false
+			}
+		}
+		return len(st.Groups) == maxGroups
+	})
+	return st.Group(cluster.Web).Owner
+}
+
+// assertNoLeaseLost demands that no daemon has ever stopped a group for want of a lease. The events of hundreds of groups
+// outlive no minute: the logs do.
+func (s *scenario) assertNoLeaseLost() {
+	s.Helper()
+	for _, n := range s.Nodes {
+		log, err := os.ReadFile(filepath.Join(s.Lab.Dir(), "nodes", n, "daemon.log"))
+		s.must(err)
+		for _, line := range strings.Split(string(log), "\n") {
+			if strings.Contains(line, "LEASE_LOST") || strings.Contains(line, "this machine is reset") {
+				s.Fatalf("%s: %s", n, line)
+			}
+		}
+	}
+}

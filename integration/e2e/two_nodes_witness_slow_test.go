@@ -1,0 +1,29 @@
+//go:build integration && slow
+
+package e2e
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/picket-ha/picket/integration/netlab/cluster"
+)
+
+// Three nodes become two, and three again, beside their service.
+func TestThirdNodeLeavesAndRejoins(t *testing.T) {
+	w := newCluster(t, func(o *cluster.Options) { o.Lab.Witness = "node3" })
+	w.runScenario("and-back", func(s *scenario) {
+		if said := s.runPicket(s.owner, "witness", "use", "bmc"); !strings.Contains(said, "once only two nodes") {
+			s.Errorf("it said:\n%s", said)
+		}
+		s.must(s.Lab.StopDaemon(s.ctx, "node3"))
+		s.retryPicket(s.owner, "node", "remove", "node3")
+		s.wipeNode("node3")
+		s.awaitWitnessVoteAt("BMC of " + s.owner)
+		s.must(s.Lab.Unplug(s.ctx, s.peer()))
+		s.assertContinuesAlone()
+		s.rejoinNode("node3", "witness") // while the standby is away
+		s.awaitStatus("three nodes vote", func(st cluster.Status) bool { return st.NodeNamed("node3").Voter && st.Witness.Epoch == "" })
+		s.assertNoOutage()
+	})
+}

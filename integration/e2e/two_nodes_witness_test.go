@@ -1,0 +1,142 @@
+//go:build integration
+
+package e2e
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/picket-ha/picket/integration/netlab"
+	"github.com/picket-ha/picket/integration/netlab/cluster"
+	"github.com/picket-ha/picket/integration/tier"
+)
+
+const witnessServerStore = "picket:192.168.60.250/demo"
+
+func (w *testCluster) startWitnessServer() *cluster.WitnessMachine {
+	m, err := w.ServeWitness(w.t.Context(), "picket")
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	w.t.Cleanup(m.Close)
+	return m
+}
+
+// changeWitness demands that no client notices that.
+func (s *scenario) changeWitness(address, store string) {
+	s.Helper()
+	said := s.retryPicket(s.owner, "witness", "use", address)
+	if !strings.Contains(said, "is stored at") || !strings.Contains(said, "tolerates the failure") {
+		s.Errorf("it said:\n%s", said)
+	}
+	s.awaitStatus("the vote lies at "+store, func(st cluster.Status) bool { return strings.HasSuffix(st.Witness.Place, store) })
+	s.assertNoOutage()
+}
+
+// wipeNode takes all of picket from a machine whose daemon is stopped.
+func (s *scenario) wipeNode(node string) {
+	dir := filepath.Join(s.Lab.Dir(), "nodes", node)
+	s.must(os.Remove(filepath.Join(dir, "etc", "node.yaml")))
+	list, err := os.ReadDir(filepath.Join(dir, "lib"))
+	s.must(err)
+	for _, e := range list {
+		s.must(os.RemoveAll(filepath.Join(dir, "lib", e.Name())))
+	}
+}
+
+// rejoinNode joins a machine that was wiped, by the owner.
+func (s *scenario) rejoinNode(node, role string) {
+	i := s.Index(node)
+	token := strings.Fields(s.runPicket(s.owner, "token", "create"))
+	s.retryPicket(node, "join", netlab.Addr(s.Index(s.owner), netlab.LinkPublic).String(), "--token", token[4], "--name", node, "--role", role, "--no-start",
+		"--link", "eth0="+netlab.Addr(i, netlab.LinkPublic).String(), "--link", "eth1="+netlab.Addr(i, netlab.LinkHeartbeat).String())
+	s.must(s.Lab.StartDaemon(s.ctx, node))
+}
+
+// Two machines whose third vote lies at a witness machine.
+func TestTwoMachinesAndAWitness(t *testing.T) {
+	w := newCluster(t, withTwoNodes("bmc"))
+	m := w.startWitnessServer()
+	w.runScenario("from-the-bmcs", func(s *scenario) {
+		if said := s.runPicket(s.peer(), "events"); strings.Contains(said, "GOES_ON_ALONE") {
+			s.Errorf("the vote was taken while the cluster was formed:\n%s", said)
+		}
+		out, err := s.Picket(s.ctx, s.owner, "witness", "use", "s3:https://192.168.60.250:9/votes")
+		if err != nil || out.Code != 4 || s.awaitHealthy().Witness.Address != "bmc" {
+			s.Errorf("a witness that is not there was taken: %+v, %v", out, err)
+		}
+		s.changeWitness(m.Address, witnessServerStore)
+	})
+	w.runScenario("witness-hangs", func(s *scenario) {
+		defer m.Hang()()
+		st := s.awaitStatus("status says so", func(st cluster.Status) bool {
+			_, reported := st.Has("WITNESS_FAILS", "")
+			return reported && len(st.Survives.Nodes) == 2 && !st.Survives.Nodes[0].OK && !st.Survives.Nodes[1].OK
+		})
+		s.assertNotMoved(st)
+		s.assertNoElection(st)
+		s.assertNoOutage()
+	})
+	if !tier.Slow {
+		return
+	}
+	w.runTwoNodeScenarios(func(string) string { return witnessServerStore })
+	w.runScenario("witness-hangs-and-owner-dies", func(s *scenario) {
+		resume := m.Hang()
+		defer resume()
+		s.must(s.Lab.Power(s.ctx, s.owner, false))
+		s.assertWaitsWithoutQuorum(s.peer(), "VOTE_NOT_FOUND")
+		s.assertNoPowerCommands("")
+		resume()
+		s.awaitFailover()
+	})
+	w.runScenario("standby-dies-then-witness-hangs", func(s *scenario) {
+		s.must(s.Lab.Power(s.ctx, s.peer(), false))
+		s.assertContinuesAlone()
+		defer m.Hang()()
+		s.runPicket(s.owner, "reload")
+		s.awaitStatus("status says so", func(st cluster.Status) bool { _, reported := st.Has("WITNESS_FAILS", ""); return reported })
+		s.assertContinuesAlone()
+	})
+	w.runScenario("witness-hangs-and-standby-leaves", func(s *scenario) {
+		defer m.Hang()()
+		s.must(s.Lab.StopDaemon(s.ctx, s.peer()))
+		s.assertContinuesAlone()
+		if out, err := s.Picket(s.ctx, s.owner, "witness", "use", "none"); err != nil || out.Code != 4 {
+			s.Errorf("the vote by which it runs was taken away: %+v, %v", out, err)
+		}
+	})
+	w.runScenario("who-left-the-vote-comes-back-alone", func(s *scenario) {
+		defer m.Hang()()
+		s.must(s.Lab.StopDaemon(s.ctx, s.peer()))
+		s.assertContinuesAlone()
+		s.must(s.Lab.Power(s.ctx, s.owner, false))
+		s.must(s.Lab.StartDaemon(s.ctx, s.peer()))
+		why := s.assertWaitsWithoutQuorum(s.peer(), "OTHER_WENT_ON")
+		if out, err := s.Picket(s.ctx, s.peer(), "witness", "overrule", s.owner, "--confirm", s.owner, "--reason", "x"); err != nil || out.Code != 4 {
+			s.Fatalf("overruled without the number of the loss: %+v, %v", out, err)
+		}
+		s.overruleWitness(s.peer(), why)
+		s.awaitFailover()
+	})
+	w.runScenario("standby-is-replaced", func(s *scenario) {
+		if out, err := s.Picket(s.ctx, s.owner, "node", "remove", s.peer()); err != nil || out.Code != 4 {
+			s.Fatalf("%+v, %v", out, err)
+		}
+		s.must(s.Lab.StopDaemon(s.ctx, s.peer()))
+		s.wipeNode(s.peer())
+		s.rejoinNode(s.peer(), "member")
+		s.awaitWitnessVoteAt(witnessServerStore)
+		s.assertNoOutage()
+		s.must(s.Lab.Power(s.ctx, s.owner, false))
+		s.awaitFailover()
+	})
+	w.runScenario("to-the-bmcs-while-the-witness-hangs", func(s *scenario) {
+		defer m.Hang()()
+		s.changeWitness("bmc", "BMC of "+s.owner)
+		s.must(s.Lab.Power(s.ctx, s.owner, false))
+		s.awaitFailover()
+	})
+}
